@@ -25,7 +25,8 @@ type earliestEnd struct {
 
 // findEarliestEnd scans all leases, then caches and returns the earliest expiry.
 func (ls *Locks) findEarliestEnd() *earliestEnd {
-	first, shortenings := &ls.locks[0].grant.lease, ls.ctx.Shortenings()
+	first := &ls.locks[0].grant.lease
+	shortenings := ls.ctx.Shortenings()
 	e := &earliestEnd{at: first.EndsAt(), onBoot: first, onWall: first, shortenings: shortenings}
 	for _, l := range ls.locks[1:] {
 		at := l.grant.lease.EndsAt()

@@ -219,7 +219,12 @@ func (c *Client) Start(ctx context.Context) error {
 }
 
 func newAdmission(c *Client, config *diagnosis.Config) *diagnosis.Admission {
-	return &diagnosis.Admission{Config: config, Lifetime: c.core.lifetime, Admitted: c.recordHealth, Unfit: c.reportUnfit}
+	return &diagnosis.Admission{
+		Config:   config,
+		Lifetime: c.core.lifetime,
+		Admitted: c.recordHealth,
+		Unfit:    c.reportUnfit,
+	}
 }
 
 // watchMasters arranges for masters that turn out to be unfit to be reported to
@@ -291,6 +296,7 @@ func addKeyFinding(m *MasterHealth, read *statusRead, status Status, master int)
 		}
 	}
 	if len(findings) > 0 {
-		m.Add(findings[max(slices.IndexFunc(findings, func(f Finding) bool { return f.Code == FindingBadKey }), 0)])
+		badKey := slices.IndexFunc(findings, func(f Finding) bool { return f.Code == FindingBadKey })
+		m.Add(findings[max(badKey, 0)])
 	}
 }

@@ -176,7 +176,8 @@ func NewOver(masters []transport.Master, opts ...Option) (*Client, error) {
 	if c.settings, err = defaults().apply(opts, true, len(masters)); err != nil {
 		return nil, err
 	}
-	c.core.masters, c.core.clock = transport.NewMasters(masters, c.settings.clock), c.settings.clock
+	c.core.masters = transport.NewMasters(masters, c.settings.clock)
+	c.core.clock = c.settings.clock
 	c.core.lifetime, c.stop = context.WithCancel(context.Background())
 	c.queues = queue.NewSet(c.core.lifetime, queueHost{c.core, c.settings}, c.core.clock, c.settings.need)
 	c.entries.current = map[entryKey]*entry{}

@@ -110,7 +110,8 @@ func (o overdueExtension) sendSlowRound(rounds *openRounds) bool {
 	if r == nil || r.core.closed() {
 		return false
 	}
-	r.Slow, r.Timeout = true, min(o.lease.Left(), maxSlowRound)
+	r.Slow = true
+	r.Timeout = min(o.lease.Left(), maxSlowRound)
 	r.trace()
 	r.send()
 	rounds.await(r)

@@ -75,7 +75,8 @@ func (w *waiter) noteRivals() {
 // value is the value of the holder's key, or "" if unknown. With [WithOtherLibraries], any holder
 // other than a version 0.1 client counts as another library.
 func (w *waiter) noteHolder(value string) {
-	records, now := &w.client.core.gaps, w.settings.clock.Now().Boot
+	records := &w.client.core.gaps
+	now := w.settings.clock.Now().Boot
 	switch {
 	case isOldVersionValue(value):
 		records.update(w.name, now, func(r *gapRecord) { r.oldVersionUntil = now + oldVersionWindow })

@@ -41,7 +41,9 @@ const (
 )
 
 // reservation returns how long this client may need to take a lock that was handed over to it.
-func (c *core) reservation() time.Duration { return minReservation + reservationTrips*c.roundTrip() }
+func (c *core) reservation() time.Duration {
+	return minReservation + reservationTrips*c.roundTrip()
+}
 
 // reservationLife returns the TTL of the key that reserves a lock for this client. The key outlives
 // the reservation so that the master can detect that it went unused.
@@ -101,7 +103,8 @@ func (c *core) watchHandover(name string, s *settings) {
 		h.lastCheck = lastCheck
 		return
 	}
-	all.byName[name] = &handover{lastCheck, c.clock.AfterFunc(checkDelay, func() { c.checkHandover(name, s) })}
+	firstCheck := c.clock.AfterFunc(checkDelay, func() { c.checkHandover(name, s) })
+	all.byName[name] = &handover{lastCheck, firstCheck}
 }
 
 // checkHandover prompts the masters to cancel the lock's reservation if the waiter is overdue, and

@@ -115,7 +115,8 @@ func (s *settings) moreKeys(name string) (keys []string) {
 func (s *settings) adviseKeys(name string) string {
 	counter, waiters := transport.CounterKey(name), transport.WaitersKey(name)
 	if !s.exclusive() {
-		return fmt.Sprintf("it needs the key %q and all keys that begin with %q", name, strings.TrimSuffix(counter, transport.CounterSuffix)+":")
+		prefix := strings.TrimSuffix(counter, transport.CounterSuffix) + ":"
+		return fmt.Sprintf("it needs the key %q and all keys that begin with %q", name, prefix)
 	}
 	return fmt.Sprintf("it needs the keys %q, %q and %q; grant them with ACL SETUSER <user> %s, or use another name",
 		name, counter, waiters, transport.KeyRules(name, counter, waiters))

@@ -84,7 +84,9 @@ func (w *waiter) subscribeToReleasesIfNeeded(v *pollResult) {
 
 // onRelease returns the handler for messages on the lock's release channel.
 func (w *waiter) onRelease() func(message string) {
-	core, subscriptions, in, name, s := w.client.core, w.client.subscriptions, &w.queue.Inbox, w.name, w.settings
+	core, subscriptions := w.client.core, w.client.subscriptions
+	in := &w.queue.Inbox
+	name, s := w.name, w.settings
 	return func(message string) {
 		switch {
 		case !subscriptions.Connected(): // the masters cannot wake the waiter, so it must poll

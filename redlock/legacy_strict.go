@@ -154,7 +154,8 @@ func (c initializer) initialize(ctx context.Context, how Initialization) error {
 	var names []string
 	for i, m := range begun {
 		if m.err == ErrUnmarked {
-			ids[i], names = m.id, append(names, c.servers[i].Name())
+			ids[i] = m.id
+			names = append(names, c.servers[i].Name())
 		}
 	}
 	if len(names) == 0 {
@@ -163,7 +164,8 @@ func (c initializer) initialize(ctx context.Context, how Initialization) error {
 	if _, err := c.floor(ctx, begun, how.First); err != nil {
 		return err
 	}
-	how.Tell(fmt.Sprintf("no marker on %s; waiting for %v, until all locks that were lost there have ended", strings.Join(names, ", "), how.LongestTTL))
+	how.Tell(fmt.Sprintf("no marker on %s; waiting for %v, until all locks that were lost there have ended",
+		strings.Join(names, ", "), how.LongestTTL))
 	c.core.sleep(ctx, how.LongestTTL)
 	if ctx.Err() != nil {
 		return contextError(ctx, opMark, MarkerKey)
@@ -183,11 +185,13 @@ func (c initializer) initialize(ctx context.Context, how Initialization) error {
 		if ctx.Err() != nil {
 			return contextError(ctx, opMark, MarkerKey)
 		} else if err != nil {
-			return fmt.Errorf("redlock: read all counters: %w: %w", ErrNoQuorum, &MasterError{server.Name(), transport.RedactError(err)})
+			failure := &MasterError{Node: server.Name(), Err: transport.RedactError(err)}
+			return fmt.Errorf("redlock: read all counters: %w: %w", ErrNoQuorum, failure)
 		}
 		floor = max(floor, largest)
 	}
-	return c.requireMarkers(ctx, c.mark(ctx, func(i int) []any { return []any{"finish", ids[i], floor} }), n)
+	finished := c.mark(ctx, func(i int) []any { return []any{"finish", ids[i], floor} })
+	return c.requireMarkers(ctx, finished, n)
 }
 
 // markTimeout returns how long a master may take to answer strict.lua, including the time to
@@ -213,9 +217,13 @@ func (c initializer) mark(ctx context.Context, args func(master int) []any) []ma
 	ctx, cancel := context.WithTimeout(ctx, c.markTimeout())
 	defer cancel()
 	all := slices.Repeat([]markerReply{{err: transport.TooLate(c.markTimeout())}}, len(c.servers))
-	for i, cmd := range quorum.Ask(ctx, len(all), func(i int, answer func(*redis.Cmd)) {
-		go func() { answer(c.bounded(c.servers[i]).Eval(ctx, markerScript, []string{MarkerKey}, args(i)...)) }()
-	}) {
+	runScript := func(i int, answer func(*redis.Cmd)) {
+		go func() {
+			server := c.bounded(c.servers[i])
+			answer(server.Eval(ctx, markerScript, []string{MarkerKey}, args(i)...))
+		}()
+	}
+	for i, cmd := range quorum.Ask(ctx, len(all), runScript) {
 		m := &all[i]
 		if reply, err := cmd.StringSlice(); err != nil {
 			m.err = transport.RedactError(err)

@@ -81,7 +81,9 @@ func (reader) ask(ctx context.Context, a *attempt) {
 
 // wholeSeconds rounds a proposed token, a time in microseconds, down to a whole second. It never
 // returns 0, which would mean no proposal.
-func wholeSeconds(proposal Token) Token { return max(proposal-proposal%time.Second.Microseconds(), 1) }
+func wholeSeconds(proposal Token) Token {
+	return max(proposal-proposal%time.Second.Microseconds(), 1)
+}
 
 func (reader) nextMove(b vote.Ballot, s vote.Standing) vote.Move { return vote.NextReaderMove(&b, s) }
 

@@ -30,7 +30,8 @@ func (c *claim) skipIfClosed(renewal *round) {
 		return
 	}
 	r := c.prepare(new(round), transport.OpSkip, c.token, 0)
-	r.Bound, r.choice = bound, vote.Skip{Closed: found.Closed}
+	r.Bound = bound
+	r.choice = vote.Skip{Closed: found.Closed}
 	r.send()
 }
 

@@ -99,7 +99,9 @@ type missedRelease struct {
 
 // blocking reports whether the key may remain on enough masters to keep other clients from
 // acquiring the lock.
-func (m *missedRelease) blocking() bool { return m.shortfall != nil && m.shortfall.masters.Load() > 0 }
+func (m *missedRelease) blocking() bool {
+	return m.shortfall != nil && m.shortfall.masters.Load() > 0
+}
 
 // settled reports whether the client can stop retrying the release.
 func (m *missedRelease) settled(now clock.Reading) bool {
@@ -144,7 +146,8 @@ func (r *releaseRetrier) add(m missedRelease) {
 		r.byValue = map[string]*missedRelease{}
 		r.core.runInBackground(func() { r.run(m.settings.masterTimeout) })
 	}
-	r.waiting, r.byValue[m.value] = append(r.waiting, &m), &m
+	r.waiting = append(r.waiting, &m)
+	r.byValue[m.value] = &m
 }
 
 // makeRoom reports whether there is room for another release. If the list is full, it first evicts

@@ -75,7 +75,8 @@ func (c *claim) noteLacking(r *round) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lacking = lacking
-	c.repairHistory.someRefused, c.repairHistory.complete = len(refused) > 0, true
+	c.repairHistory.someRefused = len(refused) > 0
+	c.repairHistory.complete = true
 	c.planRepair()
 }
 

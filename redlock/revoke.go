@@ -51,7 +51,13 @@ func (c *Client) Revoke(ctx context.Context, holders []Holder, opts ...Option) e
 	}
 	var open []*revocation
 	for _, h := range holders {
-		open = append(open, &revocation{holder: h, core: c.core, settings: s.toRevoke(h, c.core.masters.Len()), forStatus: s, start: c.core.clock.Now()})
+		open = append(open, &revocation{
+			holder:    h,
+			core:      c.core,
+			settings:  s.toRevoke(h, c.core.masters.Len()),
+			forStatus: s,
+			start:     c.core.clock.Now(),
+		})
 	}
 	var failures []error
 	for pause := firstRevokePause; len(open) > 0; pause = min(2*pause, lastRevokePause) {
@@ -91,7 +97,9 @@ func (c *Client) settingsToRevoke(ctx context.Context, holders []Holder, opts []
 			return nil, invalid("lock %q: its key has %v, whose program would not notice a revocation; stop that program first", h.lock, h)
 		}
 	}
-	if _, err := givenOptions(opts, "Revoke takes only WithMaxWait and WithMasterTimeout", func(s *settings) { s.maxWait, s.timeout = 0, 0 }); err != nil {
+	clearAllowed := func(s *settings) { s.maxWait, s.timeout = 0, 0 }
+	_, err := givenOptions(opts, "Revoke takes only WithMaxWait and WithMasterTimeout", clearAllowed)
+	if err != nil {
 		return nil, err
 	}
 	return c.settings.apply(opts, false, c.core.masters.Len())
@@ -165,7 +173,10 @@ func (r *revocation) send() {
 // untilAllAnswer determines how long a revocation round waits for replies. Once a quorum has
 // replied, it waits briefly for the slower masters, because the holder can still use any master
 // that the revocation has not reached.
-var untilAllAnswer = waitPolicy{decided: func(b *vote.Ballot) bool { return b.Pending() == 0 }, shortenIf: (*vote.Ballot).Quorate}
+var untilAllAnswer = waitPolicy{
+	decided:   func(b *vote.Ballot) bool { return b.Pending() == 0 },
+	shortenIf: (*vote.Ballot).Quorate,
+}
 
 // await waits for the replies to the latest round and reports whether the revocation is over. If
 // the revocation failed, err is non-nil.
@@ -176,10 +187,12 @@ func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 		r.core.watchHandover(r.holder.lock, r.settings)
 	}
 	if b.Free() && !r.splits(ctx, &b) {
-		r.goneRounds, r.failedRounds = r.goneRounds+1, 0
+		r.goneRounds++
+		r.failedRounds = 0
 		return r.goneRounds == goneRoundsNeeded, nil
 	}
-	r.goneRounds, r.failedRounds = 0, r.failedRounds+1
+	r.goneRounds = 0
+	r.failedRounds++
 	if b.Quorate() {
 		r.failedRounds = 0
 	}
@@ -235,7 +248,9 @@ func (r *revocation) stillHeld(why string) error {
 // failed, because a refusal is a normal reply to a revocation.
 func (r *revocation) noQuorum() error {
 	e := r.round.fail(ErrNoQuorum).(*QuorumError)
-	e.Won, e.Lost, e.Owner = e.Won+e.Lost, 0, ""
-	e.Errors.Errors = slices.DeleteFunc(e.Errors.Errors, func(err error) bool { return err.(*MasterError).Refused() })
+	e.Won += e.Lost
+	e.Lost, e.Owner = 0, ""
+	isRefusal := func(err error) bool { return err.(*MasterError).Refused() }
+	e.Errors.Errors = slices.DeleteFunc(e.Errors.Errors, isRefusal)
 	return e
 }

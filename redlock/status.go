@@ -34,16 +34,19 @@ func (c *Client) Status(ctx context.Context, name string, opts ...Option) (Statu
 	if err != nil {
 		return Status{}, err
 	}
-	given, err := givenOptions(opts, "Status takes only WithSlots and WithMasterTimeout", func(s *settings) { s.slots, s.timeout = 0, 0 })
+	clearAllowed := func(s *settings) { s.slots, s.timeout = 0, 0 }
+	given, err := givenOptions(opts, "Status takes only WithSlots and WithMasterTimeout", clearAllowed)
 	if err != nil {
 		return Status{}, err
 	}
-	if s, err = s.apply(slices.Concat([]Option{WithExclusive(), WithSlots(s.slots)}, opts), false, c.core.masters.Len()); err != nil {
+	opts = slices.Concat([]Option{WithExclusive(), WithSlots(s.slots)}, opts)
+	if s, err = s.apply(opts, false, c.core.masters.Len()); err != nil {
 		return Status{}, err
 	}
 	c.core.beginWork()
 	defer c.core.endWork()
-	status := newStatusRead(c.core, s, name).status(ctx, given.slots == 0 && !s.strict)
+	findSlots := given.slots == 0 && !s.strict
+	status := newStatusRead(c.core, s, name).status(ctx, findSlots)
 	if ctx.Err() != nil {
 		return Status{}, contextError(ctx, "status", name)
 	}
@@ -356,7 +359,13 @@ type statusRead struct {
 }
 
 func newStatusRead(c *core, s *settings, name string) *statusRead {
-	return &statusRead{core: c, settings: s, name: name, down: make([]error, c.masters.Len()), replies: map[string][]transport.Reply{}}
+	return &statusRead{
+		core:     c,
+		settings: s,
+		name:     name,
+		down:     make([]error, c.masters.Len()),
+		replies:  map[string][]transport.Reply{},
+	}
 }
 
 // status reads the lock and returns its status. If findSlots is set, it first scans the masters for
@@ -388,7 +397,8 @@ func (r *statusRead) status(ctx context.Context, findSlots bool) Status {
 			c.views = append(c.views, r.masterView(master, slot, s.Time))
 		}
 		one := c.slotStatus()
-		s.Slots, s.Holders = append(s.Slots, one), append(s.Holders, one.Holders...)
+		s.Slots = append(s.Slots, one)
+		s.Holders = append(s.Holders, one.Holders...)
 		if slot == 0 || one.State == StateHeld {
 			s.State = one.State
 		}
@@ -436,7 +446,8 @@ func (r *statusRead) lastSlot(ctx context.Context) (last int) {
 	answered := 0
 	for _, reply := range r.ask(ctx, transport.LastSlotRequest(r.name, MaxSlots))[0] {
 		if reply.Err == nil {
-			answered, last = answered+1, max(last, int(reply.Token))
+			answered++
+			last = max(last, int(reply.Token))
 		}
 	}
 	if answered < r.settings.need {
@@ -462,7 +473,9 @@ func (r *statusRead) lastReadableSlot(ctx context.Context) (last int) {
 			if slices.ContainsFunc(replies, func(reply transport.Reply) bool { return reply.Holder != "" }) {
 				last = from + i/2
 			}
-			denied = !slices.ContainsFunc(replies, func(reply transport.Reply) bool { return reply.Err == nil })
+			denied = !slices.ContainsFunc(replies, func(reply transport.Reply) bool {
+				return reply.Err == nil
+			})
 		}
 	}
 	return last
@@ -517,7 +530,11 @@ const unknownOwner = "unknown"
 func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 	key := transport.SlotKey(r.name, slot)
 	seen, counter := r.replies[key][master], r.replies[r.settings.counterKey(key)][master]
-	s := masterView{MasterStatus: MasterStatus{Master: r.core.masters.Name(master), State: StateUnknown, Left: UnknownLeft}}
+	s := masterView{MasterStatus: MasterStatus{
+		Master: r.core.masters.Name(master),
+		State:  StateUnknown,
+		Left:   UnknownLeft,
+	}}
 	holder := Holder{Slot: slot, Left: seen.Quiet, lock: r.name, quorum: r.settings.need}
 	if transport.CauseOf(seen.Err) == transport.CauseWrongType {
 		holder.Kind, holder.value = HolderOtherType, new(string)
@@ -552,12 +569,14 @@ func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 	}
 	if list, shared := transport.ParseReaders(seen.Holder); shared {
 		s.setReaders(holder, list, now)
-		s.writerFirst = list.Gate.After(now) && keyspace.HasWriter(r.replies[transport.WaitersKey(r.name)][master].Holder)
+		s.writerFirst = list.Gate.After(now) &&
+			keyspace.HasWriter(r.replies[transport.WaitersKey(r.name)][master].Holder)
 	} else if transport.IsReservation(seen.Holder) {
 		s.State, s.groupKey = StateReserved, seen.Holder
 	} else {
 		s.setHolder(holder, seen.Holder)
-		if token := transport.NotedToken(r.replies[transport.TokenKey(key)][master].Holder, transport.Unsuffixed(seen.Holder)); token > 0 {
+		note := r.replies[transport.TokenKey(key)][master].Holder
+		if token := transport.NotedToken(note, transport.Unsuffixed(seen.Holder)); token > 0 {
 			s.token, s.tokenExact = token, true
 		}
 	}
@@ -569,11 +588,14 @@ func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 func (s *masterView) setHolder(h Holder, text string) {
 	h.setValue(HolderExclusive, text)
 	if h.Owner == "" && !isLegacyValue(*h.value, s.Counter) {
-		h.Kind, h.Finished, h.Revoked, h.value = HolderForeign, false, false, &text
+		h.Kind, h.value = HolderForeign, &text
+		h.Finished, h.Revoked = false, false
 	} else {
 		s.token = s.Counter
 	}
-	s.Holder, s.groupKey, s.holders = cmp.Or(h.Owner, unknownOwner)+h.suffix(), "="+*h.value, []Holder{h}
+	s.Holder = cmp.Or(h.Owner, unknownOwner) + h.suffix()
+	s.groupKey = "=" + *h.value
+	s.holders = []Holder{h}
 }
 
 // setReaders fills in the view for a key that holds a reader list, omitting entries that have
@@ -595,7 +617,9 @@ func (s *masterView) setReaders(h Holder, list transport.Readers, now time.Time)
 // and whether it has finished or been revoked.
 func (h *Holder) setValue(kind HolderKind, text string) {
 	value := transport.Unsuffixed(text)
-	h.Kind, h.value, h.Owner = kind, &value, OwnerOf(value)
+	h.Kind = kind
+	h.value = &value
+	h.Owner = OwnerOf(value)
 	h.Finished, h.Revoked = keyspace.IsKept(text), keyspace.IsRevoked(text)
 	if own := diagnosis.QuorumOf(value); own > 0 {
 		h.quorum = min(h.quorum, own)

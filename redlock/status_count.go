@@ -100,8 +100,10 @@ func (c *slotTally) setAgreement(s *SlotStatus, masters []masterView) {
 			admitting++
 		}
 	}
-	s.State, s.Holder, s.GateClosed = masters[0].State, masters[0].Holder, admitting < quorum
-	s.Left, s.Token = quorumLife(left, quorum), tokenOf(masters, quorum)
+	s.State, s.Holder = masters[0].State, masters[0].Holder
+	s.GateClosed = admitting < quorum
+	s.Left = quorumLife(left, quorum)
+	s.Token = tokenOf(masters, quorum)
 }
 
 // quorumLife returns how long a holder's keys will remain on a quorum of masters, given their
@@ -166,9 +168,13 @@ func (c *slotTally) holders(state State) (all []Holder) {
 		for _, h := range m.holders {
 			id := string(h.Kind) + *h.value
 			t := cmp.Or(tallies[id], &holderTally{Holder: h})
-			tallies[id], t.Finished, t.Revoked = t, t.Finished || h.Finished, t.Revoked || h.Revoked
+			tallies[id] = t
+			t.Finished = t.Finished || h.Finished
+			t.Revoked = t.Revoked || h.Revoked
 			if !counted[id] {
-				counted[id], t.ttls, t.views = true, append(t.ttls, h.Left), append(t.views, m)
+				counted[id] = true
+				t.ttls = append(t.ttls, h.Left)
+				t.views = append(t.views, m)
 			}
 		}
 	}
@@ -180,7 +186,9 @@ func (c *slotTally) holders(state State) (all []Holder) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(tallies)) {
 		t := tallies[id]
-		t.Masters, t.Left, t.Token = len(t.ttls), quorumLife(t.ttls, t.quorum), tokenOf(t.views, t.quorum)
+		t.Masters = len(t.ttls)
+		t.Left = quorumLife(t.ttls, t.quorum)
+		t.Token = tokenOf(t.views, t.quorum)
 		t.Since = c.since(cmp.Or(t.Token, leastToken(t.views)))
 		mayHoldLock := state != StateFree && c.mayHaveQuorum(t)
 		if split || mayHoldLock {
@@ -239,7 +247,8 @@ func (c *slotTally) summary(s *SlotStatus, largest []masterView) (text string) {
 	case StateSplit:
 		text = fmt.Sprintf("split: no client has the lock, and no client can get it until keys are released or expire (%s)", c.details())
 	default:
-		text = fmt.Sprintf("%s on %d of %d masters (quorum %d)%s", describeAgreement(s.State, s.Holder), len(largest), n, c.Quorum, s.describeEnd())
+		text = fmt.Sprintf("%s on %d of %d masters (quorum %d)%s",
+			describeAgreement(s.State, s.Holder), len(largest), n, c.Quorum, s.describeEnd())
 		if own := c.quorumOf(largest); own < c.Quorum {
 			text += fmt.Sprintf("; the holder has other masters or another quorum, and needs only %d", own)
 		}
@@ -270,7 +279,8 @@ func hasOtherData(m MasterStatus) bool {
 func (c *slotTally) details() string {
 	var counts []string
 	for _, masters := range c.agreements {
-		counts = append(counts, fmt.Sprintf("%s on %d", describeAgreement(masters[0].State, masters[0].Holder), len(masters)))
+		state := describeAgreement(masters[0].State, masters[0].Holder)
+		counts = append(counts, fmt.Sprintf("%s on %d", state, len(masters)))
 	}
 	if c.free > 0 {
 		counts = append(counts, fmt.Sprintf("free on %d", c.free))

@@ -117,7 +117,9 @@ func (b stuckBounds) evaluate(status Status, seenFor map[string]time.Duration) *
 			reason = cmp.Or(b.tooOld(status.Time, slot.Holders, seenFor), reason)
 		}
 		if reason == "" {
-			i := slices.IndexFunc(slot.Holders, func(h Holder) bool { return h.Since.IsZero() && !h.Finished })
+			i := slices.IndexFunc(slot.Holders, func(h Holder) bool {
+				return h.Since.IsZero() && !h.Finished
+			})
 			if i < 0 || b.age == NoLimit {
 				return nil
 			}

@@ -111,7 +111,8 @@ func LogTrace(logger *slog.Logger) *Trace {
 		logger = slog.Default()
 	}
 	log := func(level slog.Level, message, name string, attrs ...slog.Attr) {
-		logger.LogAttrs(context.Background(), level, message, append([]slog.Attr{slog.String("name", name)}, attrs...)...)
+		all := append([]slog.Attr{slog.String("name", name)}, attrs...)
+		logger.LogAttrs(context.Background(), level, message, all...)
 	}
 	enabled := func(level slog.Level) bool { return logger.Enabled(context.Background(), level) }
 	return &Trace{
@@ -122,11 +123,14 @@ func LogTrace(logger *slog.Logger) *Trace {
 		},
 		NodeAnswered: func(op Op, name string, node int, took time.Duration, err error) {
 			if enabled(slog.LevelDebug) {
-				log(slog.LevelDebug, "redlock: node answered", name, slog.String("op", op.String()), slog.Int("node", node),
+				log(slog.LevelDebug, "redlock: node answered", name,
+					slog.String("op", op.String()), slog.Int("node", node),
 					slog.Duration("took", took), errAttr(err))
 			}
 		},
-		LeadFailed: func(name string, err error) { log(slog.LevelWarn, "redlock: former leader failed", name, errAttr(err)) },
+		LeadFailed: func(name string, err error) {
+			log(slog.LevelWarn, "redlock: former leader failed", name, errAttr(err))
+		},
 		Granted: func(name string, token Token, took time.Duration) {
 			log(slog.LevelInfo, "redlock: granted", name, slog.Int64("token", token), slog.Duration("took", took))
 		},
@@ -156,7 +160,8 @@ func LogTrace(logger *slog.Logger) *Trace {
 			log(level, "redlock: released", name, slog.Duration("held", held), errAttr(err))
 		},
 		MasterUnfit: func(node int, err error) {
-			logger.LogAttrs(context.Background(), slog.LevelError, "redlock: master unfit", slog.Int("node", node), errAttr(err))
+			logger.LogAttrs(context.Background(), slog.LevelError, "redlock: master unfit",
+				slog.Int("node", node), errAttr(err))
 		},
 		OtherList: func(name string, err error) {
 			log(slog.LevelError, "redlock: other list of masters", name, errAttr(err))
@@ -207,7 +212,9 @@ func joinAcquiring(f, g acquiringFunc) acquiringFunc {
 	if f == nil || g == nil {
 		return either(f, g, f == nil)
 	}
-	return func(ctx context.Context, name string) func(Token, error) { return join2(f(ctx, name), g(ctx, name)) }
+	return func(ctx context.Context, name string) func(Token, error) {
+		return join2(f(ctx, name), g(ctx, name))
+	}
 }
 
 // join2 returns a callback that calls f and then g. Either may be nil, and the result is nil if
