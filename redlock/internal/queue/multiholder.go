@@ -31,7 +31,9 @@ func (s *Set) OfferSlots(q *Queue, slots int16, free []int16) {
 		if c.Slots != slots {
 			break
 		}
-		c.Offered, c.Slot, next = true, free[i], next.Next()
+		c.Offered = true
+		c.Slot = free[i]
+		next = next.Next()
 		if i > 0 {
 			q.waiting.Remove(element)
 			c.signal.Set()

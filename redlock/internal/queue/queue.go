@@ -286,7 +286,8 @@ func (s *Set) open(name string, now clock.Reading) (q *Queue, empty bool) {
 	if q = s.byName[name]; q != nil {
 		if empty = q.lingers; empty {
 			q.timer.Stop()
-			q.lingers, q.tenure.eager = false, now.Boot-q.tenure.released <= AtOnce
+			q.lingers = false
+			q.tenure.eager = now.Boot-q.tenure.released <= AtOnce
 		}
 		return q, empty
 	}
