@@ -72,7 +72,8 @@ func (c *conn) Write(p []byte) (int, error) {
 	if len(p) > 0 {
 		c.link.traffic.LastWrite = time.Now()
 		if !c.written { // go-redis may start the handshake long after dialing
-			c.written, c.link.traffic.LastConnect = true, time.Now()
+			c.written = true
+			c.link.traffic.LastConnect = time.Now()
 		}
 		if c.dropped {
 			c.link.traffic.LastLostWrite = time.Now()
@@ -163,7 +164,10 @@ func (c *conn) deliver() {
 		return
 	}
 	fault, now := c.link.fault(), time.Now()
-	for len(c.requests) > 0 && !c.requests[0].due.After(now) && !fault.HoldsRequests && !c.link.server.stalled() && !c.ended {
+	for len(c.requests) > 0 && !c.requests[0].due.After(now) {
+		if fault.HoldsRequests || c.link.server.stalled() || c.ended {
+			break
+		}
 		data := c.requests[0].data
 		c.requests = c.requests[1:]
 		if data == nil {
@@ -172,14 +176,18 @@ func (c *conn) deliver() {
 			c.serve(data)
 		}
 	}
-	for len(c.replies) > 0 && !c.replies[0].due.After(now) && c.err == nil && (!fault.HoldsReplies || c.replies[0].data == nil) {
+	for len(c.replies) > 0 && !c.replies[0].due.After(now) && c.err == nil {
 		data := c.replies[0].data
+		if fault.HoldsReplies && data != nil {
+			break
+		}
 		c.replies = c.replies[1:]
 		if data == nil {
 			c.fail(errReset)
 			break
 		}
-		c.unread, c.link.traffic.LastReply = append(c.unread, data...), now
+		c.unread = append(c.unread, data...)
+		c.link.traffic.LastReply = now
 		signal(c.readable)
 	}
 }

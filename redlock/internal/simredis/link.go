@@ -58,7 +58,8 @@ func (l *Link) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	n := l.server.network
 	for {
 		n.mu.Lock()
-		f, healed, trip := l.fault(), l.healed, l.delay()+l.delay()
+		f, healed := l.fault(), l.healed
+		trip := l.delay() + l.delay()
 		n.mu.Unlock()
 		var answer <-chan time.Time
 		if f.Accepts || !f.HoldsRequests && !f.HoldsReplies {
@@ -82,7 +83,8 @@ func (l *Link) connect() (net.Conn, error) {
 		return nil, errRefused
 	}
 	c := &conn{link: l, readable: make(chan struct{}, 1)}
-	l.server.conns, l.traffic.LastConnect = append(l.server.conns, c), time.Now()
+	l.server.conns = append(l.server.conns, c)
+	l.traffic.LastConnect = time.Now()
 	return c, nil
 }
 

@@ -30,7 +30,12 @@ type Network struct {
 // NewNetwork returns an empty network whose packet latencies are determined by seed. The caller
 // must call Close.
 func NewNetwork(seed uint64) *Network {
-	n := &Network{random: rand.New(rand.NewPCG(seed, 0)), lua: newInterpreter(), wake: make(chan struct{}, 1), closed: make(chan struct{})}
+	n := &Network{
+		random: rand.New(rand.NewPCG(seed, 0)),
+		lua:    newInterpreter(),
+		wake:   make(chan struct{}, 1),
+		closed: make(chan struct{}),
+	}
 	go n.run()
 	return n
 }

@@ -58,7 +58,10 @@ func (s *Server) lock() (unlock func()) {
 
 func (s *Server) boot() {
 	s.network.runs++
-	s.runID, s.started, s.down, s.scripts = fmt.Sprintf("%040x", s.network.runs), s.now(), false, map[string]*script{}
+	s.runID = fmt.Sprintf("%040x", s.network.runs)
+	s.started = s.now()
+	s.down = false
+	s.scripts = map[string]*script{}
 }
 
 // Tap arranges for report to be called twice per command: when a client sends it, and after the
