@@ -30,6 +30,7 @@ func (e *EntryToken) Permit(step Step) Step {
 	case step.Token < e.largest:
 		return Step{Action: Fail}
 	}
-	e.largest, e.final = step.Token, e.final || step.Action == Accept
+	e.largest = step.Token
+	e.final = e.final || step.Action == Accept
 	return step
 }

@@ -46,7 +46,9 @@ type Renewal struct {
 
 // NewRenewal returns a Renewal for a single round, given the reader's token and the masters'
 // current time in microseconds.
-func NewRenewal(token transport.Token, now int64) *Renewal { return &Renewal{token: token, start: now} }
+func NewRenewal(token transport.Token, now int64) *Renewal {
+	return &Renewal{token: token, start: now}
+}
 
 // Count implements [Choice].
 func (c *Renewal) Count(b *Ballot, r Reply) {

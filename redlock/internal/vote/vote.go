@@ -60,7 +60,13 @@ type Vote struct {
 
 // vote converts r to a vote, which a [Choice] may then revise.
 func (r *Reply) vote() Vote {
-	v := Vote{RejoinSeconds: int32(r.RejoinsIn / time.Second), Holder: r.Holder, Quiet: r.Quiet, Err: r.Err, server: r.Server}
+	v := Vote{
+		RejoinSeconds: int32(r.RejoinsIn / time.Second),
+		Holder:        r.Holder,
+		Quiet:         r.Quiet,
+		Err:           r.Err,
+		server:        r.Server,
+	}
 	switch {
 	case r.Err != nil:
 		v.Answer = Failed
