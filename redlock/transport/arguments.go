@@ -169,7 +169,8 @@ func (r *Request) formatAction() string {
 	add(r.EarliestTime() > 0, "earliest=", strconv.FormatInt(r.EarliestTime(), 10))
 	add(r.SkipBound() > 0, "bound=", strconv.FormatInt(r.SkipBound(), 10))
 	add(r.MinUptime > 0, "min_uptime=", strconv.Itoa(int(r.MinUptime/time.Second)))
-	handsOver, wantsMessage := r.Wake && r.Keep == 0, r.Announce || r.Op == OpLeave
+	handsOver := r.Wake && r.Keep == 0
+	wantsMessage := r.Announce || r.Op == OpLeave
 	add(handsOver && wantsMessage, "announce", "")
 	add(r.Yield, "yield", "")
 	add(r.Short, "short", "")

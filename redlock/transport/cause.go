@@ -113,7 +113,10 @@ func (e *endpoint) isTransient(err error) bool {
 	// A single-server client never follows redirections.
 	redirected := e.single == nil && Redirects(err)
 	awaitsFailover := errors.Is(err, redis.ErrClusterTopologyUnhealthy)
-	return redirected || awaitsFailover || redis.HasErrorPrefix(err, "TRYAGAIN") || redis.HasErrorPrefix(err, "CLUSTERDOWN")
+	return redirected ||
+		awaitsFailover ||
+		redis.HasErrorPrefix(err, "TRYAGAIN") ||
+		redis.HasErrorPrefix(err, "CLUSTERDOWN")
 }
 
 // suggestsUnfit reports whether err warrants inspecting the master again. The error alone does not
@@ -127,7 +130,9 @@ func suggestsUnfit(err error) bool {
 // DeniesKey reports whether a server refused a request because the user lacks permission for one of
 // its keys.
 func DeniesKey(err error) bool {
-	return CauseOf(err) == CauseNoRights && strings.Contains(err.Error(), "access") && strings.Contains(err.Error(), " key")
+	return CauseOf(err) == CauseNoRights &&
+		strings.Contains(err.Error(), "access") &&
+		strings.Contains(err.Error(), " key")
 }
 
 // DeniesSelect reports whether a server refused a connection because the user lacks permission to

@@ -26,7 +26,8 @@ func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient)
 				}
 			}
 		default: // a MultiDBClient, or a type added in a future go-redis version
-			return fmt.Errorf("is a %v, which may move a lock to another server; give a redis.Client for each server", reflect.TypeOf(c).Elem())
+			return fmt.Errorf("is a %v, which may move a lock to another server; give a redis.Client for each server",
+				reflect.TypeOf(c).Elem())
 		}
 	}
 	return nil
@@ -67,7 +68,8 @@ func clientsIn(v reflect.Value, depth int) []redis.UniversalClient {
 		return nil
 	}
 	if isClient(v.Type()) { // v.Interface would panic for an unexported field
-		return []redis.UniversalClient{reflect.NewAt(v.Type().Elem(), v.UnsafePointer()).Interface().(redis.UniversalClient)}
+		client := reflect.NewAt(v.Type().Elem(), v.UnsafePointer()).Interface()
+		return []redis.UniversalClient{client.(redis.UniversalClient)}
 	}
 	var embedded, named []redis.UniversalClient
 	switch v.Kind() {

@@ -64,7 +64,10 @@ func TurnedAway(err error) bool {
 
 // isBroken reports whether err indicates that an established connection failed.
 func isBroken(err error) bool {
-	return replyLost(err) || failedIn("write", err) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe)
+	return replyLost(err) ||
+		failedIn("write", err) ||
+		errors.Is(err, net.ErrClosed) ||
+		errors.Is(err, io.ErrClosedPipe)
 }
 
 // replyLost reports whether the connection failed after the command was written, in which case the

@@ -65,10 +65,12 @@ func (l *lane) Take() (batch []Call, timeout time.Duration) {
 		batch, expired = l.fill(l.batch[:0], now)
 	}
 	if len(batch) == 0 {
-		batch, l.reserved = nil, false
+		batch = nil
+		l.reserved = false
 		l.serving--
 	} else {
-		l.batch, l.flight = batch, l.pacer.batchStarted(len(batch), now)
+		l.batch = batch
+		l.flight = l.pacer.batchStarted(len(batch), now)
 	}
 	for i := range batch {
 		timeout = max(timeout, batch[i].deadline-now)
@@ -103,8 +105,10 @@ func (l *lane) Settle() {
 	l.mu.Lock()
 	l.settling.Add(-1)
 	l.pacer.batchFinished(l.flight, took)
-	for i := 0; l.flight.overlaps && i < len(l.batch); i++ {
-		delete(l.inFlight, l.batch[i].Name)
+	if l.flight.overlaps {
+		for i := range l.batch {
+			delete(l.inFlight, l.batch[i].Name)
+		}
 	}
 	l.mu.Unlock()
 	clear(l.batch)

@@ -17,7 +17,8 @@ func suggestsLegacyRights(r *Request, err error) bool {
 func (w *worker) runWithoutWaiters(part []Call, text bool) {
 	call := &part[0]
 	original, changed := call.Request, *call.Request // the other masters still use the original
-	changed.waitersKey, call.Request = CounterKey(call.Name), &changed
+	changed.waitersKey = CounterKey(call.Name)
+	call.Request = &changed
 	changed.boxed.secondKey = changed.waitersKey
 	w.run(splitByCall(part), text)
 	call.Request = original

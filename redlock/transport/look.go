@@ -118,7 +118,8 @@ func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
 		pipe.Process(w.ctx, last)
 		return func() { call.Reply = Reply{Token: last.Val(), Err: last.Err()} }
 	}
-	text, life := pipe.Get(w.ctx, call.Value), redis.NewIntCmd(w.ctx, "pttl", call.Value)
+	text := pipe.Get(w.ctx, call.Value)
+	life := redis.NewIntCmd(w.ctx, "pttl", call.Value)
 	pipe.Process(w.ctx, life)
 	return func() { call.Reply = lookReply(text, life) }
 }

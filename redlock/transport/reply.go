@@ -80,7 +80,8 @@ func cutFooter(text string) (lines string, f footer, ok bool) {
 	seconds, rest, ok1 := cutNumber(text[end+1:])
 	microseconds, rest, ok2 := cutNumber(rest)
 	uptime, ok3 := parseNumber(rest)
-	return text[:end], footer{seconds*1e6 + microseconds, time.Duration(uptime) * time.Second}, ok1 && ok2 && ok3
+	f = footer{time: seconds*1e6 + microseconds, uptime: time.Duration(uptime) * time.Second}
+	return text[:end], f, ok1 && ok2 && ok3
 }
 
 // addTo copies the master's time and uptime into reply if r asked for them.

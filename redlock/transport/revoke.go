@@ -20,5 +20,13 @@ func Unsuffixed(value string) string {
 // Finding the value with [KeptSuffix] on a master proves that, since only the holder's own release
 // appends the suffix.
 func RevokeRequest(kind Kind, name, value string, finished bool) Request {
-	return Request{Op: OpRevoke, Kind: kind, Name: name, Value: value, Lapsed: finished, Wake: true, Announce: true}
+	return Request{
+		Op:       OpRevoke,
+		Kind:     kind,
+		Name:     name,
+		Value:    value,
+		Lapsed:   finished,
+		Wake:     true,
+		Announce: true,
+	}
 }

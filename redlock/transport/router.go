@@ -39,7 +39,8 @@ type queueKey struct {
 
 // add puts call in the appropriate queue.
 func (r *router) add(call Call, now time.Duration) {
-	key, q := queueKey{slow: call.Slow, look: call.Op == OpLook}, r.mainQueue
+	key := queueKey{slow: call.Slow, look: call.Op == OpLook}
+	q := r.mainQueue
 	if r.shards != nil {
 		key.shard = r.shards.route(&call)
 	}

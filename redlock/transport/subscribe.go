@@ -163,7 +163,8 @@ func (r *Redis) noteServer(server Server) {
 		r.NoteRunID(server.Value())
 	}
 	r.mu.Lock()
-	first, isNew := r.seen == nil, !slices.Contains(r.seen, server)
+	first := r.seen == nil
+	isNew := !slices.Contains(r.seen, server)
 	if isNew {
 		if r.single != nil || len(r.seen) == maxSeen {
 			r.seen = nil

@@ -90,7 +90,9 @@ func probeIdle(client *redis.Client, timeout time.Duration, pipelines bool) {
 		probes.Wait()
 		cancel()
 	}()
-	for end := time.Now().Add(maxProbeStart); plain+pipelined > 0 && time.Now().Before(end); plain, pipelined = idle() {
+	end := time.Now().Add(maxProbeStart)
+	for plain+pipelined > 0 && time.Now().Before(end) {
 		time.Sleep(time.Millisecond)
+		plain, pipelined = idle()
 	}
 }

@@ -56,7 +56,8 @@ func (t *masterTime) learn(master int, shown int64, sent, received time.Duration
 		return
 	}
 	t.offsets[master] = least
-	known := slices.DeleteFunc(append(make([]int64, 0, 8), t.offsets...), func(offset int64) bool { return offset == 0 })
+	known := append(make([]int64, 0, 8), t.offsets...)
+	known = slices.DeleteFunc(known, func(offset int64) bool { return offset == 0 })
 	slices.Sort(known)
 	if len(known) > 0 {
 		t.median.Store(known[(len(known)-1)/2])
