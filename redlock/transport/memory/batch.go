@@ -61,7 +61,8 @@ func (r *request) uptime() time.Duration {
 // Value field.
 func (s *Store) decode(from *transport.Request, now time.Time) request {
 	r := request{Request: from, keys: s, now: now.UnixMicro(), nowMs: now.UnixMilli()}
-	r.key, r.value, r.ticket, r.wake = from.Name, from.Value, from.Ticket, from.Wake || from.Keep > 0
+	r.key, r.value, r.ticket = from.Name, from.Value, from.Ticket
+	r.wake = from.Wake || from.Keep > 0
 	if r.waits() {
 		r.value, r.ticket = "", from.Value
 	} else if r.Op != transport.OpRelease {

@@ -120,7 +120,8 @@ func (r *request) look(key string) reply {
 // counter.
 func (r *request) lastSlot(slots int) reply {
 	for slot := slots - 1; slot > 0; slot-- {
-		if key := transport.SlotKey(r.Name, slot); r.read(key) != nil || r.read(transport.CounterKey(key)) != nil {
+		key := transport.SlotKey(r.Name, slot)
+		if r.read(key) != nil || r.read(transport.CounterKey(key)) != nil {
 			return reply{Token: transport.Token(slot), Time: r.now}
 		}
 	}

@@ -98,7 +98,8 @@ func (r readers) readList() (list readerList) {
 	}
 	list.Entries = r.unexpired(list.Entries)
 	list.marked = slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return e.Marked })
-	if own := slices.IndexFunc(list.Entries, func(e transport.Reader) bool { return e.Value == r.value }); own >= 0 {
+	isOwn := func(e transport.Reader) bool { return e.Value == r.value }
+	if own := slices.IndexFunc(list.Entries, isOwn); own >= 0 {
 		list.ownExpiry = list.Entries[own].End
 		list.Entries = slices.Delete(list.Entries, own, own+1)
 	}
@@ -113,7 +114,8 @@ func (r readers) writeList(list readerList, done reply) reply {
 		for before < len(list.Entries) && list.Entries[before].End.After(list.ownExpiry) {
 			before++
 		}
-		list.Entries = slices.Insert(list.Entries, before, transport.Reader{Value: r.value, End: list.ownExpiry, Marked: list.marked})
+		own := transport.Reader{Value: r.value, End: list.ownExpiry, Marked: list.marked}
+		list.Entries = slices.Insert(list.Entries, before, own)
 	}
 	return r.set(entry{key: r.key, text: list.String(), expires: max(list.Entries[0].End.UnixMilli(), r.nowMs+1)}, done)
 }
@@ -142,7 +144,9 @@ func (r readers) asRevoked() readers {
 
 // isRevoked reports whether the client's entry has been revoked.
 func (r readers) isRevoked(list readerList) bool {
-	return !list.hasOwn() && slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return e.Value == revoked(r.value) })
+	return !list.hasOwn() && slices.ContainsFunc(list.Entries, func(e transport.Reader) bool {
+		return e.Value == revoked(r.value)
+	})
 }
 
 // raisedCounter returns the counter to store when a reader enters with a previously granted token.
@@ -353,7 +357,12 @@ func (r readers) releaseLast(list readerList) reply {
 	writer := r.writerBefore("")
 	r.keys.remove(r.key)
 	done := r.passOn()
-	r.set(entry{key: r.lastTokenKey(), kind: numberKind, number: list.Token, expires: r.nowMs + lastTokenTTL.Milliseconds()}, done)
+	r.set(entry{
+		key:     r.lastTokenKey(),
+		kind:    numberKind,
+		number:  list.Token,
+		expires: r.nowMs + lastTokenTTL.Milliseconds(),
+	}, done)
 	if r.wake && !list.Gate.Before(r.time()) && writer != r.ticket && transport.ReservationOf(writer) > 0 {
 		r.reserve(writer, pollingReservation)
 	}

@@ -60,7 +60,8 @@ func (r slots) rank(slot int16) rank {
 // survey returns the best available slot, or noSlot. The search starts at the client's preferred
 // slot, and ties go to the first slot found. It also returns the holder of each unavailable slot.
 func (r slots) survey() (best int16, holders []string) {
-	best, holders, bestRank := noSlot, make([]string, r.Slots), taken
+	best, bestRank := noSlot, taken
+	holders = make([]string, r.Slots)
 	for step := range r.Slots {
 		slot := (r.Slot + step) % r.Slots
 		if slotRank := r.rank(slot); slotRank < bestRank {

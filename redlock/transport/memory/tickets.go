@@ -35,7 +35,11 @@ type waiter struct {
 // parseTicket parses a ticket created by [transport.ReservingTicket] or [transport.ReadingTicket].
 func parseTicket(ticket string) waiter {
 	_, channel, _ := strings.Cut(ticket, "-")
-	w := waiter{reads: transport.Reads(ticket), reservation: transport.ReservationOf(ticket), channel: channel}
+	w := waiter{
+		reads:       transport.Reads(ticket),
+		reservation: transport.ReservationOf(ticket),
+		channel:     channel,
+	}
 	if w.reservation > transport.OverdueTime {
 		w.reservation, w.overdueTime = w.reservation-transport.OverdueTime, transport.OverdueTime
 	}

@@ -30,7 +30,8 @@ func (s *Store) Journal(now func() time.Duration) { s.undo.now = now }
 // Clone returns a copy of the store, including its recorded changes.
 func (s *Store) Clone() Store {
 	c := *s
-	c.keys, c.undo.changes = slices.Clone(s.keys), slices.Clone(s.undo.changes)
+	c.keys = slices.Clone(s.keys)
+	c.undo.changes = slices.Clone(s.undo.changes)
 	return c
 }
 

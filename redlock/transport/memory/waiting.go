@@ -45,7 +45,8 @@ func (r *request) untilOverdue() (forFirst, forOthers time.Duration, mayBeOverdu
 	if w.overdueTime == 0 {
 		return 0, 0, false
 	}
-	asked, allowed := time.Duration(r.remaining(r.key))*time.Millisecond-w.overdueTime, maxPollDelay
+	asked := time.Duration(r.remaining(r.key))*time.Millisecond - w.overdueTime
+	allowed := maxPollDelay
 	if r.Op == transport.OpWait && r.TTL > 0 {
 		allowed = asked + r.TTL.Truncate(time.Millisecond) - w.reservation
 	}
@@ -106,7 +107,8 @@ func (r *request) futureTicket() (refusal reply, found bool) {
 	if list := r.tickets(); len(list) > 0 {
 		last = max(last, list[len(list)-1])
 	}
-	return reply{Status: transport.Held, Holder: transport.ReservedPrefix + last}, transport.Since(last) > r.Token
+	refusal = reply{Status: transport.Held, Holder: transport.ReservedPrefix + last}
+	return refusal, transport.Since(last) > r.Token
 }
 
 // wait adds the client's ticket to the wait list. It replies Done if the client can take the lock
