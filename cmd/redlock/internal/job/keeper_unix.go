@@ -112,7 +112,8 @@ func keep(socket *os.File, path string, args []string) {
 
 // relaySignals forwards signals to the owner, because a command may signal its parent.
 func relaySignals() {
-	owner, received := os.Getppid(), make(chan os.Signal, 16)
+	owner := os.Getppid()
+	received := make(chan os.Signal, 16)
 	for _, s := range append(UserSignals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT) {
 		if !signal.Ignored(s) {
 			signal.Notify(received, s)
@@ -137,7 +138,8 @@ func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 		search = time.Tick(searchInterval)
 	}
 	for k.reap() {
-		due, poll := deadline.Done(), (<-chan time.Time)(nil)
+		due := deadline.Done()
+		var poll <-chan time.Time
 		if k.result.Killed {
 			due = nil
 			k.signal(syscall.SIGKILL) // on every pass, in case a process forked in the meantime
@@ -217,7 +219,8 @@ func (k *keeper) signal(s syscall.Signal) {
 		syscall.Kill(k.pid, s)
 		return
 	}
-	targets, inGroup := []int{}, !k.exited || !k.daemons
+	targets := []int{}
+	inGroup := !k.exited || !k.daemons
 	denied := k.survivesKill()
 	processes := descendants()
 	for _, p := range processes {
@@ -274,7 +277,9 @@ func (k *keeper) lookForUnkillable() {
 	if !k.foreign || k.unkillable {
 		return
 	}
-	reachable := func(p process) bool { return (k.daemons || p.group == k.pid) && syscall.Kill(p.pid, 0) == nil }
+	reachable := func(p process) bool {
+		return (k.daemons || p.group == k.pid) && syscall.Kill(p.pid, 0) == nil
+	}
 	if syscall.Kill(-k.pid, 0) == nil || slices.ContainsFunc(descendants(), reachable) {
 		k.reachedAt = time.Now()
 	}

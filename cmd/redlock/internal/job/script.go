@@ -22,8 +22,12 @@ func StartCommand(cmd *exec.Cmd) (*exec.Cmd, error) {
 		return cmd, err
 	}
 	script := &exec.Cmd{
-		Path: shell, Args: shellArgs(cmd.Path, cmd.Args), Env: cmd.Env,
-		Stdin: cmd.Stdin, Stdout: cmd.Stdout, Stderr: cmd.Stderr,
+		Path:   shell,
+		Args:   shellArgs(cmd.Path, cmd.Args),
+		Env:    cmd.Env,
+		Stdin:  cmd.Stdin,
+		Stdout: cmd.Stdout,
+		Stderr: cmd.Stderr,
 	}
 	return script, script.Start()
 }

@@ -69,7 +69,9 @@ func (t *terminal) stopped(group int, by syscall.Signal) {
 // findStopped finds and handles stopped processes in group that are not the keeper's children. The
 // keeper cannot tell which signal stopped them.
 func (t *terminal) findStopped(group int) {
-	if (t.lent || t.ownerInForeground(t.fd)) && slices.ContainsFunc(descendants(), func(p process) bool { return p.stopped && p.group == group }) {
+	inForeground := t.lent || t.ownerInForeground(t.fd)
+	stoppedInGroup := func(p process) bool { return p.stopped && p.group == group }
+	if inForeground && slices.ContainsFunc(descendants(), stoppedInGroup) {
 		t.wanted = !t.lent
 		t.stopped(group, 0)
 	}

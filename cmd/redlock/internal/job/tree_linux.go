@@ -39,14 +39,18 @@ func descendants() (found []process) {
 			}
 		}
 	}
-	for next := children[self.number("Pid", 0)]; len(next) > 0; next = append(next[1:], children[next[0].number("Pid", 0)]...) {
-		pid := next[0].number("Pid", 0)
+	queue := children[self.number("Pid", 0)]
+	for len(queue) > 0 {
+		s := queue[0]
+		pid := s.number("Pid", 0)
 		if level > 0 {
-			pid = next[0].number("NSpid", level)
+			pid = s.number("NSpid", level)
 		}
 		if group, err := unix.Getpgid(pid); pid > 0 && err == nil {
-			found = append(found, process{pid, group, strings.Contains(string(next[0]), "\nState:\tT")})
+			stopped := strings.Contains(string(s), "\nState:\tT")
+			found = append(found, process{pid, group, stopped})
 		}
+		queue = append(queue[1:], children[s.number("Pid", 0)]...)
 	}
 	return found
 }
