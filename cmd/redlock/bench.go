@@ -103,7 +103,8 @@ func (b *bench) run(cmd *cobra.Command) error {
 			return err
 		}
 		defer c.close()
-		if clients[i], err = b.masters.newClient(c, append(leaseOptions(b.ttl), redlock.WithFenceRetention(2*b.ttl))...); err != nil {
+		opts := append(leaseOptions(b.ttl), redlock.WithFenceRetention(2*b.ttl))
+		if clients[i], err = b.masters.newClient(c, opts...); err != nil {
 			return err
 		}
 		defer clients[i].Close()
@@ -129,11 +130,13 @@ func (b *bench) run(cmd *cobra.Command) error {
 		{"a lock for each client", b.ownLock},
 		{"one lock for all", func(int) string { return b.sharedLock() }},
 	} {
-		done := explainIfSlow(cmd.ErrOrStderr(), fmt.Sprintf("measuring %s (--duration %v)", phase.title, b.duration))
+		activity := fmt.Sprintf("measuring %s (--duration %v)", phase.title, b.duration)
+		done := explainIfSlow(cmd.ErrOrStderr(), activity)
 		// Warm up: open the connections and load the script.
 		b.measure(ctx, clients, phase.name, speed.AtLeast(1, 0))
 		var begun atomic.Int64
-		t := b.measure(ctx, clients, phase.name, func(speed.Times) bool { return begun.Add(1) <= int64(b.pairs) })
+		more := func(speed.Times) bool { return begun.Add(1) <= int64(b.pairs) }
+		t := b.measure(ctx, clients, phase.name, more)
 		done()
 		t.print(cmd.OutOrStdout(), fmt.Sprintf("%s (%d clients)", phase.title, b.clients))
 		failed += t.failed
@@ -170,7 +173,8 @@ func (b *bench) measure(ctx context.Context, clients []*redlock.Client, name fun
 	defer cancel()
 	var mu sync.Mutex
 	callers := make(speed.Callers, len(clients))
-	t.total = callers.Run(func(own speed.Times) bool { return ctx.Err() == nil && more(own) }, func(i int, held func()) error {
+	keepGoing := func(own speed.Times) bool { return ctx.Err() == nil && more(own) }
+	t.total = callers.Run(keepGoing, func(i int, held func()) error {
 		l, err := clients[i].Acquire(ctx, name(i))
 		phaseOver := err != nil && ctx.Err() != nil // the phase is over; not a failure
 		if err == nil {
@@ -180,7 +184,8 @@ func (b *bench) measure(ctx context.Context, clients []*redlock.Client, name fun
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil && !phaseOver {
-			t.failed, t.err = t.failed+1, err
+			t.failed++
+			t.err = err
 		} else if errors.Is(err, redlock.ErrNoQuorum) {
 			t.err = err // shown if no pair succeeded
 		}
@@ -193,7 +198,8 @@ func (b *bench) measure(ctx context.Context, clients []*redlock.Client, name fun
 // print writes the throughput and latency percentiles to w.
 func (t *times) print(w io.Writer, title string) {
 	pairs := len(t.Acquire)
-	fmt.Fprintf(w, "%s: %d pairs in %v, %.0f per second", title, pairs, t.total.Round(time.Millisecond), float64(pairs)/t.total.Seconds())
+	fmt.Fprintf(w, "%s: %d pairs in %v, %.0f per second",
+		title, pairs, t.total.Round(time.Millisecond), float64(pairs)/t.total.Seconds())
 	if t.failed > 0 {
 		fmt.Fprintf(w, ", %d failed: %s", t.failed, describe(t.err))
 	}
@@ -229,5 +235,7 @@ func (b *bench) deleteKeys(c connections) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout(c...))
 	defer cancel()
-	await.Each(c, func(master redis.UniversalClient) error { return master.Del(ctx, keys...).Err() })
+	await.Each(c, func(master redis.UniversalClient) error {
+		return master.Del(ctx, keys...).Err()
+	})
 }

@@ -37,7 +37,9 @@ func findBlockage(status redlock.Status, number int, cannotGrant ...string) *blo
 			b.taken = append(b.taken, m.Master)
 		}
 	}
-	if slot.State == redlock.StateHeld || slot.State == redlock.StateReserved || b.free >= b.quorum || b.free+len(b.taken) < b.quorum {
+	inUse := slot.State == redlock.StateHeld || slot.State == redlock.StateReserved
+	working := b.free + len(b.taken)
+	if inUse || b.free >= b.quorum || working < b.quorum {
 		return nil
 	}
 	return b
@@ -51,7 +53,8 @@ func (b *blockage) subject() string {
 }
 
 func (b *blockage) cause() string {
-	text := fmt.Sprintf("%s needs %d free masters, and has %d: its key is on %s", b.subject(), b.quorum, b.free, strings.Join(b.taken, ", "))
+	text := fmt.Sprintf("%s needs %d free masters, and has %d: its key is on %s",
+		b.subject(), b.quorum, b.free, strings.Join(b.taken, ", "))
 	if len(b.failing) > 0 {
 		text += ", and " + strings.Join(b.failing, ", ") + " cannot grant it"
 	}
@@ -59,7 +62,8 @@ func (b *blockage) cause() string {
 }
 
 func (b *blockage) onlyReaders() bool {
-	return len(b.holders) > 0 && !slices.ContainsFunc(b.holders, func(h redlock.Holder) bool { return h.Kind != redlock.HolderReader })
+	notReader := func(h redlock.Holder) bool { return h.Kind != redlock.HolderReader }
+	return len(b.holders) > 0 && !slices.ContainsFunc(b.holders, notReader)
 }
 
 // remedies returns the ways to clear the blockage, safest first.
@@ -68,26 +72,31 @@ func (b *blockage) remedies(masters *masterFlags) []string {
 	if len(b.failing) > 0 {
 		all[0] = "mend " + strings.Join(b.failing, ", ") + "; or " + all[0]
 	}
-	deletion := fmt.Sprintf("run this on %s:\n  %s", strings.Join(b.taken, ", "), masters.deleteLine(transport.SlotKey(b.name, b.slot)))
+	key := transport.SlotKey(b.name, b.slot)
+	deletion := fmt.Sprintf("run this on %s:\n  %s", strings.Join(b.taken, ", "), masters.deleteLine(key))
+	notExclusive := func(h redlock.Holder) bool { return h.Kind != redlock.HolderExclusive }
 	switch {
 	case len(b.holders) == 0:
 		return append(all, "if no job has the lock, "+deletion)
 	case b.onlyReaders():
 		return append(all, "if all readers have ended for certain, "+deletion)
-	case slices.ContainsFunc(b.holders, func(h redlock.Holder) bool { return h.Kind != redlock.HolderExclusive }):
+	case slices.ContainsFunc(b.holders, notExclusive):
 		return append(all, "stop all programs that use this key, and then "+deletion)
 	}
 	for _, h := range b.holders {
-		condition, flags := fmt.Sprintf("if the job of %v has ended for certain", h), []string{"--dead-at-my-risk"}
+		condition := fmt.Sprintf("if the job of %v has ended for certain", h)
+		flags := []string{"--dead-at-my-risk"}
 		if h.Finished {
-			condition, flags = fmt.Sprintf("if the job may run again now, despite %v", h), []string{"--finished"}
+			condition = fmt.Sprintf("if the job may run again now, despite %v", h)
+			flags = []string{"--finished"}
 		}
 		// The suggested command has no --token, so it would also revoke a later holder.
 		condition += ", and if no other job has taken the lock since"
 		if h.Owner != "" {
 			flags = append(flags, "--owner", h.Owner)
 		}
-		all = append(all, condition+":\n  "+masters.commandLine("revoke", b.name, append(flags, "--slot", fmt.Sprint(b.slot), "--all")...))
+		flags = append(flags, "--slot", fmt.Sprint(b.slot), "--all")
+		all = append(all, condition+":\n  "+masters.commandLine("revoke", b.name, flags...))
 	}
 	return slices.Compact(all)
 }
@@ -120,16 +129,18 @@ func (f *masterFlags) deleteLine(key string) string {
 // adviceOn returns operator advice for the slots starting at first. It covers only what the tables
 // of redlock status do not already show.
 func (f *masterFlags) adviceOn(status redlock.Status, first int) (all []string) {
+	held := func(m redlock.MasterStatus) bool { return m.State == redlock.StateHeld }
+	redirects := func(m redlock.MasterStatus) bool { return transport.Redirects(m.Err) }
 	for number := first; number < len(status.Slots); number++ {
 		slot := status.Slots[number]
-		some := func(matches func(redlock.MasterStatus) bool) bool { return slices.ContainsFunc(slot.Masters, matches) }
-		hasStrayKey := slot.State == redlock.StateFree && some(func(m redlock.MasterStatus) bool { return m.State == redlock.StateHeld })
+		hasStrayKey := slot.State == redlock.StateFree && slices.ContainsFunc(slot.Masters, held)
+		firstKnown := status.Slots[first].State != redlock.StateUnknown
 		switch b := findBlockage(status, number); {
 		case b != nil:
 			all = append(all, b.cause()+"\n  -> "+strings.Join(b.remedies(f), "\n  -> "))
-		case number == first && some(func(m redlock.MasterStatus) bool { return transport.Redirects(m.Err) }):
+		case number == first && slices.ContainsFunc(slot.Masters, redirects):
 			return append(all, "another shard of the cluster has this lock\n  -> give the address that follows MOVED as the master")
-		case number > first && (hasStrayKey || slot.State == redlock.StateUnknown && status.Slots[first].State != redlock.StateUnknown):
+		case number > first && (hasStrayKey || slot.State == redlock.StateUnknown && firstKnown):
 			all = append(all, fmt.Sprintf("slot %d is %s\n  -> this shows its masters:\n  %s",
 				number, slot.Summary, f.commandLine("status", transport.SlotKey(status.Name, number))))
 		}

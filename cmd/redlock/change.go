@@ -30,7 +30,8 @@ type changeFlags struct {
 
 func (f *changeFlags) addTo(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.urls, "to", nil, "print the steps to migrate from the current masters to these `URLS`; may be repeated")
+	flags.StringArrayVar(&f.urls, "to", nil,
+		"print the steps to migrate from the current masters to these `URLS`; may be repeated")
 	flags.StringVar(&f.file, "to-file", "", "like --to, but read the masters from `FILE`")
 	flags.IntVar(&f.quorum, "to-quorum", 0, "the quorum after the change (default a majority)")
 	flags.DurationVar(&f.minHold, "min-hold", 0, "the longest minimum hold in use, for planning the steps")
@@ -103,7 +104,11 @@ func (d *doctorFlags) examine(ctx context.Context, urls []string, need int) (l e
 	}
 	l.quorum = need
 	for i, text := range urls {
-		l.listed = append(l.listed, listedMaster{withoutPassword(text), l.connections[i].(*redis.Client), l.health.Masters[i]})
+		l.listed = append(l.listed, listedMaster{
+			url:    withoutPassword(text),
+			client: l.connections[i].(*redis.Client),
+			health: l.health.Masters[i],
+		})
 	}
 	return l, nil
 }
@@ -187,7 +192,8 @@ func (d *doctorFlags) newChangeReport(ctx context.Context, from, to examinedList
 		case i < 0:
 			all = append(all, m)
 		case m.client.Options().DB != to.listed[i].client.Options().DB:
-			c.addObstacle("%s changes its database, and no list can have one server twice: remove it in one change, and add it in another", m.health.Node)
+			c.addObstacle("%s changes its database, and no list can have one server twice: remove it in one change, and add it in another",
+				m.health.Node)
 		default:
 			m = to.listed[i]
 		}

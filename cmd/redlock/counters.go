@@ -48,7 +48,9 @@ func (c *changeReport) measure(ctx context.Context, all []listedMaster, known []
 		}
 	}
 	if len(offsets) > 0 {
-		t.Slowest, t.Fastest, t.Counter = slices.Min(offsets), slices.Max(offsets), largest.lead
+		t.Slowest = slices.Min(offsets)
+		t.Fastest = slices.Max(offsets)
+		t.Counter = largest.lead
 	}
 	wait := t.Wait()
 	if lease := largest.lease; lease.life > wait {
@@ -65,7 +67,8 @@ func (c *changeReport) measure(ctx context.Context, all []listedMaster, known []
 		c.addNote("the key of the lock %q never expires, so no wait covers it; see redlock status", largest.nonExpiring)
 	}
 	if ahead := t.Counter - t.Fastest; ahead > transport.Tolerance {
-		c.addNote("the counter %q is %v ahead of all clocks, and the waits cover that", largest.key, ahead.Round(time.Second))
+		c.addNote("the counter %q is %v ahead of all clocks, and the waits cover that",
+			largest.key, ahead.Round(time.Second))
 	}
 	if len(silent) > 0 {
 		c.addNote("the waits do not cover the clocks and the locks of %s, which did not answer; if these will be used, run doctor again when they do",

@@ -67,7 +67,8 @@ func findTwin(ctx context.Context, c connections, health redlock.Health, counter
 		}
 		ctx, cancel := context.WithTimeout(ctx, 2*answerTimeout(master))
 		ours := master.(*redis.Client)
-		for _, match := range databaseInUse.FindAllStringSubmatch(ours.Info(ctx, "keyspace").Val(), -1) {
+		info := ours.Info(ctx, "keyspace").Val()
+		for _, match := range databaseInUse.FindAllStringSubmatch(info, -1) {
 			db, _ := strconv.Atoi(match[1])
 			if db == ours.Options().DB {
 				continue
@@ -75,7 +76,13 @@ func findTwin(ctx context.Context, c connections, health redlock.Health, counter
 			uses, err := usesIn(ctx, ours, db, counters)
 			unsearched = unsearched || err != nil
 			for _, u := range uses {
-				t := &twin{u.Lock, health.Masters[i].Node, ours.Options().DB, db, max(u.Age, time.Second)}
+				t := &twin{
+					lock:   u.Lock,
+					master: health.Masters[i].Node,
+					ours:   ours.Options().DB,
+					theirs: db,
+					idle:   max(u.Age, time.Second),
+				}
 				if u.Held {
 					t.idle = 0
 				}
@@ -93,9 +100,20 @@ func findTwin(ctx context.Context, c connections, health redlock.Health, counter
 func usesIn(ctx context.Context, ours *redis.Client, db int, counters []string) (uses []keyspace.Use, err error) {
 	o := ours.Options()
 	theirs := redis.NewClient(&redis.Options{
-		Network: o.Network, Addr: o.Addr, Dialer: o.Dialer, DB: db, DialTimeout: o.DialTimeout,
-		Username: o.Username, Password: o.Password, AuthEmptyPassword: o.AuthEmptyPassword, CredentialsProvider: o.CredentialsProvider,
-		MaxRetries: -1, DialerRetries: 1, ContextTimeoutEnabled: true, DisableIdentity: true, MaintNotificationsConfig: o.MaintNotificationsConfig,
+		Network:                  o.Network,
+		Addr:                     o.Addr,
+		Dialer:                   o.Dialer,
+		DB:                       db,
+		DialTimeout:              o.DialTimeout,
+		Username:                 o.Username,
+		Password:                 o.Password,
+		AuthEmptyPassword:        o.AuthEmptyPassword,
+		CredentialsProvider:      o.CredentialsProvider,
+		MaxRetries:               -1,
+		DialerRetries:            1,
+		ContextTimeoutEnabled:    true,
+		DisableIdentity:          true,
+		MaintNotificationsConfig: o.MaintNotificationsConfig,
 	})
 	defer theirs.Close()
 	if counters == nil {

@@ -53,7 +53,12 @@ func (d *doctorFlags) findBlockages(ctx context.Context, c connections, health r
 
 func (r *report) addBlockages(all []*blockage, masters *masterFlags) {
 	for _, b := range all {
-		r.Findings = append(r.Findings, finding{findingBlocked, redlock.Warning, b.cause(), strings.Join(b.remedies(masters), "\n  -> ")})
+		r.Findings = append(r.Findings, finding{
+			Code:     findingBlocked,
+			Severity: redlock.Warning,
+			Text:     b.cause(),
+			Advice:   strings.Join(b.remedies(masters), "\n  -> "),
+		})
 	}
 	if len(all) > 0 && r.status != exitCritical {
 		r.Verdict, r.status = "warnings", exitWarning

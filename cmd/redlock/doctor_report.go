@@ -74,15 +74,31 @@ func toleranceOf(n, need int) *tolerance {
 
 // newReport builds a report from the results of [redlock.Client.Check]. need is the quorum.
 func newReport(health redlock.Health, err error, need int) report {
-	r := report{Quorum: need, Survives: toleranceOf(len(health.Masters), need), Findings: groupFindings(health)}
+	r := report{
+		Quorum:   need,
+		Survives: toleranceOf(len(health.Masters), need),
+		Findings: groupFindings(health),
+	}
 	warns := slices.ContainsFunc(r.Findings, func(f finding) bool { return f.Severity == redlock.Warning })
-	unavailable, n := 0, len(health.Masters)
+	unavailable := 0
+	n := len(health.Masters)
 	for _, h := range health.Masters {
 		m := masterReport{
-			Master: h.Node, Reachable: h.Reachable, Version: h.Version, RunID: h.RunID, Role: h.Role,
-			MaxmemoryPolicy: h.MaxmemoryPolicy, AppendOnly: h.AppendOnly, AppendFsync: h.AppendFsync,
-			ClockOffsetMS: milliseconds(h.ClockOffset), RoundTripMS: milliseconds(h.RoundTrip), UptimeS: h.Uptime.Seconds(),
-			Findings: masterFindings(h, n == 1), Address: h.Address, Sentinels: h.Sentinels, health: h,
+			Master:          h.Node,
+			Reachable:       h.Reachable,
+			Version:         h.Version,
+			RunID:           h.RunID,
+			Role:            h.Role,
+			MaxmemoryPolicy: h.MaxmemoryPolicy,
+			AppendOnly:      h.AppendOnly,
+			AppendFsync:     h.AppendFsync,
+			ClockOffsetMS:   milliseconds(h.ClockOffset),
+			RoundTripMS:     milliseconds(h.RoundTrip),
+			UptimeS:         h.Uptime.Seconds(),
+			Findings:        masterFindings(h, n == 1),
+			Address:         h.Address,
+			Sentinels:       h.Sentinels,
+			health:          h,
 		}
 		switch m.worst() {
 		case redlock.Unavailable:
@@ -101,14 +117,17 @@ func newReport(health redlock.Health, err error, need int) report {
 	case errors.Is(err, redlock.ErrNoQuorum):
 		r.Verdict, r.status = "no quorum", exitCritical
 		r.Summary = fmt.Sprintf("no lock can be acquired: %s, and a lock needs %d", missing, need)
-		if slices.ContainsFunc(health.Masters, func(h redlock.MasterHealth) bool { return hasFinding(h, redlock.FindingBadKey) }) {
+		hasBadKey := func(h redlock.MasterHealth) bool { return hasFinding(h, redlock.FindingBadKey) }
+		if slices.ContainsFunc(health.Masters, hasBadKey) {
 			r.Summary = fmt.Sprintf("a lock of --key cannot be acquired: %s for it, and it needs %d", missing, need)
 		}
 	case err != nil:
-		r.Verdict, r.status, r.Survives = "unfit", exitCritical, nil
+		r.Verdict, r.status = "unfit", exitCritical
+		r.Survives = nil
 		r.Summary = "correct what is unfit before you use these masters"
 		if usable := r.usable(); usable >= need {
-			r.Summary = fmt.Sprintf("correct what is unfit; until then, only %d of %d masters vote, and a lock needs %d", usable, n, need)
+			r.Summary = fmt.Sprintf("correct what is unfit; until then, only %d of %d masters vote, and a lock needs %d",
+				usable, n, need)
 		}
 	case slices.ContainsFunc(health.Findings, isOtherList):
 		r.Verdict, r.status = "warnings", exitWarning
@@ -188,7 +207,8 @@ func (r *report) print(w io.Writer, asJSON bool) error {
 		}
 	}
 	if s := r.Survives; s != nil {
-		fmt.Fprintf(w, "\na quorum of %d of %d masters survives %d down, and %d faulty (lost data or a wrong clock)\n", r.Quorum, len(r.Masters), s.Down, s.Faulty)
+		fmt.Fprintf(w, "\na quorum of %d of %d masters survives %d down, and %d faulty (lost data or a wrong clock)\n",
+			r.Quorum, len(r.Masters), s.Down, s.Faulty)
 		if r.Quorum < len(r.Masters) {
 			// A second client can succeed only if a quorum of masters has lost the lock.
 			fmt.Fprintf(w, "that is the worst case, a lock held on only %d masters; held on all %d, it excludes other clients with %d faulty\n",
@@ -209,7 +229,9 @@ func (r *report) print(w io.Writer, asJSON bool) error {
 // row returns the master's table row, with "?" for unknown values.
 func (m *masterReport) row() []string {
 	h := m.health
-	clock, roundTrip, uptime, persistence, state := "", "", "", h.AppendFsync, cmp.Or(string(m.worst()), "fine")
+	var clock, roundTrip, uptime string
+	persistence := h.AppendFsync
+	state := cmp.Or(string(m.worst()), "fine")
 	if h.Reachable {
 		roundTrip = h.RoundTrip.Round(10 * time.Microsecond).String()
 	}

@@ -21,7 +21,8 @@ const (
 // checkMasters calls locks.Start, retrying within the --wait limit as long as a failover may be in
 // progress.
 func (r *runner) checkMasters(ctx context.Context, locks *redlock.Client) error {
-	began, limit := time.Now(), min(time.Duration(r.wait), maxFailover)
+	began := time.Now()
+	limit := min(time.Duration(r.wait), maxFailover)
 	err := locks.Start(ctx)
 	for replica := soleReplica(err); replica != nil && time.Since(began) < limit; replica = soleReplica(err) {
 		if r.failoverWait == 0 {

@@ -78,7 +78,8 @@ Exit status:
 			defer disconnect()
 			ctx, stop := signalContext()
 			defer stop()
-			done := explainIfSlow(cmd.ErrOrStderr(), fmt.Sprintf("searching all keys of the masters (--timeout %v)", l.timeout))
+			activity := fmt.Sprintf("searching all keys of the masters (--timeout %v)", l.timeout)
+			done := explainIfSlow(cmd.ErrOrStderr(), activity)
 			list := l.list(ctx, locks, c)
 			done()
 			if ctx.Err() != nil {
@@ -162,8 +163,12 @@ func (m masterLock) answered() bool { return m.State != redlock.StateUnknown }
 // isTakenLock reports whether a key found by the scan holds a lock value and is not free. A key
 // without an owner qualifies only if it also has an expiry and a counter.
 func (s *lockStatus) isTakenLock() bool {
-	foreign := len(s.Holders) > 0 && !slices.ContainsFunc(s.Holders, func(h holder) bool { return h.source.Revocable() })
-	return s.State != redlock.StateFree && !foreign && slices.ContainsFunc(s.Masters, func(m masterLock) bool {
+	revocable := func(h holder) bool { return h.source.Revocable() }
+	foreign := len(s.Holders) > 0 && !slices.ContainsFunc(s.Holders, revocable)
+	if s.State == redlock.StateFree || foreign {
+		return false
+	}
+	return slices.ContainsFunc(s.Masters, func(m masterLock) bool {
 		hasKey := m.State == redlock.StateHeld || m.State == redlock.StateReserved
 		mayBeHash := m.Holder == unknownHolder && (m.left == redlock.NoLimit || m.Counter == 0)
 		return hasKey && !mayBeHash
@@ -187,14 +192,18 @@ func (list *lockList) summarize(limit, quorum int) {
 			shards = append(shards, m.Master)
 		}
 		tooMany = tooMany || len(m.locks.Found) > limit
-		denied, shared, byCounters = denied || m.locks.Denied, shared || m.locks.SharedCounters, byCounters || m.locks.ByCounters
+		denied = denied || m.locks.Denied
+		shared = shared || m.locks.SharedCounters
+		byCounters = byCounters || m.locks.ByCounters
 	}
-	list.noQuorum, list.Complete = answered < quorum, searched >= quorum && len(list.Locks) <= limit
+	list.noQuorum = answered < quorum
+	list.Complete = searched >= quorum && len(list.Locks) <= limit
 	list.Locks = list.Locks[:min(limit, len(list.Locks))]
 	list.Summary = fmt.Sprintf("locks: %d", len(list.Locks))
 	switch {
 	case list.noQuorum:
-		list.Summary += fmt.Sprintf("; incomplete: %d of %d masters answered (quorum %d)", answered, len(list.Masters), quorum)
+		list.Summary += fmt.Sprintf("; incomplete: %d of %d masters answered (quorum %d)",
+			answered, len(list.Masters), quorum)
 	case list.Complete:
 	case tooMany:
 		list.Summary += fmt.Sprintf("; incomplete: the search has reached --limit %d; a longer prefix finds fewer locks", limit)
@@ -226,7 +235,8 @@ func (list *lockList) print(w io.Writer, asJSON bool) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "LOCK\tSTATE\tHOLDER\tEXPIRES IN\tWAITING")
 	for _, s := range list.Locks {
-		name, holder := asText(s.Lock), cmp.Or(s.Holder, "-")
+		name := asText(s.Lock)
+		holder := cmp.Or(s.Holder, "-")
 		if s.Slot > 0 {
 			name += fmt.Sprintf(" (slot %d)", s.Slot)
 		}

@@ -47,7 +47,9 @@ func grantsIn(env []string) (all []grant) {
 		g := grant{key: key, owner: owner}
 		g.token, _ = strconv.ParseInt(token, 10, 64)
 		g.slot, _ = strconv.Atoi(slot)
-		known := slices.ContainsFunc(all, func(other grant) bool { return owner == "" && other.key == key && other.token == g.token })
+		known := slices.ContainsFunc(all, func(other grant) bool {
+			return owner == "" && other.key == key && other.token == g.token
+		})
 		if g.token > 0 && !known {
 			all = append(all, g)
 		}
@@ -65,7 +67,8 @@ func grantsIn(env []string) (all []grant) {
 
 // grantsForJob returns the value of grantsVar for a job running under l.
 func (r *runner) grantsForJob(l *redlock.Lock) string {
-	all := append(grantsIn(r.masters.env), grant{r.key, r.ownerName(), l.Token(), l.Slot()})
+	all := grantsIn(r.masters.env)
+	all = append(all, grant{key: r.key, owner: r.ownerName(), token: l.Token(), slot: l.Slot()})
 	var entries []string
 	for _, g := range all[max(len(all)-maxGrants, 0):] {
 		entries = append(entries, g.String())
@@ -104,9 +107,11 @@ func (r *runner) checkNesting(ctx context.Context, locks *redlock.Client) (known
 		slot := status.Slots[g.slot]
 		for _, h := range slot.Holders {
 			if g.isHeldBy(h, slot, r.masters.strict) {
-				return true, exitError{exitNotGranted, fmt.Errorf("lock %q is held by the redlock that has started this process (%v), "+
+				err := fmt.Errorf("lock %q is held by the redlock that has started this process (%v), "+
 					"so this nested run would wait for itself; the command was not started\n"+
-					"  -> call the command directly, because it has the lock already; or give the inner lock another name", r.key, h)}
+					"  -> call the command directly, because it has the lock already; or give the inner lock another name",
+					r.key, h)
+				return true, exitError{exitNotGranted, err}
 			}
 		}
 		known = known && slot.State != redlock.StateUnknown
@@ -128,5 +133,8 @@ func (r *runner) watchNesting(parent context.Context, locks *redlock.Client) (_ 
 			}
 		}
 	}()
-	return ctx, func() { cancel(nil); <-stopped }
+	return ctx, func() {
+		cancel(nil)
+		<-stopped
+	}
 }

@@ -58,7 +58,9 @@ func (p *producer) start() error {
 		output.Close()
 		return startError(p.name, err)
 	}
-	p.output, p.ended, p.relayed = output, make(chan error, 1), make(chan struct{})
+	p.output = output
+	p.ended = make(chan error, 1)
+	p.relayed = make(chan struct{})
 	interrupted, interrupt := context.WithCancelCause(context.Background())
 	p.interrupted = interrupted
 	go p.relaySignals(interrupt)

@@ -48,7 +48,8 @@ func (f *masterFlags) renewedTLS(first *tls.Config) func() *tls.Config {
 	}
 	certificates := renewed(first, f.readTLS, f.ca, f.cert, f.key)
 	return func() *tls.Config {
-		now, config := certificates(), first.Clone()
+		now := certificates()
+		config := first.Clone()
 		config.RootCAs, config.Certificates = now.RootCAs, now.Certificates
 		return config
 	}

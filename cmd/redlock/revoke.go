@@ -72,7 +72,8 @@ Exit status: 0 if the holders are gone or none matches. Otherwise:
 	f.IntVar(&r.slot, "slot", 0, "only the holders of slot `N`")
 	f.BoolVar(&r.all, "all", false, "revoke all matching holders, even if there are several")
 	f.BoolVar(&r.finished, "finished", false, "only holders that have finished and left a minimum hold")
-	f.BoolVar(&r.dead, "dead-at-my-risk", false, "cancel the lease and minimum hold now; if the holder is alive, two jobs run concurrently")
+	f.BoolVar(&r.dead, "dead-at-my-risk", false,
+		"cancel the lease and minimum hold now; if the holder is alive, two jobs run concurrently")
 	f.Var(&r.wait, "wait", "how long to wait until the holders are gone; 0 to return immediately, or forever")
 	r.masters.addTo(r.cobra)
 	return r.cobra
@@ -92,7 +93,8 @@ func (r *revoker) run(key string) error {
 	case r.dead && r.finished:
 		return errors.New("--dead-at-my-risk cannot have --finished, which never ends a running job")
 	case slot > 0:
-		return fmt.Errorf("%q is the key of a slot; give the lock's name and the slot: --key %s --slot %d", key, shellLine(name), slot)
+		return fmt.Errorf("%q is the key of a slot; give the lock's name and the slot: --key %s --slot %d",
+			key, shellLine(name), slot)
 	}
 	locks, _, disconnect, err := r.masters.connectOperator(r.cobra)
 	if err != nil {
@@ -123,7 +125,8 @@ func (r *revoker) run(key string) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.Is(err, redlock.ErrNoQuorum):
-		return exitError{exitNoQuorum, plainError(err, "the holder may or may not lose the lock; run redlock revoke again when more masters answer")}
+		const remedy = "the holder may or may not lose the lock; run redlock revoke again when more masters answer"
+		return exitError{exitNoQuorum, plainError(err, remedy)}
 	case errors.Is(err, redlock.ErrHeld):
 		return exitError{exitNotGranted, plainError(err, r.adviceToWait(name, holders))}
 	case err != nil:
@@ -142,7 +145,8 @@ func (r *revoker) adviceToWait(name string, holders []redlock.Holder) string {
 	switch {
 	case slices.ContainsFunc(holders, func(h redlock.Holder) bool { return h.Kind == redlock.HolderReader }):
 		return caution + "no flag shortens the lease of a reader\n" +
-			"  -> if all readers of the lock have ended for certain, run this on each master:\n  " + r.masters.deleteLine(name)
+			"  -> if all readers of the lock have ended for certain, run this on each master:\n  " +
+			r.masters.deleteLine(name)
 	case r.dead || r.finished:
 		return caution + "redlock status shows what is left"
 	}
@@ -192,31 +196,46 @@ func plainError(err error, advice string) error { return fmt.Errorf("%v\n  -> %s
 
 // choose returns the holders selected by the flags.
 func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
-	matching := slices.DeleteFunc(slices.Clone(status.Holders), func(h redlock.Holder) bool { return !r.matches(h) })
-	holders := slices.DeleteFunc(slices.Clone(matching), func(h redlock.Holder) bool { return r.finished && !h.Finished })
-	unknown := slices.IndexFunc(status.Slots, func(s redlock.SlotStatus) bool { return s.State == redlock.StateUnknown })
+	matching := slices.DeleteFunc(slices.Clone(status.Holders), func(h redlock.Holder) bool {
+		return !r.matches(h)
+	})
+	holders := slices.DeleteFunc(slices.Clone(matching), func(h redlock.Holder) bool {
+		return r.finished && !h.Finished
+	})
+	unknown := slices.IndexFunc(status.Slots, func(s redlock.SlotStatus) bool {
+		return s.State == redlock.StateUnknown
+	})
 	foreign := slices.IndexFunc(matching, func(h redlock.Holder) bool { return !h.Revocable() })
 	unsure := slices.IndexFunc(status.Holders, r.mayMatch)
 	orphan := r.orphan(status)
 	switch {
 	case foreign >= 0:
-		return nil, exitError{exitForeign, fmt.Errorf("the key of lock %q has %v, whose program would not notice a revocation\n"+
-			"  -> stop that program, and only then delete the key; or give your lock another name", status.Name, matching[foreign])}
+		err := fmt.Errorf("the key of lock %q has %v, whose program would not notice a revocation\n"+
+			"  -> stop that program, and only then delete the key; or give your lock another name",
+			status.Name, matching[foreign])
+		return nil, exitError{exitForeign, err}
 	case len(holders) == 0 && len(matching) > 0:
-		return nil, exitError{exitNotGranted, fmt.Errorf("lock %q: %v has not finished, or has died; nothing was changed", status.Name, matching[0])}
+		err := fmt.Errorf("lock %q: %v has not finished, or has died; nothing was changed",
+			status.Name, matching[0])
+		return nil, exitError{exitNotGranted, err}
 	case len(holders) == 0 && unsure >= 0:
 		instead := "give --owner instead of --token"
 		if r.owner != "" {
 			instead = "leave out --token"
 		}
-		return nil, exitError{exitNoQuorum, fmt.Errorf("lock %q: the masters cannot tell whether %v has token %d; nothing was changed\n"+
-			"  -> if redlock status shows the holder that you mean, %s", status.Name, status.Holders[unsure], r.token, instead)}
+		err := fmt.Errorf("lock %q: the masters cannot tell whether %v has token %d; nothing was changed\n"+
+			"  -> if redlock status shows the holder that you mean, %s",
+			status.Name, status.Holders[unsure], r.token, instead)
+		return nil, exitError{exitNoQuorum, err}
 	case len(holders) == 0 && unknown >= 0:
-		return nil, exitError{exitNoQuorum, fmt.Errorf("lock %q is %s\n  -> redlock status names the cause", status.Name, status.Slots[unknown].Summary)}
+		err := fmt.Errorf("lock %q is %s\n  -> redlock status names the cause",
+			status.Name, status.Slots[unknown].Summary)
+		return nil, exitError{exitNoQuorum, err}
 	case len(holders) == 0 && orphan >= 0:
-		return nil, exitError{exitNotGranted, fmt.Errorf("lock %q has no holder to revoke, but is %s\n"+
+		err := fmt.Errorf("lock %q has no holder to revoke, but is %s\n"+
 			"  -> wait until the key expires; if it has no expiry, see %s",
-			status.Name, status.Slots[orphan].Summary, manual.URL("docs/operate/stuck.md#what-status-says"))}
+			status.Name, status.Slots[orphan].Summary, manual.URL("docs/operate/stuck.md#what-status-says"))
+		return nil, exitError{exitNotGranted, err}
 	case len(holders) > 1 && !r.all:
 		var lines []string
 		for _, h := range holders {
@@ -232,7 +251,8 @@ func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 // such as a reader list that never expires. It returns -1 if there is none.
 func (r *revoker) orphan(status redlock.Status) int {
 	for number, s := range status.Slots {
-		if len(s.Holders) == 0 && (s.State == redlock.StateHeld || s.Left == redlock.NoLimit) && r.matches(redlock.Holder{Slot: number}) {
+		occupied := s.State == redlock.StateHeld || s.Left == redlock.NoLimit
+		if len(s.Holders) == 0 && occupied && r.matches(redlock.Holder{Slot: number}) {
 			return number
 		}
 	}
@@ -251,7 +271,9 @@ func (r *revoker) mayMatch(h redlock.Holder) bool {
 // matches reports whether h matches --owner, --token and --slot.
 func (r *revoker) matches(h redlock.Holder) bool {
 	anySlot := !r.cobra.Flags().Changed("slot")
-	return (r.owner == "" || h.Owner == r.owner) && (r.token == 0 || h.Token == r.token) && (anySlot || h.Slot == r.slot)
+	return (r.owner == "" || h.Owner == r.owner) &&
+		(r.token == 0 || h.Token == r.token) &&
+		(anySlot || h.Slot == r.slot)
 }
 
 // declaredDead reports whether h is removed on the operator's word (--dead-at-my-risk), without
@@ -280,7 +302,9 @@ func (r *revoker) explainWait(holders []redlock.Holder) {
 		return
 	}
 	text := fmt.Sprintf("waiting (--wait %v) for the holder's release or the end of its lease, because its job may still run", &r.wait)
-	onlyFlagHelpsIfDead := func(h redlock.Holder) bool { return h.Kind != redlock.HolderReader && h.Left > time.Duration(r.wait) }
+	onlyFlagHelpsIfDead := func(h redlock.Holder) bool {
+		return h.Kind != redlock.HolderReader && h.Left > time.Duration(r.wait)
+	}
 	if slices.ContainsFunc(awaited, onlyFlagHelpsIfDead) {
 		text += "\n  -> a dead holder outlasts this wait; " + adviceIfDead
 	}

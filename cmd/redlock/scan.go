@@ -29,7 +29,10 @@ type masterScan struct {
 // scan scans one master for locks, stopping early if it finds more than l.limit or ctx is done.
 // After each page it sleeps for as long as the page took.
 func (l *lister) scan(ctx context.Context, client redis.UniversalClient) masterScan {
-	s := masterScan{Master: addressOf(client), locks: keyspace.Finder{Prefix: l.prefix, Strict: l.masters.strict}}
+	s := masterScan{
+		Master: addressOf(client),
+		locks:  keyspace.Finder{Prefix: l.prefix, Strict: l.masters.strict},
+	}
 	for pages := keyspace.Strings(client); !s.Complete && len(s.locks.Found) <= l.limit; {
 		start := time.Now()
 		if err := s.readPage(ctx, client, pages); err != nil {
@@ -40,7 +43,8 @@ func (l *lister) scan(ctx context.Context, client redis.UniversalClient) masterS
 			s.Error = describeAnswer(err, permissions, answerTimeout(client))
 			break
 		}
-		if s.Complete = pages.Done(); !s.Complete && clock.System().Sleep(ctx, time.Since(start)) != nil {
+		s.Complete = pages.Done()
+		if !s.Complete && clock.System().Sleep(ctx, time.Since(start)) != nil {
 			break
 		}
 	}
@@ -64,7 +68,11 @@ func isOneShard(ctx context.Context, client redis.UniversalClient) bool {
 			mode = hello[i+1]
 		}
 	}
-	return mode == "cluster" && !slices.Contains(strings.Fields(client.ClusterInfo(ctx).Val()), "cluster_size:1")
+	if mode != "cluster" {
+		return false
+	}
+	info := strings.Fields(client.ClusterInfo(ctx).Val())
+	return !slices.Contains(info, "cluster_size:1")
 }
 
 func (s *masterScan) readPage(ctx context.Context, client redis.UniversalClient, pages *keyspace.Scan) error {

@@ -17,7 +17,8 @@ import (
 // commandLine returns a redlock command line for the named lock on the same masters, ready to paste
 // into a POSIX shell in any working directory. It omits URLs that may contain a password.
 func (f *masterFlags) commandLine(command, name string, flags ...string) string {
-	words, note := slices.Concat([]string{"redlock", command}, flags), ""
+	words := slices.Concat([]string{"redlock", command}, flags)
+	note := ""
 	if f.strict {
 		words = append(words, "--strict")
 	}
@@ -29,7 +30,11 @@ func (f *masterFlags) commandLine(command, name string, flags ...string) string 
 		}
 	}
 	for _, file := range []struct{ flag, path string }{
-		{"--masters-file", f.file}, {"--password-file", f.passwordFile}, {"--tls-ca", f.ca}, {"--tls-cert", f.cert}, {"--tls-key", f.key},
+		{"--masters-file", f.file},
+		{"--password-file", f.passwordFile},
+		{"--tls-ca", f.ca},
+		{"--tls-cert", f.cert},
+		{"--tls-key", f.key},
 	} {
 		if file.path != "" {
 			absolute, _ := filepath.Abs(file.path)

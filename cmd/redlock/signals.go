@@ -42,7 +42,11 @@ func contextOf(received <-chan os.Signal) (ctx context.Context, stop func()) {
 			}
 		}
 	}()
-	return ctx, func() { close(stopping); <-stopped; cancel(nil) }
+	return ctx, func() {
+		close(stopping)
+		<-stopped
+		cancel(nil)
+	}
 }
 
 // signalContext returns a context that is canceled by the first termination signal, with a
@@ -50,5 +54,8 @@ func contextOf(received <-chan os.Signal) (ctx context.Context, stop func()) {
 func signalContext() (ctx context.Context, stop func()) {
 	received, unsubscribe := subscribe(terminationSignals...)
 	ctx, release := contextOf(received)
-	return ctx, func() { release(); unsubscribe() }
+	return ctx, func() {
+		release()
+		unsubscribe()
+	}
 }

@@ -51,7 +51,8 @@ Exit status (for a lock with slots, only slot 0 counts):
 		Example: `  redlock status nightly-report
   redlock status --json nightly-report | jq -r .state`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if lock.key == "" || keyspace.IsCounter(lock.key) || masters.strict && lock.key == transport.MarkerKey {
+			isMarker := masters.strict && lock.key == transport.MarkerKey
+			if lock.key == "" || keyspace.IsCounter(lock.key) || isMarker {
 				return fmt.Errorf("%q is not the name of a lock", lock.key)
 			}
 			locks, _, disconnect, err := masters.connectOperator(cmd)
@@ -114,15 +115,21 @@ func (f *masterFlags) connectOperator(cmd *cobra.Command) (_ *redlock.Client, _ 
 		c.close()
 		return nil, nil, nil, err
 	}
-	return locks, c, func() { locks.Close(); c.close() }, nil
+	disconnect = func() {
+		locks.Close()
+		c.close()
+	}
+	return locks, c, disconnect, nil
 }
 
 // newOperator returns a client with a generous master timeout. The client never acquires locks, so
 // it has no rejoin delay.
 func (f *masterFlags) newOperator(c connections) (*redlock.Client, error) {
-	timeout, flags := answerTimeout(c...), *f
+	timeout := answerTimeout(c...)
+	flags := *f
 	flags.rejoinDelay = 0
-	return flags.newClient(c, redlock.WithMasterTimeout(timeout), redlock.WithTTL(max(redlock.DefaultTTL, 2*timeout)))
+	ttl := max(redlock.DefaultTTL, 2*timeout)
+	return flags.newClient(c, redlock.WithMasterTimeout(timeout), redlock.WithTTL(ttl))
 }
 
 // readStatus returns the status of the named lock's slots up to and including slot, or of all slots
@@ -184,7 +191,8 @@ func (s *lockStatus) printSlots(table io.Writer) {
 		if len(slot.Holders) > 0 {
 			since = slot.Holders[0].formatSince()
 		}
-		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\t%s\n", slot.Slot, slot.State, cmp.Or(slot.Holder, "-"), left, formatToken(slot.Token), since)
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\t%s\n",
+			slot.Slot, slot.State, cmp.Or(slot.Holder, "-"), left, formatToken(slot.Token), since)
 	}
 }
 
@@ -199,7 +207,8 @@ func (s *lockStatus) printHolders(table io.Writer) {
 		return
 	}
 	for _, h := range s.Holders {
-		fmt.Fprintf(table, "%v\t%s\t%s\t%s\n", h.source, formatLeft(h.source.Left), formatToken(h.Token), h.formatSince())
+		fmt.Fprintf(table, "%v\t%s\t%s\t%s\n",
+			h.source, formatLeft(h.source.Left), formatToken(h.Token), h.formatSince())
 	}
 }
 

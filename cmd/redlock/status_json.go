@@ -64,12 +64,28 @@ const unknownHolder = "unknown"
 func newSlotStatus(status redlock.Status, number int) lockStatus {
 	slot := status.Slots[number]
 	s := lockStatus{
-		Key: transport.SlotKey(status.Name, number), Lock: status.Name, Slot: number, Waiters: status.Waiters, Quorum: status.Quorum,
-		State: slot.State, Holder: slot.Holder, Token: slot.Token, GateClosed: slot.GateClosed, Summary: slot.Summary,
-		LeftMS: leftMS(slot.Left), left: slot.Left,
+		Key:        transport.SlotKey(status.Name, number),
+		Lock:       status.Name,
+		Slot:       number,
+		Waiters:    status.Waiters,
+		Quorum:     status.Quorum,
+		State:      slot.State,
+		Holder:     slot.Holder,
+		Token:      slot.Token,
+		GateClosed: slot.GateClosed,
+		Summary:    slot.Summary,
+		LeftMS:     leftMS(slot.Left),
+		left:       slot.Left,
 	}
 	for _, m := range slot.Masters {
-		one := masterLock{Master: m.Master, State: m.State, Holder: m.Holder, Counter: m.Counter, LeftMS: leftMS(m.Left), left: m.Left}
+		one := masterLock{
+			Master:  m.Master,
+			State:   m.State,
+			Holder:  m.Holder,
+			Counter: m.Counter,
+			LeftMS:  leftMS(m.Left),
+			left:    m.Left,
+		}
 		if m.Err != nil {
 			one.Error = m.Err.Error()
 		}
@@ -77,8 +93,16 @@ func newSlotStatus(status redlock.Status, number int) lockStatus {
 	}
 	for _, h := range slot.Holders {
 		one := holder{
-			Holder: cmp.Or(h.Owner, unknownHolder), Kind: h.Kind, LeftMS: leftMS(h.Left), Token: h.Token, Since: h.Since.Truncate(time.Second),
-			Masters: h.Masters, Finished: h.Finished, Revoked: h.Revoked, source: h, age: status.Time.Sub(h.Since),
+			Holder:   cmp.Or(h.Owner, unknownHolder),
+			Kind:     h.Kind,
+			LeftMS:   leftMS(h.Left),
+			Token:    h.Token,
+			Since:    h.Since.Truncate(time.Second),
+			Masters:  h.Masters,
+			Finished: h.Finished,
+			Revoked:  h.Revoked,
+			source:   h,
+			age:      status.Time.Sub(h.Since),
 		}
 		s.Holders = append(s.Holders, one)
 		if h.Kind == redlock.HolderReader && h.Masters >= status.Quorum {

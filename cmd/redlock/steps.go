@@ -44,7 +44,12 @@ func (c *changeReport) addNote(format string, args ...any) {
 func (c *changeReport) addSteps(before change.Setup, steps []change.Setup, times change.Times, all []listedMaster) {
 	c.times = times
 	for i, step := range steps {
-		c.Steps = append(c.Steps, stepReport{step.Masters, step.Quorum, min(before.Spare(), step.Spare()), times.Wait().Seconds()})
+		c.Steps = append(c.Steps, stepReport{
+			Masters: step.Masters,
+			Quorum:  step.Quorum,
+			Down:    min(before.Spare(), step.Spare()),
+			WaitS:   times.Wait().Seconds(),
+		})
 		var down []string
 		for _, m := range all {
 			if slices.Contains(step.Masters, m.url) && len(m.health.Errors) > 0 {
@@ -52,7 +57,8 @@ func (c *changeReport) addSteps(before change.Setup, steps []change.Setup, times
 			}
 		}
 		if len(down) > step.Spare() {
-			c.addObstacle("step %d needs %d of %d masters, and these do not vote: %s", i+1, step.Quorum, len(step.Masters), strings.Join(down, ", "))
+			c.addObstacle("step %d needs %d of %d masters, and these do not vote: %s",
+				i+1, step.Quorum, len(step.Masters), strings.Join(down, ", "))
 		} else if len(down) > 0 {
 			c.addNote("in step %d, these masters are down already: %s", i+1, strings.Join(down, ", "))
 		}
@@ -70,9 +76,13 @@ func (c *changeReport) addSteps(before change.Setup, steps []change.Setup, times
 func (c *changeReport) noteUnidentified(all []listedMaster, before, after change.Setup) {
 	added, removed, unknown := false, false, false
 	for _, m := range all {
-		isOld, isNew := slices.Contains(before.Masters, m.url), slices.Contains(after.Masters, m.url)
-		added, removed = added || !isOld, removed || !isNew
-		unknown = unknown || isOld != isNew && m.health.Reachable && !m.identified()
+		isOld := slices.Contains(before.Masters, m.url)
+		isNew := slices.Contains(after.Masters, m.url)
+		added = added || !isOld
+		removed = removed || !isNew
+		if isOld != isNew && m.health.Reachable && !m.identified() {
+			unknown = true
+		}
 	}
 	if added && removed && unknown {
 		c.addNote("not all masters show their run_id: check yourself that no new address leads to a server of the present list")
@@ -83,9 +93,11 @@ func (c *changeReport) noteUnidentified(all []listedMaster, before, after change
 func (r *report) concludeChange() {
 	switch c := r.Change; {
 	case len(c.Obstacles) > 0 || r.status == exitCritical:
-		r.Verdict, r.status, r.Summary = "do not begin", exitCritical, "do not begin the change before you have corrected this"
+		r.Verdict, r.status = "do not begin", exitCritical
+		r.Summary = "do not begin the change before you have corrected this"
 	case len(c.Notes) > 0 || r.status == exitWarning:
-		r.Verdict, r.status, r.Summary = "warnings", exitWarning, "the change can begin, but read the warnings first"
+		r.Verdict, r.status = "warnings", exitWarning
+		r.Summary = "the change can begin, but read the warnings first"
 	default:
 		r.Summary = "the change can begin"
 	}
@@ -103,7 +115,8 @@ func (c *changeReport) print(w io.Writer) {
 	}
 	for i, step := range c.Steps {
 		urls := shellWord(strings.Join(step.Masters, ","))
-		fmt.Fprintf(w, "\nStep %d of %d: a quorum of %d of %d masters\n", i+1, len(c.Steps), step.Quorum, len(step.Masters))
+		fmt.Fprintf(w, "\nStep %d of %d: a quorum of %d of %d masters\n",
+			i+1, len(c.Steps), step.Quorum, len(step.Masters))
 		list := urls
 		if step.Quorum != quorum.Majority(len(step.Masters)) {
 			list = shellWord(fmt.Sprintf("%s%d,%s", quorumEntry, step.Quorum, strings.Join(step.Masters, ",")))

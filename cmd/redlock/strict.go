@@ -17,7 +17,8 @@ import (
 // print a warning on every run, which cron would email.
 func (f *masterFlags) addStrict(cmd *cobra.Command) {
 	if !f.strict { // init is always strict
-		cmd.Flags().BoolVar(&f.strict, "strict", false, "a master without the marker of redlock init does not count (deprecated: lock with --rejoin-delay)")
+		cmd.Flags().BoolVar(&f.strict, "strict", false,
+			"a master without the marker of redlock init does not count (deprecated: lock with --rejoin-delay)")
 		cmd.Flags().MarkHidden("strict")
 	}
 }

@@ -85,7 +85,8 @@ func (r *runner) checkSkip(locks *redlock.Client, signals <-chan os.Signal) erro
 	if isStuckError {
 		reason = strings.Join(stuck.Reasons, "\n  ")
 	}
-	doubt := fmt.Errorf("lock %q is held and may be stuck; the command was not started\n  %s%s", r.key, reason, r.stuckAdvice())
+	doubt := fmt.Errorf("lock %q is held and may be stuck; the command was not started\n  %s%s",
+		r.key, reason, r.stuckAdvice())
 	if explicit {
 		return exitError{exitNotGranted, doubt}
 	}
@@ -105,6 +106,9 @@ func (r *runner) isInconclusive(ctx context.Context, locks *redlock.Client, err 
 	}
 	// Per-master errors are recorded in the status.
 	status, _ := locks.Status(ctx, r.key, redlock.WithSlots(r.kind.slots))
+	heldWithCounter := func(m redlock.MasterStatus) bool {
+		return m.State == redlock.StateHeld && m.Counter > 0
+	}
 	return !slices.ContainsFunc(status.Holders, func(h redlock.Holder) bool {
 		if h.Left > r.stuckBound() || h.Left == redlock.NoLimit {
 			return false
@@ -112,8 +116,6 @@ func (r *runner) isInconclusive(ctx context.Context, locks *redlock.Client, err 
 		if !h.Since.IsZero() {
 			return h.Finished || status.Time.Sub(h.Since) <= r.stuckBound()
 		}
-		return h.Finished || isStuckError && slices.ContainsFunc(status.Slots[h.Slot].Masters, func(m redlock.MasterStatus) bool {
-			return m.State == redlock.StateHeld && m.Counter > 0
-		})
+		return h.Finished || isStuckError && slices.ContainsFunc(status.Slots[h.Slot].Masters, heldWithCounter)
 	})
 }

@@ -48,7 +48,8 @@ func (a failedAttempts) withFailure(err error) *failedAttempts {
 	if !ok || q.Op != transport.OpAcquire.String() {
 		return &a
 	}
-	if a.contended = errors.Is(q, redlock.ErrHeld); a.contended && q.Won == 0 { // a quorum refused
+	a.contended = errors.Is(q, redlock.ErrHeld)
+	if a.contended && q.Won == 0 { // a quorum refused
 		return &a
 	}
 	effects := map[string]effect{}
@@ -75,7 +76,8 @@ func (r *runner) failures() failedAttempts { return *cmp.Or(r.failed.Load(), &fa
 // tells the operator how to remove the keys.
 func (r *runner) dropUnusedHold(locks *redlock.Client, signals <-chan os.Signal) {
 	token, failed := r.lastToken.Load(), r.failures()
-	life, limit := r.ttl, min(r.ttl, redlock.DefaultTTL)
+	life := r.ttl
+	limit := min(r.ttl, redlock.DefaultTTL)
 	if token != 0 {
 		life = max(life, r.minHold)
 	}
@@ -89,7 +91,8 @@ func (r *runner) dropUnusedHold(locks *redlock.Client, signals <-chan os.Signal)
 	for ctx.Err() == nil {
 		// Per-master errors are recorded in the status.
 		status, _ := locks.Status(ctx, r.key, redlock.WithSlots(r.kind.slots))
-		if len(status.Slots) > 0 && !slices.ContainsFunc(status.Slots, func(s redlock.SlotStatus) bool { return r.mayHaveLeftKeys(s, status.Quorum) }) {
+		mayHaveKeys := func(s redlock.SlotStatus) bool { return r.mayHaveLeftKeys(s, status.Quorum) }
+		if len(status.Slots) > 0 && !slices.ContainsFunc(status.Slots, mayHaveKeys) {
 			return
 		}
 		clock.Runtime().Sleep(ctx, unusedHoldPause)
@@ -107,22 +110,27 @@ func (r *runner) dropUnusedHold(locks *redlock.Client, signals <-chan os.Signal)
 func (r *runner) mayHaveLeftKeys(slot redlock.SlotStatus, quorum int) bool {
 	token, failed := r.lastToken.Load(), r.failures()
 	// A competing client may use the same --owner.
-	ownName := func(owner string) bool { return owner == r.ownerName() && !(failed.contended && r.owner != "") }
+	ownName := func(owner string) bool {
+		return owner == r.ownerName() && !(failed.contended && r.owner != "")
+	}
 	failing, unsure := 0, false
 	for _, m := range slot.Masters {
 		effect := failed.effects[m.Master]
 		reached := token != 0 || effect == maySetKey || effect == notAwaited && !hadNoEffect(m.Err)
 		if m.State == redlock.StateUnknown {
-			failing, unsure = failing+1, unsure || reached
+			failing++
+			unsure = unsure || reached
 		} else if token == 0 && reached && ownName(m.Holder) {
 			return true
 		}
 	}
-	if lackedQuorum := failed.effects != nil && !failed.contended; unsure && (lackedQuorum || failing > len(slot.Masters)-quorum) {
+	lackedQuorum := failed.effects != nil && !failed.contended
+	if unsure && (lackedQuorum || failing > len(slot.Masters)-quorum) {
 		return true
 	}
 	return slices.ContainsFunc(slot.Holders, func(h redlock.Holder) bool {
-		if tokenIdentifies := token != 0 && h.Token != 0 && !r.masters.strict && !r.kind.shared; tokenIdentifies {
+		tokenIdentifies := token != 0 && h.Token != 0 && !r.masters.strict && !r.kind.shared
+		if tokenIdentifies {
 			return h.Token == token
 		}
 		return ownName(h.Owner)
@@ -140,9 +148,11 @@ func (r *runner) cleanupAdvice(token redlock.Token) string {
 	const when = "when the masters answer again"
 	switch {
 	case r.kind.shared: // revocation cannot shorten a reader's lease
-		return fmt.Sprintf("%s, and if redlock status shows no other reader or holder, run this on each master:\n  %s", when, r.masters.deleteLine(r.key))
+		return fmt.Sprintf("%s, and if redlock status shows no other reader or holder, run this on each master:\n  %s",
+			when, r.masters.deleteLine(r.key))
 	case r.owner != "" && (token == 0 || r.masters.strict):
-		return fmt.Sprintf("%s, and if no other job runs as %s, this ends it:\n  %s", when, r.owner, r.revokeLine(token))
+		return fmt.Sprintf("%s, and if no other job runs as %s, this ends it:\n  %s",
+			when, r.owner, r.revokeLine(token))
 	}
 	return fmt.Sprintf("%s, this ends it:\n  %s", when, r.revokeLine(token))
 }
