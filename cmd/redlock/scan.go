@@ -88,8 +88,8 @@ func (s *masterScan) readPage(ctx context.Context, client redis.UniversalClient,
 
 func addressOf(client redis.UniversalClient) string { return client.(*redis.Client).Options().Addr }
 
-// describeAnswer returns the message for a master that returned an error or did not reply. rights
-// lists the ACL permissions that the request requires.
+// describeAnswer returns the message for a master that returned an error or did not reply.
+// permissions lists the ACL permissions that the request requires.
 func describeAnswer(err error, permissions string, timeout time.Duration) string {
 	text := transport.Redact(err.Error())
 	if transport.DeniesSelect(err) {
