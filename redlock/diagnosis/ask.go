@@ -69,8 +69,11 @@ func ask(ctx context.Context, server *transport.Redis, client redis.UniversalCli
 	r := &replies{
 		clock: clockReading{TimeCmd: pipe.Time(ctx), sent: time.Now()},
 		// Before Redis 7.0, INFO and CONFIG GET accept at most one argument.
-		info:        pipe.Info(ctx),
-		config:      []*redis.MapStringStringCmd{pipe.ConfigGet(ctx, "maxmemory-policy"), pipe.ConfigGet(ctx, "*append*")},
+		info: pipe.Info(ctx),
+		config: []*redis.MapStringStringCmd{
+			pipe.ConfigGet(ctx, "maxmemory-policy"),
+			pipe.ConfigGet(ctx, "*append*"),
+		},
 		permissions: tryCommands(ctx, pipe, s),
 		marker:      askMarker(ctx, pipe, s),
 	}

@@ -27,7 +27,9 @@ func findOtherShards(ctx context.Context, m *MasterHealth, client redis.Universa
 	case severalShards.MatchString(info):
 		m.addFinding(FindingClusterNode, clusterNodeText)
 	case transport.IsAnswer(err):
-		m.addFinding(FindingClusterMode, "is a node of a Redis Cluster; if that has several shards, this node refuses some locks (%w)", err)
+		m.addFinding(FindingClusterMode,
+			"is a node of a Redis Cluster; if that has several shards, this node refuses some locks (%w)",
+			err)
 	}
 }
 

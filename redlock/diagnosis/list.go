@@ -54,7 +54,9 @@ func (l *List) Stamp(random *[stampAt + stampSize]byte, quorum int) {
 	known := true
 	for i, server := range l.servers {
 		id := server.RunIDHash()
-		addresses, runIDs, known = addresses+l.addresses[i], runIDs+id, known && id != 0
+		addresses += l.addresses[i]
+		runIDs += id
+		known = known && id != 0
 	}
 	if !known {
 		runIDs = 0
@@ -69,10 +71,16 @@ func stampOf(value string) (s stamp, ok bool) {
 	if len(value) < 2*(stampAt+stampSize) {
 		return s, false
 	}
-	if _, err := hex.Decode(b[:], []byte(value[2*stampAt:2*(stampAt+stampSize)])); err != nil || string(b[:3]) != stampMagic {
+	encoded := value[2*stampAt : 2*(stampAt+stampSize)]
+	if _, err := hex.Decode(b[:], []byte(encoded)); err != nil || string(b[:3]) != stampMagic {
 		return s, false
 	}
-	return stamp{int(b[3] >> 4), int(b[3] & 15), binary.BigEndian.Uint16(b[4:]), binary.BigEndian.Uint16(b[6:])}, true
+	return stamp{
+		masters:   int(b[3] >> 4),
+		quorum:    int(b[3] & 15),
+		addresses: binary.BigEndian.Uint16(b[4:]),
+		runIDs:    binary.BigEndian.Uint16(b[6:]),
+	}, true
 }
 
 // QuorumOf returns the quorum of the client that wrote value, or 0 if value does not record it.

@@ -97,8 +97,10 @@ func (l *List) checkHolding(quorum int, v view, h, before *holding) *Finding {
 	case stamped && !l.fits(quorum, other, other.masters-1) && l.lacksServerOf(other, v, h):
 		return l.otherList(quorum, h.key, h.value, ", some of which are not in this list")
 	case before != nil && h.isStray(v, quorum) && h.extendedSince(before):
-		return &Finding{FindingOtherList, fmt.Errorf("%s extends the lock %q, although a quorum of these masters does not have its key: "+
-			"it uses other masters or another quorum, or masters have lost data; %s", ownerOf(h.value), h.key, twoHolders)}
+		err := fmt.Errorf("%s extends the lock %q, although a quorum of these masters does not have its key: "+
+			"it uses other masters or another quorum, or masters have lost data; %s",
+			ownerOf(h.value), h.key, twoHolders)
+		return &Finding{FindingOtherList, err}
 	}
 	return nil
 }
@@ -107,8 +109,9 @@ const twoHolders = "both can hold that lock at the same time"
 
 func (l *List) otherList(quorum int, key, value, detail string) *Finding {
 	other, _ := stampOf(value)
-	return &Finding{FindingOtherList, fmt.Errorf("%s uses the lock %q with a quorum of %d of %d masters%s, and this client has %d of %d: %s",
-		ownerOf(value), key, other.quorum, other.masters, detail, quorum, len(l.servers), twoHolders)}
+	err := fmt.Errorf("%s uses the lock %q with a quorum of %d of %d masters%s, and this client has %d of %d: %s",
+		ownerOf(value), key, other.quorum, other.masters, detail, quorum, len(l.servers), twoHolders)
+	return &Finding{FindingOtherList, err}
 }
 
 func ownerOf(value string) string { return cmp.Or(keyspace.OwnerOf(value), "another client") }
@@ -117,9 +120,11 @@ func ownerOf(value string) string { return cmp.Or(keyspace.OwnerOf(value), "anot
 // several addresses, and its run_id changes on restart, so both the addresses and the run_ids must
 // differ, and no master may have started since the grant.
 func (l *List) lacksServerOf(other stamp, v view, h *holding) bool {
-	canTell := other.runIDs != 0 && len(v.runIDs) == len(l.servers) && v.lastStart.Before(h.granted.Add(time.Second))
+	canTell := other.runIDs != 0 && len(v.runIDs) == len(l.servers) &&
+		v.lastStart.Before(h.granted.Add(time.Second))
 	return canTell && len(h.expiries) < other.masters &&
-		!sumsTo(l.addresses, other.masters, other.addresses) && !sumsTo(v.runIDs, other.masters, other.runIDs)
+		!sumsTo(l.addresses, other.masters, other.addresses) &&
+		!sumsTo(v.runIDs, other.masters, other.runIDs)
 }
 
 // isStray reports whether a quorum of masters replied without h's value, which cannot happen to a

@@ -36,32 +36,51 @@ func newProbe(ctx context.Context, o redis.Options, connect dial.Func, timeout M
 // newProbeInDatabase is like newProbe but also selects the application's database.
 func newProbeInDatabase(ctx context.Context, o redis.Options, connect dial.Func, timeout MasterTimeout) *probe {
 	const bufferSize = 4096
-	o.Dialer, o.DialTimeout, o.DialerRetries = connect, cmp.Or(o.DialTimeout, -1), 1
-	o.ReadTimeout, o.WriteTimeout, o.ContextTimeoutEnabled, o.MaxRetries = timeout.answer(), timeout.answer(), true, -1
+	o.Dialer = connect
+	o.DialTimeout = cmp.Or(o.DialTimeout, -1)
+	o.DialerRetries = 1
+	o.ReadTimeout = timeout.answer()
+	o.WriteTimeout = timeout.answer()
+	o.ContextTimeoutEnabled = true
+	o.MaxRetries = -1
 
 	// Use a single connection with small buffers, and keep it open for a second query.
-	o.PoolSize, o.MinIdleConns, o.PipelinePoolSize, o.PipelineMinIdleConns = 1, 0, -1, 0
+	o.PoolSize = 1
+	o.MinIdleConns = 0
+	o.PipelinePoolSize = -1
+	o.PipelineMinIdleConns = 0
 	o.ReadBufferSize, o.WriteBufferSize = bufferSize, bufferSize
-	o.ConnMaxIdleTime, o.ConnMaxLifetime, o.ConnMaxLifetimeReapInterval = -1, 0, 0
+	o.ConnMaxIdleTime = -1
+	o.ConnMaxLifetime = 0
+	o.ConnMaxLifetimeReapInterval = 0
 
 	// Disable features that cost extra round trips.
 	o.ClientName, o.DisableIdentity = "", true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 
 	// Do not share state with the application's client.
-	o.Limiter, o.OTelRecorder, o.PushNotificationProcessor = nil, nil, nil
-	o.ClientSideCache, o.ClientSideCacheConfig, o.CommandMetadata = nil, nil, nil
+	o.Limiter = nil
+	o.OTelRecorder = nil
+	o.PushNotificationProcessor = nil
+	o.ClientSideCache = nil
+	o.ClientSideCacheConfig = nil
+	o.CommandMetadata = nil
 
 	client := redis.NewClient(&o)
 	// Close the client to interrupt a read, which would otherwise block until its deadline.
 	stop := context.AfterFunc(ctx, func() { client.Close() })
-	return &probe{client: client, close: func() { stop(); client.Close() }}
+	closeProbe := func() {
+		stop()
+		client.Close()
+	}
+	return &probe{client: client, close: closeProbe}
 }
 
 // ask queries the server's identity and sets p.runID and p.err.
 func (p *probe) ask(ctx context.Context) {
 	pipe := p.client.Pipeline()
-	info, role := pipe.Info(ctx, "server"), pipe.Info(ctx, "replication")
+	info := pipe.Info(ctx, "server")
+	role := pipe.Info(ctx, "replication")
 	_, p.err = pipe.Exec(ctx)
 	var m MasterHealth
 	m.parseInfo(info.Val() + role.Val())

@@ -83,7 +83,8 @@ func isTimeout(err error) bool {
 // name; a test fails if that changes.
 func hasKnownDialer(o *redis.Options) bool {
 	name := runtime.FuncForPC(reflect.ValueOf(o.Dialer).Pointer()).Name()
-	return dial.HasDialer(o) || strings.HasPrefix(name, "github.com/redis/go-redis/") && strings.Contains(name, ".NewDialer.")
+	isDefault := strings.HasPrefix(name, "github.com/redis/go-redis/") && strings.Contains(name, ".NewDialer.")
+	return dial.HasDialer(o) || isDefault
 }
 
 // tlsAlert is the Op of the net.OpError that crypto/tls returns when the peer rejects the

@@ -47,16 +47,18 @@ type masterReplies struct {
 
 // read reads keys from all masters concurrently.
 func (l *List) read(ctx context.Context, keys []string) view {
-	v := view{answers: map[string]int{}}
-	for master, replies := range askEach(ctx, l, func(ctx context.Context, client redis.UniversalClient) (replies masterReplies) {
+	readKeys := func(ctx context.Context, client redis.UniversalClient) (replies masterReplies) {
 		pipe := client.Pipeline()
 		replies.info = pipe.Info(ctx, "server")
 		for _, key := range keys {
-			replies.keys = append(replies.keys, pipe.Eval(ctx, readScript, []string{key, transport.CounterKey(key)}))
+			cmd := pipe.Eval(ctx, readScript, []string{key, transport.CounterKey(key)})
+			replies.keys = append(replies.keys, cmd)
 		}
 		pipe.Exec(ctx) // errors are checked per command
 		return replies
-	}) {
+	}
+	v := view{answers: map[string]int{}}
+	for master, replies := range askEach(ctx, l, readKeys) {
 		if replies.info == nil {
 			continue
 		}
@@ -80,7 +82,10 @@ func (v *view) add(master int, uptime time.Duration, key string, fields []string
 		n, _ := strconv.ParseInt(fields[i], 10, 64)
 		return n
 	}
-	value, counted, now, left := fields[0], time.UnixMicro(number(1)), time.Unix(number(2), 1000*number(3)), number(4)
+	value := fields[0]
+	counted := time.UnixMicro(number(1))
+	now := time.Unix(number(2), 1000*number(3))
+	left := number(4)
 	v.answers[key]++
 	if start := now.Add(-uptime); start.After(v.lastStart) {
 		v.lastStart = start
@@ -103,7 +108,8 @@ func (v *view) add(master int, uptime time.Duration, key string, fields []string
 
 // holding returns the holding for key and value, creating it if necessary.
 func (v *view) holding(key, value string, granted time.Time) *holding {
-	if i := slices.IndexFunc(v.holdings, func(h *holding) bool { return h.key == key && h.value == value }); i >= 0 {
+	matches := func(h *holding) bool { return h.key == key && h.value == value }
+	if i := slices.IndexFunc(v.holdings, matches); i >= 0 {
 		return v.holdings[i]
 	}
 	h := &holding{key: key, value: value, expiries: map[int]time.Time{}, granted: granted}
@@ -132,20 +138,22 @@ return found`
 
 // sample returns the keys of some locks in use, if the user is permitted to scan for them.
 func (l *List) sample(ctx context.Context) (keys []string) {
-	for _, found := range askEach(ctx, l, func(ctx context.Context, client redis.UniversalClient) (found []string) {
+	scan := func(ctx context.Context, client redis.UniversalClient) (found []string) {
 		cursor := "0"
 		for range maxSamplePages {
 			page, _ := client.Eval(ctx, sampleScript, nil, cursor).StringSlice()
 			if len(page) == 0 {
 				break
 			}
-			cursor, found = page[0], append(found, page[1:]...)
+			cursor = page[0]
+			found = append(found, page[1:]...)
 			if cursor == "0" || len(found) >= maxSample {
 				break
 			}
 		}
 		return found[:min(len(found), maxSample)]
-	}) {
+	}
+	for _, found := range askEach(ctx, l, scan) {
 		keys = append(keys, found...)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(keys)))

@@ -31,7 +31,8 @@ func (a *Admission) Watch(servers []*transport.Redis) {
 	close(a.Config.started)
 	a.candidates = make([]candidate, len(servers))
 	for i, server := range servers {
-		a.candidates[i].server, a.candidates[i].health.Node = server, server.Name()
+		a.candidates[i].server = server
+		a.candidates[i].health.Node = server.Name()
 		a.candidates[i].admitted.Store(true)
 		server.SetWitness(func(answer transport.Answer) { a.witness(i, answer) })
 	}
@@ -128,5 +129,6 @@ func (a *Admission) endReview(master int, m MasterHealth, refused bool) (toRepor
 
 // refusesRequests reports whether a master with this finding would refuse lock requests.
 func refusesRequests(code FindingCode) bool {
-	return code == FindingReplica || code == FindingMissingRights || code == FindingNoScripts || code == FindingClusterNode
+	return code == FindingReplica || code == FindingMissingRights ||
+		code == FindingNoScripts || code == FindingClusterNode
 }

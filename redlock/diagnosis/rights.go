@@ -31,13 +31,22 @@ type permissionCheck struct {
 
 // tryCommands queues checkScript on pipe, using both EVAL and EVALSHA.
 func tryCommands(ctx context.Context, pipe redis.Pipeliner, s *Config) []permissionCheck {
-	keys, usesInfo := []string{s.prefix + testKey}, s.Rejoining != nil
+	keys := []string{s.prefix + testKey}
+	usesInfo := s.Rejoining != nil
 	if s.keyless {
 		keys = nil
 	}
 	return []permissionCheck{
-		{"EVAL", checkScript.Eval(ctx, pipe, keys, usesInfo), checkScript.Eval(ctx, pipe, nil, usesInfo, testKey)},
-		{"EVALSHA", checkScript.EvalSha(ctx, pipe, keys, usesInfo), checkScript.EvalSha(ctx, pipe, nil, usesInfo, testKey)},
+		{
+			command:    "EVAL",
+			withKey:    checkScript.Eval(ctx, pipe, keys, usesInfo),
+			withoutKey: checkScript.Eval(ctx, pipe, nil, usesInfo, testKey),
+		},
+		{
+			command:    "EVALSHA",
+			withKey:    checkScript.EvalSha(ctx, pipe, keys, usesInfo),
+			withoutKey: checkScript.EvalSha(ctx, pipe, nil, usesInfo, testKey),
+		},
 	}
 }
 
@@ -88,12 +97,14 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 		answer, err := run.withKey.StringSlice()
 		if transport.CauseOf(err) == transport.CauseNoRights { // the command or the key was denied
 			if answer, err = run.withoutKey.StringSlice(); err == nil {
-				m.addFinding(FindingUntriedRights, "this user may not use the key %q, on which Check tries what locks need", keyOf(run.withKey))
+				m.addFinding(FindingUntriedRights,
+					"this user may not use the key %q, on which Check tries what locks need", keyOf(run.withKey))
 			}
 		}
 		switch {
 		case transport.CauseOf(err) == transport.CauseNoRights:
-			missing, reason = append(missing, run.command), err
+			missing = append(missing, run.command)
+			reason = err
 		case redis.HasErrorPrefix(err, "NOSCRIPT"): // EVALSHA is allowed, but EVAL loaded no script
 		case err != nil:
 			return m.findRefusal(err)
@@ -128,7 +139,8 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 	if strings.Contains(reason.Error(), "Unknown") {
 		advice = "remove its rename-command from the server's configuration, or from the provider's parameter group"
 	}
-	m.addFinding(FindingMissingRights, "this user may not run %s, which locks need; %s (%w)", strings.Join(missing, ", "), advice, reason)
+	m.addFinding(FindingMissingRights, "this user may not run %s, which locks need; %s (%w)",
+		strings.Join(missing, ", "), advice, reason)
 	return nil
 }
 
@@ -156,7 +168,8 @@ func (m *MasterHealth) readKeys(r *replies, _ *Config) error {
 		}
 	}
 	if len(denied) > 0 {
-		m.addFinding(FindingMissingRights, "this user may not use the keys %q; %s", denied, m.howToAllow(transport.KeyRules(denied...)))
+		m.addFinding(FindingMissingRights, "this user may not use the keys %q; %s",
+			denied, m.howToAllow(transport.KeyRules(denied...)))
 	}
 	return nil
 }
@@ -184,7 +197,8 @@ func tryChannels(ctx context.Context, m *MasterHealth, client redis.UniversalCli
 			m.addFinding(FindingNoChannels, "lacks a command that wakes waiters, so they get a free lock late (%w)", err)
 		case transport.CauseOf(err) == transport.CauseNoRights && !transport.DeniesSelect(err):
 			m.addFinding(FindingNoChannels, "this user may not use the channels that wake waiters, so they get a free lock late; "+
-				"%s, with '&quorumlock:*' unless the user has all channels (%w)", m.howToAllow("+subscribe +publish"), err)
+				"%s, with '&quorumlock:*' unless the user has all channels (%w)",
+				m.howToAllow("+subscribe +publish"), err)
 		}
 	}
 }
