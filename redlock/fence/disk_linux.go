@@ -49,23 +49,30 @@ func copyACL(file *os.File, like string, from, to *syscall.Stat_t) (copied bool,
 	} else if err != nil {
 		return false, &fs.PathError{Op: "read the access control list of", Path: like, Err: err}
 	}
-	version, entries := data[:4], make([]aclEntry, (size-4)/8)
+	version := data[:4]
+	entries := make([]aclEntry, (size-4)/8)
 	if _, err := binary.Decode(data[4:size], binary.LittleEndian, entries); err != nil {
 		return false, err
 	}
 	if from.Uid != to.Uid {
-		entries = slices.DeleteFunc(entries, func(e aclEntry) bool { return e.Tag == tagNamedUser && e.ID == from.Uid })
+		entries = slices.DeleteFunc(entries, func(e aclEntry) bool {
+			return e.Tag == tagNamedUser && e.ID == from.Uid
+		})
 		entries = append(entries, aclEntry{tagNamedUser, entries[0].Perm, from.Uid})
 	}
 	if from.Gid != to.Gid {
-		group := &entries[slices.IndexFunc(entries, func(e aclEntry) bool { return e.Tag == tagGroup })]
+		i := slices.IndexFunc(entries, func(e aclEntry) bool { return e.Tag == tagGroup })
+		group := &entries[i]
 		named := aclEntry{tagNamedGroup, group.Perm, from.Gid}
 		group.Perm = uint16(from.Mode & 0o007) // a different group gets no more than "others"
-		if !slices.ContainsFunc(entries, func(e aclEntry) bool { return e.Tag == named.Tag && e.ID == named.ID }) {
+		sameGroup := func(e aclEntry) bool { return e.Tag == named.Tag && e.ID == named.ID }
+		if !slices.ContainsFunc(entries, sameGroup) {
 			entries = append(entries, named)
 		}
 	}
-	slices.SortFunc(entries, func(a, b aclEntry) int { return cmp.Or(cmp.Compare(a.Tag, b.Tag), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(entries, func(a, b aclEntry) int {
+		return cmp.Or(cmp.Compare(a.Tag, b.Tag), cmp.Compare(a.ID, b.ID))
+	})
 	if data, err = binary.Append(version, binary.LittleEndian, entries); err != nil {
 		return false, err
 	}

@@ -50,7 +50,10 @@ func Handler(guards *Guards, resource func(*http.Request) string, next http.Hand
 			return
 		}
 		token, _ := TokenFrom(req.Context())
-		err := guards.guard(name).run(req.Context(), access{token, onlyReads(req)}, func() error { next.ServeHTTP(w, req); return nil })
+		err := guards.guard(name).run(req.Context(), access{token, onlyReads(req)}, func() error {
+			next.ServeHTTP(w, req)
+			return nil
+		})
 		switch {
 		case errors.Is(err, ErrStale):
 			Error(w, err)
@@ -135,7 +138,8 @@ func Error(w http.ResponseWriter, err error) {
 	var stale *StaleError
 	switch {
 	case errors.As(err, &stale):
-		p.Status, p.Detail, p.Token, p.Seen = http.StatusPreconditionFailed, stale.Error(), stale.Token, stale.Seen
+		p.Status, p.Detail = http.StatusPreconditionFailed, stale.Error()
+		p.Token, p.Seen = stale.Token, stale.Seen
 		h.Set(Header, strconv.FormatInt(stale.Token, 10))
 		h.Set(seenHeader, strconv.FormatInt(stale.Seen, 10))
 	case errors.Is(err, errNoTurn):

@@ -96,13 +96,19 @@ func NewValue[T any](value T) *Value[T] { return &Value[T]{value: clone(value)} 
 
 // Read returns the value. From then on, the guard refuses smaller tokens.
 func (v *Value[T]) Read(token redlock.Token) (value T, err error) {
-	err = v.guard.Read(token, func() error { value = v.value; return nil })
+	err = v.guard.Read(token, func() error {
+		value = v.value
+		return nil
+	})
 	return value, err
 }
 
 // Write sets the value. From then on, the guard refuses smaller tokens.
 func (v *Value[T]) Write(token redlock.Token, value T) error {
-	return v.guard.Do(token, func() error { v.value = clone(value); return nil })
+	return v.guard.Do(token, func() error {
+		v.value = clone(value)
+		return nil
+	})
 }
 
 // clone copies a string or slice so that the caller may reuse its memory. Slice elements that are

@@ -42,8 +42,10 @@ func (m MySQL) Set(ctx context.Context, db Queryer, key any, token redlock.Token
 		if err := r.raise(ctx, nil); err != nil {
 			return err
 		}
-		statement := fmt.Sprintf("UPDATE %s SET %s = ? WHERE %s = ? AND %s = ?", m.Table, strings.Join(m.Columns, " = ?, "), m.Key, m.Mark)
-		if changed, err := r.exec(ctx, statement, slices.Concat(values, []any{key, token})); err != nil || changed {
+		statement := fmt.Sprintf("UPDATE %s SET %s = ? WHERE %s = ? AND %s = ?",
+			m.Table, strings.Join(m.Columns, " = ?, "), m.Key, m.Mark)
+		args := slices.Concat(values, []any{key, token})
+		if changed, err := r.exec(ctx, statement, args); err != nil || changed {
 			return err
 		}
 		// MySQL does not count a row as affected if its values are unchanged. If the row still
@@ -63,7 +65,8 @@ func (r row) raise(ctx context.Context, dest []any) error {
 	if err := r.read(ctx, forUpdate, dest); !errors.Is(err, errNewToken) {
 		return err
 	}
-	statement := fmt.Sprintf("UPDATE %[1]s SET %[3]s = ? WHERE %[2]s = ? AND %[3]s < ?", r.table.Table, r.table.Key, r.table.Mark)
+	statement := fmt.Sprintf("UPDATE %[1]s SET %[3]s = ? WHERE %[2]s = ? AND %[3]s < ?",
+		r.table.Table, r.table.Key, r.table.Mark)
 	if _, err := r.exec(ctx, statement, []any{r.token, r.key, r.token}); err != nil {
 		return err
 	}

@@ -127,7 +127,8 @@ func (r record) seen() (redlock.Token, error) {
 			}
 		}
 	}
-	return 0, fmt.Errorf("the record of the token is damaged: %s has %q, and must have one file whose name is the largest token", r.tokenFolder(), names)
+	return 0, fmt.Errorf("the record of the token is damaged: %s has %q, and must have one file whose name is the largest token",
+		r.tokenFolder(), names)
 }
 
 // parseName parses a file name that is the canonical decimal form of a token, or "0".

@@ -30,7 +30,8 @@ func (r row) do(op string, values []any, operation func() error) error {
 	if len(values) != len(s.Columns) {
 		return invalid("%d values for the columns %q", len(values), s.Columns)
 	}
-	if op == "write" && slices.ContainsFunc(s.Columns, func(column string) bool { return strings.EqualFold(column, s.Mark) }) {
+	isMark := func(column string) bool { return strings.EqualFold(column, s.Mark) }
+	if op == "write" && slices.ContainsFunc(s.Columns, isMark) {
 		return invalid("the mark %s is among the columns, so a value would replace the token", s.Mark)
 	}
 	if err := checkToken(r.token); err != nil {
@@ -65,7 +66,8 @@ func (r row) read(ctx context.Context, tail string, dest []any) error {
 	}
 	var refusal error
 	checks := []any{columnCheck{r.checkCount, &refusal}, columnCheck{r.checkMark, &refusal}}
-	err := r.db.QueryRowContext(ctx, "SELECT "+strings.Join(columns, ", ")+" "+from, keys...).Scan(append(checks, dest...)...)
+	statement := "SELECT " + strings.Join(columns, ", ") + " " + from
+	err := r.db.QueryRowContext(ctx, statement, keys...).Scan(append(checks, dest...)...)
 	return cmp.Or(refusal, err) // prefer the refusal, which lacks the prefix added by Scan
 }
 

@@ -22,10 +22,15 @@ func (r record) parentIsSticky() bool {
 // file's owner.
 func (r record) checkCreator() error {
 	file, err := os.Lstat(r.file)
-	if user := os.Geteuid(); !r.parentIsSticky() || err != nil || user == root || owner(file) == user || owner(file) == root {
+	user := os.Geteuid()
+	if !r.parentIsSticky() || err != nil {
 		return nil
 	}
-	return fmt.Errorf("%w: the folder is sticky, so only root or the owner of the file (user %d) can guard it", fs.ErrPermission, owner(file))
+	if user == root || owner(file) == user || owner(file) == root {
+		return nil
+	}
+	return fmt.Errorf("%w: the folder is sticky, so only root or the owner of the file (user %d) can guard it",
+		fs.ErrPermission, owner(file))
 }
 
 // rootOwnedInSticky reports whether the process is running as root and the record is a root-owned
