@@ -32,7 +32,8 @@ func brief(what, guard string) string {
 	case len(what) <= maxText:
 		return oneLine(what + " " + cutMiddle(args, maxArgs))
 	}
-	statements := slices.CompactFunc(strings.Split(what, "; "), func(a, b string) bool { return shape(a) == shape(b) })
+	sameShape := func(a, b string) bool { return shape(a) == shape(b) }
+	statements := slices.CompactFunc(strings.Split(what, "; "), sameShape)
 	for i, statement := range statements {
 		if len(statement) > maxText {
 			statements[i] = cutMiddle(columnList.ReplaceAllString(statement, "$1 ... $2"), maxText)

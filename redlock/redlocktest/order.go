@@ -27,7 +27,8 @@ func (e *explorer) runAll() error {
 			}
 		}
 		// Shuffle so that coverage is spread over the whole call if time runs out.
-		rand.New(rand.NewPCG(0, 0)).Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
+		random := rand.New(rand.NewPCG(0, 0))
+		random.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 	}
 	for _, s := range faults {
 		if err := e.runFault(s); err != nil {
@@ -51,7 +52,9 @@ func (e *explorer) mayRunOutOfTime() bool {
 // call did.
 func (e *explorer) probes(faults []schedule) []schedule {
 	faults = slices.Clone(faults)
-	slices.SortStableFunc(faults, func(a, b schedule) int { return cmp.Compare(e.stepOf(a).effect, e.stepOf(b).effect) })
+	slices.SortStableFunc(faults, func(a, b schedule) int {
+		return cmp.Compare(e.stepOf(a).effect, e.stepOf(b).effect)
+	})
 	var whole, abreast []schedule
 	for _, s := range faults {
 		if s.fault == late {

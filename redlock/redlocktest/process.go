@@ -136,7 +136,12 @@ var errOver = fmt.Errorf("redlocktest: the call has ended: %w", context.Canceled
 // another goroutine.
 func (p *Process) Step(ctx context.Context, what string, send func(context.Context) error) error {
 	p.update(func() { p.opaque = true })
-	return p.request(ctx, &step{what: strings.Clone(what), effect: effectOf(what), delay: delayRequest, send: func(ctx context.Context) (string, error) { return "", send(ctx) }})
+	return p.request(ctx, &step{
+		what:   strings.Clone(what),
+		effect: effectOf(what),
+		delay:  delayRequest,
+		send:   func(ctx context.Context) (string, error) { return "", send(ctx) },
+	})
 }
 
 // BeforeStep is like [Process.Step] but for hooks that run before a request and cannot wrap it,
@@ -210,7 +215,9 @@ func (p *Process) request(ctx context.Context, s *step) error {
 
 // await blocks until s gets its turn or ctx is done. A step that gets its turn counts as running.
 func (p *Process) await(ctx context.Context, s *step) fate {
-	s.source, s.guard, s.fate = source(), callingGuard(), make(chan fate, 1)
+	s.source = source()
+	s.guard = callingGuard()
+	s.fate = make(chan fate, 1)
 	id := goroutineID()
 	p.update(func() {
 		if p.ended {
@@ -308,7 +315,8 @@ func (c controller) Acquiring(ctx context.Context, a testhook.Acquisition) (give
 			c.running--
 		}
 		if f != fateSend {
-			c.refused, c.missed = true, append(c.missed, a.Names...)
+			c.refused = true
+			c.missed = append(c.missed, a.Names...)
 		}
 	})
 	return f == fateGiveUp

@@ -73,7 +73,8 @@ func (e *explorer) recheck(first *run) (trace string, err error) {
 	if first.twoFaults {
 		advice = "the calls wait for each other until a lease ends. Guard the work that follows, or avoid the wait, for example with AcquireAll."
 	}
-	return fmt.Sprintf("%s\n%d replays have not cleared this schedule, because %s", e.traceAndVerdict(first), maxAttempts, advice), nil
+	return fmt.Sprintf("%s\n%d replays have not cleared this schedule, because %s",
+		e.traceAndVerdict(first), maxAttempts, advice), nil
 }
 
 func (e *explorer) traceAndVerdict(r *run) string { return r.formatTrace() + "\n" + e.verdict(r) }

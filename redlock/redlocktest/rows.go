@@ -41,7 +41,8 @@ var ignoredMethods = []string{"Result", "Tag", "DeclTypes"}
 // that case the caller gets the driver's own rows, and the trace omits their values.
 func canCopy(from driver.Rows) bool {
 	for method := range reflect.TypeOf(from).Methods() {
-		if _, ok := reflect.TypeFor[*rows]().MethodByName(method.Name); !ok && !slices.Contains(ignoredMethods, method.Name) {
+		_, ok := reflect.TypeFor[*rows]().MethodByName(method.Name)
+		if !ok && !slices.Contains(ignoredMethods, method.Name) {
 			return false
 		}
 	}

@@ -121,7 +121,8 @@ func (r *run) runFault() {
 		r.advance(first, r.turnLimit())
 	}
 	second := r.start(1 - s.first)
-	r.second, r.secondSteps = r.advance(second, s.otherSteps), len(second.taken)
+	r.second = r.advance(second, s.otherSteps)
+	r.secondSteps = len(second.taken)
 	if s.fault == pause {
 		r.record(first, "wakes up; its step is past every check of the context")
 		r.wake(first, lost)
@@ -222,10 +223,16 @@ func (r *run) end(processes ...*Process) {
 		if p.Client == nil {
 			continue
 		}
-		r.calls[p.role] = result{ran: true, err: p.err, observed: p.observed, declined: p.refused && !p.mustTakeEffect}
+		r.calls[p.role] = result{
+			ran:      true,
+			err:      p.err,
+			observed: p.observed,
+			declined: p.refused && !p.mustTakeEffect,
+		}
 		r.removeKeys(p.grants)
 		for _, g := range p.grants {
-			r.lastToken, r.lastSlot = max(r.lastToken, g.Token), max(r.lastSlot, g.Slot)
+			r.lastToken = max(r.lastToken, g.Token)
+			r.lastSlot = max(r.lastSlot, g.Slot)
 		}
 		closing.Go(func() { p.Client.Close() })
 		for _, c := range r.conns {

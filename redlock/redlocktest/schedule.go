@@ -107,7 +107,8 @@ func (e *explorer) explore() (report string, err error) {
 			return "", err
 		}
 		// If the search stopped because of failures that do not reproduce, it must resume.
-		again, e.stepsSinceBreak = e.stepsSinceBreak > stepsAfterBreak, 0
+		again = e.stepsSinceBreak > stepsAfterBreak
+		e.stepsSinceBreak = 0
 		if report, err = e.report(); report != "" || err != nil {
 			return report, err
 		}
@@ -141,7 +142,9 @@ func (e *explorer) exploreEachAgainstItself() (report string, err error) {
 		case report != "":
 			return intro + report, nil
 		}
-		e.ran, e.skipped, e.stopped = e.ran+twins.ran, e.skipped+twins.skipped, e.stopped || twins.stopped
+		e.ran += twins.ran
+		e.skipped += twins.skipped
+		e.stopped = e.stopped || twins.stopped
 		for _, warning := range twins.warnings {
 			e.warn("with %s against itself, %s", roleNames[role], warning)
 		}
@@ -156,13 +159,17 @@ func (e *explorer) requireCoverage() error {
 	source, hasStraggler, untestedWrite := e.stragglers.worst()
 	switch {
 	case e.onlyUnwrapped:
-		return fmt.Errorf("%w: no step changes the state, so the writes are not wrapped: %s", errNothingTested, wrapRemedy)
+		return fmt.Errorf("%w: no step changes the state, so the writes are not wrapped: %s",
+			errNothingTested, wrapRemedy)
 	case e.injectedFaults == 0:
-		return fmt.Errorf("%w: no schedule has reached its fault, because the calls take other steps each time. %s", errNothingTested, repeatRemedy)
+		return fmt.Errorf("%w: no schedule has reached its fault, because the calls take other steps each time. %s",
+			errNothingTested, repeatRemedy)
 	case !e.changesState && !e.stopped:
-		return fmt.Errorf("%w: the calls have changed the state at first, but in no schedule. %s", errNothingTested, repeatRemedy)
+		return fmt.Errorf("%w: the calls have changed the state at first, but in no schedule. %s",
+			errNothingTested, repeatRemedy)
 	case e.unwrapped != "":
-		return fmt.Errorf("a write was not tested: %s. To test it, %s. If it needs no guard, or is a time, leave it out of State", e.unwrapped, wrapRemedy)
+		return fmt.Errorf("a write was not tested: %s. To test it, %s. If it needs no guard, or is a time, leave it out of State",
+			e.unwrapped, wrapRemedy)
 	case untestedWrite:
 		return fmt.Errorf("a write was not tested: "+straggled, source)
 	}
@@ -172,7 +179,8 @@ func (e *explorer) requireCoverage() error {
 	if e.stopped {
 		met, all := e.coverage()
 		e.warn("Explore has stopped early, because it has used half of the time until the test's deadline. It has played %d of %d "+
-			"faults at a step, each against at least one number of steps of the other call. To play all schedules, raise go test -timeout.", met, all)
+			"faults at a step, each against at least one number of steps of the other call. To play all schedules, raise go test -timeout.",
+			met, all)
 	}
 	return nil
 }

@@ -37,8 +37,11 @@ func (o outcome) explains(other outcome) bool {
 // succeeded in o and observed the same values.
 func (o outcome) fitsResults(other outcome) bool {
 	for role, call := range other.calls {
+		if !call.succeeded() || call.declined {
+			continue
+		}
 		serial := o.calls[role]
-		if call.succeeded() && !call.declined && !(serial.succeeded() && reflect.DeepEqual(serial.observed, call.observed)) {
+		if !serial.succeeded() || !reflect.DeepEqual(serial.observed, call.observed) {
 			return false
 		}
 	}
@@ -58,7 +61,13 @@ func (o outcome) String() string {
 var serialOrders = []struct {
 	name  string
 	roles []int
-}{{"neither call", nil}, {"A alone", []int{0}}, {"B alone", []int{1}}, {"A, then B", []int{0, 1}}, {"B, then A", []int{1, 0}}}
+}{
+	{"neither call", nil},
+	{"A alone", []int{0}},
+	{"B alone", []int{1}},
+	{"A, then B", []int{0, 1}},
+	{"B, then A", []int{1, 0}},
+}
 
 // runBaseline runs the calls without faults to learn their steps and the valid outcomes. It returns
 // an error for a test that could never fail.
@@ -73,13 +82,15 @@ func (e *explorer) runBaseline() error {
 	for role, name := range roleNames {
 		if !slices.ContainsFunc(e.serial, func(o outcome) bool { return o.calls[role].succeeded() }) {
 			alone := runs[1+role]
-			return fmt.Errorf("%s fails without a fault: %w\n\n%s", name, alone.calls[role].err, alone.formatTrace())
+			return fmt.Errorf("%s fails without a fault: %w\n\n%s",
+				name, alone.calls[role].err, alone.formatTrace())
 		}
 	}
 	if err := e.requireLocksAndSteps(runs); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(e.serial, func(o outcome) bool { return !reflect.DeepEqual(o.state, e.serial[0].state) }) {
+	changesState := func(o outcome) bool { return !reflect.DeepEqual(o.state, e.serial[0].state) }
+	if !slices.ContainsFunc(e.serial, changesState) {
 		return fmt.Errorf("the calls change nothing: State returns %+v before and after them", e.serial[0].state)
 	}
 	for _, r := range runs[3:] {
@@ -106,7 +117,8 @@ func (e *explorer) requireLocksAndSteps(runs []*run) error {
 		for _, p := range r.processes {
 			locks[p.role] = locks[p.role] || len(p.grants) > 0
 			for _, g := range p.grants {
-				names[p.role][g.Name], shared = true, shared || names[1-p.role][g.Name]
+				names[p.role][g.Name] = true
+				shared = shared || names[1-p.role][g.Name]
 			}
 			for _, s := range p.taken {
 				requests[p.role] = requests[p.role] || s.acquisition == nil
@@ -148,8 +160,10 @@ func (e *explorer) learnSerialOrders() error {
 		}
 		if pass == passes {
 			last := e.serial[len(e.serial)-1]
-			first := e.serial[slices.IndexFunc(e.serial, func(o outcome) bool { return o.order == last.order })]
-			return fmt.Errorf("the state is not repeatable. After %s, it was\n  %v\nand another time\n  %v\n%s", last.order, first, last, repeatRemedy)
+			sameOrder := func(o outcome) bool { return o.order == last.order }
+			first := e.serial[slices.IndexFunc(e.serial, sameOrder)]
+			return fmt.Errorf("the state is not repeatable. After %s, it was\n  %v\nand another time\n  %v\n%s",
+				last.order, first, last, repeatRemedy)
 		}
 	}
 	if e.Check != nil {
@@ -192,7 +206,8 @@ func (e *explorer) runSerialOrders(mode serialMode) (runs []*run, err error) {
 				e.steps[p.role] = p.taken
 			}
 		}
-		if !slices.ContainsFunc(e.serial, func(o outcome) bool { return o.order == r.order && o.explains(r.outcome) }) {
+		explainsRun := func(o outcome) bool { return o.order == r.order && o.explains(r.outcome) }
+		if !slices.ContainsFunc(e.serial, explainsRun) {
 			e.serial = append(e.serial, r.outcome)
 		}
 	}
@@ -236,6 +251,8 @@ func (e *explorer) verdict(r *run) string {
 
 func (e *explorer) serialStatesVary() bool {
 	return slices.ContainsFunc(e.serial, func(a outcome) bool {
-		return slices.ContainsFunc(e.serial, func(b outcome) bool { return a.order == b.order && !reflect.DeepEqual(a.state, b.state) })
+		return slices.ContainsFunc(e.serial, func(b outcome) bool {
+			return a.order == b.order && !reflect.DeepEqual(a.state, b.state)
+		})
 	})
 }

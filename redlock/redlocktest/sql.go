@@ -123,7 +123,10 @@ func (c *conn) request(ctx context.Context, s *step, send func(context.Context) 
 		return driver.ErrBadConn
 	}
 	s.send = func(ctx context.Context) (result string, err error) {
-		err = c.use(func() error { result, err = send(ctx); return err })
+		err = c.use(func() error {
+			result, err = send(ctx)
+			return err
+		})
 		return result, err
 	}
 	s.abandon = func() func() {
@@ -190,7 +193,8 @@ func (c *conn) CheckNamedValue(v *driver.NamedValue) error {
 func (c *conn) Begin() (driver.Tx, error) { return c.BeginTx(context.Background(), driver.TxOptions{}) }
 
 func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, error) {
-	err := c.request(ctx, &step{what: "BEGIN", effect: seemsToRead, inTransaction: true}, func(ctx context.Context) (string, error) {
+	s := &step{what: "BEGIN", effect: seemsToRead, inTransaction: true}
+	err := c.request(ctx, s, func(ctx context.Context) (string, error) {
 		tx, err := begin(ctx, c.inner, opts)
 		if err == nil {
 			c.tx = tx
@@ -230,7 +234,9 @@ type transaction struct{ *conn }
 
 func (t transaction) Commit() error {
 	s := &step{what: "COMMIT", effect: commits, delay: delayRequest}
-	return t.request(context.Background(), s, func(context.Context) (string, error) { return "", t.endTransaction(driver.Tx.Commit) })
+	return t.request(context.Background(), s, func(context.Context) (string, error) {
+		return "", t.endTransaction(driver.Tx.Commit)
+	})
 }
 
 // Rollback is not a step: it changes no data, and database/sql also calls it in the background when

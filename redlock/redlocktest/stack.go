@@ -61,7 +61,8 @@ func callingGuard() (name string) {
 			break
 		}
 	}
-	if name = strings.NewReplacer("(*", "", ")", "", "[...]", "").Replace(name); runsCallback.MatchString(name) {
+	name = strings.NewReplacer("(*", "", ")", "", "[...]", "").Replace(name)
+	if runsCallback.MatchString(name) {
 		return ""
 	}
 	return name
@@ -155,6 +156,7 @@ func anyActive(all []goroutine, family map[int]bool, sleepers bool) bool {
 		waits = append(waits, "sleep")
 	}
 	return slices.ContainsFunc(all, func(g goroutine) bool {
-		return family[g.id] && !slices.ContainsFunc(waits, func(w string) bool { return strings.HasPrefix(g.status, w) })
+		hasStatus := func(w string) bool { return strings.HasPrefix(g.status, w) }
+		return family[g.id] && !slices.ContainsFunc(waits, hasStatus)
 	})
 }

@@ -65,7 +65,10 @@ func (s *statement) ExecContext(ctx context.Context, args []driver.NamedValue) (
 	}
 	var err error
 	if s.copies && len(args) > 0 { // only the final Exec of a COPY is a step, not each row
-		err = s.conn.useIfOwned(func() error { _, err := send(ctx, s.prepared, args); return err })
+		err = s.conn.useIfOwned(func() error {
+			_, err := send(ctx, s.prepared, args)
+			return err
+		})
 	} else {
 		err = s.request(ctx, new(step), args, send)
 	}
@@ -113,7 +116,9 @@ func (s *statement) request(ctx context.Context, st *step, args []driver.NamedVa
 		}
 		values = append(values, describe(arg.Value))
 	}
-	st.what, st.effect, st.delay = s.query, effectOf(s.query), delayRequest
+	st.what = s.query
+	st.effect = effectOf(s.query)
+	st.delay = delayRequest
 	if values != nil {
 		st.what += " [" + strings.Join(values, ", ") + "]"
 	}

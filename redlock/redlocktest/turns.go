@@ -38,7 +38,8 @@ func (r *run) runUpTo(p *Process, n int) *step {
 			return nil
 		case turnOver:
 			s, _ := r.next(p)
-			s.holdsLock, s.afterGrant = len(p.validGrants()) > 0, len(p.grants) > 0
+			s.holdsLock = len(p.validGrants()) > 0
+			s.afterGrant = len(p.grants) > 0
 			return s
 		}
 		if !r.awaitProgress(p) {
@@ -143,7 +144,8 @@ func (r *run) lockedOutBy(p *Process, s *step, own bool) bool {
 func (r *run) take(p *Process, s *step, f fate) {
 	p.unqueue(s)
 	r.stragglers.admit(s)
-	s.holdsLock, s.afterGrant = len(p.validGrants()) > 0, len(p.grants) > 0
+	s.holdsLock = len(p.validGrants()) > 0
+	s.afterGrant = len(p.grants) > 0
 	s.line = r.record(p, s.what)
 	s.line.step = s
 	if p.Client != nil {
@@ -152,7 +154,9 @@ func (r *run) take(p *Process, s *step, f fate) {
 	if f == fateGiveUp {
 		s.line.result = "the lock is taken"
 	}
-	p.taken, p.running, p.stalled = append(p.taken, s), p.running+1, false
+	p.taken = append(p.taken, s)
+	p.running++
+	p.stalled = false
 	r.events++
 	s.fate <- f
 }
@@ -179,15 +183,20 @@ func (r *run) settle(p *Process) {
 		} else if left := r.pace.stallTimeout(w) - waited; left > 0 {
 			r.awaitEvent(left)
 		} else {
-			p.stalled, r.pace.stalls[w] = true, true
+			p.stalled = true
+			r.pace.stalls[w] = true
 			r.recordWait(p)
 		}
 	}
 	fresh := p.pending[p.sorted:] // goroutines arrive in any order
-	slices.SortStableFunc(fresh, func(a, b *step) int { return cmp.Or(cmp.Compare(a.source, b.source), cmp.Compare(a.what, b.what)) })
+	slices.SortStableFunc(fresh, func(a, b *step) int {
+		return cmp.Or(cmp.Compare(a.source, b.source), cmp.Compare(a.what, b.what))
+	})
 	p.sorted = len(p.pending)
 	if r.shuffle != nil {
-		r.shuffle.Shuffle(len(p.pending), func(i, j int) { p.pending[i], p.pending[j] = p.pending[j], p.pending[i] })
+		r.shuffle.Shuffle(len(p.pending), func(i, j int) {
+			p.pending[i], p.pending[j] = p.pending[j], p.pending[i]
+		})
 	}
 }
 
@@ -199,11 +208,16 @@ func (r *run) waitOf(p *Process) wait {
 	w := wait{place: place{role: p.role}, running: p.running > 0}
 	if len(p.taken) > 0 {
 		last := p.taken[len(p.taken)-1]
-		w.source, w.running = last.source, w.running || last.openEnded
+		w.source = last.source
+		w.running = w.running || last.openEnded
 	}
 	canBlock := func(o *Process) bool { return !o.ended && (o != p || len(p.pending) > 0) }
-	w.explained = slices.ContainsFunc(r.processes, func(o *Process) bool { return o.opaque && canBlock(o) }) ||
-		slices.ContainsFunc(r.conns, func(c *conn) bool { return c.inTransaction.Load() && (c.lent.Load() || canBlock(c.process)) })
+	processBlocks := func(o *Process) bool { return o.opaque && canBlock(o) }
+	connBlocks := func(c *conn) bool {
+		return c.inTransaction.Load() && (c.lent.Load() || canBlock(c.process))
+	}
+	w.explained = slices.ContainsFunc(r.processes, processBlocks) ||
+		slices.ContainsFunc(r.conns, connBlocks)
 	return w
 }
 
@@ -213,7 +227,8 @@ func (r *run) awaitGoroutines(p *Process) bool {
 	if p.Client == nil {
 		return true
 	}
-	r.concurrent, r.outlives = r.concurrent || r.sawGoroutine, r.outlives || r.sawAfterReturn
+	r.concurrent = r.concurrent || r.sawGoroutine
+	r.outlives = r.outlives || r.sawAfterReturn
 	if !r.thorough && !r.concurrent {
 		return true
 	}
@@ -221,12 +236,14 @@ func (r *run) awaitGoroutines(p *Process) bool {
 	events := r.events
 	// Sleeping goroutines may still take a step after the call returns.
 	sleepers := p.returned && len(p.pending) == 0 && (r.thorough || r.outlives)
-	for began := time.Now(); time.Since(began) < limit+4*r.pace.mean && events == r.events; r.awaitEvent(200*time.Microsecond + time.Since(began)/4) {
+	began := time.Now()
+	for time.Since(began) < limit+4*r.pace.mean && events == r.events {
 		var all []goroutine
 		r.unlocked(func() { all = goroutines() })
 		if !anyActive(all, p.goroutines, sleepers) {
 			break
 		}
+		r.awaitEvent(200*time.Microsecond + time.Since(began)/4)
 	}
 	return events == r.events
 }
@@ -238,7 +255,11 @@ func (r *run) awaitProgress(processes ...*Process) bool {
 	for events == r.events && r.failure == nil {
 		waited := time.Since(began)
 		// Poll, because releasing a lock does not generate an event.
-		if slices.ContainsFunc(processes, func(p *Process) bool { s, _ := r.next(p); return s != nil }) {
+		ready := slices.ContainsFunc(processes, func(p *Process) bool {
+			s, _ := r.next(p)
+			return s != nil
+		})
+		if ready {
 			break
 		}
 		if waited > time.Second && slices.ContainsFunc(processes, r.noticeLoss) || r.breakDeadlock(waited) {
@@ -272,11 +293,14 @@ func (r *run) failIfStuck(waited time.Duration) {
 // as their TTL eventually would. It reports whether it did so.
 func (r *run) breakDeadlock(waited time.Duration) bool {
 	keptOut := func(p *Process) bool {
-		return slices.ContainsFunc(p.pending, func(s *step) bool { return s.acquisition != nil && r.lockedOutBy(p, s, false) })
+		return slices.ContainsFunc(p.pending, func(s *step) bool {
+			return s.acquisition != nil && r.lockedOutBy(p, s, false)
+		})
 	}
 	for _, holder := range r.processes {
 		lost := slices.DeleteFunc(holder.validGrants(), func(g *grant) bool { return g.removed })
-		if len(lost) == 0 || !slices.ContainsFunc(r.processes, func(p *Process) bool { return p != holder && keptOut(p) }) {
+		isWaiter := func(p *Process) bool { return p != holder && keptOut(p) }
+		if len(lost) == 0 || !slices.ContainsFunc(r.processes, isWaiter) {
 			continue
 		}
 		certain := keptOut(holder)

@@ -27,12 +27,14 @@ func (e *explorer) findUnwrapped() error {
 			return err
 		}
 		if w.changed != "" {
-			e.warn("%s changes the state outside any step, %s. No fault reaches a resource that is not wrapped: %s.", name, w.changed, wrapRemedy)
+			e.warn("%s changes the state outside any step, %s. No fault reaches a resource that is not wrapped: %s.",
+				name, w.changed, wrapRemedy)
 		}
 		if w.certain != "" {
 			e.unwrapped = cmp.Or(e.unwrapped, name+" changes the state outside any step, "+w.certain)
 		}
-		outside, inside = outside || w.changed != "", inside || !w.idleSteps
+		outside = outside || w.changed != ""
+		inside = inside || !w.idleSteps
 	}
 	e.onlyUnwrapped = outside && !inside
 	return nil
@@ -109,7 +111,8 @@ func (w *stateWatch) compare(next *step, where string) {
 }
 
 func (w *stateWatch) noteCertain(where string) {
-	w.changed, w.certain = cmp.Or(w.changed, where), cmp.Or(w.certain, where)
+	w.changed = cmp.Or(w.changed, where)
+	w.certain = cmp.Or(w.certain, where)
 }
 
 // A stateReader reads the state while a call is running.
