@@ -68,8 +68,14 @@ func NewLocker(locks *redlock.Client, every time.Duration, opts ...redlock.Optio
 		panic(fmt.Sprintf("gocronlock: a job cannot run every %v; is a unit missing, as in 60*time.Second?", every))
 	}
 	return &locker{
-		locks: locks, opts: slices.Clone(opts), every: every, eighth: eighth, created: time.Now(), queue: queue{handover: min(eighth/4, maxHandover)},
-		joinable: map[string]*sharedLock{}, turns: map[string]*turn{},
+		locks:    locks,
+		opts:     slices.Clone(opts),
+		every:    every,
+		eighth:   eighth,
+		created:  time.Now(),
+		queue:    queue{handover: min(eighth/4, maxHandover)},
+		joinable: map[string]*sharedLock{},
+		turns:    map[string]*turn{},
 	}
 }
 

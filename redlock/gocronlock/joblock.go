@@ -32,7 +32,8 @@ func JobLock(ctx context.Context) (*redlock.Lock, error) {
 	defer running.Unlock()
 	runs := running.runs[ctx.Done()]
 	if ctx.Done() == nil || len(runs) == 0 {
-		return nil, fmt.Errorf("gocronlock: %w: no job with this context runs under a locker; pass the context that gocron gives to the task", redlock.ErrInvalid)
+		return nil, fmt.Errorf("gocronlock: %w: no job with this context runs under a locker; pass the context that gocron gives to the task",
+			redlock.ErrInvalid)
 	}
 	for _, r := range runs {
 		if r.goroutine == caller || len(runs) == 1 {

@@ -32,7 +32,8 @@ func (l *locker) lockShared(ctx context.Context, name string, due time.Time) (jo
 		return l.lock(ctx, name, due) // another run of the same job
 	}
 	if s == nil {
-		s = &sharedLock{acquire: sync.OnceValues(func() (jobLock, error) { return l.lock(ctx, name, due) })}
+		acquire := func() (jobLock, error) { return l.lock(ctx, name, due) }
+		s = &sharedLock{acquire: sync.OnceValues(acquire)}
 		s.users.Add(1)
 		l.joinable[name] = s
 		time.AfterFunc(l.eighth, func() {
