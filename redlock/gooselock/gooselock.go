@@ -96,7 +96,8 @@ func (s *locker) SessionLock(ctx context.Context, conn *sql.Conn) error {
 	}
 	if err != nil {
 		lease.CancelMinHold()
-		return errors.Join(fmt.Errorf("gooselock: lock %q in the database: %w", s.name, err), lease.Release(context.WithoutCancel(ctx)))
+		err = fmt.Errorf("gooselock: lock %q in the database: %w", s.name, err)
+		return errors.Join(err, lease.Release(context.WithoutCancel(ctx)))
 	}
 	s.held.Store(conn, m)
 	return nil

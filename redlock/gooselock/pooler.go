@@ -85,7 +85,8 @@ func (a advisoryLock) verify(ctx context.Context, release func()) error {
 	free, err := a.call(ctx, a.session, "pg_try_advisory_xact_lock")
 	switch inTime := timer.Stop(); {
 	case !inTime:
-		return fmt.Errorf("the pooler has lent no second connection to the server within %v; set its pool size to 2 or more", poolTimeout)
+		return fmt.Errorf("the pooler has lent no second connection to the server within %v; set its pool size to 2 or more",
+			poolTimeout)
 	case free:
 		return errors.New("goose's session does not see the advisory lock; pass the database that goose migrates to gooselock.New")
 	}

@@ -36,7 +36,10 @@ func withGracePeriod(ctx context.Context) (context.Context, context.CancelFunc) 
 		case <-later.Done():
 		}
 	})
-	return later, func() { stop(); cancel() }
+	return later, func() {
+		stop()
+		cancel()
+	}
 }
 
 // cleanupContext returns an already canceled context, which limits a cleanup statement to the grace
