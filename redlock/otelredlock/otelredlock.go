@@ -96,8 +96,10 @@ type instruments struct {
 
 // Histogram bucket boundaries, in seconds.
 var (
-	callBounds  = metric.WithExplicitBucketBoundaries(.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300)
-	replyBounds = metric.WithExplicitBucketBoundaries(.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1)
+	callBounds = metric.WithExplicitBucketBoundaries(
+		.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300)
+	replyBounds = metric.WithExplicitBucketBoundaries(
+		.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1)
 )
 
 // New returns a trace for [redlock.WithTrace]. Use [redlock.JoinTraces] to combine it with other
@@ -126,14 +128,22 @@ func New(meters metric.MeterProvider, tracers trace.TracerProvider, opts ...Opti
 		errs = append(errs, err)
 		return c
 	}
-	i.acquire = histogram("redlock.acquire.duration", "Time until a call had its lock or failed.", callBounds)
-	i.attempts = counter("redlock.attempt.failures", "{attempt}", "Failed attempts to acquire a lock.")
-	i.hold = histogram("redlock.hold.duration", "Time from the grant of a lock to the end of its release.", callBounds)
-	i.lost = counter("redlock.lost", "{lock}", "Locks that were lost before their release.")
-	i.stuck = counter("redlock.stuck", "{report}", "Reports of a lock that keeps callers out, and will not end by itself.")
-	i.extensions = counter("redlock.extend.failures", "{extension}", "Failed extensions.")
-	i.nodes = histogram("redlock.node.duration", "Time until one master replied to one request.", replyBounds)
-	i.stragglers = counter("redlock.stragglers", "{key}", "Keys that were deleted late, on a master that had not replied in time.")
+	i.acquire = histogram("redlock.acquire.duration",
+		"Time until a call had its lock or failed.", callBounds)
+	i.attempts = counter("redlock.attempt.failures", "{attempt}",
+		"Failed attempts to acquire a lock.")
+	i.hold = histogram("redlock.hold.duration",
+		"Time from the grant of a lock to the end of its release.", callBounds)
+	i.lost = counter("redlock.lost", "{lock}",
+		"Locks that were lost before their release.")
+	i.stuck = counter("redlock.stuck", "{report}",
+		"Reports of a lock that keeps callers out, and will not end by itself.")
+	i.extensions = counter("redlock.extend.failures", "{extension}",
+		"Failed extensions.")
+	i.nodes = histogram("redlock.node.duration",
+		"Time until one master replied to one request.", replyBounds)
+	i.stragglers = counter("redlock.stragglers", "{key}",
+		"Keys that were deleted late, on a master that had not replied in time.")
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
@@ -151,7 +161,9 @@ func New(meters metric.MeterProvider, tracers trace.TracerProvider, opts ...Opti
 		Lost: func(name string, cause error) {
 			i.lost.Add(context.Background(), 1, i.attributes(name, errorType.String(typeOf(cause))))
 		},
-		Stuck: func(name string, _ error) { i.stuck.Add(context.Background(), 1, i.attributes(name)) },
+		Stuck: func(name string, _ error) {
+			i.stuck.Add(context.Background(), 1, i.attributes(name))
+		},
 		ExtendFailed: func(name string, err error) {
 			i.extensions.Add(context.Background(), 1, i.attributes(name, errorType.String(typeOf(err))))
 		},
@@ -163,7 +175,9 @@ func New(meters metric.MeterProvider, tracers trace.TracerProvider, opts ...Opti
 			i.nodes.Record(context.Background(), took.Seconds(),
 				i.attributes(name, operation.String(op.String()), node.Int(n), outcome.String(outcomeOf(err))))
 		},
-		CleanedUp: func(name string, n int) { i.stragglers.Add(context.Background(), 1, i.attributes(name, node.Int(n))) },
+		CleanedUp: func(name string, n int) {
+			i.stragglers.Add(context.Background(), 1, i.attributes(name, node.Int(n)))
+		},
 	}, nil
 }
 
@@ -175,7 +189,8 @@ func (i *instruments) acquiring(ctx context.Context, lock string) func(redlock.T
 	}
 	start := time.Now()
 	attrs := append(i.classOf(lock), name.String(lock))
-	ctx, span := i.tracer.Start(ctx, "redlock.acquire", trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attrs...))
+	ctx, span := i.tracer.Start(ctx, "redlock.acquire",
+		trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attrs...))
 	return func(granted redlock.Token, err error) {
 		i.acquire.Record(ctx, time.Since(start).Seconds(), i.attributes(lock, failure(err)...))
 		defer span.End()
