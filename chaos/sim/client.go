@@ -46,7 +46,9 @@ type client struct {
 func (c *client) step(what string) {
 	c.steps++
 	for i := range c.world.plan.Faults {
-		if f := &c.world.plan.Faults[i]; (f.Step == c.steps || f.BeforeWrite && what == "write" && !c.wrote) && f.Client == c.name {
+		f := &c.world.plan.Faults[i]
+		due := f.Step == c.steps || f.BeforeWrite && what == "write" && !c.wrote
+		if due && f.Client == c.name {
 			c.world.inject(c, i, what)
 		}
 	}
@@ -108,7 +110,9 @@ func workContext(hold chaos.Hold, work time.Duration) context.Context {
 
 func (s simulated) Read(token redlock.Token) (found chaos.Snapshot, err error) {
 	s.stepAndStall("read")
-	failed := s.store.call(context.Background(), func() { found, err = s.world.register(s.share.Slot).Read(s.name, token) })
+	failed := s.store.call(context.Background(), func() {
+		found, err = s.world.register(s.share.Slot).Read(s.name, token)
+	})
 	return found, errors.Join(failed, err)
 }
 
@@ -116,7 +120,9 @@ func (s simulated) Write(token redlock.Token, base chaos.Snapshot, value int) (n
 	s.stepAndStall("write")
 	s.wrote = true
 	s.store.lateRequest, s.lateWrite = s.lateWrite, 0
-	failed := s.store.call(context.Background(), func() { now, err = s.world.register(s.share.Slot).Write(s.name, token, base, value) })
+	failed := s.store.call(context.Background(), func() {
+		now, err = s.world.register(s.share.Slot).Write(s.name, token, base, value)
+	})
 	return now, errors.Join(failed, err)
 }
 
@@ -144,7 +150,11 @@ func (w *World) newClient(number int) *client {
 	c := w.newHost(number)
 	c.Polls = !w.plan.Waits
 	if w.scheme.Validity != nil && !w.plan.checksProgress() {
-		c.monitor = &check.LeaseMonitor{Quorum: w.scheme.Quorum(), Clock: &c.clock, Validity: w.scheme.Validity(TTL)}
+		c.monitor = &check.LeaseMonitor{
+			Quorum:   w.scheme.Quorum(),
+			Clock:    &c.clock,
+			Validity: w.scheme.Validity(TTL),
+		}
 	}
 	if err := c.open(chaos.Env{Masters: c.masters(), Redis: rawRedis{c}, TTL: w.plan.lease()}); err != nil {
 		panic("sim: " + err.Error())
@@ -186,7 +196,9 @@ func (c *client) masters() []transport.Master {
 
 // open completes env and creates the client's Locker from the scheme.
 func (c *client) open(env chaos.Env) (err error) {
-	env.Clock, env.Random, env.Client = &c.clock, c.random, c.name
+	env.Clock = &c.clock
+	env.Random = c.random
+	env.Client = c.name
 	c.TTL = env.TTL
 	if g := c.world.group; g != nil {
 		if err := g.Fits(c.world.scheme); err != nil {

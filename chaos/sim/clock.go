@@ -32,7 +32,9 @@ func (c *hostClock) elapsed() time.Duration {
 
 // setRate changes the rate of both clocks without making them jump.
 func (c *hostClock) setRate(rate float64) {
-	c.boot, c.since, c.rate = c.elapsed(), c.kernel.now, rate
+	c.boot = c.elapsed()
+	c.since = c.kernel.now
+	c.rate = rate
 }
 
 // Now implements clock.Clock.

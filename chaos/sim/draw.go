@@ -57,7 +57,11 @@ type planBuilder struct {
 func (b *planBuilder) add(fault, node string, amount time.Duration) {
 	steps := 10 + 3*b.masters // one acquisition, critical section and release
 	b.plan.Faults = append(b.plan.Faults, Injection{
-		Client: strconv.Itoa(1 + b.IntN(b.plan.Clients)), Step: 1 + b.IntN(steps), Fault: fault, Master: node, Amount: amount,
+		Client: strconv.Itoa(1 + b.IntN(b.plan.Clients)),
+		Step:   1 + b.IntN(steps),
+		Fault:  fault,
+		Master: node,
+		Amount: amount,
 	})
 }
 
@@ -69,7 +73,12 @@ func (b *planBuilder) setClientClocks() {
 		if b.IntN(2) == 0 {
 			wrong = -wrong
 		}
-		b.plan.Faults = append(b.plan.Faults, Injection{Client: strconv.Itoa(client), At: atStart, Fault: "client-clock", Amount: wrong})
+		b.plan.Faults = append(b.plan.Faults, Injection{
+			Client: strconv.Itoa(client),
+			At:     atStart,
+			Fault:  "client-clock",
+			Amount: wrong,
+		})
 	}
 }
 

@@ -67,8 +67,14 @@ type injection struct {
 func (i injection) isPermanentCut() bool {
 	return i.kind == chaos.FaultPartition && i.amount == noAmount
 }
-func (i injection) killsClient() bool   { return i.kind == chaos.FaultKill && !i.onMaster }
-func (i injection) mayUndoWrites() bool { return i.kind == chaos.FaultDataLoss && i.amount == length }
+
+func (i injection) killsClient() bool {
+	return i.kind == chaos.FaultKill && !i.onMaster
+}
+
+func (i injection) mayUndoWrites() bool {
+	return i.kind == chaos.FaultDataLoss && i.amount == length
+}
 
 // definition returns the injection named by i.Fault, or the zero value if the name is unknown.
 func (i Injection) definition() injection {
@@ -132,7 +138,8 @@ func (w *World) inject(c *client, index int, before string) {
 		e.Text = kind.apply(w, c, nil, i.Amount) + before
 	} else {
 		m := w.masters[i.Master[0]-'A']
-		e.Actor, e.Text = m.name, kind.apply(w, c, m, i.Amount)
+		e.Actor = m.name
+		e.Text = kind.apply(w, c, m, i.Amount)
 		w.obstruct(&m.host, 0) // even a lost packet costs a timeout
 	}
 	switch {

@@ -19,11 +19,16 @@ var clientPause = Fault{
 	},
 }
 
-var pauses = injection{"pause", chaos.FaultPause, false, length, func(w *World, c *client, _ *master, d time.Duration) string {
-	w.kernel.pause(&c.host, d)
-	w.obstruct(&c.host, d)
-	return fmt.Sprintf("is stopped for %v", d)
-}}
+var pauses = injection{
+	name:   "pause",
+	kind:   chaos.FaultPause,
+	amount: length,
+	apply: func(w *World, c *client, _ *master, d time.Duration) string {
+		w.kernel.pause(&c.host, d)
+		w.obstruct(&c.host, d)
+		return fmt.Sprintf("is stopped for %v", d)
+	},
+}
 
 var clientCrash = Fault{
 	Name: "client-crash", About: "a client dies",
@@ -31,10 +36,15 @@ var clientCrash = Fault{
 	Draw: func(b *planBuilder) { b.add("crash", "", 0) },
 }
 
-var crashes = injection{"crash", chaos.FaultKill, false, noAmount, func(w *World, c *client, _ *master, _ time.Duration) string {
-	w.kernel.crash(&c.host)
-	return "dies"
-}}
+var crashes = injection{
+	name:   "crash",
+	kind:   chaos.FaultKill,
+	amount: noAmount,
+	apply: func(w *World, c *client, _ *master, _ time.Duration) string {
+		w.kernel.crash(&c.host)
+		return "dies"
+	},
+}
 
 var clientClockBack = Fault{
 	Name: "client-clock-back", About: "a client's wall clock jumps back, and the client then pauses",
@@ -53,14 +63,20 @@ var clientClockBack = Fault{
 	},
 }
 
-var stepsClientClock = injection{"client-clock", chaos.FaultClock, false, step, func(_ *World, c *client, _ *master, d time.Duration) string {
-	c.clock.offset += d
-	return fmt.Sprintf("its wall clock steps by %v", d)
-}}
+var stepsClientClock = injection{
+	name:   "client-clock",
+	kind:   chaos.FaultClock,
+	amount: step,
+	apply: func(_ *World, c *client, _ *master, d time.Duration) string {
+		c.clock.offset += d
+		return fmt.Sprintf("its wall clock steps by %v", d)
+	},
+}
 
 var clientSlowClock = Fault{
-	Name: "client-slow-clock", About: "a client's clocks run up to 33 times too slowly, so its work may outlast the lease",
-	Uses: []injection{slows},
+	Name:  "client-slow-clock",
+	About: "a client's clocks run up to 33 times too slowly, so its work may outlast the lease",
+	Uses:  []injection{slows},
 	Draw: func(b *planBuilder) {
 		lag := b.spread(32 * TTL)
 		if b.IntN(2) == 0 {
@@ -82,7 +98,12 @@ var clientDrift = Fault{
 	},
 }
 
-var slows = injection{"slow", chaos.FaultClock, false, length, func(_ *World, c *client, _ *master, d time.Duration) string {
-	c.clock.setRate(float64(TTL) / float64(TTL+d))
-	return fmt.Sprintf("its clocks take %v for what is %v, from here on", TTL+d, TTL)
-}}
+var slows = injection{
+	name:   "slow",
+	kind:   chaos.FaultClock,
+	amount: length,
+	apply: func(_ *World, c *client, _ *master, d time.Duration) string {
+		c.clock.setRate(float64(TTL) / float64(TTL+d))
+		return fmt.Sprintf("its clocks take %v for what is %v, from here on", TTL+d, TTL)
+	},
+}

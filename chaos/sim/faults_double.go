@@ -13,7 +13,8 @@ var lostMemoryAndClock = Fault{
 		b.partitionClients()
 		master := b.sharedMaster()
 		wrongClock := func(ahead time.Duration) (correction Injection) {
-			b.plan.Faults = append(b.plan.Faults, Injection{Client: "1", Step: 1, Fault: "clock", Master: master, Amount: ahead})
+			jump := Injection{Client: "1", Step: 1, Fault: "clock", Master: master, Amount: ahead}
+			b.plan.Faults = append(b.plan.Faults, jump)
 			b.add("clock", master, -ahead)
 			return b.plan.Faults[len(b.plan.Faults)-1]
 		}
@@ -25,7 +26,8 @@ var lostMemoryAndClock = Fault{
 		}
 		wrongClock(3 * time.Second) // the keys survive, and live that much longer
 		// The data loss must hit a later grant whose holder is still working.
-		b.plan.Rounds, b.plan.Work = 2, TTL*3/4
+		b.plan.Rounds = 2
+		b.plan.Work = TTL * 3 / 4
 		b.add("power-loss", master, b.spread(TTL/10))
 	},
 }

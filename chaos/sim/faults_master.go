@@ -16,15 +16,21 @@ var masterHang = Fault{
 	Draw:     func(b *planBuilder) { b.add("hang", b.master(), b.length()) },
 }
 
-var hangs = injection{"hang", chaos.FaultPause, true, length, func(w *World, _ *client, m *master, d time.Duration) string {
-	w.kernel.pause(&m.host, d)
-	if m.watched() {
-		m.updateGroup()
-		w.kernel.after(d, nil, m.updateGroup)
-	}
-	w.obstruct(&m.host, d)
-	return fmt.Sprintf("hangs for %v", d)
-}}
+var hangs = injection{
+	name:     "hang",
+	kind:     chaos.FaultPause,
+	onMaster: true,
+	amount:   length,
+	apply: func(w *World, _ *client, m *master, d time.Duration) string {
+		w.kernel.pause(&m.host, d)
+		if m.watched() {
+			m.updateGroup()
+			w.kernel.after(d, nil, m.updateGroup)
+		}
+		w.obstruct(&m.host, d)
+		return fmt.Sprintf("hangs for %v", d)
+	},
+}
 
 var masterRestart = Fault{
 	Name: "master-restart", About: "a master is killed and comes back at once with its data",
@@ -36,10 +42,16 @@ var masterRestart = Fault{
 	},
 }
 
-var restarts = injection{"restart", chaos.FaultRestart, true, noAmount, func(_ *World, _ *client, m *master, _ time.Duration) string {
-	m.restart()
-	return "restarts with its data"
-}}
+var restarts = injection{
+	name:     "restart",
+	kind:     chaos.FaultRestart,
+	onMaster: true,
+	amount:   noAmount,
+	apply: func(_ *World, _ *client, m *master, _ time.Duration) string {
+		m.restart()
+		return "restarts with its data"
+	},
+}
 
 var masterAmnesia = Fault{
 	Name: "master-amnesia", About: "a master is killed and comes back empty",
@@ -51,11 +63,17 @@ var masterAmnesia = Fault{
 	},
 }
 
-var restartsEmpty = injection{"amnesia", chaos.FaultDataLoss, true, noAmount, func(_ *World, _ *client, m *master, _ time.Duration) string {
-	m.restart()
-	m.store.Clear()
-	return "restarts empty"
-}}
+var restartsEmpty = injection{
+	name:     "amnesia",
+	kind:     chaos.FaultDataLoss,
+	onMaster: true,
+	amount:   noAmount,
+	apply: func(_ *World, _ *client, m *master, _ time.Duration) string {
+		m.restart()
+		m.store.Clear()
+		return "restarts empty"
+	},
+}
 
 var masterPowerLoss = Fault{
 	Name: "master-power-loss", About: "a master loses power, and with it its latest writes",
@@ -67,11 +85,17 @@ var masterPowerLoss = Fault{
 	},
 }
 
-var losesPower = injection{"power-loss", chaos.FaultDataLoss, true, length, func(w *World, _ *client, m *master, d time.Duration) string {
-	m.restart()
-	m.store.Revert(w.kernel.now - d)
-	return fmt.Sprintf("loses power, and comes back without the writes of the last %v", d)
-}}
+var losesPower = injection{
+	name:     "power-loss",
+	kind:     chaos.FaultDataLoss,
+	onMaster: true,
+	amount:   length,
+	apply: func(w *World, _ *client, m *master, d time.Duration) string {
+		m.restart()
+		m.store.Revert(w.kernel.now - d)
+		return fmt.Sprintf("loses power, and comes back without the writes of the last %v", d)
+	},
+}
 
 var failover = Fault{
 	Name: "failover", About: "a master fails over to a replica that lags",
@@ -84,11 +108,17 @@ var failover = Fault{
 }
 
 // failsOver replaces the master with a lagging replica that has the same uptime.
-var failsOver = injection{"forget", chaos.FaultDataLoss, true, length, func(w *World, _ *client, m *master, d time.Duration) string {
-	m.disconnect()
-	m.store.Revert(w.kernel.now - d)
-	return fmt.Sprintf("fails over to its replica, without the writes of the last %v", d)
-}}
+var failsOver = injection{
+	name:     "forget",
+	kind:     chaos.FaultDataLoss,
+	onMaster: true,
+	amount:   length,
+	apply: func(w *World, _ *client, m *master, d time.Duration) string {
+		m.disconnect()
+		m.store.Revert(w.kernel.now - d)
+		return fmt.Sprintf("fails over to its replica, without the writes of the last %v", d)
+	},
+}
 
 var masterClockForward = Fault{
 	Name: "master-clock-forward", About: "a master's clock jumps ahead",
@@ -110,11 +140,17 @@ var masterClockBack = Fault{
 	},
 }
 
-var stepsMasterClock = injection{"clock", chaos.FaultClock, true, step, func(w *World, _ *client, m *master, d time.Duration) string {
-	m.offset += d
-	w.obstruct(&m.host, -d) // a backward jump makes keys live that much longer
-	return fmt.Sprintf("its wall clock steps by %v", d)
-}}
+var stepsMasterClock = injection{
+	name:     "clock",
+	kind:     chaos.FaultClock,
+	onMaster: true,
+	amount:   step,
+	apply: func(w *World, _ *client, m *master, d time.Duration) string {
+		m.offset += d
+		w.obstruct(&m.host, -d) // a backward jump makes keys live that much longer
+		return fmt.Sprintf("its wall clock steps by %v", d)
+	},
+}
 
 var eviction = Fault{
 	Name: "eviction", About: "masters under memory pressure evict keys that expire",
@@ -127,7 +163,13 @@ var eviction = Fault{
 	},
 }
 
-var evicts = injection{"evict", chaos.FaultDataLoss, true, noAmount, func(_ *World, _ *client, m *master, _ time.Duration) string {
-	m.store.Evict()
-	return "evicts every key that expires"
-}}
+var evicts = injection{
+	name:     "evict",
+	kind:     chaos.FaultDataLoss,
+	onMaster: true,
+	amount:   noAmount,
+	apply: func(_ *World, _ *client, m *master, _ time.Duration) string {
+		m.store.Evict()
+		return "evicts every key that expires"
+	},
+}

@@ -15,10 +15,15 @@ var lateWrite = Fault{
 	Draw: func(b *planBuilder) { b.add("late-write", "", b.length()) },
 }
 
-var delaysWrite = injection{"late-write", chaos.FaultPacket, false, length, func(_ *World, c *client, _ *master, d time.Duration) string {
-	c.lateWrite = d
-	return fmt.Sprintf("its next write is held up for %v", d)
-}}
+var delaysWrite = injection{
+	name:   "late-write",
+	kind:   chaos.FaultPacket,
+	amount: length,
+	apply: func(_ *World, c *client, _ *master, d time.Duration) string {
+		c.lateWrite = d
+		return fmt.Sprintf("its next write is held up for %v", d)
+	},
+}
 
 var latePackets = Fault{
 	Name: "late-packets", About: "requests and replies are held up",
@@ -36,15 +41,27 @@ var latePackets = Fault{
 	},
 }
 
-var delaysRequest = injection{"late-request", chaos.FaultPacket, true, length, func(w *World, c *client, m *master, d time.Duration) string {
-	w.link(c, m).lateRequest = d
-	return fmt.Sprintf("its next request from %s is held up for %v", c.name, d)
-}}
+var delaysRequest = injection{
+	name:     "late-request",
+	kind:     chaos.FaultPacket,
+	onMaster: true,
+	amount:   length,
+	apply: func(w *World, c *client, m *master, d time.Duration) string {
+		w.link(c, m).lateRequest = d
+		return fmt.Sprintf("its next request from %s is held up for %v", c.name, d)
+	},
+}
 
-var delaysReply = injection{"late-reply", chaos.FaultPacket, true, length, func(w *World, c *client, m *master, d time.Duration) string {
-	w.link(c, m).lateReply = d
-	return fmt.Sprintf("its next reply to %s is held up for %v", c.name, d)
-}}
+var delaysReply = injection{
+	name:     "late-reply",
+	kind:     chaos.FaultPacket,
+	onMaster: true,
+	amount:   length,
+	apply: func(w *World, c *client, m *master, d time.Duration) string {
+		w.link(c, m).lateReply = d
+		return fmt.Sprintf("its next reply to %s is held up for %v", c.name, d)
+	},
+}
 
 var lostPackets = Fault{
 	Name: "lost-packets", About: "requests and replies are lost",
@@ -56,30 +73,54 @@ var lostPackets = Fault{
 	},
 }
 
-var losesRequest = injection{"lose-request", chaos.FaultPacket, true, noAmount, func(w *World, c *client, m *master, _ time.Duration) string {
-	w.link(c, m).loseRequest = true
-	return "its next request from " + c.name + " is lost"
-}}
+var losesRequest = injection{
+	name:     "lose-request",
+	kind:     chaos.FaultPacket,
+	onMaster: true,
+	amount:   noAmount,
+	apply: func(w *World, c *client, m *master, _ time.Duration) string {
+		w.link(c, m).loseRequest = true
+		return "its next request from " + c.name + " is lost"
+	},
+}
 
-var losesReply = injection{"lose-reply", chaos.FaultPacket, true, noAmount, func(w *World, c *client, m *master, _ time.Duration) string {
-	w.link(c, m).loseReply = true
-	return "its next reply to " + c.name + " is lost"
-}}
+var losesReply = injection{
+	name:     "lose-reply",
+	kind:     chaos.FaultPacket,
+	onMaster: true,
+	amount:   noAmount,
+	apply: func(w *World, c *client, m *master, _ time.Duration) string {
+		w.link(c, m).loseReply = true
+		return "its next reply to " + c.name + " is lost"
+	},
+}
 
 // cuts permanently partitions a client from a master. The master faults use it; see
 // [planBuilder.maybePartition].
-var cuts = injection{"cut", chaos.FaultPartition, true, noAmount, func(w *World, c *client, m *master, _ time.Duration) string {
-	w.link(c, m).cut = true
-	return "is cut off from"
-}}
+var cuts = injection{
+	name:     "cut",
+	kind:     chaos.FaultPartition,
+	onMaster: true,
+	amount:   noAmount,
+	apply: func(w *World, c *client, m *master, _ time.Duration) string {
+		w.link(c, m).cut = true
+		return "is cut off from"
+	},
+}
 
 // drops is a temporary partition. The search never generates it.
-var drops = injection{"drop", chaos.FaultPacket, true, length, func(w *World, c *client, m *master, d time.Duration) string {
-	l := w.link(c, m)
-	l.drops++
-	w.obstruct(&m.host, d)
-	w.kernel.after(d, nil, func() { l.drops-- })
-	return fmt.Sprintf("its packets from and to %s are lost for %v", c.name, d)
-}}
+var drops = injection{
+	name:     "drop",
+	kind:     chaos.FaultPacket,
+	onMaster: true,
+	amount:   length,
+	apply: func(w *World, c *client, m *master, d time.Duration) string {
+		l := w.link(c, m)
+		l.drops++
+		w.obstruct(&m.host, d)
+		w.kernel.after(d, nil, func() { l.drops-- })
+		return fmt.Sprintf("its packets from and to %s are lost for %v", c.name, d)
+	},
+}
 
 func (w *World) link(c *client, m *master) *link { return &c.links[m.name[0]-'A'] }

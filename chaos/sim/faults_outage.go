@@ -11,34 +11,46 @@ import (
 // This file defines prolonged outages, during which Sentinels may replace the master. The search
 // never generates them.
 
-var kills = injection{"kill", chaos.FaultDataLoss, true, length, func(w *World, _ *client, m *master, d time.Duration) string {
-	m.upAt = max(m.upAt, w.kernel.at(d))
-	m.kill()
-	w.obstruct(&m.host, d)
-	w.kernel.after(d, nil, func() {
-		if m.down && w.kernel.now >= m.upAt {
-			m.start()
-			m.store.Clear()
-		}
-	})
-	return fmt.Sprintf("is killed, and restarts empty after %v", d)
-}}
+var kills = injection{
+	name:     "kill",
+	kind:     chaos.FaultDataLoss,
+	onMaster: true,
+	amount:   length,
+	apply: func(w *World, _ *client, m *master, d time.Duration) string {
+		m.upAt = max(m.upAt, w.kernel.at(d))
+		m.kill()
+		w.obstruct(&m.host, d)
+		w.kernel.after(d, nil, func() {
+			if m.down && w.kernel.now >= m.upAt {
+				m.start()
+				m.store.Clear()
+			}
+		})
+		return fmt.Sprintf("is killed, and restarts empty after %v", d)
+	},
+}
 
 // isolates partitions the network. One side contains the master, the injection's client and all
 // lower-numbered clients.
-var isolates = injection{"isolate", chaos.FaultPartition, true, length, func(w *World, c *client, m *master, d time.Duration) string {
-	with := w.clients[:slices.Index(w.clients, c)+1]
-	if with[0].isolated {
-		return "stays as it is, because the network is already split"
-	}
-	isolate(m, with, true)
-	w.obstruct(&m.host, d)
-	for _, isolated := range with {
-		w.obstruct(&isolated.host, d)
-	}
-	w.kernel.after(d, nil, func() { isolate(m, with, false) })
-	return fmt.Sprintf("is cut off for %v from all other servers, and from the clients after client %s", d, c.name)
-}}
+var isolates = injection{
+	name:     "isolate",
+	kind:     chaos.FaultPartition,
+	onMaster: true,
+	amount:   length,
+	apply: func(w *World, c *client, m *master, d time.Duration) string {
+		with := w.clients[:slices.Index(w.clients, c)+1]
+		if with[0].isolated {
+			return "stays as it is, because the network is already split"
+		}
+		isolate(m, with, true)
+		w.obstruct(&m.host, d)
+		for _, isolated := range with {
+			w.obstruct(&isolated.host, d)
+		}
+		w.kernel.after(d, nil, func() { isolate(m, with, false) })
+		return fmt.Sprintf("is cut off for %v from all other servers, and from the clients after client %s", d, c.name)
+	},
+}
 
 // isolate creates or heals a network partition. When it heals, the Sentinels redirect any clients
 // whose master was replaced in the meantime.

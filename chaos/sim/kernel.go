@@ -32,7 +32,9 @@ func (k *kernel) reset() {
 	clear(k.queue)
 	k.ready = k.ready[:0]
 	k.queue = k.queue[:0]
-	k.now, k.horizon, k.scheduled, k.events, k.ran, k.over = 0, 0, 0, 0, false, false
+	k.now, k.horizon = 0, 0
+	k.scheduled, k.events = 0, 0
+	k.ran, k.over = false, false
 }
 
 // close stops the idle coroutines.

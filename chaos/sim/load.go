@@ -75,7 +75,9 @@ func (r *Runner) RunLoad(load Load) LoadOutcome { return r.newJobs(load).run() }
 func (r *Runner) WaitAfter(load Load) LoadOutcome {
 	load.Jobs = func() Job { return Job{At: clock.Forever} }
 	j := r.newJobs(load)
-	j.next, j.measuresWait, j.outcome.Wait = Job{}, true, load.Watch
+	j.next = Job{}
+	j.measuresWait = true
+	j.outcome.Wait = load.Watch
 	return j.run()
 }
 
@@ -124,10 +126,12 @@ func (r *Runner) newJobs(load Load) *jobs {
 		c := w.newHost(number + 1)
 		for i := range load.Masters {
 			l := &c.links[i]
-			l.distance, l.jitter = load.RoundTrip*9/20-latency, load.RoundTrip/10
+			l.distance = load.RoundTrip*9/20 - latency
+			l.jitter = load.RoundTrip / 10
 			l.cut = load.Partitioned && number < load.Clients/2 && i >= quorum.Majority(load.Masters)
 		}
-		w.clients, j.workers = append(w.clients, c), append(j.workers, worker{client: c})
+		w.clients = append(w.clients, c)
+		j.workers = append(j.workers, worker{client: c})
 	}
 	j.world = w
 	return j
@@ -144,7 +148,9 @@ func (j *jobs) run() LoadOutcome {
 	}
 	j.over = true
 	k.terminateAll()
-	j.runner.exchanges, j.runner.history, j.runner.clients = w.exchanges, w.history, append(w.spares, w.clients...)
+	j.runner.exchanges = w.exchanges
+	j.runner.history = w.history
+	j.runner.clients = append(w.spares, w.clients...)
 	return j.outcome
 }
 
@@ -186,7 +192,11 @@ func (j *jobs) assign(c *worker, task int) {
 // serve runs c's jobs until its backlog is empty.
 func (j *jobs) serve(c *worker) {
 	if c.locks == nil {
-		options := append([]redlock.Option{redlock.WithClock(&c.clock), redlock.WithRandom(c.random), redlock.WithOwner(c.name)}, j.Options...)
+		options := append([]redlock.Option{
+			redlock.WithClock(&c.clock),
+			redlock.WithRandom(c.random),
+			redlock.WithOwner(c.name),
+		}, j.Options...)
 		var err error
 		if c.locks, err = redlock.NewOver(c.masters(), options...); err != nil {
 			panic("sim: " + err.Error())

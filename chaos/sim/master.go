@@ -30,9 +30,17 @@ type master struct {
 
 // reset returns the master to its initial, empty state. Only some faults need a journal.
 func (m *master) reset(journal bool) {
-	m.host, m.offset, m.down, m.upAt, m.boots = host{backlog: m.host.backlog[:0]}, 0, false, 0, 0
-	m.subscriptions, m.store.Publish = m.subscriptions[:0], m.publish
-	m.isolated, m.group, m.replication, m.disk = false, nil, replication{}, disk{}
+	m.host = host{backlog: m.host.backlog[:0]}
+	m.offset = 0
+	m.down = false
+	m.upAt = 0
+	m.boots = 0
+	m.subscriptions = m.subscriptions[:0]
+	m.store.Publish = m.publish
+	m.isolated = false
+	m.group = nil
+	m.replication = replication{}
+	m.disk = disk{}
 	m.store.Clear()
 	m.store.Started = longAgo
 	m.store.Journal(nil)

@@ -37,7 +37,13 @@ func Cells(schemes []chaos.Scheme, faults []Fault, guards []chaos.Guard, workloa
 			held := false
 			for _, g := range guards {
 				if letter(s.Base(), f.Name, g) != '-' {
-					c := Cell{Scheme: s, Fault: f, Guard: g, Workload: workload, Expected: Expected(s.Name, f.Name, g)}
+					c := Cell{
+						Scheme:   s,
+						Fault:    f,
+						Guard:    g,
+						Workload: workload,
+						Expected: Expected(s.Name, f.Name, g),
+					}
 					c.repeats = held && g != chaos.GuardReadsWrites
 					held = held || c.Expected == chaos.Holds
 					cells = append(cells, c)
@@ -149,13 +155,15 @@ func (c Cell) searchAll(ctx context.Context, b Budget, progress *Progress) Findi
 	var sum Finding
 	schedules := b.Schedules
 	if c.repeats || b.Brief && c.secondary() {
-		schedules, b.Simplify = (schedules+9)/10, b.Simplify/10
+		schedules = (schedules + 9) / 10
+		b.Simplify /= 10
 	}
 	if c.Expected == chaos.Breaks {
 		schedules = 100 * b.Schedules // the rarest break takes about 1,500 schedules
 	}
 	if c.Fault.Progress {
-		schedules, b.Simplify = c.progressSchedules(b), 0
+		schedules = c.progressSchedules(b)
+		b.Simplify = 0
 	}
 	for left := schedules; left > 0 && sum.severity < damage && ctx.Err() == nil; left -= slice {
 		f := c.Search(seed, shards, min(slice, left))

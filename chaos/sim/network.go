@@ -179,7 +179,9 @@ func (r rawRedis) Do(ctx context.Context, master int, command ...string) (text s
 const requestTimeout = 5 * time.Second
 
 // stopped reports whether the client's host is not running.
-func (c *client) stopped() bool { return c.host.paused > 0 || c.host.crashed || c.world.kernel.over }
+func (c *client) stopped() bool {
+	return c.host.paused > 0 || c.host.crashed || c.world.kernel.over
+}
 
 // later defers f until the client's host resumes.
 func (c *client) later(f func()) {

@@ -126,6 +126,8 @@ func (c *client) awaitChange() {
 // inUse reports whether a running client was in the critical section at any point after since.
 func (w *World) inUse(since time.Duration) bool {
 	works := func(c *client) bool { return c.inside && !c.stopped() }
-	left := func(e chaos.Event) bool { return e.At > since && (e.Kind == chaos.Left || e.Kind == chaos.Died) }
+	left := func(e chaos.Event) bool {
+		return e.At > since && (e.Kind == chaos.Left || e.Kind == chaos.Died)
+	}
 	return slices.ContainsFunc(w.clients, works) || slices.ContainsFunc(w.history, left)
 }

@@ -39,7 +39,8 @@ func (r *Runner) newBackend(scenario chaos.Scenario, scheme chaos.Scheme, guard 
 func (b *backend) play(steps chaos.Backend, each func(chaos.Event)) (chaos.History, check.Verdict, error) {
 	scenario, scheme, guard := b.scenario, b.world.scheme, b.world.plan.Guard
 	record := chaos.NewRecorder(b.Now, each)
-	b.world.registers = []*chaos.Register{chaos.NewRegister(chaos.NewMemory(guard, scenario.Load().Initial(scenario.Items)), record.Record)}
+	store := chaos.NewMemory(guard, scenario.Load().Initial(scenario.Items))
+	b.world.registers = []*chaos.Register{chaos.NewRegister(store, record.Record)}
 	script := chaos.NewScript(steps, record, scenario, scheme, guard)
 
 	ended := false
@@ -120,7 +121,8 @@ func (b *backend) Leader() (name string, err error) { return b.world.masters[0].
 
 func (b *backend) Client(number int) (chaos.BackendClient, error) {
 	c := &scriptClient{client: b.world.newHost(number), backend: b}
-	b.clients, b.world.clients = append(b.clients, c), append(b.world.clients, c.client)
+	b.clients = append(b.clients, c)
+	b.world.clients = append(b.world.clients, c.client)
 	c.Host = scriptHost{simulated{c.client}, c}
 	redis := &workload.Breakpoints{RawRedis: rawRedis{c.client}, Masters: b.world.scheme.Masters, Pass: c.pass}
 	return c, c.open(chaos.Env{Masters: c.masters(), Redis: redis, TTL: b.scenario.TTL, At: c.pass})

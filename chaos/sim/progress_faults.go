@@ -12,13 +12,20 @@ import (
 // random [Service].
 func ProgressFaults() []Fault {
 	return []Fault{
-		progressFault("distances", "clients compete from different distances", func(*planBuilder) {}),
-		progressFault("network-stall", "the network of some clients holds all packets for a moment", (*planBuilder).stall, stalls),
-		progressFault("clients-die", "some clients die together, and their connections close", func(b *planBuilder) { b.killSome(crashes) }, crashes),
-		progressFault("clients-vanish", "some clients vanish together, and their connections stay open", func(b *planBuilder) { b.killSome(vanishes) }, vanishes),
-		progressFault("rolling-restart", "one master after the other reboots, while a client keeps the lock", (*planBuilder).rollingRestart, reboots, stays),
-		leaderFault("leader-vanishes", "a leader vanishes", func(*planBuilder) int { return 0 }),
-		leaderFault("standbys-vanish", "a leader vanishes together with some standbys", func(b *planBuilder) int { return b.plan.Clients - 1 - b.survivors() }),
+		progressFault("distances", "clients compete from different distances",
+			func(*planBuilder) {}),
+		progressFault("network-stall", "the network of some clients holds all packets for a moment",
+			(*planBuilder).stall, stalls),
+		progressFault("clients-die", "some clients die together, and their connections close",
+			func(b *planBuilder) { b.killSome(crashes) }, crashes),
+		progressFault("clients-vanish", "some clients vanish together, and their connections stay open",
+			func(b *planBuilder) { b.killSome(vanishes) }, vanishes),
+		progressFault("rolling-restart", "one master after the other reboots, while a client keeps the lock",
+			(*planBuilder).rollingRestart, reboots, stays),
+		leaderFault("leader-vanishes", "a leader vanishes",
+			func(*planBuilder) int { return 0 }),
+		leaderFault("standbys-vanish", "a leader vanishes together with some standbys",
+			func(b *planBuilder) int { return b.plan.Clients - 1 - b.survivors() }),
 	}
 }
 
@@ -29,10 +36,16 @@ func leaderFault(name, about string, standbys func(*planBuilder) int) Fault {
 }
 
 func progressFault(name, about string, draw func(*planBuilder), uses ...injection) Fault {
-	return Fault{Name: name, About: about, Progress: true, Uses: append(uses, movesAway, isAbsent), Draw: func(b *planBuilder) {
-		b.service()
-		draw(b)
-	}}
+	return Fault{
+		Name:     name,
+		About:    about,
+		Progress: true,
+		Uses:     append(uses, movesAway, isAbsent),
+		Draw: func(b *planBuilder) {
+			b.service()
+			draw(b)
+		},
+	}
 }
 
 // between returns a random duration in [least, most], in whole milliseconds.
@@ -42,7 +55,12 @@ func (b *planBuilder) between(least, most time.Duration) time.Duration {
 
 // addAt adds a client fault at a fixed time.
 func (b *planBuilder) addAt(at time.Duration, client int, what injection, amount time.Duration) {
-	b.plan.Faults = append(b.plan.Faults, Injection{Client: strconv.Itoa(client), At: at, Fault: what.name, Amount: amount})
+	b.plan.Faults = append(b.plan.Faults, Injection{
+		Client: strconv.Itoa(client),
+		At:     at,
+		Fault:  what.name,
+		Amount: amount,
+	})
 }
 
 // service generates the load. Some clients are far from the masters, and some start late.
@@ -53,7 +71,8 @@ func (b *planBuilder) service() {
 	} else {
 		p.Clients += 1 + b.IntN(2*p.Clients)
 	}
-	p.Rounds, p.Work = 1, b.between(50*time.Millisecond, 400*time.Millisecond)
+	p.Rounds = 1
+	p.Work = b.between(50*time.Millisecond, 400*time.Millisecond)
 	p.Lease = time.Duration(1+b.IntN(3)) * time.Second
 	p.For = p.Lease + 5*time.Second
 	p.Rest = time.Duration(b.IntN(2)) * b.between(0, time.Second)
@@ -86,7 +105,12 @@ func (b *planBuilder) stall() {
 			continue
 		}
 		step := 1 + b.IntN(1+b.masters)
-		b.plan.Faults = append(b.plan.Faults, Injection{Client: strconv.Itoa(client), Step: step, Fault: stalls.name, Amount: d})
+		b.plan.Faults = append(b.plan.Faults, Injection{
+			Client: strconv.Itoa(client),
+			Step:   step,
+			Fault:  stalls.name,
+			Amount: d,
+		})
 	}
 }
 
@@ -121,9 +145,16 @@ func (b *planBuilder) killLeader(standbys int) {
 // The first clients, which are the writers if the lock is shared, may be absent.
 func (b *planBuilder) rollingRestart() {
 	p := b.plan
-	at, down := b.between(time.Second, 2*time.Second), b.between(10*time.Millisecond, 2*p.Lease)
+	at := b.between(time.Second, 2*time.Second)
+	down := b.between(10*time.Millisecond, 2*p.Lease)
 	for _, i := range b.Perm(b.masters) {
-		p.Faults = append(p.Faults, Injection{Client: "1", At: at, Fault: reboots.name, Master: string(rune('A' + i)), Amount: down})
+		p.Faults = append(p.Faults, Injection{
+			Client: "1",
+			At:     at,
+			Fault:  reboots.name,
+			Master: string(rune('A' + i)),
+			Amount: down,
+		})
 		at += down + p.Lease
 	}
 	p.For = at + 8*time.Second
@@ -137,47 +168,76 @@ func (b *planBuilder) rollingRestart() {
 // The next three injections configure a client. They have no fault kind and do not excuse any
 // delay.
 
-var movesAway = injection{"far", "", false, length, func(_ *World, c *client, _ *master, d time.Duration) string {
-	for i := range c.links {
-		c.links[i].distance, c.links[i].jitter = d, jitter+d/10
-	}
-	return fmt.Sprintf("is %v away from the masters", d)
-}}
+var movesAway = injection{
+	name:   "far",
+	amount: length,
+	apply: func(_ *World, c *client, _ *master, d time.Duration) string {
+		for i := range c.links {
+			c.links[i].distance = d
+			c.links[i].jitter = jitter + d/10
+		}
+		return fmt.Sprintf("is %v away from the masters", d)
+	},
+}
 
-var isAbsent = injection{"absent", "", false, length, func(w *World, c *client, _ *master, d time.Duration) string {
-	c.absentUntil = max(c.absentUntil, w.kernel.at(d))
-	return fmt.Sprintf("does not need the lock for %v", d)
-}}
+var isAbsent = injection{
+	name:   "absent",
+	amount: length,
+	apply: func(w *World, c *client, _ *master, d time.Duration) string {
+		c.absentUntil = max(c.absentUntil, w.kernel.at(d))
+		return fmt.Sprintf("does not need the lock for %v", d)
+	},
+}
 
-var stays = injection{"stay", "", false, length, func(w *World, c *client, _ *master, d time.Duration) string {
-	c.staysUntil = w.kernel.at(d)
-	return fmt.Sprintf("will keep the lock until %.3fs", c.staysUntil.Seconds())
-}}
+var stays = injection{
+	name:   "stay",
+	amount: length,
+	apply: func(w *World, c *client, _ *master, d time.Duration) string {
+		c.staysUntil = w.kernel.at(d)
+		return fmt.Sprintf("will keep the lock until %.3fs", c.staysUntil.Seconds())
+	},
+}
 
-var stalls = injection{"stall", chaos.FaultPacket, false, length, func(w *World, c *client, _ *master, d time.Duration) string {
-	for i := range c.links {
-		c.links[i].stalledUntil = max(c.links[i].stalledUntil, w.kernel.at(d))
-	}
-	w.obstruct(&c.host, d)
-	return fmt.Sprintf("its network holds all packets for %v", d)
-}}
+var stalls = injection{
+	name:   "stall",
+	kind:   chaos.FaultPacket,
+	amount: length,
+	apply: func(w *World, c *client, _ *master, d time.Duration) string {
+		for i := range c.links {
+			c.links[i].stalledUntil = max(c.links[i].stalledUntil, w.kernel.at(d))
+		}
+		w.obstruct(&c.host, d)
+		return fmt.Sprintf("its network holds all packets for %v", d)
+	},
+}
 
-var vanishes = injection{"vanish", chaos.FaultKill, false, noAmount, func(w *World, c *client, _ *master, _ time.Duration) string {
-	for i := range c.links {
-		c.links[i].cut = true
-	}
-	w.kernel.crash(&c.host)
-	return "vanishes, and its connections stay open"
-}}
+var vanishes = injection{
+	name:   "vanish",
+	kind:   chaos.FaultKill,
+	amount: noAmount,
+	apply: func(w *World, c *client, _ *master, _ time.Duration) string {
+		for i := range c.links {
+			c.links[i].cut = true
+		}
+		w.kernel.crash(&c.host)
+		return "vanishes, and its connections stay open"
+	},
+}
 
-var reboots = injection{"reboot", chaos.FaultKill, true, length, func(w *World, _ *client, m *master, d time.Duration) string {
-	m.upAt = max(m.upAt, w.kernel.at(d))
-	m.kill()
-	w.obstruct(&m.host, d)
-	w.kernel.after(d, nil, func() {
-		m.down = w.kernel.now < m.upAt
-		m.updateGroup()
-		m.restart()
-	})
-	return fmt.Sprintf("is down for %v, and keeps its data", d)
-}}
+var reboots = injection{
+	name:     "reboot",
+	kind:     chaos.FaultKill,
+	onMaster: true,
+	amount:   length,
+	apply: func(w *World, _ *client, m *master, d time.Duration) string {
+		m.upAt = max(m.upAt, w.kernel.at(d))
+		m.kill()
+		w.obstruct(&m.host, d)
+		w.kernel.after(d, nil, func() {
+			m.down = w.kernel.now < m.upAt
+			m.updateGroup()
+			m.restart()
+		})
+		return fmt.Sprintf("is down for %v, and keeps its data", d)
+	},
+}

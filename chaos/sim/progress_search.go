@@ -17,7 +17,13 @@ func progressCells(schemes []chaos.Scheme, f Fault, guards []chaos.Guard) (cells
 	}
 	for _, s := range schemes {
 		if slices.Contains(searched, s.Base()) && slices.Contains(guards, chaos.NoGuard) {
-			cells = append(cells, Cell{Scheme: s, Fault: f, Guard: chaos.NoGuard, Workload: chaos.Counter, Expected: chaos.Holds})
+			cells = append(cells, Cell{
+				Scheme:   s,
+				Fault:    f,
+				Guard:    chaos.NoGuard,
+				Workload: chaos.Counter,
+				Expected: chaos.Holds,
+			})
 		}
 	}
 	return cells
@@ -41,7 +47,9 @@ func (c Cell) searchProgress(first, stride uint64, n int) (f Finding) {
 		o := r.Run(c.Scheme, plan, nil)
 		f.add(o.finding(plan))
 		if stall := o.Verdict.Stall; o.Verdict.Outcome == chaos.Breaks {
-			f.Worst, f.Stall, f.severity = new(r.shrinkService(c.Scheme, plan, stall)), stall, damage
+			f.Worst = new(r.shrinkService(c.Scheme, plan, stall))
+			f.Stall = stall
+			f.severity = damage
 			break
 		}
 	}

@@ -163,7 +163,9 @@ func (c *scriptClient) SendWrite(base chaos.Snapshot, value int) (string, error)
 		return "", errNoLock
 	}
 	token := c.lease.hold.Token()
-	c.sent = func() (chaos.Snapshot, error) { return c.world.register(0).Write(c.name, token, base, value) }
+	c.sent = func() (chaos.Snapshot, error) {
+		return c.world.register(0).Write(c.name, token, base, value)
+	}
 	return "", nil
 }
 

@@ -35,7 +35,8 @@ func (g scriptGroup) AwaitFailover() (string, error) {
 		return "", fmt.Errorf("%w: the Sentinels keep the master", errNoEffect)
 	}
 	took := g.backend.Now() - g.first.replication.lost
-	return fmt.Sprintf("after %.1f s, with %v; it has %d keys", took.Seconds(), g.Sentinel, g.master().store.Len()), nil
+	return fmt.Sprintf("after %.1f s, with %v; it has %d keys",
+		took.Seconds(), g.Sentinel, g.master().store.Len()), nil
 }
 
 func (g scriptGroup) AwaitRefusal() (string, error) {
@@ -47,7 +48,8 @@ func (g scriptGroup) AwaitRefusal() (string, error) {
 
 func (g scriptGroup) AwaitReplicas() (string, error) {
 	m := g.first
-	if !g.poll(MaxFullSync, func() bool { return m.replication.back <= g.backend.Now() }) || m.store.Len() > 0 {
+	synced := func() bool { return m.replication.back <= g.backend.Now() }
+	if !g.poll(MaxFullSync, synced) || m.store.Len() > 0 {
 		return "", fmt.Errorf("%w: the replicas do not copy an empty master", errNoEffect)
 	}
 	return "they have 0 keys", nil

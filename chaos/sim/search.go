@@ -73,7 +73,14 @@ func (o Outcome) severity() int {
 // finding summarizes a single run as a Finding.
 func (o Outcome) finding(plan Plan) Finding {
 	v := o.Verdict
-	f := Finding{Runs: 1, Events: o.Events, Overlaps: v.Overlaps, Corruptions: v.Corruptions, Refusals: v.Refusals, Starved: min(v.Deadlocks, 1)}
+	f := Finding{
+		Runs:        1,
+		Events:      o.Events,
+		Overlaps:    v.Overlaps,
+		Corruptions: v.Corruptions,
+		Refusals:    v.Refusals,
+		Starved:     min(v.Deadlocks, 1),
+	}
 	if v.Outcome != chaos.Inconclusive {
 		f.Reached = 1
 	}
@@ -177,7 +184,8 @@ func (r *Runner) searchNeighbors(scheme chaos.Scheme, plan Plan, atLeast int) *P
 func NearbyBreak(scheme chaos.Scheme, plan Plan) *Plan {
 	var r Runner
 	defer r.Close()
-	timed := plan.checksProgress() || slices.ContainsFunc(plan.Faults, func(i Injection) bool { return i.Step == 0 })
+	hasNoStep := func(i Injection) bool { return i.Step == 0 }
+	timed := plan.checksProgress() || slices.ContainsFunc(plan.Faults, hasNoStep)
 	if timed || r.Run(scheme, plan, nil).severity() > 0 {
 		return nil
 	}

@@ -135,13 +135,20 @@ func (m *master) awaitFullSync() {
 func (g *group) promote() {
 	w, old := g.world, g.master()
 	promoted := &master{name: old.name, kernel: w.kernel, group: g, store: g.outage.replica}
-	promoted.store.Started, promoted.store.Publish = longAgo, promoted.publish
-	w.masters[0], g.outage = promoted, nil
+	promoted.store.Started = longAgo
+	promoted.store.Publish = promoted.publish
+	w.masters[0] = promoted
+	g.outage = nil
 	now := w.kernel.now // the other replica does not need a full sync
 	promoted.replication = replication{lost: now, back: now + g.upTo(replicationTick), refusesFrom: now}
 	w.obstruct(&promoted.host, 0) // clients had to wait for the promotion
 	g.switchClients()
-	w.record(chaos.Event{Actor: old.name, Kind: chaos.Began, Fault: chaos.FaultDataLoss, Text: "is replaced by a replica: " + g.String()})
+	w.record(chaos.Event{
+		Actor: old.name,
+		Kind:  chaos.Began,
+		Fault: chaos.FaultDataLoss,
+		Text:  "is replaced by a replica: " + g.String(),
+	})
 }
 
 // switchClients redirects every client that can reach the Sentinels to the current master, closing

@@ -23,7 +23,10 @@ func (serverError) RedisError()     {}
 // alone does not cause this: min-replicas-max-lag bounds the age of a replica's last message, not
 // the age of its data.
 func (m *master) refusesWrites() bool {
-	return m.group != nil && m.group.MaxLag > 0 && m.replication.refusesFrom <= m.kernel.now && m.kernel.now < m.replication.back
+	if m.group == nil || m.group.MaxLag <= 0 {
+		return false
+	}
+	return m.replication.refusesFrom <= m.kernel.now && m.kernel.now < m.replication.back
 }
 
 // do executes a Redis command.
@@ -80,8 +83,10 @@ func (c *connection) wait(ctx context.Context, milliseconds string) ([]string, e
 	}
 	k := c.master.kernel
 	replicated := func() bool { return c.master.replicatedAt(c.written) <= k.now }
-	for end := k.at(time.Duration(timeout) * time.Millisecond); k.now < end && !replicated() && !c.broken(); {
-		if err := k.sleep(ctx, min(c.master.replicatedAt(c.written)-k.now, end-k.now, replicationTick/10), nil); err != nil {
+	end := k.at(time.Duration(timeout) * time.Millisecond)
+	for k.now < end && !replicated() && !c.broken() {
+		delay := min(c.master.replicatedAt(c.written)-k.now, end-k.now, replicationTick/10)
+		if err := k.sleep(ctx, delay, nil); err != nil {
 			return nil, err
 		}
 	}

@@ -45,7 +45,8 @@ func (p *Plan) parseSetting(word string) error {
 	case name == "rest" && inRange:
 		p.Rest = d
 	default:
-		return fmt.Errorf("%q: want a fault (CLIENT@WHEN:FAULT), waits, leads, sentinel, or for=, lease= (from %v) or rest= with up to 1h", word, redlock.MinTTL)
+		return fmt.Errorf("%q: want a fault (CLIENT@WHEN:FAULT), waits, leads, sentinel, or for=, lease= (from %v) or rest= with up to 1h",
+			word, redlock.MinTTL)
 	}
 	return nil
 }

@@ -31,10 +31,12 @@ func WriteStory(w io.Writer, scheme chaos.Scheme, plan Plan) error {
 	o := Run(scheme, plan, nil)
 	var b strings.Builder
 	if plan.checksProgress() {
-		fmt.Fprintf(&b, "lock %s, fault %s, lease %v: %s\n", plan.Scheme, plan.Fault, plan.lease(), plan.describeService())
+		fmt.Fprintf(&b, "lock %s, fault %s, lease %v: %s\n",
+			plan.Scheme, plan.Fault, plan.lease(), plan.describeService())
 		b.WriteString(serviceStory(o.History).String())
 	} else {
-		fmt.Fprintf(&b, "lock %s, fault %s, %s, workload %s: %s\n", plan.Scheme, plan.Fault, plan.Guard.Label(), plan.Workload, plan.Workload.Means())
+		fmt.Fprintf(&b, "lock %s, fault %s, %s, workload %s: %s\n",
+			plan.Scheme, plan.Fault, plan.Guard.Label(), plan.Workload, plan.Workload.Means())
 		b.WriteString(Story(o.History).String())
 	}
 	fmt.Fprintf(&b, "=> %s\n", describeVerdict(o, plan))

@@ -55,7 +55,12 @@ func (t *Trace) Play(scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.G
 }
 
 func (t *Trace) reset() {
-	*t = Trace{Injected: map[int]time.Duration{}, runner: &Runner{trace: t}, owners: map[string]string{}, last: map[*master][]*Key{}}
+	*t = Trace{
+		Injected: map[int]time.Duration{},
+		runner:   &Runner{trace: t},
+		owners:   map[string]string{},
+		last:     map[*master][]*Key{},
+	}
 }
 
 // observe rereads every master's keys after a fault.
