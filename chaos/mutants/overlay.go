@@ -38,11 +38,13 @@ func ApplySwitched(root string, all ...Mutant) (Overlay, error) {
 			body += "\nreturn"
 		}
 		// The line directive makes compiler errors name the mutant.
-		text := fmt.Sprintf("\n//line %s:1\nif mutants.Mutant == %[1]q {%s}\n//line %s:%d\n", all[i].Name, body, filepath.Base(e.path), e.line(e.begin))
-		switches = append(switches, edit{e.function, e.begin, e.begin, text})
+		text := fmt.Sprintf("\n//line %s:1\nif mutants.Mutant == %[1]q {%s}\n//line %s:%d\n",
+			all[i].Name, body, filepath.Base(e.path), e.line(e.begin))
+		switches = append(switches, edit{function: e.function, from: e.begin, to: e.begin, text: text})
 		if !imports[e.path] {
 			imports[e.path] = true
-			switches = append(switches, edit{e.function, e.clause, e.clause, `; import mutants "github.com/quorumlock/quorumlock/chaos/mutants/active"`})
+			const importDecl = `; import mutants "github.com/quorumlock/quorumlock/chaos/mutants/active"`
+			switches = append(switches, edit{function: e.function, from: e.clause, to: e.clause, text: importDecl})
 		}
 	}
 	return overlayOf(switches), nil
@@ -61,7 +63,8 @@ func locate(root string, all []Mutant) (edits []edit, failed error) {
 		}
 		e, err := parsePatch(m.Patch).find(packages[m.Package])
 		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("mutant %s does not apply to %s: %w\n%s", m.Name, m.Package, err, m.Patch))
+			err = fmt.Errorf("mutant %s does not apply to %s: %w\n%s", m.Name, m.Package, err, m.Patch)
+			failed = errors.Join(failed, err)
 			continue
 		}
 		edits = append(edits, e)
@@ -100,11 +103,13 @@ func (o Overlay) compile(ctx context.Context, dir, pkg string, command ...string
 		err = errors.Join(err, os.WriteFile(files[path], []byte(text), 0o644))
 	}
 	index, _ := json.Marshal(map[string]any{"Replace": files}) // cannot fail for strings
-	overlay, program := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "mutated")
+	overlay := filepath.Join(dir, "overlay.json")
+	program = filepath.Join(dir, "mutated")
 	if err = errors.Join(err, os.WriteFile(overlay, index, 0o644)); err != nil {
 		return "", fmt.Errorf("write the overlay: %w", err)
 	}
-	if out, err := exec.CommandContext(ctx, "go", append(command, "-ldflags", "-s -w", "-overlay", overlay, "-o", program, pkg)...).CombinedOutput(); err != nil {
+	command = append(command, "-ldflags", "-s -w", "-overlay", overlay, "-o", program, pkg)
+	if out, err := exec.CommandContext(ctx, "go", command...).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s with mutants: %w\n%s", pkg, err, out)
 	}
 	return program, nil

@@ -42,7 +42,7 @@ func parsePatch(text string) (p patch) {
 		} else if strings.TrimSpace(l) == "..." {
 			skips = true
 		} else if words := scan(strings.TrimPrefix(l, "-"), 0); len(words) > 0 {
-			p.lines = append(p.lines, line{words, l[0] == '-', skips})
+			p.lines = append(p.lines, line{words: words, removed: l[0] == '-', skips: skips})
 			skips = false
 		}
 	}
@@ -69,7 +69,8 @@ func (p patch) find(functions []*function) (edit, error) {
 			maps.Copy(n, local)
 			e.text = n.rename(p.added)
 			if !slices.Contains(edits, e) {
-				edits, places = append(edits, e), append(places, fmt.Sprintf("%s:%d (%s)", e.path, e.line(e.from), e.text))
+				edits = append(edits, e)
+				places = append(places, fmt.Sprintf("%s:%d (%s)", e.path, e.line(e.from), e.text))
 			}
 		})
 	})
@@ -122,9 +123,14 @@ type names map[string]string
 // bind reports whether words match code and, if so, returns a copy of n extended with their
 // wildcard bindings.
 func (n names) bind(words, code []word) (names, bool) {
-	if !slices.EqualFunc(words, code, func(w, c word) bool {
-		return w.text == c.text || w.wildcard != "" && c.wildcard != "" && (w.wildcard == w.text) == (c.wildcard == c.text)
-	}) {
+	matches := func(w, c word) bool {
+		if w.text == c.text {
+			return true
+		}
+		bothWildcards := w.wildcard != "" && c.wildcard != ""
+		return bothWildcards && (w.wildcard == w.text) == (c.wildcard == c.text)
+	}
+	if !slices.EqualFunc(words, code, matches) {
 		return nil, false
 	}
 	n = maps.Clone(n)

@@ -41,12 +41,18 @@ func readFunctions(dir string) (all []*function, err error) {
 		if err != nil {
 			return nil, err
 		}
-		source, at := string(data), func(pos token.Pos) int { return int(pos - file.FileStart) }
+		source := string(data)
+		at := func(pos token.Pos) int { return int(pos - file.FileStart) }
 		for _, d := range file.Decls {
 			if f, ok := d.(*ast.FuncDecl); ok && f.Body != nil {
 				all = append(all, &function{
-					path: path, source: source, clause: at(file.Name.End()), begin: at(f.Body.Lbrace) + 1, end: at(f.Body.Rbrace),
-					hasResults: f.Type.Results != nil, words: scan(source[:at(f.End())], at(f.Pos())),
+					path:       path,
+					source:     source,
+					clause:     at(file.Name.End()),
+					begin:      at(f.Body.Lbrace) + 1,
+					end:        at(f.Body.Rbrace),
+					hasResults: f.Type.Results != nil,
+					words:      scan(source[:at(f.End())], at(f.Pos())),
 				})
 			}
 		}
