@@ -28,8 +28,16 @@ func (w *watch) auditor(master int) sim.Auditor {
 	return func(r *transport.Request) func(transport.Reply) {
 		before := w.peek(master, r.Name)
 		return func(reply transport.Reply) {
-			a := audit{Request: r, trial: w.trial, master: master, reply: reply, before: before, after: w.peek(master, r.Name)}
-			a.slot, a.done = slotOf(r, reply), reply.Err == nil && reply.Status == transport.Done
+			a := audit{
+				Request: r,
+				trial:   w.trial,
+				master:  master,
+				reply:   reply,
+				before:  before,
+				after:   w.peek(master, r.Name),
+			}
+			a.slot = slotOf(r, reply)
+			a.done = reply.Err == nil && reply.Status == transport.Done
 			if a.slot >= max(w.trial.search.kind.slots, 1) {
 				a.forbid(true, exclusion, "uses a slot that the lock does not have")
 				return
@@ -57,7 +65,8 @@ func slotOf(r *transport.Request, reply transport.Reply) int {
 // forbid records a violation of property if happened is true.
 func (a *audit) forbid(happened bool, property, what string) {
 	if happened {
-		a.trial.violated(property, "%v on master %c %s: %q, from %v to %v", a.Op, 'A'+a.master, what, a.Value, a.before, a.after)
+		a.trial.violated(property, "%v on master %c %s: %q, from %v to %v",
+			a.Op, 'A'+a.master, what, a.Value, a.before, a.after)
 	}
 }
 
@@ -70,7 +79,8 @@ func (a *audit) admits() bool { return a.heldAfter && !a.heldBefore }
 func (a *audit) checkEntries() {
 	for _, e := range a.before.entries {
 		foreign := e.value != a.Value && !transport.IsReservation(e.value)
-		if takenOver := a.Shared && a.is(transport.OpRepair) && 0 < e.token && e.token < max(a.Token, a.Bound); takenOver {
+		takenOver := a.Shared && a.is(transport.OpRepair) && 0 < e.token && e.token < max(a.Token, a.Bound)
+		if takenOver {
 			a.forbid(!a.done, progress, "leaves a list that no valid lock has")
 			e.token = a.Token
 		}
@@ -80,7 +90,8 @@ func (a *audit) checkEntries() {
 	holds := creates || a.is(transport.OpConfirm, transport.OpExtend)
 	renews := a.admits() || a.done && (a.is(transport.OpExtend) || a.Shared && holds)
 	a.forbid(a.done && holds && !a.heldAfter, exclusion, "is done without the key")
-	a.forbid(a.heldAfter && a.own.life < a.old.life || renews && a.own.life < a.TTL, exclusion, "shortens the lease")
+	shortened := a.heldAfter && a.own.life < a.old.life || renews && a.own.life < a.TTL
+	a.forbid(shortened, exclusion, "shortens the lease")
 	a.forbid(a.own.life > max(a.old.life, a.TTL), progress, "keeps the key beyond the lease")
 	a.forbid(a.admits() && a.Joins, validity, "restores the lost entry of another reader")
 	a.forbid(a.admits() && !creates, tidiness, "creates the key")
@@ -130,15 +141,18 @@ func (a *audit) checkAdmission() {
 	}
 	if joins := a.Shared && a.done; !a.admits() && !joins {
 		offered := a.reply.Survey != nil && a.reply.Survey.Offered >= 0
-		a.forbid(!a.heldAfter && !a.Joins && (offered || a.after.isFree(a.slot)), progress, "refuses a lock that is free or offered")
+		available := !a.heldAfter && !a.Joins && (offered || a.after.isFree(a.slot))
+		a.forbid(available, progress, "refuses a lock that is free or offered")
 		return
 	}
 	passes := func(ticket string) bool {
 		return ticket != "" && (a.Ticket == "" || ticket < a.Ticket) && !(a.Shared && transport.Reads(ticket))
 	}
 	a.forbid(passes(a.before.reservedFor(a.slot)), fairness, "takes the reservation of an earlier waiter")
-	a.forbid(a.before.writerFirst && slices.ContainsFunc(a.before.tickets, passes), fairness, "passes a waiting writer")
-	a.forbid(a.AnySlot && a.Ticket == "" && len(a.after.tickets) > 0, fairness, "gives a slot to a newcomer while clients wait")
+	passesWriter := a.before.writerFirst && slices.ContainsFunc(a.before.tickets, passes)
+	a.forbid(passesWriter, fairness, "passes a waiting writer")
+	skipsList := a.AnySlot && a.Ticket == "" && len(a.after.tickets) > 0
+	a.forbid(skipsList, fairness, "gives a slot to a newcomer while clients wait")
 }
 
 // checkHandover checks that a freed lock is reserved for a connected waiter.
@@ -149,7 +163,8 @@ func (a *audit) checkHandover() {
 		a.forbid(handsOver && a.after.isFree(slot) && len(waiting) > 0, progress, "hands a free lock to no waiter")
 		// Readers are exempt: the last one reserves the lock even for an unresponsive writer.
 		if reservedFor := a.after.reservedFor(slot); reservedFor != a.before.reservedFor(slot) && !a.Shared {
-			a.forbid(t.crashed != nil && t.crashed.isTicket(reservedFor), progress, "reserves the lock for a client without a connection")
+			forCrashed := t.crashed != nil && t.crashed.isTicket(reservedFor)
+			a.forbid(forCrashed, progress, "reserves the lock for a client without a connection")
 		}
 	}
 }
@@ -169,6 +184,7 @@ func (a *audit) checkList() {
 		if silentWriter := !transport.Reads(ticket) && ticket < a.Value; silentWriter && takesOverPriority {
 			continue
 		}
-		a.forbid(staysTaken && !own(before[0]) && !own(ticket) && !slices.Contains(after, ticket), fairness, "drops the ticket of another client")
+		dropsOther := staysTaken && !own(before[0]) && !own(ticket) && !slices.Contains(after, ticket)
+		a.forbid(dropsOther, fairness, "drops the ticket of another client")
 	}
 }

@@ -13,15 +13,20 @@ import (
 // therefore share entries on the masters.
 func jointSearches() []search {
 	all := []search{
-		{name: "calm", draw: clients(3, 2), exclusive: true, waiterRules: waiterRules{faultFree: true, unused: reservation + 2*moment}},
+		{name: "calm", draw: clients(3, 2), exclusive: true,
+			waiterRules: waiterRules{faultFree: true, unused: reservation + 2*moment}},
 		{name: "lost", draw: loseSome, exclusive: true, tidy: noKey},
 		{name: "late", draw: contended(mixedFaults), extend: 20 * ttl, counting: true, exclusive: true,
 			waiterRules: waiterRules{givesUp: true, duplicates: true}},
-		{name: "vanish", draw: contended(mixedFaultsAndEvict), extend: 20 * ttl, counting: true, waiterRules: waiterRules{duplicates: true}},
+		{name: "vanish", draw: contended(mixedFaultsAndEvict), extend: 20 * ttl, counting: true,
+			waiterRules: waiterRules{duplicates: true}},
 	}
 	for i := range all {
 		s := &all[i]
-		s.name, s.joint, s.callers, s.longest = "joint-"+s.name, true, 5, ttl/2
+		s.name = "joint-" + s.name
+		s.joint = true
+		s.callers = 5
+		s.longest = ttl / 2
 	}
 	return all
 }
@@ -72,13 +77,15 @@ const maxEntries = 2
 // checkEntries checks that the client stays within maxEntries and that, after delay, only its
 // holders' entries remain.
 func (c *waiter) checkEntries(delay time.Duration) {
-	t, changed := c.trial, c.now()
+	t := c.trial
+	changed := c.now()
 	if n := len(c.heldValues()); n > maxEntries && t.search.faultFree {
 		t.violated(economy, "the %s have %d entries", c.jointOwner(), n)
 	}
 	c.changed = changed
 	c.env.Clock.AfterFunc(delay, func() {
-		if c.changed != changed || slices.ContainsFunc(t.calls, func(other *call) bool { return other.client == c }) {
+		ownCall := func(other *call) bool { return other.client == c }
+		if c.changed != changed || slices.ContainsFunc(t.calls, ownCall) {
 			return
 		}
 		for master := range masterCount {
@@ -116,7 +123,8 @@ func (w *watch) checkJointRequest(r *transport.Request) {
 	}
 	for _, g := range w.grants {
 		// After a pause, an expired attempt's request may be sent after the release.
-		if r.Op == transport.OpAcquire && g.Value == r.Value && slices.Contains(g.released[:], true) && t.search.faultFree {
+		reusesReleased := r.Op == transport.OpAcquire && g.Value == r.Value && slices.Contains(g.released[:], true)
+		if reusesReleased && t.search.faultFree {
 			t.violated(exclusion, "a reader asks with the released value %q", r.Value)
 		}
 	}

@@ -89,12 +89,14 @@ func (h *hold) checkKeys(remaining time.Duration) {
 	keepers := 0
 	for master := range masterCount {
 		k := h.watch.peek(master, h.Name())
-		if e, ok := k.find(h.Slot(), h.grant.Value); ok && e.life >= remaining && (!h.reads() || e.token == h.Token()) {
+		e, ok := k.find(h.Slot(), h.grant.Value)
+		if ok && e.life >= remaining && (!h.reads() || e.token == h.Token()) {
 			keepers++
 		}
 	}
 	if losesData := h.watch.trial.search.rejoin; keepers < majority && !losesData {
-		h.watch.trial.violated(exclusion, "%s has %v left, and only %d masters keep its lock for so long", h.call.owner, remaining, keepers)
+		h.watch.trial.violated(exclusion, "%s has %v left, and only %d masters keep its lock for so long",
+			h.call.owner, remaining, keepers)
 	}
 }
 
@@ -105,7 +107,8 @@ func (c *waiter) checkLeftovers(ended *call) {
 	if !t.search.faultFree && t.search.tidy != noKey {
 		return
 	}
-	delay, calls := tidyAfter, c.calls
+	delay := tidyAfter
+	calls := c.calls
 	if t.search.faultFree {
 		delay = moment
 	}
@@ -123,7 +126,8 @@ func (c *waiter) checkLeftovers(ended *call) {
 			for _, e := range k.entries {
 				holds := held >= 0 && (t.holds[held].Slot() == e.slot || !t.search.faultFree)
 				if redlock.OwnerOf(e.value) == ended.owner && !holds || idle && c.isTicket(e.value) {
-					t.violated(tidiness, "master %c keeps %q in slot %d after %s", 'A'+master, e.value, e.slot, ended.owner)
+					t.violated(tidiness, "master %c keeps %q in slot %d after %s",
+						'A'+master, e.value, e.slot, ended.owner)
 				}
 			}
 			if idle && slices.ContainsFunc(k.tickets, c.isTicket) {

@@ -53,7 +53,8 @@ func main() {
 // run runs the selected searches and returns the exit status: 0 if they find no violation, 1 at the
 // first violation, and 2 for a usage error.
 func run() int {
-	schedules := flag.Int("schedules", 1000, "number of schedules to run per search; searches with waiters are slower and run a quarter as many")
+	schedules := flag.Int("schedules", 1000,
+		"number of schedules to run per search; searches with waiters are slower and run a quarter as many")
 	first := flag.Uint64("seed", 0, "seed of the first schedule")
 	only := flag.String("search", "", "run only this search, or those matching a pattern such as slots-*")
 	property := flag.String("property", "", "report only violations of this property")

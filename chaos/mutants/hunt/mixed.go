@@ -147,7 +147,8 @@ func mixedFaults(d *planBuilder) {
 			d.inject(at, "pause", -1, d.upTo(2*ttl))
 			continue
 		}
-		fault, late := []string{"late-request", "late-request", "lose-request", "lose-reply", "hang"}[d.IntN(5)], d.upTo(2*ttl)
+		fault := []string{"late-request", "late-request", "lose-request", "lose-reply", "hang"}[d.IntN(5)]
+		late := d.upTo(2 * ttl)
 		if fault != "late-request" && fault != "hang" {
 			late = 0
 		}

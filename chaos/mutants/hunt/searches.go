@@ -109,12 +109,19 @@ func (s *search) generate(seed uint64) sim.Plan {
 			panic(err) // a bug in the table above
 		}
 		cell := sim.Cell{
-			Scheme: chaos.Scheme{Name: schemeName, Masters: masterCount}, Fault: fault, Guard: s.guard, Workload: chaos.Counter,
+			Scheme:   chaos.Scheme{Name: schemeName, Masters: masterCount},
+			Fault:    fault,
+			Guard:    s.guard,
+			Workload: chaos.Counter,
 		}
 		return cell.Draw(seed)
 	}
-	d := &planBuilder{rand.New(rand.NewPCG(seed, 2)), sim.Plan{Scheme: schemeName, Fault: s.name, Guard: s.guard, Workload: chaos.Counter, Seed: seed}}
-	d.plan.Clients, d.plan.Rounds = 2+d.IntN(2), 1+d.IntN(2)
+	d := &planBuilder{
+		Rand: rand.New(rand.NewPCG(seed, 2)),
+		plan: sim.Plan{Scheme: schemeName, Fault: s.name, Guard: s.guard, Workload: chaos.Counter, Seed: seed},
+	}
+	d.plan.Clients = 2 + d.IntN(2)
+	d.plan.Rounds = 1 + d.IntN(2)
 	s.draw(d)
 	return d.plan
 }

@@ -12,7 +12,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-var properties = []string{exclusion, validity, endurance, tokens, damage, refusals, progress, fairness, economy, tidiness}
+var properties = []string{
+	exclusion, validity, endurance, tokens, damage, refusals, progress, fairness, economy, tidiness,
+}
 
 const (
 	exclusion = "exclusion"
@@ -67,10 +69,18 @@ func (t *trial) violated(property, format string, args ...any) {
 func (t *trial) scheme() chaos.Scheme {
 	t.clients = map[string]*watch{}
 	return chaos.Scheme{Name: schemeName, Masters: masterCount, Open: func(env chaos.Env) (chaos.Locker, error) {
-		w := &watch{trial: t, env: env, direct: transport.NewMasters(env.Masters, env.Clock), rounds: map[*transport.Request]*round{}}
-		w.lastAsked = map[time.Duration]*grant{}
+		w := &watch{
+			trial:     t,
+			env:       env,
+			direct:    transport.NewMasters(env.Masters, env.Clock),
+			rounds:    map[*transport.Request]*round{},
+			lastAsked: map[time.Duration]*grant{},
+		}
 		opts := []redlock.Option{
-			redlock.WithClock(env.Clock), redlock.WithRandom(env.Random), redlock.WithTTL(cmp.Or(t.search.lease, env.TTL)), redlock.WithOwner("client " + env.Client),
+			redlock.WithClock(env.Clock),
+			redlock.WithRandom(env.Random),
+			redlock.WithTTL(cmp.Or(t.search.lease, env.TTL)),
+			redlock.WithOwner("client " + env.Client),
 		}
 		if t.search.counting {
 			opts = append(opts, redlock.WithFenceRetention(0))

@@ -51,7 +51,8 @@ func (t *trial) end(c *call, granted bool) {
 	case !granted && t.search.races:
 		t.checkWinner(c)
 	case c.requests > t.search.requests+2*c.passes+int(waited/(ttl/4)) && t.search.requests > 0:
-		t.violated(economy, "%s asked %d times in %v, while %d others got the lock", c.owner, c.requests, waited, c.passes)
+		t.violated(economy, "%s asked %d times in %v, while %d others got the lock",
+			c.owner, c.requests, waited, c.passes)
 	}
 }
 
@@ -97,7 +98,9 @@ func (t *trial) checkUse(now time.Duration) {
 	if i := slices.IndexFunc(t.calls, func(c *call) bool { return !c.client.stopped }); i >= 0 {
 		first = t.calls[i]
 	}
-	mayGoFirst := func(c *call) bool { return !c.client.stopped && c.began <= first.front+moment && !t.hasRoomFor(c) }
+	mayGoFirst := func(c *call) bool {
+		return !c.client.stopped && c.began <= first.front+moment && !t.hasRoomFor(c)
+	}
 	if first == nil || slices.ContainsFunc(t.calls, mayGoFirst) {
 		t.unusedSince = now
 	} else if unused := now - max(t.unusedSince, t.blockedUntil); t.search.unused > 0 && unused > t.search.unused {
@@ -127,7 +130,8 @@ func (t *trial) checkOrder(granted, waiting *call, now time.Duration) {
 	}
 	waiting.client.env.Clock.AfterFunc(moment, func() { // it may be about to get another slot
 		if slices.Contains(t.calls, waiting) || t.search.kind.slots == 1 {
-			t.violated(fairness, "%s got the lock at %v, before %s, which began %v earlier", granted.owner, now, waiting.owner, granted.began-waiting.began)
+			t.violated(fairness, "%s got the lock at %v, before %s, which began %v earlier",
+				granted.owner, now, waiting.owner, granted.began-waiting.began)
 		}
 	})
 }
@@ -135,8 +139,9 @@ func (t *trial) checkOrder(granted, waiting *call, now time.Duration) {
 // queued reports whether c may be waiting behind another caller on the same client.
 func (c *call) queued() bool {
 	t := c.client.trial
-	return slices.ContainsFunc(t.calls, func(other *call) bool { return other.client == c.client && other != c }) ||
-		slices.ContainsFunc(t.holds, func(h *hold) bool { return h.call.client == c.client })
+	otherCall := func(other *call) bool { return other.client == c.client && other != c }
+	ownHold := func(h *hold) bool { return h.call.client == c.client }
+	return slices.ContainsFunc(t.calls, otherCall) || slices.ContainsFunc(t.holds, ownHold)
 }
 
 // checkWinner checks that when a call loses a race, another client won it.
@@ -151,7 +156,8 @@ func (t *trial) checkWinner(loser *call) {
 // noteStop records that a client has crashed, or is paused for as long as the others will wait.
 func (t *trial) noteStop(w *watch, now time.Duration) {
 	t.checkUse(now)
-	w.stopped, t.blockedUntil = true, max(t.blockedUntil, now)
+	w.stopped = true
+	t.blockedUntil = max(t.blockedUntil, now)
 	if !w.polled { // it may hold keys or owe a handover
 		t.blockedUntil = now + max(ttl, t.search.lease)
 	}

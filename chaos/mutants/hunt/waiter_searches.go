@@ -35,15 +35,23 @@ func waiterSearches() (all []search) {
 			searches = append(searches, jointSearches()...)
 		}
 		for _, s := range searches {
-			s.name, s.kind, s.guard = k.name+"-"+s.name, k, chaos.GuardReadsWrites
+			s.name = k.name + "-" + s.name
+			s.kind = k
+			s.guard = chaos.GuardReadsWrites
 			if s.races && k.slots > 1 {
 				s.kind.slots = maxSlots // enough that every client must get one
 			}
 			all = append(all, s)
 		}
 	}
-	return append(all, search{name: "readers-rejoin", draw: contended(splitAndWipe), guard: chaos.NoGuard, rejoin: true, exclusive: true,
-		waiterRules: waiterRules{kind: kind{name: "readers", slots: 1, readers: 3}, longest: ttl / 2}})
+	return append(all, search{
+		name:        "readers-rejoin",
+		draw:        contended(splitAndWipe),
+		guard:       chaos.NoGuard,
+		rejoin:      true,
+		exclusive:   true,
+		waiterRules: waiterRules{kind: kind{name: "readers", slots: 1, readers: 3}, longest: ttl / 2},
+	})
 }
 
 // waiterSearchesOf returns the searches for one kind of lock.
@@ -145,7 +153,8 @@ func oneIsUnreachable(d *planBuilder) {
 // loseSome drops a few requests, replies and messages.
 func loseSome(d *planBuilder) {
 	clients(4, 2)(d)
-	at, fault := d.place(), []string{"lose-request", "lose-reply"}[d.IntN(2)]
+	at := d.place()
+	fault := []string{"lose-request", "lose-reply"}[d.IntN(2)]
 	d.injectEach(at, fault, d.Perm(masterCount)[:1+d.IntN(masterCount)], 0)
 	if d.IntN(2) == 0 {
 		for i := range d.plan.Faults {
