@@ -8,8 +8,12 @@ import (
 // explain describes how the scenario's fault affects a lock on one Redis or Redlock, and how the
 // database responds. It returns "" for other locks and for scenarios not listed in causes.
 func (r *Run) explain(scheme string) string {
-	cause := map[string]string{"redlock-one": causes[r.Scenario].onOne, "redlock": causes[r.Scenario].onFive}[scheme]
-	guard, holds := r.Plan.Guard, r.Outcome == chaos.Holds
+	cause := map[string]string{
+		"redlock-one": causes[r.Scenario].onOne,
+		"redlock":     causes[r.Scenario].onFive,
+	}[scheme]
+	guard := r.Plan.Guard
+	holds := r.Outcome == chaos.Holds
 	switch {
 	case cause == "" || guard == chaos.NoGuard || !r.has(func(e Event) bool { return e.Clash }):
 		return cause

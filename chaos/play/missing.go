@@ -20,7 +20,8 @@ func (r *Run) missingInPlan() (notes []string) {
 		_, happened := r.Trace.Injected[i]
 		switch {
 		case f.Master >= string(rune('A'+r.Plan.Masters)):
-			notes = append(notes, fmt.Sprintf("This lock does not use master %s, so a fault there has no effect.", f.Master))
+			note := fmt.Sprintf("This lock does not use master %s, so a fault there has no effect.", f.Master)
+			notes = append(notes, note)
 		case !happened:
 			notes = append(notes, "A fault did not happen, because the run never reached that point.")
 		}
@@ -43,7 +44,9 @@ func missingInScript(scenario chaos.Scenario, scheme chaos.Scheme, h chaos.Histo
 		case kind == chaos.FaultPartition && scheme.Masters == 1:
 			notes = append(notes, "One server has no majority to split, so this run has no partition.")
 		default:
-			notes = append(notes, fmt.Sprintf("With this lock, the script skips the %q fault that it injects with %s.", kind, intended.Name))
+			note := fmt.Sprintf("With this lock, the script skips the %q fault that it injects with %s.",
+				kind, intended.Name)
+			notes = append(notes, note)
 		}
 	}
 	return notes

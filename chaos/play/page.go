@@ -49,14 +49,23 @@ var examples = []struct{ Name, Plan, Hint string }{
 // nil.
 func (e *Engine) Section(cells map[string]string, recorded *odds.Table) (template.HTML, error) {
 	first, err := Open(PlanAddress(examples[0].Plan))
+	scripts := read("plan.js", "engine.js", "timeline.js", "faults.js", "fit.js",
+		"search.js", "steps.js", "play.js", "numbers.js")
 	var b strings.Builder
 	failed := section.Execute(&b, map[string]any{
-		"Examples": examples, "Scenarios": scenarios.All(), "Schemes": schemes.All(), "Faults": sim.Faults(),
-		"Rows": overview.Rows(), "Columns": overview.Columns(), "First": first, "Cells": cells, "Numbers": newNumbersView(recorded),
-		"CSS":    template.CSS(read("play.css")),
-		"JS":     template.JS(read("plan.js", "engine.js", "timeline.js", "faults.js", "fit.js", "search.js", "steps.js", "play.js", "numbers.js")),
-		"Worker": template.HTML(e.loader + read("worker.js")),
-		"Module": template.HTML(base64.StdEncoding.EncodeToString(e.module)),
+		"Examples":  examples,
+		"Scenarios": scenarios.All(),
+		"Schemes":   schemes.All(),
+		"Faults":    sim.Faults(),
+		"Rows":      overview.Rows(),
+		"Columns":   overview.Columns(),
+		"First":     first,
+		"Cells":     cells,
+		"Numbers":   newNumbersView(recorded),
+		"CSS":       template.CSS(read("play.css")),
+		"JS":        template.JS(scripts),
+		"Worker":    template.HTML(e.loader + read("worker.js")),
+		"Module":    template.HTML(base64.StdEncoding.EncodeToString(e.module)),
 	})
 	return template.HTML(b.String()), errors.Join(err, failed)
 }
@@ -89,7 +98,12 @@ func newNumbersView(recorded *odds.Table) numbersView {
 	if recorded != nil {
 		numbers = recorded.Numbers
 	}
-	v := numbersView{template.CSS(read("numbers.css")), odds.Presets(), map[string][]fieldView{}, template.HTML(Sheet(odds.Compute(numbers)))}
+	v := numbersView{
+		CSS:     template.CSS(read("numbers.css")),
+		Presets: odds.Presets(),
+		Groups:  map[string][]fieldView{},
+		Sheet:   template.HTML(Sheet(odds.Compute(numbers))),
+	}
 	values := numbers.Values()
 	for _, f := range odds.Fields() {
 		v.Groups[string(f.Group)] = append(v.Groups[string(f.Group)], fieldView{f, values[f.Key]})

@@ -66,7 +66,8 @@ func Parse(text string) (chaos.Scheme, sim.Plan, error) {
 	if err == nil {
 		err = plan.Fits(scheme)
 	}
-	plan.Scheme, scheme.Masters = scheme.Name, cmp.Or(plan.Masters, scheme.Masters)
+	plan.Scheme = scheme.Name
+	scheme.Masters = cmp.Or(plan.Masters, scheme.Masters)
 	return scheme, plan, err
 }
 
@@ -113,7 +114,10 @@ func openScenario(name, lock, guardName string) (*Run, error) {
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
 	}
-	r := &Run{Scenario: scenario.Name, Plan: sim.Plan{Scheme: scheme.Base(), Guard: guard, Workload: scenario.Load()}}
+	r := &Run{
+		Scenario: scenario.Name,
+		Plan:     sim.Plan{Scheme: scheme.Base(), Guard: guard, Workload: scenario.Load()},
+	}
 	if _, played := scenario.Expect[scheme.Base()][guard]; played {
 		r.Command = fmt.Sprintf("make chaos SCENARIO=%s SCHEME=%s GUARD=%s", scenario.Name, scheme.Name, guard)
 	}
@@ -130,7 +134,8 @@ func openScenario(name, lock, guardName string) (*Run, error) {
 		r.Outcome = chaos.Inconclusive
 		r.Verdict = fmt.Sprintf("No fault happened, because the script needs at least %d masters.", scenario.MinServers)
 	default:
-		r.Why, r.Missing = r.explain(scheme.Name), missingInScript(scenario, scheme, h)
+		r.Why = r.explain(scheme.Name)
+		r.Missing = missingInScript(scenario, scheme, h)
 	}
 	r.Stops = scenario.Name == overview.ServerDown && r.Outcome == chaos.Holds && scheme.Masters == scheme.Quorum()
 	if r.Stops {

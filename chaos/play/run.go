@@ -53,7 +53,9 @@ func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, re
 		event.Sentence = r.narrate(event, holders)
 		r.Events = append(r.Events, event)
 	}
-	r.Plan.Masters, r.Outcome, r.Verdict = scheme.Masters, v.Outcome, r.explainVerdict(scheme, v)
+	r.Plan.Masters = scheme.Masters
+	r.Outcome = v.Outcome
+	r.Verdict = r.explainVerdict(scheme, v)
 	for _, g := range []chaos.Guard{chaos.GuardReadsWrites, chaos.GuardCAS} {
 		if v.Corruptions > 0 && r.Mend == "" && g != r.Plan.Guard && rerunWith(g) == chaos.Holds {
 			r.Mend = g
@@ -69,7 +71,8 @@ func (r *Run) explainVerdict(scheme chaos.Scheme, v check.Verdict) string {
 		}
 		return e
 	}
-	lost, stale := first(func(e Event) bool { return e.Lost }), first(func(e Event) bool { return e.Stale })
+	lost := first(func(e Event) bool { return e.Lost })
+	stale := first(func(e Event) bool { return e.Stale })
 	refusal := first(func(e Event) bool { return e.Kind == chaos.Refused })
 	lock, bad, good := "No two clients held the lock at once", ", but ", ", and "
 	if scheme.SeveralHolders {

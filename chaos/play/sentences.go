@@ -45,12 +45,17 @@ func (r *Run) narrate(e Event, inside check.Holders) string {
 var clientError = regexp.MustCompile(`(?s)redlock: acquire "[^"]*": (.*?)(?:[,:] .*| \(.*|$)`)
 
 var plainWords = strings.NewReplacer(
-	"is stopped", "is paused", " (SIGSTOP)", "", " (SIGCONT)", "", " (SIGKILL)", "",
+	"is stopped", "is paused",
+	" (SIGSTOP)", "",
+	" (SIGCONT)", "",
+	" (SIGKILL)", "",
 	fmt.Sprintf("at the point %q of its acquire", chaos.FirstAnswer), "before it reads the reply to its lock request",
 )
 
 func holdsLease(inside check.Holders, client string) bool {
-	return slices.ContainsFunc(inside, func(grant chaos.Event) bool { return grant.Actor == client && grant.Until != 0 })
+	return slices.ContainsFunc(inside, func(grant chaos.Event) bool {
+		return grant.Actor == client && grant.Until != 0
+	})
 }
 
 func subjectOf(actor string) string {

@@ -53,7 +53,8 @@ func (m *markup) table(g odds.Grid, settings string) {
 	if len(g.Lines) == 0 {
 		return
 	}
-	m.add(`<div class="scroll"><table class="n-table"><caption>%s <small>%s</small></caption><thead><tr>`, g.Title, settings)
+	m.add(`<div class="scroll"><table class="n-table"><caption>%s <small>%s</small></caption><thead><tr>`,
+		g.Title, settings)
 	for _, head := range g.Lines[0] {
 		m.add(`<th scope="col">%s`, head)
 	}

@@ -61,7 +61,8 @@ func (s ShortTokens) Shorten(text string) string { return s.replace(text, "#") }
 
 // renumber returns e with its tokens replaced by their short numbers.
 func (s ShortTokens) renumber(e chaos.Event) chaos.Event {
-	e.Token, e.Text = cmp.Or(redlock.Token(s[e.Token]), e.Token), s.replace(e.Text, "")
+	e.Token = cmp.Or(redlock.Token(s[e.Token]), e.Token)
+	e.Text = s.replace(e.Text, "")
 	return e
 }
 

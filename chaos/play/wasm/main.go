@@ -13,9 +13,15 @@ import (
 
 func main() {
 	debug.SetGCPercent(800) // each run produces a lot of short-lived garbage
-	expose("open", func(args []js.Value) (any, error) { return play.Open(args[0].String()) })
-	expose("search", func(args []js.Value) (any, error) { return play.Search(args[0].String(), args[1].Int(), args[2].Int()) })
-	expose("readAddress", func(args []js.Value) (any, error) { return play.ReadAddress(args[0].String()), nil })
+	expose("open", func(args []js.Value) (any, error) {
+		return play.Open(args[0].String())
+	})
+	expose("search", func(args []js.Value) (any, error) {
+		return play.Search(args[0].String(), args[1].Int(), args[2].Int())
+	})
+	expose("readAddress", func(args []js.Value) (any, error) {
+		return play.ReadAddress(args[0].String()), nil
+	})
 	expose("readFields", func(args []js.Value) (any, error) {
 		var values map[string]string
 		err := json.Unmarshal([]byte(args[0].String()), &values)
