@@ -23,7 +23,8 @@ func (n Numbers) aboutCommand(r Row) Advice {
 	if n.Shape == Leader {
 		subcommand, flags = "lead", ""
 	}
-	line := fmt.Sprintf("redlock %s --masters %s --key job --ttl %s %s -- ./job", subcommand, exampleMasters(r), flagValue(ttl), flags)
+	line := fmt.Sprintf("redlock %s --masters %s --key job --ttl %s %s -- ./job",
+		subcommand, exampleMasters(r), flagValue(ttl), flags)
 	if r.Sentinel {
 		notes = append(notes, "For a managed Redis, give its primary endpoint.")
 	}

@@ -28,8 +28,15 @@ type model struct {
 }
 
 func (n Numbers) model() model {
-	m := model{Numbers: n, work: n.hold().Seconds(), lease: n.Lease.Seconds(), trip: n.RoundTrip.Seconds(), rivals: float64(n.Clients - 1)}
-	m.extendEvery, m.valid = m.lease/3, m.lease*(1-redlock.DefaultDriftFactor)
+	m := model{
+		Numbers: n,
+		work:    n.hold().Seconds(),
+		lease:   n.Lease.Seconds(),
+		trip:    n.RoundTrip.Seconds(),
+		rivals:  float64(n.Clients - 1),
+	}
+	m.extendEvery = m.lease / 3
+	m.valid = m.lease * (1 - redlock.DefaultDriftFactor)
 	switch {
 	case n.Shape == Leader:
 		m.grants = 1 / m.work
@@ -80,7 +87,9 @@ func (m model) doubleRunsOf(exposureAt func(moment) exposure) float64 {
 
 // overJob returns the average of chance over all time, treating it as 0 while the lock is free.
 func (m model) overJob(chance func(moment) float64) float64 {
-	sum := integral(min(m.work, m.extendEvery), func(phase, _ float64) float64 { return chance(moment{phase, phase}) })
+	sum := integral(min(m.work, m.extendEvery), func(phase, _ float64) float64 {
+		return chance(moment{phase, phase})
+	})
 	// Add the extension intervals after the first.
 	if intervals := math.Ceil(m.work/m.extendEvery) - 1; intervals > 0 {
 		sum += intervals * integral(m.extendEvery, func(phase, which float64) float64 {
@@ -127,7 +136,8 @@ func (m model) rival(at moment, e exposure) float64 {
 		pollShare = min(1, (e.to-e.from)/e.wake)
 	default:
 		from -= 4 * m.trip // a new waiter checks the lock a few times
-		before, pollShare = min(from, to-m.pollInterval()), min(1, (e.to-e.from)/m.pollInterval())
+		before = min(from, to-m.pollInterval())
+		pollShare = min(1, (e.to-e.from)/m.pollInterval())
 	}
 
 	// Each client that received the same job as the holder makes one request within m.spread().
@@ -191,7 +201,11 @@ func (m model) afterLoss(lost, down float64) float64 {
 // afterLossWithWake is like afterLoss but takes the time within which the waiters retry.
 func (m model) afterLossWithWake(lost, down, wake float64) float64 {
 	return m.doubleRunsOf(func(at moment) exposure {
-		return exposure{max(down, m.expiry(at, lost)), min(m.work-at.age, m.valid-at.phase, m.nextExtension(at, down)), wake}
+		return exposure{
+			from: max(down, m.expiry(at, lost)),
+			to:   min(m.work-at.age, m.valid-at.phase, m.nextExtension(at, down)),
+			wake: wake,
+		}
 	})
 }
 

@@ -45,7 +45,8 @@ func (r Risk) twoHolders() Chance {
 	if r.Basis == Guarantee {
 		return Chance{Basis: Guarantee}
 	}
-	return Chance{Estimate: Estimate{Value: r.Chance, High: min(1, max(Tolerance*r.Chance, negligible))}, Basis: r.Basis}
+	high := min(1, max(Tolerance*r.Chance, negligible))
+	return Chance{Estimate: Estimate{Value: r.Chance, High: high}, Basis: r.Basis}
 }
 
 // Risk returns the risk that the formulas predict for fault f in setup r.
@@ -112,7 +113,7 @@ func (n Numbers) damage(r Row, f Fault) Chance {
 // that client is the holder, and the waiters know when its lease expires.
 func (m model) paused() float64 {
 	return m.doubleRunsOf(func(at moment) exposure {
-		return exposure{m.lease - at.phase, m.Pause.Seconds() + m.trip, m.trip}
+		return exposure{from: m.lease - at.phase, to: m.Pause.Seconds() + m.trip, wake: m.trip}
 	}) / float64(m.Clients)
 }
 
@@ -126,7 +127,10 @@ func (m model) onOneMaster(f Fault) float64 {
 		return m.powerLoss()
 	case ClockJump, AllClocksJump:
 		return m.doubleRunsOf(func(at moment) exposure {
-			e := exposure{from: max(0, m.lease-at.phase-m.ClockStep.Seconds()), to: min(m.work-at.age, m.nextExtension(at, 0))}
+			e := exposure{
+				from: max(0, m.lease-at.phase-m.ClockStep.Seconds()),
+				to:   min(m.work-at.age, m.nextExtension(at, 0)),
+			}
 			if m.waits() && e.from < e.to {
 				e.from = 0 // a waiter that polls before the key expires learns when to retry
 			}
@@ -149,8 +153,10 @@ func (m model) powerLoss() float64 {
 	loses := func(wait float64) float64 {
 		return m.afterLoss(wait+sim.FsyncTime.Seconds()+m.trip, m.Restart.Seconds())
 	}
-	interval, busy := m.Fsync.Seconds(), m.diskIsBusy()
-	onBusy, onQuiet := (loses(interval/6)+loses(interval/2)+loses(interval))/3, loses(0)
+	interval := m.Fsync.Seconds()
+	busy := m.diskIsBusy()
+	onBusy := (loses(interval/6) + loses(interval/2) + loses(interval)) / 3
+	onQuiet := loses(0)
 	if m.queues() && m.Shape == Random && m.work <= m.extendEvery {
 		onBusy *= 1 - m.load()
 	}
@@ -175,7 +181,8 @@ func (m model) diskIsBusy() float64 {
 // the key.
 func (m model) rolling(r Row) float64 {
 	down := m.Restart.Seconds()
-	span, atRisk := float64(r.quorum()-1)*down, m.work
+	span := float64(r.quorum()-1) * down
+	atRisk := m.work
 	if !m.waits() && (m.Shape == Cron || m.Duplicates > 0) {
 		atRisk = m.spread()
 	}
@@ -197,7 +204,8 @@ func (m model) cutOff() (clients int, share float64) {
 // quorum, one master in that quorum restarts, and a rival can reach all masters.
 func (m model) partitioned(r Row) float64 {
 	clients, share := m.cutOff()
-	return share * float64(r.quorum()) / float64(r.Masters) * m.against(m.Clients-clients).onSeveralMasters().onOneMaster(Restart)
+	perRestart := m.against(m.Clients - clients).onSeveralMasters().onOneMaster(Restart)
+	return share * float64(r.quorum()) / float64(r.Masters) * perRestart
 }
 
 // beforeRepair bounds the double runs caused by one faulty master out of three, five or seven. A
@@ -219,12 +227,18 @@ func (n Numbers) afterMasterDies(r Row) Wait {
 	case r.mayBeDown() > 0:
 		return Wait{Median: n.RoundTrip, Longest: 2 * n.RoundTrip}
 	case r.Sentinel && n.Outage > n.DownAfter:
-		return Wait{Median: min(n.Outage, n.failover()), Longest: min(n.Outage, n.DownAfter+sim.MaxElection) + seconds(retry)}
+		return Wait{
+			Median:  min(n.Outage, n.failover()),
+			Longest: min(n.Outage, n.DownAfter+sim.MaxElection) + seconds(retry),
+		}
 	}
 	return Wait{Median: n.Outage, Longest: n.Outage + seconds(retry)}
 }
 
 // afterHolderDies returns how long a client waits for a dead holder's lease to expire.
 func (n Numbers) afterHolderDies() Wait {
-	return Wait{Median: n.Lease - min(n.hold(), n.Lease/3)/2, Longest: n.Lease + seconds(n.model().backoff(n.Lease.Seconds())) + 2*n.RoundTrip}
+	return Wait{
+		Median:  n.Lease - min(n.hold(), n.Lease/3)/2,
+		Longest: n.Lease + seconds(n.model().backoff(n.Lease.Seconds())) + 2*n.RoundTrip,
+	}
 }

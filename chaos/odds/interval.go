@@ -64,7 +64,8 @@ func upperBound(events, runs int, probability float64) float64 {
 // atMost returns the probability of at most k events in n runs. It requires k/n <= p < 1, which
 // ensures that the terms shrink as k decreases.
 func atMost(k, n int, p float64) (sum float64) {
-	term := math.Exp(logFactorial(n) - logFactorial(k) - logFactorial(n-k) + float64(k)*math.Log(p) + float64(n-k)*math.Log1p(-p))
+	logBinomial := logFactorial(n) - logFactorial(k) - logFactorial(n-k)
+	term := math.Exp(logBinomial + float64(k)*math.Log(p) + float64(n-k)*math.Log1p(-p))
 	for ; k >= 0 && term > sum*1e-12; k-- {
 		sum += term
 		term *= float64(k) / float64(n-k+1) * (1 - p) / p

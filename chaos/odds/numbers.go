@@ -104,8 +104,13 @@ func (n *Numbers) fields() []Field {
 		{"seed", "seed", "the random seed for the simulated runs", "0", "", seed{&n.Seed}},
 	}
 	for f, w := range wordings {
-		all = append(all, Field{w.plural + "-per-year", w.label(), fmt.Sprintf("how often %s, per %s", w.event, w.per), "",
-			Yearly, frequency{&n.PerYear[f], &n.hasFrequency[f]}})
+		all = append(all, Field{
+			Key:   w.plural + "-per-year",
+			Label: w.label(),
+			Help:  fmt.Sprintf("how often %s, per %s", w.event, w.per),
+			Group: Yearly,
+			value: frequency{&n.PerYear[f], &n.hasFrequency[f]},
+		})
 	}
 	return all
 }
@@ -147,7 +152,8 @@ func Parse(values map[string]string) (Numbers, error) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if !slices.Contains(keys, key) {
-			return Numbers{}, refuse(fmt.Sprintf("%.40q", key), "there is no such number; there are %s", strings.Join(keys, ", "))
+			return Numbers{}, refuse(fmt.Sprintf("%.40q", key),
+				"there is no such number; there are %s", strings.Join(keys, ", "))
 		}
 	}
 	if err := n.check(); err != nil {
@@ -167,11 +173,13 @@ func (n Numbers) check() error {
 	switch {
 	case n.Lease < minTripsPerLease*n.RoundTrip:
 		return refuse("round-trip", "%s is too long for a lease of %s: to acquire and extend in time, the lease must last %d round trips, "+
-			"so raise it to at least %s", Duration(n.RoundTrip), Duration(n.Lease), minTripsPerLease, Duration(roundUp(minTripsPerLease*n.RoundTrip)))
+			"so raise it to at least %s",
+			Duration(n.RoundTrip), Duration(n.Lease), minTripsPerLease, Duration(roundUp(minTripsPerLease*n.RoundTrip)))
 	case n.queues() && n.load() > maxLoad:
 		return refuse("rate", "%s is more work than one lock can carry, on any servers: a job takes %s and a handover two round trips of %s, "+
 			"so the limit is %s. Use a conditional update, which needs no lock, or split the lock, or batch the jobs. If the jobs use many names, "+
-			"give the rate of one", rateText(n.Rate), Duration(n.Work), Duration(n.RoundTrip), rateText(maxLoad/n.jobTime().Seconds()))
+			"give the rate of one",
+			rateText(n.Rate), Duration(n.Work), Duration(n.RoundTrip), rateText(maxLoad/n.jobTime().Seconds()))
 	case n.Rate > maxRate:
 		return refuse("rate", "is more than %s", rateText(maxRate))
 	case n.DownAfter%time.Millisecond != 0:
@@ -216,7 +224,11 @@ func (n Numbers) yearlyFaults() (all []Fault) {
 
 // Options returns the client options that the model assumes. All other options keep their defaults.
 func (n Numbers) Options() []redlock.Option {
-	return []redlock.Option{redlock.WithTTL(n.Lease), redlock.WithAutoExtend(redlock.NoLimit), redlock.WithMasterTimeout(n.masterTimeout())}
+	return []redlock.Option{
+		redlock.WithTTL(n.Lease),
+		redlock.WithAutoExtend(redlock.NoLimit),
+		redlock.WithMasterTimeout(n.masterTimeout()),
+	}
 }
 
 // masterTimeout returns the default master timeout, raised if the round trip requires it.
@@ -247,7 +259,9 @@ var optionalKeys = []string{"shape", "losers", "names", "duplicates", "server-co
 func (n Numbers) Address() string {
 	var pairs []string
 	for _, f := range n.fields() {
-		if text := f.value.String(); text != "" && (text != f.Default || !slices.Contains(optionalKeys, f.Key)) {
+		text := f.value.String()
+		omit := text == "" || text == f.Default && slices.Contains(optionalKeys, f.Key)
+		if !omit {
 			pairs = append(pairs, f.Key+"="+text)
 		}
 	}

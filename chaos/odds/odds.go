@@ -102,7 +102,10 @@ func SentinelRow() Row { return Row{Name: "Sentinel", Masters: 1, Sentinel: true
 
 // MastersRow returns the row for n independent masters, where n must be between 1 and 7.
 func MastersRow(n int) Row {
-	names := []string{"one Redis", "two masters", "three masters", "four masters", "five masters", "six masters", "seven masters"}
+	names := []string{
+		"one Redis", "two masters", "three masters", "four masters",
+		"five masters", "six masters", "seven masters",
+	}
 	return Row{Name: names[n-1], Masters: n, Servers: n}
 }
 
@@ -133,12 +136,20 @@ func Compute(n Numbers) Table {
 	for _, r := range n.rows() {
 		for f := range faultCount {
 			risk := n.Risk(r, f)
-			r.Cells = append(r.Cells, Cell{f.String(), risk.twoHolders(), n.damage(r, f), float64(n.Names) * risk.DoubleRuns})
+			r.Cells = append(r.Cells, Cell{
+				Fault:      f.String(),
+				TwoHolders: risk.twoHolders(),
+				Damage:     n.damage(r, f),
+				DoubleRuns: float64(n.Names) * risk.DoubleRuns,
+			})
 		}
-		r.RoundTrips, r.MasterDies, r.HolderDies = 1, n.afterMasterDies(r), n.afterHolderDies()
+		r.RoundTrips = 1
+		r.MasterDies = n.afterMasterDies(r)
+		r.HolderDies = n.afterHolderDies()
 		if n.yearly() {
 			year := n.incidents(r)
-			r.PerYear, t.Series = &year, append(t.Series, n.series(r))
+			r.PerYear = &year
+			t.Series = append(t.Series, n.series(r))
 		}
 		t.Rows = append(t.Rows, r)
 	}
@@ -172,7 +183,8 @@ func mostlyBounds(all, withoutBounds float64) bool { return all > 2*withoutBound
 
 // series evaluates r for a range of leases, skipping any that conflict with the other inputs.
 func (n Numbers) series(r Row) Series {
-	s, values := Series{Row: r.Name}, n.Values()
+	s := Series{Row: r.Name}
+	values := n.Values()
 	for _, lease := range []time.Duration{n.Lease / 10, n.Lease / 3, n.Lease, 3 * n.Lease, 10 * n.Lease} {
 		values["lease"] = lease.Truncate(time.Millisecond).String()
 		if other, err := Parse(values); err == nil {

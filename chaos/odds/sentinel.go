@@ -65,7 +65,7 @@ func (m model) unreplicatedWindow() float64 { return m.Lag.Seconds() + m.trip }
 // the failover.
 func (m model) backDuringElection(down, failover float64) float64 {
 	x := m.doubleRunsOf(func(at moment) exposure { // times are relative to the failover
-		e := exposure{0, min(m.work-at.age, m.extendEvery), m.backoff(0)}
+		e := exposure{from: 0, to: min(m.work-at.age, m.extendEvery), wake: m.backoff(0)}
 		if at.age > failover+m.unreplicatedWindow() {
 			e.from = max(0, m.lease-at.phase-failover)
 		}
@@ -74,9 +74,11 @@ func (m model) backDuringElection(down, failover float64) float64 {
 	if !m.waits() {
 		return x
 	}
-	jobs, lasts := chanceWithin(m.grants, down), m.work/(failover-down)
+	jobs := chanceWithin(m.grants, down)
+	lasts := m.work / (failover - down)
 	if m.Shape == Random {
-		jobs, lasts = jobs*max(jobs, m.Duplicates), lasts*(1+m.Rate*down)
+		jobs *= max(jobs, m.Duplicates)
+		lasts *= 1 + m.Rate*down
 	}
 	// If the holder may have lost its lease, a waiter can take over.
 	if down > m.valid-m.extendEvery {
@@ -98,7 +100,7 @@ type split struct {
 // min-replicas-max-lag takes effect.
 func (m model) newSplit(r Row, failover float64) split {
 	healed := max(m.Outage.Seconds(), failover)
-	s := split{m, failover, healed, healed}
+	s := split{model: m, failover: failover, healed: healed, refuses: healed}
 	if r.maxLag > 0 {
 		// A master counts its replicas once a second.
 		s.refuses = min(s.healed, (r.maxLag + time.Second).Seconds())
@@ -118,7 +120,8 @@ func (s split) doubleRuns() float64 {
 	x := s.holderAtCut() + (1-s.busy())*s.laterJobs(s.failover) + s.busy()*s.laterJobs(blocked)
 	if s.Shape == Random && s.waits() && s.failover < blocked && blocked < s.refuses {
 		_, share := s.cutOff()
-		x += s.busy() * min(share*s.Rate*blocked, 1+(s.refuses-blocked)/s.jobTime().Seconds()) * chanceWithin(share*s.Rate, blocked)
+		backlog := min(share*s.Rate*blocked, 1+(s.refuses-blocked)/s.jobTime().Seconds())
+		x += s.busy() * backlog * chanceWithin(share*s.Rate, blocked)
 	}
 	return x
 }
@@ -142,13 +145,18 @@ func (s split) holderAtCut() float64 {
 	clients, share := s.cutOff()
 	wake := s.backoff(s.failover)
 	onOldSide := s.against(s.Clients - clients).doubleRunsOf(func(at moment) exposure {
-		return exposure{max(s.failover, s.expiry(at, s.unreplicatedWindow())), min(s.work-at.age, s.lastWork(-at.phase)), wake}
+		return exposure{
+			from: max(s.failover, s.expiry(at, s.unreplicatedWindow())),
+			to:   min(s.work-at.age, s.lastWork(-at.phase)),
+			wake: wake,
+		}
 	})
 	onNewSide := s.overJob(func(at moment) float64 {
 		expires := s.lease - at.phase
 		if s.failover < s.valid-at.phase {
 			// The holder continues on the new master while its key on the old one expires.
-			return s.against(clients).rival(at, exposure{expires, min(s.work-at.age, s.refuses), wake})
+			e := exposure{from: expires, to: min(s.work-at.age, s.refuses), wake: wake}
+			return s.against(clients).rival(at, e)
 		}
 		// A waiter on each side may take over.
 		takenOver := s.Shape != Random && s.waits() && expires < s.refuses

@@ -33,7 +33,8 @@ func (n Numbers) partitionSettings(row Row) string {
 	if !row.Sentinel {
 		return ""
 	}
-	return fmt.Sprintf("Run three Sentinels. With two replicas or more, set min-replicas-to-write 1 and min-replicas-max-lag %d.", row.maxLag/time.Second)
+	return fmt.Sprintf("Run three Sentinels. With two replicas or more, set min-replicas-to-write 1 and min-replicas-max-lag %d.",
+		row.maxLag/time.Second)
 }
 
 // clientSettings describes the client call and options that suit the workload.

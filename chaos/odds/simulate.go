@@ -84,7 +84,8 @@ func (n Numbers) checkSize(r Row, f Fault) error {
 	case n.Clients > maxClients:
 		return refuse("clients", tooLarge+"give at most %d", maxClients)
 	case n.Shape != Leader && n.Work > maxLeasesPerJob*n.Lease:
-		return refuse("work", tooLarge+"%s lasts more than %d leases of %s", Duration(n.Work), maxLeasesPerJob, Duration(n.Lease))
+		return refuse("work", tooLarge+"%s lasts more than %d leases of %s",
+			Duration(n.Work), maxLeasesPerJob, Duration(n.Lease))
 	case n.Shape != Leader && n.Rate*(n.hold()+span).Seconds() > maxJobsPerRun:
 		return refuse("rate", tooLarge+"when %s, one run has %s jobs, and the limit is %d. Give a shorter fault, or fewer jobs",
 			wordings[f].event, Count(n.Rate*(n.hold()+span).Seconds()), maxJobsPerRun)
@@ -103,26 +104,41 @@ func (n Numbers) simulate(ctx context.Context, r Row, f Fault, size size) (Check
 	var broken, doubled []tally
 	damaged := false
 	for _, s := range n.strata(r, f) {
-		t, doubleRuns := tally{weight: s.weight}, 0
+		t := tally{weight: s.weight}
+		doubleRuns := 0
 		for events := 0; t.runs < minRuns || t.runs < size.runs && events < size.events; t.runs++ {
 			if ctx.Err() != nil {
 				return Check{}, context.Cause(ctx)
 			}
-			o := runner.RunLoad(s.draw(rand.New(rand.NewPCG(n.Seed, mix(t.runs)))))
+			random := rand.New(rand.NewPCG(n.Seed, mix(t.runs)))
+			o := runner.RunLoad(s.draw(random))
 			if o.Events >= maxEventsPerRun {
 				return Check{}, refuse("numbers", "too large to simulate, although the formulas can answer: when %s, one run has more than %d events. "+
 					"Give a shorter fault, or fewer clients", wordings[f].event, maxEventsPerRun)
 			}
-			events, doubleRuns, damaged = events+o.Events+setupEvents, doubleRuns+o.DoubleRuns, damaged || o.LostUpdate
+			events += o.Events + setupEvents
+			doubleRuns += o.DoubleRuns
+			damaged = damaged || o.LostUpdate
 			t.events += min(o.DoubleRuns, 1)
 		}
 		broken = append(broken, t)
 		t.weight *= float64(max(doubleRuns, 1)) / float64(max(t.events, 1))
 		doubled = append(doubled, t)
 	}
-	c := Check{Row: r, Fault: f, Risk: n.Risk(r, f), TwoHolders: sumOf(usualMiss, broken...), DoubleRuns: sumOf(usualMiss, doubled...)}
-	c.TwoHolders.Estimate = Estimate{min(c.TwoHolders.Value, 1), min(c.TwoHolders.Low, 1), min(c.TwoHolders.High, 1)}
-	c.Agrees = c.Risk.Allows(sumOf(rareMiss, doubled...).Estimate) && !(damaged && n.damage(r, f).Basis == Guarantee)
+	c := Check{
+		Row:        r,
+		Fault:      f,
+		Risk:       n.Risk(r, f),
+		TwoHolders: sumOf(usualMiss, broken...),
+		DoubleRuns: sumOf(usualMiss, doubled...),
+	}
+	c.TwoHolders.Estimate = Estimate{
+		Value: min(c.TwoHolders.Value, 1),
+		Low:   min(c.TwoHolders.Low, 1),
+		High:  min(c.TwoHolders.High, 1),
+	}
+	c.Agrees = c.Risk.Allows(sumOf(rareMiss, doubled...).Estimate) &&
+		!(damaged && n.damage(r, f).Basis == Guarantee)
 	return c, nil
 }
 
@@ -145,8 +161,14 @@ func (n Numbers) Compare(checks []Check) Grid {
 		if !c.Agrees {
 			verdict = "TOO LOW"
 		}
-		g.Lines = append(g.Lines, []string{c.Fault.String(), c.Row.Name, c.Risk.text(times), c.DoubleRuns.text(times),
-			fmt.Sprintf("%d of %d", c.DoubleRuns.Events, c.DoubleRuns.Runs), verdict})
+		g.Lines = append(g.Lines, []string{
+			c.Fault.String(),
+			c.Row.Name,
+			c.Risk.text(times),
+			c.DoubleRuns.text(times),
+			fmt.Sprintf("%d of %d", c.DoubleRuns.Events, c.DoubleRuns.Runs),
+			verdict,
+		})
 	}
 	return g
 }

@@ -30,7 +30,8 @@ const tripsToGrant = 4
 // strata returns the strata for row and f. Strata for shared jobs, which several clients receive at
 // once, are in addition to those for random jobs.
 func (n Numbers) strata(row Row, f Fault) (all []stratum) {
-	random, together := n.Shape == Random, n.Shape != Random || n.Duplicates > 0
+	random := n.Shape == Random
+	together := n.Shape != Random || n.Duplicates > 0
 	if span := n.aftermath(row, f); span > 0 {
 		if random {
 			all = append(all, n.randomAround(row, f, span))
@@ -58,7 +59,9 @@ func (n Numbers) strata(row Row, f Fault) (all []stratum) {
 // aftermath returns how long a fault can affect jobs that start after it. It returns 0 if later
 // leases depend only on healthy masters.
 func (n Numbers) aftermath(row Row, f Fault) time.Duration {
-	down, failover, roll := f.downtime(n), n.DownAfter+sim.MaxElection, time.Duration(row.Masters)*n.Restart
+	down := f.downtime(n)
+	failover := n.DownAfter + sim.MaxElection
+	roll := time.Duration(row.Masters) * n.Restart
 	switch {
 	case row.Sentinel && down > n.DownAfter && (f == Cut || down < failover):
 		return max(down, failover)
@@ -85,8 +88,17 @@ func (n Numbers) riskyAge(row Row, f Fault) time.Duration {
 // newLoad returns the configuration for a run, leaving the jobs and the fault time unset.
 func (n Numbers) newLoad(row Row, f Fault, r *rand.Rand) sim.Load {
 	l := sim.Load{
-		Masters: row.Masters, Options: n.Options(), Guard: chaos.GuardReadsWrites, Clients: n.Clients, Work: n.hold(), RoundTrip: n.RoundTrip,
-		Partitioned: f == Partition, Fault: n.newFault(f, r), Watch: n.Lease, MaxEvents: maxEventsPerRun, Seed: r.Uint64(),
+		Masters:     row.Masters,
+		Options:     n.Options(),
+		Guard:       chaos.GuardReadsWrites,
+		Clients:     n.Clients,
+		Work:        n.hold(),
+		RoundTrip:   n.RoundTrip,
+		Partitioned: f == Partition,
+		Fault:       n.newFault(f, r),
+		Watch:       n.Lease,
+		MaxEvents:   maxEventsPerRun,
+		Seed:        r.Uint64(),
 	}
 	// Watch until the holder has either a new lease from healthy masters or no lease at all.
 	switch f {
@@ -147,7 +159,8 @@ func (n Numbers) duringJob(row Row, f Fault, from, to time.Duration, jobs func(*
 	}
 	return stratum{share, func(r *rand.Rand) sim.Load {
 		l := n.newLoad(row, f, r)
-		if l.At = (sim.Moment{From: sim.Grant, Offset: between(r, from, to)}); l.At.Offset < 0 {
+		l.At = sim.Moment{From: sim.Grant, Offset: between(r, from, to)}
+		if l.At.Offset < 0 {
 			l.At = sim.Moment{From: sim.TurnStart, Offset: l.At.Offset - from}
 			// Later grants do not depend on any reply sent before the fault.
 			l.Watch = min(l.Watch, 2*n.masterTimeout()+n.maxTurnTime(f))
@@ -188,7 +201,9 @@ func (n Numbers) duringRandomJob(row Row, f Fault, from, to time.Duration) strat
 
 // duringSharedJob is like duringJob, restricted to jobs that several clients receive.
 func (n Numbers) duringSharedJob(row Row, f Fault, from, to time.Duration) stratum {
-	s := n.duringJob(row, f, from, to, func(r *rand.Rand) (func() sim.Job, int) { return n.sharedJobs(r, 0), 0 })
+	s := n.duringJob(row, f, from, to, func(r *rand.Rand) (func() sim.Job, int) {
+		return n.sharedJobs(r, 0), 0
+	})
 	if n.Shape == Random {
 		s.weight *= n.Duplicates
 	}
@@ -199,7 +214,8 @@ func (n Numbers) duringSharedJob(row Row, f Fault, from, to time.Duration) strat
 // fault's aftermath is over.
 func (n Numbers) around(row Row, f Fault, r *rand.Rand, at, span time.Duration) sim.Load {
 	l := n.newLoad(row, f, r)
-	l.At, l.Watch = sim.Moment{Offset: at}, span+min(n.hold(), n.Lease)
+	l.At = sim.Moment{Offset: at}
+	l.Watch = span + min(n.hold(), n.Lease)
 	return l
 }
 
@@ -212,7 +228,8 @@ func (n Numbers) randomAround(row Row, f Fault, span time.Duration) stratum {
 		warmUp = min(warmUp, 3*n.jobTime())
 	}
 	all := warmUp + span + min(n.Work, n.Lease)
-	some, mean := chanceWithin(n.Rate, all.Seconds()), n.Rate*all.Seconds()
+	some := chanceWithin(n.Rate, all.Seconds())
+	mean := n.Rate * all.Seconds()
 	return stratum{some - mean*math.Exp(-mean), func(r *rand.Rand) sim.Load {
 		first := arrivalWithin(r, n.Rate, all)
 		// Use rejection sampling, because an early job is more likely to be the first of two.
@@ -228,16 +245,20 @@ func (n Numbers) randomAround(row Row, f Fault, span time.Duration) stratum {
 // sharedAround returns the stratum of runs in which several clients receive the same job around
 // the time of the fault.
 func (n Numbers) sharedAround(row Row, f Fault, span time.Duration) stratum {
-	at, starts := n.jobTime(), n.jobTime()+span // fault time; window in which the first job starts
+	at := n.jobTime()            // fault time
+	starts := n.jobTime() + span // window in which the first job starts
 	weight := n.Rate * starts.Seconds()
 	switch {
 	case n.Shape == Random:
 		weight = n.model().grants * starts.Seconds() * n.Duplicates
 	case n.Shape == Leader:
-		weight, at, starts = 1, 2*n.Lease+waiterCycle, n.Lease
+		weight = 1
+		at = 2*n.Lease + waiterCycle
+		starts = n.Lease
 	case weight > 1:
 		starts = seconds(1 / n.Rate)
-		weight, at = 1, at+starts
+		weight = 1
+		at += starts
 	}
 	return stratum{weight, func(r *rand.Rand) sim.Load {
 		l := n.around(row, f, r, at, span)
@@ -263,7 +284,8 @@ func (n Numbers) shortened(l sim.Load) sim.Load {
 	cut := fault - l.At.Offset
 	l.Work = min(n.hold()-cut, l.At.Offset+l.Watch+kept)
 	ahead := time.Duration(l.At.Turn)
-	start, newStart := ahead*n.jobTime(), ahead*(n.jobTime()-n.hold()+l.Work)
+	start := ahead * n.jobTime()
+	newStart := ahead * (n.jobTime() - n.hold() + l.Work)
 	scale := func(d, from, to time.Duration) time.Duration {
 		return time.Duration(float64(d) / float64(from) * float64(to))
 	}
@@ -321,19 +343,22 @@ func (n Numbers) Jobs(r *rand.Rand) func() sim.Job { return n.randomJobs(r) }
 // and any other shared job goes to all of them. Only cron jobs repeat.
 func (n Numbers) sharedJobs(r *rand.Rand, start time.Duration) func() sim.Job {
 	var copies []sim.Job
-	tick, spread := 0, seconds(min(n.model().spread(), 1/n.Rate))
+	tick := 0
+	spread := seconds(min(n.model().spread(), 1/n.Rate))
 	return func() (next sim.Job) {
 		if len(copies) == 0 && tick > 0 && n.Shape != Cron {
 			return sim.Job{At: clock.Forever}
 		}
 		if len(copies) == 0 {
-			at, clients := start+seconds(float64(tick)/n.Rate), r.Perm(n.Clients)
+			at := start + seconds(float64(tick)/n.Rate)
+			clients := r.Perm(n.Clients)
 			tick++
 			if n.Shape == Random {
 				clients = clients[:2]
 			}
 			for i, client := range clients {
-				copies = append(copies, sim.Job{At: at + time.Duration(min(i, 1))*between(r, 0, spread), Client: client, Task: tick})
+				delay := time.Duration(min(i, 1)) * between(r, 0, spread) // 0 for the first copy
+				copies = append(copies, sim.Job{At: at + delay, Client: client, Task: tick})
 			}
 			slices.SortStableFunc(copies, func(a, b sim.Job) int { return cmp.Compare(a.At, b.At) })
 		}

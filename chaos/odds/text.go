@@ -23,7 +23,11 @@ type column struct {
 
 // columns returns the columns of the summary grid, which are few enough to fit on a phone screen.
 func (n Numbers) columns() []column {
-	all := []column{{"one Redis", []Row{MastersRow(1)}}, {"Sentinel", []Row{SentinelRow()}}, {"3 or 5 masters", []Row{MastersRow(3), MastersRow(5)}}}
+	all := []column{
+		{"one Redis", []Row{MastersRow(1)}},
+		{"Sentinel", []Row{SentinelRow()}},
+		{"3 or 5 masters", []Row{MastersRow(3), MastersRow(5)}},
+	}
 	if !slices.Contains([]int{1, 3, 5}, n.Masters) {
 		all = append(all, column{fmt.Sprint(n.Masters, " masters"), []Row{MastersRow(n.Masters)}})
 	}
@@ -92,7 +96,8 @@ func (n Numbers) perYear(c column) string {
 	possible := false
 	for _, r := range c.rows {
 		year := n.incidents(r).Unguarded
-		worst, withoutBounds = max(worst, year.Value), max(withoutBounds, n.incidentsWithoutBounds(r))
+		worst = max(worst, year.Value)
+		withoutBounds = max(withoutBounds, n.incidentsWithoutBounds(r))
 		possible = possible || year.High > 0
 	}
 	risk := Risk{Basis: Formula, DoubleRuns: worst}
@@ -109,7 +114,8 @@ func (n Numbers) notes() []string {
 		`A double run is a job during which a second client gets the lock. The figures are for all your locks, without the recommended ` +
 			`settings. "Never" is a guarantee, and "<" a bound. The rest comes from formulas that mostly overestimate.`,
 		fmt.Sprintf("¹ The worst of an empty restart of %s, a clock jump of %s and, for one server, a power loss. If half of the clients reach "+
-			"only two of three masters, the figure for a restart is %s.", Duration(n.Restart), Duration(n.ClockStep), n.per100([]Row{MastersRow(3)}, Partition)),
+			"only two of three masters, the figure for a restart is %s.",
+			Duration(n.Restart), Duration(n.ClockStep), n.per100([]Row{MastersRow(3)}, Partition)),
 	}
 }
 
@@ -165,7 +171,8 @@ func (t Table) Leases() Grid {
 // Settings describes the inputs that [Table.Grid] does not show.
 func (t Table) Settings() string {
 	n := t.Numbers
-	jobs, twice := fmt.Sprintf("Jobs take %s, and start at a rate of %s", Duration(n.Work), rateText(n.Rate)), ""
+	jobs := fmt.Sprintf("Jobs take %s, and start at a rate of %s", Duration(n.Work), rateText(n.Rate))
+	twice := ""
 	switch {
 	case n.Shape == Leader:
 		jobs = "There is one leader"
@@ -181,12 +188,17 @@ func (t Table) Settings() string {
 	if !n.waits() {
 		losers = "skip the job"
 	}
-	text := sentences(fmt.Sprintf("The lease is %s, and a round trip takes %s.", Duration(n.Lease), Duration(n.RoundTrip)), jobs+".", twice,
+	text := sentences(
+		fmt.Sprintf("The lease is %s, and a round trip takes %s.", Duration(n.Lease), Duration(n.RoundTrip)),
+		jobs+".",
+		twice,
 		fmt.Sprintf("There are %d clients, and they %s if the lock is taken.", n.Clients, losers),
-		fmt.Sprintf("Sentinel's down-after is %s, and its replicas are %s behind.", Duration(n.DownAfter), Duration(n.Lag)))
+		fmt.Sprintf("Sentinel's down-after is %s, and its replicas are %s behind.",
+			Duration(n.DownAfter), Duration(n.Lag)))
 	var faults []string
 	for _, f := range n.yearlyFaults() {
-		faults = append(faults, fmt.Sprintf("%s (%s per %s)", wordings[f].label(), plain(n.PerYear[f]), wordings[f].per))
+		w := wordings[f]
+		faults = append(faults, fmt.Sprintf("%s (%s per %s)", w.label(), plain(n.PerYear[f]), w.per))
 	}
 	if n.yearly() {
 		text += " You expect these faults: " + strings.Join(faults, ", ") + "."

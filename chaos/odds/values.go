@@ -24,14 +24,27 @@ type unit struct {
 }
 
 // units lists the units used for formatting, longest first.
-var units = []unit{{"day", day}, {"h", time.Hour}, {"min", time.Minute}, {"s", time.Second}, {"ms", time.Millisecond}, {"us", time.Microsecond}}
+var units = []unit{
+	{"day", day},
+	{"h", time.Hour},
+	{"min", time.Minute},
+	{"s", time.Second},
+	{"ms", time.Millisecond},
+	{"us", time.Microsecond},
+}
 
 // spellings maps the accepted time unit names to their lengths. Plurals are accepted too.
 var spellings = map[string]time.Duration{
-	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond,
-	"ms": time.Millisecond, "msec": time.Millisecond, "millisecond": time.Millisecond, "s": time.Second, "sec": time.Second, "second": time.Second,
-	"m": time.Minute, "min": time.Minute, "minute": time.Minute, "h": time.Hour, "hr": time.Hour, "hour": time.Hour,
-	"d": day, "day": day, "week": 7 * day, "month": 30 * day, "year": 365 * day,
+	"ns": time.Nanosecond,
+	"us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond,
+	"ms": time.Millisecond, "msec": time.Millisecond, "millisecond": time.Millisecond,
+	"s": time.Second, "sec": time.Second, "second": time.Second,
+	"m": time.Minute, "min": time.Minute, "minute": time.Minute,
+	"h": time.Hour, "hr": time.Hour, "hour": time.Hour,
+	"d": day, "day": day,
+	"week":  7 * day,
+	"month": 30 * day,
+	"year":  365 * day,
 }
 
 var (
@@ -150,7 +163,8 @@ func (v rate) set(text string) error {
 
 // String returns text that parses back to exactly the same rate, using a whole number if possible.
 func (v rate) String() string {
-	for _, u := range []unit{{"s", time.Second}, {"min", time.Minute}, {"h", time.Hour}, {"day", day}, {"week", 7 * day}} {
+	periods := []unit{{"s", time.Second}, {"min", time.Minute}, {"h", time.Hour}, {"day", day}, {"week", 7 * day}}
+	for _, u := range periods {
 		if jobs := math.Round(*v.perSecond * u.length.Seconds()); jobs/u.length.Seconds() == *v.perSecond {
 			return plain(jobs) + "/" + u.name
 		}
