@@ -52,8 +52,13 @@ func (l *load) startLeaders(ctx context.Context, n odds.Numbers, clients []*redl
 // startJobs starts jobs at random times, each with a random lock name and client.
 func (l *load) startJobs(ctx context.Context, n odds.Numbers, clients []*redlock.Client) {
 	meanGap := float64(time.Second) / (n.Rate * float64(n.Names))
-	for next := time.Now(); await.Sleep(ctx, time.Until(next)) == nil; next = next.Add(time.Duration(rand.ExpFloat64() * meanGap)) {
-		l.workers.Go(func() { l.do(ctx, clients[rand.IntN(len(clients))], rand.IntN(n.Names), n.Work) })
+	next := time.Now()
+	for await.Sleep(ctx, time.Until(next)) == nil {
+		l.workers.Go(func() {
+			client := clients[rand.IntN(len(clients))]
+			l.do(ctx, client, rand.IntN(n.Names), n.Work)
+		})
+		next = next.Add(time.Duration(rand.ExpFloat64() * meanGap))
 	}
 }
 

@@ -90,7 +90,8 @@ func (c Case) Check(ctx context.Context, pool *masters.Pool) (Result, error) {
 	// Restarts take longer on a busy machine, which leaves the holder less time afterward.
 	n.Restart = cmp.Or(r.Restart, n.Restart)
 	r.Formula = n.Risk(c.Row, c.Fault)
-	if expected := r.Formula.Chance * float64(r.Real.Runs); r.Formula.Basis != odds.Guarantee && expected < minEvents {
+	expected := r.Formula.Chance * float64(r.Real.Runs)
+	if r.Formula.Basis != odds.Guarantee && expected < minEvents {
 		return r, masters.Unsupported("the machine was so busy that most jobs ended during the restart")
 	}
 	return r, nil
@@ -124,5 +125,9 @@ func (c Case) measure(ctx context.Context, pool *masters.Pool, n odds.Numbers) (
 		}
 		events += load.takeBroken()
 	}
-	return Result{Real: odds.Observed(events, c.Faults*n.Names), Restart: (bed.down / time.Duration(max(bed.restarts, 1))).Round(time.Millisecond)}, nil
+	meanRestart := bed.down / time.Duration(max(bed.restarts, 1))
+	return Result{
+		Real:    odds.Observed(events, c.Faults*n.Names),
+		Restart: meanRestart.Round(time.Millisecond),
+	}, nil
 }
