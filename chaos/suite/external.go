@@ -57,12 +57,19 @@ func parseLocks(flags []string) (locks []externalLock, err error) {
 			name, command = match[1], match[2]
 		}
 		taken := func(s chaos.Scheme) bool { return s.Name == name }
-		if slices.ContainsFunc(schemes.All(), taken) || slices.ContainsFunc(locks, func(l externalLock) bool { return taken(l.Scheme) }) {
+		takenByLock := func(l externalLock) bool { return taken(l.Scheme) }
+		if slices.ContainsFunc(schemes.All(), taken) || slices.ContainsFunc(locks, takenByLock) {
 			return nil, fmt.Errorf("there are two locks with the name %s: use --lock NAME=COMMAND", name)
 		}
 		scheme := chaos.Scheme{Name: name, About: "the program " + command, Program: command, Masters: maxMasters}
 		option := cmdline.Setting("LOCK", name+"="+command)
-		locks = append(locks, externalLock{Scheme: scheme, like: append(onOneMaster, onFiveMasters...), option: option, own: true, tokens: true})
+		locks = append(locks, externalLock{
+			Scheme: scheme,
+			like:   append(onOneMaster, onFiveMasters...),
+			option: option,
+			own:    true,
+			tokens: true,
+		})
 	}
 	return locks, nil
 }
@@ -85,7 +92,9 @@ func (sel selection) selected() ([]chaos.Scheme, error) {
 	all := schemes.All()
 	if len(sel.external) > 0 && sel.Scheme == "" {
 		compared := []string{"no-lock", "single", "redlock-one", "redlock"}
-		all = slices.DeleteFunc(all, func(s chaos.Scheme) bool { return !slices.Contains(compared, s.Name) })
+		all = slices.DeleteFunc(all, func(s chaos.Scheme) bool {
+			return !slices.Contains(compared, s.Name)
+		})
 	}
 	for _, l := range sel.external {
 		all = append(all, l.Scheme)
@@ -167,7 +176,8 @@ func (sel selection) probe(ctx context.Context, w io.Writer, pool *masters.Pool)
 func (l *externalLock) probeSummary(offered int) string {
 	uses := fmt.Sprintf("%d of %d masters", l.Masters, offered)
 	if l.clusters != nil {
-		uses = check.Summarize(check.Count{N: l.Masters, One: "server", Many: "servers"})[0] + " of " + l.clusters.Name
+		servers := check.Count{N: l.Masters, One: "server", Many: "servers"}
+		uses = check.Summarize(servers)[0] + " of " + l.clusters.Name
 	}
 	tokens := "no fencing tokens"
 	if l.tokens {
@@ -182,7 +192,15 @@ func (l externalLock) description() report.Lock {
 	if l.clusters != nil {
 		system = l.clusters.Name
 	}
-	return report.Lock{Name: l.Name, About: l.About, Like: l.like, System: system, Version: l.version, Servers: l.Masters, Measured: l.measured}
+	return report.Lock{
+		Name:     l.Name,
+		About:    l.About,
+		Like:     l.like,
+		System:   system,
+		Version:  l.version,
+		Servers:  l.Masters,
+		Measured: l.measured,
+	}
 }
 
 // join returns a copy of s that includes l, with the guards that can affect its result. No outcome
@@ -238,7 +256,9 @@ func (sel selection) runBasicsFirst(ctx context.Context, w io.Writer, pool *mast
 	ofProgram := func(r live.Run) bool { return r.Scheme.Program != "" }
 	for len(runs) > 0 && runs[0].Scenario.Basic {
 		results, story, err := sel.runAll(ctx, w, pool, runs[:1])
-		cells, stories, runs = append(cells, results...), append(stories, story...), runs[1:]
+		cells = append(cells, results...)
+		stories = append(stories, story...)
+		runs = runs[1:]
 		if err != nil {
 			return cells, stories, err
 		}
@@ -247,8 +267,11 @@ func (sel selection) runBasicsFirst(ctx context.Context, w io.Writer, pool *mast
 		// Keep testing it, because a later rule identifies the cause.
 		onlyBreaksPromise := c.Mistake != nil && *c.Mistake == chaos.BreaksPromise
 		if c.Verdict == chaos.Breaks && !onlyBreaksPromise && len(runs) > 0 {
-			fmt.Fprintf(w, "lock %s: it breaks in %s, which the other scenarios rely on. Fix that first.\n", c.Scheme, c.Fault)
-			runs = slices.DeleteFunc(slices.Clone(runs), func(r live.Run) bool { return r.Scheme.Name == c.Scheme })
+			fmt.Fprintf(w, "lock %s: it breaks in %s, which the other scenarios rely on. Fix that first.\n",
+				c.Scheme, c.Fault)
+			runs = slices.DeleteFunc(slices.Clone(runs), func(r live.Run) bool {
+				return r.Scheme.Name == c.Scheme
+			})
 			if !slices.ContainsFunc(runs, ofProgram) {
 				return cells, stories, nil
 			}
@@ -260,5 +283,7 @@ func (sel selection) runBasicsFirst(ctx context.Context, w io.Writer, pool *mast
 
 // hasMistake reports whether a user's lock broke where it must hold.
 func (sel selection) hasMistake(results report.Results) bool {
-	return slices.ContainsFunc(results.Unexpected(), func(c report.Cell) bool { return c.Verdict == chaos.Breaks && sel.externalLock(c.Scheme).own })
+	return slices.ContainsFunc(results.Unexpected(), func(c report.Cell) bool {
+		return c.Verdict == chaos.Breaks && sel.externalLock(c.Scheme).own
+	})
 }

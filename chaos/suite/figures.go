@@ -46,7 +46,9 @@ func (sel selection) measuredRuns(pool *masters.Pool) (runs []live.Run, err erro
 // breakRates computes the "odds" field of results.json, which is read only by programs.
 func breakRates() (all []report.BreakRate) {
 	const schedules = 300
-	compared := slices.DeleteFunc(schemes.All(), func(s chaos.Scheme) bool { return !slices.Contains(report.Compared(), s.Name) })
+	compared := slices.DeleteFunc(schemes.All(), func(s chaos.Scheme) bool {
+		return !slices.Contains(report.Compared(), s.Name)
+	})
 	for _, o := range sim.OddsOfOneFault(compared, schedules) {
 		all = append(all, report.BreakRate(o))
 	}

@@ -29,7 +29,8 @@ func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int, down, 
 	var done atomic.Int64
 	steps := int64(2 * len(runs))
 	defer progress.Start(w, func(took time.Duration) string {
-		return fmt.Sprintf("measurements: %d of %d, about %s left", done.Load(), steps, progress.Left(took, done.Load(), steps))
+		return fmt.Sprintf("measurements: %d of %d, about %s left",
+			done.Load(), steps, progress.Left(took, done.Load(), steps))
 	})()
 	all := make([]report.Measures, len(runs))
 	step := func(i int, measurements ...live.Measurement) error {
@@ -64,7 +65,8 @@ func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int, down, 
 // scenarios may have slowed the masters down. The caller must call wait before using it or closing
 // the pool.
 func startMeasureDown(ctx context.Context, runs []live.Run) (results live.Measurement, wait func()) {
-	found, errs := map[string][]figures.Availability{}, map[string]error{}
+	found := map[string][]figures.Availability{}
+	errs := map[string]error{}
 	var measuring sync.WaitGroup
 	measuring.Go(func() {
 		for _, r := range runs {

@@ -70,7 +70,8 @@ func (s *openStores) open(ctx context.Context, w io.Writer, want string, pool *m
 }
 
 func (s *openStores) keep(stores resource.Stores) {
-	s.all, s.closes = append(s.all, stores), append(s.closes, stores.Close)
+	s.all = append(s.all, stores)
+	s.closes = append(s.closes, stores.Close)
 }
 
 // openRedis opens a store on a dedicated master, which holds the resource but no lock.
@@ -137,7 +138,8 @@ func parseResource(want string) (string, error) {
 	case strings.ContainsAny(want, ":@="): // do not echo the value; it may contain a password
 		return "", errors.New("the resource is not " + database)
 	}
-	place, err := chaos.ByName("resource", []string{inMemory, inFile, inRedis, inPostgres}, want, func(name string) string { return name })
+	names := []string{inMemory, inFile, inRedis, inPostgres}
+	place, err := chaos.ByName("resource", names, want, func(name string) string { return name })
 	if err != nil {
 		return "", fmt.Errorf("%w, or %s", err, database)
 	}

@@ -47,7 +47,8 @@ func (s Search) Budget() (sim.Budget, error) {
 	if s.Schedules < 1 {
 		return b, fmt.Errorf("%d schedules: want at least 1", s.Schedules)
 	}
-	if _, err := fmt.Sscanf(s.Shard, "%d/%d", &b.Shard, &b.Shards); err != nil || b.Shard < 0 || b.Shard >= b.Shards {
+	_, err := fmt.Sscanf(s.Shard, "%d/%d", &b.Shard, &b.Shards)
+	if err != nil || b.Shard < 0 || b.Shard >= b.Shards {
 		return b, fmt.Errorf("shard %q: want i/n with i from 0 to n-1", s.Shard)
 	}
 	return b, nil
@@ -70,7 +71,8 @@ func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *
 	defer debug.SetGCPercent(debug.SetGCPercent(1000))
 	var state sim.Progress
 	defer progress.Start(w, func(took time.Duration) string {
-		done, all, fault := state.Done.Load(), state.Work.Load(), "all faults"
+		done, all := state.Done.Load(), state.Work.Load()
+		fault := "all faults"
 		if now := state.Fault.Load(); now != nil {
 			fault = *now
 		}
@@ -84,7 +86,8 @@ func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *
 		searched++
 		if found.Worst != nil {
 			events := sim.Run(cell.Scheme, *found.Worst, nil).History
-			record.Stories = append(record.Stories, report.Story{Key: c.Key(), Replay: c.Replay, About: cell.Fault.About, Events: events})
+			story := report.Story{Key: c.Key(), Replay: c.Replay, About: cell.Fault.About, Events: events}
+			record.Stories = append(record.Stories, story)
 		}
 	}
 	if searched < len(cells) {
@@ -95,10 +98,23 @@ func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *
 
 func cellOf(c sim.Cell, f sim.Finding) report.Cell {
 	cell := report.Cell{
-		World: report.Sim, Scheme: c.Scheme.Name, Fault: c.Fault.Name, Guard: c.Guard, Workload: cmp.Or(string(c.Workload), "any"),
-		Runs: f.Runs, Overlaps: f.Overlaps, Corruptions: f.Corruptions, Refusals: f.Refusals,
-		Reached: f.Reached, Available: f.Runs - f.Starved, Expected: c.Expected, Verdict: f.Outcome(),
-		Replay: cmdline.Suggest("search", cmdline.Setting("SCHEME", c.Scheme.Name), cmdline.Setting("FAULT", c.Fault.Name), cmdline.Setting("GUARD", string(c.Guard))),
+		World:       report.Sim,
+		Scheme:      c.Scheme.Name,
+		Fault:       c.Fault.Name,
+		Guard:       c.Guard,
+		Workload:    cmp.Or(string(c.Workload), "any"),
+		Runs:        f.Runs,
+		Overlaps:    f.Overlaps,
+		Corruptions: f.Corruptions,
+		Refusals:    f.Refusals,
+		Reached:     f.Reached,
+		Available:   f.Runs - f.Starved,
+		Expected:    c.Expected,
+		Verdict:     f.Outcome(),
+		Replay: cmdline.Suggest("search",
+			cmdline.Setting("SCHEME", c.Scheme.Name),
+			cmdline.Setting("FAULT", c.Fault.Name),
+			cmdline.Setting("GUARD", string(c.Guard))),
 	}
 	if c.Fault.Progress {
 		cell.World = report.Progress
@@ -108,7 +124,9 @@ func cellOf(c sim.Cell, f sim.Finding) report.Cell {
 	}
 	if f.Worst != nil {
 		cell.Faults = f.Worst.FaultCount()
-		cell.Seed, cell.Plan, cell.Replay = f.Worst.Seed, f.Worst.String(), cmdline.Suggest("replay", cmdline.Setting("PLAN", f.Worst.String()))
+		cell.Seed = f.Worst.Seed
+		cell.Plan = f.Worst.String()
+		cell.Replay = cmdline.Suggest("replay", cmdline.Setting("PLAN", f.Worst.String()))
 	}
 	return cell
 }

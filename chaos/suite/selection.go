@@ -59,7 +59,8 @@ func (sel selection) cells() (runs []live.Run, err error) {
 		for _, scheme := range locks {
 			scenario, _ := withResized(scenario, scheme)
 			for _, guard := range scenario.Guards(scheme.Name) {
-				needed := overview.Has(scenario.Name, scheme.Base(), guard) || !sel.skipsGuard(scenario.Expect[scheme.Name], guard)
+				needed := overview.Has(scenario.Name, scheme.Base(), guard) ||
+					!sel.skipsGuard(scenario.Expect[scheme.Name], guard)
 				if needed && slices.Contains(guards, guard) {
 					r := sel.runOf(nil, scheme)
 					r.Scenario, r.Guard = scenario, guard
@@ -75,10 +76,12 @@ func (sel selection) cells() (runs []live.Run, err error) {
 	if len(runs) == 0 && sel.Scenario != "" {
 		for _, scheme := range locks {
 			if _, fits := withResized(all[0], scheme); !fits {
-				return nil, fmt.Errorf("scenario %s is written for another number of masters than %d", sel.Scenario, scheme.Masters)
+				return nil, fmt.Errorf("scenario %s is written for another number of masters than %d",
+					sel.Scenario, scheme.Masters)
 			}
 		}
-		return nil, fmt.Errorf("scenario %s does not test this lock with this guard: it tests %s", sel.Scenario, LocksOf(all[0]))
+		return nil, fmt.Errorf("scenario %s does not test this lock with this guard: it tests %s",
+			sel.Scenario, LocksOf(all[0]))
 	}
 	return runs, nil
 }
@@ -89,7 +92,8 @@ func (sel selection) cells() (runs []live.Run, err error) {
 func (sel selection) skipsGuard(expected map[chaos.Guard]chaos.Outcome, guard chaos.Guard) bool {
 	wanted := sel.Scenario != "" || sel.Guard != ""
 	secondary := guard == chaos.GuardWrites || guard == chaos.GuardCAS
-	holdsAnyway := expected[chaos.NoGuard] == chaos.Holds && !slices.Contains(slices.Collect(maps.Values(expected)), chaos.Breaks)
+	holdsAnyway := expected[chaos.NoGuard] == chaos.Holds &&
+		!slices.Contains(slices.Collect(maps.Values(expected)), chaos.Breaks)
 	return secondary && holdsAnyway && !wanted
 }
 
@@ -97,7 +101,9 @@ func (sel selection) skipsGuard(expected map[chaos.Guard]chaos.Outcome, guard ch
 // comes first, then redlock with the weakest guard that protects it, and then the other runs.
 func readingOrder(r live.Run) int {
 	guards := r.Scenario.Guards(r.Scheme.Name)
-	helps := slices.IndexFunc(guards, func(g chaos.Guard) bool { return r.Scenario.Expect[r.Scheme.Name][g] == chaos.Holds })
+	helps := slices.IndexFunc(guards, func(g chaos.Guard) bool {
+		return r.Scenario.Expect[r.Scheme.Name][g] == chaos.Holds
+	})
 	breaks := func(scheme string) bool { return r.Scenario.Expect[scheme][chaos.NoGuard] == chaos.Breaks }
 	switch {
 	case r.Guard == chaos.NoGuard && breaks(r.Scheme.Name) && !breaks("redlock"):
@@ -114,7 +120,13 @@ func readingOrder(r live.Run) int {
 
 // limit describes how the flags restrict the scenarios, or returns "" if they do not.
 func (sel selection) limit() string {
-	for _, limit := range [][2]string{{"scenario", sel.Scenario}, {"scheme", sel.Scheme}, {"guard", sel.Guard}, {"resource", sel.Resource}} {
+	limits := [][2]string{
+		{"scenario", sel.Scenario},
+		{"scheme", sel.Scheme},
+		{"guard", sel.Guard},
+		{"resource", sel.Resource},
+	}
+	for _, limit := range limits {
 		if strings.Contains(limit[1], "://") {
 			limit[1] = inPostgres // the URL may contain a password
 		}

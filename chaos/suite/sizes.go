@@ -90,11 +90,14 @@ func (sel selection) printLeftOut(w io.Writer) error {
 				unfit = append(unfit, s.Name)
 			}
 		}
-		isTested := slices.ContainsFunc(all, func(s chaos.Scenario) bool { return len(s.Guards(scheme.Base())) > 0 })
+		isTested := slices.ContainsFunc(all, func(s chaos.Scenario) bool {
+			return len(s.Guards(scheme.Base())) > 0
+		})
 		if err != nil && isTested {
 			fmt.Fprintf(w, "left out: %v\n", err)
 		} else if len(unfit) > 0 {
-			fmt.Fprintf(w, "left out for %s, because the script needs another number of masters: %s\n", scheme.Name, strings.Join(unfit, ", "))
+			fmt.Fprintf(w, "left out for %s, because the script needs another number of masters: %s\n",
+				scheme.Name, strings.Join(unfit, ", "))
 		}
 	}
 	return nil
