@@ -25,7 +25,8 @@ type numberFlags struct{ *pflag.FlagSet }
 func addNumberFlags(cmd *cobra.Command) numberFlags {
 	flags := pflag.NewFlagSet("numbers", pflag.ContinueOnError)
 	flags.SortFlags = false // keep the order of odds.Fields: questions first, rare faults last
-	flags.String(odds.PresetKey, "", "for the advice: typical numbers, which other flags override: "+odds.Describe(odds.Presets()))
+	flags.String(odds.PresetKey, "",
+		"for the advice: typical numbers, which other flags override: "+odds.Describe(odds.Presets()))
 	for _, f := range odds.Fields() {
 		help := f.Help
 		if choices := f.Choices(); choices != nil {
@@ -70,8 +71,10 @@ status is 1 if a formula underestimates the risk.`,
 	}
 	cmd.Flags().SortFlags = false
 	flags := addNumberFlags(cmd)
-	cmd.Flags().DurationVar(&pauses, "pauses", 0, "also measure the pauses of an idle process for this long, and then of one that saturates all CPUs")
-	cmd.Flags().BoolVar(&simulate, "simulate", false, "also check each formula against the real client in a simulation, for your numbers")
+	cmd.Flags().DurationVar(&pauses, "pauses", 0,
+		"also measure the pauses of an idle process for this long, and then of one that saturates all CPUs")
+	cmd.Flags().BoolVar(&simulate, "simulate", false,
+		"also check each formula against the real client in a simulation, for your numbers")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, w := cmd.Context(), cmd.OutOrStdout()
 		numbers, err := flags.parse()
@@ -104,7 +107,9 @@ func checkFormulas(ctx context.Context, w io.Writer, results report.Results) err
 		return err
 	}
 	numbers := results.Table.Numbers
-	stop := progress.Start(w, func(took time.Duration) string { return fmt.Sprintf("simulating, %v so far", took.Round(time.Second)) })
+	stop := progress.Start(w, func(took time.Duration) string {
+		return fmt.Sprintf("simulating, %v so far", took.Round(time.Second))
+	})
 	checks, err := odds.Simulate(ctx, numbers)
 	stop()
 	if err == nil {

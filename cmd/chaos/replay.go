@@ -46,8 +46,11 @@ func replayCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := sim.WriteStory(cmd.OutOrStdout(), scheme, plan); err != nil || r.plan == "" && r.from == "" {
+			if err := sim.WriteStory(cmd.OutOrStdout(), scheme, plan); err != nil {
 				return err
+			}
+			if r.plan == "" && r.from == "" {
+				return nil
 			}
 			if nearby := sim.NearbyBreak(scheme, plan); nearby != nil {
 				cmd.PrintErrf("If this plan broke the lock in another version, its steps have moved. The same faults break it here: %s\n",

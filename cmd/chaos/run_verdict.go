@@ -74,7 +74,8 @@ func verdictOn(lock string, cells []report.Cell, stopped bool) string {
 	case len(held) == 0:
 		return fmt.Sprintf("NO VERDICT: lock %s played no scenario that can show a mistake.", lock)
 	case len(notRun) > 0:
-		return fmt.Sprintf("PASSED: lock %s made no mistake in %s. It could not play %s.", lock, nameOrCount(held), nameOrCount(notRun))
+		return fmt.Sprintf("PASSED: lock %s made no mistake in %s. It could not play %s.",
+			lock, nameOrCount(held), nameOrCount(notRun))
 	}
 	return fmt.Sprintf("PASSED: lock %s made no mistake in %s.", lock, nameOrCount(held))
 }

@@ -22,7 +22,9 @@ const unexpectedFolder = "unexpected"
 
 // keepUnexpected writes a log for each cell that fails the run and prints the logs' location.
 func keepUnexpected(w io.Writer, out string, record suite.Record) error {
-	cells := slices.DeleteFunc(slices.Clone(record.Cells), func(c report.Cell) bool { return c.AsExpected() && !c.Busy })
+	cells := slices.DeleteFunc(slices.Clone(record.Cells), func(c report.Cell) bool {
+		return c.AsExpected() && !c.Busy
+	})
 	if len(cells) == 0 {
 		return nil
 	}
@@ -54,7 +56,8 @@ func logName(c report.Cell) string {
 func logOf(c report.Cell, record suite.Record) (string, error) {
 	facts, err := json.MarshalIndent(map[string]any{"meta": record.Meta, "run": record.Run, "cell": c}, "", "  ")
 	events := record.Logs[c.Key()]
-	if i := slices.IndexFunc(record.Stories, func(s report.Story) bool { return s.Key == c.Key() }); events == "" && i >= 0 {
+	i := slices.IndexFunc(record.Stories, func(s report.Story) bool { return s.Key == c.Key() })
+	if events == "" && i >= 0 {
 		events = record.Stories[i].Events.String()
 	}
 	return report.Printable(fmt.Sprintf("Repeat it: %s\n\n%s\n\n%s", c.Replay, facts, events)), err
