@@ -32,7 +32,7 @@
 //  3. Add a row with the results to expected.go, and run go test ./chaos/sim.
 //
 // An injection alters the simulation just before one of a client's steps. The search calls the
-// fault's Draw function to add injections to a plan. In the example's injection, true means that it
-// targets a master, and noAmount means that it takes no duration. Setting OfMaster makes the
-// harness count how often a single such fault breaks each lock.
+// fault's Draw function to add injections to a plan. In the example's injection, onMaster means
+// that it targets a master, and noAmount means that it takes no duration. Setting OfMaster makes
+// the harness count how often a single such fault breaks each lock.
 package sim
