@@ -22,7 +22,7 @@ import (
 const DefaultPauses = 1500 * time.Millisecond
 
 // measureClaims takes the measurements that are needed only to evaluate Kleppmann's and antirez's
-// claims. A partial run measures only pauses, and only on request.
+// claims. A partial run, or one with external locks, measures only pauses, and only on request.
 func (sel selection) measureClaims(ctx context.Context, w io.Writer, pool *masters.Pool, results *report.Results) error {
 	complete := sel.partial() == "" && len(sel.external) == 0
 	if complete {

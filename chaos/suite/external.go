@@ -83,8 +83,8 @@ var (
 	onFiveMasters = []string{"redlock"}
 )
 
-// selected returns the selected schemes. A run with external locks includes only a few built-in
-// ones, so that the external locks' columns are easy to find.
+// selected returns the selected schemes. Unless a scheme is selected by name, a run with external
+// locks includes only a few built-in ones, so that the external locks' columns are easy to find.
 func (sel selection) selected() ([]chaos.Scheme, error) {
 	if strings.Contains(sel.Scheme, "/") {
 		return choose(nil, sel.Scheme, schemes.ByName)
@@ -118,7 +118,7 @@ func (sel selection) runOf(pool *masters.Pool, scheme chaos.Scheme) live.Run {
 }
 
 // useDefaults shuts down the non-Redis servers and arranges for their replacements to start with
-// each system's default settings.
+// each system's default settings. It skips systems that have no separate setup for measurements.
 func (sel selection) useDefaults() error {
 	for i, l := range sel.external {
 		if l.measured == "" {
@@ -204,7 +204,7 @@ func (l externalLock) description() report.Lock {
 }
 
 // join returns a copy of s that includes l, with the guards that can affect its result. No outcome
-// is expected of l.
+// is expected of l. If s does not apply to l, l gets no guards and is therefore not run.
 func (l externalLock) join(s chaos.Scenario) chaos.Scenario {
 	if s.Sentinel != nil {
 		return s // lock programs are given master addresses, not Sentinel addresses
@@ -233,8 +233,9 @@ func (l externalLock) join(s chaos.Scenario) chaos.Scenario {
 }
 
 // expected returns the required outcome of r, given the error from its last attempt. A user's lock
-// must hold wherever a correct lock does. That expectation is not stored in the scenario, because a
-// run that holds during a machine stall may have missed a race and must be retried.
+// must hold without a guard wherever a correct lock does, unless the masters or the lock cannot run
+// the scenario. That expectation is not stored in the scenario, because a run that holds during a
+// machine stall may have missed a race and must be retried.
 func (sel selection) expected(r live.Run, err error) chaos.Outcome {
 	l := sel.externalLock(r.Scheme.Name)
 	mustHold := l.own && r.Guard == chaos.NoGuard && l.description().MustHold(r.Scenario)
@@ -251,7 +252,8 @@ func (sel selection) expected(r live.Run, err error) chaos.Outcome {
 
 // runBasicsFirst runs the basic rule scenarios one at a time, followed by the remaining runs. A
 // lock that violates a basic rule is not tested further, because later scenarios would time out or
-// diagnose the wrong bug.
+// diagnose the wrong bug. If that leaves no lock program to test, the built-in locks are skipped
+// too.
 func (sel selection) runBasicsFirst(ctx context.Context, w io.Writer, pool *masters.Pool, runs []live.Run) (cells []report.Cell, stories []report.Story, err error) {
 	ofProgram := func(r live.Run) bool { return r.Scheme.Program != "" }
 	for len(runs) > 0 && runs[0].Scenario.Basic {

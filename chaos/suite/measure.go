@@ -85,8 +85,8 @@ func startMeasureDown(ctx context.Context, runs []live.Run) (results live.Measur
 }
 
 // unlessOptional returns err unless the run can continue without the measurement, which is the case
-// if the servers do not support it or if a lock program failed. A lock program's error is printed
-// as a warning.
+// if the servers do not support it or if a lock program failed before ctx was done. A lock
+// program's error is printed as a warning.
 func unlessOptional(ctx context.Context, w io.Writer, r live.Run, err error) error {
 	switch {
 	case err == nil || errors.Is(err, masters.ErrUnsupported):
@@ -98,8 +98,8 @@ func unlessOptional(ctx context.Context, w io.Writer, r live.Run, err error) err
 	return err
 }
 
-// measured returns the schemes worth measuring: those that differ in the requests they send to
-// acquire a lock.
+// measured returns the schemes worth measuring: all lock programs, and the built-in locks that
+// differ in the requests they send to acquire a lock.
 func measured(all []chaos.Scheme) []chaos.Scheme {
 	names := []string{"setnx", "single", "single-failover", "redlock-naive", "redlock-one", "redlock", "redlock-rejoin"}
 	return slices.DeleteFunc(slices.Clone(all), func(s chaos.Scheme) bool {

@@ -87,8 +87,8 @@ func (sel selection) cells() (runs []live.Run, err error) {
 }
 
 // skipsGuard reports whether guard can be skipped because the lock is expected to hold without it.
-// This saves time when running all scenarios. The reads+writes guard is never skipped, because it
-// also verifies the tokens.
+// This saves time when running all scenarios, and does not apply if the user named a scenario or a
+// guard. The reads+writes guard is never skipped, because it also verifies the tokens.
 func (sel selection) skipsGuard(expected map[chaos.Guard]chaos.Outcome, guard chaos.Guard) bool {
 	wanted := sel.Scenario != "" || sel.Guard != ""
 	secondary := guard == chaos.GuardWrites || guard == chaos.GuardCAS
@@ -98,7 +98,8 @@ func (sel selection) skipsGuard(expected map[chaos.Guard]chaos.Outcome, guard ch
 }
 
 // readingOrder returns the sort key for r in the output of a single scenario. Unguarded redlock
-// comes first, then redlock with the weakest guard that protects it, and then the other runs.
+// comes first, then redlock with the weakest guard that protects it, and then the other runs. If
+// the scenario breaks other locks but not redlock, their unguarded runs precede all of these.
 func readingOrder(r live.Run) int {
 	guards := r.Scenario.Guards(r.Scheme.Name)
 	helps := slices.IndexFunc(guards, func(g chaos.Guard) bool {

@@ -34,7 +34,8 @@ type sentinelTime struct {
 }
 
 // sentinelSettings returns the Sentinel configurations to measure. A partial run skips the
-// defaults, because it may finish before such a failover would.
+// defaults, because it may finish before such a failover would. A run limited to one scenario,
+// scheme, guard or resource measures none.
 func (sel selection) sentinelSettings() []chaos.Sentinel {
 	defaults, short := chaos.Sentinel{}, chaos.Sentinel{DownAfter: time.Second}
 	switch {
@@ -73,7 +74,8 @@ func (s *sentinelTimes) stop() {
 }
 
 // addTo waits for the failover times and adds each to its scheme's measurements. If a time is
-// missing, it prints the reason, unless this kind of master does not support Sentinel.
+// missing, it prints the reason, unless this kind of master does not support Sentinel. If the
+// machine stalled, it marks the measurements as Busy instead.
 func (s *sentinelTimes) addTo(w io.Writer, all []report.Measures) {
 	s.running.Wait()
 	for i := range all {

@@ -17,7 +17,8 @@ import (
 const Module = "github.com/quorumlock/quorumlock"
 
 // Suggest returns a command that runs subcommand from the current folder. The command invokes make
-// inside a checkout and this program elsewhere. Each setting must be a result of [Setting].
+// inside a checkout and this program elsewhere. With a LOCK setting, it invokes make only in the
+// checkout's root. Each setting must be a result of [Setting].
 func Suggest(subcommand string, settings ...string) string {
 	root, inCheckout := Checkout()
 	hasLock := slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "LOCK=") })
