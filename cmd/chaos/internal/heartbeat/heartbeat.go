@@ -16,7 +16,7 @@ import (
 const Silence = 15 * time.Second
 
 // A Writer forwards output to an underlying writer and prints a status line whenever nothing has
-// been written for [Silence]. It is safe for concurrent use.
+// been written for [Silence], except after a prompt. It is safe for concurrent use.
 type Writer struct {
 	out   io.Writer
 	start time.Time
