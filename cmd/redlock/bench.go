@@ -223,7 +223,7 @@ func (t *times) print(w io.Writer, title string) {
 }
 
 // deleteKeys deletes every key the benchmark may have left behind. On an unresponsive master, the
-// keys expire within twice the TTL.
+// keys expire within twice the TTL, except that a master keeps every counter for at least 5 s.
 func (b *bench) deleteKeys(c connections) {
 	var keys []string
 	add := func(name string) {

@@ -102,8 +102,9 @@ func (b *blockage) remedies(masters *masterFlags) []string {
 }
 
 // deleteLine returns a command that deletes key on one master, leaving the operator to add the
-// address and password. The command selects the database, because another database may hold a live
-// lock of the same name. If the masters use different databases, there is one line for each.
+// address and password. The command selects the database unless all masters use database 0, because
+// another database may hold a live lock of the same name. If the masters use different databases,
+// there is one line for each.
 func (f *masterFlags) deleteLine(key string) string {
 	addrs := map[int][]string{} // keyed by database
 	list, _ := f.readList()     // already succeeded when the command connected

@@ -57,9 +57,9 @@ func (d *doctorFlags) databaseNotes(ctx context.Context, c connections, health r
 
 var databaseInUse = regexp.MustCompile(`(?m)^db(\d+):keys=`)
 
-// findTwin returns the most recently used twin, or nil. It examines the given counters or, if there
-// are none, the counters common to both databases. unsearched reports whether a non-empty database
-// could not be read.
+// findTwin returns the most recently used twin, or nil if none was used within maxTwinIdle. It
+// examines the given counters or, if there are none, the counters common to both databases.
+// unsearched reports whether a non-empty database could not be read.
 func findTwin(ctx context.Context, c connections, health redlock.Health, counters []string) (found *twin, unsearched bool) {
 	for i, master := range c {
 		if !health.Masters[i].Reachable {

@@ -13,7 +13,8 @@ import (
 // running under the lock.
 const findingBlocked redlock.FindingCode = "blocked-lock"
 
-// findBlockages returns the blocked slots of the locks named by --key.
+// findBlockages returns the blocked slots of the locks named by --key. With --shared, a slot whose
+// holders are all readers does not count as blocked.
 func (d *doctorFlags) findBlockages(ctx context.Context, c connections, health redlock.Health) (all []*blockage, err error) {
 	if len(d.keys) == 0 {
 		return nil, nil

@@ -194,7 +194,9 @@ func outlook(status redlock.Status, gone []redlock.Holder) string {
 // a failed acquisition.
 func plainError(err error, advice string) error { return fmt.Errorf("%v\n  -> %s", err, advice) }
 
-// choose returns the holders selected by the flags.
+// choose returns the holders selected by the flags. It returns an error if one of them cannot be
+// revoked, or if there are several without --all. Finding none is an error only if the lock may
+// still be blocked by something that the operator meant to revoke.
 func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 	matching := slices.DeleteFunc(slices.Clone(status.Holders), func(h redlock.Holder) bool {
 		return !r.matches(h)

@@ -15,7 +15,8 @@ import (
 )
 
 // commandLine returns a redlock command line for the named lock on the same masters, ready to paste
-// into a POSIX shell in any working directory. It omits URLs that may contain a password.
+// into a POSIX shell in any working directory. If any URL may contain a password, it omits them all
+// and appends a shell comment instead.
 func (f *masterFlags) commandLine(command, name string, flags ...string) string {
 	words := slices.Concat([]string{"redlock", command}, flags)
 	note := ""

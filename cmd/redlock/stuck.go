@@ -54,7 +54,8 @@ func (r *runner) warnOfStuckLock(_ string, err error) {
 }
 
 // checkSkip is called before skipping the command. It returns an error if none of the lock's slots
-// will become free on its own, because every later run would be skipped too.
+// will become free on its own, because every later run would be skipped too. If a fault leaves that
+// in doubt, it returns an error if --stuck-after was given and otherwise prints a warning.
 func (r *runner) checkSkip(locks *redlock.Client, signals <-chan os.Signal) error {
 	ctx, stop := contextOf(signals)
 	defer stop()

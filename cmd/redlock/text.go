@@ -22,7 +22,8 @@ func (w textWriter) Write(p []byte) (int, error) {
 }
 
 // escape escapes the characters in text that are neither printable nor in allowed. It uses JSON
-// escape syntax, so JSON output keeps its meaning.
+// escape syntax, so JSON output keeps its meaning. A byte that is not valid UTF-8 has no JSON
+// escape and becomes \xNN.
 func escape(text, allowed string) string {
 	var b strings.Builder
 	for len(text) > 0 {

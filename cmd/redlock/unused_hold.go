@@ -42,7 +42,9 @@ func hadNoEffect(err error) bool {
 	return transport.IsAnswer(err) || network != nil && network.Op == "dial"
 }
 
-// withFailure returns a copy of a updated with one more attempt, which failed with err.
+// withFailure returns a copy of a updated with one more attempt, which failed with err. It ignores
+// errors other than the [redlock.QuorumError] of an acquire round, and records no effects for a
+// contended attempt that no master granted.
 func (a failedAttempts) withFailure(err error) *failedAttempts {
 	q, ok := errors.AsType[*redlock.QuorumError](err)
 	if !ok || q.Op != transport.OpAcquire.String() {

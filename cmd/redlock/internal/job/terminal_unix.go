@@ -57,8 +57,9 @@ var refuseStops = sync.OnceFunc(func() {
 	}()
 })
 
-// stopped is called when a signal stops a process in group. It undoes Ctrl-Z, because the shell
-// would just keep waiting for the owner.
+// stopped is called when a signal stops a process in group. It records whether the process is
+// waiting for the terminal. While the job has the terminal, it also resumes the group to undo
+// Ctrl-Z, because the shell would just keep waiting for the owner.
 func (t *terminal) stopped(group int, by syscall.Signal) {
 	t.wanted = t.wanted || by == syscall.SIGTTIN || by == syscall.SIGTTOU
 	if t.lent {
@@ -67,7 +68,8 @@ func (t *terminal) stopped(group int, by syscall.Signal) {
 }
 
 // findStopped finds and handles stopped processes in group that are not the keeper's children. The
-// keeper cannot tell which signal stopped them.
+// keeper cannot tell which signal stopped them. findStopped does nothing unless the job or the
+// owner is in the foreground.
 func (t *terminal) findStopped(group int) {
 	inForeground := t.lent || t.ownerInForeground(t.fd)
 	stoppedInGroup := func(p process) bool { return p.stopped && p.group == group }
