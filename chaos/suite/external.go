@@ -30,7 +30,7 @@ import (
 type externalLock struct {
 	chaos.Scheme
 	like   []string // comparable locks; the first is correct and has as many masters
-	tokens bool
+	tokens bool     // the lock issues fencing tokens
 	// own is set for a lock given with --lock. Such a lock also runs the rule scenarios, and its
 	// bugs determine the exit status.
 	own      bool
@@ -140,7 +140,9 @@ var probeFixes = map[error]string{
 	live.ErrOtherMasters: "let all clients use the same one master, or require grants from more than half of all masters",
 }
 
-// probe determines how each external lock uses its servers, and returns the selected runs.
+// probe determines how each external lock uses its servers, records that in sel.external, and
+// returns the selected runs. If it finds a bug in a user's lock, it prints the fix and returns
+// [ErrMistake].
 func (sel selection) probe(ctx context.Context, w io.Writer, pool *masters.Pool) ([]live.Run, error) {
 	for i := range sel.external {
 		l := &sel.external[i]
@@ -244,6 +246,7 @@ func (sel selection) expected(r live.Run, err error) chaos.Outcome {
 	case mustHold && possible:
 		return chaos.Holds
 	case errors.Is(err, live.ErrBusy):
+		// A stall is never expected, even of a lock program, so keep the scenario's expectation.
 	case errors.Is(err, masters.ErrKind), r.Scheme.Program != "" && err != nil:
 		return chaos.Inconclusive
 	}

@@ -27,6 +27,7 @@ import (
 // results, and failover is [live.MeasureFailover] or a wrapper that skips some locks.
 func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int, down, failover live.Measurement) ([]report.Measures, error) {
 	var done atomic.Int64
+	// Each run has two steps: latency and throughput, then masters down and failover.
 	steps := int64(2 * len(runs))
 	defer progress.Start(w, func(took time.Duration) string {
 		return fmt.Sprintf("measurements: %d of %d, about %s left",

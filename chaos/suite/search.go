@@ -96,6 +96,7 @@ func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *
 	return nil
 }
 
+// cellOf converts the result of searching one simulated cell into a report cell.
 func cellOf(c sim.Cell, f sim.Finding) report.Cell {
 	cell := report.Cell{
 		World:       report.Sim,

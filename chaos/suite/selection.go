@@ -59,6 +59,7 @@ func (sel selection) cells() (runs []live.Run, err error) {
 		for _, scheme := range locks {
 			scenario, _ := withResized(scenario, scheme)
 			for _, guard := range scenario.Guards(scheme.Name) {
+				// The overview table needs its cells even if their guard could be skipped.
 				needed := overview.Has(scenario.Name, scheme.Base(), guard) ||
 					!sel.skipsGuard(scenario.Expect[scheme.Name], guard)
 				if needed && slices.Contains(guards, guard) {
