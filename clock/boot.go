@@ -54,6 +54,7 @@ func (c *bootClock) now() Reading {
 func (c *bootClock) measure() (end time.Time, r *bootReading) {
 	for range 10 {
 		begin := time.Now()
+		// System has already checked that this clock can be read.
 		boot, _ := c.bootTime()
 		end = time.Now()
 		at := end.Sub(c.start)

@@ -9,7 +9,6 @@ import (
 // A Signal lets one goroutine wait for a notification from another, with a timeout measured on a
 // [Clock]. Use [NewSignal] to create one.
 type Signal struct {
-	// clock measures the timeout.
 	clock Clock
 
 	// set holds an element while the signal is set, and timer implements the timeout. They are used
@@ -49,6 +48,7 @@ func NewSignal(c Clock) *Signal {
 	if system, ok := c.(*system); ok {
 		s, _ := system.signals.Get().(*Signal)
 		if s == nil {
+			// The timer starts out stopped, so its duration is arbitrary. Wait resets it.
 			s = &Signal{clock: c, set: make(chan struct{}, 1), timer: time.NewTimer(time.Hour)}
 			s.timer.Stop()
 		}
@@ -146,5 +146,6 @@ func (s *Signal) Free() {
 	case <-s.set:
 	default:
 	}
+	// Only a signal on the machine's clock has a channel, so the assertion cannot fail.
 	s.clock.(*system).signals.Put(s)
 }

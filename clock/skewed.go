@@ -16,7 +16,6 @@ import (
 //
 // A Skewed is safe for concurrent use. Use [NewSkewed] to create one.
 type Skewed struct {
-	// base is the underlying clock.
 	base Clock
 
 	// mu guards mapping and waits.
@@ -45,7 +44,7 @@ func (s *Skewed) Step(d time.Duration) {
 // SetRate changes the rate of both clocks without making the time jump. At rate 0.8, the clock runs
 // 20% slow and Sleep(1s) takes 1.25 s. The rate must be positive and finite.
 func (s *Skewed) SetRate(rate float64) error {
-	if !(rate > 0) || math.IsInf(rate, 0) {
+	if !(rate > 0) || math.IsInf(rate, 0) { // the negation also rejects NaN
 		return fmt.Errorf("a clock cannot run at rate %v: it must be positive and finite", rate)
 	}
 	s.change(func(m *mapping) { m.rate = rate })
@@ -115,7 +114,6 @@ type skewedTimer struct {
 
 	d time.Duration
 
-	// f is the function to run.
 	f func()
 
 	// element is the timer's entry in Skewed.waits.
@@ -124,8 +122,8 @@ type skewedTimer struct {
 	// left is the time that remained when the base timer was last started.
 	left time.Duration
 
-	// minWait is the minimum duration of the base timer. To prevent a busy loop, it grows whenever
-	// left fails to decrease.
+	// minWait is the minimum duration of the base timer. It starts at 1 ns. To prevent a busy loop,
+	// it doubles, up to checkInterval, whenever left fails to decrease.
 	minWait time.Duration
 
 	// stop stops the base timer.

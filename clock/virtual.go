@@ -24,7 +24,6 @@ type Virtual struct {
 	// mu guards all other fields.
 	mu sync.Mutex
 
-	// now is the current reading.
 	now Reading
 
 	// timers holds the pending timers in byDue order.
@@ -165,7 +164,8 @@ func byDue(a, b *virtualTimer) int {
 	return cmp.Or(cmp.Compare(a.due, b.due), cmp.Compare(a.order, b.order))
 }
 
-// moveTo advances both clocks until Boot reaches boot, running callbacks as they fall due.
+// moveTo advances both clocks until Boot reaches boot, running callbacks as they fall due. v.mu
+// must be held, and is released while each callback runs.
 func (v *Virtual) moveTo(boot time.Duration) {
 	for len(v.timers) > 0 && v.timers[0].due <= boot {
 		t := v.timers[0]
