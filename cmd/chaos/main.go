@@ -121,4 +121,5 @@ func (o output) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// Stat lets [progress.OnTerminal] detect a terminal behind the wrapper.
 func (o output) Stat() (os.FileInfo, error) { return o.file.Stat() }

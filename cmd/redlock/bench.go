@@ -103,6 +103,7 @@ func (b *bench) run(cmd *cobra.Command) error {
 			return err
 		}
 		defer c.close()
+		// Twice the TTL is the shortest retention that the client accepts.
 		opts := append(leaseOptions(b.ttl), redlock.WithFenceRetention(2*b.ttl))
 		if clients[i], err = b.masters.newClient(c, opts...); err != nil {
 			return err

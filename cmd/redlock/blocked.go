@@ -113,7 +113,7 @@ func (f *masterFlags) deleteLine(key string) string {
 			addrs[o.DB] = append(addrs[o.DB], o.Addr)
 		}
 	}
-	if len(addrs) == 1 && addrs[0] != nil {
+	if len(addrs) == 1 && addrs[0] != nil { // database 0 is redis-cli's default
 		return shellLine("redis-cli", "DEL", key)
 	}
 	var lines []string

@@ -80,7 +80,7 @@ func (m listedMaster) sameServer(other listedMaster) bool {
 	return m.health.Node == other.health.Node || m.identified() && m.health.RunID == other.health.RunID
 }
 
-// identified reports whether the master has a usable run_id.
+// identified reports whether the master has a run_id that is neither empty nor all zeros.
 func (m listedMaster) identified() bool { return strings.Trim(m.health.RunID, "0") != "" }
 
 // An examinedList is the old or new master list together with the results of its health check.
@@ -92,7 +92,9 @@ type examinedList struct {
 	err    error // error from the health check
 }
 
-// examine runs a health check on the masters at urls. The caller must close the returned list.
+// examine runs a health check on the masters at urls. The caller must close the returned list, even
+// after an error. Unfit or unavailable masters are reported in l.err; err is set only if the check
+// could not run.
 func (d *doctorFlags) examine(ctx context.Context, urls []string, need int) (l examinedList, err error) {
 	flags := d.masters
 	flags.parsed, flags.quorum = urls, need

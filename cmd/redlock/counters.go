@@ -36,12 +36,14 @@ func (c *changeReport) measure(ctx context.Context, all []listedMaster, known []
 	defer cancel()
 	var silent, unsearched []string
 	var offsets []time.Duration
+	// A token is a Unix time in microseconds, so start from the lead of a counter at 0.
 	largest := extremes{lead: time.Until(time.UnixMicro(0))}
 	for _, m := range all {
 		if !m.health.Reachable {
 			silent = append(silent, m.health.Node)
 			continue
 		}
+		// A measured offset is accurate only to within the round trip.
 		offsets = append(offsets, m.health.ClockOffset-m.health.RoundTrip, m.health.ClockOffset+m.health.RoundTrip)
 		if cmp.Or(largest.read(ctx, m.client, known), largest.search(ctx, m.client)) != nil {
 			unsearched = append(unsearched, m.health.Node)

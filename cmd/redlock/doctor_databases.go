@@ -81,7 +81,7 @@ func findTwin(ctx context.Context, c connections, health redlock.Health, counter
 					master: health.Masters[i].Node,
 					ours:   ours.Options().DB,
 					theirs: db,
-					idle:   max(u.Age, time.Second),
+					idle:   max(u.Age, time.Second), // 0 would mean held
 				}
 				if u.Held {
 					t.idle = 0

@@ -68,6 +68,8 @@ type tolerance struct {
 	Faulty int `json:"faulty"`
 }
 
+// toleranceOf returns the tolerance of n masters with a quorum of need. At least one of the masters
+// that two quorums share must be correct.
 func toleranceOf(n, need int) *tolerance {
 	return &tolerance{Down: n - need, Faulty: quorum.Intersection(n, need, need) - 1}
 }

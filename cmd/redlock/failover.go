@@ -19,7 +19,7 @@ const (
 )
 
 // checkMasters calls locks.Start, retrying within the --wait limit as long as a failover may be in
-// progress.
+// progress. It records the time spent retrying in r.failoverWait.
 func (r *runner) checkMasters(ctx context.Context, locks *redlock.Client) error {
 	began := time.Now()
 	limit := min(time.Duration(r.wait), maxFailover)

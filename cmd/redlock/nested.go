@@ -61,6 +61,7 @@ func grantsIn(env []string) (all []grant) {
 			add(parts[0], parts[1], owner, key)
 		}
 	}
+	// An older release sets only these variables. add skips the grant if it is already listed.
 	add(getenv(env, tokenVar), getenv(env, slotVar), "", getenv(env, keyVar))
 	return all
 }
@@ -86,6 +87,7 @@ func (g grant) isHeldBy(h redlock.Holder, slot redlock.SlotStatus, strict bool) 
 	case strict: // the token is inferred from a counter that other locks also advance
 		return g.owner != ""
 	}
+	// If the holder's token is unknown, compare the counters of the masters that have the key.
 	return h.Token == 0 && slices.ContainsFunc(slot.Masters, func(m redlock.MasterStatus) bool {
 		return m.State == redlock.StateHeld && m.Counter == g.token
 	})
@@ -99,6 +101,7 @@ func (r *runner) checkNesting(ctx context.Context, locks *redlock.Client) (known
 		if g.key != r.key || g.slot < 0 || g.slot >= redlock.MaxSlots {
 			continue
 		}
+		// A failure shows up below as a missing slot or an unknown state.
 		status, _ := locks.Status(ctx, r.key, redlock.WithSlots(g.slot+1))
 		if g.slot >= len(status.Slots) {
 			known = false

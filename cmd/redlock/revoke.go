@@ -118,6 +118,7 @@ func (r *revoker) run(key string) error {
 	}
 	r.announce(out, name, holders)
 	r.explainWait(holders)
+	// Revoke removes a finished holder without waiting, so mark dead holders as finished.
 	for i, h := range holders {
 		holders[i].Finished = h.Finished || r.declaredDead(h)
 	}
@@ -266,6 +267,7 @@ func (r *revoker) orphan(status redlock.Status) int {
 // also advance.
 func (r *revoker) mayMatch(h redlock.Holder) bool {
 	unsure := h.Token == 0 || r.masters.strict && h.Token > r.token
+	// Give this copy the wanted token, so that matches checks only the other flags.
 	h.Token = r.token
 	return r.token != 0 && h.Revocable() && unsure && r.matches(h)
 }

@@ -49,6 +49,7 @@ func (f *masterFlags) commandLine(command, name string, flags ...string) string 
 	if strings.HasPrefix(name, "-") {
 		words = append(words, "--", name)
 	} else {
+		// The name follows "redlock COMMAND".
 		words = slices.Insert(words, 2, name)
 	}
 	return shellLine(words...) + note

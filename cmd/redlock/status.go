@@ -128,6 +128,7 @@ func (f *masterFlags) newOperator(c connections) (*redlock.Client, error) {
 	timeout := answerTimeout(c...)
 	flags := *f
 	flags.rejoinDelay = 0
+	// The client requires a TTL above the master timeout, even if it never acquires a lock.
 	ttl := max(redlock.DefaultTTL, 2*timeout)
 	return flags.newClient(c, redlock.WithMasterTimeout(timeout), redlock.WithTTL(ttl))
 }

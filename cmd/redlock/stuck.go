@@ -22,7 +22,8 @@ const (
 )
 
 // stuckBound returns the threshold above which a lock's age or remaining lifetime marks it as
-// stuck.
+// stuck. Without --stuck-after, it grows with --ttl, --min-hold and --limit, much like the default
+// of [redlock.WithStuckAfter].
 func (r *runner) stuckBound() time.Duration {
 	switch {
 	case !r.cobra.Flags().Changed("stuck-after"):
@@ -35,6 +36,7 @@ func (r *runner) stuckBound() time.Duration {
 
 func (r *runner) stuckOption() redlock.Option {
 	if r.leads {
+		// A leader may hold its lock forever. 0 keeps the default threshold for the key's TTL.
 		return redlock.WithStuckAfter(redlock.NoLimit, 0)
 	}
 	return redlock.WithStuckAfter(r.stuckBound(), r.stuckBound())
@@ -96,9 +98,9 @@ func (r *runner) checkSkip(locks *redlock.Client, signals <-chan os.Signal) erro
 }
 
 // isInconclusive reports whether err, a result of CheckStuck, is inconclusive because of a fault.
-// The masters never reveal the age of a lock that belongs to another library, uses strict mode, or
-// has a token that is not a timestamp. Those cases are not faults and must not disrupt routine
-// skips.
+// It may read the lock's status from the masters to decide. The masters never reveal the age of a
+// lock that belongs to another library, uses strict mode, or has a token that is not a timestamp.
+// Those cases are not faults and must not disrupt routine skips.
 func (r *runner) isInconclusive(ctx context.Context, locks *redlock.Client, err error) bool {
 	stuck, isStuckError := errors.AsType[*redlock.StuckError](err)
 	lacksToken := func(h redlock.Holder) bool { return h.Revocable() && h.Token == 0 && !r.masters.strict }
@@ -110,6 +112,8 @@ func (r *runner) isInconclusive(ctx context.Context, locks *redlock.Client, err 
 	heldWithCounter := func(m redlock.MasterStatus) bool {
 		return m.State == redlock.StateHeld && m.Counter > 0
 	}
+	// One holder that looks healthy removes the doubt. Its key must expire within the bound, and it
+	// must have finished, be recent enough, or have no known age even though a counter exists.
 	return !slices.ContainsFunc(status.Holders, func(h redlock.Holder) bool {
 		if h.Left > r.stuckBound() || h.Left == redlock.NoLimit {
 			return false

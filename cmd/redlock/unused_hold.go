@@ -27,7 +27,8 @@ type failedAttempts struct {
 	contended bool
 }
 
-// An effect describes what an attempt did on one master.
+// An effect describes what an attempt did on one master. A smaller value means that the attempt got
+// further. The zero value is maySetKey, so a master missing from a map of effects may have the key.
 type effect int
 
 const (
@@ -83,6 +84,8 @@ func (r *runner) dropUnusedHold(locks *redlock.Client, signals <-chan os.Signal)
 	if token != 0 {
 		life = max(life, r.minHold)
 	}
+	// There is nothing to wait for if the command ran, if the keys expire within limit anyway, or
+	// if no attempt can have left a key.
 	if r.jobStarted || life <= limit || token == 0 && failed.effects == nil {
 		return
 	}

@@ -131,6 +131,7 @@ func relaySignals() {
 // watch executes orders until the job's last process has exited.
 func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 	system := clock.System() // keeps running while the machine is suspended
+	// This placeholder never expires. The first order, already queued, sets the real deadline.
 	deadline, stop := context.WithCancel(context.Background())
 	defer func() { stop() }()
 	var search, flushed <-chan time.Time
@@ -254,7 +255,8 @@ var kill, probe = syscall.Kill, syscall.Kill
 
 // keepsRefusing reports whether target, a process or group for which kill returned EPERM, really
 // belongs to another user. macOS also returns EPERM for a group of zombies, but only until the
-// keeper or the system reaps them.
+// keeper or the system reaps them. keepsRefusing therefore sleeps and calls k.reap before each of
+// its attempts.
 func (k *keeper) keepsRefusing(target int) bool {
 	const attempts = 3
 	for range attempts {
