@@ -50,7 +50,7 @@ func overlapCalls(n int, limit func(i int) int, call func(i int, yield func())) 
 
 // overlapLimit returns how many of a set's calls may await replies at once: the number of requests
 // a master can answer in half the timeout, up to maxOverlap. With any more, requests could time out
-// before being sent.
+// before being sent. While the round trip is unknown, the limit is one batch of requests.
 func (c *core) overlapLimit(s *settings, timeout time.Duration) int {
 	batches := 1
 	if trip := c.roundTrip(); trip > 0 {

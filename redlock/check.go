@@ -82,7 +82,7 @@ func (s *settings) checkTimeout() diagnosis.MasterTimeout {
 
 // recordHealth records two results from checking a master: its time, so that the client's first
 // token needs no confirmation, and whether it may evict keys, which could later explain a lost
-// lock.
+// lock. It records nothing for an unreachable master.
 func (c *Client) recordHealth(master int, m MasterHealth) {
 	if !m.Reachable {
 		return
@@ -113,7 +113,9 @@ func (r *round) addEviction(master int, refusal error) error {
 }
 
 // checkError returns the error for a check, or nil if the masters are usable. The check fails if
-// ctx is done, more than spare masters are unfit, or fewer than need masters are available.
+// ctx is done, more than spare masters are unfit, or fewer than need masters are available. No
+// unfit master is tolerated if the list of masters is itself wrong, for example because a server is
+// listed twice.
 func checkError(ctx context.Context, h Health, need, spare int) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("redlock: check: %w", ctx.Err())

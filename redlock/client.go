@@ -421,7 +421,8 @@ func (c *core) slowest(votes []vote.Vote) (took time.Duration) {
 }
 
 // roundTrip returns the time within which a majority of the masters answered their latest batch of
-// requests. A slow minority does not affect the result.
+// requests. A slow minority does not affect the result. If less than a majority answered, roundTrip
+// returns the slowest time among them, or 0 if none did.
 func (c *core) roundTrip() time.Duration {
 	times := make([]time.Duration, 1, 8)
 	for master := range c.masters.Len() {

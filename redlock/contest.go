@@ -86,8 +86,8 @@ func (a *acquisition) compete(ticket string) (*Lock, error) {
 }
 
 // askWhileLeading runs an attempt's first round, followed by more for as long as the attempt leads
-// the contest. It reports whether it stopped to make way for a rival. If not, either the attempt
-// won or retrying is pointless.
+// the contest. It reports whether it stopped to make way for a rival, as it also does if the call
+// is interrupted between rounds. If not, either the attempt won or retrying is pointless.
 func (c *contest) askWhileLeading(try *attempt) (makesWay bool) {
 	for asked := 1; ; asked++ {
 		c.rounds++
@@ -180,10 +180,12 @@ func (c *contest) planRetry(failed *attempt, madeWay bool) retry {
 
 // canWaitInLine reports whether the caller can join the wait list. Such a caller does not retry
 // within the contest, because it could keep losing on a busy lock, whereas the wait list serves
-// clients in order.
+// clients in order. The exception is a failure that originated within this client (see
+// retry.localCause).
 func (c *contest) canWaitInLine() bool { return c.queued && c.timeLeft() > 0 }
 
-// pause returns a backoff delay of one round trip, doubled n times.
+// pause returns a backoff delay of one round trip, doubled n times but at most 10 times. A round
+// trip counts as at least 0.5 ms.
 //
 // The delay is capped at 16 round trips or a quarter of the master timeout, whichever is longer.
 // The time remaining under [WithMaxWait] lowers the cap, but never below 4 round trips.

@@ -20,7 +20,7 @@ const maxSlowRound = time.Minute
 // interval returns how long to wait before retrying an unanswered extension. It is the master
 // timeout, capped at an eighth of the TTL so that several retries fit within the lease. During a
 // minimum hold, the lease may be much longer than the TTL, and the cap is then an eighth of the
-// remaining lease.
+// remaining lease. The cap is never below minMasterTimeout.
 //
 // If a go-redis client has fewer than four connections, the cap is a quarter instead. Such a pool
 // has only one connection for slow rounds, and a lost slow round blocks it until the lease expires.
@@ -75,6 +75,8 @@ type overdueExtension struct {
 
 // retryUntilAnswered continues an overdue extension. It sends a slow round and also retries the
 // request every [extender.interval]. It returns the outcome of the first round to be answered.
+// Without o.keepWaiting, it returns once the original round has timed out, and the slow round
+// continues in the background.
 func (o overdueExtension) retryUntilAnswered(ctx context.Context) error {
 	s := o.claim.settings
 	rounds := newOpenRounds(ctx, o.extender, o.keepWaiting)

@@ -145,7 +145,9 @@ type markerReply struct {
 // and then completes the markers. Mutual exclusion is preserved because any lease that a master
 // lost expires during the wait. Token order is preserved because the new markers start from the
 // highest token on the marked masters, which must form a majority. That majority intersects every
-// earlier quorum, and its counters never expire.
+// earlier quorum, and its counters never expire. With Initialization.First, no such majority is
+// required. Instead, every master must reply, and the counters on the unmarked masters are
+// included.
 func (c initializer) initialize(ctx context.Context, how Initialization) error {
 	n := len(c.servers)
 	begun := c.mark(ctx, func(int) []any { return []any{"begin", fmt.Sprintf("%x", rand.Text())} })
@@ -248,6 +250,7 @@ func (c initializer) mark(ctx context.Context, args func(master int) []any) []ma
 
 // floor returns the starting point for new markers: the highest token on any marked master. It
 // returns an error if too few masters reported a marker, because another could hold a higher token.
+// If first is set, no marker is required, but every master must have replied.
 func (c initializer) floor(ctx context.Context, all []markerReply, first bool) (floor Token, err error) {
 	need := quorum.Majority(len(all))
 	if first {

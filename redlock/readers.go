@@ -45,8 +45,8 @@ func (a *acquisition) competeThenQueue(ticket string) (*Lock, error) {
 	hasTicket := ticket != ""
 	l, err := a.compete(ticket)
 	if err != nil && hasTicket {
-		// Request the handover here, because a ticket holder's rollback wakes no other client and
-		// this caller may never poll the lock.
+		// Request the handover here, because a ticket holder's rollback usually wakes no other
+		// client and this caller may never poll the lock.
 		a.client.core.handOver(a.name, a.settings)
 	}
 	if a.isFinal(err) {

@@ -292,7 +292,8 @@ func (g *grant) concludeLeave(lapsed bool) error {
 
 // expire is called when a reader's TTL elapses without a release. It removes the reader from its
 // entry unless the lease was extended. If this was the last of several readers, it also sends a
-// release, because the others may have renewed the entry on the masters.
+// release, because the others may have renewed the entry on the masters. A closed client sends
+// nothing.
 func (ref *readerRef) expire() {
 	wasGranted := ref.removeUnlessGranted()
 	if wasGranted && ref.renewExpiry() {

@@ -22,7 +22,8 @@ import (
 
 // skipIfClosed is called after a reader's extension or repair. If any masters are closed to new
 // readers, it sends a [vote.Skip] as the first step toward reopening them, without waiting for
-// replies. It sends nothing while the reader's token is younger than [vote.SkipAge].
+// replies. It sends nothing if the reader's token is younger than [vote.SkipAge], the lease is no
+// longer valid, or renewal is itself the repair that follows a skip.
 func (c *claim) skipIfClosed(renewal *round) {
 	found := renewal.choice.(*vote.Renewal)
 	bound := found.SkipTo(&renewal.Ballot, c.core.masters.Time(c.core.clock.Now()))

@@ -128,7 +128,8 @@ type releaseRetrier struct {
 }
 
 // add queues a release and starts the goroutine if necessary. The release is dropped if the client
-// is closed or there is no room for it (see maxMissedReleases).
+// is closed or there is no room for it (see maxMissedReleases). If a release of the same value is
+// already queued, add only updates its late flag.
 func (r *releaseRetrier) add(m missedRelease) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -161,8 +162,8 @@ func (r *releaseRetrier) makeRoom() bool {
 }
 
 // run retries releases until none remain or the client is closed. Between passes, it sleeps for as
-// long as the newest release has been waiting, so the delay doubles, up to maxReleasePause, while
-// no new releases arrive.
+// long as the newest release has been waiting, but at least one master timeout. The delay therefore
+// doubles, up to maxReleasePause, while no new releases arrive.
 func (r *releaseRetrier) run(pause time.Duration) {
 	for pass := 0; ; pass++ {
 		r.core.clock.Sleep(r.core.lifetime, min(pause, maxReleasePause))
@@ -190,7 +191,8 @@ func (r *releaseRetrier) sendIfUp(batch []*missedRelease, pass int) {
 	}
 }
 
-// unsettled prunes settled releases and those exceeding maxMissedReleases, and returns the rest. If
+// unsettled prunes settled releases and those exceeding maxMissedReleases, and returns the rest. It
+// keeps a blocking release even above that limit, and keeps nothing once the client is closed. If
 // the result is empty, run must return, because the next call to add starts a new goroutine.
 func (r *releaseRetrier) unsettled() []*missedRelease {
 	now := r.core.clock.Now()
@@ -234,8 +236,8 @@ func (r *releaseRetrier) send(batch []*missedRelease) (answered bool) {
 }
 
 // noteAnswer records the master's reply to a retried release and schedules the next retry, in case
-// a delayed request still sets the key. The first reply counts toward the release's quorum and is
-// reported to the trace.
+// a delayed request still sets the key. The first reply counts toward the release's quorum and,
+// unless it is an error, is reported to the trace.
 func (r *releaseRetrier) noteAnswer(m *missedRelease, reply transport.Reply) {
 	age := r.core.since(m.since)
 	m.due = age + min(age, maxReleasePause)

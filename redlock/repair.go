@@ -114,8 +114,9 @@ func (c *claim) planRepair() {
 	c.repairTimer = c.core.clock.AfterFunc(c.repairDelay(), c.repairUnlessClosed)
 }
 
-// repairDelay returns the delay before the next repair; see the table at the top of this file. c.mu
-// must be held.
+// repairDelay returns the delay before the next repair; see the table at the top of this file. As
+// an exception, a slot's or reader's first repair after a refusal is sent as soon as all replies
+// are in. c.mu must be held.
 func (c *claim) repairDelay() time.Duration {
 	history := c.repairHistory
 	switch {

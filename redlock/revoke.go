@@ -213,7 +213,8 @@ func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 
 // splits reads the lock's status and reports whether the holder's remaining keys still block the
 // lock. Although they fall short of a quorum, together with other clients' keys they may leave too
-// few masters free.
+// few masters free. splits also returns true if ctx is done by the end of the read, because the
+// status may then be incomplete.
 func (r *revocation) splits(ctx context.Context, b *vote.Ballot) bool {
 	h := r.holder
 	keysLeft := slices.ContainsFunc(b.Votes, func(v vote.Vote) bool { return v.Answer == vote.Held })

@@ -93,7 +93,8 @@ type Status struct {
 	// Quorum is the number of masters this client needs to acquire a lock.
 	Quorum int
 
-	// Time is when the status was read, according to the masters' clocks.
+	// Time is when the status was read, according to the masters' clocks, or to the local clock if
+	// no master reported its time.
 	Time time.Time
 }
 

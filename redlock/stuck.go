@@ -270,7 +270,8 @@ func (w *stuckWatch) makeRoom() {
 }
 
 // seenFor records status's holders in l and returns how long ago each was first seen, keyed by the
-// holder's value.
+// holder's value. If the lock's state is unknown, l keeps its earlier record, since status may be
+// missing holders.
 func (w *stuckWatch) seenFor(l *refusedLock, status Status, now time.Duration) map[string]time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()

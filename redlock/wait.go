@@ -111,7 +111,8 @@ func (w *waiter) run(taken bool) (l *Lock, err error) {
 }
 
 // arrive returns a new waiter's next state, usually competing. If other clients are known to be
-// ahead, it returns joining, because an attempt would either overtake them or fail.
+// ahead, it returns joining, because an attempt would either overtake them or fail. A caller with
+// no time left to wait competes anyway.
 func (w *waiter) arrive(taken bool) waiterState {
 	if waitedInQueue := w.reason != nil; waitedInQueue {
 		w.noteHolder("")
@@ -179,7 +180,7 @@ func (w *waiter) noteFailure(err error) error {
 
 // mustGiveUp reports whether the last refusal is one that waiting cannot resolve. Errors that may
 // be transient count only after they have persisted for the TTL or DefaultTTL, whichever is
-// shorter.
+// shorter. A caller of [Client.Lead] gives up only on errors that not even an operator can fix.
 func (w *waiter) mustGiveUp() bool {
 	if w.settings.waitsForOperator {
 		return w.refusal.blockedBy(isPermanent)
