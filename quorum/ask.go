@@ -41,6 +41,7 @@ func Ask[T any](ctx context.Context, voters int, ask func(voter int, answer func
 			select {
 			case r = <-replies:
 			case <-ctx.Done():
+				// The outer select picks at random if an answer is ready too, so look again.
 				select {
 				case r = <-replies:
 				default:

@@ -23,7 +23,7 @@ type Tally struct {
 func NewTally(n, need int) Tally {
 	t := Tally{n: max(n, 0), need: max(need, 1)}
 	if t.n > 64 {
-		t.more = make([]uint64, (t.n-1)/64)
+		t.more = make([]uint64, (t.n-1)/64) // the first word is t.voted
 	}
 	return t
 }
