@@ -128,6 +128,7 @@ func (set *setAcquisition) tryMany(members []setMember) bool {
 	if kept >= len(members) {
 		return true
 	}
+	// kept can exceed tried, because a reentered lock is kept without being tried.
 	wasted := members[min(kept, tried):tried]
 	set.credit -= len(wasted)
 	var later []*Lock
@@ -240,8 +241,9 @@ type setMember struct {
 // wasGranted reports whether m holds a lock that the masters granted to this call.
 func (m *setMember) wasGranted() bool { return m.lock != nil && !m.reentered }
 
-// begin is called before each attempt or wait. It restarts the [WithMaxWait] limit, and returns an
-// error if the context is done or the client is closed.
+// begin is called before each attempt or wait. It restarts the [WithMaxWait] limit and, the first
+// time, calls [Trace.Acquiring]. It returns an error if the context is done or the client is
+// closed.
 func (m *setMember) begin() error {
 	m.start = m.settings.clock.Now()
 	if f := m.settings.trace.Acquiring; f != nil && !m.traced {

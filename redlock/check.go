@@ -299,6 +299,6 @@ func addKeyFinding(m *MasterHealth, read *statusRead, status Status, master int)
 	}
 	if len(findings) > 0 {
 		badKey := slices.IndexFunc(findings, func(f Finding) bool { return f.Code == FindingBadKey })
-		m.Add(findings[max(badKey, 0)])
+		m.Add(findings[max(badKey, 0)]) // without a FindingBadKey, take the first warning
 	}
 }

@@ -424,6 +424,7 @@ func (c *core) slowest(votes []vote.Vote) (took time.Duration) {
 // requests. A slow minority does not affect the result. If less than a majority answered, roundTrip
 // returns the slowest time among them, or 0 if none did.
 func (c *core) roundTrip() time.Duration {
+	// The leading 0 makes times[k] the kth fastest time, and is the result if there is no other.
 	times := make([]time.Duration, 1, 8)
 	for master := range c.masters.Len() {
 		if took := c.masters.Latency(master); took > 0 {
@@ -435,10 +436,11 @@ func (c *core) roundTrip() time.Duration {
 }
 
 // leave removes a waiter's ticket from the masters' wait lists without waiting for replies. If wake
-// is set and the lock is free, the masters also hand it to the next waiter. An empty ticket just
-// triggers that handover, or makes the masters clear an overdue reservation.
+// is set and the lock is free, the masters also hand it to the next waiter, and the client watches
+// that handover. An empty ticket just triggers that handover, or makes the masters clear an overdue
+// reservation.
 func (c *core) leave(name, ticket string, wake bool, s *settings) {
-	c.work.Add(int64(c.masters.Len()))
+	c.work.Add(int64(c.masters.Len())) // Receive ends one unit of work per reply
 	r := transport.LeaveRequest(s.kind.onMasters(), name, ticket, wake)
 	r.Timeout = s.masterTimeout
 	c.masters.Send(&r, c)

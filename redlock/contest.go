@@ -103,13 +103,13 @@ func (c *contest) askWhileLeading(try *attempt) (makesWay bool) {
 			if c.interrupted() != nil {
 				return true
 			}
-		case vote.AskNow:
+		case vote.AskNow: // send the next round without a pause
 		}
 	}
 }
 
 // nextMove decides what an attempt does after its latest round, r. asked is the number of rounds it
-// has sent so far.
+// has sent so far. nextMove also updates c.rivals and c.askedAgain.
 func (c *contest) nextMove(r *round, asked int) vote.Move {
 	if decide(r, (*vote.Ballot).Won) { // the usual case needs no copy of the votes
 		return vote.Finish
@@ -163,7 +163,8 @@ func rivalsMayGiveUp(b *vote.Ballot, age time.Duration) bool {
 	}
 }
 
-// planRetry decides whether to retry a failed attempt, and after what delay.
+// planRetry decides whether to retry a failed attempt, and after what delay. It also updates
+// c.splits.
 func (c *contest) planRetry(failed *attempt, madeWay bool) retry {
 	if failed.split {
 		c.splits++
@@ -218,7 +219,7 @@ type rivals struct {
 }
 
 // Stays implements [vote.Rivals]. It reports whether the key with this value was already there more
-// than makeWayTime before the latest round.
+// than makeWayTime before the latest round. The first call for a value records it in r.firstSeen.
 func (r *rivals) Stays(value string) bool {
 	if r.firstSeen == nil {
 		r.firstSeen = map[string]clock.Reading{}

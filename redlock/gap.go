@@ -92,7 +92,7 @@ func isOtherLibraryValue(value string) bool {
 }
 
 // leaveGap is called before a release is sent. If a gap is due, it adjusts the release and starts
-// the gap.
+// the gap. It also sets gapRecord.hadLock if another library is expected to want the lock.
 func (g *grant) leaveGap(release *round) {
 	now := release.start.Boot
 	record := release.core.gaps.find(release.Name, now)
@@ -213,7 +213,8 @@ func (c *core) gapLeft(name string, s *settings, now clock.Reading) (left time.D
 }
 
 // awaitGap blocks while the client is leaving a gap. It returns when the gap is over, the masters
-// hand the lock to the waiter, or the caller is running out of time.
+// hand the lock to the waiter, or the caller is running out of time. If the waiter's next attempt
+// could precede the handover that closes the gap, awaitGap requests that handover first.
 func (w *waiter) awaitGap(now clock.Reading) {
 	core := w.client.core
 	gap, owesHandover := core.gapLeft(w.name, w.settings, now)

@@ -109,7 +109,8 @@ type markers struct {
 	shownBy map[transport.Marker]int
 }
 
-// check returns an error if another master has reported the same marker.
+// check records that a master reported marker, and returns an error if another master has reported
+// it too.
 func (m *markers) check(master int, marker transport.Marker) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -231,7 +232,7 @@ func (c initializer) mark(ctx context.Context, args func(master int) []any) []ma
 			m.err = transport.RedactError(err)
 		} else if len(reply) != 2 {
 			m.err = fmt.Errorf("sent %d values instead of a marker", len(reply))
-		} else if reply[1] == "0" {
+		} else if reply[1] == "0" { // the highest token is 0 until the marker is complete
 			m.id, m.err = reply[0], ErrUnmarked
 		} else {
 			m.id = reply[0]
@@ -259,7 +260,7 @@ func (c initializer) floor(ctx context.Context, all []markerReply, first bool) (
 	for _, m := range all {
 		floor = max(floor, m.largest)
 		if first && m.err != nil && m.err != ErrUnmarked {
-			need = len(all)
+			need = len(all) // cannot be met, so the call fails with this error
 		}
 	}
 	return floor, c.requireMarkers(ctx, all, need)
@@ -292,6 +293,7 @@ func largestCounter(ctx context.Context, client redis.UniversalClient) (largest 
 			values, err = client.MGet(ctx, keys...).Result()
 		}
 		for _, value := range values {
+			// A valid counter is below 2^53, the limit for exact integers in Lua.
 			if counter, err := strconv.ParseUint(fmt.Sprint(value), 10, 53); err == nil {
 				largest = max(largest, Token(counter))
 			}

@@ -24,7 +24,6 @@ import (
 //     lease expires. To avoid this, give each caller its own Names, or release the lock returned by
 //     Lock directly.
 type Names struct {
-	// client acquires the locks.
 	client *Client
 
 	// opts is applied to every lock.
@@ -55,6 +54,7 @@ func (n *Names) Lock(ctx context.Context, name string) (*Lock, error) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	// Store l.Name(), which is a copy of name; see "Strings and slices" in overview.go.
 	n.locks[l.Name()] = append(n.locks[name], l)
 	return l, nil
 }

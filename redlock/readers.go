@@ -90,7 +90,7 @@ func (reader) nextMove(b vote.Ballot, s vote.Standing) vote.Move { return vote.N
 // chooseToken decides which token the reader accepts or must confirm. It avoids a token from the
 // future, which would come from a master whose clock is wrong.
 func (reader) chooseToken(r *round) vote.Step {
-	choice := r.choice.(*vote.TokenChoice)
+	choice := r.choice.(*vote.TokenChoice) // set by ask
 	future := r.core.masters.Time(r.start) + transport.Tolerance.Microseconds()
 	return decide(r, func(b *vote.Ballot) vote.Step { return choice.ChooseToken(b, future) })
 }

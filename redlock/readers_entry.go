@@ -152,8 +152,8 @@ func (ref *readerRef) beginRound(r *round) {
 	}
 }
 
-// permit returns step unchanged, or a failing step if its token conflicts with the token of the
-// entry's other readers.
+// permit records step's token in the entry and returns step unchanged. If the token conflicts with
+// that of the entry's other readers, it instead sets ref.overruled and returns a failing step.
 func (ref *readerRef) permit(step vote.Step) vote.Step {
 	ref.entries.mu.Lock()
 	defer ref.entries.mu.Unlock()

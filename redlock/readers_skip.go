@@ -25,7 +25,7 @@ import (
 // replies. It sends nothing if the reader's token is younger than [vote.SkipAge], the lease is no
 // longer valid, or renewal is itself the repair that follows a skip.
 func (c *claim) skipIfClosed(renewal *round) {
-	found := renewal.choice.(*vote.Renewal)
+	found := renewal.choice.(*vote.Renewal) // set by reader.adjustRound
 	bound := found.SkipTo(&renewal.Ballot, c.core.masters.Time(c.core.clock.Now()))
 	if bound == 0 || c.lease.Err() != nil {
 		return
@@ -44,8 +44,8 @@ func (c *claim) reopen(skip *round) {
 }
 
 // repairLater is called after a reader's repair. It schedules another for each master that missed
-// or refused this one or is still closed. This cannot wait for the next extension, because the
-// reader may never extend its lease, and new readers need those masters.
+// or refused this one or is still closed to new readers. This cannot wait for the next extension,
+// because the reader may never extend its lease, and new readers need those masters.
 func (c *claim) repairLater(repair *round) {
 	closed := repair.choice.(*vote.Renewal).Closed
 	masters := slices.Concat(closed, repair.Masters(missed), repair.Masters(vote.Vote.Refused))

@@ -133,11 +133,8 @@ const (
 // A revocation revokes one holder. It resends its request until the holder is gone, so that it also
 // reaches masters that were down or on which the holder has restored its key.
 type revocation struct {
-	// holder is the holder to revoke.
 	holder Holder
-
-	// core provides access to the masters.
-	core *core
+	core   *core
 
 	// settings is used for the rounds. Its quorum may be larger than the client's; see toRevoke.
 	settings *settings

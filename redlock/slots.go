@@ -136,7 +136,7 @@ func (k slotted) takeOffer(a acquisition, at queue.Place) (l *Lock, done bool, e
 			a.client.queues.Leave(at.Queue)
 		}
 	}()
-	a.settings = new(*a.settings)
+	a.settings = new(*a.settings) // copy, because other calls may share the settings
 	a.settings.kind = offeredSlot{k, at.Slot}
 	l, err = a.compete("")
 	return l, a.isFinal(err), err

@@ -342,13 +342,11 @@ func (s Status) slotErr(slot SlotStatus) error {
 // A statusRead reads one lock's keys from all masters and builds each master's view of them. A
 // [slotTally] then combines the views into a slot status.
 type statusRead struct {
-	// core provides access to the masters.
 	core *core
 
 	// settings supplies the quorum, the timeout and the number of slots.
 	settings *settings
 
-	// name is the lock name.
 	name string
 
 	// down records, for each master, why it failed to reply, or nil. A failed master is not queried
@@ -420,12 +418,13 @@ func (r *statusRead) read(ctx context.Context, keys []string) {
 }
 
 // ask sends the requests to each master that has not failed yet. It returns the replies, indexed
-// first by request and then by master.
+// first by request and then by master. A master that fails to reply is recorded in r.down.
 func (r *statusRead) ask(ctx context.Context, requests ...transport.Request) [][]transport.Reply {
 	for i := range requests {
 		requests[i].Timeout = r.settings.masterTimeout
 	}
 	n := len(r.down)
+	// Index i stands for request i/n to master i%n.
 	replies := r.core.masters.Gather(ctx, r.settings.masterTimeout, len(requests)*n, func(i int, to transport.Receiver) {
 		if err := cmp.Or(r.down[i%n], ctx.Err()); err != nil {
 			to.Receive(i%n, transport.Reply{Err: err})
@@ -472,7 +471,7 @@ func (r *statusRead) lastReadableSlot(ctx context.Context) (last int) {
 		for i, key := range keys {
 			replies := r.replies[key]
 			if slices.ContainsFunc(replies, func(reply transport.Reply) bool { return reply.Holder != "" }) {
-				last = from + i/2
+				last = from + i/2 // each slot has two keys
 			}
 			denied = !slices.ContainsFunc(replies, func(reply transport.Reply) bool {
 				return reply.Err == nil

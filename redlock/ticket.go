@@ -67,6 +67,7 @@ func (w *waiter) moveBehindLaterTickets(poll *round) bool {
 	for _, v := range ballot.Votes {
 		latest = max(latest, transport.Since(reservedFor(v)))
 	}
+	// poll.Token holds the time that was passed to RefuseIfTicketAfter.
 	if latest <= poll.Token {
 		w.ticket.listed = ballot.Quorate()
 		return false

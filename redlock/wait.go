@@ -194,7 +194,8 @@ func (w *waiter) mustGiveUp() bool {
 // retries would only add load.
 const retriesWithoutBackoff = 2
 
-// join returns inLine if the waiter has or can get a ticket, and backingOff otherwise.
+// join returns inLine if the waiter has or can get a ticket, and backingOff otherwise. After more
+// than retriesWithoutBackoff retries, it backs off before returning inLine.
 func (w *waiter) join() (waiterState, error) {
 	if !w.ensureTicket() {
 		return backingOff, nil
@@ -256,6 +257,7 @@ func (v *pollResult) worthAttempt(wasFree bool) bool {
 }
 
 // poll adds the ticket to any wait lists that lack it and returns the lock's state on the masters.
+// It reports a held lock or an outage to the queue, and updates w.reason if the lock is taken.
 func (w *waiter) poll() pollResult {
 	core := w.client.core
 	r := &round{Request: transport.WaitRequest(w.settings.kind.onMasters(), w.name, w.ticket.text)}
@@ -371,8 +373,8 @@ func (w *waiter) backOff(least, most time.Duration) error {
 	return err
 }
 
-// pause sleeps for d or until a message arrives. If a gap has started in the meantime, it waits
-// that out too.
+// pause sleeps for d or until a message arrives, and records in w.called whether a quorum handed
+// the lock to the waiter. If a gap has started in the meantime, it waits that out too.
 func (w *waiter) pause(d time.Duration) {
 	w.checkIfStuck()
 	calls := w.queue.Inbox.Wait(w.ctx, min(d, w.timeLeft()))
