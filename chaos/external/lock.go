@@ -72,7 +72,8 @@ type hold struct {
 func (h *hold) Token() redlock.Token { return h.token }
 
 // Remaining returns how much longer the program considers the lock valid, or a century if the lock
-// never expires.
+// never expires. It returns 0 if h was released or replaced, or if the program replies with an
+// error.
 func (h *hold) Remaining() time.Duration {
 	if h.locker.hold.Load() != h {
 		return 0

@@ -122,7 +122,8 @@ func (p *program) do(r request) (got reply, err error) {
 	}
 }
 
-// failed returns an error for r that includes the tail of the program's standard error.
+// failed returns an error for r that includes the tail of the program's standard error. If the
+// program exits within a second, its exit status replaces the formatted message.
 func (p *program) failed(r request, format string, args ...any) error {
 	cause := fmt.Errorf(format, args...)
 	select {

@@ -28,7 +28,8 @@ const maxTries = 5
 //
 // The stall is the longest time the harness itself had to wait for a CPU. It is suspect if it
 // exceeds harmlessStall and the outcome is unexpected. External lock programs have no expected
-// outcome, so for them any such stall is suspect. A rule (see [chaos.Scenario]) is also retried if
+// outcome, so for them any such stall is suspect. If a single timeout could explain the outcome,
+// the threshold is [agent.ShortTimeout] instead. A rule (see [chaos.Scenario]) is also retried if
 // it held a request for more than a sixteenth of the lease, because the request may have timed out.
 // If a stall spoils the last attempt too, the result is inconclusive and its Err wraps [ErrBusy].
 //
@@ -125,7 +126,8 @@ func (r Run) dependsOnTimeouts(found *chaos.Mistake) bool {
 }
 
 // harmlessStall returns the longest stall to tolerate. This is a quarter of the client's reply
-// timeout, because a round trip involves four wakeups: proxy, master, proxy and client.
+// timeout, because a round trip involves four wakeups: proxy, master, proxy and client. For a lock
+// program, whose timeouts are unknown, it is a quarter of the lease.
 func (r Run) harmlessStall() time.Duration {
 	if r.Scheme.Program != "" {
 		return r.Scenario.TTL / 4

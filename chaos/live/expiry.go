@@ -35,8 +35,8 @@ func (m *master) DropKey() (proof string, err error) {
 	return "DEL has removed " + strings.Join(keys, " and "), err
 }
 
-// leasedKeys returns the TTL of each of the lock's keys. It skips keys that live much longer than a
-// lease, since they may be counters.
+// leasedKeys returns the TTL of each of the lock's keys. It skips keys that have no TTL or live
+// much longer than a lease, since they may be counters.
 func (m *master) leasedKeys() (map[string]time.Duration, error) {
 	keys, err := m.lockKeys()
 	if err != nil {

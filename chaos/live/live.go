@@ -36,7 +36,7 @@ type Result struct {
 	History   chaos.History
 	Verdict   check.Verdict
 	Err       error         // error from a failed step, which makes the run inconclusive
-	Available bool          // whether a client could acquire the lock after the run
+	Available bool          // a client acquired the lock after the run; not tried if Err is set
 	Stall     time.Duration // longest time the harness had to wait for a CPU
 	Logs      string        // tail of each master's log, if the outcome was unexpected
 
@@ -45,7 +45,8 @@ type Result struct {
 
 // Play executes r, then shuts down its clients and returns its masters to the pool. It returns an
 // error only if ctx is done or the harness itself fails, for example because a master does not
-// start or a process does not exit. A failed scenario step is reported in the result's Err field.
+// start or a process does not exit. A failed scenario step is reported in the result's Err field,
+// unless the run has already proved a safety violation.
 func Play(ctx context.Context, r Run) (result Result, err error) {
 	if err := r.checkApplicable(); err != nil {
 		return r.skippedResult(err), nil

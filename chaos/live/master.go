@@ -40,8 +40,8 @@ func (m *master) SetCounter(n redlock.Token) error {
 	return m.Client().Set(m.backend.ctx, m.backend.counter(), n, time.Hour).Err()
 }
 
-// lockKeys returns the lock's keys. For a lock program, these are all keys that contain the lock
-// name.
+// lockKeys returns the lock's keys. For a lock program, these are all existing keys that contain
+// the lock name. For other schemes, it returns just the lock name, whether or not that key exists.
 func (m *master) lockKeys() (keys []string, err error) {
 	b := m.backend
 	if b.run.Scheme.Program == "" {
@@ -86,7 +86,7 @@ func (m *master) Kill() (proof string, err error) {
 }
 
 // Start restarts the master and verifies that it kept or lost its keys, according to its
-// persistence mode.
+// persistence mode. It skips the check if the master had no keys when it was killed.
 func (m *master) Start() (proof string, err error) {
 	if err := m.Restart(m.backend.ctx); err != nil {
 		return "", err
@@ -109,9 +109,9 @@ func (m *master) FailWrites(fail bool) (proof string, err error) {
 	return m.Master.FailWrites(m.backend.ctx, fail)
 }
 
-// Evict evicts the lock's expiring keys under a policy that targets keys with a TTL. It also
-// verifies that the client's Check warns about the policy, because an operator should find out
-// before a key is evicted.
+// Evict evicts the lock's expiring keys under a policy that targets keys with a TTL. On a real
+// server, it also verifies that the client's Check warns about the policy, because an operator
+// should find out before a key is evicted.
 func (m *master) Evict() (proof string, err error) {
 	const policy = "volatile-ttl"
 	b := m.backend

@@ -19,7 +19,7 @@ import (
 const measuredLease = time.Second
 
 // A Measurement measures r's scheme on r's servers and adds the results to m. It ignores the rest
-// of r.
+// of r, except for the scenario's Durable and Sentinel settings.
 type Measurement func(ctx context.Context, r Run, m *figures.Measures) error
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
@@ -64,7 +64,8 @@ func MeasureLatency(ctx context.Context, r Run, m *figures.Measures) error {
 }
 
 // MeasureThroughput takes several samples of how many locks per second one client can acquire and
-// release with 16 concurrent callers. Nothing else should run during the measurement.
+// release with 16 concurrent callers. It skips lock programs. Nothing else should run during the
+// measurement.
 func MeasureThroughput(ctx context.Context, r Run, m *figures.Measures) error {
 	const callers, times, repeats = 16, 15, 5
 	if r.Scheme.Program != "" {

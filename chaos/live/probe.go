@@ -21,15 +21,17 @@ var ErrOtherMasters = errors.New("it got the lock from some masters, and from ot
 
 // Probe inspects an external lock program by having it acquire and release a free lock. It returns
 // r.Scheme, updated with the number of masters the lock uses and whether it has a lease, and
-// reports whether the lock issues fencing tokens.
+// reports whether the lock issues fencing tokens. For a non-Redis lock, the number of servers is
+// left unchanged.
 func Probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err error) {
 	r.Scenario = chaos.Scenario{Name: "probe", TTL: measuredLease}
 	return probe(ctx, r)
 }
 
 // ProbeUnknown is like [Probe] but also handles locks that use some masters only as fallbacks for
-// others. As with a rule (see [chaos.Scenario]), a single timeout can hide that bug. Most programs
-// scale their timeouts with the lease, so this probe uses a long lease.
+// others, and finds out whether a Redis lock can extend its lease. As with a rule (see
+// [chaos.Scenario]), a single timeout can hide an unsafe fallback. Most programs scale their
+// timeouts with the lease, so this probe uses a long lease.
 func ProbeUnknown(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err error) {
 	r.Scenario = chaos.Scenario{Name: "probe", TTL: 8 * measuredLease, Rule: true}
 	return probe(ctx, r)
@@ -111,7 +113,8 @@ func contactedSince(c *agent.Client, before map[string]int64) (names []string) {
 
 // withFallbacks returns first plus any masters that the lock contacts only when those in first
 // refuse it or are down. It also tries new clients, because a program may choose its masters at
-// startup.
+// startup. It kills the masters in first, unless they are externally managed. If the others then
+// grant the lock, the error wraps ErrOtherMasters.
 func (b *backend) withFallbacks(holder *agent.Client, first []string) (all []string, err error) {
 	all = slices.Clone(first)
 	// ask ignores errors, because a program may fail when its masters are down. Reporting that is

@@ -85,7 +85,8 @@ func (l *lock) acquire() bool {
 
 func (l *lock) extend() bool { return l.lease(l.renew, l.extended) }
 
-// lease runs s on the masters and starts a new lease if enough of them agree in time.
+// lease runs s on the masters and starts a new lease if enough of them agree. It reports whether
+// they did and, unless l.unchecked is set, whether the new lease is still valid.
 func (l *lock) lease(s step, enough func(votes) bool) bool {
 	start := time.Now()
 	l.extraLease = 0
@@ -102,7 +103,8 @@ func (l *lock) lease(s step, enough func(votes) bool) bool {
 func (l *lock) ask(s step) votes { return l.askUntil(s, func(votes) bool { return false }) }
 
 // askUntil runs s on the masters and counts their votes. Once enough returns true, it contacts no
-// further masters, but still waits for outstanding replies.
+// further masters, but still waits for outstanding replies. With l.firstAnswer, only the first
+// master that replies is counted.
 func (l *lock) askUntil(s step, enough func(votes) bool) votes {
 	var agreed, failed atomic.Uint32
 	count := func() votes {

@@ -13,7 +13,8 @@ import (
 )
 
 // redisClients returns a client for each master. The clients use the default options, except that
-// they honor context deadlines.
+// they honor context deadlines. For a Sentinel group, it returns a single failover client whose
+// read timeout allows for WAIT.
 func (s setup) redisClients() (clients []redis.UniversalClient, err error) {
 	if s.Sentinel != nil {
 		options := s.Sentinel.Options()

@@ -76,7 +76,8 @@ func (c *Cluster) start(ctx context.Context, system System, folder *masters.Fold
 	})
 }
 
-// Leader waits until the cluster has a leader and returns it.
+// Leader waits until the cluster has a leader and returns it. A single server has no leader, and
+// the error then wraps [masters.ErrUnsupported].
 func (c *Cluster) Leader(ctx context.Context) (*Server, error) {
 	if len(c.Servers) == 1 {
 		return nil, masters.Unsupported("%s has one server, and no leader", c.Servers[0].system.Name)

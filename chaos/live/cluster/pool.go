@@ -72,8 +72,8 @@ func (p *Pool) createFolder(ctx context.Context) error {
 	return err
 }
 
-// Return puts c back in the pool, or closes it if a fault was injected. The caller must already
-// have shut down the cluster's clients.
+// Return puts c back in the pool, or closes it if a fault was injected or a server has exited. The
+// caller must already have shut down the cluster's clients.
 func (p *Pool) Return(c *Cluster) error {
 	defer func() { <-p.inUse }()
 	unfit := func(s *Server) bool { return s.HadFault || s.Ended() != nil }

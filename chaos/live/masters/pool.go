@@ -110,8 +110,8 @@ func (p *Pool) Take(ctx context.Context, n int, persistence Persistence) ([]*Mas
 }
 
 // TakeAged is like [Pool.Take] but returns masters that have been up for at least minUptime, one
-// for each persistence mode given, starting with "A". It prefers the masters that have been idle
-// longest and waits if they are not yet old enough.
+// for each persistence mode given, starting with "A". If minUptime is positive, it prefers the
+// masters that have been idle longest and waits if they are not yet old enough.
 func (p *Pool) TakeAged(ctx context.Context, minUptime time.Duration, each ...Persistence) ([]*Master, error) {
 	all := make([]*Master, len(each))
 	err := await.All(ctx, len(each), func(ctx context.Context, i int) error {
@@ -165,9 +165,10 @@ func (p *Pool) prepare(ctx context.Context, persistence Persistence) (StartFunc,
 	return start, nil
 }
 
-// Return resets masters obtained from Take, whatever was done to them, and puts them back in the
-// pool. Their clients must already be shut down, or a delayed command could leak into the next run.
-// Return fails only if a master could not be closed.
+// Return resets masters obtained from Take and puts them back in the pool. It closes any master
+// that cannot be reset, such as one that is down. The masters' clients must already be shut down,
+// or a delayed command could leak into the next run. Return fails only if a master could not be
+// closed.
 func (p *Pool) Return(all []*Master) error {
 	ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
 	defer cancel()

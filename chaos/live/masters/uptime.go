@@ -12,7 +12,7 @@ import (
 
 // StartEarly starts masters in the background so that they accumulate uptime for a later
 // [Pool.TakeAged]. The returned function blocks until they are in the pool and must be called
-// before the pool is closed.
+// before the pool is closed. StartEarly does nothing for externally managed masters.
 func (p *Pool) StartEarly(ctx context.Context, runs [][]Persistence) (wait func() error) {
 	if p.IsExisting() {
 		return func() error { return nil }

@@ -11,7 +11,7 @@ import (
 // A link is a single connection through a Proxy. The link and its pipes are guarded by proxy.mu.
 type link struct {
 	proxy          *Proxy
-	client, server *net.TCPConn // server is nil if the link was opened during a partition
+	client, server *net.TCPConn // server is nil until dialed; a link that hangs never dials
 	pipes          [2]pipe      // indexed by Direction
 	ended          bool
 	lastRequest    []byte // most recently delivered request

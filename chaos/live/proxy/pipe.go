@@ -92,8 +92,9 @@ func (p *pipe) put(b []byte) {
 	}
 }
 
-// awaitChunk waits until the chunk at the head of the queue is neither delayed nor held. It returns
-// false if the link is closed.
+// awaitChunk waits until the chunk at the head of the queue is neither delayed nor held. A
+// partition overrides a hold, so held chunks are dropped too. It returns false if the link is
+// closed.
 func (p *pipe) awaitChunk() bool {
 	for !p.ended {
 		switch {

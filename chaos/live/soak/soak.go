@@ -80,8 +80,9 @@ func (c Counts) TotalFaults() (n int) {
 // holder starts with one.
 func (c Counts) Acquisitions() int { return c.Reads + c.RefusedReads }
 
-// outcome returns the outcome so far. A soak is inconclusive if no lease expired prematurely, or if
-// a write is still in flight and could yet corrupt the resource.
+// outcome returns the outcome so far. A soak without a failure is inconclusive if no fault
+// outlasted a lease and the guard refused nothing, or if a write is still in flight and could yet
+// corrupt the resource.
 func (c Counts) outcome() chaos.Outcome {
 	switch {
 	case c.Damage() > 0:

@@ -29,7 +29,8 @@ import (
 // Kind runs each master as a miniredis instance.
 var Kind masters.Kind = kind{}
 
-// KindWithUptime is like [Kind], but newly started masters report the given uptime.
+// KindWithUptime is like [Kind], but newly started masters report the given uptime. A restart
+// resets it to zero.
 func KindWithUptime(uptime time.Duration) masters.Kind { return kind{uptime} }
 
 type kind struct{ uptime time.Duration }

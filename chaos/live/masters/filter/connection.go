@@ -61,7 +61,8 @@ func (c *connection) check(command []string) ([]string, error) {
 	return command, c.admit(keys)
 }
 
-// admit records keys for later cleanup. It returns an error if any does not belong to the run.
+// admit records keys for later cleanup. It returns an error if any does not belong to the run, or
+// if the connection has not selected the run's database.
 func (c *connection) admit(keys []string) error {
 	if !c.selected {
 		return refusal("database", "0")

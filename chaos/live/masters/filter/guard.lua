@@ -1,5 +1,5 @@
 -- Prepended to every script. It shadows `redis` with a wrapper that applies the same checks as
--- filter.go. The last element of ARGV is the run's lock name, which is hidden from the script.
+-- connection.go. The last element of ARGV is the run's lock name, hidden from the script.
 -- scripts.go substitutes the placeholders that start with a dollar sign.
 local redis = (function(real, lock)
   local known = {}
