@@ -32,6 +32,7 @@ func Start(command string, lock Open, fail func(error)) (chaos.Locker, error) {
 	return &locker{program: p, fail: fail}, err
 }
 
+// do sends a request and returns the program's reply. If the program fails, do does not return.
 func (l *locker) do(action string) reply {
 	got, err := l.program.do(request{Do: action})
 	if err != nil {

@@ -116,8 +116,8 @@ func (r Run) discountIfStalled(result Result) Result {
 }
 
 // dependsOnTimeouts reports whether a single timeout in a lock program could explain the run's
-// finding, which is nil if no bug was found. A timeout can hide any bug from a rule, and it can
-// make a correct lock appear stuck.
+// outcome. found is the bug that the run found, or nil. A timeout can hide any bug from a rule (see
+// [chaos.Scenario]), and it can make a correct lock appear stuck.
 func (r Run) dependsOnTimeouts(found *chaos.Mistake) bool {
 	if found == nil {
 		return r.Scenario.Rule

@@ -221,6 +221,7 @@ func measureUntilReached(ctx context.Context, r Run, config agent.Config, run fu
 		case timedOut && tries == maxTries:
 			return stalled(stall, nil)
 		case timedOut && ctx.Err() == nil:
+			// Retry even after a success or a final error, since a timeout may have caused either.
 		case err == nil || ctx.Err() != nil || isFinal(err):
 			return err
 		case tries == maxTries && busy:

@@ -47,6 +47,7 @@ func probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err er
 		switch {
 		case err != nil:
 			return err
+		// grant.Quorum is set if the program reported an error rather than a refusal.
 		case !grant.Granted && !grant.Quorum:
 			return fmt.Errorf("%w: acquire: %w: %s", external.ErrProgram, ErrNeverGranted, grant.Why)
 		case !grant.Granted:
@@ -83,6 +84,7 @@ func probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err er
 // extends reports whether a new client can extend its lease. It ignores errors, because a program
 // that does not support extension may exit on that request.
 func (b *backend) extends() bool {
+	// Clients 1 to 6 belong to the other steps of the probe.
 	c, err := b.startClient(7, agent.Config{})
 	if err != nil {
 		return false

@@ -24,7 +24,8 @@ func (r Run) provesViolation(result Result) bool {
 		r.Guard.UsesTokens() && check.Judge(early, check.Criteria{}).TokenFaults > 0:
 		return true
 	}
-	// Many rules infer a bug from a missing key, but the key may have expired during a stall.
+	// Many rules (see chaos.Scenario) infer a bug from a missing key, but the key may have expired
+	// during a stall.
 	m := result.History.Mistake()
 	return m != nil && !m.Liveness && (!r.Scenario.Rule || *m == chaos.BreaksPromise)
 }
@@ -62,4 +63,6 @@ func grantsDuringLease(h chaos.History) bool {
 	return false
 }
 
+// overlap returns how long two leases were both valid. It is not positive if they are disjoint or
+// if either has an Until of 0.
 func overlap(a, b chaos.Event) time.Duration { return min(a.Until, b.Until) - max(a.At, b.At) }

@@ -15,8 +15,8 @@ type breaker struct {
 	backoff time.Duration
 
 	mu     sync.Mutex
-	errors map[*redis.Client]int
-	until  map[*redis.Client]time.Time
+	errors map[*redis.Client]int       // consecutive errors; a refusal resets the count
+	until  map[*redis.Client]time.Time // when to stop skipping the master
 }
 
 var errSkipped = errors.New("the circuit breaker is open")

@@ -123,6 +123,7 @@ func (l *lock) askUntil(s step, enough func(votes) bool) votes {
 		if l.inTurn {
 			asking.Wait()
 		}
+		// All i earlier masters have failed, so a count of i means that this master replied.
 		if l.firstAnswer && int(failed.Load()) == i {
 			return votes{yes: count().yes, all: 1}
 		}
@@ -188,7 +189,8 @@ func refuseUnless(ok bool) error {
 	return nil
 }
 
-// all returns a step that runs steps in order until one fails.
+// all returns a step that runs steps in order until one fails. With no steps, it succeeds without
+// contacting the master.
 func all(steps ...step) step {
 	return func(m *redis.Client) error {
 		for _, s := range steps {

@@ -67,6 +67,7 @@ func serve(masters int, names []string) error {
 		}
 		variants[name](l)
 	}
+	// The first iteration has no action, and its empty reply acknowledges the open request.
 	for request := (struct{ Do string }{}); ; {
 		if err := out.Encode(l.reply(request.Do)); err != nil || !in.More() {
 			return err

@@ -305,8 +305,10 @@ func quorumAtStart(l *lock) {
 	})
 }
 
+// majorityReplied reports whether a majority replied and at least one master agreed.
 func majorityReplied(v votes) bool { return v.yes > 0 && v.all-v.failed > v.all/2 }
 
+// ignoringTimeouts wraps s so that a timeout counts as agreement.
 func ignoringTimeouts(s step) step {
 	return func(m *redis.Client) error {
 		if err := s(m); !os.IsTimeout(err) {
@@ -351,7 +353,7 @@ func afterFirstReply(l *lock) {
 		start := time.Now()
 		err := set(m)
 		if m == l.masters[0] {
-			l.drift = l.ttl/100 - time.Since(start)
+			l.drift = l.ttl/100 - time.Since(start) // add this round trip back to the lease
 		}
 		return err
 	}

@@ -43,7 +43,8 @@ func (c *Client) stopProgram(r request, at chaos.Point) error {
 }
 
 // awaitHeld waits until a link is holding some of the program's traffic and reached returns true.
-// Until then, it lets the held traffic through.
+// While reached returns false, it delivers the held traffic and holds whatever follows. It returns
+// an error if r finishes first.
 func (c *Client) awaitHeld(links []*proxy.Proxy, direction proxy.Direction, r request, reached func() (bool, error)) error {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()

@@ -102,4 +102,5 @@ func (r reply) withError(err error) reply {
 	return r
 }
 
+// failed returns a reply that carries only err. If err is nil, the reply indicates success.
 func failed(err error) reply { return reply{}.withError(err) }

@@ -47,7 +47,7 @@ func (c *Client) Interrupt(call chaos.Call, roundTrips int) (held bool, grant *c
 		parallel = len(waiting) > 1
 		switch late := laggingLinks(waiting, served); {
 		case len(late) > 0:
-			waiting = late
+			waiting = late // let them catch up, without counting a new round trip
 		case done == roundTrips:
 			c.waiting, c.held = r.Do, true
 			return true, nil, nil

@@ -65,8 +65,8 @@ func (p *process) controlWorkload(r request) reply {
 	case doCheckWorkload:
 		select {
 		case <-w.done:
-			return failed(w.err)
-		default:
+			return failed(w.err) // not a failure if w.err is nil
+		default: // still running
 		}
 	case doEndWorkload:
 		w.end()

@@ -37,7 +37,7 @@ type Cluster struct {
 	Servers []*Server
 	Lock    string // lock name, unique to the run
 
-	runs  int
+	runs  int         // number of times the cluster was taken from the pool
 	ports []io.Closer // port reservations
 }
 
@@ -45,7 +45,7 @@ type Cluster struct {
 // each other.
 func (c *Cluster) start(ctx context.Context, system System, folder *masters.Folder) error {
 	var addrs []string
-	for range 2 * system.Servers {
+	for range 2 * system.Servers { // each server has a client port and a peer port
 		addr, reservation, err := masters.ReservePort()
 		if err != nil {
 			return err

@@ -31,7 +31,7 @@ func (p *process) Log() string { return p.stderr.String() }
 
 // An event is a line of output from the process: either a status report or a reply to a request.
 type event struct {
-	Leader *bool  `json:"leader"`
+	Leader *bool  `json:"leader"` // nil in a reply
 	TimeUS int64  `json:"time_us"`
 	Error  string `json:"error"`
 }

@@ -44,6 +44,7 @@ func (a *aof) file() string {
 	if err != nil || len(parts) == 0 {
 		return filepath.Join(a.dir, "appendonly.aof")
 	}
+	// Compare lengths first, so that file 10 sorts after file 9.
 	return slices.MaxFunc(parts, func(x, y string) int {
 		return cmp.Or(cmp.Compare(len(x), len(y)), cmp.Compare(x, y))
 	})
@@ -101,6 +102,7 @@ func (a *aof) watch() error {
 	return nil
 }
 
+// unwatch stops the watcher, if there is one. a may be nil.
 func (a *aof) unwatch() {
 	if a != nil && a.stop != nil {
 		a.stop()
@@ -108,6 +110,8 @@ func (a *aof) unwatch() {
 	}
 }
 
+// recordSize samples the file size. Of the samples that are at least lossWindow old, it keeps only
+// the newest.
 func (a *aof) recordSize(now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -29,7 +29,7 @@ func clientOptions(url string) (*redis.Options, error) {
 	if err != nil {
 		return nil, errors.New("the URL of a master is invalid") // err may contain a password
 	}
-	o.MaxRetries, o.DialerRetries = -1, 1
+	o.MaxRetries, o.DialerRetries = -1, 1 // one attempt each; 0 would select the defaults
 	o.ContextTimeoutEnabled = true
 	o.Protocol, o.DisableIdentity = 2, true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}

@@ -96,8 +96,9 @@ type unsupportedError struct{ error }
 func (e unsupportedError) Is(target error) bool { return target == ErrUnsupported }
 func (e unsupportedError) Unwrap() error        { return e.error }
 
-// Reason returns err's message. If err wraps an error from [Unsupported], Reason omits the step
-// that failed, except in the case of [ErrKind], whose message refers to that step.
+// Reason returns err's message. If err wraps an error from [Unsupported], Reason returns only that
+// error's message, without the step that failed. An error that wraps [ErrKind] keeps its full
+// message, because ErrKind's text is incomplete without the step.
 func Reason(err error) string {
 	if unsupported, ok := errors.AsType[unsupportedError](err); ok && !errors.Is(err, ErrKind) {
 		return unsupported.Error()

@@ -76,6 +76,7 @@ func (m *Master) NewSentinel(name string) (_ *Sentinel, err error) {
 	if err != nil {
 		return nil, err
 	}
+	// A Sentinel ID has 40 characters. Deriving it from the reserved address makes it unique.
 	s := &Sentinel{ID: fmt.Sprintf("%040x", addr), runner: group.runner, root: group.Path, reservation: reservation}
 	if s.Server, err = group.NewServer(name, addr); err == nil {
 		s.client, err = NewClient(s.URL(addr))

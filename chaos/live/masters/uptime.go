@@ -28,6 +28,7 @@ func (p *Pool) StartEarly(ctx context.Context, runs [][]Persistence) (wait func(
 			}
 			all = append(all, some...)
 		}
+		// Return the masters only now, or each run would reuse the previous run's masters.
 		started <- cmp.Or(err, p.Return(all))
 	}()
 	return sync.OnceValue(func() error { return <-started })

@@ -78,7 +78,7 @@ func (p *pipe) put(b []byte) {
 	if p.dir == Replies && p.replicates {
 		due = due.Add(p.proxy.lag)
 		if b == nil && p.proxy.lag > 0 {
-			p.reset()
+			p.reset() // the master is gone, so the lagging bytes are lost
 		}
 	}
 	for p.size >= maxQueued && !p.ended {
@@ -117,7 +117,9 @@ func (p *pipe) awaitChunk() bool {
 	return false
 }
 
-// applyFaults applies the active faults to b and reports whether it should be delivered.
+// applyFaults applies the active faults to b and reports whether it should be delivered. A nil b
+// means that the sender closed its connection. applyFaults may close or reset the link, and it
+// records each request that passes in lastRequest.
 func (p *pipe) applyFaults(b []byte, to *net.TCPConn) (passes bool) {
 	switch isEnd := b == nil; {
 	case isEnd && to == nil:

@@ -100,6 +100,8 @@ type statements struct{ read, write string }
 func (s *postgresStores) statements(guard chaos.Guard) statements {
 	const present = ` RETURNING value, version`
 	update := `UPDATE ` + s.table
+	// The IS NOT NULL conditions are always true. They reference the parameters that a guard may
+	// not need, so that all guards take the same arguments.
 	read := `SELECT value, version FROM ` + s.table + ` WHERE id = $1 AND $2::bigint IS NOT NULL`
 	write := update + ` SET value = $3, version = version + 1 WHERE id = $1 AND $2::bigint IS NOT NULL AND $4::bigint IS NOT NULL`
 	switch guard {

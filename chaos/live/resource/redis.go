@@ -132,6 +132,8 @@ func (s redisStore) run(script *redis.Script, token redlock.Token, base chaos.Sn
 		if err != nil {
 			return nil, fmt.Errorf("the store in Redis: %w", err)
 		}
+		// The script returns either the mark or the version, whichever StaleError uses for this
+		// guard.
 		return nil, chaos.StaleError(s.guard, token, base, found, int(found))
 	}
 	return reply, nil

@@ -191,7 +191,7 @@ func until(ctx context.Context, timeout time.Duration, check func(context.Contex
 	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	await.Until(waiting, 25*time.Millisecond, func() bool {
-		err = check(ctx)
+		err = check(ctx) // with ctx, so that the timeout does not replace check's own error
 		return err == nil
 	})
 	return err

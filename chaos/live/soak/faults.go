@@ -18,7 +18,7 @@ type kind struct {
 	fault         chaos.FaultKind
 	targetsMaster bool
 	in            phase
-	weight        int
+	weight        int                       // relative probability of being chosen
 	needsVolatile bool                      // requires a master without persistence
 	plan          func(p planner, f *Fault) // fills in the fault's parameters
 
@@ -47,6 +47,7 @@ func kindOf(f Fault) kind {
 
 func (r *runner) client(f Fault) *agent.Client { return r.clients[f.Client-1] }
 
+// master returns the first master that f affects. Masters are named "A", "B" and so on.
 func (r *runner) master(f Fault) *masters.Master {
 	return r.masters[f.Masters[0][0]-'A']
 }

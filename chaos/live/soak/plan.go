@@ -67,6 +67,8 @@ const (
 	clockPhase          // second, fourth and so on
 )
 
+// phaseOf returns the type of the phase with the given zero-based number. With KeepClientClocks,
+// there are no clock phases.
 func (c Config) phaseOf(number int) phase {
 	if c.KeepClientClocks || number%2 == 0 {
 		return dataLossPhase
@@ -99,7 +101,7 @@ func (l layout) persistence() []masters.Persistence {
 func (c Config) plan(number int) []Fault {
 	random := rand.New(rand.NewPCG(c.Seed, uint64(number)))
 	var all []Fault
-	for client := 0; client <= c.Clients; client++ {
+	for client := 0; client <= c.Clients; client++ { // 0 stands for the masters
 		p := planner{random, layoutOf(c.Scheme.Masters), c.TTL, client}
 		pause := 4 * c.TTL // minimum gap between faults; longer for clients, as there are many
 		if client == 0 {

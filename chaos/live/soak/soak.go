@@ -181,5 +181,5 @@ func Every(interval time.Duration, report func()) (stop func()) {
 			}
 		}
 	}()
-	return func() { quit <- struct{}{} }
+	return func() { quit <- struct{}{} } // unlike close, a send waits for a running report
 }

@@ -28,7 +28,8 @@ func (c *connection) apply(command []string) []string {
 }
 
 // check returns the command to forward to the master, with any script replaced by its guarded
-// version. It returns an error if the filter refuses the command.
+// version. It returns an error if the filter refuses the command. It also records the command's
+// keys, its script and any database selection.
 func (c *connection) check(command []string) ([]string, error) {
 	name, args := nameOf(command), command[1:]
 	switch name {

@@ -133,7 +133,7 @@ func (f *Filter) relay(client net.Conn) {
 		// The wrappers keep io.Copy from using splice, which takes two more file descriptors.
 		io.Copy(struct{ io.Writer }{client}, struct{ io.Reader }{master})
 		client.Close()
-		io.Copy(io.Discard, master)
+		io.Copy(io.Discard, master) // wait for the master to finish the commands in flight
 	})
 	f.forward(client, master)
 	master.(*net.TCPConn).CloseWrite()

@@ -23,6 +23,7 @@ local redis = (function(real, lock)
   end
 
   -- forbidden describes the command, channel or key that the script may not use, or returns nil.
+  -- It also remembers each undeclared key that it allows.
   local function forbidden(name, ...)
     local shape, args = shapeOf(tostring(name)), {...}
     if not shape then return 'command ' .. tostring(name) end

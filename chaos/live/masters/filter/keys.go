@@ -45,7 +45,8 @@ func (f *Filter) DeleteKeys(ctx context.Context, client *redis.Client) error {
 	return err
 }
 
-// namedKeys returns every key used by a command or script, except guard.lua's own list key.
+// namedKeys returns every key used by a command or script, except guard.lua's own list key. It adds
+// the keys in that list to f.keys.
 func (f *Filter) namedKeys(ctx context.Context, client *redis.Client) ([]string, error) {
 	undeclared, err := client.Get(ctx, f.listKey()).Result()
 	if err != nil && !errors.Is(err, redis.Nil) {

@@ -54,6 +54,7 @@ func readLength(in *bufio.Reader, prefix byte) (int, error) {
 	return n, nil
 }
 
+// inlineWord matches a double-quoted, single-quoted or bare word, with one group for each form.
 var inlineWord = regexp.MustCompile(`("(?:\\.|[^"\\])*")|'([^']*)'|(\S+)`)
 
 // readInline reads an inline command: a single line of text, such as a shell script would send.

@@ -39,7 +39,7 @@ func (c *connection) checkScript(name string, args []string) ([]string, error) {
 	if err != nil || count < 0 || count > len(rest) {
 		return nil, errKeyCount
 	}
-	keys := rest[:count]
+	keys := rest[:count] // aliases args, so the substitution below reaches the master
 	if i := slices.Index(keys, checkKey); i >= 0 {
 		keys[i] = c.config.Lock + ":" + checkKey
 	}
@@ -51,6 +51,7 @@ func (c *connection) checkScript(name string, args []string) ([]string, error) {
 	} else {
 		script = c.guard(script)
 	}
+	// guard.lua takes the lock name from the last argument.
 	return slices.Concat([]string{name, script}, args[1:], []string{c.config.Lock}), nil
 }
 
