@@ -11,7 +11,9 @@ import (
 // sentinelURL is an example URL that identifies a Sentinel group as a single master.
 const sentinelURL = "redis://s1:26379?master_name=mymaster&addr=s2:26379&addr=s3:26379"
 
-// aboutCommand returns the redlock command line equivalent to [Numbers.clientSettings].
+// aboutCommand returns the redlock command line equivalent to [Numbers.clientSettings]. The command
+// cannot run a job without its lock, so if a Go client would do that on r, the command line uses
+// Redlock instead.
 func (n Numbers) aboutCommand(r Row) Advice {
 	var notes []string
 	if n.failsOpen(r) {
@@ -38,7 +40,8 @@ func (n Numbers) aboutCommand(r Row) Advice {
 }
 
 // commandTTL returns the value for --ttl. This is the lease, raised if it is too short for the
-// command, whose master timeout is not configurable.
+// command, whose master timeout is not configurable. The TTL is at least 1 s, and is never raised
+// beyond 10 s.
 func (n Numbers) commandTTL() time.Duration {
 	// The default master timeout reaches its maximum at a TTL of 10 s.
 	const least, enough = time.Second, 10 * time.Second

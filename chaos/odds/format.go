@@ -68,7 +68,8 @@ func (e Estimate) interval(scale float64) string {
 	return Count(e.Low*scale) + "–" + Count(e.High*scale)
 }
 
-// String formats a probability obtained by counting, along with its confidence interval.
+// String formats a probability obtained by counting, along with its confidence interval. If too few
+// events were observed, it formats only the upper bound and the counts.
 func (c Chance) String() string {
 	if c.isVague() {
 		return fmt.Sprintf("%s %% (%d of %d)", c.text(100), c.Events, c.Runs)
@@ -89,7 +90,7 @@ func figure(x float64) string {
 }
 
 // text formats r.DoubleRuns scaled by times, the number of faults multiplied by the number of lock
-// names.
+// names. It returns "never" for a guarantee, and marks an upper bound with "<".
 func (r Risk) text(times float64) string {
 	switch x := times * r.DoubleRuns; {
 	case r.Basis == Guarantee:

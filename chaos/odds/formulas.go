@@ -99,8 +99,8 @@ func (n Numbers) keepsKeys(r Row, f Fault) bool {
 	return r.mayBeFaulty() > 0 || f == PowerLoss && n.Fsync == 0
 }
 
-// damage returns the probability of a lost update despite a guard. This requires both two holders
-// and a master that lost its token counter.
+// damage returns an upper bound on the probability of a lost update despite a guard. This requires
+// both two holders and a master that lost its token counter.
 func (n Numbers) damage(r Row, f Fault) Chance {
 	risk := n.Risk(r, f)
 	if risk.Basis == Guarantee || f == Pause || f == ClockJump || f == AllClocksJump {

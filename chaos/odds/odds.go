@@ -59,7 +59,7 @@ type Estimate struct {
 }
 
 // A Chance is a probability together with the evidence for it. Simulated runs sample only the
-// moments when the lock is at risk, so Value is less than Events / Runs.
+// moments when the lock is at risk, so their Value is usually less than Events / Runs.
 type Chance struct {
 	Estimate
 	Events int   `json:"events"`

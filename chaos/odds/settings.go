@@ -16,7 +16,8 @@ func (n Numbers) serverSettings(r Row) string {
 	return sentences(persistence, n.partitionSettings(r), clocks)
 }
 
-// roundUp rounds d up to a whole number of seconds, or of the larger unit used to print it.
+// roundUp rounds d up to whole seconds, to whole minutes if d is at least 3 minutes, or to whole
+// hours if it is at least 3 hours.
 func roundUp(d time.Duration) time.Duration {
 	unit := time.Second
 	if d >= 3*time.Hour {
@@ -57,7 +58,7 @@ func (n Numbers) clientSettings(r Row) string {
 }
 
 // minHold returns how long the lock must remain held to keep a late client from repeating the job,
-// or 0 if no minimum hold applies.
+// or 0 if no minimum hold applies. The hold is capped at half of the job's period.
 func (n Numbers) minHold(r Row) time.Duration {
 	if n.Shape != Cron || n.waits() {
 		return 0

@@ -22,8 +22,8 @@ type Check struct {
 	Agrees     bool   // the runs revealed neither an underestimate nor a broken guarantee
 }
 
-// A size limits the runs in a stratum. It counts simulation events rather than elapsed time, so
-// that every machine executes the same runs.
+// A size limits the runs in a stratum, although at least minRuns are always made. It counts
+// simulation events rather than elapsed time, so that every machine executes the same runs.
 type size struct{ runs, events int }
 
 var usualSize = size{runs: 2000, events: 120_000}

@@ -61,7 +61,7 @@ type Result struct {
 const maxOverestimate = 10
 
 // Agrees reports whether the guarantee held or, for a formula, whether the prediction is close to
-// the measurement.
+// the measurement. A prediction that is only an upper bound may be arbitrarily high.
 func (r Result) Agrees() bool {
 	if r.Formula.Basis == odds.Guarantee {
 		return r.Real.Events == 0
@@ -77,7 +77,9 @@ const minEvents = 5
 // warmUp is the time allowed for the initially empty lock queues to reach a steady state.
 const warmUp = 5 * time.Second
 
-// Check measures c on fresh servers from pool and computes the corresponding prediction.
+// Check measures c on fresh servers from pool and computes the corresponding prediction. If a
+// formula predicts too few events to judge the measurement, the error matches
+// [masters.ErrUnsupported].
 func (c Case) Check(ctx context.Context, pool *masters.Pool) (Result, error) {
 	n, err := odds.ParseAddress(Address + "," + c.Jobs)
 	if err != nil {
