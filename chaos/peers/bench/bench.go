@@ -45,7 +45,8 @@
 //
 // "Round trips to acquire": Callers arrive at random times, and each acquires a lock with a new
 // name. A caller starts on schedule even if earlier callers have not finished. Otherwise a slow
-// contender would receive fewer calls and appear faster than it is.
+// contender would receive fewer calls and appear faster than it is. At most 64 callers run at once,
+// and any wait that this limit causes counts toward a caller's latency.
 //
 // "Handover": One client releases a lock that a second client is waiting for. The figure is the
 // median time from the start of the release until the second client holds the lock. Meanwhile, each

@@ -59,8 +59,9 @@ func arrivals(perSecond float64) load {
 }
 
 // arrive starts callers as a Poisson process until more returns false for the next arrival time. It
-// does not wait for earlier callers, and it measures latency from the scheduled arrival. Otherwise
-// a slow contender would receive less load, which would hide its delays.
+// does not wait for earlier callers unless maxCallers of them are still running, and it measures
+// latency from the scheduled arrival. Otherwise a slow contender would receive less load, which
+// would hide its delays.
 func arrive(pair speed.Pair, perSecond float64, seed uint64, more func(planned time.Duration) bool) (waitsMS []float64, err error) {
 	timer, err := newTimer()
 	if err != nil {

@@ -61,7 +61,9 @@ func (b *testbed) start(ctx context.Context) (err error) {
 	return b.startEtcd(ctx)
 }
 
-// use applies n's delays to all links and returns the addresses that clients should dial.
+// use applies n's delays to all links and returns the addresses that clients should dial. For a
+// direct network, it leaves the links alone and returns the masters without persistence. For any
+// other, it also makes the first etcd member the leader.
 func (b *testbed) use(ctx context.Context, n network) (at endpoints, err error) {
 	if n.direct {
 		return endpoints{masters: b.volatile.addrs()}, nil

@@ -21,8 +21,8 @@ type Lock interface {
 	// lock does not issue tokens. The error matches ErrHeld if another client holds the lock.
 	Acquire(ctx context.Context) (token int64, err error)
 
-	// Remaining returns how much longer the lock is valid according to the library: 0 if it is
-	// lost, or NoEnd if it has no lease. Some libraries renew the lease automatically and report
+	// Remaining returns how much longer the lock is valid according to the library: 0 or less if it
+	// is lost, or NoEnd if it has no lease. Some libraries renew the lease automatically and report
 	// only its loss. For those, Remaining returns the full lease until the lock is lost.
 	Remaining(ctx context.Context) (time.Duration, error)
 
@@ -36,7 +36,8 @@ type Lock interface {
 // NoEnd is the remaining time of a lock without a lease.
 const NoEnd time.Duration = math.MaxInt64
 
-// selfRenewing provides a no-op Extend for locks whose library renews the lease automatically.
+// selfRenewing provides a no-op Extend for locks whose library renews the lease automatically, and
+// for locks without a lease.
 type selfRenewing struct{}
 
 func (selfRenewing) Extend(context.Context) error { return nil }
@@ -70,7 +71,8 @@ type Kind struct {
 }
 
 // Library returns path followed by the version of its module that is linked into this program. The
-// path names either a module, with or without its major version suffix, or a package within one.
+// path names either a module, with or without its major version suffix, or a package within one. If
+// the build information lists no such module, Library returns path alone.
 func Library(path string) string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, module := range info.Deps {

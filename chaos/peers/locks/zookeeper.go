@@ -70,8 +70,9 @@ func (l *zooKeeperLock) Acquire(ctx context.Context) (token int64, err error) {
 	return token, err
 }
 
-// run calls f, which sends requests. The library does not support contexts, so if f takes too long
-// or fails, run closes the session, which deletes the client's node.
+// run calls f, which sends requests, after connecting if there is no session. The library does not
+// support contexts, so if ctx is done before f returns, run closes the session, which deletes the
+// client's node. It does the same if f fails with any error other than ErrHeld.
 func (l *zooKeeperLock) run(ctx context.Context, f func() error) (err error) {
 	if l.conn == nil {
 		if err = l.connect(); err != nil {

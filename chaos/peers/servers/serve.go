@@ -33,7 +33,7 @@ const (
 // request, as a line of JSON:
 //
 //	{"ready":true}                 the server is serving clients, so a majority of its cluster is up
-//	{"leader":true}                the server is the cluster's leader; false if another server is
+//	{"leader":true}                the server is the cluster's leader; false if it is not
 //	{"do":"time"}                  a request
 //	{"time_us":1767225600000000}   the reply: the wall clock as seen by the server
 //	{"error":"text"}               the reply if the clock cannot be read or changed

@@ -26,10 +26,11 @@ type Kind struct {
 	Version func() (string, error)
 
 	// Run runs a server until it fails or ctx is done. It calls report to announce that the server
-	// is ready and whether it is the cluster's leader.
+	// is ready and, if the system elects a leader, whether the server is that leader.
 	Run func(ctx context.Context, c Config, report func(Event)) error
 
-	// Time reads the wall clock of a running server.
+	// Time reads the wall clock of a running server. It always fails for etcd, whose clock the
+	// harness cannot change.
 	Time func(ctx context.Context, c Config) (time.Time, error)
 }
 
@@ -46,7 +47,7 @@ type Config struct {
 
 	// Defaults keeps the system's default timeouts and fsync behavior, for measurements. Scenarios
 	// do not use it, because they need shorter leases than the defaults allow and never cut a
-	// server's power.
+	// server's power. The field has no effect on PostgreSQL.
 	Defaults bool
 }
 
