@@ -118,7 +118,7 @@ func (q question) tried() bool {
 }
 
 // judge sets c's ruling from the actual verdicts of its cells, regardless of what the harness
-// expected.
+// expected. A claim without trials is untestable unless its measured function rules on it.
 func (r Results) judge(c *claim) {
 	if len(c.Trials) == 0 {
 		c.Ruling = untestable

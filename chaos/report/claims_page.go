@@ -32,8 +32,8 @@ type dispute struct {
 
 type source struct{ Author, Title, URL, Gist string }
 
-// dispute evaluates Kleppmann's and antirez's claims against r. If the results are incomplete, it
-// omits the questions that were not tested.
+// dispute evaluates Kleppmann's and antirez's claims against r. If the results are incomplete or
+// include external locks, it omits the questions that were not tested.
 func (r Results) dispute() dispute {
 	d := dispute{
 		Questions: questions(),

@@ -49,7 +49,8 @@ func codeSpan(command string) string {
 }
 
 // escaped returns a copy of r with every string escaped, so that no output format can overlook one.
-// It skips fields tagged `show:"code"`, which are meant for codeSpan.
+// It skips fields tagged `show:"code"`, which are meant for codeSpan. It does not reach into
+// unexported fields, maps, arrays or interfaces.
 func (r Results) escaped(escape func(string) string) Results {
 	escapeValue(reflect.ValueOf(&r).Elem(), escape)
 	return r

@@ -172,8 +172,10 @@ func (r Results) systems() (names []string) {
 	return names
 }
 
-// MustHold reports whether a correct lock of l's kind holds in s when the resource has no guard. If
-// l.Like is empty, the reference is Redlock on five masters.
+// MustHold reports whether a correct lock of l's kind holds in s when the resource has no guard.
+// That is always true if s.Rule is set, and otherwise never true if s.BeyondAlgorithm is set. In
+// any other scenario, l must hold if one of the schemes that it resembles is expected to. If l.Like
+// is empty, the reference is Redlock on five masters.
 func (l Lock) MustHold(s chaos.Scenario) bool {
 	if s.Rule || s.BeyondAlgorithm {
 		return s.Rule

@@ -84,7 +84,8 @@ func (c Cell) Outcome() string {
 	return string(c.Verdict)
 }
 
-// summary returns the cell's verdict followed by its counts.
+// summary returns the cell's verdict, followed by its counts unless it is inconclusive, and by the
+// expected verdict if the result was unexpected.
 func (c Cell) summary() string {
 	text := c.Outcome()
 	if counts := c.counts(); c.Verdict != chaos.Inconclusive && counts != "" {
@@ -121,8 +122,8 @@ func (c Cell) Symptom() string {
 	return "it broke"
 }
 
-// counts formats the cell's nonzero counts. For the stock workload it omits the numbers, because
-// they depend on the machine's speed.
+// counts formats the cell's nonzero counts and its other failures. If a run of the stock workload
+// held or sold items twice, counts omits the numbers, because they depend on the machine's speed.
 func (c Cell) counts() string {
 	repeated := c.Repeated
 	if c.Corruptions > 0 {

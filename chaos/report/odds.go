@@ -13,7 +13,8 @@ import (
 
 // TerminalOdds prints the verdict, the odds table, the answers to the questions, and the
 // recommended settings. Because the table scrolls the verdict off a small screen, the verdict is
-// repeated above the settings whenever the table is printed. r.Table must not be nil.
+// repeated above the settings whenever the table is printed. If the advice is not to use Redis, the
+// table and the settings are omitted. r.Table must not be nil.
 func (r Results) TerminalOdds(w io.Writer) (err error) {
 	r = r.escaped(oneLine)
 	advice := r.Table.Advice()

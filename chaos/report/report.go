@@ -87,7 +87,7 @@ type Cell struct {
 	Available int           `json:"available"`        // runs after which the lock could be acquired
 	Expected  chaos.Outcome `json:"expected"`
 	Verdict   chaos.Outcome `json:"verdict"`
-	Why       string        `json:"why,omitempty"` // Live: why the cell is inconclusive
+	Why       string        `json:"why,omitempty"` // Live: why the cell is inconclusive, unless Busy
 	// Sim: the fewest independent faults that broke the lock.
 	Faults int    `json:"faults,omitempty"`
 	Seed   uint64 `json:"seed"`                       // Sim: seed of Plan
@@ -129,7 +129,8 @@ func (r Results) Unexpected() []Cell {
 }
 
 // Add merges another shard of the same search into r. If a cell appears in both, the counts are
-// summed and a break takes precedence over other verdicts.
+// summed and a break takes precedence over other verdicts. Of two breaks, Add keeps the one that
+// needed fewer faults.
 func (r *Results) Add(other Results) {
 	index := map[Key]int{}
 	for i, c := range r.Cells {

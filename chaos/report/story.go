@@ -75,7 +75,8 @@ func LoadStories(path string) ([]Story, error) {
 
 // opening returns the cells that best illustrate a run of a single scenario or fault: one that
 // broke, and one that held and differs in only one respect. The second cell uses a different lock
-// if any held, and a different guard otherwise.
+// if any held, and a different guard otherwise. If there is no such pair, opening returns a single
+// cell. It returns nil if the run covered several scenarios or faults, or had no conclusive cell.
 func (r Results) opening() []Cell {
 	cells := slices.DeleteFunc(slices.Clone(r.Cells), func(c Cell) bool { return !c.decided() })
 	if len(r.subjects()) != 1 || len(cells) == 0 {
@@ -135,7 +136,7 @@ type span struct {
 const leaseOver chaos.Kind = "over"
 
 // withLeaseEnds returns a copy of h with an event for each lease that expires while its holder is
-// still in the critical section.
+// still in the critical section. These events replace that holder's Expired events.
 func withLeaseEnds(h chaos.History) chaos.History {
 	events := slices.Clone(h)
 	outstayed := map[string]bool{}
@@ -196,8 +197,8 @@ func holdSpans(events chaos.History) (spans []span) {
 	return spans
 }
 
-// bands maps each kind of fault that has a duration to a short label. All other faults are
-// instantaneous.
+// bands maps each kind of fault that has a duration to a short label. All other faults are treated
+// as instantaneous, unless the history records their end.
 var bands = map[chaos.FaultKind]string{
 	chaos.FaultPause:     "pause",
 	chaos.FaultKill:      "kill",

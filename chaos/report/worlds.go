@@ -109,7 +109,8 @@ func mostInformative(cells []Cell) int {
 // GuardAbout returns the description of the cell's guard.
 func (v cellView) GuardAbout() string { return guardAbout[v.Guard] }
 
-// newCellView returns the template data for c. If s is nil, the view has no timeline.
+// newCellView returns the template data for c. If s is nil or the scenario could not run, the view
+// has no timeline.
 func newCellView(c Cell, s *Story) cellView {
 	expected := "as expected"
 	switch {
