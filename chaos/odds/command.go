@@ -43,7 +43,7 @@ func (n Numbers) aboutCommand(r Row) Advice {
 // command, whose master timeout is not configurable. The TTL is at least 1 s, and is never raised
 // beyond 10 s.
 func (n Numbers) commandTTL() time.Duration {
-	// The default master timeout reaches its maximum at a TTL of 10 s.
+	// The default master timeout is TTL/20, and reaches its maximum at a TTL of 10 s.
 	const least, enough = time.Second, 10 * time.Second
 	if n.masterTimeout() > n.defaultTimeout() {
 		return max(n.Lease, least, min(20*n.masterTimeout(), enough))

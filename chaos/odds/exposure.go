@@ -43,8 +43,10 @@ func (n Numbers) model() model {
 	case n.waits():
 		m.grants = n.Rate
 	case n.Shape == Cron:
+		// Clients skip the cron ticks that occur during a job.
 		m.grants = n.Rate / math.Ceil(n.Rate*n.jobTime().Seconds())
 	default:
+		// Clients skip the jobs that arrive while the lock is held (Erlang's loss formula).
 		m.grants = n.Rate / (1 + n.Rate*m.work)
 	}
 	return m
@@ -110,6 +112,7 @@ func integral(end float64, f func(x, y float64) float64) (sum float64) {
 		start := end / 4
 		step := (end - start) / steps
 		for i := range steps {
+			// The fractional parts of multiples of the golden ratio cover [0, 1] evenly.
 			_, y := math.Modf((float64(i) + 0.5) * math.Phi)
 			sum += step * f(start+(float64(i)+0.5)*step, y)
 		}
@@ -149,6 +152,8 @@ func (m model) rival(at moment, e exposure) float64 {
 	case m.Shape != Random:
 		return 1 - math.Pow(1-copyAsks, m.rivals)
 	}
+	// The holder is safe only if no new job arrives, no waiter polls, and no duplicate of its own
+	// job requests the lock.
 	rate := m.Rate * m.rivals / float64(m.Clients)
 	waiters := min(rate*max(0, m.queueing()+before), 2*m.rivals)
 	return 1 - math.Exp(-rate*(to-from)-waiters*pollShare)*(1-m.Duplicates*m.rivals/float64(m.Clients-1)*copyAsks)
@@ -162,8 +167,9 @@ func (m model) queueing() float64 {
 	return m.load() * m.jobTime().Seconds() / (2 * (1 - m.load()))
 }
 
-// pollInterval returns the polling interval of a waiter that receives no notification. A waiter
-// also polls when the lease it last saw is due to expire.
+// pollInterval returns the polling interval of a waiter that receives no notification. Package
+// redlock limits that interval to 4 s by default. A waiter also polls when the lease it last saw is
+// due to expire.
 func (m model) pollInterval() float64 { return min(4, m.lease-m.extendEvery/2) }
 
 // spread returns the window within which all clients start a job that they receive together.
@@ -175,8 +181,9 @@ func (m model) backoff(down float64) float64 {
 	return min(redlock.DefaultRetryMax.Seconds(), down+redlock.DefaultRetryMin.Seconds()) + 2*m.trip
 }
 
-// expiry returns the time until the holder's key expires on a master that is missing its most
-// recent writes, going back lost seconds.
+// expiry returns the time until the holder's key expires on a master that has lost its most recent
+// writes. The lost argument is the age of the oldest lost write. The result is 0 if the grant
+// itself was lost.
 func (m model) expiry(at moment, lost float64) float64 {
 	if lost >= at.age {
 		return 0
@@ -192,8 +199,9 @@ func (m model) nextExtension(at moment, down float64) float64 {
 	return next + retry*math.Ceil(max(0, down-next)/retry)
 }
 
-// afterLoss returns the expected number of double runs when a quorum loses its most recent writes,
-// going back lost seconds, and is unavailable for down seconds.
+// afterLoss returns the expected number of double runs when a quorum loses its most recent writes
+// and is unavailable for down seconds. The lost argument is the age of the oldest lost write, or
+// +Inf if all data is lost.
 func (m model) afterLoss(lost, down float64) float64 {
 	return m.afterLossWithWake(lost, down, m.backoff(down))
 }

@@ -55,6 +55,7 @@ func (e Estimate) isVague() bool { return e.High > 5*e.Value }
 // text formats the value multiplied by scale. If e is vague, it formats the upper bound instead.
 func (e Estimate) text(scale float64) string {
 	if e.isVague() {
+		// Round up to two significant digits, so that the result is still an upper bound.
 		step := math.Pow(10, math.Floor(math.Log10(e.High*scale))-1)
 		return "< " + Count(math.Ceil(e.High*scale/step)*step)
 	}

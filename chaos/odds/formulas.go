@@ -41,6 +41,7 @@ func (r Risk) Allows(counted Estimate) bool {
 // event out.
 const negligible = 1e-9
 
+// twoHolders returns r.Chance with an upper bound that allows for [Tolerance].
 func (r Risk) twoHolders() Chance {
 	if r.Basis == Guarantee {
 		return Chance{Basis: Guarantee}
@@ -69,6 +70,7 @@ func (n Numbers) waitersMissClockJumps() bool {
 // formula selects and evaluates the formula for r and f.
 func (n Numbers) formula(r Row, f Fault) Risk {
 	m := n.model()
+	// If a fault causes at most one double run, the expected number equals the probability.
 	once := func(basis Basis, x float64) Risk { return Risk{basis, x, x} }
 	switch {
 	case f == Pause:
@@ -172,6 +174,8 @@ func (m model) diskIsBusy() float64 {
 	if m.Shape == Cron && m.Names > 1 || m.extendEvery < min(m.work, m.Fsync.Seconds()) {
 		return 1
 	}
+	// Each job writes twice, to acquire and to release. The holders of the other locks also write
+	// once per extension.
 	return chanceWithin(float64(m.Names)*2*m.grants+float64(m.Names-1)*m.busy()/m.extendEvery, m.Fsync.Seconds())
 }
 

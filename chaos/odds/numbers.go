@@ -33,6 +33,7 @@ type Numbers struct {
 	Seed    uint64
 	PerYear [faultCount]float64 // fault frequencies, per master or client
 
+	// These record which inputs the user gave, because an explicit 0 differs from no value.
 	hasCost      bool
 	hasFrequency [faultCount]bool
 }

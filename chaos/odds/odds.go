@@ -127,7 +127,8 @@ func (r Row) quorum() int { return quorum.Majority(r.Masters) }
 func (r Row) mayBeDown() int { return r.Masters - r.quorum() }
 
 // mayBeFaulty returns how many masters can lose data or have an incorrect clock without breaking
-// the guarantees.
+// the guarantees. Any two quorums share at least 2*quorum - Masters masters, and one of those must
+// be correct.
 func (r Row) mayBeFaulty() int { return 2*r.quorum() - r.Masters - 1 }
 
 // Compute returns the table for n, which must have been returned by [Parse].

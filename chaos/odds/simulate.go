@@ -122,6 +122,7 @@ func (n Numbers) simulate(ctx context.Context, r Row, f Fault, size size) (Check
 			t.events += min(o.DoubleRuns, 1)
 		}
 		broken = append(broken, t)
+		// A run can have several double runs, so scale by their mean number per run that had any.
 		t.weight *= float64(max(doubleRuns, 1)) / float64(max(t.events, 1))
 		doubled = append(doubled, t)
 	}

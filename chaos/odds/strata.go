@@ -41,6 +41,7 @@ func (n Numbers) strata(row Row, f Fault) (all []stratum) {
 		}
 		return all
 	}
+	// Each pair of adjacent ages bounds one stratum. A negative age lies before the grant.
 	ages := []time.Duration{-tripsToGrant * n.RoundTrip, n.hold()}
 	if riskyAge := n.riskyAge(row, f); riskyAge > 0 && riskyAge < n.hold()/4 {
 		ages = slices.Insert(ages, 1, riskyAge)
@@ -230,6 +231,7 @@ func (n Numbers) randomAround(row Row, f Fault, span time.Duration) stratum {
 	all := warmUp + span + min(n.Work, n.Lease)
 	some := chanceWithin(n.Rate, all.Seconds())
 	mean := n.Rate * all.Seconds()
+	// The weight is the probability of at least one arrival minus that of exactly one.
 	return stratum{some - mean*math.Exp(-mean), func(r *rand.Rand) sim.Load {
 		first := arrivalWithin(r, n.Rate, all)
 		// Use rejection sampling, because an early job is more likely to be the first of two.
@@ -279,6 +281,7 @@ func (n Numbers) shortened(l sim.Load) sim.Load {
 	}
 	fault := l.At.Offset
 	if fault > 3*kept {
+		// Move the fault earlier by a whole multiple of kept.
 		l.At.Offset = 2*kept + fault%kept
 	}
 	cut := fault - l.At.Offset
@@ -292,6 +295,8 @@ func (n Numbers) shortened(l sim.Load) sim.Load {
 	next := l.Jobs
 	l.Jobs = func() sim.Job {
 		job := next()
+		// Compress the arrivals that precede the job, and those in its early part. Arrivals near or
+		// after the fault keep their distance from the fault.
 		switch since := job.At - start; {
 		case since < 0:
 			job.At = scale(job.At, start, newStart)
@@ -336,7 +341,8 @@ func (n Numbers) randomJobs(r *rand.Rand, given ...time.Duration) func() sim.Job
 	}
 }
 
-// Jobs returns a generator of unconditioned random job arrivals, starting at time 0.
+// Jobs returns a generator of jobs that arrive as a Poisson process from time 0, each at a random
+// client.
 func (n Numbers) Jobs(r *rand.Rand) func() sim.Job { return n.randomJobs(r) }
 
 // sharedJobs returns a generator for the arrivals of a shared job. A duplicate goes to two clients,

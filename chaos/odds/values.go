@@ -71,8 +71,8 @@ func number(text string) (float64, error) {
 // either.
 var timePart = regexp.MustCompile(`^\s*((?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?)\s*(\pL+)`)
 
-// parseTime parses a duration with one or more components, such as "1m30s", "2 hours" or "1h
-// 30min".
+// parseTime parses a duration with one or more components, such as "1m30s", "2 hours" or
+// "1h 30min". Only zero needs no unit.
 func parseTime(text string) (time.Duration, error) {
 	text = strings.ToLower(strings.TrimSpace(text))
 	switch x, err := number(text); {
@@ -98,6 +98,7 @@ func parseTime(text string) (time.Duration, error) {
 		}
 		sum += x * float64(length)
 		if rest = rest[len(part[0]):]; rest == "" {
+			// Cap the sum so that the conversion cannot overflow.
 			return time.Duration(min(math.Round(sum), 1<<62)), nil
 		}
 	}
@@ -148,6 +149,7 @@ func (v rate) set(text string) error {
 	} else if !ok {
 		return fmt.Errorf("has no unit: write %[1]s/s, %[1]s/min, %[1]s/h or %[1]s/day", plain(x))
 	}
+	// A period without a number, as in "6/min", means one such unit.
 	if per = strings.TrimSpace(per); strings.IndexAny(per, "0123456789.-") != 0 {
 		per = "1" + per
 	}

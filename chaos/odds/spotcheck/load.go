@@ -16,8 +16,8 @@ import (
 
 // A load runs the jobs for all lock names and detects when two of them overlap.
 type load struct {
-	holders []atomic.Int32
-	broken  []atomic.Bool
+	holders []atomic.Int32 // current number of holders, per lock name
+	broken  []atomic.Bool  // whether the name has had two holders since the last takeBroken
 
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
