@@ -113,6 +113,7 @@ func listCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			lines := json.NewEncoder(cmd.OutOrStdout())
 			for _, kind := range locks.All() {
+				// The lookup fails for Redis, because the harness starts those servers itself.
 				if system, err := servers.ByName(kind.Servers); err == nil {
 					kind.Measured = system.Measured
 					if kind.Version, err = system.Version(); err != nil {

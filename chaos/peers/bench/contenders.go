@@ -28,7 +28,7 @@ const (
 type contender struct {
 	name    string
 	connect func(*closers, endpoints) (locker, error)
-	rival   *contender // quorumlock configuration to compare against
+	rival   *contender // quorumlock configuration to compare against; nil for quorumlock itself
 }
 
 var (
@@ -58,7 +58,7 @@ var (
 )
 
 // A locker acquires locks through a single client. It blocks until the lock is acquired or ctx is
-// done.
+// done. The caller must not use release if err is not nil.
 type locker func(ctx context.Context, name string) (release func() error, err error)
 
 // pair returns a function that acquires and releases a lock, using a new name on each call.

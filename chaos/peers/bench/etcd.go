@@ -23,6 +23,7 @@ type etcdCluster struct {
 // relay.
 func (b *testbed) startEtcd(ctx context.Context) error {
 	var addrs []string
+	// Each member needs one port for clients and one for the other members.
 	for range 2 * etcdMembers {
 		addr, reservation, err := masters.ReservePort()
 		if err != nil {
@@ -76,6 +77,7 @@ func (e *etcdCluster) electFirst(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// Only the current leader can transfer the leadership.
 	return await.Each(e.admins[1:], func(admin *clientv3.Client) error {
 		status, err := admin.Status(ctx, admin.Endpoints()[0])
 		if err == nil && status.Leader == status.Header.MemberId {

@@ -30,6 +30,7 @@ func CompareProcesses(ctx context.Context, s Settings, sizes []int, out io.Write
 		if err != nil {
 			return err
 		}
+		// A worker's first outcome signals that it is connected.
 		if _, err := worker.receive(ctx); err != nil {
 			return err
 		}

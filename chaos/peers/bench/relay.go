@@ -115,6 +115,7 @@ func (l *link) serve(client net.Conn) {
 		defer close(inFlight)
 		readEach(server, func(b []byte) { inFlight <- reply{bytes.Clone(b), l.due()} })
 	}()
+	// Keep draining after a failure, so that the goroutine above cannot block on a full channel.
 	for r := range inFlight {
 		if timer.sleepUntil(r.due) != nil {
 			client.Close()

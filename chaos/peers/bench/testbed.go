@@ -33,7 +33,7 @@ func (n network) quorumMS() float64 { return n.masters[middle] }
 // endpoints are the addresses that clients connect to.
 type endpoints struct {
 	masters []string
-	etcd    string
+	etcd    string // "" on a direct network
 }
 
 // single returns the master to use for a single-master lock. Its latency equals the quorum's.

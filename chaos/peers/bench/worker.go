@@ -80,6 +80,8 @@ func (j job) run(ctx context.Context, acquire locker) (o outcome, err error) {
 		start := time.Now()
 		release, err := acquire(ctx, j.Lock)
 		o.WorstWait = max(o.WorstWait, time.Since(start))
+		// Check the time first, because the deadline makes a pending call fail. A late grant needs
+		// no release, because the next job uses a new lock name.
 		if !time.Now().Before(j.End) {
 			return o, nil
 		}

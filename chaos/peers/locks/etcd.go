@@ -44,6 +44,8 @@ func (l *etcdLock) connect() (err error) {
 	return err
 }
 
+// Acquire starts a new session if there is none or it has expired. The fencing token is the
+// cluster's revision at the time of the grant.
 func (l *etcdLock) Acquire(ctx context.Context) (int64, error) {
 	if l.lost() {
 		if err := l.newSession(ctx); err != nil {
@@ -76,9 +78,9 @@ func (l *etcdLock) newSession(ctx context.Context) error {
 // abandon lets the session expire after a failed request, because the request may have taken effect
 // and would otherwise leave the lock held.
 //
-// It also reconnects. The library sends requests round-robin to all connected members and takes 11
-// s to notice that one is paused. A new connection to a paused member never becomes ready, so the
-// library does not use it.
+// It also reconnects. The library sends requests round-robin to all connected members and takes
+// 11 s to notice that one is paused. A new connection to a paused member never becomes ready, so
+// the library does not use it.
 func (l *etcdLock) abandon(err error) error {
 	l.client.Close()
 	l.session = nil

@@ -60,9 +60,11 @@ func (l *postgresAdvisory) query(ctx context.Context, result *bool, statement st
 	return err
 }
 
-// Remaining checks that the connection is alive, since the lock lasts as long as the connection.
+// Remaining checks that the connection is alive, since the lock lasts as long as the connection. A
+// failed check closes the connection, so Remaining reports a lost lock instead of an error.
 func (l *postgresAdvisory) Remaining(ctx context.Context) (time.Duration, error) {
 	var alive bool
+	// The statement must use $1, because query always passes the lock name.
 	if err := l.query(ctx, &alive, `SELECT $1 <> ''`); err != nil {
 		return 0, nil
 	}

@@ -62,6 +62,7 @@ func (l *postgresRow) Extend(ctx context.Context) error {
 // renew runs a statement that starts a new lease and scans its single result into value. It returns
 // refused if the statement affects no rows.
 func (l *postgresRow) renew(ctx context.Context, value any, refused error, statement string) error {
+	// Count the lease from before the request, so that a slow reply cannot lengthen it.
 	until := time.Now().Add(l.TTL)
 	err := l.db.QueryRowContext(ctx, statement, l.Name, l.holder, l.TTL.Milliseconds()).Scan(value)
 	if errors.Is(err, sql.ErrNoRows) {

@@ -82,7 +82,8 @@ func (l *redissonLock) Acquire(ctx context.Context) (int64, error) {
 	return 0, nil
 }
 
-// watchdog renews the lease every TTL/3 until the lock is released or lost.
+// watchdog renews the lease every TTL/3 until the lock is released or lost. If a request fails, it
+// tries again at the next tick.
 func (l *redissonLock) watchdog(ctx context.Context) {
 	tick := time.NewTicker(l.TTL / 3)
 	defer tick.Stop()

@@ -42,7 +42,8 @@ func openRueidislock(_ context.Context, c Config) (Lock, error) {
 }
 
 // Acquire passes a background context to the library, which would otherwise release the lock as
-// soon as the caller's context is done.
+// soon as the caller's context is done. The caller's deadline therefore has no effect, and
+// TryNextAfter limits the request instead.
 func (l *rueidislockLock) Acquire(context.Context) (_ int64, err error) {
 	l.held, l.release, err = l.locker.TryWithContext(context.Background(), l.Name)
 	if errors.Is(err, rueidislock.ErrNotLocked) {

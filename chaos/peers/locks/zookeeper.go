@@ -131,7 +131,8 @@ func (c *watchedConn) SetReadDeadline(t time.Time) error {
 }
 
 // attempt creates this client's node. If another client holds the lock, attempt waits briefly for a
-// release before giving up and deleting the node.
+// release before giving up and deleting the node. The fencing token is the ID of the transaction
+// that created the node.
 func (l *zooKeeperLock) attempt() (token int64, err error) {
 	if l.node, err = l.conn.CreateProtectedEphemeralSequential(l.folder+"/", nil, acl); err != nil {
 		return 0, err
@@ -180,14 +181,16 @@ func (l *zooKeeperLock) previous() (previous string, err error) {
 	return previous, err
 }
 
-// sequenceNumber returns the sequence number that ZooKeeper appended to a node's name.
+// sequenceNumber returns the sequence number that ZooKeeper appended to a node's name. The numbers
+// are zero-padded, so they can be compared as strings.
 func sequenceNumber(node string) string {
 	const digits = 10
 	return node[len(node)-digits:]
 }
 
 // Remaining returns how long the session would last if no server received another message from this
-// client. The library sends one every third of the session timeout.
+// client. The library sends one every third of the session timeout. If no time is left or the
+// library has started a new session, Remaining closes the session and returns 0.
 func (l *zooKeeperLock) Remaining(context.Context) (time.Duration, error) {
 	if l.conn == nil {
 		return 0, nil
