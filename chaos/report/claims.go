@@ -38,7 +38,7 @@ type claim struct {
 	Command  string     // command that collects the missing evidence
 	Method   string     // how the measurement was taken
 	Table    [][]string // measured figures
-	asListed bool
+	asListed bool       // the claim has trials, and each had its listed outcome
 }
 
 // A ruling is the verdict on a claim, based on the results of one run.
@@ -53,7 +53,8 @@ const (
 	untestable   ruling = "advice that a run cannot test"
 )
 
-// A trial is a cell that serves as evidence for or against a claim.
+// A trial is a cell that serves as evidence for or against a claim. Its listed outcome is the one
+// that claims_list.go records for it, and that the claim's prepared finding assumes.
 type trial struct {
 	What   string
 	at     gridKey
@@ -68,7 +69,8 @@ type trial struct {
 	Command string
 }
 
-// A side is the direction in which a piece of evidence points.
+// A side is the direction in which a piece of evidence points. Negating a side swaps against and
+// inFavor, and leaves control unchanged.
 type side int
 
 const (
@@ -204,6 +206,7 @@ func (r Results) resolveTrial(t *trial) {
 		return
 	}
 	c := r.Cells[i]
+	// An empty ids yields the anchor without a suffix, as the page does on its first use.
 	t.Link = file + "#" + ids{}.make(c.World, c.Fault, c.Scheme, string(c.Guard))
 	if c.Plan != "" {
 		t.Command = fmt.Sprintf("make replay PLAN='%s'", c.Plan)

@@ -108,7 +108,7 @@ func (r Results) findings() (f findings) {
 			mistakes = append(mistakes, findingItem{fault, text})
 		}
 		switch {
-		case len(shared) == 0:
+		case len(shared) == 0: // no external lock broke, other than through a bug
 		case held || len(buggy) > 0:
 			some = append(some, findingItem{fault, about + " " + shared.String()})
 		case len(systems) < len(r.systems()):

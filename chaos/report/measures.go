@@ -98,6 +98,7 @@ func (r Results) costTable() [][]string {
 		for _, l := range m.Latency {
 			row = append(row, l.AcquireMS.Text(2, " ms"))
 		}
+		// Pad the missing latencies, which follow the columns for the name and the round trips.
 		for len(row) < 2+len(r.measuresOf(plainLock).Latency) {
 			row = append(row, unmeasured)
 		}

@@ -64,6 +64,7 @@ func (g grid) worst(scheme string) (broke tally, check string) {
 		faults[result] = append(faults[result], fault)
 	}
 	var parts []string
+	// The guards are sorted from weakest to strongest, so the last match is the strongest.
 	for _, guard := range g.guards {
 		if len(faults[string(guard)]) > 0 {
 			parts = []string{string(guard)}

@@ -6,6 +6,7 @@ package report
 func SaveFirstHTML(path string, r Results, stories []Story) error {
 	const inProgress = "The run goes on, and has finished only this table so far. When it ends, open report.html in the same folder, " +
 		"which has all runs and the playground. This page is deleted then."
+	// Mark a copy as partial, so that newPage omits everything that needs a complete run.
 	partial := r
 	partial.Meta.Partial = inProgress
 	p := newPage(partial, stories)

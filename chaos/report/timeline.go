@@ -114,7 +114,8 @@ func newTimeline(h chaos.History) timeline {
 	return b.timeline
 }
 
-// draw adds a segment to each row that s covers.
+// draw adds a segment to each row that s covers. The segments function selects the list in a cell
+// to append to. A span that belongs to no client or master is not drawn.
 func (b *timelineBuilder) draw(s span, segments func(*timelineCell) *[]segment) {
 	column, ok := b.index[s.actor]
 	if !ok {
@@ -144,7 +145,7 @@ func (b *timelineBuilder) addColumns(h chaos.History) {
 	var clients, masters []string
 	for _, e := range h {
 		switch {
-		case e.Actor == "":
+		case e.Actor == "": // a note has no column
 		case isMaster(e.Actor):
 			masters = appendUnique(masters, e.Actor)
 		default:
@@ -214,7 +215,8 @@ func (b *timelineBuilder) addDots(row *timelineRow, e chaos.Event) {
 	}
 }
 
-// style returns the CSS class for an event kind.
+// style returns the CSS class for an event kind. Kinds without a style of their own look like
+// chaos.Said.
 func style(k chaos.Kind) string {
 	switch k {
 	case chaos.GaveUp:

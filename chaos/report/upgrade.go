@@ -43,6 +43,8 @@ func (c *Cell) upgrade() {
 	}
 }
 
+// upgrade updates the names in s. It also recovers the operation of each refusal from its text,
+// which has the form "read: REASON" or "write of VALUE: REASON".
 func (s *Story) upgrade() {
 	s.Key.upgrade()
 	for i := range s.Events {

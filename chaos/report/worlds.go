@@ -150,6 +150,8 @@ func newCellView(c Cell, s *Story) cellView {
 // ids generates unique anchors by counting how often each has been used.
 type ids map[string]int
 
+// make joins parts into an anchor and records its use. A repeated anchor gets a suffix, such as
+// "--2".
 func (ids ids) make(parts ...string) string {
 	id := strings.Map(func(r rune) rune {
 		if unicode.IsLetter(r) || unicode.IsDigit(r) {
