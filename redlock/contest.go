@@ -191,12 +191,16 @@ func (c *contest) canWaitInLine() bool { return c.queued && c.timeLeft() > 0 }
 // The delay is capped at 16 round trips or a quarter of the master timeout, whichever is longer.
 // The time remaining under [WithMaxWait] lowers the cap, but never below 4 round trips.
 func (c *contest) pause(n int) time.Duration {
-	trip := max(c.client.core.roundTrip(), 500*time.Microsecond)
+	const (
+		minTrip      = 500 * time.Microsecond
+		maxDoublings = 10
+	)
+	trip := max(c.client.core.roundTrip(), minTrip)
 	bound := max(16*trip, c.settings.masterTimeout/4)
 	if c.settings.maxWait > 0 {
 		bound = min(bound, c.timeLeft())
 	}
-	return min(trip<<min(n, 10), max(4*trip, bound))
+	return min(trip<<min(n, maxDoublings), max(4*trip, bound))
 }
 
 // overdue reports whether the [WithMaxWait] limit has passed, after which the contest gets fewer

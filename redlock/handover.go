@@ -104,7 +104,7 @@ func (c *core) watchHandover(name string, s *settings) {
 		return
 	}
 	firstCheck := c.clock.AfterFunc(checkDelay, func() { c.checkHandover(name, s) })
-	all.byName[name] = &handover{lastCheck, firstCheck}
+	all.byName[name] = &handover{lastCheck: lastCheck, timer: firstCheck}
 }
 
 // checkHandover prompts the masters to cancel the lock's reservation if the waiter is overdue, and

@@ -81,20 +81,20 @@ type Initialization struct {
 // marker. It is safe to call Initialize again.
 //
 // Deprecated: Use [WithRejoinDelay], which needs no initialization.
-func (c *Client) Initialize(ctx context.Context, how Initialization) error {
+func (c *Client) Initialize(ctx context.Context, config Initialization) error {
 	switch {
 	case ctx == nil:
 		return invalid("the context is nil")
 	case !c.settings.strict || c.servers == nil:
 		return invalid("Initialize needs a client of Redis servers with WithStrict")
-	case how.LongestTTL < MinTTL || how.LongestTTL > MaxTTL:
-		return invalid("the longest TTL %v is not within %v and %v", how.LongestTTL, MinTTL, MaxTTL)
+	case config.LongestTTL < MinTTL || config.LongestTTL > MaxTTL:
+		return invalid("the longest TTL %v is not within %v and %v", config.LongestTTL, MinTTL, MaxTTL)
 	case c.core.closed():
 		return errClosed
-	case how.Tell == nil:
-		how.Tell = func(string) {}
+	case config.Tell == nil:
+		config.Tell = func(string) {}
 	}
-	return initializer{c, redisServers(c)}.initialize(ctx, how)
+	return initializer{c, redisServers(c)}.initialize(ctx, config)
 }
 
 var errCopiedMarker = errors.New("has the marker of another master: it is the same server, or has a copy of its data")
@@ -149,7 +149,7 @@ type markerReply struct {
 // earlier quorum, and its counters never expire. With Initialization.First, no such majority is
 // required. Instead, every master must reply, and the counters on the unmarked masters are
 // included.
-func (c initializer) initialize(ctx context.Context, how Initialization) error {
+func (c initializer) initialize(ctx context.Context, config Initialization) error {
 	n := len(c.servers)
 	begun := c.mark(ctx, func(int) []any { return []any{"begin", fmt.Sprintf("%x", rand.Text())} })
 	// Record the IDs now, so that only markers written before the wait can be completed.
@@ -164,24 +164,24 @@ func (c initializer) initialize(ctx context.Context, how Initialization) error {
 	if len(names) == 0 {
 		return c.requireMarkers(ctx, begun, n)
 	}
-	if _, err := c.floor(ctx, begun, how.First); err != nil {
+	if _, err := c.floor(ctx, begun, config.First); err != nil {
 		return err
 	}
-	how.Tell(fmt.Sprintf("no marker on %s; waiting for %v, until all locks that were lost there have ended",
-		strings.Join(names, ", "), how.LongestTTL))
-	c.core.sleep(ctx, how.LongestTTL)
+	config.Tell(fmt.Sprintf("no marker on %s; waiting for %v, until all locks that were lost there have ended",
+		strings.Join(names, ", "), config.LongestTTL))
+	c.core.sleep(ctx, config.LongestTTL)
 	if ctx.Err() != nil {
 		return contextError(ctx, opMark, MarkerKey)
 	}
 	if c.core.closed() {
 		return errClosed
 	}
-	floor, err := c.floor(ctx, c.mark(ctx, func(int) []any { return []any{"read"} }), how.First)
+	floor, err := c.floor(ctx, c.mark(ctx, func(int) []any { return []any{"read"} }), config.First)
 	if err != nil {
 		return err
 	}
 	for i, server := range c.servers {
-		if !how.First || ids[i] == "" {
+		if !config.First || ids[i] == "" {
 			continue
 		}
 		largest, err := largestCounter(ctx, c.bounded(server))

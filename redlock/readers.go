@@ -52,12 +52,12 @@ func (a *acquisition) competeThenQueue(ticket string) (*Lock, error) {
 	if a.isFinal(err) {
 		return l, err
 	}
-	at := a.enterQueue(a.timeLeft(), queue.Caller{Follows: !hasTicket, Failure: err})
-	if at.Ticket != "" {
-		l, err := a.competeThenQueue(at.Ticket)
-		return l, a.withReason(err, at.Reason)
+	place := a.enterQueue(a.timeLeft(), queue.Caller{Follows: !hasTicket, Failure: err})
+	if place.Ticket != "" {
+		l, err := a.competeThenQueue(place.Ticket)
+		return l, a.withReason(err, place.Reason)
 	}
-	return a.waitInLineIfHeld(at)
+	return a.waitInLineIfHeld(place)
 }
 
 // granted removes the reader from the queue and passes its ticket to the readers directly behind

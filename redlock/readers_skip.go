@@ -47,8 +47,8 @@ func (c *claim) reopen(skip *round) {
 // or refused this one or is still closed to new readers. This cannot wait for the next extension,
 // because the reader may never extend its lease, and new readers need those masters.
 func (c *claim) repairLater(repair *round) {
-	closed := repair.choice.(*vote.Renewal).Closed
-	masters := slices.Concat(closed, repair.Masters(missed), repair.Masters(vote.Vote.Refused))
+	closedMasters := repair.choice.(*vote.Renewal).Closed
+	masters := slices.Concat(closedMasters, repair.Masters(missed), repair.Masters(vote.Vote.Refused))
 	if len(masters) == 0 || c.core.closed() {
 		return
 	}

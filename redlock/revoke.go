@@ -97,8 +97,8 @@ func (c *Client) settingsToRevoke(ctx context.Context, holders []Holder, opts []
 			return nil, invalid("lock %q: its key has %v, whose program would not notice a revocation; stop that program first", h.lock, h)
 		}
 	}
-	clearAllowed := func(s *settings) { s.maxWait, s.timeout = 0, 0 }
-	_, err := givenOptions(opts, "Revoke takes only WithMaxWait and WithMasterTimeout", clearAllowed)
+	clearAllowedOptions := func(s *settings) { s.maxWait, s.timeout = 0, 0 }
+	_, err := givenOptions(opts, "Revoke takes only WithMaxWait and WithMasterTimeout", clearAllowedOptions)
 	if err != nil {
 		return nil, err
 	}

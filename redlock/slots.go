@@ -96,15 +96,15 @@ func (k slotted) wait(a acquisition) (*Lock, error) {
 		return l, err
 	}
 	for {
-		at := a.enterQueue(a.timeLeft(), queue.Caller{Slots: k.slots, Failure: err})
-		if at.Offered {
-			if l, done, err = k.takeOffer(a, at); done {
-				return l, a.withReason(err, at.Reason)
+		place := a.enterQueue(a.timeLeft(), queue.Caller{Slots: k.slots, Failure: err})
+		if place.Offered {
+			if l, done, err = k.takeOffer(a, place); done {
+				return l, a.withReason(err, place.Reason)
 			}
-			at.Reason = err
+			place.Reason = err
 		}
-		if !at.Offered || at.Queue != nil {
-			return a.waitInLineIfHeld(at)
+		if !place.Offered || place.Queue != nil {
+			return a.waitInLineIfHeld(place)
 		}
 	}
 }
@@ -129,15 +129,15 @@ func (k slotted) askAtOnce(a acquisition) (l *Lock, done bool, err error) {
 // takeOffer requests the slot that the caller was offered in the queue. done reports whether l and
 // err are the call's final result. A caller at the front of the queue stays there unless it is
 // done.
-func (k slotted) takeOffer(a acquisition, at queue.Place) (l *Lock, done bool, err error) {
+func (k slotted) takeOffer(a acquisition, place queue.Place) (l *Lock, done bool, err error) {
 	done = true // even if a callback panics
 	defer func() {
-		if done && at.Queue != nil {
-			a.client.queues.Leave(at.Queue)
+		if done && place.Queue != nil {
+			a.client.queues.Leave(place.Queue)
 		}
 	}()
 	a.settings = new(*a.settings) // copy, because other calls may share the settings
-	a.settings.kind = offeredSlot{k, at.Slot}
+	a.settings.kind = offeredSlot{k, place.Slot}
 	l, err = a.compete("")
 	return l, a.isFinal(err), err
 }

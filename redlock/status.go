@@ -34,8 +34,8 @@ func (c *Client) Status(ctx context.Context, name string, opts ...Option) (Statu
 	if err != nil {
 		return Status{}, err
 	}
-	clearAllowed := func(s *settings) { s.slots, s.timeout = 0, 0 }
-	given, err := givenOptions(opts, "Status takes only WithSlots and WithMasterTimeout", clearAllowed)
+	clearAllowedOptions := func(s *settings) { s.slots, s.timeout = 0, 0 }
+	given, err := givenOptions(opts, "Status takes only WithSlots and WithMasterTimeout", clearAllowedOptions)
 	if err != nil {
 		return Status{}, err
 	}
@@ -53,18 +53,19 @@ func (c *Client) Status(ctx context.Context, name string, opts ...Option) (Statu
 	return status, status.err()
 }
 
-// givenOptions applies opts to zeroed settings, for calls that accept only certain options. The
-// allowed function must zero the settings that the call accepts. Anything still set must have come
-// from an unsupported option, in which case givenOptions returns an ErrInvalid error with refusal
-// as its message. An option that sets a zero value, such as WithMinHold(0), goes undetected.
-func givenOptions(opts []Option, refusal string, allowed func(*settings)) (given settings, err error) {
+// givenOptions applies opts to zeroed settings, for calls that accept only certain options.
+// clearAllowedOptions must zero the settings that the call accepts. Anything still set must have
+// come from an unsupported option, in which case givenOptions returns an ErrInvalid error with
+// refusal as its message. An option that sets a zero value, such as WithMinHold(0), goes
+// undetected.
+func givenOptions(opts []Option, refusal string, clearAllowedOptions func(*settings)) (given settings, err error) {
 	for _, opt := range opts {
 		if opt.set != nil {
 			opt.set(&given)
 		}
 	}
 	rest := given
-	allowed(&rest)
+	clearAllowedOptions(&rest)
 	if !reflect.ValueOf(rest).IsZero() {
 		return given, invalid("%s", refusal)
 	}
@@ -391,15 +392,15 @@ func (r *statusRead) status(ctx context.Context, findSlots bool) Status {
 		s.Waiters = max(s.Waiters, keyspace.CountTickets(list.Holder))
 	}
 	for slot := range slots {
-		c := slotTally{Status: &s, tokensAreTimes: !r.settings.strict}
+		tally := slotTally{Status: &s, tokensAreTimes: !r.settings.strict}
 		for master := range r.down {
-			c.views = append(c.views, r.masterView(master, slot, s.Time))
+			tally.views = append(tally.views, r.masterView(master, slot, s.Time))
 		}
-		one := c.slotStatus()
-		s.Slots = append(s.Slots, one)
-		s.Holders = append(s.Holders, one.Holders...)
-		if slot == 0 || one.State == StateHeld {
-			s.State = one.State
+		slotStatus := tally.slotStatus()
+		s.Slots = append(s.Slots, slotStatus)
+		s.Holders = append(s.Holders, slotStatus.Holders...)
+		if slot == 0 || slotStatus.State == StateHeld {
+			s.State = slotStatus.State
 		}
 	}
 	return s

@@ -121,10 +121,10 @@ func LogTrace(logger *slog.Logger) *Trace {
 				log(slog.LevelDebug, "redlock: round started", name, slog.String("op", op.String()))
 			}
 		},
-		NodeAnswered: func(op Op, name string, node int, took time.Duration, err error) {
+		NodeAnswered: func(op Op, name string, master int, took time.Duration, err error) {
 			if enabled(slog.LevelDebug) {
 				log(slog.LevelDebug, "redlock: node answered", name,
-					slog.String("op", op.String()), slog.Int("node", node),
+					slog.String("op", op.String()), slog.Int("node", master),
 					slog.Duration("took", took), errAttr(err))
 			}
 		},
@@ -159,9 +159,9 @@ func LogTrace(logger *slog.Logger) *Trace {
 			}
 			log(level, "redlock: released", name, slog.Duration("held", held), errAttr(err))
 		},
-		MasterUnfit: func(node int, err error) {
+		MasterUnfit: func(master int, err error) {
 			logger.LogAttrs(context.Background(), slog.LevelError, "redlock: master unfit",
-				slog.Int("node", node), errAttr(err))
+				slog.Int("node", master), errAttr(err))
 		},
 		OtherList: func(name string, err error) {
 			log(slog.LevelError, "redlock: other list of masters", name, errAttr(err))
@@ -169,8 +169,8 @@ func LogTrace(logger *slog.Logger) *Trace {
 		Stuck: func(name string, err error) {
 			log(slog.LevelError, "redlock: stuck", name, errAttr(err))
 		},
-		CleanedUp: func(name string, node int) {
-			log(slog.LevelWarn, "redlock: key deleted late", name, slog.Int("node", node))
+		CleanedUp: func(name string, master int) {
+			log(slog.LevelWarn, "redlock: key deleted late", name, slog.Int("node", master))
 		},
 	}
 }
