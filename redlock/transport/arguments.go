@@ -9,7 +9,8 @@ import (
 // arguments is a [Request] encoded for scripts/batch.lua. [Masters.prepare] computes it once for
 // all masters.
 type arguments struct {
-	// key is the lock's key, or the slot's key if the request applies to a single known slot.
+	// key is the lock's key, or the slot's key if the request carries a token and applies to a
+	// single known slot.
 	key string
 
 	// counterKey is the second key for requests that carry a token.
@@ -19,8 +20,9 @@ type arguments struct {
 	// acquire, so that the matching release can reuse it.
 	waitersKey string
 
-	// kindKeys holds the extra keys needed for slots and readers, or nil for an ordinary lock. It
-	// is a pointer so that Request remains comparable.
+	// kindKeys holds the extra keys needed for slots and readers, or those that a [LastSlotRequest]
+	// reads. It is nil if the script sees an ordinary lock; see kindInScript. It is a pointer so
+	// that Request remains comparable.
 	kindKeys *[]any
 
 	// action tells the script what to do, for example "extend 17 short". It omits the
@@ -35,7 +37,7 @@ type arguments struct {
 }
 
 // extraKeys returns the keys needed for slots or readers, beyond the two that every request uses.
-// It returns nil for an ordinary lock.
+// It returns nil if there are none.
 func (a *arguments) extraKeys() []any {
 	if a.kindKeys == nil {
 		return nil
@@ -146,7 +148,8 @@ func (r *Request) plainRelease() string {
 }
 
 // formatAction returns the full action for r, such as "extend 17 short": the operation, the token
-// and every field that is set. The fields are listed in scripts/batch.lua.
+// and every field that is set, except those that actionIn adds. The fields are listed in
+// scripts/batch.lua.
 func (r *Request) formatAction() string {
 	text := append(make([]byte, 0, 160), r.Op.String()...)
 	add := func(present bool, field, value string) {

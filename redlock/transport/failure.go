@@ -19,8 +19,9 @@ const poolAdvice = "all connections in the pool of its go-redis client are in us
 // errMaxClients indicates that a server refused a connection because it is at its connection limit.
 var errMaxClients = errors.New("max number of clients reached; raise its maxclients, or close other connections")
 
-// explain converts a go-redis error for use in a reply. Timeouts become [TooLate], pool errors gain
-// advice for the user, and script errors are rewritten to name the Lua file.
+// explain converts a go-redis error for use in a reply. Read timeouts and context errors become
+// [TooLate], pool errors gain advice for the user, and script errors are rewritten to name the Lua
+// file.
 func explain(err error, timeout time.Duration) error {
 	var network *net.OpError
 	switch {

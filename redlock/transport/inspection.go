@@ -66,7 +66,8 @@ func (r *Redis) SetGate(admission Admission) { r.SetAdmission(admission) }
 // SetWitness sets the function to which subsequent batches are reported.
 func (r *Redis) SetWitness(witness Witness) { r.inspection.witness.Store(&witness) }
 
-// notifyWitness reports a batch to the witness if it reached the server.
+// notifyWitness reports a batch to the witness unless its first call found no usable connection, as
+// defined by [noConnection].
 func (r *Redis) notifyWitness(batch []Call) {
 	witness := r.inspection.witness.Load()
 	if witness == nil || noConnection(batch[0].Reply.Err) {

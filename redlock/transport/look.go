@@ -125,8 +125,8 @@ func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
 }
 
 // addTime adds a command to pipe that reads the clock of the server storing the named lock. A
-// cluster client would send a plain TIME to an arbitrary shard, so for clusters it uses a script
-// routed by the lock's key.
+// cluster client would send a plain TIME to an arbitrary shard, so for clusters, and for wrappers
+// that may hide one, it uses a script routed by the lock's key.
 func (w *worker) addTime(pipe redis.Pipeliner, name string) *redis.TimeCmd {
 	if w.single != nil {
 		return pipe.Time(w.ctx)

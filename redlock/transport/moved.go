@@ -118,7 +118,8 @@ type sharedLookUp struct {
 }
 
 // trigger performs a lookup after a connection reached an unexpected server. It does nothing if l
-// is nil or the same server triggered a lookup within the last lookUpPause.
+// is nil, ctx is done before its turn comes, or the same server triggered a lookup within the last
+// lookUpPause.
 func (l *sharedLookUp) trigger(ctx context.Context, server Server) {
 	if l == nil {
 		return

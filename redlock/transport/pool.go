@@ -16,7 +16,8 @@ func (e *endpoint) lender() *redis.Client {
 }
 
 // maxConnections returns the total number of connections that the main queue's lanes may use: at
-// most half the pool, and no more than the pool keeps idle.
+// most half the pool, and no more than the pool keeps idle. It returns 1 if the client cannot lend
+// connections. For a pool of size 1 it returns 0, but the queue still gets one lane.
 func (e *endpoint) maxConnections() int {
 	client := e.lender()
 	if client == nil {
@@ -40,7 +41,8 @@ func (r *Redis) forLanes() []Master {
 }
 
 // connected implements [pooled]. It reports whether the worker has a connection, or can get an idle
-// one from the pool.
+// one without using more than half the pool. It returns false while an abandoned worker is still
+// blocked.
 func (r *Redis) connected() bool {
 	if r.abandoned.Load() > 0 {
 		return false // the server is stalled and would block this connection too
@@ -52,8 +54,9 @@ func (r *Redis) connected() bool {
 }
 
 // fillPool opens connections in the background when a free lane finds no idle one. It does nothing
-// if enough are already being opened. After a failure it tries only once per keepTime, because the
-// server may be at its connection limit.
+// if enough are already being opened, half the pool is in use, or an abandoned worker is still
+// blocked. After a failure it tries only once per keepTime, because the server may be at its
+// connection limit.
 //
 // Until a connection is ready, a request may have to wait for an earlier batch and so take two
 // round trips.
@@ -71,7 +74,8 @@ func (r *Redis) fillPool(wanted, busyLanes int, timeout time.Duration) {
 	}
 }
 
-// openConnection adds an idle connection to the pool.
+// openConnection adds an idle connection to the pool. If that fails, it waits for keepTime or until
+// Close before returning, so that fillPool keeps counting the attempt as in progress.
 func (r *Redis) openConnection(timeout time.Duration) {
 	defer r.opening.Add(-1)
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)

@@ -84,7 +84,8 @@ func cutFooter(text string) (lines string, f footer, ok bool) {
 	return text[:end], f, ok1 && ok2 && ok3
 }
 
-// addTo copies the master's time and uptime into reply if r asked for them.
+// addTo copies the master's time and uptime into reply if r asked for them, unless the reply is an
+// error.
 func (f *footer) addTo(reply *Reply, r *Request) {
 	if reply.Err != nil {
 		return

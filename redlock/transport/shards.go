@@ -86,9 +86,9 @@ func (s *shards) route(call *Call) string {
 	return lock.shard
 }
 
-// find returns the queue name for a lock, normally the address of its server. It never blocks: if
-// the slot map is not available yet, it starts loading the map in the background and returns a hash
-// of the lock name.
+// find returns the queue name for a lock: the address of its server or, if go-redis cannot supply
+// that, a hash of the lock name. It never blocks: if the slot map is not available yet, it starts
+// loading the map in the background.
 func (s *shards) find(name string) string {
 	if s.loaded.Load() {
 		if address, err := s.addressFor(name); err == nil {

@@ -23,7 +23,8 @@ const (
 )
 
 // suspectConnections probes the idle connections to the named lock's server after a batch timed out
-// there. The next batch then gets a connection that is either new or has passed the probe.
+// there. The next batch then normally gets a connection that is either new or has passed the probe.
+// Nothing is probed if a wrapper hides the client or another probe of that server is just starting.
 func (e *endpoint) suspectConnections(name string, timeout time.Duration) {
 	e.probeEpoch.Add(1)
 	started := make(chan struct{})

@@ -27,7 +27,8 @@ const (
 // replies it extrapolates using the client's boot-time clock, so the client's wall clock plays no
 // part.
 type masterTime struct {
-	// median is the median of the known offsets, or 0 if none is known.
+	// median is the median of the known offsets (the lower one if there are two), or 0 if none is
+	// known.
 	median atomic.Int64
 
 	// mu guards the fields below.

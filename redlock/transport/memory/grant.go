@@ -59,8 +59,9 @@ func (r *request) counter() (transport.Token, error) {
 func (r *request) oldestProposal() transport.Token { return r.now - tolerance }
 
 // nextCounter returns the counter after one more grant: normally the client's proposal, but at
-// least counted+1. A proposal that is too far from the master's clock is replaced by the master's
-// own time. A proposal of 0 always yields counted+1.
+// least counted+1. A proposal that is too far from the master's clock, or whose
+// [transport.Request.EarliestTime] has not come, is replaced by the master's own time. A proposal
+// of 0 always yields counted+1.
 func (r *request) nextCounter(counted, proposal transport.Token) transport.Token {
 	far := proposal < r.oldestProposal() || proposal > r.now+tolerance || r.now < r.EarliestTime()
 	if far && proposal > 0 {
@@ -85,7 +86,8 @@ func (r *request) setCounter(counted transport.Token) reply {
 
 // counterTTL returns the counter's new TTL in milliseconds: the request's retention or the current
 // TTL, whichever is longer. Counters track time, so if a counter is ahead of the master's clock,
-// its retention starts only once the clock has caught up.
+// its retention starts only once the clock is within tolerance of it. forever is true if the
+// retention is 0 or the existing counter never expires.
 func (r *request) counterTTL(counted transport.Token) (ttl int64, forever bool) {
 	var left int64
 	if r.read(r.counterKey) != nil {

@@ -66,8 +66,9 @@ func (r *request) withdraw() {
 }
 
 // handOver wakes the first waiter other than the requesting client and removes both of their
-// tickets. If reserves is true, it also reserves the lock for that waiter. It reports whether there
-// was a waiter to wake.
+// tickets. If reserves is true, it also reserves the lock for that waiter if its ticket asks for
+// that, and wakes the readers directly behind a reader. It reports whether there was a waiter to
+// wake.
 func (r *request) handOver(reserves bool) (woken bool) {
 	list, _ := removeTicket(r.tickets(), r.ticket)
 	if list = r.notify(list, r.Name); len(list) == 0 {

@@ -13,9 +13,9 @@ import (
 // channel and strict mode of version 0.1 (see scripts/legacy.lua), and the counter format that
 // version 0.2 leaves alone.
 
-// announce publishes a release on the channel that version 0.1 clients wait on. It reports whether
-// the master must leave the lock free, which is the case if the request offers to yield and the
-// channel has a subscriber.
+// announce publishes a release on the channel that version 0.1 clients wait on, if the request
+// calls for it. It reports whether the master must leave the lock free, which is the case if the
+// request offers to yield and the channel has a subscriber.
 func (r *request) announce() bool {
 	wanted := r.Wake && r.Keep == 0 && (r.Announce || r.Op == transport.OpLeave)
 	return wanted && r.publish(transport.ReleaseChannel(r.Name), transport.Announcement) && r.Yield

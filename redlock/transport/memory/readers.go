@@ -220,7 +220,8 @@ func (r readers) takesPriority() bool { return r.ticket != "" && !transport.Read
 // firstToken returns the token for a new reader list. If the counter has not moved since the
 // previous list, that list's token is reused, so that the masters agree even if some still hold the
 // old list. Otherwise the counter advances. It also advances if the previous token is not recent,
-// because such a token might be too low after a counter was lost.
+// because such a token might be too low after a counter was lost, or if the client has a writer's
+// ticket.
 func (r readers) firstToken(counted transport.Token) transport.Token {
 	last, _ := tokenIn(r.read(r.lastTokenKey()))
 	if last == counted && counted >= r.oldestProposal() && !r.takesPriority() {
@@ -369,7 +370,9 @@ func (r readers) releaseLast(list readerList) reply {
 	return done
 }
 
-// release removes the client's entry, and deletes the list if no other entry remains.
+// release removes the client's entry, and deletes the list if no other entry remains. A revoked
+// entry is removed too, but the reply is a refusal, so that the reader learns that it lost the
+// lock.
 func (r readers) release() reply {
 	list := r.readList()
 	switch {

@@ -81,7 +81,7 @@ func (r *request) reservedFor() string {
 }
 
 // reserve sets the lock aside for ticket, provided that the lock is free. The reservation becomes
-// overdue after ttl.
+// overdue after ttl, or simply expires then if the ticket has no overdueTime.
 func (r *request) reserve(ticket string, ttl time.Duration) {
 	if r.free() {
 		ttl += parseTicket(ticket).overdueTime

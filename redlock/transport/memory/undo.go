@@ -36,7 +36,7 @@ func (s *Store) Clone() Store {
 }
 
 // Revert undoes all changes made at or after since, as measured by the clock passed to
-// [Store.Journal].
+// [Store.Journal]. Expiry and [Store.Evict] are not recorded as changes.
 func (s *Store) Revert(since time.Duration) {
 	now := s.undo.now
 	s.undo.now = nil

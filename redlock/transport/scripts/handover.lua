@@ -85,7 +85,9 @@ if has.release or has.leave or has.revoke or has.slots or (has.readers and has.w
   end
 
   -- hand_over removes the client's ticket, then wakes the first waiter and removes its ticket too.
-  -- If reserves is true, it reserves the lock for that waiter. It reports whether there was one.
+  -- If reserves is true, it reserves the lock for that waiter, provided that the message arrived
+  -- and the ticket asks for a reservation, and wakes the readers directly behind a reader. It
+  -- reports whether there was a waiter.
   local function hand_over(r, reserves)
     local others = remove_ticket(tickets(r), r.ticket)
     local list, first, waiter, sent = notify(others, r.name)

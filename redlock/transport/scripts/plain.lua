@@ -1,8 +1,10 @@
 -- The fast path. Most requests are plain, meaning one of the following:
 --
---   - a release with no waiter to wake
---   - an acquire, even if the lock is reserved for the client
---   - an extension whose token equals the counter
+--   - a release with no ticket and no waiter to wake, unless the holder was revoked
+--   - an acquire without a ticket, or with the ticket that the lock is reserved for
+--   - an extension, if the client holds the key and its token equals the counter
+--
+-- A request with other fields, such as keep, short or slots, is never plain.
 --
 -- Plain requests need neither decoding nor any of the later files, so the script returns here if
 -- the batch contains nothing else.
