@@ -68,7 +68,7 @@ type Lease struct {
 	// extendError is the error from the most recent extension, or nil if it succeeded.
 	extendError error
 
-	// announced is true once Terms.Lost has been called.
+	// announced is true once Announce has handled the loss, even if Terms.Lost is nil.
 	announced bool
 
 	// contexts are canceled by End.

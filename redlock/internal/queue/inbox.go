@@ -85,7 +85,8 @@ func (in *Inbox) Wait(ctx context.Context, d time.Duration) (handovers int) {
 }
 
 // Watch arranges for messages to set signal, so that they can wake a caller that is blocked on
-// something else, such as the replies to a poll. Watch(nil) undoes this.
+// something else, such as the replies to a poll. A message sets signal only if it is due sooner
+// than those pending, or a quorum has handed the lock over. Watch(nil) undoes this.
 func (in *Inbox) Watch(signal *clock.Signal) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

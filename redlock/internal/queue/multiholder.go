@@ -21,7 +21,8 @@ func (s *Set) MustQueue(name string, slots int16, inBurst bool) bool {
 
 // OfferSlots removes the front caller, which has acquired a slot, and offers the free slots to the
 // callers behind it, one each. The first of them moves to the front, so that it keeps its place if
-// another client takes its slot. The other recipients leave the queue.
+// another client takes its slot. The other recipients leave the queue. The offers stop at the first
+// caller that specified a different number of slots.
 func (s *Set) OfferSlots(q *Queue, slots int16, free []int16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -43,7 +44,8 @@ func (s *Set) OfferSlots(q *Queue, slots int16, free []int16) {
 }
 
 // PassTicket removes the front caller, which has acquired a read lock. If it waited with a reader's
-// ticket, the readers directly behind it inherit the ticket and leave the queue too.
+// ticket, the readers directly behind it that set Caller.Follows inherit the ticket and leave the
+// queue too.
 func (s *Set) PassTicket(q *Queue, ticket string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

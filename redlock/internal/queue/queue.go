@@ -1,7 +1,8 @@
-// Package queue serializes a client's callers that want the same lock. Only the caller at the front
-// of a lock's [Queue] talks to the masters. It stays there while it holds the lock, and the next
-// caller moves up once the lease is no longer valid. This keeps the load on the masters independent
-// of the number of callers.
+// Package queue serializes a client's callers that want the same lock. Normally only the caller at
+// the front of a lock's [Queue] talks to the masters. It stays there while it holds the lock, and
+// the next caller moves up once the lease is no longer valid. This keeps the load on the masters
+// independent of the number of callers. TryAcquire bypasses the queue, however, and readers and
+// callers that want a slot need not always reach the front; see [Pass] and [Set.EnterIfFree].
 //
 // The client's [Subscriptions] deliver messages from the masters to the front caller's [Inbox]. See
 // tenure.go for how long a client may pass a lock among its own callers while other clients wait,
@@ -83,8 +84,9 @@ const (
 )
 
 // A Queue holds a client's callers for a single lock. The front caller stays in place until it
-// gives up or its lease is no longer valid, except that readers and slot holders leave as soon as
-// they acquire the lock.
+// gives up or its lease is no longer valid, with two exceptions: readers and slot holders leave as
+// soon as they acquire the lock, and the holder of an ordinary lock leaves if the next caller wants
+// a slot.
 //
 // A queue is normally removed when its last caller leaves. If the last release kept the lock for
 // this client's callers (see [tenure]) or handed it to another client, the empty queue lingers
@@ -187,7 +189,9 @@ type Place struct {
 
 // Enter adds a caller to the named lock's queue and blocks until the caller reaches the front or
 // receives a [Pass]. It returns early if the timeout elapses, ctx is done or the client is closed.
-// A caller that reaches the front must eventually call Hold, Leave, PassTicket or OfferSlots.
+// If no request for the lock has had a result by the timeout, Enter waits up to
+// Caller.AttemptTimeout longer to learn the reason. A caller that reaches the front must eventually
+// call Hold, Leave, PassTicket or OfferSlots.
 //
 // While blocked, Enter calls remind with the time waited so far, starting at 0, and remind returns
 // the delay until it should be called again. This lets the client notice that one of its own
@@ -315,7 +319,8 @@ func (s *Set) Adopt(l *lease.Lease, now clock.Reading) {
 }
 
 // Hold records that the front caller has acquired the lock. The caller stays at the front for as
-// long as its lease is valid. If it waited in line behind other clients, a new [tenure] begins.
+// long as its lease is valid, unless the next caller wants a slot. If the holder waited in line
+// behind other clients, a new [tenure] begins.
 func (s *Set) Hold(q *Queue, l *lease.Lease, from Origin) {
 	s.mu.Lock()
 	if from == FromList || !q.tenure.owesWake {
@@ -442,7 +447,8 @@ func (s *Set) Ended(l *lease.Lease) {
 
 // Released records the result of a release once the masters have replied: either they handed the
 // lock to another client (handedOver), or this client kept it for its own callers. An empty queue
-// lingers briefly so that a returning caller can tell which.
+// lingers briefly so that a returning caller can tell which. Released does nothing if the queue is
+// occupied.
 func (s *Set) Released(name string, handedOver bool) {
 	now := s.clock.Now()
 	s.mu.Lock()
@@ -476,7 +482,8 @@ func (s *Set) advance(q *Queue) {
 }
 
 // retire removes an empty queue. If linger is true, the removal is delayed by [Host].Linger and is
-// called off if a caller arrives in the meantime. s.mu must be held.
+// called off if a caller arrives in the meantime. The queues of a closed client never linger. s.mu
+// must be held.
 func (s *Set) retire(q *Queue, linger bool) {
 	if !linger || s.closed() {
 		s.remove(q)

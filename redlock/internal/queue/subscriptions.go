@@ -113,8 +113,8 @@ func (s *Subscriptions) receive(message string) {
 	}
 }
 
-// Connected reports whether a quorum has accepted the subscriptions, in which case waiters can rely
-// on receiving messages.
+// Connected reports whether a quorum has accepted the subscriptions, in which case waiters can
+// expect to receive messages. A master still counts if its connection has broken since.
 func (s *Subscriptions) Connected() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

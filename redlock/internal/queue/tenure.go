@@ -30,9 +30,12 @@ type tenure struct {
 	eager bool
 
 	// owesWake is true if the last release continued the tenure and therefore woke no other client.
+	// It is cleared when the next caller acquires the lock. If the queue is removed first,
+	// [Set.remove] wakes another client after all.
 	owesWake bool
 
-	// handedOver is true if the last release woke another client.
+	// handedOver is true if the last release woke another client. [Set.Released] sets it only on an
+	// empty queue, and it is cleared when the next caller leaves the front.
 	handedOver bool
 }
 

@@ -53,7 +53,8 @@ func (l *Link) Options() *redis.Options {
 	}
 }
 
-// Dial connects to the server, which takes one round trip.
+// Dial connects to the server, which takes one round trip. While a fault holds packets, Dial first
+// waits for it to be healed, unless Fault.Accepts is set.
 func (l *Link) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	n := l.server.network
 	for {

@@ -14,7 +14,7 @@ import (
 )
 
 // A Network is a set of servers and the links to them. A single goroutine delivers all packets and
-// executes all commands.
+// executes the commands in them.
 type Network struct {
 	mu        sync.Mutex // guards all servers, links and connections
 	random    *rand.Rand

@@ -147,7 +147,8 @@ func (s *Server) LifeUntil(t time.Time) time.Duration {
 }
 
 // Do executes a command immediately, bypassing any faults. The reply is nil, an int64, a string, an
-// error or a slice of these.
+// error or a slice of these, except that a successful SET returns "OK" as an unexported string
+// type. Only the commands available to scripts are supported.
 func (s *Server) Do(words ...string) any {
 	defer s.lock()()
 	return s.command(words)

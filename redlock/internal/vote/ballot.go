@@ -34,7 +34,8 @@ type Ballot struct {
 	// counters summarizes the counter values in the replies, for use by [ChooseToken].
 	counters counters
 
-	// handedOver is set if a master responded to a release by handing the lock to a waiter.
+	// handedOver is set if a master responded to a release by handing the lock to a waiter, or by
+	// yielding it.
 	handedOver bool
 
 	// yielded is set if a master responded to a release by leaving the lock free for a version 0.1
@@ -74,7 +75,8 @@ func (b *Ballot) count(r *Reply, v Vote) {
 
 // VotedAs reports whether server has already voted and, if so, under which master index. A server
 // that is configured under two addresses must vote only once, or two quorums might not overlap.
-// VotedAs returns false for a server that does not identify itself.
+// VotedAs returns false for a server that does not identify itself, or whose earlier reply was an
+// error.
 func (b *Ballot) VotedAs(server transport.Server) (master int, voted bool) {
 	if server == (transport.Server{}) {
 		return 0, false
@@ -130,5 +132,6 @@ func (b *Ballot) Contested() bool { return b.held > 0 && b.Quorate() }
 // Free reports whether a quorum has answered that no other client holds the key.
 func (b *Ballot) Free() bool { return b.Yes()+b.gone+b.elsewhere >= b.need }
 
-// HandedOver reports whether a release woke a waiting client.
+// HandedOver reports whether a release woke a waiting client, which includes yielding to a version
+// 0.1 waiter. Replies that arrive after the ballot is won are ignored.
 func (b *Ballot) HandedOver() bool { return b.handedOver }

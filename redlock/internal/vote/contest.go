@@ -54,8 +54,9 @@ type Rivals interface {
 
 // NextMove decides what an attempt does after failing to win a round. In a split vote, the attempt
 // with the smallest value keeps its grants and the others release theirs, so two clients never wait
-// for each other ("wait-die", Rosenkrantz et al., 1978). Safety does not depend on the move,
-// because only winning a ballot grants the lock.
+// for each other ("wait-die", Rosenkrantz et al., 1978). Even that attempt backs off if it has no
+// grant, is slow or has run for maxLeadRounds rounds. Safety does not depend on the move, because
+// only winning a ballot grants the lock.
 func NextMove(b *Ballot, s Standing) Move {
 	switch {
 	case s.exhausted() || !mayBecomeFree(b, s.Rivals):

@@ -52,6 +52,9 @@ func Extension(b *Ballot) (outcome Outcome, endsLease bool) {
 // Release returns the outcome of a release. If repeated is true, the client has sent this release
 // before, and the earlier request may have deleted the key even though its reply was lost. In that
 // case a master with no key, or with another client's key, also counts as a success.
+//
+// A release that falls short of a quorum still succeeds if a quorum can answer and the unanswered
+// masters could make up the difference.
 func Release(b *Ballot, repeated bool) Outcome {
 	deleted := b.Yes()
 	if repeated {

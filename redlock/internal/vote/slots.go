@@ -91,7 +91,8 @@ func Unanimous(b *Ballot) bool { return b.Yes() == len(b.Votes) }
 
 // NextSlotMove is [NextMove] for a lock with slots. An attempt's first round examines all slots,
 // and if it finds a free one, the attempt requests it immediately. Later rounds see only that slot,
-// so if a rival wins it, the caller starts a new attempt to look for another.
+// so if a rival wins it, the caller starts a new attempt to look for another, unless the contest
+// has reached [MaxContestRounds].
 func NextSlotMove(b *Ballot, s Standing) Move {
 	sawAllSlots := b.request.AnySlot
 	if sawAllSlots && b.Free() {

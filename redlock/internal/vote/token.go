@@ -118,5 +118,6 @@ func AfterConfirm(b *Ballot) Step {
 }
 
 // WorthRetry reports whether a new attempt could succeed after a failed confirmation, that is,
-// whether a minority of masters failed or were slow and no other client holds the lock.
+// whether some masters failed or were slow, a quorum can still answer, and no other client holds
+// the lock.
 func WorthRetry(b *Ballot) bool { return b.Unknown() > 0 && !b.Unreachable() && !b.Taken() }
