@@ -37,7 +37,7 @@ const (
 
 // askWithRetry is like ask but retries for about 1.5s while the server rejects the connection. When
 // many clients start at once, their probes can exhaust a small server's connection limit, but only
-// for a few round trips.
+// for a few round trips. It stops retrying once the client has started; see Config.started.
 func askWithRetry(ctx context.Context, server *transport.Redis, client redis.UniversalClient, s *Config) *replies {
 	for pause := minConnectBackoff; ; pause *= 2 {
 		r := ask(ctx, server, client, s)

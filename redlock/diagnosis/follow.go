@@ -30,7 +30,8 @@ type follower struct {
 	running atomic.Bool
 }
 
-// newFollower returns a follower for server, or nil if there is no host name to follow.
+// newFollower returns a follower for server, or nil if its client cannot follow a host name; see
+// [transport.Redis.CanFollow].
 func newFollower(server *transport.Redis, s *Config) *follower {
 	if !server.CanFollow() {
 		return nil

@@ -45,7 +45,8 @@ func NewList(servers []*transport.Redis) *List {
 	return l
 }
 
-// Stamp writes a summary of the list and quorum into the random part of a lock value.
+// Stamp writes a summary of the list and quorum into the random part of a lock value. It does
+// nothing if the list has more than 15 masters.
 func (l *List) Stamp(random *[stampAt + stampSize]byte, quorum int) {
 	if len(l.servers) > maxStamped {
 		return

@@ -128,7 +128,8 @@ func (l *List) lacksServerOf(other stamp, v view, h *holding) bool {
 }
 
 // isStray reports whether a quorum of masters replied without h's value, which cannot happen to a
-// holder whose list fits.
+// holder whose list fits. A key that is only being kept for its minimum hold is never a stray,
+// because no client extends it.
 func (h *holding) isStray(v view, quorum int) bool {
 	mayBeExtended := !keyspace.IsKept(h.value)
 	return mayBeExtended && v.answers[h.key]-len(h.expiries) >= quorum

@@ -53,7 +53,7 @@ func (a *Admission) witness(master int, answer transport.Answer) {
 }
 
 // runIDChanged records server's run_id and reports whether it differs from the previous one, which
-// indicates a different server or a restart.
+// indicates a different server or a restart. It returns false if either run_id is unknown.
 func (r *review) runIDChanged(server transport.Server) bool {
 	before := r.runID.Load()
 	if server == (transport.Server{}) || before != nil && *before == server.Value() {

@@ -87,8 +87,8 @@ func prefixOf(hooked redis.UniversalClient) func(context.Context) string {
 	}
 }
 
-// readPermissions adds findings for missing ACL permissions. It returns an error if the script
-// failed to run for any other reason.
+// readPermissions adds findings for missing ACL permissions, for renamed commands, and for a master
+// that refuses writes. It returns an error if the script failed to run for any other reason.
 func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 	var missing, useful, refusals []string
 	var reason error

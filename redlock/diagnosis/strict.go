@@ -15,8 +15,9 @@ import (
 const markerScript = `if ARGV[1] and redis.acl_check_cmd and not redis.acl_check_cmd('GET', ARGV[1]) then return {} end
 return {redis.call('GET', KEYS[1] or ARGV[1]) or ''}`
 
-// askMarker queues a read of the strict mode marker. If the client depends on the marker, it is
-// passed as a declared key, because hooks may rewrite keys.
+// askMarker queues a read of the strict mode marker. In strict mode, the marker is passed as a
+// declared key, because hooks may rewrite keys. The exception is a keyless inspection, whose shard
+// may not own that key.
 func askMarker(ctx context.Context, pipe redis.Pipeliner, s *Config) *redis.Cmd {
 	if s.Strict && !s.keyless {
 		return pipe.Eval(ctx, markerScript, []string{s.prefix + transport.MarkerKey})
@@ -36,7 +37,7 @@ func MarkerID(value string) string {
 }
 
 // readMarker adds a finding if the client is set up for strict mode and the master is not, or vice
-// versa.
+// versa. In strict mode, it also adds one if the master refuses to read the marker.
 func (m *MasterHealth) readMarker(r *replies, s *Config) error {
 	reply, err := r.marker.StringSlice()
 	m.Marker = MarkerID(strings.Join(reply, ""))

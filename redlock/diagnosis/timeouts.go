@@ -17,7 +17,7 @@ const (
 	defaultTimeout = 2 * time.Second
 
 	// probeTimeout is the minimum time allowed for testing whether a master is unresponsive because
-	// of a TLS mismatch.
+	// of a TLS mismatch. It is also the minimum for census.grace.
 	probeTimeout = 250 * time.Millisecond
 )
 
@@ -52,8 +52,10 @@ func serverTimeout(server *transport.Redis, t MasterTimeout) time.Duration {
 	return max(defaultTimeout, connecting+cmp.Or(4*time.Duration(t), defaultTimeout))
 }
 
-// inspectionsTimeout returns slightly more time than inspecting servers can take, provided that
-// go-redis and the application's dialer honor the context.
+// inspectionsTimeout returns the overall time limit for inspecting servers. It is slightly more
+// than the longest serverTimeout, so a single attempt finishes first, provided that go-redis and
+// the application's dialer honor the context. Follow-up work, such as trying other shards, may be
+// cut short.
 func inspectionsTimeout(servers []*transport.Redis, t MasterTimeout) (longest time.Duration) {
 	for _, server := range servers {
 		longest = max(longest, serverTimeout(server, t))
