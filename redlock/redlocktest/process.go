@@ -132,8 +132,9 @@ var errOver = fmt.Errorf("redlocktest: the call has ended: %w", context.Canceled
 // the context passed to it.
 //
 // Step returns the error from send. If ctx is already done, it returns ctx.Err() without calling
-// send. If Explore makes the step late, Step returns a timeout error, and send may run afterward in
-// another goroutine.
+// send. Once Explore has finished with the process, Step likewise returns an error matching
+// [context.Canceled]. If Explore makes the step late, Step returns a timeout error, and send may
+// run afterward in another goroutine.
 func (p *Process) Step(ctx context.Context, what string, send func(context.Context) error) error {
 	p.update(func() { p.opaque = true })
 	return p.request(ctx, &step{
@@ -179,7 +180,8 @@ func (p *Process) Observe(value any) {
 // the step's behalf, for example to authenticate, are not separate steps.
 type insideStep struct{ *Process }
 
-// request waits for s's turn and then sends it.
+// request waits for s's turn and then sends it. If the step is late, request returns a timeout
+// error, and s may be sent afterward. A request nested in another step is sent immediately.
 func (p *Process) request(ctx context.Context, s *step) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -214,6 +216,7 @@ func (p *Process) request(ctx context.Context, s *step) error {
 }
 
 // await blocks until s gets its turn or ctx is done. A step that gets its turn counts as running.
+// await returns fateOver if ctx is done first or the process has finished.
 func (p *Process) await(ctx context.Context, s *step) fate {
 	s.source = source()
 	s.guard = callingGuard()

@@ -15,8 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// source returns the file:line locations of the code under test on the current stack, innermost
-// first.
+// source returns up to three file:line locations of the code under test on the current stack,
+// innermost first. It uses locations in test files only if there are no others.
 func source() string {
 	const limit = 3
 	pcs := make([]uintptr, 128)
@@ -46,7 +46,8 @@ func source() string {
 var runsCallback = regexp.MustCompile(`^fence\.(Guards?\.|Handler|Require|Transport)`)
 
 // callingGuard returns the name of the package fence function on the current stack, such as
-// "fence.SQL.Set", or "" if there is none.
+// "fence.SQL.Set", or "" if there is none. It ignores Transact and the functions that match
+// runsCallback, because they run other code's requests.
 func callingGuard() (name string) {
 	pcs := make([]uintptr, 128)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs)])

@@ -48,7 +48,8 @@ func (r *run) runUpTo(p *Process, n int) *step {
 	}
 }
 
-// finish runs processes to completion. Each runs as far as it can before the next gets a turn.
+// finish runs processes to completion. Each runs until it finishes, blocks or reaches the step
+// limit before the next gets a turn. The run fails if more than maxTurns turns reach that limit.
 func (r *run) finish(processes ...*Process) {
 	for turns, began := 0, time.Now(); r.failure == nil; {
 		events := r.events
@@ -221,8 +222,10 @@ func (r *run) waitOf(p *Process) wait {
 	return w
 }
 
-// awaitGoroutines waits until none of p's goroutines are runnable. It returns false if the process
-// changed in the meantime.
+// awaitGoroutines waits until none of p's goroutines are runnable, or until a time limit passes. It
+// returns false if any process changed in the meantime. Except in a thorough run, it does not wait
+// until some call has taken a step from a second goroutine. It also updates r.concurrent and
+// r.outlives.
 func (r *run) awaitGoroutines(p *Process) bool {
 	if p.Client == nil {
 		return true

@@ -40,8 +40,8 @@ func (e *explorer) findUnwrapped() error {
 	return nil
 }
 
-// A stateWatch compares the state after each step with the state before the next. A nil *stateWatch
-// does nothing.
+// A stateWatch compares the state after each step with the state before the next. Most runs have no
+// stateWatch, so beforeStep and afterStep do nothing on a nil receiver.
 type stateWatch struct {
 	stateReader
 	concurrent bool // the call uses goroutines, so an open-ended step may overlap the next
