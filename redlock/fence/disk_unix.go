@@ -24,7 +24,8 @@ func owner(info fs.FileInfo) int { return int(stat(info).Uid) }
 func hasHardLinks(info fs.FileInfo) bool { return stat(info).Nlink > 1 }
 
 // copyPermissions gives file the same permissions as the source file, whose path is like. It also
-// copies the owner and group if the process is allowed to set them. The mode is masked with bits.
+// copies the owner and group if the process is allowed to set them. If the group cannot be copied,
+// the file's group gets the permissions of "others". The mode is masked with bits.
 func copyPermissions(file *os.File, like string, bits fs.FileMode) error {
 	model, err := os.Stat(like)
 	if err != nil {

@@ -127,7 +127,8 @@ const problemType = "application/problem+json"
 // status is one of:
 //
 //   - 428 Precondition Required: the request has no token.
-//   - 400 Bad Request: the header does not contain a valid token.
+//   - 400 Bad Request: the header does not contain a valid token, or err otherwise matches
+//     [redlock.ErrInvalid].
 //   - 412 Precondition Failed: the token is stale. The refused token and the largest token are
 //     given in the token and seen fields, and in the Fencing-Token and Fencing-Token-Seen headers.
 //     409 Conflict is not used, because the client cannot correct the request and resubmit it.

@@ -95,12 +95,12 @@ func (r record) create() error {
 }
 
 // mkdir creates a folder that is usable by every user who can replace the file, regardless of which
-// of them creates it.
+// of them creates it. If the file is in a sticky folder, mkdir leaves that to transferToOwner.
 func (r record) mkdir(path string) error {
 	if err := r.disk.Mkdir(path); err != nil {
 		return err
 	}
-	if r.parentIsSticky() { // see transferToOwner
+	if r.parentIsSticky() {
 		return nil
 	}
 	folder, err := r.disk.OpenFile(path, openOnlyFolder, 0)

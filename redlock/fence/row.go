@@ -21,7 +21,8 @@ type row struct {
 	token redlock.Token
 }
 
-// do validates an operation's arguments, runs it, and annotates its error with the table and key.
+// do validates an operation's arguments, runs it, and annotates its error with the table and key. A
+// *StaleError is returned unchanged.
 func (r row) do(op string, values []any, operation func() error) error {
 	s := r.table
 	if s.Table == "" || s.Key == "" || s.Mark == "" || len(s.Columns) == 0 {

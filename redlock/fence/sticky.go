@@ -46,9 +46,9 @@ func (r record) rootOwnedInSticky() (mode fs.FileMode, ok bool) {
 	return folder.Mode(), true
 }
 
-// shareIfFileMissing makes the record world-writable if root created it by reading a missing file,
-// since any user might create that file later. The record's sticky bit protects users' drafts and
-// tells transferToOwner to restrict access again.
+// shareIfFileMissing makes a record in a sticky folder world-writable if root created it by reading
+// a missing file, since any user might create that file later. The record's sticky bit protects
+// users' drafts and tells transferToOwner to restrict access again.
 func (r record) shareIfFileMissing() {
 	if _, err := os.Lstat(r.file); !r.isNew || !errors.Is(err, fs.ErrNotExist) {
 		return
@@ -59,8 +59,9 @@ func (r record) shareIfFileMissing() {
 	}
 }
 
-// transferToOwner transfers a root-owned record to the file's owner. It changes the inner folder
-// first, because the new owner of the outer folder could replace it.
+// transferToOwner transfers a root-owned record to the file's owner. It does nothing unless the
+// process runs as root and the file exists in a sticky folder. It changes the inner folder first,
+// because the new owner of the outer folder could replace it.
 func (r record) transferToOwner() {
 	mode, ok := r.rootOwnedInSticky()
 	file, err := os.Lstat(r.file)
