@@ -56,9 +56,10 @@ import (
 // its own locker.
 //
 // The options apply to every lock. For example, redlock.WithAutoExtend(time.Hour) allows the next
-// run to start alongside a hung one, after which another scheduler takes over the job. The locker
-// does not wait for another scheduler's run, even with [redlock.WithMaxWait]. The client reports a
-// stuck lock that would cause every run to be skipped; see [redlock.WithStuckAfter].
+// run to start alongside a hung one, after which another scheduler takes over the job. The ":turn"
+// lock keeps its own timings, however. The locker does not wait for another scheduler's run, even
+// with [redlock.WithMaxWait]. The client reports a stuck lock that would cause every run to be
+// skipped; see [redlock.WithStuckAfter].
 func NewLocker(locks *redlock.Client, every time.Duration, opts ...redlock.Option) gocron.Locker {
 	// The minimum hold is 5/8 of the interval. A scheduler that is a quarter interval late must not
 	// repeat the run, so 1/4 + wait < hold. One that is a quarter interval early must be able to
@@ -107,8 +108,10 @@ func (l *locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 	return startRun(ctx, queuedLock{held, &l.queue, due}, held.lease()), nil
 }
 
-// lock acquires the job's lock, first taking its turn if necessary. It never waits for another
-// scheduler's run, because gocron may have no other runner for the remaining jobs.
+// lock acquires the job's lock, first taking its turn if necessary. It does not wait for another
+// scheduler's run, because gocron may have no other runner for the remaining jobs. It waits for the
+// job's lock, for at most l.eighth, only during an outage or if this scheduler's previous run still
+// holds it.
 func (l *locker) lock(ctx context.Context, job string, due time.Time) (jobLock, error) {
 	t, delay := l.turnOf(ctx, job), time.Since(due)
 	if needsTurn := t.recordTick(due); needsTurn {

@@ -23,7 +23,8 @@ type sharedLock struct {
 	users   atomic.Int32            // running jobs, plus one while others may still join
 }
 
-// lockShared joins the lock of another job with the same name, or acquires a new one.
+// lockShared joins the lock of another job with the same name, or acquires a new one. A lock can be
+// joined only within l.eighth of the first request, and only once per job.
 func (l *locker) lockShared(ctx context.Context, name string, due time.Time) (jobLock, error) {
 	l.mu.Lock()
 	s := l.joinable[name]
