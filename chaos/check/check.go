@@ -28,7 +28,7 @@ type Verdict struct {
 	Overlaps     int // pairs of conflicting clients in the critical section at once; see Holders
 	LostUpdates  int // accepted writes over a value that the writer had not read
 	StaleWrites  int // accepted writes with a smaller token than the resource had already seen
-	Corruptions  int // lost updates and, if the guard orders tokens, stale writes
+	Corruptions  int // lost updates and, with no guard or one that orders tokens, stale writes
 	Repeated     int // accepted writes of a value that had been written before
 	MailedTwice  int // duplicate emails
 	Refusals     int // operations that the guard refused

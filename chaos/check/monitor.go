@@ -50,7 +50,8 @@ type trackedRound struct {
 // Left returns how long the client may still rely on its last attempt.
 func (m *LeaseMonitor) Left() time.Duration { return m.last.Left(m.Clock.Now().Boot) }
 
-// Sent records that a request has just been sent to a master.
+// Sent records that a request has just been sent to a master. An acquire with a new value starts a
+// new attempt. Only the latest attempt's acquires and extensions are tracked.
 func (m *LeaseMonitor) Sent(r *transport.Request) {
 	if r.Op != transport.OpAcquire && r.Op != transport.OpExtend {
 		return
@@ -101,7 +102,8 @@ func (b *LeaseBound) Ask(op transport.Op, quorum int, c clock.Clock, validity ti
 	return Round{bound: b, op: op, clock: c, until: c.Now().Boot + validity, quorum: quorum}
 }
 
-// Count tallies a reply. It must be called before the client sees the reply.
+// Count tallies a reply. It must be called before the client sees the reply. An error counts as
+// neither a grant nor a refusal. Once a quorum agrees, Count updates the round's [LeaseBound].
 func (r *Round) Count(reply transport.Reply) {
 	switch {
 	case reply.Err != nil:

@@ -147,7 +147,9 @@ func (o *observer) countFault(actor string, change int) {
 
 func (o *observer) hasQuorum() bool { return len(o.down) <= o.Spare }
 
-// countPasses counts one pass for each waiter that was in line before the winner asked.
+// countPasses records that winner has overtaken each waiter that was in line before winner asked.
+// The pass does not count if the waiter has an active fault, if both clients are readers, or if the
+// waiter's last pass was less than a tenure ago.
 func (o *observer) countPasses(winner *waiter) {
 	for _, w := range o.waiters {
 		queued := o.impaired[w.Actor] == 0 && w.since+o.slack() < winner.At

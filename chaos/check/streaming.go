@@ -41,7 +41,8 @@ func (v *StreamingVerdict) Add(e chaos.Event, guard chaos.Guard) {
 	}
 }
 
-// Damage returns the number of failures so far.
+// Damage returns the number of corrupting writes, reused tokens and deadlocks so far. One write can
+// count in both Corruptions and Repeated, so only the larger of the two is included.
 func (v *StreamingVerdict) Damage() int {
 	return max(v.Corruptions, v.Repeated) + v.Shared + v.Deadlocks
 }

@@ -26,8 +26,9 @@
 //
 // # The judges of the search through the whole client
 //
-// judges.txt lists a mutant for each checker, or judge, in redlock/simtest. The search must find
-// each one unaided, and the test prints the seed at which it did. This takes minutes:
+// judges.txt lists a mutant for each checker, or judge, in redlock/simtest. That package's random
+// search must find each one, and the test prints the seed at which it did. A mutant that random
+// plans seldom reach has a fixed plan instead, in redlock/simtest/testdata. The test takes minutes:
 //
 //	go test -v -tags full -run EachJudge ./chaos/mutants
 //
@@ -48,6 +49,6 @@
 // Matching ignores file names, formatting and comments. An unexported name is a wildcard that
 // matches any unexported name, consistently throughout the patch, so a "+" line can use only names
 // that appear on another line. Lines starting with "&" bind additional names from one other
-// function. Variables declared by the mutant must begin with a capital letter. Exported names match
-// literally.
+// function. Variables declared by the mutant must begin with a capital letter. Exported and
+// predeclared names match literally.
 package mutants

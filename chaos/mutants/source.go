@@ -64,8 +64,8 @@ func readFunctions(dir string) (all []*function, err error) {
 type word struct {
 	text     string
 	from, to int
-	// wildcard is set for unexported names. It is the full selector expression, because r.start,
-	// c.start and start are three different things.
+	// wildcard is set for unexported names, other than predeclared ones such as len. It is the full
+	// selector expression, because r.start, c.start and start are three different things.
 	wildcard string
 }
 

@@ -146,14 +146,15 @@ func openScenario(name, lock, guardName string) (*Run, error) {
 
 // Found is the result of one call to [Search].
 type Found struct {
-	Reached int    // number of schedules in which the fault affected a client
+	Reached int    // number of conclusive schedules; see [sim.Finding]
 	Plan    string // a plan that breaks the lock; "" if the lock always held
 	Faults  int    // number of faults in Plan
 	Damage  bool   // whether data at the resource was corrupted
 }
 
-// Search runs n random schedules, using consecutive seeds starting at first. It takes the lock,
-// number of masters, kind of fault and guard from the plan in text.
+// Search runs up to n random schedules, using consecutive seeds starting at first, and stops early
+// as [sim.Cell.Search] does. It takes the lock, number of masters, kind of fault, guard and
+// workload from the plan in text.
 func Search(text string, first, n int) (Found, error) {
 	scheme, plan, err1 := Parse(text)
 	fault, err2 := sim.FaultByName(plan.Fault)

@@ -22,8 +22,8 @@ type Run struct {
 	Stops    bool        // the run holds only because locking stops while a server is down
 	Why      string      // explanation of an overview scenario; "" for other runs
 	Missing  []string    // notes about faults that this lock was not exposed to
-	Mend     chaos.Guard // a guard that makes this broken run hold; "" if there is none
-	Command  string      // command that reproduces the run
+	Mend     chaos.Guard // a guard that makes the run hold, if any; set only after corruption
+	Command  string      // reproduces the run; "" if the scenario omits this lock and guard
 	Story    string      // events with full tokens; for a plan, the output of Command
 }
 

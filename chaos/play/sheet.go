@@ -8,9 +8,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
-// Sheet renders the verdict for t as HTML, followed by a collapsed section with the reasons,
-// settings and tables. The report and the browser both use it, so recorded and computed advice look
-// the same. It avoids html/template, which would add megabytes to the engine.
+// Sheet renders the verdict for t as HTML, followed by a collapsed section with the reasons and, if
+// the advice uses Redis, the settings and tables. The report and the browser both use it, so
+// recorded and computed advice look the same. It avoids html/template, which would add megabytes to
+// the engine.
 func Sheet(t odds.Table) string {
 	var m markup
 	advice := t.Advice()

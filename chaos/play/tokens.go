@@ -35,8 +35,9 @@ func ShortTokensOf(h chaos.History) ShortTokens {
 	return s
 }
 
-// Add assigns a number to token. Existing numbers may already have been printed and cannot change,
-// so an out-of-order token gets a fractional number.
+// Add assigns a number to token, unless it already has one or is shorter than seven digits.
+// Existing numbers may already have been printed and cannot change, so an out-of-order token gets a
+// fractional number.
 func (s ShortTokens) Add(token redlock.Token) {
 	if token < minLongToken || s[token] > 0 {
 		return

@@ -81,7 +81,7 @@ type naiveHold struct {
 	env     chaos.Env
 	masters *transport.Masters
 	request transport.Request
-	granted []int     // masters whose grant was received
+	granted []int     // masters whose grant was received; for majoritySemaphore, all masters
 	until   time.Time // lease expiry on the wall clock
 }
 

@@ -23,7 +23,7 @@ type client struct {
 	host        host
 	clock       hostClock
 	random      randomReader
-	monitor     *check.LeaseMonitor // nil if the scheme promises no validity
+	monitor     *check.LeaseMonitor // nil if leases are not checked; see newClient
 	links       [chaos.MaxMasters]link
 	store       link               // link to the resource
 	lateWrite   time.Duration      // extra delay for the next write
@@ -42,7 +42,8 @@ type client struct {
 }
 
 // step advances the client's step count and injects any faults planned for just before that step.
-// Each request and each reply is a step.
+// The steps are the client's requests, the masters' replies and the lease check in Think. A request
+// sent to all masters at once is a single step.
 func (c *client) step(what string) {
 	c.steps++
 	for i := range c.world.plan.Faults {
@@ -54,7 +55,8 @@ func (c *client) step(what string) {
 	}
 }
 
-// run acquires the lock, updates the resource and releases the lock, once per round of the plan.
+// run acquires the lock, updates the resource and releases the lock, once per round of the plan. It
+// stops early if it cannot get the lock. If the plan checks progress, it calls serve instead.
 func (c *client) run() {
 	w := c.world
 	if w.plan.checksProgress() {
@@ -127,14 +129,14 @@ func (s simulated) Write(token redlock.Token, base chaos.Snapshot, value int) (n
 }
 
 // stepAndStall counts a step of the running process. If a fault pauses the host at that step, it
-// blocks until the host resumes.
+// blocks until the host resumes. If the host crashes, it does not return.
 func (c *client) stepAndStall(what string) {
 	c.step(what)
 	c.world.kernel.stall()
 }
 
 // checkLease is called when the client considers its lease valid. It records an event if the lease
-// has already expired by the client's own clock.
+// has already expired by the client's own clock. It does nothing if the client has no monitor.
 func (c *client) checkLease() {
 	if c.monitor == nil {
 		return
@@ -145,7 +147,7 @@ func (c *client) checkLease() {
 }
 
 // newClient returns a client that follows the plan. If the scheme promises a validity period, a
-// monitor checks the client's leases.
+// monitor checks the client's leases, except in a plan that checks progress.
 func (w *World) newClient(number int) *client {
 	c := w.newHost(number)
 	c.Polls = !w.plan.Waits

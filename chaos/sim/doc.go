@@ -5,8 +5,8 @@
 // A single event loop drives the simulation. Each client process is a coroutine that yields to the
 // loop whenever it blocks, and clients block only in clock.Clock and chaos.RawRedis, so nothing
 // runs concurrently and waiting takes no real time. A [Plan], which fits on one line, determines
-// the entire run on any machine. A run continues until nothing is in flight; one that is cut short
-// is inconclusive.
+// the entire run on any machine. A run continues until the clients have finished and everything
+// then in flight has arrived; one that is cut short is inconclusive.
 //
 // For each combination of scheme, fault and guard, [SearchAll] runs random plans, also called
 // schedules, until one breaks the lock. It then shrinks that plan to what the break requires.

@@ -119,8 +119,8 @@ func (b *planBuilder) work(s chaos.Scheme) time.Duration {
 	return TTL/2 + b.upTo(TTL*2/5)
 }
 
-// longest is the largest delay or clock jump that the search generates. It exceeds the ten minutes
-// for which a token counter is retained.
+// longest is the largest duration that planBuilder.length and planBuilder.lag return. It exceeds
+// the ten minutes for which a token counter is retained.
 const longest = 15 * time.Minute
 
 // length picks a fault duration, anywhere from a round trip to minutes. Most breaks require a fault

@@ -43,8 +43,8 @@ func (x *exchange) sendPacket(d time.Duration, to *host, at leg) {
 	x.link.client.world.kernel.send(d, &x.packet)
 }
 
-// scheduleTimeout schedules the client's timeout. It is called only if no reply can arrive before
-// the deadline.
+// scheduleTimeout schedules the client's timeout, at most once. It is called only if the reply may
+// miss the deadline: a packet is lost or late, or the request has reached a hung master.
 func (x *exchange) scheduleTimeout() {
 	if x.timeoutSet || x.over {
 		return
@@ -64,7 +64,8 @@ func (x *exchange) proceed(at leg) {
 	}
 }
 
-// arrive executes the request at the remote end and sends the reply.
+// arrive executes the request at the remote end and sends the reply. If the connection has died in
+// the meantime, the request is not executed and the client gets an error.
 func (x *exchange) arrive() {
 	x.arrived = true
 	l, next := x.link, returning
@@ -104,7 +105,9 @@ func (x *exchange) arrive() {
 	}
 }
 
-// receive delivers the reply, or an error, to the client.
+// receive delivers the reply, or an error, to the client. A master's reply counts as a step, and if
+// a fault pauses the client at that step, delivery waits until it resumes. A raw command whose
+// connection broke is sent again instead.
 func (x *exchange) receive(at leg) {
 	c := x.link.client
 	if at != late && !x.counted && x.link.master != nil {

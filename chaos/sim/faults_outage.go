@@ -31,7 +31,7 @@ var kills = injection{
 }
 
 // isolates partitions the network. One side contains the master, the injection's client and all
-// lower-numbered clients.
+// lower-numbered clients. It has no effect while an earlier such partition lasts.
 var isolates = injection{
 	name:     "isolate",
 	kind:     chaos.FaultPartition,

@@ -38,7 +38,8 @@ func (k *kernel) resumeHost(h *host) {
 	}
 }
 
-// stall blocks the running process for as long as its host is paused.
+// stall blocks the running process for as long as its host is paused. If the host has crashed or
+// the run is over, it terminates the process. Outside a process, it does nothing.
 func (k *kernel) stall() {
 	p := k.running
 	if p == nil || p.host.paused == 0 && !p.host.crashed && !k.over {

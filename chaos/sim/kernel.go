@@ -20,7 +20,7 @@ type kernel struct {
 	idle      []*process // free list of processes
 	running   *process
 	events    int  // number of events run so far
-	ran       bool // a process ran during the current event
+	ran       bool // the current event ran a process or delivered a batch's replies
 	over      bool
 }
 

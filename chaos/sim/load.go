@@ -14,8 +14,8 @@ import (
 
 // A Load describes a stream of jobs competing for one redlock lock, plus a single fault. Each
 // client runs its jobs sequentially. While holding the lock, it reads the resource, works until it
-// finishes or loses the lock, and then writes. The resource responds instantly, so the choice of
-// guard does not affect timing.
+// finishes or loses the lock, and then writes, unless the read was refused. The resource responds
+// instantly, so the choice of guard does not affect timing.
 type Load struct {
 	Masters  int
 	Sentinel *chaos.Sentinel // may be nil
@@ -155,7 +155,8 @@ func (j *jobs) run() LoadOutcome {
 }
 
 // deliver assigns the jobs that have arrived. While all clients are busy it leaves jobs pending,
-// which avoids scheduling an event for each.
+// which avoids scheduling an event for each. With Skips, it drops any job that its client could not
+// start on arrival. Once the run is decided, it assigns no more jobs.
 func (j *jobs) deliver() {
 	k := j.world.kernel
 	if j.decided() {
@@ -189,7 +190,7 @@ func (j *jobs) assign(c *worker, task int) {
 	}
 }
 
-// serve runs c's jobs until its backlog is empty.
+// serve runs c's jobs until its backlog is empty or the run is decided.
 func (j *jobs) serve(c *worker) {
 	if c.locks == nil {
 		options := append([]redlock.Option{
@@ -271,7 +272,7 @@ func (j *jobs) observe(e chaos.Event) {
 }
 
 // countDoubleRuns counts a double run for each holder that was already working when the newest one
-// acquired the lock.
+// acquired the lock. Each job counts at most once.
 func (j *jobs) countDoubleRuns() {
 	for _, earlier := range j.holders[:len(j.holders)-1] {
 		if c := j.worker(earlier.Actor); !c.doubled {

@@ -17,7 +17,7 @@ type master struct {
 	offset time.Duration
 	down   bool          // killed and not yet restarted
 	upAt   time.Duration // when all pending reboots complete
-	boots  int           // restart count; packets sent before the last restart are lost
+	boots  int           // calls to disconnect; requests sent before the last one are refused
 	store  memory.Store
 	disk   disk
 

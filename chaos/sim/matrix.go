@@ -25,7 +25,8 @@ type Cell struct {
 }
 
 // Cells returns the combinations to search. They use the given workload, or random workloads if it
-// is empty.
+// is empty; progress faults ignore it. Combinations that the table of expected results marks as not
+// searched are omitted.
 func Cells(schemes []chaos.Scheme, faults []Fault, guards []chaos.Guard, workload chaos.Workload) []Cell {
 	var cells []Cell
 	for _, f := range faults {
@@ -144,8 +145,8 @@ func parallel(n int, run func(i int)) {
 	workers.Wait()
 }
 
-// searchAll runs this shard's schedules for c until one corrupts the resource. It searches longer
-// if a break is expected.
+// searchAll runs this shard's schedules for c until one corrupts the resource. After a less severe
+// break, it runs only one more batch of schedules. See [Budget] for the total number.
 func (c Cell) searchAll(ctx context.Context, b Budget, progress *Progress) Finding {
 	progress.Fault.Store(&c.Fault.Name)
 	defer progress.Done.Add(c.work())

@@ -29,7 +29,8 @@ func (w *World) obstruct(h *host, d time.Duration) {
 
 // acquire waits for the lock and returns nil if the client never gets it. A timeout counts as a
 // deadlock only if nothing was in the way during the second half of the wait; otherwise the client
-// tries again.
+// tries again. A client that cannot reach a quorum (see cutMasters) stops trying, which is not a
+// deadlock either.
 func (c *client) acquire() chaos.Hold {
 	w := c.world
 	c.asking = true

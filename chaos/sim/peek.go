@@ -10,7 +10,7 @@ import (
 // faults. Every master that the simulation passes to a scheme is a Peeker.
 type Peeker interface {
 	// Peek returns a key's value and remaining time to live. The value is empty if the key does not
-	// exist.
+	// exist, and the time to live is 0 if the key never expires.
 	Peek(key string) (value string, life time.Duration)
 
 	// Wall returns the time on the master's clock.
@@ -27,7 +27,8 @@ type Auditor func(*transport.Request) func(transport.Reply)
 // Audit implements [Peeker].
 func (l *link) Audit(a Auditor) { l.auditor = a }
 
-// run executes r on the master.
+// run executes r on the master and reports it to the auditor, if any. If the master refuses writes,
+// run does neither and replies with errNoReplicas.
 func (l *link) run(r *transport.Request, now time.Time) (reply transport.Reply) {
 	if l.master.refusesWrites() {
 		return transport.Reply{Err: errNoReplicas}

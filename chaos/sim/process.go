@@ -45,8 +45,8 @@ func (k *kernel) nextSleeper() (first *process) {
 	return first
 }
 
-// wakeCanceled wakes the processes whose context is done. Only a running process can cancel a
-// context, so the loop calls wakeCanceled after each event in which a process ran.
+// wakeCanceled wakes the processes whose context is done. Only client code can cancel a context, so
+// the loop calls wakeCanceled after each event that ran a process or delivered a batch's replies.
 func (k *kernel) wakeCanceled() {
 	for _, p := range k.parked {
 		if p.ctx != nil && p.ctx.Err() != nil {

@@ -179,8 +179,8 @@ func (c *scriptClient) DeliverWrite() (chaos.Snapshot, error) {
 	return write()
 }
 
-// mayStillWrite reports whether the client has a write in flight, is paused or is still running its
-// workload.
+// mayStillWrite reports whether the client has a write in flight, or is alive and either paused or
+// still running its workload.
 func (c *scriptClient) mayStillWrite() bool {
 	works := c.workload != nil && !c.workload.done
 	return c.sent != nil || !c.host.crashed && (works || c.host.paused > 0)

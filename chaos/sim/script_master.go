@@ -74,7 +74,7 @@ func (m scriptMaster) Failover() (string, error) {
 	})
 }
 
-// loseKeys calls inject and returns an error unless it deleted keys.
+// loseKeys calls inject and returns an error if the number of keys did not change.
 func (m scriptMaster) loseKeys(inject func()) (string, error) {
 	before := m.store.Len()
 	inject()

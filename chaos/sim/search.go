@@ -11,7 +11,7 @@ import (
 type Finding struct {
 	Runs        int
 	Events      int
-	Reached     int // runs where a fault hit while the lock was held or awaited
+	Reached     int // conclusive runs: a fault, if any was planned, hit while the lock was wanted
 	Overlaps    int
 	Corruptions int
 	Refusals    int
@@ -22,7 +22,8 @@ type Finding struct {
 }
 
 // Search runs the plans for n seeds: first, first+stride and so on. It stops at the first plan that
-// corrupts the resource.
+// corrupts the resource or, for a progress fault, at the first break. It then shrinks the worst
+// plan that it found.
 func (c Cell) Search(first, stride uint64, n int) (f Finding) {
 	if c.Fault.Progress {
 		return c.searchProgress(first, stride, n)
@@ -54,8 +55,9 @@ func (c Cell) simplify(f *Finding, first, stride uint64, n int) {
 	}
 }
 
-// damage is the highest severity: the resource was corrupted. A deadlock ranks below it, and
-// overlapping holders that corrupt nothing rank lowest.
+// damage is the highest severity: the resource was corrupted. A deadlock ranks below it, and all
+// other breaks, such as overlapping holders that corrupt nothing, rank lowest. Because damage ends
+// a search, searchProgress assigns it to any break.
 const damage = 3
 
 func (o Outcome) severity() int {

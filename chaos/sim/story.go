@@ -68,8 +68,8 @@ func (p Plan) describeService() string {
 	return fmt.Sprintf("%d clients take the lock again and again, for %v each time", p.Clients, p.Work)
 }
 
-// serviceStory abridges a service's history. Between any two faults, it keeps the first and last
-// turns and summarizes the rest.
+// serviceStory abridges a service's history. Where more than ten consecutive events only show
+// clients taking turns, it keeps the first two and the last two and summarizes the rest.
 func serviceStory(h chaos.History) (story chaos.History) {
 	const kept = 2 // events kept at each end
 	notATurn := func(e chaos.Event) bool {

@@ -100,7 +100,8 @@ func (t *Trace) readKeys(m *master, sender string) {
 	}
 }
 
-// holders returns the values stored in the lock's keys, including expired ones.
+// holders returns the values stored in the lock's keys, including expired ones but not
+// reservations.
 func (m *master) holders() (all []transport.Reader) {
 	early := time.Unix(0, 0) // given the current time, Get would delete expired keys
 	for slot := range tracedSlots {

@@ -93,7 +93,8 @@ const TooNoisy = "too noisy"
 // noisy reports whether the largest measurement is about twice the smallest, or more.
 func (s Sample) noisy() bool { return s.Noise > s.Median/3 }
 
-// Text formats the sample as its median plus or minus its noise.
+// Text formats the sample as its median plus or minus its noise. It returns [Unmeasured] for the
+// zero Sample, and [TooNoisy] if the noise exceeds a third of the median.
 func (s Sample) Text(digits int, unit string) string {
 	switch {
 	case s == (Sample{}):
@@ -138,7 +139,8 @@ func (m Measures) WithDown(n int) Availability {
 
 // RoundTrips estimates the number of round trips per acquisition, as the increase in latency per
 // added millisecond of round-trip time. It compares the two longest delays, because coarse timers
-// make every delay slightly too long.
+// make every delay slightly too long. If no estimate is possible, it returns [Unmeasured] or
+// [TooNoisy].
 func (m Measures) RoundTrips() string {
 	if len(m.Latency) < 2 {
 		return Unmeasured

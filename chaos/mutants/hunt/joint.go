@@ -74,8 +74,9 @@ func (c *waiter) useJointly(ctx context.Context, name string) {
 // second entry is created when a reader arrives just as the last holder leaves.
 const maxEntries = 2
 
-// checkEntries checks that the client stays within maxEntries and that, after delay, only its
-// holders' entries remain.
+// checkEntries checks that the client stays within maxEntries if the search has no faults. It also
+// records the time in c.changed, and checks after delay that only its holders' entries remain. That
+// check is skipped if the client has a call in progress by then, or if c.changed has advanced.
 func (c *waiter) checkEntries(delay time.Duration) {
 	t := c.trial
 	changed := c.now()

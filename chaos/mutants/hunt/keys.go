@@ -84,7 +84,8 @@ func (k *keys) reservedFor(slot int) string {
 	return ""
 }
 
-// checkKeys checks that a quorum of masters will keep the lock for its remaining validity.
+// checkKeys checks that a quorum of masters will keep the lock for its remaining validity. Searches
+// with a rejoin delay are exempt, because their masters lose data.
 func (h *hold) checkKeys(remaining time.Duration) {
 	keepers := 0
 	for master := range masterCount {
@@ -101,7 +102,7 @@ func (h *hold) checkKeys(remaining time.Duration) {
 }
 
 // checkLeftovers schedules a check that a finished call left nothing on the masters except the lock
-// it holds.
+// it holds. It does nothing in a search with faults, unless that search's cleanup rule is noKey.
 func (c *waiter) checkLeftovers(ended *call) {
 	t := c.trial
 	if !t.search.faultFree && t.search.tidy != noKey {
