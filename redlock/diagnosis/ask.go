@@ -55,7 +55,8 @@ func askWithRetry(ctx context.Context, server *transport.Redis, client redis.Uni
 }
 
 // ask sends all inspection commands in one round trip. On return, every command has either a value
-// or an error.
+// or an error. If the replies show that the master is unfit, ask also discards the connection that
+// it borrowed.
 func ask(ctx context.Context, server *transport.Redis, client redis.UniversalClient, s *Config) *replies {
 	pipe := client.Pipeline()
 	var conn *redis.Conn
@@ -88,6 +89,7 @@ func ask(ctx context.Context, server *transport.Redis, client redis.UniversalCli
 	noteScript := server.ProbeScript(ctx, pipe, s.prefix+testKey)
 	cmds, err := pipe.Exec(ctx)
 	r.clock.received = time.Now()
+	// If the handshake failed, the commands have neither a value nor an error.
 	if noHandshake := r.clock.Err() == nil && r.clock.Val().IsZero(); noHandshake {
 		for _, cmd := range cmds {
 			cmd.SetErr(err)

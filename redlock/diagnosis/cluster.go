@@ -17,6 +17,7 @@ const clusterNodeText = "is one node of a Redis Cluster, and has the keys of onl
 
 func isClusterNode(f Finding) bool { return f.Code == FindingClusterNode }
 
+// severalShards matches a CLUSTER INFO reply whose cluster_size is 2 or more.
 var severalShards = regexp.MustCompile(`\ncluster_size:([2-9]|\d\d)`)
 
 // findOtherShards adds a finding if the master's cluster has, or may have, other shards. It is

@@ -61,7 +61,7 @@ func lookUp(ctx context.Context, server *transport.Redis, timeout MasterTimeout)
 }
 
 // noteUse records that the master is in use and starts the follower if necessary. The follower
-// stops when lifetime is done, at the latest.
+// stops when lifetime is done, at the latest. A nil follower does nothing.
 func (f *follower) noteUse(lifetime context.Context) {
 	if f == nil {
 		return
@@ -72,6 +72,8 @@ func (f *follower) noteUse(lifetime context.Context) {
 	}
 }
 
+// run polls until lifetime is done, the master has been unused for followIdle, or the client has no
+// connections to it.
 func (f *follower) run(lifetime context.Context) {
 	defer f.running.Store(false)
 	pause := min(max(f.config.TTL, minFollowInterval), maxFollowInterval)

@@ -62,6 +62,7 @@ func (l *List) Stamp(random *[stampAt + stampSize]byte, quorum int) {
 	if !known {
 		runIDs = 0
 	}
+	// The appends write into random, which has exactly enough room.
 	b := append(append(random[:stampAt], stampMagic...), byte(len(l.servers)<<4|quorum))
 	binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(b, addresses), runIDs)
 }
@@ -69,7 +70,7 @@ func (l *List) Stamp(random *[stampAt + stampSize]byte, quorum int) {
 // stampOf extracts the stamp from a lock value and reports whether there was one.
 func stampOf(value string) (s stamp, ok bool) {
 	var b [stampSize]byte
-	if len(value) < 2*(stampAt+stampSize) {
+	if len(value) < 2*(stampAt+stampSize) { // two hex digits per byte
 		return s, false
 	}
 	encoded := value[2*stampAt : 2*(stampAt+stampSize)]
@@ -91,7 +92,8 @@ func QuorumOf(value string) int {
 }
 
 // fits reports whether every quorum of l intersects every quorum of other, assuming that the lists
-// have the given number of masters in common.
+// have the given number of masters in common. That is the case if they share more masters than the
+// two quorums together can leave out.
 func (l *List) fits(quorum int, other stamp, shared int) bool {
 	return min(shared, len(l.servers), other.masters) > len(l.servers)-quorum+other.masters-other.quorum
 }

@@ -56,7 +56,7 @@ func (l List) Search(ctx context.Context, h Health, quorum int, keys []string) *
 // disappears or is extended, or until limit elapses.
 func (l *List) Watch(ctx context.Context, quorum int, keys []string, limit time.Duration) *Finding {
 	began := time.Now()
-	var strays map[string]*holding
+	var strays map[string]*holding // first observation of each value that a quorum lacks
 	for pause := minReadBackoff; len(keys) > 0; pause = min(2*pause, maxReadBackoff) {
 		v := l.read(ctx, keys)
 		earlier := strays
@@ -120,6 +120,7 @@ func ownerOf(value string) string { return cmp.Or(keyspace.OwnerOf(value), "anot
 // several addresses, and its run_id changes on restart, so both the addresses and the run_ids must
 // differ, and no master may have started since the grant.
 func (l *List) lacksServerOf(other stamp, v view, h *holding) bool {
+	// Uptimes are in whole seconds, so lastStart may be up to a second too late.
 	canTell := other.runIDs != 0 && len(v.runIDs) == len(l.servers) &&
 		v.lastStart.Before(h.granted.Add(time.Second))
 	return canTell && len(h.expiries) < other.masters &&

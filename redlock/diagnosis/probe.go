@@ -36,6 +36,7 @@ func newProbe(ctx context.Context, o redis.Options, connect dial.Func, timeout M
 // newProbeInDatabase is like newProbe but also selects the application's database.
 func newProbeInDatabase(ctx context.Context, o redis.Options, connect dial.Func, timeout MasterTimeout) *probe {
 	const bufferSize = 4096
+	// In these options, -1 disables a feature, whereas 0 would select the go-redis default.
 	o.Dialer = connect
 	o.DialTimeout = cmp.Or(o.DialTimeout, -1)
 	o.DialerRetries = 1

@@ -42,7 +42,8 @@ func findConnError(ctx context.Context, m *MasterHealth, client redis.UniversalC
 	}
 }
 
-// classifyConnError returns the finding code that best explains err.
+// classifyConnError returns the finding code that best explains err. Unless client is nil, it may
+// open a connection to test for a TLS mismatch.
 func classifyConnError(ctx context.Context, client redis.UniversalClient, err error, timeout MasterTimeout) FindingCode {
 	var dns *net.DNSError
 	var certificate *tls.CertificateVerificationError
@@ -93,7 +94,7 @@ const tlsAlert = "remote error"
 
 // tlsMismatch returns a finding code if only one side uses TLS. Connection errors do not reveal
 // this, so it opens its own connection. It returns "" if both sides agree or the result is
-// inconclusive.
+// inconclusive. silent means that the client's own attempt timed out.
 func tlsMismatch(ctx context.Context, client redis.UniversalClient, silent bool, timeout MasterTimeout) FindingCode {
 	single, ok := client.(*redis.Client)
 	if !ok {

@@ -24,7 +24,7 @@ type view struct {
 // A holding is one client's value for one key.
 type holding struct {
 	key, value string
-	expiries   map[int]time.Time // expiry per master, by its clock; zero if PTTL is not permitted
+	expiries   map[int]time.Time // expiry per master, by its clock; zero if none or unknown
 	granted    time.Time         // grant time, derived from the token
 }
 
@@ -59,7 +59,7 @@ func (l *List) read(ctx context.Context, keys []string) view {
 	}
 	v := view{answers: map[string]int{}}
 	for master, replies := range askEach(ctx, l, readKeys) {
-		if replies.info == nil {
+		if replies.info == nil { // askEach skipped an unreachable master
 			continue
 		}
 		var m MasterHealth
@@ -83,7 +83,7 @@ func (v *view) add(master int, uptime time.Duration, key string, fields []string
 		return n
 	}
 	value := fields[0]
-	counted := time.UnixMicro(number(1))
+	counted := time.UnixMicro(number(1)) // tokens are based on the time in microseconds
 	now := time.Unix(number(2), 1000*number(3))
 	left := number(4)
 	v.answers[key]++
@@ -98,8 +98,8 @@ func (v *view) add(master int, uptime time.Duration, key string, fields []string
 				v.holding(key, r.Value, time.UnixMicro(readers.Token)).expiries[master] = r.End
 			}
 		}
-	case value == "" || transport.IsReservation(value):
-	case left < 0:
+	case value == "" || transport.IsReservation(value): // no holder
+	case left < 0: // the key has no expiry, or PTTL is not permitted
 		v.holding(key, value, counted).expiries[master] = time.Time{}
 	default:
 		v.holding(key, value, counted).expiries[master] = now.Add(time.Duration(left) * time.Millisecond)

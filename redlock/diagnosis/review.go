@@ -63,6 +63,8 @@ func (r *review) runIDChanged(server transport.Server) bool {
 	return before != nil
 }
 
+// runReview inspects the master and reports it if it has become unfit. It then waits for
+// reinspectInterval before clearing the running flag, which limits the rate of reviews.
 func (a *Admission) runReview(master int) {
 	c := &a.candidates[master]
 	defer c.review.running.Store(false)
@@ -93,7 +95,9 @@ func (a *Admission) inspectFor(server *transport.Redis, refused *string) (m Mast
 	return m
 }
 
-// endReview records the result of a review and returns the finding to report, if any.
+// endReview records the result of a review and returns the finding to report, if any. refused means
+// that the master has refused a request since the previous review. Unless the master passed, its
+// next reply triggers another review. endReview may also revoke the master's admission.
 func (a *Admission) endReview(master int, m MasterHealth, refused bool) (toReport *Finding) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -51,7 +51,8 @@ func tryCommands(ctx context.Context, pipe redis.Pipeliner, s *Config) []permiss
 }
 
 // keyOf returns the first key of a script command that has been sent. It includes any prefix added
-// by a hook that modifies arguments in place, as most hooks do.
+// by a hook that modifies arguments in place, as most hooks do. The key follows the command name,
+// the script and the number of keys.
 func keyOf(script *redis.Cmd) string { return fmt.Sprint(script.Args()[3]) }
 
 // withPrefix returns a copy of s that uses the key prefix added by the application's hooks, if
@@ -114,7 +115,7 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 	}
 	for i := 0; i+1 < len(refusals); i += 2 {
 		switch command, err := refusals[i], errors.New(refusals[i+1]); {
-		case m.findRefusal(err) == nil:
+		case m.findRefusal(err) == nil: // not a permission problem; findRefusal added a finding
 		case command == "MGET" || command == "PTTL":
 			useful = append(useful, command)
 		default:

@@ -40,17 +40,19 @@ func MarkerID(value string) string {
 // versa. In strict mode, it also adds one if the master refuses to read the marker.
 func (m *MasterHealth) readMarker(r *replies, s *Config) error {
 	reply, err := r.marker.StringSlice()
-	m.Marker = MarkerID(strings.Join(reply, ""))
+	m.Marker = MarkerID(strings.Join(reply, "")) // reply has at most one element, and none on error
 	switch {
 	case err != nil && !transport.IsAnswer(err):
 		return err
 	case !s.Strict && m.Marker != "":
 		m.addFinding(FindingNotStrict, "is initialized for strict mode, which protects locks only if all clients use it")
-	case !s.Strict || m.Marker != "":
+	case !s.Strict || m.Marker != "": // the client and the master agree
 	case transport.CauseOf(err) == transport.CauseNoRights:
 		m.addFinding(FindingMissingRights, "this user may not read %q, which strict mode needs; %s (%w)",
 			transport.MarkerKey, m.howToAllow("~quorumlock:*"), err)
 	case err == nil || m.findRefusal(err) != nil:
+		// The marker is missing, or the read failed and findRefusal added no finding to explain
+		// why.
 		m.addFinding(FindingUnmarked, "%w", transport.ErrUnmarked)
 	}
 	return nil
