@@ -58,9 +58,11 @@ func copyACL(file *os.File, like string, from, to *syscall.Stat_t) (copied bool,
 		entries = slices.DeleteFunc(entries, func(e aclEntry) bool {
 			return e.Tag == tagNamedUser && e.ID == from.Uid
 		})
+		// The entries are sorted by tag, so the first is the owner's.
 		entries = append(entries, aclEntry{tagNamedUser, entries[0].Perm, from.Uid})
 	}
 	if from.Gid != to.Gid {
+		// Every valid ACL has an entry for the owning group.
 		i := slices.IndexFunc(entries, func(e aclEntry) bool { return e.Tag == tagGroup })
 		group := &entries[i]
 		named := aclEntry{tagNamedGroup, group.Perm, from.Gid}

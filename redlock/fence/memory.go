@@ -124,6 +124,7 @@ func detach(v reflect.Value) {
 	case reflect.String:
 		v.SetString(strings.Clone(v.String()))
 	case reflect.Slice:
+		// Appending to v[:0:0] allocates a new array but keeps a nil slice nil.
 		v.Set(reflect.AppendSlice(v.Slice3(0, 0, 0), v))
 		if kind := v.Type().Elem().Kind(); kind == reflect.String || kind == reflect.Slice {
 			for i := range v.Len() {

@@ -11,7 +11,7 @@ import (
 // root. A record in such a folder therefore does not inherit the folder's permissions. Instead it
 // belongs to the file's owner, regardless of which user creates it.
 
-const root = 0
+const root = 0 // user ID
 
 func (r record) parentIsSticky() bool {
 	parent, err := os.Stat(r.parent())
