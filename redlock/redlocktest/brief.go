@@ -45,6 +45,8 @@ func brief(what, guard string) string {
 	return oneLine(strings.Join(statements, "; ") + " " + cutMiddle(args, maxArgs))
 }
 
+// briefGuard reduces a guard's long statement to its verb and table or, for a Redis script, to its
+// last arguments.
 func briefGuard(statement string) string {
 	const limit = 50
 	runes := []rune(statement)

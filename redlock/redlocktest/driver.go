@@ -47,7 +47,8 @@ func queriesDirectly(c driver.Conn) bool {
 	return false
 }
 
-// execute runs the prepared statement, or runs text directly if prepared is nil.
+// execute runs the prepared statement, or runs text directly if prepared is nil. In that case,
+// executesDirectly(c) must be true.
 func execute(ctx context.Context, c driver.Conn, prepared driver.Stmt, text string, args []driver.NamedValue) (driver.Result, error) {
 	if s, ok := prepared.(driver.StmtExecContext); ok {
 		return s.ExecContext(ctx, args)

@@ -94,6 +94,8 @@ func Explore(t testing.TB, s Scenario, opts ...redlock.Option) {
 	}
 	switch {
 	case err != nil && strings.Contains(err.Error(), fmt.Sprintf("%T", new(conn))):
+		// The error names Explore's connection wrapper, which the code under test can obtain only
+		// through sql.Conn.Raw.
 		t.Fatalf("redlocktest: %v\n\n%s", err, rawRemedy)
 	case err != nil:
 		t.Fatalf("redlocktest: %v", err)

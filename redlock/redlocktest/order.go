@@ -75,7 +75,8 @@ func (e *explorer) probes(faults []schedule) []schedule {
 
 func (e *explorer) stepOf(s schedule) *step { return e.steps[s.first][s.step-1] }
 
-// mustStop reports whether Explore should stop running schedules.
+// mustStop reports whether Explore should stop running schedules. Running out of time counts only
+// after at least one fault has been injected.
 func (e *explorer) mustStop() bool {
 	timeIsUp := !e.stopAt.IsZero() && time.Now().After(e.stopAt) && e.injectedFaults > 0
 	return timeIsUp || e.stepsSinceBreak > stepsAfterBreak
@@ -105,6 +106,8 @@ func stopTime(t testing.TB) time.Time {
 
 var programStart = time.Now()
 
+// deadlineOf returns the test's deadline. If t has no Deadline method, the deadline is estimated
+// from the -timeout flag.
 func deadlineOf(t testing.TB) (deadline time.Time, ok bool) {
 	if t, hasDeadline := t.(interface{ Deadline() (time.Time, bool) }); hasDeadline {
 		// Deadline panics inside a synctest bubble, where time is not real.

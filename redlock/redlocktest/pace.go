@@ -24,6 +24,8 @@ type pace struct {
 
 func newPace() pace { return pace{longest: map[place]time.Duration{}, stalls: map[wait]bool{}} }
 
+// note records how long a process took to reach its next step. With each sample, the maximum decays
+// by 1/8, and the mean moves 1/16 of the way toward the sample.
 func (p *pace) note(at place, took time.Duration) {
 	p.longest[at] = max(took, p.longest[at]-p.longest[at]/8)
 	p.mean += (took - p.mean) / 16

@@ -57,6 +57,7 @@ type Process struct {
 	opaque         bool // used a client whose transactions are invisible to Explore
 }
 
+// A grant is a lock that a process has acquired.
 type grant struct {
 	testhook.Grant
 	removed bool // the keys were deleted from the masters
@@ -259,7 +260,8 @@ func (p *Process) unqueue(s *step) bool {
 	return true
 }
 
-// update calls change with p.run.mu held and wakes the test goroutine.
+// update calls change with p.run.mu held. It then counts an event, clears p.stalled and wakes the
+// test goroutine.
 func (p *Process) update(change func()) {
 	p.run.mu.Lock()
 	defer p.run.mu.Unlock()
@@ -297,6 +299,9 @@ const shownLocks = 4
 // A controller turns a process's acquisitions into steps.
 type controller struct{ *Process }
 
+// Acquiring blocks until the acquisition gets its turn, and reports whether the client should give
+// up because the lock is held. If the acquisition does not proceed, its locks are recorded as
+// refused.
 func (c controller) Acquiring(ctx context.Context, a testhook.Acquisition) (giveUp bool) {
 	var names []string
 	for _, name := range a.Names[:min(len(a.Names), shownLocks)] {
@@ -325,6 +330,7 @@ func (c controller) Acquiring(ctx context.Context, a testhook.Acquisition) (give
 	return f == fateGiveUp
 }
 
+// Granted records g and adds its token to the acquisition's line in the trace.
 func (c controller) Granted(g testhook.Grant) {
 	c.update(func() {
 		c.grants = append(c.grants, &grant{Grant: g})

@@ -140,7 +140,7 @@ func (l *Locks) Holders(name string) (n int) {
 	for _, m := range l.masters {
 		for _, h := range m.Holders(name) {
 			votes[h]++
-			if votes[h] == quorum.Majority(Masters) {
+			if votes[h] == quorum.Majority(Masters) { // true only once per holder
 				n += l.holdersWith(name, h.Value)
 			}
 		}
@@ -148,7 +148,8 @@ func (l *Locks) Holders(name string) (n int) {
 	return n
 }
 
-// holdersWith returns the number of holders that share the given lock value. l.mu must be held.
+// holdersWith returns the number of holders that share the given lock value. A value that no client
+// has a lease for, such as one set by Steal, counts as one holder. l.mu must be held.
 func (l *Locks) holdersWith(name, value string) (n int) {
 	for _, leases := range l.clients {
 		n += leases.Count(name, value)

@@ -19,7 +19,7 @@ const (
 func (e *explorer) isBroken(r *run) bool { return r.reached && e.verdict(r) != "" }
 
 // report describes the shortest failing schedule that is not cleared by replaying it. It returns ""
-// if all are cleared.
+// if all are cleared. It consumes e.broken.
 func (e *explorer) report() (string, error) {
 	if len(e.broken) == 0 {
 		return "", nil

@@ -69,6 +69,7 @@ func readRows(from driver.Rows) *rows {
 	return r
 }
 
+// read copies rows until the driver returns an error, which is io.EOF after the last row.
 func (set *resultSet) read(from driver.Rows) error {
 	for {
 		row := make([]driver.Value, len(set.names))
@@ -77,7 +78,7 @@ func (set *resultSet) read(from driver.Rows) error {
 		}
 		for i, value := range row {
 			if b, ok := value.([]byte); ok {
-				row[i] = bytes.Clone(b)
+				row[i] = bytes.Clone(b) // the driver may reuse its buffer
 			}
 		}
 		set.values = append(set.values, row)

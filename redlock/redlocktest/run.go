@@ -35,7 +35,7 @@ type run struct {
 	conns          []*conn
 	closers        []func() error
 	trace          []*line
-	events         int
+	events         int   // incremented whenever a process changes
 	failure        error // aborts both the run and the exploration
 	sawGoroutine   bool  // see explorer.concurrent
 	sawAfterReturn bool  // see explorer.outlives
@@ -127,6 +127,7 @@ func (r *run) runFault() {
 		r.record(first, "wakes up; its step is past every check of the context")
 		r.wake(first, lost)
 	}
+	// A delayed request (see sendLater) gets its turn before either call continues.
 	network := slices.DeleteFunc(slices.Clone(r.processes), func(p *Process) bool { return p.Client != nil })
 	r.finish(append(network, first, second)...)
 }
@@ -191,6 +192,7 @@ func (r *run) spawn(p *Process, call func() error) {
 		id := goroutineID()
 		p.update(func() { p.main, p.goroutines[id] = id, true })
 		var err error
+		// This error remains only if call neither returns nor panics.
 		failure := errors.New("has ended its goroutine, as t.Fatal does; let it return an error")
 		defer func() {
 			if value := recover(); value != nil {
@@ -220,7 +222,7 @@ func (r *run) end(processes ...*Process) {
 			s.fate <- fateOver
 		}
 		p.pending, p.sorted = nil, 0
-		if p.Client == nil {
+		if p.Client == nil { // the network; see sendLater
 			continue
 		}
 		r.calls[p.role] = result{

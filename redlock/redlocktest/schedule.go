@@ -50,10 +50,10 @@ type explorer struct {
 	// Observations about the calls so far.
 	steps         [2][]*step // steps each call takes when run alone
 	maxSteps      int        // most steps taken by one call in any serial order
-	serial        []outcome
-	shuffles      uint64 // seed for the next serial runs with shuffled goroutine order
-	concurrent    bool   // a step came from a goroutine other than the call's own
-	outlives      bool   // a step came after its call returned
+	serial        []outcome  // valid outcomes; the first has the initial state
+	shuffles      uint64     // seed for the next serial runs with shuffled goroutine order
+	concurrent    bool       // a step came from a goroutine other than the call's own
+	outlives      bool       // a step came after its call returned
 	pace          pace
 	lastToken     redlock.Token
 	baselineTime  time.Duration
@@ -153,7 +153,7 @@ func (e *explorer) exploreEachAgainstItself() (report string, err error) {
 }
 
 // requireCoverage is called when no schedule failed. It returns an error if the schedules left a
-// write untested.
+// write untested. It adds warnings for lesser gaps in coverage.
 func (e *explorer) requireCoverage() error {
 	const straggled = "a goroutine sent a request long after its call had returned, and Explore refused it (%s). Let the call wait for it"
 	source, hasStraggler, untestedWrite := e.stragglers.worst()
@@ -193,6 +193,7 @@ func (e *explorer) faults() (all []schedule) {
 		}
 		for i, s := range steps {
 			for f := overlap; f <= unnoticed; f++ {
+				// An overlap at the first step would only let the other call start first.
 				if s.allowsFault(f) && (f != overlap || i > 0) {
 					all = append(all, schedule{fault: f, first: first, step: i + 1})
 				}
@@ -225,7 +226,7 @@ func (e *explorer) runFault(s schedule) error {
 			return err
 		}
 	}
-	stalledAt := -1
+	stalledAt := -1 // steps taken before the previous run stalled, or -1 if it did not
 	for s.otherSteps = 1; s.otherSteps <= e.turnLimit(); s.otherSteps++ {
 		p, err := e.runOnce(s)
 		if err != nil || !p.reached || p.second == ended {
@@ -248,7 +249,8 @@ func (e *explorer) runFault(s schedule) error {
 // be polling for the other.
 func (e *explorer) turnLimit() int { return 2*e.maxSteps + 10 }
 
-// runOnce runs s unless it has already been run or Explore must stop.
+// runOnce runs s unless it has already been run or Explore must stop. In the latter case, it sets
+// e.stopped and returns the zero progress.
 func (e *explorer) runOnce(s schedule) (progress, error) {
 	if known, ok := e.progress[s]; ok {
 		return known, nil

@@ -58,6 +58,8 @@ func (o outcome) String() string {
 	return text
 }
 
+// serialOrders lists the ways to run the calls without overlap. Other code depends on the positions
+// of the entries.
 var serialOrders = []struct {
 	name  string
 	roles []int
@@ -93,7 +95,7 @@ func (e *explorer) runBaseline() error {
 	if !slices.ContainsFunc(e.serial, changesState) {
 		return fmt.Errorf("the calls change nothing: State returns %+v before and after them", e.serial[0].state)
 	}
-	for _, r := range runs[3:] {
+	for _, r := range runs[3:] { // the orders with both calls
 		if r.checked != nil {
 			return fmt.Errorf("without a fault, Check fails after %s: %w", r.order, r.checked)
 		}
@@ -172,7 +174,8 @@ func (e *explorer) learnSerialOrders() error {
 		return nil
 	}
 	slots := min(e.lastSlot+1, maxSlots)
-	// A call may get any slot, and each slot may have its own data.
+	// A call may get any slot, and each slot may have its own data. Pair 0, in which both calls
+	// request slot 0, has already run.
 	for pair := 1; pair < slots*slots; pair++ {
 		if _, err := e.runSerialOrders(serialMode{firstSlots: [2]int{pair / slots, pair % slots}}); err != nil {
 			return err
@@ -194,7 +197,8 @@ func (e *explorer) learnSerialOrders() error {
 	return nil
 }
 
-// runSerialOrders runs each serial order once and records any new outcomes.
+// runSerialOrders runs each serial order once and records any new outcomes. It also updates e.steps
+// and e.maxSteps.
 func (e *explorer) runSerialOrders(mode serialMode) (runs []*run, err error) {
 	for _, order := range serialOrders {
 		r := &run{explorer: e, serialMode: mode, outcome: outcome{order: order.name}}
@@ -234,6 +238,7 @@ func (e *explorer) verdict(r *run) string {
 		for role, call := range o.calls {
 			switch {
 			case call.succeeded() || !r.calls[role].succeeded() || r.calls[role].declined:
+				// This call's error or success does not rule out o.
 			case call.ran:
 				notes = append(notes, fmt.Sprintf(", but %s fails", roleNames[role]))
 			default:

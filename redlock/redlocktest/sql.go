@@ -35,7 +35,8 @@ func (p *Process) OpenDB(driverName, dataSourceName string) *sql.DB {
 	if d, ok := c.driver.(driver.DriverContext); ok {
 		c.inner, c.err = d.OpenConnector(c.name)
 	}
-	// Close the connector separately, because a late request may outlive the database.
+	// Close the connector separately, because a late request may outlive the database. The defer
+	// puts it after db.Close in the list.
 	if closer, ok := c.inner.(io.Closer); ok && c.err == nil {
 		defer p.update(func() { p.run.closers = append(p.run.closers, closer.Close) })
 	}

@@ -99,6 +99,8 @@ func isLibrary(f runtime.Frame) bool {
 	if folder := stdlibDir(); folder != "" {
 		return strings.HasPrefix(f.File, folder)
 	}
+	// With -trimpath, file names begin with the import path, whose first element has no dot in the
+	// standard library. The main module's path may lack one too.
 	host, _, _ := strings.Cut(f.File, "/")
 	return !strings.Contains(host, ".") && !strings.HasPrefix(f.File, mainModule()+"/")
 }

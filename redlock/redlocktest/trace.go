@@ -29,7 +29,7 @@ var leaseLength = regexp.MustCompile(`: it was not extended for [\dhms.]+`)
 
 func (r *run) recordReturn(p *Process) {
 	switch {
-	case p.Client == nil:
+	case p.Client == nil: // the network is not a call; see sendLater
 	case p.err != nil:
 		r.record(p, "returns an error: "+leaseLength.ReplaceAllString(p.err.Error(), ""))
 	case p.observed != nil:

@@ -83,7 +83,7 @@ func (r *run) advance(p *Process, n int) halt {
 		r.settle(p)
 		s, f := r.next(p)
 		switch {
-		case r.failure != nil:
+		case r.failure != nil: // the run failed during settle, so the loop ends
 		case s != nil && n <= 0:
 			return turnOver
 		case s != nil && (p.refused || f == fateGiveUp) && !p.mustTakeEffect && r.Check == nil:
@@ -131,7 +131,8 @@ func (r *run) lockedOutBy(p *Process, s *step, own bool) bool {
 		for _, g := range o.validGrants() {
 			switch {
 			case o == p && !own, o != p && g.removed, g.Shared && a.Shared:
-			case g.Shared || a.Shared:
+				// g does not block the acquisition.
+			case g.Shared || a.Shared: // a reader and a writer conflict on every slot
 				holders[g.Name] += a.Slots
 			default:
 				holders[g.Name]++
@@ -162,7 +163,8 @@ func (r *run) take(p *Process, s *step, f fate) {
 	s.fate <- f
 }
 
-// settle waits until p reaches its next steps, returns or stalls.
+// settle waits until p reaches its next steps, returns or stalls. It then sorts the new pending
+// steps so that runs are repeatable, and shuffles all of them if r.shuffle is set.
 func (r *run) settle(p *Process) {
 	began := time.Now()
 	for awaited := false; !p.stalled && r.failure == nil; awaited = true {
@@ -205,6 +207,8 @@ func (r *run) hasLivePeer(p *Process) bool {
 	return slices.ContainsFunc(r.processes, func(o *Process) bool { return o != p && !o.ended })
 }
 
+// waitOf describes p's current wait. The wait is explained if p may be blocked by an open
+// transaction, or by a process whose transactions Explore cannot see.
 func (r *run) waitOf(p *Process) wait {
 	w := wait{place: place{role: p.role}, running: p.running > 0}
 	if len(p.taken) > 0 {
@@ -251,8 +255,8 @@ func (r *run) awaitGoroutines(p *Process) bool {
 	return events == r.events
 }
 
-// awaitProgress blocks while none of the processes can take a step. It returns false if the run has
-// failed.
+// awaitProgress blocks while none of the processes can take a step. If the wait lasts, it may
+// expire leases; see noticeLoss and breakDeadlock. It returns false if the run has failed.
 func (r *run) awaitProgress(processes ...*Process) bool {
 	began, events := time.Now(), r.events
 	for events == r.events && r.failure == nil {
@@ -306,7 +310,7 @@ func (r *run) breakDeadlock(waited time.Duration) bool {
 		if len(lost) == 0 || !slices.ContainsFunc(r.processes, isWaiter) {
 			continue
 		}
-		certain := keptOut(holder)
+		certain := keptOut(holder) // each process waits for a lock that the other holds
 		if !certain && waited < r.pace.stallTimeout(r.waitOf(holder))+time.Second {
 			continue
 		}
@@ -322,6 +326,7 @@ func (r *run) breakDeadlock(waited time.Duration) bool {
 	return false
 }
 
+// awaitEvent releases r.mu until a process changes or timeout elapses.
 func (r *run) awaitEvent(timeout time.Duration) {
 	r.unlocked(func() {
 		select {

@@ -63,6 +63,8 @@ func (w *stateWatch) beforeStep(s *step) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.compare(s, fmt.Sprintf("before %s (%s)", brief(s.what, s.guard), s.source))
+	// An open-ended step is normally over when the next one starts, so it is not counted. If the
+	// call uses goroutines, that is not certain, so the step counts as running from now on.
 	if !s.openEnded || w.concurrent {
 		w.running++
 	}
@@ -77,6 +79,8 @@ func (w *stateWatch) afterStep(s *step) {
 	if !s.openEnded {
 		w.compare(nil, "")
 	}
+	// If s is open-ended here, it is a query that became so after beforeStep counted it. It stays
+	// counted only if the call uses goroutines.
 	if !s.openEnded || !w.concurrent {
 		w.running--
 	}
@@ -89,17 +93,17 @@ func (w *stateWatch) afterCall() {
 	w.reads.Wait()
 }
 
-// compare reads the state and compares it with w.last. next is the step about to start, if any.
-// w.mu must be held.
+// compare reads the state, records whether a step explains any change since w.last, and updates
+// w.last. next is the step about to start, if any. w.mu must be held.
 func (w *stateWatch) compare(next *step, where string) {
 	now, known := w.state()
 	switch s := w.current; {
-	case w.known && known && reflect.DeepEqual(now, w.last):
-	case w.running > 0 || !w.known || !known:
+	case w.known && known && reflect.DeepEqual(now, w.last): // no change
+	case w.running > 0 || !w.known || !known: // a step may have changed the state
 		w.idleSteps = false
 	case s == nil:
 		w.noteCertain(where)
-	case s.effect <= commits:
+	case s.effect <= commits: // a write or a commit explains the change
 		w.idleSteps = false
 	case s.effect == onlyReads:
 		w.noteCertain(fmt.Sprintf("after %s (%s), which only reads", brief(s.what, s.guard), s.source))
@@ -123,7 +127,8 @@ type stateReader struct {
 }
 
 // state calls Scenario.State in a separate goroutine, because it may block on a mutex or table that
-// the call has locked.
+// the call has locked. ok is false if State fails or times out. After a timeout, state fails
+// immediately until w.blocked is cleared.
 func (w *stateReader) state() (state any, ok bool) {
 	if w.blocked {
 		return nil, false
