@@ -34,7 +34,8 @@ func (q *queue) earliestDue() time.Time {
 	return time.Now()
 }
 
-// leave records that a run finished or was refused.
+// leave records that a run finished or was refused. Among runs that finish in quick succession, it
+// keeps the earliest due time.
 func (q *queue) leave(due time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
