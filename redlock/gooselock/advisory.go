@@ -27,7 +27,8 @@ type advisoryLock struct {
 	session *sql.Conn // the connection on which goose runs migrations
 }
 
-// key returns the second half of the advisory lock key for a lock name.
+// key returns the second half of the advisory lock key for a lock name. The shift keeps it within
+// PostgreSQL's signed 32-bit integer.
 func key(name string) uint32 { return crc32.ChecksumIEEE([]byte(name)) >> 1 }
 
 // call invokes the named PostgreSQL advisory lock function and returns its result.

@@ -82,6 +82,7 @@ func (a advisoryLock) tryInTransaction(ctx context.Context, second *sql.Conn) (l
 // back.
 func (a advisoryLock) verify(ctx context.Context, release func()) error {
 	timer := time.AfterFunc(poolTimeout, release)
+	// The second connection holds the lock, so this attempt should fail to acquire it.
 	free, err := a.call(ctx, a.session, "pg_try_advisory_xact_lock")
 	switch inTime := timer.Stop(); {
 	case !inTime:
