@@ -16,7 +16,8 @@ type group struct {
 // noMaster is the group.master value for counters that are not kept per master.
 const noMaster = -1
 
-// isNew reports whether this is the first call for the given master and the lock's class.
+// isNew marks the group for the given master and the lock's class as initialized, and reports
+// whether it was not already. If so, the caller must initialize the group's counters.
 func (i *instruments) isNew(lock string, master int) bool {
 	g := group{master: master}
 	if i.class != nil {
