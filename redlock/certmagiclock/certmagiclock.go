@@ -49,7 +49,8 @@ type storage struct {
 
 	mu sync.Mutex
 	// held maps each name to the locks still awaiting Unlock, oldest first. All but the newest have
-	// been lost.
+	// been lost. Assignments use Lock.Name as the key, because the caller may reuse the bytes of
+	// its own string.
 	held map[string][]*redlock.Lock
 }
 
