@@ -63,7 +63,8 @@ type Key struct {
 type BackendClient interface {
 	// Acquire tries to acquire the lock until the timeout elapses, making at least one attempt. If
 	// at is not empty, Acquire pauses the process at that point and returns nil, and Continue
-	// returns the result instead.
+	// returns the result instead. An attempt that never reaches the point returns its result as
+	// usual.
 	Acquire(timeout time.Duration, at Point) (*Grant, error)
 	// StartAcquire starts a single attempt in the background.
 	StartAcquire() error

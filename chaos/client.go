@@ -20,7 +20,7 @@ type Client struct {
 	granted     bool          // whether the last attempt succeeded
 	token       redlock.Token // token from the last attempt
 	since       time.Duration // time of the last grant
-	until       time.Duration // lease expiry as granted; 0 if it never expires
+	until       time.Duration // lease expiry as granted or extended; 0 if it never expires
 	snapshot    Snapshot      // result of the last read or write
 	hasSnapshot bool          // snapshot is valid in this critical section
 	refused     bool          // whether the last write was refused
@@ -47,7 +47,9 @@ func (c *Client) Acquire() {
 // TryAcquire makes a single attempt to acquire the lock. The attempt is allowed to fail.
 func (c *Client) TryAcquire() { c.TryAcquireFor(0) }
 
-// TryAcquireFor is like [Client.TryAcquire] but keeps trying until the timeout elapses.
+// TryAcquireFor is like [Client.TryAcquire] but keeps trying until the timeout elapses. With a
+// positive timeout, the step fails if the client has to discard a grant because it expired on the
+// way.
 func (c *Client) TryAcquireFor(timeout time.Duration) {
 	c.acquire(timeout, func(*Grant) error { return nil })
 }
@@ -135,7 +137,8 @@ func (c *Client) Read() {
 	})
 }
 
-// Write writes the workload's next value, unless the resource refused the client's read.
+// Write writes the workload's next value. It writes nothing unless the client is in its critical
+// section and the resource has accepted its read.
 func (c *Client) Write() {
 	c.write(func(next int) (Snapshot, error) { return c.backend.Write(c.snapshot, next) })
 }
@@ -216,7 +219,8 @@ func (c *Client) ReleaseEarly() {
 	})
 }
 
-// Leave leaves the critical section and releases the lock.
+// Leave leaves the critical section and releases the lock, unless [Client.ReleaseEarly] already
+// has.
 func (c *Client) Leave() {
 	c.whileInside(func() error { return c.leave(Event{Kind: Left}) })
 }
@@ -272,7 +276,7 @@ func (c *Client) leave(e Event) error {
 }
 
 // WaitForLeaseEnd waits until the client's lease has expired, going by the expiry that the client
-// reported when it was granted.
+// reported at its last grant or scripted extension. The step fails if the lease never expires.
 func (c *Client) WaitForLeaseEnd() {
 	c.script.do(func() error {
 		if c.until == 0 {
@@ -294,7 +298,9 @@ func (c *Client) whileInside(step func() error) {
 }
 
 // recordResult records the result of an attempt and, if the lock was granted, moves the client into
-// its critical section.
+// its critical section. A grant that had expired on arrival counts as a refusal in a rule, and for
+// a single-master lock program. In a rule, a grant also moves earlier holders whose leases have
+// expired out of their critical sections, and is checked against the masters' keys.
 func (c *Client) recordResult(grant *Grant) {
 	s := c.script
 	c.granted, c.token = grant.Granted, grant.Token

@@ -36,9 +36,9 @@ const longLease = 2 * time.Second
 // shortestTimeout is the minimum time that a correct lock waits for a master.
 const shortestTimeout = 50 * time.Millisecond
 
-// Extend extends a valid lease. The step fails if the extension does. If the lock has extended
-// other leases, the failure is reported as a [Mistake], unless a timeout could explain it, in which
-// case a longer lease must be tried first.
+// Extend extends a valid lease. The step fails if the extension fails twice. If the lock is an
+// external program that has extended other leases, the failure is reported as a [Mistake] instead,
+// unless the lease was so short, or the calls so slow, that a timeout could explain it.
 func (c *Client) Extend() {
 	s := c.script
 	c.whileInside(func() error {
@@ -74,8 +74,8 @@ func (c *Client) Extend() {
 	})
 }
 
-// extend requests an extension. On success, it notes that a lock program supports extensions and
-// checks the new lease against the masters.
+// extend requests an extension. On success, it notes that a lock program supports extensions. In a
+// rule, it also checks the new lease against the masters, if the client is in its critical section.
 func (c *Client) extend() (*Grant, error) {
 	grant, err := c.backend.Extend("")
 	if err == nil && grant.Granted {

@@ -9,7 +9,8 @@ import (
 // file accept any kind of refusal from them.
 
 // ExpectHeld makes a single attempt. The step fails unless the attempt is refused because another
-// client holds the lock.
+// client holds the lock. If the lock is granted during another client's lease, the run breaks
+// instead.
 func (c *Client) ExpectHeld() { c.ExpectHeldUntil(0) }
 
 // ExpectHeldUntil is like [Client.ExpectHeld], for a lock that the masters keep until expiry. An
@@ -26,7 +27,8 @@ func (c *Client) ExpectHeldUntil(expiry time.Duration) {
 }
 
 // ExpectNoQuorum makes a single attempt. The step fails unless the client reports, within ten
-// leases, that too few masters replied.
+// leases, that too few masters replied. A grant is reported as a [Mistake] instead if the lock is
+// an external program, or if too few masters are up to form a quorum.
 func (c *Client) ExpectNoQuorum() {
 	start := c.script.Now()
 	c.expectRefusal(func(grant *Grant) error {

@@ -161,8 +161,8 @@ func (s *Script) MastersWithKey() []string {
 }
 
 // MastersOf returns the masters that store the sole holder's key. The step fails unless they form a
-// majority. MastersOf cannot tell who owns a key, so the script must ensure that no earlier attempt
-// left one behind.
+// quorum and the holder's lease is still valid. MastersOf cannot tell who owns a key, so the script
+// must ensure that no earlier attempt left one behind.
 func (s *Script) MastersOf(holder *Client) (masters []string) {
 	masters = s.MastersWithKey()
 	s.Require(holder.InLease(), "the lease of client "+holder.name+" has ended too early")
@@ -205,7 +205,7 @@ func (s *Script) FailWrites(fail bool, masters ...string) {
 }
 
 // TryNewClient is like [Script.NewClient], for use while masters are down. It returns nil if the
-// client cannot start without them.
+// client cannot start without them, or if the script has already stopped.
 func (s *Script) TryNewClient() *Client {
 	if !s.Running() {
 		return nil

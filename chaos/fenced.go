@@ -64,8 +64,9 @@ func (f *fenced) Write(token redlock.Token, _ Snapshot, value int) error {
 }
 
 // inRange maps token into the range that package fence accepts. Other locks may have no token (0)
-// or use nanosecond timestamps. If a run's first token is out of range, all of its tokens are
-// shifted to the middle of the range by a fixed offset, which preserves their order.
+// or use nanosecond timestamps. If a run's first token is out of range, inRange records an offset
+// that shifts all of the run's tokens to the middle of the range, which preserves their order. A
+// token that is still out of range is clamped.
 func (f *fenced) inRange(token redlock.Token) redlock.Token {
 	if !f.started && (token < minToken || token > maxToken) {
 		f.offset = maxToken/2 - token

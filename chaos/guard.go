@@ -62,8 +62,9 @@ func (g Guard) Label() string {
 // UsesTokens reports whether the guard depends on the order of fencing tokens.
 func (g Guard) UsesTokens() bool { return g == GuardWrites || g == GuardReadsWrites }
 
-// Judged returns e as it should be judged under g. If the guard does not depend on token order, a
-// write with a smaller token does not count as corruption.
+// Judged returns e as it should be judged under g. Under [GuardCAS] and [GuardMark], which protect
+// the value without relying on token order, a write with a smaller token does not count as
+// corruption.
 func (g Guard) Judged(e Event) Event {
 	e.Stale = e.Stale && (g == NoGuard || g.UsesTokens())
 	return e

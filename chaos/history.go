@@ -63,8 +63,8 @@ const (
 	FaultClock     FaultKind = "clock"     // a clock is wrong
 )
 
-// An Event is something that the observer or the resource saw. The only event that relies on a
-// client's own report is its claim to hold the lock, since that claim is what is being tested.
+// An Event is something that the observer or the resource saw. Events rely on a client's own report
+// only for its claims about its lock, since those claims are what is being tested.
 //
 // A field whose comment starts with a list of kinds applies only to events of those kinds.
 type Event struct {

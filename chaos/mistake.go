@@ -45,7 +45,8 @@ func (h History) Mistake() *Mistake {
 	return nil
 }
 
-// BlameIf records m and stops the script if seen is true. The run then breaks.
+// BlameIf records m and stops the script if seen is true. The run then breaks. BlameIf does nothing
+// if the script has already stopped.
 func (s *Script) BlameIf(seen bool, m Mistake) {
 	if seen && s.Running() {
 		s.recorder.Record(Event{Kind: Blamed, Mistake: &m, Text: "MISTAKE: " + m.What})
@@ -54,7 +55,7 @@ func (s *Script) BlameIf(seen bool, m Mistake) {
 }
 
 // Require makes the run inconclusive unless reached is true. The otherwise argument describes what
-// happened instead of the required state.
+// happened instead of the required state. Require does nothing if the script has already stopped.
 func (s *Script) Require(reached bool, otherwise string) {
 	if !reached && s.Running() {
 		s.err = errors.New(otherwise)

@@ -62,7 +62,7 @@ const MaxMasters = 7
 func (s Scheme) Quorum() int { return cmp.Or(s.FixedQuorum, quorum.Majority(s.Masters)) }
 
 // Resizable reports whether the scheme works with any number of masters. A single-master lock does
-// not, because it would ignore the others.
+// not, because it would ignore the others, and neither does a lock with a fixed quorum.
 func (s Scheme) Resizable() bool { return s.Masters > 1 && s.FixedQuorum == 0 }
 
 // On returns a copy of the scheme that uses the given number of masters.

@@ -235,7 +235,7 @@ func (s *Script) HasKey(master string) bool { return s.key(master).Held }
 
 // AwaitKey waits for the holder's key to reach the given masters, which is necessary because a
 // client returns as soon as it has a quorum. The step fails after a quarter of a lease. It does
-// nothing for a lock program whose key is not visible on any master.
+// nothing if the key is not visible on any master, as with some lock programs.
 func (s *Script) AwaitKey(masters ...string) {
 	if !slices.ContainsFunc(s.masters, s.HasKey) {
 		return
@@ -296,7 +296,8 @@ func (s *Script) fault(e Event, what string, act func() (proof string, err error
 	})
 }
 
-// holderAt returns a client other than c whose lease was still valid at the given time, or nil.
+// holderAt returns a client other than c that is in its critical section, has not released the
+// lock, and had a valid lease at the given time. It returns nil if there is none.
 func (s *Script) holderAt(at time.Duration, c *Client) *Client {
 	for _, number := range slices.Sorted(maps.Keys(s.clients)) {
 		other := s.clients[number]
@@ -307,8 +308,9 @@ func (s *Script) holderAt(at time.Duration, c *Client) *Client {
 	return nil
 }
 
-// do runs a step unless an earlier one failed. If the step blocks on an unresponsive master, the
-// lock is blamed, except for a single-master lock, which has no other master to turn to.
+// do runs a step unless the script has stopped. If a lock program's call does not return, and the
+// script has hung a master or partitioned a client, the lock is blamed for waiting. A single-master
+// lock is not blamed, because it has no other master to turn to.
 func (s *Script) do(step func() error) {
 	if !s.Running() {
 		return

@@ -32,7 +32,8 @@ var takeoverRace = chaos.Scenario{
 // race runs a complete attempt by client 2 at every point where client 1's attempt can be
 // interrupted.
 func race(s *chaos.Script, prepare func(), mistake chaos.Mistake) {
-	// Repeat slow tries, in which client 1 may have timed out and masked the bug.
+	// Repeat a slow try that client 1 lost, because its attempt may have timed out and masked the
+	// bug.
 	const slow, tries = 40 * time.Millisecond, 3
 	one, two := s.Client(1), s.Client(2)
 	for n := range roundTrips(s) {

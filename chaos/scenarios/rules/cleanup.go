@@ -100,7 +100,8 @@ var releaseAfterError = chaos.Scenario{
 	},
 }
 
-// leavesKey reports whether a key remains on any of the masters after an attempt and its release.
+// leavesKey has c make one attempt and release the lock if it was granted. It reports whether an
+// expiring key then remains on any of the masters.
 func leavesKey(s *chaos.Script, c *chaos.Client, masters ...string) bool {
 	c.TryAcquire()
 	s.Wait(s.TTL / 50) // requests to the remaining masters may run in the background

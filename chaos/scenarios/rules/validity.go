@@ -28,9 +28,10 @@ var slowGrant = chaos.Scenario{
 	},
 }
 
-// outlastsKeys reports whether the holder's lease outlasts its keys on a majority of the masters.
-// It reads the clock after each reply, so that a busy machine cannot make a key appear to expire
-// early. It cannot check a lock whose keys never expire.
+// outlastsKeys reports whether the holder's lease outlasts its keys, meaning that fewer than a
+// quorum of them last until it expires. It reads the clock after each reply, so that a busy machine
+// cannot make a key appear to expire early. It returns false if it finds no expiring key, because
+// it cannot check a lock whose keys never expire.
 func outlastsKeys(s *chaos.Script, holder *chaos.Client) bool {
 	lasting, expires := 0, false
 	for _, master := range s.Masters() {

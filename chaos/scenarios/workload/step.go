@@ -73,7 +73,8 @@ func (c *Client) awaitLoss(hold chaos.Hold) (reason string) {
 	return "its lease is over"
 }
 
-// lateness returns how long ago the lease expired, or 0 if the lock does not report its expiry.
+// lateness returns how long ago the lease expired, or 0 if it has not expired or the lock does not
+// report its expiry.
 func (c *Client) lateness(hold chaos.Hold) time.Duration {
 	if h, ok := hold.(interface{ Until() time.Time }); ok {
 		return max(c.Clock.Now().Wall.Sub(h.Until()), 0)
@@ -81,8 +82,9 @@ func (c *Client) lateness(hold chaos.Hold) time.Duration {
 	return 0
 }
 
-// Breakpoints wraps a [chaos.RawRedis] and signals each [chaos.Point] on behalf of a scheme that
-// sends plain Redis commands. Other schemes signal their own; see chaos.Env.At.
+// Breakpoints wraps a [chaos.RawRedis] and signals [chaos.FirstAnswer] and [chaos.BeforeDelete] on
+// behalf of a scheme that sends plain Redis commands. Other schemes signal their own; see
+// chaos.Env.At.
 type Breakpoints struct {
 	chaos.RawRedis
 	Masters int // number of masters that the scheme uses

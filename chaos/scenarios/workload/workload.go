@@ -65,8 +65,9 @@ var (
 )
 
 // Run updates the resource under the lock the given number of times, or until the workload runs out
-// of values, and returns the number of acknowledged writes. If ctx is done, Run returns after the
-// current iteration.
+// of values, and returns the number of acknowledged writes. An iteration that the guard refuses is
+// not repeated. Run stops at any other error, such as [ErrGaveUp]. If ctx is done, Run returns
+// after the current iteration.
 func (c *Client) Run(ctx context.Context, kind chaos.Workload, times int) (writes int, err error) {
 	for n := 0; n < times && ctx.Err() == nil; n++ {
 		hold, err := c.Acquire(chaos.MaxWait * c.TTL)
