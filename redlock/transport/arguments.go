@@ -110,6 +110,7 @@ func (m *Masters) prepare(r *Request) {
 // for all three strings. The action is just the proposed token, which is all the script needs for
 // an ordinary acquire.
 func (r *Request) prepareAcquire() {
+	// There is room for two keys (the longest lock name, plus braces and a suffix) and a token.
 	var buffer [2*(512+10) + 20]byte
 	texts := appendSecondKey(buffer[:0], r.Name, waitersSuffix)
 	counter := len(texts)
@@ -206,7 +207,7 @@ func scriptCommand(batch []Call, text bool) []any {
 		args[0], args[1] = "eval", script
 	}
 	args = appendKeys(args, batch)
-	args[2] = len(args) - 3
+	args[2] = len(args) - 3 // the number of keys
 
 	common := commonLifetimes(batch)
 	keysBefore := 2 * len(batch)
@@ -257,5 +258,6 @@ func (r *Request) actionIn(common *lifetimes, keysBefore int) any {
 	if more == "" {
 		return r.boxed.action
 	}
+	// r.action may be a bare token, which the script's fast path expects to have no fields.
 	return r.formatAction() + more
 }

@@ -16,7 +16,7 @@ import (
 func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient) error {
 	for _, inner := range clientsIn(reflect.ValueOf(client), maxWrapping) {
 		switch c := inner.(type) {
-		case *redis.Client:
+		case *redis.Client: // always accepted
 		case *redis.Ring:
 			return errors.New("is a redis.Ring, which moves a lock to another server if one fails; give a redis.Client for each server")
 		case *redis.ClusterClient:

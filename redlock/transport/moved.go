@@ -59,7 +59,8 @@ func (r *Redis) SetLookUp(lookUp func(ctx context.Context)) {
 }
 
 // hostMoved reports whether the master's host name no longer points to this connection's server,
-// given that server's INFO reply.
+// given that server's INFO reply. It may perform a lookup to find out. If the connection is newer
+// than the last lookup, hostMoved records its server as the new target instead.
 func (c *connection) hostMoved(ctx context.Context, server Server, info string) bool {
 	known := c.inspection.target.Load()
 	if known == nil || server == known.server || server == (Server{}) {

@@ -116,6 +116,7 @@ func parseLine(line string, r *Request) (Reply, bool) {
 func parseSurvey(text string, r *Request) (Reply, bool) {
 	fields := strings.Split(strings.Clone(text), "\t")
 	slot, err := strconv.Atoi(fields[0])
+	// Slot -1 means that the master offered none.
 	if err != nil || slot < -1 || slot >= int(r.Slots) || len(fields) != int(r.Slots)+2 {
 		return Reply{}, false
 	}

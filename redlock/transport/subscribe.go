@@ -105,6 +105,8 @@ func (r *Redis) receive(ctx context.Context, channel string, notify func(name st
 		}
 		subscription.Close()
 	}()
+	// The timeout doubles as the loop's state: it is pingTimeout while the reply to SUBSCRIBE or
+	// PING is outstanding, and pingInterval otherwise.
 	for timeout, subscribed := pingTimeout, false; ; {
 		message, err := subscription.ReceiveTimeout(ended, timeout)
 		if subscribed && CauseOf(err) == CauseNoRights {

@@ -15,6 +15,7 @@ func Ticket(since int64, channel string) string { return ReservingTicket(since, 
 // ReservingTicket returns a [Ticket] that also requests a reservation: after waking the client, a
 // master withholds the lock from other clients for the given duration.
 func ReservingTicket(since int64, reservation time.Duration, channel string) string {
+	// %.0d prints nothing for 0. A zero after the timestamp would mark a reader's ticket.
 	return fmt.Sprintf("%016d%.0d-%s", max(since, 0), reservation.Milliseconds(), channel)
 }
 

@@ -78,6 +78,7 @@ func (t *masterTime) earliest(proposal Token, now time.Duration) int64 {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	// skew is how far the slowest master lags the median, ignoring those beyond Tolerance.
 	recent, skew := 0, int64(0)
 	for master, offset := range t.offsets {
 		behind := median - offset
@@ -87,6 +88,8 @@ func (t *masterTime) earliest(proposal Token, now time.Duration) int64 {
 			skew = max(skew, behind)
 		}
 	}
+	// Replies may have corrected the estimate since the caller derived its proposal from it. The
+	// estimate is then fresh, but the proposal is not.
 	justCorrected := proposal > t.median.Load()+(now+maxLead).Microseconds()
 	if recent >= quorum.Majority(len(t.offsets)) && !justCorrected {
 		return 0

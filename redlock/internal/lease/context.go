@@ -17,6 +17,7 @@ type Context struct {
 	// endIfLost cancels the context if any of its leases is no longer valid.
 	endIfLost func() error
 
+	// shortenings is incremented by [Lease.Prolong]; see [Context.Shortenings].
 	shortenings atomic.Int64
 }
 

@@ -123,7 +123,8 @@ func (l *Lease) EndsAt() clock.Reading {
 func (l *Lease) endsAtLocked() clock.Reading { return l.start.Add(l.Terms.Validity(l.ttl)) }
 
 // Err returns nil if the lease is valid, or an error explaining why it is not. It reads the clock
-// on every call because the timer fires late after a process pause.
+// on every call because the timer fires late after a process pause. If it finds that the lease has
+// run out, it ends the lease and cancels its contexts.
 //
 // Err never calls Terms.Lost, since the caller may hold a mutex that the callback needs. That is
 // left to the timer or the next call to Announce.
@@ -214,7 +215,7 @@ func (l *Lease) End(kind error) error {
 func (l *Lease) explain() error {
 	e := &Error{Name: l.Name, Kind: l.ended}
 	switch {
-	case l.ended == ErrReleased:
+	case l.ended == ErrReleased: // needs no detail, even if an extension failed
 	case l.ended == ErrLost && errors.Is(l.extendError, ErrRevoked):
 		e.Kind = ErrRevoked
 	case l.extendError != nil:

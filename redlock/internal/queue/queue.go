@@ -92,7 +92,6 @@ const (
 // this client's callers (see [tenure]) or handed it to another client, the empty queue lingers
 // briefly, so that a returning caller can tell whether an attempt is worthwhile.
 type Queue struct {
-	// name is the lock name.
 	name string
 
 	// waiting lists the callers behind the front, as *caller values in arrival order.
@@ -168,7 +167,9 @@ type Pass struct {
 	Slot    int16
 }
 
-// A Place is the result of waiting in a queue.
+// A Place is the result of waiting in a queue. If Queue is set, the caller is at the front.
+// Otherwise, if Pass is set, the caller has left the queue but may contact the masters. If neither
+// is set, the caller gave up.
 type Place struct {
 	Pass
 
@@ -176,7 +177,7 @@ type Place struct {
 	// front.
 	Queue *Queue
 
-	// Since is when the caller reached the front.
+	// Since is when the caller reached the front, or zero if it did not.
 	Since clock.Reading
 
 	// Reason explains why the caller had to wait. If the queue was empty, it is Caller.Failure.
@@ -323,6 +324,7 @@ func (s *Set) Adopt(l *lease.Lease, now clock.Reading) {
 // behind other clients, a new [tenure] begins.
 func (s *Set) Hold(q *Queue, l *lease.Lease, from Origin) {
 	s.mu.Lock()
+	// A caller that continues a tenure leaves the origin of its first caller in place.
 	if from == FromList || !q.tenure.owesWake {
 		q.tenure.origin = from
 	}
@@ -389,9 +391,10 @@ func (s *Set) watch(l *lease.Lease) {
 	}
 }
 
-// KeepsTenure reports whether the client is keeping the lock for another of its own callers. It is
-// called before a release is sent. If it returns true, the release must not wake another client;
-// otherwise the client's [tenure] is over.
+// KeepsTenure records a release that is about to be sent, and reports whether the client is keeping
+// the lock for another of its own callers. If it returns true, the release must not wake another
+// client; otherwise the client's [tenure] is over. If l is not the front caller's lease,
+// KeepsTenure records nothing and returns false.
 func (s *Set) KeepsTenure(l *lease.Lease, now clock.Reading) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -401,7 +404,8 @@ func (s *Set) KeepsTenure(l *lease.Lease, now clock.Reading) bool {
 
 // EndTenure makes the release of the given lease the last of the current [tenure], even if the
 // tenure has time left. It returns how the tenure's first caller acquired the lock and whether
-// other callers are waiting.
+// other callers are waiting. If l is not the front caller's lease, it does nothing and returns
+// FromTry and false.
 func (s *Set) EndTenure(l *lease.Lease, now time.Duration) (from Origin, callersWait bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -29,7 +29,7 @@ func (o outcome) isOutage() bool { return o.err != nil && !errors.Is(o.err, ErrH
 
 // Report records the result of a request for the named lock, as of the given boot time. A nil err
 // means that the lock was granted. Report does nothing if the lock has no queue, or if the queue
-// has a more recent result.
+// has a more recent result. If the result is the start of an outage, Report wakes the front caller.
 func (s *Set) Report(name string, asOf time.Duration, err error) {
 	s.mu.Lock()
 	q := s.byName[name]

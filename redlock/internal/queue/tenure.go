@@ -25,8 +25,9 @@ type tenure struct {
 	// origin records how the tenure's first caller acquired the lock.
 	origin Origin
 
-	// eager is true if the last caller to find the queue lingering arrived within AtOnce of the
-	// release. The client then expects it back after the next release too.
+	// eager is true if the client expects a caller to come straight back after a release, and so
+	// may continue the tenure although the queue is empty. Whenever a lingering queue is reopened,
+	// eager records whether that happened within AtOnce of the last release.
 	eager bool
 
 	// owesWake is true if the last release continued the tenure and therefore woke no other client.

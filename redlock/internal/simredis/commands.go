@@ -149,6 +149,7 @@ func (s *Server) set(key, value string, options []string) any {
 	return ok
 }
 
+// pttl implements PTTL, which returns -2 for a missing key and -1 for one that never expires.
 func (s *Server) pttl(key string) int64 {
 	switch e, found := s.find(key); {
 	case !found:
@@ -160,6 +161,7 @@ func (s *Server) pttl(key string) int64 {
 	}
 }
 
+// pexpire implements PEXPIRE without options such as GT.
 func (s *Server) pexpire(key, digits string) any {
 	life, err := strconv.ParseInt(digits, 10, 64)
 	e, found := s.find(key)

@@ -139,6 +139,8 @@ func (c *conn) reply(value any) {
 	c.send(&c.replies, appendReply(nil, value, c.resp3), c.link.fault().ReplyDelay)
 }
 
+// send appends data to packets and schedules its delivery after the link's latency plus extra. A
+// connection affected by [Link.Drop] discards the data.
 func (c *conn) send(packets *[]packet, data []byte, extra time.Duration) {
 	if c.dropped {
 		return

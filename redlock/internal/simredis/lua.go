@@ -77,6 +77,8 @@ func (in *interpreter) memoizeMatch() {
 			in.Push(result)
 		}
 		if !found {
+			// match returns how many results it pushed. Negative indexes count from the stack's
+			// top.
 			for i := -match(in.LState); i < 0; i++ {
 				results = append(results, in.Get(i))
 			}
@@ -123,6 +125,7 @@ func (in *interpreter) field(name, text string) *lua.LTable {
 	return table
 }
 
+// toLua converts a command's reply to a Lua value. As in Redis, nil becomes false.
 func (in *interpreter) toLua(reply any) lua.LValue {
 	switch v := reply.(type) {
 	case int64:

@@ -77,11 +77,13 @@ func (n *Network) run() {
 func (n *Network) at(t time.Time, f func()) {
 	n.scheduled++
 	heap.Push(&n.events, event{t, n.scheduled, f})
+	// If the new event is the earliest, run must reset its timer.
 	if n.events[0].number == n.scheduled {
 		signal(n.wake)
 	}
 }
 
+// signal wakes the receiver of c without blocking. c must have a buffer of one.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -95,7 +97,7 @@ type event struct {
 	run    func()
 }
 
-// events is a min-heap ordered by time.
+// events is a min-heap ordered by time. Simultaneous events run in the order they were scheduled.
 type events []event
 
 func (e events) Len() int      { return len(e) }

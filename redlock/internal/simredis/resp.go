@@ -30,6 +30,7 @@ func parseCommand(data []byte) (words []string, rest []byte) {
 	return words, data
 }
 
+// parseLength parses a header line such as "*3" or "$5". ok is false if the line is incomplete.
 func parseLength(data []byte) (length int, rest []byte, ok bool) {
 	line, rest, ok := bytes.Cut(data, []byte("\r\n"))
 	if ok {

@@ -27,7 +27,8 @@ type Server struct {
 	keys    map[string]entry
 	scripts map[string]*script
 
-	// The server's clock read shown at true time moment, and has advanced at rate since then.
+	// These fields define the server's clock. shown is its reading at one point in true time,
+	// moment is that point, and rate is its speed since then relative to true time.
 	shown, moment time.Time
 	rate          float64
 }
@@ -51,11 +52,13 @@ func (n *Network) NewServer() *Server {
 	return s
 }
 
+// lock locks the whole network.
 func (s *Server) lock() (unlock func()) {
 	s.network.mu.Lock()
 	return s.network.mu.Unlock
 }
 
+// boot starts the server with a new run_id and an empty script cache. It leaves the keys alone.
 func (s *Server) boot() {
 	s.network.runs++
 	s.runID = fmt.Sprintf("%040x", s.network.runs)
@@ -154,6 +157,7 @@ func (s *Server) Do(words ...string) any {
 	return s.command(words)
 }
 
+// find returns the entry for key. An expired key is deleted on access.
 func (s *Server) find(key string) (entry, bool) {
 	e, ok := s.keys[key]
 	if ok && e.expires != 0 && e.expires < s.now().UnixMilli() {
@@ -170,6 +174,8 @@ func (s *Server) store(key string, e entry) {
 	}
 }
 
+// life returns e's time to live in true time. A key still exists during the millisecond e.expires,
+// so it is gone only at e.expires+1.
 func (s *Server) life(e entry) time.Duration {
 	if e.expires == 0 {
 		return Forever

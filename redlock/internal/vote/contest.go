@@ -85,14 +85,16 @@ func mayBecomeFree(b *Ballot, rivals Rivals) bool {
 	stayed, notCompeting := 0, 0
 	for _, v := range b.Votes {
 		switch {
-		case v.Answer != Held || !v.counts():
+		case v.Answer != Held || !v.counts(): // says nothing about a rival
 		case rivals.Stays(v.Holder):
 			stayed++
-		case v.Holder == transport.SharedHolder && outnumbersReaders(b):
+		case v.Holder == transport.SharedHolder && outnumbersReaders(b): // the readers may give up
 		case !competes(v.Holder):
 			notCompeting++
 		}
 	}
+	// Some rival must still be able to back off, and the masters that will not become free must
+	// leave room for a quorum.
 	return stayed < b.held && !b.blocks(b.unanswered()+stayed+notCompeting)
 }
 

@@ -38,7 +38,7 @@ func (c *SlotChoice) Count(b *Ballot, r Reply) {
 func (c *SlotChoice) countSlot(b *Ballot, slot int16) {
 	c.recount(b, func(r *Reply, v Vote) Vote {
 		switch {
-		case v.Answer == Failed:
+		case v.Answer == Failed: // stays failed, and may have no Survey
 		case r.Survey.Holders[slot] != "":
 			v.Answer, v.Holder = Held, r.Survey.Holders[slot]
 		// A waiter whose turn has come may request any free slot.
@@ -58,6 +58,8 @@ func (c *SlotChoice) best(b *Ballot) (best int16) {
 	for step := range b.request.Slots {
 		slot := (b.request.Slot + step) % b.request.Slots
 		c.countSlot(b, slot)
+		// Rank slots by the masters on which they are free (a quorum is enough), then by grants,
+		// then by the masters that could still grant them. Ties go to the first slot tried.
 		free := min(b.Yes()+b.elsewhere, b.need)
 		if b.Taken() {
 			free = -1

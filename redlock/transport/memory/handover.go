@@ -97,7 +97,7 @@ func (r *request) passOn() reply {
 	case !r.wake:
 		r.withdraw()
 	case r.handOver(r.Keep == 0):
-		return reply{Token: 1}
+		return reply{Token: 1} // see [transport.Reply.HandedOver]
 	}
 	return reply{}
 }

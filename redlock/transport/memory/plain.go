@@ -86,7 +86,7 @@ func (s *Store) do(name, key string, args []string, now int64) (string, error) {
 		s.put(list)
 		return strconv.FormatInt(list.number, 10), nil
 	}
-	return s.pexpire(key, args[0], e, now)
+	return s.pexpire(key, args[0], e, now) // PEXPIRE is the only other command that arity knows
 }
 
 // set implements SET with the NX and PX options.

@@ -91,7 +91,8 @@ func (r readers) unexpired(entries []transport.Reader) []transport.Reader {
 	return slices.DeleteFunc(entries, func(e transport.Reader) bool { return e.End.Before(r.time()) })
 }
 
-// readList parses the list in the lock key, omitting expired entries.
+// readList parses the list in the lock key, omitting expired entries. If the key holds no list, it
+// returns an empty one in which the writers' priority starts now.
 func (r readers) readList() (list readerList) {
 	if list.Readers, list.exists = transport.ParseReaders(r.text(r.key)); !list.exists {
 		return readerList{Readers: transport.Readers{Gate: r.time().Add(priorityTTL)}}
@@ -117,6 +118,7 @@ func (r readers) writeList(list readerList, done reply) reply {
 		own := transport.Reader{Value: r.value, End: list.ownExpiry, Marked: list.marked}
 		list.Entries = slices.Insert(list.Entries, before, own)
 	}
+	// Like the script, avoid an expiry of exactly now, which Valkey and Redis treat differently.
 	return r.set(entry{key: r.key, text: list.String(), expires: max(list.Entries[0].End.UnixMilli(), r.nowMs+1)}, done)
 }
 

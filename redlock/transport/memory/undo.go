@@ -38,6 +38,7 @@ func (s *Store) Clone() Store {
 // Revert undoes all changes made at or after since, as measured by the clock passed to
 // [Store.Journal]. Expiry and [Store.Evict] are not recorded as changes.
 func (s *Store) Revert(since time.Duration) {
+	// Suspend the log, so that the rollback is not itself recorded.
 	now := s.undo.now
 	s.undo.now = nil
 	defer func() { s.undo.now = now }()

@@ -91,6 +91,7 @@ func (r *request) nextPoll(isFirst bool) time.Duration {
 	} else if !isFirst {
 		left = forOthers
 	}
+	// A key still exists when its TTL is 0, so poll 1 ms later. noExpiry yields 0.
 	return min(left+time.Millisecond, maxPollDelay)
 }
 

@@ -28,6 +28,7 @@ for i = resume_at, last_action, 2 do
     r = {op = op, name = key, key = key, value = value, waiters = second_key}
   end
 
+  -- A field without a value is stored as '', which is true in Lua.
   for field, text in fields:gmatch('([%l_]+)=?([^ ]*)') do r[field] = text end
   if r.keys then
     r.keys = r.keys + 0

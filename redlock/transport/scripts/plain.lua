@@ -44,6 +44,7 @@ do
       elseif holder == value then
         local counted = values[second_key]
         local digits = action:match('^extend (%d+)$')
+        -- A long-lived counter is stored with a leading zero; see set_counter.
         if digits and (counted == digits or counted == '0' .. digits) then
           r.token, r.token_digits = digits + 0, digits
           local done, err = extend_lease(r, r.token)
