@@ -1,7 +1,7 @@
 //go:build unix
 
-// Package child starts processes that never outlive their parent. It also removes the temporary
-// folders left behind by parents that were killed.
+// Package child starts processes that, on Linux, never outlive their parent. It also removes the
+// temporary folders left behind by parents that were killed.
 package child
 
 import (

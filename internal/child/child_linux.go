@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-// dieWithParent arranges for the kernel to kill the child when its parent exits.
+// dieWithParent arranges for the kernel to kill the child when the thread that started it exits.
+// That thread must therefore outlive the child; see start.
 func dieWithParent(attr *syscall.SysProcAttr) { attr.Pdeathsig = syscall.SIGKILL }
 
 // isStopped reports whether SIGSTOP has taken effect on a process.

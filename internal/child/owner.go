@@ -34,8 +34,8 @@ func HasEnded(owner string) bool {
 	return err == nil && owner == ownerOf(pid) && PIDHasEnded(pid)
 }
 
-// PIDHasEnded reports whether no running process has the given ID. A zombie, which keeps its ID
-// until its parent reaps it, does not count as running.
+// PIDHasEnded reports whether no running process has the given ID. On Linux, a zombie, which keeps
+// its ID until its parent reaps it, does not count as running.
 func PIDHasEnded(pid int) bool {
 	return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) || isZombie(pid)
 }

@@ -24,8 +24,8 @@ import (
 )
 
 // A Group is a master monitored by Sentinels. It polls the Sentinels only while a connection to the
-// master is open or being dialed, so closing the go-redis client that uses it also stops the
-// polling.
+// master is open or being dialed, or during [Group.Survey], so closing the go-redis client that
+// uses it also stops the polling.
 type Group struct {
 	MasterName string
 	Sentinels  []string // sorted, so that their order in a URL does not matter
@@ -34,8 +34,9 @@ type Group struct {
 	// Username and Password are the Sentinel credentials from the URL.
 	Username, Password string
 
-	// Login returns the current credentials for a Sentinel that requires authentication. If Login
-	// is nil, Username and Password are used.
+	// Login returns the current credentials for a Sentinel. It is called only if the URL has
+	// Sentinel credentials or the Sentinel has asked for authentication. If Login is nil, Username
+	// and Password are used.
 	Login func() (username, password string)
 
 	// Dialer supplies the timeout and TLS configuration for both the Sentinels and the master. The
@@ -62,7 +63,8 @@ func (g *Group) Apply(o *redis.Options) { o.Addr, o.Dialer = g.String(), g.Dial 
 func IsGroup(o *redis.Options) bool { return strings.Contains(o.Addr, groupMark) }
 
 // Dial is a [dial.Func] that connects to the master reported by the Sentinels rather than to the
-// given address. The connection is closed as soon as they report a different master.
+// given address. The connection is closed as soon as more of them report a different master. If the
+// given address is a probe from [GroupBehind], Dial only identifies its group and returns an error.
 func (g *Group) Dial(ctx context.Context, _, given string) (net.Conn, error) {
 	if answer, isProbe := probes.Load(given); isProbe {
 		answer.(func(*Group))(g)
@@ -95,7 +97,8 @@ func (g *Group) Dial(ctx context.Context, _, given string) (net.Conn, error) {
 	return conn, nil
 }
 
-// DialServer is a [dial.Func] that connects to a specific Sentinel or replica in the group.
+// DialServer is a [dial.Func] that connects to a specific Sentinel or replica in the group. Only
+// ctx limits how long it takes; g.Dialer.Timeout does not apply.
 func (g *Group) DialServer(ctx context.Context, _, addr string) (net.Conn, error) {
 	return g.connect(ctx, addr, func(tcp *net.TCPConn) net.Conn { return tcp })
 }

@@ -11,9 +11,9 @@ import (
 )
 
 // Recognize checks whether client was pointed directly at a Sentinel and, if so, returns an error
-// suggesting the URL to use instead. It returns nil for any other kind of server. The refusal
-// argument is the error from one of the client's commands; Recognize contacts the server only if it
-// is an "unknown command" error.
+// suggesting the URL to use instead. It returns nil for any other kind of server, or if it cannot
+// connect. The refusal argument is the error from one of the client's commands; Recognize contacts
+// the server only if it is an "unknown command" error.
 func Recognize(ctx context.Context, client *redis.Client, refusal error) *Error {
 	if !isUnknownCommand(refusal) {
 		return nil

@@ -25,7 +25,8 @@ type Finder struct {
 
 // Read adds the locks in page to f.Found. It inspects the first few bytes of every string, because
 // a lock key with no expiry outlives its counter. If the user is not permitted to do that, Read
-// falls back to finding locks by their counters.
+// falls back to finding locks by their counters, except in strict mode, where locks have no
+// counters of their own.
 func (f *Finder) Read(ctx context.Context, client redis.Cmdable, page []string) error {
 	f.SharedCounters = f.SharedCounters || !f.Strict && slices.ContainsFunc(page, IsSharedCounter)
 	var counted, others []string
@@ -60,7 +61,9 @@ func deniesRange(err error) bool {
 	return transport.CauseOf(err) == transport.CauseNoRights || redis.HasErrorPrefix(err, "unknown command")
 }
 
-// add appends to f.Found the keys that start with f.Prefix and whose values satisfy matches.
+// add appends to f.Found the keys whose values satisfy matches. It reads only keys that start with
+// f.Prefix, or that are slots of a lock whose name does. It sets f.Denied if the user may not read
+// one of them.
 func (f *Finder) add(ctx context.Context, client redis.Cmdable, keys []string, matches func(string) bool) error {
 	pipe := client.Pipeline()
 	values := map[string]*redis.StringCmd{}

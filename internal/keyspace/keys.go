@@ -37,7 +37,7 @@ func CountedBy(counter string) (names []string) {
 }
 
 // SlotOf is the inverse of [transport.SlotKey]. The locks "a" and "{a}" share their slot keys, for
-// which SlotOf returns "a".
+// which SlotOf returns "a". Any other key is slot 0 of the lock with that name.
 func SlotOf(key string) (name string, slot int) {
 	const infix = ":slot:"
 	if i := strings.LastIndex(key, infix); i >= 0 {

@@ -22,11 +22,11 @@ type Use struct {
 	Age           time.Duration // age of that token according to the local clock
 	Held          bool          // the lock key exists
 	Kept          bool          // the key is being kept for a minimum hold
-	Left          time.Duration // the key's remaining TTL, or 0 if unknown
+	Left          time.Duration // the key's TTL; clock.Forever if it has none, 0 if unknown
 }
 
-// ReadUses returns the state of the locks associated with counters. It ignores keys that hold
-// unrelated data or belong to another user.
+// ReadUses returns the state of the locks associated with counters. A key counts as missing if it
+// is not a string or the user may not read it, and so does a counter that holds no valid token.
 func ReadUses(ctx context.Context, client *redis.Client, counters []string) (uses []Use, err error) {
 	const noExpiry = -1 // PTTL reply for a key that never expires
 	type replies struct {

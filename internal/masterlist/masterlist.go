@@ -48,8 +48,8 @@ const quotes = "\"'`“”„‘’"
 
 var (
 	lineEnd = regexp.MustCompile(`\r*\n|\r`)
-	// comment matches a comment. It ignores a # that precedes an @ in the same word, since that may
-	// be part of a password.
+	// comment matches a comment. Except at the start of a line, it ignores a # that precedes an @
+	// in the same word, since that may be part of a password.
 	comment = regexp.MustCompile(`^(#|// ).*|[\s,;"](#[^\s@]*|//)(\s.*)?$`)
 	// prefix matches a YAML document marker, a YAML list bullet, or the start of an assignment in
 	// an environment file.

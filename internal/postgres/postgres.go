@@ -34,8 +34,8 @@ const (
 	stopTimeout  = 10 * time.Second
 )
 
-// A Server is a PostgreSQL server that listens only on a Unix socket in a private folder. It does
-// not outlive its parent process.
+// A Server is a PostgreSQL server that listens only on a Unix socket in a private folder. On Linux,
+// it does not outlive its parent process.
 type Server struct {
 	process *child.Process
 	dir     string // folder containing the socket
@@ -256,7 +256,8 @@ func (s *Server) run(ctx context.Context, programs, data string, attr *syscall.S
 	return nil
 }
 
-// Close shuts down the server. If the server was created by [Start], Close also removes its data.
+// Close shuts down the server. If the database is temporary, as with [Start], Close also removes
+// it.
 func (s *Server) Close() error {
 	if s.process != nil && !s.process.Ended() {
 		syscall.Kill(s.process.PID(), syscall.SIGQUIT) // immediate shutdown

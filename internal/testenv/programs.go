@@ -40,7 +40,7 @@ func FindRedisServer() (string, error) {
 }
 
 // Compiler returns the path of a C compiler that can build LD_PRELOAD libraries. It skips the test
-// if there is none.
+// if there is none, or if the system is not Linux.
 func Compiler(t testing.TB) string {
 	t.Helper()
 	if runtime.GOOS != "linux" {

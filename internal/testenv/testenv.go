@@ -16,7 +16,7 @@ import (
 
 // These environment variables control the tests.
 const (
-	// RequireVar, if set to 1, turns every skip into a failure.
+	// RequireVar, if set to 1, turns every skip for a missing prerequisite into a failure.
 	RequireVar = "QUORUMLOCK_REQUIRE"
 	// ServerVar names a Redis or Valkey binary to use instead of the one on PATH.
 	ServerVar = "REDLOCK_REDIS_SERVER"
