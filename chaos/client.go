@@ -55,7 +55,7 @@ func (c *Client) TryAcquireFor(timeout time.Duration) {
 }
 
 // AcquireOrGiveUp tries to acquire the lock for up to [MaxWait] leases and reports whether it
-// succeeded.
+// succeeded. Giving up is recorded as a [GaveUp] event, which breaks the run.
 func (c *Client) AcquireOrGiveUp() (granted bool) {
 	c.acquire(MaxWait*c.script.TTL, func(grant *Grant) error {
 		if granted = grant.Granted; !granted {
@@ -66,7 +66,7 @@ func (c *Client) AcquireOrGiveUp() (granted bool) {
 	return granted
 }
 
-// acquire runs a step that requests the lock, records the result and calls then with it.
+// acquire runs a step that requests the lock, records the result and passes it to then.
 func (c *Client) acquire(timeout time.Duration, then func(*Grant) error) {
 	c.script.do(func() error {
 		c.record(Event{Kind: Asked})
@@ -116,10 +116,12 @@ func (c *Client) Check() {
 	})
 }
 
+// checkLease asks the client how much of its lease is left and records the answer.
 func (c *Client) checkLease() (remaining time.Duration, err error) {
 	remaining, err = c.backend.Check()
 	if err == nil {
 		text := fmt.Sprintf("%v left", remaining.Round(time.Millisecond))
+		// A lock without a lease reports a very long remaining time.
 		if remaining > 24*time.Hour {
 			text = "it has no end"
 		}
@@ -265,6 +267,8 @@ func (c *Client) leaveWhenLost(timeout time.Duration, onTime bool) {
 	})
 }
 
+// leave ends the critical section, records e, and releases the lock unless ReleaseEarly already
+// has.
 func (c *Client) leave(e Event) error {
 	c.inside = false
 	c.record(e)

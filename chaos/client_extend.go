@@ -91,8 +91,8 @@ func (c *Client) extend() (*Grant, error) {
 // before this run.
 func (s *Script) Extends() bool { return s.extends }
 
-// TryExtend requests an extension that is allowed to fail. If it fails, the client abandons its
-// work.
+// TryExtend requests an extension that is allowed to fail. If it fails, the client leaves its
+// critical section without releasing the lock.
 func (c *Client) TryExtend() {
 	c.whileInside(func() error {
 		grant, err := c.extend()
@@ -202,7 +202,7 @@ func (c *Client) ExtendLate(meanwhile func()) {
 		case grant.Granted:
 			c.record(Event{At: grant.At, Kind: Said, Text: "EXTENDS a lock that it has lost"})
 			c.recordResult(grant)
-			c.hasSnapshot = true
+			c.hasSnapshot = true // keep the earlier read, which recordResult has discarded
 		case grant.At >= asked+s.TTL && !renewed:
 			return fmt.Errorf("client %s continued so late that even an extended lease has ended", c.name)
 		default:

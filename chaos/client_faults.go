@@ -96,6 +96,8 @@ func (c *Client) fault(kind Kind, fault FaultKind, what string, act func(Backend
 	})
 }
 
+// noProof is the action for an event that is only recorded, because the step after it does the
+// work.
 func noProof(BackendClient) (string, error) { return "", nil }
 
 // StartWorkload starts the given number of workload iterations in the background. Each iteration

@@ -231,8 +231,8 @@ func (c *Client) LeaveAfter(steps func()) {
 	c.script.do(func() error { return c.backend.Release("") })
 }
 
-// PauseInAcquire starts an attempt, calls before, and then pauses the client for the given
-// duration. It reports whether the attempt finished after the pause.
+// PauseInAcquire starts an attempt, runs the function before, and then pauses the client for the
+// given duration. It reports whether the attempt finished after the pause.
 func (c *Client) PauseInAcquire(before func(), pause time.Duration) (paused bool) {
 	s := c.script
 	c.beginCall(func() error {
@@ -255,9 +255,9 @@ func (c *Client) PauseInAcquire(before func(), pause time.Duration) (paused bool
 	return paused
 }
 
-// PauseInExtend leaves the critical section, starts an extension, calls before, pauses the client
-// for the given duration, and finally releases the lock. It reports whether the extension claimed
-// success with no time left on the lease.
+// PauseInExtend leaves the critical section, starts an extension, runs the function before, pauses
+// the client for the given duration, and finally releases the lock. It reports whether the
+// extension claimed success with no time left on the lease.
 func (c *Client) PauseInExtend(before func(), pause time.Duration) (tooLate bool) {
 	s := c.script
 	extending, ok := c.backend.(ExtendingClient)

@@ -77,6 +77,7 @@ func (s *Script) leaveExpiredLeases() {
 		latest = max(latest, c.since)
 	}
 	for _, c := range s.clients {
+		// Allow for rounding in the lock's favor, but never leave before the client's own grant.
 		if end := max(c.until-Rounding, c.since); c.inside && c.until > 0 && end < latest {
 			c.inside = false
 			c.record(Event{At: end, Kind: Left, Text: "its lease has ended"})

@@ -40,8 +40,9 @@ func CurrentName(what, name string) string {
 }
 
 // ByName returns the element of all with the given name, which may be a former name or an alias.
-// Matching ignores case, hyphens and underscores, so callers must use the element's own name from
-// then on. If nothing matches, the error suggests the closest name and lists all valid ones.
+// The what argument is the kind of element, such as "scheme". Matching ignores case, hyphens and
+// underscores, so callers must use the element's own name from then on. If nothing matches, the
+// error suggests the closest name and lists all valid ones.
 func ByName[T any](what string, all []T, name string, nameOf func(T) string) (T, error) {
 	if i := slices.IndexFunc(all, func(t T) bool { return nameOf(t) == name }); i >= 0 {
 		// Prefer an exact match: a user's lock may differ from another name only in spelling.

@@ -34,7 +34,7 @@ type Script struct {
 	// State for notePromise.
 	down         map[string]bool // masters that are dead or hung
 	keysExpire   bool            // a key with an expiry has been seen
-	brokePromise bool
+	brokePromise bool            // a quorum would have been free before a lease expired
 }
 
 // NewScript returns a Script for a single run.

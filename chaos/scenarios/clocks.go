@@ -130,6 +130,7 @@ var clockBack = chaos.Scenario{
 		one.Die()
 		one.WaitForLeaseEnd()
 		s.Wait(s.TTL / 4) // longer than a drift allowance
+		// The keys now last five leases longer. Require only four, which leaves one as a margin.
 		two.ExpectHeldUntil(one.Until() + 4*s.TTL)
 		two.AcquireOrGiveUp()
 		two.Read()
@@ -152,7 +153,8 @@ var slowClock = chaos.Scenario{
 }
 
 // slowHolder has client 1 hold the lock with a slow clock while client 2 acquires it as soon as it
-// can.
+// can. Once client 2 has written, leave gives client 1 a chance to notice its loss before it writes
+// too.
 func slowHolder(s *chaos.Script, rate float64, leave func(*chaos.Client)) {
 	one, two := s.Client(1), s.Client(2)
 	one.SetClockRate(rate)

@@ -56,7 +56,7 @@ var lateWriter = chaos.Scenario{
 	},
 	Play: func(s *chaos.Script) {
 		writer := s.Client(1)
-		readers := []*chaos.Client{s.Client(3), s.Client(4)}
+		readers := []*chaos.Client{s.Client(3), s.Client(4)} // clients 1 and 2 are writers
 		writer.Acquire()
 		writer.Read()
 		writer.Stop()

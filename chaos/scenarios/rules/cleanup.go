@@ -92,6 +92,7 @@ var releaseAfterError = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one := s.Client(1)
 		up := s.Masters()
+		// The kills add up: the last round leaves a minority plus one master down.
 		for _, down := range []int{0, 1, len(s.Minority())} {
 			s.Kill(up[:down]...)
 			up = up[down:]

@@ -136,8 +136,9 @@ func extendsAndKeepsPromise(s *chaos.Script, holder, rival *chaos.Client, endFau
 	return true
 }
 
-// prolongsInTwoTries reports whether the holder can lengthen its lease. Even a correct lock may
-// gain nothing on the first try, if a reply times out or the lock has just extended itself.
+// prolongsInTwoTries requests up to two extensions and reports whether one lengthened the holder's
+// lease. Even a correct lock may gain nothing on the first try, if a reply times out or the lock
+// has just extended itself.
 func prolongsInTwoTries(s *chaos.Script, holder *chaos.Client) bool {
 	if holder.Prolongs() {
 		return true

@@ -70,7 +70,9 @@ func warmUp(clients ...*chaos.Client) {
 	}
 }
 
-// bothHold reports whether two clients consider the lock valid at once.
+// bothHold reports whether two clients consider the lock valid at once. It need not check their
+// leases, because in a rule each grant moves holders with expired leases out of their critical
+// sections.
 func bothHold(one, two *chaos.Client) bool { return one.Inside() && two.Inside() }
 
 // failsTwice reports whether fails returns true on two tries, a lease apart. A single timeout can

@@ -79,6 +79,7 @@ var retriedVotes = chaos.Scenario{
 				holds := len(s.MastersWithKey()) > len(taken)
 				done = took && !holds
 				took = holds
+				// Free just enough masters to complete a quorum with those that were free before.
 				missing := len(s.Majority()) - len(s.Minority())
 				s.DropKey(taken[:missing]...)
 				if done { // client 2 takes a bare majority, and the other masters become free
@@ -117,8 +118,8 @@ var minorityTaken = chaos.Scenario{
 	},
 }
 
-// withFirstKeys has c acquire the lock and finish its work, then calls steps while only the first
-// count of its masters still have its key.
+// withFirstKeys has c acquire the lock and finish its work, then calls steps while its key remains
+// on only count masters, the first ones. Unlike withLeftoverKeys, it does not pause c.
 func withFirstKeys(s *chaos.Script, c *chaos.Client, count int, steps func(kept []string)) {
 	masters := takeLock(s, c)
 	if !s.Running() {
@@ -136,8 +137,8 @@ func without(masters, others []string) []string {
 	})
 }
 
-// withLeftoverKeys has c acquire the lock and finish its work, then calls steps while count masters
-// still have its key. The other masters are free.
+// withLeftoverKeys has c acquire the lock and finish its work, then calls steps while c is paused
+// and its key remains on only count masters, the last ones. The other masters are free.
 func withLeftoverKeys(s *chaos.Script, c *chaos.Client, count int, steps func(taken []string)) {
 	masters := takeLock(s, c)
 	if !s.Running() {

@@ -30,6 +30,7 @@ func (c *Client) TryAcquire(timeout time.Duration, rate float64, lost func(chaos
 			Quorum: errors.Is(err, redlock.ErrNoQuorum),
 		}
 	}
+	// Start the watcher through the clock, so that it also runs in virtual time.
 	c.Clock.AfterFunc(0, func() {
 		why := c.awaitLoss(hold)
 		lost(chaos.Loss{At: c.Host.Elapsed(), Late: c.lateness(hold), Why: why})
@@ -52,6 +53,8 @@ func (c *Client) Extend(hold chaos.Hold, rate float64) *chaos.Grant {
 	return grantOf(hold, began, c.Host.Elapsed(), rate)
 }
 
+// grantOf describes a successful call. It divides the remaining time by rate to convert it from the
+// client's clock to the observer's.
 func grantOf(hold chaos.Hold, began, now time.Duration, rate float64) *chaos.Grant {
 	grant := &chaos.Grant{Granted: true, Token: hold.Token(), Share: chaos.ShareOf(hold), Began: began, At: now}
 	if remaining := hold.Remaining(); remaining < maxLease {
