@@ -37,6 +37,8 @@ func Plan(from, to Setup) []Setup {
 		return []Setup{to}
 	}
 	all := union(from, to)
+	// Go through a setup with all the masters. Its quorums must share at least needed masters with
+	// those of from, with those of to, and with each other, which gives these three limits.
 	spare := min(from.Quorum-needed, to.Quorum-needed, (len(all)-needed)/2)
 	return []Setup{{Masters: all, Quorum: len(all) - spare}, to}
 }
@@ -64,6 +66,8 @@ type Times struct {
 // than the client's for a full lease, which is how long a crashed reader can keep a lower token in
 // use.
 func (t Times) Wait() time.Duration {
+	// lead is how far the old client's tokens may be ahead of the lowest token issued now.
 	lead := max(t.Fastest+transport.Tolerance, t.Counter) - (t.Slowest - transport.Tolerance)
+	// Add 1 ns because the wait must exceed the lead, and round up to whole seconds.
 	return (max(t.MinHold, lead+1+t.Lease) + time.Second - 1).Truncate(time.Second)
 }

@@ -23,4 +23,5 @@ func isStopped(pid int) bool {
 	return bytes.HasPrefix(bytes.TrimSpace(state), []byte("T"))
 }
 
+// isZombie always returns false, because zombies are detected only on Linux.
 func isZombie(int) bool { return false }

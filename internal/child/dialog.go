@@ -13,7 +13,7 @@ import (
 type Dialog[R any] struct {
 	*Process
 	Requests *json.Encoder
-	Replies  chan R
+	Replies  chan R // never closed; also select on Done
 }
 
 // StartDialog starts cmd. It calls isReply for each line of output as it arrives. Lines for which

@@ -64,6 +64,8 @@ func Encrypt(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, 
 	return encrypted, nil
 }
 
+// connect opens an unencrypted connection to addr, overlapping the attempts if its host name has
+// several addresses.
 func connect(ctx context.Context, network, addr string) (net.Conn, error) {
 	// Match the settings of the default go-redis dialer.
 	keepAlive := net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3}

@@ -79,7 +79,7 @@ func (g *Group) Dial(ctx context.Context, _, given string) (net.Conn, error) {
 		return nil, err
 	}
 	conn, err := g.connect(ctx, addr, func(tcp *net.TCPConn) net.Conn {
-		g.use()
+		g.use() // keep polling until the connection is closed
 		closeOnce := sync.OnceValue(func() error {
 			defer g.release()
 			return tcp.Close()
@@ -166,7 +166,7 @@ func (g *Group) connectAs(ctx context.Context, addr, serverName string, wrap fun
 	if err != nil {
 		return nil, err
 	}
-	conn = wrap(conn.(*net.TCPConn))
+	conn = wrap(conn.(*net.TCPConn)) // the zero Dialer adds no TLS
 	var config *tls.Config
 	if g.Dialer.TLS != nil {
 		config = g.Dialer.TLS().Clone()

@@ -21,7 +21,7 @@ type sentinel struct {
 	addr      string
 	client    *redis.Client // nil when disconnected
 	discard   func()        // closes the connection
-	needsAuth bool
+	needsAuth bool          // the Sentinel has replied NOAUTH
 }
 
 // A configError indicates that the server is not one of the group's Sentinels.
@@ -116,6 +116,8 @@ func clientOn(conn net.Conn, username, password string) (_ *redis.Client, discar
 		Password: password,
 		Protocol: 2,
 
+		// In these options, -1 disables a feature. The client cannot redial, so it never retries,
+		// and only the context limits a command.
 		DialerRetries:         1,
 		MaxRetries:            -1,
 		ReadTimeout:           -1,

@@ -46,6 +46,7 @@ func (l *Link) Serve(q transport.Queue) {
 		q.Settle()
 		l.Serve(q)
 	}
+	// Subtract rather than add, because a sum with clock.Forever would overflow.
 	if inTime := trip.There <= timeout && trip.Back <= timeout-trip.There; inTime {
 		l.after(trip.There, func() {
 			l.arrive(batch)
@@ -53,6 +54,7 @@ func (l *Link) Serve(q transport.Queue) {
 		})
 		return
 	}
+	// The client times out, but the master still executes the requests if they arrive.
 	late := slices.Clone(batch) // the queue reuses a settled batch
 	l.after(trip.There, func() { l.arrive(late) })
 	for i := range batch {

@@ -40,6 +40,8 @@ func (f *Finder) Read(ctx context.Context, client redis.Cmdable, page []string) 
 	if f.Strict {
 		return f.add(ctx, client, others, looksLikeLock)
 	}
+	// A value with no owner could be any SHA-1 hash, so accept it only if the key has a counter.
+	// See IsRandomPart.
 	if !f.ByCounters {
 		err := f.add(ctx, client, others, func(start string) bool {
 			return looksLikeLock(start) && !IsRandomPart(start)
@@ -82,6 +84,7 @@ func (f *Finder) add(ctx context.Context, client redis.Cmdable, keys []string, m
 	for name, value := range values {
 		switch err := value.Err(); {
 		case errors.Is(err, redis.Nil), transport.CauseOf(err) == transport.CauseWrongType:
+			// The key is missing or is not a string, so it is not a lock.
 		case transport.DeniesKey(err):
 			// A name in braces is usually an auxiliary key or the second candidate from CountedBy.
 			f.Denied = f.Denied || !strings.HasPrefix(name, "{")

@@ -42,7 +42,8 @@ func ValidOwner(name string) bool {
 		!strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
-// startLen is the number of leading bytes that looksLikeLock needs.
+// startLen is the number of leading bytes that looksLikeLock needs: the random part and the space
+// after it.
 const startLen = 41
 
 var lockStart = regexp.MustCompile(`^([0-9a-f]{40}( |$)|` + transport.ReservedPrefix + `\d{16}|` + transport.SharedHolder + `\n\d+ )`)

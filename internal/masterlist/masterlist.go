@@ -55,10 +55,12 @@ var (
 	// an environment file.
 	prefix = regexp.MustCompile(`^(---$|\.\.\.$|[-*]\s+|(export\s+)?REDLOCK_(MASTERS|NODES)=)`)
 	// arrayStart matches a [ that opens an array rather than an IPv6 address.
-	arrayStart      = regexp.MustCompile(`^\[([^:]*$|[\s` + quotes + `]|\w+://|[\w.-]+:\d+[,\s\]])`)
+	arrayStart = regexp.MustCompile(`^\[([^:]*$|[\s` + quotes + `]|\w+://|[\w.-]+:\d+[,\s\]])`)
+	// commaInPassword matches a URL with a comma in its credentials.
 	commaInPassword = regexp.MustCompile(`://[^/@]*,[^/@]*@`)
-	restOfPassword  = regexp.MustCompile(`^[^/\s]*@`)
-	word            = regexp.MustCompile(`[^\s,;]+`)
+	// restOfPassword matches text that runs into an @, and so may be the end of a password.
+	restOfPassword = regexp.MustCompile(`^[^/\s]*@`)
+	word           = regexp.MustCompile(`[^\s,;]+`)
 )
 
 // lines splits text into lines, stripping comments and list syntax.

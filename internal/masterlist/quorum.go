@@ -13,8 +13,11 @@ const (
 )
 
 var (
-	// A colon must be followed by a space, because quorum:5 is a host and port.
+	// quorumEntry matches a valid entry. Its groups are the separator before the entry, the number,
+	// and the separator after it. A colon must be followed by a space, because quorum:5 is a host
+	// and port.
 	quorumEntry = regexp.MustCompile(quorumName + `(?:\s*=\s*|:?\s+)[` + quotes + `]?0*([1-9]\d{0,3})($|` + separator + `)`)
+	// quorumStart matches the start of an entry, valid or not.
 	quorumStart = regexp.MustCompile(quorumName + `(?:=|:?\s|:?$)`)
 )
 

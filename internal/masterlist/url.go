@@ -51,7 +51,7 @@ func toURL(entry string) (string, error) {
 		return "", errors.New("the text is neither a URL nor host:port; put redis:// before a host, or # before a title or comment")
 	}
 	if _, err := redlock.ParseURL(entry); err != nil {
-		reason, _ := errors.AsType[dial.URLError](err)
+		reason, _ := errors.AsType[dial.URLError](err) // every ParseURL error wraps one
 		return "", fmt.Errorf("%w%s", reason, hint(entry))
 	}
 	return entry, nil

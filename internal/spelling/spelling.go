@@ -16,6 +16,7 @@ func Hint(typed string, names []string) string {
 	for _, name := range names {
 		folded := Fold(name)
 		d := distance(typed, folded)
+		// Allow one edit per three characters, or any part of the name with three or more.
 		near := d <= max(1, len(folded)/3) || len(typed) >= 3 && strings.Contains(folded, typed)
 		if near && (nearest == "" || d < least) {
 			nearest, least = name, d
@@ -30,6 +31,7 @@ func Hint(typed string, names []string) string {
 // distance returns the edit distance between a and b, counting insertions, deletions, substitutions
 // and adjacent transpositions.
 func distance(a, b string) int {
+	// row[j] is the distance between a[:i] and b[:j]; old and older are the two previous rows.
 	older, old, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for i := range len(a) + 1 {
 		older, old, row = old, row, older

@@ -51,6 +51,6 @@ func awaitAtMost(t testing.TB, want int, count func() int) {
 // stacks returns the stack traces of all goroutines, separated by blank lines.
 func stacks() string {
 	var all strings.Builder
-	pprof.Lookup("goroutine").WriteTo(&all, 2)
+	pprof.Lookup("goroutine").WriteTo(&all, 2) // 2 lists each goroutine separately
 	return all.String()
 }

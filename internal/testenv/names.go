@@ -41,6 +41,7 @@ type nameServer struct {
 	reply bytes.Buffer
 }
 
+// Write takes one complete query and buffers the reply for Read.
 func (s *nameServer) Write(message []byte) (int, error) {
 	const lengthSize, headerSize, typeA, typeAAAA = 2, 12, 1, 28
 	id := message[lengthSize:][:2]
@@ -50,7 +51,7 @@ func (s *nameServer) Write(message []byte) (int, error) {
 	if !known {
 		return 0, errNoNameServer
 	}
-	kind := question[len(question)-3]
+	kind := question[len(question)-3] // low byte of the type
 	var count byte
 	var records []byte
 	for _, addr := range addrs.([]netip.Addr) {

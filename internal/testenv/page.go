@@ -49,7 +49,7 @@ func (p Page) Section(title string) Page {
 		heading := p.Text[match[4]:match[5]]
 		if start < 0 && heading == title {
 			start, level = match[1], depth
-		} else if depth <= level {
+		} else if depth <= level { // level is 0 until the heading is found
 			end = match[0]
 			break
 		}

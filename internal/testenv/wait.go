@@ -20,6 +20,7 @@ func Bounded(t testing.TB) context.Context {
 func boundedBy(t testing.TB, limit time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	waits := make(chan string, 1)
+	// Capture the stacks just before the deadline, while the test is still blocked.
 	nearTheEnd := time.AfterFunc(limit-limit/20, func() { waits <- stacksOfTests() })
 	t.Cleanup(func() {
 		cancel()

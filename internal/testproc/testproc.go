@@ -51,6 +51,7 @@ func Reach(point string) { wait(report{Point: point}) }
 
 var requests = json.NewDecoder(os.Stdin)
 
+// wait sends r to the test and blocks until the test resumes the process.
 func wait(r report) {
 	if json.NewEncoder(os.Stdout).Encode(r) != nil || requests.Decode(new(any)) != nil {
 		os.Exit(1) // the test has finished

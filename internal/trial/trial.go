@@ -120,7 +120,7 @@ func tryIn(ctx context.Context, kind masters.Kind, parent string) (_ step, err e
 			return "restart", err
 		}
 	}
-	return "remove", nil
+	return "remove", nil // the deferred cleanup may still fail
 }
 
 const clockScenario = "clock-jump"

@@ -15,6 +15,7 @@ type Report struct{ Errors, Fatal, Log string }
 func Of(t testing.TB, f func(t testing.TB)) Report {
 	r := &recorder{TB: t}
 	done := make(chan struct{})
+	// Run f on its own goroutine, because Fatalf exits the goroutine that calls it.
 	go func() {
 		defer close(done)
 		f(r)
