@@ -53,6 +53,7 @@ func sections(h chaos.History) []porcupine.Operation {
 	for i, e := range h {
 		switch e.Kind {
 		case chaos.Read:
+			// The client's previous section ended without a further write, so it counts as a read.
 			if o, ok := pending[e.Actor]; ok {
 				end(e.Actor, o.at, o.value)
 			}

@@ -57,6 +57,7 @@ func (m *LeaseMonitor) Sent(r *transport.Request) {
 		return
 	}
 	if r.Value != m.last.Value {
+		// Ignore a late request from an earlier attempt.
 		if r.Op != transport.OpAcquire || slices.Contains(m.previous, r.Value) {
 			return
 		}

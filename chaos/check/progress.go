@@ -125,7 +125,7 @@ func (o *observer) removeWaiter(client string) (removed *waiter) {
 // countFault records that a fault was injected (+1) or cleared (-1). Faults on a minority of the
 // masters do not excuse any delay.
 func (o *observer) countFault(actor string, change int) {
-	isClient := actor < "A"
+	isClient := actor < "A" // clients are named by numbers, masters by letters
 	outage := !o.hasQuorum()
 	if isClient {
 		o.impaired[actor] += change
@@ -189,6 +189,8 @@ func (o *observer) idleBound() (time.Duration, chaos.Kind) {
 
 // failureBefore returns the first progress failure that occurs if nothing else happens before next.
 func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found bool) {
+	// exceeds records a failure if the bound runs out before next. It then moves next back to that
+	// time, so that the earliest failure wins.
 	exceeds := func(w *waiter, since, bound time.Duration, kind chaos.Kind, format string) {
 		if at := max(since, w.since, o.staleKeysExpiry) + bound; at < next {
 			next = at

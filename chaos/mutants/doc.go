@@ -24,7 +24,7 @@
 // test compares with the script on a real server. Finally, where two checks protect against the
 // same thing, removing one of them is not detected.
 //
-// # The judges of the search through the whole client
+// # Mutants for the checkers in redlock/simtest
 //
 // judges.txt lists a mutant for each checker, or judge, in redlock/simtest. That package's random
 // search must find each one, and the test prints the seed at which it did. A mutant that random

@@ -35,6 +35,7 @@ func ForJudges() []Mutant {
 	all := parse(forJudges)
 	known := slices.Concat(All(), all)
 	for i, m := range all {
+		// An entry without a patch refers to the first mutant of that name.
 		if m.Patch == "" {
 			all[i] = known[slices.IndexFunc(known, func(other Mutant) bool { return other.Name == m.Name })]
 			all[i].Caught, all[i].Search = m.Caught, ""
@@ -43,6 +44,8 @@ func ForJudges() []Mutant {
 	return all
 }
 
+// parse parses a list of mutants in the format described in the package documentation. Paragraphs
+// that start with "#" are comments.
 func parse(list string) (all []Mutant) {
 	for entry := range strings.SplitSeq(list, "\n\n") {
 		if strings.HasPrefix(entry, "#") {

@@ -52,6 +52,7 @@ func parsePatch(text string) (p patch) {
 
 // find returns the edit described by p, which must match exactly one place in functions.
 func (p patch) find(functions []*function) (edit, error) {
+	// Collect the patch's wildcards by matching each line against itself.
 	known := names{}
 	for _, l := range slices.Concat(p.lines, p.elsewhere) {
 		known, _ = known.bind(l.words, l.words)
@@ -107,7 +108,7 @@ func match(lines []line, code []word, n names, e edit, found func(edit, names)) 
 		end, e := i+len(l.words), e
 		if l.removed {
 			e.to = code[end-1].to
-			if e.from == 0 {
+			if e.from == 0 { // this is the first removed line
 				e.from = code[i].from
 			}
 		}
@@ -127,6 +128,7 @@ func (n names) bind(words, code []word) (names, bool) {
 		if w.text == c.text {
 			return true
 		}
+		// A plain name matches only a plain name, and a name after a dot only a name after a dot.
 		bothWildcards := w.wildcard != "" && c.wildcard != ""
 		return bothWildcards && (w.wildcard == w.text) == (c.wildcard == c.text)
 	}

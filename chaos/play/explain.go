@@ -26,6 +26,8 @@ func (r *Run) explain(scheme string) string {
 	case r.Mend == chaos.GuardReadsWrites:
 		return cause + " The writes' tokens are in order, so the database accepts both. It must check reads too."
 	}
+	// Among the scenarios in causes, only failover-after-wrong-clock defeats the reads+writes
+	// guard.
 	return cause + " The wrong clock had pushed the counter ahead, so no clock can make up for the lost increment. " +
 		"Both clients get the same token, and the database accepts both."
 }

@@ -40,7 +40,7 @@ func missingInScript(scenario chaos.Scenario, scheme chaos.Scheme, h chaos.Histo
 	full, _, _ := sim.Play(scenario, intended, chaos.NoGuard, nil)
 	for _, kind := range faultKinds(full) {
 		switch {
-		case slices.Contains(faultKinds(h), kind):
+		case slices.Contains(faultKinds(h), kind): // the fault occurred, so it needs no note
 		case kind == chaos.FaultPartition && scheme.Masters == 1:
 			notes = append(notes, "One server has no majority to split, so this run has no partition.")
 		default:

@@ -40,7 +40,8 @@ func Open(address string) (*Run, error) {
 	if len(address) > maxAddress {
 		return nil, fmt.Errorf("the address has more than %d characters", maxAddress)
 	}
-	// A plus sign encodes a space, except in this guard name.
+	// QueryUnescape turns every plus sign into a space, so first escape the one in the guard name
+	// "reads+writes".
 	address, err := url.QueryUnescape(strings.ReplaceAll(address, "reads+writes", "reads%2Bwrites"))
 	if err != nil {
 		return nil, err

@@ -46,6 +46,7 @@ func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, re
 	for _, e := range h {
 		e = tokens.renumber(e)
 		holders.Observe(e)
+		// Judge only the current holders' grants, to see whether any of them conflict.
 		clash := check.Judge(chaos.History(holders), check.Criteria{}).Overlaps > 0
 		e = r.Plan.Guard.Judged(e)
 		e.Text = e.Describe()
@@ -74,6 +75,8 @@ func (r *Run) explainVerdict(scheme chaos.Scheme, v check.Verdict) string {
 	lost := first(func(e Event) bool { return e.Lost })
 	stale := first(func(e Event) bool { return e.Stale })
 	refusal := first(func(e Event) bool { return e.Kind == chaos.Refused })
+	// Most sentences say how the lock did and then how the data did. The conjunctions bad and good
+	// introduce bad and good news about the data, so they swap if the lock failed.
 	lock, bad, good := "No two clients held the lock at once", ", but ", ", and "
 	if scheme.SeveralHolders {
 		lock = "The lock admitted only clients that may hold it together"

@@ -62,7 +62,7 @@ func subjectOf(actor string) string {
 	switch {
 	case actor == "":
 		return ""
-	case actor >= "A":
+	case actor >= "A": // masters are named by letters, clients by numbers
 		return "Master " + actor
 	}
 	return "Client " + actor

@@ -48,7 +48,7 @@ func (s ShortTokens) Add(token redlock.Token) {
 			below = max(below, n)
 		}
 	}
-	above := below + 2
+	above := below + 2 // so that a new largest token gets below+1
 	for other, n := range s {
 		if other > token {
 			above = min(above, n)

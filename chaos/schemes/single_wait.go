@@ -13,7 +13,7 @@ import (
 // reached a replica. Extensions do not use WAIT.
 func (h *singleHold) acquireAndWait(ctx context.Context) error {
 	err := h.setAndWait(ctx)
-	if err != nil && h.token != 0 {
+	if err != nil && h.token != 0 { // a token means that the key was set
 		// A failed WAIT does not undo the write. If the release also fails, the key will expire.
 		h.do(ctx, transport.OpRelease)
 	}

@@ -51,6 +51,7 @@ func (c *hostClock) real(d time.Duration) time.Duration {
 	if c.rate == 1 || d == clock.Forever {
 		return d
 	}
+	// Round up, so that a sleep never ends early by this clock. The cap prevents overflow.
 	return time.Duration(min(float64(d)/c.rate, float64(clock.Forever/2))) + 1
 }
 

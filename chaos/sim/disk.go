@@ -10,8 +10,8 @@ const FsyncTime = 5 * time.Millisecond
 // fixed schedule: after a write, it starts an fsync as soon as the previous one is an interval old.
 // An idle master therefore syncs immediately, and writes wait only on a busy one.
 type disk struct {
-	interval time.Duration
-	fsyncs   []fsync // possibly incomplete, oldest first; the last may not have started
+	interval time.Duration // 0 means that fsyncs are not modeled
+	fsyncs   []fsync       // possibly incomplete, oldest first; the last may not have started
 }
 
 // An fsync persists the writes made between oldest and start.
@@ -25,7 +25,7 @@ func (d *disk) write(now time.Duration) {
 	start := now
 	if n := len(d.fsyncs); n > 0 {
 		last := d.fsyncs[n-1].start
-		if now <= last {
+		if now <= last { // the pending fsync covers this write too
 			return
 		}
 		start = max(now, last+d.interval)

@@ -156,6 +156,7 @@ func (x *exchange) settle() {
 			c.monitor.Replied(batch[i].Request, batch[i].Reply)
 		}
 	}
+	// Settle runs client code, which may cancel a context.
 	c.world.kernel.ran = true
 	x.queue.Settle()
 	if next, timeout := x.link.take(x.queue); next != nil {

@@ -72,6 +72,8 @@ func (i injection) killsClient() bool {
 	return i.kind == chaos.FaultKill && !i.onMaster
 }
 
+// mayUndoWrites reports whether the injection may revert a master's latest writes, which requires
+// the master to keep a journal.
 func (i injection) mayUndoWrites() bool {
 	return i.kind == chaos.FaultDataLoss && i.amount == length
 }
@@ -130,6 +132,8 @@ func (w *World) inject(c *client, index int, before string) {
 		return // ParsePlan already validated the name
 	}
 	for _, other := range w.clients {
+		// A fault scheduled by time also counts if a client has yet to request the lock. The clock
+		// skew at the start of a run does not.
 		mayMeetLater := i.At > 0 && !other.done && !i.setsClientClock()
 		w.faultApplied = w.faultApplied || other.inside || other.asking || mayMeetLater
 	}

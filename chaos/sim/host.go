@@ -56,7 +56,7 @@ func (k *kernel) crash(h *host) {
 		for i := 0; i < len(k.parked); {
 			if p := k.parked[i]; p.host == h {
 				k.terminate(p)
-				i = 0
+				i = 0 // terminate has changed k.parked
 			} else {
 				i++
 			}

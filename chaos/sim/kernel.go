@@ -11,7 +11,7 @@ import (
 // simultaneous events run in the order they were scheduled.
 type kernel struct {
 	now       time.Duration
-	scheduled uint64
+	scheduled uint64        // events and sleeps scheduled so far; orders simultaneous ones
 	horizon   time.Duration // time of the latest scheduled packet or call
 	queue     queue
 	spare     []*event   // free list of events
@@ -21,7 +21,7 @@ type kernel struct {
 	running   *process
 	events    int  // number of events run so far
 	ran       bool // the current event ran a process or delivered a batch's replies
-	over      bool
+	over      bool // the run has ended, so a process that blocks is terminated
 }
 
 // reset prepares the kernel for another run.
@@ -141,7 +141,7 @@ func (k *kernel) advance(limit time.Duration) bool {
 	default:
 		return false
 	}
-	for i := 0; i < len(k.ready); i++ {
+	for i := 0; i < len(k.ready); i++ { // a resumed process may append to k.ready
 		next := k.ready[i]
 		k.dispatch(&event{host: next.process.host, wake: next.process, waitID: next.waitID})
 	}

@@ -75,7 +75,7 @@ func (r *Runner) RunLoad(load Load) LoadOutcome { return r.newJobs(load).run() }
 func (r *Runner) WaitAfter(load Load) LoadOutcome {
 	load.Jobs = func() Job { return Job{At: clock.Forever} }
 	j := r.newJobs(load)
-	j.next = Job{}
+	j.next = Job{} // the single job arrives at client 0 at time 0
 	j.measuresWait = true
 	j.outcome.Wait = load.Watch
 	return j.run()
@@ -89,10 +89,10 @@ type jobs struct {
 	workers      []worker
 	measuresWait bool
 
-	next    Job // next job to be assigned to a client
-	planned bool
-	idle    int // number of clients with no job
-	arrived int
+	next    Job  // next job to be assigned to a client
+	planned bool // a call to deliver is scheduled for the arrival of next
+	idle    int  // number of clients with no job
+	arrived int  // number of jobs assigned so far
 	holders check.Holders
 	turns   int          // number of completed turns
 	done    map[int]bool // set of completed tasks
@@ -126,6 +126,7 @@ func (r *Runner) newJobs(load Load) *jobs {
 		c := w.newHost(number + 1)
 		for i := range load.Masters {
 			l := &c.links[i]
+			// A packet takes between 45% and 55% of the round trip.
 			l.distance = load.RoundTrip*9/20 - latency
 			l.jitter = load.RoundTrip / 10
 			l.cut = load.Partitioned && number < load.Clients/2 && i >= quorum.Majority(load.Masters)
@@ -246,7 +247,8 @@ func (j *jobs) work(ctx context.Context, c *worker, token redlock.Token) {
 	w.record(chaos.Event{Actor: c.name, Kind: chaos.Left})
 }
 
-// observe updates the outcome from e and discards the history.
+// observe updates the outcome from e and discards the history. It also schedules the fault when e
+// is its anchor, and ends the run once the outcome is known.
 func (j *jobs) observe(e chaos.Event) {
 	j.world.history = j.world.history[:0]
 	if j.over {

@@ -59,7 +59,8 @@ const (
 	injected
 )
 
-// scheduleFault schedules the fault if reached is its anchor.
+// scheduleFault schedules the fault if reached is its anchor. It ends the run if a fault anchored
+// at TurnStart is still pending when the lock is granted.
 func (j *jobs) scheduleFault(reached Anchor) {
 	inTurn := j.turns == j.At.Turn && j.arrived > j.At.Turn
 	switch {
@@ -71,8 +72,8 @@ func (j *jobs) scheduleFault(reached Anchor) {
 	}
 }
 
-// inject applies the load's fault now. A fault that targets the holder has no effect if there is
-// none.
+// inject applies the load's fault now and starts the Watch period. For [Runner.WaitAfter], it also
+// makes a client request the lock. A fault that targets the holder has no effect if there is none.
 func (j *jobs) inject() {
 	w, k, f := j.world, j.world.kernel, j.Fault
 	j.fault, j.faultAt = injected, k.now

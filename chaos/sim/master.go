@@ -13,8 +13,8 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 type master struct {
 	name   string
 	kernel *kernel
-	host   host // paused while the master hangs
-	offset time.Duration
+	host   host          // paused while the master hangs
+	offset time.Duration // how far the master's clock is ahead
 	down   bool          // killed and not yet restarted
 	upAt   time.Duration // when all pending reboots complete
 	boots  int           // calls to disconnect; requests sent before the last one are refused

@@ -115,7 +115,8 @@ func (l *link) Serve(q transport.Queue) {
 	}
 }
 
-// take returns an exchange for the next batch in q and its timeout, or nil if q is empty.
+// take returns an exchange for the next batch in q and its timeout, or nil if q is empty. It
+// reports the batch's requests to the client's monitor.
 func (l *link) take(q transport.Queue) (*exchange, time.Duration) {
 	batch, timeout := q.Take()
 	if batch == nil {
@@ -145,7 +146,8 @@ func (x *exchange) begin(timeout time.Duration) {
 	x.send(timeout)
 }
 
-// call runs do at the remote end of the link and waits for the reply.
+// call runs do at the remote end of the link and waits for the reply. It gives up after
+// requestTimeout or when ctx is done, in which case do may still run later.
 func (l *link) call(ctx context.Context, do func()) error {
 	k := l.client.world.kernel
 	x := l.exchange()
@@ -188,7 +190,8 @@ func (c *client) later(f func()) {
 	c.host.backlog = append(c.host.backlog, event{host: &c.host, do: f})
 }
 
-// delay returns the transit time of the next packet. It consumes the one-off delay *extra.
+// delay returns the transit time of the next packet. It consumes the one-off delay *extra and, on a
+// link to a master, records that delay as an obstacle.
 func (l *link) delay(extra *time.Duration) time.Duration {
 	d := latency + l.distance + time.Duration(l.client.world.random.Uint64N(uint64(l.jitter))) + *extra
 	if *extra > 0 && l.master != nil {

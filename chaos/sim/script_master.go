@@ -51,7 +51,7 @@ func (m scriptMaster) PowerLoss() (string, error) {
 	return m.loseKeys(func() {
 		m.restart()
 		switch s := m.backend.scenario; {
-		case s.Durable:
+		case s.Durable: // every write is already on disk
 		case s.Everysec:
 			m.store.Revert(m.backend.Now() - time.Second)
 		default:

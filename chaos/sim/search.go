@@ -163,7 +163,7 @@ func (r *Runner) searchNeighbors(scheme chaos.Scheme, plan Plan, atLeast int) *P
 	for seed := range uint64(seeds) {
 		for earlier := range max(last, 1) {
 			p := plan
-			if seed > 0 {
+			if seed > 0 { // try the plan's own seed first, and then 0, 1 and so on
 				p.Seed = seed - 1
 			}
 			p.Faults = slices.Clone(plan.Faults)
@@ -192,6 +192,7 @@ func NearbyBreak(scheme chaos.Scheme, plan Plan) *Plan {
 		return nil
 	}
 	plan.Faults = slices.Clone(plan.Faults)
+	// searchNeighbors only moves faults earlier, so start with them a few steps later.
 	for i, f := range plan.Faults {
 		if f.Step > 1 { // the first step is the same in every version
 			plan.Faults[i].Step = min(f.Step, 100) + usualMasters // the cap bounds the search

@@ -95,6 +95,8 @@ func (g *group) beginOutage() {
 	o.replica.Revert(k.now - g.Lag)
 	g.outage = o
 	r := &m.replication
+	// A master that is still waiting for a full sync lost its replicas earlier, and keeps those
+	// times.
 	if refusesFrom := k.at(g.MaxLag + g.upTo(replicationTick)); r.copied <= k.now {
 		r.lost, r.refusesFrom = k.now, refusesFrom
 	}
@@ -179,7 +181,7 @@ func (g *group) switchClients() {
 // abort fails an exchange whose connection was closed by the client. A request still in flight is
 // never executed.
 func (x *exchange) abort() {
-	x.boots = -1
+	x.boots = -1 // matches no master, so that arrive refuses the request
 	if !x.over {
 		c := x.link.client
 		c.world.kernel.schedule(0, event{host: &c.host, exchange: x, leg: refused})

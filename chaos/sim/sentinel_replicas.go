@@ -62,7 +62,7 @@ func (c *connection) Close() error { return nil }
 func (c *connection) Do(ctx context.Context, commands ...[]string) ([]string, error) {
 	c.link.client.stepAndStall(commands[0][0])
 	if commands[0][0] == "WAIT" {
-		return c.wait(ctx, commands[0][2])
+		return c.wait(ctx, commands[0][2]) // WAIT numreplicas timeout
 	}
 	replies := make([]string, len(commands))
 	return replies, c.call(ctx, func(m *master) (err error) {
@@ -93,13 +93,14 @@ func (c *connection) wait(ctx context.Context, milliseconds string) ([]string, e
 	replies := []string{"0"}
 	return replies, c.call(ctx, func(*master) error {
 		if replicated() {
-			replies[0] = "2"
+			replies[0] = "2" // both replicas have the same lag
 		}
 		return nil
 	})
 }
 
-// call runs do on the master, unless the connection is broken.
+// call runs do on the master, unless the connection is broken. The first call binds the connection
+// to the current master.
 func (c *connection) call(ctx context.Context, do func(*master) error) error {
 	var err error
 	failed := c.link.call(ctx, func() {

@@ -16,7 +16,7 @@ func Story(h chaos.History) chaos.History {
 	var story chaos.History
 	for _, e := range h {
 		switch last := len(story) - 1; {
-		case e.Kind == chaos.Asked, e.Kind == chaos.Left:
+		case e.Kind == chaos.Asked, e.Kind == chaos.Left: // omitted from the story
 		case last >= 0 && e.Peers != "" && story[last].Peers != "" && e.Actor == story[last].Actor:
 			story[last].Peers += ", " + e.Peers
 		default:

@@ -51,7 +51,7 @@ func (s *subscription) accept() {
 	switch {
 	case m.down:
 		s.disconnect()
-	case s.send(""):
+	case s.send(""): // the empty message confirms the subscription
 		s.backoff = minSubscribePause
 		m.subscriptions = append(m.subscriptions, s)
 	default:

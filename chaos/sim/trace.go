@@ -76,6 +76,7 @@ func (t *Trace) observe(e chaos.Event) {
 // the latest request.
 func (t *Trace) readKeys(m *master, sender string) {
 	now, before := m.kernel.now, map[string]*Key{}
+	// End every open period now. The second loop reopens those whose key still exists.
 	for _, k := range t.last[m] {
 		if k.To >= now {
 			k.To, before[k.value] = now, k
@@ -110,7 +111,7 @@ func (m *master) holders() (all []transport.Reader) {
 		case shared:
 			all = append(all, readers.Entries...)
 		case transport.IsReservation(value): // not a client's key
-		case ok && life == 0:
+		case ok && life == 0: // the key never expires
 			all = append(all, transport.Reader{Value: value, End: m.wall().Add(maxScenarioTime)})
 		case ok:
 			all = append(all, transport.Reader{Value: value, End: early.Add(life)})

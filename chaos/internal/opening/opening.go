@@ -46,7 +46,8 @@ type timeline struct {
 	counter        int
 }
 
-// describe returns a description of e, or "" if e is not worth showing.
+// describe returns a description of e, or "" if e is not worth showing. It also records e's token
+// or write in t, so it must be called once for each event, in order.
 func (t *timeline) describe(e chaos.Event) string {
 	switch e.Kind {
 	case chaos.Acquired:

@@ -79,6 +79,8 @@ func (a *audit) admits() bool { return a.heldAfter && !a.heldBefore }
 func (a *audit) checkEntries() {
 	for _, e := range a.before.entries {
 		foreign := e.value != a.Value && !transport.IsReservation(e.value)
+		// A reader's repair must take over a reader list with a stale token. The other entries on
+		// that list then change their token, but nothing else.
 		takenOver := a.Shared && a.is(transport.OpRepair) && 0 < e.token && e.token < max(a.Token, a.Bound)
 		if takenOver {
 			a.forbid(!a.done, progress, "leaves a list that no valid lock has")
@@ -145,6 +147,8 @@ func (a *audit) checkAdmission() {
 		a.forbid(available, progress, "refuses a lock that is free or offered")
 		return
 	}
+	// passes reports whether this grant overtakes the waiter with the given ticket. A reader that
+	// goes ahead of another reader does not count.
 	passes := func(ticket string) bool {
 		return ticket != "" && (a.Ticket == "" || ticket < a.Ticket) && !(a.Shared && transport.Reads(ticket))
 	}

@@ -56,7 +56,8 @@ func (h *hold) Remaining() time.Duration {
 }
 
 // checkValidity checks the remaining validity reported to the holder against what the holder is
-// entitled to rely on.
+// entitled to rely on. If none remains, it records that the lock has ended. Otherwise it also
+// checks exclusion, if the search requires it.
 func (h *hold) checkValidity(remaining time.Duration) {
 	t, left := h.watch.trial, h.watch.left(h.grant)
 	if remaining == 0 {

@@ -83,6 +83,7 @@ func run() int {
 	played := 0
 	for seed := *first; seed-*first < uint64(*schedules); seed++ {
 		for _, s := range all {
+			// Searches with waiters are slower, so they run only the first quarter of the seeds.
 			if s.hasWaiters() && 4*(seed-*first) >= uint64(*schedules) {
 				continue
 			}

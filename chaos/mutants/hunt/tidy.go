@@ -41,6 +41,8 @@ func (w *watch) checkLater(g *grant, times int) {
 	})
 }
 
+// checkMaster records a violation if master still has g's key and the search's cleanup rule forbids
+// that.
 func (w *watch) checkMaster(master int, g *grant) {
 	// Read this before the GET, whose reply may arrive after the reply to a later release.
 	released := g.released[master]

@@ -24,8 +24,8 @@ func (w *watch) noteCounter(master int, g *grant, call *transport.Call) {
 	g.counters[slotCounter{slotOf(call.Request, call.Reply), call.Reply.Token}] |= 1 << master
 }
 
-// checkToken checks the token of a new grant. The earlier argument is the number of grants that had
-// been returned when the client requested the lock.
+// checkToken checks the token of a new grant and appends the grant to t.granted. The earlier
+// argument is the number of grants that had been returned when the client requested the lock.
 func (t *trial) checkToken(h *hold, earlier int) {
 	token := h.Token()
 	if token == 0 {
@@ -33,7 +33,7 @@ func (t *trial) checkToken(h *hold, earlier int) {
 	}
 	for i, other := range t.granted {
 		switch {
-		case other.Slot() != h.Slot():
+		case other.Slot() != h.Slot(): // each slot has its own tokens
 		case other.Token() == token && !(other.reads() && h.reads()):
 			t.violated(tokens, "token %d was granted twice", token)
 		case other.Token() > token && i < earlier:

@@ -28,7 +28,7 @@ func (t *trial) begin(c *call) {
 	t.calls = append(t.calls, c)
 }
 
-// end checks a call that has returned.
+// end removes a call that has returned from t.calls and checks its result.
 func (t *trial) end(c *call, granted bool) {
 	now := c.client.now()
 	t.checkUse(now)
@@ -91,13 +91,16 @@ func (t *trial) hasRoomFor(c *call) bool {
 	return holders < t.search.kind.slots
 }
 
-// checkUse checks that the lock has not been available to its next waiter for too long. It must be
+// checkUse checks that the lock has not been available to its next waiter for too long. If there is
+// no such waiter, or the lock is not available to it, checkUse resets t.unusedSince. It must be
 // called before every change to t.calls or t.holds.
 func (t *trial) checkUse(now time.Duration) {
 	var first *call
 	if i := slices.IndexFunc(t.calls, func(c *call) bool { return !c.client.stopped }); i >= 0 {
 		first = t.calls[i]
 	}
+	// The first waiter is rightly kept waiting if the lock has no room for it, or for a call that
+	// may be ahead of it in line.
 	mayGoFirst := func(c *call) bool {
 		return !c.client.stopped && c.began <= first.front+moment && !t.hasRoomFor(c)
 	}
@@ -108,7 +111,8 @@ func (t *trial) checkUse(now time.Duration) {
 	}
 }
 
-// checkOrder checks that granted did not unfairly overtake a call that is still waiting.
+// checkOrder checks that granted did not unfairly overtake a call that is still waiting. It also
+// records the grant in waiting.passes and waiting.passer.
 func (t *trial) checkOrder(granted, waiting *call, now time.Duration) {
 	waiting.passes++
 	if waiting.passer != granted.client {

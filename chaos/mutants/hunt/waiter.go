@@ -59,7 +59,7 @@ func (c *waiter) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
 		}
 	}
 	if s.races {
-		c.env.Clock.Sleep(ctx, ttl-c.now()%ttl)
+		c.env.Clock.Sleep(ctx, ttl-c.now()%ttl) // all clients wake at the next multiple of ttl
 	} else if !s.eager && c.pick(2) == 0 {
 		c.env.Clock.Sleep(ctx, c.upTo(ttl/4))
 	}
@@ -136,7 +136,8 @@ func (c *waiter) acquire(ctx context.Context, name string) (*hold, error) {
 	return h.begin(), nil
 }
 
-// noteRelease is called just before a call's lock is released.
+// noteRelease records that a call's lock is about to be released, and schedules the check for
+// leftover keys. In a search whose callers give up, it sometimes also cancels the oldest wait.
 func (c *waiter) noteRelease(of *call) {
 	of.released = c.now()
 	c.trial.checkUse(of.released)
