@@ -29,11 +29,11 @@ func (sel selection) measureClaims(ctx context.Context, w io.Writer, pool *maste
 		results.Disk = measureDisk(ctx, w, pool)
 	}
 	if complete || sel.Pauses > 0 {
-		each := cmp.Or(sel.Pauses, DefaultPauses)
+		perState := cmp.Or(sel.Pauses, DefaultPauses)
 		defer progress.Start(w, func(took time.Duration) string {
-			return fmt.Sprintf("measuring pauses, about %v left", max(2*each-took, 0).Round(time.Second))
+			return fmt.Sprintf("measuring pauses, about %v left", max(2*perState-took, 0).Round(time.Second))
 		})()
-		results.Pauses = live.MeasurePauses(ctx, each)
+		results.Pauses = live.MeasurePauses(ctx, perState)
 	}
 	return context.Cause(ctx)
 }

@@ -37,10 +37,13 @@ func (sel selection) addFigures(ctx context.Context, w io.Writer, pool *masters.
 // measuredRuns returns a run for each scheme to measure.
 func (sel selection) measuredRuns(pool *masters.Pool) (runs []live.Run, err error) {
 	locks, err := sel.schemes()
+	if err != nil {
+		return nil, err
+	}
 	for _, scheme := range measured(locks) {
 		runs = append(runs, sel.runOf(pool, scheme))
 	}
-	return runs, err
+	return runs, nil
 }
 
 // breakRates computes the "odds" field of results.json, which is read only by programs.

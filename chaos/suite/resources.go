@@ -99,8 +99,8 @@ func openPostgres(ctx context.Context, want string) (resource.Stores, error) {
 // close closes the stores in reverse order.
 func (s *openStores) close() error {
 	var err error
-	for _, each := range slices.Backward(s.closes) {
-		err = errors.Join(err, each())
+	for _, closeStore := range slices.Backward(s.closes) {
+		err = errors.Join(err, closeStore())
 	}
 	return err
 }

@@ -103,7 +103,7 @@ func (sel selection) skipsGuard(expected map[chaos.Guard]chaos.Outcome, guard ch
 // the scenario breaks other locks but not redlock, their unguarded runs precede all of these.
 func readingOrder(r live.Run) int {
 	guards := r.Scenario.Guards(r.Scheme.Name)
-	helps := slices.IndexFunc(guards, func(g chaos.Guard) bool {
+	firstSafe := slices.IndexFunc(guards, func(g chaos.Guard) bool {
 		return r.Scenario.Expect[r.Scheme.Name][g] == chaos.Holds
 	})
 	breaks := func(scheme string) bool { return r.Scenario.Expect[scheme][chaos.NoGuard] == chaos.Breaks }
@@ -114,7 +114,7 @@ func readingOrder(r live.Run) int {
 		return 2
 	case r.Guard == chaos.NoGuard:
 		return 0
-	case helps >= 0 && r.Guard == guards[helps]:
+	case firstSafe >= 0 && r.Guard == guards[firstSafe]:
 		return 1
 	}
 	return 2

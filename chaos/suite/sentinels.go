@@ -49,11 +49,11 @@ func (sel selection) sentinelSettings() []chaos.Sentinel {
 
 // startSentinelTimes starts the measurements for a plain SET NX lock and for this project's client.
 // The caller must call stop.
-func startSentinelTimes(ctx context.Context, pool *masters.Pool, each []chaos.Sentinel) *sentinelTimes {
+func startSentinelTimes(ctx context.Context, pool *masters.Pool, configs []chaos.Sentinel) *sentinelTimes {
 	times := new(sentinelTimes)
 	ctx, times.cancel = context.WithCancel(ctx)
 	for _, name := range []string{"single", "redlock-one"} {
-		for _, settings := range each {
+		for _, settings := range configs {
 			t := &sentinelTime{scheme: name}
 			times.all = append(times.all, t)
 			times.running.Go(func() {
@@ -80,8 +80,11 @@ func (s *sentinelTimes) addTo(w io.Writer, all []report.Measures) {
 	s.running.Wait()
 	for i := range all {
 		for _, t := range s.all {
-			switch m := &all[i]; {
-			case t.scheme != m.Scheme || errors.Is(t.err, masters.ErrKind):
+			m := &all[i]
+			if t.scheme != m.Scheme || errors.Is(t.err, masters.ErrKind) {
+				continue
+			}
+			switch {
 			case t.err == nil:
 				m.Sentinel = append(m.Sentinel, t.found)
 			case errors.Is(t.err, live.ErrBusy):

@@ -23,6 +23,7 @@ import (
 func OnGiven(s chaos.Scheme, given int) (chaos.Scheme, error) {
 	switch {
 	case given == 0 || s.Program != "": // a lock program's size is determined by probing
+		return s, nil
 	case s.Resizable() && s.Name == s.Base():
 		return schemes.Resize(s, given)
 	case s.Masters > given:
