@@ -53,8 +53,10 @@ func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err
 func verdictOn(lock string, cells []report.Cell, stopped bool) string {
 	var held, broken, undecided, notRun []string
 	for _, c := range cells {
+		if c.Scheme != lock {
+			continue
+		}
 		switch {
-		case c.Scheme != lock:
 		case c.Verdict == chaos.Breaks && !c.AsExpected():
 			broken = append(broken, c.Fault)
 		case c.Busy || !c.AsExpected():

@@ -31,7 +31,7 @@ func (d *doctorFlags) counterKeys() (keys []string) {
 
 // measure returns t updated to account for the clocks, counters and locks of the reachable masters.
 // It adds a note to c for anything it cannot read.
-func (c *changeReport) measure(ctx context.Context, all []listedMaster, known []string, t change.Times) change.Times {
+func (c *changeReport) measure(ctx context.Context, all []listedMaster, counterKeys []string, t change.Times) change.Times {
 	ctx, cancel := context.WithTimeout(ctx, countersTimeout)
 	defer cancel()
 	var silent, unsearched []string
@@ -45,7 +45,7 @@ func (c *changeReport) measure(ctx context.Context, all []listedMaster, known []
 		}
 		// A measured offset is accurate only to within the round trip.
 		offsets = append(offsets, m.health.ClockOffset-m.health.RoundTrip, m.health.ClockOffset+m.health.RoundTrip)
-		if cmp.Or(largest.read(ctx, m.client, known), largest.search(ctx, m.client)) != nil {
+		if cmp.Or(largest.read(ctx, m.client, counterKeys), largest.search(ctx, m.client)) != nil {
 			unsearched = append(unsearched, m.health.Node)
 		}
 	}

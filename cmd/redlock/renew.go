@@ -26,8 +26,8 @@ func (f *masterFlags) renewCredentials(o *redis.Options, list masterList, filePa
 	first := *o
 	o.CredentialsProvider = func() (string, string) {
 		for _, url := range current().urls {
-			if now, err := redlock.ParseURL(url); err == nil && now.Addr == first.Addr {
-				return now.Username, cmp.Or(now.Password, password())
+			if latest, err := redlock.ParseURL(url); err == nil && latest.Addr == first.Addr {
+				return latest.Username, cmp.Or(latest.Password, password())
 			}
 		}
 		return first.Username, first.Password
@@ -48,9 +48,9 @@ func (f *masterFlags) renewedTLS(first *tls.Config) func() *tls.Config {
 	}
 	certificates := renewed(first, f.readTLS, f.ca, f.cert, f.key)
 	return func() *tls.Config {
-		now := certificates()
+		latest := certificates()
 		config := first.Clone()
-		config.RootCAs, config.Certificates = now.RootCAs, now.Certificates
+		config.RootCAs, config.Certificates = latest.RootCAs, latest.Certificates
 		return config
 	}
 }

@@ -78,7 +78,7 @@ func newSlotStatus(status redlock.Status, number int) lockStatus {
 		left:       slot.Left,
 	}
 	for _, m := range slot.Masters {
-		one := masterLock{
+		entry := masterLock{
 			Master:  m.Master,
 			State:   m.State,
 			Holder:  m.Holder,
@@ -87,12 +87,12 @@ func newSlotStatus(status redlock.Status, number int) lockStatus {
 			left:    m.Left,
 		}
 		if m.Err != nil {
-			one.Error = m.Err.Error()
+			entry.Error = m.Err.Error()
 		}
-		s.Masters = append(s.Masters, one)
+		s.Masters = append(s.Masters, entry)
 	}
 	for _, h := range slot.Holders {
-		one := holder{
+		entry := holder{
 			Holder:   cmp.Or(h.Owner, unknownHolder),
 			Kind:     h.Kind,
 			LeftMS:   leftMS(h.Left),
@@ -104,9 +104,9 @@ func newSlotStatus(status redlock.Status, number int) lockStatus {
 			source:   h,
 			age:      status.Time.Sub(h.Since),
 		}
-		s.Holders = append(s.Holders, one)
+		s.Holders = append(s.Holders, entry)
 		if h.Kind == redlock.HolderReader && h.Masters >= status.Quorum {
-			s.Readers = append(s.Readers, one)
+			s.Readers = append(s.Readers, entry)
 		}
 	}
 	return s

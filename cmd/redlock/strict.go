@@ -32,7 +32,7 @@ func (f *masterFlags) withStrict(opts []redlock.Option) []redlock.Option {
 
 func initCommand(env []string) *cobra.Command {
 	masters := masterFlags{env: env, strict: true}
-	var how redlock.Initialization
+	var setup redlock.Initialization
 	cmd := &cobra.Command{
 		Use:   "init --longest-ttl DURATION [flags]",
 		Short: "Write the markers that --strict requires (deprecated: use --rejoin-delay)",
@@ -69,22 +69,22 @@ Exit status:
 			defer locks.Close()
 			ctx, stop := signalContext()
 			defer stop()
-			how.Tell = func(line string) { fmt.Fprintln(cmd.OutOrStdout(), line) }
+			setup.Tell = func(line string) { fmt.Fprintln(cmd.OutOrStdout(), line) }
 			var q *redlock.QuorumError
-			err = locks.Initialize(ctx, how)
+			err = locks.Initialize(ctx, setup)
 			switch {
 			case err == nil:
-				how.Tell("all masters have their marker")
+				setup.Tell("all masters have their marker")
 			case ctx.Err() != nil:
 				return context.Cause(ctx)
 			case errors.As(err, &q):
-				return exitError{exitNoQuorum, errors.New(describeMarkers(q, len(c), how.First))}
+				return exitError{exitNoQuorum, errors.New(describeMarkers(q, len(c), setup.First))}
 			}
 			return err
 		},
 	}
-	cmd.Flags().DurationVar(&how.LongestTTL, "longest-ttl", 0, "the longest lease used by any client of these masters")
-	cmd.Flags().BoolVar(&how.First, "first", false, "proceed even if fewer than a majority of the masters have a marker")
+	cmd.Flags().DurationVar(&setup.LongestTTL, "longest-ttl", 0, "the longest lease used by any client of these masters")
+	cmd.Flags().BoolVar(&setup.First, "first", false, "proceed even if fewer than a majority of the masters have a marker")
 	cmd.MarkFlagRequired("longest-ttl")
 	masters.addTo(cmd)
 	return cmd

@@ -60,8 +60,8 @@ var refuseStops = sync.OnceFunc(func() {
 // stopped is called when a signal stops a process in group. It records whether the process is
 // waiting for the terminal. While the job has the terminal, it also resumes the group to undo
 // Ctrl-Z, because the shell would just keep waiting for the owner.
-func (t *terminal) stopped(group int, by syscall.Signal) {
-	t.wanted = t.wanted || by == syscall.SIGTTIN || by == syscall.SIGTTOU
+func (t *terminal) stopped(group int, sig syscall.Signal) {
+	t.wanted = t.wanted || sig == syscall.SIGTTIN || sig == syscall.SIGTTOU
 	if t.lent {
 		syscall.Kill(-group, syscall.SIGCONT)
 	}
@@ -98,9 +98,9 @@ func (t *terminal) takeBack(group int) {
 	}
 	t.lent = false
 	fd := max(t.fd, syscall.Stdin)
-	front, _ := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
-	if front == group || syscall.Kill(-front, 0) == syscall.ESRCH ||
-		slices.ContainsFunc(descendants(), func(p process) bool { return p.group == front }) {
+	foreground, _ := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
+	if foreground == group || syscall.Kill(-foreground, 0) == syscall.ESRCH ||
+		slices.ContainsFunc(descendants(), func(p process) bool { return p.group == foreground }) {
 		unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, t.owner)
 	}
 }
