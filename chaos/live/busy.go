@@ -42,8 +42,8 @@ func PlayUntilReached(ctx context.Context, r Run, missed func(Result)) (result R
 			return result, plays, err
 		}
 		result = r.discountIfStalled(result)
-		if why := r.checkProgramLimits(result, earlier); why != nil {
-			result.Err = why
+		if limitErr := r.checkProgramLimits(result, earlier); limitErr != nil {
+			result.Err = limitErr
 			return result, plays, nil
 		}
 		if result.Err == nil || plays == maxTries {
@@ -143,10 +143,10 @@ func (r Run) timedOut(attempt *chaos.Grant) bool {
 }
 
 // stalled returns an error that wraps ErrBusy and, if it is not nil, the step's error.
-func stalled(stall time.Duration, step error) error {
+func stalled(stall time.Duration, stepErr error) error {
 	err := fmt.Errorf("%w: it stalled for %v", ErrBusy, stall.Round(time.Millisecond))
-	if step != nil {
-		return fmt.Errorf("%w: %w", err, step)
+	if stepErr != nil {
+		return fmt.Errorf("%w: %w", err, stepErr)
 	}
 	return err
 }

@@ -45,14 +45,14 @@ func (g *group) startClient(config agent.Config, resource string) (*agent.Client
 	return agent.Start(g.backend.ctx, config, append(g.others(), g.servers.Master), resource)
 }
 
-func (g *group) Isolate(with []chaos.BackendClient) (proof string, err error) {
+func (g *group) Isolate(masterSide []chaos.BackendClient) (proof string, err error) {
 	var otherSide []string
 	for _, s := range g.others() {
 		otherSide = append(otherSide, s.Name())
 	}
 	for _, c := range g.backend.clients {
 		lost := []string{g.servers.Master.Name()}
-		if slices.Contains(with, chaos.BackendClient(c)) {
+		if slices.Contains(masterSide, chaos.BackendClient(c)) {
 			lost = otherSide
 		}
 		if _, err := c.Partition(lost...); err != nil {

@@ -101,8 +101,8 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 	return result, err
 }
 
-func (r Run) skippedResult(why error) Result {
-	return Result{Err: why, Verdict: check.Judge(nil, check.Criteria{Guard: r.Guard})}
+func (r Run) skippedResult(reason error) Result {
+	return Result{Err: reason, Verdict: check.Judge(nil, check.Criteria{Guard: r.Guard})}
 }
 
 // checkApplicable returns an error if the lock cannot reach the state that the scenario tests.
@@ -125,13 +125,13 @@ func (r Run) checkApplicable() error {
 // that those runs need not wait. The returned function blocks until the masters have started and
 // must be called before the pool is closed.
 func StartEarly(ctx context.Context, pool *masters.Pool, runs []Run) (wait func() error) {
-	var each [][]masters.Persistence
+	var modes [][]masters.Persistence
 	for _, r := range runs {
 		if r.Scheme.MinUptime != nil {
-			each = append(each, r.masters())
+			modes = append(modes, r.masters())
 		}
 	}
-	return pool.StartEarly(ctx, each)
+	return pool.StartEarly(ctx, modes)
 }
 
 func (r Run) persistence() masters.Persistence {

@@ -29,31 +29,31 @@ func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Mi
 func MeasureLatency(ctx context.Context, r Run, m *figures.Measures) error {
 	return measure(ctx, r, agent.Config{}, func(_ *backend, c *agent.Client) (err error) {
 		m.Latency = nil
-		for _, with := range []struct {
+		for _, setting := range []struct {
 			roundTrip time.Duration
 			times     int
 		}{{0, 100}, {time.Millisecond, 50}, {10 * time.Millisecond, 15}} {
-			c.DelayAll(with.roundTrip / 2)
+			c.DelayAll(setting.roundTrip / 2)
 			var took []time.Duration
 			stall := longestStall(func() {
-				took, _, err = c.Benchmark(with.times, 1, time.Duration(with.times)*c.TTL)
+				took, _, err = c.Benchmark(setting.times, 1, time.Duration(setting.times)*c.TTL)
 			})
 			m.StallMS = max(m.StallMS, milliseconds(stall))
 			if err != nil {
 				return err
 			}
-			if fastest := slices.Min(took); fastest < with.roundTrip {
-				return masters.NoEffect("with a round trip of %v an acquisition took %v", with.roundTrip, fastest)
+			if fastest := slices.Min(took); fastest < setting.roundTrip {
+				return masters.NoEffect("with a round trip of %v an acquisition took %v", setting.roundTrip, fastest)
 			}
 			var medians []float64 // one for each of five batches; their spread estimates the noise
-			for part := range slices.Chunk(took, with.times/5) {
+			for part := range slices.Chunk(took, setting.times/5) {
 				medians = append(medians, milliseconds(speed.Percentile(part, 50)))
 			}
 			m.Latency = append(m.Latency, figures.Latency{
-				RoundTripMS: milliseconds(with.roundTrip),
+				RoundTripMS: milliseconds(setting.roundTrip),
 				AcquireMS:   figures.SampleOf(medians),
 			})
-			if with.roundTrip == 0 {
+			if setting.roundTrip == 0 {
 				m.AcquireN = len(took)
 				m.AcquireP50MS = milliseconds(speed.Percentile(took, 50))
 				m.AcquireP99MS = milliseconds(speed.Percentile(took, 99))
@@ -91,7 +91,7 @@ func MeasureThroughput(ctx context.Context, r Run, m *figures.Measures) error {
 // down. The leader is killed last, because [MeasureFailover] covers the time without a leader. If
 // the servers cannot be killed, m receives only the first result.
 func MeasureDown(ctx context.Context, r Run, m *figures.Measures) (err error) {
-	const most, attempts = 3, 5
+	const maxKilled, attempts = 3, 5
 	defer func() {
 		if err != nil && !errors.Is(err, masters.ErrUnsupported) {
 			m.Down = nil // a partial list would suggest that the scheme has fewer servers
@@ -103,7 +103,7 @@ func MeasureDown(ctx context.Context, r Run, m *figures.Measures) (err error) {
 		if err != nil {
 			return err
 		}
-		for killed := 0; killed <= min(most, len(servers)); killed++ {
+		for killed := 0; killed <= min(maxKilled, len(servers)); killed++ {
 			if killed > 0 {
 				if _, err := servers[killed-1].Kill(); err != nil {
 					return err

@@ -68,14 +68,17 @@ func probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err er
 		if r.Scenario.Rule {
 			scheme.Extends = b.extends()
 		}
+		scheme.Masters = len(used)
+		if err != nil {
+			return err
+		}
 		switch {
-		case err != nil:
 		case len(used) == 0:
 			err = fmt.Errorf("%w: acquire: it sent nothing to the masters", external.ErrProgram)
 		case len(used) < len(b.masters) && r.Scenario.Rule:
 			used, err = b.withFallbacks(c, used)
+			scheme.Masters = len(used)
 		}
-		scheme.Masters = len(used)
 		return err
 	})
 	return scheme, tokens, err

@@ -397,8 +397,8 @@ func cleanBlindly(l *lock) {
 		return err
 	}
 	mayBeOwn := func(m *redis.Client) error {
-		was, _ := refused.Load(m)
-		return refuseUnless(was == false)
+		wasRefused, _ := refused.Load(m)
+		return refuseUnless(wasRefused == false)
 	}
 	l.cleanUp = func() { l.ask(all(mayBeOwn, l.command("DEL"))) }
 }
@@ -410,11 +410,12 @@ func refusals(v votes) int { return v.all - v.yes - v.failed }
 // returns a nonzero count.
 func (l *lock) cleaningUp(delay time.Duration, disagreeing func(votes) int) func(votes) bool {
 	return func(v votes) bool {
-		switch {
-		case disagreeing(v) == 0:
-		case delay == 0:
+		if disagreeing(v) == 0 {
+			return majority(v)
+		}
+		if delay == 0 {
 			l.release()
-		default:
+		} else {
 			time.AfterFunc(delay, l.release)
 		}
 		return majority(v)

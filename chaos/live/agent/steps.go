@@ -45,9 +45,9 @@ func (c *Client) Interrupt(call chaos.Call, roundTrips int) (held bool, grant *c
 			return false, grant, err
 		}
 		parallel = len(waiting) > 1
-		switch late := laggingLinks(waiting, served); {
-		case len(late) > 0:
-			waiting = late // let them catch up, without counting a new round trip
+		switch lagging := laggingLinks(waiting, served); {
+		case len(lagging) > 0:
+			waiting = lagging // let them catch up, without counting a new round trip
 		case done == roundTrips:
 			c.waiting, c.held = r.Do, true
 			return true, nil, nil

@@ -73,11 +73,11 @@ func (a *aof) sync() error {
 func (a *aof) syncAll(ctx context.Context, client *redis.Client) error {
 	var delayed int
 	var err error
-	if late := await.Until(ctx, 5*time.Millisecond, func() bool {
+	if waitErr := await.Until(ctx, 5*time.Millisecond, func() bool {
 		delayed, err = infoNumber(ctx, client, "persistence", "aof_buffer_length")
 		return err != nil || delayed == 0
-	}); late != nil {
-		return fmt.Errorf("%d bytes are not in the append-only file yet: %w", delayed, late)
+	}); waitErr != nil {
+		return fmt.Errorf("%d bytes are not in the append-only file yet: %w", delayed, waitErr)
 	}
 	return errors.Join(err, a.sync())
 }

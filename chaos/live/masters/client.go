@@ -57,8 +57,8 @@ func AwaitReply(ctx context.Context, client *redis.Client, ended func() error) e
 		if err := ended(); err != nil {
 			return err
 		}
-		if late := await.Sleep(ctx, interval); late != nil {
-			return fmt.Errorf("%w; last: %w", late, err)
+		if waitErr := await.Sleep(ctx, interval); waitErr != nil {
+			return fmt.Errorf("%w; last: %w", waitErr, err)
 		}
 	}
 }

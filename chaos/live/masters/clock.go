@@ -99,11 +99,11 @@ func proveStep(ctx context.Context, client *redis.Client, d time.Duration, step 
 func checkStep(before, after reading, d time.Duration) (ClockStep, error) {
 	passed := after.middle().Sub(before.middle())
 	s := ClockStep{Before: before.wall, After: after.wall, Moved: after.wall.Sub(before.wall) - passed}
-	inexact := (before.roundTrip()+after.roundTrip())/2 + clockTolerance
+	uncertainty := (before.roundTrip()+after.roundTrip())/2 + clockTolerance
 	switch {
-	case (s.Moved - d).Abs() > inexact:
+	case (s.Moved - d).Abs() > uncertainty:
 		return s, NoEffect("the clock should move by %v and moved by %v", d, s.Moved)
-	case d.Abs() <= inexact: // a clock that did not move would pass too
+	case d.Abs() <= uncertainty: // a clock that did not move would pass too
 		return s, NoEffect("a step of %v cannot be seen, because TIME took %v and %v",
 			d, before.roundTrip(), after.roundTrip())
 	}

@@ -99,15 +99,15 @@ func (s *redisServer) limitMemory(ctx context.Context, policy string, bytes int)
 func (s *redisServer) fillMemory(ctx context.Context, keys []string) error {
 	filler := strings.Repeat("x", fillerBytes)
 	for i := range maxFillers {
-		full := s.client.Set(ctx, fillerPrefix+strconv.Itoa(i), filler, 0).Err()
+		setErr := s.client.Set(ctx, fillerPrefix+strconv.Itoa(i), filler, 0).Err()
 		left, err := s.client.Exists(ctx, keys...).Result()
 		switch {
 		case err != nil:
 			return err
 		case left == 0:
 			return nil
-		case full != nil:
-			return NoEffect("the memory is full of keys that the policy keeps: %w", full)
+		case setErr != nil:
+			return NoEffect("the memory is full of keys that the policy keeps: %w", setErr)
 		}
 	}
 	return NoEffect("the keys still exist after %d MB", maxFillers*fillerBytes>>20)

@@ -118,16 +118,16 @@ type externalBackend struct {
 	filter *filter.Filter
 }
 
-func (k externalBackend) Log() string { return "" }
+func (b externalBackend) Log() string { return "" }
 
-func (k externalBackend) Close() error {
+func (b externalBackend) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
 	defer cancel()
-	return errors.Join(k.Reset(ctx), k.filter.Close())
+	return errors.Join(b.Reset(ctx), b.filter.Close())
 }
 
-func (k externalBackend) Reset(ctx context.Context) error {
-	if err := k.filter.DeleteKeys(ctx, k.client); err != nil {
+func (b externalBackend) Reset(ctx context.Context) error {
+	if err := b.filter.DeleteKeys(ctx, b.client); err != nil {
 		return fmt.Errorf("delete the keys of the harness: %w", err)
 	}
 	return nil

@@ -50,11 +50,11 @@ func (s *redisServer) FailWrites(ctx context.Context, fail bool) error {
 		return err
 	}
 	var err error
-	ended := await.Until(ctx, 5*time.Millisecond, func() bool {
+	waitErr := await.Until(ctx, 5*time.Millisecond, func() bool {
 		var saving string
 		saving, err = info(ctx, s.client, "persistence", "rdb_bgsave_in_progress")
 		return err != nil || saving == "0"
 	})
 	// The schedule, an hour and a million changes, is too long to trigger another snapshot.
-	return errors.Join(ended, err, os.Remove(obstacle), s.client.ConfigSet(ctx, "save", "3600 1000000").Err())
+	return errors.Join(waitErr, err, os.Remove(obstacle), s.client.ConfigSet(ctx, "save", "3600 1000000").Err())
 }

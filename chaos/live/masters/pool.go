@@ -102,9 +102,9 @@ func (p *Pool) Warning() string {
 // Take returns n clean masters named "A", "B" and so on. It reuses idle masters and starts new ones
 // only as needed.
 func (p *Pool) Take(ctx context.Context, n int, persistence Persistence) ([]*Master, error) {
-	const most = 26
-	if n < 1 || n > most {
-		return nil, fmt.Errorf("start %d masters: 1 to %d are possible", n, most)
+	const maxMasters = 26
+	if n < 1 || n > maxMasters {
+		return nil, fmt.Errorf("start %d masters: 1 to %d are possible", n, maxMasters)
 	}
 	return p.TakeAged(ctx, 0, slices.Repeat([]Persistence{persistence}, n)...)
 }
@@ -112,15 +112,15 @@ func (p *Pool) Take(ctx context.Context, n int, persistence Persistence) ([]*Mas
 // TakeAged is like [Pool.Take] but returns masters that have been up for at least minUptime, one
 // for each persistence mode given, starting with "A". If minUptime is positive, it prefers the
 // masters that have been idle longest and waits if they are not yet old enough.
-func (p *Pool) TakeAged(ctx context.Context, minUptime time.Duration, each ...Persistence) ([]*Master, error) {
-	all := make([]*Master, len(each))
-	err := await.All(ctx, len(each), func(ctx context.Context, i int) error {
-		start, err := p.prepare(ctx, each[i])
+func (p *Pool) TakeAged(ctx context.Context, minUptime time.Duration, modes ...Persistence) ([]*Master, error) {
+	all := make([]*Master, len(modes))
+	err := await.All(ctx, len(modes), func(ctx context.Context, i int) error {
+		start, err := p.prepare(ctx, modes[i])
 		if err != nil {
 			return err
 		}
 		startNew := func() (*Master, error) { return start(ctx, Name(i)) }
-		all[i], err = p.stock.Take(slot{Name(i), each[i]}, minUptime > 0, startNew)
+		all[i], err = p.stock.Take(slot{Name(i), modes[i]}, minUptime > 0, startNew)
 		if err == nil && minUptime > 0 {
 			err = all[i].awaitUptime(ctx, minUptime)
 		}

@@ -100,11 +100,11 @@ func probePort(addr string) error {
 func onSamePort(ctx context.Context, addr string, start func() error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	late := await.Until(ctx, 50*time.Millisecond, func() bool {
+	waitErr := await.Until(ctx, 50*time.Millisecond, func() bool {
 		if err = probePort(addr); err == nil {
 			err = start()
 		}
 		return !errors.Is(err, ErrPortTaken)
 	})
-	return errors.Join(late, err)
+	return errors.Join(waitErr, err)
 }

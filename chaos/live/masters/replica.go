@@ -78,9 +78,9 @@ func (r *Replica) awaitSync(ctx context.Context) error {
 		if link == "up" && behind == 0 && err == nil {
 			return nil
 		}
-		if late := await.Sleep(ctx, 2*time.Millisecond); late != nil {
+		if waitErr := await.Sleep(ctx, 2*time.Millisecond); waitErr != nil {
 			return fmt.Errorf("the replica of master %s lacks data: %w: link %s, %d bytes behind, %v",
-				r.source.name, late, link, behind, err)
+				r.source.name, waitErr, link, behind, err)
 		}
 	}
 }

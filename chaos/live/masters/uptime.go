@@ -21,12 +21,12 @@ func (p *Pool) StartEarly(ctx context.Context, runs [][]Persistence) (wait func(
 	go func() {
 		var all []*Master
 		var err error
-		for _, each := range runs {
-			var some []*Master
-			if some, err = p.TakeAged(ctx, 0, each...); err != nil {
+		for _, modes := range runs {
+			var taken []*Master
+			if taken, err = p.TakeAged(ctx, 0, modes...); err != nil {
 				break
 			}
-			all = append(all, some...)
+			all = append(all, taken...)
 		}
 		// Return the masters only now, or each run would reuse the previous run's masters.
 		started <- cmp.Or(err, p.Return(all))
@@ -34,13 +34,13 @@ func (p *Pool) StartEarly(ctx context.Context, runs [][]Persistence) (wait func(
 	return sync.OnceValue(func() error { return <-started })
 }
 
-func (m *Master) awaitUptime(ctx context.Context, least time.Duration) error {
+func (m *Master) awaitUptime(ctx context.Context, minUptime time.Duration) error {
 	for {
 		up, err := m.Uptime(ctx)
-		if err != nil || up >= least {
+		if err != nil || up >= minUptime {
 			return err
 		}
-		if err := await.Sleep(ctx, min(least-up, time.Second)); err != nil {
+		if err := await.Sleep(ctx, min(minUptime-up, time.Second)); err != nil {
 			return err
 		}
 	}

@@ -98,7 +98,7 @@ func (s *postgresStores) Close() error {
 type statements struct{ read, write string }
 
 func (s *postgresStores) statements(guard chaos.Guard) statements {
-	const present = ` RETURNING value, version`
+	const returning = ` RETURNING value, version`
 	update := `UPDATE ` + s.table
 	// The IS NOT NULL conditions are always true. They reference the parameters that a guard may
 	// not need, so that all guards take the same arguments.
@@ -106,11 +106,11 @@ func (s *postgresStores) statements(guard chaos.Guard) statements {
 	write := update + ` SET value = $3, version = version + 1 WHERE id = $1 AND $2::bigint IS NOT NULL AND $4::bigint IS NOT NULL`
 	switch guard {
 	case chaos.GuardCAS:
-		return statements{read, write + ` AND version = $4` + present}
+		return statements{read, write + ` AND version = $4` + returning}
 	case chaos.GuardMark:
-		return statements{update + ` SET mark = $2 WHERE id = $1` + present, write + ` AND mark = $2` + present}
+		return statements{update + ` SET mark = $2 WHERE id = $1` + returning, write + ` AND mark = $2` + returning}
 	}
-	return statements{read, write + present}
+	return statements{read, write + returning}
 }
 
 func (s *postgresStores) New(ctx context.Context, guard chaos.Guard, value int) (chaos.Store, error) {

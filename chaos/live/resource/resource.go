@@ -61,9 +61,10 @@ type operation struct {
 }
 
 func handle(apply func(operation) (chaos.Snapshot, error)) http.HandlerFunc {
+	const maxBodyBytes = 4 << 10
 	return func(w http.ResponseWriter, req *http.Request) {
 		var op operation
-		if err := json.NewDecoder(http.MaxBytesReader(w, req.Body, 1<<12)).Decode(&op); err != nil {
+		if err := json.NewDecoder(http.MaxBytesReader(w, req.Body, maxBodyBytes)).Decode(&op); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}

@@ -127,11 +127,11 @@ type planner struct {
 }
 
 // choose returns a random fault, weighted by kind, from those allowed in the given phase.
-func (p planner) choose(in phase) Fault {
+func (p planner) choose(current phase) Fault {
 	var weighted []kind
 	for _, k := range kinds() {
 		lacksMaster := k.needsVolatile && len(p.volatile) == 0
-		if k.targetsMaster == (p.client == 0) && (k.in == everyPhase || k.in == in) && !lacksMaster {
+		if k.targetsMaster == (p.client == 0) && (k.in == everyPhase || k.in == current) && !lacksMaster {
 			weighted = append(weighted, slices.Repeat([]kind{k}, k.weight)...)
 		}
 	}
