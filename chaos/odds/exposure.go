@@ -219,7 +219,7 @@ func (m model) afterLossWithWake(lost, down, wake float64) float64 {
 
 // chanceWithin returns the probability that a Poisson process with the given rate produces at least
 // one event within the given time.
-func chanceWithin(rate, time float64) float64 { return -math.Expm1(-rate * time) }
+func chanceWithin(rate, period float64) float64 { return -math.Expm1(-rate * period) }
 
 // seconds converts s to a Duration, capped at a few decades to leave headroom for sums.
 func seconds(s float64) time.Duration { return time.Duration(min(s*float64(time.Second), 1<<60)) }

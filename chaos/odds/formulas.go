@@ -152,20 +152,20 @@ func (m model) powerLoss() float64 {
 	if m.Fsync == 0 {
 		return 0
 	}
-	loses := func(wait float64) float64 {
-		return m.afterLoss(wait+sim.FsyncTime.Seconds()+m.trip, m.Restart.Seconds())
+	doubleRuns := func(fsyncDelay float64) float64 {
+		return m.afterLoss(fsyncDelay+sim.FsyncTime.Seconds()+m.trip, m.Restart.Seconds())
 	}
 	interval := m.Fsync.Seconds()
 	busy := m.diskIsBusy()
-	onBusy := (loses(interval/6) + loses(interval/2) + loses(interval)) / 3
-	onQuiet := loses(0)
+	onBusy := (doubleRuns(interval/6) + doubleRuns(interval/2) + doubleRuns(interval)) / 3
+	onIdle := doubleRuns(0)
 	if m.queues() && m.Shape == Random && m.work <= m.extendEvery {
 		onBusy *= 1 - m.load()
 	}
 	if m.queues() && m.Shape == Random && m.work > interval {
-		onQuiet += m.load() * (loses(interval) - onQuiet)
+		onIdle += m.load() * (doubleRuns(interval) - onIdle)
 	}
-	return busy*onBusy + (1-busy)*onQuiet
+	return busy*onBusy + (1-busy)*onIdle
 }
 
 // diskIsBusy returns the probability that earlier writes delay a write's fsync. Only writes for the
@@ -208,8 +208,9 @@ func (m model) cutOff() (clients int, share float64) {
 // quorum, one master in that quorum restarts, and a rival can reach all masters.
 func (m model) partitioned(r Row) float64 {
 	clients, share := m.cutOff()
-	perRestart := m.against(m.Clients - clients).onSeveralMasters().onOneMaster(Restart)
-	return share * float64(r.quorum()) / float64(r.Masters) * perRestart
+	doubleRuns := m.against(m.Clients - clients).onSeveralMasters().onOneMaster(Restart)
+	// The holder must be on the smaller side, and the restart must hit a master in its quorum.
+	return share * float64(r.quorum()) / float64(r.Masters) * doubleRuns
 }
 
 // beforeRepair bounds the double runs caused by one faulty master out of three, five or seven. A

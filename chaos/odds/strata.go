@@ -184,19 +184,19 @@ func (n Numbers) maxTurnTime(f Fault) time.Duration {
 // on later arrivals. A job that does not wait has a rival only if the next job arrives before it
 // finishes.
 func (n Numbers) duringRandomJob(row Row, f Fault, from, to time.Duration) stratum {
-	var waits float64
+	var waitChance float64
 	if n.queues() {
-		waits = n.load()
+		waitChance = n.load()
 	}
-	hasRival := waits + (1-waits)*chanceWithin(n.Rate, n.maxTurnTime(f).Seconds())
+	rivalChance := waitChance + (1-waitChance)*chanceWithin(n.Rate, n.maxTurnTime(f).Seconds())
 	s := n.duringJob(row, f, from, to, func(r *rand.Rand) (func() sim.Job, int) {
-		if r.Float64()*hasRival < waits {
+		if r.Float64()*rivalChance < waitChance {
 			times := n.queue(r)
 			return n.randomJobs(r, times...), len(times) - 1
 		}
 		return n.randomJobs(r, 0, arrivalWithin(r, n.Rate, n.maxTurnTime(f))), 0
 	})
-	s.weight *= hasRival
+	s.weight *= rivalChance
 	return s
 }
 
@@ -228,18 +228,18 @@ func (n Numbers) randomAround(row Row, f Fault, span time.Duration) stratum {
 	if !n.queues() {
 		warmUp = min(warmUp, 3*n.jobTime())
 	}
-	all := warmUp + span + min(n.Work, n.Lease)
-	some := chanceWithin(n.Rate, all.Seconds())
-	mean := n.Rate * all.Seconds()
+	window := warmUp + span + min(n.Work, n.Lease)
+	atLeastOne := chanceWithin(n.Rate, window.Seconds())
+	mean := n.Rate * window.Seconds()
 	// The weight is the probability of at least one arrival minus that of exactly one.
-	return stratum{some - mean*math.Exp(-mean), func(r *rand.Rand) sim.Load {
-		first := arrivalWithin(r, n.Rate, all)
+	return stratum{atLeastOne - mean*math.Exp(-mean), func(r *rand.Rand) sim.Load {
+		first := arrivalWithin(r, n.Rate, window)
 		// Use rejection sampling, because an early job is more likely to be the first of two.
-		for r.Float64()*some > chanceWithin(n.Rate, (all-first).Seconds()) {
-			first = arrivalWithin(r, n.Rate, all)
+		for r.Float64()*atLeastOne > chanceWithin(n.Rate, (window-first).Seconds()) {
+			first = arrivalWithin(r, n.Rate, window)
 		}
 		l := n.around(row, f, r, warmUp, span)
-		l.Jobs = n.randomJobs(r, first, first+arrivalWithin(r, n.Rate, all-first))
+		l.Jobs = n.randomJobs(r, first, first+arrivalWithin(r, n.Rate, window-first))
 		return l
 	}}
 }
@@ -279,16 +279,16 @@ func (n Numbers) shortened(l sim.Load) sim.Load {
 	if n.hold() <= 3*kept {
 		return l
 	}
-	fault := l.At.Offset
-	if fault > 3*kept {
+	faultAge := l.At.Offset
+	if faultAge > 3*kept {
 		// Move the fault earlier by a whole multiple of kept.
-		l.At.Offset = 2*kept + fault%kept
+		l.At.Offset = 2*kept + faultAge%kept
 	}
-	cut := fault - l.At.Offset
-	l.Work = min(n.hold()-cut, l.At.Offset+l.Watch+kept)
-	ahead := time.Duration(l.At.Turn)
-	start := ahead * n.jobTime()
-	newStart := ahead * (n.jobTime() - n.hold() + l.Work)
+	shift := faultAge - l.At.Offset
+	l.Work = min(n.hold()-shift, l.At.Offset+l.Watch+kept)
+	jobsAhead := time.Duration(l.At.Turn)
+	start := jobsAhead * n.jobTime()
+	newStart := jobsAhead * (n.jobTime() - n.hold() + l.Work)
 	scale := func(d, from, to time.Duration) time.Duration {
 		return time.Duration(float64(d) / float64(from) * float64(to))
 	}
@@ -300,10 +300,10 @@ func (n Numbers) shortened(l sim.Load) sim.Load {
 		switch since := job.At - start; {
 		case since < 0:
 			job.At = scale(job.At, start, newStart)
-		case since < fault-kept:
-			job.At = newStart + scale(since, fault-kept, fault-kept-cut)
+		case since < faultAge-kept:
+			job.At = newStart + scale(since, faultAge-kept, faultAge-kept-shift)
 		default:
-			job.At = newStart + since - cut
+			job.At = newStart + since - shift
 		}
 		return job
 	}

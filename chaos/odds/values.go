@@ -137,23 +137,23 @@ type rate struct{ perSecond *float64 }
 
 // set parses a rate such as "10/s", "6 per min" or "1/5min". It rejects rates below one per year.
 func (v rate) set(text string) error {
-	jobs, per, ok := strings.Cut(strings.Replace(text, " per ", "/", 1), "/")
+	jobs, period, hasPeriod := strings.Cut(strings.Replace(text, " per ", "/", 1), "/")
 	x, err := number(jobs)
-	if err != nil && !ok && err != errNegative {
+	if err != nil && !hasPeriod && err != errNegative {
 		return errors.New("is not a rate, such as 10/s, 6/min or 1/day")
 	} else if err != nil {
 		return err
 	}
-	if !ok && x == 0 {
+	if !hasPeriod && x == 0 {
 		return errTooRare
-	} else if !ok {
+	} else if !hasPeriod {
 		return fmt.Errorf("has no unit: write %[1]s/s, %[1]s/min, %[1]s/h or %[1]s/day", plain(x))
 	}
 	// A period without a number, as in "6/min", means one such unit.
-	if per = strings.TrimSpace(per); strings.IndexAny(per, "0123456789.-") != 0 {
-		per = "1" + per
+	if period = strings.TrimSpace(period); strings.IndexAny(period, "0123456789.-") != 0 {
+		period = "1" + period
 	}
-	d, err := parseTime(per)
+	d, err := parseTime(period)
 	if err != nil || d == 0 {
 		return errors.New("does not end in /s, /min, /h, /day or a time, such as /5min")
 	}
