@@ -22,17 +22,17 @@ func (r Results) busyWarning() (text string) {
 	if stalled || slices.ContainsFunc(r.Measures, func(m Measures) bool { return m.Busy }) {
 		text = " The measured times and round trips are distorted or missing, so do not compare locks by them."
 	}
-	lost := 0
+	busyCells := 0
 	for _, c := range r.Cells {
 		stalls = append(stalls, c.StallMS)
 		if c.Busy {
-			lost++
+			busyCells++
 		}
 	}
 	switch {
-	case lost > 0:
+	case busyCells > 0:
 		text = fmt.Sprintf(" That left %d of %d combinations without a result (?), which says nothing about their locks.",
-			lost, r.tested()) + text
+			busyCells, r.tested()) + text
 	case text == "":
 		return ""
 	default:

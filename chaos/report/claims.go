@@ -87,7 +87,7 @@ func (r Results) settle(q *question) {
 		}
 	}
 	claims := q.Claims()
-	other := slices.IndexFunc(claims, func(c claim) bool { return len(c.Trials) > 0 && !c.asListed })
+	firstNotAsListed := slices.IndexFunc(claims, func(c claim) bool { return len(c.Trials) > 0 && !c.asListed })
 	switch {
 	case q.Answer == "":
 		c := q.Antirez[0]
@@ -95,11 +95,11 @@ func (r Results) settle(q *question) {
 		q.Right = cmp.Or(right[c.Ruling], string(c.Ruling))
 		q.Answer = speedAnswers[c.Ruling]
 		q.Command = c.Command
-	case other >= 0 && !q.tried():
+	case firstNotAsListed >= 0 && !q.tried():
 		q.Right = string(untried)
 		q.Answer = "The runs for this question are missing."
-		q.Command = claims[other].Command
-	case other >= 0:
+		q.Command = claims[firstNotAsListed].Command
+	case firstNotAsListed >= 0:
 		var rulings []string
 		for _, c := range claims {
 			rulings = append(rulings, fmt.Sprintf("%s: %s.", c.ID, c.Ruling))

@@ -94,7 +94,7 @@ func (r Results) findings() (f findings) {
 		return f
 	}
 	g := r.grid(Live)
-	var mistakes, every, some []findingItem
+	var mistakes, everyLock, someLocks []findingItem
 	onSystem := map[string][]findingItem{}
 	for _, fault := range g.inMemory {
 		scenario, err := scenarios.ByName(fault)
@@ -110,20 +110,20 @@ func (r Results) findings() (f findings) {
 		switch {
 		case len(shared) == 0: // no external lock broke, other than through a bug
 		case held || len(buggy) > 0:
-			some = append(some, findingItem{fault, about + " " + shared.String()})
+			someLocks = append(someLocks, findingItem{fault, about + " " + shared.String()})
 		case len(systems) < len(r.systems()):
-			on := strings.Join(systems, " and ")
-			onSystem[on] = append(onSystem[on], findingItem{fault, about})
+			system := strings.Join(systems, " and ")
+			onSystem[system] = append(onSystem[system], findingItem{fault, about})
 		default:
-			every = append(every, findingItem{fault, about})
+			everyLock = append(everyLock, findingItem{fault, about})
 		}
 	}
 	f.add("Mistakes of a lock, because a correct lock of its kind holds", mistakes)
-	f.add("Every tested lock broke", every)
-	for _, on := range slices.Sorted(maps.Keys(onSystem)) {
-		f.add("Every tested lock on "+on+" broke", onSystem[on])
+	f.add("Every tested lock broke", everyLock)
+	for _, system := range slices.Sorted(maps.Keys(onSystem)) {
+		f.add("Every tested lock on "+system+" broke", onSystem[system])
 	}
-	f.add("Some locks broke", some)
+	f.add("Some locks broke", someLocks)
 	f.Locks = [][]string{{"lock", "servers", "broke in", "must check"}}
 	for _, l := range r.Locks {
 		broke, check := g.worst(l.Name)

@@ -41,12 +41,12 @@ func (r Results) fixAdvice(g grid, scenario string, broken groups) string {
 	var advice []string
 	for _, group := range broken {
 		for _, lock := range group.Names {
-			how := fixes[scenario]
-			if named := g.cells[gridKey{scenario, lock, chaos.NoGuard}].Mistake; named != nil {
-				how = named.Mend
+			fix := fixes[scenario]
+			if mistake := g.cells[gridKey{scenario, lock, chaos.NoGuard}].Mistake; mistake != nil {
+				fix = mistake.Mend
 			}
-			if how != "" && r.system(lock) == systemNames[redis] {
-				advice = appendUnique(advice, how)
+			if fix != "" && r.system(lock) == systemNames[redis] {
+				advice = appendUnique(advice, fix)
 			}
 		}
 	}

@@ -209,9 +209,9 @@ func (r Results) limits() []string {
 		fmt.Sprintf("The run used one machine with %d CPUs, for %.0f s.", r.Meta.CPUs, r.Meta.DurationS),
 	}
 	if n := live.tested(); n > 0 {
-		played := fmt.Sprintf("The harness ran %s of scenario, lock and guard on %s masters (%s).",
+		coverage := fmt.Sprintf("The harness ran %s of scenario, lock and guard on %s masters (%s).",
 			plural(n, "combination"), r.Meta.Nodes, r.Meta.Redis)
-		limits = append(limits, strings.TrimSpace(played+" "+r.fallbacks()))
+		limits = append(limits, strings.TrimSpace(coverage+" "+r.fallbacks()))
 		if r.usedMiniredis() {
 			limits = append(limits, "No real redis-server took part. The masters were miniredis instances inside the harness.")
 		}

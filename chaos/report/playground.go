@@ -67,8 +67,11 @@ func (p *page) pack() (err error) {
 func (p page) addresses(programs []Lock) map[string]string {
 	all := map[string]string{}
 	for c := range p.cells {
-		switch scheme, err := schemes.ByName(c.Scheme); {
-		case err != nil || slices.ContainsFunc(programs, func(l Lock) bool { return l.Name == c.Scheme }):
+		scheme, err := schemes.ByName(c.Scheme)
+		if err != nil || slices.ContainsFunc(programs, func(l Lock) bool { return l.Name == c.Scheme }) {
+			continue // the simulation runs only the built-in locks
+		}
+		switch {
 		case c.Plan != "":
 			all[c.ID] = play.PlanAddress(c.Plan)
 		case c.World != Live:

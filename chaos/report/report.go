@@ -150,8 +150,8 @@ func (r *Results) Add(other Results) {
 		sum.Refusals += c.Refusals
 		sum.Reached += c.Reached
 		sum.Available += c.Available
-		fewer := c.Faults > 0 && (c.Faults < sum.Faults || sum.Faults == 0)
-		if c.Verdict == chaos.Breaks && sum.Verdict != chaos.Breaks || sum.Verdict == chaos.Inconclusive || fewer {
+		fewerFaults := c.Faults > 0 && (c.Faults < sum.Faults || sum.Faults == 0)
+		if c.Verdict == chaos.Breaks && sum.Verdict != chaos.Breaks || sum.Verdict == chaos.Inconclusive || fewerFaults {
 			sum.Verdict, sum.Seed, sum.Plan, sum.Replay, sum.Faults = c.Verdict, c.Seed, c.Plan, c.Replay, c.Faults
 			sum.Others, sum.Expected = c.Others, c.Expected
 		}

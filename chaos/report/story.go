@@ -139,7 +139,7 @@ const leaseOver chaos.Kind = "over"
 // still in the critical section. These events replace that holder's Expired events.
 func withLeaseEnds(h chaos.History) chaos.History {
 	events := slices.Clone(h)
-	outstayed := map[string]bool{}
+	pastLease := map[string]bool{}
 	for i, e := range h {
 		if !enters(e) || e.Until <= e.At {
 			continue
@@ -152,7 +152,7 @@ func withLeaseEnds(h chaos.History) chaos.History {
 					Kind:  leaseOver,
 					Text:  "its lease expires",
 				})
-				outstayed[e.Actor] = true
+				pastLease[e.Actor] = true
 				break
 			}
 			if later.Actor == e.Actor && (enters(later) || leaves(later)) {
@@ -161,7 +161,7 @@ func withLeaseEnds(h chaos.History) chaos.History {
 		}
 	}
 	events = slices.DeleteFunc(events, func(e chaos.Event) bool {
-		return e.Kind == chaos.Expired && outstayed[e.Actor]
+		return e.Kind == chaos.Expired && pastLease[e.Actor]
 	})
 	slices.SortStableFunc(events, func(a, b chaos.Event) int { return cmp.Compare(a.At, b.At) })
 	return events
@@ -221,14 +221,14 @@ func faultSpans(events chaos.History) (spans []span) {
 			from:  i,
 			to:    i,
 		}
-		end := func(is func(chaos.Event) bool) int {
+		findLater := func(match func(chaos.Event) bool) int {
 			return slices.IndexFunc(events[i+1:], func(later chaos.Event) bool {
-				return later.Actor == e.Actor && is(later)
+				return later.Actor == e.Actor && match(later)
 			})
 		}
-		n := end(func(later chaos.Event) bool { return later.Kind == chaos.Ended && later.Fault == e.Fault })
+		n := findLater(func(later chaos.Event) bool { return later.Kind == chaos.Ended && later.Fault == e.Fault })
 		if n < 0 && e.Fault == chaos.FaultPause {
-			n = end(func(later chaos.Event) bool { return later.Kind != leaseOver })
+			n = findLater(func(later chaos.Event) bool { return later.Kind != leaseOver })
 		}
 		if n >= 0 {
 			s.to = i + 1 + n

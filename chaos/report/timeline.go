@@ -78,7 +78,7 @@ func newTimeline(h chaos.History) timeline {
 	b.addColumns(h)
 	b.Tokens = play.ShortTokensOf(h)
 	events := withLeaseEnds(h)
-	var inside check.Holders
+	var holders check.Holders
 	for i, e := range events {
 		row := timelineRow{
 			Time:  fmt.Sprintf("%.3f", e.At.Seconds()),
@@ -93,10 +93,10 @@ func newTimeline(h chaos.History) timeline {
 			row.Spacing = spacing(events[i+1].At - e.At)
 		}
 		b.addDots(&row, e)
-		if inside.Observe(e) > 0 {
+		if holders.Observe(e) > 0 {
 			text := "two inside"
-			if len(inside) > 2 {
-				text = fmt.Sprintf("%d inside", len(inside))
+			if len(holders) > 2 {
+				text = fmt.Sprintf("%d inside", len(holders))
 			}
 			row.Badges = append(row.Badges, badge{"overlap", text})
 		}
@@ -248,11 +248,11 @@ func omitMiddle(rows []timelineRow) []timelineRow {
 	if len(rows) <= maxRows {
 		return rows
 	}
-	faultKinds := []string{string(chaos.Began), string(chaos.Ended), string(chaos.Died)}
+	faultEvents := []string{string(chaos.Began), string(chaos.Ended), string(chaos.Died)}
 	var short []timelineRow
 	omitted := 0
 	for i, row := range rows {
-		important := len(row.Badges) > 0 || slices.Contains(faultKinds, row.Kind)
+		important := len(row.Badges) > 0 || slices.Contains(faultEvents, row.Kind)
 		inMiddle := i >= maxRows/2 && i < len(rows)-maxRows/4
 		if inMiddle && (!important || len(short) >= maxRows) {
 			omitted++

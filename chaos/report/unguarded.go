@@ -20,10 +20,10 @@ func (r Results) mailedTwice() string {
 
 // noGuardHelps describes the breaks, across all locks, that no check at the resource prevented.
 func (r Results) noGuardHelps() string {
-	played, searched := r.grid(Live).unguarded(), r.grid(Sim).unguarded()
+	live, simulated := r.grid(Live).unguarded(), r.grid(Sim).unguarded()
 	return sentences(
-		textIf(played != "", "No check that was tried helped "+played+"."),
-		textIf(searched != "", "In the simulation, no check that was tried helped "+searched+"."))
+		textIf(live != "", "No check that was tried helped "+live+"."),
+		textIf(simulated != "", "In the simulation, no check that was tried helped "+simulated+"."))
 }
 
 // unguarded lists the locks for which no guard helped, each with the faults that broke it.
