@@ -110,14 +110,15 @@ func (m *Masters) prepare(r *Request) {
 // for all three strings. The action is just the proposed token, which is all the script needs for
 // an ordinary acquire.
 func (r *Request) prepareAcquire() {
-	// There is room for two keys (the longest lock name, plus braces and a suffix) and a token.
-	var buffer [2*(512+10) + 20]byte
+	// keyOverhead is room for the braces and the suffix.
+	const maxNameLen, keyOverhead, maxTokenLen = 512, 10, 20
+	var buffer [2*(maxNameLen+keyOverhead) + maxTokenLen]byte
 	texts := appendSecondKey(buffer[:0], r.Name, waitersSuffix)
-	counter := len(texts)
+	counterAt := len(texts)
 	texts = appendSecondKey(texts, r.Name, CounterSuffix)
-	token := len(texts)
+	tokenAt := len(texts)
 	all := string(strconv.AppendInt(texts, r.Token, 10))
-	r.waitersKey, r.counterKey, r.action = all[:counter], all[counter:token], all[token:]
+	r.waitersKey, r.counterKey, r.action = all[:counterAt], all[counterAt:tokenAt], all[tokenAt:]
 }
 
 // lifetimesOf returns r's TTL and retention. Most requests use the same values, so the previous

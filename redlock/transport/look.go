@@ -79,11 +79,11 @@ func ParseCounter(text string) (Token, error) {
 // look executes a batch of [OpLook] requests in a single round trip. They have their own queue, so
 // the batch contains no other operations.
 func (w *worker) look(batch []Call) {
-	var to processor = w.client
+	var sender processor = w.client
 	if w.conn != nil {
-		to = w.conn.wire
+		sender = w.conn.wire
 	}
-	pipe := to.Pipeline()
+	pipe := sender.Pipeline()
 	var setReplies []func()
 	for i := range batch {
 		setReplies = append(setReplies, w.addLook(pipe, &batch[i]))

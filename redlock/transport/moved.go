@@ -40,8 +40,11 @@ func (r *Redis) CanFollow() bool {
 		return false
 	}
 	host, _, err := net.SplitHostPort(o.Addr)
+	if err != nil {
+		return false
+	}
 	_, notIP := netip.ParseAddr(host)
-	return err == nil && notIP != nil
+	return notIP != nil
 }
 
 // Follow records that a new connection to the master's host name reached the server with the given

@@ -39,9 +39,9 @@ func parse(text string, batch []Call) {
 // parseLines sets each call's reply from the corresponding line of text. It reports whether there
 // was exactly one well-formed line per call.
 func parseLines(text string, batch []Call) (ok bool) {
-	var about footer
+	var lastLine footer
 	if footerFor(batch) != "" {
-		if text, about, ok = cutFooter(text); !ok {
+		if text, lastLine, ok = cutFooter(text); !ok {
 			return false
 		}
 	}
@@ -55,7 +55,7 @@ func parseLines(text string, batch []Call) (ok bool) {
 		if !ok {
 			return false
 		}
-		about.addTo(&reply, batch[i].Request)
+		lastLine.addTo(&reply, batch[i].Request)
 		batch[i].set(reply)
 	}
 	return true

@@ -197,19 +197,19 @@ type Place struct {
 // While blocked, Enter calls remind with the time waited so far, starting at 0, and remind returns
 // the delay until it should be called again. This lets the client notice that one of its own
 // callers is stuck holding the lock, a case in which no waiter polls the masters.
-func (s *Set) Enter(ctx context.Context, name string, timeout time.Duration, as Caller, remind func(waited time.Duration) time.Duration) Place {
-	now := as.Since
+func (s *Set) Enter(ctx context.Context, name string, timeout time.Duration, entrant Caller, remind func(waited time.Duration) time.Duration) Place {
+	now := entrant.Since
 	s.mu.Lock()
 	q, empty := s.open(name, now)
-	if as.Failure != nil && !q.outcome.known {
-		q.setOutcome(q.outcome.asOf, as.Failure)
+	if entrant.Failure != nil && !q.outcome.known {
+		q.setOutcome(q.outcome.asOf, entrant.Failure)
 	}
 	if empty {
 		defer s.mu.Unlock()
-		q.slots = as.Slots
-		return Place{Queue: q, Since: now, Reason: as.Failure, Taken: q.tenure.handedOver}
+		q.slots = entrant.Slots
+		return Place{Queue: q, Since: now, Reason: entrant.Failure, Taken: q.tenure.handedOver}
 	}
-	c := &caller{Caller: as, signal: clock.NewSignal(s.clock)}
+	c := &caller{Caller: entrant, signal: clock.NewSignal(s.clock)}
 	defer c.signal.Free()
 	element := q.insert(c)
 	s.letSlotPass(q)
@@ -225,7 +225,7 @@ func (s *Set) Enter(ctx context.Context, name string, timeout time.Duration, as 
 		// Do not use q, which may have been reused for another lock by now.
 		return Place{Pass: c.Pass, Reason: heldLocally(name)}
 	}
-	reason := q.reason(as.Failure)
+	reason := q.reason(entrant.Failure)
 	// Take the front even if ctx is done. The first attempt will return the context's error, and
 	// the next caller will be woken.
 	if c.atFront {
