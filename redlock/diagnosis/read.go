@@ -83,9 +83,9 @@ func (v *view) add(master int, uptime time.Duration, key string, fields []string
 		return n
 	}
 	value := fields[0]
-	counted := time.UnixMicro(number(1)) // tokens are based on the time in microseconds
+	grantedAt := time.UnixMicro(number(1)) // tokens are based on the time in microseconds
 	now := time.Unix(number(2), 1000*number(3))
-	left := number(4)
+	ttlMillis := number(4)
 	v.answers[key]++
 	if start := now.Add(-uptime); start.After(v.lastStart) {
 		v.lastStart = start
@@ -99,10 +99,10 @@ func (v *view) add(master int, uptime time.Duration, key string, fields []string
 			}
 		}
 	case value == "" || transport.IsReservation(value): // no holder
-	case left < 0: // the key has no expiry, or PTTL is not permitted
-		v.holding(key, value, counted).expiries[master] = time.Time{}
+	case ttlMillis < 0: // the key has no expiry, or PTTL is not permitted
+		v.holding(key, value, grantedAt).expiries[master] = time.Time{}
 	default:
-		v.holding(key, value, counted).expiries[master] = now.Add(time.Duration(left) * time.Millisecond)
+		v.holding(key, value, grantedAt).expiries[master] = now.Add(time.Duration(ttlMillis) * time.Millisecond)
 	}
 }
 

@@ -91,7 +91,7 @@ func prefixOf(hooked redis.UniversalClient) func(context.Context) string {
 // readPermissions adds findings for missing ACL permissions, for renamed commands, and for a master
 // that refuses writes. It returns an error if the script failed to run for any other reason.
 func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
-	var missing, useful, refusals []string
+	var missing, optional, refusals []string
 	var reason error
 	tried := false
 	for _, run := range r.permissions {
@@ -117,14 +117,14 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 		switch command, err := refusals[i], errors.New(refusals[i+1]); {
 		case m.findRefusal(err) == nil: // not a permission problem; findRefusal added a finding
 		case command == "MGET" || command == "PTTL":
-			useful = append(useful, command)
+			optional = append(optional, command)
 		default:
 			missing, reason = append(missing, command), err
 		}
 	}
-	if len(useful) > 0 {
+	if len(optional) > 0 {
 		m.addFinding(FindingFewRights, "this user may not run %s, so locks need more commands; %s",
-			strings.Join(useful, ", "), m.howToAllow(commandRules(useful)))
+			strings.Join(optional, ", "), m.howToAllow(commandRules(optional)))
 	}
 	if len(missing) == 0 {
 		return nil
