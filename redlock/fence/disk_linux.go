@@ -37,21 +37,21 @@ const (
 	tagOthers
 )
 
-// copyACL gives file the same ACL as the source file, whose path is like, or no ACL if the source
-// has none. from and to describe the source and the destination. If their owners or groups differ,
-// the source's owner or group is given a named entry. copyACL reports whether the source has an
-// ACL.
-func copyACL(file *os.File, like string, from, to *syscall.Stat_t) (copied bool, err error) {
+// copyACL gives file the same ACL as the file at source, or no ACL if the source has none. from and
+// to describe the source and the destination. If their owners or groups differ, the source's owner
+// or group is given a named entry. copyACL reports whether the source has an ACL.
+func copyACL(file *os.File, source string, from, to *syscall.Stat_t) (copied bool, err error) {
 	data := make([]byte, math.MaxUint16)
-	size, err := syscall.Getxattr(like, aclAttribute, data)
+	size, err := syscall.Getxattr(source, aclAttribute, data)
 	if err == syscall.ENODATA || err == syscall.ENOTSUP {
 		return false, setACL(file, nil) // the file may have inherited one from its folder
 	} else if err != nil {
-		return false, &fs.PathError{Op: "read the access control list of", Path: like, Err: err}
+		return false, &fs.PathError{Op: "read the access control list of", Path: source, Err: err}
 	}
-	version := data[:4]
-	entries := make([]aclEntry, (size-4)/8)
-	if _, err := binary.Decode(data[4:size], binary.LittleEndian, entries); err != nil {
+	const versionSize, entrySize = 4, 8 // in bytes
+	version := data[:versionSize]
+	entries := make([]aclEntry, (size-versionSize)/entrySize)
+	if _, err := binary.Decode(data[versionSize:size], binary.LittleEndian, entries); err != nil {
 		return false, err
 	}
 	if from.Uid != to.Uid {

@@ -23,15 +23,15 @@ func owner(info fs.FileInfo) int { return int(stat(info).Uid) }
 
 func hasHardLinks(info fs.FileInfo) bool { return stat(info).Nlink > 1 }
 
-// copyPermissions gives file the same permissions as the source file, whose path is like. It also
-// copies the owner and group if the process is allowed to set them. If the group cannot be copied,
-// the file's group gets the permissions of "others". The mode is masked with bits.
-func copyPermissions(file *os.File, like string, bits fs.FileMode) error {
-	model, err := os.Stat(like)
+// copyPermissions gives file the same permissions as the file at source. It also copies the owner
+// and group if the process is allowed to set them. If the group cannot be copied, the file's group
+// gets the permissions of "others". The mode is masked with bits.
+func copyPermissions(file *os.File, source string, bits fs.FileMode) error {
+	sourceInfo, err := os.Stat(source)
 	if err != nil {
 		return err
 	}
-	mode, from := model.Mode()&bits, stat(model)
+	mode, from := sourceInfo.Mode()&bits, stat(sourceInfo)
 	if file.Chown(int(from.Uid), int(from.Gid)) != nil {
 		file.Chown(-1, int(from.Gid))
 	}
@@ -41,7 +41,7 @@ func copyPermissions(file *os.File, like string, bits fs.FileMode) error {
 	}
 	// With an ACL, the group bits are only a mask for its entries. Failing to copy the ACL is not
 	// fatal for the guard's own folders.
-	hasACL, err := copyACL(file, like, from, stat(info))
+	hasACL, err := copyACL(file, source, from, stat(info))
 	if err != nil && !info.IsDir() {
 		return err
 	}

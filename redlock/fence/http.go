@@ -98,11 +98,10 @@ var (
 // parseHeader extracts the token from the header's values. It accepts only the form written by
 // SetHeader, so that client and server always agree on the token.
 func parseHeader(values []string) (redlock.Token, error) {
-	switch len(values) {
-	case 0:
+	if len(values) == 0 {
 		return 0, errMissing
-	case 1:
-	default:
+	}
+	if len(values) > 1 {
 		return 0, invalid("%d %s headers", len(values), Header)
 	}
 	token, err := strconv.ParseInt(values[0], 10, 64)
