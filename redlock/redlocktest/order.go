@@ -55,22 +55,22 @@ func (e *explorer) probes(faults []schedule) []schedule {
 	slices.SortStableFunc(faults, func(a, b schedule) int {
 		return cmp.Compare(e.stepOf(a).effect, e.stepOf(b).effect)
 	})
-	var whole, abreast []schedule
+	var likeliest, sameProgress []schedule
 	for _, s := range faults {
 		if s.fault == late {
-			whole = append(whole, s)
+			likeliest = append(likeliest, s)
 			if e.stepOf(s).delay == delayReply {
 				continue
 			}
 		}
 		s.otherSteps = len(e.steps[1-s.first])
-		whole = append(whole, s)
+		likeliest = append(likeliest, s)
 		if s.step > 1 && s.step <= s.otherSteps {
 			s.otherSteps = s.step - 1
-			abreast = append(abreast, s)
+			sameProgress = append(sameProgress, s)
 		}
 	}
-	return append(whole, abreast...)
+	return append(likeliest, sameProgress...)
 }
 
 func (e *explorer) stepOf(s schedule) *step { return e.steps[s.first][s.step-1] }
@@ -83,7 +83,7 @@ func (e *explorer) mustStop() bool {
 }
 
 // coverage returns the number of faults injected in at least one schedule, and the total number.
-func (e *explorer) coverage() (met, all int) {
+func (e *explorer) coverage() (injected, total int) {
 	faults := map[schedule]bool{}
 	for s, p := range e.progress {
 		s.otherSteps = 0

@@ -52,7 +52,7 @@ func (e *explorer) report() (string, error) {
 // recheck replays the schedule of a failing run. It returns "" if the replays clear the schedule,
 // and the trace of a failing run otherwise.
 func (e *explorer) recheck(first *run) (trace string, err error) {
-	right := 0
+	correctRuns := 0
 	for range maxAttempts {
 		e.reader.blocked = false // State may just have been slow
 		r, err := e.runSchedule(first.schedule)
@@ -63,8 +63,8 @@ func (e *explorer) recheck(first *run) (trace string, err error) {
 			return e.traceAndVerdict(r), nil
 		case e.isBroken(r), !r.reached, r.twoFaults && !first.twoFaults: // inconclusive
 		default:
-			right++
-			if right == replaysToClear {
+			correctRuns++
+			if correctRuns == replaysToClear {
 				return "", nil
 			}
 		}

@@ -98,8 +98,8 @@ func (r *run) runSerial(roles ...int) {
 func (r *run) runFault() {
 	s := r.schedule
 	first := r.start(s.first)
-	at := r.runUpTo(first, s.step)
-	if r.reached = at != nil && at.allowsFault(s.fault); !r.reached {
+	target := r.runUpTo(first, s.step)
+	if r.reached = target != nil && target.allowsFault(s.fault); !r.reached {
 		r.finish(first)
 		return
 	}
@@ -112,11 +112,11 @@ func (r *run) runFault() {
 		r.record(first, "is slow, and LOSES its lock without noticing, as after a jump of the masters' clocks")
 		r.removeKeys(lost)
 	case s.fault == late && s.otherSteps == 0:
-		r.take(first, at, fateLoseReply)
+		r.take(first, target, fateLoseReply)
 		r.record(first, "gets a TIMEOUT, because the reply is lost")
 		r.advance(first, r.turnLimit())
 	case s.fault == late:
-		r.take(first, at, fateDelay)
+		r.take(first, target, fateDelay)
 		r.record(first, "gets a TIMEOUT, because the network DELAYS that request")
 		r.advance(first, r.turnLimit())
 	}

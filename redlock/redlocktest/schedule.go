@@ -155,7 +155,7 @@ func (e *explorer) exploreEachAgainstItself() (report string, err error) {
 // requireCoverage is called when no schedule failed. It returns an error if the schedules left a
 // write untested. It adds warnings for lesser gaps in coverage.
 func (e *explorer) requireCoverage() error {
-	const straggled = "a goroutine sent a request long after its call had returned, and Explore refused it (%s). Let the call wait for it"
+	const stragglerText = "a goroutine sent a request long after its call had returned, and Explore refused it (%s). Let the call wait for it"
 	source, hasStraggler, untestedWrite := e.stragglers.worst()
 	switch {
 	case e.onlyUnwrapped:
@@ -171,16 +171,16 @@ func (e *explorer) requireCoverage() error {
 		return fmt.Errorf("a write was not tested: %s. To test it, %s. If it needs no guard, or is a time, leave it out of State",
 			e.unwrapped, wrapRemedy)
 	case untestedWrite:
-		return fmt.Errorf("a write was not tested: "+straggled, source)
+		return fmt.Errorf("a write was not tested: "+stragglerText, source)
 	}
 	if hasStraggler {
-		e.warn(straggled+".", source)
+		e.warn(stragglerText+".", source)
 	}
 	if e.stopped {
-		met, all := e.coverage()
+		injected, total := e.coverage()
 		e.warn("Explore has stopped early, because it has used half of the time until the test's deadline. It has played %d of %d "+
 			"faults at a step, each against at least one number of steps of the other call. To play all schedules, raise go test -timeout.",
-			met, all)
+			injected, total)
 	}
 	return nil
 }

@@ -76,16 +76,16 @@ func (r *run) formatTrace() string {
 	}
 	names := strings.NewReplacer(pairs...)
 	var trace strings.Builder
-	left := 0 // lines omitted since the last one shown
+	omitted := 0 // lines omitted since the last one shown
 	for i, shown := range r.shownLines() {
 		if !shown {
-			left++
+			omitted++
 			continue
 		}
-		if left > 0 {
-			fmt.Fprintf(&trace, "  ... steps that only read, guard or repeat: %d\n", left)
+		if omitted > 0 {
+			fmt.Fprintf(&trace, "  ... steps that only read, guard or repeat: %d\n", omitted)
 		}
-		left = 0
+		omitted = 0
 		l := r.trace[i]
 		fmt.Fprintf(&trace, "%*s %s", 1+4*l.role, roleNames[l.role], l.briefText(names))
 		if l.waits {

@@ -51,13 +51,14 @@ func (r *run) runUpTo(p *Process, n int) *step {
 // finish runs processes to completion. Each runs until it finishes, blocks or reaches the step
 // limit before the next gets a turn. The run fails if more than maxTurns turns reach that limit.
 func (r *run) finish(processes ...*Process) {
+	const extraSteps = 100 // for a process that reaches the step limit and has no lease to expire
 	for turns, began := 0, time.Now(); r.failure == nil; {
 		events := r.events
 		var halts []halt
 		for _, p := range processes {
 			h := r.advance(p, r.turnLimit())
 			if h == turnOver && !r.noticeLoss(p) {
-				h = r.advance(p, 100)
+				h = r.advance(p, extraSteps)
 			}
 			halts = append(halts, h)
 		}
@@ -217,12 +218,12 @@ func (r *run) waitOf(p *Process) wait {
 		w.running = w.running || last.openEnded
 	}
 	canBlock := func(o *Process) bool { return !o.ended && (o != p || len(p.pending) > 0) }
-	processBlocks := func(o *Process) bool { return o.opaque && canBlock(o) }
-	connBlocks := func(c *conn) bool {
+	processMayBlock := func(o *Process) bool { return o.opaque && canBlock(o) }
+	connMayBlock := func(c *conn) bool {
 		return c.inTransaction.Load() && (c.lent.Load() || canBlock(c.process))
 	}
-	w.explained = slices.ContainsFunc(r.processes, processBlocks) ||
-		slices.ContainsFunc(r.conns, connBlocks)
+	w.explained = slices.ContainsFunc(r.processes, processMayBlock) ||
+		slices.ContainsFunc(r.conns, connMayBlock)
 	return w
 }
 
