@@ -192,9 +192,9 @@ func (c *Client) write(send func(next int) (Snapshot, error)) {
 			c.record(Event{Kind: Said, Text: "has nothing to write"})
 			return nil
 		}
-		now, err := send(c.next())
+		written, err := send(c.next())
 		if err == nil {
-			c.snapshot = now
+			c.snapshot = written
 		}
 		c.refused = errors.Is(err, ErrStale)
 		return unlessStale(err)

@@ -38,7 +38,7 @@ type Script struct {
 }
 
 // NewScript returns a Script for a single run.
-func NewScript(backend Backend, record *Recorder, scenario Scenario, scheme Scheme, guard Guard) *Script {
+func NewScript(backend Backend, recorder *Recorder, scenario Scenario, scheme Scheme, guard Guard) *Script {
 	s := &Script{
 		TTL:      scenario.TTL,
 		Guard:    guard,
@@ -48,7 +48,7 @@ func NewScript(backend Backend, record *Recorder, scenario Scenario, scheme Sche
 		quorum:   scheme.Quorum(),
 		workload: scenario.Load(),
 		backend:  backend,
-		recorder: record,
+		recorder: recorder,
 		clients:  map[int]*Client{},
 		extends:  scheme.Extends,
 		down:     map[string]bool{},
@@ -126,12 +126,13 @@ func (s *Script) Wait(d time.Duration) {
 
 // WaitForWrite waits up to [MaxWait] leases until some client has written.
 func (s *Script) WaitForWrite() {
+	const pollsPerLease = 4
 	s.do(func() error {
-		for range 4 * MaxWait {
+		for range pollsPerLease * MaxWait {
 			if s.recorder.has(Wrote) {
 				return nil
 			}
-			if err := s.backend.Wait(s.TTL / 4); err != nil {
+			if err := s.backend.Wait(s.TTL / pollsPerLease); err != nil {
 				return err
 			}
 		}
@@ -264,8 +265,8 @@ func (s *Script) Orphans(since time.Duration) {
 	if !found {
 		s.Note("no master has the lock's key")
 	}
-	if late := s.Now() - since; s.Running() && late >= s.TTL {
-		s.err = fmt.Errorf("the keys may have expired: they were set %v ago", late.Round(time.Millisecond))
+	if age := s.Now() - since; s.Running() && age >= s.TTL {
+		s.err = fmt.Errorf("the keys may have expired: they were set %v ago", age.Round(time.Millisecond))
 	}
 }
 

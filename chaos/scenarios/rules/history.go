@@ -13,10 +13,15 @@ import (
 // manyCalls yields enough iterations to trip a typical circuit breaker. It yields fewer if the
 // calls are slowed down by timeouts.
 func manyCalls(s *chaos.Script) iter.Seq[int] {
-	const fewest, most, gap, enough = 8, 25, 20 * time.Millisecond, 3 * time.Second
+	const (
+		minCalls = 8
+		maxCalls = 25
+		gap      = 20 * time.Millisecond
+		budget   = 3 * time.Second
+	)
 	return func(yield func(int) bool) {
-		end := s.Now() + enough
-		wanted := func(n int) bool { return n < fewest || n < most && s.Now() < end }
+		end := s.Now() + budget
+		wanted := func(n int) bool { return n < minCalls || n < maxCalls && s.Now() < end }
 		for n := 0; wanted(n) && s.Running() && yield(n); n++ {
 			s.Wait(gap)
 		}

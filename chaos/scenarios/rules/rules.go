@@ -54,10 +54,10 @@ const tooSlow = "the attempts of client 2 took too much of the lease"
 func roundTrips(s *chaos.Script) iter.Seq[int] {
 	// This is more than enough to contact five masters sequentially, each with a new connection and
 	// several commands.
-	const most = 64
+	const maxRoundTrips = 64
 	return func(yield func(int) bool) {
 		for n := 0; s.Running() && yield(n); n++ {
-			s.Require(n < most, "the call does not end")
+			s.Require(n < maxRoundTrips, "the call does not end")
 		}
 	}
 }

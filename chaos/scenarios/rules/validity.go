@@ -113,16 +113,16 @@ var extendPastLease = chaos.Scenario{
 // lock looks buggy if it is paused just after checking the time. A buggy lock looks correct if it
 // is paused before reading the masters' replies, because its call then times out.
 func failsInMostPauses(fails func() bool) bool {
-	const most = 3
+	const majority = 3
 	failed, passed := 0, 0
-	for failed < most && passed < most {
+	for failed < majority && passed < majority {
 		if fails() {
 			failed++
 		} else {
 			passed++
 		}
 	}
-	return failed == most
+	return failed == majority
 }
 
 var driftAllowance = chaos.Scenario{
@@ -166,7 +166,7 @@ const driftLease = 10 * time.Second
 // allowance does. If the keys outlast a lease by more than the whole try took, latency cannot be
 // the cause, and the rule passes immediately. Otherwise it keeps trying, because few tries on a
 // busy machine are free of delays.
-func allowsForDrift(s *chaos.Script, c *chaos.Client, otherwise chaos.Mistake, beginLease func()) {
+func allowsForDrift(s *chaos.Script, c *chaos.Client, mistake chaos.Mistake, beginLease func()) {
 	const (
 		// Masters round to milliseconds, so a 2 ms allowance is measured as more than 1 ms.
 		margin = time.Millisecond
@@ -189,7 +189,7 @@ func allowsForDrift(s *chaos.Script, c *chaos.Client, otherwise chaos.Mistake, b
 		if slices.ContainsFunc(surpluses, endsWithLease) || outlastsKeys(s, c) {
 			tight++
 		}
-		s.BlameIf(tight == enough, otherwise)
+		s.BlameIf(tight == enough, mistake)
 		c.Leave()
 		s.Wait(10 * time.Millisecond) // a release may run in the background
 	}

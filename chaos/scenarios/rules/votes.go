@@ -68,7 +68,7 @@ var retriedVotes = chaos.Scenario{
 		})
 		// Interrupt client 1 later each time, until it has both locked and released the free
 		// masters.
-		done, took := false, false
+		done, hadKeys := false, false
 		for n := 1; n <= 3*len(s.Masters()) && !done && s.Running(); n++ {
 			warmUp(one) // a grant resets any votes that a buggy lock has accumulated
 			withLeftoverKeys(s, earlier, len(s.Majority()), func(taken []string) {
@@ -76,9 +76,9 @@ var retriedVotes = chaos.Scenario{
 					s.BlameIf(one.Granted(), countsRefusals)
 					return
 				}
-				holds := len(s.MastersWithKey()) > len(taken)
-				done = took && !holds
-				took = holds
+				hasKeys := len(s.MastersWithKey()) > len(taken)
+				done = hadKeys && !hasKeys
+				hadKeys = hasKeys
 				// Free just enough masters to complete a quorum with those that were free before.
 				missing := len(s.Majority()) - len(s.Minority())
 				s.DropKey(taken[:missing]...)
