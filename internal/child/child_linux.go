@@ -22,8 +22,12 @@ func isZombie(pid int) bool { return state(pid) == 'Z' }
 // See proc(5).
 func state(pid int) byte {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if _, after, ok := bytes.Cut(stat[bytes.LastIndexByte(stat, ')')+1:], []byte(" ")); err == nil && ok && len(after) > 0 {
-		return after[0]
+	if err != nil {
+		return 0
+	}
+	afterName := stat[bytes.LastIndexByte(stat, ')')+1:]
+	if _, fields, ok := bytes.Cut(afterName, []byte(" ")); ok && len(fields) > 0 {
+		return fields[0]
 	}
 	return 0
 }

@@ -65,7 +65,7 @@ func TempDirIn(parent string) (string, error) {
 // RemoveAbandonedDirs removes folders created by [TempDir] or [TempDirIn] whose owners have exited.
 func RemoveAbandonedDirs() error {
 	files, err := filepath.Glob(filepath.Join(os.TempDir(), dirPrefix+"*", ownerFile))
-	if home, noHome := os.UserHomeDir(); noHome == nil {
+	if home, homeErr := os.UserHomeDir(); homeErr == nil {
 		// Ignore the error, because the home path may not be a valid pattern.
 		inHome, _ := filepath.Glob(filepath.Join(home, dirPrefix+"*", ownerFile))
 		files = append(files, inHome...)

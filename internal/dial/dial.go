@@ -83,8 +83,11 @@ func connect(ctx context.Context, network, addr string) (net.Conn, error) {
 // HasName reports whether addr contains a host name rather than an IP address or a socket path.
 func HasName(network, addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
-	_, notIP := netip.ParseAddr(host)
-	return strings.HasPrefix(network, "tcp") && err == nil && host != "" && notIP != nil
+	if err != nil {
+		return false
+	}
+	_, parseErr := netip.ParseAddr(host)
+	return strings.HasPrefix(network, "tcp") && host != "" && parseErr != nil
 }
 
 // LookUp resolves the host name in addr and returns its addresses in ip:port form. If the error is

@@ -72,9 +72,9 @@ func (g *Group) Survey(ctx context.Context) (master string, views []View) {
 	for i, addr := range g.Sentinels {
 		asking.Go(func() { views[i] = (&sentinel{group: g, addr: addr}).view(ctx) })
 	}
-	choosing, cancel := context.WithTimeout(ctx, g.timeout())
+	masterCtx, cancel := context.WithTimeout(ctx, g.timeout())
 	defer cancel()
-	master, _, _ = w.master(choosing) // the views explain any failure
+	master, _, _ = w.master(masterCtx) // the views explain any failure
 	asking.Wait()
 	return master, views
 }
@@ -82,8 +82,8 @@ func (g *Group) Survey(ctx context.Context) (master string, views []View) {
 // view queries the Sentinel for its view of the group and then disconnects.
 func (s *sentinel) view(ctx context.Context) View {
 	defer s.disconnect()
-	named := s.ask(ctx)
-	v := View{Sentinel: s.addr, Master: named.addr, Err: named.err}
+	reply := s.ask(ctx)
+	v := View{Sentinel: s.addr, Master: reply.addr, Err: reply.err}
 	if v.Err != nil {
 		return v
 	}

@@ -70,11 +70,13 @@ func (f *Finder) add(ctx context.Context, client redis.Cmdable, keys []string, m
 	pipe := client.Pipeline()
 	values := map[string]*redis.StringCmd{}
 	for _, key := range keys {
-		switch lock, _ := SlotOf(key); {
-		case !strings.HasPrefix(lock, f.Prefix) && !strings.HasPrefix(key, f.Prefix):
-		case f.ByCounters:
+		lock, _ := SlotOf(key)
+		if !strings.HasPrefix(lock, f.Prefix) && !strings.HasPrefix(key, f.Prefix) {
+			continue
+		}
+		if f.ByCounters {
 			values[key] = pipe.Get(ctx, key)
-		default:
+		} else {
 			values[key] = pipe.GetRange(ctx, key, 0, startLen-1)
 		}
 	}

@@ -29,6 +29,7 @@ type Use struct {
 // is not a string or the user may not read it, and so does a counter that holds no valid token.
 func ReadUses(ctx context.Context, client *redis.Client, counters []string) (uses []Use, err error) {
 	const noExpiry = -1 // PTTL reply for a key that never expires
+	const tokenBits = 53
 	type replies struct {
 		counter, value *redis.StringCmd
 		left           *redis.Cmd
@@ -48,7 +49,7 @@ func ReadUses(ctx context.Context, client *redis.Client, counters []string) (use
 	}
 	for i, r := range all {
 		u := &uses[i]
-		token, err := strconv.ParseUint(r.counter.Val(), 10, 53)
+		token, err := strconv.ParseUint(r.counter.Val(), 10, tokenBits)
 		u.Counted = err == nil
 		u.Age = now.Sub(time.UnixMicro(int64(token)))
 		u.Held = r.value.Err() == nil

@@ -243,13 +243,13 @@ func (s *Server) run(ctx context.Context, programs, data string, attr *syscall.S
 	if s.process, err = child.Start(cmd); err != nil {
 		return err
 	}
-	late := await.Until(ctx, 10*time.Millisecond, func() bool {
+	waitErr := await.Until(ctx, 10*time.Millisecond, func() bool {
 		err = db.PingContext(ctx) // the server accepts connections before it can answer queries
 		return err == nil || s.process.Ended()
 	})
 	switch {
-	case late != nil:
-		return fmt.Errorf("%w: %w: %s", late, err, &log)
+	case waitErr != nil:
+		return fmt.Errorf("%w: %w: %s", waitErr, err, &log)
 	case err != nil:
 		return fmt.Errorf("it has ended: %v: %s", s.process.Err(), &log)
 	}
