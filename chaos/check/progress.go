@@ -189,9 +189,9 @@ func (o *observer) idleBound() (time.Duration, chaos.Kind) {
 
 // failureBefore returns the first progress failure that occurs if nothing else happens before next.
 func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found bool) {
-	// exceeds records a failure if the bound runs out before next. It then moves next back to that
+	// enforce records a failure if the bound runs out before next. It then moves next back to that
 	// time, so that the earliest failure wins.
-	exceeds := func(w *waiter, since, bound time.Duration, kind chaos.Kind, format string) {
+	enforce := func(w *waiter, since, bound time.Duration, kind chaos.Kind, format string) {
 		if at := max(since, w.since, o.staleKeysExpiry) + bound; at < next {
 			next = at
 			first = w.failure(max(at, o.now), kind, fmt.Sprintf(format, bound))
@@ -209,12 +209,12 @@ func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found b
 		}
 		if w.Reader && o.openToReaders() {
 			bound := max(o.TTL, priorityLife) + o.slack()
-			exceeds(w, o.openToReadersSince, bound, chaos.KeptOut,
+			enforce(w, o.openToReadersSince, bound, chaos.KeptOut,
 				"for %v all masters have answered, and no writer has asked")
 		}
 		for slot := range max(w.Limit, 1) {
 			if !o.held(slot) {
-				exceeds(w, o.freed[slot], idleBound, idle, "the last lease ended at least %v ago")
+				enforce(w, o.freed[slot], idleBound, idle, "the last lease ended at least %v ago")
 			}
 		}
 	}

@@ -45,8 +45,8 @@ func eachUnheld(h chaos.History, report func(d time.Duration, death bool)) {
 			report(e.At-since, death)
 			death = false
 		}
-		if now := len(inside) == 0 && len(waiting) > 0; now != unheld {
-			unheld, since = now, e.At
+		if unheldNow := len(inside) == 0 && len(waiting) > 0; unheldNow != unheld {
+			unheld, since = unheldNow, e.At
 		}
 	}
 }

@@ -131,9 +131,10 @@ func SampleAddress(scheme chaos.Scheme, faultName string, guard chaos.Guard) str
 	if err != nil {
 		return ""
 	}
+	const lastSeed = 20
 	for seed := uint64(0); ; seed++ {
 		plan := sim.Cell{Scheme: scheme, Fault: fault, Guard: guard}.Draw(seed)
-		if seed == 20 || sim.Run(scheme, plan, nil).Verdict.Outcome != chaos.Inconclusive {
+		if seed == lastSeed || sim.Run(scheme, plan, nil).Verdict.Outcome != chaos.Inconclusive {
 			return PlanAddress(plan.String())
 		}
 	}

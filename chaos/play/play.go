@@ -64,12 +64,15 @@ func Parse(text string) (chaos.Scheme, sim.Plan, error) {
 		return chaos.Scheme{}, plan, err
 	}
 	scheme, err := schemes.ByName(plan.Scheme)
-	if err == nil {
-		err = plan.Fits(scheme)
+	if err != nil {
+		return chaos.Scheme{}, plan, err
+	}
+	if err := plan.Fits(scheme); err != nil {
+		return chaos.Scheme{}, plan, err
 	}
 	plan.Scheme = scheme.Name
 	scheme.Masters = cmp.Or(plan.Masters, scheme.Masters)
-	return scheme, plan, err
+	return scheme, plan, nil
 }
 
 // openPlan parses a plan and runs it in the simulation.

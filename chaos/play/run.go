@@ -37,7 +37,7 @@ type Event struct {
 	Sentence string `json:"sentence"` // narration shown during playback
 }
 
-func (r *Run) has(is func(Event) bool) bool { return slices.ContainsFunc(r.Events, is) }
+func (r *Run) has(match func(Event) bool) bool { return slices.ContainsFunc(r.Events, match) }
 
 // describe fills in r's events and verdict. The callback repeats the run with a different guard.
 func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, rerunWith func(chaos.Guard) chaos.Outcome) {
@@ -66,8 +66,8 @@ func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, re
 
 // explainVerdict returns a one-sentence explanation of the verdict.
 func (r *Run) explainVerdict(scheme chaos.Scheme, v check.Verdict) string {
-	first := func(is func(Event) bool) (e Event) {
-		if i := slices.IndexFunc(r.Events, is); i >= 0 {
+	first := func(match func(Event) bool) (e Event) {
+		if i := slices.IndexFunc(r.Events, match); i >= 0 {
 			e = r.Events[i]
 		}
 		return e

@@ -19,22 +19,22 @@ func (c Cell) Draw(seed uint64) Plan {
 	return p
 }
 
-// draw generates a random plan from d, leaving its Seed unset.
-func (c Cell) draw(d randSource) Plan {
+// draw generates a random plan from source, leaving its Seed unset.
+func (c Cell) draw(source randSource) Plan {
 	p := Plan{
 		Scheme: c.Scheme.Name, Fault: c.Fault.Name, Guard: c.Guard, Workload: c.Workload, Waits: c.Scheme.Waits,
-		Clients: 2 + d.IntN(2), Rounds: 1 + d.IntN(2),
+		Clients: 2 + source.IntN(2), Rounds: 1 + source.IntN(2),
 	}
 	if c.Scheme.SeveralHolders {
 		p.Clients += 2 // enough to oversubscribe a semaphore, or for two writers plus readers
 	}
 	if all := chaos.Workloads(); p.Workload == "" {
-		p.Workload = all[d.IntN(len(all))]
+		p.Workload = all[source.IntN(len(all))]
 	}
-	b := &planBuilder{d, c.Scheme.Masters, c.Scheme.Quorum(), &p}
+	b := &planBuilder{source, c.Scheme.Masters, c.Scheme.Quorum(), &p}
 	p.Work = b.work(c.Scheme)
 	c.Fault.Draw(b)
-	if len(p.Faults) > 0 && !c.Fault.Progress && d.IntN(4) == 0 {
+	if len(p.Faults) > 0 && !c.Fault.Progress && source.IntN(4) == 0 {
 		b.setClientClocks()
 	}
 	return p
@@ -54,13 +54,13 @@ type planBuilder struct {
 }
 
 // add adds a fault before a random step of a random client.
-func (b *planBuilder) add(fault, node string, amount time.Duration) {
+func (b *planBuilder) add(fault, master string, amount time.Duration) {
 	steps := 10 + 3*b.masters // one acquisition, critical section and release
 	b.plan.Faults = append(b.plan.Faults, Injection{
 		Client: strconv.Itoa(1 + b.IntN(b.plan.Clients)),
 		Step:   1 + b.IntN(steps),
 		Fault:  fault,
-		Master: node,
+		Master: master,
 		Amount: amount,
 	})
 }
@@ -69,15 +69,15 @@ func (b *planBuilder) add(fault, node string, amount time.Duration) {
 // accept it as the current time. No lock may depend on that clock.
 func (b *planBuilder) setClientClocks() {
 	for client := 1; client <= b.plan.Clients; client++ {
-		wrong := b.upTo(transport.Tolerance)
+		skew := b.upTo(transport.Tolerance)
 		if b.IntN(2) == 0 {
-			wrong = -wrong
+			skew = -skew
 		}
 		b.plan.Faults = append(b.plan.Faults, Injection{
 			Client: strconv.Itoa(client),
 			At:     atStart,
 			Fault:  "client-clock",
-			Amount: wrong,
+			Amount: skew,
 		})
 	}
 }
@@ -174,9 +174,9 @@ func (b *planBuilder) partitionClients() {
 		return
 	}
 	for client := 1; client <= b.plan.Clients; client++ {
-		for _, node := range b.Perm(b.masters)[:b.masters-b.quorum] {
+		for _, master := range b.Perm(b.masters)[:b.masters-b.quorum] {
 			b.plan.Faults = append(b.plan.Faults, Injection{
-				Client: strconv.Itoa(client), Step: 1, Fault: "cut", Master: string(rune('A' + node)),
+				Client: strconv.Itoa(client), Step: 1, Fault: "cut", Master: string(rune('A' + master)),
 			})
 		}
 	}

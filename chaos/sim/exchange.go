@@ -38,8 +38,8 @@ func (x *exchange) transmit() {
 
 // sendPacket schedules delivery of the request or reply after d. An exchange has at most one packet
 // in flight.
-func (x *exchange) sendPacket(d time.Duration, to *host, at leg) {
-	x.packet = event{host: to, exchange: x, leg: at, owned: true}
+func (x *exchange) sendPacket(d time.Duration, to *host, stage leg) {
+	x.packet = event{host: to, exchange: x, leg: stage, owned: true}
 	x.link.client.world.kernel.send(d, &x.packet)
 }
 
@@ -55,12 +55,12 @@ func (x *exchange) scheduleTimeout() {
 }
 
 // proceed handles the arrival of a packet or the client's timeout.
-func (x *exchange) proceed(at leg) {
+func (x *exchange) proceed(stage leg) {
 	switch {
-	case at == arriving:
+	case stage == arriving:
 		x.arrive()
 	case !x.over:
-		x.receive(at)
+		x.receive(stage)
 	}
 }
 
@@ -108,17 +108,17 @@ func (x *exchange) arrive() {
 // receive delivers the reply, or an error, to the client. A master's reply counts as a step, and if
 // a fault pauses the client at that step, delivery waits until it resumes. A raw command whose
 // connection broke is sent again instead.
-func (x *exchange) receive(at leg) {
+func (x *exchange) receive(stage leg) {
 	c := x.link.client
-	if at != late && !x.counted && x.link.master != nil {
+	if stage != late && !x.counted && x.link.master != nil {
 		x.counted = true
 		c.step("answer")
 		if c.stopped() {
-			c.host.backlog = append(c.host.backlog, event{host: &c.host, exchange: x, leg: at})
+			c.host.backlog = append(c.host.backlog, event{host: &c.host, exchange: x, leg: stage})
 			return
 		}
 	}
-	switch at {
+	switch stage {
 	case refused:
 		x.err = errRefused
 	case late:

@@ -38,25 +38,25 @@ var isolates = injection{
 	onMaster: true,
 	amount:   length,
 	apply: func(w *World, c *client, m *master, d time.Duration) string {
-		with := w.clients[:slices.Index(w.clients, c)+1]
-		if with[0].isolated {
+		clients := w.clients[:slices.Index(w.clients, c)+1]
+		if clients[0].isolated {
 			return "stays as it is, because the network is already split"
 		}
-		isolate(m, with, true)
+		isolate(m, clients, true)
 		w.obstruct(&m.host, d)
-		for _, isolated := range with {
+		for _, isolated := range clients {
 			w.obstruct(&isolated.host, d)
 		}
-		w.kernel.after(d, nil, func() { isolate(m, with, false) })
+		w.kernel.after(d, nil, func() { isolate(m, clients, false) })
 		return fmt.Sprintf("is cut off for %v from all other servers, and from the clients after client %s", d, c.name)
 	},
 }
 
 // isolate creates or heals a network partition. When it heals, the Sentinels redirect any clients
 // whose master was replaced in the meantime.
-func isolate(m *master, with []*client, isolated bool) {
+func isolate(m *master, clients []*client, isolated bool) {
 	m.isolated = isolated
-	for _, c := range with {
+	for _, c := range clients {
 		c.isolated = isolated
 	}
 	m.updateGroup()

@@ -236,12 +236,12 @@ func (j *jobs) call(c *worker, job func(context.Context, *redlock.Lock) error) {
 func (j *jobs) work(ctx context.Context, c *worker, token redlock.Token) {
 	w := j.world
 	w.record(chaos.Event{Actor: c.name, Kind: chaos.Acquired, Token: token})
-	found, refused := w.register(0).Read(c.name, token)
+	found, err := w.register(0).Read(c.name, token)
 	c.doubled = false
 	if task := c.backlog[0]; c.clock.Sleep(ctx, j.Work) == nil && task != 0 {
 		j.done[task] = true
 	}
-	if refused == nil {
+	if err == nil {
 		w.register(0).Write(c.name, token, found, found.Value+1)
 	}
 	w.record(chaos.Event{Actor: c.name, Kind: chaos.Left})

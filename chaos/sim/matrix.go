@@ -150,7 +150,7 @@ func parallel(n int, run func(i int)) {
 func (c Cell) searchAll(ctx context.Context, b Budget, progress *Progress) Finding {
 	progress.Fault.Store(&c.Fault.Name)
 	defer progress.Done.Add(c.work())
-	const slice = 256
+	const batch = 256
 	shards := uint64(max(b.Shards, 1))
 	seed := b.Seed + uint64(b.Shard)
 	var sum Finding
@@ -166,13 +166,13 @@ func (c Cell) searchAll(ctx context.Context, b Budget, progress *Progress) Findi
 		schedules = c.progressSchedules(b)
 		b.Simplify = 0
 	}
-	for left := schedules; left > 0 && sum.severity < damage && ctx.Err() == nil; left -= slice {
-		f := c.Search(seed, shards, min(slice, left))
-		seed += slice * shards
+	for left := schedules; left > 0 && sum.severity < damage && ctx.Err() == nil; left -= batch {
+		f := c.Search(seed, shards, min(batch, left))
+		seed += batch * shards
 		progress.Schedules.Add(int64(f.Runs))
 		sum.add(f)
 		if sum.severity > 0 {
-			left = min(left, 2*slice) // continue briefly to look for corruption too
+			left = min(left, 2*batch) // continue briefly to look for corruption too
 		}
 	}
 	if sum.Worst != nil {

@@ -54,11 +54,11 @@ func (b *planBuilder) between(least, most time.Duration) time.Duration {
 }
 
 // addAt adds a client fault at a fixed time.
-func (b *planBuilder) addAt(at time.Duration, client int, what injection, amount time.Duration) {
+func (b *planBuilder) addAt(at time.Duration, client int, fault injection, amount time.Duration) {
 	b.plan.Faults = append(b.plan.Faults, Injection{
 		Client: strconv.Itoa(client),
 		At:     at,
-		Fault:  what.name,
+		Fault:  fault.name,
 		Amount: amount,
 	})
 }
@@ -119,10 +119,10 @@ func (b *planBuilder) stall() {
 func (b *planBuilder) survivors() int { return 1 + b.IntN(1+b.IntN(b.plan.Clients-1)) }
 
 // killSome kills several clients simultaneously, as a machine or zone failure would.
-func (b *planBuilder) killSome(how injection) {
+func (b *planBuilder) killSome(fault injection) {
 	at := b.between(100*time.Millisecond, 2*time.Second)
 	for _, i := range b.Perm(b.plan.Clients)[b.survivors():] {
-		b.addAt(at, i+1, how, 0)
+		b.addAt(at, i+1, fault, 0)
 	}
 }
 

@@ -22,11 +22,11 @@ func (b *backend) Group() (chaos.BackendGroup, error) {
 }
 
 func (g scriptGroup) Isolate(clients []chaos.BackendClient) (string, error) {
-	var with []*client
+	var isolated []*client
 	for _, c := range clients {
-		with = append(with, c.(*scriptClient).client)
+		isolated = append(isolated, c.(*scriptClient).client)
 	}
-	isolate(g.first, with, true)
+	isolate(g.first, isolated, true)
 	return "", nil
 }
 

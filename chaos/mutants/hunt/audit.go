@@ -117,8 +117,8 @@ func (a *audit) checkCounters() {
 	current := token == counter || a.Shared && token == a.before.marked
 	a.forbid(!current || a.Shared && a.own.token != token, tokens, "gives a token that is not the counter")
 	a.forbid(a.admits() && !a.Shared && counter == a.before.counters[a.slot], tokens, "does not count")
-	old := a.Token > 0 && token < a.reply.Time-transport.Tolerance.Microseconds()
-	a.forbid(old && a.admits() && a.before.marked == 0, tokens, "begins with a stale token")
+	stale := a.Token > 0 && token < a.reply.Time-transport.Tolerance.Microseconds()
+	a.forbid(stale && a.admits() && a.before.marked == 0, tokens, "begins with a stale token")
 }
 
 // checkMarks checks that a reader list is opened only if no grant on this master can have a larger
@@ -143,8 +143,8 @@ func (a *audit) checkAdmission() {
 	}
 	if joins := a.Shared && a.done; !a.admits() && !joins {
 		offered := a.reply.Survey != nil && a.reply.Survey.Offered >= 0
-		available := !a.heldAfter && !a.Joins && (offered || a.after.isFree(a.slot))
-		a.forbid(available, progress, "refuses a lock that is free or offered")
+		shouldGrant := !a.heldAfter && !a.Joins && (offered || a.after.isFree(a.slot))
+		a.forbid(shouldGrant, progress, "refuses a lock that is free or offered")
 		return
 	}
 	// passes reports whether this grant overtakes the waiter with the given ticket. A reader that

@@ -33,9 +33,9 @@ func jointSearches() []search {
 
 // jointOptions gives a reader its client's shared owner, plus a unique retention that distinguishes
 // its requests from other readers'.
-func (c *waiter) jointOptions(of *call) []redlock.Option {
-	of.retention = time.Hour + time.Duration(c.calls)*time.Millisecond
-	return []redlock.Option{redlock.WithOwner(c.jointOwner()), redlock.WithFenceRetention(of.retention)}
+func (c *waiter) jointOptions(reader *call) []redlock.Option {
+	reader.retention = time.Hour + time.Duration(c.calls)*time.Millisecond
+	return []redlock.Option{redlock.WithOwner(c.jointOwner()), redlock.WithFenceRetention(reader.retention)}
 }
 
 func (w *watch) jointOwner() string { return "readers of " + w.env.Client }

@@ -47,8 +47,10 @@ func (w *watch) checkMaster(master int, g *grant) {
 	// Read this before the GET, whose reply may arrive after the reply to a later release.
 	released := g.released[master]
 	value, ok, err := w.env.Redis.Do(context.Background(), master, "GET", g.name)
+	if err != nil || !ok || value != g.Value {
+		return
+	}
 	switch {
-	case err != nil || !ok || value != g.Value:
 	case w.trial.search.tidy == noKey:
 		w.trial.violated(tidiness, "master %c keeps the key of a grant that was given up %v ago", 'A'+master, tidyAfter)
 	case released && g.open[master] == 0:

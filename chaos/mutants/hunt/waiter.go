@@ -138,11 +138,11 @@ func (c *waiter) acquire(ctx context.Context, name string) (*hold, error) {
 
 // noteRelease records that a call's lock is about to be released, and schedules the check for
 // leftover keys. In a search whose callers give up, it sometimes also cancels the oldest wait.
-func (c *waiter) noteRelease(of *call) {
-	of.released = c.now()
-	c.trial.checkUse(of.released)
+func (c *waiter) noteRelease(holder *call) {
+	holder.released = c.now()
+	c.trial.checkUse(holder.released)
 	c.advance()
-	c.checkLeftovers(of)
+	c.checkLeftovers(holder)
 	if t := c.trial; t.search.givesUp && len(t.calls) > 0 && c.pick(4) == 0 {
 		next := t.calls[0] // make it give up just as the masters notify it
 		next.client.env.Clock.AfterFunc(c.upTo(2*time.Millisecond), func() {
