@@ -68,5 +68,5 @@ func (cs Callers) Sum() (sum Times) {
 // Percentile returns the given percentile of values by the nearest-rank method. The slice must not
 // be empty.
 func Percentile[T cmp.Ordered](values []T, percent int) T {
-	return slices.Sorted(slices.Values(values))[(len(values)*percent+99)/100-1] // the rank rounds up
+	return slices.Sorted(slices.Values(values))[(len(values)*percent+99)/100-1] // +99 rounds up
 }
