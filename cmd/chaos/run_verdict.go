@@ -48,8 +48,8 @@ func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err
 }
 
 // verdictOn returns a sentence stating whether lock passed. A lock passes only if it held in every
-// run in which it was required to, and there was at least one. If the harness stopped early or the
-// machine stalled, a lock that has not failed gets no verdict.
+// run in which it was required to, and there was at least one such run. If the harness stopped
+// early or a machine stall made a run inconclusive, a lock that has not failed gets no verdict.
 func verdictOn(lock string, cells []report.Cell, stopped bool) string {
 	var held, broken, undecided, notRun []string
 	for _, c := range cells {

@@ -205,7 +205,7 @@ func (list *lockList) summarize(limit, quorum int) {
 		list.Summary += fmt.Sprintf("; incomplete: %d of %d masters answered (quorum %d)",
 			answered, len(list.Masters), quorum)
 	case list.Complete:
-		// The scan was not cut short, so there is nothing to explain.
+		// A quorum was scanned in full, so there is nothing to explain.
 	case tooMany:
 		list.Summary += fmt.Sprintf("; incomplete: the search has reached --limit %d; a longer prefix finds fewer locks", limit)
 	case len(shards) == 0:

@@ -45,8 +45,8 @@ func Each[T any](items []T, f func(T) error) error {
 }
 
 // All calls f concurrently for each i in [0, n) and waits for the calls to return. The first error
-// cancels the other calls and is returned. If ctx is done first, All returns its cause, even if
-// every call succeeds.
+// cancels the other calls and is returned. If ctx is done first, All returns the context's cause,
+// even if every call succeeds.
 func All(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -63,8 +63,9 @@ func (g *Group) Apply(o *redis.Options) { o.Addr, o.Dialer = g.String(), g.Dial 
 func IsGroup(o *redis.Options) bool { return strings.Contains(o.Addr, groupMark) }
 
 // Dial is a [dial.Func] that connects to the master reported by the Sentinels rather than to the
-// given address. The connection is closed as soon as more of them report a different master. If the
-// given address is a probe from [GroupBehind], Dial only identifies its group and returns an error.
+// given address. The connection is closed as soon as another master is reported by more Sentinels
+// than the current one. If the given address is a probe from [GroupBehind], Dial only identifies
+// its group and returns an error.
 func (g *Group) Dial(ctx context.Context, _, given string) (net.Conn, error) {
 	if answer, isProbe := probes.Load(given); isProbe {
 		answer.(func(*Group))(g)

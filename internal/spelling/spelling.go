@@ -16,7 +16,8 @@ func Hint(typed string, names []string) string {
 	for _, name := range names {
 		folded := Fold(name)
 		d := distance(typed, folded)
-		// Allow one edit per three characters, or any part of the name with three or more.
+		// Allow one edit per three characters of the name, and at least one. Also accept any
+		// substring of the name that is at least three characters long.
 		near := d <= max(1, len(folded)/3) || len(typed) >= 3 && strings.Contains(folded, typed)
 		if near && (nearest == "" || d < least) {
 			nearest, least = name, d

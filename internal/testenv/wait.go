@@ -67,8 +67,9 @@ func poll(ok func() bool) bool {
 var started = time.Now()
 
 // hangLimit returns the timeout for Bounded. It scales up with a long -timeout, such as those used
-// for the race detector and the full searches. It is an hour for a benchmark, in virtual time, and
-// with no -timeout. It reads the flag directly because t.Deadline panics inside synctest.Test.
+// for the race detector and the full searches. The limit is an hour in a benchmark, in virtual
+// time, or if -timeout is 0. hangLimit reads the flag directly because t.Deadline panics inside
+// synctest.Test.
 func hangLimit(t testing.TB) time.Duration {
 	timeout := flag.Lookup("test.timeout").Value.(flag.Getter).Get().(time.Duration)
 	_, isTest := t.(*testing.T)
