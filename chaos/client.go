@@ -66,7 +66,8 @@ func (c *Client) AcquireOrGiveUp() (granted bool) {
 	return granted
 }
 
-// acquire runs a step that requests the lock, records the result and passes it to then.
+// acquire runs a step that requests the lock, records the result and passes it to the function
+// then.
 func (c *Client) acquire(timeout time.Duration, then func(*Grant) error) {
 	c.script.do(func() error {
 		c.record(Event{Kind: Asked})

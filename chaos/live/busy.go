@@ -28,10 +28,11 @@ const maxTries = 5
 //
 // The stall is the longest time the harness itself had to wait for a CPU. It is suspect if it
 // exceeds harmlessStall and the outcome is unexpected. External lock programs have no expected
-// outcome, so for them any such stall is suspect. If a single timeout could explain the outcome,
-// the threshold is [agent.ShortTimeout] instead. A rule (see [chaos.Scenario]) is also retried if
-// it held a request for more than a sixteenth of the lease, because the request may have timed out.
-// If a stall spoils the last attempt too, the result is inconclusive and its Err wraps [ErrBusy].
+// outcome, so for them any such stall is suspect. If a single timeout could hide a bug or make a
+// correct lock appear stuck, the threshold is [agent.ShortTimeout] instead. A rule (see
+// [chaos.Scenario]) is also retried if it held a request for more than a sixteenth of the lease,
+// because the request may have timed out. If a stall spoils the last attempt too, the result is
+// inconclusive and its Err wraps [ErrBusy].
 //
 // A run is not retried after an unexpected safety violation that no stall can explain.
 func PlayUntilReached(ctx context.Context, r Run, missed func(Result)) (result Result, plays int, err error) {

@@ -40,8 +40,8 @@ func (n Numbers) aboutCommand(r Row) Advice {
 }
 
 // commandTTL returns the value for --ttl. This is the lease, raised if it is too short for the
-// command, whose master timeout is not configurable. The TTL is at least 1 s, and is never raised
-// beyond 10 s.
+// command, whose master timeout is not configurable. The TTL is at least 1 s, and exceeds 10 s only
+// if the lease does.
 func (n Numbers) commandTTL() time.Duration {
 	// The default master timeout is TTL/20, and reaches its maximum at a TTL of 10 s.
 	const least, enough = time.Second, 10 * time.Second

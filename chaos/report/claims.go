@@ -206,7 +206,7 @@ func (r Results) resolveTrial(t *trial) {
 		return
 	}
 	c := r.Cells[i]
-	// An empty ids yields the anchor without a suffix, as the page does on its first use.
+	// An empty ids map yields the anchor without a suffix, as the page does on its first use.
 	t.Link = file + "#" + ids{}.make(c.World, c.Fault, c.Scheme, string(c.Guard))
 	if c.Plan != "" {
 		t.Command = fmt.Sprintf("make replay PLAN='%s'", c.Plan)

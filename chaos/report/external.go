@@ -173,9 +173,9 @@ func (r Results) systems() (names []string) {
 }
 
 // MustHold reports whether a correct lock of l's kind holds in s when the resource has no guard.
-// That is always true if s.Rule is set, and otherwise never true if s.BeyondAlgorithm is set. In
-// any other scenario, l must hold if one of the schemes that it resembles is expected to. If l.Like
-// is empty, the reference is Redlock on five masters.
+// Every lock must hold if s.Rule is set. Otherwise, l must hold if s.BeyondAlgorithm is not set and
+// one of the schemes that l resembles is expected to hold. If l.Like is empty, the reference is
+// Redlock on five masters.
 func (l Lock) MustHold(s chaos.Scenario) bool {
 	if s.Rule || s.BeyondAlgorithm {
 		return s.Rule

@@ -87,7 +87,7 @@ type Cell struct {
 	Available int           `json:"available"`        // runs after which the lock could be acquired
 	Expected  chaos.Outcome `json:"expected"`
 	Verdict   chaos.Outcome `json:"verdict"`
-	Why       string        `json:"why,omitempty"` // Live: why the cell is inconclusive, unless Busy
+	Why       string        `json:"why,omitempty"` // Live: why it is inconclusive, unless Busy
 	// Sim: the fewest independent faults that broke the lock.
 	Faults int    `json:"faults,omitempty"`
 	Seed   uint64 `json:"seed"`                       // Sim: seed of Plan

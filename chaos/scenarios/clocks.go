@@ -153,8 +153,8 @@ var slowClock = chaos.Scenario{
 }
 
 // slowHolder has client 1 hold the lock with a slow clock while client 2 acquires it as soon as it
-// can. Once client 2 has written, leave gives client 1 a chance to notice its loss before it writes
-// too.
+// can. Once client 2 has written, the function leave gives client 1 a chance to notice that it has
+// lost the lock before it writes too.
 func slowHolder(s *chaos.Script, rate float64, leave func(*chaos.Client)) {
 	one, two := s.Client(1), s.Client(2)
 	one.SetClockRate(rate)

@@ -146,7 +146,7 @@ func parallel(n int, run func(i int)) {
 }
 
 // searchAll runs this shard's schedules for c until one corrupts the resource. After a less severe
-// break, it runs only one more batch of schedules. See [Budget] for the total number.
+// break, it runs at most one more batch of schedules. See [Budget] for the total number.
 func (c Cell) searchAll(ctx context.Context, b Budget, progress *Progress) Finding {
 	progress.Fault.Store(&c.Fault.Name)
 	defer progress.Done.Add(c.work())

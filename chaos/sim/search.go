@@ -11,7 +11,7 @@ import (
 type Finding struct {
 	Runs        int
 	Events      int
-	Reached     int // conclusive runs: a fault, if any was planned, hit while the lock was wanted
+	Reached     int // conclusive runs: a fault, if any was planned, may have affected a client
 	Overlaps    int
 	Corruptions int
 	Refusals    int

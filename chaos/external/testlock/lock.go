@@ -123,7 +123,8 @@ func (l *lock) askUntil(s step, enough func(votes) bool) votes {
 		if l.inTurn {
 			asking.Wait()
 		}
-		// All i earlier masters have failed, so a count of i means that this master replied.
+		// With firstAnswer, the loop gets here only if all i earlier masters failed, so exactly i
+		// failures mean that this master replied.
 		if l.firstAnswer && int(failed.Load()) == i {
 			return votes{yes: count().yes, all: 1}
 		}

@@ -406,8 +406,8 @@ func cleanBlindly(l *lock) {
 func failures(v votes) int { return v.failed }
 func refusals(v votes) int { return v.all - v.yes - v.failed }
 
-// cleaningUp returns a majority check that also deletes the keys, after delay, if disagreeing
-// returns a nonzero count.
+// cleaningUp returns a majority check that also deletes the keys, after delay, if the function
+// disagreeing returns a nonzero count.
 func (l *lock) cleaningUp(delay time.Duration, disagreeing func(votes) int) func(votes) bool {
 	return func(v votes) bool {
 		if disagreeing(v) == 0 {

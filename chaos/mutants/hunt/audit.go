@@ -180,7 +180,7 @@ func (a *audit) checkList() {
 	a.forbid(a.is(transport.OpLeave) && slices.Contains(after, a.Value), tidiness, "leaves the ticket")
 
 	// A master may drop another client's ticket only when it notifies the front of the wait list,
-	// or when a writer has failed to renew its priority. Requests for a semaphore are not checked.
+	// or when a writer has failed to renew its priority. This check skips requests for a semaphore.
 	own := func(ticket string) bool { return ticket == a.Value || ticket == a.Ticket }
 	staysTaken := a.Slots == 0 && !a.before.isFree(0) && slices.Equal(a.before.entries, a.after.entries)
 	takesOverPriority := a.is(transport.OpWait) && a.after.writerFirst && !a.trial.search.faultFree

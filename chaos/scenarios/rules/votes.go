@@ -119,7 +119,7 @@ var minorityTaken = chaos.Scenario{
 }
 
 // withFirstKeys has c acquire the lock and finish its work, then calls steps while its key remains
-// on only count masters, the first ones. Unlike withLeftoverKeys, it does not pause c.
+// on only the first count masters. Unlike withLeftoverKeys, it does not pause c.
 func withFirstKeys(s *chaos.Script, c *chaos.Client, count int, steps func(kept []string)) {
 	masters := takeLock(s, c)
 	if !s.Running() {
@@ -138,7 +138,7 @@ func without(masters, others []string) []string {
 }
 
 // withLeftoverKeys has c acquire the lock and finish its work, then calls steps while c is paused
-// and its key remains on only count masters, the last ones. The other masters are free.
+// and its key remains on only the last count masters. The other masters are free.
 func withLeftoverKeys(s *chaos.Script, c *chaos.Client, count int, steps func(taken []string)) {
 	masters := takeLock(s, c)
 	if !s.Running() {
