@@ -102,8 +102,8 @@ func (l *Lock) placeHold(ctx context.Context) error {
 
 // retryHold retries the extension that places the minimum hold for as long as the lease is valid.
 // An unanswered request may have placed the hold anyway, so giving up could leave the hold blocking
-// a job that never ran. It stops early only if ctx is done, the client is closed, or the failure
-// requires an operator.
+// a job that never ran. retryHold stops early only if ctx is done, the client is closed, or the
+// failure requires an operator.
 func (e *extender) retryHold(ctx context.Context) error {
 	c, s := e.claim, e.claim.settings
 	for ctx.Err() == nil && !c.core.closed() {

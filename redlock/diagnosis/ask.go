@@ -56,7 +56,7 @@ func askWithRetry(ctx context.Context, server *transport.Redis, client redis.Uni
 
 // ask sends all inspection commands in one round trip. On return, every command has either a value
 // or an error. If the replies show that the master is unfit, ask also discards the connection that
-// it borrowed.
+// it borrowed, unless s.successor is set.
 func ask(ctx context.Context, server *transport.Redis, client redis.UniversalClient, s *Config) *replies {
 	pipe := client.Pipeline()
 	var conn *redis.Conn

@@ -86,7 +86,8 @@ func effectOfStatement(statement string) effect {
 
 // takeAndWatch is like take but also records whether the step changes the state. It is used once a
 // call has found a lock held. Such a call may return nil without doing its work, but only if it
-// changes nothing. If the state cannot be read, the text of the steps decides. r.mu must be held.
+// changes nothing. If the state cannot be read, takeAndWatch judges by whether the steps look like
+// writes. r.mu must be held.
 func (r *run) takeAndWatch(p *Process, s *step, f fate) {
 	p.sentWrite = p.sentWrite || s.acquisition == nil && s.effect == writes
 	if s.inTransaction { // any change becomes visible at COMMIT

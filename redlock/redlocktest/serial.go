@@ -150,7 +150,7 @@ func (e *explorer) requireLocksAndSteps(runs []*run) error {
 }
 
 // learnSerialOrders collects the valid outcomes in e.serial. It repeats the serial orders until
-// they produce no new outcomes, and returns an error if they keep doing so. It then varies the
+// they produce no new outcomes, and returns an error if new ones keep appearing. It then varies the
 // slots and the order of goroutines. If Scenario.Check is set, it runs each order only once.
 func (e *explorer) learnSerialOrders() error {
 	const passes, shuffledPasses, maxSlots = 8, 3, 6

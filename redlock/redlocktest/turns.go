@@ -49,7 +49,8 @@ func (r *run) runUpTo(p *Process, n int) *step {
 }
 
 // finish runs processes to completion. Each runs until it finishes, blocks or reaches the step
-// limit before the next gets a turn. The run fails if more than maxTurns turns reach that limit.
+// limit before the next gets a turn. The run fails if more than maxTurns turns reach that limit,
+// not counting those in which a process may be polling for a slow one.
 func (r *run) finish(processes ...*Process) {
 	const extraSteps = 100 // for a process that reaches the step limit and has no lease to expire
 	for turns, began := 0, time.Now(); r.failure == nil; {

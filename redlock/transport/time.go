@@ -27,8 +27,8 @@ const (
 // replies it extrapolates using the client's boot-time clock, so the client's wall clock plays no
 // part.
 type masterTime struct {
-	// median is the median of the known offsets (the lower one if there are two), or 0 if none is
-	// known.
+	// median is the median of the known offsets (the lower median for an even count), or 0 if none
+	// is known.
 	median atomic.Int64
 
 	// mu guards the fields below.
@@ -78,7 +78,8 @@ func (t *masterTime) earliest(proposal Token, now time.Duration) int64 {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	// skew is how far the slowest master lags the median, ignoring those beyond Tolerance.
+	// skew is how far the slowest master lags the median, ignoring masters that were measured
+	// recently or that lag by more than Tolerance.
 	recent, skew := 0, int64(0)
 	for master, offset := range t.offsets {
 		behind := median - offset

@@ -58,8 +58,8 @@ func (c *SlotChoice) best(b *Ballot) (best int16) {
 	for step := range b.request.Slots {
 		slot := (b.request.Slot + step) % b.request.Slots
 		c.countSlot(b, slot)
-		// Rank slots by the masters on which they are free (a quorum is enough), then by grants,
-		// then by the masters that could still grant them. Ties go to the first slot tried.
+		// Rank slots by the number of masters on which they are free (a quorum is enough), then by
+		// grants, then by the masters that could still grant them. Ties go to the first slot tried.
 		free := min(b.Yes()+b.elsewhere, b.need)
 		if b.Taken() {
 			free = -1

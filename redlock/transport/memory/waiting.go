@@ -65,8 +65,8 @@ func (r *request) rollCall() {
 
 // dropOverdue deletes a reservation whose client failed to take the lock in time. Other waiters may
 // have disappeared along with that client, so a roll call follows unless this request proves that
-// the next waiter is alive, or the list is empty. A request from a reader or for a slot always
-// leads to a roll call.
+// the next waiter is alive, or the list is empty. Neither exception applies to a request from a
+// reader or for a slot.
 func (r *request) dropOverdue() {
 	left, _, _ := r.untilOverdue()
 	overdue := r.reservedFor() != r.ticket && left < 0
