@@ -39,11 +39,12 @@ import (
 //     expiry.
 //   - [ErrNoQuorum] if too few masters replied.
 //   - ctx.Err() if ctx was done first.
+//   - [ErrClosed] if the client was closed before or during the call.
 //   - [ErrInvalid] if a holder is not [Holder.Revocable], or an option other than WithMaxWait or
 //     [WithMasterTimeout] was passed. In this case nothing was sent.
 //
-// After any error other than ErrInvalid, the holder may or may not lose its lock. Revoke can be
-// called again.
+// In all but the last case, the holder may or may not lose its lock, and it is safe to revoke it
+// again. Check for ErrClosed first, because it also matches ErrInvalid.
 func (c *Client) Revoke(ctx context.Context, holders []Holder, opts ...Option) error {
 	s, err := c.settingsToRevoke(ctx, holders, opts)
 	if err != nil {
