@@ -109,7 +109,8 @@ func (c Client) send(path string, op operation) (found chaos.Snapshot, err error
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusOK {
-		return found, json.NewDecoder(resp.Body).Decode(&found)
+		err = json.NewDecoder(resp.Body).Decode(&found)
+		return found, err
 	}
 	text, err := io.ReadAll(resp.Body)
 	switch {
