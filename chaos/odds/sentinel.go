@@ -24,6 +24,9 @@ func (n Numbers) failover() time.Duration { return n.DownAfter + (sim.MinElectio
 //   - The master is partitioned but alive, so two masters grant the lock.
 //   - The master is gone, and its successor lacks the latest writes.
 //
+// A master that comes back before it is replaced, but late enough that min-replicas-max-lag makes
+// it refuse writes, falls under the second outcome for a Cut and under the third otherwise.
+//
 // During a Cut, random jobs collide independently, so with x expected double runs the probability
 // of at least one is 1 - e^-x.
 func (m model) withSentinel(r Row, f Fault) Risk {

@@ -58,7 +58,7 @@ func (n Numbers) strata(row Row, f Fault) (all []stratum) {
 }
 
 // aftermath returns how long a fault can affect jobs that start after it. It returns 0 if later
-// leases depend only on healthy masters.
+// leases depend only on healthy masters, or if a rolling restart is short compared with a job.
 func (n Numbers) aftermath(row Row, f Fault) time.Duration {
 	down := f.downtime(n)
 	failover := n.DownAfter + sim.MaxElection
@@ -272,9 +272,12 @@ func (n Numbers) sharedAround(row Row, f Fault, span time.Duration) stratum {
 // waiterCycle is longer than a waiter's longest polling interval.
 const waiterCycle = 5 * time.Second
 
-// shortened removes most of a job that spans many leases, since the extensions and polls merely
-// repeat. It preserves the order of all arrivals and the timing around the fault.
+// shortened trims a long job before and after the fault, where the extensions and polls merely
+// repeat. It preserves the order of all arrivals and the timing around the fault, so it may remove
+// nothing.
 func (n Numbers) shortened(l sim.Load) sim.Load {
+	// kept is the margin preserved around the fault. The threshold of three margins leaves room for
+	// one after the grant, one before the fault, and the remainder faultAge%kept.
 	kept := max(n.Lease, n.Fsync, n.Lag, waiterCycle)
 	if n.hold() <= 3*kept {
 		return l

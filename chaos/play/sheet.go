@@ -28,7 +28,8 @@ func Sheet(t odds.Table) string {
 // markup accumulates HTML.
 type markup struct{ strings.Builder }
 
-// add appends formatted HTML, escaping any string arguments.
+// add appends formatted HTML. It escapes only arguments whose type is exactly string, so the caller
+// must convert any other text, such as a named string type, an error or a Stringer.
 func (m *markup) add(format string, args ...any) {
 	for i, arg := range args {
 		if text, ok := arg.(string); ok {

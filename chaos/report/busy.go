@@ -17,7 +17,8 @@ func (r Results) busyWarning() (text string) {
 	for _, m := range r.Measures {
 		stalls = append(stalls, m.StallMS)
 	}
-	// A single stall does not move a median, so stalls matter only if most measurements saw one.
+	// A single stall does not move a median latency, so stalls matter only if at least half of the
+	// measurements saw one, or if a stall left a value missing (Busy).
 	stalled := figures.SampleOf(stalls).Median > quietStallMS
 	if stalled || slices.ContainsFunc(r.Measures, func(m Measures) bool { return m.Busy }) {
 		text = " The measured times and round trips are distorted or missing, so do not compare locks by them."

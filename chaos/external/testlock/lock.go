@@ -13,6 +13,8 @@ import (
 )
 
 // A step is the part of a call that runs on one master. It returns redis.Nil if the master refuses.
+// The checks isOwn, isFree and isPast also return redis.Nil if their request fails, so a network
+// error there counts as a refusal.
 type step func(master *redis.Client) error
 
 // votes tallies the results of a step across the masters.
@@ -42,7 +44,7 @@ type lock struct {
 	drift              time.Duration    // subtracted from the lease
 	extraLease         time.Duration    // added to the current round's lease
 	held               bool             // granted and not yet released
-	firstAnswer        bool             // stop at the first master that replies
+	firstAnswer        bool             // stop at the first master that replies; requires inTurn
 	inTurn             bool             // contact the masters sequentially
 	fromReply          bool             // measure the lease from the reply
 	unchecked          bool             // return a grant even if the lease has expired
@@ -123,8 +125,8 @@ func (l *lock) askUntil(s step, enough func(votes) bool) votes {
 		if l.inTurn {
 			asking.Wait()
 		}
-		// With firstAnswer, the loop gets here only if all i earlier masters failed, so exactly i
-		// failures mean that this master replied.
+		// firstAnswer relies on inTurn to have waited for this master. All i earlier masters
+		// failed, so exactly i failures mean that this one replied.
 		if l.firstAnswer && int(failed.Load()) == i {
 			return votes{yes: count().yes, all: 1}
 		}

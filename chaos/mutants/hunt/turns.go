@@ -72,6 +72,7 @@ func (w *watch) noteRound(r *transport.Request, g *grant) {
 }
 
 // advance records that the client's other calls may only now have reached the front of its queue.
+// It also clears their passer, so that the next grant starts a new streak.
 func (c *waiter) advance() {
 	for _, other := range c.trial.calls {
 		if other.client == c {

@@ -37,9 +37,12 @@ type call struct {
 	released time.Duration
 	cancel   func()
 
-	retention time.Duration // if nonzero, identifies the requests of a call with a shared owner
+	// retention is the call's fence retention if it shares its owner with the client's other
+	// readers, and 0 otherwise. It is unique within the client, so it identifies the call's
+	// requests; see jointOptions.
+	retention time.Duration
 
-	passer      *waiter       // client that most recently got the lock
+	passer      *waiter       // last client granted the lock during the wait; reset by advance
 	passedSince time.Duration // when that client's streak of grants began
 	passes      int           // grants to others during the wait
 	requests    int           // rounds spent requesting or polling the lock
@@ -152,7 +155,8 @@ func (c *waiter) noteRelease(holder *call) {
 	}
 }
 
-// lastGrantOf returns c's latest attempt.
+// lastGrantOf returns the record of c's latest attempt, whether or not it succeeded. It finds the
+// attempt by c's owner or, if the owner is shared, by c's retention.
 func (w *watch) lastGrantOf(c *call) *grant {
 	if c.retention > 0 {
 		return w.lastAsked[c.retention]
