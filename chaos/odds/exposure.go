@@ -13,6 +13,9 @@ import (
 //	grants per second x ∫ P(a rival requests the lock during the exposure) d(age)
 //
 // where age is the age of the job when the fault occurs. The formulas differ in their exposures.
+//
+// The formulas are approximate. A constant described as a heuristic is not derived from the model;
+// the tests check only that the results agree with the simulation (see [Tolerance]).
 
 // A model holds the parameters for a single lock name. Times are in seconds.
 type model struct {
@@ -35,7 +38,7 @@ func (n Numbers) model() model {
 		trip:    n.RoundTrip.Seconds(),
 		rivals:  float64(n.Clients - 1),
 	}
-	m.extendEvery = m.lease / 3
+	m.extendEvery = m.lease / 3 // as with redlock.WithAutoExtend
 	m.valid = m.lease * (1 - redlock.DefaultDriftFactor)
 	switch {
 	case n.Shape == Leader:
@@ -61,6 +64,8 @@ func (m model) against(rivals int) model {
 // onSeveralMasters returns a copy of m in which an attempt may find the key on some masters but not
 // on others.
 func (m model) onSeveralMasters() model {
+	// The client gives a rival two master timeouts to remove its keys. Allowing four for the whole
+	// call is a heuristic.
 	m.retryWindow = 4 * m.masterTimeout().Seconds()
 	return m
 }
@@ -92,7 +97,8 @@ func (m model) overJob(chance func(moment) float64) float64 {
 	sum := integral(min(m.work, m.extendEvery), func(phase, _ float64) float64 {
 		return chance(moment{phase, phase})
 	})
-	// Add the extension intervals after the first.
+	// Add the extension intervals after the first. A job may have thousands, so each sample picks
+	// one of them, and the result is scaled by their number.
 	if intervals := math.Ceil(m.work/m.extendEvery) - 1; intervals > 0 {
 		sum += intervals * integral(m.extendEvery, func(phase, which float64) float64 {
 			if age := m.extendEvery*(1+math.Floor(which*intervals)) + phase; age < m.work {
@@ -107,6 +113,8 @@ func (m model) overJob(chance func(moment) float64) float64 {
 // integral integrates f over x in [0, end] while averaging over y in [0, 1]. The steps shrink
 // toward x = 0, because some faults matter only during the first few milliseconds.
 func integral(end float64, f func(x, y float64) float64) (sum float64) {
+	// Each part applies the midpoint rule to the upper three quarters of the remaining range, so
+	// ten parts omit only the first millionth. These numbers affect only precision and speed.
 	const parts, steps = 10, 64
 	for range parts {
 		start := end / 4
@@ -134,16 +142,18 @@ func (m model) rival(at moment, e exposure) float64 {
 	before, pollShare := from, 0.0
 	switch {
 	case !m.waits():
+		// A client that arrived since the fault may still be retrying.
 		from -= min(e.from, m.retryWindow)
 	case e.wake > 0:
 		pollShare = min(1, (e.to-e.from)/e.wake)
 	default:
-		from -= 4 * m.trip // a new waiter checks the lock a few times
+		from -= 4 * m.trip // a new waiter checks the lock a few times; 4 is a heuristic
 		before = min(from, to-m.pollInterval())
 		pollShare = min(1, (e.to-e.from)/m.pollInterval())
 	}
 
 	// Each client that received the same job as the holder makes one request within m.spread().
+	// copyAsks is the probability that one such client requests the lock during the exposure.
 	asked := func(age float64) float64 { return min(max(age/m.spread(), 0), 1) }
 	copyAsks := min(1, asked(before)*pollShare+asked(to)-asked(from))
 	switch {
@@ -155,6 +165,8 @@ func (m model) rival(at moment, e exposure) float64 {
 	// The holder is safe only if no new job arrives, no waiter polls, and no duplicate of its own
 	// job requests the lock.
 	rate := m.Rate * m.rivals / float64(m.Clients)
+	// The waiters arrived while the holder was queued or working. The cap of two per rival is a
+	// heuristic.
 	waiters := min(rate*max(0, m.queueing()+before), 2*m.rivals)
 	return 1 - math.Exp(-rate*(to-from)-waiters*pollShare)*(1-m.Duplicates*m.rivals/float64(m.Clients-1)*copyAsks)
 }
@@ -169,14 +181,16 @@ func (m model) queueing() float64 {
 
 // pollInterval returns the polling interval of a waiter that receives no notification. Package
 // redlock limits that interval to 4 s by default. A waiter also polls when the lease it last saw is
-// due to expire.
+// due to expire. On average, that lease was half an extension interval old.
 func (m model) pollInterval() float64 { return min(4, m.lease-m.extendEvery/2) }
 
-// spread returns the window within which all clients start a job that they receive together.
+// spread returns the window within which all clients start a job that they receive together. The
+// model assumes one second, or half of the job if that is shorter.
 func (m model) spread() float64 { return min(1, m.work/2) }
 
 // backoff returns the longest a waiter takes to retry after the master has been down for the given
-// time.
+// time. The backoff limit doubles with each retry, so it is about the sum of the earlier delays
+// plus the initial one.
 func (m model) backoff(down float64) float64 {
 	return min(redlock.DefaultRetryMax.Seconds(), down+redlock.DefaultRetryMin.Seconds()) + 2*m.trip
 }
@@ -188,12 +202,14 @@ func (m model) expiry(at moment, lost float64) float64 {
 	if lost >= at.age {
 		return 0
 	}
+	// Each lost extension moves the expiry earlier by one interval and its round trip.
 	extensions := max(0, 1+math.Floor((lost-at.phase)/m.extendEvery))
 	return m.lease - at.phase - extensions*(m.extendEvery+m.trip)
 }
 
 // nextExtension returns the time until the holder's first extension after the master comes back.
-// The holder stops working at that point if its key is gone.
+// The holder stops working at that point if its key is gone. The model assumes that a failed
+// extension is retried once per master timeout.
 func (m model) nextExtension(at moment, down float64) float64 {
 	next, retry := m.extendEvery-at.phase, m.masterTimeout().Seconds()
 	return next + retry*math.Ceil(max(0, down-next)/retry)

@@ -49,7 +49,9 @@ func rateText(perSecond float64) string {
 	return plain(rounded(perSecond*day.Seconds(), 3)) + " per day"
 }
 
-// isVague reports whether the event occurred in too few runs for e.Value to be meaningful.
+// isVague reports whether the event occurred in too few runs for e.Value to be meaningful. In a
+// large unweighted sample, High is 5.6 times Value for one event and 3.6 times for two, so the
+// factor 5 separates those cases.
 func (e Estimate) isVague() bool { return e.High > 5*e.Value }
 
 // text formats the value multiplied by scale. If e is vague, it formats the upper bound instead.

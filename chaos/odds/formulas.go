@@ -64,6 +64,8 @@ func (n Numbers) Risk(r Row, f Fault) Risk {
 // when the lease it last saw is due to expire. During a long job that is just after an extension,
 // so the waiter rarely notices that a clock jump expired the key between two extensions.
 func (n Numbers) waitersMissClockJumps() bool {
+	// Both limits are heuristics. A test confirms that for a leader, the formula is more than ten
+	// times too high with a lease of 6 s, but not with one of 7 s.
 	return n.waits() && n.Lease <= 6*time.Second && n.hold() >= 10*n.Lease
 }
 
@@ -157,12 +159,15 @@ func (m model) powerLoss() float64 {
 	}
 	interval := m.Fsync.Seconds()
 	busy := m.diskIsBusy()
+	// Average over a short, a medium and the longest delay. The three points are a heuristic.
 	onBusy := (doubleRuns(interval/6) + doubleRuns(interval/2) + doubleRuns(interval)) / 3
 	onIdle := doubleRuns(0)
 	if m.queues() && m.Shape == Random && m.work <= m.extendEvery {
+		// A job had to wait with probability load, and then an earlier holder's key reappears.
 		onBusy *= 1 - m.load()
 	}
 	if m.queues() && m.Shape == Random && m.work > interval {
+		// A job that had to wait is granted the lock just after a release has triggered an fsync.
 		onIdle += m.load() * (doubleRuns(interval) - onIdle)
 	}
 	return busy*onBusy + (1-busy)*onIdle
@@ -192,8 +197,12 @@ func (m model) rolling(r Row) float64 {
 	}
 	quorums := float64(1 + r.mayBeDown()) // number of quorums emptied in succession
 	x := m.onSeveralMasters().afterLossWithWake(math.Inf(1), span, m.backoff(0))
+	// Each quorum catches the jobs that start in a window of length atRisk-span. The windows are
+	// one restart apart and may overlap, so scale from one window to their union.
 	x *= min(quorums, 1+(quorums-1)*down/max(atRisk-span, down))
 	if r.mayBeDown() > 0 {
+		// No extension falls within a given quorum's span with probability 1 - span/extendEvery.
+		// The sum over the quorums bounds the probability that this holds for any of them.
 		x *= min(1, quorums*max(0, 1-span/m.extendEvery))
 	}
 	return min(1, x)
@@ -218,6 +227,7 @@ func (m model) partitioned(r Row) float64 {
 // trip. In that case the holder repairs the remaining masters within two round trips, and only a
 // fault before the repair matters.
 func (m model) beforeRepair(down float64) float64 {
+	// contested is the expected number of rival requests within a round trip of the holder's.
 	contested := m.rivals * m.trip / m.spread()
 	if m.Shape == Random {
 		contested = (1-m.busy())*m.Rate*m.trip + m.Duplicates*m.trip/m.spread()
@@ -240,7 +250,9 @@ func (n Numbers) afterMasterDies(r Row) Wait {
 	return Wait{Median: n.Outage, Longest: n.Outage + seconds(retry)}
 }
 
-// afterHolderDies returns how long a client waits for a dead holder's lease to expire.
+// afterHolderDies returns how long a client waits for a dead holder's lease to expire. The median
+// assumes that the holder dies halfway through its job or an extension interval, whichever is
+// shorter.
 func (n Numbers) afterHolderDies() Wait {
 	return Wait{
 		Median:  n.Lease - min(n.hold(), n.Lease/3)/2,

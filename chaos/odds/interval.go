@@ -68,6 +68,7 @@ func atMost(k, n int, p float64) (sum float64) {
 	term := math.Exp(logBinomial + float64(k)*math.Log(p) + float64(n-k)*math.Log1p(-p))
 	for ; k >= 0 && term > sum*1e-12; k-- {
 		sum += term
+		// This is the ratio of the binomial probabilities of k-1 and k events.
 		term *= float64(k) / float64(n-k+1) * (1 - p) / p
 	}
 	return sum

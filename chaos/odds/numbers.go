@@ -164,9 +164,9 @@ func Parse(values map[string]string) (Numbers, error) {
 }
 
 const (
-	minTripsPerLease = 10
-	maxLoad          = 0.95
-	maxRate          = 1e6
+	minTripsPerLease = 10   // leaves time to acquire and extend
+	maxLoad          = 0.95 // a queue grows without bound as the load approaches 1
+	maxRate          = 1e6  // jobs per second
 )
 
 // check returns an error if the inputs are inconsistent with each other.
@@ -204,7 +204,8 @@ func (n Numbers) hold() time.Duration {
 	return n.Work
 }
 
-// jobTime returns the time between consecutive grants while clients are waiting.
+// jobTime returns the time between consecutive grants while clients are waiting. A handover takes
+// two round trips.
 func (n Numbers) jobTime() time.Duration { return n.hold() + 2*n.RoundTrip }
 
 // load returns the fraction of time that the lock is in use.

@@ -80,6 +80,9 @@ func (m model) backDuringElection(down, failover float64) float64 {
 	jobs := chanceWithin(m.grants, down)
 	lasts := m.work / (failover - down)
 	if m.Shape == Random {
+		// Both factors are approximations. A random job also needs a rival: either a second job,
+		// taken to be as likely as the first, or its own duplicate. The Rate*down jobs that piled
+		// up run back to back, which keeps the lock held longer.
 		jobs *= max(jobs, m.Duplicates)
 		lasts *= 1 + m.Rate*down
 	}
@@ -123,6 +126,9 @@ func (s split) doubleRuns() float64 {
 	x := s.holderAtCut() + (1-s.busy())*s.laterJobs(s.failover) + s.busy()*s.laterJobs(blocked)
 	if s.Shape == Random && s.waits() && s.failover < blocked && blocked < s.refuses {
 		_, share := s.cutOff()
+		// The backlog is the jobs that arrive on one side while it is blocked, limited to those
+		// that can start before the old master refuses writes. As an approximation, all of them
+		// collide if a job has also arrived on the other side, and both sides use the same share.
 		backlog := min(share*s.Rate*blocked, 1+(s.refuses-blocked)/s.jobTime().Seconds())
 		x += s.busy() * backlog * chanceWithin(share*s.Rate, blocked)
 	}
@@ -179,7 +185,9 @@ func (s split) holderAtCut() float64 {
 // old side that begins within one job duration before or after it, hence 2*work. A duplicated
 // random job runs twice if its two clients are on different sides.
 func (s split) laterJobs(start float64) float64 {
-	// end is when work on the old side stops.
+	// end is when work on the old side stops. Unless its job ends first, a holder works for one
+	// more lease once the master refuses writes. Once the partition heals, it works until its next
+	// extension, on average half an interval later.
 	end := min(s.refuses+min(s.work, s.valid), s.healed+min(s.work, s.extendEvery)/2)
 	if end <= start {
 		return 0
@@ -196,6 +204,9 @@ func (s split) laterJobs(start float64) float64 {
 	}
 	_, share := s.cutOff()
 	oldRate, newRate := share*s.Rate, (1-share)*s.Rate
+	// newJobs counts the new master's grants between start and end. Clients that skip jobs get the
+	// rate given by Erlang's loss formula. Clients that wait run every job that has arrived since
+	// the partition began, but at most one per jobTime.
 	newJobs := newRate / (1 + newRate*s.work) * (end - start)
 	if s.waits() {
 		newJobs = min(newRate*end, 1+(end-start)/s.jobTime().Seconds())

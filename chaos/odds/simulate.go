@@ -144,7 +144,7 @@ func (n Numbers) simulate(ctx context.Context, r Row, f Fault, size size) (Check
 }
 
 // mix spreads a run number across all 64 bits, because generators with similar seeds start with
-// similar output.
+// similar output. The multiplier is 2^64 divided by the golden ratio.
 func mix(run int) uint64 { return uint64(run+1) * 0x9e3779b97f4a7c15 }
 
 // Compare formats checks as a grid.

@@ -43,6 +43,8 @@ func (n Numbers) strata(row Row, f Fault) (all []stratum) {
 	}
 	// Each pair of adjacent ages bounds one stratum. A negative age lies before the grant.
 	ages := []time.Duration{-tripsToGrant * n.RoundTrip, n.hold()}
+	// A short risky period would get few samples, so it becomes its own stratum. The cutoff of a
+	// quarter is a tuning choice that affects only the precision of the estimate.
 	if riskyAge := n.riskyAge(row, f); riskyAge > 0 && riskyAge < n.hold()/4 {
 		ages = slices.Insert(ages, 1, riskyAge)
 	}
@@ -65,8 +67,11 @@ func (n Numbers) aftermath(row Row, f Fault) time.Duration {
 	roll := time.Duration(row.Masters) * n.Restart
 	switch {
 	case row.Sentinel && down > n.DownAfter && (f == Cut || down < failover):
+		// Until then, the old master may grant leases that its successor lacks.
 		return max(down, failover)
 	case f == RollingRestart && row.Masters > 1 && n.hold() < 10*roll:
+		// The factor 10 is a tuning choice. With longer jobs, at most one rolling restart in ten
+		// sees a job start, and the simulation ignores those jobs.
 		return roll
 	}
 	return 0
@@ -162,8 +167,10 @@ func (n Numbers) duringJob(row Row, f Fault, from, to time.Duration, jobs func(*
 		l := n.newLoad(row, f, r)
 		l.At = sim.Moment{From: sim.Grant, Offset: between(r, from, to)}
 		if l.At.Offset < 0 {
+			// The grant time is not known in advance, so count from the start of the turn.
 			l.At = sim.Moment{From: sim.TurnStart, Offset: l.At.Offset - from}
-			// Later grants do not depend on any reply sent before the fault.
+			// Later grants do not depend on any reply sent before the fault. An attempt may take
+			// two master timeouts.
 			l.Watch = min(l.Watch, 2*n.masterTimeout()+n.maxTurnTime(f))
 		}
 		l.Jobs, l.At.Turn = jobs(r)
@@ -224,6 +231,9 @@ func (n Numbers) around(row Row, f Fault, r *rand.Rand, at, span time.Duration) 
 // of the fault.
 func (n Numbers) randomAround(row Row, f Fault, span time.Duration) stratum {
 	const settled = 20 // number of jobs after which a queue's initial state no longer matters
+	// A run starts with an empty queue, which takes on the order of 1/(1-load)² job times to reach
+	// its steady state. The caps, settled and 3, are tuning choices. The load is clamped because it
+	// can reach 1 if clients skip jobs.
 	warmUp := time.Duration(float64(n.jobTime()) * min(1/math.Pow(1-min(n.load(), maxLoad), 2), settled))
 	if !n.queues() {
 		warmUp = min(warmUp, 3*n.jobTime())
@@ -244,20 +254,27 @@ func (n Numbers) randomAround(row Row, f Fault, span time.Duration) stratum {
 	}}
 }
 
-// sharedAround returns the stratum of runs in which several clients receive the same job around
-// the time of the fault.
+// sharedAround returns the stratum of runs in which several clients receive the same job around the
+// time of the fault. Its weight is the expected number of such jobs that overlap the fault or its
+// aftermath, or 1 if there always is one.
 func (n Numbers) sharedAround(row Row, f Fault, span time.Duration) stratum {
 	at := n.jobTime()            // fault time
 	starts := n.jobTime() + span // window in which the first job starts
 	weight := n.Rate * starts.Seconds()
 	switch {
 	case n.Shape == Random:
+		// Only the duplicated jobs are shared.
 		weight = n.model().grants * starts.Seconds() * n.Duplicates
 	case n.Shape == Leader:
+		// There is always a leader. A random start within one lease varies the time since its last
+		// extension. Another lease and waiterCycle let it extend, and the waiters poll, before the
+		// fault.
 		weight = 1
 		at = 2*n.Lease + waiterCycle
 		starts = n.Lease
 	case weight > 1:
+		// The window always contains a cron tick. Ticks repeat, so sample the first within one
+		// period, and delay the fault by that period.
 		starts = seconds(1 / n.Rate)
 		weight = 1
 		at += starts
@@ -321,6 +338,7 @@ func (n Numbers) queue(r *rand.Rand) []time.Duration {
 	for r.Float64() < n.load() {
 		wait += between(r, 0, n.jobTime())
 	}
+	// The jobs ahead run back to back from time 0, so this arrival yields the sampled wait.
 	ahead := wait/n.jobTime() + 1
 	arrival := ahead*n.jobTime() - wait
 	var times []time.Duration
