@@ -18,7 +18,8 @@ type Signal struct {
 
 	timer *time.Timer
 
-	// isSet is set by Set and cleared when Wait returns.
+	// isSet is true from a call to Set until Wait next returns. With the machine's clock it stays
+	// false, because the set channel holds that state.
 	isSet bool
 
 	// waker is the clock if it implements [Waker], or nil.
