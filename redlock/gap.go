@@ -22,8 +22,9 @@ import (
 //	long   300 ms  every 750 ms  another library, for 5 minutes after a waiter sees it hold the lock
 //	short    5 ms  every 100 ms  all other clients without a ticket
 //
-// A long gap leaves the lock free. A short gap usually holds back only this client's callers, and
-// the release still wakes the next waiter; see legacy.go for the exception.
+// A long gap normally leaves the lock free (see leaveLongGap). A short gap usually holds back only
+// this client's callers, and the release still wakes the next waiter. For a version 0.1 waiter,
+// short gaps can be longer and more frequent, and can leave the lock free; see legacy.go.
 //
 // The mechanism has three parts: waiters record which kinds of holder they encounter (noteHolder),
 // a release starts the gap (leaveGap), and callers wait it out (awaitGap).

@@ -18,6 +18,8 @@ import (
 //	a repair that a master refused            twice the previous delay, up to a master timeout
 //	an extension that found the key missing   none
 //
+// Slots and readers have exceptions to this table; see [claim.repairDelay] and [reader.roundEnded].
+//
 // No lease depends on the replies to a repair, and a repair never overwrites another holder's key.
 // See docs/design/proofs/exclusion.md for how repairs affect the proof.
 

@@ -15,14 +15,17 @@ import (
 // with either the lock or the reason it gave up.
 //
 //	from        to          when
-//	arriving    competing   the lock may be free (the usual case)
+//	arriving    competing   the lock may be free (the usual case), or there is no time to wait
 //	arriving    joining     other clients are known to be ahead
-//	competing   joining     another client holds the lock
-//	competing   backingOff  too few masters replied, or they need an operator
+//	competing   joining     another client holds the lock or is competing for it
+//	competing   backingOff  too few masters replied in time, or they need an operator
 //	joining     inLine      the waiter has a ticket
-//	joining     backingOff  a ticket is useless because the masters cannot wake the waiter
-//	inLine      competing   the masters wake the waiter, or a poll finds the lock free
-//	backingOff  competing   the backoff has elapsed
+//	joining     backingOff  it has none, usually because the masters cannot send messages
+//	inLine      competing   a quorum hands the lock over, or replies that it is the waiter's turn
+//	inLine      competing   a poll finds the lock free, and no handover is expected (worthAttempt)
+//	inLine      competing   a poll cannot reach a quorum
+//	inLine      competing   a reader that other readers keep out is due to retry (attemptIsDue)
+//	backingOff  competing   the backoff has elapsed, or a message has cut it short
 //
 // Any sleep is cut short when the caller's context is done, its maximum wait elapses, or the client
 // is closed. The waiter then moves to competing, which makes a final attempt or returns the error.
@@ -33,7 +36,7 @@ const (
 	competing                     // asking the masters for the lock
 	joining                       // getting a ticket, unless it has one
 	inLine                        // on the wait lists, sleeping between polls
-	backingOff                    // sleeping for a random time, as no message will wake it
+	backingOff                    // sleeping for a random time, as it cannot count on a message
 )
 
 // A waiter is the caller at the front of a lock's queue, and the only one in the queue that
@@ -211,7 +214,8 @@ func (w *waiter) join() (waiterState, error) {
 }
 
 // awaitTurn waits in line, alternately polling and sleeping. It returns when an attempt could
-// succeed or the caller cannot wait any longer.
+// succeed, a poll cannot reach a quorum, or the caller cannot wait any longer. See [waiterState]
+// for the full list.
 func (w *waiter) awaitTurn() error {
 	defer func() { w.lastHeldAt = w.waited() }()
 	began, wasFree := w.waited(), false
@@ -229,9 +233,11 @@ func (w *waiter) awaitTurn() error {
 		if w.priority.attemptIsDue(w.waited(), w.waited()-began) {
 			return nil
 		}
-		// A lock that was free still counts as free if it has since been reserved for a client that
-		// may never take it. A slot can be reserved repeatedly for a client that is configured with
-		// fewer slots.
+		// A poll that does not find the lock free normally resets wasFree. But if the lock kept
+		// being reserved for clients that never take it, the waiter would never find it free twice
+		// in a row. wasFree therefore survives a reservation for a version 0.3 waiter, which
+		// expires without a message. With slots it always survives, because a slot can be reserved
+		// repeatedly for a client that is configured with fewer slots.
 		reservationMayGoUnused := w.settings.slots > 1 || v.reservedWithoutRollCall()
 		wasFree = v.Free() || wasFree && reservationMayGoUnused
 	}
@@ -243,11 +249,16 @@ func (w *waiter) awaitTurn() error {
 type pollResult struct {
 	vote.Ballot
 	connected  bool // the masters can wake the waiter
-	connecting bool // not connected yet, but the subscriptions were opened only recently
+	connecting bool // not connected, but the caller has only just reached the front of the queue
 }
 
-// worthAttempt reports whether the waiter should try to acquire the lock now. wasFree indicates
-// that the previous poll also found it free.
+// worthAttempt reports whether the waiter should try to acquire the lock now. It should if its turn
+// has come, or if a quorum is unreachable, since only a failed attempt leads to backingOff or to
+// giving up.
+//
+// A free lock alone is not enough, because an earlier client is first in line. The waiter tries it
+// only if the masters cannot wake the waiter, or if wasFree is true: an earlier poll, normally the
+// previous one, also found the lock free, and the waiter has already requested a handover.
 func (v *pollResult) worthAttempt(wasFree bool) bool {
 	if v.Won() || v.Unreachable() {
 		return true
