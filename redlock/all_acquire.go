@@ -36,7 +36,7 @@ const (
 var errEarlierName = errors.New("an earlier name of AcquireAll was refused")
 
 // A setAcquisition is a single call to AcquireAll. It needs no mutex because only one of its
-// coroutines runs at a time.
+// coroutines (see all_overlap.go) runs at a time.
 type setAcquisition struct {
 	core     *core
 	settings *settings

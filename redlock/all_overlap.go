@@ -10,10 +10,10 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// The locks in a set share round trips even though each runs the ordinary single-lock code. Each
-// call runs as a coroutine that sends its request and then yields (letOthersSend) so that the next
-// call can send too. When resumed, it waits for its replies, which have usually arrived by then.
-// The transport batches the requests.
+// The locks in a set (see [Client.AcquireAll]) share round trips even though each runs the ordinary
+// single-lock code. Each call runs as a coroutine that sends its request and then yields
+// (letOthersSend) so that the next call can send too. When resumed, it waits for its replies, which
+// have usually arrived by then. The transport batches the requests.
 //
 // Only one coroutine runs at a time, so requests are sent in order, trace callbacks need no mutex,
 // and panics propagate to the caller. The cost is that a coroutine must never wait for another

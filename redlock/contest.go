@@ -45,7 +45,7 @@ type retry struct {
 	wanted bool
 
 	// localCause is true if the failure originated within this client, so that waiting in line
-	// behind other clients would not help.
+	// behind other clients would not help. Only [reader.adjustRetry] sets it.
 	localCause bool
 
 	// jitter is the maximum random delay added before the next attempt.
@@ -169,7 +169,8 @@ func (c *contest) planRetry(failed *attempt, madeWay bool) retry {
 	if failed.split {
 		c.splits++
 	}
-	// An unconfirmed attempt briefly had a quorum, so rivals may have mistaken it for a holder.
+	// An attempt that failed only to confirm its token briefly had a quorum, so rivals may have
+	// mistaken it for a holder.
 	rivalsMayHaveLeft := failed.unconfirmed && c.rounds < vote.MaxContestRounds
 	usual := retry{wanted: madeWay || rivalsMayHaveLeft, jitter: c.pause(c.rounds + 1)}
 	next := c.settings.kind.adjustRetry(*c, failed, usual)

@@ -10,8 +10,9 @@ import (
 )
 
 // When an extension is not answered in time, either the masters are slow or the request was lost.
-// The client cannot tell which, so it handles both: a "slow round" bypasses the transport's queues
-// and may wait for the rest of the lease, while additional rounds retry the request.
+// The client cannot tell which, so it handles both: a "slow round" bypasses the transport's
+// ordinary queues and may wait for the rest of the lease, while additional rounds retry the
+// request.
 
 // maxSlowRound caps the timeout of a slow round, because each unresponsive master ties up a
 // connection and a goroutine until the round times out.
@@ -19,8 +20,8 @@ const maxSlowRound = time.Minute
 
 // interval returns how long to wait before retrying an unanswered extension. It is the master
 // timeout, capped at an eighth of the TTL so that several retries fit within the lease. During a
-// minimum hold, the lease may be much longer than the TTL, and the cap is then an eighth of the
-// remaining lease. The cap is never below minMasterTimeout.
+// minimum hold (see [WithMinHold]), the lease may be much longer than the TTL, and the cap is then
+// an eighth of the remaining lease. The cap is never below minMasterTimeout.
 //
 // If a go-redis client has fewer than four connections, the cap is a quarter instead. Such a pool
 // has only one connection for slow rounds, and a lost slow round blocks it until the lease expires.

@@ -13,10 +13,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A busy lock is never free, because each release reserves it for the next ticket. Clients without
-// a ticket would therefore starve: those that use another library or version 0.1, and those whose
-// Redis user has no access to channels. To give them a chance, some releases leave a gap, during
-// which the client holds back its own callers. It requests the handover when the gap is over.
+// A busy lock is never free, because each release reserves it for the next [ticket] in the masters'
+// wait lists, which is called a handover. Clients without a ticket would therefore starve: those
+// that use another library or version 0.1, and those whose Redis user has no access to channels. To
+// give them a chance, some releases leave a gap, during which the client holds back its own
+// callers. It requests the handover when the gap is over.
 //
 //	gap    length  frequency     left for
 //	long   300 ms  every 750 ms  another library, for 5 minutes after a waiter sees it hold the lock

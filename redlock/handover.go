@@ -8,9 +8,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A release hands the lock over: each master reserves it for the first ticket in its wait list and
-// wakes that waiter, which usually holds the lock one round trip later. The durations below matter
-// only if the waiter has disappeared. For a waiter with a short round trip, the timeline is:
+// A release hands the lock over: each master reserves it for the first [ticket] in its wait list
+// and wakes that waiter, which usually holds the lock one round trip later. The durations below
+// matter only if the waiter has disappeared. For a waiter with a short round trip, the timeline is:
 //
 //	  0 ms  The release reserves the lock.
 //	100 ms  The waiter is overdue (minReservation), so the next poll or check cancels the

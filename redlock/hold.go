@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A holdState tracks a claim's progress in placing its minimum hold (see [WithMinHold]).
+// A holdState tracks the progress of a [claim] in placing its minimum hold (see [WithMinHold]),
+// that is, in giving its keys a TTL that covers the hold.
 //
 // An attempt requests only a lease, because its client may give up or crash before learning the
 // outcome. If the hold is longer than that lease, it is placed by an extension just before the lock

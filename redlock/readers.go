@@ -21,7 +21,7 @@ import (
 //	readers_priority.go  A reader that fails repeatedly waits like a writer.
 //	readers_skip.go      The holders reopen a master that no longer admits new readers.
 
-// maxSplits limits a reader's attempts per contest when the masters admit it but disagree on its
+// maxSplits limits a reader's attempts per [contest] when the masters admit it but disagree on its
 // token. A limit is needed because the disagreement can persist for as long as another reader holds
 // the lock.
 const maxSplits = 8
@@ -37,7 +37,7 @@ func (reader) wait(a acquisition) (*Lock, error) { return a.competeThenQueue("")
 
 // competeThenQueue asks for the lock as a reader, and waits in the client's queue if it is refused.
 //
-// When a reader with a ticket acquires the lock, it passes the ticket to the readers directly
+// When a reader with a [ticket] acquires the lock, it passes the ticket to the readers directly
 // behind it in the queue. Each calls competeThenQueue again with that ticket, so they all acquire
 // the lock together. A reader accepts such a ticket only once; if refused again, it waits until it
 // reaches the front of the queue.
@@ -45,8 +45,9 @@ func (a *acquisition) competeThenQueue(ticket string) (*Lock, error) {
 	hasTicket := ticket != ""
 	l, err := a.compete(ticket)
 	if err != nil && hasTicket {
-		// Request the handover here, because a ticket holder's rollback usually wakes no other
-		// client and this caller may never poll the lock.
+		// Ask the masters to pass the lock to the next waiter if it is free. A failed attempt with
+		// a ticket usually leaves that to the caller's next poll (see [readerRef.rollBack]), but
+		// this caller may never poll the lock.
 		a.client.core.handOver(a.name, a.settings)
 	}
 	if a.isFinal(err) {
@@ -68,7 +69,7 @@ func (reader) granted(q *queue.Queue, g *grant, ticket string) { g.queues.PassTi
 //
 // The proposed token is the masters' time rounded down to a second, so readers that start within
 // the same second propose the same token, and it does not matter which of them reaches a master
-// first. A reader with writer priority excludes other readers, so it proposes the exact time.
+// first. A reader with [writerPriority] excludes other readers, so it proposes the exact time.
 func (reader) ask(ctx context.Context, a *attempt) {
 	r := a.nextRound()
 	a.readerRef().beginRound(r)

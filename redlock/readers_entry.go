@@ -9,10 +9,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
 
-// Every reader request makes a master rewrite the whole reader list. To keep the list short, a
-// client's concurrent readers share one entry. Each reader still has its own lease and sends its
-// own requests, using the entry's value, so to the masters they look like a single reader repeating
-// its requests.
+// While readers (see [WithShared]) hold a lock, its key contains a list of their entries, and every
+// reader request makes a master rewrite the whole list. To keep the list short, a client's
+// concurrent readers share one entry. Each reader still has its own lease and sends its own
+// requests, using the entry's value, so to the masters they look like a single reader repeating its
+// requests.
 //
 // The following invariants make this safe. For the proof, see "The readers of one client" in
 // docs/design/proofs/readers.md.
@@ -100,7 +101,7 @@ func (e *entry) noteUnanswered(masters []int) {
 }
 
 // A readerRef is one reader's reference to a shared [entry], and is the [valueOwner] of the
-// reader's claim. It lives from the start of the attempt until the rollback or release, or until
+// reader's [claim]. It lives from the start of the attempt until the rollback or release, or until
 // the reader's TTL elapses without an extension. The fields from holds onward are guarded by
 // entries.mu.
 type readerRef struct {

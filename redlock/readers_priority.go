@@ -12,7 +12,7 @@ import (
 // A waiting reader can fail repeatedly even though only readers hold the lock. This happens when
 // the masters it can reach have different tokens. They will not agree until all readers have left,
 // which a steady stream of new readers would prevent. The waiter therefore takes writer priority:
-// it swaps its ticket for a writer's, which keeps new readers out.
+// it swaps its [ticket] in the wait list for a writer's, which keeps new readers out.
 //
 // Because a current reader might never leave, a waiter takes priority only once, for one TTL.
 
@@ -40,8 +40,8 @@ type writerPriority struct {
 // writer does. A reader that has not waited has an empty ticket and no priority.
 func hasWriterPriority(ticket string) bool { return ticket != "" && !transport.Reads(ticket) }
 
-// refused is called after each of a waiting reader's failed contests. It takes or drops writer
-// priority when due by replacing the waiter's ticket.
+// refused is called whenever a waiting reader's [contest] fails. It takes or drops writer priority
+// when due by replacing the waiter's ticket.
 func (k reader) refused(w *waiter) {
 	if !w.ticket.issued() {
 		return
@@ -78,7 +78,8 @@ func (w *waiter) metReaders() bool {
 //
 // An attempt is due once per [vote.SkipAge], because a master that would admit the reader may have
 // recovered, which a poll would not reveal. More frequent attempts would be wasted: each costs
-// three requests, and the current readers repair such a master only at that interval.
+// three requests, and the current readers repair such a master only at that interval (see
+// readers_skip.go).
 //
 // An attempt is also due when writer priority expires, because the waiter gives up the writer's
 // ticket only after a failed attempt.

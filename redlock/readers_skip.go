@@ -7,18 +7,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A master admits new readers only while it is certain that no writer has held a higher token than
-// theirs. Suppose the readers hold token 100 and a writer's failed attempt raises one master's
-// counter to 105. That master cannot know that the writer failed, so it is closed to new readers.
-// The holders reopen it in three rounds:
+// The readers of a lock (see [WithShared]) share one fencing token. A master admits new readers
+// only while it is certain that no writer has held a higher token than theirs. Suppose the readers
+// hold token 100 and a writer's failed attempt raises one master's counter to 105. That master
+// cannot know that the writer failed, so it is closed to new readers. The holders reopen it in
+// three rounds:
 //
 //	extend or repair  The replies show which masters are closed (vote.Renewal).
 //	skip              A quorum raises its counters to a bound, such as 200, so that tokens
 //	                  101 through 199 can never be granted.
 //	repair            The closed masters learn the bound, and thus that 105 was never granted.
 //
-// All of these rounds run in the background. For the proof, see "Opening a master again" in
-// docs/design/proofs/readers.md.
+// A repair sets the holder's key on masters that lack it (see repair.go). All of these rounds run
+// in the background. For the proof, see "Opening a master again" in docs/design/proofs/readers.md.
 
 // skipIfClosed is called after a reader's extension or repair. If any masters are closed to new
 // readers, it sends a [vote.Skip] as the first step toward reopening them, without waiting for

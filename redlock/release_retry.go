@@ -37,8 +37,9 @@ const (
 	maxRequestAge = 2 * time.Minute
 )
 
-// repeatRelease passes the claim's release to the retriers for the given masters. late indicates
-// that a request that sets the key may still reach them.
+// repeatRelease passes the claim's release to the [releaseRetrier] of each given master, unless the
+// client's other readers are still using the same keys. late indicates that a request that sets the
+// key may still reach them.
 func (c *claim) repeatRelease(masters []int, late bool) {
 	if len(masters) == 0 || c.valueOwner.postpone(masters) {
 		return
@@ -75,8 +76,8 @@ type missedRelease struct {
 	kind        transport.Kind
 	settings    *settings
 
-	// holdEnd is when the minimum hold ends, on the boot-time clock. Until then, retries ask the
-	// master to keep the key.
+	// holdEnd is when the minimum hold of [WithMinHold] ends, on the boot-time clock. Until then,
+	// retries ask the master to keep the key.
 	holdEnd time.Duration
 
 	// shortfall is non-nil only if the lock was granted and too few masters answered its release.

@@ -9,11 +9,11 @@ import (
 
 // A lock may be granted by only three of five masters because the other two were slow or briefly
 // held by a rival. If one of the three then failed, the holder could not extend its lease. The
-// claim therefore "repairs" the other masters in the background by setting its key on each one that
-// is free.
+// holder's [claim] therefore "repairs" the other masters in the background by setting its key on
+// each one that is free.
 //
 //	trigger                                   delay before the repair
-//	a grant that some masters refused         one round trip, for the rival to make way
+//	a grant that some masters refused         one round trip, for the rival to delete its keys
 //	a grant that some masters did not answer  one master timeout
 //	a repair that a master refused            twice the previous delay, up to a master timeout
 //	an extension that found the key missing   none

@@ -69,7 +69,7 @@ func (slotted) adjustRound(r *round) {
 	r.OnlySlot = r.Op == transport.OpRelease && decide(r.claim.slotScan, vote.Unanimous)
 }
 
-// returnTicket removes the ticket of a waiter that acquired a slot. It also asks the masters to
+// returnTicket removes the [ticket] of a waiter that acquired a slot. It also asks the masters to
 // hand over any slots that are free or still reserved for that ticket, so that other waiting
 // clients get them before this client's next callers do.
 func (slotted) returnTicket(w *waiter) { w.removeTicket(true) }
@@ -117,7 +117,7 @@ func (k slotted) wait(a acquisition) (*Lock, error) {
 func (k slotted) askAtOnce(a acquisition) (l *Lock, done bool, err error) {
 	inBurst := a.client.scannedSlots.Add(int64(k.slots)) > maxScannedSlots
 	defer a.client.scannedSlots.Add(-int64(k.slots))
-	// The queue may take a full reservation to reach a free slot.
+	// Getting a free slot through the queue may take as long as [core.reservation].
 	canWait := a.timeLeft() > a.client.core.reservation()
 	if canWait && a.client.queues.MustQueue(a.name, k.slots, inBurst) {
 		return nil, false, nil

@@ -61,8 +61,9 @@ func (c *Client) CheckStuck(ctx context.Context, name string, opts ...Option) er
 	if ctx.Err() != nil {
 		return contextError(ctx, "status", name)
 	}
-	// One slot that is known not to be stuck settles the question, so first evaluate only the slots
-	// that have enough replies. If there are none, evaluate returns a non-nil result.
+	// An ordinary lock counts as a single slot. One slot that is known not to be stuck settles the
+	// question, so first evaluate only the slots that have enough replies. If there are none,
+	// evaluate returns a non-nil result.
 	bounds, known := s.stuckBounds(), status
 	known.Slots = slices.DeleteFunc(slices.Clone(status.Slots), status.lacksAnswers)
 	if bounds.evaluate(known, nil) == nil {

@@ -28,7 +28,8 @@ type ticket struct {
 func (t *ticket) issued() bool { return t.text != "" }
 
 // ensureTicket issues a ticket if the waiter lacks one and needs one (see [waiter.needsTicket]). It
-// reports whether the waiter now has a ticket. A new ticket reaches the masters with the next poll.
+// reports whether the waiter now has a ticket. A new ticket reaches the masters with the next
+// [waiter.poll].
 func (w *waiter) ensureTicket() bool {
 	if w.ticket.issued() || !w.needsTicket() {
 		return w.ticket.issued()

@@ -11,6 +11,16 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// Waiting has two levels. A client's callers for the same lock wait in a local queue, and the
+// caller at its front, the waiter, waits for other clients. This file uses these terms:
+//
+//	in line    The waiter has an entry, its [ticket], in the wait list that each master keeps.
+//	poll       The waiter asks the masters for the lock's state without trying to acquire it.
+//	hand over  A master reserves a free lock for the first ticket and sends that waiter a message,
+//	           a "call". The waiter must still acquire the lock before the reservation runs out.
+//	wake       A message of any kind ends the waiter's sleep. Unless a quorum has handed the lock
+//	           over, a waiter that is in line then polls again.
+
 // A waiterState is a state of a [waiter]. A waiter starts in arriving and returns from competing,
 // with either the lock or the reason it gave up.
 //
@@ -32,7 +42,7 @@ import (
 type waiterState uint8
 
 const (
-	arriving   waiterState = iota // waiting out a gap, if any (see gap.go)
+	arriving   waiterState = iota // pausing for clients without a ticket, if needed (see gap.go)
 	competing                     // asking the masters for the lock
 	joining                       // getting a ticket, unless it has one
 	inLine                        // on the wait lists, sleeping between polls
@@ -51,12 +61,13 @@ type waiter struct {
 	// queue is the lock's queue. Its inbox receives the masters' messages about the lock.
 	queue *queue.Queue
 
-	// ticket is the waiter's entry in the wait list. It is kept until the waiter acquires the lock
-	// or gives up, so that no later client overtakes it twice.
+	// ticket is the waiter's entry in the wait list. The waiter keeps it until it acquires the lock
+	// or gives up, so a failed attempt does not cost it its place. A client that overtakes it gets
+	// a later ticket next time, and so does not overtake it twice.
 	ticket ticket
 
-	// called is set when a quorum reserves the lock for this waiter, and reset by the next pause or
-	// failed attempt.
+	// called is set when a quorum hands the lock over to this waiter, and reset by the next pause
+	// or failed attempt.
 	called bool
 
 	// reason explains why the caller does not have the lock yet. It is nil until a reason is known.
@@ -65,9 +76,9 @@ type waiter struct {
 	// refusal holds the masters' replies to the last failed attempt, or nil if none has failed.
 	refusal *QuorumError
 
-	// retries counts backoffs and returns to the wait list. Each one doubles the upper bound of the
-	// next backoff. It is reset whenever the waiter can sleep until a holder wakes it, or some
-	// masters reserve a slot for it.
+	// retries is incremented each time the waiter backs off or enters inLine. Each increment
+	// doubles the upper bound of the next backoff. It is reset whenever the waiter can sleep until
+	// a holder wakes it, or some masters hand a slot over to it.
 	retries int
 
 	// refusals counts failed attempts. It is reset whenever the waiter can sleep until a holder
@@ -207,7 +218,7 @@ func (w *waiter) join() (waiterState, error) {
 	if w.retries <= retriesWithoutBackoff {
 		return inLine, nil
 	}
-	// A master removes a ticket from its list when it wakes the waiter. Polling restores the
+	// A master removes a ticket from its list when it hands the lock over. Polling restores the
 	// ticket, so that later clients do not overtake the waiter during the backoff.
 	w.poll()
 	return inLine, w.backOff(0, w.shortBackoff())
@@ -365,7 +376,8 @@ func (w *waiter) awaitRetry() error {
 }
 
 // shortBackoff returns the maximum delay for a waiter that expects the lock's state to change soon.
-// It ignores [WithRetry], which is meant for master failures.
+// It ignores [WithRetry], which is meant for master failures. The delay doubles with each retry but
+// at most 9 times, which caps it at about 5 s and keeps the shift from overflowing.
 func (w *waiter) shortBackoff() time.Duration { return DefaultRetryMin << min(w.retries, 9) }
 
 // backOff sleeps for min(least+jitter, most), where jitter is a random duration whose upper bound
@@ -384,14 +396,16 @@ func (w *waiter) backOff(least, most time.Duration) error {
 	return err
 }
 
-// pause sleeps for d or until a message arrives, and records in w.called whether a quorum handed
-// the lock to the waiter. If a gap has started in the meantime, it waits that out too.
+// pause sleeps for d or until a message wakes the waiter, and records in w.called whether a quorum
+// handed the lock to the waiter. If the client has meanwhile begun to hold back its callers (see
+// gap.go), it waits that out too.
 func (w *waiter) pause(d time.Duration) {
 	w.checkIfStuck()
 	calls := w.queue.Inbox.Wait(w.ctx, min(d, w.timeLeft()))
 	w.called = calls >= w.client.settings.need
-	// Masters that reserve different slots do not wake the waiter together. Those slots sit idle
-	// until it returns, so its next backoff must be shorter than the reservations.
+	// If the masters hand over different slots, their messages do not arrive together. The reserved
+	// slots sit idle until the waiter asks again, so its next backoff must be shorter than the
+	// reservations.
 	if partlyCalled := calls > 0 && !w.called; partlyCalled && w.settings.slots > 1 {
 		w.retries = 0
 	}

@@ -30,7 +30,7 @@ type lane struct {
 
 // pooled is implemented by a Master that serves one lane of a multi-lane queue. The lanes all reach
 // the same server, each over its own connection from a shared pool. Their masters must implement
-// pooled unless the queue is for slow requests.
+// pooled unless the queue is for [Request.Slow] requests.
 type pooled interface {
 	Master
 

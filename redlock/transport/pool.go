@@ -8,16 +8,17 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// lender returns the go-redis client if workers can borrow connections from it. It returns nil for
-// wrappers and cluster clients, which pick a connection for each command themselves.
+// lender returns the go-redis client if a [worker] can borrow connections from it. It returns nil
+// for wrappers and cluster clients, which pick a connection for each command themselves.
 func (e *endpoint) lender() *redis.Client {
 	client, _ := e.client.(*redis.Client)
 	return client
 }
 
-// maxConnections returns the total number of connections that the main queue's lanes may use: at
-// most half the pool, and no more than the pool keeps idle. It returns 1 if the client cannot lend
-// connections. For a pool of size 1 it returns 0, but the queue still gets one lane.
+// maxConnections returns the total number of connections that the main queue (see [router]) may
+// use, one per [lane]: at most half the pool, and no more than the pool keeps idle. It returns 1 if
+// the client cannot lend connections. For a pool of size 1 it returns 0, but the queue still gets
+// one lane.
 func (e *endpoint) maxConnections() int {
 	client := e.lender()
 	if client == nil {
@@ -41,8 +42,8 @@ func (r *Redis) forLanes() []Master {
 }
 
 // connected implements [pooled]. It reports whether the worker has a connection, or can get an idle
-// one without using more than half the pool. It returns false while an abandoned worker is still
-// blocked.
+// one without using more than half the pool. It returns false while an abandoned worker, one whose
+// batch timed out, is still blocked in go-redis.
 func (r *Redis) connected() bool {
 	if r.abandoned.Load() > 0 {
 		return false // the server is stalled and would block this connection too

@@ -68,7 +68,7 @@ func shardsOf(m Master) *shards {
 
 // route returns the shard for call. The caller must then add the call to that shard's queue. Until
 // the call is answered, later calls for the same lock are pinned to the same shard so that they
-// stay in order. Slow calls are exempt because they may be reordered.
+// stay in order. [Request.Slow] calls are exempt because they may be reordered.
 func (s *shards) route(call *Call) string {
 	shard := s.find(call.Name)
 	if call.Slow {

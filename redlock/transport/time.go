@@ -68,9 +68,10 @@ func (t *masterTime) learn(master int, shown int64, sent, received time.Duration
 // earliest returns the [Request.EarliestTime] for an acquire with the given proposal, or 0 if none
 // is needed.
 //
-// An idle client's estimate drifts, and [Tolerance] alone would let it push the counters 2 s ahead.
-// A proposal based on a stale estimate therefore includes the earliest time that a master's clock
-// should show if the estimate is still accurate.
+// An acquire proposes the estimated time as its token. An idle client's estimate drifts, and
+// [Tolerance] alone would let it push the masters' token counters 2 s ahead. A proposal based on a
+// stale estimate therefore includes the earliest time that a master's clock should show if the
+// estimate is still accurate.
 func (t *masterTime) earliest(proposal Token, now time.Duration) int64 {
 	median := t.median.Load()
 	if median == 0 || proposal <= OwnTime {

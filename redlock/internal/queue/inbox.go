@@ -22,8 +22,8 @@ type Inbox struct {
 	// mu guards the fields below.
 	mu checked.Mutex
 
-	// handovers counts the masters that have handed the lock over to this client since Wait last
-	// returned.
+	// handovers counts the masters that have handed the lock over to this client, by reserving it
+	// for the front caller, since Wait last returned.
 	handovers int
 
 	// due is the boot time at which pending messages require the caller to poll the lock, or

@@ -44,8 +44,8 @@ func (s *Set) OfferSlots(q *Queue, slots int16, free []int16) {
 }
 
 // PassTicket removes the front caller, which has acquired a read lock. If it waited with a reader's
-// ticket, the readers directly behind it that set Caller.Follows inherit the ticket and leave the
-// queue too.
+// ticket (see [transport.ReadingTicket]), the readers directly behind it that set Caller.Follows
+// inherit the ticket and leave the queue too.
 func (s *Set) PassTicket(q *Queue, ticket string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

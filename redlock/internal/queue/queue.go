@@ -30,7 +30,8 @@ type Host interface {
 	// RoundTrip returns how long a majority of the masters takes to answer.
 	RoundTrip() time.Duration
 
-	// Reservation returns how long a client may need to acquire a lock that was handed over to it.
+	// Reservation returns how long a client may need to acquire a lock that was handed over to it,
+	// that is, one that the masters have reserved for it as the next client in line.
 	Reservation() time.Duration
 
 	// Linger returns how long an empty queue waits for its last caller to come back.
@@ -158,8 +159,8 @@ type caller struct {
 // A Pass allows a reader, or a caller that wants a slot, to contact the masters without reaching
 // the front of the queue. The zero value grants no such permission.
 type Pass struct {
-	// Ticket is the ticket that an earlier reader just used to acquire the lock, or "". The caller
-	// may reuse it.
+	// Ticket is the wait list entry that an earlier reader just used to acquire the lock, or "".
+	// The caller may reuse it.
 	Ticket string
 
 	// Offered is true if Slot identifies a slot that was free a moment ago.

@@ -96,10 +96,11 @@ func (s *Subscriptions) Open(random io.Reader) (channel string) {
 
 // receive routes a master's message to the appropriate waiter. There are three kinds of message:
 //
-//   - A lock name means that the master has handed that lock over to this client.
+//   - A lock name means that the master has reserved that lock for this client (a handover).
 //   - A lock name followed by [transport.NextSuffix] means that this client is now first in line.
 //     It must poll if the client ahead of it does not take the lock in time.
-//   - An empty message asks all waiters to poll. It follows a roll call or a new connection.
+//   - An empty message asks all waiters to poll. It follows a new connection or a roll call, in
+//     which a master clears its wait list because a waiter failed to take a reserved lock.
 func (s *Subscriptions) receive(message string) {
 	name, next := strings.CutSuffix(message, transport.NextSuffix)
 	trip := s.queues.host.RoundTrip()

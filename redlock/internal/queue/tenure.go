@@ -26,8 +26,9 @@ type tenure struct {
 	origin Origin
 
 	// eager is true if the client expects a caller to come straight back after a release, and so
-	// may continue the tenure although the queue is empty. Whenever a lingering queue is reopened,
-	// eager records whether that happened within AtOnce of the last release.
+	// may continue the tenure although the queue is empty. Whenever a caller enters an empty queue
+	// that is awaiting removal (see [Set.retire]), eager records whether that happened within
+	// AtOnce of the last release.
 	eager bool
 
 	// owesWake is true if the last release continued the tenure and therefore woke no other client.

@@ -28,10 +28,11 @@ type Ballot struct {
 	// held, gone and elsewhere count the valid Held, Gone and Elsewhere votes.
 	held, gone, elsewhere int
 
-	// invalid counts the masters that failed or that replied during their rejoin delay.
+	// invalid counts the masters that failed or that replied during their rejoin delay, the time
+	// after a restart in which their votes do not count. All other votes received are valid.
 	invalid int
 
-	// counters summarizes the counter values in the replies, for use by [ChooseToken].
+	// counters summarizes the masters' token counters in the replies, for use by [ChooseToken].
 	counters counters
 
 	// handedOver is set if a master responded to a release by handing the lock to a waiter, or by

@@ -2,9 +2,10 @@ package vote
 
 import "github.com/quorumlock/quorumlock/redlock/transport"
 
-// An EntryToken ensures that readers sharing an entry on the masters use the same token. The
-// masters cannot tell these readers apart, so they must act as one: all accept the same token, and
-// none asks to confirm a larger one (readers.md, "The readers of one client", rule 2).
+// An EntryToken ensures that a client's readers use the same token if they share an entry in the
+// masters' lists of a lock's readers. The masters cannot tell these readers apart, so they must act
+// as one: all accept the same token, and none asks to confirm a larger one (readers.md, "The
+// readers of one client", rule 2).
 type EntryToken struct {
 	// largest is the largest token that any of the readers has accepted or asked the masters to
 	// confirm.

@@ -9,7 +9,8 @@ import (
 )
 
 // Holder finds the other client that holds the key on the most masters, and returns its value and
-// the number of those masters. Reservations for waiters are ignored.
+// the number of those masters. It ignores reservations, the keys with which masters save a released
+// lock for the next waiter.
 func (b *Ballot) Holder() (value string, masters int) {
 	for _, v := range b.Votes {
 		same := 0

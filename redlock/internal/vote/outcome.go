@@ -30,8 +30,9 @@ func Refusal(b *Ballot) Outcome {
 // key is missing from a quorum, because another client may then hold the lock (exclusion.md, "The
 // claim").
 //
-// It is also invalidated as soon as any master reports a revocation; otherwise the holder's repairs
-// could win back a quorum (exclusion.md, "With a revocation").
+// It is also invalidated as soon as any master reports a revocation; otherwise the holder's
+// repairs, which set its key on masters that lack it, could win back a quorum (exclusion.md, "With
+// a revocation").
 func Extension(b *Ballot) (outcome Outcome, endsLease bool) {
 	if b.Revoked() {
 		return Lost, true

@@ -14,12 +14,12 @@ const (
 	SkipAge = 2 * time.Second
 
 	// maxSkipLead is how far past the masters' time a [Skip] may go to catch up with a closed
-	// master whose clock is ahead. A master that is further ahead stays closed.
+	// master (see [Renewal]) whose clock is ahead. A master that is further ahead stays closed.
 	maxSkipLead = time.Second
 
 	// skipSlack is how far a [Skip] may lag behind a closed master's clock. The master keeps the
 	// readers' counter within [transport.Tolerance] of its clock, and half of that margin is left
-	// for the repair.
+	// for the repair that follows (see [Skip.Reopens]).
 	skipSlack = transport.Tolerance / 2
 )
 

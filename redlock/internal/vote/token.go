@@ -7,7 +7,9 @@ import (
 )
 
 // counters summarizes the counter values reported by the masters, from which the client chooses the
-// token. Replies that arrive after the quorum is complete are not included.
+// fencing token. Each master keeps a counter for the lock, and a grant normally raises it to the
+// token that the client proposed, which is the client's estimate of the masters' time. Replies that
+// arrive after the quorum is complete are not included.
 type counters struct {
 	// seen is set once a counter has been added, and differ once two counters disagree.
 	seen, differ bool
