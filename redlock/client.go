@@ -440,7 +440,7 @@ func (c *core) roundTrip() time.Duration {
 // that handover. An empty ticket just triggers that handover, or makes the masters clear an overdue
 // reservation.
 func (c *core) leave(name, ticket string, wake bool, s *settings) {
-	c.work.Add(int64(c.masters.Len())) // Receive ends one unit of work per reply
+	c.work.Add(int64(c.masters.Len())) // Receive decrements the count for each reply
 	r := transport.LeaveRequest(s.kind.onMasters(), name, ticket, wake)
 	r.Timeout = s.masterTimeout
 	c.masters.Send(&r, c)

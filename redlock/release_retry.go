@@ -76,7 +76,7 @@ type missedRelease struct {
 	kind        transport.Kind
 	settings    *settings
 
-	// holdEnd is when the minimum hold of [WithMinHold] ends, on the boot-time clock. Until then,
+	// holdEnd is when the minimum hold of [WithMinHold] expires, on the boot-time clock. Until then,
 	// retries ask the master to keep the key.
 	holdEnd time.Duration
 

@@ -185,7 +185,7 @@ func (s split) holderAtCut() float64 {
 // old side that begins within one job duration before or after it, hence 2*work. A duplicated
 // random job runs twice if its two clients are on different sides.
 func (s split) laterJobs(start float64) float64 {
-	// end is when work on the old side stops. Unless its job ends first, a holder works for one
+	// end is when work on the old side stops. Unless it finishes first, a holder works for one
 	// more lease once the master refuses writes. Once the partition heals, it works until its next
 	// extension, on average half an interval later.
 	end := min(s.refuses+min(s.work, s.valid), s.healed+min(s.work, s.extendEvery)/2)

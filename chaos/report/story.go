@@ -74,9 +74,9 @@ func LoadStories(path string) ([]Story, error) {
 }
 
 // opening returns the cells that best illustrate a run of a single scenario or fault: one that
-// broke, and one that held and differs in only one respect. The second cell uses a different lock
-// if any held, and a different guard otherwise. If there is no such pair, opening returns a single
-// cell. It returns nil if the run covered several scenarios or faults, or had no conclusive cell.
+// broke, and one that held and differs in only one respect. It prefers a pair with different locks
+// to one with different guards. If it finds neither, it returns a single cell. It returns nil if
+// the run covered several scenarios or faults, or had no conclusive cell.
 func (r Results) opening() []Cell {
 	cells := slices.DeleteFunc(slices.Clone(r.Cells), func(c Cell) bool { return !c.decided() })
 	if len(r.subjects()) != 1 || len(cells) == 0 {

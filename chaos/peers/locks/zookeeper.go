@@ -70,7 +70,7 @@ func (l *zooKeeperLock) Acquire(ctx context.Context) (token int64, err error) {
 	return token, err
 }
 
-// run calls f, which sends requests, after connecting if there is no session. The library does not
+// run opens a session if necessary, and then calls f to send the requests. The library does not
 // support contexts, so if ctx is done before f returns, run closes the session, which deletes the
 // client's node. It does the same if f fails with any error other than ErrHeld.
 func (l *zooKeeperLock) run(ctx context.Context, f func() error) (err error) {
