@@ -31,7 +31,7 @@ func (r *round) reportFailure(queues *queue.Set) error {
 	r.mu.Lock()
 	r.reportTo = nil
 	switch {
-	case r.Unreachable():
+	case r.showsOutage():
 		failure = r.newError(ErrNoQuorum)
 	case r.Contested() && !r.Won():
 		failure = r.newError(ErrHeld)
@@ -45,6 +45,18 @@ func (r *round) reportFailure(queues *queue.Set) error {
 	failure.Op = transport.OpAcquire.String() // the error is for callers that wait to acquire
 	queues.Report(r.Name, r.start.Boot, failure)
 	return failure
+}
+
+// showsOutage reports whether so many masters have failed that no lock can be acquired. A master
+// that denies a poll does not count, because a user without the ACL permissions for waiting can
+// still acquire the lock. r.mu must be held.
+func (r *round) showsOutage() bool {
+	if r.Op != transport.OpWait || !r.Unreachable() {
+		return r.Unreachable()
+	}
+	return r.newError(ErrNoQuorum).blockedBy(func(err error) bool {
+		return isMasterFailure(err) && transport.CauseOf(err) != transport.CauseNoRights
+	})
 }
 
 // setReason records a reason for the wait that does not come from a request, and shares it with the
@@ -70,8 +82,12 @@ func isConclusive(err error) bool {
 		return true
 	}
 	failure, ok := errors.AsType[*QuorumError](err)
-	return ok && failure.blockedBy(func(err error) bool {
-		master, ok := err.(*MasterError)
-		return ok && !master.Pending() && !master.Refused()
-	})
+	return ok && failure.blockedBy(isMasterFailure)
+}
+
+// isMasterFailure reports whether err is from a master that failed or timed out, rather than one
+// that refused the request or may still reply.
+func isMasterFailure(err error) bool {
+	master, ok := err.(*MasterError)
+	return ok && !master.Pending() && !master.Refused()
 }

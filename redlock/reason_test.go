@@ -1,9 +1,11 @@
 package redlock_test
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -33,4 +35,40 @@ func TestAcquireReportsAnOutageOnlyForLocksOnTheDeadShard(t *testing.T) {
 		}
 		callers.Wait()
 	}
+}
+
+func TestAcquireReportsAHeldLockIfTheUserMayNotPoll(t *testing.T) {
+	c := startServers(t, 3)
+	take(t, c.client(), "lock")
+	client := c.clientWithOldRights()
+
+	// A waiter polls between its attempts, so it has been denied by the start of the second one.
+	mustReportHolder := func() {
+		t.Helper()
+		ctx, cancel := context.WithCancel(bounded(t))
+		defer cancel()
+		attempts := 0
+		callBehindWaiter := func(redlock.Op, string) {
+			if attempts++; attempts < 2 {
+				return
+			}
+			_, err := client.Acquire(ctx, "lock", redlock.WithMaxWait(0))
+			mustBeOnly(t, err, redlock.ErrHeld)
+			if attempts == 4 {
+				cancel()
+			}
+		}
+
+		_, err := client.Acquire(ctx, "lock",
+			redlock.WithRetry(time.Millisecond, 10*time.Millisecond),
+			redlock.WithTrace(&redlock.Trace{RoundStarted: callBehindWaiter}))
+
+		mustBe(t, err, context.Canceled, redlock.ErrHeld)
+	}
+	mustReportHolder()
+
+	// Neither the master that still denies polls nor the one that is down blocks a quorum alone.
+	c.run("ACL SETUSER old ~{lock}:wait", 0)
+	c.kill(1)
+	mustReportHolder()
 }
