@@ -214,3 +214,22 @@ func TestWaitReportsTheOutageInWhichALocalHolderReleased(t *testing.T) {
 		s.wantReason(redlock.ErrNoQuorum)(boundedWait{kind: writer}.call(s.ctx, c))
 	})
 }
+
+func TestWaitInAnOutageOutlastsItsLimitByAtMostOneTry(t *testing.T) {
+	const limit, callers = usualTimeout / 5, 4
+	onFive(t, 20, func(s *situation) {
+		c := s.nearClient()
+		c.breakLinks(cut)
+
+		var calls sync.WaitGroup
+		for range callers {
+			calls.Go(func() {
+				s.within(limit+usualTimeout, "a call", func() {
+					err := boundedWait{kind: writer, limit: limit}.call(s.ctx, c)
+					s.wantReason(redlock.ErrNoQuorum)(err)
+				})
+			})
+		}
+		calls.Wait()
+	})
+}

@@ -227,6 +227,12 @@ func (s *Set) Enter(ctx context.Context, name string, timeout time.Duration, ent
 		return Place{Pass: c.Pass, Reason: heldLocally(name)}
 	}
 	reason := q.reason(entrant.Failure)
+	learnedReason := c.awaitsOutcome && q.outcome.err != nil
+	if c.atFront && learnedReason && !c.Offered {
+		// The caller has spent the time for its last attempt on waiting for another caller's.
+		s.advance(q)
+		return Place{Reason: reason}
+	}
 	// Take the front even if ctx is done. The first attempt will return the context's error, and
 	// the next caller will be woken.
 	if c.atFront {
