@@ -198,7 +198,7 @@ func (set *setAcquisition) abandon(ctx context.Context, err error) {
 	releaseAll(ctx, handles)
 	for _, m := range set.missing {
 		if m.traceDone != nil && err != nil {
-			m.traceDone(0, err)
+			m.traceDone(0, withoutFalseOutage(err))
 		}
 	}
 }

@@ -1,9 +1,11 @@
 package redlock
 
 import (
+	"context"
 	"errors"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/queue"
+	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -90,4 +92,36 @@ func isConclusive(err error) bool {
 func isMasterFailure(err error) bool {
 	master, ok := err.(*MasterError)
 	return ok && !master.Pending() && !master.Refused()
+}
+
+// withoutFalseOutage returns the error that a [Trace] receives in place of err. Operators alert on
+// ErrNoQuorum, so it is left out if the masters merely had no time to reply.
+func withoutFalseOutage(err error) error {
+	interrupted, ok := err.(*interruptedError)
+	if ok && errors.Is(err, ErrNoQuorum) && !isConclusive(err) {
+		return withoutFalseOutage(interrupted.cause)
+	}
+	return err
+}
+
+// traceFailure calls [Trace.Refused]. If the attempt was interrupted before the masters replied, it
+// keeps waiting for them in the background, and calls Refused again if they fail. Otherwise hanging
+// masters would go unnoticed as long as every caller gives up before the master timeout.
+func (a *attempt) traceFailure(err error) {
+	r := a.round
+	refused := r.settings.trace.Refused
+	if refused == nil {
+		return
+	}
+	traced := withoutFalseOutage(err)
+	refused(r.Name, traced)
+	if traced == err {
+		return
+	}
+	r.core.runInBackground(func() {
+		r.wait(context.Background(), waitPolicy{decided: (*vote.Ballot).Explained})
+		if decide(r, (*vote.Ballot).Unreachable) && !r.core.closed() {
+			refused(r.Name, withLastFailure(traced, r.fail(ErrNoQuorum)))
+		}
+	})
 }

@@ -19,6 +19,10 @@ type Op = transport.Op
 // although the lock's context is still canceled on time. A callback must not wait for Extend or
 // Release on that lock. Durations are measured on the client's clock. Rolling back a failed attempt
 // triggers only Refused and CleanedUp.
+//
+// If a caller's context is done before the masters have had time to reply, the call's error also
+// matches [ErrNoQuorum]. A trace receives only the context's error in that case, so that healthy
+// masters raise no alert.
 type Trace struct {
 	// Acquiring is called at the start of an acquisition, after the arguments have been validated.
 	// If it returns a non-nil function, that function receives the token or the error when the
@@ -42,7 +46,9 @@ type Trace struct {
 	// AcquireAll, acquire the other locks.
 	Granted func(name string, token Token, took time.Duration)
 
-	// Refused is called when an attempt to acquire the lock fails.
+	// Refused is called when an attempt to acquire the lock fails. If the caller's context cut the
+	// attempt short and the masters then fail to reply, Refused is called a second time, with
+	// ErrNoQuorum. That call comes from another goroutine, usually after the caller has returned.
 	Refused func(name string, err error)
 
 	// Extended is called when the lease is extended.
@@ -98,7 +104,7 @@ type Trace struct {
 // LogTrace returns a [Trace] that logs to logger, or to [slog.Default] if logger is nil. It uses
 // the following levels:
 //
-//	debug  requests and each master's reply, extensions, attempts that found the lock held
+//	debug  requests and replies, extensions, attempts that were canceled or found the lock held
 //	info   grants, releases
 //	warn   failures to acquire, extend or release; keys deleted late; a former leader's error
 //	error  lost or stuck locks, unfit masters, clients that use different masters

@@ -1,0 +1,95 @@
+package simtest
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// waysToLock has each kind of lock, and a set of locks. Each call is limited by a deadline.
+var waysToLock = map[string]boundedWait{
+	"writer": {kind: writer, deadline: true},
+	"reader": {kind: reader, deadline: true},
+	"slots":  {kind: 2, deadline: true},
+	"set":    {kind: writer, all: true, deadline: true},
+}
+
+// forbidOutages returns a trace that fails the test if an attempt or a call is traced as an outage.
+func (s *situation) forbidOutages() redlock.Option {
+	check := func(what string, err error) {
+		if errors.Is(err, redlock.ErrNoQuorum) {
+			s.Errorf("%s is traced as an outage: %v", what, err)
+		}
+	}
+	return redlock.WithTrace(&redlock.Trace{
+		Refused: func(_ string, err error) { check("an attempt", err) },
+		Acquiring: func(context.Context, string) func(redlock.Token, error) {
+			return func(_ redlock.Token, err error) { check("a call", err) }
+		},
+	})
+}
+
+func TestTraceReportsNoOutageIfCallersLeaveHealthyMastersEarly(t *testing.T) {
+	const trip = 10 * ms
+	for name, wait := range waysToLock {
+		wait.limit = trip / 2
+		t.Run(name, func(t *testing.T) {
+			onFive(t, 1, func(s *situation) {
+				c := s.clientAt(trip, s.forbidOutages())
+
+				s.stream(c, wait, second, s.wantReason(redlock.ErrNoQuorum))
+				time.Sleep(2 * usualTimeout) // for late calls of the trace
+			})
+		})
+	}
+}
+
+func TestTraceReportsNoOutageIfClientsCompeteOnHealthyMasters(t *testing.T) {
+	const trip = 10 * ms
+	for name, wait := range waysToLock {
+		t.Run(name, func(t *testing.T) {
+			onFive(t, 4, func(s *situation) {
+				clients := s.clientsWithin(4, trip, s.forbidOutages())
+
+				var callers sync.WaitGroup
+				for _, c := range clients {
+					wait := wait
+					wait.limit = s.upTo(4 * trip)
+					callers.Go(func() { s.stream(c, wait, second, func(error) {}) })
+				}
+				callers.Wait()
+				time.Sleep(2 * usualTimeout) // for late calls of the trace
+			})
+		})
+	}
+}
+
+func TestTraceReportsHangingMastersEvenIfEveryCallerLeavesEarly(t *testing.T) {
+	for name, wait := range waysToLock {
+		wait.limit = usualTimeout / 10
+		t.Run(name, func(t *testing.T) {
+			onFive(t, 1, func(s *situation) {
+				var outages atomic.Int64
+				countOutages := func(_ string, err error) {
+					if errors.Is(err, redlock.ErrNoQuorum) {
+						outages.Add(1)
+					}
+				}
+				c := s.nearClient(redlock.WithTrace(&redlock.Trace{Refused: countOutages}))
+				c.breakLinks(cut, 0, 1, 2)
+
+				for elapsed := range 5 { // the alert must not resolve while the outage lasts
+					s.stream(c, wait, second, s.wantReason(redlock.ErrNoQuorum))
+					if outages.Swap(0) == 0 {
+						s.Errorf("no attempt was traced as an outage in second %d", elapsed)
+					}
+				}
+			})
+		})
+	}
+}
