@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -109,6 +110,9 @@ type Trace struct {
 //	warn   failures to acquire, extend or release; keys deleted late; a former leader's error
 //	error  lost or stuck locks, unfit masters, clients that use different masters
 //
+// A master that comes back from an outage may answer thousands of releases at once, so LogTrace
+// warns of a key deleted late at most once a minute per master, and logs the rest at debug level.
+//
 // Every record about a lock includes the name attribute. The other attributes are op, node (the
 // master's index), took, token, until, held and err. Secrets are never logged, even if they appear
 // in an error from a server or proxy.
@@ -121,6 +125,7 @@ func LogTrace(logger *slog.Logger) *Trace {
 		logger.LogAttrs(context.Background(), level, message, all...)
 	}
 	enabled := func(level slog.Level) bool { return logger.Enabled(context.Background(), level) }
+	lateKeys := &warningLimiter{last: map[int]time.Time{}}
 	return &Trace{
 		RoundStarted: func(op Op, name string) {
 			if enabled(slog.LevelDebug) {
@@ -176,9 +181,26 @@ func LogTrace(logger *slog.Logger) *Trace {
 			log(slog.LevelError, "redlock: stuck", name, errAttr(err))
 		},
 		CleanedUp: func(name string, master int) {
-			log(slog.LevelWarn, "redlock: key deleted late", name, slog.Int("node", master))
+			log(lateKeys.level(master), "redlock: key deleted late", name, slog.Int("node", master))
 		},
 	}
+}
+
+// A warningLimiter allows one warning a minute for each master.
+type warningLimiter struct {
+	mu   sync.Mutex
+	last map[int]time.Time // by master
+}
+
+// level returns the level for the next record about a master.
+func (w *warningLimiter) level(master int) slog.Level {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if time.Since(w.last[master]) < time.Minute {
+		return slog.LevelDebug
+	}
+	w.last[master] = time.Now()
+	return slog.LevelWarn
 }
 
 // JoinTraces returns a [Trace] that calls the given traces in order. Nil traces are ignored.

@@ -342,6 +342,29 @@ func TestLogTraceLogsEachEventAtItsLevel(t *testing.T) {
 	)
 }
 
+func TestLogTraceWarnsOfLateKeysOnceAMinutePerMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var j journal
+		trace := redlock.LogTrace(j.logger(slog.LevelDebug))
+
+		trace.CleanedUp("a", 0)
+		time.Sleep(59 * time.Second)
+		trace.CleanedUp("b", 0)
+		trace.CleanedUp("b", 1)
+		time.Sleep(time.Second)
+		trace.CleanedUp("c", 0)
+		trace.CleanedUp("c", 1)
+
+		j.mustHave(t,
+			`level=WARN msg="redlock: key deleted late" name=a node=0`,
+			`level=DEBUG msg="redlock: key deleted late" name=b node=0`,
+			`level=WARN msg="redlock: key deleted late" name=b node=1`,
+			`level=WARN msg="redlock: key deleted late" name=c node=0`,
+			`level=DEBUG msg="redlock: key deleted late" name=c node=1`,
+		)
+	})
+}
+
 func TestRedisLogGetsEachFailedConnection(t *testing.T) {
 	var j journal
 	redis.SetLogger(redisLog{j.logger(slog.LevelWarn)})
