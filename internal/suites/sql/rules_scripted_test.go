@@ -144,6 +144,69 @@ func (b testbed) pauseInTransaction(holderParameter, nextParameter string) error
 	return errors.Join(result, b.checkLedger(paused, result))
 }
 
+// expireAfter runs step between a holder's read and its write. After the step, the lease expires, and the next holder tries to add
+// to the stock.
+func (b testbed) expireAfter(step func(*sql.Tx) error) error {
+	ctx, s, locks := b.start(b.lockTimeout)
+	l, err := locks.NewClient().Acquire(ctx, "lock:item:mug")
+	must(b, err)
+	var next error
+	frozen := context.WithoutCancel(l.Context()) // a paused process does not react to its context
+	paused := b.tokens.Transact(frozen, b.open(""), func(tx *sql.Tx) error {
+		n, err := s.read(ctx, tx)
+		must(b, err)
+		stepErr := step(tx)
+		locks.Expire("lock:item:mug")
+		next = s.addInWithItem(ctx)
+		if stepErr != nil {
+			return stepErr
+		}
+		return s.write(ctx, tx, n+1)
+	})
+	return b.checkLedger(paused, next)
+}
+
+func expireAfterStatements(statements ...string) func(testbed) error {
+	return func(b testbed) error {
+		return b.expireAfter(func(tx *sql.Tx) error {
+			for _, statement := range statements {
+				_, err := tx.Exec(statement)
+				must(b, err)
+			}
+			return nil
+		})
+	}
+}
+
+// deadlock makes tx the victim of a deadlock on MariaDB, and returns its error.
+func (b testbed) deadlock(tx *sql.Tx) error {
+	const lockJob = `SELECT id FROM job WHERE id = 1 FOR UPDATE`
+	_, err := tx.Exec(lockJob)
+	must(b, err)
+	rival, err := b.open("").Begin()
+	must(b, err)
+	defer rival.Rollback()
+	for id := range 100 { // InnoDB rolls back the smaller transaction
+		_, err := rival.Exec(`INSERT INTO request VALUES (?)`, id)
+		must(b, err)
+	}
+
+	rivalResult := make(chan error)
+	go func() {
+		_, err := rival.Exec(lockJob)
+		rivalResult <- err
+	}()
+	_, err = tx.Exec(`DELETE FROM request WHERE id = 1`)
+	must(b, <-rivalResult)
+	testenv.ErrorContains(b, err, "Deadlock")
+	return err
+}
+
+func (b testbed) ignoreDeadlock(tx *sql.Tx) error {
+	_ = b.deadlock(tx)
+	return nil
+}
+
 // A leadFunc is leadWorkers, which the guide recommends for parallel workers, or leadPlainly.
 type leadFunc func(ctx context.Context, locks *redlock.Client, runWorkers func(context.Context) error) error
 

@@ -53,6 +53,19 @@ var rules = []rule{
 	{"Normalize an ID before you put it in a lock name.", "an ID as it was sent", "a normalized ID", oneUpdateLost},
 }
 
+const noImplicitCommit = "On MySQL and MariaDB, run no statement that commits implicitly"
+
+// mysqlRules apply only to MySQL and MariaDB.
+var mysqlRules = []rule{
+	{sentence: noImplicitCommit, wrong: "TRUNCATE", right: "DELETE", harm: oneUpdateLost},
+	{sentence: noImplicitCommit, wrong: "CREATE TABLE", right: "DELETE", harm: oneUpdateLost},
+	{sentence: noImplicitCommit, wrong: "ANALYZE TABLE", right: "DELETE", harm: oneUpdateLost},
+	{sentence: noImplicitCommit, wrong: "LOCK TABLES", right: "FOR UPDATE", harm: oneUpdateLost},
+	{sentence: noImplicitCommit, wrong: "BEGIN", right: "SAVEPOINT", harm: oneUpdateLost},
+	{sentence: "return a deadlock error instead of retrying the statement",
+		wrong: "a deadlock ignored", right: "a deadlock returned", harm: oneUpdateLost},
+}
+
 // forms has the code of the rules. Each form runs two calls, and returns the harm that it has seen, or nil.
 var forms = map[string]func(testbed) error{
 	"withItem":                       explored(service.addInWithItem),
@@ -95,6 +108,17 @@ var forms = map[string]func(testbed) error{
 	"Lead called again":            func(b testbed) error { return b.deposeLeaderUnnoticed(true) },
 	"a cache under the name":       func(b testbed) error { return b.invalidateCache("lock:item:mug") },
 	"a cache under another key":    func(b testbed) error { return b.invalidateCache("item:mug") },
+
+	"TRUNCATE":            expireAfterStatements(`TRUNCATE job`),
+	"CREATE TABLE":        expireAfterStatements(`CREATE TABLE IF NOT EXISTS job (id INT)`),
+	"ANALYZE TABLE":       expireAfterStatements(`ANALYZE TABLE job`),
+	"DELETE":              expireAfterStatements(`DELETE FROM job`),
+	"LOCK TABLES":         expireAfterStatements(`LOCK TABLES job WRITE`, `UNLOCK TABLES`),
+	"FOR UPDATE":          expireAfterStatements(`SELECT id FROM job FOR UPDATE`),
+	"BEGIN":               expireAfterStatements(`BEGIN`),
+	"SAVEPOINT":           expireAfterStatements(`SAVEPOINT step`, `ROLLBACK TO step`),
+	"a deadlock ignored":  func(b testbed) error { return b.expireAfter(b.ignoreDeadlock) },
+	"a deadlock returned": func(b testbed) error { return b.expireAfter(b.deadlock) },
 }
 
 func TestRulesOfTheGuideSeparateWrongCodeFromRightCode(t *testing.T) {
@@ -113,7 +137,11 @@ func TestRulesOfTheGuideSeparateWrongCodeFromRightCode(t *testing.T) {
 				}
 				return results[form]
 			}
-			for _, r := range rules {
+			applicable := rules
+			if server.driver == "mysql" {
+				applicable = slices.Concat(rules, mysqlRules)
+			}
+			for _, r := range applicable {
 				t.Run(r.wrong, func(t *testing.T) {
 					if !slices.Contains(sentences, r.sentence) {
 						t.Errorf("go.md has no bold sentence %q; if you reworded it, update its row in rules", r.sentence)
@@ -133,7 +161,7 @@ func TestRulesOfTheGuideSeparateWrongCodeFromRightCode(t *testing.T) {
 func TestRulesForAGuardedTransactionAllHaveARow(t *testing.T) {
 	section := readGuide(t).Section("Rules for a guarded transaction")
 	for _, sentence := range boldSentences(section) {
-		if !slices.ContainsFunc(rules, func(r rule) bool { return r.sentence == sentence }) {
+		if !slices.ContainsFunc(slices.Concat(rules, mysqlRules), func(r rule) bool { return r.sentence == sentence }) {
 			t.Errorf("go.md has the bold sentence %q, which needs a row in rules", sentence)
 		}
 	}
