@@ -1,5 +1,6 @@
-// Package gocronlock coordinates several gocron schedulers so that each job runs on only one of
-// them. If the masters fail, it logs the outage to [slog.Default] and recovers when they come back.
+// Package gocronlock coordinates several gocron schedulers so that each job normally runs on only
+// one of them. If the masters fail, it logs the outage to [slog.Default] and recovers when they
+// come back.
 //
 // On every machine, create the scheduler with a locker, passing the client returned by
 // [redlock.Connect]:
@@ -28,6 +29,10 @@
 //			return work(ctx, tx)
 //		})
 //	}
+//
+// A run can also be repeated, if a scheduler is paused before it gets the lock or the masters lose
+// their data. The guard accepts both runs, so if a repeat does harm, make the job idempotent; see
+// https://github.com/quorumlock/quorumlock/blob/main/docs/guide/go-recipes.md#if-a-repeat-does-harm.
 //
 // # The elector
 //

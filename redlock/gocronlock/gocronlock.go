@@ -16,8 +16,9 @@ import (
 )
 
 // NewLocker returns a locker for [gocron.WithDistributedLocker] and
-// [gocron.WithDistributedJobLocker]. Each run of a job starts on only one scheduler, even if the
-// job is shorter than the clock skew between schedulers.
+// [gocron.WithDistributedJobLocker]. Each run of a job normally starts on only one scheduler, even
+// if the job is shorter than the clock skew between schedulers. A long pause or data loss can still
+// repeat a run; see the package documentation.
 //
 // gocron does not tell a locker when a run was due, so in the following cases a job may run too
 // often or miss runs. Use [StartElector] for these instead:

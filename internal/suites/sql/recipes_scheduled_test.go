@@ -2,13 +2,16 @@ package sql_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -72,5 +75,167 @@ func TestRunScheduledReportsErrHeldFromInsideTheJob(t *testing.T) {
 			return withItem(ctx, locks.Client, nil, "mug", noStatements)
 		})
 		testenv.ErrorIs(t, err, redlock.ErrHeld)
+	})
+}
+
+func TestRunScheduledRepeatsJobsUnlessEachHasItsOwnGoroutine(t *testing.T) {
+	for name, test := range map[string]struct {
+		ownGoroutine, wantRepeat bool
+	}{
+		"in a loop":     {wantRepeat: true},
+		"in goroutines": {ownGoroutine: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const jobs = 4
+				locks := redlocktest.New(t)
+				var runs atomic.Int64
+				job := func(context.Context, *redlock.Lock) error {
+					runs.Add(1)
+					return nil
+				}
+
+				for _, instance := range []*redlock.Client{locks.Client, locks.NewClient()} {
+					var started sync.WaitGroup
+					for i := range jobs {
+						started.Go(func() {
+							if err := runScheduled(t.Context(), instance, fmt.Sprint("lock:report:", i), job); err != nil {
+								t.Error(err)
+							}
+						})
+						if !test.ownGoroutine {
+							started.Wait()
+						}
+					}
+					started.Wait()
+				}
+
+				if repeated := runs.Load() > jobs; repeated != test.wantRepeat {
+					t.Errorf("got %d runs of %d jobs, want a repeat: %v", runs.Load(), jobs, test.wantRepeat)
+				}
+			})
+		})
+	}
+}
+
+// A jobService runs a job that adds 1 to the stock. due is the job's scheduled time.
+type jobService struct {
+	service
+	due time.Time
+}
+
+func newJobService(t *testing.T, server testbed, locks *redlock.Client) jobService {
+	b := server.withNewTables(t)
+	db := b.open("")
+	create := testenv.ReadPage(t, "../../../docs/guide/go-recipes.md").Code("CREATE TABLE job_run")
+	_, err := db.Exec(`DROP TABLE IF EXISTS job_run; ` + create)
+	must(t, err)
+	return jobService{service: b.service(locks, db, 1), due: time.Now().Round(time.Hour)}
+}
+
+func (s jobService) runWithoutID(ctx context.Context) error {
+	return runScheduled(ctx, s.locks, "lock:report", func(ctx context.Context, _ *redlock.Lock) error {
+		return tokens.Transact(ctx, s.db, func(tx *sql.Tx) error { return s.add(ctx, tx) })
+	})
+}
+
+func (s jobService) runWithCurrentTime(ctx context.Context) error {
+	return runIdempotent(ctx, s.locks, s.db, "lock:report", time.Now(), s.add)
+}
+
+func (s jobService) runWithScheduledTime(ctx context.Context) error {
+	return runIdempotent(ctx, s.locks, s.db, "lock:report", s.due, s.add)
+}
+
+func (s jobService) wantRuns(t *testing.T, want int) {
+	t.Helper()
+	stock, err := s.read(t.Context(), s.db)
+	must(t, err)
+	if got := stock - 100; got != want {
+		t.Errorf("got %d runs, want %d", got, want)
+	}
+}
+
+// A pausingClock pauses a sleeping client: a timer that is due between from and until fires at until.
+type pausingClock struct {
+	clock.Clock
+	from, until time.Time
+}
+
+func (c pausingClock) Sleep(ctx context.Context, d time.Duration) error {
+	return c.Clock.Sleep(ctx, c.postpone(d))
+}
+
+func (c pausingClock) AfterFunc(d time.Duration, f func()) (stop func() bool) {
+	return c.Clock.AfterFunc(c.postpone(d), f)
+}
+
+func (c pausingClock) postpone(d time.Duration) time.Duration {
+	if d < time.Until(c.from) {
+		return d
+	}
+	return max(d, time.Until(c.until))
+}
+
+func TestPausedWaiterRepeatsAJobUnlessItsIDHasTheScheduledTime(t *testing.T) {
+	server := postgresTestbed(t)
+	for name, test := range map[string]struct {
+		run      func(jobService, context.Context) error
+		wantRuns int
+	}{
+		"no ID":              {run: jobService.runWithoutID, wantRuns: 2},
+		"the current time":   {run: jobService.runWithCurrentTime, wantRuns: 2},
+		"the scheduled time": {run: jobService.runWithScheduledTime, wantRuns: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				locks := redlocktest.New(t)
+				first := newJobService(t, server, locks.Client)
+				pausePastHold := pausingClock{Clock: clock.Runtime(), from: first.due.Add(10 * time.Second), until: first.due.Add(time.Minute)}
+				waiter := first
+				waiter.locks = locks.NewClient(redlock.WithClock(pausePastHold))
+				waiter.due = first.due.In(time.FixedZone("another zone", 5400))
+
+				must(t, test.run(first, t.Context()))
+				time.Sleep(2 * time.Second)
+				must(t, test.run(waiter, t.Context()))
+
+				first.wantRuns(t, test.wantRuns)
+			})
+		})
+	}
+}
+
+func TestRunIdempotentRunsBothJobsOfEveryTick(t *testing.T) {
+	server := postgresTestbed(t)
+	synctest.Test(t, func(t *testing.T) {
+		const ticks = 3
+		names := []string{"lock:report", "lock:invoices"}
+		s := newJobService(t, server, redlocktest.New(t).Client)
+
+		for range ticks {
+			due := time.Now().Round(time.Hour)
+			for _, name := range names {
+				must(t, runIdempotent(t.Context(), s.locks, s.db, name, due, s.add))
+			}
+			time.Sleep(time.Hour)
+		}
+
+		s.wantRuns(t, ticks*len(names))
+	})
+}
+
+func TestRunIdempotentDoesNotRecordAFailedRun(t *testing.T) {
+	server := postgresTestbed(t)
+	synctest.Test(t, func(t *testing.T) {
+		s := newJobService(t, server, redlocktest.New(t).Client)
+		failure := errors.New("the work has failed")
+		fail := func(context.Context, *sql.Tx) error { return failure }
+
+		testenv.ErrorIs(t, runIdempotent(t.Context(), s.locks, s.db, "lock:report", s.due, fail), failure)
+		time.Sleep(time.Minute)
+		must(t, s.runWithScheduledTime(t.Context()))
+
+		s.wantRuns(t, 1)
 	})
 }

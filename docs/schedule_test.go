@@ -1,0 +1,46 @@
+//go:build unix
+
+package docs_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+func TestScriptForCronPutsTheScheduledTimeInTheID(t *testing.T) {
+	const day = 24 * time.Hour
+	script := readPage(t, "docs/guide/command.md").Section("If a repeat does harm").Blocks("sh")[0]
+	due := time.Date(2026, time.March, 29, 3, 0, 0, 0, time.UTC)
+	stubs := t.TempDir()
+	for name, body := range map[string]string{"date": `echo "$NOW"`, "redlock": `echo "$RUN_ID"`} {
+		testenv.NoError(t, os.WriteFile(filepath.Join(stubs, name), []byte("#!/bin/sh\n"+body+"\n"), 0o700))
+	}
+
+	for name, test := range map[string]struct {
+		delay time.Duration
+		want  time.Time
+	}{
+		"on time":        {want: due},
+		"early":          {delay: -10 * time.Second, want: due},
+		"after midnight": {delay: 23 * time.Hour, want: due},
+		"the next run":   {delay: day, want: due.Add(day)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			shell := exec.CommandContext(testenv.Bounded(t), "sh", "-c", script)
+			shell.Env = []string{"PATH=" + stubs, fmt.Sprint("NOW=", due.Add(test.delay).Unix())}
+
+			got, err := shell.CombinedOutput()
+
+			testenv.NoError(t, err)
+			if want := fmt.Sprintf("report@%d\n", test.want.Unix()); string(got) != want {
+				t.Errorf("got the ID %q, want %q", got, want)
+			}
+		})
+	}
+}
