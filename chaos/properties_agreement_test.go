@@ -92,7 +92,7 @@ type difference struct {
 	text string
 }
 
-// A failure is a run on real servers that violates a rule.
+// A failure is a run that violates a rule.
 type failure struct {
 	violated rule
 	run      run
@@ -138,6 +138,10 @@ func (c *comparison) liveRun() live.Run {
 // runWithRetries runs the script, and retries with twice the lease after a step that fails or
 // differs from the simulation. The error is a *failure if the lock is at fault.
 func (c *comparison) runWithRetries(ctx context.Context, r live.Run) (run, error) {
+	// If a bug appears only in the simulated run, the servers must not be blamed for differing.
+	if violated := c.simulated.safetyViolation(); violated != none {
+		return run{}, &failure{violated, c.simulated}
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var retried []error
@@ -177,12 +181,18 @@ func (c *comparison) judge(r run, limit int) error {
 
 func (c *comparison) runOf(result live.Result) run {
 	s := c.simulated
-	return run{script: s.script, lock: s.lock, guard: s.guard, where: c.on.about, History: result.History, Verdict: result.Verdict, Err: result.Err}
+	return run{
+		script: s.script, lock: s.lock, guard: s.guard, where: c.on.about, simulated: &s,
+		History: result.History, Verdict: result.Verdict, Err: result.Err,
+	}
 }
 
 // shortenOnServers shrinks a failure that the simulation does not show. That takes real time, so it
 // gives up after a minute, or at once if the failure is intermittent.
 func shortenOnServers(t *testing.T, failed run, violated rule) run {
+	if wasSimulated := failed.where == ""; wasSimulated {
+		return failed
+	}
 	fmt.Fprintln(os.Stderr, "   ... a case has failed; shrinking it for up to a minute")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -201,8 +211,8 @@ func shortenOnServers(t *testing.T, failed run, violated rule) run {
 		fmt.Fprintln(os.Stderr, "   ... the failure is intermittent, so the case is not shrunk")
 		return failed
 	}
-	failed.script.pruned(func(s script) bool {
-		onlyIdleStepsAreGone := simulate(s, failed.lock, failed.guard).story() == shortest.inSimulation().story()
+	failed.script.prune(func(s script) bool {
+		onlyIdleStepsAreGone := simulate(s, failed.lock, failed.guard).story() == shortest.simulated.story()
 		return onlyIdleStepsAreGone || ctx.Err() == nil && failsAgain(s)
 	})
 	return shortest

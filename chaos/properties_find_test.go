@@ -12,26 +12,32 @@ import (
 	"pgregory.net/rapid"
 )
 
-// findViolation searches for a case that violates a rule. It prefers safety violations, because an
+// findViolation searches for a run that violates a rule. It prefers safety violations, because an
 // unsafe lock often derails some cases too, and those do not point to the bug.
-func findViolation[Case any](t *testing.T, cases *rapid.Generator[Case], violation func(Case) rule) (smallest Case, found bool) {
+func findViolation[Case, Run any](t *testing.T, cases *rapid.Generator[Case], execute func(Case) Run, violation func(Run) rule) (smallest Run, found bool) {
 	t.Helper()
-	sawUnfinished := false
-	smallest, found = find(t, cases, func(c Case) bool {
-		violated := violation(c)
-		sawUnfinished = sawUnfinished || violated == clientsFinish
+	var unfinished *Run
+	smallest, found = find(t, cases, execute, func(r Run) bool {
+		violated := violation(r)
+		if violated == clientsFinish {
+			unfinished = &r
+		}
 		return violated != none && violated != clientsFinish
 	})
-	if !found && sawUnfinished {
-		return mustFind(t, cases, func(c Case) bool { return violation(c) != none }), true
+	if found || unfinished == nil {
+		return smallest, found
 	}
-	return smallest, found
+	// A second search shrinks an unfinished run, but it can miss an intermittent bug.
+	if smallest, found = find(t, cases, execute, func(r Run) bool { return violation(r) != none }); found {
+		return smallest, true
+	}
+	return *unfinished, true
 }
 
 // mustFind is like find, but fails the test if there is no counterexample.
-func mustFind[Case any](t *testing.T, cases *rapid.Generator[Case], breaks func(Case) bool) Case {
+func mustFind[Case, Run any](t *testing.T, cases *rapid.Generator[Case], execute func(Case) Run, breaks func(Run) bool) Run {
 	t.Helper()
-	smallest, found := find(t, cases, breaks)
+	smallest, found := find(t, cases, execute, breaks)
 	if !found {
 		t.Fatalf("rapid found no counterexample in %d cases.\nTo repeat this: %s", checks(), repeatCommand())
 	}
@@ -51,23 +57,33 @@ func (q *quietTest) Failed() bool                      { return false }
 
 // shortestPruned prunes a counterexample both as rapid shrank it and as rapid found it, and returns
 // the shorter result. rapid may have replaced a partition with extra steps that shift the timing.
-func shortestPruned(breaks func(script) bool, shrunk, original script) script {
-	shrunk, original = shrunk.pruned(breaks), original.pruned(breaks)
-	if len(original.steps) < len(shrunk.steps) {
+func shortestPruned(execute func(script) run, breaks func(run) bool, shrunk, original run) run {
+	for _, failed := range []*run{&shrunk, &original} {
+		failed.script.prune(func(s script) bool {
+			r := execute(s)
+			if !breaks(r) {
+				return false
+			}
+			*failed = r
+			return true
+		})
+	}
+	if len(original.script.steps) < len(shrunk.script.steps) {
 		return original
 	}
 	return shrunk
 }
 
-// pruned removes steps and partitions while the script still breaks the property. It is needed
-// because rapid cannot shrink a script below the generator's minimum length.
-func (s script) pruned(breaks func(script) bool) script {
+// prune removes steps and partitions while the script still breaks the property, so the last script
+// for which breaks returns true is the shortest. It is needed because rapid cannot shrink a script
+// below the generator's minimum length.
+func (s script) prune(breaks func(script) bool) {
 	for _, smaller := range s.smaller() {
 		if breaks(smaller) {
-			return smaller.pruned(breaks)
+			smaller.prune(breaks)
+			return
 		}
 	}
-	return s
 }
 
 // smaller returns the candidates for pruning: prefixes of the script, and copies with one step, two

@@ -55,7 +55,7 @@ func reportFaultyMaster(t *testing.T, simulated, confirmed []run) {
 
 func reportAgreement(runs []run) {
 	note("On %s: true in all %d runs, which are the cases of property 2 with and without fencing.", placesOf(runs...), len(runs))
-	if racy := count(runs, func(r run) bool { return r.inSimulation().racy }); racy > 0 {
+	if racy := count(runs, func(r run) bool { return r.simulated.racy }); racy > 0 {
 		note("%d of them were compared only until two clients could race for a master, because either may win.", racy)
 	}
 }

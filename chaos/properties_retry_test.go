@@ -2,7 +2,7 @@
 
 package chaos_test
 
-// This file tests which failures on real servers are retried.
+// This file tests which failures are retried, and that running a case again never hides a failure.
 
 import (
 	"errors"
@@ -47,6 +47,50 @@ func TestComparisonRetriesOnlyWhatAStallCanExplain(t *testing.T) {
 			f, failed := errors.AsType[*failure](err)
 			if !failed || f.violated != test.want || violations != test.wantViolations {
 				t.Errorf("got %v after %d safety violations, want %q after %d", err, violations, test.want, test.wantViolations)
+			}
+		})
+	}
+}
+
+func TestComparisonReportsAnUnsafeSimulatedRun(t *testing.T) {
+	testenv.NoError(t, openServers())
+	c := &comparison{simulated: simulate(script{steps: []step{{work, 0}}}, fiveMasters, fencing), on: chosen}
+	c.simulated.Verdict.TokenFaults = 1
+
+	_, err := c.runWithRetries(t.Context(), c.liveRun())
+
+	f, failed := errors.AsType[*failure](err)
+	if !failed {
+		t.Fatalf("got %v, want a failure", err)
+	}
+	if got := shortenOnServers(t, f.run, f.violated).violation(); got != tokensGrow {
+		t.Errorf("the reported run violates %q, want %q", got, tokensGrow)
+	}
+}
+
+func TestFindViolationReturnsARunThatFailedOnlyOnce(t *testing.T) {
+	for name, want := range map[string]rule{"safety": oneHolder, "liveness": clientsFinish} {
+		t.Run(name, func(t *testing.T) {
+			bug := errors.New("a bug that appears only once")
+			execute := func(s script) run {
+				r := run{script: s, Err: bug}
+				bug = nil
+				return r
+			}
+			violation := func(r run) rule {
+				if r.Err != nil {
+					return want
+				}
+				return none
+			}
+
+			r, found := findViolation(t, longScripts(fiveMasters), execute, violation)
+
+			if !found {
+				t.Fatalf("found no violation, want %q", want)
+			}
+			if got := violation(r); got != want {
+				t.Errorf("the returned run violates %q, want %q", got, want)
 			}
 		})
 	}

@@ -67,7 +67,7 @@ func (r run) violation() rule {
 	// A guard that refused every client would pass the other rules.
 	case v.Refusals > 0 && v.Overlaps == 0:
 		return noNeedlessRefusal
-	case v.Outcome != chaos.Holds:
+	case v.Outcome != chaos.Holds || r.Err != nil:
 		return clientsFinish
 	}
 	return none
@@ -95,6 +95,9 @@ func require(t *testing.T, ok bool, want rule, runs ...run) {
 // reproduces the failure.
 func fail(t *testing.T, violated rule, runs ...run) {
 	t.Helper()
+	if violated == scriptAgrees { // either of the two runs can be the wrong one
+		runs = append(runs, *runs[0].simulated)
+	}
 	var text strings.Builder
 	for _, r := range runs {
 		if violated == tokensGrow {

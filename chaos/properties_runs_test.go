@@ -26,6 +26,8 @@ type run struct {
 	Err     error   // why the run stopped early, if it did
 	retried []error // why each earlier attempt was discarded
 
+	simulated *run // what a run on servers was compared with
+
 	// These fields are set only for simulated runs.
 	states []state // one per step, until the run becomes racy
 	racy   bool
@@ -45,12 +47,6 @@ func simulate(s script, lock string, guard chaos.Guard) run {
 func simulateWith(lock string, guard chaos.Guard) func(script) run {
 	return func(s script) run { return simulate(s, lock, guard) }
 }
-
-func losesUpdateWith(lock string, guard chaos.Guard) func(script) bool {
-	return func(s script) bool { return simulate(s, lock, guard).losesUpdate() }
-}
-
-func (r run) inSimulation() run { return simulate(r.script, r.lock, r.guard) }
 
 func (r run) wasSpoiled() bool { return isStall(r.Err) }
 

@@ -25,9 +25,8 @@ import (
 // that it fails for several such bugs.
 func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 	played, grants, extended := 0, 0, 0
-	checkPlans(t, plansWithinAssumptions, func(plan sim.Plan) rule {
-		run := play(plan)
-		switch v := run.Verdict; {
+	checkPlans(t, plansWithinAssumptions, play, func(r planRun) rule {
+		switch v := r.Verdict; {
 		case v.Overlaps > 0:
 			return oneHolder
 		case v.TokenFaults > 0:
@@ -38,13 +37,9 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 			return clientsFinish
 		}
 		played++
-		for _, e := range run.History {
-			if e.Kind == chaos.Acquired {
-				grants++
-			}
-		}
-		wrote := slices.ContainsFunc(run.History, func(e chaos.Event) bool { return e.Kind == chaos.Wrote })
-		if wrote && plan.Work > sim.TTL {
+		grants += len(r.grants())
+		wrote := slices.ContainsFunc(r.History, func(e chaos.Event) bool { return e.Kind == chaos.Wrote })
+		if wrote && r.plan.Work > sim.TTL {
 			extended++
 		}
 		return none
@@ -58,7 +53,7 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 // The previous holder can still write between the new holder's read and write. An unbiased
 // generator is enough to find this.
 func TestExclusionBreaksIfOnlyWritesAreFenced(t *testing.T) {
-	mustFind(t, scripts(fiveMasters, pause), losesUpdateWith(fiveMasters, chaos.GuardWrites))
+	mustFind(t, scripts(fiveMasters, pause), simulateWith(fiveMasters, chaos.GuardWrites), run.losesUpdate)
 	printRow("Fencing only the writes can lose an update", "pauses, partitions", exampleFound, "(not biased)")
 }
 
@@ -73,11 +68,11 @@ func TestExclusionHoldsWithFencingUnderFaultsInsideCalls(t *testing.T) {
 func TestTokensAreNotAheadOfRightClocks(t *testing.T) {
 	const margin = time.Millisecond
 	played, afterLongReaders := 0, 0
-	checkPlans(t, plansWithRightClocks, func(plan sim.Plan) rule {
+	checkPlans(t, plansWithRightClocks, playWithFullHistory, func(r planRun) rule {
 		hadLongReader, hadWriterNext := false, false
-		for _, grant := range grantsOf(plan) {
+		for _, grant := range r.grants() {
 			if grant.Reader {
-				hadLongReader = plan.Work >= 2*time.Second
+				hadLongReader = r.plan.Work >= 2*time.Second
 				continue
 			}
 			if lead := time.UnixMicro(grant.Token).Sub(timeOf(grant)); lead > margin {
@@ -101,9 +96,9 @@ func TestTokensAreNotAheadOfRightClocks(t *testing.T) {
 // Otherwise two holders can get the same token. This test also shows that the generator reaches
 // that state.
 func TestExclusionBreaksDespiteFencingAfterAWrongClockAndLostData(t *testing.T) {
-	losesUpdate := func(plan sim.Plan) bool { return play(plan).Verdict.LostUpdates > 0 }
-	mustFind(t, plans(oneRedis, fencing, wrongClockAndLostData), losesUpdate)
-	mustFind(t, plans(fiveMasters, fencing, smallOffsetAndLostData), losesUpdate)
+	losesUpdate := func(r planRun) bool { return r.Verdict.LostUpdates > 0 }
+	mustFind(t, plans(oneRedis, fencing, wrongClockAndLostData), play, losesUpdate)
+	mustFind(t, plans(fiveMasters, fencing, smallOffsetAndLostData), play, losesUpdate)
 	printRow("Fencing can lose an update", "data loss AND a wrong clock", exampleFound, "repeated tokens")
 }
 
@@ -118,8 +113,8 @@ func TestExclusionHoldsWithAVersionCheck(t *testing.T) {
 func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...string) (total int) {
 	for _, lock := range locks {
 		played, refused := 0, 0
-		checkPlans(t, plans(lock, guard, allowed), func(plan sim.Plan) rule {
-			v := play(plan).Verdict
+		checkPlans(t, plans(lock, guard, allowed), play, func(r planRun) rule {
+			v := r.Verdict
 			switch {
 			case v.Corruptions > 0:
 				return noLostUpdate
@@ -142,11 +137,11 @@ func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...st
 
 // checkPlans fails the test with the smallest plan that violates a rule. Shrinking keeps the safety
 // rule that was violated first.
-func checkPlans(t *testing.T, plans *rapid.Generator[sim.Plan], violation func(sim.Plan) rule) {
+func checkPlans(t *testing.T, plans *rapid.Generator[sim.Plan], execute func(sim.Plan) planRun, violation func(planRun) rule) {
 	t.Helper()
 	first := none
-	sameViolation := func(plan sim.Plan) rule {
-		violated := violation(plan)
+	sameViolation := func(r planRun) rule {
+		violated := violation(r)
 		if first != none && violated != first {
 			return none
 		}
@@ -155,21 +150,34 @@ func checkPlans(t *testing.T, plans *rapid.Generator[sim.Plan], violation func(s
 		}
 		return violated
 	}
-	if plan, found := findViolation(t, plans, sameViolation); found {
-		t.Fatalf("VIOLATED: %s\nIn the simulation:\n%vTo repeat this: %s", violation(plan), play(plan).History, plan.Replay())
+	if r, found := findViolation(t, plans, execute, sameViolation); found {
+		t.Fatalf("VIOLATED: %s\nIn the simulation:\n%vTo repeat this: %s", violation(r), r.History, r.plan.Replay())
 	}
 }
 
-func play(plan sim.Plan) sim.Outcome { return sim.Run(schemeOf(plan.Scheme), plan, nil) }
+// A planRun is one execution of a plan.
+type planRun struct {
+	plan sim.Plan
+	sim.Outcome
+}
 
-// grantsOf runs a plan and returns its grants. It collects them as they happen, because a service's
+func play(plan sim.Plan) planRun { return planRun{plan, sim.Run(schemeOf(plan.Scheme), plan, nil)} }
+
+// playWithFullHistory is like play, but collects the events as they happen, because a service's
 // history is truncated at the first liveness failure.
-func grantsOf(plan sim.Plan) (all []chaos.Event) {
-	sim.Run(schemeOf(plan.Scheme), plan, func(e chaos.Event) {
+func playWithFullHistory(plan sim.Plan) planRun {
+	var all chaos.History
+	outcome := sim.Run(schemeOf(plan.Scheme), plan, func(e chaos.Event) { all = append(all, e) })
+	outcome.History = all
+	return planRun{plan, outcome}
+}
+
+func (r planRun) grants() (all []chaos.Event) {
+	for _, e := range r.History {
 		if e.Kind == chaos.Acquired {
 			all = append(all, e)
 		}
-	})
+	}
 	return all
 }
 

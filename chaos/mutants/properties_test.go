@@ -25,13 +25,35 @@ func init() { active.Mutant = os.Getenv("MUTANT") }
 `
 }
 
+// sometimes is the source of an extra file in package redlock, for a bug that may not repeat when a
+// case is run again. The seed is fixed so that the test has the same result every time.
+const sometimes = `package redlock
+
+import "math/rand/v2"
+
+var bugChance = rand.New(rand.NewPCG(1, 1))
+
+func Sometimes(wrong, right int) int {
+	if bugChance.IntN(16) == 0 {
+		return wrong
+	}
+	return right
+}
+`
+
 // A guard can mask a bug in the lock, so the properties must catch exclusion bugs without a guard,
 // and token bugs with one.
 func TestPropertiesFailForAWrongLock(t *testing.T) {
 	const harness = root + "/chaos"
 	twoVotes := mutants.Mutant{Name: "two-votes", Package: "redlock", Patch: "- &r.Request, s.need,\n+ &r.Request, min(s.need, 2),"}
-	overlay, err := mutants.ApplySwitched(root, append(mutants.All(), twoVotes)...)
+	intermittent := mutants.Mutant{
+		Name:    "sometimes-two-votes",
+		Package: "redlock",
+		Patch:   "- &r.Request, s.need,\n+ &r.Request, Sometimes(min(s.need, 2), s.need),",
+	}
+	overlay, err := mutants.ApplySwitched(root, append(mutants.All(), twoVotes, intermittent)...)
 	must(t, err)
+	overlay[root+"/redlock/sometimes.go"] = sometimes
 	overlay[harness+"/mutant_test.go"] = switchOn("chaos_test")
 	binary, err := overlay.BuildTest(t.Context(), harness, t.TempDir())
 	must(t, err)
@@ -41,6 +63,8 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		withoutGuard = "TestExclusionHoldsWithinRedlocksAssumptions"
 
 		oneHolder, tokensGrow, overlongLease = "Only one client", "larger token", "No client may rely on a lease"
+
+		unshrunk = 24 // sentences for two partitions, 20 steps and two final writes
 	)
 	for _, c := range []struct {
 		mutant, property, rule string
@@ -67,6 +91,9 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		{"extension-adds-up", withoutGuard, oneHolder, 0},
 		{"extension-from-the-answer", withoutGuard, overlongLease, 0},
 		{"refusal-counts", withoutGuard, oneHolder, 0},
+		{intermittent.Name, leases, "majority(?s:.*)lease is still valid", unshrunk},
+		{intermittent.Name, withFencing, oneHolder + "(?s:.*)lease is still valid", unshrunk},
+		{intermittent.Name, withoutGuard, overlongLease + "(?s:.*)after its validity has ended", 0},
 	} {
 		t.Run(c.mutant+" in "+c.property, func(t *testing.T) {
 			t.Parallel()
