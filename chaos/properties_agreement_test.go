@@ -86,6 +86,17 @@ func (c *client) outlastsKeys() bool {
 	return 2*lasting <= len(c.world.Masters())
 }
 
+// checkKeysWillStay stops the run if one of the holder's keys will expire during its lease. No step
+// would see that loss, because a script either releases the lock soon or waits for the whole lease.
+func (c *client) checkKeysWillStay() {
+	for _, master := range c.keysSeen {
+		if ttl := c.world.KeyTTL(master); ttl > 0 && c.leaseOutlasts(ttl) {
+			c.Narrate("has a key on master " + master + " that will EXPIRE during its lease")
+			keysStay.violatedIf(c.world, true)
+		}
+	}
+}
+
 // A difference is the first deviation of a run from the simulation. The zero value means none.
 type difference struct {
 	step int
@@ -116,7 +127,10 @@ type comparison struct {
 // checkStep stops the run if the masters' state is unsafe or differs from the simulation.
 func (c *comparison) checkStep(x *execution) {
 	for _, holder := range x.clients {
-		keysOutlastLease.violatedIf(x.world, holder.needsLease && holder.outlastsKeys())
+		if holder.needsLease {
+			keysOutlastLease.violatedIf(x.world, holder.outlastsKeys())
+			holder.checkKeysWillStay()
+		}
 	}
 	if x.observed >= len(c.simulated.states) {
 		return

@@ -14,6 +14,8 @@ func setOf(masters []string) (set masterSet) {
 	return set
 }
 
+func (set masterSet) has(master string) bool { return set&setOf([]string{master}) != 0 }
+
 func (set masterSet) String() string {
 	var names []string
 	for i, name := range "ABCDE" {

@@ -52,6 +52,38 @@ func TestComparisonRetriesOnlyWhatAStallCanExplain(t *testing.T) {
 	}
 }
 
+// The bug affects one master only, so the holder keeps its majority.
+func TestComparisonFailsAtOnceIfAMasterDoesNotKeepAKey(t *testing.T) {
+	testenv.NoError(t, openServers())
+	for name, bug := range map[string]func(*chaos.Script){
+		"deleted":       func(world *chaos.Script) { world.DropKey("A") },
+		"expires early": func(world *chaos.Script) { world.StepClock("A", world.TTL/4) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := script{steps: []step{{work, 0}, {work, 1}}}
+			c := &comparison{simulated: simulate(s, fiveMasters, fencing), on: withClock}
+			r := c.liveRun()
+			r.Scenario.StepsMasterClock = true
+			r.Scenario.Play = s.scenario(func(x *execution) {
+				c.checkStep(x)
+				if x.observed == 0 {
+					bug(x.world)
+				}
+			}).Play
+
+			got, err := c.runWithRetries(t.Context(), r)
+
+			if got.wasSpoiled() {
+				testenv.Missing(t, "the machine is too busy for a conclusive run")
+			}
+			if f, failed := errors.AsType[*failure](err); !failed || f.violated != keysStay {
+				t.Errorf("got %v, want %q", err, keysStay)
+			}
+		})
+	}
+}
+
 func TestComparisonReportsAnUnsafeSimulatedRun(t *testing.T) {
 	testenv.NoError(t, openServers())
 	c := &comparison{simulated: simulate(script{steps: []step{{work, 0}}}, fiveMasters, fencing), on: chosen}

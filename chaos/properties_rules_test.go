@@ -27,6 +27,7 @@ const (
 
 	oneHolder          rule = "Only one client may hold the lock at a time."
 	keysOutlastLease   rule = "A valid lease is exclusive, so a majority of the masters must keep the holder's key until it expires."
+	keysStay           rule = "While a lease is valid, a master that has the holder's key must keep it, unless a fault hits that master."
 	tokensGrow         rule = "Each holder must get a larger token than all earlier holders."
 	tokensFollowClocks rule = "While all clocks are correct, no writer's token may be ahead of them."
 	noLostUpdate       rule = "The guard must not accept a stale write, or lose an update."

@@ -185,6 +185,11 @@ func (x *execution) noteKeyLoss() {
 }
 
 func (x *execution) endStep() {
+	for _, c := range x.clients {
+		if c.needsLease {
+			c.checkKeysStay()
+		}
+	}
 	// An unscripted lease expiry acts like an extra pause, so it makes the run inconclusive.
 	for _, c := range x.clients {
 		x.world.Require(!c.needsLease || c.InLease(), "a lease has expired without a pause")
@@ -230,6 +235,9 @@ type client struct {
 
 	// lostKeyOn is the master that a fault has hit since this client's grant, if any.
 	lostKeyOn string
+
+	// keysSeen lists the masters that had this client's key after the last step, and must keep it.
+	keysSeen []string
 }
 
 func newClient(world *chaos.Script, number int, cuts []string) *client {
@@ -278,7 +286,7 @@ func (c *client) lockAndRead(racy bool) {
 	oneHolder.violatedIf(c.world, c.GrantedDuringLease() && !faultExplainsIt)
 
 	c.holds, c.needsLease, c.rival.refusals = true, true, 0
-	c.contested, c.lostKeyOn = setOf(taken), ""
+	c.contested, c.lostKeyOn, c.keysSeen = setOf(taken), "", nil
 	c.world.AwaitKey(c.reaches...)
 	c.Read()
 	c.Check()
@@ -293,6 +301,33 @@ func (c *client) writeAndUnlock() {
 	c.Leave()
 	c.holds, c.needsLease, c.delayed = false, false, false
 	c.awaitReleases()
+}
+
+// checkKeysStay stops the run if a master has lost the holder's key since the last step. A stall can
+// delay a key, but cannot delete one during the lease.
+func (c *client) checkKeysStay() {
+	var seen, lost []string
+	for _, master := range c.reaches {
+		switch {
+		case master == c.lostKeyOn: // a fault explains the loss
+		case c.contested.has(master): // the key may be the rival's
+		case c.world.HasKey(master):
+			seen = append(seen, master)
+		case slices.Contains(c.keysSeen, master):
+			lost = append(lost, master)
+		}
+	}
+	c.keysSeen = seen
+	// Read the time after the keys, because the lease may have expired in a stall.
+	if len(lost) > 0 && c.leaseOutlasts(0) {
+		c.Narrate("has LOST ITS KEY on " + setOf(lost).String() + " during its lease")
+		keysStay.violatedIf(c.world, true)
+	}
+}
+
+// leaseOutlasts reports whether the client's lease will still be valid after d.
+func (c *client) leaseOutlasts(d time.Duration) bool {
+	return c.world.Now()+d+chaos.Rounding < c.Until()
 }
 
 // awaitReleases waits for requests still in flight, because a call returns as soon as a majority

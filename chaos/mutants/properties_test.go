@@ -79,6 +79,7 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		{"token-from-the-clock", withFencing, tokensGrow, 5},
 		{"no-proposal", withFencing, tokensGrow, 7},
 		{"no-second-confirmation", withFencing, tokensGrow, 7},
+		{"blind-del", withFencing, "must keep it(?s:.*)LOST ITS KEY", 4},
 		{"guard-backwards", withFencing, "may refuse", 2},
 		{"set-without-nx", "TestExclusionSurvivesOneFaultyMasterOfFive", oneHolder, 3},
 		{"half-a-quorum", withoutGuard, oneHolder, 0},
