@@ -5,6 +5,7 @@ package suite
 import (
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,6 +41,29 @@ func TestPlayWhereNeededPlaysOtherGuardsOnlyWhereALockBroke(t *testing.T) {
 	}
 	if want := []string{"no-lock no-guard", "single no-guard", "no-lock writes"}; !slices.Equal(played, want) || len(stories) != len(want) {
 		t.Errorf("played %q, want %q", played, want)
+	}
+}
+
+func TestRunAllGivesAStoryTheCommandThatRepeatsIt(t *testing.T) {
+	pool := masters.NewPool(embedded.Kind, t.TempDir())
+	defer pool.Close()
+	scheme, err := schemes.ByName("single")
+	testenv.NoError(t, err)
+	scenario := chaos.Scenario{Name: "one-holder", TTL: time.Minute, Play: func(s *chaos.Script) {
+		s.Client(1).Acquire()
+		s.Client(1).Leave()
+	}}
+	runs := []live.Run{{Scenario: scenario, Scheme: scheme, Guard: chaos.NoGuard}}
+	sel := selection{completed: map[runKey]runResult{}}
+
+	cells, stories, err := sel.runAll(testenv.Bounded(t), io.Discard, pool, runs)
+
+	testenv.NoError(t, err)
+	if got := stories[0].Replay; !strings.Contains(got, scenario.Name) {
+		t.Errorf("the story's command: got %q, want one that names %s", got, scenario.Name)
+	}
+	if got, want := cells[0].Replay, stories[0].Replay; got != want {
+		t.Errorf("the cell's command: got %q, want %q", got, want)
 	}
 }
 
