@@ -25,6 +25,9 @@ type kind struct {
 	inject func(r *runner, f Fault) (proof string, err error)
 	undo   func(r *runner, f Fault) error // called after f.For; nil if there is nothing to undo
 
+	// verify is called after undo, for a fault whose effect shows only then. It is usually nil.
+	verify func(r *runner, f Fault) (proof string, err error)
+
 	undoAlways    bool // call undo even if inject failed
 	outlivesLease bool // makes a lease expire while its holder is about to write
 }
@@ -222,7 +225,9 @@ var masterRestarted = kind{
 		f.Masters = p.oneOf(p.durable)
 		f.For = p.between(0, 2*p.ttl)
 	},
-	inject: func(r *runner, f Fault) (string, error) { return r.restartMaster(f, true) },
+	inject: killMaster,
+	undo:   restartMaster,
+	verify: func(r *runner, f Fault) (string, error) { return r.checkMarker(f, true) },
 }
 
 // masterRestartedEmpty wipes one master at a time. Tokens would survive even total data loss,
@@ -238,7 +243,9 @@ var masterRestartedEmpty = kind{
 		f.Masters = p.oneOf(p.volatile)
 		f.For = p.between(0, 2*p.ttl)
 	},
-	inject: func(r *runner, f Fault) (string, error) { return r.restartMaster(f, false) },
+	inject: killMaster,
+	undo:   restartMaster,
+	verify: func(r *runner, f Fault) (string, error) { return r.checkMarker(f, false) },
 }
 
 // masterClockStepped makes locks expire early. The step is too small to expire token counters,
@@ -270,22 +277,25 @@ var masterClockStepped = kind{
 	},
 }
 
-// restartMaster kills a master and restarts it after f.For. It uses a marker key to check whether
-// the data survived, because clients may recreate the lock's keys immediately.
-func (r *runner) restartMaster(f Fault, keepsData bool) (proof string, err error) {
+// marker returns the key that shows whether a master's data survived a restart. The lock's own keys
+// cannot show that, because clients may recreate them immediately.
+func (r *runner) marker() string { return r.config.Pool.Lock() + ":marker" }
+
+// killMaster sets the marker on a master and then kills the master.
+func killMaster(r *runner, f Fault) (proof string, err error) {
 	m := r.master(f)
-	marker := r.config.Pool.Lock() + ":marker"
-	if err := m.Client().Set(r.ctx, marker, 1, 0).Err(); err != nil {
+	if err := m.Client().Set(r.ctx, r.marker(), 1, 0).Err(); err != nil {
 		return "", masters.NoEffect("master %s does not reply: %w", m.Name(), err)
 	}
-	if err := m.Kill(r.ctx); err != nil {
-		return "", err
-	}
-	r.wait(f.For)
-	if err := m.Restart(r.ctx); err != nil {
-		return "", err
-	}
-	found, err := m.Client().Exists(r.ctx, marker).Result()
+	return "it is down", m.Kill(r.ctx)
+}
+
+func restartMaster(r *runner, f Fault) error { return r.master(f).Restart(r.ctx) }
+
+// checkMarker verifies that a restarted master has kept its data, or lost it if keepsData is false.
+func (r *runner) checkMarker(f Fault, keepsData bool) (proof string, err error) {
+	m := r.master(f)
+	found, err := m.Client().Exists(r.ctx, r.marker()).Result()
 	if err != nil {
 		return "", masters.NoEffect("master %s does not reply after its restart: %w", m.Name(), err)
 	}

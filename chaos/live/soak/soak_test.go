@@ -221,6 +221,56 @@ func TestEveryKindOfFaultTakesEffect(t *testing.T) {
 	})
 }
 
+func TestInjectRecordsTheWholeOutageOfARestartedMaster(t *testing.T) {
+	const outage = 200 * time.Millisecond
+	for _, f := range []Fault{
+		{Kind: masterRestarted.name, Masters: layoutOf(5).durable[:1], For: outage},
+		{Kind: masterRestartedEmpty.name, Masters: layoutOf(5).volatile[:1], For: outage},
+	} {
+		t.Run(f.Kind, func(t *testing.T) {
+			r := startRunner(t, embedded.Kind)
+			must(t, r.endWorkloads()) // so that the fault's events are the last ones
+
+			must(t, r.inject(f))
+
+			began, ended := recentEvent(t, r, chaos.Began), recentEvent(t, r, chaos.Ended)
+			if got := ended.At - began.At; got < outage {
+				t.Errorf("the recorded outage: got %v, want at least %v", got, outage)
+			}
+			if got := r.journal.counts().TotalFaults(); got != 1 {
+				t.Errorf("faults: got %d, want 1", got)
+			}
+		})
+	}
+}
+
+func TestInjectDoesNotCountADataLossThatTheMasterSurvived(t *testing.T) {
+	r := startRunner(t, embedded.Kind)
+	f := Fault{Kind: masterRestartedEmpty.name, Masters: layoutOf(5).durable[:1]}
+
+	must(t, r.inject(f))
+
+	counts := r.journal.counts()
+	if got := counts.TotalFaults(); got != 0 {
+		t.Errorf("faults: got %d, want 0", got)
+	}
+	if got := counts.Ineffective[f.Kind]; got != 1 {
+		t.Errorf("ineffective faults: got %d, want 1", got)
+	}
+}
+
+// recentEvent returns the first event of the given kind that the journal still has in memory.
+func recentEvent(t *testing.T, r *runner, kind chaos.Kind) chaos.Event {
+	t.Helper()
+	r.journal.mu.Lock()
+	defer r.journal.mu.Unlock()
+	i := slices.IndexFunc(r.journal.last, func(e chaos.Event) bool { return e.Kind == kind })
+	if i < 0 {
+		t.Fatalf("got the events %v, want one of kind %q", r.journal.last, kind)
+	}
+	return r.journal.last[i]
+}
+
 // startRunner starts a soak without faults. The test ends it.
 func startRunner(t *testing.T, kind masters.Kind) *runner {
 	t.Helper()
