@@ -40,3 +40,20 @@ func TestStallExcusesOnlyWhatItCanCause(t *testing.T) {
 		}
 	}
 }
+
+// All runs of a scenario share its Sentinel settings, so one run's retry must not change them.
+func TestDoubledChangesOnlyACopyOfTheSentinelSettings(t *testing.T) {
+	original := chaos.Sentinel{DownAfter: 1, Lag: 2, Wait: 3, MaxLag: 4}
+	shared := original
+	r := Run{Scenario: chaos.Scenario{Sentinel: &shared}}
+
+	retry := r.doubled()
+
+	if shared != original {
+		t.Errorf("the shared settings: got %+v, want %+v", shared, original)
+	}
+	want := chaos.Sentinel{DownAfter: 2, Lag: 4, Wait: 6, MaxLag: 8}
+	if got := *retry.Scenario.Sentinel; got != want {
+		t.Errorf("the retry's settings: got %+v, want %+v", got, want)
+	}
+}
