@@ -81,10 +81,15 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 		result.Err = b.deliverWrites()
 	}
 	result.History = record.History()
+	// From here on only notes are added, so that the history has no write that the verdict missed.
+	addNote := func(text string) {
+		note := chaos.Event{At: b.Now(), Kind: chaos.Said, Text: text}
+		record.Record(note)
+		result.History = append(result.History, note)
+	}
 	result.Verdict = check.Judge(result.History, check.Criteria{Guard: r.Guard, Reached: result.Err == nil})
 	if result.Err != nil && !isFinal(result.Err) && r.provesViolation(result) {
-		record.Record(chaos.Event{Kind: chaos.Said, Text: "a step failed after the violation: " + result.Err.Error()})
-		result.History = record.History()
+		addNote("a step failed after the violation: " + result.Err.Error())
 		result.Verdict.Outcome = chaos.Breaks
 		result.Err = nil
 	}
@@ -95,7 +100,7 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 		result.Available, err = b.lockIsAvailable(result.Verdict)
 	}
 	if errors.Is(err, external.ErrProgram) { // do not abort the other runs
-		record.Record(chaos.Event{Kind: chaos.Said, Text: "no client gets the lock after the run: " + err.Error()})
+		addNote("no client gets the lock after the run: " + err.Error())
 		err = nil
 	}
 	return result, err

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -153,6 +154,10 @@ func TestPlayReportsALockProgramThatFailsAfterTheRun(t *testing.T) {
 	must(t, err)
 	if result.Err != nil || result.Available {
 		t.Errorf("available %v, %v", result.Available, result.Err)
+	}
+	const want = "no client gets the lock after the run"
+	if got := result.History[len(result.History)-1]; !strings.HasPrefix(got.Text, want) {
+		t.Errorf("the last event: got %q, want %q", got, want)
 	}
 }
 
