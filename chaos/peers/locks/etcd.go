@@ -32,7 +32,10 @@ type etcdLock struct {
 
 func openEtcd(_ context.Context, c Config) (Lock, error) {
 	l := &etcdLock{Config: c}
-	return l, l.connect()
+	if err := l.connect(); err != nil {
+		return nil, err
+	}
+	return l, nil
 }
 
 func (l *etcdLock) connect() (err error) {

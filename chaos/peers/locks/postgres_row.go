@@ -37,7 +37,10 @@ func openPostgresRow(ctx context.Context, c Config) (Lock, error) {
 		SELECT pg_advisory_xact_lock(0);
 		CREATE TABLE IF NOT EXISTS lease (lock text PRIMARY KEY, holder text NOT NULL, until timestamptz NOT NULL);
 		CREATE SEQUENCE IF NOT EXISTS lease_token`)
-	return &postgresRow{Config: c, db: db, holder: rand.Text()}, err
+	if err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	return &postgresRow{Config: c, db: db, holder: rand.Text()}, nil
 }
 
 // Acquire generates the token in the RETURNING clause, after the transaction has locked the row, so

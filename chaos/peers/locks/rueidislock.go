@@ -38,7 +38,10 @@ func openRueidislock(_ context.Context, c Config) (Lock, error) {
 		TryNextAfter:   c.TTL, // reply timeout; the 20 ms default is too short on a busy machine
 		NoLoopTracking: true,
 	})
-	return &rueidislockLock{Config: c, locker: locker}, err
+	if err != nil {
+		return nil, err
+	}
+	return &rueidislockLock{Config: c, locker: locker}, nil
 }
 
 // Acquire passes a background context to the library, which would otherwise release the lock as

@@ -55,8 +55,11 @@ func openZooKeeper(ctx context.Context, c Config) (Lock, error) {
 			}
 			return err
 		})
-		if err == nil || ctx.Err() != nil {
-			return l, err
+		if err == nil {
+			return l, nil
+		}
+		if ctx.Err() != nil {
+			return nil, err
 		}
 		time.Sleep(zooKeeperWait)
 	}
@@ -92,7 +95,10 @@ func (l *zooKeeperLock) run(ctx context.Context, f func() error) (err error) {
 func (l *zooKeeperLock) connect() (err error) {
 	dial := func(network, addr string, timeout time.Duration) (net.Conn, error) {
 		conn, err := net.DialTimeout(network, addr, timeout)
-		return &watchedConn{Conn: conn, lock: l}, err
+		if err != nil {
+			return nil, err
+		}
+		return &watchedConn{Conn: conn, lock: l}, nil
 	}
 	l.conn, _, err = zk.Connect(l.Servers, l.TTL, zk.WithDialer(dial), zk.WithLogInfo(false))
 	return err

@@ -1,0 +1,67 @@
+package locks
+
+import (
+	"context"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+// startBrokenServer returns the address of a server that closes every connection immediately.
+func startBrokenServer(t *testing.T) string {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	testenv.NoError(t, err)
+	t.Cleanup(func() { listener.Close() })
+	go func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			conn.Close()
+		}
+	}()
+	return listener.Addr().String()
+}
+
+func TestOpenReturnsNoLockWithAnError(t *testing.T) {
+	broken := startBrokenServer(t)
+	for _, test := range []struct {
+		kind    Kind
+		servers []string
+	}{
+		{kind: rueidislockKind, servers: []string{"redis://" + broken}},
+		{kind: postgresRowKind, servers: []string{broken}},
+		{kind: zooKeeperKind, servers: []string{broken}},
+		{kind: etcdKind, servers: nil}, // its client would not notice a broken server yet
+	} {
+		t.Run(test.kind.Name, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // ends the retries
+			defer cancel()
+
+			lock, err := test.kind.open(ctx, Config{Name: "lock", TTL: time.Second, Servers: test.servers})
+
+			if err == nil {
+				t.Fatal("got no error, want one")
+			}
+			if lock != nil {
+				t.Errorf("the lock: got a %T, want nil", lock)
+			}
+		})
+	}
+}
+
+func TestFailedOpenDiscardsThePreviousLock(t *testing.T) {
+	s := server{kind: postgresAdvisoryKind} // it opens without connecting
+	_, err := s.handle(t.Context(), request{Do: "open", Lock: "first", TTL: 1000, Servers: []string{startBrokenServer(t)}})
+	testenv.NoError(t, err)
+
+	_, openErr := s.handle(t.Context(), request{Do: "open", Lock: "second", TTL: 1000})
+	_, acquireErr := s.handle(t.Context(), request{Do: "acquire"})
+
+	testenv.ErrorContains(t, openErr, "0 servers")
+	testenv.ErrorContains(t, acquireErr, "the lock is not open")
+}
