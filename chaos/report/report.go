@@ -15,19 +15,21 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/odds"
+	"github.com/quorumlock/quorumlock/internal/shard"
 )
 
 // Results holds the results of a run, as stored in results.json.
 type Results struct {
-	Meta       Meta        `json:"meta"`
-	Run        *Run        `json:"run,omitempty"`
-	Locks      []Lock      `json:"locks,omitempty"` // external locks only
-	Cells      []Cell      `json:"cells"`
-	Table      *odds.Table `json:"table,omitempty"` // odds for the run's numbers; nil if partial
-	BreakRates []BreakRate `json:"odds,omitempty"`
-	Measures   []Measures  `json:"measures,omitempty"` // one per scheme
-	Pauses     []Pauses    `json:"pauses,omitempty"`   // in an idle process, then in a busy one
-	Disk       []DiskCost  `json:"disk,omitempty"`
+	Meta       Meta          `json:"meta"`
+	Run        *Run          `json:"run,omitempty"`
+	Locks      []Lock        `json:"locks,omitempty"` // external locks only
+	Cells      []Cell        `json:"cells"`
+	Table      *odds.Table   `json:"table,omitempty"` // odds for the run's numbers; nil if partial
+	BreakRates []BreakRate   `json:"odds,omitempty"`
+	Measures   []Measures    `json:"measures,omitempty"` // one per scheme
+	Pauses     []Pauses      `json:"pauses,omitempty"`   // in an idle process, then in a busy one
+	Disk       []DiskCost    `json:"disk,omitempty"`
+	Shards     []shard.Shard `json:"shards,omitempty"` // one per chaos search; older files have none
 
 	// Comparison optionally holds the results of a run that included other systems. It is used for
 	// claims and advice about those systems.
@@ -156,6 +158,7 @@ func (r *Results) Add(other Results) {
 			sum.Others, sum.Expected = c.Others, c.Expected
 		}
 	}
+	r.Shards = append(r.Shards, other.Shards...)
 	r.Meta.DurationS = max(r.Meta.DurationS, other.Meta.DurationS)
 }
 
