@@ -14,8 +14,9 @@ import (
 // none, because each of its requests makes a single attempt.
 
 var redissonKind = Kind{
-	Name:    "redisson",
-	About:   "the algorithm of Redisson's RLock: a hash on one master, with a watchdog that renews the lease",
+	Name: "redisson",
+	About: "a Go model of Redisson's RLock: a hash on one master, with a watchdog that renews the lease " +
+		"(Redisson itself also waits for replicas, and its RFencedLock issues tokens)",
 	Servers: "redis",
 	Count:   1,
 	MinTTL:  100,
