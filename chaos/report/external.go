@@ -51,11 +51,15 @@ func (r Results) system(scheme string) string {
 	return cmp.Or(systemNames[system], system)
 }
 
-// servers describes the number and type of a scheme's servers, such as "5 Redis".
+// servers describes the number and type of a scheme's servers, such as "5 Redis". It omits the
+// number if this release does not know the scheme.
 func (r Results) servers(scheme string) string {
 	l, external := r.external(scheme)
 	if s, err := schemes.ByName(scheme); err == nil && !external {
 		l.Servers = s.Masters
+	}
+	if l.Servers == 0 {
+		return r.system(scheme)
 	}
 	return fmt.Sprintf("%d %s", l.Servers, r.system(scheme))
 }

@@ -33,13 +33,13 @@ func (r Results) measuresOf(scheme string) Measures {
 
 // availabilityTable returns a table of each scheme's successful attempts while masters were down.
 func (r Results) availabilityTable() [][]string {
-	head := []string{"lock"}
+	head := []string{"lock", "servers"}
 	for n := range maxDown + 1 {
-		head = append(head, fmt.Sprintf("granted with %d down", n))
+		head = append(head, fmt.Sprintf("attempts granted with %d down", n))
 	}
 	table := [][]string{append(head, "time without a lock")}
 	for _, m := range r.Measures {
-		row := []string{m.Scheme}
+		row := []string{m.Scheme, r.servers(m.Scheme)}
 		for n := range maxDown + 1 {
 			text := m.WithDown(n).String()
 			if len(m.Down) > 0 && n >= len(m.Down) {
@@ -60,6 +60,24 @@ const (
 		"whose default for down-after-milliseconds is 30000. For \"detection +\", the harness promoted a replica at once, so add the time that " +
 		"your system needs to detect a failure."
 )
+
+// clusterSizeNote explains that the consensus systems tolerated fewer failures than Redlock only
+// because they had fewer servers. It returns "" if the run measured no three-member cluster.
+func (r Results) clusterSizeNote() string {
+	var systems []string
+	for _, l := range r.Locks {
+		usesConsensus := l.System == "etcd" || l.System == "zookeeper"
+		measured := len(r.measuresOf(l.Name).Down) > 0
+		if usesConsensus && measured && l.Servers == 3 {
+			systems = appendUnique(systems, r.system(l.Name))
+		}
+	}
+	if len(systems) == 0 {
+		return ""
+	}
+	return englishList(systems) + " ran with three members, which tolerate one failure. " +
+		"Five members tolerate two failures, just as five Redlock masters do."
+}
 
 // timeWithoutLock formats how long the lock was unavailable during a failover. A time that excludes
 // failure detection is always labeled as such.

@@ -22,6 +22,30 @@ func TestTimeWithoutLockHasTheDetectionOrSaysSo(t *testing.T) {
 	}
 }
 
+func TestAvailabilityTableNamesTheServersOfEachLock(t *testing.T) {
+	for scheme, want := range map[string]string{fiveMasters: "5 Redis", "etcd": "3 etcd", "unknown": "Redis"} {
+		r := comparison()
+		r.Measures = []Measures{{Scheme: scheme}}
+
+		row := r.availabilityTable()[1]
+
+		if got := row[1]; got != want {
+			t.Errorf("servers of %s = %q, want %q", scheme, got, want)
+		}
+	}
+}
+
+func TestClusterSizeNoteNamesOnlyMeasuredSystems(t *testing.T) {
+	r := comparison()
+	r.Measures = []Measures{r.measuresOf("etcd"), r.measuresOf("redsync")}
+
+	outputs := []string{printed(t, r.Markdown), pageText(t, r)}
+
+	for _, output := range outputs {
+		contains(t, output, "etcd ran with three members", "Five members tolerate two failures")
+	}
+}
+
 func sample(median, noise float64) Sample { return Sample{Median: median, Noise: noise} }
 
 // grantedOf returns the availability with none, one and more masters down.
