@@ -69,7 +69,10 @@ func runEtcd(ctx context.Context, c Config, report func(Event)) error {
 	report(Event{"ready": true})
 	isLeader := func() bool { return member.Server.Leader() == member.Server.MemberID() }
 	reportLeader(ctx, member.Server.StopNotify(), isLeader, report)
-	return nil
+	if ctx.Err() != nil {
+		return nil
+	}
+	return errors.New("the etcd member has stopped")
 }
 
 func httpURLs(addr string) []url.URL { return []url.URL{{Scheme: "http", Host: addr}} }

@@ -4,6 +4,7 @@ package servers
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"path/filepath"
@@ -26,6 +27,8 @@ var postgreSQL = Kind{
 // runPostgreSQL starts a server and relays client connections to it, so that clients get no replies
 // while this process is suspended. Signaling a process group would not suspend the whole server,
 // because PostgreSQL puts each of its processes in a separate group.
+//
+// If the server exits, runPostgreSQL returns an error when the next client connects.
 func runPostgreSQL(ctx context.Context, c Config, report func(Event)) error {
 	listener, err := net.Listen("tcp", c.Client)
 	if err != nil {
@@ -50,17 +53,18 @@ func runPostgreSQL(ctx context.Context, c Config, report func(Event)) error {
 		} else if err != nil {
 			return err
 		}
-		go relay(client, filepath.Join(config.Host, ".s.PGSQL.5432"))
+		upstream, err := net.Dial("unix", filepath.Join(config.Host, ".s.PGSQL.5432"))
+		if err != nil {
+			client.Close()
+			return fmt.Errorf("PostgreSQL no longer accepts connections: %w", err)
+		}
+		go relay(client, upstream)
 	}
 }
 
-// relay copies data between client and the server's socket until either side disconnects.
-func relay(client net.Conn, socket string) {
+// relay copies data between client and server until either side disconnects.
+func relay(client, server net.Conn) {
 	defer client.Close()
-	server, err := net.Dial("unix", socket)
-	if err != nil {
-		return
-	}
 	defer server.Close()
 	go func() {
 		defer server.Close()

@@ -91,12 +91,14 @@ func runZooKeeper(ctx context.Context, c Config, report func(Event)) error {
 	if err := await.Until(ctx, 20*time.Millisecond, endedOrJoined); err != nil {
 		return err
 	}
-	if process.Ended() {
-		return fmt.Errorf("ZooKeeper has ended: %w", process.Err())
+	if !process.Ended() {
+		report(Event{"ready": true})
+		reportLeader(ctx, process.Done(), func() bool { return zooKeeperState(c.Client) == "leader" }, report)
 	}
-	report(Event{"ready": true})
-	reportLeader(ctx, process.Done(), func() bool { return zooKeeperState(c.Client) == "leader" }, report)
-	return process.Err()
+	if ctx.Err() != nil {
+		return nil
+	}
+	return fmt.Errorf("ZooKeeper has ended: %v", process.State())
 }
 
 // zooKeeperConfig returns the contents of zoo.cfg.

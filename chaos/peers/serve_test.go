@@ -1,0 +1,114 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/quorumlock/quorumlock/chaos/live/cluster"
+	"github.com/quorumlock/quorumlock/chaos/peers/locks"
+	"github.com/quorumlock/quorumlock/chaos/peers/servers"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+// startClusterOf starts the servers of the named lock.
+func startClusterOf(t *testing.T, lock string) *cluster.Cluster {
+	t.Helper()
+	kind, err := locks.ByName(lock)
+	must(t, err)
+	needServers(t, kind)
+	return startCluster(t, kind)
+}
+
+func TestServeFailsIfItsEtcdMemberIsRemoved(t *testing.T) {
+	t.Parallel()
+	c := startClusterOf(t, "etcd")
+	member := c.Servers[2]
+	client, err := clientv3.New(clientv3.Config{Endpoints: addrsOf(c)[:1]})
+	must(t, err)
+	defer client.Close()
+	ctx := testenv.Bounded(t)
+	status, err := client.Status(ctx, member.Addr())
+	must(t, err)
+
+	testenv.Eventually(t, "the removed member exits", func() bool {
+		// A cluster refuses the request in its first seconds, and may never reply during the removal.
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		client.MemberRemove(ctx, status.Header.MemberId)
+		return member.Ended() != nil
+	})
+
+	testenv.ErrorContains(t, member.Ended(), "exit status 1")
+}
+
+func TestServeFailsIfPostgreSQLExits(t *testing.T) {
+	t.Parallel()
+	server := startClusterOf(t, "postgres-row").Servers[0]
+	pidFile, err := os.ReadFile(filepath.Join(server.Dir, "data", "postmaster.pid"))
+	must(t, err)
+	var pid int
+	_, err = fmt.Sscan(string(pidFile), &pid)
+	must(t, err)
+
+	must(t, syscall.Kill(pid, syscall.SIGQUIT))
+	testenv.Eventually(t, "the program exits when a client connects", func() bool {
+		if conn, err := net.Dial("tcp", server.Addr()); err == nil {
+			conn.Close()
+		}
+		return server.Ended() != nil
+	})
+
+	testenv.ErrorContains(t, server.Ended(), "exit status 1")
+}
+
+func TestRunFailsIfZooKeeperExitsWithStatusZero(t *testing.T) {
+	// The script replaces the JVM, and exits when the file java.running is removed.
+	const script = "#!/bin/sh\nwhile [ -e \"$0.running\" ]; do sleep 0.1; done\n"
+	dir := t.TempDir()
+	java := filepath.Join(dir, "java")
+	must(t, os.WriteFile(java, []byte(script), 0o700))
+	must(t, os.WriteFile(java+".running", nil, 0o600))
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	kind, err := servers.ByName("zookeeper")
+	must(t, err)
+	config := servers.Config{Dir: dir, Client: startMockZooKeeper(t)}
+
+	err = kind.Run(testenv.Bounded(t), config, func(e servers.Event) {
+		if e["ready"] {
+			must(t, os.Remove(java+".running"))
+		}
+	})
+
+	testenv.ErrorContains(t, err, "ZooKeeper has ended: exit status 0")
+}
+
+// startMockZooKeeper returns the address of a server that always replies that it is the leader.
+func startMockZooKeeper(t *testing.T) string {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	t.Cleanup(func() { listener.Close() })
+	go func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			io.CopyN(io.Discard, conn, int64(len("mntr")))
+			io.WriteString(conn, "zk_server_state\tleader\n")
+			conn.Close()
+		}
+	}()
+	return listener.Addr().String()
+}
