@@ -343,6 +343,45 @@ func TestAcquireTriesAgainAtTheEndOfTheMaximumWait(t *testing.T) {
 	drop(t, granted(t, acquired))
 }
 
+// A subscribingLink also delivers its master's messages, so that a waiter gets in line instead of backing off.
+type subscribingLink struct {
+	transport.Master
+	subscriber transport.Subscriber
+}
+
+func (l subscribingLink) Subscribe(ctx context.Context, channel string, notify func(string)) {
+	l.subscriber.Subscribe(ctx, channel, notify)
+}
+
+// A waiter tolerates a key of the wrong type for one TTL, however long the lock was held before.
+func TestAcquireDoesNotCountItsTimeInLineAsAFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const step = 100 * time.Millisecond
+		m := newMemoryMasters(5)
+		var links []transport.Master
+		for i, link := range m.all() {
+			links = append(links, subscribingLink{link, m.masters[i]})
+		}
+		client, err := redlock.NewOver(links, redlock.WithClock(m.clock))
+		must(t, err)
+		defer m.close(t, client)
+		holder := take(t, m.client(t), "lock", redlock.WithTTL(long))
+		acquired := acquiring(t.Context(), client.Acquire, "lock")
+		m.passUntil(t, "the waiter has been in line for two TTLs", step, func() bool {
+			return m.clock.Now().Boot > 2*redlock.DefaultTTL
+		})
+
+		m.setFault(only(transport.OpAcquire, on(wrongType, 0, 1, 2, 3, 4)))
+		drop(t, holder)
+		tolerated, err := m.measure(t, step, func() error { return (<-acquired).err })
+
+		mustBe(t, err, redlock.ErrNoQuorum)
+		if tolerated < redlock.DefaultTTL {
+			t.Errorf("the time until the waiter gives up: got %v, want at least %v", tolerated, redlock.DefaultTTL)
+		}
+	})
+}
+
 func TestMaximumWaitDoesNotEndTheWork(t *testing.T) {
 	m := newMemoryMasters(5)
 	must(t, m.client(t).Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error {
