@@ -55,7 +55,7 @@ func startServer(t *testing.T) *redis.Client {
 	page := testenv.ReadPage(t, "../../../../docs/guide/migrating.md")
 	master := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0]
 	for _, command := range []string{
-		"ACL SETUSER app reset resetchannels on >secret ~item:* +set +setnx +get +getrange +del +pexpire +pttl +eval +evalsha",
+		"ACL SETUSER app reset resetchannels on >secret ~item:* +set +setnx +msetnx +get +getrange +del +pexpire +pttl +eval +evalsha",
 		page.Find(`ACL SETUSER app .*`),
 	} {
 		masterstest.Do(t, master.Client(), masterstest.Words(command)...)
