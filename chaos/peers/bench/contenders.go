@@ -11,8 +11,6 @@ import (
 	"github.com/go-redsync/redsync/v4"
 	redsyncredis "github.com/go-redsync/redsync/v4/redis"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
-	"github.com/redis/rueidis"
-	"github.com/redis/rueidis/rueidislock"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/quorumlock/quorumlock/internal/speed"
@@ -114,24 +112,6 @@ func (c *closers) redsync(addrs []string, opts ...redsync.Option) locker {
 			return nil
 		}, mutex.LockContext(ctx)
 	}
-}
-
-func (c *closers) rueidislock(at endpoints) (locker, error) {
-	client, err := rueidislock.NewLocker(rueidislock.LockerOption{
-		ClientOption:   rueidis.ClientOption{InitAddress: at.single(), ForceSingleClient: true},
-		KeyValidity:    ttl,
-		KeyMajority:    1,
-		TryNextAfter:   replyTimeout,
-		NoLoopTracking: true,
-	})
-	if err != nil {
-		return nil, err
-	}
-	c.add(func() error { client.Close(); return nil })
-	return func(ctx context.Context, name string) (func() error, error) {
-		_, release, err := client.WithContext(ctx, name)
-		return func() error { release(); return nil }, err
-	}, nil
 }
 
 func (c *closers) redislock(at endpoints) (locker, error) {

@@ -88,10 +88,10 @@ func (j job) run(ctx context.Context, acquire locker) (o outcome, err error) {
 		if err != nil {
 			return o, err
 		}
-		o.Grants++
 		time.Sleep(j.Hold)
 		if err := release(); err != nil {
 			return o, err
 		}
+		o.Grants++
 	}
 }
