@@ -20,12 +20,21 @@ func TestBenchPrintsEveryMeasurement(t *testing.T) {
 	}
 	// No contender can be faster than one round trip, unless it avoids the relay.
 	const trips = `[1-9]\d*\.\d+`
+	const (
+		header  = `.*\n\n.*\n.*\n`
+		name    = `\|[^|]+`
+		ours    = `\| quorumlock[^|]+(\| +\d+ )+\|\n`
+		peer    = `(` + name + `(\| +\d+ \([\d.]+:1\) )+\|\n)`
+		latency = `(` + name + `\| +` + trips + ` / ` + trips + ` \| +` + trips + ` \|\n)`
+	)
 	wantOutput(t, []string{"bench", "--rounds=1", "--interval=1ms", "--redlock", redlock},
-		`to acquire.*(\| +`+trips+` / `+trips+` ){6}`,
-		`handover.*(\| +`+trips+` ){6}`,
-		`128 callers, .*(\| +\d+ ){6}`,
-		`32 clients .*(\| +\d+ ){6}`,
-		`128 callers +(\| +\d+ ){3}\| +(\| +\d+ ){2}`,
+		`128 callers.*four callers.*one caller.*32 clients`,
+		`Five masters: throughput, 1 to 2 ms`+header+ours+peer+`{6}\n`,
+		`Five masters: throughput, loopback`+header+ours+peer+`{5}\n`,
+		`Five masters: latency`+header+latency+`{7}\n`,
+		`One Redis: throughput, 1 to 2 ms`+header+ours+peer+`{4}\n`,
+		`One Redis: throughput, loopback`+header+ours+peer+`{4}\n`,
+		`One Redis: latency`+header+latency+`{5}\n`,
 		`AcquireAll.* `+trips+` round trips`,
 		`silent master.*\d ms`,
 		`slots.* [1-9]\d+ / [1-9]\d+ bytes`)

@@ -18,7 +18,13 @@
 // Timeouts are long enough that no request hits them. redsync uses its default retry delays, and
 // its "fail fast" variant does not wait for the slowest masters. redislock retries every 100 ms.
 // Both redislock and rueidislock run on a single master, so they are compared with quorumlock on a
-// single master. See contenders.go for the complete settings.
+// single master.
+//
+// redsync and redislock run both on a plain go-redis client and on clients that batch requests:
+// go-redis's experimental AutoPipeline in half and in full duplex and, for redsync, rueidis. See
+// contenders.go and drivers.go for the complete settings.
+//
+// If an acquisition or a release fails, the benchmark stops with an error.
 //
 // # Networks
 //
@@ -28,7 +34,7 @@
 //	network            round trips to the  to etcd's   from the leader to the
 //	                   five masters, ms    leader, ms  other members, ms
 //	1 to 2 ms away     1, 1, 1.5, 2, 2     1           1.5, 2
-//	quorum 30 ms away  1, 1, 30, 30, 70    1           30, 70
+//	30 ms away         1, 1, 30, 30, 70    1           30, 70
 //	20 ms away         20, 20, 20, 20, 20  20          no delay
 //	loopback           no relay            not measured
 //
@@ -43,7 +49,7 @@
 //
 // # Loads
 //
-// "Round trips to acquire": Callers arrive at random times, and each acquires a lock with a new
+// "Acquire at 200 locks/s": Callers arrive at random times, and each acquires a lock with a new
 // name. A caller starts on schedule even if earlier callers have not finished. Otherwise a slow
 // contender would receive fewer calls and appear faster than it is. At most 64 callers run at once,
 // and any wait that this limit causes counts toward a caller's latency.
@@ -52,8 +58,8 @@
 // median time from the start of the release until the second client holds the lock. Meanwhile, each
 // client also acquires 100 other locks per second.
 //
-// "Pairs per second": Each caller acquires and releases locks in a tight loop, using a new name
-// each time. All callers share one client, except in the 32-client row, which models 32 processes.
+// "Throughput": Each caller acquires and releases locks in a tight loop, using a new name each
+// time. All callers share one client, except in the 32-client column, which models 32 processes.
 // Those clients run in a single program but share no connections.
 //
 // "redlock run": The benchmark runs echo under the command and measures the median time until its
@@ -106,20 +112,8 @@ func Compare(ctx context.Context, s Settings, out, progress io.Writer) (err erro
 	if err := b.describe(ctx, out); err != nil {
 		return err
 	}
-	for _, section := range sections {
-		t := table{{""}}
-		for _, c := range contenders {
-			t[0] = append(t[0], c.name)
-		}
-		for _, c := range section.conditions {
-			fmt.Fprintln(progress, "measuring", c.name)
-			r, err := b.measure(ctx, c)
-			if err != nil {
-				return fmt.Errorf("%s: %w", c.name, err)
-			}
-			t = append(t, c.rows(c, r)...)
-		}
-		t.write(out, section.title)
+	if err := b.compareContenders(ctx, out, progress); err != nil {
+		return err
 	}
 	t := table{{"operation", "cost"}}
 	for _, measure := range []func(context.Context) (table, error){b.manyNames, b.commandStart, b.slotExtension} {
@@ -130,6 +124,27 @@ func Compare(ctx context.Context, s Settings, out, progress io.Writer) (err erro
 		t = append(t, rows...)
 	}
 	t.write(out, "Other operations")
+	return nil
+}
+
+// compareContenders measures every condition and then prints each group's tables.
+func (b *testbed) compareContenders(ctx context.Context, out, progress io.Writer) error {
+	columns := make([][]results, len(sections))
+	for i, s := range sections {
+		for _, c := range s.conditions {
+			fmt.Fprintf(progress, "measuring %s: %s\n", s.title, c.name)
+			r, err := b.measure(ctx, c)
+			if err != nil {
+				return fmt.Errorf("%s: %s: %w", s.title, c.name, err)
+			}
+			columns[i] = append(columns[i], r)
+		}
+	}
+	for _, g := range groups {
+		for i, s := range sections {
+			s.table(g, columns[i]).write(out, g.title+": "+s.title)
+		}
+	}
 	return nil
 }
 

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -16,19 +15,22 @@ import (
 
 var must = testenv.NoError
 
-func TestRateRowsDivideWithinARound(t *testing.T) {
+func TestTableDividesWithinARound(t *testing.T) {
+	s := section{ratios: true, conditions: []condition{{format: formatThroughput}}}
 	// The machine is slow in the second round, and etcd alone in the third.
-	got := rateRows(condition{}, results{onFive: {100, 10, 100}, onEtcd: {50, 5, 4}})
-	for i, want := range []string{"100,,,5,,,", ",,,2.00,,,"} {
-		if cells := strings.Join(got[i][1:], ","); cells != want {
-			t.Errorf("row %d is %q, want %q", i, cells, want)
-		}
+	samples := results{onFive: {100, 10, 100}, onEtcd: {50, 5, 4}}
+
+	got := s.table(groups[0], []results{samples})[1:]
+
+	want := table{{onFive.name, "100"}, {onEtcd.name, "5 (2.00:1)"}}
+	if !slices.EqualFunc(got, want, slices.Equal) {
+		t.Errorf("got rows %q, want %q", got, want)
 	}
 }
 
-func TestPercentileRowsCountRoundTripsOfTheQuorum(t *testing.T) {
-	if got := percentileRows(condition{network: regions}, results{onFive: {30, 60, 45}})[0][1]; got != "1.50 / 2.00" {
-		t.Errorf("got %q", got)
+func TestFormatPercentilesCountsRoundTripsOfTheQuorum(t *testing.T) {
+	if got, want := formatPercentiles(regions, []float64{30, 60, 45}), "1.50 / 2.00"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

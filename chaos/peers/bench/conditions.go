@@ -11,68 +11,78 @@ type condition struct {
 	name    string
 	network network
 	load    load
-	rows    func(condition, results) table
+	format  func(n network, samples []float64) string
 }
 
-// sections defines the comparison tables. The first one appears in the README.
-var sections = []struct {
+// A section defines a table that has a column for each condition. It is printed once per group.
+type section struct {
 	title      string
+	ratios     bool // whether a peer's cells include the ratio of quorumlock's figure to the peer's
 	conditions []condition
-}{
-	{"Headline", []condition{
-		{"round trips to acquire, p50 / p99: 200 locks/s, quorum 30 ms away", regions, arrivals(200), percentileRows},
-		{"round trips of a handover between busy clients, 20 ms away", remote, handOvers(100), medianRows},
-		{"pairs/s: 128 callers, 1 to 2 ms away", zones, tightLoop(1, 128), rateRows},
-		{"pairs/s: 32 clients with one caller each, 1 to 2 ms away", zones, tightLoop(32, 1), rateRows},
-		{"pairs/s: four callers, 1 to 2 ms away", zones, tightLoop(1, 4), rateRows},
-		{"pairs/s: one caller, 1 to 2 ms away", zones, tightLoop(1, 1), rateRows},
+}
+
+var sections = []section{
+	{title: "throughput, 1 to 2 ms away", ratios: true, conditions: []condition{
+		{"128 callers", zones, tightLoop(1, 128), formatThroughput},
+		{"four callers", zones, tightLoop(1, 4), formatThroughput},
+		{"one caller", zones, tightLoop(1, 1), formatThroughput},
+		{"32 clients, one caller each", zones, tightLoop(32, 1), formatThroughput},
 	}},
-	{"Loopback without persistence", []condition{
-		{"pairs/s: 128 callers", loopback, tightLoop(1, 128), rateRows},
-		{"pairs/s: one caller", loopback, tightLoop(1, 1), rateRows},
+	{title: "throughput, loopback without persistence", ratios: true, conditions: []condition{
+		{"128 callers", loopback, tightLoop(1, 128), formatThroughput},
+		{"one caller", loopback, tightLoop(1, 1), formatThroughput},
+	}},
+	{title: "latency in round trips", conditions: []condition{
+		{"acquire at 200 locks/s, 30 ms away, p50 / p99", regions, arrivals(200), formatPercentiles},
+		{"handover, 20 ms away", remote, handOvers(100), formatMedian},
 	}},
 }
 
 // results maps each contender that ran to its samples, ordered by round.
 type results map[*contender][]float64
 
-// row returns a row with a cell for each contender.
-func (r results) row(name string, cell func(*contender) string) []string {
-	cells := make([]string, len(contenders))
-	for i, c := range contenders {
-		if len(r[c]) > 0 {
-			cells[i] = cell(c)
+// table returns a row for each member of g that ran. columns holds the results of each condition.
+func (s section) table(g group, columns []results) table {
+	header := []string{""}
+	if s.ratios {
+		header[0] = "pairs/s (quorumlock : peer)"
+	}
+	for _, of := range s.conditions {
+		header = append(header, of.name)
+	}
+	t := table{header}
+	for _, c := range g.members() {
+		if len(columns[0][c]) == 0 {
+			continue
 		}
-	}
-	return append([]string{name}, cells...)
-}
-
-// percentileRows reports the median and 99th percentile latency, in round trips.
-func percentileRows(of condition, r results) table {
-	trip := of.network.quorumMS()
-	return table{r.row(of.name, func(c *contender) string {
-		return fmt.Sprintf("%.2f / %.2f", median(r[c])/trip, speed.Percentile(r[c], 99)/trip)
-	})}
-}
-
-// medianRows reports the median latency, in round trips.
-func medianRows(of condition, r results) table {
-	return table{r.row(of.name, func(c *contender) string {
-		return fmt.Sprintf("%.1f", median(r[c])/of.network.quorumMS())
-	})}
-}
-
-// rateRows reports each contender's median throughput and how quorumlock compares with it.
-func rateRows(of condition, r results) table {
-	return table{
-		r.row(of.name, func(c *contender) string { return fmt.Sprintf("%.0f", median(r[c])) }),
-		r.row("… quorumlock's, divided by these", func(c *contender) string {
-			if c.rival == nil {
-				return ""
+		row := []string{c.name}
+		for i, of := range s.conditions {
+			samples := columns[i]
+			cell := of.format(of.network, samples[c])
+			if s.ratios && c != g.ours {
+				cell += fmt.Sprintf(" (%.2f:1)", ratio(samples[g.ours], samples[c]))
 			}
-			return fmt.Sprintf("%.2f", ratio(r[c.rival], r[c]))
-		}),
+			row = append(row, cell)
+		}
+		t = append(t, row)
 	}
+	return t
+}
+
+// formatPercentiles returns the median and 99th percentile latency, in round trips.
+func formatPercentiles(n network, ms []float64) string {
+	trip := n.quorumMS()
+	return fmt.Sprintf("%.2f / %.2f", median(ms)/trip, speed.Percentile(ms, 99)/trip)
+}
+
+// formatMedian returns the median latency, in round trips.
+func formatMedian(n network, ms []float64) string {
+	return fmt.Sprintf("%.1f", median(ms)/n.quorumMS())
+}
+
+// formatThroughput returns the median throughput.
+func formatThroughput(_ network, perSecond []float64) string {
+	return fmt.Sprintf("%.0f", median(perSecond))
 }
 
 // ratio returns the median of the per-round ratios, so that a machine slowdown lasting a whole

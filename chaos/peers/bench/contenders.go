@@ -10,7 +10,6 @@ import (
 	"github.com/bsm/redislock"
 	"github.com/go-redsync/redsync/v4"
 	redsyncredis "github.com/go-redsync/redsync/v4/redis"
-	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/quorumlock/quorumlock/internal/speed"
@@ -25,8 +24,14 @@ const (
 // A contender is a lock library in a particular configuration.
 type contender struct {
 	name    string
-	connect func(*closers, endpoints) (locker, error)
-	rival   *contender // quorumlock configuration to compare against; nil for quorumlock itself
+	connect connector
+}
+
+// A group is a quorumlock configuration and the peers that it is compared with.
+type group struct {
+	title string
+	ours  *contender
+	peers []*contender
 }
 
 var (
@@ -35,25 +40,45 @@ var (
 		connect: func(c *closers, at endpoints) (locker, error) { return c.quorumlock(at.masters) },
 	}
 	onOne = &contender{
-		name:    "quorumlock, one master",
+		name:    "quorumlock on one Redis",
 		connect: func(c *closers, at endpoints) (locker, error) { return c.quorumlock(at.single()) },
 	}
-	onEtcd = &contender{name: "etcd", connect: (*closers).etcdMutex, rival: onFive}
+	onEtcd       = &contender{name: "etcd, three members", connect: (*closers).etcdMutex}
+	plainRedsync = &contender{name: "redsync, plain go-redis", connect: redsyncOn(plain.pool)}
 
-	contenders = []*contender{
-		onFive,
-		{"redsync", func(c *closers, at endpoints) (locker, error) {
-			return c.redsync(at.masters), nil
-		}, onFive},
-		{"redsync, fail fast", func(c *closers, at endpoints) (locker, error) {
-			return c.redsync(at.masters, redsync.WithFailFast(true)), nil
-		}, onFive},
-		onEtcd,
-		onOne,
-		{"rueidislock, one master", (*closers).rueidislock, onOne},
-		{"redislock, one master", (*closers).redislock, onOne},
+	failFast = redsync.WithFailFast(true)
+
+	groups = []group{
+		{title: "Five masters", ours: onFive, peers: []*contender{
+			plainRedsync,
+			{"redsync, fail fast, plain go-redis", redsyncOn(plain.pool, failFast)},
+			{"redsync, fail fast, `AutoPipeline`", redsyncOn(halfDuplex.pool, failFast)},
+			{"redsync, fail fast, full-duplex `AutoPipeline`", redsyncOn(fullDuplex.pool, failFast)},
+			// With fail fast, Unlock can fail on this driver.
+			{"redsync, rueidis", redsyncOn(rueidisPool)},
+			onEtcd,
+		}},
+		{title: "One Redis", ours: onOne, peers: []*contender{
+			{"redislock, plain go-redis", redislockOn(plain)},
+			{"redislock, `AutoPipeline`", redislockOn(halfDuplex)},
+			{"redislock, full-duplex `AutoPipeline`", redislockOn(fullDuplex)},
+			{"rueidislock", (*closers).rueidislock},
+		}},
 	}
 )
+
+// contenders returns the members of all groups.
+func contenders() (all []*contender) {
+	for _, g := range groups {
+		all = append(all, g.members()...)
+	}
+	return all
+}
+
+func (g group) members() []*contender { return append([]*contender{g.ours}, g.peers...) }
+
+// A connector opens one of a contender's clients.
+type connector func(*closers, endpoints) (locker, error)
 
 // A locker acquires locks through a single client. It blocks until the lock is acquired or ctx is
 // done. The caller must not use release if err is not nil.
@@ -93,12 +118,21 @@ func (c *closers) quorumlock(addrs []string, opts ...redlock.Option) (locker, er
 	}, err
 }
 
-func (c *closers) redsync(addrs []string, opts ...redsync.Option) locker {
-	var pools []redsyncredis.Pool
-	for _, master := range c.open(addrs) {
-		pools = append(pools, goredis.NewPool(master))
+func redsyncOn(openPool func(*closers, string) (redsyncredis.Pool, error), opts ...redsync.Option) connector {
+	return func(c *closers, at endpoints) (locker, error) {
+		var pools []redsyncredis.Pool
+		for _, addr := range at.masters {
+			pool, err := openPool(c, addr)
+			if err != nil {
+				return nil, err
+			}
+			pools = append(pools, pool)
+		}
+		return redsyncLocker(redsync.New(pools...), opts), nil
 	}
-	client := redsync.New(pools...)
+}
+
+func redsyncLocker(client *redsync.Redsync, opts []redsync.Option) locker {
 	opts = append(opts,
 		redsync.WithExpiry(ttl),
 		redsync.WithTries(math.MaxInt),
@@ -114,14 +148,23 @@ func (c *closers) redsync(addrs []string, opts ...redsync.Option) locker {
 	}
 }
 
-func (c *closers) redislock(at endpoints) (locker, error) {
-	client := redislock.New(c.open(at.single())[0])
+func redislockOn(mode goRedisMode) connector {
+	return func(c *closers, at endpoints) (locker, error) {
+		master, err := mode.open(c, at.single()[0])
+		if err != nil {
+			return nil, err
+		}
+		return redislockLocker(redislock.New(master)), nil
+	}
+}
+
+func redislockLocker(client *redislock.Client) locker {
 	// By default, redislock does not wait for a held lock.
 	options := &redislock.Options{RetryStrategy: redislock.LinearBackoff(100 * time.Millisecond)}
 	return func(ctx context.Context, name string) (func() error, error) {
 		lock, err := client.Obtain(ctx, name, ttl, options)
 		return func() error { return lock.Release(context.Background()) }, err
-	}, nil
+	}
 }
 
 func (c *closers) etcdMutex(at endpoints) (locker, error) {

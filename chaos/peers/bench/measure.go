@@ -23,7 +23,7 @@ func (b *testbed) measure(ctx context.Context, of condition) (_ results, err err
 	if err != nil {
 		return nil, err
 	}
-	running := slices.DeleteFunc(slices.Clone(contenders), func(c *contender) bool {
+	running := slices.DeleteFunc(contenders(), func(c *contender) bool {
 		return c == onEtcd && at.etcd == ""
 	})
 	var opened closers

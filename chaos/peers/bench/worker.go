@@ -41,7 +41,10 @@ func Work(ctx context.Context, addrs []string, in io.Reader, out io.Writer) erro
 	if err != nil {
 		return err
 	}
-	rival := opened.redsync(addrs)
+	rival, err := plainRedsync.connect(&opened, endpoints{masters: addrs})
+	if err != nil {
+		return err
+	}
 	if err := warmUp(ctx, []locker{ours, rival}, 1); err != nil {
 		return err
 	}

@@ -1,0 +1,119 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"slices"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/server/v3/embed"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/internal/await"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+func TestFailedReleaseOnRedisDoesNotCount(t *testing.T) {
+	testenv.RedisServer(t)
+	servers, err := newClosers(t).startFleet(t.Context(), masters.NoPersistence)
+	must(t, err)
+	sendToAll := func(command ...any) error {
+		return await.Each(servers, func(m *masters.Master) error {
+			return m.Client().Do(t.Context(), command...).Err()
+		})
+	}
+	faults := map[string][]any{
+		"key lost":        {"FLUSHALL"},
+		"scripts refused": {"ACL", "SETUSER", "default", "-@scripting"},
+	}
+	for _, c := range contenders() {
+		if c == onEtcd {
+			continue // see TestFailedReleaseOnEtcdDoesNotCount
+		}
+		for name, command := range faults {
+			t.Run(c.name+"/"+name, func(t *testing.T) {
+				must(t, sendToAll("ACL", "SETUSER", "default", "+@all"))
+				client, err := c.connect(newClosers(t), endpoints{masters: servers.addrs()})
+				must(t, err)
+
+				wantNoPair(t, client, func() error { return sendToAll(command...) })
+			})
+		}
+	}
+}
+
+func TestFailedReleaseOnEtcdDoesNotCount(t *testing.T) {
+	anyPort := []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
+	config := embed.NewConfig()
+	config.Dir, config.LogLevel = t.TempDir(), "fatal"
+	config.ListenClientUrls, config.ListenPeerUrls = anyPort, anyPort
+	config.EnableGRPCGateway = false
+	server, err := embed.StartEtcd(config)
+	must(t, err)
+	defer server.Close()
+	var connection closers
+	client, err := onEtcd.connect(&connection, endpoints{etcd: server.Clients[0].Addr().String()})
+	must(t, err)
+
+	wantNoPair(t, client, connection.close)
+}
+
+func TestFailedReleaseFailsEveryLoad(t *testing.T) {
+	for _, s := range sections {
+		for _, c := range s.conditions {
+			clients := slices.Repeat([]locker{neverReleases}, c.load.clients)
+
+			_, err := c.load.run(t.Context(), clients, time.Millisecond)
+
+			if !errors.Is(err, errRelease) {
+				t.Errorf("%s: %s: got error %v, want %v", s.title, c.name, err, errRelease)
+			}
+		}
+	}
+}
+
+func TestFailedReleaseDoesNotCountInContend(t *testing.T) {
+	j := job{End: time.Now().Add(time.Minute)}
+
+	got, err := j.run(t.Context(), neverReleases)
+
+	testenv.ErrorIs(t, err, errRelease)
+	if got.Grants != 0 {
+		t.Errorf("got %d grants, want 0", got.Grants)
+	}
+}
+
+var errRelease = errors.New("the release failed")
+
+func neverReleases(context.Context, string) (func() error, error) {
+	return func() error { return errRelease }, nil
+}
+
+// wantNoPair injects a fault while client holds a lock. It checks that the measurement fails and
+// does not count the pair.
+func wantNoPair(t *testing.T, client locker, fault func() error) {
+	t.Helper()
+	ctx := testenv.Bounded(t)
+	must(t, warmUp(ctx, []locker{client}, 1))
+	release, err := client(ctx, newName())
+	must(t, err)
+	must(t, fault())
+	holder := func(context.Context, string) (func() error, error) { return release, nil }
+
+	perSecond, err := tightLoop(1, 1).run(ctx, []locker{holder}, 0)
+
+	if err == nil {
+		t.Error("got no error, want the release to fail")
+	}
+	if perSecond[0] != 0 {
+		t.Errorf("got %.0f pairs/s, want 0", perSecond[0])
+	}
+}
+
+func newClosers(t *testing.T) *closers {
+	c := new(closers)
+	t.Cleanup(func() { must(t, c.close()) })
+	return c
+}
