@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 )
 
 // guardPhrases maps each guard to a phrase that can follow "with".
@@ -84,7 +85,25 @@ func (c Cell) predicate() string {
 	case c.broke():
 		text = "BROKE" + textIf(c.Corruptions > 0, " and corrupted the data")
 	case c.held():
-		text = "held" + textIf(c.Refusals > 0, ": the guard refused a client, and the data stayed correct")
+		text = "stayed safe" + c.availabilityClause() + textIf(c.Refusals > 0, " (the guard refused a client)")
 	}
 	return text + textIf(!c.AsExpected(), notAsExpected)
+}
+
+// availabilityClause completes "stayed safe" for a scenario that tests an outage. Such a scenario
+// also holds if the lock is rightly refused, so its verdict alone would hide that locking stopped.
+func (c Cell) availabilityClause() string {
+	switch c.subject() {
+	case "minority-down":
+		return " and available"
+	case "majority-down", "majority-hangs":
+		return ", but locking stopped during the outage"
+	case overview.ServerDown:
+		if c.hasSpareMaster() {
+			return " and available"
+		}
+		// A cell does not record how many masters an external lock has.
+		return textIf(ownClient(c), ", but locking stopped while the server was down")
+	}
+	return ""
 }

@@ -20,7 +20,7 @@ func TestTerminalSaysWhatBrokeHeldAndWasNotTriedInOneScenario(t *testing.T) {
 	}}
 	want := sentences(`In gc-pause:
 		- With the lock alone, redlock and redlock-six BROKE.
-		- With fencing of writes only, redlock held. Not tried with redlock-six.
+		- With fencing of writes only, redlock stayed safe. Not tried with redlock-six.
 		- Not tried: fencing of reads and writes, optimistic locking.
 		In gc-pause/file:
 		- With fencing of writes only, redlock had an inconclusive run (NOT as expected).
@@ -28,5 +28,24 @@ func TestTerminalSaysWhatBrokeHeldAndWasNotTriedInOneScenario(t *testing.T) {
 		Fencing only the writes is not enough in general: see the scenario`, oldHolderFirst+".")
 	if got := sentences(printed(t, r.Terminal)); !strings.HasSuffix(got, want) {
 		t.Errorf("got\n%s\nwant it to end with\n%s", got, want)
+	}
+}
+
+func TestTerminalSaysWhetherLockingStoppedInAnOutage(t *testing.T) {
+	const stopped = "stayed safe, but locking stopped while the server was down."
+	for _, test := range []struct{ scenario, scheme, want string }{
+		{scenario: "server-down", scheme: "redlock", want: "stayed safe and available."},
+		{scenario: "server-down", scheme: "redlock-one", want: stopped},
+		{scenario: "server-down", scheme: "redlock/2", want: stopped},
+		{scenario: "server-down", scheme: "mine", want: "stayed safe."},
+		{scenario: "minority-down", scheme: "redlock", want: "stayed safe and available."},
+		{scenario: "majority-down", scheme: "redlock", want: "stayed safe, but locking stopped during the outage."},
+		{scenario: "majority-hangs", scheme: "redlock", want: "stayed safe, but locking stopped during the outage."},
+	} {
+		cell := Cell{World: Live, Fault: test.scenario, Scheme: test.scheme, Guard: chaos.NoGuard, Verdict: chaos.Holds}
+
+		got := sentences(printed(t, Results{Cells: []Cell{cell}}.Terminal))
+
+		contains(t, got, test.scheme+" "+test.want)
 	}
 }
