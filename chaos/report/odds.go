@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -43,14 +44,24 @@ func (r Results) TerminalOdds(w io.Writer) (err error) {
 	return errors.Join(err, lastErr)
 }
 
+// argumentPattern matches a word of a command. A flag and its value count as one word, so that they
+// stay on the same line.
+var argumentPattern = regexp.MustCompile(`--\S* [^-\s]\S*|\S+`)
+
 // commandLines wraps command to the screen width, using shell line continuations.
 func commandLines(command string) (lines []string) {
-	const indent, continued = "    ", ` \`
+	const continued = ` \`
+	const width = screenWidth - len(continued)
 	if command == "" {
 		return nil
 	}
-	for _, line := range wrap(command, screenWidth-len(indent)-len(continued)) {
-		lines = append(lines, indent+line)
+	words := argumentPattern.FindAllString(command, -1)
+	indent := 4
+	for _, word := range words { // a Sentinel URL fits only with a smaller indent
+		indent = min(indent, max(width-len(word), 0))
+	}
+	for _, line := range fill(words, width-indent) {
+		lines = append(lines, strings.Repeat(" ", indent)+line)
 	}
 	return strings.Split(strings.Join(lines, continued+"\n"), "\n")
 }

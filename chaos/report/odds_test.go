@@ -89,3 +89,13 @@ func TestLoadKeepsACountedTableAndAdvisesForItsNumbers(t *testing.T) {
 		contains(t, text, "The lease is 10 s", "never")
 	}
 }
+
+func TestCommandLinesKeepAFlagWithItsValue(t *testing.T) {
+	for length := 1; length < screenWidth; length++ {
+		key := "--key " + strings.Repeat("k", length)
+
+		lines := commandLines("redlock run " + key + " --skip-if-held --ttl 30s -- ./job")
+
+		contains(t, strings.Join(lines, "\n"), key, "--ttl 30s", "-- ./job")
+	}
+}

@@ -86,7 +86,7 @@ func TestOddsLetsOnlyGivenFlagsChangeAPreset(t *testing.T) {
 func TestOddsBeginsWithItsVerdict(t *testing.T) {
 	for args, want := range map[string]string{
 		"--data database": `^VERDICT: No Redis: use optimistic locking, or the database's own lock\.`,
-		"--data no --go-on no --restarts-per-year 2": `^VERDICT: One Redis\. .* by lease .* Set on the servers: .* -- (\\ )?\./job$`,
+		"--data no --go-on no --restarts-per-year 2": `^VERDICT: One Redis\. .* by lease .* Set on the servers: .* -- \./job$`,
 	} {
 		if out, err := runOdds(t, args); err != nil || !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("%s: %v: %s", args, err, out)
