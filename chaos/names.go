@@ -21,10 +21,10 @@ var oldNames = map[string]string{
 // aliases maps the column headings in the README's table to the scheme or guard they stand for.
 // Unlike old names, aliases are not replaced in stored results, because a user's own lock may have
 // the same name.
-var aliases = map[string]string{
-	"scheme oneredis": "redlock-one",
-	"guard lockalone": string(NoGuard),
-	"guard fencing":   string(GuardReadsWrites),
+var aliases = []struct{ what, name, target string }{
+	{"scheme", "one-redis", "redlock-one"},
+	{"guard", "lock-alone", string(NoGuard)},
+	{"guard", "fencing", string(GuardReadsWrites)},
 }
 
 // successors maps strict-mode names to what the harness runs instead. They are not aliases, because
@@ -56,8 +56,14 @@ func ByName[T any](what string, all []T, name string, nameOf func(T) string) (T,
 		}
 		names = append(names, nameOf(t))
 	}
-	if target, ok := aliases[what+" "+want]; ok {
-		return ByName(what, all, target, nameOf)
+	for _, alias := range aliases {
+		if alias.what != what {
+			continue
+		}
+		if spelling.Fold(alias.name) == want {
+			return ByName(what, all, alias.target, nameOf)
+		}
+		names = append(names, alias.name)
 	}
 	var zero T
 	if next, ok := successors[what+" "+want]; ok {

@@ -44,3 +44,20 @@ func TestRunAcceptsTheHeadingsOfTheTable(t *testing.T) {
 		}
 	}
 }
+
+func TestRunSuggestsTheHeadingsOfTheTable(t *testing.T) {
+	for _, test := range []struct {
+		options suite.Options
+		want    string
+	}{
+		{options: suite.Options{Guard: "fence"}, want: "fencing"},
+		{options: suite.Options{Guard: "fencing-token"}, want: "fencing"},
+		{options: suite.Options{Guard: "with fencing"}, want: "fencing"},
+		{options: suite.Options{Guard: "alone"}, want: "lock-alone"},
+		{options: suite.Options{Scheme: "redis"}, want: "one-redis"},
+	} {
+		_, err := suite.Choose(t.Context(), io.Discard, test.options)
+
+		testenv.ErrorContains(t, err, "did you mean "+test.want+"?")
+	}
+}

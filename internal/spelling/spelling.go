@@ -17,8 +17,13 @@ func Hint(typed string, names []string) string {
 		folded := Fold(name)
 		d := distance(typed, folded)
 		// Allow one edit per three characters of the name, and at least one. Also accept any
-		// substring of the name that is at least three characters long.
-		near := d <= max(1, len(folded)/3) || len(typed) >= 3 && strings.Contains(folded, typed)
+		// substring of the name that is at least three characters long, and another form of an
+		// -ing word, such as "fence" for "fencing".
+		isTypo := d <= max(1, len(folded)/3)
+		isPart := len(typed) >= 3 && strings.Contains(folded, typed)
+		stem, hasStem := strings.CutSuffix(folded, "ing")
+		sharesStem := hasStem && strings.Contains(typed, stem)
+		near := isTypo || isPart || sharesStem
 		if near && (nearest == "" || d < least) {
 			nearest, least = name, d
 		}
