@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -50,6 +51,10 @@ func parseLocks(flags []string) (locks []externalLock, err error) {
 		if strings.TrimSpace(command) == "" {
 			continue // make passes empty flags
 		}
+		if scheme, ok := builtInLock(command); ok {
+			return nil, fmt.Errorf("%s is a built-in lock: select it with SCHEME=%[2]s or --scheme %[2]s. "+
+				"LOCK and --lock take a command that starts your own lock", command, scheme.Name)
+		}
 		words := strings.Fields(command)
 		name := filepath.Base(words[len(words)-1])
 		name = strings.TrimSuffix(name, filepath.Ext(name))
@@ -59,7 +64,7 @@ func parseLocks(flags []string) (locks []externalLock, err error) {
 		taken := func(s chaos.Scheme) bool { return s.Name == name }
 		takenByLock := func(l externalLock) bool { return taken(l.Scheme) }
 		if slices.ContainsFunc(schemes.All(), taken) || slices.ContainsFunc(locks, takenByLock) {
-			return nil, fmt.Errorf("there are two locks with the name %s: use --lock NAME=COMMAND", name)
+			return nil, fmt.Errorf("the lock name %s is already taken: choose another with LOCK='NAME=COMMAND' or --lock 'NAME=COMMAND'", name)
 		}
 		scheme := chaos.Scheme{Name: name, About: "the program " + command, Program: command, Masters: maxMasters}
 		option := cmdline.Setting("LOCK", name+"="+command)
@@ -72,6 +77,17 @@ func parseLocks(flags []string) (locks []externalLock, err error) {
 		})
 	}
 	return locks, nil
+}
+
+// builtInLock returns the scheme that the user meant if command is a scheme's name. An alias or
+// another spelling counts only if no program has that name.
+func builtInLock(command string) (chaos.Scheme, bool) {
+	scheme, err := schemes.ByName(command)
+	if err != nil {
+		return scheme, false
+	}
+	_, err = exec.LookPath(strings.Fields(command)[0])
+	return scheme, scheme.Name == command || err != nil
 }
 
 // maxMasters is the maximum number of masters that a lock program can use.

@@ -3,7 +3,9 @@
 package suite
 
 import (
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -21,6 +23,29 @@ func TestParseLocksQuotesTheOptionOfALock(t *testing.T) {
 	if err != nil || string(got) != flag {
 		t.Errorf("%s gives %s, %v", locks[0].option, got, err)
 	}
+}
+
+func TestParseLocksExplainsTheNameOfABuiltInLock(t *testing.T) {
+	for flag, want := range map[string]string{
+		"redlock":            "SCHEME=redlock or --scheme redlock.",
+		"redlock/3":          "SCHEME=redlock/3 ",
+		"one-redis":          "SCHEME=redlock-one ",
+		"python3 redlock.py": "the lock name redlock is already taken",
+	} {
+		_, err := parseLocks([]string{flag})
+
+		testenv.ErrorContains(t, err, want)
+	}
+}
+
+func TestParseLocksAcceptsAProgramNamedLikeAnAlias(t *testing.T) {
+	folder := t.TempDir()
+	testenv.NoError(t, os.WriteFile(filepath.Join(folder, "one-redis"), nil, 0o755))
+	t.Setenv("PATH", folder)
+
+	_, err := parseLocks([]string{"one-redis"})
+
+	testenv.NoError(t, err)
 }
 
 func TestJoinAddsOnlyGuardsThatALockCanUse(t *testing.T) {
