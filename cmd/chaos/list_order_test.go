@@ -17,8 +17,9 @@ func TestListAndAnUnknownNameBeginWithTheScenariosOfTheTable(t *testing.T) {
 	cmd := listCommand()
 	cmd.SetOut(&said)
 	testenv.NoError(t, cmd.RunE(cmd, nil))
+	section, _, _ := strings.Cut(said.String(), "\nLocks\n")
 	var names []string
-	for _, match := range regexp.MustCompile(`(?m)^  (\S+)$`).FindAllStringSubmatch(said.String(), -1) {
+	for _, match := range regexp.MustCompile(`(?m)^  (\S+)$`).FindAllStringSubmatch(section, -1) {
 		names = append(names, match[1])
 	}
 	if !strings.HasPrefix(strings.Join(names, ", "), table) || len(names) != len(scenarios.WithRules()) {
@@ -26,4 +27,28 @@ func TestListAndAnUnknownNameBeginWithTheScenariosOfTheTable(t *testing.T) {
 	}
 	_, err := scenarios.ByName("kleppmann")
 	testenv.ErrorContains(t, err, "want "+table)
+}
+
+func TestListFitsTheWidthOfATerminal(t *testing.T) {
+	var list strings.Builder
+
+	printList(&list)
+
+	for line := range strings.SplitSeq(list.String(), "\n") {
+		if len(line) > 80 {
+			t.Errorf("got %d columns, want at most 80: %s", len(line), line)
+		}
+	}
+}
+
+func TestListEndsWithTheScenariosOfTheTable(t *testing.T) {
+	const want = "gc-pause, delayed-write, pause-in-acquire, clock-jump, crash-no-persistence, failover-after-wrong-clock"
+	var list strings.Builder
+
+	printList(&list)
+
+	_, end, _ := strings.Cut(list.String(), "in the README's table:")
+	if got := strings.Join(strings.Fields(end), " "); got != want {
+		t.Errorf("the list ends with %q, want %q", got, want)
+	}
 }
