@@ -28,13 +28,13 @@ func (n Numbers) aboutCommand(r Row) Advice {
 	line := fmt.Sprintf("redlock %s --masters %s --key job --ttl %s %s -- ./job",
 		subcommand, exampleMasters(r), flagValue(ttl), flags)
 	if r.Sentinel {
-		notes = append(notes, "For a managed Redis, give its primary endpoint.")
+		notes = append(notes, "For a managed Redis, use its primary endpoint.")
 	}
 	if ttl > n.Lease {
-		notes = append(notes, "Its TTL is higher, so that a master has time to answer.")
+		notes = append(notes, "It uses a longer TTL to give the masters time to reply.")
 	}
 	if r.Sentinel && n.minHold(r) > 0 && n.cronWait(r) < n.failoverWait() {
-		notes = append(notes, "The job's period is too short for a wait that outlasts a failover, so lower Sentinel's down-after.")
+		notes = append(notes, "The job runs too often to wait out a failover, so lower Sentinel's down-after.")
 	}
 	return Advice{Case: "Or use the command", Take: sentences(notes...), Command: sentences(line)}
 }

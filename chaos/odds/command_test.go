@@ -20,7 +20,7 @@ func TestCommandFromCronWaitsOutAFailoverOrSaysThatItCannot(t *testing.T) {
 	} {
 		advice := Table{Numbers: numbers(t, "preset=cron,"+c.address)}.Advice()
 		got := advice[len(advice)-1]
-		if !strings.Contains(got.Command, c.flags) || strings.Contains(got.Take, "too short for a wait") != c.warns {
+		if !strings.Contains(got.Command, c.flags) || strings.Contains(got.Take, "too often to wait") != c.warns {
 			t.Errorf("%s: want %s, and warning = %v:\n%v", c.address, c.flags, c.warns, got)
 		}
 	}

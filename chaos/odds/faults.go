@@ -44,13 +44,13 @@ type wording struct {
 func (w wording) label() string { return strings.ReplaceAll(w.plural, "-", " ") }
 
 var wordings = [faultCount]wording{
-	Restart:        {"restart", "restarts", "a master restarts empty", "master and year"},
-	PowerLoss:      {"power", "power-losses", "a master loses power", "master and year"},
-	Death:          {"death", "deaths", "a master dies", "master and year"},
-	Cut:            {"cut", "cuts", "a master is partitioned", "master and year"},
-	ClockJump:      {"clock", "clock-jumps", "a master's clock jumps", "master and year"},
-	Partition:      {"partition", "partition-restarts", "a master restarts empty in a partition", "master and year"},
-	Pause:          {"pause", "pauses", "a client pauses", "client and year"},
+	Restart:        {"restart", "restarts", "a master restarts empty", "master per year"},
+	PowerLoss:      {"power", "power-losses", "a master loses power", "master per year"},
+	Death:          {"death", "deaths", "a master dies", "master per year"},
+	Cut:            {"cut", "cuts", "a master is partitioned", "master per year"},
+	ClockJump:      {"clock", "clock-jumps", "a master's clock jumps", "master per year"},
+	Partition:      {"partition", "partition-restarts", "a master restarts empty during a partition", "master per year"},
+	Pause:          {"pause", "pauses", "a client pauses", "client per year"},
 	RollingRestart: {"rolling", "rolling-restarts", "all masters restart empty one by one", "year"},
 	AllClocksJump:  {"all-clocks", "all-clock-jumps", "all masters' clocks jump", "year"},
 }

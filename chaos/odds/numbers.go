@@ -81,8 +81,8 @@ const (
 func (n *Numbers) fields() []Field {
 	const ms = time.Millisecond
 	all := []Field{
-		{"data", dataQuestion, "would two holders corrupt data", "", Questions, word{(*string)(&n.Data), dataChoices}},
-		{"go-on", goOnQuestion, "must locking stay available while a server is down", "", Questions, word{(*string)(&n.GoOn), goOnChoices}},
+		{"data", dataQuestion, "whether two holders would corrupt data", "", Questions, word{(*string)(&n.Data), dataChoices}},
+		{"go-on", goOnQuestion, "whether locking must stay available while a server is down", "", Questions, word{(*string)(&n.GoOn), goOnChoices}},
 		{"cost", "double run", "the cost of one double run, if you want it weighed against the cost of servers", "", Sizes, money{&n.Cost, &n.hasCost}},
 		{"shape", "jobs start", "how the jobs start", string(Random), Main, word{(*string)(&n.Shape), shapeChoices}},
 		{"losers", "losers", "what a client does if another holds the lock", string(LosersWait), Main, word{(*string)(&n.Losers), losersChoices}},
@@ -92,12 +92,12 @@ func (n *Numbers) fields() []Field {
 		{"rate", "jobs", "the job rate for one lock across all clients, per s, min, h or day", "6/min", Main, rate{&n.Rate}},
 		{"clients", "clients", "the number of processes using the lock", "4", Main, count{&n.Clients, 2, 1e6}},
 		{"duplicates", "duplicates", "the fraction of random jobs delivered to two clients at once, such as 0.1", "0", Sizes, share{&n.Duplicates}},
-		{"round-trip", "round trip", "from a client to a master and back", "2ms", Main, duration{&n.RoundTrip, 10 * time.Microsecond, 10 * time.Second}},
-		{"lag", "replica's lag", "how far a replica is behind its master", "2ms", Sizes, duration{&n.Lag, 0, time.Hour}},
-		{"masters", "your masters", "adds this many masters to the table", "5", Sizes, count{&n.Masters, 1, maxMasters}},
+		{"round-trip", "round trip", "the round-trip time between a client and a master", "2ms", Main, duration{&n.RoundTrip, 10 * time.Microsecond, 10 * time.Second}},
+		{"lag", "replica lag", "how far a replica is behind its master", "2ms", Sizes, duration{&n.Lag, 0, time.Hour}},
+		{"masters", "your masters", "an additional number of masters to show in the table", "5", Sizes, count{&n.Masters, 1, maxMasters}},
 		{"pause", "pause", "how long a client's pause lasts", "1min", Sizes, duration{&n.Pause, ms, time.Hour}},
 		{"clock-step", "clock step", "how far a master's clock jumps ahead", "1min", Sizes, duration{&n.ClockStep, ms, 365 * day}},
-		{"restart", "restart", "how long a master is down in a restart or a power loss", "100ms", Sizes, duration{&n.Restart, ms, time.Hour}},
+		{"restart", "restart", "how long a master is down during a restart or a power loss", "100ms", Sizes, duration{&n.Restart, ms, time.Hour}},
 		{"outage", "outage", "how long a master stays down or partitioned", "1min", Sizes, duration{&n.Outage, ms, time.Hour}},
 		{"down-after", "down-after", "Sentinel's down-after-milliseconds", "30s", Sizes, duration{&n.DownAfter, 100 * ms, time.Hour}},
 		{"fsync", "fsync", "a master's fsync interval; 0 for appendfsync always", "1s", Sizes, duration{&n.Fsync, 0, time.Hour}},
@@ -154,7 +154,7 @@ func Parse(values map[string]string) (Numbers, error) {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if !slices.Contains(keys, key) {
 			return Numbers{}, refuse(fmt.Sprintf("%.40q", key),
-				"there is no such number; there are %s", strings.Join(keys, ", "))
+				"unknown setting; choose from %s", strings.Join(keys, ", "))
 		}
 	}
 	if err := n.check(); err != nil {
@@ -177,14 +177,14 @@ func (n Numbers) check() error {
 			"so raise it to at least %s",
 			Duration(n.RoundTrip), Duration(n.Lease), minTripsPerLease, Duration(roundUp(minTripsPerLease*n.RoundTrip)))
 	case n.queues() && n.load() > maxLoad:
-		return refuse("rate", "%s is more work than one lock can carry, on any servers: a job takes %s and a handover two round trips of %s, "+
-			"so the limit is %s. Use a conditional update, which needs no lock, or split the lock, or batch the jobs. If the jobs use many names, "+
-			"give the rate of one",
+		return refuse("rate", "%s is more work than one lock can handle on any setup: a job takes %s and a handover takes two round trips of %s, "+
+			"so the limit is %s. Use a conditional update, which needs no lock, or split the lock, or batch the jobs. If the jobs use many locks, "+
+			"specify the rate per lock",
 			rateText(n.Rate), Duration(n.Work), Duration(n.RoundTrip), rateText(maxLoad/n.jobTime().Seconds()))
 	case n.Rate > maxRate:
 		return refuse("rate", "is more than %s", rateText(maxRate))
 	case n.DownAfter%time.Millisecond != 0:
-		return refuse("down-after", "Sentinel takes whole milliseconds")
+		return refuse("down-after", "Sentinel accepts only whole milliseconds")
 	}
 	return nil
 }

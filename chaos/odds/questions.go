@@ -26,7 +26,7 @@ var dataChoices = []Choice{
 	{string(NoDamage), "no, two holders only waste work"},
 	{string(OneDatabase), "yes, and all of it is in one database"},
 	{string(Guarded), "yes, and the resource can check a version or a token"},
-	{string(Unguarded), "yes, and the resource can check nothing"},
+	{string(Unguarded), "yes, but the resource cannot check anything"},
 }
 
 // GoOn specifies whether locking must stay available while a server is down. The empty string means

@@ -10,7 +10,7 @@ import (
 func (n Numbers) serverSettings(r Row) string {
 	const (
 		persistence = "appendonly yes (with CONFIG SET first, to keep their data), appendfsync always and maxmemory-policy noeviction, " +
-			"so that they lose no lock. Keep no cache there."
+			"so that no lock is lost. Do not use them as caches."
 		clocks = "Keep the clocks in sync, and let NTP step them only at boot (chrony: makestep 1 3, maxslewrate 1000)."
 	)
 	return sentences(persistence, n.partitionSettings(r), clocks)
@@ -34,7 +34,7 @@ func (n Numbers) partitionSettings(row Row) string {
 	if !row.Sentinel {
 		return ""
 	}
-	return fmt.Sprintf("Run three Sentinels. With two replicas or more, set min-replicas-to-write 1 and min-replicas-max-lag %d.",
+	return fmt.Sprintf("Run three Sentinels. With two or more replicas, set min-replicas-to-write 1 and min-replicas-max-lag %d.",
 		row.maxLag/time.Second)
 }
 
@@ -75,7 +75,7 @@ func (n Numbers) minHold(r Row) time.Duration {
 func (n Numbers) call(r Row) (call, handling string) {
 	const (
 		stop     = "Stop the work when the lock's context is canceled."
-		failOpen = "After redlock.ErrNoQuorum, log the error and work without the lock. Create the client with redlock.New, which needs no running Redis."
+		failOpen = "On redlock.ErrNoQuorum, log the error and work without the lock. Create the client with redlock.New, which works while Redis is down."
 		release  = "Release the lock after the job."
 		rejoin   = "If Lead returns an error, log it, wait a second and call Lead again, unless ctx is done or the error is redlock.ErrClosed."
 	)
@@ -87,16 +87,16 @@ func (n Numbers) call(r Row) (call, handling string) {
 	case n.Shape == Leader:
 		return "Lead(ctx, name, work", sentences(stop, rejoin)
 	case n.waits() && n.failsOpen(r):
-		return "Acquire(ctx, name", sentences("After redlock.ErrHeld, call again.", failOpen, release)
+		return "Acquire(ctx, name", sentences("On redlock.ErrHeld, retry.", failOpen, release)
 	case n.waits():
 		return "Do(ctx, name, work", stop
 	case n.failsOpen(r):
-		return acquireOrSkip, sentences("After redlock.ErrHeld, skip the job.", failOpen, release)
+		return acquireOrSkip, sentences("On redlock.ErrHeld, skip the job.", failOpen, release)
 	}
-	return acquireOrSkip, sentences("After redlock.ErrHeld, skip the job. Report any other error.", stop, release)
+	return acquireOrSkip, sentences("On redlock.ErrHeld, skip the job. Report any other error.", stop, release)
 }
 
-const checkIfDone = "Check under the lock whether the job is done already."
+const checkIfDone = "Once you hold the lock, check if the job is already done."
 
 // repetition returns a warning if a job might run again after the release, or might not run at all.
 func (n Numbers) repetition() string {

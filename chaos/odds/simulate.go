@@ -79,15 +79,15 @@ func SimulateCell(ctx context.Context, n Numbers, r Row, f Fault) (Check, error)
 
 // checkSize returns an error if the runs for r and f would be too large to simulate.
 func (n Numbers) checkSize(r Row, f Fault) error {
-	const tooLarge = "too large to simulate, although the formulas can answer: "
+	const tooLarge = "too large to simulate, although the formulas still apply: "
 	switch span := n.aftermath(r, f); {
 	case n.Clients > maxClients:
-		return refuse("clients", tooLarge+"give at most %d", maxClients)
+		return refuse("clients", tooLarge+"use at most %d", maxClients)
 	case n.Shape != Leader && n.Work > maxLeasesPerJob*n.Lease:
 		return refuse("work", tooLarge+"%s lasts more than %d leases of %s",
 			Duration(n.Work), maxLeasesPerJob, Duration(n.Lease))
 	case n.Shape != Leader && n.Rate*(n.hold()+span).Seconds() > maxJobsPerRun:
-		return refuse("rate", tooLarge+"when %s, one run has %s jobs, and the limit is %d. Give a shorter fault, or fewer jobs",
+		return refuse("rate", tooLarge+"when %s, one run has %s jobs, but the limit is %d. Use a shorter fault or fewer jobs",
 			wordings[f].event, Count(n.Rate*(n.hold()+span).Seconds()), maxJobsPerRun)
 	}
 	return nil
@@ -113,8 +113,8 @@ func (n Numbers) simulate(ctx context.Context, r Row, f Fault, size size) (Check
 			random := rand.New(rand.NewPCG(n.Seed, mix(t.runs)))
 			o := runner.RunLoad(s.draw(random))
 			if o.Events >= maxEventsPerRun {
-				return Check{}, refuse("numbers", "too large to simulate, although the formulas can answer: when %s, one run has more than %d events. "+
-					"Give a shorter fault, or fewer clients", wordings[f].event, maxEventsPerRun)
+				return Check{}, refuse("numbers", "too large to simulate, although the formulas still apply: when %s, one run has more than %d events. "+
+					"Use a shorter fault or fewer clients", wordings[f].event, maxEventsPerRun)
 			}
 			events += o.Events + setupEvents
 			doubleRuns += o.DoubleRuns
@@ -150,10 +150,10 @@ func mix(run int) uint64 { return uint64(run+1) * 0x9e3779b97f4a7c15 }
 // Compare formats checks as a grid.
 func (n Numbers) Compare(checks []Check) Grid {
 	g := Grid{
-		Title: "Double runs per 100 faults, by the formulas and in the simulation",
+		Title: "Double runs per 100 faults: formulas versus simulation",
 		Lines: [][]string{{"fault", "lock", "formula", "simulation", "runs", "verdict"}},
-		Notes: []string{fmt.Sprintf("Each run uses the real client. The runs sample only the moments of risk, and are weighted by how rare these are. "+
-			"With no or few events, the simulation shows the end of its 95 %% interval, which is no proof of safety. A formula is too low if the "+
+		Notes: []string{fmt.Sprintf("Each run uses the real client. The runs sample only the risky moments and are weighted by their probability. "+
+			"With few or no events, the table shows the upper limit of the 95 %% confidence interval, which does not prove safety. A formula is too low if the "+
 			"runs show more than %d times its figure.", Tolerance)},
 	}
 	times := 100 * float64(n.Names)

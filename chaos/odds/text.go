@@ -77,8 +77,8 @@ func (t Table) Grid() Grid {
 	add("a server is down", func(c column) string { return n.whileDown(c.rows[0]) })
 	addFaults("one loses its locks¹", Restart, PowerLoss, ClockJump)
 	addFaults("all lose their locks¹", RollingRestart, AllClocksJump)
-	addFaults("one is partitioned "+Duration(n.Outage), Cut)
-	addFaults("a client pauses "+Duration(n.Pause), Pause)
+	addFaults("one is partitioned for "+Duration(n.Outage), Cut)
+	addFaults("a client pauses for "+Duration(n.Pause), Pause)
 	if n.yearly() {
 		add("two holders per year", func(c column) string { return n.perYear(c) })
 	}
@@ -112,8 +112,8 @@ func (n Numbers) perYear(c column) string {
 func (n Numbers) notes() []string {
 	return []string{
 		`A double run is a job during which a second client gets the lock. The figures are for all your locks, without the recommended ` +
-			`settings. "Never" is a guarantee, and "<" a bound. The rest comes from formulas that mostly overestimate.`,
-		fmt.Sprintf("¹ The worst of an empty restart of %s, a clock jump of %s and, for one server, a power loss. If half of the clients reach "+
+			`settings. "Never" is a guarantee, and "<" marks an upper bound. The other figures come from formulas that tend to overestimate.`,
+		fmt.Sprintf("¹ Whichever is worst: a restart with data loss (%s), a clock jump (%s) or, for one server, a power loss. If half of the clients reach "+
 			"only two of three masters, the figure for a restart is %s.",
 			Duration(n.Restart), Duration(n.ClockStep), n.per100([]Row{MastersRow(3)}, Partition)),
 	}
@@ -156,7 +156,7 @@ func (t Table) Leases() Grid {
 	for _, c := range n.columns() {
 		g.Lines[0] = append(g.Lines[0], c.head)
 	}
-	g.Lines[0] = append(g.Lines[0], "a dead holder blocks")
+	g.Lines[0] = append(g.Lines[0], "wait if the holder dies")
 	for _, p := range n.series(MastersRow(1)).Points {
 		n.Lease = p.Lease
 		line := []string{Duration(p.Lease)}
@@ -171,7 +171,7 @@ func (t Table) Leases() Grid {
 // Settings describes the inputs that [Table.Grid] does not show.
 func (t Table) Settings() string {
 	n := t.Numbers
-	jobs := fmt.Sprintf("Jobs take %s, and start at a rate of %s", Duration(n.Work), rateText(n.Rate))
+	jobs := fmt.Sprintf("Jobs take %s and start at a rate of %s", Duration(n.Work), rateText(n.Rate))
 	twice := ""
 	switch {
 	case n.Shape == Leader:

@@ -49,8 +49,8 @@ var spellings = map[string]time.Duration{
 
 var (
 	errNegative = errors.New("is negative")
-	errNoTime   = errors.New("is not a time, such as 500ms, 30s or 1h 30min")
-	errTooRare  = errors.New("is less than one job a year, the minimum")
+	errNoTime   = errors.New("is not a duration such as 500ms, 30s or 1h 30min")
+	errTooRare  = errors.New("is below the minimum of one job a year")
 )
 
 // number parses a finite, non-negative number.
@@ -116,9 +116,9 @@ func (v duration) set(text string) (err error) {
 	case err != nil:
 		return err
 	case *v.d < v.least:
-		return fmt.Errorf("is shorter than %s, the minimum", Duration(v.least))
+		return fmt.Errorf("is shorter than the minimum of %s", Duration(v.least))
 	case *v.d > v.most:
-		return fmt.Errorf("is longer than %s, the maximum", Duration(v.most))
+		return fmt.Errorf("is longer than the maximum of %s", Duration(v.most))
 	}
 	return nil
 }
@@ -140,7 +140,7 @@ func (v rate) set(text string) error {
 	jobs, period, hasPeriod := strings.Cut(strings.Replace(text, " per ", "/", 1), "/")
 	x, err := number(jobs)
 	if err != nil && !hasPeriod && err != errNegative {
-		return errors.New("is not a rate, such as 10/s, 6/min or 1/day")
+		return errors.New("is not a rate such as 10/s, 6/min or 1/day")
 	} else if err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ func (v rate) set(text string) error {
 	}
 	d, err := parseTime(period)
 	if err != nil || d == 0 {
-		return errors.New("does not end in /s, /min, /h, /day or a time, such as /5min")
+		return errors.New("does not end in /s, /min, /h, /day or a duration such as /5min")
 	}
 	if *v.perSecond = x / d.Seconds(); *v.perSecond < 1/(365*day).Seconds() {
 		return errTooRare
@@ -203,7 +203,7 @@ type seed struct{ n *uint64 }
 
 func (v seed) set(text string) (err error) {
 	if *v.n, err = strconv.ParseUint(text, 10, 64); err != nil {
-		return errors.New("is not a whole number from 0")
+		return errors.New("is not a non-negative integer")
 	}
 	return nil
 }
@@ -219,10 +219,10 @@ type frequency struct {
 func (v frequency) set(text string) (err error) {
 	const most = 100_000 // every five minutes
 	if strings.Contains(text, "/") {
-		return errors.New("has a unit: write only how many in a year, such as 12 or 0.5")
+		return errors.New("has a unit: write just the number per year, such as 12 or 0.5")
 	}
 	if *v.perYear, err = number(text); *v.perYear > most {
-		return fmt.Errorf("is more than %d a year: such faults overlap, and the table has one at a time", most)
+		return fmt.Errorf("is more than %d a year: the faults would overlap, but the table assumes one at a time", most)
 	}
 	*v.given = true
 	return err
@@ -268,7 +268,7 @@ func (v share) set(text string) (err error) {
 		*v.x /= 100
 	}
 	if *v.x > 1 {
-		return errors.New("is more than all: write 0.1 or 10%")
+		return errors.New("is more than 100%: write 0.1 or 10%")
 	}
 	return err
 }

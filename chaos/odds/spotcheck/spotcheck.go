@@ -94,7 +94,7 @@ func (c Case) Check(ctx context.Context, pool *masters.Pool) (Result, error) {
 	r.Formula = n.Risk(c.Row, c.Fault)
 	expected := r.Formula.Chance * float64(r.Real.Runs)
 	if r.Formula.Basis != odds.Guarantee && expected < minEvents {
-		return r, masters.Unsupported("the machine was so busy that most jobs ended during the restart")
+		return r, masters.Unsupported("the machine was so busy that most jobs finished during the restart")
 	}
 	return r, nil
 }
@@ -118,7 +118,7 @@ func (c Case) measure(ctx context.Context, pool *masters.Pool, n odds.Numbers) (
 		return Result{}, err
 	}
 	if broken := load.takeBroken(); broken > 0 {
-		return Result{}, fmt.Errorf("%d names had two holders without a fault", broken)
+		return Result{}, fmt.Errorf("%d locks had two holders without a fault", broken)
 	}
 	events := 0
 	for i := range c.Faults {
