@@ -31,6 +31,6 @@ func TestReplyWithAnEmptyErrorIsAFailure(t *testing.T) {
 	if left := hold.Remaining(); left != 0 {
 		t.Errorf("%v remain", left)
 	}
-	testenv.ErrorContains(t, hold.Extend(t.Context()), "without a text")
-	testenv.ErrorContains(t, hold.Release(t.Context()), "without a text")
+	testenv.ErrorContains(t, hold.Extend(t.Context()), `empty "error" field`)
+	testenv.ErrorContains(t, hold.Release(t.Context()), `empty "error" field`)
 }

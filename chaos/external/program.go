@@ -50,7 +50,7 @@ type reply struct {
 
 // failure returns the error message. r.Error must not be nil.
 func (r reply) failure() string {
-	return cmp.Or(*r.Error, `the reply has the field "error", without a text`)
+	return cmp.Or(*r.Error, `the reply has an empty "error" field`)
 }
 
 // replyTimeout bounds the wait for each reply. It is shorter than the harness's timeout for the
@@ -106,15 +106,15 @@ func (p *program) do(r request) (got reply, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := json.NewEncoder(p.stdin).Encode(r); err != nil {
-		return got, p.failed(r, "it does not read its standard input: %v", err)
+		return got, p.failed(r, "cannot write to its standard input: %v", err)
 	}
 	select {
 	case line, ok := <-p.lines:
 		if !ok {
-			return got, p.failed(r, "it has closed its standard output")
+			return got, p.failed(r, "it closed its standard output")
 		}
 		if err := json.Unmarshal([]byte(line), &got); err != nil {
-			return got, p.failed(r, "it printed %q, and not a reply in JSON; other output belongs on standard error", line)
+			return got, p.failed(r, "it printed %q instead of a JSON reply; other output belongs on standard error", line)
 		}
 		return got, nil
 	case <-time.After(p.timeout):
@@ -128,11 +128,11 @@ func (p *program) failed(r request, format string, args ...any) error {
 	cause := fmt.Errorf(format, args...)
 	select {
 	case <-p.process.Done():
-		cause = fmt.Errorf("it has ended (%v)", p.process.State())
+		cause = fmt.Errorf("it exited (%v)", p.process.State())
 	case <-time.After(time.Second): // it may be about to exit
 	}
 	if last := p.stderr.String(); last != "" {
-		cause = fmt.Errorf("%w; its standard error ends:\n\t%s", cause, strings.ReplaceAll(last, "\n", "\n\t"))
+		cause = fmt.Errorf("%w; its standard error ends with:\n\t%s", cause, strings.ReplaceAll(last, "\n", "\n\t"))
 	}
 	return fmt.Errorf("%w: %s: %w", ErrProgram, r.Do, cause)
 }

@@ -27,7 +27,7 @@ import (
 //   - It has no fencing token (Kleppmann, "Making the lock safe with fencing").
 var redlockNaive = chaos.Scheme{
 	Name:    "redlock-naive",
-	About:   "Redlock on five masters, in the form that many libraries have: no check of the clock, and no token",
+	About:   "Redlock on five masters, as many libraries implement it: no elapsed-time check and no token",
 	Masters: 5,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
 		return naiveClient{env, transport.NewMasters(env.Masters, env.Clock)}, nil
@@ -71,7 +71,7 @@ func (c naiveClient) Acquire(ctx context.Context, name string) (chaos.Hold, erro
 	}
 	h.broadcast(ctx, transport.OpRelease)
 	if failed > n-need {
-		return nil, fmt.Errorf("acquire %q: %w: %d of %d failed, the last with: %w",
+		return nil, fmt.Errorf("acquire %q: %w: %d of %d masters failed; last error: %w",
 			name, redlock.ErrNoQuorum, failed, n, last)
 	}
 	return nil, fmt.Errorf("acquire %q: %w: %d of %d masters granted", name, redlock.ErrHeld, len(h.granted), n)

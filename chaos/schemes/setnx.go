@@ -42,7 +42,7 @@ var setnxExpire = chaos.Scheme{
 // holder's lock ("Correct Implementation with a Single Instance": a plain DEL is not safe).
 var blindDel = chaos.Scheme{
 	Name:    "blind-del",
-	About:   "one master: SET NX PX, released by DEL without a check of the owner",
+	About:   "one master: SET NX PX, released by DEL without checking the owner",
 	Masters: 1,
 	Open:    oneKey(steps{acquire: (*key).set, extend: (*key).pexpire, release: (*key).del}),
 }
@@ -51,7 +51,7 @@ var blindDel = chaos.Scheme{
 // commands, it deletes the next holder's lock.
 var getThenDel = chaos.Scheme{
 	Name:    "get-then-del",
-	About:   "one master: SET NX PX, released by GET, a check of the owner, and DEL",
+	About:   "one master: SET NX PX, released by a GET to check the owner and a separate DEL",
 	Masters: 1,
 	Open: oneKey(steps{
 		acquire: (*key).set,

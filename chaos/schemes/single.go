@@ -16,7 +16,7 @@ import (
 // the lock with plain commands instead; see acquireAndWait.
 var single = chaos.Scheme{
 	Name:    "single",
-	About:   "one master as documented by Redis: SET NX PX, release by a script, token by INCR",
+	About:   "one master as documented by Redis: SET NX PX, a release script, and tokens from INCR",
 	Masters: 1,
 	Open:    openSingle,
 

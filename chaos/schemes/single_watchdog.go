@@ -13,7 +13,7 @@ import (
 // the next tick, even if another client holds the lock, and never signals the loss.
 var singleWatchdog = chaos.Scheme{
 	Name:    "single-watchdog",
-	About:   "single, extended every TTL/3; its holder gets no signal when that fails",
+	About:   "single, extended every TTL/3; the holder is not notified if an extension fails",
 	Masters: 1,
 	Renews:  true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {

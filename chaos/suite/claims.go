@@ -48,7 +48,7 @@ func measureDisk(ctx context.Context, w io.Writer, pool *masters.Pool) (all []re
 		if slices.Contains(report.Compared(), scheme.Name) {
 			costs, err := live.MeasureDisk(ctx, live.Run{Pool: pool, Scheme: scheme})
 			if err != nil {
-				fmt.Fprintf(w, "\nWARNING: the cost of the disk is not measured: %v\n", err)
+				fmt.Fprintf(w, "\nWARNING: could not measure the cost of persistence: %v\n", err)
 				return nil
 			}
 			all = append(all, costs...)

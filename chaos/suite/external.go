@@ -153,7 +153,7 @@ func (sel selection) useDefaults() error {
 // probeFixes maps each bug that probing can detect, before any scenario runs, to its fix.
 var probeFixes = map[error]string{
 	live.ErrNeverGranted: "grant the lock if SET key value NX PX ttl_ms succeeded on a majority of the masters",
-	live.ErrOtherMasters: "let all clients use the same one master, or require grants from more than half of all masters",
+	live.ErrOtherMasters: "make all clients use the same master, or require grants from more than half of all masters",
 }
 
 // probe determines how each external lock uses its servers, records that in sel.external, and
@@ -174,7 +174,7 @@ func (sel selection) probe(ctx context.Context, w io.Writer, pool *masters.Pool)
 		l.Scheme, l.tokens, err = probe(ctx, sel.runOf(pool, l.Scheme))
 		for mistake, fix := range probeFixes {
 			if l.own && errors.Is(err, mistake) {
-				fmt.Fprintf(w, "Mistakes of a lock: %s: %v.\nTo fix it, %s.\n", l.Name, mistake, fix)
+				fmt.Fprintf(w, "Bug in lock %s: %v.\nTo fix it, %s.\n", l.Name, mistake, fix)
 				return nil, ErrMistake
 			}
 		}
@@ -201,7 +201,7 @@ func (l *externalLock) probeSummary(offered int) string {
 	if l.tokens {
 		tokens = "fencing tokens"
 	}
-	return fmt.Sprintf("lock %s: it uses %s, and has %s", l.Name, uses, tokens)
+	return fmt.Sprintf("lock %s uses %s and has %s", l.Name, uses, tokens)
 }
 
 // description returns the lock's entry in the report.
@@ -288,7 +288,7 @@ func (sel selection) runBasicsFirst(ctx context.Context, w io.Writer, pool *mast
 		// Keep testing it, because a later rule identifies the cause.
 		onlyBreaksPromise := c.Mistake != nil && *c.Mistake == chaos.BreaksPromise
 		if c.Verdict == chaos.Breaks && !onlyBreaksPromise && len(runs) > 0 {
-			fmt.Fprintf(w, "lock %s: it breaks in %s, which the other scenarios rely on. Fix that first.\n",
+			fmt.Fprintf(w, "lock %s fails %s, a basic rule that the other scenarios rely on. Fix that first.\n",
 				c.Scheme, c.Fault)
 			runs = slices.DeleteFunc(slices.Clone(runs), func(r live.Run) bool {
 				return r.Scheme.Name == c.Scheme

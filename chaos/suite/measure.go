@@ -93,7 +93,7 @@ func unlessOptional(ctx context.Context, w io.Writer, r live.Run, err error) err
 	case err == nil || errors.Is(err, masters.ErrUnsupported):
 		return nil
 	case r.Scheme.Program != "" && ctx.Err() == nil:
-		fmt.Fprintf(w, "\nWARNING: a measurement is missing: %v\n", err)
+		fmt.Fprintf(w, "\nWARNING: a measurement failed: %v\n", err)
 		return nil
 	}
 	return err

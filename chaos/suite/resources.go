@@ -25,7 +25,7 @@ const (
 	inPostgres = "postgres"
 )
 
-const postgresAdvice = "install its server (the package postgresql), or give RESOURCE= the URL of a database"
+const postgresAdvice = "install the postgresql package, or set RESOURCE to a database URL"
 
 // realStoreScenarios lists the scenarios that a complete run repeats against a file, Redis and
 // PostgreSQL, because their outcome depends on the guard.
@@ -59,7 +59,7 @@ func (s *openStores) open(ctx context.Context, w io.Writer, want string, pool *m
 		stores, err := openPostgres(ctx, want)
 		switch {
 		case want == "" && err != nil && ctx.Err() == nil:
-			fmt.Fprintf(w, "WARNING: no scenario runs on PostgreSQL. Reason: %s: %s\n", trial.Line(err), postgresAdvice)
+			fmt.Fprintf(w, "WARNING: skipping the runs on PostgreSQL: %s; %s\n", trial.Line(err), postgresAdvice)
 		case err != nil:
 			return err
 		default:
@@ -131,7 +131,7 @@ func runsOnRealStores(r live.Run) bool {
 
 // parseResource parses a --resource value and returns a store name or a database URL.
 func parseResource(want string) (string, error) {
-	const database = "the URL of a database, postgres://user@host/name"
+	const database = "a database URL such as postgres://user@host/name"
 	switch {
 	case want == "", strings.HasPrefix(want, "postgres://"), strings.HasPrefix(want, "postgresql://"):
 		return want, nil

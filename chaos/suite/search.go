@@ -45,11 +45,11 @@ func (s Search) Cells() ([]sim.Cell, error) {
 func (s Search) Budget() (sim.Budget, error) {
 	b := sim.Budget{Schedules: s.Schedules, Simplify: s.Schedules, Seed: s.Seed, Brief: s.brief}
 	if s.Schedules < 1 {
-		return b, fmt.Errorf("%d schedules: want at least 1", s.Schedules)
+		return b, fmt.Errorf("--schedules must be at least 1, not %d", s.Schedules)
 	}
 	_, err := fmt.Sscanf(s.Shard, "%d/%d", &b.Shard, &b.Shards)
 	if err != nil || b.Shard < 0 || b.Shard >= b.Shards {
-		return b, fmt.Errorf("shard %q: want i/n with i from 0 to n-1", s.Shard)
+		return b, fmt.Errorf("invalid shard %q: use i/n, with i from 0 to n-1", s.Shard)
 	}
 	return b, nil
 }
@@ -91,7 +91,7 @@ func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *
 		}
 	}
 	if searched < len(cells) {
-		return fmt.Errorf("the search ended early: %w", context.Cause(ctx))
+		return fmt.Errorf("the search stopped early: %w", context.Cause(ctx))
 	}
 	return nil
 }

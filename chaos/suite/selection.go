@@ -77,7 +77,7 @@ func (sel selection) cells() (runs []live.Run, err error) {
 	if len(runs) == 0 && sel.Scenario != "" {
 		for _, scheme := range locks {
 			if _, fits := withResized(all[0], scheme); !fits {
-				return nil, fmt.Errorf("scenario %s is written for another number of masters than %d",
+				return nil, fmt.Errorf("scenario %s does not support this number of masters (%d)",
 					sel.Scenario, scheme.Masters)
 			}
 		}
@@ -158,7 +158,7 @@ func (sel selection) partial() string {
 	case sel.isComparison():
 		return ""
 	case len(sel.external) > 0:
-		return "the run compared some other locks, and skipped the search"
+		return "the run compared selected external locks and skipped the search"
 	case !sel.searches():
 		return "the run skipped the search"
 	}

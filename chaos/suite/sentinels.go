@@ -90,7 +90,7 @@ func (s *sentinelTimes) addTo(w io.Writer, all []report.Measures) {
 			case errors.Is(t.err, live.ErrBusy):
 				m.Busy = true
 			default:
-				fmt.Fprintf(w, "\nWARNING: a time with Sentinel is missing: %v\n", t.err)
+				fmt.Fprintf(w, "\nWARNING: could not measure a Sentinel failover: %v\n", t.err)
 			}
 		}
 	}

@@ -27,7 +27,7 @@ func OnGiven(s chaos.Scheme, given int) (chaos.Scheme, error) {
 	case s.Resizable() && s.Name == s.Base():
 		return schemes.Resize(s, given)
 	case s.Masters > given:
-		return s, fmt.Errorf("the lock %s needs %d masters, and the run has %d", s.Name, s.Masters, given)
+		return s, fmt.Errorf("the lock %s needs %d masters, but the run has only %d", s.Name, s.Masters, given)
 	}
 	return s, nil
 }
@@ -95,9 +95,9 @@ func (sel selection) printLeftOut(w io.Writer) error {
 			return len(s.Guards(scheme.Base())) > 0
 		})
 		if err != nil && isTested {
-			fmt.Fprintf(w, "left out: %v\n", err)
+			fmt.Fprintf(w, "skipped: %v\n", err)
 		} else if len(unfit) > 0 {
-			fmt.Fprintf(w, "left out for %s, because the script needs another number of masters: %s\n",
+			fmt.Fprintf(w, "skipped for %s (a different number of masters is required): %s\n",
 				scheme.Name, strings.Join(unfit, ", "))
 		}
 	}

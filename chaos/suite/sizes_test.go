@@ -31,7 +31,7 @@ func TestCellsFitAnyNumberOfExistingMasters(t *testing.T) {
 		}
 		var said strings.Builder
 		testenv.NoError(t, sel.printLeftOut(&said))
-		leftOut := strings.Contains(said.String(), fmt.Sprintf("left out: the lock redlock-six needs 6 masters, and the run has %d", given))
+		leftOut := strings.Contains(said.String(), fmt.Sprintf("skipped: the lock redlock-six needs 6 masters, but the run has only %d", given))
 		if !slices.ContainsFunc(runs, usesAll) || leftOut != (given < 6) {
 			t.Errorf("%d masters: %d runs, and\n%s", given, len(runs), &said)
 		}

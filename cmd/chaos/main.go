@@ -76,7 +76,7 @@ func rootCommand() *cobra.Command {
 
 Exit status:
   0  all results are as expected
-  1  a lock broke where it must hold, or held where it must break
+  1  a lock broke unexpectedly, or survived a fault that should break it
   2  a run was inconclusive: it did not reach the state it was meant to test
   3  the harness failed, was interrupted, or was given invalid arguments`,
 		SilenceErrors: true,

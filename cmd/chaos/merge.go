@@ -87,7 +87,7 @@ func warnIfIncomplete(w io.Writer, path string, shards []shard.Shard) {
 		if s.Searched == s.Planned {
 			continue
 		}
-		reason := "reached its --time"
+		reason := "reached its --time limit"
 		if s.Failed {
 			reason = "was interrupted"
 		}

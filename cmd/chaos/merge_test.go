@@ -40,7 +40,7 @@ func interruptSearch(t *testing.T, flags string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	wantErrorWith(t, runLine(ctx, io.Discard, tenSchedules+flags), "ended early")
+	wantErrorWith(t, runLine(ctx, io.Discard, tenSchedules+flags), "stopped early")
 }
 
 func wantErrorWith(t *testing.T, err error, want string) {
@@ -118,7 +118,7 @@ func TestMergeWarnsOfAShardThatReachedItsTimeLimit(t *testing.T) {
 	t.Chdir(t.TempDir())
 	mustRunLine(t, tenSchedules+"--shard 0/2 --out a.json")
 	endless := tenSchedules + "--schedules 1000000000 --time 1ns --shard 1/2 --out b.json"
-	wantErrorWith(t, runLine(t.Context(), io.Discard, endless), "ended early")
+	wantErrorWith(t, runLine(t.Context(), io.Discard, endless), "stopped early")
 
 	output := mustRunLine(t, "merge a.json b.json")
 

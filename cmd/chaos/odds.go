@@ -26,7 +26,7 @@ func addNumberFlags(cmd *cobra.Command) numberFlags {
 	flags := pflag.NewFlagSet("numbers", pflag.ContinueOnError)
 	flags.SortFlags = false // keep the order of odds.Fields: questions first, rare faults last
 	flags.String(odds.PresetKey, "",
-		"for the advice: typical numbers, which other flags override: "+odds.Describe(odds.Presets()))
+		"for the advice: a typical workload, which other flags can override: "+odds.Describe(odds.Presets()))
 	for _, f := range odds.Fields() {
 		help := f.Help
 		if choices := f.Choices(); choices != nil {
@@ -72,7 +72,7 @@ status is 1 if a formula underestimates the risk.`,
 	cmd.Flags().SortFlags = false
 	flags := addNumberFlags(cmd)
 	cmd.Flags().DurationVar(&pauses, "pauses", 0,
-		"also measure the pauses of an idle process for this long, and then of one that saturates all CPUs")
+		"also measure pauses for this long, first in an idle process and then in one that saturates all CPUs")
 	cmd.Flags().BoolVar(&simulate, "simulate", false,
 		"also check each formula against the real client in a simulation, for your numbers")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -95,7 +95,7 @@ status is 1 if a formula underestimates the risk.`,
 
 func checkPauses(d time.Duration) error {
 	if d < 0 {
-		return fmt.Errorf("pauses for %v: want a positive time", d)
+		return fmt.Errorf("--pauses must be a positive duration, not %v", d)
 	}
 	return nil
 }
@@ -119,9 +119,9 @@ func checkFormulas(ctx context.Context, w io.Writer, results report.Results) err
 		return err
 	}
 	if slices.ContainsFunc(checks, func(c odds.Check) bool { return !c.Agrees }) {
-		fmt.Fprintln(w, "The simulation found a formula TOO LOW, so do not rely on its figure.")
+		fmt.Fprintln(w, "A formula marked TOO LOW underestimates the simulated risk, so do not rely on it.")
 		return status(unexpected)
 	}
-	fmt.Fprintln(w, "The simulation found no formula too low.")
+	fmt.Fprintln(w, "The simulation did not show any formula to be too low.")
 	return nil
 }

@@ -46,7 +46,7 @@ func saveReport(ctx context.Context, w io.Writer, path string, r report.Results,
 	if os.Getenv(playgroundVar) == "0" || ctx.Err() != nil {
 		return nil
 	}
-	fmt.Fprintf(w, "You can open %s now. Compiling its playground, about a minute at first.\n", path)
+	fmt.Fprintf(w, "You can open %s now. Compiling its playground (about a minute the first time).\n", path)
 	engine, err := buildEngine(ctx, w)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "The report has no playground:", err)
@@ -55,7 +55,7 @@ func saveReport(ctx context.Context, w io.Writer, path string, r report.Results,
 	if err := report.SaveHTML(path, r, stories, engine); err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "The playground is in the report now. Reload %s\n", path)
+	fmt.Fprintf(w, "The report now includes the playground. Reload %s\n", path)
 	return nil
 }
 

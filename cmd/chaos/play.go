@@ -100,5 +100,5 @@ func source(ctx context.Context) (string, error) {
 	if root, ok := cmdline.Checkout(); ok {
 		return root, nil
 	}
-	return "", errors.New("it needs Go, and a checkout or a program from go install")
+	return "", errors.New("the source code was not found; run chaos from a checkout, or install it with go install")
 }

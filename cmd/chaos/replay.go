@@ -53,7 +53,7 @@ func replayCommand() *cobra.Command {
 				return nil
 			}
 			if nearby := sim.NearbyBreak(scheme, plan); nearby != nil {
-				cmd.PrintErrf("If this plan broke the lock in another version, its steps have moved. The same faults break it here: %s\n",
+				cmd.PrintErrf("If this plan broke the lock in another version, the step numbers have since changed. The same faults break it here: %s\n",
 					cmdline.Suggest("replay", cmdline.Setting("PLAN", nearby.String())))
 			}
 			return nil
@@ -72,7 +72,7 @@ func replayCommand() *cobra.Command {
 func (r replayFlags) find() (scheme chaos.Scheme, plan sim.Plan, err error) {
 	if r.plan != "" {
 		if r.from != "" || r.scheme != "" || r.fault != "" || r.guard != "" {
-			return scheme, plan, errors.New("replay wants either a plan or flags")
+			return scheme, plan, errors.New("replay takes either a plan or flags, not both")
 		}
 		return playground.Parse(r.plan)
 	}
@@ -80,7 +80,7 @@ func (r replayFlags) find() (scheme chaos.Scheme, plan sim.Plan, err error) {
 	fault, err2 := sim.FaultByName(r.fault)
 	guard, err3 := chaos.GuardByName(r.guard)
 	if err := errors.Join(err1, err2, err3); err != nil {
-		return scheme, plan, fmt.Errorf("replay wants a plan, or --scheme, --fault and --guard: %w", err)
+		return scheme, plan, fmt.Errorf("replay needs a plan, or --scheme, --fault and --guard: %w", err)
 	}
 	if r.from == "" {
 		plan = sim.Cell{Scheme: scheme, Fault: fault, Guard: guard}.Draw(r.seed)

@@ -35,9 +35,9 @@ func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err
 			verdicts = append(verdicts, verdictOn(lock.Name, results.Cells, stopped))
 		}
 	case stopped:
-		verdicts = []string{"NO VERDICT: the run stopped before it had tested your lock."}
+		verdicts = []string{"NO VERDICT: the run stopped before your lock was tested."}
 	default:
-		verdicts = []string{"FAILED: your lock has a mistake that shows before any scenario."}
+		verdicts = []string{"FAILED: your lock showed a bug before the first scenario."}
 	}
 	line := strings.Join(verdicts, " ")
 	if stopped { // main prints the error last, so append the verdict to it
@@ -69,18 +69,18 @@ func verdictOn(lock string, cells []report.Cell, stopped bool) string {
 	}
 	switch {
 	case len(broken) > 0:
-		return fmt.Sprintf("FAILED: lock %s made a mistake in %s.", lock, nameOrCount(broken))
+		return fmt.Sprintf("FAILED: lock %s showed a bug in %s.", lock, nameOrCount(broken))
 	case stopped:
-		return fmt.Sprintf("NO VERDICT: the run stopped before it had finished with lock %s.", lock)
+		return fmt.Sprintf("NO VERDICT: the run stopped before lock %s was fully tested.", lock)
 	case len(undecided) > 0:
 		return fmt.Sprintf("NO VERDICT: lock %s was inconclusive in %s.", lock, nameOrCount(undecided))
 	case len(held) == 0:
-		return fmt.Sprintf("NO VERDICT: lock %s played no scenario that can show a mistake.", lock)
+		return fmt.Sprintf("NO VERDICT: lock %s was not tested in any scenario that could reveal a bug.", lock)
 	case len(notRun) > 0:
-		return fmt.Sprintf("PASSED: lock %s made no mistake in %s. It could not play %s.",
+		return fmt.Sprintf("PASSED: lock %s showed no bugs in %s. It could not run %s.",
 			lock, nameOrCount(held), nameOrCount(notRun))
 	}
-	return fmt.Sprintf("PASSED: lock %s made no mistake in %s.", lock, nameOrCount(held))
+	return fmt.Sprintf("PASSED: lock %s showed no bugs in %s.", lock, nameOrCount(held))
 }
 
 // nameOrCount lists up to two scenarios by name. Beyond that it returns a count, to keep the

@@ -28,17 +28,17 @@ func TestEndWithVerdictPassesOnlyALockWhoseRequiredRunsHeld(t *testing.T) {
 		err     error
 		want    string
 	}{
-		{run(held, held, held, paused), nil, "PASSED: lock mine made no mistake in 3 scenarios."},
-		{run(held, impossible), nil, "PASSED: lock mine made no mistake in take-turns. It could not play extend-race."},
-		{run(held, ofOther), status(unexpected), "PASSED: lock mine made no mistake in take-turns."},
-		{run(held, broke, crashed), status(unexpected), "FAILED: lock mine made a mistake in cleanup."},
-		{run(broke), context.Canceled, "FAILED: lock mine made a mistake in cleanup."},
-		{report.Results{}, status(unexpected), "FAILED: your lock has a mistake that shows before any scenario."},
+		{run(held, held, held, paused), nil, "PASSED: lock mine showed no bugs in 3 scenarios."},
+		{run(held, impossible), nil, "PASSED: lock mine showed no bugs in take-turns. It could not run extend-race."},
+		{run(held, ofOther), status(unexpected), "PASSED: lock mine showed no bugs in take-turns."},
+		{run(held, broke, crashed), status(unexpected), "FAILED: lock mine showed a bug in cleanup."},
+		{run(broke), context.Canceled, "FAILED: lock mine showed a bug in cleanup."},
+		{report.Results{}, status(unexpected), "FAILED: your lock showed a bug before the first scenario."},
 		{run(held, crashed), status(inconclusive), "NO VERDICT: lock mine was inconclusive in lease-end."},
 		{run(held, busy), status(inconclusive), "NO VERDICT: lock mine was inconclusive in lease-end."},
-		{run(paused), nil, "NO VERDICT: lock mine played no scenario that can show a mistake."},
-		{run(held), context.Canceled, "NO VERDICT: the run stopped before it had finished with lock mine."},
-		{report.Results{}, context.Canceled, "NO VERDICT: the run stopped before it had tested your lock."},
+		{run(paused), nil, "NO VERDICT: lock mine was not tested in any scenario that could reveal a bug."},
+		{run(held), context.Canceled, "NO VERDICT: the run stopped before lock mine was fully tested."},
+		{report.Results{}, context.Canceled, "NO VERDICT: the run stopped before your lock was tested."},
 	} {
 		var out strings.Builder
 		err := endWithVerdict(&out, []string{"", "mine=./lock"}, test.results, test.err)

@@ -35,7 +35,7 @@ func TestConcludeSoakReturnsTheStatusOfTheVerdict(t *testing.T) {
 		{"damage without a guard", chaos.NoGuard, chaos.Breaks, damaged, "", nil, "breaks, as expected"},
 		{"no damage without a guard", chaos.NoGuard, chaos.Holds, soak.Counts{}, "", status(unexpected), "holds, EXPECTED breaks"},
 		{"too short", chaos.GuardReadsWrites, chaos.Inconclusive, soak.Counts{}, "", status(inconclusive), "no client outlived its lease"},
-		{"the harness grows", chaos.GuardReadsWrites, chaos.Holds, soak.Counts{}, "99 goroutines more", status(unexpected), "IT GROWS: 99 goroutines more"},
+		{"the harness grows", chaos.GuardReadsWrites, chaos.Holds, soak.Counts{}, "99 goroutines more", status(unexpected), "POSSIBLE LEAK: 99 goroutines more"},
 	} {
 		var out bytes.Buffer
 		s := soak.Config{Scheme: chaos.Scheme{Name: "redlock"}, Guard: test.guard}

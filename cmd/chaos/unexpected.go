@@ -30,7 +30,7 @@ func keepUnexpected(w io.Writer, out string, record suite.Record) error {
 	}
 	folder := filepath.Join(out, unexpectedFolder, record.Meta.Started.Format("2006-01-02T15-04-05.000Z"))
 	if err := os.MkdirAll(folder, 0o755); err != nil {
-		return fmt.Errorf("keep the logs: %w", err)
+		return fmt.Errorf("save the logs: %w", err)
 	}
 	for _, c := range cells {
 		log, err := logOf(c, record)
@@ -38,10 +38,10 @@ func keepUnexpected(w io.Writer, out string, record suite.Record) error {
 			err = os.WriteFile(filepath.Join(folder, logName(c)), []byte(log), 0o644)
 		}
 		if err != nil {
-			return fmt.Errorf("keep the logs: %w", err)
+			return fmt.Errorf("save the logs: %w", err)
 		}
 	}
-	fmt.Fprintf(w, "\nThe logs of the unexpected and inconclusive results are in %s\n", folder)
+	fmt.Fprintf(w, "\nLogs for the unexpected and inconclusive results are in %s\n", folder)
 	return nil
 }
 
@@ -60,5 +60,5 @@ func logOf(c report.Cell, record suite.Record) (string, error) {
 	if events == "" && i >= 0 {
 		events = record.Stories[i].Events.String()
 	}
-	return report.Printable(fmt.Sprintf("Repeat it: %s\n\n%s\n\n%s", c.Replay, facts, events)), err
+	return report.Printable(fmt.Sprintf("To reproduce: %s\n\n%s\n\n%s", c.Replay, facts, events)), err
 }

@@ -80,7 +80,7 @@ func (w *Writer) beat() {
 		return
 	}
 	if !w.prompting {
-		fmt.Fprintf(w.out, "still %s, %v after the start\n", w.task, time.Since(w.start).Round(time.Second))
+		fmt.Fprintf(w.out, "still %s (%v elapsed)\n", w.task, time.Since(w.start).Round(time.Second))
 	}
 	w.timer.Reset(Silence)
 }

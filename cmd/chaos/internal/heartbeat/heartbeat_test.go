@@ -21,8 +21,8 @@ func TestWriterAddsALineOnlyAfterSilence(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		w.Stop()
 		time.Sleep(time.Hour)
-		const want = "still starting, 15s after the start\nstill starting, 30s after the start\n" +
-			"progress\nprogress\nprogress\nstill testing, 1m14s after the start\n"
+		const want = "still starting (15s elapsed)\nstill starting (30s elapsed)\n" +
+			"progress\nprogress\nprogress\nstill testing (1m14s elapsed)\n"
 		if out.String() != want {
 			t.Errorf("the output is\n%s", &out)
 		}
@@ -38,7 +38,7 @@ func TestWriterDoesNotInterruptAQuestion(t *testing.T) {
 		w.Begin("testing")
 		time.Sleep(Silence)
 		w.Stop()
-		if want := "Continue? [y/N] still testing, 1m15s after the start\n"; out.String() != want {
+		if want := "Continue? [y/N] still testing (1m15s elapsed)\n"; out.String() != want {
 			t.Errorf("the output is\n%s", &out)
 		}
 	})
