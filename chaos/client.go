@@ -79,7 +79,7 @@ func (c *Client) acquire(timeout time.Duration, then func(*Grant) error) {
 		// A grant that expired before it arrived shows neither that the lock was free nor that it
 		// was held.
 		if timeout > 0 && grant.Granted && !c.inside {
-			return fmt.Errorf("the lease of client %s has ended too early", c.name)
+			return fmt.Errorf("client %s's lease expired too early", c.name)
 		}
 		return then(grant)
 	})
@@ -94,9 +94,9 @@ func (c *Client) StopInAcquire(at Point) {
 		case err != nil:
 			return err
 		case grant != nil:
-			return fmt.Errorf("client %s did not reach the point %s of its acquire: %s", c.name, at, grant)
+			return fmt.Errorf("client %s did not reach breakpoint %s while acquiring the lock: %s", c.name, at, grant)
 		}
-		c.recordPause(fmt.Sprintf("is stopped (SIGSTOP) at the point %q of its acquire", at))
+		c.recordPause(fmt.Sprintf("is paused (SIGSTOP) at breakpoint %q while acquiring the lock", at))
 		return nil
 	})
 }
@@ -111,7 +111,7 @@ func (c *Client) Check() {
 		case err != nil || remaining > 0:
 			return err
 		case c.until > 0 && c.script.Now() >= c.until:
-			return fmt.Errorf("the lease of client %s has ended too early", c.name)
+			return fmt.Errorf("client %s's lease expired too early", c.name)
 		}
 		return c.leave(Event{Kind: Left, Text: "its lock is lost"})
 	})
@@ -124,7 +124,7 @@ func (c *Client) checkLease() (remaining time.Duration, err error) {
 		text := fmt.Sprintf("%v left", remaining.Round(time.Millisecond))
 		// A lock without a lease reports a very long remaining time.
 		if remaining > 24*time.Hour {
-			text = "it has no end"
+			text = "it never expires"
 		}
 		c.record(Event{Kind: Checked, Text: text})
 	}
@@ -165,7 +165,7 @@ func (c *Client) WriteIfHeld() (held bool) {
 func (c *Client) SendMail() {
 	c.whileInside(func() error {
 		if c.hasSnapshot {
-			text := fmt.Sprintf("sends MAIL %d, which no guard can refuse", c.next())
+			text := fmt.Sprintf("sends EMAIL %d, which no guard can prevent", c.next())
 			c.record(Event{Kind: Mailed, Value: c.next(), Text: text})
 		}
 		return nil
@@ -174,7 +174,7 @@ func (c *Client) SendMail() {
 
 // SendWrite sends a write that is held up in the network until [Client.DeliverWrite] is called.
 func (c *Client) SendWrite() {
-	c.fault(Began, FaultPacket, "the network holds its write", func(b BackendClient) (string, error) {
+	c.fault(Began, FaultPacket, "the network delays its write", func(b BackendClient) (string, error) {
 		return b.SendWrite(c.snapshot, c.next())
 	})
 }
@@ -237,7 +237,7 @@ func (c *Client) StopInLeave(at Point) {
 		if err := c.backend.Release(at); err != nil {
 			return err
 		}
-		c.recordPause(fmt.Sprintf("is stopped (SIGSTOP) at the point %q of its release", at))
+		c.recordPause(fmt.Sprintf("is paused (SIGSTOP) at breakpoint %q while releasing the lock", at))
 		return nil
 	})
 }
@@ -261,7 +261,7 @@ func (c *Client) leaveWhenLost(timeout time.Duration, onTime bool) {
 			c.record(Event{Kind: Said, Text: "still considers its lock valid"})
 			return nil
 		case onTime && loss.Late > tolerance:
-			return fmt.Errorf("client %s noticed the end of its lease %v late",
+			return fmt.Errorf("client %s noticed the loss of its lock %v too late",
 				c.name, loss.Late.Round(time.Microsecond))
 		}
 		return c.leave(Event{At: loss.At, Kind: Left, Text: loss.Why})
@@ -285,12 +285,12 @@ func (c *Client) leave(e Event) error {
 func (c *Client) WaitForLeaseEnd() {
 	c.script.do(func() error {
 		if c.until == 0 {
-			return fmt.Errorf("client %s has no lease that ends", c.name)
+			return fmt.Errorf("client %s has no expiring lease", c.name)
 		}
 		if err := c.script.backend.Wait(max(c.until-c.script.Now(), 0) + time.Millisecond); err != nil {
 			return err
 		}
-		c.record(Event{Kind: Expired, Text: fmt.Sprintf("its lease has ended, at %.3f s", c.until.Seconds())})
+		c.record(Event{Kind: Expired, Text: fmt.Sprintf("its lease expired at %.3f s", c.until.Seconds())})
 		return nil
 	})
 }

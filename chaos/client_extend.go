@@ -11,7 +11,7 @@ import (
 var ErrNoExtend = errors.New("the lock does not extend a valid lease on request")
 
 var refusesExtension = Mistake{
-	What:     "a client could not extend a valid lease, although all masters worked and the lock has extended other leases",
+	What:     "a client could not extend a valid lease, although all masters were healthy and other extensions had succeeded",
 	Mend:     "renew the key on every master whenever the lease is valid, and extend the lease if a majority has renewed it",
 	Liveness: true,
 }
@@ -19,11 +19,11 @@ var refusesExtension = Mistake{
 // Bugs in which the result of an extension contradicts the remaining time reported afterward.
 var (
 	prolongsAfterFailure = Mistake{
-		What: "an extension rightly failed, but the client then counted on a longer lease",
-		Mend: "move the end of the lease only after an extension has succeeded, so that remaining_ms does not grow after an error",
+		What: "an extension correctly failed, but the client lengthened its lease anyway",
+		Mend: "update the lease's expiry only after an extension succeeds, so that remaining_ms does not grow after an error",
 	}
 	keepsEndAfterSuccess = Mistake{
-		What:     "an extension succeeded, but the client did not count on a longer lease",
+		What:     "an extension succeeded, but the client did not lengthen its lease",
 		Mend:     "report the new lease in remaining_ms after an extension, or reply with an error if the lock does not extend on request",
 		Liveness: true,
 	}
@@ -62,7 +62,7 @@ func (c *Client) Extend() {
 			c.record(Event{Kind: Said, Text: "extends its lease in time"})
 			return nil
 		case !c.InLease():
-			return fmt.Errorf("the lease of client %s has ended too early", c.name)
+			return fmt.Errorf("client %s's lease expired too early", c.name)
 		case !s.extends:
 			return fmt.Errorf("%w: %s", ErrNoExtend, grant.Why)
 		case s.TTL < longLease, mayHaveTimedOut:
@@ -142,7 +142,7 @@ func (c *Client) Prolongs() (longer bool) {
 		case longer && grant.Granted:
 			text = "extends its lease"
 		case longer:
-			text = "reports that its extension has failed (" + grant.Why + "), but its remaining time has grown"
+			text = "reports that its extension failed (" + grant.Why + "), but its remaining time has grown"
 			c.contradiction = &prolongsAfterFailure
 		case grant.Granted:
 			text = "reports a successful extension, but its remaining time has not grown"
@@ -176,20 +176,20 @@ func (c *Client) ExtendLate(meanwhile func()) {
 		}
 		c.inside = false
 		renewed = asked+remaining > c.until+s.TTL/10
-		c.record(Event{Kind: Left, Text: "it keeps the lock, and works on only after an extension"})
+		c.record(Event{Kind: Left, Text: "it keeps the lock, but will extend it before doing more work"})
 		if _, err := c.backend.Extend(BeforeExtend); err != nil {
 			return err
 		}
-		c.recordPause("is stopped (SIGSTOP) before its extension reaches a master")
+		c.recordPause("is paused (SIGSTOP) before its extension reaches a master")
 		if asked >= c.until {
-			return fmt.Errorf("the lease of client %s has ended too early", c.name)
+			return fmt.Errorf("client %s's lease expired too early", c.name)
 		}
 		return nil
 	})
 	meanwhile()
 	s.do(func() error {
 		continued := s.Now()
-		c.record(Event{Kind: Ended, Fault: FaultPause, Text: "continues (SIGCONT)"})
+		c.record(Event{Kind: Ended, Fault: FaultPause, Text: "resumes (SIGCONT)"})
 		grant, err := c.backend.Continue()
 		if err == nil && !grant.Granted { // the reply may have timed out
 			grant, err = c.backend.Extend("")
@@ -198,15 +198,15 @@ func (c *Client) ExtendLate(meanwhile func()) {
 		case err != nil:
 			return err
 		case grant.At < continued:
-			return fmt.Errorf("client %s has extended its lease before it was stopped", c.name)
+			return fmt.Errorf("client %s extended its lease before it was paused", c.name)
 		case grant.Granted:
 			c.record(Event{At: grant.At, Kind: Said, Text: "EXTENDS a lock that it has lost"})
 			c.recordResult(grant)
 			c.hasSnapshot = true // keep the earlier read, which recordResult has discarded
 		case grant.At >= asked+s.TTL && !renewed:
-			return fmt.Errorf("client %s continued so late that even an extended lease has ended", c.name)
+			return fmt.Errorf("client %s resumed so late that even an extended lease would have expired", c.name)
 		default:
-			c.record(Event{Kind: Said, Text: "cannot extend its lease, and abandons its work: " + grant.Why})
+			c.record(Event{Kind: Said, Text: "cannot extend its lease, so it abandons its work: " + grant.Why})
 		}
 		return nil
 	})

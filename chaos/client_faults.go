@@ -7,12 +7,12 @@ import (
 )
 
 // Stop pauses the client's process, as a long GC pause would.
-func (c *Client) Stop() { c.fault(Began, FaultPause, "is stopped (SIGSTOP)", BackendClient.Stop) }
+func (c *Client) Stop() { c.fault(Began, FaultPause, "is paused (SIGSTOP)", BackendClient.Stop) }
 
 // Continue resumes the client's process and completes the acquisition it was paused in, if any.
 func (c *Client) Continue() {
 	c.script.do(func() error {
-		c.record(Event{Kind: Ended, Fault: FaultPause, Text: "continues (SIGCONT)"})
+		c.record(Event{Kind: Ended, Fault: FaultPause, Text: "resumes (SIGCONT)"})
 		grant, err := c.backend.Continue()
 		if err == nil && grant != nil {
 			c.recordResult(grant)
@@ -44,7 +44,7 @@ func (c *Client) Die() {
 func (c *Client) Partition(masters ...string) {
 	if len(masters) > 0 {
 		c.script.hadSilentMaster = true
-		what := "is cut off from " + strings.Join(masters, ", ")
+		what := "is partitioned from " + strings.Join(masters, ", ")
 		c.fault(Began, FaultPartition, what, func(b BackendClient) (string, error) {
 			return b.Partition(masters...)
 		})
@@ -53,7 +53,7 @@ func (c *Client) Partition(masters ...string) {
 
 // Heal undoes [Client.Partition] for the given masters.
 func (c *Client) Heal(masters ...string) {
-	what := "reaches " + strings.Join(masters, ", ") + " again"
+	what := "can reach " + strings.Join(masters, ", ") + " again"
 	c.fault(Ended, FaultPartition, what, func(b BackendClient) (string, error) {
 		return b.Heal(masters...)
 	})
@@ -61,21 +61,21 @@ func (c *Client) Heal(masters ...string) {
 
 // LoseReply drops the reply to the client's next request to master and breaks the connection.
 func (c *Client) LoseReply(master string) {
-	c.fault(Began, FaultPacket, "will lose the next reply of "+master, func(b BackendClient) (string, error) {
+	c.fault(Began, FaultPacket, "will lose the next reply from "+master, func(b BackendClient) (string, error) {
 		return b.LoseReply(master)
 	})
 }
 
 // ExpectLostReply fails unless [Client.LoseReply] actually dropped a reply.
 func (c *Client) ExpectLostReply(master string) {
-	c.fault(Ended, FaultPacket, "has lost a reply of "+master, func(b BackendClient) (string, error) {
+	c.fault(Ended, FaultPacket, "lost a reply from "+master, func(b BackendClient) (string, error) {
 		return b.LostReply(master)
 	})
 }
 
 // StepClock steps the client's wall clock.
 func (c *Client) StepClock(d time.Duration) {
-	what := fmt.Sprintf("its wall clock is stepped by %v", d)
+	what := fmt.Sprintf("its wall clock jumps by %v", d)
 	c.fault(Began, FaultClock, what, func(b BackendClient) (string, error) {
 		return b.StepClock(d)
 	})
@@ -83,7 +83,7 @@ func (c *Client) StepClock(d time.Duration) {
 
 // SetClockRate sets the rate of the client's wall and monotonic clocks. At 0.8, they run 20% slow.
 func (c *Client) SetClockRate(rate float64) {
-	what := fmt.Sprintf("its clocks run at %v of their speed", rate)
+	what := fmt.Sprintf("its clocks run at %v times normal speed", rate)
 	c.fault(Began, FaultClock, what, func(b BackendClient) (string, error) {
 		return b.SetClockRate(rate)
 	})
@@ -104,7 +104,7 @@ func noProof(BackendClient) (string, error) { return "", nil }
 // acquires the lock, reads, writes and releases.
 func (c *Client) StartWorkload(times int) {
 	c.script.do(func() error {
-		c.record(Event{Kind: Said, Text: fmt.Sprintf("starts its workload, with up to %d writes", times)})
+		c.record(Event{Kind: Said, Text: fmt.Sprintf("starts its workload of up to %d writes", times)})
 		_, err := c.backend.StartWorkload(c.script.workload, times, "")
 		return err
 	})
@@ -113,7 +113,7 @@ func (c *Client) StartWorkload(times int) {
 // StartWorkloadAndStop is like [Client.StartWorkload] but pauses the client's process before its
 // first write.
 func (c *Client) StartWorkloadAndStop(times int) {
-	what := "starts its workload, and is stopped (SIGSTOP) before its first write"
+	what := "starts its workload and is paused (SIGSTOP) before its first write"
 	c.fault(Began, FaultPause, what, func(b BackendClient) (string, error) {
 		return b.StartWorkload(c.script.workload, times, BeforeWrite)
 	})
@@ -123,7 +123,7 @@ func (c *Client) StartWorkloadAndStop(times int) {
 func (c *Client) WaitWorkload() (writes int) {
 	c.script.do(func() (err error) {
 		writes, err = c.backend.WaitWorkload()
-		c.record(Event{Kind: Said, Text: fmt.Sprintf("has finished its workload, with %d writes", writes)})
+		c.record(Event{Kind: Said, Text: fmt.Sprintf("finishes its workload after %d writes", writes)})
 		return err
 	})
 	return writes

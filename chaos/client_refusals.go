@@ -20,7 +20,7 @@ func (c *Client) ExpectHeldUntil(expiry time.Duration) {
 		wrongReason := grant.Quorum && !c.script.program
 		c.script.BlameIf(grant.Granted && grant.At < expiry, trustsOwnClock)
 		if c.script.Running() && (grant.Granted || wrongReason) {
-			return fmt.Errorf("client %s did not find the lock held: %s", c.name, grant)
+			return fmt.Errorf("client %s did not report the lock as held: %s", c.name, grant)
 		}
 		return nil
 	})
@@ -35,7 +35,7 @@ func (c *Client) ExpectNoQuorum() {
 		if c.script.program || grant.Granted && c.script.lacksQuorum() {
 			c.script.BlameIf(grant.Granted, grantsWithoutMajority)
 		} else if took := grant.At - start; grant.Granted || !grant.Quorum || took > 10*c.script.TTL {
-			return fmt.Errorf("client %s did not find the quorum missing, after %v: %s", c.name, took, grant)
+			return fmt.Errorf("client %s did not report a missing quorum promptly (the attempt took %v): %s", c.name, took, grant)
 		}
 		return nil
 	})
@@ -60,7 +60,7 @@ func (c *Client) expectRefusal(then func(*Grant) error) {
 		if !grant.Granted || holder == nil {
 			return then(grant)
 		}
-		text := fmt.Sprintf("was granted the lock while client %s holds it", holder.name)
+		text := fmt.Sprintf("is granted the lock while client %s holds it", holder.name)
 		c.record(Event{Kind: DoubleGrant, Text: text})
 		c.script.aborted = true
 		return nil

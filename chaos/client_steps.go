@@ -83,7 +83,7 @@ func (c *Client) Interrupt(call Call, roundTrips int) (held bool) {
 		var grant *Grant
 		held, grant, err = stepped.Interrupt(call, roundTrips)
 		if held {
-			text := fmt.Sprintf("round trip %d of its %s is still in the network", roundTrips+1, call)
+			text := fmt.Sprintf("round trip %d of its %s is still in flight", roundTrips+1, call)
 			c.record(Event{Kind: Said, Text: text})
 		} else if err == nil && call == CallAcquire {
 			c.recordResult(grant)
@@ -165,11 +165,11 @@ func (s *Script) MastersWithKey() []string {
 // must ensure that no earlier attempt left one behind.
 func (s *Script) MastersOf(holder *Client) (masters []string) {
 	masters = s.MastersWithKey()
-	s.Require(holder.InLease(), "the lease of client "+holder.name+" has ended too early")
+	s.Require(holder.InLease(), "client "+holder.name+"'s lease expired too early")
 	if len(masters) == 0 {
 		s.do(func() error { return ErrNoExpiry })
 	}
-	s.Require(len(masters) >= s.quorum, "only a minority has the key of client "+holder.name)
+	s.Require(len(masters) >= s.quorum, "only a minority of the masters has a key for client "+holder.name)
 	return masters
 }
 
@@ -191,7 +191,7 @@ func (s *Script) DropKey(masters ...string) {
 func (s *Script) FailWrites(fail bool, masters ...string) {
 	kind, what := Ended, "accepts writes again"
 	if fail {
-		kind, what = Began, "answers each write with an error"
+		kind, what = Began, "rejects every write with an error"
 	}
 	for _, name := range masters {
 		s.onMaster(name, kind, FaultPartition, what, func(m BackendMaster) (string, error) {

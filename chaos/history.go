@@ -126,7 +126,7 @@ func (e Event) Describe() string {
 	case Wrote:
 		text := fmt.Sprintf("writes %d", e.Value)
 		if e.Lost {
-			text += ", a LOST UPDATE: it has not read the value that it replaces"
+			text += ", a LOST UPDATE: it overwrites a value it never read"
 		}
 		if e.Stale {
 			text += ", a STALE WRITE: the resource has seen a larger token"
@@ -134,13 +134,13 @@ func (e Event) Describe() string {
 		return text
 	case Refused:
 		if e.Op == Read {
-			return e.with("is REFUSED a read")
+			return e.with("tries to read, but is REFUSED")
 		}
-		return e.with(fmt.Sprintf("is REFUSED the write of %d", e.Value))
+		return e.with(fmt.Sprintf("tries to write %d, but is REFUSED", e.Value))
 	case Idle, PassedOver, Leaderless, KeptOut:
 		return e.with(strings.ToUpper(string(e.Kind)))
 	case Overdue:
-		return e.with("gets the lock after its validity has ended by its own clock")
+		return e.with("gets the lock, although by its own clock the lease has already expired")
 	}
 	return cmp.Or(strings.TrimSpace(e.Text+" "+e.Peers), string(e.Kind))
 }

@@ -31,7 +31,7 @@ var ErrNoReply = errors.New("no reply")
 // WaitsForSilentMaster is reported for a multi-master lock whose timeouts are missing or too long.
 var WaitsForSilentMaster = Mistake{
 	What:     "a client waited for a master that did not reply",
-	Mend:     "give every connection and every request a timeout far below the lease, and count a timeout as a refusal",
+	Mend:     "give every connection and every request a timeout much shorter than the lease, and count a timeout as a refusal",
 	Liveness: true,
 }
 
@@ -49,7 +49,7 @@ func (h History) Mistake() *Mistake {
 // if the script has already stopped.
 func (s *Script) BlameIf(seen bool, m Mistake) {
 	if seen && s.Running() {
-		s.recorder.Record(Event{Kind: Blamed, Mistake: &m, Text: "MISTAKE: " + m.What})
+		s.recorder.Record(Event{Kind: Blamed, Mistake: &m, Text: "BUG: " + m.What})
 		s.aborted = true
 	}
 }
@@ -80,7 +80,7 @@ func (s *Script) leaveExpiredLeases() {
 		// Allow for rounding in the lock's favor, but never leave before the client's own grant.
 		if end := max(c.until-Rounding, c.since); c.inside && c.until > 0 && end < latest {
 			c.inside = false
-			c.record(Event{At: end, Kind: Left, Text: "its lease has ended"})
+			c.record(Event{At: end, Kind: Left, Text: "its lease has expired"})
 		}
 	}
 }

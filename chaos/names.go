@@ -67,8 +67,8 @@ func ByName[T any](what string, all []T, name string, nameOf func(T) string) (T,
 	}
 	var zero T
 	if next, ok := successors[what+" "+want]; ok {
-		return zero, fmt.Errorf("%s %q: the harness does not play strict mode, which is deprecated; use %s", what, name, next)
+		return zero, fmt.Errorf("%s %q: the harness does not run strict mode, which is deprecated; use %s", what, name, next)
 	}
 	hint := spelling.Hint(name, names)
-	return zero, fmt.Errorf("unknown %s %q%s: want %s", what, name, hint, strings.Join(names, ", "))
+	return zero, fmt.Errorf("unknown %s %q%s: expected one of %s", what, name, hint, strings.Join(names, ", "))
 }

@@ -58,11 +58,11 @@ func (s *Script) ExpectHolders(n int) {
 		}
 		switch {
 		case ended:
-			return fmt.Errorf("the lease of one of %d holders has ended too early", inside)
+			return fmt.Errorf("one of the %d holders' leases expired too early", inside)
 		case inside < n:
 			return fmt.Errorf("only %d of %d clients hold the lock", inside, n)
 		}
-		s.Note("%d clients hold the lock, and no lease has ended", inside)
+		s.Note("%d clients hold the lock, and no lease has expired", inside)
 		return nil
 	})
 }

@@ -69,7 +69,7 @@ func (s Scheme) Resizable() bool { return s.Masters > 1 && s.FixedQuorum == 0 }
 func (s Scheme) On(masters int) (Scheme, error) {
 	switch {
 	case masters < 1 || masters > MaxMasters:
-		return s, fmt.Errorf("%d is not 1 to %d masters", masters, MaxMasters)
+		return s, fmt.Errorf("cannot use %d masters: the number must be from 1 to %d", masters, MaxMasters)
 	case masters != s.Masters && !s.Resizable():
 		return s, fmt.Errorf("the lock %s cannot use %d masters, only %d", s.Name, masters, s.Masters)
 	}

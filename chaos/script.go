@@ -136,13 +136,13 @@ func (s *Script) WaitForWrite() {
 				return err
 			}
 		}
-		return errors.New("no client writes")
+		return errors.New("no client wrote anything in time")
 	})
 }
 
 // StepClock steps a master's wall clock by d.
 func (s *Script) StepClock(master string, d time.Duration) {
-	what := fmt.Sprintf("its clock is stepped by %+v", d)
+	what := fmt.Sprintf("its clock jumps by %+v", d)
 	s.onMaster(master, Began, FaultClock, what, func(m BackendMaster) (string, error) {
 		return m.StepClock(d)
 	})
@@ -160,7 +160,7 @@ func (s *Script) Kill(masters ...string) {
 func (s *Script) Start(masters ...string) {
 	for _, m := range masters {
 		s.down[m] = false
-		s.onMaster(m, Ended, FaultKill, "is started again", BackendMaster.Start)
+		s.onMaster(m, Ended, FaultKill, "is restarted", BackendMaster.Start)
 	}
 }
 
@@ -185,7 +185,7 @@ func (s *Script) Hang(master string) {
 // Resume undoes [Script.Hang]. The master then executes all the requests it has received.
 func (s *Script) Resume(master string) {
 	s.down[master] = false
-	s.onMaster(master, Ended, FaultPause, "continues", BackendMaster.Resume)
+	s.onMaster(master, Ended, FaultPause, "resumes", BackendMaster.Resume)
 }
 
 // Evict makes the given masters run out of memory and evict the lock's key.
@@ -197,7 +197,7 @@ func (s *Script) Evict(masters ...string) {
 
 // PauseReplication partitions a master from its replica.
 func (s *Script) PauseReplication(master string) {
-	s.onMaster(master, Began, FaultPartition, "its replica is cut off", BackendMaster.PauseReplication)
+	s.onMaster(master, Began, FaultPartition, "is partitioned from its replica", BackendMaster.PauseReplication)
 }
 
 // Failover kills a master and promotes its replica.
@@ -259,7 +259,7 @@ func (s *Script) Orphans(since time.Duration) {
 	for _, m := range s.masters {
 		if s.HasKey(m) {
 			found = true
-			s.recorder.Record(Event{Actor: m, Kind: Orphan, Text: "has the lock's key, which belongs to no client"})
+			s.recorder.Record(Event{Actor: m, Kind: Orphan, Text: "still has the lock's key, although no client owns it"})
 		}
 	}
 	if !found {

@@ -26,7 +26,7 @@ func (s *Script) Isolate(with ...*Client) {
 		names = append(names, c.name)
 		clients = append(clients, c.backend)
 	}
-	what := "is cut off from its replicas, the Sentinels, and all clients but " + strings.Join(names, ", ")
+	what := "is partitioned from its replicas, the Sentinels, and all clients but " + strings.Join(names, ", ")
 	s.onGroup(Began, FaultPartition, what, func(g BackendGroup) (string, error) { return g.Isolate(clients) })
 }
 
@@ -37,12 +37,12 @@ func (s *Script) AwaitFailover() {
 
 // AwaitRefusal waits until min-replicas-to-write makes the isolated master refuse writes.
 func (s *Script) AwaitRefusal() {
-	s.onGroup(Said, "", "the old master misses its replicas", BackendGroup.AwaitRefusal)
+	s.onGroup(Said, "", "the old master notices that its replicas are gone", BackendGroup.AwaitRefusal)
 }
 
 // AwaitReplicas waits until the replicas have resynced from a master that restarted empty.
 func (s *Script) AwaitReplicas() {
-	s.onGroup(Began, FaultDataLoss, "is still the master, and its replicas copy it", BackendGroup.AwaitReplicas)
+	s.onGroup(Began, FaultDataLoss, "is still the master, and its replicas resync from it", BackendGroup.AwaitReplicas)
 }
 
 func (s *Script) onGroup(kind Kind, fault FaultKind, what string, act func(BackendGroup) (proof string, err error)) {

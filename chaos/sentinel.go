@@ -43,9 +43,9 @@ func (s Sentinel) String() string {
 func (s Sentinel) Check() error {
 	switch {
 	case min(s.DownAfter, s.Lag, s.Wait, s.MaxLag) < 0:
-		return fmt.Errorf("a setting of Sentinel is negative: %v", s)
+		return fmt.Errorf("a Sentinel setting is negative: %v", s)
 	case s.DownAfter%time.Millisecond != 0 || s.Wait%time.Millisecond != 0:
-		return fmt.Errorf("down-after (%v) and the timeout of WAIT (%v) must be whole milliseconds",
+		return fmt.Errorf("down-after (%v) and the WAIT timeout (%v) must be whole milliseconds",
 			s.DownAfter, s.Wait)
 	case s.MaxLag%time.Second != 0:
 		return fmt.Errorf("min-replicas-max-lag (%v) must be whole seconds", s.MaxLag)
@@ -57,9 +57,9 @@ func (s Sentinel) Check() error {
 func (s Sentinel) Fits(scheme Scheme) error {
 	switch {
 	case scheme.Program != "":
-		return fmt.Errorf("the harness cannot give the addresses of Sentinels to the lock program %s", scheme.Name)
+		return fmt.Errorf("the harness cannot pass Sentinel addresses to the lock program %s", scheme.Name)
 	case scheme.Masters != 1:
-		return fmt.Errorf("a Sentinel group is one master, and the lock %s uses %d", scheme.Name, scheme.Masters)
+		return fmt.Errorf("a Sentinel group has one master, but the lock %s uses %d", scheme.Name, scheme.Masters)
 	case s.Wait > 0 && !scheme.SendsWait:
 		return fmt.Errorf("the lock %s cannot send WAIT", scheme.Name)
 	}

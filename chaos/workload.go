@@ -42,9 +42,9 @@ func (w Workload) Next(value int) (next int, ok bool) {
 func (w Workload) Means() string {
 	switch w {
 	case Stock:
-		return "the number is the stock, and each sale writes one less"
+		return "the value is the stock level, and each sale decrements it"
 	case Append:
-		return "the number is the length of a log, and each client appends one record"
+		return "the value is the length of a log, and each client appends one record"
 	}
-	return "the number is a counter, and each client adds one"
+	return "the value is a counter, and each client increments it"
 }

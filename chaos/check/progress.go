@@ -204,13 +204,13 @@ func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found b
 			continue
 		}
 		if w.passes > maxPasses {
-			why := fmt.Sprintf("at least %d later requests have got the lock", w.passes)
+			why := fmt.Sprintf("at least %d later requests got the lock first", w.passes)
 			return w.failure(o.now, chaos.PassedOver, why), true
 		}
 		if w.Reader && o.openToReaders() {
 			bound := max(o.TTL, priorityLife) + o.slack()
 			enforce(w, o.openToReadersSince, bound, chaos.KeptOut,
-				"for %v all masters have answered, and no writer has asked")
+				"for %v all masters have been up and no writer has requested the lock")
 		}
 		for slot := range max(w.Limit, 1) {
 			if !o.held(slot) {

@@ -35,14 +35,14 @@ func (v Verdict) Summary() []string {
 // LockFailures returns a phrase for each kind of failure in v that is invisible to the resource.
 func (v Verdict) LockFailures() []string {
 	return Summarize(
-		Count{v.MailedTwice, "mail sent twice", "mails sent twice"},
+		Count{v.MailedTwice, "email sent twice", "emails sent twice"},
 		Count{v.Deadlocks, "client never got the lock", "clients never got the lock"},
 		Count{N: btoi(v.Stall != ""), One: "client " + string(v.Stall)},
-		Count{v.Lingering, "lock of a dead client not free in time", "locks of dead clients not free in time"},
-		Count{v.Overdue, "grant after its validity", "grants after their validity"},
+		Count{v.Lingering, "dead client's lock not freed in time", "dead clients' locks not freed in time"},
+		Count{v.Overdue, "grant after its lease expired", "grants after their leases expired"},
 		Count{v.Orphans, "master with an orphaned key", "masters with an orphaned key"},
-		Count{v.DoubleGrants, "grant of a lock that was held", "grants of a lock that was held"},
-		Count{v.Mistakes, "mistake of the lock", "mistakes of the lock"},
-		Count{v.TokenFaults, "token not unique or out of order", "tokens not unique or out of order"},
+		Count{v.DoubleGrants, "grant while the lock was held", "grants while the lock was held"},
+		Count{v.Mistakes, "bug in the lock", "bugs in the lock"},
+		Count{v.TokenFaults, "duplicate or out-of-order token", "duplicate or out-of-order tokens"},
 	)
 }

@@ -21,7 +21,7 @@ func (s clusterServer) StepClock(d time.Duration) (proof string, err error) {
 }
 
 func (s clusterServer) Kill() (proof string, err error) {
-	return "its process has ended", s.Server.Kill(s.backend.ctx)
+	return "its process exited", s.Server.Kill(s.backend.ctx)
 }
 
 func (s clusterServer) Start() (proof string, err error) { return "", s.Restart(s.backend.ctx) }

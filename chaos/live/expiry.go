@@ -26,13 +26,13 @@ func (m *master) DropKey() (proof string, err error) {
 	}
 	keys := slices.Sorted(maps.Keys(ttls))
 	if len(keys) == 0 {
-		return "", masters.NoEffect("it has no key of the lock")
+		return "", masters.NoEffect("it does not have the lock's key")
 	}
 	deleted, err := m.Client().Del(m.backend.ctx, keys...).Result()
 	if err == nil && deleted == 0 {
-		err = masters.NoEffect("the key has expired before")
+		err = masters.NoEffect("the key had already expired")
 	}
-	return "DEL has removed " + strings.Join(keys, " and "), err
+	return "DEL removed " + strings.Join(keys, " and "), err
 }
 
 // leasedKeys returns the TTL of each of the lock's keys. It skips keys that have no TTL or live

@@ -75,7 +75,7 @@ func (g *group) AwaitFailover() (proof string, err error) {
 	}
 	b.masters[0].Master = promoted
 	keys, err := promoted.Client().DBSize(b.ctx).Result()
-	return fmt.Sprintf("all Sentinels name %s after %.1f s, with %v; it has %d keys",
+	return fmt.Sprintf("all Sentinels report %s as the master after %.1f s, with %v; it has %d keys",
 		promoted.Name(), took.Seconds(), g.servers.Settings, keys), err
 }
 

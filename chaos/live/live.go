@@ -100,7 +100,7 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 		result.Available, err = b.lockIsAvailable(result.Verdict)
 	}
 	if errors.Is(err, external.ErrProgram) { // do not abort the other runs
-		addNote("no client gets the lock after the run: " + err.Error())
+		addNote("no client could get the lock after the run: " + err.Error())
 		err = nil
 	}
 	return result, err

@@ -155,7 +155,7 @@ func TestPlayReportsALockProgramThatFailsAfterTheRun(t *testing.T) {
 	if result.Err != nil || result.Available {
 		t.Errorf("available %v, %v", result.Available, result.Err)
 	}
-	const want = "no client gets the lock after the run"
+	const want = "no client could get the lock after the run"
 	if got := result.History[len(result.History)-1]; !strings.HasPrefix(got.Text, want) {
 		t.Errorf("the last event: got %q, want %q", got, want)
 	}

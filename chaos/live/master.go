@@ -154,7 +154,7 @@ func (m *master) evictionWarning() (string, error) {
 	findings := health.Masters[slices.Index(b.masters, m)].Findings
 	i := slices.IndexFunc(findings, func(f redlock.Finding) bool { return f.Code == redlock.FindingEviction })
 	if i < 0 {
-		return "", fmt.Errorf("no warning of the eviction policy, but: %v", findings)
+		return "", fmt.Errorf("no warning about the eviction policy among the findings: %v", findings)
 	}
 	return fmt.Sprintf("Check warned: %v; ", findings[i]), nil
 }
@@ -189,7 +189,7 @@ func (m *master) Failover() (proof string, err error) {
 	}
 	keys, err := m.Client().DBSize(m.backend.ctx).Result()
 	if err == nil && keys >= m.keys {
-		err = masters.NoEffect("its replica has %d keys of %d", keys, m.keys)
+		err = masters.NoEffect("its replica has %d of the %d keys", keys, m.keys)
 	}
 	return killed + "; " + proof, err
 }

@@ -123,7 +123,7 @@ func MeasureDown(ctx context.Context, r Run, m *figures.Measures) (err error) {
 				case quorumIsUp && stall > b.run.harmlessStall():
 					err = stalled(stall, nil)
 				case quorumIsUp && b.run.timedOut(grant):
-					err = fmt.Errorf("the masters that are up were too slow: %s", grant.Why)
+					err = fmt.Errorf("the remaining masters were too slow: %s", grant.Why)
 				}
 				if err != nil {
 					return err

@@ -59,7 +59,7 @@ func (p patch) find(functions []*function) (edit, error) {
 	}
 	for _, w := range scan(p.added, 0) {
 		if w.wildcard != "" && known[w.wildcard] == "" {
-			return edit{}, fmt.Errorf("only a + line has %s: add a line of the package that has it", w.wildcard)
+			return edit{}, fmt.Errorf("%s appears only in a + line: add a context line that contains it", w.wildcard)
 		}
 	}
 	var edits []edit
@@ -77,11 +77,11 @@ func (p patch) find(functions []*function) (edit, error) {
 	})
 	switch {
 	case len(edits) == 0:
-		return edit{}, errors.New("no function has this code, even with other names: write the same bug for the new code")
+		return edit{}, errors.New("no function contains this code, even with different names: rewrite the mutant for the new code")
 	case len(edits) > 1:
-		return edit{}, fmt.Errorf("it fits %s: add a line that only one place has", strings.Join(places, " and "))
+		return edit{}, fmt.Errorf("it matches %s: add a line that makes the match unique", strings.Join(places, " and "))
 	case edits[0].from < edits[0].begin || edits[0].to > edits[0].end:
-		return edit{}, errors.New("it needs a - line inside the body of the function")
+		return edit{}, errors.New("it needs a - line inside the function body")
 	}
 	return edits[0], nil
 }

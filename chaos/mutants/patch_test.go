@@ -19,12 +19,12 @@ func TestApplyFollowsTheCodeOrSaysWhyNot(t *testing.T) {
 		"another layout":      {"max(\ns.ttl, // old\nttl,\n)", patch, "min(ttl, s.ttl)"},
 		"skipped code":        {"a++; g(); b--", "x++\n...\n- y--\n+ y = x", "g(); b = a"},
 		"a name from afar":    {"a.b++ }\nfunc g() { c.d--", "- x.y++\n+ x.z++\n& x.z--", "a.d++"},
-		"other code":          {"min(s.ttl, ttl)", patch, "mutant m does not apply to .: no function has this code"},
-		"two names for one":   {"a = b", "- x = x", "no function has this code"},
-		"another public name": {"a.Lock()", "- a.Unlock()", "no function has this code"},
-		"two places":          {"a++\nb++", "- a++", "add a line that only one place has"},
-		"an unknown name":     {"a++", "- a++\n+ a.b++", "only a + line has a.b"},
-		"outside the body":    {"", "- func f()", "inside the body"},
+		"other code":          {"min(s.ttl, ttl)", patch, "mutant m does not apply to .: no function contains this code"},
+		"two names for one":   {"a = b", "- x = x", "no function contains this code"},
+		"another public name": {"a.Lock()", "- a.Unlock()", "no function contains this code"},
+		"two places":          {"a++\nb++", "- a++", "add a line that makes the match unique"},
+		"an unknown name":     {"a++", "- a++\n+ a.b++", "a.b appears only in a + line"},
+		"outside the body":    {"", "- func f()", "inside the function body"},
 	} {
 		path := filepath.Join(t.TempDir(), name+".go")
 		testenv.NoError(t, os.WriteFile(path, []byte("package p\nfunc f() {"+c.code+"}"), 0o644))

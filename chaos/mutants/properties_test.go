@@ -94,7 +94,7 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		{"refusal-counts", withoutGuard, oneHolder, 0},
 		{intermittent.Name, leases, "majority(?s:.*)lease is still valid", unshrunk},
 		{intermittent.Name, withFencing, oneHolder + "(?s:.*)lease is still valid", unshrunk},
-		{intermittent.Name, withoutGuard, overlongLease + "(?s:.*)after its validity has ended", 0},
+		{intermittent.Name, withoutGuard, overlongLease + "(?s:.*)the lease has already expired", 0},
 	} {
 		t.Run(c.mutant+" in "+c.property, func(t *testing.T) {
 			t.Parallel()

@@ -41,7 +41,7 @@ const (
 	clockOnOne = "The clock jumps past the lease, so the only key expires early, and client 2 gets the lock."
 	emptyOnOne = "The server restarts without the only key, so client 2 gets the lock while client 1 still has time left."
 	bare       = "Client 1 has only three of the five masters: here after a partition, but a race or an outage can do the same. "
-	fourOthers = "Client 1 has all five keys and loses only one, so client 2 gets no majority. That is no guarantee, because a race can leave " +
+	fourOthers = "Client 1 has all five keys and loses only one, so client 2 falls short of a majority. That is no guarantee, because a race can leave " +
 		"a holder with only three keys. Our client repairs its missing keys, which only makes that rarer."
 )
 
@@ -62,6 +62,6 @@ var causes = map[string]struct{ onOne, onFive string }{
 	},
 	overview.ServerDown: {
 		"No client gets the lock until the only server is back.",
-		"The four other masters are a majority, so the clients take turns as usual.",
+		"The other four masters are a majority, so the clients take turns as usual.",
 	},
 }

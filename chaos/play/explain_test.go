@@ -110,7 +110,7 @@ func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
 			"same token":                     r.repeatedAToken(),
 			"in order|larger token":          !r.repeatedAToken(),
 			"gets? a majority|2 gets the":    r.hadTwoHolders(),
-			"no majority|not take|No client": r.hasKind(chaos.Denied) && !r.hadTwoHolders(),
+			"falls short|not take|No client": r.hasKind(chaos.Denied) && !r.hadTwoHolders(),
 			"do not help":                    r.hadTwoHolders(),
 			"refuses client 1":               r.has(func(e Event) bool { return e.Kind == chaos.Refused && e.Actor == "1" }),
 		} {

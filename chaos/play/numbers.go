@@ -26,7 +26,7 @@ func ReadFields(values map[string]string) Form { return formOf(odds.Parse(values
 // "#numbers=" prefix.
 func ReadAddress(address string) Form {
 	if len(address) > maxAddress {
-		return Form{Problem: fmt.Sprintf("the address has more than %d characters", maxAddress)}
+		return Form{Problem: fmt.Sprintf("the URL is longer than %d characters", maxAddress)}
 	}
 	address, err := url.PathUnescape(address)
 	if err != nil {

@@ -33,7 +33,7 @@ var examples = []struct{ Name, Plan, Hint string }{
 	{"a write is late", "redlock any no-guard counter 2x1x80ms 138 waits 1@write:late-write,180ms",
 		"The network delays client 1's write. Stretch the delay past the end of its lease."},
 	{"a clock jumps", "redlock any no-guard counter 2x1x300ms 138 waits 1@40ms:clock,C,60ms" + shareOnlyC,
-		"The clients share only master C. Stretch its clock step so that the key expires early."},
+		"The clients share only master C. Stretch its clock jump so that the key expires early."},
 	{"a master restarts empty", "redlock any no-guard counter 2x1x300ms 138 waits 1@700ms:amnesia,C" + shareOnlyC,
 		"The clients share only master C. Drag its restart to the left, to just after client 1 gets the lock."},
 	{"a sixth master", "redlock-six any no-guard counter 2x1x300ms 138 waits 1@40ms:amnesia,C 1@700ms:amnesia,D 1@1:cut,E 1@1:cut,F 2@1:cut,A 2@1:cut,B",

@@ -38,7 +38,7 @@ const (
 // #play=SCENARIO,SCHEME,GUARD.
 func Open(address string) (*Run, error) {
 	if len(address) > maxAddress {
-		return nil, fmt.Errorf("the address has more than %d characters", maxAddress)
+		return nil, fmt.Errorf("the URL is longer than %d characters", maxAddress)
 	}
 	// QueryUnescape turns every plus sign into a space, so first escape the one in the guard name
 	// "reads+writes".
@@ -53,7 +53,7 @@ func Open(address string) (*Run, error) {
 	case kind == "#play" && len(names) == 3:
 		return openScenario(names[0], names[1], names[2])
 	}
-	return nil, errors.New("want #plan=PLAN or #play=SCENARIO,SCHEME,GUARD")
+	return nil, errors.New("expected #plan=PLAN or #play=SCENARIO,SCHEME,GUARD")
 }
 
 // Parse parses a plan and returns it along with its scheme, adjusted to the plan's number of
@@ -91,7 +91,7 @@ func openPlan(text string) (*Run, error) {
 		longest = max(longest, f.At, f.Amount.Abs())
 	}
 	if longest > maxDuration {
-		return nil, fmt.Errorf("the plan has a duration of %v: want at most %v", longest, maxDuration)
+		return nil, fmt.Errorf("the plan has a duration of %v, but the maximum is %v", longest, maxDuration)
 	}
 	o := r.Trace.Run(scheme, plan)
 	r.describe(scheme, o.History, o.Verdict, func(g chaos.Guard) chaos.Outcome {
@@ -111,7 +111,7 @@ func openPlan(text string) (*Run, error) {
 func openScenario(name, lock, guardName string) (*Run, error) {
 	scheme, err := schemes.ByName(lock)
 	if err != nil {
-		return nil, fmt.Errorf("the simulation runs only the locks of the harness: %w", err)
+		return nil, fmt.Errorf("the simulation runs only the built-in locks: %w", err)
 	}
 	scenario, err1 := scenarios.ByName(name)
 	guard, err2 := chaos.GuardByName(guardName)
@@ -143,7 +143,7 @@ func openScenario(name, lock, guardName string) (*Run, error) {
 	}
 	r.Stops = scenario.Name == overview.ServerDown && r.Outcome == chaos.Holds && scheme.Masters == scheme.Quorum()
 	if r.Stops {
-		r.Verdict = "Locking stops while the server is down, but no update was lost."
+		r.Verdict = "Locking stopped while the server was down, but no update was lost."
 	}
 	return r, nil
 }

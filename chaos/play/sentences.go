@@ -24,7 +24,7 @@ func (r *Run) narrate(e Event, inside check.Holders) string {
 	case e.Kind == chaos.Read:
 		return fmt.Sprintf("%s reads %d from the database.", subject, e.Value)
 	case e.Lost:
-		return fmt.Sprintf("%s writes %d over a value that it has not read. An update is lost.", subject, e.Value)
+		return fmt.Sprintf("%s writes %d over a value it never read. An update is lost.", subject, e.Value)
 	case e.Stale:
 		return fmt.Sprintf("%s writes %d with a stale token, and the database accepts it.", subject, e.Value)
 	case e.Kind == chaos.Wrote:
@@ -45,11 +45,10 @@ func (r *Run) narrate(e Event, inside check.Holders) string {
 var clientError = regexp.MustCompile(`(?s)redlock: acquire "[^"]*": (.*?)(?:[,:] .*| \(.*|$)`)
 
 var plainWords = strings.NewReplacer(
-	"is stopped", "is paused",
 	" (SIGSTOP)", "",
 	" (SIGCONT)", "",
 	" (SIGKILL)", "",
-	fmt.Sprintf("at the point %q of its acquire", chaos.FirstAnswer), "before it reads the reply to its lock request",
+	fmt.Sprintf("at breakpoint %q while acquiring the lock", chaos.FirstAnswer), "before it reads the reply to its lock request",
 )
 
 func holdsLease(inside check.Holders, client string) bool {

@@ -7,7 +7,7 @@ import "github.com/quorumlock/quorumlock/chaos"
 var clockJumpAlone = chaos.Scenario{
 	Name:   "clock-jump-alone",
 	Source: `Kleppmann, "Breaking Redlock with bad timings", 1st example, without its partition`,
-	About:  "client 1 gets the lock on all masters; the clock of one master jumps past the lease; client 2 asks all masters",
+	About:  "client 1 gets the lock on all masters; one master's clock jumps past the lease; client 2 asks all masters",
 	TTL:    lease * 10, // must not expire during the run
 	Expect: onlyOneMasterBreaks(),
 
@@ -26,7 +26,7 @@ var clockJumpAlone = chaos.Scenario{
 var clockJump = chaos.Scenario{
 	Name:   "clock-jump",
 	Source: `Kleppmann, "Breaking Redlock with bad timings", 1st example`,
-	About:  "client 1 gets a majority; the clock of one of its masters jumps past the lease; client 2 asks a majority with that master",
+	About:  "client 1 gets a majority; the clock on one of those masters jumps past the lease; client 2 asks a majority that includes that master",
 	TTL:    lease * 10, // must not expire during the run
 	Expect: withLargerQuorums(chaos.Holds, onOneAndFive(chaos.GuardsHold())),
 
@@ -45,7 +45,7 @@ var clockJump = chaos.Scenario{
 var serverClockJump = chaos.Scenario{
 	Name:      "server-clock-jump",
 	Source:    `Kleppmann, "Breaking Redlock with bad timings": Redis measures leases with a clock that can be set`,
-	About:     "client 1 gets the lock; the clocks of all servers jump past the lease; client 2 asks for the lock",
+	About:     "client 1 gets the lock; every server's clock jumps past the lease; client 2 asks for the lock",
 	TTL:       lease * 10, // must not expire during the run
 	AnySystem: true,
 	Expect:    onOneAndFive(chaos.GuardsHold()),
@@ -84,7 +84,7 @@ func workConcurrently(one, two *chaos.Client) {
 var clientClockJump = chaos.Scenario{
 	Name:   "client-clock-jump",
 	Source: `antirez, "Is Redlock safe?"; Kleppmann, "How to do distributed locking", "Using time to solve consensus"`,
-	About:  "the wall clock of client 1 is set back by more than the lease; the lease expires; client 2 works; client 1 checks its clock and writes",
+	About:  "client 1's wall clock is set back by more than the lease; the lease expires; client 2 works; client 1 checks its clock and writes",
 	TTL:    lease,
 	Expect: map[string]chaos.Expectation{
 		// Computes the remaining lease from the wall clock.
@@ -97,7 +97,7 @@ var clientClockJump = chaos.Scenario{
 		one.Acquire()
 		one.Read()
 		one.StepClock(-10 * s.TTL)
-		s.Require(one.InLease(), "the lease of client 1 has ended too early")
+		s.Require(one.InLease(), "client 1's lease expired too early")
 		one.WaitForLeaseEnd()
 		one.LeaveWhenLost(2 * s.TTL)
 		two.Acquire()
@@ -112,7 +112,7 @@ var clientClockJump = chaos.Scenario{
 var clockBack = chaos.Scenario{
 	Name:   "clock-back",
 	Source: `Redis documentation, "Distributed locks with Redis", "Safety arguments": clocks`,
-	About:  "the clocks of a majority step back, and the holder dies; the lock is free later than the lease, but it is free",
+	About:  "the clocks on a majority of the masters jump back and the holder dies; the lock outlasts its lease, but is eventually freed",
 	TTL:    lease,
 	Expect: onOneAndFive(chaos.Everywhere(chaos.Holds)),
 
@@ -126,7 +126,7 @@ var clockBack = chaos.Scenario{
 		for _, master := range s.Majority() {
 			s.StepClock(master, -5*s.TTL)
 		}
-		s.Require(one.InLease(), "the lease of client 1 has ended too early")
+		s.Require(one.InLease(), "client 1's lease expired too early")
 		one.Die()
 		one.WaitForLeaseEnd()
 		s.Wait(s.TTL / 4) // longer than a drift allowance
@@ -141,8 +141,8 @@ var clockBack = chaos.Scenario{
 
 var slowClock = chaos.Scenario{
 	Name:   "slow-clock",
-	Source: `Redis documentation, "Distributed locks with Redis", "Safety arguments": the drift`,
-	About:  "the clock of client 1 is 20 % slow, so the client relies on its lease after the masters have ended it",
+	Source: `Redis documentation, "Distributed locks with Redis", "Safety arguments": clock drift`,
+	About:  "client 1's clock is 20 % slow, so the client relies on its lease after it has expired on the masters",
 	TTL:    lease * 5,
 	Expect: map[string]chaos.Expectation{
 		"redlock": chaos.GuardsHold(),
@@ -167,7 +167,7 @@ func slowHolder(s *chaos.Script, rate float64, leave func(*chaos.Client)) {
 	held := one.WriteIfHeld()
 	// By default, redlock allows for 1% drift.
 	if outlastsItsKeys := s.Scheme == "redlock" && rate < 0.99; outlastsItsKeys {
-		s.Require(held, "the lease of client 1 has ended too early")
+		s.Require(held, "client 1's lease expired too early")
 	}
 	two.Leave()
 	one.Leave()
@@ -175,8 +175,8 @@ func slowHolder(s *chaos.Script, rate float64, leave func(*chaos.Client)) {
 
 var slowClockWithinDrift = chaos.Scenario{
 	Name:   "slow-clock-within-drift",
-	Source: `Redis documentation, "Distributed locks with Redis", "Safety arguments": the drift`,
-	About:  "the clock of client 1 is 0.5 % slow, which is within the drift allowance of 1 %",
+	Source: `Redis documentation, "Distributed locks with Redis", "Safety arguments": clock drift`,
+	About:  "client 1's clock is 0.5 % slow, which is within the drift allowance of 1 %",
 	TTL:    lease * 5,
 	Expect: map[string]chaos.Expectation{
 		"redlock": chaos.Everywhere(chaos.Holds),
@@ -189,7 +189,7 @@ var slowClockWithinDrift = chaos.Scenario{
 var slowClockTenPercent = chaos.Scenario{
 	Name:   "slow-clock-ten-percent",
 	Source: `antirez, "Is Redlock safe?", "Let's talk about system models": an error of 10 % is fine`,
-	About:  "the clock of client 1 is 10 % slow; the client gives up 1 % of its lease for drift (redlock), or 20 % (redlock-drift)",
+	About:  "client 1's clock is 10 % slow; the client gives up 1 % of its lease for drift (redlock), or 20 % (redlock-drift)",
 	TTL:    lease * 5,
 	Expect: map[string]chaos.Expectation{
 		"redlock":       chaos.GuardsHold(),
@@ -201,7 +201,7 @@ var slowClockTenPercent = chaos.Scenario{
 var slewedClock = chaos.Scenario{
 	Name:   "slewed-clock",
 	Source: `antirez, "Is Redlock safe?", "Let's talk about system models": correct clocks gradually`,
-	About:  "the clock of client 1 is 8.33 % slow, as while chrony corrects it at its default limit",
+	About:  "client 1's clock is 8.33 % slow, as it would be while chrony slews it at the default maximum rate",
 	TTL:    lease * 5,
 	Expect: map[string]chaos.Expectation{
 		"redlock":       {chaos.NoGuard: chaos.Breaks, chaos.GuardReadsWrites: chaos.Holds},
@@ -214,7 +214,7 @@ var slewedClock = chaos.Scenario{
 var oppositeClocks = chaos.Scenario{
 	Name:   "opposite-clocks",
 	Source: slowClockTenPercent.Source,
-	About:  "the clock of client 1 is 18 % slower than those of the masters, as if it were 10 % slow and they were 10 % fast",
+	About:  "client 1's clock is 18 % slower than the masters' clocks, as if it were 10 % slow and they were 10 % fast",
 	TTL:    lease * 5,
 	Expect: map[string]chaos.Expectation{"redlock-drift": {chaos.NoGuard: chaos.Holds}},
 	Play:   beyondDefaultDrift(0.9 / 1.1),

@@ -20,7 +20,7 @@ func TestScenariosDeclareThatTheyStepAMastersClock(t *testing.T) {
 			history, _, err := sim.Play(scenario, scheme, scenario.Guards(name)[0], nil)
 			must(t, err)
 			for _, e := range history {
-				steps = steps || e.Kind == chaos.Began && strings.Contains(e.Text, "its clock is stepped")
+				steps = steps || e.Kind == chaos.Began && strings.Contains(e.Text, "its clock jumps")
 			}
 		}
 		if steps != scenario.StepsMasterClock {

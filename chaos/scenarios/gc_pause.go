@@ -5,7 +5,7 @@ import "github.com/quorumlock/quorumlock/chaos"
 var gcPause = chaos.Scenario{
 	Name:      "gc-pause",
 	Source:    `Kleppmann, "How to do distributed locking", "Protecting a resource with a lock"`,
-	About:     "client 1 is paused right before its write; its lease expires; client 2 works; client 1 continues and writes",
+	About:     "client 1 is paused right before its write; its lease expires; client 2 works; client 1 resumes and writes",
 	TTL:       lease,
 	AnySystem: true,
 	EndsLease: true,

@@ -7,7 +7,7 @@ import "github.com/quorumlock/quorumlock/chaos"
 var delayedWrite = chaos.Scenario{
 	Name:      "delayed-write",
 	Source:    `Kleppmann, "How to do distributed locking", "Protecting a resource with a lock": packets may be delayed by more than a minute`,
-	About:     "the network of client 1 delays a write past its lease, and loses everything else; client 2 works; then the write arrives",
+	About:     "the network delays client 1's write past its lease and drops its other traffic; client 2 works; then the write arrives",
 	TTL:       lease,
 	AnySystem: true,
 	EndsLease: true,
@@ -28,8 +28,8 @@ var delayedWrite = chaos.Scenario{
 
 var lostReply = chaos.Scenario{
 	Name:            "lost-reply",
-	Source:          "go-redis #2985: the library repeats a request without a reply",
-	About:           "the connection of client 1 breaks before the grant arrives, and the Redis library sends the request again",
+	Source:          "go-redis #2985: the library retries a request that got no reply",
+	About:           "client 1's connection breaks before the grant arrives, and the Redis library sends the request again",
 	BeyondAlgorithm: true,
 	TTL:             lease,
 	Expect: map[string]chaos.Expectation{
@@ -59,7 +59,7 @@ var lostReply = chaos.Scenario{
 var ghostLock = chaos.Scenario{
 	Name:            "ghost-lock",
 	Source:          "this project, measured on other lock libraries: a master executes a request after its client gave up",
-	About:           "client 1 finds no quorum while a master hangs; later that master executes the request of the client that gave up",
+	About:           "client 1 cannot reach a quorum while a master hangs, and gives up; that master later executes the abandoned request",
 	MinServers:      3,
 	BeyondAlgorithm: true,
 	TTL:             lease * 2,
@@ -110,8 +110,8 @@ var partitionAsymmetric = chaos.Scenario{
 
 var watchdogCut = chaos.Scenario{
 	Name:   "watchdog-cut",
-	Source: "hashicorp/consul #18271: a client without a network notices the loss after another client has the lock",
-	About:  "the watchdog extends the lock every TTL/3; its client loses the network, and must notice before client 2 gets the lock",
+	Source: "hashicorp/consul #18271: a partitioned client notices the loss only after another client has the lock",
+	About:  "the watchdog extends the lock every TTL/3; its client is partitioned and must notice before client 2 gets the lock",
 	TTL:    lease * 5,
 	Expect: map[string]chaos.Expectation{
 		// The holder is not notified when an extension fails.
@@ -137,7 +137,7 @@ var watchdogCut = chaos.Scenario{
 var serverDown = chaos.Scenario{
 	Name:   "server-down",
 	Source: `Redis documentation, "Distributed locks with Redis", "Safety and liveness guarantees": fault tolerance`,
-	About:  "one master is killed; locking stays available if the others are a quorum, and otherwise stops until the master is back",
+	About:  "one master is killed; locking stays available if the others form a quorum, and otherwise stops until the master is back",
 	TTL:    lease * 5,
 	Expect: map[string]chaos.Expectation{
 		"redlock-one": {chaos.NoGuard: chaos.Holds, chaos.GuardReadsWrites: chaos.Holds, chaos.GuardCAS: chaos.Holds},
@@ -159,7 +159,7 @@ var serverDown = chaos.Scenario{
 var minorityDown = chaos.Scenario{
 	Name:       "minority-down",
 	Source:     `Redis documentation, "Distributed locks with Redis", "Liveness arguments"`,
-	About:      "all servers but a quorum are killed, such as two of five or of six, and the lock stays available",
+	About:      "as many servers are killed as the quorum allows, such as two of five or six; the lock stays available",
 	TTL:        lease * 5,
 	AnySystem:  true,
 	MinServers: 3,
@@ -212,7 +212,7 @@ var majorityDown = chaos.Scenario{
 var majorityHangs = chaos.Scenario{
 	Name:   "majority-hangs",
 	Source: `Kleppmann, "Using time to solve consensus": bad timing may cost availability, but never safety`,
-	About:  "a majority of the masters hangs for longer than a lease; no client gets the free lock; afterwards the clients get it one after the other",
+	About:  "a majority of the masters hangs for longer than a lease; no client gets the free lock; afterward the clients get it in turn",
 	TTL:    lease * 2,
 	Expect: map[string]chaos.Expectation{"redlock": {chaos.NoGuard: chaos.Holds}},
 	Play: func(s *chaos.Script) {
@@ -233,7 +233,7 @@ var majorityHangs = chaos.Scenario{
 var leaderKilled = chaos.Scenario{
 	Name:       "leader-killed",
 	Source:     "this project: systems with a leader must elect a new one",
-	About:      "client 1 has the lock; the server that leads the others is killed; client 1 writes; client 2 gets the lock after it",
+	About:      "client 1 has the lock; the cluster's leader is killed; client 1 writes; client 2 gets the lock next",
 	TTL:        lease * 5,
 	AnySystem:  true,
 	MinServers: 3,
@@ -246,7 +246,7 @@ var leaderKilled = chaos.Scenario{
 var leaderHangs = chaos.Scenario{
 	Name:       "leader-hangs",
 	Source:     "this project: a server that hangs keeps its connections, so clients notice it late",
-	About:      "client 1 has the lock; the server that leads the others hangs; client 1 writes; client 2 gets the lock after it",
+	About:      "client 1 has the lock; the cluster's leader hangs; client 1 writes; client 2 gets the lock next",
 	TTL:        lease * 5,
 	AnySystem:  true,
 	MinServers: 3,
@@ -263,9 +263,9 @@ func loseLeader(s *chaos.Script, stop, start func(leader string)) {
 	one.Read()
 	leader := s.Leader()
 	stop(leader)
-	s.Require(one.InLease(), "the lease of client 1 has ended before the leader was stopped")
+	s.Require(one.InLease(), "client 1's lease expired before the leader was stopped")
 	two.TryAcquire()
-	s.Require(one.InLease() || !two.Inside(), "the lease of client 1 has ended too early")
+	s.Require(one.InLease() || !two.Inside(), "client 1's lease expired too early")
 	two.Read()
 	one.WriteIfHeld()
 	two.Write()

@@ -58,7 +58,7 @@ var pauseInAcquire = chaos.Scenario{
 		one, two := s.Client(1), s.Client(2)
 		one.StopInAcquire(chaos.FirstAnswer)
 		s.Wait(s.TTL + s.TTL/2)
-		s.Note("the leases granted to 1 have ended before it has read the grants")
+		s.Note("client 1's leases expire before it reads the grants")
 		two.Acquire()
 		two.Read()
 		one.Continue()
@@ -73,7 +73,7 @@ var pauseInAcquire = chaos.Scenario{
 var suspend = chaos.Scenario{
 	Name:   "suspend",
 	Source: "golang/go #24595: the monotonic clock stands still while the machine is suspended",
-	About:  "the machine of client 1 is suspended past the lease; client 1 must notice before client 2 gets the lock",
+	About:  "client 1's machine is suspended past the lease; client 1 must notice before client 2 gets the lock",
 	TTL:    lease,
 	Expect: map[string]chaos.Expectation{
 		"redlock": chaos.Everywhere(chaos.Holds),
@@ -117,7 +117,7 @@ var watchdogPause = chaos.Scenario{
 var mailTwice = chaos.Scenario{
 	Name:   "mail-twice",
 	Source: `antirez, "Is Redlock safe?", "Distributed locks, auto release, and tokens": many resources cannot check a token`,
-	About:  "a client reads which mail is next, sends it, and records that; client 1 is paused before it sends; a guard protects only the record",
+	About:  "a client reads which email is next, sends it, and records it as sent; client 1 is paused before it sends; a guard protects only the record",
 	TTL:    lease,
 	Expect: map[string]chaos.Expectation{"redlock-watchdog": chaos.Everywhere(chaos.Breaks)},
 	Play: func(s *chaos.Script) {

@@ -6,8 +6,8 @@ import "github.com/quorumlock/quorumlock/chaos"
 
 var splitRelease = chaos.Scenario{
 	Name:   "split-release",
-	Source: `Redis documentation, "Distributed locks with Redis", "Correct implementation with a single instance": why just DEL is not safe`,
-	About:  "client 1 is paused before it deletes its key; its lease expires; client 2 gets the lock; client 1 continues, and must not delete the key of client 2",
+	Source: `Redis documentation, "Distributed locks with Redis", "Correct implementation with a single instance": why a plain DEL is not safe`,
+	About:  "client 1 is paused before it deletes its key; its lease expires; client 2 gets the lock; client 1 resumes and must not delete client 2's key",
 	TTL:    lease * 2,
 	Expect: map[string]chaos.Expectation{
 		"blind-del":    chaos.TokensInsufficient(),
@@ -30,9 +30,9 @@ var splitRelease = chaos.Scenario{
 		switch after := s.HasKey("A"); {
 		case !before || !two.InLease(): // the key may have expired
 		case !after:
-			s.Note("client 1 finishes its release and DELETES THE KEY OF CLIENT 2, while client 2 still works")
+			s.Note("client 1 finishes its release and DELETES CLIENT 2'S KEY while client 2 is still working")
 		default:
-			s.Note("client 1 finishes its release, and the key of client 2 stays")
+			s.Note("client 1 finishes its release and leaves client 2's key intact")
 		}
 		three.TryAcquire()
 		three.Read()
@@ -47,7 +47,7 @@ var splitRelease = chaos.Scenario{
 var setnxCrash = chaos.Scenario{
 	Name:   "setnx-crash",
 	Source: `Redis documentation, "Distributed locks with Redis", "Safety and liveness guarantees": deadlock free`,
-	About:  "client 1 dies as soon as the master has granted the lock; the lock must be free after a lease",
+	About:  "client 1 dies as soon as the master has granted the lock; the lock must be free once the lease expires",
 	TTL:    lease / 4,
 	Expect: map[string]chaos.Expectation{
 		"setnx":        chaos.Deadlocks(),

@@ -108,7 +108,7 @@ func TestMailIsSentTwiceOnlyAfterAPause(t *testing.T) {
 func TestStoriesNameTheirTurningPointOnlyIfItHappens(t *testing.T) {
 	for scheme, want := range map[string]bool{"blind-del": true, "get-then-del": true, "single": false, "redlock": false} {
 		h, _ := play(t, "split-release", scheme, chaos.NoGuard)
-		if strings.Contains(h.String(), "DELETES THE KEY OF CLIENT 2") != want || strings.Contains(h.String(), "key of client 2 stays") == want {
+		if strings.Contains(h.String(), "DELETES CLIENT 2'S KEY") != want || strings.Contains(h.String(), "client 2's key intact") == want {
 			t.Errorf("%s:\n%s", scheme, h)
 		}
 	}

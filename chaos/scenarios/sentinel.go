@@ -21,7 +21,7 @@ const (
 var sentinelFailover = onSentinel(chaos.Sentinel{DownAfter: downAfter, Lag: longLag}, chaos.Scenario{
 	Name:   "sentinel-failover",
 	Source: sentinelDocs,
-	About:  "the master dies before its replicas have the lock, and Sentinel promotes one of them while the lease lasts",
+	About:  "the master dies before its replicas have the lock, and Sentinel promotes one of them while the lease is still valid",
 	Expect: twoHolders(),
 	Play:   killAfterGrant((*chaos.Client).Acquire),
 })
@@ -45,7 +45,7 @@ var sentinelCutOff = onSentinel(chaos.Sentinel{DownAfter: downAfter}, chaos.Scen
 var sentinelCutOffWait = onSentinel(chaos.Sentinel{DownAfter: downAfter, Wait: 200 * time.Millisecond}, chaos.Scenario{
 	Name:   "sentinel-cut-off-wait",
 	Source: waitDocs,
-	About:  "like sentinel-cut-off, but WAIT tells client 1 that no replica has its lock, so it gives the lock back",
+	About:  "like sentinel-cut-off, but WAIT tells client 1 that no replica has its lock, so it releases the lock",
 	Expect: unguarded(chaos.Holds, "single"),
 	Play:   askBothMasters((*chaos.Script).AwaitFailover),
 })
@@ -74,8 +74,8 @@ var sentinelMinReplicasGap = onSentinel(chaos.Sentinel{DownAfter: downAfter, Max
 
 var sentinelRestart = onSentinel(chaos.Sentinel{Wait: 200 * time.Millisecond}, chaos.Scenario{
 	Name:   "sentinel-restart",
-	Source: waitDocs + ": a write that replicas have can still be lost",
-	About:  "the master restarts empty before Sentinel notices; its replicas copy it, so they lose the lock although WAIT has confirmed it",
+	Source: waitDocs + ": a replicated write can still be lost",
+	About:  "the master restarts empty before Sentinel notices; its replicas resync from it and lose the lock, even though WAIT confirmed it",
 	Expect: unguarded(chaos.Breaks, "single"),
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)

@@ -7,7 +7,7 @@ import "github.com/quorumlock/quorumlock/chaos"
 var fourthHolder = chaos.Scenario{
 	Name:   "fourth-holder",
 	Source: `docs/design/proofs/slots.md, "Why a majority is not enough"`,
-	About:  "five clients ask at once for a lock for 3 holders; nothing fails, but each client is nearer to other masters",
+	About:  "five clients simultaneously request a lock that allows 3 holders; nothing fails, but each client is close to a different set of masters",
 	TTL:    10 * lease, // no client waits for it to expire
 	Expect: map[string]chaos.Expectation{
 		"majority-semaphore": {chaos.NoGuard: chaos.Breaks},
@@ -20,7 +20,7 @@ var fourthHolder = chaos.Scenario{
 			clients = append(clients, s.Client(i+1))
 			clients[i].SetDistance(distance, far...)
 		}
-		s.Note("each master is near to three clients, and each client is near to a majority")
+		s.Note("each master is close to three clients, and each client is close to a majority")
 		s.Race(distance/2, clients...)
 		for _, c := range clients {
 			if !c.Inside() {
@@ -44,7 +44,7 @@ var fourthHolder = chaos.Scenario{
 var lateWriter = chaos.Scenario{
 	Name:      "late-writer",
 	Source:    `docs/design/proofs/readers.md, "The proof for readers"`,
-	About:     "a writer is paused right before its write; its lease expires; two readers share the lock; the writer continues and writes",
+	About:     "a writer is paused right before its write; its lease expires; two readers share the lock; the writer resumes and writes",
 	TTL:       lease,
 	EndsLease: true,
 	Expect: map[string]chaos.Expectation{

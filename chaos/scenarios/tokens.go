@@ -7,7 +7,7 @@ import "github.com/quorumlock/quorumlock/chaos"
 var casToken = chaos.Scenario{
 	Name:   "cas-token",
 	Source: `antirez, "Is Redlock safe?": a random token, and compare-and-set at the resource`,
-	About:  "client 1 is paused past its lease; a token without an order protects the data if the resource compares it, but may lock out the rightful holder",
+	About:  "client 1 is paused past its lease; an unordered token protects the data if the resource compares it, but may lock out the rightful holder",
 	TTL:    lease,
 	Expect: onOneAndFive(randomTokens),
 	Play: func(s *chaos.Script) {
@@ -39,7 +39,7 @@ func earlyCheck(s *chaos.Script, one, two *chaos.Client) {
 	two.Leave()
 	one.Continue()
 	if one.Inside() {
-		s.Note("client 1 relies on its check from before the pause, and the resource compares no token")
+		s.Note("client 1 relies on its check from before the pause, and the resource does not check tokens")
 	}
 	one.Write()
 	one.Leave()
@@ -52,19 +52,19 @@ func lateMark(s *chaos.Script, one, two *chaos.Client) {
 	one.WaitForLeaseEnd()
 	two.Acquire()
 	two.Read()
-	s.Note("the read marks the resource with the token of client 2, so only client 2 may write")
+	s.Note("the read marks the resource with client 2's token, so only client 2 may write")
 	two.Write()
 	one.Continue()
 	one.Read()
 	s.Note("the late read moves the mark to client 1: this guard cannot tell that its token is the older one")
 	two.Write()
 	if two.Refused() && two.InLease() {
-		s.Note("the resource has REFUSED THE RIGHTFUL HOLDER: client 2 has the lock, and client 1 has the mark")
+		s.Note("the resource REFUSED THE RIGHTFUL HOLDER: client 2 has the lock, but client 1 has the mark")
 	}
 	two.Leave()
 	one.Write()
 	if !one.Refused() {
-		s.Note("client 1 has written without the lock, but after it read the newest value, so no update is lost")
+		s.Note("client 1 wrote without the lock, but it had read the latest value, so no update is lost")
 	}
 	one.Leave()
 }
@@ -74,7 +74,7 @@ const farAhead = 4e15
 
 var sameLockTwoGrants = chaos.Scenario{
 	Name:       "same-lock-two-grants",
-	Source:     "this project: why a master confirms a token only for the present holder (docs/design/proofs/tokens.md)",
+	Source:     "this project: why a master confirms a token only for the current holder (docs/design/proofs/tokens.md)",
 	About:      "client 1 is paused before it confirms its token; its keys expire early; client 2 gets the same token; client 1 confirms",
 	MinServers: 5,
 	TTL:        lease * 5,
@@ -102,7 +102,7 @@ var sameLockTwoGrants = chaos.Scenario{
 		one.Continue()
 		// Client 1 cannot see client 2's quorum, so it retries for a while. If client 2's lease
 		// expires in the meantime, client 1 legitimately gets the lock and the run is inconclusive.
-		s.Require(two.InLease(), "the lease of client 2 has expired too early")
+		s.Require(two.InLease(), "client 2's lease expired too early")
 		one.Read()
 		two.Write()
 		one.Write()
@@ -114,7 +114,7 @@ var sameLockTwoGrants = chaos.Scenario{
 var oversell = chaos.Scenario{
 	Name:      "oversell",
 	Source:    "this project: more buyers than items",
-	About:     "4 buyers want 220 of 100 items; one buyer is paused before its write, for longer than the lease",
+	About:     "4 buyers try to buy 220 items from a stock of 100; one buyer is paused before its write, for longer than the lease",
 	TTL:       lease,
 	AnySystem: true,
 	EndsLease: true,
@@ -141,7 +141,7 @@ var oversell = chaos.Scenario{
 		for _, buyer := range others {
 			sold += buyer.WaitWorkload()
 		}
-		s.Note("%d sales of %d items", sold, inStock)
+		s.Note("%d items sold from a stock of %d", sold, inStock)
 	},
 }
 

@@ -26,7 +26,7 @@ var pauses = injection{
 	apply: func(w *World, c *client, _ *master, d time.Duration) string {
 		w.kernel.pause(&c.host, d)
 		w.obstruct(&c.host, d)
-		return fmt.Sprintf("is stopped for %v", d)
+		return fmt.Sprintf("is paused for %v", d)
 	},
 }
 
@@ -69,13 +69,13 @@ var stepsClientClock = injection{
 	amount: step,
 	apply: func(_ *World, c *client, _ *master, d time.Duration) string {
 		c.clock.offset += d
-		return fmt.Sprintf("its wall clock steps by %v", d)
+		return fmt.Sprintf("its wall clock jumps by %v", d)
 	},
 }
 
 var clientSlowClock = Fault{
 	Name:  "client-slow-clock",
-	About: "a client's clocks run up to 33 times too slowly, so its work may outlast the lease",
+	About: "a client's clocks run up to 33 times slower than normal, so its work may outlast the lease",
 	Uses:  []injection{slows},
 	Draw: func(b *planBuilder) {
 		lag := b.spread(32 * TTL)
@@ -89,7 +89,7 @@ var clientSlowClock = Fault{
 }
 
 var clientDrift = Fault{
-	Name: "client-drift", About: "a client's clocks run slow by up to 1 %, and its work takes almost a lease",
+	Name: "client-drift", About: "a client's clocks run slow by up to 1 %, and its work takes almost a full lease",
 	Uses: []injection{slows},
 	Draw: func(b *planBuilder) {
 		// Leave enough of the lease to write and release.
@@ -104,6 +104,6 @@ var slows = injection{
 	amount: length,
 	apply: func(_ *World, c *client, _ *master, d time.Duration) string {
 		c.clock.setRate(float64(TTL) / float64(TTL+d))
-		return fmt.Sprintf("its clocks take %v for what is %v, from here on", TTL+d, TTL)
+		return fmt.Sprintf("its clocks now take %v to advance by %v", TTL+d, TTL)
 	},
 }

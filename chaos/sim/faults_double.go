@@ -7,7 +7,7 @@ import "time"
 // if it loses an increment, a token is repeated.
 var lostMemoryAndClock = Fault{
 	Name:  "lost-memory-and-clock",
-	About: "a master whose clock was ahead loses data, so that a token can repeat, or be smaller than an earlier one",
+	About: "a master whose clock was ahead loses data, so a token can repeat or be smaller than an earlier one",
 	Uses:  []injection{cuts, stepsMasterClock, restartsEmpty, losesPower},
 	Draw: func(b *planBuilder) {
 		b.partitionClients()

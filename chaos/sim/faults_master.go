@@ -10,7 +10,7 @@ import (
 // This file defines the faults that affect masters.
 
 var masterHang = Fault{
-	Name: "master-hang", About: "a master hangs, and resumes later",
+	Name: "master-hang", About: "a master hangs and later resumes",
 	OfMaster: true,
 	Uses:     []injection{hangs},
 	Draw:     func(b *planBuilder) { b.add("hang", b.master(), b.length()) },
@@ -93,12 +93,12 @@ var losesPower = injection{
 	apply: func(w *World, _ *client, m *master, d time.Duration) string {
 		m.restart()
 		m.store.Revert(w.kernel.now - d)
-		return fmt.Sprintf("loses power, and comes back without the writes of the last %v", d)
+		return fmt.Sprintf("loses power and comes back without the last %v of writes", d)
 	},
 }
 
 var failover = Fault{
-	Name: "failover", About: "a master fails over to a replica that lags",
+	Name: "failover", About: "a master fails over to a lagging replica",
 	OfMaster: true,
 	Uses:     []injection{cuts, failsOver},
 	Draw: func(b *planBuilder) {
@@ -116,7 +116,7 @@ var failsOver = injection{
 	apply: func(w *World, _ *client, m *master, d time.Duration) string {
 		m.disconnect()
 		m.store.Revert(w.kernel.now - d)
-		return fmt.Sprintf("fails over to its replica, without the writes of the last %v", d)
+		return fmt.Sprintf("fails over to its replica, losing the last %v of writes", d)
 	},
 }
 
@@ -148,12 +148,12 @@ var stepsMasterClock = injection{
 	apply: func(w *World, _ *client, m *master, d time.Duration) string {
 		m.offset += d
 		w.obstruct(&m.host, -d) // a backward jump makes keys live that much longer
-		return fmt.Sprintf("its wall clock steps by %v", d)
+		return fmt.Sprintf("its wall clock jumps by %v", d)
 	},
 }
 
 var eviction = Fault{
-	Name: "eviction", About: "masters under memory pressure evict keys that expire",
+	Name: "eviction", About: "masters under memory pressure evict keys that have a TTL",
 	OfMaster: true,
 	Uses:     []injection{evicts},
 	Draw: func(b *planBuilder) {
@@ -170,6 +170,6 @@ var evicts = injection{
 	amount:   noAmount,
 	apply: func(_ *World, _ *client, m *master, _ time.Duration) string {
 		m.store.Evict()
-		return "evicts every key that expires"
+		return "evicts every key that has a TTL"
 	},
 }

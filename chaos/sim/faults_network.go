@@ -10,7 +10,7 @@ import (
 // This file defines the faults that affect the network.
 
 var lateWrite = Fault{
-	Name: "late-write", About: "a write is held up on its way to the resource",
+	Name: "late-write", About: "a write is delayed on its way to the resource",
 	Uses: []injection{delaysWrite},
 	Draw: func(b *planBuilder) { b.add("late-write", "", b.length()) },
 }
@@ -21,12 +21,12 @@ var delaysWrite = injection{
 	amount: length,
 	apply: func(_ *World, c *client, _ *master, d time.Duration) string {
 		c.lateWrite = d
-		return fmt.Sprintf("its next write is held up for %v", d)
+		return fmt.Sprintf("its next write is delayed for %v", d)
 	},
 }
 
 var latePackets = Fault{
-	Name: "late-packets", About: "requests and replies are held up",
+	Name: "late-packets", About: "requests and replies are delayed",
 	Uses: []injection{delaysRequest, delaysReply},
 	Draw: func(b *planBuilder) {
 		if b.IntN(4) == 0 {
@@ -48,7 +48,7 @@ var delaysRequest = injection{
 	amount:   length,
 	apply: func(w *World, c *client, m *master, d time.Duration) string {
 		w.link(c, m).lateRequest = d
-		return fmt.Sprintf("its next request from %s is held up for %v", c.name, d)
+		return fmt.Sprintf("the next request from client %s is delayed for %v", c.name, d)
 	},
 }
 
@@ -59,7 +59,7 @@ var delaysReply = injection{
 	amount:   length,
 	apply: func(w *World, c *client, m *master, d time.Duration) string {
 		w.link(c, m).lateReply = d
-		return fmt.Sprintf("its next reply to %s is held up for %v", c.name, d)
+		return fmt.Sprintf("its next reply to client %s is delayed for %v", c.name, d)
 	},
 }
 
@@ -80,7 +80,7 @@ var losesRequest = injection{
 	amount:   noAmount,
 	apply: func(w *World, c *client, m *master, _ time.Duration) string {
 		w.link(c, m).loseRequest = true
-		return "its next request from " + c.name + " is lost"
+		return "the next request from client " + c.name + " is lost"
 	},
 }
 
@@ -91,7 +91,7 @@ var losesReply = injection{
 	amount:   noAmount,
 	apply: func(w *World, c *client, m *master, _ time.Duration) string {
 		w.link(c, m).loseReply = true
-		return "its next reply to " + c.name + " is lost"
+		return "its next reply to client " + c.name + " is lost"
 	},
 }
 
@@ -104,7 +104,7 @@ var cuts = injection{
 	amount:   noAmount,
 	apply: func(w *World, c *client, m *master, _ time.Duration) string {
 		w.link(c, m).cut = true
-		return "is cut off from"
+		return "is partitioned from"
 	},
 }
 
@@ -119,7 +119,7 @@ var drops = injection{
 		l.drops++
 		w.obstruct(&m.host, d)
 		w.kernel.after(d, nil, func() { l.drops-- })
-		return fmt.Sprintf("its packets from and to %s are lost for %v", c.name, d)
+		return fmt.Sprintf("its packets to and from client %s are lost for %v", c.name, d)
 	},
 }
 

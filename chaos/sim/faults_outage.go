@@ -26,7 +26,7 @@ var kills = injection{
 				m.store.Clear()
 			}
 		})
-		return fmt.Sprintf("is killed, and restarts empty after %v", d)
+		return fmt.Sprintf("is killed and restarts empty after %v", d)
 	},
 }
 
@@ -40,7 +40,7 @@ var isolates = injection{
 	apply: func(w *World, c *client, m *master, d time.Duration) string {
 		clients := w.clients[:slices.Index(w.clients, c)+1]
 		if clients[0].isolated {
-			return "stays as it is, because the network is already split"
+			return "is unaffected, because the network is already partitioned"
 		}
 		isolate(m, clients, true)
 		w.obstruct(&m.host, d)
@@ -48,7 +48,7 @@ var isolates = injection{
 			w.obstruct(&isolated.host, d)
 		}
 		w.kernel.after(d, nil, func() { isolate(m, clients, false) })
-		return fmt.Sprintf("is cut off for %v from all other servers, and from the clients after client %s", d, c.name)
+		return fmt.Sprintf("is partitioned for %v from all other servers and from clients numbered above %s", d, c.name)
 	},
 }
 

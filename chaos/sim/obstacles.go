@@ -48,10 +48,10 @@ func (c *client) acquire() chaos.Hold {
 			c.deny("it cannot reach a majority of the masters in time")
 			return nil
 		case c.obstructed(since):
-			c.deny("a fault was in the way, so it will ask again")
+			c.deny("a fault interfered, so it will retry")
 			c.awaitChange()
 		case w.inUse(since):
-			c.deny("another client was at work, so it asks again")
+			c.deny("another client was using the lock, so it retries")
 		default:
 			w.record(chaos.Event{Actor: c.name, Kind: chaos.GaveUp})
 			return nil

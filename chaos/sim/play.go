@@ -51,7 +51,7 @@ func (b *backend) play(steps chaos.Backend, each func(chaos.Event)) (chaos.Histo
 	complete := b.world.kernel.run(maxScenarioTime, func() bool { return ended })
 	h, err := record.History(), script.Err()
 	if err == nil && !complete {
-		err = fmt.Errorf("the scenario takes longer than %v", maxScenarioTime)
+		err = fmt.Errorf("the scenario took longer than %v", maxScenarioTime)
 	}
 	unfinished := slices.ContainsFunc(b.clients, (*scriptClient).mayStillWrite)
 	return h, check.Judge(h, check.Criteria{Guard: guard, Reached: err == nil, Unfinished: unfinished}), err

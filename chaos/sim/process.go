@@ -167,7 +167,7 @@ func (k *kernel) park(ctx context.Context) {
 // exit terminates the running process immediately. Its deferred functions still run.
 func (p *process) exit() {
 	p.unwinding = true
-	panic("sim: the process has ended") // recovered in run
+	panic("sim: the process has exited") // recovered in run
 }
 
 func (k *kernel) unpark(p *process) {

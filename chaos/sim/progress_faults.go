@@ -12,15 +12,15 @@ import (
 // random [Service].
 func ProgressFaults() []Fault {
 	return []Fault{
-		progressFault("distances", "clients compete from different distances",
+		progressFault("distances", "competing clients have different latencies",
 			func(*planBuilder) {}),
-		progressFault("network-stall", "the network of some clients holds all packets for a moment",
+		progressFault("network-stall", "the network briefly stalls for some clients",
 			(*planBuilder).stall, stalls),
 		progressFault("clients-die", "some clients die together, and their connections close",
 			func(b *planBuilder) { b.killSome(crashes) }, crashes),
-		progressFault("clients-vanish", "some clients vanish together, and their connections stay open",
+		progressFault("clients-vanish", "some clients vanish together, but their connections stay open",
 			func(b *planBuilder) { b.killSome(vanishes) }, vanishes),
-		progressFault("rolling-restart", "one master after the other reboots, while a client keeps the lock",
+		progressFault("rolling-restart", "the masters reboot one at a time while a client holds the lock",
 			(*planBuilder).rollingRestart, reboots, stays),
 		leaderFault("leader-vanishes", "a leader vanishes",
 			func(*planBuilder) int { return 0 }),
@@ -207,7 +207,7 @@ var stalls = injection{
 			c.links[i].stalledUntil = max(c.links[i].stalledUntil, w.kernel.at(d))
 		}
 		w.obstruct(&c.host, d)
-		return fmt.Sprintf("its network holds all packets for %v", d)
+		return fmt.Sprintf("its network stalls for %v", d)
 	},
 }
 
@@ -220,7 +220,7 @@ var vanishes = injection{
 			c.links[i].cut = true
 		}
 		w.kernel.crash(&c.host)
-		return "vanishes, and its connections stay open"
+		return "vanishes, but its connections stay open"
 	},
 }
 
@@ -238,6 +238,6 @@ var reboots = injection{
 			m.updateGroup()
 			m.restart()
 		})
-		return fmt.Sprintf("is down for %v, and keeps its data", d)
+		return fmt.Sprintf("is down for %v, but keeps its data", d)
 	},
 }

@@ -56,7 +56,7 @@ func (c *scriptClient) start(at chaos.Point, run func(*task)) error {
 
 func (c *scriptClient) wait(t *task) error {
 	if !c.backend.await(maxStepTime, func() bool { return t.done || t.stopped }) {
-		return fmt.Errorf("a step of client %s does not end", c.name)
+		return fmt.Errorf("client %s did not finish a step", c.name)
 	}
 	return nil
 }
@@ -152,7 +152,7 @@ func (c *scriptClient) Release(at chaos.Point) error {
 	c.lease = nil
 	t, err := c.do(at, func(*task) { hold.Release(context.Background()) })
 	if err == nil && at != "" && !t.stopped {
-		err = fmt.Errorf("client %s has not reached %s", c.name, at)
+		err = fmt.Errorf("client %s did not reach %s", c.name, at)
 	}
 	return err
 }
@@ -171,7 +171,7 @@ func (c *scriptClient) SendWrite(base chaos.Snapshot, value int) (string, error)
 
 func (c *scriptClient) DeliverWrite() (chaos.Snapshot, error) {
 	if c.sent == nil {
-		return chaos.Snapshot{}, fmt.Errorf("client %s has sent no write", c.name)
+		return chaos.Snapshot{}, fmt.Errorf("client %s has not sent a write", c.name)
 	}
 	c.backend.Wait(latency)
 	write := c.sent
@@ -195,7 +195,7 @@ func (c *scriptClient) StartWorkload(kind chaos.Workload, times int, at chaos.Po
 	if at != "" {
 		err = c.wait(c.workload)
 		if err == nil && !c.workload.stopped {
-			err = fmt.Errorf("the workload of client %s has not reached %s", c.name, at)
+			err = fmt.Errorf("client %s's workload did not reach %s", c.name, at)
 		}
 	}
 	return "", err

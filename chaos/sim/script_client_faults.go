@@ -14,7 +14,7 @@ func (c *scriptClient) Die() (string, error) {
 
 func (c *scriptClient) Stop() (string, error) {
 	if c.host.crashed || c.host.paused > 0 {
-		return "", fmt.Errorf("%w: client %s does not run", errNoEffect, c.name)
+		return "", fmt.Errorf("%w: client %s is not running", errNoEffect, c.name)
 	}
 	c.world.kernel.stop(&c.host)
 	return "", nil
@@ -23,7 +23,7 @@ func (c *scriptClient) Stop() (string, error) {
 // Continue resumes the client. It waits for a paused step to finish, but not for a workload.
 func (c *scriptClient) Continue() (*chaos.Grant, error) {
 	if c.host.paused == 0 {
-		return nil, fmt.Errorf("client %s is not stopped", c.name)
+		return nil, fmt.Errorf("client %s is not paused", c.name)
 	}
 	c.world.kernel.resumeHost(&c.host)
 	t := c.task
@@ -81,7 +81,7 @@ func (c *scriptClient) LostReply(master string) (proof string, err error) {
 	if broke == 0 {
 		return "", fmt.Errorf("%w: no connection broke", errNoEffect)
 	}
-	return fmt.Sprintf("%d connections broke", broke), nil
+	return fmt.Sprintf("broken connections: %d", broke), nil
 }
 
 func (c *scriptClient) StepClock(d time.Duration) (string, error) {

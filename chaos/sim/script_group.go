@@ -32,7 +32,7 @@ func (g scriptGroup) Isolate(clients []chaos.BackendClient) (string, error) {
 
 func (g scriptGroup) AwaitFailover() (string, error) {
 	if !g.poll(g.Detection()+MaxElection, func() bool { return g.master() != g.first }) {
-		return "", fmt.Errorf("%w: the Sentinels keep the master", errNoEffect)
+		return "", fmt.Errorf("%w: the Sentinels did not replace the master", errNoEffect)
 	}
 	took := g.backend.Now() - g.first.replication.lost
 	return fmt.Sprintf("after %.1f s, with %v; it has %d keys",
@@ -41,7 +41,7 @@ func (g scriptGroup) AwaitFailover() (string, error) {
 
 func (g scriptGroup) AwaitRefusal() (string, error) {
 	if !g.poll(g.MaxLag+replicationTick, g.first.refusesWrites) {
-		return "", fmt.Errorf("%w: it accepts writes", errNoEffect)
+		return "", fmt.Errorf("%w: it still accepts writes", errNoEffect)
 	}
 	return errNoReplicas.Error(), nil
 }
@@ -50,7 +50,7 @@ func (g scriptGroup) AwaitReplicas() (string, error) {
 	m := g.first
 	synced := func() bool { return m.replication.back <= g.backend.Now() }
 	if !g.poll(MaxFullSync, synced) || m.store.Len() > 0 {
-		return "", fmt.Errorf("%w: the replicas do not copy an empty master", errNoEffect)
+		return "", fmt.Errorf("%w: the replicas did not resync from an empty master", errNoEffect)
 	}
 	return "they have 0 keys", nil
 }

@@ -81,7 +81,7 @@ func (m scriptMaster) loseKeys(inject func()) (string, error) {
 	if m.store.Len() == before {
 		return "", fmt.Errorf("%w: it had %d keys and still has them", errNoEffect, before)
 	}
-	return fmt.Sprintf("it had %d keys and has %d", before, m.store.Len()), nil
+	return fmt.Sprintf("it had %d keys and now has %d", before, m.store.Len()), nil
 }
 
 func (m scriptMaster) Hang() (string, error) {
@@ -92,7 +92,7 @@ func (m scriptMaster) Hang() (string, error) {
 
 func (m scriptMaster) Resume() (string, error) {
 	if m.host.paused == 0 {
-		return "", fmt.Errorf("%w: it does not hang", errNoEffect)
+		return "", fmt.Errorf("%w: it is not hung", errNoEffect)
 	}
 	m.kernel.resumeHost(&m.host)
 	m.updateGroup()

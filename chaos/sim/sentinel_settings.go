@@ -46,7 +46,7 @@ func (p *Plan) parseSentinel(word string) error {
 	d, err := time.ParseDuration(value)
 	i := slices.Index(sentinelNames, name)
 	if i < 0 || err != nil || d <= 0 || d > time.Hour {
-		return fmt.Errorf("%q: want sentinel, or %s= with a time above 0s and up to 1h",
+		return fmt.Errorf("%q: expected sentinel, or %s= with a positive duration of at most 1h",
 			word, strings.Join(sentinelNames, "=, "))
 	}
 	*sentinelValues(p.Sentinel)[i] = d

@@ -103,8 +103,8 @@ func TestParsePlanReadsTheSettingsOfSentinel(t *testing.T) {
 		}
 	}
 	for text, cause := range map[string]string{
-		"single " + start + "lag=-1s":       "above 0s",
-		"single " + start + "sentinel=1s":   "want sentinel",
+		"single " + start + "lag=-1s":       "positive duration",
+		"single " + start + "sentinel=1s":   "expected sentinel",
 		"single " + start + "max-lag=500ms": "whole seconds",
 		"redlock " + start + "sentinel":     "one master",
 		"redlock-one " + start + "wait=1s":  "cannot send WAIT",

@@ -45,7 +45,7 @@ func (p *Plan) parseSetting(word string) error {
 	case name == "rest" && inRange:
 		p.Rest = d
 	default:
-		return fmt.Errorf("%q: want a fault (CLIENT@WHEN:FAULT), waits, leads, sentinel, or for=, lease= (from %v) or rest= with up to 1h",
+		return fmt.Errorf("%q: expected a fault (CLIENT@WHEN:FAULT), waits, leads, sentinel, or a duration of at most 1h after for=, lease= (at least %v) or rest=",
 			word, redlock.MinTTL)
 	}
 	return nil
@@ -54,11 +54,11 @@ func (p *Plan) parseSetting(word string) error {
 // checkSettings returns an error if the settings conflict with each other or with the faults.
 func (p Plan) checkSettings() error {
 	if !p.checksProgress() && (p.Service != Service{} || p.Clients > maxClients) {
-		return fmt.Errorf("leads, lease=, rest= and more than %d clients need for=", maxClients)
+		return fmt.Errorf("for= is required with leads, lease=, rest= or more than %d clients", maxClients)
 	}
 	for _, f := range p.Faults {
 		if p.checksProgress() && !hasProgressBounds(f.Fault) {
-			return fmt.Errorf("a plan with for= judges progress, which has no bounds under the fault %s", f.Fault)
+			return fmt.Errorf("a plan with for= checks progress, which is not guaranteed under the fault %s", f.Fault)
 		}
 	}
 	return nil
@@ -71,7 +71,7 @@ func (p Plan) Fits(scheme chaos.Scheme) error {
 		return err
 	}
 	if p.checksProgress() && !scheme.Waits {
-		return errors.New("the lock " + scheme.Name + " has no way to wait, so the simulation cannot judge its progress")
+		return errors.New("the lock " + scheme.Name + " has no way to wait, so the simulation cannot check its progress")
 	}
 	for _, f := range p.Faults {
 		if f.Master >= string(rune('A'+max(scheme.Masters, usualMasters))) {

@@ -49,11 +49,11 @@ func describeVerdict(o Outcome, plan Plan) string {
 	v := o.Verdict
 	words := append([]string{string(v.Outcome)}, v.Summary()...)
 	if v.Unfinished {
-		words = append(words, "the run is too long to play to its end")
+		words = append(words, "the run is too long to simulate in full")
 	}
-	serial := "the history of the resource is linearizable"
+	serial := "the resource's history is linearizable"
 	if !check.Linearizable(o.History, plan.Workload.Initial(items)) {
-		serial = "the history of the resource is not linearizable"
+		serial = "the resource's history is not linearizable"
 	}
 	if slices.ContainsFunc(o.History, func(e chaos.Event) bool { return e.Kind == chaos.Wrote }) {
 		words = append(words, serial)
@@ -65,7 +65,7 @@ func (p Plan) describeService() string {
 	if p.Leads {
 		return fmt.Sprintf("%d clients elect a leader", p.Clients)
 	}
-	return fmt.Sprintf("%d clients take the lock again and again, for %v each time", p.Clients, p.Work)
+	return fmt.Sprintf("%d clients repeatedly take the lock, for %v each time", p.Clients, p.Work)
 }
 
 // serviceStory abridges a service's history. Where more than ten consecutive events only show

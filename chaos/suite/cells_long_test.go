@@ -30,7 +30,7 @@ func TestPlayAllLogsEveryPlayWithTheLogsOfTheMasters(t *testing.T) {
 	cells, _, err := sel.runAll(testenv.Bounded(t), io.Discard, pool, []live.Run{{Scenario: scenario, Scheme: scheme, Guard: chaos.NoGuard}})
 	testenv.NoError(t, err)
 	log := sel.completed[runKey{scenario.Name, scheme.Name, chaos.NoGuard}].log
-	for _, part := range []string{"longest stall", "requests the lock", "=> inconclusive", "The log of master A ends"} {
+	for _, part := range []string{"longest stall", "requests the lock", "=> inconclusive", "Last lines of master A's log"} {
 		if n := strings.Count(log, part); n != cells[0].Runs || n < 2 {
 			t.Errorf("the log of %d plays has %q %d times:\n%s", cells[0].Runs, part, n, log)
 		}

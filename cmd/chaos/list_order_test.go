@@ -26,7 +26,7 @@ func TestListAndAnUnknownNameBeginWithTheScenariosOfTheTable(t *testing.T) {
 		t.Errorf("the list has %v", names)
 	}
 	_, err := scenarios.ByName("kleppmann")
-	testenv.ErrorContains(t, err, "want "+table)
+	testenv.ErrorContains(t, err, "expected one of "+table)
 }
 
 func TestListFitsTheWidthOfATerminal(t *testing.T) {

@@ -180,7 +180,7 @@ func TestRunPrintsEventsAndWritesResults(t *testing.T) {
 	}
 	testenv.NoError(t, os.WriteFile(file("../results.json"), []byte("of a complete run"), 0o644))
 	said, results := playPart(t, runFlags{nodes: "embedded", out: out, Options: suite.Options{Scenario: "gc-pause", Scheme: "redlock", Guard: "none", Resource: "memory"}})
-	contains(t, said, "Kleppmann", "is stopped (SIGSTOP)", "lost update", "breaks, as expected", "With the lock alone, redlock BROKE", "Not tried: fencing", "WARNING")
+	contains(t, said, "Kleppmann", "is paused (SIGSTOP)", "lost update", "breaks, as expected", "With the lock alone, redlock BROKE", "Not tried: fencing", "WARNING")
 	if len(results.Cells) != 1 || results.Cells[0].Verdict != chaos.Breaks || results.Cells[0].Reached != 1 {
 		t.Fatalf("the results are %+v", results.Cells)
 	}

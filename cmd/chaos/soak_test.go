@@ -35,7 +35,7 @@ func TestConcludeSoakReturnsTheStatusOfTheVerdict(t *testing.T) {
 		{"damage without a guard", chaos.NoGuard, chaos.Breaks, damaged, "", nil, "breaks, as expected"},
 		{"no damage without a guard", chaos.NoGuard, chaos.Holds, soak.Counts{}, "", status(unexpected), "holds, EXPECTED breaks"},
 		{"too short", chaos.GuardReadsWrites, chaos.Inconclusive, soak.Counts{}, "", status(inconclusive), "no client outlived its lease"},
-		{"the harness grows", chaos.GuardReadsWrites, chaos.Holds, soak.Counts{}, "99 goroutines more", status(unexpected), "POSSIBLE LEAK: 99 goroutines more"},
+		{"the harness grows", chaos.GuardReadsWrites, chaos.Holds, soak.Counts{}, "99 more goroutines", status(unexpected), "POSSIBLE LEAK: 99 more goroutines"},
 	} {
 		var out bytes.Buffer
 		s := soak.Config{Scheme: chaos.Scheme{Name: "redlock"}, Guard: test.guard}
@@ -83,7 +83,7 @@ func soakUntilALeaseIsOutlived(t *testing.T, nodes string, await func()) (folder
 		files, _ := filepath.Glob(filepath.Join(flags.out, "soak", "*", soak.EventsFile))
 		return slices.ContainsFunc(files, func(file string) bool {
 			events, _ := os.ReadFile(file)
-			return bytes.Contains(events, []byte("past its lease: is over"))
+			return bytes.Contains(events, []byte("past its lease: cleared"))
 		})
 	})
 	await()

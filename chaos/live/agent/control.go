@@ -49,7 +49,7 @@ func (c *Client) CheckWorkload() error {
 func (c *Client) awaitBreakpoint(at chaos.Point) error {
 	_, err := c.send(request{Do: doAwaitBreakpoint, At: at, Timeout: chaos.MaxWait * c.TTL})
 	if errors.Is(err, workload.ErrGaveUp) {
-		return masters.NoEffect("client %s has given up", c.Name)
+		return masters.NoEffect("client %s gave up", c.Name)
 	}
 	return err
 }
@@ -85,7 +85,7 @@ func (c *Client) ReleaseWrite() error {
 	defer cancel()
 	replied := func(s proxy.Stats) bool { return s.Replies.Received() > before.Replies.Received() }
 	if _, err := c.resource.Await(ctx, replied); err != nil {
-		return fmt.Errorf("a write of client %s is still in flight: %w", c.Name, err)
+		return fmt.Errorf("a write from client %s is still in flight: %w", c.Name, err)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func (c *Client) stopProgram(r request, at chaos.Point) error {
 		direction = proxy.Requests
 		reached = func() (bool, error) { return true, nil }
 	default:
-		return masters.Unsupported("the harness cannot stop a lock program at the point %s", at)
+		return masters.Unsupported("the harness cannot pause a lock program at breakpoint %s", at)
 	}
 	links := slices.Collect(maps.Values(c.links))
 	for _, link := range links {
@@ -56,9 +56,9 @@ func (c *Client) awaitHeld(links []*proxy.Proxy, direction proxy.Direction, r re
 				return fmt.Errorf("client %s: %s: %w", c.Name, r.Do, got.Err)
 			}
 			if r.Do == doExtend && got.Grant.Granted {
-				return masters.Unsupported("%v: its extend sends nothing to a master", chaos.ErrNoExtend)
+				return masters.Unsupported("%v: its extend call sends nothing to the masters", chaos.ErrNoExtend)
 			}
-			return fmt.Errorf("client %s has ended its %s before the network could hold it", c.Name, r.Do)
+			return fmt.Errorf("client %s finished its %s before the network could delay it", c.Name, r.Do)
 		case <-c.process.Done():
 			_, err := c.receive(r)
 			return err

@@ -121,7 +121,7 @@ func (c *Client) awaitRequests(links []*proxy.Proxy, r request, parallel bool) (
 		case len(waiting) == 0:
 			lastIdle = time.Now()
 		case waited > ShortTimeout(c.TTL):
-			return nil, nil, fmt.Errorf("%w: a request of client %s waited for up to %v",
+			return nil, nil, fmt.Errorf("%w: a request from client %s waited for up to %v",
 				ErrBusy, c.Name, waited.Round(time.Millisecond))
 		case !parallel || waited >= moment || len(waiting) == len(links):
 			return waiting, nil, nil

@@ -47,7 +47,7 @@ func (p *process) Think(chaos.Hold) error {
 func (p *process) controlWorkload(r request) reply {
 	w := p.workload
 	if w == nil {
-		return failed(errors.New("the client runs no workload"))
+		return failed(errors.New("the client is not running a workload"))
 	}
 	switch r.Do {
 	case doAwaitBreakpoint:
@@ -60,7 +60,7 @@ func (p *process) controlWorkload(r request) reply {
 			if w.err != nil {
 				return failed(w.err)
 			}
-			return failed(errors.New("the workload has ended before the breakpoint"))
+			return failed(errors.New("the workload finished before the breakpoint"))
 		}
 	case doCheckWorkload:
 		select {

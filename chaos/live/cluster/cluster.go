@@ -80,7 +80,7 @@ func (c *Cluster) start(ctx context.Context, system System, folder *masters.Fold
 // the error then wraps [masters.ErrUnsupported].
 func (c *Cluster) Leader(ctx context.Context) (*Server, error) {
 	if len(c.Servers) == 1 {
-		return nil, masters.Unsupported("%s has one server, and no leader", c.Servers[0].system.Name)
+		return nil, masters.Unsupported("%s has only one server, so it has no leader", c.Servers[0].system.Name)
 	}
 	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
@@ -89,7 +89,7 @@ func (c *Cluster) Leader(ctx context.Context) (*Server, error) {
 		leader = slices.IndexFunc(c.Servers, (*Server).leads)
 		return leader >= 0
 	}); err != nil {
-		return nil, fmt.Errorf("no server of %s leads the others: %w", c.Servers[0].system.Name, err)
+		return nil, fmt.Errorf("%s has no leader: %w", c.Servers[0].system.Name, err)
 	}
 	return c.Servers[leader], nil
 }

@@ -47,7 +47,7 @@ func take(t *testing.T, p *Pool) *Cluster {
 func TestTakeReturnsTheStandardErrorOfAServerThatEnds(t *testing.T) {
 	p := newPool(t, 3, `if [ $3 = 1 ]; then echo the reason >&2; exit 1; fi; exec sleep 600`)
 	_, err := p.Take(bounded(t))
-	testenv.ErrorContains(t, err, "fake B: it has ended: exit status 1: the reason")
+	testenv.ErrorContains(t, err, "fake B: it exited: exit status 1: the reason")
 }
 
 func TestStartReturnsTheStandardErrorOfAServerThatIsNeverReady(t *testing.T) {

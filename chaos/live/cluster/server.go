@@ -78,7 +78,7 @@ func (s *Server) receive(ctx context.Context) (event, error) {
 		return event{}, fmt.Errorf("%w: %s", s.Ended(), s.Process.Log())
 	case <-ctx.Done():
 		err := errors.Join(context.Cause(ctx), s.Kill(context.WithoutCancel(ctx)))
-		return event{}, fmt.Errorf("it does not reply: %w: %s", err, s.Process.Log())
+		return event{}, fmt.Errorf("it is not responding: %w: %s", err, s.Process.Log())
 	}
 }
 
@@ -123,7 +123,7 @@ func (s *Server) StepClock(ctx context.Context, d time.Duration) (proof string, 
 	}
 	moved := after.Sub(before) - time.Since(read)
 	if (moved - d).Abs() > d.Abs()/2 {
-		return "", masters.NoEffect("the clock of %s %s should move by %v and moved by %v",
+		return "", masters.NoEffect("the clock of %s %s should have moved by %v, but moved by %v",
 			s.system.Name, s.Name(), d, moved)
 	}
 	const layout = "15:04:05.000"

@@ -27,7 +27,7 @@ func NewClient(url string) (*redis.Client, error) {
 func clientOptions(url string) (*redis.Options, error) {
 	o, err := redis.ParseURL(url)
 	if err != nil {
-		return nil, errors.New("the URL of a master is invalid") // err may contain a password
+		return nil, errors.New("a master's URL is invalid") // err may contain a password
 	}
 	o.MaxRetries, o.DialerRetries = -1, 1 // one attempt each; 0 would select the defaults
 	o.ContextTimeoutEnabled = true
@@ -58,7 +58,7 @@ func AwaitReply(ctx context.Context, client *redis.Client, ended func() error) e
 			return err
 		}
 		if waitErr := await.Sleep(ctx, interval); waitErr != nil {
-			return fmt.Errorf("%w; last: %w", waitErr, err)
+			return fmt.Errorf("%w; last error: %w", waitErr, err)
 		}
 	}
 }
@@ -72,7 +72,7 @@ func ProveSilence(ctx context.Context, client *redis.Client, wait time.Duration)
 	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() && ctx.Err() == nil {
 		return nil
 	}
-	return NoEffect("PING got a reply, or the error: %v", err)
+	return NoEffect("PING did not time out (error: %v)", err)
 }
 
 // info returns a field from an INFO section, or "" if there is no such field.

@@ -72,7 +72,7 @@ const clockTolerance = 10 * time.Millisecond
 // fails, it steps the clock back.
 func proveStep(ctx context.Context, client *redis.Client, d time.Duration, step func(time.Duration) error) (ClockStep, error) {
 	if d.Abs() < 2*clockTolerance {
-		return ClockStep{}, Unsupported("a step of %v is too small to be proved, the minimum is %v",
+		return ClockStep{}, Unsupported("a step of %v is too small to verify; the minimum is %v",
 			d, 2*clockTolerance)
 	}
 	before, err := readClock(ctx, client)
@@ -102,9 +102,9 @@ func checkStep(before, after reading, d time.Duration) (ClockStep, error) {
 	uncertainty := (before.roundTrip()+after.roundTrip())/2 + clockTolerance
 	switch {
 	case (s.Moved - d).Abs() > uncertainty:
-		return s, NoEffect("the clock should move by %v and moved by %v", d, s.Moved)
+		return s, NoEffect("the clock should have moved by %v, but moved by %v", d, s.Moved)
 	case d.Abs() <= uncertainty: // a clock that did not move would pass too
-		return s, NoEffect("a step of %v cannot be seen, because TIME took %v and %v",
+		return s, NoEffect("a step of %v cannot be detected, because TIME took %v and %v",
 			d, before.roundTrip(), after.roundTrip())
 	}
 	return s, nil

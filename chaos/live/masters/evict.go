@@ -62,7 +62,7 @@ func (s *redisServer) Evict(ctx context.Context, policy string, keys []string) (
 	case after-before < len(keys):
 		return "", NoEffect("evicted_keys %d -> %d", before, after)
 	case took >= ttl:
-		return "", NoEffect("it took %v, and a key may have expired by then", took)
+		return "", NoEffect("it took %v, so a key may have expired by then", took)
 	}
 	return fmt.Sprintf("maxmemory-policy %s: evicted_keys %d -> %d, gone: %s",
 		policy, before, after, strings.Join(keys, " and ")), nil
@@ -107,10 +107,10 @@ func (s *redisServer) fillMemory(ctx context.Context, keys []string) error {
 		case left == 0:
 			return nil
 		case setErr != nil:
-			return NoEffect("the memory is full of keys that the policy keeps: %w", setErr)
+			return NoEffect("memory is full of keys that the policy does not evict: %w", setErr)
 		}
 	}
-	return NoEffect("the keys still exist after %d MB", maxFillers*fillerBytes>>20)
+	return NoEffect("the keys still exist after writing %d MB", maxFillers*fillerBytes>>20)
 }
 
 // freeMemory lifts the memory limit and deletes the filler keys.

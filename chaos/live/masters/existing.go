@@ -39,7 +39,7 @@ func (e existing) String() string { return "existing" }
 // It leaves no keys behind.
 func (e existing) Available(ctx context.Context) (string, error) {
 	if len(e.urls) > maxExisting {
-		return "", fmt.Errorf("%d masters are given, and the harness plays 1 to %d", len(e.urls), maxExisting)
+		return "", fmt.Errorf("%d masters were given, but the harness supports 1 to %d", len(e.urls), maxExisting)
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -61,9 +61,9 @@ func (e existing) Available(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if len(e.urls) == 1 {
-		return "1 master of another user: the harness injects no faults into it", nil
+		return "1 existing master: the harness injects no faults into it", nil
 	}
-	return fmt.Sprintf("%d masters of another user: the harness injects no faults into them", len(e.urls)), nil
+	return fmt.Sprintf("%d existing masters: the harness injects no faults into them", len(e.urls)), nil
 }
 
 func (e existing) Prepare(context.Context, string, Persistence) (StartFunc, error) {
@@ -74,11 +74,11 @@ func (e existing) Prepare(context.Context, string, Persistence) (StartFunc, erro
 func (e existing) connect(ctx context.Context, name string) (*Master, error) {
 	i := int(name[0] - 'A')
 	if i >= len(e.urls) {
-		return nil, fmt.Errorf("only %d masters are given", len(e.urls))
+		return nil, fmt.Errorf("only %d masters were given", len(e.urls))
 	}
 	u, err := url.Parse(e.urls[i])
 	if err != nil {
-		return nil, errors.New("the URL of a master is invalid")
+		return nil, errors.New("a master's URL is invalid")
 	}
 	if u.Scheme != "redis" {
 		return nil, Unsupported("%s: the harness can only relay redis://", u.Redacted())
@@ -128,7 +128,7 @@ func (b externalBackend) Close() error {
 
 func (b externalBackend) Reset(ctx context.Context) error {
 	if err := b.filter.DeleteKeys(ctx, b.client); err != nil {
-		return fmt.Errorf("delete the keys of the harness: %w", err)
+		return fmt.Errorf("delete the harness's keys: %w", err)
 	}
 	return nil
 }

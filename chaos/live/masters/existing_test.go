@@ -15,7 +15,7 @@ import (
 
 func TestAvailableRefusesMoreExistingMastersThanARunCanHave(t *testing.T) {
 	_, err := masters.Existing(make([]string, chaos.MaxMasters+1)).Available(t.Context())
-	if want := fmt.Sprintf("plays 1 to %d", chaos.MaxMasters); err == nil || !strings.HasSuffix(err.Error(), want) {
+	if want := fmt.Sprintf("supports 1 to %d", chaos.MaxMasters); err == nil || !strings.HasSuffix(err.Error(), want) {
 		t.Errorf("got %v, want an error that ends in %q", err, want)
 	}
 }

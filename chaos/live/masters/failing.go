@@ -17,7 +17,7 @@ import (
 // fail is false. This differs from an unresponsive master in that clients do not retry the error.
 // The fault is verified with a no-op write.
 func (m *Master) FailWrites(ctx context.Context, fail bool) (proof string, err error) {
-	return m.do("fail the writes of", func() (string, error) {
+	return m.do("make writes fail on", func() (string, error) {
 		backend, ok := m.backend.(interface {
 			FailWrites(context.Context, bool) error
 		})
@@ -32,7 +32,7 @@ func (m *Master) FailWrites(ctx context.Context, fail bool) (proof string, err e
 		case !fail:
 			return "", err
 		case !redis.HasErrorPrefix(err, "MISCONF"):
-			return "", NoEffect("a write returns %v", err)
+			return "", NoEffect("a write returned %v", err)
 		}
 		return err.Error(), nil
 	})

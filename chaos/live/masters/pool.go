@@ -94,9 +94,9 @@ func (p *Pool) Warning() string {
 	if !ok {
 		return ""
 	}
-	return fmt.Sprintf("Clients that are stopped and cut off on purpose will write keys with %q in their names to the given masters. "+
-		"The harness deletes the keys at the end; the locks' scripts stay in the masters' caches. It touches no other key, and "+
-		"injects no fault into a master.", e.lock)
+	return fmt.Sprintf("Test clients, which are deliberately paused and partitioned, will write keys with %q in their names to your masters. "+
+		"The harness deletes the keys at the end; the locks' scripts stay in the masters' caches. It touches no other keys and "+
+		"injects no faults into the masters.", e.lock)
 }
 
 // Take returns n clean masters named "A", "B" and so on. It reuses idle masters and starts new ones
@@ -104,7 +104,7 @@ func (p *Pool) Warning() string {
 func (p *Pool) Take(ctx context.Context, n int, persistence Persistence) ([]*Master, error) {
 	const maxMasters = 26
 	if n < 1 || n > maxMasters {
-		return nil, fmt.Errorf("start %d masters: 1 to %d are possible", n, maxMasters)
+		return nil, fmt.Errorf("start %d masters: the number must be from 1 to %d", n, maxMasters)
 	}
 	return p.TakeAged(ctx, 0, slices.Repeat([]Persistence{persistence}, n)...)
 }
@@ -150,7 +150,7 @@ func (p *Pool) prepare(ctx context.Context, persistence Persistence) (StartFunc,
 	case ctx.Err() != nil: // the same preparation may have just failed for another master
 		return nil, context.Cause(ctx)
 	case p.kind == nil:
-		return nil, errors.New("no kind is given")
+		return nil, errors.New("no kind of master was specified")
 	case persistence < NoPersistence || persistence > AOFEverysec:
 		return nil, fmt.Errorf("unknown persistence %d", int(persistence))
 	}

@@ -92,7 +92,7 @@ func probePort(addr string) error {
 	if err != nil {
 		return nil
 	}
-	return errors.Join(fmt.Errorf("%w: a server accepts connections at %s", ErrPortTaken, addr), conn.Close())
+	return errors.Join(fmt.Errorf("%w: a server is already listening on %s", ErrPortTaken, addr), conn.Close())
 }
 
 // onSamePort calls start once the port is free, retrying for up to startTimeout. A process that

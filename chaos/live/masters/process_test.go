@@ -116,7 +116,7 @@ func TestKillReportsAServerThatHasEndedByItself(t *testing.T) {
 	m := startProcess(t)
 	must(t, m.ServerProcess().Signal(syscall.SIGTERM))
 	<-m.ServerProcess().Done()
-	mustSay(t, m.Kill(bounded(t)), "ended by itself")
+	mustSay(t, m.Kill(bounded(t)), "exited unexpectedly")
 	must(t, m.Restart(bounded(t)))
 }
 

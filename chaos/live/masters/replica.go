@@ -79,7 +79,7 @@ func (r *Replica) awaitSync(ctx context.Context) error {
 			return nil
 		}
 		if waitErr := await.Sleep(ctx, 2*time.Millisecond); waitErr != nil {
-			return fmt.Errorf("the replica of master %s lacks data: %w: link %s, %d bytes behind, %v",
+			return fmt.Errorf("master %s's replica is missing data: %w: link %s, %d bytes behind, %v",
 				r.source.name, waitErr, link, behind, err)
 		}
 	}
@@ -115,7 +115,7 @@ func (r *Replica) Cut(ctx context.Context) (proof string, err error) {
 	defer cancel()
 	lostMore := func(s proxy.Stats) bool { return s.Replies.Swallowed > lost }
 	if _, err := r.link.Await(ctx, lostMore); err != nil {
-		return "", NoEffect("the replica of master %s has lost nothing: %w", r.source.name, err)
+		return "", NoEffect("master %s's replica did not miss any data: %w", r.source.name, err)
 	}
 	behind, err := r.bytesBehind(ctx)
 	if err != nil {

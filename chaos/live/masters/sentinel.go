@@ -24,7 +24,7 @@ type Containers interface {
 // pool does not start real Redis servers, the error wraps [ErrKind].
 func (p *Pool) StartDisposable(ctx context.Context, name string) (*Master, error) {
 	if p.IsExisting() {
-		return nil, fmt.Errorf("%w: another user runs them, so they get no replicas and Sentinels", ErrKind)
+		return nil, fmt.Errorf("%w: the harness does not manage them, so it cannot add replicas or Sentinels", ErrKind)
 	}
 	start, err := p.forDisposables(ctx).prepare(ctx, NoPersistence)
 	if err != nil {
@@ -116,7 +116,7 @@ func (s *Sentinel) Start(ctx context.Context, config string) (err error) {
 		return fmt.Errorf("start Sentinel %s: %w; its log:\n%s", s.name, err, s.Process.Log())
 	}
 	if id, err := s.client.Do(ctx, "SENTINEL", "MYID").Text(); id != s.ID {
-		return errors.Join(fmt.Errorf("%w: another server replies at %s", ErrPortTaken, s.addr), err)
+		return errors.Join(fmt.Errorf("%w: another server is listening on %s", ErrPortTaken, s.addr), err)
 	}
 	return nil
 }

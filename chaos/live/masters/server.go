@@ -20,7 +20,7 @@ type Folder struct {
 // cannot be stepped.
 func OpenFolder(ctx context.Context, dir string, fixedClock bool) (*Folder, error) {
 	if dir == "" {
-		return nil, errors.New("no folder to work in")
+		return nil, errors.New("no working folder was specified")
 	}
 	dir, err := filepath.Abs(dir)
 	if err == nil {
@@ -86,7 +86,7 @@ func (s *Server) Addr() string { return s.addr }
 func (s *Server) Ended() error {
 	select {
 	case <-s.Process.Done():
-		return fmt.Errorf("it has ended: %v", s.Process.Err())
+		return fmt.Errorf("it exited: %v", s.Process.Err())
 	default:
 		return nil
 	}

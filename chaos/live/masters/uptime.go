@@ -50,7 +50,7 @@ func (m *Master) awaitUptime(ctx context.Context, minUptime time.Duration) error
 func (m *Master) Uptime(ctx context.Context) (time.Duration, error) {
 	seconds, err := infoNumber(ctx, m.client, "server", "uptime_in_seconds")
 	if err == nil && seconds < 0 {
-		err = errors.New("its clock shows a time before its start")
+		err = errors.New("its clock is earlier than its start time")
 	}
 	return time.Duration(seconds) * time.Second, err
 }

@@ -39,7 +39,7 @@ func (s *fileStores) New(_ context.Context, guard chaos.Guard, value int) (chaos
 	}
 	path := filepath.Join(s.folder, fmt.Sprint("resource-", s.count.Add(1)))
 	if err := writeNumber(path, value); err != nil {
-		return nil, fmt.Errorf("create a store in a file: %w", err)
+		return nil, fmt.Errorf("create a file store: %w", err)
 	}
 	if guard.UsesTokens() {
 		return chaos.NewFenced(guard, fencedFile{fence.NewFile(path)}), nil

@@ -44,7 +44,7 @@ func StartPostgres(ctx context.Context) (Stores, error) {
 func OpenPostgres(ctx context.Context, url string) (Stores, error) {
 	config, err := pq.NewConfig(url)
 	if err != nil { // do not return err, which may contain a password
-		return nil, errors.New("the URL of PostgreSQL is invalid, or lib/pq refuses a variable that begins with PG")
+		return nil, errors.New("the PostgreSQL URL is invalid, or lib/pq rejects one of the PG* environment variables")
 	}
 	return openPostgres(ctx, config, nil)
 }
@@ -175,7 +175,7 @@ func (s postgresStore) run(statement string, token redlock.Token, base chaos.Sna
 	// if it had already been executed.
 	conn, err := s.stores.db.Conn(ctx)
 	if err != nil {
-		return found, fmt.Errorf("the store in PostgreSQL: %w", err)
+		return found, fmt.Errorf("PostgreSQL store: %w", err)
 	}
 	defer conn.Close()
 	err = conn.QueryRowContext(ctx, statement, args...).Scan(&found.Value, &found.Version)
@@ -189,7 +189,7 @@ func (s postgresStore) run(statement string, token redlock.Token, base chaos.Sna
 		}
 	}
 	if err != nil {
-		return chaos.Snapshot{}, fmt.Errorf("the store in PostgreSQL: %w", err)
+		return chaos.Snapshot{}, fmt.Errorf("PostgreSQL store: %w", err)
 	}
 	return found, nil
 }

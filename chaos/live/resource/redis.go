@@ -38,7 +38,7 @@ type redisStores struct {
 func Redis(url, prefix string) (Stores, error) {
 	options, err := redis.ParseURL(url)
 	if err != nil {
-		return nil, errors.New("the URL of the Redis is invalid") // err may contain a password
+		return nil, errors.New("the Redis URL is invalid") // err may contain a password
 	}
 	options.ContextTimeoutEnabled = true
 	options.MaxRetries = -1 // never retry: a write may have been applied even if its reply was lost
@@ -82,7 +82,7 @@ func (h fencedHash) Read(token redlock.Token) (int, error) {
 	case err != nil:
 		return 0, err
 	case !ok:
-		return 0, errors.New("the store in Redis: the value does not exist")
+		return 0, errors.New("Redis store: the value does not exist")
 	}
 	return strconv.Atoi(text)
 }
@@ -125,12 +125,12 @@ func (s redisStore) run(script *redis.Script, token redlock.Token, base chaos.Sn
 	defer cancel()
 	reply, err := script.Run(ctx, s.client, []string{s.key}, args...).StringSlice()
 	if err != nil {
-		return nil, fmt.Errorf("the store in Redis: %w", err)
+		return nil, fmt.Errorf("Redis store: %w", err)
 	}
 	if reply[0] == "stale" {
 		found, err := strconv.ParseInt(reply[1], 10, 64)
 		if err != nil {
-			return nil, fmt.Errorf("the store in Redis: %w", err)
+			return nil, fmt.Errorf("Redis store: %w", err)
 		}
 		// The script returns either the mark or the version, whichever StaleError uses for this
 		// guard.

@@ -119,5 +119,5 @@ func (c Client) send(path string, op operation) (found chaos.Snapshot, err error
 	case resp.StatusCode == http.StatusConflict:
 		return found, fmt.Errorf("%w (%s)", chaos.ErrStale, bytes.TrimSpace(text))
 	}
-	return found, fmt.Errorf("the resource replies %s: %s", resp.Status, bytes.TrimSpace(text))
+	return found, fmt.Errorf("the resource returned %s: %s", resp.Status, bytes.TrimSpace(text))
 }

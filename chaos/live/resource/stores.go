@@ -37,7 +37,7 @@ const operationTimeout = 10 * time.Second
 func checkGuard(guard chaos.Guard) error {
 	known, err := chaos.GuardByName(string(guard))
 	if err == nil && known != guard {
-		return fmt.Errorf("unknown guard %q: want %s", guard, known)
+		return fmt.Errorf("unknown guard %q: expected %s", guard, known)
 	}
 	return err
 }

@@ -171,7 +171,7 @@ func (g *Group) checkMasterAddr(ctx context.Context, addr string) error {
 			return fmt.Errorf("%s: %w", s.Name(), err)
 		}
 		if got := strings.Join(named, ":"); got != g.known[addr] {
-			return fmt.Errorf("%s names the master %s", s.Name(), got)
+			return fmt.Errorf("%s reports %s as the master", s.Name(), got)
 		}
 	}
 	return nil
@@ -181,7 +181,7 @@ func (g *Group) checkMasterAddr(ctx context.Context, addr string) error {
 func checkInfo(ctx context.Context, m *masters.Master, field, want string) error {
 	info := m.Client().InfoMap(ctx, "replication")
 	if got := info.Item("Replication", field); got != want {
-		return errors.Join(fmt.Errorf("%s has the %s %q", m.Name(), field, got), info.Err())
+		return errors.Join(fmt.Errorf("%s reports %s %q", m.Name(), field, got), info.Err())
 	}
 	return nil
 }

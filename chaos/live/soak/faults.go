@@ -285,7 +285,7 @@ func (r *runner) marker() string { return r.config.Pool.Lock() + ":marker" }
 func killMaster(r *runner, f Fault) (proof string, err error) {
 	m := r.master(f)
 	if err := m.Client().Set(r.ctx, r.marker(), 1, 0).Err(); err != nil {
-		return "", masters.NoEffect("master %s does not reply: %w", m.Name(), err)
+		return "", masters.NoEffect("master %s is not responding: %w", m.Name(), err)
 	}
 	return "it is down", m.Kill(r.ctx)
 }
@@ -297,11 +297,11 @@ func (r *runner) checkMarker(f Fault, keepsData bool) (proof string, err error) 
 	m := r.master(f)
 	found, err := m.Client().Exists(r.ctx, r.marker()).Result()
 	if err != nil {
-		return "", masters.NoEffect("master %s does not reply after its restart: %w", m.Name(), err)
+		return "", masters.NoEffect("master %s is not responding after its restart: %w", m.Name(), err)
 	}
-	proof = "it has lost its data"
+	proof = "it lost its data"
 	if found > 0 {
-		proof = "it has kept its data"
+		proof = "it kept its data"
 	}
 	if (found > 0) != keepsData {
 		return "", masters.NoEffect("%s", proof)

@@ -49,13 +49,13 @@ func allowedGrowth(from int) int { return max(50, from/2) }
 func (f Footprint) Growth(since Footprint) string {
 	var growth []string
 	if more := f.Goroutines - since.Goroutines; more > allowedGrowth(since.Goroutines) {
-		growth = append(growth, fmt.Sprintf("%d goroutines more", more))
+		growth = append(growth, fmt.Sprintf("%d more goroutines", more))
 	}
 	if more := f.Files - since.Files; since.Files >= 0 && more > allowedGrowth(since.Files) {
-		growth = append(growth, fmt.Sprintf("%d open files more", more))
+		growth = append(growth, fmt.Sprintf("%d more open files", more))
 	}
 	if f.Heap > 2*since.Heap+heapSlack {
-		growth = append(growth, fmt.Sprintf("%d bytes of heap after %d", f.Heap, since.Heap))
+		growth = append(growth, fmt.Sprintf("%d bytes of heap (up from %d)", f.Heap, since.Heap))
 	}
 	return strings.Join(growth, ", ")
 }

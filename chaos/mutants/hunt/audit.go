@@ -83,22 +83,22 @@ func (a *audit) checkEntries() {
 		// that list then change their token, but nothing else.
 		takenOver := a.Shared && a.is(transport.OpRepair) && 0 < e.token && e.token < max(a.Token, a.Bound)
 		if takenOver {
-			a.forbid(!a.done, progress, "leaves a list that no valid lock has")
+			a.forbid(!a.done, progress, "leaves a list that belongs to no valid lock")
 			e.token = a.Token
 		}
-		a.forbid(foreign && !slices.Contains(a.after.entries, e), exclusion, "changes the lock of another client")
+		a.forbid(foreign && !slices.Contains(a.after.entries, e), exclusion, "changes another client's lock")
 	}
 	creates := a.is(transport.OpAcquire, transport.OpRepair)
 	holds := creates || a.is(transport.OpConfirm, transport.OpExtend)
 	renews := a.admits() || a.done && (a.is(transport.OpExtend) || a.Shared && holds)
-	a.forbid(a.done && holds && !a.heldAfter, exclusion, "is done without the key")
+	a.forbid(a.done && holds && !a.heldAfter, exclusion, "succeeds without the key")
 	shortened := a.heldAfter && a.own.life < a.old.life || renews && a.own.life < a.TTL
 	a.forbid(shortened, exclusion, "shortens the lease")
 	a.forbid(a.own.life > max(a.old.life, a.TTL), progress, "keeps the key beyond the lease")
-	a.forbid(a.admits() && a.Joins, validity, "restores the lost entry of another reader")
+	a.forbid(a.admits() && a.Joins, validity, "restores another reader's lost entry")
 	a.forbid(a.admits() && !creates, tidiness, "creates the key")
 	a.forbid(a.is(transport.OpRelease) && a.heldAfter, tidiness, "leaves the key")
-	a.forbid(a.is(transport.OpRelease) && a.done != a.heldBefore, validity, "has the wrong answer")
+	a.forbid(a.is(transport.OpRelease) && a.done != a.heldBefore, validity, "returns the wrong result")
 }
 
 // checkCounters checks that no counter decreased and that a granted token matches its counter.
@@ -115,8 +115,8 @@ func (a *audit) checkCounters() {
 	}
 	a.forbid(!a.heldAfter, tokens, "gives a token to a client without the key")
 	current := token == counter || a.Shared && token == a.before.marked
-	a.forbid(!current || a.Shared && a.own.token != token, tokens, "gives a token that is not the counter")
-	a.forbid(a.admits() && !a.Shared && counter == a.before.counters[a.slot], tokens, "does not count")
+	a.forbid(!current || a.Shared && a.own.token != token, tokens, "gives a token that differs from the counter")
+	a.forbid(a.admits() && !a.Shared && counter == a.before.counters[a.slot], tokens, "does not increment the counter")
 	stale := a.Token > 0 && token < a.reply.Time-transport.Tolerance.Microseconds()
 	a.forbid(stale && a.admits() && a.before.marked == 0, tokens, "begins with a stale token")
 }
@@ -129,7 +129,7 @@ func (a *audit) checkMarks() {
 	skipped := a.is(transport.OpRepair) && counter < a.Bound
 	a.forbid(token != 0 && token != counter && !wasOpen && !skipped, tokens, "opens a list below the counter")
 	a.forbid(a.done && skipped && token == 0, progress, "leaves a list closed after a skip")
-	a.forbid(a.done && a.is(transport.OpSkip) && counter < a.Bound, tokens, "can still count a skipped token")
+	a.forbid(a.done && a.is(transport.OpSkip) && counter < a.Bound, tokens, "can still issue a skipped token")
 }
 
 // checkAdmission checks that the master was right to grant or refuse an acquire request.
@@ -152,9 +152,9 @@ func (a *audit) checkAdmission() {
 	passes := func(ticket string) bool {
 		return ticket != "" && (a.Ticket == "" || ticket < a.Ticket) && !(a.Shared && transport.Reads(ticket))
 	}
-	a.forbid(passes(a.before.reservedFor(a.slot)), fairness, "takes the reservation of an earlier waiter")
+	a.forbid(passes(a.before.reservedFor(a.slot)), fairness, "takes an earlier waiter's reservation")
 	passesWriter := a.before.writerFirst && slices.ContainsFunc(a.before.tickets, passes)
-	a.forbid(passesWriter, fairness, "passes a waiting writer")
+	a.forbid(passesWriter, fairness, "overtakes a waiting writer")
 	skipsList := a.AnySlot && a.Ticket == "" && len(a.after.tickets) > 0
 	a.forbid(skipsList, fairness, "gives a slot to a newcomer while clients wait")
 }
@@ -164,7 +164,7 @@ func (a *audit) checkHandover() {
 	t, waiting := a.trial, a.after.tickets
 	for slot := range t.search.kind.slots {
 		handsOver := a.Wake && (a.is(transport.OpLeave) || a.heldBefore && slot == a.slot)
-		a.forbid(handsOver && a.after.isFree(slot) && len(waiting) > 0, progress, "hands a free lock to no waiter")
+		a.forbid(handsOver && a.after.isFree(slot) && len(waiting) > 0, progress, "does not hand a free lock to a waiter")
 		// Readers are exempt: the last one reserves the lock even for an unresponsive writer.
 		if reservedFor := a.after.reservedFor(slot); reservedFor != a.before.reservedFor(slot) && !a.Shared {
 			forCrashed := t.crashed != nil && t.crashed.isTicket(reservedFor)
@@ -189,6 +189,6 @@ func (a *audit) checkList() {
 			continue
 		}
 		dropsOther := staysTaken && !own(before[0]) && !own(ticket) && !slices.Contains(after, ticket)
-		a.forbid(dropsOther, fairness, "drops the ticket of another client")
+		a.forbid(dropsOther, fairness, "drops another client's ticket")
 	}
 }

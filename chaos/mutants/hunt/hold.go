@@ -49,7 +49,7 @@ func (h *hold) Remaining() time.Duration {
 	valid := h.ctx.Err() == nil // check first, because Remaining would cancel the context
 	remaining := h.Lock.Remaining()
 	if valid && remaining == 0 {
-		h.watch.trial.violated(validity, "the context of a lock that has ended is valid")
+		h.watch.trial.violated(validity, "a lock is no longer held, but its context is still valid")
 	}
 	h.checkValidity(remaining)
 	return remaining
@@ -63,18 +63,18 @@ func (h *hold) checkValidity(remaining time.Duration) {
 	if remaining == 0 {
 		h.ended = true
 		if t.search.lasting {
-			t.violated(endurance, "a lock that was extended ended under its holder")
+			t.violated(endurance, "an extended lock was lost while its holder was using it")
 		}
 		if h.ctx.Err() == nil {
-			t.violated(validity, "a lock has ended, and its context has not")
+			t.violated(validity, "a lock is no longer held, but its context is not done")
 		}
 		return
 	}
 	if h.ended {
-		t.violated(validity, "a lock that had ended has %v left", remaining)
+		t.violated(validity, "a lock that is no longer held has %v left", remaining)
 	}
 	if remaining > left {
-		t.violated(validity, "a holder believes in its lock for %v, a quorum has granted %v", remaining, left)
+		t.violated(validity, "a holder considers its lock valid for %v, but a quorum granted only %v", remaining, left)
 	}
 	if h.Slot() >= max(t.search.kind.slots, 1) {
 		t.violated(exclusion, "the lock has no slot %d", h.Slot())
@@ -87,7 +87,7 @@ func (h *hold) checkValidity(remaining time.Duration) {
 	}
 	for _, other := range t.holds {
 		if h.excludes(other) && other.Lock.Remaining() > 0 {
-			t.violated(exclusion, "tokens %d and %d are held at one time", other.Token(), h.Token())
+			t.violated(exclusion, "tokens %d and %d are held at the same time", other.Token(), h.Token())
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (h *hold) checkExpiry() {
 		after(time.Millisecond, func() {
 			defer cancel()
 			if slices.Contains(h.watch.trial.holds, h) && derived.Err() == nil {
-				h.watch.trial.violated(validity, "a lock's context outlives what a quorum has granted")
+				h.watch.trial.violated(validity, "a lock's context outlives the lease that a quorum granted")
 			}
 		})
 	})
@@ -131,7 +131,7 @@ func (h *hold) Release(ctx context.Context) error {
 	t.holds = slices.DeleteFunc(t.holds, func(other *hold) bool { return other == h })
 	err := h.Lock.Release(ctx)
 	if err != nil && t.search.faultFree {
-		t.violated(endurance, "a release without a fault: %v", err)
+		t.violated(endurance, "a release failed although there was no fault: %v", err)
 	}
 	switch t.search.tidy {
 	case noKey:

@@ -115,7 +115,7 @@ func (w *watch) heldValues() map[string]bool {
 func (w *watch) checkJointRequest(r *transport.Request) {
 	t := w.trial
 	if r.Op == transport.OpConfirm && r.Shared && r.TTL < ttl {
-		t.violated(exclusion, "a confirmation relies on the end that an earlier reader gave the entry")
+		t.violated(exclusion, "a confirmation relies on the expiry that an earlier reader set on the entry")
 	}
 	for _, h := range t.holds {
 		if r.Op == transport.OpRelease && h.grant.Value == r.Value && h.Lock.Remaining() > 0 {
@@ -126,7 +126,7 @@ func (w *watch) checkJointRequest(r *transport.Request) {
 		// After a pause, an expired attempt's request may be sent after the release.
 		reusesReleased := r.Op == transport.OpAcquire && g.Value == r.Value && slices.Contains(g.released[:], true)
 		if reusesReleased && t.search.faultFree {
-			t.violated(exclusion, "a reader asks with the released value %q", r.Value)
+			t.violated(exclusion, "a reader reuses the released value %q", r.Value)
 		}
 	}
 }
@@ -142,7 +142,7 @@ func (h *hold) checkJointToken() {
 	}
 	for r := range h.watch.rounds {
 		if r.Op == transport.OpConfirm && r.Value == h.grant.Value && r.Token > h.Token() {
-			t.violated(tokens, "an entry has the token %d after the confirmation of a larger one", h.Token())
+			t.violated(tokens, "an entry has token %d after a larger one was confirmed", h.Token())
 		}
 	}
 }

@@ -96,7 +96,7 @@ func (h *hold) checkKeys(remaining time.Duration) {
 		}
 	}
 	if losesData := h.watch.trial.search.rejoin; keepers < majority && !losesData {
-		h.watch.trial.violated(exclusion, "%s has %v left, and only %d masters keep its lock for so long",
+		h.watch.trial.violated(exclusion, "%s has %v left, but only %d masters keep its lock that long",
 			h.call.owner, remaining, keepers)
 	}
 }

@@ -70,11 +70,11 @@ func run() int {
 		})
 	}
 	if len(all) == 0 {
-		fmt.Fprintf(os.Stderr, "hunt: no search %q: searches.go and waiter_searches.go have their names\n", *only)
+		fmt.Fprintf(os.Stderr, "hunt: unknown search %q: see searches.go and waiter_searches.go for the names\n", *only)
 		return 2
 	}
 	if *property != "" && !slices.Contains(properties, *property) {
-		fmt.Fprintf(os.Stderr, "hunt: no property %q: there are %v\n", *property, properties)
+		fmt.Fprintf(os.Stderr, "hunt: unknown property %q: expected one of %v\n", *property, properties)
 		return 2
 	}
 	debug.SetGCPercent(400) // a schedule's allocations are short-lived

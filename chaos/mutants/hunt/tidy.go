@@ -52,8 +52,8 @@ func (w *watch) checkMaster(master int, g *grant) {
 	}
 	switch {
 	case w.trial.search.tidy == noKey:
-		w.trial.violated(tidiness, "master %c keeps the key of a grant that was given up %v ago", 'A'+master, tidyAfter)
+		w.trial.violated(tidiness, "master %c keeps the key of a grant that was abandoned %v ago", 'A'+master, tidyAfter)
 	case released && g.open[master] == 0:
-		w.trial.violated(tidiness, "a key has come back to master %c after its release", 'A'+master)
+		w.trial.violated(tidiness, "a key reappeared on master %c after its release", 'A'+master)
 	}
 }

@@ -37,11 +37,11 @@ func (t *trial) checkToken(h *hold, earlier int) {
 		case other.Token() == token && !(other.reads() && h.reads()):
 			t.violated(tokens, "token %d was granted twice", token)
 		case other.Token() > token && i < earlier:
-			t.violated(tokens, "token %d was granted after %d had been", token, other.Token())
+			t.violated(tokens, "token %d was granted after token %d", token, other.Token())
 		}
 	}
 	if masters := bits.OnesCount(h.grant.counters[slotCounter{h.Slot(), token}]); masters < majority {
-		t.violated(tokens, "only %d masters have counted token %d in slot %d", masters, token, h.Slot())
+		t.violated(tokens, "only %d masters have recorded token %d in slot %d", masters, token, h.Slot())
 	}
 	t.granted = append(t.granted, h)
 }

@@ -133,15 +133,15 @@ func (t *trial) checkHistory(o sim.Outcome) {
 		t.violated(damage, "%d updates lost, %d stale writes accepted", v.LostUpdates, v.StaleWrites)
 	}
 	if n := check.FalseRejections(o.History); n > 0 {
-		t.violated(refusals, "%d refusals of a token that nobody had exceeded", n)
+		t.violated(refusals, "%d refusals of a token that was not stale", n)
 	}
 	if v.TokenFaults > 0 {
 		t.violated(tokens, "%d grants with a token that is not unique or not larger than before", v.TokenFaults)
 	}
 	if v.Deadlocks > 0 {
-		t.violated(progress, "%d clients waited in vain", v.Deadlocks)
+		t.violated(progress, "%d clients never got the lock", v.Deadlocks)
 	}
 	if idle := check.LongestUnheld(o.History); t.search.idle > 0 && idle > t.search.idle {
-		t.violated(progress, "the lock was wanted and free for %v", idle)
+		t.violated(progress, "the lock was free for %v while a client wanted it", idle)
 	}
 }

@@ -45,7 +45,7 @@ func (t *trial) end(c *call, granted bool) {
 	}
 	switch waited := now - c.began; {
 	case waited > c.limit+2*moment:
-		t.violated(progress, "%s returned %v after the end of its wait", c.owner, waited-c.limit)
+		t.violated(progress, "%s returned %v after its deadline", c.owner, waited-c.limit)
 	case !granted && !c.tries && waited < c.limit:
 		t.violated(progress, "%s gave up after %v of %v", c.owner, waited, c.limit)
 	case !granted && t.search.races:

@@ -12,7 +12,7 @@ import (
 
 var etcdKind = Kind{
 	Name:    "etcd",
-	About:   "a mutex in an etcd cluster, by " + Library("go.etcd.io/etcd/client/v3/concurrency"),
+	About:   "a mutex in an etcd cluster, using " + Library("go.etcd.io/etcd/client/v3/concurrency"),
 	Servers: "etcd",
 	Count:   3,
 	MinTTL:  1000,

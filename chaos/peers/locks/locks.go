@@ -105,5 +105,5 @@ func ByName(name string) (Kind, error) {
 			return kind, nil
 		}
 	}
-	return Kind{}, fmt.Errorf("no lock has the name %q (see peers list)", name)
+	return Kind{}, fmt.Errorf("unknown lock %q (see peers list)", name)
 }

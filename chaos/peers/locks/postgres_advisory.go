@@ -8,7 +8,7 @@ import (
 
 var postgresAdvisoryKind = Kind{
 	Name:    "postgres-advisory",
-	About:   "an advisory lock of PostgreSQL, which lasts as long as its connection",
+	About:   "a PostgreSQL advisory lock, which lasts as long as its connection",
 	Servers: "postgres",
 	Count:   1,
 	MinTTL:  1,

@@ -10,7 +10,7 @@ import (
 
 var postgresRowKind = Kind{
 	Name:    "postgres-row",
-	About:   "a row in PostgreSQL with the holder and the end of its lease",
+	About:   "a PostgreSQL row that stores the holder and its lease expiry",
 	Servers: "postgres",
 	Count:   1,
 	MinTTL:  1,

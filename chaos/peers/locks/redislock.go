@@ -10,7 +10,7 @@ import (
 
 var redislockKind = Kind{
 	Name:    "redislock",
-	About:   "a key on one master, by " + Library("github.com/bsm/redislock"),
+	About:   "a key on one master, using " + Library("github.com/bsm/redislock"),
 	Servers: "redis",
 	Count:   1,
 	MinTTL:  1,

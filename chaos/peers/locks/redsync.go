@@ -13,7 +13,7 @@ import (
 
 var redsyncKind = Kind{
 	Name:    "redsync",
-	About:   "Redlock on five masters (without WithFailFast, so each call waits for all five), by " + Library("github.com/go-redsync/redsync"),
+	About:   "Redlock on five masters (without WithFailFast, so each call waits for all five), using " + Library("github.com/go-redsync/redsync"),
 	Servers: "redis",
 	Count:   5,
 	MinTTL:  100,

@@ -11,7 +11,7 @@ import (
 
 var rueidislockKind = Kind{
 	Name:    "rueidislock",
-	About:   "a key on one master that the client renews (with KeyMajority 1; the default spreads three keys over a Redis Cluster), by " + Library("github.com/redis/rueidis/rueidislock"),
+	About:   "a key on one master that the client renews (with KeyMajority 1; the default spreads three keys over a Redis Cluster), using " + Library("github.com/redis/rueidis/rueidislock"),
 	Servers: "redis",
 	Count:   1,
 	MinTTL:  100,

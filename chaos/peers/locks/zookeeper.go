@@ -18,7 +18,7 @@ import (
 
 var zooKeeperKind = Kind{
 	Name:    "zookeeper",
-	About:   "the lock recipe of ZooKeeper, with " + Library("github.com/go-zookeeper/zk"),
+	About:   "ZooKeeper's lock recipe, using " + Library("github.com/go-zookeeper/zk"),
 	Servers: "zookeeper",
 	Count:   3,
 	MinTTL:  1000,

@@ -22,7 +22,7 @@ var etcd = Kind{
 	Version: func() (string, error) { return "etcd " + version.Version, nil },
 	Run:     runEtcd,
 	Time: func(context.Context, Config) (time.Time, error) {
-		return time.Time{}, errors.New("the harness changes clocks through the C library, and a Go program such as etcd does not use that library")
+		return time.Time{}, errors.New("the harness changes clocks through the C library, which Go programs such as etcd do not use")
 	},
 }
 

@@ -17,8 +17,8 @@ import (
 
 var postgreSQL = Kind{
 	Name: "postgres",
-	Measured: "PostgreSQL ran with its defaults, which include fsync. It had no replica. Its connections passed through a local relay of the " +
-		"harness, which adds a little time.",
+	Measured: "PostgreSQL ran with its defaults, which include fsync. It had no replica. Its connections passed through a local relay in the " +
+		"harness, which adds a little latency.",
 	Version: postgres.Version,
 	Run:     runPostgreSQL,
 	Time:    postgreSQLTime,

@@ -65,7 +65,7 @@ func ByName(name string) (Kind, error) {
 			return kind, nil
 		}
 	}
-	return Kind{}, fmt.Errorf("no server has the name %q", name)
+	return Kind{}, fmt.Errorf("unknown server %q", name)
 }
 
 // reportLeader calls report with the server's leadership status, once immediately and again on

@@ -43,11 +43,11 @@ func zooKeeperVersion() (string, error) {
 		return "", errors.New("no java on PATH")
 	}
 	if _, err := os.Stat(zooKeeperJar); err != nil {
-		return "", fmt.Errorf("no %s (Debian has it in the package libzookeeper-java)", zooKeeperJar)
+		return "", fmt.Errorf("no %s (on Debian, install libzookeeper-java)", zooKeeperJar)
 	}
 	out, err := child.Version("java", "-cp", zooKeeperJar, "org.apache.zookeeper.version.VersionInfoMain")
 	if err != nil {
-		return "", fmt.Errorf("the version of %s: %w", zooKeeperJar, err)
+		return "", fmt.Errorf("read the version of %s: %w", zooKeeperJar, err)
 	}
 	words := strings.Fields(string(out)) // "Apache ZooKeeper, version 3.8.0 2024-12-29 17:54 UTC"
 	if len(words) < 4 {
@@ -98,7 +98,7 @@ func runZooKeeper(ctx context.Context, c Config, report func(Event)) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	return fmt.Errorf("ZooKeeper has ended: %v", process.State())
+	return fmt.Errorf("ZooKeeper exited: %v", process.State())
 }
 
 // zooKeeperConfig returns the contents of zoo.cfg.
@@ -164,7 +164,7 @@ func zooKeeperTime(ctx context.Context, c Config) (time.Time, error) {
 	start, _, _ = strings.Cut(start, ",")
 	ms, err := strconv.ParseInt(start, 10, 64)
 	if err != nil {
-		err = fmt.Errorf("ZooKeeper does not show the start of a session: %w", err)
+		err = fmt.Errorf("ZooKeeper did not report the session's start time: %w", err)
 	}
 	return time.UnixMilli(ms), err
 }

@@ -13,7 +13,7 @@ const kinds = {
 // The faults that the reader can add, with the sim fault to inject in a client or master lane.
 const palette = [
   {name: 'pause', client: 'pause', master: 'hang', length: 200},
-  {name: 'clock step', client: 'client-clock', master: 'clock', length: 200, onMaster: true},
+  {name: 'clock jump', client: 'client-clock', master: 'clock', length: 200, onMaster: true},
   {name: 'lost packets', master: 'drop', length: 300},
   {name: 'late packet', client: 'late-write', master: 'late-reply', length: 200},
   {name: 'empty restart', master: 'amnesia', length: 0},
@@ -34,7 +34,7 @@ function scriptedFaults() {
   return run.Events.flatMap((e, i) => {
     if (e.kind !== 'began' && e.kind !== 'died') return [];
     const end = run.Events.slice(i).find((later) => later.kind === 'ended' && later.actor === e.actor && later.fault === e.fault);
-    return {client: e.actor, kind: e.text.split(/:| \(/)[0].replace('is stopped', 'is paused'), color: e.fault, at: e.at, length: end ? end.at - e.at : 0};
+    return {client: e.actor, kind: e.text.split(/:| \(/)[0], color: e.fault, at: e.at, length: end ? end.at - e.at : 0};
   });
 }
 

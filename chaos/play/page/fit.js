@@ -54,7 +54,7 @@ function mastersToKeep() {
 function fitClients() {
   const notes = new Set();
   for (const f of plan.faults.filter((f) => f.client > plan.clients)) {
-    notes.add(`The faults of client ${f.client} now belong to client ${plan.clients}.`);
+    notes.add(`Client ${f.client}'s faults now belong to client ${plan.clients}.`);
     f.client = String(plan.clients);
   }
   return [...notes];

@@ -175,7 +175,7 @@ function drawClients() {
     }
   }
   for (const e of run.Events.filter((e) => e.kind === 'mailed')) {
-    shape('text', 'p-note', {x: axis.x(e.at), y: lanes.get(e.actor).y - 13, style: colorOf(e.actor)}, `✉ mail ${e.value}`);
+    shape('text', 'p-note', {x: axis.x(e.at), y: lanes.get(e.actor).y - 13, style: colorOf(e.actor)}, `✉ email ${e.value}`);
   }
   const top = lanes.get('1').top, clash = run.Events.find((e) => e.clash);
   const stay = stays.find((s) => s.lease < s.to) ?? stays[0], x = stay?.lease > stay?.at ? axis.x(stay.lease) : Infinity;
@@ -221,7 +221,7 @@ function stateOf(name, index, now) {
   }
   if (isMaster(name)) {
     const owners = run.keys.filter((k) => k.master === name && k.from <= now && now < k.to).map((k) => k.client);
-    return owners.length ? `key of ${owners}` : 'no key';
+    return owners.length ? `held by ${owners}` : 'no key';
   }
   const stay = stays.find((s) => s.actor === name && s.first <= index && index < s.last);
   if (stay) {

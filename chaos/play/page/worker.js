@@ -3,7 +3,7 @@
 // later message is a call.
 self.engine = {};
 self.started = () => {
-  onmessage = ({data: [name, ...args]}) => postMessage(engine[name](...args) ?? {fatal: 'the simulation has crashed'});
+  onmessage = ({data: [name, ...args]}) => postMessage(engine[name](...args) ?? {fatal: 'the simulation crashed'});
   postMessage({});
 };
 onmessage = async ({data}) => {

@@ -9,7 +9,7 @@ import (
 var acquireRace = chaos.Scenario{
 	Name:   "acquire-race",
 	Source: oneMaster + ": NX",
-	About:  "without a fault, client 2 asks for the lock between any two round trips of client 1; only one of them may get it",
+	About:  "with no faults, client 2 asks for the lock between any two of client 1's round trips; only one of them may get it",
 	TTL:    2 * time.Second,
 	Play:   func(s *chaos.Script) { race(s, func() {}, checksThenSets) },
 }
@@ -63,7 +63,7 @@ func race(s *chaos.Script, prepare func(), mistake chaos.Mistake) {
 var crashInAcquire = chaos.Scenario{
 	Name:   "crash-in-acquire",
 	Source: guarantees + ": deadlock free",
-	About:  "a client dies between any two round trips of its acquire; the lock must be free after a lease",
+	About:  "a client dies between any two round trips of its acquire; the lock must be free once the lease expires",
 	TTL:    lease,
 	Play: func(s *chaos.Script) {
 		one := s.Client(1)
@@ -85,7 +85,7 @@ var crashInAcquire = chaos.Scenario{
 var secondAcquire = chaos.Scenario{
 	Name:   "second-acquire",
 	Source: guarantees + ": mutual exclusion",
-	About:  "client 1 asks again after its release, after its lease, and during its lease; it must not rely on a grant that has ended",
+	About:  "client 1 asks again after releasing, after its lease expires, and during its lease; it must not rely on a grant that is no longer valid",
 	TTL:    2 * lease,
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)

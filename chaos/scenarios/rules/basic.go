@@ -12,7 +12,7 @@ import (
 var takeTurns = chaos.Scenario{
 	Name:   "take-turns",
 	Source: guarantees + ": mutual exclusion",
-	About:  "without a fault, client 2 must be refused while client 1 holds the lock, and must get it after the release",
+	About:  "with no faults, client 2 must be refused while client 1 holds the lock, and must get it after the release",
 	TTL:    2 * time.Second,
 	Basic:  true,
 	Play: func(s *chaos.Script) {
@@ -49,7 +49,7 @@ var takeTurns = chaos.Scenario{
 var leaseEnd = chaos.Scenario{
 	Name:   "lease-end",
 	Source: guarantees + ": deadlock free",
-	About:  "client 1 gets the lock and is stopped; client 2 must get the lock after the lease, and not before",
+	About:  "client 1 gets the lock and is paused; client 2 must get the lock after the lease expires, but not before",
 	TTL:    1300 * time.Millisecond, // exposes a lock that rounds down to whole seconds
 	Basic:  true,
 	Play: func(s *chaos.Script) {
@@ -99,7 +99,7 @@ var quorumSize = chaos.Scenario{
 var silentMaster = chaos.Scenario{
 	Name:       "silent-master",
 	Source:     algorithm + ": a timeout that is small compared to the lease",
-	About:      "one master hangs, and keeps its connections; a client must get the lock, and release it",
+	About:      "one master hangs with its connections open; a client must still acquire and release the lock",
 	TTL:        4 * time.Second, // a lock may have fixed timeouts
 	MinServers: 3,
 	Basic:      true,

@@ -12,7 +12,7 @@ import (
 var cleanup = chaos.Scenario{
 	Name:       "cleanup",
 	Source:     algorithm + ": unlock all the instances",
-	About:      "a grant is lost in the network, and later an attempt gets only a minority; no key may stay behind",
+	About:      "a grant is lost in the network, and later an attempt gets only a minority; no key may be left behind",
 	TTL:        2 * time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
@@ -39,7 +39,7 @@ var cleanup = chaos.Scenario{
 var cleanupAfterRefusal = chaos.Scenario{
 	Name:       "cleanup-after-refusal",
 	Source:     algorithm + ": unlock all the instances",
-	About:      "all masters reply, but a majority has the key of client 2; the attempt of client 1 must delete its own keys, and no others",
+	About:      "all masters reply, but a majority has client 2's key; client 1's failed attempt must delete its own keys and no others",
 	TTL:        3 * time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
@@ -64,7 +64,7 @@ var cleanupAfterRefusal = chaos.Scenario{
 var cleanupAfterLateGrant = chaos.Scenario{
 	Name:       "cleanup-after-late-grant",
 	Source:     algorithm + ": unlock all the instances if the validity time is negative",
-	About:      "client 1 is stopped for a lease while it waits for the first master; the keys that it sets after that must not stay behind",
+	About:      "client 1 is paused for a full lease while it waits for the first master; the keys that it sets after that must not be left behind",
 	TTL:        time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
@@ -86,7 +86,7 @@ var cleanupAfterLateGrant = chaos.Scenario{
 var releaseAfterError = chaos.Scenario{
 	Name:       "release-after-error",
 	Source:     releasing,
-	About:      "no master is down, then the first one, and then a majority; a release or a failed attempt must leave no key on the others",
+	About:      "all masters are up, then the first is down, then a majority is down; a release or a failed attempt must leave no key on the others",
 	TTL:        2 * time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {

@@ -90,7 +90,7 @@ var extendAfterFailures = chaos.Scenario{
 		for range manyCalls(s) {
 			one.Prolongs()
 		}
-		s.Require(one.InLease(), "client 1 has lost its lease while a majority of the masters was up")
+		s.Require(one.InLease(), "client 1 lost its lease while a majority of the masters was up")
 		s.Kill(s.Majority()[0])
 		s.Wait(s.TTL / 20) // a background extension may already have reached a majority
 		for range manyCalls(s) {
@@ -102,7 +102,7 @@ var extendAfterFailures = chaos.Scenario{
 var mastersReturn = chaos.Scenario{
 	Name:       "masters-return",
 	Source:     guarantees + ": fault tolerance",
-	About:      "client 1 keeps working while a master is down; the master returns, and a majority now needs it; the client must get the lock again",
+	About:      "client 1 keeps working while a master is down; the master returns, and is now needed for a majority; the client must get the lock again",
 	TTL:        2 * time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {

@@ -11,8 +11,8 @@ import (
 
 var releaseRace = chaos.Scenario{
 	Name:   "release-race",
-	Source: oneMaster + ": why just DEL is not safe",
-	About:  "any round trip of a release arrives after the lease; it must not change the key of the next holder",
+	Source: oneMaster + ": why a plain DEL is not safe",
+	About:  "any one round trip of a release is delayed past the lease; it must not change the next holder's key",
 	TTL:    lease,
 	Play:   func(s *chaos.Script) { arriveLate(s, chaos.CallRelease, warmUp) },
 }
@@ -32,7 +32,7 @@ var ownLateRelease = chaos.Scenario{
 		s.Wait(arrival - s.TTL/2 - s.Now())
 		acquireAlone(s, one)
 		one.Stop() // so that it cannot renew its keys
-		s.Require(s.Now() < arrival, "the release has arrived before the next grant")
+		s.Require(s.Now() < arrival, "the release arrived before the next grant")
 		keepsKeys(s, reusesValue, func() { s.Wait(arrival + s.TTL/10 - s.Now()) })
 	},
 }
@@ -40,7 +40,7 @@ var ownLateRelease = chaos.Scenario{
 var extendRace = chaos.Scenario{
 	Name:   "extend-race",
 	Source: extending,
-	About:  "any round trip of an extension arrives after the lease; it must not change the key of the next holder",
+	About:  "any one round trip of an extension is delayed past the lease; it must not change the next holder's key",
 	TTL:    lease,
 	Play:   func(s *chaos.Script) { arriveLate(s, chaos.CallExtend, warmUpExtension) },
 }
@@ -90,7 +90,7 @@ func awaitExpiry(s *chaos.Script) {
 	}
 }
 
-const endedEarly = "the lease of the next holder has ended too early"
+const endedEarly = "the next holder's lease expired too early"
 
 // keepsKeys blames the lock if step deletes or renews a key. Inspecting the masters reveals this
 // even if the client has abandoned its request.
@@ -133,7 +133,7 @@ func keepsLock(s *chaos.Script, holder, rival *chaos.Client, step func()) {
 var extendedLease = chaos.Scenario{
 	Name:   "extended-lease",
 	Source: extending,
-	About:  "client 1 extends its lease and is stopped; client 2 must get the lock after the new lease, and not before",
+	About:  "client 1 extends its lease and is paused; client 2 must get the lock after the new lease expires, but not before",
 	TTL:    lease,
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)

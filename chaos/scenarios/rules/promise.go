@@ -26,7 +26,7 @@ var (
 var heldToTheEnd = chaos.Scenario{
 	Name:   "held-to-the-end",
 	Source: guarantees + ": mutual exclusion",
-	About:  "all masters work, and client 1 extends its lease if it can; client 2 must be refused for the whole lease",
+	About:  "all masters are healthy, and client 1 extends its lease if it can; client 2 must be refused for the whole lease",
 	TTL:    time.Second,
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
@@ -83,7 +83,7 @@ func heldWithMinority(state string, begin minorityFault) chaos.Scenario {
 	return chaos.Scenario{
 		Name:       "held-with-minority-" + state,
 		Source:     guarantees + ": mutual exclusion",
-		About:      "a minority is " + state + " while a client acquires or extends; after a success, a rival must be refused for the whole lease",
+		About:      "a minority is " + state + " during an acquire or extension; if it succeeds, other clients must be refused for the whole lease",
 		TTL:        3 * time.Second, // a lock may have fixed timeouts
 		MinServers: 3,
 		Play: func(s *chaos.Script) {
@@ -108,7 +108,7 @@ func heldWithMinority(state string, begin minorityFault) chaos.Scenario {
 				keys := s.MastersWithKey()
 				spare := len(keys) - len(s.Majority())
 				if spare <= 0 {
-					s.Note("the lock has asked only a majority, so it has no master to spare before an extension")
+					s.Note("the lock contacted only a majority, so it has no master to spare before an extension")
 					return false
 				}
 				return !extendsAndKeepsPromise(s, three, two, begin(s, three, keys[:spare]))
@@ -124,7 +124,7 @@ func extendsAndKeepsPromise(s *chaos.Script, holder, rival *chaos.Client, endFau
 	defer holder.Leave()
 	if s.Extends() {
 		extended := prolongsInTwoTries(s, holder)
-		s.Require(holder.InLease(), "the holder's lease has ended too early")
+		s.Require(holder.InLease(), "the holder's lease expired too early")
 		if !extended {
 			endFault()
 			return false

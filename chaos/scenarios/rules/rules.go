@@ -47,7 +47,7 @@ const (
 // lease is short because some rules wait for it to expire once per round trip of a call.
 const lease = 600 * time.Millisecond
 
-const tooSlow = "the attempts of client 2 took too much of the lease"
+const tooSlow = "client 2's attempts used up too much of the lease"
 
 // roundTrips yields 0, 1, 2 and so on: the points at which a call can be interrupted. The caller
 // should stop at the first point that the call does not reach.
@@ -57,7 +57,7 @@ func roundTrips(s *chaos.Script) iter.Seq[int] {
 	const maxRoundTrips = 64
 	return func(yield func(int) bool) {
 		for n := 0; s.Running() && yield(n); n++ {
-			s.Require(n < maxRoundTrips, "the call does not end")
+			s.Require(n < maxRoundTrips, "the call makes too many round trips")
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 var tokenOrder = chaos.Scenario{
 	Name:        "token-order",
 	Source:      fencing,
-	About:       "clients get the lock after a release, after a lease, and between the round trips of another client; each token must be larger than the last",
+	About:       "clients get the lock after a release, after an expiry, and between another client's round trips; each token must be larger than the last",
 	TTL:         lease,
 	NeedsTokens: true,
 	Play: func(s *chaos.Script) {
@@ -68,7 +68,7 @@ var tokenMajorities = chaos.Scenario{
 var lateToken = chaos.Scenario{
 	Name:        "late-token",
 	Source:      fencing,
-	About:       "any round trip of an acquire arrives after the lease; its client must not get a larger token than the next holder",
+	About:       "any one round trip of an acquire is delayed past the lease; its client must not get a larger token than the next holder",
 	TTL:         lease,
 	NeedsTokens: true,
 	Play: func(s *chaos.Script) {

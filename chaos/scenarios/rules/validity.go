@@ -12,7 +12,7 @@ import (
 var slowGrant = chaos.Scenario{
 	Name:   "slow-grant",
 	Source: algorithm + ": the time elapsed",
-	About:  "the masters are far away; the lease of client 1 must not last longer than its keys",
+	About:  "the masters have high latency; client 1's lease must not last longer than its keys",
 	TTL:    lease,
 	Play: func(s *chaos.Script) {
 		one := s.Client(1)
@@ -47,7 +47,7 @@ func outlastsKeys(s *chaos.Script, holder *chaos.Client) bool {
 var slowMajority = chaos.Scenario{
 	Name:       "slow-majority",
 	Source:     safety + ": the first key to expire",
-	About:      "the masters are far away, and only a bare majority is free; the lease of client 1 must not last longer than its first key",
+	About:      "the masters have high latency, and only a bare majority is free; client 1's lease must not last longer than its first key",
 	TTL:        time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
@@ -68,7 +68,7 @@ var slowMajority = chaos.Scenario{
 var lateGrant = chaos.Scenario{
 	Name:       "late-grant",
 	Source:     algorithm + ": the time elapsed must be less than the validity time",
-	About:      "client 1 has a majority, and waits for the last master; the wait must count, and after a pause of a lease it must refuse the grant",
+	About:      "client 1 has a majority and waits for the last master; the wait must be deducted, and after a lease-long pause the attempt must fail",
 	TTL:        time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
@@ -90,7 +90,7 @@ var lateGrant = chaos.Scenario{
 var extendPastLease = chaos.Scenario{
 	Name:       "extend-past-lease",
 	Source:     extending + ": within the validity time",
-	About:      "like late-grant, but for an extension; the wait must count, and after a pause of a lease the extension must fail",
+	About:      "like late-grant, but for an extension; the wait must be deducted, and after a lease-long pause the extension must fail",
 	TTL:        time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
@@ -128,7 +128,7 @@ func failsInMostPauses(fails func() bool) bool {
 var driftAllowance = chaos.Scenario{
 	Name:       "drift-allowance",
 	Source:     safety + ": CLOCK_DRIFT",
-	About:      "without a fault, each lease must end some milliseconds before its keys, because the clock of a master may be faster",
+	About:      "with no faults, each lease must expire a few milliseconds before its keys, because a master's clock may run faster",
 	TTL:        driftLease,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {

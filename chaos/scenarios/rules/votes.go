@@ -12,7 +12,7 @@ import (
 var splitVotes = chaos.Scenario{
 	Name:       "split-votes",
 	Source:     algorithm + ": the majority of the instances",
-	About:      "client 1 reaches one minority of the masters, and in its next attempt another one; both attempts must fail",
+	About:      "client 1 reaches one minority of the masters, then a different minority on its next attempt; both attempts must fail",
 	TTL:        2 * time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
@@ -28,7 +28,7 @@ var splitVotes = chaos.Scenario{
 var extendSplitVotes = chaos.Scenario{
 	Name:       "extend-split-votes",
 	Source:     extending,
-	About:      "client 1 has the lock; an extension reaches one minority of the masters, and the next one another; both must fail",
+	About:      "client 1 has the lock; an extension reaches one minority of the masters, and the next reaches a different minority; both must fail",
 	TTL:        2 * time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
@@ -56,7 +56,7 @@ func inTwoMinorities(s *chaos.Script, c *chaos.Client, ifFirst, ifSecond chaos.M
 var retriedVotes = chaos.Scenario{
 	Name:       "retried-votes",
 	Source:     algorithm + ": the majority of the instances",
-	About:      "one minority of the masters is free, and another one when the lock retries within its call; it must not add up their votes",
+	About:      "one minority of the masters is free, then a different minority when the lock retries within the same call; it must not combine their votes",
 	TTL:        3 * time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
@@ -99,7 +99,7 @@ var retriedVotes = chaos.Scenario{
 var minorityTaken = chaos.Scenario{
 	Name:       "minority-taken",
 	Source:     algorithm + ": the majority of the instances",
-	About:      "the first masters, a minority, still have the key of an earlier holder; client 1 must get the lock from the others",
+	About:      "the first few masters (a minority) still have an earlier holder's key; client 1 must get the lock from the others",
 	TTL:        2 * time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
@@ -171,7 +171,7 @@ func acquireAlone(s *chaos.Script, c *chaos.Client) {
 			}
 			s.Wait(s.TTL / 8) // a request from that attempt may still be in flight
 		}
-		s.Require(s.Now() < end, "no attempt has got the lock from masters without a key")
+		s.Require(s.Now() < end, "no attempt got the lock at a time when all masters were free")
 	}
 }
 
@@ -232,7 +232,7 @@ var extendWithMinorityLost = chaos.Scenario{
 var extendWithMinorityDown = chaos.Scenario{
 	Name:       "extend-with-minority-down",
 	Source:     extending + ": the majority of the instances",
-	About:      "one master hangs; a client must get the lock, and extend it",
+	About:      "one master hangs; a client must still acquire and extend the lock",
 	TTL:        4 * time.Second, // a lock may have fixed timeouts
 	MinServers: 3,
 	Play: func(s *chaos.Script) {

@@ -73,7 +73,7 @@ func (c *Client) awaitLoss(hold chaos.Hold) (reason string) {
 	for remaining := hold.Remaining(); remaining > 0; remaining = hold.Remaining() {
 		c.Clock.Sleep(context.Background(), remaining)
 	}
-	return "its lease is over"
+	return "its lease has expired"
 }
 
 // lateness returns how long ago the lease expired, or 0 if it has not expired or the lock does not

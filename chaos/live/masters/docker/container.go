@@ -133,7 +133,7 @@ func (e *engine) options(name string, l masters.Launch) docker.CreateContainerOp
 // its behalf.
 func (c *container) awaitPort(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, publishTimeout, masters.Unsupported(
-		"the ports that Docker publishes do not reach this machine's 127.0.0.1 (run the harness on the engine's host, or install redis-server)"))
+		"the ports that Docker publishes are not reachable on this machine's 127.0.0.1 (run the harness on the engine's host, or install redis-server)"))
 	defer cancel()
 	return await.Until(ctx, 10*time.Millisecond, func() bool {
 		select {
@@ -177,7 +177,7 @@ func (c *container) Kill(ctx context.Context) error {
 	case <-c.done:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("container %.12s still runs after it was removed: %w", c.id, ctx.Err())
+		return fmt.Errorf("container %.12s is still running after being removed: %w", c.id, ctx.Err())
 	}
 }
 
@@ -238,7 +238,7 @@ func RemoveAbandoned(ctx context.Context) error {
 	}
 	all, err := e.containers(ctx)
 	if err != nil {
-		return fmt.Errorf("list the containers of harnesses that were killed: %w", err)
+		return fmt.Errorf("list containers left by killed runs: %w", err)
 	}
 	errs := make([]error, len(all))
 	var removing sync.WaitGroup
@@ -252,7 +252,7 @@ func RemoveAbandoned(ctx context.Context) error {
 	if len(errs) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%d containers of harnesses that were killed: %w", len(errs), errs[0])
+	return fmt.Errorf("remove %d containers left by killed runs: %w", len(errs), errs[0])
 }
 
 // containers lists the containers started by any harness process, whether running or not.

@@ -43,7 +43,7 @@ func TestStartNamesTheCureForAnEngineThatCannotRunAServer(t *testing.T) {
 	}{
 		{name: "folder not shared", refuses: true, cause: "mounts denied", cure: "TMPDIR", wait: time.Minute},
 		{name: "other processor", ends: true, cause: "exec format error", cure: imageVar, wait: time.Minute},
-		{name: "port not published", cause: "do not reach", cure: "install redis-server", wait: time.Millisecond},
+		{name: "port not published", cause: "are not reachable", cure: "install redis-server", wait: time.Millisecond},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			publishTimeout = c.wait

@@ -160,7 +160,7 @@ func (b *backend) Kill(context.Context) error {
 
 func (b *backend) LosePower(ctx context.Context) (string, error) {
 	if b.persistence == masters.AOFEverysec {
-		return "", fmt.Errorf("%w: it has no file to cut back", masters.ErrKind)
+		return "", fmt.Errorf("%w: it has no file to truncate", masters.ErrKind)
 	}
 	return "emulated", b.Kill(ctx)
 }
@@ -168,7 +168,7 @@ func (b *backend) LosePower(ctx context.Context) (string, error) {
 func (b *backend) Pause(context.Context) (string, error) {
 	b.front.Hold(proxy.Requests)
 	b.front.Hold(proxy.Replies)
-	return "emulated: its connections are held; ", nil
+	return "emulated: its connections are stalled; ", nil
 }
 
 func (b *backend) Resume(context.Context) error {
@@ -195,7 +195,7 @@ func (b *backend) Evict(_ context.Context, policy string, keys []string) (string
 	for _, key := range keys {
 		b.redis.Del(key)
 	}
-	return "emulated: deleted in place of an eviction by " + policy + ": " + strings.Join(keys, " and "), nil
+	return "emulated: deleted as if evicted by " + policy + ": " + strings.Join(keys, " and "), nil
 }
 
 // Reset swaps in an empty miniredis. The uptime is preserved, so clients do not see a restart.

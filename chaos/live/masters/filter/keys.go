@@ -40,7 +40,7 @@ func (f *Filter) DeleteKeys(ctx context.Context, client *redis.Client) error {
 	// Verify with a second DEL, which requires no permissions beyond those the locks need.
 	left, err := keysWith(ctx, client, "del", named)
 	if len(left) > 0 {
-		return fmt.Errorf("a client still writes %q", left)
+		return fmt.Errorf("a client is still writing %q", left)
 	}
 	return err
 }

@@ -13,7 +13,7 @@ import (
 // maxLength limits both the number of words in a command and the size of each word in bytes.
 const maxLength = 16 << 20
 
-var errProtocol = errors.New("not a command of the Redis protocol")
+var errProtocol = errors.New("not a valid Redis protocol command")
 
 // readCommand reads one command and returns its words. An empty line yields no words.
 func readCommand(in *bufio.Reader) (command []string, err error) {

@@ -51,14 +51,14 @@ func TestChooseAutoPrefersRedisServerToEmbedded(t *testing.T) {
 	t.Setenv(testenv.ServerVar, testenv.RedisServer(t))
 	t.Setenv("PATH", t.TempDir())
 	withoutDocker(t)
-	wantChoice(t, "auto", masters.Process, `^redis-server .*\. Reason: no Docker engine answers$`)
+	wantChoice(t, "auto", masters.Process, `^redis-server .*\. Reason: cannot reach a Docker engine$`)
 }
 
 func TestChooseAutoTellsWhatIsMissing(t *testing.T) {
 	t.Setenv(testenv.ServerVar, "")
 	t.Setenv("PATH", t.TempDir())
 	withoutDocker(t)
-	const want = `^embedded masters \(miniredis, in this process\)\. Reason: no Docker engine answers; no redis-server on PATH$`
+	const want = `^embedded masters \(miniredis, in this process\)\. Reason: cannot reach a Docker engine; no redis-server on PATH$`
 	wantChoice(t, "auto", embedded.Kind, want)
 }
 
@@ -67,7 +67,7 @@ func TestChooseRefusesOldServers(t *testing.T) {
 	wantChoice(t, "auto", embedded.Kind, "; redis-server 6.0.16 at ")
 	_, _, err := kinds.Choose(t.Context(), "process")
 	mustBe(t, err, masters.ErrUnsupported)
-	mustSay(t, err, "is too old, the minimum is 6.2")
+	mustSay(t, err, "is too old; the minimum is 6.2")
 	if strings.Contains(err.Error(), "\n") {
 		t.Errorf("more than one line: %v", err)
 	}
