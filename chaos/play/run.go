@@ -75,20 +75,21 @@ func (r *Run) explainVerdict(scheme chaos.Scheme, v check.Verdict) string {
 	lost := first(func(e Event) bool { return e.Lost })
 	stale := first(func(e Event) bool { return e.Stale })
 	refusal := first(func(e Event) bool { return e.Kind == chaos.Refused })
+	verb := "held the lock"
+	if scheme.Name == "no-lock" {
+		verb = "worked"
+	}
 	// Most sentences say how the lock did and then how the data did. The conjunctions bad and good
 	// introduce bad and good news about the data, so they swap if the lock failed.
-	lock, bad, good := "No two clients held the lock at once", ", but ", ", and "
+	lock, bad, good := "No two clients "+verb+" at once", ", but ", ", and "
 	if scheme.SeveralHolders {
 		lock = "The lock admitted only clients that may hold it together"
 	}
 	if v.Overlaps > 0 {
-		lock, bad, good = "Two clients held the lock at once", good, bad
+		lock, bad, good = "Two clients "+verb+" at once", good, bad
 		if scheme.SeveralHolders {
 			lock = "The lock admitted a client that it should have kept out"
 		}
-	}
-	if scheme.Name == "no-lock" {
-		lock = strings.Replace(lock, "held the lock", "worked", 1)
 	}
 	// Scripted scenarios do not record the grants made during a workload.
 	if first(func(e Event) bool { return e.Kind == chaos.Acquired }).Kind == "" {
