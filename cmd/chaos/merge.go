@@ -62,8 +62,7 @@ func mergeFiles(ctx context.Context, stderr io.Writer, paths []string) (report.R
 			continue
 		}
 		if i := slices.IndexFunc(added, file.overlaps); i >= 0 {
-			return merged, fmt.Errorf("%s and %s share schedules, which would be counted twice; omit one of the files",
-				added[i].path, path)
+			fmt.Fprintf(stderr, "warning: %s and %s share schedules, which are counted twice\n", added[i].path, path)
 		}
 		warnIfIncomplete(stderr, path, file.Shards)
 		if file.Meta.Partial != "" { // set by chaos run

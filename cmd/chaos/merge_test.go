@@ -154,7 +154,7 @@ func TestMergeTellsOlderShardsFromTheirCopies(t *testing.T) {
 	wantMergedRuns(t, 20)
 }
 
-func TestMergeRefusesOverlappingShards(t *testing.T) {
+func TestMergeWarnsOfOverlappingShards(t *testing.T) {
 	t.Chdir(t.TempDir())
 	mustRunLine(t, tenSchedules+"--shard 0/4 --out a.json")
 	mustRunLine(t, "merge a.json --out merged.json")
@@ -163,7 +163,7 @@ func TestMergeRefusesOverlappingShards(t *testing.T) {
 			mustRunLine(t, tenSchedules+"--out b.json "+flags)
 
 			for _, files := range []string{"a.json b.json", "b.json a.json", "merged.json b.json"} {
-				wantErrorWith(t, runLine(t.Context(), io.Discard, "merge "+files), "share schedules")
+				wantOutputWith(t, mustRunLine(t, "merge "+files), "share schedules")
 			}
 		})
 	}
@@ -178,8 +178,11 @@ func TestMergeSumsDisjointShards(t *testing.T) {
 		t.Run(flags, func(t *testing.T) {
 			mustRunLine(t, tenSchedules+"--out b.json "+flags)
 
-			mustRunLine(t, "merge a.json b.json")
+			output := mustRunLine(t, "merge a.json b.json")
 
+			if strings.Contains(output, "warning:") {
+				t.Errorf("got output %q, want no warning", output)
+			}
 			wantMergedRuns(t, 20)
 		})
 	}
