@@ -95,9 +95,6 @@ func TerminalGrid(w io.Writer, g odds.Grid) error {
 
 func isQuestion(a Advice) bool { return strings.HasSuffix(a.Case, "?") }
 
-// asteriskEscaper escapes asterisks so that Go code in the advice is not rendered as emphasis.
-var asteriskEscaper = strings.NewReplacer("*", `\*`)
-
 // measuredPauses describes the longest pauses measured on this machine, for comparison with the
 // pause length that the odds table assumes. It returns "" if none were measured.
 func (r Results) measuredPauses() string {

@@ -11,6 +11,7 @@ func SaveFirstHTML(path string, r Results, stories []Story) error {
 	partial.Meta.Partial = inProgress
 	p := newPage(partial, stories)
 	p.GoesOn, p.Busy, p.Scope, p.Dispute = true, sentences(inProgress, p.Busy), nil, dispute{}
-	p.Title, p.Overview, p.Answer = "Redlock or one Redis?", new(r.overview()), r.answer()
+	p.Title, p.Overview = "Redlock or one Redis?", new(r.overview())
+	p.Conclusion, p.Answer = r.conclusion(), r.recommendations()
 	return p.save(path, "page", nil, nil)
 }

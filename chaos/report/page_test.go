@@ -3,6 +3,7 @@ package report
 import (
 	"html"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -12,7 +13,7 @@ func TestOverviewOfThePageLinksEachCellToItsRecord(t *testing.T) {
 	r, stories := answered()
 	body := pageBody(t, r, stories)
 	links := regexp.MustCompile(`<td[^>]*><a href="#([^"]+)">([^<]+)</a>`).FindAllStringSubmatch(body, -1)
-	for _, row := range r.overview().Rows {
+	for _, row := range allRows(r) {
 		for _, c := range row.Cells {
 			if len(links) == 0 {
 				t.Fatalf("%v has no link", c.Key)
@@ -32,4 +33,21 @@ func TestHeadHasTheQuestionAndTheAnswer(t *testing.T) {
 	must(t, err)
 	head, _, _ := strings.Cut(html.UnescapeString(string(page)), "<style>")
 	contains(t, head, "<title>Redlock or one Redis?</title>", `name="description"`, `property="og:description"`, r.answer()[0])
+}
+
+func TestPageOpensWithTheConclusionSeparateFootnotesAndTitledAdvice(t *testing.T) {
+	r, stories := answered()
+	preliminary := filepath.Join(t.TempDir(), "first.html")
+	must(t, SaveFirstHTML(preliminary, r, stories))
+
+	for _, path := range []string{preliminary, pageOf(t, r, stories)} {
+		page, err := os.ReadFile(path)
+		must(t, err)
+		text := html.UnescapeString(string(page))
+
+		contains(t, text, "<b>"+r.conclusion()+"</b>", "<h2>"+adviceTitle+"</h2>")
+		for _, note := range r.overview().Notes {
+			contains(t, text, "<p>"+note.Text+"</p>")
+		}
+	}
 }

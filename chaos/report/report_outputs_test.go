@@ -54,7 +54,10 @@ func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 			t.Errorf("a line has more than 80 columns:\n%s", text)
 		}
 		screen := sentences(lines[max(len(lines)-28, 0):]...)
-		contains(t, screen, append(r.answer(), r.overview().Title)...)
+		contains(t, screen, r.overview().Title, adviceTitle)
+		for _, a := range r.recommendations() {
+			contains(t, screen, cmp.Or(a.brief, a.String()))
+		}
 		contains(t, sentences(text), "all as expected")
 	}
 }
