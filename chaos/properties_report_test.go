@@ -29,6 +29,11 @@ func reportLeases(t *testing.T, runs []run) {
 	t.Helper()
 	note("Simulated: true in all %d cases. The simulation is enough here, because these checks are in the client's code.", len(runs))
 	requireAFifth(t, count(runs, run.refusesLock), len(runs), "refuse a client the lock")
+	summary.add(evidence{
+		property:  "A valid lease is exclusive",
+		faults:    "partitions, pauses while acquiring, a slightly slow client clock",
+		simulated: allOf(len(runs)),
+	})
 }
 
 func reportFencing(t *testing.T, runs []run) {
@@ -36,11 +41,18 @@ func reportFencing(t *testing.T, runs []run) {
 	relevant := countNeedingFencing(runs, fiveMasters)
 	note("Simulated: true in all %d cases, of which %d lose an update without fencing.", len(runs), relevant)
 	requireAFifth(t, relevant, len(runs), "need fencing")
+	summary.add(evidence{
+		property:  "With fencing, tokens grow and no update is lost",
+		faults:    "pauses, delayed writes, partitions, and clock jumps OR one master's crashes",
+		simulated: fmt.Sprintf("%s; %d needed fencing", allOf(len(runs)), relevant),
+	})
 }
 
 func reportFencingOnServers(runs []run) {
+	relevant := countNeedingFencing(runs, fiveMasters)
 	note("On %s: true in all %d cases, %d of them chosen because they lose an update without fencing.",
-		placesOf(runs...), len(runs), countNeedingFencing(runs, fiveMasters))
+		placesOf(runs...), len(runs), relevant)
+	summary.confirm(fmt.Sprintf("%s; %d chosen because they need fencing", allOf(len(runs)), relevant))
 }
 
 func reportFaultyMaster(t *testing.T, simulated, confirmed []run) {
@@ -48,16 +60,30 @@ func reportFaultyMaster(t *testing.T, simulated, confirmed []run) {
 	relevant := countNeedingFencing(simulated, oneRedis)
 	note("Simulated: of %d cases without fencing, one Redis lost an update in %d, and Redlock in none.", len(simulated), relevant)
 	requireAFifth(t, relevant, len(simulated), "break one Redis")
+	summary.add(evidence{
+		property:  "A lock held on all five masters survives a fault on one",
+		faults:    "a crash or a clock jump",
+		simulated: fmt.Sprintf("%s; one Redis lost an update in %d", allOf(len(simulated)), relevant),
+	})
 	if len(confirmed) > 0 {
 		note("On %s: confirmed for one crash and one clock jump.", placesOf(confirmed...))
+		summary.confirm("one case for each fault")
 	}
 }
 
 func reportAgreement(runs []run) {
 	note("On %s: true in all %d runs, which are the cases of property 2 with and without fencing.", placesOf(runs...), len(runs))
+	compared := fmt.Sprintf("all %d runs", len(runs))
 	if racy := count(runs, func(r run) bool { return r.simulated.racy }); racy > 0 {
+		compared += fmt.Sprintf("; %d only until two clients could race", racy)
 		note("%d of them were compared only until two clients could race for a master, because either may win.", racy)
 	}
+	summary.add(evidence{
+		property:  "The simulation acquires and releases like the masters' Lua script",
+		faults:    "the sampled fencing cases, with and without fencing",
+		simulated: "compared after every step",
+		onServers: compared,
+	})
 }
 
 // reportLostUpdate prints a counterexample and its outcomes without and with fencing.
@@ -69,8 +95,19 @@ func reportLostUpdate(fault action, alone, fenced run) {
 	alone.History = slices.DeleteFunc(slices.Clone(alone.History), func(e chaos.Event) bool { return e.Kind == chaos.Left })
 
 	fmt.Printf("   %s, confirmed on %s:\n%s", titles[fault], alone.where, alone.story())
-	fmt.Printf("%s=> Without fencing, client %s's write causes a LOST UPDATE.\n", indent, lost.Actor)
-	fmt.Printf("%s=> With fencing, client %s's write is REFUSED.\n", indent, refused.Actor)
+	without := fmt.Sprintf("Without fencing, client %s's write causes a LOST UPDATE.", lost.Actor)
+	with := fmt.Sprintf("With fencing, client %s's write is REFUSED.", refused.Actor)
+	fmt.Printf("%s=> %s\n%s=> %s\n", indent, without, indent, with)
+	summary.addStory(alone.where, alone.story(), without+" "+with)
+}
+
+func reportAllFaultsLoseUpdates() {
+	summary.add(evidence{
+		property:  "Redlock alone can lose an update",
+		faults:    "a pause, a delayed write, or a crash or clock jump with a bare majority",
+		simulated: exampleFound + " for each",
+		onServers: "each example confirmed",
+	})
 }
 
 // summaryOf counts the runs that were repeated or inconclusive. It returns "" if there are none.
@@ -104,11 +141,15 @@ var printHeader = sync.OnceFunc(func() {
 })
 
 // printRow adds a property to the table of results.
-func printRow(claim, faults, evidence, bias string) {
+func printRow(claim, faults, result, bias string) {
 	printHeader()
-	fmt.Printf(rowFormat, claim, faults, evidence, bias)
+	fmt.Printf(rowFormat, claim, faults, result, bias)
+	if bias != notBiased {
+		result += "; biased toward " + bias
+	}
+	summary.add(evidence{property: claim, faults: faults, simulated: result})
 }
 
-const exampleFound = "example found"
+const exampleFound, notBiased = "example found", "(not biased)"
 
 func allOf(cases int) string { return fmt.Sprintf("all %d cases", cases) }

@@ -53,6 +53,10 @@ func TestMain(m *testing.M) {
 	}
 	status := m.Run()
 	fmt.Print(summaryOf(serverRuns))
+	if err := saveSummary(); err != nil {
+		fmt.Println("cannot save the summary:", err)
+		status = 1
+	}
 	if err := closeServers(); err != nil {
 		fmt.Println("stop the masters:", err)
 		status = 1

@@ -54,7 +54,7 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 // generator is enough to find this.
 func TestExclusionBreaksIfOnlyWritesAreFenced(t *testing.T) {
 	mustFind(t, scripts(fiveMasters, pause), simulateWith(fiveMasters, chaos.GuardWrites), run.losesUpdate)
-	printRow("Fencing only the writes can lose an update", "pauses, partitions", exampleFound, "(not biased)")
+	printRow("Fencing only the writes can lose an update", "pauses, partitions", exampleFound, notBiased)
 }
 
 // Fencing also tolerates faults inside a call, readers, and arbitrary client clocks.
