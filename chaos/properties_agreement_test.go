@@ -45,7 +45,7 @@ func (x *execution) state() state {
 func (s state) differenceFrom(simulated state) string {
 	switch {
 	case s.holds != simulated.holds:
-		return "the last request for the lock has the opposite result in the simulation"
+		return "the last acquisition attempt has the opposite result in the simulation"
 	case s.keys != simulated.keys:
 		return fmt.Sprintf("the lock's key is on %v, but in the simulation it is on %v", s.keys, simulated.keys)
 	case s.counters != simulated.counters:
@@ -207,7 +207,7 @@ func shortenOnServers(t *testing.T, failed run, violated rule) run {
 	if wasSimulated := failed.where == ""; wasSimulated {
 		return failed
 	}
-	fmt.Fprintln(os.Stderr, "   ... a case has failed; shrinking it for up to a minute")
+	fmt.Fprintln(os.Stderr, "   ... a case failed; shrinking it for up to a minute")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	shortest := failed

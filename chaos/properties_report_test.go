@@ -129,15 +129,15 @@ func summaryOf(runs []run) (text string) {
 func requireAFifth(t *testing.T, relevant, cases int, what string) {
 	t.Helper()
 	if 5*relevant < cases {
-		t.Fatalf("only %d of %d cases %s, so they show nothing.\nTo repeat this: %s", relevant, cases, what, repeatCommand())
+		t.Fatalf("only %d of %d cases %s, so the result is not meaningful.\nTo reproduce: %s", relevant, cases, what, repeatCommand())
 	}
 }
 
 const rowFormat = "   %-43s  %-37s  %-14s  %s\n"
 
 var printHeader = sync.OnceFunc(func() {
-	fmt.Println("Further claims, only simulated. A biased generator steers some of its cases toward a rare state.")
-	fmt.Printf(rowFormat, "CLAIM", "FAULTS", "EVIDENCE", "BIASED TOWARD")
+	fmt.Println("More properties, tested only in the simulation. A biased generator steers some of its cases toward a rare state.")
+	fmt.Printf(rowFormat, "PROPERTY", "FAULTS", "EVIDENCE", "BIASED TOWARD")
 })
 
 // printRow adds a property to the table of results.

@@ -31,7 +31,7 @@ const (
 	tokensGrow         rule = "Each holder must get a larger token than all earlier holders."
 	tokensFollowClocks rule = "While all clocks are correct, no writer's token may be ahead of them."
 	noLostUpdate       rule = "The guard must not accept a stale write, or lose an update."
-	noNeedlessRefusal  rule = "The guard may refuse a client only after another client has got the lock."
+	noNeedlessRefusal  rule = "The guard may refuse a client only after another client has acquired the lock."
 	clientsFinish      rule = "A free lock must be granted, and its holder must be able to finish its work."
 	scriptAgrees       rule = "The Lua script and the simulation must agree after every step."
 )
@@ -112,7 +112,7 @@ func fail(t *testing.T, violated rule, runs ...run) {
 			t.Logf("all events:\n%v", r.History)
 		}
 	}
-	t.Fatalf("VIOLATED: %s\n%sTo repeat this: %s", violated, &text, repeatCommand())
+	t.Fatalf("VIOLATED: %s\n%sTo reproduce: %s", violated, &text, repeatCommand())
 }
 
 // untilBadToken truncates the history after the first repeated or decreasing token.

@@ -158,18 +158,18 @@ func (x *execution) do(st step) {
 	case st.action == kill:
 		x.noteKeyLoss()
 		world.Restart(x.faulty)
-		world.Note("Master %s crashes, and restarts empty.", x.faulty)
+		world.Note("Master %s crashes and restarts empty.", x.faulty)
 	case st.action == jump:
 		x.noteKeyLoss()
 		world.StepClock(x.faulty, 2*world.TTL)
-		world.Note("The clock of master %s jumps ahead, so a lock on it expires early.", x.faulty)
+		world.Note("Master %s's clock jumps ahead, so a lock on it expires early.", x.faulty)
 	// The lock must be free, because a jump back would prolong a holder's keys.
 	case st.action == jumpBack && isFree && x.jumpsBack < maxJumpsBack:
 		x.jumpsBack++
 		for _, master := range world.Masters() {
 			world.StepClock(master, -2*world.TTL)
 		}
-		world.Note("The clocks of all masters jump back.")
+		world.Note("All masters' clocks jump back.")
 	default:
 		return
 	}
@@ -192,7 +192,7 @@ func (x *execution) endStep() {
 	}
 	// An unscripted lease expiry acts like an extra pause, so it makes the run inconclusive.
 	for _, c := range x.clients {
-		x.world.Require(!c.needsLease || c.InLease(), "a lease has expired without a pause")
+		x.world.Require(!c.needsLease || c.InLease(), "a lease expired without a pause")
 	}
 	if x.world.Running() {
 		x.observe(x)
@@ -274,7 +274,7 @@ func (c *client) lockAndRead(racy bool) {
 		// Without a partition, an attempt reaches the master timeout (a tenth of the lease) only on
 		// a busy machine.
 		hasCuts, timedOut := len(c.reaches) < len(c.world.Masters()), c.world.Now()-began >= c.world.TTL/10
-		c.world.Require(hasCuts || !timedOut, "an attempt has timed out")
+		c.world.Require(hasCuts || !timedOut, "an attempt timed out")
 		c.world.Require(c.rival.needsLease, "a client did not get a free lock")
 		c.refusals++
 		c.awaitReleases()

@@ -32,8 +32,8 @@ import (
 )
 
 var (
-	nodesFlag   = flag.String("nodes", "", "the masters: auto, process, docker or embedded (default processes, or else embedded ones)")
-	realScripts = flag.Int("scripts", 0, "how many random scripts the servers run, beside the shrunk ones")
+	nodesFlag   = flag.String("nodes", "", "kind of masters: auto, process, docker or embedded (default: process if available, otherwise embedded)")
+	realScripts = flag.Int("scripts", 0, "number of random scripts to run on servers, in addition to the shrunk ones")
 )
 
 func TestMain(m *testing.M) {
@@ -58,7 +58,7 @@ func TestMain(m *testing.M) {
 		status = 1
 	}
 	if err := closeServers(); err != nil {
-		fmt.Println("stop the masters:", err)
+		fmt.Println("cannot stop the masters:", err)
 		status = 1
 	}
 	os.Exit(status)
@@ -118,7 +118,7 @@ func runAllOnServers(t *testing.T, scripts []script, lock string, guard chaos.Gu
 			return err
 		}
 		if n := int(ended.Add(1)); n%6 == 0 {
-			fmt.Fprintf(os.Stderr, "   ... %d of %d cases have run\n", n, len(scripts))
+			fmt.Fprintf(os.Stderr, "   ... %d of %d cases done\n", n, len(scripts))
 		}
 		return nil
 	})
@@ -136,7 +136,7 @@ func runAllOnServers(t *testing.T, scripts []script, lock string, guard chaos.Gu
 		}
 	}
 	if runs = slices.DeleteFunc(runs, run.wasSpoiled); len(runs) == 0 {
-		fmt.Println("   NOT TESTED: the rest of this property. Repeat it on a quieter machine:", repeatCommand())
+		fmt.Println("   NOT TESTED: the rest of this property. Rerun it on a quieter machine:", repeatCommand())
 		testenv.Missing(t, "the machine is too busy for a conclusive run of a property")
 	}
 	return runs
@@ -202,7 +202,7 @@ var openServers = sync.OnceValue(func() (err error) {
 		if lack == nil {
 			break
 		}
-		fmt.Fprintln(os.Stderr, "WARNING: the cases with a clock jump need other masters:", lack)
+		fmt.Fprintln(os.Stderr, "WARNING: the clock jump cases need a different kind of master:", lack)
 		next := withClock.Next
 		if lack.OfMachine { // containers need the same compiler as processes
 			next = []masters.Kind{embedded.Kind}

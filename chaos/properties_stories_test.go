@@ -107,7 +107,7 @@ func (n *narrator) describe(e chaos.Event) string {
 // flawOf describes what is wrong with a grant, or returns "".
 func (n *narrator) flawOf(grant chaos.Event) (flaw string) {
 	if grant.Token <= n.largest {
-		flaw = " with a token that has NOT GROWN"
+		flaw = " with a token that has NOT INCREASED"
 	}
 	if grant.Until <= grant.At {
 		return flaw + " although its lease has EXPIRED"

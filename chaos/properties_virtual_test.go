@@ -46,7 +46,7 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 	})
 	printRow("Redlock alone has one holder at a time", "network faults, restarts with data", allOf(played), "failed extensions")
 	if grants < 2*played || extended < played/20 {
-		t.Error("too few clients got the lock or extended it, so the plans show nothing")
+		t.Error("too few clients got the lock or extended it, so the result is not meaningful")
 	}
 }
 
@@ -86,9 +86,9 @@ func TestTokensAreNotAheadOfRightClocks(t *testing.T) {
 		}
 		return none
 	})
-	printRow(fmt.Sprintf("A writer's token is at most the time + %v", margin), "pauses, restarts; no wrong clock", allOf(played), "long read locks")
+	printRow(fmt.Sprintf("A writer's token is at most the clock + %v", margin), "pauses, restarts; no wrong clock", allOf(played), "long read locks")
 	if afterLongReaders < played/10 {
-		t.Error("too few writers followed a long reader, so the plans show nothing")
+		t.Error("too few writers followed a long reader, so the result is not meaningful")
 	}
 }
 
@@ -128,7 +128,7 @@ func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...st
 			return none
 		})
 		if refused < played/10 {
-			t.Errorf("%s: too few plans needed the guard, so they show nothing", lock)
+			t.Errorf("%s: too few plans needed the guard, so the result is not meaningful", lock)
 		}
 		total += played
 	}
@@ -151,7 +151,7 @@ func checkPlans(t *testing.T, plans *rapid.Generator[sim.Plan], execute func(sim
 		return violated
 	}
 	if r, found := findViolation(t, plans, execute, sameViolation); found {
-		t.Fatalf("VIOLATED: %s\nIn the simulation:\n%vTo repeat this: %s", violation(r), r.History, r.plan.Replay())
+		t.Fatalf("VIOLATED: %s\nIn the simulation:\n%vTo reproduce: %s", violation(r), r.History, r.plan.Replay())
 	}
 }
 

@@ -21,7 +21,7 @@ func (r Results) busyWarning() (text string) {
 	// measurements saw one, or if a stall left a value missing (Busy).
 	stalled := figures.SampleOf(stalls).Median > quietStallMS
 	if stalled || slices.ContainsFunc(r.Measures, func(m Measures) bool { return m.Busy }) {
-		text = " The measured times and round trips are distorted or missing, so do not compare locks by them."
+		text = " The measured times and round trips are distorted or missing, so do not use them to compare locks."
 	}
 	busyCells := 0
 	for _, c := range r.Cells {

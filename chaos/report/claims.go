@@ -151,7 +151,7 @@ func (r Results) judge(c *claim) {
 	}
 	c.asListed = missing+flipped == 0
 	if !c.asListed {
-		c.Finding = fmt.Sprintf("Runs for the claim: %d. Runs against it: %d.", sides[inFavor], sides[against])
+		c.Finding = fmt.Sprintf("Runs supporting the claim: %d. Runs against it: %d.", sides[inFavor], sides[against])
 	}
 	switch {
 	case missing > 0:
@@ -160,7 +160,7 @@ func (r Results) judge(c *claim) {
 		c.Finding = fmt.Sprintf("Runs that are missing or inconclusive: %d of %d.", missing, len(c.Trials))
 	case !controlled:
 		c.Ruling = unsettled
-		c.Finding = "A run for comparison ended in an unexpected way, so the other runs decide nothing."
+		c.Finding = "A control run had an unexpected result, so the other runs are not conclusive."
 	default:
 		c.Ruling = weigh(sides)
 	}

@@ -58,15 +58,15 @@ func (r Results) dispute() dispute {
 		},
 	}
 	d.Terms = [][2]string{ // claims.md omits the first three, which are in the glossary
-		{"Redlock", "A client asks five independent instances of Redis, the masters. The client holds the lock if three of them grant it."},
+		{"Redlock", "A client asks five independent Redis servers, called masters, for the lock. The client holds the lock if three of them grant it."},
 		{"Lease", "The time after which a lock expires, so that a dead holder cannot keep it. A paused holder does not notice that its lease has expired."},
-		{"Fencing token", "A number that grows with each grant of the lock. The protected resource, such as a database, can refuse old numbers."},
-		{"Bare majority", "Only three of the five masters. A holder has no more than that during a partition, or after a race with another client."},
+		{"Fencing token", "A number that grows with each grant of the lock. The protected resource, such as a database, can refuse stale tokens."},
+		{"Bare majority", "Only three of the five masters. A holder can end up with just three during a partition, or after a race with another client."},
 		{"Safety margin", "The last part of a lease. The client does not use that part, because its clock may be slow."},
 		{"Consensus", "Servers agree on one order of all changes, whatever their clocks do. ZooKeeper and etcd work this way."},
 	}
 	const day = "2006-01-02"
-	d.Basis = fmt.Sprintf("The claims are in this project's words. The results come from the run of %s (commit %s) on %s. ",
+	d.Basis = fmt.Sprintf("The claims are paraphrased. The results come from the run of %s (commit %s) on %s. ",
 		r.Meta.Started.Format(day), r.Meta.Commit, r.Meta.Redis)
 	if fallbacks := r.fallbacks(); fallbacks != "" {
 		d.Basis += fallbacks + " "

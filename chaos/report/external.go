@@ -88,8 +88,8 @@ type findingGroup struct {
 
 type findingItem struct{ Fault, Text string }
 
-const fewerScenarios = "The locks on Redis ran more scenarios than the others, because many faults exist only for Redis. " +
-	"So compare two locks scenario by scenario, and not by how often they broke."
+const fewerScenarios = "The locks on Redis ran more scenarios than the others, because many faults apply only to Redis. " +
+	"Compare locks scenario by scenario, not by how often they broke."
 
 // findings explains each scenario once rather than per lock. Bugs in individual locks come first,
 // followed by the scenarios that break every lock, every lock on one system, or only some locks.
@@ -122,7 +122,7 @@ func (r Results) findings() (f findings) {
 			everyLock = append(everyLock, findingItem{fault, about})
 		}
 	}
-	f.add("Mistakes of a lock, because a correct lock of its kind holds", mistakes)
+	f.add("Bugs (a correct lock of the same kind passes these scenarios)", mistakes)
 	f.add("Every tested lock broke", everyLock)
 	for _, system := range slices.Sorted(maps.Keys(onSystem)) {
 		f.add("Every tested lock on "+system+" broke", onSystem[system])
@@ -213,7 +213,7 @@ func (r Results) formatFindings() (lines []string) {
 	if len(f.Locks) == 0 {
 		return nil
 	}
-	lines = append(lines, "WHAT BROKE while the resource checked nothing")
+	lines = append(lines, "WHAT BROKE without a guard")
 	for _, group := range f.Groups {
 		lines = append(lines, hanging("  ", group.Text+":")...)
 		for _, item := range group.Items {

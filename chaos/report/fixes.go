@@ -7,19 +7,19 @@ import (
 )
 
 const (
-	fixMajority = "ask all masters at once, each with a timeout far below the lease, and grant the lock only if a majority did"
+	fixMajority = "ask all masters at once, each with a timeout far below the lease, and grant the lock only if a majority agrees"
 	fixSet      = "set the key and its expiry in one command (SET key value NX PX ttl), and grant the lock only if that succeeded"
 )
 
 // fixes maps each scenario that a correct lock survives to the fix for the bug that it usually
 // exposes.
 var fixes = map[string]string{
-	"pause-in-acquire": "count the lease from before the request, not from the reply, and refuse a grant that arrives after its end",
-	"split-release":    "give each grant a random value, and let one script compare the key with it and delete the key",
-	"late-extend":      "give each grant a random value, let one script compare the key with it and call PEXPIRE, and report an error if they differ",
-	"reviving-extend":  "let an extension fail if the key is missing; the client must then acquire the lock and read again",
-	"suspend":          "compute the remaining time at each call, by a clock that keeps running during a suspend (CLOCK_BOOTTIME)",
-	"delayed-restart":  "let the client end its lease by its own clock, even if no master replies",
+	"pause-in-acquire": "measure the lease from before the request, not from the reply, and refuse a grant that arrives after the lease has expired",
+	"split-release":    "give each grant a random value, and use a single script to check that value and delete the key",
+	"late-extend":      "give each grant a random value, and use a single script to check that value and call PEXPIRE, returning an error on a mismatch",
+	"reviving-extend":  "make an extension fail if the key is missing; the client must then acquire the lock and read again",
+	"suspend":          "compute the remaining time on each call, using a clock that keeps running during a suspend (CLOCK_BOOTTIME)",
+	"delayed-restart":  "have the client expire its lease using its own clock, even if no master replies",
 	"clock-back":       "give the key a relative expiry (PX), and let only the master decide when it has expired",
 
 	"setnx-crash":           fixSet,

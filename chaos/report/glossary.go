@@ -14,14 +14,14 @@ import (
 const (
 	termsAbout = "Most distributed locks are leases. A lease expires after a set time, even if its holder is paused and does not notice. So the " +
 		"resource that the lock protects should check each operation. Such a check is a guard. A fencing token is a number that grows with each " +
-		"grant of the lock. A run breaks if data was corrupted, or if the lock failed: it stayed taken, came too late, or gave a guard a " +
+		"grant of the lock. A run breaks if data was corrupted, or if the lock failed: it was never freed, was granted too late, or gave a guard a " +
 		"bad token. Without a guard it also breaks if two clients held the lock at once."
 	scenariosAbout = "A scenario is a script that injects its faults at the worst moment. It shows what can happen, not how often."
-	severalAbout   = "Without a guard, a run breaks if a semaphore has too many holders, or if a writer is beside a reader."
+	severalAbout   = "Without a guard, a run breaks if a semaphore has too many holders, or if a writer overlaps with a reader."
 	searchTitle    = "Faults in the simulation"
-	searchAbout    = "The harness tried random schedules with one kind of fault in virtual time. It kept the simplest schedule of each break."
-	countsAbout    = "An overlap is a grant while an earlier holder is still at work. Corrupted counts the accepted writes that " +
-		"corrupted data, and refused the operations that the guard stopped. With a guard, an overlap alone is not a break."
+	searchAbout    = "The harness tried random schedules with one kind of fault in virtual time. For each failure, it kept the simplest schedule."
+	countsAbout    = "An overlap is a grant while an earlier holder is still working. The corrupted column counts the accepted writes that " +
+		"corrupted data, and the refused column counts the operations that the guard stopped. With a guard, an overlap alone is not a break."
 )
 
 // guardAbout maps each guard to its description.
@@ -30,7 +30,7 @@ var guardAbout = map[chaos.Guard]string{
 	chaos.GuardWrites:      "the resource refuses a write if it has seen a write with a larger token",
 	chaos.GuardReadsWrites: "the resource refuses a read or write if it has seen a larger token",
 	chaos.GuardCAS:         "the resource refuses a write that is based on an old version, and ignores tokens",
-	chaos.GuardMark:        "the resource accepts writes only from the last client that has read",
+	chaos.GuardMark:        "the resource accepts writes only from the most recent reader",
 }
 
 // describe returns the description of a scenario or fault and the source it was taken from. Both

@@ -101,7 +101,7 @@ func (c Cell) summary() string {
 func (c Cell) Symptom() string {
 	switch {
 	case c.Verdict == chaos.Inconclusive:
-		return "the run did not reach the state that it tests"
+		return "the run did not reach the state under test"
 	case c.Verdict != chaos.Breaks:
 		return "nothing broke"
 	case c.Mistake != nil:
@@ -109,7 +109,7 @@ func (c Cell) Symptom() string {
 	case c.Repeated > 0 && c.Workload == string(chaos.Stock):
 		return "items were sold twice"
 	case c.Overlaps > 0 && c.severalHolders():
-		return "clients held the lock at once that must not"
+		return "conflicting clients held the lock at once"
 	case c.Overlaps > 0 && c.Corruptions > 0:
 		return "two clients held the lock at once, and an update was lost"
 	case c.Corruptions > 0:
@@ -205,15 +205,15 @@ func (g grid) missing() (lines []string) {
 func (r Results) limits() []string {
 	live, sim := r.In(Live), r.Simulated()
 	limits := []string{
-		"Where a lock holds, this run found no failure, which is not a proof. A break is certain, and its command repeats it.",
-		fmt.Sprintf("The run used one machine with %d CPUs, for %.0f s.", r.Meta.CPUs, r.Meta.DurationS),
+		"The verdict \"holds\" means that this run found no failure, which is not a proof. A break is definite, and its command reproduces it.",
+		fmt.Sprintf("The run took %.0f s on one machine with %s.", r.Meta.DurationS, plural(r.Meta.CPUs, "CPU")),
 	}
 	if n := live.tested(); n > 0 {
 		coverage := fmt.Sprintf("The harness ran %s of scenario, lock and guard on %s masters (%s).",
 			plural(n, "combination"), r.Meta.Nodes, r.Meta.Redis)
 		limits = append(limits, strings.TrimSpace(coverage+" "+r.fallbacks()))
 		if r.usedMiniredis() {
-			limits = append(limits, "No real redis-server took part. The masters were miniredis instances inside the harness.")
+			limits = append(limits, "No real redis-server was used. The masters were miniredis instances inside the harness.")
 		}
 	}
 	if n := sim.tested(); n > 0 {
@@ -222,12 +222,12 @@ func (r Results) limits() []string {
 			schedules += c.Runs
 		}
 		limits = append(limits, fmt.Sprintf(
-			"The harness searched %s in %d random schedules. There the masters are a model, which tests compare with real masters.",
+			"The harness searched %s using %d random schedules. The search uses simulated masters, which are tested against real ones.",
 			plural(n, "combination"), schedules))
 	}
 	if n := r.count(chaos.Inconclusive); n > 0 {
 		limits = append(limits,
-			fmt.Sprintf("%d combinations are inconclusive: they did not reach the state that they test.", n))
+			"Inconclusive: "+plural(n, "combination")+" did not reach the state under test.")
 	}
 	return limits
 }

@@ -54,10 +54,10 @@ func (r Results) availabilityTable() [][]string {
 
 // Explanations of the availability table and its last column.
 const (
-	availabilityAbout = "The harness killed servers, and counted how many attempts still got the lock. The last column is one measurement of " +
+	availabilityAbout = "The harness killed servers and counted how many attempts still got the lock. The last column is one measurement of " +
 		"the time to the next grant after the leader (with Redis, the first master) was killed."
 	failoverAbout = "One Redis grants no lock until a replica replaces it. The times with \"Sentinel\" come from three real Sentinels, " +
-		"whose default for down-after-milliseconds is 30000. For \"detection +\", the harness promoted a replica at once, so add the time that " +
+		"whose default for down-after-milliseconds is 30000. For \"detection +\", the harness promoted a replica immediately, so add the time that " +
 		"your system needs to detect a failure."
 )
 
@@ -108,7 +108,7 @@ func (r Results) costTable() [][]string {
 	}
 	throughput := len(r.Locks) == 0 // not measured for external locks
 	if throughput {
-		head = append(head, "locks/s of 16 callers")
+		head = append(head, "locks/s with 16 callers")
 	}
 	table := [][]string{head}
 	for _, m := range r.Measures {

@@ -71,7 +71,7 @@ func (g grid) worst(scheme string) (broke tally, check string) {
 		}
 	}
 	for _, t := range []struct{ text, meaning string }{
-		{breaksGuarded, "no tried check helped"},
+		{breaksGuarded, "no tested check helped"},
 		{mixed, "mixed results"},
 		{breaksAlone, "checks " + notTried},
 		{holdsGuarded, "the lock alone " + notTried},
@@ -97,15 +97,15 @@ type term struct{ text, meaning, words, tone string }
 const dash = "–"
 
 var terms = legend{
-	{needsNothing, "the lock was enough", "held without a guard", "good"},
-	{"writes", "a check of the token on each write", "broke; held with tokens on writes", "odd"},
-	{"reads+writes", "a check of the token on each read and write", "broke; held with tokens on reads and writes", "odd"},
-	{"cas", "a check that the data is unchanged since the client read it (compare-and-set, without a token)", "broke; held with a check of versions", "odd"},
-	{"mark", "a check that no other client has read the data since this client did", "broke; held with a check of the last reader", "odd"},
-	{holdsGuarded, "it held with a check; the lock alone was not tried", "held with a guard; not tried alone", "good"},
+	{needsNothing, "the lock was enough", "passed without a guard", "good"},
+	{"writes", "a token check on each write", "broke; passed with fenced writes", "odd"},
+	{"reads+writes", "a token check on each read and write", "broke; passed with fenced reads and writes", "odd"},
+	{"cas", "a check that the data is unchanged since the client read it (compare-and-set, without a token)", "broke; passed with optimistic locking", "odd"},
+	{"mark", "a check that no other client has read the data since this client did", "broke; passed with a last-reader check", "odd"},
+	{holdsGuarded, "it passed with a check; the lock alone was not tried", "passed with a guard; not tried alone", "good"},
 	{breaksAlone, "the lock alone broke; checks were not tried", "broke; no guard was tried", "bad"},
 	{breaksGuarded, "the lock broke with each check that was tried", "broke with every guard tried", "bad"},
-	{mixed, "it held with a weaker check or none, and broke with a stronger one, as when tokens repeat", "held, but broke with a stronger guard", "bad"},
+	{mixed, "it passed with a weaker check or none, but broke with a stronger one, as when tokens repeat", "passed, but broke with a stronger guard", "bad"},
 	{undecided, "inconclusive", "inconclusive", "none"},
 	{notPossible, "the lock cannot run the scenario", notPossible, "none"},
 	{text: "!", meaning: "not as expected"},
@@ -126,7 +126,7 @@ func inWords(result string) string {
 // A legend explains the results of grid.needs.
 type legend []term
 
-const legendTitle = "The harness tried several checks at the resource. A cell names the weakest check with which nothing broke:"
+const legendTitle = "The harness tried several checks at the resource. Each cell shows the weakest one that was enough:"
 
 // legendOf returns the terms that occur in the cells.
 func legendOf(cells []string) legend {

@@ -77,7 +77,7 @@ func openQuestions(n odds.Numbers) (lines []string) {
 	if lines == nil {
 		return nil
 	}
-	return append([]string{"", "Answer with these variables of make, or with flags such as --go-on yes:"}, lines...)
+	return append([]string{"", "To refine the advice, set these make variables, or flags such as --go-on yes:"}, lines...)
 }
 
 // TerminalGrid prints g followed by its notes. It prints nothing if g is empty.
@@ -103,6 +103,6 @@ func (r Results) measuredPauses() string {
 	}
 	idle, busy := r.Pauses[0], r.Pauses[1]
 	watched := idle.Watched.Round(100 * time.Millisecond)
-	return fmt.Sprintf("The longest pause on this machine was %s in an idle process and %s in a busy one, each watched for %s.",
+	return fmt.Sprintf("The longest pause on this machine was %s in an idle process and %s in a busy one, each observed for %s.",
 		odds.Duration(idle.Longest), odds.Duration(busy.Longest), odds.Duration(watched))
 }

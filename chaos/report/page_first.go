@@ -4,8 +4,8 @@ package report
 // the cells of the overview table. The page shows that table and its conclusions. It omits the
 // advice and the rulings on claims, which depend on the remaining runs.
 func SaveFirstHTML(path string, r Results, stories []Story) error {
-	const inProgress = "The run goes on, and has finished only this table so far. When it ends, open report.html in the same folder, " +
-		"which has all runs and the playground. This page is deleted then."
+	const inProgress = "The run is still in progress, and only this table is complete. When the run finishes, open report.html in the same folder, " +
+		"which has all runs and the playground. This page will then be deleted."
 	// Mark a copy as partial, so that newPage omits everything that needs a complete run.
 	partial := r
 	partial.Meta.Partial = inProgress

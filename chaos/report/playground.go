@@ -35,11 +35,11 @@ func (p page) save(path, name string, engine *play.Engine, programs []Lock) (err
 		p.Recorded, err = play.Recorded(*p.Table)
 	}
 	if err != nil {
-		return fmt.Errorf("the playground: %w", err)
+		return fmt.Errorf("render the playground: %w", err)
 	}
 	var b bytes.Buffer
 	if err := pageTemplate.ExecuteTemplate(&b, name, p); err != nil {
-		return fmt.Errorf("the page: %w", err)
+		return fmt.Errorf("render the page: %w", err)
 	}
 	return write("the page", path, b.Bytes())
 }

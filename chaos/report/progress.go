@@ -8,7 +8,7 @@ import (
 
 const (
 	progressTitle = "Does every waiter get the lock?"
-	progressAbout = "In the simulation, clients of this project took the lock again and again, or elected a leader. A break here is a wait " +
+	progressAbout = "In the simulation, this project's clients repeatedly acquired the lock or elected a leader. A break here is a wait " +
 		"that took too long. It corrupts no data, and no guard helps."
 )
 

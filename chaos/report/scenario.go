@@ -15,7 +15,7 @@ var guardPhrases = map[chaos.Guard]string{
 	chaos.GuardWrites:      "fencing of writes only",
 	chaos.GuardReadsWrites: "fencing of reads and writes",
 	chaos.GuardCAS:         "optimistic locking",
-	chaos.GuardMark:        "a check of the last reader",
+	chaos.GuardMark:        "a last-reader check",
 }
 
 const writesOnlyWarning = "Fencing only the writes is not enough in general: " +

@@ -106,12 +106,12 @@ func TestMatrixClaimsOnlyWhatRan(t *testing.T) {
 func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 	support := map[string][]string{ // the cells that a phrase needs
 		"the lock was enough":                      {"* * no-guard holds"},
-		"held without a guard":                     {"* * no-guard holds"},
+		"passed without a guard":                   {"* * no-guard holds"},
 		"broke with every guard":                   {"* * !no-guard breaks"},
-		"held with tokens on writes":               {"* * no-guard breaks", "* * writes holds"},
+		"passed with fenced writes":                {"* * no-guard breaks", "* * writes holds"},
 		"the lock alone broke":                     {"* * no-guard breaks"},
 		"broke with each check":                    {"* * !no-guard breaks"},
-		"no tried check helped":                    {"* mine !no-guard breaks"},
+		"no tested check helped":                   {"* mine !no-guard breaks"},
 		"Every tested lock broke":                  {"* mine no-guard breaks"},
 		"tokens did not protect":                   {"* * reads+writes breaks"},
 		"broke even with the token":                {"* redlock-slots reads+writes breaks"},

@@ -40,11 +40,11 @@ func (r Results) multiHolderFindings() (items []findingItem) {
 			items = append(items, findingItem{scenario, intro + " " + sentences(parts...)})
 		}
 	}
-	intro := fmt.Sprintf("Five clients asked at once for a lock for %d holders, without a fault.", schemes.Limit)
+	intro := fmt.Sprintf("With no fault injected, five clients competed for a lock that allows %d holders.", schemes.Limit)
 	add("fourth-holder", intro, func(c Cell) string {
 		return fmt.Sprintf("With %s, %d held it at once.", c.Scheme, c.Holders)
 	})
-	add("late-writer", "A paused writer wrote after its lease, while two readers held the lock.", func(c Cell) string {
+	add("late-writer", "A paused writer wrote after its lease had expired, while two readers held the lock.", func(c Cell) string {
 		switch with := "With " + c.Guard.Label(); {
 		case c.Corruptions > 0:
 			return with + ", the resource accepted the write."

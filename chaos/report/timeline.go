@@ -94,9 +94,9 @@ func newTimeline(h chaos.History) timeline {
 		}
 		b.addDots(&row, e)
 		if holders.Observe(e) > 0 {
-			text := "two inside"
+			text := "two holders"
 			if len(holders) > 2 {
-				text = fmt.Sprintf("%d inside", len(holders))
+				text = fmt.Sprintf("%d holders", len(holders))
 			}
 			row.Badges = append(row.Badges, badge{"overlap", text})
 		}

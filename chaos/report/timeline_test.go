@@ -93,10 +93,10 @@ func TestTimelineMarksFailures(t *testing.T) {
 		}
 		return marks
 	}
-	if got := marked(gcPause(false)); !slices.Equal(got, []string{"two inside", "lost update", "stale write"}) {
+	if got := marked(gcPause(false)); !slices.Equal(got, []string{"two holders", "lost update", "stale write"}) {
 		t.Errorf("without a guard: %q", got)
 	}
-	if got := marked(gcPause(true)); !slices.Equal(got, []string{"two inside", "refused"}) {
+	if got := marked(gcPause(true)); !slices.Equal(got, []string{"two holders", "refused"}) {
 		t.Errorf("with one: %q", got)
 	}
 	dead := chaos.History{

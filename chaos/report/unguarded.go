@@ -22,8 +22,8 @@ func (r Results) mailedTwice() string {
 func (r Results) noGuardHelps() string {
 	live, simulated := r.grid(Live).unguarded(), r.grid(Sim).unguarded()
 	return sentences(
-		textIf(live != "", "No check that was tried helped "+live+"."),
-		textIf(simulated != "", "In the simulation, no check that was tried helped "+simulated+"."))
+		textIf(live != "", "None of the tested checks helped "+live+"."),
+		textIf(simulated != "", "In the simulation, none of the tested checks helped "+simulated+"."))
 }
 
 // unguarded lists the locks for which no guard helped, each with the faults that broke it.

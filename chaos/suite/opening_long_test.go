@@ -29,30 +29,30 @@ func TestPreparePlaysKleppmannsPauseOnce(t *testing.T) {
 	var out strings.Builder
 	testenv.NoError(t, s.Prepare(ctx, &out, pool))
 	const want = `
-Kleppmann's pause, running now with Redlock on 5 miniredis instances.
+Running Kleppmann's pause scenario with Redlock on 5 miniredis instances.
 Two clients each acquire the lock, read a counter from a store, and increment it.
 
 Without fencing, the store accepts every write:
 client 1 gets the lock
 client 1 reads 0
 client 1 is paused, as in a long GC pause
-client 1 is still paused, and its lock expires
+client 1 is still paused when its lock expires
 client 2 gets the lock
 client 2 reads 0
 client 2 writes 1
-client 1 wakes up, and continues as if it still held the lock
+client 1 wakes up and continues as if it still held the lock
 client 1 writes 1, overwriting the other client's update
   => LOST UPDATE: the store accepted 2 writes, but the counter is 1.
 
 With fencing, each holder gets a larger token, and the store refuses stale tokens:
-client 1 gets the lock, with token 1
+client 1 gets the lock with token 1
 client 1 reads 0
 client 1 is paused, as in a long GC pause
-client 1 is still paused, and its lock expires
-client 2 gets the lock, with token 2
+client 1 is still paused when its lock expires
+client 2 gets the lock with token 2
 client 2 reads 0
 client 2 writes 1
-client 1 wakes up, and continues as if it still held the lock
+client 1 wakes up and continues as if it still held the lock
 client 1 is REFUSED by the store, because token 1 is stale
   => No update is lost: the store accepted 1 write, and the counter is 1.
 

@@ -23,7 +23,7 @@ func TestReportTakesClaimsAboutOtherSystemsFromTheComparison(t *testing.T) {
 		cmd.SetOut(&page)
 		cmd.SetArgs([]string{"--claims", filepath.Join(folder, resultsFile)})
 		testenv.NoError(t, cmd.Execute())
-		if want := "not only of Redlock.<br>\n**Result: not tried.** Runs that are missing or inconclusive: " + step.want; !strings.Contains(page.String(), want) {
+		if want := "not just Redlock.<br>\n**Result: not tried.** Runs that are missing or inconclusive: " + step.want; !strings.Contains(page.String(), want) {
 			t.Errorf("want %q:\n%s", want, &page)
 		}
 	}

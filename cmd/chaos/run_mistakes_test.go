@@ -63,7 +63,7 @@ func playLock(t *testing.T, command, scenario string, want status, says string) 
 		t.Fatalf("%v\n%s", err, &out)
 	}
 	text := strings.Join(strings.Fields(out.String()), " ")
-	blamed := strings.Contains(text, "Mistakes of a lock") || strings.Contains(text, "Bug in lock mine")
+	blamed := strings.Contains(text, "Bugs (a correct lock") || strings.Contains(text, "Bug in lock mine")
 	if got != want || blamed != (want == unexpected) || !strings.Contains(text, says) {
 		t.Errorf("%v, want %v and %q:\n%s", got, want, says, &out)
 	}

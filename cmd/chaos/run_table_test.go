@@ -55,7 +55,7 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 		t.Errorf("the first screen is\n%s\nand the results have\n%s", firstScreen, &table)
 	}
 	contains(t, firstScreen, "Kleppmann's pause")
-	contains(t, page, "The run goes on", "Redlock or one Redis?", "<table")
+	contains(t, page, "The run is still in progress", "Redlock or one Redis?", "<table")
 	for _, text := range []string{"Who was right?", "reload this page"} {
 		if strings.Contains(page, text) {
 			t.Errorf("the first page says %q", text)

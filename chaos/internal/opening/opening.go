@@ -17,7 +17,7 @@ const Scenario = "gc-pause"
 // Introduce prints what the clients are about to do. The servers argument describes the masters, as
 // in "5 Redis servers".
 func Introduce(w io.Writer, servers string) {
-	fmt.Fprintf(w, "\nKleppmann's pause, running now with Redlock on %s.\n", servers)
+	fmt.Fprintf(w, "\nRunning Kleppmann's pause scenario with Redlock on %s.\n", servers)
 	fmt.Fprintln(w, "Two clients each acquire the lock, read a counter from a store, and increment it.")
 }
 
@@ -55,7 +55,7 @@ func (t *timeline) describe(e chaos.Event) string {
 			t.tokens[e.Token] = len(t.tokens) + 1
 		}
 		if t.guarded {
-			return fmt.Sprintf("gets the lock, with token %d", t.tokens[e.Token])
+			return fmt.Sprintf("gets the lock with token %d", t.tokens[e.Token])
 		}
 		return "gets the lock"
 	case chaos.Read:
@@ -63,9 +63,9 @@ func (t *timeline) describe(e chaos.Event) string {
 	case chaos.Began:
 		return "is paused, as in a long GC pause"
 	case chaos.Expired:
-		return "is still paused, and its lock expires"
+		return "is still paused when its lock expires"
 	case chaos.Ended:
-		return "wakes up, and continues as if it still held the lock"
+		return "wakes up and continues as if it still held the lock"
 	case chaos.Wrote:
 		t.accepted++
 		t.counter = e.Value

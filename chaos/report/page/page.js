@@ -54,7 +54,7 @@ function addCopyButtons(parent) {
         await navigator.clipboard.writeText(command.querySelector('code').textContent);
         button.textContent = 'copied';
       } catch {
-        button.textContent = 'select and copy it';
+        button.textContent = 'copy it manually';
       }
     });
     command.append(' ', button);
