@@ -156,7 +156,7 @@ func (t Table) Leases() Grid {
 	for _, c := range n.columns() {
 		g.Lines[0] = append(g.Lines[0], c.head)
 	}
-	g.Lines[0] = append(g.Lines[0], "wait if the holder dies")
+	g.Lines[0] = append(g.Lines[0], "delay if a holder dies")
 	for _, p := range n.series(MastersRow(1)).Points {
 		n.Lease = p.Lease
 		line := []string{Duration(p.Lease)}
