@@ -90,7 +90,7 @@ func TestRunFailsIfZooKeeperExitsWithStatusZero(t *testing.T) {
 		}
 	})
 
-	testenv.ErrorContains(t, err, "ZooKeeper has ended: exit status 0")
+	testenv.ErrorContains(t, err, "ZooKeeper exited: exit status 0")
 }
 
 // startMockZooKeeper returns the address of a server that always replies that it is the leader.
