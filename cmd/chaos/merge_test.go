@@ -122,7 +122,7 @@ func TestMergeWarnsOfAShardThatReachedItsTimeLimit(t *testing.T) {
 
 	output := mustRunLine(t, "merge a.json b.json")
 
-	wantOutputWith(t, output, "b.json is incomplete: shard 1/2 reached its --time after 0 of 1")
+	wantOutputWith(t, output, "b.json is incomplete: shard 1/2 reached its --time limit after 0 of 1")
 	wantMergedRuns(t, 10)
 }
 
