@@ -12,12 +12,12 @@ func Majority(n int) int { return max(n, 0)/2 + 1 }
 func Valid(n, need int) error {
 	switch least := Majority(n); {
 	case n < 1:
-		return fmt.Errorf("a quorum of %d needs voters, and there are %d", need, n)
+		return fmt.Errorf("a quorum of %d needs voters, but there are %d", need, n)
 	case need < least:
-		return fmt.Errorf("a quorum of %d out of %d is too small: two of them may have no voter in common; the least is %d",
+		return fmt.Errorf("a quorum of %d out of %d is too small: two quorums might not overlap; the minimum is %d",
 			need, n, least)
 	case need > n:
-		return fmt.Errorf("a quorum of %d out of %d can never be reached; the most is %d", need, n, n)
+		return fmt.Errorf("a quorum of %d out of %d can never be reached; the maximum is %d", need, n, n)
 	}
 	return nil
 }

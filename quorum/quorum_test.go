@@ -74,6 +74,6 @@ func ExampleValid() {
 	fmt.Println(quorum.Valid(5, 6))
 	// Output:
 	// <nil>
-	// a quorum of 2 out of 5 is too small: two of them may have no voter in common; the least is 3
-	// a quorum of 6 out of 5 can never be reached; the most is 5
+	// a quorum of 2 out of 5 is too small: two quorums might not overlap; the minimum is 3
+	// a quorum of 6 out of 5 can never be reached; the maximum is 5
 }

@@ -33,7 +33,7 @@ const (
 
 // errEarlierName cancels one of AcquireAll's attempts after an earlier name was refused. The later
 // lock would have to be given back anyway before waiting for the earlier one.
-var errEarlierName = errors.New("an earlier name of AcquireAll was refused")
+var errEarlierName = errors.New("AcquireAll could not get an earlier lock")
 
 // A setAcquisition is a single call to AcquireAll. It needs no mutex because only one of its
 // coroutines (see all_overlap.go) runs at a time.

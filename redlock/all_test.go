@@ -336,7 +336,7 @@ func TestAcquireAllReentersTheLocksOfItsContext(t *testing.T) {
 func TestAcquireAllRefusesInvalidArguments(t *testing.T) {
 	m, client := clientInMemory(t)
 	for says, names := range map[string][]string{
-		"no names": nil, "is empty": {"a", ""}, "twice": {"a", "b", "a"}, "513 bytes": {"a", strings.Repeat("x", 513)},
+		"no lock names": nil, "is empty": {"a", ""}, "twice": {"a", "b", "a"}, "513 bytes": {"a", strings.Repeat("x", 513)},
 		`":fence"`: {"a", "z:fence"},
 	} {
 		_, err := client.AcquireAll(t.Context(), names)

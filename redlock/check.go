@@ -275,7 +275,7 @@ func (c *Client) findBadKeys(ctx context.Context, health *Health, names []string
 // addKeyFinding adds to m the most severe finding, if any, about a lock's keys on that master.
 func addKeyFinding(m *MasterHealth, read *statusRead, status Status, master int) {
 	if err := read.down[master]; err != nil {
-		m.Add(Finding{Code: FindingNoAnswer, Err: fmt.Errorf("did not show the keys of lock %q: %w", read.name, err)})
+		m.Add(Finding{Code: FindingNoAnswer, Err: fmt.Errorf("could not read the keys for lock %q: %w", read.name, err)})
 		return
 	}
 	var findings []Finding
@@ -288,13 +288,13 @@ func addKeyFinding(m *MasterHealth, read *statusRead, status Status, master int)
 		}
 		switch seen := slot.Masters[master]; {
 		case otherType && seen.State == StateHeld:
-			add(FindingOtherType, "has data of another type under the key %q, so the lock is taken until that expires", key)
+			add(FindingOtherType, "has data of another type under the key %q, so the lock is blocked until that key expires", key)
 		case otherType:
 			add(FindingBadKey, "has data of another type under the key %q, so it cannot grant that lock", key)
 		case hasOtherData(seen):
 			add(FindingBadKey, "has something other than a counter under the key %q, so it cannot grant that lock", counter)
 		case seen.Left == NoLimit:
-			add(FindingBadKey, "has the key %q without an expiry, so that lock may never become free", key)
+			add(FindingBadKey, "has no expiry on the key %q, so that lock may never become free", key)
 		}
 	}
 	if len(findings) > 0 {

@@ -67,7 +67,7 @@ func TestSecondHolderReportsTheListOfTheFirst(t *testing.T) {
 			second := c.listed("ABCDE", 3, test.then)
 			eventually(t, "CheckLocks finds it", func() bool { return second.seesOtherList(t, name) })
 			l := take(t, second.Client, name)
-			second.mustReport(t, "first uses the lock")
+			second.mustReport(t, "first uses lock")
 			drop(t, l)
 			drop(t, first)
 			mustEqual(t, "Check remembers it", second.seesOtherList(t), true)
@@ -124,7 +124,7 @@ func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {
 		c.run("PEXPIRE lock 600000", 0)
 		return len(client.reports) > 0
 	})
-	client.mustReport(t, `another client extends the lock "lock"`)
+	client.mustReport(t, `another client is extending lock "lock"`)
 	drop(t, l)
 }
 
@@ -143,7 +143,7 @@ func TestStatusAndRevokeCountAHolderByItsOwnQuorum(t *testing.T) {
 			if status.State != redlock.StateHeld || len(status.Holders) != 1 || status.Holders[0].Token != l.Token() {
 				t.Fatalf("%+v: %v; holders: %v", tc, status, status.Holders)
 			}
-			if !strings.Contains(status.String(), "other masters or another quorum") {
+			if !strings.Contains(status.String(), "different masters or a different quorum") {
 				t.Errorf("%+v: %v", tc, status)
 			}
 			mustBeOnly(t, operator.Revoke(bounded(t), status.Holders, redlock.WithMaxWait(0)), redlock.ErrHeld)

@@ -230,7 +230,7 @@ func TestEveryCallReportsAMissingRight(t *testing.T) {
 					continue // this call does not need the right
 				}
 				failed++
-				mustMention(t, err, "does not give this user the rights")
+				mustMention(t, err, "denies this user a permission")
 			}
 			if failed == 0 {
 				t.Error("no call needs the right")
@@ -245,7 +245,7 @@ func TestEveryCallReportsAMissingRight(t *testing.T) {
 func TestAcquireReturnsIfTheMastersRefuseThePassword(t *testing.T) {
 	c := startMasters(t, 3)
 	masterstest.RequireLogin(t, c.masters, "default", "secret")
-	for password, advice := range map[string]string{"": "this client has none; give it one", "wrong": "user and password; correct them"} {
+	for password, advice := range map[string]string{"": "this client has none; set one", "wrong": "username or password; correct them"} {
 		var clients []redis.UniversalClient
 		for _, addr := range c.addrs() {
 			clients = append(clients, open(t, redis.Options{Addr: addr, Password: password}))
@@ -409,8 +409,8 @@ func TestParseURLNamesTheCause(t *testing.T) {
 		"invalid host":                {"redis://[::1", "redis://a:b:1", "redis://a,b", "redis://${HOST}:1", "redis://<host>:1"},
 		"a space":                     {"redis://h:1 first", "redis://h:1\n", "redis://h:1,"},
 		"must be percent-encoded":     {"redis://:s3cr3t/x@h:1", "redis://:14711#@h", "redis://:s3cr3t%@h", "redis://:s3cr3t x@h"},
-		"number of a database":        {"redis://h/s3cr3t", "redis://h/1/2"},
-		"path of a socket":            {"unix://run/redis.sock", "unix://"},
+		"database number":             {"redis://h/s3cr3t", "redis://h/1/2"},
+		"socket path":                 {"unix://run/redis.sock", "unix://"},
 		"unknown name in parameter 2": {"redis://h?db=1&s3cr3t=1", "unix:///s?db=1&=1"},
 		"the parameter pool_size":     {"redis://h?pool_size=s3cr3t", "redis://h?pool_size=-1", "redis://h?pool_size=99999999999"},
 		"needs rediss://":             {"redis://h?skip_verify=true"},

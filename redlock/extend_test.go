@@ -172,7 +172,7 @@ func TestAutoExtendKeepsTheLockUntilItsLimit(t *testing.T) {
 			}
 		}
 		mustBe(t, context.Cause(l.Context()), redlock.ErrExpired)
-		testenv.ErrorContains(t, l.Err(), "it reached the limit of WithAutoExtend, "+limit.String())
+		testenv.ErrorContains(t, l.Err(), "it reached the WithAutoExtend limit of "+limit.String())
 		if passed := m.clock.Now().Boot; passed < limit-time.Second || passed > limit+100*time.Millisecond {
 			t.Errorf("limit %v: it ended after %v", limit, passed)
 		}

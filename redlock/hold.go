@@ -161,7 +161,7 @@ func holdError(name string, err error) error {
 	if errors.Is(err, ErrLost) {
 		return fmt.Errorf("redlock: acquire %q: %w: %v", name, ErrHeld, err)
 	}
-	return fmt.Errorf("redlock: acquire %q: the minimum hold was not confirmed, and may stay if the release fails too: %w", name, err)
+	return fmt.Errorf("redlock: acquire %q: the minimum hold was not confirmed, and may remain if the release also fails: %w", name, err)
 }
 
 // awaitsOperator reports whether the masters will keep refusing until an operator intervenes.

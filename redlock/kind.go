@@ -116,9 +116,9 @@ func (s *settings) adviseKeys(name string) string {
 	counter, waiters := transport.CounterKey(name), transport.WaitersKey(name)
 	if !s.exclusive() {
 		prefix := strings.TrimSuffix(counter, transport.CounterSuffix) + ":"
-		return fmt.Sprintf("it needs the key %q and all keys that begin with %q", name, prefix)
+		return fmt.Sprintf("the lock needs the key %q and all keys that begin with %q", name, prefix)
 	}
-	return fmt.Sprintf("it needs the keys %q, %q and %q; grant them with ACL SETUSER <user> %s, or use another name",
+	return fmt.Sprintf("the lock needs the keys %q, %q and %q; grant them with ACL SETUSER <user> %s, or use another name",
 		name, counter, waiters, transport.KeyRules(name, counter, waiters))
 }
 
@@ -127,13 +127,13 @@ func (s *settings) adviseKeys(name string) string {
 func (s *settings) checkKind() error {
 	switch {
 	case s.slots < 1 || s.slots > MaxSlots:
-		return invalid("the number of slots %d is not between 1 and %d", s.slots, MaxSlots)
+		return invalid("the number of slots (%d) must be between 1 and %d", s.slots, MaxSlots)
 	case s.shared && s.slots > 1:
-		return invalid("a shared lock has no slots: it does not count its readers")
+		return invalid("a shared lock cannot have slots: the number of readers is not limited")
 	case s.shared && s.minHold > 0:
-		return invalid("a shared lock has no minimum hold: it would not keep another reader out")
+		return invalid("a shared lock cannot have a minimum hold: it would not keep another reader out")
 	case s.strict && !s.exclusive():
-		return invalid("strict mode has no slots and no shared locks; use a rejoin delay")
+		return invalid("strict mode does not support slots or shared locks; use a rejoin delay")
 	}
 	return nil
 }

@@ -117,7 +117,7 @@ func TestCallsRefuseWhatSeveralHoldersCannotHave(t *testing.T) {
 	mustBeOnly(t, locks.Lead(ctx, "a", func(context.Context, *redlock.Lock) error { return nil }, shared), redlock.ErrInvalid)
 	for _, kind := range multiHolderKinds {
 		mustBeOnly(t, second(locks.Names(kind).Lock(ctx, "a")), redlock.ErrInvalid)
-		mustMention(t, second(redlock.New(startMasters(t, 1).clients(), kind, redlock.WithStrict())), "strict mode has no slots")
+		mustMention(t, second(redlock.New(startMasters(t, 1).clients(), kind, redlock.WithStrict())), "strict mode does not support slots")
 	}
 }
 

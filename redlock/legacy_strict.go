@@ -86,9 +86,9 @@ func (c *Client) Initialize(ctx context.Context, config Initialization) error {
 	case ctx == nil:
 		return invalid("the context is nil")
 	case !c.settings.strict || c.servers == nil:
-		return invalid("Initialize needs a client of Redis servers with WithStrict")
+		return invalid("Initialize requires a client that uses Redis servers and WithStrict")
 	case config.LongestTTL < MinTTL || config.LongestTTL > MaxTTL:
-		return invalid("the longest TTL %v is not within %v and %v", config.LongestTTL, MinTTL, MaxTTL)
+		return invalid("the longest TTL %v must be between %v and %v", config.LongestTTL, MinTTL, MaxTTL)
 	case c.core.closed():
 		return errClosed
 	case config.Tell == nil:
@@ -97,7 +97,7 @@ func (c *Client) Initialize(ctx context.Context, config Initialization) error {
 	return initializer{c, redisServers(c)}.initialize(ctx, config)
 }
 
-var errCopiedMarker = errors.New("has the marker of another master: it is the same server, or has a copy of its data")
+var errCopiedMarker = errors.New("has another master's marker: it is the same server, or has a copy of its data")
 
 // markers records which master reported each marker. If two masters report the same one, either
 // could be a copy of the other, so both lose their vote.
@@ -167,7 +167,7 @@ func (c initializer) initialize(ctx context.Context, config Initialization) erro
 	if _, err := c.floor(ctx, begun, config.First); err != nil {
 		return err
 	}
-	config.Tell(fmt.Sprintf("no marker on %s; waiting for %v, until all locks that were lost there have ended",
+	config.Tell(fmt.Sprintf("no marker on %s; waiting %v for any locks lost there to expire",
 		strings.Join(names, ", "), config.LongestTTL))
 	c.core.sleep(ctx, config.LongestTTL)
 	if ctx.Err() != nil {

@@ -64,7 +64,7 @@ func TestStrictModeGivesNoVoteToACopiedMarker(t *testing.T) {
 	c.run("FLUSHALL", 2)
 	for _, err := range []error{c.initialize(false), c.initialize(true), second(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "lock"))} {
 		mustBeOnly(t, err, redlock.ErrNoQuorum)
-		mustMention(t, err, "has the marker of another master")
+		mustMention(t, err, "has another master's marker")
 	}
 }
 

@@ -46,7 +46,7 @@ func (c *Client) Names(opts ...Option) *Names {
 // lock's context and token.
 func (n *Names) Lock(ctx context.Context, name string) (*Lock, error) {
 	if s, err := n.client.settingsFor(ctx, name, n.opts); err == nil && !s.exclusive() {
-		return nil, invalid("lock %q: Unlock could not tell several holders apart; use Acquire for slots and shared locks", name)
+		return nil, invalid("lock %q: Unlock cannot tell several holders apart; use Acquire for slots and shared locks", name)
 	}
 	l, err := n.client.Acquire(ctx, name, n.opts...)
 	if err != nil {
@@ -87,8 +87,8 @@ type earlierLockError struct {
 func (e earlierLockError) Unwrap() error { return e.cause }
 
 func (e earlierLockError) Error() string {
-	return fmt.Sprintf("redlock: unlock %q: this call counts for an earlier Lock, whose lease ended without an Unlock; "+
-		"the latest lock stays until each Lock has had its Unlock, so look for a caller that is late or has missed one", e.name)
+	return fmt.Sprintf("redlock: unlock %q: this call was matched to an earlier Lock, whose lease ran out or was lost without an Unlock; "+
+		"the latest lock stays held until every Lock has a matching Unlock, so look for a caller that unlocks late or not at all", e.name)
 }
 
 // takeOldest removes the oldest lock with the given name and returns it, or nil if there is none,

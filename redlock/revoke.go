@@ -92,10 +92,10 @@ func (c *Client) settingsToRevoke(ctx context.Context, holders []Holder, opts []
 	}
 	for _, h := range holders {
 		if h.value == nil {
-			return nil, invalid("a holder to revoke does not come from Status")
+			return nil, invalid("a holder to revoke must come from Status")
 		}
 		if !h.Revocable() {
-			return nil, invalid("lock %q: its key has %v, whose program would not notice a revocation; stop that program first", h.lock, h)
+			return nil, invalid("lock %q: its key contains %v; the program that wrote it would not notice a revocation; stop that program first", h.lock, h)
 		}
 	}
 	clearAllowedOptions := func(s *settings) { s.maxWait, s.timeout = 0, 0 }
@@ -202,9 +202,9 @@ func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 	case r.failedRounds > 0 && lastTry:
 		return true, r.noQuorum()
 	case r.failedRounds == 0 && r.holder.Left == NoLimit:
-		return true, r.stillHeld("its key has no expiry; only its release ends the lock, unless you give the key an expiry of the longest TTL")
+		return true, r.stillHeld("its key has no expiry; the lock stays held until it is released, unless you set the key to expire after the longest TTL")
 	case overdue:
-		return true, r.stillHeld("blocks the lock until it releases it, or until its lease ends")
+		return true, r.stillHeld("still blocks the lock until it releases it or its lease expires")
 	}
 	return false, nil
 }

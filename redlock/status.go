@@ -271,11 +271,11 @@ func (h Holder) String() string {
 	text := h.Owner
 	switch {
 	case h.Kind == HolderForeign:
-		text = "a string of another library or program"
+		text = "a string from another library or program"
 	case h.Kind == HolderOtherType:
 		text = "data of another type"
 	case text == "":
-		text = "a client of version 0.1"
+		text = "a version 0.1 client"
 	case h.Kind == HolderReader:
 		return "reader " + text + h.suffix() + " (with all readers that share its entry)"
 	}

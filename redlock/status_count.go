@@ -233,28 +233,28 @@ func (c *slotTally) summary(s *SlotStatus, largest []masterView) (text string) {
 	case StateFree:
 		text = fmt.Sprintf("free on %d of %d masters (quorum %d)", c.free, n, c.Quorum)
 		if len(largest) > 0 {
-			text += "; the others have a key of an attempt that is in progress or has failed, or they have missed a release"
+			text += "; the others have a key from a pending or failed attempt, or they missed a release"
 		}
 	case StateUnknown:
 		text = fmt.Sprintf("unknown: too few masters answered (%s)", c.details())
 		if len(s.Holders) > 0 && s.Holders[0].Kind == HolderOtherType {
 			text = fmt.Sprintf("unknown: the key has data of another type (%s)", c.details())
 		} else if slices.ContainsFunc(s.Masters, hasOtherData) {
-			text = fmt.Sprintf("unknown: too few masters can grant the lock, and some have other data under its key or its counter (%s)", c.details())
+			text = fmt.Sprintf("unknown: too few masters can grant the lock, and some have unrelated data under its key or its counter (%s)", c.details())
 		} else if c.quorumAnswered() {
-			text = fmt.Sprintf("unknown: no client can get the lock, because some masters have its key and others fail (%s)", c.details())
+			text = fmt.Sprintf("unknown: no client can get the lock, because some masters have its key and others are failing (%s)", c.details())
 		}
 	case StateSplit:
-		text = fmt.Sprintf("split: no client has the lock, and no client can get it until keys are released or expire (%s)", c.details())
+		text = fmt.Sprintf("split: no client holds the lock, and none can get it until keys are released or expire (%s)", c.details())
 	default:
 		text = fmt.Sprintf("%s on %d of %d masters (quorum %d)%s",
 			describeAgreement(s.State, s.Holder), len(largest), n, c.Quorum, s.describeEnd())
 		if own := c.quorumOf(largest); own < c.Quorum {
-			text += fmt.Sprintf("; the holder has other masters or another quorum, and needs only %d", own)
+			text += fmt.Sprintf("; the holder uses different masters or a different quorum, and needs only %d", own)
 		}
 	}
 	if s.Holder == transport.SharedHolder {
-		text += fmt.Sprintf("; readers: %d (those of one client with the same owner and TTL count as one)", len(s.Holders))
+		text += fmt.Sprintf("; readers: %d (a client's readers with the same owner and TTL count as one)", len(s.Holders))
 	}
 	if s.GateClosed {
 		text += "; a writer has priority, so new readers wait"

@@ -194,7 +194,7 @@ type masterView struct {
 	writerFirst bool
 }
 
-var errUnknownLeft = errors.New("the expiry is not known: this user needs ACL SETUSER <user> +pttl")
+var errUnknownLeft = errors.New("the expiry is unknown: this user needs ACL SETUSER <user> +pttl")
 
 const unknownOwner = "unknown"
 

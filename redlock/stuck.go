@@ -90,10 +90,10 @@ type stuckBounds struct{ age, left time.Duration }
 func (b stuckBounds) check() error {
 	for _, bound := range []time.Duration{b.age, b.left} {
 		if bound < 0 {
-			return invalid("the bound %v for a stuck lock is negative", bound)
+			return invalid("the stuck-lock threshold %v is negative", bound)
 		}
 		if lacksUnit(bound) {
-			return missingUnit("the bound for a stuck lock", bound)
+			return missingUnit("the stuck-lock threshold", bound)
 		}
 	}
 	return nil
@@ -127,7 +127,7 @@ func (b stuckBounds) evaluate(status Status, seenFor map[string]time.Duration) *
 				return nil
 			}
 			stuck.Undated = append(stuck.Undated, slot.Holders[i])
-			reason = fmt.Sprintf("the masters do not show since when %v has had it", slot.Holders[i])
+			reason = fmt.Sprintf("the masters do not show how long %v has held it", slot.Holders[i])
 		}
 		stuck.Reasons = append(stuck.Reasons, reason)
 	}
@@ -143,7 +143,7 @@ func (b stuckBounds) tooOld(now time.Time, holders []Holder, seenFor map[string]
 			age, precision = seenFor[*h.value], "at least"
 		}
 		if age > b.age && !h.Finished {
-			return fmt.Sprintf("it has been held for %s %v, and %v has it", precision, age.Round(time.Second), h)
+			return fmt.Sprintf("it has been held for %s %v, currently by %v", precision, age.Round(time.Second), h)
 		}
 	}
 	return ""
@@ -166,11 +166,11 @@ func (b stuckBounds) lastsTooLong(slot SlotStatus, quorum int) string {
 	}
 	end := "has no expiry"
 	if first := slices.Min(lasting); first != NoLimit {
-		end = fmt.Sprint("expires only in ", first.Round(time.Second))
+		end = fmt.Sprint("will not expire for ", first.Round(time.Second))
 	}
 	keeper := slot.Summary
 	if len(slot.Holders) == 1 && slot.State == StateHeld {
-		keeper = fmt.Sprint("it has ", slot.Holders[0])
+		keeper = fmt.Sprint("it contains ", slot.Holders[0])
 		if slot.Holders[0].Revocable() {
 			keeper = fmt.Sprint("it belongs to ", slot.Holders[0])
 		}

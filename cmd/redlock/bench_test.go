@@ -21,7 +21,7 @@ func TestBenchDeletesItsKeys(t *testing.T) {
 	execute(c.env(), "bench", "--clients", "2", "--duration", "1s", longTTL).want(t, 0, "pairs in")
 	execute(envWith(append(c.urls(""), c.urls("")[0])...), "bench").want(t, exitUnfit, "is the same server as")
 	c.kill(0, 1)
-	execute(c.env(), "bench").want(t, exitNoQuorum, "1 of 3 masters can be used, and a lock needs 2")
+	execute(c.env(), "bench").want(t, exitNoQuorum, "1 of 3 masters are usable, but a lock needs 2")
 }
 
 func TestBenchExitsWith70IfItLosesLocks(t *testing.T) {

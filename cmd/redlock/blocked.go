@@ -53,7 +53,7 @@ func (b *blockage) subject() string {
 }
 
 func (b *blockage) cause() string {
-	text := fmt.Sprintf("%s needs %d free masters, and has %d: its key is on %s",
+	text := fmt.Sprintf("%s needs %d free masters but has %d: its key is on %s",
 		b.subject(), b.quorum, b.free, strings.Join(b.taken, ", "))
 	if len(b.failing) > 0 {
 		text += ", and " + strings.Join(b.failing, ", ") + " cannot grant it"
@@ -70,21 +70,21 @@ func (b *blockage) onlyReaders() bool {
 func (b *blockage) remedies(masters *masterFlags) []string {
 	all := []string{"wait until the keys are released or expire"}
 	if len(b.failing) > 0 {
-		all[0] = "mend " + strings.Join(b.failing, ", ") + "; or " + all[0]
+		all[0] = "fix " + strings.Join(b.failing, ", ") + "; or " + all[0]
 	}
 	key := transport.SlotKey(b.name, b.slot)
 	deletion := fmt.Sprintf("run this on %s:\n  %s", strings.Join(b.taken, ", "), masters.deleteLine(key))
 	notExclusive := func(h redlock.Holder) bool { return h.Kind != redlock.HolderExclusive }
 	switch {
 	case len(b.holders) == 0:
-		return append(all, "if no job has the lock, "+deletion)
+		return append(all, "if no job holds the lock, "+deletion)
 	case b.onlyReaders():
-		return append(all, "if all readers have ended for certain, "+deletion)
+		return append(all, "if you are sure that all readers have exited, "+deletion)
 	case slices.ContainsFunc(b.holders, notExclusive):
 		return append(all, "stop all programs that use this key, and then "+deletion)
 	}
 	for _, h := range b.holders {
-		condition := fmt.Sprintf("if the job of %v has ended for certain", h)
+		condition := fmt.Sprintf("if you are sure that the job run by %v has exited", h)
 		flags := []string{"--dead-at-my-risk"}
 		if h.Finished {
 			condition = fmt.Sprintf("if the job may run again now, despite %v", h)
@@ -140,9 +140,9 @@ func (f *masterFlags) adviceOn(status redlock.Status, first int) (all []string) 
 		case b != nil:
 			all = append(all, b.cause()+"\n  -> "+strings.Join(b.remedies(f), "\n  -> "))
 		case number == first && slices.ContainsFunc(slot.Masters, redirects):
-			return append(all, "another shard of the cluster has this lock\n  -> give the address that follows MOVED as the master")
+			return append(all, "this lock is on another shard of the cluster\n  -> use the address that follows MOVED as the master")
 		case number > first && (hasStrayKey || slot.State == redlock.StateUnknown && firstKnown):
-			all = append(all, fmt.Sprintf("slot %d is %s\n  -> this shows its masters:\n  %s",
+			all = append(all, fmt.Sprintf("slot %d is %s\n  -> to see its state on each master, run:\n  %s",
 				number, slot.Summary, f.commandLine("status", transport.SlotKey(status.Name, number))))
 		}
 	}

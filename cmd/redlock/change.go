@@ -194,7 +194,7 @@ func (d *doctorFlags) newChangeReport(ctx context.Context, from, to examinedList
 		case i < 0:
 			all = append(all, m)
 		case m.client.Options().DB != to.listed[i].client.Options().DB:
-			c.addObstacle("%s changes its database, and no list can have one server twice: remove it in one change, and add it in another",
+			c.addObstacle("%s would switch databases, but a list cannot contain the same server twice: remove it in one change, and add it in another",
 				m.health.Node)
 		default:
 			m = to.listed[i]
@@ -205,7 +205,7 @@ func (d *doctorFlags) newChangeReport(ctx context.Context, from, to examinedList
 		return c
 	}
 	if i := slices.IndexFunc(from.health.Findings, isOtherList); i >= 0 {
-		c.addObstacle("not all clients have the present masters and quorum: %v", from.health.Findings[i])
+		c.addObstacle("not all clients use the current masters and quorum: %v", from.health.Findings[i])
 	}
 	c.noteUnidentified(all, before, after)
 	times := c.measure(ctx, all, d.counterKeys(), change.Times{Lease: d.ttl, MinHold: d.change.minHold})

@@ -24,7 +24,7 @@ const (
 	maxTwinPages = 10             // SCAN pages per database
 )
 
-const unsearchedDatabases = "doctor could not search the other databases for the same locks, which needs +select and +scan"
+const unsearchedDatabases = "doctor could not search the other databases for the same locks (requires +select and +scan)"
 
 // A twin is a lock whose name is also in use in another database on the same master.
 type twin struct {
@@ -34,13 +34,13 @@ type twin struct {
 }
 
 func (t *twin) String() string {
-	use := "holds"
+	use, when := "holds", ""
 	if t.idle > 0 {
-		use = fmt.Sprintf("got, %v ago,", t.idle.Round(time.Second))
+		use, when = "acquired", fmt.Sprintf(" %v ago", t.idle.Round(time.Second))
 	}
-	return fmt.Sprintf("another client %s the lock %q in database %d of %s, and this client has database %d: "+
-		"these are two locks, so give both clients one database if they must exclude each other",
-		use, t.lock, t.theirs, t.master, t.ours)
+	return fmt.Sprintf("another client %s lock %q in database %d of %s%s, but this client uses database %d: "+
+		"these are separate locks, so give both clients the same database if they must exclude each other",
+		use, t.lock, t.theirs, t.master, when, t.ours)
 }
 
 // databaseNotes returns notes for the operator about the masters' other databases.

@@ -63,6 +63,6 @@ func (r *report) addBlockages(all []*blockage, masters *masterFlags) {
 	}
 	if len(all) > 0 && r.status != exitCritical {
 		r.Verdict, r.status = "warnings", exitWarning
-		r.Summary = all[0].subject() + " cannot be acquired now: too few masters are free for it"
+		r.Summary = all[0].subject() + " cannot be acquired now: it is free on too few masters"
 	}
 }

@@ -121,19 +121,19 @@ func newReport(health redlock.Health, err error, need int) report {
 		r.Summary = fmt.Sprintf("no lock can be acquired: %s, and a lock needs %d", missing, need)
 		hasBadKey := func(h redlock.MasterHealth) bool { return hasFinding(h, redlock.FindingBadKey) }
 		if slices.ContainsFunc(health.Masters, hasBadKey) {
-			r.Summary = fmt.Sprintf("a lock of --key cannot be acquired: %s for it, and it needs %d", missing, need)
+			r.Summary = fmt.Sprintf("a lock named by --key cannot be acquired: %s for it, and it needs %d", missing, need)
 		}
 	case err != nil:
 		r.Verdict, r.status = "unfit", exitCritical
 		r.Survives = nil
-		r.Summary = "correct what is unfit before you use these masters"
+		r.Summary = "fix the problems marked unfit before using these masters"
 		if usable := r.usable(); usable >= need {
-			r.Summary = fmt.Sprintf("correct what is unfit; until then, only %d of %d masters vote, and a lock needs %d",
+			r.Summary = fmt.Sprintf("fix the problems marked unfit; until then, only %d of %d masters can vote, and a lock needs %d",
 				usable, n, need)
 		}
 	case slices.ContainsFunc(health.Findings, isOtherList):
 		r.Verdict, r.status = "warnings", exitWarning
-		r.Summary = "a client with other masters or another quorum uses a lock: do not use that lock with these masters"
+		r.Summary = "another client uses a lock with different masters or a different quorum: do not use that lock with these masters"
 	case unavailable > 0:
 		r.Verdict, r.status = "warnings", exitWarning
 		r.Summary = "locks can be acquired, but " + missing
@@ -141,12 +141,12 @@ func newReport(health redlock.Health, err error, need int) report {
 		r.Verdict, r.status = "warnings", exitWarning
 		r.Summary = "locks can be acquired, but there are warnings"
 	case r.hasGroup():
-		r.Verdict, r.Summary = "fine", "doctor found no problem, but only stopping the master proves a failover"
+		r.Verdict, r.Summary = "fine", "doctor found no problems, but only stopping the master proves that failover works"
 		if hasNotes {
-			r.Summary += "; the notes say what is unknown"
+			r.Summary += "; see the notes for what could not be checked"
 		}
 	case hasNotes:
-		r.Verdict, r.Summary = "fine", "locks can be acquired; the notes say what is unknown"
+		r.Verdict, r.Summary = "fine", "locks can be acquired; see the notes for what could not be checked"
 	default:
 		r.Verdict, r.Summary = "fine", "the masters are fine"
 	}
@@ -213,7 +213,7 @@ func (r *report) print(w io.Writer, asJSON bool) error {
 			r.Quorum, len(r.Masters), s.Down, s.Faulty)
 		if r.Quorum < len(r.Masters) {
 			// A second client can succeed only if a quorum of masters has lost the lock.
-			fmt.Fprintf(w, "that is the worst case, a lock held on only %d masters; held on all %d, it excludes other clients with %d faulty\n",
+			fmt.Fprintf(w, "that is the worst case, with a lock held on only %d masters; one held on all %d stays exclusive with %d faulty\n",
 				r.Quorum, len(r.Masters), r.Quorum-1)
 		}
 	}

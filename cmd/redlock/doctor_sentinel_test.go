@@ -43,8 +43,8 @@ func TestDoctorJudgesARealSentinelGroup(t *testing.T) {
 		got = check(all)
 		return got.status == exitHealthy && strings.Count(got.stdout, "up: 3 of 3, needed: 2; replicas that could take over: 2") == 3
 	})
-	got.want(t, exitHealthy, "the master is 127.0.0.1:", "found no problem, but only stopping the master proves a failover")
-	check(first).want(t, exitHealthy, "the URL lacks", "&addr="+g.Sentinels[1].Addr(), "&addr="+g.Sentinels[2].Addr())
+	got.want(t, exitHealthy, "the master is 127.0.0.1:", "found no problems, but only stopping the master proves that failover works")
+	check(first).want(t, exitHealthy, "the URL omits", "&addr="+g.Sentinels[1].Addr(), "&addr="+g.Sentinels[2].Addr())
 
 	must(t, g.Master.Client().Do(bounded(t), "ACL", "SETUSER", "app", "on", ">pw", "~*", "allchannels", "+@all").Err())
 	check(all+"&username=app&password=pw").want(t, exitWarning, "set it up like the master")
@@ -63,7 +63,7 @@ func TestDoctorJudgesARealSentinelGroup(t *testing.T) {
 		{"ACL SETUSER app -select", "may not run SELECT", "ACL SETUSER app +select"},
 		{"ACL SETUSER app -publish", "channels that wake waiters", "ACL SETUSER app +publish"},
 		{"CONFIG SET maxmemory 1", "its maxmemory is 1", "CONFIG SET maxmemory 0"},
-		{"CONFIG SET maxmemory-policy allkeys-lru", "allkeys-lru may delete locks", "CONFIG SET maxmemory-policy noeviction"},
+		{"CONFIG SET maxmemory-policy allkeys-lru", "allkeys-lru may evict locks", "CONFIG SET maxmemory-policy noeviction"},
 		{"CONFIG SET appendfsync no", "appendfsync is no", "CONFIG SET appendfsync always"},
 		{"CONFIG SET min-replicas-max-lag 0", "min-replicas-to-write is off", "CONFIG SET min-replicas-max-lag 2"},
 	} {
@@ -100,12 +100,12 @@ func TestDoctorJudgesARealSentinelGroup(t *testing.T) {
 	for _, s := range g.Sentinels {
 		must(t, s.Client().Do(bounded(t), "ACL", "SETUSER", "locks", "on", ">pw", "+sentinel|get-master-addr-by-name").Err())
 	}
-	check(strings.Replace(all, "//", "//locks:pw@", 1)).want(t, exitHealthy, "the rest is unknown", "the notes say what is unknown")
+	check(strings.Replace(all, "//", "//locks:pw@", 1)).want(t, exitHealthy, "no details available", "see the notes for what could not be checked")
 
 	for _, s := range g.Sentinels[1:] {
 		must(t, s.Client().Do(bounded(t), "SENTINEL", "REMOVE", g.Addresses().Options().MasterName).Err())
 	}
-	check(all).want(t, exitWarning, "does not know this master_name", "needs 2 Sentinels, and has only 1")
+	check(all).want(t, exitWarning, "does not know this master_name", "needs 2 Sentinels, but the group has only 1")
 }
 
 func TestSubcommandsSayWhereThePasswordOfAGroupsMasterGoes(t *testing.T) {
@@ -113,8 +113,8 @@ func TestSubcommandsSayWhereThePasswordOfAGroupsMasterGoes(t *testing.T) {
 	master, s := startSentinel(t)
 	must(t, master.Client().Do(bounded(t), "ACL", "SETUSER", "default", "resetpass", ">s3cr3t").Err())
 	env := envWith("redis://:s3cr3t@" + s.Addr() + "?dial_timeout=1m&master_name=main")
-	execute(env, "doctor").want(t, exitCritical, "the master refuses the login", "parameters username and password")
-	execute(env, "run", "--key", "job", "true").want(t, exitNoQuorum, "parameters username and password")
+	execute(env, "doctor").want(t, exitCritical, "the master rejected the credentials", "username and password parameters")
+	execute(env, "run", "--key", "job", "true").want(t, exitNoQuorum, "username and password parameters")
 }
 
 func TestDoctorAsksForMinReplicasOnlyWhereMakeOddsDoes(t *testing.T) {

@@ -135,7 +135,7 @@ func TestCommandsExitWithTheSignalThatInterruptsARequest(t *testing.T) {
 			p := start(t, envWith(addr), strings.Fields(command)...)
 			<-waiting.Done()
 			p.signal(syscall.SIGTERM)
-			p.wait().want(t, 143, "ended by a signal")
+			p.wait().want(t, 143, "interrupted by a signal")
 		})
 	}
 }

@@ -26,7 +26,7 @@ func (r *runner) checkMasters(ctx context.Context, locks *redlock.Client) error 
 	err := locks.Start(ctx)
 	for replica := soleReplica(err); replica != nil && time.Since(began) < limit; replica = soleReplica(err) {
 		if r.failoverWait == 0 {
-			r.print(fmt.Sprintf("%v\n  -> this may be a failover, so redlock tries again for up to %v", replica, limit))
+			r.print(fmt.Sprintf("%v\n  -> this may be a failover; retrying for up to %v", replica, limit))
 		}
 		if err := clock.System().Sleep(ctx, min(failoverPause, limit-time.Since(began))); err != nil {
 			return err

@@ -33,7 +33,7 @@ func TestCommandsWaitOutAFailoverThatFallsIntoTheirStart(t *testing.T) {
 				fault(m)
 				p := startWith(t, func(cmd *exec.Cmd) { cmd.Stderr = cmd.Stdout }, m.env(),
 					append(strings.Fields(command), "--key=k", longTTL, "echo", "started")...)
-				p.skipTo("redlock tries again")
+				p.skipTo("retrying")
 				m.promote()
 				p.skipTo("started")
 				p.wait().want(t, 0)

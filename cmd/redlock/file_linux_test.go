@@ -26,7 +26,7 @@ func TestWriteKeepsTheFileAfterASignalToItsJob(t *testing.T) {
 				return string(text) == "started\n"
 			})
 			p.signal(syscall.SIGINT)
-			p.wait().want(t, exitFileError, "a signal has interrupted the job")
+			p.wait().want(t, exitFileError, "a signal interrupted the job")
 			wantFile(t, filepath.Join(folder, "report"), "old")
 		})
 	}

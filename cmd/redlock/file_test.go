@@ -69,7 +69,7 @@ func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
 		must(t, input.Close())
 		r := p.wait()
 		r.want(t, exitStale, "a holder with a larger token")
-		if strings.Contains(r.stderr, errLost.Error()) != lost {
+		if strings.Contains(r.stderr, "was lost before the command exited") != lost {
 			t.Errorf("lost %v: %v", lost, r)
 		}
 		wantFile(t, path, "first\n")
@@ -114,7 +114,7 @@ func TestWriteKeepsTheFileAfterASignalEvenIfItsCommandSucceeds(t *testing.T) {
 func TestWriteWarnsIfItsInputEmptiesAFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
 	must(t, os.WriteFile(path, []byte("old"), 0o644))
-	start(t, withToken("33"), "write", path).wait().want(t, 0, "warning", "empty now")
+	start(t, withToken("33"), "write", path).wait().want(t, 0, "warning", "now empty")
 	if r := start(t, withToken("33"), "write", path).wait(); r != (result{}) {
 		t.Errorf("the file was empty before: %v", r)
 	}
@@ -124,7 +124,7 @@ func TestWriteWarnsOnlyUnderASharedLock(t *testing.T) {
 	env, path := append(startMasters(t, 1).env(), sharedVar+"=1"), filepath.Join(t.TempDir(), "report")
 	for flag, warns := range map[string]bool{"--shared": true, "--shared=false": false} {
 		r := start(t, env, "run", "--key", "report", longTTL, flag, "--", testBinary(t), "write", path).wait()
-		if r.status != 0 || strings.Contains(r.stderr, "without --shared") != warns {
+		if r.status != 0 || strings.Contains(r.stderr, "do not use --shared") != warns {
 			t.Errorf("%s: %v", flag, r)
 		}
 	}

@@ -57,14 +57,14 @@ func addDoctorExamples(reports map[string]printer) {
 
 	group := health.Masters[0]
 	group.Node, group.Address, group.Replicas = "main (Sentinel s1:26379)", group.Node, 2
-	group.Sentinels = map[string]string{"s1:26379": "names 10.0.0.1:6379", "s2:26379": "names no master: no answer in time"}
+	group.Sentinels = map[string]string{"s1:26379": "reports 10.0.0.1:6379", "s2:26379": "reports no master: no answer in time"}
 	group.Add(redlock.Finding{Code: redlock.FindingNoMinReplicas, Err: errors.New("min-replicas-to-write is off")})
 	for _, name := range []string{"doctor/sentinel.txt", "doctor/sentinel.json"} {
 		reports[name] = new(newReport(redlock.Health{Masters: []redlock.MasterHealth{group}}, nil, 1))
 	}
 
 	health.Masters[0].MaxmemoryPolicy = "allkeys-lru"
-	find(0, redlock.FindingEviction, "maxmemory-policy allkeys-lru may delete locks")
+	find(0, redlock.FindingEviction, "maxmemory-policy allkeys-lru may evict locks")
 	stop(1)
 	add("warnings.txt", nil)
 	add("warnings.json", nil)

@@ -23,10 +23,10 @@ func TestCommandsRefuseAWrongKindBeforeTheyNeedMasters(t *testing.T) {
 		"run --key=k --slots=0 true":              "--slots 0 is not between 1 and 256",
 		"lead --key=k --slots=257 true":           "--slots 257",
 		"doctor --slots=-1":                       "--slots -1",
-		"run --key=k --slots=2 --shared true":     "cannot have --slots",
-		"run --key=k --shared --min-hold=1s true": "cannot have --min-hold",
-		"run --key=k --shared --strict true":      "--strict works with neither",
-		"run --key=k --slots=2 --strict true":     "--strict works with neither",
+		"run --key=k --slots=2 --shared true":     "cannot be used with --slots",
+		"run --key=k --shared --min-hold=1s true": "cannot be used with --min-hold",
+		"run --key=k --shared --strict true":      "--strict cannot be used with",
+		"run --key=k --slots=2 --strict true":     "--strict cannot be used with",
 		"lead --key=k --shared true":              "unknown flag",
 	} {
 		execute(nil, strings.Fields(args)...).want(t, exitUsage, text)
@@ -60,7 +60,7 @@ func TestCommandsUseAndShowReaders(t *testing.T) {
 	a, b := c.acquire("k", redlock.WithShared(), redlock.WithOwner("a")), c.acquire("k", redlock.WithShared(), redlock.WithOwner("b"))
 	token := fmt.Sprint(a.Token())
 	execute(c.env(), "run", longTTL, "--key=k", "--shared", "sh", "-c", "echo $REDLOCK_TOKEN").want(t, 0, token)
-	execute(c.env(), "status", "k").want(t, 0, "READER", token, "k: held by readers on", "readers: 2 (those of one client", "reader b (with all readers")
+	execute(c.env(), "status", "k").want(t, 0, "READER", token, "k: held by readers on", "readers: 2 (a client's readers", "reader b (with all readers")
 	if s := c.status("k"); s.State != redlock.StateHeld || len(s.Readers) != 2 || s.Readers[1].Holder != "b" || s.Token != a.Token() || s.GateClosed {
 		t.Errorf("%+v", s)
 	}

@@ -63,7 +63,7 @@ func TestLeadReplacesALeaderThatIsStopped(t *testing.T) {
 		t.Errorf("the terms are %d, %d and %d", first.term, second.term, third.term)
 	}
 	a.signal(syscall.SIGTERM)
-	a.wait().want(t, 143, "was lost before the command ended", "redlock waits until it leads again")
+	a.wait().want(t, 143, "was lost before the command exited", "waiting to become the leader again")
 }
 
 func TestLeadStartsTheCommandAgainWhenTheMastersAreBack(t *testing.T) {
@@ -79,7 +79,7 @@ func TestLeadStartsTheCommandAgainWhenTheMastersAreBack(t *testing.T) {
 	p.wantLine("started")
 	p.signal(syscall.SIGINT)
 	p.wantLine("received interrupt")
-	p.wait().want(t, 3, "connection refused", "redlock waits until it leads again")
+	p.wait().want(t, 3, "connection refused", "waiting to become the leader again")
 }
 
 func TestLeadEndsWithItsCommand(t *testing.T) {
@@ -97,7 +97,7 @@ func TestLeadEndsOnASignalDuringALoss(t *testing.T) {
 	p.wantLine("started")
 	c.do("SET k other")
 	p.signal(syscall.SIGTERM)
-	p.wait().want(t, exitLockLost, `lock "k" was lost before the command ended`)
+	p.wait().want(t, exitLockLost, `lock "k" was lost before the command exited`)
 
 	c.do("DEL k")
 	p = start(t, c.env(), "lead", "--key", "k", "--ttl=12s", "--grace=6s", "--", testBinary(t), "child:stubborn")

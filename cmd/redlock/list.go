@@ -69,7 +69,7 @@ Exit status:
 			case l.limit < 1 || l.limit > maxListLimit:
 				return fmt.Errorf("--limit %d is not between 1 and %d", l.limit, maxListLimit)
 			case l.timeout <= 0:
-				return fmt.Errorf("--timeout %v is not positive", l.timeout)
+				return fmt.Errorf("--timeout %v must be positive", l.timeout)
 			}
 			locks, c, disconnect, err := l.masters.connectOperator(cmd)
 			if err != nil {
@@ -78,7 +78,7 @@ Exit status:
 			defer disconnect()
 			ctx, stop := signalContext()
 			defer stop()
-			activity := fmt.Sprintf("searching all keys of the masters (--timeout %v)", l.timeout)
+			activity := fmt.Sprintf("scanning all keys on the masters (--timeout %v)", l.timeout)
 			done := explainIfSlow(cmd.ErrOrStderr(), activity)
 			list := l.list(ctx, locks, c)
 			done()
@@ -207,24 +207,24 @@ func (list *lockList) summarize(limit, quorum int) {
 	case list.Complete:
 		// A quorum was scanned in full, so there is nothing to explain.
 	case tooMany:
-		list.Summary += fmt.Sprintf("; incomplete: the search has reached --limit %d; a longer prefix finds fewer locks", limit)
+		list.Summary += fmt.Sprintf("; incomplete: the scan reached --limit %d; a longer prefix matches fewer locks", limit)
 	case len(shards) == 0:
-		list.Summary += "; incomplete: the search has reached --timeout"
+		list.Summary += "; incomplete: the scan reached --timeout"
 	default:
 		list.Summary += "; incomplete"
 	}
 	if len(shards) > 0 && !list.Complete {
-		list.Summary += fmt.Sprintf("; a node of a cluster (%s) shows only its own shard: run list for each master that CLUSTER NODES names",
+		list.Summary += fmt.Sprintf("; a cluster node (%s) shows only its own shard: run list for each master in CLUSTER NODES",
 			strings.Join(shards, ", "))
 	}
 	if denied {
-		list.Summary += "; keys that this user may not read are left out"
+		list.Summary += "; keys that this user cannot read are omitted"
 	}
 	if byCounters {
 		list.Summary += "; locks whose counter has expired, such as those without an expiry, appear only with ACL SETUSER <user> +getrange"
 	}
 	if shared {
-		list.Summary += "; some locks of strict mode appear only with --strict"
+		list.Summary += "; some strict-mode locks appear only with --strict"
 	}
 }
 
@@ -247,7 +247,7 @@ func (list *lockList) print(w io.Writer, asJSON bool) error {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\n", name, s.State, holder, formatLeft(s.left), s.Waiters)
 	}
 	if slices.ContainsFunc(list.Locks, func(s lockStatus) bool { return len(s.Readers) > 0 }) {
-		fmt.Fprintln(t, "readers of one client with the same owner and TTL count as one")
+		fmt.Fprintln(t, "a client's readers with the same owner and TTL count as one")
 	}
 	for _, m := range list.Masters {
 		if m.Error != "" {

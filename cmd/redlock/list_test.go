@@ -114,7 +114,7 @@ func TestListFindsLocksOfStrictMode(t *testing.T) {
 
 func TestListSaysIfItHasSeenOnlyOneShard(t *testing.T) {
 	for info, want := range map[string]string{
-		"cluster_size:1\r\n": "locks: 0\n", "cluster_size:12\r\n": "locks: 0; incomplete; a node of a cluster", "": "locks: 0; incomplete",
+		"cluster_size:1\r\n": "locks: 0\n", "cluster_size:12\r\n": "locks: 0; incomplete; a cluster node", "": "locks: 0; incomplete",
 	} {
 		node, err := server.NewServer("127.0.0.1:0")
 		must(t, err)

@@ -94,7 +94,7 @@ func TestDoctorAcceptsOneRedis(t *testing.T) {
 
 	c.do("ACL SETUSER locks on >secret ~* &* +@all -config -mget")
 	execute(envWith(c.urls("locks:secret")...), doctor...).
-		want(t, exitWarning, "parameter group", "on your own server: ACL SETUSER", "on a managed Redis: give this user +mget")
+		want(t, exitWarning, "parameter group", "on your own server: ACL SETUSER", "on a managed Redis: grant this user +mget")
 }
 
 func TestDoctorAcceptsAManagedRedisAndNamesWhatIsUnknown(t *testing.T) {
@@ -107,7 +107,7 @@ func TestDoctorAcceptsAManagedRedisAndNamesWhatIsUnknown(t *testing.T) {
 			m := startManaged(t, strings.Fields(hidden)...)
 			m.do("CONFIG SET appendonly no")
 			awaitHealthy(t, m.env())
-			execute(m.env(), doctor...).want(t, exitHealthy, unknown, "until its failover has ended", "the notes say what is unknown")
+			execute(m.env(), doctor...).want(t, exitHealthy, unknown, "until its failover completes", "see the notes for what could not be checked")
 			for _, command := range []string{"run", "lead"} {
 				if got := execute(m.env(), command, "--key=k", longTTL, "true"); got != (result{}) {
 					t.Errorf("cron would send mail for %s: %v", command, got)
@@ -130,7 +130,7 @@ func TestDoctorGivesAManagedRedisOnlyRemediesOfItsProvider(t *testing.T) {
 			t.Errorf("with %s: %v", denied, got)
 		}
 	}
-	execute(m.env(), doctor...).want(t, exitWarning, "volatile-lru may delete locks", "noeviction in the provider's console", "add a replica")
+	execute(m.env(), doctor...).want(t, exitWarning, "volatile-lru may evict locks", "noeviction in the provider's console", "add a replica")
 }
 
 // The password stands for a token of IAM or Entra, and the certificate is of an unknown authority.

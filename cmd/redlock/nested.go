@@ -110,9 +110,9 @@ func (r *runner) checkNesting(ctx context.Context, locks *redlock.Client) (known
 		slot := status.Slots[g.slot]
 		for _, h := range slot.Holders {
 			if g.isHeldBy(h, slot, r.masters.strict) {
-				err := fmt.Errorf("lock %q is held by the redlock that has started this process (%v), "+
+				err := fmt.Errorf("lock %q is held by the redlock that started this process (%v), "+
 					"so this nested run would wait for itself; the command was not started\n"+
-					"  -> call the command directly, because it has the lock already; or give the inner lock another name",
+					"  -> call the command directly, because it already holds the lock; or give the inner lock a different name",
 					r.key, h)
 				return true, exitError{exitNotGranted, err}
 			}

@@ -108,7 +108,7 @@ func (p *producer) wait() error {
 		if state := exit.Sys().(syscall.WaitStatus); state.Signaled() {
 			status = exitSignal + int(state.Signal())
 		}
-		return exitError{status, fmt.Errorf("%s ended with status %d, so the file was not replaced", p.name, status)}
+		return exitError{status, fmt.Errorf("%s exited with status %d, so the file was not replaced", p.name, status)}
 	}
 	return cmp.Or(context.Cause(p.interrupted), err)
 }

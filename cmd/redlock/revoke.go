@@ -87,13 +87,13 @@ func (r *revoker) run(key string) error {
 	case r.slot < 0 || r.slot >= redlock.MaxSlots:
 		return fmt.Errorf("--slot %d is not between 0 and %d", r.slot, redlock.MaxSlots-1)
 	case given("token") && r.token <= 0:
-		return fmt.Errorf("--token %d is not positive", r.token)
+		return fmt.Errorf("--token %d must be positive", r.token)
 	case given("owner") && r.owner == "":
 		return errors.New("--owner is empty")
 	case r.dead && r.finished:
-		return errors.New("--dead-at-my-risk cannot have --finished, which never ends a running job")
+		return errors.New("--dead-at-my-risk cannot be used with --finished, which never stops a running job")
 	case slot > 0:
-		return fmt.Errorf("%q is the key of a slot; give the lock's name and the slot: --key %s --slot %d",
+		return fmt.Errorf("%q is a slot's key; specify the lock name and the slot: --key %s --slot %d",
 			key, shellLine(name), slot)
 	}
 	locks, _, disconnect, err := r.masters.connectOperator(r.cobra)
@@ -136,17 +136,17 @@ func (r *revoker) run(key string) error {
 	if status, err = readStatus(ctx, locks, name, r.slot); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%s: revoked, and gone%s\n", asText(name), outlook(status, holders))
+	fmt.Fprintf(out, "%s: revoked and gone%s\n", asText(name), outlook(status, holders))
 	return nil
 }
 
 // adviceToWait returns operator advice for revoked holders that are still blocking the lock.
 func (r *revoker) adviceToWait(name string, holders []redlock.Holder) string {
-	const caution = "do not DEL the key while a holder may still work; "
+	const caution = "do not DEL the key while a holder may still be running; "
 	switch {
 	case slices.ContainsFunc(holders, func(h redlock.Holder) bool { return h.Kind == redlock.HolderReader }):
-		return caution + "no flag shortens the lease of a reader\n" +
-			"  -> if all readers of the lock have ended for certain, run this on each master:\n  " +
+		return caution + "no flag shortens a reader's lease\n" +
+			"  -> if you are sure that all the lock's readers have exited, run this on each master:\n  " +
 			r.masters.deleteLine(name)
 	case r.dead || r.finished:
 		return caution + "redlock status shows what is left"
@@ -154,7 +154,7 @@ func (r *revoker) adviceToWait(name string, holders []redlock.Holder) string {
 	return caution + adviceIfDead
 }
 
-var adviceIfDead = "if its process and its job have ended for certain, add --dead-at-my-risk; see " +
+var adviceIfDead = "if you are sure that both its process and its job have exited, add --dead-at-my-risk; see " +
 	manual.URL("docs/operate/stuck.md#if-you-cannot-wait")
 
 // adviceToChoose suggests flags that distinguish between holders. It never suggests a flag that is
@@ -172,9 +172,9 @@ func adviceToChoose(holders []redlock.Holder) string {
 	}
 	slices.Sort(flags)
 	if len(flags) == 0 {
-		return "give --all"
+		return "pass --all"
 	}
-	return "choose with " + strings.Join(flags, " or ") + ", or give --all"
+	return "select with " + strings.Join(flags, " or ") + ", or pass --all"
 }
 
 // outlook describes what the next client will find in the slots that the revoked holders occupied.
@@ -213,8 +213,8 @@ func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 	orphan := r.orphan(status)
 	switch {
 	case foreign >= 0:
-		err := fmt.Errorf("the key of lock %q has %v, whose program would not notice a revocation\n"+
-			"  -> stop that program, and only then delete the key; or give your lock another name",
+		err := fmt.Errorf("the key for lock %q contains %v; the program that wrote it would not notice a revocation\n"+
+			"  -> stop that program, and only then delete the key; or give your lock a different name",
 			status.Name, matching[foreign])
 		return nil, exitError{exitForeign, err}
 	case len(holders) == 0 && len(matching) > 0:
@@ -222,16 +222,16 @@ func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 			status.Name, matching[0])
 		return nil, exitError{exitNotGranted, err}
 	case len(holders) == 0 && unsure >= 0:
-		instead := "give --owner instead of --token"
+		instead := "use --owner instead of --token"
 		if r.owner != "" {
-			instead = "leave out --token"
+			instead = "omit --token"
 		}
 		err := fmt.Errorf("lock %q: the masters cannot tell whether %v has token %d; nothing was changed\n"+
 			"  -> if redlock status shows the holder that you mean, %s",
 			status.Name, status.Holders[unsure], r.token, instead)
 		return nil, exitError{exitNoQuorum, err}
 	case len(holders) == 0 && unknown >= 0:
-		err := fmt.Errorf("lock %q is %s\n  -> redlock status names the cause",
+		err := fmt.Errorf("lock %q is %s\n  -> run redlock status to see why",
 			status.Name, status.Slots[unknown].Summary)
 		return nil, exitError{exitNoQuorum, err}
 	case len(holders) == 0 && orphan >= 0:
@@ -291,7 +291,7 @@ func (r *revoker) announce(w io.Writer, name string, holders []redlock.Holder) {
 	for _, h := range holders {
 		fmt.Fprintf(w, "%s: revoking %v, token %s", asText(name), h, formatToken(h.Token))
 		if !h.Finished && !r.declaredDead(h) && leftMS(h.Left) != nil {
-			fmt.Fprintf(w, "; it lets go with its release, or in %s", formatLeft(h.Left))
+			fmt.Fprintf(w, "; it blocks others until it releases the lock, for at most %s", formatLeft(h.Left))
 		}
 		fmt.Fprintln(w)
 	}
@@ -305,12 +305,12 @@ func (r *revoker) explainWait(holders []redlock.Holder) {
 	if r.wait == 0 || len(awaited) == 0 {
 		return
 	}
-	text := fmt.Sprintf("waiting (--wait %v) for the holder's release or the end of its lease, because its job may still run", &r.wait)
+	text := fmt.Sprintf("waiting (--wait %v) for the holder to release the lock or its lease to expire, because its job may still be running", &r.wait)
 	onlyFlagHelpsIfDead := func(h redlock.Holder) bool {
 		return h.Kind != redlock.HolderReader && h.Left > time.Duration(r.wait)
 	}
 	if slices.ContainsFunc(awaited, onlyFlagHelpsIfDead) {
-		text += "\n  -> a dead holder outlasts this wait; " + adviceIfDead
+		text += "\n  -> if the holder is dead, its lock will outlast this wait; " + adviceIfDead
 	}
 	printMessage(r.cobra.ErrOrStderr(), text)
 }

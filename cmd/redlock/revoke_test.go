@@ -32,14 +32,14 @@ func TestRevokeEndsAJobBeforeTheNextOneStarts(t *testing.T) {
 	execute(c.env(), "run", "--key=k", "--wait=0", "true").want(t, exitNotGranted, "(revoked)")
 	job.wantLine("term")
 	must(t, os.WriteFile(mayEnd, nil, 0o600))
-	job.wait().want(t, exitLockLost, "revoked by an operator", "ended within its lease")
+	job.wait().want(t, exitLockLost, "revoked by an operator", "exited within its lease")
 	execute(c.env(), "run", "--key=k", longTTL, "--wait=0", "true").want(t, 0)
 }
 
 func TestRunRaisesNoAlarmIfOnlyItsReleaseFindsARevocation(t *testing.T) {
 	c := startMasters(t, 1)
 	got := execute(append(c.env(), runAsRedlock+"=1"), "run", "--key=k", longTTL, testBinary(t), "revoke", "k", "--wait=0", "--masters", c.urls("")[0])
-	if got.want(t, exitLockLost, "ended within its lease"); strings.Contains(got.stderr, "another command") {
+	if got.want(t, exitLockLost, "exited within its lease"); strings.Contains(got.stderr, "another command") {
 		t.Error(got)
 	}
 }
@@ -176,11 +176,11 @@ func TestRunNamesALockThatWillNotEnd(t *testing.T) {
 	skip().want(t, exitNotGranted, `lock "k" is stuck`, "has no expiry on 3 of 3", "another library")
 	skip("--stuck-after=0").want(t, exitNotGranted, "has no expiry")
 	c.do("PEXPIRE k 999999999999999")
-	skip().want(t, exitNotGranted, "expires only in")
+	skip().want(t, exitNotGranted, "will not expire for")
 	quiet("--stuck-after=0")
 	c.do("DEL k")
 	c.do("HSET k a 1")
-	skip().want(t, exitNoQuorum, `lock "k"`, "other data")
+	skip().want(t, exitNoQuorum, `lock "k"`, "unrelated data")
 	c.do("EXPIRE k 99999999")
 	skip().want(t, exitNotGranted, "data of another type")
 

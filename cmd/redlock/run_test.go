@@ -91,10 +91,10 @@ func TestRunStartsNothingWithoutAQuorum(t *testing.T) {
 	c.kill(2)
 	for _, wait := range []string{"0", "1s"} {
 		got := execute(c.env(), "run", "--key", "k", "--wait", wait, longTTL, "--", "echo", "started")
-		if got.stdout != "" || wait == "0" && strings.Contains(got.stderr, "tries again") {
+		if got.stdout != "" || wait == "0" && strings.Contains(got.stderr, "retrying") {
 			t.Error(got)
 		}
-		got.want(t, exitNoQuorum, "needs 3", c.masters[0].Addr()+": ", "connection refused", "redlock doctor")
+		got.want(t, exitNoQuorum, "need 3", c.masters[0].Addr()+": ", "connection refused", "redlock doctor")
 	}
 }
 
@@ -103,7 +103,7 @@ func TestRunWarnsThatItWaitsForTheMasters(t *testing.T) {
 	c.kill(0, 1)
 	mergeOutput := func(cmd *exec.Cmd) { cmd.Stderr = cmd.Stdout }
 	p := startWith(t, mergeOutput, c.env(), "run", "--key", "k", "--wait", "forever", longTTL, "--", "true")
-	for line, ok := "", true; !strings.Contains(line, "redlock tries again"); {
+	for line, ok := "", true; !strings.Contains(line, "retrying"); {
 		if line, ok = p.next(); !ok {
 			t.Fatal("redlock has ended without a warning")
 		}
@@ -118,7 +118,7 @@ func TestRunAndLeadAnnounceNoRetryAfterAWrongPassword(t *testing.T) {
 	for _, command := range []string{"run", "lead"} {
 		got := execute(envWith(c.urls("locks:wrong")...), command, "--key", "k", longTTL, "--", "echo", "started")
 		got.want(t, exitNoQuorum, "WRONGPASS")
-		if got.stdout != "" || strings.Contains(got.stderr, "tries again") {
+		if got.stdout != "" || strings.Contains(got.stderr, "retrying") {
 			t.Error(got)
 		}
 	}
@@ -128,7 +128,7 @@ func TestRunReportsAMasterThatRefusesTheLock(t *testing.T) {
 	c := startMasters(t, 3)
 	c.do("RPUSH k data")
 	got := execute(c.env(), "run", "--key", "k", "--wait", "200ms", longTTL, "--", "echo", "started")
-	got.want(t, exitNoQuorum, "has other data under the lock's key")
+	got.want(t, exitNoQuorum, "has unrelated data under the lock's key")
 	if strings.Contains(got.stdout, "started") || strings.Contains(got.stderr, "may keep") {
 		t.Error(got)
 	}
@@ -213,7 +213,7 @@ func TestCommandLineErrorsExitWith64(t *testing.T) {
 			t.Errorf("%s: %v", args, got)
 		}
 	}
-	execute(os.Environ(), "status", "k").want(t, exitUsage, "no masters: give --masters")
+	execute(os.Environ(), "status", "k").want(t, exitUsage, "no masters: use --masters")
 }
 
 func TestHelpHasExamplesAndFitsATerminal(t *testing.T) {
@@ -249,10 +249,10 @@ func TestRunEndsTheCommandWhenTheLockIsLost(t *testing.T) {
 		reason string
 		ending string
 	}{
-		{"child:polite", loseQuorum, "connection refused", "the command ended, with status 0"},
-		{"child:stubborn", loseQuorum, "connection refused", "the command ended, with status 137"},
-		{"child:polite", takeOver, "lock lost to another client", "the command ended, with status 0"},
-		{"child:stubborn", takeOver, "lock lost to another client", "the command ended, with status 137"},
+		{"child:polite", loseQuorum, "connection refused", "the command exited with status 0"},
+		{"child:stubborn", loseQuorum, "connection refused", "the command exited with status 137"},
+		{"child:polite", takeOver, "lock lost to another client", "the command exited with status 0"},
+		{"child:stubborn", takeOver, "lock lost to another client", "the command exited with status 137"},
 	} {
 		t.Run(test.child+" "+test.reason, func(t *testing.T) {
 			t.Parallel()
@@ -262,7 +262,7 @@ func TestRunEndsTheCommandWhenTheLockIsLost(t *testing.T) {
 			test.lose(c)
 			p.wantLine("received terminated")
 			p.waitForOutputEnd()
-			p.wait().want(t, exitLockLost, `lock "k"`, "the command must end now, and is killed in ", test.reason, test.ending)
+			p.wait().want(t, exitLockLost, `lock "k"`, "terminating the command; it will be killed in ", test.reason, test.ending)
 		})
 	}
 }
@@ -284,14 +284,14 @@ func TestRunEndsTheCommandAtItsLimit(t *testing.T) {
 	p.wantLine("started")
 	p.wantLine("received terminated")
 	p.waitForOutputEnd()
-	p.wait().want(t, exitLockLost, `lock "k" has reached --limit 8s`, "status 137")
+	p.wait().want(t, exitLockLost, `lock "k" reached --limit 8s`, "status 137")
 }
 
 func TestRunSuspectsNoSecondCommandIfItsOwnHasEndedInTime(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
 	r := start(t, c.env(), "run", "--key", "k", "--ttl=12s", "--limit=12s", "--grace=6s", "--", "sleep", "60").wait()
-	r.want(t, exitLockLost, `lock "k" could not be kept, but its lease had time left when the command ended, with status 143`)
+	r.want(t, exitLockLost, `lock "k" could not be kept, but its lease had time left when the command exited, with status 143`)
 	if strings.Contains(r.stderr, "another command") {
 		t.Error(r)
 	}
@@ -304,7 +304,7 @@ func TestRunReportsALossThatTheReleaseFinds(t *testing.T) {
 		p.wantLine("started")
 		c.do(lose)
 		p.signal(syscall.SIGTERM)
-		p.wait().want(t, exitLockLost, `lock "k" was lost before the command ended, with status 0`)
+		p.wait().want(t, exitLockLost, `lock "k" was lost before the command exited with status 0`)
 		c.do("DEL k")
 	}
 }
@@ -342,7 +342,7 @@ func TestRunStopsWaitingOnASignal(t *testing.T) {
 	eventually(t, "redlock waits", func() bool { return c.status("k").Waiters == 1 })
 	p.signal(syscall.SIGTERM)
 	p.waitForOutputEnd()
-	p.wait().want(t, 143, "redlock: ended by a signal: terminated")
+	p.wait().want(t, 143, "redlock: interrupted by a signal: terminated")
 	must(t, l.Release(bounded(t)))
 }
 
@@ -358,7 +358,7 @@ func TestRunReadsMastersFromAFileOrFlags(t *testing.T) {
 	execute(unused, slices.Concat(args, []string{"true"})...).want(t, 0)
 	execute(unused, slices.Concat(args, []string{"--quorum", "3", "true"})...).want(t, 0)
 	c.kill(0)
-	execute(unused, slices.Concat(args, []string{"--quorum", "3", "--wait", "0", "true"})...).want(t, exitNoQuorum, "needs 3")
+	execute(unused, slices.Concat(args, []string{"--quorum", "3", "--wait", "0", "true"})...).want(t, exitNoQuorum, "need 3")
 }
 
 func TestRunAcceptsAKeyLikeThatOfAListOfWaiters(t *testing.T) {

@@ -28,7 +28,7 @@ func TestCommandsRunAScriptWithoutAnInterpreterLine(t *testing.T) {
 		}
 		path := filepath.Join(t.TempDir(), "report")
 		execute(withToken("1"), "write", path, "--", script, "a b", "0").want(t, 0)
-		execute(withToken("1"), "write", path, "--", script, "other", "7").want(t, 7, script+" ended with status 7")
+		execute(withToken("1"), "write", path, "--", script, "other", "7").want(t, 7, script+" exited with status 7")
 		wantFile(t, path, output)
 	}
 }

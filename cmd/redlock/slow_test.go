@@ -39,13 +39,13 @@ func TestCommandsSayWhatTheyWaitFor(t *testing.T) {
 		p.wait()
 	}
 	wantNotice("lead --key=k true", `standing by for lock "k"`)
-	wantNotice("revoke k --wait=forever", "waiting (--wait forever) for the holder's release")
+	wantNotice("revoke k --wait=forever", "waiting (--wait forever) for the holder to release")
 	wantNotice("bench --duration=10m --count=1000000 --clients=1", "measuring a lock for each client")
 	_, err := c.masters[0].Pause(bounded(t))
 	must(t, err)
 	defer func() { must(t, c.masters[0].Resume(bounded(t))) }()
 	p := startWith(t, mergeOutput, append(c.env(), slowAfterVar+"=0"), "list")
-	p.wantLine("redlock: searching all keys of the masters (--timeout 1m0s)")
+	p.wantLine("redlock: scanning all keys on the masters (--timeout 1m0s)")
 }
 
 func TestRunWaitsSilentlyWithoutATerminal(t *testing.T) {
@@ -65,7 +65,7 @@ func TestRevokeNamesTheWayOutBeforeItWaitsForALongLease(t *testing.T) {
 	p := startWith(t, mergeOutput, c.env(), "revoke", "k")
 	p.next() // names the holder
 	p.next() // says why revoke waits
-	p.wantLine("  -> a dead holder outlasts this wait; " + adviceIfDead)
+	p.wantLine("  -> if the holder is dead, its lock will outlast this wait; " + adviceIfDead)
 	p.signal(syscall.SIGTERM)
 	p.wait()
 	if got := execute(c.env(), "revoke", "k", "--dead-at-my-risk"); got.status != 0 || got.stderr != "" {

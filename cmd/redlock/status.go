@@ -53,7 +53,7 @@ Exit status (for a lock with slots, only slot 0 counts):
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			isMarker := masters.strict && lock.key == transport.MarkerKey
 			if lock.key == "" || keyspace.IsCounter(lock.key) || isMarker {
-				return fmt.Errorf("%q is not the name of a lock", lock.key)
+				return fmt.Errorf("%q is not a valid lock name", lock.key)
 			}
 			locks, _, disconnect, err := masters.connectOperator(cmd)
 			if err != nil {
@@ -96,7 +96,7 @@ func (l *lockName) addTo(cmd *cobra.Command) {
 	cmd.Args = func(_ *cobra.Command, args []string) error {
 		names := slices.Concat(args, *flagged)
 		if len(names) != 1 {
-			return fmt.Errorf("want the name of one lock, got %d", len(names))
+			return fmt.Errorf("expected one lock name, got %d", len(names))
 		}
 		l.key = names[0]
 		return nil

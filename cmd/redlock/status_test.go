@@ -42,7 +42,7 @@ func TestStatusShowsTheStateOfALock(t *testing.T) {
 	c.do("DEL k", 3, 4)
 	status(0, redlock.StateHeld, "on 3 of 5")
 	c.do("DEL k", 2)
-	status(0, redlock.StateFree, "free on 3 of 5 masters", "an attempt that is in progress or has failed")
+	status(0, redlock.StateFree, "free on 3 of 5 masters", "a pending or failed attempt")
 	c.do("SET k other", 2, 3)
 	status(0, redlock.StateSplit, "split: ", "held by an unknown client on 2", "free on 1", "never")
 	c.do("SET k other", 4)
@@ -53,7 +53,7 @@ func TestStatusShowsTheStateOfALock(t *testing.T) {
 	}
 	c.do("DEL k", 0, 1, 2, 3)
 	c.do("LPUSH k 1", 0)
-	status(0, redlock.StateFree, "free on 3 of 5", "has other data under the lock's key", "WRONGTYPE")
+	status(0, redlock.StateFree, "free on 3 of 5", "has unrelated data under the lock's key", "WRONGTYPE")
 }
 
 func TestStatusAnswersDespiteAStalledMaster(t *testing.T) {
@@ -79,20 +79,20 @@ func TestStatusAndDoctorNameAKeyThatBlocksTheLock(t *testing.T) {
 		command, doctor, status string
 		exit                    int
 	}{
-		{"SET {k}:fence wood", `other than a counter under the key "{k}:fence"`, "the key of the lock's counter", exitNoQuorum},
-		{"HSET {k}:fence a 1", `other than a counter under the key "{k}:fence"`, "other data", exitNoQuorum},
+		{"SET {k}:fence wood", `other than a counter under the key "{k}:fence"`, "the lock's counter key", exitNoQuorum},
+		{"HSET {k}:fence a 1", `other than a counter under the key "{k}:fence"`, "unrelated data", exitNoQuorum},
 		{"HSET k a 1", `another type under the key "k"`, "another type", exitNoQuorum},
-		{"SET k theirs", `the key "k" without an expiry`, "without an expiry", 0},
+		{"SET k theirs", `no expiry on the key "k"`, "without an expiry", 0},
 	} {
 		c.do("FLUSHALL")
 		c.do(bad.command, 0)
 		execute(c.env(), "doctor", "--key=k").want(t, exitWarning, bad.doctor)
 		c.do(bad.command, 1, 2)
-		execute(c.env(), "doctor", "--key=k").want(t, exitCritical, bad.doctor, "a lock of --key cannot be acquired")
+		execute(c.env(), "doctor", "--key=k").want(t, exitCritical, bad.doctor, "a lock named by --key cannot be acquired")
 		execute(c.env(), "status", "k").want(t, bad.exit, bad.status)
 	}
 	c.do("DEL k")
 	c.do("HSET k a 1")
 	c.do("EXPIRE k 600")
-	execute(c.env(), "doctor", "--key=k").want(t, exitWarning, "until that expires")
+	execute(c.env(), "doctor", "--key=k").want(t, exitWarning, "until that key expires")
 }

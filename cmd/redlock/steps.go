@@ -57,10 +57,10 @@ func (c *changeReport) addSteps(before change.Setup, steps []change.Setup, times
 			}
 		}
 		if len(down) > step.Spare() {
-			c.addObstacle("step %d needs %d of %d masters, and these do not vote: %s",
+			c.addObstacle("step %d needs %d of %d masters, but these cannot vote: %s",
 				i+1, step.Quorum, len(step.Masters), strings.Join(down, ", "))
 		} else if len(down) > 0 {
-			c.addNote("in step %d, these masters are down already: %s", i+1, strings.Join(down, ", "))
+			c.addNote("in step %d, these masters are already down: %s", i+1, strings.Join(down, ", "))
 		}
 		before = step
 	}
@@ -85,7 +85,7 @@ func (c *changeReport) noteUnidentified(all []listedMaster, before, after change
 		}
 	}
 	if added && removed && unknown {
-		c.addNote("not all masters show their run_id: check yourself that no new address leads to a server of the present list")
+		c.addNote("not all masters report their run_id: verify that no new address points to a server in the current list")
 	}
 }
 
@@ -94,7 +94,7 @@ func (r *report) concludeChange() {
 	switch c := r.Change; {
 	case len(c.Obstacles) > 0 || r.status == exitCritical:
 		r.Verdict, r.status = "do not begin", exitCritical
-		r.Summary = "do not begin the change before you have corrected this"
+		r.Summary = "do not begin the change until this is fixed"
 	case len(c.Notes) > 0 || r.status == exitWarning:
 		r.Verdict, r.status = "warnings", exitWarning
 		r.Summary = "the change can begin, but read the warnings first"
@@ -104,7 +104,7 @@ func (r *report) concludeChange() {
 }
 
 const stepRules = `
-Give each step to all clients, one after the other. A client must get its masters and its quorum at the same time.
+Roll out each step to all clients, in order. A client must get its masters and its quorum at the same time.
 The URLs have no passwords: add yours, or use --password-file.
 `
 
@@ -125,8 +125,8 @@ func (c *changeReport) print(w io.Writer) {
 		fmt.Fprintf(w, "  or flags   --masters %s --quorum %d\n", urls, step.Quorum)
 		fmt.Fprintf(w, "  or in Go   redlock.Connect(ctx, %#v, redlock.WithQuorum(%d))\n", step.Masters, step.Quorum)
 		fmt.Fprintf(w, "  meanwhile  %d of the masters may be down\n", step.Down)
-		fmt.Fprintf(w, "  before you go on, see that all clients with earlier settings have ended, leaders and running jobs too,\n")
-		fmt.Fprintf(w, "             and that the others get their locks; then wait %v\n", c.times.Wait())
+		fmt.Fprintf(w, "  before you continue, check that all clients with earlier settings have exited, including leaders and running jobs,\n")
+		fmt.Fprintf(w, "             and that the others can acquire their locks; then wait %v\n", c.times.Wait())
 	}
 	if len(c.Removed) > 0 {
 		fmt.Fprintf(w, "\nAfter that, no client uses %s.\n", strings.Join(c.Removed, ", "))

@@ -18,7 +18,7 @@ import (
 func (f *masterFlags) addStrict(cmd *cobra.Command) {
 	if !f.strict { // init is always strict
 		cmd.Flags().BoolVar(&f.strict, "strict", false,
-			"a master without the marker of redlock init does not count (deprecated: lock with --rejoin-delay)")
+			"count only masters marked by redlock init (deprecated: use --rejoin-delay)")
 		cmd.Flags().MarkHidden("strict")
 	}
 }
@@ -92,9 +92,9 @@ Exit status:
 
 // describeMarkers returns the error message for an init that left some masters without a marker.
 func describeMarkers(q *redlock.QuorumError, n int, first bool) string {
-	text := fmt.Sprintf("%d of %d masters have their marker; run it again when this is corrected:", q.Won, n)
+	text := fmt.Sprintf("%d of %d masters have their marker; run it again once this is fixed:", q.Won, n)
 	if majority := n/2 + 1; !first && q.Won < majority {
-		text = fmt.Sprintf("nothing was changed: %d of %d masters have a marker, and %d must; "+
+		text = fmt.Sprintf("nothing was changed: %d of %d masters have a marker (need %d); "+
 			"use --first if the masters are new, or if their data cannot be restored:", q.Won, n, majority)
 	}
 	return strings.Join(append([]string{text}, q.Reasons()...), "\n  ")

@@ -14,12 +14,12 @@ func TestInitLetsMastersCountInStrictMode(t *testing.T) {
 	job := []string{"run", "--strict", "--key=k", "--wait=0", "true"}
 	execute(c.env(), "init").want(t, exitUsage, "longest-ttl")
 	execute(c.env(), "init", "--longest-ttl=0").want(t, exitUsage, "longest TTL")
-	execute(c.env(), "init", short).want(t, exitNoQuorum, "0 of 5 masters have a marker, and 3 must", "--first")
+	execute(c.env(), "init", short).want(t, exitNoQuorum, "0 of 5 masters have a marker (need 3)", "--first")
 	execute(c.env(), job...).want(t, exitNoQuorum, "has no marker")
 	execute(c.env(), "status", "--strict", "k").want(t, exitNoQuorum, "has no marker")
 	execute(c.env(), "doctor", "--strict").want(t, exitCritical, "has no marker", "redlock init")
 
-	execute(c.env(), "init", short, "--first").want(t, 0, "waiting for 10ms", "all masters have their marker")
+	execute(c.env(), "init", short, "--first").want(t, 0, "waiting 10ms", "all masters have their marker")
 	if got := execute(c.env(), job...); got != (result{}) {
 		t.Error(got)
 	}

@@ -43,7 +43,7 @@ func (r *runner) stuckOption() redlock.Option {
 }
 
 func (r *runner) stuckAdvice() string {
-	return "\n  -> redlock revoke ends the lock of a client, and says what to do about any other key; this shows more:\n  " +
+	return "\n  -> redlock revoke takes a lock away from a client, and explains what to do about any other key; for details, run:\n  " +
 		r.masters.commandLine("status", r.key)
 }
 
@@ -51,7 +51,7 @@ func (r *runner) stuckAdvice() string {
 // --skip-if-held, reporting is left to checkSkip after the wait.
 func (r *runner) warnOfStuckLock(_ string, err error) {
 	if !r.skipIfHeld {
-		r.print(err.Error() + "; redlock goes on waiting" + r.stuckAdvice())
+		r.print(err.Error() + "; still waiting" + r.stuckAdvice())
 	}
 }
 
@@ -77,7 +77,7 @@ func (r *runner) checkSkip(locks *redlock.Client, signals <-chan os.Signal) erro
 	case isStuckError && len(stuck.Undated) == 0:
 		advice := r.stuckAdvice()
 		if !explicit {
-			advice += "\n  -> if the key has an expiry and a job may take so long, raise --stuck-after"
+			advice += "\n  -> if the key has an expiry and a job may take this long, raise --stuck-after"
 		}
 		return exitError{exitNotGranted, fmt.Errorf("lock %q is stuck, so the command was not started\n  %s%s",
 			r.key, strings.Join(stuck.Reasons, "\n  "), advice)}

@@ -133,8 +133,8 @@ func TestRunNamesADaemonThatKeepsTheLock(t *testing.T) {
 	for _, args := range [][]string{{"sh", "-c", "setsid sleep 1000 2>&- & echo $!"}, {"--leave-daemons", "sh", "-c", "sleep 1000 2>&- & echo $!"}} {
 		p := startWith(t, mergeOutput, c.env(), append([]string{"run", "--key", "k", longTTL}, args...)...)
 		daemon := p.nextNumber()
-		p.wantLine(fmt.Sprintf("redlock: the command has ended, but has left a daemon or another process running (PID %d)", daemon))
-		p.wantLine(`  redlock holds lock "k" until the last one ends`)
+		p.wantLine(fmt.Sprintf("redlock: the command exited but left a daemon or another process running (PID %d)", daemon))
+		p.wantLine(`  redlock will hold lock "k" until the last one exits`)
 		must(t, syscall.Kill(daemon, syscall.SIGKILL))
 		p.wait().want(t, 0)
 	}
@@ -222,7 +222,7 @@ func TestRunHoldsTheLockForAProcessThatItCannotEnd(t *testing.T) {
 			}
 			execute(c.env(), "run", "--key=k", rival, "--wait=9s", "true").want(t, exitNotGranted)
 			must(t, syscall.Kill(worker, syscall.SIGKILL))
-			p.wait().want(t, exitLockLost, "cannot end the command", "sudo redlock")
+			p.wait().want(t, exitLockLost, "cannot terminate the command", "sudo redlock")
 			execute(c.env(), "run", "--key=k", longTTL, rival, "true").want(t, 0)
 		})
 	}
@@ -237,7 +237,7 @@ func TestRunRaisesNoAlarmIfTheSignalIsRelayed(t *testing.T) {
 	p := startWith(t, under(weak...), startMasters(t, 1).env(), "run", "--key=k", longTTL, "sh", "-c", script)
 	p.wantLine("ready")
 	p.signal(syscall.SIGTERM)
-	if got := p.wait(); got.status != 5 || strings.Contains(got.stderr, "cannot end") {
+	if got := p.wait(); got.status != 5 || strings.Contains(got.stderr, "cannot terminate") {
 		t.Error(got)
 	}
 }
@@ -277,7 +277,7 @@ func runCronLine(t *testing.T, ticks int) {
 	}
 	execute(c.env(), "run", "--key", "k", "--skip-if-held", "sh", "-c", "exit 75").want(t, 75)
 	c.kill(0, 1, 2)
-	execute(c.env(), "run", "--key", "k", "--skip-if-held", "true").want(t, exitNoQuorum, "needs 3")
+	execute(c.env(), "run", "--key", "k", "--skip-if-held", "true").want(t, exitNoQuorum, "need 3")
 }
 
 var ticks = flag.Int("ticks", 5, "of TestCronLineRunsOncePerTickAndIsSilent")

@@ -156,10 +156,10 @@ func (r *runner) cleanupAdvice(token redlock.Token) string {
 		return fmt.Sprintf("%s, and if redlock status shows no other reader or holder, run this on each master:\n  %s",
 			when, r.masters.deleteLine(r.key))
 	case r.owner != "" && (token == 0 || r.masters.strict):
-		return fmt.Sprintf("%s, and if no other job runs as %s, this ends it:\n  %s",
+		return fmt.Sprintf("%s, and if no other job runs as %s, clear it with:\n  %s",
 			when, r.owner, r.revokeLine(token))
 	}
-	return fmt.Sprintf("%s, this ends it:\n  %s", when, r.revokeLine(token))
+	return fmt.Sprintf("%s, clear it with:\n  %s", when, r.revokeLine(token))
 }
 
 func (r *runner) revokeLine(token redlock.Token) string {

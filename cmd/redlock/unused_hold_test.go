@@ -66,7 +66,7 @@ func TestRevokeLineEndsOnlyItsOwnHold(t *testing.T) {
 	r, _ := dailyRunner(t, "k", "--masters", strings.Join(c.urls(""), ","))
 	dead := c.acquire("k", redlock.WithMinHold(r.minHold))
 	line := strings.Fields(r.revokeLine(dead.Token()))[1:]
-	execute(nil, append(line, "--finished")...).want(t, exitUsage, "cannot have --finished")
+	execute(nil, append(line, "--finished")...).want(t, exitUsage, "cannot be used with --finished")
 	execute(nil, line...).want(t, 0, "gone")
 	next := c.acquire("k")
 	execute(nil, line...).want(t, 0, "nothing to revoke")

@@ -97,7 +97,7 @@ func serveCustomers(ctx context.Context, out io.Writer, shops []Shop) error {
 			sold++
 			fmt.Fprintf(out, "customer %d buys a mug\n", i+1)
 		case errors.Is(err, ErrSoldOut):
-			fmt.Fprintf(out, "customer %d comes too late\n", i+1)
+			fmt.Fprintf(out, "customer %d is too late\n", i+1)
 		default:
 			return err
 		}
@@ -106,6 +106,6 @@ func serveCustomers(ctx context.Context, out io.Writer, shops []Shop) error {
 	if err := shops[0].DB.QueryRowContext(ctx, `SELECT stock FROM item`).Scan(&stock); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%d of %d mugs are sold, and %d are left\n", sold, mugs, stock)
+	fmt.Fprintf(out, "%d of %d mugs sold, %d left\n", sold, mugs, stock)
 	return nil
 }

@@ -25,7 +25,7 @@ func TestRunSellsEachMugOnce(t *testing.T) {
 	newDatabase(t) // skips the test if SQLite is missing
 	var out strings.Builder
 	testenv.NoError(t, run(t.Context(), &out, "", redlock.WithTTL(10*time.Minute), redlock.WithMasterTimeout(time.Minute)))
-	if !strings.HasSuffix(out.String(), "5 of 5 mugs are sold, and 0 are left\n") {
+	if !strings.HasSuffix(out.String(), "5 of 5 mugs sold, 0 left\n") {
 		t.Error(out.String())
 	}
 }

@@ -85,7 +85,7 @@ func (p *Process) Ended() bool {
 // Signal sends sig to the child's process group, which includes the processes it started.
 func (p *Process) Signal(sig syscall.Signal) error {
 	if p.Ended() {
-		return fmt.Errorf("process %d has ended: %v", p.PID(), p.err)
+		return fmt.Errorf("process %d exited: %v", p.PID(), p.err)
 	}
 	if err := syscall.Kill(-p.PID(), sig); err != nil {
 		return fmt.Errorf("send %v to process %d: %w", sig, p.PID(), err)
@@ -111,7 +111,7 @@ func (p *Process) Kill(ctx context.Context) error {
 	case <-p.done:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("process %d still runs after SIGKILL: %w", p.PID(), cmp.Or(failure, ctx.Err()))
+		return fmt.Errorf("process %d is still running after SIGKILL: %w", p.PID(), cmp.Or(failure, ctx.Err()))
 	}
 }
 
@@ -123,7 +123,7 @@ func (p *Process) Stop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, signalTimeout)
 	defer cancel()
 	if err := await.Until(ctx, time.Millisecond, func() bool { return isStopped(p.PID()) || p.Ended() }); err != nil {
-		return fmt.Errorf("process %d still runs after SIGSTOP: %w", p.PID(), err)
+		return fmt.Errorf("process %d is still running after SIGSTOP: %w", p.PID(), err)
 	}
 	return p.Signal(0) // fails if the process exited instead
 }

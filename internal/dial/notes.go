@@ -7,8 +7,8 @@ import (
 )
 
 // EmptyHostWarning is the warning for a URL with no host. It is meant to follow the master's name.
-const EmptyHostWarning = "its URL has an empty host, perhaps from a variable that is not set; " +
-	"an empty host means localhost, so each machine may lock on a Redis of its own"
+const EmptyHostWarning = "its URL has an empty host, perhaps from an unset variable; " +
+	"an empty host means localhost, so each machine may lock on its own Redis"
 
 // A URLError describes a problem with a master's URL.
 type URLError string

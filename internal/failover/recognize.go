@@ -44,7 +44,7 @@ func Recognize(ctx context.Context, client *redis.Client, refusal error) *Error 
 	if urls == nil {
 		urls = []string{urlFor(o, "NAME", nil)}
 	}
-	text := "is a Sentinel, which keeps no locks; give its whole group as one master: " + strings.Join(urls, " or ")
+	text := "is a Sentinel, which stores no locks; specify its whole group as one master: " + strings.Join(urls, " or ")
 	if password != "" || needsLogin {
 		text += " (" + Logins + ")"
 	}

@@ -68,17 +68,17 @@ func (s *sentinel) masterAddr(ctx context.Context) (string, error) {
 		}
 		return "", configError("it does not know this master_name")
 	case isUnknownCommand(err):
-		return "", configError("it is not a Sentinel, but a URL with master_name must have the addresses of Sentinels")
+		return "", configError("it is not a Sentinel, but a URL with master_name must list Sentinel addresses")
 	case redis.HasErrorPrefix(err, "NOAUTH"):
-		return "", fmt.Errorf("this Sentinel asks for a password, and the client has none for it (%w)", err)
+		return "", fmt.Errorf("this Sentinel requires a password, but the client has none for it (%w)", err)
 	case redis.HasErrorPrefix(err, "WRONGPASS"):
-		return "", fmt.Errorf("this Sentinel lacks the client's user, or has another password for it (%w)", err)
+		return "", fmt.Errorf("this Sentinel rejected the client's username or password (%w)", err)
 	case redis.HasErrorPrefix(err, "NOPERM"):
 		return "", fmt.Errorf(`this Sentinel needs "ACL SETUSER <user> '+sentinel|get-master-addr-by-name'" (%w)`, err)
 	case err != nil:
 		return "", err
 	case len(addr) != 2:
-		return "", fmt.Errorf("its answer has %d parts instead of a host and a port", len(addr))
+		return "", fmt.Errorf("its reply has %d parts instead of a host and a port", len(addr))
 	}
 	return net.JoinHostPort(addr[0], addr[1]), nil
 }

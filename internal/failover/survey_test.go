@@ -50,5 +50,5 @@ func TestDialNamesAMasterThatItCannotReach(t *testing.T) {
 	master := testnet.UnusedAddr(t)
 	addr, _ := fakeSentinel(t, master)
 	_, err := patientGroup(addr).Dial(testenv.Bounded(t), "tcp", "")
-	testenv.ErrorContains(t, err, "the Sentinels name the master "+master)
+	testenv.ErrorContains(t, err, "the Sentinels report the master at "+master)
 }

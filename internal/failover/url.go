@@ -20,7 +20,7 @@ var Parameters = strings.Fields(`master_name addr username password sentinel_aut
 	disableIdentity identitySuffix unstable_resp3`)
 
 // Logins explains where the two sets of credentials belong in a URL with master_name.
-const Logins = "the Sentinels' login goes before the @, and the master's into the parameters username and password"
+const Logins = "the Sentinels' credentials go before the @, and the master's go in the username and password parameters"
 
 // The master name and the addresses appear in messages. These patterns reject values that contain a
 // password after a mistyped separator, or an unexpanded shell variable.
@@ -112,7 +112,7 @@ func (g *Group) addListed(addr string) error {
 	}
 	host, port, _ := net.SplitHostPort(addr)
 	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 || !validAddr.MatchString(addr) {
-		return fmt.Errorf("%w: want one host:port in each", invalidValue("addr"))
+		return fmt.Errorf("%w: each must be a single host:port", invalidValue("addr"))
 	}
 	g.EmptyHost = g.EmptyHost || host == ""
 	g.add(host, port)

@@ -30,7 +30,7 @@ func CutQuorum(text string) (rest string, quorum int, err error) {
 		for at := findOutsidePassword(quorumEntry, line); at != nil; at = findOutsidePassword(quorumEntry, line) {
 			n, _ := strconv.Atoi(line[at[4]:at[5]])
 			if quorum != 0 && n != quorum {
-				return "", 0, fmt.Errorf("line %d: the list has a second quorum", i+1)
+				return "", 0, fmt.Errorf("line %d: the list sets the quorum twice", i+1)
 			}
 			line = line[:at[3]] + " " + line[at[6]:] // keep the separators
 			all[i], quorum = line, n

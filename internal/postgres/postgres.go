@@ -91,11 +91,11 @@ func Version() (string, error) {
 	}
 	out, err := child.Version(filepath.Join(dir, "postgres"), "--version")
 	if err != nil {
-		return "", fmt.Errorf("the version of PostgreSQL: %w", err)
+		return "", fmt.Errorf("get the PostgreSQL version: %w", err)
 	}
 	words := strings.Fields(string(out)) // "postgres (PostgreSQL) 15.18 (Debian 15.18-0+deb12u1)"
 	if len(words) < 3 {
-		return "", fmt.Errorf("PostgreSQL has no version: %q", out)
+		return "", fmt.Errorf("PostgreSQL reported no version: %q", out)
 	}
 	return "PostgreSQL " + words[2], nil
 }
@@ -251,7 +251,7 @@ func (s *Server) run(ctx context.Context, programs, data string, attr *syscall.S
 	case waitErr != nil:
 		return fmt.Errorf("%w: %w: %s", waitErr, err, &log)
 	case err != nil:
-		return fmt.Errorf("it has ended: %v: %s", s.process.Err(), &log)
+		return fmt.Errorf("it exited: %v: %s", s.process.Err(), &log)
 	}
 	return nil
 }

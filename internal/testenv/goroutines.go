@@ -44,7 +44,7 @@ func NoMoreClientGoroutines(t testing.TB, limit int) {
 func awaitAtMost(t testing.TB, want int, count func() int) {
 	t.Helper()
 	if !t.Failed() && !poll(func() bool { return count() <= want }) {
-		t.Fatalf("%d goroutines run, want at most %d:\n%s", count(), want, stacks())
+		t.Fatalf("%d goroutines are running, want at most %d:\n%s", count(), want, stacks())
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-var errNoNameServer = errors.New("tests do not ask a name server")
+var errNoNameServer = errors.New("tests must not query a name server")
 
 var (
 	hostNames    sync.Map // maps a name's first label to its []netip.Addr

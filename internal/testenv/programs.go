@@ -44,7 +44,7 @@ func FindRedisServer() (string, error) {
 func Compiler(t testing.TB) string {
 	t.Helper()
 	if runtime.GOOS != "linux" {
-		Missing(t, "the clock of a server can only be changed on Linux")
+		Missing(t, "a server's clock can only be changed on Linux")
 	}
 	path, err := find(tryCompiler, "cc", "gcc", "clang")
 	skipOnError(t, err)

@@ -38,7 +38,7 @@ func Modules(t testing.TB, dir string, packages ...string) {
 func Missing(t testing.TB, reason string) {
 	t.Helper()
 	if os.Getenv(RequireVar) == "1" {
-		t.Fatalf("%s, and %s=1 demands it", reason, RequireVar)
+		t.Fatalf("%s, but %s=1 forbids skipping", reason, RequireVar)
 	}
 	preventCaching(t)
 	if path := os.Getenv(skipsVar); path != "" {

@@ -45,7 +45,7 @@ func stacksOfTests() string {
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	if !poll(ok) {
-		t.Fatalf("never came true: %s", what)
+		t.Fatalf("condition never met: %s", what)
 	}
 }
 

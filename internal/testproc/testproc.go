@@ -91,13 +91,13 @@ func (p *Process) Await(point string) (failure string) {
 	select {
 	case r := <-p.dialog.Replies:
 		if r.Point != point {
-			p.t.Fatalf("the process has reached %q instead of %q: %s", r.Point, point, r.Error)
+			p.t.Fatalf("the process reached %q instead of %q: %s", r.Point, point, r.Error)
 		}
 		return r.Error
 	case <-p.dialog.Done():
 	case <-p.ctx.Done():
 	}
-	p.t.Fatalf("the process has not reached %q: %s", point, &p.stderr)
+	p.t.Fatalf("the process did not reach %q: %s", point, &p.stderr)
 	return ""
 }
 

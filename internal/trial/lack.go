@@ -57,7 +57,7 @@ func lackIn(pool *masters.Pool, scenario, what string, err error) *Lack {
 	l := lackOf(fmt.Sprintf("%s: %s", what, rootCause(err)), err, "NODES="+pool.String(), "SCENARIO="+scenario)
 	l.OfMachine = scenario == clockScenario && errors.Is(err, masters.ErrUnsupported)
 	if scenario == clockScenario && runtime.GOOS != "linux" {
-		l.Advice = "No command helps here: only Linux lets the harness step a real server's clock."
+		l.Advice = "There is no fix on this system: the harness can step a real server's clock only on Linux."
 	}
 	return l
 }

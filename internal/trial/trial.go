@@ -131,7 +131,7 @@ func Clock(ctx context.Context, pool *masters.Pool) *Lack {
 		_, err := m.StepClock(ctx, time.Hour)
 		return err
 	})
-	return lackIn(pool, clockScenario, "a master's clock does not move", err)
+	return lackIn(pool, clockScenario, "a master's clock could not be changed", err)
 }
 
 // Replica checks that a master in pool can be given a replica. It returns nil on success.
@@ -140,7 +140,7 @@ func Replica(ctx context.Context, pool *masters.Pool) *Lack {
 		_, err := m.StartReplica(ctx)
 		return err
 	})
-	return lackIn(pool, "failover", "a replica does not start", err)
+	return lackIn(pool, "failover", "a replica failed to start", err)
 }
 
 // onMaster calls try with a master borrowed from pool, which undoes any changes afterward. It sets
@@ -160,7 +160,7 @@ func Sentinel(ctx context.Context, pool *masters.Pool) *Lack {
 	if err == nil {
 		err = group.Close()
 	}
-	return lackIn(pool, "sentinel-failover", "a Sentinel group does not start", err)
+	return lackIn(pool, "sentinel-failover", "a Sentinel group failed to start", err)
 }
 
 // withoutCauses returns err's message with the wrapped errors trimmed off. Printing a network error

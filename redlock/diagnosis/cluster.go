@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-const clusterNodeText = "is one node of a Redis Cluster, and has the keys of only some locks; give a server without cluster mode, " +
+const clusterNodeText = "is one node of a Redis Cluster and holds the keys of only some locks; use a server without cluster mode, " +
 	"or pass redlock.New one redis.NewClusterClient for the whole cluster"
 
 func isClusterNode(f Finding) bool { return f.Code == FindingClusterNode }
@@ -29,7 +29,7 @@ func findOtherShards(ctx context.Context, m *MasterHealth, client redis.Universa
 		m.addFinding(FindingClusterNode, clusterNodeText)
 	case transport.IsAnswer(err):
 		m.addFinding(FindingClusterMode,
-			"is a node of a Redis Cluster; if that has several shards, this node refuses some locks (%w)",
+			"is a node of a Redis Cluster; if the cluster has several shards, this node refuses some locks (%w)",
 			err)
 	}
 }

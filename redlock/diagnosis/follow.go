@@ -105,7 +105,7 @@ func findMove(ctx context.Context, m *MasterHealth, client redis.UniversalClient
 	if again.RunID != m.RunID {
 		return false
 	}
-	m.addFinding(FindingMoved, "leads to another server now, and this client still has connections to the former one, "+
+	m.addFinding(FindingMoved, "now points to a different server, but this client still has connections to the old one, "+
 		"so clients that started later may get the same lock")
 	return true
 }

@@ -97,8 +97,8 @@ func (l *List) checkHolding(quorum int, v view, h, before *holding) *Finding {
 	case stamped && !l.fits(quorum, other, other.masters-1) && l.lacksServerOf(other, v, h):
 		return l.otherList(quorum, h.key, h.value, ", some of which are not in this list")
 	case before != nil && h.isStray(v, quorum) && h.extendedSince(before):
-		err := fmt.Errorf("%s extends the lock %q, although a quorum of these masters does not have its key: "+
-			"it uses other masters or another quorum, or masters have lost data; %s",
+		err := fmt.Errorf("%s is extending lock %q, although a quorum of these masters does not have its key: "+
+			"it uses different masters or a different quorum, or masters have lost data; %s",
 			ownerOf(h.value), h.key, twoHolders)
 		return &Finding{FindingOtherList, err}
 	}
@@ -109,7 +109,7 @@ const twoHolders = "both can hold that lock at the same time"
 
 func (l *List) otherList(quorum int, key, value, detail string) *Finding {
 	other, _ := stampOf(value)
-	err := fmt.Errorf("%s uses the lock %q with a quorum of %d of %d masters%s, and this client has %d of %d: %s",
+	err := fmt.Errorf("%s uses lock %q with a quorum of %d of %d masters%s, but this client uses %d of %d: %s",
 		ownerOf(value), key, other.quorum, other.masters, detail, quorum, len(l.servers), twoHolders)
 	return &Finding{FindingOtherList, err}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/dial"
 )
 
-var errAnonymous = errors.New("the server does not tell its run_id and its role")
+var errAnonymous = errors.New("the server does not report its run_id and role")
 
 // A probe determines which server a new connection reaches. The application's pool is unsuitable
 // for this: its connections may be old or too few, and any added to it would stay open.

@@ -27,14 +27,14 @@ func findConnError(ctx context.Context, m *MasterHealth, client redis.UniversalC
 	}
 	switch code := classifyConnError(ctx, client, err, timeout); code {
 	case FindingExpectsTLS:
-		m.addFinding(code, "expects TLS, which this client does not use for it: its URL must begin with rediss://")
+		m.addFinding(code, "expects TLS, but this client connects without it: its URL must begin with rediss://")
 	case FindingExpectsNoTLS:
-		m.addFinding(code, "does not use TLS on this port, and this client does: its URL must begin with redis://, or have another port")
+		m.addFinding(code, "does not use TLS on this port, but this client does: its URL must begin with redis:// or use a different port")
 	case FindingNoAnswer:
 		m.addFinding(code, "%w", transport.TooLate(timeout.answer()))
 	case FindingUnknownHost:
 		if isTimeout(err) {
-			err = fmt.Errorf("%w; dial_timeout in its URL can give the look-up more time", err)
+			err = fmt.Errorf("%w; raise dial_timeout in its URL to give the lookup more time", err)
 		}
 		m.addFinding(code, "%w", err)
 	default:

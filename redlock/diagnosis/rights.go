@@ -20,7 +20,7 @@ var checkScript = redis.NewScript(checkLua)
 // testKey is the key that Check runs commands against. It cannot collide with a lock's key.
 const testKey = "quorumlock:check" + transport.CounterSuffix
 
-const replicaText = "is a replica, which loses locks that its master has not copied yet"
+const replicaText = "is a replica, so it may be missing locks that its master has not replicated yet"
 
 // A permissionCheck holds the replies to checkScript, which tries every command required for
 // locking.
@@ -99,7 +99,7 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 		if transport.CauseOf(err) == transport.CauseNoRights { // the command or the key was denied
 			if answer, err = run.withoutKey.StringSlice(); err == nil {
 				m.addFinding(FindingUntriedRights,
-					"this user may not use the key %q, on which Check tries what locks need", keyOf(run.withKey))
+					"this user may not use the key %q, which Check uses to test the locking commands", keyOf(run.withKey))
 			}
 		}
 		switch {
@@ -123,7 +123,7 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 		}
 	}
 	if len(optional) > 0 {
-		m.addFinding(FindingFewRights, "this user may not run %s, so locks need more commands; %s",
+		m.addFinding(FindingFewRights, "this user may not run %s, so locking takes extra commands; %s",
 			strings.Join(optional, ", "), m.howToAllow(commandRules(optional)))
 	}
 	if len(missing) == 0 {
@@ -149,9 +149,9 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 // ACL SETUSER.
 func (m *MasterHealth) howToAllow(rules string) string {
 	if m.Managed {
-		return fmt.Sprintf("adding \"%s\" to the user's rights allows it", rules)
+		return fmt.Sprintf("to allow it, add \"%s\" to the user's ACL permissions", rules)
 	}
-	return fmt.Sprintf("\"ACL SETUSER <user> %s\" allows it", rules)
+	return fmt.Sprintf("to allow it, run \"ACL SETUSER <user> %s\"", rules)
 }
 
 func commandRules(commands []string) string {
@@ -195,9 +195,9 @@ func tryChannels(ctx context.Context, m *MasterHealth, client redis.UniversalCli
 	case err := <-result:
 		switch {
 		case redis.HasErrorPrefix(err, "unknown command"):
-			m.addFinding(FindingNoChannels, "lacks a command that wakes waiters, so they get a free lock late (%w)", err)
+			m.addFinding(FindingNoChannels, "lacks a command that wakes waiters, so they are slow to notice a free lock (%w)", err)
 		case transport.CauseOf(err) == transport.CauseNoRights && !transport.DeniesSelect(err):
-			m.addFinding(FindingNoChannels, "this user may not use the channels that wake waiters, so they get a free lock late; "+
+			m.addFinding(FindingNoChannels, "this user may not use the channels that wake waiters, so they are slow to notice a free lock; "+
 				"%s, with '&quorumlock:*' unless the user has all channels (%w)",
 				m.howToAllow("+subscribe +publish"), err)
 		}
@@ -209,7 +209,7 @@ func tryChannels(ctx context.Context, m *MasterHealth, client redis.UniversalCli
 func (m *MasterHealth) findRefusal(err error) error {
 	switch transport.CauseOfText(err.Error()) {
 	case transport.CauseOutOfMemory:
-		m.addFinding(FindingOutOfMemory, "refuses new locks, since its memory is full: %w", err)
+		m.addFinding(FindingOutOfMemory, "refuses new locks because its memory is full: %w", err)
 	case transport.CauseReplica:
 		m.addFinding(FindingReplica, replicaText)
 	case transport.CauseRefusesWrites:

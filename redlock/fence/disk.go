@@ -68,5 +68,5 @@ func resolve(path string) (string, error) {
 			next = folder + string(filepath.Separator) + next
 		}
 	}
-	return "", invalid("%q leads through more than %d symbolic links", path, maxLinks)
+	return "", invalid("%q resolves through more than %d symbolic links", path, maxLinks)
 }

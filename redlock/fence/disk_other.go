@@ -11,7 +11,7 @@ import (
 
 // errPlatform disables File on non-Unix systems. Windows renames files through a handle, so two
 // renames of the same name can both succeed, which could move the token backward.
-var errPlatform = fmt.Errorf("%w: the guard for files needs Unix", errors.ErrUnsupported)
+var errPlatform = fmt.Errorf("%w: the file guard requires Unix", errors.ErrUnsupported)
 
 const openOnlyFolder, openOnlyFile = os.O_RDONLY, os.O_WRONLY
 

@@ -15,7 +15,7 @@ func TestStaleErrorBlamesAClockOnlyIfTheNextHolderWillBeRefusedToo(t *testing.T)
 		{Token: 33, Seen: now}:                false,
 		{Token: tomorrow - 1, Seen: tomorrow}: false,
 	} {
-		if strings.Contains(err.Error(), "lies in the future") != want {
+		if strings.Contains(err.Error(), "is in the future") != want {
 			t.Error(err)
 		}
 	}

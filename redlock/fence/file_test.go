@@ -157,8 +157,8 @@ func TestFileRefusesEveryTokenIfItsRecordIsDamaged(t *testing.T) {
 			must(t, os.WriteFile(".report.fence/token/"+name, nil, 0o644))
 		}
 		_, err := file.Read(34)
-		testenv.ErrorContains(t, err, "damaged")
-		testenv.ErrorContains(t, file.Write(34, nil), "damaged")
+		testenv.ErrorContains(t, err, "corrupt")
+		testenv.ErrorContains(t, file.Write(34, nil), "corrupt")
 		wantContents(t, "report", "old")
 	}
 }

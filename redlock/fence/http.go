@@ -91,8 +91,8 @@ func Require(next http.Handler) http.Handler {
 }
 
 var (
-	errMissing = fmt.Errorf("fence: this resource needs the fencing token of its lock in the header %s", Header)
-	errNoTurn  = errors.New("fence: the request ended while it waited for other requests")
+	errMissing = fmt.Errorf("fence: this resource requires its lock's fencing token in the %s header", Header)
+	errNoTurn  = errors.New("fence: the request was canceled or timed out while waiting for other requests")
 )
 
 // parseHeader extracts the token from the header's values. It accepts only the form written by

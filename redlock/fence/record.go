@@ -127,7 +127,7 @@ func (r record) seen() (redlock.Token, error) {
 			}
 		}
 	}
-	return 0, fmt.Errorf("the record of the token is damaged: %s has %q, and must have one file whose name is the largest token",
+	return 0, fmt.Errorf("the token record is corrupt: %s contains %q, but must contain one file whose name is the largest token",
 		r.tokenFolder(), names)
 }
 

@@ -26,14 +26,14 @@ type row struct {
 func (r row) do(op string, values []any, operation func() error) error {
 	s := r.table
 	if s.Table == "" || s.Key == "" || s.Mark == "" || len(s.Columns) == 0 {
-		return invalid("the table, its key, its mark and at least one column must be set: %q", s)
+		return invalid("Table, Key, Mark and at least one column must be set: %q", s)
 	}
 	if len(values) != len(s.Columns) {
 		return invalid("%d values for the columns %q", len(values), s.Columns)
 	}
 	isMark := func(column string) bool { return strings.EqualFold(column, s.Mark) }
 	if op == "write" && slices.ContainsFunc(s.Columns, isMark) {
-		return invalid("the mark %s is among the columns, so a value would replace the token", s.Mark)
+		return invalid("the Mark column %s is also in Columns, so a value would overwrite the token", s.Mark)
 	}
 	if err := checkToken(r.token); err != nil {
 		return err
@@ -50,7 +50,7 @@ var errNewToken = errors.New("the row has a smaller token")
 
 // markTypeError returns the error for a token column of the wrong type.
 func (r row) markTypeError() error {
-	return fmt.Errorf("the column %s cannot hold or compare the token %d, and must be a BIGINT", r.table.Mark, r.token)
+	return fmt.Errorf("the column %s cannot hold or compare the token %d; it must be a BIGINT", r.table.Mark, r.token)
 }
 
 // read selects the row's token and, unless dest is nil, its guarded columns. It fills dest only if

@@ -29,7 +29,7 @@ func (r record) checkCreator() error {
 	if user == root || owner(file) == user || owner(file) == root {
 		return nil
 	}
-	return fmt.Errorf("%w: the folder is sticky, so only root or the owner of the file (user %d) can guard it",
+	return fmt.Errorf("%w: the folder is sticky, so only root or the file's owner (user %d) can guard it",
 		fs.ErrPermission, owner(file))
 }
 

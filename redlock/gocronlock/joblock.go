@@ -41,7 +41,7 @@ func JobLock(ctx context.Context) (*redlock.Lock, error) {
 		}
 	}
 	// Guessing could hand a later run's token to a run that has lost its lock.
-	return nil, fmt.Errorf("gocronlock: %w: %d runs of the job %q are going on; call JobLock on the goroutine of the task",
+	return nil, fmt.Errorf("gocronlock: %w: %d runs of the job %q are in progress; call JobLock on the task's goroutine",
 		redlock.ErrInvalid, len(runs), runs[0].held.Name())
 }
 

@@ -46,7 +46,7 @@ func (a advisoryLock) holdInSession(ctx context.Context) (unlock func() error, e
 		if err != nil {
 			endSession(a.session) // otherwise a pooled connection could keep holding the lock
 		} else if !held {
-			err = errors.New("a migration has released the advisory lock")
+			err = errors.New("a migration released the advisory lock")
 		}
 		return err
 	}
@@ -80,7 +80,7 @@ func (a advisoryLock) await(ctx context.Context, try func() (locked bool, err er
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("an earlier holder still has the advisory lock: %w", ctx.Err())
+			return fmt.Errorf("an earlier holder still holds the advisory lock: %w", ctx.Err())
 		case <-time.After(pollInterval):
 		}
 	}

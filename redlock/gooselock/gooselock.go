@@ -82,7 +82,7 @@ type migration struct {
 func (s *locker) SessionLock(ctx context.Context, conn *sql.Conn) error {
 	direct, err := isDirect(ctx, conn)
 	if err != nil {
-		return fmt.Errorf("gooselock: identify the session, which must be one of PostgreSQL: %w", err)
+		return fmt.Errorf("gooselock: identify the session, which must be a PostgreSQL session: %w", err)
 	}
 	lease, err := s.locks.Acquire(ctx, s.name, append(slices.Clip(s.opts), redlock.WithExclusive())...)
 	if err != nil {
@@ -108,7 +108,7 @@ func (s *locker) SessionLock(ctx context.Context, conn *sql.Conn) error {
 func (s *locker) SessionUnlock(ctx context.Context, conn *sql.Conn) error {
 	held, ok := s.held.LoadAndDelete(conn)
 	if !ok {
-		return errors.New("gooselock: the session has no lock")
+		return errors.New("gooselock: the session holds no lock")
 	}
 	m := held.(migration)
 	err := m.unlockDatabase()

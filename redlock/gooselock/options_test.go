@@ -131,7 +131,7 @@ func (l loss) test(t *testing.T, admin, db *sql.DB) {
 		goose.WithDisableGlobalRegistry(true), goose.WithGoMigrations(goose.NewGoMigration(1, step, nil))}, l.options...)...)
 	must(t, err)
 	_, err = p.Up(testenv.Bounded(t))
-	testenv.ErrorContains(t, err, "the connection with the advisory lock was lost")
+	testenv.ErrorContains(t, err, "the connection holding the advisory lock was lost")
 	if committed := count(t, admin, "written"); committed > 0 {
 		t.Errorf("%d rows were committed without the lock", committed)
 	}

@@ -86,7 +86,7 @@ func (a advisoryLock) verify(ctx context.Context, release func()) error {
 	free, err := a.call(ctx, a.session, "pg_try_advisory_xact_lock")
 	switch inTime := timer.Stop(); {
 	case !inTime:
-		return fmt.Errorf("the pooler has lent no second connection to the server within %v; set its pool size to 2 or more",
+		return fmt.Errorf("the pooler did not provide a second server connection within %v; set its pool size to 2 or more",
 			poolTimeout)
 	case free:
 		return errors.New("goose's session does not see the advisory lock; pass the database that goose migrates to gooselock.New")
@@ -101,7 +101,7 @@ func (a advisoryLock) watch(ctx context.Context, second *sql.Conn) error {
 	for {
 		if err := exec(ctx, second, ping); err != nil {
 			endSession(a.session)
-			return fmt.Errorf("ended the session, because the connection with the advisory lock was lost: %w", err)
+			return fmt.Errorf("terminated the session because the connection holding the advisory lock was lost: %w", err)
 		}
 		select {
 		case <-ctx.Done():

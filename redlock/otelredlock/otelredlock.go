@@ -130,15 +130,15 @@ func New(meters metric.MeterProvider, tracers trace.TracerProvider, opts ...Opti
 		return c
 	}
 	i.acquire = histogram("redlock.acquire.duration",
-		"Time until a call had its lock or failed.", callBounds)
+		"Time until a call acquired its lock or failed.", callBounds)
 	i.attempts = counter("redlock.attempt.failures", "{attempt}",
 		"Failed attempts to acquire a lock.")
 	i.hold = histogram("redlock.hold.duration",
-		"Time from the grant of a lock to the end of its release.", callBounds)
+		"Time from acquiring a lock until its release completed.", callBounds)
 	i.lost = counter("redlock.lost", "{lock}",
-		"Locks that were lost before their release.")
+		"Locks that were lost before being released.")
 	i.stuck = counter("redlock.stuck", "{report}",
-		"Reports of a lock that keeps callers out, and will not end by itself.")
+		"Reports of a stuck lock that is blocking callers.")
 	i.extensions = counter("redlock.extend.failures", "{extension}",
 		"Failed extensions.")
 	i.nodes = histogram("redlock.node.duration",

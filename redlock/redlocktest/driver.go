@@ -17,7 +17,7 @@ func begin(ctx context.Context, c driver.Conn, opts driver.TxOptions) (driver.Tx
 		return c.BeginTx(ctx, opts)
 	}
 	if opts.ReadOnly || opts.Isolation != driver.IsolationLevel(sql.LevelDefault) {
-		return nil, errors.New("redlocktest: the driver supports no options for a transaction")
+		return nil, errors.New("redlocktest: the driver does not support transaction options")
 	}
 	return c.Begin()
 }
@@ -89,7 +89,7 @@ func positional(args []driver.NamedValue) ([]driver.Value, error) {
 	values := make([]driver.Value, len(args))
 	for i, arg := range args {
 		if arg.Name != "" {
-			return nil, errors.New("redlocktest: the driver supports no named arguments")
+			return nil, errors.New("redlocktest: the driver does not support named arguments")
 		}
 		values[i] = arg.Value
 	}

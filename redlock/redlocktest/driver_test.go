@@ -118,7 +118,7 @@ func TestExploreExplainsWhyRawFails(t *testing.T) {
 		}
 		return conn.Raw(func(c any) error { return c.(oldDriver).Commit() })
 	}))
-	wantText(t, r.Fatal, "sql.Conn.Raw cannot pass the connection of the driver. Open the database yourself")
+	wantText(t, r.Fatal, "sql.Conn.Raw cannot expose the driver's connection. Open the database yourself")
 }
 
 // A new release of Go may add an optional interface, which the wrapper of a connection or a statement

@@ -112,5 +112,5 @@ func TestExploreDoesNotFailASkippedJobBecauseStateWasSlowOnce(t *testing.T) {
 		}
 		return state()
 	}
-	wantText(t, explore(t, s).Log, "broken once, but not when played again", "no schedule is broken")
+	wantText(t, explore(t, s).Log, "broke once, but not in", "no schedule is broken")
 }

@@ -299,19 +299,19 @@ func TestExploreTellsTheShortestStoryAndReplaysIt(t *testing.T) {
 	const story = `
 A acquires "x" -> token1   (lines)
 A GET x   (lines)
-A is PAUSED as it sends its next step, and its lease ends
+A is PAUSED as it sends its next step, and its lease expires
     B acquires "x" -> token2   (lines)
     B GET x   (lines)
     B SET x 102   (lines)
     B returns nil
-A wakes up; its step is past every check of the context
+A wakes up; its step has already passed every context check
 A SET x 101   (lines)
 A returns an error: redlock: lock "x": lease expired`
 	lines := regexp.MustCompile(`explore_test.go:\d+( < explore_test.go:\d+)*`)
 	wantText(t, lines.ReplaceAllString(explore(t, s).Errors, "lines"), regexp.QuoteMeta(story), `The state is map\[x:101 y:100\]`, `"pause-A3-B3"`)
 
 	s.Replay = "pause-A3-B3"
-	wantText(t, lines.ReplaceAllString(explore(t, s).Errors, "lines"), regexp.QuoteMeta(story), `\(1 played`)
+	wantText(t, lines.ReplaceAllString(explore(t, s).Errors, "lines"), regexp.QuoteMeta(story), `\(1 run`)
 
 	s.Replay = "pause-A2-B1"
 	r := explore(t, s)
@@ -373,7 +373,7 @@ func TestExploreRefusesATestThatCannotFail(t *testing.T) {
 		"A took no step": locked(func(_ context.Context, s service, _ redlock.Token) error {
 			return s.store.do("x", noToken, func() { s.store.values["x"]++ })
 		}),
-		"no call took a step after it had its lock": func(ctx context.Context, s service) error {
+		"no call took a step after acquiring its lock": func(ctx context.Context, s service) error {
 			return errors.Join(s.add(ctx, "x", noToken, noToken), locked(func(context.Context, service, redlock.Token) error { return nil })(ctx, s))
 		},
 		"the calls change nothing": locked(func(ctx context.Context, s service, token redlock.Token) error {
@@ -390,7 +390,7 @@ func TestExploreRefusesATestThatCannotFail(t *testing.T) {
 		}),
 		"A fails without a fault: no table": func(context.Context, service) error { return errors.New("no table") },
 		"A panics: no table":                func(context.Context, service) error { panic("no table") },
-		"a call takes steps without end": func(ctx context.Context, s service) error {
+		"a call never stops taking steps": func(ctx context.Context, s service) error {
 			for {
 				if _, err := s.get(ctx, "x", noToken); err != nil {
 					return err
@@ -414,14 +414,14 @@ func TestExploreWarnsOfLocksInOppositeOrders(t *testing.T) {
 	}
 	s, _ := scenario(call, call)
 	r := explore(t, s)
-	wantText(t, r.Log, "warning: each call can wait for a lock that the other has", "no schedule is broken")
+	wantText(t, r.Log, "warning: each call can wait for a lock that the other holds", "no schedule is broken")
 }
 
 func TestExploreCountsItsSchedules(t *testing.T) {
 	s, _ := scenario(guarded(), guarded())
 	s.B = nil
 	// A has two requests, and B three steps. Each request meets 3 pauses, 3 unnoticed losses, 4 delays, and an overlap that locks B out.
-	wantText(t, explore(t, s).Log, "22 played, 4 skipped")
+	wantText(t, explore(t, s).Log, "22 run, 4 skipped")
 }
 
 func TestExplorePassesTheTurnIfAStepWaitsForTheOtherCall(t *testing.T) {
@@ -453,9 +453,9 @@ func TestExploreSkipsNothingForASlowResource(t *testing.T) {
 		})
 	}
 	s, _ := scenario(slow(true), slow(true))
-	wantText(t, explore(t, s).Log, "no schedule is broken: 44 played, 8 skipped")
+	wantText(t, explore(t, s).Log, "no schedule is broken: 44 run, 8 skipped")
 	s, _ = scenario(slow(false), slow(false))
-	wantText(t, explore(t, s).Errors, `broken schedules: 4 \(44 played`)
+	wantText(t, explore(t, s).Errors, `broken schedules: 4 \(44 run`)
 }
 
 func TestExploreLetsACallPollForASlowOne(t *testing.T) {
@@ -488,5 +488,5 @@ func TestExploreFailsCallsThatHang(t *testing.T) {
 		return ctx.Err()
 	}
 	s, _ := scenario(hang, hang)
-	wantText(t, explore(t, s).Fatal, `no call has moved for 2m0s\s+A acquires "x"`)
+	wantText(t, explore(t, s).Fatal, `no call has made progress for 2m0s\s+A acquires "x"`)
 }

@@ -77,7 +77,7 @@ func TestExploreSaysWhatItHasCoveredBeforeTheDeadline(t *testing.T) {
 		s.Reset = func() error { time.Sleep(10 * time.Second); return reset() }
 		deadline := time.Now().Add(10 * time.Minute)
 		r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(testWithDeadline{t, deadline}, s) })
-		wantText(t, r.Log, `warning: Explore has stopped early.* \d+ of 128 faults`, `no schedule is broken: \d+ played.*the others not tried`)
+		wantText(t, r.Log, `warning: Explore stopped early.* \d+ of 128 possible faults`, `no schedule is broken: \d+ run.*the others not tried`)
 		if time.Until(deadline) < 4*time.Minute {
 			t.Errorf("only %v are left for other tests", time.Until(deadline))
 		}

@@ -126,7 +126,7 @@ func (timeoutError) Is(target error) bool {
 	return target == context.DeadlineExceeded || target == os.ErrDeadlineExceeded
 }
 
-var errOver = fmt.Errorf("redlocktest: the call has ended: %w", context.Canceled)
+var errOver = fmt.Errorf("redlocktest: the call has already finished: %w", context.Canceled)
 
 // Step runs a single request as a step. Use it in a go-redis hook, or around an operation on a file
 // or an in-memory value. what describes the request in failure reports, and send performs it using

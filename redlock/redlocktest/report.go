@@ -38,12 +38,12 @@ func (e *explorer) report() (string, error) {
 			return "", err
 		}
 		if trace != "" {
-			return fmt.Sprintf("broken schedules: %d (%s). The shortest:\n\n%s\nTo play this schedule again, set Replay: %q in the Scenario.",
+			return fmt.Sprintf("broken schedules: %d (%s). The shortest:\n\n%s\nTo run this schedule again, set Replay: %q in the Scenario.",
 				len(broken)-cleared, e.counts(), trace, first.schedule), nil
 		}
 	}
 	if len(broken) > 0 {
-		e.warn("%d schedules were broken once, but not when played again, %d times each. The shortest is %v:\n\n%s",
+		e.warn("%d schedules broke once, but not in %d replays each. The shortest is %v:\n\n%s",
 			len(broken), replaysToClear, broken[0].schedule, e.traceAndVerdict(broken[0]))
 	}
 	return "", nil
@@ -69,11 +69,11 @@ func (e *explorer) recheck(first *run) (trace string, err error) {
 			}
 		}
 	}
-	advice := "the calls took other steps, or waited for each other. Let Reset restore all that decides their steps, such as a cache."
+	advice := "the calls took different steps, or waited for each other. Make Reset restore everything that affects their steps, such as a cache."
 	if first.twoFaults {
-		advice = "the calls wait for each other until a lease ends. Guard the work that follows, or avoid the wait, for example with AcquireAll."
+		advice = "the calls wait for each other until a lease expires. Guard the work that follows, or avoid the wait, for example with AcquireAll."
 	}
-	return fmt.Sprintf("%s\n%d replays have not cleared this schedule, because %s",
+	return fmt.Sprintf("%s\n%d replays could not clear this schedule, because %s",
 		e.traceAndVerdict(first), maxAttempts, advice), nil
 }
 

@@ -106,10 +106,10 @@ func (r *run) runFault() {
 	lost := first.validGrants()
 	switch {
 	case s.fault == pause:
-		r.record(first, "is PAUSED as it sends its next step, and its lease ends")
+		r.record(first, "is PAUSED as it sends its next step, and its lease expires")
 		r.removeKeys(lost)
 	case s.fault == unnoticed:
-		r.record(first, "is slow, and LOSES its lock without noticing, as after a jump of the masters' clocks")
+		r.record(first, "is slow, and LOSES its lock without noticing, as after a clock jump on the masters")
 		r.removeKeys(lost)
 	case s.fault == late && s.otherSteps == 0:
 		r.take(first, target, fateLoseReply)
@@ -124,7 +124,7 @@ func (r *run) runFault() {
 	r.second = r.advance(second, s.otherSteps)
 	r.secondSteps = len(second.taken)
 	if s.fault == pause {
-		r.record(first, "wakes up; its step is past every check of the context")
+		r.record(first, "wakes up; its step has already passed every context check")
 		r.wake(first, lost)
 	}
 	// A delayed request (see sendLater) gets its turn before either call continues.
@@ -193,7 +193,7 @@ func (r *run) spawn(p *Process, call func() error) {
 		p.update(func() { p.main, p.goroutines[id] = id, true })
 		var err error
 		// This error remains only if call neither returns nor panics.
-		failure := errors.New("has ended its goroutine, as t.Fatal does; let it return an error")
+		failure := errors.New("exited its goroutine, as t.Fatal does; make it return an error instead")
 		defer func() {
 			if value := recover(); value != nil {
 				failure = fmt.Errorf("panics: %v\n\n%s", value, debug.Stack())

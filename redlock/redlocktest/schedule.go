@@ -100,7 +100,7 @@ func (e *explorer) explore() (report string, err error) {
 		if report, err := e.replay(); report != "" || err != nil {
 			return report, err
 		}
-		e.warn("the schedule %q is not broken, so Explore has played all others too. Remove Scenario.Replay.", e.Replay)
+		e.warn("the schedule %q is not broken, so Explore ran all the others too. Remove Scenario.Replay.", e.Replay)
 	}
 	for again := true; again; {
 		if err := e.runAll(); err != nil {
@@ -132,8 +132,8 @@ func (e *explorer) exploreEachAgainstItself() (report string, err error) {
 		twins.lastToken = e.lastToken
 		report, err := twins.explore()
 		e.lastToken = twins.lastToken
-		intro := fmt.Sprintf("A and B share no lock, so Explore has also played %[1]s against itself. "+
-			"To repeat that, let %[1]s be the A of a Scenario without B.\n", roleNames[role])
+		intro := fmt.Sprintf("A and B share no lock, so Explore also ran %[1]s against itself. "+
+			"To repeat that, use %[1]s as A in a Scenario without B.\n", roleNames[role])
 		switch {
 		case errors.Is(err, errNothingTested): // for example, the call only reads
 			continue
@@ -155,20 +155,20 @@ func (e *explorer) exploreEachAgainstItself() (report string, err error) {
 // requireCoverage is called when no schedule failed. It returns an error if the schedules left a
 // write untested. It adds warnings for lesser gaps in coverage.
 func (e *explorer) requireCoverage() error {
-	const stragglerText = "a goroutine sent a request long after its call had returned, and Explore refused it (%s). Let the call wait for it"
+	const stragglerText = "a goroutine sent a request long after its call had returned, and Explore refused it (%s). Make the call wait for it"
 	source, hasStraggler, untestedWrite := e.stragglers.worst()
 	switch {
 	case e.onlyUnwrapped:
 		return fmt.Errorf("%w: no step changes the state, so the writes are not wrapped: %s",
 			errNothingTested, wrapRemedy)
 	case e.injectedFaults == 0:
-		return fmt.Errorf("%w: no schedule has reached its fault, because the calls take other steps each time. %s",
+		return fmt.Errorf("%w: no schedule reached its fault, because the calls take different steps each time. %s",
 			errNothingTested, repeatRemedy)
 	case !e.changesState && !e.stopped:
-		return fmt.Errorf("%w: the calls have changed the state at first, but in no schedule. %s",
+		return fmt.Errorf("%w: the calls changed the state at first, but not in any schedule. %s",
 			errNothingTested, repeatRemedy)
 	case e.unwrapped != "":
-		return fmt.Errorf("a write was not tested: %s. To test it, %s. If it needs no guard, or is a time, leave it out of State",
+		return fmt.Errorf("a write was not tested: %s. To test it, %s. If it needs no guard, or is a timestamp, leave it out of State",
 			e.unwrapped, wrapRemedy)
 	case untestedWrite:
 		return fmt.Errorf("a write was not tested: "+stragglerText, source)
@@ -178,8 +178,8 @@ func (e *explorer) requireCoverage() error {
 	}
 	if e.stopped {
 		injected, total := e.coverage()
-		e.warn("Explore has stopped early, because it has used half of the time until the test's deadline. It has played %d of %d "+
-			"faults at a step, each against at least one number of steps of the other call. To play all schedules, raise go test -timeout.",
+		e.warn("Explore stopped early because it had used half the time left before the test's deadline. It injected %d of %d "+
+			"possible faults, each in at least one interleaving with the other call. To run all schedules, raise go test -timeout.",
 			injected, total)
 	}
 	return nil
@@ -303,9 +303,9 @@ func (e *explorer) runSchedule(s schedule) (*run, error) {
 }
 
 func (e *explorer) counts() string {
-	text := fmt.Sprintf("%d played, %d skipped", e.ran, e.skipped)
+	text := fmt.Sprintf("%d run, %d skipped", e.ran, e.skipped)
 	if e.skipped > 0 {
-		text += " because a call had to wait or took other steps"
+		text += " because a call had to wait or took different steps"
 	}
 	if e.stopped {
 		text += ", the others not tried"

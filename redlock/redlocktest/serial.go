@@ -104,8 +104,8 @@ func (e *explorer) runBaseline() error {
 }
 
 const (
-	wrapRemedy   = "let the code reach its data through Process.OpenDB, Process.Transport or Process.Step"
-	repeatRemedy = "Let Reset restore all data, and let State leave out tokens, times and generated IDs"
+	wrapRemedy   = "make the code access its data through Process.OpenDB, Process.Transport or Process.Step"
+	repeatRemedy = "Make Reset restore all data, and leave tokens, timestamps and generated IDs out of State"
 )
 
 // requireLocksAndSteps returns an error if the runs leave nothing to explore: neither call took a
@@ -129,7 +129,7 @@ func (e *explorer) requireLocksAndSteps(runs []*run) error {
 		}
 	}
 	if !locks[0] && !locks[1] {
-		return errors.New("no call took a lock: give Process.Client to the code under test")
+		return errors.New("no call took a lock: pass Process.Client to the code under test")
 	}
 	for role, name := range roleNames {
 		if !requests[role] {
@@ -141,10 +141,11 @@ func (e *explorer) requireLocksAndSteps(runs []*run) error {
 	}
 	e.sharesLock = shared
 	if locks[0] && locks[1] && !shared {
-		e.warn("A and B never take the same lock. If they do not work on the same data either, a missing guard cannot show between them.")
+		e.warn("A and B never take the same lock. If they do not work on the same data either, " +
+			"a missing guard cannot be detected by running them together.")
 	}
 	if !protected {
-		return fmt.Errorf("no call took a step after it had its lock: %s", wrapRemedy)
+		return fmt.Errorf("no call took a step after acquiring its lock: %s", wrapRemedy)
 	}
 	return nil
 }
@@ -166,7 +167,7 @@ func (e *explorer) learnSerialOrders() error {
 			last := e.serial[len(e.serial)-1]
 			sameOrder := func(o outcome) bool { return o.order == last.order }
 			first := e.serial[slices.IndexFunc(e.serial, sameOrder)]
-			return fmt.Errorf("the state is not repeatable. After %s, it was\n  %v\nand another time\n  %v\n%s",
+			return fmt.Errorf("the state is not repeatable. After %s, it was\n  %v\nbut in another run it was\n  %v\n%s",
 				last.order, first, last, repeatRemedy)
 		}
 	}
@@ -242,16 +243,16 @@ func (e *explorer) verdict(r *run) string {
 			case call.ran:
 				notes = append(notes, fmt.Sprintf(", but %s fails", roleNames[role]))
 			default:
-				notes = append(notes, fmt.Sprintf(", but %s has returned nil", roleNames[role]))
+				notes = append(notes, fmt.Sprintf(", but %s returned nil", roleNames[role]))
 			}
 		}
 		fmt.Fprintf(&text, "\n  %-13s %v%s", o.order+":", o, cmp.Or(notes...))
 	}
 	if r.calls[0].err != nil || r.calls[1].err != nil {
-		text.WriteString("\nA call that has failed may count or not, but must not be half done. If yours may, set Scenario.Check.")
+		text.WriteString("\nA failed call may or may not take effect, but must not be half done. If yours can be, set Scenario.Check.")
 	}
 	if e.serialStatesVary() {
-		text.WriteString("\nOne serial order has left different states. If the calls do not explain that: " + repeatRemedy + ".")
+		text.WriteString("\nThe same serial order produced different states. If the calls do not explain that: " + repeatRemedy + ".")
 	}
 	return text.String()
 }

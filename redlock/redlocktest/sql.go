@@ -45,8 +45,8 @@ func (p *Process) OpenDB(driverName, dataSourceName string) *sql.DB {
 	return db
 }
 
-const rawRemedy = "On a database of Process.OpenDB, sql.Conn.Raw cannot pass the connection of the driver. " +
-	"Open the database yourself, with a hook that calls Process.BeforeStep, such as a tracer of pgx."
+const rawRemedy = "On a database from Process.OpenDB, sql.Conn.Raw cannot expose the driver's connection. " +
+	"Open the database yourself, with a hook that calls Process.BeforeStep, such as a pgx tracer."
 
 type connector struct {
 	process *Process

@@ -33,7 +33,7 @@ func (r *run) recordReturn(p *Process) {
 	case p.err != nil:
 		r.record(p, "returns an error: "+leaseLength.ReplaceAllString(p.err.Error(), ""))
 	case p.observed != nil:
-		r.record(p, fmt.Sprintf("returns nil, and has observed %+v", p.observed))
+		r.record(p, fmt.Sprintf("returns nil after observing %+v", p.observed))
 	default:
 		r.record(p, "returns nil")
 	}

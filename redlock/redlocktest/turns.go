@@ -72,7 +72,7 @@ func (r *run) finish(processes ...*Process) {
 		case !slices.ContainsFunc(processes, func(p *Process) bool { return !p.ended }):
 			return
 		case turns > maxTurns:
-			r.failure = errors.New("a call takes steps without end")
+			r.failure = errors.New("a call never stops taking steps")
 		case events == r.events:
 			r.awaitProgress(processes...)
 		}
@@ -294,7 +294,7 @@ func (r *run) noticeLoss(p *Process) bool {
 
 func (r *run) failIfStuck(waited time.Duration) {
 	if waited > stuckAfter && r.failure == nil {
-		r.failure = fmt.Errorf("no call has moved for %v", stuckAfter)
+		r.failure = fmt.Errorf("no call has made progress for %v", stuckAfter)
 	}
 }
 
@@ -317,10 +317,10 @@ func (r *run) breakDeadlock(waited time.Duration) bool {
 			continue
 		}
 		if certain {
-			r.warn("each call can wait for a lock that the other has, until a lease ends. AcquireAll avoids that.")
+			r.warn("each call can wait for a lock that the other holds, until a lease expires. AcquireAll avoids that.")
 		}
 		r.twoFaults = r.twoFaults || !certain || r.schedule.fault != overlap
-		r.record(holder, "and the other call wait for each other, until this lease ends")
+		r.record(holder, "and the other call wait for each other until this lease expires")
 		r.removeKeys(lost)
 		r.wake(holder, lost)
 		return true

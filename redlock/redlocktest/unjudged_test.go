@@ -44,7 +44,7 @@ func TestExploreFindsALostUpdateDespiteAClockInTheState(t *testing.T) {
 		values, err := state()
 		return fmt.Sprint(values, " at ", min(plays.Load()/50, 2)), err
 	}
-	wantText(t, explore(t, s).Errors, `(?s)B SET x 102.*A SET x 101`, "leave out tokens, times")
+	wantText(t, explore(t, s).Errors, `(?s)B SET x 102.*A SET x 101`, "leave tokens, timestamps")
 }
 
 func TestExploreClearsEachOfManySchedulesThatBrokeOnce(t *testing.T) {
@@ -56,7 +56,7 @@ func TestExploreClearsEachOfManySchedulesThatBrokeOnce(t *testing.T) {
 		}
 		return nil
 	}
-	wantPassWithWarning(t, explore(t, s), "20 schedules were broken once")
+	wantPassWithWarning(t, explore(t, s), "20 schedules broke once")
 }
 
 func TestExploreFailsIfTheReplaysOfABrokenScheduleMissItsFault(t *testing.T) {
@@ -72,7 +72,7 @@ func TestExploreFailsIfTheReplaysOfABrokenScheduleMissItsFault(t *testing.T) {
 		cached.Store(cached.Load() || a != nil)
 		return a
 	}
-	wantText(t, explore(t, s).Errors, "replays have not cleared this schedule", "Let Reset restore")
+	wantText(t, explore(t, s).Errors, "replays could not clear this schedule", "Make Reset restore")
 }
 
 func TestExploreJudgesAScheduleInWhichASecondLeaseMustEnd(t *testing.T) {
@@ -102,7 +102,7 @@ func TestExploreJudgesAScheduleInWhichASecondLeaseMustEnd(t *testing.T) {
 		}
 		return nil
 	}
-	wantText(t, explore(t, s).Errors, "Check fails: damage", "wait for each other until a lease ends")
+	wantText(t, explore(t, s).Errors, "Check fails: damage", "wait for each other until a lease expires")
 }
 
 func TestExploreTriesAgainIfACallMissesItsFault(t *testing.T) {
@@ -115,7 +115,7 @@ func TestExploreTriesAgainIfACallMissesItsFault(t *testing.T) {
 	}
 	s, _ := scenario(call, call)
 	plays = countPlays(&s)
-	wantText(t, explore(t, s).Errors, `broken schedules: \d+ \(44 played`)
+	wantText(t, explore(t, s).Errors, `broken schedules: \d+ \(44 run`)
 }
 
 func TestExploreFailsAChangeOutsideTheSteps(t *testing.T) {
@@ -169,7 +169,7 @@ func TestExploreFailsAWriteLongAfterItsCall(t *testing.T) {
 		}
 		return explore(t, s)
 	}
-	wantText(t, after("SET y 1").Fatal, "a write was not tested: a goroutine sent a request long after", "Let the call wait")
+	wantText(t, after("SET y 1").Fatal, "a write was not tested: a goroutine sent a request long after", "Make the call wait")
 	wantPassWithWarning(t, after("GET y"), "a goroutine sent a request long after")
 }
 
@@ -182,7 +182,7 @@ func TestExploreFailsCallsThatDoTheirWorkOnlyOnce(t *testing.T) {
 		return s.add(ctx, "x", noToken, noToken)
 	})
 	s, _ := scenario(call, call)
-	wantText(t, explore(t, s).Fatal, "nothing was tested: .* in no schedule. Let Reset restore")
+	wantText(t, explore(t, s).Fatal, "nothing was tested: .* not in any schedule. Make Reset restore")
 }
 
 func TestExplorePlaysCallsThatShareNoLockAgainstThemselves(t *testing.T) {
@@ -200,9 +200,9 @@ func TestExplorePlaysCallsThatShareNoLockAgainstThemselves(t *testing.T) {
 	s, _ := scenario(own(true), own(true))
 	wantPassWithWarning(t, explore(t, s), "A and B never take the same lock")
 	s, _ = scenario(own(true), own(false))
-	wantText(t, explore(t, s).Errors, "played B against itself", "broken schedules")
+	wantText(t, explore(t, s).Errors, "ran B against itself", "broken schedules")
 	s, _ = scenario(own(true), read)
 	wantPassWithWarning(t, explore(t, s), "B took no lock")
 	s, _ = scenario(own(false), read)
-	wantText(t, explore(t, s).Errors, "played A against itself", "broken schedules")
+	wantText(t, explore(t, s).Errors, "ran A against itself", "broken schedules")
 }

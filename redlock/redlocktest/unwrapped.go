@@ -27,7 +27,7 @@ func (e *explorer) findUnwrapped() error {
 			return err
 		}
 		if w.changed != "" {
-			e.warn("%s changes the state outside any step, %s. No fault reaches a resource that is not wrapped: %s.",
+			e.warn("%s changes the state outside any step, %s. Faults cannot be injected into an unwrapped resource: %s.",
 				name, w.changed, wrapRemedy)
 		}
 		if w.certain != "" {

@@ -18,7 +18,7 @@ func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient)
 		switch c := inner.(type) {
 		case *redis.Client: // always accepted
 		case *redis.Ring:
-			return errors.New("is a redis.Ring, which moves a lock to another server if one fails; give a redis.Client for each server")
+			return errors.New("is a redis.Ring, which moves a lock to another server if one fails; pass a redis.Client for each server")
 		case *redis.ClusterClient:
 			for i, other := range earlier {
 				if other, ok := Unwrap(other).(*redis.ClusterClient); ok && sameCluster(c.Options(), other.Options()) {
@@ -26,7 +26,7 @@ func CheckClient(client redis.UniversalClient, earlier ...redis.UniversalClient)
 				}
 			}
 		default: // a MultiDBClient, or a type added in a future go-redis version
-			return fmt.Errorf("is a %v, which may move a lock to another server; give a redis.Client for each server",
+			return fmt.Errorf("is a %v, which may move a lock to another server; pass a redis.Client for each server",
 				reflect.TypeOf(c).Elem())
 		}
 	}

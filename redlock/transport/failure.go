@@ -14,7 +14,7 @@ import (
 )
 
 // poolAdvice prefixes the error returned when the connection pool is exhausted.
-const poolAdvice = "all connections in the pool of its go-redis client are in use; enlarge the pool, or give the lock its own client"
+const poolAdvice = "all connections in its go-redis client's pool are in use; enlarge the pool, or give the lock its own client"
 
 // errMaxClients indicates that a server refused a connection because it is at its connection limit.
 var errMaxClients = errors.New("max number of clients reached; raise its maxclients, or close other connections")

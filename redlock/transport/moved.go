@@ -21,7 +21,7 @@ import (
 
 // errMoved indicates that a request reached a server that the master's host name no longer points
 // to.
-var errMoved = errors.New("its name leads to another server now")
+var errMoved = errors.New("its host name now points to a different server")
 
 // A target records where the master's host name pointed when it was last dialed.
 type target struct {

@@ -8,7 +8,7 @@ import (
 )
 
 // errMalformed is reported for each request in a script call whose output cannot be parsed.
-var errMalformed = errors.New("unexpected reply of the script")
+var errMalformed = errors.New("unexpected reply from the script")
 
 // A scriptError is an error that the server returned for a single request in a batch.
 type scriptError string

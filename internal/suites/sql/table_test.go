@@ -81,7 +81,7 @@ func testSessionsOfMySQL(t *testing.T, dsn string, more ...string) {
 			for _, table := range tables {
 				d.tokens = fence.MySQLTable(table)
 				d.exec(`ALTER TABLE lock_tokens ENGINE=MyISAM`)
-				testenv.ErrorContains(t, d.guardAndCommit(withLocks(d.ctx, 33, "new")), "it has the engine MyISAM")
+				testenv.ErrorContains(t, d.guardAndCommit(withLocks(d.ctx, 33, "new")), "it uses the storage engine MyISAM")
 				d.exec(`ALTER TABLE lock_tokens ENGINE=InnoDB`)
 				must(t, d.guardAndCommit(withLocks(d.ctx, 33, "new")))
 			}

@@ -18,7 +18,7 @@ type Mutex struct {
 func (m *Mutex) Lock() {
 	id := goroutine()
 	if _, holds := holders.Swap(id, nil); holds {
-		panic("checked: a goroutine takes a second mutex")
+		panic("checked: a goroutine locked a second mutex")
 	}
 	m.mu.Lock()
 	m.holder = id

@@ -221,7 +221,7 @@ func (l *Lease) explain() error {
 	case l.extendError != nil:
 		e.Detail = fmt.Sprintf(": last extension: %v", l.extendError)
 	case l.ended == ErrExpired && l.reachesLimit():
-		e.Detail = fmt.Sprintf(": it reached the limit of WithAutoExtend, %v", l.Terms.AutoExtendLimit)
+		e.Detail = fmt.Sprintf(": it reached the WithAutoExtend limit of %v", l.Terms.AutoExtendLimit)
 	case l.ended == ErrExpired:
 		e.Detail = fmt.Sprintf(": it was not extended for %v", l.Terms.Validity(l.ttl))
 	}
