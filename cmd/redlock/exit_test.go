@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
 // Scripts depend on the numbers, and the other tests use only the constants.
@@ -174,4 +175,32 @@ func TestStatusTakesItsExitStatusOnlyFromSlotZero(t *testing.T) {
 	c.kill(2)
 	execute(c.env(), "status", "{k}:slot:1").want(t, exitNoQuorum, "unknown")
 	execute(c.env(), "status", "k").want(t, 0, "unknown")
+}
+
+func TestDescribeUsesTheOperationsVerb(t *testing.T) {
+	for op, want := range map[string]string{
+		"acquire": "2 of 5 masters granted it",
+		"extend":  "2 of 5 masters extended it",
+		"release": "2 of 5 masters released it",
+		"status":  "2 of 5 masters answered",
+	} {
+		got := describe(&redlock.QuorumError{Op: op, Name: "k", Won: 2, Unknown: 3, Need: 3})
+
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want it to contain %q", op, got, want)
+		}
+	}
+}
+
+func TestDescribeDoesNotBlameTheGrantForALateRelease(t *testing.T) {
+	locks := redlocktest.New(t)
+	l, err := locks.TryAcquire(t.Context(), "k")
+	must(t, err)
+	locks.Expire("k")
+
+	got := describe(l.Release(t.Context()))
+
+	if want := `release "k": lease expired`; !strings.Contains(got, want) {
+		t.Errorf("got %q, want it to contain %q", got, want)
+	}
 }
