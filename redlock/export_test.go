@@ -59,3 +59,10 @@ func (c *Client) Entries() int {
 
 // ErrNotAwaited is the reason of a master that had not replied when the outcome was known.
 var ErrNotAwaited = errNotAwaited
+
+// These functions build the errors that nest one message in another.
+var (
+	ContextError    = contextError
+	WithLastFailure = withLastFailure
+	HoldError       = holdError
+)

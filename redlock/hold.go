@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/lease"
 )
 
 // A holdState tracks the progress of a [claim] in placing its minimum hold (see [WithMinHold]),
@@ -158,6 +160,7 @@ func (s *settings) nextTTL(hold holdState) time.Duration {
 
 // holdError converts a failure to place the minimum hold into an acquisition error.
 func holdError(name string, err error) error {
+	err = lease.ExtensionDetail(name, err)
 	if errors.Is(err, ErrLost) {
 		return fmt.Errorf("redlock: acquire %q: %w: %v", name, ErrHeld, err)
 	}

@@ -3,6 +3,7 @@ package lease
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Reasons why a lease is no longer valid. They are documented in package redlock.
@@ -34,3 +35,18 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("redlock: lock %q: %v%s", e.Name, e.Kind, e.Detail)
 }
 func (e *Error) Unwrap() error { return e.Kind }
+
+// ExtensionDetail wraps the error from a failed extension for use in a message that already names
+// the lock. The result omits the operation and the lock name.
+func ExtensionDetail(name string, err error) error { return &extensionDetail{name, err} }
+
+type extensionDetail struct {
+	name string
+	err  error
+}
+
+func (e *extensionDetail) Error() string {
+	return strings.TrimPrefix(e.err.Error(), fmt.Sprintf("redlock: extend %q: ", e.name))
+}
+
+func (e *extensionDetail) Unwrap() error { return e.err }

@@ -219,7 +219,7 @@ func (l *Lease) explain() error {
 	case l.ended == ErrLost && errors.Is(l.extendError, ErrRevoked):
 		e.Kind = ErrRevoked
 	case l.extendError != nil:
-		e.Detail = fmt.Sprintf(": last extension: %v", l.extendError)
+		e.Detail = fmt.Sprintf(": last extension: %v", ExtensionDetail(l.Name, l.extendError))
 	case l.ended == ErrExpired && l.reachesLimit():
 		e.Detail = fmt.Sprintf(": it reached the WithAutoExtend limit of %v", l.Terms.AutoExtendLimit)
 	case l.ended == ErrExpired:
