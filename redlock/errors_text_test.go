@@ -3,7 +3,11 @@ package redlock_test
 import (
 	"context"
 	"errors"
+	"io"
+	"net"
 	"testing"
+
+	"github.com/hashicorp/go-multierror"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -75,4 +79,35 @@ func TestErrNamesTheLockOnceAfterAFailedExtension(t *testing.T) {
 	locks.Expire("lock")
 
 	mustMention(t, l.Err(), `redlock: lock "lock": lease expired: last extension: no quorum`)
+}
+
+func TestMasterErrorPrintsTheAddressOnce(t *testing.T) {
+	local := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 50000}
+	remote := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 6379}
+	for _, test := range []struct {
+		master, op   string
+		source, addr net.Addr
+		want         string
+	}{
+		{master: "127.0.0.1:6379", op: "dial", addr: remote, want: "dial tcp: EOF"},
+		{master: "127.0.0.1:6379", op: "read", source: local, addr: remote, want: "read tcp: EOF"},
+		{master: "127.0.0.1:6379", op: "write", source: local, addr: remote, want: "write tcp: EOF"},
+		{master: "[::1]:6379", op: "dial", addr: &net.TCPAddr{IP: net.IPv6loopback, Port: 6379}, want: "dial tcp: EOF"},
+		{master: "/a b.sock", op: "dial", addr: &net.UnixAddr{Net: "unix", Name: "/a b.sock"}, want: "dial unix: EOF"},
+		{master: "localhost:6379", op: "dial", addr: remote, want: "dial tcp 127.0.0.1:6379: EOF"},
+	} {
+		t.Run(test.op+" "+test.master, func(t *testing.T) {
+			network := &net.OpError{Op: test.op, Net: test.addr.Network(), Source: test.source, Addr: test.addr, Err: io.EOF}
+			master := &redlock.MasterError{Node: test.master, Err: network}
+			failure := &redlock.QuorumError{Errors: multierror.Append(nil, master)}
+
+			found, _ := errors.AsType[*net.OpError](master)
+
+			want := test.master + ": " + test.want
+			mustEqual(t, "the message", master.Error(), want)
+			mustEqual(t, "the reason", failure.Reasons()[0], want)
+			mustEqual(t, "the network error", found, network)
+			mustEqual(t, "matches the cause", errors.Is(master, io.EOF), true)
+		})
+	}
 }

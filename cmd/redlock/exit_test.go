@@ -204,3 +204,16 @@ func TestDescribeDoesNotBlameTheGrantForALateRelease(t *testing.T) {
 		t.Errorf("got %q, want it to contain %q", got, want)
 	}
 }
+
+func TestCommandsDoNotRepeatAnAddressInItsDialError(t *testing.T) {
+	addr := testnet.UnusedAddr(t)
+	for _, command := range []string{"run --key=k --wait=0 true", "status k", "list", "doctor"} {
+		for _, url := range []string{addr, addr + "?master_name=main"} {
+			got := execute(envWith(url), strings.Fields(command)...)
+
+			if output, want := got.stdout+got.stderr, "dial tcp: connect:"; !strings.Contains(output, want) {
+				t.Errorf("%s with %s: got %q, want it to contain %q", command, url, output, want)
+			}
+		}
+	}
+}

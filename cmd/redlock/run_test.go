@@ -94,7 +94,7 @@ func TestRunStartsNothingWithoutAQuorum(t *testing.T) {
 		if got.stdout != "" || wait == "0" && strings.Contains(got.stderr, "retrying") {
 			t.Error(got)
 		}
-		got.want(t, exitNoQuorum, "need 3", c.masters[0].Addr()+": ", "connection refused", "redlock doctor")
+		got.want(t, exitNoQuorum, "need 3", c.masters[0].Addr(), "connection refused", "redlock doctor")
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/dial"
 	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -40,7 +41,7 @@ func (l *lister) scan(ctx context.Context, client redis.UniversalClient) masterS
 			if l.masters.strict {
 				permissions += " +getrange"
 			}
-			s.Error = describeAnswer(err, permissions, answerTimeout(client))
+			s.Error = describeAnswer(err, addressOf(client), permissions, answerTimeout(client))
 			break
 		}
 		s.Complete = pages.Done()
@@ -90,8 +91,8 @@ func addressOf(client redis.UniversalClient) string { return client.(*redis.Clie
 
 // describeAnswer returns the message for a master that returned an error or did not reply.
 // permissions lists the ACL permissions that the request requires.
-func describeAnswer(err error, permissions string, timeout time.Duration) string {
-	text := transport.Redact(err.Error())
+func describeAnswer(err error, addr, permissions string, timeout time.Duration) string {
+	text := transport.Redact(dial.Message(err, addr))
 	if transport.DeniesSelect(err) {
 		permissions = "+select"
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/dial"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -87,7 +88,7 @@ func newSlotStatus(status redlock.Status, number int) lockStatus {
 			left:    m.Left,
 		}
 		if m.Err != nil {
-			entry.Error = m.Err.Error()
+			entry.Error = dial.Message(m.Err, m.Master)
 		}
 		s.Masters = append(s.Masters, entry)
 	}

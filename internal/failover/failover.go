@@ -92,7 +92,8 @@ func (g *Group) Dial(ctx context.Context, _, given string) (net.Conn, error) {
 		}}
 	})
 	if err != nil {
-		text := fmt.Sprintf("the Sentinels report the master at %s, but the client cannot connect to it: %v", addr, err)
+		text := fmt.Sprintf("the Sentinels report the master at %s, but the client cannot connect to it: %s",
+			addr, dial.Message(err, addr))
 		return nil, &Error{text: text, cause: err}
 	}
 	return conn, nil
