@@ -188,7 +188,7 @@ func TestRunNamesALockThatWillNotEnd(t *testing.T) {
 	c.acquire("k", redlock.WithOwner("web"))
 	quiet()
 	c.do(fmt.Sprint("SET {k}:fence ", time.Now().Add(-72*time.Hour).UnixMicro()))
-	skip().want(t, exitNotGranted, "has been held for about 72h", "web has it")
+	skip().want(t, exitNotGranted, "has been held for about 72h", "currently by web")
 	quiet("--stuck-after=100h")
 	quiet("--limit=48h")
 	c.acquire("k", redlock.WithSlots(2))

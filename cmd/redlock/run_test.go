@@ -89,12 +89,12 @@ func TestRunStartsNothingWithoutAQuorum(t *testing.T) {
 	c.kill(0, 1)
 	execute(c.env(), "run", "--key", "k", longTTL, "--", "echo", "started").want(t, 0, "started")
 	c.kill(2)
-	for _, wait := range []string{"0", "1s"} {
+	for wait, need := range map[string]string{"0": "a lock needs 3", "1s": "(need 3)"} {
 		got := execute(c.env(), "run", "--key", "k", "--wait", wait, longTTL, "--", "echo", "started")
 		if got.stdout != "" || wait == "0" && strings.Contains(got.stderr, "retrying") {
 			t.Error(got)
 		}
-		got.want(t, exitNoQuorum, "need 3", c.masters[0].Addr(), "connection refused", "redlock doctor")
+		got.want(t, exitNoQuorum, need, c.masters[0].Addr(), "connection refused", "redlock doctor")
 	}
 }
 
@@ -358,7 +358,7 @@ func TestRunReadsMastersFromAFileOrFlags(t *testing.T) {
 	execute(unused, slices.Concat(args, []string{"true"})...).want(t, 0)
 	execute(unused, slices.Concat(args, []string{"--quorum", "3", "true"})...).want(t, 0)
 	c.kill(0)
-	execute(unused, slices.Concat(args, []string{"--quorum", "3", "--wait", "0", "true"})...).want(t, exitNoQuorum, "need 3")
+	execute(unused, slices.Concat(args, []string{"--quorum", "3", "--wait", "0", "true"})...).want(t, exitNoQuorum, "needs 3")
 }
 
 func TestRunAcceptsAKeyLikeThatOfAListOfWaiters(t *testing.T) {

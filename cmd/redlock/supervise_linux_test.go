@@ -277,7 +277,7 @@ func runCronLine(t *testing.T, ticks int) {
 	}
 	execute(c.env(), "run", "--key", "k", "--skip-if-held", "sh", "-c", "exit 75").want(t, 75)
 	c.kill(0, 1, 2)
-	execute(c.env(), "run", "--key", "k", "--skip-if-held", "true").want(t, exitNoQuorum, "need 3")
+	execute(c.env(), "run", "--key", "k", "--skip-if-held", "true").want(t, exitNoQuorum, "needs 3")
 }
 
 var ticks = flag.Int("ticks", 5, "of TestCronLineRunsOncePerTickAndIsSilent")
