@@ -61,7 +61,7 @@ type failingMaster interface {
 
 // ErrNoExpiry indicates that a lock's keys do not expire on the masters, so a scenario cannot
 // distinguish a held key from a free one.
-var ErrNoExpiry = errors.New("the keys of the lock do not expire with its lease")
+var ErrNoExpiry = errors.New("the lock's keys do not expire with its lease")
 
 var errRealOnly = errors.New("the step needs real clients and Redis masters")
 
@@ -213,7 +213,7 @@ func (s *Script) TryNewClient() *Client {
 	c := s.NewClient()
 	if s.err != nil {
 		s.err = nil
-		s.Note("client %s does not start", c.name)
+		s.Note("client %s did not start", c.name)
 		return nil
 	}
 	return c

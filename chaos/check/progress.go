@@ -222,6 +222,6 @@ func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found b
 }
 
 func (w *waiter) failure(at time.Duration, kind chaos.Kind, why string) chaos.Event {
-	text := fmt.Sprintf("it asked at %.3fs, and %s", w.At.Seconds(), why)
+	text := fmt.Sprintf("it requested the lock at %.3fs, and %s", w.At.Seconds(), why)
 	return chaos.Event{At: at, Actor: w.Actor, Kind: kind, Text: text}
 }

@@ -18,7 +18,7 @@ func (n Numbers) aboutCommand(r Row) Advice {
 	var notes []string
 	if n.failsOpen(r) {
 		r = n.redlock()
-		notes = append(notes, "The command never runs a job without its lock, so locking must stay available, which takes "+r.Name+".")
+		notes = append(notes, "The command never runs a job without its lock, so locking must stay available, which requires "+r.Name+".")
 	}
 	ttl := n.commandTTL()
 	subcommand, flags := "run", n.runFlags(r, ttl)

@@ -96,7 +96,7 @@ func (n *Numbers) fields() []Field {
 		{"lag", "replica lag", "how far a replica is behind its master", "2ms", Sizes, duration{&n.Lag, 0, time.Hour}},
 		{"masters", "your masters", "an additional number of masters to show in the table", "5", Sizes, count{&n.Masters, 1, maxMasters}},
 		{"pause", "pause", "how long a client's pause lasts", "1min", Sizes, duration{&n.Pause, ms, time.Hour}},
-		{"clock-step", "clock step", "how far a master's clock jumps ahead", "1min", Sizes, duration{&n.ClockStep, ms, 365 * day}},
+		{"clock-step", "clock jump", "how far a master's clock jumps ahead", "1min", Sizes, duration{&n.ClockStep, ms, 365 * day}},
 		{"restart", "restart", "how long a master is down during a restart or a power loss", "100ms", Sizes, duration{&n.Restart, ms, time.Hour}},
 		{"outage", "outage", "how long a master stays down or partitioned", "1min", Sizes, duration{&n.Outage, ms, time.Hour}},
 		{"down-after", "down-after", "Sentinel's down-after-milliseconds", "30s", Sizes, duration{&n.DownAfter, 100 * ms, time.Hour}},

@@ -52,7 +52,7 @@ func TestStoriesHaveTheVerdictOfTheirCells(t *testing.T) {
 		testenv.NoError(t, err)
 		want := scenario.Expect[r.Plan.Scheme][r.Plan.Guard]
 		breaks := want == chaos.Breaks
-		if r.Outcome != want || r.lostAnUpdate() != breaks || strings.Contains(r.Verdict, "an update is lost") != breaks {
+		if r.Outcome != want || r.lostAnUpdate() != breaks || strings.Contains(r.Verdict, "an update was lost") != breaks {
 			t.Errorf("%s, want %s: %s\n%s", r.Outcome, want, r.Verdict, r.Story)
 		}
 		if stops := row.Scenario == overview.ServerDown && r.Plan.Masters == 1; r.Stops != stops {

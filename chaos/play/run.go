@@ -103,7 +103,7 @@ func (r *Run) explainVerdict(scheme chaos.Scheme, v check.Verdict) string {
 	case v.MailedTwice > 0:
 		return lock + bad + "the same email was sent twice, which no guard can prevent."
 	case v.LostUpdates > 0:
-		return lock + bad + "client " + lost.Actor + " overwrote a value it never read, so an update is lost."
+		return lock + bad + "client " + lost.Actor + " overwrote a value it never read, so an update was lost."
 	case v.Corruptions > 0:
 		return lock + bad + "the database accepted a write from client " + stale.Actor + " with a stale token."
 	case v.TokenFaults > 0 && r.Plan.Guard.UsesTokens():

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	fixMajority = "ask all masters at once, each with a timeout far below the lease, and grant the lock only if a majority agrees"
+	fixMajority = "ask all masters at once, each with a timeout much shorter than the lease, and grant the lock only if a majority agrees"
 	fixSet      = "set the key and its expiry in one command (SET key value NX PX ttl), and grant the lock only if that succeeded"
 )
 

@@ -54,7 +54,7 @@ func TestPageAnswersAsTheReaderTypes(t *testing.T) {
 	p.value(`scrollTo(0, 0), ''`)
 	grip := p.center(".p-grip")
 	p.dragMouse(grip, [2]float64{p.center(".p-lease")[0] + 70, grip[1]})
-	p.sees("verdict", "an update is lost")
+	p.sees("verdict", "an update was lost")
 
 	p.enter("clients", "1")
 	p.shows("fieldset:has([name=clients][aria-invalid=true]) + #n-error", play.ReadAddress("clients=1").Problem)

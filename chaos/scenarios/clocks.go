@@ -189,7 +189,7 @@ var slowClockWithinDrift = chaos.Scenario{
 var slowClockTenPercent = chaos.Scenario{
 	Name:   "slow-clock-ten-percent",
 	Source: `antirez, "Is Redlock safe?", "Let's talk about system models": an error of 10 % is fine`,
-	About:  "client 1's clock is 10 % slow; the client gives up 1 % of its lease for drift (redlock), or 20 % (redlock-drift)",
+	About:  "client 1's clock is 10 % slow; the client reserves 1 % of its lease for drift (redlock), or 20 % (redlock-drift)",
 	TTL:    lease * 5,
 	Expect: map[string]chaos.Expectation{
 		"redlock":       chaos.GuardsHold(),

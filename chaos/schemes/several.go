@@ -49,7 +49,7 @@ var redlockShared = chaos.Scheme{
 // granted a slot, even if the slots differ.
 var majoritySemaphore = chaos.Scheme{
 	Name:           "majority-semaphore",
-	About:          "a majority-vote semaphore: each of five masters admits 3 clients, and a majority decides",
+	About:          "a majority-vote semaphore: each of five masters admits 3 clients, and a client needs a majority",
 	Masters:        5,
 	SeveralHolders: true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {

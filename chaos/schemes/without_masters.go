@@ -14,7 +14,7 @@ import (
 // work without one.
 var noLock = chaos.Scheme{
 	Name:    "no-lock",
-	About:   "no lock: every client enters at once",
+	About:   "no lock: every client enters immediately",
 	Masters: 1,
 	Open:    func(chaos.Env) (chaos.Locker, error) { return unlocked{}, nil },
 }

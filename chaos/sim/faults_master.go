@@ -33,7 +33,7 @@ var hangs = injection{
 }
 
 var masterRestart = Fault{
-	Name: "master-restart", About: "a master is killed and comes back at once with its data",
+	Name: "master-restart", About: "a master is killed and restarts immediately with its data",
 	OfMaster: true,
 	Uses:     []injection{cuts, restarts},
 	Draw: func(b *planBuilder) {
@@ -54,7 +54,7 @@ var restarts = injection{
 }
 
 var masterAmnesia = Fault{
-	Name: "master-amnesia", About: "a master is killed and comes back empty",
+	Name: "master-amnesia", About: "a master is killed and restarts empty",
 	OfMaster: true,
 	Uses:     []injection{cuts, restartsEmpty},
 	Draw: func(b *planBuilder) {
@@ -93,7 +93,7 @@ var losesPower = injection{
 	apply: func(w *World, _ *client, m *master, d time.Duration) string {
 		m.restart()
 		m.store.Revert(w.kernel.now - d)
-		return fmt.Sprintf("loses power and comes back without the last %v of writes", d)
+		return fmt.Sprintf("loses power and restarts without the last %v of writes", d)
 	},
 }
 

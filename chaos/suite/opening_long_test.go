@@ -40,7 +40,7 @@ client 1 is still paused when its lock expires
 client 2 gets the lock
 client 2 reads 0
 client 2 writes 1
-client 1 wakes up and continues as if it still held the lock
+client 1 resumes as if it still held the lock
 client 1 writes 1, overwriting the other client's update
   => LOST UPDATE: the store accepted 2 writes, but the counter is 1.
 
@@ -52,7 +52,7 @@ client 1 is still paused when its lock expires
 client 2 gets the lock with token 2
 client 2 reads 0
 client 2 writes 1
-client 1 wakes up and continues as if it still held the lock
+client 1 resumes as if it still held the lock
 client 1 is REFUSED by the store, because token 1 is stale
   => No update is lost: the store accepted 1 write, and the counter is 1.
 

@@ -43,7 +43,7 @@ func mergeCommand() *cobra.Command {
 			return concludeSearch(w, merged)
 		},
 	}
-	cmd.Flags().StringVar(&out, "out", filepath.Join("out", "search.json"), "the file for the merged results")
+	cmd.Flags().StringVar(&out, "out", filepath.Join("out", "search.json"), "write the merged results to this file")
 	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for unfinished shards, and for reruns of interrupted ones")
 	return cmd
 }

@@ -32,7 +32,7 @@ func playCommand() *cobra.Command {
 		Use:   "play [PLAN]",
 		Short: "Build the playground and open it in a browser",
 		Long: `Write play.html and open it in a browser. The page lets you drag faults into a simulated run and see
-whether the lock holds. Go must be installed, to compile the simulation for the browser.`,
+whether the lock breaks. Go must be installed, to compile the simulation for the browser.`,
 		Example: `  chaos play
   chaos play 'redlock/3 any no-guard counter 2x1x80ms 138 1@write:pause,600ms'`,
 		Args: cobra.MaximumNArgs(1),
@@ -60,7 +60,7 @@ whether the lock holds. Go must be installed, to compile the simulation for the 
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&out, "out", "out", "the folder for play.html")
+	cmd.Flags().StringVar(&out, "out", "out", "write play.html to this folder")
 	cmd.Flags().BoolVar(&open, "open", true, "open the page if a desktop is available")
 	return cmd
 }

@@ -65,7 +65,7 @@ func (t *timeline) describe(e chaos.Event) string {
 	case chaos.Expired:
 		return "is still paused when its lock expires"
 	case chaos.Ended:
-		return "wakes up and continues as if it still held the lock"
+		return "resumes as if it still held the lock"
 	case chaos.Wrote:
 		t.accepted++
 		t.counter = e.Value

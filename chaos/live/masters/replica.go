@@ -122,7 +122,7 @@ func (r *Replica) Cut(ctx context.Context) (proof string, err error) {
 		return "", err
 	}
 	if behind <= 0 {
-		return "", NoEffect("the replica of master %s is %d bytes behind", r.source.name, behind)
+		return "", NoEffect("master %s's replica is %d bytes behind", r.source.name, behind)
 	}
 	return fmt.Sprintf("the replica is %d bytes behind after a PUBLISH", behind), nil
 }

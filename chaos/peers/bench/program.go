@@ -40,7 +40,7 @@ func (p *program[R]) receive(ctx context.Context) (reply R, err error) {
 	case reply = <-p.Replies:
 		return reply, nil
 	case <-p.Done():
-		return reply, fmt.Errorf("process %d has ended: %v: %s", p.PID(), p.Err(), p.stderr.String())
+		return reply, fmt.Errorf("process %d exited: %v: %s", p.PID(), p.Err(), p.stderr.String())
 	case <-ctx.Done():
 		return reply, context.Cause(ctx)
 	}

@@ -27,7 +27,7 @@ function fitMasters() {
     f.master = name;
   }
   if (lostCuts.length) {
-    const what = lostCuts.length === cuts.length ? 'The partition is left out' : 'The partition is smaller';
+    const what = lostCuts.length === cuts.length ? 'The partition was dropped' : 'The partition is smaller';
     notes.add(`${what}, because it involved masters that were removed.`);
   }
   return [...notes];

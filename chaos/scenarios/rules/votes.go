@@ -171,7 +171,7 @@ func acquireAlone(s *chaos.Script, c *chaos.Client) {
 			}
 			s.Wait(s.TTL / 8) // a request from that attempt may still be in flight
 		}
-		s.Require(s.Now() < end, "no attempt got the lock at a time when all masters were free")
+		s.Require(s.Now() < end, "the client never got the lock in an attempt that began with all masters free")
 	}
 }
 

@@ -195,7 +195,7 @@ func (b *backend) Evict(_ context.Context, policy string, keys []string) (string
 	for _, key := range keys {
 		b.redis.Del(key)
 	}
-	return "emulated: deleted as if evicted by " + policy + ": " + strings.Join(keys, " and "), nil
+	return "emulated: deleted as if evicted under " + policy + ": " + strings.Join(keys, " and "), nil
 }
 
 // Reset swaps in an empty miniredis. The uptime is preserved, so clients do not see a restart.
