@@ -12,7 +12,7 @@ func Majority(n int) int { return max(n, 0)/2 + 1 }
 func Valid(n, need int) error {
 	switch least := Majority(n); {
 	case n < 1:
-		return fmt.Errorf("a quorum of %d needs voters, but there are %d", need, n)
+		return fmt.Errorf("a quorum of %d needs at least one voter, got %d", need, n)
 	case need < least:
 		return fmt.Errorf("a quorum of %d out of %d is too small: two quorums might not overlap; the minimum is %d",
 			need, n, least)

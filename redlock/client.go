@@ -255,7 +255,7 @@ func (c *Client) Do(ctx context.Context, name string, f func(ctx context.Context
 // returned, lost is the cause.
 func (c *Client) do(ctx context.Context, name string, f func(ctx context.Context, l *Lock) error, opts []Option) (ran bool, err, lost error) {
 	if f == nil {
-		return false, invalid("the function to run under %q is nil", name), nil
+		return false, invalid("the function to run under lock %q is nil", name), nil
 	}
 	l, err := c.acquire(ctx, name, opts, mode{endsWithCaller: true})
 	if err != nil {

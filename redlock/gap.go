@@ -240,7 +240,7 @@ func (w *waiter) awaitGap(now clock.Reading) {
 // lists, so that clients that ignore the gap cannot overtake it.
 func (w *waiter) prepareLongPause(pause time.Duration) {
 	if w.reason == nil {
-		const format = "redlock: acquire %q: %w: or briefly left free for clients of another library"
+		const format = "redlock: acquire %q: %w, or briefly left free for clients of another library"
 		w.setReason(fmt.Errorf(format, w.name, ErrHeld))
 	}
 	needsPlace := !w.ticket.issued() && pause < w.timeLeft()

@@ -118,7 +118,7 @@ func (s *settings) adviseKeys(name string) string {
 		prefix := strings.TrimSuffix(counter, transport.CounterSuffix) + ":"
 		return fmt.Sprintf("the lock needs the key %q and all keys that begin with %q", name, prefix)
 	}
-	return fmt.Sprintf("the lock needs the keys %q, %q and %q; grant them with ACL SETUSER <user> %s, or use another name",
+	return fmt.Sprintf("the lock needs the keys %q, %q and %q; grant access with ACL SETUSER <user> %s, or use another name",
 		name, counter, waiters, transport.KeyRules(name, counter, waiters))
 }
 

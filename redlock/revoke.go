@@ -204,7 +204,7 @@ func (r *revocation) await(ctx context.Context) (ended bool, err error) {
 	case r.failedRounds == 0 && r.holder.Left == NoLimit:
 		return true, r.stillHeld("its key has no expiry; the lock stays held until it is released, unless you set the key to expire after the longest TTL")
 	case overdue:
-		return true, r.stillHeld("still blocks the lock until it releases it or its lease expires")
+		return true, r.stillHeld("still blocks others until it releases the lock or its lease expires")
 	}
 	return false, nil
 }

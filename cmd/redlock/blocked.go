@@ -87,7 +87,7 @@ func (b *blockage) remedies(masters *masterFlags) []string {
 		condition := fmt.Sprintf("if you are sure that the job run by %v has exited", h)
 		flags := []string{"--dead-at-my-risk"}
 		if h.Finished {
-			condition = fmt.Sprintf("if the job may run again now, despite %v", h)
+			condition = fmt.Sprintf("if it is safe to run the job again now, despite %v", h)
 			flags = []string{"--finished"}
 		}
 		// The suggested command has no --token, so it would also revoke a later holder.

@@ -121,7 +121,7 @@ func newReport(health redlock.Health, err error, need int) report {
 		r.Summary = fmt.Sprintf("no lock can be acquired: %s, and a lock needs %d", missing, need)
 		hasBadKey := func(h redlock.MasterHealth) bool { return hasFinding(h, redlock.FindingBadKey) }
 		if slices.ContainsFunc(health.Masters, hasBadKey) {
-			r.Summary = fmt.Sprintf("a lock named by --key cannot be acquired: %s for it, and it needs %d", missing, need)
+			r.Summary = fmt.Sprintf("a lock named by --key cannot be acquired: %s for that lock (quorum %d)", missing, need)
 		}
 	case err != nil:
 		r.Verdict, r.status = "unfit", exitCritical

@@ -27,7 +27,7 @@ func toURLs(entries []string) (urls []string, err error) {
 	for i, entry := range entries {
 		url, err := toURL(entry)
 		if i > 0 && endsInPassword.MatchString(entries[i-1]) && !strings.Contains(entry, "://") {
-			err = errors.New("the text may belong to the password before it; percent-encode that password, or put redis:// before a host")
+			err = errors.New("the text may be part of the preceding password; percent-encode that password, or put redis:// before a host")
 		}
 		if err != nil {
 			if len(entries) > 1 {

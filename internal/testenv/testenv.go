@@ -29,7 +29,7 @@ func Modules(t testing.TB, dir string, packages ...string) {
 	t.Helper()
 	out, _ := exec.Command("go", append([]string{"-C", dir, "list", "-deps"}, packages...)...).CombinedOutput()
 	if strings.Contains(string(out), "GOPROXY=off") { // leave other errors for the build to report
-		Missing(t, "the module cache lacks dependencies, which make test-all downloads")
+		Missing(t, "the module cache lacks dependencies; run make test-all to download them")
 	}
 }
 

@@ -97,7 +97,7 @@ func (l *List) checkHolding(quorum int, v view, h, before *holding) *Finding {
 	case stamped && !l.fits(quorum, other, other.masters-1) && l.lacksServerOf(other, v, h):
 		return l.otherList(quorum, h.key, h.value, ", some of which are not in this list")
 	case before != nil && h.isStray(v, quorum) && h.extendedSince(before):
-		err := fmt.Errorf("%s is extending lock %q, although a quorum of these masters does not have its key: "+
+		err := fmt.Errorf("%s is extending lock %q, although its key is missing from a quorum of these masters: "+
 			"it uses different masters or a different quorum, or masters have lost data; %s",
 			ownerOf(h.value), h.key, twoHolders)
 		return &Finding{FindingOtherList, err}

@@ -113,7 +113,7 @@ func (s *locker) SessionUnlock(ctx context.Context, conn *sql.Conn) error {
 	m := held.(migration)
 	err := m.unlockDatabase()
 	if err != nil {
-		err = fmt.Errorf("gooselock: hold the lock %q in the database: %w", s.name, err)
+		err = fmt.Errorf("gooselock: hold lock %q in the database: %w", s.name, err)
 	}
 	return errors.Join(err, m.lease.Release(ctx))
 }

@@ -100,7 +100,7 @@ func (e *explorer) explore() (report string, err error) {
 		if report, err := e.replay(); report != "" || err != nil {
 			return report, err
 		}
-		e.warn("the schedule %q is not broken, so Explore ran all the others too. Remove Scenario.Replay.", e.Replay)
+		e.warn("schedule %q is not broken, so Explore ran all the others too. Remove Scenario.Replay.", e.Replay)
 	}
 	for again := true; again; {
 		if err := e.runAll(); err != nil {

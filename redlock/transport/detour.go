@@ -77,7 +77,7 @@ func adoptSuccesses(batch, repeated []Call) {
 
 // errUsed is returned from withNewConnection's OnConnect callback to make go-redis close the
 // connection.
-var errUsed = errors.New("the connection has served its extension")
+var errUsed = errors.New("the connection was already used for an extension")
 
 // withNewConnection opens a connection outside client's pool, passes it to use and then closes it.
 // If dialing or authentication fails, use is not called.
