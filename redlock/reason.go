@@ -99,9 +99,19 @@ func isMasterFailure(err error) bool {
 func withoutFalseOutage(err error) error {
 	interrupted, ok := err.(*interruptedError)
 	if ok && errors.Is(err, ErrNoQuorum) && !isConclusive(err) {
-		return withoutFalseOutage(interrupted.cause)
+		return unansweredError{interrupted}
 	}
 	return err
+}
+
+// An unansweredError hides ErrNoQuorum in the error it wraps. Like [otherCallError], it has no
+// Unwrap method. It still yields the [QuorumError], which shows where the attempt may have left keys.
+type unansweredError struct{ err *interruptedError }
+
+func (e unansweredError) Error() string      { return e.err.cause.Error() }
+func (e unansweredError) As(target any) bool { return errors.As(e.err, target) }
+func (e unansweredError) Is(target error) bool {
+	return target != ErrNoQuorum && errors.Is(e.err, target)
 }
 
 // traceFailure calls [Trace.Refused]. If the attempt was interrupted before the masters replied, it
@@ -115,13 +125,14 @@ func (a *attempt) traceFailure(err error) {
 	}
 	traced := withoutFalseOutage(err)
 	refused(r.Name, traced)
-	if traced == err {
+	unanswered, ok := traced.(unansweredError)
+	if !ok {
 		return
 	}
 	r.core.runInBackground(func() {
 		r.wait(context.Background(), waitPolicy{decided: (*vote.Ballot).Explained})
 		if decide(r, (*vote.Ballot).Unreachable) && !r.core.closed() {
-			refused(r.Name, withLastFailure(traced, r.fail(ErrNoQuorum)))
+			refused(r.Name, withLastFailure(unanswered.err.cause, r.fail(ErrNoQuorum)))
 		}
 	})
 }

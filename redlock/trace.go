@@ -22,8 +22,8 @@ type Op = transport.Op
 // triggers only Refused and CleanedUp.
 //
 // If a caller's context is done before the masters have had time to reply, the call's error also
-// matches [ErrNoQuorum]. A trace receives only the context's error in that case, so that healthy
-// masters raise no alert.
+// matches [ErrNoQuorum]. The error that a trace receives does not, so that healthy masters raise no
+// alert.
 type Trace struct {
 	// Acquiring is called at the start of an acquisition, after the arguments have been validated.
 	// If it returns a non-nil function, that function receives the token or the error when the
@@ -147,7 +147,8 @@ func LogTrace(logger *slog.Logger) *Trace {
 		},
 		Refused: func(name string, err error) {
 			level := slog.LevelWarn
-			if errors.Is(err, ErrHeld) || !errors.As(err, new(*QuorumError)) {
+			interrupted := errors.As(err, new(unansweredError)) || !errors.As(err, new(*QuorumError))
+			if interrupted || errors.Is(err, ErrHeld) {
 				level = slog.LevelDebug
 			}
 			if enabled(level) {

@@ -3,6 +3,8 @@ package simtest
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -92,4 +94,35 @@ func TestTraceReportsHangingMastersEvenIfEveryCallerLeavesEarly(t *testing.T) {
 			})
 		})
 	}
+}
+
+// redlock run needs the votes to decide whether an interrupted attempt may have left keys.
+func TestTraceGetsTheVotesOfACanceledAttemptButLogsNoWarning(t *testing.T) {
+	const trip = 10 * ms
+	onFive(t, 1, func(s *situation) {
+		var log strings.Builder
+		var refusals []error
+		trace := redlock.JoinTraces(
+			redlock.LogTrace(slog.New(slog.NewTextHandler(&log, nil))),
+			&redlock.Trace{Refused: func(_ string, err error) { refusals = append(refusals, err) }})
+		c := s.clientAt(trip)
+		ctx, cancel := context.WithCancel(s.ctx)
+		time.AfterFunc(trip/2, cancel)
+
+		c.Acquire(ctx, "lock", redlock.WithTrace(trace))
+		time.Sleep(2 * usualTimeout) // for late calls of the trace
+
+		if len(refusals) != 1 {
+			s.Fatalf("got the refusals %v, want one", refusals)
+		}
+		if !errors.Is(refusals[0], context.Canceled) {
+			s.Errorf("got %v, want context.Canceled", refusals[0])
+		}
+		if !errors.As(refusals[0], new(*redlock.QuorumError)) {
+			s.Errorf("got %v, want a QuorumError", refusals[0])
+		}
+		if log.Len() > 0 {
+			s.Errorf("got the log %q, want none", &log)
+		}
+	})
 }
