@@ -95,7 +95,7 @@ func endsAsExpected(t *testing.T, pool *masters.Pool, scenario chaos.Scenario, s
 }
 
 // In consul #18271 the holder learns of the loss seconds after another client has the lock.
-func TestHolderSeesItsLossBeforeAnotherClientIsGranted(t *testing.T) {
+func TestHolderSeesItsLossBeforeAnotherClientIsGrantedOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) { seesLossInTime(t, c, 1) })
 }
 
@@ -115,7 +115,7 @@ func seesLossInTime(t *testing.T, c masters.Config, runs int) {
 }
 
 // Redis documentation, "Why failover-based implementations are not enough". Tokens do not help either.
-func TestFailoverGrantsTheSameTokenTwice(t *testing.T) {
+func TestFailoverGrantsTheSameTokenTwiceOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		if c.Kind == embedded.Kind {
 			return // which has no replicas
@@ -161,7 +161,7 @@ func TestPlayReportsALockProgramThatFailsAfterTheRun(t *testing.T) {
 	}
 }
 
-func TestPlayLeavesNothingWhenItIsInterrupted(t *testing.T) {
+func TestPlayLeavesNothingWhenItIsInterruptedOnEachKind(t *testing.T) {
 	testenv.LeavesNoGoroutine(t)
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		pool := masters.NewPool(c.Kind, c.Dir)
@@ -184,7 +184,7 @@ func TestPlayLeavesNothingWhenItIsInterrupted(t *testing.T) {
 	})
 }
 
-func TestRunsOnOnePoolReuseItsMasters(t *testing.T) {
+func TestRunsOnOnePoolReuseItsMastersOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		p := newPool(t, c.Kind)
 		var first *masters.Master

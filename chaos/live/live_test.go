@@ -67,7 +67,7 @@ func first(t *testing.T, h chaos.History, actor string, kind chaos.Kind) chaos.E
 	return h[i]
 }
 
-func TestGuardRefusesTheWriteOfAPausedHolder(t *testing.T) {
+func TestGuardRefusesTheWriteOfAPausedHolderOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		result := play(t, newPool(t, c.Kind), "gc-pause", "redlock", chaos.GuardReadsWrites)
 		if result.Verdict.Overlaps != 1 || result.Verdict.Refusals != 1 {

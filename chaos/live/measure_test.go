@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestMeasureFindsHowManyMastersASchemeCanLoseAndForHowLong(t *testing.T) {
+func TestMeasureFindsHowManyMastersASchemeCanLoseAndForHowLongOnEachKind(t *testing.T) {
 	all, none := figures.Availability{Granted: 5, Tried: 5}, figures.Availability{Tried: 5}
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		pool := newPool(t, c.Kind)

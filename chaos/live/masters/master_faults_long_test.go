@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestPowerLossKeepsWhatWasOnDisk(t *testing.T) {
+func TestPowerLossKeepsWhatWasOnDiskOnEachKind(t *testing.T) {
 	for persistence, kept := range map[masters.Persistence]string{
 		masters.NoPersistence: "0", masters.AOFAlways: "2", masters.AOFEverysec: "1",
 	} {
@@ -45,7 +45,7 @@ func TestPowerLossKeepsWhatWasOnDisk(t *testing.T) {
 	}
 }
 
-func TestPowerLossWithoutRecentWritesHasNoEffect(t *testing.T) {
+func TestPowerLossWithoutRecentWritesHasNoEffectOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		if c.Kind == embedded.Kind {
 			return
@@ -58,7 +58,7 @@ func TestPowerLossWithoutRecentWritesHasNoEffect(t *testing.T) {
 	})
 }
 
-func TestEvictRemovesKeysAsThePolicyDoes(t *testing.T) {
+func TestEvictRemovesKeysAsThePolicyDoesOnEachKind(t *testing.T) {
 	for _, policy := range []string{"allkeys-lru", "volatile-lru"} {
 		t.Run(policy, func(t *testing.T) {
 			onEachKind(t, func(t *testing.T, c masters.Config) {
@@ -79,7 +79,7 @@ func TestEvictRemovesKeysAsThePolicyDoes(t *testing.T) {
 	}
 }
 
-func TestEvictNeedsAKeyThatThePolicyMayEvict(t *testing.T) {
+func TestEvictNeedsAKeyThatThePolicyMayEvictOnEachKind(t *testing.T) {
 	onEachMaster(t, func(t *testing.T, m *masters.Master) {
 		ctx := bounded(t)
 		mustBe(t, second(m.Evict(ctx, "allkeys-lru", "lock")), masters.ErrNoEffect) // which does not exist

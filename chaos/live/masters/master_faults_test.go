@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestPauseDelaysRequestsUntilResume(t *testing.T) {
+func TestPauseDelaysRequestsUntilResumeOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		m := start(t, c)[0]
 		ctx := bounded(t)
@@ -47,7 +47,7 @@ func TestPauseDelaysRequestsUntilResume(t *testing.T) {
 	})
 }
 
-func TestPauseResumesAMasterIfTheProofFails(t *testing.T) {
+func TestPauseResumesAMasterIfTheProofFailsOnEachKind(t *testing.T) {
 	onEachMaster(t, func(t *testing.T, m *masters.Master) {
 		ended, end := context.WithCancel(bounded(t))
 		end()
@@ -58,7 +58,7 @@ func TestPauseResumesAMasterIfTheProofFails(t *testing.T) {
 	})
 }
 
-func TestKillEndsAPausedMaster(t *testing.T) {
+func TestKillEndsAPausedMasterOnEachKind(t *testing.T) {
 	onEachMaster(t, func(t *testing.T, m *masters.Master) {
 		ctx := bounded(t)
 		proved(t)(m.Pause(ctx))
@@ -71,7 +71,7 @@ func TestKillEndsAPausedMaster(t *testing.T) {
 }
 
 // go-redis retries some errors until its caller's timeout has passed, so those would only look like silence.
-func TestFailWritesGivesAnErrorThatClientsDoNotRetry(t *testing.T) {
+func TestFailWritesGivesAnErrorThatClientsDoNotRetryOnEachKind(t *testing.T) {
 	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		ctx := testenv.Bounded(t)
 		for range 2 {

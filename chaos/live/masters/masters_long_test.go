@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
-func TestStepClockProvesSmallStepsAndRefusesSmaller(t *testing.T) {
+func TestStepClockProvesSmallStepsAndRefusesSmallerOnEachKind(t *testing.T) {
 	onEachClock(t, func(t *testing.T, m *masters.Master) {
 		for _, d := range []time.Duration{500 * time.Millisecond, -500 * time.Millisecond} {
 			step, err := m.StepClock(bounded(t), d)
@@ -26,7 +26,7 @@ func TestStepClockProvesSmallStepsAndRefusesSmaller(t *testing.T) {
 	})
 }
 
-func TestRestartWaitsForItsPort(t *testing.T) {
+func TestRestartWaitsForItsPortOnEachKind(t *testing.T) {
 	onEachMaster(t, func(t *testing.T, m *masters.Master) {
 		ctx := bounded(t)
 		must(t, m.Kill(ctx))

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestStartNamesMastersAndKeepsThemApart(t *testing.T) {
+func TestStartNamesMastersAndKeepsThemApartOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		c.N = 5
 		all := start(t, c)
@@ -30,7 +30,7 @@ func TestStartNamesMastersAndKeepsThemApart(t *testing.T) {
 	})
 }
 
-func TestRestartWithoutPersistenceLosesKeysAndScripts(t *testing.T) {
+func TestRestartWithoutPersistenceLosesKeysAndScriptsOnEachKind(t *testing.T) {
 	onEachMaster(t, func(t *testing.T, m *masters.Master) {
 		ctx := bounded(t)
 		addr := m.Addr()
@@ -49,7 +49,7 @@ func TestRestartWithoutPersistenceLosesKeysAndScripts(t *testing.T) {
 	})
 }
 
-func TestRestartWithAOFKeepsKeysAndLosesScripts(t *testing.T) {
+func TestRestartWithAOFKeepsKeysAndLosesScriptsOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		c.Persistence = masters.AOFAlways
 		m := start(t, c)[0]
@@ -69,7 +69,7 @@ func TestRestartWithAOFKeepsKeysAndLosesScripts(t *testing.T) {
 	})
 }
 
-func TestKeysExpireWhileTheMasterIsUpAndWhileItIsDown(t *testing.T) {
+func TestKeysExpireWhileTheMasterIsUpAndWhileItIsDownOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		c.Persistence = masters.AOFAlways
 		m := start(t, c)[0]
@@ -87,7 +87,7 @@ func TestKeysExpireWhileTheMasterIsUpAndWhileItIsDown(t *testing.T) {
 	})
 }
 
-func TestStepClockForwardExpiresKeys(t *testing.T) {
+func TestStepClockForwardExpiresKeysOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		needClock(t, c.Kind)
 		c.N = 2
@@ -109,7 +109,7 @@ func TestStepClockForwardExpiresKeys(t *testing.T) {
 	})
 }
 
-func TestStepClockBackMakesKeysLiveLonger(t *testing.T) {
+func TestStepClockBackMakesKeysLiveLongerOnEachKind(t *testing.T) {
 	onEachClock(t, func(t *testing.T, m *masters.Master) {
 		do(t, m, "SET", "lock", "1", "PX", "500000")
 		must(t, second(m.StepClock(bounded(t), -5*time.Minute)))
@@ -119,7 +119,7 @@ func TestStepClockBackMakesKeysLiveLonger(t *testing.T) {
 	})
 }
 
-func TestStepClockHasNoEffectWithoutAReply(t *testing.T) {
+func TestStepClockHasNoEffectWithoutAReplyOnEachKind(t *testing.T) {
 	onEachClock(t, func(t *testing.T, m *masters.Master) {
 		ended, end := context.WithCancel(bounded(t))
 		end()
@@ -128,7 +128,7 @@ func TestStepClockHasNoEffectWithoutAReply(t *testing.T) {
 	})
 }
 
-func TestRestartKeepsTheClockAndResetsTheUptime(t *testing.T) {
+func TestRestartKeepsTheClockAndResetsTheUptimeOnEachKind(t *testing.T) {
 	onEachClock(t, func(t *testing.T, m *masters.Master) {
 		ctx := bounded(t)
 		must(t, second(m.StepClock(ctx, time.Hour)))
@@ -146,7 +146,7 @@ func TestRestartKeepsTheClockAndResetsTheUptime(t *testing.T) {
 	})
 }
 
-func TestFaultsNeedAMasterInTheRightState(t *testing.T) {
+func TestFaultsNeedAMasterInTheRightStateOnEachKind(t *testing.T) {
 	onEachMaster(t, func(t *testing.T, m *masters.Master) {
 		ctx := bounded(t)
 		mustSay(t, m.Restart(ctx), "not down")
@@ -162,7 +162,7 @@ func TestFaultsNeedAMasterInTheRightState(t *testing.T) {
 }
 
 // The temporary folder of macOS is behind a link.
-func TestStartWorksInAFolderBehindALink(t *testing.T) {
+func TestStartWorksInAFolderBehindALinkOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		link := filepath.Join(t.TempDir(), "link")
 		must(t, os.Symlink(c.Dir, link))
@@ -171,7 +171,7 @@ func TestStartWorksInAFolderBehindALink(t *testing.T) {
 	})
 }
 
-func TestStartReturnsAllMastersOrNone(t *testing.T) {
+func TestStartReturnsAllMastersOrNoneOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		testenv.LeavesNoGoroutine(t)
 		ctx, cancel := context.WithCancel(t.Context())

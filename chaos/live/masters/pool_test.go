@@ -23,7 +23,7 @@ func take(t *testing.T, p *masters.Pool, n int, persistence masters.Persistence)
 	return all
 }
 
-func TestReturnMakesMastersAsGoodAsNew(t *testing.T) {
+func TestReturnMakesMastersAsGoodAsNewOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		p := newPool(t, c.Kind)
 		ctx := bounded(t)
@@ -53,7 +53,7 @@ func TestReturnMakesMastersAsGoodAsNew(t *testing.T) {
 	})
 }
 
-func TestReturnDiscardsAMasterThatIsDown(t *testing.T) {
+func TestReturnDiscardsAMasterThatIsDownOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		p := newPool(t, c.Kind)
 		all := take(t, p, 2, masters.NoPersistence)
@@ -92,7 +92,7 @@ func TestTakeReturnsNoMasterTwice(t *testing.T) {
 	}
 }
 
-func TestPowerLossAfterReturnKeepsOldKeysDeleted(t *testing.T) {
+func TestPowerLossAfterReturnKeepsOldKeysDeletedOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		if c.Kind == embedded.Kind {
 			return
@@ -108,7 +108,7 @@ func TestPowerLossAfterReturnKeepsOldKeysDeleted(t *testing.T) {
 	})
 }
 
-func TestReturnClosesConnections(t *testing.T) {
+func TestReturnClosesConnectionsOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		p := newPool(t, c.Kind)
 		all := take(t, p, 1, masters.NoPersistence)
@@ -124,7 +124,7 @@ func TestReturnClosesConnections(t *testing.T) {
 	})
 }
 
-func TestCloseOfAPoolClosesAllMasters(t *testing.T) {
+func TestCloseOfAPoolClosesAllMastersOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		p := masters.NewPool(c.Kind, c.Dir)
 		idle, inUse := take(t, p, 2, masters.NoPersistence), take(t, p, 2, masters.AOFAlways)

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 )
 
-func TestReplicaHasTheKeysFromBeforeItsCut(t *testing.T) {
+func TestReplicaHasTheKeysFromBeforeItsCutOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		m := start(t, c)[0]
 		ctx := bounded(t)

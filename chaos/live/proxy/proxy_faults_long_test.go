@@ -24,7 +24,7 @@ import (
 const maxHeld = 1 << 20
 
 // A client that stops waiting for a lost reply must not take the next reply for it.
-func TestDropNeverMixesUpReplies(t *testing.T) {
+func TestDropNeverMixesUpRepliesOnEachKind(t *testing.T) {
 	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		p := startProxy(t, m.Addr())
 		ctx := bounded(t)

@@ -103,7 +103,7 @@ func TestHealResetsOnlyConnectionsThatLostBytes(t *testing.T) {
 	mustPass(t, again, againServer, "ask")
 }
 
-func TestCutHidesTheEndOfTheServer(t *testing.T) {
+func TestCutHidesTheEndOfTheServerOnEachKind(t *testing.T) {
 	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		p := startProxy(t, m.Addr())
 		client := dial(t, p.Addr())

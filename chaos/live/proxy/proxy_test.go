@@ -123,7 +123,7 @@ func TestProxyRelaysBothWays(t *testing.T) {
 	await(t, p, func(s proxy.Stats) bool { return s == want })
 }
 
-func TestProxyRelaysCommandsBeforeAndAfterARestart(t *testing.T) {
+func TestProxyRelaysCommandsBeforeAndAfterARestartOnEachKind(t *testing.T) {
 	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		p := startProxy(t, m.Addr())
 		client, err := masters.NewClient(m.URL(p.Addr()))

@@ -31,7 +31,7 @@ var (
 	must    = testenv.NoError
 )
 
-func TestStoresGuardTheirValues(t *testing.T) {
+func TestStoresGuardTheirValuesOnEachKind(t *testing.T) {
 	test := func(t *testing.T, stores resource.Stores) {
 		t.Run("like the store in memory", func(t *testing.T) { behavesLikeMemory(t, stores) })
 		t.Run("without losing concurrent updates", func(t *testing.T) { keepsConcurrentUpdates(t, stores) })

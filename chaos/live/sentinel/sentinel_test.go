@@ -17,7 +17,7 @@ import (
 
 var must = testenv.NoError
 
-func TestClientFollowsAFailover(t *testing.T) {
+func TestClientFollowsAFailoverOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		if _, ok := c.Kind.(masters.Containers); ok { // with a program, the group would be processes
 			t.Setenv("REDLOCK_REDIS_SERVER", filepath.Join(c.Dir, "none"))
