@@ -56,7 +56,7 @@ func TestShortTTLOutlastsAStallIfTheQuorumNeedsAllMasters(t *testing.T) {
 			if test.want == nil {
 				must(t, err)
 			} else {
-				mustBeOnly(t, err, test.want)
+				requireOnlyError(t, err, test.want)
 			}
 		}))
 	}

@@ -28,8 +28,8 @@ func TestAcquireReachesTheMastersThatItDoesNotWaitFor(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.delays = []time.Duration{4: 100 * time.Millisecond}
 		client := m.client(t)
-		take(t, client, "first") // the slow master is busy with it
-		take(t, client, "lock")
+		mustAcquire(t, client, "first") // the slow master is busy with it
+		mustAcquire(t, client, "lock")
 		m.mustHave(t, "lock", 4)
 		m.clock.Advance(100 * time.Millisecond)
 		m.mustHave(t, "lock", 5)
@@ -56,14 +56,14 @@ func TestAcquireIsGrantedWhenGoRedisSendsItAgain(t *testing.T) {
 		for _, p := range proxies[:lost] {
 			p.LoseReply()
 		}
-		l := try(t, bounded(t), client, name)
+		l := mustTryAcquire(t, bounded(t), client, name)
 		c.awaitHeld(name)
 		for master, n := range c.counters(name) {
 			if n != l.Token() {
 				t.Errorf("master %d has the counter %d after the token %d", master, n, l.Token())
 			}
 		}
-		drop(t, l)
+		mustRelease(t, l)
 		c.awaitFree()
 	}
 }
@@ -77,7 +77,7 @@ func TestTryAcquireGetsAFreeLockThoughAFastMasterHasALeftoverKey(t *testing.T) {
 				client := m.client(t)
 				for _, name := range []string{"first", "second"} { // by the second, the client knows how slow they are
 					m.put(name, "leftover", leftovers...)
-					acquired := acquiring(bounded(t), client.TryAcquire, name)
+					acquired := acquireAsync(bounded(t), client.TryAcquire, name)
 					m.passUntil(t, "TryAcquire returns", 5*time.Millisecond, func() bool { return len(acquired) > 0 })
 					if r := <-acquired; r.err != nil {
 						t.Errorf("two masters take %v, %v have a leftover key, %s lock: %v", slow, leftovers, name, r.err)
@@ -94,7 +94,7 @@ func TestTryAcquireSoonReleasesTheMastersThatARivalNeeds(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.delays = []time.Duration{4: clock.Forever}
 		m.put("lock", "rival", 0, 1)
-		acquired := acquiring(bounded(t), m.client(t).TryAcquire, "lock")
+		acquired := acquireAsync(bounded(t), m.client(t).TryAcquire, "lock")
 		eventually(t, "it has masters", func() bool { return m.held("lock") == 5 && m.clock.Waiters() > 0 })
 		m.passUntil(t, "it releases them", time.Millisecond, func() bool { return m.held("lock") <= 3 })
 		if took := m.clock.Now().Boot; took > 100*time.Millisecond {
@@ -102,7 +102,7 @@ func TestTryAcquireSoonReleasesTheMastersThatARivalNeeds(t *testing.T) {
 		}
 		m.put("lock", "", 0, 1)
 		m.passUntil(t, "it tries again", 5*time.Millisecond, func() bool { return len(acquired) > 0 })
-		granted(t, acquired)
+		awaitGrant(t, acquired)
 	})
 }
 
@@ -113,16 +113,16 @@ func TestAcquireDoesNotBlockAnotherClientWhileAMasterIsStopped(t *testing.T) {
 	c.pause(4)
 	for i := range 20 {
 		name := fmt.Sprint("lock ", i)
-		first, second := acquiring(bounded(t), one.Acquire, name), acquiring(bounded(t), other.Acquire, name)
+		first, second := acquireAsync(bounded(t), one.Acquire, name), acquireAsync(bounded(t), other.Acquire, name)
 		select {
 		case r := <-first:
 			must(t, r.err)
-			drop(t, r.lock)
-			drop(t, granted(t, second))
+			mustRelease(t, r.lock)
+			mustRelease(t, awaitGrant(t, second))
 		case r := <-second:
 			must(t, r.err)
-			drop(t, r.lock)
-			drop(t, granted(t, first))
+			mustRelease(t, r.lock)
+			mustRelease(t, awaitGrant(t, first))
 		}
 	}
 	c.resume(4)
@@ -141,7 +141,7 @@ func TestAcquireLeavesNoKeyWheneverItIsCanceled(t *testing.T) {
 			client := m.client(t)
 			ctx, cancel := context.WithCancel(bounded(t))
 			m.clock.AfterFunc(at, cancel)
-			acquired := acquiring(ctx, client.TryAcquire, "lock")
+			acquired := acquireAsync(ctx, client.TryAcquire, "lock")
 			m.passUntil(t, "TryAcquire returns", 500*time.Microsecond, func() bool { return len(acquired) > 0 })
 			if r := <-acquired; r.err == nil {
 				granted++
@@ -180,7 +180,7 @@ func TestCanceledAcquireLeavesNoKeyOnASlowNetwork(t *testing.T) {
 				fault.begin(p, fault.in)
 			}
 			ctx, cancel := context.WithCancel(bounded(t))
-			acquired := acquiring(ctx, client.TryAcquire, what)
+			acquired := acquireAsync(ctx, client.TryAcquire, what)
 			for i, p := range proxies[:3] {
 				if fault.in == proxy.Replies {
 					c.awaitAcquire(what, i)
@@ -202,11 +202,11 @@ func TestCanceledAcquireLeavesNoKeyOnASlowNetwork(t *testing.T) {
 
 func TestAcquireTakesAQuorumForOneLock(t *testing.T) {
 	m := newMemoryMasters(5)
-	m.fault = on(errRequestLost, 0)
+	m.fault = failOn(errRequestLost, 0)
 	client := m.client(t)
-	mustBeOnly(t, second(client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(5))), redlock.ErrNoQuorum)
-	mustBeOnly(t, second(client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(2))), redlock.ErrInvalid)
-	take(t, client, "lock", redlock.WithQuorum(4))
+	requireOnlyError(t, second(client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(5))), redlock.ErrNoQuorum)
+	requireOnlyError(t, second(client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(2))), redlock.ErrInvalid)
+	mustAcquire(t, client, "lock", redlock.WithQuorum(4))
 }
 
 func TestAcquireServesEveryWaiterOfEveryClient(t *testing.T) {
@@ -335,7 +335,7 @@ func countGoroutinesOfWaiters(t *testing.T, waiters int) {
 	clients := c.warm(c.clients())
 	connections := c.connections()
 	client := newClient(t, clients)
-	holder := take(t, newClient(t, c.warm(c.clients())), "lock")
+	holder := mustAcquire(t, newClient(t, c.warm(c.clients())), "lock")
 	before := testenv.ClientGoroutines()
 	ctx, cancel := context.WithCancel(bounded(t))
 	var running sync.WaitGroup
@@ -356,7 +356,7 @@ func countGoroutinesOfWaiters(t *testing.T, waiters int) {
 	}
 	cancel()
 	running.Wait()
-	drop(t, holder)
+	mustRelease(t, holder)
 	eventually(t, "no queue lingers", func() bool { return client.Queues() == 0 })
 	must(t, client.Close())
 	testenv.NoMoreClientGoroutines(t, before)

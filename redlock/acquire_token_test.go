@@ -31,7 +31,7 @@ func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
 		t.Helper()
 		behind.Step(-time.Hour)
 		client = unstartedClient(t, clients, redlock.WithClock(behind))
-		l = take(t, client, "lock")
+		l = mustAcquire(t, client, "lock")
 		section.enter(t, l)
 	}
 	// spread makes all masters know the token, of which a bare quorum is enough for a lock. Nothing of the client is under way then.
@@ -49,25 +49,25 @@ func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
 		what   string
 		happen func(c *cluster)
 	}{
-		{"released", func(c *cluster) { drop(c.t, l) }},
+		{"released", func(c *cluster) { mustRelease(c.t, l) }},
 		{"deleted", func(c *cluster) { spread(c); c.run("DEL lock") }},
 		{"expired", func(c *cluster) { spread(c); c.run("PEXPIRE lock 1"); c.awaitFree() }},
-		{"lost by two masters", func(c *cluster) { spread(c); c.run("FLUSHALL", 0, 1); drop(c.t, l) }},
-		{"lost by two other masters", func(c *cluster) { spread(c); c.run("FLUSHALL", 3, 4); drop(c.t, l) }},
-		{"on two masters that are killed", func(c *cluster) { spread(c); drop(c.t, l); c.kill(1, 2); c.restart(1, 2) }},
+		{"lost by two masters", func(c *cluster) { spread(c); c.run("FLUSHALL", 0, 1); mustRelease(c.t, l) }},
+		{"lost by two other masters", func(c *cluster) { spread(c); c.run("FLUSHALL", 3, 4); mustRelease(c.t, l) }},
+		{"on two masters that are killed", func(c *cluster) { spread(c); mustRelease(c.t, l); c.kill(1, 2); c.restart(1, 2) }},
 		{"lost by a master that another client has now", func(c *cluster) {
 			spread(c)
-			drop(c.t, l)
+			mustRelease(c.t, l)
 			c.run("FLUSHALL", 2)
 			c.set("lock", "rival", 2)
 		}},
-		{"free again there", func(c *cluster) { drop(c.t, l); c.run("DEL lock", 2) }},
+		{"free again there", func(c *cluster) { mustRelease(c.t, l); c.run("DEL lock", 2) }},
 		{"counted differently by all", func(c *cluster) {
 			spread(c)
-			drop(c.t, l)
+			mustRelease(c.t, l)
 			c.setCounters("lock", l.Token(), l.Token()+1, l.Token()+2, l.Token()+3, l.Token()+4)
 		}},
-		{"extended", func(c *cluster) { must(c.t, l.Extend(bounded(c.t))); drop(c.t, l) }},
+		{"extended", func(c *cluster) { must(c.t, l.Extend(bounded(c.t))); mustRelease(c.t, l) }},
 	} {
 		t.Run(event.what, func(t *testing.T) {
 			event.happen(c.in(t))
@@ -78,11 +78,11 @@ func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
 
 func TestTokensIncreaseAfterAllCountersAreLost(t *testing.T) {
 	m, client := clientInMemory(t)
-	first := take(t, client, "lock")
-	drop(t, first)
+	first := mustAcquire(t, client, "lock")
+	mustRelease(t, first)
 	m.clock.Advance(time.Millisecond)
 	m.put("{lock}:fence", "", 0, 1, 2, 3, 4)
-	if next := take(t, m.client(t), "lock"); next.Token() <= first.Token() {
+	if next := mustAcquire(t, m.client(t), "lock"); next.Token() <= first.Token() {
 		t.Errorf("token %d after %d", next.Token(), first.Token())
 	}
 }
@@ -91,12 +91,12 @@ func TestTokenIgnoresAClientClockThatIsAhead(t *testing.T) {
 	c := startMasters(t, 5)
 	ahead := clock.NewSkewed(clock.System())
 	ahead.Step(100 * 365 * 24 * time.Hour)
-	l := take(t, unstartedClient(t, c.clients(), redlock.WithClock(ahead)), "lock")
+	l := mustAcquire(t, unstartedClient(t, c.clients(), redlock.WithClock(ahead)), "lock")
 	if got := time.UnixMicro(l.Token()); time.Until(got) > 0 {
 		t.Errorf("the token stands for %v", got)
 	}
-	drop(t, l)
-	if next := take(t, c.client(), "lock"); next.Token() <= l.Token() {
+	mustRelease(t, l)
+	if next := mustAcquire(t, c.client(), "lock"); next.Token() <= l.Token() {
 		t.Errorf("token %d after %d", next.Token(), l.Token())
 	}
 }
@@ -111,16 +111,16 @@ func TestCounterOutlivesItsLockByTheRetention(t *testing.T) {
 			}
 		}
 	}
-	l := take(t, client, "lock", redlock.WithFenceRetention(time.Hour))
+	l := mustAcquire(t, client, "lock", redlock.WithFenceRetention(time.Hour))
 	mustExpireIn(time.Hour)
 	m.clock.Advance(time.Second)
 	mustExpireIn(time.Hour - time.Second)
 	must(t, l.Extend(t.Context()))
 	mustExpireIn(time.Hour)
-	drop(t, l)
+	mustRelease(t, l)
 	m.clock.Advance(time.Hour + time.Millisecond)
 	m.mustHave(t, "{lock}:fence", 0)
-	take(t, client, "lock", redlock.WithFenceRetention(0))
+	mustAcquire(t, client, "lock", redlock.WithFenceRetention(0))
 	mustExpireIn(0) // never
 }
 
@@ -130,13 +130,13 @@ func TestAcquireIsRefusedAfterTheLargestToken(t *testing.T) {
 	c := startMasters(t, 5)
 	c.set("{lock}:fence", "9007199254740990")
 	client := c.client()
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	mustEqual(t, "token", l.Token(), largestToken)
 	must(t, l.Extend(bounded(t)))
-	drop(t, l)
+	mustRelease(t, l)
 	c.awaitFree()
 	for range 2 {
-		mustFail(t, client, "lock", redlock.ErrNoQuorum)
+		mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 	}
 	must(t, client.Close()) // when every master has replied
 	c.awaitFree()
@@ -151,17 +151,17 @@ func TestAcquireIsRefusedAfterTheLargestToken(t *testing.T) {
 func TestAcquireNeedsOneRoundTripWithAWrongClock(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	m, client := clientInMemory(t)
-	drop(t, take(t, client, "lock"))
+	mustRelease(t, mustAcquire(t, client, "lock"))
 	for _, step := range []time.Duration{time.Second, -time.Hour, year, -2 * year} {
 		m.clock.StepWall(step)
 		m.clock.Advance(time.Second)
 		m.put("{lock}:fence", "1", 0) // a master has missed the last grants
-		l := take(t, client, "lock")
+		l := mustAcquire(t, client, "lock")
 		sent := m.requests(transport.OpAcquire, transport.OpConfirm)
 		if r := sent[len(sent)-1]; r.Op != transport.OpAcquire || r.Token != m.now().UnixMicro() || l.Token() != r.Token {
 			t.Errorf("after a step of %v: token %d after %v of %d", step, l.Token(), r.Op, r.Token)
 		}
-		drop(t, l)
+		mustRelease(t, l)
 	}
 }
 
@@ -176,15 +176,15 @@ func TestTokenDoesNotRepeatWhateverTheClientsClocksShow(t *testing.T) {
 				for i := range clients {
 					clients[i] = m.client(t, redlock.WithClock(own))
 					if idle {
-						drop(t, take(t, clients[i], "other"))
+						mustRelease(t, mustAcquire(t, clients[i], "other"))
 					}
 				}
 				m.clock.Advance(24 * time.Hour)
 				own.gained = wrong
 				grant := func(c *redlock.Client) redlock.Token {
 					m.clock.Advance(time.Millisecond)
-					l := take(t, c, "lock")
-					drop(t, l)
+					l := mustAcquire(t, c, "lock")
+					mustRelease(t, l)
 					return l.Token()
 				}
 				grant(m.client(t))
@@ -209,9 +209,9 @@ func (c *driftingClock) Now() clock.Reading { return c.Clock.Now().Add(c.gained)
 
 func TestAcquireNeedsOneRoundTripAfterAnIdleDay(t *testing.T) {
 	m, client := clientInMemory(t)
-	drop(t, take(t, client, "lock"))
+	mustRelease(t, mustAcquire(t, client, "lock"))
 	m.clock.Advance(24 * time.Hour)
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	sent := m.requests(transport.OpAcquire)
 	mustEqual(t, "proposal", sent[len(sent)-1].Token, l.Token())
 	mustEqual(t, "confirmations", len(m.requests(transport.OpConfirm)), 0)
@@ -240,7 +240,7 @@ func TestStartLearnsTheTimeInAScript(t *testing.T) {
 	}
 	client := unstartedClient(t, clients)
 	must(t, client.Start(bounded(t)))
-	if age := time.Since(time.UnixMicro(take(t, client, "lock").Token())); age < 1800*time.Millisecond {
+	if age := time.Since(time.UnixMicro(mustAcquire(t, client, "lock").Token())); age < 1800*time.Millisecond {
 		t.Errorf("the token is only %v old, so it comes from this machine's clock", age)
 	}
 }
@@ -248,7 +248,7 @@ func TestStartLearnsTheTimeInAScript(t *testing.T) {
 func TestConnectLearnsTheTimeOfTheMasters(t *testing.T) {
 	ahead := clock.NewSkewed(clock.System())
 	ahead.Step(transport.Tolerance * 9 / 10) // the masters would accept this time
-	l := take(t, startMasters(t, 3).connect(redlock.WithClock(ahead)), "lock")
+	l := mustAcquire(t, startMasters(t, 3).connect(redlock.WithClock(ahead)), "lock")
 	if by := time.Until(time.UnixMicro(l.Token())); by > 0 {
 		t.Errorf("the token is %v ahead", by)
 	}
@@ -261,7 +261,7 @@ func TestTokenIgnoresOneMasterClockThatIsAhead(t *testing.T) {
 	confirmed := false
 	trace := redlock.WithTrace(&redlock.Trace{RoundStarted: func(op redlock.Op, _ string) { confirmed = op == transport.OpConfirm }})
 	eventually(t, "a token is right although that master is in its quorum", func() bool {
-		l := take(t, client, fmt.Sprint(time.Now().UnixNano()), trace)
+		l := mustAcquire(t, client, fmt.Sprint(time.Now().UnixNano()), trace)
 		return confirmed && time.Until(time.UnixMicro(l.Token())) <= 0
 	})
 }
@@ -272,7 +272,7 @@ func TestAcquireKeepsOtherDataUnderTheKeyOfTheCounter(t *testing.T) {
 	for _, retention := range []time.Duration{0, time.Hour, redlock.DefaultFenceRetention} {
 		client := c.client(redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(time.Minute/2), redlock.WithFenceRetention(retention))
 		_, err := client.TryAcquire(bounded(t), "lock")
-		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		must(t, client.Close()) // when every master has replied
 	}
 	c.each(func(ctx context.Context, master *redis.Client) error {
@@ -288,7 +288,7 @@ func TestDefaultRetentionFollowsTheLease(t *testing.T) {
 	const lease = 1000 * time.Hour
 	for name, option := range map[string]redlock.Option{"ttl": redlock.WithTTL(lease), "hold": redlock.WithMinHold(lease)} {
 		m := newMemoryMasters(3)
-		take(t, m.client(t), name, option)
+		mustAcquire(t, m.client(t), name, option)
 		mustEqual(t, name+": life of the counter", m.timeLeft(0, transport.CounterKey(name)), 2*lease)
 	}
 }
@@ -296,13 +296,13 @@ func TestDefaultRetentionFollowsTheLease(t *testing.T) {
 func TestCounterLivesForItsRetentionWhateverTheClientClockShows(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	c := startMasters(t, 1)
-	drop(t, take(t, c.client(), "forever", redlock.WithFenceRetention(0)))
+	mustRelease(t, mustAcquire(t, c.client(), "forever", redlock.WithFenceRetention(0)))
 	c.setCounters("forever in 0.1", time.Now().UnixMicro())
 	for _, wall := range []time.Time{time.Now(), time.Now().Add(year), time.Now().Add(-year), time.UnixMicro(2e16), time.UnixMicro(1)} {
 		wrong := clock.NewSkewed(clock.System())
 		wrong.Freeze(wall)
 		for name, forever := range map[string]bool{"forever": true, "forever in 0.1": true, "default": false} {
-			drop(t, take(t, unstartedClient(t, c.clients(), redlock.WithClock(wrong), redlock.WithTTL(2*time.Minute), redlock.WithMasterTimeout(time.Minute)), name))
+			mustRelease(t, mustAcquire(t, unstartedClient(t, c.clients(), redlock.WithClock(wrong), redlock.WithTTL(2*time.Minute), redlock.WithMasterTimeout(time.Minute)), name))
 			if left := c.direct[0].PTTL(bounded(t), transport.CounterKey(name)).Val(); forever != (left == -1) || left > 10*time.Minute {
 				t.Errorf("at %v, the counter %q lives for %v", wall, name, left)
 			}
@@ -321,7 +321,7 @@ func BenchmarkCounterMemory(b *testing.B) {
 		return bytes
 	}
 	client := c.client(redlock.WithTTL(redlock.DefaultTTL), redlock.WithMasterTimeout(5*time.Second))
-	drop(b, take(b, client, "first"))
+	mustRelease(b, mustAcquire(b, client, "first"))
 	before := used()
 	var names atomic.Int64
 	b.SetParallelism(32)

@@ -27,9 +27,9 @@ func TestAcquireUsesANewValueForEachAttempt(t *testing.T) {
 				m.put("lock", "", 0, 1, 2)
 			}
 		}
-		acquired := acquiring(bounded(t), m.client(t).Acquire, "lock")
+		acquired := acquireAsync(bounded(t), m.client(t).Acquire, "lock")
 		m.passUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
-		granted(t, acquired)
+		awaitGrant(t, acquired)
 		var values []string
 		for _, r := range m.requests(transport.OpAcquire) {
 			values = append(values, r.Value)
@@ -51,7 +51,7 @@ func TestAcquireNeedsOnlyAMajority(t *testing.T) {
 	for a := range 5 {
 		for b := range a {
 			m := newMemoryMasters(5)
-			m.fault = on(errRequestLost, a, b)
+			m.fault = failOn(errRequestLost, a, b)
 			if _, err := m.client(t).TryAcquire(t.Context(), "lock"); err != nil {
 				t.Errorf("without masters %d and %d: %v", a, b, err)
 			}
@@ -68,13 +68,13 @@ func TestEveryCallNeedsAQuorum(t *testing.T) {
 		for i := range test.masters - test.quorum {
 			lost = append(lost, i)
 		}
-		m.fault = on(errRequestLost, lost[1:]...)
-		cycle(t, client, "lock")
-		l := take(t, client, "lock")
+		m.fault = failOn(errRequestLost, lost[1:]...)
+		acquireExtendRelease(t, client, "lock")
+		l := mustAcquire(t, client, "lock")
 		m.clock.Advance(time.Second)
-		m.setFault(on(errRequestLost, lost...)) // one more master fails
+		m.setFault(failOn(errRequestLost, lost...)) // one more master fails
 		for _, err := range []error{l.Extend(t.Context()), second(client.TryAcquire(t.Context(), "another lock")), l.Release(t.Context())} {
-			mustBeOnly(t, err, redlock.ErrNoQuorum)
+			requireOnlyError(t, err, redlock.ErrNoQuorum)
 		}
 	}
 }
@@ -140,9 +140,9 @@ func TestAcquireCountsTheLeaseFromItsLastAttempt(t *testing.T) {
 				m.put("lock", "", 0, 1, 2)
 			}
 		}
-		acquired := acquiring(bounded(t), m.client(t).Acquire, "lock")
+		acquired := acquireAsync(bounded(t), m.client(t).Acquire, "lock")
 		m.passUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
-		if until, want := granted(t, acquired).Until(), attempts[len(attempts)-1].Wall.Add(lease); !until.Equal(want) {
+		if until, want := awaitGrant(t, acquired).Until(), attempts[len(attempts)-1].Wall.Add(lease); !until.Equal(want) {
 			t.Errorf("the lease ends at %v, want %v", until, want)
 		}
 	})
@@ -163,7 +163,7 @@ func TestLeaseIsTheTTLMinusElapsedTimeAndDrift(t *testing.T) {
 	} {
 		m, client := clientInMemory(t, test.option)
 		m.after = func(request) { m.clock.Advance(test.elapsed) }
-		l := take(t, client, "lock")
+		l := mustAcquire(t, client, "lock")
 		mustEqual(t, "the first lease", l.Remaining(), test.want)
 		m.clock.Advance(100 * ms)
 		must(t, l.Extend(t.Context()))
@@ -179,9 +179,9 @@ func TestDriftFactorMustCoverTheSlewOfBothClocks(t *testing.T) {
 		m := newMemoryMasters(5)
 		slow := clock.NewSkewed(m.clock)
 		slow.SetRate(11.0 / 13)
-		l := take(t, m.client(t, redlock.WithClock(slow), redlock.WithDriftFactor(factor)), "lock")
+		l := mustAcquire(t, m.client(t, redlock.WithClock(slow), redlock.WithDriftFactor(factor)), "lock")
 		m.clock.Advance(redlock.DefaultTTL + time.Millisecond)
-		try(t, t.Context(), m.client(t), "lock")
+		mustTryAcquire(t, t.Context(), m.client(t), "lock")
 		if ended := l.Err() != nil; ended != enough {
 			t.Errorf("factor %v: the lease has ended before the next grant: %v", factor, ended)
 		}
@@ -198,7 +198,7 @@ func TestFailedTryAcquireReturnsWhenItsGrantsAreTakenBack(t *testing.T) {
 		m.put("lock", "rival", 2, 3, 4)
 		const ms = time.Millisecond
 		m.delays = []time.Duration{ms, ms, 2 * ms, 2 * ms, 2 * ms}
-		acquired := acquiring(bounded(t), m.client(t).TryAcquire, "lock")
+		acquired := acquireAsync(bounded(t), m.client(t).TryAcquire, "lock")
 		m.passUntil(t, "TryAcquire returns", ms/10, func() bool { return len(acquired) > 0 })
 		mustBe(t, (<-acquired).err, redlock.ErrHeld)
 		if values := m.get("lock"); !slices.Equal(values, []string{"", "", "rival", "rival", "rival"}) || m.clock.Now().Boot < 3*ms {
@@ -210,8 +210,8 @@ func TestFailedTryAcquireReturnsWhenItsGrantsAreTakenBack(t *testing.T) {
 // A master may have set the key even though its reply was lost.
 func TestFailedTryAcquireRollsBackOnMastersThatDidNotReply(t *testing.T) {
 	m, client := clientInMemory(t)
-	m.fault = only(transport.OpAcquire, on(errReplyLost, 2, 3, 4))
-	mustFail(t, client, "lock", redlock.ErrNoQuorum)
+	m.fault = onlyForOp(transport.OpAcquire, failOn(errReplyLost, 2, 3, 4))
+	mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 	m.mustHave(t, "lock", 0)
 }
 
@@ -240,25 +240,25 @@ func TestReleaseKeepsAnotherClientsKey(t *testing.T) {
 // The network may delay or duplicate a release.
 func TestLateReleaseKeepsTheNextHoldersKey(t *testing.T) {
 	m, client := clientInMemory(t)
-	l := take(t, client, "lock")
-	m.fault = on(errReplyLost, 0, 1, 2)
-	mustBeOnly(t, l.Release(t.Context()), redlock.ErrNoQuorum)
+	l := mustAcquire(t, client, "lock")
+	m.fault = failOn(errReplyLost, 0, 1, 2)
+	requireOnlyError(t, l.Release(t.Context()), redlock.ErrNoQuorum)
 	m.setFault(nil)
-	next := take(t, m.client(t), "lock")
-	drop(t, l) // succeeds, because the first release did free the lock
+	next := mustAcquire(t, m.client(t), "lock")
+	mustRelease(t, l) // succeeds, because the first release did free the lock
 	m.deliver(m.requests(transport.OpRelease)[0], 0, 1, 2, 3, 4)
 	if held := m.held("lock"); held != 5 || next.Err() != nil {
 		t.Errorf("%d masters have the next holder's key, %v", held, next.Err())
 	}
-	mustBeOnly(t, l.Release(t.Context()), redlock.ErrReleased)
+	requireOnlyError(t, l.Release(t.Context()), redlock.ErrReleased)
 }
 
 func TestAcquireSucceedsOneTTLAfterTheHolderIsGone(t *testing.T) {
 	m := newMemoryMasters(5)
-	take(t, m.client(t), "lock") // the holder never releases it
+	mustAcquire(t, m.client(t), "lock") // the holder never releases it
 	other := m.client(t)
 	m.clock.Advance(redlock.DefaultTTL)
-	mustFail(t, other, "lock", redlock.ErrHeld)
+	mustFailToAcquire(t, other, "lock", redlock.ErrHeld)
 	m.clock.Advance(time.Millisecond) // Redis keeps a key through its last millisecond
-	take(t, other, "lock")
+	mustAcquire(t, other, "lock")
 }

@@ -39,7 +39,7 @@ func TestLocksAnswerWithoutReadingEachLease(t *testing.T) {
 	for i := range rows {
 		names = append(names, fmt.Sprint("row:", i))
 	}
-	ls := takeAll(t, t.Context(), m.client(t, redlock.WithClock(c)), names...)
+	ls := mustAcquireAll(t, t.Context(), m.client(t, redlock.WithClock(c)), names...)
 	for range 4 { // beyond the first lease
 		m.clock.Advance(lease / 2)
 		must(t, ls.Extend(ls.Context()))
@@ -62,7 +62,7 @@ func TestLocksEndWithTheFirstLeaseEvenIfItsTimerIsLate(t *testing.T) {
 		for _, order := range []string{"abc", "bca", "cab"} { // of the extensions
 			t.Run(what+" "+order, func(t *testing.T) {
 				m := newMemoryMasters(1)
-				ls := takeAll(t, t.Context(), m.client(t, redlock.WithClock(&timerlessClock{Virtual: m.clock})), "a", "b", "c")
+				ls := mustAcquireAll(t, t.Context(), m.client(t, redlock.WithClock(&timerlessClock{Virtual: m.clock})), "a", "b", "c")
 				for _, name := range order {
 					m.clock.Advance(time.Second)
 					must(t, ls.Lock(string(name)).Extend(t.Context()))
@@ -81,7 +81,7 @@ func TestLocksEndWithTheFirstLeaseEvenIfItsTimerIsLate(t *testing.T) {
 // After a step back, one lease is the first to end on the boot-time clock, and another on the wall clock.
 func TestLocksRemainAsLongAsTheFirstLeaseOnEitherClock(t *testing.T) {
 	m := newMemoryMasters(1)
-	ls := takeAll(t, t.Context(), m.client(t), "a", "b")
+	ls := mustAcquireAll(t, t.Context(), m.client(t), "a", "b")
 	m.clock.Advance(time.Second)
 	m.clock.StepWall(-3 * time.Second)
 	must(t, ls.Lock("b").Extend(t.Context()))
@@ -92,7 +92,7 @@ func TestLocksRemainAsLongAsTheFirstLeaseOnEitherClock(t *testing.T) {
 
 func TestLocksCarryTheirLocksAndThoseOfTheCaller(t *testing.T) {
 	_, client := clientInMemory(t)
-	outer := take(t, client, "outer")
+	outer := mustAcquire(t, client, "outer")
 	ls, err := client.AcquireAll(outer.Context(), []string{"a", "b", "c"}, redlock.WithShared())
 	must(t, err)
 	for ctx, want := range map[context.Context]int{ls.Context(): 3, ls.Lock("a").Context(): 1, ls.Lock("b").Context(): 2} {
@@ -104,11 +104,11 @@ func TestLocksCarryTheirLocksAndThoseOfTheCaller(t *testing.T) {
 	for _, l := range ls.Locks() {
 		mustEqual(t, "the mark of a reader", ls.Context().Value(carried.SharedToken(l.Token())), true)
 	}
-	mustEqual(t, "the mark of a writer", takeAll(t, t.Context(), client, "w").Context().Value(carried.SharedToken(outer.Token())), nil)
+	mustEqual(t, "the mark of a writer", mustAcquireAll(t, t.Context(), client, "w").Context().Value(carried.SharedToken(outer.Token())), nil)
 }
 
-// takeAll acquires several locks.
-func takeAll(t testing.TB, ctx context.Context, client *redlock.Client, names ...string) *redlock.Locks {
+// mustAcquireAll acquires several locks.
+func mustAcquireAll(t testing.TB, ctx context.Context, client *redlock.Client, names ...string) *redlock.Locks {
 	t.Helper()
 	ls, err := client.AcquireAll(ctx, names)
 	must(t, err)
@@ -130,7 +130,7 @@ func mustHaveSent(t *testing.T, m *memoryMasters, op transport.Op, want ...strin
 func TestAcquireAllTakesLocksInOrderOfTheirNames(t *testing.T) {
 	m := newMemoryMasters(5)
 	given := []string{"c", "a", "b"}
-	ls := takeAll(t, t.Context(), m.client(t), given...)
+	ls := mustAcquireAll(t, t.Context(), m.client(t), given...)
 	if !slices.Equal(given, []string{"c", "a", "b"}) {
 		t.Errorf("the caller's names changed to %q", given)
 	}
@@ -206,7 +206,7 @@ func TestAcquireAllKeepsNoLockIfItFails(t *testing.T) {
 
 func TestAcquireAllSendsNothingBehindAnotherCallerOfItsClient(t *testing.T) {
 	m, client := clientInMemory(t)
-	take(t, client, "b")
+	mustAcquire(t, client, "b")
 	mustBe(t, second(client.AcquireAll(t.Context(), []string{"a", "b", "c"}, redlock.WithMaxWait(0))), redlock.ErrHeld)
 	mustHaveSent(t, m, transport.OpAcquire, "b", "a")
 }
@@ -241,7 +241,7 @@ func TestAcquireAllReturnsAContextThatEndsWithTheFirstLostLock(t *testing.T) {
 	type key struct{}
 	m := newMemoryMasters(5)
 	ctx, cancel := context.WithCancel(context.WithValue(t.Context(), key{}, "value"))
-	ls := takeAll(t, ctx, m.client(t), "a", "b", "c")
+	ls := mustAcquireAll(t, ctx, m.client(t), "a", "b", "c")
 	cancel()
 	must(t, ls.Context().Err())
 	mustEqual(t, "the context's value", ls.Context().Value(key{}), "value")
@@ -273,11 +273,11 @@ func TestAcquireAllFailsWhenALeaseEnds(t *testing.T) {
 			failed <- err
 		}()
 		m.passUntil(t, "AcquireAll returns", redlock.DefaultRetryMax, func() bool { return len(failed) > 0 })
-		mustBeOnly(t, <-failed, redlock.ErrExpired)
+		requireOnlyError(t, <-failed, redlock.ErrExpired)
 	}))
 	t.Run("while the last lock is granted", func(t *testing.T) {
 		m := newMemoryMasters(5)
-		m.before = at(transport.OpAcquire, func() { m.clock.Advance(20 * time.Second) }) // so the lease of a ends before d is granted
+		m.before = beforeOp(transport.OpAcquire, func() { m.clock.Advance(20 * time.Second) }) // so the lease of a ends before d is granted
 		client := m.client(t, redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(time.Minute/2))
 		_, err := client.AcquireAll(t.Context(), []string{"a", "b", "c", "d"})
 		mustBe(t, err, redlock.ErrExpired)
@@ -318,12 +318,12 @@ func TestAcquireAllExtendsTheFirstLocksWhileItWaits(t *testing.T) {
 
 func TestAcquireAllReentersTheLocksOfItsContext(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithReentrant())
-	outer := takeAll(t, t.Context(), client, "b", "a")
-	inner := takeAll(t, outer.Context(), client, "c", "b")
+	outer := mustAcquireAll(t, t.Context(), client, "b", "a")
+	inner := mustAcquireAll(t, outer.Context(), client, "c", "b")
 	if inner.Lock("b").Token() != outer.Lock("b").Token() {
 		t.Error("b was acquired again")
 	}
-	drop(t, try(t, inner.Context(), client, "a"))
+	mustRelease(t, mustTryAcquire(t, inner.Context(), client, "a"))
 	mustHaveSent(t, m, transport.OpAcquire, "a", "b", "c")
 	must(t, inner.Release(t.Context()))
 	mustHaveSent(t, m, transport.OpRelease, "c")
@@ -361,7 +361,7 @@ func TestLocksEndWhenAnyLockEnds(t *testing.T) {
 		for _, name := range []string{"a", "b", "c"} {
 			t.Run(fmt.Sprint(name, " ", want), func(t *testing.T) {
 				m, client := clientInMemory(t)
-				ls := takeAll(t, t.Context(), client, "a", "b", "c")
+				ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
 				early, _ := ls.Bind(t.Context())
 				derived := []context.Context{derive(t, early), derive(t, ls.Context())}
 				others := slices.DeleteFunc(ls.Locks(), func(l *redlock.Lock) bool { return l.Name() == name })
@@ -374,11 +374,11 @@ func TestLocksEndWhenAnyLockEnds(t *testing.T) {
 				end(m, ls.Lock(name))
 				for _, ctx := range derived {
 					mustBe(t, ctx.Err(), context.Canceled)
-					mustBeOnly(t, context.Cause(ctx), want)
+					requireOnlyError(t, context.Cause(ctx), want)
 				}
 				late, _ := ls.Bind(t.Context())
 				for _, err := range []error{context.Cause(late), ls.Err(), ls.Extend(t.Context())} {
-					mustBeOnly(t, err, want)
+					requireOnlyError(t, err, want)
 					mustMention(t, err, fmt.Sprintf("%q", name))
 				}
 				mustEqual(t, "time left", ls.Remaining(), 0)
@@ -393,11 +393,11 @@ func TestLocksEndWhenAnyLockEnds(t *testing.T) {
 
 func TestLocksReportTheFirstEndedLockByName(t *testing.T) {
 	m, client := clientInMemory(t)
-	ls := takeAll(t, t.Context(), client, "a", "b", "c")
-	drop(t, ls.Lock("c"))
+	ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
+	mustRelease(t, ls.Lock("c"))
 	losses[redlock.ErrLost](m, ls.Lock("b"))
-	mustBeOnly(t, ls.Err(), redlock.ErrLost)
-	mustBeOnly(t, context.Cause(ls.Context()), redlock.ErrReleased)
+	requireOnlyError(t, ls.Err(), redlock.ErrLost)
+	requireOnlyError(t, context.Cause(ls.Context()), redlock.ErrReleased)
 }
 
 func TestLocksContinueAfterFailuresAndJoinTheErrors(t *testing.T) {
@@ -407,12 +407,12 @@ func TestLocksContinueAfterFailuresAndJoinTheErrors(t *testing.T) {
 	}{"Extend": {(*redlock.Locks).Extend, redlock.DefaultTTL}, "Release": {(*redlock.Locks).Release, 0}} {
 		t.Run(name, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
-			ls := takeAll(t, t.Context(), client, "a", "b", "c", "d", "e")
+			ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c", "d", "e")
 			mustRefuse(t, test.call(ls, nil), "context is nil")
 			m.clock.Advance(time.Second)
 			m.put("b", "rival", 0, 1, 2)
 			m.put("c", "", 0, 1, 2, 3, 4)
-			m.setFault(forLock("d", on(errRequestLost, 0, 1, 2)))
+			m.setFault(forLock("d", failOn(errRequestLost, 0, 1, 2)))
 			mustBe(t, test.call(ls, t.Context()), redlock.ErrLost, redlock.ErrExpired, redlock.ErrNoQuorum)
 			mustEqual(t, "the TTL of a", m.timeLeft(0, "a"), test.left)
 			mustEqual(t, "the TTL of e", m.timeLeft(0, "e"), test.left)
@@ -423,11 +423,11 @@ func TestLocksContinueAfterFailuresAndJoinTheErrors(t *testing.T) {
 func TestLocksReportAnExtensionThatTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithMasterTimeout(100*time.Millisecond))
-		ls := takeAll(t, t.Context(), client, "a", "b")
+		ls := mustAcquireAll(t, t.Context(), client, "a", "b")
 		m.clock.Advance(time.Second)
 		m.delayAll(time.Second)
 		_, err := m.measure(t, 10*time.Millisecond, func() error { return ls.Extend(t.Context()) })
-		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		mustMention(t, err, `extend "b"`)
 		must(t, ls.Err())
 	})
@@ -450,7 +450,7 @@ func TestAcquireAllHoldsOnlyEarlierNamesWhileItWaits(t *testing.T) {
 		_, err := m.measure(t, 100*time.Millisecond, func() error {
 			return second(client.AcquireAll(t.Context(), []string{"e", "d", "c", "b", "a"}, redlock.WithTrace(trace)))
 		})
-		mustBeOnly(t, err, redlock.ErrHeld)
+		requireOnlyError(t, err, redlock.ErrHeld)
 		mustEqual(t, "keys left", m.held("a")+m.held("b"), 0)
 		begun.mustHave(t, "a", "b", "c", "d", "e")
 		done.mustHave(t, "a true", "b true", "c false", "d false", "e false")
@@ -460,8 +460,8 @@ func TestAcquireAllHoldsOnlyEarlierNamesWhileItWaits(t *testing.T) {
 func TestAcquireAllAppliesTheMaximumWaitToEachLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
-		take(t, locks.NewClient(), "b", redlock.WithTTL(2*time.Second))
-		take(t, locks.NewClient(), "c", redlock.WithTTL(4*time.Second))
+		mustAcquire(t, locks.NewClient(), "b", redlock.WithTTL(2*time.Second))
+		mustAcquire(t, locks.NewClient(), "c", redlock.WithTTL(4*time.Second))
 		must(t, second(locks.AcquireAll(t.Context(), []string{"a", "b", "c"}, redlock.WithMaxWait(3*time.Second))))
 	})
 }
@@ -473,7 +473,7 @@ func TestAcquireAllStopsWaitingWhenItLosesAnyLock(t *testing.T) {
 			locks.Steal("d")
 			time.AfterFunc(time.Second, func() { locks.Expire(name) })
 			_, err := locks.AcquireAll(t.Context(), []string{"a", "b", "c", "d"})
-			mustBeOnly(t, err, redlock.ErrExpired)
+			requireOnlyError(t, err, redlock.ErrExpired)
 			mustMention(t, err, fmt.Sprintf("%q", name))
 			mustEqual(t, "the wait", time.Since(start), time.Second)
 			mustEqual(t, "holders left", locks.Holders("a")+locks.Holders("b")+locks.Holders("c"), 0)
@@ -484,7 +484,7 @@ func TestAcquireAllStopsWaitingWhenItLosesAnyLock(t *testing.T) {
 func TestAcquireAllKeepsNoHoldIfALaterHoldFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithMinHold(time.Hour))
-		m.fault = forLock("b", only(transport.OpExtend, on(errRequestLost, 0, 1, 2)))
+		m.fault = forLock("b", onlyForOp(transport.OpExtend, failOn(errRequestLost, 0, 1, 2)))
 		_, err := m.measure(t, 250*time.Millisecond, func() error { return second(client.AcquireAll(t.Context(), []string{"a", "b", "c"})) })
 		mustBe(t, err, redlock.ErrNoQuorum)
 		mustEqual(t, "keys left", m.held("a")+m.held("b")+m.held("c"), 0)
@@ -495,7 +495,7 @@ func TestLocksReleaseWaitsUnderTheContextOfAnyLock(t *testing.T) {
 	for _, name := range []string{"a", "b", "c"} {
 		t.Run(name, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
-			ls := takeAll(t, t.Context(), client, "a", "b", "c")
+			ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
 			m.delayAll(time.Millisecond)
 			must(t, second(m.measure(t, time.Millisecond, func() error { return ls.Release(ls.Lock(name).Context()) })))
 		}))
@@ -505,7 +505,7 @@ func TestLocksReleaseWaitsUnderTheContextOfAnyLock(t *testing.T) {
 func TestLocksReleaseWaitsUnderAContextBoundToALaterLock(t *testing.T) {
 	inBubble(func(t *testing.T) {
 		m, client := clientInMemory(t)
-		ls := takeAll(t, t.Context(), client, "a", "b", "c")
+		ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
 		bound, cancel := ls.Lock("b").Bind(t.Context())
 		defer cancel()
 		m.delayAll(time.Millisecond)

@@ -63,13 +63,13 @@ func TestSecondHolderReportsTheListOfTheFirst(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := c.in(t)
-			first := take(t, c.listed(test.first, test.quorum, test.kind, redlock.WithOwner("first")).Client, name)
+			first := mustAcquire(t, c.listed(test.first, test.quorum, test.kind, redlock.WithOwner("first")).Client, name)
 			second := c.listed("ABCDE", 3, test.then)
 			eventually(t, "CheckLocks finds it", func() bool { return second.seesOtherList(t, name) })
-			l := take(t, second.Client, name)
+			l := mustAcquire(t, second.Client, name)
 			second.mustReport(t, "first uses lock")
-			drop(t, l)
-			drop(t, first)
+			mustRelease(t, l)
+			mustRelease(t, first)
 			mustEqual(t, "Check remembers it", second.seesOtherList(t), true)
 		})
 	}
@@ -95,13 +95,13 @@ func TestCheckTellsListsThatFitFromOthers(t *testing.T) {
 	} {
 		t.Run(test.holder+" and "+test.other, func(t *testing.T) {
 			c := c.in(t)
-			l := take(t, c.listed(test.holder, test.holderQuorum).Client, "lock")
+			l := mustAcquire(t, c.listed(test.holder, test.holderQuorum).Client, "lock")
 			eventually(t, "all its masters have the key", func() bool { return c.held("lock") == len(test.holder) })
 			other := c.listed(test.other, test.otherQuorum)
 			mustEqual(t, "CheckLocks", other.seesOtherList(t, "lock"), !test.fit)
 			mustEqual(t, "Check", other.seesOtherList(t), !test.fit && searches)
 			mustEqual(t, "CheckLocks of another lock", other.seesOtherList(t, "another"), false)
-			drop(t, l)
+			mustRelease(t, l)
 			c.awaitFree()
 		})
 	}
@@ -114,18 +114,18 @@ func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {
 	c.run("SET left-over "+value+" PX 600", 0)
 	c.run("SET lock "+value+" PX 600000", 0)
 	client := c.listed("ABC", 2)
-	leftOver := take(t, client.Client, "left-over")
+	leftOver := mustAcquire(t, client.Client, "left-over")
 	mustEqual(t, "a key that is left over", client.seesOtherList(t, "left-over"), false)
 	mustEqual(t, "reports", len(client.reports), 0)
-	drop(t, leftOver)
+	mustRelease(t, leftOver)
 
-	l := take(t, client.Client, "lock")
+	l := mustAcquire(t, client.Client, "lock")
 	eventually(t, "the trace gets a report", func() bool {
 		c.run("PEXPIRE lock 600000", 0)
 		return len(client.reports) > 0
 	})
 	client.mustReport(t, `another client is extending lock "lock"`)
-	drop(t, l)
+	mustRelease(t, l)
 }
 
 // During a change of the masters, the operator's settings may be a step ahead of the holder's, or even two.
@@ -137,7 +137,7 @@ func TestStatusAndRevokeCountAHolderByItsOwnQuorum(t *testing.T) {
 	}{{"A", 1, 5}, {"ABC", 2, 4}, {"A", 1, 3}} {
 		holder, operator := c.listed(tc.letters, tc.quorum), c.listed("ABCDE", tc.operator)
 		for i, kind := range []redlock.Option{redlock.WithExclusive(), redlock.WithShared()} {
-			l := take(t, holder.Client, fmt.Sprint("job", tc.operator, i), kind)
+			l := mustAcquire(t, holder.Client, fmt.Sprint("job", tc.operator, i), kind)
 			status, err := operator.Status(bounded(t), l.Name())
 			must(t, err)
 			if status.State != redlock.StateHeld || len(status.Holders) != 1 || status.Holders[0].Token != l.Token() {
@@ -146,8 +146,8 @@ func TestStatusAndRevokeCountAHolderByItsOwnQuorum(t *testing.T) {
 			if !strings.Contains(status.String(), "different masters or a different quorum") {
 				t.Errorf("%+v: %v", tc, status)
 			}
-			mustBeOnly(t, operator.Revoke(bounded(t), status.Holders, redlock.WithMaxWait(0)), redlock.ErrHeld)
-			mustBeOnly(t, l.Release(bounded(t)), redlock.ErrLost)
+			requireOnlyError(t, operator.Revoke(bounded(t), status.Holders, redlock.WithMaxWait(0)), redlock.ErrHeld)
+			requireOnlyError(t, l.Release(bounded(t)), redlock.ErrLost)
 			must(t, operator.Revoke(bounded(t), status.Holders))
 		}
 	}

@@ -103,7 +103,7 @@ func TestConnectAcceptsMastersThatWillRejoin(t *testing.T) {
 	}
 	c.kill(0, 1)
 	_, err = connect(t, c.urls(""), redlock.WithRejoinDelay(delay))
-	mustBeOnly(t, err, redlock.ErrNoQuorum)
+	requireOnlyError(t, err, redlock.ErrNoQuorum)
 }
 
 func TestCheckAcceptsTheLossOfAMinority(t *testing.T) {
@@ -124,9 +124,9 @@ func TestCheckAcceptsTheLossOfAMinority(t *testing.T) {
 			must(t, c.connect().Close())
 			continue
 		}
-		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		_, err = connect(t, c.urls(""))
-		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
 	}
 }
 
@@ -140,7 +140,7 @@ func TestCheckGivesUpOnSilentMasters(t *testing.T) {
 		n.stall(addrs[:3]...)
 		for _, masters := range [][]redis.UniversalClient{connected, n.clients(addrs...)} {
 			health, err := n.client(masters, timeout).Check(t.Context())
-			mustBeOnly(t, err, redlock.ErrNoQuorum)
+			requireOnlyError(t, err, redlock.ErrNoQuorum)
 			for i, m := range health.Masters {
 				if m.Reachable != (i > 2) {
 					t.Errorf("master %d: %+v", i, m)
@@ -175,9 +175,9 @@ func TestCheckFindsMastersThatRefuseWrites(t *testing.T) {
 			}
 			if refusing < 2 {
 				must(t, err)
-				cycle(t, client, "lock")
+				acquireExtendRelease(t, client, "lock")
 			} else {
-				mustBeOnly(t, err, redlock.ErrNoQuorum)
+				requireOnlyError(t, err, redlock.ErrNoQuorum)
 			}
 		}
 		c.run(test.end)
@@ -227,7 +227,7 @@ func TestConnectGoesOnWithoutAMasterThatCannotVote(t *testing.T) {
 		trace := redlock.WithTrace(&redlock.Trace{MasterUnfit: func(_ int, err error) { reports <- err }})
 		client, err := connect(t, append(c.urls("")[:2], test.url), trace)
 		must(t, err)
-		cycle(t, client, "lock")
+		acquireExtendRelease(t, client, "lock")
 		mustEqual(t, "reports", len(reports), 1)
 		report := <-reports
 		mustFind(t, report, report, test.code)
@@ -235,7 +235,7 @@ func TestConnectGoesOnWithoutAMasterThatCannotVote(t *testing.T) {
 		must(t, client.Close())
 
 		mustFind(t, second(connect(t, []string{c.urls("")[0], test.url})), redlock.ErrUnfit, test.code)
-		mustBeOnly(t, second(connect(t, []string{c.urls("")[0], test.url, "redis://" + testnet.UnusedAddr(t)})), redlock.ErrNoQuorum)
+		requireOnlyError(t, second(connect(t, []string{c.urls("")[0], test.url, "redis://" + testnet.UnusedAddr(t)})), redlock.ErrNoQuorum)
 	}
 	mustEqual(t, "the counter of the master without rights", c.counters("lock")[3], 0)
 }
@@ -294,10 +294,10 @@ func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
 			if !test.bare {
 				must(t, client.Start(bounded(t)))
 			}
-			cycle(t, client, onFirstShard)
+			acquireExtendRelease(t, client, onFirstShard)
 			c.run(test.fault, 0)
 			defer c.run("ACL SETUSER default +@all", 0)
-			mustFail(t, client, onFirstShard, redlock.ErrNoQuorum)
+			mustFailToAcquire(t, client, onFirstShard, redlock.ErrNoQuorum)
 			eventually(t, "the master is reported", func() bool { return len(reports) > 0 })
 			report := <-reports
 			mustFind(t, report, report, test.code)
@@ -307,14 +307,14 @@ func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
 			c.run(test.cure, 0)
 			c.run("CONFIG RESETSTAT", 0)
 			eventually(t, "the master is inspected", func() bool {
-				cycle(t, client, onFirstShard)
+				acquireExtendRelease(t, client, onFirstShard)
 				return strings.Contains(c.masters[0].Client().Info(bounded(t), "commandstats").Val(), "config|get:") ||
 					strings.Contains(c.masters[0].Client().Info(bounded(t), "commandstats").Val(), "config:calls=3") // before Redis 7
 			})
 			mustEqual(t, "further reports", len(reports), 0)
 			c.run(test.fault, 0)
 			eventually(t, "the master is reported again", func() bool {
-				mustFail(t, client, onFirstShard, redlock.ErrNoQuorum)
+				mustFailToAcquire(t, client, onFirstShard, redlock.ErrNoQuorum)
 				return len(reports) > 0
 			})
 		})
@@ -334,7 +334,7 @@ func TestRunningClientReportsAnAddressThatLeadsToAnotherMasterNow(t *testing.T) 
 	target.Store(0)
 	third.disconnect()
 	eventually(t, "the master is reported", func() bool {
-		cycle(t, client, "lock")
+		acquireExtendRelease(t, client, "lock")
 		return len(reports) > 0
 	})
 	report := <-reports
@@ -360,10 +360,10 @@ func TestClientLeavesTheConnectionsOfARetiredUser(t *testing.T) {
 			must(t, client.Start(bounded(t)))
 			continue
 		}
-		l := take(t, client, "lock")
+		l := mustAcquire(t, client, "lock")
 		user.Store("green")
 		c.run("ACL SETUSER blue reset")
-		drop(t, l)
+		mustRelease(t, l)
 	}
 }
 
@@ -479,7 +479,7 @@ func TestCheckLocksFindsABadKeyOfAnyName(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", name, findings, want)
 		}
 		if want == redlock.FindingBadKey {
-			mustBeOnly(t, err, redlock.ErrNoQuorum)
+			requireOnlyError(t, err, redlock.ErrNoQuorum)
 		} else {
 			must(t, err)
 		}

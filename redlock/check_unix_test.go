@@ -55,9 +55,9 @@ func TestCheckPassesOnlyIfLocksWorkWithARenamedCommand(t *testing.T) {
 					mustHave(t, health.Masters[0], redlock.FindingNoChannels)
 				}
 				for _, opt := range []redlock.Option{redlock.WithSlots(1), redlock.WithSlots(2), redlock.WithShared()} {
-					l := take(t, client, "lock", opt)
+					l := mustAcquire(t, client, "lock", opt)
 					must(t, l.Extend(bounded(t)))
-					drop(t, l)
+					mustRelease(t, l)
 				}
 			}
 		})

@@ -44,10 +44,10 @@ func TestReleaseAsksASilentMasterForOneLockAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const locks = 100
 		m := newMemoryMasters(5)
-		m.fault = on(errRequestLost, 4)
+		m.fault = failOn(errRequestLost, 4)
 		client := m.client(t)
 		for i := range locks {
-			drop(t, take(t, client, fmt.Sprint("lock ", i)))
+			mustRelease(t, mustAcquire(t, client, fmt.Sprint("lock ", i)))
 		}
 		began := m.clock.Now()
 		m.passUntil(t, "the silent master is asked again", 10*time.Millisecond, func() bool { return m.releasesOn(4, "") >= locks+5 })
@@ -66,10 +66,10 @@ func TestReleaseAsksASilentMasterForOneLockAtATime(t *testing.T) {
 func TestReleaseIsRepeatedForABoundedNumberOfLocks(t *testing.T) {
 	const bound = 1024
 	m := newMemoryMasters(3)
-	m.fault = on(errRequestLost, 2)
+	m.fault = failOn(errRequestLost, 2)
 	client := m.client(t)
 	for i := range bound + 100 {
-		drop(t, take(t, client, fmt.Sprint("lock ", i)))
+		mustRelease(t, mustAcquire(t, client, fmt.Sprint("lock ", i)))
 	}
 	eventually(t, "the client waits", func() bool { return m.clock.Waiters() > 0 })
 	m.setFault(nil)
@@ -84,17 +84,17 @@ func TestReleasesThatAQuorumHasConfirmedWaitWithinTheBound(t *testing.T) {
 	const bound = 1024
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(3)
-		m.fault = on(errRequestLost, 2)
+		m.fault = failOn(errRequestLost, 2)
 		client := m.client(t, redlock.WithClock(clock.Runtime()), redlock.WithTTL(time.Hour))
 		var locks []*redlock.Lock
 		for i := range bound + 100 {
-			locks = append(locks, take(t, client, fmt.Sprint("lock ", i)))
+			locks = append(locks, mustAcquire(t, client, fmt.Sprint("lock ", i)))
 		}
-		m.setFault(on(errRequestLost, 1, 2))
+		m.setFault(failOn(errRequestLost, 1, 2))
 		for _, l := range locks {
 			mustBe(t, l.Release(t.Context()), redlock.ErrNoQuorum)
 		}
-		m.setFault(on(errRequestLost, 2))
+		m.setFault(failOn(errRequestLost, 2))
 		time.Sleep(10 * time.Second)
 		repeated := map[string]bool{}
 		m.setFault(func(master int, r request) error {
@@ -128,8 +128,8 @@ func TestReleaseIsNotRepeatedIfOnlyAnOperatorCanHelp(t *testing.T) {
 				return errRequestLost
 			}
 			client := m.client(t)
-			drop(t, take(t, client, "refused"))
-			drop(t, take(t, client, "lost"))
+			mustRelease(t, mustAcquire(t, client, "refused"))
+			mustRelease(t, mustAcquire(t, client, "lost"))
 			m.passUntil(t, "the lost release is repeated", 10*time.Millisecond, func() bool { return m.releasesOn(4, "lost") > 3 })
 			mustEqual(t, "releases after "+string(refusal), m.releasesOn(4, "refused"), 1)
 		}
@@ -138,18 +138,18 @@ func TestReleaseIsNotRepeatedIfOnlyAnOperatorCanHelp(t *testing.T) {
 
 func TestAcquireReturnsIfOnlyAnOperatorCanHelp(t *testing.T) {
 	m := newMemoryMasters(5)
-	m.fault = on(serverError("ERR ACL failure in script: no right"), 0, 1, 2)
+	m.fault = failOn(serverError("ERR ACL failure in script: no right"), 0, 1, 2)
 	_, err := m.client(t).Acquire(bounded(t), "lock") // the clock stands still: a second attempt would never begin
-	mustBeOnly(t, err, redlock.ErrNoQuorum)
+	requireOnlyError(t, err, redlock.ErrNoQuorum)
 }
 
 func TestAcquireGivesUpOnOtherDataAfterOneTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
-		m.fault = on(wrongType, 0, 1, 2)
-		acquired := acquiring(bounded(t), m.client(t).Acquire, "lock")
+		m.fault = failOn(wrongType, 0, 1, 2)
+		acquired := acquireAsync(bounded(t), m.client(t).Acquire, "lock")
 		m.passUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
-		mustBeOnly(t, (<-acquired).err, redlock.ErrNoQuorum)
+		requireOnlyError(t, (<-acquired).err, redlock.ErrNoQuorum)
 		if took := m.clock.Now().Boot; took < redlock.DefaultTTL {
 			t.Errorf("it gave up after %v", took)
 		}
@@ -164,7 +164,7 @@ func TestReleaseIsRepeatedAfterARequestThatArrivesLate(t *testing.T) {
 	}{{transport.OpAcquire, []int{0, 1, 2}}, {transport.OpAcquire, []int{3, 4}}, {transport.OpRepair, []int{0, 1}}} {
 		t.Run(fmt.Sprint(test.op, test.lost), inBubble(func(t *testing.T) {
 			m := newMemoryMasters(5)
-			m.fault = only(test.op, on(errRequestLost, test.lost...))
+			m.fault = onlyForOp(test.op, failOn(errRequestLost, test.lost...))
 			l, err := m.client(t).TryAcquire(t.Context(), "lock")
 			if test.op == transport.OpRepair {
 				m.put("lock", "", test.lost...)
@@ -175,7 +175,7 @@ func TestReleaseIsRepeatedAfterARequestThatArrivesLate(t *testing.T) {
 			if len(test.lost) == 3 {
 				mustBe(t, err, redlock.ErrNoQuorum)
 			} else {
-				drop(t, l)
+				mustRelease(t, l)
 			}
 			eventually(t, "the release is over", func() bool { return m.clock.Waiters() > 0 })
 			m.deliver(m.requests(test.op)[0], test.lost...)
@@ -193,7 +193,7 @@ func TestLateRequestLeavesAKeyForAtMostOneTTL(t *testing.T) {
 	m.put("lock", "", 4)
 	must(t, l.Extend(t.Context()))
 	eventually(t, "it repairs", func() bool { return len(m.requests(transport.OpRepair)) == 1 })
-	drop(t, l)
+	mustRelease(t, l)
 	m.clock.Advance(time.Hour)
 	for _, r := range m.requests(transport.OpAcquire, transport.OpExtend, transport.OpRepair) {
 		m.deliver(r, r.Masters...)
@@ -258,16 +258,16 @@ func TestTryAcquireUsesAMasterAsSoonAsItIsBack(t *testing.T) {
 	client := newClient(t, clientsOf(t, proxies[0].Addr()))
 	proxies[0].Redirect(testnet.UnusedAddr(t))
 	for range 10 {
-		mustFail(t, client, "lock", redlock.ErrNoQuorum)
+		mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 	}
 	proxies[0].Redirect(c.masters[0].Addr())
-	drop(t, try(t, bounded(t), client, "lock"))
+	mustRelease(t, mustTryAcquire(t, bounded(t), client, "lock"))
 }
 
 func TestRepairIsRepeatedWhereARivalHadTheKey(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.put("lock", "rival", 0, 1)
-	take(t, m.client(t), "lock")
+	mustAcquire(t, m.client(t), "lock")
 	m.clock.Advance(time.Second)
 	m.put("lock", "", 0, 1)
 	m.clock.Advance(time.Second)
@@ -280,14 +280,14 @@ func TestReleaseReturnsIfItEndsTheRoundOfAnExtension(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.delays = make([]time.Duration, 5)
 		client := m.client(t)
-		l := take(t, client, "lock", redlock.WithMasterTimeout(30*time.Millisecond))
+		l := mustAcquire(t, client, "lock", redlock.WithMasterTimeout(30*time.Millisecond))
 		m.put("lock", "", 0)
 		m.delays[4] = clock.Forever
-		take(t, client, "keeps the master busy")
+		mustAcquire(t, client, "keeps the master busy")
 		m.clock.Advance(time.Millisecond)
 		must(t, l.Extend(bounded(t)))
 		m.clock.Advance(100 * time.Millisecond)
-		drop(t, l)
+		mustRelease(t, l)
 		mustEqual(t, "the key after the release", m.get("lock")[0], "")
 	})
 }
@@ -296,8 +296,8 @@ func TestReleaseWithdrawsARepairThatItOvertakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, l := lockInMemory(t)
 		m.put("lock", "", 0, 1)
-		m.before = at(transport.OpRepair, func() { drop(t, l) }) // on its way to the first master, and not yet to the second
-		m.delays = []time.Duration{0, 1, 0, 0, 0}                // the second master ends the round of the extension
+		m.before = beforeOp(transport.OpRepair, func() { mustRelease(t, l) }) // on its way to the first master, and not yet to the second
+		m.delays = []time.Duration{0, 1, 0, 0, 0}                             // the second master ends the round of the extension
 		m.clock.Advance(time.Second)
 		must(t, l.Extend(bounded(t)))
 		m.clock.Advance(time.Millisecond)
@@ -310,7 +310,7 @@ func TestRollbackDeletesAKeyThatArrivesAfterARivalsRelease(t *testing.T) {
 	for _, lateness := range []time.Duration{0, time.Second, 5 * time.Second} {
 		m := newMemoryMasters(5)
 		m.put("lock", "rival", 0, 1, 2, 3, 4)
-		m.fault = only(transport.OpAcquire, on(errRequestLost, 0, 1, 2))
+		m.fault = onlyForOp(transport.OpAcquire, failOn(errRequestLost, 0, 1, 2))
 		mustBe(t, second(m.client(t).TryAcquire(t.Context(), "lock")), redlock.ErrNoQuorum)
 		pass := func(d time.Duration) {
 			for end := m.clock.Now().Boot + d; m.clock.Now().Boot < end; m.awaitPauses(t, 3) {
@@ -327,10 +327,10 @@ func TestRollbackDeletesAKeyThatArrivesAfterARivalsRelease(t *testing.T) {
 
 func TestLockThatIsNeverReleasedFreesItsMemory(t *testing.T) {
 	m, client := clientInMemory(t)
-	take(t, client, "used").Context()
+	mustAcquire(t, client, "used").Context()
 	locks := []weak.Pointer[redlock.Lock]{
-		weak.Make(take(t, client, "acquired")), weak.Make(try(t, t.Context(), client, "tried")),
-		weak.Make(take(t, client, "extended", redlock.WithAutoExtend(time.Minute))),
+		weak.Make(mustAcquire(t, client, "acquired")), weak.Make(mustTryAcquire(t, t.Context(), client, "tried")),
+		weak.Make(mustAcquire(t, client, "extended", redlock.WithAutoExtend(time.Minute))),
 	}
 	m.clock.Advance(2 * time.Minute)
 	mustHaveNoQueue(t, client)
@@ -345,8 +345,8 @@ func TestLockThatIsNeverReleasedFreesItsMemory(t *testing.T) {
 
 func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
 	client := newMemoryMasters(5).client(t)
-	outer := take(t, client, "lock")
-	inner := try(t, outer.Context(), client, "another lock")
+	outer := mustAcquire(t, client, "lock")
+	inner := mustTryAcquire(t, outer.Context(), client, "another lock")
 	ctx, nothing := context.WithoutCancel(inner.Context()), func(context.Context, *redlock.Lock) error { return nil }
 	for _, err := range []error{
 		second(client.Acquire(ctx, "lock")), second(client.AcquireAll(ctx, []string{"a", "lock"})), second(client.Names().Lock(ctx, "lock")),
@@ -355,7 +355,7 @@ func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
 		mustBe(t, err, redlock.ErrInvalid, redlock.ErrHeld)
 		mustMention(t, err, "WithReentrant, which does not exclude the holder's own goroutines")
 	}
-	drop(t, outer)
+	mustRelease(t, outer)
 	must(t, client.Do(ctx, "lock", nothing))
 }
 
@@ -364,7 +364,7 @@ func TestCloseReturnsToEveryCallerWhenTheWorkEnds(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.delays = []time.Duration{4: time.Millisecond}
 		client := m.client(t)
-		take(t, client, "lock")
+		mustAcquire(t, client, "lock")
 		closed := make(chan error, 3)
 		for range cap(closed) {
 			go func() { closed <- client.Close() }()

@@ -154,7 +154,7 @@ func (c *cluster) proxied() (proxies []*proxy.Proxy, clients []redis.UniversalCl
 func (c *cluster) warm(clients []redis.UniversalClient) []redis.UniversalClient {
 	c.t.Helper()
 	client := newClient(c.t, clients)
-	drop(c.t, take(c.t, client, "warm"))
+	mustRelease(c.t, mustAcquire(c.t, client, "warm"))
 	must(c.t, client.Close()) // when every master has replied
 	return clients
 }
@@ -329,22 +329,22 @@ func (c *cluster) twoShards(first func() string) []redis.UniversalClient {
 func TestSilentShardStopsNoLockOnAnother(t *testing.T) {
 	c := startMasters(t, 2)
 	client := newClient(t, c.twoShards(c.masters[0].Addr))
-	cycle(t, client, onFirstShard)
-	cycle(t, client, onSecondShard)
+	acquireExtendRelease(t, client, onFirstShard)
+	acquireExtendRelease(t, client, onSecondShard)
 	c.pause(0)
 	var sent atomic.Int32
 	counted := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { sent.Add(1) }})
 	var waiting []<-chan result
 	for i := range 8 {
-		waiting = append(waiting, acquiring(bounded(t), client.Acquire, fmt.Sprint(onFirstShard, i), counted))
+		waiting = append(waiting, acquireAsync(bounded(t), client.Acquire, fmt.Sprint(onFirstShard, i), counted))
 	}
 	eventually(t, "the requests are sent", func() bool { return sent.Load() >= 8 })
 	for i := range 8 {
-		cycle(t, client, fmt.Sprint(onSecondShard, i))
+		acquireExtendRelease(t, client, fmt.Sprint(onSecondShard, i))
 	}
 	c.resume(0)
 	for _, results := range waiting {
-		drop(t, granted(t, results))
+		mustRelease(t, awaitGrant(t, results))
 	}
 }
 
@@ -352,11 +352,11 @@ func TestLockFollowsTheFailoverOfASilentShard(t *testing.T) {
 	c := startMasters(t, 2)
 	var first atomic.Int32
 	client := newClient(t, c.twoShards(func() string { return c.masters[first.Load()].Addr() }), redlock.WithMasterTimeout(100*time.Millisecond))
-	take(t, client, onFirstShard+"before")
+	mustAcquire(t, client, onFirstShard+"before")
 	c.pause(0)
 	defer c.resume(0)
 	first.Store(1)
-	take(t, client, onFirstShard+"after")
+	mustAcquire(t, client, onFirstShard+"after")
 }
 
 // One of the two shards has the key of the check.
@@ -366,7 +366,7 @@ func TestNewClientStartsWhileAShardIsDown(t *testing.T) {
 		c.kill(down)
 		client := newClient(t, c.twoShards(c.masters[0].Addr))
 		must(t, client.Start(bounded(t)))
-		cycle(t, client, name)
+		acquireExtendRelease(t, client, name)
 	}
 }
 

@@ -81,11 +81,11 @@ func TestClientLeavesADemotedMaster(t *testing.T) {
 		o, move := movingAddress(c)
 		client := newClient(t, list(open(o)))
 		c.set("held", "rival")
-		acquiring(bounded(t), client.Acquire, "held")
+		acquireAsync(bounded(t), client.Acquire, "held")
 		eventually(t, "the client subscribes", func() bool { return subscribed(0) })
 		move()
 		c.meanwhile().run("REPLICAOF "+strings.Replace(c.addrs()[1], ":", " ", 1), 0)
-		take(t, client, "lock")
+		mustAcquire(t, client, "lock")
 		eventually(t, "the subscription moves", func() bool { return subscribed(1) && !subscribed(0) })
 	})
 }
@@ -94,7 +94,7 @@ func TestClientSendsABatchAgainIfItsConnectionBreaks(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		proxies, _ := c.proxied()
 		client := newClient(t, list(open(redis.Options{Addr: proxies[0].Addr()})))
-		drop(t, take(t, client, "lock"))
+		mustRelease(t, mustAcquire(t, client, "lock"))
 		proxies[0].LoseReply()
 		l, err := client.TryAcquire(bounded(t), "lock")
 		must(t, err)
@@ -114,7 +114,7 @@ func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
 		mustBe(t, err, os.ErrDeadlineExceeded)
 		eventually(t, "the batch ends", settled.Load)
 		close(finish)
-		take(t, client, "lock")
+		mustAcquire(t, client, "lock")
 		if c.counters("late")[0] != 0 {
 			t.Error("the acquire was sent after its deadline")
 		}
@@ -125,7 +125,7 @@ func TestAcquireReturnsIfTheRedisClientIsClosed(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		master := open(redis.Options{Addr: c.addrs()[0]})
 		client := newClient(t, list(master))
-		drop(t, take(t, client, "lock"))
+		mustRelease(t, mustAcquire(t, client, "lock"))
 		must(t, transport.Unwrap(master).Close())
 		ctx := bounded(t)
 		_, err := client.Acquire(ctx, "lock")

@@ -63,13 +63,13 @@ func TestClientFollowsTheFailoverOfAShard(t *testing.T) {
 			c := startServers(t, 2)
 			shard := &slotMap{servers: c}
 			acquirer := newClient(t, []redis.UniversalClient{shard.client(t)})
-			cycle(t, acquirer, "before")
-			held := take(t, newClient(t, []redis.UniversalClient{shard.client(t)}), "held")
+			acquireExtendRelease(t, acquirer, "before")
+			held := mustAcquire(t, newClient(t, []redis.UniversalClient{shard.client(t)}), "held")
 			must(t, c.direct[1].Set(bounded(t), "held", c.get("held")[0], long).Err()) // as replication would
 
 			fault(c)
 			shard.master.Store(1)
-			cycle(t, acquirer, "after")
+			acquireExtendRelease(t, acquirer, "after")
 			eventually(t, "the holder extends its lock", func() bool { return held.Extend(bounded(t)) == nil })
 		})
 	}
@@ -89,7 +89,7 @@ func TestSubscribeFollowsTheFailoverOfAKilledShard(t *testing.T) {
 func TestTryAcquireReloadsTheSlotMapSeldomWhileAShardStaysDown(t *testing.T) {
 	shard := &slotMap{servers: startMasters(t, 2)}
 	client := newClient(t, []redis.UniversalClient{shard.client(t)})
-	cycle(t, client, "before")
+	acquireExtendRelease(t, client, "before")
 	shard.servers.kill(0)
 	shard.failed.Store(true)
 	attempt := func(name string) error {
@@ -112,5 +112,5 @@ func TestTryAcquireReloadsTheSlotMapSeldomWhileAShardStaysDown(t *testing.T) {
 
 	shard.master.Store(1)
 	shard.failed.Store(false)
-	cycle(t, client, "after")
+	acquireExtendRelease(t, client, "after")
 }

@@ -42,7 +42,7 @@ func TestHooksRunAndCannotBlockAMaster(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		master, hook := open(redis.Options{Addr: c.addrs()[0]}), &blockingHook{end: t.Context().Done()}
 		master.AddHook(hook)
-		take(t, newClient(t, list(master), redlock.WithMasterTimeout(200*time.Millisecond)), "lock")
+		mustAcquire(t, newClient(t, list(master), redlock.WithMasterTimeout(200*time.Millisecond)), "lock")
 		if !hook.used.Load() {
 			t.Error("the hook did not run")
 		}
@@ -93,11 +93,11 @@ func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
 			must(t, err)
 			must(t, l.Extend(bounded(t)))
 			mustEqual(t, "keys with one prefix", c.direct[0].Exists(bounded(t), "shop:"+name).Val(), 1)
-			mustFail(t, rival, name, redlock.ErrHeld)
+			mustFailToAcquire(t, rival, name, redlock.ErrHeld)
 			status, err := rival.Status(bounded(t), name)
 			must(t, err)
 			mustEqual(t, "the holders that Status finds", len(status.Holders), 1)
-			drop(t, l)
+			mustRelease(t, l)
 		}
 		for _, key := range c.direct[0].Keys(bounded(t), "*").Val() {
 			if !strings.HasPrefix(key, "shop:{lock}") {
@@ -130,12 +130,12 @@ func TestHooksMayPrefixTheKeysOfChecksRevocationsAndStrictMode(t *testing.T) {
 		}
 		must(t, client.Start(bounded(t)))
 		must(t, second(client.Check(bounded(t))))
-		drop(t, take(t, client, "lock", redlock.WithMinHold(time.Hour)))
+		mustRelease(t, mustAcquire(t, client, "lock", redlock.WithMinHold(time.Hour)))
 		status, err := client.Status(bounded(t), "lock")
 		must(t, err)
 		mustEqual(t, "the holders that Status finds", len(status.Holders), 1)
 		must(t, client.Revoke(bounded(t), status.Holders))
-		drop(t, take(t, client, "lock"))
+		mustRelease(t, mustAcquire(t, client, "lock"))
 	}
 }
 
@@ -147,7 +147,7 @@ func TestSubscribeNamesALockWithoutThePrefixOfAHook(t *testing.T) {
 	locks, err := redlock.NewOver([]transport.Master{master})
 	must(t, err)
 	defer locks.Close()
-	take(t, locks, "lock")
+	mustAcquire(t, locks, "lock")
 	names := make(chan string, 8)
 	master.Subscribe(t.Context(), "channel", func(name string) { names <- name })
 	<-names // the subscription has begun
@@ -162,7 +162,7 @@ func TestHooksSeeEachCommandOnceAndInTheTypeOfGoRedis(t *testing.T) {
 	master := open(t, redis.Options{Addr: c.addrs()[0], Dialer: wire.dial})
 	master.AddHook(hook)
 	client := newClient(t, list(master))
-	drop(t, take(t, client, "lock"))
+	mustRelease(t, mustAcquire(t, client, "lock"))
 	must(t, client.Close())
 	hook.mu.Lock()
 	defer hook.mu.Unlock()

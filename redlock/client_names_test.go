@@ -80,7 +80,7 @@ func (m *namedMaster) started() *redlock.Client {
 func (m *namedMaster) holdOnSecond(name string) {
 	o := m.options
 	o.Addr, o.Dialer = m.addrs[1], m.network.dial
-	take(m.t, m.network.client(list(open(m.t, o))), name)
+	mustAcquire(m.t, m.network.client(list(open(m.t, o))), name)
 }
 
 // restart ends all connections, and gives the server another run_id. The server keeps its data.
@@ -145,7 +145,7 @@ func (c namedConn) Read(data []byte) (int, error) {
 func (m *namedMaster) mustReleaseAndKeepThePool(l *redlock.Lock) {
 	m.t.Helper()
 	before := m.app.PoolStats().IdleConns
-	drop(m.t, l)
+	mustRelease(m.t, l)
 	if after := m.app.PoolStats().TotalConns; after < before {
 		m.t.Errorf("the pool had %d idle connections, and has %d in all", before, after)
 	}
@@ -154,7 +154,7 @@ func (m *namedMaster) mustReleaseAndKeepThePool(l *redlock.Lock) {
 func TestReleaseSucceedsAfterRestartsThatTheApplicationMeetsFirst(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
 		client := m.started()
-		locks := []*redlock.Lock{take(t, client, t.Name()+" 1"), take(t, client, t.Name()+" 2")}
+		locks := []*redlock.Lock{mustAcquire(t, client, t.Name()+" 1"), mustAcquire(t, client, t.Name()+" 2")}
 		time.Sleep(justLookedUp)
 		for _, l := range locks { // within one second
 			m.restart()
@@ -167,7 +167,7 @@ func TestReleaseSucceedsAfterRestartsThatTheApplicationMeetsFirst(t *testing.T) 
 
 func TestReleaseSucceedsAfterARestartWhileLookUpsFail(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
-		l := take(t, m.started(), t.Name())
+		l := mustAcquire(t, m.started(), t.Name())
 		time.Sleep(justLookedUp + 3*time.Second)
 		m.restart()
 		m.useMany()
@@ -184,11 +184,11 @@ func TestReleaseSucceedsAfterARestartOfAServerThatOnlyCheckHasFollowed(t *testin
 		health, err := client.Check(t.Context())
 		must(t, err)
 		mustHave(t, health.Masters[0], redlock.FindingMoved)
-		l := take(t, client, t.Name())
+		l := mustAcquire(t, client, t.Name())
 		time.Sleep(2 * time.Second) // until the lock has returned its connection
 		m.restart()
 		m.useMany()
-		drop(t, l)
+		mustRelease(t, l)
 	})
 }
 
@@ -200,7 +200,7 @@ func TestClientNeverReturnsToTheFormerServerOfAName(t *testing.T) {
 		m.target.Store(1)
 		time.Sleep(justLookedUp)
 		for range 6 {
-			mustFail(t, client, t.Name(), redlock.ErrHeld)
+			mustFailToAcquire(t, client, t.Name(), redlock.ErrHeld)
 			time.Sleep(1100 * time.Millisecond) // so that the next call takes another connection
 		}
 	})
@@ -227,7 +227,7 @@ func TestAcquireSucceedsAfterAllConnectionsWereReset(t *testing.T) {
 		client := m.started()
 		m.useMany()
 		m.resets.Add(1)
-		try(t, t.Context(), client, t.Name())
+		mustTryAcquire(t, t.Context(), client, t.Name())
 	})
 }
 

@@ -40,12 +40,12 @@ func TestClientUsesANewConnectionIfAServerHasClosedTheOldOne(t *testing.T) {
 		}
 	}
 	disconnect()
-	l := try(t, bounded(t), client, "lock")
+	l := mustTryAcquire(t, bounded(t), client, "lock")
 	c.awaitAcquire("lock")
 	disconnect()
 	must(t, l.Extend(bounded(t)))
 	disconnect()
-	drop(t, l)
+	mustRelease(t, l)
 	c.awaitFree()
 }
 
@@ -53,27 +53,27 @@ func TestReleaseReachesMastersThatWereReplicas(t *testing.T) {
 	t.Parallel()
 	c := startServers(t, 5)
 	client := newClient(t, c.warm(c.clients()))
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	c.awaitAcquire("lock")
 	c.run(becomeReplica, 0, 1, 2)
-	mustBeOnly(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
+	requireOnlyError(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
 	must(t, l.Err())
-	mustBeOnly(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
+	requireOnlyError(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
 	c.run("REPLICAOF NO ONE", 0, 1, 2)
 	c.awaitFree()
-	drop(t, take(t, client, "lock"))
+	mustRelease(t, mustAcquire(t, client, "lock"))
 }
 
 func TestExtendAndReleaseNeedNoMemoryOnTheMasters(t *testing.T) {
 	c := startServers(t, 5)
 	client := newClient(t, c.warm(c.clients()))
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	c.awaitAcquire("lock")
 	c.run("CONFIG SET maxmemory 1")
 	must(t, l.Extend(bounded(t)))
-	drop(t, l)
+	mustRelease(t, l)
 	c.awaitFree()
-	mustFail(t, client, "lock", redlock.ErrNoQuorum)
+	mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 	c.awaitFree()
 }
 
@@ -84,8 +84,8 @@ func TestExtendAndReleaseKeepAKeyOfAnotherType(t *testing.T) {
 		m.masters[i].Store("lock").Do(m.now(), "DEL", "lock")
 		m.masters[i].Store("lock").Do(m.now(), "LPUSH", "lock", "theirs")
 	}
-	mustBeOnly(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
-	mustBeOnly(t, l.Release(t.Context()), redlock.ErrNoQuorum)
+	requireOnlyError(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
+	requireOnlyError(t, l.Release(t.Context()), redlock.ErrNoQuorum)
 	for i := range m.masters {
 		if n, _, err := m.masters[i].Store("lock").Do(m.now(), "LPUSH", "lock", "more"); n != "2" || err != nil {
 			t.Errorf("master %d has a list of %s, %v", i, n, err)
@@ -97,7 +97,7 @@ func TestClientFailsIfTheRedisClientsAreClosed(t *testing.T) {
 	c := startMasters(t, 5)
 	clients := c.warm(c.clients())
 	client := newClient(t, clients)
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	c.awaitAcquire("lock")
 	for i, master := range clients {
 		must(t, master.Close())
@@ -107,7 +107,7 @@ func TestClientFailsIfTheRedisClientsAreClosed(t *testing.T) {
 	}
 	_, err := client.TryAcquire(bounded(t), "another lock")
 	for _, err := range []error{l.Extend(bounded(t)), l.Release(bounded(t)), err} {
-		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		mustBe(t, err, redis.ErrClosed)
 	}
 }
@@ -116,11 +116,11 @@ func TestReleaseReportsAnExpiredLeaseThoughItIsSentTwice(t *testing.T) {
 	c := startMasters(t, 1)
 	proxies, clients := c.proxied()
 	frozen := clock.NewSkewed(clock.System())
-	l := take(t, newClient(t, clients, redlock.WithClock(frozen)), "lock")
+	l := mustAcquire(t, newClient(t, clients, redlock.WithClock(frozen)), "lock")
 	frozen.Step(long)
 	c.run("DEL lock")
 	proxies[0].LoseReply()
-	mustBeOnly(t, l.Release(bounded(t)), redlock.ErrExpired)
+	requireOnlyError(t, l.Release(bounded(t)), redlock.ErrExpired)
 }
 
 // eachKindOfClient returns a lock client for each kind of go-redis client that a caller may have.
@@ -140,7 +140,7 @@ func TestNoCallWaitsForAStoppedMaster(t *testing.T) {
 	for _, stopped := range []int{0, 4} {
 		c.pause(stopped)
 		for kind, client := range clients {
-			t.Run(kind, func(t *testing.T) { cycle(t, client, "lock of "+kind) })
+			t.Run(kind, func(t *testing.T) { acquireExtendRelease(t, client, "lock of "+kind) })
 		}
 		c.resume(stopped)
 	}
@@ -190,7 +190,7 @@ func TestNoCallWaitsForASlowMinority(t *testing.T) {
 			c := c.in(t)
 			clients := c.clients()
 			end := begin(c, clients)
-			cycle(t, newClient(t, clients), "lock")
+			acquireExtendRelease(t, newClient(t, clients), "lock")
 			end()
 			c.awaitFree()
 		})
@@ -205,7 +205,7 @@ func TestEveryCallGivesUpOnAStoppedQuorumAfterTheMasterTimeout(t *testing.T) {
 	timeout := redlock.WithMasterTimeout(100 * time.Millisecond)
 	locks := map[string]*redlock.Lock{}
 	for kind, client := range clients {
-		locks[kind] = take(t, client, kind, timeout)
+		locks[kind] = mustAcquire(t, client, kind, timeout)
 	}
 	c.settle()
 	c.pause(0, 1, 2)
@@ -216,7 +216,7 @@ func TestEveryCallGivesUpOnAStoppedQuorumAfterTheMasterTimeout(t *testing.T) {
 		mustCount(t, extended, "extend", kind)
 		mustCount(t, released, "release", kind)
 		for _, err := range []error{err, extended, released} {
-			mustBeOnly(t, err, redlock.ErrNoQuorum)
+			requireOnlyError(t, err, redlock.ErrNoQuorum)
 			mustBe(t, err, os.ErrDeadlineExceeded)
 		}
 	}
@@ -256,7 +256,7 @@ func withName(t *testing.T, wrap bool, test func(t testing.TB, client *redlock.C
 
 func TestIdleClientFollowsAHostNameThereAndBack(t *testing.T) {
 	withName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
-		take(t, client, "lock") // only the first server has this key
+		mustAcquire(t, client, "lock") // only the first server has this key
 		for server, want := range []redlock.State{redlock.StateFree, redlock.StateHeld} {
 			point(int32(1 - server))
 			time.Sleep(followed)
@@ -269,7 +269,7 @@ func TestIdleClientFollowsAHostNameThereAndBack(t *testing.T) {
 
 func TestHolderLosesItsLockIfTheNamesOfAQuorumMove(t *testing.T) {
 	withName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
-		l := take(t, client, "lock")
+		l := mustAcquire(t, client, "lock")
 		point(1)
 		var err error
 		for began := time.Now(); err == nil && time.Since(began) <= followed; time.Sleep(time.Second / 2) { // its connection is never idle
@@ -281,11 +281,11 @@ func TestHolderLosesItsLockIfTheNamesOfAQuorumMove(t *testing.T) {
 
 func TestHolderKeepsItsLockWhileLookUpsFail(t *testing.T) {
 	withName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
-		l := take(t, client, "lock")
+		l := mustAcquire(t, client, "lock")
 		point(-1)
 		time.Sleep(3 * followed)
 		must(t, l.Extend(t.Context()))
-		drop(t, l)
+		mustRelease(t, l)
 	})
 }
 
@@ -421,11 +421,11 @@ func TestAcquireCountsAMasterWithAnInvalidReplyAsFailed(t *testing.T) {
 			addrs := c.addrs()
 			addrs[0], addrs[3] = invalid, invalid
 			clients := clientsOf(t, addrs...)
-			cycle(t, newClient(t, clients), "lock")
+			acquireExtendRelease(t, newClient(t, clients), "lock")
 			must(t, errors.Join(clients[0].Close(), clients[3].Close())) // some replies never end
 			addrs[4] = invalid
 			timeout := redlock.WithMasterTimeout(50 * time.Millisecond) // a master that misses it only adds to the failures
-			mustFail(t, newClient(t, clientsOf(t, addrs...), timeout), "lock", redlock.ErrNoQuorum)
+			mustFailToAcquire(t, newClient(t, clientsOf(t, addrs...), timeout), "lock", redlock.ErrNoQuorum)
 			c.awaitFree()
 		})
 	}
@@ -456,10 +456,10 @@ func TestAcquireIsRefusedIfTheCounterIsInvalid(t *testing.T) {
 		t.Run(value, func(t *testing.T) {
 			c, name := c.in(t), fmt.Sprint("lock ", i)
 			spoil(c, name, value, 0, 1)
-			drop(t, take(t, client, name)) // a minority does no harm
+			mustRelease(t, mustAcquire(t, client, name)) // a minority does no harm
 			c.awaitFree()
 			spoil(c, name, value, 0, 1, 2)
-			mustFail(t, client, name, redlock.ErrNoQuorum)
+			mustFailToAcquire(t, client, name, redlock.ErrNoQuorum)
 			c.awaitFree()
 		})
 	}
@@ -497,7 +497,7 @@ func overlapBatches(t *testing.T, addrs []string, try func(client *redlock.Clien
 			callers.Go(func() {
 				for i := 0; !enough() && time.Now().Before(end); i++ {
 					time.Sleep(time.Duration(caller) * n.trip / 10) // so that the callers do not share one batch
-					try(client, fmt.Sprint(caller, ":", i))
+					mustTryAcquire(client, fmt.Sprint(caller, ":", i))
 				}
 			})
 		}

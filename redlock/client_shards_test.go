@@ -96,11 +96,11 @@ func TestAcquireReachesTheHealthyShardOfAPrefixedKey(t *testing.T) {
 			client := newClient(t, list(master))
 			if rejectsFirst {
 				hook.rejects.Store(true)
-				mustFail(t, client, onFirstShard+"rejected", redlock.ErrNoQuorum)
+				mustFailToAcquire(t, client, onFirstShard+"rejected", redlock.ErrNoQuorum)
 				eventually(t, "the client is idle", client.Settled)
 				hook.rejects.Store(false)
 			}
-			cycle(t, client, onFirstShard)
+			acquireExtendRelease(t, client, onFirstShard)
 		})
 	}
 }
@@ -114,7 +114,7 @@ func TestAcquireReachesAHealthyShardIfAHookRewritesHashTags(t *testing.T) {
 		_, err := client.TryAcquire(bounded(t), onSecondShard, redlock.WithMasterTimeout(200*time.Millisecond))
 		return strings.Contains(fmt.Sprint(err), redis.ErrClusterTopologyUnhealthy.Error())
 	})
-	cycle(t, client, onFirstShard)
+	acquireExtendRelease(t, client, onFirstShard)
 }
 
 // One of the two shards has the key that Start uses for its check.
@@ -122,6 +122,6 @@ func TestStartSucceedsWhileTheSlotMapMarksAShardAsFailed(t *testing.T) {
 	for failed, name := range []string{onSecondShard, onFirstShard} {
 		client := newClient(t, list(degradedCluster(t, failed)))
 		must(t, client.Start(bounded(t)))
-		cycle(t, client, name)
+		acquireExtendRelease(t, client, name)
 	}
 }

@@ -95,7 +95,7 @@ func TestDoEndsItsContextWithTheCallers(t *testing.T) {
 func TestAcquireReturnsALockThatOutlivesItsContext(t *testing.T) {
 	m := newMemoryMasters(5)
 	ctx, cancel := context.WithCancel(t.Context())
-	l := try(t, ctx, m.client(t), "lock")
+	l := mustTryAcquire(t, ctx, m.client(t), "lock")
 	cancel()
 	must(t, l.Context().Err())
 	must(t, l.Err())
@@ -113,7 +113,7 @@ func TestDoReturnsNoErrorOfTheRelease(t *testing.T) {
 	m, client := clientInMemory(t)
 	must(t, client.Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error { return l.Release(ctx) }))
 	must(t, client.Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
-		m.fault = on(errReplyLost, 0, 1, 2)
+		m.fault = failOn(errReplyLost, 0, 1, 2)
 		return nil
 	}))
 }
@@ -185,10 +185,12 @@ func mustHaveOutcome(t *testing.T, err, want error) {
 
 func TestDoSaysThatTheFunctionHasNotRun(t *testing.T) {
 	for reason, prepare := range map[error]func(*memoryMasters, *redlock.Client, context.CancelFunc){
-		redlock.ErrHeld:     func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) { m.put("lock", "rival", 0, 1, 2) },
-		redlock.ErrNoQuorum: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) { m.fault = on(errRequestLost, 0, 1, 2) },
-		redlock.ErrClosed:   func(_ *memoryMasters, c *redlock.Client, _ context.CancelFunc) { c.Close() },
-		context.Canceled:    func(_ *memoryMasters, _ *redlock.Client, cancel context.CancelFunc) { cancel() },
+		redlock.ErrHeld: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) { m.put("lock", "rival", 0, 1, 2) },
+		redlock.ErrNoQuorum: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) {
+			m.fault = failOn(errRequestLost, 0, 1, 2)
+		},
+		redlock.ErrClosed: func(_ *memoryMasters, c *redlock.Client, _ context.CancelFunc) { c.Close() },
+		context.Canceled:  func(_ *memoryMasters, _ *redlock.Client, cancel context.CancelFunc) { cancel() },
 		redlock.ErrExpired: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) {
 			m.before = func(request) { m.clock.Advance(100 * time.Millisecond) }
 		},

@@ -19,7 +19,7 @@ func TestAcquireCountsTheServerOfTheConnectionThatVoted(t *testing.T) {
 		moved := open(o)
 		must(t, transport.Unwrap(moved).Ping(bounded(t)).Err())
 		move()
-		mustFail(t, newClient(t, list(c.clients()[0], moved)), "lock", redlock.ErrNoQuorum)
+		mustFailToAcquire(t, newClient(t, list(c.clients()[0], moved)), "lock", redlock.ErrNoQuorum)
 	})
 }
 
@@ -28,12 +28,12 @@ func TestAcquireCountsOneVoteForAServerThatIsGivenTwice(t *testing.T) {
 	c := startMasters(t, 2)
 	proxies, _ := c.proxied()
 	client := newClient(t, clientsOf(t, c.masters[0].Addr(), proxies[0].Addr(), c.masters[1].Addr()))
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	must(t, l.Extend(bounded(t)))
 	c.kill(1)
-	mustBeOnly(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
+	requireOnlyError(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
 	must(t, l.Err()) // the old lease is valid
-	mustFail(t, client, "another lock", redlock.ErrNoQuorum)
+	mustFailToAcquire(t, client, "another lock", redlock.ErrNoQuorum)
 }
 
 // Of the masters A, B and C, the address of B begins to lead to A, and C is lost.
@@ -41,30 +41,30 @@ func TestAcquireCountsOneVoteForAServerBehindTwoAddresses(t *testing.T) {
 	c := startMasters(t, 3)
 	proxies, clients := c.proxied()
 	client := newClient(t, clients)
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	c.awaitAcquire("lock")
 	must(t, l.Extend(bounded(t)))
 
 	proxies[1].Redirect(c.masters[0].Addr())
 	proxies[2].Redirect(testnet.UnusedAddr(t))
-	mustBeOnly(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
+	requireOnlyError(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
 	for range 3 {
-		mustFail(t, client, "another lock", redlock.ErrNoQuorum)
+		mustFailToAcquire(t, client, "another lock", redlock.ErrNoQuorum)
 	}
 
 	proxies[1].Redirect(c.masters[1].Addr())
 	for range 3 {
-		other := try(t, bounded(t), client, "another lock")
+		other := mustTryAcquire(t, bounded(t), client, "another lock")
 		must(t, other.Extend(bounded(t)))
-		drop(t, other)
+		mustRelease(t, other)
 	}
-	drop(t, l)
+	mustRelease(t, l)
 }
 
 func TestAcquireCountsServersThatDoNotTellTheirIdentity(t *testing.T) {
 	c := startServers(t, 3)
 	c.run("ACL SETUSER default -info")
-	cycle(t, c.client(redlock.WithQuorum(3)), "lock")
+	acquireExtendRelease(t, c.client(redlock.WithQuorum(3)), "lock")
 }
 
 // The client sends two INFO when it takes a connection from the pool. It does so at most twice a second:
@@ -79,7 +79,7 @@ func TestAcquireSeldomAsksForTheIdentityOfAMaster(t *testing.T) {
 	}
 	before, start := ran()+1, time.Now() // ran itself sends INFO
 	for range 200 {
-		drop(t, take(t, client, "lock"))
+		mustRelease(t, mustAcquire(t, client, "lock"))
 	}
 	if n := max(wire.count("info"), ran()-before); n == 0 || n > 9+4*int(time.Since(start).Seconds()) {
 		t.Errorf("asked %d times for 200 locks", n)
@@ -91,18 +91,18 @@ func TestAcquireCountsNoVoteOfAReplicaThatAcceptsWrites(t *testing.T) {
 	c.run("CONFIG SET replica-read-only no", 0)
 	c.run("REPLICAOF "+strings.Replace(c.masters[1].Addr(), ":", " ", 1), 0)
 	for _, clients := range [][]redis.UniversalClient{c.clients(), resending(c.clients())} {
-		mustBeOnly(t, second(newClient(t, clients[:1]).TryAcquire(bounded(t), "lock")), redlock.ErrNoQuorum)
+		requireOnlyError(t, second(newClient(t, clients[:1]).TryAcquire(bounded(t), "lock")), redlock.ErrNoQuorum)
 	}
 }
 
 // The vote of a master that has just restarted does not count. Here only such a master has the key of another client.
 func TestTryAcquireReturnsNoQuorumIfOnlyARestartedMasterIsHeld(t *testing.T) {
 	m := newMemoryMasters(5)
-	m.fault = on(errRequestLost, 1, 2, 3)
+	m.fault = failOn(errRequestLost, 1, 2, 3)
 	m.put("lock", "rival", 4)
 	for _, master := range m.masters {
 		master.Stop()
 		master.Start()
 	}
-	mustFail(t, m.client(t, redlock.WithRejoinDelay(time.Minute)), "lock", redlock.ErrNoQuorum)
+	mustFailToAcquire(t, m.client(t, redlock.WithRejoinDelay(time.Minute)), "lock", redlock.ErrNoQuorum)
 }

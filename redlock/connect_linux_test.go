@@ -34,5 +34,5 @@ func TestConnectGetsPastASilentAddressOfAName(t *testing.T) {
 	silence(t, netip.MustParseAddrPort("127.0.0.2:"+port))
 	client, err := connect(t, []string{"redis://" + addr})
 	must(t, err)
-	cycle(t, client, "lock")
+	acquireExtendRelease(t, client, "lock")
 }

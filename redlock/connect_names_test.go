@@ -88,7 +88,7 @@ func TestConnectAcceptsANameWhoseAddressesLeadToOneMaster(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			client, err := connect(t, []string{"redis://" + serveName(t, nil, records...)})
 			must(t, err)
-			cycle(t, client, "lock")
+			acquireExtendRelease(t, client, "lock")
 			health, err := client.Check(bounded(t))
 			must(t, err)
 			mustEqual(t, "a warning", slices.Contains(codes(health.Masters[0].Findings), redlock.FindingUntriedAddress), false)
@@ -101,7 +101,7 @@ func TestConnectUsesTLSForAHostName(t *testing.T) {
 	mustFind(t, second(connect(t, []string{url})), redlock.ErrNoQuorum, redlock.FindingCertificate)
 	client, err := connect(t, []string{url + "?skip_verify=true"})
 	must(t, err)
-	cycle(t, client, "lock")
+	acquireExtendRelease(t, client, "lock")
 }
 
 func TestCheckWarnsIfItCannotAskEachAddressOfAName(t *testing.T) {

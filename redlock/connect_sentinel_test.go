@@ -64,7 +64,7 @@ func TestCheckWarnsOfAnEmptyHost(t *testing.T) {
 	for host, warns := range map[string]bool{"": true, "default:any@": true, "localhost": false} {
 		client, err := connect(t, []string{"redis://" + host + port})
 		must(t, err)
-		cycle(t, client, "lock")
+		acquireExtendRelease(t, client, "lock")
 		health, err := client.Check(bounded(t))
 		must(t, err)
 		mustEqual(t, "a warning for the host "+host, slices.Contains(codes(health.Masters[0].Findings), redlock.FindingEmptyHost), warns)

@@ -45,7 +45,7 @@ func TestConnectReachesMastersThroughTLSAndUnixSockets(t *testing.T) {
 	}
 	client, err := connect(t, urls)
 	must(t, err)
-	cycle(t, client, "lock")
+	acquireExtendRelease(t, client, "lock")
 	c.awaitFree()
 	must(t, client.Close())
 }
@@ -165,12 +165,12 @@ func TestLockNeedsOnlyTheRightsInTheManual(t *testing.T) {
 	c := startServers(t, 5)
 	c.run("ACL SETUSER locks reset resetchannels on >secret ~order* ~{order}* &quorumlock:*" + rights(t))
 	holder, waiter := c.connectAs("locks:secret", neverPolls), c.connectAs("locks:secret", neverPolls)
-	l := take(t, holder, "order")
+	l := mustAcquire(t, holder, "order")
 	must(t, l.Extend(bounded(t)))
-	next := acquiring(bounded(t), waiter.Acquire, "order")
+	next := acquireAsync(bounded(t), waiter.Acquire, "order")
 	c.awaitWaiters("order", 1)
-	drop(t, l)
-	drop(t, granted(t, next))
+	mustRelease(t, l)
+	mustRelease(t, awaitGrant(t, next))
 	_, err := holder.TryAcquire(bounded(t), "invoice")
 	if !redis.HasErrorPrefix(err, "NOPERM") {
 		t.Errorf("the lock of another name: %v", err)
@@ -221,7 +221,7 @@ func TestEveryCallReportsAMissingRight(t *testing.T) {
 	for _, right := range []string{"time", "pexpire", "set", "del", "evalsha"} {
 		t.Run(right, func(t *testing.T) {
 			c := c.in(t)
-			l := take(t, client, "lock")
+			l := mustAcquire(t, client, "lock")
 			c.awaitAcquire("lock")
 			c.run("ACL SETUSER locks -" + right)
 			failed := 0
@@ -251,7 +251,7 @@ func TestAcquireReturnsIfTheMastersRefuseThePassword(t *testing.T) {
 			clients = append(clients, open(t, redis.Options{Addr: addr, Password: password}))
 		}
 		_, err := newClient(t, clients).Acquire(bounded(t), "lock")
-		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		mustMention(t, err, advice)
 	}
 }
@@ -266,7 +266,7 @@ func TestConnectClosesItsConnections(t *testing.T) {
 	allClosed := func() bool { return !slices.ContainsFunc(relays, func(r *relay) bool { return r.connections() > 0 }) }
 	client, err := connect(t, urls)
 	must(t, err)
-	drop(t, take(t, client, "lock"))
+	mustRelease(t, mustAcquire(t, client, "lock"))
 	if allClosed() {
 		t.Error("no connections were made")
 	}
@@ -320,11 +320,11 @@ func TestConnectRefusesURLsThatMayShowAPassword(t *testing.T) {
 	} {
 		t.Run(url, func(t *testing.T) {
 			_, err := redlock.ParseURL(url)
-			mustBeOnly(t, err, redlock.ErrInvalid)
+			requireOnlyError(t, err, redlock.ErrInvalid)
 			mustHide(t, err)
 			for _, urls := range [][]string{{url}, {"redis://127.0.0.1:1", url, "redis://127.0.0.1:1"}} {
 				_, err := redlock.Connect(bounded(t), urls)
-				mustBeOnly(t, err, redlock.ErrInvalid)
+				requireOnlyError(t, err, redlock.ErrInvalid)
 				mustHide(t, err)
 			}
 		})
@@ -370,10 +370,10 @@ func TestErrorsAndLogsHideThePassword(t *testing.T) {
 			var j journal
 			client := newClient(t, []redis.UniversalClient{open(t, *options)}, redlock.WithTrace(redlock.LogTrace(j.logger(slog.LevelDebug))))
 			_, err = client.TryAcquire(bounded(t), "lock")
-			mustBeOnly(t, err, redlock.ErrNoQuorum)
+			requireOnlyError(t, err, redlock.ErrNoQuorum)
 			mustHide(t, err)
 			health, err := client.Check(bounded(t))
-			mustBeOnly(t, err, redlock.ErrNoQuorum)
+			requireOnlyError(t, err, redlock.ErrNoQuorum)
 			mustHide(t, err)
 			must(t, client.Close())
 			if text := fmt.Sprint(j.next(), health); strings.Contains(text, "s3cr3t") || strings.Contains(text, "app:") {
@@ -418,7 +418,7 @@ func TestParseURLNamesTheCause(t *testing.T) {
 	} {
 		for _, url := range urls {
 			_, err := redlock.ParseURL(url)
-			mustBeOnly(t, err, redlock.ErrInvalid)
+			requireOnlyError(t, err, redlock.ErrInvalid)
 			mustHide(t, err)
 			mustMention(t, err, cause)
 		}

@@ -132,14 +132,14 @@ func TestTryAcquireReturnsTheKindAndTheCausesOfAFailure(t *testing.T) {
 				var l *redlock.Lock
 				l, err = n.client(n.clients(c.addrs()...), redlock.WithMasterTimeout(500*time.Millisecond)).TryAcquire(t.Context(), "lock")
 				if err == nil {
-					drop(t, l)
+					mustRelease(t, l)
 				}
 			})
 			if test.want == nil {
 				must(t, err)
 				return
 			}
-			mustBeOnly(t, err, test.want)
+			requireOnlyError(t, err, test.want)
 			for _, reason := range mustCount(t, err, "acquire", "lock").Errors.WrappedErrors() {
 				e, _ := errors.AsType[*redlock.MasterError](reason)
 				master := slices.Index(c.addrs(), e.Node)
@@ -160,7 +160,7 @@ func TestTryAcquireReturnsTheKindAndTheCausesOfAFailure(t *testing.T) {
 func TestAcquireReturnsWhyItsLastAttemptFailed(t *testing.T) {
 	for want, begin := range map[error]func(m *memoryMasters){
 		redlock.ErrHeld:     func(m *memoryMasters) { m.put("lock", "rival", 0, 1, 2) },
-		redlock.ErrNoQuorum: func(m *memoryMasters) { m.fault = on(errRequestLost, 0, 1, 2) },
+		redlock.ErrNoQuorum: func(m *memoryMasters) { m.fault = failOn(errRequestLost, 0, 1, 2) },
 		redlock.ErrExpired:  func(m *memoryMasters) { m.after = func(request) { m.clock.Advance(time.Hour) } },
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -188,16 +188,16 @@ func TestAcquireReturnsTheCauseOfACanceledContext(t *testing.T) {
 		mustBe(t, err, context.Canceled, errOwn)
 	}
 	mustHaveSentNothing(t, m)
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	mustBe(t, second(client.Acquire(ctx, "lock")), context.Canceled)
-	drop(t, l)
+	mustRelease(t, l)
 	mustHaveNoQueue(t, client)
 }
 
 func TestTryAcquireReturnsTheErrorsOfTheNetworkAndTheServer(t *testing.T) {
 	addr := testnet.UnusedAddr(t)
 	_, err := newClient(t, clientsOf(t, addr)).TryAcquire(bounded(t), "lock")
-	mustBeOnly(t, err, redlock.ErrNoQuorum)
+	requireOnlyError(t, err, redlock.ErrNoQuorum)
 	if refused, ok := errors.AsType[*net.OpError](err); !ok || refused.Addr.String() != addr {
 		t.Errorf("got %v", err)
 	}
@@ -229,7 +229,7 @@ func TestQuorumErrorDescribesEachMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(9)
 		m.put("lock", goneHolder, 1, 2, 3, 4, 5)
-		m.fault = on(errOwn, 6, 7)
+		m.fault = failOn(errOwn, 6, 7)
 		m.delays = []time.Duration{8: 100 * time.Millisecond}
 		_, err := m.client(t).TryAcquire(t.Context(), "lock")
 		mustBe(t, err, redlock.ErrHeld, errOwn)
@@ -263,7 +263,7 @@ func TestSentinelsMatchOnlyTheirDocumentedParents(t *testing.T) {
 	for err, parent := range map[error]error{
 		redlock.ErrRevoked: redlock.ErrLost, redlock.ErrClosed: redlock.ErrInvalid, redlock.ErrUnfit: redlock.ErrInvalid,
 	} {
-		mustBeOnly(t, err, parent)
+		requireOnlyError(t, err, parent)
 		mustEqual(t, fmt.Sprintf("%q matches %q", parent, err), errors.Is(parent, err), false)
 	}
 }
@@ -281,13 +281,13 @@ func TestRejoinErrorReportsWhenTheMasterVotesAgain(t *testing.T) {
 			t.Fatalf("got %v, want 40 to 42 s left", err)
 		}
 		time.Sleep(e.Left)
-		try(t, t.Context(), locks.Client, "lock")
+		mustTryAcquire(t, t.Context(), locks.Client, "lock")
 	})
 }
 
 func TestOperatorCallsReportACanceledContextAndAClosedClient(t *testing.T) {
 	m, client := clientInMemory(t)
-	take(t, client, "lock")
+	mustAcquire(t, client, "lock")
 	holders := statusOf(t, client, "lock").Holders
 	sent := len(m.requests())
 	check := func(ctx context.Context, want error) {
@@ -302,8 +302,8 @@ func TestOperatorCallsReportACanceledContextAndAClosedClient(t *testing.T) {
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	check(canceled, context.Canceled)
-	mustBeOnly(t, client.CheckStuck(canceled, "lock"), context.Canceled) // and not an outage
-	mustBeOnly(t, second(client.Status(canceled, "lock")), context.Canceled)
+	requireOnlyError(t, client.CheckStuck(canceled, "lock"), context.Canceled) // and not an outage
+	requireOnlyError(t, second(client.Status(canceled, "lock")), context.Canceled)
 	must(t, client.Close())
 	check(t.Context(), redlock.ErrClosed)
 }

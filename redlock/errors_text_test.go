@@ -15,7 +15,7 @@ import (
 
 func TestQuorumErrorUsesTheOperationsVerb(t *testing.T) {
 	locks := redlocktest.New(t)
-	l := take(t, locks.Client, "lock")
+	l := mustAcquire(t, locks.Client, "lock")
 	locks.Stop(0, 1, 2, 3, 4)
 
 	_, acquireErr := locks.TryAcquire(t.Context(), "other")
@@ -72,7 +72,7 @@ func TestNestedErrorsNameTheLockOnce(t *testing.T) {
 
 func TestErrNamesTheLockOnceAfterAFailedExtension(t *testing.T) {
 	locks := redlocktest.New(t)
-	l := take(t, locks.Client, "lock")
+	l := mustAcquire(t, locks.Client, "lock")
 	locks.Stop(0, 1, 2, 3, 4)
 	mustMention(t, l.Extend(t.Context()), "no quorum")
 

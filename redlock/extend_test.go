@@ -39,7 +39,7 @@ func TestExtendProlongsTheLeaseFromNow(t *testing.T) {
 func TestExtendSendsNothingIfItCannotSucceed(t *testing.T) {
 	for want, end := range map[error]func(m *memoryMasters, l *redlock.Lock, cancel func()){
 		redlock.ErrExpired:  func(m *memoryMasters, _ *redlock.Lock, _ func()) { m.clock.Advance(lease) },
-		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock, _ func()) { drop(t, l) },
+		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock, _ func()) { mustRelease(t, l) },
 		context.Canceled:    func(_ *memoryMasters, _ *redlock.Lock, cancel func()) { cancel() },
 	} {
 		m, l := lockInMemory(t)
@@ -57,7 +57,7 @@ func TestExtendSendsNothingIfItCannotSucceed(t *testing.T) {
 func TestExtendFailsIfTheOldLeaseEndsBeforeTheReplies(t *testing.T) {
 	m, l := lockInMemory(t)
 	m.clock.Advance(lease - time.Second)
-	m.before = at(transport.OpExtend, func() { m.clock.Advance(time.Second) })
+	m.before = beforeOp(transport.OpExtend, func() { m.clock.Advance(time.Second) })
 	mustBe(t, l.Extend(t.Context()), redlock.ErrExpired)
 	mustBe(t, l.Err(), redlock.ErrExpired)
 }
@@ -66,7 +66,7 @@ func TestExtendEndsTheLockIfAnotherClientHasAQuorum(t *testing.T) {
 	for rivals := 1; rivals <= 5; rivals++ {
 		m := newMemoryMasters(5)
 		lost := 0
-		l := take(t, m.client(t), "lock", redlock.WithTrace(&redlock.Trace{Lost: func(string, error) { lost++ }}))
+		l := mustAcquire(t, m.client(t), "lock", redlock.WithTrace(&redlock.Trace{Lost: func(string, error) { lost++ }}))
 		m.clock.Advance(time.Second)
 		for i := range rivals {
 			m.put("lock", "rival", i)
@@ -90,12 +90,12 @@ func TestExtendWithoutAQuorumKeepsTheOldLease(t *testing.T) {
 	m, l := lockInMemory(t)
 	until := l.Until()
 	m.clock.Advance(time.Second)
-	m.fault = on(errRequestLost, 0, 1, 2)
+	m.fault = failOn(errRequestLost, 0, 1, 2)
 	mustBe(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
 	if l.Err() != nil || l.Context().Err() != nil || !l.Until().Equal(until) {
 		t.Errorf("%v, %v, until %v instead of %v", l.Err(), l.Context().Err(), l.Until(), until)
 	}
-	m.fault = on(errRequestLost, 0, 1)
+	m.fault = failOn(errRequestLost, 0, 1)
 	must(t, l.Extend(t.Context()))
 	if !l.Until().Equal(until.Add(time.Second)) {
 		t.Errorf("it ends at %v, before at %v", l.Until(), until)
@@ -104,12 +104,12 @@ func TestExtendWithoutAQuorumKeepsTheOldLease(t *testing.T) {
 
 func TestExtendRepairsMastersThatLostTheirData(t *testing.T) {
 	m := newMemoryMasters(5)
-	l := take(t, m.client(t, redlock.WithMasterTimeout(5*time.Second)), "lock")
+	l := mustAcquire(t, m.client(t, redlock.WithMasterTimeout(5*time.Second)), "lock")
 	m.clock.Advance(time.Second)
 	for _, key := range []string{"lock", "{lock}:fence"} {
 		m.put(key, "", 1, 3)
 	}
-	m.before = at(transport.OpExtend, func() { m.clock.Advance(2 * time.Second) })
+	m.before = beforeOp(transport.OpExtend, func() { m.clock.Advance(2 * time.Second) })
 	must(t, l.Extend(t.Context()))
 	eventually(t, "all masters have the lock", func() bool { return m.held("lock") == 5 })
 	repairs := m.requests(transport.OpRepair)
@@ -144,7 +144,7 @@ func TestExtendRepairsNoMasterThatAnotherClientHas(t *testing.T) {
 	m, l := lockInMemory(t)
 	m.clock.Advance(time.Second)
 	m.put("lock", "", 4)
-	m.before = at(transport.OpRepair, func() { m.put("lock", "rival", 4) }) // just before the repair
+	m.before = beforeOp(transport.OpRepair, func() { m.put("lock", "rival", 4) }) // just before the repair
 	must(t, l.Extend(t.Context()))
 	eventually(t, "it tries to repair", func() bool { return len(m.requests(transport.OpRepair)) == 1 })
 	mustEqual(t, "the key", m.get("lock")[4], "rival")
@@ -189,14 +189,14 @@ func TestAutoExtendDoesNotBlameItsLimitForAnEarlierExpiry(t *testing.T) {
 func TestAutoExtendRetriesUntilTheLeaseEnds(t *testing.T) {
 	m, l := lockInMemory(t, redlock.WithAutoExtend(time.Hour))
 	for range 5 {
-		m.fault = on(errRequestLost, 0, 1, 2)
+		m.fault = failOn(errRequestLost, 0, 1, 2)
 		m.clock.Advance(6 * time.Second)
 		mustHold(t, m, l)
 		m.fault = nil
 		m.clock.Advance(4 * time.Second)
 		mustHold(t, m, l)
 	}
-	m.fault = on(errRequestLost, 0, 1, 2)
+	m.fault = failOn(errRequestLost, 0, 1, 2)
 	until, tried := l.Until(), len(m.requests(transport.OpExtend))
 	m.clock.Advance(l.Remaining() - 1)
 	mustHold(t, m, l)
@@ -213,7 +213,7 @@ func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
 		want error
 	}{
 		"expired": {func(_ *testing.T, m *memoryMasters, _ *redlock.Client, l *redlock.Lock) {
-			m.fault = on(errRequestLost, 0, 1, 2)
+			m.fault = failOn(errRequestLost, 0, 1, 2)
 			m.clock.Advance(l.Remaining())
 		}, redlock.ErrExpired},
 		"lost": {func(_ *testing.T, m *memoryMasters, _ *redlock.Client, l *redlock.Lock) {
@@ -221,7 +221,7 @@ func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
 			m.clock.Advance(5 * time.Second)
 			m.put("lock", "", 0, 1, 2)
 		}, redlock.ErrLost},
-		"released": {func(t *testing.T, _ *memoryMasters, _ *redlock.Client, l *redlock.Lock) { drop(t, l) }, redlock.ErrReleased},
+		"released": {func(t *testing.T, _ *memoryMasters, _ *redlock.Client, l *redlock.Lock) { mustRelease(t, l) }, redlock.ErrReleased},
 		"the client is closed": {func(t *testing.T, m *memoryMasters, client *redlock.Client, l *redlock.Lock) {
 			must(t, client.Close())
 			m.clock.Advance(l.Remaining() - 1)
@@ -232,7 +232,7 @@ func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			m, client := clientInMemory(t)
 			var lost atomic.Int32
-			l := take(t, client, "lock", redlock.WithAutoExtend(time.Hour),
+			l := mustAcquire(t, client, "lock", redlock.WithAutoExtend(time.Hour),
 				redlock.WithTrace(&redlock.Trace{Lost: func(string, error) { lost.Add(1) }}))
 			m.clock.Advance(20 * time.Second)
 			test.end(t, m, client, l)
@@ -293,7 +293,7 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 	}, redlock.WithClock(watch), redlock.WithAutoExtend(12*long))
 	for round := range rounds {
 		name := fmt.Sprint("lock-", round)
-		l := take(t, client, name)
+		l := mustAcquire(t, client, name)
 		c.awaitAcquire(name, round%5)
 		c.meanwhile().run("DEL "+name, round%5) // which calls for a repair
 		var extending sync.WaitGroup
@@ -309,7 +309,7 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 		if round%3 > 0 {
 			extending.Go(func() { l.Extend(context.Background()) })
 		}
-		drop(t, l)
+		mustRelease(t, l)
 		extending.Wait()
 		// Before the clock jumps again:
 		eventually(t, "all masters have replied to the release", func() bool { return confirmed.Load() == 5*int32(round+1) })
@@ -352,7 +352,7 @@ func TestExtendUsesTheLeaseIfMastersAreSlow(t *testing.T) {
 				}
 				automatic, err := client.Acquire(t.Context(), "automatic", redlock.WithAutoExtend(redlock.NoLimit))
 				must(t, err)
-				set := takeAll(t, t.Context(), client, names...)
+				set := mustAcquireAll(t, t.Context(), client, names...)
 				delay.Store(int64(answer))
 				for start := time.Now(); time.Since(start) < 25*time.Second; time.Sleep(time.Second / 2) {
 					if err := set.Extend(t.Context()); err != nil {
@@ -370,7 +370,7 @@ func TestAutoExtendKeepsManyLocksIfMastersAreSlow(t *testing.T) {
 		client, delay := distantMasters(t, 1, redlock.WithShared(), redlock.WithAutoExtend(redlock.NoLimit))
 		var locks []*redlock.Lock
 		for i := range 1000 { // 20 script calls
-			locks = append(locks, try(t, t.Context(), client, fmt.Sprint(i)))
+			locks = append(locks, mustTryAcquire(t, t.Context(), client, fmt.Sprint(i)))
 		}
 		delay.Store(int64(3 * time.Second))
 		time.Sleep(15 * time.Second)
@@ -383,7 +383,7 @@ func TestAutoExtendKeepsManyLocksIfMastersAreSlow(t *testing.T) {
 func TestExtendGivesUpOnSilentMastersWithTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, delay := distantMasters(t, 3)
-		l, start := try(t, t.Context(), client, "lock"), time.Now()
+		l, start := mustTryAcquire(t, t.Context(), client, "lock"), time.Now()
 		delay.Store(int64(clock.Forever))
 		time.Sleep(time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -397,10 +397,10 @@ func TestExtendGivesUpOnSilentMastersWithTheLease(t *testing.T) {
 func TestExtendGoesOnInTheBackgroundAfterAChosenTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, delay := distantMasters(t, 3, redlock.WithMasterTimeout(time.Second))
-		l := try(t, t.Context(), client, "lock")
+		l := mustTryAcquire(t, t.Context(), client, "lock")
 		delay.Store(int64(2 * time.Second))
 		time.Sleep(time.Second)
-		mustBeOnly(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
+		requireOnlyError(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
 		time.Sleep(3 * time.Second)
 		mustEqual(t, "the lease", l.Remaining(), lease-3*time.Second)
 	})
@@ -409,7 +409,7 @@ func TestExtendGoesOnInTheBackgroundAfterAChosenTimeout(t *testing.T) {
 func TestLostSlowRoundDelaysNeitherTheRetryNorOtherLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, delay := distantMasters(t, 1)
-		l := try(t, t.Context(), client, "lock")
+		l := mustTryAcquire(t, t.Context(), client, "lock")
 		time.Sleep(time.Second)
 		delay.Store(int64(clock.Forever))
 		start := time.Now()
@@ -430,11 +430,11 @@ func TestSlowRoundOutlastsTheTimeoutsOfTheConnection(t *testing.T) {
 	const timeout = 20 * time.Millisecond
 	var failures atomic.Int32
 	client := c.connect(redlock.WithTrace(&redlock.Trace{ExtendFailed: func(string, error) { failures.Add(1) }}))
-	l := take(t, client, "lock", redlock.WithMasterTimeout(timeout))
+	l := mustAcquire(t, client, "lock", redlock.WithMasterTimeout(timeout))
 	until := l.Until()
 	c.pause(0)
 	time.Sleep(time.Millisecond) // a full lease needs no extension
-	mustBeOnly(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
+	requireOnlyError(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
 	time.Sleep(10 * timeout)
 	c.resume(0)
 	eventually(t, "the lease is extended", func() bool { return l.Until().After(until) })
@@ -443,7 +443,7 @@ func TestSlowRoundOutlastsTheTimeoutsOfTheConnection(t *testing.T) {
 
 func TestAutoExtendRunsEveryThirdOfTheTTLUntilClose(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithTTL(9*time.Second), redlock.WithAutoExtend(time.Hour))
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	token := l.Token()
 	for n := range 3 {
 		m.clock.Advance(3*time.Second - 1)
@@ -455,7 +455,7 @@ func TestAutoExtendRunsEveryThirdOfTheTTLUntilClose(t *testing.T) {
 	must(t, client.Close())
 	must(t, l.Err())
 	m.clock.Advance(9 * time.Second)
-	mustBeOnly(t, l.Err(), redlock.ErrExpired)
+	requireOnlyError(t, l.Err(), redlock.ErrExpired)
 }
 
 func TestExtendWaitsAboutAMinuteForSilentMasters(t *testing.T) {
@@ -464,7 +464,7 @@ func TestExtendWaitsAboutAMinuteForSilentMasters(t *testing.T) {
 		m.clock.Advance(time.Second)
 		m.delayAll(clock.Forever)
 		took, err := m.measure(t, 250*time.Millisecond, func() error { return l.Extend(t.Context()) })
-		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		mustEqual(t, "the wait", took, 500*time.Millisecond+time.Minute) // the master timeout comes first
 		must(t, l.Err())
 	})
@@ -474,7 +474,7 @@ func TestExtendStopsWaitingWhenItsContextIsDone(t *testing.T) {
 	for _, after := range []time.Duration{100 * time.Millisecond, time.Second} { // before and after the master timeout
 		synctest.Test(t, func(t *testing.T) {
 			m, client := clientInMemory(t)
-			ls := takeAll(t, t.Context(), client, "a", "b")
+			ls := mustAcquireAll(t, t.Context(), client, "a", "b")
 			m.clock.Advance(time.Second)
 			m.delayAll(clock.Forever)
 			for _, extend := range []func(context.Context) error{ls.Extend, ls.Lock("b").Extend} {

@@ -115,10 +115,10 @@ func TestAcquireLeavesAGapInTimeForItsDeadline(t *testing.T) {
 func TestWaiterKeepsALockThatHasTheNameOfItsList(t *testing.T) {
 	c := startMasters(t, 1)
 	client := c.client()
-	odd, l := take(t, client, "{lock}:wait"), take(t, client, "lock")
+	odd, l := mustAcquire(t, client, "{lock}:wait"), mustAcquire(t, client, "lock")
 	mustBe(t, second(c.client().Acquire(bounded(t), "lock", redlock.WithMaxWait(100*time.Millisecond))), redlock.ErrHeld)
-	drop(t, l)
-	drop(t, odd)
+	mustRelease(t, l)
+	mustRelease(t, odd)
 }
 
 func TestAcquireWaitsUntilOtherDataIsGone(t *testing.T) {
@@ -126,8 +126,8 @@ func TestAcquireWaitsUntilOtherDataIsGone(t *testing.T) {
 	for want, expiry := range map[error]string{redlock.ErrHeld: "EXPIRE lock 10000", redlock.ErrNoQuorum: "PERSIST lock"} {
 		c.run("HSET lock theirs 1")
 		c.run(expiry)
-		drop(t, take(t, c.client(), "lock", redlock.WithTrace(&redlock.Trace{Refused: func(_ string, err error) {
-			mustBeOnly(t, err, want)
+		mustRelease(t, mustAcquire(t, c.client(), "lock", redlock.WithTrace(&redlock.Trace{Refused: func(_ string, err error) {
+			requireOnlyError(t, err, want)
 			c.meanwhile().run("DEL lock")
 		}})))
 	}

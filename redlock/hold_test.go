@@ -168,11 +168,11 @@ func TestUnconfirmedHoldEndsWhenTheMastersReturn(t *testing.T) {
 			time.AfterFunc(2*time.Second, func() { m.loseFor(time.Minute) })
 			client := m.client(t, true, redlock.WithMinHold(longHold))
 			if waits {
-				drop(t, take(t, client, "job", redlock.WithMaxWait(2*time.Minute)))
+				mustRelease(t, mustAcquire(t, client, "job", redlock.WithMaxWait(2*time.Minute)))
 				return
 			}
 			err := second(client.TryAcquire(t.Context(), "job"))
-			mustBeOnly(t, err, redlock.ErrNoQuorum)
+			requireOnlyError(t, err, redlock.ErrNoQuorum)
 			mustMention(t, err, "minimum hold")
 			time.Sleep(30 * time.Second)
 			m.mustHaveHolders(t, "job", 1)
@@ -186,7 +186,7 @@ func TestAcquireAllPlacesNoHoldWhileItWaits(t *testing.T) {
 	for _, dies := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			m := newStallingMasters()
-			rival := take(t, m.client(t, false), "other", redlock.WithTTL(time.Hour))
+			rival := mustAcquire(t, m.client(t, false), "other", redlock.WithTTL(time.Hour))
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			result := make(chan error, 1)
@@ -199,7 +199,7 @@ func TestAcquireAllPlacesNoHoldWhileItWaits(t *testing.T) {
 				mustBe(t, <-result, redlock.ErrExpired)
 				return
 			}
-			drop(t, rival)
+			mustRelease(t, rival)
 			must(t, <-result)
 			time.Sleep(longHold - 2*time.Minute)
 			m.mustHaveHolders(t, "job", 1)
@@ -259,7 +259,7 @@ func TestLocksSurviveTheOutageThatOneLockSurvives(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		m := newStallingMasters()
-		set := takeAll(t, t.Context(), m.client(t, true), names...)
+		set := mustAcquireAll(t, t.Context(), m.client(t, true), names...)
 		time.Sleep(5 * time.Second)
 		m.loseFor(2500 * time.Millisecond)
 		if err := set.Extend(t.Context()); err != nil {
@@ -284,9 +284,9 @@ func mustBeFreeAfter(t *testing.T, m *memoryMasters, name string, d time.Duratio
 	t.Helper()
 	other := m.client(t)
 	m.clock.Advance(d)
-	mustFail(t, other, name, redlock.ErrHeld)
+	mustFailToAcquire(t, other, name, redlock.ErrHeld)
 	m.clock.Advance(time.Millisecond) // Redis keeps a key through its last millisecond
-	drop(t, try(t, t.Context(), other, name))
+	mustRelease(t, mustTryAcquire(t, t.Context(), other, name))
 }
 
 func TestReleaseKeepsTheLockForItsMinimumHold(t *testing.T) {
@@ -296,9 +296,9 @@ func TestReleaseKeepsTheLockForItsMinimumHold(t *testing.T) {
 	}
 	for what, use := range map[string]func(m *memoryMasters, client *redlock.Client){
 		"Release": func(m *memoryMasters, client *redlock.Client) {
-			l := take(t, client, "lock")
+			l := mustAcquire(t, client, "lock")
 			m.clock.Advance(time.Second)
-			drop(t, l)
+			mustRelease(t, l)
 			mustBe(t, l.Release(t.Context()), redlock.ErrReleased)
 		},
 		"Do": func(m *memoryMasters, client *redlock.Client) { must(t, client.Do(t.Context(), "lock", job(m))) },
@@ -306,23 +306,23 @@ func TestReleaseKeepsTheLockForItsMinimumHold(t *testing.T) {
 			must(t, client.Do(t.Context(), "lock", job(m), redlock.WithBackgroundRelease()))
 		},
 		"AcquireAll": func(m *memoryMasters, client *redlock.Client) {
-			ls := takeAll(t, t.Context(), client, "lock", "another lock")
+			ls := mustAcquireAll(t, t.Context(), client, "lock", "another lock")
 			m.clock.Advance(time.Second)
 			must(t, ls.Release(t.Context()))
 		},
 		"the last of two handles": func(m *memoryMasters, client *redlock.Client) {
-			outer := take(t, client, "lock", redlock.WithReentrant())
+			outer := mustAcquire(t, client, "lock", redlock.WithReentrant())
 			inner, err := client.TryAcquire(outer.Context(), "lock", redlock.WithReentrant())
 			must(t, err)
-			drop(t, outer)
+			mustRelease(t, outer)
 			m.clock.Advance(time.Second)
-			drop(t, inner)
+			mustRelease(t, inner)
 		},
 		"after an extension": func(m *memoryMasters, client *redlock.Client) {
-			l := take(t, client, "lock", redlock.WithAutoExtend(redlock.NoLimit), redlock.WithTTL(time.Second))
+			l := mustAcquire(t, client, "lock", redlock.WithAutoExtend(redlock.NoLimit), redlock.WithTTL(time.Second))
 			m.clock.Advance(time.Second)
 			must(t, l.Extend(t.Context()))
-			drop(t, l)
+			mustRelease(t, l)
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
@@ -336,13 +336,13 @@ func TestReleaseKeepsTheLockForItsMinimumHold(t *testing.T) {
 func TestReleaseDeletesTheKeyAfterTheMinimumHold(t *testing.T) {
 	m, l := lockInMemory(t, redlock.WithMinHold(time.Second))
 	m.clock.Advance(time.Second)
-	drop(t, l)
+	mustRelease(t, l)
 	m.mustHave(t, "lock", 0)
 }
 
 func TestMinimumHoldOutlastsAHolderThatIsGone(t *testing.T) {
 	m := newMemoryMasters(5)
-	take(t, m.client(t), "lock", redlock.WithTTL(time.Second), redlock.WithMinHold(3*time.Second)) // and never released
+	mustAcquire(t, m.client(t), "lock", redlock.WithTTL(time.Second), redlock.WithMinHold(3*time.Second)) // and never released
 	mustBeFreeAfter(t, m, "lock", 3*time.Second)
 }
 
@@ -353,7 +353,7 @@ func TestLateRequestChangesNoMinimumHold(t *testing.T) {
 	m.clock.Advance(time.Second)
 	must(t, l.Extend(t.Context()))
 	eventually(t, "the key is repaired", func() bool { return m.held("lock") == 5 })
-	drop(t, l)
+	mustRelease(t, l)
 	late := m.requests()
 	m.clock.Advance(time.Second)
 	for _, r := range late {
@@ -369,9 +369,9 @@ func TestMinimumHoldReachesAMasterThatMissedTheRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(3)
 		client := m.client(t, redlock.WithMinHold(4*time.Second))
-		l := take(t, client, "lock")
-		m.setFault(on(errRequestLost, 2))
-		drop(t, l)
+		l := mustAcquire(t, client, "lock")
+		m.setFault(failOn(errRequestLost, 2))
+		mustRelease(t, l)
 		m.setFault(nil)
 		m.passUntil(t, "the release is repeated", 10*time.Millisecond, func() bool { return m.releasesOn(2, "lock") == 2 })
 		mustBeFreeAfter(t, m, "lock", 4*time.Second-m.clock.Now().Boot)
@@ -385,7 +385,7 @@ func TestClockStepChangesNoMinimumHold(t *testing.T) {
 		m, l := lockInMemory(t, redlock.WithMinHold(3*time.Second))
 		m.clock.Advance(time.Second)
 		m.clock.StepWall(step)
-		drop(t, l)
+		mustRelease(t, l)
 		mustBeFreeAfter(t, m, "lock", 2*time.Second)
 	}
 }
@@ -394,14 +394,14 @@ func TestAcquireAllKeepsNoMinimumHoldIfItFails(t *testing.T) {
 	m := newMemoryMasters(3)
 	m.put("b", "rival", 0, 1, 2)
 	_, err := m.client(t).AcquireAll(t.Context(), []string{"a", "b"}, redlock.WithMinHold(time.Second), redlock.WithMaxWait(0))
-	mustBeOnly(t, err, redlock.ErrHeld)
+	requireOnlyError(t, err, redlock.ErrHeld)
 	m.mustHave(t, "a", 0)
 }
 
 func TestErrorNamesTheOwnerOfAMinimumHold(t *testing.T) {
 	m := newMemoryMasters(3)
 	client := m.client(t, redlock.WithMinHold(time.Second), redlock.WithOwner("web-3"))
-	drop(t, take(t, client, "lock"))
+	mustRelease(t, mustAcquire(t, client, "lock"))
 	_, err := client.TryAcquire(t.Context(), "lock")
 	var q *redlock.QuorumError
 	if !errors.As(err, &q) || q.Owner != "web-3 (minimum hold)" {
@@ -412,9 +412,9 @@ func TestErrorNamesTheOwnerOfAMinimumHold(t *testing.T) {
 func TestMinimumHoldReachesTheMastersThatARivalHad(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.put("lock", "rival", 0, 1)
-	l := take(t, m.client(t), "lock", redlock.WithMinHold(time.Minute))
+	l := mustAcquire(t, m.client(t), "lock", redlock.WithMinHold(time.Minute))
 	m.put("lock", "", 0, 1)
-	drop(t, l)
+	mustRelease(t, l)
 	m.mustHave(t, "lock", 5)
 }
 
@@ -456,7 +456,7 @@ func TestDefaultLeaseCoversTheHoldOfALockThatIsNotExtended(t *testing.T) {
 func TestReleaseFreesALockWhoseHoldIsCanceled(t *testing.T) {
 	m, l := lockInMemory(t, redlock.WithMinHold(time.Hour))
 	l.CancelMinHold()
-	drop(t, l)
+	mustRelease(t, l)
 	m.mustHave(t, "lock", 0)
 }
 
@@ -465,16 +465,16 @@ func TestCancelMinHoldWorksOnlyOnTheLastHandle(t *testing.T) {
 		run  func(outer, inner *redlock.Lock)
 		left time.Duration
 	}{
-		"one of two handles": {func(_, inner *redlock.Lock) { inner.CancelMinHold(); drop(t, inner) }, time.Hour},
-		"a released handle":  {func(_, inner *redlock.Lock) { drop(t, inner); inner.CancelMinHold() }, time.Hour},
-		"the last handle":    {func(outer, inner *redlock.Lock) { drop(t, inner); outer.CancelMinHold() }, 0},
+		"one of two handles": {func(_, inner *redlock.Lock) { inner.CancelMinHold(); mustRelease(t, inner) }, time.Hour},
+		"a released handle":  {func(_, inner *redlock.Lock) { mustRelease(t, inner); inner.CancelMinHold() }, time.Hour},
+		"the last handle":    {func(outer, inner *redlock.Lock) { mustRelease(t, inner); outer.CancelMinHold() }, 0},
 	} {
 		m, client := clientInMemory(t, redlock.WithReentrant(), redlock.WithMinHold(time.Hour))
-		outer := take(t, client, "lock")
+		outer := mustAcquire(t, client, "lock")
 		sent := len(m.requests())
-		test.run(outer, try(t, outer.Context(), client, "lock"))
+		test.run(outer, mustTryAcquire(t, outer.Context(), client, "lock"))
 		mustEqual(t, name+": requests", len(m.requests()), sent)
-		drop(t, outer)
+		mustRelease(t, outer)
 		mustEqual(t, name+": the hold", m.timeLeft(0, "lock"), test.left)
 	}
 }

@@ -76,10 +76,10 @@ func TestMinHoldKeepsEachSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t, redlock.WithSlots(2), redlock.WithMinHold(time.Minute))
 		for range 2 {
-			must(t, try(t, t.Context(), locks.Client, "a").Release(t.Context()))
-			must(t, try(t, t.Context(), locks.Client, "a").Release(t.Context()))
+			must(t, mustTryAcquire(t, t.Context(), locks.Client, "a").Release(t.Context()))
+			must(t, mustTryAcquire(t, t.Context(), locks.Client, "a").Release(t.Context()))
 			time.Sleep(59 * time.Second)
-			mustBeOnly(t, second(locks.TryAcquire(t.Context(), "a")), redlock.ErrHeld)
+			requireOnlyError(t, second(locks.TryAcquire(t.Context(), "a")), redlock.ErrHeld)
 			time.Sleep(3 * time.Second)
 		}
 	})
@@ -112,11 +112,11 @@ func TestCallsRefuseWhatSeveralHoldersCannotHave(t *testing.T) {
 		{redlock.WithSlots(0)}, {redlock.WithSlots(-1)}, {redlock.WithSlots(redlock.MaxSlots + 1)},
 		{shared, redlock.WithSlots(2)}, {shared, redlock.WithMinHold(time.Second)},
 	} {
-		mustBeOnly(t, second(locks.TryAcquire(ctx, "a", opts...)), redlock.ErrInvalid)
+		requireOnlyError(t, second(locks.TryAcquire(ctx, "a", opts...)), redlock.ErrInvalid)
 	}
-	mustBeOnly(t, locks.Lead(ctx, "a", func(context.Context, *redlock.Lock) error { return nil }, shared), redlock.ErrInvalid)
+	requireOnlyError(t, locks.Lead(ctx, "a", func(context.Context, *redlock.Lock) error { return nil }, shared), redlock.ErrInvalid)
 	for _, kind := range multiHolderKinds {
-		mustBeOnly(t, second(locks.Names(kind).Lock(ctx, "a")), redlock.ErrInvalid)
+		requireOnlyError(t, second(locks.Names(kind).Lock(ctx, "a")), redlock.ErrInvalid)
 		mustMention(t, second(redlock.New(startMasters(t, 1).clients(), kind, redlock.WithStrict())), "strict mode does not support slots")
 	}
 }
@@ -155,52 +155,52 @@ func TestAcquireAdmitsSeveralHoldersOnEachServer(t *testing.T) {
 func handOverSlot(t *testing.T, c *cluster, a, b *redlock.Client) {
 	const name = "order:slots"
 	slots := redlock.WithSlots(2)
-	one, two := take(t, a, name, slots), take(t, a, name, slots)
+	one, two := mustAcquire(t, a, name, slots), mustAcquire(t, a, name, slots)
 	mustEqual(t, "the sum of the slots", one.Slot()+two.Slot(), 1)
-	mustBeOnly(t, second(b.TryAcquire(bounded(t), name, slots)), redlock.ErrHeld)
-	mustFail(t, b, name, redlock.ErrHeld)
-	waiter := acquiring(bounded(t), b.Acquire, name, slots)
+	requireOnlyError(t, second(b.TryAcquire(bounded(t), name, slots)), redlock.ErrHeld)
+	mustFailToAcquire(t, b, name, redlock.ErrHeld)
+	waiter := acquireAsync(bounded(t), b.Acquire, name, slots)
 	c.awaitHeld(transport.WaitersKey(name))
 	must(t, two.Extend(bounded(t)))
-	drop(t, two)
-	next := granted(t, waiter)
+	mustRelease(t, two)
+	next := awaitGrant(t, waiter)
 	mustEqual(t, "slot", next.Slot(), two.Slot())
 	mustEqual(t, "the token is larger", next.Token() > two.Token(), true)
-	drop(t, one)
-	drop(t, next)
-	drop(t, take(t, a, name, redlock.WithSlots(redlock.MaxSlots)))
+	mustRelease(t, one)
+	mustRelease(t, next)
+	mustRelease(t, mustAcquire(t, a, name, redlock.WithSlots(redlock.MaxSlots)))
 }
 
 func readThenWrite(t *testing.T, c *cluster, a, b *redlock.Client) {
 	const name = "order:shared"
 	shared := redlock.WithShared()
-	one, two := take(t, a, name, shared), take(t, a, name, shared)
+	one, two := mustAcquire(t, a, name, shared), mustAcquire(t, a, name, shared)
 	mustEqual(t, "token", two.Token(), one.Token())
 	must(t, one.Extend(bounded(t)))
-	drop(t, one)
-	mustFail(t, b, name, redlock.ErrHeld)
-	waiter := acquiring(bounded(t), b.Acquire, name)
+	mustRelease(t, one)
+	mustFailToAcquire(t, b, name, redlock.ErrHeld)
+	waiter := acquireAsync(bounded(t), b.Acquire, name)
 	c.awaitHeld(transport.WaitersKey(name))
-	drop(t, two)
-	writer := granted(t, waiter)
-	mustBeOnly(t, second(a.TryAcquire(bounded(t), name, shared)), redlock.ErrHeld)
-	waiter = acquiring(bounded(t), a.Acquire, name, shared)
-	drop(t, writer)
-	reader := granted(t, waiter)
+	mustRelease(t, two)
+	writer := awaitGrant(t, waiter)
+	requireOnlyError(t, second(a.TryAcquire(bounded(t), name, shared)), redlock.ErrHeld)
+	waiter = acquireAsync(bounded(t), a.Acquire, name, shared)
+	mustRelease(t, writer)
+	reader := awaitGrant(t, waiter)
 	mustEqual(t, "the tokens rise", one.Token() < writer.Token() && writer.Token() < reader.Token(), true)
-	drop(t, reader)
+	mustRelease(t, reader)
 }
 
 func TestExtendAndReleaseOfSeveralHoldersNeedNoFreeMemory(t *testing.T) {
 	c := startServers(t, 1)
 	for name, kind := range multiHolderKinds {
 		client := c.client(kind)
-		held := []*redlock.Lock{take(t, client, name), take(t, client, name)}
+		held := []*redlock.Lock{mustAcquire(t, client, name), mustAcquire(t, client, name)}
 		c.run("CONFIG SET maxmemory 1")
-		mustFail(t, client, "another", redlock.ErrNoQuorum)
+		mustFailToAcquire(t, client, "another", redlock.ErrNoQuorum)
 		for _, l := range held {
 			must(t, l.Extend(bounded(t)))
-			drop(t, l)
+			mustRelease(t, l)
 		}
 		c.run("CONFIG SET maxmemory 0")
 		mustEqual(t, "keys", c.held(name)+c.held(transport.SlotKey(name, 1)), 0)
@@ -212,7 +212,7 @@ func TestSkipNeedsNoFreeMemory(t *testing.T) {
 	const oldToken = 1000
 	c.set("a", transport.Readers{Token: oldToken, Gate: time.UnixMilli(0)}.String())
 	c.setCounters("a", oldToken, oldToken, oldToken)
-	l := take(t, c.client(redlock.WithShared()), "a")
+	l := mustAcquire(t, c.client(redlock.WithShared()), "a")
 	allOpen := func() bool {
 		must(t, l.Extend(bounded(t)))
 		return !slices.ContainsFunc(c.get("a"), func(list string) bool { return !strings.Contains(list, "\n+") })
@@ -226,11 +226,11 @@ func TestSkipNeedsNoFreeMemory(t *testing.T) {
 func TestGuardRefusesALateWriterAfterAReader(t *testing.T) {
 	c, ctx := startMasters(t, 1), bounded(t)
 	value := fence.NewRedis(c.direct[0], "value")
-	writer := take(t, c.client(), "a")
+	writer := mustAcquire(t, c.client(), "a")
 	must(t, value.Set(ctx, writer.Token(), "early"))
 	c.run("DEL a") // the lease ends while the writer is paused
 	client := c.client(redlock.WithShared())
-	for _, reader := range slices.Backward([]*redlock.Lock{take(t, client, "a"), take(t, client, "a")}) {
+	for _, reader := range slices.Backward([]*redlock.Lock{mustAcquire(t, client, "a"), mustAcquire(t, client, "a")}) {
 		text, _, err := value.Get(ctx, reader.Token())
 		must(t, err)
 		mustEqual(t, "value", text, "early")

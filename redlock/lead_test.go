@@ -20,7 +20,7 @@ func TestLeadRunsTheFunctionAgainAfterEachLoss(t *testing.T) {
 	var terms []redlock.Token
 	losses := []func(l *redlock.Lock){
 		func(l *redlock.Lock) {
-			m.setFault(on(errRequestLost, 0, 1, 2))
+			m.setFault(failOn(errRequestLost, 0, 1, 2))
 			m.clock.Advance(l.Remaining())
 			m.setFault(nil)
 		},
@@ -71,7 +71,7 @@ func TestLeadKeepsTheLockWithoutALimit(t *testing.T) {
 func TestLeadReplacesAStoppedLeaderWithinTheBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
-		take(t, m.client(t), "lock") // by a leader that stops at once
+		mustAcquire(t, m.client(t), "lock") // by a leader that stops at once
 		client, led := m.client(t), make(chan error, 1)
 		go func() {
 			led <- client.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return nil })
@@ -87,7 +87,7 @@ func TestLeadReplacesAStoppedLeaderWithinTheBackoff(t *testing.T) {
 func TestLeadEndsWithItsContext(t *testing.T) {
 	m, client := clientInMemory(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	mustBeOnly(t, client.Lead(ctx, "lock", func(ctx context.Context, _ *redlock.Lock) error {
+	requireOnlyError(t, client.Lead(ctx, "lock", func(ctx context.Context, _ *redlock.Lock) error {
 		cancel()
 		<-ctx.Done()
 		return ctx.Err()
@@ -138,7 +138,7 @@ func TestLeadReportsAFaultAndOutlastsIt(t *testing.T) {
 		for _, code := range []string{"NOPERM", "WRONGPASS", "NOAUTH", "WRONGTYPE", "READONLY", "OOM"} {
 			log.Reset()
 			m := newMemoryMasters(1)
-			m.setFault(on(serverError(code+" refused"), 0))
+			m.setFault(failOn(serverError(code+" refused"), 0))
 			client, led := m.client(t), make(chan error, 1)
 			go func() {
 				led <- client.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return nil })
@@ -157,7 +157,7 @@ func TestLeadReportsAFaultAndOutlastsIt(t *testing.T) {
 func TestLeadIgnoresTheClientsMaximumWaitAndEndsOnClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t, redlock.WithMaxWait(time.Second))
-		take(t, locks.NewClient(), "lock")
+		mustAcquire(t, locks.NewClient(), "lock")
 		time.AfterFunc(3*time.Second, func() { locks.Close() })
 		for range 2 { // during the wait, and on the closed client
 			mustBe(t, locks.Lead(t.Context(), "lock", mustNotRun(t)), redlock.ErrClosed, redlock.ErrNotRun)
@@ -210,8 +210,8 @@ func TestLeadLogsAnUntracedOutageOnceAMinute(t *testing.T) {
 			var log journal
 			slog.SetDefault(log.logger(slog.LevelWarn))
 			m, client := clientInMemory(t, redlock.WithTrace(&test.trace))
-			take(t, m.client(t), "lock", redlock.WithTTL(time.Hour))
-			m.setFault(on(errRequestLost, test.down...))
+			mustAcquire(t, m.client(t), "lock", redlock.WithTTL(time.Hour))
+			m.setFault(failOn(errRequestLost, test.down...))
 			go client.Lead(t.Context(), "lock", mustNotRun(t))
 			m.pass(t, 150*time.Second)
 			mustEqual(t, "warnings", len(log.next()), test.warnings)

@@ -33,10 +33,10 @@ func startMarkedMasters(t *testing.T) *cluster {
 func TestStrictModeGivesNoVoteToAFlushedMaster(t *testing.T) {
 	c := startMarkedMasters(t)
 	client := c.connect(redlock.WithStrict())
-	l := take(t, client, "held")
+	l := mustAcquire(t, client, "held")
 	c.awaitHeld("held")
 	c.run("FLUSHALL", 0)
-	cycle(t, client, "other")
+	acquireExtendRelease(t, client, "other")
 	must(t, l.Extend(bounded(t)))
 	health, err := client.Check(bounded(t))
 	must(t, err)
@@ -52,7 +52,7 @@ func TestStrictModeGivesNoVoteToAFlushedMaster(t *testing.T) {
 		second(connect(t, c.urls(""), redlock.WithStrict())),
 		l.Extend(bounded(t)),
 	} {
-		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		mustBe(t, err, redlock.ErrUnmarked)
 	}
 }
@@ -63,7 +63,7 @@ func TestStrictModeGivesNoVoteToACopiedMarker(t *testing.T) {
 	mustFind(t, second(connect(t, c.urls(""), redlock.WithStrict())), redlock.ErrUnfit, redlock.FindingCopiedMarker)
 	c.run("FLUSHALL", 2)
 	for _, err := range []error{c.initialize(false), c.initialize(true), second(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "lock"))} {
-		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		mustMention(t, err, "has another master's marker")
 	}
 }
@@ -72,9 +72,9 @@ func TestTokensIncreaseBeforeDuringAndAfterStrictMode(t *testing.T) {
 	c := startServers(t, 3)
 	section := criticalSection{last: time.Now().Add(24 * time.Hour).UnixMicro()} // so no clock helps
 	enter := func(opts ...redlock.Option) {
-		l := take(t, c.client(append(opts, redlock.WithQuorum(3))...), "lock")
+		l := mustAcquire(t, c.client(append(opts, redlock.WithQuorum(3))...), "lock")
 		section.enter(t, l)
-		drop(t, l)
+		mustRelease(t, l)
 	}
 	c.set(transport.CounterKey("lock"), fmt.Sprint(section.last), 2)
 	c.run("LPUSH garden:fence post")
@@ -102,7 +102,7 @@ func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {
 	ctx, cancel := clock.WithTimeout(t.Context(), watch, time.Second)
 	defer cancel()
 	endsInTheWait := redlock.Initialization{LongestTTL: long, Tell: func(string) { watch.Advance(time.Second) }}
-	mustBeOnly(t, c.client(redlock.WithStrict()).Initialize(ctx, endsInTheWait), context.DeadlineExceeded)
+	requireOnlyError(t, c.client(redlock.WithStrict()).Initialize(ctx, endsInTheWait), context.DeadlineExceeded)
 	closing := c.client(redlock.WithStrict())
 	closesInTheWait := redlock.Initialization{LongestTTL: time.Hour, Tell: func(string) { must(t, closing.Close()) }}
 	mustBe(t, closing.Initialize(bounded(t), closesInTheWait), redlock.ErrClosed)
@@ -111,7 +111,7 @@ func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {
 	mustMention(t, c.initialize(true, func() { c.run("ACL SETUSER default -scan") }), "NOPERM")
 	c.run("ACL SETUSER default +scan")
 	for _, first := range []bool{false, true} {
-		mustBeOnly(t, c.initialize(first, func() { c.run("ACL SETUSER default -eval", 1) }), redlock.ErrNoQuorum)
+		requireOnlyError(t, c.initialize(first, func() { c.run("ACL SETUSER default -eval", 1) }), redlock.ErrNoQuorum)
 		c.run("ACL SETUSER default +eval")
 	}
 	if after := c.get(redlock.MarkerKey); !slices.Equal(after, []string{"abc", before[1], before[2]}) {
@@ -123,9 +123,9 @@ func TestInitializeRefusesBadInput(t *testing.T) {
 	c := startMasters(t, 1)
 	client, how := c.client(redlock.WithStrict()), redlock.Initialization{LongestTTL: redlock.MinTTL, First: true}
 	var none context.Context
-	mustBeOnly(t, client.Initialize(none, how), redlock.ErrInvalid)
-	mustBeOnly(t, client.Initialize(bounded(t), redlock.Initialization{}), redlock.ErrInvalid)
-	mustBeOnly(t, c.client().Initialize(bounded(t), how), redlock.ErrInvalid)
+	requireOnlyError(t, client.Initialize(none, how), redlock.ErrInvalid)
+	requireOnlyError(t, client.Initialize(bounded(t), redlock.Initialization{}), redlock.ErrInvalid)
+	requireOnlyError(t, c.client().Initialize(bounded(t), how), redlock.ErrInvalid)
 	must(t, client.Initialize(bounded(t), how))
 	must(t, client.Close())
 	mustBe(t, client.Initialize(bounded(t), how), redlock.ErrClosed)

@@ -87,15 +87,15 @@ func TestLockNeedsNeitherMGETNorPTTL(t *testing.T) {
 	c := startServers(t, 1)
 	client := c.clientWithOldRights()
 	left := func(key string) time.Duration { return c.direct[0].PTTL(bounded(t), key).Val() }
-	cycle(t, client, "lock")
-	drop(t, take(t, client, "lock", redlock.WithFenceRetention(0)))
-	l := take(t, client, "lock", redlock.WithMinHold(long/4))
+	acquireExtendRelease(t, client, "lock")
+	mustRelease(t, mustAcquire(t, client, "lock", redlock.WithFenceRetention(0)))
+	l := mustAcquire(t, client, "lock", redlock.WithMinHold(long/4))
 	c.run("EXPIRE lock 1000")
 	must(t, l.Extend(bounded(t)))
 	if left("lock") < long/2 || left("{lock}:fence") != -1 {
 		t.Errorf("the key lives for %v, and the counter for %v", left("lock"), left("{lock}:fence"))
 	}
-	drop(t, l)
+	mustRelease(t, l)
 	if left("lock") < long/8 || left("lock") > long/4 {
 		t.Errorf("the minimum hold lasts for %v", left("lock"))
 	}
@@ -103,23 +103,23 @@ func TestLockNeedsNeitherMGETNorPTTL(t *testing.T) {
 
 func TestReleaseWakesAWaiterWithTheChannelsOfVersion01(t *testing.T) {
 	c := startServers(t, 1)
-	l := take(t, c.clientWithOldRights(), "lock")
-	next := acquiring(bounded(t), c.clientWithOldRights(neverPolls).Acquire, "lock")
+	l := mustAcquire(t, c.clientWithOldRights(), "lock")
+	next := acquireAsync(bounded(t), c.clientWithOldRights(neverPolls).Acquire, "lock")
 	c.awaitOldSubscriber("lock")
-	drop(t, l)
+	mustRelease(t, l)
 	eventually(t, "it is woken", func() bool { return len(next) > 0 })
-	drop(t, granted(t, next))
+	mustRelease(t, awaitGrant(t, next))
 }
 
 func TestReleaseOfVersion01WakesAWaiter(t *testing.T) {
 	c := startMasters(t, 1)
 	c.set("lock", strings.Repeat("a", 40))
-	next := acquiring(bounded(t), c.client(neverPolls).Acquire, "lock")
+	next := acquireAsync(bounded(t), c.client(neverPolls).Acquire, "lock")
 	c.awaitOldSubscriber("lock")
 	c.meanwhile().run("DEL lock")
 	c.meanwhile().run("PUBLISH {lock}:free 1")
 	eventually(t, "it is woken", func() bool { return len(next) > 0 })
-	drop(t, granted(t, next))
+	mustRelease(t, awaitGrant(t, next))
 }
 
 func TestFirstTokenIsAboveTheCountersOfStrictMode(t *testing.T) {
@@ -129,7 +129,7 @@ func TestFirstTokenIsAboveTheCountersOfStrictMode(t *testing.T) {
 	client := c.client()
 	for name, counter := range map[string]redlock.Token{"lock": floor + 100, "\xff{é}\x00": floor + 200, "below the floor": 1} {
 		c.set(transport.SharedCounterKey(name), fmt.Sprint(counter))
-		if got, want := take(t, client, name).Token(), max(counter, floor)+1; got != want {
+		if got, want := mustAcquire(t, client, name).Token(), max(counter, floor)+1; got != want {
 			t.Errorf("%q has the token %d, want %d", name, got, want)
 		}
 	}

@@ -23,7 +23,7 @@ type binder interface {
 func onLockAndSet(t *testing.T, test func(*testing.T, *memoryMasters, *redlock.Client, binder)) {
 	t.Run("lock", inBubble(func(t *testing.T) {
 		m, client := clientInMemory(t)
-		test(t, m, client, take(t, client, "b"))
+		test(t, m, client, mustAcquire(t, client, "b"))
 	}))
 	t.Run("set", inBubble(func(t *testing.T) {
 		m, client := clientInMemory(t)
@@ -51,7 +51,7 @@ func TestBindEndsWithTheCallerOrTheLockAndSaysWhy(t *testing.T) {
 
 func TestBindCarriesItsLockAndThoseOfTheCaller(t *testing.T) {
 	onLockAndSet(t, func(t *testing.T, _ *memoryMasters, client *redlock.Client, held binder) {
-		ctx, _ := held.Bind(take(t, client, "outer").Context())
+		ctx, _ := held.Bind(mustAcquire(t, client, "outer").Context())
 		for _, name := range []string{"outer", "b"} {
 			mustBe(t, second(client.Acquire(ctx, name)), redlock.ErrInvalid)
 			if !slices.ContainsFunc(carried.Locks(ctx), func(l carried.Lock) bool { return l.Name == name }) {
@@ -72,9 +72,9 @@ func TestBindShowsEachKindOfLockToTheGuards(t *testing.T) {
 		t.Run(kind, inBubble(func(t *testing.T) {
 			_, client := clientInMemory(t, option)
 			if kind == "slot" {
-				take(t, client, "alone") // so that the next holder has slot 1
+				mustAcquire(t, client, "alone") // so that the next holder has slot 1
 			}
-			alone := take(t, client, "alone")
+			alone := mustAcquire(t, client, "alone")
 			handle, err := client.Acquire(alone.Context(), "alone", redlock.WithReentrant())
 			must(t, err)
 			set, err := client.AcquireAll(t.Context(), []string{"in a set"})
@@ -118,7 +118,7 @@ func TestBindKeepsNothingOfAFinishedRequest(t *testing.T) {
 func TestReleaseOfAHandleCancelsItsContextsOnlyOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, client := clientInMemory(t, redlock.WithReentrant())
-		outer := take(t, client, "lock")
+		outer := mustAcquire(t, client, "lock")
 		handle, err := client.Acquire(outer.Context(), "lock")
 		must(t, err)
 		early, _ := handle.Bind(t.Context())
@@ -146,7 +146,7 @@ func TestBindInheritsFromTheCallerAndCancelKeepsTheLock(t *testing.T) {
 		mustEqual(t, "the caller's value", ctx.Value(key{}), "value")
 		cancel()
 		synctest.Wait()
-		mustBeOnly(t, context.Cause(ctx), context.Canceled)
+		requireOnlyError(t, context.Cause(ctx), context.Canceled)
 		m.mustHave(t, "b", 5)
 		must(t, running.Err())
 		m.clock.Advance(lease)
@@ -161,13 +161,13 @@ func TestBindNoticesAnExpiredLeaseBeforeTimersRun(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMemoryMasters(1)
-			ls := takeAll(t, t.Context(), m.client(t, redlock.WithClock(&timerlessClock{Virtual: m.clock})), "a", "b")
+			ls := mustAcquireAll(t, t.Context(), m.client(t, redlock.WithClock(&timerlessClock{Virtual: m.clock})), "a", "b")
 			ctx, _ := pick(ls).Bind(t.Context())
 			m.clock.Advance(lease - 1)
 			must(t, ls.Lock("a").Extend(ctx))
 			m.clock.Advance(1)
 			mustBe(t, ctx.Err(), context.Canceled)
-			mustBeOnly(t, context.Cause(ctx), redlock.ErrExpired)
+			requireOnlyError(t, context.Cause(ctx), redlock.ErrExpired)
 		})
 	}
 }
@@ -178,7 +178,7 @@ func TestReleaseUnderABoundContextWaitsUntilItsDeadline(t *testing.T) {
 		defer cancel()
 		ctx, _ := held.Bind(request)
 		m.delayAll(time.Millisecond) // the masters' clock is stopped, so no reply arrives
-		mustBeOnly(t, held.Release(ctx), context.DeadlineExceeded)
+		requireOnlyError(t, held.Release(ctx), context.DeadlineExceeded)
 	})
 }
 
@@ -187,7 +187,7 @@ func TestReleaseIsSentEvenIfItsContextIsCanceled(t *testing.T) {
 		ctx, cancel := held.Bind(t.Context())
 		cancel()
 		m.delayAll(time.Millisecond)
-		mustBeOnly(t, held.Release(ctx), context.Canceled)
+		requireOnlyError(t, held.Release(ctx), context.Canceled)
 		m.clock.Advance(2 * time.Millisecond)
 		mustEqual(t, "keys left", m.held("a")+m.held("b"), 0)
 	})

@@ -42,7 +42,7 @@ func TestContextEndsWithTheLease(t *testing.T) {
 func TestContextEndsInTimeWhileACallbackRuns(t *testing.T) {
 	for _, takes := range []time.Duration{time.Second, lease - 1, lease, time.Hour} {
 		m := newMemoryMasters(5)
-		l := take(t, m.client(t), "lock", redlock.WithTrace(&redlock.Trace{
+		l := mustAcquire(t, m.client(t), "lock", redlock.WithTrace(&redlock.Trace{
 			Granted: func(string, redlock.Token, time.Duration) { m.clock.Advance(takes) },
 		}))
 		ctx := derive(t, l.Context())
@@ -72,7 +72,7 @@ func (c pausingClock) AfterFunc(d time.Duration, f func()) func() bool {
 func TestContextEndsInTimeAfterAPauseBeforeItsTimerIsSet(t *testing.T) {
 	m := newMemoryMasters(5)
 	pause := 5 * time.Second
-	l := take(t, m.client(t, redlock.WithClock(pausingClock{m.clock, &pause})), "lock")
+	l := mustAcquire(t, m.client(t, redlock.WithClock(pausingClock{m.clock, &pause})), "lock")
 	ctx := derive(t, l.Context())
 	if pause != 0 {
 		t.Fatal("no timer was set")
@@ -127,9 +127,9 @@ func TestContextHasEndedAfterAPauseBeforeTimersRun(t *testing.T) {
 			for first := range 3 {
 				m := newMemoryMasters(5)
 				client := m.client(t, redlock.WithClock(&stalledClock{Virtual: m.clock}), redlock.WithReentrant())
-				l := take(t, client, "lock")
+				l := mustAcquire(t, client, "lock")
 				contexts := []context.Context{
-					l.Context(), try(t, l.Context(), client, "lock").Context(), takeAll(t, l.Context(), client, "lock", "other").Context(),
+					l.Context(), mustTryAcquire(t, l.Context(), client, "lock").Context(), mustAcquireAll(t, l.Context(), client, "lock", "other").Context(),
 				}
 				derived := derive(t, contexts[first])
 				m.clock.Advance(lease - 1)
@@ -153,7 +153,7 @@ func TestErrRunsNoCallback(t *testing.T) {
 	m := newMemoryMasters(5)
 	late := &stalledClock{Virtual: m.clock}
 	lost := 0
-	l := take(t, m.client(t, redlock.WithClock(late)), "lock", redlock.WithTrace(&redlock.Trace{
+	l := mustAcquire(t, m.client(t, redlock.WithClock(late)), "lock", redlock.WithTrace(&redlock.Trace{
 		Lost: func(string, error) { lost++ },
 	}))
 	m.clock.Advance(lease)
@@ -168,7 +168,7 @@ func TestErrRunsNoCallback(t *testing.T) {
 func TestContextEndsBeforeACallbackLearnsOfTheLoss(t *testing.T) {
 	m := newMemoryMasters(5)
 	ended := make(chan struct{})
-	l := take(t, m.client(t), "lock", redlock.WithTrace(&redlock.Trace{
+	l := mustAcquire(t, m.client(t), "lock", redlock.WithTrace(&redlock.Trace{
 		MasterAnswered: func(op transport.Op, _ string, _ int, _ time.Duration, _ error) {
 			if op == transport.OpExtend {
 				<-ended
@@ -183,11 +183,11 @@ func TestContextEndsBeforeACallbackLearnsOfTheLoss(t *testing.T) {
 
 func TestReleaseEndsAllContextsBeforeItIsSent(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithReentrant())
-	outer := take(t, client, "a")
-	inner := try(t, outer.Context(), client, "a")
-	drop(t, outer)
+	outer := mustAcquire(t, client, "a")
+	inner := mustTryAcquire(t, outer.Context(), client, "a")
+	mustRelease(t, outer)
 	mustBe(t, context.Cause(derive(t, outer.Context())), redlock.ErrReleased)
-	both := takeAll(t, inner.Context(), client, "a", "b")
+	both := mustAcquireAll(t, inner.Context(), client, "a", "b")
 	contexts := map[string][]context.Context{
 		"a": {derive(t, inner.Context()), derive(t, both.Context()), derive(t, both.Lock("a").Context())},
 		"b": {derive(t, both.Context()), derive(t, both.Lock("b").Context())},
@@ -201,7 +201,7 @@ func TestReleaseEndsAllContextsBeforeItIsSent(t *testing.T) {
 	}
 	must(t, both.Release(t.Context()))
 	must(t, contexts["a"][0].Err())
-	drop(t, inner)
+	mustRelease(t, inner)
 	mustHaveSent(t, m, transport.OpRelease, "b", "a")
 }
 
@@ -224,16 +224,16 @@ func TestContextNeedsNoGoroutineForDerivedContexts(t *testing.T) {
 func TestReleaseDeletesOnlyItsOwnKey(t *testing.T) {
 	c := startMasters(t, 5)
 	client := c.client()
-	l, other := take(t, client, "lock"), take(t, client, "another lock")
+	l, other := mustAcquire(t, client, "lock"), mustAcquire(t, client, "another lock")
 	c.awaitAcquire("another lock")
-	drop(t, l)
+	mustRelease(t, l)
 	eventually(t, "the key is deleted", func() bool { return c.held("lock") == 0 })
 	mustEqual(t, "masters with the other lock", c.held("another lock"), 5)
 	mustEqual(t, "time left", l.Remaining(), 0)
 	for _, err := range []error{l.Err(), context.Cause(l.Context()), l.Release(bounded(t))} {
-		mustBeOnly(t, err, redlock.ErrReleased)
+		requireOnlyError(t, err, redlock.ErrReleased)
 	}
-	drop(t, other)
+	mustRelease(t, other)
 	c.awaitFree()
 }
 
@@ -262,16 +262,16 @@ func TestReleaseInTheBackgroundReturnsAnErrorIfTheLeaseHasEnded(t *testing.T) {
 func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
 	release := func(t *testing.T, l *redlock.Lock, beginFault, endFault func()) {
 		beginFault()
-		mustBeOnly(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
+		requireOnlyError(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
 		mustBe(t, l.Err(), redlock.ErrReleased)
 		endFault()
-		drop(t, l)
+		mustRelease(t, l)
 		mustBe(t, l.Release(bounded(t)), redlock.ErrReleased)
 	}
 	t.Run("the replies are lost", func(t *testing.T) {
 		c := startMasters(t, 5)
 		inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
-			l := take(t, n.client(n.clients(c.addrs()...), redlock.WithMasterTimeout(time.Second)), "lock")
+			l := mustAcquire(t, n.client(n.clients(c.addrs()...), redlock.WithMasterTimeout(time.Second)), "lock")
 			synctest.Wait()
 			release(t, l, func() { n.stall(c.addrs()[:3]...) }, func() { n.stall(); time.Sleep(time.Millisecond) })
 		})
@@ -279,7 +279,7 @@ func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
 	})
 	t.Run("masters are killed", func(t *testing.T) {
 		c := startMasters(t, 5)
-		l := take(t, c.connect(), "lock")
+		l := mustAcquire(t, c.connect(), "lock")
 		c.settle()
 		release(t, l, func() { c.kill(0, 1, 2) }, func() { c.restart(0, 1, 2) })
 		c.awaitFree()
@@ -298,14 +298,14 @@ func TestReleaseReachesMastersThatWereStopped(t *testing.T) {
 					missed.Add(1)
 				}
 			}, redlock.WithMasterTimeout(300*time.Millisecond), redlock.WithClock(clock.Runtime()))
-			cycle(t, client, "warm")
+			acquireExtendRelease(t, client, "warm")
 			synctest.Wait()
 
 			n.stall(stopped...) // the acquire arrives, but its timeout closes the connection, and no new one gets through its handshake
 			if what == "lock" {
-				drop(t, take(t, client, what))
+				mustRelease(t, mustAcquire(t, client, what))
 			} else {
-				mustFail(t, client, what, redlock.ErrNoQuorum)
+				mustFailToAcquire(t, client, what, redlock.ErrNoQuorum)
 			}
 			time.Sleep(3 * time.Second)
 			if int(missed.Load()) < len(stopped) {
@@ -340,7 +340,7 @@ func TestReleaseEndsAnExtendThatWaits(t *testing.T) {
 	c := startMasters(t, 5)
 	proxies, clients := c.proxied()
 	sent := make(chan struct{}, 1)
-	l := take(t, newClient(t, clients), "lock", redlock.WithTrace(&redlock.Trace{RoundStarted: func(op transport.Op, _ string) {
+	l := mustAcquire(t, newClient(t, clients), "lock", redlock.WithTrace(&redlock.Trace{RoundStarted: func(op transport.Op, _ string) {
 		if op == transport.OpExtend {
 			sent <- struct{}{}
 		}
@@ -365,11 +365,11 @@ func TestReleaseEndsAnExtendThatWaits(t *testing.T) {
 func TestReleaseWaitsUnderTheLocksOwnContext(t *testing.T) {
 	c := startMasters(t, 5)
 	client := c.client()
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	must(t, l.Release(l.Context()))
 	c.awaitFree()
 
-	l = take(t, client, "lock")
+	l = mustAcquire(t, client, "lock")
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := l.Release(canceled); err != nil { // which it need not wait for
@@ -381,14 +381,14 @@ func TestReleaseWaitsUnderTheLocksOwnContext(t *testing.T) {
 
 func TestReleaseDeletesAReentrantLockWithItsLastHandle(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithReentrant())
-	outer := take(t, client, "lock")
-	inner := try(t, outer.Context(), client, "lock")
-	innermost := try(t, inner.Context(), client, "lock")
+	outer := mustAcquire(t, client, "lock")
+	inner := mustTryAcquire(t, outer.Context(), client, "lock")
+	innermost := mustTryAcquire(t, inner.Context(), client, "lock")
 	if outer.Token() != inner.Token() || inner.Token() != innermost.Token() {
 		t.Errorf("tokens %d, %d, %d", outer.Token(), inner.Token(), innermost.Token())
 	}
 	for _, l := range []*redlock.Lock{outer, innermost} { // in any order
-		drop(t, l)
+		mustRelease(t, l)
 		for _, err := range []error{l.Release(t.Context()), l.Extend(t.Context()), l.Err(), context.Cause(l.Context())} {
 			mustBe(t, err, redlock.ErrReleased)
 		}
@@ -397,7 +397,7 @@ func TestReleaseDeletesAReentrantLockWithItsLastHandle(t *testing.T) {
 		}
 	}
 	must(t, inner.Extend(t.Context()))
-	drop(t, inner)
+	mustRelease(t, inner)
 	mustBe(t, context.Cause(inner.Context()), redlock.ErrReleased)
 	m.mustHave(t, "lock", 0)
 }
@@ -423,7 +423,7 @@ func TestDoSharesTheLockOfItsContext(t *testing.T) {
 func TestAcquireReentersNoOtherLock(t *testing.T) {
 	m := newMemoryMasters(5)
 	client, reentrant := m.client(t), m.client(t, redlock.WithReentrant())
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	for _, err := range []error{
 		second(client.TryAcquire(l.Context(), "lock")),    // without WithReentrant
 		second(reentrant.TryAcquire(t.Context(), "lock")), // a context without the lock
@@ -436,7 +436,7 @@ func TestAcquireReentersNoOtherLock(t *testing.T) {
 	inner, err := client.TryAcquire(other.Context(), "lock", redlock.WithReentrant()) // through the other lock's context
 	must(t, err)
 	for _, l := range []*redlock.Lock{inner, other, l} {
-		drop(t, l)
+		mustRelease(t, l)
 	}
 	mustHaveSent(t, m, transport.OpRelease, "another lock", "lock")
 }
@@ -445,12 +445,12 @@ func second[T any](_ T, err error) error { return err }
 
 func TestAcquireDoesNotReenterALockThatHasEnded(t *testing.T) {
 	for want, end := range map[error]func(m *memoryMasters, l *redlock.Lock){
-		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock) { drop(t, l) },
+		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock) { mustRelease(t, l) },
 		redlock.ErrExpired:  losses[redlock.ErrExpired],
 		redlock.ErrLost:     losses[redlock.ErrLost],
 	} {
 		m, client := clientInMemory(t, redlock.WithReentrant())
-		l := take(t, client, "lock")
+		l := mustAcquire(t, client, "lock")
 		end(m, l)
 		sent := len(m.requests())
 		for _, err := range eachCall(t, client, context.WithoutCancel(l.Context()), "lock") {
@@ -465,7 +465,7 @@ func TestAcquireDoesNotReenterALockThatHasEnded(t *testing.T) {
 func TestReleaseFreesTheMemoryOfAHandle(t *testing.T) {
 	m := newMemoryMasters(3)
 	client := m.client(t, redlock.WithReentrant())
-	outer := take(t, client, "lock")
+	outer := mustAcquire(t, client, "lock")
 	objects := func() uint64 {
 		var s runtime.MemStats
 		runtime.GC()
@@ -475,7 +475,7 @@ func TestReleaseFreesTheMemoryOfAHandle(t *testing.T) {
 	before := objects()
 	const handles = 10_000
 	for range handles {
-		must(t, try(t, outer.Context(), client, "lock").Release(t.Context()))
+		must(t, mustTryAcquire(t, outer.Context(), client, "lock").Release(t.Context()))
 	}
 	if after := objects(); after > before+handles {
 		t.Errorf("%d objects are left of %d handles", after-before, handles)
@@ -502,13 +502,13 @@ func TestContextKeepsTheCallersValuesAndEndsWithItOnlyInDoAndLead(t *testing.T) 
 
 func TestReentrantLockKeepsTheOptionsOfTheFirstCall(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithReentrant())
-	outer := take(t, client, "lock")
+	outer := mustAcquire(t, client, "lock")
 	inner, err := client.Acquire(outer.Context(), "lock", redlock.WithTTL(time.Hour), redlock.WithMinHold(time.Hour))
 	must(t, err)
 	m.clock.Advance(time.Second)
 	must(t, inner.Extend(t.Context()))
 	mustEqual(t, "the lease", outer.Remaining(), lease)
-	drop(t, outer)
-	drop(t, inner)
+	mustRelease(t, outer)
+	mustRelease(t, inner)
 	m.mustHave(t, "lock", 0)
 }

@@ -22,7 +22,7 @@ func lockByName(t testing.TB, m *memoryMasters, names *redlock.Names, name strin
 		locked <- result{l, err}
 	}()
 	m.passUntil(t, "Lock returns", time.Millisecond, func() bool { return len(locked) > 0 })
-	return granted(t, locked)
+	return awaitGrant(t, locked)
 }
 
 // loseByName acquires a lock by its name and loses it. Then it is free.
@@ -63,11 +63,11 @@ func TestUnlockReleasesOnlyLocksOfItsOwnNames(t *testing.T) {
 		names, others := client.Names(), client.Names()
 		l := lockByName(t, m, names, "lock")
 		for _, err := range []error{others.Unlock(t.Context(), "lock"), names.Unlock(t.Context(), "another lock")} {
-			mustBeOnly(t, err, redlock.ErrReleased)
+			requireOnlyError(t, err, redlock.ErrReleased)
 		}
 		must(t, l.Err())
 		must(t, names.Unlock(t.Context(), "lock"))
-		mustBeOnly(t, names.Unlock(t.Context(), "lock"), redlock.ErrReleased)
+		requireOnlyError(t, names.Unlock(t.Context(), "lock"), redlock.ErrReleased)
 	})
 }
 
@@ -96,12 +96,12 @@ func TestNamesCountsOnlySuccessfulLocksAndEveryUnlock(t *testing.T) {
 	clear(opts) // Names must have copied them
 	must(t, second(names.Lock(t.Context(), "a")))
 	must(t, second(names.Lock(t.Context(), "b")))
-	mustBeOnly(t, second(names.Lock(t.Context(), "b")), redlock.ErrHeld)
+	requireOnlyError(t, second(names.Lock(t.Context(), "b")), redlock.ErrHeld)
 	var none context.Context
 	mustRefuse(t, names.Unlock(none, "b"), "context is nil")
-	m.setFault(forLock("b", on(errReplyLost, 0, 1, 2)))
-	mustBeOnly(t, names.Unlock(t.Context(), "b"), redlock.ErrNoQuorum)
-	mustBeOnly(t, names.Unlock(t.Context(), "b"), redlock.ErrReleased)
+	m.setFault(forLock("b", failOn(errReplyLost, 0, 1, 2)))
+	requireOnlyError(t, names.Unlock(t.Context(), "b"), redlock.ErrNoQuorum)
+	requireOnlyError(t, names.Unlock(t.Context(), "b"), redlock.ErrReleased)
 	must(t, names.Unlock(t.Context(), "a"))
 }
 

@@ -139,7 +139,7 @@ var optionEffects = map[string]func(x *optionTrial) bool{
 	"WithQuorum": func(x *optionTrial) bool {
 		return x.holding(redlock.WithQuorum(5), func(l *redlock.Lock) bool {
 			x.clock.Advance(time.Second)
-			x.setFault(only(transport.OpExtend, on(errRequestLost, 4)))
+			x.setFault(onlyForOp(transport.OpExtend, failOn(errRequestLost, 4)))
 			return errors.Is(l.Extend(x.ctx), redlock.ErrNoQuorum)
 		})
 	},
@@ -186,7 +186,7 @@ func TestEachOptionHasItsEffectOnEachCall(t *testing.T) {
 // mustRefuse checks that an error is ErrInvalid, with a text that says what is wrong.
 func mustRefuse(t *testing.T, err error, says string) {
 	t.Helper()
-	mustBeOnly(t, err, redlock.ErrInvalid)
+	requireOnlyError(t, err, redlock.ErrInvalid)
 	if !strings.Contains(err.Error(), says) {
 		t.Errorf("%q does not say %q", err, says)
 	}
@@ -341,7 +341,7 @@ func TestNewRefusesMissingMasters(t *testing.T) {
 func TestNilArgumentsAreRefused(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t)
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	sent := len(m.requests())
 	var none context.Context
 	_, connected := redlock.Connect(none, []string{"redis://" + testnet.UnusedAddr(t)})
@@ -379,7 +379,7 @@ func TestMasterTimeoutFollowsTheTTLWithinItsBounds(t *testing.T) {
 		redlock.MaxTTL:         500 * time.Millisecond,
 	} {
 		m := newMemoryMasters(5)
-		drop(t, take(t, m.client(t), "lock", redlock.WithTTL(ttl), redlock.WithFenceRetention(0)))
+		mustRelease(t, mustAcquire(t, m.client(t), "lock", redlock.WithTTL(ttl), redlock.WithFenceRetention(0)))
 		for _, r := range m.requests() {
 			if r.Timeout != want {
 				t.Errorf("TTL %v: %v with a timeout of %v, want %v", ttl, r.Op, r.Timeout, want)
@@ -390,18 +390,18 @@ func TestMasterTimeoutFollowsTheTTLWithinItsBounds(t *testing.T) {
 
 func TestAcquireAcceptsTheLargestValues(t *testing.T) {
 	m := newMemoryMasters(5)
-	l := take(t, m.client(t, redlock.WithQuorum(5)), strings.Repeat("x", redlock.MaxNameLen), redlock.WithTTL(redlock.MaxTTL),
+	l := mustAcquire(t, m.client(t, redlock.WithQuorum(5)), strings.Repeat("x", redlock.MaxNameLen), redlock.WithTTL(redlock.MaxTTL),
 		redlock.WithDriftFactor(0), redlock.WithRetry(1, math.MaxInt64), redlock.WithAutoExtend(redlock.NoLimit),
 		redlock.WithFenceRetention(math.MaxInt64), redlock.WithOwner(strings.Repeat("x", 128)))
 	if want := redlock.MaxTTL - 2*time.Millisecond; l.Remaining() != want {
 		t.Errorf("%v are left, want %v", l.Remaining(), want)
 	}
-	drop(t, l)
+	mustRelease(t, l)
 }
 
 func TestAcquireCutsTheTTLToWholeMilliseconds(t *testing.T) {
 	m := newMemoryMasters(5)
-	l := take(t, m.client(t), "lock", redlock.WithTTL(time.Second+999*time.Microsecond), redlock.WithDriftFactor(0))
+	l := mustAcquire(t, m.client(t), "lock", redlock.WithTTL(time.Second+999*time.Microsecond), redlock.WithDriftFactor(0))
 	if sent, left := m.requests(transport.OpAcquire)[0].TTL, l.Remaining(); sent != time.Second || left != time.Second-2*time.Millisecond {
 		t.Errorf("sent a TTL of %v, %v are left", sent, left)
 	}
@@ -427,12 +427,12 @@ func TestAcquireAcceptsUnusualNames(t *testing.T) {
 	c := startMasters(t, 5)
 	client := c.client()
 	for _, name := range unusualNames {
-		l := take(t, client, name)
+		l := mustAcquire(t, client, name)
 		mustEqual(t, "name", l.Name(), name)
 		must(t, l.Extend(bounded(t)))
 		c.awaitHeld(name)
-		mustFail(t, client, name, redlock.ErrHeld)
-		drop(t, l)
+		mustFailToAcquire(t, client, name, redlock.ErrHeld)
+		mustRelease(t, l)
 		c.each(func(ctx context.Context, master *redis.Client) error {
 			eventually(t, "only the counter is left", func() bool {
 				return slices.Equal(master.Keys(ctx, "*").Val(), []string{transport.CounterKey(name)})
@@ -446,13 +446,13 @@ func TestAcquireKeepsLocksApartThatShareACounter(t *testing.T) {
 	_, client := clientInMemory(t)
 	var a, tagged criticalSection
 	for range 5 { // both count in {a}:fence
-		first, second := take(t, client, "a"), take(t, client, "{a}")
+		first, second := mustAcquire(t, client, "a"), mustAcquire(t, client, "{a}")
 		a.enter(t, first)
 		tagged.enter(t, second)
 		must(t, first.Extend(t.Context()))
 		must(t, second.Extend(t.Context()))
-		drop(t, first)
-		drop(t, second)
+		mustRelease(t, first)
+		mustRelease(t, second)
 	}
 }
 
@@ -475,8 +475,8 @@ func TestOptionsDetermineTheFirstRequest(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMemoryMasters(5)
-			take(t, m.client(t, test.opts...), "client options")
-			take(t, m.client(t), "call options", test.opts...)
+			mustAcquire(t, m.client(t, test.opts...), "client options")
+			mustAcquire(t, m.client(t), "call options", test.opts...)
 			mustHaveSent(t, m, transport.OpAcquire, "client options", "call options")
 			for _, r := range m.requests(transport.OpAcquire) {
 				mustEqual(t, r.Name+": TTL", r.TTL, test.ttl)
@@ -492,7 +492,7 @@ func TestRejoinDelayAndRetentionMustCoverTheMinimumHold(t *testing.T) {
 	for _, opt := range []redlock.Option{redlock.WithRejoinDelay(59 * time.Second), redlock.WithFenceRetention(119 * time.Second)} {
 		mustRefuse(t, second(client.TryAcquire(t.Context(), "lock", opt)), "minimum hold 1m0s")
 	}
-	take(t, client, "lock", redlock.WithRejoinDelay(time.Minute), redlock.WithFenceRetention(2*time.Minute))
+	mustAcquire(t, client, "lock", redlock.WithRejoinDelay(time.Minute), redlock.WithFenceRetention(2*time.Minute))
 }
 
 func TestDefaultQuorumIsMoreThanHalf(t *testing.T) {
@@ -520,9 +520,9 @@ func TestRetryBackoffDoublesFromMinToMax(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			m, client := clientInMemory(t)
-			m.fault = on(errRequestLost, 0, 1, 2, 3, 4)
+			m.fault = failOn(errRequestLost, 0, 1, 2, 3, 4)
 			var attempts []time.Duration
-			m.before = at(transport.OpAcquire, func() { attempts = append(attempts, m.clock.Now().Boot) })
+			m.before = beforeOp(transport.OpAcquire, func() { attempts = append(attempts, m.clock.Now().Boot) })
 			go client.Acquire(t.Context(), "lock", test.opts...)
 			m.passUntil(t, "60 attempts have failed", test.min, func() bool { return len(attempts) >= 60 })
 			limit, longest := test.min, time.Duration(0)

@@ -18,11 +18,11 @@ func (m *memoryMasters) entries() int {
 
 func TestReadersShareAnEntryOnlyWithTheSameOwnerAndTTL(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithShared())
-	take(t, client, "lock")
-	take(t, client, "lock", redlock.WithAutoExtend(time.Hour))
+	mustAcquire(t, client, "lock")
+	mustAcquire(t, client, "lock", redlock.WithAutoExtend(time.Hour))
 	mustEqual(t, "entries", m.entries(), 1)
-	take(t, client, "lock", redlock.WithOwner("other"))
-	take(t, client, "lock", redlock.WithTTL(time.Hour))
+	mustAcquire(t, client, "lock", redlock.WithOwner("other"))
+	mustAcquire(t, client, "lock", redlock.WithTTL(time.Hour))
 	mustEqual(t, "entries with other options", m.entries(), 3)
 }
 
@@ -30,13 +30,13 @@ func TestReleaseReportsTheOwnLeaseOfEachReader(t *testing.T) {
 	traced := 0
 	trace := &redlock.Trace{Released: func(string, time.Duration, error) { traced++ }}
 	m, client := clientInMemory(t, redlock.WithShared(), redlock.WithTrace(trace))
-	early, late, last := take(t, client, "lock"), take(t, client, "lock"), take(t, client, "lock", redlock.WithAutoExtend(time.Hour))
-	drop(t, early)
-	mustBeOnly(t, early.Release(t.Context()), redlock.ErrReleased)
+	early, late, last := mustAcquire(t, client, "lock"), mustAcquire(t, client, "lock"), mustAcquire(t, client, "lock", redlock.WithAutoExtend(time.Hour))
+	mustRelease(t, early)
+	requireOnlyError(t, early.Release(t.Context()), redlock.ErrReleased)
 	m.clock.Advance(lease)
-	mustBeOnly(t, late.Release(t.Context()), redlock.ErrExpired)
+	requireOnlyError(t, late.Release(t.Context()), redlock.ErrExpired)
 	mustEqual(t, "entries before the last release", m.entries(), 1)
-	drop(t, last)
+	mustRelease(t, last)
 	mustEqual(t, "entries", m.entries()+client.Entries(), 0)
 	mustEqual(t, "traced releases", traced, 3)
 }
@@ -48,10 +48,10 @@ func TestEntryEndsWithTheTTLOfAReaderThatIsGone(t *testing.T) {
 			m, client := clientInMemory(t, redlock.WithShared())
 			func() {
 				defer func() { mustEqual(t, "panic", recover() != nil, opts != nil) }()
-				take(t, client, "lock", opts...)
+				mustAcquire(t, client, "lock", opts...)
 			}()
 			m.clock.Advance(redlock.DefaultTTL / 2)
-			drop(t, take(t, client, "lock"))
+			mustRelease(t, mustAcquire(t, client, "lock"))
 			m.clock.Advance(redlock.DefaultTTL / 2)
 			mustEqual(t, "entries", m.entries()+client.Entries(), 0)
 		})
@@ -61,14 +61,14 @@ func TestEntryEndsWithTheTTLOfAReaderThatIsGone(t *testing.T) {
 func TestAcquireDoesNotRestoreTheLostEntryOfAnotherReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithShared())
-		first := take(t, client, "lock")
+		first := mustAcquire(t, client, "lock")
 		for _, master := range m.masters {
 			master.Expire("lock")
 		}
-		next := acquiring(t.Context(), client.TryAcquire, "lock")
+		next := acquireAsync(t.Context(), client.TryAcquire, "lock")
 		m.passUntil(t, "the next reader has an answer", time.Millisecond, func() bool { return len(next) > 0 })
-		granted(t, next)
-		mustBeOnly(t, first.Extend(t.Context()), redlock.ErrExpired)
+		awaitGrant(t, next)
+		requireOnlyError(t, first.Extend(t.Context()), redlock.ErrExpired)
 	})
 }
 
@@ -84,9 +84,9 @@ func TestReleaseOfAnEntryIsRepeatedForItsEarlierReaders(t *testing.T) {
 			}
 			return nil
 		}
-		first, last := take(t, client, "lock"), take(t, client, "lock")
-		drop(t, first)
-		drop(t, last)
+		first, last := mustAcquire(t, client, "lock"), mustAcquire(t, client, "lock")
+		mustRelease(t, first)
+		mustRelease(t, last)
 		late.TTL = 1000 * time.Hour // so only a release removes it
 		m.mu.Lock()
 		m.masters[0].Run(late)

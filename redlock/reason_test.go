@@ -12,9 +12,9 @@ import (
 
 func TestAcquireReportsAnOutageOnlyForLocksOnTheDeadShard(t *testing.T) {
 	c := startMasters(t, 2)
-	take(t, newClient(t, c.twoShards(c.masters[0].Addr)), onSecondShard)
+	mustAcquire(t, newClient(t, c.twoShards(c.masters[0].Addr)), onSecondShard)
 	client := newClient(t, c.twoShards(c.masters[0].Addr))
-	cycle(t, client, onFirstShard)
+	acquireExtendRelease(t, client, onFirstShard)
 	c.kill(0)
 
 	for _, test := range []struct {
@@ -39,7 +39,7 @@ func TestAcquireReportsAnOutageOnlyForLocksOnTheDeadShard(t *testing.T) {
 
 func TestAcquireReportsAHeldLockIfTheUserMayNotPoll(t *testing.T) {
 	c := startServers(t, 3)
-	take(t, c.client(), "lock")
+	mustAcquire(t, c.client(), "lock")
 	client := c.clientWithOldRights()
 
 	// A waiter polls between its attempts, so it has been denied by the start of the second one.
@@ -53,7 +53,7 @@ func TestAcquireReportsAHeldLockIfTheUserMayNotPoll(t *testing.T) {
 				return
 			}
 			_, err := client.Acquire(ctx, "lock", redlock.WithMaxWait(0))
-			mustBeOnly(t, err, redlock.ErrHeld)
+			requireOnlyError(t, err, redlock.ErrHeld)
 			if attempts == 4 {
 				cancel()
 			}

@@ -15,13 +15,13 @@ func TestRoundTimesOutAlthoughTheClockGoesBack(t *testing.T) {
 	t.Run("acquire", inBubble(func(t *testing.T) {
 		m, client := clientInMemory(t)
 		err := m.slowWhileTheClockGoesBack(t, transport.OpAcquire, func() error { return second(client.TryAcquire(t.Context(), "lock")) })
-		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		mustBe(t, err, os.ErrDeadlineExceeded)
 	}))
 	t.Run("release", inBubble(func(t *testing.T) {
 		m, l := lockInMemory(t)
 		err := m.slowWhileTheClockGoesBack(t, transport.OpRelease, func() error { return l.Release(t.Context()) })
-		mustBeOnly(t, err, redlock.ErrNoQuorum)
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		mustBe(t, err, os.ErrDeadlineExceeded)
 	}))
 	t.Run("an extension goes on with a slow round", inBubble(func(t *testing.T) {
@@ -36,7 +36,7 @@ func TestRoundTimesOutAlthoughTheClockGoesBack(t *testing.T) {
 func (m *memoryMasters) slowWhileTheClockGoesBack(t *testing.T, op transport.Op, call func() error) error {
 	const step = 300 * time.Millisecond
 	m.delays = slices.Repeat([]time.Duration{time.Second}, len(m.masters))
-	m.before = at(op, func() { m.clock.StepWall(step) })
+	m.before = beforeOp(op, func() { m.clock.StepWall(step) })
 	ended := make(chan error, 1)
 	go func() { ended <- call() }()
 	synctest.Wait()

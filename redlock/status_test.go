@@ -38,7 +38,7 @@ func onlyHolder(t *testing.T, client *redlock.Client, name string) redlock.Holde
 func TestStatusKeepsTheTokenAndTheAgeOfARepairedHolder(t *testing.T) {
 	c := startMasters(t, 3)
 	client := c.client()
-	l := take(t, client, "job")
+	l := mustAcquire(t, client, "job")
 	c.awaitHeld("job")
 	granted := onlyHolder(t, client, "job").Since
 	for master := range 3 {
@@ -50,8 +50,8 @@ func TestStatusKeepsTheTokenAndTheAgeOfARepairedHolder(t *testing.T) {
 			t.Errorf("after %d repairs, the holder has token %d since %v, want %d since %v", master+1, h.Token, h.Since, l.Token(), granted)
 		}
 	}
-	drop(t, l)
-	next := take(t, client, "job")
+	mustRelease(t, l)
+	next := mustAcquire(t, client, "job")
 	c.settle()
 	mustEqual(t, "the token of the next holder", onlyHolder(t, client, "job").Token, next.Token())
 }
@@ -60,7 +60,7 @@ func TestStatusKeepsTheTokenAndTheAgeOfARepairedHolder(t *testing.T) {
 func TestStatusEstimatesTheAgeOfAHolderWithAnUnknownToken(t *testing.T) {
 	c := startMasters(t, 3)
 	client := c.client()
-	take(t, client, "job")
+	mustAcquire(t, client, "job")
 	c.awaitHeld("job")
 	granted := time.Now().Add(-72 * time.Hour).Truncate(time.Second)
 	for master := range 3 {
@@ -75,8 +75,8 @@ func TestStatusEstimatesTheAgeOfAHolderWithAnUnknownToken(t *testing.T) {
 func TestStatusAsksOnlyTheShardOfTheLock(t *testing.T) {
 	c := startMasters(t, 2)
 	client := newClient(t, c.twoShards(c.masters[0].Addr))
-	cycle(t, client, onFirstShard)
-	l := take(t, client, onSecondShard)
+	acquireExtendRelease(t, client, onFirstShard)
+	l := mustAcquire(t, client, onSecondShard)
 	onlyHolder(t, client, onSecondShard) // go-redis may load its table of commands from any shard
 	c.pause(0)
 	defer c.resume(0)
@@ -111,7 +111,7 @@ func TestAcquireDoesNotWaitForStatus(t *testing.T) {
 	returned := make(chan error)
 	go func() { returned <- second(client.Status(t.Context(), "job")) }()
 	<-stalled
-	cycle(t, client, "job")
+	acquireExtendRelease(t, client, "job")
 	close(hook.resume)
 	must(t, <-returned)
 }
@@ -150,7 +150,7 @@ func TestStatusCombinesTheStatesOfTheMasters(t *testing.T) {
 			}
 			status, err := client.Status(t.Context(), "lock")
 			if want.state == redlock.StateUnknown {
-				mustBeOnly(t, mustCount(t, err, "status", "lock"), redlock.ErrNoQuorum)
+				requireOnlyError(t, mustCount(t, err, "status", "lock"), redlock.ErrNoQuorum)
 			} else {
 				must(t, err)
 			}
@@ -176,7 +176,7 @@ func TestStatusCombinesTheStatesOfTheMasters(t *testing.T) {
 func TestStatusReportsWhenTheHolderLosesItsQuorum(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t, redlock.WithQuorum(4), redlock.WithOwner("web"))
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	m.clock.Advance(time.Second)
 	m.clock.StepWall(time.Hour) // only on the client
 	value := m.get("lock")[0]
@@ -205,10 +205,10 @@ func TestStatusReportsWhenTheHolderLosesItsQuorum(t *testing.T) {
 
 func TestStatusNamesEachKindOfHolder(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithOwner("web"))
-	take(t, client, "writer")
-	take(t, client, "reader", redlock.WithShared())
-	drop(t, take(t, client, "finished", redlock.WithMinHold(time.Hour)))
-	take(t, client, "revoked")
+	mustAcquire(t, client, "writer")
+	mustAcquire(t, client, "reader", redlock.WithShared())
+	mustRelease(t, mustAcquire(t, client, "finished", redlock.WithMinHold(time.Hour)))
+	mustAcquire(t, client, "revoked")
 	mustBe(t, client.Revoke(t.Context(), statusOf(t, client, "revoked").Holders, redlock.WithMaxWait(0)), redlock.ErrHeld)
 	m.put("foreign", "theirs", 2, 3, 4)
 	for name, want := range map[string]struct {
@@ -240,11 +240,11 @@ func TestStatusSearchesForSlotsUnlessTheCallGivesTheirNumber(t *testing.T) {
 	_, client := clientInMemory(t)
 	var slots [4]*redlock.Lock
 	for range slots {
-		l := take(t, client, "lock", redlock.WithSlots(len(slots)))
+		l := mustAcquire(t, client, "lock", redlock.WithSlots(len(slots)))
 		slots[l.Slot()] = l
 	}
-	drop(t, slots[0])
-	drop(t, slots[3])
+	mustRelease(t, slots[0])
+	mustRelease(t, slots[3])
 	status := statusOf(t, client, "lock")
 	mustEqual(t, "the state", status.State, redlock.StateHeld)
 	mustEqual(t, "slots", len(status.Slots), 4)
@@ -254,13 +254,13 @@ func TestStatusSearchesForSlotsUnlessTheCallGivesTheirNumber(t *testing.T) {
 		mustEqual(t, "the token", h.Token, slots[i+1].Token())
 	}
 	mustEqual(t, "the state of slot 0", statusOf(t, client, "lock", redlock.WithSlots(1)).State, redlock.StateFree)
-	mustEqual(t, "the slot of an ordinary caller", try(t, t.Context(), client, "lock").Slot(), 0)
+	mustEqual(t, "the slot of an ordinary caller", mustTryAcquire(t, t.Context(), client, "lock").Slot(), 0)
 }
 
 func TestStatusCountsWaitingClientsAndShowsWriterPriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
-		take(t, locks.Client, "lock", redlock.WithShared())
+		mustAcquire(t, locks.Client, "lock", redlock.WithShared())
 		mustEqual(t, "GateClosed without a writer", statusOf(t, locks.Client, "lock").Slots[0].GateClosed, false)
 		for range 2 {
 			writer := locks.NewClient()
@@ -273,7 +273,7 @@ func TestStatusCountsWaitingClientsAndShowsWriterPriority(t *testing.T) {
 		status := statusOf(t, locks.Client, "lock")
 		mustEqual(t, "waiters", status.Waiters, 2)
 		mustEqual(t, "GateClosed", status.Slots[0].GateClosed, true)
-		mustFail(t, locks.NewClient(redlock.WithShared()), "lock", redlock.ErrHeld)
+		mustFailToAcquire(t, locks.NewClient(redlock.WithShared()), "lock", redlock.ErrHeld)
 	})
 }
 
@@ -298,13 +298,13 @@ func TestStatusReportsOtherData(t *testing.T) {
 	mustEqual(t, "Kind", h.Kind, redlock.HolderOtherType)
 	mustEqual(t, "Revocable", h.Revocable(), false)
 	c.set("{lock}:fence", "text")
-	mustBeOnly(t, second(client.Status(bounded(t), "lock")), redlock.ErrNoQuorum)
+	requireOnlyError(t, second(client.Status(bounded(t), "lock")), redlock.ErrNoQuorum)
 }
 
 func TestStatusOmitsAReaderWhoseLeaseHasExpired(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithShared())
-	take(t, client, "lock")
-	take(t, client, "lock", redlock.WithTTL(time.Second))
+	mustAcquire(t, client, "lock")
+	mustAcquire(t, client, "lock", redlock.WithTTL(time.Second))
 	mustEqual(t, "readers", len(statusOf(t, client, "lock", redlock.WithSlots(2)).Holders), 2)
 	m.clock.Advance(2 * time.Second)
 	mustEqual(t, "time left", onlyHolder(t, client, "lock").Left, 8*time.Second)
@@ -321,14 +321,14 @@ func TestStatusIgnoresTheClocksOfAMinority(t *testing.T) {
 func TestStatusShowsAReservationUntilTheWaiterTakesTheLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
-		l := take(t, locks.Client, "lock")
+		l := mustAcquire(t, locks.Client, "lock")
 		slow := &redlock.Trace{RoundStarted: func(redlock.Op, string) { time.Sleep(time.Millisecond) }}
-		acquired := acquiring(t.Context(), locks.NewClient().Acquire, "lock", redlock.WithTrace(slow))
+		acquired := acquireAsync(t.Context(), locks.NewClient().Acquire, "lock", redlock.WithTrace(slow))
 		time.Sleep(time.Second)
-		drop(t, l)
+		mustRelease(t, l)
 		status := statusOf(t, locks.Client, "lock")
 		mustEqual(t, "the state", status.State, redlock.StateReserved)
 		mustEqual(t, "holders", len(status.Holders), 0)
-		granted(t, acquired)
+		awaitGrant(t, acquired)
 	})
 }

@@ -108,11 +108,11 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 	m.before = func(request) { m.clock.Advance(time.Second) }
 	var j journal
 	client := m.client(t, redlock.WithTrace(j.trace()), redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(10*time.Second))
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	j.mustHave(t, "acquire lock", "acquire lock: master 0, ok: true, after 1s", "acquire lock: master 1, ok: true, after 1s",
 		"acquire lock: master 2, ok: true, after 1s", "lock granted, true, after 1s")
 
-	mustFail(t, client, "lock", redlock.ErrHeld)
+	mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
 	j.mustHave(t, "acquire lock", "acquire lock: master 0, ok: false, after 1s", "acquire lock: master 1, ok: false, after 1s",
 		"acquire lock: master 2, ok: false, after 1s", "lock refused: held by another client")
 
@@ -120,7 +120,7 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 	j.mustHave(t, "extend lock", "extend lock: master 0, ok: true, after 1s", "extend lock: master 1, ok: true, after 1s",
 		"extend lock: master 2, ok: true, after 1s", "lock extended until :01") // 3 s have passed; of a minute 0.602 s are drift
 
-	m.fault = on(errRequestLost, 0, 2)
+	m.fault = failOn(errRequestLost, 0, 2)
 	mustBe(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
 	j.mustHave(t, "extend lock", "extend lock: master 0, ok: false, after 1s", "extend lock: master 1, ok: true, after 1s",
 		"extend lock: master 2, ok: false, after 1s", "lock not extended: no quorum of masters")
@@ -135,7 +135,7 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 	j.mustHave(t, "release lock", "release lock: master 0, ok: false, after 1s", "release lock: master 1, ok: false, after 1s",
 		"release lock: master 2, ok: true, after 1s", "lock released after 6s: lock lost to another client")
 
-	take(t, client, "another lock")
+	mustAcquire(t, client, "another lock")
 	j.next()
 	m.clock.Advance(time.Minute)
 	j.mustHave(t, "another lock lost: lease expired")
@@ -144,12 +144,12 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 func TestTraceIsCalledWhenAMasterIsCleanedUpLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(3)
-		m.fault = on(errReplyLost, 1, 2)
+		m.fault = failOn(errReplyLost, 1, 2)
 		var j journal
 		client := m.client(t, redlock.WithTrace(&redlock.Trace{CleanedUp: j.trace().CleanedUp}))
-		mustFail(t, client, "lock", redlock.ErrNoQuorum)
+		mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 		for _, master := range []int{1, 2} {
-			m.setFault(on(errReplyLost, 3-master)) // the other one
+			m.setFault(failOn(errReplyLost, 3-master)) // the other one
 			if master == 2 {
 				m.setFault(nil)
 			}
@@ -175,23 +175,23 @@ func TestTraceIsCalledForEachAcquisitionUnderItsContext(t *testing.T) {
 		Refused: func(name string, _ error) { j.add("%s refused", name) },
 	}))
 	ctx := context.WithValue(t.Context(), key{}, "me")
-	ls := takeAll(t, ctx, client, "b", "a")
+	ls := mustAcquireAll(t, ctx, client, "b", "a")
 	j.mustHave(t, "a begins for me", "b begins for me", "a granted", "a ends: true, <nil>", "b granted", "b ends: true, <nil>")
 
 	_, err := client.TryAcquire(ctx, "a")
 	mustBe(t, err, redlock.ErrHeld)
 	j.mustHave(t, "a begins for me", "a refused", "a ends: false, held by another client")
 	waiting, cancel := context.WithCancel(ctx)
-	acquired := queued(waiting, t, client, "a")
+	acquired := enqueueCaller(waiting, t, client, "a")
 	cancel()
 	mustBe(t, (<-acquired).err, context.Canceled)
 	j.mustHave(t, "a begins for me", "a ends: false, held by another client") // it never came to an attempt
 
-	drop(t, try(t, ls.Context(), client, "a"))
+	mustRelease(t, mustTryAcquire(t, ls.Context(), client, "a"))
 	_, err = client.Acquire(ctx, "")
 	mustBe(t, err, redlock.ErrInvalid)
 	j.mustHave(t)
-	take(t, client, "silent")
+	mustAcquire(t, client, "silent")
 	j.mustHave(t, "silent begins for <nil>", "silent granted")
 }
 
@@ -209,9 +209,9 @@ func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
 	}
 	client := m.client(t, redlock.WithTrace(redlock.JoinTraces(
 		first.trace(), nil, mark("one", true), new(redlock.Trace), redlock.JoinTraces(), mark("two", false), second.trace(), mark("three", true))))
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	order.mustHave(t, "one begins", "two begins", "three begins", "one ends", "three ends")
-	mustFail(t, client, "lock", redlock.ErrHeld)
+	mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
 	m.put("lock", "rival", 0, 1)
 	m.clock.Advance(time.Second)
 	mustBe(t, l.Extend(t.Context()), redlock.ErrLost)
@@ -278,8 +278,8 @@ func TestTraceReportsNeitherARollbackAsAReleaseNorAReleaseAsALoss(t *testing.T) 
 	all := j.trace()
 	m, client := clientInMemory(t, redlock.WithTrace(&redlock.Trace{RoundStarted: all.RoundStarted, Released: all.Released, Lost: all.Lost}))
 	m.put("taken", "rival", 2, 3, 4)
-	mustFail(t, client, "taken", redlock.ErrHeld)
-	drop(t, take(t, client, "lock"))
+	mustFailToAcquire(t, client, "taken", redlock.ErrHeld)
+	mustRelease(t, mustAcquire(t, client, "lock"))
 	m.clock.Advance(time.Minute)
 	j.mustHave(t, "acquire taken", "acquire lock", "release lock", "lock released after 0s: <nil>")
 }
@@ -287,9 +287,9 @@ func TestTraceReportsNeitherARollbackAsAReleaseNorAReleaseAsALoss(t *testing.T) 
 func TestClientWorksWithAnEmptyTrace(t *testing.T) {
 	m := newMemoryMasters(3)
 	client := m.client(t, redlock.WithTrace(new(redlock.Trace)))
-	cycle(t, client, "lock")
-	m.fault = on(errReplyLost, 0, 1, 2)
-	mustFail(t, client, "lock", redlock.ErrNoQuorum)
+	acquireExtendRelease(t, client, "lock")
+	m.fault = failOn(errReplyLost, 0, 1, 2)
+	mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 }
 
 func TestLogTraceLogsEachEventAtItsLevel(t *testing.T) {
@@ -297,12 +297,12 @@ func TestLogTraceLogsEachEventAtItsLevel(t *testing.T) {
 	var j journal
 	trace := redlock.LogTrace(j.logger(slog.LevelDebug))
 	client := m.client(t, redlock.WithTrace(trace), redlock.WithOwner("me"))
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	_, err := client.TryAcquire(t.Context(), "lock")
 	mustBe(t, err, redlock.ErrHeld)
 	m.clock.Advance(time.Second)
 	must(t, l.Extend(t.Context()))
-	drop(t, l)
+	mustRelease(t, l)
 	j.mustHave(t,
 		`level=DEBUG msg="redlock: round started" name=lock op=acquire`,
 		`level=DEBUG msg="redlock: node answered" name=lock op=acquire node=0 took=0s`,
@@ -318,7 +318,7 @@ func TestLogTraceLogsEachEventAtItsLevel(t *testing.T) {
 		`level=INFO msg="redlock: released" name=lock held=1s`,
 	)
 
-	m.fault = on(errRequestLost, 0)
+	m.fault = failOn(errRequestLost, 0)
 	_, noQuorum := m.client(t).TryAcquire(t.Context(), "lock")
 	trace.Refused("lock", noQuorum)
 	trace.ExtendFailed("lock", redlock.ErrNoQuorum)

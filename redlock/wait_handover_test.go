@@ -55,11 +55,11 @@ func TestReleaseWakesAnotherClient(t *testing.T) {
 	c := startMasters(t, 5)
 	holder, waiter := c.client(), c.client(neverPolls)
 	for _, name := range []string{"lock", "{order}:4711", "a}b", "with\nnewline"} {
-		l := take(t, holder, name)
-		next := acquiring(bounded(t), waiter.Acquire, name)
+		l := mustAcquire(t, holder, name)
+		next := acquireAsync(bounded(t), waiter.Acquire, name)
 		c.awaitWaiters(name, 1)
-		drop(t, l)
-		drop(t, granted(t, next))
+		mustRelease(t, l)
+		mustRelease(t, awaitGrant(t, next))
 		c.awaitWaiters(name, 0)
 	}
 }
@@ -74,7 +74,7 @@ func TestReleaseWakesTheClientThatHasWaitedLongest(t *testing.T) {
 
 func wakesInOrder(t *testing.T, kind masters.Kind) {
 	c := start(t, kind, 1, masters.NoPersistence)
-	l := take(t, c.client(), "lock")
+	l := mustAcquire(t, c.client(), "lock")
 	subscription := c.direct[0].Subscribe(bounded(t), "first", "second", "third")
 	defer subscription.Close()
 	for range 3 {
@@ -91,7 +91,7 @@ func wakesInOrder(t *testing.T, kind masters.Kind) {
 	send(transport.OpWait, 1, "first")        // again: it has one place
 	send(transport.OpWait, 0, "disconnected") // without a subscriber
 	for i, want := range []string{"first", "first", "second", "third"} {
-		drop(t, l)
+		mustRelease(t, l)
 		message, err := subscription.ReceiveMessage(bounded(t))
 		for err == nil && message.Payload == "lock"+transport.NextSuffix {
 			message, err = subscription.ReceiveMessage(bounded(t))
@@ -100,14 +100,14 @@ func wakesInOrder(t *testing.T, kind masters.Kind) {
 		if message.Channel != want || message.Payload != "lock" {
 			t.Errorf("%v: woke %s with %q, want %s", kind, message.Channel, message.Payload, want)
 		}
-		l = take(t, c.client(), "lock")
+		l = mustAcquire(t, c.client(), "lock")
 		if i == 0 { // another client gets the lock first, and this one waits again
 			send(transport.OpWait, 1, want)
 		} else {
 			send(transport.OpLeave, i, want)
 		}
 	}
-	drop(t, l)
+	mustRelease(t, l)
 	if left := c.get(transport.WaitersKey("lock")); left[0] != "" {
 		t.Errorf("left: %q", left)
 	}
@@ -124,44 +124,44 @@ func TestReleaseWakesAnotherClientThanOneThatIsStopped(t *testing.T) {
 	})
 	c.set(transport.WaitersKey("lock"), transport.ReservingTicket(1, time.Millisecond, "stopped")+" ")
 	holder := c.client()
-	l := take(t, holder, "lock")
-	next := acquiring(bounded(t), c.client(neverPolls).Acquire, "lock")
+	l := mustAcquire(t, holder, "lock")
+	next := acquireAsync(bounded(t), c.client(neverPolls).Acquire, "lock")
 	c.awaitWaiters("lock", 2)
-	drop(t, l)
-	drop(t, granted(t, next))
+	mustRelease(t, l)
+	mustRelease(t, awaitGrant(t, next))
 }
 
 // The release comes before the waiter has subscribed, while it does, or after.
 func TestReleaseAlwaysWakesTheWaiter(t *testing.T) {
 	c := startMasters(t, 5)
 	holder, waiter := c.client(neverPolls), c.client(neverPolls)
-	l := take(t, holder, "lock")
+	l := mustAcquire(t, holder, "lock")
 	for range 100 {
-		next := acquiring(bounded(t), waiter.Acquire, "lock")
-		drop(t, l)
-		l = granted(t, next)
+		next := acquireAsync(bounded(t), waiter.Acquire, "lock")
+		mustRelease(t, l)
+		l = awaitGrant(t, next)
 		holder, waiter = waiter, holder
 	}
-	drop(t, l)
+	mustRelease(t, l)
 }
 
 func TestReleaseWakesAWaiterAfterARestartOfAllMasters(t *testing.T) {
 	c := startMasters(t, 5)
 	holder, waiter := c.client(), c.client(neverPolls)
-	take(t, holder, "lock") // which the masters will lose
-	next := acquiring(bounded(t), waiter.Acquire, "lock")
+	mustAcquire(t, holder, "lock") // which the masters will lose
+	next := acquireAsync(bounded(t), waiter.Acquire, "lock")
 	c.awaitWaiters("lock", 1)
 	c.kill(0, 1, 2, 3, 4)
 	c.restart(0, 1, 2, 3, 4)
-	drop(t, granted(t, next)) // since the waiter tries again when it has subscribed again
+	mustRelease(t, awaitGrant(t, next)) // since the waiter tries again when it has subscribed again
 
-	l := take(t, holder, "another lock")
-	next = acquiring(bounded(t), waiter.Acquire, "another lock")
+	l := mustAcquire(t, holder, "another lock")
+	next = acquireAsync(bounded(t), waiter.Acquire, "another lock")
 	eventually(t, "a quorum can wake the waiter", func() bool { // a request may fail on a connection from before the restart
 		return len(slices.DeleteFunc(c.waiters("another lock"), func(n int64) bool { return n == 0 })) >= 3
 	})
-	drop(t, l)
-	drop(t, granted(t, next))
+	mustRelease(t, l)
+	mustRelease(t, awaitGrant(t, next))
 }
 
 func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
@@ -181,10 +181,10 @@ func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
 				testenv.RedisServer(t)
 				c.run(command)
 			}
-			l := take(t, c.client(), "lock")
-			next := acquiring(bounded(t), newClient(t, clients).Acquire, "lock")
-			drop(t, l)
-			drop(t, granted(t, next))
+			l := mustAcquire(t, c.client(), "lock")
+			next := acquireAsync(bounded(t), newClient(t, clients).Acquire, "lock")
+			mustRelease(t, l)
+			mustRelease(t, awaitGrant(t, next))
 			if command != "" {
 				c.run("ACL SETUSER default +@all")
 			}
@@ -216,17 +216,17 @@ func TestCloseEndsSubscriptions(t *testing.T) {
 	for _, waits := range []bool{true, false} { // until Close
 		before := testenv.ClientGoroutines()
 		holder, waiter := newClient(t, clients), newClient(t, clients, neverPolls)
-		l := take(t, holder, "lock")
-		next := acquiring(bounded(t), waiter.Acquire, "lock")
+		l := mustAcquire(t, holder, "lock")
+		next := acquireAsync(bounded(t), waiter.Acquire, "lock")
 		c.awaitWaiters("lock", 1)
 		if waits {
 			must(t, waiter.Close())
 			mustBe(t, (<-next).err, redlock.ErrClosed, redlock.ErrHeld)
 			c.awaitWaiters("lock", 0)
-			drop(t, l)
+			mustRelease(t, l)
 		} else {
-			drop(t, l)
-			drop(t, granted(t, next))
+			mustRelease(t, l)
+			mustRelease(t, awaitGrant(t, next))
 			must(t, waiter.Close())
 		}
 		must(t, holder.Close())
@@ -241,12 +241,12 @@ func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
 			c := c.in(t)
 			holder := newClient(t, c.warm(c.clients()))
 			waiter := newClient(t, c.warm(c.clients()), neverPolls)
-			l := take(t, holder, when)
+			l := mustAcquire(t, holder, when)
 			c.awaitAcquire(when)
 			if when == "before the waiter subscribes" {
 				c.pause(0, 1)
 			}
-			next := acquiring(bounded(t), waiter.Acquire, when)
+			next := acquireAsync(bounded(t), waiter.Acquire, when)
 			eventually(t, "the client waits", func() bool {
 				return c.direct[4].Exists(bounded(t), transport.WaitersKey(when)).Val() == 1
 			})
@@ -254,8 +254,8 @@ func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
 				c.awaitWaiters(when, 1)
 				c.pause(0, 1)
 			}
-			drop(t, l)
-			drop(t, granted(t, next))
+			mustRelease(t, l)
+			mustRelease(t, awaitGrant(t, next))
 			c.resume(0, 1)
 		})
 	}
@@ -293,11 +293,11 @@ func TestDocumentedRightsLeaveNothingInTheACLLog(t *testing.T) {
 		c.run("ACL SETUSER locks " + channels)
 	}
 	holder, waiter := c.connectAs("locks:PASSWORD"), c.connectAs("locks:PASSWORD")
-	l := take(t, holder, "order:1")
-	next := acquiring(bounded(t), waiter.Acquire, "order:1")
+	l := mustAcquire(t, holder, "order:1")
+	next := acquireAsync(bounded(t), waiter.Acquire, "order:1")
 	c.awaitWaiters("order:1", 1)
-	drop(t, l)
-	drop(t, granted(t, next))
+	mustRelease(t, l)
+	mustRelease(t, awaitGrant(t, next))
 	entries, err := c.direct[0].Do(bounded(t), "ACL", "LOG").Slice()
 	must(t, err)
 	mustEqual(t, "the log", fmt.Sprint(entries), "[]")
@@ -314,7 +314,7 @@ func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := start(t, masters.Process, 1, masters.AOFAlways)
 			for range max(holders.slots, 1) {
-				take(t, c.client(), "lock", holders.option)
+				mustAcquire(t, c.client(), "lock", holders.option)
 			}
 			var tickets []string
 			for i := range waiters {

@@ -14,11 +14,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// queued calls Acquire in a goroutine, and waits until it queues behind other callers.
-func queued(ctx context.Context, t testing.TB, client *redlock.Client, name string) <-chan result {
+// enqueueCaller calls Acquire in a goroutine, and waits until it queues behind other callers.
+func enqueueCaller(ctx context.Context, t testing.TB, client *redlock.Client, name string) <-chan result {
 	t.Helper()
 	before := client.Queued(name)
-	acquired := acquiring(ctx, client.Acquire, name)
+	acquired := acquireAsync(ctx, client.Acquire, name)
 	eventually(t, "it queues", func() bool { return client.Queued(name) == before+1 })
 	return acquired
 }
@@ -38,17 +38,17 @@ func mustHaveNoQueue(t testing.TB, client *redlock.Client) {
 
 func TestAcquireServesWaitersInOrderOfArrival(t *testing.T) {
 	m, client := clientInMemory(t)
-	l := take(t, client, "lock")
+	l := mustAcquire(t, client, "lock")
 	var waiting []<-chan result
 	for range 20 {
-		waiting = append(waiting, queued(bounded(t), t, client, "lock"))
+		waiting = append(waiting, enqueueCaller(bounded(t), t, client, "lock"))
 	}
 	for i, next := range waiting {
-		drop(t, l)
-		l = granted(t, next)
+		mustRelease(t, l)
+		l = awaitGrant(t, next)
 		mustEqual(t, "waiters", client.Queued("lock"), len(waiting)-1-i)
 	}
-	drop(t, l)
+	mustRelease(t, l)
 	mustEqual(t, "attempts", len(m.requests(transport.OpAcquire)), 21)
 	mustHaveNoQueue(t, client)
 }
@@ -57,10 +57,10 @@ func TestAcquireAsksTheMastersOnlyForTheFirstWaiter(t *testing.T) {
 	m, client := clientInMemory(t)
 	m.put("lock", "rival", 0, 1, 2, 3, 4)
 	ctx, cancel := context.WithCancel(bounded(t))
-	first := acquiring(ctx, client.Acquire, "lock")
+	first := acquireAsync(ctx, client.Acquire, "lock")
 	m.awaitPauses(t, 1)
-	second := queued(ctx, t, client, "lock")
-	drop(t, take(t, client, "another lock")) // has a queue of its own
+	second := enqueueCaller(ctx, t, client, "lock")
+	mustRelease(t, mustAcquire(t, client, "another lock")) // has a queue of its own
 	m.awaitPauses(t, 2)
 	mustHaveSent(t, m, transport.OpAcquire, "lock", "another lock")
 	cancel()
@@ -71,19 +71,19 @@ func TestAcquireAsksTheMastersOnlyForTheFirstWaiter(t *testing.T) {
 func TestAcquireLetsTheNextWaiterTryAtOnce(t *testing.T) {
 	for what, leave := range map[string]func(t *testing.T, m *memoryMasters, client *redlock.Client, next func() <-chan result) <-chan result{
 		"when a waiter gives up": func(t *testing.T, _ *memoryMasters, client *redlock.Client, next func() <-chan result) <-chan result {
-			l := take(t, client, "lock")
+			l := mustAcquire(t, client, "lock")
 			ctx, cancel := context.WithCancelCause(bounded(t))
-			gone := queued(ctx, t, client, "lock")
+			gone := enqueueCaller(ctx, t, client, "lock")
 			acquired := next()
 			cancel(errOwn)
 			mustBe(t, (<-gone).err, context.Canceled, errOwn, redlock.ErrHeld)
-			drop(t, l)
+			mustRelease(t, l)
 			return acquired
 		},
 		"when the first waiter gives up": func(t *testing.T, m *memoryMasters, client *redlock.Client, next func() <-chan result) <-chan result {
 			m.put("lock", "rival", 0, 1, 2, 3, 4)
 			ctx, cancel := context.WithCancel(bounded(t))
-			first := acquiring(ctx, client.Acquire, "lock")
+			first := acquireAsync(ctx, client.Acquire, "lock")
 			m.awaitPauses(t, 1)
 			acquired := next()
 			m.put("lock", "", 0, 1, 2, 3, 4)
@@ -92,36 +92,36 @@ func TestAcquireLetsTheNextWaiterTryAtOnce(t *testing.T) {
 			return acquired
 		},
 		"after a release without a quorum": func(t *testing.T, m *memoryMasters, client *redlock.Client, next func() <-chan result) <-chan result {
-			l := take(t, client, "lock")
+			l := mustAcquire(t, client, "lock")
 			acquired := next()
-			m.fault = only(transport.OpRelease, on(errReplyLost, 0, 1, 2, 3, 4))
+			m.fault = onlyForOp(transport.OpRelease, failOn(errReplyLost, 0, 1, 2, 3, 4))
 			mustBe(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
 			return acquired
 		},
 		"after a TryAcquire": func(t *testing.T, _ *memoryMasters, client *redlock.Client, next func() <-chan result) <-chan result {
-			l := try(t, t.Context(), client, "lock")
+			l := mustTryAcquire(t, t.Context(), client, "lock")
 			acquired := next()
 			_, err := client.TryAcquire(bounded(t), "lock")
 			mustBe(t, err, redlock.ErrHeld)
-			drop(t, l)
+			mustRelease(t, l)
 			return acquired
 		},
 		"after a reentrant lock": func(t *testing.T, _ *memoryMasters, client *redlock.Client, next func() <-chan result) <-chan result {
-			l := take(t, client, "lock")
+			l := mustAcquire(t, client, "lock")
 			acquired := next()
 			inner, err := client.Acquire(l.Context(), "lock")
 			must(t, err)
-			drop(t, inner)
+			mustRelease(t, inner)
 			mustEqual(t, "waiters after the inner release", client.Queued("lock"), 1)
-			drop(t, l)
+			mustRelease(t, l)
 			return acquired
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
 			m, client := clientInMemory(t, redlock.WithReentrant())
-			l := granted(t, leave(t, m, client, func() <-chan result { return queued(bounded(t), t, client, "lock") }))
+			l := awaitGrant(t, leave(t, m, client, func() <-chan result { return enqueueCaller(bounded(t), t, client, "lock") }))
 			m.setFault(nil)
-			drop(t, l)
+			mustRelease(t, l)
 			mustHaveNoQueue(t, client)
 		})
 	}
@@ -129,13 +129,13 @@ func TestAcquireLetsTheNextWaiterTryAtOnce(t *testing.T) {
 
 func TestAcquireReturnsToAWaiterWhyTheFirstOneFailed(t *testing.T) {
 	m := newMemoryMasters(5)
-	m.fault = on(errRequestLost, 0, 1, 2)
+	m.fault = failOn(errRequestLost, 0, 1, 2)
 	client := m.client(t)
 	ctx, cancel := context.WithCancel(bounded(t))
-	first := acquiring(ctx, client.Acquire, "lock")
+	first := acquireAsync(ctx, client.Acquire, "lock")
 	m.awaitPauses(t, 1+3) // those of three masters that do not confirm the release
 	waiting, stop := context.WithCancel(ctx)
-	second := queued(waiting, t, client, "lock")
+	second := enqueueCaller(waiting, t, client, "lock")
 	stop()
 	mustBe(t, (<-second).err, context.Canceled, redlock.ErrNoQuorum)
 	cancel()
@@ -145,53 +145,53 @@ func TestAcquireReturnsToAWaiterWhyTheFirstOneFailed(t *testing.T) {
 func TestTryAcquireDoesNotQueue(t *testing.T) {
 	m, client := clientInMemory(t)
 	m.put("lock", "rival", 0, 1, 2, 3, 4)
-	first := acquiring(bounded(t), client.Acquire, "lock")
+	first := acquireAsync(bounded(t), client.Acquire, "lock")
 	m.awaitPauses(t, 1)
-	second := queued(bounded(t), t, client, "lock")
-	mustFail(t, client, "lock", redlock.ErrHeld)
+	second := enqueueCaller(bounded(t), t, client, "lock")
+	mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
 
 	m.put("lock", "", 0, 1, 2, 3, 4)
-	drop(t, try(t, bounded(t), client, "lock")) // before the others try again, which this release makes them do
-	drop(t, granted(t, first))
-	drop(t, granted(t, second))
+	mustRelease(t, mustTryAcquire(t, bounded(t), client, "lock")) // before the others try again, which this release makes them do
+	mustRelease(t, awaitGrant(t, first))
+	mustRelease(t, awaitGrant(t, second))
 }
 
 func TestAcquireLetsTheNextWaiterTryWhenALeaseEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for want, lose := range losses {
 			m, client := clientInMemory(t)
-			l := take(t, client, "lock")
-			next := queued(bounded(t), t, client, "lock")
+			l := mustAcquire(t, client, "lock")
+			next := enqueueCaller(bounded(t), t, client, "lock")
 			lose(m, l)
 			mustBe(t, l.Err(), want)
 			synctest.Wait() // the next waiter sees the rival, if there is one
 			m.put("lock", "", 0, 1, 2, 3, 4)
 			// It first makes way for other processes.
 			m.passUntil(t, "the next waiter gets the lock", time.Millisecond, func() bool { return len(next) > 0 })
-			after := queued(bounded(t), t, client, "lock")
+			after := enqueueCaller(bounded(t), t, client, "lock")
 			l.Release(bounded(t)) // late: it lets no waiter try
 			mustEqual(t, "waiters", client.Queued("lock"), 1)
-			drop(t, granted(t, next))
+			mustRelease(t, awaitGrant(t, next))
 			// After seeing a rival from another library, the client leaves a gap for it.
 			m.passUntil(t, "the last waiter gets the lock", time.Millisecond, func() bool { return len(after) > 0 })
-			drop(t, granted(t, after))
+			mustRelease(t, awaitGrant(t, after))
 		}
 	})
 }
 
 func TestCloseEndsEveryWait(t *testing.T) {
 	m, client := clientInMemory(t)
-	l := take(t, client, "ours")
+	l := mustAcquire(t, client, "ours")
 	m.put("theirs", "rival", 0, 1, 2, 3, 4)
 	waiting := []<-chan result{
-		queued(bounded(t), t, client, "ours"), queued(bounded(t), t, client, "ours"), acquiring(bounded(t), client.Acquire, "theirs"),
+		enqueueCaller(bounded(t), t, client, "ours"), enqueueCaller(bounded(t), t, client, "ours"), acquireAsync(bounded(t), client.Acquire, "theirs"),
 	}
 	m.awaitPauses(t, 3)
 	must(t, client.Close())
 	for _, acquired := range waiting {
 		mustBe(t, (<-acquired).err, redlock.ErrClosed, redlock.ErrHeld)
 	}
-	drop(t, l)
+	mustRelease(t, l)
 	mustHaveNoQueue(t, client)
 }
 
@@ -216,20 +216,20 @@ func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
 		client, rival := m.client(t), m.client(t, redlock.WithRetry(time.Microsecond, time.Microsecond))
-		l := take(t, client, "lock")
+		l := mustAcquire(t, client, "lock")
 		m.clock.Advance(100 * time.Millisecond)
-		next := queued(bounded(t), t, client, "lock")
-		others := acquiring(bounded(t), rival.Acquire, "lock")
+		next := enqueueCaller(bounded(t), t, client, "lock")
+		others := acquireAsync(bounded(t), rival.Acquire, "lock")
 		synctest.Wait()
-		drop(t, l)
+		mustRelease(t, l)
 		synctest.Wait()
 		mustEqual(t, "masters with the key", m.held("lock"), 0)
 		m.clock.Advance(time.Microsecond)
-		theirs := granted(t, others)
+		theirs := awaitGrant(t, others)
 		m.clock.Advance(5 * time.Millisecond)
-		drop(t, theirs)
+		mustRelease(t, theirs)
 		m.passUntil(t, "it gets the lock again", time.Millisecond, func() bool { return len(next) > 0 })
-		drop(t, granted(t, next))
+		mustRelease(t, awaitGrant(t, next))
 	})
 }
 
@@ -243,13 +243,13 @@ func TestAcquireIsGrantedAfterAnExpiredLockOfTheSameClient(t *testing.T) {
 			"noticed by a new context": func(l *redlock.Lock) { mustBe(t, context.Cause(l.Context()), redlock.ErrExpired) },
 		} {
 			m, client := clientInMemory(t)
-			l := take(t, client, "lock")
+			l := mustAcquire(t, client, "lock")
 			m.clock.Advance(redlock.DefaultTTL)
 			notice(l)
-			next := acquiring(bounded(t), client.Acquire, "lock")
+			next := acquireAsync(bounded(t), client.Acquire, "lock")
 			// It first makes way for other processes.
 			m.passUntil(t, "the next caller gets the lock whose end was "+what, time.Millisecond, func() bool { return len(next) > 0 })
-			drop(t, granted(t, next))
+			mustRelease(t, awaitGrant(t, next))
 		}
 	})
 }
@@ -259,15 +259,15 @@ func TestAcquireReportsNoReasonOfAnotherLock(t *testing.T) {
 	client := m.client(t)
 	m.put("theirs", "rival", 0)
 	ctx, cancel := context.WithCancel(bounded(t))
-	refused := acquiring(ctx, client.Acquire, "theirs")
+	refused := acquireAsync(ctx, client.Acquire, "theirs")
 	m.awaitPauses(t, 1)
 	cancel()
 	<-refused
-	l := try(t, t.Context(), client, "lock") // it reuses the queue
+	l := mustTryAcquire(t, t.Context(), client, "lock") // it reuses the queue
 	ctx, cancel = context.WithCancel(bounded(t))
-	next := queued(ctx, t, client, "lock")
+	next := enqueueCaller(ctx, t, client, "lock")
 	m.clock.Advance(time.Second) // so the next caller pauses for other processes
-	drop(t, l)
+	mustRelease(t, l)
 	cancel()
 	if err := (<-next).err; err == nil || strings.Contains(err.Error(), "theirs") {
 		t.Errorf("Acquire returned %v", err)
@@ -283,14 +283,14 @@ func TestTryAcquireHasOneWinnerInEachRace(t *testing.T) {
 	for tick := range 20 {
 		var results []<-chan result
 		for _, client := range clients {
-			results = append(results, acquiring(bounded(t), client.TryAcquire, fmt.Sprint("tick ", tick)))
+			results = append(results, acquireAsync(bounded(t), client.TryAcquire, fmt.Sprint("tick ", tick)))
 		}
 		winners := 0
 		for _, r := range results {
 			if err := (<-r).err; err == nil {
 				winners++
 			} else {
-				mustBeOnly(t, err, redlock.ErrHeld)
+				requireOnlyError(t, err, redlock.ErrHeld)
 			}
 		}
 		mustEqual(t, "winners", winners, 1)
@@ -303,15 +303,15 @@ func TestAcquireReturnsTheReasonAfterTheMaximumWait(t *testing.T) {
 		want    error
 	}{
 		"another client has the lock": {func(m *memoryMasters) { m.put("lock", "rival", 0, 1, 2) }, redlock.ErrHeld},
-		"no quorum answers":           {func(m *memoryMasters) { m.setFault(on(errRequestLost, 0, 1, 2)) }, redlock.ErrNoQuorum},
+		"no quorum answers":           {func(m *memoryMasters) { m.setFault(failOn(errRequestLost, 0, 1, 2)) }, redlock.ErrNoQuorum},
 	} {
 		for _, wait := range []time.Duration{0, time.Second} {
 			t.Run(what, inBubble(func(t *testing.T) {
 				m := newMemoryMasters(5)
 				test.prepare(m)
-				acquired := acquiring(t.Context(), m.client(t, redlock.WithMaxWait(wait)).Acquire, "lock")
+				acquired := acquireAsync(t.Context(), m.client(t, redlock.WithMaxWait(wait)).Acquire, "lock")
 				m.passUntil(t, "Acquire returns", 50*time.Millisecond, func() bool { return len(acquired) > 0 })
-				mustBeOnly(t, (<-acquired).err, test.want)
+				requireOnlyError(t, (<-acquired).err, test.want)
 				mustEqual(t, "the time until it returns", m.clock.Now().Boot, wait)
 			}))
 		}
@@ -321,12 +321,12 @@ func TestAcquireReturnsTheReasonAfterTheMaximumWait(t *testing.T) {
 func TestMaximumWaitEndsTheWaitBehindAnotherCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithMaxWait(time.Second))
-		l := take(t, client, "lock")
-		acquired := queued(t.Context(), t, client, "lock")
+		l := mustAcquire(t, client, "lock")
+		acquired := enqueueCaller(t.Context(), t, client, "lock")
 		m.passUntil(t, "Acquire returns", 50*time.Millisecond, func() bool { return len(acquired) > 0 })
-		mustBeOnly(t, (<-acquired).err, redlock.ErrHeld)
+		requireOnlyError(t, (<-acquired).err, redlock.ErrHeld)
 		must(t, l.Err())
-		drop(t, l)
+		mustRelease(t, l)
 		mustHaveNoQueue(t, client)
 		mustHaveSent(t, m, transport.OpAcquire, "lock")
 	})
@@ -336,11 +336,11 @@ func TestMaximumWaitEndsTheWaitBehindAnotherCaller(t *testing.T) {
 func TestAcquireTriesAgainAtTheEndOfTheMaximumWait(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.put("lock", "rival", 0, 1, 2)
-	acquired := acquiring(t.Context(), m.client(t, neverPolls, redlock.WithMaxWait(time.Second)).Acquire, "lock")
+	acquired := acquireAsync(t.Context(), m.client(t, neverPolls, redlock.WithMaxWait(time.Second)).Acquire, "lock")
 	m.awaitPauses(t, 1)
 	m.put("lock", "", 0, 1, 2) // without a message
 	m.clock.Advance(time.Second)
-	drop(t, granted(t, acquired))
+	mustRelease(t, awaitGrant(t, acquired))
 }
 
 // A subscribingLink also delivers its master's messages, so that a waiter gets in line instead of backing off.
@@ -365,14 +365,14 @@ func TestAcquireDoesNotCountItsTimeInLineAsAFailure(t *testing.T) {
 		client, err := redlock.NewOver(links, redlock.WithClock(m.clock))
 		must(t, err)
 		defer m.close(t, client)
-		holder := take(t, m.client(t), "lock", redlock.WithTTL(long))
-		acquired := acquiring(t.Context(), client.Acquire, "lock")
+		holder := mustAcquire(t, m.client(t), "lock", redlock.WithTTL(long))
+		acquired := acquireAsync(t.Context(), client.Acquire, "lock")
 		m.passUntil(t, "the waiter has been in line for two TTLs", step, func() bool {
 			return m.clock.Now().Boot > 2*redlock.DefaultTTL
 		})
 
-		m.setFault(only(transport.OpAcquire, on(wrongType, 0, 1, 2, 3, 4)))
-		drop(t, holder)
+		m.setFault(onlyForOp(transport.OpAcquire, failOn(wrongType, 0, 1, 2, 3, 4)))
+		mustRelease(t, holder)
 		tolerated, err := m.measure(t, step, func() error { return (<-acquired).err })
 
 		mustBe(t, err, redlock.ErrNoQuorum)
@@ -399,7 +399,7 @@ func TestAcquireBlamesTheSilentMastersIfItsContextEndsDuringARound(t *testing.T)
 			m.delays = []time.Duration{0, time.Minute, time.Minute, time.Minute, time.Minute}
 			ctx, cancel := clock.WithTimeout(t.Context(), m.clock, wait)
 			defer cancel()
-			ended := acquiring(ctx, client.Acquire, "lock")
+			ended := acquireAsync(ctx, client.Acquire, "lock")
 			m.passUntil(t, "the call returns", time.Millisecond, func() bool { return len(ended) > 0 })
 			err := (<-ended).err
 			mustBe(t, err, context.DeadlineExceeded)
