@@ -497,7 +497,7 @@ func overlapBatches(t *testing.T, addrs []string, try func(client *redlock.Clien
 			callers.Go(func() {
 				for i := 0; !enough() && time.Now().Before(end); i++ {
 					time.Sleep(time.Duration(caller) * n.trip / 10) // so that the callers do not share one batch
-					mustTryAcquire(client, fmt.Sprint(caller, ":", i))
+					try(client, fmt.Sprint(caller, ":", i))
 				}
 			})
 		}
