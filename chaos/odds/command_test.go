@@ -27,7 +27,7 @@ func TestCommandFromCronWaitsOutAFailoverOrSaysThatItCannot(t *testing.T) {
 }
 
 func TestCommandNeverRunsAJobWithoutTheLock(t *testing.T) {
-	for goOn, needs := range map[string]string{"yes": "takes three masters", "two": "takes five masters"} {
+	for goOn, needs := range map[string]string{"yes": "requires three masters", "two": "requires five masters"} {
 		advice := Table{Numbers: numbers(t, "data=no,go-on="+goOn)}.Advice()
 		if got := advice[len(advice)-1]; !strings.HasSuffix(got.Command, " -- ./job") || !strings.Contains(got.Take, needs) {
 			t.Errorf("go-on=%s: want the plain line, and %q:\n%v", goOn, needs, got)

@@ -110,7 +110,7 @@ func TestLeadEndsOnASignalDuringALoss(t *testing.T) {
 
 func TestLeadOutlastsWrongRightsAndFollowsARenewedPassword(t *testing.T) {
 	t.Parallel()
-	for reason, test := range map[string]struct{ fault, password string }{"rights": {"-@scripting", "old"}, "password": {"resetpass >new", "new"}} {
+	for reason, test := range map[string]struct{ fault, password string }{"permission": {"-@scripting", "old"}, "password": {"resetpass >new", "new"}} {
 		t.Run(reason, func(t *testing.T) {
 			t.Parallel()
 			c := startServers(t, 1)

@@ -291,7 +291,7 @@ func TestRunSuspectsNoSecondCommandIfItsOwnHasEndedInTime(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
 	r := start(t, c.env(), "run", "--key", "k", "--ttl=12s", "--limit=12s", "--grace=6s", "--", "sleep", "60").wait()
-	r.want(t, exitLockLost, `lock "k" could not be kept, but its lease had time left when the command exited, with status 143`)
+	r.want(t, exitLockLost, `lock "k" could not be kept, but its lease had time left when the command exited with status 143`)
 	if strings.Contains(r.stderr, "another command") {
 		t.Error(r)
 	}
