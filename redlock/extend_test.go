@@ -54,7 +54,7 @@ func TestExtendSendsNothingIfItCannotSucceed(t *testing.T) {
 	}
 }
 
-func TestExtendFailsIfTheOldLeaseEndsBeforeTheReplies(t *testing.T) {
+func TestExtendFailsIfTheOldLeaseExpiresBeforeTheReplies(t *testing.T) {
 	m, l := lockInMemory(t)
 	m.clock.Advance(lease - time.Second)
 	m.before = beforeOp(transport.OpExtend, func() { m.clock.Advance(time.Second) })
@@ -186,7 +186,7 @@ func TestAutoExtendDoesNotBlameItsLimitForAnEarlierExpiry(t *testing.T) {
 	testenv.ErrorContains(t, l.Err(), "it was not extended for")
 }
 
-func TestAutoExtendRetriesUntilTheLeaseEnds(t *testing.T) {
+func TestAutoExtendRetriesUntilTheLeaseExpires(t *testing.T) {
 	m, l := lockInMemory(t, redlock.WithAutoExtend(time.Hour))
 	for range 5 {
 		m.fault = failOn(errRequestLost, 0, 1, 2)
@@ -380,7 +380,7 @@ func TestAutoExtendKeepsManyLocksIfMastersAreSlow(t *testing.T) {
 	})
 }
 
-func TestExtendGivesUpOnSilentMastersWithTheLease(t *testing.T) {
+func TestExtendWaitsForSilentMastersUntilTheLeaseExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, delay := distantMasters(t, 3)
 		l, start := mustTryAcquire(t, t.Context(), client, "lock"), time.Now()
@@ -394,7 +394,7 @@ func TestExtendGivesUpOnSilentMastersWithTheLease(t *testing.T) {
 	})
 }
 
-func TestExtendGoesOnInTheBackgroundAfterAChosenTimeout(t *testing.T) {
+func TestExtendContinuesInTheBackgroundAfterAnExplicitTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, delay := distantMasters(t, 3, redlock.WithMasterTimeout(time.Second))
 		l := mustTryAcquire(t, t.Context(), client, "lock")

@@ -102,7 +102,7 @@ func TestLeadEndsWithItsContext(t *testing.T) {
 	mustBe(t, <-ended, context.Canceled, redlock.ErrHeld, redlock.ErrNotRun)
 }
 
-func TestLeadDoesNotSayNotRunAfterATerm(t *testing.T) {
+func TestLeadDoesNotReturnErrNotRunAfterATerm(t *testing.T) {
 	for _, own := range []error{nil, errOwn} {
 		m := newMemoryMasters(1)
 		err := m.client(t).Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error {

@@ -19,7 +19,7 @@ import (
 )
 
 // While the lock's own channel has a subscriber, each of these long holds may end with a gap.
-func TestReleasePassesNoWaiterInTheGapsForVersion01(t *testing.T) {
+func TestReleaseLetsNoCallerOvertakeAWaiterInTheGapsForVersion01(t *testing.T) {
 	for name, c := range map[string]struct {
 		acquire func(*redlock.Client, context.Context, string, ...redlock.Option) (*redlock.Lock, error)
 		callers int

@@ -33,7 +33,7 @@ func onLockAndSet(t *testing.T, test func(*testing.T, *memoryMasters, *redlock.C
 	}))
 }
 
-func TestBindEndsWithTheCallerOrTheLockAndSaysWhy(t *testing.T) {
+func TestBindEndsWithTheCauseOfTheCallerOrTheLock(t *testing.T) {
 	onLockAndSet(t, func(t *testing.T, m *memoryMasters, _ *redlock.Client, held binder) {
 		request, end := context.WithCancelCause(t.Context())
 		first, _ := held.Bind(request)

@@ -237,7 +237,7 @@ func TestReleaseDeletesOnlyItsOwnKey(t *testing.T) {
 	c.awaitFree()
 }
 
-func TestReleaseReturnsAnErrorIfTheLeaseHasEnded(t *testing.T) {
+func TestReleaseReturnsAnErrorIfTheLeaseHasExpired(t *testing.T) {
 	for what, end := range map[string]func(m *memoryMasters){
 		"by the client's clock": func(m *memoryMasters) { m.clock.Advance(redlock.DefaultTTL + time.Millisecond) },
 		"on the masters":        func(m *memoryMasters) { m.put("lock", "", 0, 1, 2, 3, 4) },
@@ -251,7 +251,7 @@ func TestReleaseReturnsAnErrorIfTheLeaseHasEnded(t *testing.T) {
 	}
 }
 
-func TestReleaseInTheBackgroundReturnsAnErrorIfTheLeaseHasEnded(t *testing.T) {
+func TestReleaseInTheBackgroundReturnsAnErrorIfTheLeaseHasExpired(t *testing.T) {
 	m := newMemoryMasters(5)
 	l, err := m.client(t).Acquire(t.Context(), "lock", redlock.WithBackgroundRelease())
 	must(t, err)

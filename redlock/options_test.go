@@ -399,7 +399,7 @@ func TestAcquireAcceptsTheLargestValues(t *testing.T) {
 	mustRelease(t, l)
 }
 
-func TestAcquireCutsTheTTLToWholeMilliseconds(t *testing.T) {
+func TestAcquireTruncatesTheTTLToWholeMilliseconds(t *testing.T) {
 	m := newMemoryMasters(5)
 	l := mustAcquire(t, m.client(t), "lock", redlock.WithTTL(time.Second+999*time.Microsecond), redlock.WithDriftFactor(0))
 	if sent, left := m.requests(transport.OpAcquire)[0].TTL, l.Remaining(); sent != time.Second || left != time.Second-2*time.Millisecond {

@@ -26,7 +26,7 @@ func TestReadersShareAnEntryOnlyWithTheSameOwnerAndTTL(t *testing.T) {
 	mustEqual(t, "entries with other options", m.entries(), 3)
 }
 
-func TestReleaseReportsTheOwnLeaseOfEachReader(t *testing.T) {
+func TestReleaseReportsEachReadersOwnLease(t *testing.T) {
 	traced := 0
 	trace := &redlock.Trace{Released: func(string, time.Duration, error) { traced++ }}
 	m, client := clientInMemory(t, redlock.WithShared(), redlock.WithTrace(trace))

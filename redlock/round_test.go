@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-func TestRoundTimesOutAlthoughTheClockGoesBack(t *testing.T) {
+func TestRoundTimesOutEvenIfTheClockGoesBack(t *testing.T) {
 	t.Run("acquire", inBubble(func(t *testing.T) {
 		m, client := clientInMemory(t)
 		err := m.slowWhileTheClockGoesBack(t, transport.OpAcquire, func() error { return second(client.TryAcquire(t.Context(), "lock")) })

@@ -114,7 +114,7 @@ func wakesInOrder(t *testing.T, kind masters.Kind) {
 }
 
 // A stopped client keeps its connections, and so its place in the lists.
-func TestReleaseWakesAnotherClientThanOneThatIsStopped(t *testing.T) {
+func TestReleaseWakesTheWaiterBehindAStoppedClient(t *testing.T) {
 	c := startMasters(t, 5)
 	c.each(func(ctx context.Context, master *redis.Client) error {
 		stopped := master.Subscribe(ctx, "stopped")
@@ -261,7 +261,7 @@ func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
 	}
 }
 
-func TestListenerChangesNoHandover(t *testing.T) {
+func TestUnrelatedSubscriberDoesNotChangeTheHandover(t *testing.T) {
 	for _, pattern := range []string{"*", "quorumlock:*", "*:free", ""} {
 		t.Run(pattern, func(t *testing.T) {
 			c, ctx := startMasters(t, 1), bounded(t)
@@ -284,7 +284,7 @@ func TestListenerChangesNoHandover(t *testing.T) {
 	}
 }
 
-func TestDocumentedRightsLeaveNothingInTheACLLog(t *testing.T) {
+func TestDocumentedPermissionsLeaveNothingInTheACLLog(t *testing.T) {
 	page := testenv.ReadPage(t, "../docs/operate/masters-reference.md")
 	channels := page.Section("What each permission is for").Code("&*:")
 	c := startServers(t, 1)

@@ -127,7 +127,7 @@ func TestAcquireLetsTheNextWaiterTryAtOnce(t *testing.T) {
 	}
 }
 
-func TestAcquireReturnsToAWaiterWhyTheFirstOneFailed(t *testing.T) {
+func TestAcquireReportsTheFirstWaitersFailureToTheNext(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.fault = failOn(errRequestLost, 0, 1, 2)
 	client := m.client(t)
@@ -254,7 +254,7 @@ func TestAcquireIsGrantedAfterAnExpiredLockOfTheSameClient(t *testing.T) {
 	})
 }
 
-func TestAcquireReportsNoReasonOfAnotherLock(t *testing.T) {
+func TestAcquireDoesNotReportAnotherLocksFailure(t *testing.T) {
 	m := newMemoryMasters(1)
 	client := m.client(t)
 	m.put("theirs", "rival", 0)

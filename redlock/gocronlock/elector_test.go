@@ -22,7 +22,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-func TestElectorReplacesALeaderThatEnds(t *testing.T) {
+func TestElectorReplacesALeaderWhoseContextIsCanceled(t *testing.T) {
 	var electors []gocron.Elector
 	var ends []context.CancelFunc
 	ran := make(chan int)
@@ -130,7 +130,7 @@ func TestElectorAndLockerReportAFaultAndOutlastIt(t *testing.T) {
 		master, mended := fake.New(1, &mu, time.Now), time.Now().Add(time.Minute/2)
 		locks, err := redlock.NewOver([]transport.Master{&fake.Link{Master: master, Run: func(r *transport.Request) transport.Reply {
 			if time.Now().Before(mended) {
-				return transport.Reply{Err: noRights{}}
+				return transport.Reply{Err: permissionError{}}
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -150,7 +150,7 @@ func TestElectorAndLockerReportAFaultAndOutlastIt(t *testing.T) {
 	}
 }
 
-type noRights struct{}
+type permissionError struct{}
 
-func (noRights) Error() string { return "NOPERM this user may not run scripts" }
-func (noRights) RedisError()   {}
+func (permissionError) Error() string { return "NOPERM this user may not run scripts" }
+func (permissionError) RedisError()   {}

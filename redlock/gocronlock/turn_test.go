@@ -93,7 +93,7 @@ func TestLockerRunsADurationJobOncePerInterval(t *testing.T) {
 	}
 }
 
-func TestLockerLosesNoRunToTheTurnOfAnotherScheduler(t *testing.T) {
+func TestLockerLosesNoRunToAnotherSchedulersTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks, runs, schedule := redlocktest.New(t), make(chan time.Time, 1000), gocron.CronJob("*/5 * * * *", false)
 		first := startMachine(t, locks, time.Minute, schedule, runs)

@@ -18,8 +18,8 @@ import (
 
 var must = testenv.NoError
 
-// start returns the URL of an empty database. If this machine cannot run that, the test ends.
-func start(t *testing.T) string {
+// startPostgres returns the URL of an empty database. If this machine cannot run that, the test ends.
+func startPostgres(t *testing.T) string {
 	t.Helper()
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
@@ -30,7 +30,7 @@ func start(t *testing.T) string {
 	return server.URL()
 }
 
-func open(t *testing.T, url string) *sql.DB {
+func openDB(t *testing.T, url string) *sql.DB {
 	t.Helper()
 	db, err := sql.Open("postgres", url)
 	must(t, err)
@@ -49,7 +49,7 @@ func migrate(t *testing.T, locks *redlocktest.Locks, db *sql.DB, step func(ctx c
 }
 
 func TestSessionLockLetsOneProcessMigrate(t *testing.T) {
-	db, locks := open(t, start(t)), redlocktest.New(t)
+	db, locks := openDB(t, startPostgres(t)), redlocktest.New(t)
 	runs := make(chan bool, 10)
 	var migrating sync.WaitGroup
 	for range 3 {
@@ -66,7 +66,7 @@ func TestSessionLockLetsOneProcessMigrate(t *testing.T) {
 }
 
 func TestNewCopiesTheName(t *testing.T) {
-	db, locks := open(t, start(t)), redlocktest.New(t)
+	db, locks := openDB(t, startPostgres(t)), redlocktest.New(t)
 	conn, err := db.Conn(t.Context())
 	must(t, err)
 	defer conn.Close()
@@ -81,7 +81,7 @@ func TestNewCopiesTheName(t *testing.T) {
 
 func TestSessionLockAdmitsNoReader(t *testing.T) {
 	locks := redlocktest.New(t, redlock.WithShared())
-	db := open(t, start(t))
+	db := openDB(t, startPostgres(t))
 	conn, err := db.Conn(t.Context())
 	testenv.NoError(t, err)
 	defer conn.Close()

@@ -96,8 +96,8 @@ var losses = []loss{
 }
 
 func TestSessionLockLetsNothingCommitAfterTheSecondConnectionIsLost(t *testing.T) {
-	url := start(t)
-	admin := open(t, url)
+	url := startPostgres(t)
+	admin := openDB(t, url)
 	_, err := admin.Exec("CREATE TABLE written (n int)")
 	must(t, err)
 	all := drivers(t, startPooler(t, url))
@@ -132,7 +132,7 @@ func (l loss) test(t *testing.T, admin, db *sql.DB) {
 	must(t, err)
 	_, err = p.Up(testenv.Bounded(t))
 	testenv.ErrorContains(t, err, "the connection holding the advisory lock was lost")
-	if committed := count(t, admin, "written"); committed > 0 {
+	if committed := countRows(t, admin, "written"); committed > 0 {
 		t.Errorf("%d rows were committed without the lock", committed)
 	}
 	_, err = admin.Exec("DELETE FROM written; DROP TABLE IF EXISTS goose_db_version")
@@ -179,7 +179,7 @@ func TestSessionLockRefusesAnotherDatabase(t *testing.T) {
 
 // goose gives a Go migration without a transaction the whole *sql.DB, so only its context can stop it.
 func TestDoStopsAGoMigrationWithoutATransaction(t *testing.T) {
-	locks, db := redlocktest.New(t), open(t, start(t))
+	locks, db := redlocktest.New(t), openDB(t, startPostgres(t))
 	step := &goose.GoFunc{RunDB: func(ctx context.Context, _ *sql.DB) error {
 		locks.Expire("k")
 		<-ctx.Done()

@@ -145,14 +145,14 @@ func (m migrator) pauseAt(t *testing.T, point string) *testproc.Process {
 	return p
 }
 
-func succeeds(t *testing.T, p *testproc.Process) {
+func assertSucceeds(t *testing.T, p *testproc.Process) {
 	t.Helper()
 	if failure := p.Await(testproc.Finished); failure != "" {
 		t.Errorf("the process has failed: %s", failure)
 	}
 }
 
-func losesItsLease(t *testing.T, p *testproc.Process) {
+func assertLosesLease(t *testing.T, p *testproc.Process) {
 	t.Helper()
 	if failure := p.Await(testproc.Finished); failure != errLease.Error() {
 		t.Errorf("the paused process has not reported the end of its lease: %q", failure)
@@ -166,8 +166,8 @@ func (m migrator) pauseHolder(t *testing.T, point string) {
 	successor.Await(waiting)
 	successor.Resume()
 	paused.Resume()
-	losesItsLease(t, paused)
-	succeeds(t, successor)
+	assertLosesLease(t, paused)
+	assertSucceeds(t, successor)
 }
 
 // pauseWaiter pauses a process that has only the lease, until another one has migrated.
@@ -176,15 +176,15 @@ func (m migrator) pauseWaiter(t *testing.T, admin *sql.DB) {
 	paused := m.pauseAt(t, waiting)
 	holder.Kill()
 	testenv.Eventually(t, "the server has noticed the end of the holder", func() bool {
-		return count(t, admin, fmt.Sprintf("%s AND objid = %d", advisoryLocks, gooselock.Key(m.Name))) == 0
+		return countRows(t, admin, fmt.Sprintf("%s AND objid = %d", advisoryLocks, gooselock.Key(m.Name))) == 0
 	})
-	succeeds(t, testproc.Start(t, m))
+	assertSucceeds(t, testproc.Start(t, m))
 	paused.Resume()
-	losesItsLease(t, paused)
+	assertLosesLease(t, paused)
 }
 
 func TestSessionLockAppliesEachMigrationOnceAfterAPause(t *testing.T) {
-	eachRoute(t, func(t *testing.T, url string, admin *sql.DB) {
+	forEachRoute(t, func(t *testing.T, url string, admin *sql.DB) {
 		urls := masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), "")
 		var cases sync.WaitGroup // t.Parallel would let only a few cases wait for their leases together
 		for _, driver := range []string{"postgres", "pgx"} {
@@ -209,8 +209,8 @@ func (m migrator) test(t *testing.T, admin *sql.DB, point string) {
 
 // The server's timeout must not end the transaction that has the lock, and that transaction must not keep a snapshot.
 func TestSessionLockOutlastsTheDefaultsOfTheServer(t *testing.T) {
-	url := start(t)
-	admin := open(t, url)
+	url := startPostgres(t)
+	admin := openDB(t, url)
 	_, err := admin.Exec(`ALTER DATABASE postgres SET idle_in_transaction_session_timeout = '1s';
 		ALTER DATABASE postgres SET default_transaction_isolation = 'repeatable read'`)
 	must(t, err)
@@ -224,23 +224,23 @@ func TestSessionLockOutlastsTheDefaultsOfTheServer(t *testing.T) {
 	_, err = admin.ExecContext(testenv.Bounded(t), "CREATE INDEX CONCURRENTLY ON items (version)")
 	must(t, err)
 	paused.Resume()
-	losesItsLease(t, paused)
-	succeeds(t, successor)
+	assertLosesLease(t, paused)
+	assertSucceeds(t, successor)
 	m.checkAppliedOnce(t, admin)
 }
 
 // On a direct connection, the lock cannot end without the session.
 func TestSessionLockLetsNothingCommitAfterAPausedProcessLosesTheDatabasesLock(t *testing.T) {
-	url := start(t)
-	admin := open(t, url)
+	url := startPostgres(t)
+	admin := openDB(t, url)
 	urls := masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), "")
 	m := migrator{Masters: urls, Driver: "postgres", URL: url, Name: "items", TTL: time.Minute}
 	m.createTable(t, admin)
 	paused := m.pauseAt(t, inTransaction)
 	endLockHolder(t, admin)
-	succeeds(t, testproc.Start(t, m))
+	assertSucceeds(t, testproc.Start(t, m))
 	paused.Resume()
-	losesItsLease(t, paused)
+	assertLosesLease(t, paused)
 	m.checkAppliedOnce(t, admin)
 }
 

@@ -62,7 +62,7 @@ ignore_startup_parameters = extra_float_digits
 	must(t, err)
 	t.Cleanup(func() { must(t, process.Kill(context.Background())) })
 	url := fmt.Sprintf("host=%s port=6432 user=%s dbname=postgres sslmode=disable binary_parameters=yes", cmd.Dir, owner)
-	db := open(t, url)
+	db := openDB(t, url)
 	testenv.Eventually(t, "PgBouncer replies", func() bool {
 		if process.Ended() {
 			t.Fatalf("PgBouncer has ended: %s", &log)
@@ -72,19 +72,19 @@ ignore_startup_parameters = extra_float_digits
 	return url
 }
 
-// eachRoute runs a test on a new database, directly and behind PgBouncer. admin is always direct.
-func eachRoute(t *testing.T, test func(t *testing.T, url string, admin *sql.DB)) {
+// forEachRoute runs a test on a new database, directly and behind PgBouncer. admin is always direct.
+func forEachRoute(t *testing.T, test func(t *testing.T, url string, admin *sql.DB)) {
 	t.Run("direct", func(t *testing.T) {
-		url := start(t)
-		test(t, url, open(t, url))
+		url := startPostgres(t)
+		test(t, url, openDB(t, url))
 	})
 	t.Run("PgBouncer", func(t *testing.T) {
-		url := start(t)
-		test(t, startPooler(t, url, "default_pool_size = 60"), open(t, url))
+		url := startPostgres(t)
+		test(t, startPooler(t, url, "default_pool_size = 60"), openDB(t, url))
 	})
 }
 
-func count(t *testing.T, db *sql.DB, rows string) (n int) {
+func countRows(t *testing.T, db *sql.DB, rows string) (n int) {
 	t.Helper()
 	must(t, db.QueryRow("SELECT count(*) FROM "+rows).Scan(&n))
 	return n
@@ -112,9 +112,9 @@ func inTx(step func(context.Context, *sql.Tx) error) *goose.Migration {
 }
 
 func TestSessionLockProtectsASmallPool(t *testing.T) {
-	eachRoute(t, func(t *testing.T, url string, admin *sql.DB) {
+	forEachRoute(t, func(t *testing.T, url string, admin *sql.DB) {
 		check := func() error {
-			if n := count(t, admin, advisoryLocks); n != 1 {
+			if n := countRows(t, admin, advisoryLocks); n != 1 {
 				return fmt.Errorf("the migration runs under %d advisory locks", n)
 			}
 			return nil
@@ -132,7 +132,7 @@ func TestSessionLockProtectsASmallPool(t *testing.T) {
 				if err := up(testenv.Bounded(t), locks.Client, db, nil, step); err != nil {
 					t.Errorf("%s with %d connections: %v", name, size, err)
 				}
-				if stats := db.Stats(); stats.MaxOpenConnections != size || stats.InUse != 0 || count(t, admin, advisoryLocks) != 0 {
+				if stats := db.Stats(); stats.MaxOpenConnections != size || stats.InUse != 0 || countRows(t, admin, advisoryLocks) != 0 {
 					t.Errorf("%s with %d connections: the locker has left a lock, a connection or a limit: %+v", name, size, stats)
 				}
 			}
@@ -141,8 +141,8 @@ func TestSessionLockProtectsASmallPool(t *testing.T) {
 }
 
 func TestSessionLockNeedsNoSecondDirectConnection(t *testing.T) {
-	url, locks := start(t), redlocktest.New(t)
-	all := map[string]*sql.DB{"pq": open(t, url), "pgxpool": stdlib.OpenDBFromPool(newPgxPool(t, url, 1))}
+	url, locks := startPostgres(t), redlocktest.New(t)
+	all := map[string]*sql.DB{"pq": openDB(t, url), "pgxpool": stdlib.OpenDBFromPool(newPgxPool(t, url, 1))}
 	all["wrapped pq"] = sql.OpenDB(wrapper{drivers(t, url)["pq"]})
 	for name, db := range all {
 		defer db.Close()
@@ -156,19 +156,19 @@ func TestSessionLockNeedsNoSecondDirectConnection(t *testing.T) {
 }
 
 func TestSessionLockRefusesAPoolThatWouldHang(t *testing.T) {
-	url, locks := start(t), redlocktest.New(t)
-	admin, pooler := open(t, url), startPooler(t, url)
+	url, locks := startPostgres(t), redlocktest.New(t)
+	admin, pooler := openDB(t, url), startPooler(t, url)
 	refuses := func(db *sql.DB, remedy string) {
 		t.Helper()
 		defer db.Close()
 		testenv.ErrorContains(t, up(testenv.Bounded(t), locks.Client, db, nil, inTx(nil)), remedy)
-		testenv.Eventually(t, "both locks are free", func() bool { return !locks.Held("k") && count(t, admin, advisoryLocks) == 0 })
+		testenv.Eventually(t, "both locks are free", func() bool { return !locks.Held("k") && countRows(t, admin, advisoryLocks) == 0 })
 	}
 	gooselock.ShortenPoolTimeout(t)
 	refuses(stdlib.OpenDBFromPool(newPgxPool(t, pooler, 1)), "must allow 3 connections")
 	refuses(stdlib.OpenDBFromPool(newPgxPool(t, pooler, 2)), "must allow 3 connections")
 
-	db := open(t, startPooler(t, url, "default_pool_size = 1"))
+	db := openDB(t, startPooler(t, url, "default_pool_size = 1"))
 	db.SetMaxIdleConns(3)
 	var conns []*sql.Conn
 	for range 3 { // so that only the wait for the server can take too long
@@ -183,7 +183,7 @@ func TestSessionLockRefusesAPoolThatWouldHang(t *testing.T) {
 }
 
 func TestSessionLockLetsAnIndexBeCreatedConcurrently(t *testing.T) {
-	eachRoute(t, func(t *testing.T, url string, admin *sql.DB) {
+	forEachRoute(t, func(t *testing.T, url string, admin *sql.DB) {
 		_, err := admin.Exec("CREATE TABLE items (n int)")
 		must(t, err)
 		files := fstest.MapFS{"1_index.sql": {Data: []byte("-- +goose NO TRANSACTION\n-- +goose Up\nCREATE INDEX CONCURRENTLY ON items (n);\n")}}
@@ -192,15 +192,15 @@ func TestSessionLockLetsAnIndexBeCreatedConcurrently(t *testing.T) {
 			defer db.Close()
 			must(t, up(testenv.Bounded(t), redlocktest.New(t).Client, db, files))
 		}
-		if n := count(t, admin, "pg_index WHERE indrelid = 'items'::regclass AND indisvalid"); n != 3 {
+		if n := countRows(t, admin, "pg_index WHERE indrelid = 'items'::regclass AND indisvalid"); n != 3 {
 			t.Errorf("3 migrations have created %d indexes", n)
 		}
 	})
 }
 
 func TestSessionUnlockFreesTheDatabaseAfterACancellation(t *testing.T) {
-	url := start(t)
-	admin := open(t, url)
+	url := startPostgres(t)
+	admin := openDB(t, url)
 	for name, connector := range drivers(t, url) {
 		db := sql.OpenDB(connector)
 		defer db.Close()
@@ -214,13 +214,13 @@ func TestSessionUnlockFreesTheDatabaseAfterACancellation(t *testing.T) {
 			return ctx.Err()
 		})), context.Canceled)
 		cancel()
-		testenv.Eventually(t, name+" has freed the advisory lock", func() bool { return count(t, admin, advisoryLocks) == 0 })
+		testenv.Eventually(t, name+" has freed the advisory lock", func() bool { return countRows(t, admin, advisoryLocks) == 0 })
 	}
 }
 
-func TestSessionLockWaitsForTheDatabaseUntilItsContextEnds(t *testing.T) {
-	eachRoute(t, func(t *testing.T, url string, _ *sql.DB) {
-		locks, db := redlocktest.New(t), open(t, url)
+func TestSessionLockWaitsForTheDatabaseUntilItsContextIsDone(t *testing.T) {
+	forEachRoute(t, func(t *testing.T, url string, _ *sql.DB) {
+		locks, db := redlocktest.New(t), openDB(t, url)
 		err := up(testenv.Bounded(t), locks.Client, db, nil, inTx(func(ctx context.Context, _ *sql.Tx) error {
 			locks.Expire("k")
 			ctx, cancel := context.WithCancel(ctx)
@@ -237,7 +237,7 @@ func TestSessionLockWaitsForTheDatabaseUntilItsContextEnds(t *testing.T) {
 
 // A driver cancels a statement if its context ends, which can crash PgBouncer.
 func TestSessionLockCancelsNoStatement(t *testing.T) {
-	url := start(t)
+	url := startPostgres(t)
 	ctx, cancel := context.WithCancel(testenv.Bounded(t))
 	defer cancel()
 	config, err := pgx.ParseConfig(forPgx(startPooler(t, url)))

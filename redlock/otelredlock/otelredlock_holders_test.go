@@ -14,6 +14,6 @@ func TestTraceCountsEachOfSeveralHolders(t *testing.T) {
 			must(t, err)
 		}
 		s.locks.Expire("a")
-		s.want(t, map[string]int{"redlock.acquire.duration s {}": 2, "redlock.lost {lock} {error.type=expired}": 2})
+		s.assertMeasured(t, map[string]int{"redlock.acquire.duration s {}": 2, "redlock.lost {lock} {error.type=expired}": 2})
 	}
 }

@@ -73,8 +73,8 @@ func (s *setup) measured(t *testing.T) map[string]int {
 	return got
 }
 
-// want compares the measurements, except the replies of single masters: how many the client waits for is random.
-func (s *setup) want(t *testing.T, want map[string]int) {
+// assertMeasured compares the measurements, except the replies of single masters: how many the client waits for is random.
+func (s *setup) assertMeasured(t *testing.T, want map[string]int) {
 	t.Helper()
 	got := s.measured(t)
 	for key, n := range got {
@@ -105,7 +105,7 @@ func TestTraceRecordsMetrics(t *testing.T) {
 		"redlock.attempt.failures {attempt} {error.type=held}": 1,
 		"redlock.hold.duration s {}":                           1,
 	}
-	s.want(t, want)
+	s.assertMeasured(t, want)
 
 	l, err = s.locks.Acquire(ctx, "invoice:2")
 	must(t, err)
@@ -118,7 +118,7 @@ func TestTraceRecordsMetrics(t *testing.T) {
 	want["redlock.lost {lock} {error.type=lost}"] = 1
 	want["redlock.extend.failures {extension} {error.type=no_quorum}"] = 1
 	want["redlock.hold.duration s {error.type=lost}"] = 1
-	s.want(t, want)
+	s.assertMeasured(t, want)
 
 	s.locks.Stop(0, 1, 2)
 	if _, err := s.locks.TryAcquire(ctx, "invoice:3"); err == nil {
@@ -126,7 +126,7 @@ func TestTraceRecordsMetrics(t *testing.T) {
 	}
 	want["redlock.acquire.duration s {error.type=no_quorum}"] = 1
 	want["redlock.attempt.failures {attempt} {error.type=no_quorum}"] = 1
-	s.want(t, want)
+	s.assertMeasured(t, want)
 
 	got := s.measured(t)
 	for master := range redlocktest.Masters {
@@ -209,7 +209,7 @@ func TestWithClassAddsAnAttribute(t *testing.T) {
 	for _, name := range []string{"invoice:1", "invoice:2", "account:1"} {
 		must(t, s.locks.Do(t.Context(), name, func(context.Context, *redlock.Lock) error { return nil }))
 	}
-	s.want(t, map[string]int{
+	s.assertMeasured(t, map[string]int{
 		"redlock.acquire.duration s {redlock.class=invoice}": 2, "redlock.acquire.duration s {redlock.class=account}": 1,
 		"redlock.hold.duration s {redlock.class=invoice}": 2, "redlock.hold.duration s {redlock.class=account}": 1,
 	})
