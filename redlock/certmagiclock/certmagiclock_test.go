@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"math/big"
 	"os"
@@ -18,6 +17,8 @@ import (
 	"time"
 
 	"github.com/caddyserver/certmagic"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -27,8 +28,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/certmagiclock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
-
-var must = testenv.NoError
 
 func TestMain(m *testing.M) {
 	testproc.Main(machine.run)
@@ -46,9 +45,16 @@ func (i *issuer) Issue(_ context.Context, csr *x509.CertificateRequest) (*certma
 	if err != nil {
 		return nil, err
 	}
-	cert := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: csr.DNSNames, NotBefore: time.Now(), NotAfter: time.Now().Add(24 * time.Hour)}
+
+	cert := &x509.Certificate{
+		SerialNumber: big.NewInt(1),
+		DNSNames:     csr.DNSNames,
+		NotBefore:    time.Now(),
+		NotAfter:     time.Now().Add(24 * time.Hour),
+	}
 	der, err := x509.CreateCertificate(rand.Reader, cert, cert, csr.PublicKey, key)
-	return &certmagic.IssuedCertificate{Certificate: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})}, err
+	encoded := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	return &certmagic.IssuedCertificate{Certificate: encoded}, err
 }
 
 // newMachine returns CertMagic as one machine runs it. All machines share a folder.
@@ -60,7 +66,8 @@ func newMachine(locks *redlock.Client, folder string, ca certmagic.Issuer) *cert
 	})
 	config = certmagic.New(cache, certmagic.Config{
 		Storage: certmagiclock.New(&certmagic.FileStorage{Path: folder}, locks),
-		Issuers: []certmagic.Issuer{ca}, Logger: zap.NewNop(),
+		Issuers: []certmagic.Issuer{ca},
+		Logger:  zap.NewNop(),
 	})
 	return config
 }
@@ -69,53 +76,54 @@ func TestMachinesObtainOneCertificate(t *testing.T) {
 	var ca issuer
 	locks := redlocktest.New(t)
 	folder := t.TempDir()
+
 	var obtaining sync.WaitGroup
 	for range 3 {
 		machine := newMachine(locks.NewClient(), folder, &ca)
 		obtaining.Go(func() {
-			if err := machine.ObtainCertSync(testenv.Bounded(t), "example.com"); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, machine.ObtainCertSync(testenv.Bounded(t), "example.com"))
 		})
 	}
 	obtaining.Wait()
-	if n := ca.issued.Load(); n != 1 {
-		t.Errorf("%d certificates were issued", n)
-	}
+
+	assert.Equal(t, int32(1), ca.issued.Load(), "issued certificates")
 }
 
 func TestRenewLockLeaseAcquiresALostLockAgain(t *testing.T) {
 	ctx := testenv.Bounded(t)
 	locks := redlocktest.New(t)
-	one := certmagiclock.New(nil, locks.NewClient())
-	two := certmagiclock.New(nil, locks.NewClient()).(certmagic.TryLocker)
-	must(t, one.Lock(ctx, "name"))
+	holder := certmagiclock.New(nil, locks.NewClient())
+	rival := certmagiclock.New(nil, locks.NewClient()).(certmagic.TryLocker)
+	require.NoError(t, holder.Lock(ctx, "name"))
 	locks.Expire("name")
-	must(t, one.(certmagic.LockLeaseRenewer).RenewLockLease(ctx, "name", time.Minute))
-	if ok, err := two.TryLock(ctx, "name"); ok || err != nil {
-		t.Errorf("TryLock of a held lock: %v, %v", ok, err)
-	}
-	must(t, one.Unlock(ctx, "name"))
-	ok, err := two.TryLock(ctx, "name")
-	must(t, err)
-	if !ok {
-		t.Error("the lock is not free after Unlock")
-	}
-	must(t, two.Unlock(ctx, "name"))
+
+	require.NoError(t, holder.(certmagic.LockLeaseRenewer).RenewLockLease(ctx, "name", time.Minute))
+	acquired, err := rival.TryLock(ctx, "name")
+	assert.NoError(t, err)
+	assert.False(t, acquired, "the renewed lock must exclude the rival")
+
+	require.NoError(t, holder.Unlock(ctx, "name"))
+	acquired, err = rival.TryLock(ctx, "name")
+	require.NoError(t, err)
+	assert.True(t, acquired, "the lock must be free after Unlock")
+	require.NoError(t, rival.Unlock(ctx, "name"))
 }
 
 func TestStorageCopiesTheNamesThatItKeeps(t *testing.T) {
 	ctx, locks := testenv.Bounded(t), redlocktest.New(t)
 	storage := certmagiclock.New(nil, locks.Client)
-	lock := func(name string) { must(t, storage.Lock(ctx, name)) }
+	lock := func(name string) { require.NoError(t, storage.Lock(ctx, name)) }
+
 	testenv.Reused("name", lock)
 	locks.Expire("name")
 	testenv.Reused("name", lock)
-	testenv.Reused("name", func(name string) { testenv.ErrorIs(t, storage.Unlock(ctx, name), redlock.ErrLost) })
-	must(t, storage.Unlock(ctx, "name"))
+
+	testenv.Reused("name", func(name string) { require.ErrorIs(t, storage.Unlock(ctx, name), redlock.ErrLost) })
+	require.NoError(t, storage.Unlock(ctx, "name"))
 }
 
-// Two callers of one process have locked a name, because the first has lost its lock. The storage cannot tell them apart.
+// Two callers of one process have locked a name, because the first has lost its lock. The storage cannot tell them
+// apart.
 func TestRenewLockLeaseWaitsOnlyForTheOtherCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -125,23 +133,27 @@ func TestRenewLockLeaseWaitsOnlyForTheOtherCaller(t *testing.T) {
 		renew := func(ctx context.Context) error {
 			return s.(certmagic.LockLeaseRenewer).RenewLockLease(ctx, "name", time.Minute)
 		}
-		must(t, s.Lock(ctx, "name"))
+		require.NoError(t, s.Lock(ctx, "name"))
 		locks.Expire("name")
-		must(t, s.Lock(ctx, "name"))
+		require.NoError(t, s.Lock(ctx, "name"))
+
+		// A renewal waits for as long as both callers have the name locked.
 		for range 2 {
 			short, cancel := context.WithTimeout(ctx, time.Second)
-			testenv.ErrorIs(t, renew(short), context.DeadlineExceeded)
+			require.ErrorIs(t, renew(short), context.DeadlineExceeded)
 			cancel()
 		}
+
+		// It succeeds once one of them unlocks.
 		renewed := make(chan error, 1)
 		go func() { renewed <- renew(ctx) }()
 		synctest.Wait()
-		must(t, s.Unlock(ctx, "name"))
-		must(t, <-renewed)
-		must(t, s.Unlock(ctx, "name"))
-		if synctest.Wait(); locks.Held("name") {
-			t.Error("the lock has stayed after both callers have unlocked it")
-		}
+		require.NoError(t, s.Unlock(ctx, "name"))
+		require.NoError(t, <-renewed)
+
+		require.NoError(t, s.Unlock(ctx, "name"))
+		synctest.Wait()
+		assert.False(t, locks.Held("name"), "the lock must be free after both callers have unlocked it")
 	})
 }
 
@@ -165,9 +177,13 @@ func ExampleNew() {
 }
 
 func TestLockAdmitsNoSecondHolder(t *testing.T) {
-	ctx, locks := testenv.Bounded(t), redlocktest.New(t, redlock.WithTTL(time.Hour), redlock.WithSlots(2))
-	must(t, certmagiclock.New(nil, locks.Client).Lock(ctx, "k"))
-	testenv.ErrorIs(t, certmagiclock.New(nil, locks.NewClient(), redlock.WithMaxWait(0)).Lock(ctx, "k"), redlock.ErrHeld)
+	ctx := testenv.Bounded(t)
+	locks := redlocktest.New(t, redlock.WithTTL(time.Hour), redlock.WithSlots(2)) // the storage must ignore the slots
+	require.NoError(t, certmagiclock.New(nil, locks.Client).Lock(ctx, "k"))
+
+	err := certmagiclock.New(nil, locks.NewClient(), redlock.WithMaxWait(0)).Lock(ctx, "k")
+
+	assert.ErrorIs(t, err, redlock.ErrHeld)
 }
 
 // CertMagic skips its work if TryLock returns false without an error.
@@ -179,13 +195,12 @@ func TestTryLockReportsAnOutageToEveryCaller(t *testing.T) {
 		})
 		storage := certmagiclock.New(&certmagic.FileStorage{Path: t.TempDir()}, locks.NewClient(slow))
 		locks.Stop()
+
 		var callers sync.WaitGroup
 		for range 3 {
 			callers.Go(func() {
 				_, err := storage.(certmagic.TryLocker).TryLock(t.Context(), "name")
-				if !errors.Is(err, redlock.ErrNoQuorum) {
-					t.Errorf("got %v, want ErrNoQuorum", err)
-				}
+				assert.ErrorIs(t, err, redlock.ErrNoQuorum)
 			})
 		}
 		callers.Wait()

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/caddyserver/certmagic"
+	"github.com/stretchr/testify/assert"
 	"go.uber.org/zap"
 
+	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/certmagiclock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
@@ -29,6 +31,7 @@ func (i *slowIssuer) Issue(ctx context.Context, csr *x509.CertificateRequest) (*
 		i.overlapped.Store(true)
 	}
 	defer i.active.Add(-1)
+
 	time.Sleep(time.Minute)
 	if i.refusals.Add(-1) >= 0 {
 		return nil, errors.New("try again later")
@@ -36,69 +39,91 @@ func (i *slowIssuer) Issue(ctx context.Context, csr *x509.CertificateRequest) (*
 	return i.issuer.Issue(ctx, csr)
 }
 
-func setLocalCache(t *testing.T, c *certmagic.Config) {
-	c.LocalCache = &certmagic.FileStorage{Path: t.TempDir()}
+// newOfflineMachine is like newMachine, but works in a synctest bubble: it staples no OCSP response, and stops its
+// cache when the test ends.
+func newOfflineMachine(t *testing.T, locks *redlock.Client, folder string, ca certmagic.Issuer) *certmagic.Config {
+	var config *certmagic.Config
+	cache := certmagic.NewCache(certmagic.CacheOptions{
+		GetConfigForCert: func(certmagic.Certificate) (*certmagic.Config, error) { return config, nil },
+		Logger:           zap.NewNop(),
+	})
+	t.Cleanup(cache.Stop)
+	config = certmagic.New(cache, certmagic.Config{
+		Storage: certmagiclock.New(&certmagic.FileStorage{Path: folder}, locks),
+		Issuers: []certmagic.Issuer{ca},
+		Logger:  zap.NewNop(),
+		OCSP:    certmagic.OCSPConfig{DisableStapling: true},
+	})
+	return config
 }
 
 func TestMachinesTakeTurnsWithEachOption(t *testing.T) {
 	const name = "example.com"
-	type call func(context.Context, *certmagic.Config) error
 	obtain := func(ctx context.Context, c *certmagic.Config) error { return c.ObtainCertSync(ctx, name) }
 	obtainAsync := func(ctx context.Context, c *certmagic.Config) error { return c.ObtainCertAsync(ctx, name) }
-	then := func(next call) call {
-		return func(ctx context.Context, c *certmagic.Config) error { return errors.Join(obtain(ctx, c), next(ctx, c)) }
+	manage := func(ctx context.Context, c *certmagic.Config) error { return c.ManageSync(ctx, []string{name}) }
+	obtainAndRenew := func(ctx context.Context, c *certmagic.Config) error {
+		return errors.Join(obtain(ctx, c), c.RenewCertAsync(ctx, name, true))
 	}
-	for option, c := range map[string]struct {
-		set              func(*testing.T, *certmagic.Config)
-		call             call
-		refusals, issued int32
+	obtainAndClean := func(ctx context.Context, c *certmagic.Config) error {
+		options := certmagic.CleanStorageOptions{Logger: c.Logger, Interval: time.Hour, ExpiredCerts: true}
+		return errors.Join(obtain(ctx, c), certmagic.CleanStorage(ctx, c.Storage, options))
+	}
+
+	for option, test := range map[string]struct {
+		configure  func(*testing.T, *certmagic.Config)
+		call       func(context.Context, *certmagic.Config) error // made by three machines at once
+		refusals   int32
+		wantIssued int32
 	}{
-		"DisableStorageCheck": {set: func(_ *testing.T, c *certmagic.Config) { c.DisableStorageCheck = true }, call: obtain, issued: 1},
-		"ReusePrivateKeys":    {set: func(_ *testing.T, c *certmagic.Config) { c.ReusePrivateKeys = true }, call: obtain, issued: 1},
-		"LocalCache":          {set: setLocalCache, call: obtain, issued: 1},
-		"a second issuer": {
-			set:  func(_ *testing.T, c *certmagic.Config) { c.Issuers = append(c.Issuers, c.Issuers[0]) },
-			call: obtain, refusals: 1, issued: 1,
+		"DisableStorageCheck": {
+			configure:  func(_ *testing.T, c *certmagic.Config) { c.DisableStorageCheck = true },
+			call:       obtain,
+			wantIssued: 1,
 		},
-		"retries in the background": {call: obtainAsync, refusals: 2, issued: 1},
-		"ManageSync":                {call: func(ctx context.Context, c *certmagic.Config) error { return c.ManageSync(ctx, []string{name}) }, issued: 1},
-		"forced renewals":           {call: then(func(ctx context.Context, c *certmagic.Config) error { return c.RenewCertAsync(ctx, name, true) }), issued: 4},
-		"CleanStorage": {call: then(func(ctx context.Context, c *certmagic.Config) error {
-			return certmagic.CleanStorage(ctx, c.Storage, certmagic.CleanStorageOptions{Logger: c.Logger, Interval: time.Hour, ExpiredCerts: true})
-		}), issued: 1},
+		"ReusePrivateKeys": {
+			configure:  func(_ *testing.T, c *certmagic.Config) { c.ReusePrivateKeys = true },
+			call:       obtain,
+			wantIssued: 1,
+		},
+		"LocalCache": {
+			configure: func(t *testing.T, c *certmagic.Config) {
+				c.LocalCache = &certmagic.FileStorage{Path: t.TempDir()}
+			},
+			call:       obtain,
+			wantIssued: 1,
+		},
+		"a second issuer": {
+			configure:  func(_ *testing.T, c *certmagic.Config) { c.Issuers = append(c.Issuers, c.Issuers[0]) },
+			call:       obtain,
+			refusals:   1,
+			wantIssued: 1,
+		},
+		"retries in the background": {call: obtainAsync, refusals: 2, wantIssued: 1},
+		"ManageSync":                {call: manage, wantIssued: 1},
+		"forced renewals":           {call: obtainAndRenew, wantIssued: 1 + 3}, // each machine renews
+		"CleanStorage":              {call: obtainAndClean, wantIssued: 1},
 	} {
 		t.Run(option, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks, folder, ca := redlocktest.New(t), t.TempDir(), new(slowIssuer)
-				ca.refusals.Store(c.refusals)
+				ca.refusals.Store(test.refusals)
+
 				var machines sync.WaitGroup
 				for range 3 {
-					var config *certmagic.Config
-					cache := certmagic.NewCache(certmagic.CacheOptions{
-						GetConfigForCert: func(certmagic.Certificate) (*certmagic.Config, error) { return config, nil },
-						Logger:           zap.NewNop(),
-					})
-					defer cache.Stop()
-					config = certmagic.New(cache, certmagic.Config{
-						Storage: certmagiclock.New(&certmagic.FileStorage{Path: folder}, locks.NewClient()),
-						Issuers: []certmagic.Issuer{ca}, Logger: zap.NewNop(), OCSP: certmagic.OCSPConfig{DisableStapling: true},
-					})
-					if c.set != nil {
-						c.set(t, config)
+					config := newOfflineMachine(t, locks.NewClient(), folder, ca)
+					if test.configure != nil {
+						test.configure(t, config)
 					}
-					machines.Go(func() {
-						if err := c.call(t.Context(), config); err != nil {
-							t.Error(err)
-						}
-					})
+					machines.Go(func() { assert.NoError(t, test.call(t.Context(), config)) })
 				}
 				machines.Wait()
-				if n := ca.issued.Load(); n != c.issued || ca.overlapped.Load() {
-					t.Errorf("%d certificates, want %d; two requests at once: %v", n, c.issued, ca.overlapped.Load())
-				}
-				if synctest.Wait(); locks.Held("issue_cert_"+name) || locks.Held("storage_clean") {
-					t.Error("a lock has stayed")
-				}
+
+				assert.Equal(t, test.wantIssued, ca.issued.Load(), "issued certificates")
+				assert.False(t, ca.overlapped.Load(), "the issuer had two requests at once")
+				synctest.Wait()
+				assert.False(t, locks.Held("issue_cert_"+name), "the certificate's lock is still held")
+				assert.False(t, locks.Held("storage_clean"), "the cleanup's lock is still held")
 			})
 		})
 	}

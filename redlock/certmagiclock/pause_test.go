@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/caddyserver/certmagic"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -24,7 +26,8 @@ type machine struct {
 }
 
 func (m machine) run() error {
-	locks, err := redlock.Connect(context.Background(), m.Masters, redlock.WithTTL(m.TTL), redlock.WithMasterTimeout(m.TTL/4))
+	locks, err := redlock.Connect(context.Background(), m.Masters,
+		redlock.WithTTL(m.TTL), redlock.WithMasterTimeout(m.TTL/4))
 	if err != nil {
 		return err
 	}
@@ -40,38 +43,44 @@ func (i *waitingIssuer) Issue(ctx context.Context, csr *x509.CertificateRequest)
 	return i.issuer.Issue(ctx, csr)
 }
 
-// A storage checks no token, so the paused machine replaces the certificate. Its Unlock must not free the lock of another machine.
+// A storage checks no token, so the paused machine replaces the certificate. Its Unlock must not free the lock of
+// another machine.
 func TestPausedMachineStoresASecondCertificate(t *testing.T) {
 	ctx := testenv.Bounded(t)
-	m := machine{masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), ""), t.TempDir(), 2 * time.Second}
+	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways)
+	m := machine{Masters: masterstest.URLs(all, ""), Folder: t.TempDir(), TTL: 2 * time.Second}
+	// finish lets a machine run to its end, and returns the hash of the stored certificate.
 	finish := func(p *testproc.Process) (certificate string) {
 		p.Resume()
-		if failure := p.Await(testproc.Finished); failure != "" {
-			t.Fatalf("the machine has failed: %s", failure)
-		}
+		require.Empty(t, p.Await(testproc.Finished), "the machine's error")
+		reader := newMachine(redlocktest.New(t).Client, m.Folder, new(issuer))
 		// This fails unless the stored key belongs to the stored certificate.
-		stored, err := newMachine(redlocktest.New(t).Client, m.Folder, new(issuer)).CacheManagedCertificate(ctx, "example.com")
-		must(t, err)
+		stored, err := reader.CacheManagedCertificate(ctx, "example.com")
+		require.NoError(t, err)
 		return stored.Hash()
 	}
+
+	// The first machine is paused until its lease has expired and a successor has the lock.
 	paused := testproc.Start(t, m)
 	paused.Await("issuing")
 	paused.Pause()
-	m.TTL = time.Minute // so that a busy machine cannot end the lease of the successor
+	m.TTL = time.Minute // so that the successor's lease cannot expire on a busy machine
 	successor := testproc.Start(t, m)
 	successor.Await("issuing")
 
 	locks, err := redlock.Connect(ctx, m.Masters, redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute))
-	must(t, err)
+	require.NoError(t, err)
 	defer locks.Close()
 	const name = "issue_cert_example.com"
 	_, err = locks.TryAcquire(ctx, name)
-	testenv.ErrorIs(t, err, redlock.ErrHeld) // so this is the name that CertMagic locks
+	require.ErrorIs(t, err, redlock.ErrHeld) // so this is the name that CertMagic locks
+
+	// The successor finishes, and the test holds the lock while the first machine resumes.
 	first := finish(successor)
 	l, err := locks.Acquire(ctx, name)
-	must(t, err)
-	if finish(paused) == first {
-		t.Error("the paused machine has not replaced the certificate")
-	}
-	must(t, l.Release(ctx)) // fails if the lock was lost
+	require.NoError(t, err)
+	second := finish(paused)
+
+	assert.NotEqual(t, first, second, "the paused machine replaces the certificate")
+	assert.NoError(t, l.Release(ctx), "the paused machine must leave the test's lock alone")
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/caddyserver/certmagic"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
@@ -48,7 +50,11 @@ func (byAll) MarshalLogObject(zapcore.ObjectEncoder) error    { return nil }
 func (byAll) MarshalLogArray(zapcore.ArrayEncoder) error      { return nil }
 func (byAll) Close() error                                    { return nil }
 
-func is[Interface any](v any) bool { _, ok := v.(Interface); return ok }
+// is reports whether v implements the interface.
+func is[Interface any](v any) bool {
+	_, ok := v.(Interface)
+	return ok
+}
 
 // appearance returns all the ways in which a program may print a storage, and its optional interfaces.
 func appearance(t *testing.T, s certmagic.Storage) string {
@@ -56,14 +62,17 @@ func appearance(t *testing.T, s certmagic.Storage) string {
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%12.3v"} {
 		fmt.Fprintf(&out, verb+"\n", s)
 	}
-	must(t, json.NewEncoder(&out).Encode(s))
+	require.NoError(t, json.NewEncoder(&out).Encode(s))
+
 	for _, handler := range []slog.Handler{slog.NewTextHandler(&out, nil), slog.NewJSONHandler(&out, nil)} {
 		var record slog.Record
 		record.Add("storage", s)
-		must(t, handler.Handle(t.Context(), record))
+		require.NoError(t, handler.Handle(t.Context(), record))
 	}
+
 	core := zapcore.NewCore(zapcore.NewJSONEncoder(zapcore.EncoderConfig{}), zapcore.AddSync(&out), zap.InfoLevel)
 	zap.New(core).Info("", zap.Any("storage", s), zap.Reflect("fields", s))
+
 	fmt.Fprintln(&out, is[fmt.Stringer](s), is[zapcore.ObjectMarshaler](s), is[zapcore.ArrayMarshaler](s), is[io.Closer](s))
 	return out.String()
 }
@@ -71,17 +80,26 @@ func appearance(t *testing.T, s certmagic.Storage) string {
 func TestNewLooksLikeTheInnerStorage(t *testing.T) {
 	b := bucket{Password: "example-password"}
 	for _, inner := range []certmagic.Storage{
-		b, &b, &byString{b}, byGoString{b}, byFormat{b}, byLogValue{b}, byJSON{b}, byText{b}, byObject{b}, byArray{b}, closable{b},
-		byAll{byString{b}}, &certmagic.FileStorage{Path: "certificates"},
+		b,
+		&b,
+		&byString{b},
+		byGoString{b},
+		byFormat{b},
+		byLogValue{b},
+		byJSON{b},
+		byText{b},
+		byObject{b},
+		byArray{b},
+		closable{b},
+		byAll{byString{b}},
+		&certmagic.FileStorage{Path: "certificates"},
 	} {
 		t.Run(strings.TrimPrefix(fmt.Sprintf("%T", inner), "certmagiclock_test."), func(t *testing.T) {
 			wrapped := certmagiclock.New(inner, nil)
-			if got, want := appearance(t, wrapped), appearance(t, inner); got != want {
-				t.Errorf("got:\n%s\nwant:\n%s", got, want)
-			}
-			if !is[certmagic.TryLocker](wrapped) || !is[certmagic.LockLeaseRenewer](wrapped) {
-				t.Error("the storage lacks a method of its locks")
-			}
+
+			assert.Equal(t, appearance(t, inner), appearance(t, wrapped))
+			assert.Implements(t, (*certmagic.TryLocker)(nil), wrapped)
+			assert.Implements(t, (*certmagic.LockLeaseRenewer)(nil), wrapped)
 		})
 	}
 }
