@@ -3,15 +3,15 @@ package gocronlock_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"log/slog"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
@@ -24,17 +24,17 @@ import (
 
 func TestElectorReplacesALeaderWhoseContextIsCanceled(t *testing.T) {
 	var electors []gocron.Elector
-	var ends []context.CancelFunc
-	ran := make(chan int)
+	var resign []context.CancelFunc
+	ran := make(chan int) // receives the index of each scheduler that runs the job
 	ctx, stop := context.WithCancel(testenv.Bounded(t))
 	defer stop()
 	locks := redlocktest.New(t)
 	for i := range 2 {
-		leading, end := context.WithCancel(ctx)
-		ends = append(ends, end)
+		leading, cancel := context.WithCancel(ctx)
+		resign = append(resign, cancel)
 		electors = append(electors, gocronlock.NewElector(leading, locks.NewClient(), "leader"))
 		s, err := gocron.NewScheduler(gocron.WithDistributedElector(electors[i]))
-		must(t, err)
+		require.NoError(t, err)
 		t.Cleanup(func() { s.Shutdown() })
 		_, err = s.NewJob(gocron.DurationJob(tick/20), gocron.NewTask(func() {
 			select {
@@ -42,20 +42,18 @@ func TestElectorReplacesALeaderWhoseContextIsCanceled(t *testing.T) {
 			case <-ctx.Done():
 			}
 		}))
-		must(t, err)
+		require.NoError(t, err)
 		s.Start()
 	}
+
 	first := <-ran
-	if other := electors[1-first].IsLeader(ctx); !errors.Is(other, gocronlock.ErrNotLeader) {
-		t.Errorf("both schedulers lead: %v", other)
+	assert.ErrorIs(t, electors[1-first].IsLeader(ctx), gocronlock.ErrNotLeader, "the standby")
+
+	resign[first]()
+	for <-ran == first {
+		// Skip the runs that had already started, until the other scheduler runs the job.
 	}
-	ends[first]()
-	for <-ran == first { // a job that had started
-	}
-	if err := electors[first].IsLeader(ctx); !errors.Is(err, gocronlock.ErrNotLeader) {
-		t.Errorf("the first leader still leads: %v", err)
-	}
-	stop()
+	assert.ErrorIs(t, electors[first].IsLeader(ctx), gocronlock.ErrNotLeader, "the former leader")
 }
 
 func TestElectorCloseWaitsForTheRelease(t *testing.T) {
@@ -67,17 +65,17 @@ func TestElectorCloseWaitsForTheRelease(t *testing.T) {
 			client := locks.NewClient()
 			leader := gocronlock.StartElector(ctx, client, "leader")
 			synctest.Wait()
-			must(t, leader.IsLeader(ctx))
-			must(t, gocronlock.StartElector(ctx, locks.Client, "other").Close()) // before its first term
-			if i%2 == 0 {
+			require.NoError(t, leader.IsLeader(ctx))
+			require.NoError(t, gocronlock.StartElector(ctx, locks.Client, "other").Close()) // before its first term
+
+			if i%2 == 0 { // Close must also wait for a release that the context has started
 				cancel()
-				testenv.ErrorIs(t, leader.IsLeader(ctx), gocronlock.ErrNotLeader)
+				require.ErrorIs(t, leader.IsLeader(ctx), gocronlock.ErrNotLeader)
 			}
-			must(t, leader.Close())
-			must(t, client.Close())
-			if locks.Held("leader") {
-				t.Fatal("the lock has stayed")
-			}
+			require.NoError(t, leader.Close())
+			require.NoError(t, client.Close())
+
+			require.False(t, locks.Held("leader"), "the lock is still held after Close")
 		}
 	})
 }
@@ -85,13 +83,12 @@ func TestElectorCloseWaitsForTheRelease(t *testing.T) {
 func TestElectorAndLockerCopyTheirNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, locks := t.Context(), redlocktest.New(t)
+
 		testenv.Reused("leader", func(name string) { gocronlock.NewElector(ctx, locks.Client, name) })
 		synctest.Wait()
 		locks.Expire("leader")
 		time.Sleep(time.Second)
-		if !locks.Held("leader") {
-			t.Error("the next term has another name")
-		}
+		assert.True(t, locks.Held("leader"), "the next term must use the same name")
 
 		locker := gocronlock.NewLocker(locks.Client, time.Minute)
 		for range 2 { // unnamed jobs of one function share their lock
@@ -99,25 +96,28 @@ func TestElectorAndLockerCopyTheirNames(t *testing.T) {
 				ofJob, cancel := context.WithCancel(ctx)
 				t.Cleanup(cancel)
 				_, err := locker.Lock(ofJob, job)
-				must(t, err)
+				require.NoError(t, err)
 			})
 		}
-		time.Sleep(time.Minute / 8)
+		time.Sleep(time.Minute / 8) // until no job can join the shared lock
 	})
 }
 
 func TestElectorAndLockerAdmitNoSecondHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, locks := t.Context(), redlocktest.New(t)
-		for _, kind := range []redlock.Option{redlock.WithShared(), redlock.WithShared(), redlock.WithSlots(2), redlock.WithSlots(2)} {
+
+		// Each pair of clients could share a lock, if the adapters used the client's options.
+		shared, slots := redlock.WithShared(), redlock.WithSlots(2)
+		for _, kind := range []redlock.Option{shared, shared, slots, slots} {
 			client := locks.NewClient(kind)
 			gocronlock.NewElector(ctx, client, "leader")
 			gocronlock.NewLocker(client, time.Minute).Lock(ctx, "job")
 		}
 		synctest.Wait()
-		if leaders, jobs := locks.Holders("leader"), locks.Holders("job"); leaders != 1 || jobs != 1 {
-			t.Errorf("%d leaders and %d jobs", leaders, jobs)
-		}
+
+		assert.Equal(t, 1, locks.Holders("leader"))
+		assert.Equal(t, 1, locks.Holders("job"))
 	})
 }
 
@@ -125,31 +125,35 @@ func TestElectorAndLockerReportAFaultAndOutlastIt(t *testing.T) {
 	var log bytes.Buffer
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
-		master, mended := fake.New(1, &mu, time.Now), time.Now().Add(time.Minute/2)
-		locks, err := redlock.NewOver([]transport.Master{&fake.Link{Master: master, Run: func(r *transport.Request) transport.Reply {
-			if time.Now().Before(mended) {
+		master := fake.New(1, &mu, time.Now)
+		fixedAt := time.Now().Add(30 * time.Second)
+		link := &fake.Link{Master: master, Run: func(r *transport.Request) transport.Reply {
+			if time.Now().Before(fixedAt) {
 				return transport.Reply{Err: permissionError{}}
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			return master.Run(r)
-		}}}, redlock.WithClock(clock.Runtime()))
-		must(t, err)
+		}}
+		locks, err := redlock.NewOver([]transport.Master{link}, redlock.WithClock(clock.Runtime()))
+		require.NoError(t, err)
 		defer locks.Close()
+
 		elector := gocronlock.NewElector(t.Context(), locks, "leader")
 		gocronlock.NewLocker(locks, time.Minute).Lock(t.Context(), "job")
 		time.Sleep(time.Minute)
-		must(t, elector.IsLeader(t.Context()))
+
+		require.NoError(t, elector.IsLeader(t.Context()))
 	})
-	for _, name := range []string{"leader", "job"} {
-		if !strings.Contains(log.String(), `acquire \"`+name) {
-			t.Errorf("the log does not name %q: %s", name, &log)
-		}
-	}
+
+	assert.Contains(t, log.String(), `acquire \"leader`)
+	assert.Contains(t, log.String(), `acquire \"job`)
 }
 
+// permissionError is a server's reply to a user that lacks an ACL permission.
 type permissionError struct{}
 
 func (permissionError) Error() string { return "NOPERM this user may not run scripts" }

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/clock"
@@ -23,7 +25,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// ticks is how many ticks TestFullLockerStartsOneJobPerTick counts. For a long run: go test -tags full -run PerTick -ticks 300
+// ticks is how many ticks TestFullLockerStartsOneJobPerTick counts. For a long run: go test -tags full -run
+// PerTick -ticks 300
 var ticks = flag.Int("ticks", 10, "how many ticks to count")
 
 const (
@@ -39,7 +42,7 @@ func init() {
 	}
 }
 
-// schedule runs a job every second by a clock that is wrong. It prints the tick of each job.
+// schedule runs a job every second on a skewed clock. It prints the tick of each job.
 func schedule(urls []string) error {
 	offset, err := time.ParseDuration(os.Getenv(offsetVar))
 	if err != nil {
@@ -51,6 +54,7 @@ func schedule(urls []string) error {
 	if err != nil {
 		return err
 	}
+
 	if _, err := startScheduler(locks, offset, func(tick int) { fmt.Println(tick) }); err != nil {
 		return err
 	}
@@ -74,6 +78,7 @@ type start struct {
 func (s scheduler) run(ctx context.Context) error {
 	ctx, kill := context.WithCancel(ctx)
 	defer kill()
+
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), mastersVar+"="+strings.Join(s.urls, ","), offsetVar+"="+s.offset.String())
 	cmd.Stderr = os.Stderr
@@ -86,28 +91,31 @@ func (s scheduler) run(ctx context.Context) error {
 		return err
 	}
 	defer context.AfterFunc(ctx, func() { p.Kill(context.Background()) })()
+
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		n, err := strconv.Atoi(lines.Text())
 		if err != nil {
 			return err
 		}
-		s.starts <- start{n, kill}
+		s.starts <- start{tick: n, kill: kill}
 	}
 	<-p.Done()
 	return nil
 }
 
-// Three schedulers have clocks that are up to 200 ms apart. Some die in the middle of a job, and masters restart one at a time.
+// Three schedulers have clocks that are up to 200 ms apart. Some die in the middle of a job, and masters restart
+// one at a time.
 func TestFullLockerStartsOneJobPerTick(t *testing.T) {
 	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
 	ctx, end := context.WithCancel(testenv.Bounded(t))
 	starts := make(chan start)
 	var running sync.WaitGroup
 	for _, offset := range []time.Duration{-100 * time.Millisecond, 0, 100 * time.Millisecond} {
+		s := scheduler{offset: offset, starts: starts, urls: masterstest.URLs(all, "")}
 		running.Go(func() {
 			for ctx.Err() == nil {
-				if err := (scheduler{offset, starts, masterstest.URLs(all, "")}).run(ctx); err != nil {
-					t.Error(err)
+				err := s.run(ctx)
+				if !assert.NoError(t, err) {
 					return
 				}
 			}
@@ -115,26 +123,33 @@ func TestFullLockerStartsOneJobPerTick(t *testing.T) {
 	}
 	running.Go(func() { restartMasters(ctx, t, all) })
 
+	// Count the jobs of each tick, and kill the scheduler that runs every third one.
 	counts := map[int]int{}
 	first, killed := 0, 0
 	for last := 0; first == 0 || last <= first+*ticks; {
 		s := <-starts
-		if last = s.tick; first == 0 {
+		last = s.tick
+		if first == 0 {
 			first = s.tick
 		}
-		if counts[s.tick]++; s.tick%3 == 0 {
+		counts[s.tick]++
+		if s.tick%3 == 0 {
 			time.AfterFunc(work/3, s.kill) // in the middle of its job
 			killed++
 		}
 	}
+
 	end()
-	go func() { running.Wait(); close(starts) }()
+	go func() {
+		running.Wait()
+		close(starts)
+	}()
 	for range starts {
+		// Drain the channel, so that the schedulers can stop.
 	}
+
 	for n := first + 1; n <= first+*ticks; n++ { // the schedulers may have started during the first tick
-		if counts[n] != 1 {
-			t.Errorf("tick %d of %d started %d jobs", n-first, *ticks, counts[n])
-		}
+		assert.Equal(t, 1, counts[n], "jobs in tick %d of %d", n-first, *ticks)
 	}
 	t.Logf("%d ticks, %d schedulers killed in the middle of a job", *ticks, killed)
 }
@@ -143,9 +158,13 @@ func TestFullLockerStartsOneJobPerTick(t *testing.T) {
 func restartMasters(ctx context.Context, t *testing.T, all []*masters.Master) {
 	for i := 0; ctx.Err() == nil; i++ {
 		m := all[i%len(all)]
-		must(t, m.Kill(context.Background()))
+		if !assert.NoError(t, m.Kill(context.Background())) {
+			return
+		}
 		time.Sleep(tick / 3)
-		must(t, m.Restart(context.Background()))
+		if !assert.NoError(t, m.Restart(context.Background())) {
+			return
+		}
 		time.Sleep(tick / 3)
 	}
 }

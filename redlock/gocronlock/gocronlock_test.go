@@ -8,16 +8,15 @@ import (
 
 	"github.com/go-co-op/gocron/v2"
 	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testproc"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gocronlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
-
-var must = testenv.NoError
 
 const (
 	tick = time.Second
@@ -39,13 +38,15 @@ func (s skewed) Now() time.Time                  { return s.Clock.Now().Add(s.of
 func (s skewed) Since(t time.Time) time.Duration { return s.Now().Sub(t) }
 func (s skewed) Until(t time.Time) time.Duration { return t.Sub(s.Now()) }
 
-// startScheduler runs a job every second by a clock that is wrong.
+// startScheduler runs a job every second, on a clock that is wrong by offset. Each run passes its tick, in Unix
+// seconds, to started.
 func startScheduler(locks *redlock.Client, offset time.Duration, started func(tick int)) (gocron.Scheduler, error) {
 	wrong := skewed{clockwork.NewRealClock(), offset}
 	s, err := gocron.NewScheduler(gocron.WithClock(wrong), gocron.WithDistributedLocker(gocronlock.NewLocker(locks, tick)))
 	if err != nil {
 		return nil, err
 	}
+
 	_, err = s.NewJob(gocron.CronJob("* * * * * *", true), gocron.NewTask(func() {
 		started(int(wrong.Now().Round(tick).Unix()))
 		time.Sleep(work)
@@ -54,31 +55,30 @@ func startScheduler(locks *redlock.Client, offset time.Duration, started func(ti
 	return s, err
 }
 
-// Three schedulers have clocks that are up to 200 ms apart, and masters restart one at a time. full_test.go also kills processes.
+// Three schedulers have clocks that are up to 200 ms apart, and masters restart one at a time. full_test.go also
+// kills processes.
 func TestLockerStartsOneJobPerTick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ticks = 30
 		locks, starts := redlocktest.New(t), make(chan int, 4*ticks)
-		time.Sleep(tick / 2)
+		time.Sleep(tick / 2) // so that all clocks agree on the first tick
 		first := int(time.Now().Unix()) + 1
 		for _, offset := range []time.Duration{-100 * time.Millisecond, 0, 100 * time.Millisecond} {
 			s, err := startScheduler(locks.NewClient(), offset, func(tick int) { starts <- tick })
-			must(t, err)
+			require.NoError(t, err)
 			defer s.Shutdown()
 		}
-		for i := range ticks * 3 / 2 {
+
+		for i := range ticks * 3 / 2 { // each pass takes two thirds of a tick
 			locks.Stop(i % redlocktest.Masters)
 			time.Sleep(tick / 3)
 			locks.Start(i % redlocktest.Masters)
 			time.Sleep(tick / 3)
 		}
-		if len(starts) != ticks {
-			t.Fatalf("%d jobs in %d ticks", len(starts), ticks)
-		}
+
+		require.Len(t, starts, ticks)
 		for n := range ticks {
-			if got := <-starts - first; got != n {
-				t.Errorf("job %d started in tick %d", n, got)
-			}
+			assert.Equal(t, first+n, <-starts, "the tick of job %d", n)
 		}
 	})
 }

@@ -2,7 +2,6 @@ package gocronlock_test
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -10,8 +9,9 @@ import (
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gocronlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -24,16 +24,16 @@ func TestJobLockReturnsTheLockOfItsOwnJob(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			_, err := gocronlock.JobLock(ctx)
-			testenv.ErrorIs(t, err, redlock.ErrInvalid)
+			require.ErrorIs(t, err, redlock.ErrInvalid, "before the job has a lock")
+
 			run, err := locker.Lock(ctx, name)
-			must(t, err)
+			require.NoError(t, err)
 			defer run.Unlock(ctx)
 			l, err := gocronlock.JobLock(ctx)
-			must(t, err)
-			if l.Name() != name {
-				t.Errorf("the job %q has the lock %q", name, l.Name())
-			}
+			require.NoError(t, err)
+			assert.Equal(t, name, l.Name())
 		}
+
 		time.Sleep(time.Minute) // until no job can join the unnamed one
 	})
 }
@@ -42,74 +42,79 @@ func TestJobLockReturnsTheLockOfItsOwnJob(t *testing.T) {
 func startJob(t *testing.T, locks *redlocktest.Locks, schedule gocron.JobDefinition, task func(context.Context)) {
 	locker := gocronlock.NewLocker(locks.NewClient(), time.Minute, redlock.WithAutoExtend(2*time.Minute))
 	s, err := gocron.NewScheduler(gocron.WithDistributedLocker(locker))
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { s.Shutdown() })
+
 	_, err = s.NewJob(schedule, gocron.NewTask(task), gocron.WithName("report"))
-	must(t, err)
+	require.NoError(t, err)
 	s.Start()
 }
 
+// The first run hangs until the ninth wakes it. While both are active, only a run's own goroutine can find its lock.
 func TestJobLockGivesEachRunItsOwnLockBesideOneThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var first, runs atomic.Int64
 		wakeUp, checked, worked := make(chan struct{}), make(chan struct{}), make(chan time.Time, 100)
 		startJob(t, redlocktest.New(t), gocron.DurationJob(time.Minute), func(ctx context.Context) {
 			l, err := gocronlock.JobLock(ctx)
-			must(t, err)
-			must(t, l.Err())
+			if !assert.NoError(t, err) {
+				return
+			}
+			assert.NoError(t, l.Err())
+
 			switch runs.Add(1) {
 			case 1:
 				first.Store(l.Token())
 				<-wakeUp
-				if again, err := gocronlock.JobLock(ctx); err != nil || again.Token() != first.Load() {
-					t.Errorf("the run that has hung does not get its own lock again: %v", err)
+				again, err := gocronlock.JobLock(ctx)
+				if assert.NoError(t, err) {
+					assert.Equal(t, first.Load(), again.Token(), "the run that hung must get its own lock again")
 				}
 				close(checked)
 			case 9:
-				wantOnOtherGoroutine(t, ctx, redlock.ErrInvalid)
+				assert.ErrorIs(t, jobLockOnOtherGoroutine(ctx), redlock.ErrInvalid, "with two active runs")
 				close(wakeUp)
 				<-checked
 				time.Sleep(time.Second)
-				wantOnOtherGoroutine(t, ctx, nil)
+				assert.NoError(t, jobLockOnOtherGoroutine(ctx), "with one active run")
 			}
 			worked <- time.Now()
 		})
-		time.Sleep(3*time.Minute + 30*time.Second)
-		if n := runsDuring(5*time.Minute, worked); n != 5 {
-			t.Errorf("%d runs have worked in 5 intervals", n)
-		}
+
+		time.Sleep(3*time.Minute + 30*time.Second) // until the first run has exceeded its limit
+		assert.Equal(t, 5, runsDuring(5*time.Minute, worked))
+
 		time.Sleep(5 * time.Minute)
 		<-checked
 	})
 }
 
-func wantOnOtherGoroutine(t *testing.T, ctx context.Context, want error) {
+// jobLockOnOtherGoroutine calls JobLock on a new goroutine, and returns its error.
+func jobLockOnOtherGoroutine(ctx context.Context) (err error) {
 	var other sync.WaitGroup
-	other.Go(func() {
-		if _, err := gocronlock.JobLock(ctx); !errors.Is(err, want) {
-			t.Errorf("another goroutine gets %v, want %v", err, want)
-		}
-	})
+	other.Go(func() { _, err = gocronlock.JobLock(ctx) })
 	other.Wait()
+	return err
 }
 
 // All runs of the first scheduler hang. The ticks of the second one come later by the offset.
 func TestLockerHandsAJobThatHangsToAnotherScheduler(t *testing.T) {
-	for _, offset := range []time.Duration{0, time.Second, 20 * time.Second, 30 * time.Second, 50 * time.Second, 59 * time.Second} {
+	for _, seconds := range []int{0, 1, 20, 30, 50, 59} {
+		offset := time.Duration(seconds) * time.Second
 		t.Run(offset.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks, worked := redlocktest.New(t), make(chan time.Time, 100)
 				startJob(t, locks, gocron.DurationJob(time.Minute), func(ctx context.Context) { <-ctx.Done() })
 				time.Sleep(time.Minute + offset)
+
 				startJob(t, locks, gocron.DurationJob(time.Minute), func(ctx context.Context) {
 					if l, err := gocronlock.JobLock(ctx); err == nil && l.Err() == nil {
 						worked <- time.Now()
 					}
 				})
-				time.Sleep(6*time.Minute + 30*time.Second)
-				if n := runsDuring(5*time.Minute, worked); n != 5 {
-					t.Errorf("the second scheduler has made %d runs in 5 intervals", n)
-				}
+				time.Sleep(6*time.Minute + 30*time.Second) // time for the second scheduler to take over
+
+				assert.Equal(t, 5, runsDuring(5*time.Minute, worked), "runs of the second scheduler")
 			})
 		})
 	}
@@ -120,21 +125,22 @@ func TestJobLockNeverReturnsTheLockOfALaterRun(t *testing.T) {
 		ctx, locks := t.Context(), redlocktest.New(t)
 		locker := gocronlock.NewLocker(locks.Client, time.Minute)
 		first, err := locker.Lock(ctx, "report")
-		must(t, err)
+		require.NoError(t, err)
 		locks.Expire("report")
 		second, err := locker.Lock(ctx, "report")
-		must(t, err)
+		require.NoError(t, err)
+
 		l, err := gocronlock.JobLock(ctx)
-		must(t, err)
-		testenv.ErrorIs(t, l.Err(), redlock.ErrExpired)
+		require.NoError(t, err)
+		require.ErrorIs(t, l.Err(), redlock.ErrExpired)
 
-		testenv.ErrorIs(t, first.Unlock(ctx), redlock.ErrLost)
+		require.ErrorIs(t, first.Unlock(ctx), redlock.ErrLost)
 		l, err = gocronlock.JobLock(ctx)
-		must(t, err)
-		must(t, l.Err())
+		require.NoError(t, err)
+		require.NoError(t, l.Err())
 
-		must(t, second.Unlock(ctx))
+		require.NoError(t, second.Unlock(ctx))
 		_, err = gocronlock.JobLock(ctx)
-		testenv.ErrorIs(t, err, redlock.ErrInvalid)
+		require.ErrorIs(t, err, redlock.ErrInvalid)
 	})
 }

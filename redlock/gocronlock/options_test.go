@@ -9,6 +9,8 @@ import (
 
 	"github.com/go-co-op/gocron/v2"
 	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock/gocronlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -24,7 +26,10 @@ type fleet struct {
 	elector   bool
 }
 
-const period, periods = time.Minute, 12
+const (
+	period  = time.Minute // between two ticks
+	periods = 12          // how many ticks a fleet runs for
+)
 
 // run returns the times at which each job has started.
 func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
@@ -33,6 +38,7 @@ func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
 	starts = make([][]time.Duration, f.jobs)
 	var schedulers []gocron.Scheduler
 	time.Sleep(time.Second)
+
 	for range 3 {
 		distributed := gocron.WithDistributedLocker(gocronlock.NewLocker(locks.NewClient(), period))
 		if f.elector {
@@ -41,8 +47,10 @@ func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
 			synctest.Wait()
 			distributed = gocron.WithDistributedElector(elector)
 		}
-		s, err := gocron.NewScheduler(append(f.scheduler, distributed, gocron.WithLocation(time.UTC), gocron.WithStopTimeout(time.Hour))...)
-		must(t, err)
+		options := append(f.scheduler, distributed, gocron.WithLocation(time.UTC), gocron.WithStopTimeout(time.Hour))
+		s, err := gocron.NewScheduler(options...)
+		require.NoError(t, err)
+
 		for job := range f.jobs {
 			_, err := s.NewJob(f.schedule, gocron.NewTask(func() {
 				mu.Lock()
@@ -52,12 +60,14 @@ func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
 					time.Sleep(f.work)
 				}
 			}), append(f.job, gocron.WithName(fmt.Sprint("job:", job)))...)
-			must(t, err)
+			require.NoError(t, err)
 		}
 		s.Start()
 		schedulers = append(schedulers, s)
 		time.Sleep(period/3 - time.Second)
 	}
+
+	// Stop all schedulers at once, just before the last period is over.
 	time.Sleep(time.Until(begin.Add((periods+1)*period - time.Second)))
 	var stopping sync.WaitGroup
 	for _, s := range schedulers {
@@ -67,7 +77,8 @@ func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
 	return starts
 }
 
-// schedules returns each type of job with one tick in each period, from the second period on. synctest begins on 2000-01-01.
+// schedules returns each type of job with one tick in each period, from the second period on. synctest begins on
+// 2000-01-01.
 func schedules() map[string]gocron.JobDefinition {
 	var dates []time.Time
 	var clock []gocron.AtTime
@@ -86,8 +97,9 @@ func schedules() map[string]gocron.JobDefinition {
 	}
 }
 
-// lateTimers is a clock whose timers fire a moment after their time, as real ones do. In virtual time, a timer fires at the very time of
-// its tick. In singleton mode, gocron then sometimes takes that tick for a future one and repeats it, with or without a locker.
+// lateTimers is a clock whose timers fire a moment after their time, as real ones do. In virtual time, a timer
+// fires at the very time of its tick. In singleton mode, gocron then sometimes takes that tick for a future one
+// and repeats it, with or without a locker.
 type lateTimers struct{ clockwork.Clock }
 
 func (c lateTimers) AfterFunc(d time.Duration, f func()) clockwork.Timer {
@@ -102,29 +114,33 @@ func TestLockerStartsOneRunPerTickWithEachOption(t *testing.T) {
 		return []gocron.JobOption{gocron.WithSingletonMode(mode)}
 	}
 	const long = 3 * period / 4 // longer than the hold
+
 	for option, f := range map[string]fleet{
-		"none":                     {jobs: 2, work: long},
-		"limit 1, wait":            {jobs: 8, scheduler: limit(1, gocron.LimitModeWait)},
-		"limit 1, wait, long job":  {jobs: 8, work: long, scheduler: limit(1, gocron.LimitModeWait)},
-		"limit 2, wait, long job":  {jobs: 8, work: long, scheduler: limit(2, gocron.LimitModeWait)},
-		"limit 1, reschedule":      {jobs: 1, work: long, scheduler: limit(1, gocron.LimitModeReschedule)},
-		"limit 3, reschedule":      {jobs: 3, work: long, scheduler: limit(3, gocron.LimitModeReschedule)},
-		"singleton, wait":          {jobs: 2, work: long, job: singleton(gocron.LimitModeWait)},
-		"singleton, reschedule":    {jobs: 2, work: long, job: singleton(gocron.LimitModeReschedule)},
-		"singleton, limit 1, wait": {jobs: 4, work: long, job: singleton(gocron.LimitModeWait), scheduler: limit(1, gocron.LimitModeWait)},
+		"none":                    {jobs: 2, work: long},
+		"limit 1, wait":           {jobs: 8, scheduler: limit(1, gocron.LimitModeWait)},
+		"limit 1, wait, long job": {jobs: 8, work: long, scheduler: limit(1, gocron.LimitModeWait)},
+		"limit 2, wait, long job": {jobs: 8, work: long, scheduler: limit(2, gocron.LimitModeWait)},
+		"limit 1, reschedule":     {jobs: 1, work: long, scheduler: limit(1, gocron.LimitModeReschedule)},
+		"limit 3, reschedule":     {jobs: 3, work: long, scheduler: limit(3, gocron.LimitModeReschedule)},
+		"singleton, wait":         {jobs: 2, work: long, job: singleton(gocron.LimitModeWait)},
+		"singleton, reschedule":   {jobs: 2, work: long, job: singleton(gocron.LimitModeReschedule)},
+		"singleton, limit 1, wait": {
+			jobs:      4,
+			work:      long,
+			job:       singleton(gocron.LimitModeWait),
+			scheduler: limit(1, gocron.LimitModeWait),
+		},
 	} {
 		f.scheduler = append(f.scheduler, gocron.WithClock(lateTimers{clockwork.NewRealClock()}))
 		for kind, schedule := range schedules() {
 			t.Run(option+"/"+kind, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					f.schedule = schedule
+
 					for job, starts := range f.run(t) {
-						exact := len(starts) == periods
+						assert.Len(t, starts, periods, "starts of job %d", job)
 						for n, start := range starts {
-							exact = exact && int(start/period) == n+1
-						}
-						if !exact {
-							t.Errorf("job %d started at %v", job, starts)
+							assert.Equal(t, n+1, int(start/period), "the period of a run of job %d, in %v", job, starts)
 						}
 					}
 				})
@@ -134,39 +150,61 @@ func TestLockerStartsOneRunPerTickWithEachOption(t *testing.T) {
 }
 
 func TestLockerKeepsTheIntervalFromCompletion(t *testing.T) {
+	limits := map[string][]gocron.SchedulerOption{
+		"no limit": nil,
+		"limit 1":  {gocron.WithLimitConcurrentJobs(1, gocron.LimitModeWait)},
+	}
 	for _, work := range []time.Duration{0, period / 10, period / 3, 3 * period / 2} {
-		for _, limit := range [][]gocron.SchedulerOption{nil, {gocron.WithLimitConcurrentJobs(1, gocron.LimitModeWait)}} {
-			synctest.Test(t, func(t *testing.T) {
-				f := fleet{schedule: gocron.DurationJob(period), jobs: 1, work: work, scheduler: limit}
-				f.job = []gocron.JobOption{gocron.WithIntervalFromCompletion()}
-				starts := f.run(t)[0]
-				exact := len(starts) >= int(periods*period/(period+work))
-				for n := 1; n < len(starts); n++ {
-					exact = exact && starts[n]-starts[n-1] == period+work
-				}
-				if !exact {
-					t.Errorf("a job of %v started at %v", work, starts)
-				}
+		for name, limit := range limits {
+			t.Run(fmt.Sprintf("job of %v/%s", work, name), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					f := fleet{schedule: gocron.DurationJob(period), jobs: 1, work: work, scheduler: limit}
+					f.job = []gocron.JobOption{gocron.WithIntervalFromCompletion()}
+
+					starts := f.run(t)[0]
+
+					interval := period + work
+					assert.GreaterOrEqual(t, len(starts), int(periods*period/interval), "starts: %v", starts)
+					for n := 1; n < len(starts); n++ {
+						assert.Equal(t, interval, starts[n]-starts[n-1], "starts: %v", starts)
+					}
+				})
 			})
 		}
 	}
 }
 
-// These are the cases for which NewLocker names the elector.
+// These are the cases for which NewLocker's documentation recommends an elector.
 func TestElectorRunsWhatALockerCannot(t *testing.T) {
-	for option, c := range map[string]struct {
+	for option, test := range map[string]struct {
 		fleet
-		least, most int
+		minRuns, maxRuns int
 	}{
-		"random intervals": {fleet{schedule: gocron.DurationRandomJob(period, 2*period)}, periods / 2, periods},
-		"limited runs":     {fleet{schedule: gocron.DurationJob(period), job: []gocron.JobOption{gocron.WithLimitedRuns(2)}}, 2, 2},
-		"a start at once":  {fleet{schedule: gocron.OneTimeJob(gocron.OneTimeJobStartImmediately())}, 1, 1},
+		"random intervals": {
+			fleet:   fleet{schedule: gocron.DurationRandomJob(period, 2*period)},
+			minRuns: periods / 2,
+			maxRuns: periods,
+		},
+		"limited runs": {
+			fleet:   fleet{schedule: gocron.DurationJob(period), job: []gocron.JobOption{gocron.WithLimitedRuns(2)}},
+			minRuns: 2,
+			maxRuns: 2,
+		},
+		"a start at once": {
+			fleet:   fleet{schedule: gocron.OneTimeJob(gocron.OneTimeJobStartImmediately())},
+			minRuns: 1,
+			maxRuns: 1,
+		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			c.jobs, c.elector = 1, true
-			if starts := c.run(t)[0]; len(starts) < c.least || len(starts) > c.most {
-				t.Errorf("%s: the job started at %v", option, starts)
-			}
+		t.Run(option, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				test.jobs, test.elector = 1, true
+
+				starts := test.run(t)[0]
+
+				assert.GreaterOrEqual(t, len(starts), test.minRuns, "starts: %v", starts)
+				assert.LessOrEqual(t, len(starts), test.maxRuns, "starts: %v", starts)
+			})
 		})
 	}
 }

@@ -3,11 +3,12 @@ package gocronlock_test
 import (
 	"context"
 	"database/sql"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -40,12 +41,14 @@ func (c counter) run() error {
 	if err != nil {
 		return err
 	}
+
 	result := make(chan error)
 	task := gocron.NewTask(func(ctx context.Context) {
 		result <- countRun(ctx, db)
 		select {} // so that gocron starts no second run
 	})
-	_, err = s.NewJob(gocron.DurationJob(100*time.Millisecond), task, gocron.WithName("count"), gocron.WithSingletonMode(gocron.LimitModeReschedule))
+	_, err = s.NewJob(gocron.DurationJob(100*time.Millisecond), task,
+		gocron.WithName("count"), gocron.WithSingletonMode(gocron.LimitModeReschedule))
 	if err != nil {
 		return err
 	}
@@ -53,12 +56,14 @@ func (c counter) run() error {
 	return <-result
 }
 
+// countRun is the job. It waits for the test, and then inserts a row in a guarded transaction.
 func countRun(ctx context.Context, db *sql.DB) error {
 	l, err := gocronlock.JobLock(ctx)
 	if err != nil {
 		return err
 	}
 	testproc.Reach("running")
+
 	ctx = context.WithoutCancel(l.Context()) // like a request that has passed every check of its context
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
@@ -79,33 +84,30 @@ func TestGuardRefusesAJobThatWasPaused(t *testing.T) {
 		testenv.Missing(t, err.Error())
 	}
 	server, err := postgres.Start(testenv.Bounded(t))
-	must(t, err)
+	require.NoError(t, err)
 	defer server.Close()
 	db, err := sql.Open("postgres", server.URL())
-	must(t, err)
+	require.NoError(t, err)
 	defer db.Close()
 	for _, statement := range []string{tokens.CreateStatement(), "CREATE TABLE runs (token bigint)"} {
 		_, err = db.Exec(statement)
-		must(t, err)
+		require.NoError(t, err)
 	}
-	c := counter{masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), ""), server.URL()}
+	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways)
+	c := counter{Masters: masterstest.URLs(all, ""), Database: server.URL()}
 
 	paused := testproc.Start(t, c)
 	paused.Await("running")
 	paused.Pause()
 	successor := testproc.Start(t, c)
-	successor.Await("running") // beside the paused job
+	successor.Await("running") // once the paused job's lease has expired
 	successor.Resume()
-	if failure := successor.Await(testproc.Finished); failure != "" {
-		t.Fatalf("the successor has failed: %s", failure)
-	}
+	require.Empty(t, successor.Await(testproc.Finished), "the successor's error")
+
 	paused.Resume()
-	if failure := paused.Await(testproc.Finished); !strings.Contains(failure, fence.ErrStale.Error()) {
-		t.Errorf("the guard has not refused the paused job: %q", failure)
-	}
+
+	assert.Contains(t, paused.Await(testproc.Finished), fence.ErrStale.Error(), "the paused job's error")
 	var runs int
-	must(t, db.QueryRow("SELECT count(*) FROM runs").Scan(&runs))
-	if runs != 1 {
-		t.Errorf("%d runs have committed", runs)
-	}
+	require.NoError(t, db.QueryRow("SELECT count(*) FROM runs").Scan(&runs))
+	assert.Equal(t, 1, runs, "committed runs")
 }

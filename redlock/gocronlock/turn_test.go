@@ -1,12 +1,13 @@
 package gocronlock_test
 
 import (
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gocronlock"
@@ -21,18 +22,21 @@ type machine struct {
 }
 
 // startMachine starts a machine that sends the time of each run.
-func startMachine(t *testing.T, locks *redlocktest.Locks, every time.Duration, schedule gocron.JobDefinition, runs chan time.Time) machine {
+func startMachine(
+	t *testing.T, locks *redlocktest.Locks, every time.Duration, schedule gocron.JobDefinition, runs chan time.Time,
+) machine {
 	client := locks.NewClient()
 	s, err := gocron.NewScheduler(gocron.WithDistributedLocker(gocronlock.NewLocker(client, every)))
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { s.Shutdown() })
+
 	job, err := s.NewJob(schedule, gocron.NewTask(func() { runs <- time.Now() }), gocron.WithName("report"))
-	must(t, err)
+	require.NoError(t, err)
 	s.Start()
-	return machine{s, client, job}
+	return machine{Scheduler: s, client: client, job: job}
 }
 
-// runsDuring counts the runs of the coming time.
+// runsDuring sleeps for d, and returns how many runs started meanwhile.
 func runsDuring(d time.Duration, runs chan time.Time) int {
 	before := len(runs)
 	time.Sleep(d)
@@ -40,54 +44,64 @@ func runsDuring(d time.Duration, runs chan time.Time) int {
 }
 
 func TestLockerReportsAStuckLockButNotAnOldTurn(t *testing.T) {
-	for held, want := range map[string]int{"report": 1, "report:turn": 1, "another job": 0} {
-		synctest.Test(t, func(t *testing.T) {
-			reported := make(chan string, 100)
-			trace := &redlock.Trace{Stuck: func(name string, _ error) { reported <- name }}
-			locks := redlocktest.New(t, redlock.WithTrace(trace), redlock.WithStuckAfter(45*time.Second, 0))
-			_, err := locks.Acquire(t.Context(), held, redlock.WithTTL(redlock.MaxTTL))
-			must(t, err)
-			runs := make(chan time.Time, 100)
-			startMachine(t, locks, time.Minute, gocron.DurationJob(time.Minute), runs)
-			time.Sleep(90 * time.Second)
-			if len(reported) != want || want > 0 && <-reported != held {
-				t.Errorf("%q is held: the first tick has not caused %d reports of it", held, want)
-			}
-			if want == 0 {
+	for held, blocksJob := range map[string]bool{"report": true, "report:turn": true, "another job": false} {
+		t.Run(held+" is held", func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				reported := make(chan string, 100)
+				trace := &redlock.Trace{Stuck: func(name string, _ error) { reported <- name }}
+				locks := redlocktest.New(t, redlock.WithTrace(trace), redlock.WithStuckAfter(45*time.Second, 0))
+				_, err := locks.Acquire(t.Context(), held, redlock.WithTTL(redlock.MaxTTL))
+				require.NoError(t, err)
+				runs := make(chan time.Time, 100)
+
 				startMachine(t, locks, time.Minute, gocron.DurationJob(time.Minute), runs)
-				if time.Sleep(5 * time.Minute); len(reported) > 0 {
-					t.Errorf("%q is reported", <-reported)
+				time.Sleep(90 * time.Second) // past the first tick
+
+				if blocksJob {
+					require.Len(t, reported, 1)
+					assert.Equal(t, held, <-reported)
+					return
 				}
-			}
+				assert.Empty(t, reported)
+
+				// The first machine keeps its turn for longer than the bound, which is normal.
+				startMachine(t, locks, time.Minute, gocron.DurationJob(time.Minute), runs)
+				time.Sleep(5 * time.Minute)
+				assert.Empty(t, reported)
+			})
 		})
 	}
 }
 
 func TestLockerRunsADurationJobOncePerInterval(t *testing.T) {
-	for _, c := range []struct {
-		every, interval time.Duration
-		machines        int
-	}{{3 * time.Second, 3 * time.Second, 3}, {time.Minute, time.Minute, 7}, {10 * time.Minute, 10 * time.Minute, 2}, {time.Minute, 10 * time.Minute, 3}} {
-		t.Run(fmt.Sprint(c), func(t *testing.T) {
+	for name, test := range map[string]struct {
+		every    time.Duration // as passed to NewLocker
+		interval time.Duration // of the job
+		machines int
+	}{
+		"short interval":                    {every: 3 * time.Second, interval: 3 * time.Second, machines: 3},
+		"many machines":                     {every: time.Minute, interval: time.Minute, machines: 7},
+		"long interval":                     {every: 10 * time.Minute, interval: 10 * time.Minute, machines: 2},
+		"job rarer than the locker expects": {every: time.Minute, interval: 10 * time.Minute, machines: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks, runs := redlocktest.New(t), make(chan time.Time, 1000)
 				var machines []machine
-				for range c.machines {
-					machines = append(machines, startMachine(t, locks, c.every, gocron.DurationJob(c.interval), runs))
-					time.Sleep(c.interval / time.Duration(c.machines))
+				for range test.machines {
+					machines = append(machines, startMachine(t, locks, test.every, gocron.DurationJob(test.interval), runs))
+					time.Sleep(test.interval / time.Duration(test.machines))
 				}
-				time.Sleep(c.interval / 100)
-				if c.every != c.interval {
-					time.Sleep(c.interval) // the first tick of each machine
+				time.Sleep(test.interval / 100) // so that no count begins exactly at a tick
+				if test.every != test.interval {
+					time.Sleep(test.interval) // the first tick of each machine
 				}
-				if n := runsDuring(8*c.interval, runs); n != 8 {
-					t.Errorf("%d runs in 8 intervals", n)
-				}
-				must(t, machines[0].Shutdown())
-				time.Sleep(c.interval)
-				if n := runsDuring(4*c.interval, runs); n != 4 {
-					t.Errorf("%d runs in 4 intervals after a shutdown", n)
-				}
+
+				assert.Equal(t, 8, runsDuring(8*test.interval, runs))
+
+				require.NoError(t, machines[0].Shutdown())
+				time.Sleep(test.interval)
+				assert.Equal(t, 4, runsDuring(4*test.interval, runs), "after a shutdown")
 			})
 		})
 	}
@@ -95,26 +109,25 @@ func TestLockerRunsADurationJobOncePerInterval(t *testing.T) {
 
 func TestLockerLosesNoRunToAnotherSchedulersTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks, runs, schedule := redlocktest.New(t), make(chan time.Time, 1000), gocron.CronJob("*/5 * * * *", false)
+		locks, runs := redlocktest.New(t), make(chan time.Time, 1000)
+		schedule := gocron.CronJob("*/5 * * * *", false)
 		first := startMachine(t, locks, time.Minute, schedule, runs)
 		time.Sleep(11 * time.Minute)
 		second := startMachine(t, locks, time.Minute, schedule, runs)
 		time.Sleep(2 * time.Minute)
-		must(t, second.job.RunNow())
-		if time.Sleep(time.Minute); len(runs) != 3 {
-			t.Errorf("%d runs after two ticks and RunNow", len(runs))
-		}
+
+		require.NoError(t, second.job.RunNow())
+		time.Sleep(time.Minute)
+		assert.Len(t, runs, 3, "the ticks at minutes 5 and 10, and RunNow")
+
+		// The first scheduler dies one second before the tick at minute 30.
 		time.Sleep(16*time.Minute - time.Second)
-		if !locks.Held("report:turn") {
-			t.Error("no scheduler has the turn")
-		}
-		must(t, first.client.Close()) // as if it had died, a second before the tick
-		if n := runsDuring(time.Minute, runs); n != 1 {
-			t.Errorf("%d runs after the death of a scheduler", n)
-		}
-		must(t, second.RemoveJob(second.job.ID()))
-		if synctest.Wait(); locks.Held("report:turn") {
-			t.Error("the turn has outlived its job")
-		}
+		assert.True(t, locks.Held("report:turn"), "a scheduler must have the turn")
+		require.NoError(t, first.client.Close())
+		assert.Equal(t, 1, runsDuring(time.Minute, runs), "the second scheduler must take over")
+
+		require.NoError(t, second.RemoveJob(second.job.ID()))
+		synctest.Wait()
+		assert.False(t, locks.Held("report:turn"), "the turn must not outlive its job")
 	})
 }

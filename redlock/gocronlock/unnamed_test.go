@@ -2,13 +2,14 @@ package gocronlock_test
 
 import (
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -18,32 +19,39 @@ import (
 
 func TestLockerRunsEachUnnamedJobOfOneFunctionOnce(t *testing.T) {
 	locks := redlocktest.New(t).Client
-	var runs [3]atomic.Int32
-	var decided atomic.Int32
+	const schedulers, jobs = 2, 3
+	var runs [jobs]atomic.Int32
+	var decided atomic.Int32 // jobs that have run or were refused
 	refused := gocron.WithEventListeners(gocron.AfterLockError(func(uuid.UUID, string, error) { decided.Add(1) }))
-	for range 2 {
-		s, err := gocron.NewScheduler(gocron.WithDistributedLocker(gocronlock.NewLocker(locks, time.Minute, redlock.WithMaxWait(0))))
-		must(t, err)
+
+	for range schedulers {
+		locker := gocronlock.NewLocker(locks, time.Minute, redlock.WithMaxWait(0))
+		s, err := gocron.NewScheduler(gocron.WithDistributedLocker(locker))
+		require.NoError(t, err)
 		defer s.Shutdown()
 		for i := range runs {
-			_, err := s.NewJob(gocron.OneTimeJob(gocron.OneTimeJobStartImmediately()), gocron.NewTask(func() { runs[i].Add(1); decided.Add(1) }), refused)
-			must(t, err)
+			task := gocron.NewTask(func() {
+				runs[i].Add(1)
+				decided.Add(1)
+			})
+			_, err := s.NewJob(gocron.OneTimeJob(gocron.OneTimeJobStartImmediately()), task, refused)
+			require.NoError(t, err)
 		}
 		s.Start()
 	}
-	testenv.Eventually(t, "each job has run or was refused", func() bool { return decided.Load() == 6 })
+	testenv.Eventually(t, "each job has run or was refused", func() bool { return decided.Load() == schedulers*jobs })
+
 	for i := range runs {
-		if n := runs[i].Load(); n != 1 {
-			t.Errorf("job %d ran %d times", i, n)
-		}
+		assert.Equal(t, int32(1), runs[i].Load(), "runs of job %d", i)
 	}
 }
 
 func TestNewLockerRefusesATimeWithoutAUnit(t *testing.T) {
 	defer func() {
-		if text := fmt.Sprint(recover()); !strings.Contains(text, "60ns") || !strings.Contains(text, "unit") {
-			t.Errorf("the panic is %s", text)
-		}
+		message := fmt.Sprint(recover())
+		assert.Contains(t, message, "60ns", "the panic must show the value")
+		assert.Contains(t, message, "unit", "the panic must name the likely mistake")
 	}()
+
 	gocronlock.NewLocker(nil, 60)
 }
