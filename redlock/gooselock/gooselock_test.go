@@ -4,10 +4,13 @@ import (
 	"context"
 	"database/sql"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/lock"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -16,24 +19,23 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-var must = testenv.NoError
-
-// startPostgres returns the URL of an empty database. If this machine cannot run that, the test ends.
+// startPostgres returns the URL of an empty database. It ends the test if PostgreSQL is not installed.
 func startPostgres(t *testing.T) string {
 	t.Helper()
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
 	}
 	server, err := postgres.Start(testenv.Bounded(t))
-	must(t, err)
-	t.Cleanup(func() { must(t, server.Close()) })
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, server.Close()) })
 	return server.URL()
 }
 
+// openDB opens a database with lib/pq, and closes it when the test ends.
 func openDB(t *testing.T, url string) *sql.DB {
 	t.Helper()
 	db, err := sql.Open("postgres", url)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
 	return db
 }
@@ -43,51 +45,55 @@ func migrate(t *testing.T, locks *redlocktest.Locks, db *sql.DB, step func(ctx c
 	p, err := goose.NewProvider(goose.DialectPostgres, db, nil,
 		goose.WithSessionLocker(gooselock.New(locks.NewClient(), t.Name(), db)), goose.WithDisableGlobalRegistry(true),
 		goose.WithGoMigrations(goose.NewGoMigration(1, &goose.GoFunc{RunTx: step}, nil)))
-	must(t, err)
+	if err != nil {
+		return err
+	}
 	_, err = p.Up(testenv.Bounded(t))
 	return err
 }
 
 func TestSessionLockLetsOneProcessMigrate(t *testing.T) {
 	db, locks := openDB(t, startPostgres(t)), redlocktest.New(t)
-	runs := make(chan bool, 10)
+	var runs atomic.Int32
+	countRun := func(context.Context, *sql.Tx) error {
+		runs.Add(1)
+		return nil
+	}
+
 	var migrating sync.WaitGroup
 	for range 3 {
-		migrating.Go(func() {
-			if err := migrate(t, locks, db, func(context.Context, *sql.Tx) error { runs <- true; return nil }); err != nil {
-				t.Error(err)
-			}
-		})
+		migrating.Go(func() { assert.NoError(t, migrate(t, locks, db, countRun)) })
 	}
 	migrating.Wait()
-	if len(runs) != 1 {
-		t.Errorf("the migration ran %d times", len(runs))
-	}
+
+	assert.Equal(t, int32(1), runs.Load(), "runs of the migration")
 }
 
 func TestNewCopiesTheName(t *testing.T) {
 	db, locks := openDB(t, startPostgres(t)), redlocktest.New(t)
 	conn, err := db.Conn(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	defer conn.Close()
+
 	var locker lock.SessionLocker
 	testenv.Reused("migrate", func(name string) { locker = gooselock.New(locks.Client, name, db) })
-	must(t, locker.SessionLock(t.Context(), conn))
-	if !locks.Held("migrate") {
-		t.Error("the lock has another name")
-	}
-	must(t, locker.SessionUnlock(t.Context(), conn))
+	require.NoError(t, locker.SessionLock(t.Context(), conn))
+
+	assert.True(t, locks.Held("migrate"), "the lock must have the original name")
+	require.NoError(t, locker.SessionUnlock(t.Context(), conn))
 }
 
 func TestSessionLockAdmitsNoReader(t *testing.T) {
-	locks := redlocktest.New(t, redlock.WithShared())
+	locks := redlocktest.New(t, redlock.WithShared()) // which the locker must ignore
 	db := openDB(t, startPostgres(t))
 	conn, err := db.Conn(t.Context())
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	defer conn.Close()
 	locker := gooselock.New(locks.Client, "k", db)
-	testenv.NoError(t, locker.SessionLock(t.Context(), conn))
+
+	require.NoError(t, locker.SessionLock(t.Context(), conn))
+
 	_, err = locks.TryAcquire(t.Context(), "k")
-	testenv.ErrorIs(t, err, redlock.ErrHeld)
-	testenv.NoError(t, locker.SessionUnlock(t.Context(), conn))
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	require.NoError(t, locker.SessionUnlock(t.Context(), conn))
 }

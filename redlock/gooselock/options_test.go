@@ -16,6 +16,8 @@ import (
 	"github.com/lib/pq"
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/lock"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -36,19 +38,24 @@ func forPgx(url string) string {
 	return strings.Replace(url, "binary_parameters=yes", "default_query_exec_mode=exec", 1)
 }
 
+// newPgxPool returns a pool of at most size connections, and closes it when the test ends.
 func newPgxPool(t *testing.T, url string, size int) *pgxpool.Pool {
 	pool, err := pgxpool.New(context.Background(), fmt.Sprintf("%s pool_max_conns=%d", forPgx(url), size))
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(pool.Close)
 	return pool
 }
 
-// drivers returns what may be behind a *sql.DB.
+// drivers returns each kind of connector that may be behind a *sql.DB.
 func drivers(t *testing.T, url string) map[string]driver.Connector {
 	pool := newPgxPool(t, url, 30)
 	libpq, err := pq.NewConnector(url)
-	must(t, err)
-	return map[string]driver.Connector{"pq": libpq, "pgx": stdlib.GetConnector(*pool.Config().ConnConfig), "pgxpool": stdlib.GetPoolConnector(pool)}
+	require.NoError(t, err)
+	return map[string]driver.Connector{
+		"pq":      libpq,
+		"pgx":     stdlib.GetConnector(*pool.Config().ConnConfig),
+		"pgxpool": stdlib.GetPoolConnector(pool),
+	}
 }
 
 // A loss is a migration that loses the connection with the advisory lock, and then tries to write to the
@@ -61,7 +68,7 @@ type loss struct {
 
 const write = "INSERT INTO written VALUES (1);\n"
 
-// around returns a Go migration that ignores all errors, and calls lose between two statements.
+// around returns a Go migration that calls lose between two lists of statements, one per line. It ignores all errors.
 func around(before, after string) func(context.Context, *sql.Tx, func()) error {
 	return func(ctx context.Context, tx *sql.Tx, lose func()) error {
 		for statement := range strings.Lines(before) {
@@ -77,7 +84,11 @@ func around(before, after string) func(context.Context, *sql.Tx, func()) error {
 
 var losses = []loss{
 	{name: "Go", inTx: around(write, write)},
-	{name: "WithDisableVersioning", inTx: around(write, ""), options: []goose.ProviderOption{goose.WithDisableVersioning(true)}},
+	{
+		name:    "WithDisableVersioning",
+		inTx:    around(write, ""),
+		options: []goose.ProviderOption{goose.WithDisableVersioning(true)},
+	},
 	{name: "a savepoint", inTx: around(write+"SAVEPOINT s\nSELECT 1/0", "ROLLBACK TO s")},
 	{name: "another role and its own COMMIT", inTx: around("SET LOCAL ROLE pg_monitor", "COMMIT\n"+write)},
 	{name: "open rows", inTx: func(ctx context.Context, tx *sql.Tx, lose func()) error {
@@ -89,7 +100,9 @@ var losses = []loss{
 			return err
 		}
 		defer rows.Close()
-		for lose(); rows.Next(); {
+		lose()
+		for rows.Next() {
+			// Read the rows that were open during the loss.
 		}
 		return nil
 	}},
@@ -99,9 +112,10 @@ func TestSessionLockLetsNothingCommitAfterTheSecondConnectionIsLost(t *testing.T
 	url := startPostgres(t)
 	admin := openDB(t, url)
 	_, err := admin.Exec("CREATE TABLE written (n int)")
-	must(t, err)
+	require.NoError(t, err)
 	all := drivers(t, startPooler(t, url))
 	all["wrapped pq"], all["wrapped pgxpool"] = wrapper{all["pq"]}, wrapper{all["pgxpool"]}
+
 	for name, connector := range all {
 		for _, l := range losses {
 			t.Run(name+"/"+l.name, func(t *testing.T) { l.test(t, admin, sql.OpenDB(connector)) })
@@ -112,11 +126,13 @@ func TestSessionLockLetsNothingCommitAfterTheSecondConnectionIsLost(t *testing.T
 // endLockHolder ends the server's process that has an advisory lock, and waits until the lock is free.
 func endLockHolder(t *testing.T, admin *sql.DB) {
 	testenv.Eventually(t, "the advisory lock is free", func() (free bool) {
-		must(t, admin.QueryRow("SELECT count(pg_terminate_backend(pid)) = 0 FROM pg_locks WHERE locktype = 'advisory'").Scan(&free))
+		const terminate = "SELECT count(pg_terminate_backend(pid)) = 0 FROM " + advisoryLocks
+		require.NoError(t, admin.QueryRow(terminate).Scan(&free))
 		return free
 	})
 }
 
+// test runs the migration and a second one on db, and checks through admin that neither has committed.
 func (l loss) test(t *testing.T, admin, db *sql.DB) {
 	defer db.Close()
 	db.SetMaxIdleConns(0) // as stdlib.OpenDBFromPool does
@@ -127,19 +143,25 @@ func (l loss) test(t *testing.T, admin, db *sql.DB) {
 	}
 	step := &goose.GoFunc{RunTx: func(ctx context.Context, tx *sql.Tx) error { return l.inTx(ctx, tx, lose) }}
 	files := fstest.MapFS{"2_next.sql": {Data: []byte("-- +goose Up\n" + write)}}
-	p, err := goose.NewProvider(goose.DialectPostgres, db, files, append([]goose.ProviderOption{goose.WithSessionLocker(locker),
-		goose.WithDisableGlobalRegistry(true), goose.WithGoMigrations(goose.NewGoMigration(1, step, nil))}, l.options...)...)
-	must(t, err)
-	_, err = p.Up(testenv.Bounded(t))
-	testenv.ErrorContains(t, err, "the connection holding the advisory lock was lost")
-	if committed := countRows(t, admin, "written"); committed > 0 {
-		t.Errorf("%d rows were committed without the lock", committed)
+	options := []goose.ProviderOption{
+		goose.WithSessionLocker(locker),
+		goose.WithDisableGlobalRegistry(true),
+		goose.WithGoMigrations(goose.NewGoMigration(1, step, nil)),
 	}
+	p, err := goose.NewProvider(goose.DialectPostgres, db, files, append(options, l.options...)...)
+	require.NoError(t, err)
+
+	_, err = p.Up(testenv.Bounded(t))
+
+	require.ErrorContains(t, err, "the connection holding the advisory lock was lost")
+	assert.Zero(t, countRows(t, admin, "written"), "rows committed without the lock")
+
+	// The next case uses the same database.
 	_, err = admin.Exec("DELETE FROM written; DROP TABLE IF EXISTS goose_db_version")
-	must(t, err)
+	require.NoError(t, err)
 }
 
-// A spy knows the connection that goose has locked.
+// A spy is a locker that records the connection that goose has locked.
 type spy struct {
 	lock.SessionLocker
 	conn *sql.Conn
@@ -169,11 +191,13 @@ func TestSessionLockRefusesAnotherDatabase(t *testing.T) {
 	locks, db := redlocktest.New(t), sql.OpenDB(otherDatabase{})
 	defer db.Close()
 	conn, err := db.Conn(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	defer conn.Close()
+
 	err = gooselock.New(locks.Client, "k", db).SessionLock(t.Context(), conn)
-	testenv.ErrorIs(t, err, errSyntax)
-	testenv.ErrorContains(t, err, "PostgreSQL")
+
+	require.ErrorIs(t, err, errSyntax)
+	require.ErrorContains(t, err, "PostgreSQL")
 	testenv.Eventually(t, "the lock is free", func() bool { return !locks.Held("k") })
 }
 
@@ -187,12 +211,15 @@ func TestDoStopsAGoMigrationWithoutATransaction(t *testing.T) {
 	}}
 	p, err := goose.NewProvider(goose.DialectPostgres, db, nil,
 		goose.WithDisableGlobalRegistry(true), goose.WithGoMigrations(goose.NewGoMigration(1, step, nil)))
-	must(t, err)
-	testenv.ErrorIs(t, locks.Do(testenv.Bounded(t), "k", func(ctx context.Context, _ *redlock.Lock) error {
+	require.NoError(t, err)
+
+	err = locks.Do(testenv.Bounded(t), "k", func(ctx context.Context, _ *redlock.Lock) error {
 		_, err := p.Up(ctx)
 		return err
-	}), redlock.ErrExpired)
-	if version, err := p.GetDBVersion(t.Context()); version != 0 || err != nil {
-		t.Errorf("the version is %d: %v", version, err)
-	}
+	})
+
+	require.ErrorIs(t, err, redlock.ErrExpired)
+	version, err := p.GetDBVersion(t.Context())
+	require.NoError(t, err)
+	assert.Zero(t, version, "the migration must not be recorded")
 }

@@ -15,6 +15,8 @@ import (
 
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -38,9 +40,10 @@ const (
 	runDB         = "run_db"         // after the statement of such a migration in Go
 )
 
+// errLease is how a migrator reports that its lease has expired or its lock was lost.
 var errLease = errors.New("the lease has ended")
 
-// shortTTL is the lease of a process that is paused. The test waits for its end.
+// shortTTL is the TTL of a process that is paused. The test waits until that lease expires.
 const shortTTL = 2 * time.Second
 
 // A migrator is a process that applies four migrations. Each adds a row to the table Name.
@@ -51,6 +54,7 @@ type migrator struct {
 	StopAt            string
 }
 
+// run is the main function of the process.
 func (m migrator) run() error {
 	ctx := context.Background()
 	locks, err := redlock.Connect(ctx, m.Masters, redlock.WithTTL(m.TTL), redlock.WithMasterTimeout(shortTTL/4))
@@ -58,6 +62,7 @@ func (m migrator) run() error {
 		return err
 	}
 	defer locks.Close()
+
 	if m.Driver == "pgx" {
 		m.URL = forPgx(m.URL)
 	}
@@ -69,6 +74,15 @@ func (m migrator) run() error {
 	db.SetMaxOpenConns(2)
 	slog.SetDefault(slog.New(onWarning(sync.OnceFunc(func() { testproc.Reach(waiting) }))))
 
+	err = m.migrate(ctx, locks, db)
+	if errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost) { // ErrLost while the successor has the lease
+		return errLease
+	}
+	return err
+}
+
+// migrate applies one migration of each kind: in Go and in SQL, with and without a transaction.
+func (m migrator) migrate(ctx context.Context, locks *redlock.Client, db *sql.DB) error {
 	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
 	files := fstest.MapFS{
 		"2_plain.sql": file("-- +goose Up\n" + m.insert(2)),
@@ -84,6 +98,7 @@ func (m migrator) run() error {
 		_, err := db.ExecContext(ctx, m.insert(4))
 		return err
 	}}
+
 	versions, err := database.NewStore(database.DialectPostgres, m.Name+"_versions")
 	if err != nil {
 		return err
@@ -91,12 +106,10 @@ func (m migrator) run() error {
 	p, err := goose.NewProvider("", db, files, goose.WithSessionLocker(gooselock.New(locks, m.Name, db)),
 		goose.WithStore(versions), goose.WithVerbose(true), goose.WithLogger(m), goose.WithDisableGlobalRegistry(true),
 		goose.WithGoMigrations(goose.NewGoMigration(1, first, nil), goose.NewGoMigration(4, last, nil)))
-	if err == nil {
-		_, err = p.Up(ctx)
+	if err != nil {
+		return err
 	}
-	if errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost) { // ErrLost while the successor has the lease
-		return errLease
-	}
+	_, err = p.Up(ctx)
 	return err
 }
 
@@ -104,6 +117,7 @@ func (m migrator) insert(version int) string {
 	return fmt.Sprintf("INSERT INTO %s VALUES (%d);\n", m.Name, version)
 }
 
+// reach waits for the test if the process must stop at this point.
 func (m migrator) reach(point string) {
 	if point == m.StopAt {
 		testproc.Reach(point)
@@ -145,18 +159,16 @@ func (m migrator) pauseAt(t *testing.T, point string) *testproc.Process {
 	return p
 }
 
+// assertSucceeds waits for a process to finish without an error.
 func assertSucceeds(t *testing.T, p *testproc.Process) {
 	t.Helper()
-	if failure := p.Await(testproc.Finished); failure != "" {
-		t.Errorf("the process has failed: %s", failure)
-	}
+	assert.Empty(t, p.Await(testproc.Finished), "the process's error")
 }
 
+// assertLosesLease waits for a process to finish with errLease.
 func assertLosesLease(t *testing.T, p *testproc.Process) {
 	t.Helper()
-	if failure := p.Await(testproc.Finished); failure != errLease.Error() {
-		t.Errorf("the paused process has not reported the end of its lease: %q", failure)
-	}
+	assert.Equal(t, errLease.Error(), p.Await(testproc.Finished), "the paused process's error")
 }
 
 // pauseHolder pauses a process that has both locks, until its successor has the lease.
@@ -164,8 +176,10 @@ func (m migrator) pauseHolder(t *testing.T, point string) {
 	paused := m.pauseAt(t, point)
 	successor := testproc.Start(t, m)
 	successor.Await(waiting)
+
 	successor.Resume()
 	paused.Resume()
+
 	assertLosesLease(t, paused)
 	assertSucceeds(t, successor)
 }
@@ -174,18 +188,26 @@ func (m migrator) pauseHolder(t *testing.T, point string) {
 func (m migrator) pauseWaiter(t *testing.T, admin *sql.DB) {
 	holder := m.pauseAt(t, inTransaction)
 	paused := m.pauseAt(t, waiting)
+
 	holder.Kill()
 	testenv.Eventually(t, "the server has noticed the end of the holder", func() bool {
 		return countRows(t, admin, fmt.Sprintf("%s AND objid = %d", advisoryLocks, gooselock.Key(m.Name))) == 0
 	})
 	assertSucceeds(t, testproc.Start(t, m))
+
 	paused.Resume()
 	assertLosesLease(t, paused)
 }
 
+// startMasters starts three masters, and returns their URLs.
+func startMasters(t *testing.T) []string {
+	return masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), "")
+}
+
 func TestSessionLockAppliesEachMigrationOnceAfterAPause(t *testing.T) {
 	forEachRoute(t, func(t *testing.T, url string, admin *sql.DB) {
-		urls := masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), "")
+		urls := startMasters(t)
+
 		var cases sync.WaitGroup // t.Parallel would let only a few cases wait for their leases together
 		for _, driver := range []string{"postgres", "pgx"} {
 			for _, point := range []string{waiting, inTransaction, between, noTransaction, runDB} {
@@ -197,13 +219,16 @@ func TestSessionLockAppliesEachMigrationOnceAfterAPause(t *testing.T) {
 	})
 }
 
+// test pauses a process at a point, and checks that each migration is still applied once.
 func (m migrator) test(t *testing.T, admin *sql.DB, point string) {
 	m.createTable(t, admin)
+
 	if point == waiting {
 		m.pauseWaiter(t, admin)
 	} else {
 		m.pauseHolder(t, point)
 	}
+
 	m.checkAppliedOnce(t, admin)
 }
 
@@ -213,17 +238,21 @@ func TestSessionLockOutlastsTheDefaultsOfTheServer(t *testing.T) {
 	admin := openDB(t, url)
 	_, err := admin.Exec(`ALTER DATABASE postgres SET idle_in_transaction_session_timeout = '1s';
 		ALTER DATABASE postgres SET default_transaction_isolation = 'repeatable read'`)
-	must(t, err)
-	urls := masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), "")
+	require.NoError(t, err)
+	urls := startMasters(t)
 	m := migrator{Masters: urls, Driver: "pgx", URL: startPooler(t, url), Name: "items", TTL: time.Minute}
 	m.createTable(t, admin)
+
 	paused := m.pauseAt(t, between)
 	successor := testproc.Start(t, m)
 	successor.Await(waiting)
 	successor.Resume()
+
+	// This statement waits for every open snapshot.
 	_, err = admin.ExecContext(testenv.Bounded(t), "CREATE INDEX CONCURRENTLY ON items (version)")
-	must(t, err)
+	require.NoError(t, err)
 	paused.Resume()
+
 	assertLosesLease(t, paused)
 	assertSucceeds(t, successor)
 	m.checkAppliedOnce(t, admin)
@@ -233,26 +262,28 @@ func TestSessionLockOutlastsTheDefaultsOfTheServer(t *testing.T) {
 func TestSessionLockLetsNothingCommitAfterAPausedProcessLosesTheDatabasesLock(t *testing.T) {
 	url := startPostgres(t)
 	admin := openDB(t, url)
-	urls := masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), "")
+	urls := startMasters(t)
 	m := migrator{Masters: urls, Driver: "postgres", URL: url, Name: "items", TTL: time.Minute}
 	m.createTable(t, admin)
+
 	paused := m.pauseAt(t, inTransaction)
 	endLockHolder(t, admin)
 	assertSucceeds(t, testproc.Start(t, m))
 	paused.Resume()
+
 	assertLosesLease(t, paused)
 	m.checkAppliedOnce(t, admin)
 }
 
 func (m migrator) createTable(t *testing.T, admin *sql.DB) {
 	_, err := admin.Exec("CREATE TABLE " + m.Name + " (version int)")
-	must(t, err)
+	require.NoError(t, err)
 }
 
 func (m migrator) checkAppliedOnce(t *testing.T, admin *sql.DB) {
+	t.Helper()
+	query := "SELECT string_agg(version::text, ' ' ORDER BY version) FROM " + m.Name
 	var applied string
-	must(t, admin.QueryRow("SELECT string_agg(version::text, ' ' ORDER BY version) FROM "+m.Name).Scan(&applied))
-	if applied != "1 2 3 4" {
-		t.Errorf("the migrations that have committed are %s", applied)
-	}
+	require.NoError(t, admin.QueryRow(query).Scan(&applied))
+	assert.Equal(t, "1 2 3 4", applied, "committed migrations")
 }
