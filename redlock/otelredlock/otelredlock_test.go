@@ -3,12 +3,15 @@ package otelredlock_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
@@ -21,8 +24,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/otelredlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
-
-var must, mustBe = testenv.NoError, testenv.ErrorIs
 
 // A setup has locks, and the metrics and spans that their client records.
 type setup struct {
@@ -37,7 +38,7 @@ func newSetup(t *testing.T, opts ...otelredlock.Option) *setup {
 	s := &setup{reader: sdkmetric.NewManualReader(), spans: tracetest.NewSpanRecorder()}
 	s.tracers = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(s.spans))
 	trace, err := otelredlock.New(sdkmetric.NewMeterProvider(sdkmetric.WithReader(s.reader)), s.tracers, opts...)
-	must(t, err)
+	require.NoError(t, err)
 	s.locks = redlocktest.New(t, redlock.WithTTL(time.Minute), redlock.WithTrace(trace))
 	return s
 }
@@ -46,7 +47,8 @@ func newSetup(t *testing.T, opts ...otelredlock.Option) *setup {
 func (s *setup) measured(t *testing.T) map[string]int {
 	t.Helper()
 	var all metricdata.ResourceMetrics
-	must(t, s.reader.Collect(context.Background(), &all))
+	require.NoError(t, s.reader.Collect(context.Background(), &all))
+
 	got := map[string]int{}
 	for _, scope := range all.ScopeMetrics {
 		for _, m := range scope.Metrics {
@@ -56,9 +58,8 @@ func (s *setup) measured(t *testing.T) map[string]int {
 			switch data := m.Data.(type) {
 			case metricdata.Histogram[float64]:
 				for _, p := range data.DataPoints {
-					if p.Sum < 0 || p.Sum > 60 {
-						t.Errorf("%s: %v seconds", m.Name, p.Sum)
-					}
+					assert.GreaterOrEqual(t, p.Sum, 0.0, m.Name)
+					assert.LessOrEqual(t, p.Sum, 60.0, "%s must be in seconds", m.Name)
 					add(p.Attributes, int(p.Count))
 				}
 			case metricdata.Sum[int64]:
@@ -66,39 +67,41 @@ func (s *setup) measured(t *testing.T) map[string]int {
 					add(p.Attributes, int(p.Value))
 				}
 			default:
-				t.Errorf("%s is a %T", m.Name, data)
+				assert.Failf(t, "unexpected type of metric", "%s is a %T", m.Name, data)
 			}
 		}
 	}
 	return got
 }
 
-// assertMeasured compares the measurements, except the replies of single masters: how many the client waits for is random.
+// assertMeasured compares all series that are not zero. It ignores the replies of single masters, because the
+// number of replies that the client waits for varies.
 func (s *setup) assertMeasured(t *testing.T, want map[string]int) {
 	t.Helper()
 	got := s.measured(t)
-	for key, n := range got {
-		if !strings.HasPrefix(key, "redlock.node.duration") && n != want[key] {
-			t.Errorf("%s: %d, want %d", key, n, want[key])
-		}
-	}
-	for key, n := range want {
-		if got[key] != n {
-			t.Errorf("%s: %d, want %d", key, got[key], n)
-		}
-	}
+	maps.DeleteFunc(got, func(series string, n int) bool {
+		return n == 0 || strings.HasPrefix(series, "redlock.node.duration")
+	})
+	assert.Equal(t, want, got)
+}
+
+// replySeries returns the series of one master's replies, as a key for the result of measured.
+func replySeries(master int, op, outcome string) string {
+	const format = "redlock.node.duration s {redlock.node=%d,redlock.operation=%s,redlock.outcome=%s}"
+	return fmt.Sprintf(format, master, op, outcome)
 }
 
 func TestTraceRecordsMetrics(t *testing.T) {
 	s := newSetup(t)
 	ctx := t.Context()
+
+	// A lock is granted, refused to a second caller, and released.
 	l, err := s.locks.Acquire(ctx, "invoice:1")
-	must(t, err)
-	if _, err := s.locks.TryAcquire(ctx, "invoice:1"); err == nil {
-		t.Fatal("it was granted twice")
-	}
-	must(t, l.Extend(ctx))
-	must(t, l.Release(ctx))
+	require.NoError(t, err)
+	_, err = s.locks.TryAcquire(ctx, "invoice:1")
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	require.NoError(t, l.Extend(ctx))
+	require.NoError(t, l.Release(ctx))
 	want := map[string]int{
 		"redlock.acquire.duration s {}":                        1,
 		"redlock.acquire.duration s {error.type=held}":         1,
@@ -107,76 +110,74 @@ func TestTraceRecordsMetrics(t *testing.T) {
 	}
 	s.assertMeasured(t, want)
 
+	// A lock cannot be extended, and is lost.
 	l, err = s.locks.Acquire(ctx, "invoice:2")
-	must(t, err)
+	require.NoError(t, err)
 	s.locks.Stop()
-	mustBe(t, l.Extend(ctx), redlock.ErrNoQuorum)
+	require.ErrorIs(t, l.Extend(ctx), redlock.ErrNoQuorum)
 	s.locks.Start()
 	s.locks.Steal("invoice:2")
-	mustBe(t, l.Release(ctx), redlock.ErrLost)
+	require.ErrorIs(t, l.Release(ctx), redlock.ErrLost)
 	want["redlock.acquire.duration s {}"] = 2
 	want["redlock.lost {lock} {error.type=lost}"] = 1
 	want["redlock.extend.failures {extension} {error.type=no_quorum}"] = 1
 	want["redlock.hold.duration s {error.type=lost}"] = 1
 	s.assertMeasured(t, want)
 
+	// An attempt finds no quorum.
 	s.locks.Stop(0, 1, 2)
-	if _, err := s.locks.TryAcquire(ctx, "invoice:3"); err == nil {
-		t.Fatal("it was granted without a quorum")
-	}
+	_, err = s.locks.TryAcquire(ctx, "invoice:3")
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	want["redlock.acquire.duration s {error.type=no_quorum}"] = 1
 	want["redlock.attempt.failures {attempt} {error.type=no_quorum}"] = 1
 	s.assertMeasured(t, want)
 
+	// Each master's replies to all these calls were recorded.
 	got := s.measured(t)
 	for master := range redlocktest.Masters {
 		granted := 0
 		for _, op := range []string{"acquire", "confirm", "extend", "repair", "release"} {
-			granted += got[fmt.Sprintf("redlock.node.duration s {redlock.node=%d,redlock.operation=%s,redlock.outcome=granted}", master, op)]
+			granted += got[replySeries(master, op, "granted")]
 		}
-		if granted == 0 {
-			t.Errorf("master %d never granted: %v", master, got)
-		}
+		assert.NotZero(t, granted, "grants of master %d in %v", master, got)
 	}
 	for master := range 3 {
-		failed := fmt.Sprintf("redlock.node.duration s {redlock.node=%d,redlock.operation=acquire,redlock.outcome=failed}", master)
-		if got[failed] != 1 {
-			t.Errorf("%s: %d", failed, got[failed])
-		}
+		assert.Equal(t, 1, got[replySeries(master, "acquire", "failed")], "failures of the stopped master %d", master)
 	}
+
 	refused := 0
 	for key, n := range got {
 		if strings.HasSuffix(key, "redlock.operation=acquire,redlock.outcome=refused}") {
 			refused += n
 		}
-		if strings.Contains(key, "invoice") {
-			t.Errorf("a lock's name is an attribute: %s", key)
-		}
+		assert.NotContains(t, key, "invoice", "a lock name must not be an attribute")
 	}
-	if refused < 2 {
-		t.Errorf("%d refusals of masters were recorded: %v", refused, got)
-	}
+	assert.GreaterOrEqual(t, refused, 2, "refusals in %v", got)
 }
 
 func TestCountersStartAtZero(t *testing.T) {
-	check := func(s *setup, class string) {
+	assertZeros := func(s *setup, class string) {
 		got := s.measured(t)
-		for _, series := range []string{
-			"redlock.lost {lock} {error.type=expired", "redlock.lost {lock} {error.type=lost",
-			"redlock.attempt.failures {attempt} {error.type=no_quorum", "redlock.extend.failures {extension} {error.type=no_quorum",
+		for _, format := range []string{
+			"redlock.lost {lock} {error.type=expired%s}",
+			"redlock.lost {lock} {error.type=lost%s}",
+			"redlock.attempt.failures {attempt} {error.type=no_quorum%s}",
+			"redlock.extend.failures {extension} {error.type=no_quorum%s}",
 		} {
-			if n, ok := got[series+class+"}"]; !ok || n != 0 {
-				t.Errorf("%s%s} is not 0: %v", series, class, got)
-			}
+			series := fmt.Sprintf(format, class)
+			assert.Contains(t, got, series)
+			assert.Zero(t, got[series], series)
 		}
 	}
-	check(newSetup(t), "")
 
+	assertZeros(newSetup(t), "")
+
+	// The counters of a class appear with its first lock.
 	s := newSetup(t, otelredlock.WithClass(strings.ToUpper))
 	for _, name := range []string{"a", "b"} {
 		_, err := s.locks.Acquire(t.Context(), name)
-		must(t, err)
-		check(s, ",redlock.class="+strings.ToUpper(name))
+		require.NoError(t, err)
+		assertZeros(s, ",redlock.class="+strings.ToUpper(name))
 	}
 	testenv.Eventually(t, "the counter of stragglers is 0", func() bool {
 		n, ok := s.measured(t)["redlock.stragglers {key} {redlock.class=B,redlock.node=2}"]
@@ -188,16 +189,16 @@ func TestTraceCountsAStuckLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const series = "redlock.stuck {report} {}"
 		s := newSetup(t)
-		if n, ok := s.measured(t)[series]; !ok || n != 0 {
-			t.Error("the counter does not start at 0")
-		}
+		initial := s.measured(t)
+		assert.Contains(t, initial, series)
+		assert.Zero(t, initial[series])
+
 		_, err := s.locks.NewClient().Acquire(t.Context(), "a", redlock.WithTTL(redlock.MaxTTL))
-		must(t, err)
+		require.NoError(t, err)
 		_, err = s.locks.Acquire(t.Context(), "a", redlock.WithMaxWait(30*time.Second))
-		mustBe(t, err, redlock.ErrHeld)
-		if n := s.measured(t)[series]; n != 1 {
-			t.Errorf("%d reports", n)
-		}
+
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		assert.Equal(t, 1, s.measured(t)[series])
 	})
 }
 
@@ -206,20 +207,26 @@ func TestWithClassAddsAnAttribute(t *testing.T) {
 		class, _, _ := strings.Cut(name, ":")
 		return class
 	}))
+
 	for _, name := range []string{"invoice:1", "invoice:2", "account:1"} {
-		must(t, s.locks.Do(t.Context(), name, func(context.Context, *redlock.Lock) error { return nil }))
+		require.NoError(t, s.locks.Do(t.Context(), name, func(context.Context, *redlock.Lock) error { return nil }))
 	}
+
 	s.assertMeasured(t, map[string]int{
-		"redlock.acquire.duration s {redlock.class=invoice}": 2, "redlock.acquire.duration s {redlock.class=account}": 1,
-		"redlock.hold.duration s {redlock.class=invoice}": 2, "redlock.hold.duration s {redlock.class=account}": 1,
+		"redlock.acquire.duration s {redlock.class=invoice}": 2,
+		"redlock.acquire.duration s {redlock.class=account}": 1,
+		"redlock.hold.duration s {redlock.class=invoice}":    2,
+		"redlock.hold.duration s {redlock.class=account}":    1,
 	})
 }
 
 func TestTraceRecordsASpanForEachAcquisition(t *testing.T) {
 	s := newSetup(t)
 	ctx, caller := s.tracers.Tracer("test").Start(t.Context(), "caller")
+
+	// One acquisition succeeds. Another is refused, and is canceled at least 10 ms later.
 	l, err := s.locks.Acquire(ctx, "lock")
-	must(t, err)
+	require.NoError(t, err)
 	s.locks.Steal("held")
 	waiting, cancel := context.WithCancel(ctx)
 	began := time.Now()
@@ -228,52 +235,49 @@ func TestTraceRecordsASpanForEachAcquisition(t *testing.T) {
 		_, err := s.locks.Acquire(waiting, "held")
 		acquired <- err
 	}()
-	for s.measured(t)["redlock.attempt.failures {attempt} {error.type=held}"] == 0 {
-		time.Sleep(time.Millisecond)
-	}
+	testenv.Eventually(t, "an attempt is refused", func() bool {
+		return s.measured(t)["redlock.attempt.failures {attempt} {error.type=held}"] > 0
+	})
 	time.Sleep(10 * time.Millisecond)
 	cancel()
-	if <-acquired == nil {
-		t.Fatal("it was granted twice")
-	}
-	must(t, l.Release(ctx))
+	require.Error(t, <-acquired)
+	require.NoError(t, l.Release(ctx))
 	caller.End()
 
 	ended := s.spans.Ended()
-	if len(ended) != 3 {
-		t.Fatalf("%d spans", len(ended))
-	}
+	require.Len(t, ended, 3, "two acquisitions and their caller")
 	for i, span := range ended[:2] {
-		if span.Name() != "redlock.acquire" || span.Parent().SpanID() != caller.SpanContext().SpanID() {
-			t.Errorf("span %d is %q, and not a child of the caller's span", i, span.Name())
-		}
+		assert.Equal(t, "redlock.acquire", span.Name(), "span %d", i)
+		assert.Equal(t, caller.SpanContext().SpanID(), span.Parent().SpanID(), "the parent of span %d", i)
 	}
-	granted, failed := ended[0], ended[1]
-	if !slices.Contains(granted.Attributes(), attribute.String("redlock.name", "lock")) ||
-		!slices.Contains(granted.Attributes(), attribute.Int64("redlock.token", int64(l.Token()))) ||
-		granted.Status().Code != codes.Unset || len(granted.Events()) > 0 {
-		t.Errorf("the grant has %v, %v, %v", granted.Attributes(), granted.Status(), granted.Events())
-	}
-	if !slices.Contains(failed.Attributes(), attribute.String("error.type", "held")) || failed.Status().Code != codes.Error {
-		t.Errorf("the failure has %v, %v", failed.Attributes(), failed.Status())
-	}
+
+	granted := ended[0]
+	assert.Contains(t, granted.Attributes(), attribute.String("redlock.name", "lock"))
+	assert.Contains(t, granted.Attributes(), attribute.Int64("redlock.token", l.Token()))
+	assert.Equal(t, codes.Unset, granted.Status().Code)
+	assert.Empty(t, granted.Events())
+
+	failed := ended[1]
+	assert.Contains(t, failed.Attributes(), attribute.String("error.type", "held"))
+	assert.Equal(t, codes.Error, failed.Status().Code)
 	refused := 0
 	for _, event := range failed.Events() {
 		if slices.Contains(event.Attributes, attribute.String("redlock.outcome", "refused")) {
 			refused++
 		}
 	}
-	if refused < 2 {
-		t.Errorf("%d masters refused: %v", refused, failed.Events())
-	}
-	if took := failed.EndTime().Sub(failed.StartTime()); took < 10*time.Millisecond || took > time.Since(began) {
-		t.Errorf("the wait took %v", took)
-	}
+	assert.GreaterOrEqual(t, refused, 2, "refusals in %v", failed.Events())
+	took := failed.EndTime().Sub(failed.StartTime())
+	assert.GreaterOrEqual(t, took, 10*time.Millisecond)
+	assert.LessOrEqual(t, took, time.Since(began))
 }
 
 func TestNewWorksWithoutProviders(t *testing.T) {
 	trace, err := otelredlock.New(nil, nil)
-	must(t, err)
+	require.NoError(t, err)
 	client := redlocktest.New(t, redlock.WithTrace(redlock.JoinTraces(trace)))
-	must(t, client.Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return nil }))
+
+	err = client.Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return nil })
+
+	assert.NoError(t, err)
 }
