@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
@@ -22,62 +24,76 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A cause is a reason for one master not to grant.
-type cause struct {
+// A masterCondition is a state that a test can put one master in.
+type masterCondition struct {
 	begin, end func(c *cluster, master int)
 	code       string // of the server's error; "" if it has none
 }
 
-// commands returns a cause that begins and ends with a command.
-func commands(begin, end, code string) cause {
-	return cause{func(c *cluster, master int) { c.run(begin, master) }, func(c *cluster, master int) { c.run(end, master) }, code}
+// conditionByCommands returns a condition that begins and ends with a command.
+func conditionByCommands(begin, end, code string) masterCondition {
+	return masterCondition{
+		begin: func(c *cluster, master int) { c.run(begin, master) },
+		end:   func(c *cluster, master int) { c.run(end, master) },
+		code:  code,
+	}
 }
 
-var causes = map[string]cause{
+// masterConditions has the conditions by name. Only a "free" master grants the lock.
+var masterConditions = map[string]masterCondition{
 	"free":      {},
-	"held":      commands("SET lock rival", "DEL lock", ""),
-	"NOPERM":    commands("ACL SETUSER default -@scripting", "ACL SETUSER default +@all", "NOPERM"),
-	"OOM":       commands("CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0", "OOM"),
-	"READONLY":  commands(becomeReplica, "REPLICAOF NO ONE", "READONLY"),
-	"WRONGTYPE": commands("RPUSH lock 1", "DEL lock", "WRONGTYPE"),
-	"MISCONF": {func(c *cluster, master int) {
-		must(c.t, os.Mkdir(c.dump(master), 0o700)) // in the way of the file that is to be saved
-		must(c.t, c.direct[master].ConfigSet(bounded(c.t), "save", "3600 1").Err())
-		c.run("BGSAVE", master)
-		eventually(c.t, "saving fails", func() bool {
-			return strings.Contains(c.direct[master].Info(bounded(c.t), "persistence").Val(), "rdb_last_bgsave_status:err")
-		})
-	}, func(c *cluster, master int) {
-		must(c.t, c.direct[master].ConfigSet(bounded(c.t), "save", "").Err())
-		must(c.t, os.Remove(c.dump(master)))
-	}, "MISCONF"},
-	"hung":    {}, // the network loses its replies
-	"refused": {func(c *cluster, master int) { c.kill(master) }, func(c *cluster, master int) { c.restart(master) }, ""},
+	"held":      conditionByCommands("SET lock rival", "DEL lock", ""),
+	"NOPERM":    conditionByCommands("ACL SETUSER default -@scripting", "ACL SETUSER default +@all", "NOPERM"),
+	"OOM":       conditionByCommands("CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0", "OOM"),
+	"READONLY":  conditionByCommands(becomeReplica, "REPLICAOF NO ONE", "READONLY"),
+	"WRONGTYPE": conditionByCommands("RPUSH lock 1", "DEL lock", "WRONGTYPE"),
+	"MISCONF":   {begin: (*cluster).breakSnapshots, end: (*cluster).disableSnapshots, code: "MISCONF"},
+	"hung":      {}, // the network loses its replies
+	"refused": {
+		begin: func(c *cluster, master int) { c.kill(master) },
+		end:   func(c *cluster, master int) { c.restart(master) },
+	},
+}
+
+// breakSnapshots makes a master fail to save its data, so that it refuses writes.
+func (c *cluster) breakSnapshots(master int) {
+	require.NoError(c.t, os.Mkdir(c.dump(master), 0o700)) // the snapshot cannot replace a folder
+	require.NoError(c.t, c.direct[master].ConfigSet(bounded(c.t), "save", "3600 1").Err())
+	c.run("BGSAVE", master)
+	eventually(c.t, "saving fails", func() bool {
+		return strings.Contains(c.direct[master].Info(bounded(c.t), "persistence").Val(), "rdb_last_bgsave_status:err")
+	})
+}
+
+// disableSnapshots undoes breakSnapshots.
+func (c *cluster) disableSnapshots(master int) {
+	require.NoError(c.t, c.direct[master].ConfigSet(bounded(c.t), "save", "").Err())
+	require.NoError(c.t, os.Remove(c.dump(master)))
 }
 
 // dump returns where a master saves its data.
 func (c *cluster) dump(master int) string {
 	c.t.Helper()
 	dir, err := c.direct[master].ConfigGet(bounded(c.t), "dir").Result()
-	must(c.t, err)
+	require.NoError(c.t, err)
 	return filepath.Join(dir["dir"], "dump.rdb")
 }
 
-// mustCount returns the *QuorumError in err. It checks that the counts add up, and that there is a reason for each of the five masters
-// that did not grant.
+// mustCount returns the *QuorumError in err. It checks that the counts add up, and that there is a reason for each
+// of the five masters that did not grant.
 func mustCount(t *testing.T, err error, op, name string) *redlock.QuorumError {
 	t.Helper()
-	e, ok := errors.AsType[*redlock.QuorumError](err)
-	if !ok {
-		t.Fatalf("no *QuorumError: %v", err)
-	}
-	if e.Op != op || e.Name != name || e.Need != 3 || e.Won+e.Lost+e.Unknown != 5 || len(e.Masters()) != 5-e.Won {
-		t.Errorf("%s %q: %+v", op, name, e)
-	}
+	var e *redlock.QuorumError
+	require.ErrorAs(t, err, &e)
+
+	assert.Equal(t, op, e.Op)
+	assert.Equal(t, name, e.Name)
+	assert.Equal(t, 3, e.Need)
+	assert.Equal(t, 5, e.Won+e.Lost+e.Unknown, "votes in %v", e)
+	assert.Len(t, e.Masters(), 5-e.Won)
 	for _, reason := range e.Errors.WrappedErrors() {
-		if _, ok := errors.AsType[*redlock.MasterError](reason); !ok || !errors.Is(err, reason) {
-			t.Fatalf("no *MasterError: %v", reason)
-		}
+		require.ErrorAs(t, reason, new(*redlock.MasterError))
+		require.ErrorIs(t, err, reason)
 	}
 	return e
 }
@@ -85,41 +101,43 @@ func mustCount(t *testing.T, err error, op, name string) *redlock.QuorumError {
 func TestTryAcquireReturnsTheKindAndTheCausesOfAFailure(t *testing.T) {
 	c := startServers(t, 5)
 	for _, test := range []struct {
-		masters string
+		masters string // the name of each master's condition
 		want    error
 	}{
-		{"held held free free free", nil},
-		{"held held held free free", redlock.ErrHeld},
-		{"held held held held held", redlock.ErrHeld},
-		{"held held held hung hung", redlock.ErrHeld},
-		{"held held held refused refused", redlock.ErrHeld},
-		{"held refused refused free free", redlock.ErrHeld},
-		{"held NOPERM OOM free free", redlock.ErrHeld},
-		{"held held refused free free", redlock.ErrHeld},
-		{"held held hung hung hung", redlock.ErrNoQuorum}, // although three masters do not grant before that is known
-		{"held free refused refused hung", redlock.ErrNoQuorum},
-		{"held NOPERM OOM READONLY free", redlock.ErrNoQuorum},
-		{"hung hung hung free free", redlock.ErrNoQuorum},
-		{"hung hung hung hung hung", redlock.ErrNoQuorum},
-		{"refused refused refused free free", redlock.ErrNoQuorum},
-		{"NOPERM NOPERM NOPERM free free", redlock.ErrNoQuorum},
-		{"MISCONF MISCONF MISCONF free free", redlock.ErrNoQuorum},
-		{"OOM OOM OOM free free", redlock.ErrNoQuorum},
-		{"READONLY READONLY READONLY free free", redlock.ErrNoQuorum},
-		{"WRONGTYPE WRONGTYPE WRONGTYPE free free", redlock.ErrNoQuorum},
-		{"NOPERM OOM READONLY free free", redlock.ErrNoQuorum},
-		{"MISCONF refused hung free free", redlock.ErrNoQuorum},
-		{"NOPERM OOM free free free", nil},
-		{"hung refused free free free", nil},
+		{masters: "held held free free free", want: nil},
+		{masters: "held held held free free", want: redlock.ErrHeld},
+		{masters: "held held held held held", want: redlock.ErrHeld},
+		{masters: "held held held hung hung", want: redlock.ErrHeld},
+		{masters: "held held held refused refused", want: redlock.ErrHeld},
+		{masters: "held refused refused free free", want: redlock.ErrHeld},
+		{masters: "held NOPERM OOM free free", want: redlock.ErrHeld},
+		{masters: "held held refused free free", want: redlock.ErrHeld},
+		// The first timeout already rules out a grant, but only the last one shows the outage.
+		{masters: "held held hung hung hung", want: redlock.ErrNoQuorum},
+		{masters: "held free refused refused hung", want: redlock.ErrNoQuorum},
+		{masters: "held NOPERM OOM READONLY free", want: redlock.ErrNoQuorum},
+		{masters: "hung hung hung free free", want: redlock.ErrNoQuorum},
+		{masters: "hung hung hung hung hung", want: redlock.ErrNoQuorum},
+		{masters: "refused refused refused free free", want: redlock.ErrNoQuorum},
+		{masters: "NOPERM NOPERM NOPERM free free", want: redlock.ErrNoQuorum},
+		{masters: "MISCONF MISCONF MISCONF free free", want: redlock.ErrNoQuorum},
+		{masters: "OOM OOM OOM free free", want: redlock.ErrNoQuorum},
+		{masters: "READONLY READONLY READONLY free free", want: redlock.ErrNoQuorum},
+		{masters: "WRONGTYPE WRONGTYPE WRONGTYPE free free", want: redlock.ErrNoQuorum},
+		{masters: "NOPERM OOM READONLY free free", want: redlock.ErrNoQuorum},
+		{masters: "MISCONF refused hung free free", want: redlock.ErrNoQuorum},
+		{masters: "NOPERM OOM free free free", want: nil},
+		{masters: "hung refused free free free", want: nil},
 	} {
 		t.Run(test.masters, func(t *testing.T) {
 			c := c.in(t)
 			kinds := strings.Fields(test.masters)
 			var hung []string
 			for master, kind := range kinds {
-				if cause := causes[kind]; cause.begin != nil {
-					cause.begin(c, master)
-					t.Cleanup(func() { cause.end(c, master) })
+				require.Contains(t, masterConditions, kind)
+				if condition := masterConditions[kind]; condition.begin != nil {
+					condition.begin(c, master)
+					t.Cleanup(func() { condition.end(c, master) })
 				}
 				if kind == "hung" {
 					hung = append(hung, c.addrs()[master])
@@ -129,29 +147,30 @@ func TestTryAcquireReturnsTheKindAndTheCausesOfAFailure(t *testing.T) {
 			var err error
 			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
 				n.stall(hung...)
+				client := n.client(n.clients(c.addrs()...), redlock.WithMasterTimeout(500*time.Millisecond))
 				var l *redlock.Lock
-				l, err = n.client(n.clients(c.addrs()...), redlock.WithMasterTimeout(500*time.Millisecond)).TryAcquire(t.Context(), "lock")
+				l, err = client.TryAcquire(t.Context(), "lock")
 				if err == nil {
 					mustRelease(t, l)
 				}
 			})
+
 			if test.want == nil {
-				must(t, err)
+				require.NoError(t, err)
 				return
 			}
 			requireOnlyError(t, err, test.want)
 			for _, reason := range mustCount(t, err, "acquire", "lock").Errors.WrappedErrors() {
 				e, _ := errors.AsType[*redlock.MasterError](reason)
-				master := slices.Index(c.addrs(), e.Node)
-				if master < 0 {
-					t.Fatalf("no master has the address %q", e.Node)
-				}
-				if errors.Is(e, redlock.ErrNotAwaited) || kinds[master] == "hung" && errors.Is(e, os.ErrDeadlineExceeded) {
+				require.Contains(t, c.addrs(), e.Node)
+				kind := kinds[slices.Index(c.addrs(), e.Node)]
+				timedOut := kind == "hung" && errors.Is(e, os.ErrDeadlineExceeded)
+				if timedOut || errors.Is(e, redlock.ErrNotAwaited) {
 					continue
 				}
-				if kind := kinds[master]; kind == "free" || e.Refused() != (kind == "held") || !strings.Contains(e.Error(), causes[kind].code) {
-					t.Errorf("master %d is %s: %v", master, kind, e)
-				}
+				assert.NotEqual(t, "free", kind, "a free master is blamed: %v", e)
+				assert.Equal(t, kind == "held", e.Refused(), "Refused of a %s master: %v", kind, e)
+				assert.ErrorContains(t, e, masterConditions[kind].code)
 			}
 		})
 	}
@@ -163,20 +182,24 @@ func TestAcquireReturnsWhyItsLastAttemptFailed(t *testing.T) {
 		redlock.ErrNoQuorum: func(m *memoryMasters) { m.fault = failOn(errRequestLost, 0, 1, 2) },
 		redlock.ErrExpired:  func(m *memoryMasters) { m.after = func(request) { m.clock.Advance(time.Hour) } },
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		t.Run(want.Error(), inBubble(func(t *testing.T) {
 			m := newMemoryMasters(5)
 			begin(m)
 			client := m.client(t)
+
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 			defer cancel()
-			_, err := client.Acquire(ctx, "lock") // waits by a clock that stands still
-			mustBe(t, err, context.DeadlineExceeded, want)
+			_, err := client.Acquire(ctx, "lock") // the client's clock is stopped, so it makes one attempt
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			require.ErrorIs(t, err, want)
 			mustCount(t, err, "acquire", "lock")
 
 			ctx, cancel = context.WithCancel(t.Context())
-			_, err = client.Acquire(ctx, "lock", redlock.WithTrace(&redlock.Trace{Refused: func(string, error) { cancel() }}))
-			mustBe(t, err, context.Canceled, want)
-		})
+			cancelOnRefusal := redlock.WithTrace(&redlock.Trace{Refused: func(string, error) { cancel() }})
+			_, err = client.Acquire(ctx, "lock", cancelOnRefusal)
+			require.ErrorIs(t, err, context.Canceled)
+			require.ErrorIs(t, err, want)
+		}))
 	}
 }
 
@@ -184,32 +207,42 @@ func TestAcquireReturnsTheCauseOfACanceledContext(t *testing.T) {
 	m, client := clientInMemory(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(errOwn)
+
 	for _, err := range eachCall(t, client, ctx, "lock") {
-		mustBe(t, err, context.Canceled, errOwn)
+		require.ErrorIs(t, err, context.Canceled)
+		require.ErrorIs(t, err, errOwn)
 	}
 	mustHaveSentNothing(t, m)
+
+	// The call does not queue behind a holder either.
 	l := mustAcquire(t, client, "lock")
-	mustBe(t, second(client.Acquire(ctx, "lock")), context.Canceled)
+	require.ErrorIs(t, second(client.Acquire(ctx, "lock")), context.Canceled)
 	mustRelease(t, l)
 	mustHaveNoQueue(t, client)
 }
 
-func TestTryAcquireReturnsTheErrorsOfTheNetworkAndTheServer(t *testing.T) {
+func TestTryAcquireWrapsTheNetworksError(t *testing.T) {
 	addr := testnet.UnusedAddr(t)
+
 	_, err := newClient(t, clientsOf(t, addr)).TryAcquire(bounded(t), "lock")
+
 	requireOnlyError(t, err, redlock.ErrNoQuorum)
-	if refused, ok := errors.AsType[*net.OpError](err); !ok || refused.Addr.String() != addr {
-		t.Errorf("got %v", err)
-	}
-	c := startMasters(t, 1)
-	c.run("RPUSH lock 1")
-	_, err = c.client().TryAcquire(bounded(t), "lock")
-	if !redis.HasErrorPrefix(err, "WRONGTYPE") {
-		t.Errorf("got %v", err)
-	}
+	var refused *net.OpError
+	require.ErrorAs(t, err, &refused)
+	assert.Equal(t, addr, refused.Addr.String())
 }
 
-// The client's timeout and that of the connection end at about the same time. The error must not depend on which comes first.
+func TestTryAcquireWrapsTheServersError(t *testing.T) {
+	c := startMasters(t, 1)
+	c.run("RPUSH lock 1")
+
+	_, err := c.client().TryAcquire(bounded(t), "lock")
+
+	assert.True(t, redis.HasErrorPrefix(err, "WRONGTYPE"), "got %v, want the server's WRONGTYPE", err)
+}
+
+// The client's timeout and that of the connection end at about the same time. The error must not depend on which
+// comes first.
 func TestReleaseReportsAConnectionTimeoutAsAMissingReply(t *testing.T) {
 	c := startMasters(t, 1)
 	clients := c.warm(c.clients())
@@ -217,54 +250,71 @@ func TestReleaseReportsAConnectionTimeoutAsAMissingReply(t *testing.T) {
 	defer c.resume(0)
 	master := transport.NewMasters([]transport.Master{transport.NewRedis(clients[0], 1)}, clock.System())
 	const timeout = 100 * time.Millisecond
+
 	reply := master.Gather(bounded(t), long, 1, func(_ int, to transport.Receiver) { // waits for the connection's timeout
 		master.SendTo(0, &transport.Request{Op: transport.OpRelease, Name: "lock", Value: "ours", Timeout: timeout}, to)
 	})[0]
-	if got, want := fmt.Sprint(reply.Err), transport.TooLate(timeout).Error(); got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
+
+	assert.EqualError(t, reply.Err, transport.TooLate(timeout).Error())
 }
 
 func TestQuorumErrorDescribesEachMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		// Of nine masters, one grants, five refuse, two fail, and the last one is slow.
 		m := newMemoryMasters(9)
 		m.put("lock", goneHolder, 1, 2, 3, 4, 5)
 		m.fault = failOn(errOwn, 6, 7)
 		m.delays = []time.Duration{8: 100 * time.Millisecond}
+
 		_, err := m.client(t).TryAcquire(t.Context(), "lock")
-		mustBe(t, err, redlock.ErrHeld, errOwn)
-		e, _ := errors.AsType[*redlock.QuorumError](err)
-		mustEqual(t, "Need, Won, Lost and Unknown", [4]int{e.Need, e.Won, e.Lost, e.Unknown}, [4]int{5, 1, 5, 3})
-		mustEqual(t, "the owner", e.Owner, "web-3:4242")
-		mustEqual(t, "the reasons", strings.Join(e.Reasons(), "; "), "master 7, master 8: "+errOwn.Error())
-		mustEqual(t, "masters that did not grant", len(e.Masters()), 8)
+
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.ErrorIs(t, err, errOwn)
+		var e *redlock.QuorumError
+		require.ErrorAs(t, err, &e)
+		assert.Equal(t, 5, e.Need)
+		assert.Equal(t, 1, e.Won)
+		assert.Equal(t, 5, e.Lost)
+		assert.Equal(t, 3, e.Unknown)
+		assert.Equal(t, "web-3:4242", e.Owner)
+		assert.Equal(t, []string{"master 7, master 8: " + errOwn.Error()}, e.Reasons())
+
+		assert.Len(t, e.Masters(), 8, "masters that did not grant")
 		for i, master := range e.Masters() {
-			mustEqual(t, "the name", master.Master(), fmt.Sprint("master ", i+2))
-			mustEqual(t, master.Master()+" refused", master.Refused(), i < 5)
-			mustEqual(t, master.Master()+" is pending", master.Pending(), i == 7)
+			assert.Equal(t, fmt.Sprint("master ", i+2), master.Master(), "the name")
+			assert.Equal(t, i < 5, master.Refused(), "%s refused", master.Master())
+			assert.Equal(t, i == 7, master.Pending(), "%s is pending", master.Master())
 		}
 	})
 }
 
 func TestQuorumErrorCountsAMissingKeyAsARefusal(t *testing.T) {
 	for op, call := range map[string]func(*redlock.Lock, context.Context) error{
-		"extend": (*redlock.Lock).Extend, "release": (*redlock.Lock).Release,
+		"extend":  (*redlock.Lock).Extend,
+		"release": (*redlock.Lock).Release,
 	} {
-		m, l := lockInMemory(t)
-		m.clock.Advance(time.Second)
-		m.put("lock", "", 0, 1, 2, 3, 4)
-		for _, master := range mustCount(t, call(l, t.Context()), op, "lock").Masters() {
-			mustEqual(t, op+": refused", master.Refused(), true)
-		}
+		t.Run(op, func(t *testing.T) {
+			m, l := lockInMemory(t)
+			m.clock.Advance(time.Second)
+			m.put("lock", "", 0, 1, 2, 3, 4)
+
+			err := call(l, t.Context())
+
+			for _, master := range mustCount(t, err, op, "lock").Masters() {
+				assert.True(t, master.Refused(), "not a refusal: %v", master)
+			}
+		})
 	}
 }
 
 func TestSentinelsMatchOnlyTheirDocumentedParents(t *testing.T) {
 	for err, parent := range map[error]error{
-		redlock.ErrRevoked: redlock.ErrLost, redlock.ErrClosed: redlock.ErrInvalid, redlock.ErrUnfit: redlock.ErrInvalid,
+		redlock.ErrRevoked: redlock.ErrLost,
+		redlock.ErrClosed:  redlock.ErrInvalid,
+		redlock.ErrUnfit:   redlock.ErrInvalid,
 	} {
 		requireOnlyError(t, err, parent)
-		mustEqual(t, fmt.Sprintf("%q matches %q", parent, err), errors.Is(parent, err), false)
+		assert.NotErrorIs(t, parent, err)
 	}
 }
 
@@ -274,12 +324,15 @@ func TestRejoinErrorReportsWhenTheMasterVotesAgain(t *testing.T) {
 		locks.Stop(2, 3, 4)
 		locks.Start()
 		time.Sleep(20 * time.Second)
+
 		_, err := locks.TryAcquire(t.Context(), "lock")
-		mustEqual(t, "masters without a vote", mustCount(t, err, "acquire", "lock").Unknown, 3)
-		e, ok := errors.AsType[*redlock.RejoinError](err)
-		if !ok || e.Left < 40*time.Second || e.Left > 42*time.Second {
-			t.Fatalf("got %v, want 40 to 42 s left", err)
-		}
+
+		assert.Equal(t, 3, mustCount(t, err, "acquire", "lock").Unknown, "masters without a vote")
+		var e *redlock.RejoinError
+		require.ErrorAs(t, err, &e)
+		require.GreaterOrEqual(t, e.Left, 40*time.Second)
+		require.LessOrEqual(t, e.Left, 42*time.Second)
+
 		time.Sleep(e.Left)
 		mustTryAcquire(t, t.Context(), locks.Client, "lock")
 	})
@@ -290,20 +343,23 @@ func TestOperatorCallsReportACanceledContextAndAClosedClient(t *testing.T) {
 	mustAcquire(t, client, "lock")
 	holders := statusOf(t, client, "lock").Holders
 	sent := len(m.requests())
-	check := func(ctx context.Context, want error) {
+	requireEachCallFails := func(ctx context.Context, want error) {
 		t.Helper()
-		mustBe(t, second(client.Status(ctx, "lock")), want)
-		mustBe(t, client.CheckStuck(ctx, "lock"), want)
-		mustBe(t, client.Revoke(ctx, holders, redlock.WithMaxWait(0)), want)
-		mustEqual(t, "requests", len(m.requests()), sent)
+		require.ErrorIs(t, second(client.Status(ctx, "lock")), want)
+		require.ErrorIs(t, client.CheckStuck(ctx, "lock"), want)
+		require.ErrorIs(t, client.Revoke(ctx, holders, redlock.WithMaxWait(0)), want)
+		assert.Len(t, m.requests(), sent, "requests")
 	}
+
 	var none context.Context
-	check(none, redlock.ErrInvalid)
+	requireEachCallFails(none, redlock.ErrInvalid)
+
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	check(canceled, context.Canceled)
+	requireEachCallFails(canceled, context.Canceled)
 	requireOnlyError(t, client.CheckStuck(canceled, "lock"), context.Canceled) // and not an outage
 	requireOnlyError(t, second(client.Status(canceled, "lock")), context.Canceled)
-	must(t, client.Close())
-	check(t.Context(), redlock.ErrClosed)
+
+	require.NoError(t, client.Close())
+	requireEachCallFails(t.Context(), redlock.ErrClosed)
 }

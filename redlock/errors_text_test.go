@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-multierror"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -22,9 +24,9 @@ func TestQuorumErrorUsesTheOperationsVerb(t *testing.T) {
 	extendErr := l.Extend(t.Context())
 	releaseErr := l.Release(t.Context())
 
-	mustMention(t, acquireErr, "0 of 5 masters granted")
-	mustMention(t, extendErr, "0 of 5 masters extended")
-	mustMention(t, releaseErr, "0 of 5 masters released")
+	require.ErrorContains(t, acquireErr, "0 of 5 masters granted")
+	require.ErrorContains(t, extendErr, "0 of 5 masters extended")
+	require.ErrorContains(t, releaseErr, "0 of 5 masters released")
 }
 
 func TestNestedErrorsNameTheLockOnce(t *testing.T) {
@@ -63,9 +65,9 @@ func TestNestedErrorsNameTheLockOnce(t *testing.T) {
 		t.Run(title, func(t *testing.T) {
 			err := redlock.WithLastFailure(test.cause, test.last)
 
-			mustEqual(t, "the message", err.Error(), test.want)
-			mustEqual(t, "matches the cause", errors.Is(err, test.cause), true)
-			mustEqual(t, "matches the last failure", errors.Is(err, test.last), true)
+			assert.EqualError(t, err, test.want)
+			assert.ErrorIs(t, err, test.cause)
+			assert.ErrorIs(t, err, test.last)
 		})
 	}
 }
@@ -74,11 +76,11 @@ func TestErrNamesTheLockOnceAfterAFailedExtension(t *testing.T) {
 	locks := redlocktest.New(t)
 	l := mustAcquire(t, locks.Client, "lock")
 	locks.Stop(0, 1, 2, 3, 4)
-	mustMention(t, l.Extend(t.Context()), "no quorum")
+	require.ErrorContains(t, l.Extend(t.Context()), "no quorum")
 
 	locks.Expire("lock")
 
-	mustMention(t, l.Err(), `redlock: lock "lock": lease expired: last extension: no quorum`)
+	require.ErrorContains(t, l.Err(), `redlock: lock "lock": lease expired: last extension: no quorum`)
 }
 
 func TestMasterErrorPrintsTheAddressOnce(t *testing.T) {
@@ -97,17 +99,23 @@ func TestMasterErrorPrintsTheAddressOnce(t *testing.T) {
 		{master: "localhost:6379", op: "dial", addr: remote, want: "dial tcp 127.0.0.1:6379: EOF"},
 	} {
 		t.Run(test.op+" "+test.master, func(t *testing.T) {
-			network := &net.OpError{Op: test.op, Net: test.addr.Network(), Source: test.source, Addr: test.addr, Err: io.EOF}
+			network := &net.OpError{
+				Op:     test.op,
+				Net:    test.addr.Network(),
+				Source: test.source,
+				Addr:   test.addr,
+				Err:    io.EOF,
+			}
 			master := &redlock.MasterError{Node: test.master, Err: network}
 			failure := &redlock.QuorumError{Errors: multierror.Append(nil, master)}
 
 			found, _ := errors.AsType[*net.OpError](master)
 
 			want := test.master + ": " + test.want
-			mustEqual(t, "the message", master.Error(), want)
-			mustEqual(t, "the reason", failure.Reasons()[0], want)
-			mustEqual(t, "the network error", found, network)
-			mustEqual(t, "matches the cause", errors.Is(master, io.EOF), true)
+			assert.EqualError(t, master, want)
+			assert.Equal(t, want, failure.Reasons()[0])
+			assert.Same(t, network, found)
+			assert.ErrorIs(t, master, io.EOF)
 		})
 	}
 }

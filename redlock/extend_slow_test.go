@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv/goredis"
@@ -26,31 +27,39 @@ func TestAutoExtendOutlastsAnOutageWithASmallPool(t *testing.T) {
 			for _, timeout := range []time.Duration{500 * ms, 1500 * ms, 2000 * ms, 3000 * ms, 5000 * ms, 9000 * ms} {
 				dropPooledTimers()
 				t.Run(fmt.Sprintf("%s/pool of %d/timeout of %v", kind, poolSize, timeout), inBubble(func(t *testing.T) {
-					network := simredis.NewNetwork(1)
-					defer time.Sleep(time.Minute) // until the goroutines of go-redis have ended
-					defer network.Close()
-					link := network.NewServer().NewLink(ms)
-					o := link.Options()
-					o.PoolSize, o.ReadTimeout = poolSize, max(5*time.Second, 2*timeout) // go-redis's default, unless that is too short
-					master := clientOfKind(kind, o)
-					defer transport.Unwrap(master).Close()
-					client, err := redlock.New(list(master), redlock.WithClock(clock.Runtime()), redlock.WithMasterTimeout(timeout))
-					must(t, err)
-					defer client.Close()
-					l, err := client.Acquire(t.Context(), "lock", redlock.WithAutoExtend(redlock.NoLimit))
-					must(t, err)
-
-					time.Sleep(redlock.DefaultTTL/3 - 50*ms)
-					heal := link.Break(simredis.Fault{HoldsRequests: true, Accepts: true})
-					time.Sleep(redlock.DefaultTTL / 5)
-					link.Drop()
-					heal()
-					time.Sleep(redlock.DefaultTTL)
-					must(t, l.Err())
+					holdThroughOutage(t, kind, poolSize, timeout)
 				}))
 			}
 		}
 	}
+}
+
+// holdThroughOutage checks that a lock survives an outage that begins just before its first extension.
+func holdThroughOutage(t *testing.T, kind string, poolSize int, timeout time.Duration) {
+	network := simredis.NewNetwork(1)
+	defer time.Sleep(time.Minute) // until the goroutines of go-redis have ended
+	defer network.Close()
+	link := network.NewServer().NewLink(time.Millisecond)
+
+	o := link.Options()
+	o.PoolSize = poolSize
+	o.ReadTimeout = max(5*time.Second, 2*timeout) // go-redis's default, unless that is too short
+	master := clientOfKind(kind, o)
+	defer transport.Unwrap(master).Close()
+	client, err := redlock.New(list(master), redlock.WithClock(clock.Runtime()), redlock.WithMasterTimeout(timeout))
+	require.NoError(t, err)
+	defer client.Close()
+	l, err := client.Acquire(t.Context(), "lock", redlock.WithAutoExtend(redlock.NoLimit))
+	require.NoError(t, err)
+
+	time.Sleep(redlock.DefaultTTL/3 - 50*time.Millisecond)
+	heal := link.Break(simredis.Fault{HoldsRequests: true, Accepts: true})
+	time.Sleep(redlock.DefaultTTL / 5)
+	link.Drop()
+	heal()
+	time.Sleep(redlock.DefaultTTL)
+
+	require.NoError(t, l.Err())
 }
 
 // dropPooledTimers empties the sync.Pool in which go-redis keeps the timers for the wait for a
@@ -66,7 +75,10 @@ func clientOfKind(kind string, o *redis.Options) redis.UniversalClient {
 		return goredis.Kinds[kind](*o)
 	}
 	return redis.NewClusterClient(&redis.ClusterOptions{
-		Dialer: o.Dialer, PoolSize: o.PoolSize, ReadTimeout: o.ReadTimeout, MaintNotificationsConfig: o.MaintNotificationsConfig,
+		Dialer:                   o.Dialer,
+		PoolSize:                 o.PoolSize,
+		ReadTimeout:              o.ReadTimeout,
+		MaintNotificationsConfig: o.MaintNotificationsConfig,
 		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
 			return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: o.Addr}}}}, nil
 		},

@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -22,67 +23,94 @@ import (
 func TestExtendProlongsTheLeaseFromNow(t *testing.T) {
 	m, l := lockInMemory(t)
 	token, until := l.Token(), l.Until()
+
 	for range 10 {
 		m.clock.Advance(6 * time.Second)
-		must(t, l.Extend(t.Context()))
-		if until = until.Add(6 * time.Second); !l.Until().Equal(until) || l.Remaining() != lease {
-			t.Errorf("it ends at %v, in %v; want %v, %v", l.Until(), l.Remaining(), until, lease)
-		}
-		if m.held("lock") != 5 || l.Err() != nil || l.Context().Err() != nil || l.Token() != token {
-			t.Errorf("%d masters have it: %v, %v, token %d", m.held("lock"), l.Err(), l.Context().Err(), l.Token())
-		}
+		require.NoError(t, l.Extend(t.Context()))
+
+		until = until.Add(6 * time.Second)
+		assert.WithinDuration(t, until, l.Until(), 0)
+		assert.Equal(t, lease, l.Remaining())
+		assert.Equal(t, token, l.Token())
+		assert.NoError(t, l.Err())
+		assert.NoError(t, l.Context().Err())
+		m.mustHave(t, "lock", 5)
 	}
+
 	m.clock.Advance(lease)
-	mustBe(t, context.Cause(l.Context()), redlock.ErrExpired)
+	require.ErrorIs(t, context.Cause(l.Context()), redlock.ErrExpired)
 }
 
 func TestExtendSendsNothingIfItCannotSucceed(t *testing.T) {
-	for want, end := range map[error]func(m *memoryMasters, l *redlock.Lock, cancel func()){
-		redlock.ErrExpired:  func(m *memoryMasters, _ *redlock.Lock, _ func()) { m.clock.Advance(lease) },
-		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock, _ func()) { mustRelease(t, l) },
-		context.Canceled:    func(_ *memoryMasters, _ *redlock.Lock, cancel func()) { cancel() },
-	} {
+	t.Run("the lease has expired", func(t *testing.T) {
+		m, l := lockInMemory(t)
+		m.clock.Advance(lease)
+
+		require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrExpired)
+
+		assert.Empty(t, m.requests(transport.OpExtend))
+	})
+
+	t.Run("the lock is released", func(t *testing.T) {
+		m, l := lockInMemory(t)
+		mustRelease(t, l)
+
+		require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrReleased)
+
+		assert.Empty(t, m.requests(transport.OpExtend))
+	})
+
+	t.Run("the context is canceled", func(t *testing.T) {
 		m, l := lockInMemory(t)
 		ctx, cancel := context.WithCancel(t.Context())
-		end(m, l, cancel)
-		mustBe(t, l.Extend(ctx), want)
-		mustHaveSent(t, m, transport.OpExtend)
-		if want == context.Canceled {
-			must(t, l.Err())
-		}
 		cancel()
-	}
+
+		require.ErrorIs(t, l.Extend(ctx), context.Canceled)
+
+		assert.Empty(t, m.requests(transport.OpExtend))
+		assert.NoError(t, l.Err())
+	})
 }
 
 func TestExtendFailsIfTheOldLeaseExpiresBeforeTheReplies(t *testing.T) {
 	m, l := lockInMemory(t)
 	m.clock.Advance(lease - time.Second)
 	m.before = beforeOp(transport.OpExtend, func() { m.clock.Advance(time.Second) })
-	mustBe(t, l.Extend(t.Context()), redlock.ErrExpired)
-	mustBe(t, l.Err(), redlock.ErrExpired)
+
+	require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrExpired)
+	require.ErrorIs(t, l.Err(), redlock.ErrExpired)
 }
 
 func TestExtendEndsTheLockIfAnotherClientHasAQuorum(t *testing.T) {
 	for rivals := 1; rivals <= 5; rivals++ {
-		m := newMemoryMasters(5)
-		lost := 0
-		l := mustAcquire(t, m.client(t), "lock", redlock.WithTrace(&redlock.Trace{Lost: func(string, error) { lost++ }}))
-		m.clock.Advance(time.Second)
-		for i := range rivals {
-			m.put("lock", "rival", i)
-		}
-		if rivals < 3 {
-			must(t, l.Extend(t.Context()))
-			must(t, l.Err())
-			continue
-		}
-		mustBe(t, l.Extend(t.Context()), redlock.ErrLost)
-		<-l.Context().Done()
-		m.put("lock", "", 0, 1, 2, 3, 4)
-		for _, err := range []error{l.Extend(t.Context()), l.Err(), context.Cause(l.Context())} {
-			mustBe(t, err, redlock.ErrLost) // once and for all
-		}
-		mustEqual(t, "traced losses", lost, 1)
+		t.Run(fmt.Sprintf("the rival has %d of 5 masters", rivals), func(t *testing.T) {
+			m := newMemoryMasters(5)
+			lost := 0
+			l := mustAcquire(t, m.client(t), "lock", redlock.WithTrace(&redlock.Trace{Lost: func(string, error) {
+				lost++
+			}}))
+			m.clock.Advance(time.Second)
+			for i := range rivals {
+				m.put("lock", "rival", i)
+			}
+
+			err := l.Extend(t.Context())
+
+			if rivals < 3 {
+				require.NoError(t, err)
+				require.NoError(t, l.Err())
+				return
+			}
+			require.ErrorIs(t, err, redlock.ErrLost)
+			<-l.Context().Done()
+
+			// The loss is final, even if the rival leaves.
+			m.put("lock", "", 0, 1, 2, 3, 4)
+			assert.ErrorIs(t, l.Extend(t.Context()), redlock.ErrLost)
+			assert.ErrorIs(t, l.Err(), redlock.ErrLost)
+			assert.ErrorIs(t, context.Cause(l.Context()), redlock.ErrLost)
+			assert.Equal(t, 1, lost, "traced losses")
+		})
 	}
 }
 
@@ -90,16 +118,16 @@ func TestExtendWithoutAQuorumKeepsTheOldLease(t *testing.T) {
 	m, l := lockInMemory(t)
 	until := l.Until()
 	m.clock.Advance(time.Second)
+
 	m.fault = failOn(errRequestLost, 0, 1, 2)
-	mustBe(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
-	if l.Err() != nil || l.Context().Err() != nil || !l.Until().Equal(until) {
-		t.Errorf("%v, %v, until %v instead of %v", l.Err(), l.Context().Err(), l.Until(), until)
-	}
+	require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
+	assert.NoError(t, l.Err())
+	assert.NoError(t, l.Context().Err())
+	assert.WithinDuration(t, until, l.Until(), 0)
+
 	m.fault = failOn(errRequestLost, 0, 1)
-	must(t, l.Extend(t.Context()))
-	if !l.Until().Equal(until.Add(time.Second)) {
-		t.Errorf("it ends at %v, before at %v", l.Until(), until)
-	}
+	require.NoError(t, l.Extend(t.Context()))
+	assert.WithinDuration(t, until.Add(time.Second), l.Until(), 0)
 }
 
 func TestExtendRepairsMastersThatLostTheirData(t *testing.T) {
@@ -110,33 +138,35 @@ func TestExtendRepairsMastersThatLostTheirData(t *testing.T) {
 		m.put(key, "", 1, 3)
 	}
 	m.before = beforeOp(transport.OpExtend, func() { m.clock.Advance(2 * time.Second) })
-	must(t, l.Extend(t.Context()))
+
+	require.NoError(t, l.Extend(t.Context()))
+
 	eventually(t, "all masters have the lock", func() bool { return m.held("lock") == 5 })
 	repairs := m.requests(transport.OpRepair)
-	if len(repairs) != 1 || repairs[0].TTL != 8*time.Second || !slices.Equal(repairs[0].Masters, []int{1, 3}) {
-		t.Errorf("repairs: %+v; want one for what is left of the lease", repairs)
-	}
+	require.Len(t, repairs, 1)
+	assert.Equal(t, 8*time.Second, repairs[0].TTL, "what is left of the TTL after a round of 2 s")
+	assert.Equal(t, []int{1, 3}, repairs[0].Masters)
 	for _, key := range []string{"lock", "{lock}:fence"} {
-		if values := m.get(key); len(slices.Compact(values)) != 1 {
-			t.Errorf("%s: the masters have %q", key, values)
-		}
+		assert.Len(t, slices.Compact(m.get(key)), 1, "the masters must agree on %q", key)
 	}
 }
 
-// If a master of a bare quorum loses its data, two that have the key and three that could be repaired are no quorum: another client
-// may have had those three meanwhile.
+// Masters without the key do not count toward the quorum, because another client may have held them in the meantime.
 func TestExtendCountsNoRepairedMasters(t *testing.T) {
 	for _, matching := range []int{2, 1, 0} {
-		m, l := lockInMemory(t)
-		m.clock.Advance(time.Second)
-		for i := matching; i < 5; i++ {
-			m.put("lock", "", i)
-		}
-		mustBe(t, l.Extend(t.Context()), redlock.ErrExpired)
-		mustBe(t, l.Err(), redlock.ErrExpired)
-		if held, repairs := m.held("lock"), m.requests(transport.OpRepair); held != matching || len(repairs) > 0 {
-			t.Errorf("%d masters had the key, now %d; repairs: %+v", matching, held, repairs)
-		}
+		t.Run(fmt.Sprintf("%d masters have the key", matching), func(t *testing.T) {
+			m, l := lockInMemory(t)
+			m.clock.Advance(time.Second)
+			for i := matching; i < 5; i++ {
+				m.put("lock", "", i)
+			}
+
+			require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrExpired)
+
+			require.ErrorIs(t, l.Err(), redlock.ErrExpired)
+			m.mustHave(t, "lock", matching)
+			assert.Empty(t, m.requests(transport.OpRepair))
+		})
 	}
 }
 
@@ -145,49 +175,63 @@ func TestExtendRepairsNoMasterThatAnotherClientHas(t *testing.T) {
 	m.clock.Advance(time.Second)
 	m.put("lock", "", 4)
 	m.before = beforeOp(transport.OpRepair, func() { m.put("lock", "rival", 4) }) // just before the repair
-	must(t, l.Extend(t.Context()))
+
+	require.NoError(t, l.Extend(t.Context()))
+
 	eventually(t, "it tries to repair", func() bool { return len(m.requests(transport.OpRepair)) == 1 })
-	mustEqual(t, "the key", m.get("lock")[4], "rival")
+	assert.Equal(t, "rival", m.get("lock")[4])
 }
 
 // mustHold ends the test unless the lock is valid, and a quorum has it.
 func mustHold(t *testing.T, m *memoryMasters, l *redlock.Lock) {
 	t.Helper()
-	if l.Err() != nil || l.Context().Err() != nil || l.Remaining() <= 0 || m.held(l.Name()) < 3 {
-		t.Fatalf("%v, %v, %v left, %d masters have it", l.Err(), context.Cause(l.Context()), l.Remaining(), m.held(l.Name()))
-	}
+	require.NoError(t, l.Err())
+	require.NoError(t, l.Context().Err())
+	require.Positive(t, l.Remaining())
+	require.GreaterOrEqual(t, m.held(l.Name()), 3, "masters with the key")
 }
 
 func TestAutoExtendKeepsTheLockUntilItsLimit(t *testing.T) {
+	// The uneven limits fall between two extensions, and are not whole milliseconds.
 	for _, limit := range []time.Duration{
-		redlock.DefaultTTL, 11234567 * time.Microsecond, 13703701 * time.Microsecond, 18641969 * time.Microsecond, 65 * time.Second,
+		redlock.DefaultTTL,
+		11234567 * time.Microsecond,
+		13703701 * time.Microsecond,
+		18641969 * time.Microsecond,
+		65 * time.Second,
 	} {
-		m, l := lockInMemory(t, redlock.WithAutoExtend(limit))
-		latest := l.Until().Add(limit - lease)
-		for until := l.Until(); l.Context().Err() == nil; until = l.Until() {
-			mustHold(t, m, l)
-			m.clock.Advance(100 * time.Millisecond)
-			if l.Until().Before(until) || l.Until().After(latest) {
-				t.Fatalf("limit %v: the end moved from %v to %v; the latest is %v", limit, until, l.Until(), latest)
+		t.Run(limit.String(), func(t *testing.T) {
+			m, l := lockInMemory(t, redlock.WithAutoExtend(limit))
+			latest := l.Until().Add(limit - lease)
+
+			for until := l.Until(); l.Context().Err() == nil; until = l.Until() {
+				mustHold(t, m, l)
+				m.clock.Advance(100 * time.Millisecond)
+				require.WithinRange(t, l.Until(), until, latest)
 			}
-		}
-		mustBe(t, context.Cause(l.Context()), redlock.ErrExpired)
-		testenv.ErrorContains(t, l.Err(), "it reached the WithAutoExtend limit of "+limit.String())
-		if passed := m.clock.Now().Boot; passed < limit-time.Second || passed > limit+100*time.Millisecond {
-			t.Errorf("limit %v: it ended after %v", limit, passed)
-		}
+
+			require.ErrorIs(t, context.Cause(l.Context()), redlock.ErrExpired)
+			require.ErrorContains(t, l.Err(), "it reached the WithAutoExtend limit of "+limit.String())
+			elapsed := m.clock.Now().Boot
+			assert.GreaterOrEqual(t, elapsed, limit-time.Second)
+			assert.LessOrEqual(t, elapsed, limit+100*time.Millisecond)
+		})
 	}
 }
 
 func TestAutoExtendDoesNotBlameItsLimitForAnEarlierExpiry(t *testing.T) {
 	m, l := lockInMemory(t, redlock.WithAutoExtend(time.Minute))
 	m.clock.Advance(20 * time.Second)
+
 	m.clock.StepWall(time.Hour) // like a long pause
-	testenv.ErrorContains(t, l.Err(), "it was not extended for")
+
+	require.ErrorContains(t, l.Err(), "it was not extended for")
 }
 
 func TestAutoExtendRetriesUntilTheLeaseExpires(t *testing.T) {
 	m, l := lockInMemory(t, redlock.WithAutoExtend(time.Hour))
+
+	// The lock survives outages that are shorter than its lease.
 	for range 5 {
 		m.fault = failOn(errRequestLost, 0, 1, 2)
 		m.clock.Advance(6 * time.Second)
@@ -196,15 +240,17 @@ func TestAutoExtendRetriesUntilTheLeaseExpires(t *testing.T) {
 		m.clock.Advance(4 * time.Second)
 		mustHold(t, m, l)
 	}
+
+	// The last outage does not end.
 	m.fault = failOn(errRequestLost, 0, 1, 2)
 	until, tried := l.Until(), len(m.requests(transport.OpExtend))
 	m.clock.Advance(l.Remaining() - 1)
 	mustHold(t, m, l)
-	if again := len(m.requests(transport.OpExtend)) - tried; again < 5 || !l.Until().Equal(until) {
-		t.Errorf("%d tries; the end moved from %v to %v", again, until, l.Until())
-	}
+	assert.GreaterOrEqual(t, len(m.requests(transport.OpExtend))-tried, 5, "retries")
+	assert.WithinDuration(t, until, l.Until(), 0)
+
 	m.clock.Advance(1)
-	mustBe(t, context.Cause(l.Context()), redlock.ErrExpired)
+	require.ErrorIs(t, context.Cause(l.Context()), redlock.ErrExpired)
 }
 
 func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
@@ -212,22 +258,34 @@ func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
 		end  func(t *testing.T, m *memoryMasters, client *redlock.Client, l *redlock.Lock)
 		want error
 	}{
-		"expired": {func(_ *testing.T, m *memoryMasters, _ *redlock.Client, l *redlock.Lock) {
-			m.fault = failOn(errRequestLost, 0, 1, 2)
-			m.clock.Advance(l.Remaining())
-		}, redlock.ErrExpired},
-		"lost": {func(_ *testing.T, m *memoryMasters, _ *redlock.Client, l *redlock.Lock) {
-			m.put("lock", "rival", 0, 1, 2)
-			m.clock.Advance(5 * time.Second)
-			m.put("lock", "", 0, 1, 2)
-		}, redlock.ErrLost},
-		"released": {func(t *testing.T, _ *memoryMasters, _ *redlock.Client, l *redlock.Lock) { mustRelease(t, l) }, redlock.ErrReleased},
-		"the client is closed": {func(t *testing.T, m *memoryMasters, client *redlock.Client, l *redlock.Lock) {
-			must(t, client.Close())
-			m.clock.Advance(l.Remaining() - 1)
-			must(t, l.Err())
-			m.clock.Advance(1)
-		}, redlock.ErrExpired},
+		"expired": {
+			end: func(_ *testing.T, m *memoryMasters, _ *redlock.Client, l *redlock.Lock) {
+				m.fault = failOn(errRequestLost, 0, 1, 2)
+				m.clock.Advance(l.Remaining())
+			},
+			want: redlock.ErrExpired,
+		},
+		"lost": {
+			end: func(_ *testing.T, m *memoryMasters, _ *redlock.Client, l *redlock.Lock) {
+				m.put("lock", "rival", 0, 1, 2)
+				m.clock.Advance(5 * time.Second)
+				m.put("lock", "", 0, 1, 2)
+			},
+			want: redlock.ErrLost,
+		},
+		"released": {
+			end:  func(t *testing.T, _ *memoryMasters, _ *redlock.Client, l *redlock.Lock) { mustRelease(t, l) },
+			want: redlock.ErrReleased,
+		},
+		"the client is closed": {
+			end: func(t *testing.T, m *memoryMasters, client *redlock.Client, l *redlock.Lock) {
+				require.NoError(t, client.Close())
+				m.clock.Advance(l.Remaining() - 1)
+				require.NoError(t, l.Err())
+				m.clock.Advance(1)
+			},
+			want: redlock.ErrExpired,
+		},
 	} {
 		t.Run(what, func(t *testing.T) {
 			m, client := clientInMemory(t)
@@ -235,23 +293,27 @@ func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
 			l := mustAcquire(t, client, "lock", redlock.WithAutoExtend(time.Hour),
 				redlock.WithTrace(&redlock.Trace{Lost: func(string, error) { lost.Add(1) }}))
 			m.clock.Advance(20 * time.Second)
+
 			test.end(t, m, client, l)
 			sent := len(m.requests())
 			m.clock.Advance(time.Hour)
-			if more := m.requests()[sent:]; len(more) > 0 {
-				t.Errorf("sent after the end: %+v", more)
-			}
-			mustBe(t, l.Err(), test.want)
-			mustBe(t, context.Cause(l.Context()), test.want)
-			if want := test.want != redlock.ErrReleased; (lost.Load() == 1) != want || lost.Load() > 1 {
-				t.Errorf("the loss was traced %d times", lost.Load())
+
+			assert.Empty(t, m.requests()[sent:], "requests after the lock has ended")
+			require.ErrorIs(t, l.Err(), test.want)
+			require.ErrorIs(t, context.Cause(l.Context()), test.want)
+			if test.want == redlock.ErrReleased {
+				assert.Zero(t, lost.Load(), "traced losses")
+			} else {
+				assert.Equal(t, int32(1), lost.Load(), "traced losses")
 			}
 		})
 	}
 }
 
 // observed returns a client that calls sent for each request to a master, and replied for each reply.
-func observed(t *testing.T, clients []redis.UniversalClient, sent, replied func(int, *transport.Call), opts ...redlock.Option) *redlock.Client {
+func observed(
+	t *testing.T, clients []redis.UniversalClient, sent, replied func(int, *transport.Call), opts ...redlock.Option,
+) *redlock.Client {
 	t.Helper()
 	var all []transport.Master
 	for i, client := range clients {
@@ -259,14 +321,15 @@ func observed(t *testing.T, clients []redis.UniversalClient, sent, replied func(
 			func(call *transport.Call) { sent(i, call) }, func(call *transport.Call) { replied(i, call) }))
 	}
 	client, err := redlock.NewOver(all, withDefaults(opts...)...)
-	must(t, err)
+	require.NoError(t, err)
 	closeAtEnd(t, client)
 	return client
 }
 
-// Extensions and repairs are under way when the release comes: automatic ones, and the caller's.
+// Automatic extensions, the caller's extensions and their repairs are in flight when the release begins.
 func TestReleaseIsSentAfterEveryRepair(t *testing.T) { releaseDuringRepairs(t, 90) }
 
+// releaseDuringRepairs races a release against a repair in each round, and checks that no key is left.
 func releaseDuringRepairs(t *testing.T, rounds int) {
 	c := startMasters(t, 5)
 	watch := clock.NewVirtual(time.Now())
@@ -274,34 +337,37 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 		master int
 		name   string
 	}
-	var released sync.Map // keys
+	var released sync.Map // of key
 	var confirmed, repairs atomic.Int32
-	client := observed(t, c.warm(c.clients()), func(master int, call *transport.Call) {
+	onSend := func(master int, call *transport.Call) {
 		switch call.Op {
 		case transport.OpRelease:
 			released.Store(key{master, call.Name}, true)
 		case transport.OpRepair:
 			repairs.Add(1)
-			if _, over := released.Load(key{master, call.Name}); over {
-				t.Errorf("master %d gets a repair of %q after the release", master, call.Name)
-			}
+			_, tooLate := released.Load(key{master, call.Name})
+			assert.False(t, tooLate, "master %d gets a repair of %q after the release", master, call.Name)
 		}
-	}, func(_ int, call *transport.Call) {
+	}
+	onReply := func(_ int, call *transport.Call) {
 		if call.Op == transport.OpRelease {
 			confirmed.Add(1)
 		}
-	}, redlock.WithClock(watch), redlock.WithAutoExtend(12*long))
+	}
+	client := observed(t, c.warm(c.clients()), onSend, onReply, redlock.WithClock(watch), redlock.WithAutoExtend(12*long))
+
 	for round := range rounds {
 		name := fmt.Sprint("lock-", round)
 		l := mustAcquire(t, client, name)
 		c.awaitAcquire(name, round%5)
 		c.meanwhile().run("DEL "+name, round%5) // which calls for a repair
+
 		var extending sync.WaitGroup
 		if round%2 == 0 {
-			extending.Go(func() { watch.Advance(long / 3) })
+			extending.Go(func() { watch.Advance(long / 3) }) // starts an automatic extension
 		} else {
 			watch.Advance(time.Second)
-			l.Extend(context.Background()) // returns before the master without the key has replied, as a rule
+			l.Extend(context.Background()) // usually returns before the master without the key has replied
 		}
 		if round == 1 { // in the other rounds, the release may come first
 			eventually(t, "the key is repaired", func() bool { return repairs.Load() > 0 })
@@ -311,10 +377,14 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 		}
 		mustRelease(t, l)
 		extending.Wait()
-		// Before the clock jumps again:
-		eventually(t, "all masters have replied to the release", func() bool { return confirmed.Load() == 5*int32(round+1) })
+
+		// The next round moves the clock, which must not time out this release.
+		eventually(t, "all masters have replied to the release", func() bool {
+			return confirmed.Load() == 5*int32(round+1)
+		})
 	}
-	must(t, client.Close())
+
+	require.NoError(t, client.Close())
 	c.mustBeFree()
 }
 
@@ -336,31 +406,36 @@ func distantMasters(t *testing.T, n int, opts ...redlock.Option) (*redlock.Clien
 		})
 	}
 	client, err := redlock.NewOver(all, append(opts, redlock.WithClock(clock.Runtime()))...)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { client.Close() })
 	return client, delay
 }
 
 func TestExtendUsesTheLeaseIfMastersAreSlow(t *testing.T) {
-	for i, kind := range []redlock.Option{redlock.WithExclusive(), redlock.WithSlots(3), redlock.WithShared()} {
-		for _, answer := range []time.Duration{400 * time.Millisecond, 600 * time.Millisecond, 3 * time.Second} {
-			synctest.Test(t, func(t *testing.T) {
+	for name, kind := range map[string]redlock.Option{
+		"exclusive": redlock.WithExclusive(),
+		"slots":     redlock.WithSlots(3),
+		"shared":    redlock.WithShared(),
+	} {
+		// The default master timeout is 500 ms.
+		for _, roundTrip := range []time.Duration{400 * time.Millisecond, 600 * time.Millisecond, 3 * time.Second} {
+			t.Run(fmt.Sprint(name, "/", roundTrip), inBubble(func(t *testing.T) {
 				client, delay := distantMasters(t, 3, kind)
 				var names []string
 				for i := range 30 {
 					names = append(names, fmt.Sprint(i))
 				}
 				automatic, err := client.Acquire(t.Context(), "automatic", redlock.WithAutoExtend(redlock.NoLimit))
-				must(t, err)
+				require.NoError(t, err)
 				set := mustAcquireAll(t, t.Context(), client, names...)
-				delay.Store(int64(answer))
+
+				delay.Store(int64(roundTrip))
 				for start := time.Now(); time.Since(start) < 25*time.Second; time.Sleep(time.Second / 2) {
-					if err := set.Extend(t.Context()); err != nil {
-						t.Fatalf("kind %d, answers of %v, after %v: %.200v", i, answer, time.Since(start), err)
-					}
+					require.NoError(t, set.Extend(t.Context()), "after %v", time.Since(start))
 				}
-				must(t, automatic.Err())
-			})
+
+				require.NoError(t, automatic.Err())
+			}))
 		}
 	}
 }
@@ -372,10 +447,12 @@ func TestAutoExtendKeepsManyLocksIfMastersAreSlow(t *testing.T) {
 		for i := range 1000 { // 20 script calls
 			locks = append(locks, mustTryAcquire(t, t.Context(), client, fmt.Sprint(i)))
 		}
+
 		delay.Store(int64(3 * time.Second))
 		time.Sleep(15 * time.Second)
+
 		for _, l := range locks {
-			must(t, l.Err())
+			require.NoError(t, l.Err())
 		}
 	})
 }
@@ -386,11 +463,15 @@ func TestExtendWaitsForSilentMastersUntilTheLeaseExpires(t *testing.T) {
 		l, start := mustTryAcquire(t, t.Context(), client, "lock"), time.Now()
 		delay.Store(int64(clock.Forever))
 		time.Sleep(time.Second)
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		mustBe(t, l.Extend(ctx), context.DeadlineExceeded, redlock.ErrNoQuorum)
-		mustBe(t, l.Extend(t.Context()), redlock.ErrExpired)
-		mustEqual(t, "the end of the wait", time.Since(start), lease)
+		err := l.Extend(ctx)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+
+		require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrExpired)
+		assert.Equal(t, lease, time.Since(start), "the end of the wait")
 	})
 }
 
@@ -400,9 +481,11 @@ func TestExtendContinuesInTheBackgroundAfterAnExplicitTimeout(t *testing.T) {
 		l := mustTryAcquire(t, t.Context(), client, "lock")
 		delay.Store(int64(2 * time.Second))
 		time.Sleep(time.Second)
+
 		requireOnlyError(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
 		time.Sleep(3 * time.Second)
-		mustEqual(t, "the lease", l.Remaining(), lease-3*time.Second)
+
+		assert.Equal(t, lease-3*time.Second, l.Remaining(), "the new lease began 3 s ago, with the slow round")
 	})
 }
 
@@ -415,12 +498,14 @@ func TestLostSlowRoundDelaysNeitherTheRetryNorOtherLocks(t *testing.T) {
 		start := time.Now()
 		time.AfterFunc(600*time.Millisecond, func() { // the first round and the slow one are lost
 			delay.Store(0)
-			if _, err := client.TryAcquire(t.Context(), "another lock"); err != nil || time.Since(start) != 600*time.Millisecond {
-				t.Errorf("another lock after %v: %v", time.Since(start), err)
-			}
+			_, err := client.TryAcquire(t.Context(), "another lock")
+			assert.NoError(t, err)
+			assert.Equal(t, 600*time.Millisecond, time.Since(start), "another lock must be granted without delay")
 		})
-		must(t, l.Extend(t.Context()))
-		mustEqual(t, "the time for two rounds", time.Since(start), time.Second)
+
+		require.NoError(t, l.Extend(t.Context()))
+
+		assert.Equal(t, time.Second, time.Since(start), "the time for two rounds")
 	})
 }
 
@@ -432,28 +517,33 @@ func TestSlowRoundOutlastsTheTimeoutsOfTheConnection(t *testing.T) {
 	client := c.connect(redlock.WithTrace(&redlock.Trace{ExtendFailed: func(string, error) { failures.Add(1) }}))
 	l := mustAcquire(t, client, "lock", redlock.WithMasterTimeout(timeout))
 	until := l.Until()
+
 	c.pause(0)
 	time.Sleep(time.Millisecond) // a full lease needs no extension
 	requireOnlyError(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
 	time.Sleep(10 * timeout)
 	c.resume(0)
+
 	eventually(t, "the lease is extended", func() bool { return l.Until().After(until) })
-	mustEqual(t, "failures", failures.Load(), 1)
+	assert.Equal(t, int32(1), failures.Load(), "traced failures")
 }
 
 func TestAutoExtendRunsEveryThirdOfTheTTLUntilClose(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithTTL(9*time.Second), redlock.WithAutoExtend(time.Hour))
 	l := mustAcquire(t, client, "lock")
 	token := l.Token()
+
 	for n := range 3 {
 		m.clock.Advance(3*time.Second - 1)
-		mustEqual(t, "extensions just before one is due", len(m.requests(transport.OpExtend)), n)
+		assert.Len(t, m.requests(transport.OpExtend), n, "extensions just before one is due")
 		m.clock.Advance(1)
-		mustEqual(t, "extensions", len(m.requests(transport.OpExtend)), n+1)
+		assert.Len(t, m.requests(transport.OpExtend), n+1, "extensions")
 	}
-	mustEqual(t, "the token", l.Token(), token)
-	must(t, client.Close())
-	must(t, l.Err())
+	assert.Equal(t, token, l.Token())
+
+	require.NoError(t, client.Close())
+	require.NoError(t, l.Err())
+
 	m.clock.Advance(9 * time.Second)
 	requireOnlyError(t, l.Err(), redlock.ErrExpired)
 }
@@ -463,28 +553,33 @@ func TestExtendWaitsAboutAMinuteForSilentMasters(t *testing.T) {
 		m, l := lockInMemory(t, redlock.WithTTL(time.Hour))
 		m.clock.Advance(time.Second)
 		m.delayAll(clock.Forever)
+
 		took, err := m.measure(t, 250*time.Millisecond, func() error { return l.Extend(t.Context()) })
+
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
-		mustEqual(t, "the wait", took, 500*time.Millisecond+time.Minute) // the master timeout comes first
-		must(t, l.Err())
+		assert.Equal(t, 500*time.Millisecond+time.Minute, took, "the wait") // the master timeout comes first
+		require.NoError(t, l.Err())
 	})
 }
 
 func TestExtendStopsWaitingWhenItsContextIsDone(t *testing.T) {
 	for _, after := range []time.Duration{100 * time.Millisecond, time.Second} { // before and after the master timeout
-		synctest.Test(t, func(t *testing.T) {
+		t.Run(after.String(), inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
 			ls := mustAcquireAll(t, t.Context(), client, "a", "b")
 			m.clock.Advance(time.Second)
 			m.delayAll(clock.Forever)
+
 			for _, extend := range []func(context.Context) error{ls.Extend, ls.Lock("b").Extend} {
 				ctx, cancel := context.WithCancel(t.Context())
 				m.clock.AfterFunc(after, cancel)
+
 				took, err := m.measure(t, 100*time.Millisecond, func() error { return extend(ctx) })
-				mustBe(t, err, context.Canceled)
-				mustEqual(t, "the wait", took, after)
-				must(t, ls.Err())
+
+				require.ErrorIs(t, err, context.Canceled)
+				assert.Equal(t, after, took, "the wait")
+				require.NoError(t, ls.Err())
 			}
-		})
+		}))
 	}
 }

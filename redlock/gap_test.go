@@ -10,19 +10,26 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A mixedFleet shares one busy lock for 15 s. Its pollers work as redsync does.
+// A mixedFleet is a set of our clients that share one busy lock with the clients of another library.
 type mixedFleet struct {
-	clients, callers, pollers int
-	work, rest                time.Duration
+	clients int
+	callers int           // per client
+	pollers int           // clients of the other library, which retry after 50 to 250 ms, as redsync does
+	work    time.Duration // with the lock
+	rest    time.Duration // between two calls
 }
 
-func (f mixedFleet) play(t *testing.T, opts ...redlock.Option) (ours, theirs int32) {
+// run runs the fleet for 15 s, and returns how often each library was granted the lock.
+func (f mixedFleet) run(t *testing.T, opts ...redlock.Option) (ours, theirs int32) {
 	var granted, polled atomic.Int32
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
@@ -30,17 +37,22 @@ func (f mixedFleet) play(t *testing.T, opts ...redlock.Option) (ours, theirs int
 		send := func(op transport.Op, poller int) bool {
 			mu.Lock()
 			defer mu.Unlock()
-			return master.Run(&transport.Request{Op: op, Name: "lock", Value: fmt.Sprint("poller ", poller), TTL: time.Minute}).Status == transport.Done
+			r := &transport.Request{Op: op, Name: "lock", Value: fmt.Sprint("poller ", poller), TTL: time.Minute}
+			return master.Run(r).Status == transport.Done
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
+
 		var workers sync.WaitGroup
 		for i := range f.pollers {
 			workers.Go(func() {
-				time.Sleep(time.Duration(len(opts)) * time.Second) // with the option, the lock may be busy before they come
-				for random := rand.New(rand.NewPCG(uint64(i), 0)); ctx.Err() == nil; time.Sleep(f.rest) {
+				// With WithOtherLibraries, the pollers get their share even if the lock is busy before they start.
+				time.Sleep(time.Duration(len(opts)) * time.Second)
+				random := rand.New(rand.NewPCG(uint64(i), 0))
+				for ; ctx.Err() == nil; time.Sleep(f.rest) {
 					if !send(transport.OpAcquire, i) {
-						time.Sleep(50*time.Millisecond + time.Duration(random.Int64N(int64(200*time.Millisecond))) - f.rest)
+						jitter := time.Duration(random.Int64N(int64(200 * time.Millisecond)))
+						time.Sleep(50*time.Millisecond + jitter - f.rest)
 						continue
 					}
 					time.Sleep(f.work)
@@ -50,15 +62,21 @@ func (f mixedFleet) play(t *testing.T, opts ...redlock.Option) (ours, theirs int
 				}
 			})
 		}
+
 		time.Sleep(time.Millisecond) // the fleet begins with the other library
+		work := func(context.Context, *redlock.Lock) error {
+			time.Sleep(f.work)
+			granted.Add(1)
+			return nil
+		}
 		for range f.clients {
 			client, err := redlock.NewOver([]transport.Master{master}, append(opts, redlock.WithClock(watch))...)
-			must(t, err)
+			require.NoError(t, err)
 			defer client.Close()
 			for range f.callers {
 				workers.Go(func() {
 					for ; ctx.Err() == nil; time.Sleep(f.rest) {
-						client.Do(ctx, "lock", func(context.Context, *redlock.Lock) error { time.Sleep(f.work); granted.Add(1); return nil })
+						client.Do(ctx, "lock", work)
 					}
 				})
 			}
@@ -70,43 +88,58 @@ func (f mixedFleet) play(t *testing.T, opts ...redlock.Option) (ours, theirs int
 
 func TestAcquireLeavesAnotherLibraryItsShare(t *testing.T) {
 	const ms = time.Millisecond
-	for _, f := range []mixedFleet{{3, 1, 3, 100 * ms, 50 * ms}, {5, 1, 1, 100 * ms, 0}, {1, 4, 2, 20 * ms, 0}, {8, 1, 3, 10 * ms, 50 * ms}} {
-		for _, opts := range [][]redlock.Option{nil, {redlock.WithOtherLibraries()}} {
-			if ours, theirs := f.play(t, opts...); ours < 15 || theirs < 15 {
-				t.Errorf("%+v, %d options: this library has %d grants, and the other one %d", f, len(opts), ours, theirs)
-			}
+	fleets := map[string]mixedFleet{
+		"equal numbers":    {clients: 3, callers: 1, pollers: 3, work: 100 * ms, rest: 50 * ms},
+		"one poller":       {clients: 5, callers: 1, pollers: 1, work: 100 * ms},
+		"one busy client":  {clients: 1, callers: 4, pollers: 2, work: 20 * ms},
+		"many short holds": {clients: 8, callers: 1, pollers: 3, work: 10 * ms, rest: 50 * ms},
+	}
+	options := map[string][]redlock.Option{"default": nil, "WithOtherLibraries": {redlock.WithOtherLibraries()}}
+	for name, fleet := range fleets {
+		for option, opts := range options {
+			t.Run(name+"/"+option, func(t *testing.T) {
+				ours, theirs := fleet.run(t, opts...)
+
+				const onePerSecond int32 = 15
+				assert.GreaterOrEqual(t, ours, onePerSecond, "grants to our clients")
+				assert.GreaterOrEqual(t, theirs, onePerSecond, "grants to the other library")
+			})
 		}
 	}
 }
 
 func TestAcquireLeavesNoGapsWithoutAnotherLibrary(t *testing.T) {
-	if ours, _ := (mixedFleet{clients: 3, callers: 1, work: 100 * time.Millisecond}).play(t); ours < 145 {
-		t.Errorf("%d grants in 15 s", ours)
-	}
+	fleet := mixedFleet{clients: 3, callers: 1, work: 100 * time.Millisecond}
+
+	grants, _ := fleet.run(t)
+
+	assert.GreaterOrEqual(t, grants, int32(145), "there is time for 150 grants")
 }
 
 func TestAcquireLeavesAGapInTimeForItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		master := fake.New(1, new(sync.Mutex), time.Now)
 		client, err := redlock.NewOver([]transport.Master{master}, redlock.WithClock(clock.Runtime()))
-		must(t, err)
+		require.NoError(t, err)
 		defer client.Close()
+		// Once the client has seen this foreign key, it leaves gaps for the other library.
 		master.Run(&transport.Request{Op: transport.OpAcquire, Name: "lock", Value: "poller", TTL: time.Second})
+		timeouts := []time.Duration{2 * time.Second, 150 * time.Millisecond, 20 * time.Millisecond, time.Millisecond}
+
 		for call := range 100 {
-			deadline := []time.Duration{2 * time.Second, 150 * time.Millisecond, 20 * time.Millisecond, time.Millisecond}[call%4]
-			ctx, cancel := context.WithTimeout(t.Context(), deadline)
+			ctx, cancel := context.WithTimeout(t.Context(), timeouts[call%len(timeouts)])
 			var release func(context.Context) error
 			if call%3 == 0 {
 				all, err := client.AcquireAll(ctx, []string{"lock", "other"})
-				must(t, err)
+				require.NoError(t, err)
 				release = all.Release
 			} else {
 				l, err := client.Acquire(ctx, "lock")
-				must(t, err)
+				require.NoError(t, err)
 				release = l.Release
 			}
 			cancel()
-			must(t, release(t.Context()))
+			require.NoError(t, release(t.Context()))
 			time.Sleep(70 * time.Millisecond)
 		}
 	})
@@ -115,20 +148,29 @@ func TestAcquireLeavesAGapInTimeForItsDeadline(t *testing.T) {
 func TestWaiterKeepsALockThatHasTheNameOfItsList(t *testing.T) {
 	c := startMasters(t, 1)
 	client := c.client()
-	odd, l := mustAcquire(t, client, "{lock}:wait"), mustAcquire(t, client, "lock")
-	mustBe(t, second(c.client().Acquire(bounded(t), "lock", redlock.WithMaxWait(100*time.Millisecond))), redlock.ErrHeld)
+	namedLikeTheList := mustAcquire(t, client, "{lock}:wait")
+	l := mustAcquire(t, client, "lock")
+
+	_, err := c.client().Acquire(bounded(t), "lock", redlock.WithMaxWait(100*time.Millisecond))
+
+	require.ErrorIs(t, err, redlock.ErrHeld)
 	mustRelease(t, l)
-	mustRelease(t, odd)
+	mustRelease(t, namedLikeTheList) // fails if the waiter has changed its key
 }
 
 func TestAcquireWaitsUntilOtherDataIsGone(t *testing.T) {
 	c := startMasters(t, 1)
-	for want, expiry := range map[error]string{redlock.ErrHeld: "EXPIRE lock 10000", redlock.ErrNoQuorum: "PERSIST lock"} {
+	for want, expiry := range map[error]string{
+		redlock.ErrHeld:     "EXPIRE lock 10000",
+		redlock.ErrNoQuorum: "PERSIST lock",
+	} {
 		c.run("HSET lock theirs 1")
 		c.run(expiry)
-		mustRelease(t, mustAcquire(t, c.client(), "lock", redlock.WithTrace(&redlock.Trace{Refused: func(_ string, err error) {
+		deleteOnRefusal := redlock.WithTrace(&redlock.Trace{Refused: func(_ string, err error) {
 			requireOnlyError(t, err, want)
 			c.meanwhile().run("DEL lock")
-		}})))
+		}})
+
+		mustRelease(t, mustAcquire(t, c.client(), "lock", deleteOnRefusal))
 	}
 }

@@ -8,6 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -19,65 +22,83 @@ import (
 // multiHolderKinds has the options with which a lock admits two holders.
 var multiHolderKinds = map[string]redlock.Option{"slots": redlock.WithSlots(2), "shared": redlock.WithShared()}
 
+// withEachMultiHolderKind runs a test in virtual time, once with slots and once with readers.
 func withEachMultiHolderKind(t *testing.T, test func(*testing.T, *redlocktest.Locks, redlock.Option)) {
 	for name, kind := range multiHolderKinds {
 		t.Run(name, inBubble(func(t *testing.T) { test(t, redlocktest.New(t), kind) }))
 	}
 }
 
+// tryWith acquires a lock at the first attempt, with options.
 func tryWith(t *testing.T, client *redlock.Client, name string, opts ...redlock.Option) *redlock.Lock {
 	t.Helper()
 	l, err := client.TryAcquire(t.Context(), name, opts...)
-	must(t, err)
+	require.NoError(t, err)
 	return l
 }
 
 func TestDoExtendsOnlyItsOwnOfSeveralLeases(t *testing.T) {
 	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		other := tryWith(t, locks.Client, "a", kind)
-		must(t, locks.Do(t.Context(), "a", func(ctx context.Context, _ *redlock.Lock) error {
-			mustEqual(t, "holders", locks.Holders("a"), 2)
+
+		err := locks.Do(t.Context(), "a", func(ctx context.Context, _ *redlock.Lock) error {
+			assert.Equal(t, 2, locks.Holders("a"), "holders")
 			time.Sleep(3 * redlock.DefaultTTL)
-			mustEqual(t, "holders after three leases", locks.Holders("a"), 1)
+			assert.Equal(t, 1, locks.Holders("a"), "holders after three leases")
 			return ctx.Err()
-		}, kind, redlock.WithAutoExtend(time.Hour)))
-		mustBe(t, other.Err(), redlock.ErrExpired)
-		mustEqual(t, "held", locks.Held("a"), false)
+		}, kind, redlock.WithAutoExtend(time.Hour))
+
+		require.NoError(t, err)
+		require.ErrorIs(t, other.Err(), redlock.ErrExpired)
+		assert.False(t, locks.Held("a"))
 	})
 }
 
 func TestAcquireAllAdmitsSeveralHolders(t *testing.T) {
 	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		first, err := locks.AcquireAll(t.Context(), []string{"a", "b"}, kind)
-		must(t, err)
-		must(t, second(locks.AcquireAll(t.Context(), []string{"b", "a"}, kind)))
-		mustEqual(t, "holders", locks.Holders("a")+locks.Holders("b"), 4)
-		must(t, first.Release(t.Context()))
-		mustEqual(t, "holders after a release", locks.Holders("a")+locks.Holders("b"), 2)
+		require.NoError(t, err)
+		require.NoError(t, second(locks.AcquireAll(t.Context(), []string{"b", "a"}, kind)))
+		assert.Equal(t, 2, locks.Holders("a"))
+		assert.Equal(t, 2, locks.Holders("b"))
+
+		require.NoError(t, first.Release(t.Context()))
+		assert.Equal(t, 1, locks.Holders("a"))
+		assert.Equal(t, 1, locks.Holders("b"))
 	})
 }
 
 func TestReentryNeedsTheSameKind(t *testing.T) {
 	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		outer := tryWith(t, locks.Client, "a", kind)
+
 		inner, err := locks.Acquire(outer.Context(), "a", kind, redlock.WithReentrant())
-		must(t, err)
-		mustEqual(t, "slot", inner.Slot(), outer.Slot())
-		mustEqual(t, "token", inner.Token(), outer.Token())
-		must(t, inner.Release(t.Context()))
-		for _, opts := range [][]redlock.Option{nil, {kind}, {redlock.WithReentrant()}, {redlock.WithReentrant(), redlock.WithSlots(3)}} {
-			mustBe(t, second(locks.Acquire(outer.Context(), "a", opts...)), redlock.ErrInvalid)
+		require.NoError(t, err)
+		assert.Equal(t, outer.Slot(), inner.Slot())
+		assert.Equal(t, outer.Token(), inner.Token())
+		require.NoError(t, inner.Release(t.Context()))
+
+		for name, opts := range map[string][]redlock.Option{
+			"no options":                   nil,
+			"the same kind, not reentrant": {kind},
+			"reentrant, but exclusive":     {redlock.WithReentrant()},
+			"reentrant, with three slots":  {redlock.WithReentrant(), redlock.WithSlots(3)},
+		} {
+			_, err := locks.Acquire(outer.Context(), "a", opts...)
+			require.ErrorIs(t, err, redlock.ErrInvalid, name)
 		}
-		mustEqual(t, "holders", locks.Holders("a"), 1)
+		assert.Equal(t, 1, locks.Holders("a"))
 	})
 }
 
 func TestMinHoldKeepsEachSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t, redlock.WithSlots(2), redlock.WithMinHold(time.Minute))
-		for range 2 {
-			must(t, mustTryAcquire(t, t.Context(), locks.Client, "a").Release(t.Context()))
-			must(t, mustTryAcquire(t, t.Context(), locks.Client, "a").Release(t.Context()))
+
+		for range 2 { // the second pass shows that both holds have expired
+			require.NoError(t, mustTryAcquire(t, t.Context(), locks.Client, "a").Release(t.Context()))
+			require.NoError(t, mustTryAcquire(t, t.Context(), locks.Client, "a").Release(t.Context()))
+
 			time.Sleep(59 * time.Second)
 			requireOnlyError(t, second(locks.TryAcquire(t.Context(), "a")), redlock.ErrHeld)
 			time.Sleep(3 * time.Second)
@@ -95,11 +116,11 @@ func TestLeadElectsOneLeaderForEachSlot(t *testing.T) {
 				return nil
 			})
 		}
+
 		for range 2 {
 			time.Sleep(time.Minute)
-			if len(terms) != 2 || <-terms+<-terms != 1 {
-				t.Fatal("want one new term in each slot")
-			}
+			require.Len(t, terms, 2, "new terms")
+			require.ElementsMatch(t, []int{0, 1}, []int{<-terms, <-terms}, "the leaders' slots")
 			locks.Expire("a")
 		}
 	})
@@ -108,16 +129,25 @@ func TestLeadElectsOneLeaderForEachSlot(t *testing.T) {
 func TestCallsRefuseWhatSeveralHoldersCannotHave(t *testing.T) {
 	locks, ctx, shared := redlocktest.New(t), t.Context(), redlock.WithShared()
 	locks.Stop() // a request would end with another error
-	for _, opts := range [][]redlock.Option{
-		{redlock.WithSlots(0)}, {redlock.WithSlots(-1)}, {redlock.WithSlots(redlock.MaxSlots + 1)},
-		{shared, redlock.WithSlots(2)}, {shared, redlock.WithMinHold(time.Second)},
+
+	for name, opts := range map[string][]redlock.Option{
+		"no slots":                     {redlock.WithSlots(0)},
+		"negative slots":               {redlock.WithSlots(-1)},
+		"too many slots":               {redlock.WithSlots(redlock.MaxSlots + 1)},
+		"a reader with slots":          {shared, redlock.WithSlots(2)},
+		"a reader with a minimum hold": {shared, redlock.WithMinHold(time.Second)},
 	} {
-		requireOnlyError(t, second(locks.TryAcquire(ctx, "a", opts...)), redlock.ErrInvalid)
+		t.Run(name, func(t *testing.T) {
+			requireOnlyError(t, second(locks.TryAcquire(ctx, "a", opts...)), redlock.ErrInvalid)
+		})
 	}
-	requireOnlyError(t, locks.Lead(ctx, "a", func(context.Context, *redlock.Lock) error { return nil }, shared), redlock.ErrInvalid)
+
+	requireOnlyError(t, locks.Lead(ctx, "a", doNothing, shared), redlock.ErrInvalid)
+
 	for _, kind := range multiHolderKinds {
 		requireOnlyError(t, second(locks.Names(kind).Lock(ctx, "a")), redlock.ErrInvalid)
-		mustMention(t, second(redlock.New(startMasters(t, 1).clients(), kind, redlock.WithStrict())), "strict mode does not support slots")
+		_, err := redlock.New(startMasters(t, 1).clients(), kind, redlock.WithStrict())
+		require.ErrorContains(t, err, "strict mode does not support slots")
 	}
 }
 
@@ -128,9 +158,9 @@ func TestAcquireNeedsOneRoundBesideAnotherHolder(t *testing.T) {
 			tryWith(t, locks.NewClient(), "a", kind, redlock.WithTrace(&redlock.Trace{
 				MasterAnswered: func(redlock.Op, string, int, time.Duration, error) { answers++ },
 			}))
-			if answers < 3 || answers > redlocktest.Masters { // two rounds need six
-				t.Errorf("%d answers", answers)
-			}
+
+			assert.GreaterOrEqual(t, answers, 3, "a grant needs a quorum")
+			assert.LessOrEqual(t, answers, redlocktest.Masters, "two rounds would need at least six answers")
 			time.Sleep(3 * time.Second)
 		}
 	})
@@ -142,52 +172,61 @@ func TestAcquireAdmitsSeveralHoldersOnEachServer(t *testing.T) {
 		handOverSlot(t, c, a, b)
 		readThenWrite(t, c, a, b)
 	}
+
 	t.Run("embedded", func(t *testing.T) { use(t, start(t, embedded.Kind, 3, masters.NoPersistence), "") })
-	for name, rules := range map[string]string{"documented rights": "", "without MGET and PTTL": " -mget -pttl"} {
+	for name, rules := range map[string]string{"documented permissions": "", "without MGET and PTTL": " -mget -pttl"} {
 		t.Run(name, func(t *testing.T) {
 			c := startServers(t, 3)
-			c.run("ACL SETUSER locks reset resetchannels on >secret ~order:* ~{order:* ~quorumlock:check:fence &quorumlock:*" + rights(t) + rules)
+			const user = "locks reset resetchannels on >secret ~order:* ~{order:* ~quorumlock:check:fence &quorumlock:*"
+			c.run("ACL SETUSER " + user + rights(t) + rules)
 			use(t, c, "locks:secret")
 		})
 	}
 }
 
+// handOverSlot checks that client b waits while client a holds both slots, and gets the slot that a releases.
 func handOverSlot(t *testing.T, c *cluster, a, b *redlock.Client) {
 	const name = "order:slots"
 	slots := redlock.WithSlots(2)
 	one, two := mustAcquire(t, a, name, slots), mustAcquire(t, a, name, slots)
-	mustEqual(t, "the sum of the slots", one.Slot()+two.Slot(), 1)
+	assert.ElementsMatch(t, []int{0, 1}, []int{one.Slot(), two.Slot()})
 	requireOnlyError(t, second(b.TryAcquire(bounded(t), name, slots)), redlock.ErrHeld)
 	mustFailToAcquire(t, b, name, redlock.ErrHeld)
+
 	waiter := acquireAsync(bounded(t), b.Acquire, name, slots)
 	c.awaitHeld(transport.WaitersKey(name))
-	must(t, two.Extend(bounded(t)))
+	require.NoError(t, two.Extend(bounded(t)))
 	mustRelease(t, two)
 	next := awaitGrant(t, waiter)
-	mustEqual(t, "slot", next.Slot(), two.Slot())
-	mustEqual(t, "the token is larger", next.Token() > two.Token(), true)
+	assert.Equal(t, two.Slot(), next.Slot())
+	assert.Greater(t, next.Token(), two.Token())
+
 	mustRelease(t, one)
 	mustRelease(t, next)
 	mustRelease(t, mustAcquire(t, a, name, redlock.WithSlots(redlock.MaxSlots)))
 }
 
+// readThenWrite passes a lock from two readers of client a to a writer of client b, and back to a reader.
 func readThenWrite(t *testing.T, c *cluster, a, b *redlock.Client) {
 	const name = "order:shared"
 	shared := redlock.WithShared()
 	one, two := mustAcquire(t, a, name, shared), mustAcquire(t, a, name, shared)
-	mustEqual(t, "token", two.Token(), one.Token())
-	must(t, one.Extend(bounded(t)))
+	assert.Equal(t, one.Token(), two.Token())
+	require.NoError(t, one.Extend(bounded(t)))
 	mustRelease(t, one)
 	mustFailToAcquire(t, b, name, redlock.ErrHeld)
+
 	waiter := acquireAsync(bounded(t), b.Acquire, name)
 	c.awaitHeld(transport.WaitersKey(name))
 	mustRelease(t, two)
 	writer := awaitGrant(t, waiter)
 	requireOnlyError(t, second(a.TryAcquire(bounded(t), name, shared)), redlock.ErrHeld)
+
 	waiter = acquireAsync(bounded(t), a.Acquire, name, shared)
 	mustRelease(t, writer)
 	reader := awaitGrant(t, waiter)
-	mustEqual(t, "the tokens rise", one.Token() < writer.Token() && writer.Token() < reader.Token(), true)
+	assert.Greater(t, writer.Token(), one.Token())
+	assert.Greater(t, reader.Token(), writer.Token())
 	mustRelease(t, reader)
 }
 
@@ -198,12 +237,15 @@ func TestExtendAndReleaseOfSeveralHoldersNeedNoFreeMemory(t *testing.T) {
 		held := []*redlock.Lock{mustAcquire(t, client, name), mustAcquire(t, client, name)}
 		c.run("CONFIG SET maxmemory 1")
 		mustFailToAcquire(t, client, "another", redlock.ErrNoQuorum)
+
 		for _, l := range held {
-			must(t, l.Extend(bounded(t)))
+			require.NoError(t, l.Extend(bounded(t)))
 			mustRelease(t, l)
 		}
+
 		c.run("CONFIG SET maxmemory 0")
-		mustEqual(t, "keys", c.held(name)+c.held(transport.SlotKey(name, 1)), 0)
+		assert.Zero(t, c.held(name), "masters with the key %q", name)
+		assert.Zero(t, c.held(transport.SlotKey(name, 1)), "masters with the second slot of %q", name)
 	}
 }
 
@@ -213,27 +255,32 @@ func TestSkipNeedsNoFreeMemory(t *testing.T) {
 	c.set("a", transport.Readers{Token: oldToken, Gate: time.UnixMilli(0)}.String())
 	c.setCounters("a", oldToken, oldToken, oldToken)
 	l := mustAcquire(t, c.client(redlock.WithShared()), "a")
-	allOpen := func() bool {
-		must(t, l.Extend(bounded(t)))
+	// In a master's list of readers, "+" is the prefix of a marked entry; see transport.Readers.
+	extendAndCheckOpen := func() bool {
+		require.NoError(t, l.Extend(bounded(t)))
 		return !slices.ContainsFunc(c.get("a"), func(list string) bool { return !strings.Contains(list, "\n+") })
 	}
-	eventually(t, "all masters have the reader", allOpen)
+	eventually(t, "all masters have the reader", extendAndCheckOpen)
+
 	c.run("CONFIG SET maxmemory 1", 1, 2)
 	c.run("FLUSHALL", 0)
-	eventually(t, "the empty master is open again", allOpen)
+	eventually(t, "the empty master is open again", extendAndCheckOpen)
 }
 
 func TestGuardRefusesALateWriterAfterAReader(t *testing.T) {
 	c, ctx := startMasters(t, 1), bounded(t)
 	value := fence.NewRedis(c.direct[0], "value")
 	writer := mustAcquire(t, c.client(), "a")
-	must(t, value.Set(ctx, writer.Token(), "early"))
-	c.run("DEL a") // the lease ends while the writer is paused
+	require.NoError(t, value.Set(ctx, writer.Token(), "early"))
+
+	c.run("DEL a") // the lease expires while the writer is paused
 	client := c.client(redlock.WithShared())
-	for _, reader := range slices.Backward([]*redlock.Lock{mustAcquire(t, client, "a"), mustAcquire(t, client, "a")}) {
+	readers := []*redlock.Lock{mustAcquire(t, client, "a"), mustAcquire(t, client, "a")}
+
+	for _, reader := range slices.Backward(readers) {
 		text, _, err := value.Get(ctx, reader.Token())
-		must(t, err)
-		mustEqual(t, "value", text, "early")
-		mustBe(t, value.Set(ctx, writer.Token(), "late"), fence.ErrStale)
+		require.NoError(t, err)
+		assert.Equal(t, "early", text)
+		require.ErrorIs(t, value.Set(ctx, writer.Token(), "late"), fence.ErrStale)
 	}
 }

@@ -4,11 +4,15 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -30,10 +34,8 @@ func TestLeadRunsTheFunctionAgainAfterEachLoss(t *testing.T) {
 			m.put("lock", "", 0, 1, 2)
 		},
 	}
-	must(t, m.client(t, redlock.WithMaxWait(0)).Lead(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error {
-		if last := len(terms) - 1; last >= 0 && l.Token() <= terms[last] {
-			t.Errorf("term %d after %d", l.Token(), terms)
-		}
+	// The leader loses four terms, two in each way. Lead must continue whether or not it then returns an error.
+	lead := func(ctx context.Context, l *redlock.Lock) error {
 		terms = append(terms, l.Token())
 		if len(terms) > 2*len(losses) {
 			return nil
@@ -44,28 +46,42 @@ func TestLeadRunsTheFunctionAgainAfterEachLoss(t *testing.T) {
 			return errOwn
 		}
 		return nil
-	}))
-	if len(terms) != 5 || m.held("lock") != 0 {
-		t.Errorf("terms %d, and %d masters have the lock", terms, m.held("lock"))
 	}
+
+	err := m.client(t, redlock.WithMaxWait(0)).Lead(t.Context(), "lock", lead)
+
+	require.NoError(t, err)
+	assert.Len(t, terms, 5)
+	assert.IsIncreasing(t, terms)
+	m.mustHave(t, "lock", 0)
 }
 
 func TestLeadReturnsTheErrorOfALeader(t *testing.T) {
 	m, client := clientInMemory(t)
-	if err := client.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return errOwn }); err != errOwn {
-		t.Errorf("Lead returned %v", err)
-	}
+
+	err := client.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return errOwn })
+
+	assert.Same(t, errOwn, err)
 	m.mustHave(t, "lock", 0)
+}
+
+func TestLeadRefusesANilFunction(t *testing.T) {
+	_, client := clientInMemory(t)
+
 	mustRefuse(t, client.Lead(t.Context(), "lock", nil), "function")
 }
 
 func TestLeadKeepsTheLockWithoutALimit(t *testing.T) {
 	m := newMemoryMasters(3)
-	must(t, m.client(t, redlock.WithAutoExtend(time.Minute)).Lead(t.Context(), "lock", func(_ context.Context, l *redlock.Lock) error {
+	client := m.client(t, redlock.WithAutoExtend(time.Minute))
+
+	err := client.Lead(t.Context(), "lock", func(_ context.Context, l *redlock.Lock) error {
 		m.clock.Advance(24 * time.Hour)
-		must(t, l.Err())
+		require.NoError(t, l.Err())
 		return nil
-	}))
+	})
+
+	assert.NoError(t, err)
 }
 
 func TestLeadReplacesAStoppedLeaderWithinTheBackoff(t *testing.T) {
@@ -73,45 +89,57 @@ func TestLeadReplacesAStoppedLeaderWithinTheBackoff(t *testing.T) {
 		m := newMemoryMasters(5)
 		mustAcquire(t, m.client(t), "lock") // by a leader that stops at once
 		client, led := m.client(t), make(chan error, 1)
-		go func() {
-			led <- client.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return nil })
-		}()
-		m.passUntil(t, "another client has led", 50*time.Millisecond, func() bool { return len(led) > 0 })
-		must(t, <-led)
-		if passed := m.clock.Now().Boot; passed <= redlock.DefaultTTL || passed > redlock.DefaultTTL+redlock.DefaultRetryMax+50*time.Millisecond {
-			t.Errorf("it led after %v", passed)
-		}
+		const step = 50 * time.Millisecond
+
+		go func() { led <- client.Lead(t.Context(), "lock", doNothing) }()
+		m.passUntil(t, "another client has led", step, func() bool { return len(led) > 0 })
+
+		require.NoError(t, <-led)
+		elapsed := m.clock.Now().Boot
+		assert.Greater(t, elapsed, redlock.DefaultTTL)
+		assert.LessOrEqual(t, elapsed, redlock.DefaultTTL+redlock.DefaultRetryMax+step)
 	})
 }
 
 func TestLeadEndsWithItsContext(t *testing.T) {
 	m, client := clientInMemory(t)
+
+	// The context is canceled during a term.
 	ctx, cancel := context.WithCancel(t.Context())
-	requireOnlyError(t, client.Lead(ctx, "lock", func(ctx context.Context, _ *redlock.Lock) error {
+	err := client.Lead(ctx, "lock", func(ctx context.Context, _ *redlock.Lock) error {
 		cancel()
 		<-ctx.Done()
 		return ctx.Err()
-	}), context.Canceled)
+	})
+	requireOnlyError(t, err, context.Canceled)
 
+	// The context is canceled while another client leads.
 	m.put("lock", "rival", 0, 1, 2)
 	ctx, cancel = context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- client.Lead(ctx, "lock", mustNotRun(t)) }()
 	m.awaitPauses(t, 1)
 	cancel()
-	mustBe(t, <-ended, context.Canceled, redlock.ErrHeld, redlock.ErrNotRun)
+	err = <-ended
+	require.ErrorIs(t, err, context.Canceled)
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	require.ErrorIs(t, err, redlock.ErrNotRun)
 }
 
 func TestLeadDoesNotReturnErrNotRunAfterATerm(t *testing.T) {
 	for _, own := range []error{nil, errOwn} {
-		m := newMemoryMasters(1)
-		err := m.client(t).Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
-			m.put("lock", "rival", 0)
-			m.clock.Advance(redlock.DefaultTTL / 2)
-			return own
-		}, redlock.WithMaxWait(0))
-		mustBe(t, err, redlock.ErrHeld)
-		mustHaveOutcome(t, err, nil)
+		t.Run(fmt.Sprint("the leader returns ", own), func(t *testing.T) {
+			m := newMemoryMasters(1)
+
+			err := m.client(t).Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
+				m.put("lock", "rival", 0)
+				m.clock.Advance(redlock.DefaultTTL / 2)
+				return own
+			}, redlock.WithMaxWait(0))
+
+			require.ErrorIs(t, err, redlock.ErrHeld)
+			mustHaveOutcome(t, err, nil)
+		})
 	}
 }
 
@@ -120,38 +148,41 @@ func TestLeadReportsTheErrorOfALeaderThatLostItsLock(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var traced error
+
 	err := m.client(t).Lead(ctx, "lock", func(context.Context, *redlock.Lock) error {
 		m.put("lock", "rival", 0)
 		m.clock.Advance(redlock.DefaultTTL)
 		cancel()
 		return errOwn
 	}, redlock.WithTrace(&redlock.Trace{LeadFailed: func(_ string, err error) { traced = err }}))
-	mustBe(t, err, context.Canceled, errOwn)
-	mustBe(t, traced, errOwn)
+
+	require.ErrorIs(t, err, context.Canceled)
+	require.ErrorIs(t, err, errOwn)
+	require.ErrorIs(t, traced, errOwn)
 }
 
 func TestLeadReportsAFaultAndOutlastsIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var log bytes.Buffer
-		defer slog.SetDefault(slog.Default())
-		slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
-		for _, code := range []string{"NOPERM", "WRONGPASS", "NOAUTH", "WRONGTYPE", "READONLY", "OOM"} {
-			log.Reset()
+	defer slog.SetDefault(slog.Default())
+	for _, code := range []string{"NOPERM", "WRONGPASS", "NOAUTH", "WRONGTYPE", "READONLY", "OOM"} {
+		t.Run(code, inBubble(func(t *testing.T) {
+			var log bytes.Buffer
+			slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
 			m := newMemoryMasters(1)
 			m.setFault(failOn(serverError(code+" refused"), 0))
 			client, led := m.client(t), make(chan error, 1)
-			go func() {
-				led <- client.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return nil })
-			}()
-			m.passUntil(t, "the fault has lasted", time.Second, func() bool { return len(led) > 0 || m.clock.Now().Boot > 20*time.Second })
+
+			go func() { led <- client.Lead(t.Context(), "lock", doNothing) }()
+			m.passUntil(t, "the fault has lasted", time.Second, func() bool {
+				return len(led) > 0 || m.clock.Now().Boot > 20*time.Second
+			})
 			m.setFault(nil)
 			m.passUntil(t, "it has led", time.Second, func() bool { return len(led) > 0 })
-			must(t, <-led)
-			if attempts := len(m.requests(transport.OpAcquire)); attempts > 30 || strings.Count(log.String(), code) != 1 {
-				t.Errorf("%s: %d attempts, and the log is %q", code, attempts, &log)
-			}
-		}
-	})
+
+			require.NoError(t, <-led)
+			assert.LessOrEqual(t, len(m.requests(transport.OpAcquire)), 30, "attempts during a fault of 20 s")
+			assert.Equal(t, 1, strings.Count(log.String(), code), "reports in the log:\n%s", &log)
+		}))
+	}
 }
 
 func TestLeadIgnoresTheClientsMaximumWaitAndEndsOnClose(t *testing.T) {
@@ -159,29 +190,38 @@ func TestLeadIgnoresTheClientsMaximumWaitAndEndsOnClose(t *testing.T) {
 		locks := redlocktest.New(t, redlock.WithMaxWait(time.Second))
 		mustAcquire(t, locks.NewClient(), "lock")
 		time.AfterFunc(3*time.Second, func() { locks.Close() })
+
 		for range 2 { // during the wait, and on the closed client
-			mustBe(t, locks.Lead(t.Context(), "lock", mustNotRun(t)), redlock.ErrClosed, redlock.ErrNotRun)
+			err := locks.Lead(t.Context(), "lock", mustNotRun(t))
+			require.ErrorIs(t, err, redlock.ErrClosed)
+			require.ErrorIs(t, err, redlock.ErrNotRun)
 		}
 	})
 }
 
 func TestInvalidCallsReportThatTheFunctionHasNotRun(t *testing.T) {
 	_, client := clientInMemory(t)
-	for _, err := range []error{
-		client.Do(t.Context(), "", mustNotRun(t)),
-		client.Do(t.Context(), "lock", nil),
-		client.Lead(t.Context(), "", mustNotRun(t)),
-		client.Lead(t.Context(), "lock", mustNotRun(t), redlock.WithShared()),
+
+	for name, err := range map[string]error{
+		"Do without a name":     client.Do(t.Context(), "", mustNotRun(t)),
+		"Do without a function": client.Do(t.Context(), "lock", nil),
+		"Lead without a name":   client.Lead(t.Context(), "", mustNotRun(t)),
+		"Lead as a reader":      client.Lead(t.Context(), "lock", mustNotRun(t), redlock.WithShared()),
 	} {
-		mustBe(t, err, redlock.ErrInvalid, redlock.ErrNotRun)
+		assert.ErrorIs(t, err, redlock.ErrInvalid, name)
+		assert.ErrorIs(t, err, redlock.ErrNotRun, name)
 	}
 }
 
 func TestLeadTracesOnlyTheErrorsOfLostTerms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var traced journal
-		locks := redlocktest.New(t, redlock.WithTrace(&redlock.Trace{LeadFailed: func(name string, err error) { traced.add("%s: %v", name, err) }}))
+		locks := redlocktest.New(t, redlock.WithTrace(&redlock.Trace{
+			LeadFailed: func(name string, err error) { traced.add("%s: %v", name, err) },
+		}))
+		// The first three terms are lost, and end with these results. The fourth is not lost.
 		results := []error{errors.New("first"), nil, errors.New("third")}
+
 		err := locks.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) (err error) {
 			if len(results) == 0 {
 				return errOwn
@@ -190,7 +230,8 @@ func TestLeadTracesOnlyTheErrorsOfLostTerms(t *testing.T) {
 			err, results = results[0], results[1:]
 			return err
 		})
-		mustEqual(t, "the error", err, errOwn)
+
+		assert.Same(t, errOwn, err)
 		traced.mustHave(t, "lock: first", "lock: third")
 	})
 }
@@ -212,9 +253,11 @@ func TestLeadLogsAnUntracedOutageOnceAMinute(t *testing.T) {
 			m, client := clientInMemory(t, redlock.WithTrace(&test.trace))
 			mustAcquire(t, m.client(t), "lock", redlock.WithTTL(time.Hour))
 			m.setFault(failOn(errRequestLost, test.down...))
+
 			go client.Lead(t.Context(), "lock", mustNotRun(t))
-			m.pass(t, 150*time.Second)
-			mustEqual(t, "warnings", len(log.next()), test.warnings)
+			m.pass(t, 150*time.Second) // into the third minute
+
+			assert.Len(t, log.next(), test.warnings, "warnings")
 		}))
 	}
 }

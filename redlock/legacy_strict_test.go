@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -17,16 +19,20 @@ import (
 // initialize calls Initialize with a new client. The functions run before its wait.
 func (c *cluster) initialize(first bool, meanwhile ...func()) error {
 	return c.client(redlock.WithStrict()).Initialize(bounded(c.t), redlock.Initialization{
-		LongestTTL: redlock.MinTTL, First: first, Tell: func(string) {
+		LongestTTL: redlock.MinTTL,
+		First:      first,
+		Tell: func(string) {
 			for _, f := range meanwhile {
 				f()
 			}
-		}})
+		},
+	})
 }
 
+// startMarkedMasters returns three masters that are initialized for strict mode.
 func startMarkedMasters(t *testing.T) *cluster {
 	c := startMasters(t, 3)
-	must(t, c.initialize(true))
+	require.NoError(t, c.initialize(true))
 	return c
 }
 
@@ -35,98 +41,127 @@ func TestStrictModeGivesNoVoteToAFlushedMaster(t *testing.T) {
 	client := c.connect(redlock.WithStrict())
 	l := mustAcquire(t, client, "held")
 	c.awaitHeld("held")
+
+	// Two marked masters are still a quorum.
 	c.run("FLUSHALL", 0)
 	acquireExtendRelease(t, client, "other")
-	must(t, l.Extend(bounded(t)))
+	require.NoError(t, l.Extend(bounded(t)))
 	health, err := client.Check(bounded(t))
-	must(t, err)
-	mustBe(t, errors.Join(health.Masters[0].Errors...), redlock.ErrUnmarked)
+	require.NoError(t, err)
+	require.ErrorIs(t, errors.Join(health.Masters[0].Errors...), redlock.ErrUnmarked)
 	//lint:ignore SA1019 The test is about the deprecated field.
-	if health.Masters[0].Marker != "" || health.Masters[1].Marker == "" {
-		t.Errorf("%+v", health)
-	}
+	flushed, intact := health.Masters[0].Marker, health.Masters[1].Marker
+	assert.Empty(t, flushed, "the flushed master's marker")
+	assert.NotEmpty(t, intact, "an intact master's marker")
+
+	// One marked master is not.
 	c.run("FLUSHALL", 1)
 	for _, err := range []error{
-		c.initialize(false, func() { t.Error("Initialize waits without a majority") }),
+		c.initialize(false, func() { assert.Fail(t, "Initialize must not wait without a majority") }),
 		second(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "held")),
 		second(connect(t, c.urls(""), redlock.WithStrict())),
 		l.Extend(bounded(t)),
 	} {
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
-		mustBe(t, err, redlock.ErrUnmarked)
+		require.ErrorIs(t, err, redlock.ErrUnmarked)
 	}
 }
 
 func TestStrictModeGivesNoVoteToACopiedMarker(t *testing.T) {
 	c := startMarkedMasters(t)
+
 	c.set(redlock.MarkerKey, c.get(redlock.MarkerKey)[0], 1)
 	mustFind(t, second(connect(t, c.urls(""), redlock.WithStrict())), redlock.ErrUnfit, redlock.FindingCopiedMarker)
+
 	c.run("FLUSHALL", 2)
-	for _, err := range []error{c.initialize(false), c.initialize(true), second(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "lock"))} {
+	for _, err := range []error{
+		c.initialize(false),
+		c.initialize(true),
+		second(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "lock")),
+	} {
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
-		mustMention(t, err, "has another master's marker")
+		require.ErrorContains(t, err, "has another master's marker")
 	}
 }
 
 func TestTokensIncreaseBeforeDuringAndAfterStrictMode(t *testing.T) {
 	c := startServers(t, 3)
-	section := criticalSection{last: time.Now().Add(24 * time.Hour).UnixMicro()} // so no clock helps
+	// The last token is a day ahead, so tokens that came from a clock would be too small.
+	section := criticalSection{last: time.Now().Add(24 * time.Hour).UnixMicro()}
 	enter := func(opts ...redlock.Option) {
 		l := mustAcquire(t, c.client(append(opts, redlock.WithQuorum(3))...), "lock")
 		section.enter(t, l)
 		mustRelease(t, l)
 	}
 	c.set(transport.CounterKey("lock"), fmt.Sprint(section.last), 2)
-	c.run("LPUSH garden:fence post")
-	must(t, c.initialize(true))
+	c.run("LPUSH garden:fence post") // foreign data that is named like a counter
+
+	require.NoError(t, c.initialize(true))
 	enter(redlock.WithStrict())
+
 	for master := range 3 {
 		c.run("FLUSHALL", master)
-		must(t, c.initialize(false))
+		require.NoError(t, c.initialize(false))
 	}
 	enter(redlock.WithStrict())
+
 	enter()
 	health, err := c.client().Check(bounded(t))
-	if err != nil || !slices.Contains(codes(health.Masters[0].Findings), redlock.FindingNotStrict) {
-		t.Errorf("%v: %+v", err, health)
-	}
+	require.NoError(t, err)
+	assert.Contains(t, codes(health.Masters[0].Findings), redlock.FindingNotStrict)
 }
 
 func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {
 	testenv.RedisServer(t)
 	c := startMarkedMasters(t)
 	before := c.get(redlock.MarkerKey)
-	must(t, c.initialize(true, func() { t.Error("Initialize waits for marked masters") }))
+	require.NoError(t, c.initialize(true, func() { assert.Fail(t, "Initialize must not wait for marked masters") }))
 	c.run("FLUSHALL", 0)
+
+	// The context's deadline passes during the wait.
 	watch := clock.NewVirtual(epoch)
 	ctx, cancel := clock.WithTimeout(t.Context(), watch, time.Second)
 	defer cancel()
 	endsInTheWait := redlock.Initialization{LongestTTL: long, Tell: func(string) { watch.Advance(time.Second) }}
 	requireOnlyError(t, c.client(redlock.WithStrict()).Initialize(ctx, endsInTheWait), context.DeadlineExceeded)
+
+	// The client is closed.
 	closing := c.client(redlock.WithStrict())
-	closesInTheWait := redlock.Initialization{LongestTTL: time.Hour, Tell: func(string) { must(t, closing.Close()) }}
-	mustBe(t, closing.Initialize(bounded(t), closesInTheWait), redlock.ErrClosed)
-	mustBe(t, c.initialize(false, func() { c.run("FLUSHALL", 0) }), redlock.ErrUnmarked)
-	mustBe(t, c.initialize(false, func() { c.set(redlock.MarkerKey, "abc", 0) }), redlock.ErrUnmarked) // another call has begun later
-	mustMention(t, c.initialize(true, func() { c.run("ACL SETUSER default -scan") }), "NOPERM")
+	closesInTheWait := redlock.Initialization{
+		LongestTTL: time.Hour,
+		Tell:       func(string) { require.NoError(t, closing.Close()) },
+	}
+	require.ErrorIs(t, closing.Initialize(bounded(t), closesInTheWait), redlock.ErrClosed)
+
+	// The master loses its data again.
+	require.ErrorIs(t, c.initialize(false, func() { c.run("FLUSHALL", 0) }), redlock.ErrUnmarked)
+
+	// A later call of Initialize replaces the marker.
+	require.ErrorIs(t, c.initialize(false, func() { c.set(redlock.MarkerKey, "abc", 0) }), redlock.ErrUnmarked)
+
+	// The user loses an ACL permission.
+	require.ErrorContains(t, c.initialize(true, func() { c.run("ACL SETUSER default -scan") }), "NOPERM")
 	c.run("ACL SETUSER default +scan")
 	for _, first := range []bool{false, true} {
-		requireOnlyError(t, c.initialize(first, func() { c.run("ACL SETUSER default -eval", 1) }), redlock.ErrNoQuorum)
+		err := c.initialize(first, func() { c.run("ACL SETUSER default -eval", 1) })
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		c.run("ACL SETUSER default +eval")
 	}
-	if after := c.get(redlock.MarkerKey); !slices.Equal(after, []string{"abc", before[1], before[2]}) {
-		t.Errorf("the markers %q have become %q", before, after)
-	}
+
+	assert.Equal(t, []string{"abc", before[1], before[2]}, c.get(redlock.MarkerKey), "no call has marked a master")
 }
 
 func TestInitializeRefusesBadInput(t *testing.T) {
 	c := startMasters(t, 1)
-	client, how := c.client(redlock.WithStrict()), redlock.Initialization{LongestTTL: redlock.MinTTL, First: true}
-	var none context.Context
-	requireOnlyError(t, client.Initialize(none, how), redlock.ErrInvalid)
+	client := c.client(redlock.WithStrict())
+	valid := redlock.Initialization{LongestTTL: redlock.MinTTL, First: true}
+	var nilContext context.Context
+
+	requireOnlyError(t, client.Initialize(nilContext, valid), redlock.ErrInvalid)
 	requireOnlyError(t, client.Initialize(bounded(t), redlock.Initialization{}), redlock.ErrInvalid)
-	requireOnlyError(t, c.client().Initialize(bounded(t), how), redlock.ErrInvalid)
-	must(t, client.Initialize(bounded(t), how))
-	must(t, client.Close())
-	mustBe(t, client.Initialize(bounded(t), how), redlock.ErrClosed)
+	requireOnlyError(t, c.client().Initialize(bounded(t), valid), redlock.ErrInvalid) // not in strict mode
+	require.NoError(t, client.Initialize(bounded(t), valid))
+
+	require.NoError(t, client.Close())
+	require.ErrorIs(t, client.Initialize(bounded(t), valid), redlock.ErrClosed)
 }

@@ -2,12 +2,14 @@ package redlock_test
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -25,15 +27,15 @@ func lockByName(t testing.TB, m *memoryMasters, names *redlock.Names, name strin
 	return awaitGrant(t, locked)
 }
 
-// loseByName acquires a lock by its name and loses it. Then it is free.
+// loseByName acquires a lock by its name, and lets its lease expire.
 func loseByName(t testing.TB, m *memoryMasters, names *redlock.Names, name string) {
 	t.Helper()
 	l := lockByName(t, m, names, name)
 	m.clock.Advance(redlock.DefaultTTL + time.Millisecond)
-	mustBe(t, l.Err(), redlock.ErrExpired)
+	require.ErrorIs(t, l.Err(), redlock.ErrExpired)
 }
 
-// A name alone does not say which caller comes first.
+// Unlock gets only a name, so it cannot tell the current holder from the three callers whose leases have expired.
 func TestUnlockKeepsTheLockUntilTheLastCallerUnlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
@@ -42,17 +44,19 @@ func TestUnlockKeepsTheLockUntilTheLastCallerUnlocks(t *testing.T) {
 			loseByName(t, m, names, "lock")
 		}
 		last := lockByName(t, m, names, "lock")
+
 		for range 3 {
 			err := names.Unlock(t.Context(), "lock")
-			mustBe(t, err, redlock.ErrLost)
-			if text := err.Error(); strings.Contains(text, "another client") || !strings.Contains(text, "without an Unlock") {
-				t.Errorf("the error hides the cause: %v", err)
-			}
-			must(t, last.Err())
+
+			require.ErrorIs(t, err, redlock.ErrLost)
+			assert.ErrorContains(t, err, "without an Unlock")
+			assert.NotContains(t, err.Error(), "another client")
+			require.NoError(t, last.Err())
 			m.mustHave(t, "lock", 5)
 		}
-		must(t, names.Unlock(t.Context(), "lock"))
-		mustBe(t, last.Err(), redlock.ErrReleased)
+
+		require.NoError(t, names.Unlock(t.Context(), "lock"))
+		require.ErrorIs(t, last.Err(), redlock.ErrReleased)
 		m.mustHave(t, "lock", 0)
 	})
 }
@@ -62,11 +66,12 @@ func TestUnlockReleasesOnlyLocksOfItsOwnNames(t *testing.T) {
 		m, client := clientInMemory(t)
 		names, others := client.Names(), client.Names()
 		l := lockByName(t, m, names, "lock")
-		for _, err := range []error{others.Unlock(t.Context(), "lock"), names.Unlock(t.Context(), "another lock")} {
-			requireOnlyError(t, err, redlock.ErrReleased)
-		}
-		must(t, l.Err())
-		must(t, names.Unlock(t.Context(), "lock"))
+
+		requireOnlyError(t, others.Unlock(t.Context(), "lock"), redlock.ErrReleased)
+		requireOnlyError(t, names.Unlock(t.Context(), "another lock"), redlock.ErrReleased)
+		require.NoError(t, l.Err())
+
+		require.NoError(t, names.Unlock(t.Context(), "lock"))
 		requireOnlyError(t, names.Unlock(t.Context(), "lock"), redlock.ErrReleased)
 	})
 }
@@ -75,14 +80,19 @@ func TestNamesExcludeCallersOfOneProcess(t *testing.T) {
 	m := newMemoryMasters(3)
 	names := m.client(t).Names()
 	var section criticalSection
+
 	var callers sync.WaitGroup
 	for range 16 {
 		callers.Go(func() {
 			for range 50 {
 				l, err := names.Lock(t.Context(), "lock")
-				must(t, err)
+				if !assert.NoError(t, err) {
+					return
+				}
 				section.enter(t, l)
-				must(t, names.Unlock(t.Context(), "lock"))
+				if !assert.NoError(t, names.Unlock(t.Context(), "lock")) {
+					return
+				}
 			}
 		})
 	}
@@ -94,15 +104,19 @@ func TestNamesCountsOnlySuccessfulLocksAndEveryUnlock(t *testing.T) {
 	opts := []redlock.Option{redlock.WithMaxWait(0)}
 	names := client.Names(opts...)
 	clear(opts) // Names must have copied them
-	must(t, second(names.Lock(t.Context(), "a")))
-	must(t, second(names.Lock(t.Context(), "b")))
+	require.NoError(t, second(names.Lock(t.Context(), "a")))
+	require.NoError(t, second(names.Lock(t.Context(), "b")))
+
+	// Neither a failed Lock nor an invalid Unlock counts.
 	requireOnlyError(t, second(names.Lock(t.Context(), "b")), redlock.ErrHeld)
-	var none context.Context
-	mustRefuse(t, names.Unlock(none, "b"), "context is nil")
+	var nilContext context.Context
+	mustRefuse(t, names.Unlock(nilContext, "b"), "context is nil")
+
+	// An Unlock counts even if it finds no quorum.
 	m.setFault(forLock("b", failOn(errReplyLost, 0, 1, 2)))
 	requireOnlyError(t, names.Unlock(t.Context(), "b"), redlock.ErrNoQuorum)
 	requireOnlyError(t, names.Unlock(t.Context(), "b"), redlock.ErrReleased)
-	must(t, names.Unlock(t.Context(), "a"))
+	require.NoError(t, names.Unlock(t.Context(), "a"))
 }
 
 // The first caller is paused after its grant, so the second caller's Lock returns first.
@@ -110,19 +124,22 @@ func TestUnlockReleasesTheOldestGrantFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var grants atomic.Int32
 		locks := redlocktest.New(t)
-		names := locks.Names(redlock.WithTrace(&redlock.Trace{Acquiring: func(context.Context, string) func(redlock.Token, error) {
-			return func(redlock.Token, error) {
-				if grants.Add(1) == 1 {
-					time.Sleep(15 * time.Second)
-				}
+		pauseFirstCaller := func(redlock.Token, error) {
+			if grants.Add(1) == 1 {
+				time.Sleep(15 * time.Second)
 			}
-		}}))
+		}
+		names := locks.Names(redlock.WithTrace(&redlock.Trace{
+			Acquiring: func(context.Context, string) func(redlock.Token, error) { return pauseFirstCaller },
+		}))
+
 		go names.Lock(t.Context(), "lock")
-		time.Sleep(12 * time.Second)
+		time.Sleep(12 * time.Second) // the first lease expires after 10 s
 		current, err := names.Lock(t.Context(), "lock")
-		must(t, err)
-		time.Sleep(4 * time.Second)
-		mustBe(t, names.Unlock(t.Context(), "lock"), redlock.ErrLost)
-		must(t, current.Err())
+		require.NoError(t, err)
+		time.Sleep(4 * time.Second) // the first caller resumes
+
+		require.ErrorIs(t, names.Unlock(t.Context(), "lock"), redlock.ErrLost)
+		require.NoError(t, current.Err())
 	})
 }

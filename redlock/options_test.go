@@ -3,7 +3,6 @@ package redlock_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -12,10 +11,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
@@ -26,7 +26,15 @@ import (
 // A lockingCall acquires the lock with the name "lock", calls f, and releases it.
 type lockingCall func(ctx context.Context, c *redlock.Client, f func(*redlock.Lock), opts ...redlock.Option) error
 
-func callOf(acquire func(*redlock.Client, context.Context, string, ...redlock.Option) (*redlock.Lock, error)) lockingCall {
+// The two forms of Client's locking methods, such as Acquire and Do.
+type (
+	returningMethod = func(*redlock.Client, context.Context, string, ...redlock.Option) (*redlock.Lock, error)
+	callbackMethod  = func(*redlock.Client, context.Context, string, lockedWork, ...redlock.Option) error
+	lockedWork      = func(context.Context, *redlock.Lock) error
+)
+
+// callOf adapts a method that returns a lock.
+func callOf(acquire returningMethod) lockingCall {
 	return func(ctx context.Context, c *redlock.Client, f func(*redlock.Lock), opts ...redlock.Option) error {
 		l, err := acquire(c, ctx, "lock", opts...)
 		if err != nil {
@@ -37,34 +45,43 @@ func callOf(acquire func(*redlock.Client, context.Context, string, ...redlock.Op
 	}
 }
 
-func callAround(run func(*redlock.Client, context.Context, string, func(context.Context, *redlock.Lock) error, ...redlock.Option) error) lockingCall {
+// callAround adapts a method that runs a function under a lock.
+func callAround(run callbackMethod) lockingCall {
 	return func(ctx context.Context, c *redlock.Client, f func(*redlock.Lock), opts ...redlock.Option) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		return run(c, ctx, "lock", func(_ context.Context, l *redlock.Lock) error { f(l); cancel(); return nil }, opts...)
+		return run(c, ctx, "lock", func(_ context.Context, l *redlock.Lock) error {
+			f(l)
+			cancel()
+			return nil
+		}, opts...)
 	}
 }
 
+// acquireInSet returns a method that acquires a lock with AcquireAll, together with the other locks.
+func acquireInSet(others ...string) returningMethod {
+	return func(c *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) (*redlock.Lock, error) {
+		set, err := c.AcquireAll(ctx, append(slices.Clone(others), name), opts...)
+		if err != nil {
+			return nil, err
+		}
+		return set.Lock(name), nil
+	}
+}
+
+func acquireByNames(c *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) (*redlock.Lock, error) {
+	return c.Names(opts...).Lock(ctx, name)
+}
+
+// lockingCalls has every way to acquire a lock.
 var lockingCalls = map[string]lockingCall{
-	"Acquire": callOf((*redlock.Client).Acquire), "TryAcquire": callOf((*redlock.Client).TryAcquire),
-	"Do": callAround((*redlock.Client).Do), "Lead": callAround((*redlock.Client).Lead),
-	"AcquireAll": callOf(func(c *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) (*redlock.Lock, error) {
-		set, err := c.AcquireAll(ctx, []string{name}, opts...)
-		if err != nil {
-			return nil, err
-		}
-		return set.Lock(name), nil
-	}),
-	"AcquireAll, second lock": callOf(func(c *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) (*redlock.Lock, error) {
-		set, err := c.AcquireAll(ctx, []string{"first", name}, opts...)
-		if err != nil {
-			return nil, err
-		}
-		return set.Lock(name), nil
-	}),
-	"Names": callOf(func(c *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) (*redlock.Lock, error) {
-		return c.Names(opts...).Lock(ctx, name)
-	}),
+	"Acquire":                 callOf((*redlock.Client).Acquire),
+	"TryAcquire":              callOf((*redlock.Client).TryAcquire),
+	"Do":                      callAround((*redlock.Client).Do),
+	"Lead":                    callAround((*redlock.Client).Lead),
+	"AcquireAll":              callOf(acquireInSet()),
+	"AcquireAll, second lock": callOf(acquireInSet("first")),
+	"Names":                   callOf(acquireByNames),
 }
 
 // An optionTrial is one call on five new masters.
@@ -73,135 +90,183 @@ type optionTrial struct {
 	client *redlock.Client
 	ctx    context.Context
 	call   lockingCall
-	err    error
 }
 
-// holding reports whether the call got the lock, and check was true then.
-func (x *optionTrial) holding(option redlock.Option, check func(*redlock.Lock) bool) (ok bool) {
-	x.err = x.call(x.ctx, x.client, func(l *redlock.Lock) { ok = check == nil || check(l) }, option)
-	return ok
+// hold makes the call with an option, and runs f while the lock is held. It requires a grant, and returns the
+// call's error, which may come from the release.
+func (x *optionTrial) hold(t *testing.T, option redlock.Option, f func(*redlock.Lock)) error {
+	t.Helper()
+	granted := false
+	err := x.call(x.ctx, x.client, func(l *redlock.Lock) {
+		granted = true
+		f(l)
+	}, option)
+	require.True(t, granted, "the lock was not granted: %v", err)
+	return err
 }
 
-// asks reports whether check is true for every acquire request of the call.
-func (x *optionTrial) asks(option redlock.Option, check func(request) bool) bool {
-	fails := func(r request) bool { return !check(r) }
-	return x.holding(option, nil) && !slices.ContainsFunc(x.requests(transport.OpAcquire), fails)
+// checkRequests makes the call with an option, and passes each of its acquire requests to check.
+func (x *optionTrial) checkRequests(t *testing.T, option redlock.Option, check func(request)) {
+	t.Helper()
+	x.hold(t, option, ignoreLock)
+	for _, r := range x.requests(transport.OpAcquire) {
+		check(r)
+	}
 }
 
-// optionEffects reports for each option whether it had its effect.
-var optionEffects = map[string]func(x *optionTrial) bool{
-	"WithTTL": func(x *optionTrial) bool {
-		return x.asks(redlock.WithTTL(time.Hour), func(r request) bool { return r.TTL == time.Hour })
+func ignoreLock(*redlock.Lock) {}
+
+// optionEffects has a check of each option's effect.
+var optionEffects = map[string]func(t *testing.T, x *optionTrial){
+	"WithTTL": func(t *testing.T, x *optionTrial) {
+		x.checkRequests(t, redlock.WithTTL(time.Hour), func(r request) { assert.Equal(t, time.Hour, r.TTL) })
 	},
-	"WithMasterTimeout": func(x *optionTrial) bool {
-		return x.asks(redlock.WithMasterTimeout(time.Second), func(r request) bool { return r.Timeout == time.Second })
-	},
-	"WithFenceRetention": func(x *optionTrial) bool {
-		return x.asks(redlock.WithFenceRetention(time.Hour), func(r request) bool { return r.Retention == time.Hour })
-	},
-	"WithRejoinDelay": func(x *optionTrial) bool {
-		return x.asks(redlock.WithRejoinDelay(time.Hour), func(r request) bool { return r.Uptime })
-	},
-	"WithOwner": func(x *optionTrial) bool {
-		return x.asks(redlock.WithOwner("web-3"), func(r request) bool { return redlock.OwnerOf(r.Value) == "web-3" })
-	},
-	"WithRandom": func(x *optionTrial) bool {
-		return x.asks(redlock.WithRandom(bytes.NewReader(make([]byte, 99))), func(r request) bool { return strings.HasPrefix(r.Value, "0000000000") })
-	},
-	"WithSlots": func(x *optionTrial) bool {
-		return x.asks(redlock.WithSlots(3), func(r request) bool { return r.Slots == 3 })
-	},
-	"WithShared": func(x *optionTrial) bool {
-		return x.asks(redlock.WithShared(), func(r request) bool { return r.Shared })
-	},
-	"WithExclusive": func(x *optionTrial) bool {
-		x.err = x.call(x.ctx, x.client, func(*redlock.Lock) {}, redlock.WithSlots(3), redlock.WithShared(), redlock.WithExclusive())
-		return x.err == nil && x.requests(transport.OpAcquire)[0].Kind == transport.Kind{}
-	},
-	"WithDriftFactor": func(x *optionTrial) bool {
-		return x.holding(redlock.WithDriftFactor(0.5), func(l *redlock.Lock) bool { return l.Remaining() < redlock.DefaultTTL/2 })
-	},
-	"WithMinHold": func(x *optionTrial) bool {
-		return x.holding(redlock.WithMinHold(time.Hour), nil) && x.timeLeft(0, "lock") == time.Hour
-	},
-	"WithAutoExtend": func(x *optionTrial) bool {
-		return x.holding(redlock.WithAutoExtend(time.Minute), func(l *redlock.Lock) bool {
-			x.clock.Advance(50 * time.Second)
-			extended := l.Err() == nil
-			x.clock.Advance(10 * time.Second)
-			return extended && l.Err() != nil
+	"WithMasterTimeout": func(t *testing.T, x *optionTrial) {
+		x.checkRequests(t, redlock.WithMasterTimeout(time.Second), func(r request) {
+			assert.Equal(t, time.Second, r.Timeout)
 		})
 	},
-	"WithMaxWait": func(x *optionTrial) bool {
-		x.put("lock", "rival", 0, 1, 2, 3, 4)
-		return !x.holding(redlock.WithMaxWait(0), nil) && errors.Is(x.err, redlock.ErrHeld) && x.ctx.Err() == nil
+	"WithFenceRetention": func(t *testing.T, x *optionTrial) {
+		x.checkRequests(t, redlock.WithFenceRetention(time.Hour), func(r request) {
+			assert.Equal(t, time.Hour, r.Retention)
+		})
 	},
-	"WithQuorum": func(x *optionTrial) bool {
-		return x.holding(redlock.WithQuorum(5), func(l *redlock.Lock) bool {
+	"WithRejoinDelay": func(t *testing.T, x *optionTrial) {
+		x.checkRequests(t, redlock.WithRejoinDelay(time.Hour), func(r request) { assert.True(t, r.Uptime) })
+	},
+	"WithOwner": func(t *testing.T, x *optionTrial) {
+		x.checkRequests(t, redlock.WithOwner("web-3"), func(r request) {
+			assert.Equal(t, "web-3", redlock.OwnerOf(r.Value))
+		})
+	},
+	"WithRandom": func(t *testing.T, x *optionTrial) {
+		zeros := bytes.NewReader(make([]byte, 99))
+		x.checkRequests(t, redlock.WithRandom(zeros), func(r request) { assert.Regexp(t, "^0{10}", r.Value) })
+	},
+	"WithSlots": func(t *testing.T, x *optionTrial) {
+		x.checkRequests(t, redlock.WithSlots(3), func(r request) { assert.Equal(t, int16(3), r.Slots) })
+	},
+	"WithShared": func(t *testing.T, x *optionTrial) {
+		x.checkRequests(t, redlock.WithShared(), func(r request) { assert.True(t, r.Shared) })
+	},
+	"WithExclusive": func(t *testing.T, x *optionTrial) {
+		err := x.call(x.ctx, x.client, ignoreLock, redlock.WithSlots(3), redlock.WithShared(), redlock.WithExclusive())
+
+		require.NoError(t, err)
+		assert.Equal(t, transport.Kind{}, x.requests(transport.OpAcquire)[0].Kind)
+	},
+	"WithDriftFactor": func(t *testing.T, x *optionTrial) {
+		x.hold(t, redlock.WithDriftFactor(0.5), func(l *redlock.Lock) {
+			assert.Less(t, l.Remaining(), redlock.DefaultTTL/2)
+		})
+	},
+	"WithMinHold": func(t *testing.T, x *optionTrial) {
+		x.hold(t, redlock.WithMinHold(time.Hour), ignoreLock)
+
+		assert.Equal(t, time.Hour, x.timeLeft(0, "lock"))
+	},
+	"WithAutoExtend": func(t *testing.T, x *optionTrial) {
+		x.hold(t, redlock.WithAutoExtend(time.Minute), func(l *redlock.Lock) {
+			x.clock.Advance(50 * time.Second)
+			assert.NoError(t, l.Err(), "before the limit")
+
+			x.clock.Advance(10 * time.Second)
+			assert.Error(t, l.Err(), "at the limit")
+		})
+	},
+	"WithMaxWait": func(t *testing.T, x *optionTrial) {
+		x.put("lock", "rival", 0, 1, 2, 3, 4)
+
+		err := x.call(x.ctx, x.client, func(*redlock.Lock) {
+			assert.Fail(t, "a held lock was granted")
+		}, redlock.WithMaxWait(0))
+
+		assert.ErrorIs(t, err, redlock.ErrHeld)
+		assert.NoError(t, x.ctx.Err(), "the call must not wait for its context")
+	},
+	"WithQuorum": func(t *testing.T, x *optionTrial) {
+		x.hold(t, redlock.WithQuorum(5), func(l *redlock.Lock) {
 			x.clock.Advance(time.Second)
 			x.setFault(onlyForOp(transport.OpExtend, failOn(errRequestLost, 4)))
-			return errors.Is(l.Extend(x.ctx), redlock.ErrNoQuorum)
+
+			assert.ErrorIs(t, l.Extend(x.ctx), redlock.ErrNoQuorum)
 		})
 	},
-	"WithTrace": func(x *optionTrial) (traced bool) {
-		return x.holding(redlock.WithTrace(&redlock.Trace{Granted: func(string, redlock.Token, time.Duration) { traced = true }}), nil) && traced
+	"WithTrace": func(t *testing.T, x *optionTrial) {
+		traced := false
+		trace := &redlock.Trace{Granted: func(string, redlock.Token, time.Duration) { traced = true }}
+
+		x.hold(t, redlock.WithTrace(trace), ignoreLock)
+
+		assert.True(t, traced, "the grant was not traced")
 	},
-	"WithReentrant": func(x *optionTrial) bool {
+	"WithReentrant": func(t *testing.T, x *optionTrial) {
 		outer, err := x.client.Acquire(x.ctx, "lock")
+		require.NoError(t, err)
 		x.ctx = outer.Context()
-		return err == nil && x.holding(redlock.WithReentrant(), func(l *redlock.Lock) bool { return l.Token() == outer.Token() })
+
+		x.hold(t, redlock.WithReentrant(), func(l *redlock.Lock) { assert.Equal(t, outer.Token(), l.Token()) })
 	},
-	"WithBackgroundRelease": func(x *optionTrial) bool {
-		return x.holding(redlock.WithBackgroundRelease(), func(*redlock.Lock) bool {
-			x.delays = []time.Duration{time.Millisecond, time.Millisecond, time.Millisecond, 0, 0} // and the clock stands still
-			return true
-		}) && x.err == nil
+	"WithBackgroundRelease": func(t *testing.T, x *optionTrial) {
+		err := x.hold(t, redlock.WithBackgroundRelease(), func(*redlock.Lock) {
+			// The clock is stopped, so three masters never reply to the release.
+			x.delays = []time.Duration{time.Millisecond, time.Millisecond, time.Millisecond, 0, 0}
+		})
+
+		assert.NoError(t, err)
 	},
 }
 
 func TestEachOptionHasItsEffectOnEachCall(t *testing.T) {
-	refused := map[string]bool{"Lead WithShared": true, "Names WithShared": true, "Names WithSlots": true}
-	for option, hasEffect := range optionEffects {
+	refused := map[string]redlock.Option{
+		"Lead WithShared":  redlock.WithShared(),
+		"Names WithShared": redlock.WithShared(),
+		"Names WithSlots":  redlock.WithSlots(3),
+	}
+	for option, checkEffect := range optionEffects {
 		for name, call := range lockingCalls {
 			t.Run(name+" "+option, inBubble(func(t *testing.T) {
 				m, client := clientInMemory(t)
-				x := &optionTrial{memoryMasters: m, client: client, ctx: bounded(t), call: call}
-				if ok := hasEffect(x); refused[name+" "+option] {
-					mustBe(t, x.err, redlock.ErrInvalid)
-				} else if !ok {
-					t.Errorf("it has no effect; the call returned %v", x.err)
+
+				if opt, ok := refused[name+" "+option]; ok {
+					assert.ErrorIs(t, call(bounded(t), client, ignoreLock, opt), redlock.ErrInvalid)
+					return
 				}
+				checkEffect(t, &optionTrial{memoryMasters: m, client: client, ctx: bounded(t), call: call})
 			}))
 		}
 	}
+}
+
+func TestOptionEffectsCoversEveryOption(t *testing.T) {
 	// A call refuses WithClock. The others show only in long waits, which the same code makes for all calls.
 	elsewhere := []string{"WithClock", "WithRetry", "WithOtherLibraries", "WithStuckAfter"}
-	for _, name := range regexp.MustCompile(`(?m)^func (With\w+)`).FindAllStringSubmatch(readFile(t, "options.go"), -1) {
-		if option := name[1]; optionEffects[option] == nil && !slices.Contains(elsewhere, option) {
-			t.Errorf("the table lacks %s", option)
+
+	declarations := regexp.MustCompile(`(?m)^func (With\w+)`).FindAllStringSubmatch(readFile(t, "options.go"), -1)
+
+	for _, match := range declarations {
+		if option := match[1]; !slices.Contains(elsewhere, option) {
+			assert.Contains(t, optionEffects, option)
 		}
 	}
 }
 
 // mustRefuse checks that an error is ErrInvalid, with a text that says what is wrong.
-func mustRefuse(t *testing.T, err error, says string) {
+func mustRefuse(t *testing.T, err error, message string) {
 	t.Helper()
 	requireOnlyError(t, err, redlock.ErrInvalid)
-	if !strings.Contains(err.Error(), says) {
-		t.Errorf("%q does not say %q", err, says)
-	}
+	assert.ErrorContains(t, err, message)
 }
 
 func mustHaveSentNothing(t *testing.T, m *memoryMasters) {
 	t.Helper()
-	if sent := m.requests(); len(sent) > 0 {
-		t.Errorf("sent: %+v", sent)
-	}
+	assert.Empty(t, m.requests())
 }
 
+// mustNotRun returns a function for Do or Lead that fails the test if it is called.
 func mustNotRun(t *testing.T) func(context.Context, *redlock.Lock) error {
 	return func(context.Context, *redlock.Lock) error {
-		t.Error("the function ran")
+		assert.Fail(t, "the function must not run")
 		return nil
 	}
 }
@@ -216,7 +281,7 @@ func eachCall(t *testing.T, client *redlock.Client, ctx context.Context, name st
 func TestAcquireRefusesInvalidOptions(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t)
-	for says, opt := range map[string]redlock.Option{
+	for message, opt := range map[string]redlock.Option{
 		"Option":                   {},
 		"TTL 0s":                   redlock.WithTTL(0),
 		"TTL -1s":                  redlock.WithTTL(-time.Second),
@@ -261,56 +326,80 @@ func TestAcquireRefusesInvalidOptions(t *testing.T) {
 		"257":                      redlock.WithSlots(257),
 		"stuck-lock threshold -1s": redlock.WithStuckAfter(0, -time.Second),
 	} {
-		t.Run(says, func(t *testing.T) {
+		t.Run(message, func(t *testing.T) {
 			_, err := redlock.NewOver(m.all(), opt)
-			mustRefuse(t, err, says)
+			mustRefuse(t, err, message)
 			_, err = redlock.New(clientsOf(t, testnet.UnusedAddr(t)), opt)
-			mustRefuse(t, err, says)
+			mustRefuse(t, err, message)
 			_, err = redlock.Connect(t.Context(), []string{"redis://" + testnet.UnusedAddr(t)}, opt)
-			mustRefuse(t, err, says)
+			mustRefuse(t, err, message)
 			for _, err := range eachCall(t, client, t.Context(), "lock", opt) {
-				mustRefuse(t, err, says)
+				mustRefuse(t, err, message)
 			}
 		})
 	}
-	for _, test := range []struct {
-		says string // "" if New accepts it
-		opt  redlock.Option
+
+	mustHaveSentNothing(t, m)
+}
+
+func TestNewAndAcquireRefuseAnInvalidClockRandomSourceOrRejoinDelay(t *testing.T) {
+	m, client := clientInMemory(t)
+	const onlyForNew, nilRandom = "can only be passed to New", "randomness is nil"
+	for name, test := range map[string]struct {
+		opt     redlock.Option
+		newErr  string // "" if New accepts the option
+		callErr string
 	}{
-		{"clock is nil", redlock.WithClock(nil)},
-		{"clock is nil", redlock.WithClock((*clock.Virtual)(nil))},
-		{"randomness is nil", redlock.WithRandom(nil)},
-		{"randomness is nil", redlock.WithRandom((*strings.Reader)(nil))},
-		{"rejoin delay -1s", redlock.WithRejoinDelay(-time.Second)},
-		{"rejoin delay 9s", redlock.WithRejoinDelay(9 * time.Second)},
-		{"", redlock.WithClock(m.clock)},
+		"valid clock":      {opt: redlock.WithClock(m.clock), callErr: onlyForNew},
+		"nil clock":        {opt: redlock.WithClock(nil), newErr: "clock is nil", callErr: onlyForNew},
+		"typed nil clock":  {opt: redlock.WithClock((*clock.Virtual)(nil)), newErr: "clock is nil", callErr: onlyForNew},
+		"nil reader":       {opt: redlock.WithRandom(nil), newErr: nilRandom, callErr: nilRandom},
+		"typed nil reader": {opt: redlock.WithRandom((*strings.Reader)(nil)), newErr: nilRandom, callErr: nilRandom},
+		"negative delay": {
+			opt:     redlock.WithRejoinDelay(-time.Second),
+			newErr:  "rejoin delay -1s",
+			callErr: "rejoin delay -1s",
+		},
+		"delay below the TTL": {
+			opt:     redlock.WithRejoinDelay(9 * time.Second),
+			newErr:  "rejoin delay 9s",
+			callErr: "rejoin delay 9s",
+		},
 	} {
-		if _, err := redlock.NewOver(m.all(), test.opt); test.says == "" {
-			must(t, err)
-		} else {
-			mustRefuse(t, err, test.says)
-		}
-		for _, err := range eachCall(t, client, t.Context(), "lock", test.opt) {
-			if test.says == "" || test.says == "clock is nil" {
-				test.says = "can only be passed to New"
+		t.Run(name, func(t *testing.T) {
+			_, err := redlock.NewOver(m.all(), test.opt)
+			if test.newErr == "" {
+				require.NoError(t, err)
+			} else {
+				mustRefuse(t, err, test.newErr)
 			}
-			mustRefuse(t, err, test.says)
-		}
+
+			for _, err := range eachCall(t, client, t.Context(), "lock", test.opt) {
+				mustRefuse(t, err, test.callErr)
+			}
+		})
 	}
+
 	mustHaveSentNothing(t, m)
 }
 
 func TestAcquireRefusesInvalidNames(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t)
-	for name, says := range map[string]string{
-		"": "empty", strings.Repeat("x", 513): "513 bytes", strings.Repeat("ä", 257): "514 bytes",
-		"lock:fence": `"lock:fence"`, "{lock}:fence": `"{lock}:fence"`, ":fence": `":fence"`,
+
+	for name, message := range map[string]string{
+		"":                       "empty",
+		strings.Repeat("x", 513): "513 bytes",
+		strings.Repeat("ä", 257): "514 bytes",
+		"lock:fence":             `"lock:fence"`,
+		"{lock}:fence":           `"{lock}:fence"`,
+		":fence":                 `":fence"`,
 	} {
 		for _, err := range eachCall(t, client, t.Context(), name, redlock.WithReentrant()) {
-			mustRefuse(t, err, says)
+			mustRefuse(t, err, message)
 		}
 	}
+
 	mustHaveSentNothing(t, m)
 }
 
@@ -318,18 +407,19 @@ func TestNewRefusesMissingMasters(t *testing.T) {
 	good := clientsOf(t, testnet.UnusedAddr(t))[0]
 	for _, test := range []struct {
 		masters []redis.UniversalClient
-		says    string
+		message string
 	}{
-		{nil, "no masters"},
-		{[]redis.UniversalClient{}, "no masters"},
-		{[]redis.UniversalClient{good, nil, good}, "master 2 of 3 is nil"},
-		{[]redis.UniversalClient{(*redis.Client)(nil)}, "master 1 of 1 is nil"},
-		{[]redis.UniversalClient{good, (*redis.ClusterClient)(nil)}, "master 2 of 2 is nil"},
-		{[]redis.UniversalClient{good, good, (*redis.Ring)(nil)}, "master 3 of 3 is nil"},
+		{masters: nil, message: "no masters"},
+		{masters: []redis.UniversalClient{}, message: "no masters"},
+		{masters: []redis.UniversalClient{good, nil, good}, message: "master 2 of 3 is nil"},
+		{masters: []redis.UniversalClient{(*redis.Client)(nil)}, message: "master 1 of 1 is nil"},
+		{masters: []redis.UniversalClient{good, (*redis.ClusterClient)(nil)}, message: "master 2 of 2 is nil"},
+		{masters: []redis.UniversalClient{good, good, (*redis.Ring)(nil)}, message: "master 3 of 3 is nil"},
 	} {
 		_, err := redlock.New(test.masters)
-		mustRefuse(t, err, test.says)
+		mustRefuse(t, err, test.message)
 	}
+
 	_, err := redlock.NewOver(nil)
 	mustRefuse(t, err, "no masters")
 	_, err = redlock.NewOver([]transport.Master{nil})
@@ -343,29 +433,35 @@ func TestNilArgumentsAreRefused(t *testing.T) {
 	client := m.client(t)
 	l := mustAcquire(t, client, "lock")
 	sent := len(m.requests())
-	var none context.Context
-	_, connected := redlock.Connect(none, []string{"redis://" + testnet.UnusedAddr(t)})
-	_, checked := newClient(t, clientsOf(t, testnet.UnusedAddr(t))).Check(none)
-	for _, err := range append(eachCall(t, client, none, "another lock"), l.Extend(none), l.Release(none), connected, checked) {
+	var nilContext context.Context
+
+	_, connected := redlock.Connect(nilContext, []string{"redis://" + testnet.UnusedAddr(t)})
+	_, checked := newClient(t, clientsOf(t, testnet.UnusedAddr(t))).Check(nilContext)
+	errs := eachCall(t, client, nilContext, "another lock")
+	errs = append(errs, l.Extend(nilContext), l.Release(nilContext), connected, checked)
+
+	for _, err := range errs {
 		mustRefuse(t, err, "context is nil")
 	}
 	mustRefuse(t, client.Do(t.Context(), "another lock", nil), "function")
 	_, err := client.Check(t.Context())
 	mustRefuse(t, err, "not Redis")
-	must(t, l.Err())
-	if more := m.requests()[sent:]; len(more) > 0 {
-		t.Errorf("sent: %+v", more)
-	}
+
+	require.NoError(t, l.Err())
+	assert.Empty(t, m.requests()[sent:])
 }
 
 func TestAcquireIsRefusedAfterClose(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t)
-	must(t, client.Close())
+	require.NoError(t, client.Close())
+
 	for _, err := range eachCall(t, client, t.Context(), "lock") {
-		mustBe(t, err, redlock.ErrClosed, redlock.ErrInvalid)
+		require.ErrorIs(t, err, redlock.ErrClosed)
+		require.ErrorIs(t, err, redlock.ErrInvalid)
 	}
-	must(t, client.Close())
+
+	require.NoError(t, client.Close())
 	mustHaveSentNothing(t, m)
 }
 
@@ -378,42 +474,53 @@ func TestMasterTimeoutFollowsTheTTLWithinItsBounds(t *testing.T) {
 		10 * time.Hour:         500 * time.Millisecond,
 		redlock.MaxTTL:         500 * time.Millisecond,
 	} {
-		m := newMemoryMasters(5)
-		mustRelease(t, mustAcquire(t, m.client(t), "lock", redlock.WithTTL(ttl), redlock.WithFenceRetention(0)))
-		for _, r := range m.requests() {
-			if r.Timeout != want {
-				t.Errorf("TTL %v: %v with a timeout of %v, want %v", ttl, r.Op, r.Timeout, want)
+		t.Run(ttl.String(), func(t *testing.T) {
+			m := newMemoryMasters(5)
+
+			mustRelease(t, mustAcquire(t, m.client(t), "lock", redlock.WithTTL(ttl), redlock.WithFenceRetention(0)))
+
+			for _, r := range m.requests() {
+				assert.Equal(t, want, r.Timeout, "the timeout of %v", r.Op)
 			}
-		}
+		})
 	}
 }
 
 func TestAcquireAcceptsTheLargestValues(t *testing.T) {
 	m := newMemoryMasters(5)
-	l := mustAcquire(t, m.client(t, redlock.WithQuorum(5)), strings.Repeat("x", redlock.MaxNameLen), redlock.WithTTL(redlock.MaxTTL),
-		redlock.WithDriftFactor(0), redlock.WithRetry(1, math.MaxInt64), redlock.WithAutoExtend(redlock.NoLimit),
-		redlock.WithFenceRetention(math.MaxInt64), redlock.WithOwner(strings.Repeat("x", 128)))
-	if want := redlock.MaxTTL - 2*time.Millisecond; l.Remaining() != want {
-		t.Errorf("%v are left, want %v", l.Remaining(), want)
-	}
+	client := m.client(t, redlock.WithQuorum(5))
+
+	l := mustAcquire(t, client, strings.Repeat("x", redlock.MaxNameLen),
+		redlock.WithTTL(redlock.MaxTTL),
+		redlock.WithDriftFactor(0),
+		redlock.WithRetry(1, math.MaxInt64),
+		redlock.WithAutoExtend(redlock.NoLimit),
+		redlock.WithFenceRetention(math.MaxInt64),
+		redlock.WithOwner(strings.Repeat("x", 128)))
+
+	assert.Equal(t, redlock.MaxTTL-2*time.Millisecond, l.Remaining(), "the TTL minus the fixed part of the drift")
 	mustRelease(t, l)
 }
 
 func TestAcquireTruncatesTheTTLToWholeMilliseconds(t *testing.T) {
 	m := newMemoryMasters(5)
+
 	l := mustAcquire(t, m.client(t), "lock", redlock.WithTTL(time.Second+999*time.Microsecond), redlock.WithDriftFactor(0))
-	if sent, left := m.requests(transport.OpAcquire)[0].TTL, l.Remaining(); sent != time.Second || left != time.Second-2*time.Millisecond {
-		t.Errorf("sent a TTL of %v, %v are left", sent, left)
-	}
+
+	assert.Equal(t, time.Second, m.requests(transport.OpAcquire)[0].TTL)
+	assert.Equal(t, time.Second-2*time.Millisecond, l.Remaining(), "the TTL minus the fixed part of the drift")
 }
 
 func TestAcquireFailsWithoutRandomNumbers(t *testing.T) {
 	m := newMemoryMasters(5)
+
 	_, err := m.client(t, redlock.WithRandom(strings.NewReader("too short"))).TryAcquire(t.Context(), "lock")
-	mustBe(t, err, io.ErrUnexpectedEOF)
+
+	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
 	mustHaveSentNothing(t, m)
 }
 
+// unusualNames are valid lock names that could be mistaken for syntax, for one of our own keys, or for a hash tag.
 var unusualNames = []string{
 	" ", "a lock with spaces ", "line\nbreak\r\n", "\x00", "zero\x00inside", "schloß", "锁", "🔒", "\xff\xfe",
 	"half \xe2\x82", "%s %d", "*", "?[a-z]", "'\"`$(rm)", "-1", "0", "nil", "EVAL", "a:fence:b", ":fenc", "lock:FENCE",
@@ -426,12 +533,14 @@ var unusualNames = []string{
 func TestAcquireAcceptsUnusualNames(t *testing.T) {
 	c := startMasters(t, 5)
 	client := c.client()
+
 	for _, name := range unusualNames {
 		l := mustAcquire(t, client, name)
-		mustEqual(t, "name", l.Name(), name)
-		must(t, l.Extend(bounded(t)))
+		assert.Equal(t, name, l.Name())
+		require.NoError(t, l.Extend(bounded(t)))
 		c.awaitHeld(name)
 		mustFailToAcquire(t, client, name, redlock.ErrHeld)
+
 		mustRelease(t, l)
 		c.each(func(ctx context.Context, master *redis.Client) error {
 			eventually(t, "only the counter is left", func() bool {
@@ -445,12 +554,13 @@ func TestAcquireAcceptsUnusualNames(t *testing.T) {
 func TestAcquireKeepsLocksApartThatShareACounter(t *testing.T) {
 	_, client := clientInMemory(t)
 	var a, tagged criticalSection
+
 	for range 5 { // both count in {a}:fence
 		first, second := mustAcquire(t, client, "a"), mustAcquire(t, client, "{a}")
 		a.enter(t, first)
 		tagged.enter(t, second)
-		must(t, first.Extend(t.Context()))
-		must(t, second.Extend(t.Context()))
+		require.NoError(t, first.Extend(t.Context()))
+		require.NoError(t, second.Extend(t.Context()))
 		mustRelease(t, first)
 		mustRelease(t, second)
 	}
@@ -463,25 +573,57 @@ func TestOptionsDetermineTheFirstRequest(t *testing.T) {
 		opts                    options
 		ttl, timeout, retention time.Duration
 	}{
-		"defaults":          {nil, 10 * s, 500 * ms, 10 * minute},
-		"long TTL":          {options{redlock.WithTTL(hour)}, hour, 500 * ms, 2 * hour},
-		"quorum of four":    {options{redlock.WithTTL(400 * ms), redlock.WithQuorum(4)}, 400 * ms, 20 * ms, 10 * minute},
-		"quorum of all":     {options{redlock.WithTTL(400 * ms), redlock.WithQuorum(5)}, 400 * ms, 200 * ms, 10 * minute},
-		"long hold":         {options{redlock.WithMinHold(hour)}, 10 * s, 500 * ms, 2 * hour},
-		"hold, short TTL":   {options{redlock.WithTTL(100 * ms), redlock.WithMinHold(4 * s)}, 400 * ms, 200 * ms, 10 * minute},
-		"hold, auto-extend": {options{redlock.WithTTL(s), redlock.WithMinHold(4 * s), redlock.WithAutoExtend(s)}, s, 50 * ms, 10 * minute},
-		"short retention":   {options{redlock.WithTTL(s), redlock.WithFenceRetention(2 * s)}, s, 50 * ms, 5 * s},
-		"endless retention": {options{redlock.WithFenceRetention(0)}, 10 * s, 500 * ms, 0},
+		"defaults": {opts: nil, ttl: 10 * s, timeout: 500 * ms, retention: 10 * minute},
+		"long TTL": {opts: options{redlock.WithTTL(hour)}, ttl: hour, timeout: 500 * ms, retention: 2 * hour},
+		"quorum of four": {
+			opts:      options{redlock.WithTTL(400 * ms), redlock.WithQuorum(4)},
+			ttl:       400 * ms,
+			timeout:   20 * ms,
+			retention: 10 * minute,
+		},
+		"quorum of all": {
+			opts:      options{redlock.WithTTL(400 * ms), redlock.WithQuorum(5)},
+			ttl:       400 * ms,
+			timeout:   200 * ms,
+			retention: 10 * minute,
+		},
+		"long hold": {
+			opts:      options{redlock.WithMinHold(hour)},
+			ttl:       10 * s,
+			timeout:   500 * ms,
+			retention: 2 * hour,
+		},
+		"hold, short TTL": {
+			opts:      options{redlock.WithTTL(100 * ms), redlock.WithMinHold(4 * s)},
+			ttl:       400 * ms,
+			timeout:   200 * ms,
+			retention: 10 * minute,
+		},
+		"hold, auto-extend": {
+			opts:      options{redlock.WithTTL(s), redlock.WithMinHold(4 * s), redlock.WithAutoExtend(s)},
+			ttl:       s,
+			timeout:   50 * ms,
+			retention: 10 * minute,
+		},
+		"short retention": {
+			opts:      options{redlock.WithTTL(s), redlock.WithFenceRetention(2 * s)},
+			ttl:       s,
+			timeout:   50 * ms,
+			retention: 5 * s,
+		},
+		"endless retention": {opts: options{redlock.WithFenceRetention(0)}, ttl: 10 * s, timeout: 500 * ms, retention: 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMemoryMasters(5)
+
 			mustAcquire(t, m.client(t, test.opts...), "client options")
 			mustAcquire(t, m.client(t), "call options", test.opts...)
+
 			mustHaveSent(t, m, transport.OpAcquire, "client options", "call options")
 			for _, r := range m.requests(transport.OpAcquire) {
-				mustEqual(t, r.Name+": TTL", r.TTL, test.ttl)
-				mustEqual(t, r.Name+": timeout", r.Timeout, test.timeout)
-				mustEqual(t, r.Name+": retention", r.Retention, test.retention)
+				assert.Equal(t, test.ttl, r.TTL, "%s: TTL", r.Name)
+				assert.Equal(t, test.timeout, r.Timeout, "%s: timeout", r.Name)
+				assert.Equal(t, test.retention, r.Retention, "%s: retention", r.Name)
 			}
 		})
 	}
@@ -489,54 +631,61 @@ func TestOptionsDetermineTheFirstRequest(t *testing.T) {
 
 func TestRejoinDelayAndRetentionMustCoverTheMinimumHold(t *testing.T) {
 	_, client := clientInMemory(t, redlock.WithTTL(time.Second), redlock.WithMinHold(time.Minute))
-	for _, opt := range []redlock.Option{redlock.WithRejoinDelay(59 * time.Second), redlock.WithFenceRetention(119 * time.Second)} {
+
+	for _, opt := range []redlock.Option{
+		redlock.WithRejoinDelay(59 * time.Second),     // must be at least the hold
+		redlock.WithFenceRetention(119 * time.Second), // must be at least twice the hold
+	} {
 		mustRefuse(t, second(client.TryAcquire(t.Context(), "lock", opt)), "minimum hold 1m0s")
 	}
+
 	mustAcquire(t, client, "lock", redlock.WithRejoinDelay(time.Minute), redlock.WithFenceRetention(2*time.Minute))
 }
 
 func TestDefaultQuorumIsMoreThanHalf(t *testing.T) {
 	for n, want := range map[int]int{1: 1, 2: 2, 3: 2, 4: 3, 5: 3, 6: 4, 7: 4} {
-		mustEqual(t, fmt.Sprint("the quorum of ", n), statusOf(t, newMemoryMasters(n).client(t), "lock").Quorum, want)
+		status := statusOf(t, newMemoryMasters(n).client(t), "lock")
+
+		assert.Equal(t, want, status.Quorum, "the quorum of %d masters", n)
 	}
 }
 
 func TestDefaultOwnerIsHostAndPID(t *testing.T) {
 	host, err := os.Hostname()
-	must(t, err)
+	require.NoError(t, err)
+
 	m, _ := lockInMemory(t)
-	mustEqual(t, "the owner", redlock.OwnerOf(m.get("lock")[0]), fmt.Sprint(host, ":", os.Getpid()))
-	mustEqual(t, "the owner of a foreign value", redlock.OwnerOf("some other value"), "")
+
+	assert.Equal(t, fmt.Sprint(host, ":", os.Getpid()), redlock.OwnerOf(m.get("lock")[0]))
+	assert.Empty(t, redlock.OwnerOf("some other value"), "the owner of a foreign value")
 }
 
 func TestRetryBackoffDoublesFromMinToMax(t *testing.T) {
 	const ms = time.Millisecond
-	for _, test := range []struct {
+	for name, test := range map[string]struct {
 		opts     []redlock.Option
 		min, max time.Duration
 	}{
-		{nil, 10 * ms, 250 * ms},
-		{[]redlock.Option{redlock.WithRetry(100*ms, 900*ms)}, 100 * ms, 900 * ms},
+		"default":   {min: 10 * ms, max: 250 * ms},
+		"WithRetry": {opts: []redlock.Option{redlock.WithRetry(100*ms, 900*ms)}, min: 100 * ms, max: 900 * ms},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		t.Run(name, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
 			m.fault = failOn(errRequestLost, 0, 1, 2, 3, 4)
 			var attempts []time.Duration
 			m.before = beforeOp(transport.OpAcquire, func() { attempts = append(attempts, m.clock.Now().Boot) })
+
 			go client.Acquire(t.Context(), "lock", test.opts...)
 			m.passUntil(t, "60 attempts have failed", test.min, func() bool { return len(attempts) >= 60 })
+
 			limit, longest := test.min, time.Duration(0)
 			for i := range attempts[1:] {
 				pause := attempts[i+1] - attempts[i]
-				if pause > limit {
-					t.Errorf("pause %d took %v, want at most %v", i, pause, limit)
-				}
+				assert.LessOrEqual(t, pause, limit, "pause %d", i)
 				limit, longest = min(2*limit, test.max), max(longest, pause)
 			}
-			if longest <= test.max/2 {
-				t.Errorf("the longest pause took %v, want nearly %v", longest, test.max)
-			}
-		})
+			assert.Greater(t, longest, test.max/2, "the longest pause must come near the maximum")
+		}))
 	}
 }
 
@@ -544,7 +693,7 @@ func TestOnlyDoAndLeadUseTheClientsBackgroundRelease(t *testing.T) {
 	const roundTrip = time.Millisecond
 	for name, call := range lockingCalls {
 		for _, background := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, " ", background), inBubble(func(t *testing.T) {
+			t.Run(fmt.Sprint(name, "/background=", background), inBubble(func(t *testing.T) {
 				var traced journal
 				opts := []redlock.Option{redlock.WithTrace(&redlock.Trace{Released: traced.trace().Released})}
 				want := roundTrip
@@ -555,11 +704,13 @@ func TestOnlyDoAndLeadUseTheClientsBackgroundRelease(t *testing.T) {
 					}
 				}
 				m, client := clientInMemory(t, opts...)
+
 				took, err := m.measure(t, roundTrip, func() error {
 					return call(t.Context(), client, func(*redlock.Lock) { m.delayAll(roundTrip) }, redlock.WithOwner("me"))
 				})
-				must(t, err)
-				mustEqual(t, "the wait for the release", took, want)
+
+				require.NoError(t, err)
+				assert.Equal(t, want, took, "the wait for the release")
 				m.close(t, client) // waits for a background release
 				traced.mustHave(t, "lock released after 1ms: <nil>")
 			}))

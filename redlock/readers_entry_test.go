@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -18,42 +20,58 @@ func (m *memoryMasters) entries() int {
 
 func TestReadersShareAnEntryOnlyWithTheSameOwnerAndTTL(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithShared())
+
 	mustAcquire(t, client, "lock")
 	mustAcquire(t, client, "lock", redlock.WithAutoExtend(time.Hour))
-	mustEqual(t, "entries", m.entries(), 1)
+	assert.Equal(t, 1, m.entries(), "entries")
+
 	mustAcquire(t, client, "lock", redlock.WithOwner("other"))
 	mustAcquire(t, client, "lock", redlock.WithTTL(time.Hour))
-	mustEqual(t, "entries with other options", m.entries(), 3)
+	assert.Equal(t, 3, m.entries(), "entries with other options")
 }
 
 func TestReleaseReportsEachReadersOwnLease(t *testing.T) {
 	traced := 0
 	trace := &redlock.Trace{Released: func(string, time.Duration, error) { traced++ }}
 	m, client := clientInMemory(t, redlock.WithShared(), redlock.WithTrace(trace))
-	early, late, last := mustAcquire(t, client, "lock"), mustAcquire(t, client, "lock"), mustAcquire(t, client, "lock", redlock.WithAutoExtend(time.Hour))
+	early := mustAcquire(t, client, "lock")
+	late := mustAcquire(t, client, "lock")
+	last := mustAcquire(t, client, "lock", redlock.WithAutoExtend(time.Hour))
+
 	mustRelease(t, early)
 	requireOnlyError(t, early.Release(t.Context()), redlock.ErrReleased)
+
 	m.clock.Advance(lease)
 	requireOnlyError(t, late.Release(t.Context()), redlock.ErrExpired)
-	mustEqual(t, "entries before the last release", m.entries(), 1)
+	assert.Equal(t, 1, m.entries(), "entries before the last release")
+
 	mustRelease(t, last)
-	mustEqual(t, "entries", m.entries()+client.Entries(), 0)
-	mustEqual(t, "traced releases", traced, 3)
+	assert.Zero(t, m.entries(), "entries on the master")
+	assert.Zero(t, client.Entries(), "entries in the client")
+	assert.Equal(t, 3, traced, "traced releases")
 }
 
 func TestEntryEndsWithTheTTLOfAReaderThatIsGone(t *testing.T) {
 	panics := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { panic(errOwn) }})
-	for name, opts := range map[string][]redlock.Option{"it never releases": nil, "its attempt panics": {panics}} {
+	for name, abandon := range map[string]func(*testing.T, *redlock.Client){
+		"it never releases": func(t *testing.T, client *redlock.Client) {
+			mustAcquire(t, client, "lock")
+		},
+		"its attempt panics": func(t *testing.T, client *redlock.Client) {
+			assert.Panics(t, func() { mustAcquire(t, client, "lock", panics) })
+		},
+	} {
 		t.Run(name, func(t *testing.T) {
 			m, client := clientInMemory(t, redlock.WithShared())
-			func() {
-				defer func() { mustEqual(t, "panic", recover() != nil, opts != nil) }()
-				mustAcquire(t, client, "lock", opts...)
-			}()
+			abandon(t, client)
+
+			// A second reader joins the entry and leaves, which must not prolong it.
 			m.clock.Advance(redlock.DefaultTTL / 2)
 			mustRelease(t, mustAcquire(t, client, "lock"))
 			m.clock.Advance(redlock.DefaultTTL / 2)
-			mustEqual(t, "entries", m.entries()+client.Entries(), 0)
+
+			assert.Zero(t, m.entries(), "entries on the master")
+			assert.Zero(t, client.Entries(), "entries in the client")
 		})
 	}
 }
@@ -65,9 +83,11 @@ func TestAcquireDoesNotRestoreTheLostEntryOfAnotherReader(t *testing.T) {
 		for _, master := range m.masters {
 			master.Expire("lock")
 		}
+
 		next := acquireAsync(t.Context(), client.TryAcquire, "lock")
 		m.passUntil(t, "the next reader has an answer", time.Millisecond, func() bool { return len(next) > 0 })
 		awaitGrant(t, next)
+
 		requireOnlyError(t, first.Extend(t.Context()), redlock.ErrExpired)
 	})
 }
@@ -87,11 +107,13 @@ func TestReleaseOfAnEntryIsRepeatedForItsEarlierReaders(t *testing.T) {
 		first, last := mustAcquire(t, client, "lock"), mustAcquire(t, client, "lock")
 		mustRelease(t, first)
 		mustRelease(t, last)
+
 		late.TTL = 1000 * time.Hour // so only a release removes it
 		m.mu.Lock()
 		m.masters[0].Run(late)
 		m.mu.Unlock()
-		mustEqual(t, "entries after the late request", m.entries(), 1)
+
+		assert.Equal(t, 1, m.entries(), "entries after the late request")
 		m.passUntil(t, "the entry is gone", time.Millisecond, func() bool { return m.entries() == 0 })
 	})
 }

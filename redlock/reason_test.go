@@ -2,10 +2,12 @@ package redlock_test
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -18,19 +20,19 @@ func TestAcquireReportsAnOutageOnlyForLocksOnTheDeadShard(t *testing.T) {
 	c.kill(0)
 
 	for _, test := range []struct {
-		name      string
-		want, not error
+		name          string
+		want, wantNot error
 	}{
-		{onFirstShard, redlock.ErrNoQuorum, redlock.ErrHeld},
-		{onSecondShard, redlock.ErrHeld, redlock.ErrNoQuorum},
+		{name: onFirstShard, want: redlock.ErrNoQuorum, wantNot: redlock.ErrHeld},
+		{name: onSecondShard, want: redlock.ErrHeld, wantNot: redlock.ErrNoQuorum},
 	} {
 		var callers sync.WaitGroup
 		for range 8 {
 			callers.Go(func() {
 				_, err := client.Acquire(bounded(t), test.name, redlock.WithMaxWait(0))
-				if !errors.Is(err, test.want) || errors.Is(err, test.not) {
-					t.Errorf("got %v, want only %q", err, test.want)
-				}
+
+				assert.ErrorIs(t, err, test.want, "lock %q", test.name)
+				assert.NotErrorIs(t, err, test.wantNot, "lock %q", test.name)
 			})
 		}
 		callers.Wait()
@@ -49,7 +51,8 @@ func TestAcquireReportsAHeldLockIfTheUserMayNotPoll(t *testing.T) {
 		defer cancel()
 		attempts := 0
 		callBehindWaiter := func(redlock.Op, string) {
-			if attempts++; attempts < 2 {
+			attempts++
+			if attempts < 2 {
 				return
 			}
 			_, err := client.Acquire(ctx, "lock", redlock.WithMaxWait(0))
@@ -63,7 +66,8 @@ func TestAcquireReportsAHeldLockIfTheUserMayNotPoll(t *testing.T) {
 			redlock.WithRetry(time.Millisecond, 10*time.Millisecond),
 			redlock.WithTrace(&redlock.Trace{RoundStarted: callBehindWaiter}))
 
-		mustBe(t, err, context.Canceled, redlock.ErrHeld)
+		require.ErrorIs(t, err, context.Canceled)
+		require.ErrorIs(t, err, redlock.ErrHeld)
 	}
 	mustReportHolder()
 

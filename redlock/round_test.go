@@ -2,10 +2,12 @@ package redlock_test
 
 import (
 	"os"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -14,32 +16,46 @@ import (
 func TestRoundTimesOutEvenIfTheClockGoesBack(t *testing.T) {
 	t.Run("acquire", inBubble(func(t *testing.T) {
 		m, client := clientInMemory(t)
-		err := m.slowWhileTheClockGoesBack(t, transport.OpAcquire, func() error { return second(client.TryAcquire(t.Context(), "lock")) })
+
+		err := m.slowWhileTheClockGoesBack(t, transport.OpAcquire, func() error {
+			return second(client.TryAcquire(t.Context(), "lock"))
+		})
+
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
-		mustBe(t, err, os.ErrDeadlineExceeded)
+		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 	}))
+
 	t.Run("release", inBubble(func(t *testing.T) {
 		m, l := lockInMemory(t)
+
 		err := m.slowWhileTheClockGoesBack(t, transport.OpRelease, func() error { return l.Release(t.Context()) })
+
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
-		mustBe(t, err, os.ErrDeadlineExceeded)
+		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 	}))
-	t.Run("an extension goes on with a slow round", inBubble(func(t *testing.T) {
+
+	t.Run("an extension continues with a slow round", inBubble(func(t *testing.T) {
 		m, l := lockInMemory(t)
 		m.clock.Advance(time.Second)
-		must(t, m.slowWhileTheClockGoesBack(t, transport.OpExtend, func() error { return l.Extend(t.Context()) }))
+
+		err := m.slowWhileTheClockGoesBack(t, transport.OpExtend, func() error { return l.Extend(t.Context()) })
+
+		assert.NoError(t, err)
 	}))
 }
 
-// slowWhileTheClockGoesBack makes a call whose masters miss their timeout. The wall clock steps forward after the round has begun, which
-// shortens the wait. During the wait, it steps back. So at the end of the wait, neither clock shows the whole timeout.
+// slowWhileTheClockGoesBack makes a call whose masters miss their timeout. The wall clock steps forward after the
+// round has begun, which shortens the wait. During the wait, it steps back. So at the end of the wait, neither
+// clock shows the whole timeout.
 func (m *memoryMasters) slowWhileTheClockGoesBack(t *testing.T, op transport.Op, call func() error) error {
 	const step = 300 * time.Millisecond
-	m.delays = slices.Repeat([]time.Duration{time.Second}, len(m.masters))
+	m.delayAll(time.Second)
 	m.before = beforeOp(op, func() { m.clock.StepWall(step) })
+
 	ended := make(chan error, 1)
 	go func() { ended <- call() }()
 	synctest.Wait()
+
 	m.before = nil
 	m.clock.StepWall(-step)
 	m.passUntil(t, "the call returns", time.Millisecond, func() bool { return len(ended) > 0 })

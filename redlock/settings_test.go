@@ -2,31 +2,32 @@ package redlock
 
 import (
 	"context"
-	"reflect"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
 // A call without options of its own uses the client's settings, and not a copy. So a call that needs
 // other settings must copy them first, or it would change all later calls. Each case takes one of the
-// ways on which a call changes its settings.
+// paths on which a call changes its settings.
 func TestCallsLeaveTheSettingsOfTheirClientUnchanged(t *testing.T) {
-	for name, c := range map[string]struct {
+	for name, test := range map[string]struct {
 		opts []Option
 		call func(*testing.T, *Client, *offerCounter)
 	}{
-		"options of one call":        {nil, passOptionsToEachCall},
-		"an offered slot":            {[]Option{WithSlots(3)}, takeOfferedSlots},
-		"the quorum of a revocation": {nil, revokeHolderWithSmallQuorum},
-		"the timeout of a check":     {nil, checkKeys},
+		"options of one call":        {call: passOptionsToEachCall},
+		"an offered slot":            {opts: []Option{WithSlots(3)}, call: takeOfferedSlots},
+		"the quorum of a revocation": {call: revokeHolderWithSmallQuorum},
+		"the timeout of a check":     {call: checkKeys},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -35,15 +36,14 @@ func TestCallsLeaveTheSettingsOfTheirClientUnchanged(t *testing.T) {
 				for i := range 5 {
 					masters = append(masters, countingMaster{fake.New(i+1, &offers.mu, time.Now), offers})
 				}
-				client, err := NewOver(masters, append(c.opts, WithClock(clock.Runtime()))...)
-				testenv.NoError(t, err)
+				client, err := NewOver(masters, append(test.opts, WithClock(clock.Runtime()))...)
+				require.NoError(t, err)
 				defer client.Close()
-
 				before := *client.settings
-				c.call(t, client, offers)
-				if after := *client.settings; !reflect.DeepEqual(after, before) {
-					t.Errorf("the settings of the client have changed\nfrom %+v\nto   %+v", before, after)
-				}
+
+				test.call(t, client, offers)
+
+				assert.Equal(t, before, *client.settings)
 			})
 		})
 	}
@@ -52,16 +52,17 @@ func TestCallsLeaveTheSettingsOfTheirClientUnchanged(t *testing.T) {
 // passOptionsToEachCall includes Lead and Status, which add options of their own.
 func passOptionsToEachCall(t *testing.T, client *Client, _ *offerCounter) {
 	ctx, work := t.Context(), func(context.Context, *Lock) error { return nil }
+
 	_, err := client.Acquire(ctx, "acquire", WithTTL(time.Minute))
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	_, err = client.TryAcquire(ctx, "try", WithShared())
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	_, err = client.AcquireAll(ctx, []string{"a", "b"}, WithMinHold(time.Hour))
-	testenv.NoError(t, err)
-	testenv.NoError(t, client.Do(ctx, "do", work, WithBackgroundRelease()))
-	testenv.NoError(t, client.Lead(ctx, "lead", work))
+	require.NoError(t, err)
+	require.NoError(t, client.Do(ctx, "do", work, WithBackgroundRelease()))
+	require.NoError(t, client.Lead(ctx, "lead", work))
 	_, err = client.Status(ctx, "acquire", WithSlots(2))
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 }
 
 // takeOfferedSlots lets three callers wait for three slots whose leases end at the same time. The first
@@ -69,34 +70,34 @@ func passOptionsToEachCall(t *testing.T, client *Client, _ *offerCounter) {
 func takeOfferedSlots(t *testing.T, client *Client, offers *offerCounter) {
 	for range 3 {
 		_, err := client.TryAcquire(t.Context(), "lock")
-		testenv.NoError(t, err)
+		require.NoError(t, err)
 	}
+
 	var callers sync.WaitGroup
 	for range 3 {
 		callers.Go(func() {
-			if _, err := client.Acquire(t.Context(), "lock"); err != nil {
-				t.Error(err)
-			}
+			_, err := client.Acquire(t.Context(), "lock")
+			assert.NoError(t, err)
 		})
 		synctest.Wait()
 	}
 	callers.Wait()
+
 	offers.mu.Lock()
 	defer offers.mu.Unlock()
-	if offers.requests == 0 {
-		t.Error("no caller has asked for an offered slot")
-	}
+	assert.NotZero(t, offers.requests, "requests for an offered slot")
 }
 
 // revokeHolderWithSmallQuorum revokes a holder that needs only two of the five masters. The revocation
 // then needs four, which is more than the quorum of the client.
 func revokeHolderWithSmallQuorum(t *testing.T, client *Client, _ *offerCounter) {
 	_, err := client.Acquire(t.Context(), "lock")
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	status, err := client.Status(t.Context(), "lock")
-	testenv.NoError(t, err)
+	require.NoError(t, err)
+
 	status.Holders[0].quorum = 2
-	testenv.NoError(t, client.Revoke(t.Context(), status.Holders))
+	require.NoError(t, client.Revoke(t.Context(), status.Holders))
 }
 
 // checkKeys runs the part of Check that reads the keys of a lock, with a longer master timeout.

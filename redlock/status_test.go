@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
@@ -18,19 +20,20 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// statusOf returns a lock's status, and requires that Status succeeds.
 func statusOf(t *testing.T, client *redlock.Client, name string, opts ...redlock.Option) redlock.Status {
 	t.Helper()
 	status, err := client.Status(t.Context(), name, opts...)
-	must(t, err)
+	require.NoError(t, err)
 	return status
 }
 
+// onlyHolder returns a lock's holder, and requires that there is exactly one.
 func onlyHolder(t *testing.T, client *redlock.Client, name string) redlock.Holder {
 	t.Helper()
 	status, err := client.Status(bounded(t), name)
-	if err != nil || len(status.Holders) != 1 {
-		t.Fatalf("%v, %v", status.Slots, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, status.Holders, 1, "slots: %v", status.Slots)
 	return status.Holders[0]
 }
 
@@ -41,22 +44,25 @@ func TestStatusKeepsTheTokenAndTheAgeOfARepairedHolder(t *testing.T) {
 	l := mustAcquire(t, client, "job")
 	c.awaitHeld("job")
 	granted := onlyHolder(t, client, "job").Since
+
 	for master := range 3 {
 		c.run("FLUSHALL", master)
 		c.run(fmt.Sprint("SET {job}:fence ", l.Token()+int64(master+1)), master)
-		must(t, l.Extend(bounded(t)))
+		require.NoError(t, l.Extend(bounded(t)))
 		c.awaitHeld("job")
-		if h := onlyHolder(t, client, "job"); h.Token != l.Token() || !h.Since.Equal(granted) {
-			t.Errorf("after %d repairs, the holder has token %d since %v, want %d since %v", master+1, h.Token, h.Since, l.Token(), granted)
-		}
+
+		h := onlyHolder(t, client, "job")
+		assert.Equal(t, l.Token(), h.Token, "after the repair of master %d", master)
+		assert.WithinDuration(t, granted, h.Since, 0, "after the repair of master %d", master)
 	}
+
 	mustRelease(t, l)
 	next := mustAcquire(t, client, "job")
 	c.settle()
-	mustEqual(t, "the token of the next holder", onlyHolder(t, client, "job").Token, next.Token())
+	assert.Equal(t, next.Token(), onlyHolder(t, client, "job").Token, "the token of the next holder")
 }
 
-// Earlier releases do not note the token.
+// Earlier releases do not record the token. If the counters differ, the smallest one dates the grant.
 func TestStatusEstimatesTheAgeOfAHolderWithAnUnknownToken(t *testing.T) {
 	c := startMasters(t, 3)
 	client := c.client()
@@ -64,11 +70,14 @@ func TestStatusEstimatesTheAgeOfAHolderWithAnUnknownToken(t *testing.T) {
 	c.awaitHeld("job")
 	granted := time.Now().Add(-72 * time.Hour).Truncate(time.Second)
 	for master := range 3 {
-		c.run(fmt.Sprint("SET ", transport.CounterKey("job"), " ", granted.Add(time.Duration(master)*time.Hour).UnixMicro()), master)
+		counter := granted.Add(time.Duration(master) * time.Hour).UnixMicro()
+		c.run(fmt.Sprint("SET ", transport.CounterKey("job"), " ", counter), master)
 	}
-	if h := onlyHolder(t, client, "job"); h.Token != 0 || !h.Since.Equal(granted) {
-		t.Errorf("the holder has token %d since %v, want none since %v", h.Token, h.Since, granted)
-	}
+
+	h := onlyHolder(t, client, "job")
+
+	assert.Zero(t, h.Token)
+	assert.WithinDuration(t, granted, h.Since, 0)
 }
 
 // No timeout ends before the test does. So a read that asked the silent shard would not return.
@@ -80,8 +89,9 @@ func TestStatusAsksOnlyTheShardOfTheLock(t *testing.T) {
 	onlyHolder(t, client, onSecondShard) // go-redis may load its table of commands from any shard
 	c.pause(0)
 	defer c.resume(0)
+
 	for range 20 {
-		mustEqual(t, "the token", onlyHolder(t, client, onSecondShard).Token, l.Token())
+		assert.Equal(t, l.Token(), onlyHolder(t, client, onSecondShard).Token)
 	}
 }
 
@@ -105,15 +115,17 @@ func (h statusStaller) ProcessPipelineHook(next redis.ProcessPipelineHook) redis
 func TestAcquireDoesNotWaitForStatus(t *testing.T) {
 	clients := startMasters(t, 1).clients()
 	stalled := make(chan struct{})
-	hook := statusStaller{idleHook{}, sync.OnceFunc(func() { close(stalled) }), make(chan struct{})}
+	hook := statusStaller{stalled: sync.OnceFunc(func() { close(stalled) }), resume: make(chan struct{})}
 	clients[0].AddHook(hook)
 	client := newClient(t, clients)
 	returned := make(chan error)
 	go func() { returned <- second(client.Status(t.Context(), "job")) }()
 	<-stalled
+
 	acquireExtendRelease(t, client, "job")
+
 	close(hook.resume)
-	must(t, <-returned)
+	require.NoError(t, <-returned)
 }
 
 func TestStatusCombinesTheStatesOfTheMasters(t *testing.T) {
@@ -122,16 +134,16 @@ func TestStatusCombinesTheStatesOfTheMasters(t *testing.T) {
 		state  redlock.State
 		owners string
 	}{
-		"-----": {redlock.StateFree, ""},
-		"a?---": {redlock.StateFree, ""},
-		"aa---": {redlock.StateFree, ""},
-		"--aaa": {redlock.StateHeld, "a"},
-		"b?aaa": {redlock.StateHeld, "a"},
-		"bb-aa": {redlock.StateSplit, "ab"},
-		"--?aa": {redlock.StateUnknown, "a"},
-		"bb?aa": {redlock.StateUnknown, "ab"},
-		"--?ab": {redlock.StateUnknown, "ab"},
-		"--???": {redlock.StateUnknown, ""},
+		"-----": {state: redlock.StateFree, owners: ""},
+		"a?---": {state: redlock.StateFree, owners: ""},
+		"aa---": {state: redlock.StateFree, owners: ""},
+		"--aaa": {state: redlock.StateHeld, owners: "a"},
+		"b?aaa": {state: redlock.StateHeld, owners: "a"},
+		"bb-aa": {state: redlock.StateSplit, owners: "ab"},
+		"--?aa": {state: redlock.StateUnknown, owners: "a"},
+		"bb?aa": {state: redlock.StateUnknown, owners: "ab"},
+		"--?ab": {state: redlock.StateUnknown, owners: "ab"},
+		"--???": {state: redlock.StateUnknown, owners: ""},
 	} {
 		t.Run(masters, func(t *testing.T) {
 			m, client := clientInMemory(t)
@@ -148,26 +160,31 @@ func TestStatusCombinesTheStatesOfTheMasters(t *testing.T) {
 					m.put("lock", fmt.Sprintf("%040x %c", 'z'-c, c), i) // values sort in reverse order of owners
 				}
 			}
+
 			status, err := client.Status(t.Context(), "lock")
+
 			if want.state == redlock.StateUnknown {
 				requireOnlyError(t, mustCount(t, err, "status", "lock"), redlock.ErrNoQuorum)
 			} else {
-				must(t, err)
+				require.NoError(t, err)
 			}
-			mustEqual(t, "the state", status.State, want.state)
+			assert.Equal(t, want.state, status.State)
+
 			owners := ""
 			for _, h := range status.Holders {
 				owners += h.Owner
-				mustEqual(t, "the masters of "+h.Owner, h.Masters, strings.Count(masters, h.Owner))
-				mustEqual(t, "time left", h.Left, redlock.NoLimit)
+				assert.Equal(t, strings.Count(masters, h.Owner), h.Masters, "the masters of "+h.Owner)
+				assert.Equal(t, redlock.NoLimit, h.Left)
 			}
-			mustEqual(t, "the owners", owners, want.owners)
+			assert.Equal(t, want.owners, owners)
+
 			for i, state := range states {
 				got := status.Slots[0].Masters[i]
-				mustEqual(t, got.Master+": state", got.State, state)
-				mustEqual(t, got.Master+": holder", got.Holder, strings.Trim(masters[i:i+1], "-?"))
-				mustEqual(t, got.Master+": has an error", got.Err != nil, state == redlock.StateUnknown)
-				mustEqual(t, got.Master+": expiry is unknown", got.Left == redlock.UnknownLeft, state != redlock.StateHeld)
+				assert.Equal(t, state, got.State, "%s: state", got.Master)
+				assert.Equal(t, strings.Trim(masters[i:i+1], "-?"), got.Holder, "%s: holder", got.Master)
+				assert.Equal(t, state == redlock.StateUnknown, got.Err != nil, "%s: has an error", got.Master)
+				assert.Equal(t, state != redlock.StateHeld, got.Left == redlock.UnknownLeft,
+					"%s: expiry is unknown", got.Master)
 			}
 		})
 	}
@@ -180,26 +197,30 @@ func TestStatusReportsWhenTheHolderLosesItsQuorum(t *testing.T) {
 	m.clock.Advance(time.Second)
 	m.clock.StepWall(time.Hour) // only on the client
 	value := m.get("lock")[0]
+	// The quorum of four is lost when the second key expires, in 2 s.
 	for i, ms := range []string{"5000", "1000", "4000", "2000", "3000"} {
 		m.masters[i].Store("lock").Do(m.now(), "SET", "lock", value, "PX", ms)
 	}
-	status := statusOf(t, client, "lock")
-	slot, holder := status.Slots[0], status.Holders[0]
-	mustEqual(t, "the name", status.Name, "lock")
-	mustEqual(t, "the quorum", status.Quorum, 4)
-	mustEqual(t, "the time", status.Time.UTC(), m.now())
-	mustEqual(t, "the text", status.String(), slot.Summary)
-	mustEqual(t, "the slot's token", slot.Token, l.Token())
-	mustEqual(t, "the slot's time left", slot.Left, 2*time.Second)
-	mustEqual(t, "the holder's time left", holder.Left, 2*time.Second)
-	mustEqual(t, "the time of the grant", holder.Since.UTC(), epoch)
-	mustEqual(t, "the last master", slot.Masters[4], redlock.MasterStatus{
-		Master: "master 5", State: redlock.StateHeld, Holder: "web", Left: 3 * time.Second, Counter: l.Token(),
-	})
 
+	status := statusOf(t, client, "lock")
+
+	slot, holder := status.Slots[0], status.Holders[0]
+	assert.Equal(t, "lock", status.Name)
+	assert.Equal(t, 4, status.Quorum)
+	assert.Equal(t, m.now(), status.Time.UTC())
+	assert.Equal(t, slot.Summary, status.String())
+	assert.Equal(t, l.Token(), slot.Token)
+	assert.Equal(t, 2*time.Second, slot.Left)
+	assert.Equal(t, 2*time.Second, holder.Left)
+	assert.Equal(t, epoch, holder.Since.UTC())
+	assert.Equal(t, redlock.MasterStatus{
+		Master: "master 5", State: redlock.StateHeld, Holder: "web", Left: 3 * time.Second, Counter: l.Token(),
+	}, slot.Masters[4], "the last master")
+
+	// A counter that is far in the past or in the future does not date the grant.
 	for _, notATime := range []string{"7", late} {
 		m.put(transport.CounterKey("lock"), notATime, 0, 1, 2, 3, 4)
-		mustEqual(t, "the time of token "+notATime, onlyHolder(t, client, "lock").Since, time.Time{})
+		assert.Equal(t, time.Time{}, onlyHolder(t, client, "lock").Since, "the time of token "+notATime)
 	}
 }
 
@@ -209,30 +230,35 @@ func TestStatusNamesEachKindOfHolder(t *testing.T) {
 	mustAcquire(t, client, "reader", redlock.WithShared())
 	mustRelease(t, mustAcquire(t, client, "finished", redlock.WithMinHold(time.Hour)))
 	mustAcquire(t, client, "revoked")
-	mustBe(t, client.Revoke(t.Context(), statusOf(t, client, "revoked").Holders, redlock.WithMaxWait(0)), redlock.ErrHeld)
+	err := client.Revoke(t.Context(), statusOf(t, client, "revoked").Holders, redlock.WithMaxWait(0))
+	require.ErrorIs(t, err, redlock.ErrHeld)
 	m.put("foreign", "theirs", 2, 3, 4)
+
 	for name, want := range map[string]struct {
 		kind         redlock.HolderKind
 		owner, shown string
 	}{
-		"writer":   {redlock.HolderExclusive, "web", "web"},
-		"reader":   {redlock.HolderReader, "web", "shared"},
-		"finished": {redlock.HolderExclusive, "web", "web (minimum hold)"},
-		"revoked":  {redlock.HolderExclusive, "web", "web (revoked)"},
-		"foreign":  {redlock.HolderForeign, "", "unknown"},
+		"writer":   {kind: redlock.HolderExclusive, owner: "web", shown: "web"},
+		"reader":   {kind: redlock.HolderReader, owner: "web", shown: "shared"},
+		"finished": {kind: redlock.HolderExclusive, owner: "web", shown: "web (minimum hold)"},
+		"revoked":  {kind: redlock.HolderExclusive, owner: "web", shown: "web (revoked)"},
+		"foreign":  {kind: redlock.HolderForeign, owner: "", shown: "unknown"},
 	} {
-		slot := statusOf(t, client, name).Slots[0]
-		h := slot.Holders[0]
-		mustEqual(t, name+": Kind", h.Kind, want.kind)
-		mustEqual(t, name+": Owner", h.Owner, want.owner)
-		mustEqual(t, name+": the slot's Holder", slot.Holder, want.shown)
-		mustEqual(t, name+": the master's Holder", slot.Masters[4].Holder, want.shown)
-		mustEqual(t, name+": Finished", h.Finished, name == "finished")
-		mustEqual(t, name+": Revoked", h.Revoked, name == "revoked")
-		mustEqual(t, name+": Revocable", h.Revocable(), name != "foreign")
-		if want.kind == redlock.HolderExclusive {
-			mustEqual(t, name+": OwnerOf", redlock.OwnerOf(m.get(name)[4]), want.shown)
-		}
+		t.Run(name, func(t *testing.T) {
+			slot := statusOf(t, client, name).Slots[0]
+
+			h := slot.Holders[0]
+			assert.Equal(t, want.kind, h.Kind)
+			assert.Equal(t, want.owner, h.Owner)
+			assert.Equal(t, want.shown, slot.Holder)
+			assert.Equal(t, want.shown, slot.Masters[4].Holder)
+			assert.Equal(t, name == "finished", h.Finished)
+			assert.Equal(t, name == "revoked", h.Revoked)
+			assert.Equal(t, name != "foreign", h.Revocable())
+			if want.kind == redlock.HolderExclusive {
+				assert.Equal(t, want.shown, redlock.OwnerOf(m.get(name)[4]))
+			}
+		})
 	}
 }
 
@@ -245,23 +271,28 @@ func TestStatusSearchesForSlotsUnlessTheCallGivesTheirNumber(t *testing.T) {
 	}
 	mustRelease(t, slots[0])
 	mustRelease(t, slots[3])
+
 	status := statusOf(t, client, "lock")
-	mustEqual(t, "the state", status.State, redlock.StateHeld)
-	mustEqual(t, "slots", len(status.Slots), 4)
-	mustEqual(t, "holders", len(status.Holders), 2)
+
+	assert.Equal(t, redlock.StateHeld, status.State)
+	assert.Len(t, status.Slots, 4)
+	assert.Len(t, status.Holders, 2)
 	for i, h := range status.Holders {
-		mustEqual(t, "the slot", h.Slot, i+1)
-		mustEqual(t, "the token", h.Token, slots[i+1].Token())
+		assert.Equal(t, i+1, h.Slot)
+		assert.Equal(t, slots[i+1].Token(), h.Token)
 	}
-	mustEqual(t, "the state of slot 0", statusOf(t, client, "lock", redlock.WithSlots(1)).State, redlock.StateFree)
-	mustEqual(t, "the slot of an ordinary caller", mustTryAcquire(t, t.Context(), client, "lock").Slot(), 0)
+
+	assert.Equal(t, redlock.StateFree, statusOf(t, client, "lock", redlock.WithSlots(1)).State, "the state of slot 0")
+	assert.Zero(t, mustTryAcquire(t, t.Context(), client, "lock").Slot(), "the slot of an ordinary caller")
 }
 
 func TestStatusCountsWaitingClientsAndShowsWriterPriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
 		mustAcquire(t, locks.Client, "lock", redlock.WithShared())
-		mustEqual(t, "GateClosed without a writer", statusOf(t, locks.Client, "lock").Slots[0].GateClosed, false)
+		assert.False(t, statusOf(t, locks.Client, "lock").Slots[0].GateClosed, "GateClosed without a writer")
+
+		// Two clients wait, with three callers each.
 		for range 2 {
 			writer := locks.NewClient()
 			for range 3 {
@@ -270,9 +301,11 @@ func TestStatusCountsWaitingClientsAndShowsWriterPriority(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		locks.Stop(0, 4)
+
 		status := statusOf(t, locks.Client, "lock")
-		mustEqual(t, "waiters", status.Waiters, 2)
-		mustEqual(t, "GateClosed", status.Slots[0].GateClosed, true)
+
+		assert.Equal(t, 2, status.Waiters)
+		assert.True(t, status.Slots[0].GateClosed)
 		mustFailToAcquire(t, locks.NewClient(redlock.WithShared()), "lock", redlock.ErrHeld)
 	})
 }
@@ -281,22 +314,26 @@ func TestStatusWaitsOneMasterTimeoutForASilentMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t)
 		m.delays = []time.Duration{4: clock.Forever}
+
 		took, err := m.measure(t, 100*time.Millisecond, func() error {
 			return second(client.Status(t.Context(), "lock", redlock.WithMasterTimeout(2*time.Second)))
 		})
-		must(t, err)
-		mustEqual(t, "the wait", took, 2*time.Second)
+
+		require.NoError(t, err)
+		assert.Equal(t, 2*time.Second, took, "the wait")
 	})
 }
 
 func TestStatusReportsOtherData(t *testing.T) {
 	c := startMasters(t, 1)
 	client := c.client()
+
 	c.run("RPUSH list theirs")
 	c.run("EXPIRE list 3600")
 	h := onlyHolder(t, client, "list")
-	mustEqual(t, "Kind", h.Kind, redlock.HolderOtherType)
-	mustEqual(t, "Revocable", h.Revocable(), false)
+	assert.Equal(t, redlock.HolderOtherType, h.Kind)
+	assert.False(t, h.Revocable())
+
 	c.set("{lock}:fence", "text")
 	requireOnlyError(t, second(client.Status(bounded(t), "lock")), redlock.ErrNoQuorum)
 }
@@ -305,9 +342,10 @@ func TestStatusOmitsAReaderWhoseLeaseHasExpired(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithShared())
 	mustAcquire(t, client, "lock")
 	mustAcquire(t, client, "lock", redlock.WithTTL(time.Second))
-	mustEqual(t, "readers", len(statusOf(t, client, "lock", redlock.WithSlots(2)).Holders), 2)
+	assert.Len(t, statusOf(t, client, "lock", redlock.WithSlots(2)).Holders, 2, "readers")
+
 	m.clock.Advance(2 * time.Second)
-	mustEqual(t, "time left", onlyHolder(t, client, "lock").Left, 8*time.Second)
+	assert.Equal(t, redlock.DefaultTTL-2*time.Second, onlyHolder(t, client, "lock").Left)
 }
 
 func TestStatusIgnoresTheClocksOfAMinority(t *testing.T) {
@@ -315,7 +353,10 @@ func TestStatusIgnoresTheClocksOfAMinority(t *testing.T) {
 	for i, skew := range map[int]time.Duration{0: time.Hour, 2: -time.Hour} {
 		m.masters[i] = fake.New(i+1, &m.mu, func() time.Time { return m.now().Add(skew) })
 	}
-	mustEqual(t, "the time", statusOf(t, m.client(t), "lock").Time.UTC(), epoch)
+
+	status := statusOf(t, m.client(t), "lock")
+
+	assert.Equal(t, epoch, status.Time.UTC())
 }
 
 func TestStatusShowsAReservationUntilTheWaiterTakesTheLock(t *testing.T) {
@@ -325,10 +366,12 @@ func TestStatusShowsAReservationUntilTheWaiterTakesTheLock(t *testing.T) {
 		slow := &redlock.Trace{RoundStarted: func(redlock.Op, string) { time.Sleep(time.Millisecond) }}
 		acquired := acquireAsync(t.Context(), locks.NewClient().Acquire, "lock", redlock.WithTrace(slow))
 		time.Sleep(time.Second)
+
 		mustRelease(t, l)
 		status := statusOf(t, locks.Client, "lock")
-		mustEqual(t, "the state", status.State, redlock.StateReserved)
-		mustEqual(t, "holders", len(status.Holders), 0)
+
+		assert.Equal(t, redlock.StateReserved, status.State)
+		assert.Empty(t, status.Holders)
 		awaitGrant(t, acquired)
 	})
 }

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
@@ -23,7 +25,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A journal has lines of text.
+// A journal collects lines of text. It is safe for concurrent use.
 type journal struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -51,9 +53,7 @@ func (j *journal) next() (lines []string) {
 // mustHave checks the lines that were added since the last call.
 func (j *journal) mustHave(t *testing.T, want ...string) {
 	t.Helper()
-	if got := j.next(); !slices.Equal(got, want) {
-		t.Errorf("got %s\nwant %s", strings.Join(got, "\n"), strings.Join(want, "\n"))
-	}
+	assert.Equal(t, want, j.next())
 }
 
 // logger returns a logger that leaves out the time, and the value of tokens.
@@ -105,35 +105,68 @@ func kindOf(err error) error {
 
 func TestTraceIsCalledForEachEvent(t *testing.T) {
 	m := newMemoryMasters(3)
-	m.before = func(request) { m.clock.Advance(time.Second) }
+	m.before = func(request) { m.clock.Advance(time.Second) } // each round takes 1 s
 	var j journal
-	client := m.client(t, redlock.WithTrace(j.trace()), redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(10*time.Second))
+	client := m.client(t, redlock.WithTrace(j.trace()),
+		redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(10*time.Second))
+
 	l := mustAcquire(t, client, "lock")
-	j.mustHave(t, "acquire lock", "acquire lock: master 0, ok: true, after 1s", "acquire lock: master 1, ok: true, after 1s",
-		"acquire lock: master 2, ok: true, after 1s", "lock granted, true, after 1s")
+	j.mustHave(t,
+		"acquire lock",
+		"acquire lock: master 0, ok: true, after 1s",
+		"acquire lock: master 1, ok: true, after 1s",
+		"acquire lock: master 2, ok: true, after 1s",
+		"lock granted, true, after 1s",
+	)
 
 	mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
-	j.mustHave(t, "acquire lock", "acquire lock: master 0, ok: false, after 1s", "acquire lock: master 1, ok: false, after 1s",
-		"acquire lock: master 2, ok: false, after 1s", "lock refused: held by another client")
+	j.mustHave(t,
+		"acquire lock",
+		"acquire lock: master 0, ok: false, after 1s",
+		"acquire lock: master 1, ok: false, after 1s",
+		"acquire lock: master 2, ok: false, after 1s",
+		"lock refused: held by another client",
+	)
 
-	must(t, l.Extend(t.Context()))
-	j.mustHave(t, "extend lock", "extend lock: master 0, ok: true, after 1s", "extend lock: master 1, ok: true, after 1s",
-		"extend lock: master 2, ok: true, after 1s", "lock extended until :01") // 3 s have passed; of a minute 0.602 s are drift
+	require.NoError(t, l.Extend(t.Context()))
+	j.mustHave(t,
+		"extend lock",
+		"extend lock: master 0, ok: true, after 1s",
+		"extend lock: master 1, ok: true, after 1s",
+		"extend lock: master 2, ok: true, after 1s",
+		"lock extended until :01", // the round began at :02, and the lease is a minute minus 0.602 s of drift
+	)
 
 	m.fault = failOn(errRequestLost, 0, 2)
-	mustBe(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
-	j.mustHave(t, "extend lock", "extend lock: master 0, ok: false, after 1s", "extend lock: master 1, ok: true, after 1s",
-		"extend lock: master 2, ok: false, after 1s", "lock not extended: no quorum of masters")
+	require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
+	j.mustHave(t,
+		"extend lock",
+		"extend lock: master 0, ok: false, after 1s",
+		"extend lock: master 1, ok: true, after 1s",
+		"extend lock: master 2, ok: false, after 1s",
+		"lock not extended: no quorum of masters",
+	)
 	m.fault = nil
 
 	m.put("lock", "rival", 0, 1)
-	mustBe(t, l.Extend(t.Context()), redlock.ErrLost)
-	j.mustHave(t, "extend lock", "extend lock: master 0, ok: false, after 1s", "extend lock: master 1, ok: false, after 1s",
-		"extend lock: master 2, ok: true, after 1s", "lock lost: lock lost to another client", "lock not extended: lock lost to another client")
+	require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrLost)
+	j.mustHave(t,
+		"extend lock",
+		"extend lock: master 0, ok: false, after 1s",
+		"extend lock: master 1, ok: false, after 1s",
+		"extend lock: master 2, ok: true, after 1s",
+		"lock lost: lock lost to another client",
+		"lock not extended: lock lost to another client",
+	)
 
-	mustBe(t, l.Release(t.Context()), redlock.ErrLost)
-	j.mustHave(t, "release lock", "release lock: master 0, ok: false, after 1s", "release lock: master 1, ok: false, after 1s",
-		"release lock: master 2, ok: true, after 1s", "lock released after 6s: lock lost to another client")
+	require.ErrorIs(t, l.Release(t.Context()), redlock.ErrLost)
+	j.mustHave(t,
+		"release lock",
+		"release lock: master 0, ok: false, after 1s",
+		"release lock: master 1, ok: false, after 1s",
+		"release lock: master 2, ok: true, after 1s",
+		"lock released after 6s: lock lost to another client",
+	)
 
 	mustAcquire(t, client, "another lock")
 	j.next()
@@ -148,14 +181,16 @@ func TestTraceIsCalledWhenAMasterIsCleanedUpLate(t *testing.T) {
 		var j journal
 		client := m.client(t, redlock.WithTrace(&redlock.Trace{CleanedUp: j.trace().CleanedUp}))
 		mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
-		for _, master := range []int{1, 2} {
-			m.setFault(failOn(errReplyLost, 3-master)) // the other one
-			if master == 2 {
-				m.setFault(nil)
-			}
+		awaitCleanup := func(master int) {
 			want := fmt.Sprintf("lock cleaned up on master %d", master)
 			m.passUntil(t, want, 100*time.Millisecond, func() bool { return slices.Equal(j.next(), []string{want}) })
 		}
+
+		m.setFault(failOn(errReplyLost, 2))
+		awaitCleanup(1)
+
+		m.setFault(nil)
+		awaitCleanup(2)
 	})
 }
 
@@ -175,22 +210,34 @@ func TestTraceIsCalledForEachAcquisitionUnderItsContext(t *testing.T) {
 		Refused: func(name string, _ error) { j.add("%s refused", name) },
 	}))
 	ctx := context.WithValue(t.Context(), key{}, "me")
+
 	ls := mustAcquireAll(t, ctx, client, "b", "a")
-	j.mustHave(t, "a begins for me", "b begins for me", "a granted", "a ends: true, <nil>", "b granted", "b ends: true, <nil>")
+	j.mustHave(t,
+		"a begins for me",
+		"b begins for me",
+		"a granted",
+		"a ends: true, <nil>",
+		"b granted",
+		"b ends: true, <nil>",
+	)
 
 	_, err := client.TryAcquire(ctx, "a")
-	mustBe(t, err, redlock.ErrHeld)
+	require.ErrorIs(t, err, redlock.ErrHeld)
 	j.mustHave(t, "a begins for me", "a refused", "a ends: false, held by another client")
+
 	waiting, cancel := context.WithCancel(ctx)
 	acquired := enqueueCaller(waiting, t, client, "a")
 	cancel()
-	mustBe(t, (<-acquired).err, context.Canceled)
+	require.ErrorIs(t, (<-acquired).err, context.Canceled)
 	j.mustHave(t, "a begins for me", "a ends: false, held by another client") // it never came to an attempt
 
+	// Neither a reentry nor an invalid call is an acquisition.
 	mustRelease(t, mustTryAcquire(t, ls.Context(), client, "a"))
 	_, err = client.Acquire(ctx, "")
-	mustBe(t, err, redlock.ErrInvalid)
+	require.ErrorIs(t, err, redlock.ErrInvalid)
 	j.mustHave(t)
+
+	// Acquiring may return nil.
 	mustAcquire(t, client, "silent")
 	j.mustHave(t, "silent begins for <nil>", "silent granted")
 }
@@ -207,18 +254,30 @@ func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
 			return func(redlock.Token, error) { order.add("%s ends", text) }
 		}}
 	}
-	client := m.client(t, redlock.WithTrace(redlock.JoinTraces(
-		first.trace(), nil, mark("one", true), new(redlock.Trace), redlock.JoinTraces(), mark("two", false), second.trace(), mark("three", true))))
+	joined := redlock.JoinTraces(
+		first.trace(),
+		nil,
+		mark("one", true),
+		new(redlock.Trace),
+		redlock.JoinTraces(),
+		mark("two", false),
+		second.trace(),
+		mark("three", true),
+	)
+	client := m.client(t, redlock.WithTrace(joined))
+
 	l := mustAcquire(t, client, "lock")
 	order.mustHave(t, "one begins", "two begins", "three begins", "one ends", "three ends")
+
 	mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
 	m.put("lock", "rival", 0, 1)
 	m.clock.Advance(time.Second)
-	mustBe(t, l.Extend(t.Context()), redlock.ErrLost)
-	mustBe(t, l.Release(t.Context()), redlock.ErrLost)
-	if lines := first.next(); len(lines) < 12 || !slices.Equal(lines, second.next()) {
-		t.Errorf("one trace was told %q, and the other something else", lines)
-	}
+	require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrLost)
+	require.ErrorIs(t, l.Release(t.Context()), redlock.ErrLost)
+
+	lines := first.next()
+	assert.GreaterOrEqual(t, len(lines), 12, "events of four rounds on three masters: %q", lines)
+	assert.Equal(t, lines, second.next())
 }
 
 func TestJoinTracesJoinsEachCallback(t *testing.T) {
@@ -229,6 +288,7 @@ func TestJoinTracesJoinsEachCallback(t *testing.T) {
 		return values
 	}
 	var calls journal
+	// recording returns a trace in which every callback records its own name.
 	recording := func(name string) *redlock.Trace {
 		trace := new(redlock.Trace)
 		for field, f := range reflect.ValueOf(trace).Elem().Fields() {
@@ -239,11 +299,11 @@ func TestJoinTracesJoinsEachCallback(t *testing.T) {
 		}
 		return trace
 	}
+
 	joined := redlock.JoinTraces(recording("first"), nil, recording("second"), new(redlock.Trace))
+
 	for field, f := range reflect.ValueOf(*joined).Fields() {
-		if f.IsNil() {
-			t.Fatalf("%s is not joined", field.Name)
-		}
+		require.NotNil(t, f.Interface(), "%s is not joined", field.Name)
 		f.Call(zeros(f.Type().Ins()))
 		calls.mustHave(t, "first "+field.Name, "second "+field.Name)
 	}
@@ -258,16 +318,19 @@ func TestTraceReceivesTheTokenAndBothFormsOfEachReply(t *testing.T) {
 				Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
 					return func(token redlock.Token, _ error) { tokens[name] = append(tokens[name], token) }
 				},
-				Granted:        func(name string, token redlock.Token, _ time.Duration) { tokens[name] = append(tokens[name], token) },
+				Granted: func(name string, token redlock.Token, _ time.Duration) {
+					tokens[name] = append(tokens[name], token)
+				},
 				MasterAnswered: current.trace().NodeAnswered,
 				NodeAnswered:   former.trace().NodeAnswered,
 			}))
 			m.put("{lock}:fence", late, 0, 1, 2, 3, 4) // so that the locks of a set have different tokens
-			must(t, call(t.Context(), client, func(l *redlock.Lock) {
-				if got := tokens["lock"]; !slices.Equal(got, []redlock.Token{l.Token(), l.Token()}) {
-					t.Errorf("traced %v, want %d twice", got, l.Token())
-				}
-			}))
+
+			err := call(t.Context(), client, func(l *redlock.Lock) {
+				assert.Equal(t, []redlock.Token{l.Token(), l.Token()}, tokens["lock"], "from Granted and Acquiring")
+			})
+
+			require.NoError(t, err)
 			current.mustHave(t, former.next()...)
 		}))
 	}
@@ -276,18 +339,23 @@ func TestTraceReceivesTheTokenAndBothFormsOfEachReply(t *testing.T) {
 func TestTraceReportsNeitherARollbackAsAReleaseNorAReleaseAsALoss(t *testing.T) {
 	var j journal
 	all := j.trace()
-	m, client := clientInMemory(t, redlock.WithTrace(&redlock.Trace{RoundStarted: all.RoundStarted, Released: all.Released, Lost: all.Lost}))
+	trace := &redlock.Trace{RoundStarted: all.RoundStarted, Released: all.Released, Lost: all.Lost}
+	m, client := clientInMemory(t, redlock.WithTrace(trace))
 	m.put("taken", "rival", 2, 3, 4)
+
 	mustFailToAcquire(t, client, "taken", redlock.ErrHeld)
 	mustRelease(t, mustAcquire(t, client, "lock"))
 	m.clock.Advance(time.Minute)
+
 	j.mustHave(t, "acquire taken", "acquire lock", "release lock", "lock released after 0s: <nil>")
 }
 
 func TestClientWorksWithAnEmptyTrace(t *testing.T) {
 	m := newMemoryMasters(3)
 	client := m.client(t, redlock.WithTrace(new(redlock.Trace)))
+
 	acquireExtendRelease(t, client, "lock")
+
 	m.fault = failOn(errReplyLost, 0, 1, 2)
 	mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 }
@@ -297,19 +365,22 @@ func TestLogTraceLogsEachEventAtItsLevel(t *testing.T) {
 	var j journal
 	trace := redlock.LogTrace(j.logger(slog.LevelDebug))
 	client := m.client(t, redlock.WithTrace(trace), redlock.WithOwner("me"))
+
 	l := mustAcquire(t, client, "lock")
 	_, err := client.TryAcquire(t.Context(), "lock")
-	mustBe(t, err, redlock.ErrHeld)
+	require.ErrorIs(t, err, redlock.ErrHeld)
 	m.clock.Advance(time.Second)
-	must(t, l.Extend(t.Context()))
+	require.NoError(t, l.Extend(t.Context()))
 	mustRelease(t, l)
+
 	j.mustHave(t,
 		`level=DEBUG msg="redlock: round started" name=lock op=acquire`,
 		`level=DEBUG msg="redlock: node answered" name=lock op=acquire node=0 took=0s`,
 		`level=INFO msg="redlock: granted" name=lock token=TOKEN took=0s`,
 		`level=DEBUG msg="redlock: round started" name=lock op=acquire`,
 		`level=DEBUG msg="redlock: node answered" name=lock op=acquire node=0 took=0s err="master 1: is held by me"`,
-		`level=DEBUG msg="redlock: refused" name=lock err="redlock: acquire \"lock\": held by another client, me (0 of 1 masters granted, need 1; 1 refused)"`,
+		`level=DEBUG msg="redlock: refused" name=lock err="redlock: acquire \"lock\": `+
+			`held by another client, me (0 of 1 masters granted, need 1; 1 refused)"`,
 		`level=DEBUG msg="redlock: round started" name=lock op=extend`,
 		`level=DEBUG msg="redlock: node answered" name=lock op=extend node=0 took=0s`,
 		`level=DEBUG msg="redlock: extended" name=lock until=2030-01-01T00:00:10.898Z`,
@@ -329,8 +400,10 @@ func TestLogTraceLogsEachEventAtItsLevel(t *testing.T) {
 	trace.MasterUnfit(3, errOwn)
 	trace.OtherList("lock", errOwn)
 	trace.Stuck("lock", errOwn)
+
 	j.mustHave(t,
-		`level=WARN msg="redlock: refused" name=lock err="redlock: acquire \"lock\": no quorum of masters (0 of 1 masters granted, need 1): master 1: the request is lost: i/o timeout"`,
+		`level=WARN msg="redlock: refused" name=lock err="redlock: acquire \"lock\": `+
+			`no quorum of masters (0 of 1 masters granted, need 1): master 1: the request is lost: i/o timeout"`,
 		`level=WARN msg="redlock: not extended" name=lock err="no quorum of masters"`,
 		`level=ERROR msg="redlock: lost" name=lock err="lease expired"`,
 		`level=WARN msg="redlock: released" name=lock held=1s err="lease expired"`,
@@ -371,13 +444,17 @@ func TestRedisLogGetsEachFailedConnection(t *testing.T) {
 	defer redis.SetLogger(noLog{})
 	client := redis.NewClient(&redis.Options{Addr: testnet.UnusedAddr(t), MaxRetries: -1, DialerRetries: 1})
 	defer client.Close()
+
 	err := client.Ping(t.Context()).Err()
+
+	require.Error(t, err)
 	lines := strings.Join(j.next(), "\n")
-	if err == nil || !strings.HasPrefix(lines, "level=WARN msg=go-redis err=") || !strings.Contains(lines, err.Error()) {
-		t.Errorf("the log has %q after the error %v", lines, err)
-	}
+	assert.Regexp(t, "^level=WARN msg=go-redis err=", lines)
+	assert.Contains(t, lines, err.Error())
+}
+
+func TestManualShowsTheRedisLogOfTheExample(t *testing.T) {
 	code := testenv.ReadPage(t, "../docs/operate/observing.md").Find("(?s)(type redisLog.*?)```")
-	if !strings.Contains(readFile(t, "example_log_test.go"), code) {
-		t.Errorf("docs/operate/observing.md has other code than the example: %s", code)
-	}
+
+	assert.Contains(t, readFile(t, "example_log_test.go"), code)
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
@@ -21,7 +23,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// neverPolls makes a waiter wait until it is woken, or for 50 s. Package simtest checks in virtual time how soon a waiter gets the lock.
+// neverPolls makes a waiter wait until it is woken, or for 50 s. Package simtest checks in virtual time how soon a
+// waiter gets the lock.
 var neverPolls = redlock.WithRetry(redlock.MaxTTL, redlock.MaxTTL)
 
 // waiters returns how many clients wait for a lock on each master, and can be woken.
@@ -58,7 +61,9 @@ func TestReleaseWakesAnotherClient(t *testing.T) {
 		l := mustAcquire(t, holder, name)
 		next := acquireAsync(bounded(t), waiter.Acquire, name)
 		c.awaitWaiters(name, 1)
+
 		mustRelease(t, l)
+
 		mustRelease(t, awaitGrant(t, next))
 		c.awaitWaiters(name, 0)
 	}
@@ -72,6 +77,7 @@ func TestReleaseWakesTheClientThatHasWaitedLongest(t *testing.T) {
 	}
 }
 
+// wakesInOrder lists three waiters out of order, and checks which of them each release wakes.
 func wakesInOrder(t *testing.T, kind masters.Kind) {
 	c := start(t, kind, 1, masters.NoPersistence)
 	l := mustAcquire(t, c.client(), "lock")
@@ -79,27 +85,34 @@ func wakesInOrder(t *testing.T, kind masters.Kind) {
 	defer subscription.Close()
 	for range 3 {
 		_, err := subscription.Receive(bounded(t))
-		must(t, err)
+		require.NoError(t, err)
 	}
 	send := func(op transport.Op, since int, channel string) {
 		t.Helper()
-		must(t, ask(t, c, transport.Request{Op: op, Name: "lock", Value: transport.Ticket(int64(since), channel)}).Err)
+		require.NoError(t, ask(t, c, transport.Request{
+			Op:    op,
+			Name:  "lock",
+			Value: transport.Ticket(int64(since), channel),
+		}).Err)
 	}
+
 	send(transport.OpWait, 3, "third")
 	send(transport.OpWait, 1, "first")
 	send(transport.OpWait, 2, "second")
-	send(transport.OpWait, 1, "first")        // again: it has one place
+	send(transport.OpWait, 1, "first")        // a repeated request gets no second place
 	send(transport.OpWait, 0, "disconnected") // without a subscriber
+
 	for i, want := range []string{"first", "first", "second", "third"} {
 		mustRelease(t, l)
 		message, err := subscription.ReceiveMessage(bounded(t))
+		// Skip the notices to the waiter that is next in line.
 		for err == nil && message.Payload == "lock"+transport.NextSuffix {
 			message, err = subscription.ReceiveMessage(bounded(t))
 		}
-		must(t, err)
-		if message.Channel != want || message.Payload != "lock" {
-			t.Errorf("%v: woke %s with %q, want %s", kind, message.Channel, message.Payload, want)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, want, message.Channel, "the waiter that release %d wakes", i)
+		assert.Equal(t, "lock", message.Payload)
+
 		l = mustAcquire(t, c.client(), "lock")
 		if i == 0 { // another client gets the lock first, and this one waits again
 			send(transport.OpWait, 1, want)
@@ -107,10 +120,9 @@ func wakesInOrder(t *testing.T, kind masters.Kind) {
 			send(transport.OpLeave, i, want)
 		}
 	}
+
 	mustRelease(t, l)
-	if left := c.get(transport.WaitersKey("lock")); left[0] != "" {
-		t.Errorf("left: %q", left)
-	}
+	assert.Empty(t, c.get(transport.WaitersKey("lock"))[0], "the list of waiters")
 }
 
 // A stopped client keeps its connections, and so its place in the lists.
@@ -127,7 +139,9 @@ func TestReleaseWakesTheWaiterBehindAStoppedClient(t *testing.T) {
 	l := mustAcquire(t, holder, "lock")
 	next := acquireAsync(bounded(t), c.client(neverPolls).Acquire, "lock")
 	c.awaitWaiters("lock", 2)
+
 	mustRelease(t, l)
+
 	mustRelease(t, awaitGrant(t, next))
 }
 
@@ -136,6 +150,7 @@ func TestReleaseAlwaysWakesTheWaiter(t *testing.T) {
 	c := startMasters(t, 5)
 	holder, waiter := c.client(neverPolls), c.client(neverPolls)
 	l := mustAcquire(t, holder, "lock")
+
 	for range 100 {
 		next := acquireAsync(bounded(t), waiter.Acquire, "lock")
 		mustRelease(t, l)
@@ -151,13 +166,15 @@ func TestReleaseWakesAWaiterAfterARestartOfAllMasters(t *testing.T) {
 	mustAcquire(t, holder, "lock") // which the masters will lose
 	next := acquireAsync(bounded(t), waiter.Acquire, "lock")
 	c.awaitWaiters("lock", 1)
+
 	c.kill(0, 1, 2, 3, 4)
 	c.restart(0, 1, 2, 3, 4)
 	mustRelease(t, awaitGrant(t, next)) // since the waiter tries again when it has subscribed again
 
 	l := mustAcquire(t, holder, "another lock")
 	next = acquireAsync(bounded(t), waiter.Acquire, "another lock")
-	eventually(t, "a quorum can wake the waiter", func() bool { // a request may fail on a connection from before the restart
+	// A request may fail on a connection from before the restart.
+	eventually(t, "a quorum can wake the waiter", func() bool {
 		return len(slices.DeleteFunc(c.waiters("another lock"), func(n int64) bool { return n == 0 })) >= 3
 	})
 	mustRelease(t, l)
@@ -167,9 +184,9 @@ func TestReleaseWakesAWaiterAfterARestartOfAllMasters(t *testing.T) {
 func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
 	c := startMasters(t, 5)
 	cases := map[string]string{
-		"unknown type of client": "",
-		"no right to publish":    "ACL SETUSER default -publish",
-		"no right to subscribe":  "ACL SETUSER default -subscribe",
+		"unknown type of client":     "",
+		"no permission to publish":   "ACL SETUSER default -publish",
+		"no permission to subscribe": "ACL SETUSER default -subscribe",
 	}
 	for what, command := range cases {
 		t.Run(what, func(t *testing.T) {
@@ -181,10 +198,12 @@ func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
 				testenv.RedisServer(t)
 				c.run(command)
 			}
+
 			l := mustAcquire(t, c.client(), "lock")
 			next := acquireAsync(bounded(t), newClient(t, clients).Acquire, "lock")
 			mustRelease(t, l)
 			mustRelease(t, awaitGrant(t, next))
+
 			if command != "" {
 				c.run("ACL SETUSER default +@all")
 			}
@@ -200,60 +219,70 @@ func TestFailedTryAcquireWakesNoWaiter(t *testing.T) {
 	subscription := c.direct[4].Subscribe(bounded(t), "channel")
 	defer subscription.Close()
 	_, err := subscription.Receive(bounded(t))
-	must(t, err)
+	require.NoError(t, err)
+
 	_, err = c.client().TryAcquire(bounded(t), "lock")
-	mustBe(t, err, redlock.ErrHeld)
-	eventually(t, "its grants are taken back", func() bool { return c.held("lock") == 3 })
-	must(t, c.direct[4].Publish(bounded(t), "channel", "the first message").Err())
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	eventually(t, "the attempt is rolled back", func() bool { return c.held("lock") == 3 })
+
+	// Messages arrive in order, so a wake-up would come before this one.
+	require.NoError(t, c.direct[4].Publish(bounded(t), "channel", "the first message").Err())
 	message, err := subscription.ReceiveMessage(bounded(t))
-	must(t, err)
-	mustEqual(t, "message", message.Payload, "the first message")
+	require.NoError(t, err)
+	assert.Equal(t, "the first message", message.Payload)
 }
 
 func TestCloseEndsSubscriptions(t *testing.T) {
 	c := startMasters(t, 5)
 	clients := c.warm(c.clients())
-	for _, waits := range []bool{true, false} { // until Close
+	for _, closesWhileWaiting := range []bool{true, false} {
 		before := testenv.ClientGoroutines()
 		holder, waiter := newClient(t, clients), newClient(t, clients, neverPolls)
 		l := mustAcquire(t, holder, "lock")
 		next := acquireAsync(bounded(t), waiter.Acquire, "lock")
 		c.awaitWaiters("lock", 1)
-		if waits {
-			must(t, waiter.Close())
-			mustBe(t, (<-next).err, redlock.ErrClosed, redlock.ErrHeld)
+
+		if closesWhileWaiting {
+			require.NoError(t, waiter.Close())
+			err := (<-next).err
+			require.ErrorIs(t, err, redlock.ErrClosed)
+			require.ErrorIs(t, err, redlock.ErrHeld)
 			c.awaitWaiters("lock", 0)
 			mustRelease(t, l)
 		} else {
 			mustRelease(t, l)
 			mustRelease(t, awaitGrant(t, next))
-			must(t, waiter.Close())
+			require.NoError(t, waiter.Close())
 		}
-		must(t, holder.Close())
+		require.NoError(t, holder.Close())
+
 		testenv.NoMoreClientGoroutines(t, before)
 	}
 }
 
 func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
 	c := startMasters(t, 5)
-	for _, when := range []string{"before the waiter subscribes", "after it has subscribed"} {
+	const beforeSubscribing, afterSubscribing = "before the waiter subscribes", "after it has subscribed"
+	for _, when := range []string{beforeSubscribing, afterSubscribing} {
 		t.Run(when, func(t *testing.T) {
 			c := c.in(t)
 			holder := newClient(t, c.warm(c.clients()))
 			waiter := newClient(t, c.warm(c.clients()), neverPolls)
 			l := mustAcquire(t, holder, when)
 			c.awaitAcquire(when)
-			if when == "before the waiter subscribes" {
+
+			if when == beforeSubscribing {
 				c.pause(0, 1)
 			}
 			next := acquireAsync(bounded(t), waiter.Acquire, when)
 			eventually(t, "the client waits", func() bool {
 				return c.direct[4].Exists(bounded(t), transport.WaitersKey(when)).Val() == 1
 			})
-			if when == "after it has subscribed" {
+			if when == afterSubscribing {
 				c.awaitWaiters(when, 1)
 				c.pause(0, 1)
 			}
+
 			mustRelease(t, l)
 			mustRelease(t, awaitGrant(t, next))
 			c.resume(0, 1)
@@ -261,6 +290,8 @@ func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
 	}
 }
 
+// A monitoring tool's subscription must not make a dead waiter look alive. The empty pattern stands for a
+// subscription to the lock's own channel.
 func TestUnrelatedSubscriberDoesNotChangeTheHandover(t *testing.T) {
 	for _, pattern := range []string{"*", "quorumlock:*", "*:free", ""} {
 		t.Run(pattern, func(t *testing.T) {
@@ -268,18 +299,25 @@ func TestUnrelatedSubscriberDoesNotChangeTheHandover(t *testing.T) {
 			listener := c.direct[0].Subscribe(ctx, "quorumlock:live")
 			defer listener.Close()
 			if pattern == "" {
-				must(t, listener.Subscribe(ctx, transport.ReleaseChannel("lock")))
+				require.NoError(t, listener.Subscribe(ctx, transport.ReleaseChannel("lock")))
 			} else {
-				must(t, listener.PSubscribe(ctx, pattern))
+				require.NoError(t, listener.PSubscribe(ctx, pattern))
 			}
 			for range 2 {
-				must(t, second(listener.Receive(ctx)))
+				require.NoError(t, second(listener.Receive(ctx)))
 			}
-			dead, live := transport.ReservingTicket(1, long, "quorumlock:dead"), transport.ReservingTicket(2, long, "quorumlock:live")
+
+			dead := transport.ReservingTicket(1, long, "quorumlock:dead")
+			live := transport.ReservingTicket(2, long, "quorumlock:live")
 			c.set("lock", "ours")
 			c.set(transport.WaitersKey("lock"), dead+" "+live+" ")
-			must(t, ask(t, c, transport.Request{Op: transport.OpRelease, Name: "lock", Value: "ours", Wake: true, Announce: true, Yield: pattern != ""}).Err)
-			mustEqual(t, "the key", c.get("lock")[0], transport.ReservedPrefix+live)
+
+			reply := ask(t, c, transport.Request{
+				Op: transport.OpRelease, Name: "lock", Value: "ours", Wake: true, Announce: true, Yield: pattern != "",
+			})
+
+			require.NoError(t, reply.Err)
+			assert.Equal(t, transport.ReservedPrefix+live, c.get("lock")[0])
 		})
 	}
 }
@@ -289,28 +327,35 @@ func TestDocumentedPermissionsLeaveNothingInTheACLLog(t *testing.T) {
 	channels := page.Section("What each permission is for").Code("&*:")
 	c := startServers(t, 1)
 	c.run("ACL SETUSER locks reset " + userOfTheManual(t))
-	if version := c.direct[0].InfoMap(bounded(t), "server").Item("Server", "redis_version"); strings.HasPrefix(version, "6.") {
+	version := c.direct[0].InfoMap(bounded(t), "server").Item("Server", "redis_version")
+	if strings.HasPrefix(version, "6.") {
 		c.run("ACL SETUSER locks " + channels)
 	}
 	holder, waiter := c.connectAs("locks:PASSWORD"), c.connectAs("locks:PASSWORD")
+
 	l := mustAcquire(t, holder, "order:1")
 	next := acquireAsync(bounded(t), waiter.Acquire, "order:1")
 	c.awaitWaiters("order:1", 1)
 	mustRelease(t, l)
 	mustRelease(t, awaitGrant(t, next))
+
 	entries, err := c.direct[0].Do(bounded(t), "ACL", "LOG").Slice()
-	must(t, err)
-	mustEqual(t, "the log", fmt.Sprint(entries), "[]")
+	require.NoError(t, err)
+	assert.Empty(t, entries)
 }
 
-// However short the lease, and so the time between two polls, the writes depend on the time alone.
+// What a master writes to its append-only file depends on the elapsed time, and not on the number of polls.
 func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 	testenv.RedisServer(t)
 	const waiters = 1200
 	for name, holders := range map[string]struct {
 		option redlock.Option
 		slots  int16
-	}{"ordinary": {redlock.WithSlots(1), 0}, "slots": {redlock.WithSlots(2), 2}, "readers": {redlock.WithShared(), 0}} {
+	}{
+		"ordinary": {option: redlock.WithSlots(1)},
+		"slots":    {option: redlock.WithSlots(2), slots: 2},
+		"readers":  {option: redlock.WithShared()},
+	} {
 		t.Run(name, func(t *testing.T) {
 			c := start(t, masters.Process, 1, masters.AOFAlways)
 			for range max(holders.slots, 1) {
@@ -318,24 +363,30 @@ func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 			}
 			var tickets []string
 			for i := range waiters {
-				tickets = append(tickets, transport.ReservingTicket(int64(i), time.Second, fmt.Sprintf("quorumlock:%016x", i)))
+				channel := fmt.Sprintf("quorumlock:%016x", i)
+				tickets = append(tickets, transport.ReservingTicket(int64(i), time.Second, channel))
 			}
-			must(t, c.direct[0].Set(bounded(t), transport.WaitersKey("lock"), strings.Join(tickets, " ")+" ", time.Minute).Err())
+			waiterList := strings.Join(tickets, " ") + " "
+			require.NoError(t, c.direct[0].Set(bounded(t), transport.WaitersKey("lock"), waiterList, time.Minute).Err())
+
 			size := func() int {
-				n, err := strconv.Atoi(c.direct[0].InfoMap(bounded(t), "persistence").Item("Persistence", "aof_current_size"))
-				must(t, err)
+				info := c.direct[0].InfoMap(bounded(t), "persistence")
+				n, err := strconv.Atoi(info.Item("Persistence", "aof_current_size"))
+				require.NoError(t, err)
 				return n
 			}
 			master := transport.NewMasters([]transport.Master{transport.NewRedis(c.clients()[0], 1)}, clock.System())
+
 			before, began := size(), time.Now()
 			for i := 0; i < waiters; i += 10 {
 				r := transport.WaitRequest(transport.Kind{Slots: holders.slots}, "lock", tickets[i])
 				r.Timeout, r.AnySlot = long, holders.slots > 0
-				must(t, master.Ask(bounded(t), 0, r).Err)
+				require.NoError(t, master.Ask(bounded(t), 0, r).Err)
 			}
-			if written, took := size()-before, time.Since(began); float64(written) > 600*(1+took.Seconds()) {
-				t.Errorf("%d bytes in %v", written, took)
-			}
+
+			const bytesPerSecond = 600 // a few short commands, and far less than one copy of the list
+			written, took := size()-before, time.Since(began)
+			assert.LessOrEqual(t, float64(written), bytesPerSecond*(1+took.Seconds()), "bytes written in %v", took)
 		})
 	}
 }

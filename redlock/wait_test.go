@@ -2,12 +2,13 @@ package redlock_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -31,10 +32,11 @@ func (m *memoryMasters) awaitPauses(t testing.TB, n int) {
 
 func mustHaveNoQueue(t testing.TB, client *redlock.Client) {
 	t.Helper()
-	mustEqual(t, "queues", client.Queues(), 0)
+	assert.Zero(t, client.Queues(), "queues")
 }
 
-// In the following tests the clock stands still, unless a test moves it. So a caller that waited for a backoff would wait forever.
+// In the following tests the clock stands still, unless a test moves it. So a caller that waited for a backoff
+// would wait forever.
 
 func TestAcquireServesWaitersInOrderOfArrival(t *testing.T) {
 	m, client := clientInMemory(t)
@@ -43,13 +45,15 @@ func TestAcquireServesWaitersInOrderOfArrival(t *testing.T) {
 	for range 20 {
 		waiting = append(waiting, enqueueCaller(bounded(t), t, client, "lock"))
 	}
+
 	for i, next := range waiting {
 		mustRelease(t, l)
 		l = awaitGrant(t, next)
-		mustEqual(t, "waiters", client.Queued("lock"), len(waiting)-1-i)
+		assert.Equal(t, len(waiting)-1-i, client.Queued("lock"), "waiters")
 	}
 	mustRelease(t, l)
-	mustEqual(t, "attempts", len(m.requests(transport.OpAcquire)), 21)
+
+	assert.Len(t, m.requests(transport.OpAcquire), 1+len(waiting), "one attempt for each caller")
 	mustHaveNoQueue(t, client)
 }
 
@@ -57,69 +61,86 @@ func TestAcquireAsksTheMastersOnlyForTheFirstWaiter(t *testing.T) {
 	m, client := clientInMemory(t)
 	m.put("lock", "rival", 0, 1, 2, 3, 4)
 	ctx, cancel := context.WithCancel(bounded(t))
+
 	first := acquireAsync(ctx, client.Acquire, "lock")
 	m.awaitPauses(t, 1)
 	second := enqueueCaller(ctx, t, client, "lock")
 	mustRelease(t, mustAcquire(t, client, "another lock")) // has a queue of its own
 	m.awaitPauses(t, 2)
+
 	mustHaveSent(t, m, transport.OpAcquire, "lock", "another lock")
+
 	cancel()
-	mustBe(t, (<-first).err, context.Canceled)
-	mustBe(t, (<-second).err, context.Canceled)
+	require.ErrorIs(t, (<-first).err, context.Canceled)
+	require.ErrorIs(t, (<-second).err, context.Canceled)
 }
 
 func TestAcquireLetsTheNextWaiterTryAtOnce(t *testing.T) {
-	for what, leave := range map[string]func(t *testing.T, m *memoryMasters, client *redlock.Client, next func() <-chan result) <-chan result{
-		"when a waiter gives up": func(t *testing.T, _ *memoryMasters, client *redlock.Client, next func() <-chan result) <-chan result {
+	// Each case queues the next waiter behind another caller, makes that caller leave, and returns the waiter.
+	for what, leave := range map[string]func(*testing.T, *memoryMasters, *redlock.Client) <-chan result{
+		"when a waiter gives up": func(t *testing.T, _ *memoryMasters, client *redlock.Client) <-chan result {
 			l := mustAcquire(t, client, "lock")
 			ctx, cancel := context.WithCancelCause(bounded(t))
 			gone := enqueueCaller(ctx, t, client, "lock")
-			acquired := next()
+			next := enqueueCaller(bounded(t), t, client, "lock")
+
 			cancel(errOwn)
-			mustBe(t, (<-gone).err, context.Canceled, errOwn, redlock.ErrHeld)
+			err := (<-gone).err
+			require.ErrorIs(t, err, context.Canceled)
+			require.ErrorIs(t, err, errOwn)
+			require.ErrorIs(t, err, redlock.ErrHeld)
 			mustRelease(t, l)
-			return acquired
+			return next
 		},
-		"when the first waiter gives up": func(t *testing.T, m *memoryMasters, client *redlock.Client, next func() <-chan result) <-chan result {
+		"when the first waiter gives up": func(t *testing.T, m *memoryMasters, client *redlock.Client) <-chan result {
 			m.put("lock", "rival", 0, 1, 2, 3, 4)
 			ctx, cancel := context.WithCancel(bounded(t))
 			first := acquireAsync(ctx, client.Acquire, "lock")
 			m.awaitPauses(t, 1)
-			acquired := next()
+			next := enqueueCaller(bounded(t), t, client, "lock")
+
 			m.put("lock", "", 0, 1, 2, 3, 4)
 			cancel()
-			mustBe(t, (<-first).err, context.Canceled, redlock.ErrHeld)
-			return acquired
+			err := (<-first).err
+			require.ErrorIs(t, err, context.Canceled)
+			require.ErrorIs(t, err, redlock.ErrHeld)
+			return next
 		},
-		"after a release without a quorum": func(t *testing.T, m *memoryMasters, client *redlock.Client, next func() <-chan result) <-chan result {
+		"after a release without a quorum": func(t *testing.T, m *memoryMasters, client *redlock.Client) <-chan result {
 			l := mustAcquire(t, client, "lock")
-			acquired := next()
+			next := enqueueCaller(bounded(t), t, client, "lock")
+
 			m.fault = onlyForOp(transport.OpRelease, failOn(errReplyLost, 0, 1, 2, 3, 4))
-			mustBe(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
-			return acquired
+			require.ErrorIs(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
+			return next
 		},
-		"after a TryAcquire": func(t *testing.T, _ *memoryMasters, client *redlock.Client, next func() <-chan result) <-chan result {
+		"after a TryAcquire": func(t *testing.T, _ *memoryMasters, client *redlock.Client) <-chan result {
 			l := mustTryAcquire(t, t.Context(), client, "lock")
-			acquired := next()
+			next := enqueueCaller(bounded(t), t, client, "lock")
+
 			_, err := client.TryAcquire(bounded(t), "lock")
-			mustBe(t, err, redlock.ErrHeld)
+			require.ErrorIs(t, err, redlock.ErrHeld)
 			mustRelease(t, l)
-			return acquired
+			return next
 		},
-		"after a reentrant lock": func(t *testing.T, _ *memoryMasters, client *redlock.Client, next func() <-chan result) <-chan result {
+		"after a reentrant lock": func(t *testing.T, _ *memoryMasters, client *redlock.Client) <-chan result {
 			l := mustAcquire(t, client, "lock")
-			acquired := next()
+			next := enqueueCaller(bounded(t), t, client, "lock")
+
 			inner, err := client.Acquire(l.Context(), "lock")
-			must(t, err)
+			require.NoError(t, err)
 			mustRelease(t, inner)
-			mustEqual(t, "waiters after the inner release", client.Queued("lock"), 1)
+			assert.Equal(t, 1, client.Queued("lock"), "waiters after the inner release")
 			mustRelease(t, l)
-			return acquired
+			return next
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
 			m, client := clientInMemory(t, redlock.WithReentrant())
-			l := awaitGrant(t, leave(t, m, client, func() <-chan result { return enqueueCaller(bounded(t), t, client, "lock") }))
+
+			next := leave(t, m, client)
+
+			l := awaitGrant(t, next)
 			m.setFault(nil)
 			mustRelease(t, l)
 			mustHaveNoQueue(t, client)
@@ -133,13 +154,19 @@ func TestAcquireReportsTheFirstWaitersFailureToTheNext(t *testing.T) {
 	client := m.client(t)
 	ctx, cancel := context.WithCancel(bounded(t))
 	first := acquireAsync(ctx, client.Acquire, "lock")
-	m.awaitPauses(t, 1+3) // those of three masters that do not confirm the release
+	m.awaitPauses(t, 1+3) // the waiter's backoff, and a repeated release for each failing master
 	waiting, stop := context.WithCancel(ctx)
 	second := enqueueCaller(waiting, t, client, "lock")
+
 	stop()
-	mustBe(t, (<-second).err, context.Canceled, redlock.ErrNoQuorum)
+	err := (<-second).err
+	require.ErrorIs(t, err, context.Canceled)
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
+
 	cancel()
-	mustBe(t, (<-first).err, context.Canceled, redlock.ErrNoQuorum)
+	err = (<-first).err
+	require.ErrorIs(t, err, context.Canceled)
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 }
 
 func TestTryAcquireDoesNotQueue(t *testing.T) {
@@ -148,35 +175,40 @@ func TestTryAcquireDoesNotQueue(t *testing.T) {
 	first := acquireAsync(bounded(t), client.Acquire, "lock")
 	m.awaitPauses(t, 1)
 	second := enqueueCaller(bounded(t), t, client, "lock")
+
 	mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
 
 	m.put("lock", "", 0, 1, 2, 3, 4)
-	mustRelease(t, mustTryAcquire(t, bounded(t), client, "lock")) // before the others try again, which this release makes them do
+	// TryAcquire overtakes both waiters, and its release wakes them.
+	mustRelease(t, mustTryAcquire(t, bounded(t), client, "lock"))
 	mustRelease(t, awaitGrant(t, first))
 	mustRelease(t, awaitGrant(t, second))
 }
 
 func TestAcquireLetsTheNextWaiterTryWhenALeaseEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for want, lose := range losses {
+	for want, lose := range losses {
+		t.Run(want.Error(), inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
 			l := mustAcquire(t, client, "lock")
 			next := enqueueCaller(bounded(t), t, client, "lock")
+
 			lose(m, l)
-			mustBe(t, l.Err(), want)
+			require.ErrorIs(t, l.Err(), want)
 			synctest.Wait() // the next waiter sees the rival, if there is one
 			m.put("lock", "", 0, 1, 2, 3, 4)
 			// It first makes way for other processes.
 			m.passUntil(t, "the next waiter gets the lock", time.Millisecond, func() bool { return len(next) > 0 })
+
 			after := enqueueCaller(bounded(t), t, client, "lock")
-			l.Release(bounded(t)) // late: it lets no waiter try
-			mustEqual(t, "waiters", client.Queued("lock"), 1)
+			l.Release(bounded(t)) // the former holder's release must not advance the queue
+			assert.Equal(t, 1, client.Queued("lock"), "waiters")
+
 			mustRelease(t, awaitGrant(t, next))
 			// After seeing a rival from another library, the client leaves a gap for it.
 			m.passUntil(t, "the last waiter gets the lock", time.Millisecond, func() bool { return len(after) > 0 })
 			mustRelease(t, awaitGrant(t, after))
-		}
-	})
+		}))
+	}
 }
 
 func TestCloseEndsEveryWait(t *testing.T) {
@@ -184,12 +216,18 @@ func TestCloseEndsEveryWait(t *testing.T) {
 	l := mustAcquire(t, client, "ours")
 	m.put("theirs", "rival", 0, 1, 2, 3, 4)
 	waiting := []<-chan result{
-		enqueueCaller(bounded(t), t, client, "ours"), enqueueCaller(bounded(t), t, client, "ours"), acquireAsync(bounded(t), client.Acquire, "theirs"),
+		enqueueCaller(bounded(t), t, client, "ours"),
+		enqueueCaller(bounded(t), t, client, "ours"),
+		acquireAsync(bounded(t), client.Acquire, "theirs"),
 	}
 	m.awaitPauses(t, 3)
-	must(t, client.Close())
+
+	require.NoError(t, client.Close())
+
 	for _, acquired := range waiting {
-		mustBe(t, (<-acquired).err, redlock.ErrClosed, redlock.ErrHeld)
+		err := (<-acquired).err
+		require.ErrorIs(t, err, redlock.ErrClosed)
+		require.ErrorIs(t, err, redlock.ErrHeld)
 	}
 	mustRelease(t, l)
 	mustHaveNoQueue(t, client)
@@ -201,11 +239,8 @@ func TestAcquireLeavesTheQueueIfACallbackPanics(t *testing.T) {
 		{Granted: func(string, redlock.Token, time.Duration) { panic(errOwn) }},
 		{RoundStarted: func(transport.Op, string) { panic(errOwn) }},
 	} {
-		func() {
-			defer func() { recover() }()
-			client.Acquire(bounded(t), "lock", redlock.WithTrace(trace))
-			t.Error("it did not panic")
-		}()
+		assert.Panics(t, func() { client.Acquire(bounded(t), "lock", redlock.WithTrace(trace)) })
+
 		mustHaveNoQueue(t, client)
 		m.put("lock", "", 0, 1, 2, 3, 4)
 	}
@@ -221,11 +256,14 @@ func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
 		next := enqueueCaller(bounded(t), t, client, "lock")
 		others := acquireAsync(bounded(t), rival.Acquire, "lock")
 		synctest.Wait()
+
 		mustRelease(t, l)
 		synctest.Wait()
-		mustEqual(t, "masters with the key", m.held("lock"), 0)
+		assert.Zero(t, m.held("lock"), "masters with the key")
+
 		m.clock.Advance(time.Microsecond)
 		theirs := awaitGrant(t, others)
+
 		m.clock.Advance(5 * time.Millisecond)
 		mustRelease(t, theirs)
 		m.passUntil(t, "it gets the lock again", time.Millisecond, func() bool { return len(next) > 0 })
@@ -233,25 +271,30 @@ func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
 	})
 }
 
-// The holder may be gone without a release. Then the client may notice the end of the lease only when the next caller comes.
+// The holder may be gone without a release. Then the client may notice the end of the lease only when the next
+// caller comes.
 func TestAcquireIsGrantedAfterAnExpiredLockOfTheSameClient(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for what, notice := range map[string]func(*redlock.Lock){
-			"unnoticed":                func(*redlock.Lock) {},
-			"noticed by Err":           func(l *redlock.Lock) { mustBe(t, l.Err(), redlock.ErrExpired) },
-			"noticed by Extend":        func(l *redlock.Lock) { mustBe(t, l.Extend(t.Context()), redlock.ErrExpired) },
-			"noticed by a new context": func(l *redlock.Lock) { mustBe(t, context.Cause(l.Context()), redlock.ErrExpired) },
-		} {
+	for name, notice := range map[string]func(*redlock.Lock) error{
+		"unnoticed":                nil,
+		"noticed by Err":           (*redlock.Lock).Err,
+		"noticed by Extend":        func(l *redlock.Lock) error { return l.Extend(context.Background()) },
+		"noticed by a new context": func(l *redlock.Lock) error { return context.Cause(l.Context()) },
+	} {
+		t.Run(name, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
 			l := mustAcquire(t, client, "lock")
 			m.clock.Advance(redlock.DefaultTTL)
-			notice(l)
+			if notice != nil {
+				require.ErrorIs(t, notice(l), redlock.ErrExpired)
+			}
+
 			next := acquireAsync(bounded(t), client.Acquire, "lock")
+
 			// It first makes way for other processes.
-			m.passUntil(t, "the next caller gets the lock whose end was "+what, time.Millisecond, func() bool { return len(next) > 0 })
+			m.passUntil(t, "the next caller gets the lock", time.Millisecond, func() bool { return len(next) > 0 })
 			mustRelease(t, awaitGrant(t, next))
-		}
-	})
+		}))
+	}
 }
 
 func TestAcquireDoesNotReportAnotherLocksFailure(t *testing.T) {
@@ -263,15 +306,17 @@ func TestAcquireDoesNotReportAnotherLocksFailure(t *testing.T) {
 	m.awaitPauses(t, 1)
 	cancel()
 	<-refused
+
 	l := mustTryAcquire(t, t.Context(), client, "lock") // it reuses the queue
 	ctx, cancel = context.WithCancel(bounded(t))
 	next := enqueueCaller(ctx, t, client, "lock")
 	m.clock.Advance(time.Second) // so the next caller pauses for other processes
 	mustRelease(t, l)
 	cancel()
-	if err := (<-next).err; err == nil || strings.Contains(err.Error(), "theirs") {
-		t.Errorf("Acquire returned %v", err)
-	}
+
+	err := (<-next).err
+	require.Error(t, err)
+	assert.NotContains(t, err.Error(), "theirs")
 }
 
 func TestTryAcquireHasOneWinnerInEachRace(t *testing.T) {
@@ -280,11 +325,13 @@ func TestTryAcquireHasOneWinnerInEachRace(t *testing.T) {
 	for range 10 {
 		clients = append(clients, c.client())
 	}
+
 	for tick := range 20 {
 		var results []<-chan result
 		for _, client := range clients {
 			results = append(results, acquireAsync(bounded(t), client.TryAcquire, fmt.Sprint("tick ", tick)))
 		}
+
 		winners := 0
 		for _, r := range results {
 			if err := (<-r).err; err == nil {
@@ -293,7 +340,7 @@ func TestTryAcquireHasOneWinnerInEachRace(t *testing.T) {
 				requireOnlyError(t, err, redlock.ErrHeld)
 			}
 		}
-		mustEqual(t, "winners", winners, 1)
+		assert.Equal(t, 1, winners, "winners")
 	}
 }
 
@@ -302,17 +349,25 @@ func TestAcquireReturnsTheReasonAfterTheMaximumWait(t *testing.T) {
 		prepare func(m *memoryMasters)
 		want    error
 	}{
-		"another client has the lock": {func(m *memoryMasters) { m.put("lock", "rival", 0, 1, 2) }, redlock.ErrHeld},
-		"no quorum answers":           {func(m *memoryMasters) { m.setFault(failOn(errRequestLost, 0, 1, 2)) }, redlock.ErrNoQuorum},
+		"another client has the lock": {
+			prepare: func(m *memoryMasters) { m.put("lock", "rival", 0, 1, 2) },
+			want:    redlock.ErrHeld,
+		},
+		"no quorum answers": {
+			prepare: func(m *memoryMasters) { m.setFault(failOn(errRequestLost, 0, 1, 2)) },
+			want:    redlock.ErrNoQuorum,
+		},
 	} {
 		for _, wait := range []time.Duration{0, time.Second} {
-			t.Run(what, inBubble(func(t *testing.T) {
+			t.Run(fmt.Sprint(what, "/", wait), inBubble(func(t *testing.T) {
 				m := newMemoryMasters(5)
 				test.prepare(m)
+
 				acquired := acquireAsync(t.Context(), m.client(t, redlock.WithMaxWait(wait)).Acquire, "lock")
 				m.passUntil(t, "Acquire returns", 50*time.Millisecond, func() bool { return len(acquired) > 0 })
+
 				requireOnlyError(t, (<-acquired).err, test.want)
-				mustEqual(t, "the time until it returns", m.clock.Now().Boot, wait)
+				assert.Equal(t, wait, m.clock.Now().Boot, "the time until it returns")
 			}))
 		}
 	}
@@ -322,10 +377,12 @@ func TestMaximumWaitEndsTheWaitBehindAnotherCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithMaxWait(time.Second))
 		l := mustAcquire(t, client, "lock")
+
 		acquired := enqueueCaller(t.Context(), t, client, "lock")
 		m.passUntil(t, "Acquire returns", 50*time.Millisecond, func() bool { return len(acquired) > 0 })
+
 		requireOnlyError(t, (<-acquired).err, redlock.ErrHeld)
-		must(t, l.Err())
+		require.NoError(t, l.Err())
 		mustRelease(t, l)
 		mustHaveNoQueue(t, client)
 		mustHaveSent(t, m, transport.OpAcquire, "lock")
@@ -338,8 +395,10 @@ func TestAcquireTriesAgainAtTheEndOfTheMaximumWait(t *testing.T) {
 	m.put("lock", "rival", 0, 1, 2)
 	acquired := acquireAsync(t.Context(), m.client(t, neverPolls, redlock.WithMaxWait(time.Second)).Acquire, "lock")
 	m.awaitPauses(t, 1)
+
 	m.put("lock", "", 0, 1, 2) // without a message
 	m.clock.Advance(time.Second)
+
 	mustRelease(t, awaitGrant(t, acquired))
 }
 
@@ -363,7 +422,7 @@ func TestAcquireDoesNotCountItsTimeInLineAsAFailure(t *testing.T) {
 			links = append(links, subscribingLink{link, m.masters[i]})
 		}
 		client, err := redlock.NewOver(links, redlock.WithClock(m.clock))
-		must(t, err)
+		require.NoError(t, err)
 		defer m.close(t, client)
 		holder := mustAcquire(t, m.client(t), "lock", redlock.WithTTL(long))
 		acquired := acquireAsync(t.Context(), client.Acquire, "lock")
@@ -375,22 +434,24 @@ func TestAcquireDoesNotCountItsTimeInLineAsAFailure(t *testing.T) {
 		mustRelease(t, holder)
 		tolerated, err := m.measure(t, step, func() error { return (<-acquired).err })
 
-		mustBe(t, err, redlock.ErrNoQuorum)
-		if tolerated < redlock.DefaultTTL {
-			t.Errorf("the time until the waiter gives up: got %v, want at least %v", tolerated, redlock.DefaultTTL)
-		}
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		assert.GreaterOrEqual(t, tolerated, redlock.DefaultTTL, "the time until the waiter gives up")
 	})
 }
 
 func TestMaximumWaitDoesNotEndTheWork(t *testing.T) {
 	m := newMemoryMasters(5)
-	must(t, m.client(t).Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error {
+
+	err := m.client(t).Do(t.Context(), "lock", func(ctx context.Context, _ *redlock.Lock) error {
 		m.clock.Advance(5 * time.Second)
 		return ctx.Err()
-	}, redlock.WithMaxWait(time.Second)))
+	}, redlock.WithMaxWait(time.Second))
+
+	assert.NoError(t, err)
 }
 
-// Only one master answers, and it has another client's key. The context ends during the first attempt, or during a later one.
+// Only one master answers, and it has another client's key. The context ends during the first attempt, or during a
+// later one.
 func TestAcquireBlamesTheSilentMastersIfItsContextEndsDuringARound(t *testing.T) {
 	for _, wait := range []time.Duration{100 * time.Millisecond, 3 * time.Second, 3200 * time.Millisecond} {
 		t.Run(wait.String(), inBubble(func(t *testing.T) {
@@ -399,13 +460,14 @@ func TestAcquireBlamesTheSilentMastersIfItsContextEndsDuringARound(t *testing.T)
 			m.delays = []time.Duration{0, time.Minute, time.Minute, time.Minute, time.Minute}
 			ctx, cancel := clock.WithTimeout(t.Context(), m.clock, wait)
 			defer cancel()
+
 			ended := acquireAsync(ctx, client.Acquire, "lock")
 			m.passUntil(t, "the call returns", time.Millisecond, func() bool { return len(ended) > 0 })
+
 			err := (<-ended).err
-			mustBe(t, err, context.DeadlineExceeded)
-			if !errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrHeld) {
-				t.Errorf("got %v, want no quorum", err)
-			}
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			assert.ErrorIs(t, err, redlock.ErrNoQuorum)
+			assert.NotErrorIs(t, err, redlock.ErrHeld)
 		}))
 	}
 }

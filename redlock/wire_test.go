@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
@@ -36,6 +37,7 @@ func startRelay(t testing.TB, target func() string) *relay {
 	return r
 }
 
+// connections returns the number of open connections.
 func (r *relay) connections() (n int) {
 	for range r.open.Range {
 		n++
@@ -61,16 +63,19 @@ func (r *recorder) dial(ctx context.Context, network, addr string) (net.Conn, er
 	if err != nil {
 		return nil, err
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	sent := new(bytes.Buffer)
 	r.sent = append(r.sent, sent)
-	return recordedConn{conn, &r.mu, sent}, nil
+	return recordedConn{Conn: conn, mu: &r.mu, sent: sent}, nil
 }
 
 // count returns how often the client has sent a command.
 func (r *recorder) count(command string) (n int) {
+	// In RESP, a command starts with the number of its words and the length of its name.
 	start := regexp.MustCompile(`\*\d+\r\n\$\d+\r\n(?i:` + command + `)\r\n`)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, sent := range r.sent {
@@ -79,6 +84,7 @@ func (r *recorder) count(command string) (n int) {
 	return n
 }
 
+// A recordedConn copies everything that is written to it into sent.
 type recordedConn struct {
 	net.Conn
 	mu   *sync.Mutex
@@ -92,9 +98,10 @@ func (c recordedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// A virtualNetwork connects the clients in a synctest bubble to real servers. Virtual time stands still while a server works, so only a
-// stalled server misses a timeout, however busy the machine is. A client must not wait for a lock, because its subscription would stop
-// the time. It must not wait for a connection of its pool either, because go-redis would reuse that timer outside the bubble.
+// A virtualNetwork connects the clients in a synctest bubble to real servers. Virtual time stands still while a
+// server works, so only a stalled server misses a timeout, however busy the machine is. A client must not wait for
+// a lock, because its subscription would stop the time. It must not wait for a connection of its pool either,
+// because go-redis would reuse that timer outside the bubble.
 type virtualNetwork struct {
 	t       *testing.T
 	trip    time.Duration // of each exchange
@@ -118,10 +125,10 @@ func (n *virtualNetwork) stall(addrs ...string) {
 	}
 }
 
-// options returns those that Connect would use for a server.
+// options returns the options that Connect would use for a server, with the network's dialer.
 func (n *virtualNetwork) options(addr string) redis.Options {
 	o, err := redlock.ParseURL("redis://" + addr)
-	must(n.t, err)
+	require.NoError(n.t, err)
 	o.Dialer = n.dial
 	return *o
 }
@@ -145,12 +152,17 @@ func (n *virtualNetwork) dial(_ context.Context, network, addr string) (net.Conn
 	if err != nil {
 		return nil, err
 	}
+
 	silent, _ := net.Pipe()
-	stalled := func() bool { _, is := n.stalled.Load(addr); return is }
-	return &virtualConn{silent, &distantConn{Conn: server, trip: n.trip}, stalled}, nil
+	stalled := func() bool {
+		_, ok := n.stalled.Load(addr)
+		return ok
+	}
+	return &virtualConn{Conn: silent, server: &distantConn{Conn: server, trip: n.trip}, stalled: stalled}, nil
 }
 
-// A virtualConn reads from a silent pipe while its server is stalled. Only that pipe has the deadlines, which are in virtual time.
+// A virtualConn reads from a silent pipe while its server is stalled. Only that pipe has the deadlines, which are
+// in virtual time.
 type virtualConn struct {
 	net.Conn
 	server  net.Conn
