@@ -14,18 +14,18 @@ import (
 
 func TestAgingKeepsReadersAboveAWriter(t *testing.T) {
 	for _, fate := range []counterFate{expires, isLost, isLostWithRejoinDelay} {
-		mustHold(t, newAging(agingRules{fate: fate}))
+		requireSafe(t, newAging(agingRules{fate: fate}))
 	}
 }
 
 func TestAgingNeedsEachRule(t *testing.T) {
-	for about, rules := range map[string]agingRules{
+	for name, rules := range map[string]agingRules{
 		"a late repair ignores the clock":        {fate: expires, noFloor: true},
 		"a skip does not prolong the counter":    {fate: expires, skipKeepsLife: true},
 		"an old token begins a list":             {fate: isLost, anyAge: true},
 		"a rejoining master takes readers' keys": {fate: isLostWithRejoinDelay, admitsEarly: true},
 	} {
-		t.Run(about, func(t *testing.T) { mustBreak(t, newAging(rules)) })
+		t.Run(name, func(t *testing.T) { requireCounterexample(t, newAging(rules)) })
 	}
 }
 

@@ -31,10 +31,10 @@ type changing struct {
 
 // A procedure is what the operator follows. The real times may be other than those that the wait was computed from.
 type procedure struct {
-	setups  []change.Setup // the first is the old one
-	real    change.Times
-	wait    time.Duration
-	ignores bool // the operator goes on while a holder of an earlier setup still extends
+	setups         []change.Setup // the first is the old one
+	real           change.Times
+	wait           time.Duration
+	keepsOldHolder bool // the operator goes on while a holder of an earlier setup still extends
 }
 
 func ticks(d time.Duration) int8 { return int8(d / time.Second) }
@@ -75,7 +75,7 @@ func newChanging(p procedure) *machine[changing] {
 		return rolling
 	}, "the last client of the earlier setup ends")
 	m.add(func(s *changing) bool {
-		extends := s.life > 0 && (s.setup >= s.oldest || p.ignores)
+		extends := s.life > 0 && (s.setup >= s.oldest || p.keepsOldHolder)
 		s.life = hold
 		return extends
 	}, "the holder extends")
@@ -122,20 +122,20 @@ func TestPlannedStepsKeepOneHolderAndOrderedTokens(t *testing.T) {
 		smaller := change.Setup{Masters: setups[1].Masters, Quorum: setups[1].Quorum - 1}
 		t.Run(lists[0]+" to "+lists[1], func(t *testing.T) {
 			for _, times := range []change.Times{longHold, longLease, otherClocks, counterAhead} {
-				mustHold(t, newChanging(procedure{setups: setups, real: times, wait: times.Wait()}))
+				requireSafe(t, newChanging(procedure{setups: setups, real: times, wait: times.Wait()}))
 			}
 			shortest := change.Times{Lease: s}.Wait()
 			for name, wrong := range map[string]procedure{
 				"a step is left out":          {setups: []change.Setup{from, to}, real: longHold, wait: longHold.Wait()},
 				"the quorum is smaller":       {setups: []change.Setup{from, smaller, to}, real: longHold, wait: longHold.Wait()},
-				"a holder stays":              {setups: setups, real: longHold, wait: longHold.Wait(), ignores: true},
+				"a holder stays":              {setups: setups, real: longHold, wait: longHold.Wait(), keepsOldHolder: true},
 				"the wait ignores the hold":   {setups: setups, real: longHold, wait: shortest},
 				"the wait ignores the clocks": {setups: setups, real: otherClocks, wait: shortest},
 				"the wait ignores a counter":  {setups: setups, real: counterAhead, wait: shortest},
 				"the wait is only a lease":    {setups: setups, real: longLease, wait: longLease.Lease},
 				"the wait ignores readers":    {setups: setups, real: longLease, wait: change.Times{}.Wait()},
 			} {
-				t.Run(name, func(t *testing.T) { mustBreak(t, newChanging(wrong)) })
+				t.Run(name, func(t *testing.T) { requireCounterexample(t, newChanging(wrong)) })
 			}
 		})
 	}

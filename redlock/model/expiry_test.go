@@ -14,23 +14,23 @@ import (
 func TestTokensStayOrderedIfCountersExpire(t *testing.T) {
 	for tolerance := range int8(3) {
 		for back := range int8(3) {
-			mustHold(t, newExpiry(expiryRules{tolerance: tolerance, back: back, retention: 2*tolerance + back + 1}))
+			requireSafe(t, newExpiry(expiryRules{tolerance: tolerance, back: back, retention: 2*tolerance + back + 1}))
 		}
 	}
 }
 
 func TestExpiringCountersNeedEachRule(t *testing.T) {
-	for about, change := range map[string]func(*expiryRules){
+	for name, change := range map[string]func(*expiryRules){
 		"the retention is one tick shorter":                       func(r *expiryRules) { r.retention-- },
 		"a proposal may be far behind the clock":                  func(r *expiryRules) { r.noFloor = true },
 		"it may be far behind if the lock has a counter":          func(r *expiryRules) { r.floorOnlyAtFirst = true },
 		"a counter that is ahead of the clock lives no longer":    func(r *expiryRules) { r.fixedLife = true },
 		"the key outlives the counter, because its TTL is longer": func(r *expiryRules) { r.longTTL = true },
 	} {
-		t.Run(about, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			rules := expiryRules{tolerance: 1, back: 1, retention: 4}
 			change(&rules)
-			mustBreak(t, newExpiry(rules))
+			requireCounterexample(t, newExpiry(rules))
 		})
 	}
 }

@@ -14,9 +14,9 @@ import (
 // A cluster has faulty masters, which may give any answer at any time. So the states have only the sound ones.
 type cluster struct{ masters, quorum, faulty int }
 
-const maxSound = 5
+const maxCorrect = 5
 
-func (c cluster) sound() int { return c.masters - c.faulty }
+func (c cluster) correct() int { return c.masters - c.faulty }
 
 func (c cluster) String() string {
 	return fmt.Sprintf("%d of %d masters with %d faulty", c.quorum, c.masters, c.faulty)
@@ -30,30 +30,30 @@ var (
 
 func TestLeaseHasOneHolderDespiteFaultyMasters(t *testing.T) {
 	for _, c := range tolerated {
-		t.Run(c.String(), func(t *testing.T) { mustHold(t, newFaultyLease(c)) })
+		t.Run(c.String(), func(t *testing.T) { requireSafe(t, newFaultyLease(c)) })
 	}
 }
 
 func TestTokensStayOrderedDespiteFaultyMasters(t *testing.T) {
 	for _, c := range tolerated[:4] {
-		t.Run(c.String(), func(t *testing.T) { mustHold(t, newFaultyTokens(c, 2)) })
+		t.Run(c.String(), func(t *testing.T) { requireSafe(t, newFaultyTokens(c, 2)) })
 	}
 }
 
 func TestOneMoreFaultyMasterBreaksBothGuarantees(t *testing.T) {
 	for _, c := range tooMany {
 		t.Run(c.String(), func(t *testing.T) {
-			mustBreak(t, newFaultyLease(c))
-			mustBreak(t, newFaultyTokens(c, 2))
+			requireCounterexample(t, newFaultyLease(c))
+			requireCounterexample(t, newFaultyTokens(c, 2))
 		})
 	}
 }
 
 // anyBallot calls visit with the ballot after each sequence of replies. A sound master sends one of sound, each at most once, or else
 // that it has no key. A faulty one sends any of lies.
-func (c cluster) anyBallot(request transport.Request, sound, lies []transport.Reply, visit func(*vote.Ballot)) {
-	var extend func(replies, sound []transport.Reply, faulty int)
-	extend = func(replies, sound []transport.Reply, faulty int) {
+func (c cluster) anyBallot(request transport.Request, correct, arbitrary []transport.Reply, visit func(*vote.Ballot)) {
+	var extend func(replies, correct []transport.Reply, faulty int)
+	extend = func(replies, correct []transport.Reply, faulty int) {
 		b := vote.NewBallot(&request, c.quorum, make([]vote.Vote, c.masters))
 		for master := range c.masters {
 			r := transport.Reply{Status: transport.Gone}
@@ -65,29 +65,29 @@ func (c cluster) anyBallot(request transport.Request, sound, lies []transport.Re
 			vote.NoChoice{}.Count(&b, vote.Reply{Reply: r, Master: master})
 		}
 		visit(&b)
-		for i, r := range sound {
-			if slices.Index(sound, r) == i {
-				extend(append(replies, r), slices.Delete(slices.Clone(sound), i, i+1), faulty)
+		for i, r := range correct {
+			if slices.Index(correct, r) == i {
+				extend(append(replies, r), slices.Delete(slices.Clone(correct), i, i+1), faulty)
 			}
 		}
 		if faulty > 0 {
-			for _, r := range lies {
-				extend(append(replies, r), sound, faulty-1)
+			for _, r := range arbitrary {
+				extend(append(replies, r), correct, faulty-1)
 			}
 		}
 	}
-	extend(nil, sound, c.faulty)
+	extend(nil, correct, c.faulty)
 }
 
 // faultyLease is a state of the model of exclusion. It has no time: a sound master keeps a key while a lease or an open round rests on it,
 // which lease_test.go checks.
 type faultyLease struct {
-	masters [maxSound]keeper
+	masters [maxCorrect]correctMaster
 	phases  [2]tokenPhase
 	ended   [2]bool
 }
 
-type keeper struct {
+type correctMaster struct {
 	holder          uint8 // 1 + the client; 0 = there is no key
 	answered, backs bool  // it has granted the holder's open round, and the round of its lease
 }
@@ -103,12 +103,12 @@ func newFaultyLease(c cluster) *machine[faultyLease] {
 		return won
 	})
 	m := &machine[faultyLease]{violation: faultyLease.violation, canonical: faultyLease.canonical}
-	for i := range c.sound() {
+	for i := range c.correct() {
 		m.add(func(s *faultyLease) bool { return s.masters[i].expire() }, "the key expires on master %d", i+1)
 	}
 	for client := range 2 {
 		name := clientName(client)
-		for i := range c.sound() {
+		for i := range c.correct() {
 			m.add(func(s *faultyLease) bool { return s.masters[i].set(client) }, "%s's acquire or repair reaches master %d", name, i+1)
 			m.add(func(s *faultyLease) bool { return s.masters[i].answer(client) }, "master %d grants %s's round", i+1, name)
 		}
@@ -119,21 +119,21 @@ func newFaultyLease(c cluster) *machine[faultyLease] {
 	return m
 }
 
-func (k *keeper) has(client int) bool { return k.holder == uint8(1+client) }
+func (k *correctMaster) has(client int) bool { return k.holder == uint8(1+client) }
 
-func (k *keeper) expire() bool {
+func (k *correctMaster) expire() bool {
 	needed := k.answered || k.backs
-	*k = keeper{}
+	*k = correctMaster{}
 	return !needed
 }
 
-func (k *keeper) set(client int) bool {
+func (k *correctMaster) set(client int) bool {
 	free := k.holder == 0
 	k.holder = uint8(1 + client)
 	return free
 }
 
-func (k *keeper) answer(client int) bool {
+func (k *correctMaster) answer(client int) bool {
 	k.answered = true
 	return k.has(client)
 }
@@ -179,7 +179,7 @@ func (s faultyLease) violation() string {
 
 func (s faultyLease) canonical() faultyLease {
 	bit := map[bool]uint8{true: 1}
-	sortBy(s.masters[:], func(k keeper) uint64 { return packed(k.holder, bit[k.answered], bit[k.backs]) })
+	sortBy(s.masters[:], func(k correctMaster) uint64 { return packed(k.holder, bit[k.answered], bit[k.backs]) })
 	return s
 }
 

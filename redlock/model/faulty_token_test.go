@@ -11,14 +11,14 @@ import (
 
 // faultyTokens is the model of token_test.go for a [cluster]. A key vanishes right before the next request sets one, which saves states.
 type faultyTokens struct {
-	masters [maxSound]tokenMaster
+	masters [maxCorrect]tokenMaster
 	clients [maxClients]tokenClient
 }
 
 // roundReplies has the counters that the sound masters have sent in a round, the largest first.
 type roundReplies struct {
-	counters [maxSound]uint8 // 0 for no reply
-	confirms uint8           // the token of a confirmation; 0 for an acquire
+	counters [maxCorrect]uint8 // 0 for no reply
+	confirms uint8             // the token of a confirmation; 0 for an acquire
 }
 
 // newFaultyTokens leaves out the states in which a sound master counts beyond a bound. A faulty one reports any counter from 0 to one above it.
@@ -28,7 +28,7 @@ func newFaultyTokens(c cluster, bound uint8) *machine[faultyTokens] {
 	for client := range 2 {
 		name := clientName(client)
 		m.add(func(s *faultyTokens) bool { return s.ask(client) }, "%s sends an acquire", name)
-		for i := range c.sound() {
+		for i := range c.correct() {
 			m.add(func(s *faultyTokens) bool { return s.count(client, i) && s.masters[i].counter <= bound }, "%s's acquire finds master %d free", name, i+1)
 			m.add(func(s *faultyTokens) bool { return s.reply(client, i, c.quorum-c.faulty) }, "master %d answers %s's round", i+1, name)
 			m.add(func(s *faultyTokens) bool { return s.repair(client, i) }, "%s's repair finds master %d free", name, i+1)
@@ -61,18 +61,18 @@ func (c cluster) tokenSteps(r roundReplies, largest uint8) (steps []vote.Step) {
 		}
 		return transport.Reply{Token: transport.Token(n)}
 	}
-	var sound, lies []transport.Reply
+	var correct, arbitrary []transport.Reply
 	for _, n := range r.counters {
 		if n > 0 {
-			sound = append(sound, reply(n))
+			correct = append(correct, reply(n))
 		}
 	}
 	for n := range largest + 1 {
 		wrongClock := reply(n)
 		wrongClock.Time = wrongClock.Token
-		lies = append(lies, reply(n), wrongClock)
+		arbitrary = append(arbitrary, reply(n), wrongClock)
 	}
-	c.anyBallot(request, sound, lies, func(b *vote.Ballot) {
+	c.anyBallot(request, correct, arbitrary, func(b *vote.Ballot) {
 		step := decide(b)
 		if step.Hurry = false; !slices.Contains(steps, step) {
 			steps = append(steps, step)

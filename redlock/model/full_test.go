@@ -5,29 +5,29 @@ package model
 import "testing"
 
 func TestFullLeaseHasOneHolder(t *testing.T) {
-	mustHold(t, newLease(leaseBounds{clients: 3, ttl: 3}, noLeaseDefect))
+	requireSafe(t, newLease(leaseBounds{clients: 3, ttl: 3}, noLeaseDefect))
 }
 
 func TestFullRejoinDelayKeepsOneHolder(t *testing.T) {
-	mustHold(t, newRejoin(leaseBounds{clients: 3, ttl: 2}, 2, noLeaseDefect))
-	mustHold(t, newRejoin(leaseBounds{clients: 2, ttl: 3}, 3, noLeaseDefect))
+	requireSafe(t, newRejoin(leaseBounds{clients: 3, ttl: 2}, 2, noLeaseDefect))
+	requireSafe(t, newRejoin(leaseBounds{clients: 2, ttl: 3}, 3, noLeaseDefect))
 }
 
 func TestFullTokensAreUniqueAndOrdered(t *testing.T) {
-	mustHold(t, newTokens(tokenBounds{clients: 2, counter: 4}, noTokenDefect))
-	mustHold(t, newTokens(tokenBounds{clients: 3, counter: 2}, noTokenDefect)) // with counter 3, the states need more than 6 GB
+	requireSafe(t, newTokens(tokenBounds{clients: 2, counter: 4}, noTokenDefect))
+	requireSafe(t, newTokens(tokenBounds{clients: 3, counter: 2}, noTokenDefect)) // with counter 3, the states need more than 6 GB
 }
 
 func TestFullTokensStayOrderedDespiteFaultyMasters(t *testing.T) {
 	for _, c := range tolerated {
-		mustHold(t, newFaultyTokens(c, 3))
+		requireSafe(t, newFaultyTokens(c, 3))
 	}
 }
 
 func TestFullSharedLockKeepsBothGuarantees(t *testing.T) {
 	for _, leases := range []bool{true, false} {
 		for clients, counter := range map[string]uint8{"RW": 3, "RWW": 2, "RRW": 2} {
-			mustHold(t, newSharing(sharingRules{clients: clients, counter: counter, leases: leases}))
+			requireSafe(t, newSharing(sharingRules{clients: clients, counter: counter, leases: leases}))
 		}
 	}
 }
@@ -35,7 +35,7 @@ func TestFullSharedLockKeepsBothGuarantees(t *testing.T) {
 func TestFullSkipKeepsBothGuarantees(t *testing.T) {
 	for _, leases := range []bool{true, false} {
 		for clients, counter := range map[string]uint8{"RW": skipBound + 1, "RR": skipBound, "RO": skipBound} {
-			mustHold(t, newSkipping(sharingRules{clients: clients, counter: counter, leases: leases}))
+			requireSafe(t, newSkipping(sharingRules{clients: clients, counter: counter, leases: leases}))
 		}
 	}
 }

@@ -10,14 +10,14 @@ import (
 // At most one client considers the lock valid at any time, while all clocks run at the same rate and no master loses a key.
 func TestLeaseHasOneHolder(t *testing.T) {
 	for _, b := range []leaseBounds{{clients: 2, ttl: 3}, {clients: 3, ttl: 2}} {
-		t.Run(fmt.Sprintf("%d clients, %d ticks", b.clients, b.ttl), func(t *testing.T) { mustHold(t, newLease(b, noLeaseDefect)) })
+		t.Run(fmt.Sprintf("%d clients, %d ticks", b.clients, b.ttl), func(t *testing.T) { requireSafe(t, newLease(b, noLeaseDefect)) })
 	}
 }
 
 // The search finds two holders as soon as one rule is missing.
 func TestLeaseNeedsEachRule(t *testing.T) {
 	for _, wrong := range []struct {
-		about  string
+		name   string
 		defect leaseDefect
 		leaseBounds
 	}{
@@ -26,7 +26,7 @@ func TestLeaseNeedsEachRule(t *testing.T) {
 		{"a repair sets the key, whatever its value", repairIgnoresValue, leaseBounds{clients: 2, ttl: 2}},
 		{"the lease counts from the reply, not from before the request", leaseFromReply, leaseBounds{clients: 2, ttl: 2}},
 	} {
-		t.Run(wrong.about, func(t *testing.T) { mustBreak(t, newLease(wrong.leaseBounds, wrong.defect)) })
+		t.Run(wrong.name, func(t *testing.T) { requireCounterexample(t, newLease(wrong.leaseBounds, wrong.defect)) })
 	}
 }
 

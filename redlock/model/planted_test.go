@@ -14,7 +14,7 @@ import (
 
 // The models run the code that ships: with a bug in package vote, they find a counterexample.
 func TestFullModelsFindBugsInVote(t *testing.T) {
-	for _, bug := range []struct{ about, test, file, right, wrong string }{
+	for _, bug := range []struct{ name, test, file, right, wrong string }{
 		{"a lost key extends", "TestLeaseHasOneHolder", "outcome.go", "case b.Won():", "case b.Free():"},
 		{"unequal counters are a token", "TestTokensAreUniqueAndOrdered", "token.go", "c.differ = true", ""},
 		{"a lost key extends, beside a faulty master", "TestLeaseHasOneHolderDespiteFaultyMasters", "outcome.go", "case b.Won():", "case b.Free():"},
@@ -24,8 +24,8 @@ func TestFullModelsFindBugsInVote(t *testing.T) {
 		{"a minority skips", "TestSkipKeepsBothGuarantees", "skip.go", "!b.Won()", "b.Yes() == 0"},
 		{"the uptime is exact", "TestRejoinDelayKeepsOneHolder", "vote.go", ") + time.Second", ")"},
 	} {
-		t.Run(bug.about, func(t *testing.T) {
-			overlay := plant(t, bug.file, bug.right, bug.wrong)
+		t.Run(bug.name, func(t *testing.T) {
+			overlay := overlayWithBug(t, bug.file, bug.right, bug.wrong)
 			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", bug.test).CombinedOutput()
 			if !strings.Contains(string(out), "a counterexample:") {
 				t.Errorf("%s finds no counterexample:\n%s", bug.test, out)
@@ -34,8 +34,8 @@ func TestFullModelsFindBugsInVote(t *testing.T) {
 	}
 }
 
-// plant returns an overlay for the compiler that changes a file of package vote.
-func plant(t *testing.T, file, right, wrong string) (overlay string) {
+// overlayWithBug returns an overlay for the compiler that changes a file of package vote.
+func overlayWithBug(t *testing.T, file, right, wrong string) (overlay string) {
 	path, dir := filepath.Join("../internal/vote", file), t.TempDir()
 	source, err := os.ReadFile(path)
 	if err != nil || strings.Count(string(source), right) != 1 {

@@ -13,13 +13,13 @@ import (
 // At most one client considers the lock valid, although any master may lose all its data at any time, any number of times.
 // The votes of a master do not count until it has been up for the rejoin delay.
 func TestRejoinDelayKeepsOneHolder(t *testing.T) {
-	mustHold(t, newRejoin(leaseBounds{clients: 2, ttl: 2}, 2, noLeaseDefect))
+	requireSafe(t, newRejoin(leaseBounds{clients: 2, ttl: 2}, 2, noLeaseDefect))
 }
 
 // The search finds two holders as soon as one rule is missing.
 func TestRejoinDelayNeedsEachRule(t *testing.T) {
 	for _, wrong := range []struct {
-		about  string
+		name   string
 		delay  uint8
 		defect leaseDefect
 	}{
@@ -29,8 +29,8 @@ func TestRejoinDelayNeedsEachRule(t *testing.T) {
 		{"young masters count while a majority is young", 2, youngMajorityCounts},
 		{"young masters count for an extension", 2, youngExtensionCounts},
 	} {
-		t.Run(wrong.about, func(t *testing.T) {
-			mustBreak(t, newRejoin(leaseBounds{clients: 2, ttl: 2}, wrong.delay, wrong.defect))
+		t.Run(wrong.name, func(t *testing.T) {
+			requireCounterexample(t, newRejoin(leaseBounds{clients: 2, ttl: 2}, wrong.delay, wrong.defect))
 		})
 	}
 }

@@ -10,17 +10,17 @@ import (
 // An operator revokes A at any time, on any masters, and again. In the names, R is a reader and W a writer or the holder of a slot.
 func TestRevocationKeepsOneHolder(t *testing.T) {
 	for _, clients := range []string{"WWW", "RRW", "WRR"} {
-		t.Run(clients, func(t *testing.T) { mustHold(t, newRevoking(clients, "")) })
+		t.Run(clients, func(t *testing.T) { requireSafe(t, newRevoking(clients, "")) })
 	}
 }
 
 func TestRevocationNeedsEachRule(t *testing.T) {
 	for _, defect := range []revokeDefect{revokeDeletes, revokeShortens, revokeHitsAnyone, revokeGuessesEnd, refusalDeletes} {
 		for _, clients := range []string{"WW", "RW"} {
-			t.Run(fmt.Sprint(clients, ", ", defect), func(t *testing.T) { mustBreak(t, newRevoking(clients, defect)) })
+			t.Run(fmt.Sprint(clients, ", ", defect), func(t *testing.T) { requireCounterexample(t, newRevoking(clients, defect)) })
 		}
 	}
-	t.Run(string(revokeSetsExpiry), func(t *testing.T) { mustBreak(t, newRevoking("RRW", revokeSetsExpiry)) })
+	t.Run(string(revokeSetsExpiry), func(t *testing.T) { requireCounterexample(t, newRevoking("RRW", revokeSetsExpiry)) })
 }
 
 // A revokeDefect is a wrong variant of the protocol.

@@ -71,8 +71,8 @@ func (m *machine[S]) path(visits []visit, to int) (names []string) {
 	return names
 }
 
-// mustHold fails the test if the machine can break a guarantee.
-func mustHold[S comparable](t *testing.T, m *machine[S]) {
+// requireSafe fails the test if the machine can break a guarantee.
+func requireSafe[S comparable](t *testing.T, m *machine[S]) {
 	t.Helper()
 	states, counterexample := m.search()
 	if counterexample != nil {
@@ -81,8 +81,8 @@ func mustHold[S comparable](t *testing.T, m *machine[S]) {
 	t.Logf("the guarantee holds in all %d states", states)
 }
 
-// mustBreak fails the test if the machine, which has a known defect, cannot break a guarantee.
-func mustBreak[S comparable](t *testing.T, m *machine[S]) {
+// requireCounterexample fails the test if the machine, which has a known defect, cannot break a guarantee.
+func requireCounterexample[S comparable](t *testing.T, m *machine[S]) {
 	t.Helper()
 	states, counterexample := m.search()
 	if counterexample == nil {

@@ -10,14 +10,14 @@ import (
 // No client considers its lock valid beside a writer. Readers that do so at the same time have the same token.
 func TestSharedLockKeepsWritersApart(t *testing.T) {
 	for _, clients := range []string{"RR", "RW"} {
-		mustHold(t, newSharing(sharingRules{clients: clients, counter: 2, leases: true}))
+		requireSafe(t, newSharing(sharingRules{clients: clients, counter: 2, leases: true}))
 	}
 }
 
 // No grant has the token of a writer. A later grant has no smaller token. This holds although keys vanish at any time.
 func TestSharedTokensAreOrdered(t *testing.T) {
 	for _, clients := range []string{"RR", "RW"} {
-		mustHold(t, newSharing(sharingRules{clients: clients, counter: 2}))
+		requireSafe(t, newSharing(sharingRules{clients: clients, counter: 2}))
 	}
 }
 
@@ -30,7 +30,7 @@ func TestSharedLockNeedsEachRule(t *testing.T) {
 		{"RW", 2, false, firstReaderDoesNotCount},
 		{"RRW", 2, false, joinIgnoresCounter},
 	} {
-		t.Run(string(rules.defect), func(t *testing.T) { mustBreak(t, newSharing(rules)) })
+		t.Run(string(rules.defect), func(t *testing.T) { requireCounterexample(t, newSharing(rules)) })
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 // This model adds skips to that of shared_test.go. It begins when reader A has token 1 from a bare quorum.
 
 func TestSkipKeepsBothGuarantees(t *testing.T) {
-	mustHold(t, newSkipping(sharingRules{clients: "RW", counter: skipBound}))
+	requireSafe(t, newSkipping(sharingRules{clients: "RW", counter: skipBound}))
 }
 
 func TestSkipNeedsEachRule(t *testing.T) {
@@ -22,7 +22,7 @@ func TestSkipNeedsEachRule(t *testing.T) {
 		{"RR", 2, true, repairTakesAnyList},
 		{"RR", skipBound, false, marksStay},
 	} {
-		t.Run(string(rules.defect), func(t *testing.T) { mustBreak(t, newSkipping(rules)) })
+		t.Run(string(rules.defect), func(t *testing.T) { requireCounterexample(t, newSkipping(rules)) })
 	}
 }
 

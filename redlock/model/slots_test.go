@@ -8,11 +8,11 @@ import (
 )
 
 // Three clients want one of two slots. No two of them consider the same slot theirs.
-func TestSlotsHaveOneHolderEach(t *testing.T) { mustHold(t, newSlots("")) }
+func TestSlotsHaveOneHolderEach(t *testing.T) { requireSafe(t, newSlots("")) }
 
 func TestSlotsNeedEachRule(t *testing.T) {
 	for _, defect := range []slotDefect{anySlotCounts, acquireMovesKey, choiceChanges} {
-		t.Run(string(defect), func(t *testing.T) { mustBreak(t, newSlots(defect)) })
+		t.Run(string(defect), func(t *testing.T) { requireCounterexample(t, newSlots(defect)) })
 	}
 }
 

@@ -12,13 +12,13 @@ import (
 // Two grants have different tokens, and if one was returned before the other was requested, its token is smaller. This holds
 // although keys vanish at any time, and without any clock. Counters do not fall.
 func TestTokensAreUniqueAndOrdered(t *testing.T) {
-	mustHold(t, newTokens(tokenBounds{clients: 2, counter: 3}, noTokenDefect))
+	requireSafe(t, newTokens(tokenBounds{clients: 2, counter: 3}, noTokenDefect))
 }
 
 // The search finds equal tokens as soon as one rule is missing.
 func TestTokensNeedEachRule(t *testing.T) {
 	for _, wrong := range []struct {
-		about  string
+		name   string
 		defect tokenDefect
 	}{
 		{"a confirmation does not check that the key has the client's value", confirmIgnoresValue},
@@ -27,8 +27,8 @@ func TestTokensNeedEachRule(t *testing.T) {
 		{"the largest counter is the token, without a confirmation", noConfirmation},
 		{"a client repairs before it has its token", repairBeforeToken},
 	} {
-		t.Run(wrong.about, func(t *testing.T) {
-			mustBreak(t, newTokens(tokenBounds{clients: 2, counter: 3}, wrong.defect))
+		t.Run(wrong.name, func(t *testing.T) {
+			requireCounterexample(t, newTokens(tokenBounds{clients: 2, counter: 3}, wrong.defect))
 		})
 	}
 }
