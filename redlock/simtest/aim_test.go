@@ -87,8 +87,8 @@ func (r *run) awaitStep(a *aim) bool {
 	select {
 	case <-t.fired:
 		stepsHit[a.Step].Add(1)
-		return a.After == 0 || sleep(r.playing, a.After)
-	case <-r.playing.Done():
+		return a.After == 0 || sleep(r.active, a.After)
+	case <-r.active.Done():
 		return false
 	}
 }

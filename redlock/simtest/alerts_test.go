@@ -41,7 +41,7 @@ func TestTraceReportsNoOutageIfCallersLeaveHealthyMastersEarly(t *testing.T) {
 	for name, wait := range waysToLock {
 		wait.limit = trip / 2
 		t.Run(name, func(t *testing.T) {
-			onFive(t, 1, func(s *situation) {
+			onFiveMasters(t, 1, func(s *situation) {
 				c := s.clientAt(trip, s.forbidOutages())
 
 				s.stream(c, wait, second, s.wantReason(redlock.ErrNoQuorum))
@@ -55,7 +55,7 @@ func TestTraceReportsNoOutageIfClientsCompeteOnHealthyMasters(t *testing.T) {
 	const trip = 10 * ms
 	for name, wait := range waysToLock {
 		t.Run(name, func(t *testing.T) {
-			onFive(t, 4, func(s *situation) {
+			onFiveMasters(t, 4, func(s *situation) {
 				clients := s.clientsWithin(4, trip, s.forbidOutages())
 
 				var callers sync.WaitGroup
@@ -75,7 +75,7 @@ func TestTraceReportsHangingMastersEvenIfEveryCallerLeavesEarly(t *testing.T) {
 	for name, wait := range waysToLock {
 		wait.limit = usualTimeout / 10
 		t.Run(name, func(t *testing.T) {
-			onFive(t, 1, func(s *situation) {
+			onFiveMasters(t, 1, func(s *situation) {
 				var outages atomic.Int64
 				countOutages := func(_ string, err error) {
 					if errors.Is(err, redlock.ErrNoQuorum) {
@@ -83,7 +83,7 @@ func TestTraceReportsHangingMastersEvenIfEveryCallerLeavesEarly(t *testing.T) {
 					}
 				}
 				c := s.nearClient(redlock.WithTrace(&redlock.Trace{Refused: countOutages}))
-				c.breakLinks(cut, 0, 1, 2)
+				c.breakLinks(partition, 0, 1, 2)
 
 				for elapsed := range 5 { // the alert must not resolve while the outage lasts
 					s.stream(c, wait, second, s.wantReason(redlock.ErrNoQuorum))
@@ -99,7 +99,7 @@ func TestTraceReportsHangingMastersEvenIfEveryCallerLeavesEarly(t *testing.T) {
 // redlock run needs the votes to decide whether an interrupted attempt may have left keys.
 func TestTraceGetsTheVotesOfACanceledAttemptButLogsNoWarning(t *testing.T) {
 	const trip = 10 * ms
-	onFive(t, 1, func(s *situation) {
+	onFiveMasters(t, 1, func(s *situation) {
 		var log strings.Builder
 		var refusals []error
 		trace := redlock.JoinTraces(

@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// judgeContext judges a call that has just returned. Its context had this deadline, or none.
-func (r *run) judgeContext(c *call, op string, began, deadline time.Duration) {
+// checkContext judges a call that has just returned. Its context had this deadline, or none.
+func (r *run) checkContext(c *call, op string, began, deadline time.Duration) {
 	if took := r.now() - began; deadline > 0 && took >= deadline {
 		r.check(waitsEndWithContext, took == deadline, c.names[0], "%s of %v returns %v after its deadline", op, c, took-deadline)
 	}
@@ -33,9 +33,9 @@ func (r *run) judgeContext(c *call, op string, began, deadline time.Duration) {
 // a clock that drifts.
 const rounding = time.Millisecond
 
-// judgeSilence judges a call that has just returned: it must have given up two timeouts after it
+// checkTimeouts judges a call that has just returned: it must have given up two timeouts after it
 // began to ask the masters, or after their last answer.
-func (r *run) judgeSilence(p *process, op string, began, timeout time.Duration) {
+func (r *run) checkTimeouts(p *process, op string, began, timeout time.Duration) {
 	for _, l := range p.links {
 		began = max(began, l.Traffic().LastReply.Sub(r.start))
 	}
@@ -44,14 +44,14 @@ func (r *run) judgeSilence(p *process, op string, began, timeout time.Duration) 
 	}
 }
 
-// judgeAcquisition judges how long a call for locks, which has just returned, has waited for answers.
-func (r *run) judgeAcquisition(c *call) {
+// checkAcquisition judges how long a call for locks, which has just returned, has waited for answers.
+func (r *run) checkAcquisition(c *call) {
 	if c.waits() && c.MaxWait == 0 {
 		return // it goes on asking for as long as its context lasts
 	}
 	interrupted := c.process.running.Err() != nil || c.canceled() || c.Deadline > 0 && r.now()-c.start >= c.Deadline
 	if interrupted && r.quorumReplied(c.process, c.lastAsked) {
-		return // it may have been in a pause for a rival, and judgeContext judges its return
+		return // it may have been in a pause for a rival, and checkContext judges its return
 	}
 	lastAsked := c.since
 	if c.waits() {
@@ -66,11 +66,11 @@ func (r *run) judgeAcquisition(c *call) {
 		timeout += c.timeout
 	}
 	if c.MinHold > c.ttl && c.timesGranted(c.names...) > 0 {
-		// The extension that places the hold may take the whole first lease. judgeSilence allows two
+		// The extension that places the hold may take the whole first lease. checkTimeouts allows two
 		// timeouts, so each gets half of the lease.
 		timeout += c.firstLease() / 2
 	}
-	r.judgeSilence(c.process, c.Call, lastAsked, timeout)
+	r.checkTimeouts(c.process, c.Call, lastAsked, timeout)
 }
 
 // quorumReplied reports whether a quorum of the masters has replied to a client after a time.
@@ -93,8 +93,8 @@ func (r *run) noteRound(c *call, op redlock.Op) {
 	}
 }
 
-// judgeExtension judges an extension that has just returned.
-func (r *run) judgeExtension(grants []*grant, began time.Duration) {
+// checkExtension judges an extension that has just returned.
+func (r *run) checkExtension(grants []*grant, began time.Duration) {
 	until := began
 	for _, g := range grants {
 		until = max(until, g.until)
@@ -102,14 +102,14 @@ func (r *run) judgeExtension(grants []*grant, began time.Duration) {
 	r.check(extensionEndsWithLease, r.now() <= until+rounding, grants[0].Name(), "Extend of %v returns %v after its lease", grants[0], r.now()-until)
 }
 
-// judgeLoss judges a lock whose context has just ended without a release.
-func (r *run) judgeLoss(g *grant) {
+// checkLoss judges a lock whose context has just ended without a release.
+func (r *run) checkLoss(g *grant) {
 	explained := errors.Is(g.loss, redlock.ErrExpired) || errors.Is(g.loss, redlock.ErrLost)
 	r.check(lossIsSignaled, explained && r.now() <= g.until+rounding, g.Name(), "the lease of %v has ended at %v; now: %v", g, g.until, g.loss)
 	if wasRevoked(g) {
 		r.check(revocationIsExact, r.wasShown(g), g.Name(), "Status has not shown %v", g)
 	}
-	r.judgeSurvival(g)
+	r.checkSurvival(g)
 }
 
 // wasShown reports whether an operator has seen a grant in a status, and has chosen to revoke it.
@@ -139,8 +139,8 @@ func (r *run) endOfEntry(g *grant, at time.Duration) time.Duration {
 	return end
 }
 
-// judgeSignal runs when the work under a lock ends.
-func (r *run) judgeSignal(g *grant) {
+// checkLossIsFinal runs when the work under a lock ends.
+func (r *run) checkLossIsFinal(g *grant) {
 	if g.loss != nil {
 		stays := g.Err() != nil && g.Remaining() == 0 && context.Cause(g.Context()) != nil
 		r.check(lossIsSignaled, stays, g.Name(), "%v is valid again after: %v", g, g.loss)
@@ -149,8 +149,8 @@ func (r *run) judgeSignal(g *grant) {
 	}
 }
 
-// judgeLostCallback judges a call of Trace.Lost. Lead and AcquireAll may get one name several times.
-func (r *run) judgeLostCallback(c *call, name string) {
+// checkLostCallback judges a call of Trace.Lost. Lead and AcquireAll may get one name several times.
+func (r *run) checkLostCallback(c *call, name string) {
 	c.losses[name]++
 	r.check(lossIsSignaled, c.losses[name] <= c.timesGranted(name), name, "%v loses %d of %d grants", c, c.losses[name], c.timesGranted(name))
 }
@@ -160,7 +160,7 @@ func (r *run) expectCleanUp(c *call) {
 	c.over = min(c.over, r.now())
 	keepsHold := c.MinHold > 0 && len(c.grants) > 0 && c.End != cancelsHold
 	if keepsHold {
-		return // these keys must stay for the hold, and judgeLife bounds their life
+		return // these keys must stay for the hold, and checkKeyTTL bounds their life
 	}
 	if c.Many > 1024 {
 		return // a client remembers missed releases for only so many locks per master
@@ -170,7 +170,7 @@ func (r *run) expectCleanUp(c *call) {
 		// If the master is away for longer than the TTL, the key may expire instead.
 		if answersInTime && due < r.plan.Length {
 			planned := r.now()
-			time.AfterFunc(due-planned, func() { r.judgeCleanUp(c, master, planned) })
+			time.AfterFunc(due-planned, func() { r.checkCleanUp(c, master, planned) })
 		}
 	}
 }
@@ -193,7 +193,7 @@ func (r *run) cleanUpTime(c *call, master int) (due time.Duration, answersInTime
 	return max(r.now(), last) + wait, last-first+answer < c.ttl
 }
 
-func (r *run) judgeCleanUp(c *call, master int, planned time.Duration) {
+func (r *run) checkCleanUp(c *call, master int, planned time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if c.process.running.Err() != nil {
@@ -210,16 +210,16 @@ func (r *run) judgeCleanUp(c *call, master int, planned time.Duration) {
 			continue // several readers share the entry, and the last one deletes it
 		}
 		for slot := range c.slots() {
-			life := r.keyOf(master, transport.SlotKey(name, slot), c.owner)
+			life := r.keyTTL(master, transport.SlotKey(name, slot), c.owner)
 			r.check(keysAreDeleted, life == 0, name, "master %d keeps the key of %v for another %v", master, c, life)
 		}
 	}
 }
 
-// judgeLife judges a key that a master has just set or prolonged. The network's mutex is held.
-func (r *run) judgeLife(master int, key, value string, life time.Duration) {
+// checkKeyTTL judges a key that a master has just set or prolonged. The network's mutex is held.
+func (r *run) checkKeyTTL(master int, key, value string, life time.Duration) {
 	if _, shared := transport.ParseReaders(value); shared {
-		go r.judgeEntries(master, key) // after the script, which prolongs a list before it rewrites it
+		go r.checkEntries(master, key) // after the script, which prolongs a list before it rewrites it
 		return
 	}
 	owner, known := r.owners.Load(ownerOf(value))
@@ -227,7 +227,7 @@ func (r *run) judgeLife(master int, key, value string, life time.Duration) {
 		return
 	}
 	c := owner.(*call)
-	r.check(keysExpire, life <= r.longestLife(master, max(c.ttl, c.MinHold)), c.names[0], "master %d keeps %q of %v for %v", master, key, c, life)
+	r.check(keysExpire, life <= r.longestKeyTTL(master, max(c.ttl, c.MinHold)), c.names[0], "master %d keeps %q of %v for %v", master, key, c, life)
 	if c.MinHold > c.ttl {
 		value := transport.Unsuffixed(value)
 		if !slices.Contains(r.granting[value], master) {
@@ -238,12 +238,12 @@ func (r *run) judgeLife(master int, key, value string, life time.Duration) {
 		if c.extendLimit() == 0 {
 			lease = c.firstLease() // may exceed the TTL; see redlock.WithMinHold
 		}
-		r.check(holdFollowsGrant, granted || life <= r.longestLife(master, lease), c.names[0], "master %d keeps %q of %v for %v, without a quorum", master, key, c, life)
+		r.check(holdFollowsGrant, granted || life <= r.longestKeyTTL(master, lease), c.names[0], "master %d keeps %q of %v for %v, without a quorum", master, key, c, life)
 	}
 }
 
-// judgeEntries judges the life of each entry in a list of readers, and that of their key.
-func (r *run) judgeEntries(master int, key string) {
+// checkEntries judges the life of each entry in a list of readers, and that of their key.
+func (r *run) checkEntries(master int, key string) {
 	text, keyLife := r.masters[master].Get(key)
 	list, _ := transport.ParseReaders(text)
 	for i, entry := range list.Entries {
@@ -252,13 +252,13 @@ func (r *run) judgeEntries(master int, key string) {
 			life = max(life, keyLife)
 		}
 		if ttl, known := r.readerTTLs.Load(owner); known {
-			r.check(keysExpire, life <= r.longestLife(master, ttl.(time.Duration)), key, "master %d keeps the entry of %s for %v", master, owner, life)
+			r.check(keysExpire, life <= r.longestKeyTTL(master, ttl.(time.Duration)), key, "master %d keeps the entry of %s for %v", master, owner, life)
 		}
 	}
 }
 
-// longestLife returns how long a key may last for which a client has asked with a TTL.
-func (r *run) longestLife(master int, ttl time.Duration) time.Duration {
+// longestKeyTTL returns how long a key may last for which a client has asked with a TTL.
+func (r *run) longestKeyTTL(master int, ttl time.Duration) time.Duration {
 	for _, f := range r.allFaults {
 		if f.Kind == "clock-back" && slices.Contains(f.Masters, master) {
 			ttl += f.Amount // a key expires by the clock of its master
@@ -272,11 +272,11 @@ const (
 	checkTimeout = time.Second // the master timeout of a check, unless the client has chosen one
 )
 
-// An afterlife says for how long after Close each kind of goroutine of a client may run.
-type afterlife struct{ ordinary, check, slowExtension time.Duration }
+// An gracePeriods says for how long after Close each kind of goroutine of a client may run.
+type gracePeriods struct{ ordinary, check, slowExtension time.Duration }
 
-func (r *run) afterlifeOf(p *process) afterlife {
-	a := afterlife{ordinary: fewTimeouts * p.longestTimeout}
+func (r *run) gracePeriodsOf(p *process) gracePeriods {
+	a := gracePeriods{ordinary: fewTimeouts * p.longestTimeout}
 	// A check has a master timeout of its own, which may be longer than that of any lock.
 	a.check = a.ordinary + fewTimeouts*checkTimeout
 	if len(p.failedExtensions) > 0 {
@@ -287,47 +287,47 @@ func (r *run) afterlifeOf(p *process) afterlife {
 	return a
 }
 
-// judgeRemains follows Close: the goroutines of the clients end, and they send nothing more.
-func (r *run) judgeRemains() {
+// checkAfterClose follows Close: the goroutines of the clients end, and they send nothing more.
+func (r *run) checkAfterClose() {
 	closed := r.now()
 	r.mu.Lock()
 	var ordinary, longestTTL time.Duration
 	for _, p := range r.processes {
-		ordinary, longestTTL = max(ordinary, r.afterlifeOf(p).ordinary), max(longestTTL, p.TTL)
+		ordinary, longestTTL = max(ordinary, r.gracePeriodsOf(p).ordinary), max(longestTTL, p.TTL)
 	}
 	r.mu.Unlock()
 	time.Sleep(ordinary)
 
-	var longest afterlife
+	var longest gracePeriods
 	slowRequests := 0
 	r.mu.Lock()
 	for _, p := range r.processes {
-		a := r.afterlifeOf(p)
+		a := r.gracePeriodsOf(p)
 		longest.check, longest.slowExtension = max(longest.check, a.check), max(longest.slowExtension, a.slowExtension)
 		// Each slow extension may leave one goroutine per master in go-redis.
 		slowRequests += len(p.failedExtensions) * len(p.links)
 	}
 	r.mu.Unlock()
-	if r.judgeGoroutines(true, slowRequests) {
+	if r.checkGoroutines(true, slowRequests) {
 		time.Sleep(closed + longest.check - r.now())
-		if r.judgeGoroutines(false, slowRequests) {
+		if r.checkGoroutines(false, slowRequests) {
 			time.Sleep(closed + longest.slowExtension - r.now())
-			r.judgeGoroutines(false, 0)
+			r.checkGoroutines(false, 0)
 		}
 	}
 	time.Sleep(3 * longestTTL)
-	r.judgeLastWrites()
+	r.checkLastWrites()
 }
 
-// judgeLastWrites finds timers of a closed client, which no list of goroutines shows.
-func (r *run) judgeLastWrites() {
+// checkLastWrites finds timers of a closed client, which no list of goroutines shows.
+func (r *run) checkLastWrites() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range r.processes {
 		if slices.ContainsFunc(r.plan.Callers, func(c callerPlan) bool { return c.Client == p.number && c.Call == "other-library" }) {
 			continue // a link cannot tell the writes of that library from those of the client
 		}
-		a := r.afterlifeOf(p)
+		a := r.gracePeriodsOf(p)
 		allowed := max(a.ordinary, a.slowExtension)
 		if p.checks {
 			allowed = max(allowed, a.check)
@@ -339,9 +339,9 @@ func (r *run) judgeLastWrites() {
 	}
 }
 
-// judgeGoroutines finds the goroutines of closed clients, and reports whether there are any. Those of
+// checkGoroutines finds the goroutines of closed clients, and reports whether there are any. Those of
 // checks may be allowed, and so many that wait in go-redis for the answer to a request.
-func (r *run) judgeGoroutines(checks bool, requests int) (found bool) {
+func (r *run) checkGoroutines(checks bool, requests int) (found bool) {
 	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
 		frames, _, _ := strings.Cut(stack, "\ncreated by ")
 		ours := ourFunction.FindAllString(frames, -1)

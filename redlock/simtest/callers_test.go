@@ -27,7 +27,7 @@ var calls = map[string]func(*run, *call){
 
 	"fill-pools":    func(_ *run, c *call) { c.process.fillPools() },
 	"revoke":        (*run).revoke,
-	"check":         (*run).checkMasters,
+	"check":         (*run).callCheck,
 	"bad-input":     (*run).passBadInput,
 	"other-library": (*run).lockWithOtherLibrary,
 }
@@ -120,7 +120,7 @@ func (r *run) do(c *call) {
 		return nil
 	}, r.options(c)...)
 	if ran {
-		r.judgeRelease(c, worked)
+		r.checkRelease(c, worked)
 		r.check(lossIsSignaled, lost == nil || errors.Is(err, redlock.ErrFinishedLate), c.names[0], "%v returns %v after: %v", c, err, lost)
 	}
 	r.check(lossIsSignaled, errors.Is(err, redlock.ErrNotRun) == !ran && errors.Is(err, redlock.ErrFinishedLate) == (ran && err != nil),
@@ -176,7 +176,7 @@ func (r *run) work(c *call, h held) {
 	}
 	<-working.Done()
 	if !c.Extends { // a call of Extend may have outlasted the context
-		r.judgeWorkContext(c, h)
+		r.checkWorkContext(c, h)
 	}
 	if h.ctx.Err() != nil {
 		sleep(c.process.running, c.Linger)
@@ -213,9 +213,9 @@ func (r *run) extend(c *call, h held) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.process.lastCall = r.now()
-	r.judgeContext(c, "Extend", began, c.Deadline)
-	r.judgeExtension(h.grants, began)
-	r.judgePromptness(c, "Extend", began, prompt, err)
+	r.checkContext(c, "Extend", began, c.Deadline)
+	r.checkExtension(h.grants, began)
+	r.checkPromptness(c, "Extend", began, prompt, err)
 	return err
 }
 
@@ -238,17 +238,17 @@ func (r *run) workAndRelease(c *call, h held) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.process.lastCall = r.now()
-	r.judgeContext(c, "Release", began, deadline)
-	r.judgePromptness(c, "Release", began, prompt, err)
-	r.judgeRelease(c, began)
+	r.checkContext(c, "Release", began, deadline)
+	r.checkPromptness(c, "Release", began, prompt, err)
+	r.checkRelease(c, began)
 	r.expectCleanUp(c)
 }
 
-// judgeRelease judges a release that has just returned. A single lock needs one answer of each master.
+// checkRelease judges a release that has just returned. A single lock needs one answer of each master.
 // A set may need several, because the client sends its releases a few at a time.
-func (r *run) judgeRelease(c *call, began time.Duration) {
+func (r *run) checkRelease(c *call, began time.Duration) {
 	if c.Call == "all" {
-		r.judgeSilence(c.process, "Release", began, c.timeout)
+		r.checkTimeouts(c.process, "Release", began, c.timeout)
 		return
 	}
 	r.check(callsTimeOut, r.now()-began <= 2*c.timeout+slack(c.timeout), c.names[0], "Release of %v takes %v", c, r.now()-began)
@@ -275,7 +275,7 @@ func (r *run) revoke(c *call) {
 	r.mu.Lock()
 	shown := r.now()
 	p.lastCall = shown
-	r.judgeSilence(p, "Status", readAt, p.timeout(p.TTL))
+	r.checkTimeouts(p, "Status", readAt, p.timeout(p.TTL))
 	for _, h := range holders {
 		r.revoked[h.Owner] = shown
 	}
@@ -300,17 +300,17 @@ func (r *run) revoke(c *call) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p.lastCall = r.now()
-	r.judgeContext(c, "Revoke", began, c.Deadline)
+	r.checkContext(c, "Revoke", began, c.Deadline)
 	if wait == 0 { // otherwise it goes on asking until the holders have ended
-		r.judgeSilence(p, "Revoke", began, p.timeout(p.TTL))
+		r.checkTimeouts(p, "Revoke", began, p.timeout(p.TTL))
 	}
-	r.judgeRevocation(r.lock(name), holders, readAt, err)
+	r.checkRevocation(r.lock(name), holders, readAt, err)
 }
 
 // dialTimeout is the default of go-redis.
 const dialTimeout = 5 * time.Second
 
-func (r *run) checkMasters(c *call) {
+func (r *run) callCheck(c *call) {
 	p, began := c.process, r.now()
 	if c.Traced || r.plan.Seed%2 == 0 { // few checks are traced, and a short search must make both calls
 		use(p.CheckLocks)(p.running, c.names...)
@@ -328,7 +328,7 @@ func (r *run) checkMasters(c *call) {
 	if slices.ContainsFunc(r.plan.Faults, hindersDials) {
 		connecting += max(dialTimeout, 2*timeout) // go-redis may dial again
 	}
-	// A check also waits for a new connection, as long as the dial timeout allows. judgeSilence
+	// A check also waits for a new connection, as long as the dial timeout allows. checkTimeouts
 	// allows two timeouts, so each gets half of that time.
 	timeout += connecting / 2
 
@@ -338,7 +338,7 @@ func (r *run) checkMasters(c *call) {
 	if r.faultBegan(began) {
 		timeout *= 4
 	}
-	r.judgeSilence(p, "Check", began, timeout)
+	r.checkTimeouts(p, "Check", began, timeout)
 }
 
 // badName begins the names of calls with bad input.

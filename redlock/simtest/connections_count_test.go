@@ -60,7 +60,7 @@ func TestSparseTrafficKeepsOneConnectionToANearMaster(t *testing.T) {
 	}
 }
 
-func TestBusyCallersGetFurtherConnectionsButNoMoreThanTheyAre(t *testing.T) {
+func TestBusyCallersGetUpToOneConnectionEach(t *testing.T) {
 	for _, trip := range []time.Duration{ms / 5, ms, 2 * ms, 30 * ms} {
 		for _, callers := range []int{1, 2, 3, 4, 6} {
 			n := mostConnections(t, 1, trip, func(w *world, c *client) {

@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-func TestClientDoesNotTryOneDeadConnectionAfterTheOther(t *testing.T) {
+func TestClientTriesOnlyOneOfItsDeadConnections(t *testing.T) {
 	const idle = 8
 	for kind, open := range goredis.Kinds {
 		t.Run(kind, func(t *testing.T) {

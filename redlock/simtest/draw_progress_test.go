@@ -70,7 +70,7 @@ func (g *planGenerator) slowestMasters() {
 
 // setBesideWrongClock has calls of AcquireAll for free locks. Of three masters, one is silent, and the clock of another is ahead.
 func (g *planGenerator) setBesideWrongClock() {
-	g.ttl, g.setups = oneOf(g, 10*second, 30*second), []change.Setup{listOf(0, 3)}
+	g.ttl, g.setups = oneOf(g, 10*second, 30*second), []change.Setup{majoritySetup(0, 3)}
 	g.Masters = []clockPlan{{}, {}, {Ahead: oneOf(g, 3*second, time.Hour)}}
 	g.addClients(1, true)
 	g.addCaller(callerPlan{Call: "all", Locks: []string{"set"}, Many: 4 + g.intn(8), Start: second, Again: 1, Rest: second}, true)
@@ -194,7 +194,7 @@ func (g *planGenerator) standbysVanishWithTheHolder() {
 // waiterWithALaterTime has two busy clients whose time of the masters is an hour behind that of a
 // waiter, because only the waiter has seen the third master. Their tickets would always come first.
 func (g *planGenerator) waiterWithALaterTime() {
-	g.ttl, g.extras, g.kinds, g.setups = 2*second, 0, []kind{writer}, []change.Setup{listOf(0, 3)}
+	g.ttl, g.extras, g.kinds, g.setups = 2*second, 0, []kind{writer}, []change.Setup{majoritySetup(0, 3)}
 	g.Masters = []clockPlan{{Ahead: -time.Hour}, {}, {}}
 	const start, turns = 7 * second, 8
 	hold := g.between(80*ms, 120*ms)

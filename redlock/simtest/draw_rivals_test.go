@@ -11,7 +11,7 @@ import (
 // atMostThreeMasters makes a plan cheaper.
 func (g *planGenerator) atMostThreeMasters() {
 	if len(g.Masters) > 3 {
-		g.Masters, g.setups = g.Masters[:3], []change.Setup{listOf(0, 3)}
+		g.Masters, g.setups = g.Masters[:3], []change.Setup{majoritySetup(0, 3)}
 	}
 }
 
@@ -20,7 +20,7 @@ func (g *planGenerator) atMostThreeMasters() {
 func (g *planGenerator) scramble() {
 	const trip = 10 * ms
 	g.ttl, g.kinds = 10*second, oneOf(g, []kind{writer}, []kind{2}, []kind{2}, []kind{reader, writer})
-	g.Masters, g.setups = make([]clockPlan, 3), []change.Setup{listOf(0, 3)}
+	g.Masters, g.setups = make([]clockPlan, 3), []change.Setup{majoritySetup(0, 3)}
 	for _, client := range g.addClients(3, true) {
 		for master := range g.Masters { // each client is first at another master
 			g.Clients[client].Trips[master] = trip * time.Duration(1+(client+master)%3) / 3
@@ -51,7 +51,7 @@ func (g *planGenerator) changingQuorums() {
 	const grants, period = 8, 300 * ms
 	g.ttl, g.extras = 2*second, 0
 	n := oneOf(g, 3, 3, 3, 5)
-	g.Masters, g.setups = make([]clockPlan, n), []change.Setup{listOf(0, n)}
+	g.Masters, g.setups = make([]clockPlan, n), []change.Setup{majoritySetup(0, n)}
 	for _, master := range g.some(1+g.intn(2), g.allMasters()) {
 		g.Masters[master].Ahead = oneOf(g, 3*second, time.Hour, -3*second, -time.Hour)
 	}
@@ -70,7 +70,7 @@ func (g *planGenerator) longOutage() {
 	g.ttl, g.kinds = 30*second, []kind{oneOf(g, writer, writer, 2)}
 	g.atMostThreeMasters()
 	if g.percent(70) { // with several masters, the first subscription that is back hides the others
-		g.Masters, g.setups = g.Masters[:1], []change.Setup{listOf(0, 1)}
+		g.Masters, g.setups = g.Masters[:1], []change.Setup{majoritySetup(0, 1)}
 	}
 	g.addClients(2, true)
 	g.Clients[1].Retry = second // fewer attempts make a cheaper plan

@@ -18,7 +18,7 @@ const (
 // A planGenerator generates one plan. The plan's shape sets the timing of its callers and faults;
 // everything else is generated the same way for all shapes.
 type planGenerator struct {
-	*dice
+	*rng
 	plan
 	setups []change.Setup // the clients take them in turn
 	kinds  []kind         // from which the callers choose
@@ -33,7 +33,7 @@ const reader, writer kind = 0, 1
 
 // A shape also says how often, in percent, its masters are being changed, and how often one of their clocks is wrong.
 type shape struct {
-	draw               func(*planGenerator)
+	generate           func(*planGenerator)
 	change, wrongClock int
 }
 
@@ -53,14 +53,14 @@ var shapes = slices.Concat(
 	slices.Repeat([]shape{{(*planGenerator).deadlinesDuringOutage, 0, 10}}, 4),
 )
 
-func draw(seed uint64) plan {
-	g := &planGenerator{dice: newDice(^seed), plan: plan{Seed: seed}}
+func generate(seed uint64) plan {
+	g := &planGenerator{rng: newRNG(^seed), plan: plan{Seed: seed}}
 	g.ttl, g.extras = oneOf(g, 300*ms, second, 2*second, 2*second, 4*second, 10*second, 10*second, 30*second), oneOf(g, 0, 10, 30)
 	g.kinds = oneOf(g, [][]kind{{writer}, {writer}, {writer}, {writer}, {2}, {3}, {reader}, {reader, writer}, {reader, reader, writer}, {reader, writer, 2, 3}}...)
 	shape := shapes[seed%uint64(len(shapes))]
 	g.drawMasters(shape)
-	shape.draw(g)
-	g.drawRules()
+	shape.generate(g)
+	g.drawCommonSettings()
 	return g.plan
 }
 
@@ -76,7 +76,7 @@ func (g *planGenerator) extra() bool { return g.percent(g.extras) }
 
 func (g *planGenerator) rare() bool { return g.extra() && g.percent(g.extras) }
 
-func listOf(from, to int) (s change.Setup) {
+func majoritySetup(from, to int) (s change.Setup) {
 	for master := from; master < to; master++ {
 		s.Masters = append(s.Masters, strconv.Itoa(master))
 	}
@@ -87,10 +87,10 @@ func listOf(from, to int) (s change.Setup) {
 // drawMasters draws one list of masters, or two neighboring steps of a change.
 func (g *planGenerator) drawMasters(shape shape) {
 	n := oneOf(g, 1, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7)
-	g.setups = []change.Setup{listOf(0, n)}
+	g.setups = []change.Setup{majoritySetup(0, n)}
 	if g.percent(shape.change) {
 		ends := oneOf(g, [3]int{1, 0, 3}, [3]int{3, 0, 5}, [3]int{3, 0, 5}, [3]int{5, 0, 6}, [3]int{3, 1, 4}, [3]int{5, 1, 6})
-		before, after := listOf(0, ends[0]), listOf(ends[1], ends[2])
+		before, after := majoritySetup(0, ends[0]), majoritySetup(ends[1], ends[2])
 		steps := append([]change.Setup{before}, change.Plan(before, after)...)
 		first := g.intn(len(steps) - 1)
 		n, g.setups = ends[2], steps[first:first+2]
@@ -108,8 +108,8 @@ func (g *planGenerator) drawMasters(shape shape) {
 	}
 }
 
-// drawRules draws what all clients must agree on.
-func (g *planGenerator) drawRules() {
+// drawCommonSettings draws what all clients must agree on.
+func (g *planGenerator) drawCommonSettings() {
 	var keyLife time.Duration
 	exclusive := true
 	for _, c := range g.Callers {
@@ -492,7 +492,7 @@ func (g *planGenerator) longHolder() {
 // faultyMaster has rivals on four or six masters, which tolerate that one of them loses its data.
 func (g *planGenerator) faultyMaster() {
 	n := oneOf(g, 4, 4, 6)
-	g.Masters, g.setups = make([]clockPlan, n), []change.Setup{listOf(0, n)}
+	g.Masters, g.setups = make([]clockPlan, n), []change.Setup{majoritySetup(0, n)}
 	for _, client := range g.addClients(2, true) {
 		g.addCaller(callerPlan{Client: client, Call: g.waitingCall(), Start: g.between(0, g.ttl/20), Again: 1, Hold: g.ttl / 4}, true)
 	}
@@ -517,10 +517,10 @@ func (g *planGenerator) revocations() {
 
 // crowd has one client with many locks, and a fault that each of them must survive.
 func (g *planGenerator) crowd() {
-	g.ttl, g.extras, g.setups = 10*second, 0, []change.Setup{listOf(0, min(len(g.Masters), 3))}
+	g.ttl, g.extras, g.setups = 10*second, 0, []change.Setup{majoritySetup(0, min(len(g.Masters), 3))}
 	many := oneOf(g, 30, 30, 30, 100, 100, 800, 800, 2000)
 	if many > 100 {
-		g.setups[0] = listOf(0, 1)
+		g.setups[0] = majoritySetup(0, 1)
 	}
 	g.Masters = make([]clockPlan, len(g.setups[0].Masters))
 	g.addClients(1, true)

@@ -22,11 +22,11 @@ var longTimeouts = []time.Duration{usualTTL / 8, usualTTL / 5, usualTTL * 2 / 5,
 
 func TestAutoExtendSurvivesAnOutageWithALongMasterTimeout(t *testing.T) {
 	for _, timeout := range longTimeouts {
-		for name, outage := range map[string]simredis.Fault{"refusal": refusal, "cut": cut} {
+		for name, outage := range map[string]simredis.Fault{"refusal": refusal, "cut": partition} {
 			t.Run(fmt.Sprint(timeout, " ", name), func(t *testing.T) {
 				onMasters(t, []int{3}, 4, func(s *situation) {
-					c := s.clientAt(setTrip, redlock.WithMasterTimeout(timeout))
-					l := s.acquire(c, writer, redlock.WithAutoExtend(redlock.NoLimit))
+					c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(timeout))
+					l := s.mustAcquire(c, writer, redlock.WithAutoExtend(redlock.NoLimit))
 					time.Sleep(usualTTL/3 - s.upTo(usualTTL/5))
 					heal := c.breakLinks(outage)
 					time.Sleep(usualTTL / 5)
@@ -42,8 +42,8 @@ func TestAutoExtendSurvivesAnOutageWithALongMasterTimeout(t *testing.T) {
 func TestAutoExtendKeepsALockOnMastersThatUseMostOfALongTimeout(t *testing.T) {
 	for _, timeout := range longTimeouts {
 		onMasters(t, []int{3}, 1, func(s *situation) {
-			c := s.clientAt(setTrip, redlock.WithMasterTimeout(timeout))
-			l := s.acquire(c, writer, redlock.WithAutoExtend(redlock.NoLimit))
+			c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(timeout))
+			l := s.mustAcquire(c, writer, redlock.WithAutoExtend(redlock.NoLimit))
 			for _, link := range c.links {
 				link.SetTrip(min(timeout*9/10, usualTTL*2/5))
 			}
@@ -56,8 +56,8 @@ func TestAutoExtendKeepsALockOnMastersThatUseMostOfALongTimeout(t *testing.T) {
 func TestExtendSurvivesAnOutageAfterAMinimumHold(t *testing.T) {
 	const hold = 8 * usualTTL
 	onMasters(t, []int{3}, 1, func(s *situation) {
-		c := s.clientAt(setTrip, redlock.WithMasterTimeout(usualTTL*9/10))
-		l := s.acquire(c, writer, redlock.WithMinHold(hold))
+		c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(usualTTL*9/10))
+		l := s.mustAcquire(c, writer, redlock.WithMinHold(hold))
 		for s.now() < hold {
 			time.Sleep(usualTTL / 3)
 			must(s, l.Extend(s.ctx))
@@ -81,15 +81,15 @@ func TestExtendWaitsForSlowMastersThatAcceptNoFurtherConnection(t *testing.T) {
 				return nil
 			}
 		}
-		c := s.clientAt(setTrip, redlock.WithMasterTimeout(usualTTL*9/10))
-		l := s.acquire(c, writer)
+		c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(usualTTL*9/10))
+		l := s.mustAcquire(c, writer)
 		full.Store(true)
 		for _, link := range c.links {
 			link.SetTrip(usualTTL * 3 / 10)
 		}
 		time.AfterFunc(usualTTL/10, func() { // the first round is on its way
 			for _, link := range c.links {
-				link.SetTrip(setTrip)
+				link.SetTrip(mediumTrip)
 			}
 		})
 		must(s, l.Extend(s.ctx))
@@ -100,7 +100,7 @@ func TestExtensionNeverDialsPastADialHook(t *testing.T) {
 	onMasters(t, []int{3}, 1, func(s *situation) {
 		s.goRedis = func(o *redis.Options) { o.DialerRetries, o.MaxRetries = 1, -1 }
 		c := s.nearClient()
-		l := s.acquire(c, writer)
+		l := s.mustAcquire(c, writer)
 		time.Sleep(2 * second)
 		for _, master := range c.connections {
 			master.AddHook(&brokenTunnel{}) // a dial past this hook would reach the master, and succeed
@@ -126,7 +126,7 @@ func TestEachKindOfSetSurvivesLostRequestsWithALongMasterTimeout(t *testing.T) {
 	for _, k := range []kind{writer, reader, 3} {
 		for _, automatic := range []bool{false, true} {
 			onMasters(t, []int{3}, 1, func(s *situation) {
-				c := s.clientAt(setTrip, redlock.WithMasterTimeout(usualTTL*9/10))
+				c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(usualTTL*9/10))
 				options := []redlock.Option{k.option()}
 				if automatic {
 					options = append(options, redlock.WithAutoExtend(redlock.NoLimit))
@@ -150,7 +150,7 @@ func TestEachKindOfSetSurvivesLostRequestsWithALongMasterTimeout(t *testing.T) {
 }
 
 // The masters refuse each request at once, so the extension that places the hold fails many times.
-func TestTryAcquireInsistsOnItsHoldWhileTheFirstLeaseLasts(t *testing.T) {
+func TestTryAcquireRetriesItsMinimumHoldWhileTheFirstLeaseLasts(t *testing.T) {
 	const hold = 3 * usualTTL
 	onMasters(t, []int{3}, 1, func(s *situation) {
 		c := s.nearClient()

@@ -30,12 +30,12 @@ type faultKind struct {
 }
 
 var (
-	cut     = simredis.Fault{HoldsRequests: true, HoldsReplies: true}
-	refusal = simredis.Fault{Refuses: true}
+	partition = simredis.Fault{HoldsRequests: true, HoldsReplies: true}
+	refusal   = simredis.Fault{Refuses: true}
 )
 
 var faultKinds = map[string]faultKind{
-	"cut":        {link: func(l *simredis.Link, _ fault) func() { return l.Break(cut) }},
+	"cut":        {link: func(l *simredis.Link, _ fault) func() { return l.Break(partition) }},
 	"refuse":     {link: func(l *simredis.Link, _ fault) func() { return l.Break(refusal) }},
 	"no-replies": {link: func(l *simredis.Link, _ fault) func() { return l.Break(simredis.Fault{HoldsReplies: true}) }},
 	"slow":       {link: func(l *simredis.Link, f fault) func() { return l.Break(simredis.Fault{ReplyDelay: f.Amount}) }},
@@ -61,7 +61,7 @@ var faultKinds = map[string]faultKind{
 	"cancel":       {client: func(p *process, _ fault) { p.cancelCalls() }, instant: true},
 	"close":        {client: func(p *process, _ fault) { p.close() }, instant: true},
 	"crash":        {client: func(p *process, _ fault) { p.die(func(l *simredis.Link) { l.Break(refusal) }) }, instant: true},
-	"vanish":       {client: func(p *process, _ fault) { p.die(func(l *simredis.Link) { l.Drop(); l.Break(cut) }) }, instant: true},
+	"vanish":       {client: func(p *process, _ fault) { p.die(func(l *simredis.Link) { l.Drop(); l.Break(partition) }) }, instant: true},
 }
 
 const never = 1000 * time.Hour
@@ -103,7 +103,7 @@ func (f fault) String() string {
 
 // inject begins a fault at its time or at its step, and ends it.
 func (r *run) inject(f fault) {
-	if !sleep(r.playing, f.At) {
+	if !sleep(r.active, f.At) {
 		return
 	}
 	if f.Aim != nil {

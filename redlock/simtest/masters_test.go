@@ -22,18 +22,18 @@ func (s *situation) restartMasters() {
 	}
 }
 
-func TestRejoinDelayWorksForOneCall(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+func TestRejoinDelayCanBeSetPerCall(t *testing.T) {
+	onFiveMasters(t, 1, func(s *situation) {
 		s.restartMasters()
 		restarted := time.Now()
-		if s.acquire(s.nearClient(), writer, redlock.WithRejoinDelay(usualTTL)); time.Since(restarted) < usualTTL {
+		if s.mustAcquire(s.nearClient(), writer, redlock.WithRejoinDelay(usualTTL)); time.Since(restarted) < usualTTL {
 			s.Error("masters that had just started granted the lock")
 		}
 	})
 }
 
-func TestReaderCountsNothingOnARejoiningMaster(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+func TestReaderLeavesNoKeysOnARejoiningMaster(t *testing.T) {
+	onFiveMasters(t, 1, func(s *situation) {
 		s.restartMasters()
 		c := s.nearClient()
 		s.masters[0].Flush()
@@ -47,8 +47,8 @@ func TestReaderCountsNothingOnARejoiningMaster(t *testing.T) {
 func TestMinimumHoldSurvivesAFaultyMasterOfSix(t *testing.T) {
 	onMasters(t, []int{6, 5}, 2, func(s *situation) {
 		first, next := s.nearClient(), s.nearClient()
-		first.breakLinks(cut, 0, 1)
-		must(s, s.acquire(first, writer, redlock.WithMinHold(usualTTL/2)).Release(s.ctx))
+		first.breakLinks(partition, 0, 1)
+		must(s, s.mustAcquire(first, writer, redlock.WithMinHold(usualTTL/2)).Release(s.ctx))
 		s.masters[2].Flush()
 		if _, err := next.TryAcquire(s.ctx, "lock"); (err == nil) != (len(s.masters) == 5) {
 			s.Errorf("on %d masters: %v", len(s.masters), err)
@@ -58,12 +58,12 @@ func TestMinimumHoldSurvivesAFaultyMasterOfSix(t *testing.T) {
 
 // An attempt gets the longer timeout after slow answers.
 func TestAttemptWaitsAtMostTwoMasterTimeouts(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+	onFiveMasters(t, 1, func(s *situation) {
 		for i, trip := range []time.Duration{usualTimeout / 10, usualTimeout * 9 / 10} {
 			c := s.clientAt(trip)
-			held := s.acquireAll(c, []string{fmt.Sprint(trip)})
+			held := s.mustAcquireAll(c, []string{fmt.Sprint(trip)})
 			time.Sleep(trip) // the slower masters answer
-			c.breakLinks(cut)
+			c.breakLinks(partition)
 			mustTake := func(timeouts int, call func(context.Context) error) {
 				s.Helper()
 				began := s.now()
@@ -90,7 +90,7 @@ func (s *situation) breakAtRandom(ctx context.Context) {
 	heal := map[*simredis.Link]func(){}
 	for sleep(ctx, s.upTo(usualTimeout)) {
 		late := simredis.Fault{RequestDelay: usualTimeout + s.upTo(longestDelay-usualTimeout)}
-		c, f := oneOf(s, s.clients...), oneOf(s, refusal, cut, simredis.Fault{HoldsReplies: true}, late, simredis.Fault{}, simredis.Fault{}, simredis.Fault{})
+		c, f := oneOf(s, s.clients...), oneOf(s, refusal, partition, simredis.Fault{HoldsReplies: true}, late, simredis.Fault{}, simredis.Fault{}, simredis.Fault{})
 		for range 2 {
 			master := s.intn(len(s.masters))
 			if earlier := heal[c.links[master]]; earlier != nil {
@@ -106,8 +106,8 @@ func (s *situation) breakAtRandom(ctx context.Context) {
 }
 
 // Faults change much more often than in the search. After them, all callers get their locks, and all keys are deleted, long before the TTL.
-func TestNothingHangsOrStaysAfterRandomFaults(t *testing.T) {
-	onThreeToSix(t, 3, func(s *situation) {
+func TestRandomFaultsLeaveNoHungCallsOrKeys(t *testing.T) {
+	onThreeToSixMasters(t, 3, func(s *situation) {
 		names := []string{"a", "b"}
 		kinds := oneOf(s, []kind{writer}, []kind{writer}, []kind{2}, []kind{3}, []kind{reader, reader, writer}, []kind{reader, writer, 2, 3})
 		trace := &redlock.Trace{MasterAnswered: func(redlock.Op, string, int, time.Duration, error) {}, Lost: func(string, error) {}}
@@ -131,7 +131,7 @@ func TestNothingHangsOrStaysAfterRandomFaults(t *testing.T) {
 			})
 		}
 		s.breakAtRandom(faulty)
-		s.within(12*second, "the last waiter", callers.Wait)
+		s.assertWithin(12*second, "the last waiter", callers.Wait)
 		time.Sleep(longestDelay + 2*second)
 		for i, master := range s.masters {
 			for _, name := range names {
@@ -151,7 +151,7 @@ func (s *situation) callAtRandom(c *client, k kind, name string) {
 		timeout := s.upTo(oneOf(s, 5*ms, 5*usualTimeout))
 		ctx, cancel := context.WithTimeout(s.ctx, timeout)
 		defer cancel()
-		s.within(timeout, what, func() { err = f(ctx) })
+		s.assertWithin(timeout, what, func() { err = f(ctx) })
 		s.note(name, "%v: %s of %q with a timeout of %v returns %.200v", c, what, name, timeout, fmt.Sprint(err))
 		return err
 	}
@@ -169,13 +169,13 @@ func (s *situation) callAtRandom(c *client, k kind, name string) {
 		time.Sleep(s.upTo(usualTimeout))
 	}
 	call("Release", l.Release)
-	s.within(0, "Extend of a released lock", extensions.Wait)
+	s.assertWithin(0, "Extend of a released lock", extensions.Wait)
 }
 
 // A job goes on after it has learned of its loss, until it releases the lock or its last lease ends. Revoke fails only for a known reason.
 func TestRevokeNeverAllowsTwoHoldersUnderRandomFaults(t *testing.T) {
 	const lease, revocations = 6 * usualTimeout, 10
-	onThreeToSix(t, 2, func(s *situation) {
+	onThreeToSixMasters(t, 2, func(s *situation) {
 		kinds := oneOf(s, []kind{writer}, []kind{2}, []kind{3}, []kind{reader, reader, writer})
 		clients := s.clientsWithin(4, oneOf(s, 2*ms, 20*ms), redlock.WithTTL(lease))
 		ctx, cancel := context.WithCancel(s.ctx)

@@ -35,7 +35,7 @@ func (r *run) untouched(l *lock) bool {
 	}
 	for master, server := range r.masters {
 		for _, key := range []string{l.name, transport.SlotKey(l.name, 1), transport.SlotKey(l.name, 2), transport.WaitersKey(l.name)} {
-			if text, _ := server.Get(key); text != "" && r.answers(master, r.now()) {
+			if text, _ := server.Get(key); text != "" && r.responsive(master, r.now()) {
 				return false
 			}
 		}
@@ -46,11 +46,11 @@ func (r *run) untouched(l *lock) bool {
 func (r *run) leaveEpisode(l *lock, c *call, err error) {
 	e := &l.episode
 	e.granted = e.granted || err == nil
-	if gaveUp := err != nil && c.waits(); gaveUp && !r.hasQuorums(r.answers, r.now()) {
+	if gaveUp := err != nil && c.waits(); gaveUp && !r.hasQuorums(r.responsive, r.now()) {
 		l.watch.vanished = true // its ticket stays on the masters
 	}
 	e.excused = e.excused || err != nil && r.mayFail(l, c, err)
-	if len(l.asking) > 0 || !e.free || e.excused || !r.hasQuorums(r.answers, e.start) {
+	if len(l.asking) > 0 || !e.free || e.excused || !r.hasQuorums(r.responsive, e.start) {
 		return
 	}
 	if e.calls > 1 {
@@ -65,7 +65,7 @@ func (r *run) leaveEpisode(l *lock, c *call, err error) {
 			// answers may have needed a handshake.
 			trips += 3 * handshakeTrips
 		}
-		r.judgePromptness(c, c.Call, c.start, trips*c.process.trip()+r.gaps(c), err)
+		r.checkPromptness(c, c.Call, c.start, trips*c.process.trip()+r.gaps(c), err)
 	}
 }
 
@@ -108,7 +108,7 @@ func (r *run) promptBound(grants []*grant) time.Duration {
 	for _, g := range grants {
 		backing := 0
 		for master := range p.links {
-			if r.answers(master, g.call.start) && r.keyOf(master, g.key(), g.call.owner) > g.call.timeout {
+			if r.responsive(master, g.call.start) && r.keyTTL(master, g.key(), g.call.owner) > g.call.timeout {
 				backing++
 			}
 		}
@@ -119,8 +119,8 @@ func (r *run) promptBound(grants []*grant) time.Duration {
 	return requestTrips * p.trip()
 }
 
-// judgePromptness judges a call that has just returned. A fault may make the other masters as slow as it likes.
-func (r *run) judgePromptness(c *call, op string, began, bound time.Duration, err error) {
+// checkPromptness judges a call that has just returned. A fault may make the other masters as slow as it likes.
+func (r *run) checkPromptness(c *call, op string, began, bound time.Duration, err error) {
 	quorumAnswers := !r.faultBegan(began) && !r.metDeadConnection(c) && !r.lateByHandshake(c, began)
 	if err == nil && bound < never && quorumAnswers {
 		const perBatch = 16 // the fewest requests that share a round trip
@@ -139,11 +139,11 @@ func (r *run) quorumMayDisagree(c *call) bool {
 	return wrongClock || c.process.Cold || c.slots() > 1
 }
 
-// judgeLaterLocks judges a call of AcquireAll that waits for a name. If it kept a later name meanwhile,
+// checkLaterLocks judges a call of AcquireAll that waits for a name. If it kept a later name meanwhile,
 // it could deadlock with another set, and would keep a lock from its waiters without using it.
-func (r *run) judgeLaterLocks(c *call) {
+func (r *run) checkLaterLocks(c *call) {
 	givenBack := c.since + 4*c.timeout + r.settleTime() // after a round of attempts and a round of releases
-	if len(c.missing) < 2 || r.now() < givenBack || !r.calm(c.start) {
+	if len(c.missing) < 2 || r.now() < givenBack || !r.hasHealthyQuorums(c.start) {
 		return
 	}
 	if c.OneEntry {
@@ -153,7 +153,7 @@ func (r *run) judgeLaterLocks(c *call) {
 		for slot := range c.slots() {
 			masters := 0
 			for master := range c.process.links {
-				if r.keyOf(master, transport.SlotKey(name, slot), c.owner) > 0 {
+				if r.keyTTL(master, transport.SlotKey(name, slot), c.owner) > 0 {
 					masters++
 				}
 			}
@@ -162,9 +162,9 @@ func (r *run) judgeLaterLocks(c *call) {
 	}
 }
 
-// judgeRepairs judges a reader whose work ends. New readers need its token on the masters that have
+// checkRepairs judges a reader whose work ends. New readers need its token on the masters that have
 // missed its grant, and have answered again for a while.
-func (r *run) judgeRepairs(g *grant) {
+func (r *run) checkRepairs(g *grant) {
 	const repairTime = 3 * time.Second // a reader repeats a repair every 2 s
 	c := g.call
 	since := r.now() - repairTime - 2*c.timeout
@@ -174,7 +174,7 @@ func (r *run) judgeRepairs(g *grant) {
 	for master := range c.process.links {
 		losesData := func(f fault) bool { return f.kind().losesData && slices.Contains(f.Masters, master) }
 		keepsData := !slices.ContainsFunc(r.plan.Faults, losesData)
-		if keepsData && r.answers(master, since) && handshakeTrips*c.process.Trips[master] < c.timeout && c.process.running.Err() == nil {
+		if keepsData && r.responsive(master, since) && handshakeTrips*c.process.Trips[master] < c.timeout && c.process.running.Err() == nil {
 			text, _ := r.masters[master].Get(g.key())
 			r.check(freeLockIsGranted, text != "", g.Name(), "%v has not brought its token to master %d", g, master)
 		}

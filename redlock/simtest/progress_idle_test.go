@@ -76,7 +76,7 @@ func (r *run) blockerOf(c *call, staying map[place]string) (blocker string) {
 	for slot := range c.slots() {
 		free := 0
 		for master := range r.masters {
-			if c.process.links[master] == nil || !r.sound(master, r.now()) {
+			if c.process.links[master] == nil || !r.healthy(master, r.now()) {
 				continue
 			}
 			if value, taken := staying[place{slot, master}]; taken {
@@ -100,7 +100,7 @@ func (r *run) mayJoinReaders(l *lock, c *call) bool {
 	}
 	masters := map[redlock.Token]int{}
 	for master := range c.process.links {
-		if token, open := r.openList(master, l.name); open && r.sound(master, r.now()) {
+		if token, open := r.openList(master, l.name); open && r.healthy(master, r.now()) {
 			masters[token]++
 		}
 	}
@@ -118,8 +118,8 @@ func (r *run) openList(master int, name string) (token redlock.Token, open bool)
 	return list.Token, shared && (marked || counter == fmt.Sprint(int64(list.Token)))
 }
 
-// judgeIdleTime judges how long a lock has been free while clients wait for it.
-func (r *run) judgeIdleTime(l *lock, waiters []*call) {
+// checkIdleTime judges how long a lock has been free while clients wait for it.
+func (r *run) checkIdleTime(l *lock, waiters []*call) {
 	since, allowed, j := never, time.Duration(0), freeLockIsGranted
 	for _, c := range waiters {
 		delay, sentence := r.allowedDelay(l, c)
@@ -160,9 +160,9 @@ func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
 	return backoff + trips, freeLockIsGranted
 }
 
-// judgeLeaseLength judges a lease that has begun or has grown. It needs no crash: if the holder were
+// checkLeaseLength judges a lease that has begun or has grown. It needs no crash: if the holder were
 // gone now, its lock would stay taken for all of that lease.
-func (r *run) judgeLeaseLength(g *grant, left time.Duration) {
+func (r *run) checkLeaseLength(g *grant, left time.Duration) {
 	c := g.call
 	seemsLate := r.stepsClock(c)
 	allowed := max(c.ttl, g.at+c.MinHold-r.now())
@@ -172,11 +172,11 @@ func (r *run) judgeLeaseLength(g *grant, left time.Duration) {
 	r.check(goneHolderFreesLock, left <= allowed+slack(allowed), g.Name(), "%v is valid for %v; allowed: %v", g, left, allowed)
 }
 
-// judgeSuccession judges the wait for a lock whose holder has died, when it ends with a grant. Such
+// checkSuccession judges the wait for a lock whose holder has died, when it ends with a grant. Such
 // a lock is often free only between two ticks.
-func (r *run) judgeSuccession(l *lock, c *call) {
+func (r *run) checkSuccession(l *lock, c *call) {
 	holder, known := r.owners.Load(ownerOf(l.watch.blocker))
 	if known && holder.(*call).process.died && slices.Contains(l.waiters(), c) {
-		r.judgeIdleTime(l, []*call{c})
+		r.checkIdleTime(l, []*call{c})
 	}
 }

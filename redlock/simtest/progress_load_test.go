@@ -7,8 +7,8 @@ import (
 
 // The judge of this file watches that a waiter sends almost nothing.
 
-// judgeLoad counts the requests of waiters while nothing happens to their lock.
-func (r *run) judgeLoad(l *lock, waiters []*call) {
+// checkLoad counts the requests of waiters while nothing happens to their lock.
+func (r *run) checkLoad(l *lock, waiters []*call) {
 	const window = 4 * time.Second
 
 	// A window may also have requests that are too rare to be a load: a check whether the lock is
@@ -30,7 +30,7 @@ func (r *run) judgeLoad(l *lock, waiters []*call) {
 			way := [2]int{c.process.number, master}
 			w.requests[way] = link.Requests(l.name)
 			cleanUp := 2 * max(c.ttl, c.MinHold) // for so long, a client repeats the releases of attempts that got no answer
-			if n, counted := before[way]; counting && counted && r.sound(master, r.now()-cleanUp) {
+			if n, counted := before[way]; counting && counted && r.healthy(master, r.now()-cleanUp) {
 				rate, allowed := float64(w.requests[way]-n)/window.Seconds(), r.allowedRate(l, c, waiters)+burst/window.Seconds()
 				r.check(waitersAreQuiet, rate <= allowed, l.name, "%v sends %.1f requests a second to master %d; allowed: %.1f", c.process, rate, master, allowed)
 			}
@@ -91,7 +91,7 @@ func (r *run) heldByQuorum(l *lock, c *call) bool {
 		masters := 0
 		for _, g := range l.grants {
 			for master := range c.process.links {
-				if g.Slot() == slot && g.ended == never && r.sound(master, r.now()) && r.keyOf(master, g.key(), g.call.owner) > 0 {
+				if g.Slot() == slot && g.ended == never && r.healthy(master, r.now()) && r.keyTTL(master, g.key(), g.call.owner) > 0 {
 					masters++
 				}
 			}

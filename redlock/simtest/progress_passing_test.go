@@ -10,17 +10,17 @@ import (
 
 // The judge of this file watches that no waiter is passed over forever.
 
-// judgePassing counts for each waiter the turns of callers that came after its requests had the time to reach the masters.
-func (r *run) judgePassing(l *lock, g *grant) {
+// checkOvertaking counts for each waiter the turns of callers that came after its requests had the time to reach the masters.
+func (r *run) checkOvertaking(l *lock, g *grant) {
 	const turn = 30 * time.Millisecond
-	r.judgeSuccession(l, g.call)
+	r.checkSuccession(l, g.call)
 	l.watch.idleSince = r.now()
 	l.watch.vanished = l.watch.vanished && r.hasOrphanedTicket(l)
 	if r.missedHandover(l, g) {
 		return // any client may get a lock first that no release has handed over
 	}
 	for _, c := range l.waiters() {
-		if !r.calm(r.now()) {
+		if !r.hasHealthyQuorums(r.now()) {
 			c.passes = 0
 		}
 		queued := c.since + 2*r.settleTime() // for a first attempt, and then for a subscription and a poll

@@ -110,14 +110,14 @@ type watch struct {
 func (w *watch) changed(now time.Duration) { w.used, w.lastChange = true, now }
 
 // waiters returns the calls that wait for a lock now. A call whose maximum wait has passed no longer
-// waits for its turn: it makes its last attempts, and judgeMaxWait bounds those.
+// waits for its turn: it makes its last attempts, and checkMaxWait bounds those.
 func (l *lock) waiters() []*call {
 	return slices.DeleteFunc(slices.Clone(l.asking), func(c *call) bool {
 		return !c.waits() || c.overdue() || c.missing[0] != l.name || c.process.running.Err() != nil
 	})
 }
 
-func (r *run) judgeWaiters() {
+func (r *run) checkWaiters() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range r.locks {
@@ -126,20 +126,20 @@ func (r *run) judgeWaiters() {
 		}
 		waiters := l.waiters()
 		for _, c := range waiters {
-			r.judgeLaterLocks(c)
+			r.checkLaterLocks(c)
 		}
 		getsNoAnswer := func(c *call) bool { return r.metDeadConnectionSince(c, r.now()) }
 		if slices.ContainsFunc(l.asking, (*call).overdue) {
 			l.watch.requests = nil // a link cannot tell last attempts from the requests of a waiter
 		}
-		if len(waiters) == 0 || !r.calm(r.now()) || slices.ContainsFunc(waiters, getsNoAnswer) {
+		if len(waiters) == 0 || !r.hasHealthyQuorums(r.now()) || slices.ContainsFunc(waiters, getsNoAnswer) {
 			l.watch.idleSince, l.watch.requests = r.now(), nil
 		} else if r.blocked(l, waiters) {
 			l.watch.idleSince = r.now()
-			r.judgeLoad(l, waiters)
+			r.checkLoad(l, waiters)
 		} else {
 			l.watch.requests = nil
-			r.judgeIdleTime(l, waiters)
+			r.checkIdleTime(l, waiters)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func (r *run) judgeWaiters() {
 // undisturbed reports whether no fault was felt from a time until now.
 func (r *run) undisturbed(since time.Duration) bool {
 	for master := range r.masters {
-		if !r.sound(master, since) {
+		if !r.healthy(master, since) {
 			return false
 		}
 	}

@@ -14,9 +14,9 @@ import (
 // The judges of this file watch what the documentation promises about single calls, outside its lists
 // of guarantees. Each reports under the guarantee that is closest to its promise.
 
-// judgeFailure judges a call that has just returned without its locks. A caller that waits must
+// checkFailure judges a call that has just returned without its locks. A caller that waits must
 // outlast all holders and outages, and its error must say why it has given up.
-func (r *run) judgeFailure(c *call, err error) {
+func (r *run) checkFailure(c *call, err error) {
 	if !c.waits() {
 		return
 	}
@@ -28,13 +28,13 @@ func (r *run) judgeFailure(c *call, err error) {
 	mayGiveUp := contextEnded || closed || maxWaitPassed || setLostALock
 	r.check(freeLockIsGranted, mayGiveUp, c.names[0], "%v gives up after %v: %v", c, waited, err)
 	if !closed && !setLostALock {
-		r.judgeReason(c, err, contextEnded)
+		r.checkReason(c, err, contextEnded)
 	}
 }
 
-// judgeReason checks the reason that a failed wait reports. There must be exactly one, and it must
+// checkReason checks the reason that a failed wait reports. There must be exactly one, and it must
 // not be ErrHeld if the client has had no recent evidence of a holder.
-func (r *run) judgeReason(c *call, err error, contextDone bool) {
+func (r *run) checkReason(c *call, err error, contextDone bool) {
 	if c.timesGranted(c.names...) > 0 {
 		return // the error may be about an earlier term, another lock of the set, or the minimum hold
 	}
@@ -70,9 +70,9 @@ func (r *run) stepsClock(c *call) bool {
 	return slices.ContainsFunc(r.plan.Faults, steps)
 }
 
-// judgeMaxWait judges a call that has just returned. Even masters that answer must not keep it much
+// checkMaxWait judges a call that has just returned. Even masters that answer must not keep it much
 // beyond its maximum wait.
-func (r *run) judgeMaxWait(c *call) {
+func (r *run) checkMaxWait(c *call) {
 	if c.MaxWait <= 0 || !c.waits() {
 		return
 	}
@@ -84,8 +84,8 @@ func (r *run) judgeMaxWait(c *call) {
 	r.check(waitsEndWithContext, waited <= allowed+slack(allowed), c.names[0], "%v waits for %v; its maximum is %v", c, waited, c.MaxWait)
 }
 
-// judgeQueueOrder judges a new grant: no earlier caller in the queue of its client may still wait.
-func (r *run) judgeQueueOrder(l *lock, g *grant) {
+// checkQueueOrder judges a new grant: no earlier caller in the queue of its client may still wait.
+func (r *run) checkQueueOrder(l *lock, g *grant) {
 	if !queuesAtOnce(g.call) {
 		return
 	}
@@ -104,9 +104,9 @@ func queuesAtOnce(c *call) bool {
 	return usesQueue && !asksMastersFirst && !mayEnterAgain
 }
 
-// judgeWorkContext judges the context under which a caller has worked until now. It must have ended
+// checkWorkContext judges the context under which a caller has worked until now. It must have ended
 // with the first of its locks. Only the context of Do and Lead may have ended without one.
-func (r *run) judgeWorkContext(c *call, h held) {
+func (r *run) checkWorkContext(c *call, h held) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, g := range h.grants {
@@ -119,16 +119,16 @@ func (r *run) judgeWorkContext(c *call, h held) {
 	}
 }
 
-// judgeKeys judges all leases and minimum holds that last. A request that arrives late, or that
+// checkKeys judges all leases and minimum holds that last. A request that arrives late, or that
 // belongs to another call, must not shorten or delete their keys.
-func (r *run) judgeKeys() {
+func (r *run) checkKeys() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lasting = slices.DeleteFunc(r.lasting, func(g *grant) bool {
 		lease, hold := r.leaseLeft(g), r.holdLeft(g)
-		r.judgeBacking(oneHolder, g, lease)
+		r.checkBacking(oneHolder, g, lease)
 		if hold > lease {
-			r.judgeBacking(holdIsKept, g, hold)
+			r.checkBacking(holdIsKept, g, hold)
 		}
 		return lease == 0 && hold == 0
 	})
@@ -150,10 +150,10 @@ func (r *run) holdLeft(g *grant) time.Duration {
 	return max(g.began+hold-slack(hold)-r.now(), 0)
 }
 
-// judgeCounters needs no later grant: if fewer masters than a quorum have counted a token, the
+// checkCounters needs no later grant: if fewer masters than a quorum have counted a token, the
 // others could grant a smaller one. A faulty master may have lost the counter that it has
-// acknowledged, so in a plan with such a master, the tokens themselves decide (judgeTokens).
-func (r *run) judgeCounters(g *grant) {
+// acknowledged, so in a plan with such a master, the tokens themselves decide (checkTokens).
+func (r *run) checkCounters(g *grant) {
 	if r.tolerance.faulty > 0 || g.Err() != nil {
 		return
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // read takes the lock as a reader, without a wait.
-func (s *situation) read(c *client, opts ...redlock.Option) *redlock.Lock {
+func (s *situation) mustTryRead(c *client, opts ...redlock.Option) *redlock.Lock {
 	s.Helper()
 	l, err := c.TryAcquire(s.ctx, "lock", append(opts, redlock.WithShared())...)
 	must(s, err)
@@ -25,17 +25,17 @@ func (s *situation) read(c *client, opts ...redlock.Option) *redlock.Lock {
 	return l
 }
 
-// countAhead leaves what a failed attempt does on the first two masters.
-func (s *situation) countAhead() {
+// advanceTwoCounters leaves what a failed attempt does on the first two masters.
+func (s *situation) advanceTwoCounters() {
 	for master := range 2 {
-		s.count(master, "lock", time.Now().UnixMicro()+9)
+		s.setCounter(master, "lock", time.Now().UnixMicro()+9)
 	}
 	time.Sleep(5 * ms)
 }
 
 // The readers overlap all the time. Each client waits for at most a few turns of the writers.
 func TestWaitersTakeTurnsToReadAndWrite(t *testing.T) {
-	onFourToSix(t, 1, func(s *situation) {
+	onFourToSixMasters(t, 1, func(s *situation) {
 		w, clients := workload{situation: s}, s.clientsOfAQuorum(oneOf(s, 1, 3, 13), ms)
 		readers, writers := oneOf(s, 1, 10), s.intn(4)
 		for i := range readers + writers {
@@ -65,12 +65,12 @@ func TestWaiterWakesIfAllReadersThatItSawHaveFailed(t *testing.T) {
 			}
 			calls.Go(func() {
 				ownEntry := redlock.WithOwner(strconv.Itoa(i))
-				l := s.acquire(clients[i%len(clients)], k, ownEntry, redlock.WithMaxWait(20*second))
+				l := s.mustAcquire(clients[i%len(clients)], k, ownEntry, redlock.WithMaxWait(20*second))
 				time.Sleep(ms)
 				l.Release(s.ctx)
 			})
 		}
-		s.within(500*ms, "the last call", calls.Wait)
+		s.assertWithin(500*ms, "the last call", calls.Wait)
 	})
 }
 
@@ -84,8 +84,8 @@ func (c noSubscriptions) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func TestWriterPassesReadersWithoutMessages(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+func TestReadersDoNotStarveAWriterWithoutSubscriptions(t *testing.T) {
+	onFiveMasters(t, 1, func(s *situation) {
 		usual := s.goRedis
 		s.goRedis = func(o *redis.Options) {
 			usual(o)
@@ -109,9 +109,9 @@ func TestWriterPassesReadersWithoutMessages(t *testing.T) {
 }
 
 // The readers never wait, so their attempts go on overlapping while the writer has priority.
-func TestWriterPassesTheOverlappingReadersOfOneClient(t *testing.T) {
+func TestOverlappingReadersOfOneClientDoNotStarveAWriter(t *testing.T) {
 	const hold = 20 * ms
-	onFive(t, 2, func(s *situation) {
+	onFiveMasters(t, 2, func(s *situation) {
 		readers, c := s.clientsWithin(1, 4*ms)[0], s.nearClient()
 		reading, stop := context.WithTimeout(s.ctx, second)
 		var calls sync.WaitGroup
@@ -129,25 +129,25 @@ func TestWriterPassesTheOverlappingReadersOfOneClient(t *testing.T) {
 			})
 		}
 		time.Sleep(2 * hold)
-		s.within(hold+usualTimeout, "Acquire", func() { s.acquire(c, writer) })
+		s.assertWithin(hold+usualTimeout, "Acquire", func() { s.mustAcquire(c, writer) })
 	})
 }
 
 func TestWriterHasPriorityOnlyWhileItWaits(t *testing.T) {
 	const waits = time.Minute
-	onThreeToSix(t, 2, func(s *situation) {
+	onThreeToSixMasters(t, 2, func(s *situation) {
 		clients := s.clientsOfAQuorum(3, 2*ms, redlock.WithAutoExtend(redlock.NoLimit))
-		s.acquire(clients[0], reader)
+		s.mustAcquire(clients[0], reader)
 		ctx, giveUp := context.WithCancel(s.ctx)
 		defer giveUp()
 		go clients[1].Acquire(ctx, "lock")
 		end, bound := giveUp, 20*ms
 		if s.percent(50) {
-			end, bound = func() { clients[1].breakLinks(cut) }, 2100*ms
+			end, bound = func() { clients[1].breakLinks(partition) }, 2100*ms
 		}
 		time.AfterFunc(waits-s.now(), end)
 		time.Sleep(second)
-		s.acquire(clients[2], reader, redlock.WithMaxWait(2*waits))
+		s.mustAcquire(clients[2], reader, redlock.WithMaxWait(2*waits))
 		if late := s.now() - waits; late < 0 || late > bound {
 			s.Errorf("the reader came in %v after the writer's end; allowed: %v", late, bound)
 		}
@@ -156,13 +156,13 @@ func TestWriterHasPriorityOnlyWhileItWaits(t *testing.T) {
 
 func TestReaderPassesADeadWriterButNotTheNextOne(t *testing.T) {
 	const death = 5 * second
-	onFive(t, 1, func(s *situation) {
+	onFiveMasters(t, 1, func(s *situation) {
 		holder, clients := s.nearClient(), s.clientsWithin(5, 2*ms)
-		s.read(holder, redlock.WithAutoExtend(redlock.NoLimit))
+		s.mustTryRead(holder, redlock.WithAutoExtend(redlock.NoLimit))
 		var calls sync.WaitGroup
 		for place, k := range []kind{writer, writer, reader, writer, reader} {
 			if place < 2 {
-				time.AfterFunc(death-s.now(), func() { clients[place].breakLinks(cut) })
+				time.AfterFunc(death-s.now(), func() { clients[place].breakLinks(partition) })
 			}
 			calls.Go(func() {
 				_, err := clients[place].Acquire(s.ctx, "lock", k.option(), redlock.WithMaxWait(time.Duration(15-place)*second))
@@ -179,39 +179,39 @@ func TestReaderPassesADeadWriterButNotTheNextOne(t *testing.T) {
 
 // Two masters have larger counters, and one reader cannot reach a third. The other readers never leave the lock free by themselves.
 func TestReaderWithoutAnAgreeingQuorumTakesPriority(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+	onFiveMasters(t, 1, func(s *situation) {
 		w, others, c := workload{situation: s}, s.clientsWithin(4, 2*ms), s.nearClient()
-		s.countAhead()
+		s.advanceTwoCounters()
 		for _, other := range others {
 			w.add(other, reader, 3*second, 100*ms, 2*second)
 		}
 		time.Sleep(second / 2)
-		c.breakLinks(oneOf(s, refusal, cut), 4)
+		c.breakLinks(oneOf(s, refusal, partition), 4)
 		w.add(c, reader, 0, ms, 2*second)
 		w.callers.Wait()
 	})
 }
 
 func TestReaderGivesUpItsPriorityIfAnotherStaysForever(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+	onFiveMasters(t, 1, func(s *situation) {
 		clients := s.clientsWithin(3, 2*ms, redlock.WithAutoExtend(redlock.NoLimit))
-		s.countAhead()
-		s.acquire(clients[0], reader)
+		s.advanceTwoCounters()
+		s.mustAcquire(clients[0], reader)
 		clients[1].breakLinks(refusal, 4)
 		go clients[1].Acquire(s.ctx, "lock", redlock.WithShared())
 		time.Sleep(2 * second)
-		s.acquire(clients[2], reader, redlock.WithMaxWait(usualTTL))
+		s.mustAcquire(clients[2], reader, redlock.WithMaxWait(usualTTL))
 	})
 }
 
 // The readers come at once or one by one, to a free lock or behind a writer.
 func TestReadersOfOneClientHaveOneEntry(t *testing.T) {
 	const readers = 100
-	onThreeToSix(t, 3, func(s *situation) {
+	onThreeToSixMasters(t, 3, func(s *situation) {
 		c, other := s.nearClient(), s.nearClient()
 		contended, spread := s.percent(50), oneOf(s, 0, 5*ms, second/2)
 		if contended {
-			l := s.acquire(other, writer)
+			l := s.mustAcquire(other, writer)
 			time.AfterFunc(second, func() { l.Release(s.ctx) })
 		}
 		var rounds atomic.Int64
@@ -219,7 +219,7 @@ func TestReadersOfOneClientHaveOneEntry(t *testing.T) {
 		for range readers {
 			calls.Go(func() {
 				time.Sleep(s.upTo(spread))
-				s.acquire(c, reader, onRound(func(redlock.Op) { rounds.Add(1) }))
+				s.mustAcquire(c, reader, onRound(func(redlock.Op) { rounds.Add(1) }))
 			})
 		}
 		calls.Wait()
@@ -237,12 +237,12 @@ func TestReadersOfOneClientHaveOneEntry(t *testing.T) {
 }
 
 func TestReadersThatNeverExtendOutlastARollingRestart(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+	onFiveMasters(t, 1, func(s *situation) {
 		clients := s.clientsWithin(2, 2*ms, redlock.WithTTL(2*second))
-		held := s.read(clients[1])
+		held := s.mustTryRead(clients[1])
 		overlap := func() {
 			for i := range 6 {
-				next := s.read(clients[i%2])
+				next := s.mustTryRead(clients[i%2])
 				must(s, held.Release(s.ctx))
 				held = next
 				time.Sleep(second / 2)
@@ -258,18 +258,18 @@ func TestReadersThatNeverExtendOutlastARollingRestart(t *testing.T) {
 }
 
 func TestReaderThatNeverExtendsOpensTheMastersThatItMissed(t *testing.T) {
-	onFive(t, 2, func(s *situation) {
+	onFiveMasters(t, 2, func(s *situation) {
 		clients := s.clientsWithin(2, 2*ms, redlock.WithTTL(time.Minute))
-		heal := clients[0].breakLinks(cut, 0, 1)
-		s.read(clients[0])
+		heal := clients[0].breakLinks(partition, 0, 1)
+		s.mustTryRead(clients[0])
 		time.Sleep(s.upTo(10 * second))
-		s.countAhead()
+		s.advanceTwoCounters()
 		clients[0].links[0].Drop() // the first requests never arrive
 		clients[0].links[1].Drop()
 		heal()
 		time.Sleep(5 * second)
 		clients[1].breakLinks(refusal, 3, 4)
-		s.read(clients[1])
+		s.mustTryRead(clients[1])
 	})
 }
 
@@ -277,13 +277,13 @@ func TestReaderThatNeverExtendsOpensTheMastersThatItMissed(t *testing.T) {
 func TestSkipOpensMastersAndLeadsOnlyAsFarAsTheirClocks(t *testing.T) {
 	for _, ahead := range []time.Duration{-2500 * ms, 0, 200 * ms, 1990 * ms, 2500 * ms} {
 		t.Run(ahead.String(), func(t *testing.T) {
-			onFive(t, 2, func(s *situation) {
+			onFiveMasters(t, 2, func(s *situation) {
 				clients := s.clientsWithin(2, 2*ms, redlock.WithTTL(time.Minute))
 				heal := clients[0].breakLinks(refusal, 0, 1)
-				s.read(clients[0])
+				s.mustTryRead(clients[0])
 				s.masters[0].StepClock(ahead)
 				s.masters[1].StepClock(ahead)
-				s.countAhead()
+				s.advanceTwoCounters()
 				heal()
 				for range 50 {
 					time.Sleep(100 * ms)
@@ -295,18 +295,18 @@ func TestSkipOpensMastersAndLeadsOnlyAsFarAsTheirClocks(t *testing.T) {
 					}
 				}
 				clients[1].breakLinks(refusal, 3, 4)
-				s.read(clients[1])
+				s.mustTryRead(clients[1])
 			})
 		})
 	}
 }
 
-func TestReadersLeaveAnOldTokenBehind(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+func TestReadersDoNotReuseAnOldToken(t *testing.T) {
+	onFiveMasters(t, 1, func(s *situation) {
 		c := s.nearClient()
 		for range 20 {
 			oldest := time.Now().Add(-transport.Tolerance).UnixMicro()
-			l := s.read(c)
+			l := s.mustTryRead(c)
 			if l.Token() < oldest {
 				s.Errorf("token %d is below %d", l.Token(), oldest)
 			}

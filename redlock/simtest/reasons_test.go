@@ -29,7 +29,7 @@ func forEachWait(t *testing.T, f func(*situation, boundedWait)) {
 					continue // such a call sends nothing
 				}
 				t.Run(fmt.Sprintf("%+v", w), func(t *testing.T) {
-					onFive(t, 1, func(s *situation) { f(s, w) })
+					onFiveMasters(t, 1, func(s *situation) { f(s, w) })
 				})
 			}
 		}
@@ -86,14 +86,14 @@ func reasonsOf(err error) (reasons []error) {
 func (s *situation) occupy(c *client, k kind) {
 	slots := max(k, writer)
 	for range slots {
-		s.acquire(c, slots, redlock.WithTTL(time.Minute))
+		s.mustAcquire(c, slots, redlock.WithTTL(time.Minute))
 	}
 }
 
 func TestWaitForAFreeLockReportsAnOutageFromTheFirstCall(t *testing.T) {
 	forEachWait(t, func(s *situation, w boundedWait) {
 		c := s.nearClient()
-		for _, fault := range []simredis.Fault{cut, refusal} {
+		for _, fault := range []simredis.Fault{partition, refusal} {
 			heal := c.breakLinks(fault, 0, 1, 2)
 			s.stream(c, w, second/2, s.wantReason(redlock.ErrNoQuorum))
 			heal()
@@ -105,7 +105,7 @@ func TestWaitOfAnIdleClientDoesNotReportAPastOutage(t *testing.T) {
 	forEachWait(t, func(s *situation, w boundedWait) {
 		holder, c := s.nearClient(), s.nearClient()
 		s.occupy(holder, w.kind)
-		heal := c.breakLinks(cut, 0, 1, 2)
+		heal := c.breakLinks(partition, 0, 1, 2)
 		s.stream(c, w, usualTimeout, s.wantReason(redlock.ErrNoQuorum))
 		heal()
 		time.Sleep(2 * usualTimeout)
@@ -118,7 +118,7 @@ func TestWaitOfABusyClientFollowsAnOutageAndTheRecovery(t *testing.T) {
 	forEachWait(t, func(s *situation, w boundedWait) {
 		holder, c := s.nearClient(), s.nearClient()
 		s.occupy(holder, w.kind)
-		time.AfterFunc(begin-s.now(), func() { time.AfterFunc(end-begin, c.breakLinks(cut, 0, 1, 2)) })
+		time.AfterFunc(begin-s.now(), func() { time.AfterFunc(end-begin, c.breakLinks(partition, 0, 1, 2)) })
 		s.stream(c, w, end+second, func(err error) {
 			switch now := s.now(); {
 			case now < begin || now > end+lag:
@@ -137,7 +137,7 @@ func TestWaitBehindASleepingWaiterReportsWhatAnotherCallerSaw(t *testing.T) {
 		go c.Acquire(s.ctx, "lock", w.kind.option())
 		time.Sleep(second)
 
-		heal := c.breakLinks(cut, 0, 1, 2)
+		heal := c.breakLinks(partition, 0, 1, 2)
 		_, err := c.TryAcquire(s.ctx, "lock")
 		s.wantReason(redlock.ErrNoQuorum)(err)
 		s.wantReason(redlock.ErrNoQuorum)(w.call(s.ctx, c))
@@ -149,33 +149,33 @@ func TestWaitBehindASleepingWaiterReportsWhatAnotherCallerSaw(t *testing.T) {
 }
 
 func TestAcquireAllDropsAnEarlyRefusalAfterAnOutage(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+	onFiveMasters(t, 1, func(s *situation) {
 		holder, c := s.nearClient(), s.nearClient()
-		s.acquire(holder, writer, redlock.WithTTL(second))
-		time.AfterFunc(second/2, func() { c.breakLinks(cut, 0, 1, 2) })
+		s.mustAcquire(holder, writer, redlock.WithTTL(second))
+		time.AfterFunc(second/2, func() { c.breakLinks(partition, 0, 1, 2) })
 		w := boundedWait{kind: writer, all: true, deadline: true, limit: 3 * second}
 		s.wantReason(redlock.ErrNoQuorum)(w.call(s.ctx, c))
 	})
 }
 
 func TestWaitBehindALocalHolderReportsTheHolderDuringAnOutage(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+	onFiveMasters(t, 1, func(s *situation) {
 		c := s.nearClient()
 		s.occupy(c, writer)
-		c.breakLinks(cut, 0, 1, 2)
+		c.breakLinks(partition, 0, 1, 2)
 		_, err := c.TryAcquire(s.ctx, "lock")
 		s.wantReason(redlock.ErrNoQuorum)(err)
-		s.within(0, "a call that may not wait", func() {
+		s.assertWithin(0, "a call that may not wait", func() {
 			s.wantReason(redlock.ErrHeld)(boundedWait{kind: writer}.call(s.ctx, c))
 		})
 	})
 }
 
 func TestWaitReportsTheOutageInWhichALocalLeaseExpired(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+	onFiveMasters(t, 1, func(s *situation) {
 		c := s.nearClient()
-		l := s.acquire(c, writer, redlock.WithTTL(second), redlock.WithAutoExtend(redlock.NoLimit))
-		c.breakLinks(cut, 0, 1, 2)
+		l := s.mustAcquire(c, writer, redlock.WithTTL(second), redlock.WithAutoExtend(redlock.NoLimit))
+		c.breakLinks(partition, 0, 1, 2)
 		go c.Acquire(s.ctx, "lock")
 		<-l.Context().Done()
 		time.Sleep(usualTimeout / 2)
@@ -184,10 +184,10 @@ func TestWaitReportsTheOutageInWhichALocalLeaseExpired(t *testing.T) {
 }
 
 func TestWaitDoesNotReportAnOutageThatALocalHolderOutlasted(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+	onFiveMasters(t, 1, func(s *situation) {
 		c := s.clientAt(4 * ms)
-		l := s.acquire(c, writer)
-		heal := c.breakLinks(cut, 0, 1, 2)
+		l := s.mustAcquire(c, writer)
+		heal := c.breakLinks(partition, 0, 1, 2)
 		_, err := c.TryAcquire(s.ctx, "lock")
 		s.wantReason(redlock.ErrNoQuorum)(err)
 		heal()
@@ -201,11 +201,11 @@ func TestWaitDoesNotReportAnOutageThatALocalHolderOutlasted(t *testing.T) {
 }
 
 func TestWaitReportsTheOutageInWhichALocalHolderReleased(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+	onFiveMasters(t, 1, func(s *situation) {
 		c := s.nearClient()
-		l := s.acquire(c, writer)
+		l := s.mustAcquire(c, writer)
 		go c.Acquire(s.ctx, "lock")
-		c.breakLinks(cut, 0, 1, 2)
+		c.breakLinks(partition, 0, 1, 2)
 		_, err := c.TryAcquire(s.ctx, "lock")
 		s.wantReason(redlock.ErrNoQuorum)(err)
 
@@ -217,14 +217,14 @@ func TestWaitReportsTheOutageInWhichALocalHolderReleased(t *testing.T) {
 
 func TestWaitInAnOutageOutlastsItsLimitByAtMostOneTry(t *testing.T) {
 	const limit, callers = usualTimeout / 5, 4
-	onFive(t, 20, func(s *situation) {
+	onFiveMasters(t, 20, func(s *situation) {
 		c := s.nearClient()
-		c.breakLinks(cut)
+		c.breakLinks(partition)
 
 		var calls sync.WaitGroup
 		for range callers {
 			calls.Go(func() {
-				s.within(limit+usualTimeout, "a call", func() {
+				s.assertWithin(limit+usualTimeout, "a call", func() {
 					err := boundedWait{kind: writer, limit: limit}.call(s.ctx, c)
 					s.wantReason(redlock.ErrNoQuorum)(err)
 				})

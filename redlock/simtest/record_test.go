@@ -166,11 +166,11 @@ func (r *run) finish(c *call, err error, locks ...*redlock.Lock) (grants []*gran
 		l.watch.changed(r.now())
 		r.leaveEpisode(l, c, err)
 	}
-	r.judgeContext(c, c.Call, c.start, c.Deadline)
-	r.judgeAcquisition(c)
-	r.judgeMaxWait(c)
+	r.checkContext(c, c.Call, c.start, c.Deadline)
+	r.checkAcquisition(c)
+	r.checkMaxWait(c)
 	if err != nil {
-		r.judgeFailure(c, err)
+		r.checkFailure(c, err)
 		r.expectCleanUp(c)
 	}
 	return grants
@@ -189,10 +189,10 @@ func (r *run) addGrant(c *call, l *redlock.Lock) *grant {
 	c.grants[name] = g
 	r.noteLease(g)
 	record := r.lock(name)
-	r.judgeGrant(record, g)
-	r.judgeCounters(g)
-	r.judgePassing(record, g)
-	r.judgeQueueOrder(record, g)
+	r.checkGrant(record, g)
+	r.checkCounters(g)
+	r.checkOvertaking(record, g)
+	r.checkQueueOrder(record, g)
 	if c.Many == 0 { // a crowd would take too long
 		r.lasting = append(r.lasting, g)
 	}
@@ -210,8 +210,8 @@ func (r *run) noteLease(g *grant) {
 		g.renewed, g.keepers = r.now(), map[int]bool{}
 		r.noteKeepers(g)
 	}
-	r.judgeBacking(oneHolder, g, left)
-	r.judgeLeaseLength(g, left)
+	r.checkBacking(oneHolder, g, left)
+	r.checkLeaseLength(g, left)
 }
 
 // noteExtendCall records that a caller is about to call Extend.
@@ -235,7 +235,7 @@ func (r *run) noteEnd(g *grant) {
 	if !errors.Is(err, redlock.ErrReleased) {
 		g.loss = err
 		r.note(g.Name(), "%v: %.200v", g.call, err)
-		r.judgeLoss(g)
+		r.checkLoss(g)
 	}
 }
 
@@ -245,8 +245,8 @@ func (r *run) stopWork(grants []*grant) {
 	defer r.mu.Unlock()
 	for _, g := range grants {
 		r.note(g.Name(), "%v: ends its work %s", g.call, g.call.End)
-		r.judgeSignal(g)
-		r.judgeRepairs(g)
+		r.checkLossIsFinal(g)
+		r.checkRepairs(g)
 		g.stopped, g.survives = true, g.survives && g.Err() != nil // a loss may stop the work before its judge runs
 		g.keepHold = g.call.End != cancelsHold
 	}
@@ -288,7 +288,7 @@ func (r *run) options(c *call) []redlock.Option {
 		},
 	}
 	if c.Traced {
-		lost := func(name string, _ error) { locked(func() { r.judgeLostCallback(c, name) }) }
+		lost := func(name string, _ error) { locked(func() { r.checkLostCallback(c, name) }) }
 		trace = use(redlock.JoinTraces)(trace, &redlock.Trace{Lost: lost}, use(redlock.LogTrace)(slog.New(slog.DiscardHandler)))
 	}
 	return append(c.callerPlan.options(c.process.clientPlan), use(redlock.WithOwner)(c.owner), use(redlock.WithTrace)(trace))
@@ -318,8 +318,8 @@ func holdersIn(text string) (values []string) {
 
 func ownerOf(value string) string { return use(redlock.OwnerOf)(transport.Unsuffixed(value)) }
 
-// keyOf returns how long a master keeps a key for an owner, or 0.
-func (r *run) keyOf(master int, key, owner string) time.Duration {
+// keyTTL returns how long a master keeps a key for an owner, or 0.
+func (r *run) keyTTL(master int, key, owner string) time.Duration {
 	text, life := r.masters[master].Get(key)
 	if !strings.Contains(text, owner) {
 		return 0

@@ -34,17 +34,17 @@ func (f fault) healed(p *plan) time.Duration {
 	return f.over(p) + 5*time.Second
 }
 
-// answers reports whether no new call has felt a fault at a master from a time until now.
-func (r *run) answers(master int, since time.Duration) bool {
-	return r.spared(master, since, fault.reconnected)
+// responsive reports whether no new call has felt a fault at a master from a time until now.
+func (r *run) responsive(master int, since time.Duration) bool {
+	return r.unaffected(master, since, fault.reconnected)
 }
 
-// sound reports whether not even a waiter has felt a fault at a master from a time until now.
-func (r *run) sound(master int, since time.Duration) bool {
-	return r.spared(master, since, fault.healed)
+// healthy reports whether not even a waiter has felt a fault at a master from a time until now.
+func (r *run) healthy(master int, since time.Duration) bool {
+	return r.unaffected(master, since, fault.healed)
 }
 
-func (r *run) spared(master int, since time.Duration, feltUntil func(fault, *plan) time.Duration) bool {
+func (r *run) unaffected(master int, since time.Duration, feltUntil func(fault, *plan) time.Duration) bool {
 	return !slices.ContainsFunc(r.plan.Faults, func(f fault) bool {
 		return slices.Contains(f.Masters, master) && f.At <= r.now() && since < feltUntil(f, &r.plan)
 	})
@@ -55,8 +55,8 @@ func (r *run) faultBegan(since time.Duration) bool {
 	return slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return f.Masters != nil && since <= f.At && f.At <= r.now() })
 }
 
-// calm reports whether each client has had a quorum of sound masters from a time until now.
-func (r *run) calm(since time.Duration) bool { return r.hasQuorums(r.sound, since) }
+// hasHealthyQuorums reports whether each client has had a quorum of sound masters from a time until now.
+func (r *run) hasHealthyQuorums(since time.Duration) bool { return r.hasQuorums(r.healthy, since) }
 
 // hasQuorums reports whether each client has had a quorum of masters that count, from a time until
 // now. That is the condition of all guarantees on progress.

@@ -25,9 +25,9 @@ type run struct {
 	processes  []*process
 	goroutines sync.WaitGroup
 
-	ctx     context.Context // of the calls; it ends after the last judge
-	playing context.Context // ends with the plan, or with the first failure
-	stop    context.CancelFunc
+	ctx    context.Context // of the calls; it ends after the last judge
+	active context.Context // ends with the plan, or with the first failure
+	stop   context.CancelFunc
 
 	mu       sync.Mutex // guards the records: locks, calls, grants and processes
 	locks    map[string]*lock
@@ -51,9 +51,9 @@ type run struct {
 
 // A failure is a sentence that was false.
 type failure struct {
-	judge *judge
-	lock  string // or ""
-	story string
+	judge  *judge
+	lock   string // or ""
+	events string
 }
 
 // A process is a client of a plan.
@@ -89,14 +89,14 @@ var goRedisOptions = map[string]func(*redis.Options){
 	},
 }
 
-// play returns the first failure of a plan, or nil.
-func play(t *testing.T, p plan) (f *failure) {
+// runPlan returns the first failure of a plan, or nil.
+func runPlan(t *testing.T, p plan) (f *failure) {
 	inWorld(t, p.Seed, len(p.Masters), func(w *world) {
 		r := &run{world: w, plan: p, tolerance: toleranceOf(&p), locks: map[string]*lock{}, revoked: map[string]time.Duration{}}
 		r.granting = map[string][]int{}
 		var cancel context.CancelFunc
 		r.ctx, cancel = context.WithCancel(w.Context())
-		r.playing, r.stop = context.WithCancel(r.ctx)
+		r.active, r.stop = context.WithCancel(r.ctx)
 		r.allFaults = p.Faults
 		r.plan.Faults = slices.DeleteFunc(slices.Clone(p.Faults), func(f fault) bool { return f.Aim != nil })
 		r.setUp()
@@ -109,9 +109,9 @@ func play(t *testing.T, p plan) (f *failure) {
 		for i := range p.Callers {
 			r.processes[p.Callers[i].Client].start(&p.Callers[i])
 		}
-		for r.now() < p.Length && sleep(r.playing, tick) {
-			r.judgeWaiters()
-			r.judgeKeys()
+		for r.now() < p.Length && sleep(r.active, tick) {
+			r.checkWaiters()
+			r.checkKeys()
 		}
 		r.stop()
 		r.closeAll()
@@ -129,7 +129,7 @@ func (r *run) setUp() {
 	for i, master := range r.masters {
 		master.StepClock(r.plan.Masters[i].Ahead)
 		master.SetClockRate(1 + r.plan.Masters[i].Drift)
-		master.Written = func(key, value string, life time.Duration) { r.judgeLife(i, key, value, life) }
+		master.Written = func(key, value string, life time.Duration) { r.checkKeyTTL(i, key, value, life) }
 		master.Ran = func(from *simredis.Link, words []string, reply any) { r.noteCommand(i, from, words, reply) }
 	}
 	for i := range r.plan.Clients {
@@ -152,9 +152,9 @@ func (r *run) setUp() {
 		}
 	}
 	time.Sleep(2 * time.Second)
-	r.storyMu.Lock()
-	defer r.storyMu.Unlock()
-	r.start, r.story = time.Now(), nil
+	r.eventsMu.Lock()
+	defer r.eventsMu.Unlock()
+	r.start, r.events = time.Now(), nil
 }
 
 func (r *run) newProcess(c *clientPlan) *process {
@@ -166,7 +166,7 @@ func (r *run) newProcess(c *clientPlan) *process {
 	p.client = r.connectWith(newClient, c.Trips, goRedisOptions[c.GoRedis], c.options(&r.plan)...)
 	p.clock.Step(c.Clock.Ahead)
 	must(r, p.clock.SetRate(1+c.Clock.Drift))
-	p.running, p.stop = context.WithCancel(r.playing)
+	p.running, p.stop = context.WithCancel(r.active)
 	p.calling, p.cancelCalling = context.WithCancel(r.ctx)
 	for _, caller := range r.plan.Callers {
 		if caller.Client == p.number {
@@ -231,7 +231,7 @@ func (r *run) closeAll() {
 	for _, p := range slices.Repeat(r.processes, 2) {
 		r.goroutines.Go(p.close)
 	}
-	r.judgeRemains()
+	r.checkAfterClose()
 }
 
 // check reports a sentence as false unless it holds. Each call counts as work of the judge.
@@ -244,18 +244,18 @@ func (r *run) check(j *judge, holds bool, lock, format string, args ...any) {
 	defer r.failureMu.Unlock()
 	if r.failure == nil {
 		r.note(lock, "FALSE: "+format, args...)
-		r.failure = &failure{j, lock, r.tell(lock)}
+		r.failure = &failure{j, lock, r.formatEvents(lock)}
 		r.stop()
 	}
 }
 
-// tell returns the faults, and the last events of one lock or of all.
-func (r *run) tell(lock string) string {
+// formatEvents returns the faults, and the last events of one lock or of all.
+func (r *run) formatEvents(lock string) string {
 	const length = 30
-	r.storyMu.Lock()
-	defer r.storyMu.Unlock()
+	r.eventsMu.Lock()
+	defer r.eventsMu.Unlock()
 	var lines []string
-	for _, e := range slices.Backward(r.story) {
+	for _, e := range slices.Backward(r.events) {
 		relevant := lock == "" || e.lock == lock
 		if e.lock == "" || relevant && (len(lines) < length || *wire) {
 			lines = append(lines, e.String())

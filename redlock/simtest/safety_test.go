@@ -61,8 +61,8 @@ func (r *run) checkSafety(j *judge, holds bool, lock, format string, args ...any
 	r.check(j, holds, lock, format, args...)
 }
 
-// judgeGrant compares a grant with all earlier ones of its slot.
-func (r *run) judgeGrant(l *lock, g *grant) {
+// checkGrant compares a grant with all earlier ones of its slot.
+func (r *run) checkGrant(l *lock, g *grant) {
 	r.check(slotsHaveOneHolder, g.Slot() < g.call.slots(), l.name, "%v has slot %d of %d", g, g.Slot(), g.call.slots())
 	for _, earlier := range l.grants {
 		if earlier.Slot() != g.Slot() {
@@ -72,15 +72,15 @@ func (r *run) judgeGrant(l *lock, g *grant) {
 		needsCounters := g.call.Shared || earlier.call.Shared
 		excludes := r.tolerance.exclusion && (r.tolerance.tokens || !needsCounters)
 		if excludes && g.Err() == nil {
-			r.judgeExclusion(earlier, g)
+			r.checkExclusion(earlier, g)
 		}
 		if r.tolerance.tokens {
-			r.judgeTokens(earlier, g)
+			r.checkTokens(earlier, g)
 		}
 	}
 }
 
-func (r *run) judgeExclusion(earlier, g *grant) {
+func (r *run) checkExclusion(earlier, g *grant) {
 	name, overlap := g.Name(), earlier.Err() == nil
 	switch {
 	case g.call.Shared && earlier.call.Shared: // readers share a lock and its token
@@ -103,7 +103,7 @@ func (r *run) judgeExclusion(earlier, g *grant) {
 	}
 }
 
-func (r *run) judgeTokens(earlier, g *grant) {
+func (r *run) checkTokens(earlier, g *grant) {
 	name := g.Name()
 	ordered := earlier.returned < g.call.requested
 	if g.call.Shared && earlier.call.Shared { // two readers may have the same token
@@ -118,26 +118,26 @@ func (r *run) judgeTokens(earlier, g *grant) {
 	}
 }
 
-// judgeBacking needs no rival: a quorum must have the key for the rest of a lease or a minimum hold.
+// checkBacking needs no rival: a quorum must have the key for the rest of a lease or a minimum hold.
 // A faulty master may have lost the key that it has acknowledged, so in a plan with such a master,
-// the grants themselves decide (judgeExclusion).
-func (r *run) judgeBacking(j *judge, g *grant, left time.Duration) {
+// the grants themselves decide (checkExclusion).
+func (r *run) checkBacking(j *judge, g *grant, left time.Duration) {
 	if left == 0 || r.tolerance.faulty > 0 {
 		return
 	}
 	backing := 0
 	for master := range g.call.process.links {
-		if r.keyOf(master, g.key(), g.call.owner) >= left {
+		if r.keyTTL(master, g.key(), g.call.owner) >= left {
 			backing++
 		}
 	}
 	r.check(j, backing >= g.call.process.quorum(), g.Name(), "%v lasts for another %v, and only %d masters keep its key that long", g, left, backing)
 }
 
-// judgeRevocation judges a call of Revoke for the holders that Status has shown after a time.
+// checkRevocation judges a call of Revoke for the holders that Status has shown after a time.
 // Beyond doc.go, it checks that the holders have ended when Revoke returns nil. Revoke can know that
 // only if its masters are those of the holders, and have kept their keys.
-func (r *run) judgeRevocation(l *lock, holders []redlock.Holder, readAt time.Duration, err error) {
+func (r *run) checkRevocation(l *lock, holders []redlock.Holder, readAt time.Duration, err error) {
 	if err != nil || !r.tolerance.exclusion || !r.tolerance.oneList {
 		r.check(badInput, !isBadInput(err), l.name, "Revoke refuses the holders of Status: %v", err)
 		return

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-const setTrip = 10 * ms
+const mediumTrip = 10 * ms
 
 func numberedNames(n int) (names []string) {
 	for i := range n {
@@ -24,7 +24,7 @@ func numberedNames(n int) (names []string) {
 	return names
 }
 
-func (s *situation) acquireAll(c *client, names []string, opts ...redlock.Option) *redlock.Locks {
+func (s *situation) mustAcquireAll(c *client, names []string, opts ...redlock.Option) *redlock.Locks {
 	s.Helper()
 	all, err := c.AcquireAll(s.ctx, names, opts...)
 	must(s, err)
@@ -34,25 +34,25 @@ func (s *situation) acquireAll(c *client, names []string, opts ...redlock.Option
 // cycleAll acquires, extends and releases the locks, each within the bound.
 func (s *situation) cycleAll(c *client, names []string, bound time.Duration, opts ...redlock.Option) {
 	var all *redlock.Locks
-	s.within(bound, "AcquireAll", func() { all = s.acquireAll(c, names, opts...) })
-	s.within(bound, "Extend", func() { must(s, all.Extend(all.Context())) })
-	s.within(bound, "Release", func() { must(s, all.Release(all.Locks()[0].Context())) })
+	s.assertWithin(bound, "AcquireAll", func() { all = s.mustAcquireAll(c, names, opts...) })
+	s.assertWithin(bound, "Extend", func() { must(s, all.Extend(all.Context())) })
+	s.assertWithin(bound, "Release", func() { must(s, all.Release(all.Locks()[0].Context())) })
 }
 
-func TestAcquireAllSharesRoundTrips(t *testing.T) { shareRoundTrips(t, 12) }
+func TestAcquireAllSharesRoundTrips(t *testing.T) { testSharedRoundTrips(t, 12) }
 
-func shareRoundTrips(t *testing.T, names int) {
+func testSharedRoundTrips(t *testing.T, names int) {
 	for _, k := range []kind{writer, reader, 3, 16} {
 		for what, fault := range map[string]func(*client){
 			"all up":       func(*client) {},
-			"one silent":   func(c *client) { c.breakLinks(cut, 0) },
+			"one silent":   func(c *client) { c.breakLinks(partition, 0) },
 			"two refusing": func(c *client) { c.breakLinks(refusal, 1, 4) },
 		} {
 			t.Run(fmt.Sprint("kind ", k, ", ", what), func(t *testing.T) {
-				onFive(t, 1, func(s *situation) {
-					c := s.clientAt(setTrip)
+				onFiveMasters(t, 1, func(s *situation) {
+					c := s.clientAt(mediumTrip)
 					fault(c)
-					s.cycleAll(c, numberedNames(names), 3*setTrip, k.option())
+					s.cycleAll(c, numberedNames(names), 3*mediumTrip, k.option())
 				})
 			})
 		}
@@ -68,9 +68,9 @@ func TestAcquireAllSendsNoMoreThanSlowMastersAnswerInTime(t *testing.T) {
 
 func TestAcquireAllBoundsItsGoroutines(t *testing.T) {
 	onMasters(t, []int{1}, 1, func(s *situation) {
-		c := s.clientAt(setTrip)
+		c := s.clientAt(mediumTrip)
 		before, most := runtime.NumGoroutine(), 0
-		s.cycleAll(c, numberedNames(600), 6*setTrip, onRound(func(redlock.Op) {
+		s.cycleAll(c, numberedNames(600), 6*mediumTrip, onRound(func(redlock.Op) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			most = max(most, runtime.NumGoroutine())
@@ -81,11 +81,11 @@ func TestAcquireAllBoundsItsGoroutines(t *testing.T) {
 	})
 }
 
-func TestAcquireAllHasNoLaterLockWhileItWaits(t *testing.T) {
+func TestAcquireAllHoldsNoLaterLockWhileItWaits(t *testing.T) {
 	onMasters(t, []int{3}, 1, func(s *situation) {
 		names, taken := numberedNames(100), oneOf(s, 0, 1, 50, 98)
-		rival, c := s.clientAt(setTrip), s.clientAt(setTrip)
-		held := s.acquireAll(rival, names[taken:taken+1])
+		rival, c := s.clientAt(mediumTrip), s.clientAt(mediumTrip)
+		held := s.mustAcquireAll(rival, names[taken:taken+1])
 		var traced sync.Map // has the sum of the tokens of each name
 		trace := &redlock.Trace{Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
 			sum := new(atomic.Int64)
@@ -96,27 +96,27 @@ func TestAcquireAllHasNoLaterLockWhileItWaits(t *testing.T) {
 		}}
 		var call sync.WaitGroup
 		call.Go(func() {
-			for _, l := range s.acquireAll(c, names, redlock.WithMinHold(usualTTL), redlock.WithTrace(trace)).Locks() {
+			for _, l := range s.mustAcquireAll(c, names, redlock.WithMinHold(usualTTL), redlock.WithTrace(trace)).Locks() {
 				if sum, ok := traced.Load(l.Name()); !ok || sum.(*atomic.Int64).Load() != l.Token() {
 					s.Errorf("%q has token %d, and the trace has %v", l.Name(), l.Token(), sum)
 				}
 			}
 		})
-		time.Sleep(20 * setTrip)
-		must(s, s.acquireAll(rival, names[taken+1:], redlock.WithMaxWait(0)).Release(s.ctx))
+		time.Sleep(20 * mediumTrip)
+		must(s, s.mustAcquireAll(rival, names[taken+1:], redlock.WithMaxWait(0)).Release(s.ctx))
 		must(s, held.Release(s.ctx))
-		s.within(4*setTrip, "AcquireAll", call.Wait)
+		s.assertWithin(4*mediumTrip, "AcquireAll", call.Wait)
 	})
 }
 
 func TestAcquireAllMakesFewAttemptsIfItWaitsForEachName(t *testing.T) {
 	onMasters(t, []int{3}, 1, func(s *situation) {
-		names, rival, c := numberedNames(60), s.clientAt(setTrip), s.clientAt(setTrip)
-		for i, l := range s.acquireAll(rival, names).Locks() {
-			time.AfterFunc(time.Duration(i+1)*10*setTrip, func() { l.Release(s.ctx) })
+		names, rival, c := numberedNames(60), s.clientAt(mediumTrip), s.clientAt(mediumTrip)
+		for i, l := range s.mustAcquireAll(rival, names).Locks() {
+			time.AfterFunc(time.Duration(i+1)*10*mediumTrip, func() { l.Release(s.ctx) })
 		}
 		var attempts atomic.Int64
-		s.acquireAll(c, names, onRound(func(op redlock.Op) {
+		s.mustAcquireAll(c, names, onRound(func(op redlock.Op) {
 			if op == transport.OpAcquire {
 				attempts.Add(1)
 			}
@@ -127,24 +127,24 @@ func TestAcquireAllMakesFewAttemptsIfItWaitsForEachName(t *testing.T) {
 	})
 }
 
-func TestAcquireAllPassesNoWaiter(t *testing.T) {
-	onFive(t, 4, func(s *situation) {
-		names, c := numberedNames(5), s.clientAt(setTrip)
-		waiter, next := oneOf(s, c, s.clientAt(3*setTrip)), oneOf(s, c, s.clientAt(setTrip))
+func TestAcquireAllDoesNotOvertakeAWaiter(t *testing.T) {
+	onFiveMasters(t, 4, func(s *situation) {
+		names, c := numberedNames(5), s.clientAt(mediumTrip)
+		waiter, next := oneOf(s, c, s.clientAt(3*mediumTrip)), oneOf(s, c, s.clientAt(mediumTrip))
 		if waiter == c { // it has no ticket, so the masters cannot keep another client out
 			next = c
 		}
-		held := s.acquireAll(c, names)
+		held := s.mustAcquireAll(c, names)
 		var served atomic.Bool
 		var call sync.WaitGroup
 		call.Go(func() {
-			one := s.acquireAll(waiter, []string{oneOf(s, names...)})
+			one := s.mustAcquireAll(waiter, []string{oneOf(s, names...)})
 			served.Store(true)
 			must(s, one.Release(s.ctx))
 		})
 		time.Sleep(second)
 		must(s, held.Release(s.ctx))
-		if held = s.acquireAll(next, names); !served.Load() {
+		if held = s.mustAcquireAll(next, names); !served.Load() {
 			s.Error("the waiter was passed over")
 		}
 		must(s, held.Release(s.ctx))
@@ -153,12 +153,12 @@ func TestAcquireAllPassesNoWaiter(t *testing.T) {
 }
 
 func TestAcquireAllHasAWinnerAmongCallersThatDoNotWait(t *testing.T) {
-	onFive(t, 4, func(s *situation) {
+	onFiveMasters(t, 4, func(s *situation) {
 		var winners atomic.Int64
 		var calls sync.WaitGroup
-		for _, c := range s.clientsWithin(2+s.intn(3), setTrip, redlock.WithMaxWait(0)) {
+		for _, c := range s.clientsWithin(2+s.intn(3), mediumTrip, redlock.WithMaxWait(0)) {
 			calls.Go(func() {
-				time.Sleep(s.upTo(setTrip / 4))
+				time.Sleep(s.upTo(mediumTrip / 4))
 				if _, err := c.AcquireAll(s.ctx, numberedNames(6)); err == nil {
 					winners.Add(1)
 				} else if !errors.Is(err, redlock.ErrHeld) {
@@ -173,22 +173,22 @@ func TestAcquireAllHasAWinnerAmongCallersThatDoNotWait(t *testing.T) {
 }
 
 func TestAcquireAllOutlastsARivalThatGivesItsLocksBack(t *testing.T) {
-	onFive(t, 4, func(s *situation) {
-		holder, rival, c := s.clientAt(setTrip), s.clientAt(4*setTrip), s.clientAt(setTrip)
-		s.acquireAll(holder, []string{"a"})
+	onFiveMasters(t, 4, func(s *situation) {
+		holder, rival, c := s.clientAt(mediumTrip), s.clientAt(4*mediumTrip), s.clientAt(mediumTrip)
+		s.mustAcquireAll(holder, []string{"a"})
 		go rival.AcquireAll(s.ctx, []string{"a", "b"}, redlock.WithMaxWait(0))
-		time.Sleep(4*setTrip + s.upTo(setTrip)) // the rival has just got b
-		s.acquireAll(c, []string{"b", "c"}, redlock.WithMaxWait(0))
+		time.Sleep(4*mediumTrip + s.upTo(mediumTrip)) // the rival has just got b
+		s.mustAcquireAll(c, []string{"b", "c"}, redlock.WithMaxWait(0))
 	})
 }
 
 // Some callers go name by name, as earlier releases do. A deadlock would last until a lease ends.
 func TestAcquireAllServesOverlappingSets(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
-		kinds, clients := oneOf(s, []kind{writer}, []kind{writer, reader}, []kind{2}), s.clientsWithin(3, setTrip)
+	onFiveMasters(t, 1, func(s *situation) {
+		kinds, clients := oneOf(s, []kind{writer}, []kind{writer, reader}, []kind{2}), s.clientsWithin(3, mediumTrip)
 		if s.percent(33) {
 			for _, c := range clients {
-				c.breakLinks(cut, 2)
+				c.breakLinks(partition, 2)
 			}
 		}
 		var calls sync.WaitGroup
@@ -197,7 +197,7 @@ func TestAcquireAllServesOverlappingSets(t *testing.T) {
 			calls.Go(func() {
 				for range 3 {
 					names := slices.DeleteFunc(numberedNames(12), func(string) bool { return s.percent(50) })
-					s.within(usualTTL/2, "a caller", func() { s.holdInParts(c, k, names, perCall) })
+					s.assertWithin(usualTTL/2, "a caller", func() { s.holdInParts(c, k, names, perCall) })
 				}
 			})
 		}
@@ -208,21 +208,21 @@ func TestAcquireAllServesOverlappingSets(t *testing.T) {
 // holdInParts acquires so many names with each call, and holds all of them for a moment.
 func (s *situation) holdInParts(c *client, k kind, names []string, perCall int) {
 	for part := range slices.Chunk(names, perCall) {
-		all := s.acquireAll(c, part, k.option())
+		all := s.mustAcquireAll(c, part, k.option())
 		defer all.Release(s.ctx)
 		for _, l := range all.Locks() {
 			s.checkGrant(c, k, l)
 		}
 	}
-	time.Sleep(s.upTo(setTrip))
+	time.Sleep(s.upTo(mediumTrip))
 }
 
 func TestAcquireAllKeepsTheMinimumHoldOfAnOuterLock(t *testing.T) {
 	for _, taken := range []string{"a-taken", "z-taken"} { // before and after the outer lock
 		onMasters(t, []int{3}, 1, func(s *situation) {
 			c, rival := s.nearClient(), s.nearClient()
-			s.acquireAll(rival, []string{taken})
-			outer := s.acquire(c, writer, redlock.WithMinHold(time.Hour))
+			s.mustAcquireAll(rival, []string{taken})
+			outer := s.mustAcquire(c, writer, redlock.WithMinHold(time.Hour))
 			ctx := context.WithoutCancel(outer.Context())
 			time.AfterFunc(second, func() { outer.Release(s.ctx) })
 			_, err := c.AcquireAll(ctx, []string{"lock", taken}, redlock.WithReentrant(), redlock.WithMaxWait(2*second))
@@ -239,7 +239,7 @@ func TestAcquireAllKeepsTheMinimumHoldOfAnOuterLock(t *testing.T) {
 func TestCancelMinHoldOfAReleasedHandleDoesNothing(t *testing.T) {
 	onMasters(t, []int{3}, 1, func(s *situation) {
 		c, rival := s.nearClient(), s.nearClient()
-		outer := s.acquire(c, writer, redlock.WithMinHold(time.Hour))
+		outer := s.mustAcquire(c, writer, redlock.WithMinHold(time.Hour))
 		inner, err := c.Acquire(outer.Context(), "lock", redlock.WithReentrant())
 		must(s, err)
 		must(s, inner.Release(s.ctx))
@@ -256,9 +256,9 @@ func TestAcquireAllDoesNotWaitForASilentMasterBesideAWrongClock(t *testing.T) {
 	for _, k := range []kind{writer, reader, 3} {
 		onMasters(t, []int{3}, 1, func(s *situation) {
 			s.masters[2].StepClock(3 * second)
-			c := s.clientAt(setTrip, redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(8*second))
-			c.breakLinks(cut, 0)
-			s.cycleAll(c, numberedNames(30), 20*setTrip, k.option())
+			c := s.clientAt(mediumTrip, redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(8*second))
+			c.breakLinks(partition, 0)
+			s.cycleAll(c, numberedNames(30), 20*mediumTrip, k.option())
 		})
 	}
 }

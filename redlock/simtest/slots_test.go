@@ -14,15 +14,15 @@ import (
 const jobTime = 200 * ms
 
 func TestWaitersTakeSlotsInTurn(t *testing.T) {
-	onThreeToSix(t, 1, func(s *situation) { s.shareSlots(oneOf(s, 10, 4, 1), second) })
+	onThreeToSixMasters(t, 1, func(s *situation) { s.shareSlots(oneOf(s, 10, 4, 1), second) })
 }
 
 // The remaining masters sometimes reserve different slots for a waiter.
 func TestWaitersKeepSlotsBusyOnABareQuorum(t *testing.T) {
-	onFive(t, 6, func(s *situation) {
+	onFiveMasters(t, 6, func(s *situation) {
 		clients := s.clientsWithin(4, ms)
 		for _, c := range clients {
-			c.breakLinks(cut, 0, 1)
+			c.breakLinks(partition, 0, 1)
 		}
 		s.shareSlotsAmong(clients, 5, second)
 	})
@@ -47,7 +47,7 @@ func (s *situation) shareSlotsAmong(clients []*client, callers int, length time.
 }
 
 func TestJobsUseAllSlots(t *testing.T) {
-	onFive(t, 2, func(s *situation) { s.runJobs(1, 10, 3, oneOf(s, 2*ms, 20*ms, 60*ms)) })
+	onFiveMasters(t, 2, func(s *situation) { s.runJobs(1, 10, 3, oneOf(s, 2*ms, 20*ms, 60*ms)) })
 }
 
 // runJobs starts all jobs at once. A slot may be idle for a few round trips before each job.
@@ -56,7 +56,7 @@ func (s *situation) runJobs(processes, slots, jobsPerSlot int, trip time.Duratio
 	var jobs sync.WaitGroup
 	for i := range slots * jobsPerSlot {
 		jobs.Go(func() {
-			l := s.acquire(clients[i%processes], kind(slots))
+			l := s.mustAcquire(clients[i%processes], kind(slots))
 			time.Sleep(jobTime)
 			l.Release(s.ctx)
 		})
@@ -65,12 +65,12 @@ func (s *situation) runJobs(processes, slots, jobsPerSlot int, trip time.Duratio
 	if processes > 1 { // they compete for the free slots, so one slot may get a job more than the average
 		trips, longestRow = 12, jobsPerSlot+1
 	}
-	s.within(time.Duration(longestRow)*(jobTime+trips*trip+5*ms), "the last job", jobs.Wait)
+	s.assertWithin(time.Duration(longestRow)*(jobTime+trips*trip+5*ms), "the last job", jobs.Wait)
 	s.Logf("%d jobs of %d clients on %d slots, round trips of up to %v: %v", slots*jobsPerSlot, processes, slots, trip, s.now())
 }
 
 func TestCallersTakeSlotsThatBecomeFreeTogether(t *testing.T) {
-	onFive(t, 1, func(s *situation) { s.freeSlotsTogether(10) })
+	onFiveMasters(t, 1, func(s *situation) { s.freeSlotsTogether(10) })
 }
 
 // In freeSlotsTogether, other clients release all slots at one moment, or their leases end. Until then, the waiters are quiet.
@@ -80,9 +80,9 @@ func (s *situation) freeSlotsTogether(slots int) {
 	holders, expires := s.clientsOfAQuorum(oneOf(s, 1, 3), trip), s.percent(50)
 	for i := range slots {
 		if holder := holders[i%len(holders)]; expires {
-			s.acquire(holder, kind(slots), redlock.WithTTL((usualTTL - s.now()).Truncate(ms)))
+			s.mustAcquire(holder, kind(slots), redlock.WithTTL((usualTTL - s.now()).Truncate(ms)))
 		} else {
-			l := s.acquire(holder, kind(slots), redlock.WithTTL(2*usualTTL))
+			l := s.mustAcquire(holder, kind(slots), redlock.WithTTL(2*usualTTL))
 			time.AfterFunc(usualTTL-s.now(), func() { l.Release(s.ctx) })
 		}
 	}
@@ -94,7 +94,7 @@ func (s *situation) freeSlotsTogether(slots int) {
 	})
 	var calls sync.WaitGroup
 	for i := range slots {
-		calls.Go(func() { s.acquire(waiters[i%len(waiters)], kind(slots), count) })
+		calls.Go(func() { s.mustAcquire(waiters[i%len(waiters)], kind(slots), count) })
 	}
 	calls.Wait()
 	if late := s.now() - usualTTL; late > time.Duration(4+4*len(waiters))*trip || idleRounds.Load() > 0 {
@@ -105,7 +105,7 @@ func (s *situation) freeSlotsTogether(slots int) {
 // A client near the masters always has callers that wait. With a minimum hold, its slots become free by expiry.
 func TestBusyClientLeavesASlotToAnother(t *testing.T) {
 	const slots = 8
-	onThreeToSix(t, 1, func(s *situation) {
+	onThreeToSixMasters(t, 1, func(s *situation) {
 		busy, other := s.nearClient(redlock.WithMinHold(oneOf(s, 0, jobTime))), s.clientsWithin(1, oneOf(s, 2*ms, 20*ms))[0]
 		w := workload{situation: s}
 		for range 3 * slots {
@@ -122,9 +122,9 @@ func TestCallerThatGivesUpAnOfferedSlotLeavesTheQueue(t *testing.T) {
 	onMasters(t, []int{3}, 1, func(s *situation) {
 		const slots kind = 2
 		c, holder := s.clientAt(10*ms), s.clientAt(ms)
-		held := []*redlock.Lock{s.acquire(holder, slots), s.acquire(holder, slots)}
+		held := []*redlock.Lock{s.mustAcquire(holder, slots), s.mustAcquire(holder, slots)}
 		var calls sync.WaitGroup
-		calls.Go(func() { s.acquire(c, slots) })
+		calls.Go(func() { s.mustAcquire(c, slots) })
 		time.Sleep(second)
 		ctx, giveUp := context.WithCancel(s.ctx)
 		defer giveUp()
@@ -138,6 +138,6 @@ func TestCallerThatGivesUpAnOfferedSlotLeavesTheQueue(t *testing.T) {
 		}
 		calls.Wait()
 		time.Sleep(second)
-		s.acquire(c, slots, redlock.WithMaxWait(second))
+		s.mustAcquire(c, slots, redlock.WithMaxWait(second))
 	})
 }

@@ -18,7 +18,7 @@ func (r *run) extendsInTime(g *grant) bool {
 // noteKeepers adds the masters that keep the key of a grant for its whole lease.
 func (r *run) noteKeepers(g *grant) {
 	for master := range g.call.process.links {
-		if life := r.keyOf(master, g.key(), g.call.owner); life > 0 && life >= g.until-r.now() {
+		if life := r.keyTTL(master, g.key(), g.call.owner); life > 0 && life >= g.until-r.now() {
 			g.keepers[master] = true
 		}
 	}
@@ -37,8 +37,8 @@ func (r *run) noteKeepersOfAll() {
 	}
 }
 
-// judgeSurvival judges a lock that is lost, by what has happened during its last lease.
-func (r *run) judgeSurvival(g *grant) {
+// checkSurvival judges a lock that is lost, by what has happened during its last lease.
+func (r *run) checkSurvival(g *grant) {
 	c := g.call
 	stepsClock := func(f fault) bool {
 		return f.Kind == "client-clock" && f.Amount > 0 && slices.Contains(f.Clients, c.Client) && g.leaseStart() <= f.At && f.At <= r.now()

@@ -16,7 +16,7 @@ import (
 // Each client takes the lock again and again, whatever its wall clock shows. None waits for more than twice the turns of all.
 func TestWaitersTakeTurns(t *testing.T) {
 	const trip, turn = ms, 25 * ms
-	onThreeToSix(t, 2, func(s *situation) {
+	onThreeToSixMasters(t, 2, func(s *situation) {
 		var attempts, grants atomic.Int64
 		count := onRound(func(op redlock.Op) {
 			if op == transport.OpAcquire && grants.Load() > 0 {
@@ -37,7 +37,7 @@ func TestWaitersTakeTurns(t *testing.T) {
 			}
 			loops.Go(func() {
 				for s.now() < max(3*share, second/2) {
-					s.within(2*share, "Do", func() { must(s, c.Do(s.ctx, "lock", work, count)) })
+					s.assertWithin(2*share, "Do", func() { must(s, c.Do(s.ctx, "lock", work, count)) })
 					time.Sleep(s.upTo(rest))
 				}
 			})
@@ -50,10 +50,10 @@ func TestWaitersTakeTurns(t *testing.T) {
 
 // The holder and the first waiter end in any way. The second waiter gets the lock without a backoff.
 func TestWaiterGetsTheLockSoonAfterItIsFree(t *testing.T) {
-	onFourToSix(t, 8, func(s *situation) {
+	onFourToSixMasters(t, 8, func(s *situation) {
 		clients := s.clientsOfAQuorum(3, 2*ms, redlock.WithRetry(time.Hour, time.Hour), redlock.WithTTL(3*second))
 		minHold, free := oneOf(s, 0, 2*second), 3*second
-		l := s.acquire(clients[0], writer, redlock.WithMinHold(minHold))
+		l := s.mustAcquire(clients[0], writer, redlock.WithMinHold(minHold))
 		ctx, giveUp := context.WithCancel(s.ctx)
 		defer giveUp()
 		go clients[1].Do(ctx, "lock", noWork)
@@ -65,7 +65,7 @@ func TestWaiterGetsTheLockSoonAfterItIsFree(t *testing.T) {
 		case 0:
 			time.AfterFunc(oneOf(s, second, free)-2*ms+s.upTo(6*ms), giveUp)
 		case 1, 2:
-			time.AfterFunc(second/2, func() { clients[1].breakLinks(oneOf(s, cut, refusal)) })
+			time.AfterFunc(second/2, func() { clients[1].breakLinks(oneOf(s, partition, refusal)) })
 		}
 		time.Sleep(100 * ms)
 		must(s, clients[2].Do(s.ctx, "lock", noWork))
@@ -76,7 +76,7 @@ func TestWaiterGetsTheLockSoonAfterItIsFree(t *testing.T) {
 }
 
 func TestWaiterIsQuietWhileTheLockIsHeld(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+	onFiveMasters(t, 1, func(s *situation) {
 		var calls sync.WaitGroup
 		for _, c := range s.clientsOfAQuorum(4, 2*ms, redlock.WithAutoExtend(redlock.NoLimit), redlock.WithMaxWait(time.Minute)) {
 			calls.Go(func() { c.Acquire(s.ctx, "lock") })
@@ -92,7 +92,7 @@ func TestWaiterIsQuietWhileTheLockIsHeld(t *testing.T) {
 
 // A process in its turn releases without a message, and then does not come back.
 func TestTurnEndsIfNoCallerComesBack(t *testing.T) {
-	onFive(t, 3, func(s *situation) {
+	onFiveMasters(t, 3, func(s *situation) {
 		var loops sync.WaitGroup
 		for _, c := range s.clientsOfAQuorum(3, ms) {
 			loops.Go(func() {
@@ -104,7 +104,7 @@ func TestTurnEndsIfNoCallerComesBack(t *testing.T) {
 				}
 			})
 		}
-		s.within(second, "the last client", loops.Wait)
+		s.assertWithin(second, "the last client", loops.Wait)
 	})
 }
 
@@ -113,13 +113,13 @@ func TestCallersOfOneClientEnterTogether(t *testing.T) {
 	for _, k := range []kind{reader, 40} {
 		onMasters(t, []int{3, 5}, 1, func(s *situation) {
 			c, maxWait := s.clientsWithin(1, 10*ms)[0], time.Duration(0)
-			if l := s.acquire(c, writer); k == reader {
+			if l := s.mustAcquire(c, writer); k == reader {
 				time.AfterFunc(second, func() { l.Release(s.ctx) })
 				maxWait = second + 60*ms
 			}
 			var calls sync.WaitGroup
 			for range 30 {
-				calls.Go(func() { s.acquire(c, k, redlock.WithMaxWait(maxWait)) })
+				calls.Go(func() { s.mustAcquire(c, k, redlock.WithMaxWait(maxWait)) })
 			}
 			calls.Wait()
 		})
@@ -127,10 +127,10 @@ func TestCallersOfOneClientEnterTogether(t *testing.T) {
 }
 
 func TestAcquireReportsAContextThatEndsDuringARefusal(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+	onFiveMasters(t, 1, func(s *situation) {
 		c, holder := s.nearClient(), s.nearClient()
-		s.acquire(holder, writer)
-		s.acquire(holder, 2)
+		s.mustAcquire(holder, writer)
+		s.mustAcquire(holder, 2)
 		for _, k := range []kind{reader, 2} {
 			ctx, cancel := context.WithCancel(s.ctx)
 			defer cancel()
@@ -142,35 +142,35 @@ func TestAcquireReportsAContextThatEndsDuringARefusal(t *testing.T) {
 
 // Holders and waiters stop without a release. The others wait for at most a lease and their turn.
 func TestWaitersOutlastClientsThatStop(t *testing.T) {
-	onThreeToSix(t, 1, func(s *situation) {
+	onThreeToSixMasters(t, 1, func(s *situation) {
 		kinds, w := oneOf(s, []kind{3}, []kind{reader, reader, writer}), workload{situation: s}
 		for i, c := range s.clientsOfAQuorum(12, 2*ms, redlock.WithTTL(second)) {
 			if k := oneOf(s, kinds...); i%2 == 0 {
 				w.add(c, k, 2*second, 100*ms, 10*second)
 			} else {
 				time.AfterFunc(s.upTo(second/2), func() { c.Acquire(s.ctx, "lock", k.option()) })
-				time.AfterFunc(s.upTo(second), func() { c.breakLinks(oneOf(s, cut, refusal)) })
+				time.AfterFunc(s.upTo(second), func() { c.breakLinks(oneOf(s, partition, refusal)) })
 			}
 		}
 		w.callers.Wait()
 	})
 }
 
-func TestWaitersSkipThoseThatHaveVanished(t *testing.T) {
-	onFive(t, 3, func(s *situation) { s.skipVanished(8) })
+func TestVanishedWaitersAreSkipped(t *testing.T) {
+	onFiveMasters(t, 3, func(s *situation) { s.skipVanished(8) })
 }
 
 // In skipVanished, three waiters survive at any places in the list. The holders release the lock, or vanish too. Each survivor gets the
 // lock within a second after it is free. If a holder exits right after its release, the lease is added once.
 func (s *situation) skipVanished(vanished int) {
 	const lease, survivors = 3 * second, 3
-	trip, fault := oneOf(s, 2*ms, 40*ms), oneOf(s, cut, cut, refusal)
+	trip, fault := oneOf(s, 2*ms, 40*ms), oneOf(s, partition, partition, refusal)
 	kinds := oneOf(s, []kind{writer}, []kind{2}, []kind{writer, reader})
 	clients := s.clientsWithin(1+vanished+survivors, trip, redlock.WithTTL(lease), redlock.WithAutoExtend(redlock.NoLimit))
 	holder := clients[0]
 	var locks []*redlock.Lock
 	for range kinds[0] {
-		locks = append(locks, s.acquire(holder, kinds[0]))
+		locks = append(locks, s.mustAcquire(holder, kinds[0]))
 	}
 
 	var free time.Duration // s.mu guards it
@@ -227,33 +227,33 @@ func (s *situation) waitAndVanish(clients []*client, after time.Duration) {
 	for _, c := range clients {
 		go c.Acquire(s.ctx, "lock")
 		time.Sleep(after)
-		c.breakLinks(cut)
+		c.breakLinks(partition)
 	}
 }
 
 // Another reader has prolonged the entry, so the client releases it when the lease of the last one ends.
-func TestWaitersSkipThoseThatHaveVanishedBehindAnExpiredReader(t *testing.T) {
+func TestVanishedWaitersAreSkippedBehindAnExpiredReader(t *testing.T) {
 	const lease = 2 * second
-	onFive(t, 2, func(s *situation) {
+	onFiveMasters(t, 2, func(s *situation) {
 		readers, doomed, c := s.nearClient(redlock.WithTTL(lease)), s.clientsWithin(4, 2*ms), s.nearClient()
-		s.acquire(readers, reader)
+		s.mustAcquire(readers, reader)
 		time.Sleep(lease / 2)
 		must(s, readers.Do(s.ctx, "lock", noWork, redlock.WithShared()))
 		s.waitAndVanish(doomed, 50*ms)
 		time.Sleep(s.upTo(lease / 3))
-		s.within(lease+second-s.now(), "Acquire", func() { s.acquire(c, writer) })
+		s.assertWithin(lease+second-s.now(), "Acquire", func() { s.mustAcquire(c, writer) })
 	})
 }
 
 // The reservation of a distant waiter is so long that it is overdue only after the first check.
-func TestWaitersSkipDistantOnesThatHaveVanished(t *testing.T) {
-	onFive(t, 1, func(s *situation) {
+func TestVanishedWaitersWithLongRoundTripsAreSkipped(t *testing.T) {
+	onFiveMasters(t, 1, func(s *situation) {
 		doomed := s.addClients(3, func() time.Duration { return 120 * ms }, redlock.WithMasterTimeout(2*usualTimeout))
 		holder, c := s.nearClient(), s.nearClient()
-		l := s.acquire(holder, writer)
+		l := s.mustAcquire(holder, writer)
 		s.waitAndVanish(doomed, second)
 		time.AfterFunc(second, func() { l.Release(s.ctx) })
-		s.within(2*second, "Acquire", func() { s.acquire(c, writer) })
+		s.assertWithin(2*second, "Acquire", func() { s.mustAcquire(c, writer) })
 	})
 }
 
@@ -261,13 +261,13 @@ func TestWaitersSkipDistantOnesThatHaveVanished(t *testing.T) {
 func TestRepeatedReleaseHandsTheLockOver(t *testing.T) {
 	onMasters(t, []int{3}, 1, func(s *situation) {
 		holder, c := s.nearClient(), s.nearClient()
-		l := s.acquire(holder, writer)
+		l := s.mustAcquire(holder, writer)
 		time.AfterFunc(second/2, func() {
 			heal := holder.breakLinks(refusal)
 			testenv.ErrorIs(s, l.Release(s.ctx), redlock.ErrNoQuorum)
 			heal()
 		})
-		s.within(2*second, "Acquire", func() { s.acquire(c, writer) })
+		s.assertWithin(2*second, "Acquire", func() { s.mustAcquire(c, writer) })
 	})
 }
 
@@ -276,15 +276,15 @@ func TestWaiterIsWokenAgainAfterALongOutage(t *testing.T) {
 	const outage = 2 * time.Minute
 	onMasters(t, []int{3}, 2, func(s *situation) {
 		holder, c := s.nearClient(), s.nearClient()
-		l := s.acquire(holder, writer, redlock.WithTTL(2*outage))
+		l := s.mustAcquire(holder, writer, redlock.WithTTL(2*outage))
 		var call sync.WaitGroup
-		call.Go(func() { s.acquire(c, writer, redlock.WithRetry(second, second)) })
+		call.Go(func() { s.mustAcquire(c, writer, redlock.WithRetry(second, second)) })
 		time.Sleep(second)
 		heal := c.breakLinks(refusal)
 		time.Sleep(outage)
 		heal()
 		time.Sleep(5*second + s.upTo(second))
 		must(s, l.Release(s.ctx))
-		s.within(20*ms, "Acquire", call.Wait)
+		s.assertWithin(20*ms, "Acquire", call.Wait)
 	})
 }

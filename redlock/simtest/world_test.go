@@ -34,14 +34,14 @@ func TestMain(m *testing.M) {
 // A world has masters and their clients, in one bubble of virtual time.
 type world struct {
 	*testing.T
-	*dice
+	*rng
 	start   time.Time
 	network *simredis.Network
 	masters []*simredis.Server
 	clients []*client
 
-	storyMu sync.Mutex
-	story   []event
+	eventsMu sync.Mutex
+	events   []event
 }
 
 // An event is a line of the story. Its text is made only after a failure.
@@ -61,7 +61,7 @@ func inWorld(t *testing.T, seed uint64, masters int, f func(w *world)) {
 	runtime.GC() // two collections empty that pool; a timer of another bubble would end the process
 	runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{T: t, dice: newDice(seed), start: time.Now(), network: simredis.NewNetwork(seed)}
+		w := &world{T: t, rng: newRNG(seed), start: time.Now(), network: simredis.NewNetwork(seed)}
 		for range masters {
 			w.masters = append(w.masters, w.network.NewServer())
 		}
@@ -86,9 +86,9 @@ func (w *world) now() time.Duration { return time.Since(w.start) }
 
 // note adds an event to the story.
 func (w *world) note(lock, format string, args ...any) {
-	w.storyMu.Lock()
-	defer w.storyMu.Unlock()
-	w.story = append(w.story, event{w.now(), lock, format, args})
+	w.eventsMu.Lock()
+	defer w.eventsMu.Unlock()
+	w.events = append(w.events, event{w.now(), lock, format, args})
 }
 
 // A client is one process.
@@ -127,7 +127,7 @@ func (w *world) connectWith(newClient constructor, trips map[int]time.Duration, 
 			c.connections = append(c.connections, redis.NewClient(o))
 		}
 	}
-	defaults := []redlock.Option{use(redlock.WithClock)(c.clock), use(redlock.WithRandom)(w.dice), redlock.WithOwner(c.String())}
+	defaults := []redlock.Option{use(redlock.WithClock)(c.clock), use(redlock.WithRandom)(w.rng), redlock.WithOwner(c.String())}
 	var err error
 	c.Client, err = newClient(c.connections, append(defaults, opts...)...)
 	must(w, err)
@@ -148,28 +148,28 @@ func (c *client) warmUp(ctx context.Context) error {
 // sleep reports whether d has passed before ctx has ended.
 func sleep(ctx context.Context, d time.Duration) bool { return clock.Runtime().Sleep(ctx, d) == nil }
 
-// dice are random numbers for several goroutines.
-type dice struct {
+// rng are random numbers for several goroutines.
+type rng struct {
 	mu     sync.Mutex
 	random *rand.Rand
 }
 
-func newDice(seed uint64) *dice { return &dice{random: rand.New(rand.NewPCG(seed, 1))} }
+func newRNG(seed uint64) *rng { return &rng{random: rand.New(rand.NewPCG(seed, 1))} }
 
-func (d *dice) intn(n int) int {
+func (d *rng) intn(n int) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.random.IntN(n)
 }
 
-func (d *dice) upTo(most time.Duration) time.Duration { return time.Duration(d.intn(int(most) + 1)) }
+func (d *rng) upTo(most time.Duration) time.Duration { return time.Duration(d.intn(int(most) + 1)) }
 
-func (d *dice) percent(chance int) bool { return d.intn(100) < chance }
+func (d *rng) percent(chance int) bool { return d.intn(100) < chance }
 
 func oneOf[T any](d interface{ intn(int) int }, values ...T) T { return values[d.intn(len(values))] }
 
 // Read implements io.Reader, for the clients.
-func (d *dice) Read(p []byte) (int, error) {
+func (d *rng) Read(p []byte) (int, error) {
 	for i := range p {
 		p[i] = byte(d.intn(256))
 	}
