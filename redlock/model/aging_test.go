@@ -9,12 +9,18 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
 
-// This model has the master that the quorum of one writer shares with those of readers, and its clock. The readers are not counted: they
-// propose, repair and skip any numbers at any time. The master must not admit a reader below the writer, nor skip the writer's token.
+// This model consists of one master and its clock: the master that a writer's quorum shares with
+// the readers' quorums. There is no fixed number of readers, and they may propose, repair and skip
+// any token at any time. The master must neither admit a reader below the writer nor skip the
+// writer's token.
 
 func TestAgingKeepsReadersAboveAWriter(t *testing.T) {
-	for _, fate := range []counterFate{expires, isLost, isLostWithRejoinDelay} {
-		requireSafe(t, newAging(agingRules{fate: fate}))
+	for name, fate := range map[string]counterFate{
+		"the counter expires":                      expires,
+		"the counter is lost":                      isLost,
+		"the counter is lost, with a rejoin delay": isLostWithRejoinDelay,
+	} {
+		t.Run(name, func(t *testing.T) { requireSafe(t, newAging(agingRules{fate: fate})) })
 	}
 }
 
@@ -37,46 +43,67 @@ const (
 	lastAgingTick  = 10
 )
 
+// A counterFate is the way in which the master's counter disappears.
 type counterFate int
 
 const (
 	expires               counterFate = iota
-	isLost                            // only a reader that begins a list after the tolerance must be above the writer
-	isLostWithRejoinDelay             // each reader that counts the master must be
+	isLost                            // only readers that start a list after the tolerance are checked
+	isLostWithRejoinDelay             // every reader that counts the master's vote is checked
 )
 
+// agingRules selects a variant of the model.
 type agingRules struct {
 	fate counterFate
 
-	noFloor, skipKeepsLife, anyAge, admitsEarly bool // wrong variants
+	// Incorrect variants, described in TestAgingNeedsEachRule.
+	noFloor, skipKeepsLife, anyAge, admitsEarly bool
 }
 
+// aging is one state of the master.
 type aging struct {
-	clock, started int8 // started is 0 until the master restarts
-	counter, until int8
-	token          int8 // of the list, or of the last one
-	listed, marked bool
+	clock   int8
+	started int8 // when the master restarted, or 0
+	counter int8
+	until   int8 // when the counter expires
+	token   int8 // the token of the current or the last reader list
+	listed  bool // a reader list exists
+	marked  bool // the list admits further readers
 
-	written, skipped bool // the master has done so with the writer's token
-	lowReader        bool
+	written   bool // the master has granted the writer's token
+	skipped   bool // the master has skipped the writer's token
+	lowReader bool // the master has admitted a reader that is not above the writer
 }
 
 func newAging(r agingRules) *machine[aging] {
-	m := &machine[aging]{start: aging{clock: 1}, violation: aging.violation, canonical: func(s aging) aging { return s }}
+	m := &machine[aging]{start: aging{clock: 1}, violation: aging.violation, canonical: func(s aging) aging {
+		return s
+	}}
+
 	m.add((*aging).tick, "the clock ticks")
-	m.add(func(s *aging) bool { s.listed, s.marked = false, false; return true }, "the readers leave")
-	m.add(func(s *aging) bool { s.token = 0; return !s.listed }, "the last token expires")
+	m.add(func(s *aging) bool {
+		s.listed, s.marked = false, false
+		return true
+	}, "the readers leave")
+	m.add(func(s *aging) bool {
+		s.token = 0
+		return !s.listed
+	}, "the last token expires")
 	m.add(func(s *aging) bool { return s.write(r) }, "the writer gets token %d", writerToken)
+
 	for n := int8(1); n <= lastAgingTick; n++ {
 		m.add(func(s *aging) bool { return s.read(r, n) }, "a reader proposes %d", n)
 		m.add(func(s *aging) bool { return !s.listed && s.count(s.next(n)) }, "a failed attempt proposes %d", n)
 		m.add(func(s *aging) bool { return s.skip(r, n) }, "a reader skips to %d", n)
 		for bound := n; bound <= lastAgingTick && r.fate == expires; bound++ {
-			if sparesWriter := n > writerToken || n < writerToken && bound <= writerToken; sparesWriter {
-				m.add(func(s *aging) bool { return s.repair(r, n, bound) }, "a reader repairs %d with the bound %d", n, bound)
+			sparesWriter := n > writerToken || (n < writerToken && bound <= writerToken)
+			if sparesWriter {
+				m.add(func(s *aging) bool { return s.repair(r, n, bound) },
+					"a reader repairs %d with the bound %d", n, bound)
 			}
 		}
 	}
+
 	if r.fate != expires {
 		m.add((*aging).restart, "the master restarts without its data")
 	}
@@ -93,25 +120,35 @@ func (s aging) violation() string {
 	return ""
 }
 
+// tick advances the clock. The reader list expires together with the counter.
 func (s *aging) tick() bool {
-	if s.clock++; s.clock >= s.until {
-		s.counter, s.until, s.token, s.listed, s.marked = 0, 0, 0, false, false
+	s.clock++
+	if s.clock >= s.until {
+		s.counter, s.until, s.token = 0, 0, 0
+		s.listed, s.marked = false, false
 	}
 	return s.clock <= lastAgingTick
 }
 
+// restart erases the master's data, which matters only after the writer's grant.
 func (s *aging) restart() bool {
 	*s = aging{clock: s.clock, started: s.clock, written: s.written}
 	return s.written
 }
 
+// rejoining reports whether the master is still within its rejoin delay. A tick is a second.
 func (s *aging) rejoining(r agingRules) bool {
+	if r.fate != isLostWithRejoinDelay || s.started == 0 {
+		return false
+	}
 	uptime := time.Duration(s.clock-s.started) * time.Second
-	return r.fate == isLostWithRejoinDelay && s.started > 0 && vote.RejoinsIn(2*agingTolerance*time.Second, uptime) > 0
+	return vote.RejoinsIn(2*agingTolerance*time.Second, uptime) > 0
 }
 
+// floor returns the lowest proposal that the master accepts.
 func (s *aging) floor() int8 { return s.clock - agingTolerance }
 
+// next returns the token for an acquire. The clock replaces a proposal that is outside the tolerance.
 func (s *aging) next(proposal int8) int8 {
 	if proposal < s.floor() || proposal > s.clock+agingTolerance {
 		proposal = s.clock
@@ -119,12 +156,15 @@ func (s *aging) next(proposal int8) int8 {
 	return max(s.counter+1, proposal)
 }
 
+// count sets the counter to n and prolongs it. It reports whether n is within the model's bounds.
 func (s *aging) count(n int8) bool {
-	s.counter, s.until = n, max(s.until, max(s.clock, n-agingTolerance)+agingRetention)
+	s.counter = n
+	s.until = max(s.until, max(s.clock, n-agingTolerance)+agingRetention)
 	return n <= lastAgingTick
 }
 
-// write is an acquire and a confirmation. A token survives the loss of a counter only if it is near the clock.
+// write runs the writer's acquire and confirmation. A token survives the loss of a counter only if
+// it is near the clock.
 func (s *aging) write(r agingRules) bool {
 	possible := !s.written && !s.listed && s.next(s.floor()) <= writerToken
 	nearClock := writerToken <= s.clock+agingTolerance
@@ -132,20 +172,31 @@ func (s *aging) write(r agingRules) bool {
 	return possible && (nearClock || r.fate == expires) && s.count(writerToken)
 }
 
+// read runs a reader's acquire, and records whether its token is too low.
 func (s *aging) read(r agingRules, proposal int8) bool {
-	if s.listed && !s.marked || s.rejoining(r) && !r.admitsEarly {
+	listIsClosed := s.listed && !s.marked
+	sitsOut := s.rejoining(r) && !r.admitsEarly
+	if listIsClosed || sitsOut {
 		return false
 	}
-	reuses := s.token > 0 && s.token == s.counter && (s.token >= s.floor() || r.anyAge)
+
+	recent := s.token >= s.floor() || r.anyAge
+	reuses := s.token > 0 && s.token == s.counter && recent
 	if !s.listed && !reuses {
 		s.token = s.next(proposal)
 	}
-	excused := r.fate == isLost && s.started > 0 && (s.listed || s.floor() <= writerToken)
-	s.lowReader = s.written && s.token <= writerToken && !s.rejoining(r) && !excused
+
+	lostCounter := r.fate == isLost && s.started > 0
+	excused := lostCounter && (s.listed || s.floor() <= writerToken)
+	tooLow := s.written && s.token <= writerToken
+	s.lowReader = tooLow && !s.rejoining(r) && !excused
+
 	s.listed, s.marked = true, true
 	return s.count(s.raised(r))
 }
 
+// raised returns the counter after a reader's request. If it differs from the list's token, it also
+// catches up with the clock.
 func (s *aging) raised(r agingRules) int8 {
 	if s.counter == s.token || r.noFloor {
 		return max(s.counter, s.token)
@@ -153,16 +204,21 @@ func (s *aging) raised(r agingRules) int8 {
 	return max(s.counter, s.token, s.floor())
 }
 
+// skip raises the counter to bound, so that the tokens between the list's and bound are never granted.
 func (s *aging) skip(r agingRules, bound int8) bool {
 	if !s.marked || bound > s.clock+agingTolerance {
 		return false
 	}
-	s.skipped = s.skipped || s.token < writerToken && writerToken < bound
+
+	if s.token < writerToken && writerToken < bound {
+		s.skipped = true
+	}
 	s.counter = max(s.raised(r), bound)
 	return r.skipKeepsLife || s.count(s.counter)
 }
 
-// repair is a plain one if the bound is the token. It may change any token, because its reader may be alone.
+// repair runs a reader's repair, which skips nothing if bound equals token. It may replace any
+// list's token, because its reader may be alone.
 func (s *aging) repair(r agingRules, token, bound int8) bool {
 	staysOpen := s.marked && s.token == token
 	s.token, s.listed = token, true

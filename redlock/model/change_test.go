@@ -12,39 +12,42 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// changing is one lock while an operator changes the masters. A tick is a second. A grant is one step, because the other models show what
-// holds on a master that two quorums share.
+// changing is the state of one lock while an operator changes the masters. A tick is a second. A
+// grant is a single step, because the other models show what holds on a master that two quorums
+// share.
 type changing struct {
-	deployed, oldest uint8 // the setups that clients use
-	waited           int8  // since the last client of an earlier setup has ended
+	deployed, oldest uint8 // the indexes of the newest and the oldest setup in use
+	waited           int8  // ticks since the last client of an earlier setup exited
 
-	// Of the last grant:
-	setup   uint8
-	masters uint8 // a bit for each that has its key and its counter
-	life    int8  // of its lease or minimum hold
-	lead    int8  // of its token over the true time
+	// The latest grant.
+	setup   uint8 // the index of its client's setup
+	masters uint8 // a bit for each master that has its key and its counter
+	life    int8  // the rest of its lease or minimum hold
+	lead    int8  // how far its token is ahead of true time
 
-	lowList int8 // the life of a dead reader's list, whose token is not above that one
+	lowList int8 // the TTL of a dead reader's list whose token is not above the latest grant's
 
-	broken string
+	broken string // the violated guarantee, or ""
 }
 
-// A procedure is what the operator follows. The real times may be other than those that the wait was computed from.
+// A procedure is the plan that the operator follows.
 type procedure struct {
-	setups         []change.Setup // the first is the old one
-	real           change.Times
-	wait           time.Duration
-	keepsOldHolder bool // the operator goes on while a holder of an earlier setup still extends
+	setups         []change.Setup // starting with the old setup
+	real           change.Times   // may differ from the times that wait was computed from
+	wait           time.Duration  // the pause between two steps
+	keepsOldHolder bool           // the operator continues while a holder of an earlier setup still extends
 }
 
 func ticks(d time.Duration) int8 { return int8(d / time.Second) }
 
+// quorumsOf returns every smallest quorum of a setup, as a bit set in which master A is bit 0.
 func quorumsOf(s change.Setup) (all []uint8) {
 	var masters uint8
 	for _, name := range s.Masters {
 		masters |= 1 << (name[0] - 'A')
 	}
-	for set := masters; set > 0; set = (set - 1) & masters {
+
+	for set := masters; set > 0; set = (set - 1) & masters { // visits each subset
 		if bits.OnesCount8(set) == s.Quorum {
 			all = append(all, set)
 		}
@@ -53,6 +56,7 @@ func quorumsOf(s change.Setup) (all []uint8) {
 }
 
 func newChanging(p procedure) *machine[changing] {
+	// lowest and highest bound how far a new token can be ahead of true time.
 	lowest, highest := ticks(p.real.Slowest-transport.Tolerance), ticks(p.real.Fastest+transport.Tolerance)
 	hold, wait := ticks(max(p.real.Lease, p.real.MinHold)), ticks(p.wait)
 	m := &machine[changing]{
@@ -60,28 +64,44 @@ func newChanging(p procedure) *machine[changing] {
 		violation: func(s changing) string { return s.broken },
 		canonical: func(s changing) changing { return s },
 	}
+
 	m.add(func(s *changing) bool {
-		s.life, s.waited, s.lead = max(s.life-1, 0), min(s.waited+1, wait), max(s.lead-1, lowest-1)
+		s.life = max(s.life-1, 0)
+		s.waited = min(s.waited+1, wait)
+		s.lead = max(s.lead-1, lowest-1)
 		s.lowList = max(s.lowList-1, 0)
 		return true
 	}, "a second passes")
+
 	m.add(func(s *changing) bool {
+		stepIsComplete := s.oldest == s.deployed && s.waited == wait
 		s.deployed++
-		return s.oldest == s.deployed-1 && s.waited == wait && int(s.deployed) < len(p.setups)
+		return stepIsComplete && int(s.deployed) < len(p.setups)
 	}, "the first client gets the next setup")
 	m.add(func(s *changing) bool {
 		rolling := s.oldest < s.deployed
 		s.oldest, s.waited = s.deployed, 0
 		return rolling
 	}, "the last client of the earlier setup ends")
+
 	m.add(func(s *changing) bool {
 		extends := s.life > 0 && (s.setup >= s.oldest || p.keepsOldHolder)
 		s.life = hold
 		return extends
 	}, "the holder extends")
-	m.add(func(s *changing) bool { s.life = 0; return true }, "the holder releases")
-	m.add(func(s *changing) bool { s.masters = 0; return s.life+s.lowList == 0 && s.lead < lowest }, "the counters expire")
-	m.add(func(s *changing) bool { s.lowList = ticks(p.real.Lease); return lowest <= s.lead }, "a reader begins a list on other masters, and dies")
+	m.add(func(s *changing) bool {
+		s.life = 0
+		return true
+	}, "the holder releases")
+	m.add(func(s *changing) bool {
+		s.masters = 0
+		return s.life+s.lowList == 0 && s.lead < lowest
+	}, "the counters expire")
+	m.add(func(s *changing) bool {
+		s.lowList = ticks(p.real.Lease)
+		return lowest <= s.lead
+	}, "a reader begins a list on other masters, and dies")
+
 	for i, setup := range p.setups {
 		for _, quorum := range quorumsOf(setup) {
 			for _, proposal := range []int8{lowest, highest} {
@@ -93,10 +113,12 @@ func newChanging(p procedure) *machine[changing] {
 	return m
 }
 
+// grant gives the lock to a client of a setup, and records whether that breaks a guarantee.
 func (s *changing) grant(setup, quorum uint8, proposal, hold int8) bool {
-	meets := s.masters&quorum != 0
+	inUse := s.oldest <= setup && setup <= s.deployed
+	meets := s.masters&quorum != 0 // the quorum shares a master with the latest grant
 	switch {
-	case setup < s.oldest || setup > s.deployed || meets && s.life > 0:
+	case !inUse, meets && s.life > 0:
 		return false
 	case s.life > 0:
 		s.broken = "two holders"
@@ -105,36 +127,74 @@ func (s *changing) grant(setup, quorum uint8, proposal, hold int8) bool {
 	case !meets && s.lowList > 0:
 		s.broken = "a reader joins the list, and its token is out of order"
 	}
-	s.setup, s.masters, s.life, s.lead = setup, quorum, hold, max(s.lead, proposal)
+
+	s.setup = setup
+	s.masters = quorum
+	s.life = hold
+	s.lead = max(s.lead, proposal)
 	return true
 }
 
+// changes lists the changes to check. Each letter is a master.
+var changes = []struct{ from, to string }{
+	{from: "A", to: "ABC"},
+	{from: "ABC", to: "A"},
+	{from: "A", to: "B"},
+	{from: "ABC", to: "ABD"},
+	{from: "ABC", to: "DEF"},
+}
+
+// In each of these deployments, a different time determines the wait.
+var (
+	longHold     = change.Times{Lease: time.Second, MinHold: 7 * time.Second}
+	longLease    = change.Times{Lease: 3 * time.Second}
+	otherClocks  = change.Times{Lease: time.Second, Slowest: -time.Second, Fastest: time.Second}
+	counterAhead = change.Times{Lease: time.Second, Counter: 8 * time.Second}
+)
+
+// majorityOf returns a setup with one master per letter.
+func majorityOf(letters string) change.Setup {
+	return change.Setup{Masters: strings.Split(letters, ""), Quorum: len(letters)/2 + 1}
+}
+
+// plannedSetups returns the old setup, followed by the steps that package change plans.
+func plannedSetups(from, to change.Setup) []change.Setup {
+	return append([]change.Setup{from}, change.Plan(from, to)...)
+}
+
 func TestPlannedStepsKeepOneHolderAndOrderedTokens(t *testing.T) {
-	const s = time.Second
-	majorityOf := func(letters string) change.Setup {
-		return change.Setup{Masters: strings.Split(letters, ""), Quorum: len(letters)/2 + 1}
-	}
-	longHold, otherClocks, counterAhead := change.Times{Lease: s, MinHold: 7 * s}, change.Times{Lease: s, Slowest: -s, Fastest: s}, change.Times{Lease: s, Counter: 8 * s}
-	longLease := change.Times{Lease: 3 * s}
-	for _, lists := range [][2]string{{"A", "ABC"}, {"ABC", "A"}, {"A", "B"}, {"ABC", "ABD"}, {"ABC", "DEF"}} {
-		from, to := majorityOf(lists[0]), majorityOf(lists[1])
-		setups := append([]change.Setup{from}, change.Plan(from, to)...)
-		smaller := change.Setup{Masters: setups[1].Masters, Quorum: setups[1].Quorum - 1}
-		t.Run(lists[0]+" to "+lists[1], func(t *testing.T) {
+	for _, c := range changes {
+		t.Run(c.from+" to "+c.to, func(t *testing.T) {
+			setups := plannedSetups(majorityOf(c.from), majorityOf(c.to))
+
 			for _, times := range []change.Times{longHold, longLease, otherClocks, counterAhead} {
 				requireSafe(t, newChanging(procedure{setups: setups, real: times, wait: times.Wait()}))
 			}
-			shortest := change.Times{Lease: s}.Wait()
-			for name, wrong := range map[string]procedure{
-				"a step is left out":          {setups: []change.Setup{from, to}, real: longHold, wait: longHold.Wait()},
-				"the quorum is smaller":       {setups: []change.Setup{from, smaller, to}, real: longHold, wait: longHold.Wait()},
-				"a holder stays":              {setups: setups, real: longHold, wait: longHold.Wait(), keepsOldHolder: true},
+		})
+	}
+}
+
+func TestChangingMastersNeedsEachRule(t *testing.T) {
+	shortest := change.Times{Lease: time.Second}.Wait()
+	for _, c := range changes {
+		t.Run(c.from+" to "+c.to, func(t *testing.T) {
+			from, to := majorityOf(c.from), majorityOf(c.to)
+			setups := plannedSetups(from, to)
+			direct := []change.Setup{from, to}
+			smallQuorum := []change.Setup{from, {Masters: setups[1].Masters, Quorum: setups[1].Quorum - 1}, to}
+			mistakes := map[string]procedure{
+				"a step is left out":    {setups: direct, real: longHold, wait: longHold.Wait()},
+				"the quorum is smaller": {setups: smallQuorum, real: longHold, wait: longHold.Wait()},
+				"a holder stays":        {setups: setups, real: longHold, wait: longHold.Wait(), keepsOldHolder: true},
+
 				"the wait ignores the hold":   {setups: setups, real: longHold, wait: shortest},
 				"the wait ignores the clocks": {setups: setups, real: otherClocks, wait: shortest},
 				"the wait ignores a counter":  {setups: setups, real: counterAhead, wait: shortest},
 				"the wait is only a lease":    {setups: setups, real: longLease, wait: longLease.Lease},
 				"the wait ignores readers":    {setups: setups, real: longLease, wait: change.Times{}.Wait()},
-			} {
+			}
+
+			for name, wrong := range mistakes {
 				t.Run(name, func(t *testing.T) { requireCounterexample(t, newChanging(wrong)) })
 			}
 		})

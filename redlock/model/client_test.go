@@ -12,10 +12,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// The clients of the models decide with package vote, as the real client does. A state has only the grants that a client has received. The
-// functions here add every order of these, and every other reply that the other masters may have sent.
+// The models' clients decide with package vote, as the real client does. A state records only the
+// grants that a client has received. The functions in this file try those grants in every order,
+// combined with every other reply that the masters may have sent.
 
-// cached calls f once for each argument, because a search asks the same questions millions of times.
+// cached memoizes f, because a search asks the same questions millions of times.
 func cached[K comparable, V any](f func(K) V) func(K) V {
 	known := map[K]V{}
 	return func(key K) V {
@@ -28,15 +29,17 @@ func cached[K comparable, V any](f func(K) V) func(K) V {
 	}
 }
 
-// offers has the replies that each master may have sent.
+// offers lists the grants that each master may have sent.
 type offers [masterCount][]transport.Reply
 
-// anyArrival reports whether a sequence of replies is accepted. before is its start.
+// anyArrival reports whether accepts is true for any sequence of replies that starts with before.
 func (o *offers) anyArrival(accepts func([]vote.Reply) bool, before ...vote.Reply) bool {
 	for master, offered := range o {
 		if slices.ContainsFunc(before, func(r vote.Reply) bool { return r.Master == master }) {
 			continue
 		}
+
+		// Any master may also refuse, have no key, be down, or be rejoining.
 		replies := []vote.Reply{
 			{Reply: transport.Reply{Status: transport.Held, Holder: "rival"}},
 			{Reply: transport.Reply{Status: transport.Gone}},
@@ -46,6 +49,7 @@ func (o *offers) anyArrival(accepts func([]vote.Reply) bool, before ...vote.Repl
 		for _, r := range offered {
 			replies = append(replies, vote.Reply{Reply: r})
 		}
+
 		for _, r := range replies {
 			r.Master = master
 			if o.anyArrival(accepts, append(before, r)...) {
@@ -56,6 +60,7 @@ func (o *offers) anyArrival(accepts func([]vote.Reply) bool, before ...vote.Repl
 	return accepts(before)
 }
 
+// count returns the ballot of a request after the given replies.
 func count(request transport.Request, choice vote.Choice, replies []vote.Reply) *vote.Ballot {
 	b := vote.NewBallot(&request, quorum.Majority(masterCount), make([]vote.Vote, masterCount))
 	for _, r := range replies {
@@ -67,13 +72,14 @@ func count(request transport.Request, choice vote.Choice, replies []vote.Reply) 
 // A masterSet has bit i for master i.
 type masterSet uint32
 
-// mayWin returns a function that reports whether a client may win a round that only these masters have granted.
+// mayWin returns a function that reports whether a client may win a round that only these masters
+// have granted.
 func mayWin(op transport.Op, wins func(*vote.Ballot) bool) func(masterSet) bool {
 	var table [1 << masterCount]bool
 	for granted := range table {
 		var o offers
 		for i := range o {
-			if granted>>i&1 == 1 {
+			if hasBit(uint8(granted), i) {
 				o[i] = []transport.Reply{{Token: 1}}
 			}
 		}
@@ -84,11 +90,18 @@ func mayWin(op transport.Op, wins func(*vote.Ballot) bool) func(masterSet) bool 
 	return func(granted masterSet) bool { return table[granted] }
 }
 
+// These functions report whether the grants of a set of masters may win each kind of round.
 var (
-	mayAcquire = mayWin(transport.OpAcquire, func(b *vote.Ballot) bool { return vote.ChooseToken(b).Action == vote.Accept })
-	mayConfirm = mayWin(transport.OpConfirm, func(b *vote.Ballot) bool { return vote.AfterConfirm(b).Action == vote.Accept })
-	mayReopen  = mayWin(transport.OpSkip, func(b *vote.Ballot) bool { return vote.Skip{Closed: []int{0}}.Reopens(b) != nil })
-	mayExtend  = mayWin(transport.OpExtend, func(b *vote.Ballot) bool {
+	mayAcquire = mayWin(transport.OpAcquire, func(b *vote.Ballot) bool {
+		return vote.ChooseToken(b).Action == vote.Accept
+	})
+	mayConfirm = mayWin(transport.OpConfirm, func(b *vote.Ballot) bool {
+		return vote.AfterConfirm(b).Action == vote.Accept
+	})
+	mayReopen = mayWin(transport.OpSkip, func(b *vote.Ballot) bool {
+		return vote.Skip{Closed: []int{0}}.Reopens(b) != nil
+	})
+	mayExtend = mayWin(transport.OpExtend, func(b *vote.Ballot) bool {
 		outcome, _ := vote.Extension(b)
 		return outcome == vote.Success
 	})
@@ -101,6 +114,7 @@ type counterPair struct {
 	wrongClock bool  // the first counter is the time of its master
 }
 
+// tokenStep returns what package vote decides after the replies of two masters.
 var tokenStep = cached(func(p counterPair) vote.Step {
 	replies := make([]vote.Reply, len(p.counters))
 	for i, n := range p.counters {
@@ -109,9 +123,12 @@ var tokenStep = cached(func(p counterPair) vote.Step {
 			replies[i].Status = transport.Ahead
 		}
 	}
+
 	if p.confirms > 0 {
-		return vote.AfterConfirm(count(transport.Request{Op: transport.OpConfirm, Token: transport.Token(p.confirms)}, vote.NoChoice{}, replies))
+		request := transport.Request{Op: transport.OpConfirm, Token: transport.Token(p.confirms)}
+		return vote.AfterConfirm(count(request, vote.NoChoice{}, replies))
 	}
+
 	if p.wrongClock {
 		replies[0].Time = replies[0].Token
 	}
@@ -121,14 +138,15 @@ var tokenStep = cached(func(p counterPair) vote.Step {
 // A pick is a slot or a token that a client may take.
 type pick struct {
 	granted [masterCount]uint8 // bit n: the master has granted slot or token n
-	n       uint8
+	n       uint8              // the slot or token in question
 }
 
+// offers converts the granted slots or tokens to replies.
 func (p pick) offers(grant func(n int) transport.Reply) *offers {
 	var o offers
 	for i, set := range p.granted {
 		for n := range 8 {
-			if set>>n&1 == 1 {
+			if hasBit(set, n) {
 				o[i] = append(o[i], grant(n))
 			}
 		}
@@ -136,20 +154,23 @@ func (p pick) offers(grant func(n int) transport.Reply) *offers {
 	return &o
 }
 
+// mayTakeSlot reports whether package vote may accept slot p.n.
 var mayTakeSlot = cached(func(p pick) bool {
-	return p.offers(func(n int) transport.Reply {
-		return transport.Reply{Token: 1, Survey: &transport.Survey{Offered: int16(n), Holders: make([]string, slotCount)}}
-	}).anyArrival(func(replies []vote.Reply) bool {
+	grantSlot := func(n int) transport.Reply {
+		survey := &transport.Survey{Offered: int16(n), Holders: make([]string, slotCount)}
+		return transport.Reply{Token: 1, Survey: survey}
+	}
+	return p.offers(grantSlot).anyArrival(func(replies []vote.Reply) bool {
 		var choice vote.SlotChoice
 		b := count(transport.Request{AnySlot: true, Kind: transport.Kind{Slots: slotCount}}, &choice, replies)
 		return vote.ChooseToken(b).Action == vote.Accept && choice.Slot == int16(p.n)
 	})
 })
 
+// mayRead reports whether package vote may accept token p.n for a reader without a confirmation.
 var mayRead = cached(func(p pick) bool {
-	return p.offers(func(n int) transport.Reply {
-		return transport.Reply{Token: transport.Token(n)}
-	}).anyArrival(func(replies []vote.Reply) bool {
+	grantToken := func(n int) transport.Reply { return transport.Reply{Token: transport.Token(n)} }
+	return p.offers(grantToken).anyArrival(func(replies []vote.Reply) bool {
 		var choice vote.TokenChoice
 		step := choice.ChooseToken(count(transport.Request{}, &choice, replies), transport.Token(p.n)+1)
 		return step.Action == vote.Accept && step.Token == transport.Token(p.n)

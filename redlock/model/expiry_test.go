@@ -7,14 +7,22 @@ import (
 	"testing"
 )
 
-// The proof of the tokens needs one fact about the master that two quorums share: after its decisive answer for one client, it gives
-// another client only larger counters. This model checks that fact for counters that expire. Clients may propose, confirm and repair any
-// number at any time, so neither their clocks nor those of other masters matter.
+// The proof of the tokens needs one fact about the master that two quorums share: after its
+// decisive answer for one client, it gives another client only larger counters. This model checks
+// that fact for counters that expire. Clients may propose, confirm and repair any number at any
+// time, so neither their clocks nor those of other masters matter.
 
 func TestTokensStayOrderedIfCountersExpire(t *testing.T) {
 	for tolerance := range int8(3) {
 		for back := range int8(3) {
-			requireSafe(t, newExpiry(expiryRules{tolerance: tolerance, back: back, retention: 2*tolerance + back + 1}))
+			t.Run(fmt.Sprintf("tolerance %d, clock back by %d", tolerance, back), func(t *testing.T) {
+				shortestSafeRetention := 2*tolerance + back + 1
+				requireSafe(t, newExpiry(expiryRules{
+					tolerance: tolerance,
+					back:      back,
+					retention: shortestSafeRetention,
+				}))
+			})
 		}
 	}
 }
@@ -30,6 +38,7 @@ func TestExpiringCountersNeedEachRule(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			rules := expiryRules{tolerance: 1, back: 1, retention: 4}
 			change(&rules)
+
 			requireCounterexample(t, newExpiry(rules))
 		})
 	}
@@ -38,20 +47,24 @@ func TestExpiringCountersNeedEachRule(t *testing.T) {
 // Times and counters are in ticks, up to lastTick.
 const lastTick = 12
 
+// expiryRules selects a variant of the model.
 type expiryRules struct {
 	tolerance int8 // S of docs/design/proofs/tokens.md
 	back      int8 // K: how far the clock may be behind the latest time that it has shown
 	retention int8 // R
 
-	noFloor, floorOnlyAtFirst, fixedLife, longTTL bool // wrong variants
+	// Incorrect variants, described in TestExpiringCountersNeedEachRule.
+	noFloor, floorOnlyAtFirst, fixedLife, longTTL bool
 }
 
 // An expiry is one state of the shared master. A gets its decisive answer first, and then B.
 type expiry struct {
-	clock, latest  int8
-	counter, until int8 // 0: there is no counter
-	acquired       bool // the key has the value of the client that has no decisive answer yet
-	a, b           int8 // the decisive answers
+	clock    int8
+	latest   int8 // the latest time that the clock has shown
+	counter  int8 // 0 if there is no counter
+	until    int8 // when the counter expires
+	acquired bool // the key has the value of the client that has no decisive answer yet
+	a, b     int8 // the decisive answers to A and B, or 0
 }
 
 func newExpiry(r expiryRules) *machine[expiry] {
@@ -62,46 +75,67 @@ func newExpiry(r expiryRules) *machine[expiry] {
 		}
 		return ""
 	}
+
 	m.add(func(s *expiry) bool { return s.tick(r) }, "the clock ticks")
-	m.add(func(s *expiry) bool { s.clock--; return s.clock >= max(s.latest-r.back, 1) }, "the clock steps back")
+	m.add(func(s *expiry) bool {
+		s.clock--
+		return s.clock >= max(s.latest-r.back, 1)
+	}, "the clock steps back")
 	m.add((*expiry).decide, "the client takes the counter as its token")
+
 	for n := int8(1); n <= lastTick; n++ {
 		m.add(func(s *expiry) bool { return s.acquire(r, n) }, "an acquire proposes %d", n)
-		m.add(func(s *expiry) bool { return s.acquired && s.counter <= n && s.count(r, n) }, "the client confirms %d", n)
-		m.add(func(s *expiry) bool { s.acquired = false; return s.count(r, max(s.counter, n)) }, "an earlier holder repairs with %d", n)
+		m.add(func(s *expiry) bool { return s.acquired && s.counter <= n && s.count(r, n) },
+			"the client confirms %d", n)
+		m.add(func(s *expiry) bool {
+			s.acquired = false
+			return s.count(r, max(s.counter, n))
+		}, "an earlier holder repairs with %d", n)
 	}
 	return m
 }
 
+// tick advances the clock. The lock key expires with the counter at the latest.
 func (s *expiry) tick(r expiryRules) bool {
 	s.clock++
 	s.latest = max(s.latest, s.clock)
 	if s.counter != 0 && s.clock >= s.until {
-		s.counter, s.until, s.acquired = 0, 0, s.acquired && r.longTTL
+		s.counter, s.until = 0, 0
+		s.acquired = s.acquired && r.longTTL
 	}
 	return s.clock <= lastTick
 }
 
+// acquire sets the key and raises the counter. The clock replaces a proposal that is outside the
+// tolerance.
 func (s *expiry) acquire(r expiryRules, proposal int8) bool {
 	hasFloor := !r.noFloor && (s.counter == 0 || !r.floorOnlyAtFirst)
-	if proposal > s.clock+r.tolerance || proposal < s.clock-r.tolerance && hasFloor {
+	tooHigh := proposal > s.clock+r.tolerance
+	tooLow := hasFloor && proposal < s.clock-r.tolerance
+	if tooHigh || tooLow {
 		proposal = s.clock
 	}
+
 	s.acquired = true
 	return s.count(r, max(s.counter+1, proposal))
 }
 
+// count sets the counter to n and prolongs it. It returns false beyond the model's bounds, or once
+// B has its answer.
 func (s *expiry) count(r expiryRules, n int8) bool {
-	s.counter, s.until = n, max(s.until, s.clock+r.retention)
+	s.counter = n
+	s.until = max(s.until, s.clock+r.retention)
 	if !r.fixedLife {
 		s.until = max(s.until, n-r.tolerance+r.retention)
 	}
 	return n <= lastTick && s.b == 0
 }
 
+// decide makes the counter the decisive answer to the current client.
 func (s *expiry) decide() bool {
 	answered := s.acquired && s.counter != 0
-	if s.acquired = false; s.a == 0 {
+	s.acquired = false
+	if s.a == 0 {
 		s.a = s.counter
 	} else {
 		s.b = s.counter

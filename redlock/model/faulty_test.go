@@ -11,9 +11,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A cluster has faulty masters, which may give any answer at any time. So the states have only the sound ones.
+// A cluster includes faulty masters, which may give any reply at any time. The states therefore
+// contain only the correct masters.
 type cluster struct{ masters, quorum, faulty int }
 
+// maxCorrect is the largest number of correct masters in a cluster.
 const maxCorrect = 5
 
 func (c cluster) correct() int { return c.masters - c.faulty }
@@ -22,10 +24,22 @@ func (c cluster) String() string {
 	return fmt.Sprintf("%d of %d masters with %d faulty", c.quorum, c.masters, c.faulty)
 }
 
-// With 2q - n - 1 faulty masters, the guarantees hold. With one more, they break.
+// With n masters and a quorum of q, the guarantees survive 2q - n - 1 faulty masters, but not one more.
 var (
-	tolerated = []cluster{{2, 2, 1}, {4, 3, 1}, {5, 4, 2}, {6, 4, 1}, {7, 5, 2}}
-	tooMany   = []cluster{{3, 2, 1}, {4, 3, 2}, {5, 3, 1}, {5, 4, 3}, {6, 4, 2}}
+	tolerated = []cluster{
+		{masters: 2, quorum: 2, faulty: 1},
+		{masters: 4, quorum: 3, faulty: 1},
+		{masters: 5, quorum: 4, faulty: 2},
+		{masters: 6, quorum: 4, faulty: 1},
+		{masters: 7, quorum: 5, faulty: 2},
+	}
+	tooMany = []cluster{
+		{masters: 3, quorum: 2, faulty: 1},
+		{masters: 4, quorum: 3, faulty: 2},
+		{masters: 5, quorum: 3, faulty: 1},
+		{masters: 5, quorum: 4, faulty: 3},
+		{masters: 6, quorum: 4, faulty: 2},
+	}
 )
 
 func TestLeaseHasOneHolderDespiteFaultyMasters(t *testing.T) {
@@ -35,7 +49,7 @@ func TestLeaseHasOneHolderDespiteFaultyMasters(t *testing.T) {
 }
 
 func TestTokensStayOrderedDespiteFaultyMasters(t *testing.T) {
-	for _, c := range tolerated[:4] {
+	for _, c := range tolerated[:4] { // the largest cluster is left to the full tests
 		t.Run(c.String(), func(t *testing.T) { requireSafe(t, newFaultyTokens(c, 2)) })
 	}
 }
@@ -49,11 +63,13 @@ func TestOneMoreFaultyMasterBreaksBothGuarantees(t *testing.T) {
 	}
 }
 
-// anyBallot calls visit with the ballot after each sequence of replies. A sound master sends one of sound, each at most once, or else
-// that it has no key. A faulty one sends any of lies.
+// anyBallot calls visit with the ballot after each possible sequence of replies. The correct
+// masters send each reply in correct at most once, or else reply that they have no key. A faulty
+// master sends any reply in arbitrary.
 func (c cluster) anyBallot(request transport.Request, correct, arbitrary []transport.Reply, visit func(*vote.Ballot)) {
 	var extend func(replies, correct []transport.Reply, faulty int)
 	extend = func(replies, correct []transport.Reply, faulty int) {
+		// Visit the ballot after these replies, and again after all other masters have replied Gone.
 		b := vote.NewBallot(&request, c.quorum, make([]vote.Vote, c.masters))
 		for master := range c.masters {
 			r := transport.Reply{Status: transport.Gone}
@@ -65,8 +81,9 @@ func (c cluster) anyBallot(request transport.Request, correct, arbitrary []trans
 			vote.NoChoice{}.Count(&b, vote.Reply{Reply: r, Master: master})
 		}
 		visit(&b)
+
 		for i, r := range correct {
-			if slices.Index(correct, r) == i {
+			if slices.Index(correct, r) == i { // equal replies lead to the same sequences
 				extend(append(replies, r), slices.Delete(slices.Clone(correct), i, i+1), faulty)
 			}
 		}
@@ -79,40 +96,58 @@ func (c cluster) anyBallot(request transport.Request, correct, arbitrary []trans
 	extend(nil, correct, c.faulty)
 }
 
-// faultyLease is a state of the model of exclusion. It has no time: a sound master keeps a key while a lease or an open round rests on it,
-// which lease_test.go checks.
+// faultyLease is one state of the mutual exclusion model. It has no clock: a correct master keeps a
+// key while a lease or an open round relies on it, as lease_test.go shows.
 type faultyLease struct {
 	masters [maxCorrect]correctMaster
 	phases  [2]tokenPhase
 	ended   [2]bool
 }
 
+// A correctMaster is the state of a master that follows the protocol.
 type correctMaster struct {
-	holder          uint8 // 1 + the client; 0 = there is no key
-	answered, backs bool  // it has granted the holder's open round, and the round of its lease
+	holder   uint8 // 1 + the client; 0 = there is no key
+	answered bool  // it has granted the holder's open round
+	backs    bool  // it has granted the round that began the holder's lease
+}
+
+// A tally is the number of correct masters that have granted a round.
+type tally struct {
+	op     transport.Op
+	grants int
+}
+
+// mayWin reports whether a client may win a round with the help of the faulty masters.
+func (c cluster) mayWin(round tally) (won bool) {
+	grant := []transport.Reply{{Token: 1}}
+	c.anyBallot(transport.Request{Op: round.op}, slices.Repeat(grant, round.grants), grant, func(b *vote.Ballot) {
+		if round.op == transport.OpAcquire {
+			won = won || vote.ChooseToken(b).Action != vote.Fail
+		} else {
+			outcome, _ := vote.Extension(b)
+			won = won || outcome == vote.Success
+		}
+	})
+	return won
 }
 
 func newFaultyLease(c cluster) *machine[faultyLease] {
-	done := transport.Reply{Token: 1}
-	wins := cached(func(round [2]int) (won bool) {
-		op, grants := transport.Op(round[0]), round[1]
-		c.anyBallot(transport.Request{Op: op}, slices.Repeat([]transport.Reply{done}, grants), []transport.Reply{done}, func(b *vote.Ballot) {
-			extended, _ := vote.Extension(b)
-			won = won || op == transport.OpAcquire && vote.ChooseToken(b).Action != vote.Fail || op == transport.OpExtend && extended == vote.Success
-		})
-		return won
-	})
+	wins := cached(c.mayWin)
 	m := &machine[faultyLease]{violation: faultyLease.violation, canonical: faultyLease.canonical}
 	for i := range c.correct() {
 		m.add(func(s *faultyLease) bool { return s.masters[i].expire() }, "the key expires on master %d", i+1)
 	}
+
 	for client := range 2 {
 		name := clientName(client)
 		for i := range c.correct() {
-			m.add(func(s *faultyLease) bool { return s.masters[i].set(client) }, "%s's acquire or repair reaches master %d", name, i+1)
-			m.add(func(s *faultyLease) bool { return s.masters[i].answer(client) }, "master %d grants %s's round", i+1, name)
+			m.add(func(s *faultyLease) bool { return s.masters[i].set(client) },
+				"%s's acquire or repair reaches master %d", name, i+1)
+			m.add(func(s *faultyLease) bool { return s.masters[i].answer(client) },
+				"master %d grants %s's round", i+1, name)
 		}
-		m.add(func(s *faultyLease) bool { return s.decide(client, wins) }, "%s wins its round, with the faulty masters", name)
+		m.add(func(s *faultyLease) bool { return s.decide(client, wins) },
+			"%s wins its round, with the faulty masters", name)
 		m.add(func(s *faultyLease) bool { return s.endRound(client, false) }, "%s's round times out", name)
 		m.add(func(s *faultyLease) bool { return s.end(client) }, "%s's lease ends", name)
 	}
@@ -121,25 +156,28 @@ func newFaultyLease(c cluster) *machine[faultyLease] {
 
 func (k *correctMaster) has(client int) bool { return k.holder == uint8(1+client) }
 
+// expire deletes the key, unless its holder still relies on it.
 func (k *correctMaster) expire() bool {
 	needed := k.answered || k.backs
 	*k = correctMaster{}
 	return !needed
 }
 
+// set gives a free key to a client.
 func (k *correctMaster) set(client int) bool {
 	free := k.holder == 0
 	k.holder = uint8(1 + client)
 	return free
 }
 
+// answer grants the open round of the client that has the key.
 func (k *correctMaster) answer(client int) bool {
 	k.answered = true
 	return k.has(client)
 }
 
 // decide ends an acquire, or an extension if the client has the lock.
-func (s *faultyLease) decide(client int, wins func([2]int) bool) bool {
+func (s *faultyLease) decide(client int, wins func(tally) bool) bool {
 	op, grants := transport.OpAcquire, 0
 	if s.phases[client] == granted {
 		op = transport.OpExtend
@@ -149,10 +187,15 @@ func (s *faultyLease) decide(client int, wins func([2]int) bool) bool {
 			grants++
 		}
 	}
+
+	if s.ended[client] || !wins(tally{op: op, grants: grants}) {
+		return false
+	}
 	s.phases[client] = granted
-	return !s.ended[client] && wins([2]int{int(op), grants}) && s.endRound(client, true)
+	return s.endRound(client, true)
 }
 
+// endRound closes a client's round. If newLease is set, the lease now relies on that round's grants.
 func (s *faultyLease) endRound(client int, newLease bool) bool {
 	for i := range s.masters {
 		if k := &s.masters[i]; k.has(client) {
@@ -165,9 +208,16 @@ func (s *faultyLease) endRound(client int, newLease bool) bool {
 	return true
 }
 
+// end finishes a client's lease, after which it relies on no master.
 func (s *faultyLease) end(client int) bool {
-	s.ended[client], s.phases[client] = true, waiting
-	return s.endRound(client, false) && s.endRound(client, true)
+	s.ended[client] = true
+	s.phases[client] = waiting
+	for i := range s.masters {
+		if k := &s.masters[i]; k.has(client) {
+			k.answered, k.backs = false, false
+		}
+	}
+	return true
 }
 
 func (s faultyLease) violation() string {
@@ -183,6 +233,7 @@ func (s faultyLease) canonical() faultyLease {
 	return s
 }
 
+// sortBy sorts masters by descending key, so that the unused elements of an array stay at its end.
 func sortBy[M any](masters []M, key func(M) uint64) {
 	slices.SortFunc(masters, func(a, b M) int { return int(key(b)) - int(key(a)) })
 }

@@ -9,41 +9,51 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// faultyTokens is the model of token_test.go for a [cluster]. A key vanishes right before the next request sets one, which saves states.
+// faultyTokens is the model of token_test.go for a [cluster]. A key vanishes right before the next
+// request sets one, which saves states.
 type faultyTokens struct {
 	masters [maxCorrect]tokenMaster
 	clients [maxClients]tokenClient
 }
 
-// roundReplies has the counters that the sound masters have sent in a round, the largest first.
+// roundReplies holds the counters that the correct masters have sent in a round, largest first.
 type roundReplies struct {
 	counters [maxCorrect]uint8 // 0 for no reply
 	confirms uint8             // the token of a confirmation; 0 for an acquire
 }
 
-// newFaultyTokens leaves out the states in which a sound master counts beyond a bound. A faulty one reports any counter from 0 to one above it.
+// newFaultyTokens returns a model in which a correct master counts up to bound. A faulty master
+// reports any counter from 0 to bound+1.
 func newFaultyTokens(c cluster, bound uint8) *machine[faultyTokens] {
 	steps := cached(func(r roundReplies) []vote.Step { return c.tokenSteps(r, bound+1) })
 	m := &machine[faultyTokens]{violation: faultyTokens.violation, canonical: faultyTokens.canonical}
+
 	for client := range 2 {
 		name := clientName(client)
 		m.add(func(s *faultyTokens) bool { return s.ask(client) }, "%s sends an acquire", name)
+
 		for i := range c.correct() {
-			m.add(func(s *faultyTokens) bool { return s.count(client, i) && s.masters[i].counter <= bound }, "%s's acquire finds master %d free", name, i+1)
-			m.add(func(s *faultyTokens) bool { return s.reply(client, i, c.quorum-c.faulty) }, "master %d answers %s's round", i+1, name)
-			m.add(func(s *faultyTokens) bool { return s.repair(client, i) }, "%s's repair finds master %d free", name, i+1)
+			m.add(func(s *faultyTokens) bool { return s.count(client, i) && s.masters[i].counter <= bound },
+				"%s's acquire finds master %d free", name, i+1)
+			m.add(func(s *faultyTokens) bool { return s.reply(client, i, c.quorum-c.faulty) },
+				"master %d answers %s's round", i+1, name)
+			m.add(func(s *faultyTokens) bool { return s.repair(client, i) },
+				"%s's repair finds master %d free", name, i+1)
 			for n := uint8(1); n <= bound+1; n++ {
-				m.add(func(s *faultyTokens) bool { return s.confirm(client, i, n) }, "%s's confirmation of %d reaches master %d", name, n, i+1)
+				m.add(func(s *faultyTokens) bool { return s.confirm(client, i, n) },
+					"%s's confirmation of %d reaches master %d", name, n, i+1)
 			}
 		}
+
 		for n := uint8(1); n <= bound+1; n++ {
-			for _, action := range []vote.Action{vote.Accept, vote.Confirm} {
-				step, verb := vote.Step{Action: action, Token: transport.Token(n)}, map[vote.Action]string{vote.Accept: "accepts", vote.Confirm: "confirms"}[action]
-				m.add(func(s *faultyTokens) bool {
+			decide := func(action vote.Action) func(*faultyTokens) bool {
+				step := vote.Step{Action: action, Token: transport.Token(n)}
+				return func(s *faultyTokens) bool {
 					return slices.Contains(steps(s.replies(client)), step) && s.take(client, step)
-				},
-					"%s %s token %d, with the faulty masters", name, verb, n)
+				}
 			}
+			m.add(decide(vote.Accept), "%s accepts token %d, with the faulty masters", name, n)
+			m.add(decide(vote.Confirm), "%s confirms token %d, with the faulty masters", name, n)
 		}
 	}
 	return m
@@ -53,7 +63,8 @@ func newFaultyTokens(c cluster, bound uint8) *machine[faultyTokens] {
 func (c cluster) tokenSteps(r roundReplies, largest uint8) (steps []vote.Step) {
 	request, decide := transport.Request{Op: transport.OpAcquire}, vote.ChooseToken
 	if r.confirms > 0 {
-		request, decide = transport.Request{Op: transport.OpConfirm, Token: transport.Token(r.confirms)}, vote.AfterConfirm
+		request = transport.Request{Op: transport.OpConfirm, Token: transport.Token(r.confirms)}
+		decide = vote.AfterConfirm
 	}
 	reply := func(n uint8) transport.Reply {
 		if r.confirms > 0 && n > r.confirms {
@@ -61,6 +72,7 @@ func (c cluster) tokenSteps(r roundReplies, largest uint8) (steps []vote.Step) {
 		}
 		return transport.Reply{Token: transport.Token(n)}
 	}
+
 	var correct, arbitrary []transport.Reply
 	for _, n := range r.counters {
 		if n > 0 {
@@ -72,15 +84,18 @@ func (c cluster) tokenSteps(r roundReplies, largest uint8) (steps []vote.Step) {
 		wrongClock.Time = wrongClock.Token
 		arbitrary = append(arbitrary, reply(n), wrongClock)
 	}
+
 	c.anyBallot(request, correct, arbitrary, func(b *vote.Ballot) {
 		step := decide(b)
-		if step.Hurry = false; !slices.Contains(steps, step) {
+		step.Hurry = false // the model has no time
+		if !slices.Contains(steps, step) {
 			steps = append(steps, step)
 		}
 	})
 	return steps
 }
 
+// ask makes client c send its acquire.
 func (s *faultyTokens) ask(c int) bool {
 	t := tokens{clients: s.clients}
 	asked := t.ask(c, 1)
@@ -88,19 +103,21 @@ func (s *faultyTokens) ask(c int) bool {
 	return asked
 }
 
-// count runs an acquire that finds no key.
+// count runs client c's acquire on master i, where it finds no key.
 func (s *faultyTokens) count(c, i int) bool {
 	s.masters[i].set(c)
 	s.masters[i].counter++
 	return s.clients[c].phase != waiting
 }
 
+// confirm runs client c's confirmation of token n on master i.
 func (s *faultyTokens) confirm(c, i int, n uint8) bool {
 	m := &s.masters[i]
 	m.counter = max(m.counter, n)
-	return m.has(c) && s.clients[c].confirmed>>n&1 == 1
+	return m.has(c) && hasBit(s.clients[c].confirmed, n)
 }
 
+// repair runs client c's repair on master i, where it finds no key.
 func (s *faultyTokens) repair(c, i int) bool {
 	m := &s.masters[i]
 	m.set(c)
@@ -108,18 +125,27 @@ func (s *faultyTokens) repair(c, i int) bool {
 	return s.clients[c].phase == granted
 }
 
-// reply answers the client's present round, which the master must have carried out. The client needs only so many sound masters, because the
-// faulty ones can send whatever further sound ones would.
+// reply delivers master i's reply to client c's current round, which the master must have executed.
+// The client stops at enough correct replies, because the faulty masters can send whatever further
+// correct ones would.
 func (s *faultyTokens) reply(c, i, enough int) bool {
 	client, m := s.clients[c], &s.masters[i]
-	carriedOut := client.phase == asking || client.phase == confirming && m.counter >= client.token
-	if !carriedOut || !m.has(c) || m.replies[c] > 0 || s.replies(c).counters[enough-1] > 0 {
+	executed := client.phase == asking || (client.phase == confirming && m.counter >= client.token)
+	if !executed || !m.has(c) {
+		return false
+	}
+	if m.replies[c] > 0 {
+		return false // only a master's first reply counts
+	}
+	hasEnough := s.replies(c).counters[enough-1] > 0
+	if hasEnough {
 		return false
 	}
 	m.replies[c] = m.counter
 	return true
 }
 
+// replies returns what client c has received in its current round.
 func (s *faultyTokens) replies(c int) roundReplies {
 	r := roundReplies{confirms: s.clients[c].token}
 	for i, m := range s.masters {
@@ -135,6 +161,7 @@ func (s *faultyTokens) take(c int, step vote.Step) bool {
 	if client.phase != asking && client.phase != confirming {
 		return false
 	}
+
 	client.phase, client.token = granted, uint8(step.Token)
 	if step.Action == vote.Confirm {
 		client.phase = confirming

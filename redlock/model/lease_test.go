@@ -7,30 +7,48 @@ import (
 	"testing"
 )
 
-// At most one client considers the lock valid at any time, while all clocks run at the same rate and no master loses a key.
+// At most one client considers the lock valid at any time, while all clocks run at the same rate
+// and no master loses a key.
 func TestLeaseHasOneHolder(t *testing.T) {
 	for _, b := range []leaseBounds{{clients: 2, ttl: 3}, {clients: 3, ttl: 2}} {
-		t.Run(fmt.Sprintf("%d clients, %d ticks", b.clients, b.ttl), func(t *testing.T) { requireSafe(t, newLease(b, noLeaseDefect)) })
+		t.Run(b.String(), func(t *testing.T) { requireSafe(t, newLease(b, noLeaseDefect)) })
 	}
 }
 
 // The search finds two holders as soon as one rule is missing.
 func TestLeaseNeedsEachRule(t *testing.T) {
-	for _, wrong := range []struct {
+	tests := []struct {
 		name   string
 		defect leaseDefect
-		leaseBounds
+		bounds leaseBounds
 	}{
-		{"an extension sets the expiry, even to an earlier time", extensionShortens, leaseBounds{clients: 2, ttl: 3}},
-		{"a release deletes the key, whatever its value", releaseIgnoresValue, leaseBounds{clients: 3, ttl: 2}},
-		{"a repair sets the key, whatever its value", repairIgnoresValue, leaseBounds{clients: 2, ttl: 2}},
-		{"the lease counts from the reply, not from before the request", leaseFromReply, leaseBounds{clients: 2, ttl: 2}},
-	} {
-		t.Run(wrong.name, func(t *testing.T) { requireCounterexample(t, newLease(wrong.leaseBounds, wrong.defect)) })
+		{
+			name:   "an extension sets the expiry, even to an earlier time",
+			defect: extensionShortens,
+			bounds: leaseBounds{clients: 2, ttl: 3},
+		},
+		{
+			name:   "a release deletes the key, whatever its value",
+			defect: releaseIgnoresValue,
+			bounds: leaseBounds{clients: 3, ttl: 2},
+		},
+		{
+			name:   "a repair sets the key, whatever its value",
+			defect: repairIgnoresValue,
+			bounds: leaseBounds{clients: 2, ttl: 2},
+		},
+		{
+			name:   "the lease counts from the reply, not from before the request",
+			defect: leaseFromReply,
+			bounds: leaseBounds{clients: 2, ttl: 2},
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) { requireCounterexample(t, newLease(tt.bounds, tt.defect)) })
 	}
 }
 
-// leaseDefect is a wrong variant of the protocol.
+// leaseDefect is an incorrect variant of the protocol.
 type leaseDefect int
 
 const (
@@ -39,26 +57,31 @@ const (
 	releaseIgnoresValue
 	repairIgnoresValue
 	leaseFromReply
-	uptimeBeforeVote // this and the following: see rejoin_test.go
+
+	// The defects of rejoin_test.go.
+	uptimeBeforeVote
 	youngMajorityCounts
 	youngExtensionCounts
 )
 
+// leaseBounds limits the size of the model.
 type leaseBounds struct {
 	clients int // up to maxClients
 	ttl     int // of an acquire, in ticks, up to maxTTL
 }
+
+func (b leaseBounds) String() string { return fmt.Sprintf("%d clients, %d ticks", b.clients, b.ttl) }
 
 const (
 	maxClients = 3
 	maxTTL     = 3
 )
 
-// A lease is one state of the model. All times are in ticks from now, so the number of states is finite, and they cover
-// runs of any length.
+// A lease is one state of the model. All times are in ticks from now, so the number of states is
+// finite, and they cover runs of any length.
 //
-// Each client acquires the lock once. Every acquisition has a value of its own, so a client that acquires again is
-// another client here.
+// Each client acquires the lock once. Every acquisition has a value of its own, so a client that
+// acquires again is another client here.
 type lease struct {
 	masters [masterCount]leaseMaster
 	clients [maxClients]leaseClient
@@ -75,9 +98,9 @@ type leaseMaster struct {
 
 // A leaseClient is one client, with every request that it has ever sent.
 //
-// The network may deliver a request at any time after it was sent, in any order, and any number of times. So each master may
-// run each request of the set in every later state. Lost replies need no step of their own, because a client may always ignore
-// that it has a majority.
+// The network may deliver a request at any time after it was sent, in any order, and any number of
+// times. So each master may run each request of the set in every later state. Lost replies need no
+// step of their own, because a client may always ignore that it has a majority.
 type leaseClient struct {
 	phase phase
 	valid uint8    // ticks for which the client considers the lock valid
@@ -95,7 +118,7 @@ const (
 	ended // the client released the lock or gave up, or the lease ended
 )
 
-// A request is an operation with a TTL.
+// A request is the sum of an operation and a TTL in ticks, such as extend + 2.
 type request uint8
 
 const (
@@ -116,7 +139,7 @@ func (r request) String() string {
 	return fmt.Sprintf("%s for %d ticks", name, r.ttl())
 }
 
-// requests is a set: bit r says that it has the request r.
+// requests is a set, with bit r for request r.
 type requests uint16
 
 func (set requests) has(r request) bool { return set>>r&1 == 1 }
@@ -125,39 +148,44 @@ func (set *requests) add(r request)     { *set |= 1 << r }
 func newLease(b leaseBounds, defect leaseDefect) *machine[lease] {
 	m := &machine[lease]{violation: lease.violation, canonical: lease.canonical}
 	m.add((*lease).tick, "a tick passes")
+
 	for c := range b.clients {
 		name := clientName(c)
 		first := acquire + request(b.ttl)
 		m.add(func(s *lease) bool { return s.acquire(c, first) }, "%s sends an %v", name, first)
 		m.add(func(s *lease) bool { return s.win(c, defect) }, "%s has a majority, and considers the lock valid", name)
 		m.add(func(s *lease) bool { return s.release(c) }, "%s gives up the lock, and sends a release", name)
+
 		possible := []request{first, release}
 		for ttl := request(1); ttl <= request(b.ttl); ttl++ {
 			m.add(func(s *lease) bool { return s.extend(c, extend+ttl) }, "%s sends an %v", name, extend+ttl)
 			possible = append(possible, extend+ttl, repair+ttl)
 		}
+
 		for _, r := range possible {
 			for i := range masterCount {
-				m.add(func(s *lease) bool { return s.deliver(c, r, i, defect) }, "%s's %v reaches %s", name, r, masterName(i))
+				m.add(func(s *lease) bool { return s.deliver(c, r, i, defect) },
+					"%s's %v reaches %s", name, r, masterName(i))
 			}
 		}
 	}
 	return m
 }
 
-// deliver has a master run a request that the client sent now or long ago.
+// deliver makes master i run a request that client c has sent at any earlier time.
 func (s *lease) deliver(c int, r request, i int, defect leaseDefect) bool {
 	client, master := &s.clients[c], &s.masters[i]
 	if !client.sent.has(r) {
 		return false
 	}
-	if master.run(uint8(c+1), r, defect) && r == client.round && s.counts(c, i, defect) {
+	done := master.run(uint8(c+1), r, defect)
+	if done && r == client.round && s.counts(c, i, defect) {
 		master.yes |= 1 << c
 	}
 	return true
 }
 
-// run does what the script of that name in redlock/scripts does. It reports whether the answer is "done".
+// run mirrors the script in redlock/transport/scripts. It reports whether the reply is "done".
 func (m *leaseMaster) run(value uint8, r request, defect leaseDefect) bool {
 	free, ours := m.holder == 0, m.holder == value
 	switch r.op() {
@@ -172,7 +200,7 @@ func (m *leaseMaster) run(value uint8, r request, defect leaseDefect) bool {
 		}
 		return ours
 	case repair:
-		if free || !ours && defect == repairIgnoresValue {
+		if free || (!ours && defect == repairIgnoresValue) {
 			m.holder, m.left = value, r.ttl()
 		}
 		return free || ours
@@ -184,16 +212,19 @@ func (m *leaseMaster) run(value uint8, r request, defect leaseDefect) bool {
 	}
 }
 
+// acquire starts client c's only acquisition.
 func (s *lease) acquire(c int, r request) bool {
-	if s.clients[c].phase != idle || c > 0 && s.clients[c-1].phase == idle {
-		return false // all clients are alike, so it is enough that they begin in this order
+	outOfOrder := c > 0 && s.clients[c-1].phase == idle // the clients are alike, so one order is enough
+	if s.clients[c].phase != idle || outOfOrder {
+		return false
 	}
 	s.clients[c].phase = acquiring
 	s.begin(c, r)
 	return true
 }
 
-// extend begins a new round, whatever became of the one before. As in the code, a client does not ask for less than it has.
+// extend begins a new round, whatever became of the one before. As in the code, a client does not
+// ask for less than it has.
 func (s *lease) extend(c int, r request) bool {
 	if s.clients[c].phase != holding || r.ttl() <= s.clients[c].valid {
 		return false
@@ -216,6 +247,7 @@ func (s *lease) win(c int, defect leaseDefect) bool {
 	if client.round == 0 || !wins(granted) {
 		return false
 	}
+
 	client.phase, client.valid = holding, client.round.ttl()-client.age
 	if defect == leaseFromReply {
 		client.valid = client.round.ttl()
@@ -227,6 +259,7 @@ func (s *lease) win(c int, defect leaseDefect) bool {
 	return true
 }
 
+// release makes client c give up its lock or its attempt.
 func (s *lease) release(c int) bool {
 	client := &s.clients[c]
 	if client.phase == idle || client.sent.has(release) {
@@ -237,12 +270,14 @@ func (s *lease) release(c int) bool {
 	return true
 }
 
+// begin opens a round for request r.
 func (s *lease) begin(c int, r request) {
 	s.endRound(c)
 	s.clients[c].round = r
 	s.clients[c].sent.add(r)
 }
 
+// endRound discards client c's open round and its votes.
 func (s *lease) endRound(c int) {
 	s.clients[c].round, s.clients[c].age = 0, 0
 	for i := range s.masters {
@@ -251,6 +286,7 @@ func (s *lease) endRound(c int) {
 	}
 }
 
+// end makes client c's lock invalid for good.
 func (s *lease) end(c int) {
 	s.endRound(c)
 	s.clients[c].phase, s.clients[c].valid = ended, 0
@@ -261,21 +297,25 @@ func (s *lease) tick() bool {
 	for i := range s.masters {
 		m := &s.masters[i]
 		if m.holder != 0 {
-			if m.left--; m.left == 0 {
+			m.left--
+			if m.left == 0 {
 				m.holder = 0
 			}
 		}
-		m.young = max(m.young, 1) - 1
+		m.young = countDown(m.young)
 	}
+
 	for c := range s.clients {
 		client := &s.clients[c]
 		if client.round != 0 {
-			if client.age++; client.age == client.round.ttl() {
+			client.age++
+			if client.age == client.round.ttl() {
 				s.endRound(c) // a majority would come too late
 			}
 		}
 		if client.phase == holding {
-			if client.valid--; client.valid == 0 {
+			client.valid--
+			if client.valid == 0 {
 				s.end(c)
 			}
 		}
@@ -299,7 +339,7 @@ func (s lease) violation() string {
 
 func (s lease) canonical() lease {
 	s.masters = sorted(s.masters, func(m leaseMaster) uint64 {
-		return uint64(m.holder)<<32 | uint64(m.left)<<24 | uint64(m.yes)<<16 | uint64(m.young)<<8 | uint64(m.wasOld)
+		return packed(m.holder, m.left, m.yes, m.young, m.wasOld)
 	})
 	return s
 }

@@ -4,48 +4,110 @@ package model
 
 import (
 	"encoding/json"
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
-// The models run the code that ships: with a bug in package vote, they find a counterexample.
+// The models decide with the production code, so a bug in package vote must produce a counterexample.
 func TestFullModelsFindBugsInVote(t *testing.T) {
-	for _, bug := range []struct{ name, test, file, right, wrong string }{
-		{"a lost key extends", "TestLeaseHasOneHolder", "outcome.go", "case b.Won():", "case b.Free():"},
-		{"unequal counters are a token", "TestTokensAreUniqueAndOrdered", "token.go", "c.differ = true", ""},
-		{"a lost key extends, beside a faulty master", "TestLeaseHasOneHolderDespiteFaultyMasters", "outcome.go", "case b.Won():", "case b.Free():"},
-		{"a faulty master's counter is the token", "TestTokensStayOrderedDespiteFaultyMasters", "token.go", "c.differ = true", ""},
-		{"any slot counts", "TestSlotsHaveOneHolderEach", "slots.go", "r.Survey.Offered != slot ||", ""},
-		{"a reader does not confirm", "TestSharedTokensAreOrdered", "readers.go", "Action: Confirm", "Action: Accept"},
-		{"a minority skips", "TestSkipKeepsBothGuarantees", "skip.go", "!b.Won()", "b.Yes() == 0"},
-		{"the uptime is exact", "TestRejoinDelayKeepsOneHolder", "vote.go", ") + time.Second", ")"},
-	} {
+	bugs := []struct {
+		name         string
+		test         string // the test that must fail
+		file         string // in package vote
+		right, wrong string // the original code and its replacement
+	}{
+		{
+			name:  "a lost key extends",
+			test:  "TestLeaseHasOneHolder",
+			file:  "outcome.go",
+			right: "case b.Won():",
+			wrong: "case b.Free():",
+		},
+		{
+			name:  "unequal counters are a token",
+			test:  "TestTokensAreUniqueAndOrdered",
+			file:  "token.go",
+			right: "c.differ = true",
+			wrong: "",
+		},
+		{
+			name:  "a lost key extends, beside a faulty master",
+			test:  "TestLeaseHasOneHolderDespiteFaultyMasters",
+			file:  "outcome.go",
+			right: "case b.Won():",
+			wrong: "case b.Free():",
+		},
+		{
+			name:  "a faulty master's counter is the token",
+			test:  "TestTokensStayOrderedDespiteFaultyMasters",
+			file:  "token.go",
+			right: "c.differ = true",
+			wrong: "",
+		},
+		{
+			name:  "any slot counts",
+			test:  "TestSlotsHaveOneHolderEach",
+			file:  "slots.go",
+			right: "r.Survey.Offered != slot ||",
+			wrong: "",
+		},
+		{
+			name:  "a reader does not confirm",
+			test:  "TestSharedTokensAreOrdered",
+			file:  "readers.go",
+			right: "Action: Confirm",
+			wrong: "Action: Accept",
+		},
+		{
+			name:  "a minority skips",
+			test:  "TestSkipKeepsBothGuarantees",
+			file:  "skip.go",
+			right: "!b.Won()",
+			wrong: "b.Yes() == 0",
+		},
+		{
+			name:  "the uptime is exact",
+			test:  "TestRejoinDelayKeepsOneHolder",
+			file:  "vote.go",
+			right: ") + time.Second",
+			wrong: ")",
+		},
+	}
+	for _, bug := range bugs {
 		t.Run(bug.name, func(t *testing.T) {
 			overlay := overlayWithBug(t, bug.file, bug.right, bug.wrong)
-			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", bug.test).CombinedOutput()
-			if !strings.Contains(string(out), "a counterexample:") {
-				t.Errorf("%s finds no counterexample:\n%s", bug.test, out)
-			}
+			cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", bug.test)
+
+			out, _ := cmd.CombinedOutput() // expected to fail
+
+			assert.Contains(t, string(out), "a counterexample:", "output of %s", bug.test)
 		})
 	}
 }
 
-// overlayWithBug returns an overlay for the compiler that changes a file of package vote.
+// overlayWithBug returns the path of a compiler overlay that replaces right with wrong in a file of
+// package vote.
 func overlayWithBug(t *testing.T, file, right, wrong string) (overlay string) {
-	path, dir := filepath.Join("../internal/vote", file), t.TempDir()
+	t.Helper()
+	path := filepath.Join("../internal/vote", file)
 	source, err := os.ReadFile(path)
-	if err != nil || strings.Count(string(source), right) != 1 {
-		t.Fatalf("%s does not have %q once: %v", path, right, err)
-	}
-	changed, overlay := filepath.Join(dir, file), filepath.Join(dir, "overlay.json")
+	require.NoError(t, err)
+	require.Equal(t, 1, strings.Count(string(source), right), "occurrences of %q in %s", right, path)
+
+	dir := t.TempDir()
+	changed := filepath.Join(dir, file)
+	buggy := strings.Replace(string(source), right, wrong, 1)
+	require.NoError(t, os.WriteFile(changed, []byte(buggy), 0o644))
+
+	overlay = filepath.Join(dir, "overlay.json")
 	index, err := json.Marshal(map[string]any{"Replace": map[string]string{path: changed}})
-	source = []byte(strings.Replace(string(source), right, wrong, 1))
-	if err := errors.Join(err, os.WriteFile(changed, source, 0o644), os.WriteFile(overlay, index, 0o644)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(overlay, index, 0o644))
 	return overlay
 }

@@ -7,26 +7,35 @@ import (
 	"testing"
 )
 
-// An operator revokes A at any time, on any masters, and again. In the names, R is a reader and W a writer or the holder of a slot.
+// An operator may revoke client A at any time, on any masters, and repeatedly. Each letter of
+// clients is one client, starting with A: R is a reader, and W is a writer or the holder of a slot.
 func TestRevocationKeepsOneHolder(t *testing.T) {
 	for _, clients := range []string{"WWW", "RRW", "WRR"} {
-		t.Run(clients, func(t *testing.T) { requireSafe(t, newRevoking(clients, "")) })
+		t.Run(clients, func(t *testing.T) { requireSafe(t, newRevoking(clients, noRevokeDefect)) })
 	}
 }
 
 func TestRevocationNeedsEachRule(t *testing.T) {
-	for _, defect := range []revokeDefect{revokeDeletes, revokeShortens, revokeHitsAnyone, revokeGuessesEnd, refusalDeletes} {
+	defects := []revokeDefect{revokeDeletes, revokeShortens, revokeHitsAnyone, revokeGuessesEnd, refusalDeletes}
+	for _, defect := range defects {
 		for _, clients := range []string{"WW", "RW"} {
-			t.Run(fmt.Sprint(clients, ", ", defect), func(t *testing.T) { requireCounterexample(t, newRevoking(clients, defect)) })
+			t.Run(fmt.Sprint(clients, ", ", defect), func(t *testing.T) {
+				requireCounterexample(t, newRevoking(clients, defect))
+			})
 		}
 	}
-	t.Run(string(revokeSetsExpiry), func(t *testing.T) { requireCounterexample(t, newRevoking("RRW", revokeSetsExpiry)) })
+
+	// This defect needs a second reader in the list.
+	t.Run(string(revokeSetsExpiry), func(t *testing.T) {
+		requireCounterexample(t, newRevoking("RRW", revokeSetsExpiry))
+	})
 }
 
-// A revokeDefect is a wrong variant of the protocol.
+// A revokeDefect is an incorrect variant of the protocol.
 type revokeDefect string
 
 const (
+	noRevokeDefect   revokeDefect = ""
 	revokeDeletes    revokeDefect = "a revocation deletes the key"
 	revokeShortens   revokeDefect = "a revocation shortens the expiry"
 	revokeHitsAnyone revokeDefect = "a revocation does not compare the value"
@@ -47,33 +56,49 @@ type revoking struct {
 // A revokingMaster has the entry of each client. A writer's entry is the key itself.
 type revokingMaster [maxClients]struct {
 	suffix suffix
-	left   uint8 // 0: there is no entry
-	relied uint8 // for how long the client may work because of this master's last "done", even if it learns of its loss
+	left   uint8 // ticks until the entry expires; 0 if there is none
+	relied uint8 // ticks for which this master's last grant lets the client work, even if revoked
 }
 
+// A suffix is the mark that a master appends to a holder's value.
 type suffix uint8
 
 const (
-	plainValue suffix = iota
-	revokedValue
-	keptValue
+	plainValue   suffix = iota
+	revokedValue        // an operator has revoked the holder
+	keptValue           // the holder has released the lock, and only its minimum hold remains
 )
 
 func newRevoking(clients string, defect revokeDefect) *machine[revoking] {
-	m := &machine[revoking]{canonical: revoking.canonical, violation: func(s revoking) string { return s.violation(clients) }}
+	m := &machine[revoking]{canonical: revoking.canonical, violation: func(s revoking) string {
+		return s.violation(clients)
+	}}
 	m.add((*revoking).tick, "a tick passes")
-	m.add(func(s *revoking) bool { s.released = true; return true }, "A stops, and sends its release")
+	m.add(func(s *revoking) bool {
+		s.released = true
+		return true
+	}, "A stops, and sends its release")
+
 	for i := range masterCount {
 		at := masterName(i)
 		for c := range clients {
 			name := clientName(c)
-			m.add(func(s *revoking) bool { return s.masters[i].enter(clients, c, revokeTTL, true) }, "%s's acquire reaches %s", name, at)
-			m.add(func(s *revoking) bool { return s.masters[i].enter(clients, c, 1, false) }, "%s's repair reaches %s", name, at)
-			m.add(func(s *revoking) bool { return s.masters[i].extend(c, defect) }, "%s's extension reaches %s", name, at)
+			m.add(func(s *revoking) bool { return s.masters[i].enter(clients, c, revokeTTL, true) },
+				"%s's acquire reaches %s", name, at)
+			m.add(func(s *revoking) bool { return s.masters[i].enter(clients, c, 1, false) },
+				"%s's repair reaches %s", name, at)
+			m.add(func(s *revoking) bool { return s.masters[i].extend(c, defect) },
+				"%s's extension reaches %s", name, at)
 		}
+
 		m.add(func(s *revoking) bool { return s.released && s.masters[i].release() }, "A's release reaches %s", at)
-		m.add(func(s *revoking) bool { return s.released && clients[0] == 'W' && s.masters[i].keep() }, "A's release with a minimum hold reaches %s", at)
-		m.add(func(s *revoking) bool { s.sawKept = true; return s.masters[i][0].suffix == keptValue }, "Status sees the minimum hold on %s", at)
+		m.add(func(s *revoking) bool { return s.released && clients[0] == 'W' && s.masters[i].keep() },
+			"A's release with a minimum hold reaches %s", at)
+
+		m.add(func(s *revoking) bool {
+			s.sawKept = true
+			return s.masters[i][0].suffix == keptValue
+		}, "Status sees the minimum hold on %s", at)
 		m.add(func(s *revoking) bool { return s.masters[i].revoke(defect) }, "the revocation of A reaches %s", at)
 		m.add(func(s *revoking) bool {
 			s.masters[i].remove(0)
@@ -83,11 +108,14 @@ func newRevoking(clients string, defect revokeDefect) *machine[revoking] {
 	return m
 }
 
+// tick advances all clocks.
 func (s *revoking) tick() bool {
 	for i := range s.masters {
 		for c := range s.masters[i] {
 			e := &s.masters[i][c]
-			if e.left, e.relied = max(e.left, 1)-1, max(e.relied, 1)-1; e.left == 0 {
+			e.left = countDown(e.left)
+			e.relied = countDown(e.relied)
+			if e.left == 0 {
 				e.suffix = plainValue
 			}
 		}
@@ -97,19 +125,25 @@ func (s *revoking) tick() bool {
 
 func (m *revokingMaster) remove(c int) { m[c].left, m[c].suffix = 0, plainValue }
 
-// enter runs an acquire or a repair of a client that has no entry.
+// conflict reports whether clients a and b exclude each other, because one of them is a writer.
+func conflict(clients string, a, b int) bool { return clients[a] == 'W' || clients[b] == 'W' }
+
+// enter runs an acquire or a repair of a client that has no entry. Only an acquire counts as a grant.
 func (m *revokingMaster) enter(clients string, c int, life uint8, counts bool) bool {
 	for other := range clients {
-		if m[other].left > 0 && (other == c || clients[c] == 'W' || clients[other] == 'W') {
+		if m[other].left > 0 && (other == c || conflict(clients, c, other)) {
 			return false
 		}
 	}
-	if m[c].left = life; counts {
+
+	m[c].left = life
+	if counts {
 		m[c].relied = life
 	}
 	return true
 }
 
+// extend renews client c's entry, unless it has a suffix.
 func (m *revokingMaster) extend(c int, defect revokeDefect) bool {
 	switch e := &m[c]; {
 	case e.left > 0 && e.suffix == plainValue:
@@ -120,6 +154,7 @@ func (m *revokingMaster) extend(c int, defect revokeDefect) bool {
 	return true
 }
 
+// release runs A's release, which leaves a minimum hold in place.
 func (m *revokingMaster) release() bool {
 	if m[0].suffix != keptValue {
 		m.remove(0)
@@ -127,6 +162,7 @@ func (m *revokingMaster) release() bool {
 	return true
 }
 
+// keep runs A's release with a minimum hold. A revoked holder gets no hold.
 func (m *revokingMaster) keep() bool {
 	if m[0].left == 0 || m[0].suffix != plainValue {
 		return m.release()
@@ -135,6 +171,7 @@ func (m *revokingMaster) keep() bool {
 	return true
 }
 
+// revoke marks A's entry as revoked, or deletes it if only its minimum hold remains.
 func (m *revokingMaster) revoke(defect revokeDefect) bool {
 	c := 0
 	if defect == revokeHitsAnyone && m[0].left == 0 {
@@ -143,11 +180,13 @@ func (m *revokingMaster) revoke(defect revokeDefect) bool {
 	if m[c].left == 0 {
 		return false
 	}
+
 	if m[c].suffix == keptValue || defect == revokeDeletes {
 		m.remove(c)
 		return true
 	}
-	switch m[c].suffix = revokedValue; defect {
+	m[c].suffix = revokedValue
+	switch defect {
 	case revokeShortens:
 		m[c].left = 1
 	case revokeSetsExpiry:
@@ -160,9 +199,12 @@ func (m *revokingMaster) revoke(defect revokeDefect) bool {
 func (s *revoking) works(c int) bool {
 	votes := 0
 	for _, m := range s.masters {
-		votes += int(min(m[c].relied, 1))
+		if m[c].relied > 0 {
+			votes++
+		}
 	}
-	return votes >= majority && (c > 0 || !s.released)
+	stopped := c == 0 && s.released
+	return votes >= majority && !stopped
 }
 
 func (s revoking) violation(clients string) string {
@@ -172,8 +214,9 @@ func (s revoking) violation(clients string) string {
 				return clientName(b) + " is revoked in place of A"
 			}
 		}
+
 		for a := range b {
-			if (clients[a] == 'W' || clients[b] == 'W') && s.works(a) && s.works(b) {
+			if conflict(clients, a, b) && s.works(a) && s.works(b) {
 				return fmt.Sprintf("%s and %s both work", clientName(a), clientName(b))
 			}
 		}

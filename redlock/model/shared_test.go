@@ -7,34 +7,40 @@ import (
 	"testing"
 )
 
-// No client considers its lock valid beside a writer. Readers that do so at the same time have the same token.
+// No other client considers its lock valid while a writer does, and overlapping readers have the
+// same token.
 func TestSharedLockKeepsWritersApart(t *testing.T) {
 	for _, clients := range []string{"RR", "RW"} {
-		requireSafe(t, newSharing(sharingRules{clients: clients, counter: 2, leases: true}))
+		t.Run(clients, func(t *testing.T) {
+			requireSafe(t, newSharing(sharingRules{clients: clients, counter: 2, leases: true}))
+		})
 	}
 }
 
-// No grant has the token of a writer. A later grant has no smaller token. This holds although keys vanish at any time.
+// A writer's token is unique, and a later grant never has a smaller token, even if keys vanish at
+// any time.
 func TestSharedTokensAreOrdered(t *testing.T) {
 	for _, clients := range []string{"RR", "RW"} {
-		requireSafe(t, newSharing(sharingRules{clients: clients, counter: 2}))
+		t.Run(clients, func(t *testing.T) {
+			requireSafe(t, newSharing(sharingRules{clients: clients, counter: 2}))
+		})
 	}
 }
 
 func TestSharedLockNeedsEachRule(t *testing.T) {
 	for _, rules := range []sharingRules{
-		{"RR", 2, true, releaseDeletesList},
-		{"RR", 2, true, everyReaderCounts},
-		{"RR", 2, true, confirmIgnoresReaders},
-		{"RR", 2, true, extendIgnoresToken},
-		{"RW", 2, false, firstReaderDoesNotCount},
-		{"RRW", 2, false, joinIgnoresCounter},
+		{defect: releaseDeletesList, clients: "RR", counter: 2, leases: true},
+		{defect: everyReaderCounts, clients: "RR", counter: 2, leases: true},
+		{defect: confirmIgnoresReaders, clients: "RR", counter: 2, leases: true},
+		{defect: extendIgnoresToken, clients: "RR", counter: 2, leases: true},
+		{defect: firstReaderDoesNotCount, clients: "RW", counter: 2},
+		{defect: joinIgnoresCounter, clients: "RRW", counter: 2},
 	} {
 		t.Run(string(rules.defect), func(t *testing.T) { requireCounterexample(t, newSharing(rules)) })
 	}
 }
 
-// A sharingDefect is a wrong variant of the protocol.
+// A sharingDefect is an incorrect variant of the protocol.
 type sharingDefect string
 
 const (
@@ -46,6 +52,7 @@ const (
 	joinIgnoresCounter      sharingDefect = "a reader takes a token that is below the counter"
 )
 
+// sharingRules selects the clients, the bounds and the variant of the model.
 type sharingRules struct {
 	clients string // R for each reader, W for each writer, O for each reader of version 0.3
 	counter uint8  // the search leaves out states in which a master counts beyond this
@@ -53,29 +60,38 @@ type sharingRules struct {
 	defect  sharingDefect
 }
 
-// sharing is one state. Each master may run each request that was ever sent, at any time and any number of times.
+// sharing is one state. Each master may run each request that was ever sent, at any time and any
+// number of times.
 type sharing struct {
 	masters [masterCount]sharingMaster
 	clients [maxClients]tokenClient
 	skipped bool // reader A has won its skip: see skip_test.go
 }
 
+// A sharingMaster holds the lock key, which is a writer's value or a list of readers, and the counter.
 type sharingMaster struct {
 	readers, writer uint8 // bit c: the key has the value of client c
-	marks           uint8 // bit c: the entry of reader c has a mark
+	marks           uint8 // bit c: reader c's entry has a mark, which keeps the list open
 	skips           uint8 // 1: reader A may count an answer "done" to its skip
-	token           uint8 // of the list, or of the last one; 0 = none
+	token           uint8 // the token of the current or the last list; 0 if there is none
 	counter         uint8
 	done            [maxClients]uint8 // bit n: the client may count an answer "done" with token n
 }
 
-func (m *sharingMaster) open() bool { return m.token > 0 && m.token == m.counter || m.marks != 0 }
+// open reports whether the master admits further readers with the list's token.
+func (m *sharingMaster) open() bool { return (m.token > 0 && m.token == m.counter) || m.marks != 0 }
 
-// onMasters returns a function that adds a step for each master.
-func (r sharingRules) onMasters(m *machine[sharing]) func(do func(*sharing, *sharingMaster) bool, name string, args ...any) {
-	return func(do func(*sharing, *sharingMaster) bool, name string, args ...any) {
+// A masterStep is a step that happens on one master.
+type masterStep func(*sharing, *sharingMaster) bool
+
+// onMasters returns a function that adds a step once for each master. The master's name is the last
+// argument of the step's name.
+func (r sharingRules) onMasters(m *machine[sharing]) func(do masterStep, name string, args ...any) {
+	return func(do masterStep, name string, args ...any) {
 		for i := range masterCount {
-			m.add(func(s *sharing) bool { return do(s, &s.masters[i]) && s.masters[i].counter <= r.counter }, name, append(args, masterName(i))...)
+			m.add(func(s *sharing) bool {
+				return do(s, &s.masters[i]) && s.masters[i].counter <= r.counter
+			}, name, append(args, masterName(i))...)
 		}
 	}
 }
@@ -83,24 +99,37 @@ func (r sharingRules) onMasters(m *machine[sharing]) func(do func(*sharing, *sha
 func newSharing(r sharingRules) *machine[sharing] {
 	m := &machine[sharing]{violation: r.violation, canonical: sharing.canonical}
 	onMasters := r.onMasters(m)
-	onMasters(func(_ *sharing, m *sharingMaster) bool { m.counter++; return m.readers|m.writer == 0 }, "a failed attempt counts on %s")
-	onMasters(func(_ *sharing, m *sharingMaster) bool { m.token = 0; return m.readers == 0 }, "the last shared token expires on %s")
+	onMasters(func(_ *sharing, m *sharingMaster) bool {
+		m.counter++
+		return m.readers|m.writer == 0
+	}, "a failed attempt counts on %s")
+	onMasters(func(_ *sharing, m *sharingMaster) bool {
+		m.token = 0
+		return m.readers == 0
+	}, "the last shared token expires on %s")
+
 	for c, role := range r.clients {
 		name := map[rune]string{'R': "reader ", 'O': "old reader ", 'W': "writer "}[role] + clientName(c)
 		m.add(func(s *sharing) bool { return s.ask(c) }, "%s sends an acquire", name)
-		onMasters(func(s *sharing, m *sharingMaster) bool { return r.acquire(s, m, c) }, "the acquire of %s reaches %s", name)
-		onMasters(func(s *sharing, m *sharingMaster) bool { return r.repair(s, m, c, s.clients[c].token) }, "%s repairs and extends on %s", name)
-		onMasters(func(s *sharing, m *sharingMaster) bool { return m.readers>>c&1 == 1 && r.renew(s, m, c) }, "%s extends on %s", name)
+		onMasters(func(s *sharing, m *sharingMaster) bool { return r.acquire(s, m, c) },
+			"the acquire of %s reaches %s", name)
+		onMasters(func(s *sharing, m *sharingMaster) bool { return r.repair(s, m, c, s.clients[c].token) },
+			"%s repairs and extends on %s", name)
+		onMasters(func(s *sharing, m *sharingMaster) bool { return hasBit(m.readers, c) && r.renew(s, m, c) },
+			"%s extends on %s", name)
 		onMasters(func(_ *sharing, m *sharingMaster) bool { return r.vanish(m, c) }, "%s vanishes from %s", name)
+
 		for n := uint8(1); n <= r.counter; n++ {
 			m.add(func(s *sharing) bool { return s.beginConfirm(c, n) }, "%s sends a confirmation of %d", name, n)
 			m.add(func(s *sharing) bool { return r.grant(s, c, n) }, "%s gets the lock with token %d", name, n)
-			onMasters(func(s *sharing, m *sharingMaster) bool { return r.confirm(s, m, c, n) }, "%s confirms %d on %s", name, n)
+			onMasters(func(s *sharing, m *sharingMaster) bool { return r.confirm(s, m, c, n) },
+				"%s confirms %d on %s", name, n)
 		}
 	}
 	return m
 }
 
+// ask makes client c send its acquire.
 func (s *sharing) ask(c int) bool {
 	plain := tokens{clients: s.clients}
 	ok := plain.ask(c, 0)
@@ -108,11 +137,13 @@ func (s *sharing) ask(c int) bool {
 	return ok
 }
 
-// beginConfirm lets a client confirm any rising numbers. It has no reason to confirm 1, which no counter is below.
+// beginConfirm lets a client confirm any rising numbers. It has no reason to confirm 1, which no
+// counter is below.
 func (s *sharing) beginConfirm(c int, n uint8) bool {
 	client := &s.clients[c]
 	ok := client.phase == asking && n > max(client.token, 1)
-	client.token, client.confirmed = n, client.confirmed|1<<n
+	client.token = n
+	client.confirmed |= 1 << n
 	return ok
 }
 
@@ -133,6 +164,7 @@ func (r sharingRules) mayAccept(s *sharing, c int, n uint8) bool {
 		p.granted[i] = m.done[c]
 		agreeing |= masterSet(m.done[c]>>n&1) << i
 	}
+
 	switch confirms := s.clients[c].token; {
 	case confirms != 0:
 		return confirms == n && mayConfirm(agreeing)
@@ -142,20 +174,24 @@ func (r sharingRules) mayAccept(s *sharing, c int, n uint8) bool {
 	return mayAcquire(agreeing)
 }
 
+// grant gives client c the lock with token n. Only the replies with that token back its lease.
 func (r sharingRules) grant(s *sharing, c int, n uint8) bool {
 	client := &s.clients[c]
 	if client.phase != asking || !r.mayAccept(s, c, n) {
 		return false
 	}
+
 	client.phase, client.token = granted, n
 	for i := range s.masters {
-		if s.masters[i].done[c] &= 1 << n; !r.leases {
+		s.masters[i].done[c] &= 1 << n
+		if !r.leases {
 			s.masters[i].done[c] = 0
 		}
 	}
 	return true
 }
 
+// acquire runs client c's acquire on master m.
 func (r sharingRules) acquire(s *sharing, m *sharingMaster, c int) bool {
 	switch {
 	case s.clients[c].phase == waiting || m.writer != 0:
@@ -167,9 +203,11 @@ func (r sharingRules) acquire(s *sharing, m *sharingMaster, c int) bool {
 		m.counter++
 		m.token = m.counter
 	case m.token > 0 && (m.token == m.counter || r.defect == joinIgnoresCounter):
+	// The reader reuses the last readers' token, because no later token has been counted.
 	case m.marks != 0 && r.clients[c] == 'R':
+	// A mark keeps the list open, except for readers of version 0.3.
 	case m.readers != 0:
-		return false
+		return false // the list is closed
 	case r.defect == firstReaderDoesNotCount && m.counter > 0:
 		m.token = m.counter
 	default:
@@ -179,6 +217,7 @@ func (r sharingRules) acquire(s *sharing, m *sharingMaster, c int) bool {
 	return r.enter(m, c, m.token) && s.answer(m, c, m.token)
 }
 
+// answer lets client c count a grant with the given token, if it is still asking.
 func (s *sharing) answer(m *sharingMaster, c int, token uint8) bool {
 	if s.clients[c].phase == asking {
 		m.done[c] |= 1 << token
@@ -186,18 +225,25 @@ func (s *sharing) answer(m *sharingMaster, c int, token uint8) bool {
 	return true
 }
 
-// enter puts a client with this token into the key, if it fits. A reader leaves a list in which other readers have another token.
+// enter puts a client with this token into the key, if it fits. A reader leaves a list in which
+// other readers have another token.
 func (r sharingRules) enter(m *sharingMaster, c int, token uint8) bool {
 	staysOpen := m.marks != 0 && (m.token == token || r.defect == marksStay)
-	m.readers, m.marks = m.readers&^(1<<c), m.marks&^(1<<c)
+	m.readers &^= 1 << c
+	m.marks &^= 1 << c
+
+	blockedByWriter := m.writer&^(1<<c) != 0
+	blockedByReaders := m.readers != 0 && (r.clients[c] == 'W' || m.token != token)
 	switch {
-	case m.writer&^(1<<c) != 0 || m.readers != 0 && (r.clients[c] == 'W' || m.token != token):
+	case blockedByWriter || blockedByReaders:
 		return false
 	case r.clients[c] == 'W':
 		m.writer = 1 << c
 	default:
-		m.readers, m.token = m.readers|1<<c, token
+		m.readers |= 1 << c
+		m.token = token
 	}
+
 	m.counter = max(m.counter, token)
 	if r.clients[c] == 'R' && (staysOpen || m.open()) {
 		m.marks |= 1 << c
@@ -205,22 +251,31 @@ func (r sharingRules) enter(m *sharingMaster, c int, token uint8) bool {
 	return true
 }
 
+// confirm runs client c's confirmation of token n on master m.
 func (r sharingRules) confirm(s *sharing, m *sharingMaster, c int, n uint8) bool {
+	sent := hasBit(s.clients[c].confirmed, n)
+	hasKey := hasBit(m.readers|m.writer, c)
 	admitted := r.clients[c] == 'R' && m.token == n && m.open()
-	if s.clients[c].confirmed>>n&1 == 0 || (m.readers|m.writer)>>c&1 == 0 || m.counter > n && !admitted {
+	counterIsAhead := m.counter > n && !admitted
+	if !sent || !hasKey || counterIsAhead {
 		return false
 	}
+
 	if r.defect == confirmIgnoresReaders {
 		m.token = n
 	}
-	return !r.enter(m, c, n) || s.answer(m, c, n)
+	if r.enter(m, c, n) {
+		s.answer(m, c, n)
+	}
+	return true
 }
 
-// repair takes over a list whose token is below a bound.
+// repair runs client c's repair on master m. A reader takes over a list whose token is below bound.
 func (r sharingRules) repair(s *sharing, m *sharingMaster, c int, bound uint8) bool {
 	token := s.clients[c].token
 	takesOver := m.token < bound || r.defect == repairTakesAnyList
-	if r.clients[c] == 'R' && m.readers != 0 && m.token != token && takesOver {
+	hasOtherList := m.readers != 0 && m.token != token
+	if r.clients[c] == 'R' && hasOtherList && takesOver {
 		m.token = token
 		if r.defect != marksStay {
 			m.marks = 0
@@ -232,7 +287,11 @@ func (r sharingRules) repair(s *sharing, m *sharingMaster, c int, bound uint8) b
 // renew enters a client whose token is final. The answer counts only while the lock is valid.
 func (r sharingRules) renew(s *sharing, m *sharingMaster, c int) bool {
 	token := s.clients[c].token
-	if (r.defect == extendIgnoresToken && m.readers>>c&1 == 1 || r.enter(m, c, token)) && s.hasMajority(c, token) {
+	entered := r.defect == extendIgnoresToken && hasBit(m.readers, c)
+	if !entered {
+		entered = r.enter(m, c, token)
+	}
+	if entered && s.hasMajority(c, token) {
 		m.done[c] |= 1 << token
 	}
 	return s.clients[c].phase == granted
@@ -240,10 +299,11 @@ func (r sharingRules) renew(s *sharing, m *sharingMaster, c int) bool {
 
 // vanish stands for a release and an expiry. Without leases, it also stands for an eviction.
 func (r sharingRules) vanish(m *sharingMaster, c int) bool {
-	if r.defect == releaseDeletesList && m.readers>>c&1 == 1 {
+	if r.defect == releaseDeletesList && hasBit(m.readers, c) {
 		m.readers = 0
 	}
-	m.readers, m.writer = m.readers&^(1<<c), m.writer&^(1<<c)
+	m.readers &^= 1 << c
+	m.writer &^= 1 << c
 	m.marks &= m.readers
 	if r.leases {
 		m.done[c] = 0
@@ -257,18 +317,22 @@ func (r sharingRules) violation(s sharing) string {
 			if a == b || first.phase != granted || second.phase != granted {
 				continue
 			}
-			writes, how := r.clients[a] == 'W' || r.clients[b] == 'W', ""
+
+			writes := conflict(r.clients, a, b)
+			bothValid := s.hasMajority(a, first.token) && s.hasMajority(b, second.token)
+			var how string
 			switch {
-			case s.hasMajority(a, first.token) && s.hasMajority(b, second.token) && (writes || first.token != second.token):
+			case bothValid && (writes || first.token != second.token):
 				how = "both consider the lock valid"
 			case writes && first.token == second.token:
 				how = "one of them writes"
-			case second.before>>a&1 == 1 && first.token > second.token:
+			case hasBit(second.before, a) && first.token > second.token:
 				how = clientName(b) + " asked later"
 			default:
 				continue
 			}
-			return fmt.Sprintf("%s has token %d, %s has token %d, and %s", clientName(a), first.token, clientName(b), second.token, how)
+			return fmt.Sprintf("%s has token %d, %s has token %d, and %s",
+				clientName(a), first.token, clientName(b), second.token, how)
 		}
 	}
 	return ""

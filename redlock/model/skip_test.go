@@ -7,7 +7,9 @@ import (
 	"testing"
 )
 
-// This model adds skips to that of shared_test.go. It begins when reader A has token 1 from a bare quorum.
+// This model adds skips to that of shared_test.go. In a skip, a reader has a quorum agree never to
+// grant the tokens between its own and a bound. It may then open masters whose counters are in that
+// range. The model begins when reader A has its token from a bare quorum.
 
 func TestSkipKeepsBothGuarantees(t *testing.T) {
 	requireSafe(t, newSkipping(sharingRules{clients: "RW", counter: skipBound}))
@@ -15,17 +17,18 @@ func TestSkipKeepsBothGuarantees(t *testing.T) {
 
 func TestSkipNeedsEachRule(t *testing.T) {
 	for _, rules := range []sharingRules{
-		{"RW", skipBound, false, skipNeedsNoQuorum},
-		{"RW", skipBound, false, skipKeepsCounter},
-		{"RW", skipBound, false, closedListSkips},
-		{"RO", skipBound, true, boundIncluded},
-		{"RR", 2, true, repairTakesAnyList},
-		{"RR", skipBound, false, marksStay},
+		{defect: skipNeedsNoQuorum, clients: "RW", counter: skipBound},
+		{defect: skipKeepsCounter, clients: "RW", counter: skipBound},
+		{defect: closedListSkips, clients: "RW", counter: skipBound},
+		{defect: boundIncluded, clients: "RO", counter: skipBound, leases: true},
+		{defect: repairTakesAnyList, clients: "RR", counter: 2, leases: true},
+		{defect: marksStay, clients: "RR", counter: skipBound},
 	} {
 		t.Run(string(rules.defect), func(t *testing.T) { requireCounterexample(t, newSkipping(rules)) })
 	}
 }
 
+// The incorrect variants of a skip.
 const (
 	skipNeedsNoQuorum  sharingDefect = "a reader opens a master without a quorum for its skip"
 	skipKeepsCounter   sharingDefect = "a skip leaves the counter as it is"
@@ -35,30 +38,40 @@ const (
 	marksStay          sharingDefect = "marks stay when the token changes"
 )
 
-const skipBound = 3
+const (
+	readerA   = 0 // the client that skips
+	tokenOfA  = 1
+	skipBound = 3 // A skips the tokens above its own and below this one
+)
 
 func newSkipping(r sharingRules) *machine[sharing] {
 	m := newSharing(r)
-	m.start.clients[0] = tokenClient{phase: granted, token: 1}
+	m.start.clients[readerA] = tokenClient{phase: granted, token: tokenOfA}
 	for i := range majority {
-		r.enter(&m.start.masters[i], 0, 1)
+		r.enter(&m.start.masters[i], readerA, tokenOfA)
 		if r.leases {
-			m.start.masters[i].done[0] = 1 << 1
+			m.start.masters[i].done[readerA] = 1 << tokenOfA
 		}
 	}
 	m.violation = func(s sharing) string { return r.violation(s) + r.wrongNewcomer(&s) }
-	r.onMasters(m)(r.skip, "A skips on %s")
+
+	onMasters := r.onMasters(m)
+	onMasters(r.skip, "A skips on %s")
 	m.add(r.winSkip, "A wins its skip")
-	r.onMasters(m)(r.reopen, "A repairs with the bound on %s")
+	onMasters(r.reopen, "A repairs with the bound on %s")
 	return m
 }
 
-// skip ignores whether the other entries have marks, because only progress needs that.
+// skip runs A's skip on master m. It ignores whether the other entries have marks, which matters
+// only for progress.
 func (r sharingRules) skip(s *sharing, m *sharingMaster) bool {
-	if m.readers&1 == 0 || m.token != 1 || !m.open() && r.defect != closedListSkips {
+	listsA := hasBit(m.readers, readerA) && m.token == tokenOfA
+	agrees := m.open() || r.defect == closedListSkips
+	if !listsA || !agrees {
 		return false
 	}
-	m.marks |= 1
+
+	m.marks |= 1 << readerA
 	if r.defect != skipKeepsCounter {
 		m.counter = max(m.counter, skipBound)
 	}
@@ -68,6 +81,7 @@ func (r sharingRules) skip(s *sharing, m *sharingMaster) bool {
 	return true
 }
 
+// winSkip completes A's skip, if package vote accepts the replies.
 func (r sharingRules) winSkip(s *sharing) bool {
 	var agreeing masterSet
 	for i := range s.masters {
@@ -78,19 +92,22 @@ func (r sharingRules) winSkip(s *sharing) bool {
 	return mayReopen(agreeing) || r.defect == skipNeedsNoQuorum
 }
 
+// reopen runs a repair that A sends after its skip. It opens a master whose counter is below the bound.
 func (r sharingRules) reopen(s *sharing, m *sharingMaster) bool {
 	bound := uint8(skipBound)
 	if r.defect == boundIncluded {
 		bound++
 	}
-	r.repair(s, m, 0, bound)
+
+	r.repair(s, m, readerA, bound)
 	if m.counter < bound {
-		m.marks |= m.readers & 1
+		m.marks |= m.readers & (1 << readerA)
 	}
 	return s.skipped
 }
 
-// wrongNewcomer checks the token that a further reader would get at once from open lists. That saves the states of a third client.
+// wrongNewcomer checks the token that a further reader would get at once from open lists. That
+// saves the states of a third client.
 func (r sharingRules) wrongNewcomer(s *sharing) string {
 	var p pick
 	for i, m := range s.masters {
@@ -98,9 +115,13 @@ func (r sharingRules) wrongNewcomer(s *sharing) string {
 			p.granted[i] = 1 << m.token
 		}
 	}
+
 	for c, earlier := range s.clients {
-		for p.n = 1; p.n <= r.counter && earlier.phase == granted; p.n++ {
-			tooLow := p.n < earlier.token || p.n == earlier.token && r.clients[c] == 'W'
+		if earlier.phase != granted {
+			continue
+		}
+		for p.n = 1; p.n <= r.counter; p.n++ {
+			tooLow := p.n < earlier.token || (p.n == earlier.token && r.clients[c] == 'W')
 			differs := p.n != earlier.token && s.hasMajority(c, earlier.token)
 			if (tooLow || differs) && mayRead(p) {
 				return fmt.Sprintf("%s has token %d, and a new reader gets %d", clientName(c), earlier.token, p.n)

@@ -8,7 +8,7 @@ import (
 )
 
 // Three clients want one of two slots. No two of them consider the same slot theirs.
-func TestSlotsHaveOneHolderEach(t *testing.T) { requireSafe(t, newSlots("")) }
+func TestSlotsHaveOneHolderEach(t *testing.T) { requireSafe(t, newSlots(noSlotDefect)) }
 
 func TestSlotsNeedEachRule(t *testing.T) {
 	for _, defect := range []slotDefect{anySlotCounts, acquireMovesKey, choiceChanges} {
@@ -16,10 +16,11 @@ func TestSlotsNeedEachRule(t *testing.T) {
 	}
 }
 
-// A slotDefect is a wrong variant of the protocol.
+// A slotDefect is an incorrect variant of the protocol.
 type slotDefect string
 
 const (
+	noSlotDefect    slotDefect = ""
 	anySlotCounts   slotDefect = "each master admits two clients, and a majority decides"
 	acquireMovesKey slotDefect = "a repeated acquire moves the key to another free slot"
 	choiceChanges   slotDefect = "an attempt chooses a second slot"
@@ -27,12 +28,14 @@ const (
 
 const slotCount = 2
 
-// slots is one state. It needs no clock: lease_test.go shows that a client stops counting a grant before the key expires.
+// slots is one state. It needs no clock: lease_test.go shows that a client stops counting a grant
+// before the key expires.
 type slots struct {
 	masters [masterCount]slotMaster
 	chosen  [maxClients]uint8 // bit s: the client has sent a request for slot s alone
 }
 
+// A slotMaster has one key per slot.
 type slotMaster struct {
 	holder  [slotCount]uint8 // bit c: the key has the value of client c
 	counted [slotCount]uint8 // bit c: client c counts a grant of this key
@@ -43,30 +46,43 @@ func newSlots(defect slotDefect) *machine[slots] {
 	for c := range maxClients {
 		name, client := clientName(c), uint8(1)<<c
 		for slot := range slotCount {
-			m.add(func(s *slots) bool {
-				first := s.chosen[c] == 0
-				s.chosen[c] |= 1 << slot
-				return first || defect == choiceChanges
-			}, "%s chooses slot %d", name, slot)
+			m.add(func(s *slots) bool { return s.choose(c, slot, defect) }, "%s chooses slot %d", name, slot)
+
 			for i := range masterCount {
 				at := masterName(i)
-				m.add(func(s *slots) bool { return s.masters[i].takeAny(client, slot, defect) }, "%s's acquire gets slot %d on %s", name, slot, at)
-				m.add(func(s *slots) bool { return s.chosen[c]>>slot&1 == 1 && s.masters[i].take(client, slot) },
+				m.add(func(s *slots) bool { return s.masters[i].takeAny(client, slot, defect) },
+					"%s's acquire gets slot %d on %s", name, slot, at)
+				m.add(func(s *slots) bool { return hasBit(s.chosen[c], slot) && s.masters[i].take(client, slot) },
 					"%s's request for slot %d reaches %s", name, slot, at)
-				m.add(func(s *slots) bool {
-					s.masters[i].holder[slot] &^= client
-					s.masters[i].counted[slot] &^= client
-					return true
-				}, "%s's key for slot %d expires on %s", name, slot, at)
+				m.add(func(s *slots) bool { return s.masters[i].expire(client, slot) },
+					"%s's key for slot %d expires on %s", name, slot, at)
 			}
 		}
 	}
 	return m
 }
 
+// choose commits client c to a slot, which an attempt may do only once.
+func (s *slots) choose(c, slot int, defect slotDefect) bool {
+	first := s.chosen[c] == 0
+	s.chosen[c] |= 1 << slot
+	return first || defect == choiceChanges
+}
+
+// expire deletes a client's key for a slot. In all methods of slotMaster, client is the client's bit.
+func (m *slotMaster) expire(client uint8, slot int) bool {
+	m.holder[slot] &^= client
+	m.counted[slot] &^= client
+	return true
+}
+
 // takeAny runs an acquire that accepts any slot. The model lets the master pick any free one.
 func (m *slotMaster) takeAny(client uint8, slot int, defect slotDefect) bool {
-	return m.holder[slot] == 0 && (m.holder[1-slot] != client || defect == acquireMovesKey) && m.take(client, slot)
+	keepsOtherSlot := m.holder[1-slot] == client && defect != acquireMovesKey
+	if m.holder[slot] != 0 || keepsOtherSlot {
+		return false
+	}
+	return m.take(client, slot)
 }
 
 // take runs an acquire or a repair for one slot. It deletes the client's key of the other slot.
@@ -83,7 +99,9 @@ func (m *slotMaster) take(client uint8, slot int) bool {
 func (s *slots) hasMajority(c int) bool {
 	var votes uint8
 	for _, m := range s.masters {
-		votes += (m.counted[0] | m.counted[1]) >> c & 1
+		if hasBit(m.counted[0]|m.counted[1], c) {
+			votes++
+		}
 	}
 	return votes >= majority
 }
@@ -93,7 +111,9 @@ func (s *slots) mayTake(c, slot int) bool {
 	p := pick{n: uint8(slot)}
 	for i, m := range s.masters {
 		for n, clients := range m.counted {
-			p.granted[i] |= (clients >> c & 1) << n
+			if hasBit(clients, c) {
+				p.granted[i] |= 1 << n
+			}
 		}
 	}
 	return mayTakeSlot(p)
@@ -103,8 +123,9 @@ func (s slots) violation(defect slotDefect) string {
 	if defect == anySlotCounts && s.hasMajority(0) && s.hasMajority(1) && s.hasMajority(2) {
 		return "A, B and C are all in"
 	}
+
 	for slot := range slotCount {
-		holds := func(c int) bool { return s.chosen[c]>>slot&1 == 1 && s.mayTake(c, slot) }
+		holds := func(c int) bool { return hasBit(s.chosen[c], slot) && s.mayTake(c, slot) }
 		for a := range maxClients {
 			if b := (a + 1) % maxClients; holds(a) && holds(b) {
 				return fmt.Sprintf("%s and %s both have slot %d", clientName(a), clientName(b), slot)
@@ -115,6 +136,8 @@ func (s slots) violation(defect slotDefect) string {
 }
 
 func (s slots) canonical() slots {
-	s.masters = sorted(s.masters, func(m slotMaster) uint64 { return packed(m.holder[0], m.holder[1], m.counted[0], m.counted[1]) })
+	s.masters = sorted(s.masters, func(m slotMaster) uint64 {
+		return packed(m.holder[0], m.holder[1], m.counted[0], m.counted[1])
+	})
 	return s
 }

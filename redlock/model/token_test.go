@@ -9,31 +9,33 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
 
-// Two grants have different tokens, and if one was returned before the other was requested, its token is smaller. This holds
-// although keys vanish at any time, and without any clock. Counters do not fall.
+// Two grants have different tokens, and if one was returned before the other was requested, its
+// token is smaller. This holds although keys vanish at any time, and without any clock. Counters do
+// not fall.
 func TestTokensAreUniqueAndOrdered(t *testing.T) {
 	requireSafe(t, newTokens(tokenBounds{clients: 2, counter: 3}, noTokenDefect))
 }
 
 // The search finds equal tokens as soon as one rule is missing.
 func TestTokensNeedEachRule(t *testing.T) {
-	for _, wrong := range []struct {
+	tests := []struct {
 		name   string
 		defect tokenDefect
 	}{
-		{"a confirmation does not check that the key has the client's value", confirmIgnoresValue},
-		{"a confirmation lowers a counter that is above the token", confirmLowersCounter},
-		{"an acquire does not count", acquireDoesNotCount},
-		{"the largest counter is the token, without a confirmation", noConfirmation},
-		{"a client repairs before it has its token", repairBeforeToken},
-	} {
-		t.Run(wrong.name, func(t *testing.T) {
-			requireCounterexample(t, newTokens(tokenBounds{clients: 2, counter: 3}, wrong.defect))
+		{name: "a confirmation does not check that the key has the client's value", defect: confirmIgnoresValue},
+		{name: "a confirmation lowers a counter that is above the token", defect: confirmLowersCounter},
+		{name: "an acquire does not count", defect: acquireDoesNotCount},
+		{name: "the largest counter is the token, without a confirmation", defect: noConfirmation},
+		{name: "a client repairs before it has its token", defect: repairBeforeToken},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			requireCounterexample(t, newTokens(tokenBounds{clients: 2, counter: 3}, tt.defect))
 		})
 	}
 }
 
-// tokenDefect is a wrong variant of the protocol.
+// tokenDefect is an incorrect variant of the protocol.
 type tokenDefect int
 
 const (
@@ -45,13 +47,15 @@ const (
 	repairBeforeToken
 )
 
+// tokenBounds limits the size of the model.
 type tokenBounds struct {
 	clients int // up to maxClients
 	counter int // the search leaves out states in which a master counts beyond this; up to 7
 }
 
-// tokens is one state of the model. As in the model of the lease, each client acquires the lock once, and each master may
-// run each request that was ever sent, at any time and any number of times.
+// tokens is one state of the model. As in the model of the lease, each client acquires the lock
+// once, and each master may run each request that was ever sent, at any time and any number of
+// times.
 type tokens struct {
 	masters [masterCount]tokenMaster
 	clients [maxClients]tokenClient
@@ -61,9 +65,10 @@ type tokens struct {
 type tokenMaster struct {
 	holder  uint8 // 1 + the client whose value the key has; 0 = there is no key
 	counter uint8
-	replies [maxClients]uint8 // the counter that each client has received from here in its present round; 0 = no reply
+	replies [maxClients]uint8 // the counter that each client has received in its current round, or 0
 }
 
+// A tokenClient is one client, with the requests that it has sent.
 type tokenClient struct {
 	phase     tokenPhase
 	proposal  uint8
@@ -86,52 +91,72 @@ func newTokens(b tokenBounds, defect tokenDefect) *machine[tokens] {
 	for i := range masterCount {
 		m.add(func(s *tokens) bool { return s.vanish(i) }, "the key vanishes from %s", masterName(i))
 	}
+
 	for c := range b.clients {
 		name := clientName(c)
 		for proposal := range uint8(2) {
-			m.add(func(s *tokens) bool { return s.ask(c, 1+proposal) }, "%s sends an acquire that proposes %d", name, 1+proposal)
+			m.add(func(s *tokens) bool { return s.ask(c, 1+proposal) },
+				"%s sends an acquire that proposes %d", name, 1+proposal)
 		}
 		for i := range masterCount {
-			at, j := masterName(i), (i+1)%masterCount
-			for _, lost := range []bool{false, true} {
-				fate := map[bool]string{true: ", but the reply is lost"}[lost]
-				m.add(func(s *tokens) bool {
-					return s.acquire(c, i, lost, defect) && s.masters[i].counter <= uint8(b.counter)
-				}, "%s's acquire reaches %s%s", name, at, fate)
-				for n := range uint8(b.counter) {
-					m.add(func(s *tokens) bool { return s.confirm(c, i, 1+n, lost, defect) },
-						"%s's confirmation of %d reaches %s%s", name, 1+n, at, fate)
-				}
-			}
-			m.add(func(s *tokens) bool { return s.repair(c, i, defect) }, "%s's repair reaches %s", name, at)
-			for _, pair := range [][2]int{{i, j}, {j, i}} {
-				first, second := masterName(pair[0]), masterName(pair[1])
-				m.add(func(s *tokens) bool { return s.choose(c, pair, false, defect) },
-					"%s decides on the replies of %s and %s", name, first, second)
-				m.add(func(s *tokens) bool { return s.choose(c, pair, true, defect) },
-					"%s decides on the replies of %s, whose clock is wrong, and %s", name, first, second)
-			}
-			m.add(func(s *tokens) bool { return s.chooseSmaller(c, i, j) },
-				"%s sends a confirmation of the smaller counter of %s and %s", name, at, masterName(j))
-			m.add(func(s *tokens) bool { return s.retry(c, i) },
-				"%s sends a confirmation of the larger counter of %s", name, at)
+			addTokenRequests(m, c, i, uint8(b.counter), defect)
+			addTokenDecisions(m, c, i, defect)
 		}
 	}
 	return m
 }
 
-// vanish stands for a release, an expiry and an eviction.
-func (s *tokens) vanish(i int) bool {
-	had := s.masters[i].holder != 0
-	s.masters[i].holder = 0
-	return had
+// addTokenRequests adds the steps in which a request of client c reaches master i.
+func addTokenRequests(m *machine[tokens], c, i int, maxCounter uint8, defect tokenDefect) {
+	name, at := clientName(c), masterName(i)
+	for _, lost := range []bool{false, true} {
+		fate := ""
+		if lost {
+			fate = ", but the reply is lost"
+		}
+		m.add(func(s *tokens) bool { return s.acquire(c, i, lost, defect) && s.masters[i].counter <= maxCounter },
+			"%s's acquire reaches %s%s", name, at, fate)
+		for n := uint8(1); n <= maxCounter; n++ {
+			m.add(func(s *tokens) bool { return s.confirm(c, i, n, lost, defect) },
+				"%s's confirmation of %d reaches %s%s", name, n, at, fate)
+		}
+	}
+	m.add(func(s *tokens) bool { return s.repair(c, i, defect) }, "%s's repair reaches %s", name, at)
 }
 
+// addTokenDecisions adds the steps in which client c acts on the replies of master i and the next
+// master.
+func addTokenDecisions(m *machine[tokens], c, i int, defect tokenDefect) {
+	name := clientName(c)
+	j := (i + 1) % masterCount
+	for _, pair := range [][2]int{{i, j}, {j, i}} {
+		first, second := masterName(pair[0]), masterName(pair[1])
+		m.add(func(s *tokens) bool { return s.choose(c, pair, false, defect) },
+			"%s decides on the replies of %s and %s", name, first, second)
+		m.add(func(s *tokens) bool { return s.choose(c, pair, true, defect) },
+			"%s decides on the replies of %s, whose clock is wrong, and %s", name, first, second)
+	}
+
+	m.add(func(s *tokens) bool { return s.chooseSmaller(c, i, j) },
+		"%s sends a confirmation of the smaller counter of %s and %s", name, masterName(i), masterName(j))
+	m.add(func(s *tokens) bool { return s.retry(c, i) },
+		"%s sends a confirmation of the larger counter of %s", name, masterName(i))
+}
+
+// vanish stands for a release, an expiry and an eviction.
+func (s *tokens) vanish(i int) bool {
+	hadKey := !s.masters[i].free()
+	s.masters[i].holder = 0
+	return hadKey
+}
+
+// ask makes client c send its acquire, and records which clients were granted the lock before.
 func (s *tokens) ask(c int, proposal uint8) bool {
 	client := &s.clients[c]
 	if client.phase != waiting {
 		return false
 	}
+
 	client.phase, client.proposal = asking, proposal
 	for other := range s.clients {
 		if s.clients[other].phase == granted {
@@ -144,9 +169,10 @@ func (s *tokens) ask(c int, proposal uint8) bool {
 // acquire runs the client's acquire on a master.
 func (s *tokens) acquire(c, i int, lost bool, defect tokenDefect) bool {
 	client, m := &s.clients[c], &s.masters[i]
-	if client.phase == waiting || !m.free() && !m.has(c) {
+	if client.phase == waiting || m.refuses(c) {
 		return false
 	}
+
 	if m.free() {
 		m.set(c)
 		if defect != acquireDoesNotCount {
@@ -160,37 +186,45 @@ func (s *tokens) acquire(c, i int, lost bool, defect tokenDefect) bool {
 // confirm runs the client's confirmation of n on a master.
 func (s *tokens) confirm(c, i int, n uint8, lost bool, defect tokenDefect) bool {
 	client, m := &s.clients[c], &s.masters[i]
-	if client.confirmed>>n&1 == 0 || !m.has(c) && defect != confirmIgnoresValue {
+	sent := hasBit(client.confirmed, n)
+	accepted := m.has(c) || defect == confirmIgnoresValue
+	if !sent || !accepted {
 		return false
 	}
+
 	if m.counter <= n || defect == confirmLowersCounter {
 		m.counter = n
 	}
 	return m.reply(c, client.phase == confirming && client.token == n, lost)
 }
 
-// repair runs a repair by a client that has its token. On a master that has the client's key it does what an extension does.
+// repair runs a repair by a client that has its token. On a master that has the client's key it
+// does what an extension does.
 func (s *tokens) repair(c, i int, defect tokenDefect) bool {
 	client, m := &s.clients[c], &s.masters[i]
-	may := client.phase == granted || client.phase == confirming && defect == repairBeforeToken
-	if !may || !m.free() && !m.has(c) {
+	mayRepair := client.phase == granted || (client.phase == confirming && defect == repairBeforeToken)
+	if !mayRepair || m.refuses(c) {
 		return false
 	}
+
 	m.set(c)
 	m.counter = max(m.counter, client.token)
 	return true
 }
 
-// choose is what a client does with the replies of a majority.
+// choose makes client c accept or confirm a token, based on the replies of a pair of masters.
 func (s *tokens) choose(c int, pair [2]int, wrongClock bool, defect tokenDefect) bool {
-	client, a, b := &s.clients[c], s.masters[pair[0]].replies[c], s.masters[pair[1]].replies[c]
+	client := &s.clients[c]
+	a, b := s.masters[pair[0]].replies[c], s.masters[pair[1]].replies[c]
 	if a == 0 || b == 0 {
 		return false
 	}
-	step := tokenStep(counterPair{[2]uint8{a, b}, client.token, wrongClock})
+
+	step := tokenStep(counterPair{counters: [2]uint8{a, b}, confirms: client.token, wrongClock: wrongClock})
 	if defect == noConfirmation {
 		step = vote.Step{Action: vote.Accept, Token: int64(max(a, b))}
 	}
+
 	if step.Action == vote.Accept {
 		client.phase, client.token = granted, uint8(step.Token)
 		s.endRound(c)
@@ -205,12 +239,13 @@ func (s *tokens) chooseSmaller(c, i, j int) bool {
 	return s.clients[c].phase == asking && n > 0 && s.beginConfirm(c, n)
 }
 
-// retry is what a client does when a master has counted beyond the token that it was to confirm.
+// retry confirms master i's counter, if it is above the token that client c tried to confirm.
 func (s *tokens) retry(c, i int) bool {
 	client, n := &s.clients[c], s.masters[i].replies[c]
 	return client.phase == confirming && n > client.token && s.beginConfirm(c, n)
 }
 
+// beginConfirm opens a round in which client c confirms a token.
 func (s *tokens) beginConfirm(c int, token uint8) bool {
 	client := &s.clients[c]
 	client.phase, client.token = confirming, token
@@ -219,20 +254,22 @@ func (s *tokens) beginConfirm(c int, token uint8) bool {
 	return true
 }
 
+// endRound discards the replies to client c's current round.
 func (s *tokens) endRound(c int) {
 	for i := range s.masters {
 		s.masters[i].replies[c] = 0
 	}
 }
 
-func (m *tokenMaster) free() bool     { return m.holder == 0 }
-func (m *tokenMaster) has(c int) bool { return m.holder == uint8(1+c) }
-func (m *tokenMaster) set(c int)      { m.holder = uint8(1 + c) }
+func (m *tokenMaster) free() bool         { return m.holder == 0 }
+func (m *tokenMaster) has(c int) bool     { return m.holder == uint8(1+c) }
+func (m *tokenMaster) refuses(c int) bool { return !m.free() && !m.has(c) }
+func (m *tokenMaster) set(c int)          { m.holder = uint8(1 + c) }
 
-// reply sends the counter to the client, which counts the first reply of each master to its present round. A lost reply is a
-// step of its own only where the client would have counted it.
-func (m *tokenMaster) reply(c int, present, lost bool) bool {
-	counts := present && m.replies[c] == 0
+// reply sends the counter to the client, which counts the first reply of each master to its current
+// round. A lost reply is a step of its own only where the client would have counted it.
+func (m *tokenMaster) reply(c int, currentRound, lost bool) bool {
+	counts := currentRound && m.replies[c] == 0
 	if counts && !lost {
 		m.replies[c] = m.counter
 	}
@@ -242,11 +279,13 @@ func (m *tokenMaster) reply(c int, present, lost bool) bool {
 func (s tokens) violation() string {
 	for b, second := range s.clients {
 		for a, first := range s.clients {
+			if a == b || first.phase != granted || second.phase != granted {
+				continue
+			}
 			switch {
-			case a == b || first.phase != granted || second.phase != granted:
 			case first.token == second.token:
 				return fmt.Sprintf("%s and %s both have token %d", clientName(b), clientName(a), first.token)
-			case second.before>>a&1 == 1 && first.token > second.token:
+			case hasBit(second.before, a) && first.token > second.token:
 				return fmt.Sprintf("%s has token %d, and %s, which asked later, has token %d",
 					clientName(a), first.token, clientName(b), second.token)
 			}
@@ -257,11 +296,7 @@ func (s tokens) violation() string {
 
 func (s tokens) canonical() tokens {
 	s.masters = sorted(s.masters, func(m tokenMaster) uint64 {
-		key := uint64(m.holder)<<8 | uint64(m.counter)
-		for _, reply := range m.replies {
-			key = key<<8 | uint64(reply)
-		}
-		return key
+		return packed(m.holder, m.counter, m.replies[0], m.replies[1], m.replies[2])
 	})
 	return s
 }
