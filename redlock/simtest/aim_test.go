@@ -13,13 +13,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
-// An aim makes a fault wait for a step of a call. Some code of the client runs only after a fault
-// during one round trip, and a fault at a random time hardly ever hits that.
+// An aim delays a fault until a client reaches a certain step of a call. Some client code runs only
+// after a fault during one particular round trip, which a fault at a random time hardly ever hits.
 type aim struct {
 	Client int
 	Step   step
-	Skip   int           `yaml:",omitempty"` // so many such requests to a master pass first
-	Ran    bool          `yaml:",omitempty"` // it waits until a master has run the request
+	Skip   int           `yaml:",omitempty"` // the number of such requests per master that pass unharmed
+	Ran    bool          `yaml:",omitempty"` // wait until a master has executed the request
 	After  time.Duration `yaml:",omitempty"` // from the step to the fault; 0 hits the request or its reply
 }
 
@@ -40,15 +40,15 @@ const (
 	extending        step = "extend"
 	repairing        step = "repair"
 	releasing        step = "release"
-	repeatingRelease step = "repeated-release" // the master has had this release before
-	rollingBack      step = "rollback"         // the release of a call that has had no grant
+	repeatingRelease step = "repeated-release" // a release that was sent to this master before
+	rollingBack      step = "rollback"         // the release of a failed attempt
 	polling          step = "wait"
 	leaving          step = "leave"
 	subscribing      step = "subscribe"
 	revoking         step = "revoke"
 )
 
-// stepsHit counts the aimed faults of all plans that have begun, by step.
+// stepsHit counts, across all plans, the aimed faults that each step has triggered.
 var stepsHit = map[step]*atomic.Int64{
 	acquiring: {}, confirming: {}, placingHold: {}, extending: {}, repairing: {}, releasing: {},
 	repeatingRelease: {}, rollingBack: {}, polling: {}, leaving: {}, subscribing: {}, revoking: {},
@@ -57,7 +57,7 @@ var stepsHit = map[step]*atomic.Int64{
 // A trigger is an aim that waits for its step. run.mu guards it.
 type trigger struct {
 	*aim
-	seen  map[int]int // the steps so far, by master
+	seen  map[int]int // how often the step has occurred, by master
 	fired chan struct{}
 }
 
@@ -73,17 +73,19 @@ type keyHistory struct {
 	released   bool
 }
 
+// A tappedValue identifies a keyHistory.
 type tappedValue struct {
 	tap
 	value string
 }
 
-// awaitStep reports whether the step of an aim has come before the end of the plan.
+// awaitStep blocks until an aimed fault is due, and returns false if the plan ends first.
 func (r *run) awaitStep(a *aim) bool {
 	t := &trigger{aim: a, seen: map[int]int{}, fired: make(chan struct{})}
 	r.mu.Lock()
 	r.triggers = append(r.triggers, t)
 	r.mu.Unlock()
+
 	select {
 	case <-t.fired:
 		stepsHit[a.Step].Add(1)
@@ -101,25 +103,27 @@ func (r *run) tapNetwork() {
 	}
 }
 
-// tapCommand gets each command when a client sends it, and when a master has run it. The network's
-// mutex is held, so another goroutine does the work. That is early enough, because virtual time
-// stands still until it has ended, and every packet needs time.
+// tapCommand is called when a client sends a command, and again when a master has executed it. The
+// network's mutex is held, so another goroutine does the work. That is early enough, because
+// virtual time stands still until the goroutine returns, and every packet takes time.
 func (r *run) tapCommand(master int, from *simredis.Link, words []string, ran bool) {
 	requests := requestsIn(words)
 	if len(requests) == 0 {
 		return
 	}
+
 	go func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		client := slices.IndexFunc(r.processes, func(p *process) bool { return p.links[master] == from })
-		at := tap{client, master, ran}
+		at := tap{client: client, master: master, ran: ran}
 		for _, request := range requests {
 			r.fireTriggers(at, r.stepOf(at, request))
 		}
 	}()
 }
 
+// fireTriggers counts an occurrence of a step, and fires and removes the triggers that waited for it.
 func (r *run) fireTriggers(at tap, s step) {
 	r.triggers = slices.DeleteFunc(r.triggers, func(t *trigger) bool {
 		if t.Client != at.client || t.Step != s || t.Ran != at.ran {
@@ -134,14 +138,17 @@ func (r *run) fireTriggers(at tap, s step) {
 	})
 }
 
-// stepOf tells apart the steps that have the same operation.
+// stepOf returns the step of a request. Earlier requests distinguish the steps that share an operation.
 func (r *run) stepOf(at tap, request wireRequest) step {
 	id := tappedValue{at, request.value}
-	history, s := r.histories[id], request.op
+	history := r.histories[id]
+	exceedsFirstLease := history.firstLease > 0 && request.lease > history.firstLease
+
+	s := request.op
 	switch {
 	case s == acquiring:
 		history.firstLease = request.lease
-	case s == extending && 0 < history.firstLease && history.firstLease < request.lease:
+	case s == extending && exceedsFirstLease:
 		s = placingHold
 	case s == releasing && history.released:
 		s = repeatingRelease
@@ -162,6 +169,7 @@ type wireRequest struct {
 	lease      int // in milliseconds
 }
 
+// requestsIn parses the requests in a Redis command.
 func requestsIn(words []string) (requests []wireRequest) {
 	command := strings.ToUpper(words[0])
 	if command == "SUBSCRIBE" {
@@ -170,20 +178,24 @@ func requestsIn(words []string) (requests []wireRequest) {
 	if !strings.HasPrefix(command, "EVAL") {
 		return nil
 	}
-	count, _ := strconv.Atoi(words[2])
-	keys, args, commonLease := words[3:3+count], words[3+count:], ""
-	if n := len(args); n%2 == 1 && n > 3 {
+
+	keyCount, _ := strconv.Atoi(words[2])
+	keys, args := words[3:3+keyCount], words[3+keyCount:]
+	var commonLease string
+	if n := len(args); n%2 == 1 && n > 3 { // three common arguments follow the pairs
 		args, commonLease = args[:n-3], args[n-3]
 	}
+
+	// Each request has two keys and two arguments.
 	for i := 0; i+1 < min(len(args), len(keys)); i += 2 {
 		op, fields, _ := strings.Cut(args[i+1], " ")
-		if strings.ContainsFunc(op, unicode.IsDigit) { // a token alone
+		if strings.ContainsFunc(op, unicode.IsDigit) { // a bare token means acquire
 			op = string(acquiring)
 		}
 		_, ownLease, _ := strings.Cut(fields, "lease=")
 		ownLease, _, _ = strings.Cut(ownLease, " ")
 		lease, _ := strconv.Atoi(cmp.Or(ownLease, commonLease))
-		requests = append(requests, wireRequest{step(op), keys[i], args[i], lease})
+		requests = append(requests, wireRequest{op: step(op), key: keys[i], value: args[i], lease: lease})
 	}
 	return requests
 }

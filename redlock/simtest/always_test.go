@@ -13,46 +13,57 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// checkContext judges a call that has just returned. Its context had this deadline, or none.
+// The checkers in this file cover time bounds and cleanup, which must hold even without a quorum.
+
+// checkContext checks that an operation that has just returned did not outlast its deadline (0 for
+// none), its client's Close, or a cancelation.
 func (r *run) checkContext(c *call, op string, began, deadline time.Duration) {
 	if took := r.now() - began; deadline > 0 && took >= deadline {
-		r.check(waitsEndWithContext, took == deadline, c.names[0], "%s of %v returns %v after its deadline", op, c, took-deadline)
+		r.check(waitsEndWithContext, took == deadline, c.names[0],
+			"%s of %v returns %v after its deadline", op, c, took-deadline)
 	}
+
 	if p := c.process; began <= p.ended && p.ended <= r.now() {
 		late := r.now() - p.ended
-		r.check(goroutinesEnd, late <= fewTimeouts*p.longestTimeout, c.names[0], "%s of %v returns %v after Close", op, c, late)
+		r.check(goroutinesEnd, late <= fewTimeouts*p.longestTimeout, c.names[0],
+			"%s of %v returns %v after Close", op, c, late)
 	}
+
+	hasOwnContext := op == "Release" && c.End == releasesSoon
 	for _, at := range c.process.cancelations {
-		if hasOwnContext := op == "Release" && c.End == releasesSoon; at > began && !hasOwnContext {
-			r.check(waitsEndWithContext, r.now() == at, c.names[0], "%s of %v returns %v after its cancelation", op, c, r.now()-at)
+		if at > began && !hasOwnContext {
+			r.check(waitsEndWithContext, r.now() == at, c.names[0],
+				"%s of %v returns %v after its cancelation", op, c, r.now()-at)
 		}
 	}
 }
 
-// rounding is by how much a judge may misplace the end of a lease, because it converts the time of
-// a clock that drifts.
+// rounding is the error in a lease's expiry time that results from converting a drifting clock.
 const rounding = time.Millisecond
 
-// checkTimeouts judges a call that has just returned: it must have given up two timeouts after it
-// began to ask the masters, or after their last answer.
+// checkTimeouts checks that an operation that has just returned waited for at most two timeouts
+// after its first request, or after the masters' last reply.
 func (r *run) checkTimeouts(p *process, op string, began, timeout time.Duration) {
 	for _, l := range p.links {
 		began = max(began, l.Traffic().LastReply.Sub(r.start))
 	}
 	if took := r.now() - began; took > 0 {
-		r.check(callsTimeOut, took <= 2*timeout+slack(took), "", "%s of %v waits %v for silent masters; the timeout is %v", op, p, took, timeout)
+		r.check(callsTimeOut, took <= 2*timeout+slack(took), "",
+			"%s of %v waits %v for silent masters; the timeout is %v", op, p, took, timeout)
 	}
 }
 
-// checkAcquisition judges how long a call for locks, which has just returned, has waited for answers.
+// checkAcquisition checks how long an acquisition that has just returned waited for replies.
 func (r *run) checkAcquisition(c *call) {
 	if c.waits() && c.MaxWait == 0 {
-		return // it goes on asking for as long as its context lasts
+		return // the call keeps asking until its context is done
 	}
-	interrupted := c.process.running.Err() != nil || c.canceled() || c.Deadline > 0 && r.now()-c.start >= c.Deadline
+	timedOut := c.Deadline > 0 && r.now()-c.start >= c.Deadline
+	interrupted := c.process.closed() || c.canceled() || timedOut
 	if interrupted && r.quorumReplied(c.process, c.lastAsked) {
-		return // it may have been in a pause for a rival, and checkContext judges its return
+		return // the call may have been pausing for a rival; checkContext covers its return
 	}
+
 	lastAsked := c.since
 	if c.waits() {
 		// The call makes its last attempt when its maximum wait has passed.
@@ -60,6 +71,7 @@ func (r *run) checkAcquisition(c *call) {
 	}
 	// Before its last attempt, the call may have paused to make way for a rival.
 	lastAsked = max(lastAsked, c.lastAsked)
+
 	timeout := c.timeout
 	if c.Call == "all" && c.timesGranted(c.names...) > 0 {
 		// After a timeout, AcquireAll may wait as long again to give its locks back.
@@ -70,10 +82,11 @@ func (r *run) checkAcquisition(c *call) {
 		// timeouts, so each gets half of the lease.
 		timeout += c.firstLease() / 2
 	}
+
 	r.checkTimeouts(c.process, c.Call, lastAsked, timeout)
 }
 
-// quorumReplied reports whether a quorum of the masters has replied to a client after a time.
+// quorumReplied reports whether a quorum of masters has replied to a client since the given time.
 func (r *run) quorumReplied(p *process, since time.Duration) bool {
 	replied := 0
 	for _, l := range p.links {
@@ -88,24 +101,28 @@ func (r *run) quorumReplied(p *process, since time.Duration) bool {
 // its own, but only after a quorum has replied. Otherwise the call would wait again for masters
 // that it knows to be silent.
 func (r *run) noteRound(c *call, op redlock.Op) {
-	if op == transport.OpAcquire || op == transport.OpConfirm && r.quorumReplied(c.process, c.lastAsked) {
+	confirmsInTime := op == transport.OpConfirm && r.quorumReplied(c.process, c.lastAsked)
+	if op == transport.OpAcquire || confirmsInTime {
 		c.lastAsked = r.now()
 	}
 }
 
-// checkExtension judges an extension that has just returned.
+// checkExtension checks that an extension returned no later than its lease expired.
 func (r *run) checkExtension(grants []*grant, began time.Duration) {
 	until := began
 	for _, g := range grants {
 		until = max(until, g.until)
 	}
-	r.check(extensionEndsWithLease, r.now() <= until+rounding, grants[0].Name(), "Extend of %v returns %v after its lease", grants[0], r.now()-until)
+	r.check(extensionEndsWithLease, r.now() <= until+rounding, grants[0].Name(),
+		"Extend of %v returns %v after its lease", grants[0], r.now()-until)
 }
 
-// checkLoss judges a lock whose context has just ended without a release.
+// checkLoss checks that the loss of a lock was signaled in time, and had a valid cause.
 func (r *run) checkLoss(g *grant) {
 	explained := errors.Is(g.loss, redlock.ErrExpired) || errors.Is(g.loss, redlock.ErrLost)
-	r.check(lossIsSignaled, explained && r.now() <= g.until+rounding, g.Name(), "the lease of %v has ended at %v; now: %v", g, g.until, g.loss)
+	inTime := r.now() <= g.until+rounding
+	r.check(lossIsSignaled, explained && inTime, g.Name(),
+		"the lease of %v has ended at %v; now: %v", g, g.until, g.loss)
 	if wasRevoked(g) {
 		r.check(revocationIsExact, r.wasShown(g), g.Name(), "Status has not shown %v", g)
 	}
@@ -116,18 +133,19 @@ func (r *run) checkLoss(g *grant) {
 func (r *run) wasShown(g *grant) bool {
 	shown, named := r.revoked[g.call.owner]
 	if named && g.call.OneEntry {
-		// An entry is one holder, and stands also for the readers that join it after Status.
+		// An entry is a single holder, which includes the readers that join it after Status.
 		shown = r.endOfEntry(g, shown)
 	}
 	return named && g.began <= shown
 }
 
-// endOfEntry returns until when readers with the owner of g could join the entry that they had at
-// some time. An entry lasts while its readers overlap.
+// endOfEntry returns the last moment at which readers with g's owner could join the entry that
+// existed at the given time. An entry lasts as long as its readers overlap.
 func (r *run) endOfEntry(g *grant, at time.Duration) time.Duration {
 	end := at + 2*g.call.timeout // the entry may be that of an attempt
 	for _, reader := range r.lock(g.Name()).grants {
-		if reader == g || reader.call.owner != g.call.owner || reader.began > end {
+		sharesEntry := reader != g && reader.call.owner == g.call.owner
+		if !sharesEntry || reader.began > end {
 			continue
 		}
 		if reader.loss == nil {
@@ -139,35 +157,39 @@ func (r *run) endOfEntry(g *grant, at time.Duration) time.Duration {
 	return end
 }
 
-// checkLossIsFinal runs when the work under a lock ends.
+// checkLossIsFinal checks, when a caller finishes its work, that a lost lock has not become valid
+// again.
 func (r *run) checkLossIsFinal(g *grant) {
 	if g.loss != nil {
-		stays := g.Err() != nil && g.Remaining() == 0 && context.Cause(g.Context()) != nil
-		r.check(lossIsSignaled, stays, g.Name(), "%v is valid again after: %v", g, g.loss)
+		stillLost := g.Err() != nil && g.Remaining() == 0 && context.Cause(g.Context()) != nil
+		r.check(lossIsSignaled, stillLost, g.Name(), "%v is valid again after: %v", g, g.loss)
 	} else if g.survives && r.now()-g.at > g.call.ttl {
-		r.check(locksSurvive, true, "", "")
+		r.check(locksSurvive, true, "", "") // the lock outlived its TTL, which counts toward coverage
 	}
 }
 
-// checkLostCallback judges a call of Trace.Lost. Lead and AcquireAll may get one name several times.
+// checkLostCallback checks that Trace.Lost is called at most once per grant. Lead and AcquireAll
+// may be granted the same name several times.
 func (r *run) checkLostCallback(c *call, name string) {
 	c.losses[name]++
-	r.check(lossIsSignaled, c.losses[name] <= c.timesGranted(name), name, "%v loses %d of %d grants", c, c.losses[name], c.timesGranted(name))
+	r.check(lossIsSignaled, c.losses[name] <= c.timesGranted(name), name,
+		"%v loses %d of %d grants", c, c.losses[name], c.timesGranted(name))
 }
 
-// expectCleanUp plans a look at each master that answers again in time, after a call has failed or has released its locks.
+// expectCleanUp schedules checkCleanUp for each master, after a call has failed or released its locks.
 func (r *run) expectCleanUp(c *call) {
 	c.over = min(c.over, r.now())
 	keepsHold := c.MinHold > 0 && len(c.grants) > 0 && c.End != cancelsHold
 	if keepsHold {
-		return // these keys must stay for the hold, and checkKeyTTL bounds their life
+		return // these keys must stay for the hold, and checkKeyTTL bounds their TTL
 	}
 	if c.Many > 1024 {
 		return // a client remembers missed releases for only so many locks per master
 	}
+
 	for master := range c.process.Trips {
 		due, answersInTime := r.cleanUpTime(c, master)
-		// If the master is away for longer than the TTL, the key may expire instead.
+		// If the master is unavailable for longer than the TTL, the key may expire instead.
 		if answersInTime && due < r.plan.Length {
 			planned := r.now()
 			time.AfterFunc(due-planned, func() { r.checkCleanUp(c, master, planned) })
@@ -175,12 +197,14 @@ func (r *run) expectCleanUp(c *call) {
 	}
 }
 
-// cleanUpTime returns when the release of a call must have reached a master, by the faults that are
-// known now. It also reports whether the first answer after these faults comes within the TTL.
+// cleanUpTime returns when a call's release must have reached a master, given the faults known so
+// far. It also reports whether the first reply after those faults arrives within the TTL.
 func (r *run) cleanUpTime(c *call, master int) (due time.Duration, answersInTime bool) {
 	const longestPause = time.Second // between two repetitions of a release, and between two dials of go-redis
 	trip := c.process.Trips[master]
-	first, last, wait := never, time.Duration(0), longestPause+3*c.timeout+6*trip
+	wait := longestPause + 3*c.timeout + requestTrips*trip
+
+	first, last := never, time.Duration(0) // the span of the faults
 	for _, f := range r.plan.Faults {
 		if f.hits(c.process.number, master) && f.healed(&r.plan) > c.start {
 			first, last = min(first, max(f.At, c.start)), max(last, f.end())
@@ -189,21 +213,26 @@ func (r *run) cleanUpTime(c *call, master int) (due time.Duration, answersInTime
 			}
 		}
 	}
+
 	answer := c.timeout + 4*trip // the rest of a batch, a handshake and the request
 	return max(r.now(), last) + wait, last-first+answer < c.ttl
 }
 
+// checkCleanUp checks that a master no longer has any key of a call. It was scheduled at the time
+// planned.
 func (r *run) checkCleanUp(c *call, master int, planned time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if c.process.running.Err() != nil {
+
+	if c.process.closed() {
 		return // a closed client repeats no release
 	}
-	surprises := func(f fault) bool { return f.Aim != nil && f.At >= planned && f.hits(c.process.number, master) }
-	if slices.ContainsFunc(r.plan.Faults, surprises) {
+	unforeseen := func(f fault) bool { return f.Aim != nil && f.At >= planned && f.hits(c.process.number, master) }
+	if slices.ContainsFunc(r.plan.Faults, unforeseen) {
 		r.expectCleanUp(c) // the time of an aimed fault was not known yet
 		return
 	}
+
 	for _, name := range c.names {
 		outlasts := func(other *call) bool { return other.owner == c.owner && other.over > c.over }
 		if slices.ContainsFunc(r.lock(name).sharers, outlasts) {
@@ -216,18 +245,23 @@ func (r *run) checkCleanUp(c *call, master int, planned time.Duration) {
 	}
 }
 
-// checkKeyTTL judges a key that a master has just set or prolonged. The network's mutex is held.
+// checkKeyTTL checks the TTL of a key that a master has just set or prolonged. The network's mutex
+// is held.
 func (r *run) checkKeyTTL(master int, key, value string, life time.Duration) {
 	if _, shared := transport.ParseReaders(value); shared {
 		go r.checkEntries(master, key) // after the script, which prolongs a list before it rewrites it
 		return
 	}
+
 	owner, known := r.owners.Load(ownerOf(value))
 	if !known { // a counter, a reservation, or the lock of another library
 		return
 	}
 	c := owner.(*call)
-	r.check(keysExpire, life <= r.longestKeyTTL(master, max(c.ttl, c.MinHold)), c.names[0], "master %d keeps %q of %v for %v", master, key, c, life)
+	r.check(keysExpire, life <= r.longestKeyTTL(master, max(c.ttl, c.MinHold)), c.names[0],
+		"master %d keeps %q of %v for %v", master, key, c, life)
+
+	// A long minimum hold may be placed only after a quorum has granted the lock.
 	if c.MinHold > c.ttl {
 		value := transport.Unsuffixed(value)
 		if !slices.Contains(r.granting[value], master) {
@@ -238,11 +272,12 @@ func (r *run) checkKeyTTL(master int, key, value string, life time.Duration) {
 		if c.extendLimit() == 0 {
 			lease = c.firstLease() // may exceed the TTL; see redlock.WithMinHold
 		}
-		r.check(holdFollowsGrant, granted || life <= r.longestKeyTTL(master, lease), c.names[0], "master %d keeps %q of %v for %v, without a quorum", master, key, c, life)
+		r.check(holdFollowsGrant, granted || life <= r.longestKeyTTL(master, lease), c.names[0],
+			"master %d keeps %q of %v for %v, without a quorum", master, key, c, life)
 	}
 }
 
-// checkEntries judges the life of each entry in a list of readers, and that of their key.
+// checkEntries checks the TTL of each entry in a reader list, and of the list's key.
 func (r *run) checkEntries(master int, key string) {
 	text, keyLife := r.masters[master].Get(key)
 	list, _ := transport.ParseReaders(text)
@@ -252,12 +287,13 @@ func (r *run) checkEntries(master int, key string) {
 			life = max(life, keyLife)
 		}
 		if ttl, known := r.readerTTLs.Load(owner); known {
-			r.check(keysExpire, life <= r.longestKeyTTL(master, ttl.(time.Duration)), key, "master %d keeps the entry of %s for %v", master, owner, life)
+			r.check(keysExpire, life <= r.longestKeyTTL(master, ttl.(time.Duration)), key,
+				"master %d keeps the entry of %s for %v", master, owner, life)
 		}
 	}
 }
 
-// longestKeyTTL returns how long a key may last for which a client has asked with a TTL.
+// longestKeyTTL returns how long a master may keep a key that was requested with the given TTL.
 func (r *run) longestKeyTTL(master int, ttl time.Duration) time.Duration {
 	for _, f := range r.allFaults {
 		if f.Kind == "clock-back" && slices.Contains(f.Masters, master) {
@@ -272,7 +308,7 @@ const (
 	checkTimeout = time.Second // the master timeout of a check, unless the client has chosen one
 )
 
-// An gracePeriods says for how long after Close each kind of goroutine of a client may run.
+// gracePeriods says how long each kind of goroutine may keep running after Close.
 type gracePeriods struct{ ordinary, check, slowExtension time.Duration }
 
 func (r *run) gracePeriodsOf(p *process) gracePeriods {
@@ -287,13 +323,14 @@ func (r *run) gracePeriodsOf(p *process) gracePeriods {
 	return a
 }
 
-// checkAfterClose follows Close: the goroutines of the clients end, and they send nothing more.
+// checkAfterClose checks that the closed clients' goroutines exit, and that they send nothing more.
 func (r *run) checkAfterClose() {
 	closed := r.now()
 	r.mu.Lock()
 	var ordinary, longestTTL time.Duration
 	for _, p := range r.processes {
-		ordinary, longestTTL = max(ordinary, r.gracePeriodsOf(p).ordinary), max(longestTTL, p.TTL)
+		ordinary = max(ordinary, r.gracePeriodsOf(p).ordinary)
+		longestTTL = max(longestTTL, p.TTL)
 	}
 	r.mu.Unlock()
 	time.Sleep(ordinary)
@@ -303,30 +340,39 @@ func (r *run) checkAfterClose() {
 	r.mu.Lock()
 	for _, p := range r.processes {
 		a := r.gracePeriodsOf(p)
-		longest.check, longest.slowExtension = max(longest.check, a.check), max(longest.slowExtension, a.slowExtension)
+		longest.check = max(longest.check, a.check)
+		longest.slowExtension = max(longest.slowExtension, a.slowExtension)
 		// Each slow extension may leave one goroutine per master in go-redis.
 		slowRequests += len(p.failedExtensions) * len(p.links)
 	}
 	r.mu.Unlock()
-	if r.checkGoroutines(true, slowRequests) {
+
+	// Fewer goroutines are allowed after each grace period.
+	remaining := r.checkGoroutines(allowedGoroutines{checks: true, requests: slowRequests})
+	if remaining {
 		time.Sleep(closed + longest.check - r.now())
-		if r.checkGoroutines(false, slowRequests) {
-			time.Sleep(closed + longest.slowExtension - r.now())
-			r.checkGoroutines(false, 0)
-		}
+		remaining = r.checkGoroutines(allowedGoroutines{requests: slowRequests})
 	}
+	if remaining {
+		time.Sleep(closed + longest.slowExtension - r.now())
+		r.checkGoroutines(allowedGoroutines{})
+	}
+
 	time.Sleep(3 * longestTTL)
 	r.checkLastWrites()
 }
 
-// checkLastWrites finds timers of a closed client, which no list of goroutines shows.
+// checkLastWrites checks that closed clients have stopped writing. This detects leaked timers,
+// which do not show up as goroutines.
 func (r *run) checkLastWrites() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range r.processes {
-		if slices.ContainsFunc(r.plan.Callers, func(c callerPlan) bool { return c.Client == p.number && c.Call == "other-library" }) {
+		usesOtherLibrary := func(c callerPlan) bool { return c.Client == p.number && c.Call == "other-library" }
+		if slices.ContainsFunc(r.plan.Callers, usesOtherLibrary) {
 			continue // a link cannot tell the writes of that library from those of the client
 		}
+
 		a := r.gracePeriodsOf(p)
 		allowed := max(a.ordinary, a.slowExtension)
 		if p.checks {
@@ -339,29 +385,42 @@ func (r *run) checkLastWrites() {
 	}
 }
 
-// checkGoroutines finds the goroutines of closed clients, and reports whether there are any. Those of
-// checks may be allowed, and so many that wait in go-redis for the answer to a request.
-func (r *run) checkGoroutines(checks bool, requests int) (found bool) {
+// allowedGoroutines says which goroutines of closed clients may still be running.
+type allowedGoroutines struct {
+	checks   bool // all that belong to a check of the masters
+	requests int  // this many that wait in go-redis for a reply
+}
+
+// checkGoroutines checks the goroutines that closed clients have left, and reports whether there
+// are any.
+func (r *run) checkGoroutines(limit allowedGoroutines) (found bool) {
 	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
 		frames, _, _ := strings.Cut(stack, "\ncreated by ")
 		ours := ourFunction.FindAllString(frames, -1)
+		belongsToCheck := strings.Contains(frames, "/redlock/diagnosis.") ||
+			strings.Contains(frames, "transport.(*worker).look")
+		awaitsReply := strings.Contains(frames, "/go-redis/") &&
+			strings.Contains(frames, "transport.(*worker).exchange")
+
 		allowed := ours == nil
-		belongsToCheck := strings.Contains(frames, "/redlock/diagnosis.") || strings.Contains(frames, "transport.(*worker).look")
 		switch {
 		case belongsToCheck:
-			allowed = checks
-		case strings.Contains(frames, "/go-redis/") && strings.Contains(frames, "transport.(*worker).exchange"):
-			allowed = requests > 0
-			requests--
+			allowed = limit.checks
+		case awaitsReply:
+			allowed = limit.requests > 0
+			limit.requests--
 		}
+
 		found = found || ours != nil
 		r.check(goroutinesEnd, allowed, "", "after Close, a goroutine is still in %v", ours)
 	}
 	return found
 }
 
+// ourFunction matches the client's functions in a stack trace.
 var ourFunction = regexp.MustCompile(`/redlock(/transport|/diagnosis)?\.(\(\*\w+\)\.)?\w+`)
 
+// allStacks returns the stack traces of all goroutines.
 func allStacks() string {
 	for size := 1 << 16; ; size *= 4 {
 		stacks := make([]byte, size)

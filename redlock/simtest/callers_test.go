@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// calls has what a caller can do.
+// calls maps each value of callerPlan.Call to the function that makes the call.
 var calls = map[string]func(*run, *call){
 	"acquire": func(r *run, c *call) { r.acquire(c, use(c.process.Acquire)) },
 	"try":     func(r *run, c *call) { r.acquire(c, use(c.process.TryAcquire)) },
@@ -38,15 +38,22 @@ func (p *process) start(caller *callerPlan) {
 	if caller.Call == "all" {
 		perCall = len(caller.names())
 	}
+
 	for names := range slices.Chunk(caller.names(), perCall) {
 		p.run.goroutines.Go(func() {
-			for n, pause := 0, caller.Start; n <= caller.Again && sleep(p.running, pause); n, pause = n+1, caller.Rest {
+			pause := caller.Start
+			for range 1 + caller.Again {
+				if !sleep(p.running, pause) {
+					return
+				}
 				calls[caller.Call](p.run, p.newCall(caller, names))
+				pause = caller.Rest
 			}
 		})
 	}
 }
 
+// withDeadline is context.WithTimeout, except that 0 means no deadline.
 func withDeadline(ctx context.Context, deadline time.Duration) (context.Context, context.CancelFunc) {
 	if deadline == 0 {
 		return ctx, func() {}
@@ -54,7 +61,7 @@ func withDeadline(ctx context.Context, deadline time.Duration) (context.Context,
 	return context.WithTimeout(ctx, deadline)
 }
 
-// held is a *redlock.Lock or a *redlock.Locks.
+// held is the common part of a *redlock.Lock and a *redlock.Locks.
 type held struct {
 	ctx             context.Context
 	extend, release func(context.Context) error
@@ -62,52 +69,66 @@ type held struct {
 }
 
 func heldLock(l *redlock.Lock, grants []*grant) held {
-	return held{l.Context(), use(l.Extend), use(l.Release), grants}
+	return held{ctx: l.Context(), extend: use(l.Extend), release: use(l.Release), grants: grants}
 }
 
+// acquire runs a job with Acquire or TryAcquire.
 func (r *run) acquire(c *call, acquire func(context.Context, string, ...redlock.Option) (*redlock.Lock, error)) {
 	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
+
 	r.begin(c)
 	l, err := acquire(ctx, c.names[0], r.options(c)...)
-	if grants := r.finish(c, err, l); err == nil {
+	grants := r.finish(c, err, l)
+	if err == nil {
 		r.workAndRelease(c, heldLock(l, grants))
 	}
 }
 
+// acquireAll runs a job under a set of locks.
 func (r *run) acquireAll(c *call) {
 	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
+
 	r.begin(c)
 	set, err := use(c.process.AcquireAll)(ctx, c.names, r.options(c)...)
 	if err != nil {
 		r.finish(c, err)
 		return
 	}
+
 	grants := r.finish(c, nil, use(set.Locks)()...)
 	first := use(set.Lock)(c.names[0])
-	consistent := use(set.Remaining)() <= first.Remaining() && (use(set.Err)() == nil) == (set.Remaining() > 0)
-	r.check(lossIsSignaled, consistent, c.names[0], "the set of %v is valid for %v, and its first lock for %v", c, set.Remaining(), first.Remaining())
-	work, _ := use(set.Bind)(context.WithoutCancel(use(set.Context)())) // it ends with the locks
-	r.workAndRelease(c, held{work, use(set.Extend), use(set.Release), grants})
+	endsWithFirst := use(set.Remaining)() <= first.Remaining()
+	errAgrees := (use(set.Err)() == nil) == (set.Remaining() > 0)
+	r.check(lossIsSignaled, endsWithFirst && errAgrees, c.names[0],
+		"the set of %v is valid for %v, and its first lock for %v", c, set.Remaining(), first.Remaining())
+
+	work, _ := use(set.Bind)(context.WithoutCancel(use(set.Context)())) // canceled when the locks end
+	r.workAndRelease(c, held{ctx: work, extend: use(set.Extend), release: use(set.Release), grants: grants})
 }
 
+// lockByName runs a job with Names.Lock and Names.Unlock.
 func (r *run) lockByName(c *call) {
 	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
 	names := use(c.process.Names)(r.options(c)...)
+
 	r.begin(c)
 	l, err := use(names.Lock)(ctx, c.names[0])
-	if grants := r.finish(c, err, l); err == nil {
+	grants := r.finish(c, err, l)
+	if err == nil {
 		h := heldLock(l, grants)
 		h.release = func(ctx context.Context) error { return use(names.Unlock)(ctx, c.names[0]) }
 		r.workAndRelease(c, h)
 	}
 }
 
+// do runs a job with Do, and checks that the error tells whether the job ran and lost its lock.
 func (r *run) do(c *call) {
 	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
+
 	ran, worked := false, never
 	var lost error
 	r.begin(c)
@@ -119,21 +140,27 @@ func (r *run) do(c *call) {
 		worked, lost = r.now(), l.Err()
 		return nil
 	}, r.options(c)...)
+
+	finishedLate := errors.Is(err, redlock.ErrFinishedLate)
 	if ran {
 		r.checkRelease(c, worked)
-		r.check(lossIsSignaled, lost == nil || errors.Is(err, redlock.ErrFinishedLate), c.names[0], "%v returns %v after: %v", c, err, lost)
+		r.check(lossIsSignaled, lost == nil || finishedLate, c.names[0], "%v returns %v after: %v", c, err, lost)
 	}
-	r.check(lossIsSignaled, errors.Is(err, redlock.ErrNotRun) == !ran && errors.Is(err, redlock.ErrFinishedLate) == (ran && err != nil),
-		c.names[0], "%v returns %v; its function has run: %v", c, err, ran)
+	notRunIsRight := errors.Is(err, redlock.ErrNotRun) == !ran
+	lateIsRight := finishedLate == (ran && err != nil)
+	r.check(lossIsSignaled, notRunIsRight && lateIsRight, c.names[0],
+		"%v returns %v; its function has run: %v", c, err, ran)
 	r.afterRelease(c, ran, err)
 }
 
+// lead runs a job with Lead, and checks that the leader competes again after it has lost the lock.
 func (r *run) lead(c *call) {
 	ctx, waiting := c.process.callContext(), true
 	r.begin(c)
 	err := use(c.process.Lead)(ctx, c.names[0], func(_ context.Context, l *redlock.Lock) error {
 		r.work(c, heldLock(l, r.finish(c, nil, l)))
-		if waiting = l.Err() != nil; waiting {
+		waiting = l.Err() != nil
+		if waiting {
 			r.begin(c)
 		}
 		if waiting && c.Fails {
@@ -141,46 +168,50 @@ func (r *run) lead(c *call) {
 		}
 		return nil
 	}, r.options(c)...)
+
 	if waiting && len(c.grants) > 0 {
 		// Only its context, Close or a maximum wait may end the wait of a leader.
-		mayGiveUp := ctx.Err() != nil || c.process.running.Err() != nil || c.MaxWait != 0
+		mayGiveUp := ctx.Err() != nil || c.process.closed() || c.MaxWait != 0
 		r.check(leaderIsReplaced, mayGiveUp, c.names[0], "%v does not compete again after a loss: %v", c, err)
 	}
 	r.afterRelease(c, !waiting, err)
 }
 
-// afterRelease follows a call that releases its lock by itself.
+// afterRelease records the return of a call that releases its own lock, such as Do.
 func (r *run) afterRelease(c *call, granted bool, err error) {
 	if !granted {
 		r.finish(c, err)
 		return
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.process.lastCall = r.now()
 	r.expectCleanUp(c)
 }
 
-// work holds locks until the time is over, one of them is lost, or the process ends.
+// work holds locks until c.Hold has passed, one of them is lost, or the client is closed.
 func (r *run) work(c *call, h held) {
 	working, cancel := context.WithTimeout(h.ctx, c.Hold)
 	defer cancel()
-	defer context.AfterFunc(c.process.running, cancel)()
+	stop := context.AfterFunc(c.process.running, cancel)
+	defer stop()
+
 	if c.Reenters && c.Many == 0 {
 		r.reenter(c, h.grants[0])
 	}
-	for pause := c.ttl / 3; c.Extends && sleep(working, pause); {
-		if pause = c.ttl / 3; r.extend(c, h) != nil {
-			pause = min(c.timeout, c.ttl/8) // as the automatic extension does
-		}
+	if c.Extends {
+		r.keepExtending(working, c, h)
 	}
 	<-working.Done()
+
 	if !c.Extends { // a call of Extend may have outlasted the context
 		r.checkWorkContext(c, h)
 	}
 	if h.ctx.Err() != nil {
 		sleep(c.process.running, c.Linger)
 	}
+
 	if c.End == cancelsHold {
 		for _, g := range h.grants {
 			use(g.CancelMinHold)()
@@ -189,27 +220,45 @@ func (r *run) work(c *call, h held) {
 	r.stopWork(h.grants)
 }
 
+// keepExtending calls Extend every third of the TTL until ctx is done. Like the automatic
+// extension, it retries sooner after a failure.
+func (r *run) keepExtending(ctx context.Context, c *call, h held) {
+	pause := c.ttl / 3
+	for sleep(ctx, pause) {
+		pause = c.ttl / 3
+		if err := r.extend(c, h); err != nil {
+			pause = min(c.timeout, c.ttl/8)
+		}
+	}
+}
+
+// reenter acquires a held lock again, and checks that the token stays the same.
 func (r *run) reenter(c *call, g *grant) {
 	inner, err := c.process.TryAcquire(g.Context(), g.Name(), c.callerPlan.options(c.process.clientPlan)...)
 	if err == nil {
-		r.check(tokensDiffer, inner.Token() == g.Token(), g.Name(), "%v enters its lock again, and has token %d", g, inner.Token())
+		r.check(tokensDiffer, inner.Token() == g.Token(), g.Name(),
+			"%v enters its lock again, and has token %d", g, inner.Token())
 		inner.Release(r.ctx)
 	}
 }
 
+// extend calls Extend, and checks how long it takes.
 func (r *run) extend(c *call, h held) error {
 	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
-	var second sync.WaitGroup
-	defer second.Wait()
-	if c.Traced && c.Many == 0 { // two at the same time
-		second.Go(func() { h.extend(ctx) })
+
+	var concurrent sync.WaitGroup
+	defer concurrent.Wait()
+	if c.Traced && c.Many == 0 {
+		concurrent.Go(func() { h.extend(ctx) })
 	}
+
 	r.mu.Lock()
 	began, prompt := r.now(), r.promptBound(h.grants)
 	r.noteExtendCall(h.grants)
 	r.mu.Unlock()
 	err := h.extend(ctx)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.process.lastCall = r.now()
@@ -219,22 +268,28 @@ func (r *run) extend(c *call, h held) error {
 	return err
 }
 
+// workAndRelease works, gives up the locks as c.End says, and checks the release.
 func (r *run) workAndRelease(c *call, h held) {
 	r.work(c, h)
-	closed := c.process.running.Err() != nil
-	if c.End == abandons || closed && r.percent(50) {
+	if c.End == abandons {
 		return
 	}
+	if c.process.closed() && r.percent(50) { // not every application releases its locks after Close
+		return
+	}
+
 	parent, deadline := c.process.callContext(), c.Deadline
 	if c.End == releasesSoon {
 		parent, deadline = h.ctx, c.process.trip()/4+time.Microsecond
 	}
 	ctx, cancel := withDeadline(parent, deadline)
 	defer cancel()
+
 	r.mu.Lock()
 	began, prompt := r.now(), r.promptBound(h.grants)
 	r.mu.Unlock()
 	err := h.release(ctx)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.process.lastCall = r.now()
@@ -244,27 +299,29 @@ func (r *run) workAndRelease(c *call, h held) {
 	r.expectCleanUp(c)
 }
 
-// checkRelease judges a release that has just returned. A single lock needs one answer of each master.
-// A set may need several, because the client sends its releases a few at a time.
+// checkRelease checks the duration of a release that has just returned. A single lock needs one
+// reply from each master. A set may need several, because the client sends its releases a few at a
+// time.
 func (r *run) checkRelease(c *call, began time.Duration) {
 	if c.Call == "all" {
 		r.checkTimeouts(c.process, "Release", began, c.timeout)
 		return
 	}
-	r.check(callsTimeOut, r.now()-began <= 2*c.timeout+slack(c.timeout), c.names[0], "Release of %v takes %v", c, r.now()-began)
+	took := r.now() - began
+	r.check(callsTimeOut, took <= 2*c.timeout+slack(c.timeout), c.names[0], "Release of %v takes %v", c, took)
 }
 
-// revoke revokes one holder or all, possibly long after it has seen them.
+// revoke acts as an operator who revokes one holder or all, possibly long after Status showed them.
 func (r *run) revoke(c *call) {
 	p, name, readAt := c.process, c.names[0], r.now()
-	var slots optionList // without it, Status looks for them
+	var slots optionList // without this option, Status discovers the slots
 	if !c.Traced {
 		add(&slots, redlock.WithSlots, c.slots())
-	}
-	if !c.Traced {
-		r.note(name, "%v: CheckStuck returns %.200v", c, use(p.CheckStuck)(r.ctx, name, use(redlock.WithStuckAfter)(p.TTL, p.TTL)))
+		stuck := use(p.CheckStuck)(r.ctx, name, use(redlock.WithStuckAfter)(p.TTL, p.TTL))
+		r.note(name, "%v: CheckStuck returns %.200v", c, stuck)
 		readAt = r.now()
 	}
+
 	status, _ := use(p.Status)(r.ctx, name, slots...)
 	r.note(name, "%v: the status is %v", c, status)
 	holders := slices.DeleteFunc(status.Holders, func(h redlock.Holder) bool { return !use(h.Revocable)() })
@@ -272,6 +329,7 @@ func (r *run) revoke(c *call) {
 		chosen := oneOf(r, holders...).Owner
 		holders = slices.DeleteFunc(holders, func(h redlock.Holder) bool { return h.Owner != chosen })
 	}
+
 	r.mu.Lock()
 	shown := r.now()
 	p.lastCall = shown
@@ -280,6 +338,7 @@ func (r *run) revoke(c *call) {
 		r.revoked[h.Owner] = shown
 	}
 	r.mu.Unlock()
+
 	if len(holders) == 0 || !sleep(p.running, c.Hold) {
 		return
 	}
@@ -289,6 +348,7 @@ func (r *run) revoke(c *call) {
 	if c.MaxWait != 0 {
 		wait = max(c.MaxWait, 0)
 	}
+
 	r.mu.Lock()
 	revocations := r.lock(name).revocations
 	for _, h := range holders {
@@ -297,11 +357,12 @@ func (r *run) revoke(c *call) {
 	r.mu.Unlock()
 	err := use(p.Revoke)(ctx, holders, redlock.WithMaxWait(wait))
 	r.note(name, "%v: Revoke of %v returns %.200v", c, holders, err)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p.lastCall = r.now()
 	r.checkContext(c, "Revoke", began, c.Deadline)
-	if wait == 0 { // otherwise it goes on asking until the holders have ended
+	if wait == 0 { // otherwise Revoke keeps asking until the holders are gone
 		r.checkTimeouts(p, "Revoke", began, p.timeout(p.TTL))
 	}
 	r.checkRevocation(r.lock(name), holders, readAt, err)
@@ -310,6 +371,7 @@ func (r *run) revoke(c *call) {
 // dialTimeout is the default of go-redis.
 const dialTimeout = 5 * time.Second
 
+// callCheck calls Check or CheckLocks, and checks how long the call takes.
 func (r *run) callCheck(c *call) {
 	p, began := c.process, r.now()
 	if c.Traced || r.plan.Seed%2 == 0 { // few checks are traced, and a short search must make both calls
@@ -317,9 +379,11 @@ func (r *run) callCheck(c *call) {
 	} else {
 		use(p.Check)(p.running)
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p.lastCall, p.checks = r.now(), true
+
 	timeout := cmp.Or(p.Timeout, checkTimeout)
 	connecting := p.trip()
 	hindersDials := func(f fault) bool {
@@ -341,27 +405,38 @@ func (r *run) callCheck(c *call) {
 	r.checkTimeouts(p, "Check", began, timeout)
 }
 
-// badName begins the names of calls with bad input.
+// badName is the prefix of the lock names in calls with bad input. No master may ever see it.
 const badName = "bad input"
 
+// passBadInput makes several invalid calls, and checks that each is refused immediately.
 func (r *run) passBadInput(c *call) {
 	p, began := c.process, r.now()
-	option := oneOf(r, redlock.WithTTL(0), redlock.WithSlots(0), redlock.WithQuorum(len(p.links)+1), redlock.WithMinHold(-1), redlock.WithOwner(""))
+	option := oneOf(r, redlock.WithTTL(0), redlock.WithSlots(0), redlock.WithQuorum(len(p.links)+1),
+		redlock.WithMinHold(-1), redlock.WithOwner(""))
+
 	_, optionErr := p.TryAcquire(r.ctx, badName, option)
 	_, nameErr := p.Acquire(r.ctx, badName+oneOf(r, ":fence", strings.Repeat("x", redlock.MaxNameLen)))
 	_, setErr := p.AcquireAll(r.ctx, []string{badName, badName + " 2", oneOf(r, badName, badName+" 3:fence")})
 	_, statusErr := p.Status(r.ctx, badName, redlock.WithShared())
-	for _, err := range []error{optionErr, nameErr, setErr, statusErr, p.Do(r.ctx, badName, nil), p.Revoke(r.ctx, []redlock.Holder{{}})} {
-		refused := isBadInput(err) || errors.Is(err, redlock.ErrClosed) && p.running.Err() != nil
+	doErr := p.Do(r.ctx, badName, nil)
+	revokeErr := p.Revoke(r.ctx, []redlock.Holder{{}})
+
+	for _, err := range []error{optionErr, nameErr, setErr, statusErr, doErr, revokeErr} {
+		closed := errors.Is(err, redlock.ErrClosed) && p.closed()
+		refused := isBadInput(err) || closed
 		r.check(badInput, refused && r.now() == began, "", "bad input returns %v after %v", err, r.now()-began)
 	}
 }
 
 // lockWithOtherLibrary polls with SET NX, as most libraries do.
 func (r *run) lockWithOtherLibrary(c *call) {
-	const tries, release = 8, "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end"
+	const tries = 8
+	const release = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end"
 	p, name := c.process, c.names[0]
-	defer r.enterOtherLibrary(name)()
+	leave := r.enterOtherLibrary(name)
+	defer leave()
+
+	// onAll sends a command to all masters, and counts those on which it succeeds in time.
 	onAll := func(command func(context.Context, redis.UniversalClient) bool) (succeeded int) {
 		results := make(chan bool, len(p.connections))
 		ctx, cancel := context.WithTimeout(p.running, c.timeout)
@@ -380,15 +455,18 @@ func (r *run) lockWithOtherLibrary(c *call) {
 		}
 		return succeeded
 	}
-	for try := 0; try < tries; try++ {
+
+	for range tries {
 		value := fmt.Sprintf("other%d=", r.intn(1<<40))
-		granted := onAll(func(ctx context.Context, master redis.UniversalClient) bool {
+		votes := onAll(func(ctx context.Context, master redis.UniversalClient) bool {
 			return master.Do(ctx, "SET", name, value, "NX", "PX", c.ttl.Milliseconds()).Err() == nil
-		}) >= p.quorum()
+		})
+		granted := votes >= p.quorum()
 		if granted {
 			r.noteOtherLibrary(c, name)
 			sleep(p.running, min(c.Hold, c.ttl/2))
 		}
+
 		onAll(func(ctx context.Context, master redis.UniversalClient) bool {
 			return master.Eval(ctx, release, []string{name}, value).Err() == nil
 		})

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv/goredis"
@@ -19,56 +21,60 @@ import (
 )
 
 func TestClientTriesOnlyOneOfItsDeadConnections(t *testing.T) {
-	const idle = 8
+	const seed, masters, idle = 1, 1, 8
 	for kind, open := range goredis.Kinds {
 		t.Run(kind, func(t *testing.T) {
-			inWorld(t, 1, 1, func(w *world) {
+			inWorld(t, seed, masters, func(w *world) {
 				wall := &firewall{link: w.masters[0].NewLink(time.Millisecond)}
 				options := wall.link.Options()
 				options.Dialer = wall.dial
 				master := open(*options)
 				defer transport.Unwrap(master).Close()
+
 				client, err := redlock.New([]redis.UniversalClient{master}, redlock.WithClock(clock.Runtime()))
-				must(w, err)
+				require.NoError(w, err)
 				defer client.Close()
 				_, err = client.Acquire(w.Context(), "before")
-				must(w, err)
+				require.NoError(w, err)
+
+				// The application's concurrent commands leave idle connections in the pool.
 				var users sync.WaitGroup
 				for range idle {
 					users.Go(func() { transport.Unwrap(master).Get(w.Context(), "key") })
 				}
 				users.Wait()
-				if n := wall.dials.Load(); n < idle {
-					w.Fatalf("the client has %d connections, want at least %d", n, idle)
-				}
+				require.GreaterOrEqual(w, int(wall.dials.Load()), idle, "open connections")
 
 				wall.dropAll()
 				_, err = client.Acquire(w.Context(), "after")
-				must(w, err)
-				if n := wall.lost.Load(); n != 1 {
-					w.Errorf("%d batches were sent on dead connections, want 1", n)
-				}
+
+				require.NoError(w, err)
+				assert.Equal(w, int32(1), wall.lost.Load(), "batches sent on dead connections")
 			})
 		})
 	}
 }
 
-// A firewall counts the batches that a client sends on connections that were dropped.
+// A firewall silently drops connections, and counts the batches that a client still sends on them.
 type firewall struct {
-	link                 *simredis.Link
-	dials, dropped, lost atomic.Int32
+	link    *simredis.Link
+	dials   atomic.Int32 // the connections opened so far
+	dropped atomic.Int32 // the connections up to this number are dead
+	lost    atomic.Int32 // the batches sent on dead connections
 }
 
 func (f *firewall) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := f.link.Dial(ctx, network, addr)
-	return watchedConn{conn, f, f.dials.Add(1)}, err
+	return watchedConn{Conn: conn, firewall: f, number: f.dials.Add(1)}, err
 }
 
+// dropAll kills the open connections. New connections still work.
 func (f *firewall) dropAll() {
 	f.dropped.Store(f.dials.Load())
 	f.link.Drop()
 }
 
+// A watchedConn is a connection through a firewall.
 type watchedConn struct {
 	net.Conn
 	firewall *firewall
@@ -76,7 +82,8 @@ type watchedConn struct {
 }
 
 func (c watchedConn) Write(p []byte) (int, error) {
-	if c.number <= c.firewall.dropped.Load() && bytes.Contains(p, []byte("eval")) {
+	dead := c.number <= c.firewall.dropped.Load()
+	if dead && bytes.Contains(p, []byte("eval")) {
 		c.firewall.lost.Add(1)
 	}
 	return c.Conn.Write(p)

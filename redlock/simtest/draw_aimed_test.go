@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// The plans of this file have three phases. In each phase, a few calls lead one client, the target,
-// to a step, and a fault hits that step. The same clients live through all phases.
+// Most plans in this file have three phases. In each phase, a few calls lead one client, the
+// target, to a step, and a fault hits that step. The same clients take part in all phases.
 const phases = 3
 
 // The numbers of the clients.
@@ -19,14 +19,15 @@ type phase struct {
 	faults  []fault
 }
 
-// aimedSteps has the steps more often after which the client has more to do.
+// aimedSteps lists the steps to choose from. A step appears more often if recovering from a fault
+// there is more complex.
 var aimedSteps = []step{
 	acquiring, acquiring, confirming, placingHold, placingHold, placingHold, extending, extending, extending,
 	repairing, repairing, releasing, releasing, repeatingRelease, repeatingRelease, rollingBack,
 	polling, polling, leaving, subscribing, subscribing, revoking,
 }
 
-// aimedFaults has another step in each phase.
+// aimedFaults generates a plan that chooses a new step for each phase.
 func (g *planGenerator) aimedFaults() {
 	g.addThreeClients()
 	for i := range phases {
@@ -34,75 +35,113 @@ func (g *planGenerator) aimedFaults() {
 	}
 }
 
-// repeatedOutage has the same phase each time. It finds the state that a client sets during its
-// first outage, and does not reset.
+// repeatedOutage generates a plan that repeats one phase. It exposes state that a client sets
+// during its first outage and fails to reset.
 func (g *planGenerator) repeatedOutage() {
 	g.addThreeClients()
-	p, sameLock := g.drawPhase(oneOf(g, aimedSteps...), false), g.percent(50)
+	p := g.drawPhase(oneOf(g, aimedSteps...), false)
+	sameLock := g.percent(50)
 	for i := range phases {
+		lock := strconv.Itoa(i)
 		if sameLock {
-			i = 0
+			lock = "0"
 		}
-		g.addPhase(p, strconv.Itoa(i))
+		g.addPhase(p, lock)
 	}
 }
 
-// outagesDuringOneHold has a holder and a waiter that both live through three equal outages. The
+// outagesDuringOneHold generates a holder and a waiter that both live through three equal outages. The
 // application may fill its pools before each one, so that there are idle connections to lose.
 func (g *planGenerator) outagesDuringOneHold() {
-	const period = 30 * second // in which a client recovers from any outage
+	const period = 30 * second // long enough for a client to recover from any outage
 	g.addThreeClients()
 	ttl := g.Clients[target].TTL
+
 	f := g.outageAt(extending, oneOf(g, "drop", "drop", "swallow", "reset", "refuse", "restart", "stall", "cut"))
-	f.Aim, f.For, f.Clients = nil, min(f.For, ttl/6), oneOf(g, []int{target}, []int{rival}, g.allClients(), g.allClients())
+	f.Aim = nil
+	f.For = min(f.For, ttl/6)
+	f.Clients = oneOf(g, []int{target}, []int{rival}, g.allClients(), g.allClients())
 	fills := g.percent(60)
 	if fills {
 		g.Clients[target].Idle, g.Clients[target].GoRedis = 18, ""
 	}
+
 	for i := range phases {
 		start := time.Duration(i) * period
 		f.At = start + g.between(3*second, 6*second)
 		g.Faults = append(g.Faults, f)
 		if fills {
-			g.Callers = append(g.Callers, callerPlan{Client: target, Call: "fill-pools", Locks: []string{"none"}, Start: start})
+			g.Callers = append(g.Callers, callerPlan{
+				Client: target,
+				Call:   "fill-pools",
+				Locks:  []string{"none"},
+				Start:  start,
+			})
 		}
 	}
-	g.addCaller(callerPlan{Client: target, Call: "acquire", AutoExtend: -1, Hold: phases*period + g.between(0, 4*second)}, true)
-	g.addCaller(callerPlan{Client: rival, Call: g.waitingCall(), Start: second}, true)
+
+	g.addSteadyCaller(callerPlan{
+		Client:     target,
+		Call:       "acquire",
+		AutoExtend: noLimit,
+		Hold:       phases*period + g.between(0, 4*second),
+	})
+	g.addSteadyCaller(callerPlan{Client: rival, Call: g.waitingCall(), Start: second})
 	g.Length = phases*period + 10*second
 }
 
-// overtakenRequests has requests that set a key long after their call has released it. The first release
-// may be held up as well. No rival has the lock by then, so only another release can delete the key.
+// overtakenRequests generates requests that set a key long after their call has released it. The
+// first release may be delayed as well. No rival holds the lock by then, so only another release
+// can delete the key.
 func (g *planGenerator) overtakenRequests() {
-	g.ttl, g.extras = 10*second, 0
-	g.addClients(1, true)
+	g.ttl = 10 * second
+	g.extras = 0
+	g.addNearClients(1)
 	g.Clients[0].Cold = false
 	timeout := g.Clients[0].timeout(g.ttl)
+
 	kinds := []kind{writer, reader, mostSlots}
 	for i, k := range slices.Repeat(kinds, 2) {
 		g.kinds = []kind{k}
-		start, masters := time.Duration(i)*2*g.ttl+second, g.some(oneOf(g, max((len(g.Masters)-1)/2, 1), len(g.Masters)), g.allMasters())
-		late := fault{Kind: "late", At: start, For: oneOf(g, ms, 3*timeout, 4*timeout), Amount: g.ttl / 2, Clients: []int{target}, Masters: masters}
+		start := time.Duration(i)*2*g.ttl + second
+		masters := g.some(oneOf(g, max((len(g.Masters)-1)/2, 1), len(g.Masters)), g.allMasters())
+		late := fault{
+			Kind:    "late",
+			At:      start,
+			For:     oneOf(g, ms, 3*timeout, 4*timeout),
+			Amount:  g.ttl / 2,
+			Clients: []int{target},
+			Masters: masters,
+		}
 		late.Aim = &aim{Client: target, Step: acquiring}
-		c := callerPlan{Call: "try", Locks: []string{strconv.Itoa(i)}, Start: start + ms, Hold: g.between(2*timeout, 3*timeout)}
-		if hitsRepair := i >= len(kinds); hitsRepair { // the first extension finds that a master has lost the key
+
+		c := callerPlan{
+			Call:  "try",
+			Locks: []string{strconv.Itoa(i)},
+			Start: start + ms,
+			Hold:  g.between(2*timeout, 3*timeout),
+		}
+		hitsRepair := i >= len(kinds)
+		if hitsRepair { // the first extension finds that a master has lost the key
 			late.Aim.Step, late.Masters = repairing, masters[:1]
-			c.AutoExtend, c.Hold = -1, c.Hold+g.ttl/3
+			c.AutoExtend = noLimit
+			c.Hold += g.ttl / 3
 			g.Faults = append(g.Faults, fault{Kind: "flush", At: start + second, Masters: late.Masters})
 		}
+
 		g.Faults = append(g.Faults, late)
-		g.addCaller(c, true)
+		g.addSteadyCaller(c)
 	}
 	g.Length = time.Duration(len(g.Callers)) * 2 * g.ttl
 }
 
+// addThreeClients adds the target, the rival and the latecomer.
 func (g *planGenerator) addThreeClients() {
 	g.ttl = oneOf(g, 2*second, 4*second, 10*second, 10*second)
 	if g.percent(75) {
 		g.atMostThreeMasters()
 	}
-	g.addClients(3, true)
+	g.addNearClients(3)
 }
 
 // addPhase adds a phase at the end of the plan. When the clients have recovered from its faults, the
@@ -113,15 +152,19 @@ func (g *planGenerator) addPhase(p phase, lock string) {
 	var longestFault time.Duration
 	for _, f := range p.faults {
 		f.At += start
-		g.Faults, longestFault = append(g.Faults, f), max(longestFault, f.For+f.Amount)
+		g.Faults = append(g.Faults, f)
+		longestFault = max(longestFault, f.For+f.Amount)
 	}
+
 	after := 4*ttl + longestFault + recovery
-	for _, c := range slices.Concat(p.callers, []callerPlan{
+	afterRecovery := []callerPlan{
 		{Client: target, Call: "try", Start: after},
 		{Client: rival, Call: "acquire", Start: after + second, Hold: second},
 		{Client: target, Call: "acquire", Start: after + 3*second/2},
-	}) {
-		c.Start, c.Locks = c.Start+start, []string{lock}
+	}
+	for _, c := range slices.Concat(p.callers, afterRecovery) {
+		c.Start += start
+		c.Locks = []string{lock}
 		if c.Call == "all" {
 			c.Locks = []string{lock, lock + " too"}
 		}
@@ -130,50 +173,73 @@ func (g *planGenerator) addPhase(p phase, lock string) {
 	g.Length += after + 7*second
 }
 
-// drawPhase draws a phase. Only the last one may end the target.
+// drawPhase generates a phase in which a fault hits step s. Only the last phase may stop the target.
 func (g *planGenerator) drawPhase(s step, last bool) (p phase) {
-	const begin = 500 * ms // of the target's call; a holder may come before it
-	ttl, timeout := g.Clients[target].TTL, g.Clients[target].timeout(g.Clients[target].TTL)
+	const begin = 500 * ms // when the target calls; another client may hold the lock by then
+	ttl := g.Clients[target].TTL
+	timeout := g.Clients[target].timeout(ttl)
 	own := callerPlan{Client: target, Call: g.anyCall(), Start: begin, Hold: oneOf(g, 20*ms, ttl/4)}
 	other := callerPlan{Client: rival, Call: g.waitingCall(), Start: begin + 10*ms, Hold: 20 * ms}
 	third := callerPlan{Client: latecomer, Call: "acquire", Start: begin + 100*ms, Hold: 20 * ms}
 	hit := g.aimAt(s, last)
-	missOneMaster := fault{Kind: "refuse", At: begin - ms, For: timeout / 2, Clients: []int{target}, Masters: g.some(1, g.allMasters())}
+	missOneMaster := fault{
+		Kind:    "refuse",
+		At:      begin - ms,
+		For:     timeout / 2,
+		Clients: []int{target},
+		Masters: g.some(1, g.allMasters()),
+	}
+
+	// Adjust the callers so that the target reaches the step.
 	switch s {
 	case acquiring:
 		if g.percent(50) { // after a wait
-			own.Call, other.Start, other.Hold, hit.Aim.Skip = g.waitingCall(), 0, second, 1
+			own.Call = g.waitingCall()
+			other.Start = 0
+			other.Hold = second
+			hit.Aim.Skip = 1
 		}
 	case confirming: // a counter that is ahead of the others needs a confirmation
 		g.Masters[g.firstWrongClock()].Ahead = 3 * second
 		p.callers = []callerPlan{{Client: rival, Call: "try", Start: 100 * ms}}
 	case placingHold:
-		own.MinHold, own.Hold = 3*ttl, oneOf(g, 20*ms, ttl/4, 2*ttl)
-		own.AutoExtend, own.End = oneOf[time.Duration](g, 0, 0, -1), oneOf(g, "", "", cancelsHold)
+		own.MinHold = 3 * ttl
+		own.Hold = oneOf(g, 20*ms, ttl/4, 2*ttl)
+		own.AutoExtend = oneOf(g, 0, 0, noLimit)
+		own.End = oneOf(g, "", "", cancelsHold)
 		own.Extends = own.AutoExtend == 0 && own.Hold > ttl
 	case extending:
-		own.Hold, own.Extends = 2*ttl, g.percent(40)
+		own.Hold = 2 * ttl
+		own.Extends = g.percent(40)
 		if !own.Extends {
-			own.AutoExtend = -1
+			own.AutoExtend = noLimit
 		}
 		hit.Aim.Skip = g.intn(2)
 	case repairing:
-		p.faults, own.Hold, own.AutoExtend = []fault{missOneMaster}, oneOf(g, timeout*3/2, ttl), -1
+		p.faults = []fault{missOneMaster}
+		own.Hold = oneOf(g, timeout*3/2, ttl)
+		own.AutoExtend = noLimit
 	case releasing:
 		own.MinHold = oneOf(g, 0, 0, ttl, 3*ttl)
 	case repeatingRelease:
 		first := g.outageAt(releasing, oneOf(g, "cut", "no-replies", "late", "swallow", "swallow", "refuse", "refuse"))
 		first.For = g.between(min(timeout, ttl/10), ttl/4)
-		p.faults, own.MinHold = []fault{first}, oneOf(g, 0, ttl, 3*ttl)
+		p.faults = []fault{first}
+		own.MinHold = oneOf(g, 0, ttl, 3*ttl)
 		if hit.Masters != nil {
 			hit.Masters = first.Masters
 		}
 	case rollingBack:
 		first := g.outageAt(acquiring, "no-replies")
-		first.For, first.Masters = timeout*3/2, g.some(len(g.Masters)/2+1, g.allMasters())
-		p.faults, own.Call = []fault{first}, oneOf(g, "try", own.Call)
+		first.For = timeout * 3 / 2
+		first.Masters = g.some(len(g.Masters)/2+1, g.allMasters())
+		p.faults = []fault{first}
+		own.Call = oneOf(g, "try", own.Call)
 	case polling, subscribing, leaving:
-		own.Call, other.Start, other.Hold, other.AutoExtend = g.waitingCall(), 0, oneOf(g, second, ttl, 2*ttl), -1
+		own.Call = g.waitingCall()
+		other.Start = 0
+		other.Hold = oneOf(g, second, ttl, 2*ttl)
+		other.AutoExtend = noLimit
 		if s == polling {
 			hit.Aim.Skip = g.intn(3)
 		}
@@ -181,28 +247,17 @@ func (g *planGenerator) drawPhase(s step, last bool) (p phase) {
 			own.MaxWait = other.Hold - begin - oneOf(g, 0, ms, 200*ms)
 		}
 	case revoking:
-		other.Start, other.Hold, other.AutoExtend = 0, 2*ttl, -1
+		other.Start = 0
+		other.Hold = 2 * ttl
+		other.AutoExtend = noLimit
 		own = callerPlan{Client: target, Call: "revoke", Start: begin, Slots: int(g.kinds[len(g.kinds)-1])}
 	}
-	if hit.Masters != nil && g.percent(25) { // a request that fails at once takes another path
-		hit.Kind, hit.For, hit.Amount = "refuse", g.between(ms, ttl/8), 0
-	}
-	p.faults = append(p.faults, hit)
-	if g.percent(25) { // the client allows more time while a master is slow, and has no master to spare
-		p.faults = append(p.faults, fault{Kind: "slow", For: ttl, Amount: timeout * 6 / 10, Clients: []int{target}, Masters: g.some(1, g.allMasters())})
-		p.callers = append(p.callers, callerPlan{Client: target, Call: "try"})
-	}
-	if hit.Masters != nil && g.percent(40) { // the caller gives up during the outage
-		during := *hit.Aim
-		during.After = g.between(ms, 3*timeout)
-		kind := "cancel"
-		if last {
-			kind = oneOf(g, "cancel", "close", "close")
-		}
-		p.faults = append(p.faults, fault{Kind: kind, Clients: []int{target}, Aim: &during})
-	}
+
+	g.addAimedFault(&p, hit, last)
+
 	p.callers = append(p.callers, g.complete(own))
-	if holdsFirst := other.Start < begin; holdsFirst || own.MinHold > 0 || g.percent(60) {
+	needsRival := other.Start < begin || own.MinHold > 0
+	if needsRival || g.percent(60) {
 		p.callers = append(p.callers, g.complete(other))
 	}
 	if g.percent(40) {
@@ -211,12 +266,48 @@ func (g *planGenerator) drawPhase(s step, last bool) (p phase) {
 	return p
 }
 
-// complete returns a caller with its kind of lock and its further options.
+// addAimedFault adds hit to a phase, sometimes with further faults that complicate the recovery.
+func (g *planGenerator) addAimedFault(p *phase, hit fault, last bool) {
+	ttl := g.Clients[target].TTL
+	timeout := g.Clients[target].timeout(ttl)
+	isOutage := hit.Masters != nil
+
+	if isOutage && g.percent(25) { // a request that fails at once takes another path
+		hit.Kind = "refuse"
+		hit.For = g.between(ms, ttl/8)
+		hit.Amount = 0
+	}
+	p.faults = append(p.faults, hit)
+
+	if g.percent(25) { // the client allows more time while a master is slow, and has no master to spare
+		p.faults = append(p.faults, fault{
+			Kind:    "slow",
+			For:     ttl,
+			Amount:  timeout * 6 / 10,
+			Clients: []int{target},
+			Masters: g.some(1, g.allMasters()),
+		})
+		p.callers = append(p.callers, callerPlan{Client: target, Call: "try"})
+	}
+
+	if isOutage && g.percent(40) { // the caller gives up during the outage
+		during := *hit.Aim
+		during.After = g.between(ms, 3*timeout)
+		kind := "cancel"
+		if last {
+			kind = oneOf(g, "cancel", "close", "close")
+		}
+		p.faults = append(p.faults, fault{Kind: kind, Clients: []int{target}, Aim: &during})
+	}
+}
+
+// complete gives a caller a random kind and options, without adding it to the plan.
 func (g *planGenerator) complete(c callerPlan) callerPlan {
 	if c.Call == "revoke" {
 		return c
 	}
-	g.addCaller(c, true)
+
+	g.addSteadyCaller(c)
 	last := len(g.Callers) - 1
 	c, g.Callers = g.Callers[last], g.Callers[:last]
 	if c.MinHold > 0 {
@@ -230,10 +321,13 @@ func (g *planGenerator) firstWrongClock() int {
 	return max(slices.IndexFunc(g.Masters, func(c clockPlan) bool { return c.Ahead != 0 }), 0)
 }
 
-// aimAt draws the fault for a step.
+// aimAt returns a random fault that is triggered by step s.
 func (g *planGenerator) aimAt(s step, mayEndTarget bool) fault {
-	f := g.outageAt(s, oneOf(g, "cut", "cut", "refuse", "no-replies", "slow", "late", "drop", "swallow", "reset", "stall", "restart"))
+	outage := oneOf(g,
+		"cut", "cut", "refuse", "no-replies", "slow", "late", "drop", "swallow", "reset", "stall", "restart")
+	f := g.outageAt(s, outage)
 	f.Aim.Ran = g.percent(40)
+
 	switch {
 	case mayEndTarget && g.percent(40):
 		return fault{Kind: oneOf(g, "close", "close", "crash", "vanish"), Clients: f.Clients, Aim: f.Aim}
@@ -243,22 +337,26 @@ func (g *planGenerator) aimAt(s step, mayEndTarget bool) fault {
 	return f
 }
 
-// outageAt returns an outage of one master, of a bare majority or of all. It is mostly so short
+// outageAt returns an outage of one master, of a bare majority or of all. It is usually so short
 // that the guarantees on extensions and on leftover keys apply.
 func (g *planGenerator) outageAt(s step, kind string) fault {
-	n, ttl := len(g.Masters), g.Clients[target].TTL
+	n := len(g.Masters)
+	ttl := g.Clients[target].TTL
 	timeout := g.Clients[target].timeout(ttl)
 	f := fault{Kind: kind, Aim: &aim{Client: target, Step: s}, Clients: []int{target}}
 	f.Masters = g.some(oneOf(g, 1, n/2+1, n, n), g.allMasters())
+
 	if !f.kind().instant {
 		shortest := min(timeout, ttl/10)
 		f.For = oneOf(g, g.between(shortest, ttl/6), g.between(shortest, ttl/6), g.between(ttl/4, ttl*3/4), ttl*5/4)
 	}
 	if kind == "slow" || kind == "late" {
-		f.For, f.Amount = oneOf(g, ms, f.For), oneOf(g, timeout*12/10, 3*timeout)
+		f.For = oneOf(g, ms, f.For)
+		f.Amount = oneOf(g, timeout*12/10, 3*timeout)
 	}
 	if kind == "late" && g.percent(50) { // the request arrives after the release that was meant to follow it
-		f.For, f.Amount = oneOf(g, ms, 3*timeout, 3*timeout), ttl/2
+		f.For = oneOf(g, ms, 3*timeout, 3*timeout)
+		f.Amount = ttl / 2
 	}
 	return f
 }

@@ -8,35 +8,43 @@ import (
 	"github.com/quorumlock/quorumlock/internal/change"
 )
 
-// atMostThreeMasters makes a plan cheaper.
+// atMostThreeMasters drops all further masters, so that the plan runs faster.
 func (g *planGenerator) atMostThreeMasters() {
 	if len(g.Masters) > 3 {
-		g.Masters, g.setups = g.Masters[:3], []change.Setup{majoritySetup(0, 3)}
+		g.Masters = g.Masters[:3]
+		g.setups = []change.Setup{majoritySetup(0, 3)}
 	}
 }
 
-// scramble has rivals whose work and whose deadlines last only a few round trips. So a release or a
-// cancelation comes at every point of a contest, and before the client has repaired or rolled back anything.
+// scramble generates rivals whose work and whose deadlines last only a few round trips. So a
+// release or a cancelation comes at every point of a contest, and before the client has repaired or
+// rolled back anything.
 func (g *planGenerator) scramble() {
 	const trip = 10 * ms
-	g.ttl, g.kinds = 10*second, oneOf(g, []kind{writer}, []kind{2}, []kind{2}, []kind{reader, writer})
-	g.Masters, g.setups = make([]clockPlan, 3), []change.Setup{majoritySetup(0, 3)}
-	for _, client := range g.addClients(3, true) {
-		for master := range g.Masters { // each client is first at another master
+	g.ttl = 10 * second
+	g.kinds = oneOf(g, []kind{writer}, []kind{twoSlots}, []kind{twoSlots}, []kind{reader, writer})
+	g.Masters = make([]clockPlan, 3)
+	g.setups = []change.Setup{majoritySetup(0, 3)}
+	for _, client := range g.addNearClients(3) {
+		for master := range g.Masters { // each client is closest to a different master
 			g.Clients[client].Trips[master] = trip * time.Duration(1+(client+master)%3) / 3
 		}
 	}
+
 	for round := range 6 {
 		name := strconv.Itoa(round)
 		for _, client := range append(g.allClients(), 0) {
 			c := callerPlan{
-				Client: client, Call: oneOf(g, "try", "acquire", "do", "all", "all"), Locks: []string{name},
-				Start: time.Duration(round)*second + g.between(0, trip/2), Hold: oneOf(g, 0, 0, g.between(0, 2*trip)),
+				Client: client,
+				Call:   oneOf(g, "try", "acquire", "do", "all", "all"),
+				Locks:  []string{name},
+				Start:  time.Duration(round)*second + g.between(0, trip/2),
+				Hold:   oneOf(g, 0, 0, g.between(0, 2*trip)),
 			}
 			if g.percent(50) {
 				c.Deadline = g.between(trip/2, 2*trip)
 			}
-			g.addCaller(c, true)
+			g.addSteadyCaller(c)
 			if c.Call == "all" { // it competes only for its first lock
 				g.Callers[len(g.Callers)-1].Locks = []string{name, name + " of " + strconv.Itoa(len(g.Callers))}
 			}
@@ -45,123 +53,192 @@ func (g *planGenerator) scramble() {
 	g.Length = g.ttl
 }
 
-// changingQuorums has a series of grants, each without another minority of the masters. So two grants
-// may share only one master, whose clock may be wrong.
+// changingQuorums generates a series of grants, each of which misses a different minority of the
+// masters. Two grants may therefore share only one master, whose clock may be wrong.
 func (g *planGenerator) changingQuorums() {
 	const grants, period = 8, 300 * ms
-	g.ttl, g.extras = 2*second, 0
+	g.ttl = 2 * second
+	g.extras = 0
 	n := oneOf(g, 3, 3, 3, 5)
-	g.Masters, g.setups = make([]clockPlan, n), []change.Setup{majoritySetup(0, n)}
+	g.Masters = make([]clockPlan, n)
+	g.setups = []change.Setup{majoritySetup(0, n)}
 	for _, master := range g.some(1+g.intn(2), g.allMasters()) {
 		g.Masters[master].Ahead = oneOf(g, 3*second, time.Hour, -3*second, -time.Hour)
 	}
-	g.addClients(2, true)
+	g.addNearClients(2)
+
 	for i := range grants {
-		start, client := time.Duration(i)*period, g.intn(2)
-		g.Faults = append(g.Faults, fault{Kind: "refuse", At: start, For: period / 2, Clients: []int{client}, Masters: g.some(n/2, g.allMasters())})
-		g.addCaller(callerPlan{Client: client, Call: "try", Start: start + ms}, true)
+		start := time.Duration(i) * period
+		client := g.intn(2)
+		g.Faults = append(g.Faults, fault{
+			Kind:    "refuse",
+			At:      start,
+			For:     period / 2,
+			Clients: []int{client},
+			Masters: g.some(n/2, g.allMasters()),
+		})
+		g.addSteadyCaller(callerPlan{Client: client, Call: "try", Start: start + ms})
 	}
 	g.Length = grants*period + g.ttl
 }
 
-// longOutage cuts a waiter off for so long that each of its backoffs reaches its limit, and its ticket
-// may expire. The holder lets go as soon as the waiter must have recovered.
+// longOutage partitions a waiter for so long that each of its backoffs reaches its limit, and its
+// ticket may expire. The holder releases the lock as soon as the waiter must have recovered.
 func (g *planGenerator) longOutage() {
-	g.ttl, g.kinds = 30*second, []kind{oneOf(g, writer, writer, 2)}
+	g.ttl = 30 * second
+	g.kinds = []kind{oneOf(g, writer, writer, twoSlots)}
 	g.atMostThreeMasters()
 	if g.percent(70) { // with several masters, the first subscription that is back hides the others
-		g.Masters, g.setups = g.Masters[:1], []change.Setup{majoritySetup(0, 1)}
+		g.Masters = g.Masters[:1]
+		g.setups = []change.Setup{majoritySetup(0, 1)}
 	}
-	g.addClients(2, true)
+	g.addNearClients(2)
 	g.Clients[1].Retry = second // fewer attempts make a cheaper plan
-	f := fault{Kind: oneOf(g, "refuse", "refuse", "refuse", "cut"), At: 2 * second, Clients: []int{1}, Masters: g.allMasters()}
+
+	f := fault{
+		Kind:    oneOf(g, "refuse", "refuse", "refuse", "cut"),
+		At:      2 * second,
+		Clients: []int{1},
+		Masters: g.allMasters(),
+	}
 	f.For = g.between(12*second, 80*second)
 	g.Faults = append(g.Faults, f)
+
 	recovered := f.healed(&g.plan)
 	for i := range 3 { // the waiters of these locks poll at different times
 		lock := []string{strconv.Itoa(i)}
 		first := len(g.Callers)
-		g.addCaller(callerPlan{Call: "acquire", Locks: lock, AutoExtend: -1, Hold: recovered + time.Duration(i)*1300*ms}, true)
-		g.Callers = append(g.Callers, slices.Repeat(g.Callers[first:], g.Callers[first].slots()-1)...)
-		g.addCaller(callerPlan{Client: 1, Call: oneOf(g, "acquire", "do", "lead"), Locks: lock, Start: second}, true)
+		g.addSteadyCaller(callerPlan{
+			Call:       "acquire",
+			Locks:      lock,
+			AutoExtend: noLimit,
+			Hold:       recovered + time.Duration(i)*1300*ms,
+		})
+		otherSlots := slices.Repeat(g.Callers[first:], g.Callers[first].slots()-1)
+		g.Callers = append(g.Callers, otherSlots...)
+		g.addSteadyCaller(callerPlan{Client: 1, Call: oneOf(g, "acquire", "do", "lead"), Locks: lock, Start: second})
 	}
 	g.Length = recovered + 6*second
 }
 
-// lateRevocations has an operator who revokes what Status has shown a while ago. By then the lock may
-// have another holder, or be in the minimum hold of one.
+// lateRevocations generates an operator who revokes what Status has shown a while ago. By then the
+// lock may have another holder, or be in the minimum hold of one.
 func (g *planGenerator) lateRevocations() {
 	g.ttl = oneOf(g, second, 2*second)
 	g.atMostThreeMasters()
-	g.addClients(3, true)
+	g.addNearClients(3)
+
 	work := g.ttl / 8
 	for client := 1; client <= 2; client++ {
-		g.addCaller(callerPlan{Client: client, Call: oneOf(g, "acquire", "do"), Again: 3, Hold: work, Rest: oneOf(g, 0, work)}, true)
+		g.addSteadyCaller(callerPlan{
+			Client: client,
+			Call:   oneOf(g, "acquire", "do"),
+			Again:  3,
+			Hold:   work,
+			Rest:   oneOf(g, 0, work),
+		})
 		if c := &g.Callers[client-1]; !c.Shared {
 			c.MinHold = oneOf(g, g.ttl/2, g.ttl/2, 3*g.ttl/2)
 		}
 	}
+
 	for range 3 {
 		g.Callers = append(g.Callers, callerPlan{
-			Call: "revoke", Locks: []string{"a"}, Slots: int(g.kinds[len(g.kinds)-1]), Start: g.between(work/2, 2*g.ttl), Hold: g.between(work, 2*g.ttl),
+			Call:  "revoke",
+			Locks: []string{"a"},
+			Slots: int(g.kinds[len(g.kinds)-1]),
+			Start: g.between(work/2, 2*g.ttl),
+			Hold:  g.between(work, 2*g.ttl),
 		})
 	}
 	g.Length = 5 * g.ttl
 }
 
-// unbrokenStream has two clients whose turns leave the lock no free moment. A caller of the other kind,
-// mostly a writer behind readers, comes when that has gone on for seconds.
+// unbrokenStream generates two clients that never leave the lock free. After a few seconds, a
+// caller of the other kind arrives, usually a writer behind readers.
 func (g *planGenerator) unbrokenStream() {
 	const hold, turns = 400 * ms, 17
 	g.ttl = oneOf(g, 2*second, 10*second)
 	g.atMostThreeMasters()
-	g.addClients(3, true)
+	g.addNearClients(3)
+
 	kinds := oneOf(g, []kind{reader, writer}, []kind{reader, writer}, []kind{reader, writer}, []kind{writer, reader})
 	g.kinds = kinds[:1]
 	for client := range 2 {
-		g.addCaller(callerPlan{Client: client, Call: oneOf(g, "acquire", "do"), Start: time.Duration(client) * hold / 2, Again: turns, Hold: hold}, true)
+		g.addSteadyCaller(callerPlan{
+			Client: client,
+			Call:   oneOf(g, "acquire", "do"),
+			Start:  time.Duration(client) * hold / 2,
+			Again:  turns,
+			Hold:   hold,
+		})
 	}
+
 	g.kinds = kinds[1:]
-	g.addCaller(callerPlan{Client: 2, Call: g.waitingCall(), Start: g.between(2*second, 3*second)}, true)
+	g.addSteadyCaller(callerPlan{Client: 2, Call: g.waitingCall(), Start: g.between(2*second, 3*second)})
 	g.Length = turns * hold
 }
 
-// holdersStopExtending has leases that are extended for a while, and then run out without a release.
-// The next caller is mostly in the holder's own client, where no master wakes it.
+// holdersStopExtending generates leases that are extended for a while, and then run out without a
+// release. The next caller is usually in the holder's own client, where no master wakes it.
 func (g *planGenerator) holdersStopExtending() {
 	g.ttl = oneOf(g, second, 2*second)
 	g.atMostThreeMasters()
-	g.addClients(2, true)
+	g.addNearClients(2)
+
 	for i, k := range []kind{writer, writer, reader} {
 		lock := []string{strconv.Itoa(i)}
-		holder := callerPlan{Call: oneOf(g, "acquire", "try"), Locks: lock, Hold: g.between(g.ttl, 2*g.ttl), End: abandons, Extends: g.percent(50)}
+		holder := callerPlan{
+			Call:    oneOf(g, "acquire", "try"),
+			Locks:   lock,
+			Hold:    g.between(g.ttl, 2*g.ttl),
+			End:     abandons,
+			Extends: g.percent(50),
+		}
 		if !holder.Extends {
 			holder.AutoExtend = 2 * g.Clients[0].TTL
 		}
+
 		g.kinds = []kind{k}
-		g.addCaller(holder, true)
+		g.addSteadyCaller(holder)
 		g.kinds = []kind{writer}
-		g.addCaller(callerPlan{Client: oneOf(g, 0, 0, 0, 1), Call: oneOf(g, "acquire", "do", "lead"), Locks: lock, Start: g.between(g.ttl/10, g.ttl)}, true)
+		g.addSteadyCaller(callerPlan{
+			Client: oneOf(g, 0, 0, 0, 1),
+			Call:   oneOf(g, "acquire", "do", "lead"),
+			Locks:  lock,
+			Start:  g.between(g.ttl/10, g.ttl),
+		})
 	}
 	g.Length = 2*g.ttl + 2*g.Clients[0].TTL + 2*second
 }
 
-// deadlinesDuringOutage has calls of all kinds that reach the same step together. An outage keeps them
-// there, and their deadlines end them one after the other.
+// deadlinesDuringOutage generates calls of all kinds that reach the same step together. An outage
+// keeps them there, and their deadlines end them one after the other.
 func (g *planGenerator) deadlinesDuringOutage() {
 	const start = 100 * ms
-	g.ttl, g.kinds = oneOf(g, 2*second, 4*second), []kind{writer, writer, reader, 2}
+	g.ttl = oneOf(g, 2*second, 4*second)
+	g.kinds = []kind{writer, writer, reader, twoSlots}
 	g.atMostThreeMasters()
 	g.addClients(1, g.percent(50))
-	ttl, s := g.Clients[target].TTL, oneOf(g, acquiring, confirming, placingHold, placingHold, extending, releasing)
+
+	ttl := g.Clients[target].TTL
+	s := oneOf(g, acquiring, confirming, placingHold, placingHold, extending, releasing)
 	if s == confirming {
 		g.Masters[g.firstWrongClock()].Ahead = 3 * second
 	}
+
 	f := g.outageAt(s, oneOf(g, "cut", "no-replies", "stall", "refuse"))
-	f.For, f.Masters = oneOf(g, ttl/2, ttl*5/4), g.some(oneOf(g, len(g.Masters)/2+1, len(g.Masters)), g.allMasters())
+	f.For = oneOf(g, ttl/2, ttl*5/4)
+	f.Masters = g.some(oneOf(g, len(g.Masters)/2+1, len(g.Masters)), g.allMasters())
 	g.Faults = append(g.Faults, f)
-	for i := range 6 {
-		c := callerPlan{Call: oneOf(g, "try", "acquire", "do", "names"), Start: start, Deadline: g.between(ttl>>(i+1), ttl>>i), Hold: ttl / 8}
+
+	for i := range 6 { // each deadline is about half of the previous one
+		c := callerPlan{
+			Call:     oneOf(g, "try", "acquire", "do", "names"),
+			Start:    start,
+			Deadline: g.between(ttl>>(i+1), ttl>>i),
+			Hold:     ttl / 8,
+		}
 		switch s {
 		case placingHold:
 			c.MinHold = 3 * ttl

@@ -8,18 +8,20 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
-// A fault hits the links between some clients and some masters, or these masters, or these clients.
+// A fault affects the listed masters, the listed clients, or the links between them, depending on
+// its kind.
 type fault struct {
 	Kind    string        // a key of faultKinds
 	At      time.Duration `yaml:",omitempty"`
 	For     time.Duration `yaml:",omitempty"` // 0 if it never ends
-	Amount  time.Duration `yaml:",omitempty"`
+	Amount  time.Duration `yaml:",omitempty"` // the size of a delay or a clock jump
 	Clients []int         `yaml:",flow,omitempty"`
 	Masters []int         `yaml:",flow,omitempty"`
 	Aim     *aim          `yaml:",flow,omitempty"` // the fault begins at the first such step after At, if there is one
 }
 
-// A faultKind has one of the three functions. They return the function that ends the fault, or nil.
+// A faultKind sets exactly one of its three functions, which starts the fault. If the fault has a
+// duration, that function returns another that ends it.
 type faultKind struct {
 	link   func(*simredis.Link, fault) (end func())
 	master func(*simredis.Server, fault) (end func())
@@ -29,41 +31,80 @@ type faultKind struct {
 	losesData bool
 }
 
+// The two most common link faults: packets are held up, or connections are refused.
 var (
 	partition = simredis.Fault{HoldsRequests: true, HoldsReplies: true}
 	refusal   = simredis.Fault{Refuses: true}
 )
 
+// faultKinds maps each value of fault.Kind to its implementation.
 var faultKinds = map[string]faultKind{
-	"cut":        {link: func(l *simredis.Link, _ fault) func() { return l.Break(partition) }},
-	"refuse":     {link: func(l *simredis.Link, _ fault) func() { return l.Break(refusal) }},
-	"no-replies": {link: func(l *simredis.Link, _ fault) func() { return l.Break(simredis.Fault{HoldsReplies: true}) }},
-	"slow":       {link: func(l *simredis.Link, f fault) func() { return l.Break(simredis.Fault{ReplyDelay: f.Amount}) }},
-	"late":       {link: func(l *simredis.Link, f fault) func() { return l.Break(simredis.Fault{RequestDelay: f.Amount}) }},
-	"drop":       {link: func(l *simredis.Link, _ fault) func() { l.Drop(); return nil }, instant: true},
-	"reset":      {link: func(l *simredis.Link, _ fault) func() { l.Reset(); return nil }, instant: true},
-	"swallow": {link: func(l *simredis.Link, _ fault) func() { // a proxy accepts connections, and never passes them on
+	// Network faults.
+	"cut":    {link: func(l *simredis.Link, _ fault) func() { return l.Break(partition) }},
+	"refuse": {link: func(l *simredis.Link, _ fault) func() { return l.Break(refusal) }},
+	"no-replies": {link: func(l *simredis.Link, _ fault) func() {
+		return l.Break(simredis.Fault{HoldsReplies: true})
+	}},
+	"slow": {link: func(l *simredis.Link, f fault) func() {
+		return l.Break(simredis.Fault{ReplyDelay: f.Amount})
+	}},
+	"late": {link: func(l *simredis.Link, f fault) func() {
+		return l.Break(simredis.Fault{RequestDelay: f.Amount})
+	}},
+	"drop": {instant: true, link: func(l *simredis.Link, _ fault) func() {
+		l.Drop()
+		return nil
+	}},
+	"reset": {instant: true, link: func(l *simredis.Link, _ fault) func() {
+		l.Reset()
+		return nil
+	}},
+	"swallow": {link: func(l *simredis.Link, _ fault) func() { // a proxy accepts connections, but forwards nothing
 		heal := l.Break(simredis.Fault{HoldsRequests: true, HoldsReplies: true, Accepts: true})
-		return func() { l.Drop(); heal() }
+		return func() {
+			l.Drop()
+			heal()
+		}
 	}},
 
+	// Master faults. A clock that jumps ahead loses data, because keys expire early.
 	"stall":   {master: func(s *simredis.Server, _ fault) func() { return s.Stall() }},
 	"restart": {master: func(s *simredis.Server, _ fault) func() { return s.Stop() }},
 	"restart-empty": {losesData: true, master: func(s *simredis.Server, _ fault) func() {
-		defer s.Flush()
-		return s.Stop()
+		start := s.Stop()
+		s.Flush()
+		return start
 	}},
-	"flush":       {master: func(s *simredis.Server, _ fault) func() { s.Flush(); return nil }, instant: true, losesData: true},
-	"clock-ahead": {master: func(s *simredis.Server, f fault) func() { s.StepClock(f.Amount); return nil }, instant: true, losesData: true},
-	"clock-back":  {master: func(s *simredis.Server, f fault) func() { s.StepClock(-f.Amount); return nil }, instant: true},
+	"flush": {instant: true, losesData: true, master: func(s *simredis.Server, _ fault) func() {
+		s.Flush()
+		return nil
+	}},
+	"clock-ahead": {instant: true, losesData: true, master: func(s *simredis.Server, f fault) func() {
+		s.StepClock(f.Amount)
+		return nil
+	}},
+	"clock-back": {instant: true, master: func(s *simredis.Server, f fault) func() {
+		s.StepClock(-f.Amount)
+		return nil
+	}},
 
-	"client-clock": {client: func(p *process, f fault) { p.clock.Step(f.Amount) }, instant: true},
-	"cancel":       {client: func(p *process, _ fault) { p.cancelCalls() }, instant: true},
-	"close":        {client: func(p *process, _ fault) { p.close() }, instant: true},
-	"crash":        {client: func(p *process, _ fault) { p.die(func(l *simredis.Link) { l.Break(refusal) }) }, instant: true},
-	"vanish":       {client: func(p *process, _ fault) { p.die(func(l *simredis.Link) { l.Drop(); l.Break(partition) }) }, instant: true},
+	// Client faults. A crash closes the client's connections, whereas a client that vanishes leaves
+	// them open.
+	"client-clock": {instant: true, client: func(p *process, f fault) { p.clock.Step(f.Amount) }},
+	"cancel":       {instant: true, client: func(p *process, _ fault) { p.cancelCalls() }},
+	"close":        {instant: true, client: func(p *process, _ fault) { p.close() }},
+	"crash": {instant: true, client: func(p *process, _ fault) {
+		p.die(func(l *simredis.Link) { l.Break(refusal) })
+	}},
+	"vanish": {instant: true, client: func(p *process, _ fault) {
+		p.die(func(l *simredis.Link) {
+			l.Drop()
+			l.Break(partition)
+		})
+	}},
 }
 
+// never is a time after the end of every plan.
 const never = 1000 * time.Hour
 
 func (f fault) kind() faultKind { return faultKinds[f.Kind] }
@@ -73,7 +114,12 @@ func (f fault) hits(client, master int) bool {
 	return slices.Contains(f.Masters, master) && (f.kind().master != nil || slices.Contains(f.Clients, client))
 }
 
-// end returns when the last packet arrives that the fault has held up.
+// stepsClockOf reports whether the fault makes a client's wall clock jump.
+func (f fault) stepsClockOf(client int) bool {
+	return f.Kind == "client-clock" && slices.Contains(f.Clients, client)
+}
+
+// end returns the arrival time of the last packet that the fault delays.
 func (f fault) end() time.Duration {
 	switch {
 	case f.kind().instant:
@@ -101,7 +147,7 @@ func (f fault) String() string {
 	return text
 }
 
-// inject begins a fault at its time or at its step, and ends it.
+// inject waits for a fault's time or step, starts the fault, and later ends it.
 func (r *run) inject(f fault) {
 	if !sleep(r.active, f.At) {
 		return
@@ -115,9 +161,25 @@ func (r *run) inject(f fault) {
 		r.plan.Faults = append(r.plan.Faults, f)
 		r.mu.Unlock()
 	}
+
 	r.note("", "FAULT %v", f)
 	r.noteKeepersOfAll()
-	var ends []func()
+	ends := r.startFault(f)
+	if f.kind().instant || f.For == 0 {
+		return
+	}
+
+	if !sleep(r.ctx, f.For) {
+		return
+	}
+	r.note("", "end of %v", f)
+	for _, end := range ends {
+		end()
+	}
+}
+
+// startFault applies a fault to its masters, clients or links, and returns the functions that end it.
+func (r *run) startFault(f fault) (ends []func()) {
 	for _, master := range f.Masters {
 		if begin := f.kind().master; begin != nil {
 			ends = append(ends, begin(r.masters[master], f))
@@ -134,11 +196,5 @@ func (r *run) inject(f fault) {
 			}
 		}
 	}
-	if f.kind().instant || f.For == 0 || !sleep(r.ctx, f.For) {
-		return
-	}
-	r.note("", "end of %v", f)
-	for _, end := range ends {
-		end()
-	}
+	return ends
 }

@@ -12,11 +12,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A plan is all that happens in one run. Masters and clients are numbered from 0. At its end, all clients are closed.
+// A plan describes everything that happens in one run, after which all clients are closed. Masters
+// and clients are numbered from 0. The files in testdata depend on the field names.
 type plan struct {
-	Seed    uint64        // of the packets' times and the clients' random numbers
+	Seed    uint64        // seeds the packet timing and the clients' random numbers
 	Length  time.Duration `yaml:",omitempty"`
-	Rejoin  time.Duration `yaml:",omitempty"` // the delay of all clients
+	Rejoin  time.Duration `yaml:",omitempty"` // the rejoin delay of all clients
 	Strict  bool          `yaml:",omitempty"`
 	Masters []clockPlan   `yaml:",flow"`
 	Clients []clientPlan
@@ -24,13 +25,15 @@ type plan struct {
 	Faults  []fault `yaml:",omitempty"`
 }
 
+// A clockPlan describes how a clock differs from true time.
 type clockPlan struct {
 	Ahead time.Duration `yaml:",omitempty"`
 	Drift float64       `yaml:",omitempty"` // 0.001 is fast by 0.1 %
 }
 
+// A clientPlan describes a client's options and its distance from each master.
 type clientPlan struct {
-	Trips          map[int]time.Duration `yaml:",flow"` // by master; these are its masters
+	Trips          map[int]time.Duration `yaml:",flow"` // the round trip to each of its masters
 	Quorum         int                   `yaml:",omitempty"`
 	TTL            time.Duration
 	Timeout        time.Duration `yaml:",omitempty"`
@@ -39,7 +42,7 @@ type clientPlan struct {
 	DriftFactor    float64       `yaml:",omitempty"`
 	Shared         bool          `yaml:",omitempty"` // its writers need WithExclusive
 	OtherLibraries bool          `yaml:",omitempty"`
-	Deprecated     bool          `yaml:",omitempty"` // it sets the timeout with the former name
+	Deprecated     bool          `yaml:",omitempty"` // it sets the timeout with WithNodeTimeout
 	Cold           bool          `yaml:",omitempty"` // it begins without connections
 	Idle           int           `yaml:",omitempty"` // connections that the application has left in each pool
 	Starts         bool          `yaml:",omitempty"` // it calls Start first
@@ -48,41 +51,51 @@ type clientPlan struct {
 	Clock          clockPlan     `yaml:",omitempty,flow"`
 }
 
-// A callerPlan is a goroutine that makes the same call again and again.
+// A callerPlan describes a goroutine that makes the same call one or more times.
 type callerPlan struct {
 	Client int
-	Call   string        // a key of calls
-	Locks  []string      `yaml:",flow"`
-	Many   int           `yaml:",omitempty"` // so many locks are named after the first; without AcquireAll, each has its own goroutine
-	Start  time.Duration `yaml:",omitempty"`
-	Again  int           `yaml:",omitempty"`
-	Rest   time.Duration `yaml:",omitempty"` // between two calls
+	Call   string   // a key of calls
+	Locks  []string `yaml:",flow"`
+	// If Many is set, the caller uses that many locks, named after Locks[0]. Each lock has its own
+	// goroutine, unless the call is AcquireAll.
+	Many  int           `yaml:",omitempty"`
+	Start time.Duration `yaml:",omitempty"`
+	Again int           `yaml:",omitempty"` // the number of calls after the first
+	Rest  time.Duration `yaml:",omitempty"` // the pause between two calls
 
-	Deadline time.Duration `yaml:",omitempty"` // of each call's context
-	Hold     time.Duration `yaml:",omitempty"` // how long it works, unless it loses the lock; for revoke, the time after Status
-	Linger   time.Duration `yaml:",omitempty"` // how long it works on after a loss
+	Deadline time.Duration `yaml:",omitempty"` // the timeout of each call's context
+	Hold     time.Duration `yaml:",omitempty"` // how long it works; for revoke, the pause after Status
+	Linger   time.Duration `yaml:",omitempty"` // how long it keeps working after it has lost the lock
 	Extends  bool          `yaml:",omitempty"` // it calls Extend while it works
-	Fails    bool          `yaml:",omitempty"` // the function of a leader returns an error after a loss
-	Reenters bool          `yaml:",omitempty"`
-	End      string        `yaml:",omitempty"` // one of the ends below; the default is a plain release
+	Fails    bool          `yaml:",omitempty"` // a leader's function returns an error after losing the lock
+	Reenters bool          `yaml:",omitempty"` // it acquires its lock again while it works
+	End      string        `yaml:",omitempty"` // how it gives up the lock; the default is a plain release
 
 	TTL        time.Duration `yaml:",omitempty"`
 	MinHold    time.Duration `yaml:",omitempty"`
-	MaxWait    time.Duration `yaml:",omitempty"` // negative for 0
-	AutoExtend time.Duration `yaml:",omitempty"` // negative for no limit
+	MaxWait    time.Duration `yaml:",omitempty"` // 0 omits the option, and noWait passes 0
+	AutoExtend time.Duration `yaml:",omitempty"` // a duration, or noLimit
 	Slots      int           `yaml:",omitempty"`
 	Shared     bool          `yaml:",omitempty"`
-	OneEntry   bool          `yaml:",omitempty"` // the reader has the owner of its client
+	OneEntry   bool          `yaml:",omitempty"` // the reader uses its client's owner, and so shares its entry
 	Background bool          `yaml:",omitempty"`
-	Traced     bool          `yaml:",omitempty"` // with all callbacks
+	Traced     bool          `yaml:",omitempty"` // enables all trace callbacks, and varies some calls
 }
 
+// Special values of a callerPlan's durations.
+const (
+	noWait  time.Duration = -1 // for MaxWait
+	noLimit time.Duration = -1 // for AutoExtend
+)
+
+// The values of callerPlan.End.
 const (
 	abandons     = "abandons"
 	cancelsHold  = "cancels-hold"
 	releasesSoon = "releases-with-deadline" // on a context that is derived from the lock's
 )
 
+// String returns the plan in the YAML format of testdata.
 func (p plan) String() string {
 	text, err := yaml.Marshal(p)
 	if err != nil {
@@ -91,6 +104,7 @@ func (p plan) String() string {
 	return string(text)
 }
 
+// clone returns a deep copy.
 func (p plan) clone() (clone plan) {
 	if err := yaml.Unmarshal([]byte(p.String()), &clone); err != nil {
 		panic(err)
@@ -131,18 +145,22 @@ func (c *clientPlan) trip() (longest time.Duration) {
 // optionList collects the options whose values are not zero.
 type optionList []redlock.Option
 
+// add appends option(value) to the list, unless value is zero.
 func add[T comparable](list *optionList, option func(T) redlock.Option, value T) {
-	if value != *new(T) {
+	var zero T
+	if value != zero {
 		*list = append(*list, use(option)(value))
 	}
 }
 
+// addIf appends an option without arguments, if it is wanted.
 func (list *optionList) addIf(wanted bool, option func() redlock.Option) {
 	if wanted {
 		*list = append(*list, use(option)())
 	}
 }
 
+// options returns the options with which the client is created.
 func (c *clientPlan) options(p *plan) (list optionList) {
 	add(&list, redlock.WithTTL, c.TTL)
 	add(&list, redlock.WithQuorum, c.Quorum)
@@ -151,6 +169,7 @@ func (c *clientPlan) options(p *plan) (list optionList) {
 	add(&list, redlock.WithRejoinDelay, p.Rejoin)
 	list.addIf(c.Shared, redlock.WithShared)
 	list.addIf(c.OtherLibraries, redlock.WithOtherLibraries)
+
 	//lint:ignore SA1019 it must keep working
 	list.addIf(p.Strict, redlock.WithStrict)
 	if c.Deprecated {
@@ -159,12 +178,14 @@ func (c *clientPlan) options(p *plan) (list optionList) {
 	} else {
 		add(&list, redlock.WithMasterTimeout, c.Timeout)
 	}
+
 	if c.Retry > 0 {
 		list = append(list, use(redlock.WithRetry)(redlock.DefaultRetryMin, c.Retry))
 	}
 	return list
 }
 
+// options returns the options of each call.
 func (c *callerPlan) options(client *clientPlan) (list optionList) {
 	list.addIf(client.Shared, redlock.WithExclusive)
 	list.addIf(c.Shared, redlock.WithShared)
@@ -180,13 +201,16 @@ func (c *callerPlan) options(client *clientPlan) (list optionList) {
 	return list
 }
 
+// extendLimit returns how long the caller's locks are extended automatically, or 0 if they are not.
 func (c *callerPlan) extendLimit() time.Duration {
-	if c.AutoExtend < 0 || c.AutoExtend == 0 && c.Call == "lead" {
+	unlimitedByDefault := c.AutoExtend == 0 && c.Call == "lead"
+	if c.AutoExtend < 0 || unlimitedByDefault {
 		return redlock.NoLimit
 	}
 	return c.AutoExtend
 }
 
+// names returns the caller's lock names in sorted order.
 func (c *callerPlan) names() (names []string) {
 	for i := range c.Many {
 		names = append(names, fmt.Sprintf("%s:%04d", c.Locks[0], i))

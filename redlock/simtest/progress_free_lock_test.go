@@ -9,18 +9,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// The judges of this file watch calls that ask for a free lock: one of them must get it, and without
+// The checkers in this file cover calls that ask for a free lock: one of them must get it, without
 // waiting for the slower masters.
 
-// An episode is a time in which calls ask for one lock without a break.
+// An episode is a period during which at least one call is always asking for a lock.
 type episode struct {
 	start   time.Duration
-	free    bool // at its start, no sound master had a key, and no caller had the lock
+	free    bool // at its start, no responsive master had a key, and no caller held the lock
 	calls   int
 	granted bool
 	excused bool // a call has failed for a reason that the documentation allows
 }
 
+// enterEpisode counts a new call, which starts an episode if no other call is asking for the lock.
 func (r *run) enterEpisode(l *lock, c *call) {
 	if len(l.asking) == 0 {
 		l.episode = episode{start: r.now(), free: r.untouched(l)}
@@ -28,35 +29,50 @@ func (r *run) enterEpisode(l *lock, c *call) {
 	l.episode.calls++
 }
 
-// untouched reports whether nothing is left of earlier calls for a lock, and nothing of them is on its way.
+// untouched reports whether earlier calls for a lock have left no keys, holders or requests in flight.
 func (r *run) untouched(l *lock) bool {
-	if l.watch.used && r.now()-l.watch.lastChange < r.settleTime() || l.watch.otherLibraries > 0 {
+	recentlyUsed := l.watch.used && r.now()-l.watch.lastChange < r.settleTime()
+	if recentlyUsed || l.watch.otherLibraries > 0 {
 		return false
 	}
+
+	keys := []string{l.name, transport.SlotKey(l.name, 1), transport.SlotKey(l.name, 2), transport.WaitersKey(l.name)}
 	for master, server := range r.masters {
-		for _, key := range []string{l.name, transport.SlotKey(l.name, 1), transport.SlotKey(l.name, 2), transport.WaitersKey(l.name)} {
+		for _, key := range keys {
 			if text, _ := server.Get(key); text != "" && r.responsive(master, r.now()) {
 				return false
 			}
 		}
 	}
+
 	return !slices.ContainsFunc(l.grants, func(g *grant) bool { return g.ended == never && !g.stopped })
 }
 
+// leaveEpisode records the result of a call. When the last call leaves an episode that began with a
+// free lock, it checks that the lock was granted.
 func (r *run) leaveEpisode(l *lock, c *call, err error) {
 	e := &l.episode
 	e.granted = e.granted || err == nil
-	if gaveUp := err != nil && c.waits(); gaveUp && !r.hasQuorums(r.responsive, r.now()) {
+	gaveUp := err != nil && c.waits()
+	if gaveUp && !r.hasQuorums(r.responsive, r.now()) {
 		l.watch.vanished = true // its ticket stays on the masters
 	}
-	e.excused = e.excused || err != nil && r.mayFail(l, c, err)
-	if len(l.asking) > 0 || !e.free || e.excused || !r.hasQuorums(r.responsive, e.start) {
+	if err != nil && !e.excused {
+		e.excused = r.mayFail(l, c, err)
+	}
+	if len(l.asking) > 0 {
+		return
+	}
+
+	mustGrant := e.free && !e.excused && r.hasQuorums(r.responsive, e.start)
+	if !mustGrant {
 		return
 	}
 	if e.calls > 1 {
 		r.check(raceHasWinner, e.granted, l.name, "%d calls have asked for a free lock, and none has got it", e.calls)
 		return
 	}
+
 	r.check(freeLockIsGranted, e.granted, l.name, "%v has not got a free lock", c)
 	if l.name == c.names[0] && r.asksAlone(c) {
 		trips := time.Duration(acquireTrips)
@@ -85,10 +101,11 @@ func (r *run) mayFail(l *lock, c *call, err error) bool {
 		needed += c.Deadline / 2 // a call stays back for at most half of its time
 	}
 	stepsClock := func(f fault) bool {
-		return f.Kind == "client-clock" && slices.Contains(f.Clients, c.Client) && c.start <= f.At && f.At <= r.now()
+		return f.stepsClockOf(c.Client) && c.start <= f.At && f.At <= r.now()
 	}
+
 	switch {
-	case c.process.running.Err() != nil || c.canceled():
+	case c.process.closed() || c.canceled():
 		return true
 	case timedOut && l.episode.calls > 1:
 		return true // a race needs a winner only if none of its clients stops
@@ -102,7 +119,8 @@ func (r *run) mayFail(l *lock, c *call, err error) bool {
 	return r.lateByHandshake(c, c.start) || r.metDeadConnection(c)
 }
 
-// promptBound returns how long an extension or a release may take if a quorum of sound masters has the key. Otherwise it returns never.
+// promptBound returns how long an extension or a release may take if a quorum of responsive masters
+// has the key. Otherwise it returns never.
 func (r *run) promptBound(grants []*grant) time.Duration {
 	p := grants[0].call.process
 	for _, g := range grants {
@@ -119,14 +137,18 @@ func (r *run) promptBound(grants []*grant) time.Duration {
 	return requestTrips * p.trip()
 }
 
-// checkPromptness judges a call that has just returned. A fault may make the other masters as slow as it likes.
+// checkPromptness checks that a successful operation took at most bound, however slow the masters
+// outside its quorum are.
 func (r *run) checkPromptness(c *call, op string, began, bound time.Duration, err error) {
 	quorumAnswers := !r.faultBegan(began) && !r.metDeadConnection(c) && !r.lateByHandshake(c, began)
-	if err == nil && bound < never && quorumAnswers {
-		const perBatch = 16 // the fewest requests that share a round trip
-		took, queued := r.now()-began, time.Duration(c.Many/perBatch)*c.process.trip()
-		r.check(slowMastersDelayNothing, took <= bound+queued+localDelay, c.names[0], "%s of %v takes %v", op, c, took)
+	if err != nil || bound >= never || !quorumAnswers {
+		return
 	}
+
+	const perBatch = 16 // the fewest requests that share a round trip
+	queued := time.Duration(c.Many/perBatch) * c.process.trip()
+	took := r.now() - began
+	r.check(slowMastersDelayNothing, took <= bound+queued+localDelay, c.names[0], "%s of %v takes %v", op, c, took)
 }
 
 // quorumMayDisagree reports whether the first masters that answer a call may disagree on its token
@@ -139,8 +161,8 @@ func (r *run) quorumMayDisagree(c *call) bool {
 	return wrongClock || c.process.Cold || c.slots() > 1
 }
 
-// checkLaterLocks judges a call of AcquireAll that waits for a name. If it kept a later name meanwhile,
-// it could deadlock with another set, and would keep a lock from its waiters without using it.
+// checkLaterLocks checks that AcquireAll holds no later name while it waits for one. Otherwise it
+// could deadlock with another set, and would keep a lock from its waiters without using it.
 func (r *run) checkLaterLocks(c *call) {
 	givenBack := c.since + 4*c.timeout + r.settleTime() // after a round of attempts and a round of releases
 	if len(c.missing) < 2 || r.now() < givenBack || !r.hasHealthyQuorums(c.start) {
@@ -149,6 +171,7 @@ func (r *run) checkLaterLocks(c *call) {
 	if c.OneEntry {
 		return // the readers of a client share the entry, so it may be that of another call
 	}
+
 	for _, name := range c.missing[1:] {
 		for slot := range c.slots() {
 			masters := 0
@@ -157,24 +180,31 @@ func (r *run) checkLaterLocks(c *call) {
 					masters++
 				}
 			}
-			r.check(freeLockIsGranted, masters < c.process.quorum(), name, "%v keeps %q while it waits for %q", c, name, c.missing[0])
+			r.check(freeLockIsGranted, masters < c.process.quorum(), name,
+				"%v keeps %q while it waits for %q", c, name, c.missing[0])
 		}
 	}
 }
 
-// checkRepairs judges a reader whose work ends. New readers need its token on the masters that have
-// missed its grant, and have answered again for a while.
+// checkRepairs checks, when a reader finishes its work, that it has repaired the masters that
+// missed its grant and have been responsive for a while. New readers need its token there.
 func (r *run) checkRepairs(g *grant) {
 	const repairTime = 3 * time.Second // a reader repeats a repair every 2 s
 	c := g.call
 	since := r.now() - repairTime - 2*c.timeout
-	if _, revoked := r.revoked[c.owner]; !c.Shared || g.at > since || g.Err() != nil || revoked {
-		return // a reader that has ended, or must let go, repairs nothing
+	if !c.Shared || g.at > since {
+		return
 	}
+	_, revoked := r.revoked[c.owner]
+	if g.Err() != nil || revoked || c.process.closed() {
+		return // such a reader no longer repairs
+	}
+
 	for master := range c.process.links {
 		losesData := func(f fault) bool { return f.kind().losesData && slices.Contains(f.Masters, master) }
 		keepsData := !slices.ContainsFunc(r.plan.Faults, losesData)
-		if keepsData && r.responsive(master, since) && handshakeTrips*c.process.Trips[master] < c.timeout && c.process.running.Err() == nil {
+		reachable := r.responsive(master, since) && handshakeTrips*c.process.Trips[master] < c.timeout
+		if keepsData && reachable {
 			text, _ := r.masters[master].Get(g.key())
 			r.check(freeLockIsGranted, text != "", g.Name(), "%v has not brought its token to master %d", g, master)
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// The judges of this file watch how long a lock stays free while clients wait for it.
+// The checkers in this file bound how long a lock stays free while clients wait for it.
 
-// noteDeath marks the locks whose next holder a dying process may be.
+// noteDeath marks the locks for which a dying process may still have a ticket.
 func (r *run) noteDeath(p *process) {
 	for _, l := range r.locks {
 		asks := slices.ContainsFunc(l.asking, func(c *call) bool { return c.process == p })
@@ -22,7 +22,8 @@ func (r *run) noteDeath(p *process) {
 	}
 }
 
-// hasOrphanedTicket reports whether a master still has a ticket of a client that no longer asks for the lock.
+// hasOrphanedTicket reports whether a master still has a ticket of a client that no longer asks for
+// the lock.
 func (r *run) hasOrphanedTicket(l *lock) bool {
 	for _, server := range r.masters {
 		list, _ := server.Get(transport.WaitersKey(l.name))
@@ -31,6 +32,7 @@ func (r *run) hasOrphanedTicket(l *lock) bool {
 				list += " " + strings.TrimPrefix(text, transport.ReservedPrefix)
 			}
 		}
+
 		for ticket := range strings.FieldsSeq(list) {
 			_, channel, _ := strings.Cut(ticket, "-")
 			client, known := r.subscribers.Load(channel)
@@ -43,8 +45,9 @@ func (r *run) hasOrphanedTicket(l *lock) bool {
 	return false
 }
 
-// blocked reports whether keys keep a waiter out. The key of an attempt does not count, because it is
-// gone at the next tick. Keys that should not be there have judges of their own.
+// blocked reports whether keys keep a waiter out. Only values that were already there at the
+// previous tick count, which excludes those of failed attempts. Other checkers find keys that
+// should be gone.
 func (r *run) blocked(l *lock, waiters []*call) bool {
 	var values []string
 	staying := map[place]string{}
@@ -52,13 +55,15 @@ func (r *run) blocked(l *lock, waiters []*call) bool {
 		for master, server := range r.masters {
 			text, _ := server.Get(transport.SlotKey(l.name, slot))
 			for _, value := range holdersIn(text) {
-				if values = append(values, value); slices.Contains(l.watch.values, value) {
+				values = append(values, value)
+				if slices.Contains(l.watch.values, value) {
 					staying[place{slot, master}] = value
 				}
 			}
 		}
 	}
 	l.watch.values = values
+
 	for _, c := range waiters {
 		if blocker := r.blockerOf(c, staying); blocker != "" && !r.mayJoinReaders(l, c) {
 			l.watch.blocker = blocker
@@ -92,19 +97,24 @@ func (r *run) blockerOf(c *call, staying map[place]string) (blocker string) {
 	return blocker
 }
 
-// mayJoinReaders reports whether a waiter is a reader that the present readers must admit.
+// mayJoinReaders reports whether a waiter is a reader that the current readers must admit.
 func (r *run) mayJoinReaders(l *lock, c *call) bool {
-	isRevoked := func(value string) bool { _, revoked := r.revoked[ownerOf(value)]; return revoked }
+	isRevoked := func(value string) bool {
+		_, revoked := r.revoked[ownerOf(value)]
+		return revoked
+	}
 	if !c.Shared || slices.ContainsFunc(l.watch.values, isRevoked) {
 		return false // a revocation lets no client in before the holder has ended
 	}
+
 	masters := map[redlock.Token]int{}
 	for master := range c.process.links {
 		if token, open := r.openList(master, l.name); open && r.healthy(master, r.now()) {
 			masters[token]++
 		}
 	}
-	// A new reader needs a quorum of masters that have the token of the present readers.
+
+	// A new reader needs a quorum of masters that have the current readers' token.
 	isQuorum := func(n int) bool { return n >= c.process.quorum() }
 	return slices.ContainsFunc(slices.Collect(maps.Values(masters)), isQuorum)
 }
@@ -118,31 +128,37 @@ func (r *run) openList(master int, name string) (token redlock.Token, open bool)
 	return list.Token, shared && (marked || counter == fmt.Sprint(int64(list.Token)))
 }
 
-// checkIdleTime judges how long a lock has been free while clients wait for it.
+// checkIdleTime checks how long a lock has been free, against the most lenient bound of its waiters.
 func (r *run) checkIdleTime(l *lock, waiters []*call) {
-	since, allowed, j := never, time.Duration(0), freeLockIsGranted
+	since := never
+	var allowed time.Duration
+	j := freeLockIsGranted
 	for _, c := range waiters {
-		delay, sentence := r.allowedDelay(l, c)
-		if since = min(since, c.since); delay > allowed {
-			allowed, j = delay, sentence
+		since = min(since, c.since)
+		delay, guarantee := r.allowedDelay(l, c)
+		if delay > allowed {
+			allowed, j = delay, guarantee
 		}
 	}
+
 	idle := r.now() - max(since, l.watch.idleSince)
-	r.check(j, idle <= allowed+2*tick, l.name, "the lock has been free for %v, and %v still waits; allowed: %v", idle, waiters, allowed)
+	r.check(j, idle <= allowed+2*tick, l.name,
+		"the lock has been free for %v, and %v still waits; allowed: %v", idle, waiters, allowed)
 }
 
-// allowedDelay returns how long a free lock may take to reach a waiter, and the sentence that says so.
+// allowedDelay returns how long a free lock may take to reach a waiter, and the guarantee that says so.
 func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
 	trips := 3*r.settleTime() + r.gaps(c)
-	if hasLed := c.Call == "lead" && len(c.grants) > 0; hasLed && !r.undisturbed(c.since) {
-		// Lead first releases the lock that it has lost. No quorum grants that, so it waits for all masters.
+	hasLed := c.Call == "lead" && len(c.grants) > 0
+	if hasLed && !r.undisturbed(c.since) {
+		// Lead first releases the lock that it has lost. No quorum grants that, so it waits for all
+		// masters.
 		trips += 2 * c.timeout
 	}
-	var gone *call
-	if holder, known := r.owners.Load(ownerOf(l.watch.blocker)); known && holder.(*call).process.died {
-		gone = holder.(*call)
-	}
+
+	gone := r.deadHolder(l)
 	followsLeader := gone != nil && gone.Call == "lead" && c.Call == "lead"
+
 	switch {
 	case followsLeader && l.watch.vanished:
 		// Standbys have stopped too, and the masters need up to a second to skip them.
@@ -153,6 +169,7 @@ func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
 		ttl := max(c.ttl, time.Second) // a roll call takes its time, however short the TTL is
 		return ttl + time.Second + trips, vanishedWaitersAreSkipped
 	}
+
 	backoff := c.process.retry() // no message may have woken the waiter
 	if gone != nil {
 		return backoff + trips, goneHolderFreesLock
@@ -160,8 +177,17 @@ func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
 	return backoff + trips, freeLockIsGranted
 }
 
-// checkLeaseLength judges a lease that has begun or has grown. It needs no crash: if the holder were
-// gone now, its lock would stay taken for all of that lease.
+// deadHolder returns the call that last blocked a lock's waiters if its process has died, or else nil.
+func (r *run) deadHolder(l *lock) *call {
+	holder, known := r.owners.Load(ownerOf(l.watch.blocker))
+	if !known || !holder.(*call).process.died {
+		return nil
+	}
+	return holder.(*call)
+}
+
+// checkLeaseLength checks that a new or extended lease is not too long. This needs no crash: if the
+// holder died now, its lock would stay taken for the whole lease.
 func (r *run) checkLeaseLength(g *grant, left time.Duration) {
 	c := g.call
 	seemsLate := r.stepsClock(c)
@@ -169,14 +195,14 @@ func (r *run) checkLeaseLength(g *grant, left time.Duration) {
 	if c.extendLimit() == 0 && (g.extendsLate || seemsLate) {
 		allowed = max(c.ttl, c.MinHold) // the hold becomes the TTL of a holder that extends late
 	}
-	r.check(goneHolderFreesLock, left <= allowed+slack(allowed), g.Name(), "%v is valid for %v; allowed: %v", g, left, allowed)
+	r.check(goneHolderFreesLock, left <= allowed+slack(allowed), g.Name(),
+		"%v is valid for %v; allowed: %v", g, left, allowed)
 }
 
-// checkSuccession judges the wait for a lock whose holder has died, when it ends with a grant. Such
-// a lock is often free only between two ticks.
+// checkSuccession checks the idle time when a waiter takes over from a dead holder. Such a lock is
+// often free only between two ticks, so checkWaiters would miss it.
 func (r *run) checkSuccession(l *lock, c *call) {
-	holder, known := r.owners.Load(ownerOf(l.watch.blocker))
-	if known && holder.(*call).process.died && slices.Contains(l.waiters(), c) {
+	if r.deadHolder(l) != nil && slices.Contains(l.waiters(), c) {
 		r.checkIdleTime(l, []*call{c})
 	}
 }

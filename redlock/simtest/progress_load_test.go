@@ -5,42 +5,55 @@ import (
 	"time"
 )
 
-// The judge of this file watches that a waiter sends almost nothing.
+// The checker in this file verifies that a waiter sends almost nothing.
 
-// checkLoad counts the requests of waiters while nothing happens to their lock.
+// A linkID identifies the link from a client to a master.
+type linkID struct{ client, master int }
+
+// checkLoad checks the waiters' request rate over windows in which nothing happens to their lock.
 func (r *run) checkLoad(l *lock, waiters []*call) {
 	const window = 4 * time.Second
 
 	// A window may also have requests that are too rare to be a load: a check whether the lock is
 	// stuck, or the first short backoffs of a series.
 	const burst = 8
+
 	w := &l.watch
 	contest := 3 * waiters[0].process.longestTimeout // a new call first competes with what may be a rival
 	if waiters[0].Shared {
-		contest += time.Second // a reader first asks a few times, with backoffs, whether the present readers admit it
+		// A reader first asks a few times, with backoffs, whether the current readers admit it.
+		contest += time.Second
 	}
 	counting := w.requests != nil && w.windowStart > w.lastChange+contest
 	if counting && r.now()-w.windowStart < window {
 		return
 	}
+
 	before := w.requests
-	w.windowStart, w.requests = r.now(), map[[2]int]int{}
+	w.windowStart = r.now()
+	w.requests = map[linkID]int{}
 	for _, c := range waiters {
+		cleanUp := 2 * max(c.ttl, c.MinHold) // how long a client retries the releases of unanswered attempts
 		for master, link := range c.process.links {
-			way := [2]int{c.process.number, master}
-			w.requests[way] = link.Requests(l.name)
-			cleanUp := 2 * max(c.ttl, c.MinHold) // for so long, a client repeats the releases of attempts that got no answer
-			if n, counted := before[way]; counting && counted && r.healthy(master, r.now()-cleanUp) {
-				rate, allowed := float64(w.requests[way]-n)/window.Seconds(), r.allowedRate(l, c, waiters)+burst/window.Seconds()
-				r.check(waitersAreQuiet, rate <= allowed, l.name, "%v sends %.1f requests a second to master %d; allowed: %.1f", c.process, rate, master, allowed)
+			id := linkID{client: c.process.number, master: master}
+			w.requests[id] = link.Requests(l.name)
+			earlier, counted := before[id]
+			hasFullWindow := counting && counted
+			if !hasFullWindow || !r.healthy(master, r.now()-cleanUp) {
+				continue
 			}
+
+			rate := float64(w.requests[id]-earlier) / window.Seconds()
+			allowed := r.allowedRate(l, c, waiters) + burst/window.Seconds()
+			r.check(waitersAreQuiet, rate <= allowed, l.name,
+				"%v sends %.1f requests a second to master %d; allowed: %.1f", c.process, rate, master, allowed)
 		}
 	}
 }
 
 // allowedRate returns how many requests per second the client of a waiter may send for the lock.
 func (r *run) allowedRate(l *lock, c *call, waiters []*call) float64 {
-	const few = 4
+	const requestsPerPeriod = 4
 	period, others := time.Second, 0.0
 	for i, caller := range r.plan.Callers {
 		if !slices.Contains(caller.Locks, l.name) {
@@ -51,6 +64,7 @@ func (r *run) allowedRate(l *lock, c *call, waiters []*call) float64 {
 		if caller.Client != c.Client || c.callerPlan == &r.plan.Callers[i] {
 			continue
 		}
+
 		// The link also counts the requests of the client's other callers.
 		const extensionsPerTTL, revocationsPerSecond = 7, 8
 		others += extensionsPerTTL / ttl.Seconds()
@@ -58,13 +72,20 @@ func (r *run) allowedRate(l *lock, c *call, waiters []*call) float64 {
 			others += revocationsPerSecond
 		}
 	}
-	// The holder of each further slot has a lease of its own, whose end the waiter may poll twice a TTL.
-	rate := float64(few+2*(c.slots()-1))/period.Seconds() + others
+
+	// The holder of each further slot has a lease of its own, whose end the waiter may poll twice a
+	// TTL.
+	rate := float64(requestsPerPeriod+2*(c.slots()-1))/period.Seconds() + others
+
 	seesHolder := r.heldByQuorum(l, c) && !awaitsWriterWithOtherMasters(c, waiters)
-	if getsNoMessage := c.process.NoMessages || ownerOf(l.watch.blocker) == "" || !seesHolder; getsNoMessage {
+	heldByOtherLibrary := ownerOf(l.watch.blocker) == ""
+	getsNoMessage := c.process.NoMessages || heldByOtherLibrary || !seesHolder
+	if getsNoMessage {
 		const backoffsPerLongest = 3 // two on average, because a backoff is random
 		rate += backoffsPerLongest / c.process.retry().Seconds()
-		if c.process.NoMessages { // it asks for the lock instead of polling it, and then releases it on the masters that have not answered yet
+		if c.process.NoMessages {
+			// Such a client makes attempts instead of polling, and then releases the lock on the
+			// masters that have not answered yet.
 			rate += backoffsPerLongest / c.process.retry().Seconds()
 		}
 	}
@@ -72,7 +93,7 @@ func (r *run) allowedRate(l *lock, c *call, waiters []*call) float64 {
 }
 
 // awaitsWriterWithOtherMasters reports whether a reader waits together with a writer that lacks one of
-// the reader's masters, as during a change of the masters. The present readers do not keep a reader
+// the reader's masters, as during a change of the masters. The current readers do not keep a reader
 // out, only the writer's ticket does. So the reader may see no quorum that refuses it.
 func awaitsWriterWithOtherMasters(c *call, waiters []*call) bool {
 	return c.Shared && slices.ContainsFunc(waiters, func(other *call) bool {
@@ -85,23 +106,24 @@ func awaitsWriterWithOtherMasters(c *call, waiters []*call) bool {
 	})
 }
 
-// heldByQuorum reports whether a waiter can see that the lock has a holder.
+// heldByQuorum reports whether a waiter can see that each of its slots has a holder.
 func (r *run) heldByQuorum(l *lock, c *call) bool {
 	for slot := range c.slots() {
-		masters := 0
-		for _, g := range l.grants {
-			for master := range c.process.links {
-				if g.Slot() == slot && g.ended == never && r.healthy(master, r.now()) && r.keyTTL(master, g.key(), g.call.owner) > 0 {
-					masters++
-				}
-			}
-			if masters < c.process.quorum() {
-				masters = 0
-			}
-		}
-		if masters == 0 {
+		holdsSlot := func(g *grant) bool { return g.Slot() == slot && g.ended == never && r.visibleTo(c, g) }
+		if !slices.ContainsFunc(l.grants, holdsSlot) {
 			return false
 		}
 	}
 	return true
+}
+
+// visibleTo reports whether a quorum of a waiter's healthy masters has the key of a grant.
+func (r *run) visibleTo(c *call, g *grant) bool {
+	masters := 0
+	for master := range c.process.links {
+		if r.healthy(master, r.now()) && r.keyTTL(master, g.key(), g.call.owner) > 0 {
+			masters++
+		}
+	}
+	return masters >= c.process.quorum()
 }

@@ -8,46 +8,71 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// The judge of this file watches that no waiter is passed over forever.
+// The checker in this file verifies that no waiter is passed over forever.
 
-// checkOvertaking counts for each waiter the turns of callers that came after its requests had the time to reach the masters.
+// checkOvertaking counts a new grant against each waiter that it overtakes, and checks that count.
 func (r *run) checkOvertaking(l *lock, g *grant) {
-	const turn = 30 * time.Millisecond
+	const turn = 30 * time.Millisecond // grants within this time count as one
+
 	r.checkSuccession(l, g.call)
 	l.watch.idleSince = r.now()
 	l.watch.vanished = l.watch.vanished && r.hasOrphanedTicket(l)
 	if r.missedHandover(l, g) {
-		return // any client may get a lock first that no release has handed over
+		return // without a handover, any client may get the lock first
 	}
+
 	for _, c := range l.waiters() {
 		if !r.hasHealthyQuorums(r.now()) {
 			c.passes = 0
 		}
-		queued := c.since + 2*r.settleTime() // for a first attempt, and then for a subscription and a poll
-		if !r.undisturbed(c.since) {         // its first attempt may wait for a slow master
-			queued += 2 * c.timeout
+		hasTicket := !c.process.NoMessages // the masters do not queue a waiter that they cannot wake
+		newTurn := r.now()-c.lastPass >= turn
+		if hasTicket && newTurn && r.overtakes(g.call, c) {
+			c.passes++
+			c.lastPass = r.now()
+			r.check(waitersAreServed, c.passes <= r.allowedPasses(l, c), l.name, "%v is passed %d times", c, c.passes)
 		}
-		passed := c != g.call && g.call.start > queued && !(c.Shared && g.call.Shared)
-		// A waiter that the masters cannot wake has no place in their lists.
-		if !passed || c.process.NoMessages || r.now()-c.lastPass < turn {
+	}
+}
+
+// overtakes reports whether the winner started after the waiter must have been queued on the
+// masters. Readers do not overtake each other.
+func (r *run) overtakes(winner, waiter *call) bool {
+	bothRead := winner.Shared && waiter.Shared
+	if winner == waiter || bothRead {
+		return false
+	}
+
+	queued := waiter.since + 2*r.settleTime() // a first attempt, and then a subscription and a poll
+	if !r.undisturbed(waiter.since) {
+		queued += 2 * waiter.timeout // the first attempt may wait for a slow master
+	}
+	return winner.start > queued
+}
+
+// allowedPasses returns how often a waiter may be overtaken, given the plan's callers of its lock.
+func (r *run) allowedPasses(l *lock, c *call) int {
+	all := 0 // the callers, each counted once per slot
+	own := 0 // the callers in the waiter's client
+	exclusive := true
+	for _, caller := range r.plan.Callers {
+		if !slices.Contains(caller.Locks, l.name) {
 			continue
 		}
-		c.passes, c.lastPass = c.passes+1, r.now()
-		all, own, exclusive := 0, 0, true
-		for _, caller := range r.plan.Callers {
-			if slices.Contains(caller.Locks, l.name) {
-				all, exclusive = all+caller.slots(), exclusive && caller.slots() == 1 && !caller.Shared
-				if caller.Client == c.Client {
-					own++
-				}
-			}
+		all += caller.slots()
+		if caller.Client == c.Client {
+			own++
 		}
-		allowed := 2*all*own + 2
-		if exclusive && own == 1 { // the waiter has its ticket at once, so only a caller that finds the lock free gets it first
-			allowed = all
+		if caller.Shared || caller.slots() > 1 {
+			exclusive = false
 		}
-		r.check(waitersAreServed, c.passes <= allowed, l.name, "%v is passed %d times", c, c.passes)
 	}
+
+	if exclusive && own == 1 {
+		// The waiter has its ticket at once, so only a caller that finds the lock free gets it first.
+		return all
+	}
+	return 2*all*own + 2
 }
 
 // missedHandover reports whether the lock of a new grant may have become free without a handover: a
@@ -64,6 +89,7 @@ func (r *run) missedHandover(l *lock, g *grant) bool {
 	if l.watch.otherLibraryHeld > max(previous, 0) {
 		return true
 	}
+
 	return slices.ContainsFunc(l.grants, func(earlier *grant) bool {
 		end, expires := earlier.keyExpiry()
 		isFirst := earlier.Slot() == g.Slot() && previous < end
@@ -78,8 +104,11 @@ func (g *grant) keyExpiry() (end time.Duration, expires bool) {
 	c := g.call
 	if g.loss != nil { // the key outlasts the lease by the drift
 		drift := time.Duration(float64(c.ttl) * max(c.process.DriftFactor, redlock.DefaultDriftFactor))
-		end, expires = g.until+drift+slack(c.ttl), c.End == abandons || errors.Is(g.loss, redlock.ErrExpired) || c.process.running.Err() != nil
+		end = g.until + drift + slack(c.ttl)
+		neverReleased := c.End == abandons || c.process.closed()
+		expires = neverReleased || errors.Is(g.loss, redlock.ErrExpired)
 	}
+
 	holdEnd := g.at + c.MinHold + slack(c.MinHold)
 	if c.MinHold > 0 && g.keepHold && g.ended < holdEnd {
 		return max(end, holdEnd), true

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// The judges in the files progress_* watch the guarantees on progress, which docs/design/guarantees.md
-// states. Such a judge may spare a corner that no user would notice. Its comment then gives the reason.
-// This file has what they share.
+// This file contains what the checkers of the progress guarantees in docs/design/guarantees.md have
+// in common. Such a checker may exempt a corner case that no user would notice, if a comment
+// explains why.
 
-// Tolerances of measurement.
+// Measurement tolerances. The last three are numbers of round trips.
 const (
 	localDelay     = 20 * time.Millisecond // the client's own short pauses, such as a gap for version 0.1
 	acquireTrips   = 12                    // a handshake, the script's text, and three rounds, each behind another batch
 	requestTrips   = 6                     // the same for one round
-	handshakeTrips = 4                     // to dial, for two steps of go-redis, and for the request
+	handshakeTrips = 4                     // a dial, two setup steps of go-redis, and the request
 )
 
 // enterOtherLibrary records that a process asks for a lock with another library, until it calls leave.
@@ -27,11 +27,12 @@ func (r *run) enterOtherLibrary(name string) (leave func()) {
 		l.watch.changed(r.now())
 		l.episode.free = false
 	}
+
 	count(1)
 	return func() { count(-1) }
 }
 
-// noteOtherLibrary records that a process has got a lock with another library.
+// noteOtherLibrary records that a process has acquired a lock with another library.
 func (r *run) noteOtherLibrary(c *call, name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -39,7 +40,7 @@ func (r *run) noteOtherLibrary(c *call, name string) {
 	r.lock(name).watch.otherLibraryHeld = r.now()
 }
 
-// settleTime is how long the requests of a call may follow it.
+// settleTime returns how long a call's requests may still be in flight after it has returned.
 func (r *run) settleTime() (d time.Duration) {
 	for _, p := range r.processes {
 		d = max(d, 8*p.trip())
@@ -47,10 +48,12 @@ func (r *run) settleTime() (d time.Duration) {
 	return d + localDelay
 }
 
-// gaps returns how long a call may stay back for other libraries. Each of its locks may have a gap.
+// gaps returns how long a call may hold back to give other libraries a chance, which it may do once
+// per lock.
 func (r *run) gaps(c *call) (d time.Duration) {
 	const gap = 300 * time.Millisecond
 	expected := slices.ContainsFunc(r.plan.Clients, func(c clientPlan) bool { return c.OtherLibraries })
+
 	for _, name := range c.Locks {
 		usesOne := func(c callerPlan) bool { return c.Call == "other-library" && slices.Contains(c.Locks, name) }
 		if expected || slices.ContainsFunc(r.plan.Callers, usesOne) {
@@ -88,23 +91,23 @@ func (r *run) lateByHandshake(c *call, since time.Duration) bool {
 // mostSlots is the largest number of slots that a plan draws.
 const mostSlots = 3
 
-// tick is the time between two looks at the locks that have waiters.
+// tick is the interval between the periodic checks of waiters and keys.
 const tick = 50 * time.Millisecond
 
 // A watch follows the waiters of one lock.
 type watch struct {
-	used       bool
-	lastChange time.Duration // a call has begun or ended, or a lock has
-	values     []string      // in its keys at the last tick
-	blocker    string        // the value that was there last
-	idleSince  time.Duration // for so long, a waiter could have had it
+	used       bool          // the lock has been requested at least once
+	lastChange time.Duration // when a call last began or returned, or a grant ended
+	values     []string      // the values in the lock's keys at the last tick
+	blocker    string        // the value that last kept a waiter out
+	idleSince  time.Duration // since when a waiter could have had the lock
 	vanished   bool          // a waiter has died, and its ticket may still have been there at the last grant
 
 	otherLibraries   int           // the processes that now ask for the lock with another library, or have it
 	otherLibraryHeld time.Duration // when such a process last got the lock, or 0
 
-	windowStart time.Duration // of the count of requests
-	requests    map[[2]int]int
+	windowStart time.Duration  // when checkLoad last counted the requests
+	requests    map[linkID]int // the counts at that time, or nil
 }
 
 func (w *watch) changed(now time.Duration) { w.used, w.lastChange = true, now }
@@ -113,38 +116,46 @@ func (w *watch) changed(now time.Duration) { w.used, w.lastChange = true, now }
 // waits for its turn: it makes its last attempts, and checkMaxWait bounds those.
 func (l *lock) waiters() []*call {
 	return slices.DeleteFunc(slices.Clone(l.asking), func(c *call) bool {
-		return !c.waits() || c.overdue() || c.missing[0] != l.name || c.process.running.Err() != nil
+		gaveUp := c.overdue() || c.process.closed()
+		return !c.waits() || gaveUp || c.missing[0] != l.name
 	})
 }
 
+// checkWaiters runs at every tick. It checks the load of blocked waiters, and the delay of all others.
 func (r *run) checkWaiters() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	for _, l := range r.locks {
 		if len(l.asking) == 0 {
 			continue
 		}
+
 		waiters := l.waiters()
 		for _, c := range waiters {
 			r.checkLaterLocks(c)
 		}
-		getsNoAnswer := func(c *call) bool { return r.metDeadConnectionSince(c, r.now()) }
 		if slices.ContainsFunc(l.asking, (*call).overdue) {
 			l.watch.requests = nil // a link cannot tell last attempts from the requests of a waiter
 		}
-		if len(waiters) == 0 || !r.hasHealthyQuorums(r.now()) || slices.ContainsFunc(waiters, getsNoAnswer) {
-			l.watch.idleSince, l.watch.requests = r.now(), nil
-		} else if r.blocked(l, waiters) {
+
+		getsNoAnswer := func(c *call) bool { return r.metDeadConnectionSince(c, r.now()) }
+		switch {
+		case len(waiters) == 0, !r.hasHealthyQuorums(r.now()), slices.ContainsFunc(waiters, getsNoAnswer):
+			// No progress is guaranteed, so both measurements start over.
+			l.watch.idleSince = r.now()
+			l.watch.requests = nil
+		case r.blocked(l, waiters):
 			l.watch.idleSince = r.now()
 			r.checkLoad(l, waiters)
-		} else {
+		default:
 			l.watch.requests = nil
 			r.checkIdleTime(l, waiters)
 		}
 	}
 }
 
-// undisturbed reports whether no fault was felt from a time until now.
+// undisturbed reports whether all masters have been healthy since the given time.
 func (r *run) undisturbed(since time.Duration) bool {
 	for master := range r.masters {
 		if !r.healthy(master, since) {

@@ -11,20 +11,24 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// The judges of this file watch what the documentation promises about single calls, outside its lists
-// of guarantees. Each reports under the guarantee that is closest to its promise.
+// The checkers in this file cover what the documentation promises about individual calls, outside
+// its lists of guarantees. Each reports under the guarantee that is closest to its promise.
 
-// checkFailure judges a call that has just returned without its locks. A caller that waits must
-// outlast all holders and outages, and its error must say why it has given up.
+// checkFailure checks a call that has just returned without its locks. A call that waits must
+// outlast all holders and outages, and its error must give the reason for giving up.
 func (r *run) checkFailure(c *call, err error) {
 	if !c.waits() {
 		return
 	}
-	contextEnded := errors.Is(err, context.Canceled) && c.canceled() || errors.Is(err, context.DeadlineExceeded) && c.Deadline > 0
+
+	canceled := errors.Is(err, context.Canceled) && c.canceled()
+	timedOut := errors.Is(err, context.DeadlineExceeded) && c.Deadline > 0
+	contextEnded := canceled || timedOut
 	waited := r.now() - c.start
 	setLostALock := c.Call == "all" && (errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost))
 	maxWaitPassed := c.MaxWait > 0 && (waited+slack(waited) >= c.MaxWait || r.stepsClock(c))
-	closed := c.process.running.Err() != nil
+	closed := c.process.closed()
+
 	mayGiveUp := contextEnded || closed || maxWaitPassed || setLostALock
 	r.check(freeLockIsGranted, mayGiveUp, c.names[0], "%v gives up after %v: %v", c, waited, err)
 	if !closed && !setLostALock {
@@ -38,9 +42,11 @@ func (r *run) checkReason(c *call, err error, contextDone bool) {
 	if c.timesGranted(c.names...) > 0 {
 		return // the error may be about an earlier term, another lock of the set, or the minimum hold
 	}
+
 	reasons := reasonsOf(err)
 	neverAsked := contextDone && len(reasons) == 0 && c.lastAsked == 0
-	r.check(freeLockIsGranted, len(reasons) == 1 || neverAsked, c.names[0], "%v gives %d reasons: %v", c, len(reasons), err)
+	r.check(freeLockIsGranted, len(reasons) == 1 || neverAsked, c.names[0],
+		"%v gives %d reasons: %v", c, len(reasons), err)
 
 	if errors.Is(err, redlock.ErrHeld) && !c.process.OtherLibraries {
 		const longestLag = 5 * time.Second // see redlock.ErrHeld
@@ -66,32 +72,36 @@ func (c *call) canceled() bool {
 // stepsClock reports whether a fault of the plan steps the wall clock of a call's client. The client
 // goes by the faster of its two clocks, so its waits and leases may then end early.
 func (r *run) stepsClock(c *call) bool {
-	steps := func(f fault) bool { return f.Kind == "client-clock" && slices.Contains(f.Clients, c.Client) }
-	return slices.ContainsFunc(r.plan.Faults, steps)
+	return slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return f.stepsClockOf(c.Client) })
 }
 
-// checkMaxWait judges a call that has just returned. Even masters that answer must not keep it much
-// beyond its maximum wait.
+// checkMaxWait checks that a call returned soon after its maximum wait, even if the masters kept
+// answering.
 func (r *run) checkMaxWait(c *call) {
 	if c.MaxWait <= 0 || !c.waits() {
 		return
 	}
+
 	allowed := c.MaxWait + fewTimeouts*c.timeout // for its last attempt, which may meet rivals
 	if c.MinHold > c.ttl {
 		allowed += c.firstLease() // the extension that places the hold may take the whole first lease
 	}
+
 	waited := r.now() - c.since
-	r.check(waitsEndWithContext, waited <= allowed+slack(allowed), c.names[0], "%v waits for %v; its maximum is %v", c, waited, c.MaxWait)
+	r.check(waitsEndWithContext, waited <= allowed+slack(allowed), c.names[0],
+		"%v waits for %v; its maximum is %v", c, waited, c.MaxWait)
 }
 
-// checkQueueOrder judges a new grant: no earlier caller in the queue of its client may still wait.
+// checkQueueOrder checks that a new grant has not overtaken an earlier caller in its client's queue.
 func (r *run) checkQueueOrder(l *lock, g *grant) {
 	if !queuesAtOnce(g.call) {
 		return
 	}
 	for _, c := range l.waiters() {
-		if c != g.call && c.process == g.call.process && queuesAtOnce(c) {
-			r.check(waitersAreServed, c.start >= g.call.start, l.name, "%v passes %v in the queue of their client", g, c)
+		sameQueue := c.process == g.call.process && queuesAtOnce(c)
+		if c != g.call && sameQueue {
+			r.check(waitersAreServed, c.start >= g.call.start, l.name,
+				"%v passes %v in the queue of their client", g, c)
 		}
 	}
 }
@@ -104,26 +114,31 @@ func queuesAtOnce(c *call) bool {
 	return usesQueue && !asksMastersFirst && !mayEnterAgain
 }
 
-// checkWorkContext judges the context under which a caller has worked until now. It must have ended
-// with the first of its locks. Only the context of Do and Lead may have ended without one.
+// checkWorkContext checks that a job's context was canceled as soon as one of its locks ended. Only
+// the contexts of Do and Lead may be canceled for another reason.
 func (r *run) checkWorkContext(c *call, h held) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	for _, g := range h.grants {
-		r.check(lossIsSignaled, g.ended >= r.now(), g.Name(), "%v has ended at %v, and the context of its work has not", g, g.ended)
+		r.check(lossIsSignaled, g.ended >= r.now(), g.Name(),
+			"%v has ended at %v, and the context of its work has not", g, g.ended)
 	}
+
 	endsWithCaller := c.Call == "do" || c.Call == "lead" || c.Call == "nested"
 	if h.ctx.Err() != nil && !endsWithCaller {
 		lost := slices.ContainsFunc(h.grants, func(g *grant) bool { return g.Err() != nil })
-		r.check(lossIsSignaled, lost, c.names[0], "the context of %v has ended without its lock: %v", c, context.Cause(h.ctx))
+		r.check(lossIsSignaled, lost, c.names[0],
+			"the context of %v has ended without its lock: %v", c, context.Cause(h.ctx))
 	}
 }
 
-// checkKeys judges all leases and minimum holds that last. A request that arrives late, or that
-// belongs to another call, must not shorten or delete their keys.
+// checkKeys checks the keys behind all current leases and minimum holds. A request that arrives
+// late, or that belongs to another call, must not shorten or delete them.
 func (r *run) checkKeys() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	r.lasting = slices.DeleteFunc(r.lasting, func(g *grant) bool {
 		lease, hold := r.leaseLeft(g), r.holdLeft(g)
 		r.checkBacking(oneHolder, g, lease)
@@ -142,25 +157,28 @@ func (r *run) leaseLeft(g *grant) time.Duration {
 // holdLeft returns for how long the minimum hold of a grant must still keep other clients out, apart
 // from the drift. A revocation ends a hold, and so does CancelMinHold.
 func (r *run) holdLeft(g *grant) time.Duration {
-	shown, revoked := r.lock(g.Name()).revocations[g.call.owner]
-	if revoked && g.began <= shown || !g.keepHold {
+	shown, named := r.lock(g.Name()).revocations[g.call.owner]
+	revoked := named && g.began <= shown
+	if revoked || !g.keepHold {
 		return 0
 	}
 	hold := g.call.MinHold
 	return max(g.began+hold-slack(hold)-r.now(), 0)
 }
 
-// checkCounters needs no later grant: if fewer masters than a quorum have counted a token, the
-// others could grant a smaller one. A faulty master may have lost the counter that it has
-// acknowledged, so in a plan with such a master, the tokens themselves decide (checkTokens).
+// checkCounters checks that a quorum has counted a new token, because otherwise the other masters
+// could grant a smaller one. A faulty master may have lost a counter that it acknowledged, so plans
+// with such a master rely on checkTokens alone.
 func (r *run) checkCounters(g *grant) {
 	if r.tolerance.faulty > 0 || g.Err() != nil {
 		return
 	}
+
 	key, counted := transport.CounterKey(g.key()), 0
 	if r.plan.Strict {
 		key = transport.SharedCounterKey(g.key())
 	}
+
 	for master := range g.call.process.links {
 		text, _ := r.masters[master].Get(key)
 		if counter, _ := strconv.ParseInt(text, 10, 64); counter >= g.Token() {

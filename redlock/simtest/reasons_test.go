@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
@@ -22,20 +24,24 @@ type boundedWait struct {
 
 // forEachWait runs f on five masters for each kind of lock and each way to bound a wait.
 func forEachWait(t *testing.T, f func(*situation, boundedWait)) {
-	for _, w := range []boundedWait{{kind: writer}, {kind: reader}, {kind: 2}, {kind: writer, all: true}} {
-		for _, w.deadline = range []bool{false, true} {
-			for _, w.limit = range []time.Duration{0, usualTimeout / 2, 8 * usualTimeout} {
-				if w.deadline && w.limit == 0 {
-					continue // such a call sends nothing
-				}
-				t.Run(fmt.Sprintf("%+v", w), func(t *testing.T) {
-					onFiveMasters(t, 1, func(s *situation) { f(s, w) })
-				})
-			}
+	limits := []boundedWait{
+		{limit: 0}, // not as a deadline, because such a call would send nothing
+		{limit: usualTimeout / 2},
+		{limit: 8 * usualTimeout},
+		{limit: usualTimeout / 2, deadline: true},
+		{limit: 8 * usualTimeout, deadline: true},
+	}
+	for name, way := range waysToLock {
+		for _, w := range limits {
+			w.kind, w.all = way.kind, way.all
+			t.Run(fmt.Sprintf("%s, limit %v, deadline=%t", name, w.limit, w.deadline), func(t *testing.T) {
+				onFiveMasters(t, seeds(1), func(s *situation) { f(s, w) })
+			})
 		}
 	}
 }
 
+// call makes client c wait for the lock once.
 func (w boundedWait) call(ctx context.Context, c *client) (err error) {
 	opts := []redlock.Option{w.kind.option()}
 	if w.deadline {
@@ -45,6 +51,7 @@ func (w boundedWait) call(ctx context.Context, c *client) (err error) {
 	} else {
 		opts = append(opts, redlock.WithMaxWait(w.limit))
 	}
+
 	if w.all {
 		_, err = c.AcquireAll(ctx, []string{"lock", "other"}, opts...)
 		return err
@@ -63,13 +70,16 @@ func (s *situation) stream(c *client, w boundedWait, d time.Duration, check func
 	callers.Wait()
 }
 
-// wantReason returns a check that an error matches want, and no other reason for a wait.
+// assertReason asserts that err matches want, and no other reason for a wait.
+func (s *situation) assertReason(want, err error) {
+	s.Helper()
+	assert.ErrorIs(s, err, want, "at %v", s.now())
+	assert.Len(s, reasonsOf(err), 1, "reasons at %v in: %v", s.now(), err)
+}
+
+// wantReason returns assertReason as a check for stream.
 func (s *situation) wantReason(want error) func(error) {
-	return func(err error) {
-		if got := reasonsOf(err); len(got) != 1 || got[0] != want {
-			s.Errorf("at %v: got %v, want only %q", s.now(), err, want)
-		}
-	}
+	return func(err error) { s.assertReason(want, err) }
 }
 
 // reasonsOf returns the reasons for a wait that err matches.
@@ -93,6 +103,7 @@ func (s *situation) occupy(c *client, k kind) {
 func TestWaitForAFreeLockReportsAnOutageFromTheFirstCall(t *testing.T) {
 	forEachWait(t, func(s *situation, w boundedWait) {
 		c := s.nearClient()
+
 		for _, fault := range []simredis.Fault{partition, refusal} {
 			heal := c.breakLinks(fault, 0, 1, 2)
 			s.stream(c, w, second/2, s.wantReason(redlock.ErrNoQuorum))
@@ -105,8 +116,10 @@ func TestWaitOfAnIdleClientDoesNotReportAPastOutage(t *testing.T) {
 	forEachWait(t, func(s *situation, w boundedWait) {
 		holder, c := s.nearClient(), s.nearClient()
 		s.occupy(holder, w.kind)
+
 		heal := c.breakLinks(partition, 0, 1, 2)
 		s.stream(c, w, usualTimeout, s.wantReason(redlock.ErrNoQuorum))
+
 		heal()
 		time.Sleep(2 * usualTimeout)
 		s.stream(c, w, usualTimeout, s.wantReason(redlock.ErrHeld))
@@ -114,17 +127,22 @@ func TestWaitOfAnIdleClientDoesNotReportAPastOutage(t *testing.T) {
 }
 
 func TestWaitOfABusyClientFollowsAnOutageAndTheRecovery(t *testing.T) {
-	const begin, end, lag = second, 2 * second, 5 * usualTimeout
+	const begin, end = second, 2 * second // of the outage
+	const lag = 5 * usualTimeout          // for this long after each change, either reason is acceptable
 	forEachWait(t, func(s *situation, w boundedWait) {
 		holder, c := s.nearClient(), s.nearClient()
 		s.occupy(holder, w.kind)
-		time.AfterFunc(begin-s.now(), func() { time.AfterFunc(end-begin, c.breakLinks(partition, 0, 1, 2)) })
+		time.AfterFunc(begin-s.now(), func() {
+			heal := c.breakLinks(partition, 0, 1, 2)
+			time.AfterFunc(end-begin, heal)
+		})
+
 		s.stream(c, w, end+second, func(err error) {
 			switch now := s.now(); {
 			case now < begin || now > end+lag:
-				s.wantReason(redlock.ErrHeld)(err)
+				s.assertReason(redlock.ErrHeld, err)
 			case now > begin+lag && now < end:
-				s.wantReason(redlock.ErrNoQuorum)(err)
+				s.assertReason(redlock.ErrNoQuorum, err)
 			}
 		})
 	})
@@ -139,85 +157,93 @@ func TestWaitBehindASleepingWaiterReportsWhatAnotherCallerSaw(t *testing.T) {
 
 		heal := c.breakLinks(partition, 0, 1, 2)
 		_, err := c.TryAcquire(s.ctx, "lock")
-		s.wantReason(redlock.ErrNoQuorum)(err)
-		s.wantReason(redlock.ErrNoQuorum)(w.call(s.ctx, c))
+		s.assertReason(redlock.ErrNoQuorum, err)
+		s.assertReason(redlock.ErrNoQuorum, w.call(s.ctx, c))
 
 		heal()
 		time.Sleep(redlock.DefaultRetryMax + 2*usualTimeout)
-		s.wantReason(redlock.ErrHeld)(w.call(s.ctx, c))
+		s.assertReason(redlock.ErrHeld, w.call(s.ctx, c))
 	})
 }
 
 func TestAcquireAllDropsAnEarlyRefusalAfterAnOutage(t *testing.T) {
-	onFiveMasters(t, 1, func(s *situation) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
 		holder, c := s.nearClient(), s.nearClient()
 		s.mustAcquire(holder, writer, redlock.WithTTL(second))
 		time.AfterFunc(second/2, func() { c.breakLinks(partition, 0, 1, 2) })
+
 		w := boundedWait{kind: writer, all: true, deadline: true, limit: 3 * second}
-		s.wantReason(redlock.ErrNoQuorum)(w.call(s.ctx, c))
+		s.assertReason(redlock.ErrNoQuorum, w.call(s.ctx, c))
 	})
 }
 
 func TestWaitBehindALocalHolderReportsTheHolderDuringAnOutage(t *testing.T) {
-	onFiveMasters(t, 1, func(s *situation) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
 		c := s.nearClient()
 		s.occupy(c, writer)
 		c.breakLinks(partition, 0, 1, 2)
+
 		_, err := c.TryAcquire(s.ctx, "lock")
-		s.wantReason(redlock.ErrNoQuorum)(err)
+		s.assertReason(redlock.ErrNoQuorum, err)
+
 		s.assertWithin(0, "a call that may not wait", func() {
-			s.wantReason(redlock.ErrHeld)(boundedWait{kind: writer}.call(s.ctx, c))
+			s.assertReason(redlock.ErrHeld, boundedWait{kind: writer}.call(s.ctx, c))
 		})
 	})
 }
 
 func TestWaitReportsTheOutageInWhichALocalLeaseExpired(t *testing.T) {
-	onFiveMasters(t, 1, func(s *situation) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
 		c := s.nearClient()
 		l := s.mustAcquire(c, writer, redlock.WithTTL(second), redlock.WithAutoExtend(redlock.NoLimit))
+
 		c.breakLinks(partition, 0, 1, 2)
 		go c.Acquire(s.ctx, "lock")
 		<-l.Context().Done()
 		time.Sleep(usualTimeout / 2)
-		s.wantReason(redlock.ErrNoQuorum)(boundedWait{kind: writer}.call(s.ctx, c))
+
+		s.assertReason(redlock.ErrNoQuorum, boundedWait{kind: writer}.call(s.ctx, c))
 	})
 }
 
 func TestWaitDoesNotReportAnOutageThatALocalHolderOutlasted(t *testing.T) {
-	onFiveMasters(t, 1, func(s *situation) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
 		c := s.clientAt(4 * ms)
 		l := s.mustAcquire(c, writer)
+
 		heal := c.breakLinks(partition, 0, 1, 2)
 		_, err := c.TryAcquire(s.ctx, "lock")
-		s.wantReason(redlock.ErrNoQuorum)(err)
+		s.assertReason(redlock.ErrNoQuorum, err)
+
 		heal()
 		go c.Acquire(s.ctx, "lock")
 		time.Sleep(usualTTL / 2)
 
 		go l.Release(s.ctx)
 		time.Sleep(ms) // the next caller's attempt is in flight
-		s.wantReason(redlock.ErrHeld)(boundedWait{kind: writer}.call(s.ctx, c))
+		s.assertReason(redlock.ErrHeld, boundedWait{kind: writer}.call(s.ctx, c))
 	})
 }
 
 func TestWaitReportsTheOutageInWhichALocalHolderReleased(t *testing.T) {
-	onFiveMasters(t, 1, func(s *situation) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
 		c := s.nearClient()
 		l := s.mustAcquire(c, writer)
 		go c.Acquire(s.ctx, "lock")
+
 		c.breakLinks(partition, 0, 1, 2)
 		_, err := c.TryAcquire(s.ctx, "lock")
-		s.wantReason(redlock.ErrNoQuorum)(err)
+		s.assertReason(redlock.ErrNoQuorum, err)
 
 		go l.Release(s.ctx)
 		time.Sleep(ms) // the next caller's attempt is in flight
-		s.wantReason(redlock.ErrNoQuorum)(boundedWait{kind: writer}.call(s.ctx, c))
+		s.assertReason(redlock.ErrNoQuorum, boundedWait{kind: writer}.call(s.ctx, c))
 	})
 }
 
 func TestWaitInAnOutageOutlastsItsLimitByAtMostOneTry(t *testing.T) {
 	const limit, callers = usualTimeout / 5, 4
-	onFiveMasters(t, 20, func(s *situation) {
+	onFiveMasters(t, seeds(20), func(s *situation) {
 		c := s.nearClient()
 		c.breakLinks(partition)
 
@@ -226,7 +252,7 @@ func TestWaitInAnOutageOutlastsItsLimitByAtMostOneTry(t *testing.T) {
 			calls.Go(func() {
 				s.assertWithin(limit+usualTimeout, "a call", func() {
 					err := boundedWait{kind: writer, limit: limit}.call(s.ctx, c)
-					s.wantReason(redlock.ErrNoQuorum)(err)
+					s.assertReason(redlock.ErrNoQuorum, err)
 				})
 			})
 		}

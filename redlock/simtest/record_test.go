@@ -10,24 +10,26 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A lock has what the judges know about one name.
+// A lock is what the checkers know about one lock name.
 type lock struct {
 	name    string
-	asking  []*call // for it
+	asking  []*call // the calls that are requesting it
 	grants  []*grant
-	sharers []*call // all readers so far that have the owner of their client
+	sharers []*call // all readers so far that use their client's owner
 	episode episode
 	watch   watch
 
-	// revocations has the owners for which Revoke has been called, and when Status has shown each.
+	// revocations maps each owner that was passed to Revoke to the time when Status showed it.
 	revocations map[string]time.Duration
 }
 
-// A call asks for locks. Each term of a leader is a call of its own.
+// A call is the record of one request for locks. A leader begins its call again for each term.
 type call struct {
 	*callerPlan
 	process      *process
@@ -36,17 +38,17 @@ type call struct {
 	ttl, timeout time.Duration
 	start        time.Duration
 	requested    int           // see run.sequence
-	over         time.Duration // when it has failed, or has released its locks; never until then
+	over         time.Duration // when it failed or released its locks; never until then
 
 	granted, losses map[string]int // the calls of Trace.Granted and Trace.Lost, by name
 
 	missing   []string                 // the names that it does not have yet; it waits for the first
-	since     time.Duration            // for so long
+	since     time.Duration            // when it began to wait for missing[0]
 	lastAsked time.Duration            // when it last asked the masters for a lock or a token
-	attempts  map[string]time.Duration // when the attempt began that got a name
+	attempts  map[string]time.Duration // by name: when the successful attempt began
 	grants    map[string]*grant
-	passes    int
-	lastPass  time.Duration
+	passes    int           // how often a later call has overtaken it
+	lastPass  time.Duration // when it was last overtaken
 }
 
 func (c *call) String() string { return c.owner }
@@ -72,32 +74,33 @@ func (c *call) timesGranted(names ...string) (n int) {
 	return n
 }
 
-// A grant is a lock that a caller has got.
+// A grant is the record of a lock that was returned to a caller.
 type grant struct {
 	*redlock.Lock
 	call     *call
-	began    time.Duration // its attempt
-	at       time.Duration
+	began    time.Duration // when its attempt began
+	at       time.Duration // when it was returned
 	returned int           // see run.sequence
-	until    time.Duration // the end of its last lease
+	until    time.Duration // when its latest lease expires
 
-	ended    time.Duration // when its context has ended; never until then
-	loss     error
-	stopped  bool // the caller no longer works
-	keepHold bool // the minimum hold was not canceled
-	survives bool // its caller extends it in time, and has not given it up
+	ended    time.Duration // when its context was canceled; never until then
+	loss     error         // why it ended, unless it was released
+	stopped  bool          // the caller has finished its work
+	keepHold bool          // the minimum hold was not canceled
+	survives bool          // its caller extends it in time, and has not given it up
 
 	lastExtend  time.Duration // when its caller last called Extend; 0 before the first call
-	extendsLate bool          // its caller has once let more than the TTL pass before such a call
+	extendsLate bool          // its caller has let more than a TTL pass before such a call
 
-	renewed time.Duration // when it was granted or extended last
-	keepers map[int]bool  // the masters that have had its key for all of the last lease
+	renewed time.Duration // when it was granted or last extended
+	keepers map[int]bool  // the masters whose key covers all of the latest lease
 }
 
 func (g *grant) String() string { return fmt.Sprintf("%v with token %d", g.call, g.Token()) }
 
 func (g *grant) key() string { return transport.SlotKey(g.Name(), use(g.Slot)()) }
 
+// lock returns the record of a lock name, creating it if necessary.
 func (r *run) lock(name string) *lock {
 	if r.locks[name] == nil {
 		r.locks[name] = &lock{name: name, revocations: map[string]time.Duration{}}
@@ -105,15 +108,28 @@ func (r *run) lock(name string) *lock {
 	return r.locks[name]
 }
 
-// newCall returns a call with an owner of its own.
+// newCall returns the record of a new call. Unless the caller shares an entry, the call gets a
+// unique owner, by which the checkers recognize its keys.
 func (p *process) newCall(caller *callerPlan, names []string) *call {
 	r := p.run
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	r.calls++
-	c := &call{callerPlan: caller, process: p, names: names, ttl: cmp.Or(caller.TTL, p.TTL), owner: fmt.Sprintf("%v, call %d", p, r.calls)}
-	c.timeout, c.attempts, c.grants = p.timeoutOf(caller), map[string]time.Duration{}, map[string]*grant{}
-	c.over, c.granted, c.losses = never, map[string]int{}, map[string]int{}
+	c := &call{
+		callerPlan: caller,
+		process:    p,
+		owner:      fmt.Sprintf("%v, call %d", p, r.calls),
+		names:      names,
+		ttl:        cmp.Or(caller.TTL, p.TTL),
+		timeout:    p.timeoutOf(caller),
+		over:       never,
+		granted:    map[string]int{},
+		losses:     map[string]int{},
+		attempts:   map[string]time.Duration{},
+		grants:     map[string]*grant{},
+	}
+
 	if caller.OneEntry {
 		c.owner = p.String()
 		for _, name := range names {
@@ -133,8 +149,12 @@ func (p *process) newCall(caller *callerPlan, names []string) *call {
 func (r *run) begin(c *call) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	r.sequence++
-	c.start, c.since, c.requested, c.missing, c.passes = r.now(), r.now(), r.sequence, c.names, 0
+	c.requested = r.sequence
+	c.start = r.now()
+	c.waitFor(c.names)
+
 	for _, name := range c.names {
 		r.note(name, "%v: %s %q", c, c.Call, name)
 		l := r.lock(name)
@@ -144,11 +164,19 @@ func (r *run) begin(c *call) {
 	}
 }
 
-// finish records the result of a call, and returns its grants.
+// waitFor records that the call now starts to wait for the first of the missing names.
+func (c *call) waitFor(missing []string) {
+	c.missing = missing
+	c.since = c.process.run.now()
+	c.passes = 0
+}
+
+// finish records and checks the result of a call, and returns its grants.
 func (r *run) finish(c *call, err error, locks ...*redlock.Lock) (grants []*grant) {
 	if isBadInput(err) {
-		r.Errorf("the plan has a bad call: %v\n%v", err, r.plan)
+		assert.Fail(r, "the plan has a bad call", "%v\n%v", err, r.plan)
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.process.lastCall = r.now()
@@ -166,6 +194,7 @@ func (r *run) finish(c *call, err error, locks ...*redlock.Lock) (grants []*gran
 		l.watch.changed(r.now())
 		r.leaveEpisode(l, c, err)
 	}
+
 	r.checkContext(c, c.Call, c.start, c.Deadline)
 	r.checkAcquisition(c)
 	r.checkMaxWait(c)
@@ -180,29 +209,43 @@ func isBadInput(err error) bool {
 	return errors.Is(err, redlock.ErrInvalid) && !errors.Is(err, redlock.ErrClosed)
 }
 
+// addGrant records and checks a lock that a call has returned.
 func (r *run) addGrant(c *call, l *redlock.Lock) *grant {
 	r.sequence++
 	name := use(l.Name)()
-	g := &grant{Lock: l, call: c, began: c.attempts[name], at: r.now(), returned: r.sequence, ended: never, keepHold: true, keepers: map[int]bool{}}
+	g := &grant{
+		Lock:     l,
+		call:     c,
+		began:    c.attempts[name],
+		at:       r.now(),
+		returned: r.sequence,
+		ended:    never,
+		keepHold: true,
+		keepers:  map[int]bool{},
+	}
 	g.survives = r.extendsInTime(g)
-	r.note(name, "%v: has %q, token %d, slot %d, until %v", c, name, use(l.Token)(), l.Slot(), use(l.Until)().Sub(r.start))
+	r.note(name,
+		"%v: has %q, token %d, slot %d, until %v", c, name, use(l.Token)(), l.Slot(), use(l.Until)().Sub(r.start))
 	c.grants[name] = g
 	r.noteLease(g)
+
 	record := r.lock(name)
 	r.checkGrant(record, g)
 	r.checkCounters(g)
 	r.checkOvertaking(record, g)
 	r.checkQueueOrder(record, g)
-	if c.Many == 0 { // a crowd would take too long
+
+	if c.Many == 0 { // checking that many keys at every tick would take too long
 		r.lasting = append(r.lasting, g)
 	}
 	record.grants = append(record.grants, g)
-	work, _ := use(l.Bind)(use(l.Context)()) // it ends with the lock
+
+	work, _ := use(l.Bind)(use(l.Context)()) // canceled when the lock ends
 	context.AfterFunc(work, func() { r.noteEnd(g) })
 	return g
 }
 
-// noteLease records the end of a lease that has begun or has grown.
+// noteLease records and checks a new or extended lease.
 func (r *run) noteLease(g *grant) {
 	left := r.leaseLeft(g)
 	g.until = max(g.until, r.now()+left)
@@ -218,18 +261,22 @@ func (r *run) noteLease(g *grant) {
 func (r *run) noteExtendCall(grants []*grant) {
 	for _, g := range grants {
 		pause := r.now() - max(g.lastExtend, g.began)
-		g.lastExtend, g.extendsLate = r.now(), g.extendsLate || pause+slack(pause) > g.call.ttl
+		if pause+slack(pause) > g.call.ttl {
+			g.extendsLate = true
+		}
+		g.lastExtend = r.now()
 	}
 }
 
-// noteEnd runs when the context of a lock has ended.
+// noteEnd records that a lock's context is done, and checks the reason if the lock was lost.
 func (r *run) noteEnd(g *grant) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	err := use(g.Err)()
-	if err == nil { // the context of Do also ends with the caller's
+	if err == nil { // the context of Do is also canceled with the caller's
 		return
 	}
+
 	g.ended = r.now()
 	r.lock(g.Name()).watch.changed(r.now())
 	if !errors.Is(err, redlock.ErrReleased) {
@@ -247,18 +294,21 @@ func (r *run) stopWork(grants []*grant) {
 		r.note(g.Name(), "%v: ends its work %s", g.call, g.call.End)
 		r.checkLossIsFinal(g)
 		r.checkRepairs(g)
-		g.stopped, g.survives = true, g.survives && g.Err() != nil // a loss may stop the work before its judge runs
+		g.stopped = true
+		// A lost lock stays subject to checkSurvival, which may not have run yet.
+		g.survives = g.survives && g.Err() != nil
 		g.keepHold = g.call.End != cancelsHold
 	}
 }
 
-// options returns those of a call, with the trace that the judges need.
+// options returns the options of a call, including the trace that the checkers need.
 func (r *run) options(c *call) []redlock.Option {
 	locked := func(f func()) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		f()
 	}
+
 	trace := &redlock.Trace{
 		Refused: func(string, error) {}, // otherwise Lead logs
 		RoundStarted: func(op redlock.Op, _ string) {
@@ -287,22 +337,27 @@ func (r *run) options(c *call) []redlock.Option {
 			locked(func() { c.process.failedExtensions = append(c.process.failedExtensions, r.now()) })
 		},
 	}
+
 	if c.Traced {
 		lost := func(name string, _ error) { locked(func() { r.checkLostCallback(c, name) }) }
-		trace = use(redlock.JoinTraces)(trace, &redlock.Trace{Lost: lost}, use(redlock.LogTrace)(slog.New(slog.DiscardHandler)))
+		logging := use(redlock.LogTrace)(slog.New(slog.DiscardHandler))
+		trace = use(redlock.JoinTraces)(trace, &redlock.Trace{Lost: lost}, logging)
 	}
-	return append(c.callerPlan.options(c.process.clientPlan), use(redlock.WithOwner)(c.owner), use(redlock.WithTrace)(trace))
+
+	options := c.callerPlan.options(c.process.clientPlan)
+	return append(options, use(redlock.WithOwner)(c.owner), use(redlock.WithTrace)(trace))
 }
 
 // noteKept records that AcquireAll has a lock, and now waits for the next one.
 func (r *run) noteKept(c *call, name string) {
 	if len(c.missing) > 1 && c.missing[0] == name {
-		c.missing, c.since, c.passes = c.missing[1:], r.now(), 0
+		c.waitFor(c.missing[1:])
 		r.lock(name).watch.changed(r.now())
 	}
 }
 
-// holdersIn returns the values in the key of a lock: one, or that of each reader. A reservation has none.
+// holdersIn returns the holders' values in a lock key: the writer's, or one per reader. A
+// reservation has none.
 func holdersIn(text string) (values []string) {
 	if list, shared := transport.ParseReaders(text); shared {
 		for _, entry := range list.Entries {
@@ -318,17 +373,18 @@ func holdersIn(text string) (values []string) {
 
 func ownerOf(value string) string { return use(redlock.OwnerOf)(transport.Unsuffixed(value)) }
 
-// keyTTL returns how long a master keeps a key for an owner, or 0.
+// keyTTL returns how much longer a master keeps an owner's key or reader entry, or 0 if it has none.
 func (r *run) keyTTL(master int, key, owner string) time.Duration {
 	text, life := r.masters[master].Get(key)
 	if !strings.Contains(text, owner) {
 		return 0
 	}
+
 	list, shared := transport.ParseReaders(text)
 	if !shared && ownerOf(text) == owner {
 		return life
 	}
-	for _, entry := range list.Entries { // the latest end is first
+	for _, entry := range list.Entries { // sorted by expiry, latest first
 		if ownerOf(entry.Value) == owner {
 			return min(life, r.masters[master].LifeUntil(entry.End))
 		}

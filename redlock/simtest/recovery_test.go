@@ -5,9 +5,12 @@ import (
 	"time"
 )
 
+// This file defines how long a fault may affect clients after it has cleared.
+
+// killsConnections reports whether the fault leaves connections that look open, but lose all packets.
 func (f fault) killsConnections() bool { return f.Kind == "drop" || f.Kind == "swallow" }
 
-// over returns when the masters of a fault answer as before.
+// over returns when the fault's masters answer normally again.
 func (f fault) over(p *plan) time.Duration {
 	if f.Kind == "restart" || f.Kind == "restart-empty" {
 		return f.end() + p.Rejoin // a master does not count during its rejoin delay
@@ -15,14 +18,14 @@ func (f fault) over(p *plan) time.Duration {
 	return f.end()
 }
 
-// reconnected returns when a new call no longer feels the fault. After an outage, go-redis may need
-// a second to dial again.
+// reconnected returns when the fault no longer affects new calls. After an outage, go-redis may
+// need a second to dial again.
 func (f fault) reconnected(p *plan) time.Duration {
 	return f.over(p) + time.Second
 }
 
-// healed returns when waiters no longer feel the fault. They may have missed a message, and must
-// have their subscriptions again, which usually takes up to 5 s.
+// healed returns when the fault no longer affects waiters. They may have missed a message and need
+// to resubscribe, which usually takes up to 5 s.
 func (f fault) healed(p *plan) time.Duration {
 	switch {
 	case f.killsConnections():
@@ -34,32 +37,38 @@ func (f fault) healed(p *plan) time.Duration {
 	return f.over(p) + 5*time.Second
 }
 
-// responsive reports whether no new call has felt a fault at a master from a time until now.
+// responsive reports whether no fault of a master has affected new calls since the given time.
 func (r *run) responsive(master int, since time.Duration) bool {
 	return r.unaffected(master, since, fault.reconnected)
 }
 
-// healthy reports whether not even a waiter has felt a fault at a master from a time until now.
+// healthy reports whether no fault of a master has affected even waiters since the given time.
 func (r *run) healthy(master int, since time.Duration) bool {
 	return r.unaffected(master, since, fault.healed)
 }
 
-func (r *run) unaffected(master int, since time.Duration, feltUntil func(fault, *plan) time.Duration) bool {
+// unaffected reports whether a master has been free of faults since the given time, if each fault
+// lasts until the time that lastsUntil returns.
+func (r *run) unaffected(master int, since time.Duration, lastsUntil func(fault, *plan) time.Duration) bool {
 	return !slices.ContainsFunc(r.plan.Faults, func(f fault) bool {
-		return slices.Contains(f.Masters, master) && f.At <= r.now() && since < feltUntil(f, &r.plan)
+		overlaps := f.At <= r.now() && since < lastsUntil(f, &r.plan)
+		return overlaps && slices.Contains(f.Masters, master)
 	})
 }
 
-// faultBegan reports whether a fault has begun to hit a master from a time until now.
+// faultBegan reports whether a fault of any master or link has begun since the given time.
 func (r *run) faultBegan(since time.Duration) bool {
-	return slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return f.Masters != nil && since <= f.At && f.At <= r.now() })
+	return slices.ContainsFunc(r.plan.Faults, func(f fault) bool {
+		return f.Masters != nil && since <= f.At && f.At <= r.now()
+	})
 }
 
-// hasHealthyQuorums reports whether each client has had a quorum of sound masters from a time until now.
+// hasHealthyQuorums reports whether each client has had a quorum of healthy masters since the given
+// time.
 func (r *run) hasHealthyQuorums(since time.Duration) bool { return r.hasQuorums(r.healthy, since) }
 
-// hasQuorums reports whether each client has had a quorum of masters that count, from a time until
-// now. That is the condition of all guarantees on progress.
+// hasQuorums reports whether each client has a quorum of masters for which counts returns true. All
+// progress guarantees depend on such a quorum.
 func (r *run) hasQuorums(counts func(master int, since time.Duration) bool, since time.Duration) bool {
 	for _, p := range r.processes {
 		masters := 0

@@ -11,73 +11,74 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
-// A run is one play of a plan.
+// A run is one execution of a plan.
 type run struct {
 	*world
-	plan       plan    // as the judges see it: an aimed fault enters it, under mu, when it begins
-	allFaults  []fault // even the aimed ones that have not begun; it needs no mutex
+	plan       plan    // as the checkers see it: an aimed fault is added, under mu, when it begins
+	allFaults  []fault // includes the aimed faults that have not begun; read-only
 	tolerance  tolerance
 	processes  []*process
 	goroutines sync.WaitGroup
 
-	ctx    context.Context // of the calls; it ends after the last judge
-	active context.Context // ends with the plan, or with the first failure
+	ctx    context.Context // the parent of all calls; canceled after the last check
+	active context.Context // canceled at the end of the plan, or at the first failure
 	stop   context.CancelFunc
 
 	mu       sync.Mutex // guards the records: locks, calls, grants and processes
 	locks    map[string]*lock
-	lasting  []*grant // whose lease or minimum hold may not have ended
+	lasting  []*grant // the grants whose lease or minimum hold may still last
 	calls    int
 	sequence int                      // orders requests and grants of the same moment
-	owners   sync.Map                 // has the *call of each owner; the network reads it
-	revoked  map[string]time.Duration // when Status has last shown each owner that an operator means to revoke
+	owners   sync.Map                 // maps each owner to its *call; read by the network
+	revoked  map[string]time.Duration // by owner: when Status last showed a holder chosen for revocation
 
 	triggers  []*trigger // guarded by mu, as are the histories
 	histories map[tappedValue]keyHistory
 
-	readerTTLs  sync.Map // has the longest TTL of each owner that reads; the network reads it
-	subscribers sync.Map // has the number of the client for each channel; the network writes it
+	readerTTLs  sync.Map // maps each reader's owner to its longest TTL; read by the network
+	subscribers sync.Map // maps each channel to its client's number; written by the network
 
-	granting map[string][]int // the masters that have had each value; the network's mutex guards it
+	granting map[string][]int // the masters that have stored each value; guarded by the network's mutex
 
 	failureMu sync.Mutex
 	failure   *failure
 }
 
-// A failure is a sentence that was false.
+// A failure is a violation of a guarantee.
 type failure struct {
 	judge  *judge
-	lock   string // or ""
-	events string
+	lock   string // "" if it concerns no particular lock
+	events string // the events that led to it
 }
 
-// A process is a client of a plan.
+// A process is a running client of a plan.
 type process struct {
 	*client
 	*clientPlan
 	run     *run
-	running context.Context // ends when it is closed
+	running context.Context // canceled when the client is closed
 	stop    context.CancelFunc
 
-	calling       context.Context // of the calls that begin now; guarded by run.mu
+	calling       context.Context // the parent of new calls; guarded by run.mu
 	cancelCalling context.CancelFunc
-	cancelations  []time.Duration
+	cancelations  []time.Duration // when its calls were canceled
 
-	longestTimeout time.Duration
+	longestTimeout time.Duration // the longest master timeout of its locks
 
 	ended            time.Duration   // when it was closed; never until then
 	died             bool            // its last packets were lost
-	lastCall         time.Duration   // the end of it
-	failedExtensions []time.Duration // when; each may have begun a slow round
+	lastCall         time.Duration   // when its latest call returned
+	failedExtensions []time.Duration // when extensions failed; each may have started a slow round
 	checks           bool            // it has checked its masters
 }
 
-// goRedisOptions has clients that applications may pass.
+// goRedisOptions lists go-redis configurations that applications may use.
 var goRedisOptions = map[string]func(*redis.Options){
 	"":                    func(*redis.Options) {},
 	"resp2":               func(o *redis.Options) { o.Protocol = 2 },
@@ -85,24 +86,35 @@ var goRedisOptions = map[string]func(*redis.Options){
 	"small-pool-one-dial": func(o *redis.Options) { o.PoolSize, o.DialerRetries = 4, 1 },
 	"no-timeouts":         func(o *redis.Options) { o.ReadTimeout, o.WriteTimeout = -1, -1 },
 	"as-connect": func(o *redis.Options) {
-		o.MaxRetries, o.DialerRetries, o.ContextTimeoutEnabled, o.DisableIdentity = -1, 1, true, true
+		o.MaxRetries = -1
+		o.DialerRetries = 1
+		o.ContextTimeoutEnabled = true
+		o.DisableIdentity = true
 	},
 }
 
-// runPlan returns the first failure of a plan, or nil.
+// runPlan runs a plan under all checkers, and returns its first failure, or nil.
 func runPlan(t *testing.T, p plan) (f *failure) {
 	inWorld(t, p.Seed, len(p.Masters), func(w *world) {
-		r := &run{world: w, plan: p, tolerance: toleranceOf(&p), locks: map[string]*lock{}, revoked: map[string]time.Duration{}}
-		r.granting = map[string][]int{}
+		r := &run{
+			world:     w,
+			plan:      p,
+			allFaults: p.Faults,
+			tolerance: toleranceOf(&p),
+			locks:     map[string]*lock{},
+			revoked:   map[string]time.Duration{},
+			granting:  map[string][]int{},
+		}
 		var cancel context.CancelFunc
 		r.ctx, cancel = context.WithCancel(w.Context())
 		r.active, r.stop = context.WithCancel(r.ctx)
-		r.allFaults = p.Faults
 		r.plan.Faults = slices.DeleteFunc(slices.Clone(p.Faults), func(f fault) bool { return f.Aim != nil })
 		r.setUp()
-		if len(r.plan.Faults) < len(p.Faults) {
+		hasAimedFaults := len(r.plan.Faults) < len(p.Faults)
+		if hasAimedFaults {
 			r.tapNetwork()
 		}
+
 		for _, f := range p.Faults {
 			r.goroutines.Go(func() { r.inject(f) })
 		}
@@ -113,10 +125,12 @@ func runPlan(t *testing.T, p plan) (f *failure) {
 			r.checkWaiters()
 			r.checkKeys()
 		}
+
 		r.stop()
 		r.closeAll()
 		cancel()
 		r.goroutines.Wait()
+
 		r.failureMu.Lock()
 		defer r.failureMu.Unlock()
 		f = r.failure
@@ -124,7 +138,7 @@ func runPlan(t *testing.T, p plan) (f *failure) {
 	return f
 }
 
-// setUp starts the masters and the clients. The time of the plan begins after that.
+// setUp starts the masters and the clients, and then resets the time and the event log.
 func (r *run) setUp() {
 	for i, master := range r.masters {
 		master.StepClock(r.plan.Masters[i].Ahead)
@@ -132,31 +146,43 @@ func (r *run) setUp() {
 		master.Written = func(key, value string, life time.Duration) { r.checkKeyTTL(i, key, value, life) }
 		master.Ran = func(from *simredis.Link, words []string, reply any) { r.noteCommand(i, from, words, reply) }
 	}
+
 	for i := range r.plan.Clients {
 		r.processes = append(r.processes, r.newProcess(&r.plan.Clients[i]))
 	}
 	if r.plan.Strict {
-		operator := r.connect(r.plan.Clients[0].Trips, goRedisOptions[""], slices.Concat(r.plan.Clients[0].options(&r.plan),
-			[]redlock.Option{redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(10 * time.Second), redlock.WithFenceRetention(0)})...)
-		//lint:ignore SA1019 it must keep working
-		must(r, use(operator.Initialize)(r.ctx, redlock.Initialization{LongestTTL: time.Second, First: true}))
-		operator.Close()
+		r.initializeStrictMode()
 	}
+
 	for _, p := range r.processes {
 		if p.Starts {
-			use(p.Start)(r.ctx) // a distant master may miss its time, and is admitted later
+			use(p.Start)(r.ctx) // a distant master may time out here, and is admitted later
 		}
 		p.fillPools()
 		if !p.Cold {
-			must(r, p.warmUp(r.ctx))
+			require.NoError(r, p.warmUp(r.ctx))
 		}
 	}
+
 	time.Sleep(2 * time.Second)
 	r.eventsMu.Lock()
 	defer r.eventsMu.Unlock()
 	r.start, r.events = time.Now(), nil
 }
 
+// initializeStrictMode prepares the masters for clients that use WithStrict.
+func (r *run) initializeStrictMode() {
+	first := &r.plan.Clients[0]
+	options := append(first.options(&r.plan),
+		redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(10*time.Second), redlock.WithFenceRetention(0))
+	operator := r.connect(first.Trips, goRedisOptions[""], options...)
+	defer operator.Close()
+
+	//lint:ignore SA1019 it must keep working
+	require.NoError(r, use(operator.Initialize)(r.ctx, redlock.Initialization{LongestTTL: time.Second, First: true}))
+}
+
+// newProcess creates the client that c describes.
 func (r *run) newProcess(c *clientPlan) *process {
 	p := &process{clientPlan: c, run: r, ended: never, checks: c.Starts, longestTimeout: c.timeout(c.TTL)}
 	newClient := use(redlock.New)
@@ -165,7 +191,8 @@ func (r *run) newProcess(c *clientPlan) *process {
 	}
 	p.client = r.connectWith(newClient, c.Trips, goRedisOptions[c.GoRedis], c.options(&r.plan)...)
 	p.clock.Step(c.Clock.Ahead)
-	must(r, p.clock.SetRate(1+c.Clock.Drift))
+	require.NoError(r, p.clock.SetRate(1+c.Clock.Drift))
+
 	p.running, p.stop = context.WithCancel(r.active)
 	p.calling, p.cancelCalling = context.WithCancel(r.ctx)
 	for _, caller := range r.plan.Callers {
@@ -176,6 +203,7 @@ func (r *run) newProcess(c *clientPlan) *process {
 	return p
 }
 
+// fillPools sends concurrent commands, which leave p.Idle connections in each pool.
 func (p *process) fillPools() {
 	var pings sync.WaitGroup
 	for _, connection := range slices.Repeat(p.connections, p.Idle) {
@@ -183,6 +211,9 @@ func (p *process) fillPools() {
 	}
 	pings.Wait()
 }
+
+// closed reports whether the client has been closed, or is about to be because the plan is over.
+func (p *process) closed() bool { return p.running.Err() != nil }
 
 // callContext returns the context for a call that begins now.
 func (p *process) callContext() context.Context {
@@ -200,32 +231,37 @@ func (p *process) cancelCalls() {
 	p.cancelations = append(p.cancelations, p.run.now())
 }
 
-// die ends a process whose last packets do not arrive.
+// die applies cutOff to each link before it closes the client, so that its last packets never arrive.
 func (p *process) die(cutOff func(*simredis.Link)) {
 	p.run.mu.Lock()
 	p.died = true
 	p.run.noteDeath(p)
 	p.run.mu.Unlock()
+
 	for _, l := range p.links {
 		cutOff(l)
 	}
 	p.close()
 }
 
+// close closes the client, and checks how long that takes.
 func (p *process) close() {
 	r := p.run
 	r.mu.Lock()
 	p.ended = min(p.ended, r.now())
 	r.mu.Unlock()
 	p.stop()
+
 	began := r.now()
 	use(p.Close)()
+
 	const forWorkers = 50 * time.Millisecond
 	took := r.now() - began
-	r.check(goroutinesEnd, took <= 3*p.longestTimeout+forWorkers+slack(took), "", "Close of %v takes %v", p, took)
+	allowed := 3*p.longestTimeout + forWorkers + slack(took)
+	r.check(goroutinesEnd, took <= allowed, "", "Close of %v takes %v", p, took)
 }
 
-// closeAll closes each client twice at the same time, whatever faults go on.
+// closeAll closes each client from two goroutines at once, even if faults are still active.
 func (r *run) closeAll() {
 	r.note("", "all clients are closed")
 	for _, p := range slices.Repeat(r.processes, 2) {
@@ -234,30 +270,35 @@ func (r *run) closeAll() {
 	r.checkAfterClose()
 }
 
-// check reports a sentence as false unless it holds. Each call counts as work of the judge.
+// check records a violation of j's guarantee and stops the run, unless holds is true. It does not
+// fail the test, because the search first shrinks the plan. Every call counts toward j's coverage.
 func (r *run) check(j *judge, holds bool, lock, format string, args ...any) {
 	j.cases.Add(1)
 	if holds || !regexp.MustCompile(*onlyJudge).MatchString(j.name) {
 		return
 	}
+
 	r.failureMu.Lock()
 	defer r.failureMu.Unlock()
 	if r.failure == nil {
 		r.note(lock, "FALSE: "+format, args...)
-		r.failure = &failure{j, lock, r.formatEvents(lock)}
+		r.failure = &failure{judge: j, lock: lock, events: r.formatEvents(lock)}
 		r.stop()
 	}
 }
 
-// formatEvents returns the faults, and the last events of one lock or of all.
+// formatEvents returns all faults and the latest events of one lock, or of all locks if lock is "".
 func (r *run) formatEvents(lock string) string {
-	const length = 30
+	const maxLines = 30
 	r.eventsMu.Lock()
 	defer r.eventsMu.Unlock()
+
 	var lines []string
 	for _, e := range slices.Backward(r.events) {
+		concernsAll := e.lock == ""
 		relevant := lock == "" || e.lock == lock
-		if e.lock == "" || relevant && (len(lines) < length || *wire) {
+		fits := len(lines) < maxLines || *wire
+		if concernsAll || (relevant && fits) {
 			lines = append(lines, e.String())
 		}
 	}
@@ -265,22 +306,26 @@ func (r *run) formatEvents(lock string) string {
 	return strings.Join(lines, "\n")
 }
 
+// noteCommand inspects a command that a master has executed, and logs it if -wire is set.
 func (r *run) noteCommand(master int, from *simredis.Link, words []string, reply any) {
 	if slices.ContainsFunc(words, func(word string) bool { return strings.HasPrefix(word, badName) }) {
 		r.check(badInput, false, "", "master %d gets %q", master, words)
 	}
+
 	sender := slices.IndexFunc(r.clients, func(c *client) bool { return c.links[master] == from })
 	if strings.EqualFold(words[0], "subscribe") {
 		r.subscribers.Store(words[1], sender)
 	}
+
 	if !*wire {
 		return
 	}
 	if strings.HasPrefix(strings.ToUpper(words[0]), "EVAL") {
-		words = words[3:]
+		words = words[3:] // without EVAL, the script and the number of keys
 	}
-	r.note("", "    client %d to master %d: %.300s: %.200q", sender, master, strings.Join(words, " | "), fmt.Sprint(reply))
+	r.note("",
+		"    client %d to master %d: %.300s: %.200q", sender, master, strings.Join(words, " | "), fmt.Sprint(reply))
 }
 
-// slack returns by how much a wait may seem too long: clocks drift, and masters round to milliseconds.
+// slack returns the measurement error of a wait of d: clocks drift, and masters round to milliseconds.
 func slack(d time.Duration) time.Duration { return d/100 + 2*time.Millisecond }

@@ -10,40 +10,52 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// The judges of this file watch the guarantees on safety, and make no exception. They leave a case
-// out only where the guarantee itself does not apply, as redlock/doc.go states it.
+// The checkers in this file cover the safety guarantees, and make no exceptions. They skip a case
+// only where redlock/doc.go says that the guarantee does not apply.
 
-// A tolerance says which guarantees the faults of a plan leave.
+// A tolerance says which guarantees still apply under the faults of a plan.
 type tolerance struct {
-	exclusion, tokens bool
-	faulty            int  // masters
-	oneList           bool // all clients have the same masters and quorum
+	exclusion bool // enough masters keep their keys
+	tokens    bool // enough masters keep their counters
+	faulty    int  // the number of masters that lose data
+	oneList   bool // all clients have the same masters and quorum
 }
 
+// toleranceOf compares the masters that lose data in a plan with the overlap of its quorums.
 func toleranceOf(p *plan) tolerance {
-	shared, oneList := len(p.Masters), true
+	shared := len(p.Masters) // the fewest masters that two quorums share
+	oneList := true
 	for _, a := range p.Clients {
 		for _, b := range p.Clients {
 			shared = min(shared, change.Overlap(a.setup(), b.setup()))
 			oneList = oneList && slices.Equal(a.setup().Masters, b.setup().Masters) && a.quorum() == b.quorum()
 		}
 	}
+
 	loseKeys, loseCounters := map[int]bool{}, map[int]bool{}
 	for _, f := range p.Faults {
+		if !f.kind().losesData {
+			continue
+		}
+		coveredByRejoinDelay := f.Kind == "restart-empty" && p.Rejoin > 0
 		for _, master := range f.Masters {
-			if f.kind().losesData {
-				loseCounters[master] = true
-			}
-			if covered := f.Kind == "restart-empty" && p.Rejoin > 0; f.kind().losesData && !covered {
+			loseCounters[master] = true
+			if !coveredByRejoinDelay {
 				loseKeys[master] = true
 			}
 		}
 	}
-	// Of the masters that any two quorums share, one must be sound.
-	tolerates := func(faulty map[int]bool) bool { return len(faulty) < shared }
-	return tolerance{tolerates(loseKeys), tolerates(loseCounters), len(loseCounters), oneList}
+
+	// At least one of the masters that two quorums share must keep its data.
+	return tolerance{
+		exclusion: len(loseKeys) < shared,
+		tokens:    len(loseCounters) < shared,
+		faulty:    len(loseCounters),
+		oneList:   oneList,
+	}
 }
 
+// setup returns the client's masters and quorum.
 func (c *clientPlan) setup() change.Setup {
 	s := change.Setup{Quorum: c.quorum()}
 	for master := range c.Trips {
@@ -53,7 +65,8 @@ func (c *clientPlan) setup() change.Setup {
 	return s
 }
 
-// checkSafety is check for the two lists that also hold with a few faulty masters.
+// checkSafety is like check, but reports under faultyMasters if the plan has a tolerable number of
+// them.
 func (r *run) checkSafety(j *judge, holds bool, lock, format string, args ...any) {
 	if r.tolerance.faulty > 0 && r.tolerance.tokens {
 		j = faultyMasters
@@ -64,10 +77,12 @@ func (r *run) checkSafety(j *judge, holds bool, lock, format string, args ...any
 // checkGrant compares a grant with all earlier ones of its slot.
 func (r *run) checkGrant(l *lock, g *grant) {
 	r.check(slotsHaveOneHolder, g.Slot() < g.call.slots(), l.name, "%v has slot %d of %d", g, g.Slot(), g.call.slots())
+
 	for _, earlier := range l.grants {
 		if earlier.Slot() != g.Slot() {
 			continue // each slot is a lock of its own
 		}
+
 		// The guarantees on readers need masters that keep both their keys and their counters.
 		needsCounters := g.call.Shared || earlier.call.Shared
 		excludes := r.tolerance.exclusion && (r.tolerance.tokens || !needsCounters)
@@ -80,11 +95,14 @@ func (r *run) checkGrant(l *lock, g *grant) {
 	}
 }
 
+// checkExclusion checks that a new grant overlaps neither an earlier grant of its slot, nor that
+// grant's minimum hold, nor the work of a revoked holder.
 func (r *run) checkExclusion(earlier, g *grant) {
 	name, overlap := g.Name(), earlier.Err() == nil
 	switch {
 	case g.call.Shared && earlier.call.Shared: // readers share a lock and its token
-		r.checkSafety(readersExcludeWriters, !overlap || g.Token() == earlier.Token(), name, "%v reads beside %v", g, earlier)
+		r.checkSafety(readersExcludeWriters, !overlap || g.Token() == earlier.Token(), name,
+			"%v reads beside %v", g, earlier)
 		return
 	case g.call.Shared || earlier.call.Shared:
 		r.checkSafety(readersExcludeWriters, !overlap, name, "%v is beside %v", g, earlier)
@@ -93,16 +111,20 @@ func (r *run) checkExclusion(earlier, g *grant) {
 	default:
 		r.checkSafety(oneHolder, !overlap, name, "%v is beside %v", g, earlier)
 	}
+
 	_, revoked := r.revoked[earlier.call.owner]
 	if revoked {
 		working := !earlier.stopped && r.now() < earlier.until
-		r.checkSafety(revocationWaits, !working, name, "%v begins while %v may work until %v", g, earlier, earlier.until)
+		r.checkSafety(revocationWaits, !working, name,
+			"%v begins while %v may work until %v", g, earlier, earlier.until)
 	}
 	if earlier.call.MinHold > 0 {
 		r.checkSafety(holdIsKept, r.holdLeft(earlier) == 0, name, "%v begins within the hold of %v", g, earlier)
 	}
 }
 
+// checkTokens checks that the tokens of two grants differ, and that they rise if the earlier grant
+// was returned before the other was requested.
 func (r *run) checkTokens(earlier, g *grant) {
 	name := g.Name()
 	ordered := earlier.returned < g.call.requested
@@ -112,38 +134,45 @@ func (r *run) checkTokens(earlier, g *grant) {
 		}
 		return
 	}
+
 	r.checkSafety(tokensDiffer, earlier.Token() != g.Token(), name, "%v has the token of %v", g, earlier.call)
 	if ordered {
 		r.checkSafety(tokensRise, earlier.Token() < g.Token(), name, "%v follows %v", g, earlier)
 	}
 }
 
-// checkBacking needs no rival: a quorum must have the key for the rest of a lease or a minimum hold.
-// A faulty master may have lost the key that it has acknowledged, so in a plan with such a master,
-// the grants themselves decide (checkExclusion).
+// checkBacking checks that a quorum keeps a grant's key for the rest of its lease or minimum hold,
+// which finds a violation even without a rival. A faulty master may have lost a key that it
+// acknowledged, so plans with such a master rely on checkExclusion alone.
 func (r *run) checkBacking(j *judge, g *grant, left time.Duration) {
 	if left == 0 || r.tolerance.faulty > 0 {
 		return
 	}
+
 	backing := 0
 	for master := range g.call.process.links {
 		if r.keyTTL(master, g.key(), g.call.owner) >= left {
 			backing++
 		}
 	}
-	r.check(j, backing >= g.call.process.quorum(), g.Name(), "%v lasts for another %v, and only %d masters keep its key that long", g, left, backing)
+	r.check(j, backing >= g.call.process.quorum(), g.Name(),
+		"%v lasts for another %v, and only %d masters keep its key that long", g, left, backing)
 }
 
-// checkRevocation judges a call of Revoke for the holders that Status has shown after a time.
-// Beyond doc.go, it checks that the holders have ended when Revoke returns nil. Revoke can know that
-// only if its masters are those of the holders, and have kept their keys.
+// checkRevocation checks a call of Revoke for the holders that Status read at readAt. Beyond the
+// guarantees, it checks that their locks are invalid once Revoke returns nil. Revoke can know that
+// only if it uses the holders' masters, and those have kept their keys.
 func (r *run) checkRevocation(l *lock, holders []redlock.Holder, readAt time.Duration, err error) {
-	if err != nil || !r.tolerance.exclusion || !r.tolerance.oneList {
+	seesHolders := r.tolerance.exclusion && r.tolerance.oneList
+	if err != nil || !seesHolders {
 		r.check(badInput, !isBadInput(err), l.name, "Revoke refuses the holders of Status: %v", err)
 		return
 	}
+
 	for _, g := range l.grants {
-		named := slices.ContainsFunc(holders, func(h redlock.Holder) bool { return h.Owner == g.call.owner && h.Token == g.Token() })
+		named := slices.ContainsFunc(holders, func(h redlock.Holder) bool {
+			return h.Owner == g.call.owner && h.Token == g.Token()
+		})
 		if named && g.at < readAt {
 			left := g.Remaining()
 			r.checkSafety(revocationWaits, left == 0, l.name, "Revoke has returned, and %v is valid for %v", g, left)
@@ -151,4 +180,5 @@ func (r *run) checkRevocation(l *lock, holders []redlock.Holder, readAt time.Dur
 	}
 }
 
+// wasRevoked reports whether a lost grant gives a revocation as the cause.
 func wasRevoked(g *grant) bool { return strings.Contains(g.loss.Error(), "revoked by an operator") }

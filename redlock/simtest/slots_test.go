@@ -7,85 +7,115 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// jobTime is how long a job holds its slot.
 const jobTime = 200 * ms
 
 func TestWaitersTakeSlotsInTurn(t *testing.T) {
-	onThreeToSixMasters(t, 1, func(s *situation) { s.shareSlots(oneOf(s, 10, 4, 1), second) })
+	onThreeToSixMasters(t, seeds(1), func(s *situation) { s.shareSlots(oneOf(s, 10, 4, 1), second) })
 }
 
 // The remaining masters sometimes reserve different slots for a waiter.
 func TestWaitersKeepSlotsBusyOnABareQuorum(t *testing.T) {
-	onFiveMasters(t, 6, func(s *situation) {
+	onFiveMasters(t, seeds(6), func(s *situation) {
 		clients := s.clientsWithin(4, ms)
 		for _, c := range clients {
 			c.breakLinks(partition, 0, 1)
 		}
+
 		s.shareSlotsAmong(clients, 5, second)
 	})
 }
 
+// shareSlots runs shareSlotsAmong on new clients, with more callers than slots.
 func (s *situation) shareSlots(processes int, length time.Duration) {
-	s.shareSlotsAmong(s.clientsOfAQuorum(processes, ms), max(processes, oneOf(s, 5, 8)), length)
+	clients := s.clientsOfAQuorum(processes, ms)
+	callers := max(processes, oneOf(s, 5, 8))
+	s.shareSlotsAmong(clients, callers, length)
 }
 
-// In shareSlotsAmong, no caller waits for more than twice the holds of all, and the slots are seldom idle.
+// shareSlotsAmong makes callers compete for three slots. It asserts that no caller waits much
+// longer than two turns of all callers, that few attempts fail, and that the slots are seldom idle.
 func (s *situation) shareSlotsAmong(clients []*client, callers int, length time.Duration) {
 	const slots, hold = 3, 20 * ms
-	w, processes := workload{situation: s}, len(clients)
+	maxWait := time.Duration(callers)*2*hold/slots + 2*usualTimeout
+
+	w := workload{situation: s}
 	for i := range callers {
-		w.add(clients[i%processes], slots, length, hold, time.Duration(callers)*2*hold/slots+2*usualTimeout)
+		w.addCaller(clients[i%len(clients)], loop{kind: withSlots(slots), until: length, hold: hold, maxWait: maxWait})
 	}
 	w.callers.Wait()
-	attempts, busy := float64(w.attempts.Load())/float64(w.grants.Load()), float64(w.held.Load())/float64(s.now())
-	if s.Logf("%d callers in %d clients: %.2f attempts per grant, %.2f slots busy", callers, processes, attempts, busy); attempts > 2.5 || busy < 2.4 {
-		s.Fail()
-	}
+
+	attempts := float64(w.attempts.Load()) / float64(w.grants.Load())
+	busy := float64(w.held.Load()) / float64(s.now())
+	s.Logf("%d callers in %d clients: %.2f attempts per grant, %.2f slots busy", callers, len(clients), attempts, busy)
+	assert.LessOrEqual(s, attempts, 2.5, "attempts per grant")
+	assert.GreaterOrEqual(s, busy, 2.4, "average number of busy slots")
 }
 
 func TestJobsUseAllSlots(t *testing.T) {
-	onFiveMasters(t, 2, func(s *situation) { s.runJobs(1, 10, 3, oneOf(s, 2*ms, 20*ms, 60*ms)) })
+	onFiveMasters(t, seeds(2), func(s *situation) {
+		s.runJobs(jobBatch{clients: 1, slots: 10, jobsPerSlot: 3, trip: oneOf(s, 2*ms, 20*ms, 60*ms)})
+	})
 }
 
-// runJobs starts all jobs at once. A slot may be idle for a few round trips before each job.
-func (s *situation) runJobs(processes, slots, jobsPerSlot int, trip time.Duration) {
-	clients := s.clientsOfAQuorum(processes, trip)
+// A jobBatch describes jobs that share the slots of one lock.
+type jobBatch struct {
+	clients, slots, jobsPerSlot int
+	trip                        time.Duration // the longest round trip
+}
+
+// runJobs starts all jobs at once, and asserts that a slot is idle for only a few round trips per job.
+func (s *situation) runJobs(b jobBatch) {
+	clients := s.clientsOfAQuorum(b.clients, b.trip)
+
 	var jobs sync.WaitGroup
-	for i := range slots * jobsPerSlot {
+	for i := range b.slots * b.jobsPerSlot {
 		jobs.Go(func() {
-			l := s.mustAcquire(clients[i%processes], kind(slots))
+			l := s.assertAcquires(clients[i%b.clients], withSlots(b.slots))
+			if l == nil {
+				return
+			}
 			time.Sleep(jobTime)
 			l.Release(s.ctx)
 		})
 	}
-	trips, longestRow := time.Duration(4), jobsPerSlot
-	if processes > 1 { // they compete for the free slots, so one slot may get a job more than the average
-		trips, longestRow = 12, jobsPerSlot+1
+
+	idle, mostJobs := 4*b.trip, b.jobsPerSlot
+	if b.clients > 1 { // clients compete for the free slots, so a slot may get one job more than the average
+		idle, mostJobs = 12*b.trip, b.jobsPerSlot+1
 	}
-	s.assertWithin(time.Duration(longestRow)*(jobTime+trips*trip+5*ms), "the last job", jobs.Wait)
-	s.Logf("%d jobs of %d clients on %d slots, round trips of up to %v: %v", slots*jobsPerSlot, processes, slots, trip, s.now())
+	s.assertWithin(time.Duration(mostJobs)*(jobTime+idle+5*ms), "the last job", jobs.Wait)
+	s.Logf("%d jobs of %d clients on %d slots, round trips of up to %v: %v",
+		b.slots*b.jobsPerSlot, b.clients, b.slots, b.trip, s.now())
 }
 
 func TestCallersTakeSlotsThatBecomeFreeTogether(t *testing.T) {
-	onFiveMasters(t, 1, func(s *situation) { s.freeSlotsTogether(10) })
+	onFiveMasters(t, seeds(1), func(s *situation) { s.freeSlotsTogether(10) })
 }
 
-// In freeSlotsTogether, other clients release all slots at one moment, or their leases end. Until then, the waiters are quiet.
+// freeSlotsTogether frees all slots at the same moment, by release or by expiry. It asserts that
+// the waiters make no attempts until then, and take all slots within a few round trips.
 func (s *situation) freeSlotsTogether(slots int) {
 	const trip = 10 * ms
 	waiters := s.clientsWithin(oneOf(s, 1, 2, 5), trip)
-	holders, expires := s.clientsOfAQuorum(oneOf(s, 1, 3), trip), s.percent(50)
+	holders := s.clientsOfAQuorum(oneOf(s, 1, 3), trip)
+	expires := s.percent(50)
 	for i := range slots {
-		if holder := holders[i%len(holders)]; expires {
-			s.mustAcquire(holder, kind(slots), redlock.WithTTL((usualTTL - s.now()).Truncate(ms)))
+		holder := holders[i%len(holders)]
+		if expires {
+			s.mustAcquire(holder, withSlots(slots), redlock.WithTTL((usualTTL - s.now()).Truncate(ms)))
 		} else {
-			l := s.mustAcquire(holder, kind(slots), redlock.WithTTL(2*usualTTL))
+			l := s.mustAcquire(holder, withSlots(slots), redlock.WithTTL(2*usualTTL))
 			time.AfterFunc(usualTTL-s.now(), func() { l.Release(s.ctx) })
 		}
 	}
+
 	var idleRounds atomic.Int64
 	count := onRound(func(redlock.Op) {
 		if s.now() > usualTTL/4 && s.now() < usualTTL-trip/2 {
@@ -94,50 +124,64 @@ func (s *situation) freeSlotsTogether(slots int) {
 	})
 	var calls sync.WaitGroup
 	for i := range slots {
-		calls.Go(func() { s.mustAcquire(waiters[i%len(waiters)], kind(slots), count) })
+		calls.Go(func() { s.assertAcquires(waiters[i%len(waiters)], withSlots(slots), count) })
 	}
 	calls.Wait()
-	if late := s.now() - usualTTL; late > time.Duration(4+4*len(waiters))*trip || idleRounds.Load() > 0 {
-		s.Errorf("%d clients had all slots after %v, and made %d attempts while none was free (expiry: %t)", len(waiters), late, idleRounds.Load(), expires)
-	}
+
+	allowed := time.Duration(4+4*len(waiters)) * trip
+	assert.LessOrEqual(s, s.now()-usualTTL, allowed, "delay of %d clients (expiry: %t)", len(waiters), expires)
+	assert.Zero(s, idleRounds.Load(), "attempts while no slot was free (expiry: %t)", expires)
 }
 
-// A client near the masters always has callers that wait. With a minimum hold, its slots become free by expiry.
+// A client near the masters always has callers that wait. With a minimum hold, its slots become
+// free by expiry.
 func TestBusyClientLeavesASlotToAnother(t *testing.T) {
 	const slots = 8
-	onThreeToSixMasters(t, 1, func(s *situation) {
-		busy, other := s.nearClient(redlock.WithMinHold(oneOf(s, 0, jobTime))), s.clientsWithin(1, oneOf(s, 2*ms, 20*ms))[0]
+	onThreeToSixMasters(t, seeds(1), func(s *situation) {
+		busy := s.nearClient(redlock.WithMinHold(oneOf(s, 0, jobTime)))
+		other := s.clientsWithin(1, oneOf(s, 2*ms, 20*ms))[0]
 		w := workload{situation: s}
 		for range 3 * slots {
-			w.add(busy, slots, 6*jobTime, jobTime*9/10, 4*jobTime)
+			w.addCaller(busy, loop{
+				kind:    withSlots(slots),
+				until:   6 * jobTime,
+				hold:    jobTime * 9 / 10,
+				maxWait: 4 * jobTime,
+			})
 		}
+
 		time.Sleep(s.upTo(3 * jobTime))
-		w.add(other, slots, s.now()+jobTime/2, ms, 2*jobTime)
+		w.addCaller(other, loop{kind: withSlots(slots), until: s.now() + jobTime/2, hold: ms, maxWait: 2 * jobTime})
 		w.callers.Wait()
 	})
 }
 
-// The second caller is at the front of the queue when it asks for the slot that the first one has offered.
+// The second caller is at the front of the queue when it asks for the slot that the first one has
+// offered.
 func TestCallerThatGivesUpAnOfferedSlotLeavesTheQueue(t *testing.T) {
-	onMasters(t, []int{3}, 1, func(s *situation) {
-		const slots kind = 2
+	onThreeMasters(t, seeds(1), func(s *situation) {
 		c, holder := s.clientAt(10*ms), s.clientAt(ms)
-		held := []*redlock.Lock{s.mustAcquire(holder, slots), s.mustAcquire(holder, slots)}
+		held := []*redlock.Lock{s.mustAcquire(holder, twoSlots), s.mustAcquire(holder, twoSlots)}
+
 		var calls sync.WaitGroup
-		calls.Go(func() { s.mustAcquire(c, slots) })
+		calls.Go(func() { s.assertAcquires(c, twoSlots) })
 		time.Sleep(second)
+
+		// The second caller gives up as soon as it asks the masters.
 		ctx, giveUp := context.WithCancel(s.ctx)
 		defer giveUp()
 		calls.Go(func() {
-			_, err := c.Acquire(ctx, "lock", slots.option(), onRound(func(redlock.Op) { giveUp() }))
-			testenv.ErrorIs(s, err, context.Canceled)
+			_, err := c.Acquire(ctx, "lock", twoSlots.option(), onRound(func(redlock.Op) { giveUp() }))
+			assert.ErrorIs(s, err, context.Canceled)
 		})
 		time.Sleep(second)
+
 		for _, l := range held {
-			must(s, l.Release(s.ctx))
+			require.NoError(s, l.Release(s.ctx))
 		}
 		calls.Wait()
 		time.Sleep(second)
-		s.mustAcquire(c, slots, redlock.WithMaxWait(second))
+
+		s.mustAcquire(c, twoSlots, redlock.WithMaxWait(second))
 	})
 }

@@ -7,15 +7,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// extendsInTime reports whether the caller of a new grant will extend it each third of its TTL.
+// The checker in this file verifies that a lock that is extended in time survives short outages.
+
+// extendsInTime reports whether the caller of a new grant will extend it every third of its TTL.
 func (r *run) extendsInTime(g *grant) bool {
 	c := g.call
 	automatic := c.extendLimit() == redlock.NoLimit
-	byCalls := c.Extends && c.Deadline == 0 && c.AutoExtend == 0 && g.Remaining() > c.ttl*3/4
-	return automatic || byCalls
+	manual := c.Extends && c.Deadline == 0 && c.AutoExtend == 0
+	return automatic || (manual && g.Remaining() > c.ttl*3/4)
 }
 
-// noteKeepers adds the masters that keep the key of a grant for its whole lease.
+// noteKeepers records the masters whose key covers the rest of a grant's lease.
 func (r *run) noteKeepers(g *grant) {
 	for master := range g.call.process.links {
 		if life := r.keyTTL(master, g.key(), g.call.owner); life > 0 && life >= g.until-r.now() {
@@ -24,7 +26,8 @@ func (r *run) noteKeepers(g *grant) {
 	}
 }
 
-// noteKeepersOfAll runs before a fault. Slower masters may have got a key since the last extension.
+// noteKeepersOfAll calls noteKeepers for each extended lock before a fault, because slower masters
+// may have received the key since the last extension.
 func (r *run) noteKeepersOfAll() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -37,25 +40,30 @@ func (r *run) noteKeepersOfAll() {
 	}
 }
 
-// checkSurvival judges a lock that is lost, by what has happened during its last lease.
+// checkSurvival checks that the faults during a lost lock's last lease were bad enough to explain
+// the loss.
 func (r *run) checkSurvival(g *grant) {
 	c := g.call
 	stepsClock := func(f fault) bool {
-		return f.Kind == "client-clock" && f.Amount > 0 && slices.Contains(f.Clients, c.Client) && g.leaseStart() <= f.At && f.At <= r.now()
+		duringLease := g.leaseStart() <= f.At && f.At <= r.now()
+		return f.stepsClockOf(c.Client) && f.Amount > 0 && duringLease
 	}
-	stillWanted := g.survives && c.process.running.Err() == nil
+	stillWanted := g.survives && !c.process.closed()
 	// A revocation must end the lock, and a step of the wall clock may use up its lease.
 	excused := r.wasShown(g) || slices.ContainsFunc(r.plan.Faults, stepsClock)
 	if !stillWanted || excused {
 		return
 	}
+
 	// The masters must answer within a quarter of the TTL. Around an outage of a fifth of the TTL,
 	// they must answer within a tenth, so that there is time for a second request.
-	quorumStays := r.hadQuorum(g, c.ttl/4, -1)
+	const noOutage = -1
+	quorumStays := r.hadQuorum(g, c.ttl/4, noOutage)
 	outageIsShort := r.hadQuorum(g, min(c.ttl/10, c.timeout), c.ttl/5)
 	r.check(locksSurvive, !quorumStays && !outageIsShort, g.Name(), "%v is lost, although it was extended", g)
 }
 
+// leaseStart returns when the latest lease of a grant began.
 func (g *grant) leaseStart() time.Duration { return min(g.renewed, g.until-g.call.ttl) }
 
 // hadQuorum reports whether a quorum has answered within a limit during the last lease of a grant,
@@ -65,10 +73,13 @@ func (r *run) hadQuorum(g *grant, limit, outage time.Duration) bool {
 	for master := range g.keepers { // only the masters that have the key can keep the lock
 		absences = append(absences, r.absenceOf(g, master, limit))
 	}
+
+	// Try the start of each absence as the start of the outage.
 	return slices.ContainsFunc(absences, func(earliest absence) bool {
 		back := 0
 		for _, a := range absences {
-			if a == noAbsence || earliest.from <= a.from && a.to <= earliest.from+outage {
+			withinOutage := earliest.from <= a.from && a.to <= earliest.from+outage
+			if a == noAbsence || withinOutage {
 				back++
 			}
 		}
@@ -80,8 +91,8 @@ func (r *run) hadQuorum(g *grant, limit, outage time.Duration) bool {
 type absence struct{ from, to time.Duration }
 
 var (
-	noAbsence    = absence{never, -never}
-	wholeAbsence = absence{-never, never}
+	noAbsence    = absence{from: never, to: -never}
+	wholeAbsence = absence{from: -never, to: never}
 )
 
 // absenceOf returns when a master has not answered within a limit during the last lease of a grant.
@@ -91,19 +102,24 @@ func (r *run) absenceOf(g *grant, master int, limit time.Duration) absence {
 	if answer > min(limit, g.call.timeout) {
 		return wholeAbsence
 	}
+
 	a := noAbsence
 	for _, f := range r.plan.Faults {
-		if !f.hits(g.call.Client, master) || f.At > r.now() || f.over(&r.plan) < g.leaseStart() {
+		duringLease := f.At <= r.now() && f.over(&r.plan) >= g.leaseStart()
+		if !duringLease || !f.hits(g.call.Client, master) {
 			continue
 		}
 		if f.kind().losesData {
 			return wholeAbsence // the master no longer has the key
 		}
-		if onlyDelays := f.Kind == "slow" || f.Kind == "late"; onlyDelays && answer+trips*f.Amount <= limit {
+
+		onlyDelays := f.Kind == "slow" || f.Kind == "late"
+		if onlyDelays && answer+trips*f.Amount <= limit {
 			answer += trips * f.Amount
 			continue
 		}
-		a = absence{min(a.from, max(f.At, g.leaseStart())), max(a.to, f.over(&r.plan))}
+		a.from = min(a.from, max(f.At, g.leaseStart()))
+		a.to = max(a.to, f.over(&r.plan))
 	}
 	return a
 }

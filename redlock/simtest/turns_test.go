@@ -8,15 +8,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Each client takes the lock again and again, whatever its wall clock shows. None waits for more than twice the turns of all.
+// Each client acquires the lock repeatedly. Whatever its wall clock shows, it never waits for more
+// than two cycles, where a cycle is one turn of every client.
 func TestWaitersTakeTurns(t *testing.T) {
 	const trip, turn = ms, 25 * ms
-	onThreeToSixMasters(t, 2, func(s *situation) {
+	onThreeToSixMasters(t, seeds(2), func(s *situation) {
 		var attempts, grants atomic.Int64
 		count := onRound(func(op redlock.Op) {
 			if op == transport.OpAcquire && grants.Load() > 0 {
@@ -25,7 +28,8 @@ func TestWaitersTakeTurns(t *testing.T) {
 		})
 		hold, rest := oneOf(s, 2*ms, 20*ms), oneOf(s, 0, 0, 10*ms)
 		clients := s.clientsOfAQuorum(oneOf(s, 2, 3, 10), trip)
-		share := time.Duration(len(clients)) * (turn + hold + 4*trip)
+		cycle := time.Duration(len(clients)) * (turn + hold + 4*trip)
+
 		var loops sync.WaitGroup
 		for _, c := range clients {
 			c.clock.Step(oneOf(s, 0, 24*time.Hour, -24*time.Hour))
@@ -36,117 +40,144 @@ func TestWaitersTakeTurns(t *testing.T) {
 				return nil
 			}
 			loops.Go(func() {
-				for s.now() < max(3*share, second/2) {
-					s.assertWithin(2*share, "Do", func() { must(s, c.Do(s.ctx, "lock", work, count)) })
+				for s.now() < max(3*cycle, second/2) && !s.Failed() {
+					s.assertWithin(2*cycle, "Do", func() { assert.NoError(s, c.Do(s.ctx, "lock", work, count)) })
 					time.Sleep(s.upTo(rest))
 				}
 			})
 		}
-		if loops.Wait(); rest == 0 && attempts.Load() > grants.Load()*13/10 {
-			s.Errorf("%d attempts for %d grants", attempts.Load(), grants.Load())
+		loops.Wait()
+
+		if rest == 0 {
+			assert.LessOrEqual(s, attempts.Load(), grants.Load()*13/10, "at most 1.3 attempts per grant")
 		}
 	})
 }
 
-// The holder and the first waiter end in any way. The second waiter gets the lock without a backoff.
+// Whatever happens to the holder and the first waiter, the second waiter gets the lock without a
+// backoff, which would take an hour.
 func TestWaiterGetsTheLockSoonAfterItIsFree(t *testing.T) {
-	onFourToSixMasters(t, 8, func(s *situation) {
+	onFourToSixMasters(t, seeds(8), func(s *situation) {
 		clients := s.clientsOfAQuorum(3, 2*ms, redlock.WithRetry(time.Hour, time.Hour), redlock.WithTTL(3*second))
 		minHold, free := oneOf(s, 0, 2*second), 3*second
 		l := s.mustAcquire(clients[0], writer, redlock.WithMinHold(minHold))
 		ctx, giveUp := context.WithCancel(s.ctx)
 		defer giveUp()
 		go clients[1].Do(ctx, "lock", noWork)
+
+		// The holder either releases the lock or lets it expire.
 		if s.percent(67) {
 			free = max(second, minHold)
 			time.AfterFunc(second, func() { l.Release(s.ctx) })
 		}
+
+		// The first waiter gives up around that time, is partitioned, or takes its turn.
 		switch s.intn(4) {
 		case 0:
 			time.AfterFunc(oneOf(s, second, free)-2*ms+s.upTo(6*ms), giveUp)
 		case 1, 2:
 			time.AfterFunc(second/2, func() { clients[1].breakLinks(oneOf(s, partition, refusal)) })
 		}
+
 		time.Sleep(100 * ms)
-		must(s, clients[2].Do(s.ctx, "lock", noWork))
-		if late := s.now() - free; late > 200*ms {
-			s.Errorf("the lock was free for %v", late)
-		}
+		require.NoError(s, clients[2].Do(s.ctx, "lock", noWork))
+
+		assert.LessOrEqual(s, s.now()-free, 200*ms, "time for which the lock was free")
 	})
 }
 
 func TestWaiterIsQuietWhileTheLockIsHeld(t *testing.T) {
-	onFiveMasters(t, 1, func(s *situation) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
+		clients := s.clientsOfAQuorum(4, 2*ms,
+			redlock.WithAutoExtend(redlock.NoLimit), redlock.WithMaxWait(time.Minute))
+
+		// One client wins, and the others wait for a minute.
 		var calls sync.WaitGroup
-		for _, c := range s.clientsOfAQuorum(4, 2*ms, redlock.WithAutoExtend(redlock.NoLimit), redlock.WithMaxWait(time.Minute)) {
+		for _, c := range clients {
 			calls.Go(func() { c.Acquire(s.ctx, "lock") })
 		}
 		calls.Wait()
+
 		for _, c := range s.clients {
-			if n := c.links[4].Requests("lock"); n > 30 {
-				s.Errorf("%v sends %d requests in a minute", c, n)
-			}
+			assert.LessOrEqual(s, c.links[4].Requests("lock"), 30, "requests of %v in a minute", c)
 		}
 	})
 }
 
-// A process in its turn releases without a message, and then does not come back.
+// During its turn, a client releases the lock without waking the waiters, and then never asks again.
 func TestTurnEndsIfNoCallerComesBack(t *testing.T) {
-	onFiveMasters(t, 3, func(s *situation) {
+	onFiveMasters(t, seeds(3), func(s *situation) {
 		var loops sync.WaitGroup
 		for _, c := range s.clientsOfAQuorum(3, ms) {
 			loops.Go(func() {
 				for range 2 + s.intn(10) {
-					must(s, c.Do(s.ctx, "lock", noWork))
+					assert.NoError(s, c.Do(s.ctx, "lock", noWork))
 				}
 				if s.percent(50) {
 					c.Close()
 				}
 			})
 		}
+
 		s.assertWithin(second, "the last client", loops.Wait)
 	})
 }
 
-// The callers of one client need a few round trips together, not one each. Readers first wait for a writer.
+// The callers of one client need a few round trips together, not one each. Readers first wait for a
+// writer.
 func TestCallersOfOneClientEnterTogether(t *testing.T) {
-	for _, k := range []kind{reader, 40} {
-		onMasters(t, []int{3, 5}, 1, func(s *situation) {
-			c, maxWait := s.clientsWithin(1, 10*ms)[0], time.Duration(0)
-			if l := s.mustAcquire(c, writer); k == reader {
-				time.AfterFunc(second, func() { l.Release(s.ctx) })
-				maxWait = second + 60*ms
-			}
-			var calls sync.WaitGroup
-			for range 30 {
-				calls.Go(func() { s.mustAcquire(c, k, redlock.WithMaxWait(maxWait)) })
-			}
-			calls.Wait()
+	for _, k := range []kind{reader, withSlots(40)} {
+		t.Run(k.String(), func(t *testing.T) {
+			onMasters(t, []int{3, 5}, seeds(1), func(s *situation) {
+				c := s.clientsWithin(1, 10*ms)[0]
+				l := s.mustAcquire(c, writer)
+				var maxWait time.Duration
+				if k == reader {
+					time.AfterFunc(second, func() { l.Release(s.ctx) })
+					maxWait = second + 60*ms
+				}
+
+				var calls sync.WaitGroup
+				for range 30 {
+					calls.Go(func() { s.assertAcquires(c, k, redlock.WithMaxWait(maxWait)) })
+				}
+				calls.Wait()
+			})
 		})
 	}
 }
 
 func TestAcquireReportsAContextThatEndsDuringARefusal(t *testing.T) {
-	onFiveMasters(t, 1, func(s *situation) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
 		c, holder := s.nearClient(), s.nearClient()
 		s.mustAcquire(holder, writer)
-		s.mustAcquire(holder, 2)
-		for _, k := range []kind{reader, 2} {
+		s.mustAcquire(holder, twoSlots)
+
+		for _, k := range []kind{reader, twoSlots} {
 			ctx, cancel := context.WithCancel(s.ctx)
 			defer cancel()
-			_, err := c.Acquire(ctx, "lock", k.option(), redlock.WithTrace(&redlock.Trace{Refused: func(string, error) { cancel() }}))
-			testenv.ErrorIs(s, err, context.Canceled, redlock.ErrHeld)
+			cancelOnRefusal := redlock.WithTrace(&redlock.Trace{Refused: func(string, error) { cancel() }})
+
+			_, err := c.Acquire(ctx, "lock", k.option(), cancelOnRefusal)
+
+			require.ErrorIs(s, err, context.Canceled, "%v", k)
+			require.ErrorIs(s, err, redlock.ErrHeld, "%v", k)
 		}
 	})
 }
 
 // Holders and waiters stop without a release. The others wait for at most a lease and their turn.
 func TestWaitersOutlastClientsThatStop(t *testing.T) {
-	onThreeToSixMasters(t, 1, func(s *situation) {
-		kinds, w := oneOf(s, []kind{3}, []kind{reader, reader, writer}), workload{situation: s}
-		for i, c := range s.clientsOfAQuorum(12, 2*ms, redlock.WithTTL(second)) {
-			if k := oneOf(s, kinds...); i%2 == 0 {
-				w.add(c, k, 2*second, 100*ms, 10*second)
+	onThreeToSixMasters(t, seeds(1), func(s *situation) {
+		kinds := oneOf(s, []kind{threeSlots}, []kind{reader, reader, writer})
+		clients := s.clientsOfAQuorum(12, 2*ms, redlock.WithTTL(second))
+
+		w := workload{situation: s}
+		for i, c := range clients {
+			k := oneOf(s, kinds...)
+			survives := i%2 == 0
+			if survives {
+				w.addCaller(c, loop{kind: k, until: 2 * second, hold: 100 * ms, maxWait: 10 * second})
 			} else {
 				time.AfterFunc(s.upTo(second/2), func() { c.Acquire(s.ctx, "lock", k.option()) })
 				time.AfterFunc(s.upTo(second), func() { c.breakLinks(oneOf(s, partition, refusal)) })
@@ -157,35 +188,38 @@ func TestWaitersOutlastClientsThatStop(t *testing.T) {
 }
 
 func TestVanishedWaitersAreSkipped(t *testing.T) {
-	onFiveMasters(t, 3, func(s *situation) { s.skipVanished(8) })
+	onFiveMasters(t, seeds(3), func(s *situation) { s.skipVanished(8) })
 }
 
-// In skipVanished, three waiters survive at any places in the list. The holders release the lock, or vanish too. Each survivor gets the
-// lock within a second after it is free. If a holder exits right after its release, the lease is added once.
+// skipVanished queues waiters, all but three of which then vanish. The holder releases the lock, or
+// vanishes too. Each survivor must get the lock within a second after it becomes free. If the
+// holder exits right after its release, one more lease is allowed.
 func (s *situation) skipVanished(vanished int) {
 	const lease, survivors = 3 * second, 3
 	trip, fault := oneOf(s, 2*ms, 40*ms), oneOf(s, partition, partition, refusal)
-	kinds := oneOf(s, []kind{writer}, []kind{2}, []kind{writer, reader})
-	clients := s.clientsWithin(1+vanished+survivors, trip, redlock.WithTTL(lease), redlock.WithAutoExtend(redlock.NoLimit))
+	kinds := oneOf(s, []kind{writer}, []kind{twoSlots}, []kind{writer, reader})
+	clients := s.clientsWithin(1+vanished+survivors, trip, redlock.WithTTL(lease),
+		redlock.WithAutoExtend(redlock.NoLimit))
 	holder := clients[0]
 	var locks []*redlock.Lock
 	for range kinds[0] {
 		locks = append(locks, s.mustAcquire(holder, kinds[0]))
 	}
 
-	var free time.Duration // s.mu guards it
+	var free time.Duration // when the lock becomes free; guarded by s.mu
 	var doomed []*client
 	var calls sync.WaitGroup
 	places := []int{oneOf(s, 0, vanished+1), 1 + s.intn(vanished), vanished + 2}
+	s.note("lock", "kinds %v, survivors at %v, round trips of up to %v", kinds, places, trip)
 	for place, c := range clients[1:] {
-		if k := oneOf(s, kinds...); slices.Contains(places, place) {
+		k := oneOf(s, kinds...)
+		if slices.Contains(places, place) {
 			calls.Go(func() {
 				err := c.Do(s.ctx, "lock", noWork, k.option(), redlock.WithMaxWait(time.Minute))
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				if late := s.now() - free; err != nil || late > second {
-					s.Errorf("kinds %v, places %v, round trips of %v: the lock was free for %v: %v", kinds, places, trip, late, err)
-				}
+				assert.NoError(s, err, "waiter %d", place)
+				assert.LessOrEqual(s, s.now()-free, second, "delay of waiter %d", place)
 				free = max(free, s.now())
 			})
 		} else {
@@ -194,10 +228,12 @@ func (s *situation) skipVanished(vanished int) {
 		}
 		time.Sleep(10 * ms)
 	}
+
 	time.Sleep(second + s.upTo(lease))
 	for _, c := range doomed {
 		c.breakLinks(fault)
 	}
+
 	freeIn := func(d time.Duration) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -211,7 +247,7 @@ func (s *situation) skipVanished(vanished int) {
 		locks = nil
 	}
 	for _, l := range locks {
-		must(s, l.Release(s.ctx))
+		require.NoError(s, l.Release(s.ctx))
 	}
 	switch end {
 	case "exits":
@@ -219,10 +255,12 @@ func (s *situation) skipVanished(vanished int) {
 	case "releases":
 		freeIn(0)
 	}
+
 	calls.Wait()
 }
 
-// waitAndVanish lets one client after the other wait for the lock for some time. Then it is cut off with open connections.
+// waitAndVanish makes each client in turn wait for the lock, and partitions it after the given
+// time. Its connections stay open.
 func (s *situation) waitAndVanish(clients []*client, after time.Duration) {
 	for _, c := range clients {
 		go c.Acquire(s.ctx, "lock")
@@ -231,42 +269,50 @@ func (s *situation) waitAndVanish(clients []*client, after time.Duration) {
 	}
 }
 
-// Another reader has prolonged the entry, so the client releases it when the lease of the last one ends.
+// A second reader has prolonged the client's entry, so the client releases the entry when the first
+// reader's lease expires.
 func TestVanishedWaitersAreSkippedBehindAnExpiredReader(t *testing.T) {
 	const lease = 2 * second
-	onFiveMasters(t, 2, func(s *situation) {
-		readers, doomed, c := s.nearClient(redlock.WithTTL(lease)), s.clientsWithin(4, 2*ms), s.nearClient()
+	onFiveMasters(t, seeds(2), func(s *situation) {
+		readers := s.nearClient(redlock.WithTTL(lease))
+		doomed := s.clientsWithin(4, 2*ms)
+		c := s.nearClient()
 		s.mustAcquire(readers, reader)
 		time.Sleep(lease / 2)
-		must(s, readers.Do(s.ctx, "lock", noWork, redlock.WithShared()))
+		require.NoError(s, readers.Do(s.ctx, "lock", noWork, redlock.WithShared()))
+
 		s.waitAndVanish(doomed, 50*ms)
 		time.Sleep(s.upTo(lease / 3))
+
 		s.assertWithin(lease+second-s.now(), "Acquire", func() { s.mustAcquire(c, writer) })
 	})
 }
 
 // The reservation of a distant waiter is so long that it is overdue only after the first check.
 func TestVanishedWaitersWithLongRoundTripsAreSkipped(t *testing.T) {
-	onFiveMasters(t, 1, func(s *situation) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
 		doomed := s.addClients(3, func() time.Duration { return 120 * ms }, redlock.WithMasterTimeout(2*usualTimeout))
 		holder, c := s.nearClient(), s.nearClient()
 		l := s.mustAcquire(holder, writer)
 		s.waitAndVanish(doomed, second)
+
 		time.AfterFunc(second, func() { l.Release(s.ctx) })
 		s.assertWithin(2*second, "Acquire", func() { s.mustAcquire(c, writer) })
 	})
 }
 
-// The waiter has felt no outage, and would sleep for another 3 s.
+// The outage does not affect the waiter, which would sleep for another 3 s without a handover.
 func TestRepeatedReleaseHandsTheLockOver(t *testing.T) {
-	onMasters(t, []int{3}, 1, func(s *situation) {
+	onThreeMasters(t, seeds(1), func(s *situation) {
 		holder, c := s.nearClient(), s.nearClient()
 		l := s.mustAcquire(holder, writer)
+
 		time.AfterFunc(second/2, func() {
 			heal := holder.breakLinks(refusal)
-			testenv.ErrorIs(s, l.Release(s.ctx), redlock.ErrNoQuorum)
+			assert.ErrorIs(s, l.Release(s.ctx), redlock.ErrNoQuorum)
 			heal()
 		})
+
 		s.assertWithin(2*second, "Acquire", func() { s.mustAcquire(c, writer) })
 	})
 }
@@ -274,17 +320,19 @@ func TestRepeatedReleaseHandsTheLockOver(t *testing.T) {
 // However long an outage has lasted, the subscriptions are back 5 s after it.
 func TestWaiterIsWokenAgainAfterALongOutage(t *testing.T) {
 	const outage = 2 * time.Minute
-	onMasters(t, []int{3}, 2, func(s *situation) {
+	onThreeMasters(t, seeds(2), func(s *situation) {
 		holder, c := s.nearClient(), s.nearClient()
 		l := s.mustAcquire(holder, writer, redlock.WithTTL(2*outage))
 		var call sync.WaitGroup
-		call.Go(func() { s.mustAcquire(c, writer, redlock.WithRetry(second, second)) })
+		call.Go(func() { s.assertAcquires(c, writer, redlock.WithRetry(second, second)) })
 		time.Sleep(second)
+
 		heal := c.breakLinks(refusal)
 		time.Sleep(outage)
 		heal()
 		time.Sleep(5*second + s.upTo(second))
-		must(s, l.Release(s.ctx))
+
+		require.NoError(s, l.Release(s.ctx))
 		s.assertWithin(20*ms, "Acquire", call.Wait)
 	})
 }

@@ -14,15 +14,13 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
-
-var must = testenv.NoError
 
 func TestMain(m *testing.M) {
 	logging.Disable()
@@ -31,7 +29,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// A world has masters and their clients, in one bubble of virtual time.
+// A world is a set of masters and their clients in one bubble of virtual time.
 type world struct {
 	*testing.T
 	*rng
@@ -44,10 +42,10 @@ type world struct {
 	events   []event
 }
 
-// An event is a line of the story. Its text is made only after a failure.
+// An event is a line of a world's event log. It is formatted only after a failure.
 type event struct {
 	at     time.Duration
-	lock   string // "" if it concerns all
+	lock   string // "" if the event concerns all locks
 	format string
 	args   []any
 }
@@ -56,21 +54,25 @@ func (e event) String() string {
 	return fmt.Sprintf("%9.4fs  %s", e.at.Seconds(), fmt.Sprintf(e.format, e.args...))
 }
 
-// inWorld runs f in a new world. No two tests may do so at the same time, because go-redis has one pool of timers for all its clients.
+// inWorld runs f in a new world. Tests that call it cannot run in parallel, because go-redis shares
+// one pool of timers among all its clients.
 func inWorld(t *testing.T, seed uint64, masters int, f func(w *world)) {
-	runtime.GC() // two collections empty that pool; a timer of another bubble would end the process
+	runtime.GC() // two collections empty that pool; a timer from another bubble would crash the process
 	runtime.GC()
+
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{T: t, rng: newRNG(seed), start: time.Now(), network: simredis.NewNetwork(seed)}
 		for range masters {
 			w.masters = append(w.masters, w.network.NewServer())
 		}
 		defer w.end()
+
 		f(w)
 	})
 }
 
-// end closes everything. A goroutine that is still there after an hour fails the test.
+// end closes the clients and the network. A goroutine that is still running an hour later fails the
+// test.
 func (w *world) end() {
 	for _, c := range w.clients {
 		c.Close()
@@ -82,16 +84,17 @@ func (w *world) end() {
 	time.Sleep(time.Hour)
 }
 
+// now returns the virtual time since the start of the plan or situation.
 func (w *world) now() time.Duration { return time.Since(w.start) }
 
-// note adds an event to the story.
+// note appends an event to the log.
 func (w *world) note(lock, format string, args ...any) {
 	w.eventsMu.Lock()
 	defer w.eventsMu.Unlock()
-	w.events = append(w.events, event{w.now(), lock, format, args})
+	w.events = append(w.events, event{at: w.now(), lock: lock, format: format, args: args})
 }
 
-// A client is one process.
+// A client is a redlock.Client with its own clock and network links, like a separate process.
 type client struct {
 	*redlock.Client
 	number      int
@@ -100,7 +103,7 @@ type client struct {
 	connections []redis.UniversalClient
 }
 
-// connect returns a client of the masters that have a round trip. configure may change the options of go-redis.
+// connect returns a client of the masters listed in trips. configure may change the go-redis options.
 func (w *world) connect(trips map[int]time.Duration, configure func(*redis.Options), opts ...redlock.Option) *client {
 	return w.connectWith(use(redlock.New), trips, configure, opts...)
 }
@@ -117,7 +120,10 @@ func newWithoutMessages(connections []redis.UniversalClient, opts ...redlock.Opt
 	return use(redlock.NewOver)(masters, opts...)
 }
 
-func (w *world) connectWith(newClient constructor, trips map[int]time.Duration, configure func(*redis.Options), opts ...redlock.Option) *client {
+// connectWith is like connect, but creates the client with newClient.
+func (w *world) connectWith(
+	newClient constructor, trips map[int]time.Duration, configure func(*redis.Options), opts ...redlock.Option,
+) *client {
 	c := &client{number: len(w.clients), clock: clock.NewSkewed(clock.Runtime()), links: map[int]*simredis.Link{}}
 	for i, master := range w.masters {
 		if trip, listed := trips[i]; listed {
@@ -127,28 +133,35 @@ func (w *world) connectWith(newClient constructor, trips map[int]time.Duration, 
 			c.connections = append(c.connections, redis.NewClient(o))
 		}
 	}
-	defaults := []redlock.Option{use(redlock.WithClock)(c.clock), use(redlock.WithRandom)(w.rng), redlock.WithOwner(c.String())}
+
+	defaults := []redlock.Option{
+		use(redlock.WithClock)(c.clock),
+		use(redlock.WithRandom)(w.rng),
+		redlock.WithOwner(c.String()),
+	}
 	var err error
 	c.Client, err = newClient(c.connections, append(defaults, opts...)...)
-	must(w, err)
+	require.NoError(w, err)
+
 	w.clients = append(w.clients, c)
 	return c
 }
 
 func (c *client) String() string { return fmt.Sprint("client ", c.number) }
 
-// warmUp opens a connection to each master, and loads the script.
+// warmUp opens a connection to each master, and loads the script. It overrides every client option
+// that could make the call fail.
 func (c *client) warmUp(ctx context.Context) error {
-	const patience = 10 * time.Second
-	return c.Do(ctx, "warm-up of "+c.String(), func(context.Context, *redlock.Lock) error { return nil },
-		redlock.WithExclusive(), redlock.WithTTL(2*patience), redlock.WithAutoExtend(2*patience), redlock.WithMinHold(0),
-		redlock.WithMasterTimeout(patience), redlock.WithRejoinDelay(0), redlock.WithFenceRetention(time.Hour))
+	const timeout = 10 * time.Second
+	return c.Do(ctx, "warm-up of "+c.String(), noWork,
+		redlock.WithExclusive(), redlock.WithTTL(2*timeout), redlock.WithAutoExtend(2*timeout), redlock.WithMinHold(0),
+		redlock.WithMasterTimeout(timeout), redlock.WithRejoinDelay(0), redlock.WithFenceRetention(time.Hour))
 }
 
-// sleep reports whether d has passed before ctx has ended.
+// sleep waits for d, and returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool { return clock.Runtime().Sleep(ctx, d) == nil }
 
-// rng are random numbers for several goroutines.
+// An rng is a seeded random number generator that is safe for concurrent use.
 type rng struct {
 	mu     sync.Mutex
 	random *rand.Rand
@@ -156,22 +169,26 @@ type rng struct {
 
 func newRNG(seed uint64) *rng { return &rng{random: rand.New(rand.NewPCG(seed, 1))} }
 
-func (d *rng) intn(n int) int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.random.IntN(n)
+// intn returns a number in [0, n).
+func (r *rng) intn(n int) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.random.IntN(n)
 }
 
-func (d *rng) upTo(most time.Duration) time.Duration { return time.Duration(d.intn(int(most) + 1)) }
+// upTo returns a duration in [0, most].
+func (r *rng) upTo(most time.Duration) time.Duration { return time.Duration(r.intn(int(most) + 1)) }
 
-func (d *rng) percent(chance int) bool { return d.intn(100) < chance }
+// percent returns true with the given chance.
+func (r *rng) percent(chance int) bool { return r.intn(100) < chance }
 
-func oneOf[T any](d interface{ intn(int) int }, values ...T) T { return values[d.intn(len(values))] }
+// oneOf returns one of the values at random. Repeating a value makes it more likely.
+func oneOf[T any](r interface{ intn(int) int }, values ...T) T { return values[r.intn(len(values))] }
 
-// Read implements io.Reader, for the clients.
-func (d *rng) Read(p []byte) (int, error) {
+// Read implements io.Reader, for redlock.WithRandom.
+func (r *rng) Read(p []byte) (int, error) {
 	for i := range p {
-		p[i] = byte(d.intn(256))
+		p[i] = byte(r.intn(256))
 	}
 	return len(p), nil
 }
