@@ -19,31 +19,31 @@ func TestGuardsFindEachKindOfLockAfterBind(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			locks := redlocktest.New(t, option, redlock.WithTTL(redlock.MaxTTL))
 			if kind == "slot" {
-				acquire(t, t.Context(), locks.Client, "alone") // so that the next holder has slot 1
+				mustAcquire(t, t.Context(), locks.Client, "alone") // so that the next holder has slot 1
 			}
-			l := acquire(t, t.Context(), locks.Client, "alone")
+			l := mustAcquire(t, t.Context(), locks.Client, "alone")
 			ctx, cancel := l.Bind(t.Context())
 			defer cancel()
-			wantGuardsToFind(t, ctx, l, kind == "shared")
+			assertGuardsFind(t, ctx, l, kind == "shared")
 
 			set, err := locks.AcquireAll(t.Context(), []string{"member"})
 			must(t, err)
 			ctx, cancel = set.Bind(t.Context())
 			defer cancel()
-			wantGuardsToFind(t, ctx, set.Lock("member"), kind == "shared")
+			assertGuardsFind(t, ctx, set.Lock("member"), kind == "shared")
 		})
 	}
 }
 
-// wantGuardsToFind tries each guard that reads a lock from its context.
-func wantGuardsToFind(t *testing.T, ctx context.Context, l *redlock.Lock, reads bool) {
+// assertGuardsFind tries each guard that reads a lock from its context.
+func assertGuardsFind(t *testing.T, ctx context.Context, l *redlock.Lock, reads bool) {
 	t.Helper()
 	row := transport.SlotKey(l.Name(), l.Slot())
-	if got := wantRows(t, ctx, row)[row]; got != l.Token() {
+	if got := assertGuardedRows(t, ctx, row)[row]; got != l.Token() {
 		t.Errorf("the table gets the token %d, want %d", got, l.Token())
 	}
 
-	req := request().WithContext(ctx)
+	req := newRequest().WithContext(ctx)
 	fence.SetHeader(req, l.Token())
 	if marked := req.Header.Get("Fencing-Token-Shared") != ""; marked != reads {
 		t.Errorf("the request is marked as a reader's: %t", marked)
@@ -55,5 +55,5 @@ func wantGuardsToFind(t *testing.T, ctx context.Context, l *redlock.Lock, reads 
 	}
 	get := func(tx *sql.Tx) error { return sqlStock.Get(ctx, tx, "k", l.Token(), new(string)) }
 	onSQLite := failingWith(readOnlyIs(""), errors.New("no such function"))
-	must(t, play(t, get, onSQLite, statement))
+	must(t, runScript(t, get, onSQLite, statement))
 }

@@ -12,7 +12,7 @@ import (
 // The deposit is that of the examples: a read and a write with the token of one lock.
 func TestDepositPassesExploreWithEachGuard(t *testing.T) {
 	eachGuard(t, func(t *testing.T, fresh func(testing.TB) resource) {
-		var account watched
+		var account watchedResource
 		deposit := func(n int) func(context.Context, *redlocktest.Process) error {
 			return func(ctx context.Context, p *redlocktest.Process) error {
 				return p.Client.Do(ctx, "account", func(ctx context.Context, l *redlock.Lock) error {
@@ -35,20 +35,20 @@ func TestDepositPassesExploreWithEachGuard(t *testing.T) {
 	})
 }
 
-// A watched resource remembers the largest token, with which a read changes nothing.
-type watched struct {
+// A watchedResource resource remembers the largest token, with which a read changes nothing.
+type watchedResource struct {
 	mu       sync.Mutex
 	resource resource
 	seen     redlock.Token
 }
 
-func (w *watched) reset(r resource) {
+func (w *watchedResource) reset(r resource) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.resource, w.seen = r, 1
 }
 
-func (w *watched) with(token redlock.Token, operation func(resource) error) func(context.Context) error {
+func (w *watchedResource) with(token redlock.Token, operation func(resource) error) func(context.Context) error {
 	return func(context.Context) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -57,7 +57,7 @@ func (w *watched) with(token redlock.Token, operation func(resource) error) func
 	}
 }
 
-func (w *watched) peek() (any, error) {
+func (w *watchedResource) peek() (any, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.resource.read(w.seen)

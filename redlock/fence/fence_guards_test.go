@@ -54,7 +54,7 @@ func (f inFile) read(token redlock.Token) (int, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
-	return number(f.t, string(text)), err
+	return parseNumber(f.t, string(text)), err
 }
 
 func (f inFile) write(token redlock.Token, value int) error {
@@ -79,7 +79,7 @@ func (r inRedis) read(token redlock.Token) (int, error) {
 	if ok != (text != "") {
 		r.t.Errorf("ok is %v, and the value is %q", ok, text)
 	}
-	return number(r.t, text), err
+	return parseNumber(r.t, text), err
 }
 
 func (r inRedis) write(token redlock.Token, value int) error {
@@ -132,7 +132,7 @@ func openHTTP(t testing.TB) func(testing.TB) resource {
 	path := func(req *http.Request) string { return req.URL.Path }
 	server := httptest.NewServer(fence.Handler(new(fence.Guards), path, http.HandlerFunc(
 		func(w http.ResponseWriter, req *http.Request) {
-			at := &stored[number(t, strings.TrimPrefix(req.URL.Path, "/"))]
+			at := &stored[parseNumber(t, strings.TrimPrefix(req.URL.Path, "/"))]
 			switch req.Method {
 			case http.MethodGet:
 				w.Write(*at)
@@ -157,7 +157,7 @@ func (h overHTTP) read(token redlock.Token) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return number(h.t, text), nil
+	return parseNumber(h.t, text), nil
 }
 
 func (h overHTTP) write(token redlock.Token, value int) error {

@@ -27,8 +27,8 @@ func sharedFolder(t *testing.T, mode fs.FileMode) *fence.File {
 	return fence.NewFile("report")
 }
 
-// as runs a function as a user, whose group has the same number.
-func as(t *testing.T, user int, do func() error) error {
+// asUser runs a function as a user, whose group has the same number.
+func asUser(t *testing.T, user int, do func() error) error {
 	must(t, errors.Join(syscall.Setegid(user), syscall.Seteuid(user)))
 	defer func() { must(t, errors.Join(syscall.Seteuid(0), syscall.Setegid(0))) }()
 	return do()
@@ -42,10 +42,10 @@ func writing(file *fence.File, token redlock.Token) func() error {
 	return func() error { return file.Write(token, []byte("new")) }
 }
 
-const accessList, defaultList = "system.posix_acl_access", "system.posix_acl_default"
+const accessACL, defaultACL = "system.posix_acl_access", "system.posix_acl_default"
 
-// allowOnly sets a list that gives these permissions to the owner and to one more user, and none to the group.
-func allowOnly(t *testing.T, path, list string, user, perm uint32) {
+// setACL sets a list that gives these permissions to the owner and to one more user, and none to the group.
+func setACL(t *testing.T, path, list string, user, perm uint32) {
 	const noID = 1<<32 - 1
 	data, err := binary.Append(nil, binary.LittleEndian,
 		[]uint32{2, perm<<16 | 1, noID, perm<<16 | 2, user, 4, noID, perm<<16 | 16, noID, 32, noID})
@@ -59,47 +59,47 @@ func allowOnly(t *testing.T, path, list string, user, perm uint32) {
 	must(t, err)
 }
 
-func listOf(path string) []byte {
+func readACL(path string) []byte {
 	data := make([]byte, 1024)
-	size, _ := syscall.Getxattr(path, accessList, data)
+	size, _ := syscall.Getxattr(path, accessACL, data)
 	return data[:max(size, 0)]
 }
 
 func TestWriteKeepsTheAccessControlList(t *testing.T) {
 	t.Chdir(t.TempDir())
 	must(t, errors.Join(os.WriteFile("with", nil, 0o600), os.WriteFile("without", nil, 0o640)))
-	allowOnly(t, "with", accessList, alice, 6)
-	allowOnly(t, ".", accessList, alice, 7)
-	allowOnly(t, ".", defaultList, bob, 7) // drafts inherit it
+	setACL(t, "with", accessACL, alice, 6)
+	setACL(t, ".", accessACL, alice, 7)
+	setACL(t, ".", defaultACL, bob, 7) // drafts inherit it
 	for _, path := range []string{"with", "without"} {
-		want := listOf(path)
+		want := readACL(path)
 		must(t, fence.NewFile(path).Write(33, []byte("new")))
-		if got := listOf(path); !slices.Equal(got, want) {
+		if got := readACL(path); !slices.Equal(got, want) {
 			t.Errorf("%s has the list %v, want %v", path, got, want)
 		}
 	}
-	if got, want := listOf(".with.fence/token"), listOf("."); !slices.Equal(got, want) {
+	if got, want := readACL(".with.fence/token"), readACL("."); !slices.Equal(got, want) {
 		t.Errorf("the record has the list %v, want %v", got, want)
 	}
 }
 
-func TestWriteByAUserOfTheListKeepsTheOwnersAccess(t *testing.T) {
+func TestWriteByAUserInTheACLKeepsTheOwnersAccess(t *testing.T) {
 	file := sharedFolder(t, 0o777)
-	must(t, as(t, alice, func() error { return os.WriteFile("report", nil, 0o600) }))
-	allowOnly(t, "report", accessList, bob, 6)
+	must(t, asUser(t, alice, func() error { return os.WriteFile("report", nil, 0o600) }))
+	setACL(t, "report", accessACL, bob, 6)
 	for i, user := range []int{bob, alice, bob, alice} {
-		must(t, as(t, user, reading(file, redlock.Token(33+i))))
-		must(t, as(t, user, writing(file, redlock.Token(33+i))))
-		mustBe(t, as(t, bob+1, reading(file, redlock.Token(33+i))), fs.ErrPermission)
+		must(t, asUser(t, user, reading(file, redlock.Token(33+i))))
+		must(t, asUser(t, user, writing(file, redlock.Token(33+i))))
+		mustBe(t, asUser(t, bob+1, reading(file, redlock.Token(33+i))), fs.ErrPermission)
 	}
 }
 
 func TestEachUserRenewsTheRecord(t *testing.T) {
 	file := sharedFolder(t, 0o777)
-	must(t, as(t, alice, writing(file, 33)))
+	must(t, asUser(t, alice, writing(file, 33)))
 	old := time.Now().AddDate(-1, 0, 0)
 	must(t, os.Chtimes(".report.fence/token/33", old, old))
-	must(t, as(t, bob, reading(file, 34)))
+	must(t, asUser(t, bob, reading(file, 34)))
 	info, err := os.Stat(".report.fence/token/34")
 	must(t, err)
 	if info.ModTime().Before(old.AddDate(0, 6, 0)) {
@@ -109,17 +109,17 @@ func TestEachUserRenewsTheRecord(t *testing.T) {
 
 func TestReadInAStickyFolderDoesNotLockTheOwnerOut(t *testing.T) {
 	create := func(t *testing.T) {
-		must(t, as(t, alice, func() error { return os.WriteFile("report", nil, 0o644) }))
+		must(t, asUser(t, alice, func() error { return os.WriteFile("report", nil, 0o644) }))
 	}
 	for name, before := range map[string]func(*testing.T, *fence.File){
 		"root is first": func(t *testing.T, _ *fence.File) { create(t) },
 		"another user is first": func(t *testing.T, file *fence.File) {
 			create(t)
-			testenv.ErrorContains(t, as(t, bob, reading(file, 31)), "sticky")
+			testenv.ErrorContains(t, asUser(t, bob, reading(file, 31)), "sticky")
 		},
 		"the file is missing": func(t *testing.T, file *fence.File) {
 			mustBe(t, reading(file, 31)(), fs.ErrNotExist)
-			must(t, as(t, alice, writing(file, 32)))
+			must(t, asUser(t, alice, writing(file, 32)))
 		},
 		"an earlier release has left a record of root": func(t *testing.T, _ *fence.File) {
 			create(t)
@@ -130,9 +130,9 @@ func TestReadInAStickyFolderDoesNotLockTheOwnerOut(t *testing.T) {
 			file := sharedFolder(t, 0o777|fs.ModeSticky)
 			before(t, file)
 			must(t, reading(file, 33)())
-			mustBeStale(t, as(t, alice, writing(file, 32)), fence.StaleError{Token: 32, Seen: 33})
-			must(t, as(t, alice, writing(file, 34)))
-			mustBe(t, as(t, bob, reading(file, 35)), fs.ErrPermission)
+			requireStale(t, asUser(t, alice, writing(file, 32)), fence.StaleError{Token: 32, Seen: 33})
+			must(t, asUser(t, alice, writing(file, 34)))
+			mustBe(t, asUser(t, bob, reading(file, 35)), fs.ErrPermission)
 		})
 	}
 }

@@ -20,15 +20,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// report returns the guarded file report in a new working folder. Token 33 has written it.
-func report(t *testing.T) *fence.File {
+// newReport returns the guarded file report in a new working folder. Token 33 has written it.
+func newReport(t *testing.T) *fence.File {
 	t.Chdir(t.TempDir())
 	file := fence.NewFile("report")
 	must(t, file.Write(33, []byte("old")))
 	return file
 }
 
-func wantContents(t *testing.T, path, want string) {
+func assertContents(t *testing.T, path, want string) {
 	t.Helper()
 	if got, err := os.ReadFile(path); string(got) != want || err != nil {
 		t.Errorf("%s has %q, %v; want %q", path, got, err, want)
@@ -39,7 +39,7 @@ func TestReadOfAMissingFileRecordsTheToken(t *testing.T) {
 	t.Chdir(t.TempDir())
 	_, err := fence.NewFile("report").Read(34)
 	mustBe(t, err, fs.ErrNotExist)
-	mustBeStale(t, fence.NewFile("report").Write(33, nil), fence.StaleError{Token: 33, Seen: 34})
+	requireStale(t, fence.NewFile("report").Write(33, nil), fence.StaleError{Token: 33, Seen: 34})
 
 	if _, err = fence.NewFile("unmounted/report").Read(34); err == nil || errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("without a folder for the token: %v", err)
@@ -47,7 +47,7 @@ func TestReadOfAMissingFileRecordsTheToken(t *testing.T) {
 }
 
 func TestOpenShowsNoLaterWrite(t *testing.T) {
-	file := report(t)
+	file := newReport(t)
 	opened, err := file.Open(33)
 	must(t, err)
 	defer opened.Close()
@@ -56,7 +56,7 @@ func TestOpenShowsNoLaterWrite(t *testing.T) {
 }
 
 func TestWriteKeepsTheFileIfItsInputFails(t *testing.T) {
-	report(t)
+	newReport(t)
 	for _, path := range []string{"report", "missing"} {
 		file := fence.NewFileWithoutSync(path)
 		for _, failure := range failures {
@@ -65,9 +65,9 @@ func TestWriteKeepsTheFileIfItsInputFails(t *testing.T) {
 			}
 		}
 		// The failed writes have recorded their token, and a stale write does not read its input.
-		mustBeStale(t, file.WriteFrom(33, iotest.ErrReader(errFailure)), fence.StaleError{Token: 33, Seen: 34})
+		requireStale(t, file.WriteFrom(33, iotest.ErrReader(errFailure)), fence.StaleError{Token: 33, Seen: 34})
 	}
-	wantContents(t, "report", "old")
+	assertContents(t, "report", "old")
 	_, err := os.Stat("missing")
 	mustBe(t, err, fs.ErrNotExist)
 	if drafts, _ := filepath.Glob(".*.fence/*draft*"); drafts != nil {
@@ -103,7 +103,7 @@ func TestWriteDoesNotHoldItsContentsInMemory(t *testing.T) {
 }
 
 func TestFileHasOneTokenForAllItsNames(t *testing.T) {
-	file := report(t)
+	file := newReport(t)
 	must(t, os.MkdirAll("a/b", 0o755))
 	for link, target := range map[string]string{"link": "report", "a/up": "../link", "deep": "a/b", "around": "deep/../up", "early": "later"} {
 		must(t, os.Symlink(target, link))
@@ -114,11 +114,11 @@ func TestFileHasOneTokenForAllItsNames(t *testing.T) {
 	for _, name := range []string{"link", "a/up", "deep/../up", "around", absolute} {
 		token++
 		must(t, fence.NewFile(name).Write(token, []byte(name)))
-		mustBeStale(t, file.Write(token-1, nil), fence.StaleError{Token: token - 1, Seen: token})
-		wantContents(t, "report", name)
+		requireStale(t, file.Write(token-1, nil), fence.StaleError{Token: token - 1, Seen: token})
+		assertContents(t, "report", name)
 	}
 	must(t, fence.NewFile("early").Write(33, []byte("new")))
-	wantContents(t, "later", "new")
+	assertContents(t, "later", "new")
 }
 
 func TestFileRefusesWhatIsNotARegularFile(t *testing.T) {
@@ -149,9 +149,9 @@ func TestWriteKeepsPermissionsAndOwner(t *testing.T) {
 	}
 }
 
-func TestFileRefusesEveryTokenIfItsRecordIsDamaged(t *testing.T) {
+func TestFileRefusesEveryTokenIfItsRecordIsCorrupt(t *testing.T) {
 	for _, names := range [][]string{{}, {"x"}, {"033"}, {"-1"}, {"9007199254740992"}, {"30", "33"}} {
-		file := report(t)
+		file := newReport(t)
 		must(t, os.Remove(".report.fence/token/33"))
 		for _, name := range names {
 			must(t, os.WriteFile(".report.fence/token/"+name, nil, 0o644))
@@ -159,12 +159,12 @@ func TestFileRefusesEveryTokenIfItsRecordIsDamaged(t *testing.T) {
 		_, err := file.Read(34)
 		testenv.ErrorContains(t, err, "corrupt")
 		testenv.ErrorContains(t, file.Write(34, nil), "corrupt")
-		wantContents(t, "report", "old")
+		assertContents(t, "report", "old")
 	}
 }
 
 func TestRecordInUseLooksNeitherOldNorEmpty(t *testing.T) {
-	file := report(t)
+	file := newReport(t)
 	must(t, os.Truncate(".report.fence/token/33", 0)) // as earlier releases leave it
 	old := time.Now().AddDate(-1, 0, 0)
 	each := func(do func(path string, info fs.FileInfo)) {

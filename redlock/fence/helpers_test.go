@@ -58,8 +58,8 @@ var (
 	bounded = testenv.Bounded
 )
 
-// mustBeStale ends the test unless err is a refusal with these tokens.
-func mustBeStale(t testing.TB, err error, want fence.StaleError) {
+// requireStale ends the test unless err is a refusal with these tokens.
+func requireStale(t testing.TB, err error, want fence.StaleError) {
 	t.Helper()
 	mustBe(t, err, fence.ErrStale)
 	if stale, ok := errors.AsType[*fence.StaleError](err); !ok || *stale != want {
@@ -67,8 +67,8 @@ func mustBeStale(t testing.TB, err error, want fence.StaleError) {
 	}
 }
 
-// number returns the number in a text, 0 for an empty one.
-func number(t testing.TB, text string) int {
+// parseNumber returns the number in a text, 0 for an empty one.
+func parseNumber(t testing.TB, text string) int {
 	t.Helper()
 	if text == "" {
 		return 0

@@ -16,8 +16,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// request returns a request with these tokens in its header.
-func request(tokens ...string) *http.Request {
+// newRequest returns a request with these tokens in its header.
+func newRequest(tokens ...string) *http.Request {
 	req := httptest.NewRequest(http.MethodPut, "/invoice/4711", strings.NewReader("paid"))
 	for _, token := range tokens {
 		req.Header.Add(fence.Header, token)
@@ -25,15 +25,15 @@ func request(tokens ...string) *http.Request {
 	return req
 }
 
-// answer returns the response of a handler.
-func answer(h http.Handler, req *http.Request) *http.Response {
+// serve returns the response of a handler.
+func serve(h http.Handler, req *http.Request) *http.Response {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, req)
 	return w.Result()
 }
 
-// handlers returns both handlers that need a token.
-func handlers(next http.Handler) map[string]http.Handler {
+// bothHandlers returns both handlers that need a token.
+func bothHandlers(next http.Handler) map[string]http.Handler {
 	path := func(req *http.Request) string { return req.URL.Path }
 	return map[string]http.Handler{
 		"Handler": fence.Handler(new(fence.Guards), path, next),
@@ -42,16 +42,16 @@ func handlers(next http.Handler) map[string]http.Handler {
 }
 
 func TestHandlersRefuseAMissingOrInvalidToken(t *testing.T) {
-	for name, h := range handlers(notReached(t)) {
-		resp := answer(h, request())
-		if body := bodyOf(t, resp); resp.StatusCode != http.StatusPreconditionRequired || !strings.Contains(body, fence.Header) {
+	for name, h := range bothHandlers(notReached(t)) {
+		resp := serve(h, newRequest())
+		if body := readBody(t, resp); resp.StatusCode != http.StatusPreconditionRequired || !strings.Contains(body, fence.Header) {
 			t.Errorf("%s: %s: %s", name, resp.Status, body)
 		}
 		for _, tokens := range [][]string{
 			{""}, {" "}, {"x"}, {"-1"}, {"+1"}, {"01"}, {"0"}, {"1.0"}, {"1e3"}, {"0x10"}, {"1_0"}, {"１"}, {"1, 2"},
 			{"9007199254740992"}, {"18446744073709551616"}, {"33", "34"}, {"33", "33"},
 		} {
-			if resp := answer(h, request(tokens...)); resp.StatusCode != http.StatusBadRequest {
+			if resp := serve(h, newRequest(tokens...)); resp.StatusCode != http.StatusBadRequest {
 				t.Errorf("%s: %q: %s", name, tokens, resp.Status)
 			}
 		}
@@ -64,7 +64,7 @@ func notReached(t *testing.T) http.Handler {
 	})
 }
 
-func bodyOf(t *testing.T, resp *http.Response) string {
+func readBody(t *testing.T, resp *http.Response) string {
 	t.Helper()
 	text, err := io.ReadAll(resp.Body)
 	must(t, err)
@@ -72,15 +72,15 @@ func bodyOf(t *testing.T, resp *http.Response) string {
 }
 
 func TestHandlerAnswers412WithBothTokens(t *testing.T) {
-	h := handlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))["Handler"]
-	answer(h, request("34"))
-	resp := answer(h, request("33"))
+	h := bothHandlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))["Handler"]
+	serve(h, newRequest("34"))
+	resp := serve(h, newRequest("33"))
 	var body struct {
 		Status      int
 		Detail      string
 		Token, Seen int64
 	}
-	must(t, json.Unmarshal([]byte(bodyOf(t, resp)), &body))
+	must(t, json.Unmarshal([]byte(readBody(t, resp)), &body))
 	if resp.StatusCode != http.StatusPreconditionFailed || body.Status != http.StatusPreconditionFailed ||
 		body.Token != 33 || body.Seen != 34 || !strings.Contains(body.Detail, "33 is below 34") {
 		t.Errorf("%s: %+v", resp.Status, body)
@@ -92,9 +92,9 @@ func TestHandlerAnswers412WithBothTokens(t *testing.T) {
 
 // If a cache answered a read, the guard would not see its token.
 func TestHandlersForbidCaching(t *testing.T) {
-	for name, h := range handlers(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(nil) })) {
-		for _, req := range []*http.Request{request("34"), request("33"), request("x"), request()} {
-			resp := answer(h, req)
+	for name, h := range bothHandlers(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(nil) })) {
+		for _, req := range []*http.Request{newRequest("34"), newRequest("33"), newRequest("x"), newRequest()} {
+			resp := serve(h, req)
 			if got := resp.Header.Get("Cache-Control"); got != "no-store" {
 				t.Errorf("%s: %s: Cache-Control: %s", name, resp.Status, got)
 			}
@@ -103,11 +103,11 @@ func TestHandlersForbidCaching(t *testing.T) {
 }
 
 func TestTokenFromReturnsTheTokenInAHandler(t *testing.T) {
-	for name, h := range handlers(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+	for name, h := range bothHandlers(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		token, ok := fence.TokenFrom(req.Context())
 		fmt.Fprint(w, token, ok)
 	})) {
-		if got := bodyOf(t, answer(h, request("33"))); got != "33 true" {
+		if got := readBody(t, serve(h, newRequest("33"))); got != "33 true" {
 			t.Errorf("%s: %s", name, got)
 		}
 	}
@@ -121,10 +121,10 @@ func TestErrorAnswers412IfAStoreRefuses(t *testing.T) {
 			fence.Error(w, fmt.Errorf("pay: %w", err))
 		}
 	}))
-	if err := fence.Refused(answer(h, request("34"))); err != nil {
+	if err := fence.Refused(serve(h, newRequest("34"))); err != nil {
 		t.Error(err)
 	}
-	mustBeStale(t, fence.Refused(answer(h, request("33"))), fence.StaleError{Token: 33, Seen: 34})
+	requireStale(t, fence.Refused(serve(h, newRequest("33"))), fence.StaleError{Token: 33, Seen: 34})
 }
 
 func TestErrorHidesOtherErrors(t *testing.T) {
@@ -138,7 +138,7 @@ func TestErrorHidesOtherErrors(t *testing.T) {
 func TestHandlerAnswers404WithoutAResource(t *testing.T) {
 	none := func(*http.Request) string { return "" }
 	h := fence.Handler(new(fence.Guards), none, notReached(t))
-	if resp := answer(h, request("33")); resp.StatusCode != http.StatusNotFound {
+	if resp := serve(h, newRequest("33")); resp.StatusCode != http.StatusNotFound {
 		t.Error(resp.Status)
 	}
 }
@@ -148,8 +148,8 @@ type roundTrip func(*http.Request) (*http.Response, error)
 
 func (f roundTrip) RoundTrip(req *http.Request) (*http.Response, error) { return f(req) }
 
-// sent returns the tokens that a Transport sends for a request.
-func sent(t *testing.T, req *http.Request) (tokens []string, err error) {
+// sentTokens returns the tokens that a Transport sends for a request.
+func sentTokens(t *testing.T, req *http.Request) (tokens []string, err error) {
 	t.Helper()
 	before := req.Header.Clone()
 	_, err = (&fence.Transport{Base: roundTrip(func(req *http.Request) (*http.Response, error) {
@@ -163,32 +163,32 @@ func sent(t *testing.T, req *http.Request) (tokens []string, err error) {
 }
 
 func TestTransportSendsTheTokenOfTheHeaderOrTheContext(t *testing.T) {
-	req := request()
+	req := newRequest()
 	req = req.WithContext(fence.WithToken(req.Context(), 33))
 	for _, want := range []redlock.Token{33, 34} {
 		if want == 34 {
 			fence.SetHeader(req, want) // counts more than the context
 		}
-		if tokens, err := sent(t, req); fmt.Sprint(tokens) != fmt.Sprintf("[%d]", want) || err != nil {
+		if tokens, err := sentTokens(t, req); fmt.Sprint(tokens) != fmt.Sprintf("[%d]", want) || err != nil {
 			t.Errorf("sent %q, %v; want %d", tokens, err, want)
 		}
 	}
 }
 
-// A closing body records that it was closed.
-type closing struct {
+// A closeRecorder body records that it was closed.
+type closeRecorder struct {
 	io.Reader
 	closed bool
 }
 
-func (c *closing) Close() error { c.closed = true; return nil }
+func (c *closeRecorder) Close() error { c.closed = true; return nil }
 
 func TestTransportRefusesARequestWithoutAToken(t *testing.T) {
 	zero := fence.WithToken(t.Context(), 0)
-	for _, req := range []*http.Request{request(), request("x"), request("33", "34"), request().WithContext(zero)} {
-		body := &closing{Reader: req.Body}
+	for _, req := range []*http.Request{newRequest(), newRequest("x"), newRequest("33", "34"), newRequest().WithContext(zero)} {
+		body := &closeRecorder{Reader: req.Body}
 		req.Body = body
-		tokens, err := sent(t, req)
+		tokens, err := sentTokens(t, req)
 		mustBe(t, err, redlock.ErrInvalid)
 		if tokens != nil || !body.closed {
 			t.Errorf("sent %q; closed the body: %v", tokens, body.closed)
@@ -218,7 +218,7 @@ func TestRefusedIgnoresOtherResponses(t *testing.T) {
 		if err := fence.Refused(resp); err != nil {
 			t.Errorf("%d %s %.40s: %v", c.status, c.kind, c.body, err)
 		}
-		if got := bodyOf(t, resp); got != c.body {
+		if got := readBody(t, resp); got != c.body {
 			t.Errorf("the body changed from %.40q to %.40q", c.body, got)
 		}
 	}
@@ -226,13 +226,13 @@ func TestRefusedIgnoresOtherResponses(t *testing.T) {
 
 func TestRefusedKeepsTheBodyReadable(t *testing.T) {
 	const text = `{"token":33,"seen":34}`
-	body := &closing{Reader: strings.NewReader(text)}
+	body := &closeRecorder{Reader: strings.NewReader(text)}
 	resp := &http.Response{
 		StatusCode: http.StatusPreconditionFailed, Body: body,
 		Header: http.Header{"Content-Type": {"application/problem+json; charset=utf-8"}},
 	}
-	mustBeStale(t, fence.Refused(resp), fence.StaleError{Token: 33, Seen: 34})
-	if got := bodyOf(t, resp); got != text {
+	requireStale(t, fence.Refused(resp), fence.StaleError{Token: 33, Seen: 34})
+	if got := readBody(t, resp); got != text {
 		t.Error(got)
 	}
 	if err := resp.Body.Close(); err != nil || !body.closed {
@@ -240,7 +240,7 @@ func TestRefusedKeepsTheBodyReadable(t *testing.T) {
 	}
 }
 
-func TestNoResponseMayBeCached(t *testing.T) {
+func TestHandlersOverrideTheCacheHeadersOfTheWrappedHandler(t *testing.T) {
 	allow := func(w http.ResponseWriter) {
 		w.Header().Set("Cache-Control", "max-age=60")
 		w.Header().Set("CDN-Cache-Control", "max-age=60")
@@ -252,15 +252,15 @@ func TestNoResponseMayBeCached(t *testing.T) {
 		"copy":         func(w http.ResponseWriter, req *http.Request) { allow(w); io.CopyN(w, req.Body, 4) },
 		"flush":        func(w http.ResponseWriter, _ *http.Request) { allow(w); w.(http.Flusher).Flush() },
 	} {
-		for kind, h := range handlers(next) {
-			if got := answer(h, request("33")).Header; got.Get("Cache-Control") != "no-store" || got.Get("CDN-Cache-Control") != "" {
+		for kind, h := range bothHandlers(next) {
+			if got := serve(h, newRequest("33")).Header; got.Get("Cache-Control") != "no-store" || got.Get("CDN-Cache-Control") != "" {
 				t.Errorf("%s, %s: %v", kind, name, got)
 			}
 		}
 	}
 }
 
-func TestNextCanControlItsConnection(t *testing.T) {
+func TestWrappedHandlerCanControlItsConnection(t *testing.T) {
 	server := httptest.NewServer(fence.Require(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		deadlineErr := http.NewResponseController(w).SetWriteDeadline(time.Time{})
 		conn, _, err := w.(http.Hijacker).Hijack()
@@ -297,7 +297,7 @@ func TestTransportReturnsAnErrorWithoutARetry(t *testing.T) {
 	for _, failure := range failures {
 		calls := 0
 		base := roundTrip(func(*http.Request) (*http.Response, error) { calls++; return nil, failure })
-		if _, err := (&fence.Transport{Base: base}).RoundTrip(request("33")); !errors.Is(err, failure) || calls != 1 {
+		if _, err := (&fence.Transport{Base: base}).RoundTrip(newRequest("33")); !errors.Is(err, failure) || calls != 1 {
 			t.Errorf("got %v after %d calls, want %v", err, calls, failure)
 		}
 	}

@@ -28,7 +28,7 @@ func TestDoRecordsTheTokenEvenIfTheOperationFails(t *testing.T) {
 			t.Errorf("%s: got error %v", what, err)
 		}
 		notRun := func() error { t.Errorf("%s: a refused operation ran", what); return nil }
-		mustBeStale(t, g.Do(33, notRun), fence.StaleError{Token: 33, Seen: 34})
+		requireStale(t, g.Do(33, notRun), fence.StaleError{Token: 33, Seen: 34})
 		mustBe(t, g.Do(0, notRun), redlock.ErrInvalid)
 		must(t, g.Do(34, func() error { return nil }))
 	}
@@ -65,17 +65,17 @@ func TestGuardsSeparateResources(t *testing.T) {
 	must(t, g.Do("a", 34, func() error {
 		return g.Do("b", 33, func() error { return nil }) // while an operation on a runs
 	}))
-	mustBeStale(t, g.Do("a", 33, func() error { return nil }), fence.StaleError{Token: 33, Seen: 34})
+	requireStale(t, g.Do("a", 33, func() error { return nil }), fence.StaleError{Token: 33, Seen: 34})
 	must(t, g.Do("b", 33, func() error { return nil }))
 }
 
-func TestGuardsReturnTheErrorOfTheOperationAndKeepItsToken(t *testing.T) {
+func TestGuardsReturnTheOperationsErrorAndKeepItsToken(t *testing.T) {
 	for _, call := range []func(*fence.Guards, string, redlock.Token, func() error) error{(*fence.Guards).Do, (*fence.Guards).Read} {
 		for _, failure := range failures {
 			var g fence.Guards
 			fail := func() error { return failure }
-			wantUnchanged(t, call(&g, "a", 34, fail), failure)
-			mustBeStale(t, call(&g, "a", 33, fail), fence.StaleError{Token: 33, Seen: 34})
+			assertSameError(t, call(&g, "a", 34, fail), failure)
+			requireStale(t, call(&g, "a", 33, fail), fence.StaleError{Token: 33, Seen: 34})
 			mustBe(t, call(&g, "a", 0, fail), redlock.ErrInvalid)
 		}
 	}

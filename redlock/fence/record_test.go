@@ -247,7 +247,7 @@ func TestWriteSyncsEachStepBeforeTheNext(t *testing.T) {
 	}
 }
 
-func TestWriteSurvivesAnErrorOfTheDiskAtEachStep(t *testing.T) {
+func TestWriteSurvivesADiskErrorAtEachStep(t *testing.T) {
 	for failing := 1; ; failing++ {
 		file := NewFileWithoutSync(filepath.Join(t.TempDir(), "data"))
 		testenv.NoError(t, os.WriteFile(file.path, []byte("old"), 0o644))
@@ -272,7 +272,7 @@ func TestWriteSurvivesAnErrorOfTheDiskAtEachStep(t *testing.T) {
 }
 
 // One of the steps deletes the draft of an earlier holder, which could otherwise still replace the file.
-func TestFileReturnsAnErrorOfTheDiskAtEachStepOfATakeover(t *testing.T) {
+func TestFileReturnsADiskErrorAtEachStepOfATakeover(t *testing.T) {
 	for name, operation := range map[string]func(*File) (string, error){"read": reads(34), "write": writes(34)} {
 		for _, failure := range []error{syscall.EIO, syscall.ENOSPC, syscall.EACCES} {
 			for failing := 1; ; failing++ {

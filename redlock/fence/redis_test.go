@@ -46,7 +46,7 @@ func connectWithRepetition(t testing.TB, addr string, meanwhile func()) *redis.C
 	return client
 }
 
-func mustGet(t *testing.T, v *fence.Redis, token redlock.Token, want string) {
+func assertValue(t *testing.T, v *fence.Redis, token redlock.Token, want string) {
 	t.Helper()
 	if got, ok, err := v.Get(bounded(t), token); got != want || !ok || err != nil {
 		t.Errorf("got %q, %v, %v; want %q", got, ok, err, want)
@@ -80,8 +80,8 @@ func TestRedisAcceptsARepeatedOperation(t *testing.T) {
 	client := connectWithRepetition(t, startRedis(t), func() {})
 	v := fence.NewRedis(client, "guarded")
 	must(t, v.Set(bounded(t), 33, "7"))
-	mustGet(t, v, 33, "7")
-	mustBeStale(t, v.Set(bounded(t), 32, "8"), fence.StaleError{Token: 32, Seen: 33})
+	assertValue(t, v, 33, "7")
+	requireStale(t, v.Set(bounded(t), 32, "8"), fence.StaleError{Token: 32, Seen: 33})
 }
 
 func TestSetSucceedsWhenItsReplyIsLost(t *testing.T) {
@@ -92,10 +92,10 @@ func TestSetSucceedsWhenItsReplyIsLost(t *testing.T) {
 	must(t, v.Set(bounded(t), 33, "7"))
 	p.LoseReply()
 	must(t, v.Set(bounded(t), 33, "8"))
-	mustGet(t, v, 33, "8")
+	assertValue(t, v, 33, "8")
 }
 
-func TestSetFailsIfALaterHolderComesBeforeItsRepetition(t *testing.T) {
+func TestSetFailsIfALaterHolderWritesBeforeItsRetry(t *testing.T) {
 	addr := startRedis(t)
 	later := fence.NewRedis(connect(t, addr), "guarded")
 	must(t, later.Set(bounded(t), 32, "6"))
@@ -107,8 +107,8 @@ func TestSetFailsIfALaterHolderComesBeforeItsRepetition(t *testing.T) {
 		must(t, later.Set(bounded(t), 34, found+" and 8"))
 	})
 	err := fence.NewRedis(client, "guarded").Set(bounded(t), 33, "7")
-	mustBeStale(t, err, fence.StaleError{Token: 33, Seen: 34})
-	mustGet(t, later, 34, "7 and 8")
+	requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
+	assertValue(t, later, 34, "7 and 8")
 }
 
 func TestRedisKeepsValueAndTokenInOneKey(t *testing.T) {
@@ -130,7 +130,7 @@ func TestSetStoresAnyText(t *testing.T) {
 	v := fence.NewRedis(connect(t, startRedis(t)), "guarded")
 	for _, text := range []string{"", "\x00\xff\r\n", strings.Repeat("x", 1<<16), "stale"} {
 		must(t, v.Set(bounded(t), 1, text))
-		mustGet(t, v, 1, text)
+		assertValue(t, v, 1, text)
 	}
 }
 
@@ -164,7 +164,7 @@ func TestRedisLoadsAMissingScriptAgain(t *testing.T) {
 	v := fence.NewRedis(client, "guarded")
 	must(t, v.Set(bounded(t), 33, "7"))
 	must(t, client.ScriptFlush(bounded(t)).Err())
-	mustGet(t, v, 33, "7")
+	assertValue(t, v, 33, "7")
 }
 
 func TestRedisGetWritesNothingIfTheTokenIsThere(t *testing.T) {

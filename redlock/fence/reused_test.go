@@ -15,13 +15,13 @@ func TestGuardsKeepTheTokenOfAReusedName(t *testing.T) {
 	nothing := func() error { return nil }
 	testenv.Reused("item", func(name string) { must(t, guards.Do(name, 34, nothing)) })
 	testenv.Reused("item", func(name string) { must(t, guards.Read(name, 35, nothing)) })
-	mustBeStale(t, guards.Do("item", 33, nothing), fence.StaleError{Token: 33, Seen: 35})
+	requireStale(t, guards.Do("item", 33, nothing), fence.StaleError{Token: 33, Seen: 35})
 }
 
 func TestConstructorsCopyTheirNames(t *testing.T) {
 	var ctx context.Context
 	testenv.Reused("item", func(name string) { ctx = fence.WithLock(t.Context(), name, 0, 33) })
-	wantRows(t, ctx, "item")
+	assertGuardedRows(t, ctx, "item")
 
 	for _, newTable := range []func(string) fence.Table{fence.PostgresTable, fence.MySQLTable, fence.SQLiteTable} {
 		var table fence.Table

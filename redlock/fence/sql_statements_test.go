@@ -60,14 +60,14 @@ func TestSQLFailsWheneverItsUpdateFindsNoRow(t *testing.T) {
 		"Get":          {func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, new(string)) }, []step{readOnlyIs("off"), lockStock(33)}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			must(t, play(t, test.guard, test.steps...))
+			must(t, runScript(t, test.guard, test.steps...))
 			last := len(test.steps) - 1
 			refused := func(more ...step) error {
-				return play(t, test.guard, slices.Concat(test.steps[:last], []step{failingWith(test.steps[last], nil)}, more)...)
+				return runScript(t, test.guard, slices.Concat(test.steps[:last], []step{failingWith(test.steps[last], nil)}, more)...)
 			}
-			mustBe(t, play(t, test.guard, append(test.steps[:last:last], failingWith(test.steps[last], errBroken))...), errBroken)
+			mustBe(t, runScript(t, test.guard, append(test.steps[:last:last], failingWith(test.steps[last], errBroken))...), errBroken)
 			for _, later := range []any{int64(34), 34.0, "34"} {
-				mustBeStale(t, refused(selectStock("token", later)), fence.StaleError{Token: 33, Seen: 34})
+				requireStale(t, refused(selectStock("token", later)), fence.StaleError{Token: 33, Seen: 34})
 			}
 			mustBe(t, refused(failingWith(selectStock("token", nil), nil)), sql.ErrNoRows)
 			mustBe(t, refused(failingWith(selectStock("token", nil), errBroken)), errBroken)
@@ -83,31 +83,31 @@ func TestSQLFailsWheneverItsUpdateFindsNoRow(t *testing.T) {
 
 func TestGetSkipsTheUpdateOnlyForAReaderWhoseTokenTheRowHas(t *testing.T) {
 	get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, new(string)) }
-	must(t, play(t, get, readOnlyIs("on"), selectStock("token, n", int64(33))))
-	must(t, play(t, get, readOnlyIs("on"), selectStock("token, n", int64(32)), lockStock(33)))
-	mustBeStale(t, play(t, get, readOnlyIs("on"), selectStock("token, n", int64(34))), fence.StaleError{Token: 33, Seen: 34})
-	mustBe(t, play(t, get, failingWith(readOnlyIs(""), stateError("57014"))), stateError("57014"))
+	must(t, runScript(t, get, readOnlyIs("on"), selectStock("token, n", int64(33))))
+	must(t, runScript(t, get, readOnlyIs("on"), selectStock("token, n", int64(32)), lockStock(33)))
+	requireStale(t, runScript(t, get, readOnlyIs("on"), selectStock("token, n", int64(34))), fence.StaleError{Token: 33, Seen: 34})
+	mustBe(t, runScript(t, get, failingWith(readOnlyIs(""), stateError("57014"))), stateError("57014"))
 
 	// SQLite does not know the setting, so the context decides.
 	unknown := failingWith(readOnlyIs(""), errors.New("no such function"))
 	locks := redlocktest.New(t)
-	reader, writer := acquire(t, t.Context(), locks.Client, "r", redlock.WithShared()), acquire(t, t.Context(), locks.Client, "w")
+	reader, writer := mustAcquire(t, t.Context(), locks.Client, "r", redlock.WithShared()), mustAcquire(t, t.Context(), locks.Client, "w")
 	getAs := func(l *redlock.Lock, token redlock.Token) func(*sql.Tx) error {
 		return func(tx *sql.Tx) error { return sqlStock.Get(l.Context(), tx, "k", token, new(string)) }
 	}
-	must(t, play(t, getAs(reader, reader.Token()), unknown, selectStock("token, n", reader.Token())))
-	must(t, play(t, getAs(reader, 33), unknown, lockStock(33)))
-	must(t, play(t, getAs(writer, writer.Token()), unknown, lockStock(writer.Token())))
+	must(t, runScript(t, getAs(reader, reader.Token()), unknown, selectStock("token, n", reader.Token())))
+	must(t, runScript(t, getAs(reader, 33), unknown, lockStock(33)))
+	must(t, runScript(t, getAs(writer, writer.Token()), unknown, lockStock(writer.Token())))
 }
 
 func TestGetChecksTheTokenAgainAfterAConflict(t *testing.T) {
 	const conflict, aborted = stateError("40001"), stateError("25P02")
 	get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, new(string)) }
 	after := func(more ...step) error {
-		return play(t, get, append([]step{readOnlyIs("off"), failingWith(lockStock(33), conflict)}, more...)...)
+		return runScript(t, get, append([]step{readOnlyIs("off"), failingWith(lockStock(33), conflict)}, more...)...)
 	}
 	must(t, after(selectStock("token, n", int64(33))))
-	mustBeStale(t, after(selectStock("token, n", int64(34))), fence.StaleError{Token: 33, Seen: 34})
+	requireStale(t, after(selectStock("token, n", int64(34))), fence.StaleError{Token: 33, Seen: 34})
 	mustBe(t, after(failingWith(selectStock("token, n", nil), aborted)), conflict)
 	mustBe(t, after(slices.Repeat([]step{selectStock("token, n", int64(32)), failingWith(lockStock(33), conflict)}, 9)...), conflict)
 }
@@ -120,14 +120,14 @@ func TestRowGuardsSendNothingThatCouldLowerTheToken(t *testing.T) {
 		func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 0, "8") },
 		func(tx *sql.Tx) error { return stock.Set(t.Context(), tx, "k", 0, "8") },
 	} {
-		mustBe(t, play(t, guard), redlock.ErrInvalid)
+		mustBe(t, runScript(t, guard), redlock.ErrInvalid)
 	}
 }
 
 func TestSQLReadsALargeTokenFromAColumnOfDoubles(t *testing.T) {
 	const later = 1<<53 - 1
 	get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", later-1, new(string)) }
-	mustBeStale(t, play(t, get, readOnlyIs("on"), selectStock("token, n", float64(later))), fence.StaleError{Token: later - 1, Seen: later})
+	requireStale(t, runScript(t, get, readOnlyIs("on"), selectStock("token, n", float64(later))), fence.StaleError{Token: later - 1, Seen: later})
 }
 
 // A pgxReply is a transaction of pgx that returns one row, and is that row too.
@@ -157,8 +157,8 @@ func TestGuardPgxReturnsEachRefusalAndEachError(t *testing.T) {
 		return err
 	}
 	must(t, guard(33, pgxReply{}))
-	mustBeStale(t, guard(34, pgxReply{}), fence.StaleError{Token: 33, Seen: 34})
-	wantWrongTable(t, lockTokens, guard(32, pgxReply{}))
+	requireStale(t, guard(34, pgxReply{}), fence.StaleError{Token: 33, Seen: 34})
+	requireWrongTable(t, lockTokens, guard(32, pgxReply{}))
 	for _, reply := range []pgxReply{{queryErr: errBroken}, {scanErr: errBroken}, {lateErr: errBroken}} {
 		mustBe(t, guard(33, reply), errBroken)
 	}
@@ -167,8 +167,8 @@ func TestGuardPgxReturnsEachRefusalAndEachError(t *testing.T) {
 func TestGetReturnsNoColumnToAStaleReader(t *testing.T) {
 	var n string
 	for _, err := range []error{
-		play(t, func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, &n) }, readOnlyIs("on"), selectStock("token, n", int64(34))),
-		play(t, func(tx *sql.Tx) error { return stock.Get(t.Context(), tx, "k", 33, &n) }, readStock("token, n", "", 34)),
+		runScript(t, func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, &n) }, readOnlyIs("on"), selectStock("token, n", int64(34))),
+		runScript(t, func(tx *sql.Tx) error { return stock.Get(t.Context(), tx, "k", 33, &n) }, selectMySQLStock("token, n", "", 34)),
 	} {
 		if _, plain := err.(*fence.StaleError); !plain || n != "" {
 			t.Errorf("got %q and the %T %[2]v", n, err)
@@ -179,25 +179,25 @@ func TestGetReturnsNoColumnToAStaleReader(t *testing.T) {
 func TestGuardsSendNoStatementAfterCancel(t *testing.T) {
 	ctx, cancel := context.WithCancel(fence.WithLock(t.Context(), "a", 0, 33))
 	cancel()
-	mustBe(t, play(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) }), context.Canceled)
+	mustBe(t, runScript(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) }), context.Canceled)
 	for _, operation := range []func(context.Context, fence.Queryer, any, redlock.Token, ...any) error{
 		sqlStock.Get, sqlStock.GetForUpdate, sqlStock.Set, stock.Get, stock.GetForUpdate, stock.Set,
 	} {
-		mustBe(t, play(t, func(tx *sql.Tx) error { return operation(ctx, tx, "k", 33, new(string)) }), context.Canceled)
+		mustBe(t, runScript(t, func(tx *sql.Tx) error { return operation(ctx, tx, "k", 33, new(string)) }), context.Canceled)
 	}
 }
 
-// An uncounted is a database that cannot say how many rows a statement has changed.
-type uncounted struct {
+// An uncountedDB is a database that cannot say how many rows a statement has changed.
+type uncountedDB struct {
 	fence.Queryer
 	sql.Result
 }
 
-func (u uncounted) ExecContext(context.Context, string, ...any) (sql.Result, error) { return u, nil }
-func (uncounted) RowsAffected() (int64, error)                                      { return 0, errBroken }
+func (u uncountedDB) ExecContext(context.Context, string, ...any) (sql.Result, error) { return u, nil }
+func (uncountedDB) RowsAffected() (int64, error)                                      { return 0, errBroken }
 
-func TestSetReturnsEachErrorOfTheDriver(t *testing.T) {
-	wantFailureAtEachStep(t, func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 33, "8") },
+func TestSetReturnsEachDriverError(t *testing.T) {
+	requireFailureAtEachStep(t, func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 33, "8") },
 		step{statement: sqlStock.WriteStatement(), args: values{"k", int64(33), "8"}}, selectStock("token", int64(33)))
-	mustBe(t, play(t, func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), uncounted{Queryer: tx}, "k", 33, "8") }), errBroken)
+	mustBe(t, runScript(t, func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), uncountedDB{Queryer: tx}, "k", 33, "8") }), errBroken)
 }

@@ -49,20 +49,20 @@ func TestSQLRefusesIncompleteSettings(t *testing.T) {
 func openInvoices(t *testing.T) *sql.DB {
 	t.Helper()
 	db := database(t)
-	execute(t, db, `DROP TABLE IF EXISTS invoice`)
-	execute(t, db, `CREATE TABLE invoice (id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token BIGINT DEFAULT 0)`)
-	execute(t, db, `INSERT INTO invoice VALUES (1, 'open', 10)`)
+	mustExec(t, db, `DROP TABLE IF EXISTS invoice`)
+	mustExec(t, db, `CREATE TABLE invoice (id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token BIGINT DEFAULT 0)`)
+	mustExec(t, db, `INSERT INTO invoice VALUES (1, 'open', 10)`)
 	return db
 }
 
-func execute(t testing.TB, db fence.Queryer, statement string) {
+func mustExec(t testing.TB, db fence.Queryer, statement string) {
 	t.Helper()
 	_, err := db.ExecContext(bounded(t), statement)
 	must(t, err)
 }
 
-// get reads the row.
-func get(t testing.TB, db fence.Queryer, token redlock.Token) (string, error) {
+// getInvoice reads the row.
+func getInvoice(t testing.TB, db fence.Queryer, token redlock.Token) (string, error) {
 	var state string
 	var total int
 	err := invoices.Get(bounded(t), db, 1, token, &state, &total)
@@ -72,16 +72,16 @@ func get(t testing.TB, db fence.Queryer, token redlock.Token) (string, error) {
 func TestSQLGuardsAllColumnsOfARow(t *testing.T) {
 	db := openInvoices(t)
 	must(t, invoices.Set(bounded(t), db, 1, 33, "sent", 20))
-	if got, err := get(t, db, 33); got != "sent20" || err != nil {
+	if got, err := getInvoice(t, db, 33); got != "sent20" || err != nil {
 		t.Errorf("got %s, %v", got, err)
 	}
-	mustBeStale(t, invoices.Set(bounded(t), db, 1, 32, "open", 10), fence.StaleError{Token: 32, Seen: 33})
+	requireStale(t, invoices.Set(bounded(t), db, 1, 32, "open", 10), fence.StaleError{Token: 32, Seen: 33})
 }
 
 func TestSQLReportsAMissingRow(t *testing.T) {
 	db := openInvoices(t)
-	execute(t, db, `DELETE FROM invoice`)
-	_, err := get(t, db, 33)
+	mustExec(t, db, `DELETE FROM invoice`)
+	_, err := getInvoice(t, db, 33)
 	for _, err := range []error{err, invoices.Set(bounded(t), db, 1, 33, "sent", 20)} {
 		mustBe(t, err, sql.ErrNoRows)
 		if errors.Is(err, fence.ErrStale) {
@@ -103,15 +103,15 @@ func (l slowDB) ExecContext(ctx context.Context, query string, args ...any) (sql
 
 func TestSetReportsARowThatWasInsertedTooLate(t *testing.T) {
 	db := openInvoices(t)
-	execute(t, db, `DELETE FROM invoice`)
-	slow := slowDB{db, func() { execute(t, db, `INSERT INTO invoice VALUES (1, 'open', 10)`) }}
+	mustExec(t, db, `DELETE FROM invoice`)
+	slow := slowDB{db, func() { mustExec(t, db, `INSERT INTO invoice VALUES (1, 'open', 10)`) }}
 	mustBe(t, invoices.Set(bounded(t), slow, 1, 33, "sent", 20), sql.ErrNoRows)
 }
 
 func TestSQLRefusesEveryTokenIfTheMarkIsNull(t *testing.T) {
 	db := openInvoices(t)
-	execute(t, db, `UPDATE invoice SET token = NULL`)
-	if _, err := get(t, db, 33); err == nil {
+	mustExec(t, db, `UPDATE invoice SET token = NULL`)
+	if _, err := getInvoice(t, db, 33); err == nil {
 		t.Error("Get accepts a token")
 	}
 	if err := invoices.Set(bounded(t), db, 1, 33, "sent", 20); err == nil {
@@ -119,8 +119,8 @@ func TestSQLRefusesEveryTokenIfTheMarkIsNull(t *testing.T) {
 	}
 }
 
-// begin starts a transaction. It is rolled back at the end of the test.
-func begin(t testing.TB, db *sql.DB, level sql.IsolationLevel) *sql.Tx {
+// mustBegin starts a transaction. It is rolled back at the end of the test.
+func mustBegin(t testing.TB, db *sql.DB, level sql.IsolationLevel) *sql.Tx {
 	t.Helper()
 	tx, err := db.BeginTx(bounded(t), &sql.TxOptions{Isolation: level})
 	must(t, err)
@@ -131,9 +131,9 @@ func begin(t testing.TB, db *sql.DB, level sql.IsolationLevel) *sql.Tx {
 func TestRefusalKeepsTheTransactionUsable(t *testing.T) {
 	db := openInvoices(t)
 	must(t, invoices.Set(bounded(t), db, 1, 34, "open", 10))
-	tx := begin(t, db, sql.LevelDefault)
-	execute(t, tx, `INSERT INTO invoice VALUES (2, 'open', 10)`)
-	mustBeStale(t, invoices.Set(bounded(t), tx, 1, 33, "sent", 20), fence.StaleError{Token: 33, Seen: 34})
+	tx := mustBegin(t, db, sql.LevelDefault)
+	mustExec(t, tx, `INSERT INTO invoice VALUES (2, 'open', 10)`)
+	requireStale(t, invoices.Set(bounded(t), tx, 1, 33, "sent", 20), fence.StaleError{Token: 33, Seen: 34})
 	must(t, tx.Commit())
 	var n int
 	must(t, db.QueryRowContext(bounded(t), `SELECT count(*) FROM invoice`).Scan(&n))
@@ -144,8 +144,8 @@ func TestRefusalKeepsTheTransactionUsable(t *testing.T) {
 
 func TestRollbackRemovesTheToken(t *testing.T) {
 	db := openInvoices(t)
-	tx := begin(t, db, sql.LevelDefault)
-	_, err := get(t, tx, 34)
+	tx := mustBegin(t, db, sql.LevelDefault)
+	_, err := getInvoice(t, tx, 34)
 	must(t, err)
 	must(t, tx.Rollback())
 	must(t, invoices.Set(bounded(t), db, 1, 33, "sent", 20))
@@ -154,8 +154,8 @@ func TestRollbackRemovesTheToken(t *testing.T) {
 // The statement starts before the later holder has raised the token, and waits for the row. It must check the token again.
 func TestSetFailsAfterWaitingForALaterHolder(t *testing.T) {
 	db := openInvoices(t)
-	tx := begin(t, db, sql.LevelReadCommitted)
-	_, err := get(t, tx, 34)
+	tx := mustBegin(t, db, sql.LevelReadCommitted)
+	_, err := getInvoice(t, tx, 34)
 	must(t, err)
 	refused := make(chan error)
 	ctx := bounded(t)
@@ -166,8 +166,8 @@ func TestSetFailsAfterWaitingForALaterHolder(t *testing.T) {
 	})
 	must(t, invoices.Set(bounded(t), tx, 1, 34, "paid", 30))
 	must(t, tx.Commit())
-	mustBeStale(t, <-refused, fence.StaleError{Token: 33, Seen: 34})
-	if got, err := get(t, db, 34); got != "paid30" || err != nil {
+	requireStale(t, <-refused, fence.StaleError{Token: 33, Seen: 34})
+	if got, err := getInvoice(t, db, 34); got != "paid30" || err != nil {
 		t.Errorf("got %s, %v", got, err)
 	}
 }
@@ -176,10 +176,10 @@ func TestSetFailsOnAnOldSnapshot(t *testing.T) {
 	db := openInvoices(t)
 	for _, level := range []sql.IsolationLevel{sql.LevelRepeatableRead, sql.LevelSerializable} {
 		t.Run(level.String(), func(t *testing.T) {
-			execute(t, db, `UPDATE invoice SET token = 0`)
-			tx := begin(t, db, level)
-			execute(t, tx, `SELECT token FROM invoice`) // its snapshot has the token 0
-			_, err := get(t, db, 34)
+			mustExec(t, db, `UPDATE invoice SET token = 0`)
+			tx := mustBegin(t, db, level)
+			mustExec(t, tx, `SELECT token FROM invoice`) // its snapshot has the token 0
+			_, err := getInvoice(t, db, 34)
 			must(t, err)
 			err = invoices.Set(bounded(t), tx, 1, 33, "sent", 20)
 			const serializationFailure = "40001"
@@ -193,15 +193,15 @@ func TestSetFailsOnAnOldSnapshot(t *testing.T) {
 // internal/suites/sql has more tests of readers, for each database.
 func TestGetOnlyReadsIfTheRowHasTheToken(t *testing.T) {
 	db := openInvoices(t)
-	_, err := get(t, db, 34)
+	_, err := getInvoice(t, db, 34)
 	must(t, err)
-	tx := begin(t, db, sql.LevelRepeatableRead)
-	execute(t, tx, `SET TRANSACTION READ ONLY`)
-	if got, err := get(t, tx, 34); got != "open10" || err != nil {
+	tx := mustBegin(t, db, sql.LevelRepeatableRead)
+	mustExec(t, tx, `SET TRANSACTION READ ONLY`)
+	if got, err := getInvoice(t, tx, 34); got != "open10" || err != nil {
 		t.Errorf("got %s, %v", got, err)
 	}
-	got, err := get(t, tx, 33)
-	mustBeStale(t, err, fence.StaleError{Token: 33, Seen: 34})
+	got, err := getInvoice(t, tx, 33)
+	requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
 	if got != "0" {
 		t.Errorf("a refused Get has read %s", got)
 	}

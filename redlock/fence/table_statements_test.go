@@ -32,8 +32,8 @@ func guardAB(table fence.Table) func(*sql.Tx) error {
 	return func(tx *sql.Tx) error { return table.Guard(ctx, tx) }
 }
 
-// show returns the first step on MySQL, for a table whose definition has these replacements.
-func show(table string, oldNew ...string) step {
+// showCreateTable returns the first step on MySQL, for a table whose definition has these replacements.
+func showCreateTable(table string, oldNew ...string) step {
 	return step{
 		statement: "/*M!100102 SET STATEMENT sql_mode = 0 FOR */ SHOW CREATE TABLE " + table,
 		rows:      []values{{"t", []byte(strings.NewReplacer(oldNew...).Replace(definition))}},
@@ -58,7 +58,7 @@ func rowByRow(oldNew ...string) tableScript {
 	const insert, read = "INSERT INTO t (name, token, uses) VALUES (?, ?, 1)" + keepLarger, "SELECT name, token FROM t WHERE name = ? FOR UPDATE"
 	return tableScript{fence.MySQLTable("t"), func(b ...values) []step {
 		return []step{
-			show("t", oldNew...),
+			showCreateTable("t", oldNew...),
 			{statement: insert, args: rowA}, {statement: read, args: values{"a"}, rows: []values{rowA}},
 			{statement: insert, args: rowB}, {statement: read, args: values{"b"}, rows: b},
 		}
@@ -84,13 +84,13 @@ var tableScripts = map[string]tableScript{
 	"SQLite": oneStatement(fence.SQLiteTable("t"), "INSERT INTO t (name, token) VALUES (?, ?), (?, ?)"+
 		" ON CONFLICT (name) DO UPDATE SET token = MAX(token, excluded.token) RETURNING name, token"),
 	"MariaDB": {fence.MySQLTable("t"), func(b ...values) []step {
-		steps := []step{show("t"), insertAB("t", append(b, rowA)...)}
+		steps := []step{showCreateTable("t"), insertAB("t", append(b, rowA)...)}
 		if len(b) != 1 {
 			steps = append(steps, selectAB(b...))
 		}
 		return steps
 	}},
-	"MySQL":                     {fence.MySQLTable("t"), func(b ...values) []step { return []step{show("t"), insertAB("t"), selectAB(b...)} }},
+	"MySQL":                     {fence.MySQLTable("t"), func(b ...values) []step { return []step{showCreateTable("t"), insertAB("t"), selectAB(b...)} }},
 	"MySQL with a name of text": rowByRow("varbinary", "varchar"),
 	"MySQL with a narrow token": rowByRow("`token` bigint", "`token` int"),
 	"MySQL without a key":       rowByRow("PRIMARY KEY", "KEY"),
@@ -103,23 +103,23 @@ func TestGuardAcceptsOnlyTheTokenThatItsRowHas(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			guard := guardAB(s.table)
 			for _, same := range []any{tokenB, uint64(tokenB), []byte("44")} {
-				must(t, play(t, guard, s.steps(values{"b", same})...))
+				must(t, runScript(t, guard, s.steps(values{"b", same})...))
 			}
 			for _, larger := range []any{tokenB + 1, uint64(tokenB + 1), []byte("45")} {
-				mustBeStale(t, play(t, guard, s.steps(values{"b", larger})...), fence.StaleError{Token: tokenB, Seen: tokenB + 1})
+				requireStale(t, runScript(t, guard, s.steps(values{"b", larger})...), fence.StaleError{Token: tokenB, Seen: tokenB + 1})
 			}
 			for _, wrong := range [][]values{
 				{}, {rowB, rowB}, {{"B", tokenB}}, {{"b", tokenB - 1}}, {{"b", nil}}, {{"b", 44.0}}, {{"b", "44"}},
 				{{"b", []byte("44.0")}}, {{"b", []byte("99999999999999999999")}},
 			} {
-				wantWrongTable(t, s.table, play(t, guard, s.steps(wrong...)...))
+				requireWrongTable(t, s.table, runScript(t, guard, s.steps(wrong...)...))
 			}
-			wantFailureAtEachStep(t, guard, s.steps(rowB)...)
+			requireFailureAtEachStep(t, guard, s.steps(rowB)...)
 		})
 	}
 }
 
-func wantWrongTable(t *testing.T, table fence.Table, err error) {
+func requireWrongTable(t *testing.T, table fence.Table, err error) {
 	t.Helper()
 	testenv.ErrorContains(t, err, table.CreateStatement())
 	if errors.Is(err, fence.ErrStale) {
@@ -129,8 +129,8 @@ func wantWrongTable(t *testing.T, table fence.Table, err error) {
 
 func TestGuardRefusesAnEngineThatLocksNothing(t *testing.T) {
 	table := fence.MySQLTable("t")
-	wantWrongTable(t, table, play(t, guardAB(table), show("t", "InnoDB", "MyISAM")))
-	wantWrongTable(t, table, play(t, guardAB(table), step{statement: show("t").statement}))
+	requireWrongTable(t, table, runScript(t, guardAB(table), showCreateTable("t", "InnoDB", "MyISAM")))
+	requireWrongTable(t, table, runScript(t, guardAB(table), step{statement: showCreateTable("t").statement}))
 
 	for name, lookUp := range map[string]step{
 		"t":       {statement: findEngine + "DATABASE()", args: values{"t"}},
@@ -139,13 +139,13 @@ func TestGuardRefusesAnEngineThatLocksNothing(t *testing.T) {
 	} {
 		hidden := func(engines ...values) []step {
 			lookUp.rows = engines
-			return []step{show(name, " ENGINE=InnoDB", ""), insertAB(name, rowA, rowB), lookUp}
+			return []step{showCreateTable(name, " ENGINE=InnoDB", ""), insertAB(name, rowA, rowB), lookUp}
 		}
 		table, innoDB := fence.MySQLTable(name), values{"t", "InnoDB"}
-		must(t, play(t, guardAB(table), hidden(innoDB)...))
-		wantFailureAtEachStep(t, guardAB(table), hidden(innoDB)...)
+		must(t, runScript(t, guardAB(table), hidden(innoDB)...))
+		requireFailureAtEachStep(t, guardAB(table), hidden(innoDB)...)
 		for _, engines := range [][]values{{}, {{"t", "MyISAM"}}, {innoDB, {"T", "MyISAM"}}} {
-			wantWrongTable(t, table, play(t, guardAB(table), hidden(engines...)...))
+			requireWrongTable(t, table, runScript(t, guardAB(table), hidden(engines...)...))
 		}
 	}
 }
@@ -165,7 +165,7 @@ func TestCreateStatementGivesEachNameOneRowWithAnExactToken(t *testing.T) {
 
 // GORM with PrepareStmt keeps each text that it has seen. The database here finds no rows, so that the
 // guard sends all statements that it has.
-func TestGuardSendsEachLockInABoundedSetOfTexts(t *testing.T) {
+func TestGuardUsesABoundedSetOfStatements(t *testing.T) {
 	const batch = 400
 	for _, table := range []fence.Table{fence.PostgresTable("t"), fence.SQLiteTable("t"), fence.MySQLTable("t")} {
 		texts := map[string]bool{}
@@ -180,12 +180,12 @@ func TestGuardSendsEachLockInABoundedSetOfTexts(t *testing.T) {
 				for _, arg := range args {
 					delete(unsent, arg)
 				}
-				if first := show("t"); statement == first.statement {
+				if first := showCreateTable("t"); statement == first.statement {
 					return first.rows, nil
 				}
 				return nil, nil
 			})
-			wantWrongTable(t, table, err)
+			requireWrongTable(t, table, err)
 			if len(unsent) > 0 {
 				t.Errorf("%d of %d tokens were not among the arguments", len(unsent), locks)
 			}
@@ -230,7 +230,7 @@ func TestGuardNamesTheRefusedLockAndSaysIfItWasReleased(t *testing.T) {
 		}
 	}
 	refuse(fence.WithLock(t.Context(), "a", 1, tokenA), `for slot 1 of lock "a"`)
-	l := acquire(t, t.Context(), redlocktest.New(t).Client, "a")
+	l := mustAcquire(t, t.Context(), redlocktest.New(t).Client, "a")
 	ctx := context.WithoutCancel(l.Context())
 	refuse(ctx, `for lock "a"`)
 	must(t, l.Release(t.Context()))

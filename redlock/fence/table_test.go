@@ -46,8 +46,8 @@ func (r *echoedRows) Scan(dest ...any) error {
 	return nil
 }
 
-// wantRows checks the rows that a guard takes, and their order. It returns their tokens.
-func wantRows(t *testing.T, ctx context.Context, want string, names ...string) map[string]redlock.Token {
+// assertGuardedRows checks the rows that a guard takes, and their order. It returns their tokens.
+func assertGuardedRows(t *testing.T, ctx context.Context, want string, names ...string) map[string]redlock.Token {
 	t.Helper()
 	tx := &fakePgxTx{tokens: map[string]redlock.Token{}}
 	testenv.NoError(t, fence.GuardPgx(ctx, lockTokens, tx, names...))
@@ -57,38 +57,38 @@ func wantRows(t *testing.T, ctx context.Context, want string, names ...string) m
 	return tx.tokens
 }
 
-func acquire(t *testing.T, ctx context.Context, client *redlock.Client, name string, opts ...redlock.Option) *redlock.Lock {
+func mustAcquire(t *testing.T, ctx context.Context, client *redlock.Client, name string, opts ...redlock.Option) *redlock.Lock {
 	t.Helper()
 	l, err := client.Acquire(ctx, name, append(opts, redlock.WithTTL(redlock.MaxTTL))...)
 	testenv.NoError(t, err)
 	return l
 }
 
-func TestTableTakesTheLocksOfAllCallsAroundItInOneOrder(t *testing.T) {
+func TestTableGuardsAllEnclosingLocksInSortedOrder(t *testing.T) {
 	locks := redlocktest.New(t)
-	outer := acquire(t, t.Context(), locks.NewClient(), "m")
+	outer := mustAcquire(t, t.Context(), locks.NewClient(), "m")
 	all, err := locks.AcquireAll(outer.Context(), []string{"z", "a"}, redlock.WithTTL(redlock.MaxTTL))
 	testenv.NoError(t, err)
-	inner := acquire(t, all.Context(), locks.Client, "b", redlock.WithShared())
-	again := acquire(t, inner.Context(), locks.Client, "a", redlock.WithReentrant())
+	inner := mustAcquire(t, all.Context(), locks.Client, "b", redlock.WithShared())
+	again := mustAcquire(t, inner.Context(), locks.Client, "a", redlock.WithReentrant())
 	ctx := context.WithoutCancel(again.Context())
 
-	tokens := wantRows(t, ctx, "a,b,m,z")
+	tokens := assertGuardedRows(t, ctx, "a,b,m,z")
 	for _, l := range []*redlock.Lock{outer, inner, all.Lock("a"), all.Lock("z")} {
 		if tokens[l.Name()] != l.Token() {
 			t.Errorf("row %s has the token %d, want %d", l.Name(), tokens[l.Name()], l.Token())
 		}
 	}
-	wantRows(t, ctx, "b,z", "z", "b", "z")
-	wantRows(t, outer.Context(), "m")
+	assertGuardedRows(t, ctx, "b,z", "z", "b", "z")
+	assertGuardedRows(t, outer.Context(), "m")
 }
 
 func TestTableUsesTheTokenOfALockThatWasAcquiredAgain(t *testing.T) {
 	locks := redlocktest.New(t)
-	lost := acquire(t, t.Context(), locks.Client, "a")
+	lost := mustAcquire(t, t.Context(), locks.Client, "a")
 	locks.Expire("a")
-	current := acquire(t, context.WithoutCancel(lost.Context()), locks.Client, "a")
-	if got := wantRows(t, current.Context(), "a")["a"]; got != current.Token() {
+	current := mustAcquire(t, context.WithoutCancel(lost.Context()), locks.Client, "a")
+	if got := assertGuardedRows(t, current.Context(), "a")["a"]; got != current.Token() {
 		t.Errorf("got the token %d, want %d", got, current.Token())
 	}
 }
@@ -96,8 +96,8 @@ func TestTableUsesTheTokenOfALockThatWasAcquiredAgain(t *testing.T) {
 func TestTableHasARowForEachSlot(t *testing.T) {
 	locks := redlocktest.New(t)
 	for range 2 {
-		l := acquire(t, t.Context(), locks.Client, "export", redlock.WithSlots(2))
-		wantRows(t, l.Context(), []string{"export", "{export}:slot:1"}[l.Slot()], "export")
+		l := mustAcquire(t, t.Context(), locks.Client, "export", redlock.WithSlots(2))
+		assertGuardedRows(t, l.Context(), []string{"export", "{export}:slot:1"}[l.Slot()], "export")
 	}
 }
 
@@ -112,12 +112,12 @@ func TestTableKeepsTheNamesOfItsRows(t *testing.T) {
 		"a\xff":                  "sha256:8dd06b5ab6b594257e41b7d8dd440a4062eddc67fdab5c13b4dc300176896f6e",
 		"sha256:":                "sha256:9fd714ce6f63c3b320c944b70e80a5d105fd2f3e2d30ae2fa81370e223f50d07",
 	} {
-		wantRows(t, acquire(t, t.Context(), locks.Client, name).Context(), row)
+		assertGuardedRows(t, mustAcquire(t, t.Context(), locks.Client, name).Context(), row)
 	}
 }
 
-func TestTableSendsNothingIfItCouldNotProtect(t *testing.T) {
-	locked := acquire(t, t.Context(), redlocktest.New(t).Client, "a").Context()
+func TestTableRefusesInvalidArgumentsBeforeSendingAStatement(t *testing.T) {
+	locked := mustAcquire(t, t.Context(), redlocktest.New(t).Client, "a").Context()
 	var tx *sql.Tx // nil, so that a statement would panic
 	type pgxPool struct{ fence.PgxTx[*echoedRows] }
 	for _, test := range []struct {
@@ -148,27 +148,27 @@ func TestTableSendsNothingIfItCouldNotProtect(t *testing.T) {
 	}
 }
 
-func TestWithLockAddsALockWithTheRowOfItsOwnContext(t *testing.T) {
+func TestWithLockUsesTheSameRowAsTheAcquiredLock(t *testing.T) {
 	locks := redlocktest.New(t)
-	outer := acquire(t, t.Context(), locks.Client, "m")
+	outer := mustAcquire(t, t.Context(), locks.Client, "m")
 	for range 2 {
-		l := acquire(t, t.Context(), locks.Client, "export", redlock.WithSlots(2))
+		l := mustAcquire(t, t.Context(), locks.Client, "export", redlock.WithSlots(2))
 		ctx := fence.WithLock(outer.Context(), l.Name(), l.Slot(), l.Token())
 		row := []string{"export", "{export}:slot:1"}[l.Slot()]
-		if got := wantRows(t, ctx, row, "export")[row]; got != l.Token() {
+		if got := assertGuardedRows(t, ctx, row, "export")[row]; got != l.Token() {
 			t.Errorf("row %s has the token %d, want %d", row, got, l.Token())
 		}
 	}
-	inner := acquire(t, fence.WithLock(outer.Context(), "z", 0, 33), locks.Client, "a")
-	wantRows(t, inner.Context(), "a,m,z")
-	if got := wantRows(t, fence.WithLock(inner.Context(), "z", 0, 34), "a,m,z")["z"]; got != 34 {
+	inner := mustAcquire(t, fence.WithLock(outer.Context(), "z", 0, 33), locks.Client, "a")
+	assertGuardedRows(t, inner.Context(), "a,m,z")
+	if got := assertGuardedRows(t, fence.WithLock(inner.Context(), "z", 0, 34), "a,m,z")["z"]; got != 34 {
 		t.Errorf("got the token %d, want the inner one", got)
 	}
 }
 
 func TestWithLockDoesNotLetItsCallerReenter(t *testing.T) {
 	locks := redlocktest.New(t)
-	l := acquire(t, t.Context(), locks.Client, "a")
+	l := mustAcquire(t, t.Context(), locks.Client, "a")
 	_, err := locks.TryAcquire(fence.WithLock(t.Context(), "a", 0, l.Token()), "a", redlock.WithReentrant())
 	testenv.ErrorIs(t, err, redlock.ErrHeld)
 }

@@ -80,7 +80,7 @@ func (db *recordingDB) cancelDuring(call string, err error) {
 	db.ctx, db.during[call] = ctx, func() error { cancel(redlock.ErrLost); return err }
 }
 
-func wantUnchanged(t *testing.T, got, want error) {
+func assertSameError(t *testing.T, got, want error) {
 	t.Helper()
 	if got != want {
 		t.Errorf("got error %v, want exactly %v", got, want)
@@ -95,7 +95,7 @@ func TestTransactSkipsTheWorkIfTheGuardFails(t *testing.T) {
 	onRecordingDB(t, "a stale token", func(t *testing.T, db *recordingDB) {
 		db.stored = tokenB
 		err := db.transact("begin guard rollback")
-		mustBeStale(t, err, fence.StaleError{Token: tokenA, Seen: tokenB})
+		requireStale(t, err, fence.StaleError{Token: tokenA, Seen: tokenB})
 		if _, plain := err.(*fence.StaleError); !plain {
 			t.Errorf("the refusal is a %T", err)
 		}
@@ -120,7 +120,7 @@ func TestTransactStopsAtAnErrorAndReturnsItUnchanged(t *testing.T) {
 			}
 			onRecordingDB(t, call+"/"+failure.Error(), func(t *testing.T, db *recordingDB) {
 				db.during[call] = func() error { return failure }
-				wantUnchanged(t, db.transact(calls), failure)
+				assertSameError(t, db.transact(calls), failure)
 			})
 		}
 	}
@@ -142,16 +142,16 @@ func TestTransactRollsBackIfItsContextIsCanceledDuringTheWork(t *testing.T) {
 	const calls = "begin guard work rollback"
 	onRecordingDB(t, "the work returns at once", func(t *testing.T, db *recordingDB) {
 		db.cancelDuring("work", nil)
-		wantUnchanged(t, db.transact(calls), context.Canceled)
+		assertSameError(t, db.transact(calls), context.Canceled)
 	})
 	onRecordingDB(t, "the work returns after the rollback", func(t *testing.T, db *recordingDB) {
 		db.expireDuring("work", nil)
-		wantUnchanged(t, db.transact(calls), context.DeadlineExceeded)
+		assertSameError(t, db.transact(calls), context.DeadlineExceeded)
 	})
 	for _, failure := range failures {
 		onRecordingDB(t, failure.Error(), func(t *testing.T, db *recordingDB) {
 			db.cancelDuring("work", failure)
-			wantUnchanged(t, db.transact(calls), failure)
+			assertSameError(t, db.transact(calls), failure)
 		})
 	}
 }
@@ -160,7 +160,7 @@ func TestTransactReturnsTheResultOfACommitThatOutlastsItsContext(t *testing.T) {
 	for name, result := range map[string]error{"committed": nil, "broken": errBroken, "abandoned by the driver": context.Canceled} {
 		onRecordingDB(t, name, func(t *testing.T, db *recordingDB) {
 			db.cancelDuring("commit", result)
-			wantUnchanged(t, db.transact("begin guard work commit"), result)
+			assertSameError(t, db.transact("begin guard work commit"), result)
 		})
 	}
 }

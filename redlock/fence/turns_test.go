@@ -28,7 +28,7 @@ func TestHandlerGivesRequestsTheirTurns(t *testing.T) {
 		"a canceled request leaves the queue":        {"GET:33 PUT:33! GET:33", "10s 1s:503 11s"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			h := handlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(10 * time.Second) }))["Handler"]
+			h := bothHandlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(10 * time.Second) }))["Handler"]
 			requests := strings.Fields(c.requests)
 			ends, start := make([]string, len(requests)), time.Now()
 			var all sync.WaitGroup
@@ -43,13 +43,13 @@ func TestHandlerGivesRequestsTheirTurns(t *testing.T) {
 				if canceled {
 					time.AfterFunc(time.Second, cancel)
 				}
-				req := request(token).WithContext(ctx)
+				req := newRequest(token).WithContext(ctx)
 				req.Method = method
 				if shared {
 					req.Header.Set("Fencing-Token-Shared", token)
 				}
 				all.Go(func() {
-					resp := answer(h, req)
+					resp := serve(h, req)
 					if ends[i] = time.Since(start).String(); resp.StatusCode != http.StatusOK {
 						ends[i] += ":" + resp.Status[:3]
 					}
@@ -64,31 +64,31 @@ func TestHandlerGivesRequestsTheirTurns(t *testing.T) {
 	}
 }
 
-// An endsAtItsTurn is a context that ends just as its request gets the turn. When the guard begins to
+// An canceledAtItsTurn is a context that ends just as its request gets the turn. When the guard begins to
 // wait for the context, Done lets the request before it finish.
-type endsAtItsTurn struct {
+type canceledAtItsTurn struct {
 	context.Context // has ended
 	finishOther     func()
 }
 
-func (c endsAtItsTurn) Done() <-chan struct{} {
+func (c canceledAtItsTurn) Done() <-chan struct{} {
 	c.finishOther()
 	return c.Context.Done()
 }
 
-func TestRequestThatEndsAtItsTurnLeavesTheResourceFree(t *testing.T) {
+func TestRequestCanceledAtItsTurnLeavesTheResourceFree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := handlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Second) }))["Handler"]
+		h := bothHandlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Second) }))["Handler"]
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		for range 50 { // the guard notices either event first, at random
 			var other sync.WaitGroup
-			other.Go(func() { answer(h, request("33")) })
+			other.Go(func() { serve(h, newRequest("33")) })
 			synctest.Wait()
-			answer(h, request("33").WithContext(endsAtItsTurn{ended, other.Wait}))
+			serve(h, newRequest("33").WithContext(canceledAtItsTurn{ended, other.Wait}))
 
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			resp := answer(h, request("33").WithContext(ctx))
+			resp := serve(h, newRequest("33").WithContext(ctx))
 			cancel()
 			if resp.StatusCode != http.StatusOK {
 				t.Fatalf("the next request gets %s", resp.Status)
@@ -97,17 +97,17 @@ func TestRequestThatEndsAtItsTurnLeavesTheResourceFree(t *testing.T) {
 	})
 }
 
-func TestReadRunsBesideAnotherRead(t *testing.T) {
+func TestReadRunsConcurrentlyWithAnotherRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // fails if the inner read waits
 		var g fence.Guards
 		must(t, g.Read("a", 34, func() error { return g.Read("a", 34, func() error { return nil }) }))
-		mustBeStale(t, g.Do("a", 33, func() error { return nil }), fence.StaleError{Token: 33, Seen: 34})
+		requireStale(t, g.Do("a", 33, func() error { return nil }), fence.StaleError{Token: 33, Seen: 34})
 	})
 }
 
 func TestRefusedFindsARefusalOfEachMethod(t *testing.T) {
-	h := handlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))["Handler"]
-	answer(h, request("34"))
+	h := bothHandlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))["Handler"]
+	serve(h, newRequest("34"))
 	server := httptest.NewServer(h)
 	defer server.Close()
 	for _, method := range []string{http.MethodHead, http.MethodGet, http.MethodOptions, http.MethodDelete} {
@@ -116,16 +116,16 @@ func TestRefusedFindsARefusalOfEachMethod(t *testing.T) {
 		fence.SetHeader(req, 33)
 		resp, err := server.Client().Do(req)
 		must(t, err)
-		mustBeStale(t, fence.Refused(resp), fence.StaleError{Token: 33, Seen: 34})
+		requireStale(t, fence.Refused(resp), fence.StaleError{Token: 33, Seen: 34})
 		must(t, resp.Body.Close())
 	}
 }
 
 func TestHandlerKeepsTheTokenAndFreesTheResourceAfterAPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // fails if a request waits
-		h := handlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))["Handler"]
+		h := bothHandlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))["Handler"]
 		for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodGet} {
-			req := request("34")
+			req := newRequest("34")
 			req.Method = method
 			req.Header.Set("Fencing-Token-Shared", "34")
 			func() {
@@ -134,9 +134,9 @@ func TestHandlerKeepsTheTokenAndFreesTheResourceAfterAPanic(t *testing.T) {
 						t.Errorf("%s: got the panic %v", method, p)
 					}
 				}()
-				answer(h, req)
+				serve(h, req)
 			}()
-			mustBeStale(t, fence.Refused(answer(h, request("33"))), fence.StaleError{Token: 33, Seen: 34})
+			requireStale(t, fence.Refused(serve(h, newRequest("33"))), fence.StaleError{Token: 33, Seen: 34})
 		}
 	})
 }
@@ -148,7 +148,7 @@ func TestHandlerAnswers503IfADeadlinePassesInTheQueue(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		must(t, g.Do("a", 33, func() error {
-			if resp := answer(h, request("34").WithContext(ctx)); resp.StatusCode != http.StatusServiceUnavailable {
+			if resp := serve(h, newRequest("34").WithContext(ctx)); resp.StatusCode != http.StatusServiceUnavailable {
 				t.Error(resp.Status)
 			}
 			return nil
