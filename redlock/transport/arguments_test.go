@@ -10,7 +10,7 @@ import (
 // commandFor returns the script call for a batch as text, from the number of keys on. Each request
 // is for the lock "a" with the value "v", unless it has a name.
 func commandFor(requests ...Request) string {
-	masters, batch := new(Masters), unsent(requests...)
+	masters, batch := new(Masters), unsentBatch(requests...)
 	for _, call := range batch {
 		if call.Value = "v"; call.Name == "" {
 			call.Name = "a"
@@ -85,7 +85,7 @@ func TestScriptCommandGivesEachRequestItsOwnLifetimes(t *testing.T) {
 	}
 }
 
-func TestScriptCommandSaysWhereTheFurtherKeysOfEachRequestBegin(t *testing.T) {
+func TestScriptCommandGivesTheIndexOfEachRequestsExtraKeys(t *testing.T) {
 	reader := func(name string) Request { return Request{Op: OpRelease, Name: name, Kind: Kind{Shared: true}} }
 	const want = "10|a|{a}:wait|b|{b}:wait|c|{c}:wait|{a}:wait|{a}:fence:shared|{c}:wait|{c}:fence:shared|" +
 		"v|release reader keys=7|v|release|v|release reader keys=9|||"

@@ -14,7 +14,7 @@ import (
 
 // The tests in this file create clients, and send nothing.
 
-func closedAtEnd[C redis.UniversalClient](t *testing.T, client C) C {
+func closeOnCleanup[C redis.UniversalClient](t *testing.T, client C) C {
 	t.Cleanup(func() { client.Close() })
 	return client
 }
@@ -29,8 +29,8 @@ func TestUnwrapFindsTheOnlyClientInAWrapper(t *testing.T) {
 		redis.UniversalClient // nil
 		first, second         *redis.Client
 	}
-	inner := closedAtEnd(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
-	other := closedAtEnd(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
+	inner := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
+	other := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
 	circle := new(embedding)
 	circle.UniversalClient = circle
 	for about, c := range map[string]struct {
@@ -54,8 +54,8 @@ func TestUnwrapFindsTheOnlyClientInAWrapper(t *testing.T) {
 	}
 }
 
-func TestCheckClientRefusesARingAlsoInAWrapper(t *testing.T) {
-	ring := closedAtEnd(t, redis.NewRing(&redis.RingOptions{}))
+func TestCheckClientRefusesARingEvenInAWrapper(t *testing.T) {
+	ring := closeOnCleanup(t, redis.NewRing(&redis.RingOptions{}))
 	testenv.ErrorContains(t, CheckClient(ring), "redis.Ring")
 	testenv.ErrorContains(t, CheckClient(struct{ redis.UniversalClient }{ring}), "redis.Ring")
 	testenv.ErrorContains(t, NewRedis(ring, 1).admit(t.Context()), "redis.Ring")
@@ -64,7 +64,7 @@ func TestCheckClientRefusesARingAlsoInAWrapper(t *testing.T) {
 func TestCheckClientGivesAClusterOneVote(t *testing.T) {
 	cluster := func(o redis.ClusterOptions, addrs ...string) redis.UniversalClient {
 		o.Addrs = addrs
-		return closedAtEnd(t, redis.NewClusterClient(&o))
+		return closeOnCleanup(t, redis.NewClusterClient(&o))
 	}
 	const a, b, c = "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"
 	var plain redis.ClusterOptions
@@ -75,15 +75,15 @@ func TestCheckClientGivesAClusterOneVote(t *testing.T) {
 }
 
 func TestShardsOfNeedsACluster(t *testing.T) {
-	cluster := closedAtEnd(t, redis.NewClusterClient(&redis.ClusterOptions{Dialer: neverDial}))
-	single := closedAtEnd(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
+	cluster := closeOnCleanup(t, redis.NewClusterClient(&redis.ClusterOptions{Dialer: neverDial}))
+	single := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
 	if shardsOf(NewRedis(cluster, 1)) == nil || shardsOf(NewRedis(single, 1)) != nil {
 		t.Error("only the cluster must have shards")
 	}
 }
 
 func TestRoomIsWhatIsLeftOfHalfOfThePool(t *testing.T) {
-	client := closedAtEnd(t, redis.NewClient(&redis.Options{Dialer: neverDial, PoolSize: 20}))
+	client := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial, PoolSize: 20}))
 	if got := roomIn(client, &redis.PoolStats{TotalConns: 7, IdleConns: 3, PendingRequests: 1}); got != 5 {
 		t.Errorf("with four connections in use and one request for another, the room is %d, want 5", got)
 	}
@@ -91,7 +91,7 @@ func TestRoomIsWhatIsLeftOfHalfOfThePool(t *testing.T) {
 
 func TestNewMastersNotesAPoolWithOnlyOneSlowLane(t *testing.T) {
 	for size, want := range map[int]bool{1: true, 3: true, 4: false} {
-		client := closedAtEnd(t, redis.NewClient(&redis.Options{Dialer: neverDial, PoolSize: size}))
+		client := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial, PoolSize: size}))
 		if got := NewMasters([]Master{NewRedis(client, 1)}, clock.Runtime()).HasSmallPool(); got != want {
 			t.Errorf("a pool of %d: got %t", size, got)
 		}
@@ -113,7 +113,7 @@ func TestLanesLeaveHalfOfThePoolToTheApplication(t *testing.T) {
 		{100, 0, 3, 3, maxLanes},
 	} {
 		o := &redis.Options{Dialer: neverDial, PoolSize: c.size, MaxActiveConns: c.maxActive, MaxIdleConns: c.maxIdle}
-		r := NewRedis(closedAtEnd(t, redis.NewClient(o)), 1)
+		r := NewRedis(closeOnCleanup(t, redis.NewClient(o)), 1)
 		if lanes := len(r.forLanes()); lanes != c.lanes || slowLanes(r) != c.slowLanes {
 			t.Errorf("%+v: got %d lanes and %d slow ones", c, lanes, slowLanes(r))
 		}

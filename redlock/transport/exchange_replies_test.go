@@ -249,7 +249,7 @@ func TestRefusedKeyFailsOnlyItsOwnCall(t *testing.T) {
 	})
 }
 
-func TestReleaseWithLegacyRightsGetsItsOwnReply(t *testing.T) {
+func TestReleaseWithLegacyPermissionsGetsItsOwnReply(t *testing.T) {
 	onBothPaths(t, func(f *fixture) {
 		f.refuse(WaitersKey("old"), deniedKey, always)
 		f.refuse(WaitersKey("old and gone"), deniedKey, always)
@@ -295,7 +295,7 @@ func TestBatchThatIsSentAgainGivesEachCallItsOwnReply(t *testing.T) {
 	})
 }
 
-func TestBatchWithFurtherKeysGivesEachCallItsOwnSlots(t *testing.T) {
+func TestBatchWithExtraKeysGivesEachCallItsOwnSlots(t *testing.T) {
 	onBothPaths(t, func(f *fixture) {
 		for _, name := range []string{"a", "b"} {
 			f.addMixture()
@@ -319,7 +319,7 @@ func TestLookGivesEachCallItsOwnReply(t *testing.T) {
 
 func TestReadKeepsTheServerOfAnEarlierSuccess(t *testing.T) {
 	former, present := serverOf("1"), serverOf("2")
-	part := unsent(Request{Op: OpExtend}, Request{Op: OpExtend}, Request{Op: OpExtend})
+	part := unsentBatch(Request{Op: OpExtend}, Request{Op: OpExtend}, Request{Op: OpExtend})
 	part[1].Reply = Reply{Token: 7, Server: former}
 	w := &worker{conn: &connection{server: present}, lastServer: present}
 	w.read("5\nG\nG", part)

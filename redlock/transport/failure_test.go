@@ -54,7 +54,7 @@ func TestTurnedAwayTellsAClosedConnectionFromATimeout(t *testing.T) {
 	}
 }
 
-func TestInTransitCountsARedirectOnlyForAClientThatFollowsIt(t *testing.T) {
+func TestIsTransientCountsARedirectOnlyForAClientThatFollowsIt(t *testing.T) {
 	cluster, single := endpoint{}, endpoint{single: new(redis.Client)}
 	for text, want := range map[scriptError][2]bool{
 		"TRYAGAIN later": {true, true}, "MOVED 1 127.0.0.1:1": {true, false}, "OOM no memory": {},
@@ -65,7 +65,7 @@ func TestInTransitCountsARedirectOnlyForAClientThatFollowsIt(t *testing.T) {
 	}
 }
 
-func TestDeniesKeyAndDeniesSelectTellRightsApart(t *testing.T) {
+func TestDeniesKeyAndDeniesSelectTellPermissionsApart(t *testing.T) {
 	for err, want := range map[error][2]bool{
 		errNoKeyAccess: {true, false},
 		scriptError("NOPERM no permissions to run the 'select' command"): {false, true},

@@ -190,7 +190,7 @@ func (l *line) callInTurn(callers int) {
 	}
 }
 
-func TestLanesLetFewCallersSeldomWaitForEachOtherOnANearMaster(t *testing.T) {
+func TestLanesSeldomMakeAFewCallersWaitOnAShortRoundTrip(t *testing.T) {
 	const roundTrip = 3 * time.Millisecond
 	for masters, most := range map[int]int{1: maxLanes, 5: 4} {
 		for callers := 2; callers <= most; callers++ {
@@ -206,7 +206,7 @@ func TestLanesLetFewCallersSeldomWaitForEachOtherOnANearMaster(t *testing.T) {
 	}
 }
 
-func TestLanesLetFewCallersNotWaitForEachOtherOnADistantMaster(t *testing.T) {
+func TestLanesNeverMakeAFewCallersWaitOnALongRoundTrip(t *testing.T) {
 	const roundTrip = shortWait + time.Millisecond
 	for masters, most := range map[int]int{1: maxLanes, 5: 4} {
 		for callers := 2; callers <= most; callers++ {
@@ -230,7 +230,7 @@ func TestPacerOverlapsOnLoopbackOnlyForTwoCalls(t *testing.T) {
 	}
 }
 
-func TestPacerLetsEachFurtherConnectionBeEarnedAnew(t *testing.T) {
+func TestPacerNeedsNewWaitsBeforeEachAdditionalConnection(t *testing.T) {
 	p := pacer{distance: time.Millisecond, waitHistory: math.MaxUint64}
 	if first, second := p.connectionsFor(1, 0), p.connectionsFor(1, 0); first != 1 || second != 0 {
 		t.Errorf("got %d and then %d connections, want 1 and then none", first, second)
@@ -256,7 +256,7 @@ func busyPacer(calls int, roundTrip time.Duration) *pacer {
 	return p
 }
 
-func TestLanesSendOneBatchAtATimeForFewCallersIfTheMasterIsInTrouble(t *testing.T) {
+func TestLanesStopOverlappingIfTheMasterFailsOrIsOverloaded(t *testing.T) {
 	const ms = time.Millisecond
 	random := rand.New(rand.NewPCG(1, 0))
 	for trouble, begin := range map[string]func(*line){

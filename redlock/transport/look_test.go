@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-func TestSeenCombinesTheTextAndTheLifeOfAKey(t *testing.T) {
+func TestLookReplyCombinesAKeysValueAndTTL(t *testing.T) {
 	text, wrongType := redis.NewStringResult("holder", nil), scriptError("WRONGTYPE")
 	for about, c := range map[string]struct {
 		text *redis.StringCmd

@@ -20,7 +20,7 @@ func runIDOf(server *simredis.Server) string {
 
 func TestCanFollowNeedsAHostNameAndAPlainClient(t *testing.T) {
 	for addr, want := range map[string]bool{"master.test:6379": true, "127.0.0.1:6379": false, "/redis.sock": false, failoverAddr: false} {
-		client := closedAtEnd(t, redis.NewClient(&redis.Options{Addr: addr, Dialer: neverDial}))
+		client := closeOnCleanup(t, redis.NewClient(&redis.Options{Addr: addr, Dialer: neverDial}))
 		if got := NewRedis(client, 1).CanFollow(); got != want {
 			t.Errorf("%s: got %t", addr, got)
 		}
@@ -30,7 +30,7 @@ func TestCanFollowNeedsAHostNameAndAPlainClient(t *testing.T) {
 	}
 }
 
-func TestReplyOfAServerThatTheNameHasLeftDoesNotCount(t *testing.T) {
+func TestReplyFromAHostNamesFormerServerDoesNotCount(t *testing.T) {
 	var route atomic.Pointer[simredis.Link]
 	dialRoute := func(o *redis.Options) {
 		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -56,7 +56,7 @@ func TestReplyOfAServerThatTheNameHasLeftDoesNotCount(t *testing.T) {
 }
 
 // The master knows the server "known" since a minute. The connection shows another one.
-func TestHasLeftBelievesOnlyANewConnectionALookUpOrARestart(t *testing.T) {
+func TestHostMovedTrustsOnlyANewConnectionALookUpOrARestart(t *testing.T) {
 	for about, c := range map[string]struct {
 		shown, uptime string
 		isNew         bool
@@ -105,7 +105,7 @@ func TestIsNewOnlyIfThePoolHasDialedForTheWorker(t *testing.T) {
 		"the pool has dialed":             {true, redis.PoolStats{IdleConns: 1, Misses: 1}, 0, true},
 		"the dial may be for another use": {true, redis.PoolStats{IdleConns: 1, Misses: 1}, 1, false},
 	} {
-		client := closedAtEnd(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
+		client := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
 		client.Options().MinIdleConns = c.minIdle // only now, so that the pool does not dial
 		conn := &connection{lender: client, before: &c.before}
 		if conn.handshake.begun.Store(c.handshake); conn.isNew() != c.want {
@@ -114,7 +114,7 @@ func TestIsNewOnlyIfThePoolHasDialedForTheWorker(t *testing.T) {
 	}
 }
 
-func TestHasLeftWaitsOnlyBrieflyForALookUpAfterARestart(t *testing.T) {
+func TestHostMovedWaitsOnlyBrieflyForALookUpAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &Redis{endpoint: new(endpoint)}
 		r.Follow("known")
@@ -128,7 +128,7 @@ func TestHasLeftWaitsOnlyBrieflyForALookUpAfterARestart(t *testing.T) {
 	})
 }
 
-func TestLookUpServesForAllConnectionsToOneServerForAWhile(t *testing.T) {
+func TestLookUpIsRateLimitedForTheSameServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, lookUps := &Redis{endpoint: new(endpoint)}, 0
 		r.SetLookUp(func(context.Context) { lookUps++ })

@@ -43,7 +43,7 @@ func namesIn(batch []Call) (names []string) {
 	return names
 }
 
-func TestTakeLeavesOutTheCallsWhoseTimeHasPassed(t *testing.T) {
+func TestTakeLeavesOutCallsThatHaveTimedOut(t *testing.T) {
 	m := newManualMaster()
 	m.send(Request{Name: "long", Timeout: 3 * time.Second})
 	m.send(Request{Name: "passed", Timeout: time.Second})

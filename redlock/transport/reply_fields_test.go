@@ -33,7 +33,7 @@ func TestParseReadsEachFieldOfAReply(t *testing.T) {
 		{strict, "17", malformed},
 		{Request{Op: OpRelease, Strict: true}, "1", Reply{Token: 1}},
 	} {
-		batch := unsent(c.request)
+		batch := unsentBatch(c.request)
 		if parse(c.text, batch); !reflect.DeepEqual(batch[0].Reply, c.want) {
 			t.Errorf("%q gives %+v, want %+v", c.text, batch[0].Reply, c.want)
 		}

@@ -19,7 +19,7 @@ const fullServer = `redis = {pcall = function(command, ...)
   return ({MGET = values, TIME = {'1', '0'}, PTTL = 1})[command] or {err = '-OOM ' .. TEXT}
 end}`
 
-func unsent(requests ...Request) (batch []Call) {
+func unsentBatch(requests ...Request) (batch []Call) {
 	for _, r := range requests {
 		r.Value = "value"
 		batch = append(batch, Call{Request: &r, Reply: Reply{Err: errNotSent}})
@@ -32,7 +32,7 @@ func FuzzScriptAnswersEachRequestWhateverTheTexts(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		batch := unsent(
+		batch := unsentBatch(
 			Request{Name: "free"},
 			Request{Name: "free", Kind: Kind{Shared: true}},
 			Request{Name: "taken", Kind: Kind{Slots: 2}, AnySlot: true},
@@ -69,13 +69,13 @@ func FuzzScriptAnswersEachRequestWhateverTheTexts(f *testing.F) {
 }
 
 func mixedBatch() []Call {
-	return unsent(Request{}, Request{Op: OpConfirm}, Request{Kind: Kind{Slots: 2}, AnySlot: true}, Request{Op: OpRelease})
+	return unsentBatch(Request{}, Request{Op: OpConfirm}, Request{Kind: Kind{Slots: 2}, AnySlot: true}, Request{Op: OpRelease})
 }
 
 const mixedReply = "17\nA18\nS1\trival\t\t19\nH0 rival\n5 6 0"
 
-// damagedReplies returns mixedReply with one defect each.
-func damagedReplies() (replies []string) {
+// malformedReplies returns mixedReply with one defect each.
+func malformedReplies() (replies []string) {
 	for _, change := range [][2]string{
 		{mixedReply, ""}, {"17\n", ""}, {"17", "EOOM\r\n"}, {"17", "17\n17"}, {"17", ""}, {"17", "-17"}, {"17", "+17"}, {"17", "17 "},
 		{"17", "9007199254740992"}, {"17", "A17"}, {"17", "Gone"}, {"17", "S0\t\t17"}, {"A18", "A"},
@@ -87,7 +87,7 @@ func damagedReplies() (replies []string) {
 	return replies
 }
 
-func refused(batch []Call) (n int) {
+func countMalformed(batch []Call) (n int) {
 	for _, call := range batch {
 		if errors.Is(call.Reply.Err, errMalformed) {
 			n++
@@ -98,27 +98,27 @@ func refused(batch []Call) (n int) {
 
 func TestParseFailsTheWholeBatchIfTheReplyIsMalformed(t *testing.T) {
 	batch := mixedBatch()
-	if parse(mixedReply, batch); refused(batch) > 0 {
+	if parse(mixedReply, batch); countMalformed(batch) > 0 {
 		t.Fatalf("the sound reply gives %+v", batch)
 	}
-	for _, text := range damagedReplies() {
+	for _, text := range malformedReplies() {
 		batch := mixedBatch()
-		if parse(text, batch); refused(batch) != len(batch) {
-			t.Errorf("%q fails %d of %d requests", text, refused(batch), len(batch))
+		if parse(text, batch); countMalformed(batch) != len(batch) {
+			t.Errorf("%q fails %d of %d requests", text, countMalformed(batch), len(batch))
 		}
 	}
 }
 
 func FuzzParseGrantsOnlyByTheRequestsOwnLine(f *testing.F) {
-	for _, text := range append(damagedReplies(), mixedReply) {
+	for _, text := range append(malformedReplies(), mixedReply) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		batch, lines := mixedBatch(), strings.Split(text, "\n")
-		if parse(text, batch); refused(batch) == len(batch) {
+		if parse(text, batch); countMalformed(batch) == len(batch) {
 			return
 		}
-		if refused(batch) > 0 || len(lines) != len(batch)+1 {
+		if countMalformed(batch) > 0 || len(lines) != len(batch)+1 {
 			t.Fatalf("%d lines give %+v", len(lines), batch)
 		}
 		for i, call := range batch {

@@ -170,7 +170,7 @@ func (h *history) useLock(t *testing.T) (token redlock.Token, granted bool) {
 }
 
 // A later writer's counter may have expired before the repair arrives.
-func TestLateRepairGivesNoReaderAnOldToken(t *testing.T) {
+func TestLateRepairGivesNoReaderAStaleToken(t *testing.T) {
 	m := newLuaMaster(&history{interpreter: newInterpreter(t, transport.Script)})
 	run := func(op transport.Op, value string, token transport.Token) transport.Reply {
 		return m.run(&transport.Request{

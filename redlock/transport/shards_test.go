@@ -65,7 +65,7 @@ func TestShardLookupsUseThePrefixOfAHook(t *testing.T) {
 		}, nil
 	}
 	options := &redis.ClusterOptions{Dialer: neverDial, ClusterSlots: slots}
-	r := NewRedis(closedAtEnd(t, redis.NewClusterClient(options)), 1)
+	r := NewRedis(closeOnCleanup(t, redis.NewClusterClient(options)), 1)
 	r.notePrefix("b", "{a}:b") // hash slots 3300 and 15495
 
 	if got, err := shardsOf(r).addressFor("b"); got != second {

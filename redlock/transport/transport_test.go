@@ -46,8 +46,8 @@ func TestCounterKeyIsInTheHashSlotOfTheLock(t *testing.T) {
 		switch counter := transport.CounterKey(name); {
 		case !strings.HasSuffix(counter, ":fence"):
 			t.Errorf("%q: a lock may have the name %q of the counter", name, counter)
-		case tag(name) == tag(counter):
-		case !strings.Contains(name, "}"), tag(name) != name:
+		case hashTag(name) == hashTag(counter):
+		case !strings.Contains(name, "}"), hashTag(name) != name:
 			t.Errorf("%q and %q are in different slots", name, counter)
 		default:
 			apart++ // a closing brace, and no tag: nothing can be done
@@ -58,8 +58,8 @@ func TestCounterKeyIsInTheHashSlotOfTheLock(t *testing.T) {
 	}
 }
 
-// tag returns the part of a key that decides its slot (Redis cluster specification, "Hash tags").
-func tag(key string) string {
+// hashTag returns the part of a key that decides its slot (Redis cluster specification, "Hash tags").
+func hashTag(key string) string {
 	if _, rest, ok := strings.Cut(key, "{"); ok {
 		if tag, _, ok := strings.Cut(rest, "}"); ok && tag != "" {
 			return tag

@@ -173,7 +173,7 @@ func TestAbandonedWorkerEndsAlthoughTheServerStaysStalled(t *testing.T) {
 	})
 }
 
-func TestDeniedBatchIsSentAgainOnlyIfANewLoginMayHaveOtherRights(t *testing.T) {
+func TestDeniedBatchIsRetriedOnlyIfCredentialsMayHaveRotated(t *testing.T) {
 	for _, renews := range []bool{false, true} {
 		withFixture(t, func(o *redis.Options) {
 			if renews {
@@ -189,7 +189,7 @@ func TestDeniedBatchIsSentAgainOnlyIfANewLoginMayHaveOtherRights(t *testing.T) {
 	}
 }
 
-func TestRevocationNeedsNoRightToTheListOfWaiters(t *testing.T) {
+func TestRevocationNeedsNoAccessToTheWaitersKey(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
 		f.refuse(WaitersKey("lock"), errNoKeyAccess.Error(), 1)
 		testenv.NoError(f, f.ask(RevokeRequest(Kind{}, "lock", "ours", false)).Err)
@@ -233,10 +233,10 @@ func TestRepeatedReleaseCountsOnlyOnTheSameServer(t *testing.T) {
 	}
 }
 
-// An endedConn is a connection that the server has closed.
-type endedConn struct{ net.Conn }
+// An closedConn is a connection that the server has closed.
+type closedConn struct{ net.Conn }
 
-func (endedConn) Read([]byte) (int, error) { return 0, io.EOF }
+func (closedConn) Read([]byte) (int, error) { return 0, io.EOF }
 
 // The pool lends a connection that it has dialed ahead, and that ends in its handshake. So the server gets the release only once.
 func TestReleaseThatWasNotSentBeforeCountsOnlyIfItFindsItsKey(t *testing.T) {
@@ -247,7 +247,7 @@ func TestReleaseThatWasNotSentBeforeCountsOnlyIfItFindsItsKey(t *testing.T) {
 			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				conn, err := dial(ctx, network, addr)
 				if time.Since(began) < time.Second {
-					conn = endedConn{conn}
+					conn = closedConn{conn}
 				}
 				return conn, err
 			}
@@ -283,7 +283,7 @@ func (h infoHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proc
 	}
 }
 
-func TestGrantCountsUnlessInfoShowsAReplicaOrFailsForNow(t *testing.T) {
+func TestGrantCountsUnlessInfoShowsAReplicaOrFailsTemporarily(t *testing.T) {
 	for about, c := range map[string]struct {
 		info infoHook
 		want Cause // CauseUnknown for a grant
@@ -374,7 +374,7 @@ func TestSubscriptionsConnectAgainOnlyForAnotherServer(t *testing.T) {
 	} {
 		r := &Redis{endpoint: &endpoint{moved: make(chan struct{})}}
 		if c.single {
-			r.single = closedAtEnd(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
+			r.single = closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
 		}
 		for i, answer := range strings.Fields(c.answers) {
 			before, runID := r.moved, strings.ToLower(answer)
