@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
-func TestExamineTakesARestartForOneServer(t *testing.T) {
+func TestExamineDoesNotMistakeARestartForALoadBalancer(t *testing.T) {
 	s, err := server.NewServer("127.0.0.1:0")
 	testenv.NoError(t, err)
 	t.Cleanup(s.Close)
@@ -32,7 +32,7 @@ func TestExamineTakesARestartForOneServer(t *testing.T) {
 	for _, command := range []string{"EVAL", "EVALSHA"} {
 		testenv.NoError(t, s.Register(command, func(p *server.Peer, _ string, _ []string) { p.WriteLen(0) }))
 	}
-	mustPass(t, examine(t, s.Addr().String()))
+	assertUsable(t, examine(t, s.Addr().String()))
 	if asked.Load() < 2 {
 		t.Error("Examine did not see both runs")
 	}
@@ -44,7 +44,7 @@ func TestExamineWaitsForRoomOnAFullServer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			const refused = 4*3 + 2 // all probes, and at least two connections of the check
 			var connections atomic.Int32
-			mustPass(t, examine(t, testnet.Serve(t, func(conn net.Conn) {
+			assertUsable(t, examine(t, testnet.Serve(t, func(conn net.Conn) {
 				if connections.Add(1) > refused {
 					testnet.RelayTo(master.Addr())(conn)
 					return
@@ -56,9 +56,9 @@ func TestExamineWaitsForRoomOnAFullServer(t *testing.T) {
 	}
 }
 
-func TestExamineFitsIntoASmallServer(t *testing.T) {
+func TestExamineStaysWithinALowConnectionLimit(t *testing.T) {
 	m := examine(t, startServer(t, "CONFIG SET maxclients 10").Addr())
-	if mustPass(t, m); slices.Contains(codes(m), diagnosis.FindingUntriedAddress) {
+	if assertUsable(t, m); slices.Contains(findingCodes(m), diagnosis.FindingUntriedAddress) {
 		t.Errorf("the probes have filled the server: %q", m.Warnings)
 	}
 }

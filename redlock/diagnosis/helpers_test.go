@@ -41,7 +41,7 @@ func examineWith(t *testing.T, o redis.Options) diagnosis.MasterHealth {
 	return diagnosis.Examine(testenv.Bounded(t), []*transport.Redis{transport.NewRedis(client, 1)}, config).Masters[0]
 }
 
-func codes(m diagnosis.MasterHealth) (codes []diagnosis.FindingCode) {
+func findingCodes(m diagnosis.MasterHealth) (codes []diagnosis.FindingCode) {
 	for _, f := range m.Findings {
 		codes = append(codes, f.Code)
 	}
@@ -51,15 +51,15 @@ func codes(m diagnosis.MasterHealth) (codes []diagnosis.FindingCode) {
 // mustFind returns the first finding with this code.
 func mustFind(t *testing.T, m diagnosis.MasterHealth, want diagnosis.FindingCode) diagnosis.Finding {
 	t.Helper()
-	i := slices.Index(codes(m), want)
+	i := slices.Index(findingCodes(m), want)
 	if i < 0 {
 		t.Fatalf("found %v, want %q", m.Findings, want)
 	}
 	return m.Findings[i]
 }
 
-// mustPass checks that locks may use a master, and that it has at least these warnings.
-func mustPass(t *testing.T, m diagnosis.MasterHealth, warnings ...diagnosis.FindingCode) {
+// assertUsable checks that locks may use a master, and that it has at least these warnings.
+func assertUsable(t *testing.T, m diagnosis.MasterHealth, warnings ...diagnosis.FindingCode) {
 	t.Helper()
 	if len(m.Errors) > 0 || !m.Reachable {
 		t.Errorf("%+v", m)

@@ -22,7 +22,7 @@ func TestExamineRefusesAnOldVersion(t *testing.T) {
 		} {
 			m := examine(t, masterstest.WithInfo(t, info))
 			if ok {
-				mustPass(t, m)
+				assertUsable(t, m)
 			} else if f := mustFind(t, m, diagnosis.FindingOldVersion); f.Code.Severity() != diagnosis.Unfit {
 				t.Errorf("%q: the master is not unfit", info)
 			}
@@ -35,14 +35,14 @@ func TestExamineRefusesAnOldVersion(t *testing.T) {
 
 func TestExamineAcceptsAMasterWithoutInfoAndConfig(t *testing.T) {
 	m := examine(t, masterstest.Answering(t, map[string]string{"EVAL": "", "EVALSHA": "", "TIME": "-ERR unknown command `TIME`"}))
-	mustPass(t, m)
-	if want := []diagnosis.FindingCode{diagnosis.FindingNoInfo, diagnosis.FindingNoConfig, diagnosis.FindingNoChannels}; !slices.Equal(codes(m), want) {
-		t.Errorf("found %q", codes(m))
+	assertUsable(t, m)
+	if want := []diagnosis.FindingCode{diagnosis.FindingNoInfo, diagnosis.FindingNoConfig, diagnosis.FindingNoChannels}; !slices.Equal(findingCodes(m), want) {
+		t.Errorf("found %q", findingCodes(m))
 	}
 }
 
 func TestExamineWarnsOfAServerWithoutRunID(t *testing.T) {
-	mustPass(t, examine(t, masterstest.WithInfo(t, "redis_version:7.4.0")), diagnosis.FindingNoRunID)
+	assertUsable(t, examine(t, masterstest.WithInfo(t, "redis_version:7.4.0")), diagnosis.FindingNoRunID)
 }
 
 func TestExamineWarnsOfSettingsThatLoseLocks(t *testing.T) {
@@ -64,14 +64,14 @@ func TestExamineWarnsOfSettingsThatLoseLocks(t *testing.T) {
 		t.Run(test.begin, func(t *testing.T) {
 			masterstest.Do(t, master.Client(), masterstest.Words(test.begin)...)
 			defer masterstest.Do(t, master.Client(), masterstest.Words(test.end)...)
-			mustPass(t, examine(t, master.Addr()), test.want)
+			assertUsable(t, examine(t, master.Addr()), test.want)
 		})
 	}
 }
 
 func TestExamineReadsEvictionAndPersistenceWithoutConfig(t *testing.T) {
 	master := startServer(t, "CONFIG SET maxmemory-policy volatile-lru", "CONFIG SET appendonly no", "ACL SETUSER default -config")
-	mustPass(t, examine(t, master.Addr()), diagnosis.FindingEviction, diagnosis.FindingNoPersistence, diagnosis.FindingNoConfig)
+	assertUsable(t, examine(t, master.Addr()), diagnosis.FindingEviction, diagnosis.FindingNoPersistence, diagnosis.FindingNoConfig)
 }
 
 func TestExamineWarnsOfAWrongClock(t *testing.T) {
@@ -84,7 +84,7 @@ func TestExamineWarnsOfAWrongClock(t *testing.T) {
 			testenv.NoError(t, err)
 		}
 		m := examine(t, master.Addr())
-		if mustPass(t, m); slices.Contains(codes(m), diagnosis.FindingClock) != (step != 0) {
+		if assertUsable(t, m); slices.Contains(findingCodes(m), diagnosis.FindingClock) != (step != 0) {
 			t.Errorf("the master is %v off: %q", m.ClockOffset, m.Warnings)
 		}
 	}

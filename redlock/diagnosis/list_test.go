@@ -21,13 +21,13 @@ func listOf(t *testing.T, letters string) *diagnosis.List {
 	return diagnosis.NewList(servers)
 }
 
-func valueOf(l *diagnosis.List, quorum int) string {
+func stampedValue(l *diagnosis.List, quorum int) string {
 	var random [20]byte
 	l.Stamp(&random, quorum)
 	return hex.EncodeToString(random[:]) + " owner"
 }
 
-func TestFitsAcceptsOnlyListsWhoseQuorumsMeetOurs(t *testing.T) {
+func TestFitsAcceptsOnlyListsWhoseQuorumsIntersectOurs(t *testing.T) {
 	ours := listOf(t, "abcde")
 	for _, other := range []struct {
 		masters      string
@@ -40,7 +40,7 @@ func TestFitsAcceptsOnlyListsWhoseQuorumsMeetOurs(t *testing.T) {
 		{masters: "abc", quorum: 2, misfit: true}, // it may have a and b, while we have c, d and e
 		{masters: "abcdf", quorum: 3},             // the numbers alone cannot tell
 	} {
-		value := valueOf(listOf(t, other.masters), other.quorum)
+		value := stampedValue(listOf(t, other.masters), other.quorum)
 		fits, misfit := ours.Fits(3, value), ours.Misfit(3, "lock", value) != nil
 		if fits != other.fits || misfit != other.misfit {
 			t.Errorf("%+v: got fits %t, misfit %t", other, fits, misfit)
@@ -50,10 +50,10 @@ func TestFitsAcceptsOnlyListsWhoseQuorumsMeetOurs(t *testing.T) {
 
 func TestQuorumOfReadsOnlyValuesWithAStamp(t *testing.T) {
 	for value, want := range map[string]int{
-		valueOf(listOf(t, "abcde"), 4):             4,
-		valueOf(listOf(t, "abcdefghijklmnop"), 9):  0, // too many masters for a stamp
-		"0123456789abcdef0123456789abcdef01234567": 0,
-		"a value of another library":               0,
+		stampedValue(listOf(t, "abcde"), 4):            4,
+		stampedValue(listOf(t, "abcdefghijklmnop"), 9): 0, // too many masters for a stamp
+		"0123456789abcdef0123456789abcdef01234567":     0,
+		"a value of another library":                   0,
 	} {
 		if got := diagnosis.QuorumOf(value); got != want {
 			t.Errorf("%q: got %d, want %d", value, got, want)

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/dial"
 )
 
-func TestHasKnownDialerTellsTheDefaultOfGoRedisFromAUsersDialer(t *testing.T) {
+func TestHasKnownDialerTellsTheDefaultDialerFromACustomOne(t *testing.T) {
 	for want, dialer := range map[bool]dial.Func{true: nil, false: new(net.Dialer).DialContext} {
 		client := redis.NewClient(&redis.Options{Dialer: dialer})
 		defer client.Close()

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
-func TestExamineNamesTheSettingOrRightThatLocksMiss(t *testing.T) {
+func TestExamineNamesTheSettingOrPermissionToChange(t *testing.T) {
 	master := startServer(t, "CONFIG SET appendonly yes", "CONFIG SET no-appendfsync-on-rewrite yes")
 	for _, test := range []struct {
 		rule, text string

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
-func TestDialTimeoutIsOnlyOneThatTheUserHasChosen(t *testing.T) {
+func TestDialTimeoutIgnoresTheGoRedisDefault(t *testing.T) {
 	for want, options := range map[time.Duration]*redis.Options{
 		0:               {},
 		time.Second:     {DialTimeout: time.Second},
