@@ -84,7 +84,7 @@ func onOldDriver(f func(context.Context, *sql.DB) error) redlocktest.Scenario {
 	}
 }
 
-func TestOpenDBDoesAllThatTheDriverDoes(t *testing.T) {
+func TestOpenDBKeepsTheDriversOptionalFeatures(t *testing.T) {
 	r := explore(t, onOldDriver(func(ctx context.Context, db *sql.DB) error {
 		if err := db.Ping(); !errors.Is(err, errPinged) {
 			t.Errorf("Ping has not reached the driver: %v", err)
@@ -107,7 +107,7 @@ func TestOpenDBDoesAllThatTheDriverDoes(t *testing.T) {
 		}
 		return tx.Commit()
 	}))
-	wantText(t, r.String(), `A UPDATE n \[101\]`, `B UPDATE n \[101\]`, "The state is 101")
+	assertMatches(t, r.String(), `A UPDATE n \[101\]`, `B UPDATE n \[101\]`, "The state is 101")
 }
 
 func TestExploreExplainsWhyRawFails(t *testing.T) {
@@ -118,7 +118,7 @@ func TestExploreExplainsWhyRawFails(t *testing.T) {
 		}
 		return conn.Raw(func(c any) error { return c.(oldDriver).Commit() })
 	}))
-	wantText(t, r.Fatal, "sql.Conn.Raw cannot expose the driver's connection. Open the database yourself")
+	assertMatches(t, r.Fatal, "sql.Conn.Raw cannot expose the driver's connection. Open the database yourself")
 }
 
 // A new release of Go may add an optional interface, which the wrapper of a connection or a statement

@@ -11,8 +11,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// ifTaken is a guarded job that calls f instead if its lock is taken.
-func ifTaken(f section) section {
+// ifHeld is a guarded job that calls f instead if its lock is taken.
+func ifHeld(f section) section {
 	return func(ctx context.Context, s service) error {
 		if err := guarded(redlock.WithMaxWait(0))(ctx, s); !errors.Is(err, redlock.ErrHeld) {
 			return err
@@ -22,7 +22,7 @@ func ifTaken(f section) section {
 }
 
 func TestExploreLetsASkippedJobTakeStepsThatChangeNothing(t *testing.T) {
-	job := ifTaken(func(ctx context.Context, s service) error {
+	job := ifHeld(func(ctx context.Context, s service) error {
 		for _, what := range []string{"-- name: LastRun :one\nSELECT runs", "SET x = 1", "INSERT INTO log", "look at the job"} {
 			s.BeforeStep(ctx, what)
 			if err := s.Step(ctx, what, func(context.Context) error { return nil }); err != nil {
@@ -33,21 +33,21 @@ func TestExploreLetsASkippedJobTakeStepsThatChangeNothing(t *testing.T) {
 	})
 	s, _ := scenario(job, job)
 	s.B = nil
-	wantPass(t, explore(t, s))
+	assertPasses(t, explore(t, s))
 }
 
 func TestExploreCountsASkippedJobWhoseSelectWrites(t *testing.T) {
-	job := ifTaken(func(ctx context.Context, s service) error {
+	job := ifHeld(func(ctx context.Context, s service) error {
 		return s.Step(ctx, "SELECT add_one()", func(context.Context) error {
 			return s.store.do("x", noToken, func() { s.store.values["x"]++ })
 		})
 	})
 	s, _ := scenario(job, job)
 	s.B = nil
-	wantText(t, explore(t, s).Errors, "the lock is taken", `SELECT add_one\(\)`, `Replay: "overlap`)
+	assertMatches(t, explore(t, s).Errors, "the lock is taken", `SELECT add_one\(\)`, `Replay: "overlap`)
 }
 
-func TestExploreExplainsNoChangeByARead(t *testing.T) {
+func TestExploreNeverAttributesAChangeToARead(t *testing.T) {
 	const (
 		fails  = "nothing was tested: no step changes the state"
 		warns  = `^redlocktest: warning: A changes the state outside any step, unless .* writes.*\n.*no schedule is broken`
@@ -74,7 +74,7 @@ func TestExploreExplainsNoChangeByARead(t *testing.T) {
 			})
 			s, _ := scenario(call, call)
 			s.B = nil
-			wantText(t, explore(t, s).String(), want)
+			assertMatches(t, explore(t, s).String(), want)
 		})
 	}
 }
@@ -94,12 +94,12 @@ func TestExploreFindsAnUnwrappedReadBeforeTheLock(t *testing.T) {
 	}
 	s, _ := scenario(call, call)
 	s.B = nil
-	wantText(t, explore(t, s).Errors, `(?s)SET x 101.*SET x 101`, `Replay: "overlap`)
+	assertMatches(t, explore(t, s).Errors, `(?s)SET x 101.*SET x 101`, `Replay: "overlap`)
 }
 
 func TestExploreDoesNotFailASkippedJobBecauseStateWasSlowOnce(t *testing.T) {
 	var skipped atomic.Bool
-	job := ifTaken(func(ctx context.Context, s service) error {
+	job := ifHeld(func(ctx context.Context, s service) error {
 		skipped.Store(true)
 		return s.Step(ctx, "INSERT INTO log", func(context.Context) error { return nil })
 	})
@@ -112,5 +112,5 @@ func TestExploreDoesNotFailASkippedJobBecauseStateWasSlowOnce(t *testing.T) {
 		}
 		return state()
 	}
-	wantText(t, explore(t, s).Log, "broke once, but not in", "no schedule is broken")
+	assertMatches(t, explore(t, s).Log, "broke once, but not in", "no schedule is broken")
 }

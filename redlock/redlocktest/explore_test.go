@@ -112,14 +112,14 @@ func exploreInRealTime(t *testing.T, s redlocktest.Scenario) verdict.Report {
 	return verdict.Of(t, func(t testing.TB) { redlocktest.Explore(t, s) })
 }
 
-func wantPass(t *testing.T, r verdict.Report) {
+func assertPasses(t *testing.T, r verdict.Report) {
 	t.Helper()
 	if r.Errors != "" || r.Fatal != "" || !strings.HasPrefix(r.Log, "redlocktest: no schedule is broken") {
 		t.Errorf("want a pass without a warning, got:\n%v", r)
 	}
 }
 
-func wantText(t *testing.T, text string, patterns ...string) {
+func assertMatches(t *testing.T, text string, patterns ...string) {
 	t.Helper()
 	for _, pattern := range patterns {
 		if !regexp.MustCompile(pattern).MatchString(text) {
@@ -128,8 +128,8 @@ func wantText(t *testing.T, text string, patterns ...string) {
 	}
 }
 
-// together sets x and y to the same value, in two goroutines. It passes its token for y only if both is set.
-func together(both bool) section {
+// setConcurrently sets x and y to the same value, in two goroutines. It passes its token for y only if both is set.
+func setConcurrently(both bool) section {
 	return locked(func(ctx context.Context, s service, token redlock.Token) error {
 		var g errgroup.Group
 		g.Go(func() error { return s.set(ctx, "x", token, s.n) })
@@ -148,13 +148,13 @@ func perSlot(guard bool) section {
 	}
 }
 
-func TestExplorePassesRightCode(t *testing.T) {
+func TestExplorePassesCorrectCode(t *testing.T) {
 	for name, call := range map[string]section{
 		"a guard on the read and the write": guarded(),
 		"a minimum hold":                    guarded(redlock.WithMinHold(time.Hour)),
 		"a maximum wait":                    guarded(redlock.WithMaxWait(time.Hour)),
 		"a release in the background":       guarded(redlock.WithBackgroundRelease(), redlock.WithAutoExtend(time.Minute)),
-		"goroutines":                        together(true),
+		"goroutines":                        setConcurrently(true),
 		"work that outlasts its TTL": func(ctx context.Context, s service) error {
 			return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
 				time.Sleep(redlock.MinTTL)
@@ -225,12 +225,12 @@ func TestExplorePassesRightCode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, _ := scenario(call, call)
-			wantPass(t, explore(t, s))
+			assertPasses(t, explore(t, s))
 		})
 	}
 }
 
-func TestExploreFindsWrongCode(t *testing.T) {
+func TestExploreFindsEachBug(t *testing.T) {
 	for _, c := range []struct {
 		name, fault string
 		call        section
@@ -268,7 +268,7 @@ func TestExploreFindsWrongCode(t *testing.T) {
 			defer all.Release(ctx)
 			return s.add(all.Context(), "x", all.Locks()[0].Token(), all.Locks()[0].Token())
 		}},
-		{"a goroutine without the token", "pause", together(false)},
+		{"a goroutine without the token", "pause", setConcurrently(false)},
 		{"a read before the lock", "overlap", func(ctx context.Context, s service) error {
 			value, _ := s.get(ctx, "x", noToken)
 			return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error { return s.set(ctx, "x", l.Token(), value+s.n) })
@@ -289,12 +289,12 @@ func TestExploreFindsWrongCode(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s, _ := scenario(c.call, c.call)
-			wantText(t, explore(t, s).Errors, `Replay: "`+c.fault)
+			assertMatches(t, explore(t, s).Errors, `Replay: "`+c.fault)
 		})
 	}
 }
 
-func TestExploreTellsTheShortestStoryAndReplaysIt(t *testing.T) {
+func TestExploreReportsTheShortestTraceAndReplaysIt(t *testing.T) {
 	s, _ := scenario(unguarded, unguarded)
 	const story = `
 A acquires "x" -> token1   (lines)
@@ -308,18 +308,18 @@ A wakes up; its step has already passed every context check
 A SET x 101   (lines)
 A returns an error: redlock: lock "x": lease expired`
 	lines := regexp.MustCompile(`explore_test.go:\d+( < explore_test.go:\d+)*`)
-	wantText(t, lines.ReplaceAllString(explore(t, s).Errors, "lines"), regexp.QuoteMeta(story), `The state is map\[x:101 y:100\]`, `"pause-A3-B3"`)
+	assertMatches(t, lines.ReplaceAllString(explore(t, s).Errors, "lines"), regexp.QuoteMeta(story), `The state is map\[x:101 y:100\]`, `"pause-A3-B3"`)
 
 	s.Replay = "pause-A3-B3"
-	wantText(t, lines.ReplaceAllString(explore(t, s).Errors, "lines"), regexp.QuoteMeta(story), `\(1 run`)
+	assertMatches(t, lines.ReplaceAllString(explore(t, s).Errors, "lines"), regexp.QuoteMeta(story), `\(1 run`)
 
 	s.Replay = "pause-A2-B1"
 	r := explore(t, s)
-	wantText(t, r.Log, "Remove Scenario.Replay")
-	wantText(t, r.Errors, `"pause-A3-B3"`)
+	assertMatches(t, r.Log, "Remove Scenario.Replay")
+	assertMatches(t, r.Errors, `"pause-A3-B3"`)
 }
 
-func TestExploreJudgesWhatACallObserves(t *testing.T) {
+func TestExploreChecksWhatACallObserves(t *testing.T) {
 	move := locked(func(ctx context.Context, s service, token redlock.Token) error {
 		return s.Step(ctx, "MOVE", func(context.Context) error {
 			return s.store.do("x", token, func() { s.store.values["x"]--; s.store.values["y"]++ })
@@ -338,9 +338,9 @@ func TestExploreJudgesWhatACallObserves(t *testing.T) {
 		}
 	}
 	s, _ := scenario(move, sum(true))
-	wantPass(t, explore(t, s))
+	assertPasses(t, explore(t, s))
 	s, _ = scenario(move, sum(false))
-	wantText(t, explore(t, s).Errors, `B observes \[201\]`)
+	assertMatches(t, explore(t, s).Errors, `B observes \[201\]`)
 }
 
 func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
@@ -351,7 +351,7 @@ func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
 		return s.add(ctx, "y", token, token)
 	})
 	s, data := scenario(both, both)
-	wantText(t, explore(t, s).Errors, "must not be half done")
+	assertMatches(t, explore(t, s).Errors, "must not be half done")
 
 	clear(data.marks) // each Explore has its own masters
 	s.Check = func(a, b error) error {
@@ -360,11 +360,11 @@ func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
 		}
 		return nil
 	}
-	wantPass(t, explore(t, s))
+	assertPasses(t, explore(t, s))
 
 	clear(data.marks)
 	s.Check = func(a, _ error) error { return a }
-	wantText(t, explore(t, s).Errors, "Check fails: ")
+	assertMatches(t, explore(t, s).Errors, "Check fails: ")
 }
 
 func TestExploreRefusesATestThatCannotFail(t *testing.T) {
@@ -400,10 +400,10 @@ func TestExploreRefusesATestThatCannotFail(t *testing.T) {
 	} {
 		t.Run(want, func(t *testing.T) {
 			s, _ := scenario(call, call)
-			wantText(t, explore(t, s).Fatal, "nothing was tested: "+want)
+			assertMatches(t, explore(t, s).Fatal, "nothing was tested: "+want)
 		})
 	}
-	wantText(t, explore(t, redlocktest.Scenario{}).Fatal, "needs A, Reset and State")
+	assertMatches(t, explore(t, redlocktest.Scenario{}).Fatal, "needs A, Reset and State")
 }
 
 func TestExploreWarnsOfLocksInOppositeOrders(t *testing.T) {
@@ -414,14 +414,14 @@ func TestExploreWarnsOfLocksInOppositeOrders(t *testing.T) {
 	}
 	s, _ := scenario(call, call)
 	r := explore(t, s)
-	wantText(t, r.Log, "warning: each call can wait for a lock that the other holds", "no schedule is broken")
+	assertMatches(t, r.Log, "warning: each call can wait for a lock that the other holds", "no schedule is broken")
 }
 
 func TestExploreCountsItsSchedules(t *testing.T) {
 	s, _ := scenario(guarded(), guarded())
 	s.B = nil
 	// A has two requests, and B three steps. Each request meets 3 pauses, 3 unnoticed losses, 4 delays, and an overlap that locks B out.
-	wantText(t, explore(t, s).Log, "22 run, 4 skipped")
+	assertMatches(t, explore(t, s).Log, "22 run, 4 skipped")
 }
 
 func TestExplorePassesTheTurnIfAStepWaitsForTheOtherCall(t *testing.T) {
@@ -438,7 +438,7 @@ func TestExplorePassesTheTurnIfAStepWaitsForTheOtherCall(t *testing.T) {
 	s, _ := scenario(call, call)
 	reset := s.Reset
 	s.Reset = func() error { row = make(chan struct{}, 1); return reset() }
-	wantPass(t, explore(t, s))
+	assertPasses(t, explore(t, s))
 }
 
 func TestExploreSkipsNothingForASlowResource(t *testing.T) {
@@ -453,9 +453,9 @@ func TestExploreSkipsNothingForASlowResource(t *testing.T) {
 		})
 	}
 	s, _ := scenario(slow(true), slow(true))
-	wantText(t, explore(t, s).Log, "no schedule is broken: 44 run, 8 skipped")
+	assertMatches(t, explore(t, s).Log, "no schedule is broken: 44 run, 8 skipped")
 	s, _ = scenario(slow(false), slow(false))
-	wantText(t, explore(t, s).Errors, `broken schedules: 4 \(44 run`)
+	assertMatches(t, explore(t, s).Errors, `broken schedules: 4 \(44 run`)
 }
 
 func TestExploreLetsACallPollForASlowOne(t *testing.T) {
@@ -475,7 +475,7 @@ func TestExploreLetsACallPollForASlowOne(t *testing.T) {
 	})
 	s, _ := scenario(call, call)
 	s.B = nil
-	wantPass(t, explore(t, s))
+	assertPasses(t, explore(t, s))
 	if polls.Load() < 4000 {
 		t.Errorf("only %d polls", polls.Load())
 	}
@@ -488,5 +488,5 @@ func TestExploreFailsCallsThatHang(t *testing.T) {
 		return ctx.Err()
 	}
 	s, _ := scenario(hang, hang)
-	wantText(t, explore(t, s).Fatal, `no call has made progress for 2m0s\s+A acquires "x"`)
+	assertMatches(t, explore(t, s).Fatal, `no call has made progress for 2m0s\s+A acquires "x"`)
 }

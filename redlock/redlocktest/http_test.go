@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-func TestTransportMakesRequestsSteps(t *testing.T) {
+func TestTransportTurnsEachRequestIntoAStep(t *testing.T) {
 	var stock atomic.Int64
 	plain := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var n int64
@@ -58,7 +58,7 @@ func TestTransportMakesRequestsSteps(t *testing.T) {
 			State: func() (any, error) { return stock.Load(), nil },
 		}
 	}
-	wantPass(t, exploreInRealTime(t, over("/guarded", "/guarded")))
-	wantText(t, exploreInRealTime(t, over("/plain", "/guarded")).Errors,
+	assertPasses(t, exploreInRealTime(t, over("/guarded", "/guarded")))
+	assertMatches(t, exploreInRealTime(t, over("/plain", "/guarded")).Errors,
 		`B GET /plain with token2 .*-> 200 OK 100 +\(http_test.go`, `A PUT /guarded with token1 \[99\] .*-> 200 OK`, "The state is 99")
 }

@@ -53,14 +53,14 @@ func withCheck(call section, mostPlays int) redlocktest.Scenario {
 
 func TestExploreReportsALongSectionSoonAndShowsItsWrites(t *testing.T) {
 	r := explore(t, withCheck(padded(100, false, false), 100))
-	wantText(t, r.String(), "the others not tried", `(?s)A GET x .*LOSES.*B SET x 101.*A SET x 101.*A returns nil`, "steps that only read, guard or repeat: 50")
+	assertMatches(t, r.String(), "the others not tried", `(?s)A GET x .*LOSES.*B SET x 101.*A SET x 101.*A returns nil`, "steps that only read, guard or repeat: 50")
 	if lines := strings.Count(r.Errors, "\n"); lines > 40 {
 		t.Errorf("the story has %d lines:\n%v", lines, r)
 	}
 }
 
 func TestExploreSoonFindsAReadWithoutAGuardInALongSection(t *testing.T) {
-	wantText(t, explore(t, withCheck(padded(20, false, true), 300)).String(), `Replay: "unnoticed-A14-B13"`)
+	assertMatches(t, explore(t, withCheck(padded(20, false, true), 300)).String(), `Replay: "unnoticed-A14-B13"`)
 }
 
 type testWithDeadline struct {
@@ -77,7 +77,7 @@ func TestExploreSaysWhatItHasCoveredBeforeTheDeadline(t *testing.T) {
 		s.Reset = func() error { time.Sleep(10 * time.Second); return reset() }
 		deadline := time.Now().Add(10 * time.Minute)
 		r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(testWithDeadline{t, deadline}, s) })
-		wantText(t, r.Log, `warning: Explore stopped early.* \d+ of 128 possible faults`, `no schedule is broken: \d+ run.*the others not tried`)
+		assertMatches(t, r.Log, `warning: Explore stopped early.* \d+ of 128 possible faults`, `no schedule is broken: \d+ run.*the others not tried`)
 		if time.Until(deadline) < 4*time.Minute {
 			t.Errorf("only %v are left for other tests", time.Until(deadline))
 		}
@@ -98,6 +98,6 @@ func TestExploreTriesTheWriteOfAShortSectionFirstIfTimeIsShort(t *testing.T) {
 		s.Reset = func() error { time.Sleep(10 * time.Second); return reset() }
 		deadline := time.Now().Add(10 * time.Minute)
 		r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(testWithDeadline{t, deadline}, s) })
-		wantText(t, r.Errors, "Check fails: x is 101")
+		assertMatches(t, r.Errors, "Check fails: x is 101")
 	})
 }

@@ -12,7 +12,7 @@ import (
 
 var kinds = map[string]redlock.Option{"slots": redlock.WithSlots(3), "shared": redlock.WithShared()}
 
-func wantHolders(t *testing.T, locks *redlocktest.Locks, want int) {
+func requireHolders(t *testing.T, locks *redlocktest.Locks, want int) {
 	t.Helper()
 	if got := locks.Holders("a"); got != want || locks.Held("a") != (want > 0) {
 		t.Fatalf("got %d holders (held: %v), want %d", got, locks.Held("a"), want)
@@ -22,17 +22,17 @@ func wantHolders(t *testing.T, locks *redlocktest.Locks, want int) {
 func TestExpireAndStealEndTheLeasesOfAllHolders(t *testing.T) {
 	for name, kind := range kinds {
 		t.Run(name, func(t *testing.T) {
-			inBothTimes(t, func(t *testing.T, locks *redlocktest.Locks) {
+			inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
 				fill := func() (all []*redlock.Lock) {
 					for _, c := range []*redlock.Client{locks.Client, locks.Client, locks.NewClient()} {
 						all = append(all, try(t, c, "a", nil, kind))
-						wantHolders(t, locks, len(all))
+						requireHolders(t, locks, len(all))
 					}
 					return all
 				}
 				all := fill()
 				locks.Expire("a")
-				wantHolders(t, locks, 0)
+				requireHolders(t, locks, 0)
 				for _, l := range all {
 					is(t, context.Cause(l.Context()), redlock.ErrExpired)
 				}
@@ -75,7 +75,7 @@ func TestExpireAdmitsSeveralWaitersToAStolenLock(t *testing.T) {
 				}
 				locks.Expire("a")
 				synctest.Wait()
-				wantHolders(t, locks, 3)
+				requireHolders(t, locks, 3)
 			})
 		})
 	}

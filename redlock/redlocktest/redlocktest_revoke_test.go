@@ -22,7 +22,7 @@ func onEachKind(t *testing.T, test func(t *testing.T, locks *redlocktest.Locks, 
 	}
 }
 
-func hold(t *testing.T, locks *redlocktest.Locks, opts ...redlock.Option) *redlock.Lock {
+func mustHoldJob(t *testing.T, locks *redlocktest.Locks, opts ...redlock.Option) *redlock.Lock {
 	t.Helper()
 	l, err := locks.NewClient().TryAcquire(t.Context(), "job", opts...)
 	testenv.NoError(t, err)
@@ -52,7 +52,7 @@ func TestRevokeEndsAllReadersOfOneEntryAndNoOther(t *testing.T) {
 		}
 		joined := read()
 		others := []*redlock.Lock{
-			read(redlock.WithOwner("batch")), read(redlock.WithTTL(time.Minute)), hold(t, locks, redlock.WithShared(), redlock.WithAutoExtend(time.Hour)),
+			read(redlock.WithOwner("batch")), read(redlock.WithTTL(time.Minute)), mustHoldJob(t, locks, redlock.WithShared(), redlock.WithAutoExtend(time.Hour)),
 		}
 		testenv.NoError(t, first.Release(t.Context()))
 		testenv.NoError(t, locks.Revoke(t.Context(), shown))
@@ -69,7 +69,7 @@ func TestRevokeEndsAllReadersOfOneEntryAndNoOther(t *testing.T) {
 func TestStatusShowsAHolderWhileMastersAreDown(t *testing.T) {
 	onEachKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		time.Sleep(12 * 365 * 24 * time.Hour * 2) // tokens from before 2020 are not taken for times
-		l, granted := hold(t, locks, kind), time.Now()
+		l, granted := mustHoldJob(t, locks, kind), time.Now()
 		time.Sleep(3 * time.Second)
 		locks.Stop(0, 1)
 		s, err := locks.Status(t.Context(), "job")
@@ -93,7 +93,7 @@ func TestStatusShowsAHolderWhileMastersAreDown(t *testing.T) {
 func TestRevokeWaitsUntilTheHolderIsGone(t *testing.T) {
 	onEachKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		for _, releases := range []bool{true, false} {
-			l, start := hold(t, locks, kind, redlock.WithAutoExtend(redlock.NoLimit)), time.Now()
+			l, start := mustHoldJob(t, locks, kind, redlock.WithAutoExtend(redlock.NoLimit)), time.Now()
 			least, most := redlock.DefaultTTL, redlock.DefaultTTL+time.Second
 			if releases {
 				context.AfterFunc(l.Context(), func() { l.Release(t.Context()) })
@@ -110,19 +110,19 @@ func TestRevokeWaitsUntilTheHolderIsGone(t *testing.T) {
 
 func TestRevokeLeavesTheSuccessorAlone(t *testing.T) {
 	onEachKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
-		first := hold(t, locks, kind)
+		first := mustHoldJob(t, locks, kind)
 		seen := holdersOf(t, locks)
 		testenv.NoError(t, first.Release(t.Context()))
-		second := hold(t, locks, kind)
+		second := mustHoldJob(t, locks, kind)
 		testenv.NoError(t, locks.Revoke(t.Context(), seen, redlock.WithMaxWait(0)))
 		testenv.NoError(t, second.Extend(t.Context()))
 	})
 }
 
 // The masters that the revocation has missed would be a quorum.
-func TestRevokeOnOneMasterEndsTheNextExtension(t *testing.T) {
+func TestRevokeOnOneMasterFailsTheNextExtension(t *testing.T) {
 	onEachKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
-		l := hold(t, locks, kind)
+		l := mustHoldJob(t, locks, kind)
 		seen := holdersOf(t, locks)
 		locks.Stop(1, 2, 3, 4)
 		testenv.ErrorIs(t, locks.Revoke(t.Context(), seen), redlock.ErrNoQuorum)
@@ -135,18 +135,18 @@ func TestRevokeOnOneMasterEndsTheNextExtension(t *testing.T) {
 func TestRevokeEndsTheMinimumHoldOnlyOfAFinishedJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks, atOnce := redlocktest.New(t), redlock.WithMaxWait(0)
-		running := hold(t, locks, redlock.WithMinHold(time.Hour))
+		running := mustHoldJob(t, locks, redlock.WithMinHold(time.Hour))
 		testenv.ErrorIs(t, locks.Revoke(t.Context(), holdersOf(t, locks), atOnce), redlock.ErrHeld)
 		_, err := locks.TryAcquire(t.Context(), "job")
 		testenv.ErrorIs(t, err, redlock.ErrHeld)
 		testenv.ErrorIs(t, running.Release(t.Context()), redlock.ErrLost)
 
-		finished := hold(t, locks, redlock.WithMinHold(time.Hour))
+		finished := mustHoldJob(t, locks, redlock.WithMinHold(time.Hour))
 		locks.Stop(1, 2, 3, 4) // one master is enough to show that the job has finished
 		testenv.ErrorIs(t, finished.Release(t.Context()), redlock.ErrNoQuorum)
 		locks.Start()
 		testenv.NoError(t, locks.Revoke(t.Context(), holdersOf(t, locks), atOnce))
-		hold(t, locks)
+		mustHoldJob(t, locks)
 	})
 }
 
@@ -160,7 +160,7 @@ func TestStatusAndRevokeRefuseBadInput(t *testing.T) {
 	testenv.ErrorIs(t, locks.Revoke(t.Context(), nil, redlock.WithShared()), redlock.ErrInvalid)
 }
 
-func TestRevokeDoesNotTakeAnOwnerForAState(t *testing.T) {
+func TestRevokeDoesNotMistakeAnOwnerNameForAState(t *testing.T) {
 	for owner, shown := range map[string]string{
 		"web (minimum hold)": "web [minimum hold]", "(minimum hold)": "[minimum hold]", "web (a) (revoked)": "web (a) [revoked]", "web (a)": "web (a)",
 	} {

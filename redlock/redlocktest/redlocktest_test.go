@@ -30,7 +30,7 @@ func try(t *testing.T, c *redlock.Client, name string, want error, opts ...redlo
 	return l
 }
 
-func inBothTimes(t *testing.T, test func(*testing.T, *redlocktest.Locks)) {
+func inRealAndVirtualTime(t *testing.T, test func(*testing.T, *redlocktest.Locks)) {
 	run := func(t *testing.T) {
 		test(t, redlocktest.New(t, redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute)))
 	}
@@ -39,7 +39,7 @@ func inBothTimes(t *testing.T, test func(*testing.T, *redlocktest.Locks)) {
 }
 
 func TestExpireEndsOneLeaseBeforeItReturns(t *testing.T) {
-	inBothTimes(t, func(t *testing.T, locks *redlocktest.Locks) {
+	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
 		var traced error
 		trace := &redlock.Trace{Lost: func(name string, cause error) {
 			if !locks.Held(name) {
@@ -61,7 +61,7 @@ func TestExpireEndsOneLeaseBeforeItReturns(t *testing.T) {
 }
 
 func TestExpireEndsAMinimumHold(t *testing.T) {
-	inBothTimes(t, func(t *testing.T, locks *redlocktest.Locks) {
+	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
 		is(t, try(t, locks.Client, "a", nil, redlock.WithMinHold(time.Hour)).Release(t.Context()), nil)
 		try(t, locks.Client, "a", redlock.ErrHeld)
 		locks.Expire("a")
@@ -70,7 +70,7 @@ func TestExpireEndsAMinimumHold(t *testing.T) {
 }
 
 func TestStealTakesTheLockWithALargerToken(t *testing.T) {
-	inBothTimes(t, func(t *testing.T, locks *redlocktest.Locks) {
+	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
 		first := try(t, locks.Client, "a", nil)
 		stolen := locks.Steal("a")
 		is(t, first.Err(), redlock.ErrLost)
@@ -84,7 +84,7 @@ func TestStealTakesTheLockWithALargerToken(t *testing.T) {
 }
 
 func TestStopOfAMajorityFailsRequestsUntilStart(t *testing.T) {
-	inBothTimes(t, func(t *testing.T, locks *redlocktest.Locks) {
+	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
 		locks.Stop(0, 4)
 		a := try(t, locks.Client, "a", nil)
 		time.Sleep(time.Millisecond) // a full lease needs no extension
@@ -155,8 +155,8 @@ func TestLeasesFollowTheClockOfTheTest(t *testing.T) {
 	check(t, redlocktest.New(t, redlock.WithClock(virtual)), virtual.Advance)
 }
 
-func TestDoExcludesOtherClientsWhileLeasesEnd(t *testing.T) {
-	inBothTimes(t, func(t *testing.T, locks *redlocktest.Locks) {
+func TestDoExcludesOtherClientsWhileLeasesExpire(t *testing.T) {
+	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
 		var callers sync.WaitGroup
 		count := 0
 		clients := []*redlock.Client{locks.Client, locks.NewClient(), locks.NewClient()}

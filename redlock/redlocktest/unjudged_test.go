@@ -15,13 +15,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-func wantPassWithWarning(t *testing.T, r verdict.Report, warning string) {
+func assertPassesWithWarning(t *testing.T, r verdict.Report, warning string) {
 	t.Helper()
-	wantText(t, r.Log, "warning: .*"+warning, "no schedule is broken")
+	assertMatches(t, r.Log, "warning: .*"+warning, "no schedule is broken")
 }
 
-// countPlays returns the number of the current play, from 1.
-func countPlays(s *redlocktest.Scenario) *atomic.Int64 {
+// countRuns returns the number of the current play, from 1.
+func countRuns(s *redlocktest.Scenario) *atomic.Int64 {
 	reset, plays := s.Reset, new(atomic.Int64)
 	s.Reset = func() error { plays.Add(1); return reset() }
 	return plays
@@ -39,24 +39,24 @@ func TestExploreFindsALostUpdateDespiteAClockInTheState(t *testing.T) {
 		return s.add(ctx, "x", noToken, noToken)
 	})
 	s, _ := scenario(call, call)
-	state, plays := s.State, countPlays(&s)
+	state, plays := s.State, countRuns(&s)
 	s.State = func() (any, error) {
 		values, err := state()
 		return fmt.Sprint(values, " at ", min(plays.Load()/50, 2)), err
 	}
-	wantText(t, explore(t, s).Errors, `(?s)B SET x 102.*A SET x 101`, "leave tokens, timestamps")
+	assertMatches(t, explore(t, s).Errors, `(?s)B SET x 102.*A SET x 101`, "leave tokens, timestamps")
 }
 
 func TestExploreClearsEachOfManySchedulesThatBrokeOnce(t *testing.T) {
 	s, _ := scenario(guarded(), guarded())
-	plays := countPlays(&s)
+	plays := countRuns(&s)
 	s.Check = func(_, _ error) error {
 		if n := plays.Load(); n > 20 && n <= 40 {
 			return errors.New("the machine is busy")
 		}
 		return nil
 	}
-	wantPassWithWarning(t, explore(t, s), "20 schedules broke once")
+	assertPassesWithWarning(t, explore(t, s), "20 schedules broke once")
 }
 
 func TestExploreFailsIfTheReplaysOfABrokenScheduleMissItsFault(t *testing.T) {
@@ -72,10 +72,10 @@ func TestExploreFailsIfTheReplaysOfABrokenScheduleMissItsFault(t *testing.T) {
 		cached.Store(cached.Load() || a != nil)
 		return a
 	}
-	wantText(t, explore(t, s).Errors, "replays could not clear this schedule", "Make Reset restore")
+	assertMatches(t, explore(t, s).Errors, "replays could not clear this schedule", "Make Reset restore")
 }
 
-func TestExploreJudgesAScheduleInWhichASecondLeaseMustEnd(t *testing.T) {
+func TestExploreChecksAScheduleInWhichASecondLeaseMustExpire(t *testing.T) {
 	// After a timeout, A keeps its lock and asks for that of B. Only then can the calls deadlock.
 	nested := func(ctx context.Context, s service, name string) error {
 		return s.Client.Do(ctx, name, func(ctx context.Context, _ *redlock.Lock) error { return s.set(ctx, "y", noToken, 1) })
@@ -102,7 +102,7 @@ func TestExploreJudgesAScheduleInWhichASecondLeaseMustEnd(t *testing.T) {
 		}
 		return nil
 	}
-	wantText(t, explore(t, s).Errors, "Check fails: damage", "wait for each other until a lease expires")
+	assertMatches(t, explore(t, s).Errors, "Check fails: damage", "wait for each other until a lease expires")
 }
 
 func TestExploreTriesAgainIfACallMissesItsFault(t *testing.T) {
@@ -114,8 +114,8 @@ func TestExploreTriesAgainIfACallMissesItsFault(t *testing.T) {
 		return unguarded(ctx, s)
 	}
 	s, _ := scenario(call, call)
-	plays = countPlays(&s)
-	wantText(t, explore(t, s).Errors, `broken schedules: \d+ \(44 run`)
+	plays = countRuns(&s)
+	assertMatches(t, explore(t, s).Errors, `broken schedules: \d+ \(44 run`)
 }
 
 func TestExploreFailsAChangeOutsideTheSteps(t *testing.T) {
@@ -124,10 +124,10 @@ func TestExploreFailsAChangeOutsideTheSteps(t *testing.T) {
 		return s.add(ctx, "x", token, token)
 	})
 	s, _ := scenario(call, call)
-	wantText(t, explore(t, s).Fatal, `a write was not tested: A changes the state outside any step, before GET x \(.*_test.go`, "Process.Step")
+	assertMatches(t, explore(t, s).Fatal, `a write was not tested: A changes the state outside any step, before GET x \(.*_test.go`, "Process.Step")
 }
 
-func TestExploreTakesNoSlowStepForAChangeOutsideTheSteps(t *testing.T) {
+func TestExploreDoesNotMistakeASlowStepForAChangeOutsideTheSteps(t *testing.T) {
 	// The write takes effect between two reads of another goroutine, and its reply comes after both.
 	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
 		var g errgroup.Group
@@ -148,7 +148,7 @@ func TestExploreTakesNoSlowStepForAChangeOutsideTheSteps(t *testing.T) {
 	})
 	s, _ := scenario(call, call)
 	s.B = nil
-	wantPass(t, explore(t, s))
+	assertPasses(t, explore(t, s))
 }
 
 func TestExploreFailsAWriteLongAfterItsCall(t *testing.T) {
@@ -169,8 +169,8 @@ func TestExploreFailsAWriteLongAfterItsCall(t *testing.T) {
 		}
 		return explore(t, s)
 	}
-	wantText(t, after("SET y 1").Fatal, "a write was not tested: a goroutine sent a request long after", "Make the call wait")
-	wantPassWithWarning(t, after("GET y"), "a goroutine sent a request long after")
+	assertMatches(t, after("SET y 1").Fatal, "a write was not tested: a goroutine sent a request long after", "Make the call wait")
+	assertPassesWithWarning(t, after("GET y"), "a goroutine sent a request long after")
 }
 
 func TestExploreFailsCallsThatDoTheirWorkOnlyOnce(t *testing.T) {
@@ -182,10 +182,10 @@ func TestExploreFailsCallsThatDoTheirWorkOnlyOnce(t *testing.T) {
 		return s.add(ctx, "x", noToken, noToken)
 	})
 	s, _ := scenario(call, call)
-	wantText(t, explore(t, s).Fatal, "nothing was tested: .* not in any schedule. Make Reset restore")
+	assertMatches(t, explore(t, s).Fatal, "nothing was tested: .* not in any schedule. Make Reset restore")
 }
 
-func TestExplorePlaysCallsThatShareNoLockAgainstThemselves(t *testing.T) {
+func TestExploreRunsCallsThatShareNoLockAgainstThemselves(t *testing.T) {
 	own := func(guard bool) section {
 		return func(ctx context.Context, s service) error {
 			name := fmt.Sprint(s.n)
@@ -198,11 +198,11 @@ func TestExplorePlaysCallsThatShareNoLockAgainstThemselves(t *testing.T) {
 	read := func(ctx context.Context, s service) error { _, err := s.get(ctx, "1", noToken); return err }
 
 	s, _ := scenario(own(true), own(true))
-	wantPassWithWarning(t, explore(t, s), "A and B never take the same lock")
+	assertPassesWithWarning(t, explore(t, s), "A and B never take the same lock")
 	s, _ = scenario(own(true), own(false))
-	wantText(t, explore(t, s).Errors, "ran B against itself", "broken schedules")
+	assertMatches(t, explore(t, s).Errors, "ran B against itself", "broken schedules")
 	s, _ = scenario(own(true), read)
-	wantPassWithWarning(t, explore(t, s), "B took no lock")
+	assertPassesWithWarning(t, explore(t, s), "B took no lock")
 	s, _ = scenario(own(false), read)
-	wantText(t, explore(t, s).Errors, "ran A against itself", "broken schedules")
+	assertMatches(t, explore(t, s).Errors, "ran A against itself", "broken schedules")
 }
