@@ -6,6 +6,9 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -13,47 +16,56 @@ import (
 )
 
 func TestGuardsFindEachKindOfLockAfterBind(t *testing.T) {
-	for kind, option := range map[string]redlock.Option{
-		"exclusive": redlock.WithExclusive(), "slot": redlock.WithSlots(2), "shared": redlock.WithShared(),
-	} {
-		t.Run(kind, func(t *testing.T) {
-			locks := redlocktest.New(t, option, redlock.WithTTL(redlock.MaxTTL))
-			if kind == "slot" {
-				mustAcquire(t, t.Context(), locks.Client, "alone") // so that the next holder has slot 1
+	tests := []struct {
+		name       string
+		option     redlock.Option
+		secondSlot bool
+		shared     bool
+	}{
+		{name: "exclusive", option: redlock.WithExclusive()},
+		{name: "slot", option: redlock.WithSlots(2), secondSlot: true},
+		{name: "shared", option: redlock.WithShared(), shared: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			locks := redlocktest.New(t, tt.option, redlock.WithTTL(redlock.MaxTTL))
+			if tt.secondSlot {
+				mustAcquire(t, t.Context(), locks.Client, "alone") // occupies slot 0
 			}
+
 			l := mustAcquire(t, t.Context(), locks.Client, "alone")
 			ctx, cancel := l.Bind(t.Context())
 			defer cancel()
-			assertGuardsFind(t, ctx, l, kind == "shared")
+			assertGuardsFind(t, ctx, l, tt.shared)
 
 			set, err := locks.AcquireAll(t.Context(), []string{"member"})
-			must(t, err)
+			require.NoError(t, err)
 			ctx, cancel = set.Bind(t.Context())
 			defer cancel()
-			assertGuardsFind(t, ctx, set.Lock("member"), kind == "shared")
+			assertGuardsFind(t, ctx, set.Lock("member"), tt.shared)
 		})
 	}
 }
 
-// assertGuardsFind tries each guard that reads a lock from its context.
-func assertGuardsFind(t *testing.T, ctx context.Context, l *redlock.Lock, reads bool) {
+// assertGuardsFind checks that each guard that reads a lock from its context finds l in ctx.
+func assertGuardsFind(t *testing.T, ctx context.Context, l *redlock.Lock, shared bool) {
 	t.Helper()
+
 	row := transport.SlotKey(l.Name(), l.Slot())
-	if got := assertGuardedRows(t, ctx, row)[row]; got != l.Token() {
-		t.Errorf("the table gets the token %d, want %d", got, l.Token())
-	}
+	tokens := assertGuardedRows(t, ctx, row)
+	assert.Equal(t, l.Token(), tokens[row], "token sent to the token table")
 
 	req := newRequest().WithContext(ctx)
 	fence.SetHeader(req, l.Token())
-	if marked := req.Header.Get("Fencing-Token-Shared") != ""; marked != reads {
-		t.Errorf("the request is marked as a reader's: %t", marked)
-	}
+	marked := req.Header.Get("Fencing-Token-Shared") != ""
+	assert.Equal(t, shared, marked, "whether the request is marked as a reader's")
 
+	// On SQLite, only the context tells SQL.Get whether it can skip the UPDATE.
 	statement := lockStock(l.Token())
-	if reads {
+	if shared {
 		statement = selectStock("token, n", l.Token())
 	}
 	get := func(tx *sql.Tx) error { return sqlStock.Get(ctx, tx, "k", l.Token(), new(string)) }
 	onSQLite := failingWith(readOnlyIs(""), errors.New("no such function"))
-	must(t, runScript(t, get, onSQLite, statement))
+	require.NoError(t, runScript(t, get, onSQLite, statement))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// The deposit is that of the examples: a read and a write with the token of one lock.
+// As in the examples, a deposit is a read and a write with the same token.
 func TestDepositPassesExploreWithEachGuard(t *testing.T) {
 	eachGuard(t, func(t *testing.T, fresh func(testing.TB) resource) {
 		var account watchedResource
@@ -17,25 +17,33 @@ func TestDepositPassesExploreWithEachGuard(t *testing.T) {
 			return func(ctx context.Context, p *redlocktest.Process) error {
 				return p.Client.Do(ctx, "account", func(ctx context.Context, l *redlock.Lock) error {
 					var total int
-					if err := p.Step(ctx, "read", account.with(l.Token(), func(r resource) (err error) {
+					read := account.with(l.Token(), func(r resource) (err error) {
 						total, err = r.read(l.Token())
 						return err
-					})); err != nil {
+					})
+					write := account.with(l.Token(), func(r resource) error { return r.write(l.Token(), total+n) })
+
+					if err := p.Step(ctx, "read", read); err != nil {
 						return err
 					}
-					return p.Step(ctx, "write", account.with(l.Token(), func(r resource) error { return r.write(l.Token(), total+n) }))
+					return p.Step(ctx, "write", write)
 				})
 			}
 		}
+
 		redlocktest.Explore(t, redlocktest.Scenario{
-			A: deposit(1), B: deposit(2),
-			Reset: func() error { account.reset(fresh(t)); return nil },
+			A: deposit(1),
+			B: deposit(2),
+			Reset: func() error {
+				account.reset(fresh(t))
+				return nil
+			},
 			State: account.peek,
 		})
 	})
 }
 
-// A watchedResource resource remembers the largest token, with which a read changes nothing.
+// A watchedResource remembers the largest token used, so that peek can read without affecting the guard.
 type watchedResource struct {
 	mu       sync.Mutex
 	resource resource
@@ -48,6 +56,7 @@ func (w *watchedResource) reset(r resource) {
 	w.resource, w.seen = r, 1
 }
 
+// with returns a step that records token and runs operation.
 func (w *watchedResource) with(token redlock.Token, operation func(resource) error) func(context.Context) error {
 	return func(context.Context) error {
 		w.mu.Lock()

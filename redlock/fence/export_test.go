@@ -2,9 +2,10 @@ package fence
 
 import "os"
 
-// NewFileWithoutSync returns a File for tests with thousands of operations, which would wait for the disk.
+// NewFileWithoutSync returns a File that skips fsync, for tests with thousands of operations.
 func NewFileWithoutSync(path string) *File { return &File{path, unsynced{}} }
 
+// unsynced is a disk on which Sync does nothing.
 type unsynced struct{ osDisk }
 
 func (unsynced) Sync(*os.File) error { return nil }

@@ -12,8 +12,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
@@ -24,7 +27,8 @@ type resource interface {
 	write(redlock.Token, int) error
 }
 
-// eachGuard runs a test with every guard. fresh creates a resource with the value 0, whose guard has seen no token.
+// eachGuard runs a test with every guard. Each call to fresh creates a resource with the value 0,
+// whose guard has seen no token.
 func eachGuard(t *testing.T, test func(t *testing.T, fresh func(testing.TB) resource)) {
 	t.Run("memory", func(t *testing.T) { test(t, newMemory) })
 	t.Run("redis", func(t *testing.T) { test(t, openRedis(t)) })
@@ -66,6 +70,7 @@ type inRedis struct {
 	value *fence.Redis
 }
 
+// openRedis starts a server, and returns a function that creates resources on it.
 func openRedis(t testing.TB) func(testing.TB) resource {
 	client := connect(t, startRedis(t))
 	var n atomic.Int64
@@ -75,15 +80,13 @@ func openRedis(t testing.TB) func(testing.TB) resource {
 }
 
 func (r inRedis) read(token redlock.Token) (int, error) {
-	text, ok, err := r.value.Get(bounded(r.t), token)
-	if ok != (text != "") {
-		r.t.Errorf("ok is %v, and the value is %q", ok, text)
-	}
+	text, ok, err := r.value.Get(testenv.Bounded(r.t), token)
+	assert.Equal(r.t, text != "", ok, "whether Get found a value; it returned %q", text)
 	return parseNumber(r.t, text), err
 }
 
 func (r inRedis) write(token redlock.Token, value int) error {
-	return r.value.Set(bounded(r.t), token, fmt.Sprint(value))
+	return r.value.Set(testenv.Bounded(r.t), token, fmt.Sprint(value))
 }
 
 type inSQL struct {
@@ -96,27 +99,30 @@ type inSQL struct {
 // numbers is the table of the SQL guard.
 var numbers = fence.SQL{Table: "numbers", Key: "id", Mark: "token", Columns: []string{"value"}}
 
+// openSQL creates the table, and returns a function that inserts a row for each resource.
 func openSQL(t testing.TB) func(testing.TB) resource {
 	db := database(t)
-	_, err := db.ExecContext(bounded(t), `CREATE TABLE IF NOT EXISTS numbers (
+	_, err := db.ExecContext(testenv.Bounded(t), `CREATE TABLE IF NOT EXISTS numbers (
 		id    BIGINT PRIMARY KEY GENERATED ALWAYS AS IDENTITY,
 		value BIGINT NOT NULL,
 		token BIGINT NOT NULL DEFAULT 0)`)
-	must(t, err)
+	require.NoError(t, err)
+
 	return func(inner testing.TB) resource {
 		s := inSQL{t: inner, db: db, table: numbers}
-		must(inner, db.QueryRowContext(bounded(inner), `INSERT INTO numbers (value) VALUES (0) RETURNING id`).Scan(&s.id))
+		row := db.QueryRowContext(testenv.Bounded(inner), `INSERT INTO numbers (value) VALUES (0) RETURNING id`)
+		require.NoError(inner, row.Scan(&s.id))
 		return s
 	}
 }
 
 func (s inSQL) read(token redlock.Token) (value int, err error) {
-	err = s.table.Get(bounded(s.t), s.db, s.id, token, &value)
+	err = s.table.Get(testenv.Bounded(s.t), s.db, s.id, token, &value)
 	return value, err
 }
 
 func (s inSQL) write(token redlock.Token, value int) error {
-	return s.table.Set(bounded(s.t), s.db, s.id, token, value)
+	return s.table.Set(testenv.Bounded(s.t), s.db, s.id, token, value)
 }
 
 type overHTTP struct {
@@ -146,6 +152,7 @@ func openHTTP(t testing.TB) func(testing.TB) resource {
 			}
 		})))
 	t.Cleanup(server.Close)
+
 	client := &http.Client{Transport: &fence.Transport{Base: server.Client().Transport}}
 	return func(inner testing.TB) resource {
 		return overHTTP{inner, client, fmt.Sprintf("%s/%d", server.URL, n.Add(1))}
@@ -166,14 +173,17 @@ func (h overHTTP) write(token redlock.Token, value int) error {
 }
 
 func (h overHTTP) do(method string, token redlock.Token, body string) (string, error) {
-	ctx := fence.WithToken(bounded(h.t), token)
+	ctx := fence.WithToken(testenv.Bounded(h.t), token)
 	req, err := http.NewRequestWithContext(ctx, method, h.url, strings.NewReader(body))
-	must(h.t, err)
+	if err != nil {
+		return "", err
+	}
 	resp, err := h.client.Do(req)
 	if err != nil {
 		return "", err
 	}
 	defer resp.Body.Close()
+
 	if err := fence.Refused(resp); err != nil {
 		return "", err
 	}
@@ -186,52 +196,86 @@ func (h overHTTP) do(method string, token redlock.Token, body string) (string, e
 
 // An operation is a read or a write, with the result that it must have.
 type operation struct {
-	op    string // read or write
-	token redlock.Token
-	value int           // that is written, or that an accepted read returns
-	seen  redlock.Token // the larger token, if the guard must refuse this one; else 0
+	op        string // read or write
+	token     redlock.Token
+	value     int           // the value to write, or the value that an accepted read returns
+	refusedBy redlock.Token // the larger token that the guard has seen, or 0 if it must accept this one
 }
 
-const largest = 1<<53 - 1 // the largest token
+const (
+	read  = "read"
+	write = "write"
 
-var guardTests = []struct {
-	claim string
-	steps []operation
-}{
-	{"a new value is zero", []operation{{"read", 1, 0, 0}}},
-	{"a token can be used again", []operation{
-		{"read", 33, 0, 0}, {"write", 33, 7, 0}, {"read", 33, 7, 0}, {"write", 33, 8, 0}, {"write", 33, 8, 0}, {"read", 33, 8, 0},
-	}},
-	{"after a write, smaller tokens are refused", []operation{
-		{"write", 34, 7, 0}, {"write", 33, 8, 34}, {"read", 33, 0, 34}, {"read", 34, 7, 0},
-	}},
-	{"after a read, smaller tokens are refused", []operation{
-		{"read", 34, 0, 0}, {"write", 33, 8, 34}, {"read", 33, 0, 34}, {"read", 34, 0, 0},
-	}},
-	{"a paused holder cannot overwrite the value after a later holder has read it", []operation{
-		{"read", 33, 0, 0}, {"read", 34, 0, 0}, {"write", 33, 1, 34}, {"write", 34, 2, 0}, {"read", 35, 2, 0},
-	}},
-	{"a refused operation does not change the largest token", []operation{
-		{"write", 34, 7, 0}, {"write", 1, 8, 34}, {"write", 34, 9, 0}, {"read", 33, 0, 34}, {"read", 34, 9, 0},
-	}},
-	{"tokens may have gaps", []operation{
-		{"write", 1, 7, 0}, {"write", largest, 8, 0}, {"write", 1, 9, largest}, {"read", largest, 8, 0},
-	}},
-	{"large tokens are compared exactly", []operation{
-		{"write", largest - 1, 7, 0}, {"write", largest - 2, 8, largest - 1}, {"write", largest, 9, 0},
-		{"read", largest - 1, 0, largest}, {"read", largest, 9, 0},
-	}},
-	{"tokens are compared as numbers, not as text", []operation{
-		{"write", 9, 7, 0}, {"write", 10, 8, 0}, {"read", 9, 0, 10},
-	}},
-}
+	largest = 1<<53 - 1 // the largest valid token
+)
 
 func TestGuardsAcceptAndRefuseTokens(t *testing.T) {
+	tests := []struct {
+		name  string
+		steps []operation
+	}{
+		{name: "a new value is zero", steps: []operation{
+			{op: read, token: 1, value: 0},
+		}},
+		{name: "a token can be used again", steps: []operation{
+			{op: read, token: 33, value: 0},
+			{op: write, token: 33, value: 7},
+			{op: read, token: 33, value: 7},
+			{op: write, token: 33, value: 8},
+			{op: write, token: 33, value: 8},
+			{op: read, token: 33, value: 8},
+		}},
+		{name: "after a write, smaller tokens are refused", steps: []operation{
+			{op: write, token: 34, value: 7},
+			{op: write, token: 33, value: 8, refusedBy: 34},
+			{op: read, token: 33, refusedBy: 34},
+			{op: read, token: 34, value: 7},
+		}},
+		{name: "after a read, smaller tokens are refused", steps: []operation{
+			{op: read, token: 34, value: 0},
+			{op: write, token: 33, value: 8, refusedBy: 34},
+			{op: read, token: 33, refusedBy: 34},
+			{op: read, token: 34, value: 0},
+		}},
+		{name: "a paused holder cannot overwrite the value after a later holder has read it", steps: []operation{
+			{op: read, token: 33, value: 0},
+			{op: read, token: 34, value: 0},
+			{op: write, token: 33, value: 1, refusedBy: 34},
+			{op: write, token: 34, value: 2},
+			{op: read, token: 35, value: 2},
+		}},
+		{name: "a refused operation does not change the largest token", steps: []operation{
+			{op: write, token: 34, value: 7},
+			{op: write, token: 1, value: 8, refusedBy: 34},
+			{op: write, token: 34, value: 9},
+			{op: read, token: 33, refusedBy: 34},
+			{op: read, token: 34, value: 9},
+		}},
+		{name: "tokens may have gaps", steps: []operation{
+			{op: write, token: 1, value: 7},
+			{op: write, token: largest, value: 8},
+			{op: write, token: 1, value: 9, refusedBy: largest},
+			{op: read, token: largest, value: 8},
+		}},
+		{name: "large tokens are compared exactly", steps: []operation{
+			{op: write, token: largest - 1, value: 7},
+			{op: write, token: largest - 2, value: 8, refusedBy: largest - 1},
+			{op: write, token: largest, value: 9},
+			{op: read, token: largest - 1, refusedBy: largest},
+			{op: read, token: largest, value: 9},
+		}},
+		{name: "tokens are compared as numbers, not as text", steps: []operation{
+			{op: write, token: 9, value: 7},
+			{op: write, token: 10, value: 8},
+			{op: read, token: 9, refusedBy: 10},
+		}},
+	}
 	eachGuard(t, func(t *testing.T, fresh func(testing.TB) resource) {
-		for _, c := range guardTests {
-			t.Run(c.claim, func(t *testing.T) {
+		for _, tt := range tests {
+			t.Run(tt.name, func(t *testing.T) {
 				r := fresh(t)
-				for _, step := range c.steps {
+
+				for _, step := range tt.steps {
 					perform(t, r, step)
 				}
 			})
@@ -242,13 +286,15 @@ func TestGuardsAcceptAndRefuseTokens(t *testing.T) {
 func TestGuardsRefuseInvalidTokens(t *testing.T) {
 	eachGuard(t, func(t *testing.T, fresh func(testing.TB) resource) {
 		r := fresh(t)
-		must(t, r.write(2, 7))
+		require.NoError(t, r.write(2, 7))
+
 		for _, token := range []redlock.Token{0, -1, 1 << 53, 1<<53 + 1, 1<<63 - 1} {
 			_, err := r.read(token)
-			mustBe(t, err, redlock.ErrInvalid)
-			mustBe(t, r.write(token, 8), redlock.ErrInvalid)
+			require.ErrorIs(t, err, redlock.ErrInvalid, "read with token %d", token)
+			require.ErrorIs(t, r.write(token, 8), redlock.ErrInvalid, "write with token %d", token)
 		}
-		perform(t, r, operation{"read", 2, 7, 0}) // the guard has not recorded them
+
+		perform(t, r, operation{op: read, token: 2, value: 7}) // the guard has recorded none of them
 	})
 }
 
@@ -258,24 +304,31 @@ type model struct {
 	value int
 }
 
+// next applies an operation to the model, and returns it with its expected result.
 func (m *model) next(op string, token redlock.Token, value int) operation {
 	if token < m.mark {
-		return operation{op, token, value, m.mark}
+		return operation{op: op, token: token, value: value, refusedBy: m.mark}
 	}
 	m.mark = token
-	if op == "write" {
+	if op == write {
 		m.value = value
 	}
-	return operation{op, token, m.value, 0}
+	return operation{op: op, token: token, value: m.value}
 }
 
 func TestGuardsBehaveLikeTheModel(t *testing.T) {
 	eachGuard(t, func(t *testing.T, fresh func(testing.TB) resource) {
 		rapid.Check(t, func(rt *rapid.T) {
 			r, m := fresh(t), model{}
-			tokens := rapid.OneOf(rapid.Uint64Range(1, 5), rapid.Uint64Range(largest-2, largest), rapid.Uint64Range(1, largest))
+			// The two narrow ranges make equal and adjacent tokens likely.
+			tokens := rapid.OneOf(
+				rapid.Uint64Range(1, 5),
+				rapid.Uint64Range(largest-2, largest),
+				rapid.Uint64Range(1, largest),
+			)
+
 			for i := range rapid.IntRange(1, 12).Draw(rt, "steps") {
-				op := rapid.SampledFrom([]string{"read", "write"}).Draw(rt, "op")
+				op := rapid.SampledFrom([]string{read, write}).Draw(rt, "op")
 				perform(rt, r, m.next(op, redlock.Token(tokens.Draw(rt, "token")), i+1))
 			}
 		})
@@ -285,21 +338,21 @@ func TestGuardsBehaveLikeTheModel(t *testing.T) {
 // perform carries out one operation and checks its result.
 func perform(t rapid.TB, r resource, step operation) {
 	t.Helper()
-	found, err := step.value, error(nil) // a write returns no value
-	if step.op == "read" {
+
+	var found int
+	var err error
+	if step.op == read {
 		found, err = r.read(step.token)
 	} else {
 		err = r.write(step.token, step.value)
 	}
-	if step.seen == 0 {
-		if err != nil || found != step.value {
-			t.Fatalf("%s with token %d: %d, %v; want %d", step.op, step.token, found, err, step.value)
-		}
+
+	if step.refusedBy != 0 {
+		requireStale(t, err, fence.StaleError{Token: step.token, Seen: step.refusedBy})
 		return
 	}
-	want := fence.StaleError{Token: step.token, Seen: step.seen}
-	stale, ok := errors.AsType[*fence.StaleError](err)
-	if !ok || *stale != want || !errors.Is(err, fence.ErrStale) {
-		t.Fatalf("%s with token %d: %v; want %v", step.op, step.token, err, &want)
+	require.NoError(t, err, "%s with token %d", step.op, step.token)
+	if step.op == read {
+		require.Equal(t, step.value, found, "read with token %d", step.token)
 	}
 }

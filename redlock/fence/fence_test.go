@@ -1,22 +1,24 @@
 package fence_test
 
 import (
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 func TestStaleErrorBlamesAClockOnlyIfTheNextHolderWillBeRefusedToo(t *testing.T) {
 	now, tomorrow := time.Now().UnixMicro(), time.Now().AddDate(0, 0, 1).UnixMicro()
-	for err, want := range map[*fence.StaleError]bool{
-		{Token: now, Seen: tomorrow}:          true,
-		{Token: 33, Seen: now}:                false,
-		{Token: tomorrow - 1, Seen: tomorrow}: false,
-	} {
-		if strings.Contains(err.Error(), "is in the future") != want {
-			t.Error(err)
-		}
-	}
+	const hint = "is in the future"
+
+	onlySeenInFuture := &fence.StaleError{Token: now, Seen: tomorrow}
+	assert.Contains(t, onlySeenInFuture.Error(), hint)
+
+	neitherInFuture := &fence.StaleError{Token: 33, Seen: now}
+	assert.NotContains(t, neitherInFuture.Error(), hint)
+
+	bothInFuture := &fence.StaleError{Token: tomorrow - 1, Seen: tomorrow}
+	assert.NotContains(t, bothInFuture.Error(), hint)
 }

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -24,29 +26,30 @@ type holder struct {
 // A run is the result of a schedule of reads and writes.
 type run struct {
 	log          []string
-	acknowledged int // writes
-	refused      int
-	final        int // value
+	acknowledged int // number of accepted writes
+	refused      int // number of refused reads and writes
+	final        int // the resource's value at the end
 }
 
 func (r *run) lost() int { return r.acknowledged - r.final }
 
-// interleave lets holders with random tokens run their operations in a random order. A holder that is refused starts again with the same
-// token.
+// interleave lets holders with random tokens run their operations in a random order. A holder that
+// is refused starts again with the same token.
 func interleave(t *rapid.T, on resource) *run {
 	tokens := rapid.SliceOfNDistinct(rapid.Uint64Range(1, 9), 2, 4, rapid.ID).Draw(t, "tokens")
 	var holders []*holder
 	for _, token := range tokens {
 		holders = append(holders, &holder{token: redlock.Token(token)})
 	}
+
 	r := new(run)
 	for _, i := range rapid.SliceOfN(rapid.IntRange(0, len(holders)-1), 2, 16).Draw(t, "schedule") {
 		r.step(t, on, holders[i])
 	}
+
 	var err error
-	if r.final, err = on.read(redlock.Token(slices.Max(tokens))); err != nil {
-		t.Fatal(err)
-	}
+	r.final, err = on.read(redlock.Token(slices.Max(tokens)))
+	require.NoError(t, err)
 	return r
 }
 
@@ -65,32 +68,32 @@ func (r *run) step(t *rapid.T, on resource, h *holder) {
 		r.log = append(r.log, fmt.Sprintf("%d reads %d: %v", h.token, h.read, err))
 		h.reading = err == nil
 	}
-	switch {
-	case errors.Is(err, fence.ErrStale):
+
+	if errors.Is(err, fence.ErrStale) {
 		r.refused++
-	case err != nil:
-		t.Fatal(err)
+		return
 	}
+	require.NoError(t, err)
 }
 
 func TestReadModifyWriteLosesNoUpdate(t *testing.T) {
 	eachGuard(t, func(t *testing.T, fresh func(testing.TB) resource) {
 		written, refused := 0, 0
+
 		rapid.Check(t, func(rt *rapid.T) {
 			r := interleave(rt, fresh(t))
-			if r.lost() != 0 {
-				rt.Fatalf("%d of %d updates were lost:\n%s", r.lost(), r.acknowledged, strings.Join(r.log, "\n"))
-			}
+
+			require.Zero(rt, r.lost(), "lost updates, out of %d:\n%s", r.acknowledged, strings.Join(r.log, "\n"))
 			written += r.acknowledged
 			refused += r.refused
 		})
-		if written == 0 || refused == 0 {
-			t.Errorf("%d writes were accepted and %d operations refused: the test needs both", written, refused)
-		}
+
+		assert.Positive(t, written, "the schedules must include accepted writes")
+		assert.Positive(t, refused, "the schedules must include refused operations")
 	})
 }
 
-// unguardedReads is a resource with a common mistake: only writes use the guard.
+// unguardedReads is a resource with a common bug: only writes use the guard.
 type unguardedReads struct {
 	guard fence.Guard
 	value int
@@ -99,25 +102,33 @@ type unguardedReads struct {
 func (w *unguardedReads) read(redlock.Token) (int, error) { return w.value, nil }
 
 func (w *unguardedReads) write(token redlock.Token, value int) error {
-	return w.guard.Do(token, func() error { w.value = value; return nil })
+	return w.guard.Do(token, func() error {
+		w.value = value
+		return nil
+	})
 }
 
-// The schedules of TestReadModifyWriteLosesNoUpdate can find this mistake. Two reads and two accepted writes are enough.
+// The schedules of TestReadModifyWriteLosesNoUpdate can find this bug. Two reads and two accepted
+// writes are enough.
 func TestGuardingOnlyWritesLosesAnUpdate(t *testing.T) {
 	runs := rapid.Custom(func(rt *rapid.T) *run { return interleave(rt, new(unguardedReads)) })
+
 	for seed := range 10_000 {
-		if r := runs.Example(seed); r.lost() > 0 && len(r.log) == 4 && r.refused == 0 {
+		r := runs.Example(seed)
+		minimal := len(r.log) == 4 && r.refused == 0
+		if minimal && r.lost() > 0 {
 			t.Log(strings.Join(r.log, "\n"))
 			return
 		}
 	}
-	t.Error("no schedule of four accepted steps loses an update")
+	assert.Fail(t, "no schedule of four accepted steps loses an update")
 }
 
 func TestConcurrentHoldersLoseNoUpdate(t *testing.T) {
 	const holders, rounds = 8, 5
 	eachGuard(t, func(t *testing.T, fresh func(testing.TB) resource) {
 		r := fresh(t)
+
 		var all sync.WaitGroup
 		acknowledged := make([]int, holders)
 		for i := range holders {
@@ -128,11 +139,8 @@ func TestConcurrentHoldersLoseNoUpdate(t *testing.T) {
 					if err == nil {
 						err = r.write(token, value+1)
 					}
-					switch {
-					case errors.Is(err, fence.ErrStale):
-						return
-					case err != nil:
-						t.Error(err)
+					if err != nil {
+						assert.ErrorIs(t, err, fence.ErrStale)
 						return
 					}
 					acknowledged[i]++
@@ -140,15 +148,14 @@ func TestConcurrentHoldersLoseNoUpdate(t *testing.T) {
 			})
 		}
 		all.Wait()
+
 		want := 0
 		for _, n := range acknowledged {
 			want += n
 		}
-		if acknowledged[holders-1] != rounds {
-			t.Errorf("%d of %d updates of the last holder were accepted", acknowledged[holders-1], rounds)
-		}
-		if got, err := r.read(holders); err != nil || got != want {
-			t.Errorf("the value is %d, %v; %d updates were accepted", got, err, want)
-		}
+		assert.Equal(t, rounds, acknowledged[holders-1], "accepted updates of the holder with the largest token")
+		got, err := r.read(holders)
+		require.NoError(t, err)
+		assert.Equal(t, want, got, "the value must count every accepted update")
 	})
 }

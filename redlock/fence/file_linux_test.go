@@ -5,60 +5,87 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"slices"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-const alice, bob = 12345, 12346
+// The IDs of three unprivileged users.
+const alice, bob, carol = 12345, 12346, 12347
 
-// sharedFolder changes into a new folder with this mode, and returns the guarded file report in it.
+// sharedFolder changes into a new folder with this mode, and returns a guard for the file "report".
 func sharedFolder(t *testing.T, mode fs.FileMode) *fence.File {
 	if os.Geteuid() != 0 {
 		testenv.Missing(t, "only root can act as other users")
 	}
 	t.Chdir(t.TempDir())
-	must(t, os.Chmod(".", mode))
+	require.NoError(t, os.Chmod(".", mode))
 	return fence.NewFile("report")
 }
 
-// asUser runs a function as a user, whose group has the same number.
+// asUser runs do as the given user, and as the group with the same ID.
 func asUser(t *testing.T, user int, do func() error) error {
-	must(t, errors.Join(syscall.Setegid(user), syscall.Seteuid(user)))
-	defer func() { must(t, errors.Join(syscall.Seteuid(0), syscall.Setegid(0))) }()
+	require.NoError(t, errors.Join(syscall.Setegid(user), syscall.Seteuid(user)))
+	defer func() { require.NoError(t, errors.Join(syscall.Seteuid(0), syscall.Setegid(0))) }()
 	return do()
 }
 
+// reading returns a function that reads file with token.
 func reading(file *fence.File, token redlock.Token) func() error {
-	return func() error { _, err := file.Read(token); return err }
+	return func() error {
+		_, err := file.Read(token)
+		return err
+	}
 }
 
+// writing returns a function that writes file with token.
 func writing(file *fence.File, token redlock.Token) func() error {
 	return func() error { return file.Write(token, []byte("new")) }
 }
 
+// The extended attributes in which Linux stores access control lists (ACLs).
 const accessACL, defaultACL = "system.posix_acl_access", "system.posix_acl_default"
 
-// setACL sets a list that gives these permissions to the owner and to one more user, and none to the group.
+// setACL sets an ACL that gives perm to the owner and to one more user, and nothing to anyone else.
 func setACL(t *testing.T, path, list string, user, perm uint32) {
-	const noID = 1<<32 - 1
-	data, err := binary.Append(nil, binary.LittleEndian,
-		[]uint32{2, perm<<16 | 1, noID, perm<<16 | 2, user, 4, noID, perm<<16 | 16, noID, 32, noID})
-	must(t, err)
-	if err = syscall.Setxattr(path, list, data, 0); err == syscall.ENOTSUP {
+	const (
+		version = 2
+		noID    = 1<<32 - 1
+
+		tagOwner = 1
+		tagUser  = 2
+		tagGroup = 4
+		tagMask  = 16
+		tagOther = 32
+	)
+	data, err := binary.Append(nil, binary.LittleEndian, []uint32{
+		version,
+		perm<<16 | tagOwner, noID,
+		perm<<16 | tagUser, user,
+		tagGroup, noID,
+		perm<<16 | tagMask, noID,
+		tagOther, noID,
+	})
+	require.NoError(t, err)
+
+	err = syscall.Setxattr(path, list, data, 0)
+	if err == syscall.ENOTSUP {
 		testenv.Missing(t, "the file system has no access control lists")
 	}
 	if errors.Is(err, syscall.EINVAL) && os.Geteuid() != 0 {
 		testenv.Missing(t, "the user namespace has no other users")
 	}
-	must(t, err)
+	require.NoError(t, err)
 }
 
+// readACL returns the encoded ACL of path, which is empty if it has none.
 func readACL(path string) []byte {
 	data := make([]byte, 1024)
 	size, _ := syscall.Getxattr(path, accessACL, data)
@@ -67,72 +94,78 @@ func readACL(path string) []byte {
 
 func TestWriteKeepsTheAccessControlList(t *testing.T) {
 	t.Chdir(t.TempDir())
-	must(t, errors.Join(os.WriteFile("with", nil, 0o600), os.WriteFile("without", nil, 0o640)))
-	setACL(t, "with", accessACL, alice, 6)
-	setACL(t, ".", accessACL, alice, 7)
-	setACL(t, ".", defaultACL, bob, 7) // drafts inherit it
+	require.NoError(t, os.WriteFile("with", nil, 0o600))
+	require.NoError(t, os.WriteFile("without", nil, 0o640))
+	setACL(t, "with", accessACL, alice, 0o6)
+	setACL(t, ".", accessACL, alice, 0o7)
+	setACL(t, ".", defaultACL, bob, 0o7) // drafts inherit it
+
 	for _, path := range []string{"with", "without"} {
-		want := readACL(path)
-		must(t, fence.NewFile(path).Write(33, []byte("new")))
-		if got := readACL(path); !slices.Equal(got, want) {
-			t.Errorf("%s has the list %v, want %v", path, got, want)
-		}
+		before := readACL(path)
+
+		require.NoError(t, fence.NewFile(path).Write(33, []byte("new")))
+
+		assert.Equal(t, before, readACL(path), "ACL of the file %q", path)
 	}
-	if got, want := readACL(".with.fence/token"), readACL("."); !slices.Equal(got, want) {
-		t.Errorf("the record has the list %v, want %v", got, want)
-	}
+	assert.Equal(t, readACL("."), readACL(".with.fence/token"), "the record must have the folder's ACL")
 }
 
 func TestWriteByAUserInTheACLKeepsTheOwnersAccess(t *testing.T) {
 	file := sharedFolder(t, 0o777)
-	must(t, asUser(t, alice, func() error { return os.WriteFile("report", nil, 0o600) }))
-	setACL(t, "report", accessACL, bob, 6)
+	require.NoError(t, asUser(t, alice, func() error { return os.WriteFile("report", nil, 0o600) }))
+	setACL(t, "report", accessACL, bob, 0o6)
+
 	for i, user := range []int{bob, alice, bob, alice} {
-		must(t, asUser(t, user, reading(file, redlock.Token(33+i))))
-		must(t, asUser(t, user, writing(file, redlock.Token(33+i))))
-		mustBe(t, asUser(t, bob+1, reading(file, redlock.Token(33+i))), fs.ErrPermission)
+		token := redlock.Token(33 + i)
+		require.NoError(t, asUser(t, user, reading(file, token)))
+		require.NoError(t, asUser(t, user, writing(file, token)))
+		require.ErrorIs(t, asUser(t, carol, reading(file, token)), fs.ErrPermission)
 	}
 }
 
 func TestEachUserRenewsTheRecord(t *testing.T) {
 	file := sharedFolder(t, 0o777)
-	must(t, asUser(t, alice, writing(file, 33)))
+	require.NoError(t, asUser(t, alice, writing(file, 33)))
 	old := time.Now().AddDate(-1, 0, 0)
-	must(t, os.Chtimes(".report.fence/token/33", old, old))
-	must(t, asUser(t, bob, reading(file, 34)))
+	require.NoError(t, os.Chtimes(".report.fence/token/33", old, old))
+
+	require.NoError(t, asUser(t, bob, reading(file, 34)))
+
 	info, err := os.Stat(".report.fence/token/34")
-	must(t, err)
-	if info.ModTime().Before(old.AddDate(0, 6, 0)) {
-		t.Errorf("the token is of %v", info.ModTime())
-	}
+	require.NoError(t, err)
+	assert.GreaterOrEqual(t, info.ModTime(), old.AddDate(0, 6, 0), "modification time of the token")
 }
 
 func TestReadInAStickyFolderDoesNotLockTheOwnerOut(t *testing.T) {
 	create := func(t *testing.T) {
-		must(t, asUser(t, alice, func() error { return os.WriteFile("report", nil, 0o644) }))
+		require.NoError(t, asUser(t, alice, func() error { return os.WriteFile("report", nil, 0o644) }))
 	}
+
 	for name, before := range map[string]func(*testing.T, *fence.File){
 		"root is first": func(t *testing.T, _ *fence.File) { create(t) },
 		"another user is first": func(t *testing.T, file *fence.File) {
 			create(t)
-			testenv.ErrorContains(t, asUser(t, bob, reading(file, 31)), "sticky")
+			require.ErrorContains(t, asUser(t, bob, reading(file, 31)), "sticky")
 		},
 		"the file is missing": func(t *testing.T, file *fence.File) {
-			mustBe(t, reading(file, 31)(), fs.ErrNotExist)
-			must(t, asUser(t, alice, writing(file, 32)))
+			require.ErrorIs(t, reading(file, 31)(), fs.ErrNotExist)
+			require.NoError(t, asUser(t, alice, writing(file, 32)))
 		},
-		"an earlier release has left a record of root": func(t *testing.T, _ *fence.File) {
+		"an earlier release has left a record owned by root": func(t *testing.T, _ *fence.File) {
 			create(t)
-			must(t, errors.Join(os.MkdirAll(".report.fence/token", 0o755), os.WriteFile(".report.fence/token/31", nil, 0o644)))
+			require.NoError(t, os.MkdirAll(".report.fence/token", 0o755))
+			require.NoError(t, os.WriteFile(".report.fence/token/31", nil, 0o644))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := sharedFolder(t, 0o777|fs.ModeSticky)
 			before(t, file)
-			must(t, reading(file, 33)())
+
+			require.NoError(t, reading(file, 33)(), "read by root")
+
 			requireStale(t, asUser(t, alice, writing(file, 32)), fence.StaleError{Token: 32, Seen: 33})
-			must(t, asUser(t, alice, writing(file, 34)))
-			mustBe(t, asUser(t, bob, reading(file, 35)), fs.ErrPermission)
+			require.NoError(t, asUser(t, alice, writing(file, 34)))
+			require.ErrorIs(t, asUser(t, bob, reading(file, 35)), fs.ErrPermission)
 		})
 	}
 }

@@ -3,7 +3,6 @@
 package fence_test
 
 import (
-	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -15,168 +14,229 @@ import (
 	"testing/iotest"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// newReport returns the guarded file report in a new working folder. Token 33 has written it.
+// newReport changes into a new folder, and writes "old" to the guarded file "report" with token 33.
 func newReport(t *testing.T) *fence.File {
 	t.Chdir(t.TempDir())
 	file := fence.NewFile("report")
-	must(t, file.Write(33, []byte("old")))
+	require.NoError(t, file.Write(33, []byte("old")))
 	return file
 }
 
+// assertContents checks a file without going through its guard.
 func assertContents(t *testing.T, path, want string) {
 	t.Helper()
-	if got, err := os.ReadFile(path); string(got) != want || err != nil {
-		t.Errorf("%s has %q, %v; want %q", path, got, err, want)
-	}
+	got, err := os.ReadFile(path)
+	require.NoError(t, err)
+	assert.Equal(t, want, string(got), "contents of %s", path)
 }
 
 func TestReadOfAMissingFileRecordsTheToken(t *testing.T) {
 	t.Chdir(t.TempDir())
-	_, err := fence.NewFile("report").Read(34)
-	mustBe(t, err, fs.ErrNotExist)
-	requireStale(t, fence.NewFile("report").Write(33, nil), fence.StaleError{Token: 33, Seen: 34})
 
-	if _, err = fence.NewFile("unmounted/report").Read(34); err == nil || errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("without a folder for the token: %v", err)
-	}
+	_, err := fence.NewFile("report").Read(34)
+
+	require.ErrorIs(t, err, fs.ErrNotExist)
+	requireStale(t, fence.NewFile("report").Write(33, nil), fence.StaleError{Token: 33, Seen: 34})
+}
+
+// Callers treat ErrNotExist as an empty file, which is safe only if the token was recorded.
+func TestReadDoesNotReportAMissingFolderAsAMissingFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+
+	_, err := fence.NewFile("unmounted/report").Read(34)
+
+	require.Error(t, err)
+	assert.NotErrorIs(t, err, fs.ErrNotExist)
 }
 
 func TestOpenShowsNoLaterWrite(t *testing.T) {
 	file := newReport(t)
 	opened, err := file.Open(33)
-	must(t, err)
+	require.NoError(t, err)
 	defer opened.Close()
-	must(t, file.Write(34, []byte("new")))
-	must(t, iotest.TestReader(opened, []byte("old")))
+
+	require.NoError(t, file.Write(34, []byte("new")))
+
+	require.NoError(t, iotest.TestReader(opened, []byte("old")))
 }
 
 func TestWriteKeepsTheFileIfItsInputFails(t *testing.T) {
 	newReport(t)
+
 	for _, path := range []string{"report", "missing"} {
 		file := fence.NewFileWithoutSync(path)
 		for _, failure := range failures {
-			for _, start := range []string{"", "ha"} {
-				mustBe(t, file.WriteFrom(34, io.MultiReader(strings.NewReader(start), iotest.ErrReader(failure))), failure)
+			for _, start := range []string{"", "ha"} { // the input fails at once, or halfway
+				input := io.MultiReader(strings.NewReader(start), iotest.ErrReader(failure))
+				require.ErrorIs(t, file.WriteFrom(34, input), failure)
 			}
 		}
 		// The failed writes have recorded their token, and a stale write does not read its input.
 		requireStale(t, file.WriteFrom(33, iotest.ErrReader(errFailure)), fence.StaleError{Token: 33, Seen: 34})
 	}
+
 	assertContents(t, "report", "old")
 	_, err := os.Stat("missing")
-	mustBe(t, err, fs.ErrNotExist)
-	if drafts, _ := filepath.Glob(".*.fence/*draft*"); drafts != nil {
-		t.Errorf("%q are left", drafts)
-	}
+	require.ErrorIs(t, err, fs.ErrNotExist)
+	drafts, err := filepath.Glob(".*.fence/*draft*")
+	require.NoError(t, err)
+	assert.Empty(t, drafts)
 }
 
 func TestFileCreatesNothingForAnInvalidToken(t *testing.T) {
 	t.Chdir(t.TempDir())
+
 	_, err := fence.NewFile("report").Read(0)
-	mustBe(t, err, redlock.ErrInvalid)
-	mustBe(t, fence.NewFile("report").Write(0, nil), redlock.ErrInvalid)
-	if created, _ := filepath.Glob("*"); created != nil {
-		t.Errorf("%q were created", created)
-	}
+	require.ErrorIs(t, err, redlock.ErrInvalid)
+	require.ErrorIs(t, fence.NewFile("report").Write(0, nil), redlock.ErrInvalid)
+
+	created, err := filepath.Glob("*")
+	require.NoError(t, err)
+	assert.Empty(t, created)
 }
 
 func TestWriteDoesNotHoldItsContentsInMemory(t *testing.T) {
 	const size = 16 << 20
 	zeros, err := os.Open("/dev/zero")
-	must(t, err)
+	require.NoError(t, err)
 	defer zeros.Close()
 	path := filepath.Join(t.TempDir(), "large")
+
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	must(t, fence.NewFileWithoutSync(path).WriteFrom(33, io.LimitReader(zeros, size)))
+	require.NoError(t, fence.NewFileWithoutSync(path).WriteFrom(33, io.LimitReader(zeros, size)))
 	runtime.ReadMemStats(&after)
+
 	info, err := os.Stat(path)
-	must(t, err)
-	if allocated := after.TotalAlloc - before.TotalAlloc; info.Size() != size || allocated > size/2 {
-		t.Errorf("wrote %d bytes, and allocated %d", info.Size(), allocated)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, int64(size), info.Size())
+	assert.LessOrEqual(t, after.TotalAlloc-before.TotalAlloc, uint64(size/2), "bytes allocated")
 }
 
 func TestFileHasOneTokenForAllItsNames(t *testing.T) {
 	file := newReport(t)
-	must(t, os.MkdirAll("a/b", 0o755))
-	for link, target := range map[string]string{"link": "report", "a/up": "../link", "deep": "a/b", "around": "deep/../up", "early": "later"} {
-		must(t, os.Symlink(target, link))
+	require.NoError(t, os.MkdirAll("a/b", 0o755))
+	for link, target := range map[string]string{
+		"link":   "report",
+		"a/up":   "../link",
+		"deep":   "a/b",
+		"around": "deep/../up",
+		"early":  "later", // the target does not exist yet
+	} {
+		require.NoError(t, os.Symlink(target, link))
 	}
 	absolute, err := filepath.Abs("report")
-	must(t, err)
+	require.NoError(t, err)
+
 	token := redlock.Token(33)
 	for _, name := range []string{"link", "a/up", "deep/../up", "around", absolute} {
 		token++
-		must(t, fence.NewFile(name).Write(token, []byte(name)))
+		require.NoError(t, fence.NewFile(name).Write(token, []byte(name)))
 		requireStale(t, file.Write(token-1, nil), fence.StaleError{Token: token - 1, Seen: token})
 		assertContents(t, "report", name)
 	}
-	must(t, fence.NewFile("early").Write(33, []byte("new")))
+
+	require.NoError(t, fence.NewFile("early").Write(33, []byte("new")))
 	assertContents(t, "later", "new")
 }
 
 func TestFileRefusesWhatIsNotARegularFile(t *testing.T) {
 	t.Chdir(t.TempDir())
-	must(t, errors.Join(os.Mkdir("folder", 0o755), os.Symlink("loop", "loop"), syscall.Mkfifo("pipe", 0o644)))
+	require.NoError(t, os.Mkdir("folder", 0o755))
+	require.NoError(t, os.Symlink("loop", "loop"))
+	require.NoError(t, syscall.Mkfifo("pipe", 0o644))
+
 	for _, path := range []string{"", ".", "folder", "folder/", "loop", "pipe"} {
 		_, err := fence.NewFile(path).Read(33)
-		mustBe(t, err, redlock.ErrInvalid)
-		mustBe(t, fence.NewFile(path).Write(33, nil), redlock.ErrInvalid)
+		require.ErrorIs(t, err, redlock.ErrInvalid, "read %q", path)
+		require.ErrorIs(t, fence.NewFile(path).Write(33, nil), redlock.ErrInvalid, "write %q", path)
 	}
 }
 
 func TestWriteKeepsPermissionsAndOwner(t *testing.T) {
 	t.Chdir(t.TempDir())
 	uid, gid := os.Getuid(), os.Getgid()
-	if uid == 0 { // one run by root must not shut out the user of the folder
+	if uid == 0 { // a write by root must not lock out the folder's owner
 		uid, gid = 12345, 54321
 	}
-	must(t, os.WriteFile("report", nil, 0o600))
-	must(t, errors.Join(os.Chown(".", uid, gid), os.Chmod(".", 0o770), os.Chown("report", uid, gid), os.Chmod("report", 0o660)))
-	must(t, fence.NewFile("report").Write(33, []byte("new")))
+	require.NoError(t, os.WriteFile("report", nil, 0o600))
+	require.NoError(t, os.Chown(".", uid, gid))
+	require.NoError(t, os.Chmod(".", 0o770))
+	require.NoError(t, os.Chown("report", uid, gid))
+	require.NoError(t, os.Chmod("report", 0o660))
+
+	require.NoError(t, fence.NewFile("report").Write(33, []byte("new")))
+
 	for path, want := range map[string]fs.FileMode{"report": 0o660, ".report.fence": 0o770, ".report.fence/token": 0o770} {
 		info, err := os.Stat(path)
-		must(t, err)
-		if stat := info.Sys().(*syscall.Stat_t); info.Mode().Perm() != want || int(stat.Uid) != uid || int(stat.Gid) != gid {
-			t.Errorf("%s has the mode %v and the owner %d:%d", path, info.Mode(), stat.Uid, stat.Gid)
-		}
+		require.NoError(t, err)
+		stat := info.Sys().(*syscall.Stat_t)
+		assert.Equal(t, want, info.Mode().Perm(), "permissions of %s", path)
+		assert.Equal(t, uid, int(stat.Uid), "owner of %s", path)
+		assert.Equal(t, gid, int(stat.Gid), "group of %s", path)
 	}
 }
 
 func TestFileRefusesEveryTokenIfItsRecordIsCorrupt(t *testing.T) {
-	for _, names := range [][]string{{}, {"x"}, {"033"}, {"-1"}, {"9007199254740992"}, {"30", "33"}} {
-		file := newReport(t)
-		must(t, os.Remove(".report.fence/token/33"))
-		for _, name := range names {
-			must(t, os.WriteFile(".report.fence/token/"+name, nil, 0o644))
-		}
-		_, err := file.Read(34)
-		testenv.ErrorContains(t, err, "corrupt")
-		testenv.ErrorContains(t, file.Write(34, nil), "corrupt")
-		assertContents(t, "report", "old")
+	tests := []struct {
+		name       string
+		tokenFiles []string
+	}{
+		{name: "no token"},
+		{name: "not a number", tokenFiles: []string{"x"}},
+		{name: "leading zero", tokenFiles: []string{"033"}},
+		{name: "negative", tokenFiles: []string{"-1"}},
+		{name: "too large", tokenFiles: []string{"9007199254740992"}},
+		{name: "two tokens", tokenFiles: []string{"30", "33"}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			file := newReport(t)
+			require.NoError(t, os.Remove(".report.fence/token/33"))
+			for _, name := range tt.tokenFiles {
+				require.NoError(t, os.WriteFile(".report.fence/token/"+name, nil, 0o644))
+			}
+
+			_, readErr := file.Read(34)
+			writeErr := file.Write(34, nil)
+
+			assert.ErrorContains(t, readErr, "corrupt")
+			assert.ErrorContains(t, writeErr, "corrupt")
+			assertContents(t, "report", "old")
+		})
 	}
 }
 
+// Cleanup jobs often delete files that are old or empty.
 func TestRecordInUseLooksNeitherOldNorEmpty(t *testing.T) {
 	file := newReport(t)
-	must(t, os.Truncate(".report.fence/token/33", 0)) // as earlier releases leave it
+	require.NoError(t, os.Truncate(".report.fence/token/33", 0)) // as earlier releases leave it
 	old := time.Now().AddDate(-1, 0, 0)
-	each := func(do func(path string, info fs.FileInfo)) {
-		must(t, filepath.Walk(".report.fence", func(path string, info fs.FileInfo, err error) error { do(path, info); return err }))
+	walkRecord := func(visit func(path string, info fs.FileInfo)) {
+		err := filepath.Walk(".report.fence", func(path string, info fs.FileInfo, err error) error {
+			visit(path, info)
+			return err
+		})
+		require.NoError(t, err)
 	}
+
 	for _, token := range []redlock.Token{33, 34} {
-		each(func(path string, _ fs.FileInfo) { must(t, os.Chtimes(path, old, old)) })
+		walkRecord(func(path string, _ fs.FileInfo) { require.NoError(t, os.Chtimes(path, old, old)) })
+
 		_, err := file.Read(token)
-		must(t, err)
-		each(func(path string, info fs.FileInfo) {
-			if info.ModTime().Before(old.AddDate(0, 6, 0)) || !info.IsDir() && info.Size() == 0 {
-				t.Errorf("after token %d, %s has %d bytes of %v", token, path, info.Size(), info.ModTime())
+
+		require.NoError(t, err)
+		walkRecord(func(path string, info fs.FileInfo) {
+			assert.GreaterOrEqual(t, info.ModTime(), old.AddDate(0, 6, 0), "time of %s after token %d", path, token)
+			if !info.IsDir() {
+				assert.NotZero(t, info.Size(), "size of %s after token %d", path, token)
 			}
 		})
 	}

@@ -13,6 +13,9 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -23,11 +26,13 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(runTests(m)) }
 
+// runTests runs the tests, and skips the SQL examples if PostgreSQL is not installed.
 func runTests(m *testing.M) int {
 	flag.Parse()
 	defer stopPostgres()
+
 	if _, err := postgres.Programs(); err != nil && os.Getenv(testenv.RequireVar) != "1" {
-		// An example cannot say by itself that it has nothing to run on.
+		// An example cannot skip itself.
 		fmt.Fprintf(os.Stderr, "NOT TESTED: ExampleSQL: %v (%s=1 makes this a failure)\n", err, testenv.RequireVar)
 		skip := "^ExampleSQL"
 		if asked := flag.Lookup("test.skip").Value.String(); asked != "" {
@@ -44,42 +49,51 @@ func startRedis(t testing.TB) (addr string) {
 	return masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 1, masters.NoPersistence)[0].Addr()
 }
 
-// connect returns a go-redis client of default options.
+// connect returns a go-redis client with default options.
 func connect(t testing.TB, addr string) *redis.Client {
 	t.Helper()
 	client := redis.NewClient(&redis.Options{Addr: addr})
-	t.Cleanup(func() { must(t, client.Close()) })
+	t.Cleanup(func() { require.NoError(t, client.Close()) })
 	return client
 }
 
-var (
-	must    = testenv.NoError
-	mustBe  = testenv.ErrorIs
-	bounded = testenv.Bounded
-)
-
-// requireStale ends the test unless err is a refusal with these tokens.
-func requireStale(t testing.TB, err error, want fence.StaleError) {
+// requireStale stops the test unless err is a refusal with these tokens.
+func requireStale(t rapid.TB, err error, want fence.StaleError) {
 	t.Helper()
-	mustBe(t, err, fence.ErrStale)
-	if stale, ok := errors.AsType[*fence.StaleError](err); !ok || *stale != want {
-		t.Fatalf("got error %v, want %v", err, &want)
-	}
+	require.ErrorIs(t, err, fence.ErrStale, "want %v", &want)
+	var stale *fence.StaleError
+	require.ErrorAs(t, err, &stale)
+	require.Equal(t, want, *stale)
 }
 
-// parseNumber returns the number in a text, 0 for an empty one.
+// assertSameError checks that got is want itself, rather than a copy or an error that wraps it.
+func assertSameError(t *testing.T, want, got error) {
+	t.Helper()
+	same := got == want
+	assert.True(t, same, "got error %v, want exactly %v", got, want)
+}
+
+// noop is a guarded operation that succeeds.
+func noop() error { return nil }
+
+// parseNumber returns the number in text, or 0 if text is empty. Any goroutine may call it.
 func parseNumber(t testing.TB, text string) int {
 	t.Helper()
 	if text == "" {
 		return 0
 	}
 	n, err := strconv.Atoi(text)
-	must(t, err)
+	assert.NoError(t, err)
 	return n
 }
 
-// failures has errors that a guard must pass on, even though other code often ignores or retries them.
+var errFailure = errors.New("failure")
+
+// failures lists errors that a guard must return, even though other code often ignores or retries them.
 var failures = []error{
-	errFailure, context.Canceled, context.DeadlineExceeded, io.ErrUnexpectedEOF, fmt.Errorf("truncated: %w", io.EOF), io.ErrClosedPipe,
-	os.ErrNotExist, os.ErrClosed, os.ErrDeadlineExceeded, syscall.EPIPE, sql.ErrNoRows, sql.ErrTxDone, stateError("40001"),
+	errFailure,
+	context.Canceled, context.DeadlineExceeded,
+	io.ErrUnexpectedEOF, fmt.Errorf("truncated: %w", io.EOF), io.ErrClosedPipe,
+	os.ErrNotExist, os.ErrClosed, os.ErrDeadlineExceeded, syscall.EPIPE,
+	sql.ErrNoRows, sql.ErrTxDone, serializationFailure,
 }

@@ -12,6 +12,10 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
@@ -32,85 +36,99 @@ func serve(h http.Handler, req *http.Request) *http.Response {
 	return w.Result()
 }
 
-// bothHandlers returns both handlers that need a token.
-func bothHandlers(next http.Handler) map[string]http.Handler {
+// guardByPath wraps next in a Handler for which each path is a resource.
+func guardByPath(next http.HandlerFunc) http.Handler {
 	path := func(req *http.Request) string { return req.URL.Path }
-	return map[string]http.Handler{
-		"Handler": fence.Handler(new(fence.Guards), path, next),
-		"Require": fence.Require(next),
-	}
+	return fence.Handler(new(fence.Guards), path, next)
 }
 
-func TestHandlersRefuseAMissingOrInvalidToken(t *testing.T) {
-	for name, h := range bothHandlers(notReached(t)) {
+// eachHandler runs test with next wrapped in each of the two handlers that require a token.
+func eachHandler(t *testing.T, next http.HandlerFunc, test func(*testing.T, http.Handler)) {
+	t.Run("Handler", func(t *testing.T) { test(t, guardByPath(next)) })
+	t.Run("Require", func(t *testing.T) { test(t, fence.Require(next)) })
+}
+
+func TestHandlersRefuseAMissingToken(t *testing.T) {
+	eachHandler(t, notReached(t), func(t *testing.T, h http.Handler) {
 		resp := serve(h, newRequest())
-		if body := readBody(t, resp); resp.StatusCode != http.StatusPreconditionRequired || !strings.Contains(body, fence.Header) {
-			t.Errorf("%s: %s: %s", name, resp.Status, body)
-		}
-		for _, tokens := range [][]string{
-			{""}, {" "}, {"x"}, {"-1"}, {"+1"}, {"01"}, {"0"}, {"1.0"}, {"1e3"}, {"0x10"}, {"1_0"}, {"１"}, {"1, 2"},
-			{"9007199254740992"}, {"18446744073709551616"}, {"33", "34"}, {"33", "33"},
-		} {
-			if resp := serve(h, newRequest(tokens...)); resp.StatusCode != http.StatusBadRequest {
-				t.Errorf("%s: %q: %s", name, tokens, resp.Status)
-			}
-		}
-	}
+
+		assert.Equal(t, http.StatusPreconditionRequired, resp.StatusCode)
+		assert.Contains(t, readBody(t, resp), fence.Header)
+	})
 }
 
-func notReached(t *testing.T) http.Handler {
-	return http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
-		t.Errorf("next was called for the tokens %q", req.Header.Values(fence.Header))
+func TestHandlersRefuseAnInvalidToken(t *testing.T) {
+	invalid := [][]string{
+		{""}, {" "}, {"x"}, // not a number
+		{"+1"}, {"01"}, {"1.0"}, {"1e3"}, {"0x10"}, {"1_0"}, {"１"}, // not in canonical form
+		{"-1"}, {"0"}, {"9007199254740992"}, {"18446744073709551616"}, // out of range
+		{"1, 2"}, {"33", "34"}, {"33", "33"}, // more than one
+	}
+	eachHandler(t, notReached(t), func(t *testing.T, h http.Handler) {
+		for _, tokens := range invalid {
+			resp := serve(h, newRequest(tokens...))
+
+			assert.Equal(t, http.StatusBadRequest, resp.StatusCode, "tokens %q", tokens)
+		}
 	})
+}
+
+// notReached returns a handler that fails the test if it is called.
+func notReached(t *testing.T) http.HandlerFunc {
+	return func(_ http.ResponseWriter, req *http.Request) {
+		assert.Fail(t, "the wrapped handler was called", "tokens %q", req.Header.Values(fence.Header))
+	}
 }
 
 func readBody(t *testing.T, resp *http.Response) string {
 	t.Helper()
 	text, err := io.ReadAll(resp.Body)
-	must(t, err)
+	require.NoError(t, err)
 	return string(text)
 }
 
 func TestHandlerAnswers412WithBothTokens(t *testing.T) {
-	h := bothHandlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))["Handler"]
+	h := guardByPath(func(http.ResponseWriter, *http.Request) {})
 	serve(h, newRequest("34"))
+
 	resp := serve(h, newRequest("33"))
+
+	assert.Equal(t, http.StatusPreconditionFailed, resp.StatusCode)
+	assert.Equal(t, "application/problem+json", resp.Header.Get("Content-Type"))
 	var body struct {
 		Status      int
 		Detail      string
 		Token, Seen int64
 	}
-	must(t, json.Unmarshal([]byte(readBody(t, resp)), &body))
-	if resp.StatusCode != http.StatusPreconditionFailed || body.Status != http.StatusPreconditionFailed ||
-		body.Token != 33 || body.Seen != 34 || !strings.Contains(body.Detail, "33 is below 34") {
-		t.Errorf("%s: %+v", resp.Status, body)
-	}
-	if kind := resp.Header.Get("Content-Type"); kind != "application/problem+json" {
-		t.Error(kind)
-	}
+	require.NoError(t, json.Unmarshal([]byte(readBody(t, resp)), &body))
+	assert.Equal(t, http.StatusPreconditionFailed, body.Status)
+	assert.Equal(t, int64(33), body.Token)
+	assert.Equal(t, int64(34), body.Seen)
+	assert.Contains(t, body.Detail, "33 is below 34")
 }
 
 // If a cache answered a read, the guard would not see its token.
 func TestHandlersForbidCaching(t *testing.T) {
-	for name, h := range bothHandlers(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(nil) })) {
+	next := func(w http.ResponseWriter, _ *http.Request) { w.Write(nil) }
+	eachHandler(t, next, func(t *testing.T, h http.Handler) {
 		for _, req := range []*http.Request{newRequest("34"), newRequest("33"), newRequest("x"), newRequest()} {
 			resp := serve(h, req)
-			if got := resp.Header.Get("Cache-Control"); got != "no-store" {
-				t.Errorf("%s: %s: Cache-Control: %s", name, resp.Status, got)
-			}
+
+			assert.Equal(t, "no-store", resp.Header.Get("Cache-Control"), "response %s", resp.Status)
 		}
-	}
+	})
 }
 
 func TestTokenFromReturnsTheTokenInAHandler(t *testing.T) {
-	for name, h := range bothHandlers(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+	echoToken := func(w http.ResponseWriter, req *http.Request) {
 		token, ok := fence.TokenFrom(req.Context())
 		fmt.Fprint(w, token, ok)
-	})) {
-		if got := readBody(t, serve(h, newRequest("33"))); got != "33 true" {
-			t.Errorf("%s: %s", name, got)
-		}
 	}
+	eachHandler(t, echoToken, func(t *testing.T, h http.Handler) {
+		resp := serve(h, newRequest("33"))
+
+		assert.Equal(t, "33 true", readBody(t, resp))
+	})
 }
 
 func TestErrorAnswers412IfAStoreRefuses(t *testing.T) {
@@ -121,26 +139,30 @@ func TestErrorAnswers412IfAStoreRefuses(t *testing.T) {
 			fence.Error(w, fmt.Errorf("pay: %w", err))
 		}
 	}))
-	if err := fence.Refused(serve(h, newRequest("34"))); err != nil {
-		t.Error(err)
-	}
-	requireStale(t, fence.Refused(serve(h, newRequest("33"))), fence.StaleError{Token: 33, Seen: 34})
+
+	current := serve(h, newRequest("34"))
+	stale := serve(h, newRequest("33"))
+
+	assert.NoError(t, fence.Refused(current))
+	requireStale(t, fence.Refused(stale), fence.StaleError{Token: 33, Seen: 34})
 }
 
 func TestErrorHidesOtherErrors(t *testing.T) {
 	w := httptest.NewRecorder()
+
 	fence.Error(w, errors.New("password"))
-	if w.Code != http.StatusInternalServerError || strings.Contains(w.Body.String(), "password") {
-		t.Errorf("%d: %s", w.Code, w.Body)
-	}
+
+	assert.Equal(t, http.StatusInternalServerError, w.Code)
+	assert.NotContains(t, w.Body.String(), "password")
 }
 
 func TestHandlerAnswers404WithoutAResource(t *testing.T) {
 	none := func(*http.Request) string { return "" }
 	h := fence.Handler(new(fence.Guards), none, notReached(t))
-	if resp := serve(h, newRequest("33")); resp.StatusCode != http.StatusNotFound {
-		t.Error(resp.Status)
-	}
+
+	resp := serve(h, newRequest("33"))
+
+	assert.Equal(t, http.StatusNotFound, resp.StatusCode)
 }
 
 // A roundTrip is an http.RoundTripper.
@@ -152,75 +174,97 @@ func (f roundTrip) RoundTrip(req *http.Request) (*http.Response, error) { return
 func sentTokens(t *testing.T, req *http.Request) (tokens []string, err error) {
 	t.Helper()
 	before := req.Header.Clone()
-	_, err = (&fence.Transport{Base: roundTrip(func(req *http.Request) (*http.Response, error) {
+	base := roundTrip(func(req *http.Request) (*http.Response, error) {
 		tokens = req.Header.Values(fence.Header)
 		return nil, nil
-	})}).RoundTrip(req)
-	if fmt.Sprint(req.Header) != fmt.Sprint(before) {
-		t.Errorf("the header of the request changed from %v to %v", before, req.Header)
-	}
+	})
+
+	_, err = (&fence.Transport{Base: base}).RoundTrip(req)
+
+	assert.Equal(t, before, req.Header, "RoundTrip must not modify the caller's request")
 	return tokens, err
 }
 
 func TestTransportSendsTheTokenOfTheHeaderOrTheContext(t *testing.T) {
 	req := newRequest()
 	req = req.WithContext(fence.WithToken(req.Context(), 33))
-	for _, want := range []redlock.Token{33, 34} {
-		if want == 34 {
-			fence.SetHeader(req, want) // counts more than the context
-		}
-		if tokens, err := sentTokens(t, req); fmt.Sprint(tokens) != fmt.Sprintf("[%d]", want) || err != nil {
-			t.Errorf("sent %q, %v; want %d", tokens, err, want)
-		}
-	}
+
+	tokens, err := sentTokens(t, req)
+	require.NoError(t, err)
+	assert.Equal(t, []string{"33"}, tokens)
+
+	fence.SetHeader(req, 34)
+	tokens, err = sentTokens(t, req)
+	require.NoError(t, err)
+	assert.Equal(t, []string{"34"}, tokens, "the header takes precedence over the context")
 }
 
-// A closeRecorder body records that it was closed.
+// A closeRecorder is a body that records whether it was closed.
 type closeRecorder struct {
 	io.Reader
 	closed bool
 }
 
-func (c *closeRecorder) Close() error { c.closed = true; return nil }
+func (c *closeRecorder) Close() error {
+	c.closed = true
+	return nil
+}
 
 func TestTransportRefusesARequestWithoutAToken(t *testing.T) {
-	zero := fence.WithToken(t.Context(), 0)
-	for _, req := range []*http.Request{newRequest(), newRequest("x"), newRequest("33", "34"), newRequest().WithContext(zero)} {
-		body := &closeRecorder{Reader: req.Body}
-		req.Body = body
-		tokens, err := sentTokens(t, req)
-		mustBe(t, err, redlock.ErrInvalid)
-		if tokens != nil || !body.closed {
-			t.Errorf("sent %q; closed the body: %v", tokens, body.closed)
-		}
+	for name, req := range map[string]*http.Request{
+		"no token":            newRequest(),
+		"not a number":        newRequest("x"),
+		"two tokens":          newRequest("33", "34"),
+		"zero in the context": newRequest().WithContext(fence.WithToken(t.Context(), 0)),
+	} {
+		t.Run(name, func(t *testing.T) {
+			body := &closeRecorder{Reader: req.Body}
+			req.Body = body
+
+			tokens, err := sentTokens(t, req)
+
+			require.ErrorIs(t, err, redlock.ErrInvalid)
+			assert.Nil(t, tokens)
+			assert.True(t, body.closed, "RoundTrip must close the body")
+		})
 	}
 }
 
 func TestRefusedIgnoresOtherResponses(t *testing.T) {
-	const problem = "application/problem+json"
-	for _, c := range []struct {
-		status     int
-		kind, body string
+	const (
+		problem = "application/problem+json"
+		refusal = `{"token":33,"seen":34}`
+	)
+	long := strings.Repeat("long", 1<<12)
+	tests := []struct {
+		name        string
+		status      int
+		contentType string
+		body        string
 	}{
-		{http.StatusOK, problem, `{"token":33,"seen":34}`},
-		{http.StatusConflict, problem, `{"token":33,"seen":34}`},
-		{http.StatusPreconditionFailed, "application/json", `{"token":33,"seen":34}`},
-		{http.StatusPreconditionFailed, problem, `{"detail":"If-Match"}`},
-		{http.StatusPreconditionFailed, problem, `{"token":34,"seen":34}`},
-		{http.StatusPreconditionFailed, problem, `{"token":`},
-		{http.StatusPreconditionFailed, problem, ``},
-		{http.StatusPreconditionFailed, "", strings.Repeat("long", 1<<12)},
-		{http.StatusPreconditionFailed, problem, strings.Repeat("long", 1<<12)},
-	} {
-		resp := &http.Response{
-			StatusCode: c.status, Header: http.Header{"Content-Type": {c.kind}}, Body: io.NopCloser(strings.NewReader(c.body)),
-		}
-		if err := fence.Refused(resp); err != nil {
-			t.Errorf("%d %s %.40s: %v", c.status, c.kind, c.body, err)
-		}
-		if got := readBody(t, resp); got != c.body {
-			t.Errorf("the body changed from %.40q to %.40q", c.body, got)
-		}
+		{name: "success", status: 200, contentType: problem, body: refusal},
+		{name: "conflict", status: 409, contentType: problem, body: refusal},
+		{name: "other content type", status: 412, contentType: "application/json", body: refusal},
+		{name: "other precondition", status: 412, contentType: problem, body: `{"detail":"If-Match"}`},
+		{name: "equal tokens", status: 412, contentType: problem, body: `{"token":34,"seen":34}`},
+		{name: "truncated body", status: 412, contentType: problem, body: `{"token":`},
+		{name: "empty body", status: 412, contentType: problem},
+		{name: "long body without a content type", status: 412, body: long},
+		{name: "long body", status: 412, contentType: problem, body: long},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			resp := &http.Response{
+				StatusCode: tt.status,
+				Header:     http.Header{"Content-Type": {tt.contentType}},
+				Body:       io.NopCloser(strings.NewReader(tt.body)),
+			}
+
+			err := fence.Refused(resp)
+
+			assert.NoError(t, err)
+			assert.Equal(t, tt.body, readBody(t, resp))
+		})
 	}
 }
 
@@ -231,13 +275,12 @@ func TestRefusedKeepsTheBodyReadable(t *testing.T) {
 		StatusCode: http.StatusPreconditionFailed, Body: body,
 		Header: http.Header{"Content-Type": {"application/problem+json; charset=utf-8"}},
 	}
+
 	requireStale(t, fence.Refused(resp), fence.StaleError{Token: 33, Seen: 34})
-	if got := readBody(t, resp); got != text {
-		t.Error(got)
-	}
-	if err := resp.Body.Close(); err != nil || !body.closed {
-		t.Errorf("closed: %v, %v", body.closed, err)
-	}
+
+	assert.Equal(t, text, readBody(t, resp))
+	assert.NoError(t, resp.Body.Close())
+	assert.True(t, body.closed, "Close must reach the original body")
 }
 
 func TestHandlersOverrideTheCacheHeadersOfTheWrappedHandler(t *testing.T) {
@@ -248,66 +291,86 @@ func TestHandlersOverrideTheCacheHeadersOfTheWrappedHandler(t *testing.T) {
 	for name, next := range map[string]http.HandlerFunc{
 		"missing file": http.FileServer(http.Dir(t.TempDir())).ServeHTTP,
 		"no write":     func(w http.ResponseWriter, _ *http.Request) { allow(w) },
-		"write":        func(w http.ResponseWriter, _ *http.Request) { allow(w); io.WriteString(w, "paid") },
-		"copy":         func(w http.ResponseWriter, req *http.Request) { allow(w); io.CopyN(w, req.Body, 4) },
-		"flush":        func(w http.ResponseWriter, _ *http.Request) { allow(w); w.(http.Flusher).Flush() },
+		"write": func(w http.ResponseWriter, _ *http.Request) {
+			allow(w)
+			io.WriteString(w, "paid")
+		},
+		"copy": func(w http.ResponseWriter, req *http.Request) {
+			allow(w)
+			io.CopyN(w, req.Body, 4)
+		},
+		"flush": func(w http.ResponseWriter, _ *http.Request) {
+			allow(w)
+			w.(http.Flusher).Flush()
+		},
 	} {
-		for kind, h := range bothHandlers(next) {
-			if got := serve(h, newRequest("33")).Header; got.Get("Cache-Control") != "no-store" || got.Get("CDN-Cache-Control") != "" {
-				t.Errorf("%s, %s: %v", kind, name, got)
-			}
-		}
+		t.Run(name, func(t *testing.T) {
+			eachHandler(t, next, func(t *testing.T, h http.Handler) {
+				resp := serve(h, newRequest("33"))
+
+				assert.Equal(t, "no-store", resp.Header.Get("Cache-Control"))
+				assert.Empty(t, resp.Header.Get("CDN-Cache-Control"))
+			})
+		})
 	}
 }
 
 func TestWrappedHandlerCanControlItsConnection(t *testing.T) {
 	server := httptest.NewServer(fence.Require(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		deadlineErr := http.NewResponseController(w).SetWriteDeadline(time.Time{})
+		assert.NoError(t, http.NewResponseController(w).SetWriteDeadline(time.Time{}))
 		conn, _, err := w.(http.Hijacker).Hijack()
-		if err := errors.Join(deadlineErr, err); err != nil {
-			t.Error(err)
+		if !assert.NoError(t, err) {
 			return
 		}
 		defer conn.Close()
 		io.WriteString(conn, "HTTP/1.1 204 No Content\r\n\r\n")
 	})))
 	defer server.Close()
-	req, err := http.NewRequestWithContext(bounded(t), http.MethodGet, server.URL, nil)
-	must(t, err)
+	req, err := http.NewRequestWithContext(testenv.Bounded(t), http.MethodGet, server.URL, nil)
+	require.NoError(t, err)
 	fence.SetHeader(req, 33)
+
 	resp, err := server.Client().Do(req)
-	must(t, err)
+
+	require.NoError(t, err)
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusNoContent {
-		t.Errorf("got %s", resp.Status)
-	}
+	assert.Equal(t, http.StatusNoContent, resp.StatusCode)
 }
 
 func TestErrorReplacesTheHeadersOfThePlannedResponse(t *testing.T) {
 	w := httptest.NewRecorder()
 	w.Header().Set("Content-Length", "4")
 	w.Header().Set("Cache-Control", "max-age=60")
+
 	fence.Error(w, errFailure)
-	if h := w.Result().Header; h.Get("Content-Length") != "" || h.Get("Cache-Control") != "no-store" {
-		t.Error(h)
-	}
+
+	header := w.Result().Header
+	assert.Empty(t, header.Get("Content-Length"))
+	assert.Equal(t, "no-store", header.Get("Cache-Control"))
 }
 
 func TestTransportReturnsAnErrorWithoutARetry(t *testing.T) {
 	for _, failure := range failures {
 		calls := 0
-		base := roundTrip(func(*http.Request) (*http.Response, error) { calls++; return nil, failure })
-		if _, err := (&fence.Transport{Base: base}).RoundTrip(newRequest("33")); !errors.Is(err, failure) || calls != 1 {
-			t.Errorf("got %v after %d calls, want %v", err, calls, failure)
-		}
+		base := roundTrip(func(*http.Request) (*http.Response, error) {
+			calls++
+			return nil, failure
+		})
+
+		_, err := (&fence.Transport{Base: base}).RoundTrip(newRequest("33"))
+
+		assert.ErrorIs(t, err, failure)
+		assert.Equal(t, 1, calls, "round trips that failed with %q", failure)
 	}
 }
 
 func TestRefusedReportsABodyThatItCannotRead(t *testing.T) {
 	for _, failure := range failures {
-		mustBe(t, fence.Refused(&http.Response{
+		resp := &http.Response{
 			StatusCode: http.StatusPreconditionFailed, Body: io.NopCloser(iotest.ErrReader(failure)),
 			Header: http.Header{"Content-Type": {"application/problem+json"}},
-		}), failure)
+		}
+
+		assert.ErrorIs(t, fence.Refused(resp), failure)
 	}
 }

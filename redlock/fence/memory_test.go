@@ -1,59 +1,75 @@
 package fence_test
 
 import (
-	"errors"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 func TestDoRecordsTheTokenEvenIfTheOperationFails(t *testing.T) {
-	for what, operation := range map[string]func() error{
-		"error": func() error { return errFailure }, "panic": func() error { panic(errFailure) }, "success": func() error { return nil },
-	} {
-		var g fence.Guard
-		err := func() (err error) {
-			defer func() {
-				if p := recover(); p != nil {
-					err = p.(error)
-				}
-			}()
-			return g.Do(34, operation)
-		}()
-		if (err == errFailure) != (what != "success") {
-			t.Errorf("%s: got error %v", what, err)
+	requireRecorded := func(t *testing.T, g *fence.Guard) {
+		t.Helper()
+		notRun := func() error {
+			assert.Fail(t, "a refused operation ran")
+			return nil
 		}
-		notRun := func() error { t.Errorf("%s: a refused operation ran", what); return nil }
 		requireStale(t, g.Do(33, notRun), fence.StaleError{Token: 33, Seen: 34})
-		mustBe(t, g.Do(0, notRun), redlock.ErrInvalid)
-		must(t, g.Do(34, func() error { return nil }))
+		require.ErrorIs(t, g.Do(0, notRun), redlock.ErrInvalid)
+		require.NoError(t, g.Do(34, noop))
 	}
-}
 
-var errFailure = errors.New("failure")
+	t.Run("success", func(t *testing.T) {
+		var g fence.Guard
+
+		err := g.Do(34, noop)
+
+		assert.NoError(t, err)
+		requireRecorded(t, &g)
+	})
+
+	t.Run("error", func(t *testing.T) {
+		var g fence.Guard
+
+		err := g.Do(34, func() error { return errFailure })
+
+		assert.Same(t, errFailure, err)
+		requireRecorded(t, &g)
+	})
+
+	t.Run("panic", func(t *testing.T) {
+		var g fence.Guard
+
+		assert.PanicsWithValue(t, errFailure, func() {
+			g.Do(34, func() error { panic(errFailure) })
+		})
+
+		requireRecorded(t, &g)
+	})
+}
 
 func TestDoRunsOneOperationAtATime(t *testing.T) {
 	var g fence.Guard
-	var inside atomic.Int32
+	var running atomic.Int32
+	operation := func() error {
+		concurrent := running.Add(1)
+		defer running.Add(-1)
+		assert.Equal(t, int32(1), concurrent, "operations running at once")
+		runtime.Gosched()
+		return nil
+	}
+
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
 			for range 50 {
-				err := g.Do(33, func() error {
-					if inside.Add(1) != 1 {
-						t.Error("two operations run at the same time")
-					}
-					runtime.Gosched()
-					inside.Add(-1)
-					return nil
-				})
-				if err != nil {
-					t.Error(err)
-				}
+				assert.NoError(t, g.Do(33, operation))
 			}
 		})
 	}
@@ -62,29 +78,42 @@ func TestDoRunsOneOperationAtATime(t *testing.T) {
 
 func TestGuardsSeparateResources(t *testing.T) {
 	var g fence.Guards
-	must(t, g.Do("a", 34, func() error {
-		return g.Do("b", 33, func() error { return nil }) // while an operation on a runs
-	}))
-	requireStale(t, g.Do("a", 33, func() error { return nil }), fence.StaleError{Token: 33, Seen: 34})
-	must(t, g.Do("b", 33, func() error { return nil }))
+
+	err := g.Do("a", 34, func() error {
+		return g.Do("b", 33, noop) // while the operation on "a" is running
+	})
+
+	require.NoError(t, err)
+	requireStale(t, g.Do("a", 33, noop), fence.StaleError{Token: 33, Seen: 34})
+	assert.NoError(t, g.Do("b", 33, noop))
 }
 
 func TestGuardsReturnTheOperationsErrorAndKeepItsToken(t *testing.T) {
-	for _, call := range []func(*fence.Guards, string, redlock.Token, func() error) error{(*fence.Guards).Do, (*fence.Guards).Read} {
-		for _, failure := range failures {
-			var g fence.Guards
-			fail := func() error { return failure }
-			assertSameError(t, call(&g, "a", 34, fail), failure)
-			requireStale(t, call(&g, "a", 33, fail), fence.StaleError{Token: 33, Seen: 34})
-			mustBe(t, call(&g, "a", 0, fail), redlock.ErrInvalid)
-		}
+	for name, call := range map[string]func(*fence.Guards, string, redlock.Token, func() error) error{
+		"Do":   (*fence.Guards).Do,
+		"Read": (*fence.Guards).Read,
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, failure := range failures {
+				var g fence.Guards
+				fail := func() error { return failure }
+
+				err := call(&g, "a", 34, fail)
+
+				assertSameError(t, failure, err)
+				requireStale(t, call(&g, "a", 33, fail), fence.StaleError{Token: 33, Seen: 34})
+				require.ErrorIs(t, call(&g, "a", 0, fail), redlock.ErrInvalid)
+			}
+		})
 	}
 }
 
 func TestValueReturnsNothingToAStaleReader(t *testing.T) {
 	var v fence.Value[string]
-	must(t, v.Write(34, "new"))
-	if got, err := v.Read(33); got != "" || !errors.Is(err, fence.ErrStale) {
-		t.Errorf("got %q, %v", got, err)
-	}
+	require.NoError(t, v.Write(34, "new"))
+
+	got, err := v.Read(33)
+
+	assert.ErrorIs(t, err, fence.ErrStale)
+	assert.Empty(t, got)
 }

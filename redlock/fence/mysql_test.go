@@ -5,7 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
@@ -15,25 +17,39 @@ var stock = fence.MySQL{Table: "stock", Key: "id", Mark: "token", Columns: []str
 
 // selectMySQLStock returns a SELECT that finds one row with this token.
 func selectMySQLStock(columns, suffix string, token redlock.Token) step {
-	from, row := "FROM stock WHERE id = ?"+suffix, values{int64(1), token}
+	from := "FROM stock WHERE id = ?" + suffix
+	row := values{int64(1), token} // the number of matching rows comes first
 	if columns != "token" {
 		row = append(row, "7")
 	}
-	return step{statement: "SELECT (SELECT count(*) " + from + "), " + columns + " " + from, args: values{"k", "k"}, rows: []values{row}}
+	return step{
+		statement: "SELECT (SELECT count(*) " + from + "), " + columns + " " + from,
+		args:      values{"k", "k"},
+		rows:      []values{row},
+	}
 }
 
-var raiseMySQLToken = step{statement: "UPDATE stock SET token = ? WHERE id = ? AND token < ?", args: values{int64(33), "k", int64(33)}}
+// raiseMySQLToken is the UPDATE that raises the row's token to 33.
+var raiseMySQLToken = step{
+	statement: "UPDATE stock SET token = ? WHERE id = ? AND token < ?",
+	args:      values{int64(33), "k", int64(33)},
+}
 
-// requireLastReadDecides checks a guard whose last statement, after these steps, reads the latest token.
+// requireLastReadDecides checks that the guard follows steps with a locking read, and that it fails if
+// that read finds a later token or if any statement fails.
 func requireLastReadDecides(t *testing.T, guard func(*sql.Tx) error, columns string, steps ...step) {
 	t.Helper()
 	finding := func(token redlock.Token) []step {
 		return append(slices.Clip(steps), selectMySQLStock(columns, " FOR UPDATE", token))
 	}
+
 	requireStale(t, runScript(t, guard, finding(34)...), fence.StaleError{Token: 33, Seen: 34})
 	requireFailureAtEachStep(t, guard, finding(33)...)
-	if len(steps) > 0 && steps[len(steps)-1].statement == raiseMySQLToken.statement {
-		testenv.ErrorContains(t, runScript(t, guard, finding(32)...), "must be a BIGINT")
+
+	// If the token is still smaller after it was raised, the column cannot hold it.
+	justRaised := len(steps) > 0 && steps[len(steps)-1].statement == raiseMySQLToken.statement
+	if justRaised {
+		require.ErrorContains(t, runScript(t, guard, finding(32)...), "must be a BIGINT")
 	}
 }
 
@@ -43,19 +59,38 @@ func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
 	plain := func(token redlock.Token) step { return selectMySQLStock("token, n", "", token) }
 	locking := func(token redlock.Token) step { return selectMySQLStock("token, n", " FOR UPDATE", token) }
 
-	must(t, runScript(t, get, plain(33)))
-	must(t, runScript(t, get, plain(32), locking(32), raiseMySQLToken, locking(33)))
-	requireStale(t, runScript(t, get, plain(34)), fence.StaleError{Token: 33, Seen: 34})
-	requireLastReadDecides(t, get, "token, n", plain(32))
+	t.Run("Get locks the row only to raise its token", func(t *testing.T) {
+		assert.NoError(t, runScript(t, get, plain(33)))
+		assert.NoError(t, runScript(t, get, plain(32), locking(32), raiseMySQLToken, locking(33)))
+	})
 
-	must(t, runScript(t, getForUpdate, locking(33)))
-	requireLastReadDecides(t, getForUpdate, "token, n")
-	requireLastReadDecides(t, getForUpdate, "token, n", locking(32), raiseMySQLToken)
+	t.Run("Get refuses a stale token", func(t *testing.T) {
+		requireStale(t, runScript(t, get, plain(34)), fence.StaleError{Token: 33, Seen: 34})
+		requireLastReadDecides(t, get, "token, n", plain(32))
+	})
 
-	twoRows, null := locking(33), locking(33)
-	twoRows.rows[0][0], null.rows[0][1] = int64(2), nil
-	testenv.ErrorContains(t, runScript(t, getForUpdate, twoRows), "must be unique")
-	testenv.ErrorContains(t, runScript(t, getForUpdate, null), "is NULL")
+	t.Run("GetForUpdate always locks the row", func(t *testing.T) {
+		assert.NoError(t, runScript(t, getForUpdate, locking(33)))
+	})
+
+	t.Run("GetForUpdate refuses a stale token", func(t *testing.T) {
+		requireLastReadDecides(t, getForUpdate, "token, n")
+		requireLastReadDecides(t, getForUpdate, "token, n", locking(32), raiseMySQLToken)
+	})
+
+	t.Run("two rows have the key", func(t *testing.T) {
+		twoRows := locking(33)
+		twoRows.rows = []values{{int64(2), int64(33), "7"}}
+
+		assert.ErrorContains(t, runScript(t, getForUpdate, twoRows), "must be unique")
+	})
+
+	t.Run("the stored token is NULL", func(t *testing.T) {
+		null := locking(33)
+		null.rows = []values{{int64(1), nil, "7"}}
+
+		assert.ErrorContains(t, runScript(t, getForUpdate, null), "is NULL")
+	})
 }
 
 func TestMySQLWritesOnlyARowThatHasItsToken(t *testing.T) {
@@ -63,11 +98,19 @@ func TestMySQLWritesOnlyARowThatHasItsToken(t *testing.T) {
 	locking := func(token redlock.Token) step { return selectMySQLStock("token", " FOR UPDATE", token) }
 	unchanged := step{statement: "UPDATE stock SET n = ? WHERE id = ? AND token = ?", args: values{"8", "k", int64(33)}}
 	changed := unchanged
-	changed.rows = []values{{}}
+	changed.rows = []values{{}} // one row affected
 
-	must(t, runScript(t, set, locking(32), raiseMySQLToken, locking(33), changed))
-	must(t, runScript(t, set, locking(33), unchanged, locking(33)))
-	requireLastReadDecides(t, set, "token")
-	requireLastReadDecides(t, set, "token", locking(32), raiseMySQLToken)
-	requireLastReadDecides(t, set, "token", locking(33), unchanged)
+	t.Run("raises the token before it writes", func(t *testing.T) {
+		assert.NoError(t, runScript(t, set, locking(32), raiseMySQLToken, locking(33), changed))
+	})
+
+	t.Run("checks the token again if no row changed", func(t *testing.T) {
+		assert.NoError(t, runScript(t, set, locking(33), unchanged, locking(33)))
+	})
+
+	t.Run("refuses a stale token at each read", func(t *testing.T) {
+		requireLastReadDecides(t, set, "token")
+		requireLastReadDecides(t, set, "token", locking(32), raiseMySQLToken)
+		requireLastReadDecides(t, set, "token", locking(33), unchanged)
+	})
 }

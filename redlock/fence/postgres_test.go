@@ -9,27 +9,32 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// database returns a database of a PostgreSQL server that all tests share. If this machine cannot run that, the test ends.
+// database returns the PostgreSQL database that all tests share. It ends the test if PostgreSQL is
+// not installed.
 func database(t testing.TB) *sql.DB {
 	t.Helper()
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
 	}
+
 	db, err := sharedDatabase()
-	must(t, err)
+	require.NoError(t, err)
 	return db
 }
 
-// server is the PostgreSQL server, and db its database, from the first sharedDatabase on.
+// The shared PostgreSQL server and its database, which are nil until sharedDatabase is called.
 var (
 	server *postgres.Server
 	db     *sql.DB
 )
 
+// sharedDatabase starts the server on its first call. Examples use it too, so it takes no testing.TB.
 var sharedDatabase = sync.OnceValues(func() (*sql.DB, error) {
 	var err error
 	if server, err = postgres.Start(context.Background()); err != nil {
@@ -38,11 +43,13 @@ var sharedDatabase = sync.OnceValues(func() (*sql.DB, error) {
 	if db, err = sql.Open("postgres", server.URL()); err != nil {
 		return nil, err
 	}
+
 	db.SetMaxOpenConns(30)
 	db.SetMaxIdleConns(30)
 	return db, nil
 })
 
+// stopPostgres closes whatever sharedDatabase has opened.
 func stopPostgres() {
 	var err error
 	if db != nil {

@@ -15,11 +15,13 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A watchedDisk calls before in front of each call, and fails the call with its error.
+// A watchedDisk runs the hook before ahead of each call, and fails the call if the hook fails.
 type watchedDisk struct {
 	disk
 	before func(call, path string) error
@@ -32,14 +34,18 @@ func (d watchedDisk) do(call, path string, f func() error) error {
 	return f()
 }
 
-func (d watchedDisk) OpenFile(path string, flag int, mode fs.FileMode) (file *os.File, err error) {
-	err = d.do("open", path, func() error { file, err = d.disk.OpenFile(path, flag, mode); return err })
-	return file, err
+func (d watchedDisk) OpenFile(path string, flag int, mode fs.FileMode) (*os.File, error) {
+	if err := d.before("open", path); err != nil {
+		return nil, err
+	}
+	return d.disk.OpenFile(path, flag, mode)
 }
 
-func (d watchedDisk) List(path string) (names []string, err error) {
-	err = d.do("list", path, func() error { names, err = d.disk.List(path); return err })
-	return names, err
+func (d watchedDisk) List(path string) ([]string, error) {
+	if err := d.before("list", path); err != nil {
+		return nil, err
+	}
+	return d.disk.List(path)
 }
 
 func (d watchedDisk) Mkdir(path string) error {
@@ -58,27 +64,37 @@ func (d watchedDisk) Sync(file *os.File) error {
 	return d.do("sync", file.Name(), func() error { return d.disk.Sync(file) })
 }
 
+// watchedFile returns a File on a watchedDisk.
+func watchedFile(d disk, path string, before func(call, path string) error) *File {
+	return &File{path: path, disk: watchedDisk{disk: d, before: before}}
+}
+
 // A process runs one operation, and is stopped before each call that another process can notice.
 type process struct {
 	next  func() (string, bool)
 	ended bool
-	text  string // that it has read
+	text  string // what the operation has read
 	err   error
 }
 
+// startProcess returns a process that has not taken its first step yet.
 func startProcess(d disk, path string, operation func(*File) (string, error)) *process {
 	p := new(process)
 	p.next, _ = iter.Pull(func(yield func(string) bool) {
-		p.text, p.err = operation(&File{path, watchedDisk{d, func(call, path string) error {
-			if info, err := os.Stat(path); call != "sync" && !(call == "open" && err == nil && info.IsDir()) {
+		file := watchedFile(d, path, func(call, path string) error {
+			info, err := os.Stat(path)
+			opensFolder := call == "open" && err == nil && info.IsDir()
+			if call != "sync" && !opensFolder {
 				yield(call)
 			}
 			return nil
-		}}})
+		})
+		p.text, p.err = operation(file)
 	})
 	return p
 }
 
+// run lets the process take a number of steps, or all remaining ones if steps is toTheEnd.
 func (p *process) run(steps int) {
 	for ; steps != 0 && !p.ended; steps-- {
 		_, running := p.next()
@@ -88,6 +104,7 @@ func (p *process) run(steps int) {
 
 const toTheEnd = -1
 
+// reads returns an operation that reads the file, and treats a missing file as empty.
 func reads(token redlock.Token) func(*File) (string, error) {
 	return func(f *File) (string, error) {
 		text, err := f.Read(token)
@@ -98,44 +115,58 @@ func reads(token redlock.Token) func(*File) (string, error) {
 	}
 }
 
+// writes returns an operation that writes "written by TOKEN".
 func writes(token redlock.Token) func(*File) (string, error) {
 	return func(f *File) (string, error) { return "", f.Write(token, fmt.Append(nil, "written by ", token)) }
 }
 
-// stopAnywhere stops an operation with token 33 at each step, and then a first reader with token 34 at each step. Meanwhile a second
-// process with token 34 reads, and perhaps writes. It returns the first violation.
-func stopAnywhere(t *testing.T, d disk, used, earlyWrites, laterWrites bool) error {
-	for earlySteps, last := 1, false; !last; earlySteps++ {
-		for laterSteps, last2 := 1, false; !last2; laterSteps++ {
-			file := &File{filepath.Join(t.TempDir(), "data"), d}
-			if used {
-				testenv.NoError(t, file.Write(32, []byte("old")))
+// A takeover is a race between an earlier holder with token 33 and a later holder with token 34.
+type takeover struct {
+	used        bool // token 32 has already written the file
+	earlyWrites bool // the earlier holder writes instead of reading
+	laterWrites bool // the later holder writes after its read
+}
+
+// stopAnywhere stops the earlier holder and a read by the later holder at every combination of their
+// steps, and then calls continueBoth. It returns the first violation.
+func stopAnywhere(t *testing.T, d disk, race takeover) error {
+	for earlySteps, earlyEnded := 1, false; !earlyEnded; earlySteps++ {
+		for laterSteps, laterEnded := 1, false; !laterEnded; laterSteps++ {
+			file := &File{path: filepath.Join(t.TempDir(), "data"), disk: d}
+			if race.used {
+				require.NoError(t, file.Write(32, []byte("old")))
 			}
 			operation := reads(33)
-			if earlyWrites {
+			if race.earlyWrites {
 				operation = writes(33)
 			}
+
 			early, later := startProcess(d, file.path, operation), startProcess(d, file.path, reads(34))
 			early.run(earlySteps)
 			later.run(laterSteps)
-			last, last2 = early.ended, later.ended
-			if err := continueBoth(file, early, later, earlyWrites, laterWrites); err != nil {
-				return fmt.Errorf("stopped at the steps %d and %d: %w", earlySteps, laterSteps, err)
+			earlyEnded, laterEnded = early.ended, later.ended
+
+			if err := continueBoth(file, early, later, race); err != nil {
+				return fmt.Errorf("stopped at steps %d and %d: %w", earlySteps, laterSteps, err)
 			}
 		}
 	}
 	return nil
 }
 
-func continueBoth(file *File, early, later *process, earlyWrites, laterWrites bool) error {
+// continueBoth uses the file with token 34 while both processes are stopped, and then lets them
+// finish. It returns a violation as an error, because one test expects to find one.
+func continueBoth(file *File, early, later *process, race takeover) error {
 	found, err := reads(34)(file) // would hang if a stopped process could block it
 	want := found
-	if laterWrites {
+	if race.laterWrites {
 		want = "new"
 		err = errors.Join(err, file.Write(34, []byte(want)))
 	}
+
 	early.run(toTheEnd)
 	later.run(toTheEnd)
+
 	final, _ := os.ReadFile(file.path)
 	left, _ := filepath.Glob(filepath.Join(filepath.Dir(file.path), ".data.fence", "*"))
 	_, stale := reads(33)(file)
@@ -148,7 +179,7 @@ func continueBoth(file *File, early, later *process, earlyWrites, laterWrites bo
 		return fmt.Errorf("the later holder has left %q, and the file has %q", want, final)
 	case early.text == "new":
 		return errors.New("the earlier holder has read a later write")
-	case earlyWrites && (early.err == nil) != (found == "written by 33"):
+	case race.earlyWrites && (early.err == nil) != (found == "written by 33"):
 		return fmt.Errorf("the earlier write returns %v, and the later holder has read %q", early.err, found)
 	case !errors.Is(stale, ErrStale):
 		return fmt.Errorf("the token went back: %v", stale)
@@ -160,10 +191,12 @@ func continueBoth(file *File, early, later *process, earlyWrites, laterWrites bo
 
 func TestFileIsSafeWhereverProcessesAreStopped(t *testing.T) {
 	for _, used := range []bool{false, true} {
-		for _, c := range []struct{ earlyWrites, laterWrites bool }{{true, false}, {true, true}, {false, true}} {
-			if err := stopAnywhere(t, unsynced{}, used, c.earlyWrites, c.laterWrites); err != nil {
-				t.Errorf("used %v, %+v: %v", used, c, err)
-			}
+		for _, race := range []takeover{
+			{used: used, earlyWrites: true},
+			{used: used, earlyWrites: true, laterWrites: true},
+			{used: used, laterWrites: true},
+		} {
+			assert.NoError(t, stopAnywhere(t, unsynced{}, race), "%+v", race)
 		}
 	}
 }
@@ -171,26 +204,30 @@ func TestFileIsSafeWhereverProcessesAreStopped(t *testing.T) {
 func TestFileRefusesEachOfSeveralStoppedWriters(t *testing.T) {
 	for steps, last := 1, false; !last; steps++ {
 		file := NewFileWithoutSync(filepath.Join(t.TempDir(), "data"))
-		testenv.NoError(t, file.Write(33, []byte("old")))
+		require.NoError(t, file.Write(33, []byte("old")))
 		var writers []*process
 		for range 3 {
 			writer := startProcess(file.disk, file.path, writes(33))
 			writer.run(steps)
-			writers, last = append(writers, writer), writer.ended
+			writers = append(writers, writer)
+			last = writer.ended
 		}
+
 		_, err := file.Read(34)
-		testenv.NoError(t, err)
-		testenv.NoError(t, os.WriteFile(file.path, []byte("new"), 0o644))
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(file.path, []byte("new"), 0o644))
+
 		for i, writer := range writers {
 			writer.run(toTheEnd)
-			if text, _ := os.ReadFile(file.path); string(text) != "new" {
-				t.Fatalf("writer %d, stopped at step %d, has left %q: %v", i, steps, text, writer.err)
-			}
+			text, err := os.ReadFile(file.path)
+			require.NoError(t, err)
+			require.Equal(t, "new", string(text), "writer %d, stopped at step %d, returned %v", i, steps, writer.err)
 		}
 	}
 }
 
-// keepsDrafts makes the guard a check that a rename follows, which is the usual mistake.
+// keepsDrafts is a disk that hides drafts, so that a later holder cannot delete them. That reduces
+// the guard to a check followed by a rename, which is the usual bug.
 type keepsDrafts struct{ unsynced }
 
 func (d keepsDrafts) List(path string) ([]string, error) {
@@ -199,7 +236,9 @@ func (d keepsDrafts) List(path string) ([]string, error) {
 }
 
 func TestStoppedWriterOverwritesLaterDataIfItsDraftStays(t *testing.T) {
-	testenv.ErrorContains(t, stopAnywhere(t, keepsDrafts{}, true, true, true), `the file has "written by 33"`)
+	err := stopAnywhere(t, keepsDrafts{}, takeover{used: true, earlyWrites: true, laterWrites: true})
+
+	assert.ErrorContains(t, err, `the file has "written by 33"`)
 }
 
 // A process that never continues runs no deferred call, like one that was killed.
@@ -207,67 +246,80 @@ func TestFileRemovesWhatAKilledWriterHasLeft(t *testing.T) {
 	for steps, last := 1, false; !last; steps++ {
 		folder := t.TempDir()
 		file := NewFileWithoutSync(filepath.Join(folder, "data"))
-		testenv.NoError(t, os.WriteFile(file.path, []byte("old"), 0o644))
+		require.NoError(t, os.WriteFile(file.path, []byte("old"), 0o644))
 		killed := startProcess(file.disk, file.path, writes(33))
 		killed.run(steps)
 		last = killed.ended
+
 		text, err := reads(34)(file)
+
+		assert.NoError(t, err, "killed at step %d", steps)
+		assert.Contains(t, []string{"old", "written by 33"}, text, "killed at step %d", steps)
 		var left []string
-		testenv.NoError(t, fs.WalkDir(os.DirFS(folder), ".", func(path string, _ fs.DirEntry, err error) error {
+		require.NoError(t, fs.WalkDir(os.DirFS(folder), ".", func(path string, _ fs.DirEntry, err error) error {
 			left = append(left, path)
 			return err
 		}))
-		if err != nil || text != "old" && text != "written by 33" || fmt.Sprint(left) != "[. .data.fence .data.fence/token .data.fence/token/34 data]" {
-			t.Errorf("killed at step %d: read %q, %v; the folder has %q", steps, text, err, left)
-		}
+		want := []string{".", ".data.fence", ".data.fence/token", ".data.fence/token/34", "data"}
+		assert.Equal(t, want, left, "killed at step %d", steps)
+
 		killed.run(toTheEnd) // ends its goroutine
 	}
 }
 
-// After a power loss, a name must not lead to missing contents, and no data must be there without its token.
+// After a power loss, a name must not lead to missing contents, and no data must be there without
+// its token.
 func TestWriteSyncsEachStepBeforeTheNext(t *testing.T) {
 	folder, err := filepath.EvalSymlinks(t.TempDir())
-	testenv.NoError(t, err)
-	random := regexp.MustCompile(`-[A-Z2-7]{26,}`)
+	require.NoError(t, err)
+	random := regexp.MustCompile(`-[A-Z2-7]{26,}`) // the suffix of a draft's name
 	var calls []string
-	file := &File{filepath.Join(folder, "data"), watchedDisk{osDisk{}, func(call, path string) error {
+	file := watchedFile(osDisk{}, filepath.Join(folder, "data"), func(call, path string) error {
 		if name, _ := filepath.Rel(folder, path); call == "sync" || call == "rename" {
 			calls = append(calls, call+" "+random.ReplaceAllString(name, ""))
 		}
 		return nil
-	}}}
-	testenv.NoError(t, file.Write(33, []byte("new")))
+	})
+
+	require.NoError(t, file.Write(33, []byte("new")))
+
 	want := []string{
-		"sync .data.fence/0.draft/0", "sync .data.fence/0.draft", "rename .data.fence/token", "sync .data.fence", "sync .",
+		// Create the record.
+		"sync .data.fence/0.draft/0", "sync .data.fence/0.draft",
+		"rename .data.fence/token", "sync .data.fence", "sync .",
+		// Raise the token.
 		"rename .data.fence/token/33", "sync .data.fence/token",
+		// Replace the file.
 		"sync .data.fence/33.draft", "rename data", "sync .",
 	}
-	if !slices.Equal(calls, want) {
-		t.Errorf("got  %q\nwant %q", calls, want)
-	}
+	assert.Equal(t, want, calls)
 }
 
 func TestWriteSurvivesADiskErrorAtEachStep(t *testing.T) {
 	for failing := 1; ; failing++ {
 		file := NewFileWithoutSync(filepath.Join(t.TempDir(), "data"))
-		testenv.NoError(t, os.WriteFile(file.path, []byte("old"), 0o644))
+		require.NoError(t, os.WriteFile(file.path, []byte("old"), 0o644))
 		calls := 0
-		_, failure := writes(33)(&File{file.path, watchedDisk{file.disk, func(call, _ string) error {
-			if call == "remove" { // of its own drafts, which the next holder would remove too
+		faulty := watchedFile(file.disk, file.path, func(call, _ string) error {
+			if call == "remove" { // cleans up the writer's own drafts, which the next holder would remove too
 				return nil
 			}
-			if calls++; calls == failing {
+			calls++
+			if calls == failing {
 				return syscall.EIO
 			}
 			return nil
-		}}})
+		})
+
+		_, err := writes(33)(faulty)
 		if calls < failing {
-			return
+			return // every call has had its turn to fail
 		}
+
+		assert.ErrorIs(t, err, syscall.EIO, "call %d failed", failing)
 		text, err := reads(34)(file)
-		if !errors.Is(failure, syscall.EIO) || err != nil || text != "old" && text != "written by 33" {
-			t.Errorf("call %d fails: the write returns %v, and the next holder reads %q, %v", failing, failure, text, err)
-		}
+		assert.NoError(t, err, "next holder's read after call %d failed", failing)
+		assert.Contains(t, []string{"old", "written by 33"}, text, "after call %d failed", failing)
 	}
 }
 
@@ -278,27 +330,36 @@ func TestFileReturnsADiskErrorAtEachStepOfATakeover(t *testing.T) {
 			for failing := 1; ; failing++ {
 				folder := t.TempDir()
 				file := NewFileWithoutSync(filepath.Join(folder, "data"))
-				testenv.NoError(t, file.Write(33, []byte("old")))
-				testenv.NoError(t, os.WriteFile(filepath.Join(folder, ".data.fence", "33"+draftInfix+"A"), nil, 0o644))
+				require.NoError(t, file.Write(33, []byte("old")))
+				earlierDraft := filepath.Join(folder, ".data.fence", "33"+draftInfix+"A")
+				require.NoError(t, os.WriteFile(earlierDraft, nil, 0o644))
+
 				calls, want := 0, "old"
-				text, err := operation(&File{file.path, watchedDisk{file.disk, func(call, path string) error {
+				faulty := watchedFile(file.disk, file.path, func(call, path string) error {
 					if call == "remove" && strings.Contains(path, "34"+draftInfix) {
 						return nil
 					}
-					if calls++; calls == failing {
+					calls++
+					if calls == failing {
 						return failure
 					}
 					if call == "rename" && filepath.Base(path) == "data" && calls < failing {
 						want = "written by 34"
 					}
 					return nil
-				}}})
+				})
+
+				text, err := operation(faulty)
 				if calls < failing {
-					break
+					break // every call has had its turn to fail
 				}
-				if left, _ := os.ReadFile(file.path); !errors.Is(err, failure) || text != "" || string(left) != want {
-					t.Errorf("call %d fails with %q: the %s returns %q, %v, and leaves %q", failing, failure, name, text, err, left)
-				}
+
+				what := fmt.Sprintf("%s in which call %d failed with %q", name, failing, failure)
+				assert.ErrorIs(t, err, failure, what)
+				assert.Empty(t, text, what)
+				left, err := os.ReadFile(file.path)
+				require.NoError(t, err, what)
+				assert.Equal(t, want, string(left), what)
 			}
 		}
 	}

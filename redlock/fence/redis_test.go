@@ -3,12 +3,12 @@ package fence_test
 import (
 	"cmp"
 	"context"
-	"errors"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -16,7 +16,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// A repeatHook sends each script call twice, as go-redis does if a reply is lost. It calls meanwhile between the two.
+// A repeatHook sends each script call twice, as go-redis does if a reply is lost. It calls meanwhile
+// between the two.
 type repeatHook struct {
 	redis.Hook
 	meanwhile func()
@@ -46,25 +47,33 @@ func connectWithRepetition(t testing.TB, addr string, meanwhile func()) *redis.C
 	return client
 }
 
+// assertValue checks that a Get with token finds want.
 func assertValue(t *testing.T, v *fence.Redis, token redlock.Token, want string) {
 	t.Helper()
-	if got, ok, err := v.Get(bounded(t), token); got != want || !ok || err != nil {
-		t.Errorf("got %q, %v, %v; want %q", got, ok, err, want)
-	}
+	got, found, err := v.Get(testenv.Bounded(t), token)
+	require.NoError(t, err)
+	assert.True(t, found, "the value must exist")
+	assert.Equal(t, want, got)
 }
 
 func TestRedisRefusesAClientThatMovesKeys(t *testing.T) {
 	addr := startRedis(t)
 	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"one": addr, "two": startRedis(t)}})
 	defer ring.Close()
-	multi, err := redis.NewMultiDBClient(bounded(t), &redis.MultiDBOptions{Clients: []redis.MultiDBClientConfig{{Options: &redis.Options{Addr: addr}}}})
-	must(t, err)
+	multi, err := redis.NewMultiDBClient(testenv.Bounded(t), &redis.MultiDBOptions{
+		Clients: []redis.MultiDBClientConfig{{Options: &redis.Options{Addr: addr}}},
+	})
+	require.NoError(t, err)
 	defer multi.Close()
+
 	for _, client := range []redis.Scripter{ring, multi, struct{ *redis.Ring }{ring}} {
 		v := fence.NewRedis(client, "guarded")
-		mustBe(t, v.Set(bounded(t), 33, "7"), redlock.ErrInvalid)
-		_, _, err := v.Get(bounded(t), 33)
-		mustBe(t, err, redlock.ErrInvalid)
+
+		setErr := v.Set(testenv.Bounded(t), 33, "7")
+		_, _, getErr := v.Get(testenv.Bounded(t), 33)
+
+		assert.ErrorIs(t, setErr, redlock.ErrInvalid, "%T", client)
+		assert.ErrorIs(t, getErr, redlock.ErrInvalid, "%T", client)
 	}
 }
 
@@ -72,41 +81,46 @@ func TestRedisAcceptsARingOfOneShard(t *testing.T) {
 	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"shard": startRedis(t)}})
 	defer ring.Close()
 	v := fence.NewRedis(ring, "guarded")
-	must(t, v.Set(bounded(t), 33, "7"))
-	mustBe(t, v.Set(bounded(t), 32, "6"), fence.ErrStale)
+
+	require.NoError(t, v.Set(testenv.Bounded(t), 33, "7"))
+	require.ErrorIs(t, v.Set(testenv.Bounded(t), 32, "6"), fence.ErrStale)
 }
 
 func TestRedisAcceptsARepeatedOperation(t *testing.T) {
 	client := connectWithRepetition(t, startRedis(t), func() {})
 	v := fence.NewRedis(client, "guarded")
-	must(t, v.Set(bounded(t), 33, "7"))
+
+	require.NoError(t, v.Set(testenv.Bounded(t), 33, "7"))
+
 	assertValue(t, v, 33, "7")
-	requireStale(t, v.Set(bounded(t), 32, "8"), fence.StaleError{Token: 32, Seen: 33})
+	requireStale(t, v.Set(testenv.Bounded(t), 32, "8"), fence.StaleError{Token: 32, Seen: 33})
 }
 
 func TestSetSucceedsWhenItsReplyIsLost(t *testing.T) {
 	p, err := proxy.New(startRedis(t))
-	must(t, err)
-	t.Cleanup(func() { must(t, p.Close()) })
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, p.Close()) })
 	v := fence.NewRedis(connect(t, p.Addr()), "guarded")
-	must(t, v.Set(bounded(t), 33, "7"))
+	require.NoError(t, v.Set(testenv.Bounded(t), 33, "7"))
+
 	p.LoseReply()
-	must(t, v.Set(bounded(t), 33, "8"))
+	require.NoError(t, v.Set(testenv.Bounded(t), 33, "8"))
+
 	assertValue(t, v, 33, "8")
 }
 
 func TestSetFailsIfALaterHolderWritesBeforeItsRetry(t *testing.T) {
 	addr := startRedis(t)
 	later := fence.NewRedis(connect(t, addr), "guarded")
-	must(t, later.Set(bounded(t), 32, "6"))
-	found := ""
+	require.NoError(t, later.Set(testenv.Bounded(t), 32, "6"))
 	client := connectWithRepetition(t, addr, func() {
-		var err error
-		found, _, err = later.Get(bounded(t), 34)
-		must(t, err)
-		must(t, later.Set(bounded(t), 34, found+" and 8"))
+		found, _, err := later.Get(testenv.Bounded(t), 34)
+		require.NoError(t, err)
+		require.NoError(t, later.Set(testenv.Bounded(t), 34, found+" and 8"))
 	})
-	err := fence.NewRedis(client, "guarded").Set(bounded(t), 33, "7")
+
+	err := fence.NewRedis(client, "guarded").Set(testenv.Bounded(t), 33, "7")
+
 	requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
 	assertValue(t, later, 34, "7 and 8")
 }
@@ -114,69 +128,84 @@ func TestSetFailsIfALaterHolderWritesBeforeItsRetry(t *testing.T) {
 func TestRedisKeepsValueAndTokenInOneKey(t *testing.T) {
 	client := connect(t, startRedis(t))
 	v := fence.NewRedis(client, "guarded")
-	must(t, v.Set(bounded(t), 33, "7"))
-	keys, err := client.Keys(bounded(t), "*").Result()
-	must(t, err)
-	if !slices.Equal(keys, []string{"guarded"}) {
-		t.Errorf("the keys are %q", keys)
-	}
-	must(t, client.Del(bounded(t), "guarded").Err())
-	if _, ok, err := v.Get(bounded(t), 1); ok || err != nil {
-		t.Errorf("the deleted value is still there: %v, %v", ok, err)
-	}
+
+	require.NoError(t, v.Set(testenv.Bounded(t), 33, "7"))
+	keys, err := client.Keys(testenv.Bounded(t), "*").Result()
+	require.NoError(t, err)
+	assert.Equal(t, []string{"guarded"}, keys)
+
+	require.NoError(t, client.Del(testenv.Bounded(t), "guarded").Err())
+	_, found, err := v.Get(testenv.Bounded(t), 1)
+	assert.NoError(t, err, "deleting the key must delete the token")
+	assert.False(t, found, "deleting the key must delete the value")
 }
 
 func TestSetStoresAnyText(t *testing.T) {
 	v := fence.NewRedis(connect(t, startRedis(t)), "guarded")
+
 	for _, text := range []string{"", "\x00\xff\r\n", strings.Repeat("x", 1<<16), "stale"} {
-		must(t, v.Set(bounded(t), 1, text))
+		require.NoError(t, v.Set(testenv.Bounded(t), 1, text))
 		assertValue(t, v, 1, text)
 	}
 }
 
-// The operations fail, and do not change the key.
 func TestRedisRefusesAKeyWithOtherData(t *testing.T) {
 	client := connect(t, startRedis(t))
 	v := fence.NewRedis(client, "guarded")
-	wantRefusal := func(what string) {
-		t.Helper()
-		_, _, err := v.Get(bounded(t), 33)
-		for _, err := range []error{err, v.Set(bounded(t), 33, "7")} {
-			if err == nil || errors.Is(err, fence.ErrStale) {
-				t.Errorf("%s: got error %v", what, err)
-			}
-		}
+	assertRefused := func(t *testing.T) {
+		_, _, getErr := v.Get(testenv.Bounded(t), 33)
+		assert.Error(t, getErr)
+		assert.NotErrorIs(t, getErr, fence.ErrStale)
+
+		setErr := v.Set(testenv.Bounded(t), 33, "7")
+		assert.Error(t, setErr)
+		assert.NotErrorIs(t, setErr, fence.ErrStale)
 	}
-	must(t, client.Set(bounded(t), "guarded", "plain", 0).Err())
-	wantRefusal("plain text")
-	must(t, client.Del(bounded(t), "guarded").Err())
+
+	t.Run("plain string", func(t *testing.T) {
+		require.NoError(t, client.Set(testenv.Bounded(t), "guarded", "plain", 0).Err())
+
+		assertRefused(t)
+	})
+
+	require.NoError(t, client.Del(testenv.Bounded(t), "guarded").Err())
 	for _, mark := range []string{"", "x", "-1", " 1", "0x10", "1e3", "1.5", "9007199254740992"} {
-		must(t, client.HSet(bounded(t), "guarded", "mark", mark, "value", "6").Err())
-		wantRefusal("mark " + mark)
-		if got := client.HGetAll(bounded(t), "guarded").Val(); got["mark"] != mark || got["value"] != "6" {
-			t.Errorf("mark %q: the key changed to %q", mark, got)
-		}
+		t.Run("invalid stored token "+mark, func(t *testing.T) {
+			stored := map[string]string{"mark": mark, "value": "6"}
+			require.NoError(t, client.HSet(testenv.Bounded(t), "guarded", stored).Err())
+
+			assertRefused(t)
+
+			assert.Equal(t, stored, client.HGetAll(testenv.Bounded(t), "guarded").Val(), "the key must not change")
+		})
 	}
 }
 
 func TestRedisLoadsAMissingScriptAgain(t *testing.T) {
 	client := connect(t, startRedis(t))
 	v := fence.NewRedis(client, "guarded")
-	must(t, v.Set(bounded(t), 33, "7"))
-	must(t, client.ScriptFlush(bounded(t)).Err())
+	require.NoError(t, v.Set(testenv.Bounded(t), 33, "7"))
+
+	require.NoError(t, client.ScriptFlush(testenv.Bounded(t)).Err())
+
 	assertValue(t, v, 33, "7")
 }
 
 func TestRedisGetWritesNothingIfTheTokenIsThere(t *testing.T) {
 	client := connect(t, startRedis(t))
 	value := fence.NewRedis(client, "catalog")
-	must(t, value.Set(bounded(t), 33, "old"))
-	must(t, client.Watch(bounded(t), func(tx *redis.Tx) error { // EXEC fails if the key was written
-		_, _, err := value.Get(bounded(t), 33)
-		must(t, err)
-		_, err = tx.TxPipelined(bounded(t), func(p redis.Pipeliner) error { return p.Ping(bounded(t)).Err() })
+	require.NoError(t, value.Set(testenv.Bounded(t), 33, "old"))
+
+	err := client.Watch(testenv.Bounded(t), func(tx *redis.Tx) error {
+		_, _, err := value.Get(testenv.Bounded(t), 33)
+		require.NoError(t, err)
+		_, err = tx.TxPipelined(testenv.Bounded(t), func(p redis.Pipeliner) error {
+			return p.Ping(testenv.Bounded(t)).Err()
+		})
 		return err
-	}, "catalog"))
+	}, "catalog")
+
+	assert.NoError(t, err, "EXEC fails if the key was written")
 }
 
 // A fixedReply is a client that gives this reply to each script, unless the context is canceled.
@@ -200,20 +229,24 @@ func (r fixedReply) getAndSet(ctx context.Context) []error {
 func TestRedisReturnsTheErrorOfItsClient(t *testing.T) {
 	for _, failure := range append([]error{redis.Nil, redis.ErrClosed}, failures...) {
 		for _, err := range (fixedReply{err: failure}).getAndSet(t.Context()) {
-			mustBe(t, err, failure)
+			require.ErrorIs(t, err, failure)
 		}
 	}
+}
+
+func TestRedisPassesItsContextToItsClient(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
+
 	for _, err := range (fixedReply{}).getAndSet(ctx) {
-		mustBe(t, err, context.Canceled)
+		require.ErrorIs(t, err, context.Canceled)
 	}
 }
 
 func TestRedisFailsAfterAnUnexpectedReply(t *testing.T) {
 	for _, reply := range [][]any{{}, {"done"}, {"stale", "x"}, {"other", "33", "7"}} {
 		for _, err := range (fixedReply{reply: reply}).getAndSet(t.Context()) {
-			testenv.ErrorContains(t, err, "unexpected reply")
+			require.ErrorContains(t, err, "unexpected reply")
 		}
 	}
 }

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -16,16 +18,33 @@ import (
 // These tests need no database. The holder of the token 33 uses the row with the key "k".
 var sqlStock = fence.SQL(stock)
 
+// A stateError is a PostgreSQL error with this SQLSTATE.
 type stateError string
+
+const (
+	connectionFailure    stateError = "08006"
+	transactionAborted   stateError = "25P02"
+	serializationFailure stateError = "40001"
+	undefinedTable       stateError = "42P01"
+	queryCanceled        stateError = "57014"
+)
 
 func (e stateError) Error() string    { return "SQLSTATE " + string(e) }
 func (e stateError) SQLState() string { return string(e) }
 
+// failingWith returns s with err as its reply.
 func failingWith(s step, err error) step {
 	s.rows, s.err = nil, err
 	return s
 }
 
+// findingNoRow returns s with an empty reply.
+func findingNoRow(s step) step {
+	s.rows = nil
+	return s
+}
+
+// readOnlyIs returns the query with which Get learns whether its transaction is read-only.
 func readOnlyIs(setting string) step {
 	return step{statement: "SELECT current_setting('transaction_read_only')", rows: []values{{setting}}}
 }
@@ -33,49 +52,77 @@ func readOnlyIs(setting string) step {
 // selectStock returns a SELECT that finds one row with this token.
 func selectStock(columns string, token any) step {
 	const from = "FROM stock WHERE id = $1"
-	row := values{int64(1), token}
+	row := values{int64(1), token} // the number of matching rows comes first
 	if columns != "token" {
 		row = append(row, "7")
 	}
-	return step{statement: "SELECT (SELECT count(*) " + from + "), " + columns + " " + from, args: values{"k"}, rows: []values{row}}
+	return step{
+		statement: "SELECT (SELECT count(*) " + from + "), " + columns + " " + from,
+		args:      values{"k"},
+		rows:      []values{row},
+	}
 }
 
+// lockStock returns the UPDATE that raises the row's token and returns its columns.
 func lockStock(token redlock.Token) step {
 	return step{statement: sqlStock.ReadStatement(), args: values{"k", token}, rows: []values{{"7"}}}
 }
 
 func TestSQLFailsWheneverItsUpdateFindsNoRow(t *testing.T) {
 	write := step{statement: sqlStock.WriteStatement(), args: values{"k", int64(33), "8"}, rows: []values{{}}}
-	fit := func(fit bool) step {
+	// columnFits asks whether the column stores tokens exactly. A float32 would round 16777217.
+	columnFits := func(fit bool) step {
 		const statement = "SELECT CAST(COALESCE('16777217', token) AS BIGINT) = 16777217" +
 			" AND (token <= $1) = (CAST(token AS BIGINT) <= CAST($1 AS BIGINT)) FROM stock WHERE id = $2"
 		return step{statement: statement, args: values{int64(33), "k"}, rows: []values{{fit}}}
 	}
-	for name, test := range map[string]struct {
-		guard func(*sql.Tx) error
-		steps []step // the last one is the UPDATE
+	tests := []struct {
+		name   string
+		guard  func(*sql.Tx) error
+		before []step
+		update step
 	}{
-		"Set":          {func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 33, "8") }, []step{write}},
-		"GetForUpdate": {func(tx *sql.Tx) error { return sqlStock.GetForUpdate(t.Context(), tx, "k", 33, new(string)) }, []step{lockStock(33)}},
-		"Get":          {func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, new(string)) }, []step{readOnlyIs("off"), lockStock(33)}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			must(t, runScript(t, test.guard, test.steps...))
-			last := len(test.steps) - 1
-			refused := func(more ...step) error {
-				return runScript(t, test.guard, slices.Concat(test.steps[:last], []step{failingWith(test.steps[last], nil)}, more)...)
-			}
-			mustBe(t, runScript(t, test.guard, append(test.steps[:last:last], failingWith(test.steps[last], errBroken))...), errBroken)
+		{
+			name:   "Set",
+			guard:  func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 33, "8") },
+			update: write,
+		},
+		{
+			name:   "GetForUpdate",
+			guard:  func(tx *sql.Tx) error { return sqlStock.GetForUpdate(t.Context(), tx, "k", 33, new(string)) },
+			update: lockStock(33),
+		},
+		{
+			name:   "Get",
+			guard:  func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, new(string)) },
+			before: []step{readOnlyIs("off")},
+			update: lockStock(33),
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			run := func(steps ...step) error { return runScript(t, tt.guard, slices.Concat(tt.before, steps)...) }
+			missed := findingNoRow(tt.update)
+
+			assert.NoError(t, run(tt.update))
+			assert.ErrorIs(t, run(failingWith(tt.update, errBroken)), errBroken)
+
+			// The row has a later token, in any type that a driver may return.
 			for _, later := range []any{int64(34), 34.0, "34"} {
-				requireStale(t, refused(selectStock("token", later)), fence.StaleError{Token: 33, Seen: 34})
+				requireStale(t, run(missed, selectStock("token", later)), fence.StaleError{Token: 33, Seen: 34})
 			}
-			mustBe(t, refused(failingWith(selectStock("token", nil), nil)), sql.ErrNoRows)
-			mustBe(t, refused(failingWith(selectStock("token", nil), errBroken)), errBroken)
-			testenv.ErrorContains(t, refused(selectStock("token", "text")), "must be a BIGINT")
+
+			// The row's token cannot be read.
+			assert.ErrorIs(t, run(missed, findingNoRow(selectStock("token", nil))), sql.ErrNoRows)
+			assert.ErrorIs(t, run(missed, failingWith(selectStock("token", nil), errBroken)), errBroken)
+			assert.ErrorContains(t, run(missed, selectStock("token", "text")), "must be a BIGINT")
+
+			// The UPDATE should have matched, so either the row is new or the column has the wrong type.
 			for _, token := range []int64{32, 33} {
-				mustBe(t, refused(selectStock("token", token), fit(true)), sql.ErrNoRows)
-				mustBe(t, refused(selectStock("token", token), failingWith(fit(true), errBroken)), errBroken)
-				testenv.ErrorContains(t, refused(selectStock("token", token), fit(false)), "must be a BIGINT")
+				found := selectStock("token", token)
+				assert.ErrorIs(t, run(missed, found, columnFits(true)), sql.ErrNoRows)
+				assert.ErrorIs(t, run(missed, found, failingWith(columnFits(true), errBroken)), errBroken)
+				assert.ErrorContains(t, run(missed, found, columnFits(false)), "must be a BIGINT")
 			}
 		})
 	}
@@ -83,54 +130,74 @@ func TestSQLFailsWheneverItsUpdateFindsNoRow(t *testing.T) {
 
 func TestGetSkipsTheUpdateOnlyForAReaderWhoseTokenTheRowHas(t *testing.T) {
 	get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, new(string)) }
-	must(t, runScript(t, get, readOnlyIs("on"), selectStock("token, n", int64(33))))
-	must(t, runScript(t, get, readOnlyIs("on"), selectStock("token, n", int64(32)), lockStock(33)))
-	requireStale(t, runScript(t, get, readOnlyIs("on"), selectStock("token, n", int64(34))), fence.StaleError{Token: 33, Seen: 34})
-	mustBe(t, runScript(t, get, failingWith(readOnlyIs(""), stateError("57014"))), stateError("57014"))
+	readOnly := readOnlyIs("on")
+	rowHas := func(token redlock.Token) step { return selectStock("token, n", token) }
 
-	// SQLite does not know the setting, so the context decides.
+	assert.NoError(t, runScript(t, get, readOnly, rowHas(33)))
+	assert.NoError(t, runScript(t, get, readOnly, rowHas(32), lockStock(33)))
+	requireStale(t, runScript(t, get, readOnly, rowHas(34)), fence.StaleError{Token: 33, Seen: 34})
+	assert.ErrorIs(t, runScript(t, get, failingWith(readOnly, queryCanceled)), queryCanceled)
+}
+
+// SQLite cannot report whether a transaction is read-only.
+func TestGetRecognizesAReaderByItsContextOnSQLite(t *testing.T) {
 	unknown := failingWith(readOnlyIs(""), errors.New("no such function"))
 	locks := redlocktest.New(t)
-	reader, writer := mustAcquire(t, t.Context(), locks.Client, "r", redlock.WithShared()), mustAcquire(t, t.Context(), locks.Client, "w")
+	reader := mustAcquire(t, t.Context(), locks.Client, "r", redlock.WithShared())
+	writer := mustAcquire(t, t.Context(), locks.Client, "w")
 	getAs := func(l *redlock.Lock, token redlock.Token) func(*sql.Tx) error {
 		return func(tx *sql.Tx) error { return sqlStock.Get(l.Context(), tx, "k", token, new(string)) }
 	}
-	must(t, runScript(t, getAs(reader, reader.Token()), unknown, selectStock("token, n", reader.Token())))
-	must(t, runScript(t, getAs(reader, 33), unknown, lockStock(33)))
-	must(t, runScript(t, getAs(writer, writer.Token()), unknown, lockStock(writer.Token())))
+
+	require.NoError(t, runScript(t, getAs(reader, reader.Token()), unknown, selectStock("token, n", reader.Token())))
+	require.NoError(t, runScript(t, getAs(reader, 33), unknown, lockStock(33)))
+	require.NoError(t, runScript(t, getAs(writer, writer.Token()), unknown, lockStock(writer.Token())))
 }
 
 func TestGetChecksTheTokenAgainAfterAConflict(t *testing.T) {
-	const conflict, aborted = stateError("40001"), stateError("25P02")
 	get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, new(string)) }
-	after := func(more ...step) error {
-		return runScript(t, get, append([]step{readOnlyIs("off"), failingWith(lockStock(33), conflict)}, more...)...)
+	conflict := failingWith(lockStock(33), serializationFailure)
+	afterConflict := func(more ...step) error {
+		return runScript(t, get, append([]step{readOnlyIs("off"), conflict}, more...)...)
 	}
-	must(t, after(selectStock("token, n", int64(33))))
-	requireStale(t, after(selectStock("token, n", int64(34))), fence.StaleError{Token: 33, Seen: 34})
-	mustBe(t, after(failingWith(selectStock("token, n", nil), aborted)), conflict)
-	mustBe(t, after(slices.Repeat([]step{selectStock("token, n", int64(32)), failingWith(lockStock(33), conflict)}, 9)...), conflict)
+
+	err := afterConflict(selectStock("token, n", int64(33)))
+	assert.NoError(t, err, "another reader has stored the same token")
+
+	err = afterConflict(selectStock("token, n", int64(34)))
+	requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
+
+	err = afterConflict(failingWith(selectStock("token, n", nil), transactionAborted))
+	assert.ErrorIs(t, err, serializationFailure, "the conflict has aborted the transaction")
+
+	retry := []step{selectStock("token, n", int64(32)), conflict}
+	err = afterConflict(slices.Repeat(retry, 9)...)
+	assert.ErrorIs(t, err, serializationFailure, "Get gives up after nine retries")
 }
 
 func TestRowGuardsSendNothingThatCouldLowerTheToken(t *testing.T) {
 	withMark := fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"TOKEN"}}
-	for _, guard := range []func(*sql.Tx) error{
-		func(tx *sql.Tx) error { return withMark.Set(t.Context(), tx, "k", 33, 1) },
-		func(tx *sql.Tx) error { return fence.MySQL(withMark).Set(t.Context(), tx, "k", 33, 1) },
-		func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 0, "8") },
-		func(tx *sql.Tx) error { return stock.Set(t.Context(), tx, "k", 0, "8") },
+
+	for name, guard := range map[string]func(*sql.Tx) error{
+		"SQL, token column":   func(tx *sql.Tx) error { return withMark.Set(t.Context(), tx, "k", 33, 1) },
+		"MySQL, token column": func(tx *sql.Tx) error { return fence.MySQL(withMark).Set(t.Context(), tx, "k", 33, 1) },
+		"SQL, zero token":     func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 0, "8") },
+		"MySQL, zero token":   func(tx *sql.Tx) error { return stock.Set(t.Context(), tx, "k", 0, "8") },
 	} {
-		mustBe(t, runScript(t, guard), redlock.ErrInvalid)
+		assert.ErrorIs(t, runScript(t, guard), redlock.ErrInvalid, name)
 	}
 }
 
 func TestSQLReadsALargeTokenFromAColumnOfDoubles(t *testing.T) {
 	const later = 1<<53 - 1
 	get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", later-1, new(string)) }
-	requireStale(t, runScript(t, get, readOnlyIs("on"), selectStock("token, n", float64(later))), fence.StaleError{Token: later - 1, Seen: later})
+
+	err := runScript(t, get, readOnlyIs("on"), selectStock("token, n", float64(later)))
+
+	requireStale(t, err, fence.StaleError{Token: later - 1, Seen: later})
 }
 
-// A pgxReply is a transaction of pgx that returns one row, and is that row too.
+// A pgxReply is both a pgx transaction and the single row that its query returns.
 type pgxReply struct {
 	echoedRows
 	queryErr, scanErr, lateErr error
@@ -151,39 +218,59 @@ func TestGuardPgxReturnsEachRefusalAndEachError(t *testing.T) {
 	guard := func(stored redlock.Token, reply pgxReply) error {
 		reply.values = []any{"a", stored}
 		err := fence.GuardPgx(fence.WithLock(t.Context(), "a", 0, 33), lockTokens, &reply)
-		if reply.open {
-			t.Error("the guard has left its rows open")
-		}
+		assert.False(t, reply.open, "the guard must close its rows")
 		return err
 	}
-	must(t, guard(33, pgxReply{}))
+
+	require.NoError(t, guard(33, pgxReply{}))
 	requireStale(t, guard(34, pgxReply{}), fence.StaleError{Token: 33, Seen: 34})
 	requireWrongTable(t, lockTokens, guard(32, pgxReply{}))
 	for _, reply := range []pgxReply{{queryErr: errBroken}, {scanErr: errBroken}, {lateErr: errBroken}} {
-		mustBe(t, guard(33, reply), errBroken)
+		require.ErrorIs(t, guard(33, reply), errBroken)
 	}
 }
 
 func TestGetReturnsNoColumnToAStaleReader(t *testing.T) {
-	var n string
-	for _, err := range []error{
-		runScript(t, func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, &n) }, readOnlyIs("on"), selectStock("token, n", int64(34))),
-		runScript(t, func(tx *sql.Tx) error { return stock.Get(t.Context(), tx, "k", 33, &n) }, selectMySQLStock("token, n", "", 34)),
-	} {
-		if _, plain := err.(*fence.StaleError); !plain || n != "" {
-			t.Errorf("got %q and the %T %[2]v", n, err)
-		}
-	}
+	t.Run("SQL", func(t *testing.T) {
+		var column string
+		get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, &column) }
+
+		err := runScript(t, get, readOnlyIs("on"), selectStock("token, n", int64(34)))
+
+		assertUnwrappedStale(t, err)
+		assert.Empty(t, column)
+	})
+
+	t.Run("MySQL", func(t *testing.T) {
+		var column string
+		get := func(tx *sql.Tx) error { return stock.Get(t.Context(), tx, "k", 33, &column) }
+
+		err := runScript(t, get, selectMySQLStock("token, n", "", 34))
+
+		assertUnwrappedStale(t, err)
+		assert.Empty(t, column)
+	})
+}
+
+// assertUnwrappedStale checks that err is itself a *StaleError, so that a type assertion finds it.
+func assertUnwrappedStale(t *testing.T, err error) {
+	t.Helper()
+	_, unwrapped := err.(*fence.StaleError)
+	assert.True(t, unwrapped, "got %T (%v), want *fence.StaleError", err, err)
 }
 
 func TestGuardsSendNoStatementAfterCancel(t *testing.T) {
 	ctx, cancel := context.WithCancel(fence.WithLock(t.Context(), "a", 0, 33))
 	cancel()
-	mustBe(t, runScript(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) }), context.Canceled)
+
+	err := runScript(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) })
+	assert.ErrorIs(t, err, context.Canceled)
+
 	for _, operation := range []func(context.Context, fence.Queryer, any, redlock.Token, ...any) error{
 		sqlStock.Get, sqlStock.GetForUpdate, sqlStock.Set, stock.Get, stock.GetForUpdate, stock.Set,
 	} {
-		mustBe(t, runScript(t, func(tx *sql.Tx) error { return operation(ctx, tx, "k", 33, new(string)) }), context.Canceled)
+		err := runScript(t, func(tx *sql.Tx) error { return operation(ctx, tx, "k", 33, new(string)) })
+		assert.ErrorIs(t, err, context.Canceled)
 	}
 }
 
@@ -197,7 +284,10 @@ func (u uncountedDB) ExecContext(context.Context, string, ...any) (sql.Result, e
 func (uncountedDB) RowsAffected() (int64, error)                                      { return 0, errBroken }
 
 func TestSetReturnsEachDriverError(t *testing.T) {
-	requireFailureAtEachStep(t, func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 33, "8") },
-		step{statement: sqlStock.WriteStatement(), args: values{"k", int64(33), "8"}}, selectStock("token", int64(33)))
-	mustBe(t, runScript(t, func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), uncountedDB{Queryer: tx}, "k", 33, "8") }), errBroken)
+	set := func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 33, "8") }
+	missedUpdate := step{statement: sqlStock.WriteStatement(), args: values{"k", int64(33), "8"}}
+	requireFailureAtEachStep(t, set, missedUpdate, selectStock("token", int64(33)))
+
+	setUncounted := func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), uncountedDB{Queryer: tx}, "k", 33, "8") }
+	assert.ErrorIs(t, runScript(t, setUncounted), errBroken)
 }

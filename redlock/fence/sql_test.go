@@ -3,11 +3,11 @@ package fence_test
 import (
 	"context"
 	"database/sql"
-	"errors"
-	"fmt"
 	"testing"
 
 	"github.com/lib/pq"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -17,31 +17,34 @@ import (
 var invoices = fence.SQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"state", "total"}}
 
 func TestStatementsTakeTheKeyThenTheTokenThenTheValues(t *testing.T) {
-	const fit = " AND CAST(token AS BIGINT) <= CAST($2 AS BIGINT) AND (SELECT count(*) FROM invoice WHERE id = $1) = 1" +
-		" AND CAST(COALESCE('16777217', token) AS BIGINT) = 16777217"
-	for got, want := range map[string]string{
-		invoices.ReadStatement():  "UPDATE invoice SET token = CASE WHEN id = $1 THEN $2 ELSE token END WHERE id = $1 AND token <= $2" + fit + " RETURNING state, total",
-		invoices.WriteStatement(): "UPDATE invoice SET token = CASE WHEN id = $1 THEN $2 ELSE token END, state = $3, total = $4 WHERE id = $1 AND token <= $2" + fit,
-	} {
-		if got != want {
-			t.Errorf("got  %s\nwant %s", got, want)
-		}
-	}
+	const (
+		update = "UPDATE invoice SET token = CASE WHEN id = $1 THEN $2 ELSE token END"
+		where  = " WHERE id = $1 AND token <= $2" +
+			" AND CAST(token AS BIGINT) <= CAST($2 AS BIGINT)" +
+			" AND (SELECT count(*) FROM invoice WHERE id = $1) = 1" +
+			" AND CAST(COALESCE('16777217', token) AS BIGINT) = 16777217"
+	)
+
+	assert.Equal(t, update+where+" RETURNING state, total", invoices.ReadStatement())
+	assert.Equal(t, update+", state = $3, total = $4"+where, invoices.WriteStatement())
 }
 
 func TestSQLRefusesIncompleteSettings(t *testing.T) {
 	var nowhere fence.Queryer // nil, so that a statement would panic
 	var text string
-	for _, s := range []fence.SQL{
-		{},
-		{Key: "id", Mark: "token", Columns: []string{"state"}},
-		{Table: "invoice", Mark: "token", Columns: []string{"state"}},
-		{Table: "invoice", Key: "id", Columns: []string{"state"}},
-		{Table: "invoice", Key: "id", Mark: "token"},
-		invoices, // has two columns, not one
+
+	for name, s := range map[string]fence.SQL{
+		"zero value":                {},
+		"no table":                  {Key: "id", Mark: "token", Columns: []string{"state"}},
+		"no key":                    {Table: "invoice", Mark: "token", Columns: []string{"state"}},
+		"no mark":                   {Table: "invoice", Key: "id", Columns: []string{"state"}},
+		"no columns":                {Table: "invoice", Key: "id", Mark: "token"},
+		"two columns for one value": invoices,
 	} {
-		mustBe(t, s.Get(bounded(t), nowhere, 1, 33, &text), redlock.ErrInvalid)
-		mustBe(t, s.Set(bounded(t), nowhere, 1, 33, text), redlock.ErrInvalid)
+		t.Run(name, func(t *testing.T) {
+			assert.ErrorIs(t, s.Get(testenv.Bounded(t), nowhere, 1, 33, &text), redlock.ErrInvalid)
+			assert.ErrorIs(t, s.Set(testenv.Bounded(t), nowhere, 1, 33, text), redlock.ErrInvalid)
+		})
 	}
 }
 
@@ -57,37 +60,43 @@ func openInvoices(t *testing.T) *sql.DB {
 
 func mustExec(t testing.TB, db fence.Queryer, statement string) {
 	t.Helper()
-	_, err := db.ExecContext(bounded(t), statement)
-	must(t, err)
+	_, err := db.ExecContext(testenv.Bounded(t), statement)
+	require.NoError(t, err)
 }
 
-// getInvoice reads the row.
-func getInvoice(t testing.TB, db fence.Queryer, token redlock.Token) (string, error) {
-	var state string
-	var total int
-	err := invoices.Get(bounded(t), db, 1, token, &state, &total)
-	return fmt.Sprint(state, total), err
+type invoice struct {
+	state string
+	total int
+}
+
+// getInvoice reads invoice 1 through the guard.
+func getInvoice(t testing.TB, db fence.Queryer, token redlock.Token) (row invoice, err error) {
+	err = invoices.Get(testenv.Bounded(t), db, 1, token, &row.state, &row.total)
+	return row, err
 }
 
 func TestSQLGuardsAllColumnsOfARow(t *testing.T) {
 	db := openInvoices(t)
-	must(t, invoices.Set(bounded(t), db, 1, 33, "sent", 20))
-	if got, err := getInvoice(t, db, 33); got != "sent20" || err != nil {
-		t.Errorf("got %s, %v", got, err)
-	}
-	requireStale(t, invoices.Set(bounded(t), db, 1, 32, "open", 10), fence.StaleError{Token: 32, Seen: 33})
+
+	require.NoError(t, invoices.Set(testenv.Bounded(t), db, 1, 33, "sent", 20))
+
+	got, err := getInvoice(t, db, 33)
+	require.NoError(t, err)
+	assert.Equal(t, invoice{state: "sent", total: 20}, got)
+	requireStale(t, invoices.Set(testenv.Bounded(t), db, 1, 32, "open", 10), fence.StaleError{Token: 32, Seen: 33})
 }
 
 func TestSQLReportsAMissingRow(t *testing.T) {
 	db := openInvoices(t)
 	mustExec(t, db, `DELETE FROM invoice`)
-	_, err := getInvoice(t, db, 33)
-	for _, err := range []error{err, invoices.Set(bounded(t), db, 1, 33, "sent", 20)} {
-		mustBe(t, err, sql.ErrNoRows)
-		if errors.Is(err, fence.ErrStale) {
-			t.Errorf("%v", err)
-		}
-	}
+
+	_, getErr := getInvoice(t, db, 33)
+	setErr := invoices.Set(testenv.Bounded(t), db, 1, 33, "sent", 20)
+
+	assert.ErrorIs(t, getErr, sql.ErrNoRows)
+	assert.NotErrorIs(t, getErr, fence.ErrStale)
+	assert.ErrorIs(t, setErr, sql.ErrNoRows)
+	assert.NotErrorIs(t, setErr, fence.ErrStale)
 }
 
 // A slowDB calls meanwhile after each statement.
@@ -104,72 +113,80 @@ func (l slowDB) ExecContext(ctx context.Context, query string, args ...any) (sql
 func TestSetReportsARowThatWasInsertedTooLate(t *testing.T) {
 	db := openInvoices(t)
 	mustExec(t, db, `DELETE FROM invoice`)
-	slow := slowDB{db, func() { mustExec(t, db, `INSERT INTO invoice VALUES (1, 'open', 10)`) }}
-	mustBe(t, invoices.Set(bounded(t), slow, 1, 33, "sent", 20), sql.ErrNoRows)
+	insert := func() { mustExec(t, db, `INSERT INTO invoice VALUES (1, 'open', 10)`) }
+
+	err := invoices.Set(testenv.Bounded(t), slowDB{Queryer: db, meanwhile: insert}, 1, 33, "sent", 20)
+
+	assert.ErrorIs(t, err, sql.ErrNoRows)
 }
 
 func TestSQLRefusesEveryTokenIfTheMarkIsNull(t *testing.T) {
 	db := openInvoices(t)
 	mustExec(t, db, `UPDATE invoice SET token = NULL`)
-	if _, err := getInvoice(t, db, 33); err == nil {
-		t.Error("Get accepts a token")
-	}
-	if err := invoices.Set(bounded(t), db, 1, 33, "sent", 20); err == nil {
-		t.Error("Set accepts a token")
-	}
+
+	_, getErr := getInvoice(t, db, 33)
+	setErr := invoices.Set(testenv.Bounded(t), db, 1, 33, "sent", 20)
+
+	assert.Error(t, getErr)
+	assert.Error(t, setErr)
 }
 
 // mustBegin starts a transaction. It is rolled back at the end of the test.
 func mustBegin(t testing.TB, db *sql.DB, level sql.IsolationLevel) *sql.Tx {
 	t.Helper()
-	tx, err := db.BeginTx(bounded(t), &sql.TxOptions{Isolation: level})
-	must(t, err)
+	tx, err := db.BeginTx(testenv.Bounded(t), &sql.TxOptions{Isolation: level})
+	require.NoError(t, err)
 	t.Cleanup(func() { tx.Rollback() })
 	return tx
 }
 
 func TestRefusalKeepsTheTransactionUsable(t *testing.T) {
 	db := openInvoices(t)
-	must(t, invoices.Set(bounded(t), db, 1, 34, "open", 10))
+	require.NoError(t, invoices.Set(testenv.Bounded(t), db, 1, 34, "open", 10))
 	tx := mustBegin(t, db, sql.LevelDefault)
 	mustExec(t, tx, `INSERT INTO invoice VALUES (2, 'open', 10)`)
-	requireStale(t, invoices.Set(bounded(t), tx, 1, 33, "sent", 20), fence.StaleError{Token: 33, Seen: 34})
-	must(t, tx.Commit())
+
+	requireStale(t, invoices.Set(testenv.Bounded(t), tx, 1, 33, "sent", 20), fence.StaleError{Token: 33, Seen: 34})
+	require.NoError(t, tx.Commit())
+
 	var n int
-	must(t, db.QueryRowContext(bounded(t), `SELECT count(*) FROM invoice`).Scan(&n))
-	if n != 2 {
-		t.Errorf("the table has %d rows, want 2", n)
-	}
+	require.NoError(t, db.QueryRowContext(testenv.Bounded(t), `SELECT count(*) FROM invoice`).Scan(&n))
+	assert.Equal(t, 2, n, "rows, including the one inserted before the refusal")
 }
 
 func TestRollbackRemovesTheToken(t *testing.T) {
 	db := openInvoices(t)
 	tx := mustBegin(t, db, sql.LevelDefault)
 	_, err := getInvoice(t, tx, 34)
-	must(t, err)
-	must(t, tx.Rollback())
-	must(t, invoices.Set(bounded(t), db, 1, 33, "sent", 20))
+	require.NoError(t, err)
+
+	require.NoError(t, tx.Rollback())
+
+	require.NoError(t, invoices.Set(testenv.Bounded(t), db, 1, 33, "sent", 20))
 }
 
-// The statement starts before the later holder has raised the token, and waits for the row. It must check the token again.
+// The statement starts before the later holder has committed its token, and waits for the row. It
+// must then check the token again.
 func TestSetFailsAfterWaitingForALaterHolder(t *testing.T) {
 	db := openInvoices(t)
 	tx := mustBegin(t, db, sql.LevelReadCommitted)
 	_, err := getInvoice(t, tx, 34)
-	must(t, err)
+	require.NoError(t, err)
+
 	refused := make(chan error)
-	ctx := bounded(t)
+	ctx := testenv.Bounded(t)
 	go func() { refused <- invoices.Set(ctx, db, 1, 33, "sent", 20) }()
 	testenv.Eventually(t, "the statement waits for the row", func() (waits bool) {
-		must(t, db.QueryRowContext(ctx, `SELECT count(*) > 0 FROM pg_locks WHERE NOT granted`).Scan(&waits))
+		require.NoError(t, db.QueryRowContext(ctx, `SELECT count(*) > 0 FROM pg_locks WHERE NOT granted`).Scan(&waits))
 		return waits
 	})
-	must(t, invoices.Set(bounded(t), tx, 1, 34, "paid", 30))
-	must(t, tx.Commit())
+	require.NoError(t, invoices.Set(testenv.Bounded(t), tx, 1, 34, "paid", 30))
+	require.NoError(t, tx.Commit())
+
 	requireStale(t, <-refused, fence.StaleError{Token: 33, Seen: 34})
-	if got, err := getInvoice(t, db, 34); got != "paid30" || err != nil {
-		t.Errorf("got %s, %v", got, err)
-	}
+	got, err := getInvoice(t, db, 34)
+	require.NoError(t, err)
+	assert.Equal(t, invoice{state: "paid", total: 30}, got)
 }
 
 func TestSetFailsOnAnOldSnapshot(t *testing.T) {
@@ -180,12 +197,13 @@ func TestSetFailsOnAnOldSnapshot(t *testing.T) {
 			tx := mustBegin(t, db, level)
 			mustExec(t, tx, `SELECT token FROM invoice`) // its snapshot has the token 0
 			_, err := getInvoice(t, db, 34)
-			must(t, err)
-			err = invoices.Set(bounded(t), tx, 1, 33, "sent", 20)
-			const serializationFailure = "40001"
-			if e, ok := errors.AsType[*pq.Error](err); !ok || e.Code != serializationFailure {
-				t.Errorf("got error %v", err)
-			}
+			require.NoError(t, err)
+
+			err = invoices.Set(testenv.Bounded(t), tx, 1, 33, "sent", 20)
+
+			var pqErr *pq.Error
+			require.ErrorAs(t, err, &pqErr)
+			assert.Equal(t, serializationFailure, stateError(pqErr.Code))
 		})
 	}
 }
@@ -194,22 +212,23 @@ func TestSetFailsOnAnOldSnapshot(t *testing.T) {
 func TestGetOnlyReadsIfTheRowHasTheToken(t *testing.T) {
 	db := openInvoices(t)
 	_, err := getInvoice(t, db, 34)
-	must(t, err)
+	require.NoError(t, err)
 	tx := mustBegin(t, db, sql.LevelRepeatableRead)
 	mustExec(t, tx, `SET TRANSACTION READ ONLY`)
-	if got, err := getInvoice(t, tx, 34); got != "open10" || err != nil {
-		t.Errorf("got %s, %v", got, err)
-	}
-	got, err := getInvoice(t, tx, 33)
+
+	got, err := getInvoice(t, tx, 34)
+	require.NoError(t, err)
+	assert.Equal(t, invoice{state: "open", total: 10}, got)
+
+	got, err = getInvoice(t, tx, 33)
 	requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
-	if got != "0" {
-		t.Errorf("a refused Get has read %s", got)
-	}
+	assert.Zero(t, got, "a refused Get must read nothing")
 }
 
 func TestSetReturnsTheErrorOfItsContext(t *testing.T) {
 	db := openInvoices(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	mustBe(t, invoices.Set(ctx, db, 1, 33, "sent", 20), context.Canceled)
+
+	require.ErrorIs(t, invoices.Set(ctx, db, 1, 33, "sent", 20), context.Canceled)
 }

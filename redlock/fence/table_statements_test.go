@@ -9,7 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -18,8 +20,13 @@ import (
 const (
 	tokenA, tokenB redlock.Token = 33, 44
 
-	definition = "CREATE TABLE `t` (\n  `name` varbinary(255) NOT NULL,\n  `token` bigint(20) NOT NULL,\n  `uses` bigint(20) NOT NULL,\n" +
-		"  PRIMARY KEY (`name`)\n) ENGINE=InnoDB"
+	// definition is MySQL's reply to SHOW CREATE TABLE for a correct token table.
+	definition = "CREATE TABLE `t` (\n" +
+		"  `name` varbinary(255) NOT NULL,\n" +
+		"  `token` bigint(20) NOT NULL,\n" +
+		"  `uses` bigint(20) NOT NULL,\n" +
+		"  PRIMARY KEY (`name`)\n" +
+		") ENGINE=InnoDB"
 	keepLarger = " ON DUPLICATE KEY UPDATE token = IF(token < VALUES(token), VALUES(token), token), uses = uses + 1"
 	findEngine = "SELECT table_name, engine FROM information_schema.tables WHERE table_name = ? AND table_schema = "
 )
@@ -40,41 +47,54 @@ func showCreateTable(table string, oldNew ...string) step {
 	}
 }
 
+// insertAB returns MySQL's upsert of both locks, whose names are in hex. Only MariaDB returns rows.
 func insertAB(table string, returned ...values) step {
 	return step{
 		statement: "INSERT INTO " + table + " (name, token, uses) VALUES (UNHEX(?), ?, 1), (UNHEX(?), ?, 1)" + keepLarger +
 			" /*M!100500 RETURNING name, token */",
-		args: values{"61", tokenA, "62", tokenB}, rows: returned,
+		args: values{"61", tokenA, "62", tokenB},
+		rows: returned,
 	}
 }
 
-// A tableScript has the steps of guardAB on one kind of database, if it finds these rows for the lock "b".
+// A tableScript has the steps of guardAB on one kind of database, if it finds these rows for the
+// lock "b".
 type tableScript struct {
 	table fence.Table
 	steps func(b ...values) []step
 }
 
+// rowByRow returns the script for a MySQL table whose definition has these replacements, so that the
+// guard must write and read each row separately.
 func rowByRow(oldNew ...string) tableScript {
-	const insert, read = "INSERT INTO t (name, token, uses) VALUES (?, ?, 1)" + keepLarger, "SELECT name, token FROM t WHERE name = ? FOR UPDATE"
-	return tableScript{fence.MySQLTable("t"), func(b ...values) []step {
+	const (
+		insert   = "INSERT INTO t (name, token, uses) VALUES (?, ?, 1)" + keepLarger
+		readBack = "SELECT name, token FROM t WHERE name = ? FOR UPDATE"
+	)
+	return tableScript{table: fence.MySQLTable("t"), steps: func(b ...values) []step {
 		return []step{
 			showCreateTable("t", oldNew...),
-			{statement: insert, args: rowA}, {statement: read, args: values{"a"}, rows: []values{rowA}},
-			{statement: insert, args: rowB}, {statement: read, args: values{"b"}, rows: b},
+			{statement: insert, args: rowA},
+			{statement: readBack, args: values{"a"}, rows: []values{rowA}},
+			{statement: insert, args: rowB},
+			{statement: readBack, args: values{"b"}, rows: b},
 		}
 	}}
 }
 
+// oneStatement returns the script for a database that writes and returns both rows in one statement.
 func oneStatement(table fence.Table, statement string) tableScript {
-	return tableScript{table, func(b ...values) []step {
+	return tableScript{table: table, steps: func(b ...values) []step {
 		return []step{{statement: statement, args: slices.Concat(rowA, rowB), rows: append(b, rowA)}}
 	}}
 }
 
+// selectAB returns MySQL's read of both locks, which finds these rows for the lock "b".
 func selectAB(b ...values) step {
 	return step{
 		statement: "SELECT name, token FROM t FORCE INDEX (PRIMARY) WHERE name IN (UNHEX(?), UNHEX(?)) FOR UPDATE",
-		args:      values{"61", "62"}, rows: append(b, rowA),
+		args:      values{"61", "62"},
+		rows:      append(b, rowA),
 	}
 }
 
@@ -83,15 +103,17 @@ var tableScripts = map[string]tableScript{
 		" ON CONFLICT (name) DO UPDATE SET token = GREATEST(t.token, excluded.token) RETURNING name, token"),
 	"SQLite": oneStatement(fence.SQLiteTable("t"), "INSERT INTO t (name, token) VALUES (?, ?), (?, ?)"+
 		" ON CONFLICT (name) DO UPDATE SET token = MAX(token, excluded.token) RETURNING name, token"),
-	"MariaDB": {fence.MySQLTable("t"), func(b ...values) []step {
+	"MariaDB": {table: fence.MySQLTable("t"), steps: func(b ...values) []step {
 		steps := []step{showCreateTable("t"), insertAB("t", append(b, rowA)...)}
 		if len(b) != 1 {
 			steps = append(steps, selectAB(b...))
 		}
 		return steps
 	}},
-	"MySQL":                     {fence.MySQLTable("t"), func(b ...values) []step { return []step{showCreateTable("t"), insertAB("t"), selectAB(b...)} }},
-	"MySQL with a name of text": rowByRow("varbinary", "varchar"),
+	"MySQL": {table: fence.MySQLTable("t"), steps: func(b ...values) []step {
+		return []step{showCreateTable("t"), insertAB("t"), selectAB(b...)}
+	}},
+	"MySQL with a VARCHAR name": rowByRow("varbinary", "varchar"),
 	"MySQL with a narrow token": rowByRow("`token` bigint", "`token` int"),
 	"MySQL without a key":       rowByRow("PRIMARY KEY", "KEY"),
 	"MySQL with a longer key":   rowByRow("(`name`)", "(`name`,`token`)"),
@@ -102,51 +124,70 @@ func TestGuardAcceptsOnlyTheTokenThatItsRowHas(t *testing.T) {
 	for name, s := range tableScripts {
 		t.Run(name, func(t *testing.T) {
 			guard := guardAB(s.table)
+
+			// Drivers return a BIGINT as any of these three types.
 			for _, same := range []any{tokenB, uint64(tokenB), []byte("44")} {
-				must(t, runScript(t, guard, s.steps(values{"b", same})...))
+				require.NoError(t, runScript(t, guard, s.steps(values{"b", same})...))
 			}
 			for _, larger := range []any{tokenB + 1, uint64(tokenB + 1), []byte("45")} {
-				requireStale(t, runScript(t, guard, s.steps(values{"b", larger})...), fence.StaleError{Token: tokenB, Seen: tokenB + 1})
+				err := runScript(t, guard, s.steps(values{"b", larger})...)
+				requireStale(t, err, fence.StaleError{Token: tokenB, Seen: tokenB + 1})
 			}
-			for _, wrong := range [][]values{
-				{}, {rowB, rowB}, {{"B", tokenB}}, {{"b", tokenB - 1}}, {{"b", nil}}, {{"b", 44.0}}, {{"b", "44"}},
-				{{"b", []byte("44.0")}}, {{"b", []byte("99999999999999999999")}},
+
+			for name, wrong := range map[string][]values{
+				"no row":             {},
+				"two rows":           {rowB, rowB},
+				"name in other case": {{"B", tokenB}},
+				"smaller token":      {{"b", tokenB - 1}},
+				"NULL token":         {{"b", nil}},
+				"float token":        {{"b", 44.0}},
+				"text token":         {{"b", "44"}},
+				"decimal token":      {{"b", []byte("44.0")}},
+				"overflowing token":  {{"b", []byte("99999999999999999999")}},
 			} {
-				requireWrongTable(t, s.table, runScript(t, guard, s.steps(wrong...)...))
+				t.Run(name, func(t *testing.T) {
+					requireWrongTable(t, s.table, runScript(t, guard, s.steps(wrong...)...))
+				})
 			}
+
 			requireFailureAtEachStep(t, guard, s.steps(rowB)...)
 		})
 	}
 }
 
+// requireWrongTable checks that err says how to create the table, and does not blame the token.
 func requireWrongTable(t *testing.T, table fence.Table, err error) {
 	t.Helper()
-	testenv.ErrorContains(t, err, table.CreateStatement())
-	if errors.Is(err, fence.ErrStale) {
-		t.Errorf("%v matches ErrStale", err)
-	}
+	require.ErrorContains(t, err, table.CreateStatement())
+	require.NotErrorIs(t, err, fence.ErrStale)
 }
 
 func TestGuardRefusesAnEngineThatLocksNothing(t *testing.T) {
 	table := fence.MySQLTable("t")
-	requireWrongTable(t, table, runScript(t, guardAB(table), showCreateTable("t", "InnoDB", "MyISAM")))
-	requireWrongTable(t, table, runScript(t, guardAB(table), step{statement: showCreateTable("t").statement}))
 
+	requireWrongTable(t, table, runScript(t, guardAB(table), showCreateTable("t", "InnoDB", "MyISAM")))
+	requireWrongTable(t, table, runScript(t, guardAB(table), findingNoRow(showCreateTable("t"))))
+}
+
+func TestGuardLooksUpAnEngineThatTheDefinitionOmits(t *testing.T) {
 	for name, lookUp := range map[string]step{
 		"t":       {statement: findEngine + "DATABASE()", args: values{"t"}},
 		"s.t":     {statement: findEngine + "?", args: values{"t", "s"}},
 		"`s.1`.t": {statement: findEngine + "?", args: values{"t", "s.1"}},
 	} {
-		hidden := func(engines ...values) []step {
-			lookUp.rows = engines
-			return []step{showCreateTable(name, " ENGINE=InnoDB", ""), insertAB(name, rowA, rowB), lookUp}
-		}
-		table, innoDB := fence.MySQLTable(name), values{"t", "InnoDB"}
-		must(t, runScript(t, guardAB(table), hidden(innoDB)...))
-		requireFailureAtEachStep(t, guardAB(table), hidden(innoDB)...)
-		for _, engines := range [][]values{{}, {{"t", "MyISAM"}}, {innoDB, {"T", "MyISAM"}}} {
-			requireWrongTable(t, table, runScript(t, guardAB(table), hidden(engines...)...))
-		}
+		t.Run(name, func(t *testing.T) {
+			hidden := func(engines ...values) []step {
+				lookUp.rows = engines
+				return []step{showCreateTable(name, " ENGINE=InnoDB", ""), insertAB(name, rowA, rowB), lookUp}
+			}
+			table, innoDB := fence.MySQLTable(name), values{"t", "InnoDB"}
+
+			require.NoError(t, runScript(t, guardAB(table), hidden(innoDB)...))
+			requireFailureAtEachStep(t, guardAB(table), hidden(innoDB)...)
+			for _, engines := range [][]values{{}, {{"t", "MyISAM"}}, {innoDB, {"T", "MyISAM"}}} {
+				requireWrongTable(t, table, runScript(t, guardAB(table), hidden(engines...)...))
+			}
+		})
 	}
 }
 
@@ -155,27 +196,27 @@ func TestCreateStatementGivesEachNameOneRowWithAnExactToken(t *testing.T) {
 	for table, want := range map[fence.Table]string{
 		fence.PostgresTable("t"): withText,
 		fence.SQLiteTable("t"):   withText,
-		fence.MySQLTable("t"):    "t (name VARBINARY(255) PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL) ENGINE=InnoDB",
+		fence.MySQLTable("t"): "t (name VARBINARY(255) PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL)" +
+			" ENGINE=InnoDB",
 	} {
-		if got := table.CreateStatement(); !strings.Contains(got, want) {
-			t.Errorf("\n got %s\nwant %s", got, want)
-		}
+		assert.Contains(t, table.CreateStatement(), want)
 	}
 }
 
-// GORM with PrepareStmt keeps each text that it has seen. The database here finds no rows, so that the
-// guard sends all statements that it has.
+// GORM with PrepareStmt caches every distinct statement. The database here finds no rows, so that
+// the guard sends its fallback statements too.
 func TestGuardUsesABoundedSetOfStatements(t *testing.T) {
-	const batch = 400
+	const batch = 400 // the most locks in one statement
 	for _, table := range []fence.Table{fence.PostgresTable("t"), fence.SQLiteTable("t"), fence.MySQLTable("t")} {
 		texts := map[string]bool{}
 		guard := func(prefix string, locks int) {
 			ctx, unsent := t.Context(), map[any]bool{}
 			for i := range locks {
-				token := redlock.Token(locks*locks + i)
-				ctx, unsent[token] = fence.WithLock(ctx, fmt.Sprint(prefix, i), 0, token), true
+				token := redlock.Token(locks*locks + i) // differs from call to call
+				ctx = fence.WithLock(ctx, fmt.Sprint(prefix, i), 0, token)
+				unsent[token] = true
 			}
-			err := inFakeTx(t, func(tx *sql.Tx) error { return table.Guard(ctx, tx) }, func(statement string, args values) ([]values, error) {
+			record := func(statement string, args values) ([]values, error) {
 				texts[statement] = true
 				for _, arg := range args {
 					delete(unsent, arg)
@@ -184,55 +225,65 @@ func TestGuardUsesABoundedSetOfStatements(t *testing.T) {
 					return first.rows, nil
 				}
 				return nil, nil
-			})
-			requireWrongTable(t, table, err)
-			if len(unsent) > 0 {
-				t.Errorf("%d of %d tokens were not among the arguments", len(unsent), locks)
 			}
+
+			err := inFakeTx(t, func(tx *sql.Tx) error { return table.Guard(ctx, tx) }, record)
+
+			requireWrongTable(t, table, err)
+			assert.Empty(t, unsent, "each of the %d tokens must be an argument", locks)
 		}
+
 		guard("a", batch+1)
 		known := len(texts)
 		for _, locks := range []int{1, batch, 3*batch + 1} {
 			guard("b", locks)
 		}
-		if len(texts) != known {
-			t.Errorf("other locks have needed %d new texts", len(texts)-known)
-		}
+
+		added := len(texts) - known
+		assert.Zero(t, added, "new statements for other lock names and counts")
 	}
 }
 
 func TestGuardSaysHowToCreateTheTableOnlyIfTheTableIsTheCause(t *testing.T) {
 	for table, missing := range map[fence.Table]error{
-		fence.PostgresTable("t"): stateError("42P01"),
+		fence.PostgresTable("t"): undefinedTable,
 		fence.MySQLTable("t"):    errors.New("Error 1146 (42S02): Table 'shop.t' doesn't exist"),
 		fence.SQLiteTable("t"):   errors.New("no such table: t"),
 	} {
 		for _, failure := range append([]error{missing}, failures...) {
 			err := inFakeTx(t, guardAB(table), func(string, values) ([]values, error) { return nil, failure })
-			mustBe(t, err, failure)
-			advises := strings.Contains(err.Error(), table.CreateStatement())
-			if advises != (failure == missing) || errors.Is(err, fence.ErrStale) || errors.Is(err, redlock.ErrInvalid) {
-				t.Errorf("got %v", err)
+
+			require.ErrorIs(t, err, failure)
+			assert.NotErrorIs(t, err, fence.ErrStale)
+			assert.NotErrorIs(t, err, redlock.ErrInvalid)
+			if failure == missing {
+				assert.ErrorContains(t, err, table.CreateStatement())
+			} else {
+				assert.NotContains(t, err.Error(), table.CreateStatement())
 			}
 		}
 	}
 }
 
 func TestGuardNamesTheRefusedLockAndSaysIfItWasReleased(t *testing.T) {
-	refuse := func(ctx context.Context, want string) {
-		t.Helper()
-		err := inFakeTx(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) }, func(_ string, args values) ([]values, error) {
-			return []values{{args[0], args[1].(int64) + 1}}, nil
-		})
-		mustBe(t, err, fence.ErrStale)
-		if text, _, _ := strings.Cut(err.Error(), ";"); !strings.HasSuffix(text, want) {
-			t.Errorf("got %v, want %s", err, want)
-		}
+	laterToken := func(_ string, args values) ([]values, error) {
+		return []values{{args[0], args[1].(int64) + 1}}, nil
 	}
-	refuse(fence.WithLock(t.Context(), "a", 1, tokenA), `for slot 1 of lock "a"`)
+	// refusal returns the first clause of the guard's error.
+	refusal := func(ctx context.Context) string {
+		t.Helper()
+		err := inFakeTx(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) }, laterToken)
+		require.ErrorIs(t, err, fence.ErrStale)
+		clause, _, _ := strings.Cut(err.Error(), ";")
+		return clause
+	}
+
+	assert.Regexp(t, `for slot 1 of lock "a"$`, refusal(fence.WithLock(t.Context(), "a", 1, tokenA)))
+
 	l := mustAcquire(t, t.Context(), redlocktest.New(t).Client, "a")
 	ctx := context.WithoutCancel(l.Context())
-	refuse(ctx, `for lock "a"`)
-	must(t, l.Release(t.Context()))
-	refuse(ctx, `for lock "a", which was released`)
+	assert.Regexp(t, `for lock "a"$`, refusal(ctx))
+
+	require.NoError(t, l.Release(t.Context()))
+	assert.Regexp(t, `for lock "a", which was released$`, refusal(ctx))
 }

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -29,7 +31,8 @@ func (tx *fakePgxTx) Commit(context.Context) error { return nil }
 func (tx *fakePgxTx) Query(_ context.Context, _ string, args ...any) (*echoedRows, error) {
 	for row := range slices.Chunk(args, 2) {
 		name := row[0].(string)
-		tx.rows, tx.tokens[name] = append(tx.rows, name), row[1].(redlock.Token)
+		tx.rows = append(tx.rows, name)
+		tx.tokens[name] = row[1].(redlock.Token)
 	}
 	return &echoedRows{args}, nil
 }
@@ -42,25 +45,29 @@ func (r *echoedRows) Err() error { return nil }
 func (r *echoedRows) Close()     {}
 
 func (r *echoedRows) Scan(dest ...any) error {
-	*dest[0].(*string), *dest[1].(*any), r.values = r.values[0].(string), r.values[1], r.values[2:]
+	*dest[0].(*string) = r.values[0].(string)
+	*dest[1].(*any) = r.values[1]
+	r.values = r.values[2:]
 	return nil
 }
 
-// assertGuardedRows checks the rows that a guard takes, and their order. It returns their tokens.
+// assertGuardedRows guards the named locks, or all locks in ctx if there are no names. It checks
+// the rows and their order against the comma-separated list want, and returns each row's token.
 func assertGuardedRows(t *testing.T, ctx context.Context, want string, names ...string) map[string]redlock.Token {
 	t.Helper()
 	tx := &fakePgxTx{tokens: map[string]redlock.Token{}}
-	testenv.NoError(t, fence.GuardPgx(ctx, lockTokens, tx, names...))
-	if got := strings.Join(tx.rows, ","); got != want {
-		t.Errorf("the guard has taken the rows %q, want %q", got, want)
-	}
+	require.NoError(t, fence.GuardPgx(ctx, lockTokens, tx, names...))
+	assert.Equal(t, want, strings.Join(tx.rows, ","), "rows that the guard locked")
 	return tx.tokens
 }
 
-func mustAcquire(t *testing.T, ctx context.Context, client *redlock.Client, name string, opts ...redlock.Option) *redlock.Lock {
+// mustAcquire acquires a lock that does not expire during the test.
+func mustAcquire(
+	t *testing.T, ctx context.Context, client *redlock.Client, name string, opts ...redlock.Option,
+) *redlock.Lock {
 	t.Helper()
 	l, err := client.Acquire(ctx, name, append(opts, redlock.WithTTL(redlock.MaxTTL))...)
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	return l
 }
 
@@ -68,18 +75,18 @@ func TestTableGuardsAllEnclosingLocksInSortedOrder(t *testing.T) {
 	locks := redlocktest.New(t)
 	outer := mustAcquire(t, t.Context(), locks.NewClient(), "m")
 	all, err := locks.AcquireAll(outer.Context(), []string{"z", "a"}, redlock.WithTTL(redlock.MaxTTL))
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	inner := mustAcquire(t, all.Context(), locks.Client, "b", redlock.WithShared())
 	again := mustAcquire(t, inner.Context(), locks.Client, "a", redlock.WithReentrant())
 	ctx := context.WithoutCancel(again.Context())
 
 	tokens := assertGuardedRows(t, ctx, "a,b,m,z")
 	for _, l := range []*redlock.Lock{outer, inner, all.Lock("a"), all.Lock("z")} {
-		if tokens[l.Name()] != l.Token() {
-			t.Errorf("row %s has the token %d, want %d", l.Name(), tokens[l.Name()], l.Token())
-		}
+		assert.Equal(t, l.Token(), tokens[l.Name()], "token of row %s", l.Name())
 	}
-	assertGuardedRows(t, ctx, "b,z", "z", "b", "z")
+
+	selected := []string{"z", "b", "z"}
+	assertGuardedRows(t, ctx, "b,z", selected...)
 	assertGuardedRows(t, outer.Context(), "m")
 }
 
@@ -88,22 +95,28 @@ func TestTableUsesTheTokenOfALockThatWasAcquiredAgain(t *testing.T) {
 	lost := mustAcquire(t, t.Context(), locks.Client, "a")
 	locks.Expire("a")
 	current := mustAcquire(t, context.WithoutCancel(lost.Context()), locks.Client, "a")
-	if got := assertGuardedRows(t, current.Context(), "a")["a"]; got != current.Token() {
-		t.Errorf("got the token %d, want %d", got, current.Token())
-	}
+
+	tokens := assertGuardedRows(t, current.Context(), "a")
+
+	assert.Equal(t, current.Token(), tokens["a"])
 }
+
+// exportRows has the row name for each of the two slots of the lock "export".
+var exportRows = []string{"export", "{export}:slot:1"}
 
 func TestTableHasARowForEachSlot(t *testing.T) {
 	locks := redlocktest.New(t)
+
 	for range 2 {
 		l := mustAcquire(t, t.Context(), locks.Client, "export", redlock.WithSlots(2))
-		assertGuardedRows(t, l.Context(), []string{"export", "{export}:slot:1"}[l.Slot()], "export")
+		assertGuardedRows(t, l.Context(), exportRows[l.Slot()], "export")
 	}
 }
 
 // Users have stored these names, so the expectations must never change.
 func TestTableKeepsTheNamesOfItsRows(t *testing.T) {
 	locks := redlocktest.New(t)
+
 	for name, row := range map[string]string{
 		"Größe 1 ":               "Größe 1 ",
 		strings.Repeat("a", 255): strings.Repeat("a", 255),
@@ -120,55 +133,78 @@ func TestTableRefusesInvalidArgumentsBeforeSendingAStatement(t *testing.T) {
 	locked := mustAcquire(t, t.Context(), redlocktest.New(t).Client, "a").Context()
 	var tx *sql.Tx // nil, so that a statement would panic
 	type pgxPool struct{ fence.PgxTx[*echoedRows] }
-	for _, test := range []struct {
-		err  error
-		want string
+	guardWith := func(name string, slot int, token redlock.Token, names ...string) error {
+		return lockTokens.Guard(fence.WithLock(locked, name, slot, token), tx, names...)
+	}
+
+	tests := []struct {
+		name   string
+		err    error
+		want   string
+		noLock bool // the error also matches ErrNoLock
 	}{
-		{lockTokens.Guard(t.Context(), tx), "carries no lock"},
-		{lockTokens.Guard(locked, tx, "a", "b"), `does not carry the lock "b"`},
-		{lockTokens.Guard(fence.WithLock(locked, "", 0, 33), tx), "empty name"},
-		{lockTokens.Guard(fence.WithLock(locked, "b", 0, 0), tx), "0 is not a fencing token"},
-		{lockTokens.Guard(fence.WithLock(locked, "b", 0, -1), tx, "b"), `(lock "b")`},
-		{lockTokens.Guard(fence.WithLock(locked, "b", 0, 1<<53), tx), "is not a fencing token"},
-		{lockTokens.Guard(fence.WithLock(locked, "b", -1, 33), tx), "cannot have slot -1"},
-		{lockTokens.Guard(fence.WithLock(locked, "b", redlock.MaxSlots, 33), tx), "cannot have slot 256"},
-		{lockTokens.Guard(locked, new(sql.DB)), "*sql.DB is not a transaction"},
-		{lockTokens.Guard(locked, new(sql.Conn)), "*sql.Conn is not a transaction"},
-		{lockTokens.Guard(locked, nil), "is not a transaction"},
-		{fence.GuardPgx(locked, lockTokens, pgxPool{}), "is not a transaction"},
-		{fence.Table{}.Guard(locked, tx), "needs a name"},
-		{fence.MySQLTable("").Guard(locked, tx), "needs a name"},
-	} {
-		if !errors.Is(test.err, redlock.ErrInvalid) || !strings.Contains(test.err.Error(), test.want) {
-			t.Errorf("got %v, want ErrInvalid with %q", test.err, test.want)
-		}
-		if want := strings.Contains(test.want, "carries no") || strings.Contains(test.want, "not carry"); errors.Is(test.err, fence.ErrNoLock) != want {
-			t.Errorf("%v: matches ErrNoLock: %v, want %v", test.err, !want, want)
-		}
+		{name: "no lock", err: lockTokens.Guard(t.Context(), tx), want: "carries no lock", noLock: true},
+		{
+			name:   "named lock is missing",
+			err:    lockTokens.Guard(locked, tx, "a", "b"),
+			want:   `does not carry the lock "b"`,
+			noLock: true,
+		},
+
+		{name: "empty lock name", err: guardWith("", 0, 33), want: "empty name"},
+		{name: "zero token", err: guardWith("b", 0, 0), want: "0 is not a fencing token"},
+		{name: "negative token", err: guardWith("b", 0, -1, "b"), want: `(lock "b")`},
+		{name: "token too large", err: guardWith("b", 0, 1<<53), want: "is not a fencing token"},
+		{name: "negative slot", err: guardWith("b", -1, 33), want: "cannot have slot -1"},
+		{name: "slot too large", err: guardWith("b", redlock.MaxSlots, 33), want: "cannot have slot 256"},
+
+		{name: "pool", err: lockTokens.Guard(locked, new(sql.DB)), want: "*sql.DB is not a transaction"},
+		{name: "connection", err: lockTokens.Guard(locked, new(sql.Conn)), want: "*sql.Conn is not a transaction"},
+		{name: "nil transaction", err: lockTokens.Guard(locked, nil), want: "is not a transaction"},
+		{name: "pgx pool", err: fence.GuardPgx(locked, lockTokens, pgxPool{}), want: "is not a transaction"},
+
+		{name: "zero Table", err: fence.Table{}.Guard(locked, tx), want: "needs a name"},
+		{name: "empty table name", err: fence.MySQLTable("").Guard(locked, tx), want: "needs a name"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.ErrorIs(t, tt.err, redlock.ErrInvalid)
+			assert.ErrorContains(t, tt.err, tt.want)
+			assert.Equal(t, tt.noLock, errors.Is(tt.err, fence.ErrNoLock), "whether %q matches ErrNoLock", tt.err)
+		})
 	}
 }
 
 func TestWithLockUsesTheSameRowAsTheAcquiredLock(t *testing.T) {
 	locks := redlocktest.New(t)
 	outer := mustAcquire(t, t.Context(), locks.Client, "m")
+
 	for range 2 {
 		l := mustAcquire(t, t.Context(), locks.Client, "export", redlock.WithSlots(2))
 		ctx := fence.WithLock(outer.Context(), l.Name(), l.Slot(), l.Token())
-		row := []string{"export", "{export}:slot:1"}[l.Slot()]
-		if got := assertGuardedRows(t, ctx, row, "export")[row]; got != l.Token() {
-			t.Errorf("row %s has the token %d, want %d", row, got, l.Token())
-		}
+
+		row := exportRows[l.Slot()]
+		tokens := assertGuardedRows(t, ctx, row, "export")
+		assert.Equal(t, l.Token(), tokens[row], "token of row %s", row)
 	}
+}
+
+func TestWithLockNestsWithAcquiredLocks(t *testing.T) {
+	locks := redlocktest.New(t)
+	outer := mustAcquire(t, t.Context(), locks.Client, "m")
+
 	inner := mustAcquire(t, fence.WithLock(outer.Context(), "z", 0, 33), locks.Client, "a")
 	assertGuardedRows(t, inner.Context(), "a,m,z")
-	if got := assertGuardedRows(t, fence.WithLock(inner.Context(), "z", 0, 34), "a,m,z")["z"]; got != 34 {
-		t.Errorf("got the token %d, want the inner one", got)
-	}
+
+	tokens := assertGuardedRows(t, fence.WithLock(inner.Context(), "z", 0, 34), "a,m,z")
+	assert.Equal(t, redlock.Token(34), tokens["z"], "the innermost token wins")
 }
 
 func TestWithLockDoesNotLetItsCallerReenter(t *testing.T) {
 	locks := redlocktest.New(t)
 	l := mustAcquire(t, t.Context(), locks.Client, "a")
+
 	_, err := locks.TryAcquire(fence.WithLock(t.Context(), "a", 0, l.Token()), "a", redlock.WithReentrant())
-	testenv.ErrorIs(t, err, redlock.ErrHeld)
+
+	require.ErrorIs(t, err, redlock.ErrHeld)
 }

@@ -10,6 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
@@ -19,23 +22,25 @@ type recordingDB struct {
 	fakeDB
 	t      *testing.T
 	pool   *sql.DB
-	ctx    context.Context // carries the lock "a" with tokenA
-	stored redlock.Token   // in the row of that lock
-	during map[string]func() error
+	ctx    context.Context         // carries the lock "a" with tokenA
+	stored redlock.Token           // in the row of that lock
+	during map[string]func() error // hooks that run inside the named call, and provide its error
 
 	mu    sync.Mutex
 	calls []string
 }
 
-// onRecordingDB runs a subtest in virtual time. Each rollback fails, because its error must not replace the cause.
+// onRecordingDB runs a subtest in virtual time. Each rollback fails, because its error must not
+// replace the cause.
 func onRecordingDB(t *testing.T, name string, test func(*testing.T, *recordingDB)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			db := &recordingDB{t: t, ctx: fence.WithLock(t.Context(), "a", 0, tokenA), stored: tokenA}
-			db.during = map[string]func() error{"rollback": func() error { return stateError("08006") }}
+			db.during = map[string]func() error{"rollback": func() error { return connectionFailure }}
 			db.fakeDB = func(string, values) ([]values, error) { return []values{{"a", db.stored}}, db.call("guard") }
 			db.pool = sql.OpenDB(db)
 			defer db.pool.Close()
+
 			test(t, db)
 		})
 	})
@@ -46,6 +51,7 @@ func (db *recordingDB) Begin() (driver.Tx, error)                    { return db
 func (db *recordingDB) Commit() error                                { return db.call("commit") }
 func (db *recordingDB) Rollback() error                              { return db.call("rollback") }
 
+// call records a call, and runs its hook.
 func (db *recordingDB) call(name string) error {
 	db.mu.Lock()
 	db.calls = append(db.calls, name)
@@ -60,9 +66,7 @@ func (db *recordingDB) call(name string) error {
 func (db *recordingDB) transact(wantCalls string) error {
 	defer func() {
 		synctest.Wait() // after a cancellation, package sql rolls back in a goroutine
-		if got := strings.Join(db.calls, " "); got != wantCalls {
-			db.t.Errorf("got the calls %q, want %q", got, wantCalls)
-		}
+		assert.Equal(db.t, wantCalls, strings.Join(db.calls, " "), "calls of the transaction")
 	}()
 	return lockTokens.Transact(db.ctx, db.pool, func(*sql.Tx) error { return db.call("work") })
 }
@@ -71,56 +75,68 @@ func (db *recordingDB) transact(wantCalls string) error {
 func (db *recordingDB) expireDuring(call string, err error) {
 	ctx, cancel := context.WithTimeoutCause(db.ctx, time.Second, redlock.ErrLost)
 	db.t.Cleanup(cancel)
-	db.ctx, db.during[call] = ctx, func() error { time.Sleep(time.Minute); return err }
+	db.ctx = ctx
+	db.during[call] = func() error {
+		time.Sleep(time.Minute)
+		return err
+	}
 }
 
 // cancelDuring cancels the context during a call, which then returns err at once.
 func (db *recordingDB) cancelDuring(call string, err error) {
 	ctx, cancel := context.WithCancelCause(db.ctx)
-	db.ctx, db.during[call] = ctx, func() error { cancel(redlock.ErrLost); return err }
-}
-
-func assertSameError(t *testing.T, got, want error) {
-	t.Helper()
-	if got != want {
-		t.Errorf("got error %v, want exactly %v", got, want)
+	db.ctx = ctx
+	db.during[call] = func() error {
+		cancel(redlock.ErrLost)
+		return err
 	}
 }
 
 func TestTransactCommitsAfterTheGuardAndTheWork(t *testing.T) {
-	onRecordingDB(t, "success", func(t *testing.T, db *recordingDB) { must(t, db.transact("begin guard work commit")) })
+	onRecordingDB(t, "success", func(t *testing.T, db *recordingDB) {
+		assert.NoError(t, db.transact("begin guard work commit"))
+	})
 }
 
 func TestTransactSkipsTheWorkIfTheGuardFails(t *testing.T) {
 	onRecordingDB(t, "a stale token", func(t *testing.T, db *recordingDB) {
 		db.stored = tokenB
+
 		err := db.transact("begin guard rollback")
+
 		requireStale(t, err, fence.StaleError{Token: tokenA, Seen: tokenB})
-		if _, plain := err.(*fence.StaleError); !plain {
-			t.Errorf("the refusal is a %T", err)
-		}
+		assertUnwrappedStale(t, err)
 	})
+
 	onRecordingDB(t, "no lock", func(t *testing.T, db *recordingDB) {
 		db.ctx = t.Context()
-		mustBe(t, db.transact("begin rollback"), fence.ErrNoLock)
+
+		require.ErrorIs(t, db.transact("begin rollback"), fence.ErrNoLock)
 	})
+
 	for _, failure := range failures {
 		onRecordingDB(t, failure.Error(), func(t *testing.T, db *recordingDB) {
 			db.during["guard"] = func() error { return failure }
-			mustBe(t, db.transact("begin guard rollback"), failure)
+
+			require.ErrorIs(t, db.transact("begin guard rollback"), failure)
 		})
 	}
 }
 
 func TestTransactStopsAtAnErrorAndReturnsItUnchanged(t *testing.T) {
-	for call, calls := range map[string]string{"begin": "begin", "work": "begin guard work rollback", "commit": "begin guard work commit"} {
+	for call, calls := range map[string]string{ // the call that fails, and all calls that are made
+		"begin":  "begin",
+		"work":   "begin guard work rollback",
+		"commit": "begin guard work commit",
+	} {
 		for _, failure := range append([]error{driver.ErrBadConn, fence.ErrStale}, failures...) {
 			if call == "begin" && failure == driver.ErrBadConn { // package sql tries other connections
 				continue
 			}
 			onRecordingDB(t, call+"/"+failure.Error(), func(t *testing.T, db *recordingDB) {
 				db.during[call] = func() error { return failure }
-				assertSameError(t, db.transact(calls), failure)
+
+				assertSameError(t, failure, db.transact(calls))
 			})
 		}
 	}
@@ -129,44 +145,52 @@ func TestTransactStopsAtAnErrorAndReturnsItUnchanged(t *testing.T) {
 func TestTransactRollsBackAndPassesOnAPanic(t *testing.T) {
 	onRecordingDB(t, "in the work", func(t *testing.T, db *recordingDB) {
 		db.during["work"] = func() error { panic(errFailure) }
-		defer func() {
-			if p := recover(); p != errFailure {
-				t.Errorf("got the panic %v", p)
-			}
-		}()
-		db.transact("begin guard work rollback")
+
+		assert.PanicsWithValue(t, errFailure, func() { db.transact("begin guard work rollback") })
 	})
 }
 
 func TestTransactRollsBackIfItsContextIsCanceledDuringTheWork(t *testing.T) {
 	const calls = "begin guard work rollback"
+
 	onRecordingDB(t, "the work returns at once", func(t *testing.T, db *recordingDB) {
 		db.cancelDuring("work", nil)
-		assertSameError(t, db.transact(calls), context.Canceled)
+
+		assertSameError(t, context.Canceled, db.transact(calls))
 	})
+
 	onRecordingDB(t, "the work returns after the rollback", func(t *testing.T, db *recordingDB) {
 		db.expireDuring("work", nil)
-		assertSameError(t, db.transact(calls), context.DeadlineExceeded)
+
+		assertSameError(t, context.DeadlineExceeded, db.transact(calls))
 	})
+
 	for _, failure := range failures {
 		onRecordingDB(t, failure.Error(), func(t *testing.T, db *recordingDB) {
 			db.cancelDuring("work", failure)
-			assertSameError(t, db.transact(calls), failure)
+
+			assertSameError(t, failure, db.transact(calls))
 		})
 	}
 }
 
 func TestTransactReturnsTheResultOfACommitThatOutlastsItsContext(t *testing.T) {
-	for name, result := range map[string]error{"committed": nil, "broken": errBroken, "abandoned by the driver": context.Canceled} {
+	for name, result := range map[string]error{
+		"committed":               nil,
+		"broken":                  errBroken,
+		"abandoned by the driver": context.Canceled,
+	} {
 		onRecordingDB(t, name, func(t *testing.T, db *recordingDB) {
 			db.cancelDuring("commit", result)
-			assertSameError(t, db.transact("begin guard work commit"), result)
+
+			assertSameError(t, result, db.transact("begin guard work commit"))
 		})
 	}
 }
 
 func TestTransactRefusesANilArgument(t *testing.T) {
 	ctx := fence.WithLock(t.Context(), "a", 0, tokenA)
-	mustBe(t, lockTokens.Transact(ctx, nil, func(*sql.Tx) error { return nil }), redlock.ErrInvalid)
-	mustBe(t, lockTokens.Transact(ctx, new(sql.DB), nil), redlock.ErrInvalid)
+
+	require.ErrorIs(t, lockTokens.Transact(ctx, nil, func(*sql.Tx) error { return nil }), redlock.ErrInvalid)
+	require.ErrorIs(t, lockTokens.Transact(ctx, new(sql.DB), nil), redlock.ErrInvalid)
 }

@@ -1,73 +1,131 @@
 package fence_test
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/http/httptest"
-	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// Each request takes 10 s. They arrive in this order, at once. A request with "!" is canceled after 1 s. One with "=" is not
-// from a shared lock.
+// A queuedRequest is a request to a busy resource, with its expected outcome.
+type queuedRequest struct {
+	method    string
+	token     string
+	exclusive bool // from the holder of an exclusive lock, rather than a shared one
+	canceled  bool // after 1 s
+
+	wantEnd    time.Duration
+	wantStatus int // 200 if zero
+}
+
+// build returns the HTTP request, and schedules its cancellation.
+func (r queuedRequest) build(t *testing.T) *http.Request {
+	ctx, cancel := context.WithCancel(t.Context())
+	t.Cleanup(cancel)
+	if r.canceled {
+		time.AfterFunc(time.Second, cancel)
+	}
+
+	req := newRequest(r.token).WithContext(ctx)
+	req.Method = r.method
+	if !r.exclusive {
+		req.Header.Set("Fencing-Token-Shared", r.token)
+	}
+	return req
+}
+
+// The requests arrive at the same instant in the listed order, and each takes 10 s to serve.
 func TestHandlerGivesRequestsTheirTurns(t *testing.T) {
-	for claim, c := range map[string]struct{ requests, ends string }{
-		"reads with one token run together":          {"GET:33 HEAD:33 OPTIONS:33 GET:33", "10s 10s 10s 10s"},
-		"an exclusive holder's reads run alone":      {"GET=33 HEAD=33 GET:33 GET=33", "10s 20s 30s 40s"},
-		"other methods run alone":                    {"PUT:33 POST:33 DELETE:33 LOCK:33 GET:33", "10s 20s 30s 40s 50s"},
-		"later reads do not starve a write":          {"GET:33 PUT:33 GET:33 GET:33 PUT:33", "10s 20s 30s 30s 40s"},
-		"first readers of a token wait together":     {"GET:33 GET:34 GET:34 GET:34", "10s 20s 20s 20s"},
-		"a stale request is refused without waiting": {"GET:33 PUT:34 GET:33", "10s 20s 0s:412"},
-		"a larger token passes the queue":            {"GET:33 PUT:33 GET:33 PUT:34", "10s 0s:412 0s:412 20s"},
-		"a canceled request leaves the queue":        {"GET:33 PUT:33! GET:33", "10s 1s:503 11s"},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			h := bothHandlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(10 * time.Second) }))["Handler"]
-			requests := strings.Fields(c.requests)
-			ends, start := make([]string, len(requests)), time.Now()
-			var all sync.WaitGroup
-			for i, text := range requests {
-				text, canceled := strings.CutSuffix(text, "!")
-				method, token, shared := strings.Cut(text, ":")
-				if !shared {
-					method, token, _ = strings.Cut(text, "=")
+	tests := []struct {
+		name     string
+		requests []queuedRequest
+	}{
+		{name: "reads with one token run together", requests: []queuedRequest{
+			{method: "GET", token: "33", wantEnd: 10 * time.Second},
+			{method: "HEAD", token: "33", wantEnd: 10 * time.Second},
+			{method: "OPTIONS", token: "33", wantEnd: 10 * time.Second},
+			{method: "GET", token: "33", wantEnd: 10 * time.Second},
+		}},
+		{name: "an exclusive holder's reads run alone", requests: []queuedRequest{
+			{method: "GET", token: "33", exclusive: true, wantEnd: 10 * time.Second},
+			{method: "HEAD", token: "33", exclusive: true, wantEnd: 20 * time.Second},
+			{method: "GET", token: "33", wantEnd: 30 * time.Second},
+			{method: "GET", token: "33", exclusive: true, wantEnd: 40 * time.Second},
+		}},
+		{name: "other methods run alone", requests: []queuedRequest{
+			{method: "PUT", token: "33", wantEnd: 10 * time.Second},
+			{method: "POST", token: "33", wantEnd: 20 * time.Second},
+			{method: "DELETE", token: "33", wantEnd: 30 * time.Second},
+			{method: "LOCK", token: "33", wantEnd: 40 * time.Second},
+			{method: "GET", token: "33", wantEnd: 50 * time.Second},
+		}},
+		{name: "later reads do not starve a write", requests: []queuedRequest{
+			{method: "GET", token: "33", wantEnd: 10 * time.Second},
+			{method: "PUT", token: "33", wantEnd: 20 * time.Second},
+			{method: "GET", token: "33", wantEnd: 30 * time.Second},
+			{method: "GET", token: "33", wantEnd: 30 * time.Second},
+			{method: "PUT", token: "33", wantEnd: 40 * time.Second},
+		}},
+		{name: "first readers of a token wait together", requests: []queuedRequest{
+			{method: "GET", token: "33", wantEnd: 10 * time.Second},
+			{method: "GET", token: "34", wantEnd: 20 * time.Second},
+			{method: "GET", token: "34", wantEnd: 20 * time.Second},
+			{method: "GET", token: "34", wantEnd: 20 * time.Second},
+		}},
+		{name: "a stale request is refused without waiting", requests: []queuedRequest{
+			{method: "GET", token: "33", wantEnd: 10 * time.Second},
+			{method: "PUT", token: "34", wantEnd: 20 * time.Second},
+			{method: "GET", token: "33", wantEnd: 0, wantStatus: 412},
+		}},
+		{name: "a larger token passes the queue", requests: []queuedRequest{
+			{method: "GET", token: "33", wantEnd: 10 * time.Second},
+			{method: "PUT", token: "33", wantEnd: 0, wantStatus: 412},
+			{method: "GET", token: "33", wantEnd: 0, wantStatus: 412},
+			{method: "PUT", token: "34", wantEnd: 20 * time.Second},
+		}},
+		{name: "a canceled request leaves the queue", requests: []queuedRequest{
+			{method: "GET", token: "33", wantEnd: 10 * time.Second},
+			{method: "PUT", token: "33", canceled: true, wantEnd: time.Second, wantStatus: 503},
+			{method: "GET", token: "33", wantEnd: 11 * time.Second},
+		}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h := guardByPath(func(http.ResponseWriter, *http.Request) { time.Sleep(10 * time.Second) })
+				start := time.Now()
+
+				var all sync.WaitGroup
+				for i, r := range tt.requests {
+					req := r.build(t)
+					all.Go(func() {
+						resp := serve(h, req)
+
+						assert.Equal(t, r.wantEnd, time.Since(start), "end of request %d", i)
+						assert.Equal(t, cmp.Or(r.wantStatus, http.StatusOK), resp.StatusCode, "status of request %d", i)
+					})
+					synctest.Wait()
 				}
-				ctx, cancel := context.WithCancel(t.Context())
-				defer cancel()
-				if canceled {
-					time.AfterFunc(time.Second, cancel)
-				}
-				req := newRequest(token).WithContext(ctx)
-				req.Method = method
-				if shared {
-					req.Header.Set("Fencing-Token-Shared", token)
-				}
-				all.Go(func() {
-					resp := serve(h, req)
-					if ends[i] = time.Since(start).String(); resp.StatusCode != http.StatusOK {
-						ends[i] += ":" + resp.Status[:3]
-					}
-				})
-				synctest.Wait()
-			}
-			all.Wait()
-			if !slices.Equal(ends, strings.Fields(c.ends)) {
-				t.Errorf("%s: the requests end after %v, want %s", claim, ends, c.ends)
-			}
+				all.Wait()
+			})
 		})
 	}
 }
 
-// An canceledAtItsTurn is a context that ends just as its request gets the turn. When the guard begins to
-// wait for the context, Done lets the request before it finish.
+// A canceledAtItsTurn is a context that is canceled just as its request gets its turn. When the guard
+// begins to wait for the context, Done lets the previous request finish.
 type canceledAtItsTurn struct {
-	context.Context // has ended
+	context.Context // already canceled
 	finishOther     func()
 }
 
@@ -78,21 +136,20 @@ func (c canceledAtItsTurn) Done() <-chan struct{} {
 
 func TestRequestCanceledAtItsTurnLeavesTheResourceFree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := bothHandlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Second) }))["Handler"]
-		ended, cancel := context.WithCancel(t.Context())
+		h := guardByPath(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Second) })
+		canceled, cancel := context.WithCancel(t.Context())
 		cancel()
+
 		for range 50 { // the guard notices either event first, at random
 			var other sync.WaitGroup
 			other.Go(func() { serve(h, newRequest("33")) })
 			synctest.Wait()
-			serve(h, newRequest("33").WithContext(canceledAtItsTurn{ended, other.Wait}))
+			serve(h, newRequest("33").WithContext(canceledAtItsTurn{Context: canceled, finishOther: other.Wait}))
 
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			resp := serve(h, newRequest("33").WithContext(ctx))
 			cancel()
-			if resp.StatusCode != http.StatusOK {
-				t.Fatalf("the next request gets %s", resp.Status)
-			}
+			require.Equal(t, http.StatusOK, resp.StatusCode, "status of the next request")
 		}
 	})
 }
@@ -100,42 +157,43 @@ func TestRequestCanceledAtItsTurnLeavesTheResourceFree(t *testing.T) {
 func TestReadRunsConcurrentlyWithAnotherRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // fails if the inner read waits
 		var g fence.Guards
-		must(t, g.Read("a", 34, func() error { return g.Read("a", 34, func() error { return nil }) }))
-		requireStale(t, g.Do("a", 33, func() error { return nil }), fence.StaleError{Token: 33, Seen: 34})
+
+		err := g.Read("a", 34, func() error { return g.Read("a", 34, noop) })
+
+		require.NoError(t, err)
+		requireStale(t, g.Do("a", 33, noop), fence.StaleError{Token: 33, Seen: 34})
 	})
 }
 
 func TestRefusedFindsARefusalOfEachMethod(t *testing.T) {
-	h := bothHandlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))["Handler"]
+	h := guardByPath(func(http.ResponseWriter, *http.Request) {})
 	serve(h, newRequest("34"))
 	server := httptest.NewServer(h)
 	defer server.Close()
+
 	for _, method := range []string{http.MethodHead, http.MethodGet, http.MethodOptions, http.MethodDelete} {
-		req, err := http.NewRequestWithContext(bounded(t), method, server.URL+"/invoice/4711", nil)
-		must(t, err)
+		req, err := http.NewRequestWithContext(testenv.Bounded(t), method, server.URL+"/invoice/4711", nil)
+		require.NoError(t, err)
 		fence.SetHeader(req, 33)
+
 		resp, err := server.Client().Do(req)
-		must(t, err)
+
+		require.NoError(t, err)
 		requireStale(t, fence.Refused(resp), fence.StaleError{Token: 33, Seen: 34})
-		must(t, resp.Body.Close())
+		require.NoError(t, resp.Body.Close())
 	}
 }
 
 func TestHandlerKeepsTheTokenAndFreesTheResourceAfterAPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // fails if a request waits
-		h := bothHandlers(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))["Handler"]
+		h := guardByPath(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 		for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodGet} {
 			req := newRequest("34")
 			req.Method = method
 			req.Header.Set("Fencing-Token-Shared", "34")
-			func() {
-				defer func() {
-					if p := recover(); p != http.ErrAbortHandler {
-						t.Errorf("%s: got the panic %v", method, p)
-					}
-				}()
-				serve(h, req)
-			}()
+
+			assert.PanicsWithValue(t, http.ErrAbortHandler, func() { serve(h, req) }, method)
+
 			requireStale(t, fence.Refused(serve(h, newRequest("33"))), fence.StaleError{Token: 33, Seen: 34})
 		}
 	})
@@ -147,11 +205,14 @@ func TestHandlerAnswers503IfADeadlinePassesInTheQueue(t *testing.T) {
 		h := fence.Handler(&g, func(*http.Request) string { return "a" }, notReached(t))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		must(t, g.Do("a", 33, func() error {
-			if resp := serve(h, newRequest("34").WithContext(ctx)); resp.StatusCode != http.StatusServiceUnavailable {
-				t.Error(resp.Status)
-			}
+
+		var resp *http.Response
+		err := g.Do("a", 33, func() error { // keeps the resource busy
+			resp = serve(h, newRequest("34").WithContext(ctx))
 			return nil
-		}))
+		})
+
+		require.NoError(t, err)
+		assert.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
 	})
 }
