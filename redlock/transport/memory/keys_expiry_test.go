@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock/transport"
 	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
@@ -19,43 +22,61 @@ func TestModelKeepsAKeyInTheMillisecondOfItsExpiry(t *testing.T) {
 	script := func(op transport.Op) step {
 		return step{batch: []transport.Request{{Op: op, Name: lock, Value: "1", TTL: ttl, Retention: ttl}}}
 	}
-	for name, c := range map[string]struct {
+	acquire, release := script(transport.OpAcquire), script(transport.OpRelease)
+	confirm, extend, repair := script(transport.OpConfirm), script(transport.OpExtend), script(transport.OpRepair)
+	hold := plain("SET", lock, "1") // without an expiry
+
+	tests := []struct {
+		name  string
 		key   string
-		story []step
+		steps []step // give the key a TTL of 1 s
 	}{
-		"SET PX":              {lock, []step{plain("SET", lock, "1", "PX", "1000")}},
-		"SET NX PX":           {lock, []step{plain("SET", lock, "1", "NX", "PX", "1000")}},
-		"PEXPIRE":             {lock, []step{plain("SETNX", lock, "1"), plain("PEXPIRE", lock, "1000")}},
-		"INCR leaves it":      {lock, []step{plain("SET", lock, "1", "PX", "1000"), plain("INCR", lock)}},
-		"acquire":             {lock, []step{script(transport.OpAcquire)}},
-		"acquire, its count":  {counter, []step{script(transport.OpAcquire)}},
-		"acquire once more":   {lock, []step{script(transport.OpAcquire), script(transport.OpAcquire)}},
-		"confirm, its count":  {counter, []step{plain("SET", lock, "1"), script(transport.OpConfirm)}},
-		"extend":              {lock, []step{plain("SET", lock, "1"), script(transport.OpExtend)}},
-		"extend, its count":   {counter, []step{plain("SET", lock, "1"), script(transport.OpExtend)}},
-		"repair":              {lock, []step{script(transport.OpRepair)}},
-		"repair, its count":   {counter, []step{script(transport.OpRepair)}},
-		"release leaves that": {counter, []step{script(transport.OpAcquire), script(transport.OpRelease)}},
-	} {
-		for later, lives := range map[time.Duration]bool{
-			-time.Hour:                 true,
-			0:                          true,
-			ttl - time.Millisecond:     true,
-			ttl:                        true,
-			ttl + time.Millisecond - 1: true,
-			ttl + time.Millisecond:     false,
-		} {
-			n := new(memory.Store)
-			for _, a := range c.story {
-				if a.command != nil {
-					n.Do(epoch, a.command...)
-				} else {
-					n.Run(&a.batch[0], epoch)
-				}
+		{name: "SET PX", key: lock, steps: []step{plain("SET", lock, "1", "PX", "1000")}},
+		{name: "SET NX PX", key: lock, steps: []step{plain("SET", lock, "1", "NX", "PX", "1000")}},
+		{name: "PEXPIRE", key: lock, steps: []step{plain("SETNX", lock, "1"), plain("PEXPIRE", lock, "1000")}},
+		{name: "INCR leaves it", key: lock, steps: []step{plain("SET", lock, "1", "PX", "1000"), plain("INCR", lock)}},
+		{name: "acquire", key: lock, steps: []step{acquire}},
+		{name: "repeated acquire", key: lock, steps: []step{acquire, acquire}},
+		{name: "extend", key: lock, steps: []step{hold, extend}},
+		{name: "repair", key: lock, steps: []step{repair}},
+
+		{name: "counter after acquire", key: counter, steps: []step{acquire}},
+		{name: "counter after confirm", key: counter, steps: []step{hold, confirm}},
+		{name: "counter after extend", key: counter, steps: []step{hold, extend}},
+		{name: "counter after repair", key: counter, steps: []step{repair}},
+		{name: "counter after release", key: counter, steps: []step{acquire, release}},
+	}
+	existsAfter := map[time.Duration]bool{
+		-time.Hour:                 true,
+		0:                          true,
+		ttl - time.Millisecond:     true,
+		ttl:                        true,
+		ttl + time.Millisecond - 1: true,
+		ttl + time.Millisecond:     false,
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			for elapsed, want := range existsAfter {
+				store := storeAfter(tt.steps)
+
+				_, exists, err := store.Do(epoch.Add(elapsed), "GET", tt.key)
+
+				require.NoError(t, err)
+				assert.Equal(t, want, exists, "whether the key exists after %v", elapsed)
 			}
-			if _, got, _ := n.Do(epoch.Add(later), "GET", c.key); got != lives {
-				t.Errorf("%s: %v later it lives: %v, want %v", name, later, got, lives)
-			}
+		})
+	}
+}
+
+// storeAfter returns a new store that has run steps at epoch. Each is a command or a single request.
+func storeAfter(steps []step) *memory.Store {
+	store := new(memory.Store)
+	for _, s := range steps {
+		if s.command != nil {
+			store.Do(epoch, s.command...)
+		} else {
+			store.Run(&s.batch[0], epoch)
 		}
 	}
+	return store
 }

@@ -14,28 +14,34 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
-// A search on the model says something about real masters only if both behave alike. So both get the same steps here. After each step,
-// they must have the same replies, messages, keys and lifetimes. The server carries out a batch with one call of the script, and the
-// model one request at a time.
+// A search on the model says something about real masters only if both behave alike. So both get
+// the same steps here. After each step, they must have the same replies, messages, keys and
+// lifetimes. The server carries out a batch with one call of the script, and the model one request
+// at a time.
 //
 // The flags -rapid.seed and -rapid.checks choose other stories, and more of them.
 func TestModelRepliesLikeTheScript(t *testing.T) {
 	t.Run("redis-server", func(t *testing.T) {
 		c := newComparison(t, startRedisServer(t))
-		c.playRandom(t, redisWords, 400)
-		c.playEveryState(t, redisWords)
-		c.reached.require(t)
+
+		c.runRandom(t, redisWords, 400)
+		c.runEveryState(t, redisWords)
+
+		c.reached.assertAllReached(t)
 	})
-	// A machine without redis-server has these masters. Their Lua is slow.
-	t.Run("miniredis", func(t *testing.T) { newComparison(t, startMiniredis(t)).playRandom(t, commonWords, 20) })
+
+	// Machines without redis-server use miniredis. Its Lua is slow, so it gets fewer stories.
+	t.Run("miniredis", func(t *testing.T) {
+		newComparison(t, startMiniredis(t)).runRandom(t, commonWords, 20)
+	})
 }
 
 const (
@@ -52,70 +58,75 @@ type comparison struct {
 	messages *redis.PubSub
 	reached  states
 
-	t     rapid.TB // of the present story
+	t     rapid.TB // of the current story
 	now   time.Time
 	model *memory.Store
 	keys  map[string]bool // all that the server has had in this story
 	sent  []string        // the model's messages in this step
 }
 
+// newComparison connects to s, and subscribes to the waiters' channels.
 func newComparison(t *testing.T, s server) *comparison {
-	c := &comparison{ctx: t.Context(), server: s, batcher: &batcher{Master: transport.NewRedis(s.Client, 1)}, reached: states{}}
+	c := &comparison{
+		ctx:     t.Context(),
+		server:  s,
+		batcher: &batcher{Master: transport.NewRedis(s.Client, 1)},
+		reached: states{},
+	}
 	c.script = transport.NewMasters([]transport.Master{c.batcher}, clock.System())
+
 	c.messages = s.Subscribe(c.ctx, append([]string{endChannel}, subscribed...)...)
 	t.Cleanup(func() { c.messages.Close() })
 	for range 1 + len(subscribed) {
 		_, err := c.messages.Receive(c.ctx)
-		testenv.NoError(t, err)
+		require.NoError(t, err)
 	}
 	return c
 }
 
-func (c *comparison) playRandom(t *testing.T, w words, stories int) {
-	if testing.Short() { // rapid would play fewer and shorter stories, which do not reach every state
-		testenv.NoError(t, flag.Set("test.short", "false"))
+// runRandom compares a number of generated stories. Flags on the command line override its settings.
+func (c *comparison) runRandom(t *testing.T, w words, stories int) {
+	if testing.Short() { // rapid would run fewer and shorter stories, which do not reach every state
+		require.NoError(t, flag.Set("test.short", "false"))
 		defer flag.Set("test.short", "true")
 	}
-	for name, value := range map[string]string{"rapid.seed": "1", "rapid.checks": fmt.Sprint(stories), "rapid.nofailfile": "true"} {
+	settings := map[string]string{"rapid.seed": "1", "rapid.checks": fmt.Sprint(stories), "rapid.nofailfile": "true"}
+	for name, value := range settings {
 		if f := flag.Lookup(name); f.Value.String() == f.DefValue {
-			testenv.NoError(t, f.Value.Set(value))
+			require.NoError(t, f.Value.Set(value))
 			defer f.Value.Set(f.DefValue)
 		}
 	}
+
 	rapid.Check(t, func(t *rapid.T) {
 		c.begin(t)
 		steps := drawStory(t, w, c).steps()
-		t.Repeat(map[string]func(*rapid.T){"step": func(t *rapid.T) { c.play(steps.Draw(t, "step")) }})
+		t.Repeat(map[string]func(*rapid.T){"step": func(t *rapid.T) { c.run(steps.Draw(t, "step")) }})
 	})
 }
 
-func (c *comparison) playEveryState(t *testing.T, w words) {
+// runEveryState compares the enumerated stories, which cover cases that random ones would miss.
+func (c *comparison) runEveryState(t *testing.T, w words) {
 	for steps := range everyState(w) {
 		c.begin(t)
-		c.play(steps...)
+		c.run(steps...)
 	}
 	c.begin(t)
-	c.play(silentWriter()...)
+	c.run(silentWriter()...)
 	for steps := range everyRevocation {
 		c.begin(t)
-		c.play(steps...)
+		c.run(steps...)
 	}
 	for steps := range everyList {
 		c.begin(t)
-		c.play(steps...)
-	}
-}
-
-func (c *comparison) must(err error) {
-	if c.t.Helper(); err != nil {
-		c.t.Fatal(err)
+		c.run(steps...)
 	}
 }
 
 // begin deletes all keys and resets the clock.
 func (c *comparison) begin(t rapid.TB) {
 	c.t, c.now, c.keys = t, epoch, map[string]bool{}
-	c.must(c.server.FlushDB(c.ctx).Err())
+	require.NoError(c.t, c.server.FlushDB(c.ctx).Err())
 	c.server.setClock(c.now)
 	c.model = &memory.Store{Started: started, Publish: func(channel, message string) bool {
 		arrives := slices.Contains(subscribed, channel)
@@ -134,8 +145,8 @@ func (t *transcript) add(server, model string) {
 	t.server, t.model = append(t.server, server), append(t.model, model)
 }
 
-// play carries out steps, and fails if the server and the model differ.
-func (c *comparison) play(steps ...step) {
+// run carries out steps, and fails if the server and the model differ.
+func (c *comparison) run(steps ...step) {
 	var t transcript
 	for _, s := range steps {
 		switch {
@@ -148,10 +159,13 @@ func (c *comparison) play(steps ...step) {
 			c.server.setClock(c.now)
 		}
 	}
+
 	c.readMessages(&t)
 	c.readKeys(&t)
 	if !slices.Equal(t.server, t.model) {
-		c.t.Logf("after %#v\nthe server:\n  %s\nthe model:\n  %s", steps, strings.Join(t.server, "\n  "), strings.Join(t.model, "\n  "))
+		c.t.Logf("after %#v", steps)
+		c.t.Logf("the server:\n  %s", strings.Join(t.server, "\n  "))
+		c.t.Logf("the model:\n  %s", strings.Join(t.model, "\n  "))
 		c.t.Fatalf("the model differs from the script") // rapid shrinks only while this text stays the same
 	}
 }
@@ -181,24 +195,31 @@ func (b *batcher) flush() {
 	<-b.drained
 }
 
+// runBatch sends a batch to the server and the model, and records their replies.
 func (c *comparison) runBatch(t *transcript, batch []transport.Request) {
-	if i := slices.IndexFunc(batch, func(r transport.Request) bool { return r.Op == transport.OpLook }); i >= 0 && len(batch) > 1 {
-		c.runBatch(t, batch[:max(i, 1)]) // looks have their own queue
-		c.runBatch(t, batch[max(i, 1):])
+	look := slices.IndexFunc(batch, func(r transport.Request) bool { return r.Op == transport.OpLook })
+	if look >= 0 && len(batch) > 1 { // looks have their own queue, so each is sent alone
+		split := max(look, 1)
+		c.runBatch(t, batch[:split])
+		c.runBatch(t, batch[split:])
 		return
 	}
+
 	replies := c.script.Gather(c.ctx, ample, len(batch), func(i int, to transport.Receiver) {
 		batch[i].Timeout = ample
-		if c.script.SendTo(0, &batch[i], to); i == len(batch)-1 {
+		c.script.SendTo(0, &batch[i], to)
+		if i == len(batch)-1 {
 			c.batcher.flush()
 		}
 	})
+
 	for i, reply := range replies {
 		t.add(showReply(reply), showReply(c.model.Run(&batch[i], c.now)))
 	}
 	c.reached.noteBatch(batch, replies)
 }
 
+// runCommand sends a plain Redis command to the server and the model, and records their replies.
 func (c *comparison) runCommand(t *transcript, command []string) {
 	var args []any
 	for _, word := range command {
@@ -208,33 +229,38 @@ func (c *comparison) runCommand(t *transcript, command []string) {
 	t.add(showAnswer(fmt.Sprint(answer), true, err), showAnswer(c.model.Do(c.now, command...)))
 }
 
+// readMessages records what the server and the model have published since the last call.
 func (c *comparison) readMessages(t *transcript) {
 	t.model, c.sent = append(t.model, c.sent...), nil
-	c.must(c.server.Publish(c.ctx, endChannel, "").Err())
+	require.NoError(c.t, c.server.Publish(c.ctx, endChannel, "").Err())
 	for {
 		m, err := c.messages.ReceiveMessage(c.ctx)
-		if c.must(err); m.Channel == endChannel {
+		require.NoError(c.t, err)
+		if m.Channel == endChannel {
 			return
 		}
 		t.server = append(t.server, showMessage(m.Channel, m.Payload))
 	}
 }
 
-// readKeys also reads the keys that have expired, which deletes them. Otherwise they might return when the clock steps back.
+// readKeys records each key's value and TTL. It also reads the keys that have expired, which deletes
+// them. Otherwise they might return when the clock steps back.
 func (c *comparison) readKeys(t *transcript) {
 	present, err := c.server.Keys(c.ctx, "*").Result()
-	c.must(err)
+	require.NoError(c.t, err)
 	for _, key := range present {
 		c.keys[key] = true
 	}
+
 	keys, pipe := slices.Sorted(maps.Keys(c.keys)), c.server.Pipeline()
 	values, lives := make([]*redis.StringCmd, len(keys)), make([]*redis.DurationCmd, len(keys))
 	for i, key := range keys {
 		values[i], lives[i] = pipe.Get(c.ctx, key), pipe.PTTL(c.ctx, key)
 	}
 	pipe.Exec(c.ctx) // each command has its own error
+
 	for i, key := range keys {
-		c.must(lives[i].Err())
+		require.NoError(c.t, lives[i].Err())
 		c.reached.noteKey(values[i].Val(), lives[i].Val())
 		var serverLife time.Duration
 		if values[i].Err() == nil {
@@ -250,6 +276,7 @@ func (c *comparison) readKeys(t *transcript) {
 
 func showMessage(channel, message string) string { return fmt.Sprintf("%s gets %q", channel, message) }
 
+// showReply formats the fields of a reply that must be the same for the server and the model.
 func showReply(r transport.Reply) string {
 	if r.Err != nil {
 		return fmt.Sprintf("%v, slots %v", r.Err, r.Survey)
@@ -262,6 +289,7 @@ func showReply(r transport.Reply) string {
 		r.Status, r.Token, r.Holder, r.Quiet, r.Survey, r.Time, r.Uptime, marker)
 }
 
+// showAnswer formats the result of a plain command.
 func showAnswer(text string, ok bool, err error) string {
 	switch {
 	case err != nil && !errors.Is(err, redis.Nil):

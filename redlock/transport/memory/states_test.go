@@ -8,45 +8,60 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// states counts what the stories have reached, because it is easy to agree on what never happens.
+// states counts how often the stories have reached each state. Agreement between the model and the
+// script says nothing about a state that never occurs.
 type states map[string]int
 
-// note counts a state if it was reached. From then on, require demands it.
+// expect adds a state to those that assertAllReached checks.
+func (s states) expect(state string) {
+	if _, known := s[state]; !known {
+		s[state] = 0
+	}
+}
+
+// note expects a state, and counts it if it was reached.
 func (s states) note(state string, reached bool) {
-	s[state] += 0
+	s.expect(state)
 	if reached {
 		s[state]++
 	}
 }
 
+// noteBatch counts each request's result, such as "reader acquire done", and notable combinations.
 func (s states) noteBatch(batch []transport.Request, replies []transport.Reply) {
 	released, failed := map[string]bool{}, 0
 	for i, r := range batch {
-		reply, result := replies[i], replies[i].Status.String()
-		if reply.Err != nil {
-			result, failed = "error", failed+1
-		}
-		done := result == "done"
+		reply := replies[i]
+		done := reply.Err == nil && reply.Status == transport.Done
 		if reply.Err == nil {
-			s[kindOf(r)+" "+r.Op.String()+" "+result]++
+			s[kindOf(r)+" "+r.Op.String()+" "+reply.Status.String()]++
+		} else {
+			failed++
 		}
+
 		s.note(kindOf(r)+" error", reply.Err != nil)
 		if r.TTL > 0 && r.Op != transport.OpWait {
 			s.note(r.Op.String()+" error", reply.Err != nil)
 		}
 		s.note("a key of another type", transport.CauseOf(reply.Err) == transport.CauseWrongType)
 		s.note("a broken counter", transport.CauseOf(reply.Err) == transport.CauseBadCounter)
+
 		s.note("a batch with two leases", r.TTL > 0 && batch[0].TTL > 0 && r.TTL != batch[0].TTL)
 		s.note("a batch with two kinds", kindOf(r) != kindOf(batch[0]))
 		s.note("a batch that releases and acquires a lock", done && r.Op == transport.OpAcquire && released[r.Name])
-		released[r.Name] = released[r.Name] || done && r.Op == transport.OpRelease
+		if done && r.Op == transport.OpRelease {
+			released[r.Name] = true
+		}
 	}
 	s.note("a batch that fails in part", 0 < failed && failed < len(batch))
 }
 
+// kindOf names the kind of lock that r is for.
 func kindOf(r transport.Request) string {
 	switch {
 	case r.Strict:
@@ -59,6 +74,7 @@ func kindOf(r transport.Request) string {
 	return "ordinary"
 }
 
+// noteMessage counts a published message by its kind.
 func (s states) noteMessage(message string) {
 	next := strings.HasSuffix(message, transport.NextSuffix)
 	s.note("a message for the next waiter", next)
@@ -66,6 +82,7 @@ func (s states) noteMessage(message string) {
 	s.note("a handover", !next && message != "")
 }
 
+// noteKey counts the notable values and TTLs of a key.
 func (s states) noteKey(value string, life time.Duration) {
 	readers, _ := transport.ParseReaders(value)
 	s.note("three readers", len(readers.Entries) > 2)
@@ -74,24 +91,29 @@ func (s states) noteKey(value string, life time.Duration) {
 	s.note("a key in its last millisecond", life == 0)
 }
 
-// require fails if a state was rare.
-func (s states) require(t *testing.T) {
+// assertAllReached checks that each expected state was reached at least three times.
+func (s states) assertAllReached(t *testing.T) {
 	holding := []string{
-		"acquire done", "acquire held", "confirm done", "confirm held", "confirm gone", "confirm ahead",
-		"extend done", "extend held", "extend gone", "repair done", "repair held",
+		"acquire done", "acquire held",
+		"confirm done", "confirm held", "confirm gone", "confirm ahead",
+		"extend done", "extend held", "extend gone",
+		"repair done", "repair held",
 	}
-	all := slices.Concat(holding, []string{"release done", "release held", "release gone", "wait done", "wait held", "wait gone", "leave done"},
-		[]string{"revoke held", "revoke gone"})
+	all := slices.Concat(holding, []string{
+		"release done", "release held", "release gone",
+		"wait done", "wait held", "wait gone",
+		"leave done",
+		"revoke held", "revoke gone",
+	})
 	for kind, results := range map[string][]string{"ordinary": all, "slot": all, "reader": all, "strict": holding} {
 		for _, result := range results {
-			s.note(kind+" "+result, false)
+			s.expect(kind + " " + result)
 		}
 	}
-	s.note("a handover", false)
+	s.expect("a handover")
+
 	t.Logf("%d states: %v", len(s), s)
 	for state, count := range s {
-		if count < 3 {
-			t.Errorf("reached only %d times: %s", count, state)
-		}
+		assert.GreaterOrEqual(t, count, 3, "times that the state %q was reached", state)
 	}
 }

@@ -22,16 +22,20 @@ type step struct {
 	elapses time.Duration
 }
 
+// GoString formats a step for rapid's report.
 func (s step) GoString() string {
 	if s.command != nil {
 		return fmt.Sprintf("%q", s.command)
-	} else if s.batch == nil {
+	}
+	if s.batch == nil {
 		return fmt.Sprint("the clock moves by ", s.elapses)
 	}
+
 	var b strings.Builder
 	for _, r := range s.batch {
-		fmt.Fprintf(&b, "\n  %v %q %+v any=%t value=%q token=%d ttl=%v retention=%v ticket=%q wake=%t announce=%t keep=%v strict=%t",
-			r.Op, r.Name, r.Kind, r.AnySlot, r.Value, r.Token, r.TTL, r.Retention, r.Ticket, r.Wake, r.Announce, r.Keep, r.Strict)
+		fmt.Fprintf(&b, "\n  %v %q %+v any=%t value=%q", r.Op, r.Name, r.Kind, r.AnySlot, r.Value)
+		fmt.Fprintf(&b, " token=%d ttl=%v retention=%v ticket=%q", r.Token, r.TTL, r.Retention, r.Ticket)
+		fmt.Fprintf(&b, " wake=%t announce=%t keep=%v strict=%t", r.Wake, r.Announce, r.Keep, r.Strict)
 		fmt.Fprintf(&b, " bound=%d min_uptime=%v", r.Bound, r.MinUptime)
 	}
 	return b.String()
@@ -44,32 +48,42 @@ const (
 
 // words are the parts of stories that depend on the server.
 type words struct {
-	texts   []string   // that other programs store
-	wrong   [][]string // commands that every server refuses
-	times   []time.Duration
-	markers []string // of strict mode
+	texts   []string        // values that other programs store
+	wrong   [][]string      // commands that every server refuses
+	times   []time.Duration // amounts by which the clock moves
+	markers []string        // values of strict mode's marker key
 }
 
-// commonWords leaves out where miniredis differs from Redis: unusual numbers, some texts of errors, the millisecond in which a key
-// expires, and the library bit, which the script needs after strict mode.
+// commonWords avoids the cases in which miniredis differs from Redis: unusual numbers, some error
+// messages, the millisecond in which a key expires, and Lua's bit library, which the script needs
+// after strict mode.
 var commonWords = words{
 	texts: []string{
-		"1", "2", "41", "mine", "yours", "", "two\nlines", "a\ttab", "-1", "1.5", "1.0", "1e3", "0x10", "nan", "inf", " 1", "1 ", "1\n", "1\x00",
+		"1", "2", "41", "mine", "yours", "", "two\nlines", "a\ttab",
+		"-1", "1.5", "1.0", "1e3", "0x10", "nan", "inf", " 1", "1 ", "1\n", "1\x00",
 		"9007199254740990", "9007199254740991",
 	},
 	wrong: [][]string{
 		{"GET"}, {"GET", "a", "a"}, {"SET", "a"}, {"SETNX", "a"}, {"DEL"}, {"INCR"}, {"INCR", "a", "1"}, {"PEXPIRE", "a"},
-		{"SET", "a", "1", "PX", "soon"}, {"SET", "a", "1", "AT", "1"}, {"PEXPIRE", "a", "soon"}, {"PEXPIRE", "a", ""}, {"PEXPIRE", "a", "1.5"},
+		{"SET", "a", "1", "PX", "soon"}, {"SET", "a", "1", "AT", "1"},
+		{"PEXPIRE", "a", "soon"}, {"PEXPIRE", "a", ""}, {"PEXPIRE", "a", "1.5"},
 	},
-	times: []time.Duration{77 * ms, 9 * 77 * ms, 30 * 77 * ms, -77 * ms, 77 * time.Second, 77 * time.Hour, -77 * time.Minute},
+	// Multiples of 77 ms avoid the exact millisecond in which a round TTL expires.
+	times: []time.Duration{
+		77 * ms, 9 * 77 * ms, 30 * 77 * ms, -77 * ms, 77 * time.Second, 77 * time.Hour, -77 * time.Minute,
+	},
 }
 
+// redisWords adds the cases that need a real redis-server.
 var redisWords = words{
 	texts: slices.Concat(commonWords.texts, []string{"007", "+1", "-0", "00"}),
 	wrong: slices.Concat(commonWords.wrong, [][]string{
-		{"SET", "a", "1", "PX"}, {"SET", "a", "1", "PX", "0"}, {"SET", "a", "1", "PX", "-1"}, {"SET", "a", "1", "PX", "+60000"}, {"PEXPIRE", "a", "060000"},
+		{"SET", "a", "1", "PX"}, {"SET", "a", "1", "PX", "0"}, {"SET", "a", "1", "PX", "-1"},
+		{"SET", "a", "1", "PX", "+60000"}, {"PEXPIRE", "a", "060000"},
 	}),
-	times:   slices.Concat(commonWords.times, []time.Duration{ms, 333 * time.Microsecond, 200 * ms, time.Second, time.Second, 1001 * ms, 2 * time.Second}),
+	times: slices.Concat(commonWords.times, []time.Duration{
+		ms, 333 * time.Microsecond, 200 * ms, time.Second, time.Second, 1001 * ms, 2 * time.Second,
+	}),
 	markers: []string{"abc 0", "abc 7", "f00 1900000000000000", "not a marker"},
 }
 
@@ -79,7 +93,8 @@ var subscribed = []string{"client0", "client1", "client2", "client3", transport.
 // values has the value of each client.
 var values = []string{"mine", "yours", "theirs", "\x00\xff\r"}
 
-// A story has what its steps share. It is narrow, so that its requests meet each other.
+// A story is a generated sequence of steps. Its steps draw from only a few names, clients and
+// operations, so that their requests interact.
 type story struct {
 	words
 	*comparison
@@ -91,21 +106,27 @@ type story struct {
 	strict  bool // the master may have a marker
 }
 
-// pick draws one of the values. rapid prefers small numbers, so they are scattered. It still shrinks toward the first value.
+// pick draws one of the values. Callers repeat a value to make it more likely. Because rapid prefers
+// small numbers, pick hashes the drawn number, which still shrinks toward the first value.
 func pick[T any](t *rapid.T, values ...T) T {
-	return values[(rapid.Uint64().Draw(t, "")*0x9e3779b97f4a7c15>>32)%uint64(len(values))]
+	const goldenRatio = 0x9e3779b97f4a7c15 // the multiplier of Fibonacci hashing
+	hashed := rapid.Uint64().Draw(t, "") * goldenRatio >> 32
+	return values[hashed%uint64(len(values))]
 }
 
+// drawStory draws the names, clients and operations that a story's steps will use.
 func drawStory(t *rapid.T, w words, c *comparison) story {
 	const acquire, release, wait = transport.OpAcquire, transport.OpRelease, transport.OpWait
 	holding := []transport.Op{acquire, acquire, transport.OpConfirm, transport.OpExtend, transport.OpRepair, release}
 	waiting := []transport.Op{acquire, acquire, release, release, wait, wait, wait, transport.OpLeave}
 	revoking := slices.Concat(holding, []transport.Op{transport.OpRevoke, transport.OpRevoke, transport.OpLook, wait})
 	reader := transport.Kind{Shared: true}
+
 	return story{
 		words: w, comparison: c,
 		names: pick(t, [][]string{
-			{"a"}, {"a"}, {"a"}, {"old"}, {"old"}, {"{shop}:7"}, {"two words", "\x00{\xff}\r\n"}, {"{}x", "half{open"}, {"back}", "a{b}{c}"},
+			{"a"}, {"a"}, {"a"}, {"old"}, {"old"}, {"{shop}:7"},
+			{"two words", "\x00{\xff}\r\n"}, {"{}x", "half{open"}, {"back}", "a{b}{c}"},
 			{"a", "{a}"}, // these two share a counter
 		}...),
 		kinds: pick(t, [][]transport.Kind{
@@ -118,6 +139,7 @@ func drawStory(t *rapid.T, w words, c *comparison) story {
 	}
 }
 
+// steps returns a generator of steps. A kind of step that the story does not use becomes a batch.
 func (s story) steps() *rapid.Generator[step] {
 	return rapid.Custom(func(t *rapid.T) step {
 		switch what := pick(t, "batch", "batch", "batch", "clock", "clock", "foreign", "foreign", "marker"); {
@@ -128,12 +150,14 @@ func (s story) steps() *rapid.Generator[step] {
 		case what == "marker" && s.strict:
 			return step{command: []string{"SET", transport.MarkerKey, pick(t, s.markers...)}}
 		}
+
 		strict := s.strict && pick(t, true, false) // a batch comes from one client
 		requests := rapid.Custom(func(t *rapid.T) transport.Request { return s.request(t, strict) })
 		return step{batch: rapid.SliceOfN(requests, 1, pick(t, 12, 3, 1)).Draw(t, "")}
 	})
 }
 
+// request draws one client's request, with the fields that its operation uses.
 func (s story) request(t *rapid.T, strict bool) transport.Request {
 	client := pick(t, s.clients...)
 	r := transport.Request{Op: pick(t, s.ops...), Name: pick(t, s.names...), Value: values[client]}
@@ -145,8 +169,9 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 		r.AnySlot = r.Op == transport.OpWait || r.Op == transport.OpAcquire && pick(t, true, true, false)
 		r.OnlySlot = !r.AnySlot && r.Op != transport.OpLeave && pick(t, false, true)
 	} else if !r.Shared && client == 3 {
-		r.Value += "\n"
+		r.Value += "\n" // the separator of the script's replies
 	}
+
 	switch ticket := drawTicket(t, client, r.Shared); r.Op {
 	case transport.OpWait, transport.OpLeave:
 		r.Value, r.Wake = ticket, r.Op == transport.OpLeave && pick(t, true, false)
@@ -156,24 +181,36 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 		}
 		return r
 	case transport.OpLook:
-		return pick(t, transport.LookRequest(r.Name, r.Name), transport.LookRequest(r.Name, transport.CounterKey(r.Name)), transport.LastSlotRequest(r.Name, 3))
+		return pick(t,
+			transport.LookRequest(r.Name, r.Name),
+			transport.LookRequest(r.Name, transport.CounterKey(r.Name)),
+			transport.LastSlotRequest(r.Name, 3),
+		)
 	case transport.OpRevoke:
 		return transport.RevokeRequest(r.Kind, r.Name, r.Value, !r.Shared && pick(t, false, false, false, true))
 	case transport.OpRelease:
-		r.Ticket, r.Wake, r.Announce = pick(t, "", ticket), pick(t, true, true, false), pick(t, false, true)
+		r.Ticket = pick(t, "", ticket)
+		r.Wake = pick(t, true, true, false)
+		r.Announce = pick(t, false, true)
 		r.Yield = pick(t, false, true)
 		if !r.Shared {
 			r.Keep = pick(t, 0, 0, 0, 0, 0, 200*ms, 2*time.Second)
 		}
 		return r
 	case transport.OpAcquire:
-		r.Ticket, r.Joins = pick(t, "", ticket), r.Shared && pick(t, false, false, true)
+		r.Ticket = pick(t, "", ticket)
+		r.Joins = r.Shared && pick(t, false, false, true)
 		r.Bound = pick(t, 0, 0, s.now.UnixMicro(), s.now.UnixMicro()+1)
 	case transport.OpExtend:
 		r.Short = pick(t, false, true)
 	}
-	r.Strict, r.Uptime, r.Token = strict, pick(t, false, false, true), s.token(t, r)
-	r.TTL, r.Retention = pick(t, time.Second, 5*time.Second), pick(t, time.Minute, time.Minute, time.Second, day, day, day+time.Hour)
+
+	// The remaining operations all carry a token and a lease.
+	r.Strict = strict
+	r.Uptime = pick(t, false, false, true)
+	r.Token = s.token(t, r)
+	r.TTL = pick(t, time.Second, 5*time.Second)
+	r.Retention = pick(t, time.Minute, time.Minute, time.Second, day, day, day+time.Hour)
 	if s.foreign && pick(t, false, false, false, true) {
 		r.Retention = 0
 	}
@@ -191,6 +228,7 @@ func (s story) varyReader(t *rapid.T, r *transport.Request) {
 		}
 		return
 	}
+
 	text, _, _ := s.model.Get(r.Name, s.now)
 	if list, ok := transport.ParseReaders(text); ok {
 		r.Token = pick(t, r.Token, list.Token)
@@ -205,11 +243,13 @@ func (s story) varyReader(t *rapid.T, r *transport.Request) {
 func (s story) token(t *rapid.T, r transport.Request) transport.Token {
 	counter, _ := s.model.Counter(transport.SlotKey(r.Name, int(r.Slot)), s.now)
 	const edge = transport.Tolerance
-	near := s.now.Add(pick(t, 0, edge, -edge, edge+time.Microsecond, -edge-time.Microsecond, time.Hour, -time.Hour)).UnixMicro()
+	offset := pick(t, 0, edge, -edge, edge+time.Microsecond, -edge-time.Microsecond, time.Hour, -time.Hour)
+	near := s.now.Add(offset).UnixMicro()
 	far := pick[transport.Token](t, 0, 1, 2, 9)
 	if s.foreign {
 		far = pick(t, far, far, memory.MaxCounter-1)
 	}
+
 	token := min(pick(t, counter, counter, counter-1, counter+1, near, near, far), memory.MaxCounter-1)
 	if r.Shared && r.Op != transport.OpAcquire {
 		return max(token, 1)
@@ -217,6 +257,7 @@ func (s story) token(t *rapid.T, r transport.Request) transport.Token {
 	return max(token, 0)
 }
 
+// drawTicket draws a waiter's ticket. A few have no subscriber, or are not in the waiter's usual form.
 func drawTicket(t *rapid.T, client int, reads bool) string {
 	since, channel := epoch.UnixMicro()+pick[int64](t, 0, 0, 0, 1), subscribed[client]
 	switch pick(t, "", "", "", "", "", "disconnected", "other form") {
@@ -228,6 +269,7 @@ func drawTicket(t *rapid.T, client int, reads bool) string {
 		}
 		reads = false
 	}
+
 	reservation := pick(t, transport.OverdueTime+100*ms, transport.OverdueTime+ms, 200*ms)
 	if reads {
 		return transport.ReadingTicket(since+pick[int64](t, 0, 1), reservation, channel)
@@ -235,35 +277,61 @@ func drawTicket(t *rapid.T, client int, reads bool) string {
 	return transport.ReservingTicket(since, reservation, channel)
 }
 
+// command draws a command that another program runs on one of a lock's keys.
 func (s story) command(t *rapid.T) []string {
 	name := pick(t, s.names...)
 	lock := transport.SlotKey(name, pick(t, 0, 0, 1))
 	counter := transport.CounterKey(lock)
-	key, text, life := pick(t, lock, lock, counter, counter, transport.WaitersKey(name)), pick(t, s.texts...), pick(t, "1000", "86400000")
+	key := pick(t, lock, lock, counter, counter, transport.WaitersKey(name))
+	text := pick(t, s.texts...)
+	life := pick(t, "1000", "86400000")
+
 	return pick(t, [][]string{
-		{"DEL", key}, {"DEL", key}, {"GET", key}, {"INCR", lock}, {"SETNX", key, text}, {"setnx", key, text}, {"LPUSH", key, "1"}, {"LPUSH", key, "1"},
-		{"SET", key, text}, {"SET", key, text, "NX"}, {"SET", key, text, "PX", life}, {"set", key, text, "px", life, "nx"},
-		{"PEXPIRE", key, life}, {"PEXPIRE", key, life}, {"PEXPIRE", key, "0"}, {"PEXPIRE", key, "-1"}, pick(t, s.wrong...),
+		{"DEL", key}, {"DEL", key}, {"GET", key}, {"INCR", lock},
+		{"SETNX", key, text}, {"setnx", key, text},
+		{"LPUSH", key, "1"}, {"LPUSH", key, "1"},
+		{"SET", key, text}, {"SET", key, text, "NX"},
+		{"SET", key, text, "PX", life}, {"set", key, text, "px", life, "nx"},
+		{"PEXPIRE", key, life}, {"PEXPIRE", key, life}, {"PEXPIRE", key, "0"}, {"PEXPIRE", key, "-1"},
+		pick(t, s.wrong...),
 	}...)
 }
 
-// everyList yields each request of a reader for lists with and without marks, and with counters around the token and the bound.
+// everyList yields each request of a reader for lists with and without marks, and with counters
+// around the token and the bound.
 func everyList(yield func([]step) bool) {
 	token, end := epoch.UnixMicro(), epoch.Add(time.Second)
 	var requests []transport.Request
 	for _, r := range []transport.Request{
-		{Op: transport.OpAcquire}, {Op: transport.OpConfirm}, {Op: transport.OpExtend}, {Op: transport.OpRepair},
-		{Op: transport.OpRepair, Bound: token + 2}, {Op: transport.OpSkip, Bound: token + 2}, {Op: transport.OpSkip, Bound: token + 2e6 + 1},
+		{Op: transport.OpAcquire},
+		{Op: transport.OpConfirm},
+		{Op: transport.OpExtend},
+		{Op: transport.OpRepair},
+		{Op: transport.OpRepair, Bound: token + 2},
+		{Op: transport.OpSkip, Bound: token + 2},
+		{Op: transport.OpSkip, Bound: token + transport.Tolerance.Microseconds() + 1},
 	} {
-		r.Shared, r.Name, r.Value, r.Token, r.TTL, r.Retention = true, "a", "mine", token, time.Minute, time.Hour
+		r.Name, r.Value = "a", "mine"
+		r.Shared, r.Token = true, token
+		r.TTL, r.Retention = time.Minute, time.Hour
 		requests = append(requests, r)
 	}
+
 	for _, state := range []struct{ token, counter transport.Token }{
-		{token - 1, token - 1}, {token, token}, {token, token + 1}, {token, token + 2}, {token + 1, token + 2}, {token + 2, token + 2}, {token, -1},
+		{token: token - 1, counter: token - 1},
+		{token: token, counter: token},
+		{token: token, counter: token + 1},
+		{token: token, counter: token + 2},
+		{token: token + 1, counter: token + 2},
+		{token: token + 2, counter: token + 2},
+		{token: token, counter: -1},
 	} {
-		for marks := range 3 {
-			entries := []transport.Reader{{Value: "mine", End: end, Marked: marks == 1}, {Value: "yours", End: end, Marked: marks == 2}}
-			list := step{command: []string{"SET", "a", transport.Readers{Token: state.token, Gate: end, Entries: entries}.String(), "PX", "1000"}}
+		for _, marked := range []string{"neither", "mine", "yours"} {
+			readers := transport.Readers{Token: state.token, Gate: end, Entries: []transport.Reader{
+				{Value: "mine", End: end, Marked: marked == "mine"},
+				{Value: "yours", End: end, Marked: marked == "yours"},
+			}}
+			list := step{command: []string{"SET", "a", readers.String(), "PX", "1000"}}
 			counter := step{command: []string{"SET", transport.CounterKey("a"), fmt.Sprint(state.counter)}}
 			for _, r := range requests {
 				if !yield([]step{list, counter, {batch: []transport.Request{r}}}) {
@@ -274,20 +342,30 @@ func everyList(yield func([]step) bool) {
 	}
 }
 
-// everyRevocation yields, for each kind of lock, each request of a holder that is revoked while another client waits.
+// leaseOps are the operations with which a holder obtains or keeps its lease.
+var leaseOps = []transport.Op{transport.OpAcquire, transport.OpConfirm, transport.OpExtend, transport.OpRepair}
+
+// everyRevocation yields, for each kind of lock, each request of a holder that is revoked while
+// another client waits.
 func everyRevocation(yield func([]step) bool) {
 	for _, kind := range []transport.Kind{{}, {Shared: true}, {Slots: 2, Slot: 1, OnlySlot: true}} {
-		own := transport.Request{Kind: kind, Name: "a", Value: "mine", Token: epoch.UnixMicro(), TTL: time.Minute, Retention: time.Hour}
+		own := transport.Request{
+			Kind: kind, Name: "a", Value: "mine", Token: epoch.UnixMicro(), TTL: time.Minute, Retention: time.Hour,
+		}
 		revoke, kept := transport.RevokeRequest(kind, "a", "mine", false), own.Release(true)
 		if !kind.Shared {
 			kept.Keep = time.Second
 		}
-		requests := []transport.Request{revoke, transport.RevokeRequest(kind, "a", "mine", true), own.Release(false), own.Release(true), kept}
-		for _, op := range []transport.Op{transport.OpAcquire, transport.OpConfirm, transport.OpExtend, transport.OpRepair} {
-			requests = append(requests, own)
-			requests[len(requests)-1].Op = op
+		revokeFinished := transport.RevokeRequest(kind, "a", "mine", true)
+		requests := []transport.Request{revoke, revokeFinished, own.Release(false), own.Release(true), kept}
+		for _, op := range leaseOps {
+			r := own
+			r.Op = op
+			requests = append(requests, r)
 		}
-		wait := transport.WaitRequest(transport.Kind{}, "a", transport.ReservingTicket(epoch.UnixMicro(), 200*ms, subscribed[1]))
+
+		ticket := transport.ReservingTicket(epoch.UnixMicro(), 200*ms, subscribed[1])
+		wait := transport.WaitRequest(transport.Kind{}, "a", ticket)
 		for _, r := range requests {
 			for _, batch := range [][]transport.Request{{revoke, r}, {wait, revoke, r}, {wait, r, revoke}} {
 				if !yield([]step{{batch: []transport.Request{own}}, {elapses: 77 * ms}, {batch: batch}}) {
@@ -313,21 +391,29 @@ func silentWriter() []step {
 	return steps
 }
 
-// everyState yields each operation with each holder and each text of the counter. Random stories would miss some of these.
+// everyState yields each operation with each holder and each text of the counter. Random stories
+// would miss some of these.
 func everyState(w words) iter.Seq[[]step] {
+	holders := [][]string{{"DEL", "a"}, {"SET", "a", "mine", "PX", "1000"}, {"SET", "a", "yours", "PX", "1000"}}
+
 	counters := [][]string{{"DEL", transport.CounterKey("a")}}
-	for _, text := range slices.Concat(w.texts, []string{"9007199254740992", "9223372036854775807", "99999999999999999999"}) {
+	tooLarge := []string{"9007199254740992", "9223372036854775807", "99999999999999999999"}
+	for _, text := range slices.Concat(w.texts, tooLarge) {
 		counters = append(counters, []string{"SET", transport.CounterKey("a"), text})
 	}
+
 	kept := transport.Request{Op: transport.OpRelease, Name: "a", Value: "mine", Keep: time.Minute}
 	batches := [][]transport.Request{{kept.Release(false)}, {kept, kept}}
-	for _, op := range []transport.Op{transport.OpAcquire, transport.OpConfirm, transport.OpExtend, transport.OpRepair} {
-		for _, token := range []transport.Token{0, 2, epoch.UnixMicro(), epoch.Add(time.Hour).UnixMicro(), memory.MaxCounter - 1} {
-			batches = append(batches, []transport.Request{{Op: op, Name: "a", Value: "mine", Token: token, TTL: time.Minute, Retention: time.Hour}})
+	tokens := []transport.Token{0, 2, epoch.UnixMicro(), epoch.Add(time.Hour).UnixMicro(), memory.MaxCounter - 1}
+	for _, op := range leaseOps {
+		for _, token := range tokens {
+			r := transport.Request{Op: op, Name: "a", Value: "mine", Token: token, TTL: time.Minute, Retention: time.Hour}
+			batches = append(batches, []transport.Request{r})
 		}
 	}
+
 	return func(yield func([]step) bool) {
-		for _, holder := range [][]string{{"DEL", "a"}, {"SET", "a", "mine", "PX", "1000"}, {"SET", "a", "yours", "PX", "1000"}} {
+		for _, holder := range holders {
 			for _, counter := range counters {
 				for _, batch := range batches {
 					if !yield([]step{{command: holder}, {command: counter}, {batch: batch}}) {
