@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestCauseOfKnowsTheErrorsOfEachVersion(t *testing.T) {
@@ -18,11 +20,12 @@ func TestCauseOfKnowsTheErrorsOfEachVersion(t *testing.T) {
 		"WRONGTYPE Operation against a key holding the wrong kind of value":                  CauseWrongType,
 		"ERR unknown command 'EVALSHA', with args beginning with: 'an ACL change'":           CauseUnknown,
 	} {
-		if got := CauseOf(fmt.Errorf("master 1: %w", scriptError(text))); got != want {
-			t.Errorf("%q has cause %d, want %d", text, got, want)
-		}
+		err := fmt.Errorf("master 1: %w", scriptError(text))
+
+		assert.Equal(t, want, CauseOf(err), "cause of %q", text)
 	}
-	if got := CauseOf(errors.New("lookup ACL failed")); got != CauseUnknown {
-		t.Errorf("an error that no server sent has cause %d", got)
-	}
+}
+
+func TestCauseOfIgnoresAnErrorThatNoServerSent(t *testing.T) {
+	assert.Equal(t, CauseUnknown, CauseOf(errors.New("lookup ACL failed")))
 }

@@ -7,18 +7,21 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // The tests in this file create clients, and send nothing.
 
+// closeOnCleanup returns client, and closes it when the test ends.
 func closeOnCleanup[C redis.UniversalClient](t *testing.T, client C) C {
 	t.Cleanup(func() { client.Close() })
 	return client
 }
 
+// neverDial is a dialer that always fails.
 func neverDial(context.Context, string, string) (net.Conn, error) {
 	return nil, errors.New("this client must not connect")
 }
@@ -33,89 +36,105 @@ func TestUnwrapFindsTheOnlyClientInAWrapper(t *testing.T) {
 	other := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
 	circle := new(embedding)
 	circle.UniversalClient = circle
-	for about, c := range map[string]struct {
-		client redis.UniversalClient
-		found  bool
+
+	tests := []struct {
+		name      string
+		client    redis.UniversalClient
+		wantInner bool // otherwise Unwrap returns its argument
 	}{
-		"no wrapper":              {inner, true},
-		"two wrappers":            {&embedding{embedding{inner}}, true},
-		"a field":                 {&withField{first: inner}, true},
-		"embedded before a field": {&withField{UniversalClient: inner, first: other}, true},
-		"two fields":              {&withField{first: inner, second: other}, false},
-		"a wrapper of itself":     {circle, false},
-	} {
-		want := c.client
-		if c.found {
-			want = inner
-		}
-		if got := Unwrap(c.client); got != want {
-			t.Errorf("%s: got a %T, want a %T", about, got, want)
-		}
+		{name: "no wrapper", client: inner, wantInner: true},
+		{name: "two wrappers", client: &embedding{embedding{inner}}, wantInner: true},
+		{name: "a field", client: &withField{first: inner}, wantInner: true},
+		{name: "embedded before a field", client: &withField{UniversalClient: inner, first: other}, wantInner: true},
+		{name: "two fields", client: &withField{first: inner, second: other}, wantInner: false},
+		{name: "a wrapper of itself", client: circle, wantInner: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			got := Unwrap(tt.client)
+
+			if tt.wantInner {
+				assert.Same(t, inner, got)
+			} else {
+				assert.Same(t, tt.client, got)
+			}
+		})
 	}
 }
 
 func TestCheckClientRefusesARingEvenInAWrapper(t *testing.T) {
 	ring := closeOnCleanup(t, redis.NewRing(&redis.RingOptions{}))
-	testenv.ErrorContains(t, CheckClient(ring), "redis.Ring")
-	testenv.ErrorContains(t, CheckClient(struct{ redis.UniversalClient }{ring}), "redis.Ring")
-	testenv.ErrorContains(t, NewRedis(ring, 1).admit(t.Context()), "redis.Ring")
+
+	require.ErrorContains(t, CheckClient(ring), "redis.Ring")
+	require.ErrorContains(t, CheckClient(struct{ redis.UniversalClient }{ring}), "redis.Ring")
+	require.ErrorContains(t, NewRedis(ring, 1).admit(t.Context()), "redis.Ring")
 }
 
 func TestCheckClientGivesAClusterOneVote(t *testing.T) {
-	cluster := func(o redis.ClusterOptions, addrs ...string) redis.UniversalClient {
-		o.Addrs = addrs
-		return closeOnCleanup(t, redis.NewClusterClient(&o))
-	}
 	const a, b, c = "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"
-	var plain redis.ClusterOptions
-	tunneled := cluster(redis.ClusterOptions{Dialer: neverDial}, a)
-	testenv.ErrorContains(t, CheckClient(cluster(plain, a, b), cluster(plain, c), cluster(plain, b)), "same cluster as master 2")
-	testenv.ErrorContains(t, CheckClient(tunneled, tunneled), "same cluster as master 1")
-	testenv.NoError(t, CheckClient(cluster(plain, a), cluster(plain, b), tunneled)) // a dialer may lead anywhere
+	cluster := func(addrs ...string) redis.UniversalClient {
+		return closeOnCleanup(t, redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs}))
+	}
+	tunneled := closeOnCleanup(t, redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{a}, Dialer: neverDial}))
+
+	assert.ErrorContains(t, CheckClient(cluster(a, b), cluster(c), cluster(b)), "same cluster as master 2")
+	assert.ErrorContains(t, CheckClient(tunneled, tunneled), "same cluster as master 1")
+	assert.NoError(t, CheckClient(cluster(a), cluster(b), tunneled), "a custom dialer may lead anywhere")
 }
 
 func TestShardsOfNeedsACluster(t *testing.T) {
 	cluster := closeOnCleanup(t, redis.NewClusterClient(&redis.ClusterOptions{Dialer: neverDial}))
 	single := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
-	if shardsOf(NewRedis(cluster, 1)) == nil || shardsOf(NewRedis(single, 1)) != nil {
-		t.Error("only the cluster must have shards")
-	}
+
+	assert.NotNil(t, shardsOf(NewRedis(cluster, 1)))
+	assert.Nil(t, shardsOf(NewRedis(single, 1)))
 }
 
 func TestRoomIsWhatIsLeftOfHalfOfThePool(t *testing.T) {
 	client := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial, PoolSize: 20}))
-	if got := roomIn(client, &redis.PoolStats{TotalConns: 7, IdleConns: 3, PendingRequests: 1}); got != 5 {
-		t.Errorf("with four connections in use and one request for another, the room is %d, want 5", got)
-	}
+
+	got := roomIn(client, &redis.PoolStats{TotalConns: 7, IdleConns: 3, PendingRequests: 1})
+
+	assert.Equal(t, 5, got, "10 connections, less 4 in use and 1 requested")
 }
 
 func TestNewMastersNotesAPoolWithOnlyOneSlowLane(t *testing.T) {
 	for size, want := range map[int]bool{1: true, 3: true, 4: false} {
 		client := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial, PoolSize: size}))
-		if got := NewMasters([]Master{NewRedis(client, 1)}, clock.Runtime()).HasSmallPool(); got != want {
-			t.Errorf("a pool of %d: got %t", size, got)
-		}
+
+		masters := NewMasters([]Master{NewRedis(client, 1)}, clock.Runtime())
+
+		assert.Equal(t, want, masters.HasSmallPool(), "pool of %d", size)
 	}
 }
 
 func TestNotePrefixFindsWhatAHookHasPutBeforeAKey(t *testing.T) {
 	var e endpoint
-	if e.notePrefix("lock", "app:lock"); e.keyPrefix.Load() != "app:" {
-		t.Errorf("the prefix is %q", e.keyPrefix.Load())
-	}
+
+	e.notePrefix("lock", "app:lock")
+
+	assert.Equal(t, "app:", e.keyPrefix.Load())
 }
 
 func TestLanesLeaveHalfOfThePoolToTheApplication(t *testing.T) {
-	for _, c := range []struct{ size, maxActive, maxIdle, lanes, slowLanes int }{
-		{100, 0, 0, maxLanes, maxLanes},
-		{6, 0, 0, 3, 3},
-		{100, 4, 0, 2, 2},
-		{100, 0, 3, 3, maxLanes},
-	} {
-		o := &redis.Options{Dialer: neverDial, PoolSize: c.size, MaxActiveConns: c.maxActive, MaxIdleConns: c.maxIdle}
-		r := NewRedis(closeOnCleanup(t, redis.NewClient(o)), 1)
-		if lanes := len(r.forLanes()); lanes != c.lanes || slowLanes(r) != c.slowLanes {
-			t.Errorf("%+v: got %d lanes and %d slow ones", c, lanes, slowLanes(r))
-		}
+	tests := []struct {
+		name                     string
+		size, maxActive, maxIdle int
+		wantLanes, wantSlowLanes int
+	}{
+		{name: "large pool", size: 100, wantLanes: maxLanes, wantSlowLanes: maxLanes},
+		{name: "small pool", size: 6, wantLanes: 3, wantSlowLanes: 3},
+		{name: "few active connections", size: 100, maxActive: 4, wantLanes: 2, wantSlowLanes: 2},
+		{name: "few idle connections", size: 100, maxIdle: 3, wantLanes: 3, wantSlowLanes: maxLanes},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			o := &redis.Options{Dialer: neverDial, PoolSize: tt.size, MaxActiveConns: tt.maxActive, MaxIdleConns: tt.maxIdle}
+
+			r := NewRedis(closeOnCleanup(t, redis.NewClient(o)), 1)
+
+			assert.Len(t, r.forLanes(), tt.wantLanes)
+			assert.Equal(t, tt.wantSlowLanes, slowLanes(r))
+		})
 	}
 }

@@ -2,7 +2,7 @@ package transport
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"net"
 	"os"
 	"slices"
@@ -12,6 +12,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
@@ -19,12 +21,9 @@ import (
 // detour.go relies on behavior that go-redis does not document. Each test in this file checks a part
 // of that behavior, and names the assumption if a new version of go-redis breaks it.
 
-// assume ends the test unless an assumption about go-redis holds.
-func (f *fixture) assume(holds bool, assumption string) {
-	f.Helper()
-	if !holds {
-		f.Fatalf("detour.go assumes that %s. That is not true of go-redis %s.", assumption, redis.Version())
-	}
+// assumes returns the failure message for a broken assumption about go-redis.
+func assumes(assumption string) string {
+	return fmt.Sprintf("detour.go assumes that %s. That is not true of go-redis %s.", assumption, redis.Version())
 }
 
 // onDetour calls use with a connection from withNewConnection.
@@ -35,8 +34,10 @@ func (f *fixture) onDetour(use func(*redis.Conn)) {
 		calls.Add(1)
 		use(conn)
 	})
-	f.assume(calls.Load() > 0, "PubSub.Ping connects, and calls the OnConnect of the copy from WithTimeout before it returns")
-	f.assume(calls.Load() == 1, "a subscription does not connect again after OnConnect has failed")
+
+	require.NotZero(f, calls.Load(),
+		assumes("PubSub.Ping connects, and calls the OnConnect of the copy from WithTimeout before it returns"))
+	require.Equal(f, int32(1), calls.Load(), assumes("a subscription does not reconnect after OnConnect has failed"))
 }
 
 // commands returns a function that lists the commands that the server has run since this call.
@@ -103,21 +104,24 @@ func (h *countingHook) count(cmds ...redis.Cmder) {
 func TestGoRedisPausesThePoolButNotASubscription(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
 		f.pausePool()
+
 		err := f.client.Ping(f.Context()).Err()
-		f.assume(err != nil, "a pool pauses after PoolSize failed dials (without that pause, delete detour.go)")
-		f.assume(failedIn("dial", err), "a pool that pauses returns the net.OpError of its last dial")
+		require.Error(f, err, assumes("a pool pauses after PoolSize failed dials (without that pause, delete detour.go)"))
+		require.True(f, failedIn("dial", err), assumes("a paused pool returns the net.OpError of its last dial"))
+
 		subscription := f.client.Subscribe(f.Context())
 		defer subscription.Close()
-		f.assume(subscription.Ping(f.Context()) == nil, "a subscription dials while the pool pauses")
+		assert.NoError(f, subscription.Ping(f.Context()), assumes("a subscription dials while the pool is paused"))
 	})
 }
 
 func TestGoRedisGivesACopyOfAClientItsOwnOptions(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
 		copied := f.client.WithTimeout(time.Second)
-		f.assume(copied.Options() != f.client.Options(), "WithTimeout copies the options, so that the application's stay as they are")
+		require.NotSame(f, f.client.Options(), copied.Options(), assumes("WithTimeout copies the application's options"))
+
 		copied.Options().ClientName = "changed"
-		f.assume(copied.Options().ClientName == "changed", "Options returns the options that a client uses, and not a copy")
+		assert.Equal(f, "changed", copied.Options().ClientName, assumes("Options returns the options in use, not a copy"))
 	})
 }
 
@@ -126,6 +130,7 @@ func TestGoRedisAppliesTheHooksToADetour(t *testing.T) {
 		hook := new(countingHook)
 		f.client.AddHook(hook)
 		f.server.Do("SET", "key", "value")
+
 		var single, pipelined *redis.StringCmd
 		f.onDetour(func(conn *redis.Conn) {
 			single = conn.Get(f.Context(), "key")
@@ -133,47 +138,58 @@ func TestGoRedisAppliesTheHooksToADetour(t *testing.T) {
 			pipelined = pipe.Get(f.Context(), "key")
 			pipe.Exec(f.Context())
 		})
-		f.assume(single.Val() == "value" && pipelined.Val() == "value", "a subscription accepts commands and pipelines in OnConnect")
-		f.assume(hook.dials.Load() == 1, "a subscription dials once, through the application's dial hooks")
-		f.assume(hook.gets.Load() == 2, "each command in OnConnect passes the application's hooks once")
+
+		assert.Equal(f, "value", single.Val(), assumes("a subscription accepts commands in OnConnect"))
+		assert.Equal(f, "value", pipelined.Val(), assumes("a subscription accepts pipelines in OnConnect"))
+		assert.Equal(f, int32(1), hook.dials.Load(), assumes("a subscription dials once, through the dial hooks"))
+		assert.Equal(f, int32(2), hook.gets.Load(), assumes("each command in OnConnect passes through the hooks once"))
 	})
 }
 
 func TestGoRedisPreparesADetourAsAnyOtherConnection(t *testing.T) {
-	withFixture(t, func(o *redis.Options) {
+	configure := func(o *redis.Options) {
 		o.Password, o.ClientName = "password", "application"
 		o.OnConnect = func(ctx context.Context, conn *redis.Conn) error { return conn.Time(ctx).Err() }
-	}, func(f *fixture) {
-		var loggedIn atomic.Bool
+	}
+	withFixture(t, configure, func(f *fixture) {
+		var authenticated atomic.Bool
 		f.server.Ran = func(_ *simredis.Link, words []string, _ any) {
 			if slices.Contains(words, "password") {
-				loggedIn.Store(true)
+				authenticated.Store(true)
 			}
 		}
 		commands := f.commands()
+
 		f.onDetour(func(conn *redis.Conn) { conn.Get(f.Context(), "key") })
-		f.assume(loggedIn.Load(), "a subscription logs in")
+
+		assert.True(f, authenticated.Load(), assumes("a subscription authenticates"))
 		got := commands()
-		f.Log("the server has run", got)
-		f.assume(slices.Equal(got[:min(4, len(got))], []string{"hello", "client", "time", "get"}),
-			"OnConnect comes after the login and after the pipeline that names the client and selects the database")
+		assert.Equal(f, []string{"hello", "client", "time", "get"}, got[:min(4, len(got))],
+			assumes("OnConnect follows authentication and the pipeline that names the client and selects the database"))
 	})
 }
 
 func TestGoRedisSendsNothingElseOnADetourAndClosesIt(t *testing.T) {
-	withFixture(t, func(o *redis.Options) {
-		o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeAuto, EndpointType: maintnotifications.EndpointTypeNone}
-	}, func(f *fixture) {
+	enableNotifications := func(o *redis.Options) {
+		o.MaintNotificationsConfig = &maintnotifications.Config{
+			Mode:         maintnotifications.ModeAuto,
+			EndpointType: maintnotifications.EndpointTypeNone,
+		}
+	}
+	withFixture(t, enableNotifications, func(f *fixture) {
 		hook := new(countingHook)
 		f.client.AddHook(hook)
 		commands := f.commands()
+
 		f.onDetour(func(conn *redis.Conn) { conn.Get(f.Context(), "key") })
-		f.assume(hook.closes.Load() > 0, "a subscription closes its connection if OnConnect fails")
+
+		assert.NotZero(f, hook.closes.Load(), assumes("a subscription closes its connection if OnConnect fails"))
 		got := commands()
-		f.Log("the server has run", got)
-		f.assume(!slices.Contains(got, "client"), "the options of the copy switch off CLIENT SETINFO and maintenance notifications")
-		f.assume(slices.Equal(got, []string{"hello", "get"}), "a subscription sends nothing after OnConnect has failed")
-		f.assume(f.client.Ping(f.Context()).Err() == nil, "the failed subscription of a copy leaves the application's client usable")
+		require.NotContains(f, got, "client",
+			assumes("the copy's options switch off CLIENT SETINFO and maintenance notifications"))
+		assert.Equal(f, []string{"hello", "get"}, got, assumes("a subscription sends nothing after OnConnect has failed"))
+		assert.NoError(f, f.client.Ping(f.Context()).Err(),
+			assumes("a copy's failed subscription leaves the application's client usable"))
 	})
 }
 
@@ -187,20 +203,27 @@ func TestGoRedisBoundsADetourByTheTimeoutOfTheCopy(t *testing.T) {
 			err = conn.Get(f.Context(), "key").Err()
 			took = time.Since(start)
 		})
-		f.assume(errors.Is(err, os.ErrDeadlineExceeded) && took == time.Second, "a command in OnConnect has the timeout of the copy, and no retry")
+
+		assert.ErrorIs(f, err, os.ErrDeadlineExceeded, assumes("a command in OnConnect can time out"))
+		assert.Equal(f, time.Second, took, assumes("a command in OnConnect has the copy's timeout, and is not retried"))
 	})
 }
 
 // A countingLimiter is an application's circuit breaker that counts its calls.
 type countingLimiter struct{ calls atomic.Int32 }
 
-func (l *countingLimiter) Allow() error       { l.calls.Add(1); return nil }
+func (l *countingLimiter) Allow() error {
+	l.calls.Add(1)
+	return nil
+}
+
 func (l *countingLimiter) ReportResult(error) { l.calls.Add(1) }
 
 func TestGoRedisKeepsADetourFromTheLimiter(t *testing.T) {
 	limiter := new(countingLimiter)
 	withFixture(t, func(o *redis.Options) { o.Limiter = limiter }, func(f *fixture) {
 		f.onDetour(func(conn *redis.Conn) { conn.Get(f.Context(), "key") })
-		f.assume(limiter.calls.Load() == 0, "a subscription uses the Limiter of the copy, which has none")
+
+		assert.Zero(f, limiter.calls.Load(), assumes("a subscription uses the Limiter of the copy, which has none"))
 	})
 }

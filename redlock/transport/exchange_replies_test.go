@@ -11,13 +11,14 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
 // A reply that reaches the wrong call is a vote that the master has not given. So each test in this
-// file takes one of the ways in which a batch is cut up or sent again, with calls whose replies differ.
+// file covers one of the ways in which a batch is split or retried, with calls whose replies differ.
 
 // A fixture is a simulated server with a go-redis client, in virtual time.
 type fixture struct {
@@ -27,7 +28,7 @@ type fixture struct {
 	client *redis.Client
 	master *Redis
 
-	// batch has the calls that send will send, and want has the summary of the right reply to each.
+	// batch has the calls that sendAndCheck will send, and want has the summary of each expected reply.
 	batch []Call
 	want  []string
 }
@@ -42,6 +43,7 @@ func withFixture(t *testing.T, change func(*redis.Options), test func(*fixture))
 		defer network.Close()
 		f := &fixture{T: t, server: network.NewServer()}
 		f.link = f.server.NewLink(time.Millisecond)
+
 		o := f.link.Options()
 		o.PoolSize, o.DialerRetries, o.MaxRetries = fixturePoolSize, 1, -1
 		if change != nil {
@@ -50,6 +52,7 @@ func withFixture(t *testing.T, change func(*redis.Options), test func(*fixture))
 		f.client = redis.NewClient(o)
 		defer f.client.Close()
 		f.master = NewRedis(f.client, 1)
+
 		test(f)
 	})
 }
@@ -76,7 +79,8 @@ func (f *fixture) pausePool() {
 	time.Sleep(10 * time.Millisecond) // the pool dials once more in the background, and then sleeps
 }
 
-// add adds a request to the batch. Unless holder is "", the key of its lock gets that value first.
+// add adds a request to the batch, and want as the summary of its expected reply. Unless holder is
+// empty, add first stores it in the lock's key.
 func (f *fixture) add(r Request, holder, want string) {
 	r.Timeout = time.Second
 	if r.Op != OpLook {
@@ -86,7 +90,8 @@ func (f *fixture) add(r Request, holder, want string) {
 		f.server.Do("SET", r.Name, holder, "PX", "60000")
 	}
 	new(Masters).prepare(&r)
-	f.batch, f.want = append(f.batch, Call{Request: &r}), append(f.want, want)
+	f.batch = append(f.batch, Call{Request: &r})
+	f.want = append(f.want, want)
 }
 
 // addExtension adds an extension that succeeds, and whose reply shows a counter of its own.
@@ -106,20 +111,20 @@ func (f *fixture) addMixture() {
 	f.add(Request{Op: OpExtend, Name: "lost" + n, Token: 1}, "thief"+n, "held by thief"+n)
 }
 
-// send gives the batch to the master, and checks the reply to each call.
-func (f *fixture) send() {
+// sendAndCheck gives the batch to the master, and checks the reply to each call.
+func (f *fixture) sendAndCheck() {
 	f.Helper()
 	q := &singleBatch{batch: f.batch, settled: make(chan struct{})}
 	f.master.Serve(q)
 	<-q.settled
+
 	for i, call := range f.batch {
-		if got := summary(call.Reply); got != f.want[i] {
-			f.Errorf("call %d, %v of %q: got %q, want %q", i, call.Op, call.Name, got, f.want[i])
-		}
+		assert.Equal(f, f.want[i], summary(call.Reply), "call %d, %v of %q", i, call.Op, call.Name)
 	}
 	f.batch, f.want = nil, nil
 }
 
+// summary describes a reply in a few words, such as "done TOKEN" or "held by VALUE".
 func summary(r Reply) string {
 	switch {
 	case failedIn("dial", r.Err):
@@ -183,7 +188,8 @@ func (h *refusingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 
 func (h *refusingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
-		if cmds = slices.DeleteFunc(slices.Clone(cmds), h.refuses); len(cmds) == 0 {
+		cmds = slices.DeleteFunc(slices.Clone(cmds), h.refuses)
+		if len(cmds) == 0 {
 			return h.err
 		}
 		return next(ctx, cmds)
@@ -193,11 +199,11 @@ func (h *refusingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis
 // warmUp opens a connection and loads the script.
 func (f *fixture) warmUp() {
 	f.addExtension("first")
-	f.send()
+	f.sendAndCheck()
 }
 
 const (
-	always    = 1000
+	always    = 1000 // more refusals than any test uses up
 	deniedKey = "NOPERM this user has no permissions to access one of the keys used as arguments"
 )
 
@@ -211,7 +217,8 @@ func TestDetourGivesEachExtensionItsOwnReply(t *testing.T) {
 		f.addExtension("b")
 		f.add(Request{Op: OpAcquire, Name: "free"}, "", "no connection")
 		f.addExtension("c")
-		f.send()
+
+		f.sendAndCheck()
 	})
 }
 
@@ -221,7 +228,8 @@ func TestBatchOfSeveralScriptCallsGivesEachCallItsOwnReply(t *testing.T) {
 			for len(f.batch) <= maxBatch {
 				f.addMixture()
 			}
-			f.send()
+
+			f.sendAndCheck()
 		}
 	})
 }
@@ -235,7 +243,8 @@ func TestScriptThatVanishesInABatchLeavesEachCallItsOwnReply(t *testing.T) {
 		}
 		f.addExtension("unlucky")
 		f.addMixture() // may run twice, and its release must stay a success
-		f.send()
+
+		f.sendAndCheck()
 	})
 }
 
@@ -245,7 +254,8 @@ func TestRefusedKeyFailsOnlyItsOwnCall(t *testing.T) {
 		f.addMixture()
 		f.add(Request{Op: OpExtend, Name: "forbidden", Token: 1}, "ours", deniedKey)
 		f.addMixture()
-		f.send()
+
+		f.sendAndCheck()
 	})
 }
 
@@ -258,7 +268,8 @@ func TestReleaseWithLegacyPermissionsGetsItsOwnReply(t *testing.T) {
 		f.add(Request{Op: OpRelease, Name: "old"}, "ours", "done 0")
 		f.add(Request{Op: OpRelease, Name: "old and gone"}, "", "gone")
 		f.addMixture()
-		f.send()
+
+		f.sendAndCheck()
 	})
 }
 
@@ -271,7 +282,8 @@ func TestCallThatWaitsForAMovingSlotGetsItsOwnReply(t *testing.T) {
 		f.addExtension("moving")
 		f.addMixture()
 		f.add(Request{Op: OpAcquire, Name: "moving too"}, "rival", "held by rival")
-		f.send()
+
+		f.sendAndCheck()
 	})
 }
 
@@ -279,19 +291,20 @@ func TestCallThatWaitsForAMovingSlotGetsItsOwnReply(t *testing.T) {
 func TestBatchThatIsSentAgainGivesEachCallItsOwnReply(t *testing.T) {
 	onBothPaths(t, func(f *fixture) {
 		f.addMixture() // a wrapped client has another pool for pipelines
-		f.send()
+		f.sendAndCheck()
 		f.addMixture()
 		f.add(Request{Op: OpRelease, Name: "lapsed", Lapsed: true}, "", "gone")
 		f.addMixture()
+
 		heal := f.link.Break(simredis.Fault{HoldsReplies: true})
 		time.AfterFunc(10*time.Millisecond, func() {
-			if value, _ := f.server.Get("released0"); value != "" {
-				f.Error("the server has not run the batch before its connection breaks")
-			}
+			value, _ := f.server.Get("released0")
+			assert.Empty(f, value, "the server must run the batch before the connection breaks")
 			f.link.Reset()
 			heal()
 		})
-		f.send()
+
+		f.sendAndCheck()
 	})
 }
 
@@ -300,9 +313,11 @@ func TestBatchWithExtraKeysGivesEachCallItsOwnSlots(t *testing.T) {
 		for _, name := range []string{"a", "b"} {
 			f.addMixture()
 			f.server.Do("SET", SlotKey(name, 1), "second of "+name, "PX", "60000")
-			f.add(Request{Op: OpAcquire, Name: name, Kind: Kind{Slots: 2, Slot: 1}}, "first of "+name, "held by second of "+name)
+			secondSlot := Request{Op: OpAcquire, Name: name, Kind: Kind{Slots: 2, Slot: 1}}
+			f.add(secondSlot, "first of "+name, "held by second of "+name)
 		}
-		f.send()
+
+		f.sendAndCheck()
 	})
 }
 
@@ -313,21 +328,22 @@ func TestLookGivesEachCallItsOwnReply(t *testing.T) {
 		f.add(LastSlotRequest("slots", 4), "", "done 2")
 		f.add(LookRequest("free", "free"), "", "gone")
 		f.add(LookRequest("b", "b"), "holder of b", "has holder of b")
-		f.send()
+
+		f.sendAndCheck()
 	})
 }
 
 func TestReadKeepsTheServerOfAnEarlierSuccess(t *testing.T) {
-	former, present := serverOf("1"), serverOf("2")
+	former, current := serverOf("1"), serverOf("2")
 	part := unsentBatch(Request{Op: OpExtend}, Request{Op: OpExtend}, Request{Op: OpExtend})
 	part[1].Reply = Reply{Token: 7, Server: former}
-	w := &worker{conn: &connection{server: present}, lastServer: present}
-	w.read("5\nG\nG", part)
-	for i, want := range []Reply{{Token: 5, Server: present}, {Token: 7, Server: former}, {Status: Gone, Server: present}} {
-		if part[i].Reply != want {
-			t.Errorf("call %d: got %+v, want %+v", i, part[i].Reply, want)
-		}
-	}
+	w := &worker{conn: &connection{server: current}, lastServer: current}
+
+	w.read("5\nG\nG", part) // done with token 5, gone, gone
+
+	assert.Equal(t, Reply{Token: 5, Server: current}, part[0].Reply)
+	assert.Equal(t, Reply{Token: 7, Server: former}, part[1].Reply)
+	assert.Equal(t, Reply{Status: Gone, Server: current}, part[2].Reply)
 }
 
 // The router spreads these requests over the queues of three shards, each for ordinary requests, slow
@@ -341,6 +357,7 @@ func TestGatherGivesEachRequestItsOwnReplyFromAllQueues(t *testing.T) {
 			pending:    map[string]*pendingLock{},
 		}
 		masters.routers[0].shards.loaded.Store(true)
+
 		for i := range 4 {
 			f.addMixture()
 			f.addExtension(fmt.Sprint("slow", i))
@@ -348,13 +365,13 @@ func TestGatherGivesEachRequestItsOwnReplyFromAllQueues(t *testing.T) {
 			name := strings.Repeat("x", i+1)
 			f.add(LookRequest(name, name), name, "has "+name)
 		}
+
 		replies := masters.Gather(f.Context(), time.Second, len(f.batch), func(i int, to Receiver) {
 			masters.SendTo(0, f.batch[i].Request, to)
 		})
+
 		for i, reply := range replies {
-			if got := summary(reply); got != f.want[i] {
-				f.Errorf("%v of %q: got %q, want %q", f.batch[i].Op, f.batch[i].Name, got, f.want[i])
-			}
+			assert.Equal(f, f.want[i], summary(reply), "%v of %q", f.batch[i].Op, f.batch[i].Name)
 		}
 	})
 }

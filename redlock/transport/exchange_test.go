@@ -1,11 +1,11 @@
 package transport
 
 import (
-	"errors"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
@@ -18,8 +18,9 @@ func TestRequestFailsIfItIsNotSent(t *testing.T) {
 	blocked.abandoned.Store(maxAbandoned)
 	masters := NewMasters([]Master{blocked}, clock.System())
 	defer masters.Close()
-	reply := masters.Ask(t.Context(), 0, Request{Op: OpAcquire, Name: "lock", Value: "value", TTL: time.Hour, Timeout: time.Hour})
-	if !errors.Is(reply.Err, errBlocked) {
-		t.Errorf("got %+v, want an error", reply)
-	}
+	acquire := Request{Op: OpAcquire, Name: "lock", Value: "value", TTL: time.Hour, Timeout: time.Hour}
+
+	reply := masters.Ask(t.Context(), 0, acquire)
+
+	assert.ErrorIs(t, reply.Err, errBlocked)
 }

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var errNoKeyAccess = scriptError("NOPERM No permissions to access a key")
@@ -34,99 +34,112 @@ func TestErrorShowsWhatBecameOfTheConnection(t *testing.T) {
 		scriptError("ERR unknown"):       {unfit: true},
 		errNoKeyAccess:                   {unfit: true},
 	} {
-		if got := (result{noConnection(err), isBroken(err), replyLost(err), suggestsUnfit(err)}); got != want {
-			t.Errorf("%v: got %+v, want %+v", err, got, want)
-		}
+		assert.Equal(t, want.noConnection, noConnection(err), "noConnection(%q)", err)
+		assert.Equal(t, want.broken, isBroken(err), "isBroken(%q)", err)
+		assert.Equal(t, want.replyLost, replyLost(err), "replyLost(%q)", err)
+		assert.Equal(t, want.unfit, suggestsUnfit(err), "suggestsUnfit(%q)", err)
 	}
 }
 
 func TestTurnedAwayTellsAClosedConnectionFromATimeout(t *testing.T) {
 	for err, want := range map[error]bool{
-		io.EOF: true, errMaxClients: true,
+		io.EOF:        true,
+		errMaxClients: true,
+
 		&net.OpError{Op: "read", Err: syscall.ECONNRESET}:      true,
 		&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}:  false,
 		&net.OpError{Op: "write", Err: os.ErrDeadlineExceeded}: false,
 		&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}:    false,
 	} {
-		if got := TurnedAway(err); got != want {
-			t.Errorf("%v: got %v, want %v", err, got, want)
-		}
+		assert.Equal(t, want, TurnedAway(err), "TurnedAway(%q)", err)
 	}
 }
 
 func TestIsTransientCountsARedirectOnlyForAClientThatFollowsIt(t *testing.T) {
 	cluster, single := endpoint{}, endpoint{single: new(redis.Client)}
-	for text, want := range map[scriptError][2]bool{
-		"TRYAGAIN later": {true, true}, "MOVED 1 127.0.0.1:1": {true, false}, "OOM no memory": {},
+
+	for err, want := range map[scriptError]struct{ cluster, single bool }{
+		"TRYAGAIN later":      {cluster: true, single: true},
+		"MOVED 1 127.0.0.1:1": {cluster: true},
+		"OOM no memory":       {},
 	} {
-		if got := [2]bool{cluster.isTransient(text), single.isTransient(text)}; got != want {
-			t.Errorf("%v: got %v, want %v", text, got, want)
-		}
+		assert.Equal(t, want.cluster, cluster.isTransient(err), "%q on a cluster", err)
+		assert.Equal(t, want.single, single.isTransient(err), "%q on a single server", err)
 	}
 }
 
 func TestDeniesKeyAndDeniesSelectTellPermissionsApart(t *testing.T) {
-	for err, want := range map[error][2]bool{
-		errNoKeyAccess: {true, false},
-		scriptError("NOPERM no permissions to run the 'select' command"): {false, true},
-		scriptError("NOPERM No permissions to access a channel"):         {},
-		scriptError("ERR 'select' cannot access this key"):               {},
-	} {
-		if got := [2]bool{DeniesKey(err), DeniesSelect(err)}; got != want {
-			t.Errorf("%v: got %v, want %v", err, got, want)
-		}
+	tests := []struct {
+		name                    string
+		err                     scriptError
+		deniesKey, deniesSelect bool
+	}{
+		{name: "key", err: errNoKeyAccess, deniesKey: true},
+		{name: "SELECT", err: "NOPERM no permissions to run the 'select' command", deniesSelect: true},
+		{name: "channel", err: "NOPERM No permissions to access a channel"},
+		{name: "not an ACL error", err: "ERR 'select' cannot access this key"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.deniesKey, DeniesKey(tt.err))
+			assert.Equal(t, tt.deniesSelect, DeniesSelect(tt.err))
+		})
 	}
 }
 
-// An error of a context would make the caller think that its own context has ended.
+// A context error would make the caller think that its own context is done.
 func TestExplainTurnsEachTimeoutIntoTooLate(t *testing.T) {
-	for _, err := range []error{&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, context.DeadlineExceeded, context.Canceled} {
-		got := explain(err, time.Second)
-		testenv.ErrorContains(t, got, "no answer within 1s")
-		if !errors.Is(got, os.ErrDeadlineExceeded) || errors.Is(got, err) {
-			t.Errorf("%v becomes %v", err, got)
-		}
+	readTimeout := &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}
+	for _, timeout := range []error{readTimeout, context.DeadlineExceeded, context.Canceled} {
+		got := explain(timeout, time.Second)
+
+		assert.ErrorContains(t, got, "no answer within 1s")
+		assert.ErrorIs(t, got, os.ErrDeadlineExceeded)
+		assert.NotErrorIs(t, got, timeout)
 	}
-	testenv.ErrorContains(t, explain(redis.ErrPoolTimeout, time.Second), poolAdvice)
+}
+
+func TestExplainAddsAdviceToAPoolTimeout(t *testing.T) {
+	require.ErrorContains(t, explain(redis.ErrPoolTimeout, time.Second), poolAdvice)
 }
 
 func TestExplainNamesTheFileOfALineInTheScript(t *testing.T) {
 	last := strings.Count(join("batch.lua"), "\n")
 	for line, want := range map[int]string{last: "batch.lua:" + strconv.Itoa(last), last + 1: "keys.lua:1"} {
-		if got := explain(scriptError("ERR user_script:"+strconv.Itoa(line)), time.Second); got.Error() != "ERR "+want {
-			t.Errorf("line %d: got %q, want %q", line, got, want)
-		}
+		got := explain(scriptError("ERR user_script:"+strconv.Itoa(line)), time.Second)
+
+		assert.EqualError(t, got, "ERR "+want, "line %d", line)
 	}
 }
 
 func TestRedactErrorReplacesOnlyAnErrorWithASecret(t *testing.T) {
-	if got := RedactError(errors.New("dial redis://user:secret@host")); got.Error() != "dial redis://host" {
-		t.Errorf("got %q", got)
-	}
-	testenv.ErrorIs(t, RedactError(io.EOF), io.EOF)
+	assert.EqualError(t, RedactError(errors.New("dial redis://user:secret@host")), "dial redis://host")
+	assert.ErrorIs(t, RedactError(io.EOF), io.EOF)
 }
 
 func TestKeyRulesEscapesPatternsAndUnprintableBytes(t *testing.T) {
-	if got, want := KeyRules("a*b c", "é\n\xff"), `'~a\*b?c' '~é??'`; got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
+	assert.Equal(t, `'~a\*b?c' '~é??'`, KeyRules("a*b c", "é\n\xff"))
 }
 
 // If a call of the batch has run, a second release would find the lock lost.
 func TestSuggestsFormerUserOnlyIfNoCallHasRun(t *testing.T) {
 	call := func(op Op, err error) Call { return Call{Request: &Request{Op: op}, Reply: Reply{Err: err}} }
-	for about, c := range map[string]struct {
+	denied := func(op Op) Call { return call(op, errNoKeyAccess) }
+
+	tests := []struct {
+		name  string
 		batch []Call
 		want  bool
 	}{
-		"all are denied":        {[]Call{call(OpAcquire, errNoKeyAccess), call(OpWait, errNoKeyAccess)}, true},
-		"one has run":           {[]Call{call(OpAcquire, errNoKeyAccess), call(OpRelease, nil)}, false},
-		"one may have run":      {[]Call{call(OpAcquire, errNoKeyAccess), call(OpRelease, io.EOF)}, false},
-		"only the further keys": {[]Call{call(OpWait, errNoKeyAccess), call(OpLeave, errNoKeyAccess), call(OpLook, errNoKeyAccess)}, false},
-		"a command is denied":   {[]Call{call(OpWait, scriptError("NOPERM no evalsha"))}, true},
-	} {
-		if got := suggestsFormerUser(c.batch); got != c.want {
-			t.Errorf("%s: got %t", about, got)
-		}
+		{name: "all are denied", batch: []Call{denied(OpAcquire), denied(OpWait)}, want: true},
+		{name: "one has run", batch: []Call{denied(OpAcquire), call(OpRelease, nil)}, want: false},
+		{name: "one may have run", batch: []Call{denied(OpAcquire), call(OpRelease, io.EOF)}, want: false},
+		{name: "only extra keys are denied", batch: []Call{denied(OpWait), denied(OpLeave), denied(OpLook)}, want: false},
+		{name: "a command is denied", batch: []Call{call(OpWait, scriptError("NOPERM no evalsha"))}, want: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.want, suggestsFormerUser(tt.batch))
+		})
 	}
 }

@@ -9,180 +9,251 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// A line is the way to one server, in virtual time. It checks the order in which requests and replies arrive.
-type line struct {
+const ms = time.Millisecond
+
+// A simulatedPath is the network path to one master, in virtual time. It checks that each lock's
+// requests and replies arrive in order.
+type simulatedPath struct {
 	t       *testing.T
 	clock   *clock.Virtual
 	masters *Masters
-	delay   func() time.Duration // of one direction
-	fails   func() bool          // a batch, or the search for a connection
+	delay   func() time.Duration // one way
+	fails   func() bool          // whether the next batch, or the next search for an idle connection, fails
 
-	filled            bool // the pool
-	wanted            int  // connections, when the pool was last filled
-	flying, most      int  // batches
-	sent              Token
-	arrived, answered map[string]Token // the last request of each lock
-	took              map[Token]time.Duration
+	filled                bool // whether the pool has extra connections
+	wanted                int  // connections requested when the pool was last filled
+	inFlight, maxInFlight int  // batches
+
+	sent              Token                   // requests are numbered by their tokens
+	arrived, answered map[string]Token        // the last request of each lock
+	took              map[Token]time.Duration // the latency of each answered request
 }
 
-func newLine(t *testing.T, masters int, roundTrip time.Duration) *line {
-	l := &line{t: t, clock: clock.NewVirtual(time.Time{}), arrived: map[string]Token{}, answered: map[string]Token{}, took: map[Token]time.Duration{}}
-	l.delay, l.fails = func() time.Duration { return roundTrip / 2 }, func() bool { return false }
-	l.masters = NewMasters(slices.Repeat([]Master{l}, masters), l.clock)
-	l.masters.queues[0].lanes = nil
-	l.masters.queues[0].setLanes(slices.Repeat([]Master{l}, maxLanes)...)
-	return l
+// newSimulatedPath returns the path to the first of a client's masters. The other masters get no
+// requests, but their number affects the pacer.
+func newSimulatedPath(t *testing.T, masters int, roundTrip time.Duration) *simulatedPath {
+	path := &simulatedPath{
+		t:        t,
+		clock:    clock.NewVirtual(time.Time{}),
+		delay:    func() time.Duration { return roundTrip / 2 },
+		fails:    func() bool { return false },
+		arrived:  map[string]Token{},
+		answered: map[string]Token{},
+		took:     map[Token]time.Duration{},
+	}
+	path.masters = NewMasters(slices.Repeat([]Master{path}, masters), path.clock)
+	path.masters.queues[0].lanes = nil
+	path.masters.queues[0].setLanes(slices.Repeat([]Master{path}, maxLanes)...)
+	return path
 }
 
-func (l *line) Name() string                       { return "master" }
-func (l *line) connected() bool                    { return l.filled && !l.fails() }
-func (l *line) fillPool(n, _ int, _ time.Duration) { l.filled, l.wanted = true, n }
-func (l *line) Serve(q Queue)                      { l.clock.AfterFunc(time.Microsecond, func() { l.carry(q) }) }
+func (path *simulatedPath) Name() string                       { return "master" }
+func (path *simulatedPath) connected() bool                    { return path.filled && !path.fails() }
+func (path *simulatedPath) fillPool(n, _ int, _ time.Duration) { path.filled, path.wanted = true, n }
+func (path *simulatedPath) Serve(q Queue) {
+	path.clock.AfterFunc(time.Microsecond, func() { path.carry(q) })
+}
 
-func (l *line) carry(q Queue) {
+// carry takes the next batch to the master, and its replies back.
+func (path *simulatedPath) carry(q Queue) {
 	batch, _ := q.Take()
 	if batch == nil {
 		return
 	}
-	l.flying++
-	l.most = max(l.most, l.flying)
-	l.clock.AfterFunc(l.delay(), func() {
+
+	path.inFlight++
+	path.maxInFlight = max(path.maxInFlight, path.inFlight)
+	path.clock.AfterFunc(path.delay(), func() {
 		for _, call := range batch {
-			l.inOrder(l.arrived, call.Request)
+			path.requireInOrder(path.arrived, call.Request)
 		}
-		if l.fails() {
+		if path.fails() {
 			batch[0].Reply.Err = errNotSent
 		}
-		l.clock.AfterFunc(l.delay(), func() {
-			l.flying--
+		path.clock.AfterFunc(path.delay(), func() {
+			path.inFlight--
 			q.Settle()
-			l.Serve(q)
+			path.Serve(q)
 		})
 	})
 }
 
-func (l *line) inOrder(last map[string]Token, r *Request) {
-	if r.Token <= last[r.Name] {
-		l.t.Fatalf("lock %s: request %d comes after %d", r.Name, r.Token, last[r.Name])
-	}
+// requireInOrder checks that r is later than the last request of its lock, and records it.
+func (path *simulatedPath) requireInOrder(last map[string]Token, r *Request) {
+	require.Greater(path.t, r.Token, last[r.Name], "order of the requests for lock %s", r.Name)
 	last[r.Name] = r.Token
 }
 
 // send numbers a request by its token. It calls then with the reply.
-func (l *line) send(r Request, then func()) {
-	l.sent++
-	r.Token = l.sent
-	start := l.clock.Now()
-	l.masters.SendTo(0, &r, receiverFunc(func(reply Reply) {
-		if _, again := l.took[r.Token]; again {
-			l.t.Fatalf("request %d has two replies", r.Token)
-		}
-		if l.took[r.Token] = l.clock.Now().Since(start); reply.Err == nil {
-			l.inOrder(l.answered, &r)
+func (path *simulatedPath) send(r Request, then func()) {
+	path.sent++
+	r.Token = path.sent
+	start := path.clock.Now()
+	path.masters.SendTo(0, &r, receiverFunc(func(reply Reply) {
+		_, duplicate := path.took[r.Token]
+		require.False(path.t, duplicate, "request %d has two replies", r.Token)
+		path.took[r.Token] = path.clock.Now().Since(start)
+		if reply.Err == nil {
+			path.requireInOrder(path.answered, &r)
 		}
 		then()
 	}))
+}
+
+// sendSteadily sends n requests, one per period, each for a new lock.
+func (path *simulatedPath) sendSteadily(n int, period time.Duration) {
+	for range n {
+		path.send(Request{Name: fmt.Sprint(path.sent), Timeout: time.Minute}, func() {})
+		path.clock.Advance(period)
+	}
+}
+
+// jitter returns a source of random delays from base up to base+spread.
+func jitter(random *rand.Rand, base, spread time.Duration) func() time.Duration {
+	return func() time.Duration { return base + time.Duration(random.Int64N(int64(spread))) }
 }
 
 func TestLanesKeepTheOrderOfEachLockAndAnswerEachRequest(t *testing.T) {
 	const seeds = 200
 	overlapped := 0
 	for seed := range uint64(seeds) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			random, l := rand.New(rand.NewPCG(seed, 0)), newLine(t, 1, 0)
-			upTo := func(d time.Duration) time.Duration { return 1 + time.Duration(random.Int64N(int64(d))) }
-			distance, locks := upTo(20*time.Millisecond), 1+random.IntN(40)
-			l.delay = func() time.Duration { return distance/2 + upTo(distance/3<<(6*(random.IntN(30)/29))) }
-			l.fails = func() bool { return random.IntN(40) == 0 }
-			var send func()
-			send = func() {
-				r := Request{Name: fmt.Sprint(random.IntN(locks)), Timeout: upTo(30 * distance), Kind: Kind{Shared: random.IntN(2) == 0}}
-				l.send(r, func() {
-					if random.IntN(4) == 0 {
-						send()
-					}
-				})
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			path := newSimulatedPath(t, 1, 0)
+
+			path.sendRandomTraffic(rand.New(rand.NewPCG(seed, 0)))
+			path.clock.Advance(time.Hour)
+
+			assert.Len(t, path.took, int(path.sent), "each request must have a reply")
+			assert.LessOrEqual(t, path.maxInFlight, maxLanes)
+			assert.Zero(t, path.masters.queues[0].serving, "lanes still in use")
+			assert.Empty(t, path.masters.queues[0].inFlight, "locks still in flight")
+			if path.maxInFlight >= 3 {
+				overlapped++
 			}
-			for range 400 {
-				for range 1 + 80*(random.IntN(100)/99) { // now and then more than a batch holds
-					send()
-				}
-				l.clock.Advance(upTo(distance / 4))
-			}
-			l.clock.Advance(time.Hour)
-			if q := &l.masters.queues[0]; len(l.took) != int(l.sent) || l.most > maxLanes || q.serving+len(q.inFlight) > 0 {
-				t.Errorf("%d replies to %d requests; %d batches at a time; %d lanes and %v are left", len(l.took), l.sent, l.most, q.serving, q.inFlight)
-			}
-			overlapped += min(l.most/3, 1)
 		})
 	}
-	if overlapped < seeds/2 {
-		t.Errorf("only %d schedules had three batches in flight", overlapped)
+
+	assert.GreaterOrEqual(t, overlapped, seeds/2, "schedules with at least three batches in flight")
+}
+
+// sendRandomTraffic sends requests for up to 40 locks, with occasional bursts, latency spikes and
+// failures. A quarter of the replies trigger another request.
+func (path *simulatedPath) sendRandomTraffic(random *rand.Rand) {
+	upTo := func(d time.Duration) time.Duration { return 1 + time.Duration(random.Int64N(int64(d))) }
+	oneIn := func(n int) bool { return random.IntN(n) == n-1 }
+	distance, locks := upTo(20*ms), 1+random.IntN(40)
+
+	path.fails = func() bool { return random.IntN(40) == 0 }
+	path.delay = func() time.Duration {
+		spread := distance / 3
+		if oneIn(30) {
+			spread *= 64
+		}
+		return distance/2 + upTo(spread)
+	}
+
+	var send func()
+	send = func() {
+		r := Request{
+			Name:    fmt.Sprint(random.IntN(locks)),
+			Timeout: upTo(30 * distance),
+			Kind:    Kind{Shared: random.IntN(2) == 0},
+		}
+		path.send(r, func() {
+			if random.IntN(4) == 0 {
+				send()
+			}
+		})
+	}
+
+	for range 400 {
+		burst := 1
+		if oneIn(100) {
+			burst = 81 // about as much as a batch holds
+		}
+		for range burst {
+			send()
+		}
+		path.clock.Advance(upTo(distance / 4))
 	}
 }
 
 func TestLanesOpenNoConnectionForACallThatMustWaitForItsLock(t *testing.T) {
 	const roundTrip = 30 * time.Millisecond
-	l := newLine(t, 1, roundTrip)
+	path := newSimulatedPath(t, 1, roundTrip)
 	send := func(lock string) {
-		l.send(Request{Name: lock, Timeout: time.Second}, func() {})
-		l.clock.Advance(time.Millisecond)
+		path.send(Request{Name: lock, Timeout: time.Second}, func() {})
+		path.clock.Advance(time.Millisecond)
 	}
-	for range minTrips {
+	for range minTrips { // lets the pacer measure the round trip
 		send("a")
-		l.clock.Advance(roundTrip)
+		path.clock.Advance(roundTrip)
 	}
+
 	for _, lock := range []string{"a", "a", "a", "b"} {
 		send(lock)
 	}
-	if l.wanted != 1 {
-		t.Errorf("the queue wants %d more connections, but only the call for b can leave", l.wanted)
-	}
+
+	assert.Equal(t, 1, path.wanted, "extra connections, when only the call for b can be sent")
 }
 
 func TestLanesOverlapOnlyWhereItPays(t *testing.T) {
-	const ms = time.Millisecond
-	for about, c := range map[string]struct {
+	const requests, warmUp = 3000, 2850
+	tests := []struct {
+		name              string
 		masters           int
 		roundTrip, period time.Duration
-		strict, overlaps  bool
+		strict            bool
+		overlaps          bool
 	}{
-		"five distant masters": {5, 30 * ms, 3 * ms, false, true},
-		"one master nearby":    {1, 2 * ms, ms / 7, false, true},
-		"five masters nearby":  {5, 2 * ms, ms / 7, false, false},
-		"rare requests":        {5, 30 * ms, time.Second, false, false},
-		"strict mode":          {5, 30 * ms, 3 * ms, true, false},
-	} {
-		l := newLine(t, c.masters, c.roundTrip)
-		for i := range 3000 {
-			l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute, Strict: c.strict}, func() {})
-			l.clock.Advance(c.period)
-		}
-		if l.filled != c.overlaps || l.most > 1 != c.overlaps {
-			t.Errorf("%s: %d batches at a time; more connections: %v", about, l.most, l.filled)
-		}
-		longest := c.roundTrip * 115 / 100
-		if c.roundTrip <= shortWait { // the last connection would not earn its place
-			longest = c.roundTrip * 120 / 100
-		}
-		for request, took := range l.took {
-			if c.overlaps && request > 2850 && took > longest {
-				t.Errorf("%s: request %d took %v", about, request, took)
+		{name: "five distant masters", masters: 5, roundTrip: 30 * ms, period: 3 * ms, overlaps: true},
+		{name: "one master nearby", masters: 1, roundTrip: 2 * ms, period: ms / 7, overlaps: true},
+		{name: "five masters nearby", masters: 5, roundTrip: 2 * ms, period: ms / 7},
+		{name: "rare requests", masters: 5, roundTrip: 30 * ms, period: time.Second},
+		{name: "strict mode", masters: 5, roundTrip: 30 * ms, period: 3 * ms, strict: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			path := newSimulatedPath(t, tt.masters, tt.roundTrip)
+
+			for i := range requests {
+				path.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute, Strict: tt.strict}, func() {})
+				path.clock.Advance(tt.period)
 			}
-		}
+
+			assert.Equal(t, tt.overlaps, path.filled, "whether more connections were opened")
+			if !tt.overlaps {
+				assert.Equal(t, 1, path.maxInFlight)
+				return
+			}
+			assert.Greater(t, path.maxInFlight, 1)
+
+			longest := tt.roundTrip * 115 / 100
+			if tt.roundTrip <= shortWait { // the last connection would save too little to be opened
+				longest = tt.roundTrip * 120 / 100
+			}
+			for request, took := range path.took {
+				if request > warmUp {
+					assert.LessOrEqual(t, took, longest, "latency of request %d", request)
+				}
+			}
+		})
 	}
 }
 
 // callInTurn starts callers that each send a request shortly after their last one has its reply.
-func (l *line) callInTurn(callers int) {
+func (path *simulatedPath) callInTurn(callers int) {
 	random := rand.New(rand.NewPCG(1, 0))
 	var next func()
 	next = func() {
-		l.clock.AfterFunc(time.Duration(1+random.IntN(200))*time.Microsecond, func() {
-			l.send(Request{Name: fmt.Sprint(l.sent), Timeout: time.Minute}, next)
+		path.clock.AfterFunc(time.Duration(1+random.IntN(200))*time.Microsecond, func() {
+			path.send(Request{Name: fmt.Sprint(path.sent), Timeout: time.Minute}, next)
 		})
 	}
 	for range callers {
@@ -190,61 +261,67 @@ func (l *line) callInTurn(callers int) {
 	}
 }
 
+// steadyLatencies warms up for 100 round trips, and returns the latency of each call in the next 100.
+func steadyLatencies(t *testing.T, masters, callers int, roundTrip time.Duration) []time.Duration {
+	path := newSimulatedPath(t, masters, roundTrip)
+	path.callInTurn(callers)
+	path.clock.Advance(100 * roundTrip)
+
+	clear(path.took)
+	path.clock.Advance(100 * roundTrip)
+	return slices.Collect(maps.Values(path.took))
+}
+
 func TestLanesSeldomMakeAFewCallersWaitOnAShortRoundTrip(t *testing.T) {
 	const roundTrip = 3 * time.Millisecond
-	for masters, most := range map[int]int{1: maxLanes, 5: 4} {
-		for callers := 2; callers <= most; callers++ {
-			l := newLine(t, masters, roundTrip)
-			l.callInTurn(callers)
-			l.clock.Advance(100 * roundTrip)
-			clear(l.took)
-			l.clock.Advance(100 * roundTrip)
-			if perCaller := len(l.took) / callers; perCaller < 90 {
-				t.Errorf("%d callers on %d masters: each made %d calls in 100 round trips", callers, masters, perCaller)
-			}
+	for masters, maxCallers := range map[int]int{1: maxLanes, 5: 4} {
+		for callers := 2; callers <= maxCallers; callers++ {
+			latencies := steadyLatencies(t, masters, callers, roundTrip)
+
+			callsEach := len(latencies) / callers
+			assert.GreaterOrEqual(t, callsEach, 90, "calls in 100 round trips, %d callers on %d masters", callers, masters)
 		}
 	}
 }
 
 func TestLanesNeverMakeAFewCallersWaitOnALongRoundTrip(t *testing.T) {
 	const roundTrip = shortWait + time.Millisecond
-	for masters, most := range map[int]int{1: maxLanes, 5: 4} {
-		for callers := 2; callers <= most; callers++ {
-			l := newLine(t, masters, roundTrip)
-			l.callInTurn(callers)
-			l.clock.Advance(100 * roundTrip)
-			clear(l.took)
-			l.clock.Advance(100 * roundTrip)
-			if longest := slices.Max(slices.Collect(maps.Values(l.took))); longest > roundTrip*101/100 {
-				t.Errorf("%d callers on %d masters: a request took %v", callers, masters, longest)
-			}
+	for masters, maxCallers := range map[int]int{1: maxLanes, 5: 4} {
+		for callers := 2; callers <= maxCallers; callers++ {
+			latencies := steadyLatencies(t, masters, callers, roundTrip)
+
+			assert.LessOrEqual(t, slices.Max(latencies), roundTrip*101/100, "%d callers on %d masters", callers, masters)
 		}
 	}
 }
 
 func TestPacerOverlapsOnLoopbackOnlyForTwoCalls(t *testing.T) {
 	for calls, want := range map[int]time.Duration{2: 0, 3: clock.Forever, 16: clock.Forever} {
-		if got := busyPacer(calls, 50*time.Microsecond).untilNext(calls-1, 0); got != want {
-			t.Errorf("with %d calls, the second batch waits for %v", calls, got)
-		}
+		p := busyPacer(calls, 50*time.Microsecond)
+
+		assert.Equal(t, want, p.untilNext(calls-1, 0), "delay of the second batch with %d calls", calls)
 	}
 }
 
 func TestPacerNeedsNewWaitsBeforeEachAdditionalConnection(t *testing.T) {
-	p := pacer{distance: time.Millisecond, waitHistory: math.MaxUint64}
-	if first, second := p.connectionsFor(1, 0), p.connectionsFor(1, 0); first != 1 || second != 0 {
-		t.Errorf("got %d and then %d connections, want 1 and then none", first, second)
-	}
+	p := pacer{distance: time.Millisecond, waitHistory: math.MaxUint64} // calls waited in every round trip
+
+	first := p.connectionsFor(1, 0)
+	second := p.connectionsFor(1, 0)
+
+	assert.Equal(t, 1, first)
+	assert.Zero(t, second)
 }
 
 func TestPacerStartsABatchThatHasItsShare(t *testing.T) {
-	p := busyPacer(2*maxLanes, maxLanes*time.Millisecond)
-	if one, two := p.untilNext(1, 0), p.untilNext(2, 0); one != time.Millisecond || two != 0 {
-		t.Errorf("one call waits for %v, and two wait for %v", one, two)
-	}
+	p := busyPacer(2*maxLanes, maxLanes*ms) // each lane's share is two calls and 1 ms
+
+	assert.Equal(t, ms, p.untilNext(1, 0), "delay with one call waiting")
+	assert.Zero(t, p.untilNext(2, 0), "delay with two calls waiting")
 }
 
-// busyPacer returns a pacer that knows its master's round trip and the demand, and has just sent one call.
+// busyPacer returns a pacer that knows its master's round trip and the demand, and has just sent
+// one call.
 func busyPacer(calls int, roundTrip time.Duration) *pacer {
 	p := &pacer{masters: 1, lanes: maxLanes}
 	for range minTrips {
@@ -257,136 +334,122 @@ func busyPacer(calls int, roundTrip time.Duration) *pacer {
 }
 
 func TestLanesStopOverlappingIfTheMasterFailsOrIsOverloaded(t *testing.T) {
-	const ms = time.Millisecond
+	const callers = 4
 	random := rand.New(rand.NewPCG(1, 0))
-	for trouble, begin := range map[string]func(*line){
-		"silent": func(l *line) { l.fails = func() bool { return true } },
-		"overloaded": func(l *line) {
-			l.delay = func() time.Duration { return 3*ms + time.Duration(random.Int64N(int64(20*ms))) }
-		},
+	for name, startFault := range map[string]func(*simulatedPath){
+		"failing":    func(path *simulatedPath) { path.fails = func() bool { return true } },
+		"overloaded": func(path *simulatedPath) { path.delay = jitter(random, 3*ms, 20*ms) },
 	} {
-		l := newLine(t, 1, 2*ms)
-		l.callInTurn(4)
-		l.clock.Advance(200 * ms)
-		before := l.most
-		begin(l)
-		l.clock.Advance(100 * ms)
-		l.most = 0
-		if l.clock.Advance(time.Second); before != 4 || l.most != 1 {
-			t.Errorf("the master got %d batches at a time, and %d when it was %s", before, l.most, trouble)
-		}
+		t.Run(name, func(t *testing.T) {
+			path := newSimulatedPath(t, 1, 2*ms)
+			path.callInTurn(callers)
+			path.clock.Advance(200 * ms)
+			require.Equal(t, callers, path.maxInFlight, "before the fault")
+
+			startFault(path)
+			path.clock.Advance(100 * ms) // lets the pacer notice
+			path.maxInFlight = 0
+			path.clock.Advance(time.Second)
+
+			assert.Equal(t, 1, path.maxInFlight)
+		})
 	}
 }
 
 func TestLanesOverlapAlthoughFsyncMakesShortRoundTripsVary(t *testing.T) {
-	const ms = time.Millisecond
-	random, l := rand.New(rand.NewPCG(1, 0)), newLine(t, 1, 0)
-	l.delay = func() time.Duration { return ms + time.Duration(random.Int64N(int64(ms))) }
-	for i := range 3000 {
-		if i == 2500 {
-			l.most = 0
-		}
-		l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
-		l.clock.Advance(ms / 7)
-	}
-	if l.most < maxLanes/2 {
-		t.Errorf("the master got %d batches at a time", l.most)
-	}
+	path := newSimulatedPath(t, 1, 0)
+	path.delay = jitter(rand.New(rand.NewPCG(1, 0)), ms, ms)
+	path.sendSteadily(2500, ms/7) // warm-up
+	path.maxInFlight = 0
+
+	path.sendSteadily(500, ms/7)
+
+	assert.GreaterOrEqual(t, path.maxInFlight, maxLanes/2)
 }
 
-// If many clients overload the masters, round trips are long too. More batches would add to the load, and so keep the round trips long.
+// If many clients overload the masters, round trips are long too. More batches would add to the
+// load, and so keep the round trips long.
 func TestLanesDoNotMistakeAQueueForDistance(t *testing.T) {
-	const ms = time.Millisecond
-	random, l := rand.New(rand.NewPCG(1, 0)), newLine(t, 5, 2*ms)
-	load := func() {
-		for range 300 {
-			l.send(Request{Name: fmt.Sprint(l.sent), Timeout: time.Minute}, func() {})
-			l.clock.Advance(3 * ms)
-		}
-	}
-	load()
-	l.delay = func() time.Duration { return 3*ms + time.Duration(random.Int64N(int64(20*ms))) }
-	if load(); l.most > 1 {
-		t.Errorf("an overloaded master nearby got %d batches at a time", l.most)
-	}
-	l.delay = func() time.Duration { return 15*ms + time.Duration(random.Int64N(int64(ms/2))) }
-	if load(); l.most < maxLanes/2 {
-		t.Errorf("a master that has moved away got %d batches at a time", l.most)
-	}
+	random, path := rand.New(rand.NewPCG(1, 0)), newSimulatedPath(t, 5, 2*ms)
+	path.sendSteadily(300, 3*ms)
+
+	path.delay = jitter(random, 3*ms, 20*ms)
+	path.sendSteadily(300, 3*ms)
+	assert.Equal(t, 1, path.maxInFlight, "long and erratic round trips mean overload")
+
+	path.delay = jitter(random, 15*ms, ms/2)
+	path.sendSteadily(300, 3*ms)
+	assert.GreaterOrEqual(t, path.maxInFlight, maxLanes/2, "long and steady round trips mean distance")
 }
 
-// A client that starts under overload has never seen a short round trip, and some long ones in a row are alike by chance.
+// A client that starts under overload has never seen a short round trip, and some long ones in a
+// row are alike by chance.
 func TestLanesSeldomOverlapIfOverloadIsAllTheyHaveSeen(t *testing.T) {
-	const ms = time.Millisecond
 	const clients = 50
 	overlapped := 0
 	for seed := range uint64(clients) {
-		random, l := rand.New(rand.NewPCG(seed, 0)), newLine(t, 5, 0)
-		l.delay = func() time.Duration { return 2*ms + time.Duration(random.Int64N(int64(4*ms))) }
-		for i := range 1000 {
-			if i == 200 {
-				l.most = 0
-			}
-			l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
-			l.clock.Advance(2 * ms)
+		path := newSimulatedPath(t, 5, 0)
+		path.delay = jitter(rand.New(rand.NewPCG(seed, 0)), 2*ms, 4*ms)
+		path.sendSteadily(200, 2*ms) // warm-up
+		path.maxInFlight = 0
+
+		path.sendSteadily(800, 2*ms)
+		if path.maxInFlight > 1 {
+			overlapped++
 		}
-		overlapped += min(l.most-1, 1)
 	}
-	if overlapped > clients/10 {
-		t.Errorf("%d of %d clients have overlapped their batches", overlapped, clients)
-	}
+
+	assert.LessOrEqual(t, overlapped, clients/10, "clients that overlapped their batches")
 }
 
 func TestLanesOverlapSoonAfterAMasterHasMovedAway(t *testing.T) {
-	const ms = time.Millisecond
+	const requestsBefore = 200
 	const roundTrip, period = 30 * ms, 3 * ms
-	l := newLine(t, 5, 2*ms)
-	for i := range 600 {
-		if i == 200 {
-			l.delay = func() time.Duration { return roundTrip / 2 }
-		}
-		l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
-		l.clock.Advance(period)
-	}
-	for request, took := range l.took {
-		if settled := time.Duration(request-200)*period > (fewTrips+2)*roundTrip; settled && took > roundTrip*115/100 {
-			t.Errorf("request %d took %v", request, took)
+	path := newSimulatedPath(t, 5, 2*ms)
+	path.sendSteadily(requestsBefore, period)
+
+	path.delay = func() time.Duration { return roundTrip / 2 }
+	path.sendSteadily(400, period)
+
+	for request, took := range path.took {
+		sinceMove := time.Duration(request-requestsBefore) * period
+		if sinceMove > (fewTrips+2)*roundTrip {
+			assert.LessOrEqual(t, took, roundTrip*115/100, "latency of request %d", request)
 		}
 	}
 }
 
 func TestLanesOpenNoConnectionForOneCallAtATime(t *testing.T) {
-	l := newLine(t, 1, 30*time.Millisecond)
+	path := newSimulatedPath(t, 1, 30*time.Millisecond)
 	var next func()
-	next = func() { l.send(Request{Name: fmt.Sprint(l.sent), Timeout: time.Minute}, next) }
+	next = func() { path.send(Request{Name: fmt.Sprint(path.sent), Timeout: time.Minute}, next) }
+
 	next()
-	if l.clock.Advance(5 * time.Second); l.filled {
-		t.Error("the client has opened a connection, although no request waits")
-	}
+	path.clock.Advance(5 * time.Second)
+
+	assert.False(t, path.filled, "the client has opened a connection, although no request waits")
 }
 
 func TestLanesTakeNoIdleConnectionForRareConcurrentCalls(t *testing.T) {
 	const roundTrip = 2 * time.Millisecond
-	random, l := rand.New(rand.NewPCG(1, 0)), newLine(t, 1, roundTrip)
-	l.filled = true
+	random, path := rand.New(rand.NewPCG(1, 0)), newSimulatedPath(t, 1, roundTrip)
+	path.filled = true
+
+	// Requests arrive at random, on average five round trips apart.
 	for i := range 1000 {
-		l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
-		l.clock.Advance(time.Duration(random.ExpFloat64() * 5 * float64(roundTrip)))
+		path.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
+		path.clock.Advance(time.Duration(random.ExpFloat64() * 5 * float64(roundTrip)))
 	}
-	if l.most != 1 {
-		t.Errorf("the master got %d batches at a time", l.most)
-	}
+
+	assert.Equal(t, 1, path.maxInFlight)
 }
 
 func TestLanesStopOverlappingIfThatLengthensTheRoundTrip(t *testing.T) {
-	const ms = time.Millisecond
-	l := newLine(t, 5, 0)
-	l.delay = func() time.Duration { return time.Duration(l.flying) * 5 * ms }
-	for i := range 1000 {
-		l.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute}, func() {})
-		l.clock.Advance(ms)
-	}
-	if median := slices.Sorted(maps.Values(l.took))[len(l.took)/2]; median > 5*maxLanes*ms {
-		t.Errorf("half of the requests took over %v", median)
-	}
+	path := newSimulatedPath(t, 5, 0)
+	path.delay = func() time.Duration { return time.Duration(path.inFlight) * 5 * ms }
+
+	path.sendSteadily(1000, ms)
+
+	median := slices.Sorted(maps.Values(path.took))[len(path.took)/2]
+	assert.LessOrEqual(t, median, 5*maxLanes*ms, "half of the round trip with all lanes in use")
 }

@@ -5,37 +5,55 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/clock"
 )
 
 func TestLookReplyCombinesAKeysValueAndTTL(t *testing.T) {
-	text, wrongType := redis.NewStringResult("holder", nil), scriptError("WRONGTYPE")
-	for about, c := range map[string]struct {
-		text *redis.StringCmd
-		life *redis.IntCmd
+	const missing, persistent = -2, -1 // special replies to PTTL
+	holder, wrongType := redis.NewStringResult("holder", nil), scriptError("WRONGTYPE")
+	pttl := func(reply int64) *redis.IntCmd { return redis.NewIntResult(reply, nil) }
+
+	tests := []struct {
+		name string
+		get  *redis.StringCmd
+		pttl *redis.IntCmd
 		want Reply
 	}{
-		"no key":             {redis.NewStringResult("", redis.Nil), redis.NewIntResult(250, nil), Reply{Status: Gone}},
-		"expired in between": {text, redis.NewIntResult(-2, nil), Reply{Status: Gone}},
-		"an expiry":          {text, redis.NewIntResult(250, nil), Reply{Holder: "holder", Quiet: 250 * time.Millisecond}},
-		"no expiry":          {text, redis.NewIntResult(-1, nil), Reply{Holder: "holder", Quiet: clock.Forever}},
-		"no right to PTTL":   {text, redis.NewIntResult(0, errNoKeyAccess), Reply{Holder: "holder", Quiet: UnknownLife}},
-		"another type":       {redis.NewStringResult("", wrongType), redis.NewIntResult(1000, nil), Reply{Err: wrongType, Quiet: time.Second}},
-	} {
-		if got := lookReply(c.text, c.life); got != c.want {
-			t.Errorf("%s: got %+v, want %+v", about, got, c.want)
-		}
+		{name: "no key", get: redis.NewStringResult("", redis.Nil), pttl: pttl(250), want: Reply{Status: Gone}},
+		{name: "expired in between", get: holder, pttl: pttl(missing), want: Reply{Status: Gone}},
+		{name: "an expiry", get: holder, pttl: pttl(250), want: Reply{Holder: "holder", Quiet: 250 * time.Millisecond}},
+		{name: "no expiry", get: holder, pttl: pttl(persistent), want: Reply{Holder: "holder", Quiet: clock.Forever}},
+		{
+			name: "PTTL is denied",
+			get:  holder,
+			pttl: redis.NewIntResult(0, errNoKeyAccess),
+			want: Reply{Holder: "holder", Quiet: UnknownLife},
+		},
+		{
+			name: "another type",
+			get:  redis.NewStringResult("", wrongType),
+			pttl: pttl(1000),
+			want: Reply{Err: wrongType, Quiet: time.Second},
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.want, lookReply(tt.get, tt.pttl))
+		})
 	}
 }
 
 func TestLookReportsTheTimeOfTheServer(t *testing.T) {
 	onBothPaths(t, func(f *fixture) {
 		f.server.StepClock(time.Hour)
+
 		earliest := time.Now().Add(time.Hour).UnixMicro()
 		reply := f.ask(LookRequest("lock", "lock"))
-		if latest := time.Now().Add(time.Hour).UnixMicro(); reply.Time < earliest || reply.Time > latest {
-			f.Errorf("got %+v, want a time from %d to %d", reply, earliest, latest)
-		}
+		latest := time.Now().Add(time.Hour).UnixMicro()
+
+		assert.GreaterOrEqual(f, reply.Time, earliest, "reply: %+v", reply)
+		assert.LessOrEqual(f, reply.Time, latest)
 	})
 }

@@ -9,24 +9,29 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
+// runIDOf returns a server's run_id, which changes at each restart.
 func runIDOf(server *simredis.Server) string {
 	return infoField(server.Do("INFO", "server").(string), "run_id")
 }
 
 func TestCanFollowNeedsAHostNameAndAPlainClient(t *testing.T) {
-	for addr, want := range map[string]bool{"master.test:6379": true, "127.0.0.1:6379": false, "/redis.sock": false, failoverAddr: false} {
+	for addr, want := range map[string]bool{
+		"master.test:6379": true,
+		"127.0.0.1:6379":   false,
+		"/redis.sock":      false,
+		failoverAddr:       false,
+	} {
 		client := closeOnCleanup(t, redis.NewClient(&redis.Options{Addr: addr, Dialer: neverDial}))
-		if got := NewRedis(client, 1).CanFollow(); got != want {
-			t.Errorf("%s: got %t", addr, got)
-		}
-		if NewRedis(struct{ redis.UniversalClient }{client}, 1).CanFollow() {
-			t.Errorf("%s: a wrapped client can follow", addr)
-		}
+		wrapped := struct{ redis.UniversalClient }{client}
+
+		assert.Equal(t, want, NewRedis(client, 1).CanFollow(), "plain client of %s", addr)
+		assert.False(t, NewRedis(wrapped, 1).CanFollow(), "wrapped client of %s", addr)
 	}
 }
 
@@ -45,72 +50,97 @@ func TestReplyFromAHostNamesFormerServerDoesNotCount(t *testing.T) {
 		current.Do("SET", "lock", "rival")
 
 		route.Store(f.link)
-		testenv.NoError(f, f.client.Ping(f.Context()).Err()) // leaves a connection to the former server in the pool
+		require.NoError(f, f.client.Ping(f.Context()).Err()) // leaves a connection to the former server in the pool
 		route.Store(current.NewLink(time.Millisecond))
 		f.master.Follow(runIDOf(current))
 
-		if reply := f.ask(Request{Op: OpAcquire}); reply.Holder != "rival" || reply.Server != serverOf(runIDOf(current)) {
-			f.Errorf("got %+v, want the refusal of the current server", reply)
-		}
+		reply := f.ask(Request{Op: OpAcquire})
+
+		assert.Equal(f, "rival", reply.Holder, "reply: %+v", reply)
+		assert.Equal(f, serverOf(runIDOf(current)), reply.Server)
 	})
 }
 
-// The master knows the server "known" since a minute. The connection shows another one.
+// A minute ago, the host name led to the server "known". A server that has certainly started since
+// then counts as its restart.
 func TestHostMovedTrustsOnlyANewConnectionALookUpOrARestart(t *testing.T) {
-	for about, c := range map[string]struct {
-		shown, uptime string
+	tests := []struct {
+		name          string
+		shown, uptime string // the run_id and the uptime in seconds that the connection reports
 		isNew         bool
-		lookUpFinds   string // "" if the look-up fails
-		left          bool
-		target        string
+		lookUpFinds   string // empty if the lookup fails
+		wantMoved     bool
+		wantTarget    string
 	}{
-		"the same server":          {shown: "known", target: "known"},
-		"an unknown server":        {shown: "", target: "known"},
-		"a new connection":         {shown: "other", isNew: true, target: "other"},
-		"the name leads there":     {shown: "other", lookUpFinds: "other", target: "other"},
-		"the name leads elsewhere": {shown: "other", uptime: "5", lookUpFinds: "third", left: true, target: "third"},
-		"a restart":                {shown: "other", uptime: "58", target: "other"},
-		"perhaps an older server":  {shown: "other", uptime: "59", left: true, target: "known"},
-		"no uptime":                {shown: "other", left: true, target: "known"},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			r := &Redis{endpoint: new(endpoint)}
-			r.Follow("known")
-			r.SetLookUp(func(context.Context) {
-				if c.lookUpFinds != "" {
-					r.Follow(c.lookUpFinds)
+		{name: "the same server", shown: "known", wantTarget: "known"},
+		{name: "an unknown server", shown: "", wantTarget: "known"},
+		{name: "a new connection", shown: "other", isNew: true, wantTarget: "other"},
+		{name: "the name leads there", shown: "other", lookUpFinds: "other", wantTarget: "other"},
+		{
+			name: "the name leads elsewhere", shown: "other", uptime: "5", lookUpFinds: "third",
+			wantMoved: true, wantTarget: "third",
+		},
+		{name: "a restart", shown: "other", uptime: "58", wantTarget: "other"},
+		{name: "perhaps an older server", shown: "other", uptime: "59", wantMoved: true, wantTarget: "known"},
+		{name: "no uptime", shown: "other", wantMoved: true, wantTarget: "known"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := &Redis{endpoint: new(endpoint)}
+				r.Follow("known")
+				r.SetLookUp(func(context.Context) {
+					if tt.lookUpFinds != "" {
+						r.Follow(tt.lookUpFinds)
+					}
+				})
+				time.Sleep(time.Minute)
+				conn := &connection{
+					inspection: &r.inspection,
+					timeout:    time.Second,
+					taken:      time.Now(),
+					before:     new(redis.PoolStats),
 				}
+				conn.handshake.begun.Store(tt.isNew)
+
+				moved := conn.hostMoved(t.Context(), serverOf(tt.shown), "\nuptime_in_seconds:"+tt.uptime+"\r\n")
+
+				assert.Equal(t, tt.wantMoved, moved)
+				assert.Equal(t, tt.wantTarget, r.inspection.target.Load().server.Value())
 			})
-			time.Sleep(time.Minute)
-			conn := &connection{inspection: &r.inspection, timeout: time.Second, taken: time.Now(), before: new(redis.PoolStats)}
-			conn.handshake.begun.Store(c.isNew)
-			left := conn.hostMoved(t.Context(), serverOf(c.shown), "\nuptime_in_seconds:"+c.uptime+"\r\n")
-			if target := r.inspection.target.Load().server.Value(); left != c.left || target != c.target {
-				t.Errorf("%s: got %t and the target %q, want %t and %q", about, left, target, c.left, c.target)
-			}
 		})
 	}
 }
 
 func TestIsNewOnlyIfThePoolHasDialedForTheWorker(t *testing.T) {
-	for about, c := range map[string]struct {
+	tests := []struct {
+		name      string
 		handshake bool
-		before    redis.PoolStats // now the pool has no misses
+		before    redis.PoolStats // the pool has no misses now, so any other number means a dial
 		minIdle   int
 		want      bool
 	}{
-		"it was used before":              {false, redis.PoolStats{}, 0, false},
-		"the pool was empty":              {true, redis.PoolStats{}, 0, true},
-		"the pool had it":                 {true, redis.PoolStats{IdleConns: 1}, 0, false},
-		"the pool has dialed":             {true, redis.PoolStats{IdleConns: 1, Misses: 1}, 0, true},
-		"the dial may be for another use": {true, redis.PoolStats{IdleConns: 1, Misses: 1}, 1, false},
-	} {
-		client := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
-		client.Options().MinIdleConns = c.minIdle // only now, so that the pool does not dial
-		conn := &connection{lender: client, before: &c.before}
-		if conn.handshake.begun.Store(c.handshake); conn.isNew() != c.want {
-			t.Errorf("%s: got %t", about, !c.want)
-		}
+		{name: "it was used before", before: redis.PoolStats{}, want: false},
+		{name: "the pool was empty", handshake: true, before: redis.PoolStats{}, want: true},
+		{name: "the pool had it", handshake: true, before: redis.PoolStats{IdleConns: 1}, want: false},
+		{name: "the pool has dialed", handshake: true, before: redis.PoolStats{IdleConns: 1, Misses: 1}, want: true},
+		{
+			name:      "the dial may be for another use",
+			handshake: true,
+			before:    redis.PoolStats{IdleConns: 1, Misses: 1},
+			minIdle:   1,
+			want:      false,
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			client := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
+			client.Options().MinIdleConns = tt.minIdle // only now, so that the pool does not dial
+			conn := &connection{lender: client, before: &tt.before}
+			conn.handshake.begun.Store(tt.handshake)
+
+			assert.Equal(t, tt.want, conn.isNew())
+		})
 	}
 }
 
@@ -121,10 +151,11 @@ func TestHostMovedWaitsOnlyBrieflyForALookUpAfterARestart(t *testing.T) {
 		r.SetLookUp(func(ctx context.Context) { <-ctx.Done() })
 		time.Sleep(time.Minute)
 		conn := &connection{inspection: &r.inspection, timeout: time.Second, taken: time.Now()}
-		left := conn.hostMoved(t.Context(), serverOf("other"), "\nuptime_in_seconds:5\r\n")
-		if took := time.Since(conn.taken); left || took != time.Second/4 {
-			t.Errorf("got %t after %v, want false after a quarter of the timeout", left, took)
-		}
+
+		moved := conn.hostMoved(t.Context(), serverOf("other"), "\nuptime_in_seconds:5\r\n")
+
+		assert.False(t, moved)
+		assert.Equal(t, time.Second/4, time.Since(conn.taken), "a quarter of the timeout")
 	})
 }
 
@@ -132,15 +163,20 @@ func TestLookUpIsRateLimitedForTheSameServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, lookUps := &Redis{endpoint: new(endpoint)}, 0
 		r.SetLookUp(func(context.Context) { lookUps++ })
-		for i, step := range []struct {
-			after  time.Duration
-			server string
-			want   int
-		}{{0, "a", 1}, {lookUpPause - 1, "a", 1}, {1, "a", 2}, {0, "b", 3}} {
-			time.Sleep(step.after)
-			if r.inspection.lookUp.Load().trigger(t.Context(), serverOf(step.server)); lookUps != step.want {
-				t.Errorf("%d look-ups after step %d, want %d", lookUps, i, step.want)
-			}
-		}
+		trigger := func(runID string) { r.inspection.lookUp.Load().trigger(t.Context(), serverOf(runID)) }
+
+		trigger("a")
+		assert.Equal(t, 1, lookUps)
+
+		time.Sleep(lookUpPause - time.Nanosecond)
+		trigger("a")
+		assert.Equal(t, 1, lookUps, "just before the pause ends")
+
+		time.Sleep(time.Nanosecond)
+		trigger("a")
+		assert.Equal(t, 2, lookUps, "after the pause")
+
+		trigger("b")
+		assert.Equal(t, 3, lookUps, "another server needs no pause")
 	})
 }

@@ -9,39 +9,56 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 )
 
 func TestFillPoolOpensABoundedNumberOfConnections(t *testing.T) {
-	for about, c := range map[string]struct{ poolSize, wanted, busyLanes, least, most int }{
-		"one for each free lane": {100, 100, 3, maxLanes - 3, maxLanes - 3},
-		"only the wanted ones":   {100, 2, 1, 2, 2},
-		"half of the pool":       {6, 100, 0, 2, 3}, // a connection whose dial has begun counts twice
-	} {
-		t.Run(about, func(t *testing.T) {
+	tests := []struct {
+		name                           string
+		poolSize, requested, busyLanes int
+		wantMin, wantMax               int
+	}{
+		{
+			name:      "one for each free lane",
+			poolSize:  100,
+			requested: 100,
+			busyLanes: 3,
+			wantMin:   maxLanes - 3,
+			wantMax:   maxLanes - 3,
+		},
+		{name: "only the wanted ones", poolSize: 100, requested: 2, busyLanes: 1, wantMin: 2, wantMax: 2},
+		// a connection whose dial has begun counts twice
+		{name: "half of the pool", poolSize: 6, requested: 100, wantMin: 2, wantMax: 3},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				client := redis.NewClient(&redis.Options{
-					Addr: "127.0.0.1:1", PoolSize: c.poolSize, MaxRetries: -1, DialerRetries: 1,
+					Addr: "127.0.0.1:1", PoolSize: tt.poolSize, MaxRetries: -1, DialerRetries: 1,
 					Dialer: func(context.Context, string, string) (net.Conn, error) {
 						time.Sleep(time.Millisecond)
 						return nil, &net.OpError{Op: "dial", Err: errors.New("refused")}
 					},
 				})
+				defer time.Sleep(time.Minute) // until the pool's goroutines have exited
+				defer client.Close()
 				r := NewRedis(client, 1)
+				// burst calls fillPool many times at once, and returns how many connections are being opened.
 				burst := func() int {
 					for range 100 {
-						r.fillPool(c.wanted, c.busyLanes, time.Second)
+						r.fillPool(tt.requested, tt.busyLanes, time.Second)
 					}
-					defer time.Sleep(2 * keepTime)
 					return int(r.opening.Load())
 				}
-				if n := burst(); n < c.least || n > c.most {
-					t.Errorf("a burst opens %d connections, want %d to %d", n, c.least, c.most)
-				}
-				if n := burst(); n != 1 {
-					t.Errorf("after a failure, a burst opens %d connections", n)
-				}
-				client.Close()
-				time.Sleep(time.Minute) // until the goroutines of the pool have ended
+
+				first := burst()
+				time.Sleep(2 * keepTime) // every dial fails meanwhile
+				afterFailure := burst()
+				time.Sleep(2 * keepTime)
+
+				assert.GreaterOrEqual(t, first, tt.wantMin)
+				assert.LessOrEqual(t, first, tt.wantMax)
+				assert.Equal(t, 1, afterFailure, "connections opened after a failure")
 			})
 		})
 	}

@@ -1,7 +1,7 @@
 package transport
 
 import (
-	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strconv"
@@ -9,6 +9,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 )
@@ -32,10 +35,12 @@ func newManualMaster() *manualMaster {
 func (m *manualMaster) Name() string  { return "manual" }
 func (m *manualMaster) Serve(q Queue) { m.ready = append(m.ready, q) }
 
+// send queues r, and records its reply when there is one.
 func (m *manualMaster) send(r Request) {
 	m.Send(&r, receiverFunc(func(reply Reply) { m.replies[r.Name] = reply }))
 }
 
+// namesIn returns the lock name of each call.
 func namesIn(batch []Call) (names []string) {
 	for _, call := range batch {
 		names = append(names, call.Name)
@@ -49,117 +54,137 @@ func TestTakeLeavesOutCallsThatHaveTimedOut(t *testing.T) {
 	m.send(Request{Name: "passed", Timeout: time.Second})
 	m.send(Request{Name: "short", Timeout: time.Second + 1})
 	m.clock.Advance(time.Second)
+
 	batch, timeout := m.ready[0].Take()
-	if !slices.Equal(namesIn(batch), []string{"long", "short"}) || timeout != 2*time.Second {
-		t.Errorf("the master gets %v for %q", timeout, namesIn(batch))
-	}
-	if len(m.replies) != 1 || !errors.Is(m.replies["passed"].Err, os.ErrDeadlineExceeded) {
-		t.Errorf("the replies are %+v, want one timeout", m.replies)
-	}
+
+	assert.Equal(t, []string{"long", "short"}, namesIn(batch))
+	assert.Equal(t, 2*time.Second, timeout, "the longest remaining timeout")
+	assert.Len(t, m.replies, 1)
+	assert.ErrorIs(t, m.replies["passed"].Err, os.ErrDeadlineExceeded)
 }
 
 func TestSendFailsTheOldCallsOfAStalledMaster(t *testing.T) {
 	m := newManualMaster()
+
 	for _, name := range []string{"first", "second", "third"} {
 		m.send(Request{Name: name, Timeout: 3 * time.Second})
 		m.clock.Advance(2 * time.Second)
 	}
-	if len(m.replies) != 1 || !errors.Is(m.replies["first"].Err, os.ErrDeadlineExceeded) {
-		t.Errorf("the replies are %+v, want a timeout of the first call", m.replies)
-	}
+
+	assert.Len(t, m.replies, 1)
+	assert.ErrorIs(t, m.replies["first"].Err, os.ErrDeadlineExceeded)
 }
 
 func TestSendAnswersGoneOnceUnlessIsTrue(t *testing.T) {
 	m, released := newManualMaster(), new(atomic.Bool)
+
 	m.send(Request{Name: "before", Timeout: time.Second, Unless: released})
 	released.Store(true)
 	m.send(Request{Name: "after", Timeout: time.Second, Unless: released})
-	if batch, _ := m.ready[0].Take(); !slices.Equal(namesIn(batch), []string{"before"}) || m.replies["after"].Status != Gone {
-		t.Errorf("the master gets %q, and the replies are %+v", namesIn(batch), m.replies)
-	}
+
+	batch, _ := m.ready[0].Take()
+	assert.Equal(t, []string{"before"}, namesIn(batch))
+	assert.Equal(t, Gone, m.replies["after"].Status)
 }
 
 func TestBatchAndScriptCallAreBoundedByTheirCost(t *testing.T) {
 	const calls = maxBatch + 10
-	for kind, want := range map[Kind]int{
-		{}: 256, {Shared: true}: 52, {Slots: 4}: 128, {Slots: 250}: 5, {Slots: 250, OnlySlot: true}: 256,
-	} {
+	tests := []struct {
+		name     string
+		kind     Kind
+		perBatch int
+	}{
+		{name: "exclusive", perBatch: 256},
+		{name: "shared", kind: Kind{Shared: true}, perBatch: 52},
+		{name: "few slots", kind: Kind{Slots: 4}, perBatch: 128},
+		{name: "many slots", kind: Kind{Slots: 250}, perBatch: 5},
+		{name: "one of many slots", kind: Kind{Slots: 250, OnlySlot: true}, perBatch: 256},
+	}
+	for _, tt := range tests {
 		for _, slow := range []bool{false, true} {
-			m := newManualMaster()
-			for i := range calls {
-				m.send(Request{Name: strconv.Itoa(i), Kind: kind, Slow: slow, Timeout: time.Second})
-			}
-			batch, _ := m.ready[0].Take()
-			parts := splitByCost(batch)
-			if slow && len(batch) != calls || !slow && len(batch) != want || len(parts[0]) != want || kind.PerBatch() != want {
-				t.Errorf("%+v, slow %t: a batch has %d calls, a script call %d, and PerBatch is %d, want %d",
-					kind, slow, len(batch), len(parts[0]), kind.PerBatch(), want)
-			}
-			if !slices.Equal(namesIn(slices.Concat(parts...)), namesIn(batch)) {
-				t.Errorf("%+v: the script calls do not have the calls of the batch", kind)
-			}
+			t.Run(fmt.Sprintf("%s/slow=%t", tt.name, slow), func(t *testing.T) {
+				m := newManualMaster()
+				for i := range calls {
+					m.send(Request{Name: strconv.Itoa(i), Kind: tt.kind, Slow: slow, Timeout: time.Second})
+				}
+
+				batch, _ := m.ready[0].Take()
+				parts := splitByCost(batch)
+
+				assert.Equal(t, tt.perBatch, tt.kind.PerBatch())
+				if slow {
+					assert.Len(t, batch, calls, "a slow batch takes every call")
+				} else {
+					assert.Len(t, batch, tt.perBatch)
+				}
+				assert.Len(t, parts[0], tt.perBatch, "first script call")
+				assert.Equal(t, namesIn(batch), namesIn(slices.Concat(parts...)), "all script calls together")
+			})
 		}
 	}
 }
 
 func TestSettleLearnsTheLatencyAndTheTimeOfAMaster(t *testing.T) {
-	const roundTrip, shown = 3 * time.Millisecond, 5_000_000_000
+	const roundTrip = 3 * time.Millisecond
+	const shown int64 = 5_000_000_000 // the master's clock, in microseconds
 	m := newManualMaster()
+
 	m.send(Request{Name: "a", Op: OpRelease, Timeout: time.Second})
 	m.send(Request{Name: "b", Op: OpAcquire, Timeout: time.Second})
 	batch, _ := m.ready[0].Take()
 	batch[1].Reply.Time = shown
 	m.clock.Advance(roundTrip)
-	if m.ready[0].Settle(); m.Latency(0) != roundTrip || m.Time(m.clock.Now()) != shown {
-		t.Errorf("the latency is %v, and the time is %d", m.Latency(0), m.Time(m.clock.Now()))
-	}
+	m.ready[0].Settle()
+
+	assert.Equal(t, roundTrip, m.Latency(0))
+	assert.Equal(t, shown, m.Time(m.clock.Now()))
 
 	m.send(Request{Name: "c", Timeout: time.Second})
 	batch, _ = m.ready[0].Take()
 	batch[0].Reply.Err = errNotSent
 	m.clock.Advance(roundTrip)
-	if m.ready[0].Settle(); m.Latency(0) != 0 {
-		t.Errorf("the latency after a failure is %v", m.Latency(0))
-	}
+	m.ready[0].Settle()
+
+	assert.Zero(t, m.Latency(0), "latency after a failure")
 }
 
 func TestSlowRequestsAndLooksDoNotDelayOthers(t *testing.T) {
 	m := newManualMaster()
+
 	for range 2 {
 		m.send(Request{Name: "slow", Op: OpExtend, Slow: true, Timeout: time.Second})
 		m.send(Request{Name: "look", Op: OpLook, Timeout: time.Second})
 		m.send(Request{Name: "other", Timeout: time.Second})
 	}
-	if len(m.ready) != 3 {
-		t.Fatalf("the master has %d queues, want 3", len(m.ready))
-	}
+
+	require.Len(t, m.ready, 3, "queues")
 	for i, name := range []string{"slow", "look", "other"} {
-		if batch, _ := m.ready[i].Take(); !slices.Equal(namesIn(batch), []string{name, name}) {
-			t.Errorf("queue %d has %q, want %q twice", i, namesIn(batch), name)
-		}
+		batch, _ := m.ready[i].Take()
+		assert.Equal(t, []string{name, name}, namesIn(batch), "queue %d", i)
 	}
 }
 
-// A slow extension must not wait for the reply to an earlier one, or its lease could end meanwhile.
+// A slow extension must not wait for the reply to an earlier one, or its lease could expire meanwhile.
 func TestSlowBatchesAreSpreadOverTheShortestTimeout(t *testing.T) {
 	const gap = time.Second
 	m := newManualMaster()
-	for lane := range maxLanes + 1 {
-		for _, timeout := range []time.Duration{maxLanes * gap, time.Hour} {
-			m.send(Request{Op: OpExtend, Slow: true, Timeout: timeout})
-		}
-		if lane > 0 {
-			if m.clock.Advance(gap - 1); len(m.ready) != lane {
-				t.Fatalf("batch %d starts too early", lane)
-			}
-			m.clock.Advance(1)
-		}
-		if want := min(lane+1, maxLanes); len(m.ready) != want {
-			t.Fatalf("%d batches have started, want %d", len(m.ready), want)
-		}
-		if lane < maxLanes {
-			m.ready[lane].Take()
-		}
+	sendExtensions := func() {
+		m.send(Request{Op: OpExtend, Slow: true, Timeout: maxLanes * gap})
+		m.send(Request{Op: OpExtend, Slow: true, Timeout: time.Hour})
+	}
+
+	sendExtensions()
+	require.Len(t, m.ready, 1, "the first batch starts at once")
+
+	for started := 1; started <= maxLanes; started++ {
+		m.ready[started-1].Take()
+		sendExtensions()
+
+		m.clock.Advance(gap - time.Nanosecond)
+		require.Len(t, m.ready, started, "the next batch must wait for the whole gap")
+
+		m.clock.Advance(time.Nanosecond)
+		require.Len(t, m.ready, min(started+1, maxLanes), "the next batch must start if a lane is free")
 	}
 }
 
@@ -170,15 +195,16 @@ func TestObserveReportsEachCallBeforeAndAfterTheMaster(t *testing.T) {
 		return func(call *Call) { events = append(events, event+call.Name) }
 	}
 	m.Masters = NewMasters([]Master{Observe(m, note("sent "), note("replied "))}, m.clock)
+
 	m.send(Request{Name: "a", Timeout: time.Second})
 	m.send(Request{Name: "b", Op: OpLook, Timeout: time.Second})
 	for _, q := range m.ready {
 		q.Take()
 		q.Settle()
 	}
-	if want := []string{"sent a", "replied a", "sent b", "replied b"}; !slices.Equal(events, want) || len(m.replies) != 2 {
-		t.Errorf("got %q and %d replies, want %q", events, len(m.replies), want)
-	}
+
+	assert.Equal(t, []string{"sent a", "replied a", "sent b", "replied b"}, events)
+	assert.Len(t, m.replies, 2)
 }
 
 func TestGatherEndsWithTheLastReplyOrTheTimeout(t *testing.T) {
@@ -186,15 +212,17 @@ func TestGatherEndsWithTheLastReplyOrTheTimeout(t *testing.T) {
 	for n, want := range []time.Duration{0, time.Second, 2 * time.Second, timeout} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
+
 			replies := NewMasters(nil, clock.Runtime()).Gather(t.Context(), timeout, n, func(i int, to Receiver) {
 				time.AfterFunc(time.Duration(i+1)*time.Second, func() { to.Receive(0, Reply{}) })
 			})
-			if took := time.Since(began); took != want {
-				t.Errorf("%d requests take %v, want %v", n, took, want)
-			}
+
+			assert.Equal(t, want, time.Since(began), "duration of %d requests", n)
 			for i, reply := range replies {
-				if errors.Is(reply.Err, os.ErrDeadlineExceeded) != (i == 2) {
-					t.Errorf("request %d of %d has the error %v", i, n, reply.Err)
+				if i < 2 {
+					assert.NoError(t, reply.Err, "request %d of %d", i, n)
+				} else {
+					assert.ErrorIs(t, reply.Err, os.ErrDeadlineExceeded, "request %d of %d", i, n)
 				}
 			}
 		})

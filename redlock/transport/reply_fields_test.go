@@ -1,59 +1,100 @@
 package transport
 
 import (
-	"reflect"
 	"testing"
 	"time"
 	"unique"
+
+	"github.com/stretchr/testify/assert"
 )
 
+// A reply has one line per request. A bare number is a token. Otherwise the first letter stands for
+// Ahead, Error, Gone, Held, a Survey of slots, a Marker or Unmarked. The footer, such as "5 6 7", has
+// the server's time in seconds and microseconds, and its uptime.
 func TestParseReadsEachFieldOfAReply(t *testing.T) {
 	anySlot := Request{Kind: Kind{Slots: 2}, AnySlot: true}
 	strict := Request{Op: OpExtend, Strict: true}
 	malformed := Reply{Err: errMalformed}
-	for _, c := range []struct {
+
+	tests := []struct {
+		name    string
 		request Request
 		text    string
 		want    Reply
 	}{
-		{Request{Op: OpAcquire}, "17\n5 6 7", Reply{Token: 17, Time: 5_000_006}},
-		{Request{Op: OpExtend, Uptime: true}, "17\n5 6 7", Reply{Token: 17, Uptime: 7 * time.Second}},
-		{Request{Op: OpAcquire, Uptime: true}, "EOOM\n5 6 7", Reply{Err: scriptError("OOM")}},
-		{Request{Op: OpConfirm}, "A18", Reply{Status: Ahead, Token: 18}},
-		{Request{Op: OpExtend}, "G", Reply{Status: Gone}},
-		{Request{Op: OpWait}, "H250 a rival", Reply{Status: Held, Holder: "a rival", Quiet: 250 * time.Millisecond}},
+		{
+			name:    "token and time",
+			request: Request{Op: OpAcquire},
+			text:    "17\n5 6 7",
+			want:    Reply{Token: 17, Time: 5_000_006},
+		},
+		{
+			name:    "token and uptime",
+			request: Request{Op: OpExtend, Uptime: true},
+			text:    "17\n5 6 7",
+			want:    Reply{Token: 17, Uptime: 7 * time.Second},
+		},
+		{
+			name:    "error",
+			request: Request{Op: OpAcquire, Uptime: true},
+			text:    "EOOM\n5 6 7",
+			want:    Reply{Err: scriptError("OOM")},
+		},
+		{name: "ahead", request: Request{Op: OpConfirm}, text: "A18", want: Reply{Status: Ahead, Token: 18}},
+		{name: "gone", request: Request{Op: OpExtend}, text: "G", want: Reply{Status: Gone}},
+		{
+			name:    "held",
+			request: Request{Op: OpWait},
+			text:    "H250 a rival",
+			want:    Reply{Status: Held, Holder: "a rival", Quiet: 250 * time.Millisecond},
+		},
 
-		{anySlot, "S0\t\trival\t19\n0 0 0", Reply{Token: 19, Survey: &Survey{0, []string{"", "rival"}}}},
-		{anySlot, "S-1\tx\ty\tH0 x\n0 0 0", Reply{Status: Held, Holder: "x", Survey: &Survey{-1, []string{"x", "y"}}}},
-		{Request{Op: OpExtend}, "S-1\t17", malformed},
+		{
+			name:    "free slot",
+			request: anySlot,
+			text:    "S0\t\trival\t19\n0 0 0",
+			want:    Reply{Token: 19, Survey: &Survey{Offered: 0, Holders: []string{"", "rival"}}},
+		},
+		{
+			name:    "no free slot",
+			request: anySlot,
+			text:    "S-1\tx\ty\tH0 x\n0 0 0",
+			want:    Reply{Status: Held, Holder: "x", Survey: &Survey{Offered: -1, Holders: []string{"x", "y"}}},
+		},
+		{name: "unrequested survey", request: Request{Op: OpExtend}, text: "S-1\t17", want: malformed},
 
-		{strict, "Mid 17", Reply{Token: 17, Marker: unique.Make("id")}},
-		{strict, "Mid EOOM", Reply{Err: scriptError("OOM")}},
-		{strict, "U", Reply{Err: ErrUnmarked}},
-		{strict, "17", malformed},
-		{Request{Op: OpRelease, Strict: true}, "1", Reply{Token: 1}},
-	} {
-		batch := unsentBatch(c.request)
-		if parse(c.text, batch); !reflect.DeepEqual(batch[0].Reply, c.want) {
-			t.Errorf("%q gives %+v, want %+v", c.text, batch[0].Reply, c.want)
-		}
+		{name: "marker", request: strict, text: "Mid 17", want: Reply{Token: 17, Marker: unique.Make("id")}},
+		{name: "error with a marker", request: strict, text: "Mid EOOM", want: Reply{Err: scriptError("OOM")}},
+		{name: "unmarked", request: strict, text: "U", want: Reply{Err: ErrUnmarked}},
+		{name: "missing marker", request: strict, text: "17", want: malformed},
+		{
+			name:    "release needs no marker",
+			request: Request{Op: OpRelease, Strict: true},
+			text:    "1",
+			want:    Reply{Token: 1},
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			batch := unsentBatch(tt.request)
+
+			parse(tt.text, batch)
+
+			assert.Equal(t, tt.want, batch[0].Reply)
+		})
 	}
 }
 
 func TestHandedOverIsTrueUnlessTheCounterIsZero(t *testing.T) {
-	for token, want := range map[Token]bool{0: false, 1: true, Yielded: true} {
-		if got := (Reply{Token: token}).HandedOver(); got != want {
-			t.Errorf("%d: got %t", token, got)
-		}
-	}
+	assert.False(t, Reply{Token: 0}.HandedOver())
+	assert.True(t, Reply{Token: 1}.HandedOver())
+	assert.True(t, Reply{Token: Yielded}.HandedOver())
 }
 
 func TestStringNamesKnownAndUnknownValues(t *testing.T) {
-	for want, got := range map[string]string{
-		"look": OpLook.String(), "Op(10)": (OpLook + 1).String(), "ahead": Ahead.String(), "Status(4)": (Ahead + 1).String(),
-	} {
-		if got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
+	assert.Equal(t, "look", OpLook.String())
+	assert.Equal(t, "Op(10)", (OpLook + 1).String())
+
+	assert.Equal(t, "ahead", Ahead.String())
+	assert.Equal(t, "Status(4)", (Ahead + 1).String())
 }

@@ -5,13 +5,15 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	lua "github.com/yuin/gopher-lua"
-
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// fullServer has the same text in the key "taken" and in the error of each write. It is Lua.
+// fullServer is a Lua stub for a server that is out of memory. The test holds the key "own", and a
+// rival holds "taken". The global TEXT appears in the rival's value and in the error of each write.
 const fullServer = `redis = {pcall = function(command, ...)
   local values = {}
   for i, key in ipairs({...}) do values[i] = key == 'taken' and 'rival' .. TEXT or key == 'own' and 'value' end
@@ -19,6 +21,7 @@ const fullServer = `redis = {pcall = function(command, ...)
   return ({MGET = values, TIME = {'1', '0'}, PTTL = 1})[command] or {err = '-OOM ' .. TEXT}
 end}`
 
+// unsentBatch returns a batch of calls that have no replies yet.
 func unsentBatch(requests ...Request) (batch []Call) {
 	for _, r := range requests {
 		r.Value = "value"
@@ -38,10 +41,11 @@ func FuzzScriptAnswersEachRequestWhateverTheTexts(f *testing.F) {
 			Request{Name: "taken", Kind: Kind{Slots: 2}, AnySlot: true},
 			Request{Name: "own", Op: OpExtend},
 			Request{Name: "own", Op: OpRelease},
-			Request{Name: "own", Op: OpRelease, Keep: 1e9},
+			Request{Name: "own", Op: OpRelease, Keep: time.Second},
 			Request{Name: "taken"},
 			Request{Name: "free", Op: OpRelease},
 		)
+
 		RunScript(batch, func(keys, args []string) string {
 			state := lua.NewState()
 			defer state.Close()
@@ -53,40 +57,81 @@ func FuzzScriptAnswersEachRequestWhateverTheTexts(f *testing.F) {
 				state.SetGlobal(name, list)
 			}
 			state.SetGlobal("TEXT", lua.LString(text))
-			testenv.NoError(t, state.DoString(fullServer+"\n"+script))
+			require.NoError(t, state.DoString(fullServer+"\n"+script))
 			return state.ToString(-1)
 		})
+
 		writes, held, gone := batch[:6], batch[6].Reply, batch[7].Reply
 		for i, call := range writes {
-			if CauseOf(call.Reply.Err) != CauseOutOfMemory {
-				t.Errorf("request %d: %+v, want the server's error", i, call.Reply)
-			}
+			assert.Equal(t, CauseOutOfMemory, CauseOf(call.Reply.Err), "request %d: %+v", i, call.Reply)
 		}
-		if held.Status != Held || !strings.HasPrefix(held.Holder, "rival") || gone.Status != Gone {
-			t.Errorf("the last replies are %+v and %+v, want held and gone", held, gone)
-		}
+		assert.Equal(t, Held, held.Status, "reply: %+v", held)
+		assert.Regexp(t, "^rival", held.Holder)
+		assert.Equal(t, Gone, gone.Status, "reply: %+v", gone)
 	})
 }
 
+// mixedBatch returns four calls whose replies have different forms.
 func mixedBatch() []Call {
-	return unsentBatch(Request{}, Request{Op: OpConfirm}, Request{Kind: Kind{Slots: 2}, AnySlot: true}, Request{Op: OpRelease})
+	return unsentBatch(
+		Request{Op: OpAcquire},
+		Request{Op: OpConfirm},
+		Request{Op: OpAcquire, Kind: Kind{Slots: 2}, AnySlot: true},
+		Request{Op: OpRelease},
+	)
 }
 
-const mixedReply = "17\nA18\nS1\trival\t\t19\nH0 rival\n5 6 0"
+// mixedReply is a valid reply to mixedBatch.
+const mixedReply = "17\n" + // granted with token 17
+	"A18\n" + // the counter is ahead, at 18
+	"S1\trival\t\t19\n" + // a rival holds slot 0, and slot 1 is granted with token 19
+	"H0 rival\n" + // held by a rival
+	"5 6 0" // the footer: seconds, microseconds and uptime
 
-// malformedReplies returns mixedReply with one defect each.
-func malformedReplies() (replies []string) {
-	for _, change := range [][2]string{
-		{mixedReply, ""}, {"17\n", ""}, {"17", "EOOM\r\n"}, {"17", "17\n17"}, {"17", ""}, {"17", "-17"}, {"17", "+17"}, {"17", "17 "},
-		{"17", "9007199254740992"}, {"17", "A17"}, {"17", "Gone"}, {"17", "S0\t\t17"}, {"A18", "A"},
-		{"S1", "S2"}, {"S1", "S-2"}, {"S1", "S1\t"}, {"\t\t", "\t"}, {"S1\trival\t\t", ""}, {"\t19", "\tS1"},
-		{"H0 rival", "H0"}, {"H0", "Hx"}, {"\n5 6 0", ""}, {"5 6 0", "5"}, {"5 6 0", "5 x 0 "}, {"5 6 0", "5 6 0\n"},
-	} {
-		replies = append(replies, strings.Replace(mixedReply, change[0], change[1], 1))
+// malformedReplies returns copies of mixedReply with one defect each.
+func malformedReplies() []string {
+	replace := func(from, to string) string { return strings.Replace(mixedReply, from, to, 1) }
+	return []string{
+		// The wrong number of lines.
+		"",
+		replace("17\n", ""),
+		replace("17", "EOOM\r\n"),
+		replace("17", "17\n17"),
+
+		// An invalid token.
+		replace("17", ""),
+		replace("17", "-17"),
+		replace("17", "+17"),
+		replace("17", "17 "),
+		replace("17", "9007199254740992"),
+		replace("A18", "A"),
+
+		// An answer that does not fit the request.
+		replace("17", "A17"),
+		replace("17", "Gone"),
+		replace("17", "S0\t\t17"),
+
+		// An invalid survey of slots.
+		replace("S1", "S2"),
+		replace("S1", "S-2"),
+		replace("S1", "S1\t"),
+		replace("\t\t", "\t"),
+		replace("S1\trival\t\t", ""),
+		replace("\t19", "\tS1"),
+
+		// An invalid refusal.
+		replace("H0 rival", "H0"),
+		replace("H0", "Hx"),
+
+		// An invalid footer.
+		replace("\n5 6 0", ""),
+		replace("5 6 0", "5"),
+		replace("5 6 0", "5 x 0 "),
+		replace("5 6 0", "5 6 0\n"),
 	}
-	return replies
 }
 
+// countMalformed returns how many calls have failed with errMalformed.
 func countMalformed(batch []Call) (n int) {
 	for _, call := range batch {
 		if errors.Is(call.Reply.Err, errMalformed) {
@@ -98,13 +143,16 @@ func countMalformed(batch []Call) (n int) {
 
 func TestParseFailsTheWholeBatchIfTheReplyIsMalformed(t *testing.T) {
 	batch := mixedBatch()
-	if parse(mixedReply, batch); countMalformed(batch) > 0 {
-		t.Fatalf("the sound reply gives %+v", batch)
-	}
+	parse(mixedReply, batch)
+	require.Zero(t, countMalformed(batch), "the valid reply gives %+v", batch)
+
 	for _, text := range malformedReplies() {
 		batch := mixedBatch()
-		if parse(text, batch); countMalformed(batch) != len(batch) {
-			t.Errorf("%q fails %d of %d requests", text, countMalformed(batch), len(batch))
+
+		parse(text, batch)
+
+		for i, call := range batch {
+			assert.ErrorIs(t, call.Reply.Err, errMalformed, "call %d, reply %q", i, text)
 		}
 	}
 }
@@ -115,16 +163,19 @@ func FuzzParseGrantsOnlyByTheRequestsOwnLine(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		batch, lines := mixedBatch(), strings.Split(text, "\n")
-		if parse(text, batch); countMalformed(batch) == len(batch) {
+
+		parse(text, batch)
+
+		if countMalformed(batch) == len(batch) {
 			return
 		}
-		if countMalformed(batch) > 0 || len(lines) != len(batch)+1 {
-			t.Fatalf("%d lines give %+v", len(lines), batch)
-		}
+		require.Zero(t, countMalformed(batch), "only some calls have failed: %+v", batch)
+		require.Len(t, lines, len(batch)+1, "one line per call, and the footer")
 		for i, call := range batch {
 			answer := lines[i][strings.LastIndexByte(lines[i], '\t')+1:]
-			if call.succeeded() && fmt.Sprintf("%0*d", len(answer), call.Reply.Token) != answer {
-				t.Errorf("%q gives %+v", lines[i], call.Reply)
+			if call.succeeded() {
+				paddedToken := fmt.Sprintf("%0*d", len(answer), call.Reply.Token)
+				assert.Equal(t, answer, paddedToken, "token from the line %q", lines[i])
 			}
 		}
 	})

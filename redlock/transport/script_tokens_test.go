@@ -10,14 +10,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// These tests play random histories of the real client and the real script, under the assumptions of docs/design/proofs/tokens.md. The clocks of clients
-// show anything, counters expire, and any old request may arrive again.
+// These tests run random histories of the real client and the real script, under the assumptions of
+// docs/design/proofs/tokens.md. Client clocks may show any time, counters expire, and any old request
+// may arrive again.
 
 const (
 	day  = 24 * time.Hour
@@ -34,46 +37,71 @@ var epoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func TestScriptKeepsTokensInOrder(t *testing.T) {
 	violation, grants := searchTokens(t, transport.Script, 100)
-	if violation != "" || grants < 500 {
-		t.Errorf("after %d grants: %s", grants, violation)
-	}
+
+	assert.Empty(t, violation)
+	assert.GreaterOrEqual(t, grants, 500, "too few grants to show anything")
 }
 
 func TestScriptNeedsEachRuleForTokens(t *testing.T) {
-	for about, change := range map[string][2]string{
-		"a proposal may be far behind":                   {"proposal < now - TOLERANCE", "false"},
-		"it may be far behind if the lock has a counter": {"proposal < now - TOLERANCE", "counted == 0 and proposal < now - TOLERANCE"},
-		"a proposal may be far ahead":                    {"proposal > now + TOLERANCE or (earliest and now < earliest)", "false"},
-		"a counter that is ahead lives no longer":        {"math.ceil(ahead / MILLISECOND_US)", "0"},
-		"an acquire does not count":                      {"return counted + 1", "return counted"},
-	} {
-		t.Run(about, func(t *testing.T) {
-			violation, grants := searchTokens(t, strings.Replace(transport.Script, change[0], change[1], 1), 2000)
-			if t.Logf("after %d grants: %s", grants, violation); violation == "" {
-				t.Error("the search does not refute it")
-			}
+	tests := []struct {
+		name      string
+		rule, bug string // Lua code in the script, and its replacement
+	}{
+		{name: "a proposal may be far behind", rule: "proposal < now - TOLERANCE", bug: "false"},
+		{
+			name: "it may be far behind if the lock has a counter",
+			rule: "proposal < now - TOLERANCE",
+			bug:  "counted == 0 and proposal < now - TOLERANCE",
+		},
+		{
+			name: "a proposal may be far ahead",
+			rule: "proposal > now + TOLERANCE or (earliest and now < earliest)",
+			bug:  "false",
+		},
+		{name: "a counter that is ahead lives no longer", rule: "math.ceil(ahead / MILLISECOND_US)", bug: "0"},
+		{name: "an acquire does not count", rule: "return counted + 1", bug: "return counted"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			broken := strings.Replace(transport.Script, tt.rule, tt.bug, 1)
+
+			violation, grants := searchTokens(t, broken, 2000)
+
+			t.Logf("after %d grants: %s", grants, violation)
+			assert.NotEmpty(t, violation, "the search must find the bug")
 		})
 	}
 }
 
+// searchTokens runs random histories on three masters, each with 20 attempts to acquire the lock. It
+// stops at the first token that is not larger than the previous one.
 func searchTokens(t *testing.T, script string, histories int) (violation string, grants int) {
 	in := newInterpreter(t, script)
 	for seed := range uint64(histories) {
-		h := &history{Rand: rand.New(rand.NewPCG(seed, 0)), interpreter: in, losesCounters: seed%2 == 0, hidesTime: seed%3 == 0}
+		h := &history{
+			Rand:          rand.New(rand.NewPCG(seed, 0)),
+			interpreter:   in,
+			losesCounters: seed%2 == 0,
+			hidesTime:     seed%3 == 0,
+		}
 		for range 3 {
 			h.masters = append(h.masters, newLuaMaster(h))
 		}
+
 		var last redlock.Token
 		for range 20 {
 			for range h.IntN(6) {
 				h.fault()
 			}
-			token, ok := h.useLock(t)
-			if ok && token <= last {
-				return fmt.Sprintf("history %d has token %d after %d", seed, token, last), grants
-			} else if ok {
-				last, grants = token, grants+1
+			token, granted := h.useLock(t)
+			if !granted {
+				continue
 			}
+			if token <= last {
+				return fmt.Sprintf("history %d has token %d after %d", seed, token, last), grants
+			}
+			last = token
+			grants++
 		}
 	}
 	return "", grants
@@ -82,13 +110,14 @@ func searchTokens(t *testing.T, script string, histories int) (violation string,
 // A history has one client at a time, and is the clock of that client. Its timers never fire.
 type history struct {
 	*rand.Rand
-	interpreter    *interpreter
-	masters        []*luaMaster
-	client         *redlock.Client
-	elapsed, wrong time.Duration
-	gained         time.Duration // by the client's boot-time clock
-	losesCounters  bool
-	hidesTime      bool // from the client, so that it cannot make up for a wrong script
+	interpreter   *interpreter
+	masters       []*luaMaster
+	client        *redlock.Client
+	elapsed       time.Duration // true time since epoch
+	wrong         time.Duration // the error of the client's wall clock
+	gained        time.Duration // the error of the client's boot-time clock
+	losesCounters bool
+	hidesTime     bool // from the client, so that it cannot make up for a wrong script
 }
 
 func (h *history) Now() clock.Reading {
@@ -102,6 +131,7 @@ func (h *history) Sleep(_ context.Context, d time.Duration) error {
 	return nil
 }
 
+// Read provides the client's random bytes.
 func (h *history) Read(p []byte) (int, error) {
 	for i := range p {
 		p[i] = byte(h.Uint32())
@@ -111,15 +141,16 @@ func (h *history) Read(p []byte) (int, error) {
 
 func (h *history) oneOf(times ...time.Duration) time.Duration { return times[h.IntN(len(times))] }
 
+// fault injects one random fault.
 func (h *history) fault() {
 	switch m := h.masters[h.IntN(len(h.masters))]; h.IntN(7) {
-	case 0:
+	case 0: // time passes, perhaps until counters expire
 		h.elapsed += h.oneOf(time.Second, time.Minute, redlock.DefaultFenceRetention+time.Millisecond, 2*day)
-	case 1, 2:
+	case 1, 2: // an old request arrives again
 		if len(m.requests) > 0 {
 			m.run(m.requests[h.IntN(len(m.requests))])
 		}
-	case 3:
+	case 3: // a master's clock jumps
 		if h.losesCounters {
 			m.offset = h.oneOf(0, time.Second, maxSpread)
 			return
@@ -127,44 +158,48 @@ func (h *history) fault() {
 		if m.now().After(m.latest) {
 			m.latest = m.now()
 		}
-		m.offset += max(h.oneOf(-maxStepBack, -time.Second, time.Second, time.Hour, year), m.latest.Sub(m.now())-maxStepBack)
-	case 4:
+		jump := h.oneOf(-maxStepBack, -time.Second, time.Second, time.Hour, year)
+		furthestBack := m.latest.Sub(m.now()) - maxStepBack
+		m.offset += max(jump, furthestBack)
+	case 4: // a master loses its data
 		if h.losesCounters {
 			m.Master.Clear()
 			h.elapsed += 2*transport.Tolerance + maxSpread
 		}
-	case 5:
+	case 5: // the client restarts
 		h.client = nil
-	case 6:
+	case 6: // the client's boot-time clock jumps ahead
 		h.gained += h.oneOf(time.Second, day)
 	}
 }
 
-// useLock acquires, extends and releases the lock, each without one master.
+// useLock acquires, extends and releases the lock. During each call, one master may be partitioned.
 func (h *history) useLock(t *testing.T) (token redlock.Token, granted bool) {
 	if h.client == nil {
 		var err error
-		h.client, err = redlock.NewOver([]transport.Master{h.masters[0], h.masters[1], h.masters[2]}, redlock.WithClock(h), redlock.WithRandom(h))
-		testenv.NoError(t, err)
+		masters := []transport.Master{h.masters[0], h.masters[1], h.masters[2]}
+		h.client, err = redlock.NewOver(masters, redlock.WithClock(h), redlock.WithRandom(h))
+		require.NoError(t, err)
 	}
 	h.wrong = h.oneOf(0, -day, year, -1900*time.Millisecond, 1900*time.Millisecond)
-	cutOff := func() {
+	repartition := func() {
 		one := h.IntN(len(h.masters) + 1)
 		for i, m := range h.masters {
-			m.cutOff = i == one
+			m.partitioned = i == one
 		}
 	}
 	for _, m := range h.masters {
 		m.Master.Store("lock").Do(m.now(), "DEL", "lock")
 	}
-	cutOff()
+
+	repartition()
 	l, err := h.client.TryAcquire(t.Context(), "lock")
 	if err != nil {
 		return 0, false
 	}
-	cutOff()
+	repartition()
 	l.Extend(t.Context())
-	cutOff()
+	repartition()
 	l.Release(t.Context())
 	return l.Token(), true
 }
@@ -174,26 +209,28 @@ func TestLateRepairGivesNoReaderAStaleToken(t *testing.T) {
 	m := newLuaMaster(&history{interpreter: newInterpreter(t, transport.Script)})
 	run := func(op transport.Op, value string, token transport.Token) transport.Reply {
 		return m.run(&transport.Request{
-			Op: op, Kind: transport.Kind{Shared: true}, Name: "lock", Value: value, Token: token, TTL: time.Second, Retention: time.Minute,
+			Op: op, Kind: transport.Kind{Shared: true}, Name: "lock", Value: value, Token: token,
+			TTL: time.Second, Retention: time.Minute,
 		})
 	}
 	old := run(transport.OpAcquire, "old", 1).Token
 	m.elapsed += time.Hour
+
 	run(transport.OpRepair, "old", old)
-	if reply := run(transport.OpAcquire, "new", 1); reply.Status != transport.Held {
-		t.Errorf("the old list admits a reader: %+v", reply)
-	}
+	reply := run(transport.OpAcquire, "new", 1)
+	assert.Equal(t, transport.Held, reply.Status, "the repaired list must admit no reader: %+v", reply)
+
 	run(transport.OpRelease, "old", 0)
-	if reply := run(transport.OpAcquire, "new", 1); reply.Token <= old {
-		t.Errorf("token %d after %d", reply.Token, old)
-	}
+	reply = run(transport.OpAcquire, "new", 1)
+	assert.Greater(t, reply.Token, old)
 }
 
 // Otherwise each master would open its list with another token, which overlapping readers cannot change.
 func TestReaderOfANewClientGetsAWholeSecond(t *testing.T) {
 	m := newLuaMaster(&history{interpreter: newInterpreter(t, transport.Script), elapsed: time.Second / 3})
-	reply := m.run(&transport.Request{Kind: transport.Kind{Shared: true}, Name: "lock", Value: "new", Token: 1, TTL: time.Second})
-	if reply.Token != epoch.UnixMicro() {
-		t.Errorf("got %+v, want the token %d", reply, epoch.UnixMicro())
-	}
+	reader := transport.Kind{Shared: true}
+
+	reply := m.run(&transport.Request{Kind: reader, Name: "lock", Value: "new", Token: 1, TTL: time.Second})
+
+	assert.Equal(t, epoch.UnixMicro(), reply.Token, "reply: %+v", reply)
 }

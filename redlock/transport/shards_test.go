@@ -8,51 +8,60 @@ import (
 	"testing/synctest"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestRouteKeepsTheShardOfALockUntilItsCallsHaveReplies(t *testing.T) {
 	address := "old"
 	s := &shards{addressFor: func(string) (string, error) { return address, nil }, pending: map[string]*pendingLock{}}
 	s.loaded.Store(true)
-	route := func(want string) (reply func()) {
-		t.Helper()
+	route := func() (shard string, reply func()) {
 		call := Call{Request: &Request{Name: "lock"}, receiver: receiverFunc(func(Reply) {})}
-		if got := s.route(&call); got != want {
-			t.Errorf("the call goes to shard %q, want %q", got, want)
-		}
-		return func() { call.receiver.Receive(0, Reply{}) }
+		return s.route(&call), func() { call.receiver.Receive(0, Reply{}) }
 	}
-	first := route("old")
+
+	shard, replyToFirst := route()
+	assert.Equal(t, "old", shard)
+
 	address = "new"
-	second := route("old")
-	first()
-	third := route("old")
-	second()
-	third()
-	route("new")()
-	if len(s.pending) > 0 {
-		t.Errorf("%d locks are left", len(s.pending))
-	}
+	shard, replyToSecond := route()
+	assert.Equal(t, "old", shard, "while the first call is pending")
+
+	replyToFirst()
+	shard, replyToThird := route()
+	assert.Equal(t, "old", shard, "while the second call is pending")
+
+	replyToSecond()
+	replyToThird()
+	shard, replyToLast := route()
+	assert.Equal(t, "new", shard, "once no call is pending")
+
+	replyToLast()
+	assert.Empty(t, s.pending)
 }
 
 func TestFindGuessesAShardUntilTheMapOfTheClusterIsLoaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failure := errors.New("no map")
 		s := &shards{addressFor: func(string) (string, error) { return "shard", failure }}
-		for range 2 { // the first load fails, and the second one succeeds
-			got := s.find("lock")
-			if guess, err := strconv.Atoi(got); err != nil || guess >= guessedShards {
-				t.Errorf("got %q, want a guess", got)
-			}
-			synctest.Wait()
-			if s.loaded.Load() != (failure == nil) {
-				t.Errorf("loaded is %t after the error %v", s.loaded.Load(), failure)
-			}
-			failure = nil
+		assertGuess := func(shard string) {
+			t.Helper()
+			guess, err := strconv.Atoi(shard)
+			assert.NoError(t, err, "a guess is a number")
+			assert.Less(t, guess, guessedShards)
 		}
-		if got := s.find("lock"); got != "shard" {
-			t.Errorf("got %q, want the address", got)
-		}
+
+		assertGuess(s.find("lock"))
+		synctest.Wait()
+		assert.False(t, s.loaded.Load(), "after a failed load")
+
+		failure = nil
+		assertGuess(s.find("lock"))
+		synctest.Wait()
+		assert.True(t, s.loaded.Load(), "after a successful load")
+
+		assert.Equal(t, "shard", s.find("lock"))
 	})
 }
 
@@ -68,10 +77,9 @@ func TestShardLookupsUseThePrefixOfAHook(t *testing.T) {
 	r := NewRedis(closeOnCleanup(t, redis.NewClusterClient(options)), 1)
 	r.notePrefix("b", "{a}:b") // hash slots 3300 and 15495
 
-	if got, err := shardsOf(r).addressFor("b"); got != second {
-		t.Errorf("the lock uses the queue of %q (%v), want %q", got, err, second)
-	}
-	if got := r.serverWith("b").Options().Addr; got != second {
-		t.Errorf("a timeout probes the connections to %q, want %q", got, second)
-	}
+	address, err := shardsOf(r).addressFor("b")
+
+	require.NoError(t, err)
+	assert.Equal(t, second, address, "the shard whose queue the lock uses")
+	assert.Equal(t, second, r.serverWith("b").Options().Addr, "the shard that is probed after a timeout")
 }

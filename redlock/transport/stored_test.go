@@ -1,9 +1,11 @@
 package transport_test
 
 import (
-	"reflect"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -12,63 +14,87 @@ import (
 
 func TestTicketKeepsItsFields(t *testing.T) {
 	const since, ms = 1_700_000_000_000_000, time.Millisecond
-	for _, c := range []struct {
+	tests := []struct {
+		name         string
 		ticket, text string
 		since        int64
 		reservation  time.Duration
 		reads        bool
 	}{
-		{transport.Ticket(42, "c"), "0000000000000042-c", 42, 0, false},
-		{transport.ReservingTicket(since, 250*ms, "c"), "1700000000000000250-c", since, 250 * ms, false},
-		{transport.ReadingTicket(since, 250*ms, "c"), "17000000000000000250-c", since, 250 * ms, true},
-		{"0000000000000042", "0000000000000042", 42, 0, false},
-		{},
-	} {
-		since, reservation, reads := transport.Since(c.ticket), transport.ReservationOf(c.ticket), transport.Reads(c.ticket)
-		if c.ticket != c.text || since != c.since || reservation != c.reservation || reads != c.reads {
-			t.Errorf("%q has %d, %v and %t, want %+v", c.ticket, since, reservation, reads, c)
-		}
+		{name: "plain", ticket: transport.Ticket(42, "c"), text: "0000000000000042-c", since: 42},
+		{
+			name:        "with a reservation",
+			ticket:      transport.ReservingTicket(since, 250*ms, "c"),
+			text:        "1700000000000000250-c",
+			since:       since,
+			reservation: 250 * ms,
+		},
+		{
+			name:        "reader",
+			ticket:      transport.ReadingTicket(since, 250*ms, "c"),
+			text:        "17000000000000000250-c",
+			since:       since,
+			reservation: 250 * ms,
+			reads:       true,
+		},
+		{name: "no channel", ticket: "0000000000000042", text: "0000000000000042", since: 42},
+		{name: "empty"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.text, tt.ticket)
+			assert.Equal(t, tt.since, transport.Since(tt.ticket))
+			assert.Equal(t, tt.reservation, transport.ReservationOf(tt.ticket))
+			assert.Equal(t, tt.reads, transport.Reads(tt.ticket))
+		})
 	}
 }
 
 func TestParseReadersReadsWhatStringWrites(t *testing.T) {
 	const text = "shared\n7 1000\n+first\t3000\nsecond\t2000"
 	want := transport.Readers{Token: 7, Gate: time.UnixMilli(1000), Entries: []transport.Reader{
-		{Value: "first", End: time.UnixMilli(3000), Marked: true}, {Value: "second", End: time.UnixMilli(2000)},
+		{Value: "first", End: time.UnixMilli(3000), Marked: true},
+		{Value: "second", End: time.UnixMilli(2000)},
 	}}
-	if got, ok := transport.ParseReaders(text); !ok || !reflect.DeepEqual(got, want) || got.String() != text {
-		t.Errorf("got %q and %t, want %q", got, ok, want)
-	}
+
+	got, ok := transport.ParseReaders(text)
+
+	require.True(t, ok)
+	assert.Equal(t, want, got)
+	assert.Equal(t, text, got.String())
+}
+
+func TestParseReadersRefusesOtherValues(t *testing.T) {
 	for _, other := range []string{"a writer", "shared", "shared\nx 1000", "shared\n7 1000\nfirst"} {
-		if _, ok := transport.ParseReaders(other); ok {
-			t.Errorf("%q counts as a list of readers", other)
-		}
+		_, ok := transport.ParseReaders(other)
+
+		assert.False(t, ok, "%q counts as a list of readers", other)
 	}
 }
 
 func TestNotedTokenCountsOnlyForItsHolder(t *testing.T) {
-	for text, want := range map[string]transport.Token{"7 our value": 7, "7 another value": 0, "x our value": 0, "": 0} {
-		if got := transport.NotedToken(text, "our value"); got != want {
-			t.Errorf("%q: got %d, want %d", text, got, want)
-		}
-	}
+	const holder = "our value"
+
+	assert.Equal(t, transport.Token(7), transport.NotedToken("7 our value", holder))
+	assert.Zero(t, transport.NotedToken("7 another value", holder))
+	assert.Zero(t, transport.NotedToken("x our value", holder))
+	assert.Zero(t, transport.NotedToken("", holder))
 }
 
 func TestParseCounterAcceptsOnlyWhatTheScriptAccepts(t *testing.T) {
-	if got, err := transport.ParseCounter("9007199254740991"); got != 1<<53-1 || err != nil {
-		t.Errorf("the largest counter gives %d and %v", got, err)
-	}
+	largest, err := transport.ParseCounter("9007199254740991")
+	require.NoError(t, err)
+	assert.Equal(t, transport.Token(1<<53-1), largest)
+
 	for _, text := range []string{"9007199254740992", "-1", "1.5", ""} {
-		if _, err := transport.ParseCounter(text); transport.CauseOf(err) != transport.CauseBadCounter {
-			t.Errorf("%q gives the error %v", text, err)
-		}
+		_, err := transport.ParseCounter(text)
+		assert.Equal(t, transport.CauseBadCounter, transport.CauseOf(err), "%q gives the error %v", text, err)
 	}
 }
 
 func TestIsWaitersKeyNeedsTheTagAndTheSuffix(t *testing.T) {
-	for key, want := range map[string]bool{"{a}:wait": true, "a{b}c:wait": true, "a:wait": false, "{a}:fence": false} {
-		if got := transport.IsWaitersKey(key); got != want {
-			t.Errorf("%q: got %t", key, got)
-		}
-	}
+	assert.True(t, transport.IsWaitersKey("{a}:wait"))
+	assert.True(t, transport.IsWaitersKey("a{b}c:wait"))
+	assert.False(t, transport.IsWaitersKey("a:wait"))
+	assert.False(t, transport.IsWaitersKey("{a}:fence"))
 }

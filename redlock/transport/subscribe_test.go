@@ -12,50 +12,68 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 func TestSubscribePingsSeldomAndReplacesASilentConnection(t *testing.T) {
-	for name, pong := range map[string]string{"allowed": "+PONG\r\n", "refused": "-NOPERM no ping\r\n"} {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { testPings(t, pong) }) })
+	for name, pong := range map[string]string{"PING allowed": "+PONG\r\n", "PING denied": "-NOPERM no ping\r\n"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := &pingServer{pong: pong}
+				client := server.newClient()
+				defer client.Close()
+				var subscriptions atomic.Int32 // Subscribe notifies after each (re)connection
+
+				transport.NewRedis(client, 1).Subscribe(t.Context(), "c", func(string) { subscriptions.Add(1) })
+				time.Sleep(100 * time.Second)
+
+				assert.LessOrEqual(t, server.pings.Load(), int32(10), "pings in 100 s")
+				assert.Equal(t, int32(1), subscriptions.Load(), "subscriptions while the server answers")
+
+				server.silent.Store(true)
+				time.Sleep(20 * time.Second) // enough for one ping to time out
+
+				assert.Equal(t, int32(2), subscriptions.Load(), "subscriptions after an unanswered ping")
+			})
+		})
 	}
 }
 
-func testPings(t *testing.T, pong string) {
-	var pings, subscriptions atomic.Int32
-	var silent atomic.Bool
-	serve := func(conn net.Conn) {
-		for in := bufio.NewScanner(conn); in.Scan(); {
-			switch in.Text() {
-			case "hello":
-				io.WriteString(conn, "-ERR unknown command\r\n")
-			case "subscribe":
-				io.WriteString(conn, "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
-			case "ping":
-				if pings.Add(1); !silent.Load() {
-					io.WriteString(conn, pong)
-				}
+// A pingServer accepts subscriptions to the channel "c", and counts pings.
+type pingServer struct {
+	pong   string      // the reply to PING
+	silent atomic.Bool // whether pings go unanswered
+	pings  atomic.Int32
+}
+
+func (s *pingServer) serve(conn net.Conn) {
+	for in := bufio.NewScanner(conn); in.Scan(); {
+		switch in.Text() {
+		case "hello":
+			io.WriteString(conn, "-ERR unknown command\r\n")
+		case "subscribe":
+			io.WriteString(conn, "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
+		case "ping":
+			s.pings.Add(1)
+			if !s.silent.Load() {
+				io.WriteString(conn, s.pong)
 			}
 		}
 	}
-	client := redis.NewClient(&redis.Options{
-		Addr: "pipe", DisableIdentity: true, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+}
+
+// newClient returns a client that reaches the server through in-memory pipes.
+func (s *pingServer) newClient() *redis.Client {
+	return redis.NewClient(&redis.Options{
+		Addr:                     "pipe",
+		DisableIdentity:          true,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 		Dialer: func(context.Context, string, string) (net.Conn, error) {
 			ours, theirs := net.Pipe()
-			go serve(theirs)
+			go s.serve(theirs)
 			return ours, nil
 		},
 	})
-	defer client.Close()
-	transport.NewRedis(client, 1).Subscribe(t.Context(), "c", func(string) { subscriptions.Add(1) })
-	time.Sleep(100 * time.Second)
-	if pings.Load() > 10 || subscriptions.Load() != 1 {
-		t.Errorf("%d pings and %d subscriptions in 100 s", pings.Load(), subscriptions.Load())
-	}
-	silent.Store(true)
-	time.Sleep(20 * time.Second)
-	if n := subscriptions.Load(); n != 2 {
-		t.Errorf("%d subscriptions after a silence, want 2", n)
-	}
 }

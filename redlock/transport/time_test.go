@@ -4,28 +4,34 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/clock"
 )
 
 func TestTimeIsTheMedianOfTheMastersThatHaveAnswered(t *testing.T) {
 	c := clock.NewVirtual(time.Unix(1000, 0))
 	masters := NewMasters(make([]Master, 5), c)
+	seconds := func() int64 { return time.UnixMicro(masters.Time(c.Now())).Unix() }
+
 	c.Advance(time.Second)
-	if got := time.UnixMicro(masters.Time(c.Now())).Unix(); got != 1001 {
-		t.Errorf("before the first reply, the time is %d s, want that of the client", got)
-	}
+	assert.Equal(t, int64(1001), seconds(), "before the first reply, the client's clock counts")
+
 	// With an even number of masters, the earlier of the two middle clocks counts.
-	for master, step := range []struct{ shown, median int64 }{{5000, 5000}, {9000, 5000}, {7000, 7000}, {2000, 5000}, {8000, 7000}} {
+	for master, step := range []struct{ shown, median int64 }{
+		{shown: 5000, median: 5000},
+		{shown: 9000, median: 5000},
+		{shown: 7000, median: 7000},
+		{shown: 2000, median: 5000},
+		{shown: 8000, median: 7000},
+	} {
 		masters.SetTime(master, time.Unix(step.shown, 0))
-		if got := time.UnixMicro(masters.Time(c.Now())).Unix(); got != step.median {
-			t.Errorf("with %d masters, the time is %d s, want %d s", master+1, got, step.median)
-		}
+		assert.Equal(t, step.median, seconds(), "with %d masters", master+1)
 	}
+
 	c.Advance(time.Second)
 	c.StepWall(time.Hour)
-	if got := time.UnixMicro(masters.Time(c.Now())).Unix(); got != 7001 {
-		t.Errorf("a second and a step of the wall clock later, the time is %d s, want 7001 s", got)
-	}
+	assert.Equal(t, int64(7001), seconds(), "elapsed time counts, but a jump of the wall clock does not")
 }
 
 // The offset is 1000 µs. The request leaves at 100 µs and its reply arrives at 200 µs, so a master
@@ -34,10 +40,10 @@ func TestLearnKeepsAnOffsetThatFitsAndElseTakesTheSmallest(t *testing.T) {
 	for shown, want := range map[int64]int64{1099: 899, 1100: 1000, 1200: 1000, 1201: 1001} {
 		known := masterTime{offsets: make([]int64, 1), trustedUntil: make([]time.Duration, 1)}
 		known.learn(0, 1000, 0, 0)
+
 		known.learn(0, shown, 100*time.Microsecond, 200*time.Microsecond)
-		if got := known.median.Load(); got != want {
-			t.Errorf("after a reply with %d µs, the offset is %d µs, want %d µs", shown, got, want)
-		}
+
+		assert.Equal(t, want, known.median.Load(), "offset after a reply that shows %d µs", shown)
 	}
 }
 
@@ -48,14 +54,17 @@ func TestBoundOfAnOldEstimateAllowsForTheSkewOfTheMasters(t *testing.T) {
 	for master, behind := range []time.Duration{0, 0, 0, time.Second / 2, time.Hour} {
 		masters.SetTime(master, time.Unix(9000, 0).Add(-behind))
 	}
-	for idle, want := range map[time.Duration]Token{trustTime - 1: 0, trustTime: 9e9 - 510e3} {
-		if got := masters.time.earliest(9e9, c.Now().Boot+idle); got != want {
-			t.Errorf("after %v, the bound is %d, want %d", idle, got, want)
-		}
-	}
+	proposal := time.Unix(9000, 0).UnixMicro()
+
+	recent := masters.time.earliest(proposal, c.Now().Boot+trustTime-time.Nanosecond)
+	old := masters.time.earliest(proposal, c.Now().Boot+trustTime)
+
+	assert.Zero(t, recent, "a recent estimate needs no bound")
+	assert.Equal(t, proposal-510_000, old, "500 ms of skew, and 10 ms for maxLead")
 }
 
-// The client's clock has gained a second, and the replies to its first request arrive during further calls.
+// The client's clock has gained a second, and the replies to its first request arrive during
+// further calls.
 func TestBoundHoldsWhileRepliesCorrectAnOldEstimate(t *testing.T) {
 	c := clock.NewVirtual(time.Unix(1000, 0))
 	masters := NewMasters(make([]Master, 5), c)
@@ -64,21 +73,23 @@ func TestBoundHoldsWhileRepliesCorrectAnOldEstimate(t *testing.T) {
 	}
 	c.Advance(101 * time.Second)
 	proposal := masters.Time(c.Now())
+
 	for master := range 5 {
 		masters.SetTime(master, time.Unix(9100, 0))
-		if got := masters.time.earliest(proposal, c.Now().Boot); got != proposal-10e3 {
-			t.Errorf("after %d replies, the bound of %d is %d", master+1, proposal, got)
-		}
+
+		bound := masters.time.earliest(proposal, c.Now().Boot)
+		assert.Equal(t, proposal-10_000, bound, "after %d replies, the proposal may lead by 10 ms", master+1)
 	}
 }
 
 // The client is paused for a minute while the reply is on its way, and its clock may drift meanwhile.
 func TestLearnDoesNotTrustAReplyThatIsReadLate(t *testing.T) {
 	known := masterTime{offsets: make([]int64, 1), trustedUntil: make([]time.Duration, 1)}
-	known.learn(0, 9e9, 0, 0)
-	known.learn(0, 9e9, 0, time.Minute)
-	proposal := 9e9 + time.Minute.Microseconds()
-	if got := known.earliest(proposal, time.Minute); got != proposal-maxLead.Microseconds() {
-		t.Errorf("the bound of %d is %d", proposal, got)
-	}
+	shown := time.Unix(9000, 0).UnixMicro()
+	known.learn(0, shown, 0, 0)
+
+	known.learn(0, shown, 0, time.Minute)
+
+	proposal := shown + time.Minute.Microseconds()
+	assert.Equal(t, proposal-maxLead.Microseconds(), known.earliest(proposal, time.Minute))
 }

@@ -2,8 +2,11 @@ package transport_test
 
 import (
 	"math/rand/v2"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -22,18 +25,18 @@ func TestCounterKeyKeepsTheTagOfTheLock(t *testing.T) {
 		"{}":       "{{}}:fence",       // no tag: there is nothing between the braces
 		"a{}b{c}d": "{a{}b{c}d}:fence", // no tag: Redis looks at the first opening brace alone
 	} {
-		if got := transport.CounterKey(name); got != want {
-			t.Errorf("%q: got %q, want %q", name, got, want)
-		}
-		if got, want := transport.WaitersKey(name), strings.TrimSuffix(want, "fence")+"wait"; got != want {
-			t.Errorf("%q: got %q, want %q", name, got, want)
-		}
+		wantWaiters := strings.TrimSuffix(want, "fence") + "wait"
+
+		assert.Equal(t, want, transport.CounterKey(name), "lock %q", name)
+		assert.Equal(t, wantWaiters, transport.WaitersKey(name), "lock %q", name)
 	}
 }
 
 func TestCounterKeyIsInTheHashSlotOfTheLock(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	names := []string{" ", "a\r\nb", "\x00", "\xff\xfe", "замок", "a:fence:b", "lock:wait", "{}:wait", strings.Repeat("{", 1000)}
+	names := []string{
+		" ", "a\r\nb", "\x00", "\xff\xfe", "замок", "a:fence:b", "lock:wait", "{}:wait", strings.Repeat("{", 1000),
+	}
 	for len(names) < 10_000 {
 		var name []byte
 		for range 1 + random.IntN(12) {
@@ -41,21 +44,21 @@ func TestCounterKeyIsInTheHashSlotOfTheLock(t *testing.T) {
 		}
 		names = append(names, string(name))
 	}
-	apart := 0
+	reservedSuffix := regexp.MustCompile(`:fence$`)
+
+	compared := 0
 	for _, name := range names {
-		switch counter := transport.CounterKey(name); {
-		case !strings.HasSuffix(counter, ":fence"):
-			t.Errorf("%q: a lock may have the name %q of the counter", name, counter)
-		case hashTag(name) == hashTag(counter):
-		case !strings.Contains(name, "}"), hashTag(name) != name:
-			t.Errorf("%q and %q are in different slots", name, counter)
-		default:
-			apart++ // a closing brace, and no tag: nothing can be done
+		counter := transport.CounterKey(name)
+
+		assert.Regexp(t, reservedSuffix, counter, "the counter's key must not be a valid lock name")
+		hasNoTag := hashTag(name) == name
+		if hasNoTag && strings.Contains(name, "}") {
+			continue // a tag cannot contain a closing brace, so no tag can match this name
 		}
+		assert.Equal(t, hashTag(name), hashTag(counter), "hash tags of %q and %q", name, counter)
+		compared++
 	}
-	if apart == len(names) {
-		t.Error("no name has its counter in its slot")
-	}
+	assert.Positive(t, compared, "names whose hash tags were compared")
 }
 
 // hashTag returns the part of a key that decides its slot (Redis cluster specification, "Hash tags").

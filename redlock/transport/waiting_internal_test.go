@@ -1,17 +1,18 @@
 package transport
 
 import (
-	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestLeaveRequestNamesAllSlots(t *testing.T) {
 	const slots = 3
 	r := LeaveRequest(Kind{Slots: slots, Slot: 1, OnlySlot: true}, "lock", "", false)
+
 	new(Masters).prepare(&r)
+
 	for slot := range slots {
-		if !slices.Contains(r.extraKeys(), any(SlotKey("lock", slot))) {
-			t.Errorf("the keys %q lack slot %d", r.extraKeys(), slot)
-		}
+		assert.Contains(t, r.extraKeys(), SlotKey("lock", slot))
 	}
 }

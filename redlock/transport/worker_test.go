@@ -7,25 +7,28 @@ import (
 	"io"
 	"net"
 	"os"
-	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
 // ask sends one request for "lock" with the value "ours", and waits until the master settles it.
 // The timeout is a second, unless the request has a longer one.
 func (f *fixture) ask(r Request) Reply {
-	r.Name, r.Value, r.TTL, r.Timeout = "lock", cmp.Or(r.Value, "ours"), time.Minute, max(r.Timeout, time.Second)
+	r.Name = "lock"
+	r.Value = cmp.Or(r.Value, "ours")
+	r.TTL = time.Minute
+	r.Timeout = max(r.Timeout, time.Second)
 	new(Masters).prepare(&r)
+
 	batch := []Call{{Request: &r}}
 	q := &singleBatch{batch: batch, settled: make(chan struct{})}
 	f.master.Serve(q)
@@ -33,12 +36,18 @@ func (f *fixture) ask(r Request) Reply {
 	return batch[0].Reply
 }
 
+// restartServer stops the server and starts it again, with a new run_id.
+func (f *fixture) restartServer() {
+	start := f.server.Stop()
+	start()
+}
+
 // fillIdle leaves n idle connections in the pool.
 func (f *fixture) fillIdle(n int) {
 	for range n {
 		conn := f.client.Conn()
 		defer conn.Close()
-		testenv.NoError(f, conn.Ping(f.Context()).Err())
+		require.NoError(f, conn.Ping(f.Context()).Err())
 	}
 }
 
@@ -46,10 +55,13 @@ func TestReplyNamesTheServerThatHasAnswered(t *testing.T) {
 	onBothPaths(t, func(f *fixture) {
 		for range 2 {
 			runID := runIDOf(f.server)
-			if reply := f.ask(Request{Op: OpExtend}); reply.Server != serverOf(runID) || f.master.RunIDHash() != Hash(runID) {
-				f.Errorf("got %+v and the hash %d, want the server %s", reply, f.master.RunIDHash(), runID)
-			}
-			f.server.Stop()()
+
+			reply := f.ask(Request{Op: OpExtend})
+
+			assert.Equal(f, serverOf(runID), reply.Server, "reply: %+v", reply)
+			assert.Equal(f, Hash(runID), f.master.RunIDHash())
+
+			f.restartServer()
 		}
 	})
 }
@@ -57,9 +69,10 @@ func TestReplyNamesTheServerThatHasAnswered(t *testing.T) {
 func TestBatchIsOneScriptCall(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
 		f.addMixture()
-		if f.send(); f.link.Traffic().Scripts != 1 {
-			f.Errorf("the server has run %d scripts", f.link.Traffic().Scripts)
-		}
+
+		f.sendAndCheck()
+
+		assert.Equal(f, 1, f.link.Traffic().Scripts)
 	})
 }
 
@@ -69,19 +82,21 @@ func TestDistantServerGetsOverlappingBatches(t *testing.T) {
 		f.link.SetTrip(trip)
 		masters := NewMasters([]Master{f.master}, clock.Runtime())
 		var gone atomic.Int32
+		countGone := receiverFunc(func(r Reply) {
+			if r.Status == Gone {
+				gone.Add(1)
+			}
+		})
+
 		for i := range requests {
-			masters.Send(&Request{Op: OpRelease, Name: strconv.Itoa(i), Value: "ours", Timeout: time.Second}, receiverFunc(func(r Reply) {
-				if r.Status == Gone {
-					gone.Add(1)
-				}
-			}))
+			masters.Send(&Request{Op: OpRelease, Name: strconv.Itoa(i), Value: "ours", Timeout: time.Second}, countGone)
 			time.Sleep(trip / 8)
 		}
 		time.Sleep(time.Second)
+
+		assert.Equal(f, int32(requests), gone.Load(), "replies")
 		// One batch at a time would make at most one script call for six requests.
-		if scripts := f.link.Traffic().Scripts; gone.Load() != requests || scripts < requests/4 {
-			f.Errorf("%d of %d requests have their reply, after %d script calls", gone.Load(), requests, scripts)
-		}
+		assert.GreaterOrEqual(f, f.link.Traffic().Scripts, requests/4, "script calls")
 	})
 }
 
@@ -89,49 +104,62 @@ func TestSubscribeNotifiesOnceAndEndsIfTheClientIsClosed(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
 		var notified atomic.Int32
 		f.client.Close()
+
 		f.master.Subscribe(f.Context(), "channel", func(string) { notified.Add(1) })
-		if time.Sleep(time.Minute); notified.Load() != 1 {
-			f.Errorf("got %d notifications", notified.Load())
-		}
+		time.Sleep(time.Minute)
+
+		assert.Equal(f, int32(1), notified.Load(), "notifications")
 	})
 }
 
 func TestStalledServerFailsABatchAtItsTimeout(t *testing.T) {
 	onBothPaths(t, func(f *fixture) {
-		testenv.NoError(f, f.ask(Request{Op: OpExtend}).Err)
-		resume, began := f.server.Stall(), time.Now()
-		reply := f.ask(Request{Op: OpExtend, Timeout: 2 * time.Second})
-		if took := time.Since(began); !errors.Is(reply.Err, os.ErrDeadlineExceeded) || took < 2*time.Second || took > 2*time.Second+maxProbeStart {
-			f.Errorf("got %+v after %v, want a timeout after 2s", reply, took)
-		}
+		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
+		const timeout = 2 * time.Second
+		resume := f.server.Stall()
+
+		began := time.Now()
+		reply := f.ask(Request{Op: OpExtend, Timeout: timeout})
+		took := time.Since(began)
+
+		assert.ErrorIs(f, reply.Err, os.ErrDeadlineExceeded)
+		assert.GreaterOrEqual(f, took, timeout)
+		assert.LessOrEqual(f, took, timeout+maxProbeStart)
+
 		resume()
-		testenv.NoError(f, f.ask(Request{Op: OpExtend}).Err)
-		if time.Sleep(time.Minute); f.master.abandoned.Load() != 0 || f.master.taken.Load() != 0 {
-			f.Errorf("%d workers and %d connections are left", f.master.abandoned.Load(), f.master.taken.Load())
-		}
+		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
+		time.Sleep(time.Minute)
+
+		assert.Zero(f, f.master.abandoned.Load(), "abandoned workers")
+		assert.Zero(f, f.master.taken.Load(), "connections not returned to the pool")
 	})
 }
 
 // Otherwise an acquire could reach the server after its release.
 func TestAcquireIsNotSentIfTheHandshakeEndsAfterItsTimeout(t *testing.T) {
 	onBothPaths(t, func(f *fixture) {
-		testenv.NoError(f, f.ask(Request{Op: OpExtend}).Err) // loads the script
+		require.NoError(f, f.ask(Request{Op: OpExtend}).Err) // loads the script
 		f.link.Reset()
-		time.AfterFunc(1500*time.Millisecond, f.server.Stall())
-		testenv.ErrorIs(f, f.ask(Request{Op: OpAcquire}).Err, os.ErrDeadlineExceeded)
+		resume := f.server.Stall()
+		time.AfterFunc(1500*time.Millisecond, resume)
+
+		reply := f.ask(Request{Op: OpAcquire})
 		time.Sleep(10 * time.Second)
-		if value, _ := f.server.Get("lock"); value != "" {
-			f.Errorf("the key has the value %q", value)
-		}
+
+		assert.ErrorIs(f, reply.Err, os.ErrDeadlineExceeded)
+		value, _ := f.server.Get("lock")
+		assert.Empty(f, value, "the acquire must not reach the server")
 	})
 }
 
 func TestDistantMasterGetsAConnectionAlthoughTheHandshakeOutlastsABatch(t *testing.T) {
 	onBothPaths(t, func(f *fixture) {
 		f.link.SetTrip(400 * time.Millisecond)
-		testenv.ErrorIs(f, f.ask(Request{Op: OpExtend}).Err, os.ErrDeadlineExceeded)
+		require.ErrorIs(f, f.ask(Request{Op: OpExtend}).Err, os.ErrDeadlineExceeded)
+
 		time.Sleep(5 * time.Second)
-		testenv.NoError(f, f.ask(Request{Op: OpExtend}).Err)
+
+		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
 	})
 }
 
@@ -139,7 +167,8 @@ func TestBatchGetsPastAPoolFullOfBrokenConnections(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
 		f.fillIdle(fixturePoolSize)
 		f.link.Reset()
-		testenv.NoError(f, f.ask(Request{Op: OpAcquire}).Err)
+
+		require.NoError(f, f.ask(Request{Op: OpAcquire}).Err)
 	})
 }
 
@@ -147,52 +176,58 @@ func TestBatchGetsPastBrokenConnectionsThatThePoolHasDialedAhead(t *testing.T) {
 	withFixture(t, func(o *redis.Options) { o.MinIdleConns = 2 }, func(f *fixture) {
 		time.Sleep(time.Second)
 		f.link.Reset()
-		testenv.NoError(f, f.ask(Request{Op: OpAcquire}).Err)
+
+		require.NoError(f, f.ask(Request{Op: OpAcquire}).Err)
 	})
 }
 
 func TestSlowRequestDoesNotInheritTheShortTimeoutOfAConnection(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
-		testenv.NoError(f, f.ask(Request{Op: OpExtend}).Err)
+		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
 		f.link.SetTrip(5 * time.Second)
-		testenv.NoError(f, f.ask(Request{Op: OpExtend, Slow: true, Timeout: 14 * time.Second}).Err)
-		if dialed := f.client.PoolStats().Misses; dialed != 1 {
-			f.Errorf("the client has dialed %d connections, want one", dialed)
-		}
+
+		reply := f.ask(Request{Op: OpExtend, Slow: true, Timeout: 14 * time.Second})
+
+		assert.NoError(f, reply.Err)
+		assert.Equal(f, uint32(1), f.client.PoolStats().Misses, "connections dialed")
 	})
 }
 
 func TestAbandonedWorkerEndsAlthoughTheServerStaysStalled(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
-		testenv.NoError(f, f.ask(Request{Op: OpExtend}).Err)
+		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
 		f.server.Stall()
+
 		f.ask(Request{Op: OpExtend})
-		if time.Sleep(2 * time.Second); f.master.abandoned.Load() != 0 {
-			f.Error("the worker still waits for its reply")
-		}
+		time.Sleep(2 * time.Second)
+
+		assert.Zero(f, f.master.abandoned.Load(), "workers that still wait for a reply")
 	})
 }
 
 func TestDeniedBatchIsRetriedOnlyIfCredentialsMayHaveRotated(t *testing.T) {
-	for _, renews := range []bool{false, true} {
-		withFixture(t, func(o *redis.Options) {
-			if renews {
-				o.CredentialsProvider = func() (user, password string) { return "", "" }
-			}
-		}, func(f *fixture) {
-			f.fillIdle(1)
-			f.refuse("lock", "NOPERM no evalsha", 1)
-			if reply := f.ask(Request{Op: OpAcquire}); (reply.Err == nil) != renews {
-				f.Errorf("with a provider of credentials %t: got %+v", renews, reply)
-			}
-		})
+	askDeniedOnce := func(f *fixture) error {
+		f.fillIdle(1)
+		f.refuse("lock", "NOPERM no evalsha", 1)
+		return f.ask(Request{Op: OpAcquire}).Err
 	}
+	useProvider := func(o *redis.Options) {
+		o.CredentialsProvider = func() (user, password string) { return "", "" }
+	}
+
+	withFixture(t, nil, func(f *fixture) {
+		assert.Error(f, askDeniedOnce(f), "with fixed credentials")
+	})
+	withFixture(t, useProvider, func(f *fixture) {
+		assert.NoError(f, askDeniedOnce(f), "with a credentials provider")
+	})
 }
 
 func TestRevocationNeedsNoAccessToTheWaitersKey(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
 		f.refuse(WaitersKey("lock"), errNoKeyAccess.Error(), 1)
-		testenv.NoError(f, f.ask(RevokeRequest(Kind{}, "lock", "ours", false)).Err)
+
+		require.NoError(f, f.ask(RevokeRequest(Kind{}, "lock", "ours", false)).Err)
 	})
 }
 
@@ -201,7 +236,8 @@ func TestReleaseFollowsAnAcquireThatWaitsForAMovingSlot(t *testing.T) {
 		f.refuse(CounterKey("lock"), "TRYAGAIN later", 2) // the whole batch, and then the acquire alone
 		f.add(Request{Op: OpAcquire, Name: "lock"}, "", "done 1")
 		f.add(Request{Op: OpRelease, Name: "lock"}, "", "done 0")
-		f.send()
+
+		f.sendAndCheck()
 	})
 }
 
@@ -209,8 +245,9 @@ func TestDroppedConnectionsCostOnlyOneTimeout(t *testing.T) {
 	onBothPaths(t, func(f *fixture) {
 		f.fillIdle(fixturePoolSize - 1)
 		f.link.Drop()
-		testenv.ErrorIs(f, f.ask(Request{Op: OpExtend}).Err, os.ErrDeadlineExceeded)
-		testenv.NoError(f, f.ask(Request{Op: OpExtend}).Err)
+
+		require.ErrorIs(f, f.ask(Request{Op: OpExtend}).Err, os.ErrDeadlineExceeded)
+		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
 	})
 }
 
@@ -218,44 +255,51 @@ func TestDroppedConnectionsCostOnlyOneTimeout(t *testing.T) {
 func TestRepeatedReleaseCountsOnlyOnTheSameServer(t *testing.T) {
 	for restarts, want := range map[bool]Status{false: Done, true: Gone} {
 		withFixture(t, nil, func(f *fixture) {
-			testenv.NoError(f, f.ask(Request{Op: OpAcquire}).Err)
+			require.NoError(f, f.ask(Request{Op: OpAcquire}).Err)
 			heal := f.link.Break(simredis.Fault{HoldsReplies: true})
 			time.AfterFunc(10*time.Millisecond, func() {
-				if f.link.Reset(); restarts {
-					f.server.Stop()()
+				f.link.Reset()
+				if restarts {
+					f.restartServer()
 				}
 				heal()
 			})
-			if reply := f.ask(Request{Op: OpRelease}); reply.Err != nil || reply.Status != want {
-				f.Errorf("restart %t: got %+v, want %v", restarts, reply, want)
-			}
+
+			reply := f.ask(Request{Op: OpRelease})
+
+			assert.NoError(f, reply.Err, "server restarts: %t", restarts)
+			assert.Equal(f, want, reply.Status, "server restarts: %t", restarts)
 		})
 	}
 }
 
-// An closedConn is a connection that the server has closed.
+// A closedConn is a connection that the server has closed.
 type closedConn struct{ net.Conn }
 
 func (closedConn) Read([]byte) (int, error) { return 0, io.EOF }
 
-// The pool lends a connection that it has dialed ahead, and that ends in its handshake. So the server gets the release only once.
+// The pool lends a connection that it has dialed ahead, and that fails in its handshake. So the
+// server gets the release only once.
 func TestReleaseThatWasNotSentBeforeCountsOnlyIfItFindsItsKey(t *testing.T) {
-	for holder, want := range map[string]string{"ours": "done 0", "rival": "held by rival", "": "gone"} {
-		withFixture(t, func(o *redis.Options) {
-			dial, began := o.Dialer, time.Now()
-			o.MinIdleConns = 1
-			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-				conn, err := dial(ctx, network, addr)
-				if time.Since(began) < time.Second {
-					conn = closedConn{conn}
-				}
-				return conn, err
+	closeEarlyConnections := func(o *redis.Options) {
+		dial, began := o.Dialer, time.Now()
+		o.MinIdleConns = 1
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, network, addr)
+			if time.Since(began) < time.Second {
+				conn = closedConn{conn}
 			}
-		}, func(f *fixture) {
+			return conn, err
+		}
+	}
+
+	for holder, want := range map[string]string{"ours": "done 0", "rival": "held by rival", "": "gone"} {
+		withFixture(t, closeEarlyConnections, func(f *fixture) {
 			time.Sleep(time.Second)
 			f.master.noteServer(serverOf(runIDOf(f.server))) // as after an acquire
 			f.add(Request{Op: OpRelease, Name: "lock"}, holder, want)
-			f.send()
+
+			f.sendAndCheck()
 		})
 	}
 }
@@ -284,21 +328,30 @@ func (h infoHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proc
 }
 
 func TestGrantCountsUnlessInfoShowsAReplicaOrFailsTemporarily(t *testing.T) {
-	for about, c := range map[string]struct {
+	tests := []struct {
+		name string
 		info infoHook
 		want Cause // CauseUnknown for a grant
 	}{
-		"a master":         {info: infoHook{text: "\nrole:master"}},
-		"no right to INFO": {info: infoHook{err: scriptError("NOPERM no info")}},
-		"a replica":        {infoHook{text: "\nrole:slave"}, CauseReplica},
-		"a busy server":    {infoHook{err: scriptError("BUSY with a script")}, CauseRefusesWrites},
-	} {
-		withFixture(t, nil, func(f *fixture) {
-			f.client.AddHook(c.info)
-			reply := f.ask(Request{Op: OpAcquire})
-			if CauseOf(reply.Err) != c.want || (reply.Err == nil) != (c.want == CauseUnknown) {
-				f.Errorf("%s: got %+v", about, reply)
-			}
+		{name: "a master", info: infoHook{text: "\nrole:master"}},
+		{name: "INFO is denied", info: infoHook{err: scriptError("NOPERM no info")}},
+		{name: "a replica", info: infoHook{text: "\nrole:slave"}, want: CauseReplica},
+		{name: "a busy server", info: infoHook{err: scriptError("BUSY with a script")}, want: CauseRefusesWrites},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			withFixture(t, nil, func(f *fixture) {
+				f.client.AddHook(tt.info)
+
+				reply := f.ask(Request{Op: OpAcquire})
+
+				assert.Equal(f, tt.want, CauseOf(reply.Err), "cause of %v", reply.Err)
+				if tt.want == CauseUnknown {
+					assert.NoError(f, reply.Err)
+				} else {
+					assert.Error(f, reply.Err)
+				}
+			})
 		})
 	}
 }
@@ -307,10 +360,11 @@ func TestAdmissionKeepsABatchFromTheServer(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
 		unfit := errors.New("unfit")
 		f.master.SetAdmission(func(context.Context) error { return unfit })
-		testenv.ErrorIs(f, f.ask(Request{Op: OpAcquire}).Err, unfit)
-		if n := f.link.Traffic().Scripts; n > 0 {
-			f.Errorf("the server has run %d scripts", n)
-		}
+
+		reply := f.ask(Request{Op: OpAcquire})
+
+		assert.ErrorIs(f, reply.Err, unfit)
+		assert.Zero(f, f.link.Traffic().Scripts, "script calls")
 	})
 }
 
@@ -319,24 +373,28 @@ func TestWitnessGetsEachAnswerOfTheServer(t *testing.T) {
 		var answers []Answer
 		f.master.SetWitness(func(a Answer) { answers = append(answers, a) })
 		f.refuse("lock", "ERR unknown command", 1)
-		f.ask(Request{Op: OpExtend})
-		f.ask(Request{Op: OpExtend})
-		want := []Answer{{Name: "lock", Suspect: true}, {Name: "lock", Server: serverOf(runIDOf(f.server))}}
+		server := serverOf(runIDOf(f.server))
+
+		f.ask(Request{Op: OpExtend}) // refused
+		f.ask(Request{Op: OpExtend}) // answered
 		f.server.Stop()
-		if f.ask(Request{Op: OpExtend}); !slices.Equal(answers, want) {
-			f.Errorf("got %+v, want %+v", answers, want)
-		}
+		f.ask(Request{Op: OpExtend}) // not answered
+
+		assert.Equal(f, []Answer{{Name: "lock", Suspect: true}, {Name: "lock", Server: server}}, answers)
 	})
 }
 
 func TestCallWaitsForAMovingSlotForThreeQuartersOfItsTimeout(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
-		f.refuse("lock", "TRYAGAIN later", 1000)
+		f.refuse("lock", "TRYAGAIN later", always)
+
 		began := time.Now()
-		testenv.ErrorContains(f, f.ask(Request{Op: OpAcquire}).Err, "TRYAGAIN")
-		if took := time.Since(began); took < 700*time.Millisecond || took > 750*time.Millisecond {
-			f.Errorf("the call has waited for %v", took)
-		}
+		reply := f.ask(Request{Op: OpAcquire})
+		took := time.Since(began)
+
+		assert.ErrorContains(f, reply.Err, "TRYAGAIN")
+		assert.GreaterOrEqual(f, took, 700*time.Millisecond)
+		assert.LessOrEqual(f, took, 750*time.Millisecond)
 	})
 }
 
@@ -346,41 +404,47 @@ func TestWorkerPausesLongerAfterEachFailureToConnect(t *testing.T) {
 		for range 10 {
 			f.ask(Request{Op: OpAcquire})
 		}
+
 		began := time.Now()
-		if f.ask(Request{Op: OpAcquire}); time.Since(began).Round(10*time.Millisecond) != maxReconnectPause {
-			f.Errorf("an attempt follows the last one after %v, want %v", time.Since(began), maxReconnectPause)
-		}
+		f.ask(Request{Op: OpAcquire})
+
+		assert.Equal(f, maxReconnectPause, time.Since(began).Round(10*time.Millisecond), "pause after ten failures")
 	})
 }
 
 func TestCloseReturnsTheConnectionOfAnIdleWorker(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
 		masters := NewMasters([]Master{f.master}, clock.Runtime())
-		testenv.NoError(f, f.ask(Request{Op: OpExtend}).Err)
-		before := f.client.PoolStats().IdleConns
-		if masters.Close(); before != 0 || f.client.PoolStats().IdleConns != 1 {
-			f.Errorf("the pool has %d idle connections before Close and %d after it", before, f.client.PoolStats().IdleConns)
-		}
+		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
+		require.Zero(f, f.client.PoolStats().IdleConns, "the worker keeps its connection")
+
+		masters.Close()
+
+		assert.Equal(f, uint32(1), f.client.PoolStats().IdleConns)
 	})
 }
 
 func TestSubscriptionsConnectAgainOnlyForAnotherServer(t *testing.T) {
-	for about, c := range map[string]struct {
-		single  bool
-		answers string // the run_ids in their order; a capital letter must move the subscriptions
-	}{
-		"one server": {true, "a a B b A"},
-		"a cluster":  {false, "a a B b a C"},
-	} {
-		r := &Redis{endpoint: &endpoint{moved: make(chan struct{})}}
-		if c.single {
-			r.single = closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
-		}
-		for i, answer := range strings.Fields(c.answers) {
-			before, runID := r.moved, strings.ToLower(answer)
-			if r.noteServer(serverOf(runID)); (r.moved != before) != (answer != runID) {
-				t.Errorf("%s: after answer %d, moved is %t", about, i, r.moved != before)
+	// reconnects notes a reply from a server, and reports whether the subscriptions were told to move.
+	reconnects := func(r *Redis, runID string) bool {
+		before := r.moved
+		r.noteServer(serverOf(runID))
+		return r.moved != before
+	}
+
+	for name, single := range map[string]bool{"single server": true, "cluster": false} {
+		t.Run(name, func(t *testing.T) {
+			r := &Redis{endpoint: &endpoint{moved: make(chan struct{})}}
+			if single {
+				r.single = closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
 			}
-		}
+
+			assert.False(t, reconnects(r, "a"), "first server")
+			assert.False(t, reconnects(r, "a"), "first server again")
+			assert.True(t, reconnects(r, "b"), "second server")
+			assert.False(t, reconnects(r, "b"), "second server again")
+			assert.Equal(t, single, reconnects(r, "a"), "back to the first server, which is normal in a cluster")
+			assert.True(t, reconnects(r, "c"), "third server")
+		})
 	}
 }
