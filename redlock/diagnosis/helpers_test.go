@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -32,15 +34,18 @@ func examine(t *testing.T, addr string) diagnosis.MasterHealth {
 	return examineWith(t, redis.Options{Addr: addr})
 }
 
-// examineWith has timeouts that a busy machine cannot reach.
+// examineWith returns the health of the master that o describes. It uses timeouts that even a busy
+// machine will not hit.
 func examineWith(t *testing.T, o redis.Options) diagnosis.MasterHealth {
 	o.ReadTimeout = time.Hour
 	client := redis.NewClient(&o)
 	defer client.Close()
+
 	config := &diagnosis.Config{Quorum: 1, TTL: 2 * time.Hour, Timeout: diagnosis.MasterTimeout(time.Hour)}
 	return diagnosis.Examine(testenv.Bounded(t), []*transport.Redis{transport.NewRedis(client, 1)}, config).Masters[0]
 }
 
+// findingCodes returns the code of each finding, in order.
 func findingCodes(m diagnosis.MasterHealth) (codes []diagnosis.FindingCode) {
 	for _, f := range m.Findings {
 		codes = append(codes, f.Code)
@@ -51,19 +56,15 @@ func findingCodes(m diagnosis.MasterHealth) (codes []diagnosis.FindingCode) {
 // mustFind returns the first finding with this code.
 func mustFind(t *testing.T, m diagnosis.MasterHealth, want diagnosis.FindingCode) diagnosis.Finding {
 	t.Helper()
-	i := slices.Index(findingCodes(m), want)
-	if i < 0 {
-		t.Fatalf("found %v, want %q", m.Findings, want)
-	}
-	return m.Findings[i]
+	require.Contains(t, findingCodes(m), want, "findings: %v", m.Findings)
+	return m.Findings[slices.Index(findingCodes(m), want)]
 }
 
 // assertUsable checks that locks may use a master, and that it has at least these warnings.
 func assertUsable(t *testing.T, m diagnosis.MasterHealth, warnings ...diagnosis.FindingCode) {
 	t.Helper()
-	if len(m.Errors) > 0 || !m.Reachable {
-		t.Errorf("%+v", m)
-	}
+	assert.True(t, m.Reachable, "the master must be reachable: %+v", m)
+	assert.Empty(t, m.Errors)
 	for _, code := range warnings {
 		mustFind(t, m, code)
 	}

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -12,80 +15,149 @@ import (
 )
 
 func TestExamineRefusesAnOldVersion(t *testing.T) {
-	for version, ok := range map[string]bool{
+	for version, supported := range map[string]bool{
 		"6.2.0": true, "6.2": true, "7.0.15": true, "10.0.1": true, "8": true,
 		"6.0.16": false, "5.0.7": false, "6.1.999": false, "2.8": false, "unstable": false,
 	} {
-		for _, info := range []string{
-			"redis_version:" + version,
-			"redis_version:7.2.4\r\nserver_name:valkey\r\nvalkey_version:" + version, // it pretends to be Redis 7.2.4
+		for product, info := range map[string]string{
+			"Redis": "redis_version:" + version,
+			// Valkey also claims to be Redis 7.2.4.
+			"Valkey": "redis_version:7.2.4\r\nserver_name:valkey\r\nvalkey_version:" + version,
 		} {
-			m := examine(t, masterstest.WithInfo(t, info))
-			if ok {
-				assertUsable(t, m)
-			} else if f := mustFind(t, m, diagnosis.FindingOldVersion); f.Code.Severity() != diagnosis.Unfit {
-				t.Errorf("%q: the master is not unfit", info)
-			}
-			if m.Version != version {
-				t.Errorf("%q: got the version %q", info, m.Version)
-			}
+			t.Run(product+" "+version, func(t *testing.T) {
+				health := examine(t, masterstest.WithInfo(t, info))
+
+				assert.Equal(t, version, health.Version)
+				if supported {
+					assertUsable(t, health)
+					return
+				}
+				finding := mustFind(t, health, diagnosis.FindingOldVersion)
+				assert.Equal(t, diagnosis.Unfit, finding.Code.Severity())
+			})
 		}
 	}
 }
 
 func TestExamineAcceptsAMasterWithoutInfoAndConfig(t *testing.T) {
-	m := examine(t, masterstest.Answering(t, map[string]string{"EVAL": "", "EVALSHA": "", "TIME": "-ERR unknown command `TIME`"}))
-	assertUsable(t, m)
-	if want := []diagnosis.FindingCode{diagnosis.FindingNoInfo, diagnosis.FindingNoConfig, diagnosis.FindingNoChannels}; !slices.Equal(findingCodes(m), want) {
-		t.Errorf("found %q", findingCodes(m))
-	}
+	addr := masterstest.Answering(t, map[string]string{"EVAL": "", "EVALSHA": "", "TIME": "-ERR unknown command `TIME`"})
+
+	health := examine(t, addr)
+
+	assertUsable(t, health)
+	want := []diagnosis.FindingCode{diagnosis.FindingNoInfo, diagnosis.FindingNoConfig, diagnosis.FindingNoChannels}
+	assert.Equal(t, want, findingCodes(health))
 }
 
 func TestExamineWarnsOfAServerWithoutRunID(t *testing.T) {
-	assertUsable(t, examine(t, masterstest.WithInfo(t, "redis_version:7.4.0")), diagnosis.FindingNoRunID)
+	health := examine(t, masterstest.WithInfo(t, "redis_version:7.4.0"))
+
+	assertUsable(t, health, diagnosis.FindingNoRunID)
 }
 
 func TestExamineWarnsOfSettingsThatLoseLocks(t *testing.T) {
 	master := startServer(t)
-	for _, test := range []struct {
-		begin, end string
-		want       diagnosis.FindingCode
+
+	// The cases share the server, and "late fsync" relies on the case before it to enable the AOF.
+	tests := []struct {
+		name          string
+		before, after string
+		want          diagnosis.FindingCode
 	}{
-		{"CONFIG SET maxmemory-policy allkeys-lru", "CONFIG SET maxmemory-policy noeviction", diagnosis.FindingEviction},
-		{"CONFIG SET maxmemory-policy volatile-ttl", "CONFIG SET maxmemory-policy noeviction", diagnosis.FindingEviction},
-		{"CONFIG SET appendonly no", "CONFIG SET appendonly yes", diagnosis.FindingNoPersistence},
-		{"CONFIG SET appendfsync everysec", "CONFIG SET appendonly no", diagnosis.FindingLateSync},
-		{"ACL SETUSER default -info", "ACL SETUSER default +@all", diagnosis.FindingNoInfo},
-		{"ACL SETUSER default -mget", "ACL SETUSER default +@all", diagnosis.FindingFewRights},
-		{"ACL SETUSER default -pttl", "ACL SETUSER default +@all", diagnosis.FindingFewRights},
-		{"ACL SETUSER default -config", "ACL SETUSER default +@all", diagnosis.FindingNoConfig},
-		{"ACL SETUSER default resetkeys ~order*", "ACL SETUSER default allkeys", diagnosis.FindingUntriedRights},
-	} {
-		t.Run(test.begin, func(t *testing.T) {
-			masterstest.Do(t, master.Client(), masterstest.Words(test.begin)...)
-			defer masterstest.Do(t, master.Client(), masterstest.Words(test.end)...)
-			assertUsable(t, examine(t, master.Addr()), test.want)
+		{
+			name:   "eviction of any key",
+			before: "CONFIG SET maxmemory-policy allkeys-lru",
+			after:  "CONFIG SET maxmemory-policy noeviction",
+			want:   diagnosis.FindingEviction,
+		},
+		{
+			name:   "eviction of expiring keys",
+			before: "CONFIG SET maxmemory-policy volatile-ttl",
+			after:  "CONFIG SET maxmemory-policy noeviction",
+			want:   diagnosis.FindingEviction,
+		},
+		{
+			name:   "no AOF",
+			before: "CONFIG SET appendonly no",
+			after:  "CONFIG SET appendonly yes",
+			want:   diagnosis.FindingNoPersistence,
+		},
+		{
+			name:   "late fsync",
+			before: "CONFIG SET appendfsync everysec",
+			after:  "CONFIG SET appendonly no",
+			want:   diagnosis.FindingLateSync,
+		},
+		{
+			name:   "INFO denied",
+			before: "ACL SETUSER default -info",
+			after:  "ACL SETUSER default +@all",
+			want:   diagnosis.FindingNoInfo,
+		},
+		{
+			name:   "MGET denied",
+			before: "ACL SETUSER default -mget",
+			after:  "ACL SETUSER default +@all",
+			want:   diagnosis.FindingFewRights,
+		},
+		{
+			name:   "PTTL denied",
+			before: "ACL SETUSER default -pttl",
+			after:  "ACL SETUSER default +@all",
+			want:   diagnosis.FindingFewRights,
+		},
+		{
+			name:   "CONFIG denied",
+			before: "ACL SETUSER default -config",
+			after:  "ACL SETUSER default +@all",
+			want:   diagnosis.FindingNoConfig,
+		},
+		{
+			name:   "only some keys allowed",
+			before: "ACL SETUSER default resetkeys ~order*",
+			after:  "ACL SETUSER default allkeys",
+			want:   diagnosis.FindingUntriedRights,
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			masterstest.Do(t, master.Client(), masterstest.Words(tt.before)...)
+			defer masterstest.Do(t, master.Client(), masterstest.Words(tt.after)...)
+
+			health := examine(t, master.Addr())
+
+			assertUsable(t, health, tt.want)
 		})
 	}
 }
 
 func TestExamineReadsEvictionAndPersistenceWithoutConfig(t *testing.T) {
-	master := startServer(t, "CONFIG SET maxmemory-policy volatile-lru", "CONFIG SET appendonly no", "ACL SETUSER default -config")
-	assertUsable(t, examine(t, master.Addr()), diagnosis.FindingEviction, diagnosis.FindingNoPersistence, diagnosis.FindingNoConfig)
+	master := startServer(t,
+		"CONFIG SET maxmemory-policy volatile-lru",
+		"CONFIG SET appendonly no",
+		"ACL SETUSER default -config",
+	)
+
+	health := examine(t, master.Addr())
+
+	assertUsable(t, health, diagnosis.FindingEviction, diagnosis.FindingNoPersistence, diagnosis.FindingNoConfig)
 }
 
 func TestExamineWarnsOfAWrongClock(t *testing.T) {
 	kind := masterstest.ProcessOrEmbedded(t)
 	masterstest.NeedClock(t, kind)
+
 	for _, step := range []time.Duration{0, time.Hour, -time.Hour} {
 		master := masterstest.Take(t, kind, 1, masters.NoPersistence)[0]
 		if step != 0 {
 			_, err := master.StepClock(testenv.Bounded(t), step)
-			testenv.NoError(t, err)
+			require.NoError(t, err)
 		}
-		m := examine(t, master.Addr())
-		if assertUsable(t, m); slices.Contains(findingCodes(m), diagnosis.FindingClock) != (step != 0) {
-			t.Errorf("the master is %v off: %q", m.ClockOffset, m.Warnings)
-		}
+
+		health := examine(t, master.Addr())
+
+		assertUsable(t, health)
+		warned := slices.Contains(findingCodes(health), diagnosis.FindingClock)
+		assert.Equal(t, step != 0, warned, "clock warning at an offset of %v: %q", health.ClockOffset, health.Warnings)
 	}
 }

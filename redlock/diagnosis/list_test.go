@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -21,6 +22,7 @@ func listOf(t *testing.T, letters string) *diagnosis.List {
 	return diagnosis.NewList(servers)
 }
 
+// stampedValue returns the value that a client with this list and quorum would store in a lock's key.
 func stampedValue(l *diagnosis.List, quorum int) string {
 	var random [20]byte
 	l.Stamp(&random, quorum)
@@ -28,35 +30,40 @@ func stampedValue(l *diagnosis.List, quorum int) string {
 }
 
 func TestFitsAcceptsOnlyListsWhoseQuorumsIntersectOurs(t *testing.T) {
+	const ourQuorum = 3
 	ours := listOf(t, "abcde")
-	for _, other := range []struct {
+	tests := []struct {
+		name         string
 		masters      string
 		quorum       int
-		fits, misfit bool
+		fits, misfit bool // both are false if the stamp alone cannot tell
 	}{
-		{masters: "edcba", quorum: 3, fits: true},
-		{masters: "abcd", quorum: 3, fits: true},
-		{masters: "abc", quorum: 3, fits: true},
-		{masters: "abc", quorum: 2, misfit: true}, // it may have a and b, while we have c, d and e
-		{masters: "abcdf", quorum: 3},             // the numbers alone cannot tell
-	} {
-		value := stampedValue(listOf(t, other.masters), other.quorum)
-		fits, misfit := ours.Fits(3, value), ours.Misfit(3, "lock", value) != nil
-		if fits != other.fits || misfit != other.misfit {
-			t.Errorf("%+v: got fits %t, misfit %t", other, fits, misfit)
-		}
+		{name: "another order", masters: "edcba", quorum: 3, fits: true},
+		{name: "four of our masters", masters: "abcd", quorum: 3, fits: true},
+		{name: "three of our masters", masters: "abc", quorum: 3, fits: true},
+		// The other client may hold a and b, while we hold c, d and e.
+		{name: "disjoint quorums", masters: "abc", quorum: 2, misfit: true},
+		{name: "one unknown master", masters: "abcdf", quorum: 3},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			value := stampedValue(listOf(t, tt.masters), tt.quorum)
+
+			fits := ours.Fits(ourQuorum, value)
+			finding := ours.Misfit(ourQuorum, "lock", value)
+
+			assert.Equal(t, tt.fits, fits)
+			assert.Equal(t, tt.misfit, finding != nil, "whether Misfit has a finding: %v", finding)
+		})
 	}
 }
 
 func TestQuorumOfReadsOnlyValuesWithAStamp(t *testing.T) {
-	for value, want := range map[string]int{
-		stampedValue(listOf(t, "abcde"), 4):            4,
-		stampedValue(listOf(t, "abcdefghijklmnop"), 9): 0, // too many masters for a stamp
-		"0123456789abcdef0123456789abcdef01234567":     0,
-		"a value of another library":                   0,
-	} {
-		if got := diagnosis.QuorumOf(value); got != want {
-			t.Errorf("%q: got %d, want %d", value, got, want)
-		}
-	}
+	stamped := stampedValue(listOf(t, "abcde"), 4)
+	tooManyMasters := stampedValue(listOf(t, "abcdefghijklmnop"), 9)
+
+	assert.Equal(t, 4, diagnosis.QuorumOf(stamped))
+	assert.Zero(t, diagnosis.QuorumOf(tooManyMasters), "16 masters do not fit in a stamp")
+	assert.Zero(t, diagnosis.QuorumOf("0123456789abcdef0123456789abcdef01234567"))
+	assert.Zero(t, diagnosis.QuorumOf("a value of another library"))
 }

@@ -5,16 +5,15 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/quorumlock/quorumlock/internal/dial"
+	"github.com/stretchr/testify/assert"
 )
 
 func TestHasKnownDialerTellsTheDefaultDialerFromACustomOne(t *testing.T) {
-	for want, dialer := range map[bool]dial.Func{true: nil, false: new(net.Dialer).DialContext} {
-		client := redis.NewClient(&redis.Options{Dialer: dialer})
-		defer client.Close()
-		if hasKnownDialer(client.Options()) != want {
-			t.Errorf("want %v", want)
-		}
-	}
+	plain := redis.NewClient(&redis.Options{})
+	defer plain.Close()
+	custom := redis.NewClient(&redis.Options{Dialer: new(net.Dialer).DialContext})
+	defer custom.Close()
+
+	assert.True(t, hasKnownDialer(plain.Options()))
+	assert.False(t, hasKnownDialer(custom.Options()))
 }

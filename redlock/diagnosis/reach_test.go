@@ -10,24 +10,35 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
+// failingDialer returns a dialer that fails with err, and never connects.
+func failingDialer(err error) func(context.Context, string, string) (net.Conn, error) {
+	return func(context.Context, string, string) (net.Conn, error) { return nil, err }
+}
+
 func TestExamineUsesTheDialerOfTheClient(t *testing.T) {
-	addr := testnet.Serve(t, func(net.Conn) { t.Error("Examine went around the dialer") })
-	for _, config := range []*tls.Config{nil, {}} {
-		m := examineWith(t, redis.Options{Addr: addr, TLSConfig: config, DialerRetries: 1,
-			Dialer: func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("the tunnel is down") }})
-		testenv.ErrorContains(t, errors.Join(m.Errors...), "the tunnel is down")
+	addr := testnet.Serve(t, func(net.Conn) { assert.Fail(t, "Examine bypassed the dialer") })
+	dialer := failingDialer(errors.New("the tunnel is down"))
+
+	for name, config := range map[string]*tls.Config{"plain": nil, "TLS": {}} {
+		t.Run(name, func(t *testing.T) {
+			health := examineWith(t, redis.Options{Addr: addr, TLSConfig: config, Dialer: dialer, DialerRetries: 1})
+
+			assert.ErrorContains(t, errors.Join(health.Errors...), "the tunnel is down")
+		})
 	}
 }
 
 func TestExamineRecognizesARefusalOnWindows(t *testing.T) {
-	refusal := &net.OpError{Op: "dial", Err: os.NewSyscallError("connectex", syscall.Errno(10061))}
-	m := examineWith(t, redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1,
-		Dialer: func(context.Context, string, string) (net.Conn, error) { return nil, refusal }})
-	mustFind(t, m, diagnosis.FindingRefused)
+	const connectionRefused = syscall.Errno(10061) // WSAECONNREFUSED
+	dialer := failingDialer(&net.OpError{Op: "dial", Err: os.NewSyscallError("connectex", connectionRefused)})
+
+	health := examineWith(t, redis.Options{Addr: "127.0.0.1:1", Dialer: dialer, DialerRetries: 1})
+
+	assert.Contains(t, findingCodes(health), diagnosis.FindingRefused, "findings: %v", health.Findings)
 }

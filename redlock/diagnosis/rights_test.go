@@ -4,25 +4,44 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
 func TestExamineNamesTheSettingOrPermissionToChange(t *testing.T) {
 	master := startServer(t, "CONFIG SET appendonly yes", "CONFIG SET no-appendfsync-on-rewrite yes")
-	for _, test := range []struct {
-		rule, text string
-		want       diagnosis.FindingCode
+	const allowEverything = "ACL SETUSER locks reset on >secret ~* &* +@all "
+
+	tests := []struct {
+		name     string
+		aclRule  string
+		wantText string
+		wantCode diagnosis.FindingCode
 	}{
-		{"", "no-appendfsync-on-rewrite", diagnosis.FindingNoRewriteSync},
-		{"-select", "+select", diagnosis.FindingMissingRights},
-		{"resetchannels", "&quorumlock:*", diagnosis.FindingNoChannels},
-		{"-subscribe", "+subscribe", diagnosis.FindingNoChannels},
-	} {
-		masterstest.Do(t, master.Client(), masterstest.Words("ACL SETUSER locks reset on >secret ~* &* +@all "+test.rule)...)
-		m := examineWith(t, redis.Options{Addr: master.Addr(), Username: "locks", Password: "secret", DB: 1})
-		testenv.ErrorContains(t, mustFind(t, m, test.want), test.text)
+		{
+			name:     "no fsync during a rewrite",
+			wantText: "no-appendfsync-on-rewrite",
+			wantCode: diagnosis.FindingNoRewriteSync,
+		},
+		{name: "SELECT denied", aclRule: "-select", wantText: "+select", wantCode: diagnosis.FindingMissingRights},
+		{
+			name:     "no channels",
+			aclRule:  "resetchannels",
+			wantText: "&quorumlock:*",
+			wantCode: diagnosis.FindingNoChannels,
+		},
+		{name: "SUBSCRIBE denied", aclRule: "-subscribe", wantText: "+subscribe", wantCode: diagnosis.FindingNoChannels},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			masterstest.Do(t, master.Client(), masterstest.Words(allowEverything+tt.aclRule)...)
+
+			health := examineWith(t, redis.Options{Addr: master.Addr(), Username: "locks", Password: "secret", DB: 1})
+
+			finding := mustFind(t, health, tt.wantCode)
+			assert.ErrorContains(t, finding, tt.wantText)
+		})
 	}
 }

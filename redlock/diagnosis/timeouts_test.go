@@ -5,20 +5,31 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
 func TestDialTimeoutIgnoresTheGoRedisDefault(t *testing.T) {
-	for want, options := range map[time.Duration]*redis.Options{
-		0:               {},
-		time.Second:     {DialTimeout: time.Second},
-		5 * time.Second: {DialTimeout: 5 * time.Second, DialerRetries: 1}, // as Connect sets it
-	} {
-		client := redis.NewClient(options)
-		if got := diagnosis.DialTimeout(client); got != want {
-			t.Errorf("got %v, want %v", got, want)
-		}
-		client.Close()
+	tests := []struct {
+		name    string
+		options *redis.Options
+		want    time.Duration
+	}{
+		{name: "default", options: &redis.Options{}, want: 0},
+		{name: "chosen by the user", options: &redis.Options{DialTimeout: time.Second}, want: time.Second},
+		{
+			name:    "equal to the default, but set by Connect",
+			options: &redis.Options{DialTimeout: 5 * time.Second, DialerRetries: 1},
+			want:    5 * time.Second,
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			client := redis.NewClient(tt.options)
+			defer client.Close()
+
+			assert.Equal(t, tt.want, diagnosis.DialTimeout(client))
+		})
 	}
 }
