@@ -12,10 +12,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -73,52 +75,64 @@ func (r *futureRows) Next(dest []driver.Value) error {
 	return nil
 }
 
+// onOldDriver returns a scenario in which both calls run f under a lock, with the number at 100.
 func onOldDriver(f func(context.Context, *sql.DB) error) redlocktest.Scenario {
 	return redlocktest.Scenario{
 		A: func(ctx context.Context, p *redlocktest.Process) error {
 			db := p.OpenDB("old", "")
 			return p.Client.Do(ctx, "n", func(ctx context.Context, _ *redlock.Lock) error { return f(ctx, db) })
 		},
-		Reset: func() error { oldNumber.Store(100); return nil },
+		Reset: func() error {
+			oldNumber.Store(100)
+			return nil
+		},
 		State: func() (any, error) { return oldNumber.Load(), nil },
 	}
 }
 
 func TestOpenDBKeepsTheDriversOptionalFeatures(t *testing.T) {
-	r := explore(t, onOldDriver(func(ctx context.Context, db *sql.DB) error {
-		if err := db.Ping(); !errors.Is(err, errPinged) {
-			t.Errorf("Ping has not reached the driver: %v", err)
-		}
+	increment := func(_ context.Context, db *sql.DB) error {
+		assert.ErrorIs(t, db.Ping(), errPinged, "Ping must reach the driver")
+
 		tx, err := db.Begin()
 		if err != nil {
 			return err
 		}
 		defer tx.Rollback()
+
 		var n int64
 		var unwrapped bool
 		if err := tx.QueryRow("SELECT n").Scan(&n, &unwrapped); err != nil {
 			return err
 		}
-		if !unwrapped {
-			t.Error("package sql has got a copy, which lacks a method of the driver's rows")
-		}
+		assert.True(t, unwrapped, "package sql must get the driver's own rows, because a copy would lack FutureMethod")
+
 		if _, err := tx.Exec("UPDATE n", amount{n + 1}); err != nil {
 			return err
 		}
 		return tx.Commit()
-	}))
-	assertMatches(t, r.String(), `A UPDATE n \[101\]`, `B UPDATE n \[101\]`, "The state is 101")
+	}
+
+	report := explore(t, onOldDriver(increment))
+
+	// The increment has no guard, so Explore finds a lost update.
+	assert.Regexp(t, `A UPDATE n \[101\]`, report.String())
+	assert.Regexp(t, `B UPDATE n \[101\]`, report.String())
+	assert.Contains(t, report.String(), "The state is 101")
 }
 
 func TestExploreExplainsWhyRawFails(t *testing.T) {
-	r := explore(t, onOldDriver(func(ctx context.Context, db *sql.DB) error {
+	useRaw := func(ctx context.Context, db *sql.DB) error {
 		conn, err := db.Conn(ctx)
 		if err != nil {
 			return err
 		}
 		return conn.Raw(func(c any) error { return c.(oldDriver).Commit() })
-	}))
-	assertMatches(t, r.Fatal, "sql.Conn.Raw cannot expose the driver's connection. Open the database yourself")
+	}
+
+	report := explore(t, onOldDriver(useRaw))
+
+	assert.Contains(t, report.Fatal, "sql.Conn.Raw cannot expose the driver's connection. Open the database yourself")
 }
 
 // A new release of Go may add an optional interface, which the wrapper of a connection or a statement
@@ -128,20 +142,16 @@ func TestOpenDBKnowsEveryInterfaceOfPackageDriver(t *testing.T) {
 		Conn ConnBeginTx ConnPrepareContext Pinger Execer ExecerContext Queryer QueryerContext SessionResetter Validator
 		Stmt StmtExecContext StmtQueryContext`)
 	folder, err := exec.Command("go", "list", "-f", "{{.Dir}}", "database/sql/driver").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	source, err := os.ReadFile(filepath.Join(strings.TrimSpace(string(folder)), "driver.go"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+
 	declared := regexp.MustCompile(`(?m)^type ([A-Z]\w*) interface`).FindAllStringSubmatch(string(source), -1)
-	if len(declared) < len(known) {
-		t.Errorf("found only %d interfaces", len(declared))
-	}
+
+	assert.GreaterOrEqual(t, len(declared), len(known), "interfaces found in driver.go")
 	for _, d := range declared {
-		if name := d[1]; !slices.Contains(known, name) && !strings.HasPrefix(name, "Rows") {
-			t.Errorf("OpenDB does not know driver.%s", name)
+		if name := d[1]; !strings.HasPrefix(name, "Rows") {
+			assert.Contains(t, known, name, "OpenDB does not know driver.%s", name)
 		}
 	}
 }

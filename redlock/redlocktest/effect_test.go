@@ -3,15 +3,16 @@ package redlocktest_test
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// ifHeld is a guarded job that calls f instead if its lock is taken.
+// ifHeld returns a guarded job that calls f instead if another client holds its lock.
 func ifHeld(f section) section {
 	return func(ctx context.Context, s service) error {
 		if err := guarded(redlock.WithMaxWait(0))(ctx, s); !errors.Is(err, redlock.ErrHeld) {
@@ -22,8 +23,9 @@ func ifHeld(f section) section {
 }
 
 func TestExploreLetsASkippedJobTakeStepsThatChangeNothing(t *testing.T) {
+	steps := []string{"-- name: LastRun :one\nSELECT runs", "SET x = 1", "INSERT INTO log", "look at the job"}
 	job := ifHeld(func(ctx context.Context, s service) error {
-		for _, what := range []string{"-- name: LastRun :one\nSELECT runs", "SET x = 1", "INSERT INTO log", "look at the job"} {
+		for _, what := range steps {
 			s.BeforeStep(ctx, what)
 			if err := s.Step(ctx, what, func(context.Context) error { return nil }); err != nil {
 				return err
@@ -31,9 +33,10 @@ func TestExploreLetsASkippedJobTakeStepsThatChangeNothing(t *testing.T) {
 		}
 		return nil
 	})
-	s, _ := scenario(job, job)
-	s.B = nil
-	assertPasses(t, explore(t, s))
+
+	report := explore(t, againstItself(job))
+
+	assertPasses(t, report)
 }
 
 func TestExploreCountsASkippedJobWhoseSelectWrites(t *testing.T) {
@@ -42,39 +45,56 @@ func TestExploreCountsASkippedJobWhoseSelectWrites(t *testing.T) {
 			return s.store.do("x", noToken, func() { s.store.values["x"]++ })
 		})
 	})
-	s, _ := scenario(job, job)
-	s.B = nil
-	assertMatches(t, explore(t, s).Errors, "the lock is taken", `SELECT add_one\(\)`, `Replay: "overlap`)
+
+	report := explore(t, againstItself(job))
+
+	assert.Contains(t, report.Errors, "the lock is taken")
+	assert.Regexp(t, `SELECT add_one\(\)`, report.Errors)
+	assert.Contains(t, report.Errors, `Replay: "overlap`)
 }
 
+// The call announces one statement, and then changes the state. Explore must accept that if the
+// statement writes, warn if it might write, and fail if it only reads.
 func TestExploreNeverAttributesAChangeToARead(t *testing.T) {
 	const (
 		fails  = "nothing was tested: no step changes the state"
 		warns  = `^redlocktest: warning: A changes the state outside any step, unless .* writes.*\n.*no schedule is broken`
 		passes = "^redlocktest: no schedule is broken"
 	)
-	for text, want := range map[string]string{
-		"-- name: Update :one\nSELECT n FROM stock":                       fails,
-		"/* it's an update; */ # insert\n\t(select 1) UNION (VALUES (2))": fails,
-		"WITH s AS (SELECT count(*) FROM stock) SELECT * FROM s":          fails,
-		`SELECT "update" FROM t WHERE a = '; delete' FOR UPDATE;`:         fails,
-		"SELECT sell($1)": warns,
-		"SAVEPOINT a; SET LOCAL lock_timeout = 1; PRAGMA optimize": warns,
-		"GET stock": warns,
-		"WITH s AS (UPDATE stock SET n = 1 RETURNING n) SELECT 1": passes,
-		"SELECT '--'; CALL sell()":                                passes,
-		"SELECT n INTO backup FROM stock":                         passes,
-		"/* select */ SET stock 1":                                passes,
-		"commit":                                                  passes,
-	} {
-		t.Run(strings.Join(strings.Fields(text), " "), func(t *testing.T) {
+	tests := []struct {
+		name      string
+		statement string
+		want      string
+	}{
+		{name: "keyword in a comment", statement: "-- name: Update :one\nSELECT n FROM stock", want: fails},
+		{
+			name:      "union after comments",
+			statement: "/* it's an update; */ # insert\n\t(select 1) UNION (VALUES (2))",
+			want:      fails,
+		},
+		{name: "CTE that reads", statement: "WITH s AS (SELECT count(*) FROM stock) SELECT * FROM s", want: fails},
+		{name: "quoted keywords", statement: `SELECT "update" FROM t WHERE a = '; delete' FOR UPDATE;`, want: fails},
+
+		{name: "function call", statement: "SELECT sell($1)", want: warns},
+		{name: "session statements", statement: "SAVEPOINT a; SET LOCAL lock_timeout = 1; PRAGMA optimize", want: warns},
+		{name: "Redis GET", statement: "GET stock", want: warns},
+
+		{name: "CTE that writes", statement: "WITH s AS (UPDATE stock SET n = 1 RETURNING n) SELECT 1", want: passes},
+		{name: "CALL after quoted dashes", statement: "SELECT '--'; CALL sell()", want: passes},
+		{name: "SELECT INTO", statement: "SELECT n INTO backup FROM stock", want: passes},
+		{name: "Redis SET", statement: "/* select */ SET stock 1", want: passes},
+		{name: "COMMIT", statement: "commit", want: passes},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			call := locked(func(ctx context.Context, s service, _ redlock.Token) error {
-				s.BeforeStep(ctx, text)
+				s.BeforeStep(ctx, tt.statement)
 				return s.store.do("x", noToken, func() { s.store.values["x"]++ })
 			})
-			s, _ := scenario(call, call)
-			s.B = nil
-			assertMatches(t, explore(t, s).String(), want)
+
+			report := explore(t, againstItself(call))
+
+			assert.Regexp(t, tt.want, report.String())
 		})
 	}
 }
@@ -92,9 +112,11 @@ func TestExploreFindsAnUnwrappedReadBeforeTheLock(t *testing.T) {
 			return s.set(ctx, "x", token, cached+1)
 		})(ctx, s)
 	}
-	s, _ := scenario(call, call)
-	s.B = nil
-	assertMatches(t, explore(t, s).Errors, `(?s)SET x 101.*SET x 101`, `Replay: "overlap`)
+
+	report := explore(t, againstItself(call))
+
+	assert.Regexp(t, `(?s)SET x 101.*SET x 101`, report.Errors)
+	assert.Contains(t, report.Errors, `Replay: "overlap`)
 }
 
 func TestExploreDoesNotFailASkippedJobBecauseStateWasSlowOnce(t *testing.T) {
@@ -103,8 +125,7 @@ func TestExploreDoesNotFailASkippedJobBecauseStateWasSlowOnce(t *testing.T) {
 		skipped.Store(true)
 		return s.Step(ctx, "INSERT INTO log", func(context.Context) error { return nil })
 	})
-	s, _ := scenario(job, job)
-	s.B = nil
+	s := againstItself(job)
 	state, wasSlow := s.State, new(atomic.Bool)
 	s.State = func() (any, error) {
 		if skipped.Load() && !wasSlow.Swap(true) {
@@ -112,5 +133,9 @@ func TestExploreDoesNotFailASkippedJobBecauseStateWasSlowOnce(t *testing.T) {
 		}
 		return state()
 	}
-	assertMatches(t, explore(t, s).Log, "broke once, but not in", "no schedule is broken")
+
+	report := explore(t, s)
+
+	assert.Contains(t, report.Log, "broke once, but not in")
+	assert.Contains(t, report.Log, "no schedule is broken")
 }

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/internal/testenv/verdict"
@@ -21,15 +21,25 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// A store has numbers by key. It checks each token but noToken.
+// A store is a guarded resource that holds numbers by key.
 type store struct {
 	mu     sync.Mutex
 	values map[string]int
-	marks  map[string]redlock.Token // Reset keeps them
+	marks  map[string]redlock.Token // the largest token for each key, which survives Reset
 }
 
+// noToken bypasses the store's guard.
 const noToken = 0
 
+// tokenIf returns token if guard is set, and noToken otherwise.
+func tokenIf(guard bool, token redlock.Token) redlock.Token {
+	if guard {
+		return token
+	}
+	return noToken
+}
+
+// do runs operation under the store's mutex, unless token is stale for key.
 func (s *store) do(key string, token redlock.Token, operation func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -43,18 +53,21 @@ func (s *store) do(key string, token redlock.Token, operation func()) error {
 	return nil
 }
 
-// A service is the code under test. It adds n.
+// A service is one process of the code under test. Each of its reads and writes is a step.
 type service struct {
 	*redlocktest.Process
 	store *store
-	n     int
+	n     int // the amount that it adds: 1 in call A, and 2 in call B
 }
 
+// A section is the body of one call in a scenario.
 type section func(ctx context.Context, s service) error
 
 func (s service) get(ctx context.Context, key string, token redlock.Token) (int, error) {
 	var value int
-	err := s.Step(ctx, "GET "+key, func(context.Context) error { return s.store.do(key, token, func() { value = s.store.values[key] }) })
+	err := s.Step(ctx, "GET "+key, func(context.Context) error {
+		return s.store.do(key, token, func() { value = s.store.values[key] })
+	})
 	if err != nil {
 		return 0, err
 	}
@@ -67,6 +80,7 @@ func (s service) set(ctx context.Context, key string, token redlock.Token, value
 	})
 }
 
+// add increases key by s.n in two steps, each with its own token.
 func (s service) add(ctx context.Context, key string, read, write redlock.Token) error {
 	value, err := s.get(ctx, key, read)
 	if err != nil {
@@ -75,26 +89,62 @@ func (s service) add(ctx context.Context, key string, read, write redlock.Token)
 	return s.set(ctx, key, write, value+s.n)
 }
 
+// guarded returns a correct section, which locks x and adds to it with the token on both steps.
 func guarded(opts ...redlock.Option) section {
 	return func(ctx context.Context, s service) error {
-		return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error { return s.add(ctx, "x", l.Token(), l.Token()) }, opts...)
+		return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
+			return s.add(ctx, "x", l.Token(), l.Token())
+		}, opts...)
 	}
 }
 
+// locked returns a section that runs f under the lock "x".
 func locked(f func(ctx context.Context, s service, token redlock.Token) error) section {
 	return func(ctx context.Context, s service) error {
 		return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error { return f(ctx, s, l.Token()) })
 	}
 }
 
-var unguarded = locked(func(ctx context.Context, s service, _ redlock.Token) error { return s.add(ctx, "x", noToken, noToken) })
+// unguarded locks x, but adds to it without a token.
+var unguarded = locked(func(ctx context.Context, s service, _ redlock.Token) error {
+	return s.add(ctx, "x", noToken, noToken)
+})
 
-func scenario(a, b section) (redlocktest.Scenario, *store) {
+// newScenario returns a scenario that runs a against b, on a store in which x and y start at 100.
+func newScenario(a, b section) redlocktest.Scenario {
+	s, _ := newScenarioWithStore(a, b)
+	return s
+}
+
+// againstItself returns a scenario without B, so that Explore runs A twice.
+func againstItself(call section) redlocktest.Scenario {
+	s := newScenario(call, nil)
+	s.B = nil
+	return s
+}
+
+// beforeEachRun makes the scenario call f before each Reset.
+func beforeEachRun(s *redlocktest.Scenario, f func()) {
+	reset := s.Reset
+	s.Reset = func() error {
+		f()
+		return reset()
+	}
+}
+
+// newScenarioWithStore is like newScenario, but also returns the store.
+func newScenarioWithStore(a, b section) (redlocktest.Scenario, *store) {
 	data := &store{marks: map[string]redlock.Token{}}
 	return redlocktest.Scenario{
-		A:     func(ctx context.Context, p *redlocktest.Process) error { return a(ctx, service{p, data, 1}) },
-		B:     func(ctx context.Context, p *redlocktest.Process) error { return b(ctx, service{p, data, 2}) },
-		Reset: func() error { return data.do("", noToken, func() { data.values = map[string]int{"x": 100, "y": 100} }) },
+		A: func(ctx context.Context, p *redlocktest.Process) error {
+			return a(ctx, service{Process: p, store: data, n: 1})
+		},
+		B: func(ctx context.Context, p *redlocktest.Process) error {
+			return b(ctx, service{Process: p, store: data, n: 2})
+		},
+		Reset: func() error {
+			return data.do("", noToken, func() { data.values = map[string]int{"x": 100, "y": 100} })
+		},
 		State: func() (state any, err error) {
 			err = data.do("", noToken, func() { state = maps.Clone(data.values) })
 			return state, err
@@ -102,38 +152,32 @@ func scenario(a, b section) (redlocktest.Scenario, *store) {
 	}, data
 }
 
-// explore runs in virtual time, so that a busy machine changes no story and no count.
+// explore returns what Explore reports to its test. It runs in virtual time, so that a busy machine
+// changes no trace and no count.
 func explore(t *testing.T, s redlocktest.Scenario) (r verdict.Report) {
 	synctest.Test(t, func(t *testing.T) { r = exploreInRealTime(t, s) })
 	return r
 }
 
+// exploreInRealTime is like explore, for scenarios that use the network.
 func exploreInRealTime(t *testing.T, s redlocktest.Scenario) verdict.Report {
 	return verdict.Of(t, func(t testing.TB) { redlocktest.Explore(t, s) })
 }
 
+// assertPasses checks that Explore has passed without a warning.
 func assertPasses(t *testing.T, r verdict.Report) {
 	t.Helper()
-	if r.Errors != "" || r.Fatal != "" || !strings.HasPrefix(r.Log, "redlocktest: no schedule is broken") {
-		t.Errorf("want a pass without a warning, got:\n%v", r)
-	}
+	assert.Empty(t, r.Errors)
+	assert.Empty(t, r.Fatal)
+	assert.Regexp(t, "^redlocktest: no schedule is broken", r.Log)
 }
 
-func assertMatches(t *testing.T, text string, patterns ...string) {
-	t.Helper()
-	for _, pattern := range patterns {
-		if !regexp.MustCompile(pattern).MatchString(text) {
-			t.Errorf("want %q in:\n%s", pattern, text)
-		}
-	}
-}
-
-// setConcurrently sets x and y to the same value, in two goroutines. It passes its token for y only if both is set.
-func setConcurrently(both bool) section {
+// setConcurrently sets x and y to the same value, in two goroutines. The write of x is always guarded.
+func setConcurrently(guardY bool) section {
 	return locked(func(ctx context.Context, s service, token redlock.Token) error {
 		var g errgroup.Group
 		g.Go(func() error { return s.set(ctx, "x", token, s.n) })
-		g.Go(func() error { return s.set(ctx, "y", map[bool]redlock.Token{true: token}[both], s.n) })
+		g.Go(func() error { return s.set(ctx, "y", tokenIf(guardY, token), s.n) })
 		return g.Wait()
 	})
 }
@@ -142,7 +186,7 @@ func setConcurrently(both bool) section {
 func perSlot(guard bool) section {
 	return func(ctx context.Context, s service) error {
 		return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
-			token := map[bool]redlock.Token{true: l.Token()}[guard]
+			token := tokenIf(guard, l.Token())
 			return s.add(ctx, fmt.Sprint("slot ", l.Slot()), token, token)
 		}, redlock.WithSlots(100))
 	}
@@ -169,7 +213,7 @@ func TestExplorePassesCorrectCode(t *testing.T) {
 				}
 			}
 		},
-		"retries until the lease ends": locked(func(ctx context.Context, s service, token redlock.Token) error {
+		"retries until the lease expires": locked(func(ctx context.Context, s service, token redlock.Token) error {
 			for {
 				if err := s.add(ctx, "x", token, token); !errors.Is(err, fence.ErrStale) {
 					return err
@@ -224,79 +268,123 @@ func TestExplorePassesCorrectCode(t *testing.T) {
 		}),
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, _ := scenario(call, call)
-			assertPasses(t, explore(t, s))
+			report := explore(t, newScenario(call, call))
+
+			assertPasses(t, report)
 		})
 	}
 }
 
 func TestExploreFindsEachBug(t *testing.T) {
-	for _, c := range []struct {
-		name, fault string
-		call        section
+	tests := []struct {
+		name  string
+		fault string // the kind of fault that exposes the bug
+		call  section
 	}{
-		{"no guard", "pause", unguarded},
-		{"a guard only on the write", "unnoticed", locked(func(ctx context.Context, s service, token redlock.Token) error {
-			return s.add(ctx, "x", noToken, token)
-		})},
-		{"a guard only on the read", "pause", locked(func(ctx context.Context, s service, token redlock.Token) error {
-			return s.add(ctx, "x", token, noToken)
-		})},
-		{"an ignored refusal", "unnoticed", locked(func(ctx context.Context, s service, token redlock.Token) error {
-			if err := s.add(ctx, "x", token, token); !errors.Is(err, fence.ErrStale) {
+		{name: "no guard", fault: "pause", call: unguarded},
+		{
+			name:  "a guard only on the write",
+			fault: "unnoticed",
+			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
+				return s.add(ctx, "x", noToken, token)
+			}),
+		},
+		{
+			name:  "a guard only on the read",
+			fault: "pause",
+			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
+				return s.add(ctx, "x", token, noToken)
+			}),
+		},
+		{
+			name:  "an ignored refusal",
+			fault: "unnoticed",
+			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
+				if err := s.add(ctx, "x", token, token); !errors.Is(err, fence.ErrStale) {
+					return err
+				}
+				return nil
+			}),
+		},
+		{
+			name:  "a retry after a timeout",
+			fault: "late",
+			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
+				if err := s.add(ctx, "x", token, token); !errors.Is(err, context.DeadlineExceeded) {
+					return err
+				}
+				return s.add(ctx, "x", token, token)
+			}),
+		},
+		{name: "readers that write", fault: "overlap", call: guarded(redlock.WithShared())},
+		{name: "slots that share a guard", fault: "overlap", call: guarded(redlock.WithSlots(2))},
+		{name: "slots without a guard", fault: "pause", call: perSlot(false)},
+		{
+			name:  "two locks for one guard",
+			fault: "overlap",
+			call: func(ctx context.Context, s service) error {
+				return s.Client.Do(ctx, fmt.Sprint(s.n), func(ctx context.Context, l *redlock.Lock) error {
+					return s.add(ctx, "x", l.Token(), l.Token())
+				})
+			},
+		},
+		{
+			name:  "AcquireAll with the token of another lock",
+			fault: "pause",
+			call: func(ctx context.Context, s service) error {
+				all, err := s.Client.AcquireAll(ctx, []string{"x", fmt.Sprint(s.n)})
+				if err != nil {
+					return err
+				}
+				defer all.Release(ctx)
+				return s.add(all.Context(), "x", all.Locks()[0].Token(), all.Locks()[0].Token())
+			},
+		},
+		{name: "a goroutine without the token", fault: "pause", call: setConcurrently(false)},
+		{
+			name:  "a read before the lock",
+			fault: "overlap",
+			call: func(ctx context.Context, s service) error {
+				value, _ := s.get(ctx, "x", noToken)
+				return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
+					return s.set(ctx, "x", l.Token(), value+s.n)
+				})
+			},
+		},
+		{
+			name:  "work without the lock if it is taken",
+			fault: "overlap",
+			call: func(ctx context.Context, s service) error {
+				if err := guarded(redlock.WithMaxWait(time.Hour))(ctx, s); !errors.Is(err, redlock.ErrHeld) {
+					return err
+				}
+				return s.add(ctx, "x", noToken, noToken)
+			},
+		},
+		{
+			name:  "a write after the end of the call",
+			fault: "overlap",
+			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
+				value, err := s.get(ctx, "x", token)
+				if err == nil {
+					go s.set(context.WithoutCancel(ctx), "x", token, value+s.n)
+				}
 				return err
-			}
-			return nil
-		})},
-		{"a retry after a timeout", "late", locked(func(ctx context.Context, s service, token redlock.Token) error {
-			if err := s.add(ctx, "x", token, token); !errors.Is(err, context.DeadlineExceeded) {
-				return err
-			}
-			return s.add(ctx, "x", token, token)
-		})},
-		{"readers that write", "overlap", guarded(redlock.WithShared())},
-		{"slots that share a guard", "overlap", guarded(redlock.WithSlots(2))},
-		{"slots without a guard", "pause", perSlot(false)},
-		{"two locks for one guard", "overlap", func(ctx context.Context, s service) error {
-			return s.Client.Do(ctx, fmt.Sprint(s.n), func(ctx context.Context, l *redlock.Lock) error { return s.add(ctx, "x", l.Token(), l.Token()) })
-		}},
-		{"AcquireAll with the token of another lock", "pause", func(ctx context.Context, s service) error {
-			all, err := s.Client.AcquireAll(ctx, []string{"x", fmt.Sprint(s.n)})
-			if err != nil {
-				return err
-			}
-			defer all.Release(ctx)
-			return s.add(all.Context(), "x", all.Locks()[0].Token(), all.Locks()[0].Token())
-		}},
-		{"a goroutine without the token", "pause", setConcurrently(false)},
-		{"a read before the lock", "overlap", func(ctx context.Context, s service) error {
-			value, _ := s.get(ctx, "x", noToken)
-			return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error { return s.set(ctx, "x", l.Token(), value+s.n) })
-		}},
-		{"work without the lock if it is taken", "overlap", func(ctx context.Context, s service) error {
-			if err := guarded(redlock.WithMaxWait(time.Hour))(ctx, s); !errors.Is(err, redlock.ErrHeld) {
-				return err
-			}
-			return s.add(ctx, "x", noToken, noToken)
-		}},
-		{"a write after the end of the call", "overlap", locked(func(ctx context.Context, s service, token redlock.Token) error {
-			value, err := s.get(ctx, "x", token)
-			if err == nil {
-				go s.set(context.WithoutCancel(ctx), "x", token, value+s.n)
-			}
-			return err
-		})},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			s, _ := scenario(c.call, c.call)
-			assertMatches(t, explore(t, s).Errors, `Replay: "`+c.fault)
+			}),
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			report := explore(t, newScenario(tt.call, tt.call))
+
+			assert.Contains(t, report.Errors, `Replay: "`+tt.fault)
 		})
 	}
 }
 
 func TestExploreReportsTheShortestTraceAndReplaysIt(t *testing.T) {
-	s, _ := scenario(unguarded, unguarded)
-	const story = `
+	s := newScenario(unguarded, unguarded)
+	const trace = `
 A acquires "x" -> token1   (lines)
 A GET x   (lines)
 A is PAUSED as it sends its next step, and its lease expires
@@ -308,39 +396,53 @@ A wakes up; its step has already passed every context check
 A SET x 101   (lines)
 A returns an error: redlock: lock "x": lease expired`
 	lines := regexp.MustCompile(`explore_test.go:\d+( < explore_test.go:\d+)*`)
-	assertMatches(t, lines.ReplaceAllString(explore(t, s).Errors, "lines"), regexp.QuoteMeta(story), `The state is map\[x:101 y:100\]`, `"pause-A3-B3"`)
+	maskLines := func(text string) string { return lines.ReplaceAllString(text, "lines") }
+
+	found := explore(t, s)
+	assert.Contains(t, maskLines(found.Errors), trace)
+	assert.Contains(t, found.Errors, "The state is map[x:101 y:100]")
+	assert.Contains(t, found.Errors, `"pause-A3-B3"`)
 
 	s.Replay = "pause-A3-B3"
-	assertMatches(t, lines.ReplaceAllString(explore(t, s).Errors, "lines"), regexp.QuoteMeta(story), `\(1 run`)
+	replayed := explore(t, s)
+	assert.Contains(t, maskLines(replayed.Errors), trace)
+	assert.Contains(t, replayed.Errors, "(1 run")
 
-	s.Replay = "pause-A2-B1"
-	r := explore(t, s)
-	assertMatches(t, r.Log, "Remove Scenario.Replay")
-	assertMatches(t, r.Errors, `"pause-A3-B3"`)
+	s.Replay = "pause-A2-B1" // a schedule that passes must not hide the broken one
+	searchedAgain := explore(t, s)
+	assert.Contains(t, searchedAgain.Log, "Remove Scenario.Replay")
+	assert.Contains(t, searchedAgain.Errors, `"pause-A3-B3"`)
 }
 
 func TestExploreChecksWhatACallObserves(t *testing.T) {
 	move := locked(func(ctx context.Context, s service, token redlock.Token) error {
 		return s.Step(ctx, "MOVE", func(context.Context) error {
-			return s.store.do("x", token, func() { s.store.values["x"]--; s.store.values["y"]++ })
+			return s.store.do("x", token, func() {
+				s.store.values["x"]--
+				s.store.values["y"]++
+			})
 		})
 	})
-	sum := func(guard bool) section {
+	// sum observes x+y, which move keeps at 200. Only a final guarded read can reveal a move in between.
+	sum := func(recheck bool) section {
 		return func(ctx context.Context, s service) error {
 			return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
 				x, err1 := s.get(ctx, "x", l.Token())
 				y, err2 := s.get(ctx, "y", noToken)
-				if s.Observe(x + y); guard && err2 == nil {
+				s.Observe(x + y)
+				if recheck && err2 == nil {
 					_, err2 = s.get(ctx, "x", l.Token())
 				}
 				return errors.Join(err1, err2)
 			}, redlock.WithShared())
 		}
 	}
-	s, _ := scenario(move, sum(true))
-	assertPasses(t, explore(t, s))
-	s, _ = scenario(move, sum(false))
-	assertMatches(t, explore(t, s).Errors, `B observes \[201\]`)
+
+	rechecked := explore(t, newScenario(move, sum(true)))
+	assertPasses(t, rechecked)
+
+	unchecked := explore(t, newScenario(move, sum(false)))
+	assert.Contains(t, unchecked.Errors, "B observes [201]")
 }
 
 func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
@@ -350,12 +452,16 @@ func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
 		}
 		return s.add(ctx, "y", token, token)
 	})
-	s, data := scenario(both, both)
-	assertMatches(t, explore(t, s).Errors, "must not be half done")
+	s, data := newScenarioWithStore(both, both)
+
+	assert.Contains(t, explore(t, s).Errors, "must not be half done")
 
 	clear(data.marks) // each Explore has its own masters
 	s.Check = func(a, b error) error {
-		if y := data.values["y"]; a == nil && y%2 == 0 || b == nil && y < 102 {
+		y := data.values["y"]
+		lostA := a == nil && y%2 == 0 // A adds 1
+		lostB := b == nil && y < 102  // B adds 2
+		if lostA || lostB {
 			return fmt.Errorf("y is %d", y)
 		}
 		return nil
@@ -364,7 +470,7 @@ func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
 
 	clear(data.marks)
 	s.Check = func(a, _ error) error { return a }
-	assertMatches(t, explore(t, s).Errors, "Check fails: ")
+	assert.Contains(t, explore(t, s).Errors, "Check fails: ")
 }
 
 func TestExploreRefusesATestThatCannotFail(t *testing.T) {
@@ -374,7 +480,9 @@ func TestExploreRefusesATestThatCannotFail(t *testing.T) {
 			return s.store.do("x", noToken, func() { s.store.values["x"]++ })
 		}),
 		"no call took a step after acquiring its lock": func(ctx context.Context, s service) error {
-			return errors.Join(s.add(ctx, "x", noToken, noToken), locked(func(context.Context, service, redlock.Token) error { return nil })(ctx, s))
+			addErr := s.add(ctx, "x", noToken, noToken)
+			onlyLock := locked(func(context.Context, service, redlock.Token) error { return nil })
+			return errors.Join(addErr, onlyLock(ctx, s))
 		},
 		"the calls change nothing": locked(func(ctx context.Context, s service, token redlock.Token) error {
 			return s.set(ctx, "x", token, 100)
@@ -399,29 +507,41 @@ func TestExploreRefusesATestThatCannotFail(t *testing.T) {
 		},
 	} {
 		t.Run(want, func(t *testing.T) {
-			s, _ := scenario(call, call)
-			assertMatches(t, explore(t, s).Fatal, "nothing was tested: "+want)
+			report := explore(t, newScenario(call, call))
+
+			assert.Contains(t, report.Fatal, "nothing was tested: "+want)
 		})
 	}
-	assertMatches(t, explore(t, redlocktest.Scenario{}).Fatal, "needs A, Reset and State")
+}
+
+func TestExploreRefusesAnEmptyScenario(t *testing.T) {
+	report := explore(t, redlocktest.Scenario{})
+
+	assert.Contains(t, report.Fatal, "needs A, Reset and State")
 }
 
 func TestExploreWarnsOfLocksInOppositeOrders(t *testing.T) {
 	call := func(ctx context.Context, s service) error {
-		return s.Client.Do(ctx, fmt.Sprint(s.n), func(ctx context.Context, _ *redlock.Lock) error {
-			return s.Client.Do(ctx, fmt.Sprint(3-s.n), func(ctx context.Context, _ *redlock.Lock) error { return guarded()(ctx, s) })
+		outer, inner := fmt.Sprint(s.n), fmt.Sprint(3-s.n) // "1" and "2" in A, and the reverse in B
+		return s.Client.Do(ctx, outer, func(ctx context.Context, _ *redlock.Lock) error {
+			return s.Client.Do(ctx, inner, func(ctx context.Context, _ *redlock.Lock) error {
+				return guarded()(ctx, s)
+			})
 		})
 	}
-	s, _ := scenario(call, call)
-	r := explore(t, s)
-	assertMatches(t, r.Log, "warning: each call can wait for a lock that the other holds", "no schedule is broken")
+
+	report := explore(t, newScenario(call, call))
+
+	assert.Contains(t, report.Log, "warning: each call can wait for a lock that the other holds")
+	assert.Contains(t, report.Log, "no schedule is broken")
 }
 
 func TestExploreCountsItsSchedules(t *testing.T) {
-	s, _ := scenario(guarded(), guarded())
-	s.B = nil
-	// A has two requests, and B three steps. Each request meets 3 pauses, 3 unnoticed losses, 4 delays, and an overlap that locks B out.
-	assertMatches(t, explore(t, s).Log, "22 run, 4 skipped")
+	report := explore(t, againstItself(guarded()))
+
+	// A has two requests, and B three steps. Each request meets 3 pauses, 3 unnoticed losses, 4 delays,
+	// and an overlap that locks B out.
+	assert.Contains(t, report.Log, "22 run, 4 skipped")
 }
 
 func TestExplorePassesTheTurnIfAStepWaitsForTheOtherCall(t *testing.T) {
@@ -435,16 +555,18 @@ func TestExplorePassesTheTurnIfAStepWaitsForTheOtherCall(t *testing.T) {
 		s.BeforeStep(context.Background(), "SET")
 		return s.store.do("x", noToken, func() { s.store.values["x"] = value + s.n })
 	})
-	s, _ := scenario(call, call)
-	reset := s.Reset
-	s.Reset = func() error { row = make(chan struct{}, 1); return reset() }
-	assertPasses(t, explore(t, s))
+	s := newScenario(call, call)
+	beforeEachRun(&s, func() { row = make(chan struct{}, 1) })
+
+	report := explore(t, s)
+
+	assertPasses(t, report)
 }
 
 func TestExploreSkipsNothingForASlowResource(t *testing.T) {
-	slow := func(readToken bool) section {
+	slow := func(guardRead bool) section {
 		return locked(func(ctx context.Context, s service, token redlock.Token) error {
-			value, err := s.get(ctx, "x", map[bool]redlock.Token{true: token}[readToken])
+			value, err := s.get(ctx, "x", tokenIf(guardRead, token))
 			if err != nil {
 				return err
 			}
@@ -452,33 +574,38 @@ func TestExploreSkipsNothingForASlowResource(t *testing.T) {
 			return s.set(ctx, "x", token, value+s.n)
 		})
 	}
-	s, _ := scenario(slow(true), slow(true))
-	assertMatches(t, explore(t, s).Log, "no schedule is broken: 44 run, 8 skipped")
-	s, _ = scenario(slow(false), slow(false))
-	assertMatches(t, explore(t, s).Errors, `broken schedules: 4 \(44 run`)
+
+	correct := explore(t, newScenario(slow(true), slow(true)))
+	assert.Contains(t, correct.Log, "no schedule is broken: 44 run, 8 skipped")
+
+	unguardedRead := explore(t, newScenario(slow(false), slow(false)))
+	assert.Contains(t, unguardedRead.Errors, "broken schedules: 4 (44 run")
 }
 
 func TestExploreLetsACallPollForASlowOne(t *testing.T) {
+	const manyPolls int64 = 4000 // at one per millisecond, they fit into one stall of 6 s
 	var busy atomic.Bool
 	var polls atomic.Int64
 	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
-		for s.BeforeStep(context.Background(), "TRY"); !busy.CompareAndSwap(false, true); s.BeforeStep(context.Background(), "TRY") {
+		s.BeforeStep(context.Background(), "TRY")
+		for !busy.CompareAndSwap(false, true) {
 			polls.Add(1)
 			time.Sleep(time.Millisecond)
+			s.BeforeStep(context.Background(), "TRY")
 		}
 		defer busy.Store(false)
+
 		err := s.add(ctx, "x", token, token)
-		if polls.Load() > 0 && polls.Load() < 4000 { // a hiccup of the machine, once
+		if polls.Load() > 0 && polls.Load() < manyPolls { // the machine stalls once, while the other call polls
 			time.Sleep(6 * time.Second)
 		}
 		return err
 	})
-	s, _ := scenario(call, call)
-	s.B = nil
-	assertPasses(t, explore(t, s))
-	if polls.Load() < 4000 {
-		t.Errorf("only %d polls", polls.Load())
-	}
+
+	report := explore(t, againstItself(call))
+
+	assertPasses(t, report)
+	assert.GreaterOrEqual(t, polls.Load(), manyPolls)
 }
 
 func TestExploreFailsCallsThatHang(t *testing.T) {
@@ -487,6 +614,8 @@ func TestExploreFailsCallsThatHang(t *testing.T) {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	s, _ := scenario(hang, hang)
-	assertMatches(t, explore(t, s).Fatal, `no call has made progress for 2m0s\s+A acquires "x"`)
+
+	report := explore(t, newScenario(hang, hang))
+
+	assert.Regexp(t, `no call has made progress for 2m0s\s+A acquires "x"`, report.Fatal)
 }

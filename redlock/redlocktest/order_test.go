@@ -8,21 +8,27 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/internal/testenv/verdict"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// padded adds to x between many other reads. The flags say which of its two steps on x carry the token.
-func padded(reads int, guardRead, guardWrite bool) section {
+// A longSection adds to x halfway through many unrelated reads.
+type longSection struct {
+	reads                 int
+	guardRead, guardWrite bool // which of its two steps on x carry the token
+}
+
+func (l longSection) section() section {
 	return locked(func(ctx context.Context, s service, token redlock.Token) error {
-		for i := range reads {
+		for i := range l.reads {
 			if _, err := s.get(ctx, fmt.Sprint("price ", i), noToken); err != nil {
 				return err
 			}
-			if i == reads/2 {
-				tokenIf := map[bool]redlock.Token{true: token}
-				if err := s.add(ctx, "x", tokenIf[guardRead], tokenIf[guardWrite]); err != nil {
+			if i == l.reads/2 {
+				if err := s.add(ctx, "x", tokenIf(l.guardRead, token), tokenIf(l.guardWrite, token)); err != nil {
 					return err
 				}
 			}
@@ -31,9 +37,10 @@ func padded(reads int, guardRead, guardWrite bool) section {
 	})
 }
 
-// withCheck lets a call fail after its write, and limits the number of plays.
-func withCheck(call section, mostPlays int) redlocktest.Scenario {
-	s, data := scenario(call, call)
+// withRunLimit returns a scenario of call against itself, which fails if Explore needs more than
+// maxRuns runs. It checks x only if both calls succeed, because a call may fail after its write.
+func withRunLimit(call section, maxRuns int) redlocktest.Scenario {
+	s, data := newScenarioWithStore(call, call)
 	s.B = nil
 	s.Check = func(a, b error) error {
 		if x := data.values["x"]; a == nil && b == nil && x != 102 {
@@ -41,10 +48,12 @@ func withCheck(call section, mostPlays int) redlocktest.Scenario {
 		}
 		return nil
 	}
-	reset, plays := s.Reset, 0
+
+	reset, runs := s.Reset, 0
 	s.Reset = func() error {
-		if plays++; plays > mostPlays {
-			return fmt.Errorf("no verdict after %d plays", mostPlays)
+		runs++
+		if runs > maxRuns {
+			return fmt.Errorf("no verdict after %d runs", maxRuns)
 		}
 		return reset()
 	}
@@ -52,17 +61,25 @@ func withCheck(call section, mostPlays int) redlocktest.Scenario {
 }
 
 func TestExploreReportsALongSectionSoonAndShowsItsWrites(t *testing.T) {
-	r := explore(t, withCheck(padded(100, false, false), 100))
-	assertMatches(t, r.String(), "the others not tried", `(?s)A GET x .*LOSES.*B SET x 101.*A SET x 101.*A returns nil`, "steps that only read, guard or repeat: 50")
-	if lines := strings.Count(r.Errors, "\n"); lines > 40 {
-		t.Errorf("the story has %d lines:\n%v", lines, r)
-	}
+	s := withRunLimit(longSection{reads: 100}.section(), 100)
+
+	report := explore(t, s)
+
+	assert.Contains(t, report.String(), "the others not tried")
+	assert.Regexp(t, `(?s)A GET x .*LOSES.*B SET x 101.*A SET x 101.*A returns nil`, report.String())
+	assert.Contains(t, report.String(), "steps that only read, guard or repeat: 50")
+	assert.LessOrEqual(t, strings.Count(report.Errors, "\n"), 40, "lines in the report:\n%v", report)
 }
 
 func TestExploreSoonFindsAReadWithoutAGuardInALongSection(t *testing.T) {
-	assertMatches(t, explore(t, withCheck(padded(20, false, true), 300)).String(), `Replay: "unnoticed-A14-B13"`)
+	s := withRunLimit(longSection{reads: 20, guardWrite: true}.section(), 300)
+
+	report := explore(t, s)
+
+	assert.Contains(t, report.String(), `Replay: "unnoticed-A14-B13"`)
 }
 
+// A testWithDeadline acts like a test under go test -timeout.
 type testWithDeadline struct {
 	testing.TB
 	deadline time.Time
@@ -70,34 +87,43 @@ type testWithDeadline struct {
 
 func (t testWithDeadline) Deadline() (time.Time, bool) { return t.deadline, true }
 
-func TestExploreSaysWhatItHasCoveredBeforeTheDeadline(t *testing.T) {
+// exploreUnderTimePressure makes each run take 10 s, in a test that has ten minutes. It also returns
+// the time that is left afterward.
+func exploreUnderTimePressure(t *testing.T, call section) (report verdict.Report, left time.Duration) {
+	s := withRunLimit(call, 1000)
+	beforeEachRun(&s, func() { time.Sleep(10 * time.Second) })
+
 	synctest.Test(t, func(t *testing.T) {
-		s := withCheck(padded(30, true, true), 1000)
-		reset := s.Reset
-		s.Reset = func() error { time.Sleep(10 * time.Second); return reset() }
 		deadline := time.Now().Add(10 * time.Minute)
-		r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(testWithDeadline{t, deadline}, s) })
-		assertMatches(t, r.Log, `warning: Explore stopped early.* \d+ of 128 possible faults`, `no schedule is broken: \d+ run.*the others not tried`)
-		if time.Until(deadline) < 4*time.Minute {
-			t.Errorf("only %v are left for other tests", time.Until(deadline))
-		}
+		report = verdict.Of(t, func(t testing.TB) {
+			redlocktest.Explore(testWithDeadline{TB: t, deadline: deadline}, s)
+		})
+		left = time.Until(deadline)
 	})
+	return report, left
+}
+
+func TestExploreSaysWhatItHasCoveredBeforeTheDeadline(t *testing.T) {
+	call := longSection{reads: 30, guardRead: true, guardWrite: true}.section()
+
+	report, left := exploreUnderTimePressure(t, call)
+
+	assert.Regexp(t, `warning: Explore stopped early.* \d+ of 128 possible faults`, report.Log)
+	assert.Regexp(t, `no schedule is broken: \d+ run.*the others not tried`, report.Log)
+	assert.GreaterOrEqual(t, left, 4*time.Minute, "time left for other tests")
 }
 
 func TestExploreTriesTheWriteOfAShortSectionFirstIfTimeIsShort(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := withCheck(locked(func(ctx context.Context, s service, token redlock.Token) error {
-			for range 5 {
-				if _, err := s.get(ctx, "x", token); err != nil {
-					return err
-				}
+	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
+		for range 5 {
+			if _, err := s.get(ctx, "x", token); err != nil {
+				return err
 			}
-			return s.add(ctx, "x", noToken, noToken)
-		}), 1000)
-		reset := s.Reset
-		s.Reset = func() error { time.Sleep(10 * time.Second); return reset() }
-		deadline := time.Now().Add(10 * time.Minute)
-		r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(testWithDeadline{t, deadline}, s) })
-		assertMatches(t, r.Errors, "Check fails: x is 101")
+		}
+		return s.add(ctx, "x", noToken, noToken)
 	})
+
+	report, _ := exploreUnderTimePressure(t, call)
+
+	assert.Contains(t, report.Errors, "Check fails: x is 101")
 }

@@ -6,50 +6,60 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// kinds has the kinds of lock that three holders can hold at once.
 var kinds = map[string]redlock.Option{"slots": redlock.WithSlots(3), "shared": redlock.WithShared()}
 
+// requireHolders checks the number of holders of the lock "a".
 func requireHolders(t *testing.T, locks *redlocktest.Locks, want int) {
 	t.Helper()
-	if got := locks.Holders("a"); got != want || locks.Held("a") != (want > 0) {
-		t.Fatalf("got %d holders (held: %v), want %d", got, locks.Held("a"), want)
+	require.Equal(t, want, locks.Holders("a"), "holders")
+	require.Equal(t, want > 0, locks.Held("a"), "whether the lock is held")
+}
+
+// acquireThreeTimes acquires the lock "a" twice with one client, and once with another.
+func acquireThreeTimes(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) (all []*redlock.Lock) {
+	t.Helper()
+	for _, c := range []*redlock.Client{locks.Client, locks.Client, locks.NewClient()} {
+		all = append(all, mustAcquire(t, c, "a", kind))
+		requireHolders(t, locks, len(all))
 	}
+	return all
 }
 
 func TestExpireAndStealEndTheLeasesOfAllHolders(t *testing.T) {
 	for name, kind := range kinds {
 		t.Run(name, func(t *testing.T) {
 			inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
-				fill := func() (all []*redlock.Lock) {
-					for _, c := range []*redlock.Client{locks.Client, locks.Client, locks.NewClient()} {
-						all = append(all, try(t, c, "a", nil, kind))
-						requireHolders(t, locks, len(all))
-					}
-					return all
-				}
-				all := fill()
+				// Expire frees the lock.
+				all := acquireThreeTimes(t, locks, kind)
 				locks.Expire("a")
 				requireHolders(t, locks, 0)
 				for _, l := range all {
-					is(t, context.Cause(l.Context()), redlock.ErrExpired)
+					require.ErrorIs(t, context.Cause(l.Context()), redlock.ErrExpired)
 				}
-				all = fill()
+
+				// Steal replaces all holders, and admits no others.
+				all = acquireThreeTimes(t, locks, kind)
 				token := locks.Steal("a")
 				for _, l := range all {
-					is(t, context.Cause(l.Context()), redlock.ErrLost)
-					if token <= l.Token() {
-						t.Errorf("token %d after %d", token, l.Token())
-					}
+					require.ErrorIs(t, context.Cause(l.Context()), redlock.ErrLost)
+					assert.Greater(t, token, l.Token())
 				}
-				try(t, locks.Client, "a", redlock.ErrHeld, kind)
+				requireAcquireFails(t, locks.Client, "a", redlock.ErrHeld, kind)
+
+				// Once the stolen lock expires, a bare quorum can grant it to three holders again.
 				locks.Expire("a")
 				locks.Stop(0, 1, 2)
-				try(t, locks.Client, "a", redlock.ErrNoQuorum, kind)
+				requireAcquireFails(t, locks.Client, "a", redlock.ErrNoQuorum, kind)
 				locks.Start(0)
-				fill()
+				acquireThreeTimes(t, locks, kind)
 			})
 		})
 	}
@@ -70,11 +80,11 @@ func TestExpireAdmitsSeveralWaitersToAStolenLock(t *testing.T) {
 					}()
 				}
 				time.Sleep(time.Second)
-				if len(granted) > 0 {
-					t.Fatal("a waiter has returned:", <-granted)
-				}
+				require.Empty(t, granted, "no waiter may return while the lock is stolen")
+
 				locks.Expire("a")
 				synctest.Wait()
+
 				requireHolders(t, locks, 3)
 			})
 		})

@@ -2,34 +2,37 @@ package redlocktest_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"runtime"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-func is(t *testing.T, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Fatalf("got %v, want %v", err, want)
-	}
-}
-
-func try(t *testing.T, c *redlock.Client, name string, want error, opts ...redlock.Option) *redlock.Lock {
+// mustAcquire acquires a lock that must be free.
+func mustAcquire(t *testing.T, c *redlock.Client, name string, opts ...redlock.Option) *redlock.Lock {
 	t.Helper()
 	l, err := c.TryAcquire(t.Context(), name, opts...)
-	is(t, err, want)
+	require.NoError(t, err)
 	return l
 }
 
+// requireAcquireFails checks that TryAcquire fails with want.
+func requireAcquireFails(t *testing.T, c *redlock.Client, name string, want error, opts ...redlock.Option) {
+	t.Helper()
+	_, err := c.TryAcquire(t.Context(), name, opts...)
+	require.ErrorIs(t, err, want)
+}
+
+// inRealAndVirtualTime runs test in real time and in a synctest bubble. No lease expires by itself.
 func inRealAndVirtualTime(t *testing.T, test func(*testing.T, *redlocktest.Locks)) {
 	run := func(t *testing.T) {
 		test(t, redlocktest.New(t, redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute)))
@@ -46,144 +49,187 @@ func TestExpireEndsOneLeaseBeforeItReturns(t *testing.T) {
 				traced = cause
 			}
 		}}
-		locks.Expire("a")
-		a := try(t, locks.NewClient(), "a", nil, redlock.WithAutoExtend(2*time.Hour), redlock.WithTrace(trace))
-		b := try(t, locks.Client, "b", nil)
+		locks.Expire("a") // has no effect on a free lock
+		a := mustAcquire(t, locks.NewClient(), "a", redlock.WithAutoExtend(2*time.Hour), redlock.WithTrace(trace))
+		b := mustAcquire(t, locks.Client, "b")
 		derived, cancel := context.WithCancel(a.Context())
 		defer cancel()
+
 		locks.Expire("a")
-		is(t, context.Cause(derived), redlock.ErrExpired)
-		is(t, traced, redlock.ErrExpired)
-		is(t, a.Release(t.Context()), redlock.ErrExpired)
-		is(t, b.Extend(t.Context()), nil)
-		try(t, locks.Client, "a", nil)
+
+		require.ErrorIs(t, context.Cause(derived), redlock.ErrExpired)
+		require.ErrorIs(t, traced, redlock.ErrExpired)
+		require.ErrorIs(t, a.Release(t.Context()), redlock.ErrExpired)
+		require.NoError(t, b.Extend(t.Context()))
+		mustAcquire(t, locks.Client, "a")
 	})
 }
 
 func TestExpireEndsAMinimumHold(t *testing.T) {
 	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
-		is(t, try(t, locks.Client, "a", nil, redlock.WithMinHold(time.Hour)).Release(t.Context()), nil)
-		try(t, locks.Client, "a", redlock.ErrHeld)
+		l := mustAcquire(t, locks.Client, "a", redlock.WithMinHold(time.Hour))
+		require.NoError(t, l.Release(t.Context()))
+		requireAcquireFails(t, locks.Client, "a", redlock.ErrHeld)
+
 		locks.Expire("a")
-		try(t, locks.Client, "a", nil)
+
+		mustAcquire(t, locks.Client, "a")
 	})
 }
 
 func TestStealTakesTheLockWithALargerToken(t *testing.T) {
 	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
-		first := try(t, locks.Client, "a", nil)
+		first := mustAcquire(t, locks.Client, "a")
+
 		stolen := locks.Steal("a")
-		is(t, first.Err(), redlock.ErrLost)
-		is(t, first.Release(t.Context()), redlock.ErrLost)
-		try(t, locks.Client, "a", redlock.ErrHeld)
+
+		require.ErrorIs(t, first.Err(), redlock.ErrLost)
+		require.ErrorIs(t, first.Release(t.Context()), redlock.ErrLost)
+		requireAcquireFails(t, locks.Client, "a", redlock.ErrHeld)
+
 		locks.Expire("a")
-		if last := try(t, locks.Client, "a", nil); first.Token() >= stolen || stolen >= last.Token() {
-			t.Errorf("the tokens are %d, %d, %d", first.Token(), stolen, last.Token())
-		}
+		last := mustAcquire(t, locks.Client, "a")
+
+		assert.Less(t, first.Token(), stolen)
+		assert.Less(t, stolen, last.Token())
 	})
 }
 
 func TestStopOfAMajorityFailsRequestsUntilStart(t *testing.T) {
 	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
 		locks.Stop(0, 4)
-		a := try(t, locks.Client, "a", nil)
+		a := mustAcquire(t, locks.Client, "a")
 		time.Sleep(time.Millisecond) // a full lease needs no extension
+
 		locks.Stop(2)
-		try(t, locks.Client, "b", redlock.ErrNoQuorum)
-		is(t, a.Extend(t.Context()), redlock.ErrNoQuorum)
+		requireAcquireFails(t, locks.Client, "b", redlock.ErrNoQuorum)
+		require.ErrorIs(t, a.Extend(t.Context()), redlock.ErrNoQuorum)
+
 		locks.Start()
-		is(t, a.Extend(t.Context()), nil)
-		try(t, locks.Client, "b", nil)
+		require.NoError(t, a.Extend(t.Context()))
+		mustAcquire(t, locks.Client, "b")
+
 		locks.Stop()
-		is(t, a.Release(t.Context()), redlock.ErrNoQuorum)
+		require.ErrorIs(t, a.Release(t.Context()), redlock.ErrNoQuorum)
 	})
 }
 
 func TestStartBeginsTheRejoinDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t, redlock.WithRejoinDelay(time.Minute))
-		try(t, locks.Client, "a", nil)
+		mustAcquire(t, locks.Client, "a")
+
 		locks.Stop()
 		locks.Start()
-		try(t, locks.Client, "b", redlock.ErrNoQuorum)
+
+		requireAcquireFails(t, locks.Client, "b", redlock.ErrNoQuorum)
 		_, err := locks.Acquire(t.Context(), "b")
-		is(t, err, nil)
+		require.NoError(t, err)
 	})
 }
 
 func TestExpireWakesAWaiterAtOnce(t *testing.T) {
-	for _, c := range []struct{ sameClient, stolen bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
-		synctest.Test(t, func(t *testing.T) {
-			locks := redlocktest.New(t)
-			try(t, locks.Client, "a", nil)
-			waiter, done := locks.Client, make(chan error, 1)
-			if !c.sameClient {
-				waiter = locks.NewClient()
-			}
-			go func() {
-				_, err := waiter.Acquire(t.Context(), "a")
-				done <- err
-			}()
-			if synctest.Wait(); c.stolen {
-				locks.Steal("a")
-				time.Sleep(time.Minute)
-			}
-			before := len(done)
-			locks.Expire("a")
-			if synctest.Wait(); before != 0 || len(done) != 1 {
-				t.Fatalf("%+v: %d calls had returned before Expire, and %d after it", c, before, len(done))
-			}
-			is(t, <-done, nil)
+	tests := []struct {
+		name               string
+		sameClient, stolen bool
+	}{
+		{name: "another client"},
+		{name: "another client, stolen lock", stolen: true},
+		{name: "holder's client", sameClient: true},
+		{name: "holder's client, stolen lock", sameClient: true, stolen: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				locks := redlocktest.New(t)
+				mustAcquire(t, locks.Client, "a")
+				waiter, done := locks.Client, make(chan error, 1)
+				if !tt.sameClient {
+					waiter = locks.NewClient()
+				}
+				go func() {
+					_, err := waiter.Acquire(t.Context(), "a")
+					done <- err
+				}()
+				synctest.Wait()
+				if tt.stolen {
+					locks.Steal("a")
+					time.Sleep(time.Minute)
+				}
+				require.Empty(t, done, "Acquire must wait until Expire")
+
+				locks.Expire("a")
+				synctest.Wait()
+
+				require.Len(t, done, 1, "Acquire must return without any time passing")
+				assert.NoError(t, <-done)
+			})
 		})
 	}
 }
 
 func TestLeasesFollowTheClockOfTheTest(t *testing.T) {
-	check := func(t *testing.T, locks *redlocktest.Locks, pass func(time.Duration)) {
-		a := try(t, locks.Client, "a", nil)
-		if pass(9 * time.Second); !locks.Held("a") || a.Err() != nil {
-			t.Error("the lease has ended early")
-		}
-		if pass(2 * time.Second); locks.Held("a") || a.Err() == nil {
-			t.Error("the lease has not ended")
-		}
+	check := func(t *testing.T, locks *redlocktest.Locks, advance func(time.Duration)) {
+		a := mustAcquire(t, locks.Client, "a") // for the default TTL of 10 s
+
+		advance(9 * time.Second)
+		assert.True(t, locks.Held("a"))
+		assert.NoError(t, a.Err())
+
+		advance(2 * time.Second)
+		assert.False(t, locks.Held("a"))
+		assert.Error(t, a.Err())
+
+		// A failed attempt leaves work in the background, which must not block the test's cleanup.
 		locks.Stop()
-		try(t, locks.Client, "a", redlock.ErrNoQuorum) // leaves work in the background, which must not block the cleanup
+		requireAcquireFails(t, locks.Client, "a", redlock.ErrNoQuorum)
 	}
-	synctest.Test(t, func(t *testing.T) { check(t, redlocktest.New(t), time.Sleep) })
-	virtual := clock.NewVirtual(time.Now())
-	check(t, redlocktest.New(t, redlock.WithClock(virtual)), virtual.Advance)
+
+	t.Run("synctest", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { check(t, redlocktest.New(t), time.Sleep) })
+	})
+	t.Run("WithClock", func(t *testing.T) {
+		virtual := clock.NewVirtual(time.Now())
+		check(t, redlocktest.New(t, redlock.WithClock(virtual)), virtual.Advance)
+	})
 }
 
 func TestDoExcludesOtherClientsWhileLeasesExpire(t *testing.T) {
 	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
-		var callers sync.WaitGroup
-		count := 0
+		const callers, rounds = 6, 20
+		count := 0 // protected only by the lock
 		clients := []*redlock.Client{locks.Client, locks.NewClient(), locks.NewClient()}
-		for i := range 6 {
-			callers.Go(func() {
-				for range 20 {
-					err := clients[i%3].Do(t.Context(), "a", func(context.Context, *redlock.Lock) error {
+
+		var all sync.WaitGroup
+		for i := range callers {
+			client := clients[i%len(clients)]
+			expires := i%2 == 0
+			all.Go(func() {
+				for range rounds {
+					err := client.Do(t.Context(), "a", func(context.Context, *redlock.Lock) error {
 						seen := count
 						runtime.Gosched()
 						count = seen + 1
-						if i%2 == 0 {
+						if expires {
 							locks.Expire("a")
 						}
 						return nil
 					})
-					if want := []error{redlock.ErrExpired, nil}[i%2]; !errors.Is(err, want) {
-						t.Errorf("got %v, want %v", err, want)
+					if expires {
+						assert.ErrorIs(t, err, redlock.ErrExpired)
+					} else {
+						assert.NoError(t, err)
 					}
 				}
 			})
 		}
-		if callers.Wait(); count != 120 {
-			t.Errorf("the count is %d, want 120", count)
-		}
+		all.Wait()
+
+		assert.Equal(t, callers*rounds, count)
 	})
 }
 
+// A fatalRecorder records the message of Fatalf and exits the goroutine, without failing the test.
 type fatalRecorder struct {
 	testing.TB
 	message string
@@ -201,10 +247,11 @@ func TestWrongArgumentsFailTheTest(t *testing.T) {
 		"master -1": func(t testing.TB) { redlocktest.New(t).Start(-1) },
 	} {
 		r := &fatalRecorder{TB: t}
+
 		var test sync.WaitGroup
 		test.Go(func() { use(r) })
-		if test.Wait(); !strings.Contains(r.message, want) {
-			t.Errorf("got %q, want %q", r.message, want)
-		}
+		test.Wait()
+
+		assert.Contains(t, r.message, want)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/internal/testenv/verdict"
@@ -15,19 +16,21 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// assertPassesWithWarning checks that Explore has passed, and has logged a matching warning.
 func assertPassesWithWarning(t *testing.T, r verdict.Report, warning string) {
 	t.Helper()
-	assertMatches(t, r.Log, "warning: .*"+warning, "no schedule is broken")
+	assert.Regexp(t, "warning: .*"+warning, r.Log)
+	assert.Contains(t, r.Log, "no schedule is broken")
 }
 
-// countRuns returns the number of the current play, from 1.
+// countRuns returns a counter that holds the number of the current run, starting at 1.
 func countRuns(s *redlocktest.Scenario) *atomic.Int64 {
-	reset, plays := s.Reset, new(atomic.Int64)
-	s.Reset = func() error { plays.Add(1); return reset() }
-	return plays
+	runs := new(atomic.Int64)
+	beforeEachRun(s, func() { runs.Add(1) })
+	return runs
 }
 
-// The clock ticks after 50 and 100 plays. No serial order has the time between these ticks, so many
+// The clock ticks after 50 and 100 runs. No serial order has the time between these ticks, so many
 // harmless schedules look broken until they are replayed. They are shorter than the lost updates.
 func TestExploreFindsALostUpdateDespiteAClockInTheState(t *testing.T) {
 	call := locked(func(ctx context.Context, s service, _ redlock.Token) error {
@@ -38,25 +41,32 @@ func TestExploreFindsALostUpdateDespiteAClockInTheState(t *testing.T) {
 		}
 		return s.add(ctx, "x", noToken, noToken)
 	})
-	s, _ := scenario(call, call)
-	state, plays := s.State, countRuns(&s)
+	s := newScenario(call, call)
+	state, runs := s.State, countRuns(&s)
 	s.State = func() (any, error) {
 		values, err := state()
-		return fmt.Sprint(values, " at ", min(plays.Load()/50, 2)), err
+		return fmt.Sprint(values, " at ", min(runs.Load()/50, 2)), err
 	}
-	assertMatches(t, explore(t, s).Errors, `(?s)B SET x 102.*A SET x 101`, "leave tokens, timestamps")
+
+	report := explore(t, s)
+
+	assert.Regexp(t, `(?s)B SET x 102.*A SET x 101`, report.Errors)
+	assert.Contains(t, report.Errors, "leave tokens, timestamps")
 }
 
 func TestExploreClearsEachOfManySchedulesThatBrokeOnce(t *testing.T) {
-	s, _ := scenario(guarded(), guarded())
-	plays := countRuns(&s)
+	s := newScenario(guarded(), guarded())
+	runs := countRuns(&s)
 	s.Check = func(_, _ error) error {
-		if n := plays.Load(); n > 20 && n <= 40 {
+		if n := runs.Load(); n > 20 && n <= 40 {
 			return errors.New("the machine is busy")
 		}
 		return nil
 	}
-	assertPassesWithWarning(t, explore(t, s), "20 schedules broke once")
+
+	report := explore(t, s)
+
+	assertPassesWithWarning(t, report, "20 schedules broke once")
 }
 
 func TestExploreFailsIfTheReplaysOfABrokenScheduleMissItsFault(t *testing.T) {
@@ -67,18 +77,24 @@ func TestExploreFailsIfTheReplaysOfABrokenScheduleMissItsFault(t *testing.T) {
 		}
 		return guarded()(ctx, s)
 	}
-	s, _ := scenario(call, call)
+	s := newScenario(call, call)
 	s.Check = func(a, b error) error {
 		cached.Store(cached.Load() || a != nil)
 		return a
 	}
-	assertMatches(t, explore(t, s).Errors, "replays could not clear this schedule", "Make Reset restore")
+
+	report := explore(t, s)
+
+	assert.Contains(t, report.Errors, "replays could not clear this schedule")
+	assert.Contains(t, report.Errors, "Make Reset restore")
 }
 
 func TestExploreChecksAScheduleInWhichASecondLeaseMustExpire(t *testing.T) {
 	// After a timeout, A keeps its lock and asks for that of B. Only then can the calls deadlock.
 	nested := func(ctx context.Context, s service, name string) error {
-		return s.Client.Do(ctx, name, func(ctx context.Context, _ *redlock.Lock) error { return s.set(ctx, "y", noToken, 1) })
+		return s.Client.Do(ctx, name, func(ctx context.Context, _ *redlock.Lock) error {
+			return s.set(ctx, "y", noToken, 1)
+		})
 	}
 	var deadlocked atomic.Bool
 	a := locked(func(ctx context.Context, s service, _ redlock.Token) error {
@@ -95,27 +111,34 @@ func TestExploreChecksAScheduleInWhichASecondLeaseMustExpire(t *testing.T) {
 	b := func(ctx context.Context, s service) error {
 		return s.Client.Do(ctx, "b", func(ctx context.Context, _ *redlock.Lock) error { return nested(ctx, s, "x") })
 	}
-	s, _ := scenario(a, b)
+	s := newScenario(a, b)
 	s.Check = func(_, _ error) error {
 		if deadlocked.Swap(false) {
-			return errors.New("damage")
+			return errors.New("corrupt data")
 		}
 		return nil
 	}
-	assertMatches(t, explore(t, s).Errors, "Check fails: damage", "wait for each other until a lease expires")
+
+	report := explore(t, s)
+
+	assert.Contains(t, report.Errors, "Check fails: corrupt data")
+	assert.Contains(t, report.Errors, "wait for each other until a lease expires")
 }
 
 func TestExploreTriesAgainIfACallMissesItsFault(t *testing.T) {
-	var plays *atomic.Int64
+	var runs *atomic.Int64
 	call := func(ctx context.Context, s service) error {
-		if n := plays.Load(); n > 12 && n%3 != 0 { // after the serial orders
+		if n := runs.Load(); n > 12 && n%3 != 0 { // after the serial orders
 			return errors.New("the machine is busy")
 		}
 		return unguarded(ctx, s)
 	}
-	s, _ := scenario(call, call)
-	plays = countRuns(&s)
-	assertMatches(t, explore(t, s).Errors, `broken schedules: \d+ \(44 run`)
+	s := newScenario(call, call)
+	runs = countRuns(&s)
+
+	report := explore(t, s)
+
+	assert.Regexp(t, `broken schedules: \d+ \(44 run`, report.Errors)
 }
 
 func TestExploreFailsAChangeOutsideTheSteps(t *testing.T) {
@@ -123,8 +146,11 @@ func TestExploreFailsAChangeOutsideTheSteps(t *testing.T) {
 		s.store.do("y", noToken, func() { s.store.values["y"] = 1 })
 		return s.add(ctx, "x", token, token)
 	})
-	s, _ := scenario(call, call)
-	assertMatches(t, explore(t, s).Fatal, `a write was not tested: A changes the state outside any step, before GET x \(.*_test.go`, "Process.Step")
+
+	report := explore(t, newScenario(call, call))
+
+	assert.Regexp(t, `a write was not tested: A changes the state outside any step, before GET x \(.*_test.go`, report.Fatal)
+	assert.Contains(t, report.Fatal, "Process.Step")
 }
 
 func TestExploreDoesNotMistakeASlowStepForAChangeOutsideTheSteps(t *testing.T) {
@@ -146,63 +172,83 @@ func TestExploreDoesNotMistakeASlowStepForAChangeOutsideTheSteps(t *testing.T) {
 		})
 		return g.Wait()
 	})
-	s, _ := scenario(call, call)
-	s.B = nil
-	assertPasses(t, explore(t, s))
+
+	report := explore(t, againstItself(call))
+
+	assertPasses(t, report)
 }
 
 func TestExploreFailsAWriteLongAfterItsCall(t *testing.T) {
-	// The goroutine of each call sends its request when the next play begins.
-	after := func(request string) verdict.Report {
+	// Each call leaves a request behind, which is sent when the next run begins.
+	exploreWithLate := func(request string) verdict.Report {
 		waiting := make(chan func(), 2)
 		call := func(ctx context.Context, s service) error {
 			waiting <- func() { s.Step(context.Background(), request, func(context.Context) error { return nil }) }
 			return guarded()(ctx, s)
 		}
-		s, _ := scenario(call, call)
-		reset := s.Reset
-		s.Reset = func() error {
+		s := newScenario(call, call)
+		beforeEachRun(&s, func() {
 			for len(waiting) > 0 {
-				(<-waiting)()
+				send := <-waiting
+				send()
 			}
-			return reset()
-		}
+		})
 		return explore(t, s)
 	}
-	assertMatches(t, after("SET y 1").Fatal, "a write was not tested: a goroutine sent a request long after", "Make the call wait")
-	assertPassesWithWarning(t, after("GET y"), "a goroutine sent a request long after")
+
+	lateWrite := exploreWithLate("SET y 1")
+	assert.Contains(t, lateWrite.Fatal, "a write was not tested: a goroutine sent a request long after")
+	assert.Contains(t, lateWrite.Fatal, "Make the call wait")
+
+	lateRead := exploreWithLate("GET y")
+	assertPassesWithWarning(t, lateRead, "a goroutine sent a request long after")
 }
 
 func TestExploreFailsCallsThatDoTheirWorkOnlyOnce(t *testing.T) {
 	var done atomic.Bool // Reset does not restore it
 	call := locked(func(ctx context.Context, s service, _ redlock.Token) error {
-		if _, err := s.get(ctx, "x", noToken); err != nil || done.Swap(true) {
+		if _, err := s.get(ctx, "x", noToken); err != nil {
 			return err
+		}
+		if alreadyDone := done.Swap(true); alreadyDone {
+			return nil
 		}
 		return s.add(ctx, "x", noToken, noToken)
 	})
-	s, _ := scenario(call, call)
-	assertMatches(t, explore(t, s).Fatal, "nothing was tested: .* not in any schedule. Make Reset restore")
+
+	report := explore(t, newScenario(call, call))
+
+	assert.Regexp(t, "nothing was tested: .* not in any schedule. Make Reset restore", report.Fatal)
 }
 
 func TestExploreRunsCallsThatShareNoLockAgainstThemselves(t *testing.T) {
-	own := func(guard bool) section {
+	// underOwnLock locks and updates the key "1" in call A, and "2" in call B.
+	underOwnLock := func(guard bool) section {
 		return func(ctx context.Context, s service) error {
 			name := fmt.Sprint(s.n)
 			return s.Client.Do(ctx, name, func(ctx context.Context, l *redlock.Lock) error {
-				token := map[bool]redlock.Token{true: l.Token()}[guard]
+				token := tokenIf(guard, l.Token())
 				return s.add(ctx, name, token, token)
 			})
 		}
 	}
-	read := func(ctx context.Context, s service) error { _, err := s.get(ctx, "1", noToken); return err }
+	safe, buggy := underOwnLock(true), underOwnLock(false)
+	readWithoutLock := func(ctx context.Context, s service) error {
+		_, err := s.get(ctx, "1", noToken)
+		return err
+	}
 
-	s, _ := scenario(own(true), own(true))
-	assertPassesWithWarning(t, explore(t, s), "A and B never take the same lock")
-	s, _ = scenario(own(true), own(false))
-	assertMatches(t, explore(t, s).Errors, "ran B against itself", "broken schedules")
-	s, _ = scenario(own(true), read)
-	assertPassesWithWarning(t, explore(t, s), "B took no lock")
-	s, _ = scenario(own(false), read)
-	assertMatches(t, explore(t, s).Errors, "ran A against itself", "broken schedules")
+	report := explore(t, newScenario(safe, safe))
+	assertPassesWithWarning(t, report, "A and B never take the same lock")
+
+	report = explore(t, newScenario(safe, buggy))
+	assert.Contains(t, report.Errors, "ran B against itself")
+	assert.Contains(t, report.Errors, "broken schedules")
+
+	report = explore(t, newScenario(safe, readWithoutLock))
+	assertPassesWithWarning(t, report, "B took no lock")
+
+	report = explore(t, newScenario(buggy, readWithoutLock))
+	assert.Contains(t, report.Errors, "ran A against itself")
+	assert.Contains(t, report.Errors, "broken schedules")
 }
