@@ -18,7 +18,8 @@ import (
 const ms = time.Millisecond
 
 // A simulatedPath is the network path to one master, in virtual time. It checks that each lock's
-// requests and replies arrive in order.
+// requests and replies arrive in order. Those checks avoid testify, because they run hundreds of
+// thousands of times.
 type simulatedPath struct {
 	t       *testing.T
 	clock   *clock.Virtual
@@ -56,6 +57,7 @@ func newSimulatedPath(t *testing.T, masters int, roundTrip time.Duration) *simul
 func (path *simulatedPath) Name() string                       { return "master" }
 func (path *simulatedPath) connected() bool                    { return path.filled && !path.fails() }
 func (path *simulatedPath) fillPool(n, _ int, _ time.Duration) { path.filled, path.wanted = true, n }
+
 func (path *simulatedPath) Serve(q Queue) {
 	path.clock.AfterFunc(time.Microsecond, func() { path.carry(q) })
 }
@@ -86,7 +88,9 @@ func (path *simulatedPath) carry(q Queue) {
 
 // requireInOrder checks that r is later than the last request of its lock, and records it.
 func (path *simulatedPath) requireInOrder(last map[string]Token, r *Request) {
-	require.Greater(path.t, r.Token, last[r.Name], "order of the requests for lock %s", r.Name)
+	if r.Token <= last[r.Name] {
+		path.t.Fatalf("lock %s: request %d arrives after request %d", r.Name, r.Token, last[r.Name])
+	}
 	last[r.Name] = r.Token
 }
 
@@ -96,8 +100,9 @@ func (path *simulatedPath) send(r Request, then func()) {
 	r.Token = path.sent
 	start := path.clock.Now()
 	path.masters.SendTo(0, &r, receiverFunc(func(reply Reply) {
-		_, duplicate := path.took[r.Token]
-		require.False(path.t, duplicate, "request %d has two replies", r.Token)
+		if _, duplicate := path.took[r.Token]; duplicate {
+			path.t.Fatalf("request %d has two replies", r.Token)
+		}
 		path.took[r.Token] = path.clock.Now().Since(start)
 		if reply.Err == nil {
 			path.requireInOrder(path.answered, &r)
