@@ -13,13 +13,13 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 )
 
-// notingKind notes the persistence of the masters that it prepares.
-type notingKind struct {
+// recordingKind notes the persistence of the masters that it prepares.
+type recordingKind struct {
 	masters.Kind
 	prepared []masters.Persistence
 }
 
-func (k *notingKind) Prepare(ctx context.Context, dir string, p masters.Persistence) (masters.StartFunc, error) {
+func (k *recordingKind) Prepare(ctx context.Context, dir string, p masters.Persistence) (masters.StartFunc, error) {
 	k.prepared = append(k.prepared, p)
 	return k.Kind.Prepare(ctx, dir, p)
 }
@@ -27,7 +27,7 @@ func (k *notingKind) Prepare(ctx context.Context, dir string, p masters.Persiste
 func TestMeasureDiskUsesMastersWithAndWithoutFsync(t *testing.T) {
 	scheme, err := schemes.ByName("setnx")
 	must(t, err)
-	kind := &notingKind{Kind: embedded.Kind}
+	kind := &recordingKind{Kind: embedded.Kind}
 	costs, err := live.MeasureDisk(bounded(t), live.Run{Pool: newPool(t, kind), Scheme: scheme})
 	must(t, err)
 	if !slices.Equal(kind.prepared, []masters.Persistence{masters.NoPersistence, masters.AOFAlways}) || costs[0].Memory.Median <= 0 || costs[1].Fsync.Median <= 0 {

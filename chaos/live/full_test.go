@@ -31,24 +31,24 @@ func TestFullPlayEndsAsExpected(t *testing.T) {
 			for scheme := range scenario.Expect {
 				for _, guard := range differingGuards(scenario, scheme) {
 					tests[fmt.Sprintf("%s/%s/%s", scenario.Name, scheme, guard)] = func(t *testing.T) {
-						endsAsExpected(t, pool, scenario, scheme, guard)
+						checkOutcome(t, pool, scenario, scheme, guard)
 					}
 				}
 			}
 		}
-		inParallel(t, tests)
+		runInParallel(t, tests)
 	})
 }
 
 func TestFullHolderSeesItsLossBeforeAnotherClientIsGranted(t *testing.T) {
-	onEveryKind(t, func(t *testing.T, c masters.Config) { seesLossInTime(t, c, 20) })
+	onEveryKind(t, func(t *testing.T, c masters.Config) { checkLossIsSeenInTime(t, c, 20) })
 }
 
 func TestFullSentinelsFailOverAsSimulatedAtTheirDefaults(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	pool, tests := newPool(t, masters.Process), map[string]func(*testing.T){}
 	for _, scheme := range []string{"single", "redlock-one"} {
-		tests[scheme] = func(t *testing.T) { failsOverAsSimulated(t, pool, scheme, chaos.Sentinel{}) }
+		tests[scheme] = func(t *testing.T) { checkFailoverTime(t, pool, scheme, chaos.Sentinel{}) }
 	}
-	inParallel(t, tests)
+	runInParallel(t, tests)
 }

@@ -28,14 +28,14 @@ func simulatedFailover(t *testing.T, scheme chaos.Scheme, settings chaos.Sentine
 			Guard: chaos.NoGuard, Workload: chaos.Counter, Clients: 1, Rounds: 1, Seed: seed, Waits: scheme.Waits, Sentinel: &settings,
 			Faults: []sim.Injection{{Client: "1", At: 1, Fault: "kill", Master: "A", Amount: time.Hour}},
 		}
-		times = append(times, first(t, sim.Run(scheme, plan, nil).History, "1", chaos.Acquired).At)
+		times = append(times, requireEvent(t, sim.Run(scheme, plan, nil).History, "1", chaos.Acquired).At)
 	}
 	return slices.Min(times), slices.Max(times)
 }
 
-// failsOverAsSimulated compares a real time without a lock with the simulated ones. A busy machine makes only the real one longer, so the
+// checkFailoverTime compares a real time without a lock with the simulated ones. A busy machine makes only the real one longer, so the
 // test needs one of several that is not too long.
-func failsOverAsSimulated(t *testing.T, pool *masters.Pool, name string, settings chaos.Sentinel) {
+func checkFailoverTime(t *testing.T, pool *masters.Pool, name string, settings chaos.Sentinel) {
 	const tries, tolerance = 8, 500 * time.Millisecond
 	scheme, err := schemes.ByName(name)
 	must(t, err)
@@ -59,7 +59,7 @@ func failsOverAsSimulated(t *testing.T, pool *masters.Pool, name string, setting
 func TestSentinelsFailOverAsSimulated(t *testing.T) {
 	t.Parallel()
 	masterstest.Need(t, masters.Process)
-	failsOverAsSimulated(t, newPool(t, masters.Process), "single", chaos.Sentinel{DownAfter: time.Second})
+	checkFailoverTime(t, newPool(t, masters.Process), "single", chaos.Sentinel{DownAfter: time.Second})
 }
 
 // A client that no longer reaches the old master would hold, too.
@@ -69,24 +69,24 @@ func TestOldMasterRefusesTheLockForTheRightReason(t *testing.T) {
 	pool, tests := newPool(t, masters.Process), map[string]func(*testing.T){}
 	for scenario, reason := range map[string]string{"sentinel-cut-off-wait": "WAIT: no replica", "sentinel-min-replicas": "NOREPLICAS"} {
 		tests[scenario] = func(t *testing.T) {
-			h := play(t, pool, scenario, "single", chaos.NoGuard).History
-			if denied := first(t, h, "1", chaos.Denied); !strings.Contains(denied.Text, reason) {
+			h := runScenario(t, pool, scenario, "single", chaos.NoGuard).History
+			if denied := requireEvent(t, h, "1", chaos.Denied); !strings.Contains(denied.Text, reason) {
 				t.Errorf("want %q:\n%s", reason, h)
 			}
 		}
 	}
-	inParallel(t, tests)
+	runInParallel(t, tests)
 }
 
 func TestPlayReportsThatEmbeddedMastersHaveNoSentinels(t *testing.T) {
-	result := play(t, newPool(t, embedded.Kind), "sentinel-failover", "single", chaos.NoGuard)
+	result := runScenario(t, newPool(t, embedded.Kind), "sentinel-failover", "single", chaos.NoGuard)
 	testenv.ErrorIs(t, result.Err, masters.ErrKind)
 	if result.Verdict.Outcome != chaos.Inconclusive || !strings.Contains(masters.Reason(result.Err), "no Sentinels") {
 		t.Errorf("%+v: %v", result.Verdict, result.Err)
 	}
 }
 
-func TestGroupProvesNoFaultThatItDoesNotHave(t *testing.T) {
+func TestHealthyGroupReportsNoFailoverOrRefusal(t *testing.T) {
 	t.Parallel()
 	masterstest.Need(t, masters.Process)
 	g, err := sentinel.Start(bounded(t), newPool(t, masters.Process), chaos.Sentinel{MaxLag: time.Hour})

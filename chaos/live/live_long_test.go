@@ -41,8 +41,8 @@ func differingGuards(s chaos.Scenario, scheme string) (guards []chaos.Guard) {
 	return guards
 }
 
-// inParallel runs subtests, more at once than there are processors, because they mostly wait for leases to end.
-func inParallel(t *testing.T, tests map[string]func(*testing.T)) {
+// runInParallel runs subtests, more at once than there are processors, because they mostly wait for leases to end.
+func runInParallel(t *testing.T, tests map[string]func(*testing.T)) {
 	free := make(chan struct{}, min(3*runtime.GOMAXPROCS(0), 20)) // the limits on processes and ports do not grow with the CPUs
 	var all sync.WaitGroup
 	for name, test := range tests {
@@ -66,14 +66,14 @@ func TestPlayEndsAsExpected(t *testing.T) {
 			scheme = slices.Min(slices.Collect(maps.Keys(scenario.Expect)))
 		}
 		guard := differingGuards(scenario, scheme)[0]
-		tests[fmt.Sprintf("%s/%s/%s", scenario.Name, scheme, guard)] = func(t *testing.T) { endsAsExpected(t, pool, scenario, scheme, guard) }
+		tests[fmt.Sprintf("%s/%s/%s", scenario.Name, scheme, guard)] = func(t *testing.T) { checkOutcome(t, pool, scenario, scheme, guard) }
 	}
-	inParallel(t, tests)
+	runInParallel(t, tests)
 }
 
-func endsAsExpected(t *testing.T, pool *masters.Pool, scenario chaos.Scenario, scheme string, guard chaos.Guard) {
+func checkOutcome(t *testing.T, pool *masters.Pool, scenario chaos.Scenario, scheme string, guard chaos.Guard) {
 	want := scenario.Expect[scheme][guard]
-	result := play(t, pool, scenario.Name, scheme, guard)
+	result := runScenario(t, pool, scenario.Name, scheme, guard)
 	v := result.Verdict
 	if errors.Is(result.Err, masters.ErrKind) {
 		if pool.String() != embedded.Kind.String() || v.Outcome != chaos.Inconclusive {
@@ -96,22 +96,22 @@ func endsAsExpected(t *testing.T, pool *masters.Pool, scenario chaos.Scenario, s
 
 // In consul #18271 the holder learns of the loss seconds after another client has the lock.
 func TestHolderSeesItsLossBeforeAnotherClientIsGrantedOnEachKind(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) { seesLossInTime(t, c, 1) })
+	onEachKind(t, func(t *testing.T, c masters.Config) { checkLossIsSeenInTime(t, c, 1) })
 }
 
-func seesLossInTime(t *testing.T, c masters.Config, runs int) {
+func checkLossIsSeenInTime(t *testing.T, c masters.Config, runs int) {
 	pool := newPool(t, c.Kind)
 	tests := map[string]func(*testing.T){}
 	for n := range runs {
 		tests[fmt.Sprint(n)] = func(t *testing.T) {
-			h := play(t, pool, "watchdog-cut", "redlock-watchdog", chaos.NoGuard).History
-			left, came := first(t, h, "1", chaos.Left), first(t, h, "2", chaos.Acquired)
+			h := runScenario(t, pool, "watchdog-cut", "redlock-watchdog", chaos.NoGuard).History
+			left, came := requireEvent(t, h, "1", chaos.Left), requireEvent(t, h, "2", chaos.Acquired)
 			if left.At >= came.At {
 				t.Errorf("the holder sees its loss at %v, and another client has the lock at %v\n%s", left.At, came.At, h)
 			}
 		}
 	}
-	inParallel(t, tests)
+	runInParallel(t, tests)
 }
 
 // Redis documentation, "Why failover-based implementations are not enough". Tokens do not help either.
@@ -120,15 +120,15 @@ func TestFailoverGrantsTheSameTokenTwiceOnEachKind(t *testing.T) {
 		if c.Kind == embedded.Kind {
 			return // which has no replicas
 		}
-		result := play(t, newPool(t, c.Kind), "failover", "single-failover", chaos.GuardReadsWrites)
-		one, two := first(t, result.History, "1", chaos.Acquired), first(t, result.History, "2", chaos.Acquired)
+		result := runScenario(t, newPool(t, c.Kind), "failover", "single-failover", chaos.GuardReadsWrites)
+		one, two := requireEvent(t, result.History, "1", chaos.Acquired), requireEvent(t, result.History, "2", chaos.Acquired)
 		if one.Token != two.Token || result.Verdict.LostUpdates == 0 {
 			t.Errorf("%+v\n%s", result.Verdict, result.History)
 		}
 	})
 }
 
-func TestPlayReportsAFaultThatTheMachineCannotHave(t *testing.T) {
+func TestPlayReportsAFaultThatTheMachineCannotInject(t *testing.T) {
 	server := testenv.RedisServer(t)
 	// A machine with redis-server and no C compiler cannot step a server's clock.
 	t.Setenv(testenv.ServerVar, server)
@@ -136,7 +136,7 @@ func TestPlayReportsAFaultThatTheMachineCannotHave(t *testing.T) {
 	if _, err := exec.LookPath("cc"); err == nil {
 		t.Fatal("there is a compiler after all")
 	}
-	result := play(t, newPool(t, masters.Process), "clock-jump", "redlock", chaos.NoGuard)
+	result := runScenario(t, newPool(t, masters.Process), "clock-jump", "redlock", chaos.NoGuard)
 	if result.Verdict.Outcome != chaos.Inconclusive || !errors.Is(result.Err, masters.ErrUnsupported) {
 		t.Errorf("%+v, %v", result.Verdict, result.Err)
 	}
@@ -189,7 +189,7 @@ func TestRunsOnOnePoolReuseItsMastersOnEachKind(t *testing.T) {
 		p := newPool(t, c.Kind)
 		var first *masters.Master
 		for range 2 {
-			result := play(t, p, "crash-aof", "redlock", chaos.NoGuard)
+			result := runScenario(t, p, "crash-aof", "redlock", chaos.NoGuard)
 			if result.Err != nil || result.Verdict.Outcome != chaos.Holds {
 				t.Fatalf("%+v, not reached because of: %v\n%s", result.Verdict, result.Err, result.History)
 			}
@@ -212,7 +212,7 @@ func TestPlayOnExistingMastersDeletesOnlyItsOwnKeys(t *testing.T) {
 	defer first.Close()
 	masterstest.Do(t, first, "SET", "quorumlock-chaos", "of another user")
 	for _, scheme := range []string{"single", "redlock"} {
-		result := play(t, p, "gc-pause", scheme, chaos.GuardReadsWrites)
+		result := runScenario(t, p, "gc-pause", scheme, chaos.GuardReadsWrites)
 		if result.Err != nil || !result.Available || result.Verdict.Outcome != chaos.Holds {
 			t.Errorf("%+v, not reached because of: %v\n%s", result.Verdict, result.Err, result.History)
 		}
@@ -220,7 +220,7 @@ func TestPlayOnExistingMastersDeletesOnlyItsOwnKeys(t *testing.T) {
 			t.Errorf("the keys are %q", keys)
 		}
 	}
-	result := play(t, p, "clock-jump", "redlock", chaos.NoGuard)
+	result := runScenario(t, p, "clock-jump", "redlock", chaos.NoGuard)
 	testenv.ErrorIs(t, result.Err, masters.ErrUnsupported)
 	if result.Verdict.Outcome != chaos.Inconclusive {
 		t.Errorf("%+v", result.Verdict)
@@ -231,13 +231,13 @@ func TestPlayUsesRealResources(t *testing.T) {
 	t.Run("file", func(t *testing.T) {
 		stores, err := resource.Files()
 		must(t, err)
-		breaksOnlyWithoutAGuard(t, stores)
+		checkGuardProtects(t, stores)
 	})
 	t.Run("redis", func(t *testing.T) {
 		m := masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1})[0]
 		stores, err := resource.Redis(m.URL(m.Addr()), "test")
 		must(t, err)
-		breaksOnlyWithoutAGuard(t, stores)
+		checkGuardProtects(t, stores)
 	})
 	t.Run("postgres", func(t *testing.T) {
 		stores, err := resource.StartPostgres(bounded(t))
@@ -245,14 +245,14 @@ func TestPlayUsesRealResources(t *testing.T) {
 			testenv.Missing(t, err.Error())
 		}
 		must(t, err)
-		breaksOnlyWithoutAGuard(t, stores)
+		checkGuardProtects(t, stores)
 	})
 }
 
-func breaksOnlyWithoutAGuard(t *testing.T, stores resource.Stores) {
+func checkGuardProtects(t *testing.T, stores resource.Stores) {
 	pool := newPool(t, embedded.Kind)
 	for guard, want := range map[chaos.Guard]chaos.Outcome{chaos.NoGuard: chaos.Breaks, chaos.GuardReadsWrites: chaos.Holds} {
-		result := playOn(t, stores, pool, "gc-pause", "redlock", guard)
+		result := runScenarioOn(t, stores, pool, "gc-pause", "redlock", guard)
 		if result.Verdict.Outcome != want || result.Err != nil || want == chaos.Holds && result.Verdict.Refusals != 1 {
 			t.Errorf("%v, guard %s: %+v, %v\n%s", stores, guard, result.Verdict, result.Err, result.History)
 		}
@@ -261,7 +261,7 @@ func breaksOnlyWithoutAGuard(t *testing.T, stores resource.Stores) {
 }
 
 // The lock asks its masters in turn. The harness waits 10 ms for requests to the others, which is long for such a lease.
-func TestInterruptShowsNothingIfARequestMayHaveTimedOut(t *testing.T) {
+func TestInterruptIsInconclusiveIfARequestMayHaveTimedOut(t *testing.T) {
 	scenario := chaos.Scenario{TTL: 150 * time.Millisecond, Play: func(s *chaos.Script) { s.Client(1).Interrupt(chaos.CallAcquire, 1) }}
 	scheme := chaos.Scheme{Name: "mine", Program: testlock.Command(3, "in-turn"), Masters: 3}
 	run := live.Run{Pool: masterstest.NewPool(t, embedded.Kind), Scenario: scenario, Scheme: scheme, Guard: chaos.NoGuard}

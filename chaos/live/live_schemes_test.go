@@ -63,7 +63,7 @@ func TestPlayLetsProcessesAcquireInTurnWithEveryScheme(t *testing.T) {
 func TestPauseInAcquireBreaksSchemesThatIgnoreTheTime(t *testing.T) {
 	for _, scheme := range []string{"blind-del", "redlock-naive"} {
 		t.Run(scheme, func(t *testing.T) {
-			result := play(t, newPool(t, embedded.Kind), "pause-in-acquire", scheme, chaos.NoGuard)
+			result := runScenario(t, newPool(t, embedded.Kind), "pause-in-acquire", scheme, chaos.NoGuard)
 			if result.Verdict.Outcome != chaos.Breaks || result.Verdict.Overlaps == 0 || result.Verdict.LostUpdates == 0 {
 				t.Errorf("%+v, not reached because of: %v\n%s", result.Verdict, result.Err, result.History)
 			}

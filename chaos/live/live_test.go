@@ -38,13 +38,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// play plays one cell.
-func play(t *testing.T, pool *masters.Pool, scenario, scheme string, guard chaos.Guard) live.Result {
+// runScenario plays one cell.
+func runScenario(t *testing.T, pool *masters.Pool, scenario, scheme string, guard chaos.Guard) live.Result {
 	t.Helper()
-	return playOn(t, resource.Memory, pool, scenario, scheme, guard)
+	return runScenarioOn(t, resource.Memory, pool, scenario, scheme, guard)
 }
 
-func playOn(t *testing.T, stores resource.Stores, pool *masters.Pool, scenario, scheme string, guard chaos.Guard) live.Result {
+func runScenarioOn(t *testing.T, stores resource.Stores, pool *masters.Pool, scenario, scheme string, guard chaos.Guard) live.Result {
 	t.Helper()
 	sc, err := scenarios.ByName(scenario)
 	must(t, err)
@@ -57,8 +57,8 @@ func playOn(t *testing.T, stores resource.Stores, pool *masters.Pool, scenario, 
 	return result
 }
 
-// first returns the first such event of a client.
-func first(t *testing.T, h chaos.History, actor string, kind chaos.Kind) chaos.Event {
+// requireEvent returns the first such event of a client.
+func requireEvent(t *testing.T, h chaos.History, actor string, kind chaos.Kind) chaos.Event {
 	t.Helper()
 	i := slices.IndexFunc(h, func(e chaos.Event) bool { return e.Actor == actor && e.Kind == kind })
 	if i < 0 {
@@ -69,11 +69,11 @@ func first(t *testing.T, h chaos.History, actor string, kind chaos.Kind) chaos.E
 
 func TestGuardRefusesTheWriteOfAPausedHolderOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
-		result := play(t, newPool(t, c.Kind), "gc-pause", "redlock", chaos.GuardReadsWrites)
+		result := runScenario(t, newPool(t, c.Kind), "gc-pause", "redlock", chaos.GuardReadsWrites)
 		if result.Verdict.Overlaps != 1 || result.Verdict.Refusals != 1 {
 			t.Errorf("want one overlap and one refusal: %+v\n%s", result.Verdict, result.History)
 		}
-		first(t, result.History, "1", chaos.Refused)
+		requireEvent(t, result.History, "1", chaos.Refused)
 	})
 }
 

@@ -68,7 +68,7 @@ func TestDoNamesTheCommandAndTheMasterInErrors(t *testing.T) {
 	mustSay(t, err, "invalid command")
 }
 
-func TestDoEndsWithItsContext(t *testing.T) {
+func TestDoReturnsWhenItsContextIsDone(t *testing.T) {
 	p, err := proxy.New(startEmbedded(t).Addr())
 	must(t, err)
 	t.Cleanup(func() { p.Close() })

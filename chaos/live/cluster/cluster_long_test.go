@@ -20,7 +20,7 @@ func TestStepClockProvesItsEffect(t *testing.T) {
 	} {
 		t.Run(reply, func(t *testing.T) {
 			p := newPool(t, 1, ready+`while read request; do echo "`+reply+`"; done`)
-			c := take(t, p)
+			c := mustTake(t, p)
 			defer func() { must(t, p.Return(c)) }()
 			server := c.Servers[0]
 			_, err := server.StepClock(bounded(t), time.Hour)

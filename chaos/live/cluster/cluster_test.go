@@ -37,14 +37,14 @@ func newPool(t *testing.T, servers int, script string) *Pool {
 	return p
 }
 
-func take(t *testing.T, p *Pool) *Cluster {
+func mustTake(t *testing.T, p *Pool) *Cluster {
 	t.Helper()
 	c, err := p.Take(bounded(t))
 	must(t, err)
 	return c
 }
 
-func TestTakeReturnsTheStandardErrorOfAServerThatEnds(t *testing.T) {
+func TestTakeReturnsTheStandardErrorOfAServerThatExits(t *testing.T) {
 	p := newPool(t, 3, `if [ $3 = 1 ]; then echo the reason >&2; exit 1; fi; exec sleep 600`)
 	_, err := p.Take(bounded(t))
 	testenv.ErrorContains(t, err, "fake B: it exited: exit status 1: the reason")
@@ -71,7 +71,7 @@ func TestTakeWaitsWhileTooManyClustersAreInUse(t *testing.T) {
 	p := newPool(t, 1, ready+replies)
 	var inUse []*Cluster
 	for range maxClusters {
-		inUse = append(inUse, take(t, p))
+		inUse = append(inUse, mustTake(t, p))
 	}
 	folder := p.folder
 	p.folder = nil // a start would create one
@@ -88,13 +88,13 @@ func TestTakeWaitsWhileTooManyClustersAreInUse(t *testing.T) {
 	for _, c := range inUse {
 		must(t, p.Return(c))
 	}
-	must(t, p.Return(take(t, p)))
+	must(t, p.Return(mustTake(t, p)))
 }
 
 func TestTakeStartsAClusterAfterClose(t *testing.T) {
 	p := newPool(t, 1, ready+replies)
 	for range 2 {
-		c := take(t, p)
+		c := mustTake(t, p)
 		if _, err := os.Stat(p.folder.ClockLibrary); p.folder.ClockLibrary != "" && err != nil {
 			t.Error(err)
 		}
@@ -117,11 +117,11 @@ func TestReturnKeepsOnlyClustersWithoutFaults(t *testing.T) {
 		}, false},
 		"an end by itself": {func(s *Server) { s.time(t.Context()) }, false},
 	} {
-		c := take(t, p)
+		c := mustTake(t, p)
 		lock := c.Lock
 		test.fault(c.Servers[1])
 		must(t, p.Return(c))
-		next := take(t, p)
+		next := mustTake(t, p)
 		if kept := next == c; kept != test.kept || kept && next.Lock == lock {
 			t.Errorf("%s: used again: %v, with the locks %s and %s", name, kept, lock, next.Lock)
 		}
@@ -129,9 +129,9 @@ func TestReturnKeepsOnlyClustersWithoutFaults(t *testing.T) {
 	}
 }
 
-func TestLeaderIgnoresStoppedAndKilledServers(t *testing.T) {
+func TestLeaderIgnoresPausedAndKilledServers(t *testing.T) {
 	p := newPool(t, 3, `echo "{\"leader\":true}"; `+ready+replies) // each server says that it leads
-	c := take(t, p)
+	c := mustTake(t, p)
 	defer func() { must(t, p.Return(c)) }()
 	a, b := c.Servers[0], c.Servers[1]
 	ctx := bounded(t)

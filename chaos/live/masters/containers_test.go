@@ -68,7 +68,7 @@ func TestStartReplicaUsesTheGatewayThatWorks(t *testing.T) {
 	}
 }
 
-func TestStartReplicaNamesTheCureWithoutAGateway(t *testing.T) {
+func TestStartReplicaSuggestsProcessesIfNoGatewayWorks(t *testing.T) {
 	m := startIn(t, foreignEngine{gateways: []string{"192.0.2.1"}})
 	_, err := m.StartReplica(bounded(t))
 	mustBe(t, err, ErrKind)

@@ -23,16 +23,16 @@ func TestAvailableRefusesMoreExistingMastersThanARunCanHave(t *testing.T) {
 func TestFaultsOfExistingMastersAreUnsupported(t *testing.T) {
 	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
 	ctx := bounded(t)
-	m := take(t, newPool(t, masters.Existing(urls)), 1, masters.NoPersistence)[0]
+	m := mustTake(t, newPool(t, masters.Existing(urls)), 1, masters.NoPersistence)[0]
 	for op, err := range map[string]error{
 		"kill":      m.Kill(ctx),
 		"restart":   m.Restart(ctx),
-		"power":     second(m.PowerLoss(ctx)),
-		"pause":     second(m.Pause(ctx)),
+		"power":     errorOf(m.PowerLoss(ctx)),
+		"pause":     errorOf(m.Pause(ctx)),
 		"resume":    m.Resume(ctx),
-		"step":      second(m.StepClock(ctx, time.Minute)),
-		"evict":     second(m.Evict(ctx, "allkeys-lru", "lock")),
-		"a replica": second(m.StartReplica(ctx)),
+		"step":      errorOf(m.StepClock(ctx, time.Minute)),
+		"evict":     errorOf(m.Evict(ctx, "allkeys-lru", "lock")),
+		"a replica": errorOf(m.StartReplica(ctx)),
 	} {
 		mustBe(t, err, masters.ErrUnsupported)
 		mustSay(t, err, op)
@@ -45,7 +45,7 @@ func TestReturnDeletesOnlyTheKeysOfTheHarness(t *testing.T) {
 	if warning := p.Warning(); !strings.Contains(warning, p.Lock()) || strings.Contains(warning, masterstest.Password) {
 		t.Errorf("the warning is %q", warning)
 	}
-	all := take(t, p, 1, masters.NoPersistence)
+	all := mustTake(t, p, 1, masters.NoPersistence)
 	owner, err := masters.NewClient(urls[0])
 	must(t, err)
 	defer owner.Close()

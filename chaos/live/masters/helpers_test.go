@@ -38,24 +38,24 @@ func do(t *testing.T, m *masters.Master, command ...any) string {
 	return masterstest.Do(t, m.Client(), command...)
 }
 
-// wantReply checks the reply of a master to a command.
-func wantReply(t *testing.T, m *masters.Master, want string, command ...any) {
+// assertReply checks the reply of a master to a command.
+func assertReply(t *testing.T, m *masters.Master, want string, command ...any) {
 	t.Helper()
 	if got := do(t, m, command...); got != want {
 		t.Errorf("master %s: %v returns %q, want %q", m.Name(), command, got, want)
 	}
 }
 
-// wantTTL checks that a key has a time to live, or up to 100 s less.
-func wantTTL(t *testing.T, m *masters.Master, key string, want time.Duration) {
+// assertTTL checks that a key has a time to live, or up to 100 s less.
+func assertTTL(t *testing.T, m *masters.Master, key string, want time.Duration) {
 	t.Helper()
 	if got, err := m.Client().PTTL(bounded(t), key).Result(); err != nil || got > want || got < want-100*time.Second {
 		t.Errorf("the key has %v left, want nearly %v: %v", got, want, err)
 	}
 }
 
-// wantOffset checks how far a master's clock is ahead of this machine's.
-func wantOffset(t *testing.T, m *masters.Master, want time.Duration) {
+// assertClockOffset checks how far a master's clock is ahead of this machine's.
+func assertClockOffset(t *testing.T, m *masters.Master, want time.Duration) {
 	t.Helper()
 	if now, err := m.Client().Time(bounded(t)).Result(); err != nil || (time.Until(now)-want).Abs() > 10*time.Second {
 		t.Errorf("master %s is %v ahead, want about %v: %v", m.Name(), time.Until(now), want, err)
@@ -63,7 +63,7 @@ func wantOffset(t *testing.T, m *masters.Master, want time.Duration) {
 }
 
 // second returns the error of a fault without its proof.
-func second[T any](_ T, err error) error { return err }
+func errorOf[T any](_ T, err error) error { return err }
 
 // proved fails the test unless a fault took effect, and logs its proof.
 func proved(t *testing.T) func(proof string, err error) string {

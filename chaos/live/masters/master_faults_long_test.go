@@ -23,7 +23,7 @@ func TestPowerLossKeepsWhatWasOnDiskOnEachKind(t *testing.T) {
 				do(t, m, "SET", "old", "1")
 				if persistence == masters.AOFEverysec {
 					if c.Kind == embedded.Kind {
-						mustBe(t, second(m.PowerLoss(ctx)), masters.ErrUnsupported)
+						mustBe(t, errorOf(m.PowerLoss(ctx)), masters.ErrUnsupported)
 						do(t, m, "PING")
 						return
 					}
@@ -36,7 +36,7 @@ func TestPowerLossKeepsWhatWasOnDiskOnEachKind(t *testing.T) {
 					})
 				}
 				proof := proved(t)(m.PowerLoss(ctx))
-				wantReply(t, m, kept, "EXISTS", "old", "new")
+				assertReply(t, m, kept, "EXISTS", "old", "new")
 				if persistence == masters.AOFEverysec && !strings.HasPrefix(proof, "emulated:") {
 					t.Errorf("the proof does not say that it is emulated: %q", proof)
 				}
@@ -54,7 +54,7 @@ func TestPowerLossWithoutRecentWritesHasNoEffectOnEachKind(t *testing.T) {
 		m := start(t, c)[0]
 		do(t, m, "SET", "old", "1")
 		must(t, m.SyncAOF())
-		mustBe(t, second(m.PowerLoss(bounded(t))), masters.ErrNoEffect)
+		mustBe(t, errorOf(m.PowerLoss(bounded(t))), masters.ErrNoEffect)
 	})
 }
 
@@ -69,9 +69,9 @@ func TestEvictRemovesKeysAsThePolicyDoesOnEachKind(t *testing.T) {
 				if emulated := strings.HasPrefix(proof, "emulated:"); emulated != (c.Kind == embedded.Kind) {
 					t.Errorf("the proof of a %v is %q", c.Kind, proof)
 				}
-				wantReply(t, m, "0", "EXISTS", "lock")
+				assertReply(t, m, "0", "EXISTS", "lock")
 				if policy == "volatile-lru" {
-					wantReply(t, m, "1", "DBSIZE")
+					assertReply(t, m, "1", "DBSIZE")
 				}
 				do(t, m, "SET", "lock", strings.Repeat("x", masters.Headroom/2))
 			})
@@ -82,9 +82,9 @@ func TestEvictRemovesKeysAsThePolicyDoesOnEachKind(t *testing.T) {
 func TestEvictNeedsAKeyThatThePolicyMayEvictOnEachKind(t *testing.T) {
 	onEachMaster(t, func(t *testing.T, m *masters.Master) {
 		ctx := bounded(t)
-		mustBe(t, second(m.Evict(ctx, "allkeys-lru", "lock")), masters.ErrNoEffect) // which does not exist
+		mustBe(t, errorOf(m.Evict(ctx, "allkeys-lru", "lock")), masters.ErrNoEffect) // which does not exist
 		do(t, m, "SET", "lock", "1")
-		mustBe(t, second(m.Evict(ctx, "volatile-lru", "lock")), masters.ErrNoEffect) // which has no TTL
+		mustBe(t, errorOf(m.Evict(ctx, "volatile-lru", "lock")), masters.ErrNoEffect) // which has no TTL
 		do(t, m, "SET", "another", "1")
 	})
 }

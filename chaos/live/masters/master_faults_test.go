@@ -25,8 +25,8 @@ func TestPauseDelaysRequestsUntilResumeOnEachKind(t *testing.T) {
 		if emulated := strings.HasPrefix(proof, "emulated:"); emulated != (c.Kind == embedded.Kind) {
 			t.Errorf("the proof of a %v is %q", c.Kind, proof)
 		}
-		mustSay(t, second(m.Pause(ctx)), "is paused")
-		mustSay(t, second(m.StepClock(ctx, time.Minute)), "is paused")
+		mustSay(t, errorOf(m.Pause(ctx)), "is paused")
+		mustSay(t, errorOf(m.StepClock(ctx, time.Minute)), "is paused")
 		short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		defer cancel()
 		if err := m.Client().Ping(short).Err(); err == nil {
@@ -58,7 +58,7 @@ func TestPauseResumesAMasterIfTheProofFailsOnEachKind(t *testing.T) {
 	})
 }
 
-func TestKillEndsAPausedMasterOnEachKind(t *testing.T) {
+func TestKillAndCloseStopAPausedMasterOnEachKind(t *testing.T) {
 	onEachMaster(t, func(t *testing.T, m *masters.Master) {
 		ctx := bounded(t)
 		proved(t)(m.Pause(ctx))

@@ -21,7 +21,7 @@ func TestStepClockProvesSmallStepsAndRefusesSmallerOnEachKind(t *testing.T) {
 			}
 		}
 		for _, d := range []time.Duration{0, time.Millisecond, -time.Millisecond} {
-			mustBe(t, second(m.StepClock(bounded(t), d)), masters.ErrUnsupported)
+			mustBe(t, errorOf(m.StepClock(bounded(t), d)), masters.ErrUnsupported)
 		}
 	})
 }

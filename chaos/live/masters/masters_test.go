@@ -25,7 +25,7 @@ func TestStartNamesMastersAndKeepsThemApartOnEachKind(t *testing.T) {
 			do(t, m, "SET", "name", m.Name())
 		}
 		for _, m := range all {
-			wantReply(t, m, m.Name(), "GET", "name")
+			assertReply(t, m, m.Name(), "GET", "name")
 		}
 	})
 }
@@ -44,8 +44,8 @@ func TestRestartWithoutPersistenceLosesKeysAndScriptsOnEachKind(t *testing.T) {
 		if m.Addr() != addr {
 			t.Errorf("address %s, was %s", m.Addr(), addr)
 		}
-		wantReply(t, m, "0", "DBSIZE")
-		wantReply(t, m, "0", "SCRIPT", "EXISTS", sha)
+		assertReply(t, m, "0", "DBSIZE")
+		assertReply(t, m, "0", "SCRIPT", "EXISTS", sha)
 	})
 }
 
@@ -59,12 +59,12 @@ func TestRestartWithAOFKeepsKeysAndLosesScriptsOnEachKind(t *testing.T) {
 			do(t, m, "SET", "lease", "1", "PX", "600000")
 			const script = "return redis.sha1hex(ARGV[1])"
 			sha := do(t, m, "EVAL", script, 0, script) // Redis 6.2 would write SCRIPT LOAD to its file
-			wantReply(t, m, "1", "SCRIPT", "EXISTS", sha)
+			assertReply(t, m, "1", "SCRIPT", "EXISTS", sha)
 			must(t, m.Kill(ctx))
 			must(t, m.Restart(ctx))
-			wantReply(t, m, fmt.Sprint(round+1), "GET", "counter")
-			wantReply(t, m, "0", "SCRIPT", "EXISTS", sha)
-			wantTTL(t, m, "lease", 600*time.Second)
+			assertReply(t, m, fmt.Sprint(round+1), "GET", "counter")
+			assertReply(t, m, "0", "SCRIPT", "EXISTS", sha)
+			assertTTL(t, m, "lease", 600*time.Second)
 		}
 	})
 }
@@ -82,8 +82,8 @@ func TestKeysExpireWhileTheMasterIsUpAndWhileItIsDownOnEachKind(t *testing.T) {
 		must(t, m.Kill(ctx))
 		<-time.After(200 * time.Millisecond)
 		must(t, m.Restart(ctx))
-		wantReply(t, m, "0", "EXISTS", "short")
-		wantReply(t, m, "1", "EXISTS", "long")
+		assertReply(t, m, "0", "EXISTS", "short")
+		assertReply(t, m, "1", "EXISTS", "long")
 	})
 }
 
@@ -98,24 +98,24 @@ func TestStepClockForwardExpiresKeysOnEachKind(t *testing.T) {
 		step, err := m.StepClock(bounded(t), time.Minute)
 		must(t, err)
 		t.Log(step)
-		wantReply(t, m, "0", "EXISTS", "lock")
-		wantReply(t, m, "1", "EXISTS", "longer")
+		assertReply(t, m, "0", "EXISTS", "lock")
+		assertReply(t, m, "1", "EXISTS", "longer")
 		const tolerance = 10 * time.Millisecond
 		if d := step.After.Sub(step.Before); d < time.Minute-tolerance {
 			t.Errorf("TIME moved by %v", d)
 		}
-		wantOffset(t, m, time.Minute)
-		wantOffset(t, all[1], 0)
+		assertClockOffset(t, m, time.Minute)
+		assertClockOffset(t, all[1], 0)
 	})
 }
 
 func TestStepClockBackMakesKeysLiveLongerOnEachKind(t *testing.T) {
 	onEachClock(t, func(t *testing.T, m *masters.Master) {
 		do(t, m, "SET", "lock", "1", "PX", "500000")
-		must(t, second(m.StepClock(bounded(t), -5*time.Minute)))
-		wantTTL(t, m, "lock", 800*time.Second)
-		must(t, second(m.StepClock(bounded(t), 10*time.Minute)))
-		wantTTL(t, m, "lock", 200*time.Second)
+		must(t, errorOf(m.StepClock(bounded(t), -5*time.Minute)))
+		assertTTL(t, m, "lock", 800*time.Second)
+		must(t, errorOf(m.StepClock(bounded(t), 10*time.Minute)))
+		assertTTL(t, m, "lock", 200*time.Second)
 	})
 }
 
@@ -123,26 +123,26 @@ func TestStepClockHasNoEffectWithoutAReplyOnEachKind(t *testing.T) {
 	onEachClock(t, func(t *testing.T, m *masters.Master) {
 		ended, end := context.WithCancel(bounded(t))
 		end()
-		mustBe(t, second(m.StepClock(ended, time.Minute)), masters.ErrNoEffect)
-		wantOffset(t, m, 0)
+		mustBe(t, errorOf(m.StepClock(ended, time.Minute)), masters.ErrNoEffect)
+		assertClockOffset(t, m, 0)
 	})
 }
 
 func TestRestartKeepsTheClockAndResetsTheUptimeOnEachKind(t *testing.T) {
 	onEachClock(t, func(t *testing.T, m *masters.Master) {
 		ctx := bounded(t)
-		must(t, second(m.StepClock(ctx, time.Hour)))
+		must(t, errorOf(m.StepClock(ctx, time.Hour)))
 		if up, err := m.Uptime(ctx); err != nil || up < time.Hour {
 			t.Errorf("after a step of an hour the uptime is %v, %v", up, err)
 		}
 		must(t, m.Kill(ctx))
 		must(t, m.Restart(ctx))
-		wantOffset(t, m, time.Hour)
+		assertClockOffset(t, m, time.Hour)
 		if up, err := m.Uptime(ctx); err != nil || up >= time.Hour {
 			t.Errorf("after a restart the uptime is %v, %v", up, err)
 		}
 		do(t, m, "SET", "lock", "1", "PX", "600000")
-		wantReply(t, m, "1", "EXISTS", "lock")
+		assertReply(t, m, "1", "EXISTS", "lock")
 	})
 }
 
@@ -152,8 +152,8 @@ func TestFaultsNeedAMasterInTheRightStateOnEachKind(t *testing.T) {
 		mustSay(t, m.Restart(ctx), "not down")
 		must(t, m.Kill(ctx))
 		mustSay(t, m.Kill(ctx), "is down")
-		mustSay(t, second(m.StepClock(ctx, time.Minute)), "is down")
-		mustSay(t, second(m.StartReplica(ctx)), "is down")
+		mustSay(t, errorOf(m.StepClock(ctx, time.Minute)), "is down")
+		mustSay(t, errorOf(m.StartReplica(ctx)), "is down")
 		must(t, m.Close())
 		must(t, m.Close())
 		mustSay(t, m.Restart(ctx), "is closed")

@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 )
 
-func take(t *testing.T, p *masters.Pool, n int, persistence masters.Persistence) []*masters.Master {
+func mustTake(t *testing.T, p *masters.Pool, n int, persistence masters.Persistence) []*masters.Master {
 	t.Helper()
 	all, err := p.Take(bounded(t), n, persistence)
 	must(t, err)
@@ -27,10 +27,10 @@ func TestReturnMakesMastersAsGoodAsNewOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		p := newPool(t, c.Kind)
 		ctx := bounded(t)
-		all := take(t, p, 3, masters.AOFAlways)
+		all := mustTake(t, p, 3, masters.AOFAlways)
 		t.Run("with a stepped clock", func(t *testing.T) {
 			needClock(t, c.Kind)
-			must(t, second(all[0].StepClock(ctx, time.Hour)))
+			must(t, errorOf(all[0].StepClock(ctx, time.Hour)))
 		})
 		for _, m := range all {
 			do(t, m, "SET", "lock", "1")
@@ -41,25 +41,25 @@ func TestReturnMakesMastersAsGoodAsNewOnEachKind(t *testing.T) {
 		must(t, all[2].Restart(ctx))
 		must(t, p.Return(all))
 
-		again := take(t, p, 5, masters.AOFAlways)
+		again := mustTake(t, p, 5, masters.AOFAlways)
 		for i, m := range again {
 			if i < len(all) && m != all[i] {
 				t.Errorf("master %s was started anew", m.Name())
 			}
-			wantReply(t, m, "0", "DBSIZE")
-			wantOffset(t, m, 0)
+			assertReply(t, m, "0", "DBSIZE")
+			assertClockOffset(t, m, 0)
 		}
-		wantReply(t, again[0], "0", "SCRIPT", "EXISTS", sha)
+		assertReply(t, again[0], "0", "SCRIPT", "EXISTS", sha)
 	})
 }
 
 func TestReturnDiscardsAMasterThatIsDownOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		p := newPool(t, c.Kind)
-		all := take(t, p, 2, masters.NoPersistence)
+		all := mustTake(t, p, 2, masters.NoPersistence)
 		must(t, all[0].Kill(bounded(t)))
 		must(t, p.Return(all))
-		again := take(t, p, 2, masters.NoPersistence)
+		again := mustTake(t, p, 2, masters.NoPersistence)
 		if again[0] == all[0] || again[1] != all[1] {
 			t.Error("want a new A and the same B")
 		}
@@ -71,19 +71,19 @@ func TestReturnDiscardsAMasterThatIsDownOnEachKind(t *testing.T) {
 func TestReturnDiscardsAMasterWhoseClockStaysWrong(t *testing.T) {
 	needClock(t, masters.Process)
 	p := newPool(t, masters.Process)
-	all := take(t, p, 1, masters.NoPersistence)
-	must(t, second(all[0].StepClock(bounded(t), time.Hour)))
+	all := mustTake(t, p, 1, masters.NoPersistence)
+	must(t, errorOf(all[0].StepClock(bounded(t), time.Hour)))
 	must(t, all[0].ReplaceClockFile())
 	must(t, p.Return(all))
 	mustSay(t, all[0].Restart(bounded(t)), "is closed")
-	wantOffset(t, take(t, p, 1, masters.NoPersistence)[0], 0)
+	assertClockOffset(t, mustTake(t, p, 1, masters.NoPersistence)[0], 0)
 }
 
 func TestTakeReturnsNoMasterTwice(t *testing.T) {
 	p := newPool(t, embedded.Kind)
 	seen := map[string]bool{}
 	for _, persistence := range []masters.Persistence{masters.NoPersistence, masters.NoPersistence, masters.AOFAlways} {
-		for _, m := range take(t, p, 2, persistence) {
+		for _, m := range mustTake(t, p, 2, persistence) {
 			if seen[m.Addr()] {
 				t.Errorf("%s at %s is in use", m.Name(), m.Addr())
 			}
@@ -98,20 +98,20 @@ func TestPowerLossAfterReturnKeepsOldKeysDeletedOnEachKind(t *testing.T) {
 			return
 		}
 		p := newPool(t, c.Kind)
-		all := take(t, p, 1, masters.AOFEverysec)
+		all := mustTake(t, p, 1, masters.AOFEverysec)
 		do(t, all[0], "SET", "former", "1")
 		must(t, p.Return(all))
-		m := take(t, p, 1, masters.AOFEverysec)[0]
+		m := mustTake(t, p, 1, masters.AOFEverysec)[0]
 		do(t, m, "SET", "lock", "1")
 		proved(t)(m.PowerLoss(bounded(t)))
-		wantReply(t, m, "0", "DBSIZE")
+		assertReply(t, m, "0", "DBSIZE")
 	})
 }
 
 func TestReturnClosesConnectionsOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		p := newPool(t, c.Kind)
-		all := take(t, p, 1, masters.NoPersistence)
+		all := mustTake(t, p, 1, masters.NoPersistence)
 		conn, err := net.Dial("tcp", all[0].Addr())
 		must(t, err)
 		defer conn.Close()
@@ -127,7 +127,7 @@ func TestReturnClosesConnectionsOnEachKind(t *testing.T) {
 func TestCloseOfAPoolClosesAllMastersOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		p := masters.NewPool(c.Kind, c.Dir)
-		idle, inUse := take(t, p, 2, masters.NoPersistence), take(t, p, 2, masters.AOFAlways)
+		idle, inUse := mustTake(t, p, 2, masters.NoPersistence), mustTake(t, p, 2, masters.AOFAlways)
 		must(t, p.Return(idle))
 		must(t, p.Close())
 		for _, m := range append(idle, inUse...) {
@@ -137,13 +137,13 @@ func TestCloseOfAPoolClosesAllMastersOnEachKind(t *testing.T) {
 			t.Errorf("folders are left: %v, %v", left, err)
 		}
 		must(t, p.Return(inUse))
-		mustSay(t, second(p.Take(bounded(t), 1, masters.NoPersistence)), "the pool is closed")
+		mustSay(t, errorOf(p.Take(bounded(t), 1, masters.NoPersistence)), "the pool is closed")
 	})
 }
 
 func TestTakeAgedPrefersTheOldestAndWaits(t *testing.T) {
 	p := newPool(t, embedded.Kind)
-	first, second := take(t, p, 1, masters.NoPersistence), take(t, p, 1, masters.NoPersistence)
+	first, second := mustTake(t, p, 1, masters.NoPersistence), mustTake(t, p, 1, masters.NoPersistence)
 	must(t, p.Return(first))
 	must(t, p.Return(second))
 	const minUptime = time.Second
@@ -152,7 +152,7 @@ func TestTakeAgedPrefersTheOldestAndWaits(t *testing.T) {
 	if up, err := all[0].Uptime(bounded(t)); err != nil || up < minUptime || all[0] != first[0] {
 		t.Errorf("the uptime is %v, %v; it is the first that was returned: %v", up, err, all[0] == first[0])
 	}
-	if other := take(t, p, 1, masters.NoPersistence); other[0] != second[0] {
+	if other := mustTake(t, p, 1, masters.NoPersistence); other[0] != second[0] {
 		t.Error("a third master was started")
 	}
 }
@@ -169,21 +169,21 @@ func TestStartEarlyPutsTheMastersIntoThePool(t *testing.T) {
 func TestReturnDiscardsAMasterWithAChangedSetting(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	p := newPool(t, masters.Process)
-	all := take(t, p, 1, masters.NoPersistence)
+	all := mustTake(t, p, 1, masters.NoPersistence)
 	do(t, all[0], "CONFIG", "SET", "min-replicas-max-lag", "7")
 	must(t, p.Return(all))
-	wantReply(t, take(t, p, 1, masters.NoPersistence)[0], "min-replicas-max-lag 10", "CONFIG", "GET", "min-replicas-max-lag")
+	assertReply(t, mustTake(t, p, 1, masters.NoPersistence)[0], "min-replicas-max-lag 10", "CONFIG", "GET", "min-replicas-max-lag")
 }
 
 func TestWithPolicyRestoresThePolicyAfterAnInterrupt(t *testing.T) {
 	masterstest.Need(t, masters.Process)
-	m := take(t, newPool(t, masters.Process), 1, masters.NoPersistence)[0]
+	m := mustTake(t, newPool(t, masters.Process), 1, masters.NoPersistence)[0]
 	ctx, interrupt := context.WithCancel(bounded(t))
 	_, err := m.WithPolicy(ctx, "volatile-ttl", func() (string, error) {
-		wantReply(t, m, "maxmemory-policy volatile-ttl", "CONFIG", "GET", "maxmemory-policy")
+		assertReply(t, m, "maxmemory-policy volatile-ttl", "CONFIG", "GET", "maxmemory-policy")
 		interrupt()
 		return "", ctx.Err()
 	})
 	mustBe(t, err, context.Canceled)
-	wantReply(t, m, "maxmemory-policy noeviction", "CONFIG", "GET", "maxmemory-policy")
+	assertReply(t, m, "maxmemory-policy noeviction", "CONFIG", "GET", "maxmemory-policy")
 }

@@ -43,7 +43,7 @@ func TestKillAndCloseWaitForTheProcess(t *testing.T) {
 
 const parentVar = "MASTERS_TEST_PARENT"
 
-// TestParentOfMasters is not a test. TestMastersEndWithAKilledParent runs and kills it.
+// TestParentOfMasters is not a test. TestMastersExitWhenTheirParentIsKilled runs and kills it.
 func TestParentOfMasters(t *testing.T) {
 	dir := os.Getenv(parentVar)
 	if dir == "" {
@@ -58,7 +58,7 @@ func TestParentOfMasters(t *testing.T) {
 	select {}
 }
 
-func TestMastersEndWithAKilledParent(t *testing.T) {
+func TestMastersExitWhenTheirParentIsKilled(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		testenv.Missing(t, "only Linux ends a child with its parent")
 	}
@@ -112,7 +112,7 @@ func TestStartReportsATakenPort(t *testing.T) {
 	mustBe(t, m.StartRival(bounded(t), "B"), masters.ErrPortTaken)
 }
 
-func TestKillReportsAServerThatHasEndedByItself(t *testing.T) {
+func TestKillReportsAServerThatHasAlreadyExited(t *testing.T) {
 	m := startProcess(t)
 	must(t, m.ServerProcess().Signal(syscall.SIGTERM))
 	<-m.ServerProcess().Done()
@@ -126,7 +126,7 @@ func TestMastersOfOneFolderShareTheClockLibrary(t *testing.T) {
 	must(t, os.Mkdir(dir, 0o700))
 	for range 2 {
 		m := start(t, masters.Config{Kind: masters.Process, N: 1, Dir: dir})[0]
-		must(t, second(m.StepClock(bounded(t), time.Minute)))
+		must(t, errorOf(m.StepClock(bounded(t), time.Minute)))
 	}
 	libs, err := filepath.Glob(filepath.Join(dir, "clock-*"))
 	must(t, err)
@@ -138,7 +138,7 @@ func TestMastersOfOneFolderShareTheClockLibrary(t *testing.T) {
 func TestStepClockAppliesToForkedServers(t *testing.T) {
 	needClock(t, masters.Process)
 	m := startProcess(t)
-	must(t, second(m.StepClock(bounded(t), time.Hour)))
+	must(t, errorOf(m.StepClock(bounded(t), time.Hour)))
 	do(t, m, "SET", "lock", "1", "PX", "600000")
 	do(t, m, "BGSAVE")
 	eventually(t, "the forked server has saved", func() bool {

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 )
 
-func TestReplicaHasTheKeysFromBeforeItsCutOnEachKind(t *testing.T) {
+func TestReplicaHasOnlyTheKeysFromBeforeItsPartitionOnEachKind(t *testing.T) {
 	onEachKind(t, func(t *testing.T, c masters.Config) {
 		m := start(t, c)[0]
 		ctx := bounded(t)
@@ -26,8 +26,8 @@ func TestReplicaHasTheKeysFromBeforeItsCutOnEachKind(t *testing.T) {
 		do(t, m, "SET", "late", "1")
 		must(t, m.Kill(ctx))
 		proved(t)(r.Promote(ctx))
-		wantReply(t, r.Master, "2", "EXISTS", "before", "copied")
-		wantReply(t, r.Master, "0", "EXISTS", "late")
+		assertReply(t, r.Master, "2", "EXISTS", "before", "copied")
+		assertReply(t, r.Master, "0", "EXISTS", "late")
 		do(t, r.Master, "SET", "late", "2")
 		must(t, m.Close())
 		must(t, masters.ProbePort(r.Addr()))
@@ -37,12 +37,12 @@ func TestReplicaHasTheKeysFromBeforeItsCutOnEachKind(t *testing.T) {
 func TestReturnClosesReplicas(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	p := newPool(t, masters.Process)
-	all := take(t, p, 1, masters.NoPersistence)
+	all := mustTake(t, p, 1, masters.NoPersistence)
 	r, err := all[0].StartReplica(bounded(t))
 	must(t, err)
 	must(t, p.Return(all))
 	must(t, masters.ProbePort(r.Addr()))
-	if again := take(t, p, 1, masters.NoPersistence); again[0] != all[0] {
+	if again := mustTake(t, p, 1, masters.NoPersistence); again[0] != all[0] {
 		t.Error("the master was not kept")
 	}
 }

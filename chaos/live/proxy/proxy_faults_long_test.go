@@ -58,7 +58,7 @@ func TestDelayKeepsTheOrder(t *testing.T) {
 	p.Delay(proxy.Requests, delay)
 	begun := time.Now()
 	send(t, client, "slow")
-	await(t, p, func(s proxy.Stats) bool { return s.Requests.Held == 4 })
+	awaitStats(t, p, func(s proxy.Stats) bool { return s.Requests.Held == 4 })
 	p.Delay(proxy.Requests, 0)
 	send(t, client, ", and still first")
 	mustReceive(t, server, "slow, and still first")
@@ -79,7 +79,7 @@ func TestHoldStopsReadingWhenTheProxyIsFull(t *testing.T) {
 		sent <- err
 	}()
 	most := int64(0)
-	await(t, p, func(s proxy.Stats) bool {
+	awaitStats(t, p, func(s proxy.Stats) bool {
 		most = max(most, s.Requests.Held)
 		return s.Requests.Held > maxHeld*9/10
 	})

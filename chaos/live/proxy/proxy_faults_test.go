@@ -34,7 +34,7 @@ func TestReleaseDeliversHeldBytesInOrder(t *testing.T) {
 			sent.WriteString(line)
 			send(t, from, line)
 		}
-		s := await(t, p, func(s proxy.Stats) bool { return s.Of(dir).Held == int64(sent.Len()) })
+		s := awaitStats(t, p, func(s proxy.Stats) bool { return s.Of(dir).Held == int64(sent.Len()) })
 		if passed := s.Of(dir).Passed; passed != 0 {
 			t.Errorf("%d bytes passed during Hold", passed)
 		}
@@ -48,24 +48,24 @@ func TestReleaseDeliversARequestWhoseClientHasClosed(t *testing.T) {
 	p, client, server := startConnection(t)
 	p.Hold(proxy.Requests)
 	send(t, client, "late")
-	await(t, p, func(s proxy.Stats) bool { return s.Requests.Held == 4 })
+	awaitStats(t, p, func(s proxy.Stats) bool { return s.Requests.Held == 4 })
 	client.Close()
 	mustBeSilent(t, server)
 	p.Release(proxy.Requests)
 	mustReceive(t, server, "late")
 	server.Close()
-	await(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
+	awaitStats(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
 }
 
 func TestDropLosesHeldAndLaterBytesOfOneDirection(t *testing.T) {
 	inEachDirection(t, func(t *testing.T, p *proxy.Proxy, dir proxy.Direction, from, to net.Conn) {
 		p.Hold(dir)
 		send(t, from, "held")
-		await(t, p, func(s proxy.Stats) bool { return s.Of(dir).Held == 4 })
+		awaitStats(t, p, func(s proxy.Stats) bool { return s.Of(dir).Held == 4 })
 		p.Drop(dir)
-		await(t, p, func(s proxy.Stats) bool { return *s.Of(dir) == proxy.Traffic{Swallowed: 4} })
+		awaitStats(t, p, func(s proxy.Stats) bool { return *s.Of(dir) == proxy.Traffic{Swallowed: 4} })
 		send(t, from, "lost")
-		await(t, p, func(s proxy.Stats) bool { return *s.Of(dir) == proxy.Traffic{Swallowed: 8} })
+		awaitStats(t, p, func(s proxy.Stats) bool { return *s.Of(dir) == proxy.Traffic{Swallowed: 8} })
 		mustPass(t, to, from, "the other direction is open")
 		p.Release(dir)
 		mustBeReset(t, from)
@@ -83,7 +83,7 @@ func TestHealResetsOnlyConnectionsThatLostBytes(t *testing.T) {
 	send(t, busyServer, "lost too")
 	hung := dial(t, p.Addr())
 	send(t, hung, "never seen")
-	s := await(t, p, func(s proxy.Stats) bool {
+	s := awaitStats(t, p, func(s proxy.Stats) bool {
 		return s.Requests.Swallowed == int64(len("lost")+len("never seen")) && s.Replies.Swallowed == int64(len("lost too"))
 	})
 	if s.Hung != 1 || s.Open != 3 || s.Requests.Passed != 0 || s.Replies.Passed != 0 {
@@ -103,7 +103,7 @@ func TestHealResetsOnlyConnectionsThatLostBytes(t *testing.T) {
 	mustPass(t, again, againServer, "ask")
 }
 
-func TestCutHidesTheEndOfTheServerOnEachKind(t *testing.T) {
+func TestCutHidesAServerCrashOnEachKind(t *testing.T) {
 	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		p := startProxy(t, m.Addr())
 		client := dial(t, p.Addr())
@@ -121,9 +121,9 @@ func TestCutLetsAClientCloseItsConnection(t *testing.T) {
 	p, _ := startServer(t)
 	p.Cut()
 	client := dial(t, p.Addr())
-	await(t, p, func(s proxy.Stats) bool { return s.Hung == 1 })
+	awaitStats(t, p, func(s proxy.Stats) bool { return s.Hung == 1 })
 	client.Close()
-	await(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
+	awaitStats(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
 }
 
 func TestLoseReplyPassesHandshakesAndMessages(t *testing.T) {

@@ -19,7 +19,7 @@ func TestProxyResetsConnectionsToAnUnreachableServer(t *testing.T) {
 		defer conn.Close()
 		mustBeReset(t, conn)
 	}
-	await(t, p, func(s proxy.Stats) bool { return s.Accepted == 1 && s.Open == 0 })
+	awaitStats(t, p, func(s proxy.Stats) bool { return s.Accepted == 1 && s.Open == 0 })
 }
 
 func TestCloseEndsBusyConnections(t *testing.T) {

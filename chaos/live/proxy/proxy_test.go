@@ -108,7 +108,7 @@ func mustBeSilent(t *testing.T, conn net.Conn) {
 	must(t, conn.SetReadDeadline(time.Time{}))
 }
 
-func await(t *testing.T, p *proxy.Proxy, ok func(proxy.Stats) bool) proxy.Stats {
+func awaitStats(t *testing.T, p *proxy.Proxy, ok func(proxy.Stats) bool) proxy.Stats {
 	t.Helper()
 	s, err := p.Await(bounded(t), ok)
 	must(t, err)
@@ -120,7 +120,7 @@ func TestProxyRelaysBothWays(t *testing.T) {
 	mustPass(t, client, server, "ask")
 	mustPass(t, server, client, "answer")
 	want := proxy.Stats{Requests: proxy.Traffic{Passed: 3}, Replies: proxy.Traffic{Passed: 6}, Accepted: 1, Open: 1}
-	await(t, p, func(s proxy.Stats) bool { return s == want })
+	awaitStats(t, p, func(s proxy.Stats) bool { return s == want })
 }
 
 func TestProxyRelaysCommandsBeforeAndAfterARestartOnEachKind(t *testing.T) {
@@ -156,10 +156,10 @@ func TestProxyDeliversRepliesAfterTheClientHasClosedItsSide(t *testing.T) {
 	if string(got) != "answer to all" {
 		t.Errorf("got %q", got)
 	}
-	await(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
+	awaitStats(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
 }
 
-func TestAwaitEndsWithItsContextAndWithTheProxy(t *testing.T) {
+func TestAwaitReturnsAfterCancelOrClose(t *testing.T) {
 	p, _ := startServer(t)
 	never := func(proxy.Stats) bool { return false }
 	ctx, cancel := context.WithCancel(bounded(t))

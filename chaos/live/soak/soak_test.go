@@ -93,7 +93,7 @@ func onTwoKinds(t *testing.T, test func(t *testing.T, kind masters.Kind)) {
 	}
 }
 
-func TestRunWithAGuardFindsNoDamageAndLeavesNothing(t *testing.T) {
+func TestRunWithAGuardFindsNoCorruptionAndLeaksNothing(t *testing.T) {
 	testenv.LeavesNoGoroutine(t) // of which each process has one
 	onTwoKinds(t, func(t *testing.T, kind masters.Kind) {
 		_, r := runUntil(t, kind, chaos.GuardReadsWrites, func(c Counts) bool {
@@ -105,7 +105,7 @@ func TestRunWithAGuardFindsNoDamageAndLeavesNothing(t *testing.T) {
 	})
 }
 
-func TestRunFindsTheDamageWithoutAGuard(t *testing.T) {
+func TestRunWithoutAGuardFindsCorruption(t *testing.T) {
 	onTwoKinds(t, func(t *testing.T, kind masters.Kind) {
 		c, r := runUntil(t, kind, chaos.NoGuard, func(c Counts) bool { return c.LostUpdates > 0 })
 		if r.Outcome != chaos.Breaks || len(r.FirstDamage) == 0 {
@@ -121,7 +121,7 @@ func TestRunFindsTheDamageWithoutAGuard(t *testing.T) {
 	})
 }
 
-func TestRunEndsByItself(t *testing.T) {
+func TestRunStopsAfterItsConfiguredLength(t *testing.T) {
 	t.Parallel()
 	c := testConfig(t, embedded.Kind, chaos.GuardReadsWrites)
 	c.Clients, c.Length, c.Report = 2, c.Phase*2/3, func(Counts) {}
@@ -284,7 +284,7 @@ func startRunner(t *testing.T, kind masters.Kind) *runner {
 	return r
 }
 
-func TestAwaitRecoveryAsksAMasterThatFailsAgain(t *testing.T) {
+func TestAwaitRecoveryRetriesAMasterThatIsDown(t *testing.T) {
 	r := startRunner(t, embedded.Kind)
 	testenv.Eventually(t, "a client has a token", func() bool { return r.journal.counts().Reads > 0 })
 	m := r.masters[0]
@@ -298,7 +298,7 @@ func TestAwaitRecoveryAsksAMasterThatFailsAgain(t *testing.T) {
 	must(t, <-recovered)
 }
 
-func TestAwaitRecoveryEndsTokensAheadOfTheTime(t *testing.T) {
+func TestAwaitRecoveryLeavesNoTokenAheadOfTheClock(t *testing.T) {
 	r := startRunner(t, embedded.Kind)
 	testenv.Eventually(t, "a token is ahead of the time", func() bool {
 		ahead := time.Now().Add(10 * r.config.TTL) // longer than the quiet time

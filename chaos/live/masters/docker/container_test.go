@@ -34,7 +34,7 @@ func TestUserForOwnsTheMountedFolder(t *testing.T) {
 	}
 }
 
-func TestStartNamesTheCureForAnEngineThatCannotRunAServer(t *testing.T) {
+func TestStartSuggestsARemedyIfTheEngineCannotRunAServer(t *testing.T) {
 	defer func(usual time.Duration) { publishTimeout = usual }(publishTimeout)
 	for _, c := range []struct {
 		name, cause, cure string

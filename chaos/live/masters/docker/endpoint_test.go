@@ -30,7 +30,7 @@ func writeContexts(t *testing.T, current string, hosts map[string]string) {
 	}
 }
 
-func TestFindEndpointChoosesLikeTheCommandDocker(t *testing.T) {
+func TestFindEndpointChoosesLikeTheDockerCommand(t *testing.T) {
 	for _, c := range []struct{ current, context, host, want string }{
 		{want: defaultEndpoint},
 		{current: "colima", want: "unix:///colima"},

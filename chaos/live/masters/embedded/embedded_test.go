@@ -15,12 +15,12 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func start(t *testing.T) *masters.Master {
+func startMaster(t *testing.T) *masters.Master {
 	return masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1})[0]
 }
 
 func TestStepClockAppliesToScripts(t *testing.T) {
-	m := start(t)
+	m := startMaster(t)
 	_, err := m.StepClock(testenv.Bounded(t), time.Hour)
 	testenv.NoError(t, err)
 	const script = `redis.call('SET', KEYS[1], '1', 'PX', '600000')
@@ -40,7 +40,7 @@ return {now[1], redis.call('PTTL', KEYS[1]) > 0 and 'held' or 'free'}`
 }
 
 func TestTTLsRunAtTheRateOfTheClockUnderLoad(t *testing.T) {
-	m := start(t)
+	m := startMaster(t)
 	begun := time.Now()
 	masterstest.Do(t, m.Client(), "SET", "lock", "1", "PX", "600000")
 	var clients sync.WaitGroup

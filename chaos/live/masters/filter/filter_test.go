@@ -23,9 +23,9 @@ var (
 	do   = masterstest.Do
 )
 
-// open starts a master with the key "theirs", and a filter for the lock "ours". The test must leave that key alone, and the filter must
+// openFilter starts a master with the key "theirs", and a filter for the lock "ours". The test must leave that key alone, and the filter must
 // delete all others.
-func open(t *testing.T) (f *filter.Filter, client, owner *redis.Client) {
+func openFilter(t *testing.T) (f *filter.Filter, client, owner *redis.Client) {
 	m := masterstest.Start(t, masters.Config{Kind: masterstest.ProcessOrEmbedded(t), N: 1, Dir: t.TempDir()})[0]
 	owner = m.Client()
 	do(t, owner, "SET", "theirs", "data")
@@ -56,8 +56,8 @@ func eachWay(command string) (all [][]any) {
 	return all
 }
 
-func TestFilterRefusesWhatIsNotOfTheRun(t *testing.T) {
-	_, client, _ := open(t)
+func TestFilterRefusesCommandsThatReachBeyondItsLock(t *testing.T) {
+	_, client, _ := openFilter(t)
 	for _, command := range []string{
 		"CONFIG SET maxmemory-policy volatile-ttl", "FLUSHALL", "flushdb", "SCRIPT FLUSH", "CLIENT KILL TYPE normal", "REPLICAOF NO ONE",
 		"SCAN 0 MATCH ours", "KEYS ours", "RANDOMKEY", "SELECT 1", "MOVE ours 1", "NEW-COMMAND ours", "CONFIG",
@@ -73,7 +73,7 @@ func TestFilterRefusesWhatIsNotOfTheRun(t *testing.T) {
 }
 
 func TestKeysFindsWhatCommandsAndScriptsHaveWritten(t *testing.T) {
-	f, client, _ := open(t)
+	f, client, _ := openFilter(t)
 	for way := range eachWay("") {
 		for _, command := range []string{
 			"SET ours theirs", "MSET {ours}:a 1 lock:ours 2", "RENAME ours ours:b", "GET ours:b", "DEL ours:c", "PUBLISH ours:free x", "TIME",
@@ -89,7 +89,7 @@ func TestKeysFindsWhatCommandsAndScriptsHaveWritten(t *testing.T) {
 }
 
 func TestFilterRunsOnlyScriptsThatItHasGuarded(t *testing.T) {
-	_, client, owner := open(t)
+	_, client, owner := openFilter(t)
 	theirs := do(t, owner, "SCRIPT", "LOAD", "return redis.call('DEL', 'theirs')")
 	if err := client.EvalSha(t.Context(), theirs, nil).Err(); !redis.HasErrorPrefix(err, "NOSCRIPT") {
 		t.Errorf("the owner's script: %v", err)
@@ -103,7 +103,7 @@ func TestFilterRunsOnlyScriptsThatItHasGuarded(t *testing.T) {
 }
 
 func TestFilterKeepsRepliesInOrderAndEndsABrokenStream(t *testing.T) {
-	f, _, _ := open(t)
+	f, _, _ := openFilter(t)
 	conn, err := net.Dial("tcp", f.Addr())
 	must(t, err)
 	defer conn.Close()

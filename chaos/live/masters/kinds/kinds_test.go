@@ -39,8 +39,8 @@ func withoutDocker(t *testing.T) {
 	t.Setenv("DOCKER_HOST", "unix://"+filepath.Join(t.TempDir(), "none"))
 }
 
-// wantChoice checks the kind that a flag chooses, and that the reason matches a pattern.
-func wantChoice(t *testing.T, flag string, want masters.Kind, pattern string) {
+// assertChoice checks the kind that a flag chooses, and that the reason matches a pattern.
+func assertChoice(t *testing.T, flag string, want masters.Kind, pattern string) {
 	t.Helper()
 	if kind, reason, err := kinds.Choose(t.Context(), flag); kind != want || !regexp.MustCompile(pattern).MatchString(reason) {
 		t.Errorf("chose %v because %q: %v", kind, reason, err)
@@ -51,20 +51,20 @@ func TestChooseAutoPrefersRedisServerToEmbedded(t *testing.T) {
 	t.Setenv(testenv.ServerVar, testenv.RedisServer(t))
 	t.Setenv("PATH", t.TempDir())
 	withoutDocker(t)
-	wantChoice(t, "auto", masters.Process, `^redis-server .*\. Reason: cannot reach a Docker engine$`)
+	assertChoice(t, "auto", masters.Process, `^redis-server .*\. Reason: cannot reach a Docker engine$`)
 }
 
-func TestChooseAutoTellsWhatIsMissing(t *testing.T) {
+func TestChooseAutoReportsWhatIsMissing(t *testing.T) {
 	t.Setenv(testenv.ServerVar, "")
 	t.Setenv("PATH", t.TempDir())
 	withoutDocker(t)
 	const want = `^embedded masters \(miniredis, in this process\)\. Reason: cannot reach a Docker engine; no redis-server on PATH$`
-	wantChoice(t, "auto", embedded.Kind, want)
+	assertChoice(t, "auto", embedded.Kind, want)
 }
 
 func TestChooseRefusesOldServers(t *testing.T) {
 	withServer(t, "Redis server v=6.0.16 sha=00000000:0 malloc=jemalloc-5.2.1 bits=64 build=a3fdef44459b3ad6")
-	wantChoice(t, "auto", embedded.Kind, "; redis-server 6.0.16 at ")
+	assertChoice(t, "auto", embedded.Kind, "; redis-server 6.0.16 at ")
 	_, _, err := kinds.Choose(t.Context(), "process")
 	mustBe(t, err, masters.ErrUnsupported)
 	mustSay(t, err, "is too old; the minimum is 6.2")
@@ -81,7 +81,7 @@ func TestChooseAcceptsSupportedServerVersions(t *testing.T) {
 		"Redis server v=7.9-rc1 sha=0",
 	} {
 		withServer(t, prints)
-		wantChoice(t, "process", masters.Process, "-server ")
+		assertChoice(t, "process", masters.Process, "-server ")
 	}
 }
 
@@ -92,7 +92,7 @@ func TestChooseRefusesAServerWithoutAVersion(t *testing.T) {
 }
 
 func TestChooseTakesAKindByName(t *testing.T) {
-	wantChoice(t, "embedded", embedded.Kind, "miniredis")
+	assertChoice(t, "embedded", embedded.Kind, "miniredis")
 	t.Setenv(testenv.ServerVar, "")
 	t.Setenv("PATH", t.TempDir())
 	_, _, err := kinds.Choose(t.Context(), "process")
@@ -101,7 +101,7 @@ func TestChooseTakesAKindByName(t *testing.T) {
 	mustSay(t, err, `"nonsense"`)
 }
 
-func TestChooseRefusesUnfitMastersWithoutShowingPasswords(t *testing.T) {
+func TestChooseValidatesURLsWithoutShowingPasswords(t *testing.T) {
 	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
 	list := strings.Join(urls, ",")
 	kind, reason, err := kinds.Choose(testenv.Bounded(t), `"`+strings.Join(urls, `", "`)+`",`)
