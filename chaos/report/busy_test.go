@@ -9,10 +9,10 @@ import (
 )
 
 func TestOutputsSayOnceThatTheMachineWasTooBusy(t *testing.T) {
-	held, lost := cell(chaos.Holds, chaos.Holds), cell(chaos.Holds, chaos.Holds)
+	held, lost := newCell(chaos.Holds, chaos.Holds), newCell(chaos.Holds, chaos.Holds)
 	held.StallMS = 300
 	lost.Verdict, lost.Busy, lost.StallMS = chaos.Inconclusive, true, 900
-	timed := comparison()
+	timed := comparisonRun()
 	timed.Measures = slices.Clone(timed.Measures)
 	for i := range timed.Measures {
 		timed.Measures[i].StallMS = 80
@@ -23,9 +23,9 @@ func TestOutputsSayOnceThatTheMachineWasTooBusy(t *testing.T) {
 	}{
 		"harmless stall": {Results{Cells: []Cell{held}}, 0, 0},
 		"lost cells":     {Results{Cells: []Cell{lost, lost}}, 1, 2},
-		"slow times":     {timed, 1, comparison().Exit()},
+		"slow times":     {timed, 1, comparisonRun().Exit()},
 	} {
-		for _, text := range []string{printed(t, test.Terminal), printed(t, test.Markdown), pageText(t, test.Results)} {
+		for _, text := range []string{render(t, test.Terminal), render(t, test.Markdown), savedHTML(t, test.Results)} {
 			if n := strings.Count(text, "The machine was too busy"); n != test.notes || strings.Contains(text, "?!") || test.Exit() != test.status {
 				t.Errorf("%s: %d notes, status %d:\n%.2000s", name, n, test.Exit(), text)
 			}

@@ -24,7 +24,7 @@ func TestComparisonConclusionSaysOnlyWhatTheRunSupports(t *testing.T) {
 		{name: "partial run", etcd: chaos.Breaks, partial: "the run was limited", want: ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			r := comparison()
+			r := comparisonRun()
 			r.Meta.Partial = test.partial
 			for i, c := range r.Cells {
 				if c.Scheme == "etcd" {

@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-func TestOutputsEscapeOutsideTexts(t *testing.T) {
+func TestOutputsEscapeUntrustedText(t *testing.T) {
 	const outside = "<img src=x> [a](b) **bold** `tick` http://x\n# title \x1b[2J\u009b\u202e"
-	plain, _ := fixtureOf(1, 1)
-	for _, r := range []Results{plain, comparison()} {
+	plain, _ := madeUpRun(1, 1)
+	for _, r := range []Results{plain, comparisonRun()} {
 		r = r.escaped(func(text string) string { return text + textIf(text != Live && text != Sim, outside) })
 		var page strings.Builder
 		must(t, pageTemplate.Execute(&page, newPage(r, nil)))
@@ -17,18 +17,18 @@ func TestOutputsEscapeOutsideTexts(t *testing.T) {
 			text      string
 			forbidden []string
 		}{
-			{printed(t, r.Markdown) + printed(t, r.Tables) + printed(t, r.Claims), []string{"<img", "[a](", "**bold", "`tick", "http://x", "\n# title", "\x1b"}},
-			{printed(t, r.Terminal) + printed(t, r.escaped(oneLine).printMatrices), []string{"\x1b", "\u009b", "\u202e"}},
+			{render(t, r.Markdown) + render(t, r.Tables) + render(t, r.Claims), []string{"<img", "[a](", "**bold", "`tick", "http://x", "\n# title", "\x1b"}},
+			{render(t, r.Terminal) + render(t, r.escaped(oneLine).printMatrices), []string{"\x1b", "\u009b", "\u202e"}},
 			{page.String(), []string{"<img src=x"}},
 		} {
-			contains(t, output.text, "bold")
+			assertContainsAll(t, output.text, "bold")
 			for _, part := range output.forbidden {
 				if i := strings.Index(output.text, part); i >= 0 {
 					t.Errorf("%q is in %.200q", part, output.text[max(i-100, 0):])
 				}
 			}
 		}
-		contains(t, r.Cells[0].Scheme, outside) // the outputs have changed only their copies
+		assertContainsAll(t, r.Cells[0].Scheme, outside) // the outputs have changed only their copies
 	}
 }
 
@@ -42,5 +42,5 @@ func TestEscapeMarkdownKeepsTheText(t *testing.T) {
 
 func TestMarkdownKeepsACommandInItsCodeSpan(t *testing.T) {
 	r := Results{Run: &Run{Command: "chaos `` <b>\n| `"}}
-	contains(t, printed(t, r.Tables), "| ``` chaos `` <b> \\| ` ``` |")
+	assertContainsAll(t, render(t, r.Tables), "| ``` chaos `` <b> \\| ` ``` |")
 }

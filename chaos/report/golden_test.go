@@ -22,25 +22,25 @@ type example struct {
 
 var examples = []example{
 	{"complete", "terminal.txt odds.txt results.md tables.md page.txt timeline.svg", func() (Results, []Story) {
-		r, stories := fixtureOf(3, 1)
+		r, stories := madeUpRun(3, 1)
 		r.Pauses = []Pauses{{Watched: time.Minute, Longest: 3 * ms}, {Watched: time.Minute, Longest: 250 * ms, Workers: 2}}
 		r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Scheme != plainLock && c.Scheme != fiveMasters })
 		return r, stories
 	}},
-	{"answered", "terminal.txt results.md", answered},
+	{"answered", "terminal.txt results.md", answeredRun},
 	{"claims", "claims.md", func() (Results, []Story) {
-		r, others := listedRun(), comparison()
+		r, others := listedRun(), comparisonRun()
 		r.Meta, r.Comparison = others.Meta, &others
 		return r, nil
 	}},
 	{"comparison", "terminal.txt results.md", func() (Results, []Story) {
-		r := comparison()
+		r := comparisonRun()
 		r.Meta.Missing = "consul (no consul on PATH)"
 		r.Locks[slices.IndexFunc(r.Locks, func(l Lock) bool { return l.System == "etcd" })].Measured = "etcd ran with its defaults."
 		return r, nil
 	}},
 	{"one-scenario", "terminal.txt", func() (Results, []Story) {
-		r, stories := fixtureOf(1, 0)
+		r, stories := madeUpRun(1, 0)
 		r.Meta.Partial, r.Table, r.Measures = "the run was limited to the scenario gc-pause", nil, nil
 		r.Cells = r.Cells[:2*len(fixtureGuards)]
 		for i := range stories {
@@ -48,21 +48,21 @@ var examples = []example{
 		}
 		return r, stories
 	}},
-	{"search", "terminal.txt results.md", cells(
+	{"search", "terminal.txt results.md", runWithCells(
 		Cell{World: Sim, Fault: "client-pause", Scheme: fiveMasters, Guard: chaos.GuardWrites, Verdict: chaos.Holds, Expected: chaos.Holds},
 	)},
-	{"matrix", "matrix.md", cells(
+	{"matrix", "matrix.md", runWithCells(
 		Cell{World: Sim, Fault: "client-pause", Scheme: fiveMasters, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Breaks},
 		Cell{World: Sim, Fault: "client-pause", Scheme: fiveMasters, Guard: chaos.GuardReadsWrites, Verdict: chaos.Holds, Expected: chaos.Holds},
 		Cell{World: Sim, Fault: "client-pause", Scheme: "setnx", Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Holds},
 		Cell{World: Sim, Fault: "master-hang", Scheme: plainLock, Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Breaks},
 	)},
-	{"unexpected", "terminal.txt tables.md", cells(cell(chaos.Holds, chaos.Breaks))},
-	{"other-resource", "terminal.txt tables.md", cells(
+	{"unexpected", "terminal.txt tables.md", runWithCells(newCell(chaos.Holds, chaos.Breaks))},
+	{"other-resource", "terminal.txt tables.md", runWithCells(
 		Cell{World: Live, Fault: "gc-pause/redis", Resource: "redis", Scheme: fiveMasters, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Breaks},
 		Cell{World: Live, Fault: "a|b", Scheme: fiveMasters, Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Holds},
 	)},
-	{"unguarded", "terminal.txt results.md tables.md", cells(
+	{"unguarded", "terminal.txt results.md tables.md", runWithCells(
 		Cell{World: Live, Fault: "gc-pause", Scheme: plainLock, Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks},
 		Cell{World: Live, Fault: "gc-pause", Scheme: plainLock, Guard: chaos.GuardCAS, Verdict: chaos.Holds},
 		Cell{World: Live, Fault: "late-extend", Scheme: "blind-del", Guard: chaos.NoGuard, Verdict: chaos.Breaks, Overlaps: 1},
@@ -72,7 +72,7 @@ var examples = []example{
 	)},
 }
 
-func cells(all ...Cell) func() (Results, []Story) {
+func runWithCells(all ...Cell) func() (Results, []Story) {
 	return func() (Results, []Story) { return Results{Cells: all}, nil }
 }
 
@@ -90,7 +90,7 @@ func TestReportsMatchTheirGoldenFiles(t *testing.T) {
 			},
 		}
 		for name := range strings.FieldsSeq(e.reports) {
-			texts[e.name+"/"+name] = printed(t, reports[name])
+			texts[e.name+"/"+name] = render(t, reports[name])
 		}
 	}
 	golden.Match(t, texts)

@@ -55,8 +55,8 @@ func clockJump() chaos.History {
 	}
 }
 
-// longRun has more events than a timeline shows.
-func longRun() chaos.History {
+// longHistory has more events than a timeline shows.
+func longHistory() chaos.History {
 	h := chaos.History{{At: 1 * ms, Actor: "4", Kind: chaos.Began, Fault: "pause", Text: "is stopped for 913ms, before its read"}}
 	for i := range 200 {
 		at, who := time.Duration(2+4*i)*ms, fmt.Sprint(1+i%3)
@@ -76,11 +76,11 @@ var (
 
 func fixtureTable() *odds.Table { return new(odds.Compute(odds.Defaults())) }
 
-// fixture returns a run of the largest size.
-func fixture() (Results, []Story) { return fixtureOf(33, 20) }
+// largestRun returns a run of the largest size.
+func largestRun() (Results, []Story) { return madeUpRun(33, 20) }
 
-// fixtureOf returns a run with a story for each cell.
-func fixtureOf(scenarioCount, faultCount int) (Results, []Story) {
+// madeUpRun returns a run with a story for each cell.
+func madeUpRun(scenarioCount, faultCount int) (Results, []Story) {
 	r := Results{
 		Meta: Meta{Commit: "0123456789ab", Go: "go1.26.8", Redis: "redis-server 7.0.15", Nodes: "process", CPUs: 2,
 			Started: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC), DurationS: 183},
@@ -117,7 +117,7 @@ func fixtureOf(scenarioCount, faultCount int) (Results, []Story) {
 				case 2:
 					h = clockJump()
 				case 3:
-					h = longRun()
+					h = longHistory()
 				}
 				if i == 7 && j == 1 && k == 1 {
 					c.Verdict, c.Reached = chaos.Inconclusive, 0
@@ -151,9 +151,9 @@ func fixtureOf(scenarioCount, faultCount int) (Results, []Story) {
 // oldHolderFirst is the scenario in which a check of writes alone loses an update.
 const oldHolderFirst = "gc-pause-before-write-of-2"
 
-// comparison returns a run with locks of several systems.
-func comparison() Results {
-	r, _ := fixtureOf(0, 0)
+// comparisonRun returns a run with locks of several systems.
+func comparisonRun() Results {
+	r, _ := madeUpRun(0, 0)
 	r.Cells, r.Table = nil, nil
 	r.Locks = []Lock{
 		{Name: "redsync", Like: []string{fiveMasters}, System: "redis", Servers: 5},
@@ -214,8 +214,8 @@ func comparison() Results {
 	return r
 }
 
-// pageOf makes a page of a run, where a browser can open it.
-func pageOf(t *testing.T, r Results, stories []Story) (path string) {
+// savePage makes a page of a run, where a browser can open it.
+func savePage(t *testing.T, r Results, stories []Story) (path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "report.html")
 	must(t, SaveHTML(path, r, stories, nil))

@@ -25,7 +25,7 @@ func makeResults(t *testing.T, r Results, properties string) (read func(page str
 	for name, text := range map[string]string{
 		".ci/properties":              "#!/bin/sh\n" + properties,
 		"out/chaos":                   "#!/bin/sh\ncat out/report.md",
-		"out/report.md":               printed(t, r.Markdown),
+		"out/report.md":               render(t, r.Markdown),
 		"out/comparison/results.json": `[{"scheme": "etcd"}, {"scheme": "zookeeper"}]`,
 		"docs/results/properties.md":  "old",
 		"RESULTS.md":                  "old",
@@ -68,8 +68,8 @@ func TestMakeResultsPutsTheFullOutputOfThePropertiesOnItsOwnPage(t *testing.T) {
 	read, err := makeResults(t, overviewRun(), passingProperties)
 	must(t, err)
 
-	contains(t, read("docs/results/properties.md"), "\n    every story\n")
-	contains(t, read("RESULTS.md"), "\n\n| the table |\n\n", "(docs/results/properties.md)")
+	assertContainsAll(t, read("docs/results/properties.md"), "\n    every story\n")
+	assertContainsAll(t, read("RESULTS.md"), "\n\n| the table |\n\n", "(docs/results/properties.md)")
 	if got := read("RESULTS.md"); strings.Contains(got, "every story") {
 		t.Errorf("RESULTS.md has the full output, want only the summary:\n%s", got)
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check/figures"
 )
 
-func TestTimeWithoutLockHasTheDetectionOrSaysSo(t *testing.T) {
+func TestTimeWithoutLockSaysWhetherItIncludesDetection(t *testing.T) {
 	sentinel := []figures.Failover{{MS: 31900, DownAfterMS: 30000}, {MS: 2300, DownAfterMS: 1000, Missed: 1}}
 	for want, m := range map[string]Measures{
 		"17 ms":             {FailoverMS: 17, Down: grantedOf(5, 5, 5, 5, 0)},
@@ -24,7 +24,7 @@ func TestTimeWithoutLockHasTheDetectionOrSaysSo(t *testing.T) {
 
 func TestAvailabilityTableNamesTheServersOfEachLock(t *testing.T) {
 	for scheme, want := range map[string]string{fiveMasters: "5 Redis", "etcd": "3 etcd", "unknown": "Redis"} {
-		r := comparison()
+		r := comparisonRun()
 		r.Measures = []Measures{{Scheme: scheme}}
 
 		row := r.availabilityTable()[1]
@@ -36,13 +36,13 @@ func TestAvailabilityTableNamesTheServersOfEachLock(t *testing.T) {
 }
 
 func TestClusterSizeNoteNamesOnlyMeasuredSystems(t *testing.T) {
-	r := comparison()
+	r := comparisonRun()
 	r.Measures = []Measures{r.measuresOf("etcd"), r.measuresOf("redsync")}
 
-	outputs := []string{printed(t, r.Markdown), pageText(t, r)}
+	outputs := []string{render(t, r.Markdown), savedHTML(t, r)}
 
 	for _, output := range outputs {
-		contains(t, output, "etcd ran with three members", "Five members tolerate two failures")
+		assertContainsAll(t, output, "etcd ran with three members", "Five members tolerate two failures")
 	}
 }
 

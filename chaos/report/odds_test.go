@@ -16,8 +16,8 @@ func TestTerminalOddsFitsTheScreenAndAsksOnlyOpenQuestions(t *testing.T) {
 	for _, preset := range odds.Presets() {
 		n, err := odds.ParseAddress("data=yes,masters=6,restarts-per-year=2,preset=" + preset.Word)
 		must(t, err)
-		text := printed(t, Results{Table: new(odds.Compute(n))}.TerminalOdds)
-		contains(t, text, "GO_ON=no", "6 masters", "by lease")
+		text := render(t, Results{Table: new(odds.Compute(n))}.TerminalOdds)
+		assertContainsAll(t, text, "GO_ON=no", "6 masters", "by lease")
 		for line := range strings.SplitSeq(text, "\n") {
 			if utf8.RuneCountInString(line) > screenWidth || strings.Contains(line, "DATA=") || strings.Contains(line, "COST=") {
 				t.Errorf("%s: %s", preset.Word, line)
@@ -36,7 +36,7 @@ func TestTerminalOddsBeginsWithTheVerdictAndEndsWithItsSettings(t *testing.T) {
 					n, err := odds.ParseAddress(address)
 					must(t, err)
 					table := &odds.Table{Numbers: n}
-					text := printed(t, Results{Table: table}.TerminalOdds)
+					text := render(t, Results{Table: table}.TerminalOdds)
 					lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 					if slices.ContainsFunc(lines, func(line string) bool { return utf8.RuneCountInString(line) > 80 }) {
 						t.Errorf("%s: a line is too long:\n%s", address, text)
@@ -61,13 +61,13 @@ func TestTerminalOddsBeginsWithTheVerdictAndEndsWithItsSettings(t *testing.T) {
 	}
 }
 
-func TestTerminalOddsHasNoTableOfRedisAfterNoRedis(t *testing.T) {
+func TestTerminalOddsOmitsTheTableIfItAdvisesAgainstRedis(t *testing.T) {
 	n, err := odds.ParseAddress("data=database,restarts-per-year=2")
 	must(t, err)
-	r, _ := fixture()
+	r, _ := largestRun()
 	r.Table = new(odds.Compute(n))
-	text := printed(t, r.TerminalOdds)
-	contains(t, text, "No Redis")
+	text := render(t, r.TerminalOdds)
+	assertContainsAll(t, text, "No Redis")
 	if strings.Contains(text, r.Table.Grid().Title) || strings.Contains(text, "down-after") || strings.Contains(text, "by lease") {
 		t.Error(text)
 	}
@@ -85,8 +85,8 @@ func TestLoadKeepsACountedTableAndAdvisesForItsNumbers(t *testing.T) {
 	if c := r.Table.Rows[0].Cells[0].TwoHolders; c.Events != 818 || c.Basis != "" {
 		t.Errorf("%+v", c)
 	}
-	for _, text := range []string{printed(t, r.TerminalOdds), printed(t, r.Tables)} {
-		contains(t, text, "The lease is 10 s", "never")
+	for _, text := range []string{render(t, r.TerminalOdds), render(t, r.Tables)} {
+		assertContainsAll(t, text, "The lease is 10 s", "never")
 	}
 }
 
@@ -96,6 +96,6 @@ func TestCommandLinesKeepAFlagWithItsValue(t *testing.T) {
 
 		lines := commandLines("redlock run " + key + " --skip-if-held --ttl 30s -- ./job")
 
-		contains(t, strings.Join(lines, "\n"), key, "--ttl 30s", "-- ./job")
+		assertContainsAll(t, strings.Join(lines, "\n"), key, "--ttl 30s", "-- ./job")
 	}
 }

@@ -28,9 +28,9 @@ type tab struct {
 	url   string
 	width int64
 
-	mu         sync.Mutex
-	complaints []string
-	requests   []string
+	mu       sync.Mutex
+	messages []string
+	requests []string
 }
 
 // browser is the one Chromium of all tests. TestMain ends it.
@@ -66,8 +66,8 @@ func startBrowser(path string) {
 	}
 }
 
-// browse opens pages in a Chromium.
-func browse(t *testing.T) (open func(path string, width, height int64) *tab) {
+// needBrowser opens pages in a Chromium.
+func needBrowser(t *testing.T) (open func(path string, width, height int64) *tab) {
 	path := testenv.Browser(t)
 	browser.once.Do(func() { startBrowser(path) })
 	if browser.err != nil {
@@ -89,11 +89,11 @@ func (tab *tab) hear(event any) {
 	defer tab.mu.Unlock()
 	switch e := event.(type) {
 	case *runtime.EventConsoleAPICalled:
-		tab.complaints = append(tab.complaints, fmt.Sprintf("console.%s", e.Type))
+		tab.messages = append(tab.messages, fmt.Sprintf("console.%s", e.Type))
 	case *runtime.EventExceptionThrown:
-		tab.complaints = append(tab.complaints, e.ExceptionDetails.Text)
+		tab.messages = append(tab.messages, e.ExceptionDetails.Text)
 	case *cdplog.EventEntryAdded:
-		tab.complaints = append(tab.complaints, e.Entry.Text)
+		tab.messages = append(tab.messages, e.Entry.Text)
 	case *network.EventRequestWillBeSent:
 		tab.requests = append(tab.requests, e.Request.URL)
 	}
@@ -105,7 +105,7 @@ func (tab *tab) do(t *testing.T, actions ...chromedp.Action) {
 }
 
 // ask evaluates an expression in the page.
-func ask[T any](t *testing.T, tab *tab, expression string) (value T) {
+func evaluate[T any](t *testing.T, tab *tab, expression string) (value T) {
 	t.Helper()
 	tab.do(t, chromedp.Evaluate(expression, &value))
 	return value
@@ -114,8 +114,8 @@ func ask[T any](t *testing.T, tab *tab, expression string) (value T) {
 // smallPage makes a page with few stories. A browser takes long over hundreds, and shows them alike.
 func smallPage(t *testing.T) (path string) {
 	t.Helper()
-	r, stories := fixtureOf(8, 3)
-	return pageOf(t, r, stories)
+	r, stories := madeUpRun(8, 3)
+	return savePage(t, r, stories)
 }
 
 // smallest is the size in pixels of the smallest text that can be seen inside the element; 0 if there is none.
@@ -132,18 +132,18 @@ const smallest = `(root => {
 })`
 
 func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
-	open := browse(t)
+	open := needBrowser(t)
 	path := smallPage(t)
 	for _, width := range []int64{1280, 390} {
 		tab := open(path+"#live-gc-pause-single-no-guard", width, 844)
 		tab.do(t, chromedp.Evaluate(`document.querySelectorAll('.world, .part, #n-sheet details').forEach(e => e.open = true)`, nil))
 		tab.do(t, chromedp.Poll(`!!document.querySelector('#sim a.lock')`, nil, chromedp.WithPollingTimeout(0)))
-		tab.fits(t)
+		tab.assertFits(t)
 		for _, part := range []string{
 			".project code", ".opening li", ".n-table td + td", "#cost", "#sim .words", "#sim a.lock", ".run",
 			"table.timeline", "table.timeline .bar.lease", "table.timeline .bands i.pause", "table.timeline .chip.damage",
 		} {
-			visible := ask[bool](t, tab, fmt.Sprintf(`(e => {
+			visible := evaluate[bool](t, tab, fmt.Sprintf(`(e => {
 				if (!e || !e.checkVisibility()) return false;
 				e.scrollIntoView({block: 'center', inline: 'center'});
 				const box = e.getBoundingClientRect();
@@ -153,94 +153,94 @@ func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
 				t.Errorf("at %d px nobody sees %s", width, part)
 			}
 		}
-		tab.silent(t)
+		tab.assertNoErrorsOrRequests(t)
 	}
 }
 
 func TestPageHasTheTableOnItsFirstScreen(t *testing.T) {
-	open := browse(t)
-	r, stories := answered()
-	path := pageOf(t, r, stories)
+	open := needBrowser(t)
+	r, stories := answeredRun()
+	path := savePage(t, r, stories)
 	for width, height := range map[int64]int64{360: 740, 390: 844, 1366: 768} {
 		tab := open(path, width, height)
 		last := ".overview"
 		if width > height { // the sentences stand beside the table
 			last = ".overview, .opening ol"
 		}
-		bottoms := ask[[]float64](t, tab, `[...document.querySelectorAll('`+last+`')].map(e => e.getBoundingClientRect().bottom)`)
+		bottoms := evaluate[[]float64](t, tab, `[...document.querySelectorAll('`+last+`')].map(e => e.getBoundingClientRect().bottom)`)
 		if len(bottoms) == 0 || slices.Max(bottoms) > float64(height) {
 			t.Errorf("at %dx%d, %s end at y = %v", width, height, last, bottoms)
 		}
-		tab.fits(t)
+		tab.assertFits(t)
 	}
 }
 
 func TestPageUnfoldsRunsAndClaimsOnlyForTheirAddress(t *testing.T) {
-	open := browse(t)
+	open := needBrowser(t)
 	path := smallPage(t)
-	if n := ask[int](t, open(path, 390, 844), `document.querySelectorAll('a.lock, .run, .counts, .claim').length`); n != 0 {
+	if n := evaluate[int](t, open(path, 390, 844), `document.querySelectorAll('a.lock, .run, .counts, .claim').length`); n != 0 {
 		t.Errorf("the closed page has %d elements of runs and claims", n)
 	}
 	for _, id := range []string{"live", "sim", "locks", "cost", "run", "five", "live-gc-pause", "live-clock-jump-redlock-no-guard", "K3", "does-the-lock-alone-protect-data"} {
 		tab := open(path+"#"+id, 390, 844)
-		shown := ask[bool](t, tab, `(e => !!e?.checkVisibility() && (y => y >= 0 && y < innerHeight)(e.getBoundingClientRect().top))(document.querySelector(':target'))`)
+		shown := evaluate[bool](t, tab, `(e => !!e?.checkVisibility() && (y => y >= 0 && y < innerHeight)(e.getBoundingClientRect().top))(document.querySelector(':target'))`)
 		if !shown {
 			t.Errorf("#%s is not on the screen", id)
 		}
-		tab.fits(t)
-		tab.silent(t)
+		tab.assertFits(t)
+		tab.assertNoErrorsOrRequests(t)
 	}
 }
 
 func TestPageOfManyLocksFitsItsWindow(t *testing.T) {
-	open := browse(t)
-	path := pageOf(t, comparison(), nil)
+	open := needBrowser(t)
+	path := savePage(t, comparisonRun(), nil)
 	for _, width := range []int64{1280, 390} {
 		tab := open(path, width, 844)
-		tab.fits(t)
-		if !ask[bool](t, tab, `document.querySelector('.findings table').checkVisibility()`) {
+		tab.assertFits(t)
+		if !evaluate[bool](t, tab, `document.querySelector('.findings table').checkVisibility()`) {
 			t.Errorf("at %d px the page does not show what broke each lock", width)
 		}
 	}
 }
 
 func TestPageIsDarkOnlyOnAScreen(t *testing.T) {
-	open := browse(t)
-	tab := open(pageOf(t, Results{}, nil), 390, 844)
+	open := needBrowser(t)
+	tab := open(savePage(t, Results{}, nil), 390, 844)
 	for media, white := range map[string]bool{"screen": false, "print": true} {
 		tab.do(t, &emulation.SetEmulatedMediaParams{
 			Media: media, Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: "dark"}}})
-		if color := ask[string](t, tab, `getComputedStyle(document.body).backgroundColor`); (color == "rgb(255, 255, 255)") != white {
+		if color := evaluate[string](t, tab, `getComputedStyle(document.body).backgroundColor`); (color == "rgb(255, 255, 255)") != white {
 			t.Errorf("%s: the background is %s", media, color)
 		}
 	}
 }
 
 func TestPageFitsPaper(t *testing.T) {
-	open := browse(t)
+	open := needBrowser(t)
 	const paper = 1031 // what is between the margins of A4 across, in pixels of 1/96 inch
 	tab := open(smallPage(t), paper, 700)
 	tab.do(t, &emulation.SetEmulatedMediaParams{Media: "print"})
 	tab.do(t, chromedp.Evaluate(`document.querySelector('#sim').scrollIntoView()`, nil))
-	tab.fits(t)
+	tab.assertFits(t)
 }
 
 // fits requires that the page is not wider than its window, and that its text is legible.
-func (tab *tab) fits(t *testing.T) {
+func (tab *tab) assertFits(t *testing.T) {
 	t.Helper()
-	wide, least := ask[int64](t, tab, `document.documentElement.scrollWidth`), ask[float64](t, tab, smallest+`(document.body)`)
+	wide, least := evaluate[int64](t, tab, `document.documentElement.scrollWidth`), evaluate[float64](t, tab, smallest+`(document.body)`)
 	if wide > tab.width || least < 10 {
 		t.Errorf("at %d px the page is %d px wide, and has text of %v px", tab.width, wide, least)
 	}
 }
 
 // silent requires that the page has complained of nothing, and asked for nothing but itself.
-func (tab *tab) silent(t *testing.T) {
+func (tab *tab) assertNoErrorsOrRequests(t *testing.T) {
 	t.Helper()
 	tab.mu.Lock()
 	defer tab.mu.Unlock()
-	if len(tab.complaints) > 0 {
-		t.Errorf("at %d px the console says %q", tab.width, tab.complaints)
+	if len(tab.messages) > 0 {
+		t.Errorf("at %d px the console says %q", tab.width, tab.messages)
 	}
 	for _, request := range tab.requests {
 		if !strings.HasPrefix(tab.url, request) && !strings.HasPrefix(request, "data:") && !strings.HasPrefix(request, "blob:") {
@@ -254,20 +254,20 @@ func (tab *tab) silent(t *testing.T) {
 
 // The keyboard is enough, and JavaScript is not needed.
 func TestPageCellOpensItsRun(t *testing.T) {
-	open := browse(t)
+	open := needBrowser(t)
 	path := smallPage(t)
 	const story = `document.getElementById('live-clock-jump-redlock-no-guard')`
 	for _, scripts := range []bool{true, false} {
 		tab := open(path, 1280, 844)
 		tab.do(t, &emulation.SetScriptExecutionDisabledParams{Value: !scripts})
 		tab.do(t, chromedp.Reload())
-		if ask[bool](t, tab, `!!`+story+`?.checkVisibility()`) {
+		if evaluate[bool](t, tab, `!!`+story+`?.checkVisibility()`) {
 			t.Fatal("the story is open already")
 		}
 		tab.do(t, chromedp.Focus(`.world:has(#live) > summary`, chromedp.ByQuery), chromedp.KeyEvent("\r"))
 		tab.do(t, chromedp.Focus(`a.lock[href="#live-clock-jump-redlock-no-guard"]`, chromedp.ByQuery), chromedp.KeyEvent("\r"))
 		tab.do(t, chromedp.Poll(story+`?.querySelector('table.timeline').checkVisibility()`, nil, chromedp.WithPollingTimeout(0)))
-		if top := ask[float64](t, tab, story+`.getBoundingClientRect().top`); top < 0 || top > 844 {
+		if top := evaluate[float64](t, tab, story+`.getBoundingClientRect().top`); top < 0 || top > 844 {
 			t.Errorf("the story is open, and %v px away (scripts: %v)", top, scripts)
 		}
 	}
@@ -275,7 +275,7 @@ func TestPageCellOpensItsRun(t *testing.T) {
 
 // What a scenario is called, and what a server answers, ends up in the page.
 func TestPageEscapesHostileNames(t *testing.T) {
-	open := browse(t)
+	open := needBrowser(t)
 	const hostile = `"><img src="http://127.0.0.1:1/x"><script>console.error(1)</script>'{{"` + "`</style></title>\x00\xff"
 	c := Cell{World: "live", Scheme: hostile, Fault: hostile, Guard: hostile, Workload: hostile, Verdict: hostile, Expected: hostile, Replay: hostile}
 	d := c
@@ -285,24 +285,24 @@ func TestPageEscapesHostileNames(t *testing.T) {
 	story := Story{c.Key(), hostile, hostile, chaos.History{{Actor: hostile, Kind: chaos.Began, Fault: hostile, Text: hostile}, {Actor: hostile, Kind: hostile}}, ""}
 	other := story
 	other.Key, other.Events = d.Key(), nil
-	tab := open(pageOf(t, r, []Story{story, other}), 390, 844)
+	tab := open(savePage(t, r, []Story{story, other}), 390, 844)
 	tab.do(t, chromedp.Evaluate(`document.querySelectorAll('details').forEach(unfold)`, nil))
-	tab.silent(t)
-	if n := ask[int](t, tab, `document.querySelectorAll('img').length + document.scripts.length`); n != 1 {
+	tab.assertNoErrorsOrRequests(t)
+	if n := evaluate[int](t, tab, `document.querySelectorAll('img').length + document.scripts.length`); n != 1 {
 		t.Errorf("the page has %d images and scripts, and should have its own script alone", n)
 	}
-	tab.fits(t)
+	tab.assertFits(t)
 }
 
 // What the other tests rely on: that a page which complains, or asks for more than itself, is heard.
 func TestPageHelpersDetectErrorsAndRequests(t *testing.T) {
-	open := browse(t)
+	open := needBrowser(t)
 	path := filepath.Join(t.TempDir(), "bad.html")
 	must(t, os.WriteFile(path, []byte(`<script>console.error('no')</script><img src="http://127.0.0.1:1/x"><script>throw 1</script>`), 0o600))
 	tab := open(path, 390, 844)
 	tab.mu.Lock()
 	defer tab.mu.Unlock()
-	if len(tab.complaints) < 2 || len(tab.requests) != 2 {
-		t.Errorf("heard %q and %q", tab.complaints, tab.requests)
+	if len(tab.messages) < 2 || len(tab.requests) != 2 {
+		t.Errorf("heard %q and %q", tab.messages, tab.requests)
 	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // shows waits until a visible element has a text.
-func (p player) shows(selector, text string) {
+func (p player) awaitVisible(selector, text string) {
 	p.Helper()
 	testenv.Eventually(p.T, fmt.Sprintf("%s has %q", selector, text), func() bool {
 		return strings.Contains(p.value(fmt.Sprintf(`(e => e?.checkVisibility() ? e.value ?? e.textContent : '')(document.querySelector(%q))`, selector)), text)
@@ -31,38 +31,38 @@ func (p player) enter(field, text string) {
 }
 
 func TestPageShowsOnlyTheQuestionsAndTheVerdictBelowThePlayground(t *testing.T) {
-	r, stories := fixtureOf(2, 0)
-	p := playing(t, 1280, func(path string, e *play.Engine) error { return SaveHTML(path, r, stories, e) })
+	r, stories := madeUpRun(2, 0)
+	p := openPlayground(t, 1280, func(path string, e *play.Engine) error { return SaveHTML(path, r, stories, e) })
 	text := p.value(`(() => {
 		document.querySelectorAll('option:not(:checked)').forEach(e => e.remove());
 		return [...document.querySelectorAll('#try ~ :not(script, style)')].map(e => e.innerText).join(' ');
 	})()`)
-	contains(t, text, odds.ProtectsData, r.Table.Advice()[0].Take)
+	assertContainsAll(t, text, odds.ProtectsData, r.Table.Advice()[0].Take)
 	if n := len(strings.Fields(text)); n > 120 {
 		t.Errorf("%d words are below the playground:\n%s", n, text)
 	}
 }
 
 func TestPageAnswersAsTheReaderTypes(t *testing.T) {
-	p := playing(t, 1280, SavePlayground)
+	p := openPlayground(t, 1280, SavePlayground)
 	p.click("#n-form summary")
 	p.click("#n-sheet summary")
 	p.enter("lease", "7s")
-	p.shows(".n-table", "The lease is 7 s") // the sheet stays open
-	contains(t, p.value("location.hash"), "#numbers=lease=7s,")
+	p.awaitVisible(".n-table", "The lease is 7 s") // the sheet stays open
+	assertContainsAll(t, p.value("location.hash"), "#numbers=lease=7s,")
 
 	p.value(`scrollTo(0, 0), ''`)
 	grip := p.center(".p-grip")
 	p.dragMouse(grip, [2]float64{p.center(".p-lease")[0] + 70, grip[1]})
-	p.sees("verdict", "an update was lost")
+	p.awaitText("verdict", "an update was lost")
 
 	p.enter("clients", "1")
-	p.shows("fieldset:has([name=clients][aria-invalid=true]) + #n-error", play.ReadAddress("clients=1").Problem)
-	p.shows("#n-status", "previous numbers")
+	p.awaitVisible("fieldset:has([name=clients][aria-invalid=true]) + #n-error", play.ReadAddress("clients=1").Problem)
+	p.awaitVisible("#n-status", "previous numbers")
 }
 
 func TestPageGivesTheAdviceOfTheCommandForAPreset(t *testing.T) {
-	p := playing(t, 390, SavePlayground)
+	p := openPlayground(t, 390, SavePlayground)
 	p.value(`(e => { e.value = 'yes'; e.dispatchEvent(new Event('input', {bubbles: true})); return ''; })(document.querySelector('[name=go-on]'))`)
 	p.click("#n-sheet summary")
 	p.click("#n-form summary")
@@ -71,37 +71,37 @@ func TestPageGivesTheAdviceOfTheCommandForAPreset(t *testing.T) {
 		n, err := odds.ParseAddress("go-on=yes,preset=" + preset.Word)
 		must(t, err)
 		want := odds.Compute(n)
-		p.shows("#n-sheet", want.Settings())
-		p.shows("#n-sheet", want.Advice()[0].Take)
-		p.shows("[name=lease]", n.Values()["lease"])
+		p.awaitVisible("#n-sheet", want.Settings())
+		p.awaitVisible("#n-sheet", want.Advice()[0].Take)
+		p.awaitVisible("[name=lease]", n.Values()["lease"])
 		text := p.value(`document.querySelector('#n-sheet').textContent`)
 		for _, line := range want.Grid().Lines {
-			contains(t, text, strings.Join(line, ""))
+			assertContainsAll(t, text, strings.Join(line, ""))
 		}
-		p.fits(t)
+		p.assertFits(t)
 	}
 }
 
 func TestPageTakesTheNumbersFromItsAddress(t *testing.T) {
-	r, _ := fixtureOf(2, 0)
-	p := playing(t, 390, func(path string, e *play.Engine) error { return SaveHTML(path, r, nil, e) })
-	p.shows("#n-sheet", r.Table.Settings())
+	r, _ := madeUpRun(2, 0)
+	p := openPlayground(t, 390, func(path string, e *play.Engine) error { return SaveHTML(path, r, nil, e) })
+	p.awaitVisible("#n-sheet", r.Table.Settings())
 	p.click("#n-sheet summary")
 	p.value(`location.hash = '#numbers=masters=7,pauses-per-year=3'`)
-	p.shows("[name=pauses-per-year]", "3")
-	p.shows(".n-table", "7 masters")
-	p.shows("#n-sheet", "Two holders per year, by lease")
-	p.fits(t)
+	p.awaitVisible("[name=pauses-per-year]", "3")
+	p.awaitVisible(".n-table", "7 masters")
+	p.awaitVisible("#n-sheet", "Two holders per year, by lease")
+	p.assertFits(t)
 
 	p.value(`location.hash = '#numbers=outage=<img src=x>'`)
-	p.shows("#n-error", "<img src=x>")
-	p.shows("[name=outage][aria-invalid=true]", "<img src=x>") // it was folded away
+	p.awaitVisible("#n-error", "<img src=x>")
+	p.awaitVisible("[name=outage][aria-invalid=true]", "<img src=x>") // it was folded away
 }
 
 func TestPageShowsTheRecordedTableWithoutScriptsOrEngine(t *testing.T) {
-	r, _ := fixtureOf(2, 0)
+	r, _ := madeUpRun(2, 0)
 	for _, withEngine := range []bool{true, false} {
-		p := playing(t, 390, func(path string, e *play.Engine) error {
+		p := openPlayground(t, 390, func(path string, e *play.Engine) error {
 			if !withEngine {
 				e = nil
 			}
@@ -111,7 +111,7 @@ func TestPageShowsTheRecordedTableWithoutScriptsOrEngine(t *testing.T) {
 		p.do(t, chromedp.Reload())
 		p.click("#n-sheet summary")
 		text := p.value(`document.querySelector('#numbers').innerText`)
-		contains(t, text, "3 or 5 masters", r.Table.Advice()[0].Take)
+		assertContainsAll(t, text, "3 or 5 masters", r.Table.Advice()[0].Take)
 		if strings.Contains(text, "Your numbers") {
 			t.Errorf("the page shows a form that cannot work:\n%s", text)
 		}

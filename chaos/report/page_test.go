@@ -10,7 +10,7 @@ import (
 )
 
 func TestOverviewOfThePageLinksEachCellToItsRecord(t *testing.T) {
-	r, stories := answered()
+	r, stories := answeredRun()
 	body := pageBody(t, r, stories)
 	links := regexp.MustCompile(`<td[^>]*><a href="#([^"]+)">([^<]+)</a>`).FindAllStringSubmatch(body, -1)
 	for _, row := range allRows(r) {
@@ -28,26 +28,26 @@ func TestOverviewOfThePageLinksEachCellToItsRecord(t *testing.T) {
 }
 
 func TestHeadHasTheQuestionAndTheAnswer(t *testing.T) {
-	r, stories := answered()
-	page, err := os.ReadFile(pageOf(t, r, stories))
+	r, stories := answeredRun()
+	page, err := os.ReadFile(savePage(t, r, stories))
 	must(t, err)
 	head, _, _ := strings.Cut(html.UnescapeString(string(page)), "<style>")
-	contains(t, head, "<title>Redlock or one Redis?</title>", `name="description"`, `property="og:description"`, r.answer()[0])
+	assertContainsAll(t, head, "<title>Redlock or one Redis?</title>", `name="description"`, `property="og:description"`, r.answer()[0])
 }
 
 func TestPageOpensWithTheConclusionSeparateFootnotesAndTitledAdvice(t *testing.T) {
-	r, stories := answered()
+	r, stories := answeredRun()
 	preliminary := filepath.Join(t.TempDir(), "first.html")
 	must(t, SaveFirstHTML(preliminary, r, stories))
 
-	for _, path := range []string{preliminary, pageOf(t, r, stories)} {
+	for _, path := range []string{preliminary, savePage(t, r, stories)} {
 		page, err := os.ReadFile(path)
 		must(t, err)
 		text := html.UnescapeString(string(page))
 
-		contains(t, text, "<b>"+r.conclusion()+"</b>", "<h2>"+adviceTitle+"</h2>")
+		assertContainsAll(t, text, "<b>"+r.conclusion()+"</b>", "<h2>"+adviceTitle+"</h2>")
 		for _, note := range r.overview().Notes {
-			contains(t, text, "<p>"+note.Text+"</p>")
+			assertContainsAll(t, text, "<p>"+note.Text+"</p>")
 		}
 	}
 }

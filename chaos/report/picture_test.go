@@ -18,7 +18,7 @@ func TestPictureIsWellFormed(t *testing.T) {
 	testenv.NoError(t, xml.Unmarshal(svg.Bytes(), new(struct{})))
 }
 
-func TestPictureRefusesARunWithoutDamage(t *testing.T) {
+func TestPictureRefusesARunWithoutALostUpdate(t *testing.T) {
 	if Picture(io.Discard, []Story{{Key: pictured, Events: gcPause(true)}}) == nil {
 		t.Error("the picture claims a lost update")
 	}

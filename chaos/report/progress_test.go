@@ -11,7 +11,7 @@ import (
 )
 
 func TestOutputsShowProgressApartFromTheAdvice(t *testing.T) {
-	r, _ := fixtureOf(3, 3)
+	r, _ := madeUpRun(3, 3)
 	advice := r.advice()
 	r.Cells = append(r.Cells, Cell{
 		World: Progress, Fault: "network-stall", Scheme: fiveMasters, Guard: chaos.NoGuard,

@@ -19,20 +19,20 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-func printed(t *testing.T, print func(io.Writer) error) string {
+func render(t *testing.T, print func(io.Writer) error) string {
 	t.Helper()
 	var b bytes.Buffer
 	must(t, print(&b))
 	return b.String()
 }
 
-func pageText(t *testing.T, r Results) string {
-	page, err := os.ReadFile(pageOf(t, r, nil))
+func savedHTML(t *testing.T, r Results) string {
+	page, err := os.ReadFile(savePage(t, r, nil))
 	must(t, err)
 	return string(page)
 }
 
-func contains(t *testing.T, text string, parts ...string) {
+func assertContainsAll(t *testing.T, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(text, part) {
@@ -48,17 +48,17 @@ func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 		for i, c := range r.Cells {
 			r.Cells[i].Nodes = textIf(strings.Contains(c.Fault, "clock"), nodes)
 		}
-		text := printed(t, r.Terminal)
+		text := render(t, r.Terminal)
 		lines := slices.Collect(strings.Lines(text))
 		if slices.ContainsFunc(lines, func(line string) bool { return utf8.RuneCountInString(line) > len("\n")+80 }) {
 			t.Errorf("a line has more than 80 columns:\n%s", text)
 		}
 		screen := sentences(lines[max(len(lines)-28, 0):]...)
-		contains(t, screen, r.overview().Title, adviceTitle)
+		assertContainsAll(t, screen, r.overview().Title, adviceTitle)
 		for _, a := range r.recommendations() {
-			contains(t, screen, cmp.Or(a.brief, a.String()))
+			assertContainsAll(t, screen, cmp.Or(a.brief, a.String()))
 		}
-		contains(t, sentences(text), "all as expected")
+		assertContainsAll(t, sentences(text), "all as expected")
 	}
 }
 
@@ -70,26 +70,26 @@ func TestTerminalSaysWhetherAllWasAsExpected(t *testing.T) {
 	} {
 		r := overviewRun()
 		r.Cells = append(r.Cells, c)
-		contains(t, sentences(printed(t, r.Terminal)), want)
+		assertContainsAll(t, sentences(render(t, r.Terminal)), want)
 	}
 }
 
 func TestMarkdownHasTheFullTablesIfItCannotNameALock(t *testing.T) {
-	earlier, _ := fixtureOf(2, 2)
+	earlier, _ := madeUpRun(2, 2)
 	earlier.Table = nil
-	contains(t, printed(t, earlier.Markdown), earlier.overviewMarkdown())
+	assertContainsAll(t, render(t, earlier.Markdown), earlier.overviewMarkdown())
 	for _, r := range []Results{earlier, earlier.In(Sim)} {
-		_, tables, _ := strings.Cut(printed(t, r.Tables), "\n## ")
-		contains(t, printed(t, r.Markdown), "## "+searchTitle, tables)
+		_, tables, _ := strings.Cut(render(t, r.Tables), "\n## ")
+		assertContainsAll(t, render(t, r.Markdown), "## "+searchTitle, tables)
 	}
 }
 
 func TestTerminalNamesEachFaultOfAPartialRun(t *testing.T) {
-	all, _ := fixture()
+	all, _ := largestRun()
 	for _, world := range []string{Live, Sim} {
 		r := all.In(world)
 		r.Meta.Partial = "limited"
-		text := printed(t, r.Terminal)
+		text := render(t, r.Terminal)
 		lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 		if len(lines) > 25 {
 			t.Errorf("%s: %d lines:\n%s", world, len(lines), text)
@@ -100,7 +100,7 @@ func TestTerminalNamesEachFaultOfAPartialRun(t *testing.T) {
 			}
 		}
 		for _, c := range r.Cells {
-			contains(t, text, c.Fault)
+			assertContainsAll(t, text, c.Fault)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestNeedsReturnsTheWeakestSufficientGuard(t *testing.T) {
 	} {
 		var r Results
 		for i, verdict := range verdicts {
-			c := cell(verdict, verdict)
+			c := newCell(verdict, verdict)
 			c.Guard = chaos.Guards()[i]
 			r.Cells = append(r.Cells, c)
 		}
@@ -131,7 +131,7 @@ func TestNeedsReturnsTheWeakestSufficientGuard(t *testing.T) {
 }
 
 func TestLoadStoriesReturnsSavedStories(t *testing.T) {
-	_, stories := fixture()
+	_, stories := largestRun()
 	path := filepath.Join(t.TempDir(), "new", "stories.json")
 	must(t, SaveStories(path, stories))
 	back, err := LoadStories(path)
@@ -149,7 +149,7 @@ func TestStoryFaultsIncludeTheirProof(t *testing.T) {
 
 func TestOutputsPrintNoFigureThatIsTooNoisy(t *testing.T) {
 	noisy, quiet := sample(7.77, 7.4), sample(3, .1)
-	r, _ := fixtureOf(2, 0)
+	r, _ := madeUpRun(2, 0)
 	r.Disk = []DiskCost{{Masters: 1, Callers: 1, Memory: quiet, Fsync: noisy}, {Masters: 5, Callers: 1, Memory: noisy, Fsync: quiet}}
 	r.Measures = nil
 	for _, scheme := range []string{plainLock, oneMaster, fiveMasters} {
@@ -157,17 +157,17 @@ func TestOutputsPrintNoFigureThatIsTooNoisy(t *testing.T) {
 			Latency: []Latency{{RoundTripMS: 0, AcquireMS: noisy}, {RoundTripMS: 10, AcquireMS: noisy}}})
 	}
 	compared := r
-	compared.Locks = comparison().Locks
-	for _, text := range []string{printed(t, r.Tables), printed(t, r.Claims), printed(t, compared.Markdown), pageBody(t, r, nil)} {
-		contains(t, text, "too noisy")
+	compared.Locks = comparisonRun().Locks
+	for _, text := range []string{render(t, r.Tables), render(t, r.Claims), render(t, compared.Markdown), pageBody(t, r, nil)} {
+		assertContainsAll(t, text, "too noisy")
 		if figure := regexp.MustCompile(`± 7|\b(2\.6|0\.4|0\.0)\b`).FindString(text); figure != "" { // the sample, its ratios, or its slope
 			t.Errorf("%q is in:\n%s", figure, text)
 		}
 	}
 }
 
-// everything returns a run of all scenarios, faults and locks.
-func everything() Results {
+// runOfEverything returns a run of all scenarios, faults and locks.
+func runOfEverything() Results {
 	r := Results{Table: fixtureTable()}
 	for _, scheme := range schemes.All() {
 		c := Cell{World: Live, Scheme: scheme.Name, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Breaks, Others: "a client waits"}
@@ -184,12 +184,12 @@ func everything() Results {
 }
 
 func TestMarkdownIsShortAndLeavesTheNamesToTheTables(t *testing.T) {
-	r := everything()
-	short, tables := printed(t, r.Markdown), strings.ToLower(printed(t, r.Tables))
+	r := runOfEverything()
+	short, tables := render(t, r.Markdown), strings.ToLower(render(t, r.Tables))
 	if lines := strings.Count(short, "\n"); lines > 55 {
 		t.Errorf("%d lines:\n%s", lines, short)
 	}
-	contains(t, short, "timeline.svg", "tables.md", "make odds", "make properties")
+	assertContainsAll(t, short, "timeline.svg", "tables.md", "make odds", "make properties")
 	for _, c := range r.Cells {
 		about, _ := grid{world: c.World}.describe(c.Fault)
 		for name, about := range map[string]string{c.Fault: about, c.Scheme: r.about(c.Scheme)} {
@@ -204,8 +204,8 @@ func TestMarkdownIsShortAndLeavesTheNamesToTheTables(t *testing.T) {
 }
 
 func TestPageKeepsTheAnchorOfEachRun(t *testing.T) {
-	r, stories := fixtureOf(4, 2)
-	page, err := os.ReadFile(pageOf(t, r, stories))
+	r, stories := madeUpRun(4, 2)
+	page, err := os.ReadFile(savePage(t, r, stories))
 	must(t, err)
 	anchors := strings.Fields("try claims five advice cost live sim locks run")
 	for _, c := range r.Cells {
@@ -220,9 +220,9 @@ func TestPageKeepsTheAnchorOfEachRun(t *testing.T) {
 }
 
 func TestHTMLAcceptsEmptyResults(t *testing.T) {
-	full, _ := fixture()
+	full, _ := largestRun()
 	for _, r := range []Results{{}, {Cells: full.Cells}, {Measures: full.Measures}} {
-		page := pageText(t, r)
+		page := savedHTML(t, r)
 		if !strings.Contains(page, "<h1>") || !strings.HasSuffix(page, "</html>\n") {
 			t.Errorf("with %d cells the page is not whole", len(r.Cells))
 		}
@@ -230,14 +230,14 @@ func TestHTMLAcceptsEmptyResults(t *testing.T) {
 }
 
 func TestMatrixRefusesResultsWithoutASearch(t *testing.T) {
-	r, _ := fixtureOf(2, 2)
+	r, _ := madeUpRun(2, 2)
 	if err := r.In(Live).Matrix(io.Discard); err == nil {
 		t.Error("the matrix has no cell, and there is no error")
 	}
 }
 
 func TestTablesLeaveTheCostsToTheComparison(t *testing.T) {
-	others := comparison()
+	others := comparisonRun()
 	for _, compared := range []*Results{nil, &others} {
 		var page strings.Builder
 		if err := (Results{Measures: others.Measures, Comparison: compared}).Tables(&page); err != nil {

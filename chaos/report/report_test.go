@@ -14,16 +14,16 @@ import (
 
 var must = testenv.NoError
 
-func cell(expected, verdict chaos.Outcome) Cell {
+func newCell(expected, verdict chaos.Outcome) Cell {
 	return Cell{World: "live", Scheme: "redlock", Fault: "gc-pause", Guard: chaos.NoGuard, Workload: "counter",
 		Runs: 1, Overlaps: 1, Corruptions: 2, Reached: 1, Available: 1, Expected: expected, Verdict: verdict, Replay: "make chaos"}
 }
 
 func TestExitReturnsTheWorstStatus(t *testing.T) {
-	asExpected := cell(chaos.Breaks, chaos.Breaks)
-	damage := cell(chaos.Holds, chaos.Breaks)
-	noDamage := cell(chaos.Breaks, chaos.Holds)
-	unreached := cell(chaos.Breaks, chaos.Inconclusive)
+	asExpected := newCell(chaos.Breaks, chaos.Breaks)
+	damage := newCell(chaos.Holds, chaos.Breaks)
+	noDamage := newCell(chaos.Breaks, chaos.Holds)
+	unreached := newCell(chaos.Breaks, chaos.Inconclusive)
 	for _, test := range []struct {
 		cells []Cell
 		want  int
@@ -44,7 +44,7 @@ func TestExitReturnsTheWorstStatus(t *testing.T) {
 // The names are those that other programs read.
 func TestSaveWritesTheDocumentedFields(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "results.json")
-	results := Results{Meta: Meta{Commit: "abc", Started: time.Unix(0, 0).UTC()}, Cells: []Cell{cell(chaos.Breaks, chaos.Breaks)}}
+	results := Results{Meta: Meta{Commit: "abc", Started: time.Unix(0, 0).UTC()}, Cells: []Cell{newCell(chaos.Breaks, chaos.Breaks)}}
 	must(t, results.Save(path))
 	data, err := os.ReadFile(path)
 	must(t, err)
@@ -106,7 +106,7 @@ func TestSummaryListsFailures(t *testing.T) {
 }
 
 func TestAddKeepsTheBreakWithTheFewestFaults(t *testing.T) {
-	held, three, one := cell(chaos.Breaks, chaos.Holds), cell(chaos.Breaks, chaos.Breaks), cell(chaos.Breaks, chaos.Breaks)
+	held, three, one := newCell(chaos.Breaks, chaos.Holds), newCell(chaos.Breaks, chaos.Breaks), newCell(chaos.Breaks, chaos.Breaks)
 	three.Faults, three.Replay = 3, "three"
 	one.Faults, one.Replay = 1, "one"
 	var merged Results

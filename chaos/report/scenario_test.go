@@ -26,7 +26,7 @@ func TestTerminalSaysWhatBrokeHeldAndWasNotTriedInOneScenario(t *testing.T) {
 		- With fencing of writes only, redlock had an inconclusive run (NOT as expected).
 		- Not tried: the lock alone, fencing of reads and writes, optimistic locking.
 		Fencing only the writes is not enough in general: see the scenario`, oldHolderFirst+".")
-	if got := sentences(printed(t, r.Terminal)); !strings.HasSuffix(got, want) {
+	if got := sentences(render(t, r.Terminal)); !strings.HasSuffix(got, want) {
 		t.Errorf("got\n%s\nwant it to end with\n%s", got, want)
 	}
 }
@@ -44,8 +44,8 @@ func TestTerminalSaysWhetherLockingStoppedInAnOutage(t *testing.T) {
 	} {
 		cell := Cell{World: Live, Fault: test.scenario, Scheme: test.scheme, Guard: chaos.NoGuard, Verdict: chaos.Holds}
 
-		got := sentences(printed(t, Results{Cells: []Cell{cell}}.Terminal))
+		got := sentences(render(t, Results{Cells: []Cell{cell}}.Terminal))
 
-		contains(t, got, test.scheme+" "+test.want)
+		assertContainsAll(t, got, test.scheme+" "+test.want)
 	}
 }

@@ -48,8 +48,8 @@ func randomRun(seed uint64) (r Results) {
 	return r
 }
 
-// ran reports whether the run has a cell that matches "FAULT SCHEME GUARD VERDICT". A word may be *, or !WORD for any other one.
-func ran(r Results, pattern string) bool {
+// hasCell reports whether the run has a cell that matches "FAULT SCHEME GUARD VERDICT". A word may be *, or !WORD for any other one.
+func hasCell(r Results, pattern string) bool {
 	words := strings.Fields(pattern)
 	return slices.ContainsFunc(r.Cells, func(c Cell) bool {
 		return slices.EqualFunc(words, []string{c.Fault, c.Scheme, string(c.Guard), string(c.Verdict)}, func(want, got string) bool {
@@ -73,7 +73,7 @@ func TestMatrixClaimsOnlyWhatRan(t *testing.T) {
 		r := randomRun(seed)
 		grids := map[string]grid{Live: r.grid(Live), Sim: r.grid(Sim)}
 		for _, c := range r.Cells {
-			has := func(rest string) bool { return ran(r, c.Fault+" "+c.Scheme+" "+rest) }
+			has := func(rest string) bool { return hasCell(r, c.Fault+" "+c.Scheme+" "+rest) }
 			word := strings.TrimSuffix(grids[c.World].needs(c.Fault, c.Scheme), "!")
 			supported := false
 			switch word {
@@ -97,7 +97,7 @@ func TestMatrixClaimsOnlyWhatRan(t *testing.T) {
 				t.Fatalf("seed %d: %q for %+v", seed, word, grids[c.World].at(c.Fault, c.Scheme))
 			}
 		}
-		if broke, check := grids[Live].worst("mine"); strings.HasPrefix(check, "nothing") && (broke.broke > 0 || !ran(r, "* mine no-guard holds")) {
+		if broke, check := grids[Live].worst("mine"); strings.HasPrefix(check, "nothing") && (broke.broke > 0 || !hasCell(r, "* mine no-guard holds")) {
 			t.Fatalf("seed %d: broke in %v, must check %s", seed, broke, check)
 		}
 	}
@@ -122,11 +122,11 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range uint64(150) {
 		r := randomRun(seed)
-		text := sentences(sentences(r.answer()...), fmt.Sprint(r.advice()), printed(t, r.Terminal), printed(t, r.Markdown), printed(t, r.Tables), pageBody(t, r, nil))
+		text := sentences(sentences(r.answer()...), fmt.Sprint(r.advice()), render(t, r.Terminal), render(t, r.Markdown), render(t, r.Tables), pageBody(t, r, nil))
 		for phrase, cells := range support {
 			said := strings.Contains(text, phrase)
 			seen[phrase] = seen[phrase] || said
-			if said && slices.ContainsFunc(cells, func(cell string) bool { return !ran(r, cell) }) {
+			if said && slices.ContainsFunc(cells, func(cell string) bool { return !hasCell(r, cell) }) {
 				t.Fatalf("seed %d: %q without %q", seed, phrase, cells)
 			}
 		}

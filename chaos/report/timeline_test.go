@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// edges returns the segments of a column, row by row: "-" for none.
-func edges(l timeline, name string, of func(timelineCell) []segment) string {
+// describeColumn returns the segments of a column, row by row: "-" for none.
+func describeColumn(l timeline, name string, of func(timelineCell) []segment) string {
 	column := slices.IndexFunc(l.Columns, func(c column) bool { return c.Name == name })
 	var words []string
 	for _, row := range l.Rows {
@@ -32,25 +32,25 @@ func edges(l timeline, name string, of func(timelineCell) []segment) string {
 func barsOf(c timelineCell) []segment  { return c.Bars }
 func bandsOf(c timelineCell) []segment { return c.Bands }
 
-func TestTimelineShowsStaysPastTheLease(t *testing.T) {
+func TestTimelineShowsAHolderThatOutlastsItsLease(t *testing.T) {
 	picture := newTimeline(gcPause(false))
 	const first = "- lease:begins lease lease lease:endspast:begins past past past past past past past past past:ends"
-	if got := edges(picture, "1", barsOf); got != first {
+	if got := describeColumn(picture, "1", barsOf); got != first {
 		t.Errorf("client 1:\n%s, want\n%s", got, first)
 	}
 	const second = "- - - - - - - lease:begins lease lease lease lease lease:ends -"
-	if got := edges(picture, "2", barsOf); got != second {
+	if got := describeColumn(picture, "2", barsOf); got != second {
 		t.Errorf("client 2:\n%s, want\n%s", got, second)
 	}
 }
 
-func TestTimelineEndsAStayBeforeItsLease(t *testing.T) {
+func TestTimelineEndsTheBarWhenTheHolderLeaves(t *testing.T) {
 	h := chaos.History{
 		{At: 1 * ms, Actor: "1", Kind: chaos.Acquired, Until: 50 * ms},
 		{At: 9 * ms, Actor: "1", Kind: chaos.Left},
 		{At: 90 * ms, Actor: "2", Kind: chaos.Asked},
 	}
-	if got := edges(newTimeline(h), "1", barsOf); got != "lease:begins lease:ends -" {
+	if got := describeColumn(newTimeline(h), "1", barsOf); got != "lease:begins lease:ends -" {
 		t.Errorf("client 1: %s", got)
 	}
 }
@@ -78,7 +78,7 @@ func TestTimelineShowsHowLongFaultsLast(t *testing.T) {
 		{"no kind", "1", "other:once -", chaos.History{
 			event("1", chaos.Began, ""), event("1", chaos.Asked, "")}},
 	} {
-		if got := edges(newTimeline(test.h), test.lane, bandsOf); got != test.want {
+		if got := describeColumn(newTimeline(test.h), test.lane, bandsOf); got != test.want {
 			t.Errorf("%s: %s, want %s", test.name, got, test.want)
 		}
 	}
@@ -108,8 +108,8 @@ func TestTimelineMarksFailures(t *testing.T) {
 	}
 }
 
-func TestTimelineOmitsNoDamage(t *testing.T) {
-	picture := newTimeline(longRun())
+func TestTimelineKeepsALostUpdateWhenItOmitsEvents(t *testing.T) {
+	picture := newTimeline(longHistory())
 	if n := len(picture.Rows); n > maxRows+maxRows/4 {
 		t.Errorf("%d rows", n)
 	}
@@ -145,7 +145,7 @@ func TestTimelineAcceptsAnyHistory(t *testing.T) {
 	}
 }
 
-func TestTimelineShowsTheEndOfALeaseOnce(t *testing.T) {
+func TestTimelineShowsALeaseExpiryOnce(t *testing.T) {
 	expired := chaos.Event{At: 51 * ms, Actor: "1", Kind: chaos.Expired, Text: "its lease is over"}
 	told := func(h chaos.History) (n int) {
 		for _, row := range newTimeline(h).Rows {
