@@ -27,7 +27,7 @@ func TestBenchPrintsEveryMeasurement(t *testing.T) {
 		peer    = `(` + name + `(\| +\d+ \([\d.]+:1\) )+\|\n)`
 		latency = `(` + name + `\| +` + trips + ` / ` + trips + ` \| +` + trips + ` \|\n)`
 	)
-	wantOutput(t, []string{"bench", "--rounds=1", "--interval=1ms", "--redlock", redlock},
+	assertOutputMatches(t, []string{"bench", "--rounds=1", "--interval=1ms", "--redlock", redlock},
 		`128 callers.*four callers.*one caller.*32 clients`,
 		`Five masters: throughput, 1 to 2 ms`+header+ours+peer+`{6}\n`,
 		`Five masters: throughput, loopback`+header+ours+peer+`{5}\n`,
@@ -43,10 +43,10 @@ func TestBenchPrintsEveryMeasurement(t *testing.T) {
 func TestContendCountsTheAttemptsOfBothLibraries(t *testing.T) {
 	testenv.RedisServer(t)
 	const cells = ` +\| +\d+ / \d+ \| +[\d.]+ \| +[1-9][\d.]+ / [1-9][\d.]+ \|`
-	wantOutput(t, []string{"contend", "--rounds=1", "--interval=500ms", "--processes=3"}, "3, 1ms"+cells, "3, 20ms"+cells)
+	assertOutputMatches(t, []string{"contend", "--rounds=1", "--interval=500ms", "--processes=3"}, "3, 1ms"+cells, "3, 20ms"+cells)
 }
 
-func wantOutput(t *testing.T, args []string, patterns ...string) {
+func assertOutputMatches(t *testing.T, args []string, patterns ...string) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], args...)
 	cmd.Env, cmd.Stderr = append(cmd.Environ(), programVar+"=1"), t.Output()

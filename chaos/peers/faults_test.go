@@ -37,7 +37,7 @@ func TestLockProgramRecoversFromServerFaults(t *testing.T) {
 // testClock steps the clocks of the servers. Only a row in PostgreSQL has a lease that depends on them.
 func testClock(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
 	testenv.Compiler(t)
-	one, two := start(t, "lock", kind.Name), start(t, "lock", kind.Name)
+	one, two := startPeers(t, "lock", kind.Name), startPeers(t, "lock", kind.Name)
 	one.open(t.Name(), 10*time.Minute, addrsOf(c))
 	two.open(t.Name(), 10*time.Minute, addrsOf(c))
 	one.awaitLock()
@@ -65,7 +65,7 @@ func testClock(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
 // testLeaderFault stops or kills the leader, or the only server, while a client has the lock. The lock programs must reply nevertheless. This
 // test would not end if a program waited for the server, because the server returns only after the replies.
 func testLeaderFault(t *testing.T, c *cluster.Cluster, kind locks.Kind, inject, heal func(*cluster.Server, context.Context) error) {
-	clients := []*program{start(t, "lock", kind.Name), start(t, "lock", kind.Name)}
+	clients := []*program{startPeers(t, "lock", kind.Name), startPeers(t, "lock", kind.Name)}
 	for _, client := range clients {
 		client.open(t.Name(), time.Second, addrsOf(c))
 	}
@@ -83,7 +83,7 @@ func testLeaderFault(t *testing.T, c *cluster.Cluster, kind locks.Kind, inject, 
 		}
 	}
 	if len(c.Servers) > 1 {
-		late := start(t, "lock", kind.Name)
+		late := startPeers(t, "lock", kind.Name)
 		late.open(t.Name(), time.Second, addrsOf(c))
 		clients = append(clients, late)
 		grantEach(clients)
@@ -112,7 +112,7 @@ func testRestart(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
 	var last int64
 	grant := func(when string) {
 		t.Helper()
-		client := start(t, "lock", kind.Name)
+		client := startPeers(t, "lock", kind.Name)
 		begin := time.Now()
 		client.open(t.Name(), time.Second, addrsOf(c))
 		opened := time.Now()

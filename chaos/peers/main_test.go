@@ -40,7 +40,7 @@ func TestLockProgramExcludesOtherClients(t *testing.T) {
 			t.Parallel()
 			needServers(t, kind)
 			addrs := systems[kind.Servers]()
-			testLock(t, kind.Token, addrs, func() *program { return start(t, "lock", kind.Name) })
+			testLock(t, kind.Token, addrs, func() *program { return startPeers(t, "lock", kind.Name) })
 		})
 	}
 	t.Run("example", func(t *testing.T) {

@@ -42,8 +42,8 @@ type program struct {
 	lines *bufio.Scanner // of its standard output
 }
 
-// start starts peers with these arguments. It ends with the test.
-func start(t *testing.T, args ...string) *program {
+// startPeers starts peers with these arguments. It ends with the test.
+func startPeers(t *testing.T, args ...string) *program {
 	t.Helper()
 	return startCommand(t, exec.Command(os.Args[0], args...))
 }

@@ -20,18 +20,18 @@ func TestPausedHolderBreaksEveryLockWithALease(t *testing.T) {
 		t.Run(kind.Name, func(t *testing.T) {
 			t.Parallel()
 			needServers(t, kind)
-			r := runOf(t, kind)
-			result := play(t, r, "gc-pause", chaos.NoGuard)
+			r := newRun(t, kind)
+			result := runScenario(t, r, "gc-pause", chaos.NoGuard)
 			if r.Scheme.NoLease {
 				testenv.ErrorIs(t, result.Err, masters.ErrUnsupported)
 				return
 			}
-			expect(t, result, chaos.Breaks)
+			assertOutcome(t, result, chaos.Breaks)
 			guard := chaos.GuardCAS
 			if kind.Token {
 				guard = chaos.GuardReadsWrites
 			}
-			expect(t, play(t, r, "gc-pause", guard), chaos.Holds)
+			assertOutcome(t, runScenario(t, r, "gc-pause", guard), chaos.Holds)
 		})
 	}
 }
@@ -39,15 +39,15 @@ func TestPausedHolderBreaksEveryLockWithALease(t *testing.T) {
 func TestClusterHoldsWithoutItsLeader(t *testing.T) {
 	kind, err := locks.ByName("etcd") // which every machine can run
 	must(t, err)
-	result := play(t, runOf(t, kind), "leader-killed", chaos.NoGuard)
-	expect(t, result, chaos.Holds)
+	result := runScenario(t, newRun(t, kind), "leader-killed", chaos.NoGuard)
+	assertOutcome(t, result, chaos.Holds)
 	if !result.Available {
 		t.Errorf("no client gets the lock afterwards:\n%s", result.History)
 	}
 }
 
-// runOf returns a run with a lock and its servers, without a scenario.
-func runOf(t *testing.T, kind locks.Kind) live.Run {
+// newRun returns a run with a lock and its servers, without a scenario.
+func newRun(t *testing.T, kind locks.Kind) live.Run {
 	r := live.Run{Scheme: chaos.Scheme{Name: kind.Name, Program: command("lock", kind.Name), Masters: kind.Count}}
 	if kind.Servers == "redis" {
 		r.Pool = masters.NewPool(masters.Process, t.TempDir())
@@ -61,7 +61,7 @@ func runOf(t *testing.T, kind locks.Kind) live.Run {
 	return r
 }
 
-func play(t *testing.T, r live.Run, scenario string, guard chaos.Guard) live.Result {
+func runScenario(t *testing.T, r live.Run, scenario string, guard chaos.Guard) live.Result {
 	var err error
 	r.Scenario, err = scenarios.ByName(scenario)
 	must(t, err)
@@ -71,7 +71,7 @@ func play(t *testing.T, r live.Run, scenario string, guard chaos.Guard) live.Res
 	return result
 }
 
-func expect(t *testing.T, result live.Result, want chaos.Outcome) {
+func assertOutcome(t *testing.T, result live.Result, want chaos.Outcome) {
 	t.Helper()
 	if result.Verdict.Outcome != want {
 		t.Errorf("%s, want %s: %+v, %v\n%s", result.Verdict.Outcome, want, result.Verdict, result.Err, result.History)

@@ -34,7 +34,7 @@ func TestFormatPercentilesCountsRoundTripsOfTheQuorum(t *testing.T) {
 	}
 }
 
-func TestNonstopGivesEachClientItsOwnCallers(t *testing.T) {
+func TestTightLoopGivesEachClientItsOwnCallers(t *testing.T) {
 	var calls [3]atomic.Int64
 	var clients []locker
 	for i := range calls {

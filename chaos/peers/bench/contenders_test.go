@@ -38,7 +38,7 @@ func TestFailedReleaseOnRedisDoesNotCount(t *testing.T) {
 				client, err := c.connect(newClosers(t), endpoints{masters: servers.addrs()})
 				must(t, err)
 
-				wantNoPair(t, client, func() error { return sendToAll(command...) })
+				assertPairNotCounted(t, client, func() error { return sendToAll(command...) })
 			})
 		}
 	}
@@ -57,7 +57,7 @@ func TestFailedReleaseOnEtcdDoesNotCount(t *testing.T) {
 	client, err := onEtcd.connect(&connection, endpoints{etcd: server.Clients[0].Addr().String()})
 	must(t, err)
 
-	wantNoPair(t, client, connection.close)
+	assertPairNotCounted(t, client, connection.close)
 }
 
 func TestFailedReleaseFailsEveryLoad(t *testing.T) {
@@ -91,9 +91,9 @@ func neverReleases(context.Context, string) (func() error, error) {
 	return func() error { return errRelease }, nil
 }
 
-// wantNoPair injects a fault while client holds a lock. It checks that the measurement fails and
+// assertPairNotCounted injects a fault while client holds a lock. It checks that the measurement fails and
 // does not count the pair.
-func wantNoPair(t *testing.T, client locker, fault func() error) {
+func assertPairNotCounted(t *testing.T, client locker, fault func() error) {
 	t.Helper()
 	ctx := testenv.Bounded(t)
 	must(t, warmUp(ctx, []locker{client}, 1))

@@ -135,7 +135,7 @@ func TestCallsReturnTheErrorsOfTheTable(t *testing.T) {
 	testenv.ErrorIs(t, lost.Release(ctx), redlock.ErrLost)
 }
 
-func TestRightsOfThePageSufficeForTheCheckAndForAnotherProcess(t *testing.T) {
+func TestDocumentedPermissionsAllowStartStatusAndRevoke(t *testing.T) {
 	t.Parallel()
 	rdb, ctx := startServer(t), testenv.Bounded(t)
 	other := newClient(t, rdb)
