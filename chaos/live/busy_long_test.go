@@ -3,9 +3,11 @@
 package live
 
 import (
-	"errors"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
@@ -16,33 +18,40 @@ import (
 
 func TestPlayUntilReachedWaitsLongerForSlowMasters(t *testing.T) {
 	scheme, err := schemes.ByName("redlock-one")
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	slow := chaos.Scenario{TTL: time.Minute, Play: func(s *chaos.Script) {
-		s.Client(1).SetDistance(schemes.MasterTimeout(time.Minute, 0)*11/20, "A")
+		oneWay := schemes.MasterTimeout(time.Minute, 0) * 11 / 20 // a round trip exceeds the timeout by 10%
+		s.Client(1).SetDistance(oneWay, "A")
 		s.Client(1).TryAcquire()
 		s.ExpectHolders(1)
 		s.Client(1).Leave()
-	}, Expect: map[string]chaos.Expectation{scheme.Name: {chaos.NoGuard: chaos.Holds}}}
+	}}
+	slow.Expect = map[string]chaos.Expectation{scheme.Name: {chaos.NoGuard: chaos.Holds}}
 	r := Run{Pool: masterstest.NewPool(t, embedded.Kind), Scenario: slow, Scheme: scheme, Guard: chaos.NoGuard}
+
 	result, _, err := PlayUntilReached(testenv.Bounded(t), r, func(Result) {})
-	testenv.NoError(t, errors.Join(err, result.Err))
+
+	require.NoError(t, err)
+	assert.NoError(t, result.Err)
 }
 
-// The program grants only a lease above 1 ms. With a lease of 1 ms, even the timers of an idle machine are late enough to count as a stall.
+// The program grants only a lease above 1 ms. With a lease of 1 ms, even the timers of an idle
+// machine are late enough to count as a stall.
 func TestPlayChecksAvailabilityAgainAfterAStall(t *testing.T) {
 	t.Parallel()
 	const program = `sh -c 'granted=true; while read request; do
 		case $request in *ttl_ms\":1,*) granted=false; esac
 		echo "{\"granted\":$granted}"
 	done'`
+
 	result, err := Play(testenv.Bounded(t), Run{
 		Pool:     masterstest.NewPool(t, embedded.Kind),
 		Scenario: chaos.Scenario{TTL: time.Millisecond, Play: func(*chaos.Script) {}},
 		Scheme:   chaos.Scheme{Name: "mine", Program: program, Masters: 1},
 		Guard:    chaos.NoGuard,
 	})
-	testenv.NoError(t, errors.Join(err, result.Err))
-	if !result.Available {
-		t.Errorf("the lock is reported as unavailable\n%s", result.History)
-	}
+
+	require.NoError(t, err)
+	require.NoError(t, result.Err)
+	assert.True(t, result.Available, "history:\n%s", result.History)
 }

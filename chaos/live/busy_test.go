@@ -1,9 +1,10 @@
 package live
 
 import (
-	"errors"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
@@ -11,33 +12,53 @@ import (
 
 func TestStallExcusesOnlyWhatItCanCause(t *testing.T) {
 	const long, medium, short = 150 * time.Millisecond, 50 * time.Millisecond, time.Millisecond
-	held, damaged := check.Verdict{Outcome: chaos.Holds}, check.Verdict{Outcome: chaos.Breaks, Corruptions: 1}
-	r := Run{Scheme: chaos.Scheme{Name: "lock"}, Guard: chaos.NoGuard,
-		Scenario: chaos.Scenario{TTL: 400 * time.Millisecond, Expect: map[string]chaos.Expectation{"lock": chaos.Everywhere(chaos.Holds)}}}
-	guarded, program := r, r
-	guarded.Guard, program.Scheme = chaos.GuardReadsWrites, chaos.Scheme{Name: "mine", Program: "mine"}
-	rule := program
+	held := check.Verdict{Outcome: chaos.Holds}
+	corrupt := check.Verdict{Outcome: chaos.Breaks, Corruptions: 1}
+
+	builtIn := Run{
+		Scheme: chaos.Scheme{Name: "lock"},
+		Guard:  chaos.NoGuard,
+		Scenario: chaos.Scenario{
+			TTL:    400 * time.Millisecond,
+			Expect: map[string]chaos.Expectation{"lock": chaos.Everywhere(chaos.Holds)},
+		},
+	}
+	guarded := builtIn
+	guarded.Guard = chaos.GuardReadsWrites
+	program := builtIn // a lock program has no expected outcome
+	program.Scheme = chaos.Scheme{Name: "mine", Program: "mine"}
+	rule := program // in a rule, a single timeout can hide a bug
 	rule.Scenario.Rule = true
-	for name, test := range map[string]struct {
+
+	tests := []struct {
+		name    string
 		run     Run
 		verdict check.Verdict
 		stall   time.Duration
 		excused bool
 	}{
-		"expected":             {r, held, long, false},
-		"unexpected":           {r, damaged, long, true},
-		"short stall":          {r, damaged, short, false},
-		"long timeouts":        {r.doubled().doubled(), damaged, long, false},
-		"damage under a guard": {guarded, damaged, long, false},
-		"no expectation":       {program, held, long, true},
-		"far below the lease":  {program, held, medium, false},
-		"a hidden mistake":     {rule, held, medium, true},
-		"a rule that holds":    {rule, held, short, false},
-	} {
-		got := test.run.discountIfStalled(Result{Verdict: test.verdict, Stall: test.stall})
-		if errors.Is(got.Err, ErrBusy) != test.excused || (got.Verdict.Outcome == chaos.Inconclusive) != test.excused {
-			t.Errorf("%s: %s, %v", name, got.Verdict.Outcome, got.Err)
-		}
+		{name: "expected outcome", run: builtIn, verdict: held, stall: long},
+		{name: "unexpected outcome", run: builtIn, verdict: corrupt, stall: long, excused: true},
+		{name: "short stall", run: builtIn, verdict: corrupt, stall: short},
+		{name: "long timeouts", run: builtIn.doubled().doubled(), verdict: corrupt, stall: long},
+		{name: "corruption despite a guard", run: guarded, verdict: corrupt, stall: long},
+		{name: "no expectation", run: program, verdict: held, stall: long, excused: true},
+		{name: "stall far below the lease", run: program, verdict: held, stall: medium},
+		{name: "stall may hide a bug", run: rule, verdict: held, stall: medium, excused: true},
+		{name: "rule holds", run: rule, verdict: held, stall: short},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			got := tt.run.discountIfStalled(Result{Verdict: tt.verdict, Stall: tt.stall})
+
+			if tt.excused {
+				assert.ErrorIs(t, got.Err, ErrBusy)
+				assert.Equal(t, chaos.Inconclusive, got.Verdict.Outcome)
+			} else {
+				assert.NotErrorIs(t, got.Err, ErrBusy)
+				assert.NotEqual(t, chaos.Inconclusive, got.Verdict.Outcome)
+			}
+		})
 	}
 }
 
@@ -49,11 +70,6 @@ func TestDoubledChangesOnlyACopyOfTheSentinelSettings(t *testing.T) {
 
 	retry := r.doubled()
 
-	if shared != original {
-		t.Errorf("the shared settings: got %+v, want %+v", shared, original)
-	}
-	want := chaos.Sentinel{DownAfter: 2, Lag: 4, Wait: 6, MaxLag: 8}
-	if got := *retry.Scenario.Sentinel; got != want {
-		t.Errorf("the retry's settings: got %+v, want %+v", got, want)
-	}
+	assert.Equal(t, original, shared)
+	assert.Equal(t, chaos.Sentinel{DownAfter: 2, Lag: 4, Wait: 6, MaxLag: 8}, *retry.Scenario.Sentinel)
 }

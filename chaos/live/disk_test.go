@@ -4,16 +4,20 @@ package live_test
 
 import (
 	"context"
-	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// recordingKind notes the persistence of the masters that it prepares.
+// recordingKind records the persistence of the masters that it prepares.
 type recordingKind struct {
 	masters.Kind
 	prepared []masters.Persistence
@@ -26,11 +30,13 @@ func (k *recordingKind) Prepare(ctx context.Context, dir string, p masters.Persi
 
 func TestMeasureDiskUsesMastersWithAndWithoutFsync(t *testing.T) {
 	scheme, err := schemes.ByName("setnx")
-	must(t, err)
+	require.NoError(t, err)
 	kind := &recordingKind{Kind: embedded.Kind}
-	costs, err := live.MeasureDisk(bounded(t), live.Run{Pool: newPool(t, kind), Scheme: scheme})
-	must(t, err)
-	if !slices.Equal(kind.prepared, []masters.Persistence{masters.NoPersistence, masters.AOFAlways}) || costs[0].Memory.Median <= 0 || costs[1].Fsync.Median <= 0 {
-		t.Errorf("%+v on %v", costs, kind.prepared)
-	}
+
+	costs, err := live.MeasureDisk(testenv.Bounded(t), live.Run{Pool: masterstest.NewPool(t, kind), Scheme: scheme})
+
+	require.NoError(t, err)
+	assert.Equal(t, []masters.Persistence{masters.NoPersistence, masters.AOFAlways}, kind.prepared)
+	assert.Positive(t, costs[0].Memory.Median, "throughput of one caller without persistence")
+	assert.Positive(t, costs[1].Fsync.Median, "throughput of many callers with fsync")
 }

@@ -1,10 +1,11 @@
 package live
 
 import (
-	"errors"
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
@@ -16,8 +17,9 @@ import (
 // The lease outlasts the test, so only the fault can explain why master C lacks the lock's key.
 func TestFaultLeavesOnlyItsMasterWithoutTheKey(t *testing.T) {
 	scheme, err := schemes.ByName("redlock")
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	others := []string{"A", "B", "D", "E"}
+
 	for name, acquireWithFault := range map[string]func(*chaos.Script){
 		"kill": func(s *chaos.Script) {
 			s.Client(1).Acquire()
@@ -51,13 +53,14 @@ func TestFaultLeavesOnlyItsMasterWithoutTheKey(t *testing.T) {
 				Guard:     chaos.NoGuard,
 				doublings: 3, // longer timeouts, for a busy machine
 			}
+
 			result, _, err := PlayUntilReached(testenv.Bounded(t), run, func(missed Result) {
 				t.Logf("not reached: %v", missed.Err)
 			})
-			testenv.NoError(t, errors.Join(err, result.Err))
-			if !slices.Equal(withKey, others) {
-				t.Errorf("masters %v have the key, want %v\n%s", withKey, others, result.History)
-			}
+
+			require.NoError(t, err)
+			require.NoError(t, result.Err)
+			assert.Equal(t, others, withKey, "history:\n%s", result.History)
 		})
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 )
 
-// onEveryKind runs a test on every kind of masters, one after the other.
+// onEveryKind runs test on every kind of master, including containers, one kind at a time.
 func onEveryKind(t *testing.T, test func(t *testing.T, c masters.Config)) {
 	for _, kind := range kinds.All() {
 		t.Run(kind.String(), func(t *testing.T) {
@@ -25,7 +25,7 @@ func onEveryKind(t *testing.T, test func(t *testing.T, c masters.Config)) {
 
 func TestFullPlayEndsAsExpected(t *testing.T) {
 	onEveryKind(t, func(t *testing.T, c masters.Config) {
-		pool := newPool(t, c.Kind)
+		pool := masterstest.NewPool(t, c.Kind)
 		tests := map[string]func(*testing.T){}
 		for _, scenario := range scenarios.All() {
 			for scheme := range scenario.Expect {
@@ -36,19 +36,23 @@ func TestFullPlayEndsAsExpected(t *testing.T) {
 				}
 			}
 		}
+
 		runInParallel(t, tests)
 	})
 }
 
 func TestFullHolderSeesItsLossBeforeAnotherClientIsGranted(t *testing.T) {
-	onEveryKind(t, func(t *testing.T, c masters.Config) { checkLossIsSeenInTime(t, c, 20) })
+	const runs = 20
+	onEveryKind(t, func(t *testing.T, c masters.Config) { checkLossIsSeenInTime(t, c, runs) })
 }
 
 func TestFullSentinelsFailOverAsSimulatedAtTheirDefaults(t *testing.T) {
 	masterstest.Need(t, masters.Process)
-	pool, tests := newPool(t, masters.Process), map[string]func(*testing.T){}
+	pool := masterstest.NewPool(t, masters.Process)
+	tests := map[string]func(*testing.T){}
 	for _, scheme := range []string{"single", "redlock-one"} {
 		tests[scheme] = func(t *testing.T) { checkFailoverTime(t, pool, scheme, chaos.Sentinel{}) }
 	}
+
 	runInParallel(t, tests)
 }

@@ -2,27 +2,27 @@ package live_test
 
 import (
 	"os/exec"
-	"slices"
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Real runs are evidence for the simulation only if they do not depend on it.
 func TestLiveImportsNoSimulation(t *testing.T) {
 	const module = "github.com/quorumlock/quorumlock/"
-	out, err := exec.CommandContext(t.Context(), "go", "list", "-f", `{{.ImportPath}} {{join .Deps " "}}`, "./...").Output()
-	testenv.NoError(t, err)
-	if !strings.HasPrefix(string(out), module+"chaos/live ") {
-		t.Fatalf("go list reports %q", out)
-	}
+	const format = `{{.ImportPath}} {{join .Deps " "}}`
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-f", format, "./...").Output()
+	require.NoError(t, err)
+	firstPackage, _, _ := strings.Cut(string(out), " ")
+	require.Equal(t, module+"chaos/live", firstPackage)
+
 	for line := range strings.Lines(string(out)) {
 		paths := strings.Fields(line)
+		importer, dependencies := paths[0], paths[1:]
 		for _, simulation := range []string{"chaos/sim", "redlock/internal/simredis", "redlock/transport/memory"} {
-			if slices.Contains(paths[1:], module+simulation) {
-				t.Errorf("%s imports %s", paths[0], simulation)
-			}
+			assert.NotContains(t, dependencies, module+simulation, "dependencies of %s", importer)
 		}
 	}
 }

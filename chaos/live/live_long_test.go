@@ -11,17 +11,20 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/external/testlock"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds/kindstest"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/live/resource"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
@@ -29,7 +32,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// differingGuards returns guards with different expected outcomes. "make chaos" plays all guards.
+// differingGuards returns one guard for each expected outcome, and always full fencing. "make
+// chaos" runs all guards.
 func differingGuards(s chaos.Scenario, scheme string) (guards []chaos.Guard) {
 	seen := map[chaos.Outcome]bool{}
 	for _, guard := range s.Guards(scheme) {
@@ -41,9 +45,11 @@ func differingGuards(s chaos.Scenario, scheme string) (guards []chaos.Guard) {
 	return guards
 }
 
-// runInParallel runs subtests, more at once than there are processors, because they mostly wait for leases to end.
+// runInParallel runs more subtests at once than there are CPUs, because they mostly wait for leases
+// to expire.
 func runInParallel(t *testing.T, tests map[string]func(*testing.T)) {
-	free := make(chan struct{}, min(3*runtime.GOMAXPROCS(0), 20)) // the limits on processes and ports do not grow with the CPUs
+	const maxRuns = 20 // the limits on processes and ports do not grow with the CPUs
+	free := make(chan struct{}, min(3*runtime.GOMAXPROCS(0), maxRuns))
 	var all sync.WaitGroup
 	for name, test := range tests {
 		free <- struct{}{}
@@ -55,76 +61,93 @@ func runInParallel(t *testing.T, tests map[string]func(*testing.T)) {
 	all.Wait()
 }
 
-// This test plays each scenario once, with redlock if possible. The simulation plays all schemes and guards, and so does
-// TestFullPlayEndsAsExpected.
+// This test runs each scenario once, with redlock if possible. The simulation and
+// TestFullPlayEndsAsExpected cover the other schemes and guards.
 func TestPlayEndsAsExpected(t *testing.T) {
-	pool := newPool(t, masterstest.ProcessOrEmbedded(t))
+	pool := masterstest.NewPool(t, masterstest.ProcessOrEmbedded(t))
 	tests := map[string]func(*testing.T){}
 	for _, scenario := range scenarios.All() {
 		scheme := "redlock"
-		if _, about := scenario.Expect[scheme]; !about {
+		if _, ok := scenario.Expect[scheme]; !ok {
 			scheme = slices.Min(slices.Collect(maps.Keys(scenario.Expect)))
 		}
 		guard := differingGuards(scenario, scheme)[0]
-		tests[fmt.Sprintf("%s/%s/%s", scenario.Name, scheme, guard)] = func(t *testing.T) { checkOutcome(t, pool, scenario, scheme, guard) }
+		tests[fmt.Sprintf("%s/%s/%s", scenario.Name, scheme, guard)] = func(t *testing.T) {
+			checkOutcome(t, pool, scenario, scheme, guard)
+		}
 	}
+
 	runInParallel(t, tests)
 }
 
+// checkOutcome runs a scenario, and checks that it has the expected outcome for the expected reason.
 func checkOutcome(t *testing.T, pool *masters.Pool, scenario chaos.Scenario, scheme string, guard chaos.Guard) {
 	want := scenario.Expect[scheme][guard]
+
 	result := runScenario(t, pool, scenario.Name, scheme, guard)
-	v := result.Verdict
+
+	verdict, details := result.Verdict, describe(result)
 	if errors.Is(result.Err, masters.ErrKind) {
-		if pool.String() != embedded.Kind.String() || v.Outcome != chaos.Inconclusive {
-			t.Errorf("%+v: %v", v, result.Err)
-		}
+		assert.Equal(t, embedded.Kind.String(), pool.String(), "only embedded masters may lack a fault: %v", result.Err)
+		assert.Equal(t, chaos.Inconclusive, verdict.Outcome, details)
 		return
 	}
 	if errors.Is(result.Err, masters.ErrUnsupported) {
-		testenv.Compiler(t) // no other lack excuses it
+		testenv.Compiler(t) // a missing compiler is the only reason to skip
 	}
-	if v.Outcome != want || result.Err != nil || !result.Available && v.Deadlocks == 0 {
-		t.Errorf("want %s: %+v, not reached because of: %v, available afterwards: %v\n%s", want, v, result.Err, result.Available, result.History)
+	assertOutcome(t, want, result)
+	if verdict.Deadlocks == 0 {
+		assert.True(t, result.Available, details)
 	}
-	lock, _ := schemes.ByName(scheme)
-	lost := v.Overlaps > 0 && (v.LostUpdates > 0 || lock.SeveralHolders) // their scenarios have no second writer
-	if want == chaos.Breaks && guard == chaos.NoGuard && v.Deadlocks+v.Orphans == 0 && scenario.Items == 0 && !lost {
-		t.Errorf("it breaks without two holders at once and a lost update: %+v\n%s", v, result.History)
+
+	breaksUnguarded := want == chaos.Breaks && guard == chaos.NoGuard
+	stuck := verdict.Deadlocks+verdict.Orphans > 0
+	if breaksUnguarded && !stuck && scenario.Items == 0 {
+		assert.Positive(t, verdict.Overlaps, details)
+		lock, err := schemes.ByName(scheme)
+		require.NoError(t, err)
+		if !lock.SeveralHolders { // scenarios with several holders have no second writer
+			assert.Positive(t, verdict.LostUpdates, details)
+		}
 	}
 }
 
 // In consul #18271 the holder learns of the loss seconds after another client has the lock.
 func TestHolderSeesItsLossBeforeAnotherClientIsGrantedOnEachKind(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) { checkLossIsSeenInTime(t, c, 1) })
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) { checkLossIsSeenInTime(t, c, 1) })
 }
 
+// checkLossIsSeenInTime checks, in several runs, that a partitioned holder stops working before the
+// next client acquires the lock.
 func checkLossIsSeenInTime(t *testing.T, c masters.Config, runs int) {
-	pool := newPool(t, c.Kind)
+	pool := masterstest.NewPool(t, c.Kind)
 	tests := map[string]func(*testing.T){}
 	for n := range runs {
 		tests[fmt.Sprint(n)] = func(t *testing.T) {
-			h := runScenario(t, pool, "watchdog-cut", "redlock-watchdog", chaos.NoGuard).History
-			left, came := requireEvent(t, h, "1", chaos.Left), requireEvent(t, h, "2", chaos.Acquired)
-			if left.At >= came.At {
-				t.Errorf("the holder sees its loss at %v, and another client has the lock at %v\n%s", left.At, came.At, h)
-			}
+			result := runScenario(t, pool, "watchdog-cut", "redlock-watchdog", chaos.NoGuard)
+
+			loss := requireEvent(t, result.History, "1", chaos.Left)
+			nextGrant := requireEvent(t, result.History, "2", chaos.Acquired)
+			assert.Less(t, loss.At, nextGrant.At, "history:\n%s", result.History)
 		}
 	}
+
 	runInParallel(t, tests)
 }
 
 // Redis documentation, "Why failover-based implementations are not enough". Tokens do not help either.
 func TestFailoverGrantsTheSameTokenTwiceOnEachKind(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) {
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		if c.Kind == embedded.Kind {
-			return // which has no replicas
+			return // embedded masters have no replicas
 		}
-		result := runScenario(t, newPool(t, c.Kind), "failover", "single-failover", chaos.GuardReadsWrites)
-		one, two := requireEvent(t, result.History, "1", chaos.Acquired), requireEvent(t, result.History, "2", chaos.Acquired)
-		if one.Token != two.Token || result.Verdict.LostUpdates == 0 {
-			t.Errorf("%+v\n%s", result.Verdict, result.History)
-		}
+
+		result := runScenario(t, masterstest.NewPool(t, c.Kind), "failover", "single-failover", chaos.GuardReadsWrites)
+
+		before := requireEvent(t, result.History, "1", chaos.Acquired)
+		after := requireEvent(t, result.History, "2", chaos.Acquired)
+		assert.Equal(t, before.Token, after.Token, describe(result))
+		assert.Positive(t, result.Verdict.LostUpdates, describe(result))
 	})
 }
 
@@ -133,142 +156,154 @@ func TestPlayReportsAFaultThatTheMachineCannotInject(t *testing.T) {
 	// A machine with redis-server and no C compiler cannot step a server's clock.
 	t.Setenv(testenv.ServerVar, server)
 	t.Setenv("PATH", t.TempDir())
-	if _, err := exec.LookPath("cc"); err == nil {
-		t.Fatal("there is a compiler after all")
-	}
-	result := runScenario(t, newPool(t, masters.Process), "clock-jump", "redlock", chaos.NoGuard)
-	if result.Verdict.Outcome != chaos.Inconclusive || !errors.Is(result.Err, masters.ErrUnsupported) {
-		t.Errorf("%+v, %v", result.Verdict, result.Err)
-	}
+	_, err := exec.LookPath("cc")
+	require.Error(t, err, "the compiler must be hidden")
+
+	result := runScenario(t, masterstest.NewPool(t, masters.Process), "clock-jump", "redlock", chaos.NoGuard)
+
+	assert.ErrorIs(t, result.Err, masters.ErrUnsupported)
+	assert.Equal(t, chaos.Inconclusive, result.Verdict.Outcome)
 }
 
-// The program serves only its first client.
 func TestPlayReportsALockProgramThatFailsAfterTheRun(t *testing.T) {
-	program := `sh -c 'mkdir "$0" || exit 1; while read request; do echo "{\"granted\":true}"; done' ` + filepath.Join(t.TempDir(), "served")
-	result, err := live.Play(bounded(t), live.Run{
-		Pool:     newPool(t, embedded.Kind),
+	// The program serves only its first client, because mkdir fails from then on.
+	const script = `sh -c 'mkdir "$0" || exit 1; while read request; do echo "{\"granted\":true}"; done' `
+	program := script + filepath.Join(t.TempDir(), "served")
+
+	result, err := live.Play(testenv.Bounded(t), live.Run{
+		Pool:     masterstest.NewPool(t, embedded.Kind),
 		Scenario: chaos.Scenario{TTL: time.Second, Play: func(s *chaos.Script) { s.Client(1).Acquire() }},
 		Scheme:   chaos.Scheme{Name: "mine", Program: program, Masters: 1},
 		Guard:    chaos.NoGuard,
 	})
-	must(t, err)
-	if result.Err != nil || result.Available {
-		t.Errorf("available %v, %v", result.Available, result.Err)
-	}
-	const want = "no client could get the lock after the run"
-	if got := result.History[len(result.History)-1]; !strings.HasPrefix(got.Text, want) {
-		t.Errorf("the last event: got %q, want %q", got, want)
-	}
+
+	require.NoError(t, err)
+	assert.NoError(t, result.Err)
+	assert.False(t, result.Available)
+	lastEvent := result.History[len(result.History)-1]
+	assert.Regexp(t, "^no client could get the lock after the run", lastEvent.Text)
 }
 
 func TestPlayLeavesNothingWhenItIsInterruptedOnEachKind(t *testing.T) {
 	testenv.LeavesNoGoroutine(t)
-	onEachKind(t, func(t *testing.T, c masters.Config) {
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		pool := masters.NewPool(c.Kind, c.Dir)
-		ctx, interrupt := context.WithCancelCause(bounded(t))
-		wanted := errors.New("interrupted by the test")
-		sc, _ := scenarios.ByName("gc-pause")
-		sm, _ := schemes.ByName("redlock")
-		_, err := live.Play(ctx, live.Run{Pool: pool, Scenario: sc, Scheme: sm, Guard: chaos.NoGuard, Each: func(e chaos.Event) {
-			if e.Kind == chaos.Began { // client 1 is stopped
-				interrupt(wanted)
+		ctx, interrupt := context.WithCancelCause(testenv.Bounded(t))
+		errInterrupted := errors.New("interrupted by the test")
+		run := newRun(t, pool, "gc-pause", "redlock", chaos.NoGuard)
+		run.Each = func(e chaos.Event) {
+			if e.Kind == chaos.Began { // client 1 is now paused
+				interrupt(errInterrupted)
 			}
-		}})
-		if !errors.Is(err, wanted) {
-			t.Errorf("the error is %v", err)
 		}
-		must(t, pool.Close())
-		if pid, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil); !errors.Is(err, syscall.ECHILD) {
-			t.Errorf("a child process is left: %d, %v", pid, err)
-		}
+
+		_, err := live.Play(ctx, run)
+
+		assert.ErrorIs(t, err, errInterrupted)
+		require.NoError(t, pool.Close())
+		pid, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil)
+		assert.ErrorIs(t, err, syscall.ECHILD, "a child process is left; Wait4 returned %d", pid)
 	})
 }
 
 func TestRunsOnOnePoolReuseItsMastersOnEachKind(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) {
-		p := newPool(t, c.Kind)
-		var first *masters.Master
-		for range 2 {
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+		p := masterstest.NewPool(t, c.Kind)
+		var used [2]*masters.Master
+
+		for i := range used {
 			result := runScenario(t, p, "crash-aof", "redlock", chaos.NoGuard)
-			if result.Err != nil || result.Verdict.Outcome != chaos.Holds {
-				t.Fatalf("%+v, not reached because of: %v\n%s", result.Verdict, result.Err, result.History)
-			}
-			all, err := p.Take(bounded(t), 1, masters.AOFAlways)
-			must(t, err)
-			if first != nil && all[0] != first {
-				t.Error("the second run had other masters")
-			}
-			first = all[0]
-			must(t, p.Return(all))
+			require.NoError(t, result.Err, describe(result))
+			require.Equal(t, chaos.Holds, result.Verdict.Outcome, describe(result))
+
+			all, err := p.Take(testenv.Bounded(t), 1, masters.AOFAlways)
+			require.NoError(t, err)
+			used[i] = all[0]
+			require.NoError(t, p.Return(all))
 		}
+
+		assert.Same(t, used[0], used[1])
 	})
 }
 
 func TestPlayOnExistingMastersDeletesOnlyItsOwnKeys(t *testing.T) {
 	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
-	p := newPool(t, masters.Existing(urls))
-	first, err := masters.NewClient(urls[0])
-	must(t, err)
-	defer first.Close()
-	masterstest.Do(t, first, "SET", "quorumlock-chaos", "of another user")
+	p := masterstest.NewPool(t, masters.Existing(urls))
+	owner, err := masters.NewClient(urls[0])
+	require.NoError(t, err)
+	defer owner.Close()
+	masterstest.Do(t, owner, "SET", "quorumlock-chaos", "of another user")
+
 	for _, scheme := range []string{"single", "redlock"} {
 		result := runScenario(t, p, "gc-pause", scheme, chaos.GuardReadsWrites)
-		if result.Err != nil || !result.Available || result.Verdict.Outcome != chaos.Holds {
-			t.Errorf("%+v, not reached because of: %v\n%s", result.Verdict, result.Err, result.History)
-		}
-		if keys := masterstest.Do(t, first, "KEYS", "*"); keys != "quorumlock-chaos" {
-			t.Errorf("the keys are %q", keys)
-		}
+
+		assertOutcome(t, chaos.Holds, result)
+		assert.True(t, result.Available, describe(result))
+		assert.Equal(t, "quorumlock-chaos", masterstest.Do(t, owner, "KEYS", "*"), "keys after a run of %s", scheme)
 	}
+
+	// The harness must not touch the clocks of these masters either.
 	result := runScenario(t, p, "clock-jump", "redlock", chaos.NoGuard)
-	testenv.ErrorIs(t, result.Err, masters.ErrUnsupported)
-	if result.Verdict.Outcome != chaos.Inconclusive {
-		t.Errorf("%+v", result.Verdict)
-	}
+	require.ErrorIs(t, result.Err, masters.ErrUnsupported)
+	assert.Equal(t, chaos.Inconclusive, result.Verdict.Outcome)
 }
 
 func TestPlayUsesRealResources(t *testing.T) {
 	t.Run("file", func(t *testing.T) {
 		stores, err := resource.Files()
-		must(t, err)
+		require.NoError(t, err)
 		checkGuardProtects(t, stores)
 	})
+
 	t.Run("redis", func(t *testing.T) {
 		m := masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1})[0]
 		stores, err := resource.Redis(m.URL(m.Addr()), "test")
-		must(t, err)
+		require.NoError(t, err)
 		checkGuardProtects(t, stores)
 	})
+
 	t.Run("postgres", func(t *testing.T) {
-		stores, err := resource.StartPostgres(bounded(t))
+		stores, err := resource.StartPostgres(testenv.Bounded(t))
 		if errors.Is(err, masters.ErrUnsupported) {
 			testenv.Missing(t, err.Error())
 		}
-		must(t, err)
+		require.NoError(t, err)
 		checkGuardProtects(t, stores)
 	})
 }
 
+// checkGuardProtects checks that a paused holder corrupts a store only without a guard. It closes
+// stores.
 func checkGuardProtects(t *testing.T, stores resource.Stores) {
-	pool := newPool(t, embedded.Kind)
-	for guard, want := range map[chaos.Guard]chaos.Outcome{chaos.NoGuard: chaos.Breaks, chaos.GuardReadsWrites: chaos.Holds} {
-		result := runScenarioOn(t, stores, pool, "gc-pause", "redlock", guard)
-		if result.Verdict.Outcome != want || result.Err != nil || want == chaos.Holds && result.Verdict.Refusals != 1 {
-			t.Errorf("%v, guard %s: %+v, %v\n%s", stores, guard, result.Verdict, result.Err, result.History)
-		}
-	}
-	must(t, stores.Close())
+	pool := masterstest.NewPool(t, embedded.Kind)
+
+	unguarded := runScenarioOn(t, stores, pool, "gc-pause", "redlock", chaos.NoGuard)
+	guarded := runScenarioOn(t, stores, pool, "gc-pause", "redlock", chaos.GuardReadsWrites)
+
+	assertOutcome(t, chaos.Breaks, unguarded)
+	assertOutcome(t, chaos.Holds, guarded)
+	assert.Equal(t, 1, guarded.Verdict.Refusals, describe(guarded))
+	require.NoError(t, stores.Close())
 }
 
-// The lock asks its masters in turn. The harness waits 10 ms for requests to the others, which is long for such a lease.
+// The lock program asks its masters one at a time. The harness holds the first request for 10 ms
+// while it waits for the others, and with such a short lease, that request may time out.
 func TestInterruptIsInconclusiveIfARequestMayHaveTimedOut(t *testing.T) {
-	scenario := chaos.Scenario{TTL: 150 * time.Millisecond, Play: func(s *chaos.Script) { s.Client(1).Interrupt(chaos.CallAcquire, 1) }}
-	scheme := chaos.Scheme{Name: "mine", Program: testlock.Command(3, "in-turn"), Masters: 3}
-	run := live.Run{Pool: masterstest.NewPool(t, embedded.Kind), Scenario: scenario, Scheme: scheme, Guard: chaos.NoGuard}
-	result, err := live.Play(testenv.Bounded(t), run)
-	must(t, err)
-	testenv.ErrorIs(t, result.Err, live.ErrBusy)
-	if result.Verdict.Outcome != chaos.Inconclusive {
-		t.Errorf("the outcome is %s", result.Verdict.Outcome)
+	scenario := chaos.Scenario{
+		TTL:  150 * time.Millisecond,
+		Play: func(s *chaos.Script) { s.Client(1).Interrupt(chaos.CallAcquire, 1) },
 	}
+	scheme := chaos.Scheme{Name: "mine", Program: testlock.Command(3, "in-turn"), Masters: 3}
+	run := live.Run{
+		Pool:     masterstest.NewPool(t, embedded.Kind),
+		Scenario: scenario,
+		Scheme:   scheme,
+		Guard:    chaos.NoGuard,
+	}
+
+	result, err := live.Play(testenv.Bounded(t), run)
+
+	require.NoError(t, err)
+	require.ErrorIs(t, result.Err, live.ErrBusy)
+	assert.Equal(t, chaos.Inconclusive, result.Verdict.Outcome)
 }

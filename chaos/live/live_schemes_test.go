@@ -6,15 +6,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// inTurn lets two clients acquire the lock in turn, and try it while the other has it. The lease is long, so that only a release
-// can let the other client in.
+// In the scenario inTurn, two clients acquire the lock in turn, and each tries it while the other
+// holds it. The lease is long, so only a release can let the other client in.
 var inTurn = chaos.Scenario{
 	Name: "in-turn",
 	TTL:  time.Minute,
@@ -35,27 +40,35 @@ var inTurn = chaos.Scenario{
 func TestPlayLetsProcessesAcquireInTurnWithEveryScheme(t *testing.T) {
 	for _, scheme := range schemes.All() {
 		t.Run(scheme.Name, func(t *testing.T) {
-			pool := newPool(t, embedded.KindWithUptime(5*time.Hour)) // some schemes ignore young masters
-			result, err := live.Play(bounded(t), live.Run{Pool: pool, Scenario: inTurn, Scheme: scheme, Guard: chaos.NoGuard})
-			must(t, err)
+			pool := masterstest.NewPool(t, embedded.KindWithUptime(5*time.Hour)) // some schemes ignore young masters
 			want := chaos.Holds
 			if scheme.Name == "no-lock" || scheme.Name == "local-mutex" {
 				want = chaos.Breaks // they do not keep other processes out
 			}
-			if result.Err != nil || !result.Available || result.Verdict.Outcome != want {
-				t.Errorf("%+v, not reached because of: %v, available afterwards: %v\n%s",
-					result.Verdict, result.Err, result.Available, result.History)
-			}
-			tokens := map[int16]redlock.Token{} // by slot
-			for _, e := range result.History {
-				if e.Kind == chaos.Acquired {
-					if last := tokens[e.Slot]; last != 0 && e.Token <= last {
-						t.Errorf("token %d comes after %d", e.Token, last)
-					}
-					tokens[e.Slot] = e.Token
-				}
-			}
+			run := live.Run{Pool: pool, Scenario: inTurn, Scheme: scheme, Guard: chaos.NoGuard}
+
+			result, err := live.Play(testenv.Bounded(t), run)
+
+			require.NoError(t, err)
+			assertOutcome(t, want, result)
+			assert.True(t, result.Available, describe(result))
+			assertTokensIncrease(t, result.History)
 		})
+	}
+}
+
+// assertTokensIncrease checks that the tokens of each slot increase, if the scheme has tokens.
+func assertTokensIncrease(t *testing.T, history chaos.History) {
+	t.Helper()
+	lastOfSlot := map[int16]redlock.Token{}
+	for _, e := range history {
+		if e.Kind != chaos.Acquired {
+			continue
+		}
+		if last := lastOfSlot[e.Slot]; last != 0 {
+			assert.Greater(t, e.Token, last, "history:\n%s", history)
+		}
+		lastOfSlot[e.Slot] = e.Token
 	}
 }
 
@@ -63,10 +76,11 @@ func TestPlayLetsProcessesAcquireInTurnWithEveryScheme(t *testing.T) {
 func TestPauseInAcquireBreaksSchemesThatIgnoreTheTime(t *testing.T) {
 	for _, scheme := range []string{"blind-del", "redlock-naive"} {
 		t.Run(scheme, func(t *testing.T) {
-			result := runScenario(t, newPool(t, embedded.Kind), "pause-in-acquire", scheme, chaos.NoGuard)
-			if result.Verdict.Outcome != chaos.Breaks || result.Verdict.Overlaps == 0 || result.Verdict.LostUpdates == 0 {
-				t.Errorf("%+v, not reached because of: %v\n%s", result.Verdict, result.Err, result.History)
-			}
+			result := runScenario(t, masterstest.NewPool(t, embedded.Kind), "pause-in-acquire", scheme, chaos.NoGuard)
+
+			assert.Equal(t, chaos.Breaks, result.Verdict.Outcome, describe(result))
+			assert.Positive(t, result.Verdict.Overlaps, describe(result))
+			assert.Positive(t, result.Verdict.LostUpdates, describe(result))
 		})
 	}
 }

@@ -1,13 +1,15 @@
 package live_test
 
 import (
-	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9/logging"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/external/testlock"
@@ -23,14 +25,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-var (
-	bounded    = testenv.Bounded
-	must       = testenv.NoError
-	onEachKind = kindstest.OnEachKind
-	newPool    = masterstest.NewPool
-)
-
-// The client processes are this test binary.
+// TestMain lets this test binary double as the client processes and as a lock program.
 func TestMain(m *testing.M) {
 	logging.Disable()
 	testlock.RunIfAsked()
@@ -38,83 +33,118 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// runScenario plays one cell.
+// newRun returns a run of the named scenario and scheme.
+func newRun(t *testing.T, pool *masters.Pool, scenarioName, schemeName string, guard chaos.Guard) live.Run {
+	t.Helper()
+	scenario, err := scenarios.ByName(scenarioName)
+	require.NoError(t, err)
+	scheme, err := schemes.ByName(schemeName)
+	require.NoError(t, err)
+	return live.Run{Pool: pool, Scenario: scenario, Scheme: scheme, Guard: guard}
+}
+
+// runScenario runs a scenario against a resource in memory, and retries if the machine is too slow.
 func runScenario(t *testing.T, pool *masters.Pool, scenario, scheme string, guard chaos.Guard) live.Result {
 	t.Helper()
 	return runScenarioOn(t, resource.Memory, pool, scenario, scheme, guard)
 }
 
-func runScenarioOn(t *testing.T, stores resource.Stores, pool *masters.Pool, scenario, scheme string, guard chaos.Guard) live.Result {
+// runScenarioOn is like runScenario, but keeps the resource in stores.
+func runScenarioOn(
+	t *testing.T, stores resource.Stores, pool *masters.Pool, scenario, scheme string, guard chaos.Guard,
+) live.Result {
 	t.Helper()
-	sc, err := scenarios.ByName(scenario)
-	must(t, err)
-	sm, err := schemes.ByName(scheme)
-	must(t, err)
-	result, _, err := live.PlayUntilReached(bounded(t), live.Run{Pool: pool, Scenario: sc, Scheme: sm, Guard: guard, Stores: stores}, func(missed live.Result) {
+	run := newRun(t, pool, scenario, scheme, guard)
+	run.Stores = stores
+	result, _, err := live.PlayUntilReached(testenv.Bounded(t), run, func(missed live.Result) {
 		t.Logf("not reached: %v", missed.Err)
 	})
-	must(t, err)
+	require.NoError(t, err)
 	return result
 }
 
-// requireEvent returns the first such event of a client.
+// describe formats a result for a failure message.
+func describe(result live.Result) string {
+	return fmt.Sprintf("verdict: %+v\nerror: %v\nhistory:\n%s", result.Verdict, result.Err, result.History)
+}
+
+// assertOutcome checks that a run completed its script and had the given outcome.
+func assertOutcome(t *testing.T, want chaos.Outcome, result live.Result) {
+	t.Helper()
+	assert.NoError(t, result.Err, "history:\n%s", result.History)
+	assert.Equal(t, want, result.Verdict.Outcome, describe(result))
+}
+
+// requireEvent returns a client's first event of the given kind, which must exist.
 func requireEvent(t *testing.T, h chaos.History, actor string, kind chaos.Kind) chaos.Event {
 	t.Helper()
 	i := slices.IndexFunc(h, func(e chaos.Event) bool { return e.Actor == actor && e.Kind == kind })
-	if i < 0 {
-		t.Fatalf("client %s never %s:\n%s", actor, kind, h)
-	}
+	require.NotEqual(t, -1, i, "client %s has no event %q:\n%s", actor, kind, h)
 	return h[i]
 }
 
 func TestGuardRefusesTheWriteOfAPausedHolderOnEachKind(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) {
-		result := runScenario(t, newPool(t, c.Kind), "gc-pause", "redlock", chaos.GuardReadsWrites)
-		if result.Verdict.Overlaps != 1 || result.Verdict.Refusals != 1 {
-			t.Errorf("want one overlap and one refusal: %+v\n%s", result.Verdict, result.History)
-		}
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+		result := runScenario(t, masterstest.NewPool(t, c.Kind), "gc-pause", "redlock", chaos.GuardReadsWrites)
+
+		assert.Equal(t, 1, result.Verdict.Overlaps, describe(result))
+		assert.Equal(t, 1, result.Verdict.Refusals, describe(result))
 		requireEvent(t, result.History, "1", chaos.Refused)
 	})
 }
 
 func TestPlayReportsTheGrantOfAHeldLock(t *testing.T) {
 	broken, err := schemes.ByName("no-lock") // it grants every attempt
-	must(t, err)
-	pool := newPool(t, embedded.Kind)
-	for name, refuse := range map[string]func(*chaos.Client){"held": (*chaos.Client).ExpectHeld, "no quorum": (*chaos.Client).ExpectNoQuorum} {
-		expectsRefusal := chaos.Scenario{Name: name, TTL: time.Minute, Play: func(s *chaos.Script) {
-			s.Client(1).Acquire()
-			refuse(s.Client(2))
-		}}
-		result, err := live.Play(bounded(t), live.Run{Pool: pool, Scenario: expectsRefusal, Scheme: broken, Guard: chaos.GuardReadsWrites})
-		must(t, err)
-		if result.Verdict.Outcome != chaos.Breaks || result.Err != nil {
-			t.Errorf("%s: %+v, not reached because of: %v\n%s", name, result.Verdict, result.Err, result.History)
-		}
+	require.NoError(t, err)
+	pool := masterstest.NewPool(t, embedded.Kind)
+
+	tests := []struct {
+		name          string
+		expectRefusal func(*chaos.Client)
+	}{
+		{name: "held", expectRefusal: (*chaos.Client).ExpectHeld},
+		{name: "no quorum", expectRefusal: (*chaos.Client).ExpectNoQuorum},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			scenario := chaos.Scenario{Name: tt.name, TTL: time.Minute, Play: func(s *chaos.Script) {
+				s.Client(1).Acquire()
+				tt.expectRefusal(s.Client(2))
+			}}
+			run := live.Run{Pool: pool, Scenario: scenario, Scheme: broken, Guard: chaos.GuardReadsWrites}
+
+			result, err := live.Play(testenv.Bounded(t), run)
+
+			require.NoError(t, err)
+			assertOutcome(t, chaos.Breaks, result)
+		})
 	}
 }
 
 func TestPlayStartsNothingIfTheLockCannotReachTheState(t *testing.T) {
-	for name, r := range map[string]live.Run{
+	for name, runWithoutPool := range map[string]live.Run{
 		"no lease":        {Scenario: chaos.Scenario{EndsLease: true}, Scheme: chaos.Scheme{Masters: 5, NoLease: true}},
 		"too few servers": {Scenario: chaos.Scenario{MinServers: 3}, Scheme: chaos.Scheme{Masters: 1}},
 	} {
-		result, plays, err := live.PlayUntilReached(bounded(t), r, nil) // without a pool
-		must(t, err)
-		if plays != 1 || result.Verdict.Outcome != chaos.Inconclusive || !errors.Is(result.Err, masters.ErrUnsupported) {
-			t.Errorf("%s: %d plays, %+v, %v", name, plays, result.Verdict, result.Err)
-		}
+		t.Run(name, func(t *testing.T) {
+			result, attempts, err := live.PlayUntilReached(testenv.Bounded(t), runWithoutPool, nil)
+
+			require.NoError(t, err)
+			assert.Equal(t, 1, attempts)
+			assert.Equal(t, chaos.Inconclusive, result.Verdict.Outcome)
+			assert.ErrorIs(t, result.Err, masters.ErrUnsupported)
+		})
 	}
 }
 
 func TestPlayDeliversAHeldWriteBeforeItsVerdict(t *testing.T) {
 	scheme, err := schemes.ByName("single")
-	must(t, err)
+	require.NoError(t, err)
 	endsEarly := chaos.Scenario{TTL: time.Minute, Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		one.Acquire()
 		one.Read()
-		one.SendWrite()
+		one.SendWrite() // the script never delivers it
 		one.Leave()
 		one.Die()
 		two.Acquire()
@@ -122,9 +152,16 @@ func TestPlayDeliversAHeldWriteBeforeItsVerdict(t *testing.T) {
 		two.Write()
 		two.Leave()
 	}}
-	result, err := live.Play(bounded(t), live.Run{Pool: newPool(t, embedded.Kind), Scenario: endsEarly, Scheme: scheme, Guard: chaos.NoGuard})
-	must(t, err)
-	if result.Verdict.Outcome != chaos.Breaks || result.Verdict.LostUpdates != 1 {
-		t.Errorf("%+v, %v\n%s", result.Verdict, result.Err, result.History)
+	run := live.Run{
+		Pool:     masterstest.NewPool(t, embedded.Kind),
+		Scenario: endsEarly,
+		Scheme:   scheme,
+		Guard:    chaos.NoGuard,
 	}
+
+	result, err := live.Play(testenv.Bounded(t), run)
+
+	require.NoError(t, err)
+	assert.Equal(t, chaos.Breaks, result.Verdict.Outcome, describe(result))
+	assert.Equal(t, 1, result.Verdict.LostUpdates, describe(result))
 }

@@ -3,14 +3,17 @@
 package live_test
 
 import (
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds/kindstest"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
@@ -19,21 +22,31 @@ import (
 
 func TestMeasureFindsHowManyMastersASchemeCanLoseAndForHowLongOnEachKind(t *testing.T) {
 	all, none := figures.Availability{Granted: 5, Tried: 5}, figures.Availability{Tried: 5}
-	onEachKind(t, func(t *testing.T, c masters.Config) {
-		pool := newPool(t, c.Kind)
-		for name, want := range map[string][]figures.Availability{"redlock": {all, all, all, none}, "single": {all, none}} {
-			scheme, err := schemes.ByName(name)
-			must(t, err)
-			r, m := live.Run{Pool: pool, Scheme: scheme}, new(figures.Measures)
-			if err := live.MeasureDown(bounded(t), r, m); err != nil || !slices.Equal(m.Down, want) {
-				t.Errorf("%s: %v, %v, want %v", name, m.Down, err, want)
-			}
-			err = live.MeasureFailover(bounded(t), r, m)
-			if name == "single" && c.Kind == embedded.Kind { // which has no replicas
-				testenv.ErrorIs(t, err, masters.ErrKind)
-			} else if err != nil || m.FailoverMS <= 0 {
-				t.Errorf("%s: %v ms, %v", name, m.FailoverMS, err)
-			}
+	wantByScheme := map[string][]figures.Availability{ // indexed by the number of masters that are down
+		"redlock": {all, all, all, none},
+		"single":  {all, none},
+	}
+
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+		pool := masterstest.NewPool(t, c.Kind)
+		for name, want := range wantByScheme {
+			t.Run(name, func(t *testing.T) {
+				scheme, err := schemes.ByName(name)
+				require.NoError(t, err)
+				run := live.Run{Pool: pool, Scheme: scheme}
+				var got figures.Measures
+
+				assert.NoError(t, live.MeasureDown(testenv.Bounded(t), run, &got))
+				assert.Equal(t, want, got.Down)
+
+				err = live.MeasureFailover(testenv.Bounded(t), run, &got)
+				if name == "single" && c.Kind == embedded.Kind {
+					assert.ErrorIs(t, err, masters.ErrKind, "embedded masters have no replicas")
+					return
+				}
+				require.NoError(t, err)
+				assert.Positive(t, got.FailoverMS)
+			})
 		}
 	})
 }
@@ -41,14 +54,17 @@ func TestMeasureFindsHowManyMastersASchemeCanLoseAndForHowLongOnEachKind(t *test
 func TestMeasureDownDoesNotCountASlowMasterAsDown(t *testing.T) {
 	master := masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1})[0]
 	link, err := proxy.New(master.Addr())
-	must(t, err)
-	t.Cleanup(func() { must(t, link.Close()) })
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, link.Close()) })
+
 	scheme, err := schemes.ByName("redlock-one")
-	must(t, err)
-	r, m := live.Run{Pool: newPool(t, masters.Existing([]string{master.URL(link.Addr())})), Scheme: scheme}, new(figures.Measures)
-	link.Delay(proxy.Replies, schemes.MasterTimeout(time.Second, 0)*11/10)
-	testenv.ErrorIs(t, live.MeasureDown(bounded(t), r, m), masters.ErrUnsupported) // it cannot kill an existing master
-	if want := []figures.Availability{{Granted: 5, Tried: 5}}; !slices.Equal(m.Down, want) {
-		t.Errorf("%v, want %v", m.Down, want)
-	}
+	require.NoError(t, err)
+	pool := masterstest.NewPool(t, masters.Existing([]string{master.URL(link.Addr())}))
+	link.Delay(proxy.Replies, schemes.MasterTimeout(time.Second, 0)*11/10) // 10% beyond the first timeout
+
+	var got figures.Measures
+	err = live.MeasureDown(testenv.Bounded(t), live.Run{Pool: pool, Scheme: scheme}, &got)
+
+	require.ErrorIs(t, err, masters.ErrUnsupported, "an existing master cannot be killed")
+	assert.Equal(t, []figures.Availability{{Granted: 5, Tried: 5}}, got.Down)
 }

@@ -4,17 +4,29 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 func TestWatchPausesCountsThePausesThatOutlastEachLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		late := []time.Duration{0, 100 * time.Millisecond, 2 * time.Second, 101 * time.Millisecond, 900 * time.Millisecond}
-		p := watchPauses(t.Context(), 3*time.Second, func(d time.Duration) {
-			time.Sleep(d + late[0])
-			late = late[1:]
-		})
-		if p.Longest != 2*time.Second || p.Leases[0].Pauses != 3 || p.Leases[1].Pauses != 1 || p.Leases[2].Pauses != 0 {
-			t.Errorf("%+v", p)
+		const ms = time.Millisecond
+		pauses := []time.Duration{0, 100 * ms, 2 * time.Second, 101 * ms, 900 * ms}
+		oversleep := func(d time.Duration) {
+			time.Sleep(d + pauses[0])
+			pauses = pauses[1:]
 		}
+
+		got := watchPauses(t.Context(), 3*time.Second, oversleep)
+
+		assert.Equal(t, 2*time.Second, got.Longest)
+		assert.Equal(t, []figures.Outlasted{
+			{Lease: 100 * ms, Pauses: 3}, // a pause of exactly one lease does not count
+			{Lease: time.Second, Pauses: 1},
+			{Lease: redlock.DefaultTTL, Pauses: 0},
+		}, got.Leases)
 	})
 }

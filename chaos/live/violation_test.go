@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
@@ -12,6 +15,7 @@ import (
 )
 
 func TestStallDoesNotExcuseAProvenViolation(t *testing.T) {
+	// Every grant has the same token, and a lease of 1 s.
 	grant := func(client string, at time.Duration) chaos.Event {
 		return chaos.Event{Kind: chaos.Acquired, Actor: client, At: at, Until: at + time.Second, Token: 1}
 	}
@@ -20,32 +24,38 @@ func TestStallDoesNotExcuseAProvenViolation(t *testing.T) {
 	crash := chaos.Event{Kind: chaos.Began, Actor: "A", Fault: chaos.FaultKill}
 	plain, fenced := Run{Guard: chaos.NoGuard}, Run{Guard: chaos.GuardReadsWrites}
 	rule := Run{Guard: chaos.NoGuard, Scenario: chaos.Scenario{Rule: true}}
-	for name, test := range map[string]struct {
+
+	tests := []struct {
+		name    string
 		run     Run
 		history chaos.History
 		want    chaos.Outcome
 	}{
-		"two valid leases":        {plain, chaos.History{first, during, crash}, chaos.Breaks},
-		"an expired lease":        {plain, chaos.History{first, after}, chaos.Inconclusive},
-		"a grant after a crash":   {plain, chaos.History{first, crash, during}, chaos.Inconclusive},
-		"a repeated token":        {fenced, chaos.History{first, after}, chaos.Breaks},
-		"a token after a crash":   {fenced, chaos.History{first, crash, after}, chaos.Inconclusive},
-		"a safety bug":            {plain, blame(chaos.Mistake{}), chaos.Breaks},
-		"a liveness bug":          {plain, blame(chaos.WaitsForSilentMaster), chaos.Inconclusive},
-		"a broken promise":        {rule, blame(chaos.BreaksPromise), chaos.Breaks},
-		"a rule's other findings": {rule, blame(chaos.Mistake{}), chaos.Inconclusive},
-	} {
-		verdict := check.Judge(test.history, check.Criteria{Guard: test.run.Guard, Reached: true})
-		got := test.run.discountIfStalled(Result{History: test.history, Verdict: verdict, Stall: time.Hour})
-		if got.Verdict.Outcome != test.want {
-			t.Errorf("%s: outcome %s, want %s", name, got.Verdict.Outcome, test.want)
-		}
+		{name: "two valid leases", run: plain, history: chaos.History{first, during, crash}, want: chaos.Breaks},
+		{name: "an expired lease", run: plain, history: chaos.History{first, after}, want: chaos.Inconclusive},
+		{name: "a grant after a crash", run: plain, history: chaos.History{first, crash, during}, want: chaos.Inconclusive},
+		{name: "a repeated token", run: fenced, history: chaos.History{first, after}, want: chaos.Breaks},
+		{name: "a token after a crash", run: fenced, history: chaos.History{first, crash, after}, want: chaos.Inconclusive},
+		{name: "a safety bug", run: plain, history: blame(chaos.Mistake{}), want: chaos.Breaks},
+		{name: "a liveness bug", run: plain, history: blame(chaos.WaitsForSilentMaster), want: chaos.Inconclusive},
+		{name: "a broken promise", run: rule, history: blame(chaos.BreaksPromise), want: chaos.Breaks},
+		{name: "a rule's other findings", run: rule, history: blame(chaos.Mistake{}), want: chaos.Inconclusive},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			verdict := check.Judge(tt.history, check.Criteria{Guard: tt.run.Guard, Reached: true})
+
+			got := tt.run.discountIfStalled(Result{History: tt.history, Verdict: verdict, Stall: time.Hour})
+
+			assert.Equal(t, tt.want, got.Verdict.Outcome)
+		})
 	}
 }
 
 func TestPlayUntilReachedKeepsAViolationBeforeAFailedStep(t *testing.T) {
 	const alwaysGrants = `sh -c 'while read request; do echo "{\"granted\":true,\"remaining_ms\":600000}"; done'`
-	result, plays, err := PlayUntilReached(testenv.Bounded(t), Run{
+
+	run := Run{
 		Pool:   masterstest.NewPool(t, embedded.Kind),
 		Scheme: chaos.Scheme{Name: "mine", Program: alwaysGrants, Masters: 1},
 		Guard:  chaos.NoGuard,
@@ -54,9 +64,11 @@ func TestPlayUntilReachedKeepsAViolationBeforeAFailedStep(t *testing.T) {
 			s.Client(2).TryAcquire()
 			s.Require(false, "too slow")
 		}},
-	}, func(Result) {})
-	testenv.NoError(t, err)
-	if result.Verdict.Outcome != chaos.Breaks || plays != 1 {
-		t.Errorf("outcome %s after %d runs (%v), want a break in the first\n%s", result.Verdict.Outcome, plays, result.Err, result.History)
 	}
+
+	result, attempts, err := PlayUntilReached(testenv.Bounded(t), run, func(Result) {})
+
+	require.NoError(t, err)
+	assert.Equal(t, chaos.Breaks, result.Verdict.Outcome, "error: %v\nhistory:\n%s", result.Err, result.History)
+	assert.Equal(t, 1, attempts)
 }
