@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9/logging"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// The client processes are this test binary.
+// TestMain lets this test binary double as the client processes.
 func TestMain(m *testing.M) {
 	logging.Disable()
 	RunClientIfChild()
@@ -19,12 +21,24 @@ func TestMain(m *testing.M) {
 }
 
 func TestCloseReportsAPanicButNotAKill(t *testing.T) {
-	// The runtime ends the process after SIGABRT as after a panic.
-	for signal, want := range map[syscall.Signal]error{syscall.SIGABRT: ErrPanic, syscall.SIGKILL: nil} {
-		c, err := Start[Server](testenv.Bounded(t), Config{Name: "1", Scheme: "no-lock", TTL: time.Second}, nil, "")
-		testenv.NoError(t, err)
-		testenv.NoError(t, c.process.Signal(signal))
-		<-c.process.Done()
-		testenv.ErrorIs(t, c.Close(), want)
+	tests := []struct {
+		name   string
+		signal syscall.Signal
+		want   error
+	}{
+		{name: "panic", signal: syscall.SIGABRT, want: ErrPanic}, // the runtime exits as it does after a panic
+		{name: "kill", signal: syscall.SIGKILL, want: nil},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			config := Config{Name: "1", Scheme: "no-lock", TTL: time.Second}
+			client, err := Start[Server](testenv.Bounded(t), config, nil, "")
+			require.NoError(t, err)
+
+			require.NoError(t, client.process.Signal(tt.signal))
+			<-client.process.Done()
+
+			assert.ErrorIs(t, client.Close(), tt.want)
+		})
 	}
 }

@@ -8,65 +8,76 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// startClient starts a client process that needs no masters and ends with the test.
+// startClient starts a client process that needs no masters, and closes it after the test.
 func startClient(t *testing.T) *Client {
 	t.Helper()
-	c, err := Start[Server](bounded(t), Config{Name: "1", Scheme: "no-lock", TTL: time.Minute}, nil, "")
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Close()) })
+	c, err := Start[Server](testenv.Bounded(t), Config{Name: "1", Scheme: "no-lock", TTL: time.Minute}, nil, "")
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, c.Close()) })
 	return c
 }
 
 func TestStopPausesTheClientUntilContinue(t *testing.T) {
 	c := startClient(t)
 	_, err := c.Stop()
-	must(t, err)
+	require.NoError(t, err)
+
 	acquire := request{Do: doAcquire}
-	must(t, c.process.Requests.Encode(acquire))
+	require.NoError(t, c.process.Requests.Encode(acquire))
 	select {
 	case got := <-c.process.Replies:
 		t.Fatalf("the paused client replied: %+v", got)
 	case <-time.After(100 * time.Millisecond):
 	}
+
 	_, err = c.Continue()
-	must(t, err)
+	require.NoError(t, err)
 	_, err = c.receive(acquire)
-	must(t, err)
+	assert.NoError(t, err, "the reply after Continue")
 }
 
 func TestDieKillsTheClient(t *testing.T) {
 	c := startClient(t)
+
 	_, err := c.Die()
-	must(t, err)
-	if grant, err := c.Acquire(0, ""); err == nil {
-		t.Errorf("the killed client replied: %v", grant)
-	}
+	require.NoError(t, err)
+
+	_, err = c.Acquire(0, "")
+	assert.Error(t, err, "a killed client cannot reply")
+
 	_, err = c.Die()
-	testenv.ErrorIs(t, err, masters.ErrNoEffect)
+	require.ErrorIs(t, err, masters.ErrNoEffect)
 }
 
 func TestStepClockMovesTheClientsWallClock(t *testing.T) {
 	c := startClient(t)
+
 	for _, wantHours := range []float64{1, 2} {
 		proof, err := c.StepClock(time.Hour)
-		must(t, err)
+		require.NoError(t, err)
+
 		var seconds float64
 		_, err = fmt.Sscanf(proof, "it is %f s ahead", &seconds)
-		if err != nil || math.Round(seconds/3600) != wantHours {
-			t.Errorf("the proof is %q, want a clock that is %v h ahead", proof, wantHours)
-		}
+		require.NoError(t, err, "proof: %s", proof)
+		assert.Equal(t, wantHours, math.Round(seconds/time.Hour.Seconds()), "proof: %s", proof)
 	}
 }
 
-func TestPartitionHangsConnectionsToServersWithoutPing(t *testing.T) {
+// startGreeter returns the address of a server that sends "hello" and closes the connection.
+func startGreeter(t *testing.T) string {
+	t.Helper()
 	server, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	defer server.Close()
+	require.NoError(t, err)
+	t.Cleanup(func() { server.Close() })
+
 	go func() {
 		for {
 			conn, err := server.Accept()
@@ -77,26 +88,30 @@ func TestPartitionHangsConnectionsToServersWithoutPing(t *testing.T) {
 			conn.Close()
 		}
 	}()
-	link, err := proxy.New(server.Addr().String())
-	must(t, err)
+	return server.Addr().String()
+}
+
+func TestPartitionHangsConnectionsToServersWithoutPing(t *testing.T) {
+	link, err := proxy.New(startGreeter(t))
+	require.NoError(t, err)
 	defer link.Close()
-	c := Client{Config: Config{NoPing: true}, ctx: bounded(t), links: map[string]*proxy.Proxy{"A": link}}
+	c := Client{Config: Config{NoPing: true}, ctx: testenv.Bounded(t), links: map[string]*proxy.Proxy{"A": link}}
+
 	for n := range 2 {
 		_, err = c.Partition("A")
-		must(t, err)
-		if hung := link.Stats().Hung; hung != n+1 {
-			t.Errorf("partition %d has proved its effect with %d connections", n+1, hung)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, n+1, link.Stats().Hung, "each partition proves its effect with one connection")
+
 		_, err = c.Heal("A")
-		must(t, err)
+		require.NoError(t, err)
 		conn, err := net.Dial("tcp", link.Addr())
-		must(t, err)
-		if greeting, err := io.ReadAll(conn); err != nil || string(greeting) != "hello" {
-			t.Errorf("after the partition: %q, %v", greeting, err)
-		}
+		require.NoError(t, err)
+		greeting, err := io.ReadAll(conn)
+		assert.NoError(t, err)
+		assert.Equal(t, "hello", string(greeting))
 		conn.Close()
 	}
-	if _, err := c.Partition("B"); err == nil {
-		t.Error("no error for an unknown server")
-	}
+
+	_, err = c.Partition("B")
+	assert.Error(t, err, "there is no server B")
 }

@@ -6,25 +6,36 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
 )
 
 func TestReplyKeepsTheKindOfAnError(t *testing.T) {
-	for _, sent := range []error{errors.New("other"), fmt.Errorf("read: %w", chaos.ErrStale), masters.NoEffect("nothing"), workload.ErrGaveUp} {
-		text, err := json.Marshal(failed(sent))
-		must(t, err)
-		var received reply
-		must(t, json.Unmarshal(text, &received))
-		if received.Err == nil || received.Err.Error() != sent.Error() {
-			t.Errorf("%v became %v", sent, received.Err)
-			continue
-		}
-		for _, kind := range codes {
-			if errors.Is(received.Err, kind) != errors.Is(sent, kind) {
-				t.Errorf("%v: errors.Is(%v) has changed", sent, kind)
+	tests := []struct {
+		name string
+		sent error
+	}{
+		{name: "unknown kind", sent: errors.New("other")},
+		{name: "stale token", sent: fmt.Errorf("read: %w", chaos.ErrStale)},
+		{name: "fault without effect", sent: masters.NoEffect("nothing")},
+		{name: "client gave up", sent: workload.ErrGaveUp},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			text, err := json.Marshal(failed(tt.sent))
+			require.NoError(t, err)
+			var received reply
+			require.NoError(t, json.Unmarshal(text, &received))
+
+			require.NotNil(t, received.Err)
+			assert.EqualError(t, received.Err, tt.sent.Error())
+			for _, kind := range codes {
+				assert.Equal(t, errors.Is(tt.sent, kind), errors.Is(received.Err, kind), "whether the error is %q", kind)
 			}
-		}
+		})
 	}
 }
