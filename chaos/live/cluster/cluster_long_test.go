@@ -3,9 +3,11 @@
 package cluster
 
 import (
-	"errors"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -13,25 +15,36 @@ import (
 
 func TestStepClockProvesItsEffect(t *testing.T) {
 	testenv.Compiler(t)
-	for reply, want := range map[string]error{
-		`{\"time_us\":$(date +%s)000000}`: nil,
-		`{\"time_us\":1}`:                 masters.ErrNoEffect,
-		`{\"error\":\"the reason\"}`:      masters.ErrUnsupported,
-	} {
-		t.Run(reply, func(t *testing.T) {
-			p := newPool(t, 1, ready+`while read request; do echo "`+reply+`"; done`)
+	tests := []struct {
+		name    string
+		reply   string // to a request for the time, quoted for the shell
+		wantErr error
+	}{
+		{name: "clock moves", reply: `{\"time_us\":$(date +%s)000000}`},
+		{name: "clock stands still", reply: `{\"time_us\":1}`, wantErr: masters.ErrNoEffect},
+		{name: "server cannot tell the time", reply: `{\"error\":\"the reason\"}`, wantErr: masters.ErrUnsupported},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			p := newPool(t, 1, ready+`while read request; do echo "`+tt.reply+`"; done`)
 			c := mustTake(t, p)
-			defer func() { must(t, p.Return(c)) }()
+			defer func() { require.NoError(t, p.Return(c)) }()
 			server := c.Servers[0]
-			_, err := server.StepClock(bounded(t), time.Hour)
-			if want != nil {
-				testenv.ErrorIs(t, err, want)
+
+			_, err := server.StepClock(testenv.Bounded(t), time.Hour)
+
+			if tt.wantErr != nil {
+				assert.ErrorIs(t, err, tt.wantErr)
 				return
 			}
-			must(t, errors.Join(err, server.Kill(t.Context()), server.Restart(t.Context())))
-			if now, err := server.time(t.Context()); err != nil || time.Until(now) < time.Minute {
-				t.Errorf("after a restart its clock shows %v, %v", now, err)
-			}
+			require.NoError(t, err)
+
+			require.NoError(t, server.Kill(t.Context()))
+			require.NoError(t, server.Restart(t.Context()))
+
+			now, err := server.time(t.Context())
+			require.NoError(t, err)
+			assert.GreaterOrEqual(t, time.Until(now), time.Minute, "the clock must stay ahead after a restart")
 		})
 	}
 }
