@@ -11,55 +11,65 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// The probe reads every clock that a program may read, and its forked child does too.
+// The probe prints the offset in seconds of every clock that a program can read, and so does its
+// forked child.
 func TestClockLibraryChangesEveryWallClockAndNoOther(t *testing.T) {
 	cc := testenv.Compiler(t)
 	dir := t.TempDir()
 	probe := filepath.Join(dir, "probe")
-	if out, err := exec.Command(cc, "-o", probe, filepath.Join("testdata", "probe.c")).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	lib, err := clockLibrary(bounded(t), dir)
-	must(t, err)
+	out, err := exec.Command(cc, "-o", probe, filepath.Join("testdata", "probe.c")).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	lib, err := clockLibrary(testenv.Bounded(t), dir)
+	require.NoError(t, err)
 	clock := ClockFile(filepath.Join(dir, "clock"))
-	check := func(when string, file ClockFile, wall string) {
+
+	assertOffset := func(when string, file ClockFile, seconds int) {
 		t.Helper()
-		cmd := exec.CommandContext(bounded(t), probe)
+		cmd := exec.CommandContext(testenv.Bounded(t), probe)
 		cmd.Env = append(os.Environ(), file.Env(lib)...)
 		out, err := cmd.CombinedOutput()
-		must(t, err)
-		got := strings.ReplaceAll(strings.ReplaceAll(strings.TrimSpace(string(out)), "\n", ", "), "-0", "0")
-		one := fmt.Sprintf("gettimeofday %[1]s, realtime %[1]s, coarse %[1]s, time %[1]s, monotonic 0", wall)
-		if want := one + ", " + one; got != want {
-			t.Errorf("%s: got %s, want %s", when, got, want)
-		}
+		require.NoError(t, err)
+
+		got := strings.ReplaceAll(strings.TrimSpace(string(out)), "-0", "0") // rounding can yield -0
+		perProcess := fmt.Sprintf("gettimeofday %[1]d\nrealtime %[1]d\ncoarse %[1]d\ntime %[1]d\nmonotonic 0", seconds)
+		assert.Equal(t, perProcess+"\n"+perProcess, got, when)
 	}
 
-	must(t, clock.Create())
-	check("at the start", clock, "0")
-	must(t, clock.Step(time.Hour+700*time.Millisecond))
-	must(t, clock.Step(-700*time.Millisecond))
-	check("an hour ahead", clock, "3600")
-	must(t, clock.Step(-2*time.Hour))
-	check("an hour behind", clock, "-3600")
-	must(t, clock.Reset())
-	check("after a reset", clock, "0")
-	check("without a file", "", "0")
-	check("with a missing file", ClockFile(filepath.Join(dir, "none")), "0")
+	require.NoError(t, clock.Create())
+	assertOffset("at the start", clock, 0)
+
+	require.NoError(t, clock.Step(time.Hour+700*time.Millisecond))
+	require.NoError(t, clock.Step(-700*time.Millisecond))
+	assertOffset("an hour ahead", clock, 3600)
+
+	require.NoError(t, clock.Step(-2*time.Hour))
+	assertOffset("an hour behind", clock, -3600)
+
+	require.NoError(t, clock.Reset())
+	assertOffset("after a reset", clock, 0)
+
+	assertOffset("without a file", "", 0)
+	assertOffset("with a missing file", ClockFile(filepath.Join(dir, "none")), 0)
 }
 
 func TestClockLibraryWithABrokenCompilerIsUnsupported(t *testing.T) {
+	const brokenCompiler = "#!/bin/sh\necho no such header >&2\nexit 1\n"
 	bin := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(bin, "cc"), []byte("#!/bin/sh\necho no such header >&2\nexit 1\n"), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(bin, "cc"), []byte(brokenCompiler), 0o700))
 	t.Setenv("PATH", bin)
 	dir := t.TempDir()
-	_, err := clockLibrary(bounded(t), dir)
-	mustBe(t, err, ErrUnsupported)
-	mustSay(t, err, "no such header")
-	if left, _ := os.ReadDir(dir); len(left) != 0 {
-		t.Errorf("%v is left behind", left)
-	}
+
+	_, err := clockLibrary(testenv.Bounded(t), dir)
+
+	require.ErrorIs(t, err, ErrUnsupported)
+	require.ErrorContains(t, err, "no such header")
+	left, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	assert.Empty(t, left, "files left behind")
 }

@@ -8,15 +8,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// foreignEngine runs processes as an engine in a virtual machine runs containers.
+// foreignEngine runs local processes, but with the limitations of a Docker engine in a virtual machine.
 type foreignEngine struct {
 	Runner
-	gateways       []string
-	ignoresLibrary bool
-	hasQueue       bool
+	gateways       []string // addresses at which a container might reach this machine
+	ignoresLibrary bool     // the image does not load the clock library
+	hasQueue       bool     // a start waits for its turn, so it must not have a deadline
 }
 
 func (e foreignEngine) Gateways() []string { return e.gateways }
@@ -31,53 +34,69 @@ func (e foreignEngine) Run(ctx context.Context, l Launch) (ServerProcess, error)
 	return e.Runner.Run(ctx, l)
 }
 
-// startIn starts a master in that engine.
+// unusableGateway is reserved for documentation, so this machine cannot listen on it.
+const unusableGateway = "192.0.2.1"
+
+// startIn starts a master in the given engine, or skips the test if there is no redis-server.
 func startIn(t *testing.T, e foreignEngine) *Master {
 	t.Helper()
 	var err error
-	if e.Runner, err = findProgram(bounded(t)); err != nil {
+	e.Runner, err = findProgram(testenv.Bounded(t))
+	if err != nil {
 		testenv.Missing(t, err.Error())
 	}
-	start, err := PrepareServers(bounded(t), t.TempDir(), NoPersistence, e, false)
-	must(t, err)
+
+	start, err := PrepareServers(testenv.Bounded(t), t.TempDir(), NoPersistence, e, false)
+	require.NoError(t, err)
 	m, err := start(t.Context(), "A")
-	must(t, err)
-	t.Cleanup(func() { must(t, m.Close()) })
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, m.Close()) })
 	return m
 }
 
 func TestStartWaitsForItsTurnWithoutATimeout(t *testing.T) {
 	m := startIn(t, foreignEngine{hasQueue: true})
-	must(t, m.Kill(t.Context()))
-	must(t, m.Restart(t.Context()))
+
+	require.NoError(t, m.Kill(t.Context()))
+	require.NoError(t, m.Restart(t.Context()))
+
 	s, err := m.NewSentinel("S")
-	must(t, err)
-	must(t, errors.Join(s.Start(t.Context(), ""), s.Close()))
+	require.NoError(t, err)
+	assert.NoError(t, s.Start(t.Context(), ""))
+	assert.NoError(t, s.Close())
 }
 
 func TestStartReplicaUsesTheGatewayThatWorks(t *testing.T) {
-	// This machine cannot listen on the first one. The second one is a name of 127.0.0.1.
-	m := startIn(t, foreignEngine{gateways: []string{"192.0.2.1", "127.1"}})
-	r, err := m.StartReplica(bounded(t))
-	must(t, err)
-	if host, err := info(bounded(t), r.client, "replication", "master_host"); host != "127.1" {
-		t.Errorf("the replica connects to %q: %v", host, err)
-	}
-	if keys, err := r.client.Keys(bounded(t), "*").Result(); err != nil || len(keys) > 0 {
-		t.Errorf("the replica has the keys %q: %v", keys, err)
-	}
+	const loopback = "127.1" // another spelling of 127.0.0.1
+	m := startIn(t, foreignEngine{gateways: []string{unusableGateway, loopback}})
+
+	r, err := m.StartReplica(testenv.Bounded(t))
+	require.NoError(t, err)
+
+	host, err := info(testenv.Bounded(t), r.client, "replication", "master_host")
+	require.NoError(t, err)
+	assert.Equal(t, loopback, host)
+
+	keys, err := r.client.Keys(testenv.Bounded(t), "*").Result()
+	require.NoError(t, err)
+	assert.Empty(t, keys)
 }
 
 func TestStartReplicaSuggestsProcessesIfNoGatewayWorks(t *testing.T) {
-	m := startIn(t, foreignEngine{gateways: []string{"192.0.2.1"}})
-	_, err := m.StartReplica(bounded(t))
-	mustBe(t, err, ErrKind)
-	mustSay(t, err, "NODES=process")
+	m := startIn(t, foreignEngine{gateways: []string{unusableGateway}})
+
+	_, err := m.StartReplica(testenv.Bounded(t))
+
+	require.ErrorIs(t, err, ErrKind)
+	require.ErrorContains(t, err, "NODES=process")
 }
 
 func TestStepClockIsUnsupportedIfTheImageIgnoresTheLibrary(t *testing.T) {
-	_, err := startIn(t, foreignEngine{ignoresLibrary: true}).StepClock(bounded(t), time.Hour)
-	mustBe(t, err, ErrUnsupported)
+	m := startIn(t, foreignEngine{ignoresLibrary: true})
+
+	_, err := m.StepClock(testenv.Bounded(t), time.Hour)
+
+	require.ErrorIs(t, err, ErrUnsupported)
 }
 
 func TestResetAcceptsAClockThatDiffersFromThisMachine(t *testing.T) {
@@ -86,9 +105,12 @@ func TestResetAcceptsAClockThatDiffersFromThisMachine(t *testing.T) {
 	if s.clockErr != nil {
 		testenv.Missing(t, s.clockErr.Error())
 	}
-	// The server keeps reading the old file, so its clock stays an hour ahead whatever the harness does.
-	must(t, s.Clock.Step(time.Hour))
+
+	// The server keeps reading the old file, so its clock stays an hour ahead whatever the harness
+	// does.
+	require.NoError(t, s.Clock.Step(time.Hour))
 	s.Clock += "-unread"
-	must(t, s.Clock.Create())
-	must(t, m.reset(bounded(t)))
+	require.NoError(t, s.Clock.Create())
+
+	require.NoError(t, m.reset(testenv.Bounded(t)))
 }

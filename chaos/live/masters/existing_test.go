@@ -4,26 +4,30 @@ package masters_test
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestAvailableRefusesMoreExistingMastersThanARunCanHave(t *testing.T) {
 	_, err := masters.Existing(make([]string, chaos.MaxMasters+1)).Available(t.Context())
-	if want := fmt.Sprintf("supports 1 to %d", chaos.MaxMasters); err == nil || !strings.HasSuffix(err.Error(), want) {
-		t.Errorf("got %v, want an error that ends in %q", err, want)
-	}
+
+	require.Error(t, err)
+	assert.Regexp(t, fmt.Sprintf("supports 1 to %d$", chaos.MaxMasters), err.Error())
 }
 
 func TestFaultsOfExistingMastersAreUnsupported(t *testing.T) {
 	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
-	ctx := bounded(t)
-	m := mustTake(t, newPool(t, masters.Existing(urls)), 1, masters.NoPersistence)[0]
+	ctx := testenv.Bounded(t)
+	m := mustTake(t, masterstest.NewPool(t, masters.Existing(urls)), 1, masters.NoPersistence)[0]
+
 	for op, err := range map[string]error{
 		"kill":      m.Kill(ctx),
 		"restart":   m.Restart(ctx),
@@ -34,30 +38,32 @@ func TestFaultsOfExistingMastersAreUnsupported(t *testing.T) {
 		"evict":     errorOf(m.Evict(ctx, "allkeys-lru", "lock")),
 		"a replica": errorOf(m.StartReplica(ctx)),
 	} {
-		mustBe(t, err, masters.ErrUnsupported)
-		mustSay(t, err, op)
+		assert.ErrorIs(t, err, masters.ErrUnsupported, op)
+		assert.ErrorContains(t, err, op)
 	}
 }
 
 func TestReturnDeletesOnlyTheKeysOfTheHarness(t *testing.T) {
 	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
-	p := newPool(t, masters.Existing(urls))
-	if warning := p.Warning(); !strings.Contains(warning, p.Lock()) || strings.Contains(warning, masterstest.Password) {
-		t.Errorf("the warning is %q", warning)
-	}
+	p := masterstest.NewPool(t, masters.Existing(urls))
+	assert.Contains(t, p.Warning(), p.Lock())
+	assert.NotContains(t, p.Warning(), masterstest.Password)
+
 	all := mustTake(t, p, 1, masters.NoPersistence)
 	owner, err := masters.NewClient(urls[0])
-	must(t, err)
+	require.NoError(t, err)
 	defer owner.Close()
 	masterstest.Do(t, owner, "SET", "quorumlock-chaos", "of another user")
+
+	// Neither a client of the run nor the harness itself can delete the owner's key.
 	byURL, err := masters.NewClient(all[0].URL(all[0].Addr()))
-	must(t, err)
+	require.NoError(t, err)
 	defer byURL.Close()
-	mustSay(t, byURL.FlushAll(bounded(t)).Err(), "NOPERM")
-	mustSay(t, all[0].Client().FlushAll(bounded(t)).Err(), "NOPERM")
+	require.ErrorContains(t, byURL.FlushAll(testenv.Bounded(t)).Err(), "NOPERM")
+	require.ErrorContains(t, all[0].Client().FlushAll(testenv.Bounded(t)).Err(), "NOPERM")
+
 	do(t, all[0], "SET", p.Lock()+":fence", "1")
-	must(t, p.Return(all))
-	if keys := masterstest.Do(t, owner, "KEYS", "*"); keys != "quorumlock-chaos" {
-		t.Errorf("the keys are %q", keys)
-	}
+	require.NoError(t, p.Return(all))
+
+	assert.Equal(t, "quorumlock-chaos", masterstest.Do(t, owner, "KEYS", "*"))
 }

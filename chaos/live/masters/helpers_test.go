@@ -1,8 +1,12 @@
 package masters_test
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds/kindstest"
@@ -10,67 +14,50 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-var (
-	bounded    = testenv.Bounded
-	eventually = testenv.Eventually
-	must       = testenv.NoError
-	mustBe     = testenv.ErrorIs
-	mustSay    = testenv.ErrorContains
-
-	onEachKind   = kindstest.OnEachKind
-	onEachMaster = kindstest.OnEachMaster
-	needClock    = masterstest.NeedClock
-	start        = masterstest.Start
-	newPool      = masterstest.NewPool
-)
-
-// onEachClock is onEachMaster for the masters whose clocks this machine can change.
+// onEachClock is like [kindstest.OnEachMaster], but skips masters whose clocks this machine cannot
+// step.
 func onEachClock(t *testing.T, test func(t *testing.T, m *masters.Master)) {
-	onEachKind(t, func(t *testing.T, c masters.Config) {
-		needClock(t, c.Kind)
-		test(t, start(t, c)[0])
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+		masterstest.NeedClock(t, c.Kind)
+		test(t, masterstest.Start(t, c)[0])
 	})
 }
 
-// do sends one command to a master.
+// do sends a command that must succeed, and returns the reply as text.
 func do(t *testing.T, m *masters.Master, command ...any) string {
 	t.Helper()
 	return masterstest.Do(t, m.Client(), command...)
 }
 
-// assertReply checks the reply of a master to a command.
+// assertReply checks a master's reply to a command.
 func assertReply(t *testing.T, m *masters.Master, want string, command ...any) {
 	t.Helper()
-	if got := do(t, m, command...); got != want {
-		t.Errorf("master %s: %v returns %q, want %q", m.Name(), command, got, want)
-	}
+	assert.Equal(t, want, do(t, m, command...), "reply of master %s to %v", m.Name(), command)
 }
 
-// assertTTL checks that a key has a time to live, or up to 100 s less.
+// assertTTL checks a key's TTL. It may be up to 100 s shorter than want, because the machine may be
+// slow.
 func assertTTL(t *testing.T, m *masters.Master, key string, want time.Duration) {
 	t.Helper()
-	if got, err := m.Client().PTTL(bounded(t), key).Result(); err != nil || got > want || got < want-100*time.Second {
-		t.Errorf("the key has %v left, want nearly %v: %v", got, want, err)
-	}
+	got, err := m.Client().PTTL(testenv.Bounded(t), key).Result()
+	require.NoError(t, err)
+	assert.LessOrEqual(t, got, want, "TTL of %q", key)
+	assert.GreaterOrEqual(t, got, want-100*time.Second, "TTL of %q", key)
 }
 
-// assertClockOffset checks how far a master's clock is ahead of this machine's.
+// assertClockOffset checks, to within 10 s, how far a master's clock is ahead of this machine's.
 func assertClockOffset(t *testing.T, m *masters.Master, want time.Duration) {
 	t.Helper()
-	if now, err := m.Client().Time(bounded(t)).Result(); err != nil || (time.Until(now)-want).Abs() > 10*time.Second {
-		t.Errorf("master %s is %v ahead, want about %v: %v", m.Name(), time.Until(now), want, err)
-	}
+	now, err := m.Client().Time(testenv.Bounded(t)).Result()
+	require.NoError(t, err)
+	assert.WithinDuration(t, time.Now().Add(want), now, 10*time.Second, "clock of master %s", m.Name())
 }
 
-// second returns the error of a fault without its proof.
+// errorOf returns the error of a call with two results.
 func errorOf[T any](_ T, err error) error { return err }
 
-// proved fails the test unless a fault took effect, and logs its proof.
-func proved(t *testing.T) func(proof string, err error) string {
-	return func(proof string, err error) string {
-		t.Helper()
-		must(t, err)
-		t.Log(proof)
-		return proof
-	}
+// assertEmulated checks whether a fault's proof says that the fault was only emulated.
+func assertEmulated(t *testing.T, want bool, proof string) {
+	t.Helper()
+	assert.Equal(t, want, strings.HasPrefix(proof, "emulated:"), "whether %q reports an emulated fault", proof)
 }

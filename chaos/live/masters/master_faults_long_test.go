@@ -6,85 +6,118 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds/kindstest"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestPowerLossKeepsWhatWasOnDiskOnEachKind(t *testing.T) {
-	for persistence, kept := range map[masters.Persistence]string{
-		masters.NoPersistence: "0", masters.AOFAlways: "2", masters.AOFEverysec: "1",
-	} {
-		t.Run([]string{"none", "always", "everysec"}[persistence], func(t *testing.T) {
-			onEachKind(t, func(t *testing.T, c masters.Config) {
-				c.Persistence = persistence
-				m := start(t, c)[0]
-				ctx := bounded(t)
+	tests := []struct {
+		name        string
+		persistence masters.Persistence
+		wantKeys    string
+	}{
+		{name: "none", persistence: masters.NoPersistence, wantKeys: "0"},
+		{name: "always", persistence: masters.AOFAlways, wantKeys: "2"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+				c.Persistence = tt.persistence
+				m := masterstest.Start(t, c)[0]
 				do(t, m, "SET", "old", "1")
-				if persistence == masters.AOFEverysec {
-					if c.Kind == embedded.Kind {
-						mustBe(t, errorOf(m.PowerLoss(ctx)), masters.ErrUnsupported)
-						do(t, m, "PING")
-						return
-					}
-					must(t, m.SyncAOF())
-				}
 				do(t, m, "SET", "new", "1")
-				if persistence == masters.AOFEverysec { // the server delays the write while an fsync runs
-					testenv.Eventually(t, "the write is in the file", func() bool {
-						return strings.Contains(do(t, m, "INFO", "persistence"), "aof_buffer_length:0\r")
-					})
-				}
-				proof := proved(t)(m.PowerLoss(ctx))
-				assertReply(t, m, kept, "EXISTS", "old", "new")
-				if persistence == masters.AOFEverysec && !strings.HasPrefix(proof, "emulated:") {
-					t.Errorf("the proof does not say that it is emulated: %q", proof)
-				}
+
+				_, err := m.PowerLoss(testenv.Bounded(t))
+
+				require.NoError(t, err)
+				assertReply(t, m, tt.wantKeys, "EXISTS", "old", "new")
 			})
 		})
 	}
 }
 
-func TestPowerLossWithoutRecentWritesHasNoEffectOnEachKind(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) {
+func TestPowerLossLosesWritesSinceTheLastFsyncOnEachKind(t *testing.T) {
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+		c.Persistence = masters.AOFEverysec
+		m := masterstest.Start(t, c)[0]
+		ctx := testenv.Bounded(t)
+		do(t, m, "SET", "old", "1")
 		if c.Kind == embedded.Kind {
+			require.ErrorIs(t, errorOf(m.PowerLoss(ctx)), masters.ErrUnsupported)
+			do(t, m, "PING")
 			return
 		}
+
+		require.NoError(t, m.SyncAOF())
+		do(t, m, "SET", "new", "1")
+		// The server delays the write while an fsync runs.
+		testenv.Eventually(t, "the write is in the file", func() bool {
+			return strings.Contains(do(t, m, "INFO", "persistence"), "aof_buffer_length:0\r")
+		})
+
+		proof, err := m.PowerLoss(ctx)
+
+		require.NoError(t, err)
+		assertReply(t, m, "1", "EXISTS", "old", "new")
+		assertEmulated(t, true, proof)
+	})
+}
+
+func TestPowerLossWithoutRecentWritesHasNoEffectOnEachKind(t *testing.T) {
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+		if c.Kind == embedded.Kind {
+			return // embedded masters have no append-only file
+		}
 		c.Persistence = masters.AOFEverysec
-		m := start(t, c)[0]
+		m := masterstest.Start(t, c)[0]
 		do(t, m, "SET", "old", "1")
-		must(t, m.SyncAOF())
-		mustBe(t, errorOf(m.PowerLoss(bounded(t))), masters.ErrNoEffect)
+		require.NoError(t, m.SyncAOF())
+
+		_, err := m.PowerLoss(testenv.Bounded(t))
+
+		assert.ErrorIs(t, err, masters.ErrNoEffect)
 	})
 }
 
 func TestEvictRemovesKeysAsThePolicyDoesOnEachKind(t *testing.T) {
 	for _, policy := range []string{"allkeys-lru", "volatile-lru"} {
 		t.Run(policy, func(t *testing.T) {
-			onEachKind(t, func(t *testing.T, c masters.Config) {
-				m := start(t, c)[0]
+			kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+				m := masterstest.Start(t, c)[0]
 				do(t, m, "SET", "lock", "1", "PX", "600000")
 				do(t, m, "SET", "stays", "1")
-				proof := proved(t)(m.Evict(bounded(t), policy, "lock"))
-				if emulated := strings.HasPrefix(proof, "emulated:"); emulated != (c.Kind == embedded.Kind) {
-					t.Errorf("the proof of a %v is %q", c.Kind, proof)
-				}
+
+				proof, err := m.Evict(testenv.Bounded(t), policy, "lock")
+
+				require.NoError(t, err)
+				assertEmulated(t, c.Kind == embedded.Kind, proof)
 				assertReply(t, m, "0", "EXISTS", "lock")
 				if policy == "volatile-lru" {
 					assertReply(t, m, "1", "DBSIZE")
 				}
-				do(t, m, "SET", "lock", strings.Repeat("x", masters.Headroom/2))
+				do(t, m, "SET", "lock", strings.Repeat("x", masters.Headroom/2)) // there is room again
 			})
 		})
 	}
 }
 
 func TestEvictNeedsAKeyThatThePolicyMayEvictOnEachKind(t *testing.T) {
-	onEachMaster(t, func(t *testing.T, m *masters.Master) {
-		ctx := bounded(t)
-		mustBe(t, errorOf(m.Evict(ctx, "allkeys-lru", "lock")), masters.ErrNoEffect) // which does not exist
+	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
+		ctx := testenv.Bounded(t)
+
+		_, err := m.Evict(ctx, "allkeys-lru", "lock")
+		require.ErrorIs(t, err, masters.ErrNoEffect, "the key does not exist")
+
 		do(t, m, "SET", "lock", "1")
-		mustBe(t, errorOf(m.Evict(ctx, "volatile-lru", "lock")), masters.ErrNoEffect) // which has no TTL
-		do(t, m, "SET", "another", "1")
+		_, err = m.Evict(ctx, "volatile-lru", "lock")
+		require.ErrorIs(t, err, masters.ErrNoEffect, "the key has no TTL")
+
+		do(t, m, "SET", "another", "1") // the master still accepts writes
 	})
 }

@@ -5,9 +5,11 @@ import (
 	"context"
 	"io"
 	"net"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
@@ -17,70 +19,74 @@ import (
 )
 
 func TestPauseDelaysRequestsUntilResumeOnEachKind(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) {
-		m := start(t, c)[0]
-		ctx := bounded(t)
-		mustSay(t, m.Resume(ctx), "not paused")
-		proof := proved(t)(m.Pause(ctx))
-		if emulated := strings.HasPrefix(proof, "emulated:"); emulated != (c.Kind == embedded.Kind) {
-			t.Errorf("the proof of a %v is %q", c.Kind, proof)
-		}
-		mustSay(t, errorOf(m.Pause(ctx)), "is paused")
-		mustSay(t, errorOf(m.StepClock(ctx, time.Minute)), "is paused")
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+		m := masterstest.Start(t, c)[0]
+		ctx := testenv.Bounded(t)
+		require.ErrorContains(t, m.Resume(ctx), "not paused")
+
+		proof, err := m.Pause(ctx)
+		require.NoError(t, err)
+		assertEmulated(t, c.Kind == embedded.Kind, proof)
+
+		require.ErrorContains(t, errorOf(m.Pause(ctx)), "is paused")
+		require.ErrorContains(t, errorOf(m.StepClock(ctx, time.Minute)), "is paused")
 		short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		defer cancel()
-		if err := m.Client().Ping(short).Err(); err == nil {
-			t.Error("a paused master replies")
-		}
+		assert.Error(t, m.Client().Ping(short).Err(), "a paused master must not reply")
 
 		conn, err := net.Dial("tcp", m.Addr())
-		must(t, err)
+		require.NoError(t, err)
 		defer conn.Close()
 		_, err = io.WriteString(conn, masterstest.Encode("SET", "lock", "1"))
-		must(t, err)
-		must(t, m.Resume(ctx))
+		require.NoError(t, err)
+		require.NoError(t, m.Resume(ctx))
+
 		reply, err := bufio.NewReader(conn).ReadString('\n')
-		must(t, err)
-		if reply != "+OK\r\n" {
-			t.Errorf("the reply to a request that arrived during the pause is %q", reply)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, "+OK\r\n", reply, "the reply to a request that arrived during the pause")
 	})
 }
 
 func TestPauseResumesAMasterIfTheProofFailsOnEachKind(t *testing.T) {
-	onEachMaster(t, func(t *testing.T, m *masters.Master) {
-		ended, end := context.WithCancel(bounded(t))
-		end()
-		if proof, err := m.Pause(ended); err == nil {
-			t.Fatalf("a PING that was never sent proves a pause: %s", proof)
-		}
+	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
+		canceled, cancel := context.WithCancel(testenv.Bounded(t))
+		cancel()
+
+		_, err := m.Pause(canceled)
+
+		require.Error(t, err, "a PING that was never sent cannot prove a pause")
 		do(t, m, "PING")
 	})
 }
 
 func TestKillAndCloseStopAPausedMasterOnEachKind(t *testing.T) {
-	onEachMaster(t, func(t *testing.T, m *masters.Master) {
-		ctx := bounded(t)
-		proved(t)(m.Pause(ctx))
-		must(t, m.Kill(ctx))
-		must(t, m.Restart(ctx))
+	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
+		ctx := testenv.Bounded(t)
+		require.NoError(t, errorOf(m.Pause(ctx)))
+
+		require.NoError(t, m.Kill(ctx))
+		require.NoError(t, m.Restart(ctx))
 		do(t, m, "PING")
-		proved(t)(m.Pause(ctx))
-		must(t, m.Close())
+
+		require.NoError(t, errorOf(m.Pause(ctx)))
+		require.NoError(t, m.Close())
 	})
 }
 
-// go-redis retries some errors until its caller's timeout has passed, so those would only look like silence.
+// go-redis retries some errors until the caller times out, so such an error would look like a hung
+// master.
 func TestFailWritesGivesAnErrorThatClientsDoNotRetryOnEachKind(t *testing.T) {
 	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		ctx := testenv.Bounded(t)
+
 		for range 2 {
 			_, err := m.FailWrites(ctx, true)
-			testenv.NoError(t, err)
-			testenv.ErrorContains(t, m.Client().Eval(ctx, "return redis.call('SET', 'k', 1)", nil).Err(), "MISCONF")
+			require.NoError(t, err)
+			require.ErrorContains(t, m.Client().Eval(ctx, "return redis.call('SET', 'k', 1)", nil).Err(), "MISCONF")
+
 			_, err = m.FailWrites(ctx, false)
-			testenv.NoError(t, err)
-			testenv.NoError(t, m.Client().Set(ctx, "k", 1, 0).Err())
+			require.NoError(t, err)
+			require.NoError(t, m.Client().Set(ctx, "k", 1, 0).Err())
 		}
 	})
 }

@@ -8,38 +8,48 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds/kindstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestStepClockProvesSmallStepsAndRefusesSmallerOnEachKind(t *testing.T) {
 	onEachClock(t, func(t *testing.T, m *masters.Master) {
 		for _, d := range []time.Duration{500 * time.Millisecond, -500 * time.Millisecond} {
-			step, err := m.StepClock(bounded(t), d)
-			must(t, err)
-			if off := (step.Moved - d).Abs(); off > d.Abs()/2 {
-				t.Errorf("asked for %v, got %v", d, step)
-			}
+			step, err := m.StepClock(testenv.Bounded(t), d)
+			require.NoError(t, err)
+			deviation := (step.Moved - d).Abs()
+			assert.LessOrEqual(t, deviation, d.Abs()/2, "a step of %v: %v", d, step)
 		}
+
 		for _, d := range []time.Duration{0, time.Millisecond, -time.Millisecond} {
-			mustBe(t, errorOf(m.StepClock(bounded(t), d)), masters.ErrUnsupported)
+			_, err := m.StepClock(testenv.Bounded(t), d)
+			assert.ErrorIs(t, err, masters.ErrUnsupported, "a step of %v", d)
 		}
 	})
 }
 
 func TestRestartWaitsForItsPortOnEachKind(t *testing.T) {
-	onEachMaster(t, func(t *testing.T, m *masters.Master) {
-		ctx := bounded(t)
-		must(t, m.Kill(ctx))
+	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
+		ctx := testenv.Bounded(t)
+		require.NoError(t, m.Kill(ctx))
 		other, err := net.Listen("tcp", m.Addr())
-		must(t, err)
+		require.NoError(t, err)
 		defer other.Close()
+
+		// Restart gives up if the port stays taken.
 		short, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 		defer cancel()
-		mustBe(t, m.Restart(short), masters.ErrPortTaken)
+		require.ErrorIs(t, m.Restart(short), masters.ErrPortTaken)
+
+		// It succeeds if the port becomes free.
 		restarted := make(chan error)
 		go func() { restarted <- m.Restart(ctx) }()
 		other.Close()
-		must(t, <-restarted)
+		require.NoError(t, <-restarted)
 		do(t, m, "PING")
 	})
 }

@@ -7,44 +7,50 @@ import (
 	"io"
 	"net"
 	"os"
-	"slices"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds/kindstest"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// mustTake takes n masters from the pool.
 func mustTake(t *testing.T, p *masters.Pool, n int, persistence masters.Persistence) []*masters.Master {
 	t.Helper()
-	all, err := p.Take(bounded(t), n, persistence)
-	must(t, err)
+	all, err := p.Take(testenv.Bounded(t), n, persistence)
+	require.NoError(t, err)
 	return all
 }
 
 func TestReturnMakesMastersAsGoodAsNewOnEachKind(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) {
-		p := newPool(t, c.Kind)
-		ctx := bounded(t)
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+		p := masterstest.NewPool(t, c.Kind)
+		ctx := testenv.Bounded(t)
 		all := mustTake(t, p, 3, masters.AOFAlways)
 		t.Run("with a stepped clock", func(t *testing.T) {
-			needClock(t, c.Kind)
-			must(t, errorOf(all[0].StepClock(ctx, time.Hour)))
+			masterstest.NeedClock(t, c.Kind)
+			require.NoError(t, errorOf(all[0].StepClock(ctx, time.Hour)))
 		})
 		for _, m := range all {
 			do(t, m, "SET", "lock", "1")
 		}
 		sha := do(t, all[0], "SCRIPT", "LOAD", "return 1")
-		proved(t)(all[1].Pause(ctx))
-		must(t, all[2].Kill(ctx))
-		must(t, all[2].Restart(ctx))
-		must(t, p.Return(all))
+		require.NoError(t, errorOf(all[1].Pause(ctx)))
+		require.NoError(t, all[2].Kill(ctx))
+		require.NoError(t, all[2].Restart(ctx))
 
+		require.NoError(t, p.Return(all))
 		again := mustTake(t, p, 5, masters.AOFAlways)
+
 		for i, m := range again {
-			if i < len(all) && m != all[i] {
-				t.Errorf("master %s was started anew", m.Name())
+			if i < len(all) {
+				assert.Same(t, all[i], m, "master %s must be reused", m.Name())
 			}
 			assertReply(t, m, "0", "DBSIZE")
 			assertClockOffset(t, m, 0)
@@ -54,136 +60,161 @@ func TestReturnMakesMastersAsGoodAsNewOnEachKind(t *testing.T) {
 }
 
 func TestReturnDiscardsAMasterThatIsDownOnEachKind(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) {
-		p := newPool(t, c.Kind)
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+		p := masterstest.NewPool(t, c.Kind)
 		all := mustTake(t, p, 2, masters.NoPersistence)
-		must(t, all[0].Kill(bounded(t)))
-		must(t, p.Return(all))
+		require.NoError(t, all[0].Kill(testenv.Bounded(t)))
+
+		require.NoError(t, p.Return(all))
 		again := mustTake(t, p, 2, masters.NoPersistence)
-		if again[0] == all[0] || again[1] != all[1] {
-			t.Error("want a new A and the same B")
-		}
+
+		assert.NotSame(t, all[0], again[0], "the killed master")
+		assert.Same(t, all[1], again[1], "the healthy master")
 		do(t, again[0], "PING")
-		mustSay(t, all[0].Restart(bounded(t)), "is closed")
+		require.ErrorContains(t, all[0].Restart(testenv.Bounded(t)), "is closed")
 	})
 }
 
 func TestReturnDiscardsAMasterWhoseClockStaysWrong(t *testing.T) {
-	needClock(t, masters.Process)
-	p := newPool(t, masters.Process)
+	masterstest.NeedClock(t, masters.Process)
+	p := masterstest.NewPool(t, masters.Process)
 	all := mustTake(t, p, 1, masters.NoPersistence)
-	must(t, errorOf(all[0].StepClock(bounded(t), time.Hour)))
-	must(t, all[0].ReplaceClockFile())
-	must(t, p.Return(all))
-	mustSay(t, all[0].Restart(bounded(t)), "is closed")
+	require.NoError(t, errorOf(all[0].StepClock(testenv.Bounded(t), time.Hour)))
+	require.NoError(t, all[0].ReplaceClockFile())
+
+	require.NoError(t, p.Return(all))
+
+	require.ErrorContains(t, all[0].Restart(testenv.Bounded(t)), "is closed")
 	assertClockOffset(t, mustTake(t, p, 1, masters.NoPersistence)[0], 0)
 }
 
 func TestTakeReturnsNoMasterTwice(t *testing.T) {
-	p := newPool(t, embedded.Kind)
-	seen := map[string]bool{}
+	p := masterstest.NewPool(t, embedded.Kind)
+	var inUse []string
+
 	for _, persistence := range []masters.Persistence{masters.NoPersistence, masters.NoPersistence, masters.AOFAlways} {
 		for _, m := range mustTake(t, p, 2, persistence) {
-			if seen[m.Addr()] {
-				t.Errorf("%s at %s is in use", m.Name(), m.Addr())
-			}
-			seen[m.Addr()] = true
+			assert.NotContains(t, inUse, m.Addr(), "master %s", m.Name())
+			inUse = append(inUse, m.Addr())
 		}
 	}
 }
 
 func TestPowerLossAfterReturnKeepsOldKeysDeletedOnEachKind(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) {
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		if c.Kind == embedded.Kind {
-			return
+			return // embedded masters have no append-only file
 		}
-		p := newPool(t, c.Kind)
+		p := masterstest.NewPool(t, c.Kind)
 		all := mustTake(t, p, 1, masters.AOFEverysec)
 		do(t, all[0], "SET", "former", "1")
-		must(t, p.Return(all))
+		require.NoError(t, p.Return(all))
 		m := mustTake(t, p, 1, masters.AOFEverysec)[0]
 		do(t, m, "SET", "lock", "1")
-		proved(t)(m.PowerLoss(bounded(t)))
+
+		require.NoError(t, errorOf(m.PowerLoss(testenv.Bounded(t))))
+
 		assertReply(t, m, "0", "DBSIZE")
 	})
 }
 
 func TestReturnClosesConnectionsOnEachKind(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) {
-		p := newPool(t, c.Kind)
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+		p := masterstest.NewPool(t, c.Kind)
 		all := mustTake(t, p, 1, masters.NoPersistence)
 		conn, err := net.Dial("tcp", all[0].Addr())
-		must(t, err)
+		require.NoError(t, err)
 		defer conn.Close()
 		_, err = io.WriteString(conn, masterstest.Encode("PING"))
-		must(t, err)
+		require.NoError(t, err)
 		_, err = io.ReadFull(conn, make([]byte, len("+PONG\r\n"))) // now the master has accepted the connection
-		must(t, err)
-		must(t, p.Return(all))
-		io.Copy(io.Discard, conn) // returns when the connection is closed
+		require.NoError(t, err)
+
+		require.NoError(t, p.Return(all))
+
+		io.Copy(io.Discard, conn) // hangs unless the connection is closed
 	})
 }
 
 func TestCloseOfAPoolClosesAllMastersOnEachKind(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) {
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		p := masters.NewPool(c.Kind, c.Dir)
 		idle, inUse := mustTake(t, p, 2, masters.NoPersistence), mustTake(t, p, 2, masters.AOFAlways)
-		must(t, p.Return(idle))
-		must(t, p.Close())
+		require.NoError(t, p.Return(idle))
+
+		require.NoError(t, p.Close())
+
 		for _, m := range append(idle, inUse...) {
-			must(t, masters.ProbePort(m.Addr()))
+			require.NoError(t, masters.ProbePort(m.Addr()), "the port must be free")
 		}
-		if left, err := os.ReadDir(c.Dir); err != nil || slices.ContainsFunc(left, os.DirEntry.IsDir) {
-			t.Errorf("folders are left: %v, %v", left, err)
+		left, err := os.ReadDir(c.Dir)
+		require.NoError(t, err)
+		for _, entry := range left {
+			assert.False(t, entry.IsDir(), "the folder %s is left behind", entry.Name())
 		}
-		must(t, p.Return(inUse))
-		mustSay(t, errorOf(p.Take(bounded(t), 1, masters.NoPersistence)), "the pool is closed")
+
+		require.NoError(t, p.Return(inUse))
+		require.ErrorContains(t, errorOf(p.Take(testenv.Bounded(t), 1, masters.NoPersistence)), "the pool is closed")
 	})
 }
 
 func TestTakeAgedPrefersTheOldestAndWaits(t *testing.T) {
-	p := newPool(t, embedded.Kind)
-	first, second := mustTake(t, p, 1, masters.NoPersistence), mustTake(t, p, 1, masters.NoPersistence)
-	must(t, p.Return(first))
-	must(t, p.Return(second))
+	p := masterstest.NewPool(t, embedded.Kind)
+	older := mustTake(t, p, 1, masters.NoPersistence)
+	younger := mustTake(t, p, 1, masters.NoPersistence)
+	require.NoError(t, p.Return(older))
+	require.NoError(t, p.Return(younger))
+
 	const minUptime = time.Second
-	all, err := p.TakeAged(bounded(t), minUptime, masters.NoPersistence)
-	must(t, err)
-	if up, err := all[0].Uptime(bounded(t)); err != nil || up < minUptime || all[0] != first[0] {
-		t.Errorf("the uptime is %v, %v; it is the first that was returned: %v", up, err, all[0] == first[0])
-	}
-	if other := mustTake(t, p, 1, masters.NoPersistence); other[0] != second[0] {
-		t.Error("a third master was started")
-	}
+	all, err := p.TakeAged(testenv.Bounded(t), minUptime, masters.NoPersistence)
+
+	require.NoError(t, err)
+	assert.Same(t, older[0], all[0])
+	uptime, err := all[0].Uptime(testenv.Bounded(t))
+	require.NoError(t, err)
+	assert.GreaterOrEqual(t, uptime, minUptime)
+
+	next := mustTake(t, p, 1, masters.NoPersistence)
+	assert.Same(t, younger[0], next[0], "the pool must not start a third master")
 }
 
 func TestStartEarlyPutsTheMastersIntoThePool(t *testing.T) {
-	p := newPool(t, embedded.Kind)
-	two, one := make([]masters.Persistence, 2), make([]masters.Persistence, 1)
-	must(t, p.StartEarly(bounded(t), [][]masters.Persistence{two, one})())
-	if a, b := p.Idle("A"), p.Idle("B"); a != 2 || b != 1 {
-		t.Errorf("%d masters A and %d masters B are idle, want 2 and 1", a, b)
+	p := masterstest.NewPool(t, embedded.Kind)
+	runs := [][]masters.Persistence{
+		{masters.NoPersistence, masters.NoPersistence}, // masters A and B
+		{masters.NoPersistence},                        // only master A
 	}
+
+	wait := p.StartEarly(testenv.Bounded(t), runs)
+	require.NoError(t, wait())
+
+	assert.Equal(t, 2, p.Idle("A"))
+	assert.Equal(t, 1, p.Idle("B"))
 }
 
 func TestReturnDiscardsAMasterWithAChangedSetting(t *testing.T) {
 	masterstest.Need(t, masters.Process)
-	p := newPool(t, masters.Process)
+	p := masterstest.NewPool(t, masters.Process)
 	all := mustTake(t, p, 1, masters.NoPersistence)
 	do(t, all[0], "CONFIG", "SET", "min-replicas-max-lag", "7")
-	must(t, p.Return(all))
-	assertReply(t, mustTake(t, p, 1, masters.NoPersistence)[0], "min-replicas-max-lag 10", "CONFIG", "GET", "min-replicas-max-lag")
+
+	require.NoError(t, p.Return(all))
+
+	next := mustTake(t, p, 1, masters.NoPersistence)[0]
+	assertReply(t, next, "min-replicas-max-lag 10", "CONFIG", "GET", "min-replicas-max-lag") // the default
 }
 
 func TestWithPolicyRestoresThePolicyAfterAnInterrupt(t *testing.T) {
 	masterstest.Need(t, masters.Process)
-	m := mustTake(t, newPool(t, masters.Process), 1, masters.NoPersistence)[0]
-	ctx, interrupt := context.WithCancel(bounded(t))
+	m := mustTake(t, masterstest.NewPool(t, masters.Process), 1, masters.NoPersistence)[0]
+	ctx, interrupt := context.WithCancel(testenv.Bounded(t))
+
 	_, err := m.WithPolicy(ctx, "volatile-ttl", func() (string, error) {
 		assertReply(t, m, "maxmemory-policy volatile-ttl", "CONFIG", "GET", "maxmemory-policy")
 		interrupt()
 		return "", ctx.Err()
 	})
-	mustBe(t, err, context.Canceled)
+
+	require.ErrorIs(t, err, context.Canceled)
 	assertReply(t, m, "maxmemory-policy noeviction", "CONFIG", "GET", "maxmemory-policy")
 }

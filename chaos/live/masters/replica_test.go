@@ -5,44 +5,53 @@ package masters_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds/kindstest"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestReplicaHasOnlyTheKeysFromBeforeItsPartitionOnEachKind(t *testing.T) {
-	onEachKind(t, func(t *testing.T, c masters.Config) {
-		m := start(t, c)[0]
-		ctx := bounded(t)
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
+		m := masterstest.Start(t, c)[0]
+		ctx := testenv.Bounded(t)
 		do(t, m, "SET", "before", "1")
 		r, err := m.StartReplica(ctx)
 		if c.Kind == embedded.Kind {
-			mustBe(t, err, masters.ErrUnsupported)
+			require.ErrorIs(t, err, masters.ErrUnsupported)
 			return
 		}
-		must(t, err)
+		require.NoError(t, err)
+
 		do(t, m, "SET", "copied", "1")
-		proved(t)(r.Cut(ctx))
+		require.NoError(t, errorOf(r.Cut(ctx)))
 		do(t, m, "SET", "late", "1")
-		must(t, m.Kill(ctx))
-		proved(t)(r.Promote(ctx))
+		require.NoError(t, m.Kill(ctx))
+		require.NoError(t, errorOf(r.Promote(ctx)))
+
 		assertReply(t, r.Master, "2", "EXISTS", "before", "copied")
 		assertReply(t, r.Master, "0", "EXISTS", "late")
-		do(t, r.Master, "SET", "late", "2")
-		must(t, m.Close())
-		must(t, masters.ProbePort(r.Addr()))
+		do(t, r.Master, "SET", "late", "2") // the promoted replica accepts writes
+
+		require.NoError(t, m.Close())
+		assert.NoError(t, masters.ProbePort(r.Addr()), "closing the master must free the replica's port")
 	})
 }
 
 func TestReturnClosesReplicas(t *testing.T) {
 	masterstest.Need(t, masters.Process)
-	p := newPool(t, masters.Process)
+	p := masterstest.NewPool(t, masters.Process)
 	all := mustTake(t, p, 1, masters.NoPersistence)
-	r, err := all[0].StartReplica(bounded(t))
-	must(t, err)
-	must(t, p.Return(all))
-	must(t, masters.ProbePort(r.Addr()))
-	if again := mustTake(t, p, 1, masters.NoPersistence); again[0] != all[0] {
-		t.Error("the master was not kept")
-	}
+	r, err := all[0].StartReplica(testenv.Bounded(t))
+	require.NoError(t, err)
+
+	require.NoError(t, p.Return(all))
+
+	assert.NoError(t, masters.ProbePort(r.Addr()), "the replica's port must be free")
+	again := mustTake(t, p, 1, masters.NoPersistence)
+	assert.Same(t, all[0], again[0], "the master must be reused")
 }
