@@ -3,15 +3,17 @@
 package docker
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os"
-	"strings"
-	"sync"
+	"path"
 	"testing"
 	"time"
 
 	"github.com/ory/dockertest/v3/docker"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/internal/child"
@@ -20,77 +22,114 @@ import (
 
 func TestUserForOwnsTheMountedFolder(t *testing.T) {
 	own := fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid())
-	for _, c := range []struct{ system, kernel, option, user, mode string }{
-		{"linux", "6.1.0", "name=seccomp", own, ""},
-		{"linux", "6.1.0", "name=rootless", "0:0", ""},
-		{"linux", "6.1.0", "name=userns", own, "host"},
-		{"linux", "6.10.14-linuxkit", "", "0:0", ""},
-		{"darwin", "6.10.14-linuxkit", "", own, ""},
-	} {
-		info := &docker.DockerInfo{KernelVersion: c.kernel, SecurityOptions: []string{c.option}}
-		if user, mode := userFor(info, c.system); user != c.user || mode != c.mode {
-			t.Errorf("%+v: got %q and %q", c, user, mode)
-		}
+	tests := []struct {
+		name                   string
+		system, kernel, option string
+		wantUser, wantMode     string
+	}{
+		{name: "ordinary engine", system: "linux", kernel: "6.1.0", option: "name=seccomp", wantUser: own},
+		{name: "rootless", system: "linux", kernel: "6.1.0", option: "name=rootless", wantUser: "0:0"},
+		{name: "remapped", system: "linux", kernel: "6.1.0", option: "name=userns", wantUser: own, wantMode: "host"},
+		{name: "Docker Desktop on Linux", system: "linux", kernel: "6.10.14-linuxkit", wantUser: "0:0"},
+		{name: "Docker Desktop on macOS", system: "darwin", kernel: "6.10.14-linuxkit", wantUser: own},
 	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			info := &docker.DockerInfo{KernelVersion: tt.kernel, SecurityOptions: []string{tt.option}}
+
+			user, mode := userFor(info, tt.system)
+
+			assert.Equal(t, tt.wantUser, user)
+			assert.Equal(t, tt.wantMode, mode)
+		})
+	}
+}
+
+// A brokenEngine is a Docker engine with one container, whose port it never publishes.
+type brokenEngine struct {
+	refusesStart bool
+	exits        bool   // the container exits at once
+	log          string // the container's standard error
+}
+
+// serve replaces this machine's engine with e. The returned context is canceled when the container
+// is removed.
+func (e brokenEngine) serve(t *testing.T) (container context.Context) {
+	container, remove := context.WithCancel(t.Context())
+	serveEngine(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch action := path.Base(r.URL.Path); {
+		case r.Method == http.MethodDelete:
+			remove()
+			return
+		case action == "start" && e.refusesStart:
+			http.Error(w, "mounts denied:\nthe path is not shared", http.StatusInternalServerError)
+			return
+		case action == "logs":
+			// The frame header has the stream number, 2, and the length.
+			fmt.Fprintf(w, "\x02\x00\x00\x00\x00\x00\x00%c%s", len(e.log), e.log)
+			return
+		case action == "wait" && !e.exits:
+			<-container.Done()
+		}
+		fmt.Fprint(w, `{"ApiVersion": "1.41", "Id": "c0", "StatusCode": 1}`) // suits every other request
+	}))
+	return container
 }
 
 func TestStartSuggestsARemedyIfTheEngineCannotRunAServer(t *testing.T) {
 	defer func(usual time.Duration) { publishTimeout = usual }(publishTimeout)
-	for _, c := range []struct {
-		name, cause, cure string
-		refuses, ends     bool
-		wait              time.Duration
+	tests := []struct {
+		name           string
+		engine         brokenEngine
+		publishTimeout time.Duration
+		cause, remedy  string
 	}{
-		{name: "folder not shared", refuses: true, cause: "mounts denied", cure: "TMPDIR", wait: time.Minute},
-		{name: "other processor", ends: true, cause: "exec format error", cure: imageVar, wait: time.Minute},
-		{name: "port not published", cause: "are not reachable", cure: "install redis-server", wait: time.Millisecond},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			publishTimeout = c.wait
-			removed := make(chan struct{})
-			remove := sync.OnceFunc(func() { close(removed) })
-			engine := http.NewServeMux()
-			engine.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-				action := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:]
-				switch {
-				case r.Method == http.MethodDelete:
-					remove()
-					return
-				case action == "start" && c.refuses:
-					http.Error(w, "mounts denied:\nthe path is not shared", http.StatusInternalServerError)
-					return
-				case action == "logs":
-					fmt.Fprintf(w, "\x02\x00\x00\x00\x00\x00\x00%c%s", len(c.cause), c.cause)
-					return
-				case action == "wait" && !c.ends:
-					<-removed
-				}
-				fmt.Fprint(w, `{"ApiVersion": "1.41", "Id": "c0", "StatusCode": 1}`)
-			})
-			serveEngine(t, engine)
-			_, err := masters.Start(bounded(t), masters.Config{Kind: Kind, N: 1, Dir: t.TempDir()})
-			testenv.ErrorIs(t, err, masters.ErrUnsupported)
-			testenv.ErrorContains(t, err, c.cause)
-			testenv.ErrorContains(t, err, c.cure)
-			if strings.Contains(err.Error(), "\n") {
-				t.Errorf("more than one line: %v", err)
-			}
-			select {
-			case <-removed:
-			default:
-				t.Error("the container is left")
-			}
+		{
+			name:           "folder not shared",
+			engine:         brokenEngine{refusesStart: true},
+			publishTimeout: time.Minute,
+			cause:          "mounts denied",
+			remedy:         "TMPDIR",
+		},
+		{
+			name:           "other processor",
+			engine:         brokenEngine{exits: true},
+			publishTimeout: time.Minute,
+			cause:          "exec format error",
+			remedy:         imageVar,
+		},
+		{
+			name:           "port not published",
+			publishTimeout: time.Millisecond,
+			cause:          "are not reachable",
+			remedy:         "install redis-server",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			publishTimeout = tt.publishTimeout
+			tt.engine.log = tt.cause
+			container := tt.engine.serve(t)
+
+			_, err := masters.Start(testenv.Bounded(t), masters.Config{Kind: Kind, N: 1, Dir: t.TempDir()})
+
+			require.ErrorIs(t, err, masters.ErrUnsupported)
+			assert.ErrorContains(t, err, tt.cause)
+			assert.ErrorContains(t, err, tt.remedy)
+			assert.NotContains(t, err.Error(), "\n")
+			assert.Error(t, container.Err(), "the container must be removed")
 		})
 	}
 }
 
 func TestContainerPublishesOnlyItsPortAndOnlyOnLoopback(t *testing.T) {
 	e := findTestEngine(t)
-	all, err := masters.Start(bounded(t), masters.Config{Kind: Kind, N: 1, Dir: t.TempDir()})
-	must(t, err)
-	defer func() { must(t, all[0].Close()) }()
-	containers, err := e.containers(bounded(t))
-	must(t, err)
+	all, err := masters.Start(testenv.Bounded(t), masters.Config{Kind: Kind, N: 1, Dir: t.TempDir()})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, all[0].Close()) }()
+
+	containers, err := e.containers(testenv.Bounded(t))
+	require.NoError(t, err)
 	var published []string
 	for _, c := range containers {
 		for _, port := range c.Ports {
@@ -99,7 +138,6 @@ func TestContainerPublishesOnlyItsPortAndOnlyOnLoopback(t *testing.T) {
 			}
 		}
 	}
-	if len(published) != 1 || published[0] != all[0].Addr() {
-		t.Errorf("published are %q, want %s", published, all[0].Addr())
-	}
+
+	assert.Equal(t, []string{all[0].Addr()}, published)
 }
