@@ -3,11 +3,14 @@
 package embedded_test
 
 import (
-	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
@@ -15,6 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// startMaster starts one embedded master without persistence.
 func startMaster(t *testing.T) *masters.Master {
 	return masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1})[0]
 }
@@ -22,45 +26,44 @@ func startMaster(t *testing.T) *masters.Master {
 func TestStepClockAppliesToScripts(t *testing.T) {
 	m := startMaster(t)
 	_, err := m.StepClock(testenv.Bounded(t), time.Hour)
-	testenv.NoError(t, err)
+	require.NoError(t, err)
+
 	const script = `redis.call('SET', KEYS[1], '1', 'PX', '600000')
 local now = redis.call('TIME')
 return {now[1], redis.call('PTTL', KEYS[1]) > 0 and 'held' or 'free'}`
 	got := strings.Fields(masterstest.Do(t, m.Client(), "EVAL", script, "1", "lock"))
-	var sec int64
-	if _, err := fmt.Sscan(got[0], &sec); err != nil {
-		t.Fatal(err)
-	}
-	if ahead := time.Until(time.Unix(sec, 0)); ahead < 59*time.Minute {
-		t.Errorf("the script's clock is %v ahead, want about an hour", ahead)
-	}
-	if got[1] != "held" {
-		t.Error("the key has expired at once")
-	}
+
+	require.Len(t, got, 2)
+	seconds, err := strconv.ParseInt(got[0], 10, 64)
+	require.NoError(t, err)
+	assert.GreaterOrEqual(t, time.Until(time.Unix(seconds, 0)), 59*time.Minute, "how far the script's clock is ahead")
+	assert.Equal(t, "held", got[1], "a key set after the step must not expire at once")
 }
 
 func TestTTLsRunAtTheRateOfTheClockUnderLoad(t *testing.T) {
+	const ttl = 10 * time.Minute
+	const readTTL = "return redis.call('PTTL', KEYS[1])"
 	m := startMaster(t)
 	begun := time.Now()
-	masterstest.Do(t, m.Client(), "SET", "lock", "1", "PX", "600000")
+	masterstest.Do(t, m.Client(), "SET", "lock", "1", "PX", ttl.Milliseconds())
+
 	var clients sync.WaitGroup
 	for range 8 {
 		clients.Go(func() {
 			for range 50 {
-				if err := m.Client().Eval(testenv.Bounded(t), "return redis.call('PTTL', KEYS[1])", []string{"lock"}).Err(); err != nil {
-					t.Error(err)
+				err := m.Client().Eval(testenv.Bounded(t), readTTL, []string{"lock"}).Err()
+				if !assert.NoError(t, err) {
 					return
 				}
 			}
 		})
 	}
 	clients.Wait()
+
 	left, err := m.Client().PTTL(testenv.Bounded(t), "lock").Result()
-	testenv.NoError(t, err)
-	gone := 10*time.Minute - left
-	if passed := time.Since(begun); gone > passed+time.Millisecond {
-		t.Errorf("the TTL became shorter by %v in %v", gone, passed)
-	}
+	require.NoError(t, err)
+	const rounding = time.Millisecond
+	assert.LessOrEqual(t, ttl-left, time.Since(begun)+rounding, "the TTL must not shrink faster than time passes")
 }
 
 func TestRunIDChangesWithARestart(t *testing.T) {
@@ -68,13 +71,14 @@ func TestRunIDChangesWithARestart(t *testing.T) {
 	runID := func(section ...string) string {
 		return m.Client().InfoMap(t.Context(), section...).Item("Server", "run_id")
 	}
-	first := runID()
-	if again := runID("server"); first == "" || again != first {
-		t.Errorf("the run_id is %q, and then %q", first, again)
-	}
-	testenv.NoError(t, m.Kill(t.Context()))
-	testenv.NoError(t, m.Restart(t.Context()))
-	if next := runID(); next == "" || next == first {
-		t.Errorf("the run_id is %q, and %q after a restart", first, next)
-	}
+	before := runID()
+	assert.NotEmpty(t, before)
+	assert.Equal(t, before, runID("server"))
+
+	require.NoError(t, m.Kill(t.Context()))
+	require.NoError(t, m.Restart(t.Context()))
+
+	after := runID()
+	assert.NotEmpty(t, after)
+	assert.NotEqual(t, before, after)
 }
