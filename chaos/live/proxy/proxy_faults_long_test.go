@@ -9,45 +9,48 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds/kindstest"
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// maxHeld is about how many bytes of one connection a proxy holds.
+// maxHeld is roughly the number of bytes that a proxy buffers for one connection.
 const maxHeld = 1 << 20
 
-// A client that stops waiting for a lost reply must not take the next reply for it.
+// A client that stops waiting for a lost reply must not mistake the next reply for it.
 func TestDropNeverMixesUpRepliesOnEachKind(t *testing.T) {
 	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		p := startProxy(t, m.Addr())
-		ctx := bounded(t)
+		ctx := testenv.Bounded(t)
 		db := redis.NewClient(&redis.Options{
 			Addr: p.Addr(), Protocol: 2, MaxRetries: -1, ReadTimeout: 50 * time.Millisecond, PoolSize: 1,
 			DisableIdentity: true,
 		})
 		defer db.Close()
+
 		for i := range 5 {
 			p.Drop(proxy.Replies)
-			if err := db.Set(ctx, "key", i, 0).Err(); err == nil {
-				t.Fatal("a reply that was dropped has arrived")
-			}
+			require.Error(t, db.Set(ctx, "key", i, 0).Err(), "the reply must be dropped")
 			p.Release(proxy.Replies)
+
 			// The first attempt may use the connection that is reset.
-			got, err := db.Echo(ctx, fmt.Sprint("echo ", i)).Result()
+			want := fmt.Sprint("echo ", i)
+			got, err := db.Echo(ctx, want).Result()
 			for err != nil && ctx.Err() == nil {
-				got, err = db.Echo(ctx, fmt.Sprint("echo ", i)).Result()
+				got, err = db.Echo(ctx, want).Result()
 			}
-			must(t, err)
-			if want := fmt.Sprint("echo ", i); got != want {
-				t.Fatalf("got the reply %q, want %q", got, want)
-			}
+			require.NoError(t, err)
+			require.Equal(t, want, got)
 		}
 	})
 }
@@ -56,49 +59,48 @@ func TestDelayKeepsTheOrder(t *testing.T) {
 	p, client, server := startConnection(t)
 	const delay = 50 * time.Millisecond
 	p.Delay(proxy.Requests, delay)
+
 	begun := time.Now()
 	send(t, client, "slow")
-	awaitStats(t, p, func(s proxy.Stats) bool { return s.Requests.Held == 4 })
+	awaitHeld(t, p, proxy.Requests, "slow")
 	p.Delay(proxy.Requests, 0)
 	send(t, client, ", and still first")
+
 	mustReceive(t, server, "slow, and still first")
-	if took := time.Since(begun); took < delay {
-		t.Errorf("took %v, want at least %v", took, delay)
-	}
+	assert.GreaterOrEqual(t, time.Since(begun), delay)
 	mustPass(t, server, client, "fast")
 }
 
 func TestHoldStopsReadingWhenTheProxyIsFull(t *testing.T) {
 	p, client, server := startConnection(t)
 	p.Hold(proxy.Requests)
-	all := make([]byte, 32<<20)
+	all := make([]byte, 32*maxHeld)
 	rand.NewChaCha8([32]byte{}).Read(all)
+
 	sent := make(chan error, 1)
 	go func() {
 		_, err := client.Write(all)
 		sent <- err
 	}()
-	most := int64(0)
+	var peak int64
 	awaitStats(t, p, func(s proxy.Stats) bool {
-		most = max(most, s.Requests.Held)
+		peak = max(peak, s.Requests.Held)
 		return s.Requests.Held > maxHeld*9/10
 	})
+
 	p.Release(proxy.Requests)
 	got := make([]byte, len(all))
 	_, err := io.ReadFull(server, got)
-	must(t, err)
-	must(t, <-sent)
-	if !bytes.Equal(got, all) {
-		t.Error("the bytes have changed on the way")
-	}
-	if most > maxHeld*11/10 {
-		t.Errorf("%d bytes were held", most)
-	}
+	require.NoError(t, err)
+	require.NoError(t, <-sent)
+
+	assert.True(t, bytes.Equal(all, got), "the bytes must arrive unchanged") // too many for a diff
+	assert.LessOrEqual(t, peak, int64(maxHeld*11/10), "bytes held at once")
 }
 
 func TestFaultsKeepTheOrderOfBytes(t *testing.T) {
 	p, l := startServer(t)
-	ctx, cancel := context.WithCancel(bounded(t))
+	ctx, cancel := context.WithCancel(testenv.Bounded(t))
 	var faults sync.WaitGroup
 	for _, dir := range []proxy.Direction{proxy.Requests, proxy.Replies} {
 		faults.Go(func() {
@@ -107,7 +109,7 @@ func TestFaultsKeepTheOrderOfBytes(t *testing.T) {
 				p.Hold(dir)
 				p.Stats()
 				p.Release(dir)
-				<-time.After(100 * time.Microsecond)
+				time.Sleep(100 * time.Microsecond)
 			}
 		})
 	}
@@ -117,29 +119,38 @@ func TestFaultsKeepTheOrderOfBytes(t *testing.T) {
 	var connections sync.WaitGroup
 	for range 4 {
 		client, server := dialThrough(t, p, l)
+		connections.Go(func() { echo(server) })
 		connections.Go(func() {
-			io.Copy(server, server)
-			server.Close()
-		})
-		connections.Go(func() {
-			in := bufio.NewReader(client)
-			var asking sync.WaitGroup
-			defer asking.Wait()
-			const lines = 2000
-			asking.Go(func() {
-				for i := range lines {
-					fmt.Fprintf(client, "line %d\n", i)
-				}
-			})
-			for i := range lines {
-				got, err := in.ReadString('\n')
-				if want := fmt.Sprintf("line %d\n", i); got != want || err != nil {
-					t.Errorf("got %q and error %v, want %q", got, err, want)
-					return
-				}
-			}
+			assertEchoesInOrder(t, client)
 			client.Close()
 		})
 	}
 	connections.Wait()
+}
+
+// echo sends back everything that it receives, and then closes conn.
+func echo(conn net.Conn) {
+	io.Copy(conn, conn)
+	conn.Close()
+}
+
+// assertEchoesInOrder streams numbered lines to an echo server, and checks that they return in order.
+func assertEchoesInOrder(t *testing.T, conn net.Conn) {
+	const lines = 2000
+	var sender sync.WaitGroup
+	defer sender.Wait()
+	sender.Go(func() {
+		for i := range lines {
+			fmt.Fprintf(conn, "line %d\n", i)
+		}
+	})
+
+	replies := bufio.NewReader(conn)
+	for i := range lines {
+		got, err := replies.ReadString('\n')
+		assert.NoError(t, err)
+		if !assert.Equal(t, fmt.Sprintf("line %d\n", i), got) {
+			return
+		}
+	}
 }

@@ -6,13 +6,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds/kindstest"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// inEachDirection runs a test for requests and for replies, with the ends of a new connection.
+// inEachDirection runs test once for requests and once for replies, on a new connection each time.
 func inEachDirection(t *testing.T, test func(t *testing.T, p *proxy.Proxy, dir proxy.Direction, from, to net.Conn)) {
 	for _, dir := range []proxy.Direction{proxy.Requests, proxy.Replies} {
 		t.Run(dir.String(), func(t *testing.T) {
@@ -25,6 +29,12 @@ func inEachDirection(t *testing.T, test func(t *testing.T, p *proxy.Proxy, dir p
 	}
 }
 
+// awaitHeld waits until the proxy holds exactly as many bytes as text has.
+func awaitHeld(t *testing.T, p *proxy.Proxy, dir proxy.Direction, text string) proxy.Stats {
+	t.Helper()
+	return awaitStats(t, p, func(s proxy.Stats) bool { return s.Of(dir).Held == int64(len(text)) })
+}
+
 func TestReleaseDeliversHeldBytesInOrder(t *testing.T) {
 	inEachDirection(t, func(t *testing.T, p *proxy.Proxy, dir proxy.Direction, from, to net.Conn) {
 		p.Hold(dir)
@@ -34,11 +44,11 @@ func TestReleaseDeliversHeldBytesInOrder(t *testing.T) {
 			sent.WriteString(line)
 			send(t, from, line)
 		}
-		s := awaitStats(t, p, func(s proxy.Stats) bool { return s.Of(dir).Held == int64(sent.Len()) })
-		if passed := s.Of(dir).Passed; passed != 0 {
-			t.Errorf("%d bytes passed during Hold", passed)
-		}
+
+		stats := awaitHeld(t, p, dir, sent.String())
+		assert.Zero(t, stats.Of(dir).Passed, "bytes passed during Hold")
 		mustPass(t, to, from, "the other direction is open")
+
 		p.Release(dir)
 		mustReceive(t, to, sent.String())
 	})
@@ -48,11 +58,14 @@ func TestReleaseDeliversARequestWhoseClientHasClosed(t *testing.T) {
 	p, client, server := startConnection(t)
 	p.Hold(proxy.Requests)
 	send(t, client, "late")
-	awaitStats(t, p, func(s proxy.Stats) bool { return s.Requests.Held == 4 })
+	awaitHeld(t, p, proxy.Requests, "late")
+
 	client.Close()
 	mustBeSilent(t, server)
+
 	p.Release(proxy.Requests)
 	mustReceive(t, server, "late")
+
 	server.Close()
 	awaitStats(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
 }
@@ -61,12 +74,18 @@ func TestDropLosesHeldAndLaterBytesOfOneDirection(t *testing.T) {
 	inEachDirection(t, func(t *testing.T, p *proxy.Proxy, dir proxy.Direction, from, to net.Conn) {
 		p.Hold(dir)
 		send(t, from, "held")
-		awaitStats(t, p, func(s proxy.Stats) bool { return s.Of(dir).Held == 4 })
+		awaitHeld(t, p, dir, "held")
+
 		p.Drop(dir)
-		awaitStats(t, p, func(s proxy.Stats) bool { return *s.Of(dir) == proxy.Traffic{Swallowed: 4} })
+		awaitLost := func(text string) {
+			want := proxy.Traffic{Swallowed: int64(len(text))}
+			awaitStats(t, p, func(s proxy.Stats) bool { return *s.Of(dir) == want })
+		}
+		awaitLost("held")
 		send(t, from, "lost")
-		awaitStats(t, p, func(s proxy.Stats) bool { return *s.Of(dir) == proxy.Traffic{Swallowed: 8} })
+		awaitLost("held" + "lost")
 		mustPass(t, to, from, "the other direction is open")
+
 		p.Release(dir)
 		mustBeReset(t, from)
 		mustBeReset(t, to)
@@ -83,12 +102,15 @@ func TestHealResetsOnlyConnectionsThatLostBytes(t *testing.T) {
 	send(t, busyServer, "lost too")
 	hung := dial(t, p.Addr())
 	send(t, hung, "never seen")
+
 	s := awaitStats(t, p, func(s proxy.Stats) bool {
-		return s.Requests.Swallowed == int64(len("lost")+len("never seen")) && s.Replies.Swallowed == int64(len("lost too"))
+		return s.Requests.Swallowed == int64(len("lost")+len("never seen")) &&
+			s.Replies.Swallowed == int64(len("lost too"))
 	})
-	if s.Hung != 1 || s.Open != 3 || s.Requests.Passed != 0 || s.Replies.Passed != 0 {
-		t.Errorf("counted %+v", s)
-	}
+	assert.Equal(t, 1, s.Hung)
+	assert.Equal(t, 3, s.Open)
+	assert.Zero(t, s.Requests.Passed)
+	assert.Zero(t, s.Replies.Passed)
 	for _, conn := range []*net.TCPConn{idle, busy, hung} {
 		mustBeSilent(t, conn)
 	}
@@ -99,6 +121,7 @@ func TestHealResetsOnlyConnectionsThatLostBytes(t *testing.T) {
 	mustBeReset(t, busy)
 	mustBeReset(t, busyServer)
 	mustBeReset(t, hung)
+
 	again, againServer := dialThrough(t, p, l)
 	mustPass(t, again, againServer, "ask")
 }
@@ -109,9 +132,11 @@ func TestCutHidesAServerCrashOnEachKind(t *testing.T) {
 		client := dial(t, p.Addr())
 		send(t, client, masterstest.Encode("PING"))
 		mustReceive(t, client, "+PONG\r\n")
+
 		p.Cut()
-		must(t, m.Kill(bounded(t)))
+		require.NoError(t, m.Kill(testenv.Bounded(t)))
 		mustBeSilent(t, client)
+
 		p.Heal()
 		mustBeReset(t, client)
 	})
@@ -122,33 +147,38 @@ func TestCutLetsAClientCloseItsConnection(t *testing.T) {
 	p.Cut()
 	client := dial(t, p.Addr())
 	awaitStats(t, p, func(s proxy.Stats) bool { return s.Hung == 1 })
+
 	client.Close()
+
 	awaitStats(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
 }
 
 func TestLoseReplyPassesHandshakesAndMessages(t *testing.T) {
 	p, l := startServer(t)
 	p.LoseReply()
+
 	waiter, publisher := dialThrough(t, p, l)
 	for _, command := range []string{"hello", "SUBSCRIBE", "ping"} {
 		mustPass(t, waiter, publisher, masterstest.Encode(command, "3"))
 		mustPass(t, publisher, waiter, "+reply")
 		mustPass(t, publisher, waiter, ">message")
 	}
+
+	// The fault is still armed for the first ordinary command.
 	client, server := dialThrough(t, p, l)
 	mustPass(t, client, server, masterstest.Encode("SET", "lock", "1"))
 	send(t, server, "+OK")
 	mustBeReset(t, client)
 }
 
-// Otherwise an earlier request would pass as the proof that the next one is held.
+// Otherwise a request that has already arrived could be mistaken for proof that the next one is held.
 func TestStatsCountBytesBeforeTheReceiverHasThem(t *testing.T) {
 	inEachDirection(t, func(t *testing.T, p *proxy.Proxy, dir proxy.Direction, from, to net.Conn) {
 		for sent := int64(1); sent <= 1000; sent++ {
 			mustPass(t, from, to, "x")
-			if s := p.Stats(); *s.Of(dir) != (proxy.Traffic{Passed: sent}) {
-				t.Fatalf("the receiver has %d bytes: %+v", sent, *s.Of(dir))
-			}
+
+			stats := p.Stats()
+			require.Equal(t, proxy.Traffic{Passed: sent}, *stats.Of(dir))
 		}
 	})
 }

@@ -9,59 +9,66 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 )
 
 func TestProxyResetsConnectionsToAnUnreachableServer(t *testing.T) {
 	p, l := startServer(t)
 	l.Close()
-	if conn, err := net.Dial("tcp", p.Addr()); err == nil { // otherwise it was reset during the dial
+
+	conn, err := net.Dial("tcp", p.Addr())
+
+	if err == nil { // otherwise the reset arrived during the dial
 		defer conn.Close()
 		mustBeReset(t, conn)
 	}
 	awaitStats(t, p, func(s proxy.Stats) bool { return s.Accepted == 1 && s.Open == 0 })
 }
 
+// keepBusy exchanges data with an echo server until conn fails. It calls busy after a few round trips.
+func keepBusy(conn net.Conn, busy func()) {
+	buf := make([]byte, 4<<10)
+	for i := 0; ; i++ {
+		if _, err := conn.Write(buf); err != nil {
+			return
+		}
+		if _, err := io.ReadFull(conn, buf); err != nil {
+			return
+		}
+		if i == 3 {
+			busy()
+		}
+	}
+}
+
 func TestCloseEndsBusyConnections(t *testing.T) {
 	p, l := startServer(t)
-	var connections sync.WaitGroup
-	begun := make(chan struct{}, 8)
+	var connections, warmingUp sync.WaitGroup
 	for range 8 {
 		client, server := dialThrough(t, p, l)
-		connections.Go(func() {
-			io.Copy(server, server)
-			server.Close()
-		})
-		connections.Go(func() {
-			buf := make([]byte, 4<<10)
-			for i := 0; ; i++ {
-				if _, err := client.Write(buf); err != nil {
-					return
-				}
-				if _, err := io.ReadFull(client, buf); err != nil {
-					return
-				}
-				if i == 3 {
-					begun <- struct{}{}
-				}
-			}
-		})
+		warmingUp.Add(1)
+		connections.Go(func() { echo(server) })
+		connections.Go(func() { keepBusy(client, warmingUp.Done) })
 	}
-	for range 8 {
-		<-begun
-	}
+	warmingUp.Wait()
 	p.Delay(proxy.Requests, time.Hour)
 	p.Hold(proxy.Replies)
-	must(t, p.Close())
-	must(t, p.Close())
+
+	require.NoError(t, p.Close())
+	require.NoError(t, p.Close(), "Close is idempotent")
 	connections.Wait()
-	s := p.Stats()
-	if s.Open != 0 || s.Requests.Held != 0 || s.Replies.Held != 0 {
-		t.Errorf("counted %+v after Close", s)
-	}
-	if _, err := net.Dial("tcp", p.Addr()); err == nil {
-		t.Error("the port is still open")
-	}
+
+	stats := p.Stats()
+	assert.Zero(t, stats.Open)
+	assert.Zero(t, stats.Requests.Held)
+	assert.Zero(t, stats.Replies.Held)
+	_, err := net.Dial("tcp", p.Addr())
+	assert.Error(t, err, "the port must be closed")
+
+	// Faults on a closed proxy must not panic or hang.
 	p.Cut()
 	p.Heal()
 }

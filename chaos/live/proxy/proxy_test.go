@@ -2,12 +2,14 @@ package proxy_test
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"os"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds/kindstest"
@@ -16,18 +18,13 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-var (
-	bounded = testenv.Bounded
-	must    = testenv.NoError
-)
-
-// startProxy puts a proxy before target.
+// startProxy starts a proxy in front of target, and checks the test for goroutine leaks.
 func startProxy(t *testing.T, target string) *proxy.Proxy {
 	t.Helper()
 	testenv.LeavesNoGoroutine(t)
 	p, err := proxy.New(target)
-	must(t, err)
-	t.Cleanup(func() { must(t, p.Close()) })
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, p.Close()) })
 	return p
 }
 
@@ -35,16 +32,16 @@ func startProxy(t *testing.T, target string) *proxy.Proxy {
 func startServer(t *testing.T) (*proxy.Proxy, net.Listener) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { l.Close() })
 	return startProxy(t, l.Addr().String()), l
 }
 
-// dial opens a connection that ends with the test.
+// dial opens a connection, and closes it after the test.
 func dial(t *testing.T, addr string) *net.TCPConn {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	return conn.(*net.TCPConn)
 }
@@ -54,7 +51,7 @@ func dialThrough(t *testing.T, p *proxy.Proxy, l net.Listener) (client, server *
 	t.Helper()
 	client = dial(t, p.Addr())
 	conn, err := l.Accept()
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	return client, conn.(*net.TCPConn)
 }
@@ -67,19 +64,20 @@ func startConnection(t *testing.T) (p *proxy.Proxy, client, server *net.TCPConn)
 	return p, client, server
 }
 
+// send writes s to conn.
 func send(t *testing.T, conn net.Conn, s string) {
 	t.Helper()
 	_, err := io.WriteString(conn, s)
-	must(t, err)
+	require.NoError(t, err)
 }
 
 // mustReceive checks that exactly s comes next.
 func mustReceive(t *testing.T, conn net.Conn, s string) {
 	t.Helper()
 	got := make([]byte, len(s))
-	if n, err := io.ReadFull(conn, got); err != nil || string(got) != s {
-		t.Fatalf("received %q and error %v, want %q", got[:n], err, s)
-	}
+	n, err := io.ReadFull(conn, got)
+	require.NoError(t, err, "received %q, want %q", got[:n], s)
+	require.Equal(t, s, string(got))
 }
 
 // mustPass checks that s gets from one end of a connection to the other.
@@ -89,37 +87,45 @@ func mustPass(t *testing.T, from, to net.Conn, s string) {
 	mustReceive(t, to, s)
 }
 
-// mustBeReset checks that the connection ends with an error and not a byte more.
+// mustBeReset checks that the connection is reset, rather than closed, without delivering another byte.
 func mustBeReset(t *testing.T, conn net.Conn) {
 	t.Helper()
 	n, err := conn.Read(make([]byte, 1))
-	if n > 0 || err == nil || errors.Is(err, io.EOF) || errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("read %d bytes and got error %v, want a reset", n, err)
-	}
+	require.Zero(t, n, "bytes read")
+	require.Error(t, err)
+	require.NotErrorIs(t, err, io.EOF)
+	require.NotErrorIs(t, err, os.ErrDeadlineExceeded)
 }
 
 // mustBeSilent checks that neither bytes nor an error arrive for a moment.
 func mustBeSilent(t *testing.T, conn net.Conn) {
 	t.Helper()
-	must(t, conn.SetReadDeadline(time.Now().Add(10*time.Millisecond)))
-	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("the connection is not silent: %v", err)
-	}
-	must(t, conn.SetReadDeadline(time.Time{}))
+	require.NoError(t, conn.SetReadDeadline(time.Now().Add(10*time.Millisecond)))
+	_, err := conn.Read(make([]byte, 1))
+	assert.ErrorIs(t, err, os.ErrDeadlineExceeded, "the connection must be silent")
+	require.NoError(t, conn.SetReadDeadline(time.Time{}))
 }
 
+// awaitStats waits until the proxy's counters satisfy ok, and returns them.
 func awaitStats(t *testing.T, p *proxy.Proxy, ok func(proxy.Stats) bool) proxy.Stats {
 	t.Helper()
-	s, err := p.Await(bounded(t), ok)
-	must(t, err)
+	s, err := p.Await(testenv.Bounded(t), ok)
+	require.NoError(t, err)
 	return s
 }
 
 func TestProxyRelaysBothWays(t *testing.T) {
 	p, client, server := startConnection(t)
+
 	mustPass(t, client, server, "ask")
 	mustPass(t, server, client, "answer")
-	want := proxy.Stats{Requests: proxy.Traffic{Passed: 3}, Replies: proxy.Traffic{Passed: 6}, Accepted: 1, Open: 1}
+
+	want := proxy.Stats{
+		Requests: proxy.Traffic{Passed: int64(len("ask"))},
+		Replies:  proxy.Traffic{Passed: int64(len("answer"))},
+		Accepted: 1,
+		Open:     1,
+	}
 	awaitStats(t, p, func(s proxy.Stats) bool { return s == want })
 }
 
@@ -127,46 +133,47 @@ func TestProxyRelaysCommandsBeforeAndAfterARestartOnEachKind(t *testing.T) {
 	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		p := startProxy(t, m.Addr())
 		client, err := masters.NewClient(m.URL(p.Addr()))
-		must(t, err)
+		require.NoError(t, err)
 		defer client.Close()
+
 		masterstest.Do(t, client, "SET", "lock", "1")
-		if got := masterstest.Do(t, m.Client(), "GET", "lock"); got != "1" {
-			t.Errorf("GET returned %q", got)
-		}
-		ctx := bounded(t)
-		must(t, m.Kill(ctx))
-		if err := client.Ping(ctx).Err(); err == nil {
-			t.Error("a killed master replies through the proxy")
-		}
-		must(t, m.Restart(ctx))
-		must(t, client.Ping(ctx).Err())
+		assert.Equal(t, "1", masterstest.Do(t, m.Client(), "GET", "lock"))
+
+		ctx := testenv.Bounded(t)
+		require.NoError(t, m.Kill(ctx))
+		assert.Error(t, client.Ping(ctx).Err(), "a killed master must not reply through the proxy")
+
+		require.NoError(t, m.Restart(ctx))
+		require.NoError(t, client.Ping(ctx).Err())
 	})
 }
 
 func TestProxyDeliversRepliesAfterTheClientHasClosedItsSide(t *testing.T) {
 	p, client, server := startConnection(t)
 	send(t, client, "all")
-	must(t, client.CloseWrite())
+	require.NoError(t, client.CloseWrite())
+
 	asked, err := io.ReadAll(server)
-	must(t, err)
+	require.NoError(t, err)
 	send(t, server, "answer to "+string(asked))
 	server.Close()
+
 	got, err := io.ReadAll(client)
-	must(t, err)
-	if string(got) != "answer to all" {
-		t.Errorf("got %q", got)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "answer to all", string(got))
 	awaitStats(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
 }
 
 func TestAwaitReturnsAfterCancelOrClose(t *testing.T) {
 	p, _ := startServer(t)
 	never := func(proxy.Stats) bool { return false }
-	ctx, cancel := context.WithCancel(bounded(t))
+
+	ctx, cancel := context.WithCancel(testenv.Bounded(t))
 	cancel()
 	_, err := p.Await(ctx, never)
-	testenv.ErrorIs(t, err, context.Canceled)
-	must(t, p.Close())
-	_, err = p.Await(bounded(t), never)
-	testenv.ErrorContains(t, err, "closed")
+	require.ErrorIs(t, err, context.Canceled)
+
+	require.NoError(t, p.Close())
+	_, err = p.Await(testenv.Bounded(t), never)
+	require.ErrorContains(t, err, "closed")
 }
