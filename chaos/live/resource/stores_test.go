@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -26,10 +28,13 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
-var (
-	bounded = testenv.Bounded
-	must    = testenv.NoError
-)
+// needPostgres skips the test unless PostgreSQL is installed.
+func needPostgres(t *testing.T) {
+	t.Helper()
+	if _, err := postgres.Programs(); err != nil {
+		testenv.Missing(t, err.Error())
+	}
+}
 
 func TestStoresGuardTheirValuesOnEachKind(t *testing.T) {
 	test := func(t *testing.T, stores resource.Stores) {
@@ -37,84 +42,85 @@ func TestStoresGuardTheirValuesOnEachKind(t *testing.T) {
 		t.Run("without losing concurrent updates", func(t *testing.T) { keepsConcurrentUpdates(t, stores) })
 		t.Run("and refuse an unknown guard", func(t *testing.T) { refusesAnUnknownGuard(t, stores) })
 	}
+
 	t.Run("redis", func(t *testing.T) {
 		kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 			m := masterstest.Start(t, c)[0]
 			stores, err := resource.Redis(m.URL(m.Addr()), "test")
-			must(t, err)
+			require.NoError(t, err)
+
 			test(t, stores)
-			must(t, stores.Close())
-			if keys := masterstest.Do(t, m.Client(), "DBSIZE"); keys != "0" {
-				t.Errorf("%s keys are left", keys)
-			}
+
+			require.NoError(t, stores.Close())
+			assert.Equal(t, "0", masterstest.Do(t, m.Client(), "DBSIZE"), "keys left after Close")
 		})
 	})
+
 	t.Run("file", func(t *testing.T) {
 		stores, err := resource.Files()
-		must(t, err)
-		t.Cleanup(func() { must(t, stores.Close()) })
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, stores.Close()) })
 		test(t, stores)
 	})
+
 	t.Run("postgres", func(t *testing.T) {
-		if _, err := postgres.Programs(); err != nil {
-			testenv.Missing(t, err.Error())
-		}
-		stores, err := resource.StartPostgres(bounded(t))
-		must(t, err)
-		t.Cleanup(func() { must(t, stores.Close()) })
+		needPostgres(t)
+		stores, err := resource.StartPostgres(testenv.Bounded(t))
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, stores.Close()) })
 		test(t, stores)
 	})
 }
 
-// behavesLikeMemory applies the same operations to a store in memory, whose guards package chaos tests.
+// behavesLikeMemory applies random operations to a store and to its model, the in-memory store that
+// package chaos tests. Both must return the same values and errors.
 func behavesLikeMemory(t *testing.T, stores resource.Stores) {
 	for _, guard := range chaos.AllGuards() {
 		refused := 0
 		rapid.Check(t, func(rt *rapid.T) {
 			start := rapid.IntRange(0, 3).Draw(rt, "value")
 			model := chaos.NewMemory(guard, start)
-			real, err := stores.New(bounded(t), guard, start)
-			if err != nil {
-				rt.Fatal(err)
-			}
+			store, err := stores.New(testenv.Bounded(t), guard, start)
+			require.NoError(rt, err)
+
 			// Small tokens, and the largest that a Lua number can represent.
-			token := rapid.OneOf(rapid.Int64Range(0, 4), rapid.Int64Range(1<<53-4, 1<<53-1))
+			tokens := rapid.OneOf(rapid.Int64Range(0, 4), rapid.Int64Range(1<<53-4, 1<<53-1))
 			version := rapid.IntRange(0, 4)
 			for range rapid.IntRange(1, 12).Draw(rt, "operations") {
-				token := token.Draw(rt, "token")
-				var want, got error
+				token := tokens.Draw(rt, "token")
+				var wantErr, gotErr error
 				if rapid.Bool().Draw(rt, "write") {
 					base := chaos.Snapshot{Version: version.Draw(rt, "version")}
 					value := rapid.IntRange(0, 1<<40).Draw(rt, "value")
-					want, got = model.Write(token, base, value), real.Write(token, base, value)
+					wantErr = model.Write(token, base, value)
+					gotErr = store.Write(token, base, value)
 				} else {
-					var found, there chaos.Snapshot
-					found, want = model.Read(token)
-					there, got = real.Read(token)
-					if found != there {
-						rt.Fatalf("the value is %+v, and that of the model %+v", there, found)
-					}
+					var want, got chaos.Snapshot
+					want, wantErr = model.Read(token)
+					got, gotErr = store.Read(token)
+					require.Equal(rt, want, got)
 				}
-				if fmt.Sprint(got) != fmt.Sprint(want) {
-					rt.Fatalf("the error is %v, and that of the model %v", got, want)
-				}
-				if errors.Is(got, chaos.ErrStale) {
+				require.Equal(rt, fmt.Sprint(wantErr), fmt.Sprint(gotErr))
+				if errors.Is(gotErr, chaos.ErrStale) {
 					refused++
 				}
 			}
 		})
-		if refused == 0 && guard != chaos.NoGuard {
-			t.Errorf("guard %s has refused nothing, so the test has not compared refusals", guard)
+
+		if guard != chaos.NoGuard {
+			assert.Positive(t, refused, "guard %s refused nothing, so no refusals were compared", guard)
 		}
 	}
 }
 
-// keepsConcurrentUpdates tests the two guards that accept no write of a client that has read an older value.
+// keepsConcurrentUpdates checks that no acknowledged increment is lost, with the two guards that
+// refuse a write based on a stale read.
 func keepsConcurrentUpdates(t *testing.T, stores resource.Stores) {
 	const clients, rounds = 8, 25
 	for _, guard := range []chaos.Guard{chaos.GuardReadsWrites, chaos.GuardCAS} {
-		store, err := stores.New(bounded(t), guard, 0)
-		must(t, err)
+		store, err := stores.New(testenv.Bounded(t), guard, 0)
+		require.NoError(t, err)
+
 		var last, accepted atomic.Int64
 		var all sync.WaitGroup
 		for range clients {
@@ -125,103 +131,113 @@ func keepsConcurrentUpdates(t *testing.T, stores resource.Stores) {
 					if err == nil {
 						err = store.Write(token, found, found.Value+1)
 					}
-					switch {
-					case err == nil:
+					if err == nil {
 						accepted.Add(1)
-					case !errors.Is(err, chaos.ErrStale):
-						t.Error(err)
+					} else {
+						assert.ErrorIs(t, err, chaos.ErrStale)
 					}
 				}
 			})
 		}
 		all.Wait()
+
 		found, err := store.Read(last.Add(1))
-		if err != nil || int64(found.Value) != accepted.Load() || found.Value == 0 {
-			t.Errorf("guard %s: %d increments were acknowledged, and the value is %+v, %v", guard, accepted.Load(), found, err)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, accepted.Load(), int64(found.Value), "guard %s", guard)
+		assert.Positive(t, found.Value, "guard %s", guard)
 	}
 }
 
 func refusesAnUnknownGuard(t *testing.T, stores resource.Stores) {
-	if _, err := stores.New(bounded(t), "hope", 0); err == nil || !strings.Contains(err.Error(), "hope") {
-		t.Errorf("the error is %v", err)
-	}
+	_, err := stores.New(testenv.Bounded(t), "hope", 0)
+
+	assert.ErrorContains(t, err, "hope")
 }
 
 func TestOpenPostgresAcceptsOptionalTLS(t *testing.T) {
-	if _, err := postgres.Programs(); err != nil {
-		testenv.Missing(t, err.Error())
-	}
-	server, err := postgres.Start(bounded(t))
-	testenv.NoError(t, err)
+	needPostgres(t)
+	server, err := postgres.Start(testenv.Bounded(t))
+	require.NoError(t, err)
 	defer server.Close()
-	stores, err := resource.OpenPostgres(bounded(t), server.URL()+" sslmode=prefer")
-	testenv.NoError(t, err)
-	testenv.NoError(t, stores.Close())
+
+	stores, err := resource.OpenPostgres(testenv.Bounded(t), server.URL()+" sslmode=prefer")
+
+	require.NoError(t, err)
+	require.NoError(t, stores.Close())
 }
 
 func TestOnlyAnExistingDatabaseFollowsPGSERVICE(t *testing.T) {
-	if _, err := postgres.Programs(); err != nil {
-		testenv.Missing(t, err.Error())
-	}
+	needPostgres(t)
 	services := filepath.Join(t.TempDir(), "services")
-	testenv.NoError(t, os.WriteFile(services, []byte("[mine]\ndbname=of_the_service\n"), 0o600))
+	require.NoError(t, os.WriteFile(services, []byte("[mine]\ndbname=of_the_service\n"), 0o600))
 	t.Setenv("PGSERVICEFILE", services)
 	t.Setenv("PGSERVICE", "mine")
 
-	own, err := resource.StartPostgres(bounded(t))
-	testenv.NoError(t, err)
-	testenv.NoError(t, own.Close())
+	own, err := resource.StartPostgres(testenv.Bounded(t))
+	require.NoError(t, err)
+	require.NoError(t, own.Close())
 
-	server, err := postgres.Start(bounded(t))
-	testenv.NoError(t, err)
+	server, err := postgres.Start(testenv.Bounded(t))
+	require.NoError(t, err)
 	defer server.Close()
-	_, err = resource.OpenPostgres(bounded(t), strings.Replace(server.URL(), "dbname=postgres", "target_session_attrs=read-write", 1))
-	testenv.ErrorContains(t, err, `database "of_the_service" does not exist`)
+	withoutDatabase := strings.Replace(server.URL(), "dbname=postgres", "target_session_attrs=read-write", 1)
+	_, err = resource.OpenPostgres(testenv.Bounded(t), withoutDatabase)
+	require.ErrorContains(t, err, `database "of_the_service" does not exist`)
 }
 
 func TestOpenPostgresHidesThePassword(t *testing.T) {
-	for _, url := range []string{
-		"postgres://user:secret@" + testnet.UnusedAddr(t) + "/db?connect_timeout=1", "postgres://user:secret@127.0.0.1:port/db", "user=u password=secret bogus",
+	for name, url := range map[string]string{
+		"unreachable server": "postgres://user:secret@" + testnet.UnusedAddr(t) + "/db?connect_timeout=1",
+		"invalid URL":        "postgres://user:secret@127.0.0.1:port/db",
+		"invalid keywords":   "user=u password=secret bogus",
 	} {
-		if _, err := resource.OpenPostgres(bounded(t), url); err == nil || strings.Contains(err.Error(), "secret") {
-			t.Errorf("the error is %v", err)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := resource.OpenPostgres(testenv.Bounded(t), url)
+
+			require.Error(t, err)
+			assert.NotContains(t, err.Error(), "secret")
+		})
 	}
+}
+
+// newRedisStore returns an unguarded store with the value 0 on the given server.
+func newRedisStore(t *testing.T, url string) chaos.Store {
+	t.Helper()
+	stores, err := resource.Redis(url, "test")
+	require.NoError(t, err)
+	t.Cleanup(func() { stores.Close() })
+	store, err := stores.New(testenv.Bounded(t), chaos.NoGuard, 0)
+	require.NoError(t, err)
+	return store
 }
 
 func TestWriteIsNotRepeatedWhenItsReplyIsLost(t *testing.T) {
 	m := masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1})[0]
 	p, err := proxy.New(m.Addr())
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { p.Close() })
-	stores, err := resource.Redis(m.URL(p.Addr()), "test")
-	must(t, err)
-	t.Cleanup(func() { stores.Close() })
-	store, err := stores.New(bounded(t), chaos.NoGuard, 0)
-	must(t, err)
-	must(t, store.Write(1, chaos.Snapshot{}, 7)) // Redis has the script from now on
+	store := newRedisStore(t, m.URL(p.Addr()))
+	require.NoError(t, store.Write(1, chaos.Snapshot{}, 7)) // Redis has the script from now on
+
 	p.LoseReply()
-	if err := store.Write(1, chaos.Snapshot{}, 8); err == nil || errors.Is(err, chaos.ErrStale) {
-		t.Errorf("the error is %v", err)
-	}
-	if found, err := store.Read(1); err != nil || found != (chaos.Snapshot{Value: 8, Version: 2}) {
-		t.Errorf("it is %+v, %v", found, err)
-	}
+	err = store.Write(1, chaos.Snapshot{}, 8)
+
+	assert.Error(t, err)
+	assert.NotErrorIs(t, err, chaos.ErrStale)
+	found, err := store.Read(1)
+	require.NoError(t, err)
+	assert.Equal(t, chaos.Snapshot{Value: 8, Version: 2}, found, "each of the two writes must be applied once")
 }
 
 func TestOperationsFailWhenTheValueWasDeleted(t *testing.T) {
 	m := masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1})[0]
-	stores, err := resource.Redis(m.URL(m.Addr()), "test")
-	must(t, err)
-	t.Cleanup(func() { stores.Close() })
-	store, err := stores.New(bounded(t), chaos.NoGuard, 0)
-	must(t, err)
+	store := newRedisStore(t, m.URL(m.Addr()))
 	masterstest.Do(t, m.Client(), "FLUSHALL")
-	if err := store.Write(1, chaos.Snapshot{}, 1); err == nil || errors.Is(err, chaos.ErrStale) {
-		t.Errorf("a write: %v", err)
-	}
-	if found, err := store.Read(1); err == nil {
-		t.Errorf("a read finds %+v", found)
-	}
+
+	writeErr := store.Write(1, chaos.Snapshot{}, 1)
+	_, readErr := store.Read(1)
+
+	assert.Error(t, writeErr)
+	assert.NotErrorIs(t, writeErr, chaos.ErrStale)
+	assert.Error(t, readErr)
 }
