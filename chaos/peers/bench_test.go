@@ -6,8 +6,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -15,18 +17,23 @@ import (
 func TestBenchPrintsEveryMeasurement(t *testing.T) {
 	testenv.RedisServer(t)
 	redlock := filepath.Join(t.TempDir(), "redlock")
-	if out, err := exec.Command("go", "build", "-C", "../..", "-o", redlock, "./cmd/redlock").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	// No contender can be faster than one round trip, unless it avoids the relay.
+	out, err := exec.Command("go", "build", "-C", "../..", "-o", redlock, "./cmd/redlock").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	// A count of round trips is at least 1, unless a contender bypasses the relay.
 	const trips = `[1-9]\d*\.\d+`
+	// The parts of a Markdown table.
 	const (
-		header  = `.*\n\n.*\n.*\n`
-		name    = `\|[^|]+`
-		ours    = `\| quorumlock[^|]+(\| +\d+ )+\|\n`
-		peer    = `(` + name + `(\| +\d+ \([\d.]+:1\) )+\|\n)`
+		header = `.*\n\n.*\n.*\n` // the rest of the title, and the table's head
+		name   = `\|[^|]+`        // the first cell of a row
+		// | quorumlock | 900 | 800 |
+		ours = `\| quorumlock[^|]+(\| +\d+ )+\|\n`
+		// | redsync | 450 (2.00:1) | 400 (2.00:1) |
+		peer = `(` + name + `(\| +\d+ \([\d.]+:1\) )+\|\n)`
+		// | redsync | 1.10 / 1.50 | 2.20 |
 		latency = `(` + name + `\| +` + trips + ` / ` + trips + ` \| +` + trips + ` \|\n)`
 	)
+
 	assertOutputMatches(t, []string{"bench", "--rounds=1", "--interval=1ms", "--redlock", redlock},
 		`128 callers.*four callers.*one caller.*32 clients`,
 		`Five masters: throughput, 1 to 2 ms`+header+ours+peer+`{6}\n`,
@@ -42,20 +49,25 @@ func TestBenchPrintsEveryMeasurement(t *testing.T) {
 
 func TestContendCountsTheAttemptsOfBothLibraries(t *testing.T) {
 	testenv.RedisServer(t)
+	// For example: | 90 / 45 | 2.00 | 1.5 / 3.0 |
 	const cells = ` +\| +\d+ / \d+ \| +[\d.]+ \| +[1-9][\d.]+ / [1-9][\d.]+ \|`
-	assertOutputMatches(t, []string{"contend", "--rounds=1", "--interval=500ms", "--processes=3"}, "3, 1ms"+cells, "3, 20ms"+cells)
+
+	assertOutputMatches(t, []string{"contend", "--rounds=1", "--interval=500ms", "--processes=3"},
+		"3, 1ms"+cells,
+		"3, 20ms"+cells)
 }
 
+// assertOutputMatches runs peers with args, and checks that its output matches each regular expression.
 func assertOutputMatches(t *testing.T, args []string, patterns ...string) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], args...)
-	cmd.Env, cmd.Stderr = append(cmd.Environ(), programVar+"=1"), t.Output()
+	cmd.Env = append(cmd.Environ(), programVar+"=1")
+	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	t.Logf("%s", out)
-	must(t, err)
+	require.NoError(t, err)
+
 	for _, pattern := range patterns {
-		if !regexp.MustCompile(pattern).Match(out) {
-			t.Errorf("no line matches %s", pattern)
-		}
+		assert.Regexp(t, pattern, string(out))
 	}
 }

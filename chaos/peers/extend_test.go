@@ -13,6 +13,8 @@ import (
 	redsyncredis "github.com/go-redsync/redsync/v4/redis"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -29,21 +31,22 @@ func TestExtendWhileOneMasterHangs(t *testing.T) {
 
 	// Extend waits for all five masters, and sets no time limit. go-redis waits 5 s on the open
 	// connection to the hung master, and 5 s more on a new one. The other masters extend their keys
-	// at once, but the new lease has ended when Extend returns.
+	// at once, but the new lease has expired by the time Extend returns.
 	t.Run("redsync loses the lock with the defaults", func(t *testing.T) {
 		t.Parallel()
 		mutex := startFive(t, redis.Options{}).lockRedsyncAndHang(t)
+
 		_, err := mutex.Extend()
+
 		// redsync returns this error only if a quorum has extended the key.
-		testenv.ErrorIs(t, err, redsync.ErrExtendFailed)
-		if left := time.Until(mutex.Until()); left > 0 {
-			t.Errorf("the lease lasts for another %v, want it to have ended", left)
-		}
+		require.ErrorIs(t, err, redsync.ErrExtendFailed)
+		assert.LessOrEqual(t, time.Until(mutex.Until()), time.Duration(0), "the lease must have expired")
 	})
 
 	t.Run("redsync keeps the lock with WithFailFast", func(t *testing.T) {
 		t.Parallel()
 		mutex := startFive(t, redis.Options{}).lockRedsyncAndHang(t, redsync.WithFailFast(true))
+
 		mustExtend(t, mutex.Until, func() error {
 			_, err := mutex.Extend()
 			return err
@@ -53,6 +56,7 @@ func TestExtendWhileOneMasterHangs(t *testing.T) {
 	t.Run("redsync keeps the lock with a deadline", func(t *testing.T) {
 		t.Parallel()
 		mutex := startFive(t, redis.Options{ContextTimeoutEnabled: true}).lockRedsyncAndHang(t)
+
 		mustExtend(t, mutex.Until, func() error {
 			// Half of the lease leaves a busy machine the most time before and after the deadline.
 			ctx, cancel := context.WithTimeout(t.Context(), redsyncExpiry/2)
@@ -66,25 +70,24 @@ func TestExtendWhileOneMasterHangs(t *testing.T) {
 		t.Parallel()
 		five := startFive(t, redis.Options{})
 		client, err := redlock.New(five.clients, redlock.WithTTL(redsyncExpiry))
-		must(t, err)
+		require.NoError(t, err)
 		defer client.Close()
 		var lock *redlock.Lock
 		five.lockAndHang(t, func(name string) (err error) {
 			lock, err = client.Acquire(testenv.Bounded(t), name)
 			return err
 		})
+
 		mustExtend(t, lock.Until, func() error { return lock.Extend(t.Context()) })
 	})
 }
 
-// mustExtend fails the test unless extend succeeds and moves the end of the lease.
+// mustExtend fails the test unless extend succeeds and postpones the lease's expiry.
 func mustExtend(t *testing.T, until func() time.Time, extend func() error) {
 	t.Helper()
 	before := until()
-	must(t, extend())
-	if after := until(); !after.After(before) {
-		t.Errorf("the lease ends at %v, want later than %v", after, before)
-	}
+	require.NoError(t, extend())
+	assert.Greater(t, until(), before, "the lease's expiry")
 }
 
 // fiveMasters holds five redis-server processes, and a go-redis client for each.
@@ -96,10 +99,11 @@ type fiveMasters struct {
 // startFive starts five masters, and creates their clients with the given options.
 func startFive(t *testing.T, options redis.Options) fiveMasters {
 	all, err := masters.Start(t.Context(), masters.Config{Kind: masters.Process, N: 5, Dir: t.TempDir()})
-	must(t, err)
+	require.NoError(t, err)
+
 	five := fiveMasters{masters: all}
 	for _, m := range all {
-		t.Cleanup(func() { must(t, m.Close()) })
+		t.Cleanup(func() { require.NoError(t, m.Close()) })
 		own := options
 		own.Addr = m.Addr()
 		client := redis.NewClient(&own)
@@ -119,7 +123,7 @@ func (f fiveMasters) lockAndHang(t *testing.T, acquire func(name string) error) 
 		return acquire(name) == nil && !slices.ContainsFunc(f.clients, lacksKey)
 	})
 	_, err := f.masters[0].Pause(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 }
 
 // lockRedsyncAndHang calls lockAndHang for a mutex of redsync, and returns that mutex.

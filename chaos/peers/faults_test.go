@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/chaos/live/cluster"
@@ -26,9 +28,14 @@ func TestLockProgramRecoversFromServerFaults(t *testing.T) {
 			t.Parallel()
 			needServers(t, kind)
 			c := startCluster(t, kind)
+
 			t.Run("clock", func(t *testing.T) { testClock(t, c, kind) })
-			t.Run("pause", func(t *testing.T) { testLeaderFault(t, c, kind, (*cluster.Server).Pause, (*cluster.Server).Resume) })
-			t.Run("kill", func(t *testing.T) { testLeaderFault(t, c, kind, (*cluster.Server).Kill, (*cluster.Server).Restart) })
+			t.Run("pause", func(t *testing.T) {
+				testLeaderFault(t, c, kind, (*cluster.Server).Pause, (*cluster.Server).Resume)
+			})
+			t.Run("kill", func(t *testing.T) {
+				testLeaderFault(t, c, kind, (*cluster.Server).Kill, (*cluster.Server).Restart)
+			})
 			t.Run("restart", func(t *testing.T) { testRestart(t, c, kind) })
 		})
 	}
@@ -41,30 +48,34 @@ func testClock(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
 	one.open(t.Name(), 10*time.Minute, addrsOf(c))
 	two.open(t.Name(), 10*time.Minute, addrsOf(c))
 	one.awaitLock()
-	if two.do("acquire").Granted {
-		t.Error("two clients have the lock")
-	}
+	assert.False(t, two.do("acquire").Granted, "the lock is held")
+
 	step := func(d time.Duration) {
 		for _, s := range c.Servers {
 			_, err := s.StepClock(t.Context(), d)
 			if kind.Servers != "etcd" {
-				must(t, err)
+				require.NoError(t, err)
 				continue
 			}
-			testenv.ErrorIs(t, err, masters.ErrUnsupported)
-			testenv.ErrorContains(t, err, "Go program")
+			require.ErrorIs(t, err, masters.ErrUnsupported)
+			require.ErrorContains(t, err, "Go program")
 		}
 	}
+
 	step(time.Hour)
-	if granted := two.do("acquire").Granted; granted != (kind.Name == "postgres-row") {
-		t.Errorf("after the step another client asks for the lock: granted %v", granted)
-	}
+	granted := two.do("acquire").Granted
+	assert.Equal(t, kind.Name == "postgres-row", granted, "whether the clock jump frees the lock")
+
 	step(-time.Hour)
 }
 
-// testLeaderFault stops or kills the leader, or the only server, while a client has the lock. The lock programs must reply nevertheless. This
-// test would not end if a program waited for the server, because the server returns only after the replies.
-func testLeaderFault(t *testing.T, c *cluster.Cluster, kind locks.Kind, inject, heal func(*cluster.Server, context.Context) error) {
+// A serverAction injects or heals a fault.
+type serverAction func(*cluster.Server, context.Context) error
+
+// testLeaderFault pauses or kills the leader, or the only server, while a client holds the lock.
+// The lock programs must still reply. If one waited for the server, the test would hang, because it
+// heals the fault only after the replies.
+func testLeaderFault(t *testing.T, c *cluster.Cluster, kind locks.Kind, inject, heal serverAction) {
 	clients := []*program{startPeers(t, "lock", kind.Name), startPeers(t, "lock", kind.Name)}
 	for _, client := range clients {
 		client.open(t.Name(), time.Second, addrsOf(c))
@@ -74,28 +85,34 @@ func testLeaderFault(t *testing.T, c *cluster.Cluster, kind locks.Kind, inject, 
 	if len(c.Servers) > 1 {
 		leader = awaitLeader(t, c)
 	}
-	must(t, inject(leader, t.Context()))
+
+	require.NoError(t, inject(leader, t.Context()))
 	for _, request := range []string{"remaining", "extend", "acquire", "release", "acquire", "release"} {
 		for i, client := range clients {
 			sent := time.Now()
 			client.ask(map[string]any{"do": request})
-			t.Logf("client %d: %s: %s after %v", i, request, client.lines.Text(), time.Since(sent).Round(time.Millisecond))
+			t.Logf("client %d: %s: %s after %v", i, request,
+				client.lines.Text(), time.Since(sent).Round(time.Millisecond))
 		}
 	}
+
+	// A cluster stays available without its leader, even to a new client.
 	if len(c.Servers) > 1 {
 		late := startPeers(t, "lock", kind.Name)
 		late.open(t.Name(), time.Second, addrsOf(c))
 		clients = append(clients, late)
 		grantEach(clients)
 	}
-	must(t, heal(leader, t.Context()))
+
+	require.NoError(t, heal(leader, t.Context()))
 	grantEach(clients)
 }
 
+// awaitLeader waits until the cluster has a leader, and returns it.
 func awaitLeader(t *testing.T, c *cluster.Cluster) *cluster.Server {
 	t.Helper()
 	leader, err := c.Leader(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	return leader
 }
 
@@ -103,7 +120,8 @@ func awaitLeader(t *testing.T, c *cluster.Cluster) *cluster.Server {
 func grantEach(clients []*program) {
 	for _, client := range clients {
 		client.awaitLock()
-		client.ask(map[string]any{"do": "release"}) // fails if the client sends it to a stopped member; then the lease ends
+		// The release fails if it goes to a paused member, but then the lease expires.
+		client.ask(map[string]any{"do": "release"})
 	}
 }
 
@@ -119,30 +137,34 @@ func testRestart(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
 		token := client.awaitLock().Token
 		t.Logf("%s: opened after %v, granted after %v", when,
 			opened.Sub(begin).Round(time.Millisecond), time.Since(opened).Round(time.Millisecond))
-		if kind.Token && token <= last {
-			t.Errorf("%s: token %d after %d", when, token, last)
+
+		if kind.Token {
+			assert.Greater(t, token, last, when)
 		}
 		last = token
 		client.ask(map[string]any{"do": "release"})
 	}
 	grant("at the start")
+
 	if len(c.Servers) > 1 {
 		for range c.Servers {
 			leader := awaitLeader(t, c)
-			must(t, leader.Kill(t.Context()))
+			require.NoError(t, leader.Kill(t.Context()))
 			grant("without the leader")
-			must(t, leader.Restart(t.Context())) // after the next kill, the lock needs this server
+			require.NoError(t, leader.Restart(t.Context())) // after the next kill, the lock needs this server
 		}
 	}
-	for n := len(c.Servers)/2 + 1; n <= len(c.Servers); n++ {
+
+	majority := len(c.Servers)/2 + 1
+	for n := majority; n <= len(c.Servers); n++ {
 		for _, s := range c.Servers[:n] {
-			must(t, s.Kill(t.Context()))
+			require.NoError(t, s.Kill(t.Context()))
 		}
 		var restarts errgroup.Group
 		for _, s := range c.Servers[:n] {
 			restarts.Go(func() error { return s.Restart(t.Context()) })
 		}
-		must(t, restarts.Wait())
+		require.NoError(t, restarts.Wait())
 		grant(fmt.Sprintf("after %d of %d were killed", n, len(c.Servers)))
 	}
 }

@@ -7,11 +7,13 @@ import (
 	"encoding/json"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/peers/locks"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -19,13 +21,13 @@ import (
 
 func TestListNamesTheVersionOfEachLibrary(t *testing.T) {
 	out, err := exec.Command("go", "run", ".", "list").Output() // a test binary does not know the versions
-	must(t, err)
-	withVersion := regexp.MustCompile(` v\d+\.\d+\.\d+$`)
+	require.NoError(t, err)
+
 	for lines := json.NewDecoder(bytes.NewReader(out)); lines.More(); {
 		var kind locks.Kind
-		must(t, lines.Decode(&kind))
-		if strings.Contains(kind.About, "/") && !withVersion.MatchString(kind.About) {
-			t.Errorf("%s: %q has no version", kind.Name, kind.About)
+		require.NoError(t, lines.Decode(&kind))
+		if namesModule := strings.Contains(kind.About, "/"); namesModule {
+			assert.Regexp(t, ` v\d+\.\d+\.\d+$`, kind.About, "lock %s", kind.Name)
 		}
 	}
 }
@@ -40,46 +42,50 @@ func TestLockProgramExcludesOtherClients(t *testing.T) {
 			t.Parallel()
 			needServers(t, kind)
 			addrs := systems[kind.Servers]()
+
 			testLock(t, kind.Token, addrs, func() *program { return startPeers(t, "lock", kind.Name) })
 		})
 	}
+
 	t.Run("example", func(t *testing.T) {
 		t.Parallel()
 		testenv.RedisServer(t)
 		addrs := systems["redis"]()
 		example := filepath.Join(t.TempDir(), "example")
-		if out, err := exec.Command("go", "build", "-o", example, "./example").CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+		out, err := exec.Command("go", "build", "-o", example, "./example").CombinedOutput()
+		require.NoError(t, err, "%s", out)
+
 		testLock(t, false, addrs, func() *program { return startCommand(t, exec.Command(example)) })
 	})
 }
 
-// testLock checks a lock with two clients.
+// testLock checks that a lock excludes a second client until its holder releases it or is killed.
 func testLock(t *testing.T, hasTokens bool, addrs []string, startClient func() *program) {
 	one, two := startClient(), startClient()
 
 	one.open(t.Name()+"-released", time.Minute, addrs)
 	two.open(t.Name()+"-released", time.Minute, addrs)
 	first := one.awaitLock()
-	if r := two.do("acquire"); r.Granted {
-		t.Error("two clients have the lock")
-	}
+	assert.False(t, two.do("acquire").Granted, "the lock is held")
+
 	one.do("extend")
-	if r := one.do("remaining"); r.Remaining != nil && *r.Remaining <= 0 {
-		t.Error("the lock is lost")
+	remaining := one.do("remaining").Remaining
+	if remaining != nil { // not every lock reports it
+		assert.Positive(t, *remaining, "the lease after an extension")
 	}
+
 	one.do("release")
 	second := two.awaitLock()
-	if hasTokens != (first.Token > 0) || hasTokens && second.Token <= first.Token {
-		t.Errorf("token %d, then %d", first.Token, second.Token)
+	assert.Equal(t, hasTokens, first.Token > 0, "whether the grant has a token: %+v", first)
+	if hasTokens {
+		assert.Greater(t, second.Token, first.Token)
 	}
 	two.do("release")
 
 	one.open(t.Name()+"-lost", time.Second, addrs)
 	two.open(t.Name()+"-lost", time.Second, addrs)
 	one.awaitLock()
-	must(t, one.Kill(t.Context()))
+	require.NoError(t, one.Kill(t.Context()))
 	killed := time.Now()
 	two.awaitLock()
 	t.Logf("granted %v after the holder was killed", time.Since(killed).Round(time.Millisecond))

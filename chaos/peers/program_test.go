@@ -13,13 +13,12 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9/logging"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
 	"github.com/quorumlock/quorumlock/internal/child"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
-
-var must = testenv.NoError
 
 // programVar makes this test binary run as the program.
 const programVar = "QUORUMLOCK_PEERS_PROGRAM"
@@ -42,24 +41,26 @@ type program struct {
 	lines *bufio.Scanner // of its standard output
 }
 
-// startPeers starts peers with these arguments. It ends with the test.
+// startPeers starts the peers command with the given arguments, and kills it after the test.
 func startPeers(t *testing.T, args ...string) *program {
 	t.Helper()
 	return startCommand(t, exec.Command(os.Args[0], args...))
 }
 
+// startCommand is like startPeers, but starts any command.
 func startCommand(t *testing.T, cmd *exec.Cmd) *program {
 	t.Helper()
 	cmd.Env = append(cmd.Environ(), programVar+"=1")
 	cmd.Stderr = t.Output()
 	in, err := cmd.StdinPipe()
-	must(t, err)
+	require.NoError(t, err)
 	out, err := cmd.StdoutPipe()
-	must(t, err)
+	require.NoError(t, err)
+
 	process, err := child.Start(cmd)
-	must(t, err)
-	t.Cleanup(func() { must(t, process.Kill(context.Background())) })
-	return &program{process, t, in, bufio.NewScanner(out)}
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, process.Kill(context.Background())) })
+	return &program{Process: process, t: t, in: in, lines: bufio.NewScanner(out)}
 }
 
 // reply has the fields of all replies of a lock program.
@@ -73,11 +74,10 @@ type reply struct {
 // ask sends a request and returns the reply.
 func (p *program) ask(request map[string]any) (r reply) {
 	p.t.Helper()
-	must(p.t, json.NewEncoder(p.in).Encode(request))
-	if !p.lines.Scan() {
-		p.t.Fatalf("no reply to %v: %v", request, p.lines.Err())
-	}
-	must(p.t, json.Unmarshal(p.lines.Bytes(), &r))
+	require.NoError(p.t, json.NewEncoder(p.in).Encode(request))
+	replied := p.lines.Scan()
+	require.True(p.t, replied, "no reply to %v: %v", request, p.lines.Err())
+	require.NoError(p.t, json.Unmarshal(p.lines.Bytes(), &r))
 	return r
 }
 
@@ -85,17 +85,15 @@ func (p *program) ask(request map[string]any) (r reply) {
 func (p *program) do(request string) reply {
 	p.t.Helper()
 	r := p.ask(map[string]any{"do": request})
-	if r.Error != "" {
-		p.t.Fatalf("%s: %s", request, r.Error)
-	}
+	require.Empty(p.t, r.Error, "request %q", request)
 	return r
 }
 
+// open tells the program which lock and servers to use for the following requests.
 func (p *program) open(lock string, ttl time.Duration, servers []string) {
 	p.t.Helper()
-	if r := p.ask(map[string]any{"do": "open", "lock": lock, "ttl_ms": ttl.Milliseconds(), "servers": servers}); r.Error != "" {
-		p.t.Fatalf("open: %s", r.Error)
-	}
+	r := p.ask(map[string]any{"do": "open", "lock": lock, "ttl_ms": ttl.Milliseconds(), "servers": servers})
+	require.Empty(p.t, r.Error, "opening the lock %q", lock)
 }
 
 // awaitLock asks for the lock until it is granted.

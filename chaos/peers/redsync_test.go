@@ -8,27 +8,41 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	_ "golang.org/x/sync/errgroup" // the tests of redsync import it
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// Two tests of redsync are left out. They need an extension that creates a lock, and a release by another process.
 func TestClientPassesTheTestsOfRedsync(t *testing.T) {
 	t.Parallel()
 	testenv.RedisServer(t)
+	// These tests need an extension that creates a lock, and a release by another process.
+	const unsupported = "^(TestSetNXOnExtendAcquiresLockWhenKeyIsExpired|TestMutexLockUnlockSplit)$"
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-v", "-vet=off",
+		"-overlay", writeOverlay(t), "-skip", unsupported, "./testdata/redsync")
+
+	out, err := cmd.CombinedOutput()
+
+	require.NoError(t, err, "%s", out)
+	assert.Equal(t, 9, strings.Count(string(out), "\n--- PASS: "), "number of tests that passed:\n%s", out)
+}
+
+// writeOverlay writes a build overlay that adds redsync's own mutex_test.go to our adapter in
+// testdata/redsync. It returns the overlay's path.
+func writeOverlay(t *testing.T) string {
+	t.Helper()
 	module, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/go-redsync/redsync/v4").Output()
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	here, err := filepath.Abs("testdata/redsync")
-	testenv.NoError(t, err)
+	require.NoError(t, err)
+
 	overlay := filepath.Join(t.TempDir(), "overlay.json")
-	added := map[string]string{filepath.Join(here, "mutex_test.go"): filepath.Join(strings.TrimSpace(string(module)), "mutex_test.go")}
+	original := filepath.Join(strings.TrimSpace(string(module)), "mutex_test.go")
+	added := map[string]string{filepath.Join(here, "mutex_test.go"): original}
 	data, err := json.Marshal(map[string]any{"Replace": added})
-	testenv.NoError(t, err)
-	testenv.NoError(t, os.WriteFile(overlay, data, 0o644))
-	out, err := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-v", "-vet=off", "-overlay", overlay,
-		"-skip", "^(TestSetNXOnExtendAcquiresLockWhenKeyIsExpired|TestMutexLockUnlockSplit)$", "./testdata/redsync").CombinedOutput()
-	if passed := strings.Count(string(out), "\n--- PASS: "); err != nil || passed != 9 {
-		t.Errorf("%d tests passed, want 9: %v\n%s", passed, err, out)
-	}
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(overlay, data, 0o644))
+	return overlay
 }

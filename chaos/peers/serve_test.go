@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumlock/quorumlock/chaos/live/cluster"
@@ -25,7 +26,7 @@ import (
 func startClusterOf(t *testing.T, lock string) *cluster.Cluster {
 	t.Helper()
 	kind, err := locks.ByName(lock)
-	must(t, err)
+	require.NoError(t, err)
 	needServers(t, kind)
 	return startCluster(t, kind)
 }
@@ -35,11 +36,11 @@ func TestServeFailsIfItsEtcdMemberIsRemoved(t *testing.T) {
 	c := startClusterOf(t, "etcd")
 	member := c.Servers[2]
 	client, err := clientv3.New(clientv3.Config{Endpoints: addrsOf(c)[:1]})
-	must(t, err)
+	require.NoError(t, err)
 	defer client.Close()
 	ctx := testenv.Bounded(t)
 	status, err := client.Status(ctx, member.Addr())
-	must(t, err)
+	require.NoError(t, err)
 
 	testenv.Eventually(t, "the removed member exits", func() bool {
 		// A cluster refuses the request in its first seconds, and may never reply during the removal.
@@ -49,19 +50,19 @@ func TestServeFailsIfItsEtcdMemberIsRemoved(t *testing.T) {
 		return member.Ended() != nil
 	})
 
-	testenv.ErrorContains(t, member.Ended(), "exit status 1")
+	require.ErrorContains(t, member.Ended(), "exit status 1")
 }
 
 func TestServeFailsIfPostgreSQLExits(t *testing.T) {
 	t.Parallel()
 	server := startClusterOf(t, "postgres-row").Servers[0]
 	pidFile, err := os.ReadFile(filepath.Join(server.Dir, "data", "postmaster.pid"))
-	must(t, err)
+	require.NoError(t, err)
 	var pid int
 	_, err = fmt.Sscan(string(pidFile), &pid)
-	must(t, err)
+	require.NoError(t, err)
 
-	must(t, syscall.Kill(pid, syscall.SIGQUIT))
+	require.NoError(t, syscall.Kill(pid, syscall.SIGQUIT))
 	testenv.Eventually(t, "the program exits when a client connects", func() bool {
 		if conn, err := net.Dial("tcp", server.Addr()); err == nil {
 			conn.Close()
@@ -69,7 +70,7 @@ func TestServeFailsIfPostgreSQLExits(t *testing.T) {
 		return server.Ended() != nil
 	})
 
-	testenv.ErrorContains(t, server.Ended(), "exit status 1")
+	require.ErrorContains(t, server.Ended(), "exit status 1")
 }
 
 func TestRunFailsIfZooKeeperExitsWithStatusZero(t *testing.T) {
@@ -77,28 +78,30 @@ func TestRunFailsIfZooKeeperExitsWithStatusZero(t *testing.T) {
 	const script = "#!/bin/sh\nwhile [ -e \"$0.running\" ]; do sleep 0.1; done\n"
 	dir := t.TempDir()
 	java := filepath.Join(dir, "java")
-	must(t, os.WriteFile(java, []byte(script), 0o700))
-	must(t, os.WriteFile(java+".running", nil, 0o600))
+	require.NoError(t, os.WriteFile(java, []byte(script), 0o700))
+	require.NoError(t, os.WriteFile(java+".running", nil, 0o600))
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+
 	kind, err := servers.ByName("zookeeper")
-	must(t, err)
+	require.NoError(t, err)
 	config := servers.Config{Dir: dir, Client: startMockZooKeeper(t)}
 
 	err = kind.Run(testenv.Bounded(t), config, func(e servers.Event) {
 		if e["ready"] {
-			must(t, os.Remove(java+".running"))
+			require.NoError(t, os.Remove(java+".running"))
 		}
 	})
 
-	testenv.ErrorContains(t, err, "ZooKeeper exited: exit status 0")
+	require.ErrorContains(t, err, "ZooKeeper exited: exit status 0")
 }
 
 // startMockZooKeeper returns the address of a server that always replies that it is the leader.
 func startMockZooKeeper(t *testing.T) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
+
 	go func() {
 		for {
 			conn, err := listener.Accept()

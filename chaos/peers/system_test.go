@@ -5,9 +5,11 @@ package main
 import (
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/cluster"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
@@ -21,10 +23,11 @@ func startServers(t *testing.T, kind locks.Kind) (addrs []string) {
 	if kind.Servers != "redis" {
 		return addrsOf(startCluster(t, kind))
 	}
+
 	all, err := masters.Start(t.Context(), masters.Config{Kind: masters.Process, N: 5, Dir: t.TempDir()})
-	must(t, err)
+	require.NoError(t, err)
 	for _, m := range all {
-		t.Cleanup(func() { must(t, m.Close()) })
+		t.Cleanup(func() { require.NoError(t, m.Close()) })
 		addrs = append(addrs, "redis://"+m.Addr())
 	}
 	return addrs
@@ -34,8 +37,8 @@ func startServers(t *testing.T, kind locks.Kind) (addrs []string) {
 func startCluster(t *testing.T, kind locks.Kind) *cluster.Cluster {
 	pool := newPool(t, kind)
 	c, err := pool.Take(t.Context())
-	must(t, err)
-	t.Cleanup(func() { must(t, pool.Return(c)) })
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, pool.Return(c)) })
 	return c
 }
 
@@ -46,9 +49,8 @@ func TestVersionNamesTheServer(t *testing.T) {
 			if err != nil {
 				testenv.Missing(t, fmt.Sprintf("%s: %v", system.Name, err))
 			}
-			if !regexp.MustCompile(`^(etcd|ZooKeeper|PostgreSQL) \d+\.\d+`).MatchString(version) {
-				t.Errorf("%s: %q", system.Name, version)
-			}
+
+			assert.Regexp(t, `^(etcd|ZooKeeper|PostgreSQL) \d+\.\d+`, version)
 		})
 	}
 }
@@ -60,15 +62,18 @@ func needServers(t *testing.T, kind locks.Kind) {
 		return
 	}
 	system, err := servers.ByName(kind.Servers)
-	must(t, err)
+	require.NoError(t, err)
 	if _, err := system.Version(); err != nil {
 		testenv.Missing(t, fmt.Sprintf("%s: %v", system.Name, err))
 	}
 }
 
+// newPool returns a pool of the clusters that a lock needs, and closes it after the test.
 func newPool(t *testing.T, kind locks.Kind) *cluster.Pool {
-	p := cluster.NewPool(cluster.System{Name: kind.Servers, Command: command("serve", kind.Servers), Servers: kind.Count})
-	t.Cleanup(func() { must(t, p.Close()) })
+	p := cluster.NewPool(cluster.System{
+		Name: kind.Servers, Command: command("serve", kind.Servers), Servers: kind.Count,
+	})
+	t.Cleanup(func() { require.NoError(t, p.Close()) })
 	return p
 }
 
@@ -77,6 +82,7 @@ func command(args ...string) string {
 	return fmt.Sprintf("env %s=1 '%s' %s", programVar, os.Args[0], strings.Join(args, " "))
 }
 
+// addrsOf returns the addresses of a cluster's servers.
 func addrsOf(c *cluster.Cluster) (addrs []string) {
 	for _, s := range c.Servers {
 		addrs = append(addrs, s.Addr())
