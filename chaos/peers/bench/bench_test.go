@@ -10,10 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
-
-var must = testenv.NoError
 
 func TestTableDividesWithinARound(t *testing.T) {
 	s := section{ratios: true, conditions: []condition{{format: formatThroughput}}}
@@ -22,19 +21,18 @@ func TestTableDividesWithinARound(t *testing.T) {
 
 	got := s.table(groups[0], []results{samples})[1:]
 
-	want := table{{onFive.name, "100"}, {onEtcd.name, "5 (2.00:1)"}}
-	if !slices.EqualFunc(got, want, slices.Equal) {
-		t.Errorf("got rows %q, want %q", got, want)
-	}
+	want := table{{onFive.name, "100"}, {onEtcd.name, "5 (2.00:1)"}} // the median of the ratios 2, 2 and 25
+	assert.Equal(t, want, got)
 }
 
 func TestFormatPercentilesCountsRoundTripsOfTheQuorum(t *testing.T) {
-	if got, want := formatPercentiles(regions, []float64{30, 60, 45}), "1.50 / 2.00"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
+	latenciesMS := []float64{30, 60, 45} // across regions, a round trip to the quorum takes 30 ms
+
+	assert.Equal(t, "1.50 / 2.00", formatPercentiles(regions, latenciesMS))
 }
 
 func TestTightLoopGivesEachClientItsOwnCallers(t *testing.T) {
+	const callersPerClient = 2
 	var calls [3]atomic.Int64
 	var clients []locker
 	for i := range calls {
@@ -43,66 +41,72 @@ func TestTightLoopGivesEachClientItsOwnCallers(t *testing.T) {
 			return func() error { return nil }, nil
 		})
 	}
-	_, err := tightLoop(len(clients), 2).run(t.Context(), clients, 0)
-	must(t, err)
+
+	// With a duration of 0, each caller acquires the lock exactly once.
+	_, err := tightLoop(len(clients), callersPerClient).run(t.Context(), clients, 0)
+
+	require.NoError(t, err)
 	for i := range calls {
-		if n := calls[i].Load(); n != 2 {
-			t.Errorf("client %d has made %d pairs, want one for each of two callers", i, n)
-		}
+		assert.Equal(t, int64(callersPerClient), calls[i].Load(), "acquisitions of client %d", i)
 	}
 }
 
 func TestArriveDoesNotWaitForEarlierCallers(t *testing.T) {
+	const perSecond, window = 800, 50 * time.Millisecond // about 40 callers
 	allArrived := make(chan struct{})
-	var plan []time.Duration
-	waits, err := arrive(func(_ int, held func()) error {
+	blockUntilAllArrived := func(_ int, held func()) error {
 		<-allArrived
 		held()
 		return nil
-	}, 800, 0, func(planned time.Duration) bool {
-		if planned > 50*time.Millisecond {
+	}
+	var plan []time.Duration
+	withinWindow := func(planned time.Duration) bool {
+		if planned > window {
 			close(allArrived)
 			return false
 		}
 		plan = append(plan, planned)
 		return true
-	})
-	must(t, err)
-	if len(waits) != len(plan) || len(plan) < 25 || len(plan) > 55 {
-		t.Errorf("%d samples of %d callers, want about 40", len(waits), len(plan))
 	}
-	if longest, last := slices.Max(waits), milliseconds(slices.Max(plan)); longest < last {
-		t.Errorf("the first caller waited %v ms, but the last one arrived after %v ms", longest, last)
-	}
+
+	waits, err := arrive(blockUntilAllArrived, perSecond, 0, withinWindow)
+
+	require.NoError(t, err)
+	assert.InDelta(t, 40, len(plan), 15, "number of callers")
+	assert.Len(t, waits, len(plan))
+	lastArrival := milliseconds(slices.Max(plan))
+	assert.GreaterOrEqual(t, slices.Max(waits), lastArrival, "the first caller must wait for the last one")
 }
 
 func TestHandOverRefusesALockThatDoesNotExclude(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		noLock := func(context.Context, string) (func() error, error) { return func() error { return nil }, nil }
-		if gap, err := handOver(t.Context(), noLock, noLock); err == nil {
-			t.Errorf("it measured %v", gap)
-		}
+
+		gap, err := handOver(t.Context(), noLock, noLock)
+
+		assert.Error(t, err, "measured a gap of %v", gap)
 	})
 }
 
 func TestLinkDelaysTheHandshakeAndTheReply(t *testing.T) {
 	const roundTrip = 10 * time.Millisecond
 	server, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	defer server.Close()
 	l := &link{target: server.Addr().String()}
 	l.roundTrip.Store(int64(roundTrip))
 	client, relayed := net.Pipe()
+
 	start := time.Now()
 	go l.serve(relayed)
 	conn, err := server.Accept()
-	must(t, err)
+	require.NoError(t, err)
 	_, err = io.WriteString(conn, "reply")
-	must(t, err)
-	must(t, conn.Close())
+	require.NoError(t, err)
+	require.NoError(t, conn.Close())
 	reply, err := io.ReadAll(client)
-	must(t, err)
-	if took := time.Since(start); string(reply) != "reply" || took < 2*roundTrip {
-		t.Errorf("got %q after %v, want the reply after two round trips", reply, took)
-	}
+	require.NoError(t, err)
+
+	assert.Equal(t, "reply", string(reply))
+	assert.GreaterOrEqual(t, time.Since(start), 2*roundTrip)
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
@@ -18,7 +20,7 @@ import (
 func TestFailedReleaseOnRedisDoesNotCount(t *testing.T) {
 	testenv.RedisServer(t)
 	servers, err := newClosers(t).startFleet(t.Context(), masters.NoPersistence)
-	must(t, err)
+	require.NoError(t, err)
 	sendToAll := func(command ...any) error {
 		return await.Each(servers, func(m *masters.Master) error {
 			return m.Client().Do(t.Context(), command...).Err()
@@ -28,15 +30,16 @@ func TestFailedReleaseOnRedisDoesNotCount(t *testing.T) {
 		"key lost":        {"FLUSHALL"},
 		"scripts refused": {"ACL", "SETUSER", "default", "-@scripting"},
 	}
+
 	for _, c := range contenders() {
 		if c == onEtcd {
 			continue // see TestFailedReleaseOnEtcdDoesNotCount
 		}
 		for name, command := range faults {
 			t.Run(c.name+"/"+name, func(t *testing.T) {
-				must(t, sendToAll("ACL", "SETUSER", "default", "+@all"))
+				require.NoError(t, sendToAll("ACL", "SETUSER", "default", "+@all"))
 				client, err := c.connect(newClosers(t), endpoints{masters: servers.addrs()})
-				must(t, err)
+				require.NoError(t, err)
 
 				assertPairNotCounted(t, client, func() error { return sendToAll(command...) })
 			})
@@ -51,11 +54,12 @@ func TestFailedReleaseOnEtcdDoesNotCount(t *testing.T) {
 	config.ListenClientUrls, config.ListenPeerUrls = anyPort, anyPort
 	config.EnableGRPCGateway = false
 	server, err := embed.StartEtcd(config)
-	must(t, err)
+	require.NoError(t, err)
 	defer server.Close()
+
 	var connection closers
 	client, err := onEtcd.connect(&connection, endpoints{etcd: server.Clients[0].Addr().String()})
-	must(t, err)
+	require.NoError(t, err)
 
 	assertPairNotCounted(t, client, connection.close)
 }
@@ -67,9 +71,7 @@ func TestFailedReleaseFailsEveryLoad(t *testing.T) {
 
 			_, err := c.load.run(t.Context(), clients, time.Millisecond)
 
-			if !errors.Is(err, errRelease) {
-				t.Errorf("%s: %s: got error %v, want %v", s.title, c.name, err, errRelease)
-			}
+			assert.ErrorIs(t, err, errRelease, "%s: %s", s.title, c.name)
 		}
 	}
 }
@@ -79,41 +81,37 @@ func TestFailedReleaseDoesNotCountInContend(t *testing.T) {
 
 	got, err := j.run(t.Context(), neverReleases)
 
-	testenv.ErrorIs(t, err, errRelease)
-	if got.Grants != 0 {
-		t.Errorf("got %d grants, want 0", got.Grants)
-	}
+	require.ErrorIs(t, err, errRelease)
+	assert.Zero(t, got.Grants)
 }
 
 var errRelease = errors.New("the release failed")
 
+// neverReleases is a locker that grants every lock and fails every release.
 func neverReleases(context.Context, string) (func() error, error) {
 	return func() error { return errRelease }, nil
 }
 
-// assertPairNotCounted injects a fault while client holds a lock. It checks that the measurement fails and
-// does not count the pair.
+// assertPairNotCounted injects a fault while client holds a lock. It checks that the measurement
+// fails, and does not count that pair of acquisition and release.
 func assertPairNotCounted(t *testing.T, client locker, fault func() error) {
 	t.Helper()
 	ctx := testenv.Bounded(t)
-	must(t, warmUp(ctx, []locker{client}, 1))
+	require.NoError(t, warmUp(ctx, []locker{client}, 1))
 	release, err := client(ctx, newName())
-	must(t, err)
-	must(t, fault())
+	require.NoError(t, err)
+	require.NoError(t, fault())
 	holder := func(context.Context, string) (func() error, error) { return release, nil }
 
 	perSecond, err := tightLoop(1, 1).run(ctx, []locker{holder}, 0)
 
-	if err == nil {
-		t.Error("got no error, want the release to fail")
-	}
-	if perSecond[0] != 0 {
-		t.Errorf("got %.0f pairs/s, want 0", perSecond[0])
-	}
+	assert.Error(t, err, "the release must fail")
+	assert.Zero(t, perSecond[0], "pairs per second")
 }
 
+// newClosers returns closers that run after the test.
 func newClosers(t *testing.T) *closers {
 	c := new(closers)
-	t.Cleanup(func() { must(t, c.close()) })
+	t.Cleanup(func() { require.NoError(t, c.close()) })
 	return c
 }
