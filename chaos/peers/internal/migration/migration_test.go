@@ -49,27 +49,49 @@ func after(ctx context.Context, rdb *redis.Client, item string, work func(contex
 	})
 }
 
-// startServer returns a client whose user has the rights that the old libraries need, and those that the page adds.
+// startServer starts a server, and returns a client with the ACL permissions that the old libraries
+// need, plus those that the page adds.
 func startServer(t *testing.T) *redis.Client {
 	testenv.RedisServer(t)
 	page := testenv.ReadPage(t, "../../../../docs/guide/migrating.md")
 	master := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0]
 	for _, command := range []string{
-		"ACL SETUSER app reset resetchannels on >secret ~item:* +set +setnx +msetnx +get +getrange +del +pexpire +pttl +eval +evalsha",
+		"ACL SETUSER app reset resetchannels on >secret ~item:* " +
+			"+set +setnx +msetnx +get +getrange +del +pexpire +pttl +eval +evalsha",
 		page.Find(`ACL SETUSER app .*`),
 	} {
 		masterstest.Do(t, master.Client(), masterstest.Words(command)...)
 	}
+
 	rdb := redis.NewClient(&redis.Options{Addr: master.Addr(), Username: "app", Password: "secret"})
 	t.Cleanup(func() { rdb.Close() })
 	return rdb
 }
 
+// newClient returns a lock client with timeouts that a busy machine does not reach.
 func newClient(t *testing.T, rdb *redis.Client) *redlock.Client {
-	locks, err := redlock.New([]redis.UniversalClient{rdb}, redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(10*time.Second))
+	locks, err := redlock.New([]redis.UniversalClient{rdb},
+		redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(10*time.Second))
 	testenv.NoError(t, err)
 	t.Cleanup(func() { locks.Close() })
 	return locks
+}
+
+// checkHeld checks that each of the three libraries reports the lock as held.
+func checkHeld(t *testing.T, rdb *redis.Client, name string) {
+	t.Helper()
+	ctx := testenv.Bounded(t)
+
+	_, err := newClient(t, rdb).TryAcquire(ctx, name)
+	testenv.ErrorIs(t, err, redlock.ErrHeld)
+
+	_, err = redislock.Obtain(ctx, rdb, name, time.Minute, nil)
+	testenv.ErrorIs(t, err, redislock.ErrNotObtained)
+
+	err = redsync.New(goredis.NewPool(rdb)).NewMutex(name, redsync.WithExpiry(time.Minute)).TryLockContext(ctx)
+	if _, taken := errors.AsType[*redsync.ErrTaken](err); !taken {
+		t.Errorf("redsync: got error %v, want ErrTaken", err)
+	}
 }
 
 func TestHandlerKeepsItsBoundsAndExcludesAllLibraries(t *testing.T) {
@@ -79,16 +101,10 @@ func TestHandlerKeepsItsBoundsAndExcludesAllLibraries(t *testing.T) {
 			rdb, ctx := startServer(t), testenv.Bounded(t)
 			request, endRequest := context.WithTimeout(ctx, time.Hour)
 			defer endRequest()
-			err := handle(request, rdb, "mug", func(work context.Context) error {
-				_, err := newClient(t, rdb).TryAcquire(ctx, "item:mug")
-				testenv.ErrorIs(t, err, redlock.ErrHeld)
-				_, err = redislock.Obtain(ctx, rdb, "item:mug", time.Minute, nil)
-				testenv.ErrorIs(t, err, redislock.ErrNotObtained)
-				err = redsync.New(goredis.NewPool(rdb)).NewMutex("item:mug", redsync.WithExpiry(time.Minute)).TryLockContext(ctx)
-				if _, taken := errors.AsType[*redsync.ErrTaken](err); !taken {
-					t.Errorf("redsync returns %v for a held lock", err)
-				}
 
+			// The work runs under the lock, and is canceled along with its request.
+			err := handle(request, rdb, "mug", func(work context.Context) error {
+				checkHeld(t, rdb, "item:mug")
 				if _, ok := work.Deadline(); !ok {
 					t.Error("the work has no deadline")
 				}
@@ -98,10 +114,15 @@ func TestHandlerKeepsItsBoundsAndExcludesAllLibraries(t *testing.T) {
 			})
 			testenv.ErrorIs(t, err, context.Canceled)
 
+			// The handler does not wait forever for a held lock.
 			_, err = redislock.Obtain(ctx, rdb, "item:box", time.Hour, nil)
 			testenv.NoError(t, err)
-			if err := handle(ctx, rdb, "box", func(context.Context) error { return nil }); err == nil || ctx.Err() != nil {
-				t.Errorf("the handler must give up on a held lock by itself, but returns %v", err)
+			err = handle(ctx, rdb, "box", func(context.Context) error { return nil })
+			if err == nil {
+				t.Error("got no error for a held lock, want one")
+			}
+			if ctx.Err() != nil {
+				t.Error("the handler waited until the test timed out, want it to give up by itself")
 			}
 		})
 	}
@@ -121,12 +142,15 @@ func TestCallsReturnTheErrorsOfTheTable(t *testing.T) {
 	testenv.NoError(t, released.Extend(ctx))
 	_, err := newClient(t, rdb).Acquire(ctx, "item:released", redlock.WithMaxWait(10*time.Millisecond))
 	testenv.ErrorIs(t, err, redlock.ErrHeld)
+
 	testenv.NoError(t, released.Release(ctx))
 	testenv.ErrorIs(t, released.Release(ctx), redlock.ErrReleased)
-	if left := rdb.PTTL(ctx, "{item:released}:fence").Val(); left < 5*time.Minute || left > 11*time.Minute {
-		t.Errorf("the counter stays for %v, want ten minutes", left)
+	left := rdb.PTTL(ctx, "{item:released}:fence").Val()
+	if left < 5*time.Minute || left > 11*time.Minute {
+		t.Errorf("the counter's TTL: got %v, want about ten minutes", left)
 	}
 
+	// Both locks lose their keys, and another library then acquires one of them.
 	expired, lost := acquire("item:expired"), acquire("item:lost")
 	testenv.NoError(t, rdb.Del(ctx, "item:expired", "item:lost").Err())
 	_, err = redislock.Obtain(ctx, rdb, "item:lost", time.Minute, nil)
@@ -145,9 +169,13 @@ func TestDocumentedPermissionsAllowStartStatusAndRevoke(t *testing.T) {
 
 	status, err := other.Status(ctx, "item:mug")
 	testenv.NoError(t, err)
-	if len(status.Holders) != 1 || status.Holders[0].Token != l.Token() {
-		t.Fatalf("the status is %v, want the token %d", status, l.Token())
+	if len(status.Holders) != 1 {
+		t.Fatalf("got the holders %v, want one", status.Holders)
 	}
+	if got, want := status.Holders[0].Token, l.Token(); got != want {
+		t.Fatalf("the holder's token: got %d, want %d", got, want)
+	}
+
 	status.Holders[0].Finished = true
 	testenv.NoError(t, other.Revoke(ctx, status.Holders))
 	_, err = other.TryAcquire(ctx, "item:mug")
