@@ -6,15 +6,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/require"
 )
 
 // startBrokenServer returns the address of a server that closes every connection immediately.
 func startBrokenServer(t *testing.T) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
+
 	go func() {
 		for {
 			conn, err := listener.Accept()
@@ -44,10 +45,8 @@ func TestOpenReturnsNoLockWithAnError(t *testing.T) {
 
 			lock, err := test.kind.open(ctx, Config{Name: "lock", TTL: time.Second, Servers: test.servers})
 
-			if err == nil {
-				t.Fatal("got no error, want one")
-			}
-			if lock != nil {
+			require.Error(t, err)
+			if lock != nil { // assert.Nil would accept a nil pointer inside the interface
 				t.Errorf("the lock: got a %T, want nil", lock)
 			}
 		})
@@ -56,12 +55,13 @@ func TestOpenReturnsNoLockWithAnError(t *testing.T) {
 
 func TestFailedOpenDiscardsThePreviousLock(t *testing.T) {
 	s := server{kind: postgresAdvisoryKind} // it opens without connecting
-	_, err := s.handle(t.Context(), request{Do: "open", Lock: "first", TTL: 1000, Servers: []string{startBrokenServer(t)}})
-	testenv.NoError(t, err)
+	servers := []string{startBrokenServer(t)}
+	_, err := s.handle(t.Context(), request{Do: "open", Lock: "first", TTL: 1000, Servers: servers})
+	require.NoError(t, err)
 
 	_, openErr := s.handle(t.Context(), request{Do: "open", Lock: "second", TTL: 1000})
 	_, acquireErr := s.handle(t.Context(), request{Do: "acquire"})
 
-	testenv.ErrorContains(t, openErr, "0 servers")
-	testenv.ErrorContains(t, acquireErr, "the lock is not open")
+	require.ErrorContains(t, openErr, "0 servers")
+	require.ErrorContains(t, acquireErr, "the lock is not open")
 }
