@@ -5,30 +5,41 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
 func TestOutputsSayOnceThatTheMachineWasTooBusy(t *testing.T) {
-	held, lost := newCell(chaos.Holds, chaos.Holds), newCell(chaos.Holds, chaos.Holds)
+	held := newCell(chaos.Holds, chaos.Holds)
 	held.StallMS = 300
-	lost.Verdict, lost.Busy, lost.StallMS = chaos.Inconclusive, true, 900
+	spoiled := newCell(chaos.Holds, chaos.Inconclusive)
+	spoiled.Busy, spoiled.StallMS = true, 900
 	timed := comparisonRun()
 	timed.Measures = slices.Clone(timed.Measures)
 	for i := range timed.Measures {
 		timed.Measures[i].StallMS = 80
 	}
-	for name, test := range map[string]struct {
-		Results
-		notes, status int
+
+	tests := []struct {
+		name      string
+		run       Results
+		wantNotes int
+		wantExit  int
 	}{
-		"harmless stall": {Results{Cells: []Cell{held}}, 0, 0},
-		"lost cells":     {Results{Cells: []Cell{lost, lost}}, 1, 2},
-		"slow times":     {timed, 1, comparisonRun().Exit()},
-	} {
-		for _, text := range []string{render(t, test.Terminal), render(t, test.Markdown), savedHTML(t, test.Results)} {
-			if n := strings.Count(text, "The machine was too busy"); n != test.notes || strings.Contains(text, "?!") || test.Exit() != test.status {
-				t.Errorf("%s: %d notes, status %d:\n%.2000s", name, n, test.Exit(), text)
+		{name: "harmless stall", run: Results{Cells: []Cell{held}}, wantNotes: 0, wantExit: 0},
+		{name: "spoiled cells", run: Results{Cells: []Cell{spoiled, spoiled}}, wantNotes: 1, wantExit: 2},
+		{name: "slow measurements", run: timed, wantNotes: 1, wantExit: comparisonRun().Exit()},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			outputs := []string{render(t, tt.run.Terminal), render(t, tt.run.Markdown), savedHTML(t, tt.run)}
+
+			for _, output := range outputs {
+				assert.Equal(t, tt.wantNotes, strings.Count(output, "The machine was too busy"), "%.2000s", output)
+				assert.NotContains(t, output, "?!", "a spoiled cell must not be marked as unexpected")
 			}
-		}
+			assert.Equal(t, tt.wantExit, tt.run.Exit())
+		})
 	}
 }

@@ -3,25 +3,46 @@ package report
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
 func TestComparisonConclusionSaysOnlyWhatTheRunSupports(t *testing.T) {
 	const (
-		withEtcd    = "A holder that paused past its lease broke 10 of the 11 locks, on Redis, etcd, ZooKeeper and PostgreSQL; "
-		withoutEtcd = "A holder that paused past its lease broke 9 of the 11 locks, on Redis, ZooKeeper and PostgreSQL; "
+		broke       = "A holder that paused past its lease broke "
+		withEtcd    = broke + "10 of the 11 locks, on Redis, etcd, ZooKeeper and PostgreSQL; "
+		withoutEtcd = broke + "9 of the 11 locks, on Redis, ZooKeeper and PostgreSQL; "
 		advisory    = "postgres-advisory did not run that scenario."
 	)
+
 	for _, test := range []struct {
 		name    string
 		etcd    chaos.Outcome // verdict of every run with etcd
 		partial string
 		want    string
 	}{
-		{name: "no guard helps", etcd: chaos.Breaks, want: withEtcd + advisory},
-		{name: "a lock survives", etcd: chaos.Holds, want: withoutEtcd + "etcd did not break; " + advisory + " " + guardConclusion},
-		{name: "inconclusive", etcd: chaos.Inconclusive, want: withoutEtcd + "etcd had no conclusive run; " + advisory + " " + guardConclusion},
-		{name: "partial run", etcd: chaos.Breaks, partial: "the run was limited", want: ""},
+		{
+			name: "no guard helps",
+			etcd: chaos.Breaks,
+			want: withEtcd + advisory,
+		},
+		{
+			name: "a lock survives",
+			etcd: chaos.Holds,
+			want: withoutEtcd + "etcd did not break; " + advisory + " " + guardConclusion,
+		},
+		{
+			name: "inconclusive",
+			etcd: chaos.Inconclusive,
+			want: withoutEtcd + "etcd had no conclusive run; " + advisory + " " + guardConclusion,
+		},
+		{
+			name:    "partial run",
+			etcd:    chaos.Breaks,
+			partial: "the run was limited",
+			want:    "",
+		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			r := comparisonRun()
@@ -34,9 +55,7 @@ func TestComparisonConclusionSaysOnlyWhatTheRunSupports(t *testing.T) {
 
 			got := r.comparisonConclusion()
 
-			if got != test.want {
-				t.Errorf("conclusion = %q, want %q", got, test.want)
-			}
+			assert.Equal(t, test.want, got)
 		})
 	}
 }

@@ -2,10 +2,18 @@ package report
 
 import (
 	"fmt"
+	"html"
+	"io"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/odds"
@@ -13,13 +21,17 @@ import (
 
 const ms = time.Millisecond
 
-// gcPause is the history of the scenario gc-pause.
+// gcPause returns a history of the scenario gc-pause. Client 1's stale write loses an update,
+// unless the resource is guarded.
 func gcPause(guarded bool) chaos.History {
 	h := chaos.History{
 		{At: 2 * ms, Actor: "1", Kind: chaos.Asked},
 		{At: 4 * ms, Actor: "1", Kind: chaos.Acquired, Token: 33, Until: 398 * ms},
 		{At: 5 * ms, Actor: "1", Kind: chaos.Read, Token: 33},
-		{At: 6 * ms, Actor: "1", Kind: chaos.Began, Fault: "pause", Text: "is stopped (SIGSTOP): /proc says that it is in state T"},
+		{
+			At: 6 * ms, Actor: "1", Kind: chaos.Began, Fault: "pause",
+			Text: "is stopped (SIGSTOP): /proc says that it is in state T",
+		},
 		{At: 402 * ms, Kind: chaos.Said, Text: "the lease of 1 is over"},
 		{At: 403 * ms, Actor: "2", Kind: chaos.Asked},
 		{At: 407 * ms, Actor: "2", Kind: chaos.Acquired, Token: 34, Until: 801 * ms},
@@ -31,33 +43,51 @@ func gcPause(guarded bool) chaos.History {
 		{At: 415 * ms, Actor: "1", Kind: chaos.Left},
 	}
 	if guarded {
-		h[10] = chaos.Event{At: 412 * ms, Actor: "1", Kind: chaos.Refused, Op: chaos.Wrote, Token: 33, Value: 1, Text: "stale fencing token: 33 is smaller than 34"}
+		staleWrite := slices.IndexFunc(h, func(e chaos.Event) bool { return e.Stale })
+		h[staleWrite] = chaos.Event{
+			At: 412 * ms, Actor: "1", Kind: chaos.Refused, Op: chaos.Wrote,
+			Token: 33, Value: 1, Text: "stale fencing token: 33 is smaller than 34",
+		}
 	}
 	return h
 }
 
-// clockJump has faults of clients and of a master that never end.
+// clockJump returns a history in which the faults of two clients and a master are never healed.
 func clockJump() chaos.History {
 	return chaos.History{
-		{At: 1 * ms, Actor: "1", Kind: chaos.Began, Fault: "partition", Text: "is cut off from D, E: 2 connections are dead"},
-		{At: 1 * ms, Actor: "2", Kind: chaos.Began, Fault: "partition", Text: "is cut off from A, B: 2 connections are dead"},
+		{
+			At: 1 * ms, Actor: "1", Kind: chaos.Began, Fault: "partition",
+			Text: "is cut off from D, E: 2 connections are dead",
+		},
+		{
+			At: 1 * ms, Actor: "2", Kind: chaos.Began, Fault: "partition",
+			Text: "is cut off from A, B: 2 connections are dead",
+		},
 		{At: 3 * ms, Actor: "1", Kind: chaos.Asked},
 		{At: 9 * ms, Actor: "1", Kind: chaos.Acquired, Token: 7, Until: 4005 * ms},
 		{At: 10 * ms, Actor: "1", Kind: chaos.Read, Token: 7},
-		{At: 12 * ms, Actor: "C", Kind: chaos.Began, Fault: "clock", Text: "its clock is stepped by +5s: TIME was 1796042077.114, and is 1796042082.115"},
+		{
+			At: 12 * ms, Actor: "C", Kind: chaos.Began, Fault: "clock",
+			Text: "its clock is stepped by +5s: TIME was 1796042077.114, and is 1796042082.115",
+		},
 		{At: 13 * ms, Actor: "2", Kind: chaos.Asked},
 		{At: 21 * ms, Actor: "2", Kind: chaos.Acquired, Token: 8, Until: 4011 * ms},
 		{At: 22 * ms, Actor: "2", Kind: chaos.Read, Token: 8},
 		{At: 23 * ms, Actor: "2", Kind: chaos.Wrote, Token: 8, Value: 1},
-		{At: 24 * ms, Actor: "1", Kind: chaos.Refused, Op: chaos.Wrote, Token: 7, Value: 1, Text: "stale fencing token: 7 is smaller than 8"},
+		{
+			At: 24 * ms, Actor: "1", Kind: chaos.Refused, Op: chaos.Wrote,
+			Token: 7, Value: 1, Text: "stale fencing token: 7 is smaller than 8",
+		},
 		{At: 25 * ms, Actor: "3", Kind: chaos.Asked},
 		{At: 31 * ms, Actor: "3", Kind: chaos.Denied, Text: "held by another client"},
 	}
 }
 
-// longHistory has more events than a timeline shows.
+// longHistory returns more events than a timeline shows, with one lost update in the middle.
 func longHistory() chaos.History {
-	h := chaos.History{{At: 1 * ms, Actor: "4", Kind: chaos.Began, Fault: "pause", Text: "is stopped for 913ms, before its read"}}
+	h := chaos.History{
+		{At: 1 * ms, Actor: "4", Kind: chaos.Began, Fault: "pause", Text: "is stopped for 913ms, before its read"},
+	}
 	for i := range 200 {
 		at, who := time.Duration(2+4*i)*ms, fmt.Sprint(1+i%3)
 		h = append(h,
@@ -69,89 +99,144 @@ func longHistory() chaos.History {
 }
 
 var (
-	fixtureSchemes = []string{"no-lock", "local-mutex", "setnx", "setnx-expire", "blind-del", "get-then-del", "single", "single-watchdog",
-		"redlock-naive", "redlock", "redlock-watchdog", "redlock-one"}
+	fixtureSchemes = []string{
+		"no-lock", "local-mutex", "setnx", "setnx-expire", "blind-del", "get-then-del", "single",
+		"single-watchdog", "redlock-naive", "redlock", "redlock-watchdog", "redlock-one",
+	}
+	// fixtureGuards is ordered from weakest to strongest.
 	fixtureGuards = []chaos.Guard{chaos.NoGuard, chaos.GuardWrites, chaos.GuardReadsWrites, "cas"}
 )
 
+// fixtureTable returns the odds for the default settings.
 func fixtureTable() *odds.Table { return new(odds.Compute(odds.Defaults())) }
 
-// largestRun returns a run of the largest size.
+// largestRun returns a made-up run of the largest realistic size.
 func largestRun() (Results, []Story) { return madeUpRun(33, 20) }
 
-// madeUpRun returns a run with a story for each cell.
+// madeUpRun returns a run with measurements, the given number of scenarios on real servers (but at
+// least four), and a search of the given number of faults.
 func madeUpRun(scenarioCount, faultCount int) (Results, []Story) {
 	r := Results{
-		Meta: Meta{Commit: "0123456789ab", Go: "go1.26.8", Redis: "redis-server 7.0.15", Nodes: "process", CPUs: 2,
-			Started: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC), DurationS: 183},
+		Meta: Meta{
+			Commit: "0123456789ab", Go: "go1.26.8", Redis: "redis-server 7.0.15", Nodes: "process",
+			CPUs: 2, Started: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC), DurationS: 183,
+		},
 		Table: fixtureTable(),
 		Run:   &Run{CPU: "Example CPU @ 2.10GHz", Command: "chaos run --nodes process"},
 		Measures: []Measures{
-			{Scheme: "single", AcquireP50MS: .11, AcquireP99MS: .42, AcquireN: 200, Down: grantedOf(20, 20, 0), FailoverMS: 812,
-				Latency: []Latency{{RoundTripMS: 0, AcquireMS: sample(.11, .01)}, {RoundTripMS: 10, AcquireMS: sample(10.12, .1)}}, PairsPerS: sample(5000, 500)},
+			{
+				Scheme:       "single",
+				AcquireP50MS: .11,
+				AcquireP99MS: .42,
+				AcquireN:     200,
+				Down:         grantedOf(20, 20, 0),
+				FailoverMS:   812,
+				Latency: []Latency{
+					{RoundTripMS: 0, AcquireMS: sample(.11, .01)},
+					{RoundTripMS: 10, AcquireMS: sample(10.12, .1)},
+				},
+				PairsPerS: sample(5000, 500),
+			},
 			{Scheme: "redlock", AcquireP50MS: .34, AcquireP99MS: 1.2, AcquireN: 200, Down: grantedOf(20, 20, 20, 20, 0)},
 		},
 	}
+	liveCells, liveStories := madeUpScenarios(scenarioCount)
+	simCells, simStories := madeUpSearch(faultCount)
+	r.Cells = slices.Concat(liveCells, simCells)
+	return r, slices.Concat(liveStories, simStories)
+}
+
+// madeUpScenarios returns cells of runs on real servers, each with a story. For variety, the
+// scenarios cycle through two to five locks, and through the guard that they need.
+func madeUpScenarios(scenarioCount int) (cells []Cell, stories []Story) {
 	scenarios := []string{"gc-pause", "gc-pause-before-write-of-2", "clock-jump", "oversell"}
 	for i := len(scenarios); i < scenarioCount; i++ {
 		scenarios = append(scenarios, fmt.Sprintf("scenario-number-%d", i+1))
 	}
-	var stories []Story
+	schemes := []string{"single", "redlock", "redlock-naive", "setnx", "no-lock"}
+
 	for i, scenario := range scenarios {
-		for j, scheme := range []string{"single", "redlock", "redlock-naive", "setnx", "no-lock"}[:2+i%4] {
-			for k, guard := range fixtureGuards {
-				verdict := chaos.Breaks
-				if k > i%3 {
-					verdict = chaos.Holds
+		for _, scheme := range schemes[:2+i%4] {
+			for strength, guard := range fixtureGuards {
+				c := Cell{
+					World: Live, Scheme: scheme, Fault: scenario, Guard: guard,
+					Workload: "counter", Runs: 1, Reached: 1, Available: 1, Overlaps: 1,
 				}
-				c := Cell{World: "live", Scheme: scheme, Fault: scenario, Guard: guard, Workload: "counter", Runs: 1, Reached: 1, Available: 1,
-					Expected: verdict, Verdict: verdict, Replay: fmt.Sprintf("make chaos NODES=process SCENARIO=%s SCHEME=%s GUARD=%s", scenario, scheme, guard)}
-				h := gcPause(verdict == chaos.Holds)
-				switch {
-				case verdict == chaos.Breaks:
-					c.Overlaps, c.Corruptions = 1, 1
-				default:
-					c.Overlaps, c.Refusals = 1, 1
+				c.Replay = fmt.Sprintf("make chaos NODES=process SCENARIO=%s SCHEME=%s GUARD=%s",
+					scenario, scheme, guard)
+				protected := strength > i%3
+				if protected {
+					c.Verdict, c.Refusals = chaos.Holds, 1
+				} else {
+					c.Verdict, c.Corruptions = chaos.Breaks, 1
 				}
-				switch i {
-				case 2:
-					h = clockJump()
-				case 3:
-					h = longHistory()
-				}
-				if i == 7 && j == 1 && k == 1 {
+				c.Expected = c.Verdict
+				// A large run also has one inconclusive cell.
+				if scenario == "scenario-number-8" && scheme == "redlock" && guard == chaos.GuardWrites {
 					c.Verdict, c.Reached = chaos.Inconclusive, 0
 				}
-				r.Cells = append(r.Cells, c)
-				stories = append(stories, Story{c.Key(), "Kleppmann, \"Protecting a resource with a lock\"",
-					"1 is stopped between its last check and its write, for longer than its lease", h, ""})
+
+				cells = append(cells, c)
+				stories = append(stories, Story{
+					Key:    c.Key(),
+					Source: `Kleppmann, "Protecting a resource with a lock"`,
+					About:  "1 is stopped between its last check and its write, for longer than its lease",
+					Events: madeUpHistory(scenario, protected),
+				})
 			}
 		}
 	}
+	return cells, stories
+}
+
+// madeUpHistory returns the history for a scenario of madeUpScenarios.
+func madeUpHistory(scenario string, guarded bool) chaos.History {
+	switch scenario {
+	case "clock-jump":
+		return clockJump()
+	case "oversell":
+		return longHistory()
+	default:
+		return gcPause(guarded)
+	}
+}
+
+// madeUpSearch returns cells of a search, and a story for each one that breaks. The guard that a
+// lock needs varies with the lock and the fault.
+func madeUpSearch(faultCount int) (cells []Cell, stories []Story) {
+	const replayBreak = "make replay PLAN='%s client-pause no-guard counter 2x1 4 1@7:pause,913ms'"
 	for i := range faultCount {
+		fault := fmt.Sprintf("kind-of-fault-%d", i+1)
 		for j, scheme := range fixtureSchemes {
-			for k, guard := range fixtureGuards {
-				verdict := chaos.Holds
-				if (i+j)%4 > k {
-					verdict = chaos.Breaks
+			neededStrength := (i + j) % len(fixtureGuards)
+			for strength, guard := range fixtureGuards {
+				c := Cell{
+					World: Sim, Scheme: scheme, Fault: fault, Guard: guard, Workload: "any",
+					Runs: 1500, Reached: 1400, Available: 1500,
+					Expected: chaos.Holds, Verdict: chaos.Holds, Replay: "make search SCHEME=" + scheme,
 				}
-				c := Cell{World: "sim", Scheme: scheme, Fault: fmt.Sprintf("kind-of-fault-%d", i+1), Guard: guard, Workload: "any", Runs: 1500,
-					Reached: 1400, Available: 1500, Expected: verdict, Verdict: verdict, Replay: "make search SCHEME=" + scheme}
-				if verdict == chaos.Breaks {
-					c.Faults, c.Corruptions, c.Replay = 1, 1, fmt.Sprintf("make replay PLAN='%s client-pause no-guard counter 2x1 4 1@7:pause,913ms'", scheme)
-					stories = append(stories, Story{c.Key(), "", "a client, or two, stop for longer than the lease", gcPause(false), ""})
+				if strength < neededStrength {
+					c.Expected, c.Verdict = chaos.Breaks, chaos.Breaks
+					c.Faults, c.Corruptions = 1, 1
+					c.Replay = fmt.Sprintf(replayBreak, scheme)
+					stories = append(stories, Story{
+						Key:    c.Key(),
+						About:  "a client, or two, stop for longer than the lease",
+						Events: gcPause(false),
+					})
 				}
-				r.Cells = append(r.Cells, c)
+				cells = append(cells, c)
 			}
 		}
 	}
-	return r, stories
+	return cells, stories
 }
 
 // oldHolderFirst is the scenario in which a check of writes alone loses an update.
 const oldHolderFirst = "gc-pause-before-write-of-2"
 
-// comparisonRun returns a run with locks of several systems.
+// comparisonRun returns a made-up run that compares our locks with those of other libraries and
+// systems.
 func comparisonRun() Results {
 	r, _ := madeUpRun(0, 0)
 	r.Cells, r.Table = nil, nil
@@ -165,59 +250,164 @@ func comparisonRun() Results {
 		{Name: "postgres-row", Like: []string{"single"}, System: "postgres", Version: "PostgreSQL 15.18", Servers: 1},
 		{Name: "postgres-advisory", Like: []string{"single"}, System: "postgres", Version: "PostgreSQL 15.18", Servers: 1},
 	}
-	acquire := map[string]float64{"etcd": 2.3, "zookeeper": 3.5, "postgres-row": .5}
-	failover := map[string]float64{"etcd": 1204, "zookeeper": 1390, "redsync": 60}
+
 	schemes := []string{noLock, "single", oneMaster, fiveMasters}
 	for _, l := range r.Locks {
 		schemes = append(schemes, l.Name)
-		m := Measures{Scheme: l.Name, AcquireP50MS: acquire[l.Name], FailoverMS: failover[l.Name],
-			Latency: []Latency{{RoundTripMS: 0, AcquireMS: sample(acquire[l.Name], .1)}, {RoundTripMS: 10, AcquireMS: sample(acquire[l.Name]+20, .2)}}}
-		for down := range l.Servers + 1 {
-			m.Down = append(m.Down, Availability{Granted: 5, Tried: 5})
-			if 2*down > l.Servers || down == l.Servers {
-				m.Down[down].Granted = 0
-			}
-		}
-		r.Measures = append(r.Measures, m)
+		r.Measures = append(r.Measures, madeUpMeasures(l))
 	}
-	// The weakest guard with which each of the schemes holds; "" if it has not played the scenario.
-	const free, token, version, no = chaos.NoGuard, chaos.GuardReadsWrites, chaos.GuardCAS, "impossible"
-	for _, row := range []struct {
-		fault, why string
-		holds      []chaos.Guard
-	}{
-		{"gc-pause", "the lock has no lease", []chaos.Guard{"", token, token, token, version, version, version, version, token, token, token, no}},
-		{"delayed-write", "the lock has no lease", []chaos.Guard{"", token, token, token, version, version, version, version, token, token, token, no}},
-		{oldHolderFirst, "the lock has no lease", []chaos.Guard{"", token, token, token, version, version, version, version, token, token, token, no}},
-		{"clock-jump", "", []chaos.Guard{"", token, token, token, version, version, free, free}},
-		{"eviction", "", []chaos.Guard{"", token, token, token, version, version, version, version}},
-		{"oversell", "", []chaos.Guard{version, token, token, token, version, version, version, version, token, token, token, free}},
-		{"server-clock-jump", "a Go program has no clock that can jump", []chaos.Guard{"", token, token, token, version, version, version, version, no, free, token, free}},
-		{"minority-down", "a single server has no minority", []chaos.Guard{"", no, no, free, version, no, no, no, free, free, no, no}},
-		{"majority-down", "", []chaos.Guard{"", free, free, free, free, free, free, free, free, free, free, free}},
-	} {
-		for i, holds := range row.holds {
-			for strength, guard := range fixtureGuards {
-				if holds == "" || guard.UsesTokens() && slices.Contains([]string{"redsync", "redislock", "rueidislock", "redisson", "postgres-advisory"}, schemes[i]) {
-					continue
-				}
-				c := Cell{World: Live, Scheme: schemes[i], Fault: row.fault, Guard: guard, Workload: "counter", Runs: 1, Verdict: chaos.Breaks, Overlaps: 1}
-				if holds == no {
-					c.Verdict, c.Expected, c.Why = chaos.Inconclusive, chaos.Inconclusive, row.why
-				} else if strength >= slices.Index(fixtureGuards, holds) {
-					c.Verdict = chaos.Holds
-				}
-				r.Cells = append(r.Cells, c)
-			}
-		}
-	}
+	r.Cells = comparisonCells(schemes)
 	return r
 }
 
-// savePage makes a page of a run, where a browser can open it.
+// madeUpMeasures returns measurements of a lock that is available while most of its servers are up.
+func madeUpMeasures(l Lock) Measures {
+	acquire := map[string]float64{"etcd": 2.3, "zookeeper": 3.5, "postgres-row": .5}
+	failover := map[string]float64{"etcd": 1204, "zookeeper": 1390, "redsync": 60}
+	m := Measures{
+		Scheme:       l.Name,
+		AcquireP50MS: acquire[l.Name],
+		FailoverMS:   failover[l.Name],
+		Latency: []Latency{
+			{RoundTripMS: 0, AcquireMS: sample(acquire[l.Name], .1)},
+			{RoundTripMS: 10, AcquireMS: sample(acquire[l.Name]+20, .2)},
+		},
+	}
+	for down := range l.Servers + 1 {
+		m.Down = append(m.Down, Availability{Granted: 5, Tried: 5})
+		if 2*down > l.Servers || down == l.Servers {
+			m.Down[down].Granted = 0
+		}
+	}
+	return m
+}
+
+// comparisonCells returns the cells of comparisonRun.
+func comparisonCells(schemes []string) (cells []Cell) {
+	const (
+		none   = chaos.NoGuard
+		token  = chaos.GuardReadsWrites
+		cas    = chaos.GuardCAS
+		skip   = ""           // the lock did not run the scenario
+		cannot = "impossible" // the lock cannot run the scenario
+	)
+	afterExpiry := []chaos.Guard{skip, token, token, token, cas, cas, cas, cas, token, token, token, cannot}
+	rows := []struct {
+		fault string
+		needs []chaos.Guard // for each scheme in order, the weakest guard with which it holds
+		why   string        // why some locks cannot run the scenario
+	}{
+		{fault: "gc-pause", needs: afterExpiry, why: "the lock has no lease"},
+		{fault: "delayed-write", needs: afterExpiry, why: "the lock has no lease"},
+		{fault: oldHolderFirst, needs: afterExpiry, why: "the lock has no lease"},
+		{fault: "clock-jump", needs: []chaos.Guard{skip, token, token, token, cas, cas, none, none}},
+		{fault: "eviction", needs: []chaos.Guard{skip, token, token, token, cas, cas, cas, cas}},
+		{fault: "oversell", needs: []chaos.Guard{cas, token, token, token, cas, cas, cas, cas, token, token, token, none}},
+		{
+			fault: "server-clock-jump",
+			needs: []chaos.Guard{skip, token, token, token, cas, cas, cas, cas, cannot, none, token, none},
+			why:   "a Go program has no clock that can jump",
+		},
+		{
+			fault: "minority-down",
+			needs: []chaos.Guard{skip, cannot, cannot, none, cas, cannot, cannot, cannot, none, none, cannot, cannot},
+			why:   "a single server has no minority",
+		},
+		{
+			fault: "majority-down",
+			needs: []chaos.Guard{skip, none, none, none, none, none, none, none, none, none, none, none},
+		},
+	}
+	withoutTokens := []string{"redsync", "redislock", "rueidislock", "redisson", "postgres-advisory"}
+
+	for _, row := range rows {
+		for i, needed := range row.needs {
+			for strength, guard := range fixtureGuards {
+				lacksTokens := guard.UsesTokens() && slices.Contains(withoutTokens, schemes[i])
+				if needed == skip || lacksTokens {
+					continue
+				}
+				c := Cell{
+					World: Live, Scheme: schemes[i], Fault: row.fault, Guard: guard,
+					Workload: "counter", Runs: 1, Verdict: chaos.Breaks, Overlaps: 1,
+				}
+				if needed == cannot {
+					c.Verdict, c.Expected, c.Why = chaos.Inconclusive, chaos.Inconclusive, row.why
+				} else if strength >= slices.Index(fixtureGuards, needed) {
+					c.Verdict = chaos.Holds
+				}
+				cells = append(cells, c)
+			}
+		}
+	}
+	return cells
+}
+
+// savePage saves a run's HTML report in a temporary file.
 func savePage(t *testing.T, r Results, stories []Story) (path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "report.html")
-	must(t, SaveHTML(path, r, stories, nil))
+	require.NoError(t, SaveHTML(path, r, stories, nil))
 	return path
+}
+
+// savedHTML returns the contents of a run's saved HTML report, without stories.
+func savedHTML(t *testing.T, r Results) string {
+	t.Helper()
+	page, err := os.ReadFile(savePage(t, r, nil))
+	require.NoError(t, err)
+	return string(page)
+}
+
+// renderPage returns the output of the page template.
+func renderPage(t *testing.T, r Results, stories []Story) string {
+	t.Helper()
+	return render(t, func(w io.Writer) error { return pageTemplate.Execute(w, newPage(r, stories)) })
+}
+
+// bodyOf returns a page's HTML without its head, styles and scripts.
+func bodyOf(page string) string {
+	_, body, _ := strings.Cut(page, "<body>")
+	body, _, _ = strings.Cut(body, "</main>")
+	return body
+}
+
+// pageBody returns the body of a run's page, with its HTML entities decoded.
+func pageBody(t *testing.T, r Results, stories []Story) string {
+	t.Helper()
+	return html.UnescapeString(bodyOf(renderPage(t, r, stories)))
+}
+
+// render returns the text that a report writes.
+func render(t *testing.T, report func(io.Writer) error) string {
+	t.Helper()
+	var text strings.Builder
+	require.NoError(t, report(&text))
+	return text.String()
+}
+
+// assertContainsAll checks that text contains each of the parts.
+func assertContainsAll(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		assert.Contains(t, text, part)
+	}
+}
+
+// assertContainsIff checks that text contains part if want is true, and lacks it otherwise.
+func assertContainsIff(t *testing.T, want bool, text, part string, msgAndArgs ...any) {
+	t.Helper()
+	if want {
+		assert.Contains(t, text, part, msgAndArgs...)
+	} else {
+		assert.NotContains(t, text, part, msgAndArgs...)
+	}
+}
+
+// assertMaxWidth checks that no line of text has more than the given number of characters.
+func assertMaxWidth(t *testing.T, text string, width int) {
+	t.Helper()
+	for line := range strings.SplitSeq(text, "\n") {
+		assert.LessOrEqual(t, utf8.RuneCountInString(line), width, "width of the line %q", line)
+	}
 }

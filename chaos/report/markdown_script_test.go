@@ -6,8 +6,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -32,11 +34,12 @@ func makeResults(t *testing.T, r Results, properties string) (read func(page str
 		"README.md":                   readmeTop + "old\n" + readmeBottom,
 	} {
 		path := filepath.Join(folder, name)
-		must(t, os.MkdirAll(filepath.Dir(path), 0o755))
-		must(t, os.WriteFile(path, []byte(text), 0o755))
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o755))
 	}
+
 	script, err := os.ReadFile("../../.ci/results")
-	must(t, err)
+	require.NoError(t, err)
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", string(script))
 	cmd.Dir = folder
 	cmd.Env = append(cmd.Environ(), "OUT=out")
@@ -45,6 +48,8 @@ func makeResults(t *testing.T, r Results, properties string) (read func(page str
 	return read, cmd.Run()
 }
 
+// passingProperties writes a summary to the file that its second argument names, and prints the
+// full output.
 const passingProperties = `echo "| the table |" >"$2"; echo "every story"; echo PASS`
 
 func TestMakeResultsCopiesTheWholeOverviewIntoTheREADME(t *testing.T) {
@@ -55,35 +60,26 @@ func TestMakeResultsCopiesTheWholeOverviewIntoTheREADME(t *testing.T) {
 
 	for _, r := range []Results{overviewRun(), withoutConclusion} {
 		read, err := makeResults(t, r, passingProperties)
-		must(t, err)
+		require.NoError(t, err)
 
 		want := readmeTop + "\n" + r.overviewMarkdown() + "\n" + readmeBottom
-		if got := read("README.md"); got != want {
-			t.Errorf("got:\n%s\nwant:\n%s", got, want)
-		}
+		assert.Equal(t, want, read("README.md"))
 	}
 }
 
 func TestMakeResultsPutsTheFullOutputOfThePropertiesOnItsOwnPage(t *testing.T) {
 	read, err := makeResults(t, overviewRun(), passingProperties)
-	must(t, err)
+	require.NoError(t, err)
 
-	assertContainsAll(t, read("docs/results/properties.md"), "\n    every story\n")
+	assert.Contains(t, read("docs/results/properties.md"), "\n    every story\n")
 	assertContainsAll(t, read("RESULTS.md"), "\n\n| the table |\n\n", "(docs/results/properties.md)")
-	if got := read("RESULTS.md"); strings.Contains(got, "every story") {
-		t.Errorf("RESULTS.md has the full output, want only the summary:\n%s", got)
-	}
+	assert.NotContains(t, read("RESULTS.md"), "every story")
 }
 
 func TestMakeResultsKeepsThePagesIfAPropertyFails(t *testing.T) {
 	read, err := makeResults(t, overviewRun(), "echo VIOLATED; exit 1")
 
-	if err == nil {
-		t.Error("the script succeeded, want an error")
-	}
-	for _, page := range []string{"RESULTS.md", "docs/results/properties.md"} {
-		if got := read(page); got != "old" {
-			t.Errorf("%s: got %q, want it unchanged", page, got)
-		}
-	}
+	assert.Error(t, err)
+	assert.Equal(t, "old", read("RESULTS.md"))
+	assert.Equal(t, "old", read("docs/results/properties.md"))
 }

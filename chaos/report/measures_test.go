@@ -3,22 +3,44 @@ package report
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos/check/figures"
 )
 
 func TestTimeWithoutLockSaysWhetherItIncludesDetection(t *testing.T) {
 	sentinel := []figures.Failover{{MS: 31900, DownAfterMS: 30000}, {MS: 2300, DownAfterMS: 1000, Missed: 1}}
-	for want, m := range map[string]Measures{
-		"17 ms":             {FailoverMS: 17, Down: grantedOf(5, 5, 5, 5, 0)},
-		"detection + 33 ms": {FailoverMS: 33, NoDetection: true},
-		"detection + 52 ms": {FailoverMS: 52, Down: grantedOf(5, 5, 0)}, // of an earlier release
-		"Sentinel: 31.9 s with down-after-milliseconds 30000; 2.3 s with down-after-milliseconds 1000 (no new master in 1 of 2 tries)": {
-			FailoverMS: 33, NoDetection: true, Sentinel: sentinel,
+	tests := []struct {
+		name     string
+		measures Measures
+		want     string
+	}{
+		{
+			name:     "quorum survives",
+			measures: Measures{FailoverMS: 17, Down: grantedOf(5, 5, 5, 5, 0)},
+			want:     "17 ms",
 		},
-	} {
-		if got := timeWithoutLock(m); got != want {
-			t.Errorf("%q, want %q", got, want)
-		}
+		{
+			name:     "detection not measured",
+			measures: Measures{FailoverMS: 33, NoDetection: true},
+			want:     "detection + 33 ms",
+		},
+		{
+			name:     "one master, stored by an earlier release",
+			measures: Measures{FailoverMS: 52, Down: grantedOf(5, 5, 0)},
+			want:     "detection + 52 ms",
+		},
+		{
+			name:     "Sentinel",
+			measures: Measures{FailoverMS: 33, NoDetection: true, Sentinel: sentinel},
+			want: "Sentinel: 31.9 s with down-after-milliseconds 30000; " +
+				"2.3 s with down-after-milliseconds 1000 (no new master in 1 of 2 tries)",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.want, timeWithoutLock(tt.measures))
+		})
 	}
 }
 
@@ -27,11 +49,9 @@ func TestAvailabilityTableNamesTheServersOfEachLock(t *testing.T) {
 		r := comparisonRun()
 		r.Measures = []Measures{{Scheme: scheme}}
 
-		row := r.availabilityTable()[1]
+		row := r.availabilityTable()[1] // below the header
 
-		if got := row[1]; got != want {
-			t.Errorf("servers of %s = %q, want %q", scheme, got, want)
-		}
+		assert.Equal(t, want, row[1], "servers of %s", scheme)
 	}
 }
 
@@ -48,7 +68,8 @@ func TestClusterSizeNoteNamesOnlyMeasuredSystems(t *testing.T) {
 
 func sample(median, noise float64) Sample { return Sample{Median: median, Noise: noise} }
 
-// grantedOf returns the availability with none, one and more masters down.
+// grantedOf returns an availability for each number of masters that are down, starting with none.
+// Each has the same number of attempts.
 func grantedOf(tried int, granted ...int) (all []Availability) {
 	for _, n := range granted {
 		all = append(all, Availability{Granted: n, Tried: tried})

@@ -17,23 +17,25 @@ import (
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// A tab is a page in a browser, with what it complained of and what it asked for.
+// A tab is a page that is open in the browser. It records the page's console messages and requests.
 type tab struct {
 	ctx   context.Context
 	url   string
 	width int64
 
 	mu       sync.Mutex
-	messages []string
+	messages []string // console output and uncaught exceptions
 	requests []string
 }
 
-// browser is the one Chromium of all tests. TestMain ends it.
+// browser is the Chromium that all tests share. TestMain stops it.
 var browser struct {
 	once sync.Once
 	ctx  context.Context
@@ -52,8 +54,10 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
+// startBrowser starts the shared browser from the given executable.
 func startBrowser(path string) {
-	// Chromium calls its maker's services even with chromedp's defaults. The rule blocks every host, numeric ones too.
+	// Chromium calls its maker's services even with chromedp's defaults. The rule blocks every
+	// host, numeric ones too.
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox,
 		chromedp.Flag("host-resolver-rules", "MAP * ^NOTFOUND"), chromedp.Flag("no-proxy-server", true),
 		chromedp.Flag("disable-component-update", true))
@@ -66,25 +70,27 @@ func startBrowser(path string) {
 	}
 }
 
-// needBrowser opens pages in a Chromium.
+// needBrowser returns a function that opens a file in a new tab, or skips the test if there is no
+// browser.
 func needBrowser(t *testing.T) (open func(path string, width, height int64) *tab) {
 	path := testenv.Browser(t)
 	browser.once.Do(func() { startBrowser(path) })
-	if browser.err != nil {
-		t.Fatalf("start %s: %v", path, browser.err)
-	}
+	require.NoError(t, browser.err, "starting %s", path)
+
 	return func(path string, width, height int64) *tab {
 		t.Helper()
 		ctx, cancel := chromedp.NewContext(browser.ctx)
 		t.Cleanup(cancel)
 		tab := &tab{ctx: ctx, url: "file://" + path, width: width}
-		chromedp.ListenTarget(ctx, tab.hear)
-		tab.do(t, network.Enable(), runtime.Enable(), cdplog.Enable(), chromedp.EmulateViewport(width, height), chromedp.Navigate(tab.url))
+		chromedp.ListenTarget(ctx, tab.record)
+		tab.do(t, network.Enable(), runtime.Enable(), cdplog.Enable(),
+			chromedp.EmulateViewport(width, height), chromedp.Navigate(tab.url))
 		return tab
 	}
 }
 
-func (tab *tab) hear(event any) {
+// record stores a browser event if it is a message or a request.
+func (tab *tab) record(event any) {
 	tab.mu.Lock()
 	defer tab.mu.Unlock()
 	switch e := event.(type) {
@@ -99,27 +105,60 @@ func (tab *tab) hear(event any) {
 	}
 }
 
+// do runs browser actions that must succeed.
 func (tab *tab) do(t *testing.T, actions ...chromedp.Action) {
 	t.Helper()
-	must(t, chromedp.Run(tab.ctx, actions...))
+	require.NoError(t, chromedp.Run(tab.ctx, actions...))
 }
 
-// ask evaluates an expression in the page.
+// await waits until a JavaScript condition is true.
+func (tab *tab) await(t *testing.T, condition string) {
+	t.Helper()
+	tab.do(t, chromedp.Poll(condition, nil, chromedp.WithPollingTimeout(0)))
+}
+
+// evaluate returns the value of a JavaScript expression in the page.
 func evaluate[T any](t *testing.T, tab *tab, expression string) (value T) {
 	t.Helper()
 	tab.do(t, chromedp.Evaluate(expression, &value))
 	return value
 }
 
-// smallPage makes a page with few stories. A browser takes long over hundreds, and shows them alike.
+// smallPage saves a page with only a few stories, because a browser is slow to load hundreds.
 func smallPage(t *testing.T) (path string) {
 	t.Helper()
 	r, stories := madeUpRun(8, 3)
 	return savePage(t, r, stories)
 }
 
-// smallest is the size in pixels of the smallest text that can be seen inside the element; 0 if there is none.
-const smallest = `(root => {
+// Window sizes, in pixels.
+const (
+	desktopWidth = 1280
+	phoneWidth   = 390
+	windowHeight = 844
+)
+
+// isLegible is a JavaScript function that scrolls to an element, and reports whether it is then on
+// the screen and at least 5 pixels in size.
+const isLegible = `(e => {
+	if (!e || !e.checkVisibility()) return false;
+	e.scrollIntoView({block: 'center', inline: 'center'});
+	const box = e.getBoundingClientRect();
+	return box.width >= 5 && box.height >= 5 &&
+		box.right > 0 && box.left < innerWidth && box.bottom > 0 && box.top < innerHeight;
+})`
+
+// startsOnScreen is a JavaScript function that reports whether an element's top edge is visible
+// without scrolling.
+const startsOnScreen = `(e => {
+	if (!e?.checkVisibility()) return false;
+	const top = e.getBoundingClientRect().top;
+	return top >= 0 && top < innerHeight;
+})`
+
+// smallestFontSize is a JavaScript function that returns the size in pixels of the smallest visible
+// text inside an element, or 0 if there is none.
+const smallestFontSize = `(root => {
 	let least = 0;
 	const walk = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
 	while (walk.nextNode()) {
@@ -134,24 +173,21 @@ const smallest = `(root => {
 func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
 	open := needBrowser(t)
 	path := smallPage(t)
-	for _, width := range []int64{1280, 390} {
-		tab := open(path+"#live-gc-pause-single-no-guard", width, 844)
-		tab.do(t, chromedp.Evaluate(`document.querySelectorAll('.world, .part, #n-sheet details').forEach(e => e.open = true)`, nil))
-		tab.do(t, chromedp.Poll(`!!document.querySelector('#sim a.lock')`, nil, chromedp.WithPollingTimeout(0)))
+
+	for _, width := range []int64{desktopWidth, phoneWidth} {
+		tab := open(path+"#live-gc-pause-single-no-guard", width, windowHeight)
+		const unfold = `document.querySelectorAll('.world, .part, #n-sheet details').forEach(e => e.open = true)`
+		tab.do(t, chromedp.Evaluate(unfold, nil))
+		tab.await(t, `!!document.querySelector('#sim a.lock')`)
+
 		tab.assertFits(t)
 		for _, part := range []string{
 			".project code", ".opening li", ".n-table td + td", "#cost", "#sim .words", "#sim a.lock", ".run",
-			"table.timeline", "table.timeline .bar.lease", "table.timeline .bands i.pause", "table.timeline .chip.damage",
+			"table.timeline", "table.timeline .bar.lease",
+			"table.timeline .bands i.pause", "table.timeline .chip.damage",
 		} {
-			visible := evaluate[bool](t, tab, fmt.Sprintf(`(e => {
-				if (!e || !e.checkVisibility()) return false;
-				e.scrollIntoView({block: 'center', inline: 'center'});
-				const box = e.getBoundingClientRect();
-				return box.width >= 5 && box.height >= 5 && box.right > 0 && box.left < innerWidth && box.bottom > 0 && box.top < innerHeight;
-			})(document.querySelector('%s'))`, part))
-			if !visible {
-				t.Errorf("at %d px nobody sees %s", width, part)
-			}
+			legible := evaluate[bool](t, tab, isLegible+`(document.querySelector('`+part+`'))`)
+			assert.True(t, legible, "%s must be visible at %d px", part, width)
 		}
 		tab.assertNoErrorsOrRequests(t)
 	}
@@ -161,16 +197,18 @@ func TestPageHasTheTableOnItsFirstScreen(t *testing.T) {
 	open := needBrowser(t)
 	r, stories := answeredRun()
 	path := savePage(t, r, stories)
-	for width, height := range map[int64]int64{360: 740, 390: 844, 1366: 768} {
+
+	for width, height := range map[int64]int64{360: 740, phoneWidth: windowHeight, 1366: 768} {
 		tab := open(path, width, height)
 		last := ".overview"
 		if width > height { // the sentences stand beside the table
 			last = ".overview, .opening ol"
 		}
-		bottoms := evaluate[[]float64](t, tab, `[...document.querySelectorAll('`+last+`')].map(e => e.getBoundingClientRect().bottom)`)
-		if len(bottoms) == 0 || slices.Max(bottoms) > float64(height) {
-			t.Errorf("at %dx%d, %s end at y = %v", width, height, last, bottoms)
-		}
+
+		bottoms := evaluate[[]float64](t, tab,
+			`[...document.querySelectorAll('`+last+`')].map(e => e.getBoundingClientRect().bottom)`)
+		require.NotEmpty(t, bottoms, "the page lacks %s", last)
+		assert.LessOrEqual(t, slices.Max(bottoms), float64(height), "bottom of %s at %dx%d", last, width, height)
 		tab.assertFits(t)
 	}
 }
@@ -178,15 +216,19 @@ func TestPageHasTheTableOnItsFirstScreen(t *testing.T) {
 func TestPageUnfoldsRunsAndClaimsOnlyForTheirAddress(t *testing.T) {
 	open := needBrowser(t)
 	path := smallPage(t)
-	if n := evaluate[int](t, open(path, 390, 844), `document.querySelectorAll('a.lock, .run, .counts, .claim').length`); n != 0 {
-		t.Errorf("the closed page has %d elements of runs and claims", n)
-	}
-	for _, id := range []string{"live", "sim", "locks", "cost", "run", "five", "live-gc-pause", "live-clock-jump-redlock-no-guard", "K3", "does-the-lock-alone-protect-data"} {
-		tab := open(path+"#"+id, 390, 844)
-		shown := evaluate[bool](t, tab, `(e => !!e?.checkVisibility() && (y => y >= 0 && y < innerHeight)(e.getBoundingClientRect().top))(document.querySelector(':target'))`)
-		if !shown {
-			t.Errorf("#%s is not on the screen", id)
-		}
+
+	folded := open(path, phoneWidth, windowHeight)
+	count := evaluate[int](t, folded, `document.querySelectorAll('a.lock, .run, .counts, .claim').length`)
+	assert.Zero(t, count, "elements of runs and claims on the folded page")
+
+	for _, id := range []string{
+		"live", "sim", "locks", "cost", "run", "five", "live-gc-pause",
+		"live-clock-jump-redlock-no-guard", "K3", "does-the-lock-alone-protect-data",
+	} {
+		tab := open(path+"#"+id, phoneWidth, windowHeight)
+
+		shown := evaluate[bool](t, tab, startsOnScreen+`(document.querySelector(':target'))`)
+		assert.True(t, shown, "#%s must be on the screen", id)
 		tab.assertFits(t)
 		tab.assertNoErrorsOrRequests(t)
 	}
@@ -195,60 +237,65 @@ func TestPageUnfoldsRunsAndClaimsOnlyForTheirAddress(t *testing.T) {
 func TestPageOfManyLocksFitsItsWindow(t *testing.T) {
 	open := needBrowser(t)
 	path := savePage(t, comparisonRun(), nil)
-	for _, width := range []int64{1280, 390} {
-		tab := open(path, width, 844)
+
+	for _, width := range []int64{desktopWidth, phoneWidth} {
+		tab := open(path, width, windowHeight)
+
 		tab.assertFits(t)
-		if !evaluate[bool](t, tab, `document.querySelector('.findings table').checkVisibility()`) {
-			t.Errorf("at %d px the page does not show what broke each lock", width)
-		}
+		visible := evaluate[bool](t, tab, `document.querySelector('.findings table').checkVisibility()`)
+		assert.True(t, visible, "the findings must be visible at %d px", width)
 	}
 }
 
 func TestPageIsDarkOnlyOnAScreen(t *testing.T) {
 	open := needBrowser(t)
-	tab := open(savePage(t, Results{}, nil), 390, 844)
-	for media, white := range map[string]bool{"screen": false, "print": true} {
-		tab.do(t, &emulation.SetEmulatedMediaParams{
-			Media: media, Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: "dark"}}})
-		if color := evaluate[string](t, tab, `getComputedStyle(document.body).backgroundColor`); (color == "rgb(255, 255, 255)") != white {
-			t.Errorf("%s: the background is %s", media, color)
-		}
+	tab := open(savePage(t, Results{}, nil), phoneWidth, windowHeight)
+
+	backgroundInDarkMode := func(media string) string {
+		dark := []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: "dark"}}
+		tab.do(t, &emulation.SetEmulatedMediaParams{Media: media, Features: dark})
+		return evaluate[string](t, tab, `getComputedStyle(document.body).backgroundColor`)
 	}
+
+	onScreen, onPaper := backgroundInDarkMode("screen"), backgroundInDarkMode("print")
+
+	const white = "rgb(255, 255, 255)"
+	assert.NotEqual(t, white, onScreen)
+	assert.Equal(t, white, onPaper)
 }
 
 func TestPageFitsPaper(t *testing.T) {
 	open := needBrowser(t)
-	const paper = 1031 // what is between the margins of A4 across, in pixels of 1/96 inch
+	const paper = 1031 // the printable width of A4 in landscape, in pixels of 1/96 inch
 	tab := open(smallPage(t), paper, 700)
+
 	tab.do(t, &emulation.SetEmulatedMediaParams{Media: "print"})
 	tab.do(t, chromedp.Evaluate(`document.querySelector('#sim').scrollIntoView()`, nil))
+
 	tab.assertFits(t)
 }
 
-// fits requires that the page is not wider than its window, and that its text is legible.
+// assertFits checks that the page is no wider than its window, and that its text is legible.
 func (tab *tab) assertFits(t *testing.T) {
 	t.Helper()
-	wide, least := evaluate[int64](t, tab, `document.documentElement.scrollWidth`), evaluate[float64](t, tab, smallest+`(document.body)`)
-	if wide > tab.width || least < 10 {
-		t.Errorf("at %d px the page is %d px wide, and has text of %v px", tab.width, wide, least)
-	}
+	pageWidth := evaluate[int64](t, tab, `document.documentElement.scrollWidth`)
+	assert.LessOrEqual(t, pageWidth, tab.width, "width of the page")
+	fontSize := evaluate[float64](t, tab, smallestFontSize+`(document.body)`)
+	assert.GreaterOrEqual(t, fontSize, 10.0, "smallest font size at %d px", tab.width)
 }
 
-// silent requires that the page has complained of nothing, and asked for nothing but itself.
+// assertNoErrorsOrRequests checks that the page has logged nothing, and has loaded nothing but itself.
 func (tab *tab) assertNoErrorsOrRequests(t *testing.T) {
 	t.Helper()
 	tab.mu.Lock()
 	defer tab.mu.Unlock()
-	if len(tab.messages) > 0 {
-		t.Errorf("at %d px the console says %q", tab.width, tab.messages)
-	}
+
+	assert.Empty(t, tab.messages, "console messages at %d px", tab.width)
+	assert.NotEmpty(t, tab.requests, "the request for the page itself must be recorded")
 	for _, request := range tab.requests {
-		if !strings.HasPrefix(tab.url, request) && !strings.HasPrefix(request, "data:") && !strings.HasPrefix(request, "blob:") {
-			t.Errorf("at %d px it asked for %q", tab.width, request)
+		if isPage := strings.HasPrefix(tab.url, request); !isPage {
+			assert.Regexp(t, "^(data|blob):", request, "a request at %d px", tab.width)
 		}
-	}
-	if len(tab.requests) == 0 {
-		t.Error("not even the request for the page was seen")
 	}
 }
 
@@ -257,52 +304,71 @@ func TestPageCellOpensItsRun(t *testing.T) {
 	open := needBrowser(t)
 	path := smallPage(t)
 	const story = `document.getElementById('live-clock-jump-redlock-no-guard')`
+
 	for _, scripts := range []bool{true, false} {
-		tab := open(path, 1280, 844)
+		tab := open(path, desktopWidth, windowHeight)
 		tab.do(t, &emulation.SetScriptExecutionDisabledParams{Value: !scripts})
 		tab.do(t, chromedp.Reload())
-		if evaluate[bool](t, tab, `!!`+story+`?.checkVisibility()`) {
-			t.Fatal("the story is open already")
-		}
+		visible := evaluate[bool](t, tab, `!!`+story+`?.checkVisibility()`)
+		require.False(t, visible, "the story must be folded at first")
+
 		tab.do(t, chromedp.Focus(`.world:has(#live) > summary`, chromedp.ByQuery), chromedp.KeyEvent("\r"))
-		tab.do(t, chromedp.Focus(`a.lock[href="#live-clock-jump-redlock-no-guard"]`, chromedp.ByQuery), chromedp.KeyEvent("\r"))
-		tab.do(t, chromedp.Poll(story+`?.querySelector('table.timeline').checkVisibility()`, nil, chromedp.WithPollingTimeout(0)))
-		if top := evaluate[float64](t, tab, story+`.getBoundingClientRect().top`); top < 0 || top > 844 {
-			t.Errorf("the story is open, and %v px away (scripts: %v)", top, scripts)
-		}
+		tab.do(t, chromedp.Focus(`a.lock[href="#live-clock-jump-redlock-no-guard"]`, chromedp.ByQuery),
+			chromedp.KeyEvent("\r"))
+		tab.await(t, story+`?.querySelector('table.timeline').checkVisibility()`)
+
+		top := evaluate[float64](t, tab, story+`.getBoundingClientRect().top`)
+		assert.GreaterOrEqual(t, top, 0.0, "top of the story (scripts: %t)", scripts)
+		assert.LessOrEqual(t, top, float64(windowHeight), "top of the story (scripts: %t)", scripts)
 	}
 }
 
-// What a scenario is called, and what a server answers, ends up in the page.
+// Scenario names and server replies end up in the page.
 func TestPageEscapesHostileNames(t *testing.T) {
 	open := needBrowser(t)
-	const hostile = `"><img src="http://127.0.0.1:1/x"><script>console.error(1)</script>'{{"` + "`</style></title>\x00\xff"
-	c := Cell{World: "live", Scheme: hostile, Fault: hostile, Guard: hostile, Workload: hostile, Verdict: hostile, Expected: hostile, Replay: hostile}
-	d := c
-	d.World, d.Verdict = "sim", chaos.Breaks
-	r := Results{Meta: Meta{Commit: hostile, Redis: hostile, Nodes: hostile}, Run: &Run{hostile, hostile}, Cells: []Cell{c, d},
-		Measures: []Measures{{Scheme: hostile}}}
-	story := Story{c.Key(), hostile, hostile, chaos.History{{Actor: hostile, Kind: chaos.Began, Fault: hostile, Text: hostile}, {Actor: hostile, Kind: hostile}}, ""}
-	other := story
-	other.Key, other.Events = d.Key(), nil
-	tab := open(savePage(t, r, []Story{story, other}), 390, 844)
-	tab.do(t, chromedp.Evaluate(`document.querySelectorAll('details').forEach(unfold)`, nil))
-	tab.assertNoErrorsOrRequests(t)
-	if n := evaluate[int](t, tab, `document.querySelectorAll('img').length + document.scripts.length`); n != 1 {
-		t.Errorf("the page has %d images and scripts, and should have its own script alone", n)
+	const hostile = `"><img src="http://127.0.0.1:1/x"><script>console.error(1)</script>'{{"` +
+		"`</style></title>\x00\xff"
+	live := Cell{
+		World: Live, Scheme: hostile, Fault: hostile, Guard: hostile,
+		Workload: hostile, Verdict: hostile, Expected: hostile, Replay: hostile,
 	}
+	simulated := live
+	simulated.World, simulated.Verdict = Sim, chaos.Breaks
+	r := Results{
+		Meta:     Meta{Commit: hostile, Redis: hostile, Nodes: hostile},
+		Run:      &Run{CPU: hostile, Command: hostile},
+		Cells:    []Cell{live, simulated},
+		Measures: []Measures{{Scheme: hostile}},
+	}
+	events := chaos.History{
+		{Actor: hostile, Kind: chaos.Began, Fault: hostile, Text: hostile},
+		{Actor: hostile, Kind: hostile},
+	}
+	stories := []Story{
+		{Key: live.Key(), Source: hostile, About: hostile, Events: events},
+		{Key: simulated.Key(), Source: hostile, About: hostile},
+	}
+
+	tab := open(savePage(t, r, stories), phoneWidth, windowHeight)
+	tab.do(t, chromedp.Evaluate(`document.querySelectorAll('details').forEach(unfold)`, nil))
+
+	tab.assertNoErrorsOrRequests(t)
+	assert.Zero(t, evaluate[int](t, tab, `document.querySelectorAll('img').length`), "images")
+	assert.Equal(t, 1, evaluate[int](t, tab, `document.scripts.length`), "the page must have only its own script")
 	tab.assertFits(t)
 }
 
-// What the other tests rely on: that a page which complains, or asks for more than itself, is heard.
+// The other tests would pass vacuously if a tab recorded nothing.
 func TestPageHelpersDetectErrorsAndRequests(t *testing.T) {
 	open := needBrowser(t)
 	path := filepath.Join(t.TempDir(), "bad.html")
-	must(t, os.WriteFile(path, []byte(`<script>console.error('no')</script><img src="http://127.0.0.1:1/x"><script>throw 1</script>`), 0o600))
-	tab := open(path, 390, 844)
+	const page = `<script>console.error('no')</script><img src="http://127.0.0.1:1/x"><script>throw 1</script>`
+	require.NoError(t, os.WriteFile(path, []byte(page), 0o600))
+
+	tab := open(path, phoneWidth, windowHeight)
+
 	tab.mu.Lock()
 	defer tab.mu.Unlock()
-	if len(tab.messages) < 2 || len(tab.requests) != 2 {
-		t.Errorf("heard %q and %q", tab.messages, tab.requests)
-	}
+	assert.GreaterOrEqual(t, len(tab.messages), 2, "want the error and the exception in %q", tab.messages)
+	assert.Len(t, tab.requests, 2, "the page and its image")
 }

@@ -6,20 +6,28 @@ import (
 	"io"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// pictured identifies the run that Picture draws.
 var pictured = Key{World: Live, Scheme: fiveMasters, Fault: "gc-pause", Guard: chaos.NoGuard}
 
 func TestPictureIsWellFormed(t *testing.T) {
 	var svg bytes.Buffer
-	testenv.NoError(t, Picture(&svg, []Story{{Key: pictured, Events: gcPause(false)}}))
-	testenv.NoError(t, xml.Unmarshal(svg.Bytes(), new(struct{})))
+
+	err := Picture(&svg, []Story{{Key: pictured, Events: gcPause(false)}})
+
+	require.NoError(t, err)
+	assert.NoError(t, xml.Unmarshal(svg.Bytes(), new(struct{})))
 }
 
 func TestPictureRefusesARunWithoutALostUpdate(t *testing.T) {
-	if Picture(io.Discard, []Story{{Key: pictured, Events: gcPause(true)}}) == nil {
-		t.Error("the picture claims a lost update")
-	}
+	const guarded = true
+
+	err := Picture(io.Discard, []Story{{Key: pictured, Events: gcPause(guarded)}})
+
+	assert.Error(t, err, "the picture would claim a lost update")
 }

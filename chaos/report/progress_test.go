@@ -1,13 +1,12 @@
 package report
 
 import (
-	"errors"
-	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestOutputsShowProgressApartFromTheAdvice(t *testing.T) {
@@ -17,12 +16,12 @@ func TestOutputsShowProgressApartFromTheAdvice(t *testing.T) {
 		World: Progress, Fault: "network-stall", Scheme: fiveMasters, Guard: chaos.NoGuard,
 		Verdict: chaos.Breaks, Expected: chaos.Breaks, Others: "a client is passed over",
 	})
-	var b strings.Builder
-	testenv.NoError(t, errors.Join(r.printMatrices(&b), r.Tables(&b), pageTemplate.Execute(&b, newPage(r, nil))))
-	if n := strings.Count(b.String(), "Known defect, a client is passed over: network-stall."); n != 3 {
-		t.Errorf("%d of three outputs show the defect", n)
+
+	outputs := []string{render(t, r.printMatrices), render(t, r.Tables), renderPage(t, r, nil)}
+
+	const defect = "Known defect, a client is passed over: network-stall."
+	for _, output := range outputs {
+		assert.Equal(t, 1, strings.Count(output, defect), "occurrences of %q in:\n%s", defect, output)
 	}
-	if !reflect.DeepEqual(r.advice(), advice) {
-		t.Errorf("the advice has changed: %v", r.advice())
-	}
+	assert.Equal(t, advice, r.advice(), "a progress defect must not change the advice")
 }

@@ -2,118 +2,153 @@ package report
 
 import (
 	"encoding/json"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-var must = testenv.NoError
-
+// newCell returns a cell of redlock in gc-pause, without a guard.
 func newCell(expected, verdict chaos.Outcome) Cell {
-	return Cell{World: "live", Scheme: "redlock", Fault: "gc-pause", Guard: chaos.NoGuard, Workload: "counter",
-		Runs: 1, Overlaps: 1, Corruptions: 2, Reached: 1, Available: 1, Expected: expected, Verdict: verdict, Replay: "make chaos"}
+	return Cell{
+		World: Live, Scheme: "redlock", Fault: "gc-pause", Guard: chaos.NoGuard, Workload: "counter",
+		Runs: 1, Overlaps: 1, Corruptions: 2, Reached: 1, Available: 1,
+		Expected: expected, Verdict: verdict, Replay: "make chaos",
+	}
 }
 
 func TestExitReturnsTheWorstStatus(t *testing.T) {
 	asExpected := newCell(chaos.Breaks, chaos.Breaks)
-	damage := newCell(chaos.Holds, chaos.Breaks)
-	noDamage := newCell(chaos.Breaks, chaos.Holds)
-	unreached := newCell(chaos.Breaks, chaos.Inconclusive)
-	for _, test := range []struct {
+	unexpectedBreak := newCell(chaos.Holds, chaos.Breaks)
+	missingBreak := newCell(chaos.Breaks, chaos.Holds)
+	inconclusive := newCell(chaos.Breaks, chaos.Inconclusive)
+
+	tests := []struct {
+		name  string
 		cells []Cell
 		want  int
 	}{
-		{[]Cell{asExpected}, 0},
-		{[]Cell{asExpected, damage}, 1},
-		{[]Cell{asExpected, noDamage}, 1},
-		{[]Cell{unreached, asExpected}, 2},
-		{[]Cell{unreached, damage}, 1},
-		{[]Cell{damage, unreached}, 1},
-	} {
-		if got := (Results{Cells: test.cells}).Exit(); got != test.want {
-			t.Errorf("%v: exit %d, want %d", test.cells, got, test.want)
-		}
+		{name: "as expected", cells: []Cell{asExpected}, want: 0},
+		{name: "unexpected break", cells: []Cell{asExpected, unexpectedBreak}, want: 1},
+		{name: "missing break", cells: []Cell{asExpected, missingBreak}, want: 1},
+		{name: "inconclusive", cells: []Cell{inconclusive, asExpected}, want: 2},
+		{name: "break after an inconclusive run", cells: []Cell{inconclusive, unexpectedBreak}, want: 1},
+		{name: "break before an inconclusive run", cells: []Cell{unexpectedBreak, inconclusive}, want: 1},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.want, Results{Cells: tt.cells}.Exit())
+		})
 	}
 }
 
-// The names are those that other programs read.
+// Other programs depend on these field names.
 func TestSaveWritesTheDocumentedFields(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "results.json")
-	results := Results{Meta: Meta{Commit: "abc", Started: time.Unix(0, 0).UTC()}, Cells: []Cell{newCell(chaos.Breaks, chaos.Breaks)}}
-	must(t, results.Save(path))
+	results := Results{
+		Meta:  Meta{Commit: "abc", Started: time.Unix(0, 0).UTC()},
+		Cells: []Cell{newCell(chaos.Breaks, chaos.Breaks)},
+	}
+
+	require.NoError(t, results.Save(path))
+
 	data, err := os.ReadFile(path)
-	must(t, err)
+	require.NoError(t, err)
 	var got struct {
 		Meta  map[string]any
 		Cells []map[string]any
 	}
-	must(t, json.Unmarshal(data, &got))
+	require.NoError(t, json.Unmarshal(data, &got))
+
 	for _, name := range strings.Fields("commit go redis nodes cpus started duration_s") {
-		if _, ok := got.Meta[name]; !ok {
-			t.Errorf("meta has no %q", name)
-		}
+		assert.Contains(t, got.Meta, name)
 	}
-	fields := strings.Fields("world scheme fault guard workload runs overlaps corruptions refusals reached available expected verdict seed replay")
-	for _, name := range fields {
-		if _, ok := got.Cells[0][name]; !ok {
-			t.Errorf("a cell has no %q", name)
-		}
+	cellFields := []string{
+		"world", "scheme", "fault", "guard", "workload", "runs", "overlaps", "corruptions", "refusals",
+		"reached", "available", "expected", "verdict", "seed", "replay",
 	}
-	if len(got.Cells[0]) != len(fields) {
-		t.Errorf("a cell has %d fields, want %d", len(got.Cells[0]), len(fields))
-	}
-	back, err := Load(path)
-	if err != nil || back.Cells[0] != results.Cells[0] || back.Meta != results.Meta {
-		t.Errorf("read back: %+v, %v", back, err)
-	}
+	assert.ElementsMatch(t, cellFields, slices.Collect(maps.Keys(got.Cells[0])))
+
+	loaded, err := Load(path)
+	require.NoError(t, err)
+	assert.Equal(t, results.Cells, loaded.Cells)
+	assert.Equal(t, results.Meta, loaded.Meta)
 }
 
 func TestSaveLeavesNoPartialFile(t *testing.T) {
 	dir := t.TempDir()
-	must(t, os.Mkdir(filepath.Join(dir, "results.json"), 0o755))
-	if err := (Results{}).Save(filepath.Join(dir, "results.json")); err == nil {
-		t.Error("a folder was overwritten")
-	}
-	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 1 {
-		t.Errorf("left behind: %v, %v", entries, err)
-	}
-	if _, err := Load(filepath.Join(dir, "none.json")); err == nil {
-		t.Error("a file that is not there was read")
-	}
+	path := filepath.Join(dir, "results.json")
+	require.NoError(t, os.Mkdir(path, 0o755))
+
+	err := Results{}.Save(path)
+
+	assert.Error(t, err, "a folder is in the way")
+	entries, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	assert.Len(t, entries, 1, "only the folder may remain")
+}
+
+func TestLoadReportsAMissingFile(t *testing.T) {
+	_, err := Load(filepath.Join(t.TempDir(), "none.json"))
+
+	assert.Error(t, err)
 }
 
 func TestSummaryListsFailures(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		cell Cell
 		want string
 	}{
-		{Cell{Verdict: chaos.Breaks, Overlaps: 1, Corruptions: 2, Repeated: 2}, "breaks (1 overlap, 2 corrupted)"},
-		{Cell{Verdict: chaos.Breaks, Workload: string(chaos.Stock), Repeated: 2}, "breaks (items sold twice)"},
-		{Cell{Verdict: chaos.Breaks, Workload: string(chaos.Counter), Repeated: 2}, "breaks (2 written twice)"},
-		{Cell{Verdict: chaos.Breaks, Refusals: 1, Others: "1 gave up waiting"}, "breaks (1 refused, 1 gave up waiting)"},
-		{Cell{Verdict: chaos.Holds}, "holds"},
-	} {
-		test.cell.Expected = test.cell.Verdict
-		if got := test.cell.summary(); got != test.want {
-			t.Errorf("%+v: %q, want %q", test.cell, got, test.want)
-		}
+		{
+			cell: Cell{Verdict: chaos.Breaks, Overlaps: 1, Corruptions: 2, Repeated: 2},
+			want: "breaks (1 overlap, 2 corrupted)",
+		},
+		{
+			cell: Cell{Verdict: chaos.Breaks, Workload: string(chaos.Stock), Repeated: 2},
+			want: "breaks (items sold twice)",
+		},
+		{
+			cell: Cell{Verdict: chaos.Breaks, Workload: string(chaos.Counter), Repeated: 2},
+			want: "breaks (2 written twice)",
+		},
+		{
+			cell: Cell{Verdict: chaos.Breaks, Refusals: 1, Others: "1 gave up waiting"},
+			want: "breaks (1 refused, 1 gave up waiting)",
+		},
+		{
+			cell: Cell{Verdict: chaos.Holds},
+			want: "holds",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.want, func(t *testing.T) {
+			tt.cell.Expected = tt.cell.Verdict
+
+			assert.Equal(t, tt.want, tt.cell.summary())
+		})
 	}
 }
 
 func TestAddKeepsTheBreakWithTheFewestFaults(t *testing.T) {
-	held, three, one := newCell(chaos.Breaks, chaos.Holds), newCell(chaos.Breaks, chaos.Breaks), newCell(chaos.Breaks, chaos.Breaks)
+	held := newCell(chaos.Breaks, chaos.Holds)
+	three := newCell(chaos.Breaks, chaos.Breaks)
 	three.Faults, three.Replay = 3, "three"
+	one := newCell(chaos.Breaks, chaos.Breaks)
 	one.Faults, one.Replay = 1, "one"
+
 	var merged Results
 	for _, c := range []Cell{held, three, one, three} {
 		merged.Add(Results{Cells: []Cell{c}})
 	}
-	if got := merged.Cells[0]; got.Faults != 1 || got.Replay != "one" {
-		t.Errorf("%d faults, replayed by %q", got.Faults, got.Replay)
-	}
+
+	assert.Equal(t, 1, merged.Cells[0].Faults)
+	assert.Equal(t, "one", merged.Cells[0].Replay)
 }

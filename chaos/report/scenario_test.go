@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
@@ -18,6 +20,9 @@ func TestTerminalSaysWhatBrokeHeldAndWasNotTriedInOneScenario(t *testing.T) {
 		run("", "redlock-six", chaos.NoGuard, chaos.Breaks),
 		run("file", fiveMasters, chaos.GuardWrites, chaos.Inconclusive),
 	}}
+
+	got := sentences(render(t, r.Terminal))
+
 	want := sentences(`In gc-pause:
 		- With the lock alone, redlock and redlock-six BROKE.
 		- With fencing of writes only, redlock stayed safe. Not tried with redlock-six.
@@ -26,9 +31,8 @@ func TestTerminalSaysWhatBrokeHeldAndWasNotTriedInOneScenario(t *testing.T) {
 		- With fencing of writes only, redlock had an inconclusive run (NOT as expected).
 		- Not tried: the lock alone, fencing of reads and writes, optimistic locking.
 		Fencing only the writes is not enough in general: see the scenario`, oldHolderFirst+".")
-	if got := sentences(render(t, r.Terminal)); !strings.HasSuffix(got, want) {
-		t.Errorf("got\n%s\nwant it to end with\n%s", got, want)
-	}
+	ending := got[max(0, len(got)-len(want)):]
+	assert.Equal(t, want, ending)
 }
 
 func TestTerminalSaysWhetherLockingStoppedInAnOutage(t *testing.T) {
@@ -42,10 +46,14 @@ func TestTerminalSaysWhetherLockingStoppedInAnOutage(t *testing.T) {
 		{scenario: "majority-down", scheme: "redlock", want: "stayed safe, but locking stopped during the outage."},
 		{scenario: "majority-hangs", scheme: "redlock", want: "stayed safe, but locking stopped during the outage."},
 	} {
-		cell := Cell{World: Live, Fault: test.scenario, Scheme: test.scheme, Guard: chaos.NoGuard, Verdict: chaos.Holds}
+		t.Run(test.scenario+"/"+test.scheme, func(t *testing.T) {
+			cell := Cell{
+				World: Live, Fault: test.scenario, Scheme: test.scheme, Guard: chaos.NoGuard, Verdict: chaos.Holds,
+			}
 
-		got := sentences(render(t, Results{Cells: []Cell{cell}}.Terminal))
+			got := sentences(render(t, Results{Cells: []Cell{cell}}.Terminal))
 
-		assertContainsAll(t, got, test.scheme+" "+test.want)
+			assert.Contains(t, got, test.scheme+" "+test.want)
+		})
 	}
 }
