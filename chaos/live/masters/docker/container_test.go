@@ -93,7 +93,7 @@ func TestStartSuggestsARemedyIfTheEngineCannotRunAServer(t *testing.T) {
 		},
 		{
 			name:           "other processor",
-			engine:         brokenEngine{exits: true},
+			engine:         brokenEngine{exits: true, log: "exec format error"},
 			publishTimeout: time.Minute,
 			cause:          "exec format error",
 			remedy:         imageVar,
@@ -108,7 +108,6 @@ func TestStartSuggestsARemedyIfTheEngineCannotRunAServer(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			publishTimeout = tt.publishTimeout
-			tt.engine.log = tt.cause
 			container := tt.engine.serve(t)
 
 			_, err := masters.Start(testenv.Bounded(t), masters.Config{Kind: Kind, N: 1, Dir: t.TempDir()})
