@@ -186,7 +186,7 @@ func TestExtendRepairsNoMasterThatAnotherClientHas(t *testing.T) {
 func mustHold(t *testing.T, m *memoryMasters, l *redlock.Lock) {
 	t.Helper()
 	require.NoError(t, l.Err())
-	require.NoError(t, l.Context().Err())
+	require.NoError(t, l.Context().Err(), "cause: %v", context.Cause(l.Context()))
 	require.Positive(t, l.Remaining())
 	require.GreaterOrEqual(t, m.held(l.Name()), 3, "masters with the key")
 }
@@ -431,7 +431,7 @@ func TestExtendUsesTheLeaseIfMastersAreSlow(t *testing.T) {
 
 				delay.Store(int64(roundTrip))
 				for start := time.Now(); time.Since(start) < 25*time.Second; time.Sleep(time.Second / 2) {
-					require.NoError(t, set.Extend(t.Context()), "after %v", time.Since(start))
+					require.NoError(t, truncated(set.Extend(t.Context())), "after %v", time.Since(start))
 				}
 
 				require.NoError(t, automatic.Err())

@@ -297,6 +297,14 @@ func TestHoldWithinTheTTLNeedsOneRoundTrip(t *testing.T) {
 	assert.Len(t, m.requests(), 1)
 }
 
+// truncated shortens the error of a large set, which describes every lock that failed.
+func truncated(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%.300v", err)
+}
+
 // The set has more locks than the client extends at once, and more than it usually queues releases for.
 func TestLocksSurviveTheOutageThatOneLockSurvives(t *testing.T) {
 	var names []string
@@ -309,7 +317,7 @@ func TestLocksSurviveTheOutageThatOneLockSurvives(t *testing.T) {
 		time.Sleep(5 * time.Second)
 
 		m.loseFor(2500 * time.Millisecond)
-		require.NoError(t, set.Extend(t.Context()))
+		require.NoError(t, truncated(set.Extend(t.Context())))
 
 		start := time.Now()
 		m.loseFor(2500 * time.Millisecond)
@@ -318,7 +326,7 @@ func TestLocksSurviveTheOutageThatOneLockSurvives(t *testing.T) {
 
 		time.Sleep(4 * time.Second)
 		_, err := m.healthyClient(t).AcquireAll(t.Context(), names, redlock.WithMaxWait(0))
-		assert.NoError(t, err, "the repeated releases must have freed every lock")
+		assert.NoError(t, truncated(err), "the repeated releases must have freed every lock")
 	})
 }
 
@@ -476,7 +484,7 @@ func TestErrorNamesTheOwnerOfAMinimumHold(t *testing.T) {
 
 	var q *redlock.QuorumError
 	require.ErrorAs(t, err, &q)
-	assert.Equal(t, "web-3 (minimum hold)", q.Owner)
+	assert.Equal(t, "web-3 (minimum hold)", q.Owner, "error: %v", err)
 }
 
 func TestMinimumHoldReachesTheMastersThatARivalHad(t *testing.T) {

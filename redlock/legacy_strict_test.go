@@ -51,8 +51,8 @@ func TestStrictModeGivesNoVoteToAFlushedMaster(t *testing.T) {
 	require.ErrorIs(t, errors.Join(health.Masters[0].Errors...), redlock.ErrUnmarked)
 	//lint:ignore SA1019 The test is about the deprecated field.
 	flushed, intact := health.Masters[0].Marker, health.Masters[1].Marker
-	assert.Empty(t, flushed, "the flushed master's marker")
-	assert.NotEmpty(t, intact, "an intact master's marker")
+	assert.Empty(t, flushed, "the flushed master's marker in %+v", health)
+	assert.NotEmpty(t, intact, "an intact master's marker in %+v", health)
 
 	// One marked master is not.
 	c.run("FLUSHALL", 1)
@@ -108,7 +108,7 @@ func TestTokensIncreaseBeforeDuringAndAfterStrictMode(t *testing.T) {
 	enter()
 	health, err := c.client().Check(bounded(t))
 	require.NoError(t, err)
-	assert.Contains(t, codes(health.Masters[0].Findings), redlock.FindingNotStrict)
+	assert.Contains(t, codes(health.Masters[0].Findings), redlock.FindingNotStrict, "health: %+v", health)
 }
 
 func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {

@@ -32,7 +32,7 @@ func statusOf(t *testing.T, client *redlock.Client, name string, opts ...redlock
 func onlyHolder(t *testing.T, client *redlock.Client, name string) redlock.Holder {
 	t.Helper()
 	status, err := client.Status(bounded(t), name)
-	require.NoError(t, err)
+	require.NoError(t, err, "slots: %v", status.Slots)
 	require.Len(t, status.Holders, 1, "slots: %v", status.Slots)
 	return status.Holders[0]
 }

@@ -43,6 +43,14 @@ func runsDuring(d time.Duration, runs chan time.Time) int {
 	return len(runs) - before
 }
 
+// drain receives and returns the names that are buffered in a channel.
+func drain(buffered <-chan string) (names []string) {
+	for len(buffered) > 0 {
+		names = append(names, <-buffered)
+	}
+	return names
+}
+
 func TestLockerReportsAStuckLockButNotAnOldTurn(t *testing.T) {
 	for held, blocksJob := range map[string]bool{"report": true, "report:turn": true, "another job": false} {
 		t.Run(held+" is held", func(t *testing.T) {
@@ -58,16 +66,15 @@ func TestLockerReportsAStuckLockButNotAnOldTurn(t *testing.T) {
 				time.Sleep(90 * time.Second) // past the first tick
 
 				if blocksJob {
-					require.Len(t, reported, 1)
-					assert.Equal(t, held, <-reported)
+					assert.Equal(t, []string{held}, drain(reported))
 					return
 				}
-				assert.Empty(t, reported)
+				assert.Empty(t, drain(reported))
 
 				// The first machine keeps its turn for longer than the bound, which is normal.
 				startMachine(t, locks, time.Minute, gocron.DurationJob(time.Minute), runs)
 				time.Sleep(5 * time.Minute)
-				assert.Empty(t, reported)
+				assert.Empty(t, drain(reported))
 			})
 		})
 	}
