@@ -57,7 +57,7 @@ var masterConditions = map[string]masterCondition{
 
 // breakSnapshots makes a master fail to save its data, so that it refuses writes.
 func (c *cluster) breakSnapshots(master int) {
-	require.NoError(c.t, os.Mkdir(c.dump(master), 0o700)) // the snapshot cannot replace a folder
+	require.NoError(c.t, os.Mkdir(c.snapshotPath(master), 0o700)) // the snapshot cannot replace a folder
 	require.NoError(c.t, c.direct[master].ConfigSet(bounded(c.t), "save", "3600 1").Err())
 	c.run("BGSAVE", master)
 	eventually(c.t, "saving fails", func() bool {
@@ -68,11 +68,11 @@ func (c *cluster) breakSnapshots(master int) {
 // disableSnapshots undoes breakSnapshots.
 func (c *cluster) disableSnapshots(master int) {
 	require.NoError(c.t, c.direct[master].ConfigSet(bounded(c.t), "save", "").Err())
-	require.NoError(c.t, os.Remove(c.dump(master)))
+	require.NoError(c.t, os.Remove(c.snapshotPath(master)))
 }
 
-// dump returns where a master saves its data.
-func (c *cluster) dump(master int) string {
+// snapshotPath returns where a master saves its data.
+func (c *cluster) snapshotPath(master int) string {
 	c.t.Helper()
 	dir, err := c.direct[master].ConfigGet(bounded(c.t), "dir").Result()
 	require.NoError(c.t, err)
@@ -98,7 +98,7 @@ func mustCount(t *testing.T, err error, op, name string) *redlock.QuorumError {
 	return e
 }
 
-func TestTryAcquireReturnsTheKindAndTheCausesOfAFailure(t *testing.T) {
+func TestTryAcquireReportsTheFailureKindAndEachMastersCause(t *testing.T) {
 	c := startServers(t, 5)
 	for _, test := range []struct {
 		masters string // the name of each master's condition
@@ -221,7 +221,7 @@ func TestAcquireReturnsTheCauseOfACanceledContext(t *testing.T) {
 	mustHaveNoQueue(t, client)
 }
 
-func TestTryAcquireWrapsTheNetworksError(t *testing.T) {
+func TestTryAcquireWrapsNetworkErrors(t *testing.T) {
 	addr := testnet.UnusedAddr(t)
 
 	_, err := newClient(t, clientsOf(t, addr)).TryAcquire(bounded(t), "lock")
@@ -232,7 +232,7 @@ func TestTryAcquireWrapsTheNetworksError(t *testing.T) {
 	assert.Equal(t, addr, refused.Addr.String())
 }
 
-func TestTryAcquireWrapsTheServersError(t *testing.T) {
+func TestTryAcquireWrapsServerErrors(t *testing.T) {
 	c := startMasters(t, 1)
 	c.run("RPUSH lock 1")
 

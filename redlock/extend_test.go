@@ -81,7 +81,7 @@ func TestExtendFailsIfTheOldLeaseExpiresBeforeTheReplies(t *testing.T) {
 	require.ErrorIs(t, l.Err(), redlock.ErrExpired)
 }
 
-func TestExtendEndsTheLockIfAnotherClientHasAQuorum(t *testing.T) {
+func TestExtendLosesTheLockIfAnotherClientHasAQuorum(t *testing.T) {
 	for rivals := 1; rivals <= 5; rivals++ {
 		t.Run(fmt.Sprintf("the rival has %d of 5 masters", rivals), func(t *testing.T) {
 			m := newMemoryMasters(5)
@@ -152,7 +152,7 @@ func TestExtendRepairsMastersThatLostTheirData(t *testing.T) {
 }
 
 // Masters without the key do not count toward the quorum, because another client may have held them in the meantime.
-func TestExtendCountsNoRepairedMasters(t *testing.T) {
+func TestExtendDoesNotCountMastersWithoutTheKey(t *testing.T) {
 	for _, matching := range []int{2, 1, 0} {
 		t.Run(fmt.Sprintf("%d masters have the key", matching), func(t *testing.T) {
 			m, l := lockInMemory(t)
@@ -170,7 +170,7 @@ func TestExtendCountsNoRepairedMasters(t *testing.T) {
 	}
 }
 
-func TestExtendRepairsNoMasterThatAnotherClientHas(t *testing.T) {
+func TestRepairKeepsAnotherClientsKey(t *testing.T) {
 	m, l := lockInMemory(t)
 	m.clock.Advance(time.Second)
 	m.put("lock", "", 4)
@@ -388,8 +388,8 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 	c.mustBeFree()
 }
 
-// distantMasters returns a client in a synctest bubble, and the time that each reply of its masters takes.
-func distantMasters(t *testing.T, n int, opts ...redlock.Option) (*redlock.Client, *atomic.Int64) {
+// clientWithDelay returns a client in a synctest bubble, and the time that each reply of its masters takes.
+func clientWithDelay(t *testing.T, n int, opts ...redlock.Option) (*redlock.Client, *atomic.Int64) {
 	var mu sync.Mutex
 	var all []transport.Master
 	delay := new(atomic.Int64)
@@ -411,7 +411,7 @@ func distantMasters(t *testing.T, n int, opts ...redlock.Option) (*redlock.Clien
 	return client, delay
 }
 
-func TestExtendUsesTheLeaseIfMastersAreSlow(t *testing.T) {
+func TestExtendSucceedsIfSlowMastersReplyWithinTheLease(t *testing.T) {
 	for name, kind := range map[string]redlock.Option{
 		"exclusive": redlock.WithExclusive(),
 		"slots":     redlock.WithSlots(3),
@@ -420,7 +420,7 @@ func TestExtendUsesTheLeaseIfMastersAreSlow(t *testing.T) {
 		// The default master timeout is 500 ms.
 		for _, roundTrip := range []time.Duration{400 * time.Millisecond, 600 * time.Millisecond, 3 * time.Second} {
 			t.Run(fmt.Sprint(name, "/", roundTrip), inBubble(func(t *testing.T) {
-				client, delay := distantMasters(t, 3, kind)
+				client, delay := clientWithDelay(t, 3, kind)
 				var names []string
 				for i := range 30 {
 					names = append(names, fmt.Sprint(i))
@@ -442,7 +442,7 @@ func TestExtendUsesTheLeaseIfMastersAreSlow(t *testing.T) {
 
 func TestAutoExtendKeepsManyLocksIfMastersAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, delay := distantMasters(t, 1, redlock.WithShared(), redlock.WithAutoExtend(redlock.NoLimit))
+		client, delay := clientWithDelay(t, 1, redlock.WithShared(), redlock.WithAutoExtend(redlock.NoLimit))
 		var locks []*redlock.Lock
 		for i := range 1000 { // 20 script calls
 			locks = append(locks, mustTryAcquire(t, t.Context(), client, fmt.Sprint(i)))
@@ -459,7 +459,7 @@ func TestAutoExtendKeepsManyLocksIfMastersAreSlow(t *testing.T) {
 
 func TestExtendWaitsForSilentMastersUntilTheLeaseExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, delay := distantMasters(t, 3)
+		client, delay := clientWithDelay(t, 3)
 		l, start := mustTryAcquire(t, t.Context(), client, "lock"), time.Now()
 		delay.Store(int64(clock.Forever))
 		time.Sleep(time.Second)
@@ -477,7 +477,7 @@ func TestExtendWaitsForSilentMastersUntilTheLeaseExpires(t *testing.T) {
 
 func TestExtendContinuesInTheBackgroundAfterAnExplicitTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, delay := distantMasters(t, 3, redlock.WithMasterTimeout(time.Second))
+		client, delay := clientWithDelay(t, 3, redlock.WithMasterTimeout(time.Second))
 		l := mustTryAcquire(t, t.Context(), client, "lock")
 		delay.Store(int64(2 * time.Second))
 		time.Sleep(time.Second)
@@ -491,7 +491,7 @@ func TestExtendContinuesInTheBackgroundAfterAnExplicitTimeout(t *testing.T) {
 
 func TestLostSlowRoundDelaysNeitherTheRetryNorOtherLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, delay := distantMasters(t, 1)
+		client, delay := clientWithDelay(t, 1)
 		l := mustTryAcquire(t, t.Context(), client, "lock")
 		time.Sleep(time.Second)
 		delay.Store(int64(clock.Forever))
@@ -510,7 +510,7 @@ func TestLostSlowRoundDelaysNeitherTheRetryNorOtherLocks(t *testing.T) {
 }
 
 // The pause is longer than the master timeout and the read timeout that follows from it.
-func TestSlowRoundOutlastsTheTimeoutsOfTheConnection(t *testing.T) {
+func TestSlowRoundOutlastsTheConnectionTimeouts(t *testing.T) {
 	c := startMasters(t, 1)
 	const timeout = 20 * time.Millisecond
 	var failures atomic.Int32

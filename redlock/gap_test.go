@@ -145,7 +145,7 @@ func TestAcquireLeavesAGapInTimeForItsDeadline(t *testing.T) {
 	})
 }
 
-func TestWaiterKeepsALockThatHasTheNameOfItsList(t *testing.T) {
+func TestWaiterDoesNotOverwriteALockNamedLikeTheWaiterList(t *testing.T) {
 	c := startMasters(t, 1)
 	client := c.client()
 	namedLikeTheList := mustAcquire(t, client, "{lock}:wait")

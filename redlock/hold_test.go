@@ -181,7 +181,7 @@ func TestCallPlacesItsHoldDespiteAStall(t *testing.T) {
 	}
 }
 
-func TestUnconfirmedHoldEndsWhenTheMastersReturn(t *testing.T) {
+func TestUnconfirmedHoldIsReleasedWhenTheMastersReturn(t *testing.T) {
 	// The masters place the hold, but their replies are lost. Then they are unreachable for a minute.
 	setUp := func(t *testing.T) (*stallingMasters, *redlock.Client) {
 		m := newStallingMasters()
@@ -414,7 +414,7 @@ func TestMinimumHoldOutlastsAHolderThatIsGone(t *testing.T) {
 }
 
 // Any request of the holder may reach a master after the release, and more than once.
-func TestLateRequestChangesNoMinimumHold(t *testing.T) {
+func TestLateRequestDoesNotChangeTheMinimumHold(t *testing.T) {
 	m, l := lockInMemory(t, redlock.WithMinHold(3*time.Second))
 	m.put("lock", "", 0) // calls for a repair
 	m.clock.Advance(time.Second)
@@ -450,7 +450,7 @@ func TestMinimumHoldReachesAMasterThatMissedTheRelease(t *testing.T) {
 }
 
 // The wall clock of the holder may be set while the job runs.
-func TestClockStepChangesNoMinimumHold(t *testing.T) {
+func TestClockJumpDoesNotChangeTheMinimumHold(t *testing.T) {
 	for _, step := range []time.Duration{2 * time.Second, -time.Hour} {
 		t.Run(step.String(), func(t *testing.T) {
 			m, l := lockInMemory(t, redlock.WithMinHold(3*time.Second))

@@ -29,17 +29,17 @@ func withEachMultiHolderKind(t *testing.T, test func(*testing.T, *redlocktest.Lo
 	}
 }
 
-// tryWith acquires a lock at the first attempt, with options.
-func tryWith(t *testing.T, client *redlock.Client, name string, opts ...redlock.Option) *redlock.Lock {
+// mustTryAcquireWith acquires a lock at the first attempt, with options.
+func mustTryAcquireWith(t *testing.T, client *redlock.Client, name string, opts ...redlock.Option) *redlock.Lock {
 	t.Helper()
 	l, err := client.TryAcquire(t.Context(), name, opts...)
 	require.NoError(t, err)
 	return l
 }
 
-func TestDoExtendsOnlyItsOwnOfSeveralLeases(t *testing.T) {
+func TestDoDoesNotExtendAnotherHoldersLease(t *testing.T) {
 	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
-		other := tryWith(t, locks.Client, "a", kind)
+		other := mustTryAcquireWith(t, locks.Client, "a", kind)
 
 		err := locks.Do(t.Context(), "a", func(ctx context.Context, _ *redlock.Lock) error {
 			assert.Equal(t, 2, locks.Holders("a"), "holders")
@@ -70,7 +70,7 @@ func TestAcquireAllAdmitsSeveralHolders(t *testing.T) {
 
 func TestReentryNeedsTheSameKind(t *testing.T) {
 	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
-		outer := tryWith(t, locks.Client, "a", kind)
+		outer := mustTryAcquireWith(t, locks.Client, "a", kind)
 
 		inner, err := locks.Acquire(outer.Context(), "a", kind, redlock.WithReentrant())
 		require.NoError(t, err)
@@ -126,7 +126,7 @@ func TestLeadElectsOneLeaderForEachSlot(t *testing.T) {
 	})
 }
 
-func TestCallsRefuseWhatSeveralHoldersCannotHave(t *testing.T) {
+func TestCallsRefuseInvalidUsesOfSlotsAndSharedLocks(t *testing.T) {
 	locks, ctx, shared := redlocktest.New(t), t.Context(), redlock.WithShared()
 	locks.Stop() // a request would end with another error
 
@@ -155,7 +155,7 @@ func TestAcquireNeedsOneRoundBesideAnotherHolder(t *testing.T) {
 	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		for range 2 {
 			answers := 0
-			tryWith(t, locks.NewClient(), "a", kind, redlock.WithTrace(&redlock.Trace{
+			mustTryAcquireWith(t, locks.NewClient(), "a", kind, redlock.WithTrace(&redlock.Trace{
 				MasterAnswered: func(redlock.Op, string, int, time.Duration, error) { answers++ },
 			}))
 

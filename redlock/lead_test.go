@@ -56,7 +56,7 @@ func TestLeadRunsTheFunctionAgainAfterEachLoss(t *testing.T) {
 	m.mustHave(t, "lock", 0)
 }
 
-func TestLeadReturnsTheErrorOfALeader(t *testing.T) {
+func TestLeadReturnsTheLeadersError(t *testing.T) {
 	m, client := clientInMemory(t)
 
 	err := client.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return errOwn })
@@ -101,7 +101,7 @@ func TestLeadReplacesAStoppedLeaderWithinTheBackoff(t *testing.T) {
 	})
 }
 
-func TestLeadEndsWithItsContext(t *testing.T) {
+func TestLeadReturnsWhenItsContextIsCanceled(t *testing.T) {
 	m, client := clientInMemory(t)
 
 	// The context is canceled during a term.
@@ -185,7 +185,7 @@ func TestLeadReportsAFaultAndOutlastsIt(t *testing.T) {
 	}
 }
 
-func TestLeadIgnoresTheClientsMaximumWaitAndEndsOnClose(t *testing.T) {
+func TestLeadIgnoresTheClientsMaximumWaitAndReturnsOnClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t, redlock.WithMaxWait(time.Second))
 		mustAcquire(t, locks.NewClient(), "lock")

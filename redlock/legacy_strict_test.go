@@ -122,16 +122,16 @@ func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {
 	watch := clock.NewVirtual(epoch)
 	ctx, cancel := clock.WithTimeout(t.Context(), watch, time.Second)
 	defer cancel()
-	endsInTheWait := redlock.Initialization{LongestTTL: long, Tell: func(string) { watch.Advance(time.Second) }}
-	requireOnlyError(t, c.client(redlock.WithStrict()).Initialize(ctx, endsInTheWait), context.DeadlineExceeded)
+	timesOutDuringWait := redlock.Initialization{LongestTTL: long, Tell: func(string) { watch.Advance(time.Second) }}
+	requireOnlyError(t, c.client(redlock.WithStrict()).Initialize(ctx, timesOutDuringWait), context.DeadlineExceeded)
 
 	// The client is closed.
 	closing := c.client(redlock.WithStrict())
-	closesInTheWait := redlock.Initialization{
+	closesDuringWait := redlock.Initialization{
 		LongestTTL: time.Hour,
 		Tell:       func(string) { require.NoError(t, closing.Close()) },
 	}
-	require.ErrorIs(t, closing.Initialize(bounded(t), closesInTheWait), redlock.ErrClosed)
+	require.ErrorIs(t, closing.Initialize(bounded(t), closesDuringWait), redlock.ErrClosed)
 
 	// The master loses its data again.
 	require.ErrorIs(t, c.initialize(false, func() { c.run("FLUSHALL", 0) }), redlock.ErrUnmarked)

@@ -80,13 +80,13 @@ func TestReleaseLetsNoCallerOvertakeAWaiterInTheGapsForVersion01(t *testing.T) {
 	}
 }
 
-// oldRights creates a user with the ACL permissions that version 0.1 documented.
-const oldRights = "ACL SETUSER old on >secret resetchannels ~lock ~{lock}:fence &{lock* " +
+// createLegacyUser creates a user with the ACL permissions that version 0.1 documented.
+const createLegacyUser = "ACL SETUSER old on >secret resetchannels ~lock ~{lock}:fence &{lock* " +
 	"+eval +evalsha +get +set +del +pexpire +time +subscribe +publish"
 
-// clientWithOldRights returns a client that authenticates as that user.
-func (c *cluster) clientWithOldRights(opts ...redlock.Option) *redlock.Client {
-	c.run(oldRights)
+// clientWithLegacyACL returns a client that authenticates as that user.
+func (c *cluster) clientWithLegacyACL(opts ...redlock.Option) *redlock.Client {
+	c.run(createLegacyUser)
 	var clients []redis.UniversalClient
 	for _, addr := range c.addrs() {
 		clients = append(clients, open(c.t, redis.Options{Addr: addr, Username: "old", Password: "secret"}))
@@ -104,7 +104,7 @@ func (c *cluster) awaitOldSubscriber(name string) {
 
 func TestLockNeedsNeitherMGETNorPTTL(t *testing.T) {
 	c := startServers(t, 1)
-	client := c.clientWithOldRights()
+	client := c.clientWithLegacyACL()
 	left := func(key string) time.Duration { return c.direct[0].PTTL(bounded(t), key).Val() }
 
 	acquireExtendRelease(t, client, "lock")
@@ -124,8 +124,8 @@ func TestLockNeedsNeitherMGETNorPTTL(t *testing.T) {
 
 func TestReleaseWakesAWaiterWithTheChannelsOfVersion01(t *testing.T) {
 	c := startServers(t, 1)
-	l := mustAcquire(t, c.clientWithOldRights(), "lock")
-	next := acquireAsync(bounded(t), c.clientWithOldRights(neverPolls).Acquire, "lock")
+	l := mustAcquire(t, c.clientWithLegacyACL(), "lock")
+	next := acquireAsync(bounded(t), c.clientWithLegacyACL(neverPolls).Acquire, "lock")
 	c.awaitOldSubscriber("lock")
 
 	mustRelease(t, l)

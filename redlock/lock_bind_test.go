@@ -36,7 +36,7 @@ func onLockAndSet(t *testing.T, test func(*testing.T, *memoryMasters, *redlock.C
 	}))
 }
 
-func TestBindEndsWithTheCauseOfTheCallerOrTheLock(t *testing.T) {
+func TestBindPropagatesTheCallersOrTheLocksCancellationCause(t *testing.T) {
 	onLockAndSet(t, func(t *testing.T, m *memoryMasters, _ *redlock.Client, held binder) {
 		request, end := context.WithCancelCause(t.Context())
 		first, _ := held.Bind(request)
@@ -53,7 +53,7 @@ func TestBindEndsWithTheCauseOfTheCallerOrTheLock(t *testing.T) {
 	})
 }
 
-func TestBindCarriesItsLockAndThoseOfTheCaller(t *testing.T) {
+func TestBindCarriesItsOwnAndTheCallersLocks(t *testing.T) {
 	onLockAndSet(t, func(t *testing.T, _ *memoryMasters, client *redlock.Client, held binder) {
 		ctx, _ := held.Bind(mustAcquire(t, client, "outer").Context())
 
@@ -102,7 +102,7 @@ func TestBindShowsEachKindOfLockToTheGuards(t *testing.T) {
 	}
 }
 
-func TestBindKeepsNothingOfAFinishedRequest(t *testing.T) {
+func TestBindDoesNotRetainAFinishedRequest(t *testing.T) {
 	onLockAndSet(t, func(t *testing.T, m *memoryMasters, _ *redlock.Client, held binder) {
 		type key struct{}
 		// serve binds and finishes a request, and returns a weak pointer to a value in its context.

@@ -27,7 +27,7 @@ func derive(t *testing.T, parent context.Context) context.Context {
 	return ctx
 }
 
-func TestContextEndsWithTheLease(t *testing.T) {
+func TestContextIsCanceledWhenTheLeaseExpires(t *testing.T) {
 	m, l := lockInMemory(t)
 
 	m.clock.Advance(lease - 1)
@@ -45,7 +45,7 @@ func TestContextEndsWithTheLease(t *testing.T) {
 	mustHaveSent(t, m, transport.OpExtend)
 }
 
-func TestContextEndsInTimeWhileACallbackRuns(t *testing.T) {
+func TestContextIsCanceledOnTimeDespiteASlowCallback(t *testing.T) {
 	for _, takes := range []time.Duration{time.Second, lease - 1, lease, time.Hour} {
 		t.Run(takes.String(), func(t *testing.T) {
 			m := newMemoryMasters(5)
@@ -78,7 +78,7 @@ func (c pausingClock) AfterFunc(d time.Duration, f func()) func() bool {
 	return c.Virtual.AfterFunc(d, f)
 }
 
-func TestContextEndsInTimeAfterAPauseBeforeItsTimerIsSet(t *testing.T) {
+func TestContextIsCanceledOnTimeAfterAPauseBeforeItsTimerIsSet(t *testing.T) {
 	m := newMemoryMasters(5)
 	pause := 5 * time.Second
 	l := mustAcquire(t, m.client(t, redlock.WithClock(pausingClock{m.clock, &pause})), "lock")
@@ -119,7 +119,7 @@ func (c *stalledClock) fire() {
 	}
 }
 
-func TestContextHasEndedAfterAPauseBeforeTimersRun(t *testing.T) {
+func TestContextIsDoneAfterAPauseEvenBeforeTimersRun(t *testing.T) {
 	for what, ask := range map[string]func(ctx context.Context) error{
 		"Err":   func(ctx context.Context) error { return ctx.Err() },
 		"Cause": context.Cause,
@@ -179,7 +179,7 @@ func TestErrRunsNoCallback(t *testing.T) {
 }
 
 // The callback blocks until the context is done, so the wrong order would deadlock.
-func TestContextEndsBeforeACallbackLearnsOfTheLoss(t *testing.T) {
+func TestContextIsCanceledBeforeACallbackSeesTheLoss(t *testing.T) {
 	m := newMemoryMasters(5)
 	ended := make(chan struct{})
 	l := mustAcquire(t, m.client(t), "lock", redlock.WithTrace(&redlock.Trace{
@@ -196,7 +196,7 @@ func TestContextEndsBeforeACallbackLearnsOfTheLoss(t *testing.T) {
 	require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrLost)
 }
 
-func TestReleaseEndsAllContextsBeforeItIsSent(t *testing.T) {
+func TestReleaseCancelsAllContextsBeforeItIsSent(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithReentrant())
 	outer := mustAcquire(t, client, "a")
 	inner := mustTryAcquire(t, outer.Context(), client, "a")
@@ -373,7 +373,7 @@ func TestReleaseSucceedsOnceAmongConcurrentCalls(t *testing.T) {
 	assert.Equal(t, 1, succeeded, "successful calls")
 }
 
-func TestReleaseEndsAnExtendThatWaits(t *testing.T) {
+func TestReleaseInterruptsAPendingExtend(t *testing.T) {
 	c := startMasters(t, 5)
 	proxies, clients := c.proxied()
 	sent := make(chan struct{}, 1)
@@ -471,7 +471,7 @@ func TestDoSharesTheLockOfItsContext(t *testing.T) {
 	mustHaveSent(t, m, transport.OpRelease, "lock")
 }
 
-func TestAcquireReentersNoOtherLock(t *testing.T) {
+func TestAcquireReentersOnlyItsOwnLock(t *testing.T) {
 	m := newMemoryMasters(5)
 	client, reentrant := m.client(t), m.client(t, redlock.WithReentrant())
 	l := mustAcquire(t, client, "lock")
@@ -495,7 +495,7 @@ func TestAcquireReentersNoOtherLock(t *testing.T) {
 // second returns only the error of a call with two results.
 func second[T any](_ T, err error) error { return err }
 
-func TestAcquireDoesNotReenterALockThatHasEnded(t *testing.T) {
+func TestAcquireDoesNotReenterALockThatIsNoLongerHeld(t *testing.T) {
 	for want, end := range map[error]func(m *memoryMasters, l *redlock.Lock){
 		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock) { mustRelease(t, l) },
 		redlock.ErrExpired:  losses[redlock.ErrExpired],
@@ -533,19 +533,19 @@ func TestReleaseFreesTheMemoryOfAHandle(t *testing.T) {
 	assert.LessOrEqual(t, objects(), before+handles, "heap objects, of which there were %d before", before)
 }
 
-func TestContextKeepsTheCallersValuesAndEndsWithItOnlyInDoAndLead(t *testing.T) {
+func TestContextInheritsValuesAlwaysButCancellationOnlyInDoAndLead(t *testing.T) {
 	type key struct{}
 	for name, call := range lockingCalls {
 		t.Run(name, inBubble(func(t *testing.T) {
 			_, client := clientInMemory(t)
 			ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), key{}, "value"), time.Second)
 			defer cancel()
-			endsWithCaller := name == "Do" || name == "Lead"
+			inheritsCancellation := name == "Do" || name == "Lead"
 
 			err := call(ctx, client, func(l *redlock.Lock) {
 				assert.Equal(t, "value", l.Context().Value(key{}), "the caller's value")
 				time.Sleep(2 * time.Second)
-				assert.Equal(t, endsWithCaller, l.Context().Err() != nil, "the context is done")
+				assert.Equal(t, inheritsCancellation, l.Context().Err() != nil, "the context is done")
 				require.NoError(t, l.Err())
 			})
 

@@ -33,8 +33,8 @@ type (
 	lockedWork      = func(context.Context, *redlock.Lock) error
 )
 
-// callOf adapts a method that returns a lock.
-func callOf(acquire returningMethod) lockingCall {
+// adaptReturning adapts a method that returns a lock.
+func adaptReturning(acquire returningMethod) lockingCall {
 	return func(ctx context.Context, c *redlock.Client, f func(*redlock.Lock), opts ...redlock.Option) error {
 		l, err := acquire(c, ctx, "lock", opts...)
 		if err != nil {
@@ -45,8 +45,8 @@ func callOf(acquire returningMethod) lockingCall {
 	}
 }
 
-// callAround adapts a method that runs a function under a lock.
-func callAround(run callbackMethod) lockingCall {
+// adaptCallback adapts a method that runs a function under a lock.
+func adaptCallback(run callbackMethod) lockingCall {
 	return func(ctx context.Context, c *redlock.Client, f func(*redlock.Lock), opts ...redlock.Option) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -75,13 +75,13 @@ func acquireByNames(c *redlock.Client, ctx context.Context, name string, opts ..
 
 // lockingCalls has every way to acquire a lock.
 var lockingCalls = map[string]lockingCall{
-	"Acquire":                 callOf((*redlock.Client).Acquire),
-	"TryAcquire":              callOf((*redlock.Client).TryAcquire),
-	"Do":                      callAround((*redlock.Client).Do),
-	"Lead":                    callAround((*redlock.Client).Lead),
-	"AcquireAll":              callOf(acquireInSet()),
-	"AcquireAll, second lock": callOf(acquireInSet("first")),
-	"Names":                   callOf(acquireByNames),
+	"Acquire":                 adaptReturning((*redlock.Client).Acquire),
+	"TryAcquire":              adaptReturning((*redlock.Client).TryAcquire),
+	"Do":                      adaptCallback((*redlock.Client).Do),
+	"Lead":                    adaptCallback((*redlock.Client).Lead),
+	"AcquireAll":              adaptReturning(acquireInSet()),
+	"AcquireAll, second lock": adaptReturning(acquireInSet("first")),
+	"Names":                   adaptReturning(acquireByNames),
 }
 
 // An optionTrial is one call on five new masters.

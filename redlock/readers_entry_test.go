@@ -51,7 +51,7 @@ func TestReleaseReportsEachReadersOwnLease(t *testing.T) {
 	assert.Equal(t, 3, traced, "traced releases")
 }
 
-func TestEntryEndsWithTheTTLOfAReaderThatIsGone(t *testing.T) {
+func TestAbandonedReaderEntryExpiresWithItsTTL(t *testing.T) {
 	panics := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { panic(errOwn) }})
 	for name, abandon := range map[string]func(*testing.T, *redlock.Client){
 		"it never releases": func(t *testing.T, client *redlock.Client) {

@@ -42,7 +42,7 @@ func TestAcquireReportsAnOutageOnlyForLocksOnTheDeadShard(t *testing.T) {
 func TestAcquireReportsAHeldLockIfTheUserMayNotPoll(t *testing.T) {
 	c := startServers(t, 3)
 	mustAcquire(t, c.client(), "lock")
-	client := c.clientWithOldRights()
+	client := c.clientWithLegacyACL()
 
 	// A waiter polls between its attempts, so it has been denied by the start of the second one.
 	mustReportHolder := func() {

@@ -16,7 +16,7 @@ import (
 
 // These tests pass names through testenv.Reused, which overwrites a string's memory after the call.
 
-func TestCallsCopyTheNameOfTheLock(t *testing.T) {
+func TestCallsCopyTheLockName(t *testing.T) {
 	ctx := context.Background()
 	for call, use := range map[string]func(c *redlock.Client, name string) error{
 		"Acquire":    func(c *redlock.Client, name string) error { return second(c.Acquire(ctx, name)) },

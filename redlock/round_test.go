@@ -17,7 +17,7 @@ func TestRoundTimesOutEvenIfTheClockGoesBack(t *testing.T) {
 	t.Run("acquire", inBubble(func(t *testing.T) {
 		m, client := clientInMemory(t)
 
-		err := m.slowWhileTheClockGoesBack(t, transport.OpAcquire, func() error {
+		err := m.callDuringClockJump(t, transport.OpAcquire, func() error {
 			return second(client.TryAcquire(t.Context(), "lock"))
 		})
 
@@ -28,7 +28,7 @@ func TestRoundTimesOutEvenIfTheClockGoesBack(t *testing.T) {
 	t.Run("release", inBubble(func(t *testing.T) {
 		m, l := lockInMemory(t)
 
-		err := m.slowWhileTheClockGoesBack(t, transport.OpRelease, func() error { return l.Release(t.Context()) })
+		err := m.callDuringClockJump(t, transport.OpRelease, func() error { return l.Release(t.Context()) })
 
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
@@ -38,16 +38,16 @@ func TestRoundTimesOutEvenIfTheClockGoesBack(t *testing.T) {
 		m, l := lockInMemory(t)
 		m.clock.Advance(time.Second)
 
-		err := m.slowWhileTheClockGoesBack(t, transport.OpExtend, func() error { return l.Extend(t.Context()) })
+		err := m.callDuringClockJump(t, transport.OpExtend, func() error { return l.Extend(t.Context()) })
 
 		assert.NoError(t, err)
 	}))
 }
 
-// slowWhileTheClockGoesBack makes a call whose masters miss their timeout. The wall clock steps forward after the
+// callDuringClockJump makes a call whose masters miss their timeout. The wall clock steps forward after the
 // round has begun, which shortens the wait. During the wait, it steps back. So at the end of the wait, neither
 // clock shows the whole timeout.
-func (m *memoryMasters) slowWhileTheClockGoesBack(t *testing.T, op transport.Op, call func() error) error {
+func (m *memoryMasters) callDuringClockJump(t *testing.T, op transport.Op, call func() error) error {
 	const step = 300 * time.Millisecond
 	m.delayAll(time.Second)
 	m.before = beforeOp(op, func() { m.clock.StepWall(step) })

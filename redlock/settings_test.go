@@ -19,7 +19,7 @@ import (
 // A call without options of its own uses the client's settings, and not a copy. So a call that needs
 // other settings must copy them first, or it would change all later calls. Each case takes one of the
 // paths on which a call changes its settings.
-func TestCallsLeaveTheSettingsOfTheirClientUnchanged(t *testing.T) {
+func TestCallsLeaveTheClientSettingsUnchanged(t *testing.T) {
 	for name, test := range map[string]struct {
 		opts []Option
 		call func(*testing.T, *Client, *offerCounter)

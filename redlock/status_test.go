@@ -81,7 +81,7 @@ func TestStatusEstimatesTheAgeOfAHolderWithAnUnknownToken(t *testing.T) {
 }
 
 // No timeout ends before the test does. So a read that asked the silent shard would not return.
-func TestStatusAsksOnlyTheShardOfTheLock(t *testing.T) {
+func TestStatusQueriesOnlyTheLocksShard(t *testing.T) {
 	c := startMasters(t, 2)
 	client := newClient(t, c.twoShards(c.masters[0].Addr))
 	acquireExtendRelease(t, client, onFirstShard)
@@ -128,7 +128,7 @@ func TestAcquireDoesNotWaitForStatus(t *testing.T) {
 	require.NoError(t, <-returned)
 }
 
-func TestStatusCombinesTheStatesOfTheMasters(t *testing.T) {
+func TestStatusCombinesTheMastersStates(t *testing.T) {
 	// Each character is one master: free (-), down (?), or held by the owner of that name.
 	for masters, want := range map[string]struct {
 		state  redlock.State

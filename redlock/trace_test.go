@@ -453,7 +453,7 @@ func TestRedisLogGetsEachFailedConnection(t *testing.T) {
 	assert.Contains(t, lines, err.Error())
 }
 
-func TestManualShowsTheRedisLogOfTheExample(t *testing.T) {
+func TestManualMatchesTheRedisLogExample(t *testing.T) {
 	code := testenv.ReadPage(t, "../docs/operate/observing.md").Find("(?s)(type redisLog.*?)```")
 
 	assert.Contains(t, readFile(t, "example_log_test.go"), code)

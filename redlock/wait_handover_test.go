@@ -232,7 +232,7 @@ func TestFailedTryAcquireWakesNoWaiter(t *testing.T) {
 	assert.Equal(t, "the first message", message.Payload)
 }
 
-func TestCloseEndsSubscriptions(t *testing.T) {
+func TestCloseStopsSubscriptions(t *testing.T) {
 	c := startMasters(t, 5)
 	clients := c.warm(c.clients())
 	for _, closesWhileWaiting := range []bool{true, false} {

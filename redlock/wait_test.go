@@ -185,7 +185,7 @@ func TestTryAcquireDoesNotQueue(t *testing.T) {
 	mustRelease(t, awaitGrant(t, second))
 }
 
-func TestAcquireLetsTheNextWaiterTryWhenALeaseEnds(t *testing.T) {
+func TestAcquireLetsTheNextWaiterTryWhenALockIsLost(t *testing.T) {
 	for want, lose := range losses {
 		t.Run(want.Error(), inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
@@ -211,7 +211,7 @@ func TestAcquireLetsTheNextWaiterTryWhenALeaseEnds(t *testing.T) {
 	}
 }
 
-func TestCloseEndsEveryWait(t *testing.T) {
+func TestCloseInterruptsEveryWaiter(t *testing.T) {
 	m, client := clientInMemory(t)
 	l := mustAcquire(t, client, "ours")
 	m.put("theirs", "rival", 0, 1, 2, 3, 4)
@@ -373,7 +373,7 @@ func TestAcquireReturnsTheReasonAfterTheMaximumWait(t *testing.T) {
 	}
 }
 
-func TestMaximumWaitEndsTheWaitBehindAnotherCaller(t *testing.T) {
+func TestMaximumWaitAppliesToAQueuedCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithMaxWait(time.Second))
 		l := mustAcquire(t, client, "lock")
@@ -439,7 +439,7 @@ func TestAcquireDoesNotCountItsTimeInLineAsAFailure(t *testing.T) {
 	})
 }
 
-func TestMaximumWaitDoesNotEndTheWork(t *testing.T) {
+func TestMaximumWaitDoesNotCancelTheWork(t *testing.T) {
 	m := newMemoryMasters(5)
 
 	err := m.client(t).Do(t.Context(), "lock", func(ctx context.Context, _ *redlock.Lock) error {
@@ -452,7 +452,7 @@ func TestMaximumWaitDoesNotEndTheWork(t *testing.T) {
 
 // Only one master answers, and it has another client's key. The context ends during the first attempt, or during a
 // later one.
-func TestAcquireBlamesTheSilentMastersIfItsContextEndsDuringARound(t *testing.T) {
+func TestAcquireBlamesTheSilentMastersIfItTimesOutDuringARound(t *testing.T) {
 	for _, wait := range []time.Duration{100 * time.Millisecond, 3 * time.Second, 3200 * time.Millisecond} {
 		t.Run(wait.String(), inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)

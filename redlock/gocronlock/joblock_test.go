@@ -51,7 +51,7 @@ func startJob(t *testing.T, locks *redlocktest.Locks, schedule gocron.JobDefinit
 }
 
 // The first run hangs until the ninth wakes it. While both are active, only a run's own goroutine can find its lock.
-func TestJobLockGivesEachRunItsOwnLockBesideOneThatHangs(t *testing.T) {
+func TestJobLockGivesEachRunItsOwnLockWhileAnotherHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var first, runs atomic.Int64
 		wakeUp, checked, worked := make(chan struct{}), make(chan struct{}), make(chan time.Time, 100)

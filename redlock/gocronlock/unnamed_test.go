@@ -46,7 +46,7 @@ func TestLockerRunsEachUnnamedJobOfOneFunctionOnce(t *testing.T) {
 	}
 }
 
-func TestNewLockerRefusesATimeWithoutAUnit(t *testing.T) {
+func TestNewLockerRefusesADurationWithoutAUnit(t *testing.T) {
 	defer func() {
 		message := fmt.Sprint(recover())
 		assert.Contains(t, message, "60ns", "the panic must show the value")

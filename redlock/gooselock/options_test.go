@@ -123,8 +123,8 @@ func TestSessionLockLetsNothingCommitAfterTheSecondConnectionIsLost(t *testing.T
 	}
 }
 
-// endLockHolder ends the server's process that has an advisory lock, and waits until the lock is free.
-func endLockHolder(t *testing.T, admin *sql.DB) {
+// terminateLockHolder ends the server's process that has an advisory lock, and waits until the lock is free.
+func terminateLockHolder(t *testing.T, admin *sql.DB) {
 	testenv.Eventually(t, "the advisory lock is free", func() (free bool) {
 		const terminate = "SELECT count(pg_terminate_backend(pid)) = 0 FROM " + advisoryLocks
 		require.NoError(t, admin.QueryRow(terminate).Scan(&free))
@@ -138,7 +138,7 @@ func (l loss) test(t *testing.T, admin, db *sql.DB) {
 	db.SetMaxIdleConns(0) // as stdlib.OpenDBFromPool does
 	locker := &spy{SessionLocker: gooselock.New(redlocktest.New(t).Client, "k", db, redlock.WithTTL(time.Hour))}
 	lose := func() {
-		endLockHolder(t, admin)
+		terminateLockHolder(t, admin)
 		testenv.Eventually(t, "the session has ended", locker.ended)
 	}
 	step := &goose.GoFunc{RunTx: func(ctx context.Context, tx *sql.Tx) error { return l.inTx(ctx, tx, lose) }}

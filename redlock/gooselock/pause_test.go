@@ -233,7 +233,7 @@ func (m migrator) test(t *testing.T, admin *sql.DB, point string) {
 }
 
 // The server's timeout must not end the transaction that has the lock, and that transaction must not keep a snapshot.
-func TestSessionLockOutlastsTheDefaultsOfTheServer(t *testing.T) {
+func TestSessionLockOverridesUnsafeServerDefaults(t *testing.T) {
 	url := startPostgres(t)
 	admin := openDB(t, url)
 	_, err := admin.Exec(`ALTER DATABASE postgres SET idle_in_transaction_session_timeout = '1s';
@@ -267,7 +267,7 @@ func TestSessionLockLetsNothingCommitAfterAPausedProcessLosesTheDatabasesLock(t 
 	m.createTable(t, admin)
 
 	paused := m.pauseAt(t, inTransaction)
-	endLockHolder(t, admin)
+	terminateLockHolder(t, admin)
 	assertSucceeds(t, testproc.Start(t, m))
 	paused.Resume()
 

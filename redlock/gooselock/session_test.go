@@ -263,7 +263,7 @@ func TestSessionLockWaitsForTheDatabaseUntilItsContextIsDone(t *testing.T) {
 }
 
 // A driver cancels a statement if its context is done, which can crash PgBouncer.
-func TestSessionLockCancelsNoStatement(t *testing.T) {
+func TestSessionLockNeverCancelsAStatement(t *testing.T) {
 	url := startPostgres(t)
 	ctx, cancel := context.WithCancel(testenv.Bounded(t))
 	defer cancel()
