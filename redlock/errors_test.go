@@ -241,7 +241,7 @@ func TestTryAcquireWrapsServerErrors(t *testing.T) {
 	assert.True(t, redis.HasErrorPrefix(err, "WRONGTYPE"), "got %v, want the server's WRONGTYPE", err)
 }
 
-// The client's timeout and that of the connection end at about the same time. The error must not depend on which
+// The master timeout and the connection timeout fire at about the same time. The error must not depend on which
 // comes first.
 func TestReleaseReportsAConnectionTimeoutAsAMissingReply(t *testing.T) {
 	c := startMasters(t, 1)
@@ -330,7 +330,7 @@ func TestRejoinErrorReportsWhenTheMasterVotesAgain(t *testing.T) {
 		assert.Equal(t, 3, mustCount(t, err, "acquire", "lock").Unknown, "masters without a vote")
 		var e *redlock.RejoinError
 		require.ErrorAs(t, err, &e)
-		require.GreaterOrEqual(t, e.Left, 40*time.Second)
+		require.GreaterOrEqual(t, e.Left, 40*time.Second, "20 s of the delay have passed")
 		require.LessOrEqual(t, e.Left, 42*time.Second)
 
 		time.Sleep(e.Left)
@@ -351,8 +351,8 @@ func TestOperatorCallsReportACanceledContextAndAClosedClient(t *testing.T) {
 		assert.Len(t, m.requests(), sent, "requests")
 	}
 
-	var none context.Context
-	requireEachCallFails(none, redlock.ErrInvalid)
+	var nilContext context.Context
+	requireEachCallFails(nilContext, redlock.ErrInvalid)
 
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()

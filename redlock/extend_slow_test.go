@@ -37,7 +37,7 @@ func TestAutoExtendOutlastsAnOutageWithASmallPool(t *testing.T) {
 // holdThroughOutage checks that a lock survives an outage that begins just before its first extension.
 func holdThroughOutage(t *testing.T, kind string, poolSize int, timeout time.Duration) {
 	network := simredis.NewNetwork(1)
-	defer time.Sleep(time.Minute) // until the goroutines of go-redis have ended
+	defer time.Sleep(time.Minute) // until go-redis's goroutines have exited
 	defer network.Close()
 	link := network.NewServer().NewLink(time.Millisecond)
 
@@ -62,8 +62,8 @@ func holdThroughOutage(t *testing.T, kind string, poolSize int, timeout time.Dur
 	require.NoError(t, l.Err())
 }
 
-// dropPooledTimers empties the sync.Pool in which go-redis keeps the timers for the wait for a
-// connection. A timer must not get into another bubble of synctest, or out of its own.
+// dropPooledTimers empties the sync.Pool in which go-redis keeps its connection pool's timers,
+// because a timer must not cross the boundary of a synctest bubble. That takes two collections.
 func dropPooledTimers() {
 	runtime.GC()
 	runtime.GC()

@@ -86,9 +86,8 @@ func TestExtendLosesTheLockIfAnotherClientHasAQuorum(t *testing.T) {
 		t.Run(fmt.Sprintf("the rival has %d of 5 masters", rivals), func(t *testing.T) {
 			m := newMemoryMasters(5)
 			lost := 0
-			l := mustAcquire(t, m.client(t), "lock", redlock.WithTrace(&redlock.Trace{Lost: func(string, error) {
-				lost++
-			}}))
+			trace := &redlock.Trace{Lost: func(string, error) { lost++ }}
+			l := mustAcquire(t, m.client(t), "lock", redlock.WithTrace(trace))
 			m.clock.Advance(time.Second)
 			for i := range rivals {
 				m.put("lock", "rival", i)
@@ -178,11 +177,11 @@ func TestRepairKeepsAnotherClientsKey(t *testing.T) {
 
 	require.NoError(t, l.Extend(t.Context()))
 
-	eventually(t, "it tries to repair", func() bool { return len(m.requests(transport.OpRepair)) == 1 })
+	eventually(t, "a repair is sent", func() bool { return len(m.requests(transport.OpRepair)) == 1 })
 	assert.Equal(t, "rival", m.get("lock")[4])
 }
 
-// mustHold ends the test unless the lock is valid, and a quorum has it.
+// mustHold requires that the lock is valid, and that a quorum has its key.
 func mustHold(t *testing.T, m *memoryMasters, l *redlock.Lock) {
 	t.Helper()
 	require.NoError(t, l.Err())
@@ -241,7 +240,7 @@ func TestAutoExtendRetriesUntilTheLeaseExpires(t *testing.T) {
 		mustHold(t, m, l)
 	}
 
-	// The last outage does not end.
+	// The last outage is permanent.
 	m.fault = failOn(errRequestLost, 0, 1, 2)
 	until, tried := l.Until(), len(m.requests(transport.OpExtend))
 	m.clock.Advance(l.Remaining() - 1)
@@ -360,7 +359,7 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 		name := fmt.Sprint("lock-", round)
 		l := mustAcquire(t, client, name)
 		c.awaitAcquire(name, round%5)
-		c.meanwhile().run("DEL "+name, round%5) // which calls for a repair
+		c.meanwhile().run("DEL "+name, round%5) // so that the next extension sends a repair
 
 		var extending sync.WaitGroup
 		if round%2 == 0 {
@@ -388,7 +387,7 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 	c.mustBeFree()
 }
 
-// clientWithDelay returns a client in a synctest bubble, and the time that each reply of its masters takes.
+// clientWithDelay returns a client in a synctest bubble, and its masters' reply delay, which the test may set.
 func clientWithDelay(t *testing.T, n int, opts ...redlock.Option) (*redlock.Client, *atomic.Int64) {
 	var mu sync.Mutex
 	var all []transport.Master

@@ -30,8 +30,7 @@ func TestFullClientWorksWhileScriptsAreFlushed(t *testing.T) { lockWhileScriptsA
 func TestFullReleaseIsSentAfterEveryRepair(t *testing.T) { releaseDuringRepairs(t, 1000) }
 
 // In these tests, five masters without persistence are killed one after the other, and restart empty. Each client
-// reaches only three of them. So every lock stands on a bare quorum, and any two clients share at least one
-// master.
+// reaches only three of them. So every lock has a bare quorum, and any two clients share at least one master.
 
 func TestFullAcquireExcludesOthersWithTheRejoinDelay(t *testing.T) {
 	const restarts = 60
@@ -43,9 +42,10 @@ func TestFullAcquireExcludesOthersWithTheRejoinDelay(t *testing.T) {
 }
 
 func TestFullAcquireAdmitsASecondHolderWithoutTheRejoinDelay(t *testing.T) {
+	const maxRestarts = 600
 	foundOverlap := func(held []holding) bool { return describeOverlap(held) != "" }
 
-	held := holdWhileMastersRestart(t, 600, foundOverlap)
+	held := holdWhileMastersRestart(t, maxRestarts, foundOverlap)
 
 	assert.NotEmpty(t, describeOverlap(held), "none of %d grants overlap, so the restarts prove nothing", len(held))
 }

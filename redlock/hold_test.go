@@ -121,7 +121,7 @@ func (m *stallingMasters) mustHaveHolders(t *testing.T, name string, want int) {
 	t.Helper()
 	status, err := m.healthyClient(t).Status(t.Context(), name, redlock.WithSlots(2))
 	require.NoError(t, err)
-	assert.Len(t, status.Holders, want, "holders of "+name)
+	assert.Len(t, status.Holders, want, "holders of %q", name)
 }
 
 func TestAttemptWithoutAnswersHoldsOnlyALease(t *testing.T) {
@@ -416,7 +416,7 @@ func TestMinimumHoldOutlastsAHolderThatIsGone(t *testing.T) {
 // Any request of the holder may reach a master after the release, and more than once.
 func TestLateRequestDoesNotChangeTheMinimumHold(t *testing.T) {
 	m, l := lockInMemory(t, redlock.WithMinHold(3*time.Second))
-	m.put("lock", "", 0) // calls for a repair
+	m.put("lock", "", 0) // so that the extension sends a repair
 	m.clock.Advance(time.Second)
 	require.NoError(t, l.Extend(t.Context()))
 	eventually(t, "the key is repaired", func() bool { return m.held("lock") == 5 })
@@ -449,7 +449,7 @@ func TestMinimumHoldReachesAMasterThatMissedTheRelease(t *testing.T) {
 	})
 }
 
-// The wall clock of the holder may be set while the job runs.
+// The holder's wall clock may jump while the job runs.
 func TestClockJumpDoesNotChangeTheMinimumHold(t *testing.T) {
 	for _, step := range []time.Duration{2 * time.Second, -time.Hour} {
 		t.Run(step.String(), func(t *testing.T) {

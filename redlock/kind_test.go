@@ -128,7 +128,7 @@ func TestLeadElectsOneLeaderForEachSlot(t *testing.T) {
 
 func TestCallsRefuseInvalidUsesOfSlotsAndSharedLocks(t *testing.T) {
 	locks, ctx, shared := redlocktest.New(t), t.Context(), redlock.WithShared()
-	locks.Stop() // a request would end with another error
+	locks.Stop() // a request would fail with a different error
 
 	for name, opts := range map[string][]redlock.Option{
 		"no slots":                     {redlock.WithSlots(0)},

@@ -87,7 +87,7 @@ func TestLeadKeepsTheLockWithoutALimit(t *testing.T) {
 func TestLeadReplacesAStoppedLeaderWithinTheBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
-		mustAcquire(t, m.client(t), "lock") // by a leader that stops at once
+		mustAcquire(t, m.client(t), "lock") // the old leader never extends or releases it
 		client, led := m.client(t), make(chan error, 1)
 		const step = 50 * time.Millisecond
 
@@ -176,7 +176,7 @@ func TestLeadReportsAFaultAndOutlastsIt(t *testing.T) {
 				return len(led) > 0 || m.clock.Now().Boot > 20*time.Second
 			})
 			m.setFault(nil)
-			m.passUntil(t, "it has led", time.Second, func() bool { return len(led) > 0 })
+			m.passUntil(t, "the client has led", time.Second, func() bool { return len(led) > 0 })
 
 			require.NoError(t, <-led)
 			assert.LessOrEqual(t, len(m.requests(transport.OpAcquire)), 30, "attempts during a fault of 20 s")

@@ -63,7 +63,7 @@ func TestContextIsCanceledOnTimeDespiteASlowCallback(t *testing.T) {
 	}
 }
 
-// A pausingClock stops the process for a time before it sets its next timer.
+// A pausingClock simulates a process pause just before the next timer is set.
 type pausingClock struct {
 	*clock.Virtual
 	pause *time.Duration
@@ -109,6 +109,7 @@ func (c *stalledClock) AfterFunc(d time.Duration, f func()) func() bool {
 	return func() bool { return false }
 }
 
+// fire runs all timers that were set since its last call.
 func (c *stalledClock) fire() {
 	c.mu.Lock()
 	due := c.due

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// lockByName calls Lock. Meanwhile time passes, because a process that has had the lock for long lets others go first.
+// lockByName calls Lock. It advances the clock meanwhile, because a client yields to others after a long hold.
 func lockByName(t testing.TB, m *memoryMasters, names *redlock.Names, name string) *redlock.Lock {
 	t.Helper()
 	locked := make(chan result, 1)

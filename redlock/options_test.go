@@ -140,7 +140,7 @@ var optionEffects = map[string]func(t *testing.T, x *optionTrial){
 		})
 	},
 	"WithRandom": func(t *testing.T, x *optionTrial) {
-		zeros := bytes.NewReader(make([]byte, 99))
+		zeros := bytes.NewReader(make([]byte, 99)) // enough for the values of two locks
 		x.checkRequests(t, redlock.WithRandom(zeros), func(r request) { assert.Regexp(t, "^0{10}", r.Value) })
 	},
 	"WithSlots": func(t *testing.T, x *optionTrial) {
@@ -239,7 +239,7 @@ func TestEachOptionHasItsEffectOnEachCall(t *testing.T) {
 }
 
 func TestOptionEffectsCoversEveryOption(t *testing.T) {
-	// A call refuses WithClock. The others show only in long waits, which the same code makes for all calls.
+	// A call refuses WithClock. The others affect only long waits, and all calls share the code for those.
 	elsewhere := []string{"WithClock", "WithRetry", "WithOtherLibraries", "WithStuckAfter"}
 
 	declarations := regexp.MustCompile(`(?m)^func (With\w+)`).FindAllStringSubmatch(readFile(t, "options.go"), -1)
@@ -251,7 +251,7 @@ func TestOptionEffectsCoversEveryOption(t *testing.T) {
 	}
 }
 
-// mustRefuse checks that an error is ErrInvalid, with a text that says what is wrong.
+// mustRefuse checks that an error is ErrInvalid, and contains the message.
 func mustRefuse(t *testing.T, err error, message string) {
 	t.Helper()
 	requireOnlyError(t, err, redlock.ErrInvalid)
@@ -278,6 +278,7 @@ func eachCall(t *testing.T, client *redlock.Client, ctx context.Context, name st
 	return []error{acquired, tried, client.Do(ctx, name, mustNotRun(t), opts...)}
 }
 
+// The keys of the table are the texts that the errors must contain.
 func TestAcquireRefusesInvalidOptions(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t)
@@ -555,7 +556,7 @@ func TestAcquireKeepsLocksApartThatShareACounter(t *testing.T) {
 	_, client := clientInMemory(t)
 	var a, tagged criticalSection
 
-	for range 5 { // both count in {a}:fence
+	for range 5 { // both locks use the counter {a}:fence
 		first, second := mustAcquire(t, client, "a"), mustAcquire(t, client, "{a}")
 		a.enter(t, first)
 		tagged.enter(t, second)
@@ -573,7 +574,7 @@ func TestOptionsDetermineTheFirstRequest(t *testing.T) {
 		opts                    options
 		ttl, timeout, retention time.Duration
 	}{
-		"defaults": {opts: nil, ttl: 10 * s, timeout: 500 * ms, retention: 10 * minute},
+		"defaults": {ttl: 10 * s, timeout: 500 * ms, retention: 10 * minute},
 		"long TTL": {opts: options{redlock.WithTTL(hour)}, ttl: hour, timeout: 500 * ms, retention: 2 * hour},
 		"quorum of four": {
 			opts:      options{redlock.WithTTL(400 * ms), redlock.WithQuorum(4)},

@@ -65,7 +65,7 @@ func passOptionsToEachCall(t *testing.T, client *Client, _ *offerCounter) {
 	require.NoError(t, err)
 }
 
-// takeOfferedSlots lets three callers wait for three slots whose leases end at the same time. The first
+// takeOfferedSlots lets three callers wait for three slots whose leases expire at the same time. The first
 // caller then finds all slots free, and offers two of them to the other callers.
 func takeOfferedSlots(t *testing.T, client *Client, offers *offerCounter) {
 	for range 3 {
@@ -89,7 +89,7 @@ func takeOfferedSlots(t *testing.T, client *Client, offers *offerCounter) {
 }
 
 // revokeHolderWithSmallQuorum revokes a holder that needs only two of the five masters. The revocation
-// then needs four, which is more than the quorum of the client.
+// then needs four, which is more than the client's quorum.
 func revokeHolderWithSmallQuorum(t *testing.T, client *Client, _ *offerCounter) {
 	_, err := client.Acquire(t.Context(), "lock")
 	require.NoError(t, err)
@@ -105,7 +105,7 @@ func checkKeys(t *testing.T, client *Client, _ *offerCounter) {
 	client.findBadKeys(t.Context(), &Health{Masters: make([]MasterHealth, 5)}, []string{"lock"})
 }
 
-// An offerCounter counts the requests that ask for an offered slot. Its mutex is that of the masters.
+// An offerCounter counts the requests that ask for an offered slot. The masters share its mutex.
 type offerCounter struct {
 	mu       sync.Mutex
 	requests int

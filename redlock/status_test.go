@@ -80,7 +80,7 @@ func TestStatusEstimatesTheAgeOfAHolderWithAnUnknownToken(t *testing.T) {
 	assert.WithinDuration(t, granted, h.Since, 0)
 }
 
-// No timeout ends before the test does. So a read that asked the silent shard would not return.
+// All timeouts are longer than the test, so a read from the paused shard would hang.
 func TestStatusQueriesOnlyTheLocksShard(t *testing.T) {
 	c := startMasters(t, 2)
 	client := newClient(t, c.twoShards(c.masters[0].Addr))
@@ -173,7 +173,7 @@ func TestStatusCombinesTheMastersStates(t *testing.T) {
 			owners := ""
 			for _, h := range status.Holders {
 				owners += h.Owner
-				assert.Equal(t, strings.Count(masters, h.Owner), h.Masters, "the masters of "+h.Owner)
+				assert.Equal(t, strings.Count(masters, h.Owner), h.Masters, "masters held by %s", h.Owner)
 				assert.Equal(t, redlock.NoLimit, h.Left)
 			}
 			assert.Equal(t, want.owners, owners)
@@ -220,7 +220,7 @@ func TestStatusReportsWhenTheHolderLosesItsQuorum(t *testing.T) {
 	// A counter that is far in the past or in the future does not date the grant.
 	for _, notATime := range []string{"7", late} {
 		m.put(transport.CounterKey("lock"), notATime, 0, 1, 2, 3, 4)
-		assert.Equal(t, time.Time{}, onlyHolder(t, client, "lock").Since, "the time of token "+notATime)
+		assert.Equal(t, time.Time{}, onlyHolder(t, client, "lock").Since, "the grant time for token %s", notATime)
 	}
 }
 

@@ -229,7 +229,7 @@ func TestTraceIsCalledForEachAcquisitionUnderItsContext(t *testing.T) {
 	acquired := enqueueCaller(waiting, t, client, "a")
 	cancel()
 	require.ErrorIs(t, (<-acquired).err, context.Canceled)
-	j.mustHave(t, "a begins for me", "a ends: false, held by another client") // it never came to an attempt
+	j.mustHave(t, "a begins for me", "a ends: false, held by another client") // the queued caller made no attempt
 
 	// Neither a reentry nor an invalid call is an acquisition.
 	mustRelease(t, mustTryAcquire(t, ls.Context(), client, "a"))
@@ -245,6 +245,7 @@ func TestTraceIsCalledForEachAcquisitionUnderItsContext(t *testing.T) {
 func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
 	m := newMemoryMasters(3)
 	var first, second, order journal
+	// mark returns a trace that records the start of an acquisition, and optionally its end.
 	mark := func(text string, ends bool) *redlock.Trace {
 		return &redlock.Trace{Acquiring: func(context.Context, string) func(redlock.Token, error) {
 			order.add("%s begins", text)

@@ -89,11 +89,9 @@ func wakesInOrder(t *testing.T, kind masters.Kind) {
 	}
 	send := func(op transport.Op, since int, channel string) {
 		t.Helper()
-		require.NoError(t, ask(t, c, transport.Request{
-			Op:    op,
-			Name:  "lock",
-			Value: transport.Ticket(int64(since), channel),
-		}).Err)
+		ticket := transport.Ticket(int64(since), channel)
+		reply := ask(t, c, transport.Request{Op: op, Name: "lock", Value: ticket})
+		require.NoError(t, reply.Err)
 	}
 
 	send(transport.OpWait, 3, "third")
@@ -169,7 +167,7 @@ func TestReleaseWakesAWaiterAfterARestartOfAllMasters(t *testing.T) {
 
 	c.kill(0, 1, 2, 3, 4)
 	c.restart(0, 1, 2, 3, 4)
-	mustRelease(t, awaitGrant(t, next)) // since the waiter tries again when it has subscribed again
+	mustRelease(t, awaitGrant(t, next)) // the waiter retries after resubscribing
 
 	l := mustAcquire(t, holder, "another lock")
 	next = acquireAsync(bounded(t), waiter.Acquire, "another lock")

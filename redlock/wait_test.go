@@ -20,14 +20,14 @@ func enqueueCaller(ctx context.Context, t testing.TB, client *redlock.Client, na
 	t.Helper()
 	before := client.Queued(name)
 	acquired := acquireAsync(ctx, client.Acquire, name)
-	eventually(t, "it queues", func() bool { return client.Queued(name) == before+1 })
+	eventually(t, "the caller is queued", func() bool { return client.Queued(name) == before+1 })
 	return acquired
 }
 
 // awaitPauses waits until n goroutines sleep. By then, the callers at the front of each queue have made an attempt.
 func (m *memoryMasters) awaitPauses(t testing.TB, n int) {
 	t.Helper()
-	eventually(t, "they pause", func() bool { return m.clock.Waiters() == n })
+	eventually(t, "the goroutines are asleep", func() bool { return m.clock.Waiters() == n })
 }
 
 func mustHaveNoQueue(t testing.TB, client *redlock.Client) {
@@ -196,7 +196,7 @@ func TestAcquireLetsTheNextWaiterTryWhenALockIsLost(t *testing.T) {
 			require.ErrorIs(t, l.Err(), want)
 			synctest.Wait() // the next waiter sees the rival, if there is one
 			m.put("lock", "", 0, 1, 2, 3, 4)
-			// It first makes way for other processes.
+			// The client first yields to other processes.
 			m.passUntil(t, "the next waiter gets the lock", time.Millisecond, func() bool { return len(next) > 0 })
 
 			after := enqueueCaller(bounded(t), t, client, "lock")
@@ -246,7 +246,7 @@ func TestAcquireLeavesTheQueueIfACallbackPanics(t *testing.T) {
 	}
 }
 
-// A process in which callers always wait lets others have the lock too, once it has had it for a while.
+// After holding a lock for a while, a client yields to other processes even if its own callers are waiting.
 func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
@@ -266,13 +266,12 @@ func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
 
 		m.clock.Advance(5 * time.Millisecond)
 		mustRelease(t, theirs)
-		m.passUntil(t, "it gets the lock again", time.Millisecond, func() bool { return len(next) > 0 })
+		m.passUntil(t, "the client gets the lock back", time.Millisecond, func() bool { return len(next) > 0 })
 		mustRelease(t, awaitGrant(t, next))
 	})
 }
 
-// The holder may be gone without a release. Then the client may notice the end of the lease only when the next
-// caller comes.
+// If a holder never releases its lock, the client may not notice the expiry until the next caller arrives.
 func TestAcquireIsGrantedAfterAnExpiredLockOfTheSameClient(t *testing.T) {
 	for name, notice := range map[string]func(*redlock.Lock) error{
 		"unnoticed":                nil,
@@ -290,7 +289,7 @@ func TestAcquireIsGrantedAfterAnExpiredLockOfTheSameClient(t *testing.T) {
 
 			next := acquireAsync(bounded(t), client.Acquire, "lock")
 
-			// It first makes way for other processes.
+			// The client first yields to other processes.
 			m.passUntil(t, "the next caller gets the lock", time.Millisecond, func() bool { return len(next) > 0 })
 			mustRelease(t, awaitGrant(t, next))
 		}))
@@ -450,8 +449,8 @@ func TestMaximumWaitDoesNotCancelTheWork(t *testing.T) {
 	assert.NoError(t, err)
 }
 
-// Only one master answers, and it has another client's key. The context ends during the first attempt, or during a
-// later one.
+// Only one master answers, and it has another client's key. The deadline passes during the first attempt, or
+// during a later one.
 func TestAcquireBlamesTheSilentMastersIfItTimesOutDuringARound(t *testing.T) {
 	for _, wait := range []time.Duration{100 * time.Millisecond, 3 * time.Second, 3200 * time.Millisecond} {
 		t.Run(wait.String(), inBubble(func(t *testing.T) {

@@ -104,7 +104,7 @@ func (c recordedConn) Write(p []byte) (int, error) {
 // because go-redis would reuse that timer outside the bubble.
 type virtualNetwork struct {
 	t       *testing.T
-	trip    time.Duration // of each exchange
+	trip    time.Duration // the round-trip time
 	dials   atomic.Int64
 	stalled sync.Map // of addresses
 }
@@ -141,7 +141,7 @@ func (n *virtualNetwork) clients(addrs ...string) (clients []redis.UniversalClie
 	return clients
 }
 
-// client returns a lock client on the clock of the bubble.
+// client returns a lock client on the bubble's clock.
 func (n *virtualNetwork) client(masters []redis.UniversalClient, opts ...redlock.Option) *redlock.Client {
 	return newClient(n.t, masters, append(opts, redlock.WithClock(clock.Runtime()))...)
 }

@@ -25,8 +25,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// ticks is how many ticks TestFullLockerStartsOneJobPerTick counts. For a long run: go test -tags full -run
-// PerTick -ticks 300
+// ticks is how many ticks TestFullLockerStartsOneJobPerTick counts. For a long run:
+//
+//	go test -tags full -run PerTick -ticks 300
 var ticks = flag.Int("ticks", 10, "how many ticks to count")
 
 const (
@@ -74,7 +75,7 @@ type start struct {
 	kill func() // kills the scheduler
 }
 
-// run runs the process until it ends.
+// run runs the process until it exits.
 func (s scheduler) run(ctx context.Context) error {
 	ctx, kill := context.WithCancel(ctx)
 	defer kill()

@@ -20,7 +20,7 @@ import (
 
 const (
 	tick = time.Second
-	work = 300 * time.Millisecond // of a job
+	work = 300 * time.Millisecond // how long a job runs
 )
 
 func TestMain(m *testing.M) {
@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	os.Exit(masterstest.Main(m))
 }
 
-// skewed is a clock that is wrong by a constant.
+// skewed is a clock that is off by a constant.
 type skewed struct {
 	clockwork.Clock
 	offset time.Duration
@@ -38,7 +38,7 @@ func (s skewed) Now() time.Time                  { return s.Clock.Now().Add(s.of
 func (s skewed) Since(t time.Time) time.Duration { return s.Now().Sub(t) }
 func (s skewed) Until(t time.Time) time.Duration { return t.Sub(s.Now()) }
 
-// startScheduler runs a job every second, on a clock that is wrong by offset. Each run passes its tick, in Unix
+// startScheduler runs a job every second, on a clock that is off by offset. Each run passes its tick, in Unix
 // seconds, to started.
 func startScheduler(locks *redlock.Client, offset time.Duration, started func(tick int)) (gocron.Scheduler, error) {
 	wrong := skewed{clockwork.NewRealClock(), offset}

@@ -98,7 +98,7 @@ func schedules() map[string]gocron.JobDefinition {
 }
 
 // lateTimers is a clock whose timers fire a moment after their time, as real ones do. In virtual time, a timer
-// fires at the very time of its tick. In singleton mode, gocron then sometimes takes that tick for a future one
+// fires exactly at its tick. In singleton mode, gocron then sometimes mistakes that tick for a future one
 // and repeats it, with or without a locker.
 type lateTimers struct{ clockwork.Clock }
 

@@ -33,7 +33,7 @@ func (w wrapper) Connect(ctx context.Context) (driver.Conn, error) {
 	return struct{ driver.Conn }{conn}, err
 }
 
-// forPgx replaces the setting that lib/pq needs behind a pooler with that of pgx.
+// forPgx replaces the setting that lib/pq needs behind a pooler with pgx's equivalent.
 func forPgx(url string) string {
 	return strings.Replace(url, "binary_parameters=yes", "default_query_exec_mode=exec", 1)
 }
@@ -123,7 +123,7 @@ func TestSessionLockLetsNothingCommitAfterTheSecondConnectionIsLost(t *testing.T
 	}
 }
 
-// terminateLockHolder ends the server's process that has an advisory lock, and waits until the lock is free.
+// terminateLockHolder terminates the backend that holds an advisory lock, and waits until it is free.
 func terminateLockHolder(t *testing.T, admin *sql.DB) {
 	testenv.Eventually(t, "the advisory lock is free", func() (free bool) {
 		const terminate = "SELECT count(pg_terminate_backend(pid)) = 0 FROM " + advisoryLocks

@@ -36,8 +36,8 @@ const (
 	waiting       = "waiting" // has the lease, and waits for the lock in the database
 	inTransaction = "in_transaction"
 	between       = "between_transactions"
-	noTransaction = "no_transaction" // after the first statement of such a migration in SQL
-	runDB         = "run_db"         // after the statement of such a migration in Go
+	noTransaction = "no_transaction" // after the first statement of an SQL migration without a transaction
+	runDB         = "run_db"         // after the statement of a Go migration without a transaction
 )
 
 // errLease is how a migrator reports that its lease has expired or its lock was lost.
@@ -124,7 +124,7 @@ func (m migrator) reach(point string) {
 	}
 }
 
-// Printf finds the points between the steps of goose in its log.
+// Printf receives goose's log, and uses it to stop between two steps.
 func (m migrator) Printf(format string, args ...any) {
 	switch line := fmt.Sprintf(format, args...); {
 	case strings.Contains(line, "2_plain.sql"):
@@ -190,7 +190,7 @@ func (m migrator) pauseWaiter(t *testing.T, admin *sql.DB) {
 	paused := m.pauseAt(t, waiting)
 
 	holder.Kill()
-	testenv.Eventually(t, "the server has noticed the end of the holder", func() bool {
+	testenv.Eventually(t, "the server has freed the dead holder's lock", func() bool {
 		return countRows(t, admin, fmt.Sprintf("%s AND objid = %d", advisoryLocks, gooselock.Key(m.Name))) == 0
 	})
 	assertSucceeds(t, testproc.Start(t, m))
@@ -258,7 +258,7 @@ func TestSessionLockOverridesUnsafeServerDefaults(t *testing.T) {
 	m.checkAppliedOnce(t, admin)
 }
 
-// On a direct connection, the lock cannot end without the session.
+// On a direct connection, the advisory lock can only be lost together with the session.
 func TestSessionLockLetsNothingCommitAfterAPausedProcessLosesTheDatabasesLock(t *testing.T) {
 	url := startPostgres(t)
 	admin := openDB(t, url)

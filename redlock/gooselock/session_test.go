@@ -41,7 +41,8 @@ func startPooler(t *testing.T, database string, settings ...string) string {
 	cmd.Dir, err = child.TempDir()
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(cmd.Dir) })
-	require.NoError(t, os.WriteFile(filepath.Join(cmd.Dir, "pgbouncer.ini"), fmt.Appendf(nil, `[databases]
+
+	config := fmt.Appendf(nil, `[databases]
 postgres = host=%s user=%s
 [pgbouncer]
 unix_socket_dir = %s
@@ -49,7 +50,8 @@ auth_type = any
 pool_mode = transaction
 ignore_startup_parameters = extra_float_digits
 %s
-`, host, owner, cmd.Dir, strings.Join(settings, "\n")), 0o644))
+`, host, owner, cmd.Dir, strings.Join(settings, "\n"))
+	require.NoError(t, os.WriteFile(filepath.Join(cmd.Dir, "pgbouncer.ini"), config, 0o644))
 
 	if os.Getuid() == 0 { // PgBouncer refuses to run as root
 		u, err := user.Lookup("postgres")
