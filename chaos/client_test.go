@@ -26,7 +26,7 @@ func (b *checkBackend) Release(Point) error {
 	return nil
 }
 
-func TestCheckLetsAClientLeaveThatHasLostItsLock(t *testing.T) {
+func TestCheckMakesAClientLeaveIfItHasLostItsLock(t *testing.T) {
 	for name, test := range map[string]struct {
 		until, remaining time.Duration
 		leaves, fails    bool

@@ -23,7 +23,7 @@ func TestHistoryIsOrderedByTime(t *testing.T) {
 	}
 }
 
-func TestGuardsOmitsGuardMark(t *testing.T) {
+func TestGuardMarkIsAvailableOnlyByName(t *testing.T) {
 	if g, err := GuardByName("mark"); err != nil || g != GuardMark || slices.Contains(Guards(), GuardMark) {
 		t.Errorf("%q, %v, among %v", g, err, Guards())
 	}
@@ -42,7 +42,7 @@ func TestGuardsOmitsGuardMark(t *testing.T) {
 	}
 }
 
-func TestByNameAcceptsOldNames(t *testing.T) {
+func TestGuardByNameAcceptsOldAndCurrentNames(t *testing.T) {
 	for old, want := range map[string]Guard{"none": NoGuard, "all": GuardReadsWrites, "no-guard": NoGuard, "reads+writes": GuardReadsWrites} {
 		if g, err := GuardByName(old); err != nil || g != want {
 			t.Errorf("%s: %q, %v", old, g, err)

@@ -84,8 +84,8 @@ func requireHolds(t *testing.T, runs ...run) {
 	}
 }
 
-// require fails the test with the rule and the runs' stories unless ok is true.
-func require(t *testing.T, ok bool, want rule, runs ...run) {
+// requireRule fails the test with the rule and the runs' stories unless ok is true.
+func requireRule(t *testing.T, ok bool, want rule, runs ...run) {
 	t.Helper()
 	if !ok {
 		fail(t, want, runs...)

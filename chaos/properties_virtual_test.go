@@ -25,7 +25,7 @@ import (
 // that it fails for several such bugs.
 func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 	played, grants, extended := 0, 0, 0
-	checkPlans(t, plansWithinAssumptions, play, func(r planRun) rule {
+	checkPlans(t, plansWithinAssumptions, runPlan, func(r planRun) rule {
 		switch v := r.Verdict; {
 		case v.Overlaps > 0:
 			return oneHolder
@@ -97,8 +97,8 @@ func TestTokensAreNotAheadOfRightClocks(t *testing.T) {
 // that state.
 func TestExclusionBreaksDespiteFencingAfterAWrongClockAndLostData(t *testing.T) {
 	losesUpdate := func(r planRun) bool { return r.Verdict.LostUpdates > 0 }
-	mustFind(t, plans(oneRedis, fencing, wrongClockAndLostData), play, losesUpdate)
-	mustFind(t, plans(fiveMasters, fencing, smallOffsetAndLostData), play, losesUpdate)
+	mustFind(t, plans(oneRedis, fencing, wrongClockAndLostData), runPlan, losesUpdate)
+	mustFind(t, plans(fiveMasters, fencing, smallOffsetAndLostData), runPlan, losesUpdate)
 	printRow("Fencing can lose an update", "data loss AND a wrong clock", exampleFound, "repeated tokens")
 }
 
@@ -113,7 +113,7 @@ func TestExclusionHoldsWithAVersionCheck(t *testing.T) {
 func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...string) (total int) {
 	for _, lock := range locks {
 		played, refused := 0, 0
-		checkPlans(t, plans(lock, guard, allowed), play, func(r planRun) rule {
+		checkPlans(t, plans(lock, guard, allowed), runPlan, func(r planRun) rule {
 			v := r.Verdict
 			switch {
 			case v.Corruptions > 0:
@@ -161,7 +161,7 @@ type planRun struct {
 	sim.Outcome
 }
 
-func play(plan sim.Plan) planRun { return planRun{plan, sim.Run(schemeOf(plan.Scheme), plan, nil)} }
+func runPlan(plan sim.Plan) planRun { return planRun{plan, sim.Run(schemeOf(plan.Scheme), plan, nil)} }
 
 // playWithFullHistory is like play, but collects the events as they happen, because a service's
 // history is truncated at the first liveness failure.

@@ -16,7 +16,7 @@ type op struct {
 	lost   bool // wanted: accepted over a value not read
 }
 
-func TestGuards(t *testing.T) {
+func TestRegisterAppliesEachGuard(t *testing.T) {
 	pauseAfterWrite := []op{{"1", 1, false, false, false}, {"2", 2, false, false, false}, {"2", 2, true, false, false}}
 	pauseBeforeWrite := []op{{"1", 1, false, false, false}, {"2", 2, false, false, false}}
 
@@ -73,16 +73,16 @@ func TestGuards(t *testing.T) {
 	}
 }
 
-// broken is a store that fails.
-type broken struct{}
+// brokenStore is a store that fails.
+type brokenStore struct{}
 
 var errBroken = errors.New("the disk is full")
 
-func (broken) Read(redlock.Token) (Snapshot, error)     { return Snapshot{}, errBroken }
-func (broken) Write(redlock.Token, Snapshot, int) error { return errBroken }
+func (brokenStore) Read(redlock.Token) (Snapshot, error)     { return Snapshot{}, errBroken }
+func (brokenStore) Write(redlock.Token, Snapshot, int) error { return errBroken }
 
 func TestRegisterReturnsErrorsOfItsStore(t *testing.T) {
-	r := NewRegister(broken{}, func(e Event) { t.Errorf("recorded: %v", e) })
+	r := NewRegister(brokenStore{}, func(e Event) { t.Errorf("recorded: %v", e) })
 	if _, err := r.Read("1", 1); !errors.Is(err, errBroken) || errors.Is(err, ErrStale) {
 		t.Errorf("read: %v", err)
 	}
@@ -91,7 +91,7 @@ func TestRegisterReturnsErrorsOfItsStore(t *testing.T) {
 	}
 }
 
-func TestWorkloads(t *testing.T) {
+func TestWorkloadsChangeTheValueAndOnlyAStockRunsOut(t *testing.T) {
 	for _, w := range Workloads() {
 		value, writes := w.Initial(3), 0
 		for next, more := w.Next(value); more && writes < 5; next, more = w.Next(value) {

@@ -8,9 +8,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-func TestJudgeCountsRepeatedValuesForLostUpdates(t *testing.T) {
+func TestJudgeFindsARepeatedValueExactlyWhenAnUpdateIsLost(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		h, _ := someHistory(t)
+		h, _ := drawHistory(t)
 		v := Judge(h, Criteria{Guard: chaos.NoGuard, Reached: true})
 		if (v.LostUpdates > 0) != (v.Repeated > 0) {
 			t.Fatalf("%d lost updates, %d values written twice: %v", v.LostUpdates, v.Repeated, h)
@@ -18,8 +18,8 @@ func TestJudgeCountsRepeatedValuesForLostUpdates(t *testing.T) {
 	})
 }
 
-// someHistory returns the history of a register without a guard, with random reads and writes.
-func someHistory(t *rapid.T) (h chaos.History, initial int) {
+// drawHistory returns the history of a register without a guard, with random reads and writes.
+func drawHistory(t *rapid.T) (h chaos.History, initial int) {
 	w := rapid.SampledFrom(chaos.Workloads()).Draw(t, "workload")
 	initial = w.Initial(5)
 	r := chaos.NewRegister(chaos.NewMemory(chaos.NoGuard, initial), func(e chaos.Event) { h = append(h, e) })

@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-func TestJudge(t *testing.T) {
+func TestJudgeCountsFindingsAndDecidesTheOutcome(t *testing.T) {
 	in := func(client string) chaos.Event { return chaos.Event{Actor: client, Kind: chaos.Acquired} }
 	out := func(client string) chaos.Event { return chaos.Event{Actor: client, Kind: chaos.Left} }
 	mail := func(number int) chaos.Event { return chaos.Event{Kind: chaos.Mailed, Value: number} }

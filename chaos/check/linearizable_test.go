@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-func TestLinearizable(t *testing.T) {
+func TestLinearizableAcceptsOnlyHistoriesWithASerialOrder(t *testing.T) {
 	read := func(client string, value int) chaos.Event {
 		return chaos.Event{Actor: client, Kind: chaos.Read, Value: value}
 	}
@@ -44,7 +44,7 @@ func TestLinearizable(t *testing.T) {
 
 func TestLinearizableAgreesWithLostUpdates(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		h, initial := someHistory(t)
+		h, initial := drawHistory(t)
 		v := Judge(h, Criteria{Guard: chaos.NoGuard, Reached: true})
 		if serial := Linearizable(h, initial); serial != (v.LostUpdates == 0) {
 			t.Fatalf("%d lost updates, serial %t: %v", v.LostUpdates, serial, h)

@@ -12,8 +12,8 @@ import (
 
 const ms = time.Millisecond
 
-// ask has the monitor see a request to each master, and their replies, each after a millisecond.
-func ask(m *LeaseMonitor, c *clock.Virtual, r *transport.Request, replies ...transport.Reply) {
+// observeRound has the monitor see a request to each master, and their replies, each after a millisecond.
+func observeRound(m *LeaseMonitor, c *clock.Virtual, r *transport.Request, replies ...transport.Reply) {
 	for range replies {
 		m.Sent(r)
 	}
@@ -42,11 +42,11 @@ func TestLeaseMonitorCountsMajorities(t *testing.T) {
 	} {
 		c := clock.NewVirtual(time.Now())
 		m := &LeaseMonitor{Quorum: 3, Clock: c, Validity: 100 * ms}
-		ask(m, c, &transport.Request{Op: transport.OpAcquire, Value: "first"}, yes, yes, yes, yes, yes)
-		ask(m, c, &transport.Request{Op: transport.OpAcquire, Value: "second"}, test.acquire...)
-		ask(m, c, &transport.Request{Op: transport.OpExtend, Value: "first"}, yes, yes, yes) // of another attempt: it says nothing
+		observeRound(m, c, &transport.Request{Op: transport.OpAcquire, Value: "first"}, yes, yes, yes, yes, yes)
+		observeRound(m, c, &transport.Request{Op: transport.OpAcquire, Value: "second"}, test.acquire...)
+		observeRound(m, c, &transport.Request{Op: transport.OpExtend, Value: "first"}, yes, yes, yes) // of another attempt: it says nothing
 		if test.extend != nil {
-			ask(m, c, &transport.Request{Op: transport.OpExtend, Value: "second"}, test.extend...)
+			observeRound(m, c, &transport.Request{Op: transport.OpExtend, Value: "second"}, test.extend...)
 		}
 		if got := max(m.Left(), 0); got != test.left {
 			t.Errorf("%s: %v left, want %v", test.name, got, test.left)
@@ -59,9 +59,9 @@ func TestLeaseMonitorIgnoresLateRequestsOfOldAttempts(t *testing.T) {
 	c := clock.NewVirtual(time.Now())
 	m := &LeaseMonitor{Quorum: 2, Clock: c, Validity: 100 * ms}
 	old := &transport.Request{Op: transport.OpAcquire, Value: "first"}
-	ask(m, c, old, transport.Reply{Status: transport.Held})
-	ask(m, c, &transport.Request{Op: transport.OpAcquire, Value: "second"}, transport.Reply{}, transport.Reply{})
-	ask(m, c, old, transport.Reply{})
+	observeRound(m, c, old, transport.Reply{Status: transport.Held})
+	observeRound(m, c, &transport.Request{Op: transport.OpAcquire, Value: "second"}, transport.Reply{}, transport.Reply{})
+	observeRound(m, c, old, transport.Reply{})
 	if got := m.Left(); got != 97*ms {
 		t.Errorf("%v left of the last attempt, want 97ms", got)
 	}
@@ -75,7 +75,7 @@ func TestLeaseMonitorRemembersALimitedNumberOfAttempts(t *testing.T) {
 	}
 	const last = 3 * maxPrevious
 	for n := range last + 1 {
-		ask(m, c, attempt(n), transport.Reply{})
+		observeRound(m, c, attempt(n), transport.Reply{})
 	}
 	m.Sent(attempt(last - maxPrevious))
 	if got := m.Left(); got != 99*ms {
@@ -107,7 +107,7 @@ func TestLeaseMonitorCountsEachRoundFromItsFirstRequest(t *testing.T) {
 		{foreign, 96 * ms},
 		{foreign, 95 * ms},
 	} {
-		ask(m, c, step.request, transport.Reply{})
+		observeRound(m, c, step.request, transport.Reply{})
 		if got := max(m.Left(), 0); got != step.left {
 			t.Errorf("step %d: %v left, want %v", i, got, step.left)
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// parseWaits reads events such as "2s 1 asks reader". Each duration is the time since the event before.
-func parseWaits(t *testing.T, text string) (h chaos.History) {
+// parseEvents reads events such as "2s 1 asks reader". Each duration is the time since the event before.
+func parseEvents(t *testing.T, text string) (h chaos.History) {
 	kinds := map[string]chaos.Kind{
 		"asks": chaos.Asked, "gets": chaos.Acquired, "leaves": chaos.Left, "dies": chaos.Died, "stops": chaos.Began, "resumes": chaos.Ended,
 		"quits": chaos.GaveUp,
@@ -92,7 +92,7 @@ func TestProgressFailsExactlyAtItsBounds(t *testing.T) {
 		{"0 2 asks reader, 500ms 1 gets reader", chaos.KeptOut, 4500 * ms},
 	} {
 		p := Progress{TTL: 3 * second, RoundTrip: time.Millisecond, Spare: 1, Leaders: c.want == chaos.Leaderless}
-		all := parseWaits(t, c.events)
+		all := parseEvents(t, c.events)
 		h := p.UntilFailure(all, time.Minute)
 		if c.want == "" && slices.Equal(h, all) {
 			continue
@@ -114,7 +114,7 @@ func TestProgressDerivesItsBoundsFromTheSettings(t *testing.T) {
 		"a reader with a short lease":   {Progress{TTL: 100 * ms}, "0 1 gets reader, 0 2 asks reader", 3 * time.Second},
 		"two spare masters":             {Progress{Spare: 2}, "0 2 asks, 0 A stops, 0 B stops", time.Second},
 	} {
-		h := test.progress.UntilFailure(parseWaits(t, test.events), time.Minute)
+		h := test.progress.UntilFailure(parseEvents(t, test.events), time.Minute)
 		if h[len(h)-1].At != test.want {
 			t.Errorf("%s: want a failure at %v:\n%v", name, test.want, h)
 		}
@@ -123,7 +123,7 @@ func TestProgressDerivesItsBoundsFromTheSettings(t *testing.T) {
 
 func TestUntilFailureStopsAtTheEndAndLeavesItsInputUnchanged(t *testing.T) {
 	const events = "0 2 asks, 5s 2 gets"
-	all := parseWaits(t, events)
+	all := parseEvents(t, events)
 	var p Progress
 	if h := p.UntilFailure(all, time.Second); !slices.Equal(h, all[:1]) {
 		t.Errorf("want only the request:\n%v", h)
@@ -131,7 +131,7 @@ func TestUntilFailureStopsAtTheEndAndLeavesItsInputUnchanged(t *testing.T) {
 	if h := p.UntilFailure(all, time.Second+1); len(h) != 2 || h[1].Kind != chaos.Idle {
 		t.Errorf("want the request and a failure:\n%v", h)
 	}
-	if !slices.Equal(all, parseWaits(t, events)) {
+	if !slices.Equal(all, parseEvents(t, events)) {
 		t.Errorf("the input has changed:\n%v", all)
 	}
 }

@@ -50,7 +50,7 @@ func TestJudgeCountsTokenFaults(t *testing.T) {
 	}
 }
 
-func TestFalseRejections(t *testing.T) {
+func TestFalseRejectionsCountsRefusedTokensThatWereNotStale(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		history chaos.History

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-func TestLongestUnheld(t *testing.T) {
+func TestLongestUnheldMeasuresTheLongestWaitForAFreeLock(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		history chaos.History
@@ -51,7 +51,7 @@ func TestJudgeCountsLocksOfDeadClientsThatOutlastTheLease(t *testing.T) {
 		{"a client dies after its release", "0 1 gets, 0 2 asks, 0 1 leaves, 0 1 dies, 4s 2 gets", 0},
 		{"another reader holds the lock", "0 1 gets reader, 0 2 gets reader, 0 1 dies, 0 3 asks reader, 4s 3 gets reader", 0},
 	} {
-		h, outcome := parseWaits(t, test.events), chaos.Holds
+		h, outcome := parseEvents(t, test.events), chaos.Holds
 		if test.want > 0 {
 			outcome = chaos.Breaks
 		}

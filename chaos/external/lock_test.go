@@ -14,7 +14,7 @@ func replying(replies string) string {
 	return `sh -c 'for reply; do read request; echo "$reply"; done; read request' sh ` + replies
 }
 
-func TestReplyWithAnEmptyErrorIsAFailure(t *testing.T) {
+func TestLockCallsTreatAnEmptyErrorAsAFailure(t *testing.T) {
 	const empty = ` '{"error":""}' `
 	fail := func(err error) { t.Fatal(err) }
 	l, err := Start(replying(empty), Open{}, fail)

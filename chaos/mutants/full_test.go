@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/mutants"
 )
 
-func TestFullHuntFindsNothingInTheClient(t *testing.T) { findNothing(t, build(t), 2500) }
+func TestFullHuntFindsNothingInTheClient(t *testing.T) { assertHuntFindsNothing(t, buildHunt(t), 2500) }
 
 func TestFullEachJudgeCatchesItsMutant(t *testing.T) {
 	overlay := overlayForJudges(t)

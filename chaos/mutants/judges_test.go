@@ -13,7 +13,7 @@ import (
 
 const simtest = root + "/redlock/simtest"
 
-func TestEachJudgeHasAMutantThatApplies(t *testing.T) {
+func TestEachJudgeHasAMutant(t *testing.T) {
 	text, err := os.ReadFile(simtest + "/sentences_test.go")
 	must(t, err)
 	judges := regexp.MustCompile(`newJudge\("(.*?)"`).FindAllStringSubmatch(string(text), -1)

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestApplyFollowsTheCodeOrSaysWhyNot(t *testing.T) {
+func TestApplyMatchesCodeRegardlessOfNamesAndLayout(t *testing.T) {
 	const patch = "- max(s.ttl, ttl)\n+ min(ttl, s.ttl)"
 	for name, c := range map[string]struct{ code, patch, want string }{
 		"the same code":       {"max(s.ttl, ttl)", patch, "min(ttl, s.ttl)"},

@@ -23,14 +23,14 @@ const root = "../.."
 // The hunt finds each mutant by the property that it names, and again when that schedule alone is played again. In the
 // client as it is, it finds nothing.
 func TestHuntFindsEveryMutantAndNothingElse(t *testing.T) {
-	binary := build(t)
+	binary := buildHunt(t)
 	t.Run("no mutant", func(t *testing.T) {
 		t.Parallel()
-		findNothing(t, binary, 12)
+		assertHuntFindsNothing(t, binary, 12)
 	})
 	var mu sync.Mutex
 	caught := map[string]*finding{}
-	t.Cleanup(func() { t.Log("\n" + table(caught)) })
+	t.Cleanup(func() { t.Log("\n" + formatFindings(caught)) })
 	for _, m := range mutants.All() {
 		t.Run(m.Name, func(t *testing.T) {
 			t.Parallel()
@@ -51,8 +51,8 @@ func TestHuntFindsEveryMutantAndNothingElse(t *testing.T) {
 	}
 }
 
-// findNothing plays so many schedules of each search with the client as it is.
-func findNothing(t *testing.T, binary string, schedules int) {
+// assertHuntFindsNothing plays so many schedules of each search with the client as it is.
+func assertHuntFindsNothing(t *testing.T, binary string, schedules int) {
 	t.Helper()
 	if found := hunt(t, binary, "-schedules", strconv.Itoa(schedules)); found != nil {
 		t.Error(found)
@@ -69,7 +69,7 @@ func TestMutantsHaveUniqueNames(t *testing.T) {
 	}
 }
 
-func table(caught map[string]*finding) string {
+func formatFindings(caught map[string]*finding) string {
 	const row = "%-30s %-10s %9s  %s\n"
 	text := fmt.Sprintf(row, "mutant", "caught by", "schedules", "in the search")
 	for _, m := range mutants.All() {
@@ -80,8 +80,8 @@ func table(caught map[string]*finding) string {
 	return text
 }
 
-// build compiles the hunt with all mutants in it, each behind its switch.
-func build(t *testing.T) (binary string) {
+// buildHunt compiles the hunt with all mutants in it, each behind its switch.
+func buildHunt(t *testing.T) (binary string) {
 	t.Helper()
 	overlay, err := mutants.ApplySwitched(root, mutants.All()...)
 	must(t, err)

@@ -18,7 +18,7 @@ func TestCommandFromCronWaitsOutAFailoverOrSaysThatItCannot(t *testing.T) {
 		{"go-on=failover,work=2s,rate=1/min", "--min-hold 30s --skip-if-held --wait 20s", true},
 		{"go-on=failover,work=2s,rate=6/min", "--min-hold 5s --skip-if-held --wait 2500ms", true},
 	} {
-		advice := Table{Numbers: numbers(t, "preset=cron,"+c.address)}.Advice()
+		advice := Table{Numbers: mustParse(t, "preset=cron,"+c.address)}.Advice()
 		got := advice[len(advice)-1]
 		if !strings.Contains(got.Command, c.flags) || strings.Contains(got.Take, "too often to wait") != c.warns {
 			t.Errorf("%s: want %s, and warning = %v:\n%v", c.address, c.flags, c.warns, got)
@@ -28,7 +28,7 @@ func TestCommandFromCronWaitsOutAFailoverOrSaysThatItCannot(t *testing.T) {
 
 func TestCommandNeverRunsAJobWithoutTheLock(t *testing.T) {
 	for goOn, needs := range map[string]string{"yes": "requires three masters", "two": "requires five masters"} {
-		advice := Table{Numbers: numbers(t, "data=no,go-on="+goOn)}.Advice()
+		advice := Table{Numbers: mustParse(t, "data=no,go-on="+goOn)}.Advice()
 		if got := advice[len(advice)-1]; !strings.HasSuffix(got.Command, " -- ./job") || !strings.Contains(got.Take, needs) {
 			t.Errorf("go-on=%s: want the plain line, and %q:\n%v", goOn, needs, got)
 		}

@@ -24,7 +24,7 @@ func randomNumbers(t *testing.T, seed int) Numbers {
 	lease := draw(1, 40)
 	work, trip, downAfter := lease*draw(0.01, 10), draw(0.0003, min(0.07, lease/50)), draw(1, 30)
 	rate := draw(0.01, 0.85) / (work + 2*trip)
-	return numbers(t, fmt.Sprintf("%s,lease=%v,work=%v,rate=%.3g/s,clients=%d,round-trip=%v,lag=%v,pause=%v,clock-step=%v,restart=%v,outage=%v,down-after=%v",
+	return mustParse(t, fmt.Sprintf("%s,lease=%v,work=%v,rate=%.3g/s,clients=%d,round-trip=%v,lag=%v,pause=%v,clock-step=%v,restart=%v,outage=%v,down-after=%v",
 		shape, text(lease).Round(time.Millisecond), text(work), rate, 2+r.IntN(5), text(trip), text(draw(0.001, 0.5)), text(lease*draw(0.5, 4)),
 		text(lease*draw(0.5, 10)), text(draw(0.01, 3)), text(downAfter*draw(0.7, 4)), text(downAfter).Round(time.Millisecond)))
 }
@@ -42,7 +42,7 @@ func checkEachFormula(t *testing.T, sets int, size size) {
 			{Row: three, Fault: Partition}, {Row: three, Fault: ClockJump}, {Row: three, Fault: AllClocksJump},
 			{Row: three, Fault: RollingRestart}, {Row: MastersRow(5), Fault: RollingRestart},
 		} {
-			c = simulated(t, n, c.Row, c.Fault, size)
+			c = mustSimulate(t, n, c.Row, c.Fault, size)
 			text := fmt.Sprintf("%d: %s, max-lag %v, %v: formula %s %%, simulated %v, for %s", seed, c.Row.Name, c.Row.maxLag, c.Fault, c.Risk.text(100), c.DoubleRuns, n.Address())
 			if !c.Agrees {
 				t.Error("too low:", text)
@@ -71,7 +71,7 @@ func checkGuarantees(t *testing.T, size size) {
 		return r
 	}
 	for _, shape := range []string{"shape=leader", "work=3s,rate=15/min"} {
-		n := numbers(t, shape+",lease=3s,outage=8s,down-after=500ms,lag=4s,fsync=4s,clients=2")
+		n := mustParse(t, shape+",lease=3s,outage=8s,down-after=500ms,lag=4s,fsync=4s,clients=2")
 		always := n
 		always.Fsync = 0
 		// With a short lease, a waiter looks only when the lease that it has seen would end. That is just after an extension, so it nearly
@@ -92,7 +92,7 @@ func checkGuarantees(t *testing.T, size size) {
 			{n, n, rejoining(3), MastersRow(3), RollingRestart},
 			{always, n, MastersRow(1), MastersRow(1), PowerLoss},
 		} {
-			safe, unsafe := simulated(t, c.safeNumbers, c.safe, c.fault, size), simulated(t, c.unsafeNumbers, c.unsafe, c.fault, size)
+			safe, unsafe := mustSimulate(t, c.safeNumbers, c.safe, c.fault, size), mustSimulate(t, c.unsafeNumbers, c.unsafe, c.fault, size)
 			if safe.Risk.Basis != Guarantee || safe.DoubleRuns.Events > 0 || unsafe.Risk.Basis == Guarantee || unsafe.DoubleRuns.Events == 0 {
 				t.Errorf("%s, %v: %s has %s and %v, %s has %s and %v", shape, c.fault, c.safe.Name, safe.Risk.text(100), safe.DoubleRuns,
 					c.unsafe.Name, unsafe.Risk.text(100), unsafe.DoubleRuns)
@@ -105,12 +105,12 @@ func TestRiskSaysNeverOnlyWhereNoRunBreaks(t *testing.T) {
 	checkGuarantees(t, size{runs: 40, events: 15_000})
 }
 
-func TestRiskOfAClockJumpIsABoundIfWaitersLookJustAfterExtensions(t *testing.T) {
+func TestRiskOfAClockJumpIsABoundIfWaitersRetryJustAfterExtensions(t *testing.T) {
 	for address, want := range map[string]Basis{
 		"preset=leader,lease=3s": Bound, "preset=leader,lease=6s": Bound, "shape=cron,lease=3s,work=1min,rate=6/h": Bound, "preset=leader,lease=7s": Formula,
 	} {
-		n := numbers(t, address+",clock-jumps-per-year=1")
-		c := simulated(t, n, MastersRow(1), ClockJump, size{runs: 100, events: 30_000})
+		n := mustParse(t, address+",clock-jumps-per-year=1")
+		c := mustSimulate(t, n, MastersRow(1), ClockJump, size{runs: 100, events: 30_000})
 		if farTooHigh := c.Risk.DoubleRuns > 10*c.DoubleRuns.Value; c.Risk.Basis != want || farTooHigh != (want == Bound) || !c.Agrees {
 			t.Errorf("%s: %s %s, simulated %v", address, c.Risk.Basis, c.Risk.text(100), c.DoubleRuns)
 		}
@@ -155,7 +155,7 @@ func TestRiskOfRareJobsIsTheAreaOfTwoArrivals(t *testing.T) {
 		"a pause of the holder lets in any rival":           {"", MastersRow(5), Pause, other * work / 4 * (60 + work/2)},
 		"with two masters, jobs on different sides meet":    {"", SentinelRow(), Cut, 0.5 * 0.5 * 2 * work * 60},
 	} {
-		got, want := numbers(t, "rate=1/year,"+c.numbers).Risk(c.row, c.fault).DoubleRuns, rate*rate*c.area
+		got, want := mustParse(t, "rate=1/year,"+c.numbers).Risk(c.row, c.fault).DoubleRuns, rate*rate*c.area
 		if math.Abs(got/want-1) > 0.1 {
 			t.Errorf("%s: %g, want %g", name, got, want)
 		}

@@ -12,7 +12,7 @@ func TestFullRiskSaysNeverOnlyWhereNoRunBreaks(t *testing.T) { checkGuarantees(t
 
 func TestFullSimulateAgreesWithEachPreset(t *testing.T) {
 	for _, preset := range Presets() {
-		n := numbers(t, "preset="+preset.Word)
+		n := mustParse(t, "preset="+preset.Word)
 		checks, err := Simulate(t.Context(), n)
 		if err != nil {
 			t.Fatalf("%s: %v", preset.Word, err)
@@ -38,6 +38,6 @@ func TestFullStrataMatchRunsAtRandomMoments(t *testing.T) {
 		{"lease=2s,work=1s,rate=30/min,losers=skip", MastersRow(1), Restart, 2000},                   // no queue
 		{"lease=4s,work=1s,rate=10/min,outage=6s,down-after=2s,clients=3", SentinelRow(), Cut, 1000}, // at least two jobs
 	} {
-		checkStrata(t, numbers(t, c.numbers), c.row, c.fault, c.runs)
+		checkStrata(t, mustParse(t, c.numbers), c.row, c.fault, c.runs)
 	}
 }

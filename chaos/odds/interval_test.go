@@ -18,7 +18,7 @@ func TestIntervalOfNoEventIsTheClosedForm(t *testing.T) {
 	}
 }
 
-func TestTextShowsOnlyTheBoundOfASingleEvent(t *testing.T) {
+func TestChanceStringShowsOnlyTheUpperBoundForASingleEvent(t *testing.T) {
 	for want, c := range map[string]Chance{"< 0.56 % (1 of 1000)": Observed(1, 1000), "10 % (4.9–18 %, 10 of 100)": Observed(10, 100)} {
 		if c.String() != want {
 			t.Errorf("%v, want %s", c, want)

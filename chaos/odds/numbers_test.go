@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func numbers(t testing.TB, address string) Numbers {
+func mustParse(t testing.TB, address string) Numbers {
 	t.Helper()
 	n, err := ParseAddress(address)
 	if err != nil {
@@ -18,7 +18,7 @@ func numbers(t testing.TB, address string) Numbers {
 	return n
 }
 
-func TestParseNamesTheCause(t *testing.T) {
+func TestParseAddressExplainsEachInvalidSetting(t *testing.T) {
 	for address, want := range map[string]string{
 		"lease=30":                  `lease: "30" has no unit: write 30ms, 30s`,
 		"lease=-1s":                 "negative",
@@ -78,7 +78,7 @@ func TestParseNamesTheCause(t *testing.T) {
 }
 
 func TestParseReadsTheUsualSpellings(t *testing.T) {
-	n := numbers(t, "lease= 2 min,work=1m30s,down-after=0h 0.5 min,rate=3 per hour,lag=0,pause=1.5 minutes,clock-step=48 hrs,outage=6e4ms,round-trip=250µs")
+	n := mustParse(t, "lease= 2 min,work=1m30s,down-after=0h 0.5 min,rate=3 per hour,lag=0,pause=1.5 minutes,clock-step=48 hrs,outage=6e4ms,round-trip=250µs")
 	want := Defaults()
 	want.Lease, want.Work, want.Rate, want.Lag = 2*time.Minute, 90*time.Second, 3.0/3600, 0
 	want.Pause, want.ClockStep, want.RoundTrip = 90*time.Second, 48*time.Hour, 250*time.Microsecond
@@ -87,13 +87,13 @@ func TestParseReadsTheUsualSpellings(t *testing.T) {
 	}
 }
 
-func TestAddressCarriesTheNumbers(t *testing.T) {
+func TestNumbersSurviveJSONAndNeedNoEscapingInAURL(t *testing.T) {
 	for _, address := range []string{
 		"", "rate=1/day,work=1h", "rate=1/year", "rate=0.7/7min", "rate=1000/s,work=300us,round-trip=100.5us",
 		"preset=cron,data=unguarded,go-on=two,cost=0,names=7,duplicates=12.5%,server-cost=40,cuts-per-year=0", "preset=leader", "preset=records",
 		"masters=7,seed=18446744073709551615,pauses-per-year=0.25,restarts-per-year=1e-7,fsync=0,lag=1ns",
 	} {
-		n := numbers(t, address)
+		n := mustParse(t, address)
 		var stored Numbers
 		text, err := json.Marshal(n)
 		if err = errors.Join(err, json.Unmarshal(text, &stored)); err != nil || stored != n {
@@ -107,14 +107,14 @@ func TestAddressCarriesTheNumbers(t *testing.T) {
 
 func TestParseAddsThePartsOfATime(t *testing.T) {
 	for _, text := range []string{"1h 30min", "1h30m", "1 hour 30 minutes", "1.5h", "1h 29min 60s"} {
-		if n := numbers(t, "lease="+text); n.Lease != 90*time.Minute {
+		if n := mustParse(t, "lease="+text); n.Lease != 90*time.Minute {
 			t.Errorf("%s is %v", text, n.Lease)
 		}
 	}
 }
 
-func TestParseLetsANumberChangeAPreset(t *testing.T) {
-	if n := numbers(t, "work=1h,preset=cron"); n.Shape != Cron || n.Work != time.Hour || n.Clients != 3 {
+func TestParseLetsASettingOverrideAPreset(t *testing.T) {
+	if n := mustParse(t, "work=1h,preset=cron"); n.Shape != Cron || n.Work != time.Hour || n.Clients != 3 {
 		t.Error(n.Address())
 	}
 }
@@ -122,7 +122,7 @@ func TestParseLetsANumberChangeAPreset(t *testing.T) {
 func TestAddressHasOnlyTheKeysOfEarlierReleasesUnlessOthersAreSet(t *testing.T) {
 	const earlier = "lease=30s,work=2s,rate=6/min,clients=4,round-trip=2ms,lag=2ms,masters=5,pause=1min,clock-step=1min,restart=100ms,outage=1min," +
 		"down-after=30s,fsync=1s,seed=0"
-	if got := Defaults().Address(); got != earlier || numbers(t, earlier) != Defaults() {
+	if got := Defaults().Address(); got != earlier || mustParse(t, earlier) != Defaults() {
 		t.Error(got)
 	}
 }

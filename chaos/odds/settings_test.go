@@ -28,7 +28,7 @@ import (
 func TestAdvicePrintsGoThatCompiles(t *testing.T) {
 	code := regexp.MustCompile(`client\.\w+\(.*?\)\)|\b(redlock\.)?(With|Err)[A-Z]\w+(\(.*?\))?`)
 	statements := map[string]bool{}
-	sweep(t, func(_ Numbers, _ []Advice, text string) {
+	forEachAdvice(t, func(_ Numbers, _ []Advice, text string) {
 		for _, found := range code.FindAllString(text, -1) {
 			if !strings.HasPrefix(found, "client.") {
 				found = "_ = " + found
@@ -97,7 +97,7 @@ func TestAdvicePrintsOptionsThatTheClientAcceptsTogether(t *testing.T) {
 	}
 	printed := regexp.MustCompile(`redlock\.(\w+)\((\d+)\*time\.(\w+)\)`)
 	locks, tried := redlocktest.New(t), map[string]bool{}
-	sweep(t, func(_ Numbers, _ []Advice, text string) {
+	forEachAdvice(t, func(_ Numbers, _ []Advice, text string) {
 		found := printed.FindAllStringSubmatch(text, -1)
 		if tried[fmt.Sprint(found)] {
 			return
@@ -118,7 +118,7 @@ func TestAdvicePrintsOptionsThatTheClientAcceptsTogether(t *testing.T) {
 func TestAdviceForAScheduledJobWaitsAsLongInGoAsInTheCommand(t *testing.T) {
 	flags := regexp.MustCompile(`--min-hold (\w+) --skip-if-held --wait (\w+)`)
 	compared := 0
-	sweep(t, func(_ Numbers, _ []Advice, text string) {
+	forEachAdvice(t, func(_ Numbers, _ []Advice, text string) {
 		found := flags.FindStringSubmatch(text)
 		if found == nil {
 			return

@@ -21,12 +21,12 @@ func checkStrata(t *testing.T, n Numbers, row Row, f Fault, runs int) {
 			events++
 		}
 	}
-	weighted, plain := simulated(t, n, row, f, size{runs, 1000 * runs}).TwoHolders, sumOf(rareMiss, tally{1, events, runs})
+	weighted, plain := mustSimulate(t, n, row, f, size{runs, 1000 * runs}).TwoHolders, sumOf(rareMiss, tally{1, events, runs})
 	if !weighted.Overlaps(plain.Estimate) || events < 20 {
 		t.Errorf("%s, %v: weighted %v, plain %v", n.Address(), f, weighted, plain)
 	}
 }
 
 func TestStrataMatchRunsAtRandomMoments(t *testing.T) {
-	checkStrata(t, numbers(t, "lease=1s,work=300ms,rate=1.5/s,restart=10ms"), MastersRow(1), Restart, 300)
+	checkStrata(t, mustParse(t, "lease=1s,work=300ms,rate=1.5/s,restart=10ms"), MastersRow(1), Restart, 300)
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// eachCell plays each cell of the overview.
-func eachCell(t *testing.T, test func(*testing.T, overview.Row, *Run)) {
+// forEachCell plays each cell of the overview.
+func forEachCell(t *testing.T, test func(*testing.T, overview.Row, *Run)) {
 	for _, row := range overview.Rows() {
 		for _, column := range overview.Columns() {
 			names := fmt.Sprintf("%s,%s,%s", row.Scenario, column.Scheme, column.Guard)
-			t.Run(names, func(t *testing.T) { test(t, row, open(t, "#play="+names)) })
+			t.Run(names, func(t *testing.T) { test(t, row, mustOpen(t, "#play="+names)) })
 		}
 	}
 }
@@ -47,7 +47,7 @@ func (r *Run) repeatedAToken() bool {
 // A run on real masters fails unless its cell has the expected outcome, so the playground agrees
 // with every run that passes.
 func TestStoriesHaveTheVerdictOfTheirCells(t *testing.T) {
-	eachCell(t, func(t *testing.T, row overview.Row, r *Run) {
+	forEachCell(t, func(t *testing.T, row overview.Row, r *Run) {
 		scenario, err := scenarios.ByName(row.Scenario)
 		testenv.NoError(t, err)
 		want := scenario.Expect[r.Plan.Scheme][r.Plan.Guard]
@@ -62,7 +62,7 @@ func TestStoriesHaveTheVerdictOfTheirCells(t *testing.T) {
 }
 
 func TestStoriesKeepTheGuarantees(t *testing.T) {
-	eachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
+	forEachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
 		faultyMaster := r.hasFault(chaos.FaultClock) || r.hasFault(chaos.FaultKill)
 		sharedOneMaster := r.Plan.Masters == 1 || r.hasFault(chaos.FaultPartition)
 		if r.hadTwoHolders() && !r.hasKind(chaos.Expired) && !(faultyMaster && sharedOneMaster) {
@@ -75,20 +75,20 @@ func TestStoriesKeepTheGuarantees(t *testing.T) {
 	})
 }
 
-// eachExplained plays each scenario that has a cause, in each position of the two controls.
-func eachExplained(t *testing.T, test func(*testing.T, *Run)) {
+// forEachExplainedRun plays each scenario that has a cause, in each position of the two controls.
+func forEachExplainedRun(t *testing.T, test func(*testing.T, *Run)) {
 	for scenario := range causes {
 		for _, scheme := range []string{"redlock-one", "redlock"} {
 			for _, guard := range chaos.AllGuards() {
 				names := fmt.Sprintf("%s,%s,%s", scenario, scheme, guard)
-				t.Run(names, func(t *testing.T) { test(t, open(t, "#play="+names)) })
+				t.Run(names, func(t *testing.T) { test(t, mustOpen(t, "#play="+names)) })
 			}
 		}
 	}
 }
 
 func TestEachCellHasAnExplanation(t *testing.T) {
-	eachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
+	forEachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
 		if r.Why == "" {
 			t.Error(r.Story)
 		}
@@ -96,7 +96,7 @@ func TestEachCellHasAnExplanation(t *testing.T) {
 }
 
 func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
-	eachExplained(t, func(t *testing.T, r *Run) {
+	forEachExplainedRun(t, func(t *testing.T, r *Run) {
 		says := func(words string) bool { return regexp.MustCompile(words).MatchString(r.Why) }
 		for words, happened := range map[string]bool{
 			"is paused":                      r.hasFault(chaos.FaultPause),
@@ -130,14 +130,14 @@ func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
 }
 
 // A script plays one timing, but a reader concludes about all.
-func TestStoriesThatHoldWarnIfTheSearchFindsDamage(t *testing.T) {
+func TestStoriesThatHoldWarnIfTheSearchFindsCorruption(t *testing.T) {
 	searched := map[string]string{
 		"gc-pause": "client-pause", "gc-pause-before-write-of-2": "client-pause", "delayed-write": "late-write", "pause-in-acquire": "late-packets",
 		"clock-jump": "master-clock-forward", "clock-jump-alone": "master-clock-forward",
 		"crash-no-persistence": "master-amnesia", "crash-alone": "master-amnesia",
 		"failover-after-wrong-clock": "lost-memory-and-clock", overview.ServerDown: "master-hang",
 	}
-	eachExplained(t, func(t *testing.T, r *Run) {
+	forEachExplainedRun(t, func(t *testing.T, r *Run) {
 		if r.Outcome != chaos.Holds || strings.Contains(r.Why, "no guarantee") {
 			return
 		}
@@ -151,7 +151,7 @@ func TestStoriesThatHoldWarnIfTheSearchFindsDamage(t *testing.T) {
 
 func TestStoriesHaveASentenceForEachStep(t *testing.T) {
 	sentence := regexp.MustCompile(`^[A-Z].{10,120}\.$`)
-	eachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
+	forEachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
 		for _, e := range r.Events {
 			saysLost, saysRefused := strings.Contains(e.Sentence, "update is lost"), strings.Contains(e.Sentence, "database refuses")
 			if !sentence.MatchString(e.Sentence) || saysLost != e.Lost || saysRefused != (e.Kind == chaos.Refused) {
@@ -161,7 +161,7 @@ func TestStoriesHaveASentenceForEachStep(t *testing.T) {
 	})
 }
 
-func TestOpenNamesTheFaultsThatALockDoesNotMeet(t *testing.T) {
+func TestOpenNamesTheFaultsThatALockIsNotExposedTo(t *testing.T) {
 	for address, want := range map[string]string{
 		"#play=clock-jump,redlock,no-guard":                             "",
 		"#play=clock-jump-alone,redlock-one,no-guard":                   "",
@@ -171,7 +171,7 @@ func TestOpenNamesTheFaultsThatALockDoesNotMeet(t *testing.T) {
 		PlanAddress("single" + twoClients + "1@40ms:amnesia,C"):         "does not use master C",
 		PlanAddress("redlock" + twoClients + "1@1:crash 1@write:crash"): "did not happen",
 	} {
-		r := open(t, address)
+		r := mustOpen(t, address)
 		got := strings.Join(r.Missing, " ")
 		if r.Outcome == chaos.Inconclusive {
 			got += r.Verdict

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestReadAddressNamesTheFieldThatMakesNoSense(t *testing.T) {
+func TestReadAddressNamesTheInvalidField(t *testing.T) {
 	for address, key := range map[string]string{
 		"lease=soon": "lease", "masters=8": "masters", "work=1min,rate=5/s": "rate", "%zz": "", strings.Repeat("x", 5000): "",
 	} {
@@ -38,7 +38,7 @@ func TestReadFieldsAnswersWithTheAdvice(t *testing.T) {
 	}
 }
 
-func TestSheetHasNoTableOfRedisAfterNoRedis(t *testing.T) {
+func TestSheetOmitsRedisFiguresIfItAdvisesAgainstRedis(t *testing.T) {
 	sheet := ReadAddress("data=database,restarts-per-year=1").Sheet
 	if !strings.Contains(sheet, "No Redis") || regexp.MustCompile(`<table|<svg|Sentinel`).MatchString(sheet) {
 		t.Error(sheet)

@@ -18,7 +18,7 @@ func TestOpenShowsTheBreaksOfAnEarlierRelease(t *testing.T) {
 		t.Fatal("the results have no plan")
 	}
 	for _, plan := range plans {
-		if r := open(t, PlanAddress(string(plan[1]))); r.Outcome != chaos.Breaks {
+		if r := mustOpen(t, PlanAddress(string(plan[1]))); r.Outcome != chaos.Breaks {
 			t.Errorf("%s:\n%s", plan[1], r.Story)
 		}
 	}

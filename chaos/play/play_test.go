@@ -15,7 +15,7 @@ import (
 
 const twoClients = " any no-guard counter 2x1x80ms 138 "
 
-func open(t *testing.T, address string) *Run {
+func mustOpen(t *testing.T, address string) *Run {
 	t.Helper()
 	r, err := Open(address)
 	testenv.NoError(t, err)
@@ -25,19 +25,19 @@ func open(t *testing.T, address string) *Run {
 func TestExamplesHoldUntilTheReaderFollowsTheHint(t *testing.T) {
 	follow := strings.NewReplacer(",180ms", ",600ms", ",60ms", ",400ms", "@700ms", "@40ms")
 	for _, e := range examples {
-		before, after := open(t, PlanAddress(e.Plan)), open(t, PlanAddress(follow.Replace(e.Plan)))
+		before, after := mustOpen(t, PlanAddress(e.Plan)), mustOpen(t, PlanAddress(follow.Replace(e.Plan)))
 		if before.Outcome != chaos.Holds || after.Outcome != chaos.Breaks || after.Mend != chaos.GuardReadsWrites {
 			t.Errorf("%s:\n%s\nand then, mended by %q:\n%s", e.Name, before.Story, after.Mend, after.Story)
 		}
 	}
 }
 
-func TestOpenPlaysEachScenarioAsExpected(t *testing.T) {
+func TestOpenRunsEachScenarioAsExpected(t *testing.T) {
 	for _, s := range scenarios.All() {
 		for scheme, outcomes := range s.Expect {
 			for guard, want := range outcomes {
 				address := "#play=" + s.Name + "," + scheme + "," + string(guard)
-				if r := open(t, address); r.Outcome != want {
+				if r := mustOpen(t, address); r.Outcome != want {
 					t.Errorf("%s %s: %s", address, r.Outcome, r.Verdict)
 				}
 			}
@@ -46,7 +46,7 @@ func TestOpenPlaysEachScenarioAsExpected(t *testing.T) {
 }
 
 func TestVerdictClaimsNothingAboutGrantsThatWereNotRecorded(t *testing.T) {
-	if r := open(t, "#play=oversell,redlock,no-guard"); strings.Contains(r.Verdict, "No two") {
+	if r := mustOpen(t, "#play=oversell,redlock,no-guard"); strings.Contains(r.Verdict, "No two") {
 		t.Error(r.Verdict)
 	}
 }
@@ -64,7 +64,7 @@ func TestTraceDoesNotChangeTheRun(t *testing.T) {
 
 func TestTraceEndsAKeyWhenItExpiresOrIsLost(t *testing.T) {
 	ends := map[string]int64{}
-	for _, k := range open(t, PlanAddress("redlock/3"+twoClients+"1@50ms:crash 1@60ms:amnesia,B 1@70ms:clock,C,100ms")).Trace.Keys {
+	for _, k := range mustOpen(t, PlanAddress("redlock/3"+twoClients+"1@50ms:crash 1@60ms:amnesia,B 1@70ms:clock,C,100ms")).Trace.Keys {
 		if k.Client == "1" {
 			ends[k.Master] = k.To.Truncate(20 * time.Millisecond).Milliseconds()
 		}
@@ -75,7 +75,7 @@ func TestTraceEndsAKeyWhenItExpiresOrIsLost(t *testing.T) {
 }
 
 func TestDropLosesPacketsOnlyWhileItLasts(t *testing.T) {
-	r := open(t, PlanAddress("redlock/1"+twoClients+"1@1ms:drop,A,500ms"))
+	r := mustOpen(t, PlanAddress("redlock/1"+twoClients+"1@1ms:drop,A,500ms"))
 	i := slices.IndexFunc(r.Events, func(e Event) bool { return e.Kind == chaos.Acquired && e.Actor == "1" })
 	if i < 0 || r.Events[i].At < 500*time.Millisecond || r.Outcome != chaos.Holds {
 		t.Error(r.Story)
@@ -95,13 +95,13 @@ func TestOpenRefusesBadAddresses(t *testing.T) {
 }
 
 func TestOpenKeepsFreeTextOutOfTheCommand(t *testing.T) {
-	if r := open(t, PlanAddress("redlock ';date;' no-guard counter 2x1 1")); strings.Contains(r.Command, "date") {
+	if r := mustOpen(t, PlanAddress("redlock ';date;' no-guard counter 2x1 1")); strings.Contains(r.Command, "date") {
 		t.Error(r.Command)
 	}
 }
 
 func TestOpenNamesNoHolderWithoutALock(t *testing.T) {
-	if r := open(t, PlanAddress("no-lock"+twoClients)); !strings.HasPrefix(r.Verdict, "Two clients worked at once") {
+	if r := mustOpen(t, PlanAddress("no-lock"+twoClients)); !strings.HasPrefix(r.Verdict, "Two clients worked at once") {
 		t.Error(r.Verdict)
 	}
 }

@@ -19,8 +19,8 @@ import (
 
 var must = testenv.NoError
 
-// each runs a claim for every scenario, with each of its schemes and guards.
-func each(t *testing.T, claim func(*testing.T, chaos.Scenario, chaos.Scheme, chaos.Guard)) {
+// forEachCell runs a claim for every scenario, with each of its schemes and guards.
+func forEachCell(t *testing.T, claim func(*testing.T, chaos.Scenario, chaos.Scheme, chaos.Guard)) {
 	for _, scenario := range scenarios.All() {
 		for name := range scenario.Expect {
 			scheme, err := schemes.ByName(name)
@@ -35,7 +35,7 @@ func each(t *testing.T, claim func(*testing.T, chaos.Scenario, chaos.Scheme, cha
 }
 
 func TestScenariosEndAsExpectedInTheSimulation(t *testing.T) {
-	each(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
+	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
 		h, verdict, err := sim.Play(scenario, scheme, guard, nil)
 		if want := scenario.Expect[scheme.Name][guard]; verdict.Outcome != want || err != nil {
 			t.Errorf("%s, want %s: %+v, %v\n%s", verdict.Outcome, want, verdict, err, h)
@@ -48,7 +48,7 @@ func TestScenariosEndAsExpectedInTheSimulation(t *testing.T) {
 }
 
 func TestScenariosDescribeEachBreak(t *testing.T) {
-	each(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
+	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
 		h, v, _ := sim.Play(scenario, scheme, guard, nil)
 		if v.Outcome == chaos.Breaks && v.Overlaps+v.Corruptions+v.Repeated == 0 && len(v.LockFailures()) == 0 {
 			t.Errorf("no description of the break: %+v\n%s", v, h)
@@ -56,7 +56,7 @@ func TestScenariosDescribeEachBreak(t *testing.T) {
 	})
 }
 
-func play(t *testing.T, scenario, scheme string, guard chaos.Guard) (chaos.History, check.Verdict) {
+func mustRun(t *testing.T, scenario, scheme string, guard chaos.Guard) (chaos.History, check.Verdict) {
 	t.Helper()
 	sc, err := scenarios.ByName(scenario)
 	must(t, err)
@@ -69,8 +69,8 @@ func play(t *testing.T, scenario, scheme string, guard chaos.Guard) (chaos.Histo
 	return h, verdict
 }
 
-// first returns the first event of a kind.
-func first(t *testing.T, h chaos.History, actor string, kind chaos.Kind) chaos.Event {
+// firstEvent returns the first event of a kind.
+func firstEvent(t *testing.T, h chaos.History, actor string, kind chaos.Kind) chaos.Event {
 	t.Helper()
 	i := slices.IndexFunc(h, func(e chaos.Event) bool { return e.Actor == actor && e.Kind == kind })
 	if i < 0 {
@@ -80,14 +80,14 @@ func first(t *testing.T, h chaos.History, actor string, kind chaos.Kind) chaos.E
 }
 
 func TestGCPauseRefusesOnlyTheLateClient(t *testing.T) {
-	h, verdict := play(t, "gc-pause", "redlock", chaos.GuardReadsWrites)
-	if refused := first(t, h, "1", chaos.Refused); verdict.Refusals != 1 || refused.Token >= first(t, h, "2", chaos.Acquired).Token {
+	h, verdict := mustRun(t, "gc-pause", "redlock", chaos.GuardReadsWrites)
+	if refused := firstEvent(t, h, "1", chaos.Refused); verdict.Refusals != 1 || refused.Token >= firstEvent(t, h, "2", chaos.Acquired).Token {
 		t.Errorf("%+v\n%s", verdict, h)
 	}
 }
 
-func TestMailIsSentTwiceOnlyAfterAPause(t *testing.T) {
-	if h, v := play(t, "mail-twice", "redlock-watchdog", chaos.GuardReadsWrites); v.MailedTwice != 1 || v.Refusals != 1 || v.Corruptions != 0 {
+func TestMailIsSentTwiceAfterAPauseDespiteFencing(t *testing.T) {
+	if h, v := mustRun(t, "mail-twice", "redlock-watchdog", chaos.GuardReadsWrites); v.MailedTwice != 1 || v.Refusals != 1 || v.Corruptions != 0 {
 		t.Errorf("want a second mail, and an intact record: %+v\n%s", v, h)
 	}
 	redlock, _ := schemes.ByName("redlock")
@@ -100,20 +100,20 @@ func TestMailIsSentTwiceOnlyAfterAPause(t *testing.T) {
 			c.Leave()
 		}
 	}}, redlock, chaos.NoGuard, nil)
-	if v.Outcome != chaos.Holds || first(t, h, "2", chaos.Mailed).Value != 2 {
+	if v.Outcome != chaos.Holds || firstEvent(t, h, "2", chaos.Mailed).Value != 2 {
 		t.Errorf("%+v, %v\n%s", v, err, h)
 	}
 }
 
-func TestStoriesNameTheirTurningPointOnlyIfItHappens(t *testing.T) {
+func TestSplitReleaseReportsWhatHappensToTheOtherClientsKey(t *testing.T) {
 	for scheme, want := range map[string]bool{"blind-del": true, "get-then-del": true, "single": false, "redlock": false} {
-		h, _ := play(t, "split-release", scheme, chaos.NoGuard)
+		h, _ := mustRun(t, "split-release", scheme, chaos.NoGuard)
 		if strings.Contains(h.String(), "DELETES CLIENT 2'S KEY") != want || strings.Contains(h.String(), "client 2's key intact") == want {
 			t.Errorf("%s:\n%s", scheme, h)
 		}
 	}
 	for guard, want := range map[chaos.Guard]bool{chaos.GuardMark: true, chaos.NoGuard: false} {
-		if h, _ := play(t, "cas-token", "redlock", guard); strings.Contains(h.String(), "REFUSED THE RIGHTFUL HOLDER") != want {
+		if h, _ := mustRun(t, "cas-token", "redlock", guard); strings.Contains(h.String(), "REFUSED THE RIGHTFUL HOLDER") != want {
 			t.Errorf("%s:\n%s", guard, h)
 		}
 	}
@@ -121,7 +121,7 @@ func TestStoriesNameTheirTurningPointOnlyIfItHappens(t *testing.T) {
 
 func TestFourthHolderNeedsNoFault(t *testing.T) {
 	for scheme, want := range map[string]int{"majority-semaphore": 5, "redlock-slots": 3} {
-		h, _ := play(t, "fourth-holder", scheme, chaos.NoGuard)
+		h, _ := mustRun(t, "fourth-holder", scheme, chaos.NoGuard)
 		if check.MostHolders(h) != want || slices.ContainsFunc(h, func(e chaos.Event) bool { return e.Fault != "" }) {
 			t.Errorf("%s: want %d holders and no fault:\n%s", scheme, want, h)
 		}
@@ -129,15 +129,15 @@ func TestFourthHolderNeedsNoFault(t *testing.T) {
 }
 
 func TestLateWriterIsRefusedWhileAllReadersPass(t *testing.T) {
-	h, verdict := play(t, "late-writer", "redlock-shared", chaos.GuardReadsWrites)
-	if first(t, h, "1", chaos.Refused).Op != chaos.Wrote || verdict.Refusals != 1 || first(t, h, "3", chaos.Read).Token != first(t, h, "4", chaos.Read).Token {
+	h, verdict := mustRun(t, "late-writer", "redlock-shared", chaos.GuardReadsWrites)
+	if firstEvent(t, h, "1", chaos.Refused).Op != chaos.Wrote || verdict.Refusals != 1 || firstEvent(t, h, "3", chaos.Read).Token != firstEvent(t, h, "4", chaos.Read).Token {
 		t.Errorf("%+v\n%s", verdict, h)
 	}
 }
 
 // If tokens do not repeat, the guards refuse only clients with an old token.
 func TestTokenGuardsNeverRefuseTheHolder(t *testing.T) {
-	each(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
+	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
 		h, verdict, _ := sim.Play(scenario, scheme, guard, nil)
 		if wrong := check.FalseRejections(h); guard.UsesTokens() && verdict.TokenFaults == 0 && wrong > 0 {
 			t.Errorf("%d false rejections\n%s", wrong, h)
@@ -148,8 +148,8 @@ func TestTokenGuardsNeverRefuseTheHolder(t *testing.T) {
 // antirez, "Is Redlock safe?": marks have no order.
 func TestGuardMarkMayRefuseTheHolder(t *testing.T) {
 	for _, scheme := range []string{"single", "redlock"} {
-		h, verdict := play(t, "cas-token", scheme, chaos.GuardMark)
-		if refused := first(t, h, "2", chaos.Refused); check.FalseRejections(h) != 1 || verdict.LostUpdates > 0 || refused.At < first(t, h, "2", chaos.Wrote).At {
+		h, verdict := mustRun(t, "cas-token", scheme, chaos.GuardMark)
+		if refused := firstEvent(t, h, "2", chaos.Refused); check.FalseRejections(h) != 1 || verdict.LostUpdates > 0 || refused.At < firstEvent(t, h, "2", chaos.Wrote).At {
 			t.Errorf("%+v\n%s", verdict, h)
 		}
 	}
@@ -157,35 +157,35 @@ func TestGuardMarkMayRefuseTheHolder(t *testing.T) {
 
 // "Distributed locks with Redis", "Safety and liveness guarantees": deadlock free.
 func TestLockOfADeadClientIsFreeAfterItsLease(t *testing.T) {
-	h, _ := play(t, "setnx-crash", "single", chaos.NoGuard)
-	died, again := first(t, h, "1", chaos.Died), first(t, h, "2", chaos.Acquired)
+	h, _ := mustRun(t, "setnx-crash", "single", chaos.NoGuard)
+	died, again := firstEvent(t, h, "1", chaos.Died), firstEvent(t, h, "2", chaos.Acquired)
 	if scenario, _ := scenarios.ByName("setnx-crash"); again.At-died.At > scenario.TTL+10*time.Millisecond {
 		t.Errorf("the lock was free after %v\n%s", again.At-died.At, h)
 	}
 }
 
-func TestWatchdogSignalsALostNetworkInTime(t *testing.T) {
-	h, _ := play(t, "watchdog-cut", "redlock-watchdog", chaos.NoGuard)
-	if left, came := first(t, h, "1", chaos.Left), first(t, h, "2", chaos.Acquired); left.At >= came.At {
+func TestWatchdogSignalsTheLossBeforeAnotherClientAcquires(t *testing.T) {
+	h, _ := mustRun(t, "watchdog-cut", "redlock-watchdog", chaos.NoGuard)
+	if left, came := firstEvent(t, h, "1", chaos.Left), firstEvent(t, h, "2", chaos.Acquired); left.At >= came.At {
 		t.Errorf("client 1 leaves at %v, and client 2 acquires at %v\n%s", left.At, came.At, h)
 	}
 }
 
 func TestWatchdogSignalsTheLossAfterAPause(t *testing.T) {
 	for scenario, scheme := range map[string]string{"watchdog-pause": "redlock-watchdog", "suspend": "redlock"} {
-		h, _ := play(t, scenario, scheme, chaos.NoGuard)
-		if woke, left := first(t, h, "1", chaos.Ended), first(t, h, "1", chaos.Left); left.At-woke.At > time.Millisecond || left.At < woke.At {
+		h, _ := mustRun(t, scenario, scheme, chaos.NoGuard)
+		if woke, left := firstEvent(t, h, "1", chaos.Ended), firstEvent(t, h, "1", chaos.Left); left.At-woke.At > time.Millisecond || left.At < woke.At {
 			t.Errorf("%s: client 1 continues at %v and leaves at %v\n%s", scenario, woke.At, left.At, h)
 		}
 	}
 }
 
-func TestOversellNeedsAMissingGuard(t *testing.T) {
+func TestOversellIsReducedByALockAndPreventedByAGuard(t *testing.T) {
 	tooMany := map[string]int{}
 	scenario, _ := scenarios.ByName("oversell")
 	for scheme := range scenario.Expect {
 		for _, guard := range scenario.Guards(scheme) {
-			_, verdict := play(t, "oversell", scheme, guard)
+			_, verdict := mustRun(t, "oversell", scheme, guard)
 			t.Logf("%-12s %-12s %d items sold twice", scheme, guard, verdict.Repeated)
 			if guard == chaos.NoGuard {
 				tooMany[scheme] = verdict.Repeated
@@ -203,8 +203,8 @@ func TestOversellNeedsAMissingGuard(t *testing.T) {
 }
 
 // Deadlocks and orphaned keys do no damage. The clients of a stock record no grants. The scenarios with several holders have no second writer.
-func TestBreaksHaveAnOverlapAndALostUpdate(t *testing.T) {
-	each(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
+func TestUnguardedBreaksHaveAnOverlapAndALostUpdate(t *testing.T) {
+	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
 		h, v, _ := sim.Play(scenario, scheme, guard, nil)
 		if guard != chaos.NoGuard || v.Outcome != chaos.Breaks || v.Deadlocks+v.Orphans > 0 || scenario.Items > 0 || scheme.SeveralHolders {
 			return
@@ -217,7 +217,7 @@ func TestBreaksHaveAnOverlapAndALostUpdate(t *testing.T) {
 
 func TestFaultsHaveAKind(t *testing.T) {
 	kinds := []chaos.FaultKind{chaos.FaultKill, chaos.FaultPause, chaos.FaultPartition, chaos.FaultPacket, chaos.FaultClock, chaos.FaultDataLoss}
-	each(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
+	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
 		h, _, _ := sim.Play(scenario, scheme, guard, nil)
 		for _, e := range h {
 			fault := e.Kind == chaos.Began || e.Kind == chaos.Ended || e.Kind == chaos.Died
@@ -319,21 +319,23 @@ func TestScenariosHaveUniqueNamesAndSources(t *testing.T) {
 
 func TestPlayLeavesNoGoroutine(t *testing.T) {
 	before := runtime.NumGoroutine()
-	each(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
+	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
 		sim.Play(scenario, scheme, guard, nil)
 	})
 	testenv.NoMoreGoroutines(t, before)
 }
 
-// nowhere starts no clients, like a run that is interrupted.
-type nowhere struct{ chaos.Backend }
+// interruptedBackend starts no clients, like a run that is interrupted.
+type interruptedBackend struct{ chaos.Backend }
 
-func (nowhere) Client(int) (chaos.BackendClient, error) { return nil, errors.New("interrupted") }
-func (nowhere) Now() time.Duration                      { return 0 }
+func (interruptedBackend) Client(int) (chaos.BackendClient, error) {
+	return nil, errors.New("interrupted")
+}
+func (interruptedBackend) Now() time.Duration { return 0 }
 
-func TestScenariosEndWithoutClients(t *testing.T) {
-	each(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
-		script := chaos.NewScript(nowhere{}, chaos.NewRecorder(nowhere{}.Now, nil), scenario, scheme, guard)
+func TestScenariosReturnAnErrorIfNoClientStarts(t *testing.T) {
+	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
+		script := chaos.NewScript(interruptedBackend{}, chaos.NewRecorder(interruptedBackend{}.Now, nil), scenario, scheme, guard)
 		scenario.Play(script)
 		if script.Err() == nil {
 			t.Error("it was played without")

@@ -51,7 +51,7 @@ func (m *masters) all() (all []transport.Master) {
 }
 
 func (m *masters) run(master int, r *transport.Request) (reply transport.Reply) {
-	err := m.around(master, r.Op.String(), func() error {
+	err := m.withHooks(master, r.Op.String(), func() error {
 		reply = m.fakes[master].Run(r)
 		return reply.Err
 	})
@@ -65,14 +65,14 @@ func (m *masters) Do(ctx context.Context, master int, command ...string) (text s
 	if err := ctx.Err(); err != nil {
 		return "", false, err
 	}
-	err = m.around(master, command[0], func() error {
+	err = m.withHooks(master, command[0], func() error {
 		text, ok, err = m.fakes[master].Store(lock).Do(m.clock.Now().Wall, command...)
 		return err
 	})
 	return text, ok && err == nil, err
 }
 
-func (m *masters) around(master int, command string, do func() error) error {
+func (m *masters) withHooks(master int, command string, do func() error) error {
 	if m.before != nil {
 		if err := m.before(master, command); err != nil {
 			return err
@@ -114,15 +114,15 @@ func newClock() *clock.Virtual {
 	return clock.NewVirtual(time.Date(2016, 2, 8, 12, 0, 0, 0, time.UTC))
 }
 
-// client returns a client with the clock of the masters.
-func (s *setup) client() chaos.Locker { return s.clientBy(s.clock) }
+// newClient returns a client with the clock of the masters.
+func (s *setup) newClient() chaos.Locker { return s.newClientWithClock(s.clock) }
 
-// clientBy returns a client with its own clock. While the clock does not advance, the client is paused.
-func (s *setup) clientBy(c clock.Clock) chaos.Locker {
-	return s.clientWith(func(env *chaos.Env) { env.Clock = c })
+// newClientWithClock returns a client with its own clock. While the clock does not advance, the client is paused.
+func (s *setup) newClientWithClock(c clock.Clock) chaos.Locker {
+	return s.newClientWithEnv(func(env *chaos.Env) { env.Clock = c })
 }
 
-func (s *setup) clientWith(change func(*chaos.Env)) chaos.Locker {
+func (s *setup) newClientWithEnv(change func(*chaos.Env)) chaos.Locker {
 	s.clients++
 	env := chaos.Env{Masters: s.masters.all(), Redis: s.masters, Clock: s.clock, Random: rand.NewChaCha8([32]byte{byte(s.clients)}), TTL: ttl}
 	change(&env)
@@ -131,22 +131,22 @@ func (s *setup) clientWith(change func(*chaos.Env)) chaos.Locker {
 	return locker
 }
 
-func (s *setup) acquire(c chaos.Locker) chaos.Hold {
+func (s *setup) mustAcquire(c chaos.Locker) chaos.Hold {
 	s.Helper()
 	h, err := c.Acquire(s.Context(), lock)
 	testenv.NoError(s, err)
 	return h
 }
 
-func (s *setup) release(h chaos.Hold) {
+func (s *setup) assertReleases(h chaos.Hold) {
 	s.Helper()
 	if err := h.Release(s.Context()); err != nil {
 		s.Error(err)
 	}
 }
 
-// on returns a hook for one command on one master, the first time it is sent.
-func on(master int, command string, do func() error) func(int, string) error {
+// onFirst returns a hook for one command on one master, the first time it is sent.
+func onFirst(master int, command string, do func() error) func(int, string) error {
 	done := false
 	return func(m int, c string) error {
 		if done || m != master || c != command {

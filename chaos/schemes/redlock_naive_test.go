@@ -18,7 +18,7 @@ func TestNaiveRedlockAsksMastersInTurn(t *testing.T) {
 		asked = append(asked, master)
 		return nil
 	}
-	s.acquire(s.client())
+	s.mustAcquire(s.newClient())
 	if !slices.Equal(asked, []int{0, 1, 2, 3, 4}) {
 		t.Errorf("it asked %v", asked)
 	}
@@ -27,12 +27,12 @@ func TestNaiveRedlockAsksMastersInTurn(t *testing.T) {
 // Kleppmann, "Breaking Redlock with bad timings", 2nd example.
 func TestNaiveRedlockAcceptsExpiredGrants(t *testing.T) {
 	s := newSetup(t, redlockNaive)
-	s.masters.before = on(4, "SET", func() error {
+	s.masters.before = onFirst(4, "SET", func() error {
 		s.clock.Advance(expiry) // the client is paused
 		return nil
 	})
-	one := s.acquire(s.client())
-	two := s.acquire(s.client())
+	one := s.mustAcquire(s.newClient())
+	two := s.mustAcquire(s.newClient())
 	if one.Remaining() <= 0 || two.Remaining() <= 0 {
 		t.Errorf("want two holders: %v and %v are left", one.Remaining(), two.Remaining())
 	}
@@ -42,7 +42,7 @@ func TestNaiveRedlockAcceptsExpiredGrants(t *testing.T) {
 func TestNaiveRedlockReliesOnTheWallClock(t *testing.T) {
 	s := newSetup(t, redlockNaive)
 	own := newClock()
-	h := s.acquire(s.clientBy(own))
+	h := s.mustAcquire(s.newClientWithClock(own))
 	s.clock.Advance(ttl)
 	own.Advance(ttl)
 	if h.Remaining() != 0 {
@@ -60,8 +60,8 @@ func TestNaiveRedlockLeavesKeysAfterLostReplies(t *testing.T) {
 	for _, i := range []int{0, 1} {
 		s.masters.Do(t.Context(), i, "SET", lock, "another's")
 	}
-	s.masters.after = on(2, "SET", func() error { return errLost })
-	s.mustFail(s.client(), redlock.ErrHeld)
+	s.masters.after = onFirst(2, "SET", func() error { return errLost })
+	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
 	for i, want := range []bool{true, true, true, false, false} {
 		if has := s.masters.value(i) != ""; has != want {
 			t.Errorf("master %d has the key: %v", i, has)
@@ -81,7 +81,7 @@ func TestNaiveRedlockReportsAMissingQuorum(t *testing.T) {
 		}
 		return nil
 	}
-	_, err := s.client().Acquire(t.Context(), lock)
+	_, err := s.newClient().Acquire(t.Context(), lock)
 	if !errors.Is(err, redlock.ErrNoQuorum) || !errors.Is(err, errLost) {
 		t.Errorf("the error is %v", err)
 	}
@@ -92,9 +92,9 @@ func TestNaiveRedlockReportsAMissingQuorum(t *testing.T) {
 
 func TestNaiveRedlockSkipsASilentMaster(t *testing.T) {
 	s := newSetup(t, redlockNaive)
-	c := s.clientWith(func(env *chaos.Env) { env.Redis = silentFirst{s} })
+	c := s.newClientWithEnv(func(env *chaos.Env) { env.Redis = silentFirst{s} })
 	start := s.clock.Now()
-	s.acquire(c)
+	s.mustAcquire(c)
 	if took := s.clock.Now().Since(start); took >= ttl/2 {
 		t.Errorf("it took %v of a lease of %v", took, ttl)
 	}

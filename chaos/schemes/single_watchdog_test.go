@@ -32,14 +32,14 @@ func (s *setup) countExtensions(fail func(n int) bool) *int {
 func TestWatchdogExtendsUntilRelease(t *testing.T) {
 	s := newSetup(t, singleWatchdog)
 	n := s.countExtensions(func(int) bool { return false })
-	timers := &timers{Clock: s.clock}
-	h := s.acquire(s.clientBy(timers))
+	timers := &timerCounter{Clock: s.clock}
+	h := s.mustAcquire(s.newClientWithClock(timers))
 	s.clock.Advance(10 * ttl)
 	if *n != 30 {
 		t.Errorf("%d extensions in 10 leases", *n)
 	}
-	s.mustFail(s.client(), redlock.ErrHeld)
-	s.release(h)
+	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
+	s.assertReleases(h)
 	if timers.pending != 0 {
 		t.Error("a tick is still planned after the release")
 	}
@@ -48,21 +48,21 @@ func TestWatchdogExtendsUntilRelease(t *testing.T) {
 func TestWatchdogRetriesAtTheNextTick(t *testing.T) {
 	s := newSetup(t, singleWatchdog)
 	n := s.countExtensions(func(n int) bool { return n%2 == 1 })
-	s.acquire(s.client())
+	s.mustAcquire(s.newClient())
 	s.clock.Advance(10 * ttl)
 	if *n != 30 {
 		t.Errorf("%d extensions in 10 leases, of which every other failed", *n)
 	}
-	s.mustFail(s.client(), redlock.ErrHeld)
+	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
 }
 
 // Kleppmann, "Protecting a resource with a lock": the watchdog is paused with its process.
 func TestSingleWatchdogSignalsNoLoss(t *testing.T) {
 	s := newSetup(t, singleWatchdog)
 	own := newClock()
-	one := s.acquire(s.clientBy(own))
+	one := s.mustAcquire(s.newClientWithClock(own))
 	s.clock.Advance(expiry) // client 1 is paused
-	two := s.acquire(s.client())
+	two := s.mustAcquire(s.newClient())
 	n := s.countExtensions(func(int) bool { return false })
 	own.Advance(ttl * 2 / 3) // client 1 and its watchdog continue
 	if *n != 2 || one.Remaining() <= 0 || two.Remaining() <= 0 {
@@ -75,18 +75,18 @@ func TestSingleWatchdogSignalsNoLoss(t *testing.T) {
 	if err := one.Release(t.Context()); !errors.Is(err, redlock.ErrHeld) {
 		t.Errorf("the release of 1 ends with %v", err)
 	}
-	s.release(two)
+	s.assertReleases(two)
 }
 
 func TestReleaseDuringAnExtensionEndsTheWatchdog(t *testing.T) {
 	s := newSetup(t, singleWatchdog)
-	timers := &timers{Clock: s.clock}
-	h := s.acquire(s.clientBy(timers))
+	timers := &timerCounter{Clock: s.clock}
+	h := s.mustAcquire(s.newClientWithClock(timers))
 	released := make(chan struct{})
-	s.masters.before = on(0, transport.OpExtend.String(), func() error {
+	s.masters.before = onFirst(0, transport.OpExtend.String(), func() error {
 		go func() {
 			defer close(released)
-			s.release(h)
+			s.assertReleases(h)
 		}()
 		for s.clock.Waiters() == 0 { // the release waits behind the extension
 			runtime.Gosched()
@@ -100,13 +100,13 @@ func TestReleaseDuringAnExtensionEndsTheWatchdog(t *testing.T) {
 	}
 }
 
-// timers is a clock that counts pending timers.
-type timers struct {
+// timerCounter is a clock that counts pending timers.
+type timerCounter struct {
 	clock.Clock
 	pending int
 }
 
-func (c *timers) AfterFunc(d time.Duration, f func()) (stop func() bool) {
+func (c *timerCounter) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	c.pending++
 	cancel := c.Clock.AfterFunc(d, func() { c.pending--; f() })
 	return func() bool {
@@ -129,7 +129,7 @@ func TestWatchdogRunsConcurrently(t *testing.T) {
 			}
 			return nil
 		}
-		h := s.acquire(s.clientBy(s.masters.clock))
+		h := s.mustAcquire(s.newClientWithClock(s.masters.clock))
 		const ticks = 6
 		for tick := range ticks {
 			time.Sleep(ttl / 3) // wakes together with the watchdog
@@ -138,7 +138,7 @@ func TestWatchdogRunsConcurrently(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		s.release(h)
+		s.assertReleases(h)
 		time.Sleep(ttl)
 		if n := extensions.Load(); n != ticks || s.masters.value(0) != "" {
 			t.Errorf("%d extensions in %d ticks, and after the release the key is %q", n, ticks, s.masters.value(0))

@@ -10,7 +10,7 @@ import (
 
 // BenchmarkSchedules plays schedules with three clients of redlock and five masters, on all cores.
 func BenchmarkSchedules(b *testing.B) {
-	cell := Cell{Scheme: scheme(b, "redlock"), Fault: fault(b, "client-pause"), Guard: chaos.GuardReadsWrites, Workload: chaos.Counter}
+	cell := Cell{Scheme: schemeNamed(b, "redlock"), Fault: fault(b, "client-pause"), Guard: chaos.GuardReadsWrites, Workload: chaos.Counter}
 	// The search does the same, because most memory is soon garbage.
 	defer debug.SetGCPercent(debug.SetGCPercent(1000))
 	b.ReportAllocs()

@@ -12,7 +12,7 @@ import (
 func TestOneFaultStillBreaksFiveMasters(t *testing.T) {
 	plan, err := ParsePlan("redlock master-amnesia no-guard append 3x2 4092 waits 2@11:amnesia,A")
 	must(t, err)
-	if v := Run(scheme(t, plan.Scheme), plan, nil).Verdict; plan.FaultCount() != 1 || v.Overlaps == 0 {
+	if v := Run(schemeNamed(t, plan.Scheme), plan, nil).Verdict; plan.FaultCount() != 1 || v.Overlaps == 0 {
 		t.Errorf("%d faults, %+v", plan.FaultCount(), v)
 	}
 }
@@ -25,9 +25,9 @@ func TestSixthMasterSurvivesTheFaultsThatBreakFive(t *testing.T) {
 			{Fault: lostMemoryAndClock, Guard: chaos.GuardReadsWrites},
 		} {
 			const schedules = 200
-			c.Scheme = scheme(t, name)
+			c.Scheme = schemeNamed(t, name)
 			fiveBreak := breaksWithin(c, schedules)
-			c.Scheme = scheme(t, name+"/6")
+			c.Scheme = schemeNamed(t, name+"/6")
 			if six := c.Search(0, 1, schedules); !fiveBreak || six.Outcome() != chaos.Holds {
 				t.Errorf("%s, %s: five break: %v, six: %s: %v", name, c.Fault.Name, fiveBreak, six.Outcome(), six.Worst)
 			}

@@ -5,7 +5,9 @@ package sim
 import "testing"
 
 func TestFullMillionSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) {
-	leaveNothingBehind(t, 1_000_000)
+	assertSchedulesLeakNothing(t, 1_000_000)
 }
 
-func TestFullSearchConfirmsWhatIsExpected(t *testing.T) { confirm(t, boundaries(), 40) }
+func TestFullSearchConfirmsWhatIsExpected(t *testing.T) {
+	assertExpectedOutcomes(t, boundaryCells(), 40)
+}

@@ -12,8 +12,8 @@ func runText(t *testing.T, text string) (Outcome, string) {
 	t.Helper()
 	plan, err := ParsePlan(text)
 	must(t, err)
-	s := scheme(t, plan.Scheme)
-	return Run(s, plan, nil), tell(Cell{Scheme: s}, plan)
+	s := schemeNamed(t, plan.Scheme)
+	return Run(s, plan, nil), describeRun(Cell{Scheme: s}, plan)
 }
 
 func TestRunJudgesAFaultOfAnyLength(t *testing.T) {
@@ -71,14 +71,14 @@ func TestRunBlamesALockThatWaitsForAMinority(t *testing.T) {
 	}
 }
 
-func TestPlayIsInconclusiveIfTheScriptLeavesAWriteOnItsWay(t *testing.T) {
+func TestPlayIsInconclusiveIfTheScriptLeavesAWriteInFlight(t *testing.T) {
 	scenario := chaos.Scenario{TTL: TTL, Play: func(s *chaos.Script) {
 		one := s.Client(1)
 		one.Acquire()
 		one.Read()
 		one.SendWrite()
 	}}
-	if h, v, err := Play(scenario, scheme(t, "redlock"), chaos.NoGuard, nil); v.Outcome != chaos.Inconclusive {
+	if h, v, err := Play(scenario, schemeNamed(t, "redlock"), chaos.NoGuard, nil); v.Outcome != chaos.Inconclusive {
 		t.Errorf("%s, %v:\n%s", v.Outcome, err, h)
 	}
 }

@@ -28,7 +28,7 @@ func TestPlayReportsNoWrongOutcomeBecauseAClientIsSlow(t *testing.T) {
 			for _, guard := range scenario.Guards(name) {
 				t.Run(fmt.Sprintf("%s/%s/%s", scenario.Name, name, guard), func(t *testing.T) {
 					for _, by := range slowdowns {
-						slowDownEachCall(t, &r, scenario, scheme(t, name), guard, by)
+						slowDownEachCall(t, &r, scenario, schemeNamed(t, name), guard, by)
 					}
 				})
 			}

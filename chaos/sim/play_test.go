@@ -29,7 +29,7 @@ func TestPlayReportsNoBreakBecauseAFaultIsSlow(t *testing.T) {
 				continue
 			}
 			for _, takes := range []time.Duration{scenario.TTL / 3, scenario.TTL * 9 / 10, scenario.TTL * 3 / 2} {
-				b := r.newBackend(scenario, scheme(t, name), chaos.NoGuard)
+				b := r.newBackend(scenario, schemeNamed(t, name), chaos.NoGuard)
 				h, v, _ := b.play(slowBackend{b, takes}, nil)
 				missed := scenario.Name == "leader-killed" && takes > scenario.TTL
 				if v.Outcome == chaos.Breaks || missed && v.Outcome != chaos.Inconclusive {

@@ -12,10 +12,10 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) { leaveNothingBehind(t, 4_000) }
+func TestSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) { assertSchedulesLeakNothing(t, 4_000) }
 
-// leaveNothingBehind plays schedules of every scheme and fault. The heap must not grow after the first tenth.
-func leaveNothingBehind(t *testing.T, schedules int) {
+// assertSchedulesLeakNothing plays schedules of every scheme and fault. The heap must not grow after the first tenth.
+func assertSchedulesLeakNothing(t *testing.T, schedules int) {
 	t.Helper()
 	before := runtime.NumGoroutine()
 	cells := Cells(schemes.All(), Faults(), []chaos.Guard{chaos.GuardReadsWrites}, "")
@@ -34,9 +34,9 @@ func leaveNothingBehind(t *testing.T, schedules int) {
 		group.Wait()
 	}
 	play(0, schedules/10)
-	early := heap()
+	early := liveHeapBytes()
 	play(schedules/10, schedules)
-	late := heap()
+	late := liveHeapBytes()
 	t.Logf("%d schedules: the heap has %d kB after a tenth of them, %d kB in the end", schedules, early>>10, late>>10)
 	// A queue or a pool that grew with the schedules would be many times as large.
 	if late > 2*early+1<<20 {
@@ -48,8 +48,8 @@ func leaveNothingBehind(t *testing.T, schedules int) {
 	testenv.NoMoreGoroutines(t, before)
 }
 
-// heap returns the size of all reachable objects.
-func heap() uint64 {
+// liveHeapBytes returns the size of all reachable objects.
+func liveHeapBytes() uint64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

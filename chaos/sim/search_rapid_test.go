@@ -51,7 +51,7 @@ func plans(s chaos.Scheme, guard chaos.Guard) *rapid.Generator[Plan] {
 // Tokens must also be unique and ordered, and no client may get the lock after its validity has ended by its own clock. The amounts are
 // positive, so no clock of a client goes back: see lostMemoryAndClock.
 func TestReadWriteGuardHoldsUnderAnyFaults(t *testing.T) {
-	s := scheme(t, "redlock")
+	s := schemeNamed(t, "redlock")
 	var r Runner
 	defer r.Close()
 	rapid.Check(t, func(t *rapid.T) {
@@ -67,14 +67,14 @@ func TestReadWriteGuardHoldsUnderAnyFaults(t *testing.T) {
 // Only the full test shortens each break, because that takes most of the time.
 func TestSearchConfirmsWhatIsExpected(t *testing.T) {
 	var others []Cell
-	for _, c := range boundaries() {
+	for _, c := range boundaryCells() {
 		if c.Expected != chaos.Breaks {
 			others = append(others, c)
 		} else if !breaksWithin(c, 4000) {
 			t.Errorf("%s/%s/%s does not break", c.Scheme.Name, c.Fault.Name, c.Guard)
 		}
 	}
-	confirm(t, others, 12)
+	assertExpectedOutcomes(t, others, 12)
 }
 
 // breaksWithin reports whether one of the first schedules of a cell breaks.
@@ -89,22 +89,22 @@ func breaksWithin(c Cell, schedules uint64) bool {
 	return false
 }
 
-// confirm searches the cells, and wants the expected outcome of each.
-func confirm(t *testing.T, cells []Cell, schedules int) {
+// assertExpectedOutcomes searches the cells, and wants the expected outcome of each.
+func assertExpectedOutcomes(t *testing.T, cells []Cell, schedules int) {
 	for c, f := range SearchAll(t.Context(), cells, Budget{Schedules: schedules}, new(Progress)) {
 		name := fmt.Sprintf("%s/%s/%s", c.Scheme.Name, c.Fault.Name, c.Guard)
 		switch {
 		case f.Outcome() == c.Expected:
 		case f.Worst != nil:
-			t.Errorf("%s breaks:\n%s", name, tell(c, *f.Worst))
+			t.Errorf("%s breaks:\n%s", name, describeRun(c, *f.Worst))
 		default:
 			t.Errorf("%s %s after %d schedules, want %s", name, f.Outcome(), f.Runs, c.Expected)
 		}
 	}
 }
 
-// boundaries returns, for each scheme and fault, the last cell that breaks and the first that holds, in the order of the guards.
-func boundaries() (cells []Cell) {
+// boundaryCells returns, for each scheme and fault, the last cell that breaks and the first that holds, in the order of the guards.
+func boundaryCells() (cells []Cell) {
 	all := Cells(schemes.All(), Faults(), chaos.Guards(), "")
 	for i, c := range all {
 		first, last := c.Guard == chaos.Guards()[0], i+1 == len(all) || all[i+1].Guard == chaos.Guards()[0]

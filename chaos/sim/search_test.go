@@ -14,7 +14,7 @@ import (
 
 var must = testenv.NoError
 
-func scheme(t testing.TB, name string) chaos.Scheme {
+func schemeNamed(t testing.TB, name string) chaos.Scheme {
 	t.Helper()
 	s, err := schemes.ByName(name)
 	must(t, err)
@@ -55,8 +55,8 @@ func TestRunnerGivesTheSameHistoryWhenReused(t *testing.T) {
 	defer r.Close()
 	for _, f := range Faults() {
 		for seed := range uint64(20) {
-			plan := Cell{Scheme: scheme(t, "redlock"), Fault: f, Guard: chaos.GuardReadsWrites}.Draw(seed)
-			if used, fresh := r.Run(scheme(t, "redlock"), plan, nil).History.String(), Run(scheme(t, "redlock"), plan, nil).History.String(); used != fresh {
+			plan := Cell{Scheme: schemeNamed(t, "redlock"), Fault: f, Guard: chaos.GuardReadsWrites}.Draw(seed)
+			if used, fresh := r.Run(schemeNamed(t, "redlock"), plan, nil).History.String(), Run(schemeNamed(t, "redlock"), plan, nil).History.String(); used != fresh {
 				t.Fatalf("%v:\n%s\nfresh:\n%s", plan, used, fresh)
 			}
 		}
@@ -111,10 +111,10 @@ func TestReadWriteGuardProtectsASharedLockIfMastersLoseData(t *testing.T) {
 	var r Runner
 	defer r.Close()
 	for _, f := range []Fault{masterAmnesia, masterPowerLoss, failover, eviction} {
-		c := Cell{Scheme: scheme(t, "redlock-shared"), Fault: f, Guard: chaos.GuardReadsWrites}
+		c := Cell{Scheme: schemeNamed(t, "redlock-shared"), Fault: f, Guard: chaos.GuardReadsWrites}
 		for seed := range uint64(200) {
 			if v := r.Run(c.Scheme, c.Draw(seed), nil).Verdict; v.Corruptions+v.Repeated+v.Deadlocks+v.Overdue > 0 {
-				t.Fatal(tell(c, c.Draw(seed)))
+				t.Fatal(describeRun(c, c.Draw(seed)))
 			}
 		}
 	}
@@ -129,7 +129,7 @@ func TestSearchFindsTheBreaksOfTheArticle(t *testing.T) {
 		{"the same, variant: a master forgets", "redlock", "master-amnesia"},
 		{"Breaking Redlock with bad timings, 2nd example: a pause while acquiring", "redlock-naive", "client-pause"},
 	} {
-		s := scheme(t, example.scheme)
+		s := schemeNamed(t, example.scheme)
 		found := Cell{Scheme: s, Fault: fault(t, example.fault), Guard: chaos.NoGuard}.Search(0, 1, 10_000)
 		if found.Worst == nil {
 			t.Errorf("%s: not found in %d schedules", example.source, found.Runs)
@@ -143,8 +143,8 @@ func TestSearchFindsTheBreaksOfTheArticle(t *testing.T) {
 	}
 }
 
-// tell returns the story of a run, with the command that repeats it.
-func tell(c Cell, plan Plan) string {
+// describeRun returns the story of a run, with the command that repeats it.
+func describeRun(c Cell, plan Plan) string {
 	var b strings.Builder
 	fmt.Fprintln(&b, plan.Replay())
 	if err := WriteStory(&b, c.Scheme, plan); err != nil {
@@ -153,8 +153,8 @@ func tell(c Cell, plan Plan) string {
 	return b.String()
 }
 
-func TestRunPlaysOneToSevenMasters(t *testing.T) {
-	five := scheme(t, "redlock")
+func TestRunSupportsOneToSevenMasters(t *testing.T) {
+	five := schemeNamed(t, "redlock")
 	for n := 1; n <= chaos.MaxMasters; n++ {
 		resized, err := five.On(n)
 		must(t, err)
@@ -177,7 +177,7 @@ func TestFitsRefusesMastersThatALockLacks(t *testing.T) {
 	for _, text := range []string{"single/3 any none counter 2x1 5", "redlock any none counter 2x1 5 1@2:cut,F"} {
 		plan, err := ParsePlan(text)
 		must(t, err)
-		if plan.Fits(scheme(t, plan.Scheme)) == nil {
+		if plan.Fits(schemeNamed(t, plan.Scheme)) == nil {
 			t.Errorf("%q fits", text)
 		}
 	}

@@ -14,7 +14,7 @@ func runPlan(t *testing.T, text string, seed uint64) Outcome {
 	plan, err := ParsePlan(text)
 	must(t, err)
 	plan.Seed = seed
-	s := scheme(t, plan.Scheme)
+	s := schemeNamed(t, plan.Scheme)
 	must(t, plan.Fits(s))
 	return Run(s, plan, nil)
 }
@@ -37,15 +37,15 @@ func TestSentinelsReplaceAMasterAfterDownAfter(t *testing.T) {
 	}
 }
 
-// groupAt returns a world in which the test is the only client of a group.
-func groupAt(t *testing.T, settings chaos.Sentinel) *World {
+// newSentinelWorld returns a world in which the test is the only client of a group.
+func newSentinelWorld(t *testing.T, settings chaos.Sentinel) *World {
 	r := new(Runner)
 	t.Cleanup(r.Close)
-	return r.world(scheme(t, "single"), Plan{Sentinel: &settings}, nil)
+	return r.world(schemeNamed(t, "single"), Plan{Sentinel: &settings}, nil)
 }
 
-func TestFailoverLosesOnlyTheWritesOfTheLag(t *testing.T) {
-	w := groupAt(t, chaos.Sentinel{Lag: 10 * time.Millisecond})
+func TestFailoverLosesOnlyTheWritesWithinTheReplicationLag(t *testing.T) {
+	w := newSentinelWorld(t, chaos.Sentinel{Lag: 10 * time.Millisecond})
 	m := w.masters[0]
 	w.kernel.after(89*time.Millisecond, nil, func() { m.do([]string{"SET", "early", "1"}) })
 	w.kernel.after(91*time.Millisecond, nil, func() { m.do([]string{"SET", "late", "1"}) })
@@ -60,7 +60,7 @@ func TestFailoverLosesOnlyTheWritesOfTheLag(t *testing.T) {
 
 func TestSentinelsKeepAMasterThatRestartsEmptyInTime(t *testing.T) {
 	for d, kept := range map[time.Duration]bool{29 * time.Second: true, 30100 * time.Millisecond: false} {
-		w := groupAt(t, chaos.Sentinel{})
+		w := newSentinelWorld(t, chaos.Sentinel{})
 		m := w.masters[0]
 		m.do([]string{"SET", "key", "1"})
 		w.kernel.after(time.Second, nil, func() { kills.apply(w, nil, m, d) })
@@ -95,7 +95,7 @@ func TestIsolateStopsOnlyTheClientsWithoutAMajority(t *testing.T) {
 	}
 }
 
-func TestParsePlanReadsTheSettingsOfSentinel(t *testing.T) {
+func TestParsePlanReadsSentinelSettings(t *testing.T) {
 	const start = "any no-guard counter 2x1 5 "
 	for _, settings := range []string{"sentinel", "sentinel down-after=1s lag=2ms wait=50ms max-lag=10s 1@1s:kill,A,1m0s"} {
 		if plan, err := ParsePlan("single " + start + settings); err != nil || plan.String() != "single "+start+settings {
@@ -111,7 +111,7 @@ func TestParsePlanReadsTheSettingsOfSentinel(t *testing.T) {
 	} {
 		plan, err := ParsePlan(text)
 		if err == nil {
-			err = plan.Fits(scheme(t, plan.Scheme))
+			err = plan.Fits(schemeNamed(t, plan.Scheme))
 		}
 		if err == nil || !strings.Contains(err.Error(), cause) {
 			t.Errorf("%s: %v", text, err)
@@ -126,7 +126,7 @@ func TestRestartedMasterRefusesWritesUntilItsReplicasHaveACopy(t *testing.T) {
 		"with data": func(_ *World, m *master) { m.restart() },
 		"and hangs": func(w *World, m *master) { m.restart(); hangs.apply(w, nil, m, time.Second) },
 	} {
-		w := groupAt(t, chaos.Sentinel{MaxLag: 10 * time.Second})
+		w := newSentinelWorld(t, chaos.Sentinel{MaxLag: 10 * time.Second})
 		m := w.masters[0]
 		fault(w, m)
 		for at, refuses := range map[time.Duration]bool{2 * time.Second: true, 4900 * time.Millisecond: true, 7100 * time.Millisecond: false} {

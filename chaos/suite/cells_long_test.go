@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestPlayAllLogsEveryPlayWithTheLogsOfTheMasters(t *testing.T) {
+func TestRunAllLogsEveryAttemptWithTheMastersLogs(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	pool := masters.NewPool(masters.Process, t.TempDir())
 	defer pool.Close()

@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestPlayWhereNeededPlaysOtherGuardsOnlyWhereALockBroke(t *testing.T) {
+func TestRunGuardsWhereNeededAddsGuardsOnlyWhereALockBroke(t *testing.T) {
 	pool := masters.NewPool(embedded.Kind, t.TempDir())
 	defer pool.Close()
 	scenario := chaos.Scenario{Name: "held", TTL: time.Minute, Play: func(s *chaos.Script) {

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestMeasureClaimsWatchesPausesButNoDiskWithStandIns(t *testing.T) {
+func TestMeasureClaimsMeasuresPausesButNotTheDiskOnMiniredis(t *testing.T) {
 	pool := masters.NewPool(embedded.Kind, t.TempDir())
 	defer pool.Close()
 	var r report.Results

@@ -76,7 +76,7 @@ func TestJoinAddsOnlyGuardsThatALockCanUse(t *testing.T) {
 	}
 }
 
-func TestJoinLetsOtherSystemsPlayTheScenarioThatBeatsACheckOfWrites(t *testing.T) {
+func TestJoinAddsOtherSystemsToTheScenarioThatDefeatsWriteOnlyFencing(t *testing.T) {
 	s, err := scenarios.ByName("gc-pause-before-write-of-2")
 	testenv.NoError(t, err)
 	etcd := externalLock{Scheme: chaos.Scheme{Name: "etcd"}, like: onFiveMasters, clusters: new(cluster.Pool), tokens: true}

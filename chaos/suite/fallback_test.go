@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 )
 
-func TestPoolForTakesStandInsIfOneOfTwoFeaturesNeedsThem(t *testing.T) {
+func TestPoolForUsesMiniredisIfEitherFeatureNeedsIt(t *testing.T) {
 	own, other, standIns := masters.NewPool(masters.Process, ""), masters.NewPool(masters.Process, ""), masters.NewPool(embedded.Kind, "")
 	run := live.Run{Scenario: chaos.Scenario{StepsMasterClock: true, NeedsReplica: true}}
 	for i, c := range []struct{ clock, replica, want *masters.Pool }{

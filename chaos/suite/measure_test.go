@@ -39,7 +39,7 @@ func TestMeasureReturnsAllMeasurements(t *testing.T) {
 	}
 }
 
-func TestMeasureGoesOnIfALockProgramFails(t *testing.T) {
+func TestMeasureContinuesIfALockProgramFails(t *testing.T) {
 	pool := masters.NewPool(embedded.Kind, t.TempDir())
 	defer pool.Close()
 	broken := live.Run{Pool: pool, Scheme: chaos.Scheme{Name: "mine", Program: "false", Masters: 1}}

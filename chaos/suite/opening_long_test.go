@@ -20,7 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestPreparePlaysKleppmannsPauseOnce(t *testing.T) {
+func TestPrepareRunsKleppmannsPauseOnce(t *testing.T) {
 	ctx := testenv.Bounded(t)
 	pool := masters.NewPool(embedded.Kind, t.TempDir())
 	defer pool.Close()

@@ -27,7 +27,7 @@ func TestOnlyACompleteRunShowsTheTableFirst(t *testing.T) {
 	}
 }
 
-func TestOpeningPlaysOnlyWhatIsSelected(t *testing.T) {
+func TestOpeningRunsOnlyIfItsCellsAreSelected(t *testing.T) {
 	for _, test := range []struct {
 		options Options
 		given   int

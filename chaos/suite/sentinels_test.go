@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestSentinelTimesEndWithTheRun(t *testing.T) {
+func TestSentinelTimesStopRemovesTheServers(t *testing.T) {
 	testenv.RedisServer(t)
 	dir := t.TempDir()
 	pool := masters.NewPool(masters.ProcessForBenchmarks, dir)

@@ -68,7 +68,7 @@ func TestWithDownDistinguishesUnavailableFromUnmeasured(t *testing.T) {
 	}
 }
 
-func TestOmitsDetection(t *testing.T) {
+func TestOmitsDetectionRecognizesUnmarkedResultsOfOneMaster(t *testing.T) {
 	oneMaster, fiveMasters := make([]Availability, 2), make([]Availability, 4)
 	for name, test := range map[string]struct {
 		measures Measures

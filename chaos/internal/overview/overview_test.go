@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestScenariosPlayEveryCell(t *testing.T) {
+func TestScenariosCoverEveryCellOfTheOverview(t *testing.T) {
 	for _, row := range overview.Rows() {
 		scenario, err := scenarios.ByName(row.Scenario)
 		testenv.NoError(t, err)

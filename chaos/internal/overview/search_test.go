@@ -53,9 +53,9 @@ func noPartition(p sim.Plan, _ chaos.History) bool {
 	return !slices.ContainsFunc(p.Faults, func(i sim.Injection) bool { return i.Fault == "cut" })
 }
 
-// damage returns the first plan that damages the data, or that gives the guard a wrong token. It
+// findCorruption returns the first plan that damages the data, or that gives the guard a wrong token. It
 // returns "" if the plans of that many seeds do neither.
-func (s search) damage(t *testing.T, lock string, guard chaos.Guard, seeds uint64) string {
+func (s search) findCorruption(t *testing.T, lock string, guard chaos.Guard, seeds uint64) string {
 	scheme, err := schemes.ByName(lock)
 	testenv.NoError(t, err)
 	var runner sim.Runner
@@ -84,7 +84,7 @@ func (s search) damage(t *testing.T, lock string, guard chaos.Guard, seeds uint6
 	return ""
 }
 
-func scriptDamages(t *testing.T, name, lock string, guard chaos.Guard) bool {
+func scriptCorrupts(t *testing.T, name, lock string, guard chaos.Guard) bool {
 	scenario, err := scenarios.ByName(name)
 	testenv.NoError(t, err)
 	scheme, err := schemes.ByName(lock)
@@ -103,35 +103,35 @@ func TestSearchAgreesWithEveryCell(t *testing.T) {
 		for _, lock := range []string{"redlock-one", "redlock"} {
 			for _, guard := range chaos.Guards() {
 				if overview.Has(row.Scenario, lock, guard) {
-					t.Run(row.Scenario+"/"+lock+"/"+string(guard), func(t *testing.T) { searchAgrees(t, row.Scenario, lock, guard) })
+					t.Run(row.Scenario+"/"+lock+"/"+string(guard), func(t *testing.T) { assertSearchAgrees(t, row.Scenario, lock, guard) })
 				}
 			}
 		}
 	}
 }
 
-func searchAgrees(t *testing.T, scenario, lock string, guard chaos.Guard) {
+func assertSearchAgrees(t *testing.T, scenario, lock string, guard chaos.Guard) {
 	search, seeds := searches[scenario], uint64(safeSeeds)
 	if guard == chaos.GuardCAS {
 		seeds /= 10 // it does not depend on the lock, and has a property of its own
 	}
-	if scriptDamages(t, scenario, lock, guard) {
+	if scriptCorrupts(t, scenario, lock, guard) {
 		search.onlyLostUpdates = true
-		if search.damage(t, lock, guard, untilFound) == "" {
+		if search.findCorruption(t, lock, guard, untilFound) == "" {
 			t.Error("the script loses an update, but the search loses none")
 		}
-	} else if plan := search.damage(t, lock, guard, seeds); plan != "" {
+	} else if plan := search.findCorruption(t, lock, guard, seeds); plan != "" {
 		t.Errorf("the cell says safe, but the data takes damage in make replay PLAN='%s'", plan)
 	}
 }
 
 // crash-alone lets the holder get all five masters. A row with that script would call an empty restart harmless.
-func TestSearchRefutesAScriptThatPlaysAHarmlessTiming(t *testing.T) {
+func TestSearchRefutesAScriptWithAHarmlessTiming(t *testing.T) {
 	race := search{faults: []string{"master-amnesia"}, counts: noPartition}
-	if scriptDamages(t, "crash-alone", "redlock", chaos.NoGuard) {
+	if scriptCorrupts(t, "crash-alone", "redlock", chaos.NoGuard) {
 		t.Error("the script does damage")
 	}
-	if race.damage(t, "redlock", chaos.NoGuard, untilFound) == "" {
+	if race.findCorruption(t, "redlock", chaos.NoGuard, untilFound) == "" {
 		t.Error("the search finds no damage without a partition")
 	}
 }
@@ -139,7 +139,7 @@ func TestSearchRefutesAScriptThatPlaysAHarmlessTiming(t *testing.T) {
 func TestFailoverLosesLocksButARestartWithFsyncDoesNot(t *testing.T) {
 	for _, lock := range []string{"redlock-one", "redlock"} {
 		for fault, want := range map[string]bool{"failover": true, "master-restart": false} {
-			if plan := (search{faults: []string{fault}}).damage(t, lock, chaos.NoGuard, safeSeeds); (plan != "") != want {
+			if plan := (search{faults: []string{fault}}).findCorruption(t, lock, chaos.NoGuard, safeSeeds); (plan != "") != want {
 				t.Errorf("%s, %s: the plan with damage is %q", lock, fault, plan)
 			}
 		}
