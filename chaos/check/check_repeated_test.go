@@ -3,6 +3,7 @@ package check
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -10,28 +11,36 @@ import (
 
 func TestJudgeFindsARepeatedValueExactlyWhenAnUpdateIsLost(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		h, _ := drawHistory(t)
-		v := Judge(h, Criteria{Guard: chaos.NoGuard, Reached: true})
-		if (v.LostUpdates > 0) != (v.Repeated > 0) {
-			t.Fatalf("%d lost updates, %d values written twice: %v", v.LostUpdates, v.Repeated, h)
+		history, _ := drawHistory(t)
+
+		verdict := Judge(history, Criteria{Guard: chaos.NoGuard, Reached: true})
+
+		if verdict.LostUpdates > 0 {
+			require.Positive(t, verdict.Repeated, "history:\n%v", history)
+		} else {
+			require.Zero(t, verdict.Repeated, "history:\n%v", history)
 		}
 	})
 }
 
-// drawHistory returns the history of a register without a guard, with random reads and writes.
-func drawHistory(t *rapid.T) (h chaos.History, initial int) {
-	w := rapid.SampledFrom(chaos.Workloads()).Draw(t, "workload")
-	initial = w.Initial(5)
-	r := chaos.NewRegister(chaos.NewMemory(chaos.NoGuard, initial), func(e chaos.Event) { h = append(h, e) })
-	seen := map[string]chaos.Snapshot{}
+// drawHistory generates the history of three clients that read and write an unguarded register in
+// random order. It also returns the register's initial value.
+func drawHistory(t *rapid.T) (history chaos.History, initial int) {
+	const itemsInStock = 5
+	workload := rapid.SampledFrom(chaos.Workloads()).Draw(t, "workload")
+	initial = workload.Initial(itemsInStock)
+	record := func(e chaos.Event) { history = append(history, e) }
+	register := chaos.NewRegister(chaos.NewMemory(chaos.NoGuard, initial), record)
+
+	lastSeen := map[string]chaos.Snapshot{} // by client
 	for range rapid.IntRange(1, 20).Draw(t, "operations") {
 		client := rapid.SampledFrom([]string{"1", "2", "3"}).Draw(t, "client")
-		base, known := seen[client]
-		if !known || rapid.Bool().Draw(t, "read") {
-			seen[client], _ = r.Read(client, 0)
-		} else if next, more := w.Next(base.Value); more {
-			seen[client], _ = r.Write(client, 0, base, next)
+		base, hasRead := lastSeen[client]
+		if !hasRead || rapid.Bool().Draw(t, "read") {
+			lastSeen[client], _ = register.Read(client, 0)
+		} else if next, more := workload.Next(base.Value); more {
+			lastSeen[client], _ = register.Write(client, 0, base, next)
 		}
 	}
-	return h, initial
+	return history, initial
 }

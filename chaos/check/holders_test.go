@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
 )
@@ -14,35 +16,58 @@ func TestJudgeKnowsWhichGrantsMayShareALock(t *testing.T) {
 	slot := func(slot int16, token int64) chaos.Event {
 		return chaos.Event{Token: token, Share: chaos.Share{Limit: 2, Slot: slot}}
 	}
-	counted := slot(chaos.NoSlot, 0)
-	for name, test := range map[string]struct {
-		grants                chaos.History
-		overlaps, tokenFaults int
+	counted := slot(chaos.NoSlot, 0) // from a semaphore that only counts its holders
+
+	tests := []struct {
+		name            string
+		grants          chaos.History // each to another client, and never released
+		wantOverlaps    int
+		wantTokenFaults int
 	}{
-		"a full semaphore":            {chaos.History{counted, counted}, 0, 0},
-		"one holder too many":         {chaos.History{counted, counted, counted}, 1, 0},
-		"two slots":                   {chaos.History{slot(0, 5), slot(1, 4)}, 0, 0},
-		"two slots with one token":    {chaos.History{slot(0, 5), slot(1, 5)}, 0, 0},
-		"one slot, a smaller token":   {chaos.History{slot(1, 5), slot(1, 4)}, 1, 1},
-		"three writers":               {chaos.History{writer(1), writer(2), writer(3)}, 3, 0},
-		"readers":                     {chaos.History{reader(5), reader(5)}, 0, 0},
-		"readers with two tokens":     {chaos.History{reader(5), reader(6)}, 1, 0},
-		"a reader repeats the writer": {chaos.History{writer(5), reader(5)}, 1, 1},
-		"a writer repeats the reader": {chaos.History{reader(5), writer(5)}, 1, 1},
-	} {
-		var h chaos.History
-		for i, e := range test.grants {
-			e.Actor, e.Kind = strconv.Itoa(i+1), chaos.Acquired
-			h = append(h, chaos.Event{Actor: e.Actor, Kind: chaos.Asked}, e)
-		}
-		if v := check.Judge(h, check.Criteria{}); v.Overlaps != test.overlaps || v.TokenFaults != test.tokenFaults {
-			t.Errorf("%s: %+v", name, v)
-		}
+		{name: "a full semaphore", grants: chaos.History{counted, counted}},
+		{name: "one holder too many", grants: chaos.History{counted, counted, counted}, wantOverlaps: 1},
+		{name: "two slots", grants: chaos.History{slot(0, 5), slot(1, 4)}},
+		{name: "two slots with one token", grants: chaos.History{slot(0, 5), slot(1, 5)}},
+		{
+			name:            "one slot, a smaller token",
+			grants:          chaos.History{slot(1, 5), slot(1, 4)},
+			wantOverlaps:    1,
+			wantTokenFaults: 1,
+		},
+		{name: "three writers", grants: chaos.History{writer(1), writer(2), writer(3)}, wantOverlaps: 3},
+		{name: "readers", grants: chaos.History{reader(5), reader(5)}},
+		{name: "readers with two tokens", grants: chaos.History{reader(5), reader(6)}, wantOverlaps: 1},
+		{
+			name:            "a reader repeats the writer",
+			grants:          chaos.History{writer(5), reader(5)},
+			wantOverlaps:    1,
+			wantTokenFaults: 1,
+		},
+		{
+			name:            "a writer repeats the reader",
+			grants:          chaos.History{reader(5), writer(5)},
+			wantOverlaps:    1,
+			wantTokenFaults: 1,
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			var history chaos.History
+			for i, grant := range tt.grants {
+				grant.Actor, grant.Kind = strconv.Itoa(i+1), chaos.Acquired
+				history = append(history, chaos.Event{Actor: grant.Actor, Kind: chaos.Asked}, grant)
+			}
+
+			verdict := check.Judge(history, check.Criteria{})
+
+			assert.Equal(t, tt.wantOverlaps, verdict.Overlaps, "overlaps")
+			assert.Equal(t, tt.wantTokenFaults, verdict.TokenFaults, "token faults")
+		})
 	}
 }
 
 func TestMostHoldersReturnsThePeak(t *testing.T) {
-	h := chaos.History{
+	history := chaos.History{
 		{Actor: "1", Kind: chaos.Acquired},
 		{Actor: "1", Kind: chaos.Began}, // a paused client is still in the critical section
 		{Actor: "1", Kind: chaos.Expired},
@@ -51,7 +76,6 @@ func TestMostHoldersReturnsThePeak(t *testing.T) {
 		{Actor: "2", Kind: chaos.Left},
 		{Actor: "3", Kind: chaos.Acquired},
 	}
-	if got := check.MostHolders(h); got != 2 {
-		t.Errorf("MostHolders = %d, want 2", got)
-	}
+
+	assert.Equal(t, 2, check.MostHolders(history))
 }

@@ -3,6 +3,8 @@ package check
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -12,87 +14,115 @@ import (
 func TestStreamingVerdictAgreesWithJudge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		guard := rapid.SampledFrom(chaos.Guards()).Draw(t, "guard")
-		var h chaos.History
-		var r StreamingVerdict
-		register := chaos.NewRegister(chaos.NewMemory(guard, 0), func(e chaos.Event) {
-			h = append(h, e)
-			r.Add(e, guard)
-		})
-		type visit struct {
-			token redlock.Token
-			found chaos.Snapshot
-		}
-		inside := map[string]visit{}
-		for token := range rapid.IntRange(1, 30).Draw(t, "operations") {
-			client := rapid.SampledFrom([]string{"1", "2", "3"}).Draw(t, "client")
-			if v, in := inside[client]; in {
-				register.Write(client, v.token, v.found, v.found.Value+1)
-				delete(inside, client)
-			} else if found, err := register.Read(client, redlock.Token(token+1)); err == nil {
-				inside[client] = visit{redlock.Token(token + 1), found}
-			}
-		}
-		v := Judge(h, Criteria{Guard: guard, Reached: true})
-		r.Outcome = v.Outcome
-		if r.Verdict != v || r.Shared != 0 || (r.Damage() > 0) != (v.Outcome == chaos.Breaks) {
-			t.Fatalf("%+v, want %+v: %v", r, v, h)
+		history := drawIncrements(t, guard)
+		want := Judge(history, Criteria{Guard: guard, Reached: true})
+
+		got := stream(history, guard)
+
+		got.Outcome = want.Outcome // a streaming verdict has no outcome
+		require.Equal(t, want, got.Verdict, "history:\n%v", history)
+		require.Zero(t, got.Shared, "history:\n%v", history)
+		if want.Outcome == chaos.Breaks {
+			require.Positive(t, got.Damage(), "history:\n%v", history)
+		} else {
+			require.Zero(t, got.Damage(), "history:\n%v", history)
 		}
 	})
 }
 
+// stream adds each event to a new StreamingVerdict.
+func stream(history chaos.History, guard chaos.Guard) (verdict StreamingVerdict) {
+	for _, e := range history {
+		verdict.Add(e, guard)
+	}
+	return verdict
+}
+
+// drawIncrements generates the history of three clients that increment a register. Their reads and
+// writes interleave at random, and each read has a new, larger token.
+func drawIncrements(t *rapid.T, guard chaos.Guard) (history chaos.History) {
+	register := chaos.NewRegister(chaos.NewMemory(guard, 0), func(e chaos.Event) { history = append(history, e) })
+	type increment struct {
+		token redlock.Token
+		base  chaos.Snapshot
+	}
+	pending := map[string]increment{} // by client
+
+	for i := range rapid.IntRange(1, 30).Draw(t, "operations") {
+		client := rapid.SampledFrom([]string{"1", "2", "3"}).Draw(t, "client")
+		if inc, hasRead := pending[client]; hasRead {
+			register.Write(client, inc.token, inc.base, inc.base.Value+1)
+			delete(pending, client)
+			continue
+		}
+		token := redlock.Token(i + 1)
+		base, err := register.Read(client, token)
+		if err == nil {
+			pending[client] = increment{token: token, base: base}
+		}
+	}
+	return history
+}
+
 func TestStreamingVerdictCountsSharedTokens(t *testing.T) {
-	var r StreamingVerdict
-	for _, e := range []chaos.Event{
+	history := chaos.History{
 		{Actor: "1", Kind: chaos.Read, Token: 7},
 		{Actor: "2", Kind: chaos.Read, Token: 7},
 		{Actor: "3", Kind: chaos.Read, Token: 8},
-	} {
-		r.Add(e, chaos.GuardReadsWrites)
 	}
-	if r.Shared != 1 || r.Damage() != 1 {
-		t.Errorf("%+v", r)
-	}
+
+	verdict := stream(history, chaos.GuardReadsWrites)
+
+	assert.Equal(t, 1, verdict.Shared)
+	assert.Equal(t, 1, verdict.Damage())
 }
 
 func TestStreamingVerdictCountsDamage(t *testing.T) {
 	read := func(token redlock.Token) chaos.Event { return chaos.Event{Kind: chaos.Read, Token: token} }
 	wrote := chaos.Event{Kind: chaos.Wrote, Value: 1}
 	lost := chaos.Event{Kind: chaos.Wrote, Value: 1, Lost: true}
-	for name, test := range map[string]struct {
+
+	tests := []struct {
+		name    string
 		history chaos.History
 		guard   chaos.Guard
 		want    int
 	}{
-		"a shared token, reads not guarded": {chaos.History{read(7), read(7)}, chaos.GuardWrites, 0},
-		"reads without tokens":              {chaos.History{read(0), read(0)}, chaos.GuardReadsWrites, 0},
-		"a lost update":                     {chaos.History{lost}, chaos.NoGuard, 1},
-		"a repeated value":                  {chaos.History{wrote, wrote}, chaos.NoGuard, 1},
-		"a write that is both":              {chaos.History{wrote, lost}, chaos.NoGuard, 1},
-		"a client gives up":                 {chaos.History{{Kind: chaos.GaveUp}}, chaos.NoGuard, 1},
-	} {
-		var v StreamingVerdict
-		for _, e := range test.history {
-			v.Add(e, test.guard)
-		}
-		if got := v.Damage(); got != test.want {
-			t.Errorf("%s: Damage = %d, want %d", name, got, test.want)
-		}
+		{
+			name:    "a shared token, reads not guarded",
+			history: chaos.History{read(7), read(7)},
+			guard:   chaos.GuardWrites,
+			want:    0,
+		},
+		{name: "reads without tokens", history: chaos.History{read(0), read(0)}, guard: chaos.GuardReadsWrites, want: 0},
+		{name: "a lost update", history: chaos.History{lost}, guard: chaos.NoGuard, want: 1},
+		{name: "a repeated value", history: chaos.History{wrote, wrote}, guard: chaos.NoGuard, want: 1},
+		{name: "a write that is both", history: chaos.History{wrote, lost}, guard: chaos.NoGuard, want: 1},
+		{name: "a client gives up", history: chaos.History{{Kind: chaos.GaveUp}}, guard: chaos.NoGuard, want: 1},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			verdict := stream(tt.history, tt.guard)
+
+			assert.Equal(t, tt.want, verdict.Damage())
+		})
 	}
 }
 
 func TestStreamingVerdictCountsOperations(t *testing.T) {
-	var v StreamingVerdict
-	for _, e := range []chaos.Event{
+	history := chaos.History{
 		{Kind: chaos.Read, Token: 8},
 		{Kind: chaos.Read, Token: 7},
 		{Kind: chaos.Wrote, Token: 8, Value: 1},
 		{Kind: chaos.Refused, Op: chaos.Read, Token: 9},
 		{Kind: chaos.Refused, Op: chaos.Read},
 		{Kind: chaos.Refused, Op: chaos.Wrote},
-	} {
-		v.Add(e, chaos.GuardWrites)
 	}
-	if v.Reads != 2 || v.Writes != 1 || v.RefusedReads != 2 || v.Largest() != 8 {
-		t.Errorf("%+v, want 2 reads, 1 write, 2 refused reads and largest token 8", v)
-	}
+
+	verdict := stream(history, chaos.GuardWrites)
+
+	assert.Equal(t, 2, verdict.Reads)
+	assert.Equal(t, 1, verdict.Writes)
+	assert.Equal(t, 2, verdict.RefusedReads)
+	assert.Equal(t, redlock.Token(8), verdict.Largest(), "a refused token must not count")
 }

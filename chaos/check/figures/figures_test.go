@@ -3,93 +3,111 @@ package figures
 import (
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestSampleOfReturnsTheMedianAndHalfTheRange(t *testing.T) {
-	all := []float64{20, 10, 14, 11, 12}
-	before := slices.Clone(all)
-	if got, want := SampleOf(all), (Sample{12, 5}); got != want {
-		t.Errorf("SampleOf(%v) = %v, want %v", before, got, want)
-	}
-	if !slices.Equal(all, before) {
-		t.Errorf("the input has changed to %v", all)
-	}
-	if got := SampleOf(nil); got != (Sample{}) {
-		t.Errorf("SampleOf(nil) = %v, want zero", got)
-	}
+	values := []float64{20, 10, 14, 11, 12}
+	original := slices.Clone(values)
+
+	sample := SampleOf(values)
+
+	assert.Equal(t, Sample{Median: 12, Noise: 5}, sample)
+	assert.Equal(t, original, values, "SampleOf modified its input")
 }
 
+func TestSampleOfNoValuesIsZero(t *testing.T) {
+	assert.Zero(t, SampleOf(nil))
+}
+
+// A sample is too noisy if its noise exceeds a third of its median.
 func TestTextHidesMissingAndNoisySamples(t *testing.T) {
-	for sample, want := range map[Sample]string{{}: Unmeasured, {9, 3}: "9.0 ± 3.0 ms", {9, 3.1}: TooNoisy} {
-		if got := sample.Text(1, " ms"); got != want {
-			t.Errorf("%v: %q, want %q", sample, got, want)
-		}
-	}
+	assert.Equal(t, Unmeasured, Sample{}.Text(1, " ms"))
+	assert.Equal(t, "9.0 ± 3.0 ms", Sample{Median: 9, Noise: 3}.Text(1, " ms"))
+	assert.Equal(t, TooNoisy, Sample{Median: 9, Noise: 3.1}.Text(1, " ms"))
 }
 
 func TestOverNeedsTwoReliableSamples(t *testing.T) {
-	steady, noisy := Sample{4, 1}, Sample{4, 2}
-	for _, test := range []struct {
-		sample, base Sample
-		want         float64
+	steady, noisy := Sample{Median: 4, Noise: 1}, Sample{Median: 4, Noise: 2}
+
+	tests := []struct {
+		name   string
+		sample Sample
+		base   Sample
+		want   float64
 	}{
-		{Sample{10, 1}, steady, 2.5},
-		{noisy, steady, 0},
-		{steady, noisy, 0},
-		{Sample{}, steady, 0},
-		{steady, Sample{}, 0},
-	} {
-		if got := test.sample.Over(test.base); got != test.want {
-			t.Errorf("%v over %v = %v, want %v", test.sample, test.base, got, test.want)
-		}
+		{name: "both reliable", sample: Sample{Median: 10, Noise: 1}, base: steady, want: 2.5},
+		{name: "noisy sample", sample: noisy, base: steady, want: 0},
+		{name: "noisy base", sample: steady, base: noisy, want: 0},
+		{name: "missing sample", sample: Sample{}, base: steady, want: 0},
+		{name: "missing base", sample: steady, base: Sample{}, want: 0},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.want, tt.sample.Over(tt.base))
+		})
 	}
 }
 
+// The estimate is the added latency divided by the added round-trip time, such as (45-25) / (20-10).
 func TestRoundTripsComparesTheTwoLongestDelays(t *testing.T) {
-	short := Latency{10, Sample{25, 4}}
-	for want, latency := range map[string][]Latency{
-		Unmeasured: {short},
-		"2.0":      {short, {20, Sample{45, 1}}},
-		"3.0":      {{1, Sample{9, 0}}, short, {20, Sample{55, 1}}},
-		TooNoisy:   {short, {20, Sample{45, 4}}},
-	} {
-		if got := (Measures{Latency: latency}).RoundTrips(); got != want {
-			t.Errorf("%v: %q, want %q", latency, got, want)
-		}
+	latency := func(roundTrip, median, noise float64) Latency {
+		return Latency{RoundTripMS: roundTrip, AcquireMS: Sample{Median: median, Noise: noise}}
+	}
+	at10ms := latency(10, 25, 4)
+
+	tests := []struct {
+		name      string
+		latencies []Latency
+		want      string
+	}{
+		{name: "one delay", latencies: []Latency{at10ms}, want: Unmeasured},
+		{name: "two delays", latencies: []Latency{at10ms, latency(20, 45, 1)}, want: "2.0"},
+		{name: "three delays", latencies: []Latency{latency(1, 9, 0), at10ms, latency(20, 55, 1)}, want: "3.0"},
+		{name: "the noise adds up", latencies: []Latency{at10ms, latency(20, 45, 4)}, want: TooNoisy},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.want, Measures{Latency: tt.latencies}.RoundTrips())
+		})
 	}
 }
 
 func TestWithDownDistinguishesUnavailableFromUnmeasured(t *testing.T) {
-	m := Measures{Down: []Availability{{4, 5}, {0, 5}}}
-	for n, want := range []string{"4 of 5", "0 of 5", Unmeasured} {
-		if got := m.WithDown(n).String(); got != want {
-			t.Errorf("%d masters down: %q, want %q", n, got, want)
-		}
-	}
+	measures := Measures{Down: []Availability{{Granted: 4, Tried: 5}, {Granted: 0, Tried: 5}}}
+
+	assert.Equal(t, "4 of 5", measures.WithDown(0).String())
+	assert.Equal(t, "0 of 5", measures.WithDown(1).String())
+	assert.Equal(t, Unmeasured, measures.WithDown(2).String())
 }
 
 func TestOmitsDetectionRecognizesUnmarkedResultsOfOneMaster(t *testing.T) {
+	// Down has an entry for each number of stopped masters, from none to a majority.
 	oneMaster, fiveMasters := make([]Availability, 2), make([]Availability, 4)
-	for name, test := range map[string]struct {
+
+	tests := []struct {
+		name     string
 		measures Measures
 		want     bool
 	}{
-		"marked":                 {Measures{NoDetection: true}, true},
-		"unmarked, one master":   {Measures{FailoverMS: 5, Down: oneMaster}, true},
-		"unmarked, five masters": {Measures{FailoverMS: 5, Down: fiveMasters}, false},
-		"no failover":            {Measures{Down: oneMaster}, false},
-	} {
-		if got := test.measures.OmitsDetection(); got != test.want {
-			t.Errorf("%s: %t, want %t", name, got, test.want)
-		}
+		{name: "marked", measures: Measures{NoDetection: true}, want: true},
+		{name: "unmarked, one master", measures: Measures{FailoverMS: 5, Down: oneMaster}, want: true},
+		{name: "unmarked, five masters", measures: Measures{FailoverMS: 5, Down: fiveMasters}, want: false},
+		{name: "no failover", measures: Measures{Down: oneMaster}, want: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.want, tt.measures.OmitsDetection())
+		})
 	}
 }
 
 func TestFailoverStringReportsMissedTries(t *testing.T) {
 	const text = "2.5 s with down-after-milliseconds 1000"
-	for missed, want := range []string{text, text + " (no new master in 1 of 2 tries)"} {
-		if got := (Failover{MS: 2500, DownAfterMS: 1000, Missed: missed}).String(); got != want {
-			t.Errorf("%q, want %q", got, want)
-		}
-	}
+	firstTry := Failover{MS: 2500, DownAfterMS: 1000}
+	secondTry := Failover{MS: 2500, DownAfterMS: 1000, Missed: 1}
+
+	assert.Equal(t, text, firstTry.String())
+	assert.Equal(t, text+" (no new master in 1 of 2 tries)", secondTry.String())
 }
