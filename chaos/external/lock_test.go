@@ -5,32 +5,57 @@ package external
 import (
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// replying returns a program that gives these replies in turn.
-func replying(replies string) string {
-	return `sh -c 'for reply; do read request; echo "$reply"; done; read request' sh ` + replies
+const (
+	opened     = `{"error":null}`
+	granted    = `{"granted":true}`
+	emptyError = `{"error":""}`
+)
+
+// startReplying starts a lock program that answers each request with the next of the given replies.
+// Start itself sends the first request.
+func startReplying(t *testing.T, replies ...string) (chaos.Locker, error) {
+	command := `sh -c 'for reply; do read request; echo "$reply"; done; read request' sh`
+	for _, reply := range replies {
+		command += " '" + reply + "'"
+	}
+
+	lock, err := Start(command, Open{}, func(err error) { require.NoError(t, err, "the program failed") })
+	require.NotNil(t, lock, "the program did not start: %v", err)
+	t.Cleanup(func() { lock.(*locker).program.stdin.Close() })
+	return lock, err
+}
+
+func TestStartTreatsAnEmptyErrorAsAFailure(t *testing.T) {
+	_, err := startReplying(t, emptyError)
+
+	assert.ErrorIs(t, err, ErrProgram)
 }
 
 func TestLockCallsTreatAnEmptyErrorAsAFailure(t *testing.T) {
-	const empty = ` '{"error":""}' `
-	fail := func(err error) { t.Fatal(err) }
-	l, err := Start(replying(empty), Open{}, fail)
-	testenv.ErrorIs(t, err, ErrProgram)
-	l.(*locker).program.stdin.Close()
+	lock, err := startReplying(t,
+		opened,
+		emptyError, // Acquire
+		granted,    // Acquire
+		emptyError, // Remaining
+		emptyError, // Extend
+		emptyError, // Release
+	)
+	require.NoError(t, err)
 
-	l, err = Start(replying(`'{"error":null}'`+empty+`'{"granted":true}'`+empty+empty+empty), Open{}, fail)
-	testenv.NoError(t, err)
-	defer l.(*locker).program.stdin.Close()
-	_, err = l.Acquire(t.Context(), "")
-	testenv.ErrorIs(t, err, redlock.ErrNoQuorum)
-	hold, err := l.Acquire(t.Context(), "")
-	testenv.NoError(t, err)
-	if left := hold.Remaining(); left != 0 {
-		t.Errorf("%v remain", left)
-	}
-	testenv.ErrorContains(t, hold.Extend(t.Context()), `empty "error" field`)
-	testenv.ErrorContains(t, hold.Release(t.Context()), `empty "error" field`)
+	_, err = lock.Acquire(t.Context(), "")
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
+
+	hold, err := lock.Acquire(t.Context(), "")
+	require.NoError(t, err)
+
+	assert.Zero(t, hold.Remaining())
+	assert.ErrorContains(t, hold.Extend(t.Context()), `empty "error" field`)
+	assert.ErrorContains(t, hold.Release(t.Context()), `empty "error" field`)
 }
