@@ -6,18 +6,21 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// A script plays one timing, but a reader concludes about all. So these tests hold each cell against
-// the search, in which two or three clients race, and the fault comes at any moment.
+// A scenario's script runs only one timing, but readers apply its result to all timings. So these
+// tests compare each cell of the overview with a random search, in which two or three clients race
+// and the fault can occur at any moment.
 
-// A search has the faults of the simulation that a reader would count as the same event as a scenario.
+// A search lists the simulated faults that a reader would consider equivalent to a scenario.
 type search struct {
 	faults []string
 	counts func(sim.Plan, chaos.History) bool // nil if every run counts
@@ -25,6 +28,7 @@ type search struct {
 	onlyLostUpdates bool // a wrong token is not enough
 }
 
+// searches has the search for each scenario of the overview.
 var searches = map[string]search{
 	"gc-pause":                   {faults: []string{"client-pause"}},
 	"gc-pause-before-write-of-2": {faults: []string{"client-pause"}},
@@ -36,6 +40,7 @@ var searches = map[string]search{
 	overview.ServerDown:          {faults: []string{"master-hang", "master-restart"}},
 }
 
+// noHolderPauses selects the runs in which no client pauses while it holds the lock.
 func noHolderPauses(_ sim.Plan, h chaos.History) bool {
 	holds := map[string]bool{}
 	for _, e := range h {
@@ -49,99 +54,114 @@ func noHolderPauses(_ sim.Plan, h chaos.History) bool {
 	return true
 }
 
+// noPartition selects the runs in which every client can reach every master.
 func noPartition(p sim.Plan, _ chaos.History) bool {
 	return !slices.ContainsFunc(p.Faults, func(i sim.Injection) bool { return i.Fault == "cut" })
 }
 
-// findCorruption returns the first plan that damages the data, or that gives the guard a wrong token. It
-// returns "" if the plans of that many seeds do neither.
+// findCorruption returns the first plan that corrupts the data or gives the guard a wrong token.
+// It returns "" if it finds none within the given number of seeds.
 func (s search) findCorruption(t *testing.T, lock string, guard chaos.Guard, seeds uint64) string {
 	scheme, err := schemes.ByName(lock)
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	var runner sim.Runner
 	defer runner.Close()
+
 	reached := uint64(0)
 	for _, name := range s.faults {
 		fault, err := sim.FaultByName(name)
-		testenv.NoError(t, err)
+		require.NoError(t, err)
 		for seed := range seeds {
 			plan := sim.Cell{Scheme: scheme, Fault: fault, Guard: guard}.Draw(seed)
 			run := runner.Run(scheme, plan, nil)
 			if run.Verdict.Outcome == chaos.Inconclusive || s.counts != nil && !s.counts(plan, run.History) {
 				continue
 			}
+
 			v := run.Verdict
-			anyDamage := v.Corruptions > 0 || guard.UsesTokens() && v.TokenFaults > 0
-			if v.LostUpdates > 0 || anyDamage && !s.onlyLostUpdates {
+			unsafe := v.Corruptions > 0 || guard.UsesTokens() && v.TokenFaults > 0
+			if v.LostUpdates > 0 || unsafe && !s.onlyLostUpdates {
 				return plan.String()
 			}
 			reached++
 		}
 	}
-	if reached < seeds/10 {
-		t.Fatalf("only %d runs of the faults %q show anything", reached, s.faults)
-	}
+
+	require.GreaterOrEqual(t, reached, seeds/10, "too few conclusive runs of the faults %q", s.faults)
 	return ""
 }
 
+// scriptCorrupts reports whether the named scenario corrupts the data in the simulation.
 func scriptCorrupts(t *testing.T, name, lock string, guard chaos.Guard) bool {
 	scenario, err := scenarios.ByName(name)
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	scheme, err := schemes.ByName(lock)
-	testenv.NoError(t, err)
+	require.NoError(t, err)
+
 	_, verdict, err := sim.Play(scenario, scheme, guard, nil)
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	return verdict.Corruptions > 0
 }
 
-// The numbers of seeds for each fault. A search ends at the first damage, so the larger one costs little.
-const safeSeeds, untilFound = 1000, 20000
+// These are numbers of seeds per fault.
+const (
+	safeSeeds  = 1000  // to confirm that a cell is safe
+	untilFound = 20000 // to find corruption; cheap, because the search stops at the first case
+)
 
-// These plans cannot keep a lock on all servers. TestExclusionSurvivesOneFaultyMasterOfFive in package chaos is the search for that question.
+// These plans cannot ensure that a lock is held on all masters. That case is covered by
+// TestExclusionSurvivesOneFaultyMasterOfFive in package chaos.
 func TestSearchAgreesWithEveryCell(t *testing.T) {
 	for _, row := range overview.Rows() {
 		for _, lock := range []string{"redlock-one", "redlock"} {
 			for _, guard := range chaos.Guards() {
 				if overview.Has(row.Scenario, lock, guard) {
-					t.Run(row.Scenario+"/"+lock+"/"+string(guard), func(t *testing.T) { assertSearchAgrees(t, row.Scenario, lock, guard) })
+					t.Run(row.Scenario+"/"+lock+"/"+string(guard), func(t *testing.T) {
+						assertSearchAgrees(t, row.Scenario, lock, guard)
+					})
 				}
 			}
 		}
 	}
 }
 
+// assertSearchAgrees checks that the search corrupts the data if and only if the scenario does.
 func assertSearchAgrees(t *testing.T, scenario, lock string, guard chaos.Guard) {
-	search, seeds := searches[scenario], uint64(safeSeeds)
-	if guard == chaos.GuardCAS {
-		seeds /= 10 // it does not depend on the lock, and has a property of its own
-	}
+	search := searches[scenario]
 	if scriptCorrupts(t, scenario, lock, guard) {
 		search.onlyLostUpdates = true
-		if search.findCorruption(t, lock, guard, untilFound) == "" {
-			t.Error("the script loses an update, but the search loses none")
-		}
-	} else if plan := search.findCorruption(t, lock, guard, seeds); plan != "" {
-		t.Errorf("the cell says safe, but the data takes damage in make replay PLAN='%s'", plan)
+		plan := search.findCorruption(t, lock, guard, untilFound)
+		assert.NotEmpty(t, plan, "the script loses an update, but the search loses none")
+		return
 	}
+
+	seeds := uint64(safeSeeds)
+	if guard == chaos.GuardCAS {
+		seeds /= 10 // optimistic locking does not depend on the lock, and has its own property
+	}
+	plan := search.findCorruption(t, lock, guard, seeds)
+	assert.Empty(t, plan, "the cell says safe, but this corrupts the data: make replay PLAN='%s'", plan)
 }
 
-// crash-alone lets the holder get all five masters. A row with that script would call an empty restart harmless.
+// In crash-alone, the holder locks all five masters. A row with that script would wrongly suggest
+// that a restart without data is harmless.
 func TestSearchRefutesAScriptWithAHarmlessTiming(t *testing.T) {
 	race := search{faults: []string{"master-amnesia"}, counts: noPartition}
-	if scriptCorrupts(t, "crash-alone", "redlock", chaos.NoGuard) {
-		t.Error("the script does damage")
-	}
-	if race.findCorruption(t, "redlock", chaos.NoGuard, untilFound) == "" {
-		t.Error("the search finds no damage without a partition")
-	}
+
+	plan := race.findCorruption(t, "redlock", chaos.NoGuard, untilFound)
+
+	assert.NotEmpty(t, plan, "the search must corrupt the data without a partition")
+	assert.False(t, scriptCorrupts(t, "crash-alone", "redlock", chaos.NoGuard), "the script must be harmless")
 }
 
 func TestFailoverLosesLocksButARestartWithFsyncDoesNot(t *testing.T) {
+	failover := search{faults: []string{"failover"}}
+	restart := search{faults: []string{"master-restart"}}
+
 	for _, lock := range []string{"redlock-one", "redlock"} {
-		for fault, want := range map[string]bool{"failover": true, "master-restart": false} {
-			if plan := (search{faults: []string{fault}}).findCorruption(t, lock, chaos.NoGuard, safeSeeds); (plan != "") != want {
-				t.Errorf("%s, %s: the plan with damage is %q", lock, fault, plan)
-			}
-		}
+		t.Run(lock, func(t *testing.T) {
+			assert.NotEmpty(t, failover.findCorruption(t, lock, chaos.NoGuard, safeSeeds), "after a failover")
+			assert.Empty(t, restart.findCorruption(t, lock, chaos.NoGuard, safeSeeds), "after a restart")
+		})
 	}
 }
