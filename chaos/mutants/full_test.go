@@ -9,33 +9,45 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/mutants"
 )
 
-func TestFullHuntFindsNothingInTheClient(t *testing.T) { assertHuntFindsNothing(t, buildHunt(t), 2500) }
+func TestFullHuntFindsNothingInTheClient(t *testing.T) {
+	const schedules = 2500
+	assertHuntFindsNothing(t, buildHunt(t), schedules)
+}
 
+// Each subtest runs simtest's search with one mutant, and with only the checker that must catch it.
 func TestFullEachJudgeCatchesItsMutant(t *testing.T) {
 	overlay := overlayForJudges(t)
 	overlay[simtest+"/mutant_test.go"] = switchOn("simtest")
 	binary, err := overlay.BuildTest(t.Context(), simtest, t.TempDir())
-	must(t, err)
+	require.NoError(t, err)
+
 	for _, m := range mutants.ForJudges() {
 		t.Run(m.Caught+"/"+m.Name, func(t *testing.T) {
 			t.Parallel()
-			args := []string{"-test.run", "TestSearch", "-test.failfast", "-seeds", "1500", "-survey", "-judge", "^" + m.Caught + "$"}
+			args := []string{
+				"-test.run", "TestSearch", "-test.failfast",
+				"-seeds", "1500", "-survey", "-judge", "^" + m.Caught + "$",
+			}
 			failure := m.Caught + `, seed \d+: .*`
 			// A mutant that random plans seldom reach has a fixed plan with its name.
 			plan := filepath.Join("testdata", m.Name+".yaml")
 			if _, err := os.Stat(filepath.Join(simtest, plan)); err == nil {
-				args, failure = append(args, "-plan", plan), `FALSE: .*`
+				args = append(args, "-plan", plan)
+				failure = `FALSE: .*`
 			}
 			cmd := exec.CommandContext(t.Context(), binary, args...)
-			cmd.Env, cmd.Dir = append(os.Environ(), "MUTANT="+m.Name), simtest
-			out, _ := cmd.CombinedOutput()
+			cmd.Env = append(os.Environ(), "MUTANT="+m.Name)
+			cmd.Dir = simtest
+
+			out, _ := cmd.CombinedOutput() // only the output shows which checker failed
+
 			found := regexp.MustCompile(failure).Find(out)
-			if found == nil {
-				t.Fatalf("%s: not caught\n%s", m.About, out)
-			}
+			require.NotNil(t, found, "the mutant was not caught: %s\n%s", m.About, out)
 			t.Logf("%s", found)
 		})
 	}

@@ -8,35 +8,48 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/mutants"
 )
 
 const simtest = root + "/redlock/simtest"
 
+// A judge is one of simtest's checkers. Its mutant shows that it can fail.
 func TestEachJudgeHasAMutant(t *testing.T) {
-	text, err := os.ReadFile(simtest + "/sentences_test.go")
-	must(t, err)
-	judges := regexp.MustCompile(`newJudge\("(.*?)"`).FindAllStringSubmatch(string(text), -1)
-	if len(judges) == 0 {
-		t.Fatal("no judges")
+	source, err := os.ReadFile(simtest + "/sentences_test.go")
+	require.NoError(t, err)
+	declarations := regexp.MustCompile(`newJudge\("(.*?)"`).FindAllStringSubmatch(string(source), -1)
+	require.NotEmpty(t, declarations, "found no calls of newJudge")
+
+	var covered []string
+	for _, m := range mutants.ForJudges() {
+		covered = append(covered, m.Caught)
 	}
-	all := mutants.ForJudges()
-	for _, judge := range judges {
-		if !slices.ContainsFunc(all, func(m mutants.Mutant) bool { return m.Caught == judge[1] }) {
-			t.Errorf("judges.txt has no mutant for the judge %s", judge[1])
-		}
+
+	for _, declaration := range declarations {
+		judge := declaration[1]
+		assert.Contains(t, covered, judge, "judges.txt needs a mutant for this judge")
 	}
-	overlayForJudges(t)
 }
 
+func TestMutantsForJudgesApplyToTheSource(t *testing.T) {
+	assert.NotEmpty(t, overlayForJudges(t))
+}
+
+// overlayForJudges returns the source with all mutants of judges.txt, each behind its switch. A
+// mutant that several judges share is applied only once.
 func overlayForJudges(t *testing.T) mutants.Overlay {
+	t.Helper()
 	var distinct []mutants.Mutant
 	for _, m := range mutants.ForJudges() {
 		if !slices.ContainsFunc(distinct, func(other mutants.Mutant) bool { return other.Name == m.Name }) {
 			distinct = append(distinct, m)
 		}
 	}
+
 	overlay, err := mutants.ApplySwitched(root, distinct...)
-	must(t, err)
+	require.NoError(t, err)
 	return overlay
 }

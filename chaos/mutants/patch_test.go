@@ -8,75 +8,125 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
+// A patch replaces its "-" lines with its "+" lines, like a diff.
+const maxToMin = "- max(s.ttl, ttl)\n+ min(ttl, s.ttl)"
+
+// applyToBody patches a function with the given body, and returns the patched file.
+func applyToBody(t *testing.T, body, patch string) (string, error) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "f.go")
+	require.NoError(t, os.WriteFile(path, []byte("package p\nfunc f() {"+body+"}"), 0o644))
+
+	overlay, err := Apply(filepath.Dir(path), Mutant{Name: "m", Package: ".", Patch: patch})
+	return overlay[path], err
+}
+
 func TestApplyMatchesCodeRegardlessOfNamesAndLayout(t *testing.T) {
-	const patch = "- max(s.ttl, ttl)\n+ min(ttl, s.ttl)"
-	for name, c := range map[string]struct{ code, patch, want string }{
-		"the same code":       {"max(s.ttl, ttl)", patch, "min(ttl, s.ttl)"},
-		"other names":         {"max(l.life, d)", patch, "min(d, l.life)"},
-		"another layout":      {"max(\ns.ttl, // old\nttl,\n)", patch, "min(ttl, s.ttl)"},
-		"skipped code":        {"a++; g(); b--", "x++\n...\n- y--\n+ y = x", "g(); b = a"},
-		"a name from afar":    {"a.b++ }\nfunc g() { c.d--", "- x.y++\n+ x.z++\n& x.z--", "a.d++"},
-		"other code":          {"min(s.ttl, ttl)", patch, "mutant m does not apply to .: no function contains this code"},
-		"two names for one":   {"a = b", "- x = x", "no function contains this code"},
-		"another public name": {"a.Lock()", "- a.Unlock()", "no function contains this code"},
-		"two places":          {"a++\nb++", "- a++", "add a line that makes the match unique"},
-		"an unknown name":     {"a++", "- a++\n+ a.b++", "a.b appears only in a + line"},
-		"outside the body":    {"", "- func f()", "inside the function body"},
-	} {
-		path := filepath.Join(t.TempDir(), name+".go")
-		testenv.NoError(t, os.WriteFile(path, []byte("package p\nfunc f() {"+c.code+"}"), 0o644))
-		overlay, err := Apply(filepath.Dir(path), Mutant{Name: "m", Package: ".", Patch: c.patch})
-		got := overlay[path]
-		if err != nil {
-			got = err.Error()
-		}
-		if !strings.Contains(got, c.want) {
-			t.Errorf("%s: got %q, want %q in it", name, got, c.want)
-		}
+	tests := []struct {
+		name, code, patch, want string
+	}{
+		{name: "the same code", code: "max(s.ttl, ttl)", patch: maxToMin, want: "min(ttl, s.ttl)"},
+		{name: "other names", code: "max(l.life, d)", patch: maxToMin, want: "min(d, l.life)"},
+		{name: "another layout", code: "max(\ns.ttl, // old\nttl,\n)", patch: maxToMin, want: "min(ttl, s.ttl)"},
+		{name: "dots skip code", code: "a++; g(); b--", patch: "x++\n...\n- y--\n+ y = x", want: "g(); b = a"},
+		{
+			name:  "an & line finds a name in another function",
+			code:  "a.b++ }\nfunc g() { c.d--",
+			patch: "- x.y++\n+ x.z++\n& x.z--",
+			want:  "a.d++",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			patched, err := applyToBody(t, tt.code, tt.patch)
+
+			require.NoError(t, err)
+			assert.Contains(t, patched, tt.want)
+		})
 	}
 }
 
-// Each package is rewritten as one file, with other names and line breaks. Each mutant must make the same change there.
+func TestApplyExplainsWhyAPatchDoesNotMatch(t *testing.T) {
+	const noMatch = "no function contains this code"
+	tests := []struct {
+		name, code, patch, want string
+	}{
+		{name: "other code", code: "min(s.ttl, ttl)", patch: maxToMin, want: "mutant m does not apply to .: " + noMatch},
+		{name: "two names for one", code: "a = b", patch: "- x = x", want: noMatch},
+		{name: "another exported name", code: "a.Lock()", patch: "- a.Unlock()", want: noMatch},
+		{name: "two matches", code: "a++\nb++", patch: "- a++", want: "add a line that makes the match unique"},
+		{name: "an unknown name", code: "a++", patch: "- a++\n+ a.b++", want: "a.b appears only in a + line"},
+		{name: "outside the body", code: "", patch: "- func f()", want: "inside the function body"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			_, err := applyToBody(t, tt.code, tt.patch)
+
+			assert.ErrorContains(t, err, tt.want)
+		})
+	}
+}
+
+// Each mutant must make the same change after a refactoring that moves, renames and reformats code.
 func TestApplySurvivesARewriteOfEveryPackage(t *testing.T) {
-	rewrite := func(text string) string {
-		var b strings.Builder
-		done := 0
-		for _, w := range scan(text, 0) {
-			b.WriteString(text[done:w.to])
-			if done = w.to; w.wildcard != "" {
-				b.WriteString("Renamed")
-			} else if w.text == "(" {
-				b.WriteString("\n")
-			}
-		}
-		return b.String()
-	}
-	all, root := All(), t.TempDir()
-	before, err := locate("../..", all)
-	testenv.NoError(t, err)
+	const root = "../.."
+	all := All()
+	before, err := locate(root, all)
+	require.NoError(t, err)
+
+	rewrittenRoot := t.TempDir()
+	rewritten := map[string]bool{}
 	for _, m := range all {
-		path := filepath.Join(root, m.Package, "all.go")
-		if _, err := os.Stat(path); err == nil {
-			continue
+		if !rewritten[m.Package] {
+			rewritePackage(t, filepath.Join(root, m.Package), filepath.Join(rewrittenRoot, m.Package))
+			rewritten[m.Package] = true
 		}
-		functions, err := readFunctions(filepath.Join("../..", m.Package))
-		testenv.NoError(t, err)
-		text := "package p\n"
-		for _, f := range functions {
-			text += rewrite(f.source[f.words[0].from:f.end+1]) + "\n"
-		}
-		testenv.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
-		testenv.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 	}
-	after, err := locate(root, all)
-	testenv.NoError(t, err)
-	compact := func(text string) string { return strings.Join(strings.Fields(text), "") }
+
+	after, err := locate(rewrittenRoot, all)
+
+	require.NoError(t, err)
+	withoutSpace := func(text string) string { return strings.Join(strings.Fields(text), "") }
 	for i, m := range all {
-		if got, want := after[i].body()+"}", rewrite(before[i].body()+"}"); compact(got) != compact(want) {
-			t.Errorf("%s:\n%s\nwant:\n%s", m.Name, got, want)
+		want := rewriteCode(before[i].body() + "}")
+		got := after[i].body() + "}"
+		assert.Equal(t, withoutSpace(want), withoutSpace(got), "mutant %s:\n%s\nwant:\n%s", m.Name, got, want)
+	}
+}
+
+// rewritePackage rewrites all functions of a folder into a single file in another folder.
+func rewritePackage(t *testing.T, from, to string) {
+	t.Helper()
+	functions, err := readFunctions(from)
+	require.NoError(t, err)
+
+	text := "package p\n"
+	for _, f := range functions {
+		text += rewriteCode(f.source[f.words[0].from:f.end+1]) + "\n"
+	}
+
+	require.NoError(t, os.MkdirAll(to, 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(to, "all.go"), []byte(text), 0o644))
+}
+
+// rewriteCode changes each name that a patch treats as a wildcard, and starts a new line after each
+// opening parenthesis.
+func rewriteCode(code string) string {
+	var b strings.Builder
+	copied := 0
+	for _, w := range scan(code, 0) {
+		b.WriteString(code[copied:w.to])
+		copied = w.to
+		switch {
+		case w.wildcard != "":
+			b.WriteString("Renamed")
+		case w.text == "(":
+			b.WriteString("\n")
 		}
 	}
+	return b.String()
 }

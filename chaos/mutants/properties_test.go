@@ -8,6 +8,9 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/mutants"
 )
 
@@ -29,7 +32,9 @@ func init() { active.Mutant = os.Getenv("MUTANT") }
 // case is run again. The seed is fixed so that the test has the same result every time.
 const sometimes = `package redlock
 
-import "math/rand/v2"
+import (
+	"math/rand/v2"
+)
 
 var bugChance = rand.New(rand.NewPCG(1, 1))
 
@@ -44,76 +49,117 @@ func Sometimes(wrong, right int) int {
 // A guard can mask a bug in the lock, so the properties must catch exclusion bugs without a guard,
 // and token bugs with one.
 func TestPropertiesFailForAWrongLock(t *testing.T) {
-	const harness = root + "/chaos"
-	twoVotes := mutants.Mutant{Name: "two-votes", Package: "redlock", Patch: "- &r.Request, s.need,\n+ &r.Request, min(s.need, 2),"}
-	intermittent := mutants.Mutant{
-		Name:    "sometimes-two-votes",
-		Package: "redlock",
-		Patch:   "- &r.Request, s.need,\n+ &r.Request, Sometimes(min(s.need, 2), s.need),",
-	}
-	overlay, err := mutants.ApplySwitched(root, append(mutants.All(), twoVotes, intermittent)...)
-	must(t, err)
-	overlay[root+"/redlock/sometimes.go"] = sometimes
-	overlay[harness+"/mutant_test.go"] = switchOn("chaos_test")
-	binary, err := overlay.BuildTest(t.Context(), harness, t.TempDir())
-	must(t, err)
 	const (
 		leases       = "TestExclusionHoldsWhileALeaseIsValid"
 		withFencing  = "TestExclusionHoldsWithFencing"
 		withoutGuard = "TestExclusionHoldsWithinRedlocksAssumptions"
 
-		oneHolder, tokensGrow, overlongLease = "Only one client", "larger token", "No client may rely on a lease"
+		oneHolder     = "Only one client"
+		tokensGrow    = "larger token"
+		overlongLease = "No client may rely on a lease"
 
 		unshrunk = 24 // sentences for two partitions, 20 steps and two final writes
 	)
-	for _, c := range []struct {
-		mutant, property, rule string
-		maxSentences           int // of the story; 0 for a property that prints a history
+	binary := buildProperties(t)
+
+	tests := []struct {
+		mutant       string
+		property     string
+		rule         string // a regular expression for the violated rule
+		maxSentences int    // in the story, or 0 if the property prints a history instead
 	}{
-		{"half-a-quorum", leases, "majority", 3},
-		{twoVotes.Name, leases, "majority", 3},
-		{"lease-from-the-answer", leases, "elapsed time", 2},
-		{"no-validity-check", leases, "expired lease", 1},
-		{"no-drift", leases, "clock drift", 2},
-		{"token-from-the-masters-clock", withFencing, tokensGrow, 3},
-		{"token-from-the-clock", withFencing, tokensGrow, 5},
-		{"no-proposal", withFencing, tokensGrow, 7},
-		{"no-second-confirmation", withFencing, tokensGrow, 7},
-		{"blind-del", withFencing, "must keep it(?s:.*)LOST ITS KEY", 4},
-		{"guard-backwards", withFencing, "may refuse", 2},
-		{"set-without-nx", "TestExclusionSurvivesOneFaultyMasterOfFive", oneHolder, 3},
-		{"half-a-quorum", withoutGuard, oneHolder, 0},
-		{"doubled-lease", withoutGuard, oneHolder, 0},
-		{"no-drift", withoutGuard, overlongLease, 0},
-		{"set-without-nx", withoutGuard, oneHolder, 0},
-		{"fast-path-on-unequal", withoutGuard, tokensGrow, 0},
-		{"extension-of-nothing", withoutGuard, oneHolder, 0},
-		{"failed-extension-counts", withoutGuard, oneHolder, 0},
-		{"extension-adds-up", withoutGuard, oneHolder, 0},
-		{"extension-from-the-answer", withoutGuard, overlongLease, 0},
-		{"refusal-counts", withoutGuard, oneHolder, 0},
-		{intermittent.Name, leases, "majority(?s:.*)lease is still valid", unshrunk},
-		{intermittent.Name, withFencing, oneHolder + "(?s:.*)lease is still valid", unshrunk},
-		{intermittent.Name, withoutGuard, overlongLease + "(?s:.*)the lease has already expired", 0},
-	} {
-		t.Run(c.mutant+" in "+c.property, func(t *testing.T) {
+		{mutant: "half-a-quorum", property: leases, rule: "majority", maxSentences: 3},
+		{mutant: twoVotes.Name, property: leases, rule: "majority", maxSentences: 3},
+		{mutant: "lease-from-the-answer", property: leases, rule: "elapsed time", maxSentences: 2},
+		{mutant: "no-validity-check", property: leases, rule: "expired lease", maxSentences: 1},
+		{mutant: "no-drift", property: leases, rule: "clock drift", maxSentences: 2},
+		{mutant: "token-from-the-masters-clock", property: withFencing, rule: tokensGrow, maxSentences: 3},
+		{mutant: "token-from-the-clock", property: withFencing, rule: tokensGrow, maxSentences: 5},
+		{mutant: "no-proposal", property: withFencing, rule: tokensGrow, maxSentences: 7},
+		{mutant: "no-second-confirmation", property: withFencing, rule: tokensGrow, maxSentences: 7},
+		{mutant: "blind-del", property: withFencing, rule: "must keep it(?s:.*)LOST ITS KEY", maxSentences: 4},
+		{mutant: "guard-backwards", property: withFencing, rule: "may refuse", maxSentences: 2},
+		{
+			mutant:       "set-without-nx",
+			property:     "TestExclusionSurvivesOneFaultyMasterOfFive",
+			rule:         oneHolder,
+			maxSentences: 3,
+		},
+		{mutant: "half-a-quorum", property: withoutGuard, rule: oneHolder},
+		{mutant: "doubled-lease", property: withoutGuard, rule: oneHolder},
+		{mutant: "no-drift", property: withoutGuard, rule: overlongLease},
+		{mutant: "set-without-nx", property: withoutGuard, rule: oneHolder},
+		{mutant: "fast-path-on-unequal", property: withoutGuard, rule: tokensGrow},
+		{mutant: "extension-of-nothing", property: withoutGuard, rule: oneHolder},
+		{mutant: "failed-extension-counts", property: withoutGuard, rule: oneHolder},
+		{mutant: "extension-adds-up", property: withoutGuard, rule: oneHolder},
+		{mutant: "extension-from-the-answer", property: withoutGuard, rule: overlongLease},
+		{mutant: "refusal-counts", property: withoutGuard, rule: oneHolder},
+		{
+			mutant:       intermittent.Name,
+			property:     leases,
+			rule:         "majority(?s:.*)lease is still valid",
+			maxSentences: unshrunk,
+		},
+		{
+			mutant:       intermittent.Name,
+			property:     withFencing,
+			rule:         oneHolder + "(?s:.*)lease is still valid",
+			maxSentences: unshrunk,
+		},
+		{mutant: intermittent.Name, property: withoutGuard, rule: overlongLease + "(?s:.*)the lease has already expired"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.mutant+" in "+tt.property, func(t *testing.T) {
 			t.Parallel()
-			cmd := exec.CommandContext(t.Context(), binary, "-test.run", "^"+c.property+"$")
+			cmd := exec.CommandContext(t.Context(), binary, "-test.run", "^"+tt.property+"$")
 			// Scripts shrink as they do for a user, because that can change the rule and the story.
 			// Shrinking a plan is slow, and never changes the rule.
-			if c.property == withoutGuard {
+			if tt.property == withoutGuard {
 				cmd.Args = append(cmd.Args, "-rapid.shrinktime", "0")
 			}
-			cmd.Env = append(os.Environ(), "MUTANT="+c.mutant)
+			cmd.Env = append(os.Environ(), "MUTANT="+tt.mutant)
+
 			out, err := cmd.CombinedOutput()
-			namesRule := regexp.MustCompile("VIOLATED: .*" + c.rule).Match(out)
+
+			assert.Error(t, err, "the property passed:\n%s", out)
+			assert.Regexp(t, "VIOLATED: .*"+tt.rule, string(out))
 			sentences := len(sentence.FindAll(out, -1))
-			storyFits := min(1, c.maxSentences) <= sentences && sentences <= c.maxSentences
-			if err == nil || !namesRule || !storyFits {
-				t.Errorf("%v, want the rule %q and a story of at most %d sentences:\n%s", err, c.rule, c.maxSentences, out)
+			assert.LessOrEqual(t, sentences, tt.maxSentences, "the story is too long:\n%s", out)
+			if tt.maxSentences > 0 {
+				assert.Positive(t, sentences, "the story is missing:\n%s", out)
 			}
 		})
 	}
 }
 
+// These mutants accept two votes as a quorum: the first always, and the second once in 16 times.
+var (
+	twoVotes = mutants.Mutant{
+		Name:    "two-votes",
+		Package: "redlock",
+		Patch:   "- &r.Request, s.need,\n+ &r.Request, min(s.need, 2),",
+	}
+	intermittent = mutants.Mutant{
+		Name:    "sometimes-two-votes",
+		Package: "redlock",
+		Patch:   "- &r.Request, s.need,\n+ &r.Request, Sometimes(min(s.need, 2), s.need),",
+	}
+)
+
+// buildProperties compiles the tests of package chaos with all mutants, each behind its switch.
+func buildProperties(t *testing.T) string {
+	t.Helper()
+	const harness = root + "/chaos"
+	overlay, err := mutants.ApplySwitched(root, append(mutants.All(), twoVotes, intermittent)...)
+	require.NoError(t, err)
+	overlay[root+"/redlock/sometimes.go"] = sometimes
+	overlay[harness+"/mutant_test.go"] = switchOn("chaos_test")
+
+	binary, err := overlay.BuildTest(t.Context(), harness, t.TempDir())
+	require.NoError(t, err)
+	return binary
+}
+
+// sentence matches the start of each sentence in a story.
 var sentence = regexp.MustCompile(`(?m)^ +(Client|Master|The clock)`)

@@ -11,64 +11,64 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/mutants"
 	_ "github.com/quorumlock/quorumlock/chaos/sim" // so that a change of what is mutated runs the test again
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
-
-var must = testenv.NoError
 
 const root = "../.."
 
-// The hunt finds each mutant by the property that it names, and again when that schedule alone is played again. In the
-// client as it is, it finds nothing.
+// The program in ./hunt searches random schedules for a violated property. It must catch each mutant
+// with the property that the mutant names, and the seed that it reports must reproduce the finding.
 func TestHuntFindsEveryMutantAndNothingElse(t *testing.T) {
 	binary := buildHunt(t)
+
 	t.Run("no mutant", func(t *testing.T) {
 		t.Parallel()
-		assertHuntFindsNothing(t, binary, 12)
+		const schedules = 12
+		assertHuntFindsNothing(t, binary, schedules)
 	})
+
 	var mu sync.Mutex
 	caught := map[string]*finding{}
 	t.Cleanup(func() { t.Log("\n" + formatFindings(caught)) })
 	for _, m := range mutants.All() {
 		t.Run(m.Name, func(t *testing.T) {
 			t.Parallel()
-			const schedules = "4000"
-			found := hunt(t, binary, "-mutant", m.Name, "-property", m.Caught, "-schedules", schedules, "-search", m.Search)
-			if found == nil {
-				t.Fatalf("%s: not caught by %s in %s schedules of each search", m.About, m.Caught, schedules)
-			}
+
+			found := hunt(t, binary, "-mutant", m.Name, "-property", m.Caught, "-schedules", "4000", "-search", m.Search)
+			require.NotNil(t, found, "the property %s did not catch the mutant: %s", m.Caught, m.About)
 			t.Logf("%s: seed %s, plan %s: %s", m.About, found.seed, found.plan, found.what)
-			again := hunt(t, binary, "-mutant", m.Name, "-property", m.Caught, "-schedules", "1", "-search", found.search, "-seed", found.seed)
-			if again == nil || again.plan != found.plan || again.what != found.what {
-				t.Errorf("seed %s of the search %s again: %v", found.seed, found.search, again)
-			}
 			mu.Lock()
-			defer mu.Unlock()
 			caught[m.Name] = found
+			mu.Unlock()
+
+			replayed := hunt(t, binary, "-mutant", m.Name, "-property", m.Caught,
+				"-schedules", "1", "-search", found.search, "-seed", found.seed)
+			require.NotNil(t, replayed, "seed %s of the search %s does not fail again", found.seed, found.search)
+			assert.Equal(t, found.plan, replayed.plan)
+			assert.Equal(t, found.what, replayed.what)
 		})
 	}
 }
 
-// assertHuntFindsNothing plays so many schedules of each search with the client as it is.
+// assertHuntFindsNothing runs the given number of schedules per search with the unmodified client.
 func assertHuntFindsNothing(t *testing.T, binary string, schedules int) {
 	t.Helper()
-	if found := hunt(t, binary, "-schedules", strconv.Itoa(schedules)); found != nil {
-		t.Error(found)
-	}
+	assert.Nil(t, hunt(t, binary, "-schedules", strconv.Itoa(schedules)))
 }
 
 func TestMutantsHaveUniqueNames(t *testing.T) {
 	seen := map[string]bool{}
 	for _, m := range mutants.All() {
-		if seen[m.Name] {
-			t.Errorf("two mutants have the name %s", m.Name)
-		}
+		assert.NotContains(t, seen, m.Name)
 		seen[m.Name] = true
 	}
 }
 
+// formatFindings returns a table of how each mutant was caught.
 func formatFindings(caught map[string]*finding) string {
 	const row = "%-30s %-10s %9s  %s\n"
 	text := fmt.Sprintf(row, "mutant", "caught by", "schedules", "in the search")
@@ -84,29 +84,37 @@ func formatFindings(caught map[string]*finding) string {
 func buildHunt(t *testing.T) (binary string) {
 	t.Helper()
 	overlay, err := mutants.ApplySwitched(root, mutants.All()...)
-	must(t, err)
-	_, err = os.ReadDir("hunt") // so that a change there runs the test again, too
-	must(t, err)
+	require.NoError(t, err)
+	_, err = os.ReadDir("hunt") // so that a change there invalidates go test's cache
+	require.NoError(t, err)
+
 	binary, err = overlay.Build(t.Context(), "./hunt", t.TempDir())
-	must(t, err)
+	require.NoError(t, err)
 	return binary
 }
 
-// finding is the line that hunt prints.
+// A finding is the tab-separated line that hunt prints.
 type finding struct{ property, schedules, search, seed, plan, what string }
 
-// hunt runs it; it returns nil if nothing was found.
+// hunt runs the compiled program, and returns its finding, or nil if there is none.
 func hunt(t *testing.T, binary string, args ...string) *finding {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), binary, args...)
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1") // there are as many of them at once as there are processors
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1") // the parallel subtests already use every processor
 	out, err := cmd.CombinedOutput()
 	if err == nil {
 		return nil
 	}
+
 	fields := strings.Split(strings.TrimSpace(string(out)), "\t")
-	if cmd.ProcessState.ExitCode() != 1 || len(fields) != 6 {
-		t.Fatalf("%v: %v\n%s", cmd, err, out)
+	require.Equal(t, 1, cmd.ProcessState.ExitCode(), "%v: %v\n%s", cmd, err, out)
+	require.Len(t, fields, 6, "output of %v", cmd)
+	return &finding{
+		property:  fields[0],
+		schedules: fields[1],
+		search:    fields[2],
+		seed:      fields[3],
+		plan:      fields[4],
+		what:      fields[5],
 	}
-	return &finding{fields[0], fields[1], fields[2], fields[3], fields[4], fields[5]}
 }
