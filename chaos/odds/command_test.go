@@ -1,36 +1,90 @@
 package odds
 
 import (
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
+// By default, a failover takes 32 s. The command's wait must be shorter than its minimum hold,
+// which in turn must end before the job's next run.
 func TestCommandFromCronWaitsOutAFailoverOrSaysThatItCannot(t *testing.T) {
-	for _, c := range []struct {
-		address, flags string
-		warns          bool
+	tests := []struct {
+		name        string
+		address     string
+		wantFlags   string
+		wantWarning bool
 	}{
-		{"go-on=no", "--ttl 30s --min-hold 30s --skip-if-held --wait 15s", false},
-		{"go-on=failover", "--ttl 96s --min-hold 96s --skip-if-held --wait 48s", false},
-		{"go-on=failover,work=2s", "--ttl 30s --min-hold 48s --skip-if-held --wait 38s", false},
-		{"go-on=failover,work=2s,rate=30/h", "--min-hold 48s --skip-if-held --wait 38s", false},
-		{"go-on=failover,work=2s,rate=1/min,down-after=5s", "--min-hold 30s --skip-if-held --wait 15s", false},
-		{"go-on=failover,work=2s,rate=1/min", "--min-hold 30s --skip-if-held --wait 20s", true},
-		{"go-on=failover,work=2s,rate=6/min", "--min-hold 5s --skip-if-held --wait 2500ms", true},
-	} {
-		advice := Table{Numbers: mustParse(t, "preset=cron,"+c.address)}.Advice()
-		got := advice[len(advice)-1]
-		if !strings.Contains(got.Command, c.flags) || strings.Contains(got.Take, "too often to wait") != c.warns {
-			t.Errorf("%s: want %s, and warning = %v:\n%v", c.address, c.flags, c.warns, got)
-		}
+		{
+			name:      "no failover",
+			address:   "go-on=no",
+			wantFlags: "--ttl 30s --min-hold 30s --skip-if-held --wait 15s",
+		},
+		{
+			name:      "a long job",
+			address:   "go-on=failover",
+			wantFlags: "--ttl 96s --min-hold 96s --skip-if-held --wait 48s",
+		},
+		{
+			name:      "a short job",
+			address:   "go-on=failover,work=2s",
+			wantFlags: "--ttl 30s --min-hold 48s --skip-if-held --wait 38s",
+		},
+		{
+			name:      "every two minutes",
+			address:   "go-on=failover,work=2s,rate=30/h",
+			wantFlags: "--min-hold 48s --skip-if-held --wait 38s",
+		},
+		{
+			name:      "every minute with a fast failover",
+			address:   "go-on=failover,work=2s,rate=1/min,down-after=5s",
+			wantFlags: "--min-hold 30s --skip-if-held --wait 15s",
+		},
+		{
+			name:        "every minute",
+			address:     "go-on=failover,work=2s,rate=1/min",
+			wantFlags:   "--min-hold 30s --skip-if-held --wait 20s",
+			wantWarning: true,
+		},
+		{
+			name:        "every ten seconds",
+			address:     "go-on=failover,work=2s,rate=6/min",
+			wantFlags:   "--min-hold 5s --skip-if-held --wait 2500ms",
+			wantWarning: true,
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			advice := commandAdvice(t, "preset=cron,"+tt.address)
+
+			assert.Contains(t, advice.Command, tt.wantFlags)
+			assertSaysExactlyIf(t, tt.wantWarning, advice.Take, "too often to wait")
+		})
 	}
 }
 
 func TestCommandNeverRunsAJobWithoutTheLock(t *testing.T) {
-	for goOn, needs := range map[string]string{"yes": "requires three masters", "two": "requires five masters"} {
-		advice := Table{Numbers: mustParse(t, "data=no,go-on="+goOn)}.Advice()
-		if got := advice[len(advice)-1]; !strings.HasSuffix(got.Command, " -- ./job") || !strings.Contains(got.Take, needs) {
-			t.Errorf("go-on=%s: want the plain line, and %q:\n%v", goOn, needs, got)
-		}
+	tests := []struct {
+		name string
+		goOn string
+		want string
+	}{
+		{name: "one master may be down", goOn: "yes", want: "requires three masters"},
+		{name: "two masters may be down", goOn: "two", want: "requires five masters"},
 	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			advice := commandAdvice(t, "data=no,go-on="+tt.goOn)
+
+			assert.Regexp(t, ` -- \./job$`, advice.Command, "no fallback may follow the job")
+			assert.Contains(t, advice.Take, tt.want)
+		})
+	}
+}
+
+// commandAdvice returns the last part of the advice, which has the command line.
+func commandAdvice(t *testing.T, address string) Advice {
+	t.Helper()
+	advice := Table{Numbers: mustParse(t, address)}.Advice()
+	return advice[len(advice)-1]
 }

@@ -2,42 +2,81 @@
 
 package odds
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
 
 func TestFullRiskAgreesWithTheRealClientOnRandomNumbers(t *testing.T) {
 	checkEachFormula(t, 12*len(shapes), size{runs: 300, events: 25_000})
 }
 
-func TestFullRiskSaysNeverOnlyWhereNoRunBreaks(t *testing.T) { checkGuarantees(t, usualSize) }
+func TestFullRiskSaysNeverOnlyWhereNoRunBreaks(t *testing.T) {
+	checkGuarantees(t, usualSize)
+}
 
 func TestFullSimulateAgreesWithEachPreset(t *testing.T) {
 	for _, preset := range Presets() {
-		n := mustParse(t, "preset="+preset.Word)
-		checks, err := Simulate(t.Context(), n)
-		if err != nil {
-			t.Fatalf("%s: %v", preset.Word, err)
-		}
-		for _, c := range checks {
-			if !c.Agrees {
-				t.Errorf("%s: %s, %v: formula %s %%, simulated %v", preset.Word, c.Row.Name, c.Fault, c.Risk.text(100), c.DoubleRuns)
+		t.Run(preset.Word, func(t *testing.T) {
+			checks, err := Simulate(t.Context(), mustParse(t, "preset="+preset.Word))
+
+			require.NoError(t, err)
+			for _, c := range checks {
+				assert.True(t, c.Agrees, describeCheck(c))
 			}
-		}
+		})
 	}
 }
 
 func TestFullStrataMatchRunsAtRandomMoments(t *testing.T) {
-	for _, c := range []struct {
-		numbers string
+	tests := []struct {
+		name    string
+		address string
 		row     Row
 		fault   Fault
-		runs    int
+		runs    int // enough for the number of events that checkStrata requires
 	}{
-		{"lease=1s,work=300ms,rate=2.5/s,restart=10ms", MastersRow(1), Restart, 600},                 // a long queue
-		{"lease=1s,work=100ms,rate=2/s,round-trip=40ms", MastersRow(1), ClockJump, 4000},             // a slow network
-		{"lease=2s,work=20s,rate=1/min", MastersRow(1), Restart, 1500},                               // shortened jobs
-		{"lease=2s,work=1s,rate=30/min,losers=skip", MastersRow(1), Restart, 2000},                   // no queue
-		{"lease=4s,work=1s,rate=10/min,outage=6s,down-after=2s,clients=3", SentinelRow(), Cut, 1000}, // at least two jobs
-	} {
-		checkStrata(t, mustParse(t, c.numbers), c.row, c.fault, c.runs)
+		{
+			name:    "a long queue",
+			address: "lease=1s,work=300ms,rate=2.5/s,restart=10ms",
+			row:     MastersRow(1),
+			fault:   Restart,
+			runs:    600,
+		},
+		{
+			name:    "a slow network",
+			address: "lease=1s,work=100ms,rate=2/s,round-trip=40ms",
+			row:     MastersRow(1),
+			fault:   ClockJump,
+			runs:    4000,
+		},
+		{
+			name:    "shortened jobs",
+			address: "lease=2s,work=20s,rate=1/min",
+			row:     MastersRow(1),
+			fault:   Restart,
+			runs:    1500,
+		},
+		{
+			name:    "no queue",
+			address: "lease=2s,work=1s,rate=30/min,losers=skip",
+			row:     MastersRow(1),
+			fault:   Restart,
+			runs:    2000,
+		},
+		{
+			name:    "at least two jobs",
+			address: "lease=4s,work=1s,rate=10/min,outage=6s,down-after=2s,clients=3",
+			row:     SentinelRow(),
+			fault:   Cut,
+			runs:    1000,
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			checkStrata(t, mustParse(t, tt.address), tt.row, tt.fault, tt.runs)
+		})
 	}
 }

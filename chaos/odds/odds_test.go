@@ -3,60 +3,86 @@ package odds
 import (
 	"encoding/json"
 	"fmt"
-	"math"
-	"reflect"
 	"regexp"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestComputeCountsDoubleRunsOverAllNamesAndChancesForOne(t *testing.T) {
-	one, many := Compute(mustParse(t, "preset=records,names=1")).Rows[0].Cells[Restart], Compute(mustParse(t, "preset=records")).Rows[0].Cells[Restart]
-	if one.TwoHolders != many.TwoHolders || many.DoubleRuns < 5 || many.DoubleRuns > 8 { // as on a real server
-		t.Errorf("one name: %+v; 100000: %+v", one, many)
-	}
+	oneName := Compute(mustParse(t, "preset=records,names=1")).Rows[0].Cells[Restart]
+	manyNames := Compute(mustParse(t, "preset=records")).Rows[0].Cells[Restart]
+
+	assert.Equal(t, oneName.TwoHolders, manyNames.TwoHolders)
+	// With the preset's 100,000 names, a real server has 5 to 8 double runs per restart.
+	assert.GreaterOrEqual(t, manyNames.DoubleRuns, 5.0)
+	assert.LessOrEqual(t, manyNames.DoubleRuns, 8.0)
 }
 
 func TestComputeRatesARollingRestartLikeARestartOfOneRedis(t *testing.T) {
 	rows := Compute(Defaults()).Rows
-	for _, r := range rows {
-		if got, one := r.Cells[RollingRestart].DoubleRuns, rows[0].Cells[Restart].DoubleRuns; got < one/2 || got > 2*one {
-			t.Errorf("%s: %g, and one Redis %g", r.Name, got, one)
-		}
+
+	oneRedis := rows[0].Cells[Restart].DoubleRuns
+	for _, row := range rows {
+		rolling := row.Cells[RollingRestart].DoubleRuns
+		assert.GreaterOrEqual(t, rolling, oneRedis/2, row.Name)
+		assert.LessOrEqual(t, rolling, 2*oneRedis, row.Name)
 	}
 }
 
 func TestComputeIgnoresTheSeed(t *testing.T) {
-	a, b := Compute(mustParse(t, "cost=1e6")), Compute(mustParse(t, "cost=1e6,seed=8"))
-	if !reflect.DeepEqual(a.Rows, b.Rows) || !reflect.DeepEqual(a.Advice(), b.Advice()) {
-		t.Error(a.Advice(), b.Advice())
-	}
+	unseeded := Compute(mustParse(t, "cost=1e6"))
+	seeded := Compute(mustParse(t, "cost=1e6,seed=8"))
+
+	assert.Equal(t, unseeded.Rows, seeded.Rows)
+	assert.Equal(t, unseeded.Advice(), seeded.Advice())
 }
 
 func TestComputeAddsUpTheFaultsOfAYear(t *testing.T) {
-	table := Compute(mustParse(t, "masters=2,names=10,pauses-per-year=3,partition-restarts-per-year=2,rolling-restarts-per-year=12"))
-	five := table.Rows[4]
-	want := 3*4*five.Cells[Pause].DoubleRuns + 2*5*five.Cells[Partition].DoubleRuns + 12*five.Cells[RollingRestart].DoubleRuns
-	if five.Masters != 5 || math.Abs(five.PerYear.Unguarded.Value-want) > 1e-9 {
-		t.Errorf("%s: %+v, want %v", five.Name, five.PerYear, want)
-	}
-	if points := table.Series[4].Points; len(points) != 5 || points[2].Incidents != *five.PerYear || points[4].Incidents.Unguarded.Value >= want {
-		t.Errorf("%+v", points)
-	}
+	const (
+		clients, masters = 4, 5
+		rowOfFiveMasters = 4
+	)
+	n := mustParse(t, "masters=2,names=10,pauses-per-year=3,partition-restarts-per-year=2,rolling-restarts-per-year=12")
+
+	table := Compute(n)
+
+	row := table.Rows[rowOfFiveMasters]
+	require.Equal(t, masters, row.Masters)
+	want := 3*clients*row.Cells[Pause].DoubleRuns +
+		2*masters*row.Cells[Partition].DoubleRuns +
+		12*row.Cells[RollingRestart].DoubleRuns
+	assert.InDelta(t, want, row.PerYear.Unguarded.Value, 1e-9)
+
+	byLease := table.Series[rowOfFiveMasters].Points
+	require.Len(t, byLease, 5)
+	givenLease, longestLease := byLease[2], byLease[4]
+	assert.Equal(t, *row.PerYear, givenLease.Incidents)
+	assert.Less(t, longestLease.Incidents.Unguarded.Value, want)
 }
 
 func TestComputeHandlesExtremeNumbers(t *testing.T) {
-	for _, shape := range shapes {
-		for _, address := range []string{
-			"rate=1/year,work=10us,lease=10ms,round-trip=1ms,lag=0,fsync=0,clients=2,masters=7,outage=1ms,pause=1ms,cost=0,server-cost=0",
-			"rate=1000/s,work=300us,round-trip=100us,lease=1s,outage=1h,down-after=100ms,clients=1e6,masters=4,cost=1e15,go-on=failover",
-			"lease=1day,work=1day,rate=1/week,round-trip=10s,clock-step=1year,restart=1h,lag=1h,cuts-per-year=1e5,go-on=two",
-		} {
-			table := Compute(mustParse(t, address+","+shape))
-			_, err := json.Marshal(table)
-			text := fmt.Sprint(table.Advice(), table.Grid(), table.Grid().Notes, table.Details(), table.Leases())
-			if err != nil || regexp.MustCompile(`NaN|Inf|%!| -\d`).MatchString(text) {
-				t.Errorf("%s,%s: %v\n%s", address, shape, err, text)
-			}
+	invalidNumber := regexp.MustCompile(`NaN|Inf|%!| -\d`)
+	extremes := map[string]string{
+		"smallest": "rate=1/year,work=10us,lease=10ms,round-trip=1ms,lag=0,fsync=0,clients=2,masters=7," +
+			"outage=1ms,pause=1ms,cost=0,server-cost=0",
+		"busiest": "rate=1000/s,work=300us,round-trip=100us,lease=1s,outage=1h,down-after=100ms," +
+			"clients=1e6,masters=4,cost=1e15,go-on=failover",
+		"slowest": "lease=1day,work=1day,rate=1/week,round-trip=10s,clock-step=1year,restart=1h,lag=1h," +
+			"cuts-per-year=1e5,go-on=two",
+	}
+
+	for name, address := range extremes {
+		for _, shape := range shapes {
+			t.Run(name+"/"+shape, func(t *testing.T) {
+				table := Compute(mustParse(t, address+","+shape))
+
+				_, err := json.Marshal(table) // fails for NaN and infinity
+				assert.NoError(t, err)
+				text := fmt.Sprint(table.Advice(), table.Grid(), table.Grid().Notes, table.Details(), table.Leases())
+				assert.NotRegexp(t, invalidNumber, text)
+			})
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package odds
 
 import (
-	"errors"
 	"fmt"
 	"go/ast"
 	"go/importer"
@@ -20,12 +19,15 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
 func TestAdvicePrintsGoThatCompiles(t *testing.T) {
+	// This matches calls on the client, options and error variables.
 	code := regexp.MustCompile(`client\.\w+\(.*?\)\)|\b(redlock\.)?(With|Err)[A-Z]\w+(\(.*?\))?`)
 	statements := map[string]bool{}
 	forEachAdvice(t, func(_ Numbers, _ []Advice, text string) {
@@ -39,49 +41,58 @@ func TestAdvicePrintsGoThatCompiles(t *testing.T) {
 	source := `package p; import ("context"; "time"; "github.com/quorumlock/quorumlock/redlock")
 		func f(ctx context.Context, client *redlock.Client, name string, work func(context.Context, *redlock.Lock) error) {
 		` + strings.Join(slices.Sorted(maps.Keys(statements)), "\n") + "\n}"
+
 	files := token.NewFileSet()
 	file, err := parser.ParseFile(files, "advice.go", source, 0)
-	if err == nil {
-		config := types.Config{Importer: importer.ForCompiler(files, "gc", exportData)}
-		_, err = config.Check("p", files, []*ast.File{file}, nil)
-	}
-	if err != nil {
-		t.Errorf("%v\n%s", err, source)
-	}
+	require.NoError(t, err, source)
+
+	config := types.Config{Importer: importer.ForCompiler(files, "gc", exportData)}
+	_, err = config.Check("p", files, []*ast.File{file}, nil)
+	assert.NoError(t, err, source)
 }
 
-// The advice for work without the lock rests on these errors.
+// The advice to keep working without the lock relies on these errors.
 func TestOnlyAClientFromNewStartsWhileRedisIsDown(t *testing.T) {
-	down, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer down.Close()
+	addr := startBrokenServer(t)
+
+	_, err := redlock.Connect(t.Context(), []string{"redis://" + addr})
+	assert.ErrorIs(t, err, redlock.ErrNoQuorum)
+
+	master := redis.NewClient(&redis.Options{Addr: addr})
+	defer master.Close()
+	client, err := redlock.New([]redis.UniversalClient{master})
+	require.NoError(t, err)
+	defer client.Close()
+
+	_, err = client.TryAcquire(t.Context(), "job")
+	assert.ErrorIs(t, err, redlock.ErrNoQuorum)
+	assert.NotErrorIs(t, err, redlock.ErrHeld)
+
+	_, err = client.Acquire(t.Context(), "job", redlock.WithMaxWait(time.Second))
+	assert.ErrorIs(t, err, redlock.ErrNoQuorum)
+	assert.NotErrorIs(t, err, redlock.ErrHeld)
+}
+
+// startBrokenServer returns the address of a server that closes every connection at once.
+func startBrokenServer(t *testing.T) string {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { listener.Close() })
+
 	go func() {
-		for conn, err := down.Accept(); err == nil; conn, err = down.Accept() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
 			conn.Close()
 		}
 	}()
-	if _, err := redlock.Connect(t.Context(), []string{"redis://" + down.Addr().String()}); !errors.Is(err, redlock.ErrNoQuorum) {
-		t.Errorf("Connect: %v", err)
-	}
-	master := redis.NewClient(&redis.Options{Addr: down.Addr().String()})
-	defer master.Close()
-	client, err := redlock.New([]redis.UniversalClient{master})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	_, tried := client.TryAcquire(t.Context(), "job")
-	_, waited := client.Acquire(t.Context(), "job", redlock.WithMaxWait(time.Second))
-	for _, err := range []error{tried, waited} {
-		if !errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrHeld) {
-			t.Error(err)
-		}
-	}
+	return listener.Addr().String()
 }
 
-// exportData opens what the compiler knows of a package.
+// exportData opens the compiler's type information for a package.
 func exportData(path string) (io.ReadCloser, error) {
 	file, err := exec.Command("go", "list", "-export", "-f", "{{.Export}}", path).Output()
 	if err != nil {
@@ -92,25 +103,33 @@ func exportData(path string) (io.ReadCloser, error) {
 
 func TestAdvicePrintsOptionsThatTheClientAcceptsTogether(t *testing.T) {
 	functions := map[string]func(time.Duration) redlock.Option{
-		"WithTTL": redlock.WithTTL, "WithAutoExtend": redlock.WithAutoExtend, "WithMinHold": redlock.WithMinHold,
-		"WithMasterTimeout": redlock.WithMasterTimeout, "WithMaxWait": redlock.WithMaxWait, "WithRejoinDelay": redlock.WithRejoinDelay,
+		"WithTTL":           redlock.WithTTL,
+		"WithAutoExtend":    redlock.WithAutoExtend,
+		"WithMinHold":       redlock.WithMinHold,
+		"WithMasterTimeout": redlock.WithMasterTimeout,
+		"WithMaxWait":       redlock.WithMaxWait,
+		"WithRejoinDelay":   redlock.WithRejoinDelay,
 	}
 	printed := regexp.MustCompile(`redlock\.(\w+)\((\d+)\*time\.(\w+)\)`)
-	locks, tried := redlocktest.New(t), map[string]bool{}
+	locks := redlocktest.New(t)
+	tried := map[string]bool{}
+
 	forEachAdvice(t, func(_ Numbers, _ []Advice, text string) {
 		found := printed.FindAllStringSubmatch(text, -1)
 		if tried[fmt.Sprint(found)] {
 			return
 		}
 		tried[fmt.Sprint(found)] = true
+
 		var options []redlock.Option
 		for _, match := range found {
-			d, err := parseTime(match[2] + match[3])
-			if err != nil || functions[match[1]] == nil {
-				t.Fatalf("%s: %v", match[0], err)
-			}
-			options = append(options, functions[match[1]](d))
+			name, amount, unit := match[1], match[2], match[3]
+			require.Contains(t, functions, name)
+			duration, err := parseTime(amount + unit)
+			require.NoError(t, err, match[0])
+			options = append(options, functions[name](duration))
 		}
+
 		locks.NewClient(options...) // fails the test if the client refuses them
 	})
 }
@@ -118,24 +137,22 @@ func TestAdvicePrintsOptionsThatTheClientAcceptsTogether(t *testing.T) {
 func TestAdviceForAScheduledJobWaitsAsLongInGoAsInTheCommand(t *testing.T) {
 	flags := regexp.MustCompile(`--min-hold (\w+) --skip-if-held --wait (\w+)`)
 	compared := 0
+
 	forEachAdvice(t, func(_ Numbers, _ []Advice, text string) {
 		found := flags.FindStringSubmatch(text)
 		if found == nil {
 			return
 		}
 		compared++
-		hold, holdErr := time.ParseDuration(found[1])
-		wait, waitErr := time.ParseDuration(found[2])
-		if err := errors.Join(holdErr, waitErr); err != nil {
-			t.Fatal(err)
-		}
-		for _, want := range []string{"client.Acquire(", option("WithMinHold", hold), option("WithMaxWait", wait)} {
-			if !strings.Contains(text, want) {
-				t.Fatalf("the advice lacks %s:\n%s", want, text)
-			}
-		}
+		hold, err := time.ParseDuration(found[1])
+		require.NoError(t, err)
+		wait, err := time.ParseDuration(found[2])
+		require.NoError(t, err)
+
+		assert.Contains(t, text, "client.Acquire(")
+		assert.Contains(t, text, option("WithMinHold", hold))
+		assert.Contains(t, text, option("WithMaxWait", wait))
 	})
-	if compared == 0 {
-		t.Error("no advice has a minimum hold")
-	}
+
+	assert.Positive(t, compared, "no advice has a minimum hold")
 }

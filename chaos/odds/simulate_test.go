@@ -1,49 +1,73 @@
 package odds
 
 import (
-	"errors"
-	"strings"
+	"fmt"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
+// mustSimulate compares the formula for one row and fault with simulated runs of the real client.
 func mustSimulate(t *testing.T, n Numbers, r Row, f Fault, size size) Check {
 	t.Helper()
 	c, err := n.simulate(t.Context(), r, f, size)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 
-func TestSimulateExposesAFormulaThatIsTooLow(t *testing.T) {
-	c := mustSimulate(t, Defaults(), MastersRow(1), Restart, size{200, 1e6})
-	tooLow := Risk{Basis: Formula, DoubleRuns: c.Risk.DoubleRuns / 10}
-	if !c.Agrees || tooLow.Allows(c.DoubleRuns.Estimate) || (Risk{Basis: Guarantee}).Allows(c.DoubleRuns.Estimate) {
-		t.Errorf("formula %s %%, simulated %v", c.Risk.text(100), c.DoubleRuns)
-	}
-	c.Agrees = false
-	if text := Defaults().Compare([]Check{c}).String(); !strings.Contains(text, "TOO LOW") {
-		t.Error(text)
-	}
+// describeCheck formats both sides of a comparison for a failure message.
+func describeCheck(c Check) string {
+	return fmt.Sprintf("%s, max-lag %v, %v: formula %s %%, simulated %v",
+		c.Row.Name, c.Row.maxLag, c.Fault, c.Risk.text(100), c.DoubleRuns)
 }
 
+func TestSimulateExposesAFormulaThatIsTooLow(t *testing.T) {
+	c := mustSimulate(t, Defaults(), MastersRow(1), Restart, size{runs: 200, events: 1e6})
+	tooLow := Risk{Basis: Formula, DoubleRuns: c.Risk.DoubleRuns / 10}
+	never := Risk{Basis: Guarantee}
+
+	assert.True(t, c.Agrees, describeCheck(c))
+	assert.False(t, tooLow.Allows(c.DoubleRuns.Estimate), describeCheck(c))
+	assert.False(t, never.Allows(c.DoubleRuns.Estimate), describeCheck(c))
+
+	c.Agrees = false
+	assert.Contains(t, Defaults().Compare([]Check{c}).String(), "TOO LOW")
+}
+
+// About 60 jobs arrive during the partition, while both the old and the new master grant the lock.
 func TestSimulateCountsEachDoubleRunDuringAPartition(t *testing.T) {
-	c := mustSimulate(t, mustParse(t, "lease=1s,work=200ms,rate=3/s,outage=20s,down-after=1s"), SentinelRow(), Cut, size{5, 1e6})
-	if !c.Agrees || c.DoubleRuns.Value < 5 || c.TwoHolders.Value > 1 {
-		t.Errorf("formula %s %%, simulated %v", c.Risk.text(100), c.DoubleRuns)
-	}
+	n := mustParse(t, "lease=1s,work=200ms,rate=3/s,outage=20s,down-after=1s")
+
+	c := mustSimulate(t, n, SentinelRow(), Cut, size{runs: 5, events: 1e6})
+
+	assert.True(t, c.Agrees, describeCheck(c))
+	assert.GreaterOrEqual(t, c.DoubleRuns.Value, 5.0, "double runs per partition")
+	assert.LessOrEqual(t, c.TwoHolders.Value, 1.0, "probability of two holders")
 }
 
 func TestSimulateRefusesWorkloadsThatAreTooLarge(t *testing.T) {
-	for address, key := range map[string]string{
-		"clients=200,rate=450/s,work=1ms,round-trip=0.5ms,lease=1s,outage=1h,pause=1h,restart=1h,down-after=10min": "rate",
-		"work=1h,lease=1s,rate=1/day": "work",
-		"clients=5000":                "clients",
-		"losers=skip,rate=1e5/s":      "rate",
-	} {
-		_, err := Simulate(t.Context(), mustParse(t, address))
-		if field, ok := errors.AsType[*FieldError](err); !ok || field.Key != key {
-			t.Errorf("%s: %v", address, err)
-		}
+	tests := []struct {
+		name    string
+		address string
+		wantKey string // the setting that the error blames
+	}{
+		{
+			name:    "too many jobs during a fault",
+			address: "clients=200,rate=450/s,work=1ms,round-trip=0.5ms,lease=1s,outage=1h,pause=1h,restart=1h,down-after=10min",
+			wantKey: "rate",
+		},
+		{name: "too many extensions", address: "work=1h,lease=1s,rate=1/day", wantKey: "work"},
+		{name: "too many clients", address: "clients=5000", wantKey: "clients"},
+		{name: "too many skipped jobs", address: "losers=skip,rate=1e5/s", wantKey: "rate"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			_, err := Simulate(t.Context(), mustParse(t, tt.address))
+
+			var fieldErr *FieldError
+			require.ErrorAs(t, err, &fieldErr)
+			assert.Equal(t, tt.wantKey, fieldErr.Key)
+		})
 	}
 }

@@ -6,27 +6,40 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// checkStrata compares the weighted runs with runs whose fault comes long after the start of unconditioned arrivals.
-func checkStrata(t *testing.T, n Numbers, row Row, f Fault, runs int) {
+// checkStrata checks that the simulation's stratified sampling is unbiased. Its estimate must match
+// that of plain runs, in which jobs arrive at random and the fault occurs after a long warm-up.
+func checkStrata(t *testing.T, n Numbers, row Row, fault Fault, runs int) {
 	var runner sim.Runner
 	defer runner.Close()
-	r, events := rand.New(rand.NewPCG(1, 2)), 0
+	random := rand.New(rand.NewPCG(1, 2))
+	// The busier the lock, the longer its queue takes to reach a steady state.
+	warmUp := time.Duration(4 * float64(n.jobTime()) / math.Pow(1-n.load(), 2))
+
+	events := 0
 	for range runs {
-		l := n.newLoad(row, f, r)
-		l.Jobs, l.At.Offset = n.Jobs(r), time.Duration(4*float64(n.jobTime())/math.Pow(1-n.load(), 2))
-		if runner.RunLoad(l).TwoHolders {
+		load := n.newLoad(row, fault, random)
+		load.Jobs = n.Jobs(random)
+		load.At.Offset = warmUp
+		outcome := runner.RunLoad(load)
+		if outcome.TwoHolders {
 			events++
 		}
 	}
-	weighted, plain := mustSimulate(t, n, row, f, size{runs, 1000 * runs}).TwoHolders, sumOf(rareMiss, tally{1, events, runs})
-	if !weighted.Overlaps(plain.Estimate) || events < 20 {
-		t.Errorf("%s, %v: weighted %v, plain %v", n.Address(), f, weighted, plain)
-	}
+	plain := sumOf(rareMiss, tally{weight: 1, events: events, runs: runs})
+	stratified := mustSimulate(t, n, row, fault, size{runs: runs, events: 1000 * runs}).TwoHolders
+
+	assert.GreaterOrEqual(t, events, 20, "too few runs had two holders for a meaningful comparison")
+	assert.True(t, stratified.Overlaps(plain.Estimate), "the intervals must overlap: stratified %v, plain %v", stratified, plain)
 }
 
 func TestStrataMatchRunsAtRandomMoments(t *testing.T) {
-	checkStrata(t, mustParse(t, "lease=1s,work=300ms,rate=1.5/s,restart=10ms"), MastersRow(1), Restart, 300)
+	const runs = 300
+	n := mustParse(t, "lease=1s,work=300ms,rate=1.5/s,restart=10ms")
+
+	checkStrata(t, n, MastersRow(1), Restart, runs)
 }

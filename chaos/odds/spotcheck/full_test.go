@@ -3,7 +3,11 @@
 package spotcheck
 
 import (
+	"fmt"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -11,12 +15,16 @@ import (
 
 func TestFullCellsAgreeWithRealServers(t *testing.T) {
 	masterstest.NeedClock(t, masters.Process)
+	ctx := t.Context()
 	pool := masters.NewPool(masters.Process, t.TempDir())
 	defer pool.Close()
+
 	for _, c := range Cases() {
-		r, err := c.Check(t.Context(), pool)
-		if err != nil || !r.Agrees() {
-			t.Errorf("%s, %s, %v: formula %+v, real %v: %v", c.Jobs, c.Row.Name, c.Fault, r.Formula, r.Real, err)
-		}
+		t.Run(fmt.Sprintf("%s/%s/%v", c.Jobs, c.Row.Name, c.Fault), func(t *testing.T) {
+			result, err := c.Check(ctx, pool)
+
+			require.NoError(t, err)
+			assert.True(t, result.Agrees(), "the formula gives %+v, but real servers give %v", result.Formula, result.Real)
+		})
 	}
 }

@@ -5,37 +5,49 @@ package spotcheck
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/odds"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestAgreesRefusesAFormulaThatIsFarOff(t *testing.T) {
-	formula := odds.Risk{Basis: odds.Formula, Chance: 0.1}
-	for _, c := range []struct {
+	const runs = 1000
+	oneInTen := odds.Risk{Basis: odds.Formula, Chance: 0.1}
+	never := odds.Risk{Basis: odds.Guarantee}
+
+	tests := []struct {
+		name   string
 		risk   odds.Risk
-		events int // of 1000
-		agrees bool
+		events int
+		want   bool
 	}{
-		{formula, 100, true},
-		{formula, 400, false},
-		{formula, 5, false},
-		{odds.Risk{Basis: odds.Guarantee}, 0, true},
-		{odds.Risk{Basis: odds.Guarantee}, 1, false},
-	} {
-		if got := (Result{Formula: c.risk, Real: odds.Observed(c.events, 1000)}).Agrees(); got != c.agrees {
-			t.Errorf("%+v and %d events agree: %v", c.risk, c.events, got)
-		}
+		{name: "the formula is exact", risk: oneInTen, events: 100, want: true},
+		{name: "the formula is far too low", risk: oneInTen, events: 400, want: false},
+		{name: "the formula is far too high", risk: oneInTen, events: 5, want: false},
+		{name: "the guarantee holds", risk: never, events: 0, want: true},
+		{name: "the guarantee is broken once", risk: never, events: 1, want: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			result := Result{Formula: tt.risk, Real: odds.Observed(tt.events, runs)}
+
+			assert.Equal(t, tt.want, result.Agrees())
+		})
 	}
 }
 
-// With fewer events, chance alone could fail the check.
+// If a case expected only a few events, it could fail on real servers by chance alone.
 func TestCasesExpectEnoughEventsOrNone(t *testing.T) {
 	for _, c := range Cases() {
 		n, err := odds.ParseAddress(Address + "," + c.Jobs)
-		testenv.NoError(t, err)
+		require.NoError(t, err)
+
 		risk := n.Risk(c.Row, c.Fault)
-		if events := risk.Chance * float64(n.Names*c.Faults); risk.Basis != odds.Guarantee && events < 2*minEvents {
-			t.Errorf("%s, %s, %v: %.1f events", c.Jobs, c.Row.Name, c.Fault, events)
+
+		if risk.Basis != odds.Guarantee {
+			events := risk.Chance * float64(n.Names*c.Faults)
+			assert.GreaterOrEqual(t, events, float64(2*minEvents), "%s, %s, %v", c.Jobs, c.Row.Name, c.Fault)
 		}
 	}
 }
