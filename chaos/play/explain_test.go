@@ -7,13 +7,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// forEachCell plays each cell of the overview.
+// forEachCell runs each cell of the overview, and passes the run to a subtest.
 func forEachCell(t *testing.T, test func(*testing.T, overview.Row, *Run)) {
 	for _, row := range overview.Rows() {
 		for _, column := range overview.Columns() {
@@ -34,6 +36,7 @@ func (r *Run) hasFault(fault chaos.FaultKind) bool {
 func (r *Run) lostAnUpdate() bool  { return r.has(func(e Event) bool { return e.Lost }) }
 func (r *Run) hadTwoHolders() bool { return r.has(func(e Event) bool { return e.Clash }) }
 
+// repeatedAToken reports whether two consecutive grants had the same token.
 func (r *Run) repeatedAToken() bool {
 	var tokens []int64
 	for _, e := range r.Events {
@@ -49,15 +52,15 @@ func (r *Run) repeatedAToken() bool {
 func TestStoriesHaveTheVerdictOfTheirCells(t *testing.T) {
 	forEachCell(t, func(t *testing.T, row overview.Row, r *Run) {
 		scenario, err := scenarios.ByName(row.Scenario)
-		testenv.NoError(t, err)
+		require.NoError(t, err)
 		want := scenario.Expect[r.Plan.Scheme][r.Plan.Guard]
 		breaks := want == chaos.Breaks
-		if r.Outcome != want || r.lostAnUpdate() != breaks || strings.Contains(r.Verdict, "an update was lost") != breaks {
-			t.Errorf("%s, want %s: %s\n%s", r.Outcome, want, r.Verdict, r.Story)
-		}
-		if stops := row.Scenario == overview.ServerDown && r.Plan.Masters == 1; r.Stops != stops {
-			t.Errorf("locking stops: %v\n%s", r.Stops, r.Story)
-		}
+		onlyMasterIsDown := row.Scenario == overview.ServerDown && r.Plan.Masters == 1
+
+		assert.Equal(t, want, r.Outcome, r.Story)
+		assert.Equal(t, breaks, r.lostAnUpdate(), r.Story)
+		assert.Equal(t, breaks, strings.Contains(r.Verdict, "an update was lost"), r.Verdict)
+		assert.Equal(t, onlyMasterIsDown, r.Stops, r.Story)
 	})
 }
 
@@ -65,17 +68,19 @@ func TestStoriesKeepTheGuarantees(t *testing.T) {
 	forEachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
 		faultyMaster := r.hasFault(chaos.FaultClock) || r.hasFault(chaos.FaultKill)
 		sharedOneMaster := r.Plan.Masters == 1 || r.hasFault(chaos.FaultPartition)
-		if r.hadTwoHolders() && !r.hasKind(chaos.Expired) && !(faultyMaster && sharedOneMaster) {
-			t.Errorf("two holders within a lease, although they share a sound master:\n%s", r.Story)
+		if r.hadTwoHolders() && !r.hasKind(chaos.Expired) {
+			assert.True(t, faultyMaster, "two valid leases without a faulty master:\n%s", r.Story)
+			assert.True(t, sharedOneMaster, "two valid leases although the clients share several masters:\n%s", r.Story)
 		}
-		lostDataAndClock := r.hasFault(chaos.FaultClock) && r.hasFault(chaos.FaultKill)
-		if r.Plan.Guard == chaos.GuardReadsWrites && r.lostAnUpdate() && !lostDataAndClock {
-			t.Errorf("fencing lost an update, although no master had both faults:\n%s", r.Story)
+
+		if r.Plan.Guard == chaos.GuardReadsWrites && r.lostAnUpdate() {
+			assert.True(t, r.hasFault(chaos.FaultClock), "fencing lost an update without a wrong clock:\n%s", r.Story)
+			assert.True(t, r.hasFault(chaos.FaultKill), "fencing lost an update without data loss:\n%s", r.Story)
 		}
 	})
 }
 
-// forEachExplainedRun plays each scenario that has a cause, in each position of the two controls.
+// forEachExplainedRun runs each scenario that has an explanation, with both locks and every guard.
 func forEachExplainedRun(t *testing.T, test func(*testing.T, *Run)) {
 	for scenario := range causes {
 		for _, scheme := range []string{"redlock-one", "redlock"} {
@@ -89,16 +94,16 @@ func forEachExplainedRun(t *testing.T, test func(*testing.T, *Run)) {
 
 func TestEachCellHasAnExplanation(t *testing.T) {
 	forEachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
-		if r.Why == "" {
-			t.Error(r.Story)
-		}
+		assert.NotEmpty(t, r.Why, r.Story)
 	})
 }
 
 func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
 	forEachExplainedRun(t, func(t *testing.T, r *Run) {
-		says := func(words string) bool { return regexp.MustCompile(words).MatchString(r.Why) }
-		for words, happened := range map[string]bool{
+		refusedClient1 := r.has(func(e Event) bool { return e.Kind == chaos.Refused && e.Actor == "1" })
+
+		// The explanation may match each pattern only if the event happened.
+		optional := map[string]bool{
 			"is paused":                      r.hasFault(chaos.FaultPause),
 			"network delivers":               r.hasFault(chaos.FaultPacket),
 			"clock|expires early":            r.hasFault(chaos.FaultClock),
@@ -112,72 +117,106 @@ func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
 			"gets? a majority|2 gets the":    r.hadTwoHolders(),
 			"falls short|not take|No client": r.hasKind(chaos.Denied) && !r.hadTwoHolders(),
 			"do not help":                    r.hadTwoHolders(),
-			"refuses client 1":               r.has(func(e Event) bool { return e.Kind == chaos.Refused && e.Actor == "1" }),
-		} {
-			if says(words) && !happened {
-				t.Errorf("%q says %q:\n%s", r.Why, words, r.Story)
+			"refuses client 1":               refusedClient1,
+		}
+		for pattern, happened := range optional {
+			if !happened {
+				assert.NotRegexp(t, pattern, r.Why, r.Story)
 			}
 		}
-		for words, happened := range map[string]bool{
+
+		// It must also mention what the guard did.
+		required := map[string]bool{
 			"refuses":      r.hasKind(chaos.Refused),
 			"accepts both": r.Plan.Guard != chaos.NoGuard && r.lostAnUpdate(),
-		} {
-			if says(words) != happened {
-				t.Errorf("%q must say %q: %v\n%s", r.Why, words, happened, r.Story)
+		}
+		for phrase, happened := range required {
+			if happened {
+				assert.Contains(t, r.Why, phrase, r.Story)
+			} else {
+				assert.NotContains(t, r.Why, phrase, r.Story)
 			}
 		}
 	})
 }
 
-// A script plays one timing, but a reader concludes about all.
+// A script runs only one timing, but readers apply its result to all timings.
 func TestStoriesThatHoldWarnIfTheSearchFindsCorruption(t *testing.T) {
-	searched := map[string]string{
-		"gc-pause": "client-pause", "gc-pause-before-write-of-2": "client-pause", "delayed-write": "late-write", "pause-in-acquire": "late-packets",
-		"clock-jump": "master-clock-forward", "clock-jump-alone": "master-clock-forward",
-		"crash-no-persistence": "master-amnesia", "crash-alone": "master-amnesia",
-		"failover-after-wrong-clock": "lost-memory-and-clock", overview.ServerDown: "master-hang",
+	const firstSeed, schedules = 0, 200
+	faultOfScenario := map[string]string{
+		"gc-pause":                   "client-pause",
+		"gc-pause-before-write-of-2": "client-pause",
+		"delayed-write":              "late-write",
+		"pause-in-acquire":           "late-packets",
+		"clock-jump":                 "master-clock-forward",
+		"clock-jump-alone":           "master-clock-forward",
+		"crash-no-persistence":       "master-amnesia",
+		"crash-alone":                "master-amnesia",
+		"failover-after-wrong-clock": "lost-memory-and-clock",
+		overview.ServerDown:          "master-hang",
 	}
+
 	forEachExplainedRun(t, func(t *testing.T, r *Run) {
 		if r.Outcome != chaos.Holds || strings.Contains(r.Why, "no guarantee") {
 			return
 		}
-		found, err := Search(fmt.Sprintf("%s %s %s counter 2x1 0", r.Plan.Scheme, searched[r.Scenario], r.Plan.Guard), 0, 200)
-		testenv.NoError(t, err)
-		if found.Damage || found.Reached == 0 {
-			t.Errorf("%q, but the search found %+v", r.Why, found)
-		}
+		plan := fmt.Sprintf("%s %s %s counter 2x1 0", r.Plan.Scheme, faultOfScenario[r.Scenario], r.Plan.Guard)
+
+		found, err := Search(plan, firstSeed, schedules)
+
+		require.NoError(t, err)
+		assert.Positive(t, found.Reached, "no schedule was conclusive")
+		assert.False(t, found.Damage, "the story says %q, but this plan corrupts the data: %s", r.Why, found.Plan)
 	})
 }
 
 func TestStoriesHaveASentenceForEachStep(t *testing.T) {
 	sentence := regexp.MustCompile(`^[A-Z].{10,120}\.$`)
+
 	forEachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
 		for _, e := range r.Events {
-			saysLost, saysRefused := strings.Contains(e.Sentence, "update is lost"), strings.Contains(e.Sentence, "database refuses")
-			if !sentence.MatchString(e.Sentence) || saysLost != e.Lost || saysRefused != (e.Kind == chaos.Refused) {
-				t.Errorf("%v: %q", e.Event, e.Sentence)
-			}
+			assert.Regexp(t, sentence, e.Sentence, "event: %v", e.Event)
+			assert.Equal(t, e.Lost, strings.Contains(e.Sentence, "update is lost"), e.Sentence)
+			assert.Equal(t, e.Kind == chaos.Refused, strings.Contains(e.Sentence, "database refuses"), e.Sentence)
 		}
 	})
 }
 
 func TestOpenNamesTheFaultsThatALockIsNotExposedTo(t *testing.T) {
-	for address, want := range map[string]string{
-		"#play=clock-jump,redlock,no-guard":                             "",
-		"#play=clock-jump-alone,redlock-one,no-guard":                   "",
-		"#play=clock-jump,redlock-one,no-guard":                         "no partition",
-		"#play=minority-down,single,no-guard":                           "No fault happened",
-		PlanAddress("redlock" + twoClients + "1@40ms:amnesia,C"):        "",
-		PlanAddress("single" + twoClients + "1@40ms:amnesia,C"):         "does not use master C",
-		PlanAddress("redlock" + twoClients + "1@1:crash 1@write:crash"): "did not happen",
-	} {
-		r := mustOpen(t, address)
-		got := strings.Join(r.Missing, " ")
-		if r.Outcome == chaos.Inconclusive {
-			got += r.Verdict
-		}
-		if !strings.Contains(got, want) || (got == "") != (want == "") {
-			t.Errorf("%s: %q, want %q", address, got, want)
-		}
+	tests := []struct {
+		name     string
+		address  string
+		wantNote string // empty if every fault takes effect
+	}{
+		{name: "a partition of five masters", address: "#play=clock-jump,redlock,no-guard"},
+		{name: "a clock jump on one master", address: "#play=clock-jump-alone,redlock-one,no-guard"},
+		{name: "a partition of one master", address: "#play=clock-jump,redlock-one,no-guard", wantNote: "no partition"},
+		{name: "a minority of one master", address: "#play=minority-down,single,no-guard", wantNote: "No fault happened"},
+		{name: "a master that the lock uses", address: PlanAddress("redlock" + twoClients + "1@40ms:amnesia,C")},
+		{
+			name:     "a master that the lock does not use",
+			address:  PlanAddress("single" + twoClients + "1@40ms:amnesia,C"),
+			wantNote: "does not use master C",
+		},
+		{
+			name:     "a fault of a dead client",
+			address:  PlanAddress("redlock" + twoClients + "1@1:crash 1@write:crash"),
+			wantNote: "did not happen",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			r := mustOpen(t, tt.address)
+
+			notes := strings.Join(r.Missing, " ")
+			if r.Outcome == chaos.Inconclusive {
+				notes += r.Verdict
+			}
+			if tt.wantNote == "" {
+				assert.Empty(t, notes)
+			} else {
+				assert.Contains(t, notes, tt.wantNote)
+			}
+		})
 	}
 }

@@ -2,63 +2,98 @@ package play
 
 import (
 	"html"
-	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/odds"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestReadAddressNamesTheInvalidField(t *testing.T) {
-	for address, key := range map[string]string{
-		"lease=soon": "lease", "masters=8": "masters", "work=1min,rate=5/s": "rate", "%zz": "", strings.Repeat("x", 5000): "",
-	} {
-		if form := ReadAddress(address); form.Problem == "" || form.Key != key || form.Address != "" {
-			t.Errorf("%.20s: %+v", address, form)
-		}
+	tests := []struct {
+		name    string
+		address string
+		wantKey string // empty if no single field is at fault
+	}{
+		{name: "not a duration", address: "lease=soon", wantKey: "lease"},
+		{name: "too many masters", address: "masters=8", wantKey: "masters"},
+		{name: "too much work", address: "work=1min,rate=5/s", wantKey: "rate"},
+		{name: "an invalid escape", address: "%zz"},
+		{name: "too long", address: strings.Repeat("x", 5000)},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			form := ReadAddress(tt.address)
+
+			assert.NotEmpty(t, form.Problem)
+			assert.Equal(t, tt.wantKey, form.Key)
+			assert.Empty(t, form.Address)
+		})
 	}
 }
 
 func TestReadAddressReturnsTheFieldsOfTheForm(t *testing.T) {
 	typed := ReadFields(map[string]string{"lease": " 90s ", "rate": "2/h", "pauses-per-year": "0.5"})
-	opened := ReadAddress(strings.ReplaceAll(typed.Address, ",", "%2C")) // as a chat program may pass it on
-	if opened.Problem != "" || opened.Values["pauses-per-year"] != "0.5" || ReadFields(opened.Values).Address != typed.Address {
-		t.Errorf("typed %+v, opened %+v", typed, opened)
-	}
+	escaped := strings.ReplaceAll(typed.Address, ",", "%2C") // as a chat program may pass it on
+
+	opened := ReadAddress(escaped)
+
+	assert.Empty(t, opened.Problem)
+	assert.Equal(t, "0.5", opened.Values["pauses-per-year"])
+	assert.Equal(t, typed.Address, ReadFields(opened.Values).Address)
 }
 
 func TestReadFieldsAnswersWithTheAdvice(t *testing.T) {
 	form := ReadFields(map[string]string{"preset": "leader", "go-on": "two", "restarts-per-year": "1"})
-	if !strings.Contains(form.Sheet, "Redlock on five masters.") || !strings.Contains(form.Sheet, "The lease is 15 s") || regexp.MustCompile(`NaN|Inf|%!`).MatchString(form.Sheet) {
-		t.Errorf("%+v", form)
-	}
-	if form := ReadFields(map[string]string{"go-on": "maybe"}); form.Sheet != "" || form.Key != "go-on" {
-		t.Errorf("%+v", form)
-	}
+
+	assert.Contains(t, form.Sheet, "Redlock on five masters.")
+	assert.Contains(t, form.Sheet, "The lease is 15 s")
+	assert.NotRegexp(t, `NaN|Inf|%!`, form.Sheet)
+}
+
+func TestReadFieldsGivesNoAdviceIfAFieldIsInvalid(t *testing.T) {
+	form := ReadFields(map[string]string{"go-on": "maybe"})
+
+	assert.Empty(t, form.Sheet)
+	assert.Equal(t, "go-on", form.Key)
 }
 
 func TestSheetOmitsRedisFiguresIfItAdvisesAgainstRedis(t *testing.T) {
 	sheet := ReadAddress("data=database,restarts-per-year=1").Sheet
-	if !strings.Contains(sheet, "No Redis") || regexp.MustCompile(`<table|<svg|Sentinel`).MatchString(sheet) {
-		t.Error(sheet)
-	}
+
+	assert.Contains(t, sheet, "No Redis")
+	assert.NotRegexp(t, `<table|<svg|Sentinel`, sheet)
 }
 
 func TestSheetFoldsAllButTheVerdict(t *testing.T) {
-	for _, address := range []string{"", "data=database", "preset=leader,go-on=two,restarts-per-year=1"} {
-		n, err := odds.ParseAddress(address)
-		testenv.NoError(t, err)
-		table := odds.Compute(n)
-		shown, folded, _ := strings.Cut(html.UnescapeString(Sheet(table)), "<details>")
-		if shown != `<p class="n-verdict">`+table.Advice()[0].Take+"</p>" || !strings.HasSuffix(folded, "</details>") || !strings.Contains(folded, table.Leases().Title) {
-			t.Errorf("%q shows %s\nand folds %s", address, shown, folded)
-		}
+	tests := []struct {
+		name    string
+		address string
+	}{
+		{name: "defaults", address: ""},
+		{name: "no Redis", address: "data=database"},
+		{name: "five masters", address: "preset=leader,go-on=two,restarts-per-year=1"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			n, err := odds.ParseAddress(tt.address)
+			require.NoError(t, err)
+			table := odds.Compute(n)
+
+			sheet := html.UnescapeString(Sheet(table))
+
+			shown, folded, _ := strings.Cut(sheet, "<details>")
+			assert.Equal(t, `<p class="n-verdict">`+table.Advice()[0].Take+"</p>", shown)
+			assert.Contains(t, folded, table.Leases().Title)
+			assert.Regexp(t, `</details>$`, folded)
+		})
 	}
 }
 
 func TestSheetEscapesTheNamesOfARecordedTable(t *testing.T) {
-	if sheet := Sheet(odds.Table{Numbers: odds.Defaults(), Rows: []odds.Row{{Name: `<img src="x">`}}}); strings.Contains(sheet, "<img") {
-		t.Error(sheet)
-	}
+	table := odds.Table{Numbers: odds.Defaults(), Rows: []odds.Row{{Name: `<img src="x">`}}}
+
+	assert.NotContains(t, Sheet(table), "<img")
 }

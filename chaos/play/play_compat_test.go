@@ -5,21 +5,24 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // Release 0.3 is the first with a playground, so people may have kept addresses of its plans.
 func TestOpenShowsTheBreaksOfAnEarlierRelease(t *testing.T) {
 	results, err := os.ReadFile("../../internal/suites/compat/testdata/0.3/search.json")
-	testenv.NoError(t, err)
-	plans := regexp.MustCompile(`"plan": "([^"]+)"`).FindAllSubmatch(results, -1)
-	if len(plans) == 0 {
-		t.Fatal("the results have no plan")
-	}
-	for _, plan := range plans {
-		if r := mustOpen(t, PlanAddress(string(plan[1]))); r.Outcome != chaos.Breaks {
-			t.Errorf("%s:\n%s", plan[1], r.Story)
-		}
+	require.NoError(t, err)
+	matches := regexp.MustCompile(`"plan": "([^"]+)"`).FindAllSubmatch(results, -1)
+	require.NotEmpty(t, matches, "the results have no plan")
+
+	for _, match := range matches {
+		plan := string(match[1])
+
+		r := mustOpen(t, PlanAddress(plan))
+
+		assert.Equal(t, chaos.Breaks, r.Outcome, "%s:\n%s", plan, r.Story)
 	}
 }

@@ -6,29 +6,42 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// twoClients is the part of a plan between its lock and its faults: two clients each work once for
+// 80 ms, without a guard, and the seed is 138. A fault has the form CLIENT@WHEN:FAULT[,MASTER][,DURATION].
 const twoClients = " any no-guard counter 2x1x80ms 138 "
 
+// mustOpen runs the scenario or plan at a playground address.
 func mustOpen(t *testing.T, address string) *Run {
 	t.Helper()
 	r, err := Open(address)
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	return r
 }
 
 func TestExamplesHoldUntilTheReaderFollowsTheHint(t *testing.T) {
-	follow := strings.NewReplacer(",180ms", ",600ms", ",60ms", ",400ms", "@700ms", "@40ms")
-	for _, e := range examples {
-		before, after := mustOpen(t, PlanAddress(e.Plan)), mustOpen(t, PlanAddress(follow.Replace(e.Plan)))
-		if before.Outcome != chaos.Holds || after.Outcome != chaos.Breaks || after.Mend != chaos.GuardReadsWrites {
-			t.Errorf("%s:\n%s\nand then, mended by %q:\n%s", e.Name, before.Story, after.Mend, after.Story)
-		}
+	followHint := strings.NewReplacer(
+		",180ms", ",600ms", // a longer pause or delay
+		",60ms", ",400ms", // a larger clock jump
+		"@700ms", "@40ms", // an earlier restart
+	)
+	for _, example := range examples {
+		t.Run(example.Name, func(t *testing.T) {
+			before := mustOpen(t, PlanAddress(example.Plan))
+			after := mustOpen(t, PlanAddress(followHint.Replace(example.Plan)))
+
+			assert.Equal(t, chaos.Holds, before.Outcome, before.Story)
+			assert.Equal(t, chaos.Breaks, after.Outcome, after.Story)
+			assert.Equal(t, chaos.GuardReadsWrites, after.Mend, "the suggested guard")
+		})
 	}
 }
 
@@ -37,71 +50,95 @@ func TestOpenRunsEachScenarioAsExpected(t *testing.T) {
 		for scheme, outcomes := range s.Expect {
 			for guard, want := range outcomes {
 				address := "#play=" + s.Name + "," + scheme + "," + string(guard)
-				if r := mustOpen(t, address); r.Outcome != want {
-					t.Errorf("%s %s: %s", address, r.Outcome, r.Verdict)
-				}
+
+				r := mustOpen(t, address)
+
+				assert.Equal(t, want, r.Outcome, "%s: %s", address, r.Verdict)
 			}
 		}
 	}
 }
 
 func TestVerdictClaimsNothingAboutGrantsThatWereNotRecorded(t *testing.T) {
-	if r := mustOpen(t, "#play=oversell,redlock,no-guard"); strings.Contains(r.Verdict, "No two") {
-		t.Error(r.Verdict)
-	}
+	r := mustOpen(t, "#play=oversell,redlock,no-guard")
+
+	assert.NotContains(t, r.Verdict, "No two")
 }
 
 func TestTraceDoesNotChangeTheRun(t *testing.T) {
 	for _, scheme := range schemes.All() {
 		for seed, fault := range sim.Faults() {
 			plan := sim.Cell{Scheme: scheme, Fault: fault, Guard: chaos.NoGuard}.Draw(uint64(seed))
-			if !slices.Equal(new(sim.Trace).Run(scheme, plan).History, sim.Run(scheme, plan, nil).History) {
-				t.Errorf("a trace changes %v", plan)
-			}
+
+			plain := sim.Run(scheme, plan, nil)
+			traced := new(sim.Trace).Run(scheme, plan)
+
+			assert.Equal(t, plain.History, traced.History, "plan: %v", plan)
 		}
 	}
 }
 
 func TestTraceEndsAKeyWhenItExpiresOrIsLost(t *testing.T) {
-	ends := map[string]int64{}
-	for _, k := range mustOpen(t, PlanAddress("redlock/3"+twoClients+"1@50ms:crash 1@60ms:amnesia,B 1@70ms:clock,C,100ms")).Trace.Keys {
-		if k.Client == "1" {
-			ends[k.Master] = k.To.Truncate(20 * time.Millisecond).Milliseconds()
+	const faults = "1@50ms:crash 1@60ms:amnesia,B 1@70ms:clock,C,100ms"
+	want := map[string]time.Duration{
+		"A": 420 * time.Millisecond, // the dead client's key expires
+		"B": 60 * time.Millisecond,  // the master restarts empty
+		"C": 320 * time.Millisecond, // the clock jump expires the key 100 ms early
+	}
+
+	r := mustOpen(t, PlanAddress("redlock/3"+twoClients+faults))
+
+	ends := map[string]time.Duration{}
+	for _, key := range r.Trace.Keys {
+		if key.Client == "1" {
+			ends[key.Master] = key.To.Truncate(20 * time.Millisecond) // ignore network delays
 		}
 	}
-	if len(ends) != 3 || ends["A"] != 420 || ends["B"] != 60 || ends["C"] != 320 {
-		t.Errorf("the keys end at %v ms", ends)
-	}
+	assert.Equal(t, want, ends)
 }
 
 func TestDropLosesPacketsOnlyWhileItLasts(t *testing.T) {
 	r := mustOpen(t, PlanAddress("redlock/1"+twoClients+"1@1ms:drop,A,500ms"))
-	i := slices.IndexFunc(r.Events, func(e Event) bool { return e.Kind == chaos.Acquired && e.Actor == "1" })
-	if i < 0 || r.Events[i].At < 500*time.Millisecond || r.Outcome != chaos.Holds {
-		t.Error(r.Story)
-	}
+
+	grant := slices.IndexFunc(r.Events, func(e Event) bool { return e.Kind == chaos.Acquired && e.Actor == "1" })
+	require.NotEqual(t, -1, grant, "client 1 never acquires the lock:\n%s", r.Story)
+	assert.GreaterOrEqual(t, r.Events[grant].At, 500*time.Millisecond, r.Story)
+	assert.Equal(t, chaos.Holds, r.Outcome, r.Story)
 }
 
 func TestOpenRefusesBadAddresses(t *testing.T) {
-	for _, address := range []string{
-		"", "#plan=", "#plan=%", "#play=gc-pause", "#play=gc-pause,etcd,no-guard", "#play=nothing,redlock,no-guard",
-		PlanAddress("single/3" + twoClients), PlanAddress("redlock" + twoClients + "1@1:slow,2562047h"),
-		PlanAddress("redlock" + twoClients + strings.Repeat("1@1:crash ", 1000)),
-	} {
-		if _, err := Open(address); err == nil {
-			t.Errorf("%.80q opens", address)
-		}
+	tests := []struct {
+		name    string
+		address string
+	}{
+		{name: "empty", address: ""},
+		{name: "empty plan", address: "#plan="},
+		{name: "invalid escape", address: "#plan=%"},
+		{name: "no lock or guard", address: "#play=gc-pause"},
+		{name: "unknown lock", address: "#play=gc-pause,etcd,no-guard"},
+		{name: "unknown scenario", address: "#play=nothing,redlock,no-guard"},
+		{name: "too many masters for the lock", address: PlanAddress("single/3" + twoClients)},
+		{name: "huge duration", address: PlanAddress("redlock" + twoClients + "1@1:slow,2562047h")},
+		{name: "too many faults", address: PlanAddress("redlock" + twoClients + strings.Repeat("1@1:crash ", 1000))},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			_, err := Open(tt.address)
+
+			assert.Error(t, err)
+		})
 	}
 }
 
+// Readers paste the command into a shell, and the address can come from anyone.
 func TestOpenKeepsFreeTextOutOfTheCommand(t *testing.T) {
-	if r := mustOpen(t, PlanAddress("redlock ';date;' no-guard counter 2x1 1")); strings.Contains(r.Command, "date") {
-		t.Error(r.Command)
-	}
+	r := mustOpen(t, PlanAddress("redlock ';date;' no-guard counter 2x1 1"))
+
+	assert.NotContains(t, r.Command, "date")
 }
 
 func TestOpenNamesNoHolderWithoutALock(t *testing.T) {
-	if r := mustOpen(t, PlanAddress("no-lock"+twoClients)); !strings.HasPrefix(r.Verdict, "Two clients worked at once") {
-		t.Error(r.Verdict)
-	}
+	r := mustOpen(t, PlanAddress("no-lock"+twoClients))
+
+	assert.Regexp(t, "^Two clients worked at once", r.Verdict)
 }
