@@ -1,30 +1,32 @@
 package scenarios_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
-	"github.com/quorumlock/quorumlock/chaos/schemes"
-	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// A scenario without the field would fail on machines that cannot step the clock of a real server.
+// A scenario that omitted StepsMasterClock would fail on machines that cannot step a real server's clock.
 func TestScenariosDeclareThatTheyStepAMastersClock(t *testing.T) {
+	isClockJump := func(e chaos.Event) bool {
+		return e.Kind == chaos.Began && strings.Contains(e.Text, "its clock jumps")
+	}
+
 	for _, scenario := range scenarios.All() {
-		steps := false
-		for name := range scenario.Expect {
-			scheme, err := schemes.ByName(name)
-			must(t, err)
-			history, _, err := sim.Play(scenario, scheme, scenario.Guards(name)[0], nil)
-			must(t, err)
-			for _, e := range history {
-				steps = steps || e.Kind == chaos.Began && strings.Contains(e.Text, "its clock jumps")
+		t.Run(scenario.Name, func(t *testing.T) {
+			var events chaos.History
+			for scheme := range scenario.Expect {
+				history, _ := mustRun(t, scenario.Name, scheme, scenario.Guards(scheme)[0])
+				events = append(events, history...)
 			}
-		}
-		if steps != scenario.StepsMasterClock {
-			t.Errorf("%s: StepsMasterClock must be %v", scenario.Name, steps)
-		}
+
+			stepsClock := slices.ContainsFunc(events, isClockJump)
+			assert.Equal(t, stepsClock, scenario.StepsMasterClock)
+		})
 	}
 }

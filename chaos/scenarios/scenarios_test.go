@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
@@ -17,81 +19,90 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-var must = testenv.NoError
-
-// forEachCell runs a claim for every scenario, with each of its schemes and guards.
-func forEachCell(t *testing.T, claim func(*testing.T, chaos.Scenario, chaos.Scheme, chaos.Guard)) {
+// forEachCell runs a subtest for every scenario, with each of its schemes and guards.
+func forEachCell(t *testing.T, test func(*testing.T, chaos.Scenario, chaos.Scheme, chaos.Guard)) {
 	for _, scenario := range scenarios.All() {
 		for name := range scenario.Expect {
-			scheme, err := schemes.ByName(name)
-			if err != nil {
-				t.Fatalf("scenario %s: %v", scenario.Name, err)
-			}
 			for _, guard := range scenario.Guards(name) {
-				t.Run(fmt.Sprintf("%s/%s/%s", scenario.Name, name, guard), func(t *testing.T) { claim(t, scenario, scheme, guard) })
+				t.Run(fmt.Sprintf("%s/%s/%s", scenario.Name, name, guard), func(t *testing.T) {
+					test(t, scenario, schemeNamed(t, name), guard)
+				})
 			}
 		}
 	}
 }
 
+func scenarioNamed(t *testing.T, name string) chaos.Scenario {
+	t.Helper()
+	scenario, err := scenarios.ByName(name)
+	require.NoError(t, err)
+	return scenario
+}
+
+func schemeNamed(t *testing.T, name string) chaos.Scheme {
+	t.Helper()
+	scheme, err := schemes.ByName(name)
+	require.NoError(t, err)
+	return scheme
+}
+
+// mustRun simulates a scenario, and stops the test if the run is inconclusive.
+func mustRun(t *testing.T, scenario, scheme string, guard chaos.Guard) (chaos.History, check.Verdict) {
+	t.Helper()
+	history, verdict, err := sim.Play(scenarioNamed(t, scenario), schemeNamed(t, scheme), guard, nil)
+	require.NoError(t, err, "history:\n%v", history)
+	return history, verdict
+}
+
+// firstEvent returns the client's first event of the given kind, which must exist.
+func firstEvent(t *testing.T, history chaos.History, client string, kind chaos.Kind) chaos.Event {
+	t.Helper()
+	i := slices.IndexFunc(history, func(e chaos.Event) bool { return e.Actor == client && e.Kind == kind })
+	require.NotEqual(t, -1, i, "client %s has no event %q:\n%v", client, kind, history)
+	return history[i]
+}
+
 func TestScenariosEndAsExpectedInTheSimulation(t *testing.T) {
 	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
-		h, verdict, err := sim.Play(scenario, scheme, guard, nil)
-		if want := scenario.Expect[scheme.Name][guard]; verdict.Outcome != want || err != nil {
-			t.Errorf("%s, want %s: %+v, %v\n%s", verdict.Outcome, want, verdict, err, h)
-		}
+		history, verdict, err := sim.Play(scenario, scheme, guard, nil)
 		again, _, _ := sim.Play(scenario, scheme, guard, nil)
-		if !slices.Equal(h, again) {
-			t.Errorf("a second run differs:\n%s\nthen\n%s", h, again)
-		}
+
+		assert.NoError(t, err, "history:\n%v", history)
+		assert.Equal(t, scenario.Expect[scheme.Name][guard], verdict.Outcome, "%+v\n%v", verdict, history)
+		assert.Equal(t, history, again, "the simulation must be deterministic")
 	})
 }
 
 func TestScenariosDescribeEachBreak(t *testing.T) {
 	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
-		h, v, _ := sim.Play(scenario, scheme, guard, nil)
-		if v.Outcome == chaos.Breaks && v.Overlaps+v.Corruptions+v.Repeated == 0 && len(v.LockFailures()) == 0 {
-			t.Errorf("no description of the break: %+v\n%s", v, h)
+		history, verdict, _ := sim.Play(scenario, scheme, guard, nil)
+
+		if verdict.Outcome == chaos.Breaks {
+			findings := verdict.Overlaps + verdict.Corruptions + verdict.Repeated + len(verdict.LockFailures())
+			assert.Positive(t, findings, "nothing describes the break: %+v\n%v", verdict, history)
 		}
 	})
 }
 
-func mustRun(t *testing.T, scenario, scheme string, guard chaos.Guard) (chaos.History, check.Verdict) {
-	t.Helper()
-	sc, err := scenarios.ByName(scenario)
-	must(t, err)
-	sm, err := schemes.ByName(scheme)
-	must(t, err)
-	h, verdict, err := sim.Play(sc, sm, guard, nil)
-	if err != nil {
-		t.Fatalf("inconclusive: %v\n%s", err, h)
-	}
-	return h, verdict
-}
-
-// firstEvent returns the first event of a kind.
-func firstEvent(t *testing.T, h chaos.History, actor string, kind chaos.Kind) chaos.Event {
-	t.Helper()
-	i := slices.IndexFunc(h, func(e chaos.Event) bool { return e.Actor == actor && e.Kind == kind })
-	if i < 0 {
-		t.Fatalf("client %s has no event %q:\n%s", actor, kind, h)
-	}
-	return h[i]
-}
-
 func TestGCPauseRefusesOnlyTheLateClient(t *testing.T) {
-	h, verdict := mustRun(t, "gc-pause", "redlock", chaos.GuardReadsWrites)
-	if refused := firstEvent(t, h, "1", chaos.Refused); verdict.Refusals != 1 || refused.Token >= firstEvent(t, h, "2", chaos.Acquired).Token {
-		t.Errorf("%+v\n%s", verdict, h)
-	}
+	history, verdict := mustRun(t, "gc-pause", "redlock", chaos.GuardReadsWrites)
+
+	refusal := firstEvent(t, history, "1", chaos.Refused)
+	laterGrant := firstEvent(t, history, "2", chaos.Acquired)
+	assert.Less(t, refusal.Token, laterGrant.Token, "history:\n%v", history)
+	assert.Equal(t, 1, verdict.Refusals, "history:\n%v", history)
 }
 
 func TestMailIsSentTwiceAfterAPauseDespiteFencing(t *testing.T) {
-	if h, v := mustRun(t, "mail-twice", "redlock-watchdog", chaos.GuardReadsWrites); v.MailedTwice != 1 || v.Refusals != 1 || v.Corruptions != 0 {
-		t.Errorf("want a second mail, and an intact record: %+v\n%s", v, h)
-	}
-	redlock, _ := schemes.ByName("redlock")
-	h, v, err := sim.Play(chaos.Scenario{TTL: time.Second, Play: func(s *chaos.Script) {
+	history, verdict := mustRun(t, "mail-twice", "redlock-watchdog", chaos.GuardReadsWrites)
+
+	assert.Equal(t, 1, verdict.MailedTwice, "history:\n%v", history)
+	assert.Equal(t, 1, verdict.Refusals, "history:\n%v", history)
+	assert.Zero(t, verdict.Corruptions, "history:\n%v", history)
+}
+
+func TestMailIsSentOnceWithoutAPause(t *testing.T) {
+	takeTurns := chaos.Scenario{TTL: time.Second, Play: func(s *chaos.Script) {
 		for _, c := range []*chaos.Client{s.Client(1), s.Client(2)} {
 			c.Acquire()
 			c.Read()
@@ -99,192 +110,310 @@ func TestMailIsSentTwiceAfterAPauseDespiteFencing(t *testing.T) {
 			c.Write()
 			c.Leave()
 		}
-	}}, redlock, chaos.NoGuard, nil)
-	if v.Outcome != chaos.Holds || firstEvent(t, h, "2", chaos.Mailed).Value != 2 {
-		t.Errorf("%+v, %v\n%s", v, err, h)
-	}
+	}}
+
+	history, verdict, err := sim.Play(takeTurns, schemeNamed(t, "redlock"), chaos.NoGuard, nil)
+
+	require.NoError(t, err, "history:\n%v", history)
+	assert.Equal(t, chaos.Holds, verdict.Outcome, "history:\n%v", history)
+	assert.Equal(t, 2, firstEvent(t, history, "2", chaos.Mailed).Value, "client 2 must send the next email")
 }
 
 func TestSplitReleaseReportsWhatHappensToTheOtherClientsKey(t *testing.T) {
-	for scheme, want := range map[string]bool{"blind-del": true, "get-then-del": true, "single": false, "redlock": false} {
-		h, _ := mustRun(t, "split-release", scheme, chaos.NoGuard)
-		if strings.Contains(h.String(), "DELETES CLIENT 2'S KEY") != want || strings.Contains(h.String(), "client 2's key intact") == want {
-			t.Errorf("%s:\n%s", scheme, h)
-		}
+	const deleted, intact = "DELETES CLIENT 2'S KEY", "client 2's key intact"
+	tests := []struct {
+		scheme, want, unwanted string
+	}{
+		{scheme: "blind-del", want: deleted, unwanted: intact},
+		{scheme: "get-then-del", want: deleted, unwanted: intact},
+		{scheme: "single", want: intact, unwanted: deleted},
+		{scheme: "redlock", want: intact, unwanted: deleted},
 	}
-	for guard, want := range map[chaos.Guard]bool{chaos.GuardMark: true, chaos.NoGuard: false} {
-		if h, _ := mustRun(t, "cas-token", "redlock", guard); strings.Contains(h.String(), "REFUSED THE RIGHTFUL HOLDER") != want {
-			t.Errorf("%s:\n%s", guard, h)
-		}
+	for _, tt := range tests {
+		t.Run(tt.scheme, func(t *testing.T) {
+			history, _ := mustRun(t, "split-release", tt.scheme, chaos.NoGuard)
+
+			assert.Contains(t, history.String(), tt.want)
+			assert.NotContains(t, history.String(), tt.unwanted)
+		})
 	}
 }
 
+func TestCASTokenReportsARefusedHolderOnlyIfThereIsOne(t *testing.T) {
+	guarded, _ := mustRun(t, "cas-token", "redlock", chaos.GuardMark)
+	unguarded, _ := mustRun(t, "cas-token", "redlock", chaos.NoGuard)
+
+	assert.Contains(t, guarded.String(), "REFUSED THE RIGHTFUL HOLDER")
+	assert.NotContains(t, unguarded.String(), "REFUSED THE RIGHTFUL HOLDER")
+}
+
+// Both semaphores are meant to admit three holders.
 func TestFourthHolderNeedsNoFault(t *testing.T) {
-	for scheme, want := range map[string]int{"majority-semaphore": 5, "redlock-slots": 3} {
-		h, _ := mustRun(t, "fourth-holder", scheme, chaos.NoGuard)
-		if check.MostHolders(h) != want || slices.ContainsFunc(h, func(e chaos.Event) bool { return e.Fault != "" }) {
-			t.Errorf("%s: want %d holders and no fault:\n%s", scheme, want, h)
-		}
+	tests := []struct {
+		scheme      string
+		wantHolders int
+	}{
+		{scheme: "majority-semaphore", wantHolders: 5},
+		{scheme: "redlock-slots", wantHolders: 3},
+	}
+	for _, tt := range tests {
+		t.Run(tt.scheme, func(t *testing.T) {
+			history, _ := mustRun(t, "fourth-holder", tt.scheme, chaos.NoGuard)
+
+			assert.Equal(t, tt.wantHolders, check.MostHolders(history), "history:\n%v", history)
+			for _, e := range history {
+				assert.Empty(t, e.Fault, "event: %v", e)
+			}
+		})
 	}
 }
 
 func TestLateWriterIsRefusedWhileAllReadersPass(t *testing.T) {
-	h, verdict := mustRun(t, "late-writer", "redlock-shared", chaos.GuardReadsWrites)
-	if firstEvent(t, h, "1", chaos.Refused).Op != chaos.Wrote || verdict.Refusals != 1 || firstEvent(t, h, "3", chaos.Read).Token != firstEvent(t, h, "4", chaos.Read).Token {
-		t.Errorf("%+v\n%s", verdict, h)
-	}
+	history, verdict := mustRun(t, "late-writer", "redlock-shared", chaos.GuardReadsWrites)
+
+	assert.Equal(t, chaos.Wrote, firstEvent(t, history, "1", chaos.Refused).Op, "history:\n%v", history)
+	assert.Equal(t, 1, verdict.Refusals, "history:\n%v", history)
+	oneRead := firstEvent(t, history, "3", chaos.Read)
+	otherRead := firstEvent(t, history, "4", chaos.Read)
+	assert.Equal(t, oneRead.Token, otherRead.Token, "the readers must share a token:\n%v", history)
 }
 
-// If tokens do not repeat, the guards refuse only clients with an old token.
+// If tokens do not repeat, the guards refuse only clients with a stale token.
 func TestTokenGuardsNeverRefuseTheHolder(t *testing.T) {
 	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
-		h, verdict, _ := sim.Play(scenario, scheme, guard, nil)
-		if wrong := check.FalseRejections(h); guard.UsesTokens() && verdict.TokenFaults == 0 && wrong > 0 {
-			t.Errorf("%d false rejections\n%s", wrong, h)
+		history, verdict, _ := sim.Play(scenario, scheme, guard, nil)
+
+		if guard.UsesTokens() && verdict.TokenFaults == 0 {
+			assert.Zero(t, check.FalseRejections(history), "history:\n%v", history)
 		}
 	})
 }
 
-// antirez, "Is Redlock safe?": marks have no order.
+// The marks that antirez proposes in "Is Redlock safe?" have no order, so a late client can displace
+// the current holder.
 func TestGuardMarkMayRefuseTheHolder(t *testing.T) {
 	for _, scheme := range []string{"single", "redlock"} {
-		h, verdict := mustRun(t, "cas-token", scheme, chaos.GuardMark)
-		if refused := firstEvent(t, h, "2", chaos.Refused); check.FalseRejections(h) != 1 || verdict.LostUpdates > 0 || refused.At < firstEvent(t, h, "2", chaos.Wrote).At {
-			t.Errorf("%+v\n%s", verdict, h)
-		}
+		t.Run(scheme, func(t *testing.T) {
+			history, verdict := mustRun(t, "cas-token", scheme, chaos.GuardMark)
+
+			assert.Equal(t, 1, check.FalseRejections(history), "history:\n%v", history)
+			assert.Zero(t, verdict.LostUpdates, "history:\n%v", history)
+			write := firstEvent(t, history, "2", chaos.Wrote)
+			refusal := firstEvent(t, history, "2", chaos.Refused)
+			assert.GreaterOrEqual(t, refusal.At, write.At, "history:\n%v", history)
+		})
 	}
 }
 
-// "Distributed locks with Redis", "Safety and liveness guarantees": deadlock free.
+// "Distributed locks with Redis" lists freedom from deadlock under "Safety and liveness guarantees".
 func TestLockOfADeadClientIsFreeAfterItsLease(t *testing.T) {
-	h, _ := mustRun(t, "setnx-crash", "single", chaos.NoGuard)
-	died, again := firstEvent(t, h, "1", chaos.Died), firstEvent(t, h, "2", chaos.Acquired)
-	if scenario, _ := scenarios.ByName("setnx-crash"); again.At-died.At > scenario.TTL+10*time.Millisecond {
-		t.Errorf("the lock was free after %v\n%s", again.At-died.At, h)
-	}
+	const retryMargin = 10 * time.Millisecond
+	lease := scenarioNamed(t, "setnx-crash").TTL
+
+	history, _ := mustRun(t, "setnx-crash", "single", chaos.NoGuard)
+
+	death := firstEvent(t, history, "1", chaos.Died)
+	nextGrant := firstEvent(t, history, "2", chaos.Acquired)
+	assert.LessOrEqual(t, nextGrant.At-death.At, lease+retryMargin, "history:\n%v", history)
 }
 
 func TestWatchdogSignalsTheLossBeforeAnotherClientAcquires(t *testing.T) {
-	h, _ := mustRun(t, "watchdog-cut", "redlock-watchdog", chaos.NoGuard)
-	if left, came := firstEvent(t, h, "1", chaos.Left), firstEvent(t, h, "2", chaos.Acquired); left.At >= came.At {
-		t.Errorf("client 1 leaves at %v, and client 2 acquires at %v\n%s", left.At, came.At, h)
-	}
+	history, _ := mustRun(t, "watchdog-cut", "redlock-watchdog", chaos.NoGuard)
+
+	left := firstEvent(t, history, "1", chaos.Left)
+	nextGrant := firstEvent(t, history, "2", chaos.Acquired)
+	assert.Less(t, left.At, nextGrant.At, "history:\n%v", history)
 }
 
 func TestWatchdogSignalsTheLossAfterAPause(t *testing.T) {
-	for scenario, scheme := range map[string]string{"watchdog-pause": "redlock-watchdog", "suspend": "redlock"} {
-		h, _ := mustRun(t, scenario, scheme, chaos.NoGuard)
-		if woke, left := firstEvent(t, h, "1", chaos.Ended), firstEvent(t, h, "1", chaos.Left); left.At-woke.At > time.Millisecond || left.At < woke.At {
-			t.Errorf("%s: client 1 continues at %v and leaves at %v\n%s", scenario, woke.At, left.At, h)
-		}
+	tests := []struct {
+		scenario string
+		scheme   string
+	}{
+		{scenario: "watchdog-pause", scheme: "redlock-watchdog"},
+		{scenario: "suspend", scheme: "redlock"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.scenario, func(t *testing.T) {
+			history, _ := mustRun(t, tt.scenario, tt.scheme, chaos.NoGuard)
+
+			resumed := firstEvent(t, history, "1", chaos.Ended)
+			left := firstEvent(t, history, "1", chaos.Left)
+			assert.GreaterOrEqual(t, left.At, resumed.At, "history:\n%v", history)
+			assert.LessOrEqual(t, left.At, resumed.At+time.Millisecond, "history:\n%v", history)
+		})
 	}
 }
 
 func TestOversellIsReducedByALockAndPreventedByAGuard(t *testing.T) {
-	tooMany := map[string]int{}
-	scenario, _ := scenarios.ByName("oversell")
+	scenario := scenarioNamed(t, "oversell")
+	distributedLocks := []string{"single", "redlock-one", "redlock"}
+
+	oversoldUnguarded := map[string]int{} // by scheme
 	for scheme := range scenario.Expect {
 		for _, guard := range scenario.Guards(scheme) {
 			_, verdict := mustRun(t, "oversell", scheme, guard)
 			t.Logf("%-12s %-12s %d items sold twice", scheme, guard, verdict.Repeated)
-			if guard == chaos.NoGuard {
-				tooMany[scheme] = verdict.Repeated
-			} else if locked := slices.Contains([]string{"single", "redlock-one", "redlock"}, scheme); (locked || guard == chaos.GuardCAS) != (verdict.Repeated == 0) {
-				t.Errorf("%s, guard %s: %d items sold twice", scheme, guard, verdict.Repeated)
+
+			switch {
+			case guard == chaos.NoGuard:
+				oversoldUnguarded[scheme] = verdict.Repeated
+			case guard == chaos.GuardCAS, slices.Contains(distributedLocks, scheme):
+				assert.Zero(t, verdict.Repeated, "%s, guard %s", scheme, guard)
+			default: // fencing does not help without tokens
+				assert.Positive(t, verdict.Repeated, "%s, guard %s", scheme, guard)
 			}
 		}
 	}
-	// With a lock, only the late write of the paused client does damage. Without a lock, many writes do.
-	for _, locked := range []string{"single", "redlock-one", "redlock"} {
-		if n := tooMany[locked]; n == 0 || n >= tooMany["no-lock"] || n >= tooMany["local-mutex"] {
-			t.Errorf("items sold twice: %v", tooMany)
-		}
+
+	// With a lock, only the paused client's late write oversells. Without one, many writes do.
+	for _, lock := range distributedLocks {
+		assert.Positive(t, oversoldUnguarded[lock], lock)
+		assert.Less(t, oversoldUnguarded[lock], oversoldUnguarded["no-lock"], lock)
+		assert.Less(t, oversoldUnguarded[lock], oversoldUnguarded["local-mutex"], lock)
 	}
 }
 
-// Deadlocks and orphaned keys do no damage. The clients of a stock record no grants. The scenarios with several holders have no second writer.
 func TestUnguardedBreaksHaveAnOverlapAndALostUpdate(t *testing.T) {
 	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
-		h, v, _ := sim.Play(scenario, scheme, guard, nil)
-		if guard != chaos.NoGuard || v.Outcome != chaos.Breaks || v.Deadlocks+v.Orphans > 0 || scenario.Items > 0 || scheme.SeveralHolders {
-			return
-		}
-		if v.Overlaps == 0 || v.LostUpdates == 0 {
-			t.Errorf("%+v\n%s", v, h)
+		history, verdict, _ := sim.Play(scenario, scheme, guard, nil)
+
+		switch {
+		case guard != chaos.NoGuard, verdict.Outcome != chaos.Breaks:
+		case verdict.Deadlocks+verdict.Orphans > 0: // these failures corrupt no data
+		case scenario.Items > 0: // clients that sell a stock record no grants
+		case scheme.SeveralHolders: // these scenarios have no second writer
+		default:
+			assert.Positive(t, verdict.Overlaps, "history:\n%v", history)
+			assert.Positive(t, verdict.LostUpdates, "history:\n%v", history)
 		}
 	})
 }
 
 func TestFaultsHaveAKind(t *testing.T) {
-	kinds := []chaos.FaultKind{chaos.FaultKill, chaos.FaultPause, chaos.FaultPartition, chaos.FaultPacket, chaos.FaultClock, chaos.FaultDataLoss}
+	kinds := []chaos.FaultKind{
+		chaos.FaultKill, chaos.FaultPause, chaos.FaultPartition,
+		chaos.FaultPacket, chaos.FaultClock, chaos.FaultDataLoss,
+	}
+
 	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
-		h, _, _ := sim.Play(scenario, scheme, guard, nil)
-		for _, e := range h {
-			fault := e.Kind == chaos.Began || e.Kind == chaos.Ended || e.Kind == chaos.Died
-			if fault != slices.Contains(kinds, e.Fault) {
-				t.Errorf("%v: kind of fault %q", e, e.Fault)
+		history, _, _ := sim.Play(scenario, scheme, guard, nil)
+
+		for _, e := range history {
+			switch e.Kind {
+			case chaos.Began, chaos.Ended, chaos.Died:
+				assert.Contains(t, kinds, e.Fault, "event: %v", e)
+			default:
+				assert.NotContains(t, kinds, e.Fault, "event: %v", e)
 			}
 		}
 	})
 }
 
 func TestFailedStepMakesARunInconclusive(t *testing.T) {
-	for name, step := range map[string]func(*chaos.Script){
-		"a start of what runs":        func(s *chaos.Script) { s.Start("A") },
-		"a second death":              func(s *chaos.Script) { s.Kill("A"); s.Kill("A") },
-		"an eviction of nothing":      func(s *chaos.Script) { s.Evict("A") },
-		"power lost over no data":     func(s *chaos.Script) { s.PowerLoss("A") },
-		"a fail-over that loses none": func(s *chaos.Script) { s.Client(1).Acquire(); s.Failover("A") },
-		"a master that does not hang": func(s *chaos.Script) { s.Resume("A") },
-		"a master that is not there":  func(s *chaos.Script) { s.Client(1).Partition("F") },
-		"a point that is passed by":   func(s *chaos.Script) { s.Client(1).StopInAcquire(chaos.BeforeConfirm) },
-		"a reply that is not lost":    func(s *chaos.Script) { s.Client(1).LoseReply("A"); s.Client(1).ExpectLostReply("A") },
-		"a quorum that is there":      func(s *chaos.Script) { s.Client(1).ExpectNoQuorum() },
-		"a lock that is free":         func(s *chaos.Script) { s.Client(1).ExpectHeld() },
-		"a lock that is not to be had": func(s *chaos.Script) {
-			s.Client(1).Partition(s.Masters()...)
-			s.Client(1).Acquire()
+	tests := []struct {
+		name  string
+		steps func(*chaos.Script)
+	}{
+		{name: "starting a running master", steps: func(s *chaos.Script) { s.Start("A") }},
+		{
+			name: "killing a dead master",
+			steps: func(s *chaos.Script) {
+				s.Kill("A")
+				s.Kill("A")
+			},
 		},
-		"a lease that is over": func(s *chaos.Script) { s.Client(1).Acquire(); s.Wait(2 * s.TTL); s.Client(1).Check() },
-		"a dead client's step": func(s *chaos.Script) { s.Client(1).Acquire(); s.Client(1).Die(); s.Client(1).Acquire() },
-	} {
-		t.Run(name, func(t *testing.T) {
-			redlock, _ := schemes.ByName("redlock")
-			taken := false
-			h, verdict, err := sim.Play(chaos.Scenario{Name: name, TTL: time.Second, Play: func(s *chaos.Script) {
-				step(s)
-				taken = s.Err() == nil
-			}}, redlock, chaos.NoGuard, nil)
-			if taken || err == nil || verdict.Outcome != chaos.Inconclusive {
-				t.Errorf("%+v, %v\n%s", verdict, err, h)
-			}
+		{name: "evicting a missing key", steps: func(s *chaos.Script) { s.Evict("A") }},
+		{name: "a power loss without data", steps: func(s *chaos.Script) { s.PowerLoss("A") }},
+		{
+			name: "a failover that loses nothing",
+			steps: func(s *chaos.Script) {
+				s.Client(1).Acquire()
+				s.Failover("A")
+			},
+		},
+		{name: "resuming a running master", steps: func(s *chaos.Script) { s.Resume("A") }},
+		{name: "partitioning an unknown master", steps: func(s *chaos.Script) { s.Client(1).Partition("F") }},
+		{
+			name:  "stopping at a point that is skipped",
+			steps: func(s *chaos.Script) { s.Client(1).StopInAcquire(chaos.BeforeConfirm) },
+		},
+		{
+			name: "expecting a lost reply without a request",
+			steps: func(s *chaos.Script) {
+				s.Client(1).LoseReply("A")
+				s.Client(1).ExpectLostReply("A")
+			},
+		},
+		{name: "expecting no quorum from healthy masters", steps: func(s *chaos.Script) { s.Client(1).ExpectNoQuorum() }},
+		{name: "expecting a free lock to be held", steps: func(s *chaos.Script) { s.Client(1).ExpectHeld() }},
+		{
+			name: "acquiring without any master",
+			steps: func(s *chaos.Script) {
+				s.Client(1).Partition(s.Masters()...)
+				s.Client(1).Acquire()
+			},
+		},
+		{
+			name: "checking an expired lease",
+			steps: func(s *chaos.Script) {
+				s.Client(1).Acquire()
+				s.Wait(2 * s.TTL)
+				s.Client(1).Check()
+			},
+		},
+		{
+			name: "acquiring with a dead client",
+			steps: func(s *chaos.Script) {
+				s.Client(1).Acquire()
+				s.Client(1).Die()
+				s.Client(1).Acquire()
+			},
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			var stepErr error
+			scenario := chaos.Scenario{Name: tt.name, TTL: time.Second, Play: func(s *chaos.Script) {
+				tt.steps(s)
+				stepErr = s.Err()
+			}}
+
+			history, verdict, err := sim.Play(scenario, schemeNamed(t, "redlock"), chaos.NoGuard, nil)
+
+			assert.Error(t, stepErr, "history:\n%v", history)
+			assert.Error(t, err, "history:\n%v", history)
+			assert.Equal(t, chaos.Inconclusive, verdict.Outcome, "history:\n%v", history)
 		})
 	}
 }
 
-// The holder has a quorum without master A, as on a busy machine. So the steps prolong only two keys, and client 2 may get the lock.
+// The holder reaches a quorum without master A, as it can on a busy machine. The clock jumps then
+// prolong only two keys, so client 2 may get the lock.
 func TestClockBackBlamesNoLockWhoseKeyIsLate(t *testing.T) {
-	scenario, err := scenarios.ByName("clock-back")
-	must(t, err)
-	redlock, err := schemes.ByName("redlock")
-	must(t, err)
-	play := scenario.Play
+	scenario := scenarioNamed(t, "clock-back")
+	original := scenario.Play
 	scenario.Play = func(s *chaos.Script) {
 		s.Client(1).Partition("A")
-		play(s)
+		original(s)
 	}
-	if h, verdict, err := sim.Play(scenario, redlock, chaos.NoGuard, nil); err == nil || verdict.Outcome != chaos.Inconclusive {
-		t.Errorf("%+v, %v\n%s", verdict, err, h)
-	}
+
+	history, verdict, err := sim.Play(scenario, schemeNamed(t, "redlock"), chaos.NoGuard, nil)
+
+	assert.Error(t, err, "history:\n%v", history)
+	assert.Equal(t, chaos.Inconclusive, verdict.Outcome, "history:\n%v", history)
 }
 
-// It is a break under every guard, and not a failed step.
+// If a script expects a refusal, a grant is a break under every guard, and not just a failed step.
 func TestGrantOfAHeldLockBreaksARun(t *testing.T) {
-	grantsAll, err := schemes.ByName("no-lock")
-	must(t, err)
+	grantsAll := schemeNamed(t, "no-lock")
 	grantsAll.Masters = 5
-	refused := map[string]func(*chaos.Script){
-		"held": func(s *chaos.Script) { s.Client(1).Acquire(); s.Client(2).ExpectHeld(); s.Client(2).Acquire() },
+	scripts := map[string]func(*chaos.Script){
+		"held": func(s *chaos.Script) {
+			s.Client(1).Acquire()
+			s.Client(2).ExpectHeld()
+			s.Client(2).Acquire()
+		},
 		"no quorum": func(s *chaos.Script) {
 			s.Client(1).Acquire()
 			s.Client(2).Partition(s.Majority()...)
@@ -293,16 +422,21 @@ func TestGrantOfAHeldLockBreaksARun(t *testing.T) {
 		},
 	}
 	for _, name := range []string{"minority-down", "partition-asymmetric", "commit-before-release", "crash-rejoin"} {
-		scenario, err := scenarios.ByName(name)
-		must(t, err)
-		refused[name] = scenario.Play
+		scripts[name] = scenarioNamed(t, name).Play
 	}
-	for name, script := range refused {
+
+	for name, script := range scripts {
 		for _, guard := range chaos.Guards() {
-			h, v, err := sim.Play(chaos.Scenario{Name: name, TTL: time.Second, Play: script}, grantsAll, guard, nil)
-			if v.Outcome != chaos.Breaks || v.DoubleGrants != 1 || err != nil || h[len(h)-1].Kind != chaos.DoubleGrant {
-				t.Errorf("%s, guard %s: %+v, %v\n%s", name, guard, v, err, h)
-			}
+			t.Run(name+"/"+string(guard), func(t *testing.T) {
+				scenario := chaos.Scenario{Name: name, TTL: time.Second, Play: script}
+
+				history, verdict, err := sim.Play(scenario, grantsAll, guard, nil)
+
+				require.NoError(t, err, "history:\n%v", history)
+				assert.Equal(t, chaos.Breaks, verdict.Outcome, "history:\n%v", history)
+				require.Equal(t, 1, verdict.DoubleGrants, "history:\n%v", history)
+				assert.Equal(t, chaos.DoubleGrant, history[len(history)-1].Kind, "the run must stop there:\n%v", history)
+			})
 		}
 	}
 }
@@ -310,18 +444,21 @@ func TestGrantOfAHeldLockBreaksARun(t *testing.T) {
 func TestScenariosHaveUniqueNamesAndSources(t *testing.T) {
 	seen := map[string]bool{}
 	for _, s := range scenarios.All() {
-		if s.Source == "" || s.About == "" || len(s.Expect) == 0 || seen[s.Name] {
-			t.Errorf("scenario %q: source %q, about %q, expects %v, seen before: %v", s.Name, s.Source, s.About, s.Expect, seen[s.Name])
-		}
+		assert.NotEmpty(t, s.Source, s.Name)
+		assert.NotEmpty(t, s.About, s.Name)
+		assert.NotEmpty(t, s.Expect, s.Name)
+		assert.NotContains(t, seen, s.Name)
 		seen[s.Name] = true
 	}
 }
 
 func TestPlayLeavesNoGoroutine(t *testing.T) {
 	before := runtime.NumGoroutine()
+
 	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
 		sim.Play(scenario, scheme, guard, nil)
 	})
+
 	testenv.NoMoreGoroutines(t, before)
 }
 
@@ -335,10 +472,11 @@ func (interruptedBackend) Now() time.Duration { return 0 }
 
 func TestScenariosReturnAnErrorIfNoClientStarts(t *testing.T) {
 	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
-		script := chaos.NewScript(interruptedBackend{}, chaos.NewRecorder(interruptedBackend{}.Now, nil), scenario, scheme, guard)
+		var backend interruptedBackend
+		script := chaos.NewScript(backend, chaos.NewRecorder(backend.Now, nil), scenario, scheme, guard)
+
 		scenario.Play(script)
-		if script.Err() == nil {
-			t.Error("it was played without")
-		}
+
+		assert.Error(t, script.Err())
 	})
 }

@@ -2,10 +2,12 @@ package workload
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/clock"
@@ -15,50 +17,60 @@ import (
 // fake is a host, a lock without rivals, and a resource that refuses the first write.
 type fake struct {
 	chaos.Hold
-	clock clock.Clock
-	held  error
-	wrote int
+	clock      clock.Clock
+	acquireErr error
+	writes     int // including the refused one
 }
 
 func (f *fake) Elapsed() time.Duration                              { return f.clock.Now().Boot }
 func (f *fake) Random(time.Duration) time.Duration                  { return 0 }
 func (f *fake) Think(chaos.Hold) error                              { return nil }
-func (f *fake) Acquire(context.Context, string) (chaos.Hold, error) { return f, f.held }
+func (f *fake) Acquire(context.Context, string) (chaos.Hold, error) { return f, f.acquireErr }
 func (f *fake) Token() redlock.Token                                { return 1 }
 func (f *fake) Release(context.Context) error                       { return nil }
+
 func (f *fake) Read(redlock.Token) (chaos.Snapshot, error) {
-	return chaos.Snapshot{Value: f.wrote}, nil
+	return chaos.Snapshot{Value: f.writes}, nil
 }
+
 func (f *fake) Write(_ redlock.Token, _ chaos.Snapshot, value int) (chaos.Snapshot, error) {
-	if f.wrote++; f.wrote == 1 {
+	f.writes++
+	if f.writes == 1 {
 		return chaos.Snapshot{}, chaos.ErrStale
 	}
 	return chaos.Snapshot{}, nil
 }
 
-func run(f *fake, times int) (writes int, err error) {
+// newClient returns a client with a lease of 1 s that uses f for everything.
+func newClient(f *fake) Client {
 	f.clock = clock.Runtime()
-	c := Client{Host: f, Clock: f.clock, Locker: f, Resource: f, TTL: time.Second}
-	return c.Run(context.Background(), chaos.Counter, times)
+	return Client{Host: f, Clock: f.clock, Locker: f, Resource: f, TTL: time.Second}
 }
 
 func TestRunCountsOnlyAcknowledgedWrites(t *testing.T) {
-	if writes, err := run(&fake{}, 3); writes != 2 || err != nil {
-		t.Errorf("%d writes, %v", writes, err)
-	}
+	const rounds = 3
+	client := newClient(&fake{})
+
+	writes, err := client.Run(t.Context(), chaos.Counter, rounds)
+
+	require.NoError(t, err)
+	assert.Equal(t, rounds-1, writes, "the resource refuses the first write")
 }
 
 func TestRunGivesUpAfterMaxWaitLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		client := newClient(&fake{acquireErr: redlock.ErrHeld})
 		start := time.Now()
-		_, err := run(&fake{held: redlock.ErrHeld}, 1)
-		if took := time.Since(start); !errors.Is(err, ErrGaveUp) || took.Truncate(time.Second) != chaos.MaxWait*time.Second {
-			t.Errorf("after %v: %v", took, err)
-		}
+
+		_, err := client.Run(t.Context(), chaos.Counter, 1)
+
+		assert.ErrorIs(t, err, ErrGaveUp)
+		assert.Equal(t, chaos.MaxWait*time.Second, time.Since(start).Truncate(time.Second))
 	})
 }
 
-// heldLock is never free. Its wait ends a moment before the caller's timeout, as it can if the client has another clock.
+// heldLock is never free. Its wait ends a moment before the caller's timeout, as it can if
+// the client has another clock.
 type heldLock struct{ *fake }
 
 func (l heldLock) Wait(ctx context.Context, _ string, maxWait time.Duration) (chaos.Hold, error) {
@@ -67,15 +79,17 @@ func (l heldLock) Wait(ctx context.Context, _ string, maxWait time.Duration) (ch
 		return nil, redlock.ErrInvalid
 	}
 	l.clock.Sleep(ctx, maxWait-RetryDelay-time.Microsecond)
-	return nil, l.held
+	return nil, l.acquireErr
 }
 
+// A final wait of a microsecond would fail with ErrInvalid, and hide that the lock was held.
 func TestAcquireKeepsTheReasonIfAlmostNoTimeIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{held: redlock.ErrHeld, clock: clock.Runtime()}
-		c := Client{Host: f, Clock: f.clock, Locker: heldLock{f}}
-		if _, err := c.Acquire(time.Second); !errors.Is(err, redlock.ErrHeld) {
-			t.Error(err)
-		}
+		f := &fake{acquireErr: redlock.ErrHeld, clock: clock.Runtime()}
+		client := Client{Host: f, Clock: f.clock, Locker: heldLock{f}}
+
+		_, err := client.Acquire(time.Second)
+
+		assert.ErrorIs(t, err, redlock.ErrHeld)
 	})
 }
