@@ -7,10 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -19,15 +21,16 @@ const (
 	lock = "order:7"
 )
 
-// expiry is how long a master keeps a key with a TTL: through the millisecond in which it ends.
+// expiry is how long a master keeps a key with that TTL, because a key survives its last millisecond.
 const expiry = ttl + time.Millisecond
 
-// masters are Redis masters in memory, on one clock, for both kinds of commands.
+// masters is a set of in-memory Redis masters that share a clock. They accept both plain Redis
+// commands and the operations of this project's script.
 type masters struct {
 	clock clock.Clock
 
-	// before and after run around a command, which is a Redis command or the name of an operation. They may be nil.
-	// An error of before loses the request, and an error of after loses the reply.
+	// These optional hooks run around each command or operation. An error from before drops the
+	// request, and an error from after drops the reply.
 	before, after func(master int, command string) error
 
 	mu    sync.Mutex
@@ -45,11 +48,13 @@ func newMasters(n int, c clock.Clock) *masters {
 // all returns the masters for clients that use this project's script.
 func (m *masters) all() (all []transport.Master) {
 	for i, master := range m.fakes {
-		all = append(all, &fake.Link{Master: master, Run: func(r *transport.Request) transport.Reply { return m.run(i, r) }})
+		run := func(r *transport.Request) transport.Reply { return m.run(i, r) }
+		all = append(all, &fake.Link{Master: master, Run: run})
 	}
 	return all
 }
 
+// run executes one of the script's operations on a master.
 func (m *masters) run(master int, r *transport.Request) (reply transport.Reply) {
 	err := m.withHooks(master, r.Op.String(), func() error {
 		reply = m.fakes[master].Run(r)
@@ -61,6 +66,7 @@ func (m *masters) run(master int, r *transport.Request) (reply transport.Reply) 
 	return reply
 }
 
+// Do executes a plain Redis command on a master.
 func (m *masters) Do(ctx context.Context, master int, command ...string) (text string, ok bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return "", false, err
@@ -72,6 +78,7 @@ func (m *masters) Do(ctx context.Context, master int, command ...string) (text s
 	return text, ok && err == nil, err
 }
 
+// withHooks calls do between the before and after hooks.
 func (m *masters) withHooks(master int, command string, do func() error) error {
 	if m.before != nil {
 		if err := m.before(master, command); err != nil {
@@ -87,7 +94,7 @@ func (m *masters) withHooks(master int, command string, do func() error) error {
 	return err
 }
 
-// value returns what the lock's key holds, or nothing.
+// value returns the value of the lock's key on a master, or "" if there is no key.
 func (m *masters) value(master int) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -95,57 +102,73 @@ func (m *masters) value(master int) string {
 	return value
 }
 
-// setup has a scheme with its masters. The test advances the time.
+// A setup is a scheme with its masters. Time passes only when the test advances the clock.
 type setup struct {
-	*testing.T
+	t       *testing.T
 	scheme  chaos.Scheme
 	clock   *clock.Virtual
 	masters *masters
-	clients int
+	clients int // created so far; gives each client its own random seed
 }
 
 func newSetup(t *testing.T, scheme chaos.Scheme) *setup {
 	t.Helper()
 	c := newClock()
-	return &setup{T: t, scheme: scheme, clock: c, masters: newMasters(scheme.Masters, c)}
+	return &setup{t: t, scheme: scheme, clock: c, masters: newMasters(scheme.Masters, c)}
 }
 
 func newClock() *clock.Virtual {
 	return clock.NewVirtual(time.Date(2016, 2, 8, 12, 0, 0, 0, time.UTC))
 }
 
-// newClient returns a client with the clock of the masters.
+// newClient returns a client that shares the masters' clock.
 func (s *setup) newClient() chaos.Locker { return s.newClientWithClock(s.clock) }
 
-// newClientWithClock returns a client with its own clock. While the clock does not advance, the client is paused.
+// newClientWithClock returns a client with its own clock. The client is effectively paused while
+// that clock stands still.
 func (s *setup) newClientWithClock(c clock.Clock) chaos.Locker {
 	return s.newClientWithEnv(func(env *chaos.Env) { env.Clock = c })
 }
 
+// newClientWithEnv returns a client whose environment is modified by change.
 func (s *setup) newClientWithEnv(change func(*chaos.Env)) chaos.Locker {
 	s.clients++
-	env := chaos.Env{Masters: s.masters.all(), Redis: s.masters, Clock: s.clock, Random: rand.NewChaCha8([32]byte{byte(s.clients)}), TTL: ttl}
+	env := chaos.Env{
+		Masters: s.masters.all(),
+		Redis:   s.masters,
+		Clock:   s.clock,
+		Random:  rand.NewChaCha8([32]byte{byte(s.clients)}),
+		TTL:     ttl,
+	}
 	change(&env)
+
 	locker, err := s.scheme.Open(env)
-	testenv.NoError(s, err)
+	require.NoError(s.t, err)
 	return locker
 }
 
+// mustAcquire makes one attempt to acquire the lock, and stops the test if it fails.
 func (s *setup) mustAcquire(c chaos.Locker) chaos.Hold {
-	s.Helper()
-	h, err := c.Acquire(s.Context(), lock)
-	testenv.NoError(s, err)
+	s.t.Helper()
+	h, err := c.Acquire(s.t.Context(), lock)
+	require.NoError(s.t, err)
 	return h
 }
 
-func (s *setup) assertReleases(h chaos.Hold) {
-	s.Helper()
-	if err := h.Release(s.Context()); err != nil {
-		s.Error(err)
-	}
+// assertAcquireFails checks that the client's attempt fails with the given error.
+func (s *setup) assertAcquireFails(c chaos.Locker, want error) {
+	s.t.Helper()
+	_, err := c.Acquire(s.t.Context(), lock)
+	assert.ErrorIs(s.t, err, want)
 }
 
-// onFirst returns a hook for one command on one master, the first time it is sent.
+// assertReleases releases the lock, and checks that it succeeds. Any goroutine may call it.
+func (s *setup) assertReleases(h chaos.Hold) {
+	s.t.Helper()
+	assert.NoError(s.t, h.Release(s.t.Context()))
+}
+
+// onFirst returns a hook that calls do the first time that the master receives the command.
 func onFirst(master int, command string, do func() error) func(int, string) error {
 	done := false
 	return func(m int, c string) error {

@@ -2,10 +2,11 @@ package schemes
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -18,59 +19,61 @@ func TestNaiveRedlockAsksMastersInTurn(t *testing.T) {
 		asked = append(asked, master)
 		return nil
 	}
+
 	s.mustAcquire(s.newClient())
-	if !slices.Equal(asked, []int{0, 1, 2, 3, 4}) {
-		t.Errorf("it asked %v", asked)
-	}
+
+	assert.Equal(t, []int{0, 1, 2, 3, 4}, asked)
 }
 
-// Kleppmann, "Breaking Redlock with bad timings", 2nd example.
+// This is the second example in Kleppmann's "Breaking Redlock with bad timings".
 func TestNaiveRedlockAcceptsExpiredGrants(t *testing.T) {
 	s := newSetup(t, redlockNaive)
 	s.masters.before = onFirst(4, "SET", func() error {
-		s.clock.Advance(expiry) // the client is paused
+		s.clock.Advance(expiry) // the client pauses before it asks the last master
 		return nil
 	})
+
 	one := s.mustAcquire(s.newClient())
 	two := s.mustAcquire(s.newClient())
-	if one.Remaining() <= 0 || two.Remaining() <= 0 {
-		t.Errorf("want two holders: %v and %v are left", one.Remaining(), two.Remaining())
-	}
+
+	assert.Positive(t, one.Remaining(), "client 1 must still consider its lock valid")
+	assert.Positive(t, two.Remaining())
 }
 
-// Kleppmann, "Using time to solve consensus": the wall clock may be set.
+// Kleppmann warns in "Using time to solve consensus" that a wall clock can jump.
 func TestNaiveRedlockReliesOnTheWallClock(t *testing.T) {
 	s := newSetup(t, redlockNaive)
-	own := newClock()
-	h := s.mustAcquire(s.newClientWithClock(own))
+	clientClock := newClock()
+	hold := s.mustAcquire(s.newClientWithClock(clientClock))
+
 	s.clock.Advance(ttl)
-	own.Advance(ttl)
-	if h.Remaining() != 0 {
-		t.Errorf("%v are left of a lease that has ended", h.Remaining())
-	}
-	own.StepWall(-time.Hour)
-	if h.Remaining() <= 0 {
-		t.Error("a step back of the wall clock must bring the lease back")
-	}
+	clientClock.Advance(ttl)
+	assert.Zero(t, hold.Remaining())
+
+	clientClock.StepWall(-time.Hour)
+	assert.Positive(t, hold.Remaining(), "a backward jump must revive the expired lease")
 }
 
-// "Distributed locks with Redis", "The Redlock Algorithm", step 5: unlock all, also those that seemed not to be locked.
+// Step 5 of "The Redlock Algorithm" says to unlock all masters, even those that seemed not to grant
+// the lock. The naive client does not.
 func TestNaiveRedlockLeavesKeysAfterLostReplies(t *testing.T) {
 	s := newSetup(t, redlockNaive)
-	for _, i := range []int{0, 1} {
-		s.masters.Do(t.Context(), i, "SET", lock, "another's")
+	for _, master := range []int{0, 1} {
+		_, _, err := s.masters.Do(t.Context(), master, "SET", lock, "rival")
+		require.NoError(t, err)
 	}
 	s.masters.after = onFirst(2, "SET", func() error { return errLost })
+
 	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
-	for i, want := range []bool{true, true, true, false, false} {
-		if has := s.masters.value(i) != ""; has != want {
-			t.Errorf("master %d has the key: %v", i, has)
-		}
-	}
+
+	assert.Equal(t, "rival", s.masters.value(0))
+	assert.Equal(t, "rival", s.masters.value(1))
+	assert.NotEmpty(t, s.masters.value(2), "the key whose reply was lost must be orphaned")
+	assert.Empty(t, s.masters.value(3))
+	assert.Empty(t, s.masters.value(4))
+
 	s.clock.Advance(expiry)
-	if left := s.masters.value(2); left != "" {
-		t.Errorf("it has %q for longer than the lease", left)
-	}
+	assert.Empty(t, s.masters.value(2), "the orphaned key must expire")
 }
 
 func TestNaiveRedlockReportsAMissingQuorum(t *testing.T) {
@@ -81,26 +84,27 @@ func TestNaiveRedlockReportsAMissingQuorum(t *testing.T) {
 		}
 		return nil
 	}
+
 	_, err := s.newClient().Acquire(t.Context(), lock)
-	if !errors.Is(err, redlock.ErrNoQuorum) || !errors.Is(err, errLost) {
-		t.Errorf("the error is %v", err)
-	}
-	if s.masters.value(0) != "" || s.masters.value(1) != "" {
-		t.Error("what was granted has not been given back")
-	}
+
+	assert.ErrorIs(t, err, redlock.ErrNoQuorum)
+	assert.ErrorIs(t, err, errLost)
+	assert.Empty(t, s.masters.value(0), "the failed attempt must release its grants")
+	assert.Empty(t, s.masters.value(1), "the failed attempt must release its grants")
 }
 
 func TestNaiveRedlockSkipsASilentMaster(t *testing.T) {
 	s := newSetup(t, redlockNaive)
 	c := s.newClientWithEnv(func(env *chaos.Env) { env.Redis = silentFirst{s} })
 	start := s.clock.Now()
+
 	s.mustAcquire(c)
-	if took := s.clock.Now().Since(start); took >= ttl/2 {
-		t.Errorf("it took %v of a lease of %v", took, ttl)
-	}
+
+	assert.Less(t, s.clock.Now().Since(start), ttl/2)
 }
 
-// silentFirst has a first master that does not reply.
+// silentFirst wraps the masters so that the first one never replies. A command to that master
+// advances the clock until the client gives up.
 type silentFirst struct{ *setup }
 
 func (p silentFirst) Do(ctx context.Context, master int, command ...string) (string, bool, error) {

@@ -7,6 +7,9 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -14,119 +17,129 @@ import (
 
 const year = 365 * 24 * time.Hour
 
-var errLost = errors.New("lost on the way")
+var errLost = errors.New("lost in the network")
 
-// forEachExclusiveLock runs a claim on every scheme that is an exclusive lock.
-func forEachExclusiveLock(t *testing.T, claim func(s *setup)) {
+// forEachExclusiveLock runs a subtest for every scheme that is an exclusive lock.
+func forEachExclusiveLock(t *testing.T, test func(t *testing.T, s *setup)) {
 	for _, scheme := range All() {
 		if scheme.Name == noLock.Name || scheme.SeveralHolders {
 			continue
 		}
-		t.Run(scheme.Name, func(t *testing.T) { claim(newSetup(t, scheme)) })
+		t.Run(scheme.Name, func(t *testing.T) { test(t, newSetup(t, scheme)) })
 	}
 }
 
+// isDistributed reports whether the lock excludes clients in other processes.
 func isDistributed(s chaos.Scheme) bool { return s.Name != localMutex.Name }
-func expires(s chaos.Scheme) bool       { return isDistributed(s) && s.Name != setnx.Name }
+
+// expires reports whether the lock has a lease.
+func expires(s chaos.Scheme) bool { return isDistributed(s) && s.Name != setnx.Name }
+
+// hasTokens reports whether the lock issues fencing tokens.
 func hasTokens(s chaos.Scheme) bool {
 	return strings.HasPrefix(s.Name, "single") || s.Validity != nil
 }
 
-// assertAcquireFails checks why a client does not get the lock.
-func (s *setup) assertAcquireFails(c chaos.Locker, want error) {
-	s.Helper()
-	if _, err := c.Acquire(s.Context(), lock); !errors.Is(err, want) {
-		s.Errorf("the error is %v, want %v", err, want)
-	}
-}
-
 func TestSchemesAcquireAndRelease(t *testing.T) {
-	forEachExclusiveLock(t, func(s *setup) {
+	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
 		one, two := s.newClient(), s.newClient()
+
 		first := s.mustAcquire(one)
-		if left := first.Remaining(); left <= 0 || expires(s.scheme) && left > ttl || !expires(s.scheme) && left != forever {
-			s.Errorf("%v are left at first", left)
+		if expires(s.scheme) {
+			assert.Positive(t, first.Remaining())
+			assert.LessOrEqual(t, first.Remaining(), ttl)
+		} else {
+			assert.Equal(t, forever, first.Remaining())
 		}
 		s.assertAcquireFails(one, redlock.ErrHeld)
 		if isDistributed(s.scheme) {
 			s.assertAcquireFails(two, redlock.ErrHeld)
 		}
+
 		s.assertReleases(first)
 		second := s.mustAcquire(two)
-		if hasTokens(s.scheme) && first.Token() >= second.Token() || !hasTokens(s.scheme) && second.Token() != 0 {
-			s.Errorf("the tokens are %d, then %d", first.Token(), second.Token())
+		if hasTokens(s.scheme) {
+			assert.Greater(t, second.Token(), first.Token())
+		} else {
+			assert.Zero(t, second.Token())
 		}
+
 		s.assertReleases(second)
-		if err := second.Release(s.Context()); err == nil {
-			s.Error("a lock can be released twice")
-		}
-		for i := range s.masters.fakes {
-			if left := s.masters.value(i); left != "" {
-				s.Errorf("master %d still has %q", i, left)
-			}
+		assert.Error(t, second.Release(t.Context()), "a second release must fail")
+		for master := range s.masters.fakes {
+			assert.Empty(t, s.masters.value(master), "key on master %d", master)
 		}
 	})
 }
 
 func TestExtendKeepsTheLock(t *testing.T) {
-	forEachExclusiveLock(t, func(s *setup) {
+	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
 		one, two := s.newClient(), s.newClient()
-		h := s.mustAcquire(one)
+		hold := s.mustAcquire(one)
 		s.clock.Advance(ttl * 2 / 3)
-		if err := h.Extend(s.Context()); err != nil {
-			s.Fatal(err)
-		}
-		s.clock.Advance(ttl * 2 / 3)
-		if h.Remaining() <= 0 {
-			s.Error("nothing is left after an extension")
-		}
+
+		require.NoError(t, hold.Extend(t.Context()))
+		s.clock.Advance(ttl * 2 / 3) // past the original lease
+
+		assert.Positive(t, hold.Remaining())
 		if isDistributed(s.scheme) {
 			s.assertAcquireFails(two, redlock.ErrHeld)
 		}
-		s.assertReleases(h)
+		s.assertReleases(hold)
 	})
 }
 
 func TestAcquireSucceedsOneLeaseAfterADeath(t *testing.T) {
-	forEachExclusiveLock(t, func(s *setup) {
-		s.mustAcquire(s.newClientWithClock(newClock()))
+	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
+		s.mustAcquire(s.newClientWithClock(newClock())) // its clock never advances, as if it had died
 		if !expires(s.scheme) {
 			return
 		}
-		s.clock.Advance(ttl + time.Millisecond)
+
+		s.clock.Advance(expiry)
+
 		s.assertReleases(s.mustAcquire(s.newClient()))
 	})
 }
 
 func TestLostReleaseLetsTheLockExpire(t *testing.T) {
-	forEachExclusiveLock(t, func(s *setup) {
-		h := s.mustAcquire(s.newClient())
+	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
+		hold := s.mustAcquire(s.newClient())
 		s.masters.before = func(int, string) error { return errLost }
-		if err := h.Release(s.Context()); isDistributed(s.scheme) && err == nil {
-			s.Error("a release that reaches no master returns no error")
-		}
+
+		err := hold.Release(t.Context())
 		s.masters.before = nil
+
+		if isDistributed(s.scheme) {
+			assert.Error(t, err, "the release reached no master")
+		}
 		if !expires(s.scheme) {
 			return
 		}
-		s.clock.Advance(ttl + time.Millisecond)
+
+		s.clock.Advance(expiry)
+
 		s.assertReleases(s.mustAcquire(s.newClient()))
 	})
 }
 
 func TestAcquireNeedsRandomBytes(t *testing.T) {
-	forEachExclusiveLock(t, func(s *setup) {
+	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
 		if !isDistributed(s.scheme) {
 			return
 		}
-		s.assertAcquireFails(s.newClientWithEnv(func(env *chaos.Env) { env.Random = iotest.ErrReader(errLost) }), errLost)
+		client := s.newClientWithEnv(func(env *chaos.Env) { env.Random = iotest.ErrReader(errLost) })
+
+		s.assertAcquireFails(client, errLost)
 	})
 }
 
 func TestLocalMutexExcludesOneProcessOnly(t *testing.T) {
 	s := newSetup(t, localMutex)
 	one, two := s.newClient(), s.newClient()
+
 	s.mustAcquire(one)
+
 	s.assertAcquireFails(one, redlock.ErrHeld)
 	s.mustAcquire(two)
 }
@@ -134,17 +147,21 @@ func TestLocalMutexExcludesOneProcessOnly(t *testing.T) {
 func TestNoLockGrantsEveryAttempt(t *testing.T) {
 	s := newSetup(t, noLock)
 	one, two := s.mustAcquire(s.newClient()), s.mustAcquire(s.newClient())
+
 	s.assertReleases(one)
-	if two.Remaining() <= 0 || two.Extend(t.Context()) != nil || two.Token() != 0 {
-		t.Errorf("%v left, token %d", two.Remaining(), two.Token())
-	}
+
+	assert.Positive(t, two.Remaining())
+	assert.NoError(t, two.Extend(t.Context()))
+	assert.Zero(t, two.Token())
 }
 
-// "Distributed locks with Redis", "Safety and Liveness Guarantees": deadlock free.
+// This violates the freedom from deadlock that "Distributed locks with Redis" requires.
 func TestSetnxStaysLockedAfterADeath(t *testing.T) {
 	s := newSetup(t, setnx)
 	s.mustAcquire(s.newClient())
+
 	s.clock.Advance(year)
+
 	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
 }
 
@@ -152,7 +169,9 @@ func TestSetnxStaysLockedAfterALostReply(t *testing.T) {
 	s := newSetup(t, setnx)
 	s.masters.after = onFirst(0, "SETNX", func() error { return errLost })
 	s.assertAcquireFails(s.newClient(), errLost)
+
 	s.clock.Advance(year)
+
 	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
 }
 
@@ -160,25 +179,29 @@ func TestSetnxExpireStaysLockedWithoutAnExpiry(t *testing.T) {
 	s := newSetup(t, setnxExpire)
 	s.masters.before = onFirst(0, "PEXPIRE", func() error { return errLost })
 	s.assertAcquireFails(s.newClient(), errLost)
+
 	s.clock.Advance(year)
+
 	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
 }
 
-// releaseAfterTakeover has client 1 release the lock after client 2 has got it, and returns the error.
+// releaseAfterTakeover pauses client 1 until client 2 has acquired the lock, and then returns the
+// result of client 1's release.
 func releaseAfterTakeover(s *setup) error {
-	s.Helper()
+	s.t.Helper()
 	one := s.mustAcquire(s.newClientWithClock(newClock()))
 	s.clock.Advance(expiry)
 	s.mustAcquire(s.newClient())
-	return one.Release(s.Context())
+	return one.Release(s.t.Context())
 }
 
-// "Distributed locks with Redis", "Correct Implementation with a Single Instance": just DEL is not safe.
+// "Distributed locks with Redis" warns of a plain DEL in "Correct Implementation with a Single Instance".
 func TestBlindDelDeletesAnotherClientsLock(t *testing.T) {
 	s := newSetup(t, blindDel)
-	if err := releaseAfterTakeover(s); err != nil {
-		t.Error(err)
-	}
+
+	err := releaseAfterTakeover(s)
+
+	assert.NoError(t, err)
 	s.mustAcquire(s.newClient()) // client 3 also gets the lock
 }
 
@@ -190,7 +213,9 @@ func TestGetThenDelDeletesAnotherClientsLockAfterAPause(t *testing.T) {
 		s.mustAcquire(s.newClient())
 		return nil
 	})
+
 	s.assertReleases(one)
+
 	s.mustAcquire(s.newClient()) // client 3 also gets the lock
 }
 
@@ -202,74 +227,80 @@ func TestGetThenDelExtendsAnotherClientsLockAfterAPause(t *testing.T) {
 		s.mustAcquire(s.newClient())
 		return nil
 	})
-	if err := one.Extend(t.Context()); err != nil || one.Remaining() != ttl {
-		t.Errorf("want a successful extension: %v, %v left", err, one.Remaining())
-	}
+
+	err := one.Extend(t.Context())
+
+	assert.NoError(t, err)
+	assert.Equal(t, ttl, one.Remaining())
 }
 
 func TestGetThenDelChecksTheOwnerBeforeItReleases(t *testing.T) {
 	s := newSetup(t, getThenDel)
-	if err := releaseAfterTakeover(s); !errors.Is(err, redlock.ErrLost) {
-		t.Errorf("the error is %v", err)
-	}
-	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
 
-	s = newSetup(t, getThenDel)
-	one := s.mustAcquire(s.newClient())
+	err := releaseAfterTakeover(s)
+
+	assert.ErrorIs(t, err, redlock.ErrLost)
+	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
+}
+
+func TestGetThenDelDoesNotExtendAnExpiredLock(t *testing.T) {
+	s := newSetup(t, getThenDel)
+	hold := s.mustAcquire(s.newClient())
 	s.clock.Advance(expiry)
-	if err := one.Extend(t.Context()); !errors.Is(err, redlock.ErrExpired) {
-		t.Errorf("the error of a late extension is %v", err)
-	}
+
+	err := hold.Extend(t.Context())
+
+	assert.ErrorIs(t, err, redlock.ErrExpired)
 }
 
 func TestReleaseByScriptKeepsAnotherClientsLock(t *testing.T) {
 	for _, scheme := range []chaos.Scheme{single, singleWatchdog, singleFailover, redlockNaive, redlockFive, redlockWatchdog} {
 		t.Run(scheme.Name, func(t *testing.T) {
 			s := newSetup(t, scheme)
-			if err := releaseAfterTakeover(s); err == nil {
-				t.Error("a release that deletes nothing returns no error")
-			}
+
+			err := releaseAfterTakeover(s)
+
+			assert.Error(t, err, "the release deleted nothing")
 			s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
 		})
 	}
 }
 
-// "Distributed locks with Redis", "Why Failover-based Implementations Are Not Enough".
+// See "Why Failover-based Implementations Are Not Enough" in "Distributed locks with Redis".
 func TestFailoverRepeatsATokenOfSingle(t *testing.T) {
 	s := newSetup(t, singleFailover)
 	one := s.mustAcquire(s.newClient())
+
 	s.masters.fakes[0].Clear() // the replica has no copy of the lock
 	two := s.mustAcquire(s.newClient())
-	if one.Remaining() <= 0 || one.Token() != two.Token() {
-		t.Errorf("want two holders of one token: %v are left of 1, tokens %d and %d", one.Remaining(), one.Token(), two.Token())
-	}
+
+	assert.Positive(t, one.Remaining(), "client 1 must still consider its lock valid")
+	assert.Equal(t, one.Token(), two.Token())
 }
 
 func TestAcquireFailsIfTheMasterIsSilent(t *testing.T) {
 	s := newSetup(t, single)
 	s.masters.before = func(int, string) error { return errLost }
-	if h, err := s.newClient().Acquire(t.Context(), lock); err == nil {
-		t.Errorf("it has %v", h)
-	}
+
+	_, err := s.newClient().Acquire(t.Context(), lock)
+
+	assert.Error(t, err)
 }
 
 func TestRemainingUsesTheClientsClock(t *testing.T) {
-	forEachExclusiveLock(t, func(s *setup) {
-		if !expires(s.scheme) || s.scheme.Name == singleWatchdog.Name || s.scheme.Name == redlockWatchdog.Name {
+	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
+		extendsItself := s.scheme.Name == singleWatchdog.Name || s.scheme.Name == redlockWatchdog.Name
+		if !expires(s.scheme) || extendsItself {
 			return
 		}
-		own := clock.NewSkewed(s.clock)
-		if err := own.SetRate(0.5); err != nil {
-			s.Fatal(err)
-		}
-		h := s.mustAcquire(s.newClientWithClock(own))
+		slowClock := clock.NewSkewed(s.clock)
+		require.NoError(t, slowClock.SetRate(0.5))
+		hold := s.mustAcquire(s.newClientWithClock(slowClock))
+
 		s.clock.Advance(ttl)
-		if h.Remaining() <= 0 {
-			s.Error("a client with a slow clock must overestimate its lease")
-		}
+		assert.Positive(t, hold.Remaining(), "a client with a slow clock must overestimate its lease")
+
 		s.clock.Advance(2 * ttl)
-		if h.Remaining() != 0 {
-			s.Errorf("%v are left in the end", h.Remaining())
-		}
+		assert.Zero(t, hold.Remaining())
 	})
 }

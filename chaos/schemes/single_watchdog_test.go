@@ -1,19 +1,24 @@
 package schemes
 
 import (
-	"errors"
 	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// countExtensions counts the extensions. It makes those fail for which fail returns true.
+// ticksPerLease is how often the watchdog extends the lock.
+const ticksPerLease = 3
+
+// countExtensions returns a counter of the extensions sent from now on. The nth extension is
+// dropped if fail(n) is true.
 func (s *setup) countExtensions(fail func(n int) bool) *int {
 	n := new(int)
 	s.masters.before = func(_ int, command string) error {
@@ -29,75 +34,78 @@ func (s *setup) countExtensions(fail func(n int) bool) *int {
 	return n
 }
 
+func neverFail(int) bool { return false }
+
 func TestWatchdogExtendsUntilRelease(t *testing.T) {
 	s := newSetup(t, singleWatchdog)
-	n := s.countExtensions(func(int) bool { return false })
+	extensions := s.countExtensions(neverFail)
 	timers := &timerCounter{Clock: s.clock}
-	h := s.mustAcquire(s.newClientWithClock(timers))
+	hold := s.mustAcquire(s.newClientWithClock(timers))
+
 	s.clock.Advance(10 * ttl)
-	if *n != 30 {
-		t.Errorf("%d extensions in 10 leases", *n)
-	}
+
+	assert.Equal(t, 10*ticksPerLease, *extensions)
 	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
-	s.assertReleases(h)
-	if timers.pending != 0 {
-		t.Error("a tick is still planned after the release")
-	}
+
+	s.assertReleases(hold)
+
+	assert.Zero(t, timers.pending, "a tick is still scheduled")
 }
 
 func TestWatchdogRetriesAtTheNextTick(t *testing.T) {
 	s := newSetup(t, singleWatchdog)
-	n := s.countExtensions(func(n int) bool { return n%2 == 1 })
+	extensions := s.countExtensions(func(n int) bool { return n%2 == 1 })
 	s.mustAcquire(s.newClient())
+
 	s.clock.Advance(10 * ttl)
-	if *n != 30 {
-		t.Errorf("%d extensions in 10 leases, of which every other failed", *n)
-	}
+
+	assert.Equal(t, 10*ticksPerLease, *extensions)
 	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
 }
 
-// Kleppmann, "Protecting a resource with a lock": the watchdog is paused with its process.
+// A watchdog is paused along with its process, so it does not prevent the failure in Kleppmann's
+// "Protecting a resource with a lock".
 func TestSingleWatchdogSignalsNoLoss(t *testing.T) {
 	s := newSetup(t, singleWatchdog)
-	own := newClock()
-	one := s.mustAcquire(s.newClientWithClock(own))
+	clientClock := newClock()
+	one := s.mustAcquire(s.newClientWithClock(clientClock))
 	s.clock.Advance(expiry) // client 1 is paused
 	two := s.mustAcquire(s.newClient())
-	n := s.countExtensions(func(int) bool { return false })
-	own.Advance(ttl * 2 / 3) // client 1 and its watchdog continue
-	if *n != 2 || one.Remaining() <= 0 || two.Remaining() <= 0 {
-		t.Errorf("want two holders and two failed extensions: %d, %v and %v are left", *n, one.Remaining(), two.Remaining())
-	}
-	own.Advance(10 * ttl)
-	if *n != 32 {
-		t.Errorf("it has given up after %d extensions", *n)
-	}
-	if err := one.Release(t.Context()); !errors.Is(err, redlock.ErrHeld) {
-		t.Errorf("the release of 1 ends with %v", err)
-	}
+	extensions := s.countExtensions(neverFail)
+
+	clientClock.Advance(2 * ttl / ticksPerLease) // client 1 and its watchdog resume
+	assert.Equal(t, 2, *extensions)
+	assert.Positive(t, one.Remaining(), "client 1 must still consider its lock valid")
+	assert.Positive(t, two.Remaining())
+
+	clientClock.Advance(10 * ttl)
+	assert.Equal(t, 2+10*ticksPerLease, *extensions, "the watchdog must keep trying")
+
+	assert.ErrorIs(t, one.Release(t.Context()), redlock.ErrHeld)
 	s.assertReleases(two)
 }
 
 func TestReleaseDuringAnExtensionEndsTheWatchdog(t *testing.T) {
 	s := newSetup(t, singleWatchdog)
 	timers := &timerCounter{Clock: s.clock}
-	h := s.mustAcquire(s.newClientWithClock(timers))
+	hold := s.mustAcquire(s.newClientWithClock(timers))
 	released := make(chan struct{})
 	s.masters.before = onFirst(0, transport.OpExtend.String(), func() error {
 		go func() {
 			defer close(released)
-			s.assertReleases(h)
+			s.assertReleases(hold)
 		}()
 		for s.clock.Waiters() == 0 { // the release waits behind the extension
 			runtime.Gosched()
 		}
 		return nil
 	})
-	s.clock.Advance(ttl / 3)
+
+	s.clock.Advance(ttl / ticksPerLease)
 	<-released
-	if timers.pending != 0 || s.masters.value(0) != "" {
-		t.Errorf("%d ticks are planned after the release, and the key is %q", timers.pending, s.masters.value(0))
-	}
+
+	assert.Zero(t, timers.pending, "a tick is still scheduled")
+	assert.Empty(t, s.masters.value(0))
 }
 
 // timerCounter is a clock that counts pending timers.
@@ -108,7 +116,10 @@ type timerCounter struct {
 
 func (c *timerCounter) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	c.pending++
-	cancel := c.Clock.AfterFunc(d, func() { c.pending--; f() })
+	cancel := c.Clock.AfterFunc(d, func() {
+		c.pending--
+		f()
+	})
 	return func() bool {
 		stopped := cancel()
 		if stopped {
@@ -129,19 +140,20 @@ func TestWatchdogRunsConcurrently(t *testing.T) {
 			}
 			return nil
 		}
-		h := s.mustAcquire(s.newClientWithClock(s.masters.clock))
+		hold := s.mustAcquire(s.newClientWithClock(s.masters.clock))
+
 		const ticks = 6
 		for tick := range ticks {
-			time.Sleep(ttl / 3) // wakes together with the watchdog
-			if left := h.Remaining(); left < ttl/2 || s.masters.value(0) == "" {
-				t.Errorf("at tick %d, %v remain, and the key is %q", tick, left, s.masters.value(0))
-			}
+			time.Sleep(ttl / ticksPerLease) // wakes together with the watchdog
+			assert.GreaterOrEqual(t, hold.Remaining(), ttl/2, "at tick %d", tick)
+			assert.NotEmpty(t, s.masters.value(0), "at tick %d", tick)
 		}
+
 		synctest.Wait()
-		s.assertReleases(h)
+		s.assertReleases(hold)
 		time.Sleep(ttl)
-		if n := extensions.Load(); n != ticks || s.masters.value(0) != "" {
-			t.Errorf("%d extensions in %d ticks, and after the release the key is %q", n, ticks, s.masters.value(0))
-		}
+
+		assert.Equal(t, int32(ticks), extensions.Load())
+		assert.Empty(t, s.masters.value(0))
 	})
 }
