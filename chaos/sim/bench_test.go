@@ -8,16 +8,23 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// BenchmarkSchedules plays schedules with three clients of redlock and five masters, on all cores.
+// BenchmarkSchedules runs schedules with three clients of redlock and five masters, on all cores.
 func BenchmarkSchedules(b *testing.B) {
-	cell := Cell{Scheme: schemeNamed(b, "redlock"), Fault: fault(b, "client-pause"), Guard: chaos.GuardReadsWrites, Workload: chaos.Counter}
-	// The search does the same, because most memory is soon garbage.
+	cell := Cell{
+		Scheme:   schemeNamed(b, "redlock"),
+		Fault:    faultNamed(b, "client-pause"),
+		Guard:    chaos.GuardReadsWrites,
+		Workload: chaos.Counter,
+	}
+	// Collect garbage as rarely as the search does, because most memory is soon garbage.
 	defer debug.SetGCPercent(debug.SetGCPercent(1000))
 	b.ReportAllocs()
+
 	var events atomic.Int64
 	b.RunParallel(func(pb *testing.PB) {
 		var r Runner
 		defer r.Close()
+
 		sum := 0
 		for seed := uint64(0); pb.Next(); seed++ {
 			plan := cell.Draw(seed)
@@ -26,6 +33,7 @@ func BenchmarkSchedules(b *testing.B) {
 		}
 		events.Add(int64(sum))
 	})
+
 	b.ReportMetric(float64(events.Load())/float64(b.N), "events/op")
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "schedules/s")
 }

@@ -5,41 +5,65 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// A sleep of Forever never ends, and a long sleep does not overflow.
 func TestSleepTakesLongerOnASlowClock(t *testing.T) {
-	var k kernel
-	defer k.close()
-	for _, test := range []struct {
+	tests := []struct {
+		name        string
+		rate        float64
+		wantAtLeast time.Duration
+	}{
+		{name: "normal speed", rate: 1, wantAtLeast: time.Second},
+		{name: "half speed", rate: 0.5, wantAtLeast: 2 * time.Second},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			took, woke := sleepAtRate(tt.rate, time.Second)
+
+			require.True(t, woke, "the sleep never ended")
+			assert.GreaterOrEqual(t, took, tt.wantAtLeast)
+		})
+	}
+}
+
+func TestSleepOfAHugeDurationDoesNotOverflow(t *testing.T) {
+	tests := []struct {
+		name  string
 		rate  float64
 		sleep time.Duration
-		least time.Duration
 	}{
-		{1, time.Second, time.Second},
-		{0.5, time.Second, 2 * time.Second},
-		{0.5, clock.Forever - 1, maxRunTime},
-		{0.5, clock.Forever, maxRunTime},
-		{1, clock.Forever, maxRunTime},
-	} {
-		k.reset()
-		h := new(host)
-		c := hostClock{kernel: &k, host: h, rate: 1}
-		c.setRate(test.rate)
-		woke := time.Duration(-1)
-		k.spawn(h, 0, func() {
-			if c.Sleep(context.Background(), test.sleep) == nil {
-				woke = k.now
-			}
-		})
-		k.spawn(h, maxRunTime, func() {})
-		k.run(maxRunTime, func() bool { return false })
-		if woke >= 0 && (woke < test.least || test.sleep == clock.Forever) {
-			t.Errorf("rate %v: to sleep for %v took %v", test.rate, test.sleep, woke)
-		}
-		if woke < 0 && test.least < maxRunTime {
-			t.Errorf("rate %v: to sleep for %v does not end", test.rate, test.sleep)
-		}
+		{name: "almost forever at half speed", rate: 0.5, sleep: clock.Forever - 1},
+		{name: "forever at half speed", rate: 0.5, sleep: clock.Forever},
+		{name: "forever at normal speed", rate: 1, sleep: clock.Forever},
 	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			took, woke := sleepAtRate(tt.rate, tt.sleep)
+
+			assert.False(t, woke, "the sleep ended after %v", took)
+		})
+	}
+}
+
+// sleepAtRate sleeps for d on a clock that runs at the given rate. It returns the true time that
+// the sleep took, and whether it ended within the longest possible run.
+func sleepAtRate(rate float64, d time.Duration) (took time.Duration, woke bool) {
+	var k kernel
+	defer k.close()
+	k.reset()
+	h := new(host)
+	c := hostClock{kernel: &k, host: h, rate: 1}
+	c.setRate(rate)
+
+	k.spawn(h, 0, func() {
+		err := c.Sleep(context.Background(), d)
+		took, woke = k.now, err == nil
+	})
+	k.spawn(h, maxRunTime, func() {}) // keeps the simulation going until then
+	k.run(maxRunTime, func() bool { return false })
+	return took, woke
 }

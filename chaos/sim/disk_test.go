@@ -4,58 +4,122 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// Client 1 works for 10 s, and client 2 waits for the lock. The master loses power some time after the grant.
+// Client 1 works for 10 s while client 2 waits. The master loses power shortly after the grant, and
+// if it loses the grant too, both clients hold the lock.
 func TestPowerLossKeepsTheGrantOfAQuietMaster(t *testing.T) {
 	const ms = time.Millisecond
 	var r Runner
 	defer r.Close()
-	for _, c := range []struct {
-		name  string
-		fault LoadFault
-		after time.Duration
-		lost  bool
+
+	tests := []struct {
+		name           string
+		fault          LoadFault
+		afterGrant     time.Duration
+		wantTwoHolders bool
 	}{
-		{"quiet, during the fsync", LoadFault{Fsync: time.Second}, ms, true},
-		{"quiet, after the fsync", LoadFault{Fsync: time.Second}, 20 * ms, false},
-		{"busy", LoadFault{Loses: 500 * ms}, 20 * ms, true},
-	} {
-		jobs := []Job{{}, {At: time.Second, Client: 1}, {At: clock.Forever}}
-		c.fault.Kind, c.fault.Amount = MasterDown, 100*ms
-		o := r.RunLoad(Load{
-			Masters: 1, Guard: chaos.NoGuard, Clients: 2, Work: 10 * time.Second, RoundTrip: ms, Watch: time.Minute,
-			Jobs:  func() (next Job) { next, jobs = jobs[0], jobs[1:]; return next },
-			Fault: c.fault, At: Moment{From: Grant, Offset: c.after},
+		{name: "quiet, during the fsync", fault: LoadFault{Fsync: time.Second}, afterGrant: ms, wantTwoHolders: true},
+		{
+			name:           "quiet, after the fsync",
+			fault:          LoadFault{Fsync: time.Second},
+			afterGrant:     20 * ms,
+			wantTwoHolders: false,
+		},
+		{name: "busy", fault: LoadFault{Loses: 500 * ms}, afterGrant: 20 * ms, wantTwoHolders: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			jobs := []Job{{At: 0, Client: 0}, {At: time.Second, Client: 1}, {At: clock.Forever}}
+			nextJob := func() (next Job) {
+				next, jobs = jobs[0], jobs[1:]
+				return next
+			}
+			powerLoss := tt.fault
+			powerLoss.Kind = MasterDown
+			powerLoss.Amount = 100 * ms
+
+			outcome := r.RunLoad(Load{
+				Masters:   1,
+				Guard:     chaos.NoGuard,
+				Clients:   2,
+				Work:      10 * time.Second,
+				RoundTrip: ms,
+				Watch:     time.Minute,
+				Jobs:      nextJob,
+				Fault:     powerLoss,
+				At:        Moment{From: Grant, Offset: tt.afterGrant},
+			})
+
+			assert.Equal(t, tt.wantTwoHolders, outcome.TwoHolders)
 		})
-		if o.TwoHolders != c.lost {
-			t.Errorf("%s: two holders: %v", c.name, o.TwoHolders)
-		}
 	}
 }
 
+// The disk syncs a write at once, unless it has already synced within the last second.
 func TestWriteWaitsOnlyIfTheLastFsyncIsRecent(t *testing.T) {
 	const ms = time.Millisecond
-	for _, c := range []struct {
-		writes    []time.Duration
-		now, want time.Duration
+	tests := []struct {
+		name   string
+		writes []time.Duration
+		now    time.Duration
+		want   time.Duration // the time of the oldest unsynced write, or now+1 if there is none
 	}{
-		{nil, 7 * ms, 7*ms + 1},
-		{[]time.Duration{0}, 100 * ms, 100*ms + 1},
-		{[]time.Duration{0, ms}, 2 * ms, 0},
-		{[]time.Duration{0, 300 * ms, 600 * ms}, 999 * ms, 300 * ms},
-		{[]time.Duration{0, 300 * ms, 600 * ms}, 1100 * ms, 1100*ms + 1},
-		{[]time.Duration{0, 300 * ms, 1200 * ms}, 1900 * ms, 1200 * ms},
-		{[]time.Duration{0, 1200 * ms}, 1300 * ms, 1300*ms + 1},
-	} {
-		d := disk{interval: time.Second}
-		for _, at := range c.writes {
-			d.write(at)
-		}
-		if got := d.unsyncedSince(c.now); got != c.want {
-			t.Errorf("writes at %v: at %v, those since %v are lost, want %v", c.writes, c.now, got, c.want)
-		}
+		{
+			name: "no writes",
+			now:  7 * ms,
+			want: 7*ms + 1,
+		},
+		{
+			name:   "the first write is synced at once",
+			writes: []time.Duration{0},
+			now:    100 * ms,
+			want:   100*ms + 1,
+		},
+		{
+			name:   "an fsync is in progress",
+			writes: []time.Duration{0, ms},
+			now:    2 * ms,
+			want:   0,
+		},
+		{
+			name:   "later writes wait for the next fsync",
+			writes: []time.Duration{0, 300 * ms, 600 * ms},
+			now:    999 * ms,
+			want:   300 * ms,
+		},
+		{
+			name:   "the next fsync covers them",
+			writes: []time.Duration{0, 300 * ms, 600 * ms},
+			now:    1100 * ms,
+			want:   1100*ms + 1,
+		},
+		{
+			name:   "a write after that fsync waits again",
+			writes: []time.Duration{0, 300 * ms, 1200 * ms},
+			now:    1900 * ms,
+			want:   1200 * ms,
+		},
+		{
+			name:   "a write after a quiet second is synced at once",
+			writes: []time.Duration{0, 1200 * ms},
+			now:    1300 * ms,
+			want:   1300*ms + 1,
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			d := disk{interval: time.Second}
+
+			for _, at := range tt.writes {
+				d.write(at)
+			}
+
+			assert.Equal(t, tt.want, d.unsyncedSince(tt.now))
+		})
 	}
 }

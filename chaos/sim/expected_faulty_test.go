@@ -5,32 +5,46 @@ package sim
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// No client is cut off from a master. One master restarts empty while clients race.
+// There is no partition in this plan. Three clients race, and master A restarts empty at client 2's
+// eleventh step.
 func TestOneFaultStillBreaksFiveMasters(t *testing.T) {
-	plan, err := ParsePlan("redlock master-amnesia no-guard append 3x2 4092 waits 2@11:amnesia,A")
-	must(t, err)
-	if v := Run(schemeNamed(t, plan.Scheme), plan, nil).Verdict; plan.FaultCount() != 1 || v.Overlaps == 0 {
-		t.Errorf("%d faults, %+v", plan.FaultCount(), v)
-	}
+	plan := mustParsePlan(t, "redlock master-amnesia no-guard append 3x2 4092 waits 2@11:amnesia,A")
+	require.Equal(t, 1, plan.FaultCount())
+
+	run := Run(schemeNamed(t, plan.Scheme), plan, nil)
+
+	assert.Positive(t, run.Verdict.Overlaps, "history:\n%v", run.History)
 }
 
-// The table of expected results has the ordinary lock, as redlock-six.
+// This test covers semaphores and shared locks. The table of expected outcomes covers the exclusive
+// lock, as redlock-six.
 func TestSixthMasterSurvivesTheFaultsThatBreakFive(t *testing.T) {
-	for _, name := range []string{"redlock-slots", "redlock-shared"} {
-		for _, c := range []Cell{
-			{Fault: masterAmnesia, Guard: chaos.NoGuard},
-			{Fault: lostMemoryAndClock, Guard: chaos.GuardReadsWrites},
-		} {
-			const schedules = 200
-			c.Scheme = schemeNamed(t, name)
-			fiveBreak := breaksWithin(c, schedules)
-			c.Scheme = schemeNamed(t, name+"/6")
-			if six := c.Search(0, 1, schedules); !fiveBreak || six.Outcome() != chaos.Holds {
-				t.Errorf("%s, %s: five break: %v, six: %s: %v", name, c.Fault.Name, fiveBreak, six.Outcome(), six.Worst)
-			}
+	const schedules = 200
+	tests := []struct {
+		fault Fault
+		guard chaos.Guard
+	}{
+		{fault: masterAmnesia, guard: chaos.NoGuard},
+		{fault: lostMemoryAndClock, guard: chaos.GuardReadsWrites},
+	}
+	for _, lock := range []string{"redlock-slots", "redlock-shared"} {
+		for _, tt := range tests {
+			t.Run(lock+"/"+tt.fault.Name, func(t *testing.T) {
+				five := Cell{Scheme: schemeNamed(t, lock), Fault: tt.fault, Guard: tt.guard}
+				six := Cell{Scheme: schemeNamed(t, lock+"/6"), Fault: tt.fault, Guard: tt.guard}
+
+				fiveBreak := breaksWithin(five, schedules)
+				onSix := six.Search(0, 1, schedules)
+
+				assert.True(t, fiveBreak, "the fault must break five masters")
+				assert.Equal(t, chaos.Holds, onSix.Outcome(), "plan: %v", onSix.Worst)
+			})
 		}
 	}
 }

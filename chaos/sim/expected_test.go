@@ -3,22 +3,33 @@ package sim
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
 func TestExpectedIsUnknownOutsideTheTable(t *testing.T) {
-	for _, test := range []struct {
-		scheme, fault string
-		guard         chaos.Guard
-		want          chaos.Outcome
+	tests := []struct {
+		name   string
+		scheme string
+		fault  string
+		guard  chaos.Guard
+		want   chaos.Outcome
 	}{
-		{"redlock", "client-pause", chaos.NoGuard, chaos.Breaks},
-		{"other", "client-pause", chaos.NoGuard, chaos.Unknown},
-		{"redlock", "other", chaos.NoGuard, chaos.Unknown},
-		{"redlock", "client-pause", chaos.GuardMark, chaos.Unknown},
-	} {
-		if got := Expected(test.scheme, test.fault, test.guard); got != test.want {
-			t.Errorf("Expected(%s, %s, %s) = %v, want %v", test.scheme, test.fault, test.guard, got, test.want)
-		}
+		{name: "in the table", scheme: "redlock", fault: "client-pause", guard: chaos.NoGuard, want: chaos.Breaks},
+		{name: "unknown scheme", scheme: "other", fault: "client-pause", guard: chaos.NoGuard, want: chaos.Unknown},
+		{name: "unknown fault", scheme: "redlock", fault: "other", guard: chaos.NoGuard, want: chaos.Unknown},
+		{
+			name:   "a guard that is not searched",
+			scheme: "redlock",
+			fault:  "client-pause",
+			guard:  chaos.GuardMark,
+			want:   chaos.Unknown,
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.want, Expected(tt.scheme, tt.fault, tt.guard))
+		})
 	}
 }

@@ -8,6 +8,8 @@ func TestFullMillionSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) {
 	assertSchedulesLeakNothing(t, 1_000_000)
 }
 
+// Unlike TestSearchConfirmsWhatIsExpected, this test also shrinks each break.
 func TestFullSearchConfirmsWhatIsExpected(t *testing.T) {
-	assertExpectedOutcomes(t, boundaryCells(), 40)
+	const schedules = 40
+	assertExpectedOutcomes(t, boundaryCells(), schedules)
 }

@@ -1,21 +1,25 @@
 package sim
 
 import (
-	"fmt"
+	"strconv"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// A key of Redis expires when its time is past, so it still lives in the millisecond that it was given. (Miniredis, and
-// with it an embedded node, lets go of it as that begins.)
-
-// A script sees one time from its first command to its last. Its own TIME is not before that, and one asked earlier is
-// not after it: if both are in one millisecond, so is that.
+// The simulated masters assume that Redis expires a key only after its expiry time has passed.
+// (miniredis differs: it expires the key at the start of that millisecond.)
 func TestRedisServerKeepsAKeyInTheMillisecondOfItsExpiry(t *testing.T) {
 	testenv.RedisServer(t)
+	client := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0].Client()
+
+	// The script sets a key to expire in the previous, the current and the next millisecond. It
+	// returns the current millisecond, and one digit for each case: 1 if the key exists.
 	const script = `
 		local now = redis.call('TIME')
 		local ms = now[1] * 1000 + math.floor(now[2] / 1000)
@@ -25,21 +29,23 @@ func TestRedisServerKeepsAKeyInTheMillisecondOfItsExpiry(t *testing.T) {
 			lives = lives .. redis.call('EXISTS', KEYS[1])
 		end
 		return {string.format('%.0f', ms), lives}`
-	client := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0].Client()
+
+	// Expiry inside a script uses the script's start time. That time is known only if a TIME before
+	// the script and a TIME inside it fall in the same millisecond, so retry until they do.
 	for range 1000 {
 		pipe := client.Pipeline()
-		before, after := pipe.Time(t.Context()), pipe.Eval(t.Context(), script, []string{"key"})
-		if _, err := pipe.Exec(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		got, err := after.StringSlice()
-		must(t, err)
-		if got[0] == fmt.Sprint(before.Val().UnixMilli()) {
-			if got[1] != "011" {
-				t.Errorf("it lives a millisecond after, at, and before its expiry: %s, want 011", got[1])
-			}
+		timeBefore := pipe.Time(t.Context())
+		eval := pipe.Eval(t.Context(), script, []string{"key"})
+		_, err := pipe.Exec(t.Context())
+		require.NoError(t, err)
+		reply, err := eval.StringSlice()
+		require.NoError(t, err)
+
+		timeInside, exists := reply[0], reply[1]
+		if timeInside == strconv.FormatInt(timeBefore.Val().UnixMilli(), 10) {
+			assert.Equal(t, "011", exists, "only the key of the previous millisecond may be gone")
 			return
 		}
 	}
-	t.Error("a thousand scripts have each begun in another millisecond than the question before")
+	t.Error("no script ran in the same millisecond as the preceding TIME")
 }

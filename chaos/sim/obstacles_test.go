@@ -4,71 +4,119 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// runText plays a plan, and returns its outcome and its story.
+// runText runs a plan in the format that mustParsePlan describes, and returns its outcome and story.
 func runText(t *testing.T, text string) (Outcome, string) {
 	t.Helper()
-	plan, err := ParsePlan(text)
-	must(t, err)
+	plan := mustParsePlan(t, text)
 	s := schemeNamed(t, plan.Scheme)
 	return Run(s, plan, nil), describeRun(Cell{Scheme: s}, plan)
 }
 
+// A long fault must neither hide a lost update nor be mistaken for a deadlock.
 func TestRunJudgesAFaultOfAnyLength(t *testing.T) {
-	for _, test := range []struct {
-		scheme, faults  string
-		lost, deadlocks int
+	tests := []struct {
+		name            string
+		scheme          string
+		faults          string // LONG stands for each of several durations
+		wantLostUpdates int
+		wantDeadlocks   int
 	}{
-		{"redlock-watchdog", "1@write:late-write,LONG", 1, 0},
-		{"setnx", "1@write:late-write,LONG", 1, 0},
-		{"redlock", "1@write:late-write,LONG 1@1s:crash", 1, 0},
-		{"redlock", "1@write:pause,LONG", 1, 0},
-		{"redlock", "1@1:pause,LONG", 0, 0},
-		{"redlock", "2@150ms:client-clock,LONG", 0, 0},
-		{"redlock", "1@1:hang,A,LONG 1@1:hang,B,LONG 1@1:hang,C,LONG", 0, 0},
-		{"redlock", "1@1:cut,A 1@1:drop,B,LONG 1@1:hang,C,LONG", 0, 0},
-		{"redlock-one", "1@1:far,LONG", 0, 0},
-		{"redlock-one", "1@1:stall,LONG", 0, 0},
-		{"redlock-one", "1@1:reboot,A,LONG", 0, 0},
-		{"redlock-one", "1@1:hang,A,LONG", 0, 0},
-		{"single", "1@write:clock,A,-LONG 1@write:crash", 0, 0},
-		{"setnx", "1@write:pause,LONG", 0, 0},
-		{"setnx", "1@write:late-request,A,LONG", 0, 0}, // the release
-		{"setnx", "1@1:hang,A,LONG", 0, 2},             // the master runs a request that its client has given up
-	} {
-		for _, long := range []string{"19.9s", "90s", "72h"} {
-			for _, waits := range []string{"", "waits "} {
-				o, story := runText(t, test.scheme+" any no-guard counter 2x1x200ms 138 "+waits+strings.ReplaceAll(test.faults, "LONG", long))
-				v, holds := o.Verdict, test.lost+test.deadlocks == 0
-				if v.LostUpdates != test.lost || v.Deadlocks != test.deadlocks || holds != (v.Outcome == chaos.Holds) {
-					t.Errorf("want %d lost updates and %d deadlocks: %s", test.lost, test.deadlocks, story)
+		{
+			name:            "late write despite a watchdog",
+			scheme:          "redlock-watchdog",
+			faults:          "1@write:late-write,LONG",
+			wantLostUpdates: 1,
+		},
+		{name: "late write without a lease", scheme: "setnx", faults: "1@write:late-write,LONG", wantLostUpdates: 1},
+		{
+			name:            "late write of a dead client",
+			scheme:          "redlock",
+			faults:          "1@write:late-write,LONG 1@1s:crash",
+			wantLostUpdates: 1,
+		},
+		{name: "pause before the write", scheme: "redlock", faults: "1@write:pause,LONG", wantLostUpdates: 1},
+		{name: "pause before acquiring", scheme: "redlock", faults: "1@1:pause,LONG"},
+		{name: "client clock jump", scheme: "redlock", faults: "2@150ms:client-clock,LONG"},
+		{name: "a majority hangs", scheme: "redlock", faults: "1@1:hang,A,LONG 1@1:hang,B,LONG 1@1:hang,C,LONG"},
+		{name: "a majority is unreachable", scheme: "redlock", faults: "1@1:cut,A 1@1:drop,B,LONG 1@1:hang,C,LONG"},
+		{name: "slow network", scheme: "redlock-one", faults: "1@1:far,LONG"},
+		{name: "stalled network", scheme: "redlock-one", faults: "1@1:stall,LONG"},
+		{name: "the only master reboots", scheme: "redlock-one", faults: "1@1:reboot,A,LONG"},
+		{name: "the only master hangs", scheme: "redlock-one", faults: "1@1:hang,A,LONG"},
+		{name: "a clock jump prolongs a key", scheme: "single", faults: "1@write:clock,A,-LONG 1@write:crash"},
+		{name: "pause without a lease", scheme: "setnx", faults: "1@write:pause,LONG"},
+		{name: "late release", scheme: "setnx", faults: "1@write:late-request,A,LONG"},
+		// The master executes the request after its client has given up, and the key never expires.
+		{name: "abandoned request", scheme: "setnx", faults: "1@1:hang,A,LONG", wantDeadlocks: 2},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			wantHolds := tt.wantLostUpdates == 0 && tt.wantDeadlocks == 0
+			for _, duration := range []string{"19.9s", "90s", "72h"} {
+				faults := strings.ReplaceAll(tt.faults, "LONG", duration)
+				for _, waits := range []string{"", "waits "} {
+					run, story := runText(t, tt.scheme+" any no-guard counter 2x1x200ms 138 "+waits+faults)
+
+					assert.Equal(t, tt.wantLostUpdates, run.Verdict.LostUpdates, story)
+					assert.Equal(t, tt.wantDeadlocks, run.Verdict.Deadlocks, story)
+					assert.Equal(t, wantHolds, run.Verdict.Outcome == chaos.Holds, story)
 				}
 			}
-		}
+		})
 	}
 }
 
 func TestRunHoldsOnlyIfItHasEnded(t *testing.T) {
-	for plan, want := range map[string]chaos.Outcome{
-		"single-watchdog any no-guard counter 2x1x2m 138":    chaos.Holds,
-		"single any no-guard counter 2x1 138 1@1:cut,A":      chaos.Holds,
-		"single-watchdog any no-guard counter 1x1x1000h 138": chaos.Inconclusive,
-		"redlock any cas counter 2x1 138 1@1:pause,2000000h": chaos.Inconclusive,
-		"no-lock any no-guard counter 2x1x2000000h 138":      chaos.Breaks,
-	} {
-		if o, story := runText(t, plan); o.Verdict.Outcome != want {
-			t.Errorf("want %q: %s", want, story)
-		}
+	tests := []struct {
+		name string
+		plan string
+		want chaos.Outcome
+	}{
+		{
+			name: "long work that finishes",
+			plan: "single-watchdog any no-guard counter 2x1x2m 138",
+			want: chaos.Holds,
+		},
+		{
+			name: "a permanent partition",
+			plan: "single any no-guard counter 2x1 138 1@1:cut,A",
+			want: chaos.Holds,
+		},
+		{
+			name: "work that outlasts the run",
+			plan: "single-watchdog any no-guard counter 1x1x1000h 138",
+			want: chaos.Inconclusive,
+		},
+		{
+			name: "a pause that outlasts the run",
+			plan: "redlock any cas counter 2x1 138 1@1:pause,2000000h",
+			want: chaos.Inconclusive,
+		},
+		{
+			name: "an overlap in an unfinished run",
+			plan: "no-lock any no-guard counter 2x1x2000000h 138",
+			want: chaos.Breaks,
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			run, story := runText(t, tt.plan)
+
+			assert.Equal(t, tt.want, run.Verdict.Outcome, story)
+		})
 	}
 }
 
 // The scheme uses only the first of its five masters.
 func TestRunBlamesALockThatWaitsForAMinority(t *testing.T) {
-	if o, story := runText(t, "single/5 any no-guard counter 2x1 138 1@1:hang,A,10m"); o.Verdict.Deadlocks != 2 {
-		t.Error(story)
-	}
+	run, story := runText(t, "single/5 any no-guard counter 2x1 138 1@1:hang,A,10m")
+
+	assert.Equal(t, 2, run.Verdict.Deadlocks, story)
 }
 
 func TestPlayIsInconclusiveIfTheScriptLeavesAWriteInFlight(t *testing.T) {
@@ -78,7 +126,8 @@ func TestPlayIsInconclusiveIfTheScriptLeavesAWriteInFlight(t *testing.T) {
 		one.Read()
 		one.SendWrite()
 	}}
-	if h, v, err := Play(scenario, schemeNamed(t, "redlock"), chaos.NoGuard, nil); v.Outcome != chaos.Inconclusive {
-		t.Errorf("%s, %v:\n%s", v.Outcome, err, h)
-	}
+
+	history, verdict, err := Play(scenario, schemeNamed(t, "redlock"), chaos.NoGuard, nil)
+
+	assert.Equal(t, chaos.Inconclusive, verdict.Outcome, "error: %v\n%v", err, history)
 }

@@ -6,16 +6,21 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 )
 
-// On a busy machine, a client's call can outlast a lease although the harness never stalls, because the client's backoff grows with its
-// round trips. So the script must notice, and make the run inconclusive. Otherwise it would blame a correct lock, or pass a broken one.
+// On a busy machine, a client's call can outlast a lease although the harness never stalls, because
+// the client's backoff grows with its round trips. The script must notice this and make the run
+// inconclusive. Otherwise it would blame a correct lock, or pass a broken one.
 func TestPlayReportsNoWrongOutcomeBecauseAClientIsSlow(t *testing.T) {
 	var r Runner
 	defer r.Close()
+
 	for _, scenario := range scenarios.All() {
 		timeout := schemes.MasterTimeout(scenario.TTL, 0)
 		slowdowns := []slowdown{
@@ -47,16 +52,15 @@ func slowDownEachCall(t *testing.T, r *Runner, scenario chaos.Scenario, lock cha
 	want := scenario.Expect[lock.Name][guard]
 	for call := 1; ; call++ {
 		b := &slowClients{backend: r.newBackend(scenario, lock, guard), t: t, by: by, slowCall: call}
-		h, v, err := b.play(b, nil)
+
+		history, verdict, err := b.play(b, nil)
+
 		if pastLastCall := b.calls < call; pastLastCall {
-			if v.Outcome != want {
-				t.Fatalf("without a slowdown: %s, want %s: %v\n%s", v.Outcome, want, err, h)
-			}
+			require.Equal(t, want, verdict.Outcome, "without a slowdown: %v\n%v", err, history)
 			return
 		}
-		if v.Outcome != want && v.Outcome != chaos.Inconclusive {
-			t.Errorf("call %d, delay %v, round trip %v: %s, want %s\n%s", call, by.delay, by.roundTrip, v.Outcome, want, h)
-		}
+		assert.Contains(t, []chaos.Outcome{want, chaos.Inconclusive}, verdict.Outcome,
+			"call %d, delay %v, round trip %v:\n%v", call, by.delay, by.roundTrip, history)
 	}
 }
 
@@ -69,17 +73,18 @@ type slowClients struct {
 	calls    int
 }
 
+// beginCall counts a client's call, and applies the slowdown if it is the chosen one.
 func (b *slowClients) beginCall(c chaos.BackendClient) {
 	b.calls++
 	if b.calls != b.slowCall {
 		return
 	}
+
 	b.Wait(b.by.delay)
 	if b.by.roundTrip > 0 {
 		masters := strings.Split("ABCDEF", "")[:b.world.scheme.Masters]
-		if _, err := c.Delay(b.by.roundTrip/2, masters...); err != nil {
-			b.t.Error(err)
-		}
+		_, err := c.Delay(b.by.roundTrip/2, masters...)
+		assert.NoError(b.t, err)
 	}
 }
 
@@ -104,6 +109,7 @@ func (g unwrappingGroup) Isolate(clients []chaos.BackendClient) (string, error) 
 	return g.BackendGroup.Isolate(own)
 }
 
+// A slowClient reports each of its calls to the backend, which may slow it down.
 type slowClient struct {
 	chaos.BackendClient
 	backend *slowClients

@@ -1,8 +1,11 @@
 package sim
 
 import (
+	"fmt"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
@@ -11,30 +14,37 @@ import (
 // slowBackend takes some time before each step that concerns a master, as a busy Docker engine does.
 type slowBackend struct {
 	*backend
-	takes time.Duration
+	delay time.Duration
 }
 
 func (b slowBackend) Master(name string) (chaos.BackendMaster, error) {
-	b.Wait(b.takes)
+	b.Wait(b.delay)
 	return b.backend.Master(name)
 }
 
-// The harness does not stall meanwhile, so only the script can notice that a lease has ended before its fault.
+// The harness itself does not stall during a slow step, so only the script can notice that a lease
+// expired before its fault took effect.
 func TestPlayReportsNoBreakBecauseAFaultIsSlow(t *testing.T) {
 	var r Runner
 	defer r.Close()
+
 	for _, scenario := range scenarios.All() {
 		for name, expected := range scenario.Expect {
 			if expected[chaos.NoGuard] != chaos.Holds {
 				continue
 			}
-			for _, takes := range []time.Duration{scenario.TTL / 3, scenario.TTL * 9 / 10, scenario.TTL * 3 / 2} {
-				b := r.newBackend(scenario, schemeNamed(t, name), chaos.NoGuard)
-				h, v, _ := b.play(slowBackend{b, takes}, nil)
-				missed := scenario.Name == "leader-killed" && takes > scenario.TTL
-				if v.Outcome == chaos.Breaks || missed && v.Outcome != chaos.Inconclusive {
-					t.Errorf("%s, %s, with faults that take %v: %s\n%s", scenario.Name, name, takes, v.Outcome, h)
-				}
+			for _, delay := range []time.Duration{scenario.TTL / 3, scenario.TTL * 9 / 10, scenario.TTL * 3 / 2} {
+				t.Run(fmt.Sprintf("%s/%s/%v", scenario.Name, name, delay), func(t *testing.T) {
+					b := r.newBackend(scenario, schemeNamed(t, name), chaos.NoGuard)
+
+					history, verdict, _ := b.play(slowBackend{backend: b, delay: delay}, nil)
+
+					assert.NotEqual(t, chaos.Breaks, verdict.Outcome, "history:\n%v", history)
+					faultMissesTheLease := scenario.Name == "leader-killed" && delay > scenario.TTL
+					if faultMissesTheLease {
+						assert.Equal(t, chaos.Inconclusive, verdict.Outcome, "history:\n%v", history)
+					}
+				})
 			}
 		}
 	}

@@ -7,21 +7,26 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) { assertSchedulesLeakNothing(t, 4_000) }
+func TestSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) {
+	assertSchedulesLeakNothing(t, 4_000)
+}
 
-// assertSchedulesLeakNothing plays schedules of every scheme and fault. The heap must not grow after the first tenth.
+// assertSchedulesLeakNothing runs the given number of schedules, spread over every scheme and fault.
+// The heap must stop growing after the first tenth, and no goroutine may outlive the runners.
 func assertSchedulesLeakNothing(t *testing.T, schedules int) {
 	t.Helper()
-	before := runtime.NumGoroutine()
+	goroutinesBefore := runtime.NumGoroutine()
 	cells := Cells(schemes.All(), Faults(), []chaos.Guard{chaos.GuardReadsWrites}, "")
 	workers := runtime.GOMAXPROCS(0)
 	runners := make([]Runner, workers)
-	play := func(from, to int) {
+	runSchedules := func(from, to int) {
 		var group sync.WaitGroup
 		for w := range runners {
 			group.Go(func() {
@@ -33,19 +38,21 @@ func assertSchedulesLeakNothing(t *testing.T, schedules int) {
 		}
 		group.Wait()
 	}
-	play(0, schedules/10)
+
+	runSchedules(0, schedules/10)
 	early := liveHeapBytes()
-	play(schedules/10, schedules)
+	runSchedules(schedules/10, schedules)
 	late := liveHeapBytes()
-	t.Logf("%d schedules: the heap has %d kB after a tenth of them, %d kB in the end", schedules, early>>10, late>>10)
-	// A queue or a pool that grew with the schedules would be many times as large.
-	if late > 2*early+1<<20 {
-		t.Errorf("the heap has grown from %d to %d bytes", early, late)
-	}
+
+	// A queue or pool that grew with each schedule would be many times as large by now.
+	const slack = 1 << 20
+	t.Logf("heap: %d kB after a tenth of the schedules, and %d kB at the end", early>>10, late>>10)
+	assert.LessOrEqual(t, late, 2*early+slack, "the heap keeps growing")
+
 	for i := range runners {
 		runners[i].Close()
 	}
-	testenv.NoMoreGoroutines(t, before)
+	testenv.NoMoreGoroutines(t, goroutinesBefore)
 }
 
 // liveHeapBytes returns the size of all reachable objects.

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -18,7 +20,8 @@ import (
 // A failed test prints its plan, so it needs no file.
 func init() { flag.Set("rapid.nofailfile", "true") }
 
-// plans returns plans with a stale write and any combination of other faults. A search combines only the injections of one fault.
+// plans generates plans with a stale write and any combination of other faults. In contrast, a
+// search combines only the injections of one fault.
 func plans(s chaos.Scheme, guard chaos.Guard) *rapid.Generator[Plan] {
 	return rapid.Custom(func(t *rapid.T) Plan {
 		p := Plan{
@@ -29,6 +32,7 @@ func plans(s chaos.Scheme, guard chaos.Guard) *rapid.Generator[Plan] {
 			Rounds:   rapid.IntRange(1, 2).Draw(t, "rounds"),
 			Seed:     rapid.Uint64Range(0, 1000).Draw(t, "seed"),
 		}
+
 		for i := range rapid.IntRange(0, 4).Draw(t, "faults") {
 			kind := rapid.SampledFrom(injections).Draw(t, fmt.Sprintf("fault %d", i))
 			f := Injection{
@@ -48,33 +52,38 @@ func plans(s chaos.Scheme, guard chaos.Guard) *rapid.Generator[Plan] {
 	})
 }
 
-// Tokens must also be unique and ordered, and no client may get the lock after its validity has ended by its own clock. The amounts are
-// positive, so no clock of a client goes back: see lostMemoryAndClock.
+// The generated amounts are all positive, so no clock jumps back. Together with data loss, that
+// could repeat a token: see lostMemoryAndClock.
 func TestReadWriteGuardHoldsUnderAnyFaults(t *testing.T) {
 	s := schemeNamed(t, "redlock")
 	var r Runner
 	defer r.Close()
+
 	rapid.Check(t, func(t *rapid.T) {
 		plan := plans(s, chaos.GuardReadsWrites).Draw(t, "plan")
-		o := r.Run(s, plan, nil)
-		if v := o.Verdict; v.Corruptions > 0 || v.Overdue > 0 || v.TokenFaults > 0 {
-			t.Fatalf("make replay PLAN='%v'\n%s", plan, Story(o.History))
-		}
+
+		run := r.Run(s, plan, nil)
+
+		t.Logf("%s\n%s", plan.Replay(), Story(run.History)) // rapid prints this only after a failure
+		require.Zero(t, run.Verdict.Corruptions, "corrupting writes")
+		require.Zero(t, run.Verdict.Overdue, "grants that had expired by the client's own clock")
+		require.Zero(t, run.Verdict.TokenFaults, "duplicate or out-of-order tokens")
 	})
 }
 
-// For each scheme and fault, this test searches only under the strongest guard that breaks and the weakest that holds.
-// Only the full test shortens each break, because that takes most of the time.
+// Only the full test shrinks each break, because that takes most of the time.
 func TestSearchConfirmsWhatIsExpected(t *testing.T) {
+	const schedulesToBreak, schedulesToHold = 4000, 12
+
 	var others []Cell
-	for _, c := range boundaryCells() {
-		if c.Expected != chaos.Breaks {
-			others = append(others, c)
-		} else if !breaksWithin(c, 4000) {
-			t.Errorf("%s/%s/%s does not break", c.Scheme.Name, c.Fault.Name, c.Guard)
+	for _, cell := range boundaryCells() {
+		if cell.Expected == chaos.Breaks {
+			assert.True(t, breaksWithin(cell, schedulesToBreak), "%s must break", cellName(cell))
+		} else {
+			others = append(others, cell)
 		}
 	}
-	assertExpectedOutcomes(t, others, 12)
+	assertExpectedOutcomes(t, others, schedulesToHold)
 }
 
 // breaksWithin reports whether one of the first schedules of a cell breaks.
@@ -89,28 +98,35 @@ func breaksWithin(c Cell, schedules uint64) bool {
 	return false
 }
 
-// assertExpectedOutcomes searches the cells, and wants the expected outcome of each.
+// assertExpectedOutcomes searches each cell, and checks that it has its expected outcome.
 func assertExpectedOutcomes(t *testing.T, cells []Cell, schedules int) {
-	for c, f := range SearchAll(t.Context(), cells, Budget{Schedules: schedules}, new(Progress)) {
-		name := fmt.Sprintf("%s/%s/%s", c.Scheme.Name, c.Fault.Name, c.Guard)
-		switch {
-		case f.Outcome() == c.Expected:
-		case f.Worst != nil:
-			t.Errorf("%s breaks:\n%s", name, describeRun(c, *f.Worst))
-		default:
-			t.Errorf("%s %s after %d schedules, want %s", name, f.Outcome(), f.Runs, c.Expected)
+	t.Helper()
+	for cell, found := range SearchAll(t.Context(), cells, Budget{Schedules: schedules}, new(Progress)) {
+		ok := assert.Equal(t, cell.Expected, found.Outcome(), "%s after %d schedules", cellName(cell), found.Runs)
+		if !ok && found.Worst != nil {
+			t.Log(describeRun(cell, *found.Worst))
 		}
 	}
 }
 
-// boundaryCells returns, for each scheme and fault, the last cell that breaks and the first that holds, in the order of the guards.
+// cellName identifies a cell in a failure message.
+func cellName(c Cell) string {
+	return fmt.Sprintf("%s/%s/%s", c.Scheme.Name, c.Fault.Name, c.Guard)
+}
+
+// boundaryCells returns up to two cells for each scheme and fault: the one with the strongest guard
+// that breaks, and the one with the weakest guard that holds.
 func boundaryCells() (cells []Cell) {
 	all := Cells(schemes.All(), Faults(), chaos.Guards(), "")
-	for i, c := range all {
-		first, last := c.Guard == chaos.Guards()[0], i+1 == len(all) || all[i+1].Guard == chaos.Guards()[0]
-		breaks := c.Expected == chaos.Breaks
-		if breaks && (last || all[i+1].Expected != chaos.Breaks) || !breaks && (first || all[i-1].Expected == chaos.Breaks) {
-			cells = append(cells, c)
+	hasWeakestGuard := func(i int) bool { return all[i].Guard == chaos.Guards()[0] }
+	hasStrongestGuard := func(i int) bool { return i+1 == len(all) || hasWeakestGuard(i+1) }
+	breaks := func(i int) bool { return all[i].Expected == chaos.Breaks }
+
+	for i, cell := range all {
+		lastToBreak := breaks(i) && (hasStrongestGuard(i) || !breaks(i+1))
+		firstToHold := !breaks(i) && (hasWeakestGuard(i) || breaks(i-1))
+		if lastToBreak || firstToHold {
+			cells = append(cells, cell)
 		}
 	}
 	return cells

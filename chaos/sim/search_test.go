@@ -3,143 +3,205 @@ package sim
 import (
 	"fmt"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-var must = testenv.NoError
-
 func schemeNamed(t testing.TB, name string) chaos.Scheme {
 	t.Helper()
 	s, err := schemes.ByName(name)
-	must(t, err)
+	require.NoError(t, err)
 	return s
 }
 
-func fault(t testing.TB, name string) Fault {
+func faultNamed(t testing.TB, name string) Fault {
 	t.Helper()
 	f, err := FaultByName(name)
-	must(t, err)
+	require.NoError(t, err)
 	return f
 }
 
-func TestRunDependsOnlyOnItsPlan(t *testing.T) {
-	first := map[string]string{}
-	for _, procs := range []int{1, 2, 2} {
-		before := runtime.GOMAXPROCS(procs)
-		for _, s := range schemes.All() {
-			for _, f := range Faults() {
-				for seed := range uint64(5) {
-					plan := Cell{Scheme: s, Fault: f, Guard: chaos.GuardWrites}.Draw(seed)
-					got := Run(s, plan, nil).History.String()
-					want, ok := first[plan.String()]
-					if !ok {
-						first[plan.String()] = got
-					} else if got != want {
-						t.Fatalf("%v:\n%s\nand then, with GOMAXPROCS %d:\n%s", plan, want, procs, got)
-					}
-				}
+// mustParsePlan parses a plan of the form
+//
+//	SCHEME[/MASTERS] FAULT GUARD WORKLOAD CLIENTSxROUNDS[xWORK] SEED [SETTING...] [INJECTION...]
+//
+// An injection is CLIENT@WHEN:FAULT[,MASTER][,DURATION], where WHEN is a step number, a time, or
+// "write". For example, "1@2:hang,A,5s" hangs master A for 5 s before client 1's second step.
+func mustParsePlan(t *testing.T, text string) Plan {
+	t.Helper()
+	plan, err := ParsePlan(text)
+	require.NoError(t, err)
+	return plan
+}
+
+// forEachPlan generates the given number of plans for every scheme and fault, and calls visit with each.
+func forEachPlan(guard chaos.Guard, seeds uint64, visit func(chaos.Scheme, Plan)) {
+	for _, scheme := range schemes.All() {
+		for _, fault := range Faults() {
+			for seed := range seeds {
+				visit(scheme, Cell{Scheme: scheme, Fault: fault, Guard: guard}.Draw(seed))
 			}
 		}
-		runtime.GOMAXPROCS(before)
+	}
+}
+
+func TestRunDependsOnlyOnItsPlan(t *testing.T) {
+	const seeds = 5
+	originalProcs := runtime.GOMAXPROCS(1)
+	defer runtime.GOMAXPROCS(originalProcs)
+	want := map[string]string{} // histories by plan
+	forEachPlan(chaos.GuardWrites, seeds, func(scheme chaos.Scheme, plan Plan) {
+		want[plan.String()] = Run(scheme, plan, nil).History.String()
+	})
+
+	runtime.GOMAXPROCS(2)
+	for range 2 {
+		forEachPlan(chaos.GuardWrites, seeds, func(scheme chaos.Scheme, plan Plan) {
+			got := Run(scheme, plan, nil).History.String()
+
+			require.Equal(t, want[plan.String()], got, "plan: %v", plan)
+		})
 	}
 }
 
 func TestRunnerGivesTheSameHistoryWhenReused(t *testing.T) {
-	var r Runner
-	defer r.Close()
-	for _, f := range Faults() {
+	scheme := schemeNamed(t, "redlock")
+	var runner Runner
+	defer runner.Close()
+
+	for _, fault := range Faults() {
 		for seed := range uint64(20) {
-			plan := Cell{Scheme: schemeNamed(t, "redlock"), Fault: f, Guard: chaos.GuardReadsWrites}.Draw(seed)
-			if used, fresh := r.Run(schemeNamed(t, "redlock"), plan, nil).History.String(), Run(schemeNamed(t, "redlock"), plan, nil).History.String(); used != fresh {
-				t.Fatalf("%v:\n%s\nfresh:\n%s", plan, used, fresh)
-			}
+			plan := Cell{Scheme: scheme, Fault: fault, Guard: chaos.GuardReadsWrites}.Draw(seed)
+
+			reused := runner.Run(scheme, plan, nil).History.String()
+			fresh := Run(scheme, plan, nil).History.String()
+
+			require.Equal(t, fresh, reused, "plan: %v", plan)
 		}
 	}
 }
 
 func TestParsePlanReadsTheTextOfAPlan(t *testing.T) {
-	for _, s := range schemes.All() {
-		for _, f := range Faults() {
-			for seed := range uint64(50) {
-				plan := Cell{Scheme: s, Fault: f, Guard: chaos.GuardReadsWrites}.Draw(seed)
-				back, err := ParsePlan(plan.String())
-				if err != nil || back.String() != plan.String() {
-					t.Fatalf("%v: %v, %v", plan, back, err)
-				}
-			}
-		}
+	const seeds = 50
+	forEachPlan(chaos.GuardReadsWrites, seeds, func(_ chaos.Scheme, plan Plan) {
+		text := plan.String()
+
+		parsed, err := ParsePlan(text)
+
+		require.NoError(t, err)
+		require.Equal(t, text, parsed.String())
+	})
+}
+
+func TestParsePlanRefusesInvalidPlans(t *testing.T) {
+	const valid = "redlock client-pause none counter 2x1 5 "
+	tests := []struct {
+		name string
+		plan string
+	}{
+		{name: "empty", plan: ""},
+		{name: "only a scheme", plan: "redlock"},
+		{name: "no seed", plan: "redlock client-pause none counter 2x1"},
+		{name: "no rounds", plan: "redlock client-pause none counter 2 5"},
+		{name: "no clients", plan: "redlock client-pause none counter 0x1 5"},
+		{name: "too many rounds", plan: "redlock client-pause none counter 2x99 5"},
+		{name: "unknown workload", plan: "redlock client-pause none sums 2x1 5"},
+		{name: "unknown guard", plan: "redlock client-pause some counter 2x1 5"},
+		{name: "negative seed", plan: "redlock client-pause none counter 2x1 -5"},
+		{name: "injection without a fault", plan: valid + "1@2"},
+		{name: "invalid step", plan: valid + "1@x:pause"},
+		{name: "unknown fault", plan: valid + "1@2:nothing"},
+		{name: "unknown master", plan: valid + "1@2:cut,H"},
+		{name: "invalid duration", plan: valid + "1@2:pause,soon"},
+		{name: "missing master", plan: valid + "1@2:cut"},
+		{name: "missing duration", plan: valid + "1@2:pause"},
+		{name: "unknown client", plan: valid + "7@2:pause,1s"},
+		{name: "negative pause", plan: valid + "1@2:pause,-1s"},
+		{name: "negative slowdown", plan: "redlock client-slow-clock none counter 2x1 5 1@2:slow,-400ms"},
+		{name: "no masters", plan: "redlock/0 any none counter 2x1 5"},
+		{name: "too many masters", plan: "redlock/8 any none counter 2x1 5"},
+		{name: "a fourth master of three", plan: "redlock/3 any none counter 2x1 5 1@2:cut,D"},
+		{name: "negative time", plan: "redlock any none counter 2x1 5 1@-1ms:crash"},
+		{name: "a master but no duration", plan: "redlock any none counter 2x1 5 1@1ms:drop,A"},
 	}
-	for _, text := range []string{
-		"", "redlock", "redlock client-pause none counter 2x1", "redlock client-pause none counter 2 5", "redlock client-pause none counter 0x1 5",
-		"redlock client-pause none counter 2x99 5", "redlock client-pause none sums 2x1 5", "redlock client-pause some counter 2x1 5", "redlock client-pause none counter 2x1 -5",
-		"redlock client-pause none counter 2x1 5 1@2", "redlock client-pause none counter 2x1 5 1@x:pause", "redlock client-pause none counter 2x1 5 1@2:nothing",
-		"redlock client-pause none counter 2x1 5 1@2:cut,H", "redlock client-pause none counter 2x1 5 1@2:pause,soon",
-		"redlock client-pause none counter 2x1 5 1@2:cut", "redlock client-pause none counter 2x1 5 1@2:pause",
-		"redlock client-pause none counter 2x1 5 7@2:pause,1s", "redlock client-pause none counter 2x1 5 1@2:pause,-1s",
-		"redlock client-slow-clock none counter 2x1 5 1@2:slow,-400ms",
-		"redlock/0 any none counter 2x1 5", "redlock/8 any none counter 2x1 5", "redlock/3 any none counter 2x1 5 1@2:cut,D",
-		"redlock any none counter 2x1 5 1@-1ms:crash", "redlock any none counter 2x1 5 1@1ms:drop,A",
-	} {
-		if plan, err := ParsePlan(text); err == nil {
-			t.Errorf("%q is read as %v", text, plan)
-		}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			_, err := ParsePlan(tt.plan)
+
+			assert.Error(t, err)
+		})
 	}
 }
 
 func TestSearchAllLeavesNoGoroutine(t *testing.T) {
 	before := runtime.NumGoroutine()
-	var progress Progress
-	n := 0
 	cells := Cells(schemes.All(), Faults()[:4], []chaos.Guard{chaos.GuardReadsWrites}, "")
-	for range SearchAll(t.Context(), cells, Budget{Schedules: 5}, &progress) {
-		n++
+
+	searched := 0
+	for range SearchAll(t.Context(), cells, Budget{Schedules: 5}, new(Progress)) {
+		searched++
 	}
-	if n != len(cells) {
-		t.Errorf("%d of %d cells were searched", n, len(cells))
-	}
+
+	assert.Len(t, cells, searched, "every cell must be searched")
 	testenv.NoMoreGoroutines(t, before)
 }
 
-// The table expects a break in these cells, because of the tokens of readers. That must not hide damage.
+// These cells are expected to break because of the readers' tokens, which must not hide other failures.
 func TestReadWriteGuardProtectsASharedLockIfMastersLoseData(t *testing.T) {
-	var r Runner
-	defer r.Close()
-	for _, f := range []Fault{masterAmnesia, masterPowerLoss, failover, eviction} {
-		c := Cell{Scheme: schemeNamed(t, "redlock-shared"), Fault: f, Guard: chaos.GuardReadsWrites}
+	var runner Runner
+	defer runner.Close()
+
+	for _, fault := range []Fault{masterAmnesia, masterPowerLoss, failover, eviction} {
+		cell := Cell{Scheme: schemeNamed(t, "redlock-shared"), Fault: fault, Guard: chaos.GuardReadsWrites}
 		for seed := range uint64(200) {
-			if v := r.Run(c.Scheme, c.Draw(seed), nil).Verdict; v.Corruptions+v.Repeated+v.Deadlocks+v.Overdue > 0 {
-				t.Fatal(describeRun(c, c.Draw(seed)))
+			plan := cell.Draw(seed)
+
+			verdict := runner.Run(cell.Scheme, plan, nil).Verdict
+
+			assert.Zero(t, verdict.Corruptions)
+			assert.Zero(t, verdict.Repeated)
+			assert.Zero(t, verdict.Deadlocks)
+			assert.Zero(t, verdict.Overdue)
+			if t.Failed() {
+				t.Fatal(describeRun(cell, plan))
 			}
 		}
 	}
 }
 
-// Kleppmann, "How to do distributed locking". The histories must be as short as the lists in the article.
+// The first two examples are from the section "Protecting a resource with a lock" of Kleppmann's
+// "How to do distributed locking", and the others from "Breaking Redlock with bad timings".
 func TestSearchFindsTheBreaksOfTheArticle(t *testing.T) {
-	for _, example := range []struct{ source, scheme, fault string }{
-		{"Protecting a resource with a lock: the pause", "redlock", "client-pause"},
-		{"Protecting a resource with a lock: the delayed packet", "redlock", "late-write"},
-		{"Breaking Redlock with bad timings, 1st example: a clock jumps", "redlock", "master-clock-forward"},
-		{"the same, variant: a master forgets", "redlock", "master-amnesia"},
-		{"Breaking Redlock with bad timings, 2nd example: a pause while acquiring", "redlock-naive", "client-pause"},
-	} {
-		s := schemeNamed(t, example.scheme)
-		found := Cell{Scheme: s, Fault: fault(t, example.fault), Guard: chaos.NoGuard}.Search(0, 1, 10_000)
-		if found.Worst == nil {
-			t.Errorf("%s: not found in %d schedules", example.source, found.Runs)
-			continue
-		}
-		story := Story(Run(s, *found.Worst, nil).History)
-		t.Logf("%s: after %d schedules; make replay PLAN='%v'\n%s", example.source, found.Runs, found.Worst, story)
-		if len(story) > 10 {
-			t.Errorf("%s: the story has %d steps", example.source, len(story))
-		}
+	const maxSteps = 10 // a story must be as short as the article's lists
+	tests := []struct {
+		name   string
+		scheme string
+		fault  string
+	}{
+		{name: "a pause", scheme: "redlock", fault: "client-pause"},
+		{name: "a delayed packet", scheme: "redlock", fault: "late-write"},
+		{name: "a clock jump", scheme: "redlock", fault: "master-clock-forward"},
+		{name: "a master loses its data", scheme: "redlock", fault: "master-amnesia"},
+		{name: "a pause while acquiring", scheme: "redlock-naive", fault: "client-pause"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			cell := Cell{Scheme: schemeNamed(t, tt.scheme), Fault: faultNamed(t, tt.fault), Guard: chaos.NoGuard}
+
+			found := cell.Search(0, 1, 10_000)
+
+			require.NotNil(t, found.Worst, "no break in %d schedules", found.Runs)
+			story := Story(Run(cell.Scheme, *found.Worst, nil).History)
+			t.Logf("after %d schedules: %s\n%s", found.Runs, found.Worst.Replay(), story)
+			assert.LessOrEqual(t, len(story), maxSteps)
+		})
 	}
 }
 
@@ -157,28 +219,38 @@ func TestRunSupportsOneToSevenMasters(t *testing.T) {
 	five := schemeNamed(t, "redlock")
 	for n := 1; n <= chaos.MaxMasters; n++ {
 		resized, err := five.On(n)
-		must(t, err)
+		require.NoError(t, err)
 		for seed := range uint64(10) {
 			plan := Cell{Scheme: resized, Fault: masterRestart, Guard: chaos.NoGuard}.Draw(seed)
 			plan.Masters = n
-			plan, err = ParsePlan(plan.String())
-			must(t, err)
-			must(t, plan.Fits(five))
-			o := Run(five, plan, nil)
-			denied := slices.ContainsFunc(o.History, func(e chaos.Event) bool { return e.Kind == chaos.Denied && strings.Contains(e.Text, "cannot reach") })
-			if denied || o.Verdict.Outcome == chaos.Breaks {
-				t.Errorf("%s, a client without a quorum: %v: %s", o.Verdict.Outcome, denied, plan.Replay())
+			plan = mustParsePlan(t, plan.String()) // the number must survive in the plan's text
+			require.NoError(t, plan.Fits(five))
+
+			run := Run(five, plan, nil)
+
+			assert.NotEqual(t, chaos.Breaks, run.Verdict.Outcome, plan.Replay())
+			for _, e := range run.History {
+				if e.Kind == chaos.Denied {
+					assert.NotContains(t, e.Text, "cannot reach", "a client has no quorum: %s", plan.Replay())
+				}
 			}
 		}
 	}
 }
 
 func TestFitsRefusesMastersThatALockLacks(t *testing.T) {
-	for _, text := range []string{"single/3 any none counter 2x1 5", "redlock any none counter 2x1 5 1@2:cut,F"} {
-		plan, err := ParsePlan(text)
-		must(t, err)
-		if plan.Fits(schemeNamed(t, plan.Scheme)) == nil {
-			t.Errorf("%q fits", text)
-		}
+	tests := []struct {
+		name string
+		plan string
+	}{
+		{name: "three masters for a plain lock", plan: "single/3 any none counter 2x1 5"},
+		{name: "a sixth master of five", plan: "redlock any none counter 2x1 5 1@2:cut,F"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			plan := mustParsePlan(t, tt.plan)
+
+			assert.Error(t, plan.Fits(schemeNamed(t, plan.Scheme)))
+		})
 	}
 }

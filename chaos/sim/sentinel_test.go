@@ -1,43 +1,67 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
+// runPlan runs a plan in the format that mustParsePlan describes, but with the given seed.
 func runPlan(t *testing.T, text string, seed uint64) Outcome {
 	t.Helper()
-	plan, err := ParsePlan(text)
-	must(t, err)
+	plan := mustParsePlan(t, text)
 	plan.Seed = seed
 	s := schemeNamed(t, plan.Scheme)
-	must(t, plan.Fits(s))
+	require.NoError(t, plan.Fits(s))
 	return Run(s, plan, nil)
 }
 
+// firstGrant returns the time at which the client first acquired the lock.
+func firstGrant(t *testing.T, history chaos.History, client string) time.Duration {
+	t.Helper()
+	i := slices.IndexFunc(history, func(e chaos.Event) bool { return e.Kind == chaos.Acquired && e.Actor == client })
+	require.NotEqual(t, -1, i, "client %s never acquires the lock:\n%v", client, history)
+	return history[i].At
+}
+
+// hasKey reports whether a GET finds the key on the master.
+func hasKey(m *master, key string) bool {
+	_, found, _ := m.do([]string{"GET", key})
+	return found
+}
+
 func TestSentinelsReplaceAMasterAfterDownAfter(t *testing.T) {
-	const backoff = 300 * time.Millisecond
+	const backoff = 300 * time.Millisecond // until the client's next attempt
+	downAfterBySetting := map[string]time.Duration{
+		"sentinel":      30 * time.Second, // the default
+		"down-after=2s": 2 * time.Second,
+	}
+
 	for _, lock := range []string{"single", "redlock-one"} {
-		for _, fault := range []string{"1@1ns:kill,A,1h", "1@1ns:hang,A,1h", "1@1ns:reboot,A,1h", "1@1ns:isolate,A,1h"} {
-			for settings, downAfter := range map[string]time.Duration{"sentinel": 30 * time.Second, "down-after=2s": 2 * time.Second} {
-				for seed := range uint64(5) {
-					text := lock + " any no-guard counter 2x1 0 waits " + settings + " " + fault
-					h := runPlan(t, text, seed).History
-					i := slices.IndexFunc(h, func(e chaos.Event) bool { return e.Kind == chaos.Acquired && e.Actor == "2" })
-					if i < 0 || h[i].At < downAfter+MinElection || h[i].At > downAfter+MaxElection+backoff {
-						t.Fatalf("%s:\n%s", text, h)
+		for _, fault := range []string{"kill", "hang", "reboot", "isolate"} {
+			for setting, downAfter := range downAfterBySetting {
+				t.Run(lock+"/"+fault+"/"+setting, func(t *testing.T) {
+					plan := fmt.Sprintf("%s any no-guard counter 2x1 0 waits %s 1@1ns:%s,A,1h", lock, setting, fault)
+					for seed := range uint64(5) {
+						history := runPlan(t, plan, seed).History
+
+						granted := firstGrant(t, history, "2")
+						require.GreaterOrEqual(t, granted, downAfter+MinElection, "history:\n%v", history)
+						require.LessOrEqual(t, granted, downAfter+MaxElection+backoff, "history:\n%v", history)
 					}
-				}
+				})
 			}
 		}
 	}
 }
 
-// newSentinelWorld returns a world in which the test is the only client of a group.
+// newSentinelWorld returns a world with one Sentinel group, whose only client is the test.
 func newSentinelWorld(t *testing.T, settings chaos.Sentinel) *World {
 	r := new(Runner)
 	t.Cleanup(r.Close)
@@ -50,94 +74,148 @@ func TestFailoverLosesOnlyTheWritesWithinTheReplicationLag(t *testing.T) {
 	w.kernel.after(89*time.Millisecond, nil, func() { m.do([]string{"SET", "early", "1"}) })
 	w.kernel.after(91*time.Millisecond, nil, func() { m.do([]string{"SET", "late", "1"}) })
 	w.kernel.after(100*time.Millisecond, nil, m.kill)
+
 	w.kernel.run(time.Hour, func() bool { return w.masters[0] != m })
-	_, early, _ := w.masters[0].do([]string{"GET", "early"})
-	_, late, _ := w.masters[0].do([]string{"GET", "late"})
-	if w.masters[0] == m || !early || late {
-		t.Errorf("replaced: %v; it has the early write: %v; the late one: %v", w.masters[0] != m, early, late)
-	}
+
+	promoted := w.masters[0]
+	require.NotSame(t, m, promoted)
+	assert.True(t, hasKey(promoted, "early"), "a write 11 ms before the crash must survive")
+	assert.False(t, hasKey(promoted, "late"), "a write 9 ms before the crash must be lost")
 }
 
+// By default, the Sentinels replace a master that has been down for 30 s.
 func TestSentinelsKeepAMasterThatRestartsEmptyInTime(t *testing.T) {
-	for d, kept := range map[time.Duration]bool{29 * time.Second: true, 30100 * time.Millisecond: false} {
-		w := newSentinelWorld(t, chaos.Sentinel{})
-		m := w.masters[0]
-		m.do([]string{"SET", "key", "1"})
-		w.kernel.after(time.Second, nil, func() { kills.apply(w, nil, m, d) })
-		w.kernel.run(time.Hour, func() bool { return w.kernel.now > 0 })
-		if _, has, _ := w.masters[0].do([]string{"GET", "key"}); w.masters[0] == m != kept || has == kept {
-			t.Errorf("down for %v: it is still the master: %v; the master has the key: %v", d, w.masters[0] == m, has)
-		}
+	tests := []struct {
+		name     string
+		downtime time.Duration
+		wantKept bool
+	}{
+		{name: "back in time", downtime: 29 * time.Second, wantKept: true},
+		{name: "back too late", downtime: 30100 * time.Millisecond, wantKept: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			w := newSentinelWorld(t, chaos.Sentinel{})
+			m := w.masters[0]
+			m.do([]string{"SET", "key", "1"})
+
+			w.kernel.after(time.Second, nil, func() { kills.apply(w, nil, m, tt.downtime) })
+			w.kernel.run(time.Hour, func() bool { return w.kernel.now > 0 })
+
+			current := w.masters[0]
+			if tt.wantKept {
+				assert.Same(t, m, current)
+				assert.False(t, hasKey(current, "key"), "the restarted master must be empty")
+			} else {
+				assert.NotSame(t, m, current)
+				assert.True(t, hasKey(current, "key"), "the promoted replica must have the key")
+			}
+		})
 	}
 }
 
-// The lease is shorter than the failover, so only an old master that goes on granting can let two clients in.
+// The lease is shorter than the failover, so two clients can overlap only if the old master keeps
+// granting the lock.
 func TestIsolatedMasterGrantsUnlessItNeedsAReplica(t *testing.T) {
-	for settings, breaks := range map[string]bool{"": true, "lag=1ms": true, "wait=50ms": false, "max-lag=1s": false} {
-		broke := false
-		for seed := range uint64(10) {
-			text := "single any no-guard counter 2x9x350ms 0 down-after=1s " + settings + " 1@1ns:isolate,A,10s"
-			broke = broke || runPlan(t, text, seed).Verdict.Overlaps > 0
-		}
-		if broke != breaks {
-			t.Errorf("with %q it broke: %v", settings, broke)
-		}
+	tests := []struct {
+		name        string
+		settings    string
+		wantOverlap bool
+	}{
+		{name: "defaults", settings: "", wantOverlap: true},
+		{name: "a short replication lag", settings: "lag=1ms", wantOverlap: true},
+		{name: "clients send WAIT", settings: "wait=50ms", wantOverlap: false},
+		{name: "min-replicas-to-write", settings: "max-lag=1s", wantOverlap: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			plan := "single any no-guard counter 2x9x350ms 0 down-after=1s " + tt.settings + " 1@1ns:isolate,A,10s"
+
+			overlapped := false
+			for seed := uint64(0); seed < 10 && !overlapped; seed++ {
+				overlapped = runPlan(t, plan, seed).Verdict.Overlaps > 0
+			}
+
+			assert.Equal(t, tt.wantOverlap, overlapped)
+		})
 	}
 }
 
+// Client 1 is isolated together with master A for 5 s.
 func TestIsolateStopsOnlyTheClientsWithoutAMajority(t *testing.T) {
-	h := runPlan(t, "redlock any no-guard counter 2x1 0 1@1ns:isolate,A,5s", 1).History
-	for client, late := range map[string]bool{"1": true, "2": false} {
-		i := slices.IndexFunc(h, func(e chaos.Event) bool { return e.Kind == chaos.Acquired && e.Actor == client })
-		if i < 0 || h[i].At > 5*time.Second != late {
-			t.Errorf("client %s:\n%s", client, h)
-		}
-	}
+	history := runPlan(t, "redlock any no-guard counter 2x1 0 1@1ns:isolate,A,5s", 1).History
+
+	assert.Greater(t, firstGrant(t, history, "1"), 5*time.Second, "history:\n%v", history)
+	assert.LessOrEqual(t, firstGrant(t, history, "2"), 5*time.Second, "history:\n%v", history)
 }
 
 func TestParsePlanReadsSentinelSettings(t *testing.T) {
-	const start = "any no-guard counter 2x1 5 "
-	for _, settings := range []string{"sentinel", "sentinel down-after=1s lag=2ms wait=50ms max-lag=10s 1@1s:kill,A,1m0s"} {
-		if plan, err := ParsePlan("single " + start + settings); err != nil || plan.String() != "single "+start+settings {
-			t.Errorf("%s: %v, %v", settings, plan, err)
-		}
+	const (
+		defaults    = "single any no-guard counter 2x1 5 sentinel"
+		allSettings = defaults + " down-after=1s lag=2ms wait=50ms max-lag=10s 1@1s:kill,A,1m0s"
+	)
+
+	assert.Equal(t, defaults, mustParsePlan(t, defaults).String())
+	assert.Equal(t, allSettings, mustParsePlan(t, allSettings).String())
+}
+
+func TestPlanWithInvalidSentinelSettingsIsRefused(t *testing.T) {
+	tests := []struct {
+		lock, setting, wantErr string
+	}{
+		{lock: "single", setting: "lag=-1s", wantErr: "positive duration"},
+		{lock: "single", setting: "sentinel=1s", wantErr: "expected sentinel"},
+		{lock: "single", setting: "max-lag=500ms", wantErr: "whole seconds"},
+		{lock: "redlock", setting: "sentinel", wantErr: "one master"},
+		{lock: "redlock-one", setting: "wait=1s", wantErr: "cannot send WAIT"},
 	}
-	for text, cause := range map[string]string{
-		"single " + start + "lag=-1s":       "positive duration",
-		"single " + start + "sentinel=1s":   "expected sentinel",
-		"single " + start + "max-lag=500ms": "whole seconds",
-		"redlock " + start + "sentinel":     "one master",
-		"redlock-one " + start + "wait=1s":  "cannot send WAIT",
-	} {
-		plan, err := ParsePlan(text)
-		if err == nil {
-			err = plan.Fits(schemeNamed(t, plan.Scheme))
-		}
-		if err == nil || !strings.Contains(err.Error(), cause) {
-			t.Errorf("%s: %v", text, err)
-		}
+	for _, tt := range tests {
+		t.Run(tt.lock+"/"+tt.setting, func(t *testing.T) {
+			plan, err := ParsePlan(tt.lock + " any no-guard counter 2x1 5 " + tt.setting)
+			if err == nil {
+				err = plan.Fits(schemeNamed(t, plan.Scheme))
+			}
+
+			assert.ErrorContains(t, err, tt.wantErr)
+		})
 	}
 }
 
 // Redis 7.0 with its default settings refuses writes for 5 to 7 s.
 func TestRestartedMasterRefusesWritesUntilItsReplicasHaveACopy(t *testing.T) {
-	for name, fault := range map[string]func(*World, *master){
-		"empty":     func(w *World, m *master) { kills.apply(w, nil, m, time.Millisecond) },
-		"with data": func(_ *World, m *master) { m.restart() },
-		"and hangs": func(w *World, m *master) { m.restart(); hangs.apply(w, nil, m, time.Second) },
-	} {
-		w := newSentinelWorld(t, chaos.Sentinel{MaxLag: 10 * time.Second})
-		m := w.masters[0]
-		fault(w, m)
-		for at, refuses := range map[time.Duration]bool{2 * time.Second: true, 4900 * time.Millisecond: true, 7100 * time.Millisecond: false} {
-			w.kernel.after(at, nil, func() {
-				if m.refusesWrites() != refuses {
-					t.Errorf("%s: after %v, the master refuses writes: %v", name, at, !refuses)
-				}
-			})
-		}
-		if w.kernel.run(time.Hour, func() bool { return w.kernel.now > 7*time.Second }); w.kernel.now <= 7*time.Second {
-			t.Errorf("%s: the run ended after %v", name, w.kernel.now)
-		}
+	wantRefusal := map[time.Duration]bool{ // by time since the restart
+		2 * time.Second:         true,
+		4900 * time.Millisecond: true,
+		7100 * time.Millisecond: false,
+	}
+	tests := []struct {
+		name    string
+		restart func(*World, *master)
+	}{
+		{name: "restarts empty", restart: func(w *World, m *master) { kills.apply(w, nil, m, time.Millisecond) }},
+		{name: "restarts with its data", restart: func(_ *World, m *master) { m.restart() }},
+		{
+			name: "restarts and hangs",
+			restart: func(w *World, m *master) {
+				m.restart()
+				hangs.apply(w, nil, m, time.Second)
+			},
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			w := newSentinelWorld(t, chaos.Sentinel{MaxLag: 10 * time.Second})
+			m := w.masters[0]
+
+			tt.restart(w, m)
+			refused := map[time.Duration]bool{}
+			for at := range wantRefusal {
+				w.kernel.after(at, nil, func() { refused[at] = m.refusesWrites() })
+			}
+			w.kernel.run(time.Hour, func() bool { return w.kernel.now > 7*time.Second })
+
+			require.Greater(t, w.kernel.now, 7*time.Second, "the run ended early")
+			assert.Equal(t, wantRefusal, refused)
+		})
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
@@ -12,7 +14,9 @@ import (
 func inWorld(f func(*World)) {
 	var r Runner
 	defer r.Close()
-	w, returned := r.world(chaos.Scheme{Masters: 1}, Plan{Seed: 1}, nil), false
+	w := r.world(chaos.Scheme{Masters: 1}, Plan{Seed: 1}, nil)
+
+	returned := false
 	w.kernel.spawn(new(host), 0, func() {
 		f(w)
 		returned = true
@@ -20,39 +24,56 @@ func inWorld(f func(*World)) {
 	w.kernel.run(time.Hour, func() bool { return returned })
 }
 
+// A client subscribes, and then a fault lasts for 2 s. The master publishes one message as the fault
+// begins, and another after it has ended.
 func TestFaultsAffectSubscriptions(t *testing.T) {
-	for _, c := range []struct {
-		fault      injection
-		subscribed bool   // as the master sees it, right after the fault
-		received   string // + is a new connection; the fault comes before a; | is half of its length later; b follows its end
+	const (
+		connected = "connected" // the subscription has a new connection
+		first     = "first message"
+		halfway   = "halfway through the fault"
+		second    = "second message"
+	)
+	tests := []struct {
+		fault          injection
+		wantSubscribed bool // as the master sees it when the fault begins
+		wantEvents     []string
 	}{
-		{stepsMasterClock, true, "+a|b"},
-		{pauses, true, "+|ab"},
-		{stalls, true, "+|ab"},
-		{delaysReply, true, "+|ab"},
-		{losesReply, true, "+|b"},
-		{drops, true, "+|b"},
-		{crashes, false, "+|"},
-		{vanishes, true, "+|"},
-		{restarts, false, "++|b"},
-		{failsOver, false, "++|b"},
-		{reboots, false, "+|+b"},
-	} {
-		subscribed, received := false, ""
-		inWorld(func(w *World) {
-			client, m := w.newHost(1), w.masters[0]
-			sleep := func(d time.Duration) { w.kernel.sleep(t.Context(), d, nil) }
-			client.links[0].Subscribe(t.Context(), "channel", func(message string) { received += cmp.Or(message, "+") })
-			sleep(time.Second)
-			c.fault.apply(w, client, m, 2*time.Second)
-			subscribed = m.publish("channel", "a")
-			sleep(time.Second)
-			received += "|"
-			sleep(2*time.Second + maxSubscribePause)
-			m.publish("channel", "b")
+		{fault: stepsMasterClock, wantSubscribed: true, wantEvents: []string{connected, first, halfway, second}},
+		{fault: pauses, wantSubscribed: true, wantEvents: []string{connected, halfway, first, second}},
+		{fault: stalls, wantSubscribed: true, wantEvents: []string{connected, halfway, first, second}},
+		{fault: delaysReply, wantSubscribed: true, wantEvents: []string{connected, halfway, first, second}},
+		{fault: losesReply, wantSubscribed: true, wantEvents: []string{connected, halfway, second}},
+		{fault: drops, wantSubscribed: true, wantEvents: []string{connected, halfway, second}},
+		{fault: crashes, wantSubscribed: false, wantEvents: []string{connected, halfway}},
+		{fault: vanishes, wantSubscribed: true, wantEvents: []string{connected, halfway}},
+		{fault: restarts, wantSubscribed: false, wantEvents: []string{connected, connected, halfway, second}},
+		{fault: failsOver, wantSubscribed: false, wantEvents: []string{connected, connected, halfway, second}},
+		{fault: reboots, wantSubscribed: false, wantEvents: []string{connected, halfway, connected, second}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.fault.name, func(t *testing.T) {
+			var subscribed bool
+			var events []string
+
+			inWorld(func(w *World) {
+				client, m := w.newHost(1), w.masters[0]
+				sleep := func(d time.Duration) { w.kernel.sleep(t.Context(), d, nil) }
+				client.links[0].Subscribe(t.Context(), "channel", func(message string) {
+					events = append(events, cmp.Or(message, connected))
+				})
+				sleep(time.Second)
+
+				tt.fault.apply(w, client, m, 2*time.Second)
+				subscribed = m.publish("channel", first)
+				sleep(time.Second)
+				events = append(events, halfway)
+
+				sleep(2*time.Second + maxSubscribePause)
+				m.publish("channel", second)
+			})
+
+			assert.Equal(t, tt.wantSubscribed, subscribed)
+			assert.Equal(t, tt.wantEvents, events)
 		})
-		if subscribed != c.subscribed || received != c.received {
-			t.Errorf("%s: subscribed %v, received %q; want %v, %q", c.fault.name, subscribed, received, c.subscribed, c.received)
-		}
 	}
 }
