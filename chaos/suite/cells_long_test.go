@@ -8,31 +8,34 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
-	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestRunAllLogsEveryAttemptWithTheMastersLogs(t *testing.T) {
 	masterstest.Need(t, masters.Process)
-	pool := masters.NewPool(masters.Process, t.TempDir())
-	defer pool.Close()
-	scheme, err := schemes.ByName("single")
-	testenv.NoError(t, err)
+	pool := newPool(t, masters.Process)
+	scheme := schemeNamed(t, "single")
 	scenario := chaos.Scenario{Name: "fails", TTL: time.Minute, Play: func(s *chaos.Script) {
 		s.Client(1).Acquire()
-		s.Client(2).WaitForLeaseEnd() // it has no lease
+		s.Client(2).WaitForLeaseEnd() // always fails, because client 2 has no lease
 	}}
 	sel := selection{completed: map[runKey]runResult{}}
-	cells, _, err := sel.runAll(testenv.Bounded(t), io.Discard, pool, []live.Run{{Scenario: scenario, Scheme: scheme, Guard: chaos.NoGuard}})
-	testenv.NoError(t, err)
+	runs := []live.Run{{Scenario: scenario, Scheme: scheme, Guard: chaos.NoGuard}}
+
+	cells, _, err := sel.runAll(testenv.Bounded(t), io.Discard, pool, runs)
+
+	require.NoError(t, err)
+	attempts := cells[0].Runs
+	assert.GreaterOrEqual(t, attempts, 2, "an inconclusive run must be retried")
 	log := sel.completed[runKey{scenario.Name, scheme.Name, chaos.NoGuard}].log
 	for _, part := range []string{"longest stall", "requests the lock", "=> inconclusive", "Last lines of master A's log"} {
-		if n := strings.Count(log, part); n != cells[0].Runs || n < 2 {
-			t.Errorf("the log of %d plays has %q %d times:\n%s", cells[0].Runs, part, n, log)
-		}
+		assert.Equal(t, attempts, strings.Count(log, part), "want %q once per attempt:\n%s", part, log)
 	}
 }

@@ -7,18 +7,24 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestMeasureClaimsMeasuresPausesButNotTheDiskOnMiniredis(t *testing.T) {
-	pool := masters.NewPool(embedded.Kind, t.TempDir())
-	defer pool.Close()
-	var r report.Results
-	testenv.NoError(t, selection{Options: Options{Schedules: 1, Pauses: time.Millisecond}}.measureClaims(t.Context(), io.Discard, pool, &r))
-	if r.Disk != nil || len(r.Pauses) != 2 || r.Pauses[1].Workers == 0 || r.Pauses[1].Watched < time.Millisecond {
-		t.Errorf("%+v", r)
-	}
+	pool := newPool(t, embedded.Kind)
+	sel := selection{Options: Options{Schedules: 1, Pauses: time.Millisecond}}
+	var results report.Results
+
+	err := sel.measureClaims(t.Context(), io.Discard, pool, &results)
+
+	require.NoError(t, err)
+	assert.Nil(t, results.Disk)
+	require.Len(t, results.Pauses, 2, "want an idle and a busy measurement")
+	busy := results.Pauses[1]
+	assert.Positive(t, busy.Workers)
+	assert.GreaterOrEqual(t, busy.Watched, time.Millisecond)
 }

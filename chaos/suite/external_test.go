@@ -6,81 +6,120 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/cluster"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestParseLocksQuotesTheOptionOfALock(t *testing.T) {
 	const flag = `mine=sh -c 'python3 "my lock.py"'`
 	locks, err := parseLocks([]string{flag})
-	testenv.NoError(t, err)
+	require.NoError(t, err)
+
+	// The option has the form LOCK=..., so a shell must read the original value back from it.
 	got, err := exec.CommandContext(t.Context(), "sh", "-c", locks[0].option+`; printf %s "$LOCK"`).Output()
-	if err != nil || string(got) != flag {
-		t.Errorf("%s gives %s, %v", locks[0].option, got, err)
-	}
+
+	require.NoError(t, err, "option: %s", locks[0].option)
+	assert.Equal(t, flag, string(got), "option: %s", locks[0].option)
 }
 
 func TestParseLocksExplainsTheNameOfABuiltInLock(t *testing.T) {
-	for flag, want := range map[string]string{
-		"redlock":            "SCHEME=redlock or --scheme redlock.",
-		"redlock/3":          "SCHEME=redlock/3 ",
-		"one-redis":          "SCHEME=redlock-one ",
-		"python3 redlock.py": "the lock name redlock is already taken",
-	} {
-		_, err := parseLocks([]string{flag})
+	tests := []struct {
+		name    string
+		flag    string
+		wantErr string
+	}{
+		{name: "a built-in lock", flag: "redlock", wantErr: "SCHEME=redlock or --scheme redlock."},
+		{name: "with a number of masters", flag: "redlock/3", wantErr: "SCHEME=redlock/3 "},
+		{name: "an alias", flag: "one-redis", wantErr: "SCHEME=redlock-one "},
+		{name: "a program with that name", flag: "python3 redlock.py", wantErr: "the lock name redlock is already taken"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			_, err := parseLocks([]string{tt.flag})
 
-		testenv.ErrorContains(t, err, want)
+			assert.ErrorContains(t, err, tt.wantErr)
+		})
 	}
 }
 
 func TestParseLocksAcceptsAProgramNamedLikeAnAlias(t *testing.T) {
 	folder := t.TempDir()
-	testenv.NoError(t, os.WriteFile(filepath.Join(folder, "one-redis"), nil, 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(folder, "one-redis"), nil, 0o755))
 	t.Setenv("PATH", folder)
 
 	_, err := parseLocks([]string{"one-redis"})
 
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 }
 
 func TestJoinAddsOnlyGuardsThatALockCanUse(t *testing.T) {
-	onRedis, onOthers := externalLock{like: onFiveMasters}, externalLock{like: onFiveMasters, clusters: new(cluster.Pool)}
-	withTokens := onOthers
+	onRedis := externalLock{like: onFiveMasters}
+	onOtherSystem := externalLock{like: onFiveMasters, clusters: new(cluster.Pool)}
+	withTokens := onOtherSystem
 	withTokens.tokens = true
-	for _, test := range []struct {
-		lock      externalLock
-		anySystem bool
-		compared  bool // redlock plays the scenario
-		want      []chaos.Guard
+
+	tests := []struct {
+		name       string
+		lock       externalLock
+		anySystem  bool // the scenario does not depend on Redis
+		hasRedlock bool // the scenario includes the built-in Redlock
+		want       []chaos.Guard
 	}{
-		{onRedis, false, false, nil},
-		{onRedis, false, true, []chaos.Guard{chaos.NoGuard, chaos.GuardCAS}},
-		{onOthers, false, true, nil},
-		{onOthers, true, false, []chaos.Guard{chaos.NoGuard}},
-		{onOthers, true, true, []chaos.Guard{chaos.NoGuard, chaos.GuardCAS}},
-		{withTokens, true, true, chaos.Guards()},
-	} {
-		s := chaos.Scenario{AnySystem: test.anySystem, Expect: map[string]chaos.Expectation{}}
-		if test.compared {
-			s.Expect["redlock"] = chaos.GuardsHold()
-		}
-		test.lock.Name = "mine"
-		if got := test.lock.join(s).Guards("mine"); !slices.Equal(got, test.want) {
-			t.Errorf("%+v: %v", test, got)
-		}
+		{name: "Redis lock, scenario without Redlock", lock: onRedis, want: nil},
+		{
+			name:       "Redis lock, scenario with Redlock",
+			lock:       onRedis,
+			hasRedlock: true,
+			want:       []chaos.Guard{chaos.NoGuard, chaos.GuardCAS},
+		},
+		{name: "other system, scenario for Redis only", lock: onOtherSystem, hasRedlock: true, want: nil},
+		{
+			name:      "other system, scenario without Redlock",
+			lock:      onOtherSystem,
+			anySystem: true,
+			want:      []chaos.Guard{chaos.NoGuard},
+		},
+		{
+			name:       "other system, scenario with Redlock",
+			lock:       onOtherSystem,
+			anySystem:  true,
+			hasRedlock: true,
+			want:       []chaos.Guard{chaos.NoGuard, chaos.GuardCAS},
+		},
+		{name: "other system with tokens", lock: withTokens, anySystem: true, hasRedlock: true, want: chaos.Guards()},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			scenario := chaos.Scenario{AnySystem: tt.anySystem, Expect: map[string]chaos.Expectation{}}
+			if tt.hasRedlock {
+				scenario.Expect["redlock"] = chaos.GuardsHold()
+			}
+			tt.lock.Name = "mine"
+
+			guards := tt.lock.join(scenario).Guards("mine")
+
+			if tt.want == nil {
+				assert.Empty(t, guards)
+			} else {
+				assert.Equal(t, tt.want, guards)
+			}
+		})
 	}
 }
 
 func TestJoinAddsOtherSystemsToTheScenarioThatDefeatsWriteOnlyFencing(t *testing.T) {
 	s, err := scenarios.ByName("gc-pause-before-write-of-2")
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	etcd := externalLock{Scheme: chaos.Scheme{Name: "etcd"}, like: onFiveMasters, clusters: new(cluster.Pool), tokens: true}
-	if s = etcd.join(s); !slices.Equal(s.Guards("etcd"), chaos.Guards()) || !s.EndsLease {
-		t.Errorf("the guards are %v, and EndsLease is %v", s.Guards("etcd"), s.EndsLease)
-	}
+
+	joined := etcd.join(s)
+
+	assert.Equal(t, chaos.Guards(), joined.Guards("etcd"))
+	assert.True(t, joined.EndsLease)
 }

@@ -3,10 +3,12 @@
 package suite
 
 import (
-	"bytes"
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
@@ -18,38 +20,51 @@ import (
 
 func TestMeasureReturnsAllMeasurements(t *testing.T) {
 	testenv.RedisServer(t)
-	pool := masters.NewPool(masters.Process, t.TempDir())
-	defer pool.Close()
+	pool := newPool(t, masters.Process)
+
 	for _, name := range []string{"single", "redlock"} {
-		scheme, err := schemes.ByName(name)
-		testenv.NoError(t, err)
+		scheme := schemeNamed(t, name)
 		runs := []live.Run{{Pool: pool, Scheme: scheme}}
 		down, wait := startMeasureDown(t.Context(), runs)
 		wait()
+
 		all, err := measure(t.Context(), io.Discard, runs, 1, down, live.MeasureFailover)
-		testenv.NoError(t, err)
+
+		require.NoError(t, err, name)
 		m := all[0]
-		if m.AcquireN == 0 || len(m.Latency) != 3 || m.Latency[2].AcquireMS.Median < 10 || m.PairsPerS.Median <= 0 ||
-			m.AcquireP50MS <= 0 || m.AcquireP99MS < m.AcquireP50MS || m.FailoverMS <= 0 || len(m.Down) != min(scheme.Masters+1, 4) {
-			t.Errorf("%+v", m)
-		}
-	}
-	if names := measured(schemes.All()); len(names) != 7 {
-		t.Errorf("measured are %v", names)
+		assert.Positive(t, m.AcquireN, name)
+		assert.Positive(t, m.AcquireP50MS, name)
+		assert.GreaterOrEqual(t, m.AcquireP99MS, m.AcquireP50MS, name)
+		assert.Positive(t, m.PairsPerS.Median, name)
+		assert.Positive(t, m.FailoverMS, name)
+		assert.Len(t, m.Down, min(scheme.Masters+1, 4), "%s: from no master down to at most three", name)
+		require.Len(t, m.Latency, 3, name)
+		assert.GreaterOrEqual(t, m.Latency[2].AcquireMS.Median, 10.0, "%s: with the longest added round trip", name)
 	}
 }
 
+// The other built-in locks send the same requests to acquire a lock as one of these.
+func TestMeasuredSelectsSevenBuiltInLocks(t *testing.T) {
+	assert.Len(t, measured(schemes.All()), 7)
+}
+
 func TestMeasureContinuesIfALockProgramFails(t *testing.T) {
-	pool := masters.NewPool(embedded.Kind, t.TempDir())
-	defer pool.Close()
+	pool := newPool(t, embedded.Kind)
 	broken := live.Run{Pool: pool, Scheme: chaos.Scheme{Name: "mine", Program: "false", Masters: 1}}
-	var said bytes.Buffer
-	all, err := measure(t.Context(), &said, []live.Run{broken}, 1, live.MeasureDown, live.MeasureFailover)
-	if err != nil || len(all) != 1 || !strings.Contains(said.String(), "measure mine") {
-		t.Errorf("%+v, %v: %s", all, err, &said)
-	}
-	broken.Scheme.Program, broken.Scheme.Name = "", "no-such-lock"
-	if _, err := measure(t.Context(), &said, []live.Run{broken}, 1, live.MeasureDown, live.MeasureFailover); err == nil {
-		t.Error("no error for a built-in lock")
-	}
+	var out strings.Builder
+
+	all, err := measure(t.Context(), &out, []live.Run{broken}, 1, live.MeasureDown, live.MeasureFailover)
+
+	require.NoError(t, err, out.String())
+	assert.Len(t, all, 1)
+	assert.Contains(t, out.String(), "measure mine")
+}
+
+func TestMeasureFailsIfABuiltInLockFails(t *testing.T) {
+	pool := newPool(t, embedded.Kind)
+	broken := live.Run{Pool: pool, Scheme: chaos.Scheme{Name: "no-such-lock", Masters: 1}}
+
+	_, err := measure(t.Context(), io.Discard, []live.Run{broken}, 1, live.MeasureDown, live.MeasureFailover)
+
+	assert.Error(t, err)
 }

@@ -11,24 +11,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/opening"
 	"github.com/quorumlock/quorumlock/chaos/live"
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
-	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestPrepareRunsKleppmannsPauseOnce(t *testing.T) {
-	ctx := testenv.Bounded(t)
-	pool := masters.NewPool(embedded.Kind, t.TempDir())
-	defer pool.Close()
-	s, err := Choose(ctx, io.Discard, Options{Schedules: 1})
-	testenv.NoError(t, err)
-	var out strings.Builder
-	testenv.NoError(t, s.Prepare(ctx, &out, pool))
-	const want = `
+// wantOpening is what Prepare prints, without the timestamps.
+const wantOpening = `
 Running Kleppmann's pause scenario with Redlock on 5 miniredis instances.
 Two clients each acquire the lock, read a counter from a store, and increment it.
 
@@ -59,52 +53,76 @@ client 1 is REFUSED by the store, because token 1 is stale
 The other locks and faults follow.
 
 `
-	if got := regexp.MustCompile(` +\d+\.\d\d s  `).ReplaceAllString(out.String(), ""); got != want {
-		t.Errorf("the opening is\n%s", &out)
-	}
 
-	testenv.NoError(t, pool.Close()) // another play would fail
+func TestPrepareRunsKleppmannsPauseOnce(t *testing.T) {
+	ctx := testenv.Bounded(t)
+	pool := newPool(t, embedded.Kind)
+	s, err := Choose(ctx, io.Discard, Options{Schedules: 1})
+	require.NoError(t, err)
+
+	var out strings.Builder
+	require.NoError(t, s.Prepare(ctx, &out, pool))
+
+	timestamp := regexp.MustCompile(` +\d+\.\d\d s  `)
+	assert.Equal(t, wantOpening, timestamp.ReplaceAllString(out.String(), ""))
+
+	// runAll must reuse those results, because it cannot run anything on a closed pool.
+	require.NoError(t, pool.Close())
 	cells, _, err := s.sel.runAll(ctx, io.Discard, pool, s.openingRuns())
-	if err != nil || len(cells) != 2 || cells[0].Corruptions != 1 || cells[1].Refusals != 1 || cells[0].Replay == "" {
-		t.Errorf("the cells of the opening are %+v, %v", cells, err)
-	}
 
+	require.NoError(t, err)
+	require.Len(t, cells, 2)
+	unfenced, fenced := cells[0], cells[1]
+	assert.Equal(t, 1, unfenced.Corruptions)
+	assert.NotEmpty(t, unfenced.Replay)
+	assert.Equal(t, 1, fenced.Refusals)
+
+	// The results are recorded even if the suite is interrupted during its search.
 	interrupted, interrupt := context.WithCancel(ctx)
 	interrupt()
 	var record Record
-	if err := s.Play(interrupted, io.Discard, &record); err == nil || !slices.Equal(record.Cells, cells) || len(record.Logs) != 2 {
-		t.Errorf("a run that is interrupted in its search keeps %+v, %v", record.Cells, err)
-	}
+	err = s.Play(interrupted, io.Discard, &record)
+
+	assert.Error(t, err)
+	assert.Equal(t, cells, record.Cells)
+	assert.Len(t, record.Logs, 2)
 }
 
 func TestPlayShowsTheTableFirstAndKeepsTheOrderOfTheCells(t *testing.T) {
 	ctx := testenv.Bounded(t)
-	pool := masters.NewPool(embedded.Kind, t.TempDir())
-	defer pool.Close()
+	pool := newPool(t, embedded.Kind)
 	var shown Record
 	errShown := errors.New("the table cannot be shown")
 	s, err := Choose(ctx, io.Discard, Options{Schedules: 1, Jobs: 5, ShowTable: func(r Record) error {
 		shown = r
 		return errShown
 	}})
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	s.pool = pool
-	s.runs = slices.DeleteFunc(s.runs, func(r live.Run) bool { return r.Scenario.Name != opening.Scenario || r.Guard != chaos.NoGuard })
+	s.runs = slices.DeleteFunc(s.runs, func(r live.Run) bool {
+		return r.Scenario.Name != opening.Scenario || r.Guard != chaos.NoGuard
+	})
 
+	// The error from ShowTable stops Play after the table's cells.
 	var record Record
-	testenv.ErrorIs(t, s.Play(ctx, io.Discard, &record), errShown)
-	if len(shown.Cells) != 2 || !slices.Equal(record.Cells, shown.Cells) || len(record.Stories) != 2 || len(record.Logs) != 2 {
-		t.Fatalf("it shows %+v, and keeps %+v", shown.Cells, record.Cells)
-	}
+	err = s.Play(ctx, io.Discard, &record)
 
+	require.ErrorIs(t, err, errShown)
+	require.Len(t, shown.Cells, 2, "want one Redis and Redlock")
+	require.Equal(t, shown.Cells, record.Cells)
+	require.Len(t, record.Stories, 2)
+	require.Len(t, record.Logs, 2)
+
+	// The complete run reuses those cells, in their original positions.
 	cells, _, err := s.sel.runAll(ctx, io.Discard, pool, s.runs)
-	testenv.NoError(t, err)
-	if !slices.EqualFunc(cells, s.runs, func(c report.Cell, r live.Run) bool { return c.Scheme == r.Scheme.Name }) {
-		t.Errorf("the cells are %+v", cells)
+
+	require.NoError(t, err)
+	require.Len(t, cells, len(s.runs))
+	for i, run := range s.runs {
+		assert.Equal(t, run.Scheme.Name, cells[i].Scheme, "cell %d", i)
 	}
-	for _, c := range shown.Cells {
-		if log := s.sel.completed[runKey{c.Fault, c.Scheme, c.Guard}].log; log != record.Logs[c.Key()] {
-			t.Errorf("%v was played again", c.Key())
-		}
+	for _, cell := range shown.Cells {
+		result := s.sel.completed[runKey{cell.Fault, cell.Scheme, cell.Guard}]
+		assert.Equal(t, record.Logs[cell.Key()], result.log, "%v ran again", cell.Key())
 	}
 }

@@ -7,54 +7,68 @@ import (
 	"io"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestOnlyACompleteRunShowsTheTableFirst(t *testing.T) {
-	for _, options := range []Options{
-		{Schedules: 0},
-		{Schedules: 1, Scheme: "redlock"},
-		{Schedules: 1, Verbose: true},
-		{Schedules: 1, Locks: []string{"mine=true"}},
-	} {
-		options.ShowTable = func(Record) error { return errors.New("it shows a table") }
-		s, err := Choose(t.Context(), io.Discard, options)
-		testenv.NoError(t, err)
-		s.runs = nil
-		if err := s.runOverview(t.Context(), io.Discard, Record{}); err != nil {
-			t.Errorf("%+v: %v", options, err)
-		}
+	tests := []struct {
+		name    string
+		options Options
+	}{
+		{name: "no search", options: Options{Schedules: 0}},
+		{name: "one lock", options: Options{Schedules: 1, Scheme: "redlock"}},
+		{name: "verbose", options: Options{Schedules: 1, Verbose: true}},
+		{name: "a lock program", options: Options{Schedules: 1, Locks: []string{"mine=true"}}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			tt.options.ShowTable = func(Record) error { return errors.New("ShowTable must not be called") }
+			s, err := Choose(t.Context(), io.Discard, tt.options)
+			require.NoError(t, err)
+			s.runs = nil
+
+			err = s.runOverview(t.Context(), io.Discard, Record{})
+
+			assert.NoError(t, err)
+		})
 	}
 }
 
 func TestOpeningRunsOnlyIfItsCellsAreSelected(t *testing.T) {
-	for _, test := range []struct {
-		options Options
-		given   int
-		want    string // the lock, or "" for no opening
+	tests := []struct {
+		name            string
+		options         Options
+		existingMasters int
+		wantLock        string // empty if there is no opening
 	}{
-		{want: "redlock"},
-		{given: 3, want: "redlock/3"},
-		{options: Options{Scheme: "redlock"}, want: "redlock"},
-		{options: Options{Scheme: "redlock/7"}, want: "redlock/7"},
-		{options: Options{Resource: "memory"}, want: "redlock"},
-		{options: Options{Scheme: "single"}},
-		{options: Options{Scenario: "gc-pause"}},
-		{options: Options{Guard: "cas"}},
-		{options: Options{Resource: "file"}},
-		{options: Options{Locks: []string{"mine=true"}}},
-	} {
-		s, err := Choose(t.Context(), io.Discard, test.options)
-		testenv.NoError(t, err)
-		s.sel.given = test.given
-		s.runs, err = s.sel.cells()
-		testenv.NoError(t, err)
-		got := ""
-		if runs := s.openingRuns(); runs != nil {
-			got = runs[0].Scheme.Name
-		}
-		if got != test.want {
-			t.Errorf("%+v on %d given masters opens with %q, want %q", test.options, test.given, got, test.want)
-		}
+		{name: "defaults", wantLock: "redlock"},
+		{name: "three existing masters", existingMasters: 3, wantLock: "redlock/3"},
+		{name: "Redlock", options: Options{Scheme: "redlock"}, wantLock: "redlock"},
+		{name: "Redlock on seven masters", options: Options{Scheme: "redlock/7"}, wantLock: "redlock/7"},
+		{name: "the default resource", options: Options{Resource: "memory"}, wantLock: "redlock"},
+		{name: "another lock", options: Options{Scheme: "single"}},
+		{name: "one scenario", options: Options{Scenario: "gc-pause"}},
+		{name: "another guard", options: Options{Guard: "cas"}},
+		{name: "another resource", options: Options{Resource: "file"}},
+		{name: "a lock program", options: Options{Locks: []string{"mine=true"}}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			s, err := Choose(t.Context(), io.Discard, tt.options)
+			require.NoError(t, err)
+			s.sel.given = tt.existingMasters
+			s.runs, err = s.sel.cells()
+			require.NoError(t, err)
+
+			runs := s.openingRuns()
+
+			if tt.wantLock == "" {
+				assert.Nil(t, runs)
+				return
+			}
+			require.NotEmpty(t, runs)
+			assert.Equal(t, tt.wantLock, runs[0].Scheme.Name)
+		})
 	}
 }

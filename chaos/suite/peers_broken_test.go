@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/cluster"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -13,14 +16,29 @@ import (
 
 func TestOmitBrokenPeersOmitsOnlyThoseThatWereNotNamed(t *testing.T) {
 	broken := cluster.NewPool(cluster.System{Name: "zookeeper", Command: "sh -c 'echo no heap >&2; exit 1'", Servers: 1})
-	peers := []externalLock{{Scheme: chaos.Scheme{Name: "redsync"}}, {Scheme: chaos.Scheme{Name: "zookeeper"}, clusters: broken}}
-	for want, left := range map[string]int{"all": 1, "redsync,zookeeper": 2} {
-		s := &Suite{sel: selection{Options: Options{Peers: want}, external: peers}}
-		var said strings.Builder
-		testenv.NoError(t, s.omitBrokenPeers(testenv.Bounded(t), &said))
-		omitted := len(peers) - left
-		if len(s.sel.external) != left || len(s.missing) != omitted || strings.Count(said.String(), "no heap") != omitted {
-			t.Errorf("%s: %d peers are left, and %q are missing: %s", want, len(s.sel.external), s.missing, &said)
-		}
+	tests := []struct {
+		name        string
+		selected    string
+		wantOmitted int
+	}{
+		{name: "selected implicitly", selected: "all", wantOmitted: 1},
+		{name: "selected by name", selected: "redsync,zookeeper", wantOmitted: 0},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			peers := []externalLock{
+				{Scheme: chaos.Scheme{Name: "redsync"}},
+				{Scheme: chaos.Scheme{Name: "zookeeper"}, clusters: broken},
+			}
+			s := &Suite{sel: selection{Options: Options{Peers: tt.selected}, external: peers}}
+			var out strings.Builder
+
+			err := s.omitBrokenPeers(testenv.Bounded(t), &out)
+
+			require.NoError(t, err)
+			assert.Len(t, s.sel.external, len(peers)-tt.wantOmitted)
+			assert.Len(t, s.missing, tt.wantOmitted)
+			assert.Equal(t, tt.wantOmitted, strings.Count(out.String(), "no heap"), "output:\n%s", &out)
+		})
 	}
 }

@@ -3,56 +3,91 @@
 package suite
 
 import (
+	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
-func TestListPeersOmitsLocksThatCannotRun(t *testing.T) {
+// writePeersProgram creates a program that lists two locks, of which the second is unavailable.
+func writePeersProgram(t *testing.T) string {
+	t.Helper()
 	program := filepath.Join(t.TempDir(), "peers")
 	script := `#!/bin/sh
 echo '{"name":"one","servers":"redis"}'
 echo '{"name":"two","servers":"redis","unavailable":"no java"}'
 `
-	testenv.NoError(t, os.WriteFile(program, []byte(script), 0o700))
-	var said strings.Builder
-	locks, missing, err := listPeers(t.Context(), &said, program, "all")
-	if err != nil || len(locks) != 1 || locks[0].Name != "one" || !slices.Equal(missing, []string{"two (no java)"}) || !strings.Contains(said.String(), "no java") {
-		t.Errorf("%+v, %q, %v: %s", locks, missing, err, said.String())
-	}
-	for _, want := range []string{"two", "three"} {
-		if _, _, err := listPeers(t.Context(), &said, program, want); err == nil {
-			t.Errorf("no error for the lock %s", want)
-		}
-	}
+	require.NoError(t, os.WriteFile(program, []byte(script), 0o700))
+	return program
+}
+
+func TestListPeersOmitsLocksThatCannotRun(t *testing.T) {
+	program := writePeersProgram(t)
+	var out strings.Builder
+
+	locks, missing, err := listPeers(t.Context(), &out, program, "all")
+
+	require.NoError(t, err)
+	require.Len(t, locks, 1)
+	assert.Equal(t, "one", locks[0].Name)
+	assert.Equal(t, []string{"two (no java)"}, missing)
+	assert.Contains(t, out.String(), "no java")
+}
+
+func TestListPeersFailsIfANamedLockCannotRun(t *testing.T) {
+	program := writePeersProgram(t)
+
+	_, _, err := listPeers(t.Context(), io.Discard, program, "two")
+	assert.Error(t, err, "an unavailable lock")
+
+	_, _, err = listPeers(t.Context(), io.Discard, program, "three")
+	assert.Error(t, err, "an unknown lock")
 }
 
 func TestFindPeersSearchesThePathOrSaysHowToInstall(t *testing.T) {
 	t.Chdir(t.TempDir())
 	program := filepath.Join(t.TempDir(), "peers")
 	t.Setenv("PATH", filepath.Dir(program))
-	if _, err := findPeers(); err == nil || !strings.Contains(err.Error(), "go install") {
-		t.Errorf("without the program: %v", err)
-	}
-	testenv.NoError(t, os.WriteFile(program, nil, 0o755))
-	if got, err := findPeers(); got != program {
-		t.Errorf("got %q, %v, want %s", got, err, program)
-	}
+
+	_, err := findPeers()
+	assert.ErrorContains(t, err, "go install")
+
+	require.NoError(t, os.WriteFile(program, nil, 0o755))
+	found, err := findPeers()
+	require.NoError(t, err)
+	assert.Equal(t, program, found)
 }
 
 func TestChoosePeersAcceptsNamesAsPeopleTypeThem(t *testing.T) {
-	all := func() []peer { return []peer{{Name: "etcd"}, {Name: "postgres-row"}, {Name: "redsync"}} }
-	for typed, want := range map[string]int{" ALL": 3, "Postgres_Row, ETCD": 2} {
-		if got, err := choosePeers(all(), typed); len(got) != want {
-			t.Errorf("%q: got %v, %v, want %d locks", typed, got, err, want)
-		}
+	tests := []struct {
+		typed     string
+		wantPeers int
+	}{
+		{typed: " ALL", wantPeers: 3},
+		{typed: "Postgres_Row, ETCD", wantPeers: 2},
 	}
-	for typed, want := range map[string]string{"redsnyc": "redsync", "al": "all"} {
-		_, err := choosePeers(all(), typed)
-		testenv.ErrorContains(t, err, "did you mean "+want)
+	for _, tt := range tests {
+		t.Run(tt.typed, func(t *testing.T) {
+			chosen, err := choosePeers(threePeers(), tt.typed)
+
+			require.NoError(t, err)
+			assert.Len(t, chosen, tt.wantPeers)
+		})
 	}
+}
+
+func TestChoosePeersSuggestsANameAfterATypo(t *testing.T) {
+	_, err := choosePeers(threePeers(), "redsnyc")
+	assert.ErrorContains(t, err, "did you mean redsync")
+
+	_, err = choosePeers(threePeers(), "al")
+	assert.ErrorContains(t, err, "did you mean all")
+}
+
+func threePeers() []peer {
+	return []peer{{Name: "etcd"}, {Name: "postgres-row"}, {Name: "redsync"}}
 }

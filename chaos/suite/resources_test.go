@@ -3,12 +3,17 @@
 package suite
 
 import (
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestParseResourceHidesThePasswordOfAnInvalidURL(t *testing.T) {
-	if _, err := parseResource("postgress://user:s3cr3t@host/name"); err == nil || strings.Contains(err.Error(), "s3cr3t") {
-		t.Errorf("got %v", err)
-	}
+	const misspelledScheme = "postgress://user:s3cr3t@host/name"
+
+	_, err := parseResource(misspelledScheme)
+
+	require.Error(t, err)
+	assert.NotContains(t, err.Error(), "s3cr3t")
 }

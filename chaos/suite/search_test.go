@@ -5,13 +5,18 @@ package suite
 import (
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/chaos"
 )
 
 func TestSearchAcceptsNamesInAnySpelling(t *testing.T) {
-	cells, err := Search{Scheme: "REDLOCK", Fault: "ClientPause", Guard: "no_guard", Workload: "Stock"}.Cells()
-	testenv.NoError(t, err)
-	if len(cells) != 1 || cells[0].Workload != "stock" {
-		t.Errorf("selected %+v", cells)
-	}
+	search := Search{Scheme: "REDLOCK", Fault: "ClientPause", Guard: "no_guard", Workload: "Stock"}
+
+	cells, err := search.Cells()
+
+	require.NoError(t, err)
+	require.Len(t, cells, 1)
+	assert.Equal(t, chaos.Stock, cells[0].Workload)
 }

@@ -3,35 +3,67 @@
 package suite
 
 import (
-	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestCellsLeaveOutGuardsThatHaveNothingToShow(t *testing.T) {
-	for _, c := range []struct {
-		sel            selection
-		scenario, lock string
-		want           []chaos.Guard
+	tests := []struct {
+		name     string
+		sel      selection
+		scenario string
+		lock     string
+		want     []chaos.Guard
 	}{
-		{selection{}, "crash-aof", "redlock", []chaos.Guard{chaos.NoGuard, chaos.GuardReadsWrites}},
-		{selection{}, "gc-pause", "redlock", chaos.Guards()},
-		{selection{}, "delayed-restart", "single", chaos.Guards()}, // its tokens break two guards
-		{selection{Options: Options{Scenario: "crash-aof"}}, "crash-aof", "redlock", chaos.Guards()},
-		{selection{Options: Options{Guard: "cas"}}, "crash-aof", "redlock", []chaos.Guard{chaos.GuardCAS}},
-	} {
-		runs, err := c.sel.cells()
-		testenv.NoError(t, err)
-		var guards []chaos.Guard
-		for _, r := range runs {
-			if r.Scenario.Name == c.scenario && r.Scheme.Name == c.lock {
-				guards = append(guards, r.Guard)
+		{
+			name:     "the lock holds under every guard",
+			scenario: "crash-aof",
+			lock:     "redlock",
+			want:     []chaos.Guard{chaos.NoGuard, chaos.GuardReadsWrites},
+		},
+		{
+			name:     "the lock breaks without a guard",
+			scenario: "gc-pause",
+			lock:     "redlock",
+			want:     chaos.Guards(),
+		},
+		{
+			name:     "the lock's tokens break two guards",
+			scenario: "delayed-restart",
+			lock:     "single",
+			want:     chaos.Guards(),
+		},
+		{
+			name:     "the scenario is selected by name",
+			sel:      selection{Options: Options{Scenario: "crash-aof"}},
+			scenario: "crash-aof",
+			lock:     "redlock",
+			want:     chaos.Guards(),
+		},
+		{
+			name:     "the guard is selected by name",
+			sel:      selection{Options: Options{Guard: "cas"}},
+			scenario: "crash-aof",
+			lock:     "redlock",
+			want:     []chaos.Guard{chaos.GuardCAS},
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			runs, err := tt.sel.cells()
+
+			require.NoError(t, err)
+			var guards []chaos.Guard
+			for _, run := range runs {
+				if run.Scenario.Name == tt.scenario && run.Scheme.Name == tt.lock {
+					guards = append(guards, run.Guard)
+				}
 			}
-		}
-		if !slices.Equal(guards, c.want) {
-			t.Errorf("%s with %s: guards %v, want %v", c.scenario, c.lock, guards, c.want)
-		}
+			assert.Equal(t, tt.want, guards)
+		})
 	}
 }

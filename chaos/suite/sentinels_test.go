@@ -3,10 +3,13 @@
 package suite
 
 import (
-	"bytes"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
@@ -20,27 +23,32 @@ func TestSentinelTimesStopRemovesTheServers(t *testing.T) {
 	dir := t.TempDir()
 	pool := masters.NewPool(masters.ProcessForBenchmarks, dir)
 	defer pool.Close()
-	times := startSentinelTimes(t.Context(), pool, []chaos.Sentinel{{DownAfter: time.Hour}})
-	count := func(pattern string) int {
+	glob := func(pattern string) []string {
 		files, err := filepath.Glob(filepath.Join(dir, pattern))
-		testenv.NoError(t, err)
-		return len(files)
+		require.NoError(t, err)
+		return files
 	}
-	testenv.Eventually(t, "the Sentinels start", func() bool { return count("sentinel-*/sentinel.log") == 6 })
+
+	// With this setting, the measurement cannot finish by itself.
+	times := startSentinelTimes(t.Context(), pool, []chaos.Sentinel{{DownAfter: time.Hour}})
+	const sentinels = 6 // three for each of the two measured locks
+	testenv.Eventually(t, "the Sentinels start", func() bool { return len(glob("sentinel-*/sentinel.log")) == sentinels })
+
 	times.stop()
-	if left := count("*"); left > 0 {
-		t.Errorf("%d servers are left", left)
-	}
+
+	assert.Empty(t, glob("*"), "folders of servers remain")
 }
 
+// miniredis does not support replication.
 func TestSentinelTimesAreOmittedWithoutReplicas(t *testing.T) {
-	pool := masters.NewPool(embedded.Kind, t.TempDir())
-	defer pool.Close()
+	pool := newPool(t, embedded.Kind)
 	times := startSentinelTimes(t.Context(), pool, []chaos.Sentinel{{}})
 	defer times.stop()
-	var said bytes.Buffer
-	all := []report.Measures{{Scheme: "single"}}
-	if times.addTo(&said, all); said.Len() > 0 || len(all[0].Sentinel) > 0 {
-		t.Errorf("%+v: %s", all, &said)
-	}
+	var out strings.Builder
+	measures := []report.Measures{{Scheme: "single"}}
+
+	times.addTo(&out, measures)
+
+	assert.Empty(t, out.String())
+	assert.Empty(t, measures[0].Sentinel)
 }

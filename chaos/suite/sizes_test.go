@@ -8,32 +8,53 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// The simulation says what to expect on another number of masters. It must not excuse a break that five masters do not have.
 func TestCellsFitAnyNumberOfExistingMasters(t *testing.T) {
 	for given := 1; given <= chaos.MaxMasters; given++ {
-		sel := selection{given: given, Options: Options{Guard: "no-guard"}}
-		runs, err := sel.cells()
-		testenv.NoError(t, err)
-		for _, r := range runs {
-			expected, onFive := r.Scenario.Expect[r.Scheme.Name][r.Guard], r.Scenario.Expect[r.Scheme.Base()][r.Guard]
-			losesOnlyMaster := given == 1 && slices.Contains([]string{"failover", "clock-jump-alone", "crash-alone"}, r.Scenario.Name)
-			if r.Scheme.Masters > given || expected != onFive && expected != chaos.Holds && !losesOnlyMaster {
-				t.Errorf("%d masters: %s in %s: %s, and on five %s", given, r.Scheme.Name, r.Scenario.Name, expected, onFive)
+		t.Run(fmt.Sprintf("%d masters", given), func(t *testing.T) {
+			sel := selection{given: given, Options: Options{Guard: "no-guard"}}
+			var out strings.Builder
+
+			runs, err := sel.cells()
+			require.NoError(t, err)
+			require.NoError(t, sel.printLeftOut(&out))
+
+			var redlockSizes []int
+			for _, run := range runs {
+				assert.LessOrEqual(t, run.Scheme.Masters, given, "%s in %s", run.Scheme.Name, run.Scenario.Name)
+				assertExpectsNoNewBreak(t, run, given)
+				if run.Scenario.Name == "gc-pause" && run.Scheme.Base() == "redlock" {
+					redlockSizes = append(redlockSizes, run.Scheme.Masters)
+				}
 			}
-		}
-		usesAll := func(r live.Run) bool {
-			return r.Scenario.Name == "gc-pause" && r.Scheme.Base() == "redlock" && r.Scheme.Masters == given
-		}
-		var said strings.Builder
-		testenv.NoError(t, sel.printLeftOut(&said))
-		leftOut := strings.Contains(said.String(), fmt.Sprintf("skipped: the lock redlock-six needs 6 masters, but the run has only %d", given))
-		if !slices.ContainsFunc(runs, usesAll) || leftOut != (given < 6) {
-			t.Errorf("%d masters: %d runs, and\n%s", given, len(runs), &said)
-		}
+			assert.Contains(t, redlockSizes, given, "Redlock must use all of the masters")
+
+			skipped := fmt.Sprintf("skipped: the lock redlock-six needs 6 masters, but the run has only %d", given)
+			if given < 6 {
+				assert.Contains(t, out.String(), skipped)
+			} else {
+				assert.NotContains(t, out.String(), skipped)
+			}
+		})
 	}
+}
+
+// assertExpectsNoNewBreak checks a run's expected outcome, which the simulation derives for the given
+// number of masters. It must not excuse a break that five masters do not have.
+func assertExpectsNoNewBreak(t *testing.T, run live.Run, given int) {
+	t.Helper()
+	losesOneKey := slices.Contains([]string{"failover", "clock-jump-alone", "crash-alone"}, run.Scenario.Name)
+	if given == 1 && losesOneKey {
+		return // no lock survives the loss of its only key
+	}
+
+	onGiven := run.Scenario.Expect[run.Scheme.Name][run.Guard]
+	onFive := run.Scenario.Expect[run.Scheme.Base()][run.Guard]
+	assert.Contains(t, []chaos.Outcome{onFive, chaos.Holds}, onGiven, "%s in %s", run.Scheme.Name, run.Scenario.Name)
 }

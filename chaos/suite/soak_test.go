@@ -5,17 +5,25 @@ package suite
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
 func TestExpectedOfSoakFollowsTheSimulation(t *testing.T) {
-	for guard, want := range map[chaos.Guard]chaos.Outcome{
-		chaos.NoGuard: chaos.Breaks, chaos.GuardWrites: chaos.Breaks, chaos.GuardReadsWrites: chaos.Holds, chaos.GuardCAS: chaos.Holds,
-	} {
-		for _, scheme := range []string{"redlock", "redlock-watchdog"} {
-			if got := ExpectedOfSoak(scheme, guard); got != want {
-				t.Errorf("%s under guard %s: %s, want %s", scheme, guard, got, want)
-			}
-		}
+	tests := []struct {
+		guard chaos.Guard
+		want  chaos.Outcome
+	}{
+		{guard: chaos.NoGuard, want: chaos.Breaks},
+		{guard: chaos.GuardWrites, want: chaos.Breaks},
+		{guard: chaos.GuardReadsWrites, want: chaos.Holds},
+		{guard: chaos.GuardCAS, want: chaos.Holds},
+	}
+	for _, tt := range tests {
+		t.Run(string(tt.guard), func(t *testing.T) {
+			assert.Equal(t, tt.want, ExpectedOfSoak("redlock", tt.guard))
+			assert.Equal(t, tt.want, ExpectedOfSoak("redlock-watchdog", tt.guard))
+		})
 	}
 }

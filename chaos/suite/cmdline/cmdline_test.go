@@ -7,39 +7,86 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestSuggestUsesMakeOnlyInACheckout(t *testing.T) {
+	const checkoutRoot = "../../.."
 	elsewhere := t.TempDir()
-	testenv.NoError(t, os.WriteFile(filepath.Join(elsewhere, "go.mod"), []byte("module example.com/service\n"), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(elsewhere, "go.mod"), []byte("module example.com/service\n"), 0o644))
 	peers := []string{Setting("PEERS", "etcd"), Setting("PEERS_PROGRAM", "my bin/peers")}
 	lock := []string{Setting("LOCK", "mine=sh $HOME/lock")}
 	plan := []string{Setting("PLAN", "a b")}
-	for _, c := range []struct {
-		folder, subcommand string
-		settings           []string
-		want               string
+
+	tests := []struct {
+		name       string
+		folder     string
+		subcommand string
+		settings   []string
+		want       string
 	}{
-		{"../../..", "run", peers, "make chaos PEERS=etcd"},
-		{"../../..", "run", lock, "make chaos LOCK='mine=sh $$HOME/lock'"},
-		{".", "replay", plan, "make -C ../../.. replay PLAN='a b'"},
-		{".", "run", lock, self() + " run --lock 'mine=sh $HOME/lock'"},
-		{elsewhere, "run", peers, self() + " run --peers etcd --peers-program 'my bin/peers'"},
-		{elsewhere, "replay", plan, self() + " replay 'a b'"},
-	} {
-		t.Run(c.subcommand, func(t *testing.T) {
-			t.Chdir(c.folder)
-			if got := Suggest(c.subcommand, c.settings...); got != c.want {
-				t.Errorf("in %s: got %s, want %s", c.folder, got, c.want)
-			}
+		{
+			name:       "make builds the peers itself",
+			folder:     checkoutRoot,
+			subcommand: "run",
+			settings:   peers,
+			want:       "make chaos PEERS=etcd",
+		},
+		{
+			name:       "a dollar sign is escaped for make",
+			folder:     checkoutRoot,
+			subcommand: "run",
+			settings:   lock,
+			want:       "make chaos LOCK='mine=sh $$HOME/lock'",
+		},
+		{
+			name:       "a subfolder uses make -C",
+			folder:     ".",
+			subcommand: "replay",
+			settings:   plan,
+			want:       "make -C ../../.. replay PLAN='a b'",
+		},
+		{
+			name:       "a lock program must run in the current folder",
+			folder:     ".",
+			subcommand: "run",
+			settings:   lock,
+			want:       self() + " run --lock 'mine=sh $HOME/lock'",
+		},
+		{
+			name:       "another module uses flags",
+			folder:     elsewhere,
+			subcommand: "run",
+			settings:   peers,
+			want:       self() + " run --peers etcd --peers-program 'my bin/peers'",
+		},
+		{
+			name:       "another module passes the plan as an argument",
+			folder:     elsewhere,
+			subcommand: "replay",
+			settings:   plan,
+			want:       self() + " replay 'a b'",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Chdir(tt.folder)
+
+			assert.Equal(t, tt.want, Suggest(tt.subcommand, tt.settings...))
 		})
 	}
 }
 
 func TestTypedQuotesWordsAndOmitsURLsAndEmptyFlags(t *testing.T) {
-	got := Typed([]string{"run", "--lock", "sh lock", "--scheme", "", "--nodes", "redis://:secret@a,redis://b", "--resource=postgres://a/b?password=secret", "--guard", ""})
-	if want := "chaos run --lock 'sh lock' --nodes redis://... --resource=postgres://..."; got != want {
-		t.Errorf("got %s, want %s", got, want)
+	args := []string{
+		"run",
+		"--lock", "sh lock",
+		"--scheme", "",
+		"--nodes", "redis://:secret@a,redis://b",
+		"--resource=postgres://a/b?password=secret",
+		"--guard", "",
 	}
+
+	assert.Equal(t, "chaos run --lock 'sh lock' --nodes redis://... --resource=postgres://...", Typed(args))
 }
