@@ -3,6 +3,8 @@ package chaos
 import (
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // checkBackend has one client, which gets the lock. Its Check returns the remaining time.
@@ -27,23 +29,35 @@ func (b *checkBackend) Release(Point) error {
 }
 
 func TestCheckMakesAClientLeaveIfItHasLostItsLock(t *testing.T) {
-	for name, test := range map[string]struct {
-		until, remaining time.Duration
-		leaves, fails    bool
+	tests := []struct {
+		name      string
+		until     time.Duration // when the lease expires, or 0 for never; the current time is 1 s
+		remaining time.Duration // what the client reports
+		wantLeave bool
+		wantErr   bool
 	}{
-		"a valid lock":                    {until: time.Minute, remaining: time.Second},
-		"a lost lock":                     {until: time.Minute, leaves: true},
-		"a lost lock that does not end":   {leaves: true},
-		"a lease that has ended too soon": {until: time.Second, fails: true},
-	} {
-		b := &checkBackend{until: test.until, remaining: test.remaining}
-		s := NewScript(b, NewRecorder(b.Now, nil), Scenario{TTL: time.Second}, Scheme{}, NoGuard)
-		c := s.Client(1)
-		c.Acquire()
-		c.Check()
-		if fails := s.Err() != nil; fails != test.fails || b.released != test.leaves || c.inside == test.leaves {
-			t.Errorf("%s: the error is %v, released %v, inside %v", name, s.Err(), b.released, c.inside)
-		}
+		{name: "a valid lock", until: time.Minute, remaining: time.Second},
+		{name: "a lost lock", until: time.Minute, wantLeave: true},
+		{name: "a lost lock without a lease", wantLeave: true},
+		{name: "a lease that expired before the check", until: time.Second, wantErr: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			backend := &checkBackend{until: tt.until, remaining: tt.remaining}
+			script := NewScript(backend, NewRecorder(backend.Now, nil), Scenario{TTL: time.Second}, Scheme{}, NoGuard)
+			client := script.Client(1)
+			client.Acquire()
+
+			client.Check()
+
+			assert.Equal(t, tt.wantLeave, backend.released, "released the lock")
+			assert.Equal(t, tt.wantLeave, !client.inside, "left the critical section")
+			if tt.wantErr {
+				assert.Error(t, script.Err())
+			} else {
+				assert.NoError(t, script.Err())
+			}
+		})
 	}
 }
 
@@ -63,22 +77,31 @@ func (b *refusingBackend) Extend(Point) (*Grant, error) {
 }
 
 func TestExtendBlamesOnlyAFailureThatNoTimeoutExplains(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := []struct {
+		name              string
 		ttl, perExtension time.Duration
-		blames            bool
+		wantBlame         bool
 	}{
-		"two quick refusals":    {ttl: longLease, perExtension: time.Millisecond, blames: true},
-		"two slow refusals":     {ttl: longLease, perExtension: shortestTimeout / 2},
-		"a lease that is short": {ttl: longLease / 2, perExtension: time.Millisecond},
-	} {
-		b := &refusingBackend{checkBackend: checkBackend{until: time.Minute}, perExtension: test.perExtension}
-		s := NewScript(b, NewRecorder(b.Now, nil), Scenario{TTL: test.ttl}, Scheme{}, NoGuard)
-		s.extends = true
-		c := s.Client(1)
-		c.Acquire()
-		c.Extend()
-		if inconclusive := s.Err() != nil; s.aborted != test.blames || inconclusive == test.blames {
-			t.Errorf("%s: blamed %v, and the error is %v", name, s.aborted, s.Err())
-		}
+		{name: "two quick refusals", ttl: longLease, perExtension: time.Millisecond, wantBlame: true},
+		{name: "two slow refusals", ttl: longLease, perExtension: shortestTimeout / 2},
+		{name: "a short lease", ttl: longLease / 2, perExtension: time.Millisecond},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			backend := &refusingBackend{checkBackend: checkBackend{until: time.Minute}, perExtension: tt.perExtension}
+			script := NewScript(backend, NewRecorder(backend.Now, nil), Scenario{TTL: tt.ttl}, Scheme{}, NoGuard)
+			script.extends = true
+			client := script.Client(1)
+			client.Acquire()
+
+			client.Extend()
+
+			assert.Equal(t, tt.wantBlame, script.aborted)
+			if tt.wantBlame {
+				assert.NoError(t, script.Err())
+			} else {
+				assert.Error(t, script.Err(), "the run must be inconclusive")
+			}
+		})
 	}
 }

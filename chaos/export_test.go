@@ -2,7 +2,7 @@
 
 package chaos
 
-// KeyOn returns what a master has of the lock.
+// KeyOn returns the state of the lock's key and token counter on a master.
 func (s *Script) KeyOn(master string) Key { return s.key(master) }
 
 // Narrate records a phrase about the client for the story of a property.

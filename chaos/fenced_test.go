@@ -1,42 +1,47 @@
 package chaos
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 func TestFencedStoreLetsPackageFenceDecide(t *testing.T) {
+	const staleToken, currentToken = 33, 34
 	value := fence.NewValue(0)
 	store := NewFenced(GuardReadsWrites, value)
-	if err := value.Write(34, 7); err != nil {
-		t.Fatal(err)
-	}
-	if err := store.Write(33, Snapshot{}, 8); !errors.Is(err, ErrStale) {
-		t.Errorf("a write with an older token: %v", err)
-	}
-	if found, err := store.Read(34); err != nil || found.Value != 7 {
-		t.Errorf("a read finds %+v, %v", found, err)
-	}
+	require.NoError(t, value.Write(currentToken, 7)) // bypasses the store
+
+	err := store.Write(staleToken, Snapshot{}, 8)
+	assert.ErrorIs(t, err, ErrStale)
+
+	found, err := store.Read(currentToken)
+	require.NoError(t, err)
+	assert.Equal(t, 7, found.Value)
 }
 
+// Other locks can issue any int64, including tokens that are not positive or too large for a float64.
 func TestFencedStoreOrdersTheTokensOfOtherLocks(t *testing.T) {
+	tokens := []redlock.Token{math.MinInt64, -1, 0, 1, 1 << 53, math.MaxInt64 - 1}
+
 	for _, guard := range []Guard{GuardWrites, GuardReadsWrites} {
-		for _, first := range []redlock.Token{math.MinInt64, -1, 0, 1, 1 << 53, math.MaxInt64 - 1} {
-			store := NewMemory(guard, 0)
-			for _, token := range []redlock.Token{first, first, first + 1} {
-				if err := store.Write(token, Snapshot{}, 1); err != nil {
-					t.Errorf("guard %s, token %d: %v", guard, token, err)
-				}
-			}
-			want := fmt.Sprintf("stale fencing token: %d is smaller than %d", first, first+1)
-			if err := store.Write(first, Snapshot{}, 2); fmt.Sprint(err) != want {
-				t.Errorf("guard %s: the error is %v, want %s", guard, err, want)
-			}
+		for _, token := range tokens {
+			t.Run(fmt.Sprintf("%s/%d", guard, token), func(t *testing.T) {
+				store := NewMemory(guard, 0)
+				require.NoError(t, store.Write(token, Snapshot{}, 1), "the first token")
+				require.NoError(t, store.Write(token, Snapshot{}, 1), "the same token")
+				require.NoError(t, store.Write(token+1, Snapshot{}, 1), "a larger token")
+
+				err := store.Write(token, Snapshot{}, 2)
+
+				assert.EqualError(t, err, fmt.Sprintf("stale fencing token: %d is smaller than %d", token, token+1))
+			})
 		}
 	}
 }

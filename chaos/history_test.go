@@ -1,54 +1,70 @@
 package chaos
 
 import (
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestHistoryIsOrderedByTime(t *testing.T) {
 	now := time.Second
 	r := NewRecorder(func() time.Duration { return now }, nil)
+
 	r.Record(Event{Kind: Asked, Actor: "2"})
 	now = 3 * time.Second
 	r.Record(Event{Kind: Acquired, Actor: "2"})
-	r.Record(Event{Kind: Left, Actor: "1", At: 2 * time.Second})
+	r.Record(Event{Kind: Left, Actor: "1", At: 2 * time.Second}) // reported late
 	r.Record(Event{Kind: Said})
+
 	var kinds []Kind
 	for _, e := range r.History() {
 		kinds = append(kinds, e.Kind)
 	}
-	if want := []Kind{Asked, Left, Acquired, Said}; !slices.Equal(kinds, want) {
-		t.Errorf("%v, want %v", kinds, want)
-	}
+	assert.Equal(t, []Kind{Asked, Left, Acquired, Said}, kinds)
 }
 
 func TestGuardMarkIsAvailableOnlyByName(t *testing.T) {
-	if g, err := GuardByName("mark"); err != nil || g != GuardMark || slices.Contains(Guards(), GuardMark) {
-		t.Errorf("%q, %v, among %v", g, err, Guards())
-	}
+	guard, err := GuardByName("mark")
+
+	require.NoError(t, err)
+	assert.Equal(t, GuardMark, guard)
+	assert.NotContains(t, Guards(), GuardMark)
+}
+
+func TestScenarioGuardsListsThoseWithAnExpectedOutcome(t *testing.T) {
 	s := Scenario{Expect: map[string]Expectation{
 		"single":  {NoGuard: Breaks, GuardMark: Holds},
 		"no-lock": Everywhere(Holds),
 	}}
-	if got := s.Guards("single"); !slices.Equal(got, []Guard{NoGuard, GuardMark}) {
-		t.Errorf("guards %v", got)
-	}
-	if got := s.Guards("no-lock"); !slices.Equal(got, Guards()) {
-		t.Errorf("guards %v", got)
-	}
-	if got := s.Guards("setnx"); len(got) > 0 {
-		t.Errorf("it is not about setnx, and is played under %v", got)
-	}
+
+	assert.Equal(t, []Guard{NoGuard, GuardMark}, s.Guards("single"))
+	assert.Equal(t, Guards(), s.Guards("no-lock"))
+	assert.Empty(t, s.Guards("setnx"))
 }
 
 func TestGuardByNameAcceptsOldAndCurrentNames(t *testing.T) {
-	for old, want := range map[string]Guard{"none": NoGuard, "all": GuardReadsWrites, "no-guard": NoGuard, "reads+writes": GuardReadsWrites} {
-		if g, err := GuardByName(old); err != nil || g != want {
-			t.Errorf("%s: %q, %v", old, g, err)
-		}
+	tests := []struct {
+		name string
+		want Guard
+	}{
+		{name: "none", want: NoGuard},
+		{name: "all", want: GuardReadsWrites},
+		{name: "no-guard", want: NoGuard},
+		{name: "reads+writes", want: GuardReadsWrites},
 	}
-	if scheme, fault := CurrentName("scheme", "none"), CurrentName("fault", "none"); scheme != "no-lock" || fault != "no-fault" {
-		t.Errorf("%q, %q", scheme, fault)
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			guard, err := GuardByName(tt.name)
+
+			require.NoError(t, err)
+			assert.Equal(t, tt.want, guard)
+		})
 	}
+}
+
+func TestCurrentNameTranslatesAnOldNameByItsKind(t *testing.T) {
+	assert.Equal(t, "no-lock", CurrentName("scheme", "none"))
+	assert.Equal(t, "no-fault", CurrentName("fault", "none"))
 }

@@ -26,6 +26,7 @@ type state struct {
 	keys, counters masterSet
 }
 
+// state reads the current state from the clients and the masters.
 func (x *execution) state() state {
 	s := state{holds: [2]bool{x.clients[0].holds, x.clients[1].holds}}
 	for i, master := range x.world.Masters() {
@@ -66,6 +67,7 @@ func (x *execution) earlyExpiry() string {
 	if len(leaseEnds) == 0 {
 		return ""
 	}
+
 	for _, master := range x.world.Masters() {
 		if ttl := x.world.KeyTTL(master); ttl > 0 && x.world.Now()+ttl < slices.Min(leaseEnds) {
 			return "the lock's key will expire before the holder's lease, which it never does in the simulation"
@@ -132,16 +134,18 @@ func (c *comparison) checkStep(x *execution) {
 			holder.checkKeysWillStay()
 		}
 	}
+
 	if x.observed >= len(c.simulated.states) {
 		return
 	}
 	text := cmp.Or(x.state().differenceFrom(c.simulated.states[x.observed]), x.earlyExpiry())
 	if text != "" && x.world.Running() {
-		c.current = difference{x.observed, text}
+		c.current = difference{step: x.observed, text: text}
 		x.world.Require(false, text)
 	}
 }
 
+// liveRun describes a run of the script on servers that must have the simulation's outcome.
 func (c *comparison) liveRun() live.Run {
 	want := c.simulated
 	scenario := want.script.scenario(c.checkStep)
@@ -154,8 +158,9 @@ func (c *comparison) liveRun() live.Run {
 func (c *comparison) runWithRetries(ctx context.Context, r live.Run) (run, error) {
 	// If a bug appears only in the simulated run, the servers must not be blamed for differing.
 	if violated := c.simulated.safetyViolation(); violated != none {
-		return run{}, &failure{violated, c.simulated}
+		return run{}, &failure{violated: violated, run: c.simulated}
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var retried []error
@@ -173,6 +178,7 @@ func (c *comparison) runWithRetries(ctx context.Context, r live.Run) (run, error
 	if errors.Is(result.Err, masters.ErrUnsupported) {
 		return run{}, fmt.Errorf("%s cannot run a case: %w", c.on.about, result.Err)
 	}
+
 	last := c.runOf(result)
 	last.retried = retried
 	return last, c.judge(last, 1) // no retry is left to confirm a difference
@@ -182,17 +188,20 @@ func (c *comparison) runWithRetries(ctx context.Context, r live.Run) (run, error
 // times and no stall was measured. It prepares c for the next run.
 func (c *comparison) judge(r run, limit int) error {
 	if violated := r.safetyViolation(); violated != none {
-		return &failure{violated, r}
+		return &failure{violated: violated, run: r}
 	}
+
 	d := c.current
-	c.current, c.earlier = difference{}, append(c.earlier, d)
+	c.current = difference{}
+	c.earlier = append(c.earlier, d)
 	seen := count(c.earlier, func(other difference) bool { return other == d })
 	if d.text != "" && seen >= limit && !r.wasSpoiled() {
-		return &failure{scriptAgrees, r}
+		return &failure{violated: scriptAgrees, run: r}
 	}
 	return nil
 }
 
+// runOf converts the result of one attempt on servers to a run.
 func (c *comparison) runOf(result live.Result) run {
 	s := c.simulated
 	return run{
@@ -210,17 +219,20 @@ func shortenOnServers(t *testing.T, failed run, violated rule) run {
 	fmt.Fprintln(os.Stderr, "   ... a case failed; shrinking it for up to a minute")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	shortest := failed
 	failsAgain := func(s script) bool {
 		c := &comparison{simulated: simulate(s, failed.lock, failed.guard), on: serversFor(failed.script)}
 		result, err := live.Play(ctx, c.liveRun())
-		r, stillDiffers := c.runOf(result), violated == scriptAgrees && c.current.text != ""
+		r := c.runOf(result)
+		stillDiffers := violated == scriptAgrees && c.current.text != ""
 		fails := err == nil && (stillDiffers || r.violation() == violated)
 		if fails {
 			shortest = r
 		}
 		return fails
 	}
+
 	if !failsAgain(failed.script) {
 		fmt.Fprintln(os.Stderr, "   ... the failure is intermittent, so the case is not shrunk")
 		return failed

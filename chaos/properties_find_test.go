@@ -14,7 +14,9 @@ import (
 
 // findViolation searches for a run that violates a rule. It prefers safety violations, because an
 // unsafe lock often derails some cases too, and those do not point to the bug.
-func findViolation[Case, Run any](t *testing.T, cases *rapid.Generator[Case], execute func(Case) Run, violation func(Run) rule) (smallest Run, found bool) {
+func findViolation[Case, Run any](
+	t *testing.T, cases *rapid.Generator[Case], execute func(Case) Run, violation func(Run) rule,
+) (smallest Run, found bool) {
 	t.Helper()
 	var unfinished *Run
 	smallest, found = find(t, cases, execute, func(r Run) bool {
@@ -27,8 +29,10 @@ func findViolation[Case, Run any](t *testing.T, cases *rapid.Generator[Case], ex
 	if found || unfinished == nil {
 		return smallest, found
 	}
+
 	// A second search shrinks an unfinished run, but it can miss an intermittent bug.
-	if smallest, found = find(t, cases, execute, func(r Run) bool { return violation(r) != none }); found {
+	smallest, found = find(t, cases, execute, func(r Run) bool { return violation(r) != none })
+	if found {
 		return smallest, true
 	}
 	return *unfinished, true
@@ -68,6 +72,7 @@ func shortestPruned(execute func(script) run, breaks func(run) bool, shrunk, ori
 			return true
 		})
 	}
+
 	if len(original.script.steps) < len(shrunk.script.steps) {
 		return original
 	}
@@ -91,7 +96,7 @@ func (s script) prune(breaks func(script) bool) {
 // removed only together with its release.
 func (s script) smaller() (all []script) {
 	for length := 1; length < len(s.steps); length *= 2 {
-		all = append(all, script{s.cuts, s.faulty, s.steps[:length]})
+		all = append(all, script{cuts: s.cuts, faulty: s.faulty, steps: s.steps[:length]})
 	}
 	for i := range s.steps {
 		all = append(all, s.withoutStep(i))
@@ -111,6 +116,7 @@ func (s script) smaller() (all []script) {
 	return all
 }
 
+// withoutStep returns a copy of the script without step i.
 func (s script) withoutStep(i int) script {
 	s.steps = slices.Concat(s.steps[:i], s.steps[i+1:])
 	return s.renumbered()

@@ -24,10 +24,12 @@ const (
 	lastMoment = 20 * time.Millisecond
 )
 
+// leaseScripts generates scripts with the faults that a valid lease must tolerate.
 func leaseScripts() *rapid.Generator[script] {
 	return scriptsOfAtLeast(manySteps, fiveMasters, longWork, slowClock, shortPauseInAcquire, longPauseInAcquire)
 }
 
+// simulateLeases runs one of leaseScripts on five simulated masters.
 func simulateLeases(s script) run {
 	scenario := chaos.Scenario{Name: "generated", TTL: leaseTTL, Play: func(world *chaos.Script) {
 		clients := []*client{newClient(world, 1, s.cuts[0]), newClient(world, 2, s.cuts[1])}
@@ -35,11 +37,13 @@ func simulateLeases(s script) run {
 			clients[st.client].doWithLease(st.action)
 		}
 	}}
+
 	r := run{script: s, lock: fiveMasters, guard: noFencing}
 	r.History, r.Verdict, r.Err = sim.Play(scenario, schemeOf(r.lock), r.guard, nil)
 	return r
 }
 
+// doWithLease performs the action, or nothing if it does not apply in the client's current state.
 func (c *client) doWithLease(a action) {
 	switch {
 	case a == longWork && c.InLease():
@@ -54,8 +58,7 @@ func (c *client) doWithLease(a action) {
 	case a == slowClock:
 		c.SetClockRate(slowRate)
 		c.Narrate("has a clock that runs 0.9 % slow")
-	// The pause is triggered by a master's grant.
-	case slices.ContainsFunc(c.reaches, c.world.HasKey):
+	case slices.ContainsFunc(c.reaches, c.world.HasKey): // the pauses need a free lock, because a grant triggers them
 	case a == shortPauseInAcquire:
 		c.acquireWithPause(leaseTTL / 2)
 	case a == longPauseInAcquire:
@@ -63,6 +66,7 @@ func (c *client) doWithLease(a action) {
 	}
 }
 
+// acquireWithPause requests the lock, and pauses the client before it reads the first reply.
 func (c *client) acquireWithPause(pause time.Duration) {
 	c.Narrate(fmt.Sprintf("requests a lease of %v", leaseTTL))
 	c.StopInAcquire(chaos.FirstAnswer)
@@ -91,9 +95,10 @@ func (r run) leaseViolation() rule {
 					return causeOfOverlap(e.At-other.requested, other.until-other.requested)
 				}
 			}
-			leases[e.Actor] = lease{leases[e.Actor].requested, e.Until}
+			leases[e.Actor] = lease{requested: leases[e.Actor].requested, until: e.Until}
 		}
 	}
+
 	if r.Err != nil {
 		return clientsFinish
 	}

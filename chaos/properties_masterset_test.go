@@ -7,6 +7,7 @@ import "strings"
 // A masterSet is a bit set of the masters A to E.
 type masterSet uint8
 
+// setOf returns the set of the masters with the given one-letter names.
 func setOf(masters []string) (set masterSet) {
 	for _, master := range masters {
 		set |= 1 << (master[0] - 'A')
@@ -16,6 +17,7 @@ func setOf(masters []string) (set masterSet) {
 
 func (set masterSet) has(master string) bool { return set&setOf([]string{master}) != 0 }
 
+// String describes the set for a story, for example as "masters A, B and D".
 func (set masterSet) String() string {
 	var names []string
 	for i, name := range "ABCDE" {
@@ -23,6 +25,7 @@ func (set masterSet) String() string {
 			names = append(names, string(name))
 		}
 	}
+
 	switch last := len(names) - 1; len(names) {
 	case 0:
 		return "no master"

@@ -32,6 +32,7 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 		// Favor master C; see onlyCInCommon.
 		masters = rapid.SampledFrom([]string{"C", "C", "C", "A", "B", "D", "E"})
 	}
+
 	return rapid.Custom(func(t *rapid.T) sim.Plan {
 		plan := sim.Plan{
 			Scheme: scheme, Waits: true, Fault: "any", Guard: guard, Workload: chaos.Counter, Work: workTime,
@@ -47,6 +48,7 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 			aimAtEqualTokens(t, &plan, allowed)
 			return plan
 		}
+
 		// add appends a limited number of fault groups, and reports whether it appended any.
 		add := func(label string, most int, faults *rapid.Generator[[]sim.Injection]) bool {
 			groups := rapid.SliceOfN(faults, 0, most).Draw(t, label)
@@ -69,6 +71,7 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 	})
 }
 
+// workTime is the time between a client's read and its write.
 const workTime = sim.TTL / 2
 
 // aimAtEqualTokens adds the sequence of faults that can repeat a token, which independent faults
@@ -96,8 +99,10 @@ func aimAtEqualTokens(t *rapid.T, plan *sim.Plan, allowed masterFaults) {
 		add(sim.Injection{Client: "1", At: beforeFirstRequest, Fault: "client-clock", Amount: ahead})
 	}
 
-	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "forget", Master: master, Amount: between(workTime+workTime/20, 2*workTime).Draw(t, "lag")})
-	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "pause", Amount: between(workTime, 2*sim.TTL).Draw(t, "pause")})
+	lag := between(workTime+workTime/20, 2*workTime).Draw(t, "lag")
+	pauseTime := between(workTime, 2*sim.TTL).Draw(t, "pause")
+	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "forget", Master: master, Amount: lag})
+	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "pause", Amount: pauseTime})
 }
 
 // smallOffset sets master A's clock slightly ahead from the start. Client 1 adopts that clock
@@ -122,6 +127,7 @@ func addReaders(t *rapid.T, plan *sim.Plan, masters *rapid.Generator[string]) {
 	}
 }
 
+// amounts generates the length of a fault: either close to the TTL, or anything up to 15 minutes.
 var amounts = rapid.OneOf(between(sim.TTL/2, 4*sim.TTL), between(time.Millisecond, 15*time.Minute))
 
 // atAnyStep schedules a fault before a random step of client 1 or 2.
@@ -132,6 +138,7 @@ func atAnyStep(t *rapid.T, fault sim.Injection) sim.Injection {
 	return fault
 }
 
+// delays generates a fault that delays a client, a master or a message, but loses no data.
 func delays(masters *rapid.Generator[string]) *rapid.Generator[sim.Injection] {
 	return rapid.Custom(func(t *rapid.T) sim.Injection {
 		master, amount := masters.Draw(t, "master"), amounts.Draw(t, "amount")
@@ -167,9 +174,10 @@ func wrongMasterClocks(masters *rapid.Generator[string]) *rapid.Generator[[]sim.
 		master := masters.Draw(t, "master")
 		amount := rapid.OneOf(rapid.Just(5*time.Second), amounts).Draw(t, "amount")
 		if rapid.Bool().Draw(t, "is corrected") {
+			correctedAt := between(workTime/2, 2*workTime).Draw(t, "moment")
 			return []sim.Injection{
 				{Client: "1", Fault: "clock", Master: master, Amount: amount, At: beforeFirstRequest},
-				{Client: "1", Fault: "clock", Master: master, Amount: -amount, At: between(workTime/2, 2*workTime).Draw(t, "moment")},
+				{Client: "1", Fault: "clock", Master: master, Amount: -amount, At: correctedAt},
 			}
 		}
 		amount = rapid.SampledFrom([]time.Duration{-amount, amount}).Draw(t, "step of the clock")
@@ -209,6 +217,7 @@ var partitions = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
 	masters := rapid.Permutation([]string{"A", "B", "C", "D", "E"}).Draw(t, "masters")
 	at := rapid.OneOf(rapid.Just(beforeFirstRequest), between(time.Millisecond, sim.TTL)).Draw(t, "moment")
 	amount := between(sim.TTL/2, 4*sim.TTL).Draw(t, "amount")
+
 	for _, client := range []string{"1", "2"} {
 		cut := rapid.IntRange(1, min(3, len(masters))).Draw(t, "cut off")
 		for _, master := range masters[:cut] {
@@ -275,8 +284,10 @@ var outages = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
 	return all
 })
 
+// beforeFirstRequest is the time of a fault that is in effect from the start.
 const beforeFirstRequest = time.Nanosecond
 
+// toleratedFaults generates a fault that Redlock must survive without a guard.
 var toleratedFaults = rapid.Custom(func(t *rapid.T) sim.Injection {
 	master := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}).Draw(t, "master")
 	amount := between(sim.TTL/2, 4*sim.TTL).Draw(t, "amount")
@@ -314,6 +325,7 @@ var plansWithRightClocks = rapid.Custom(func(t *rapid.T) sim.Plan {
 	return plan
 })
 
+// stalls generates a fault that stops a client or a master for up to two seconds.
 var stalls = rapid.Custom(func(t *rapid.T) sim.Injection {
 	master := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}).Draw(t, "master")
 	fault := rapid.SampledFrom([]sim.Injection{
@@ -339,6 +351,7 @@ func aimAtASkip(t *rapid.T, plan *sim.Plan) {
 	)
 }
 
+// between generates a duration in the given range, in whole milliseconds.
 func between(least, most time.Duration) *rapid.Generator[time.Duration] {
 	milliseconds := rapid.Int64Range(least.Milliseconds(), most.Milliseconds())
 	return rapid.Map(milliseconds, func(n int64) time.Duration { return time.Duration(n) * time.Millisecond })

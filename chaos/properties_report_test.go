@@ -25,10 +25,13 @@ func claim(property string, limits ...string) {
 // note prints a line below the current claim.
 func note(format string, args ...any) { fmt.Println("  ", fmt.Sprintf(format, args...)) }
 
+// reportLeases prints the evidence for property 0.
 func reportLeases(t *testing.T, runs []run) {
 	t.Helper()
-	note("Simulated: true in all %d cases. The simulation is enough here, because these checks are in the client's code.", len(runs))
+	note("Simulated: true in all %d cases. The simulation is enough here, because these checks are in the client's code.",
+		len(runs))
 	requireAFifth(t, count(runs, run.refusesLock), len(runs), "refuse a client the lock")
+
 	summary.add(evidence{
 		property:  "A valid lease is exclusive",
 		faults:    "partitions, pauses while acquiring, a slightly slow client clock",
@@ -36,11 +39,13 @@ func reportLeases(t *testing.T, runs []run) {
 	})
 }
 
+// reportFencing prints the simulation's evidence for property 2.
 func reportFencing(t *testing.T, runs []run) {
 	t.Helper()
 	relevant := countNeedingFencing(runs, fiveMasters)
 	note("Simulated: true in all %d cases, of which %d lose an update without fencing.", len(runs), relevant)
 	requireAFifth(t, relevant, len(runs), "need fencing")
+
 	summary.add(evidence{
 		property:  "With fencing, tokens grow and no update is lost",
 		faults:    "pauses, delayed writes, partitions, and clock jumps OR one master's crashes",
@@ -48,6 +53,7 @@ func reportFencing(t *testing.T, runs []run) {
 	})
 }
 
+// reportFencingOnServers prints the servers' evidence for property 2.
 func reportFencingOnServers(runs []run) {
 	relevant := countNeedingFencing(runs, fiveMasters)
 	note("On %s: true in all %d cases, %d of them chosen because they lose an update without fencing.",
@@ -55,11 +61,13 @@ func reportFencingOnServers(runs []run) {
 	summary.confirm(fmt.Sprintf("%s; %d chosen because they need fencing", allOf(len(runs)), relevant))
 }
 
+// reportFaultyMaster prints the evidence for property 3.
 func reportFaultyMaster(t *testing.T, simulated, confirmed []run) {
 	t.Helper()
 	relevant := countNeedingFencing(simulated, oneRedis)
 	note("Simulated: of %d cases without fencing, one Redis lost an update in %d, and Redlock in none.", len(simulated), relevant)
 	requireAFifth(t, relevant, len(simulated), "break one Redis")
+
 	summary.add(evidence{
 		property:  "A lock held on all five masters survives a fault on one",
 		faults:    "a crash or a clock jump",
@@ -71,6 +79,7 @@ func reportFaultyMaster(t *testing.T, simulated, confirmed []run) {
 	}
 }
 
+// reportAgreement prints the evidence for property 4.
 func reportAgreement(runs []run) {
 	note("On %s: true in all %d runs, which are the cases of property 2 with and without fencing.", placesOf(runs...), len(runs))
 	compared := fmt.Sprintf("all %d runs", len(runs))
@@ -78,6 +87,7 @@ func reportAgreement(runs []run) {
 		compared += fmt.Sprintf("; %d only until two clients could race", racy)
 		note("%d of them were compared only until two clients could race for a master, because either may win.", racy)
 	}
+
 	summary.add(evidence{
 		property:  "The simulation acquires and releases like the masters' Lua script",
 		faults:    "the sampled fencing cases, with and without fencing",
@@ -88,7 +98,12 @@ func reportAgreement(runs []run) {
 
 // reportLostUpdate prints a counterexample and its outcomes without and with fencing.
 func reportLostUpdate(fault action, alone, fenced run) {
-	titles := map[action]string{pause: "A GC pause", kill: "A crashed master", jump: "A clock jump", delayWrite: "A delayed write"}
+	titles := map[action]string{
+		pause:      "A GC pause",
+		kill:       "A crashed master",
+		jump:       "A clock jump",
+		delayWrite: "A delayed write",
+	}
 	lost := alone.History[slices.IndexFunc(alone.History, func(e chaos.Event) bool { return e.Lost })]
 	refused := fenced.History[slices.IndexFunc(fenced.History, isRefusedWrite)]
 	// Releases are irrelevant to these stories.
@@ -101,6 +116,7 @@ func reportLostUpdate(fault action, alone, fenced run) {
 	summary.addStory(alone.where, alone.story(), without+" "+with)
 }
 
+// reportAllFaultsLoseUpdates adds property 1 to the summary.
 func reportAllFaultsLoseUpdates() {
 	summary.add(evidence{
 		property:  "Redlock alone can lose an update",
@@ -129,12 +145,14 @@ func summaryOf(runs []run) (text string) {
 func requireAFifth(t *testing.T, relevant, cases int, what string) {
 	t.Helper()
 	if 5*relevant < cases {
-		t.Fatalf("only %d of %d cases %s, so the result is not meaningful.\nTo reproduce: %s", relevant, cases, what, repeatCommand())
+		t.Fatalf("only %d of %d cases %s, so the result is not meaningful.\nTo reproduce: %s",
+			relevant, cases, what, repeatCommand())
 	}
 }
 
 const rowFormat = "   %-43s  %-37s  %-14s  %s\n"
 
+// printHeader prints the table's header before its first row.
 var printHeader = sync.OnceFunc(func() {
 	fmt.Println("More properties, tested only in the simulation. A biased generator steers some of its cases toward a rare state.")
 	fmt.Printf(rowFormat, "PROPERTY", "FAULTS", "EVIDENCE", "BIASED TOWARD")

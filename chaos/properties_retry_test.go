@@ -8,60 +8,80 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// bothClientsAcquire returns a script in which client 1 acquires the lock, and client 2 then tries to.
+func bothClientsAcquire() script {
+	return script{steps: []step{{action: work, client: 0}, {action: work, client: 1}}}
+}
+
+// skipIfSpoiled skips the test if the machine stalled in every attempt.
+func skipIfSpoiled(t *testing.T, r run) {
+	t.Helper()
+	if r.wasSpoiled() {
+		testenv.Missing(t, "the machine is too busy for a conclusive run")
+	}
+}
+
 // The masters delete the holder's key, as a bug in the Lua script would.
 func TestComparisonRetriesOnlyWhatAStallCanExplain(t *testing.T) {
-	testenv.NoError(t, openServers())
-	for name, test := range map[string]struct {
-		beforeCheck, afterCheck []string // the masters that delete the key
-		want                    rule
-		wantViolations          int
+	require.NoError(t, openServers())
+	tests := []struct {
+		name           string
+		beforeCheck    []string // the masters that delete the key before each step is checked
+		afterCheck     []string // those that delete it afterward
+		wantRule       rule
+		wantViolations int // of safety, over all attempts
 	}{
-		"two holders":     {nil, []string{"A", "B", "C"}, oneHolder, 1},
-		"a lost majority": {[]string{"A", "B", "C"}, nil, keysOutlastLease, 1},
-		"one missing key": {[]string{"A"}, nil, scriptAgrees, 0},
-	} {
-		t.Run(name, func(t *testing.T) {
+		{name: "two holders", afterCheck: []string{"A", "B", "C"}, wantRule: oneHolder, wantViolations: 1},
+		{name: "a lost majority", beforeCheck: []string{"A", "B", "C"}, wantRule: keysOutlastLease, wantViolations: 1},
+		{name: "one missing key", beforeCheck: []string{"A"}, wantRule: scriptAgrees, wantViolations: 0},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			s := script{steps: []step{{work, 0}, {work, 1}}}
+			s := bothClientsAcquire()
 			c := &comparison{simulated: simulate(s, fiveMasters, fencing), on: chosen}
-			r, violations := c.liveRun(), 0
+			r := c.liveRun()
 			r.Scenario.Play = s.scenario(func(x *execution) {
-				x.world.DropKey(test.beforeCheck...)
+				x.world.DropKey(tt.beforeCheck...)
 				c.checkStep(x)
-				x.world.DropKey(test.afterCheck...)
+				x.world.DropKey(tt.afterCheck...)
 			}).Play
+			violations := 0
 			r.Each = func(e chaos.Event) {
 				if e.Kind == chaos.Blamed {
 					violations++
 				}
 			}
+
 			got, err := c.runWithRetries(t.Context(), r)
-			if got.wasSpoiled() {
-				testenv.Missing(t, "the machine is too busy for a conclusive run")
-			}
-			f, failed := errors.AsType[*failure](err)
-			if !failed || f.violated != test.want || violations != test.wantViolations {
-				t.Errorf("got %v after %d safety violations, want %q after %d", err, violations, test.want, test.wantViolations)
-			}
+
+			skipIfSpoiled(t, got)
+			var f *failure
+			require.ErrorAs(t, err, &f)
+			assert.Equal(t, tt.wantRule, f.violated)
+			assert.Equal(t, tt.wantViolations, violations)
 		})
 	}
 }
 
 // The bug affects one master only, so the holder keeps its majority.
 func TestComparisonFailsAtOnceIfAMasterDoesNotKeepAKey(t *testing.T) {
-	testenv.NoError(t, openServers())
+	require.NoError(t, openServers())
 	for name, bug := range map[string]func(*chaos.Script){
 		"deleted":       func(world *chaos.Script) { world.DropKey("A") },
 		"expires early": func(world *chaos.Script) { world.StepClock("A", world.TTL/4) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := script{steps: []step{{work, 0}, {work, 1}}}
+			s := bothClientsAcquire()
 			c := &comparison{simulated: simulate(s, fiveMasters, fencing), on: withClock}
 			r := c.liveRun()
 			r.Scenario.StepsMasterClock = true
@@ -74,30 +94,26 @@ func TestComparisonFailsAtOnceIfAMasterDoesNotKeepAKey(t *testing.T) {
 
 			got, err := c.runWithRetries(t.Context(), r)
 
-			if got.wasSpoiled() {
-				testenv.Missing(t, "the machine is too busy for a conclusive run")
-			}
-			if f, failed := errors.AsType[*failure](err); !failed || f.violated != keysStay {
-				t.Errorf("got %v, want %q", err, keysStay)
-			}
+			skipIfSpoiled(t, got)
+			var f *failure
+			require.ErrorAs(t, err, &f)
+			assert.Equal(t, keysStay, f.violated)
 		})
 	}
 }
 
 func TestComparisonReportsAnUnsafeSimulatedRun(t *testing.T) {
-	testenv.NoError(t, openServers())
-	c := &comparison{simulated: simulate(script{steps: []step{{work, 0}}}, fiveMasters, fencing), on: chosen}
+	require.NoError(t, openServers())
+	s := script{steps: []step{{action: work, client: 0}}}
+	c := &comparison{simulated: simulate(s, fiveMasters, fencing), on: chosen}
 	c.simulated.Verdict.TokenFaults = 1
 
 	_, err := c.runWithRetries(t.Context(), c.liveRun())
 
-	f, failed := errors.AsType[*failure](err)
-	if !failed {
-		t.Fatalf("got %v, want a failure", err)
-	}
-	if got := shortenOnServers(t, f.run, f.violated).violation(); got != tokensGrow {
-		t.Errorf("the reported run violates %q, want %q", got, tokensGrow)
-	}
+	var f *failure
+	require.ErrorAs(t, err, &f)
+	reported := shortenOnServers(t, f.run, f.violated)
+	assert.Equal(t, tokensGrow, reported.violation())
 }
 
 func TestFindViolationReturnsARunThatFailedOnlyOnce(t *testing.T) {
@@ -118,20 +134,20 @@ func TestFindViolationReturnsARunThatFailedOnlyOnce(t *testing.T) {
 
 			r, found := findViolation(t, longScripts(fiveMasters), execute, violation)
 
-			if !found {
-				t.Fatalf("found no violation, want %q", want)
-			}
-			if got := violation(r); got != want {
-				t.Errorf("the returned run violates %q, want %q", got, want)
-			}
+			require.True(t, found)
+			assert.Equal(t, want, violation(r))
 		})
 	}
 }
 
 func TestSummaryBlamesTheMachineOnlyAfterAStall(t *testing.T) {
 	differs := errors.New("the keys differ")
-	got := summaryOf([]run{{}, {retried: []error{live.ErrBusy}}, {retried: []error{differs}}, {retried: []error{live.ErrBusy, differs}}})
-	if want := "REPEATED: 3 of 4 runs on servers, 1 after a measured stall and 2 without one.\n"; got != want {
-		t.Errorf("got %q, want %q", got, want)
+	runs := []run{
+		{retried: nil},
+		{retried: []error{live.ErrBusy}},
+		{retried: []error{differs}},
+		{retried: []error{live.ErrBusy, differs}},
 	}
+
+	assert.Equal(t, "REPEATED: 3 of 4 runs on servers, 1 after a measured stall and 2 without one.\n", summaryOf(runs))
 }

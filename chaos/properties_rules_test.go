@@ -60,6 +60,7 @@ func (r run) violation() rule {
 	if violated := r.safetyViolation(); violated != none {
 		return violated
 	}
+
 	switch v := r.Verdict; {
 	case r.guard == noFencing && v.Overlaps > 0:
 		return oneHolder
@@ -99,6 +100,7 @@ func fail(t *testing.T, violated rule, runs ...run) {
 	if violated == scriptAgrees { // either of the two runs can be the wrong one
 		runs = append(runs, *runs[0].simulated)
 	}
+
 	var text strings.Builder
 	for _, r := range runs {
 		if violated == tokensGrow {

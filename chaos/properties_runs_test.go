@@ -33,10 +33,12 @@ type run struct {
 	racy   bool
 }
 
+// simulate runs a script in virtual time, and records the states that a run on servers must match.
 func simulate(s script, lock string, guard chaos.Guard) run {
 	r := run{script: s, lock: lock, guard: guard}
 	scenario := s.scenario(func(x *execution) {
-		if r.racy = x.racy; !r.racy {
+		r.racy = x.racy
+		if !r.racy {
 			r.states = append(r.states, x.state())
 		}
 	})
@@ -44,20 +46,25 @@ func simulate(s script, lock string, guard chaos.Guard) run {
 	return r
 }
 
+// simulateWith returns a function that simulates any script with the given lock and guard.
 func simulateWith(lock string, guard chaos.Guard) func(script) run {
 	return func(s script) run { return simulate(s, lock, guard) }
 }
 
+// wasSpoiled reports whether the run is inconclusive because the machine stalled.
 func (r run) wasSpoiled() bool { return isStall(r.Err) }
 
 func isStall(err error) bool { return errors.Is(err, live.ErrBusy) }
 
+// losesUpdate reports whether the run finished and lost an update.
 func (r run) losesUpdate() bool { return r.Err == nil && r.Verdict.LostUpdates > 0 }
 
+// refusesLock reports whether any attempt to acquire the lock failed.
 func (r run) refusesLock() bool {
 	return slices.ContainsFunc(r.History, func(e chaos.Event) bool { return e.Kind == chaos.Denied })
 }
 
+// refusesWrite reports whether the guard refused any write.
 func (r run) refusesWrite() bool { return slices.ContainsFunc(r.History, isRefusedWrite) }
 
 func isRefusedWrite(e chaos.Event) bool { return e.Kind == chaos.Refused && e.Op == chaos.Wrote }
@@ -65,6 +72,7 @@ func isRefusedWrite(e chaos.Event) bool { return e.Kind == chaos.Refused && e.Op
 // needsFencing reports whether a script loses an update without fencing.
 func needsFencing(s script, lock string) bool { return simulate(s, lock, noFencing).losesUpdate() }
 
+// count returns the number of elements that match.
 func count[T any](all []T, matches func(T) bool) (n int) {
 	for _, v := range all {
 		if matches(v) {

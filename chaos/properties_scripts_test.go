@@ -22,6 +22,7 @@ type script struct {
 	steps  []step
 }
 
+// A step is one action of a client, or one fault.
 type step struct {
 	action action
 	client int // 0 or 1; ignored for master faults
@@ -72,6 +73,7 @@ func scriptsWithoutCuts(fault action) *rapid.Generator[script] {
 	return scriptsOfAtLeast(manySteps, oneRedis, fault)
 }
 
+// scriptsOfAtLeast is like scripts, but with a minimum number of steps.
 func scriptsOfAtLeast(minSteps int, lock string, faults ...action) *rapid.Generator[script] {
 	scheme := schemeOf(lock)
 	masters := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}[:scheme.Masters])
@@ -79,8 +81,9 @@ func scriptsOfAtLeast(minSteps int, lock string, faults ...action) *rapid.Genera
 	minorities := rapid.SliceOfNDistinct(masters, 0, (scheme.Masters-1)/2, rapid.ID)
 	actions := rapid.SampledFrom(append(slices.Repeat([]action{work}, max(len(faults), 2)), faults...))
 	steps := rapid.Custom(func(t *rapid.T) step {
-		return step{actions.Draw(t, "action"), rapid.IntRange(0, 1).Draw(t, "client")}
+		return step{action: actions.Draw(t, "action"), client: rapid.IntRange(0, 1).Draw(t, "client")}
 	})
+
 	return rapid.Custom(func(t *rapid.T) script {
 		return script{
 			faulty: masters.Draw(t, "faulty master"),
@@ -92,7 +95,9 @@ func scriptsOfAtLeast(minSteps int, lock string, faults ...action) *rapid.Genera
 
 // renumbered swaps the clients if necessary, so that every story begins with client 1.
 func (s script) renumbered() script {
-	first := slices.IndexFunc(s.steps, func(st step) bool { return st.action != kill && st.action != jump && st.action != jumpBack })
+	first := slices.IndexFunc(s.steps, func(st step) bool {
+		return st.action != kill && st.action != jump && st.action != jumpBack
+	})
 	if first >= 0 && s.steps[first].client == 1 {
 		s.cuts[0], s.cuts[1] = s.cuts[1], s.cuts[0]
 		for i := range s.steps {
@@ -109,19 +114,21 @@ func (s script) movesClocks() bool {
 // scenario converts the script to a scenario that runs in the simulation or on real servers. The
 // scenario calls observe after each step.
 func (s script) scenario(observe func(*execution)) chaos.Scenario {
-	return chaos.Scenario{Name: "generated", TTL: 2 * time.Second, StepsMasterClock: s.movesClocks(), Play: func(world *chaos.Script) {
+	play := func(world *chaos.Script) {
 		one, two := newClient(world, 1, s.cuts[0]), newClient(world, 2, s.cuts[1])
 		one.rival, two.rival = two, one
 		x := &execution{world: world, clients: [2]*client{one, two}, faulty: s.faulty, observe: observe}
+
 		for _, st := range s.steps {
 			x.do(st)
 		}
 		for _, i := range []int{1, 0} { // let the remaining holders finish
 			if x.clients[i].holds {
-				x.do(step{work, i})
+				x.do(step{action: work, client: i})
 			}
 		}
-	}}
+	}
+	return chaos.Scenario{Name: "generated", TTL: 2 * time.Second, StepsMasterClock: s.movesClocks(), Play: play}
 }
 
 // An execution is the state of a running script.
@@ -139,6 +146,7 @@ type execution struct {
 	racy bool
 }
 
+// do performs a step, or skips it if it does not apply in the current state.
 func (x *execution) do(st step) {
 	world, c := x.world, x.clients[st.client]
 	isFree := !c.needsLease && !c.rival.needsLease
@@ -184,6 +192,7 @@ func (x *execution) noteKeyLoss() {
 	}
 }
 
+// endStep checks the holders' keys and leases, and then calls observe.
 func (x *execution) endStep() {
 	for _, c := range x.clients {
 		if c.needsLease {
@@ -240,21 +249,26 @@ type client struct {
 	keysSeen []string
 }
 
+// newClient starts a client that is partitioned from the masters in cuts.
 func newClient(world *chaos.Script, number int, cuts []string) *client {
 	c := &client{Client: world.Client(number), world: world}
 	c.Partition(cuts...)
 	if len(cuts) > 0 {
 		c.Narrate("cannot reach " + setOf(cuts).String())
 	}
-	c.reaches = slices.DeleteFunc(slices.Clone(world.Masters()), func(master string) bool { return slices.Contains(cuts, master) })
+	c.reaches = slices.DeleteFunc(slices.Clone(world.Masters()), func(master string) bool {
+		return slices.Contains(cuts, master)
+	})
 	return c
 }
 
+// work resumes the client if it is paused, and performs the next half of its increment.
 func (c *client) work(racy bool) {
 	if c.paused {
 		c.Continue()
 		c.paused = false
 	}
+
 	// An attempt can wait a quarter of a lease for partitioned masters, so further attempts would
 	// outlast the rival's lease.
 	hasGivenUp := c.refusals == 2 && c.rival.needsLease
@@ -266,6 +280,8 @@ func (c *client) work(racy bool) {
 	}
 }
 
+// lockAndRead makes one attempt to acquire the lock. If it succeeds, the client reads the counter
+// and checks its lease.
 func (c *client) lockAndRead(racy bool) {
 	taken := slices.DeleteFunc(slices.Clone(c.reaches), func(master string) bool { return !c.world.HasKey(master) })
 	began := c.world.Now()
@@ -273,25 +289,31 @@ func (c *client) lockAndRead(racy bool) {
 	if !c.Granted() {
 		// Without a partition, an attempt reaches the master timeout (a tenth of the lease) only on
 		// a busy machine.
-		hasCuts, timedOut := len(c.reaches) < len(c.world.Masters()), c.world.Now()-began >= c.world.TTL/10
+		hasCuts := len(c.reaches) < len(c.world.Masters())
+		timedOut := c.world.Now()-began >= c.world.TTL/10
 		c.world.Require(hasCuts || !timedOut, "an attempt timed out")
 		c.world.Require(c.rival.needsLease, "a client did not get a free lock")
 		c.refusals++
 		c.awaitReleases()
 		return
 	}
+
 	// A second valid lease is a bug, unless a fault has freed a majority of the masters.
 	majorityWasFree := 2*(len(c.reaches)-len(taken)) > len(c.world.Masters())
 	faultExplainsIt := c.rival.lostKeyOn != "" && (majorityWasFree || racy)
 	oneHolder.violatedIf(c.world, c.GrantedDuringLease() && !faultExplainsIt)
 
-	c.holds, c.needsLease, c.rival.refusals = true, true, 0
-	c.contested, c.lostKeyOn, c.keysSeen = setOf(taken), "", nil
+	c.holds, c.needsLease = true, true
+	c.contested = setOf(taken)
+	c.lostKeyOn, c.keysSeen = "", nil
+	c.rival.refusals = 0
+
 	c.world.AwaitKey(c.reaches...)
 	c.Read()
 	c.Check()
 }
 
+// writeAndUnlock completes the client's write, and releases the lock.
 func (c *client) writeAndUnlock() {
 	if c.delayed {
 		c.DeliverWrite()
@@ -318,6 +340,7 @@ func (c *client) checkKeysStay() {
 		}
 	}
 	c.keysSeen = seen
+
 	// Read the time after the keys, because the lease may have expired in a stall.
 	if len(lost) > 0 && c.leaseOutlasts(0) {
 		c.Narrate("has LOST ITS KEY on " + setOf(lost).String() + " during its lease")

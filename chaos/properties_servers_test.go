@@ -32,13 +32,15 @@ import (
 )
 
 var (
-	nodesFlag   = flag.String("nodes", "", "kind of masters: auto, process, docker or embedded (default: process if available, otherwise embedded)")
+	nodesFlag = flag.String("nodes", "",
+		"kind of masters: auto, process, docker or embedded (default: process if available, otherwise embedded)")
 	realScripts = flag.Int("scripts", 0, "number of random scripts to run on servers, in addition to the shrunk ones")
 )
 
 func TestMain(m *testing.M) {
 	agent.RunClientIfChild()
 	logging.Disable()
+
 	flag.Set("rapid.seed", "1")
 	flag.Set("rapid.checks", "2000")
 	// With the default limit, a busy machine would leave needless steps in a script.
@@ -51,7 +53,9 @@ func TestMain(m *testing.M) {
 			os.Exit(2)
 		}
 	}
+
 	status := m.Run()
+
 	fmt.Print(summaryOf(serverRuns))
 	if err := saveSummary(); err != nil {
 		fmt.Println("cannot save the summary:", err)
@@ -68,6 +72,7 @@ func TestMain(m *testing.M) {
 // they run only the shrunk counterexamples.
 func underMakeProperties() bool { return *realScripts > 0 }
 
+// checks and seed return the values of rapid's flags.
 func checks() int  { return flag.Lookup("rapid.checks").Value.(flag.Getter).Get().(int) }
 func seed() uint64 { return flag.Lookup("rapid.seed").Value.(flag.Getter).Get().(uint64) }
 
@@ -108,16 +113,20 @@ func runSampleOnServers(t *testing.T, guard chaos.Guard) []run {
 func runAllOnServers(t *testing.T, scripts []script, lock string, guard chaos.Guard) []run {
 	t.Helper()
 	testenv.NoError(t, openServers())
-	runs, turns := make([]run, len(scripts)), make(chan struct{}, 8)
+
+	const maxConcurrent, casesPerProgressLine = 8, 6
+	runs := make([]run, len(scripts))
+	slots := make(chan struct{}, maxConcurrent)
 	var ended atomic.Int32
 	err := await.All(t.Context(), len(scripts), func(ctx context.Context, i int) (err error) {
-		turns <- struct{}{}
-		defer func() { <-turns }()
+		slots <- struct{}{}
+		defer func() { <-slots }()
+
 		c := &comparison{simulated: simulate(scripts[i], lock, guard), on: serversFor(scripts[i])}
 		if runs[i], err = c.runWithRetries(ctx, c.liveRun()); err != nil {
 			return err
 		}
-		if n := int(ended.Add(1)); n%6 == 0 {
+		if n := int(ended.Add(1)); n%casesPerProgressLine == 0 {
 			fmt.Fprintf(os.Stderr, "   ... %d of %d cases done\n", n, len(scripts))
 		}
 		return nil
@@ -135,7 +144,9 @@ func runAllOnServers(t *testing.T, scripts []script, lock string, guard chaos.Gu
 			fail(t, r.violation(), r)
 		}
 	}
-	if runs = slices.DeleteFunc(runs, run.wasSpoiled); len(runs) == 0 {
+
+	runs = slices.DeleteFunc(runs, run.wasSpoiled)
+	if len(runs) == 0 {
 		fmt.Println("   NOT TESTED: the rest of this property. Rerun it on a quieter machine:", repeatCommand())
 		testenv.Missing(t, "the machine is too busy for a conclusive run of a property")
 	}
@@ -157,8 +168,10 @@ func placesOf(runs ...run) string {
 // sample generates the scripts for real servers. A small random sample might be entirely harmless,
 // so half of the scripts are selected because they need fencing.
 func sample() (picked []script) {
-	generator, half := longScripts(fiveMasters), (*realScripts+1)/2
-	count := map[bool]int{}
+	generator := longScripts(fiveMasters)
+	half := (*realScripts + 1) / 2
+	count := map[bool]int{} // picked scripts, by whether they need fencing
+
 	for i := 0; i < checks() && len(picked) < 2*half; i++ {
 		s := generator.Example(int(seed())*checks() + i)
 		if needs := needsFencing(s, fiveMasters); count[needs] < half {
@@ -180,6 +193,7 @@ var (
 	withClock *servers // chosen, or a fallback if chosen does not support clock jumps
 )
 
+// serversFor returns servers that support all of the script's faults.
 func serversFor(s script) *servers {
 	if s.movesClocks() {
 		return withClock
@@ -197,6 +211,7 @@ var openServers = sync.OnceValue(func() (err error) {
 	if chosen, err = open(*nodesFlag, candidates); err != nil {
 		return err
 	}
+
 	for withClock = chosen; len(withClock.Next) > 0; {
 		lack := trial.Clock(context.Background(), withClock.Pool)
 		if lack == nil {
@@ -214,11 +229,13 @@ var openServers = sync.OnceValue(func() (err error) {
 	return nil
 })
 
+// opened tracks the masters that closeServers must stop.
 var opened struct {
 	sync.Mutex
 	all []*nodes.Masters
 }
 
+// open returns masters of the wanted kind, or else of the first candidate that is available.
 func open(want string, candidates []masters.Kind) (*servers, error) {
 	opened.Lock()
 	defer opened.Unlock()
@@ -231,11 +248,12 @@ func open(want string, candidates []masters.Kind) (*servers, error) {
 	if m.IsExisting() {
 		return nil, errors.New("the properties kill masters, so they cannot use yours: choose NODES=process, docker or embedded")
 	}
+
 	about, err := m.Kind.Available(context.Background())
 	if m.Kind == embedded.Kind {
 		about = "miniredis"
 	}
-	return &servers{m, about}, err
+	return &servers{Masters: m, about: about}, err
 }
 
 func closeServers() error {
@@ -253,5 +271,5 @@ func closeAtInterrupt() {
 	if err := closeServers(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	}
-	os.Exit(130)
+	os.Exit(130) // the shell's status for SIGINT
 }

@@ -43,14 +43,15 @@ func (r run) story() string {
 // A narrator joins the consecutive events of one client into a sentence.
 type narrator struct {
 	text    strings.Builder
-	client  string
+	client  string // the subject of the unfinished sentence
 	phrases []string
 
-	largest redlock.Token
+	largest redlock.Token            // of all grants so far
 	leases  map[string]time.Duration // when each holder's lease expires
 	delayed map[string]bool          // clients whose write is delayed in the network
 }
 
+// add appends an event to the current sentence, or starts a new one if the subject changes.
 func (n *narrator) add(e chaos.Event) {
 	if isNote := e.Kind == chaos.Said && e.Actor == ""; isNote {
 		n.endSentence()
@@ -59,10 +60,12 @@ func (n *narrator) add(e chaos.Event) {
 		if e.Actor != n.client {
 			n.endSentence()
 		}
-		n.client, n.phrases = e.Actor, append(n.phrases, phrase)
+		n.client = e.Actor
+		n.phrases = append(n.phrases, phrase)
 	}
 }
 
+// endSentence writes the collected phrases as one line.
 func (n *narrator) endSentence() {
 	if last := len(n.phrases) - 1; last > 0 {
 		n.phrases[last] = "and " + n.phrases[last]
@@ -82,7 +85,9 @@ func (n *narrator) describe(e chaos.Event) string {
 		n.delayed[e.Actor] = e.Fault == chaos.FaultPacket
 	case chaos.Acquired:
 		phrase := "gets the lock" + n.flawOf(e)
-		n.largest, n.leases[e.Actor], n.delayed[e.Actor] = max(n.largest, e.Token), e.Until, false
+		n.largest = max(n.largest, e.Token)
+		n.leases[e.Actor] = e.Until
+		n.delayed[e.Actor] = false
 		return phrase
 	case chaos.Denied:
 		return "does not get the lock"

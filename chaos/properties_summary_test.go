@@ -11,6 +11,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 var summaryFlag = flag.String("summary", "", "also write a Markdown summary of the results to this file")
@@ -21,6 +23,7 @@ type runSummary struct {
 	story string // the first counterexample, as a Markdown list with an introduction
 }
 
+// evidence is one row of the summary's table.
 type evidence struct {
 	property, faults string
 	simulated        string
@@ -93,7 +96,5 @@ rapid found and shrank this example, which was then confirmed on miniredis:
 
 An update is lost.
 `
-	if got != want {
-		t.Errorf("got:\n%s\nwant:\n%s", got, want)
-	}
+	assert.Equal(t, want, got)
 }

@@ -24,7 +24,7 @@ import (
 // This property uses no guard, so nothing masks a bug in the lock. A test in chaos/mutants verifies
 // that it fails for several such bugs.
 func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
-	played, grants, extended := 0, 0, 0
+	checked, grants, extended := 0, 0, 0
 	checkPlans(t, plansWithinAssumptions, runPlan, func(r planRun) rule {
 		switch v := r.Verdict; {
 		case v.Overlaps > 0:
@@ -36,7 +36,8 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 		case v.Unfinished:
 			return clientsFinish
 		}
-		played++
+
+		checked++
 		grants += len(r.grants())
 		wrote := slices.ContainsFunc(r.History, func(e chaos.Event) bool { return e.Kind == chaos.Wrote })
 		if wrote && r.plan.Work > sim.TTL {
@@ -44,8 +45,11 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 		}
 		return none
 	})
-	printRow("Redlock alone has one holder at a time", "network faults, restarts with data", allOf(played), "failed extensions")
-	if grants < 2*played || extended < played/20 {
+
+	printRow("Redlock alone has one holder at a time", "network faults, restarts with data", allOf(checked), "failed extensions")
+	enoughGrants := grants >= 2*checked
+	enoughExtensions := extended >= checked/20
+	if !enoughGrants || !enoughExtensions {
 		t.Error("too few clients got the lock or extended it, so the result is not meaningful")
 	}
 }
@@ -54,21 +58,24 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 // generator is enough to find this.
 func TestExclusionBreaksIfOnlyWritesAreFenced(t *testing.T) {
 	mustFind(t, scripts(fiveMasters, pause), simulateWith(fiveMasters, chaos.GuardWrites), run.losesUpdate)
+
 	printRow("Fencing only the writes can lose an update", "pauses, partitions", exampleFound, notBiased)
 }
 
 // Fencing also tolerates faults inside a call, readers, and arbitrary client clocks.
 func TestExclusionHoldsWithFencingUnderFaultsInsideCalls(t *testing.T) {
-	played := mustHold(t, fencing, wrongClockOrLostData, oneRedis, fiveMasters, withReaders)
-	printRow("Fencing loses no update, even with readers", "delays, and data loss OR wrong clocks", allOf(played), "repeated tokens")
+	checked := mustHold(t, fencing, wrongClockOrLostData, oneRedis, fiveMasters, withReaders)
+
+	printRow("Fencing loses no update, even with readers", "delays, and data loss OR wrong clocks",
+		allOf(checked), "repeated tokens")
 }
 
 // When a counter is ahead of the clocks, a grant only increments it, and the token repeats if a
 // master loses that increment. Few plans get that far, so this property tests for the precondition.
 func TestTokensAreNotAheadOfRightClocks(t *testing.T) {
 	const margin = time.Millisecond
-	played, afterLongReaders := 0, 0
-	checkPlans(t, plansWithRightClocks, playWithFullHistory, func(r planRun) rule {
+	checked, afterLongReaders := 0, 0
+	checkPlans(t, plansWithRightClocks, runPlanWithFullHistory, func(r planRun) rule {
 		hadLongReader, hadWriterNext := false, false
 		for _, grant := range r.grants() {
 			if grant.Reader {
@@ -80,14 +87,17 @@ func TestTokensAreNotAheadOfRightClocks(t *testing.T) {
 			}
 			hadWriterNext = hadWriterNext || hadLongReader
 		}
-		played++
+
+		checked++
 		if hadWriterNext {
 			afterLongReaders++
 		}
 		return none
 	})
-	printRow(fmt.Sprintf("A writer's token is at most the clock + %v", margin), "pauses, restarts; no wrong clock", allOf(played), "long read locks")
-	if afterLongReaders < played/10 {
+
+	printRow(fmt.Sprintf("A writer's token is at most the clock + %v", margin),
+		"pauses, restarts; no wrong clock", allOf(checked), "long read locks")
+	if afterLongReaders < checked/10 {
 		t.Error("too few writers followed a long reader, so the result is not meaningful")
 	}
 }
@@ -99,20 +109,22 @@ func TestExclusionBreaksDespiteFencingAfterAWrongClockAndLostData(t *testing.T) 
 	losesUpdate := func(r planRun) bool { return r.Verdict.LostUpdates > 0 }
 	mustFind(t, plans(oneRedis, fencing, wrongClockAndLostData), runPlan, losesUpdate)
 	mustFind(t, plans(fiveMasters, fencing, smallOffsetAndLostData), runPlan, losesUpdate)
+
 	printRow("Fencing can lose an update", "data loss AND a wrong clock", exampleFound, "repeated tokens")
 }
 
 // The database assigns the version, so no master fault can repeat it.
 func TestExclusionHoldsWithAVersionCheck(t *testing.T) {
-	played := mustHold(t, chaos.GuardCAS, wrongClockAndLostData, oneRedis, fiveMasters)
-	printRow("Optimistic locking loses no update", "data loss AND a wrong clock", allOf(played), "repeated tokens")
+	checked := mustHold(t, chaos.GuardCAS, wrongClockAndLostData, oneRedis, fiveMasters)
+
+	printRow("Optimistic locking loses no update", "data loss AND a wrong clock", allOf(checked), "repeated tokens")
 }
 
 // mustHold checks that no generated plan corrupts the data with any of the locks. It returns the
 // total number of plans checked.
 func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...string) (total int) {
 	for _, lock := range locks {
-		played, refused := 0, 0
+		checked, refused := 0, 0
 		checkPlans(t, plans(lock, guard, allowed), runPlan, func(r planRun) rule {
 			v := r.Verdict
 			switch {
@@ -123,14 +135,16 @@ func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...st
 			case v.Unfinished:
 				return clientsFinish
 			}
-			played++
+
+			checked++
 			refused += min(v.Refusals, 1)
 			return none
 		})
-		if refused < played/10 {
+
+		if refused < checked/10 {
 			t.Errorf("%s: too few plans needed the guard, so the result is not meaningful", lock)
 		}
-		total += played
+		total += checked
 	}
 	return total
 }
@@ -150,7 +164,9 @@ func checkPlans(t *testing.T, plans *rapid.Generator[sim.Plan], execute func(sim
 		}
 		return violated
 	}
-	if r, found := findViolation(t, plans, execute, sameViolation); found {
+
+	r, found := findViolation(t, plans, execute, sameViolation)
+	if found {
 		t.Fatalf("VIOLATED: %s\nIn the simulation:\n%vTo reproduce: %s", violation(r), r.History, r.plan.Replay())
 	}
 }
@@ -161,15 +177,18 @@ type planRun struct {
 	sim.Outcome
 }
 
-func runPlan(plan sim.Plan) planRun { return planRun{plan, sim.Run(schemeOf(plan.Scheme), plan, nil)} }
+// runPlan simulates a plan with the lock that it names.
+func runPlan(plan sim.Plan) planRun {
+	return planRun{plan: plan, Outcome: sim.Run(schemeOf(plan.Scheme), plan, nil)}
+}
 
-// playWithFullHistory is like play, but collects the events as they happen, because a service's
+// runPlanWithFullHistory is like runPlan, but collects the events as they happen, because a service's
 // history is truncated at the first liveness failure.
-func playWithFullHistory(plan sim.Plan) planRun {
+func runPlanWithFullHistory(plan sim.Plan) planRun {
 	var all chaos.History
 	outcome := sim.Run(schemeOf(plan.Scheme), plan, func(e chaos.Event) { all = append(all, e) })
 	outcome.History = all
-	return planRun{plan, outcome}
+	return planRun{plan: plan, Outcome: outcome}
 }
 
 func (r planRun) grants() (all []chaos.Event) {

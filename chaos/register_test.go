@@ -4,76 +4,167 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// op is an operation of a client with a token; a write puts back one more than the client's last read.
+// An op is one client's operation on a register. A write increments the value that the client read last.
 type op struct {
-	client string
-	token  redlock.Token
-	write  bool
-	stale  bool // wanted: refused
-	lost   bool // wanted: accepted over a value not read
+	client      string
+	kind        Kind // Read or Wrote
+	token       redlock.Token
+	wantRefused bool
+	wantLost    bool // the write overwrites a value that the client has not read
 }
 
 func TestRegisterAppliesEachGuard(t *testing.T) {
-	pauseAfterWrite := []op{{"1", 1, false, false, false}, {"2", 2, false, false, false}, {"2", 2, true, false, false}}
-	pauseBeforeWrite := []op{{"1", 1, false, false, false}, {"2", 2, false, false, false}}
-
-	for _, test := range []struct {
-		name  string
-		guard Guard
-		ops   []op
-		value int
+	tests := []struct {
+		name      string
+		guard     Guard
+		ops       []op
+		wantValue int
 	}{
-		{"nothing is checked", NoGuard, append(pauseAfterWrite[:3:3], op{"1", 1, true, false, true}), 1},
-		{"a stale write is refused", GuardWrites, append(pauseAfterWrite[:3:3], op{"1", 1, true, true, false}), 1},
-		{"writes alone let a stale write pass before the first newer one, and lose an update", GuardWrites,
-			append(pauseBeforeWrite[:2:2], op{"1", 1, true, false, false}, op{"2", 2, true, false, true}), 1},
-		{"a read announces its token", GuardReadsWrites,
-			append(pauseBeforeWrite[:2:2], op{"1", 1, true, true, false}, op{"2", 2, true, false, false}), 1},
-		{"a stale read is refused", GuardReadsWrites, append(pauseAfterWrite[:3:3], op{"1", 1, false, true, false}), 1},
-		{"a version is good for one write, whatever the tokens are", GuardCAS,
-			[]op{{"1", 2, false, false, false}, {"2", 1, false, false, false}, {"2", 1, true, false, false}, {"1", 2, true, true, false}}, 1},
-		{"a mark is whoever read last, in no order", GuardMark,
-			[]op{{"1", 2, false, false, false}, {"2", 1, false, false, false}, {"1", 2, true, true, false}, {"2", 1, true, false, false}}, 1},
-		{"a mark that comes late evicts who is in the middle of it", GuardMark,
-			[]op{{"2", 2, false, false, false}, {"2", 2, true, false, false}, {"1", 1, false, false, false}, {"2", 2, true, true, false}, {"1", 1, true, false, false}}, 2},
-		{"equal tokens pass: a token that repeats protects nothing", GuardReadsWrites,
-			[]op{{"1", 1, false, false, false}, {"2", 1, false, false, false}, {"2", 1, true, false, false}, {"1", 1, true, false, true}}, 1},
-	} {
-		t.Run(test.name, func(t *testing.T) {
+		{
+			name:  "without a guard, a stale write loses an update",
+			guard: NoGuard,
+			ops: []op{
+				{client: "1", kind: Read, token: 1},
+				{client: "2", kind: Read, token: 2},
+				{client: "2", kind: Wrote, token: 2},
+				{client: "1", kind: Wrote, token: 1, wantLost: true},
+			},
+			wantValue: 1,
+		},
+		{
+			name:  "a stale write is refused",
+			guard: GuardWrites,
+			ops: []op{
+				{client: "1", kind: Read, token: 1},
+				{client: "2", kind: Read, token: 2},
+				{client: "2", kind: Wrote, token: 2},
+				{client: "1", kind: Wrote, token: 1, wantRefused: true},
+			},
+			wantValue: 1,
+		},
+		{
+			name:  "fencing only writes accepts a stale write that arrives first",
+			guard: GuardWrites,
+			ops: []op{
+				{client: "1", kind: Read, token: 1},
+				{client: "2", kind: Read, token: 2},
+				{client: "1", kind: Wrote, token: 1},
+				{client: "2", kind: Wrote, token: 2, wantLost: true},
+			},
+			wantValue: 1,
+		},
+		{
+			name:  "a read makes smaller tokens stale",
+			guard: GuardReadsWrites,
+			ops: []op{
+				{client: "1", kind: Read, token: 1},
+				{client: "2", kind: Read, token: 2},
+				{client: "1", kind: Wrote, token: 1, wantRefused: true},
+				{client: "2", kind: Wrote, token: 2},
+			},
+			wantValue: 1,
+		},
+		{
+			name:  "a stale read is refused",
+			guard: GuardReadsWrites,
+			ops: []op{
+				{client: "1", kind: Read, token: 1},
+				{client: "2", kind: Read, token: 2},
+				{client: "2", kind: Wrote, token: 2},
+				{client: "1", kind: Read, token: 1, wantRefused: true},
+			},
+			wantValue: 1,
+		},
+		{
+			name:  "a version allows one write, regardless of tokens",
+			guard: GuardCAS,
+			ops: []op{
+				{client: "1", kind: Read, token: 2},
+				{client: "2", kind: Read, token: 1},
+				{client: "2", kind: Wrote, token: 1},
+				{client: "1", kind: Wrote, token: 2, wantRefused: true},
+			},
+			wantValue: 1,
+		},
+		{
+			name:  "the last reader owns the mark, regardless of tokens",
+			guard: GuardMark,
+			ops: []op{
+				{client: "1", kind: Read, token: 2},
+				{client: "2", kind: Read, token: 1},
+				{client: "1", kind: Wrote, token: 2, wantRefused: true},
+				{client: "2", kind: Wrote, token: 1},
+			},
+			wantValue: 1,
+		},
+		{
+			name:  "a late mark displaces the current holder",
+			guard: GuardMark,
+			ops: []op{
+				{client: "2", kind: Read, token: 2},
+				{client: "2", kind: Wrote, token: 2},
+				{client: "1", kind: Read, token: 1},
+				{client: "2", kind: Wrote, token: 2, wantRefused: true},
+				{client: "1", kind: Wrote, token: 1},
+			},
+			wantValue: 2,
+		},
+		{
+			name:  "a repeated token loses an update",
+			guard: GuardReadsWrites,
+			ops: []op{
+				{client: "1", kind: Read, token: 1},
+				{client: "2", kind: Read, token: 1},
+				{client: "2", kind: Wrote, token: 1},
+				{client: "1", kind: Wrote, token: 1, wantLost: true},
+			},
+			wantValue: 1,
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			var events History
-			r := NewRegister(NewMemory(test.guard, 0), func(e Event) { events = append(events, e) })
-			read := map[string]Snapshot{}
+			register := NewRegister(NewMemory(tt.guard, 0), func(e Event) { events = append(events, e) })
+			lastRead := map[string]Snapshot{} // by client
 			value := 0
-			for i, o := range test.ops {
-				var err error
-				if o.write {
-					var now Snapshot
-					now, err = r.Write(o.client, o.token, read[o.client], read[o.client].Value+1)
-					if err == nil {
-						value = now.Value
-					}
+			apply := func(o op) (err error) {
+				if o.kind == Read {
+					lastRead[o.client], err = register.Read(o.client, o.token)
+					return err
+				}
+				base := lastRead[o.client]
+				written, err := register.Write(o.client, o.token, base, base.Value+1)
+				if err == nil {
+					value = written.Value
+				}
+				return err
+			}
+
+			for i, o := range tt.ops {
+				err := apply(o)
+
+				require.Len(t, events, i+1, "each operation must record one event")
+				if o.wantRefused {
+					assert.ErrorIs(t, err, ErrStale, "operation %d", i)
+					assert.Equal(t, Refused, events[i].Kind, "operation %d", i)
 				} else {
-					read[o.client], err = r.Read(o.client, o.token)
+					assert.NoError(t, err, "operation %d", i)
+					assert.Equal(t, o.kind, events[i].Kind, "operation %d", i)
 				}
-				if errors.Is(err, ErrStale) != o.stale || (err != nil) != o.stale {
-					t.Errorf("operation %d: %v", i+1, err)
-				}
-				e := events[len(events)-1]
-				if len(events) != i+1 || (e.Kind == Refused) != o.stale || e.Lost != o.lost {
-					t.Errorf("operation %d is recorded as %+v", i+1, e)
-				}
+				assert.Equal(t, o.wantLost, events[i].Lost, "operation %d", i)
 			}
-			if value != test.value {
-				t.Errorf("the value is %d, want %d", value, test.value)
-			}
+			assert.Equal(t, tt.wantValue, value)
 		})
 	}
 }
 
-// brokenStore is a store that fails.
+// brokenStore fails every operation.
 type brokenStore struct{}
 
 var errBroken = errors.New("the disk is full")
@@ -82,29 +173,44 @@ func (brokenStore) Read(redlock.Token) (Snapshot, error)     { return Snapshot{}
 func (brokenStore) Write(redlock.Token, Snapshot, int) error { return errBroken }
 
 func TestRegisterReturnsErrorsOfItsStore(t *testing.T) {
-	r := NewRegister(brokenStore{}, func(e Event) { t.Errorf("recorded: %v", e) })
-	if _, err := r.Read("1", 1); !errors.Is(err, errBroken) || errors.Is(err, ErrStale) {
-		t.Errorf("read: %v", err)
-	}
-	if _, err := r.Write("1", 1, Snapshot{}, 1); !errors.Is(err, errBroken) || errors.Is(err, ErrStale) {
-		t.Errorf("write: %v", err)
-	}
+	var events History
+	register := NewRegister(brokenStore{}, func(e Event) { events = append(events, e) })
+
+	_, readErr := register.Read("1", 1)
+	_, writeErr := register.Write("1", 1, Snapshot{}, 1)
+
+	assert.ErrorIs(t, readErr, errBroken)
+	assert.NotErrorIs(t, readErr, ErrStale)
+	assert.ErrorIs(t, writeErr, errBroken)
+	assert.NotErrorIs(t, writeErr, ErrStale)
+	assert.Empty(t, events)
 }
 
 func TestWorkloadsChangeTheValueAndOnlyAStockRunsOut(t *testing.T) {
-	for _, w := range Workloads() {
-		value, writes := w.Initial(3), 0
-		for next, more := w.Next(value); more && writes < 5; next, more = w.Next(value) {
-			if next == value {
-				t.Fatalf("%s: %d follows itself", w, value)
+	const items, maxWrites = 3, 5
+	wantWrites := map[Workload]int{Counter: maxWrites, Stock: items, Append: maxWrites}
+
+	for _, workload := range Workloads() {
+		t.Run(string(workload), func(t *testing.T) {
+			value := workload.Initial(items)
+
+			writes := 0
+			for ; writes < maxWrites; writes++ {
+				next, more := workload.Next(value)
+				if !more {
+					break
+				}
+				require.NotEqual(t, value, next)
+				value = next
 			}
-			value, writes = next, writes+1
-		}
-		if want := map[Workload]int{Counter: 5, Stock: 3, Append: 5}[w]; writes != want {
-			t.Errorf("%s: %d writes, want %d", w, writes, want)
-		}
+
+			assert.Equal(t, wantWrites[workload], writes)
+		})
 	}
-	if _, err := WorkloadByName("sums"); err == nil {
-		t.Error("there is no workload sums")
-	}
+}
+
+func TestWorkloadByNameRefusesAnUnknownName(t *testing.T) {
+	_, err := WorkloadByName("sums")
+
+	assert.Error(t, err)
 }

@@ -2,16 +2,30 @@ package chaos
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
-// keysBackend has one client, which gets the lock for a minute. Each letter of keys stands for one master, which keeps the key for
-// Long enough, for too Short a time, has No key, or Fails.
+// A keyState describes the lock's key on a fake master.
+type keyState int
+
+const (
+	noKey    keyState = iota
+	longKey           // lasts as long as the client's lease
+	shortKey          // expires long before the lease
+	noReply           // the master fails to report the key's TTL
+)
+
+// keysBackend has one client, which always gets the lock for a minute, and one master for each key.
 type keysBackend struct {
 	Backend
 	BackendClient
-	keys string
+	keys []keyState
 }
 
 func (b keysBackend) Now() time.Duration                { return 0 }
@@ -25,76 +39,126 @@ func (b keysBackend) Master(name string) (BackendMaster, error) {
 	return keyMaster{key: b.keys[name[0]-'A']}, nil
 }
 
+// A keyMaster reports a fixed state of the lock's key.
 type keyMaster struct {
 	BackendMaster
-	key byte
+	key keyState
 }
 
-func (m keyMaster) Key() (Key, error) { return Key{Held: m.key != 'N'}, nil }
+func (m keyMaster) Key() (Key, error) { return Key{Held: m.key != noKey}, nil }
 
 func (m keyMaster) KeyTTL() (time.Duration, error) {
-	if m.key == 'F' {
+	if m.key == noReply {
 		return 0, errors.New("no reply")
 	}
-	return map[byte]time.Duration{'L': time.Minute, 'S': time.Second}[m.key], nil
+	return map[keyState]time.Duration{longKey: time.Minute, shortKey: time.Second}[m.key], nil
 }
 
-// scriptWithKeys returns a rule for a lock program on a keysBackend.
-func scriptWithKeys(keys string) *Script {
-	b := keysBackend{keys: keys}
-	return NewScript(b, NewRecorder(b.Now, nil), Scenario{TTL: time.Minute, Rule: true}, Scheme{Masters: len(keys), Program: "lock"}, NoGuard)
+// scriptWithKeys returns a script that checks a lock program on a keysBackend.
+func scriptWithKeys(keys []keyState) *Script {
+	backend := keysBackend{keys: keys}
+	scenario := Scenario{TTL: time.Minute, Rule: true}
+	scheme := Scheme{Masters: len(keys), Program: "lock"}
+	return NewScript(backend, NewRecorder(backend.Now, nil), scenario, scheme, NoGuard)
 }
 
 func TestOrphansFindsAKeyOnEachMaster(t *testing.T) {
-	for keys, want := range map[string]string{"N": "", "L": "A", "LNNNN": "A", "NNNNL": "E", "NLLNL": "BCE"} {
-		s := scriptWithKeys(keys)
-		s.Orphans(0)
-		got := ""
-		for _, e := range s.recorder.History() {
-			if e.Kind == Orphan {
-				got += e.Actor
+	tests := []struct {
+		name string
+		keys []keyState
+		want []string
+	}{
+		{name: "no key", keys: []keyState{noKey}, want: nil},
+		{name: "the only master", keys: []keyState{longKey}, want: []string{"A"}},
+		{name: "the first master", keys: []keyState{longKey, noKey, noKey, noKey, noKey}, want: []string{"A"}},
+		{name: "the last master", keys: []keyState{noKey, noKey, noKey, noKey, longKey}, want: []string{"E"}},
+		{
+			name: "several masters",
+			keys: []keyState{noKey, longKey, longKey, noKey, longKey},
+			want: []string{"B", "C", "E"},
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			s := scriptWithKeys(tt.keys)
+
+			s.Orphans(0)
+
+			require.NoError(t, s.Err())
+			var masters []string
+			for _, e := range s.recorder.History() {
+				if e.Kind == Orphan {
+					masters = append(masters, e.Actor)
+				}
 			}
-		}
-		if got != want || s.Err() != nil {
-			t.Errorf("%s: got orphans on %q and the error %v, want orphans on %q", keys, got, s.Err(), want)
-		}
+			assert.Equal(t, tt.want, masters)
+		})
 	}
 }
 
 func TestExpectNoQuorumBlamesAGrantOnAnyNumberOfMasters(t *testing.T) {
-	for _, keys := range []string{"N", "NN", "NNNNN"} {
-		s := scriptWithKeys(keys)
-		s.Client(1).ExpectNoQuorum()
-		if got := s.recorder.History().Mistake(); got == nil || *got != grantsWithoutMajority {
-			t.Errorf("%s: got the mistake %v and the error %v", keys, got, s.Err())
-		}
+	for _, masters := range []int{1, 2, 5} {
+		t.Run(fmt.Sprintf("%d masters", masters), func(t *testing.T) {
+			s := scriptWithKeys(slices.Repeat([]keyState{noKey}, masters))
+
+			s.Client(1).ExpectNoQuorum()
+
+			assert.Equal(t, &grantsWithoutMajority, s.recorder.History().Mistake(), "script error: %v", s.Err())
+		})
 	}
 }
 
-// A failed step would be retried, and the retry could pass.
+// If the grant only failed the step, the run would be retried, and the retry could pass.
 func TestExpectNoQuorumBlamesABuiltInLockWhileAMajorityIsDown(t *testing.T) {
-	s := scriptWithKeys("NNNNN")
-	s.program, s.down = false, map[string]bool{"A": true, "B": true, "C": true}
+	s := scriptWithKeys(slices.Repeat([]keyState{noKey}, 5))
+	s.program = false
+	s.down = map[string]bool{"A": true, "B": true, "C": true}
+
 	s.Client(1).ExpectNoQuorum()
-	if got := s.recorder.History().Mistake(); got == nil || *got != grantsWithoutMajority || s.Err() != nil {
-		t.Errorf("got the mistake %v and the error %v", got, s.Err())
-	}
+
+	require.NoError(t, s.Err())
+	assert.Equal(t, &grantsWithoutMajority, s.recorder.History().Mistake())
 }
 
 func TestJudgePromisesBlamesALockThatAQuorumWouldGrantTooSoon(t *testing.T) {
-	for keys, want := range map[string]bool{
-		"L": false, "S": true,
-		"LLLSS": false, "LLSSS": true, "SSSLL": true, "LLNNN": true,
-		"LLLSSS": false, "LLSSSS": true,
-		"LLSSF": false, // the master that fails may keep the key
-		"NNNNN": false, // the keys may have no expiry
-	} {
-		s := scriptWithKeys(keys)
-		s.Client(1).Acquire()
-		s.JudgePromises()
-		mistake := s.recorder.History().Mistake()
-		if blamed := mistake != nil; blamed != want || blamed && *mistake != BreaksPromise || s.Err() != nil {
-			t.Errorf("%s: got the mistake %v and the error %v, want a broken promise: %t", keys, mistake, s.Err(), want)
-		}
+	tests := []struct {
+		name string
+		keys []keyState
+		want *Mistake
+	}{
+		{name: "the only key lasts", keys: []keyState{longKey}},
+		{name: "the only key expires early", keys: []keyState{shortKey}, want: &BreaksPromise},
+		{name: "a minority expires early", keys: []keyState{longKey, longKey, longKey, shortKey, shortKey}},
+		{
+			name: "the last three expire early",
+			keys: []keyState{longKey, longKey, shortKey, shortKey, shortKey},
+			want: &BreaksPromise,
+		},
+		{
+			name: "the first three expire early",
+			keys: []keyState{shortKey, shortKey, shortKey, longKey, longKey},
+			want: &BreaksPromise,
+		},
+		{name: "a majority has no key", keys: []keyState{longKey, longKey, noKey, noKey, noKey}, want: &BreaksPromise},
+		{name: "three of six expire early", keys: []keyState{longKey, longKey, longKey, shortKey, shortKey, shortKey}},
+		{
+			name: "four of six expire early",
+			keys: []keyState{longKey, longKey, shortKey, shortKey, shortKey, shortKey},
+			want: &BreaksPromise,
+		},
+		{name: "a silent master may keep its key", keys: []keyState{longKey, longKey, shortKey, shortKey, noReply}},
+		// The lock may use keys that never expire.
+		{name: "no key has a TTL", keys: []keyState{noKey, noKey, noKey, noKey, noKey}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			s := scriptWithKeys(tt.keys)
+			s.Client(1).Acquire()
+
+			s.JudgePromises()
+
+			require.NoError(t, s.Err())
+			assert.Equal(t, tt.want, s.recorder.History().Mistake())
+		})
 	}
 }
