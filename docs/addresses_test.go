@@ -20,19 +20,19 @@ var (
 
 func TestMessagesGiveTheAddressOfAnExistingPage(t *testing.T) {
 	addresses := 0
-	for _, file := range files(t, ".go") {
+	for _, file := range filesEndingIn(t, ".go") {
 		if !installed.MatchString(file) || strings.HasSuffix(file, "_test.go") {
 			continue
 		}
-		code, err := parser.ParseFile(token.NewFileSet(), file, read(t, file), parser.SkipObjectResolution)
+		code, err := parser.ParseFile(token.NewFileSet(), file, readFile(t, file), parser.SkipObjectResolution)
 		testenv.NoError(t, err)
 		ast.Inspect(code, func(node ast.Node) bool {
 			if call, ok := node.(*ast.CallExpr); ok && isManualURL(call.Fun) {
 				addresses++
-				resolve(t, file, stringIn(call.Args[0]))
+				assertResolves(t, file, literalValue(call.Args[0]))
 				return false
 			}
-			if text := stringIn(node); pageName.MatchString(text) {
+			if text := literalValue(node); pageName.MatchString(text) {
 				t.Errorf("%s names a page without manual.URL: %q", file, text)
 			}
 			return true
@@ -52,8 +52,8 @@ func isManualURL(function ast.Expr) bool {
 	return ok && pkg.Name == "manual" && selector.Sel.Name == "URL"
 }
 
-// stringIn returns the value of a string literal, and "" for any other node.
-func stringIn(node ast.Node) (text string) {
+// literalValue returns the value of a string literal, and "" for any other node.
+func literalValue(node ast.Node) (text string) {
 	if literal, ok := node.(*ast.BasicLit); ok && literal.Kind == token.STRING {
 		text, _ = strconv.Unquote(literal.Value)
 	}
@@ -85,6 +85,6 @@ func TestAddressesThatReleasesPrintStillExist(t *testing.T) {
 		"docs/results/comparison.md#who-gets-a-lock-while-servers-are-down",
 		"docs/results/tables.md",
 	} {
-		resolve(t, "a version from 0.5 to 0.7", address)
+		assertResolves(t, "a version from 0.5 to 0.7", address)
 	}
 }

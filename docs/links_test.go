@@ -23,32 +23,32 @@ var (
 )
 
 func TestLinksOfPagesResolve(t *testing.T) {
-	for _, page := range files(t, ".md") {
-		for _, link := range localLink.FindAllStringSubmatch(prose(t, page), -1) {
+	for _, page := range filesEndingIn(t, ".md") {
+		for _, link := range localLink.FindAllStringSubmatch(readProse(t, page), -1) {
 			target := link[1]
 			if strings.HasPrefix(target, "#") {
 				target = path.Base(page) + target
 			}
-			resolve(t, page, path.Join(path.Dir(page), target))
+			assertResolves(t, page, path.Join(path.Dir(page), target))
 		}
 	}
 }
 
 func TestMentionsOfPagesInCodeResolve(t *testing.T) {
-	for _, file := range append(files(t, ".go", ".lua", ".py", ".js", ".tmpl", ".yml", ".yaml"), "Makefile") {
-		for line := range strings.Lines(read(t, file)) {
+	for _, file := range append(filesEndingIn(t, ".go", ".lua", ".py", ".js", ".tmpl", ".yml", ".yaml"), "Makefile") {
+		for line := range strings.Lines(readFile(t, file)) {
 			if !strings.Contains(line, "docs/") {
 				continue // much faster than the expression
 			}
 			for _, target := range mention.FindAllString(line, -1) {
-				resolve(t, file, target)
+				assertResolves(t, file, target)
 			}
 		}
 	}
 }
 
-// resolve checks that a file exists, and that exactly one of its headings has the anchor, if the target has one.
-func resolve(t *testing.T, from, target string) {
+// assertResolves checks that a file exists, and that exactly one of its headings has the anchor, if the target has one.
+func assertResolves(t *testing.T, from, target string) {
 	t.Helper()
 	file, anchor, hasAnchor := strings.Cut(target, "#")
 	if _, err := fs.Stat(checkout, file); err != nil {
@@ -59,7 +59,7 @@ func resolve(t *testing.T, from, target string) {
 		return
 	}
 	found := 0
-	for _, title := range heading.FindAllStringSubmatch(prose(t, file), -1) {
+	for _, title := range heading.FindAllStringSubmatch(readProse(t, file), -1) {
 		if anchorOf(title[1]) == anchor {
 			found++
 		}
@@ -74,8 +74,8 @@ func anchorOf(title string) string {
 	return strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(title), ""), " ", "-")
 }
 
-// files returns the files of the checkout that have one of the extensions.
-func files(t *testing.T, extensions ...string) (names []string) {
+// filesEndingIn returns the files of the checkout that have one of the extensions.
+func filesEndingIn(t *testing.T, extensions ...string) (names []string) {
 	t.Helper()
 	testenv.NoError(t, fs.WalkDir(checkout, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.IsDir() && slices.Contains([]string{".git", "out", "testdata", "vendor"}, entry.Name()) {
@@ -92,9 +92,11 @@ func files(t *testing.T, extensions ...string) (names []string) {
 	return names
 }
 
-func prose(t *testing.T, page string) string { return codeBlock.ReplaceAllString(read(t, page), "") }
+func readProse(t *testing.T, page string) string {
+	return codeBlock.ReplaceAllString(readFile(t, page), "")
+}
 
-func read(t *testing.T, name string) string {
+func readFile(t *testing.T, name string) string {
 	t.Helper()
 	text, err := fs.ReadFile(checkout, name)
 	testenv.NoError(t, err)
