@@ -4,7 +4,7 @@ package checked
 
 import "testing"
 
-func TestMutexPanicsUnderAnotherOne(t *testing.T) {
+func TestMutexPanicsIfTheGoroutineHoldsAnother(t *testing.T) {
 	var outer, inner Mutex
 	for name, call := range map[string]func(){"Lock": inner.Lock, "AssertUnlocked": AssertUnlocked} {
 		func() {

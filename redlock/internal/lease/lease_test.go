@@ -42,14 +42,14 @@ func (h *holder) attach() *lease.Context {
 	return ctx
 }
 
-func (h *holder) wantLeft(want time.Duration) {
+func (h *holder) requireLeft(want time.Duration) {
 	h.t.Helper()
 	if got := h.Left(); got != want {
 		h.t.Fatalf("%v of the lease are left, want %v", got, want)
 	}
 }
 
-func (h *holder) wantLosses(want ...error) {
+func (h *holder) requireLosses(want ...error) {
 	h.t.Helper()
 	if !slices.Equal(h.losses, want) {
 		h.t.Fatalf("Lost has received %v, want %v", h.losses, want)
@@ -80,7 +80,7 @@ func TestLeaseCountsFromItsStart(t *testing.T) {
 	h := newHolder(t)
 	end := h.clock.Now().Add(validity)
 	h.clock.Advance(time.Second)
-	h.wantLeft(validity - time.Second)
+	h.requireLeft(validity - time.Second)
 	if got := h.KeyLife(); got != ttl-time.Second {
 		t.Errorf("the key lives for %v, want %v", got, ttl-time.Second)
 	}
@@ -95,10 +95,10 @@ func TestErrReportsTheEndAtItsExactTime(t *testing.T) {
 	testenv.NoError(t, h.Err())
 	h.clock.Advance(1)
 	testenv.ErrorIs(t, h.Err(), lease.ErrExpired)
-	h.wantLosses() // the caller of Err may hold a mutex that Lost needs
+	h.requireLosses() // the caller of Err may hold a mutex that Lost needs
 }
 
-func TestLeftFollowsTheClockThatShowsMore(t *testing.T) {
+func TestLeftFollowsTheClockThatHasAdvancedFurther(t *testing.T) {
 	for step, want := range map[time.Duration]time.Duration{
 		-time.Hour:  validity - time.Second,
 		time.Second: validity - 2*time.Second,
@@ -107,7 +107,7 @@ func TestLeftFollowsTheClockThatShowsMore(t *testing.T) {
 		h := newHolder(t)
 		h.clock.Advance(time.Second)
 		h.clock.StepWall(step)
-		h.wantLeft(want)
+		h.requireLeft(want)
 	}
 }
 
@@ -117,12 +117,12 @@ func TestLeaseStaysEndedIfTheWallClockStepsBack(t *testing.T) {
 	testenv.ErrorIs(t, h.Err(), lease.ErrExpired)
 	h.clock.StepWall(-time.Hour)
 	testenv.ErrorIs(t, h.Err(), lease.ErrExpired)
-	h.wantLeft(0)
+	h.requireLeft(0)
 }
 
 func TestProlongCountsFromTheRequestAndNeverShortens(t *testing.T) {
 	const second, shortValidity = time.Second, 988 * time.Millisecond // of a TTL of one second
-	for about, c := range map[string]struct {
+	for name, c := range map[string]struct {
 		sent, answered, ttl time.Duration
 		accepted            bool
 		left                time.Duration
@@ -135,14 +135,14 @@ func TestProlongCountsFromTheRequestAndNeverShortens(t *testing.T) {
 		"just before the new lease ends": {0, shortValidity - 1, second, true, validity - shortValidity + 1},
 		"when the new lease ends":        {0, shortValidity, second, false, validity - shortValidity},
 	} {
-		t.Run(about, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			h := newHolder(t)
 			sent := h.clock.Now().Add(c.sent)
 			h.clock.Advance(c.answered)
 			if got := h.Prolong(sent, c.ttl); got != c.accepted {
 				t.Errorf("Prolong returns %t", got)
 			}
-			h.wantLeft(c.left)
+			h.requireLeft(c.left)
 		})
 	}
 }
@@ -154,7 +154,7 @@ func TestProlongKeepsTheLaterEndIfExtensionsOvertakeEachOther(t *testing.T) {
 	if !h.Prolong(second, ttl) || !h.Prolong(first, ttl) {
 		t.Error("Prolong has refused an extension")
 	}
-	h.wantLeft(validity)
+	h.requireLeft(validity)
 }
 
 func TestProlongDoesNotReviveAnEndedLease(t *testing.T) {
@@ -164,7 +164,7 @@ func TestProlongDoesNotReviveAnEndedLease(t *testing.T) {
 		if h.Prolong(h.clock.Now(), 2*ttl) {
 			t.Errorf("Prolong succeeds after %q", reason)
 		}
-		h.wantLeft(0)
+		h.requireLeft(0)
 		testenv.ErrorIs(t, h.Err(), reason)
 	}
 }
@@ -176,7 +176,7 @@ func TestProlongCountsAShorteningOnlyIfOneClockShowsAnEarlierEnd(t *testing.T) {
 		h.clock.Advance(time.Second)
 		h.clock.StepWall(step)
 		h.Prolong(h.clock.Now(), ttl)
-		h.wantLeft(validity)
+		h.requireLeft(validity)
 		if got := ctx.Shortenings(); got != want {
 			t.Errorf("%d shortenings after a step of %v, want %d", got, step, want)
 		}
@@ -239,13 +239,13 @@ func TestAnnounceReportsALossOnceAndNoRelease(t *testing.T) {
 		h := newHolder(t)
 		h.Watch()
 		h.Announce()
-		h.wantLosses()
+		h.requireLosses()
 		h.End(reason)
 		h.Announce()
-		h.wantLosses(want...)
+		h.requireLosses(want...)
 		h.Announce()
 		h.clock.Advance(ttl)
-		h.wantLosses(want...)
+		h.requireLosses(want...)
 	}
 }
 
@@ -254,7 +254,7 @@ func TestAnnounceNeedsNoCallback(t *testing.T) {
 	h.Terms.Lost = nil
 	h.End(lease.ErrLost)
 	h.Announce()
-	h.wantLosses()
+	h.requireLosses()
 }
 
 func TestTimerAnnouncesALossThatEndDidNotAnnounce(t *testing.T) {
@@ -262,17 +262,17 @@ func TestTimerAnnouncesALossThatEndDidNotAnnounce(t *testing.T) {
 	h.Watch()
 	h.End(lease.ErrLost)
 	h.clock.Advance(validity)
-	h.wantLosses(lease.ErrLost)
+	h.requireLosses(lease.ErrLost)
 }
 
 func TestTimerEndsTheLeaseAtItsExactTime(t *testing.T) {
-	for about, meanwhile := range map[string]func(*holder){
+	for name, meanwhile := range map[string]func(*holder){
 		"nothing":         func(*holder) {},
 		"an extension":    func(h *holder) { h.Prolong(h.clock.Now(), ttl) },
 		"a forward step":  func(h *holder) { h.clock.StepWall(time.Second) },
 		"a backward step": func(h *holder) { h.clock.StepWall(-time.Hour) },
 	} {
-		t.Run(about, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			h := newHolder(t)
 			ctx := h.attach()
 			h.clock.Advance(time.Second)
@@ -281,7 +281,7 @@ func TestTimerEndsTheLeaseAtItsExactTime(t *testing.T) {
 			testenv.NoError(t, cause(ctx))
 			h.clock.Advance(1)
 			testenv.ErrorIs(t, cause(ctx), lease.ErrExpired)
-			h.wantLosses(lease.ErrExpired)
+			h.requireLosses(lease.ErrExpired)
 		})
 	}
 }
@@ -305,13 +305,13 @@ func (c *pausingClock) AfterFunc(d time.Duration, f func()) func() bool {
 	}
 }
 
-func TestTimerIsNotLateAfterAPauseOfTheProcess(t *testing.T) {
+func TestTimerIsNotLateAfterAProcessPause(t *testing.T) {
 	for _, pauses := range [][]time.Duration{{time.Millisecond}, {time.Second, time.Second}, {validity}} {
 		h := newHolder(t)
 		h.Terms.Clock = &pausingClock{Virtual: h.clock, pauses: pauses}
 		h.Watch()
 		h.clock.Advance(h.Left())
-		h.wantLosses(lease.ErrExpired)
+		h.requireLosses(lease.ErrExpired)
 	}
 }
 
@@ -368,7 +368,7 @@ func TestDetachEndsOnlyItsOwnContext(t *testing.T) {
 	testenv.ErrorIs(t, cause(other), lease.ErrLost)
 }
 
-func TestDetachMakesTheLeaseForgetTheContext(t *testing.T) {
+func TestDetachedContextSeesNoShortening(t *testing.T) {
 	h := newHolder(t)
 	ctx := h.attach()
 	h.Detach(ctx)

@@ -51,8 +51,8 @@ type view struct {
 	reply, dial string
 }
 
-// look takes one second.
-func look(t *testing.T, l *Link, c net.Conn) view {
+// observe takes one second.
+func observe(t *testing.T, l *Link, c net.Conn) view {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	_, dialErr := l.Dial(ctx, "", "")
@@ -83,9 +83,9 @@ func TestFaultsHoldUpOrLosePackets(t *testing.T) {
 		onLink(t, func(t *testing.T, l *Link, c net.Conn) {
 			end := test.begin(l)
 			io.WriteString(c, setKey)
-			during := look(t, l, c)
+			during := observe(t, l, c)
 			end()
-			if after := look(t, l, c); during != test.during || after != test.after {
+			if after := observe(t, l, c); during != test.during || after != test.after {
 				t.Errorf("%s: %+v, then %+v; want %+v, then %+v", name, during, after, test.during, test.after)
 			}
 		})
@@ -126,17 +126,17 @@ func TestResetLosesTheReplyOnItsWay(t *testing.T) {
 		io.WriteString(c, setKey)
 		time.Sleep(trip * 5 / 8)
 		l.Reset()
-		if got, want := look(t, l, c), (view{ran: true, reply: "fails", dial: "works"}); got != want {
+		if got, want := observe(t, l, c), (view{ran: true, reply: "fails", dial: "works"}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	})
 }
 
-func TestBreakDelaysARequestOfTheSameMoment(t *testing.T) {
+func TestBreakDelaysARequestSentAtTheSameInstant(t *testing.T) {
 	onLink(t, func(t *testing.T, l *Link, c net.Conn) {
 		io.WriteString(c, setKey)
 		l.Break(Fault{RequestDelay: time.Minute})
-		if got, want := look(t, l, c), (view{reply: "silent", dial: "works"}); got != want {
+		if got, want := observe(t, l, c), (view{reply: "silent", dial: "works"}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	})

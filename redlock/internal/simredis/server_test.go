@@ -42,7 +42,7 @@ func TestServerRepliesAsRedisDoes(t *testing.T) {
 		defer network.Close()
 		simulated := network.NewServer().NewLink(0).Options()
 		simulated.Protocol = protocol
-		got, want := replies(t, simulated), replies(t, &redis.Options{Addr: addr, Protocol: protocol})
+		got, want := collectReplies(t, simulated), collectReplies(t, &redis.Options{Addr: addr, Protocol: protocol})
 		for i := range want {
 			if got[i] != want[i] {
 				t.Errorf("RESP%d:\n got %s\nwant %s", protocol, got[i], want[i])
@@ -51,7 +51,7 @@ func TestServerRepliesAsRedisDoes(t *testing.T) {
 	}
 }
 
-func replies(t *testing.T, o *redis.Options) (lines []string) {
+func collectReplies(t *testing.T, o *redis.Options) (lines []string) {
 	o.ReadTimeout, o.DialTimeout = -1, time.Hour
 	ctx, client := testenv.Bounded(t), redis.NewClient(o)
 	defer client.Close()

@@ -8,17 +8,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// surveys counts the replies of five masters to a request for any of three slots, beginning with
+// countSurveys counts the replies of five masters to a request for any of three slots, beginning with
 // slot 1. A word has a character for each slot: "*" if the master offers the slot, "-" if the slot
 // is free, or else the digit of its holder.
-func surveys(op transport.Op, words string) (*SlotChoice, *Ballot) {
+func countSurveys(op transport.Op, words string) (*SlotChoice, *Ballot) {
 	request := transport.Request{Op: op, AnySlot: true, Kind: transport.Kind{Slots: 3, Slot: 1}}
 	c, b := new(SlotChoice), NewBallot(&request, 3, make([]Vote, 5))
 	for master, word := range strings.Fields(words) {
 		survey := &transport.Survey{Offered: int16(strings.Index(word, "*")), Holders: make([]string, 3)}
 		for slot, holder := range word {
 			if holder != '*' && holder != '-' {
-				survey.Holders[slot] = value(string(holder))
+				survey.Holders[slot] = clientValue(string(holder))
 			}
 		}
 		r := Reply{Master: master, Reply: transport.Reply{Survey: survey}}
@@ -37,7 +37,7 @@ type pick struct {
 
 func pickFor(op transport.Op) func(string) pick {
 	return func(words string) pick {
-		c, b := surveys(op, words)
+		c, b := countSurveys(op, words)
 		return pick{c.Slot, b.Yes()}
 	}
 }
@@ -54,7 +54,7 @@ func TestSlotChoicePicksTheSlotThatIsClosestToAQuorum(t *testing.T) {
 	})
 }
 
-func TestSlotChoiceCountsATurnOfAWaiterForEachFreeSlot(t *testing.T) {
+func TestSlotChoiceCountsAWaitersTurnForEachFreeSlot(t *testing.T) {
 	check(t, pickFor(transport.OpWait), map[string]pick{
 		"*-- -*- --*": {1, 3},
 		"*1- *-- *--": {2, 3},
@@ -64,7 +64,7 @@ func TestSlotChoiceCountsATurnOfAWaiterForEachFreeSlot(t *testing.T) {
 
 func TestOthersFreeListsTheSlotsThatAQuorumShowsAsFree(t *testing.T) {
 	check(t, func(w string) string {
-		c, b := surveys(transport.OpAcquire, w)
+		c, b := countSurveys(transport.OpAcquire, w)
 		others := c.OthersFree(b)
 		if granted := b.Masters(func(v Vote) bool { return v.Answer == Granted }); len(granted) != 3 {
 			t.Errorf("%s: OthersFree has changed the votes to %+v", w, b.Votes)
@@ -74,20 +74,20 @@ func TestOthersFreeListsTheSlotsThatAQuorumShowsAsFree(t *testing.T) {
 }
 
 func TestUnanimousNeedsEveryMaster(t *testing.T) {
-	check(t, func(w string) bool { return Unanimous(plain(transport.OpAcquire, w)) },
+	check(t, func(w string) bool { return Unanimous(plainBallot(transport.OpAcquire, w)) },
 		map[string]bool{"d5 d5 d5 d5 d5": true, "d5 d5 d5 d5": false})
 }
 
 func TestRefusalCallsALockBusyIfTheMastersGrantDifferentSlots(t *testing.T) {
-	if _, b := surveys(transport.OpAcquire, "*-- -*- --*"); Refusal(b) != Busy {
+	if _, b := countSurveys(transport.OpAcquire, "*-- -*- --*"); Refusal(b) != Busy {
 		t.Errorf("the outcome is %v, want Busy", Refusal(b))
 	}
 }
 
 func TestNextSlotMoveEndsAfterASurveyOnlyIfNoSlotIsFree(t *testing.T) {
 	check(t, func(w string) Move {
-		_, b := surveys(transport.OpAcquire, w)
-		return NextSlotMove(b, Standing{Value: value("5"), Rivals: stopped("")})
+		_, b := countSurveys(transport.OpAcquire, w)
+		return NextSlotMove(b, Standing{Value: clientValue("5"), Rivals: stayingRival("")})
 	}, map[string]Move{"*-- -*- --*": AskNow, "123 123 123": Finish})
 }
 
@@ -102,8 +102,8 @@ func TestNextSlotMoveStartsOverIfTheChosenSlotIsTaken(t *testing.T) {
 		{"e0 e0 e0", 1, Finish},
 		{"d5 d5 h6 h6 h7", 1, Lead},
 	} {
-		standing := Standing{Value: value("5"), ContestRounds: c.rounds, Rivals: stopped("")}
-		if got := NextSlotMove(plain(transport.OpAcquire, c.words), standing); got != c.want {
+		standing := Standing{Value: clientValue("5"), ContestRounds: c.rounds, Rivals: stayingRival("")}
+		if got := NextSlotMove(plainBallot(transport.OpAcquire, c.words), standing); got != c.want {
 			t.Errorf("%s after %d rounds: got %v, want %v", c.words, c.rounds, got, c.want)
 		}
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-func value(digit string) string { return strings.Repeat(digit, 40) + " owner" }
+func clientValue(digit string) string { return strings.Repeat(digit, 40) + " owner" }
 
-// reply returns the reply that a word stands for. A word is a letter and a digit:
+// parseReply returns the reply that a word stands for. A word is a letter and a digit:
 //
 //	d7  grants with counter 7        h7  is held by client 7
 //	t7  grants with its own time     k7  is kept for the minimum hold of client 7
@@ -23,11 +23,11 @@ func value(digit string) string { return strings.Repeat(digit, 40) + " owner" }
 //	e0  fails
 //
 // A master that is held reports its digit as the seconds for which it stays quiet.
-func reply(request transport.Request, master int, word string) Reply {
+func parseReply(request transport.Request, master int, word string) Reply {
 	digit := word[1:]
 	r := Reply{Master: master, Reply: transport.Reply{Token: int64(word[1] - '0')}}
 	holders := map[byte]string{
-		'h': value(digit), 'k': value(digit) + transport.KeptSuffix, 'v': value(digit) + transport.RevokedSuffix,
+		'h': clientValue(digit), 'k': clientValue(digit) + transport.KeptSuffix, 'v': clientValue(digit) + transport.RevokedSuffix,
 		'f': "foreign " + digit, 'w': transport.ReservedPrefix + digit, 'r': transport.SharedHolder,
 	}
 	if holder, held := holders[word[0]]; held {
@@ -50,21 +50,21 @@ func reply(request transport.Request, master int, word string) Reply {
 	return r
 }
 
-// ballot counts the replies of five masters, one for each word. The word ".." is the timeout.
-func ballot(request transport.Request, choice Choice, words string) *Ballot {
+// countReplies counts the replies of five masters, one for each word. The word ".." is the timeout.
+func countReplies(request transport.Request, choice Choice, words string) *Ballot {
 	b := NewBallot(&request, 3, make([]Vote, 5))
 	for master, word := range strings.Fields(words) {
 		if word == ".." {
 			b.TimedOut = true
 		} else {
-			choice.Count(&b, reply(request, master, word))
+			choice.Count(&b, parseReply(request, master, word))
 		}
 	}
 	return &b
 }
 
-func plain(op transport.Op, words string) *Ballot {
-	return ballot(transport.Request{Op: op, Value: value("5"), Token: 5}, NoChoice{}, words)
+func plainBallot(op transport.Op, words string) *Ballot {
+	return countReplies(transport.Request{Op: op, Value: clientValue("5"), Token: 5}, NoChoice{}, words)
 }
 
 func check[T comparable](t *testing.T, decide func(words string) T, table map[string]T) {
@@ -77,7 +77,7 @@ func check[T comparable](t *testing.T, decide func(words string) T, table map[st
 }
 
 func TestChooseTokenAcceptsOnlyEqualCounters(t *testing.T) {
-	check(t, func(w string) Step { return ChooseToken(plain(transport.OpAcquire, w)) }, map[string]Step{
+	check(t, func(w string) Step { return ChooseToken(plainBallot(transport.OpAcquire, w)) }, map[string]Step{
 		"d5 d5 d5 d9":    {Accept, 5, false},
 		"d5 d7 d5":       {Confirm, 7, false},
 		"d7 d7 d5":       {Confirm, 7, false},
@@ -104,7 +104,7 @@ func TestChooseTokenOfANewClientAvoidsAClockThatIsFarAhead(t *testing.T) {
 func TestChooseTokenComparesACounterWithTheTimeOfItsOwnMaster(t *testing.T) {
 	const proposal = 100
 	type shown struct{ counter, time int64 }
-	for about, c := range map[string]struct {
+	for name, c := range map[string]struct {
 		replies []shown
 		want    Step
 	}{
@@ -118,13 +118,13 @@ func TestChooseTokenComparesACounterWithTheTimeOfItsOwnMaster(t *testing.T) {
 			NoChoice{}.Count(&b, Reply{Master: master, Reply: transport.Reply{Token: r.counter, Time: r.time}})
 		}
 		if got := ChooseToken(&b); got != c.want {
-			t.Errorf("%s: got %+v, want %+v", about, got, c.want)
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
 }
 
 func TestAfterConfirmNeedsAQuorum(t *testing.T) {
-	check(t, func(w string) Step { return AfterConfirm(plain(transport.OpConfirm, w)) }, map[string]Step{
+	check(t, func(w string) Step { return AfterConfirm(plainBallot(transport.OpConfirm, w)) }, map[string]Step{
 		"a9 d5 d5 d5":    {Accept, 5, false},
 		"d5 d5 a8 a7 e0": {Confirm, 8, false},
 		"d5 d5 g0 h9 y9": {Action: Fail},
@@ -135,7 +135,7 @@ func TestAfterConfirmNeedsAQuorum(t *testing.T) {
 func TestTokenChoiceConfirmsDifferentTokens(t *testing.T) {
 	check(t, func(w string) Step {
 		var c TokenChoice
-		return c.ChooseToken(ballot(transport.Request{}, &c, w), 8)
+		return c.ChooseToken(countReplies(transport.Request{}, &c, w), 8)
 	}, map[string]Step{
 		"d5 d6 d5 d5 d6": {Accept, 5, false},
 		"d5 d6 d5 d9":    {Confirm, 6, true},
@@ -154,7 +154,7 @@ func TestSlotChoiceCountsOneSlot(t *testing.T) {
 	}
 	check(t, func(w string) result {
 		var c SlotChoice
-		b := ballot(transport.Request{AnySlot: true, Kind: transport.Kind{Slots: 3}}, &c, w)
+		b := countReplies(transport.Request{AnySlot: true, Kind: transport.Kind{Slots: 3}}, &c, w)
 		return result{c.Slot, b.Yes(), len(b.Masters(Vote.HasKey))}
 	}, map[string]result{"s0 s1 s1 s2 s1": {1, 3, 5}, "s0 s2 s2": {2, 2, 3}, "d1 d1 d1": {}})
 }
@@ -165,7 +165,7 @@ func TestExtensionEndsTheLeaseIfAQuorumLacksTheKey(t *testing.T) {
 		ends    bool
 	}
 	check(t, func(w string) (r result) {
-		r.outcome, r.ends = Extension(plain(transport.OpExtend, w))
+		r.outcome, r.ends = Extension(plainBallot(transport.OpExtend, w))
 		return r
 	}, map[string]result{
 		"g0 h1 d5 d5 d5": {Success, false},
@@ -179,7 +179,7 @@ func TestExtensionEndsTheLeaseIfAQuorumLacksTheKey(t *testing.T) {
 
 func TestReleaseCountsMissingKeysOnlyIfRepeated(t *testing.T) {
 	check(t, func(w string) [2]Outcome {
-		b := plain(transport.OpRelease, w)
+		b := plainBallot(transport.OpRelease, w)
 		return [2]Outcome{Release(b, false), Release(b, true)}
 	}, map[string][2]Outcome{
 		"d0 d0 e0 g0 g0": {Success, Success},
@@ -204,7 +204,7 @@ func TestSingleMasterDecidesEachOutcomeAlone(t *testing.T) {
 	check(t, func(word string) (r result) {
 		alone := func(request transport.Request) *Ballot {
 			b := NewBallot(&request, 1, make([]Vote, 1))
-			NoChoice{}.Count(&b, reply(request, 0, word))
+			NoChoice{}.Count(&b, parseReply(request, 0, word))
 			return &b
 		}
 		r.extension, r.ends = Extension(alone(transport.Request{Op: transport.OpExtend}))
@@ -219,20 +219,20 @@ func TestSingleMasterDecidesEachOutcomeAlone(t *testing.T) {
 }
 
 func TestRefusalBlamesARivalOnlyIfAQuorumHasAnswered(t *testing.T) {
-	check(t, func(w string) Outcome { return Refusal(plain(transport.OpConfirm, w)) },
+	check(t, func(w string) Outcome { return Refusal(plainBallot(transport.OpConfirm, w)) },
 		map[string]Outcome{
 			"d5 g0 h1": Busy, "d5 g0 g0": Expired, "d5 d5 a7": NoQuorum,
 			"h1 e0 e0 y5": NoQuorum, "h1 h1": NoQuorum, "d5 g0": NoQuorum,
 		})
 }
 
-type stopped string
+type stayingRival string
 
-func (s stopped) Stays(value string) bool { return value == string(s) }
+func (s stayingRival) Stays(value string) bool { return value == string(s) }
 
 func TestNextMoveLetsTheSmallestValueLead(t *testing.T) {
 	check(t, func(w string) Move {
-		return NextMove(plain(transport.OpAcquire, w), Standing{Value: value("5"), Rivals: stopped(value("9"))})
+		return NextMove(plainBallot(transport.OpAcquire, w), Standing{Value: clientValue("5"), Rivals: stayingRival(clientValue("9"))})
 	}, map[string]Move{
 		"d5 d5 h6 h6 h7": Lead,
 		"d5 d5 h6 h6 h4": MakeWay,
@@ -264,8 +264,8 @@ func TestNextMoveBoundsTheRounds(t *testing.T) {
 		{Overdue: true, ContestRounds: 2 * maxLeadRounds}:   Lead,
 		{Overdue: true, ContestRounds: 2*maxLeadRounds + 1}: Finish,
 	} {
-		standing.Value, standing.Rivals = value("5"), stopped("")
-		if got := NextMove(plain(transport.OpAcquire, "d5 d5 h6 h6 h7"), standing); got != want {
+		standing.Value, standing.Rivals = clientValue("5"), stayingRival("")
+		if got := NextMove(plainBallot(transport.OpAcquire, "d5 d5 h6 h6 h7"), standing); got != want {
 			t.Errorf("%+v: got %v, want %v", standing, got, want)
 		}
 	}
@@ -273,16 +273,16 @@ func TestNextMoveBoundsTheRounds(t *testing.T) {
 
 func TestNextReaderMoveEndsTheContestOnceAQuorumIsFree(t *testing.T) {
 	check(t, func(w string) Move {
-		return NextReaderMove(ballot(transport.Request{}, new(TokenChoice), w), Standing{Value: value("5"), Rivals: stopped("")})
+		return NextReaderMove(countReplies(transport.Request{}, new(TokenChoice), w), Standing{Value: clientValue("5"), Rivals: stayingRival("")})
 	}, map[string]Move{"d5 d6 d7 h6 h6": Finish, "d5 d6 h6 h6 h7": Lead})
 }
 
 func TestTokenChoiceKeepsItsTokenOnceSettled(t *testing.T) {
 	var c TokenChoice
-	b := ballot(transport.Request{}, &c, "d5 g5")
+	b := countReplies(transport.Request{}, &c, "d5 g5")
 	c.Settle()
 	for master := 2; master < 5; master++ {
-		c.Count(b, reply(transport.Request{}, master, "d6"))
+		c.Count(b, parseReply(transport.Request{}, master, "d6"))
 	}
 	strays := b.Masters(func(v Vote) bool { return v.Stray })
 	if b.Yes() != 1 || b.Votes[1].Answer != Elsewhere || !slices.Equal(strays, []int{2, 3, 4}) {
@@ -291,7 +291,7 @@ func TestTokenChoiceKeepsItsTokenOnceSettled(t *testing.T) {
 }
 
 func TestWorthRetryNeedsAMinorityWithoutAVote(t *testing.T) {
-	check(t, func(w string) bool { return WorthRetry(plain(transport.OpConfirm, w)) }, map[string]bool{
+	check(t, func(w string) bool { return WorthRetry(plainBallot(transport.OpConfirm, w)) }, map[string]bool{
 		"d5 d5 g0 g0 e0": true,
 		"d5 d5 g0 g0":    true,
 		"d5 d5 g0 g0 g0": false,
@@ -302,7 +302,7 @@ func TestWorthRetryNeedsAMinorityWithoutAVote(t *testing.T) {
 
 func TestRollbackWakesUnlessAnotherClientWillDoSo(t *testing.T) {
 	check(t, func(w string) [2]bool {
-		b := plain(transport.OpAcquire, w)
+		b := plainBallot(transport.OpAcquire, w)
 		return [2]bool{RollbackWakes(b, false), RollbackWakes(b, true)}
 	}, map[string][2]bool{
 		"d5 h1 h1 h2":    {false, false},
@@ -314,7 +314,7 @@ func TestRollbackWakesUnlessAnotherClientWillDoSo(t *testing.T) {
 	})
 }
 
-func TestVoteSaysWhetherTheMasterMayHaveOurKey(t *testing.T) {
+func TestVoteReportsWhetherTheMasterMayHaveOurKey(t *testing.T) {
 	type result struct{ refused, lacks, hasKey, mayHaveKey bool }
 	for v, want := range map[Vote]result{
 		{Answer: Pending}:                {mayHaveKey: true},
