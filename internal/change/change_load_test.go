@@ -15,14 +15,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// story goes from one master to five, to six, and replaces one. Then it goes back to a single other one.
-var story = []Setup{setup("A", 1), setup("ABCDE", 3), setup("ABCDEF", 4), setup("BCDEFG", 4), setup("H", 1)}
+// setups goes from one master to five, to six, and replaces one. Then it goes back to a single other one.
+var setups = []Setup{newSetup("A", 1), newSetup("ABCDE", 3), newSetup("ABCDEF", 4), newSetup("BCDEFG", 4), newSetup("H", 1)}
 
 // The first master is the slowest to answer, and its clock is ahead.
 const firstAhead = 8 * time.Second
 
-// play follows the story in virtual time, and returns the fleet at its end.
-func play(t *testing.T, plan func(from, to Setup) []Setup, wait time.Duration) (f *fleet) {
+// runChanges follows the story in virtual time, and returns the fleet at its end.
+func runChanges(t *testing.T, plan func(from, to Setup) []Setup, wait time.Duration) (f *fleet) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		masters := []*fake.Master{fake.New(0, &mu, func() time.Time { return time.Now().Add(firstAhead) })}
@@ -53,9 +53,9 @@ func play(t *testing.T, plan func(from, to Setup) []Setup, wait time.Duration) (
 			testenv.NoError(t, err)
 			return client
 		}}
-		f.deploy(story[0])
-		for i, to := range story[1:] {
-			for _, step := range plan(story[i], to) {
+		f.deploy(setups[0])
+		for i, to := range setups[1:] {
+			for _, step := range plan(setups[i], to) {
 				f.deploy(step)
 				time.Sleep(wait)
 			}
@@ -66,21 +66,21 @@ func play(t *testing.T, plan func(from, to Setup) []Setup, wait time.Duration) (
 	return f
 }
 
-var storyWait = Times{Lease: fleetTTL, MinHold: minHold, Fastest: firstAhead}.Wait()
+var stepWait = Times{Lease: fleetTTL, MinHold: minHold, Fastest: firstAhead}.Wait()
 
 func TestPlannedStepsKeepAllLocksUnderLoad(t *testing.T) {
-	f := play(t, Plan, storyWait)
-	if len(f.breaks) > 0 || len(f.starved()) > 0 {
-		t.Errorf("breaks: %q; starved: %q", f.breaks, f.starved())
+	f := runChanges(t, Plan, stepWait)
+	if len(f.violations) > 0 || len(f.starved()) > 0 {
+		t.Errorf("breaks: %q; starved: %q", f.violations, f.starved())
 	}
 	t.Logf("grants: %v", f.grants)
 }
 
 func TestFewerStepsOrWaitsBreakLocksUnderLoad(t *testing.T) {
 	direct := func(_, to Setup) []Setup { return []Setup{to} }
-	for want, f := range map[string]*fleet{"two holders of plain": play(t, direct, 0), "a token out of order for idle": play(t, Plan, 0)} {
-		if !slices.ContainsFunc(f.breaks, func(text string) bool { return strings.HasPrefix(text, want) }) {
-			t.Errorf("want %s, got %q", want, f.breaks)
+	for want, f := range map[string]*fleet{"two holders of plain": runChanges(t, direct, 0), "a token out of order for idle": runChanges(t, Plan, 0)} {
+		if !slices.ContainsFunc(f.violations, func(text string) bool { return strings.HasPrefix(text, want) }) {
+			t.Errorf("want %s, got %q", want, f.violations)
 		}
 	}
 }

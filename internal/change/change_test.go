@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func setup(letters string, quorum int) Setup { return Setup{strings.Split(letters, ""), quorum} }
+func newSetup(letters string, quorum int) Setup { return Setup{strings.Split(letters, ""), quorum} }
 
 // quorums returns each smallest quorum, with a bit for each master.
 func quorums(s Setup) (all []uint) {
@@ -43,7 +43,7 @@ func eachPair(visit func(from, to Setup)) {
 			for shared := range min(n, m) + 1 {
 				for q := n/2 + 1; q <= n; q++ {
 					for r := m/2 + 1; r <= m; r++ {
-						visit(setup(letters[:n], q), setup(letters[n-shared:n-shared+m], r))
+						visit(newSetup(letters[:n], q), newSetup(letters[n-shared:n-shared+m], r))
 					}
 				}
 			}
@@ -51,7 +51,7 @@ func eachPair(visit func(from, to Setup)) {
 	}
 }
 
-func TestPlanKeepsAllQuorumsTogetherForEachPairOfLists(t *testing.T) {
+func TestPlanKeepsQuorumsOverlappingForEachPairOfSetups(t *testing.T) {
 	pairs := 0
 	eachPair(func(from, to Setup) {
 		pairs++

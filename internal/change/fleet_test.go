@@ -25,10 +25,10 @@ type fleet struct {
 	stops   [fleetSize]func()
 	deploys int
 
-	mu     sync.Mutex
-	last   map[string][]grant // by key: the last grant, and those that were valid at its time
-	grants map[string]int     // by name
-	breaks []string
+	mu         sync.Mutex
+	last       map[string][]grant // by key: the last grant, and those that were valid at its time
+	grants     map[string]int     // by name
+	violations []string
 }
 
 type grant struct {
@@ -120,9 +120,9 @@ func (f *fleet) observe(g grant) {
 		switch {
 		case g.reads && last.reads && g.Token() == last.Token():
 		case last.Err() == nil || time.Now().Before(last.keptUntil):
-			f.breaks = append(f.breaks, "two holders of "+key)
+			f.violations = append(f.violations, "two holders of "+key)
 		case g.Token() <= last.Token():
-			f.breaks = append(f.breaks, "a token out of order for "+key)
+			f.violations = append(f.violations, "a token out of order for "+key)
 		}
 	}
 	f.last[key] = append(slices.DeleteFunc(f.last[key], func(last grant) bool { return last.Err() != nil }), g)

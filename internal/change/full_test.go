@@ -45,10 +45,10 @@ func TestFullStepsOfDoctorKeepAllLocksOnRealServers(t *testing.T) {
 		})
 		return client
 	}}
-	f.deploy(Setup{urls(story[0]), story[0].Quorum})
-	for i, to := range story[1:] {
+	f.deploy(Setup{urls(setups[0]), setups[0].Quorum})
+	for i, to := range setups[1:] {
 		out, _ := exec.Command(command, "doctor", "--ttl", fleetTTL.String(), "--min-hold", minHold.String(),
-			"--masters", strings.Join(urls(story[i]), ","), "--to", strings.Join(urls(to), ",")).CombinedOutput()
+			"--masters", strings.Join(urls(setups[i]), ","), "--to", strings.Join(urls(to), ",")).CombinedOutput()
 		t.Logf("%s", out)
 		steps := printedStep.FindAllStringSubmatch(string(out), -1)
 		if len(steps) == 0 {
@@ -62,8 +62,8 @@ func TestFullStepsOfDoctorKeepAllLocksOnRealServers(t *testing.T) {
 		}
 	}
 	f.stop()
-	if len(f.breaks) > 0 || len(f.starved()) > 0 {
-		t.Errorf("breaks: %q; starved: %q", f.breaks, f.starved())
+	if len(f.violations) > 0 || len(f.starved()) > 0 {
+		t.Errorf("breaks: %q; starved: %q", f.violations, f.starved())
 	}
 	t.Logf("grants: %v", f.grants)
 }

@@ -82,7 +82,7 @@ func TestFirstReachesAnyAddressThatAnswersInTime(t *testing.T) {
 	}
 }
 
-func TestApplyKeepsTheOtherNoteOfTheOptions(t *testing.T) {
+func TestApplyKeepsTheEmptyHostNote(t *testing.T) {
 	o := new(redis.Options)
 	dial.NoteEmptyHost(o)
 	before := dial.HasDialer(o)

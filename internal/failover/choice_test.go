@@ -20,14 +20,14 @@ import (
 
 // idleWatch returns a watch that asks none of its n Sentinels, so that the test can give their answers.
 func idleWatch(n int) *watch {
-	g := patientGroup()
+	g := newGroup()
 	w := startWatch(g)
 	g.Sentinels, w.answers = make([]string, n), make([]answer, n)
 	return w
 }
 
-// noteAll records one character for each Sentinel: a letter is a master, "-" is an error, and "." is no new answer.
-func noteAll(w *watch, answers string) {
+// recordAnswers records one character for each Sentinel: a letter is a master, "-" is an error, and "." is no new answer.
+func recordAnswers(w *watch, answers string) {
 	for i, c := range answers {
 		switch c {
 		case '.':
@@ -60,7 +60,7 @@ func TestWatchFollowsTheMasterThatMostSentinelsNameNow(t *testing.T) {
 			var last string
 			var lastTerm context.Context
 			for i, round := range rounds {
-				noteAll(w, round)
+				recordAnswers(w, round)
 				want := test.masters[i : i+1]
 				if i > 0 && (lastTerm.Err() != nil) != (want != last) { // even if no client dials
 					t.Errorf("after %s, the term of %s has the error %v", round, last, lastTerm.Err())
@@ -99,8 +99,8 @@ func TestFirstChoiceWaitsBrieflyForAMajority(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), limit)
 				defer cancel()
 				w, began := idleWatch(len(test.first)), time.Now()
-				noteAll(w, test.first)
-				defer time.AfterFunc(test.delay, func() { noteAll(w, test.second) }).Stop()
+				recordAnswers(w, test.first)
+				defer time.AfterFunc(test.delay, func() { recordAnswers(w, test.second) }).Stop()
 				for range 2 { // the second call does not wait again
 					addr, _, err := w.master(ctx)
 					if addr != test.want || (err != nil) != (addr == "") || time.Since(began) != test.after {
@@ -114,14 +114,14 @@ func TestFirstChoiceWaitsBrieflyForAMajority(t *testing.T) {
 
 // The timeout also says how long a Sentinel that hangs keeps its vote.
 func TestGroupHasTheTimeoutOfItsDialerOrTheDefault(t *testing.T) {
-	if set, unset := patientGroup().timeout(), new(Group).timeout(); set != time.Hour || unset != dial.DefaultTimeout {
+	if set, unset := newGroup().timeout(), new(Group).timeout(); set != time.Hour || unset != dial.DefaultTimeout {
 		t.Errorf("got %v and %v", set, unset)
 	}
 }
 
 func TestFirstChoiceDoesNotPreferTheFastestSentinel(t *testing.T) {
 	w := idleWatch(3)
-	noteAll(w, "..a")
+	recordAnswers(w, "..a")
 	if w.chosen != "" {
 		t.Errorf("the watch has chosen %s before any client has asked", w.chosen)
 	}
@@ -139,10 +139,10 @@ func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
 		}
 		p.WriteRaw(reply.Load().(string))
 	}))
-	g := patientGroup(srv.Addr().String())
+	g := newGroup(srv.Addr().String())
 	s := &sentinel{group: g, addr: g.Sentinels[0]}
 	defer s.disconnect()
-	wantVote := func(port string) {
+	requireVote := func(port string) {
 		t.Helper()
 		reply.Store("*2\r\n+::1\r\n+" + port + "\r\n")
 		if got := s.ask(testenv.Bounded(t)); got.err != nil || got.addr != "[::1]:"+port {
@@ -150,8 +150,8 @@ func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
 		}
 	}
 	for _, wrong := range []string{"*-1\r\n", "*0\r\n", "*1\r\n+a\r\n", "*3\r\n+a\r\n+1\r\n+2\r\n", "-ERR busy\r\n", "-ERR unknown command\r\n", "-NOAUTH\r\n", ""} {
-		wantVote("1")
-		wantVote("2")
+		requireVote("1")
+		requireVote("2")
 		reply.Store(wrong)
 		if wrong == "" { // the Sentinel hangs
 			g.Dialer.Timeout = time.Millisecond
@@ -161,18 +161,18 @@ func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
 		}
 		g.Dialer.Timeout = time.Hour
 	}
-	wantVote("3")
+	requireVote("3")
 }
 
 func TestEachOpenConnectionKeepsFollowingTheSentinels(t *testing.T) {
-	former, promoted := silent(t), silent(t)
-	addr, names := fakeSentinel(t, former)
-	g := patientGroup(addr)
+	former, promoted := startSilentServer(t), startSilentServer(t)
+	addr, setMaster := startSentinel(t, former)
+	g := newGroup(addr)
 	first, closed, last := mustReach(t, g, former), mustReach(t, g, former), mustReach(t, g, former)
 	for range 3 {
 		closed.Close()
 	}
-	names(promoted)
+	setMaster(promoted)
 	deadline, _ := testenv.Bounded(t).Deadline()
 	for _, conn := range []net.Conn{first, last} {
 		conn.SetReadDeadline(deadline)

@@ -22,8 +22,8 @@ import (
 
 var must = testenv.NoError
 
-// fakeSentinel starts a server that names a master, and returns a function that changes that master.
-func fakeSentinel(t *testing.T, master string) (addr string, name func(master string)) {
+// startSentinel starts a server that names a master, and returns a function that changes that master.
+func startSentinel(t *testing.T, master string) (addr string, name func(master string)) {
 	s, err := server.NewServer("127.0.0.1:0")
 	must(t, err)
 	t.Cleanup(s.Close)
@@ -35,12 +35,12 @@ func fakeSentinel(t *testing.T, master string) (addr string, name func(master st
 	return s.Addr().String(), func(master string) { named.Store(master) }
 }
 
-// silent starts a server that accepts connections and never answers.
-func silent(t *testing.T) string {
+// startSilentServer starts a server that accepts connections and never answers.
+func startSilentServer(t *testing.T) string {
 	return testnet.Serve(t, func(conn net.Conn) { io.Copy(io.Discard, conn) })
 }
 
-func patientGroup(sentinels ...string) *Group {
+func newGroup(sentinels ...string) *Group {
 	g := &Group{MasterName: "main", Sentinels: sentinels}
 	g.Dialer.Timeout = time.Hour
 	return g
@@ -57,11 +57,11 @@ func mustReach(t *testing.T, g *Group, master string) net.Conn {
 	return conn
 }
 
-func TestDialPassesDeadAndHangingSentinelsAndLeavesNothingBehind(t *testing.T) {
+func TestDialSkipsDeadAndHangingSentinelsAndLeavesNothingBehind(t *testing.T) {
 	testenv.LeavesNoGoroutine(t)
-	master := silent(t)
-	working, _ := fakeSentinel(t, master)
-	g := patientGroup(silent(t), testnet.UnusedAddr(t), working)
+	master := startSilentServer(t)
+	working, _ := startSentinel(t, master)
+	g := newGroup(startSilentServer(t), testnet.UnusedAddr(t), working)
 	must(t, mustReach(t, g, master).Close())
 	if g.watch != nil {
 		t.Error("the group still asks its Sentinels")
@@ -69,7 +69,7 @@ func TestDialPassesDeadAndHangingSentinelsAndLeavesNothingBehind(t *testing.T) {
 }
 
 func TestDialNamesEachSentinelThatFails(t *testing.T) {
-	g := patientGroup(silent(t), testnet.UnusedAddr(t))
+	g := newGroup(startSilentServer(t), testnet.UnusedAddr(t))
 	g.Dialer.Timeout = 100 * time.Millisecond
 	_, err := g.Dial(testenv.Bounded(t), "tcp", "")
 	testenv.ErrorContains(t, err, g.Sentinels[0]+": no answer")
@@ -80,16 +80,16 @@ func TestDialNamesEachSentinelThatFails(t *testing.T) {
 }
 
 func TestConnectionEndsWhenMostSentinelsNameAnotherMaster(t *testing.T) {
-	former, promoted := silent(t), silent(t)
-	stale, _ := fakeSentinel(t, former)
-	second, secondNames := fakeSentinel(t, former)
-	third, thirdNames := fakeSentinel(t, former)
-	g := patientGroup(stale, second, third)
+	former, promoted := startSilentServer(t), startSilentServer(t)
+	stale, _ := startSentinel(t, former)
+	second, setSecond := startSentinel(t, former)
+	third, setThird := startSentinel(t, former)
+	g := newGroup(stale, second, third)
 	g.use() // keeps the watch between the connections
 	defer g.release()
 	conn := mustReach(t, g, former)
-	secondNames(promoted)
-	thirdNames(promoted)
+	setSecond(promoted)
+	setThird(promoted)
 	deadline, _ := testenv.Bounded(t).Deadline()
 	conn.SetReadDeadline(deadline)
 	_, err := conn.Read(make([]byte, 1))
@@ -110,7 +110,7 @@ func TestConnectAcceptsOnlyCertificatesForTheServerOrASentinel(t *testing.T) {
 		addr, sentinel string // connect does not dial the Sentinel
 		accepted       bool
 	}{{l.Addr().String(), byName, true}, {byName, l.Addr().String(), true}, {byName, byName, false}} {
-		g := patientGroup(test.sentinel)
+		g := newGroup(test.sentinel)
 		g.Dialer.TLS = func() *tls.Config { return &tls.Config{RootCAs: roots} }
 		conn, err := g.connect(testenv.Bounded(t), test.addr, func(tcp *net.TCPConn) net.Conn { return tcp })
 		if (err == nil) != test.accepted {
@@ -135,7 +135,7 @@ func TestGroupOfReadsEmptyHosts(t *testing.T) {
 }
 
 func TestApplyMarksTheOptionsOfAGroup(t *testing.T) {
-	g, o := patientGroup("127.0.0.1:1"), new(redis.Options)
+	g, o := newGroup("127.0.0.1:1"), new(redis.Options)
 	g.Apply(o)
 	client := redis.NewClient(o)
 	defer client.Close()
@@ -145,7 +145,7 @@ func TestApplyMarksTheOptionsOfAGroup(t *testing.T) {
 }
 
 func TestGroupBehindLooksThroughAWrapperOfTheDialer(t *testing.T) {
-	g, o := patientGroup("127.0.0.1:1"), new(redis.Options)
+	g, o := newGroup("127.0.0.1:1"), new(redis.Options)
 	g.Apply(o)
 	o.Dialer = func(_ context.Context, _, addr string) (net.Conn, error) {
 		_, err := g.Dial(context.Background(), "tcp", addr)
@@ -157,7 +157,7 @@ func TestGroupBehindLooksThroughAWrapperOfTheDialer(t *testing.T) {
 }
 
 func TestGroupBehindStopsAWrapperThatRetries(t *testing.T) {
-	g, o := patientGroup("127.0.0.1:1"), new(redis.Options)
+	g, o := newGroup("127.0.0.1:1"), new(redis.Options)
 	g.Apply(o)
 	dials := 0
 	o.Dialer = func(ctx context.Context, network, addr string) (conn net.Conn, err error) {
@@ -173,7 +173,7 @@ func TestGroupBehindStopsAWrapperThatRetries(t *testing.T) {
 
 func TestGroupBehindClosesTheConnectionOfAnotherDialer(t *testing.T) {
 	o := new(redis.Options)
-	patientGroup("127.0.0.1:1").Apply(o)
+	newGroup("127.0.0.1:1").Apply(o)
 	conn, _ := net.Pipe()
 	o.Dialer = func(context.Context, string, string) (net.Conn, error) { return conn, nil }
 	if g := GroupBehind(t.Context(), o); g != nil {

@@ -36,7 +36,7 @@ func TestReadCountsOnlyReplicasThatCouldTakeOver(t *testing.T) {
 
 func TestSurveyEndsAlthoughASentinelHangs(t *testing.T) {
 	testenv.LeavesNoGoroutine(t)
-	g := patientGroup(silent(t))
+	g := newGroup(startSilentServer(t))
 	g.Dialer.Timeout = 50 * time.Millisecond
 	if master, views := g.Survey(t.Context()); master != "" || len(views) != 1 || views[0].Err != errNoAnswer {
 		t.Errorf("got %q, %+v", master, views)
@@ -48,7 +48,7 @@ func TestSurveyEndsAlthoughASentinelHangs(t *testing.T) {
 
 func TestDialNamesAMasterThatItCannotReach(t *testing.T) {
 	master := testnet.UnusedAddr(t)
-	addr, _ := fakeSentinel(t, master)
-	_, err := patientGroup(addr).Dial(testenv.Bounded(t), "tcp", "")
+	addr, _ := startSentinel(t, master)
+	_, err := newGroup(addr).Dial(testenv.Bounded(t), "tcp", "")
 	testenv.ErrorContains(t, err, "the Sentinels report the master at "+master)
 }

@@ -21,7 +21,7 @@ func (m *pagedMaster) ScanType(_ context.Context, cursor uint64, _ string, _ int
 	return m.replies[len(m.cursors)-1]
 }
 
-func TestScanGoesOnAfterAnEmptyPageAndAnError(t *testing.T) {
+func TestScanContinuesAfterAnEmptyPageAndAnError(t *testing.T) {
 	failure := errors.New("no answer")
 	master := &pagedMaster{replies: []*redis.ScanCmd{
 		redis.NewScanCmdResult([]string{"a"}, 7, nil),

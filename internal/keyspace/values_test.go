@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-func TestOwnerOfAndStartsAsLockReadEachKindOfValue(t *testing.T) {
+func TestOwnerOfAndLooksLikeLockReadEachKindOfValue(t *testing.T) {
 	random := strings.Repeat("3f", 20)
 	for _, c := range []struct {
 		value, owner string

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestCutQuorumTakesEveryFormOfAMaster(t *testing.T) {
+func TestCutQuorumAcceptsTheSameFormsAsAMasterList(t *testing.T) {
 	for _, text := range []string{
 		"quorum=2\na:1", "quorum=2    # step 1\r\na:1", "quorum=2 // step 1\na:1", "\"quorum=2\"\na:1", "“quorum=2”,\na:1", "- quorum=2\n- a:1",
 		"quorum = 2\na:1", "quorum: 2\na:1", "\ufeffQuorum=\u00a02\u200b\na:1", "REDLOCK_QUORUM=2\nREDLOCK_MASTERS=a:1", "a:1\nexport REDLOCK_QUORUM=\"2\"",
@@ -33,7 +33,7 @@ func TestCutQuorumKeepsHostsAndPasswords(t *testing.T) {
 	}
 }
 
-func TestWrongQuorumIsNeverAdvisedToBecomeAComment(t *testing.T) {
+func TestErrorForAnInvalidQuorumNeverSuggestsAComment(t *testing.T) {
 	for _, line := range []string{"quorum=", "quorum", "quorum=0", "quorum=-1", "quorum=five", "quorum=2.5", "quorum=2#a", "quorum=2,quorum=3", "qourum=2"} {
 		rest, _, err := CutQuorum("a:1\n" + line)
 		if err == nil {

@@ -21,7 +21,7 @@ func TestPreferProcessesUnlessAnImageIsNamed(t *testing.T) {
 	}
 }
 
-func TestAgreeNeedsAYes(t *testing.T) {
+func TestConfirmNeedsAYes(t *testing.T) {
 	for answer, want := range map[string]bool{"y\n": true, "Yes\n": true, "n\n": false, "\n": false, "": false, "maybe\n": false} {
 		var said bytes.Buffer
 		err := confirm(t.Context(), &said, strings.NewReader(answer), "Keys will be written.")

@@ -15,13 +15,13 @@ import (
 // recorder is a test that notes what is said to it.
 type recorder struct {
 	testing.TB
-	said            string
+	output          string
 	failed, skipped bool
 }
 
 func (r *recorder) Helper() {}
 
-func (r *recorder) Logf(format string, args ...any) { r.said += fmt.Sprintf(format, args...) }
+func (r *recorder) Logf(format string, args ...any) { r.output += fmt.Sprintf(format, args...) }
 
 func (r *recorder) Fatalf(format string, args ...any) {
 	r.Logf(format, args...)
@@ -35,23 +35,23 @@ func (r *recorder) Skipf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// watch runs ask as a test of its own would.
-func watch(t *testing.T, ask func(testing.TB) string) (path string, r *recorder) {
+// record runs ask as a test of its own would.
+func record(t *testing.T, find func(testing.TB) string) (path string, r *recorder) {
 	r = &recorder{TB: t}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		path = ask(r)
+		path = find(r)
 	}()
 	<-done
 	return path, r
 }
 
-var asks = map[string]func(testing.TB) string{"redis-server": RedisServer, "chromium": Browser}
+var finders = map[string]func(testing.TB) string{"redis-server": RedisServer, "chromium": Browser}
 
 func init() {
 	if runtime.GOOS == "linux" {
-		asks["gcc"] = Compiler
+		finders["gcc"] = Compiler
 	}
 }
 
@@ -68,78 +68,78 @@ func withPrograms(t *testing.T, scripts map[string]string) (bin string) {
 	return bin
 }
 
-// working is a script that passes each trial.
-const working = "echo Valkey version=8.1.1; echo Ready to accept connections unix"
+// workingProgram is a script that passes each trial.
+const workingProgram = "echo Valkey version=8.1.1; echo Ready to accept connections unix"
 
-func TestWhatIsMissingSkipsOrFails(t *testing.T) {
+func TestMissingProgramSkipsUnlessRequired(t *testing.T) {
 	skips := filepath.Join(t.TempDir(), "skips")
 	t.Setenv(skipsVar, skips)
 	t.Setenv(ServerVar, "")
 	t.Setenv("PATH", t.TempDir())
 	for _, required := range []string{"", "1"} {
 		t.Setenv(RequireVar, required)
-		for name, ask := range asks {
-			_, r := watch(t, ask)
-			if r.failed != (required == "1") || r.skipped == r.failed || !strings.Contains(r.said, name) {
-				t.Errorf("%s, required %q: skipped %v, failed %v, said %q", name, required, r.skipped, r.failed, r.said)
+		for name, find := range finders {
+			_, r := record(t, find)
+			if r.failed != (required == "1") || r.skipped == r.failed || !strings.Contains(r.output, name) {
+				t.Errorf("%s, required %q: skipped %v, failed %v, said %q", name, required, r.skipped, r.failed, r.output)
 			}
 		}
 	}
-	if reasons, err := os.ReadFile(skips); strings.Count(string(reasons), "\n") != len(asks) {
+	if reasons, err := os.ReadFile(skips); strings.Count(string(reasons), "\n") != len(finders) {
 		t.Errorf("the file of skips has %q: %v", reasons, err)
 	}
 }
 
-func TestWhatIsThereIsFound(t *testing.T) {
-	for name, ask := range asks {
-		want := filepath.Join(withPrograms(t, map[string]string{name: working}), name)
-		if path, r := watch(t, ask); path != want || r.said != "" {
-			t.Errorf("%s: %q, said %q", name, path, r.said)
+func TestWorkingProgramIsFound(t *testing.T) {
+	for name, find := range finders {
+		want := filepath.Join(withPrograms(t, map[string]string{name: workingProgram}), name)
+		if path, r := record(t, find); path != want || r.output != "" {
+			t.Errorf("%s: %q, said %q", name, path, r.output)
 		}
 	}
 }
 
-func TestWhatDoesNotWorkSkips(t *testing.T) {
-	for name, ask := range asks {
+func TestBrokenProgramSkips(t *testing.T) {
+	for name, find := range finders {
 		withPrograms(t, map[string]string{name: "echo a library is missing; exit 1"})
-		if _, r := watch(t, ask); !r.skipped || !strings.Contains(r.said, "a library is missing") {
-			t.Errorf("%s: skipped %v, said %q", name, r.skipped, r.said)
+		if _, r := record(t, find); !r.skipped || !strings.Contains(r.output, "a library is missing") {
+			t.Errorf("%s: skipped %v, said %q", name, r.skipped, r.output)
 		}
 	}
 }
 
 func TestRedisServerSkipsAnOldServer(t *testing.T) {
 	withPrograms(t, map[string]string{"redis-server": "echo Redis version=6.0.16; echo Ready to accept connections"})
-	if _, r := watch(t, RedisServer); !r.skipped || !strings.Contains(r.said, "older than 6.2") {
-		t.Errorf("skipped %v, said %q", r.skipped, r.said)
+	if _, r := record(t, RedisServer); !r.skipped || !strings.Contains(r.output, "older than 6.2") {
+		t.Errorf("skipped %v, said %q", r.skipped, r.output)
 	}
 }
 
 func TestRedisServerAcceptsValkey(t *testing.T) {
-	bin := withPrograms(t, map[string]string{"valkey-server": working})
-	if path, r := watch(t, RedisServer); path != filepath.Join(bin, "valkey-server") {
-		t.Errorf("%q, said %q", path, r.said)
+	bin := withPrograms(t, map[string]string{"valkey-server": workingProgram})
+	if path, r := record(t, RedisServer); path != filepath.Join(bin, "valkey-server") {
+		t.Errorf("%q, said %q", path, r.output)
 	}
 }
 
 func TestRedisServerFailsIfTheNamedProgramIsMissing(t *testing.T) {
 	t.Setenv(RequireVar, "")
 	t.Setenv(ServerVar, "no-such-server")
-	if _, r := watch(t, RedisServer); !r.failed || !strings.Contains(r.said, "no-such-server") {
-		t.Errorf("failed %v, said %q", r.failed, r.said)
+	if _, r := record(t, RedisServer); !r.failed || !strings.Contains(r.output, "no-such-server") {
+		t.Errorf("failed %v, said %q", r.failed, r.output)
 	}
 }
 
 func TestMissingKeepsTheResultOutOfTheCache(t *testing.T) {
 	for range 2 {
-		out, err := exec.Command("go", "test", "-vet=off", "-run", "TestWhatIsMissingSkipsOrFails", ".").CombinedOutput()
+		out, err := exec.Command("go", "test", "-vet=off", "-run", "TestMissingProgramSkipsUnlessRequired", ".").CombinedOutput()
 		if err != nil || strings.Contains(string(out), "(cached)") {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
 }
 
-func TestBoundedSaysWhereATestHasWaited(t *testing.T) {
+func TestBoundedReportsWhereATestWasBlocked(t *testing.T) {
 	const hangVar = "QUORUMLOCK_HANG"
 	if os.Getenv(hangVar) != "" {
 		// Only virtual time guarantees that the stacks are taken before a short wait ends.

@@ -25,7 +25,7 @@ func (p project) write(t *testing.T) string {
 
 func compare(t *testing.T, before, after project) (string, error) {
 	library := source{Dir: project{"lib": "type Seq[T any] func(T)"}.write(t) + "/lib", GoFiles: []string{"source.go"}}
-	found, err := breaks(before.write(t), after.write(t), map[string]source{"lib": library})
+	found, err := findBreaks(before.write(t), after.write(t), map[string]source{"lib": library})
 	return strings.Join(found, "\n"), err
 }
 

@@ -18,9 +18,9 @@ const exportMark = "Exported:"
 // noise matches what a message of apidiff repeats: the mark, and the package of a method.
 var noise = regexp.MustCompile(exportMark + "|" + regexp.QuoteMeta(importPrefix) + `[\w/]+\.`)
 
-// breaks returns each change from the project in one folder to that in another that can keep a
+// findBreaks returns each change from the project in one folder to that in another that can keep a
 // program from compiling, or that gives a constant another value.
-func breaks(oldRoot, newRoot string, dependencies map[string]source) ([]string, error) {
+func findBreaks(oldRoot, newRoot string, dependencies map[string]source) ([]string, error) {
 	var before *loader
 	var beforeErr error
 	var loading sync.WaitGroup

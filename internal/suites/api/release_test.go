@@ -35,7 +35,7 @@ func TestPackagesKeepTheAPIOfTheLastRelease(t *testing.T) {
 	dependencies, err := listDependencies(modules...)
 	must(t, err)
 
-	found, err := breaks(source, root, dependencies)
+	found, err := findBreaks(source, root, dependencies)
 	must(t, err)
 	if len(found) > 0 {
 		t.Errorf("these changes break programs that use release %s:\n%s", release, strings.Join(found, "\n"))

@@ -18,7 +18,7 @@ func TestPackagesThatAdaptersImportStillExist(t *testing.T) {
 		found, err := search.Output()
 		must(t, err)
 		for _, match := range imports.FindAllStringSubmatch(string(found), -1) {
-			glob(t, filepath.Join(root, match[1], "*.go"))
+			mustGlob(t, filepath.Join(root, match[1], "*.go"))
 		}
 	})
 }

@@ -28,22 +28,22 @@ type version struct {
 func buildVersion(t *testing.T, name, module string) version {
 	v := version{name: name, hasStrict: name != "0.2", hasKinds: name != "0.1" && name != "0.2"}
 	v.hasOperator = v.hasKinds && name != "0.3"
-	sources := glob(t, "testdata/client.go")
+	sources := mustGlob(t, "testdata/client.go")
 	if v.hasStrict {
-		sources = append(sources, glob(t, "testdata/strict.go")...)
+		sources = append(sources, mustGlob(t, "testdata/strict.go")...)
 	}
 	if v.hasKinds {
-		sources = append(sources, glob(t, "testdata/kinds.go")...)
+		sources = append(sources, mustGlob(t, "testdata/kinds.go")...)
 	}
 	if v.hasOperator {
-		sources = append(sources, glob(t, "testdata/operator.go")...)
+		sources = append(sources, mustGlob(t, "testdata/operator.go")...)
 	}
 	v.program = build(t, module, sources...) + "/client"
 	return v
 }
 
 func commitOf(t *testing.T, folder string) string {
-	commit := lines(t, folder+"/commit")[0]
+	commit := readLines(t, folder+"/commit")[0]
 	if err := exec.Command("git", "cat-file", "-e", commit).Run(); err != nil {
 		testenv.Missing(t, fmt.Sprintf("the test needs git and a history with commit %s: %v", commit, err))
 	}
@@ -54,9 +54,9 @@ func commitOf(t *testing.T, folder string) string {
 func buildReleases(t *testing.T) (all []version) {
 	for _, folder := range releases(t) {
 		commit, module := commitOf(t, folder), t.TempDir()
-		run(t, root, "git", "archive", "-o", module+"/source.tar", commit)
-		run(t, module, "tar", "-xf", "source.tar")
-		run(t, root, "cp", "go.mod", "go.sum", module)
+		mustRun(t, root, "git", "archive", "-o", module+"/source.tar", commit)
+		mustRun(t, module, "tar", "-xf", "source.tar")
+		mustRun(t, root, "cp", "go.mod", "go.sum", module)
 		all = append(all, buildVersion(t, filepath.Base(folder), module))
 	}
 	return all
@@ -99,7 +99,7 @@ func (c *client) do(command string) (int64, error) {
 	return token, nil
 }
 
-func (c *client) must(t *testing.T, command string) int64 {
+func (c *client) mustDo(t *testing.T, command string) int64 {
 	t.Helper()
 	token, err := c.do(command)
 	if err != nil {

@@ -17,16 +17,16 @@ func shareFile(t *testing.T, first, second version) {
 	t.Setenv("GUARDED_FILE", path)
 	earlier, later := first.start(t), second.start(t)
 	for _, command := range []string{"acquire", "write", "begin writing", "release"} {
-		earlier.must(t, command)
+		earlier.mustDo(t, command)
 	}
-	later.must(t, "acquire")
-	later.must(t, "read")
+	later.mustDo(t, "acquire")
+	later.mustDo(t, "read")
 	for _, command := range []string{"end writing", "write", "read"} {
 		_, err := earlier.do(command)
 		testenv.ErrorContains(t, err, "stale")
 	}
-	if got := lines(t, path)[0]; got != "whole" {
+	if got := readLines(t, path)[0]; got != "whole" {
 		t.Errorf("the file has %q", got)
 	}
-	later.must(t, "write")
+	later.mustDo(t, "write")
 }

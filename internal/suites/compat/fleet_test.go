@@ -60,7 +60,7 @@ func TestMixedFleet(t *testing.T) {
 func releaseWakes(t *testing.T, from, to version) {
 	all := startMasters(t, masters.NoPersistence)
 	holder, waiter := from.start(t), to.start(t, "-retry=1h")
-	first := holder.must(t, "acquire")
+	first := holder.mustDo(t, "acquire")
 	var second atomic.Int64
 	go func() {
 		token, _ := waiter.do("acquire")
@@ -71,7 +71,7 @@ func releaseWakes(t *testing.T, from, to version) {
 	}
 	// A waiter tries again after it has subscribed, and nothing shows that it has gone to sleep. If this is too short, the test still passes.
 	time.Sleep(200 * time.Millisecond)
-	holder.must(t, "release")
+	holder.mustDo(t, "release")
 	testenv.Eventually(t, "the waiter gets a larger token", func() bool { return second.Load() > first })
 }
 
@@ -81,7 +81,7 @@ func findsOtherList(t *testing.T, old version) {
 	ctx, urls := testenv.Bounded(t), strings.Split(os.Getenv("REDLOCK_NODES"), ",")
 	t.Setenv("REDLOCK_NODES", urls[0])
 	holder := old.start(t)
-	holder.must(t, "acquire")
+	holder.mustDo(t, "acquire")
 	var reported atomic.Bool
 	locks, err := redlock.Connect(ctx, urls, redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute),
 		redlock.WithTrace(&redlock.Trace{OtherList: func(string, error) { reported.Store(true) }}))
@@ -90,7 +90,7 @@ func findsOtherList(t *testing.T, old version) {
 	_, err = locks.Acquire(ctx, "job")
 	must(t, err)
 	testenv.Eventually(t, "the second holder reports the first", func() bool {
-		holder.must(t, "extend")
+		holder.mustDo(t, "extend")
 		return reported.Load()
 	})
 }
@@ -108,7 +108,7 @@ func waitsForReaders(t *testing.T, old version) {
 	_, err = writer.do("try")
 	testenv.ErrorContains(t, err, "held")
 	must(t, l.Release(ctx))
-	if token := writer.must(t, "acquire"); token <= l.Token() {
+	if token := writer.mustDo(t, "acquire"); token <= l.Token() {
 		t.Errorf("the writer has token %d after %d", token, l.Token())
 	}
 	_, err = readers.TryAcquire(ctx, l.Name())
@@ -117,14 +117,14 @@ func waitsForReaders(t *testing.T, old version) {
 
 func upgradeStrictMode(t *testing.T, old, today version) {
 	all := startMasters(t, masters.AOFAlways)
-	old.start(t, "-strict").must(t, "initialize")
+	old.start(t, "-strict").mustDo(t, "initialize")
 	for _, m := range all { // a floor ahead of the clocks, so that only the counters can keep tokens in order
 		masterstest.Do(t, m.Client(), "EVAL", `return redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]):match('^%x+ ') .. ARGV[1])`,
 			1, "quorumlock:marker", time.Now().Add(time.Hour).UnixMicro())
 	}
 	upgradeUnderFaults(t, all, []version{old}, today, "-strict")
 
-	old.start(t, "-strict").must(t, "acquire")
+	old.start(t, "-strict").mustDo(t, "acquire")
 	for _, m := range all[:3] {
 		masterstest.Do(t, m.Client(), "FLUSHALL")
 	}

@@ -27,7 +27,7 @@ func releases(t *testing.T) []string {
 	for _, source := range []string{"Makefile", "chaos", "clock", "cmd", "internal", "quorum", "redlock"} {
 		must(t, filepath.WalkDir(filepath.Join(root, source), func(_ string, _ fs.DirEntry, err error) error { return err }))
 	}
-	return glob(t, "testdata/[0-9]*")
+	return mustGlob(t, "testdata/[0-9]*")
 }
 
 func onEachRelease(t *testing.T, test func(t *testing.T, folder string)) {
@@ -36,8 +36,8 @@ func onEachRelease(t *testing.T, test func(t *testing.T, folder string)) {
 	}
 }
 
-// glob returns at least one absolute path.
-func glob(t *testing.T, pattern string) []string {
+// mustGlob returns at least one absolute path.
+func mustGlob(t *testing.T, pattern string) []string {
 	t.Helper()
 	pattern, err := filepath.Abs(pattern)
 	must(t, err)
@@ -48,15 +48,15 @@ func glob(t *testing.T, pattern string) []string {
 	return paths
 }
 
-func lines(t *testing.T, path string) []string {
+func readLines(t *testing.T, path string) []string {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	must(t, err)
 	return strings.Split(strings.TrimSpace(string(data)), "\n")
 }
 
-// run runs a command that must succeed.
-func run(t *testing.T, dir string, command ...string) {
+// mustRun runs a command that must succeed.
+func mustRun(t *testing.T, dir string, command ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(testenv.Bounded(t), command[0], command[1:]...)
 	cmd.Dir = dir
@@ -70,7 +70,7 @@ func build(t *testing.T, dir string, sources ...string) string {
 	t.Helper()
 	testenv.Modules(t, dir, sources...)
 	bin := t.TempDir()
-	run(t, dir, append([]string{"go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", bin}, sources...)...)
+	mustRun(t, dir, append([]string{"go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", bin}, sources...)...)
 	return bin
 }
 

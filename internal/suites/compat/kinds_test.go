@@ -16,11 +16,11 @@ func shareLock(t *testing.T, old, today version, kind string) {
 	all := startMasters(t, masters.AOFAlways)
 	both := []*client{old.start(t, kind), today.start(t, kind)}
 	for _, c := range both {
-		c.must(t, "acquire")
+		c.mustDo(t, "acquire")
 	}
 	for _, c := range both {
-		c.must(t, "extend")
-		c.must(t, "release")
+		c.mustDo(t, "extend")
+		c.mustDo(t, "release")
 	}
 
 	const ttl = "-ttl=1s"
@@ -44,7 +44,7 @@ func shareLock(t *testing.T, old, today version, kind string) {
 func takeTurns(t *testing.T, first version, waiters ...version) {
 	all := startMasters(t, masters.NoPersistence)
 	holder, granted := first.start(t), make(chan *client, len(waiters))
-	last := holder.must(t, "acquire")
+	last := holder.mustDo(t, "acquire")
 	for i, v := range waiters {
 		c := v.start(t, "-retry=1h")
 		go func() {
@@ -58,10 +58,10 @@ func takeTurns(t *testing.T, first version, waiters ...version) {
 		}
 	}
 	for range waiters {
-		holder.must(t, "release")
+		holder.mustDo(t, "release")
 		testenv.Eventually(t, "a waiter gets the lock", func() bool { return len(granted) > 0 })
 		holder = <-granted
-		token := holder.must(t, "check")
+		token := holder.mustDo(t, "check")
 		if token <= last {
 			t.Errorf("%s has token %d after %d", holder.name, token, last)
 		}
@@ -73,15 +73,15 @@ func takeTurns(t *testing.T, first version, waiters ...version) {
 func shareEntry(t *testing.T, reading, writing version) {
 	startMasters(t, masters.NoPersistence)
 	readers, writer := reading.start(t, "-shared"), writing.start(t)
-	token := readers.must(t, "acquire")
-	if second := readers.must(t, "replace"); second != token {
+	token := readers.mustDo(t, "acquire")
+	if second := readers.mustDo(t, "replace"); second != token {
 		t.Errorf("the readers have the tokens %d and %d", token, second)
 	}
 	_, err := writer.do("try")
 	testenv.ErrorContains(t, err, "held")
-	readers.must(t, "extend")
-	readers.must(t, "release")
-	if next := writer.must(t, "acquire"); next <= token {
+	readers.mustDo(t, "extend")
+	readers.mustDo(t, "release")
+	if next := writer.mustDo(t, "acquire"); next <= token {
 		t.Errorf("token %d after %d", next, token)
 	}
 }

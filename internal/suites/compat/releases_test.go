@@ -21,12 +21,12 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestProgramsRunOnTheirKeys(t *testing.T) {
+func TestProgramsOfEachReleaseRunOnItsStoredKeys(t *testing.T) {
 	onEachRelease(t, func(t *testing.T, folder string) {
 		bin := build(t, root, folder+"/program.go")
 		masterstest.Need(t, masters.Process)
 		startMastersWithKeys(t, folder)
-		run(t, copyFiles(t, folder), bin+"/program")
+		mustRun(t, copyFiles(t, folder), bin+"/program")
 	})
 }
 
@@ -37,11 +37,11 @@ func TestSQLProgramsKeepTheirTransactionsGuarded(t *testing.T) {
 		tags += ",libsqlite3" // otherwise the driver compiles its own SQLite
 	}
 	masterstest.Need(t, masters.Process)
-	for _, source := range glob(t, "testdata/*/sql.go") {
+	for _, source := range mustGlob(t, "testdata/*/sql.go") {
 		t.Run(filepath.Base(filepath.Dir(source)), func(t *testing.T) {
 			bin := build(t, filepath.Join(root, "internal/suites/sql"), tags, source)
 			startMasters(t, masters.NoPersistence)
-			run(t, bin, "./sql")
+			mustRun(t, bin, "./sql")
 		})
 	}
 }
@@ -49,13 +49,13 @@ func TestSQLProgramsKeepTheirTransactionsGuarded(t *testing.T) {
 func TestCommandsKeepTheirFlagsAndExitStatuses(t *testing.T) {
 	t.Setenv("PATH", build(t, root, "./cmd/...")+":"+os.Getenv("PATH"))
 	onEachRelease(t, func(t *testing.T, folder string) {
-		run(t, root, append([]string{"make", "-n"}, lines(t, folder+"/targets.txt")...)...)
-		for _, line := range lines(t, folder+"/flags.txt") {
-			run(t, t.TempDir(), append(strings.Fields(line), "--help")...) // the flags are parsed first
+		mustRun(t, root, append([]string{"make", "-n"}, readLines(t, folder+"/targets.txt")...)...)
+		for _, line := range readLines(t, folder+"/flags.txt") {
+			mustRun(t, t.TempDir(), append(strings.Fields(line), "--help")...) // the flags are parsed first
 		}
 		masterstest.Need(t, masters.Process)
 		startSentinel(t, startMastersWithKeys(t, folder)[0])
-		run(t, copyFiles(t, folder), "sh", "-ex", folder+"/commands.sh", folder)
+		mustRun(t, copyFiles(t, folder), "sh", "-ex", folder+"/commands.sh", folder)
 	})
 }
 
@@ -71,7 +71,7 @@ func copyFiles(t *testing.T, folder string) string {
 func startMastersWithKeys(t *testing.T, folder string) []*masters.Master {
 	all := startMasters(t, masters.NoPersistence)
 	for _, m := range all {
-		for _, line := range lines(t, folder+"/keys.txt") {
+		for _, line := range readLines(t, folder+"/keys.txt") {
 			var command []any
 			for word := range strings.FieldsSeq(line) {
 				word, err := strconv.Unquote(`"` + word + `"`)
@@ -95,7 +95,7 @@ func startSentinel(t *testing.T, master *masters.Master) {
 
 func TestLoadTranslatesTheFilesOfTheHarness(t *testing.T) {
 	onEachRelease(t, func(t *testing.T, folder string) {
-		for _, file := range glob(t, folder+"/*-stories.json") {
+		for _, file := range mustGlob(t, folder+"/*-stories.json") {
 			results, err := report.Load(strings.TrimSuffix(file, "-stories.json") + ".json")
 			must(t, err)
 			for _, c := range results.Cells {
@@ -132,7 +132,7 @@ func checkCell(t *testing.T, c report.Cell) {
 // apidiff ignores struct tags, so only a stored file shows that a field of the JSON has kept its name.
 func TestSaveKeepsTheFieldsOfStoredResults(t *testing.T) {
 	onEachRelease(t, func(t *testing.T, folder string) {
-		for _, file := range glob(t, folder+"/*-stories.json") {
+		for _, file := range mustGlob(t, folder+"/*-stories.json") {
 			stored, saved := strings.TrimSuffix(file, "-stories.json")+".json", t.TempDir()+"/results.json"
 			results, err := report.Load(stored)
 			must(t, err)

@@ -22,7 +22,7 @@ func revokeHolder(t *testing.T, old version, flags ...string) {
 	must(t, err)
 	defer operator.Close()
 	holder := old.start(t, flags...)
-	token := holder.must(t, "acquire")
+	token := holder.mustDo(t, "acquire")
 	var status redlock.Status
 	testenv.Eventually(t, "all masters have granted", func() bool {
 		status, err = operator.Status(ctx, "job")
@@ -54,13 +54,13 @@ func revokeHolder(t *testing.T, old version, flags ...string) {
 func isRevokedBy(t *testing.T, old, today version, flags ...string) {
 	startMasters(t, masters.NoPersistence)
 	holder, operator := today.start(t, flags...), old.start(t)
-	token := holder.must(t, "acquire")
+	token := holder.mustDo(t, "acquire")
 	_, err := operator.do("revoke")
 	testenv.ErrorContains(t, err, "is revoked")
 	_, err = holder.do("extend")
 	testenv.ErrorContains(t, err, "revoked by an operator")
 	holder.do("release") // it reports the loss
-	if next := operator.must(t, "acquire"); next <= token {
+	if next := operator.mustDo(t, "acquire"); next <= token {
 		t.Errorf("token %d after %d", next, token)
 	}
 }

@@ -21,37 +21,37 @@ func skipBeside(t *testing.T, old, today version) {
 			must(t, m.Client().Incr(ctx, counter).Err())
 		}
 	}
-	oldReader, visitor, oldWriter, reader := old.start(t, "-shared"), old.start(t, "-shared"), old.start(t), today.start(t, "-shared")
-	joins := func(c *client) {
+	oldReader, oldVisitor, oldWriter, reader := old.start(t, "-shared"), old.start(t, "-shared"), old.start(t), today.start(t, "-shared")
+	mustJoin := func(c *client) {
 		t.Helper()
-		if got := c.must(t, "try"); got != token {
+		if got := c.mustDo(t, "try"); got != token {
 			t.Fatalf("%s has token %d, want %d", c.name, got, token)
 		}
 	}
-	onAll := func(what string, holds func(transport.Readers) bool, holder *client) {
+	extendUntil := func(what string, holds func(transport.Readers) bool, holder *client) {
 		for _, m := range all {
 			testenv.Eventually(t, what, func() bool {
-				holder.must(t, "extend")
+				holder.mustDo(t, "extend")
 				list, _ := transport.ParseReaders(m.Client().Get(ctx, "job").Val())
 				return list.Token == token && holds(list)
 			})
 		}
 	}
-	joins(oldReader)
-	onAll("the old reader is listed", func(l transport.Readers) bool { return l.Entries[0].Value != "gone" }, oldReader)
-	joins(reader)
-	onAll("both readers are listed", func(l transport.Readers) bool { return len(l.Entries) == 2 }, reader)
-	joins(visitor)
-	visitor.must(t, "release")
-	oldReader.must(t, "release")
+	mustJoin(oldReader)
+	extendUntil("the old reader is listed", func(l transport.Readers) bool { return l.Entries[0].Value != "gone" }, oldReader)
+	mustJoin(reader)
+	extendUntil("both readers are listed", func(l transport.Readers) bool { return len(l.Entries) == 2 }, reader)
+	mustJoin(oldVisitor)
+	oldVisitor.mustDo(t, "release")
+	oldReader.mustDo(t, "release")
 
-	onAll("the master is open", func(l transport.Readers) bool { return l.Entries[0].Marked }, reader)
-	for _, c := range []*client{visitor, oldWriter} {
+	extendUntil("the master is open", func(l transport.Readers) bool { return l.Entries[0].Marked }, reader)
+	for _, c := range []*client{oldVisitor, oldWriter} {
 		_, err := c.do("try")
 		testenv.ErrorContains(t, err, "held")
 	}
-	reader.must(t, "release")
-	if next := visitor.must(t, "acquire"); next <= token {
+	reader.mustDo(t, "release")
+	if next := oldVisitor.mustDo(t, "acquire"); next <= token {
 		t.Errorf("token %d after %d", next, token)
 	}
 }

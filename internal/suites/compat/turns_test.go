@@ -21,7 +21,7 @@ func getsTurns(t *testing.T, guest version, busy ...version) {
 	for _, v := range busy {
 		c := v.start(t)
 		defer c.kill()
-		c.must(t, "acquire")
+		c.mustDo(t, "acquire")
 		loops.Go(func() {
 			for err := error(nil); err == nil && grants.Add(1) < maxPasses; {
 				time.Sleep(hold)
@@ -33,10 +33,10 @@ func getsTurns(t *testing.T, guest version, busy ...version) {
 	c := guest.start(t, "-retry=1h")
 	for range turns {
 		before := grants.Load()
-		c.must(t, "acquire")
+		c.mustDo(t, "acquire")
 		t.Logf("after %d other grants", grants.Load()-before)
 		time.Sleep(hold)
-		c.must(t, "release")
+		c.mustDo(t, "release")
 		time.Sleep(hold / 2)
 	}
 	if n := grants.Load(); n >= maxPasses {

@@ -17,7 +17,7 @@ const module = "github.com/quorumlock/quorumlock"
 
 func TestGetBuildsTheProgramOfTheReadme(t *testing.T) {
 	publish(t)
-	run(t, project(t, readmeProgram(t)), "go get "+module+"/redlock@main github.com/lib/pq && go build")
+	mustRun(t, newProject(t, readmeProgram(t)), "go get "+module+"/redlock@main github.com/lib/pq && go build")
 }
 
 // Our go.mod raises the modules that a service shares with the harness, although the lock imports none of them.
@@ -28,9 +28,9 @@ func TestGetKeepsAServiceBuilding(t *testing.T) {
 		"go.opentelemetry.io/otel/sdk/metric":         "v1.24.0", // it does not compile with a later version of its API
 	} {
 		t.Run(path, func(t *testing.T) {
-			folder := project(t, fmt.Sprintf("package main\nimport (_ %q; _ %q)\nfunc main() {}\n", path, module+"/redlock"))
-			run(t, folder, "go get "+path+"@"+version+" && go get "+module+"/redlock@main && go mod tidy && go build")
-			if got := run(t, folder, "go list -m -f '{{.Version}}' "+path); got != version {
+			folder := newProject(t, fmt.Sprintf("package main\nimport (_ %q; _ %q)\nfunc main() {}\n", path, module+"/redlock"))
+			mustRun(t, folder, "go get "+path+"@"+version+" && go get "+module+"/redlock@main && go mod tidy && go build")
+			if got := mustRun(t, folder, "go list -m -f '{{.Version}}' "+path); got != version {
 				t.Errorf("the service now has %s", got)
 			}
 		})
@@ -49,10 +49,10 @@ func TestGetBuildsEachNestedModuleWithItsPin(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			defer advisePin(t)
 			path := module + "/redlock/" + name
-			folder := project(t, fmt.Sprintf("package main\nimport _ %q\nfunc main() {}\n", path))
-			run(t, folder, "go get "+path+"@main && go run .")
-			t.Log(run(t, folder, "go list -m "+module))
-			run(t, folder, "go test -vet=off -mod=mod "+path)
+			folder := newProject(t, fmt.Sprintf("package main\nimport _ %q\nfunc main() {}\n", path))
+			mustRun(t, folder, "go get "+path+"@main && go run .")
+			t.Log(mustRun(t, folder, "go list -m "+module))
+			mustRun(t, folder, "go test -vet=off -mod=mod "+path)
 		})
 	}
 }
@@ -64,31 +64,31 @@ func TestInstallGivesProgramsThatRunInAnEmptyFolder(t *testing.T) {
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 
 	t.Run("redlock", func(t *testing.T) {
-		if said := run(t, t.TempDir(), "go install "+module+"/cmd/redlock@main && redlock --version"); !strings.Contains(said, "redlock v") {
-			t.Errorf("%q has no version", said)
+		if out := mustRun(t, t.TempDir(), "go install "+module+"/cmd/redlock@main && redlock --version"); !strings.Contains(out, "redlock v") {
+			t.Errorf("%q has no version", out)
 		}
 	})
-	run(t, t.TempDir(), "go install "+module+"/cmd/chaos@main")
+	mustRun(t, t.TempDir(), "go install "+module+"/cmd/chaos@main")
 	t.Run("run", func(t *testing.T) {
-		repeat(t, "chaos run --nodes embedded --scenario gc-pause --scheme redlock --resource memory", "out/partial/results.json")
+		runAndReplay(t, "chaos run --nodes embedded --scenario gc-pause --scheme redlock --resource memory", "out/partial/results.json")
 	})
-	t.Run("play", func(t *testing.T) { run(t, t.TempDir(), "chaos play --open=false && test -s out/play.html") })
+	t.Run("play", func(t *testing.T) { mustRun(t, t.TempDir(), "chaos play --open=false && test -s out/play.html") })
 	t.Run("search", func(t *testing.T) {
-		repeat(t, "chaos search --scheme redlock --fault client-pause --out search.json", "search.json")
+		runAndReplay(t, "chaos search --scheme redlock --fault client-pause --out search.json", "search.json")
 	})
 	t.Run("peers", func(t *testing.T) {
 		defer advisePin(t)
-		run(t, t.TempDir(), "go install "+module+"/chaos/peers@main")
+		mustRun(t, t.TempDir(), "go install "+module+"/chaos/peers@main")
 		testenv.RedisServer(t)
-		repeat(t, "chaos run --nodes process --peers redsync --scenario gc-pause --scheme redsync", "out/partial/results.json")
+		runAndReplay(t, "chaos run --nodes process --peers redsync --scenario gc-pause --scheme redsync", "out/partial/results.json")
 	})
 }
 
-// repeat runs a command of the harness in an empty folder, and then each command that its results suggest.
-func repeat(t *testing.T, command, resultsFile string) {
+// runAndReplay runs a command of the harness in an empty folder, and then each command that its results suggest.
+func runAndReplay(t *testing.T, command, resultsFile string) {
 	t.Helper()
 	folder := t.TempDir()
-	run(t, folder, command)
+	mustRun(t, folder, command)
 	results, err := report.Load(filepath.Join(folder, resultsFile))
 	testenv.NoError(t, err)
 	if len(results.Cells) == 0 {
@@ -96,7 +96,7 @@ func repeat(t *testing.T, command, resultsFile string) {
 	}
 	for _, cell := range results.Cells {
 		t.Log(cell.Replay)
-		run(t, folder, cell.Replay)
+		mustRun(t, folder, cell.Replay)
 	}
 }
 
@@ -107,16 +107,16 @@ func publish(t *testing.T) {
 	source, err := filepath.Abs(checkout)
 	testenv.NoError(t, err)
 	t.Setenv("SOURCE", source)
-	if run(t, source, "git rev-parse --is-shallow-repository") == "true" {
+	if mustRun(t, source, "git rev-parse --is-shallow-repository") == "true" {
 		t.Run("the committed pin", func(t *testing.T) { t.Skip("NOT TESTED: the clone is shallow, so the test pins the last commit") })
 		snapshot := t.TempDir()
-		run(t, snapshot, `git -C "$SOURCE" archive HEAD | tar -x
+		mustRun(t, snapshot, `git -C "$SOURCE" archive HEAD | tar -x
 			git init -b main
 			commit() { git add -A && git -c user.name=test -c user.email=test@example.com commit --no-gpg-sign -m "$1"; }
 			commit snapshot && .ci/pin move && commit pin`)
 		t.Setenv("SOURCE", snapshot)
 	}
-	run(t, folder, `git init --bare -b main && git fetch --tags "$SOURCE" HEAD:refs/heads/main`)
+	mustRun(t, folder, `git init --bare -b main && git fetch --tags "$SOURCE" HEAD:refs/heads/main`)
 	t.Setenv("GOPRIVATE", module)
 	t.Setenv("GIT_CONFIG_COUNT", "1")
 	t.Setenv("GIT_CONFIG_KEY_0", "url."+folder+".insteadOf")
@@ -124,12 +124,12 @@ func publish(t *testing.T) {
 	t.Setenv("GIT_ALLOW_PROTOCOL", "file")
 }
 
-// project returns the folder of a new module with a program.
-func project(t *testing.T, program string) string {
+// newProject returns the folder of a new module with a program.
+func newProject(t *testing.T, program string) string {
 	t.Helper()
 	folder := t.TempDir()
 	testenv.NoError(t, os.WriteFile(filepath.Join(folder, "main.go"), []byte(program), 0o644))
-	run(t, folder, "go mod init example.com/service")
+	mustRun(t, folder, "go mod init example.com/service")
 	return folder
 }
 

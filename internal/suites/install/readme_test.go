@@ -26,7 +26,7 @@ func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "sell")
 	testenv.NoError(t, os.WriteFile(program+".go", []byte(readmeProgram(t)), 0o644))
 	t.Setenv("PROGRAM", program)
-	run(t, checkout, `go build -ldflags '-s -w' -o "$PROGRAM" "$PROGRAM.go"`)
+	mustRun(t, checkout, `go build -ldflags '-s -w' -o "$PROGRAM" "$PROGRAM.go"`)
 
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
@@ -47,11 +47,11 @@ func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 
 	// After the first sale, a later holder has left its token in the table, so the second sale must fail.
 	for _, wantsError := range []bool{false, true} {
-		said, err := exec.CommandContext(t.Context(), program).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), program).CombinedOutput()
 		var stock int
 		testenv.NoError(t, db.QueryRow(`SELECT stock FROM item`).Scan(&stock))
 		if stock != 9 || (err != nil) != wantsError {
-			t.Errorf("the stock is %d, want 9; the program ended with %v, want an error: %t\n%s", stock, err, wantsError, said)
+			t.Errorf("the stock is %d, want 9; the program ended with %v, want an error: %t\n%s", stock, err, wantsError, out)
 		}
 		_, err = db.Exec(`UPDATE lock_tokens SET token = $1`, int64(1<<53))
 		testenv.NoError(t, err)
@@ -102,14 +102,14 @@ func readmeProgram(t *testing.T) string {
 	return fmt.Sprintf(aroundReadme, block)
 }
 
-// run runs shell commands in a folder, and returns their output. They must succeed.
-func run(t *testing.T, folder, commands string) string {
+// mustRun runs shell commands in a folder, and returns their output. They must succeed.
+func mustRun(t *testing.T, folder, commands string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-ec", commands)
 	cmd.Dir = folder
-	said, err := cmd.CombinedOutput()
+	out, err := cmd.CombinedOutput()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s", commands, err, said)
+		t.Fatalf("%s: %v\n%s", commands, err, out)
 	}
-	return strings.TrimSpace(string(said))
+	return strings.TrimSpace(string(out))
 }

@@ -15,7 +15,7 @@ import (
 
 // These tests play what docs/guide advises in prose, and what it warns of.
 
-func TestUpdatesOfGORMSellsTheLastPieceOnlyWithAMap(t *testing.T) {
+func TestGORMUpdatesSellsTheLastItemOnlyWithAMap(t *testing.T) {
 	db, _ := newRecipeSchema(t, postgresDSN(t), "updates")
 	orm, err := gormOver(db)
 	must(t, err)
@@ -60,7 +60,7 @@ func TestGuardOfAReaderWaitsForTheTransactionOfAnother(t *testing.T) {
 	testenv.ErrorContains(t, tokens.Guard(reader, second), "canceling statement")
 }
 
-func TestRoleSettingOfThePageReachesANewSession(t *testing.T) {
+func TestDocumentedRoleSettingReachesANewSession(t *testing.T) {
 	page := testenv.ReadPage(t, "../../../docs/operate/token-table.md")
 	dsn := postgresDSN(t)
 	admin, _ := newRecipeSchema(t, dsn, "roles")
@@ -98,7 +98,7 @@ func TestIdleTimeoutEndsATransactionWithoutALockUnlessItIsRaised(t *testing.T) {
 	must(t, raised.Commit())
 }
 
-func TestGuardNeedsExactlyTheRightsOfThePage(t *testing.T) {
+func TestGuardNeedsExactlyTheDocumentedPrivileges(t *testing.T) {
 	page := testenv.ReadPage(t, "../../../docs/operate/token-table.md")
 	grant, privileges := page.Find("GRANT [^`]* ON [^`]*"), page.Find("GRANT ([^`]*) ON ")
 	admin, dsn := newRecipeSchema(t, postgresDSN(t), "rights")

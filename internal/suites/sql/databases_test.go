@@ -38,44 +38,44 @@ type setup struct {
 	snapshots         bool // a transaction keeps seeing what it saw first
 }
 
-func TestPostgreSQL(t *testing.T) {
+func TestRowGuardOnPostgreSQL(t *testing.T) {
 	level := postgresDSN(t) + " default_transaction_isolation="
-	testAll(t,
+	testRowGuard(t,
 		setup{"read committed", "postgres", level + "'read committed'", invoices, false},
 		setup{"repeatable read", "postgres", level + "'repeatable read'", invoices, true})
 }
 
-func TestMariaDB(t *testing.T) {
+func TestRowGuardOnMariaDB(t *testing.T) {
 	dsn := mariaDSN(t)
 	table, level := fence.MySQL(invoices), dsn+"?tx_isolation="
-	testAll(t,
+	testRowGuard(t,
 		setup{"read committed", "mysql", level + "'READ-COMMITTED'", table, false},
 		setup{"repeatable read", "mysql", level + "'REPEATABLE-READ'", table, true},
 		setup{"lax sql_mode", "mysql", dsn + "?sql_mode=''", table, true},
 		setup{"found rows as text", "mysql", dsn + "?clientFoundRows=true&interpolateParams=true", table, true})
 
 	t.Run("the statements of fence.SQL fail", func(t *testing.T) {
-		d := open(t, setup{driver: "mysql", dsn: dsn, guard: invoices})
+		d := openDatabase(t, setup{driver: "mysql", dsn: dsn, guard: invoices})
 		_, err := d.get(d.db, 1, 33)
 		if err == nil || d.set(d.db, 1, 33, "sent") == nil {
 			t.Error("they pass")
 		}
-		d.wantTable("open/10/0 open/20/0 open/30/0")
+		d.assertInvoices("open/10/0 open/20/0 open/30/0")
 	})
 }
 
 func TestRowGuardOnMySQL(t *testing.T) {
 	dsn, isolation := mysqlServer(t)
 	table := fence.MySQL(invoices)
-	testAll(t,
+	testRowGuard(t,
 		setup{"read committed", "mysql", dsn + isolation + "='READ-COMMITTED'", table, false},
 		setup{"repeatable read", "mysql", dsn + isolation + "='REPEATABLE-READ'", table, true},
 		setup{"lax sql_mode", "mysql", dsn + "sql_mode=''", table, true},
 		setup{"found rows as text", "mysql", dsn + "clientFoundRows=true&interpolateParams=true", table, true})
 }
 
-func TestSQLite(t *testing.T) {
-	testAll(t, setup{"wal", "sqlite3", sqliteDSN(t), invoices, true})
+func TestRowGuardOnSQLite(t *testing.T) {
+	testRowGuard(t, setup{"wal", "sqlite3", sqliteDSN(t), invoices, true})
 }
 
 func postgresDSN(t testing.TB) string {
@@ -99,10 +99,10 @@ func sqliteDSN(t *testing.T) string {
 	return dsn
 }
 
-func testAll(t *testing.T, setups ...setup) {
+func testRowGuard(t *testing.T, setups ...setup) {
 	for _, s := range setups {
 		for _, c := range claims {
-			t.Run(s.name+"/"+c.name, func(t *testing.T) { c.test(open(t, s)) })
+			t.Run(s.name+"/"+c.name, func(t *testing.T) { c.test(openDatabase(t, s)) })
 		}
 	}
 }
@@ -115,7 +115,7 @@ type database struct {
 	db  *sql.DB
 }
 
-func open(t *testing.T, s setup) database {
+func openDatabase(t *testing.T, s setup) database {
 	db, err := sql.Open(s.driver, s.dsn)
 	must(t, err)
 	db.SetMaxIdleConns(2 * readers)
@@ -159,14 +159,14 @@ func (d database) set(on fence.Queryer, id int, token redlock.Token, state strin
 	return d.guard.Set(d.ctx, on, id, token, state, 3)
 }
 
-func (d database) wantState(on fence.Queryer, id int, token redlock.Token, want string) {
+func (d database) assertState(on fence.Queryer, id int, token redlock.Token, want string) {
 	d.Helper()
 	if got, err := d.get(on, id, token); got != want || err != nil {
 		d.Errorf("token %d reads %q, %v; want %q", token, got, err, want)
 	}
 }
 
-func (d database) wantStale(err error, token, seen redlock.Token) {
+func (d database) requireStale(err error, token, seen redlock.Token) {
 	d.Helper()
 	testenv.ErrorIs(d, err, fence.ErrStale)
 	want := fence.StaleError{Token: token, Seen: seen}
@@ -175,8 +175,8 @@ func (d database) wantStale(err error, token, seen redlock.Token) {
 	}
 }
 
-// wantTable checks state/total/token of each row.
-func (d database) wantTable(want string) {
+// assertInvoices checks state/total/token of each row.
+func (d database) assertInvoices(want string) {
 	d.Helper()
 	rows, err := d.db.QueryContext(d.ctx, `SELECT state, total, token FROM invoice ORDER BY id`)
 	must(d, err)
@@ -192,8 +192,8 @@ func (d database) wantTable(want string) {
 	}
 }
 
-// wantLocked checks that a transaction has locked the first row.
-func (d database) wantLocked() {
+// assertFirstRowLocked checks that a transaction has locked the first row.
+func (d database) assertFirstRowLocked() {
 	d.Helper()
 	statement := `SELECT id FROM invoice WHERE id = 1 FOR UPDATE NOWAIT`
 	if d.driver == "sqlite3" {

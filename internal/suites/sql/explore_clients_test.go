@@ -85,7 +85,7 @@ func TestExploreWorksWithNativePgx(t *testing.T) {
 				})
 			})
 		}
-		wantVerdict(t, s, story)
+		assertVerdict(t, s, story)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestExploreWorksWithGoRedis(t *testing.T) {
 	admin := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1})
 	defer admin.Close()
 	for guardRead, story := range map[bool]string{true: "", false: "B hget stock value"} {
-		wantVerdict(t, redlocktest.Scenario{
+		assertVerdict(t, redlocktest.Scenario{
 			Reset: func() error { return admin.HSet(t.Context(), "stock", "value", 100, "mark", 1).Err() },
 			State: func() (any, error) { return admin.HGet(t.Context(), "stock", "value").Int() },
 			A: func(ctx context.Context, p *redlocktest.Process) error {
@@ -214,6 +214,6 @@ func TestExploreWorksWithGORM(t *testing.T) {
 				})
 			})
 		}
-		wantVerdict(t, s, story)
+		assertVerdict(t, s, story)
 	}
 }

@@ -60,7 +60,7 @@ func TestExploreWorksWithCopyOfLibPq(t *testing.T) {
 				return unguarded(ctx, db, nil, func(tx *sql.Tx) error { return load(ctx, tx, l.Token()) })
 			})
 		}
-		wantVerdict(t, s, story)
+		assertVerdict(t, s, story)
 	}
 }
 
@@ -88,7 +88,7 @@ func TestExploreJudgesASkippedJobByWhatItChanges(t *testing.T) {
 			}
 			return unguarded(ctx, db, nil, func(tx *sql.Tx) error { _, err := tx.ExecContext(ctx, statement); return err })
 		}
-		wantVerdict(t, s, story)
+		assertVerdict(t, s, story)
 	}
 }
 
@@ -106,11 +106,11 @@ func TestExploreDelaysASelectThatWrites(t *testing.T) {
 			return err
 		})
 	}
-	wantVerdict(t, s, `the delayed request ARRIVES: SELECT add_line\(\)`)
+	assertVerdict(t, s, `the delayed request ARRIVES: SELECT add_line\(\)`)
 }
 
 // The call has 96 locks, which all are in the statement of its guard. It reads before the guard.
-func TestExploreTellsAShortStoryOfALongTransaction(t *testing.T) {
+func TestExploreAbbreviatesALongTransaction(t *testing.T) {
 	dsn, tokens := postgresDSN(t), fence.PostgresTable("tokens")
 	s := stockScenario(t, "postgres", dsn)
 	admin, err := sql.Open("postgres", dsn)
@@ -140,5 +140,5 @@ func TestExploreTellsAShortStoryOfALongTransaction(t *testing.T) {
 			return code.write(all.Context(), tx, n+1)
 		})
 	}
-	wantVerdict(t, s, `^(.*\n){1,20}.*INSERT INTO tokens \.\.\. \(fence.Table.Guard\) \[item:0, token\d, .*\](.*\n){1,30}.*UPDATE stock SET(.*\n){1,15}The state is`)
+	assertVerdict(t, s, `^(.*\n){1,20}.*INSERT INTO tokens \.\.\. \(fence.Table.Guard\) \[item:0, token\d, .*\](.*\n){1,30}.*UPDATE stock SET(.*\n){1,15}The state is`)
 }

@@ -177,8 +177,8 @@ func stockScenario(t *testing.T, driver, dsn string) redlocktest.Scenario {
 	}
 }
 
-// wantVerdict requires a pass without a warning if story is empty. Otherwise it requires a failure whose story matches.
-func wantVerdict(t *testing.T, s redlocktest.Scenario, story string) {
+// assertVerdict requires a pass without a warning if story is empty. Otherwise it requires a failure whose story matches.
+func assertVerdict(t *testing.T, s redlocktest.Scenario, story string) {
 	t.Helper()
 	r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(t, s) })
 	switch {
@@ -203,7 +203,7 @@ func exploreAll(t *testing.T, driver, dsn string, g guard) {
 			if strings.Contains(c.brokenOn, driver) {
 				story = `A UPDATE stock SET .* -> \d rows? +\(explore_test.go:\d+`
 			}
-			wantVerdict(t, s, story)
+			assertVerdict(t, s, story)
 		})
 	}
 }

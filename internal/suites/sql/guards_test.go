@@ -36,7 +36,7 @@ var claims = []struct {
 	{"a stale reader sees no later write", staleReader},
 	{"a read that is overtaken sees no later write", overtakenRead},
 	{"an old snapshot lets no stale token pass", oldSnapshot},
-	{"GetForUpdate keeps a later holder waiting", getForUpdate},
+	{"GetForUpdate keeps a later holder waiting", getForUpdateBlocks},
 	{"a transaction that may write locks the row", getLocks},
 	{"concurrent holders lose no update", concurrentHolders},
 }
@@ -44,31 +44,31 @@ var claims = []struct {
 // Each token and value is also the key of a row, so an argument in the wrong place changes that row.
 func changeOnlyTheirRow(d database) {
 	must(d, d.set(d.db, 1, 2, "sent"))
-	d.wantTable("sent/3/2 open/20/0 open/30/0")
-	d.wantState(d.db, 1, 3, "sent")
+	d.assertInvoices("sent/3/2 open/20/0 open/30/0")
+	d.assertState(d.db, 1, 3, "sent")
 	_, err := d.get(d.db, 1, 2)
-	d.wantStale(err, 2, 3)
-	d.wantStale(d.guard.GetForUpdate(d.ctx, d.db, 1, 2, new(string), new(int)), 2, 3)
-	d.wantStale(d.set(d.db, 1, 2, "paid"), 2, 3)
-	d.wantTable("sent/3/3 open/20/0 open/30/0")
+	d.requireStale(err, 2, 3)
+	d.requireStale(d.guard.GetForUpdate(d.ctx, d.db, 1, 2, new(string), new(int)), 2, 3)
+	d.requireStale(d.set(d.db, 1, 2, "paid"), 2, 3)
+	d.assertInvoices("sent/3/3 open/20/0 open/30/0")
 }
 
 func repeatedWrite(d database) {
 	tx := d.begin(false)
-	d.wantState(tx, 1, 33, "open")
+	d.assertState(tx, 1, 33, "open")
 	must(d, d.set(tx, 1, 33, "sent"))
 	must(d, d.set(tx, 1, 33, "sent"))
 	must(d, tx.Commit())
 	must(d, d.set(d.db, 1, 33, "sent"))
 	must(d, d.guard.GetForUpdate(d.ctx, d.db, 1, 33, new(string), new(int)))
-	d.wantStale(d.set(d.db, 1, 32, "sent"), 32, 33) // the same values
+	d.requireStale(d.set(d.db, 1, 32, "sent"), 32, 33) // the same values
 }
 
 func largeTokens(d database) {
 	const largest = 1<<53 - 1
 	must(d, d.set(d.db, 1, largest-1, "sent"))
-	d.wantState(d.db, 1, largest, "sent")
-	d.wantStale(d.set(d.db, 1, largest-1, "paid"), largest-1, largest)
+	d.assertState(d.db, 1, largest, "sent")
+	d.requireStale(d.set(d.db, 1, largest-1, "paid"), largest-1, largest)
 	testenv.ErrorIs(d, d.set(d.db, 1, largest+1, "paid"), redlock.ErrInvalid)
 }
 
@@ -79,33 +79,33 @@ func missingRow(d database) {
 	testenv.ErrorIs(d, d.set(d.db, 4, 33, "sent"), sql.ErrNoRows)
 }
 
-// A pausing database calls meanwhile before the statement with this number, counted from 1.
-type pausing struct {
+// A pausingQueryer database calls meanwhile before the statement with this number, counted from 1.
+type pausingQueryer struct {
 	fence.Queryer
 	statement int
 	meanwhile func()
 }
 
-func (p *pausing) pause() {
+func (p *pausingQueryer) pause() {
 	if p.statement--; p.statement == 0 {
 		p.meanwhile()
 	}
 }
 
-func (p *pausing) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+func (p *pausingQueryer) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
 	p.pause()
 	return p.Queryer.ExecContext(ctx, query, args...)
 }
 
-func (p *pausing) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
+func (p *pausingQueryer) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
 	p.pause()
 	return p.Queryer.QueryRowContext(ctx, query, args...)
 }
 
 func lateRow(d database) {
-	err := d.set(&pausing{d.db, 2, func() { d.exec(`INSERT INTO invoice VALUES (4, 'open', 40, 33)`) }}, 4, 33, "sent")
+	err := d.set(&pausingQueryer{d.db, 2, func() { d.exec(`INSERT INTO invoice VALUES (4, 'open', 40, 33)`) }}, 4, 33, "sent")
 	if err == nil {
-		d.wantState(d.db, 4, 33, "sent")
+		d.assertState(d.db, 4, 33, "sent")
 	} else {
 		testenv.ErrorIs(d, err, sql.ErrNoRows)
 	}
@@ -130,7 +130,7 @@ func repeatedKey(d database) {
 		}
 	}
 	must(d, d.set(d.db, 3, 33, "sent"))
-	d.wantTable("open/10/33 open/10/33 open/20/0 open/20/0 sent/3/33")
+	d.assertInvoices("open/10/33 open/10/33 open/20/0 open/20/0 sent/3/33")
 }
 
 func narrowColumn(d database) {
@@ -147,8 +147,8 @@ func narrowColumn(d database) {
 		later, stale := d.set(d.db, 1, token+1, "sent"), d.set(d.db, 1, token, "paid")
 		if !isNarrow {
 			must(d, later)
-			d.wantStale(stale, token, token+1)
-			d.wantState(d.db, 1, token+1, "sent")
+			d.requireStale(stale, token, token+1)
+			d.assertState(d.db, 1, token+1, "sent")
 			continue
 		}
 		_, err := d.get(d.db, 1, token+1)
@@ -164,14 +164,14 @@ func textColumn(d database) {
 	d.exec(`DROP TABLE invoice`)
 	d.exec(`CREATE TABLE invoice (id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token VARCHAR(20))`)
 	d.exec(`INSERT INTO invoice VALUES (1, 'open', 10, '10'), (2, 'open', 20, '9')`)
-	d.wantStale(d.set(d.db, 1, 9, "paid"), 9, 10)
-	d.wantStale(d.guard.GetForUpdate(d.ctx, d.db, 1, 9, new(string), new(int)), 9, 10)
+	d.requireStale(d.set(d.db, 1, 9, "paid"), 9, 10)
+	d.requireStale(d.guard.GetForUpdate(d.ctx, d.db, 1, 9, new(string), new(int)), 9, 10)
 	must(d, d.set(d.db, 1, 11, "sent"))
 	if err := d.set(d.db, 2, 10, "sent"); d.driver == "mysql" { // it compares a text with a number as numbers
 		must(d, err)
 	} else {
 		testenv.ErrorContains(d, err, "must be a BIGINT")
-		d.wantTable("sent/3/11 open/20/9")
+		d.assertInvoices("sent/3/11 open/20/9")
 	}
 }
 
@@ -192,13 +192,13 @@ func readersInTransactions(d database) {
 	}
 	var all []*sql.Tx
 	for i := range readers {
-		d.wantState(d.db, 1, token, "open")
-		d.wantState(d.db, 2, token, "open")
+		d.assertState(d.db, 1, token, "open")
+		d.assertState(d.db, 2, token, "open")
 		all = append(all, d.begin(d.driver == "postgres" || i >= readers/2))
 	}
 	for step := range 2 {
 		for i, tx := range all {
-			d.wantState(tx, 1+(i+step)%2, token, "open")
+			d.assertState(tx, 1+(i+step)%2, token, "open")
 		}
 	}
 	must(d, d.set(d.db, 1, token+1, "sent")) // nor does the next writer wait
@@ -213,26 +213,28 @@ func firstReaders(d database) {
 		found.Add(readers)
 		for range readers {
 			// No reader writes the token before all have found that it is new.
-			all.Go(func() { d.wantState(&pausing{d.db, 2, func() { found.Done(); found.Wait() }}, 1, token+1, "open") })
+			all.Go(func() {
+				d.assertState(&pausingQueryer{d.db, 2, func() { found.Done(); found.Wait() }}, 1, token+1, "open")
+			})
 		}
 		all.Wait()
 	}
-	d.wantStale(d.set(d.db, 1, 19, "sent"), 19, 20)
+	d.requireStale(d.set(d.db, 1, 19, "sent"), 19, 20)
 }
 
 func staleReader(d database) {
 	var token redlock.Token
 	d.ctx, token = d.sharedLock()
-	d.wantState(d.db, 1, token, "open")
+	d.assertState(d.db, 1, token, "open")
 	tx, late := d.begin(true), d.begin(true)
-	d.wantState(tx, 1, token, "open")
+	d.assertState(tx, 1, token, "open")
 	must(d, d.set(d.db, 1, token+1, "sent"))
 	if d.snapshots {
-		d.wantState(tx, 1, token, "open")
+		d.assertState(tx, 1, token, "open")
 		tx = late // has no snapshot yet
 	}
 	state, err := d.get(tx, 1, token)
-	d.wantStale(err, token, token+1)
+	d.requireStale(err, token, token+1)
 	if state != "" {
 		d.Errorf("a refused Get has read %q", state)
 	}
@@ -242,9 +244,9 @@ func overtakenRead(d database) {
 	for statement, overtaken := 1, true; overtaken; statement++ {
 		d.exec(`UPDATE invoice SET state = 'open', token = 0`)
 		overtaken = false
-		state, err := d.get(&pausing{d.db, statement, func() { overtaken = true; must(d, d.set(d.db, 1, 34, "sent")) }}, 1, 33)
+		state, err := d.get(&pausingQueryer{d.db, statement, func() { overtaken = true; must(d, d.set(d.db, 1, 34, "sent")) }}, 1, 33)
 		if overtaken {
-			d.wantStale(err, 33, 34)
+			d.requireStale(err, 33, 34)
 		}
 		if state == "sent" {
 			d.Errorf("overtaken before statement %d, Get has read the later write", statement)
@@ -265,22 +267,22 @@ func oldSnapshot(d database) {
 		d.exec(fmt.Sprintf(`UPDATE invoice SET token = %d WHERE id = 1`, c.seen))
 		tx := d.begin(false)
 		must(d, tx.QueryRowContext(d.ctx, `SELECT token FROM invoice WHERE id = 1`).Scan(new(int)))
-		d.wantState(d.db, 1, 34, "open")
+		d.assertState(d.db, 1, 34, "open")
 		if err := c.operation(tx); !errors.Is(err, fence.ErrStale) && !isConflict(err) {
 			d.Errorf("with token %d in the snapshot: %v", c.seen, err)
 		}
 		must(d, tx.Rollback())
-		d.wantTable("open/10/34 open/20/0 open/30/0")
+		d.assertInvoices("open/10/34 open/20/0 open/30/0")
 	}
 }
 
-func getForUpdate(d database) {
-	d.wantState(d.db, 1, 33, "open")
+func getForUpdateBlocks(d database) {
+	d.assertState(d.db, 1, 33, "open")
 	tx := d.begin(false)
 	must(d, d.guard.GetForUpdate(d.ctx, tx, 1, 33, new(string), new(int)))
-	d.wantLocked()
+	d.assertFirstRowLocked()
 	var later sync.WaitGroup
-	later.Go(func() { d.wantState(d.db, 1, 34, "sent") })
+	later.Go(func() { d.assertState(d.db, 1, 34, "sent") })
 	must(d, d.set(tx, 1, 33, "sent"))
 	must(d, tx.Commit())
 	later.Wait()
@@ -293,18 +295,18 @@ func getLocks(d database) {
 	if d.driver == "mysql" {
 		read = d.guard.GetForUpdate
 	}
-	locks := func(ctx context.Context, token redlock.Token) {
-		d.wantState(d.db, 1, token, "open")
+	assertLocks := func(ctx context.Context, token redlock.Token) {
+		d.assertState(d.db, 1, token, "open")
 		tx := d.begin(false)
 		must(d, read(ctx, tx, 1, token, new(string), new(int)))
-		d.wantLocked()
+		d.assertFirstRowLocked()
 		must(d, tx.Commit())
 	}
-	locks(d.ctx, token)
+	assertLocks(d.ctx, token)
 	if d.driver != "sqlite3" {
-		locks(shared, token)
+		assertLocks(shared, token)
 	}
-	locks(shared, token+1) // the token of another lock
+	assertLocks(shared, token+1) // the token of another lock
 }
 
 func concurrentHolders(d database) {
@@ -328,7 +330,7 @@ func concurrentHolders(d database) {
 		})
 	}
 	all.Wait()
-	d.wantState(d.db, 1, last.Add(1), fmt.Sprint(accepted.Load()))
+	d.assertState(d.db, 1, last.Add(1), fmt.Sprint(accepted.Load()))
 	if accepted.Load() == 0 {
 		d.Error("no write was accepted")
 	}

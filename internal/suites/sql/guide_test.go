@@ -250,7 +250,7 @@ func newRecipeFile(t *testing.T) (db *sql.DB, dsn string) {
 	return db, dsn
 }
 
-func TestSaveOfGORMTurnsARefusedUpdateIntoAnUpsert(t *testing.T) {
+func TestGORMSaveTurnsARefusedUpdateIntoAnUpsert(t *testing.T) {
 	db, _ := newRecipeSchema(t, postgresDSN(t), "save")
 	must(t, items.Set(t.Context(), db, "mug", 34, 8))
 	orm, err := gormOver(db)
@@ -268,8 +268,8 @@ func TestSaveOfGORMTurnsARefusedUpdateIntoAnUpsert(t *testing.T) {
 // Each holder pauses in its transaction, after the guard has locked the row.
 func TestAPausedTransactionBlocksItsSuccessorsUntilTheServerEndsIt(t *testing.T) {
 	for name, test := range map[string]struct {
-		open                  func(t *testing.T) (*sql.DB, guard)
-		impatience, idleLimit string
+		open                   func(t *testing.T) (*sql.DB, guard)
+		lockTimeout, idleLimit string
 	}{
 		"PostgreSQL": {func(t *testing.T) (*sql.DB, guard) {
 			db, _ := newRecipeSchema(t, postgresDSN(t), "idle")
@@ -299,7 +299,7 @@ func TestAPausedTransactionBlocksItsSuccessorsUntilTheServerEndsIt(t *testing.T)
 			must(t, table.Set(ctx, paused, "mug", 33, 9))
 			for _, token := range []redlock.Token{34, 35} {
 				successor := begin()
-				_, err := successor.Exec(test.impatience)
+				_, err := successor.Exec(test.lockTimeout)
 				must(t, err)
 				testenv.ErrorContains(t, table.GetForUpdate(ctx, successor, "mug", token, new(int)), "timeout")
 				must(t, successor.Rollback())

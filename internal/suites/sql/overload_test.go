@@ -20,9 +20,9 @@ type overload struct{ pause, work, deadline time.Duration }
 // A handler runs the work of a request under the lock.
 type handler func(ctx context.Context, locks *redlock.Client, db *sql.DB, item string, work func(context.Context, *sql.Tx) error) error
 
-// served sends the requests to three instances in virtual time, and returns the share of the time
+// usefulShare sends the requests to three instances in virtual time, and returns the share of the time
 // in which the lock did work that succeeded.
-func (o overload) served(t *testing.T, handle handler) (share float64) {
+func (o overload) usefulShare(t *testing.T, handle handler) (share float64) {
 	synctest.Test(t, func(t *testing.T) {
 		db, _ := newRecipeFile(t)
 		locks := redlocktest.New(t)
@@ -64,7 +64,7 @@ func useSQLiteTokens(t *testing.T) {
 	t.Cleanup(func() { tokens = onPostgres })
 }
 
-func TestWithItemKeepsAnOverloadedLockAtWork(t *testing.T) {
+func TestWithItemKeepsAnOverloadedLockProductive(t *testing.T) {
 	useSQLiteTokens(t)
 	waitsUntilTheDeadline := func(ctx context.Context, locks *redlock.Client, _ *sql.DB, item string, work func(context.Context, *sql.Tx) error) error {
 		return locks.Do(ctx, item, func(ctx context.Context, _ *redlock.Lock) error { return work(ctx, nil) })
@@ -75,7 +75,7 @@ func TestWithItemKeepsAnOverloadedLockAtWork(t *testing.T) {
 		{pause: 7 * ms, work: 50 * ms, deadline: 200 * ms},
 		{pause: 310 * ms, work: time.Second, deadline: 3 * time.Second},
 	} {
-		bounded, unbounded := o.served(t, withItem), o.served(t, waitsUntilTheDeadline)
+		bounded, unbounded := o.usefulShare(t, withItem), o.usefulShare(t, waitsUntilTheDeadline)
 		if bounded < 0.8 || unbounded > 0.2 {
 			t.Errorf("%+v: the lock does useful work for %.2f of the time, and for %.2f without a bound on the wait", o, bounded, unbounded)
 		}

@@ -25,18 +25,18 @@ func TestTableGuardsEnt(t *testing.T) {
 	}
 	checkout, err := filepath.Abs("../../..")
 	must(t, err)
-	run := func(args ...string) string {
+	runGo := func(args ...string) string {
 		out, err := exec.CommandContext(t.Context(), "go", append([]string{"-C", dir}, args...)...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("go %v: %v\n%s", args, err, out)
 		}
 		return string(out)
 	}
-	run("mod", "edit", "-module", "example", "-replace", "github.com/quorumlock/quorumlock="+checkout)
-	run("tool", "ent", "generate", "--feature", "sql/execquery", "./ent/schema")
+	runGo("mod", "edit", "-module", "example", "-replace", "github.com/quorumlock/quorumlock="+checkout)
+	runGo("tool", "ent", "generate", "--feature", "sql/execquery", "./ent/schema")
 
 	const want = "sale: <nil>\nsale: <nil>\nstale: true\nnot a transaction: true\nstock: 8\n"
-	if got := run("run", ".", dsn, "redis://"+miniredis.RunT(t).Addr()); got != want {
+	if got := runGo("run", ".", dsn, "redis://"+miniredis.RunT(t).Addr()); got != want {
 		t.Errorf("got:\n%swant:\n%s", got, want)
 	}
 }

@@ -12,8 +12,8 @@ import (
 
 // rules_test.go explores what PostgreSQL and MariaDB have in common.
 
-// wantStory requires that Explore finds a broken schedule of the call, and that its story matches.
-func (b testbed) wantStory(call serviceCall, story string) {
+// assertStory requires that Explore finds a broken schedule of the call, and that its story matches.
+func (b testbed) assertStory(call serviceCall, story string) {
 	b.Helper()
 	if err := explored(call)(b); !regexp.MustCompile(story).MatchString(fmt.Sprint(err)) {
 		b.Errorf("want a story with %q, got:\n%v", story, err)
@@ -27,17 +27,17 @@ func TestTablePassesExploreOnSQLite(t *testing.T) {
 
 	t.Run("but not if the read comes before Transact", func(t *testing.T) {
 		const story = `(?s)\(fence.Table.Guard\).*UPDATE stock SET [^(]*->` // only the guard's own statements have its name
-		b.withNewTables(t).wantStory(locked(service.readBeforeTransact), story)
+		b.withNewTables(t).assertStory(locked(service.readBeforeTransact), story)
 	})
 	t.Run("but not if the reading transaction is rolled back", func(t *testing.T) {
-		b.withNewTables(t).wantStory(locked(service.lookAndReturnErrNoRows), notSerializable)
+		b.withNewTables(t).assertStory(locked(service.lookAndReturnErrNoRows), notSerializable)
 	})
 }
 
 // The result of that SELECT is not used, but it fixes the snapshot.
 func TestGuardAfterASelectLosesAnUpdateOnMariaDB(t *testing.T) {
 	t.Parallel()
-	mariaTestbed(t).withNewTables(t).wantStory(locked(func(s service, ctx context.Context) error {
+	mariaTestbed(t).withNewTables(t).assertStory(locked(func(s service, ctx context.Context) error {
 		return s.inTransaction(ctx, func(tx *sql.Tx) error {
 			if err := tx.QueryRowContext(ctx, `SELECT id FROM stock WHERE id = 2`).Scan(new(int)); err != nil {
 				return err
@@ -51,5 +51,5 @@ func TestExploreFindsAWriteBesideTheGuardedTransaction(t *testing.T) {
 	t.Parallel()
 	b := postgresTestbed(t).withNewTables(t)
 	b.scenario.Replay = "late-A5-B6"
-	b.wantStory(service.writeThroughDB, "the delayed request ARRIVES: UPDATE stock SET")
+	b.assertStory(service.writeThroughDB, "the delayed request ARRIVES: UPDATE stock SET")
 }

@@ -49,10 +49,10 @@ func TestLockContextEndsWithTheCallerOrALock(t *testing.T) {
 
 func guardsOuterLock(d tokenTable) {
 	nothing := func(context.Context, *sql.Tx) error { return nil }
-	earlier, earlierToken := d.holder(d.ctx, "customer")
-	later, laterToken := d.holder(d.ctx, "customer")
+	earlier, earlierToken := d.takeOver(d.ctx, "customer")
+	later, laterToken := d.takeOver(d.ctx, "customer")
 	must(d, withItem(later, d.locks.Client, d.db, "box", nothing))
-	d.wantStale(withItem(earlier, d.locks.Client, d.db, "mug", nothing), earlierToken, laterToken)
+	d.requireStale(withItem(earlier, d.locks.Client, d.db, "mug", nothing), earlierToken, laterToken)
 }
 
 func guardsBackgroundWork(d tokenTable) {
@@ -74,7 +74,7 @@ func guardsBackgroundWork(d tokenTable) {
 		testenv.ErrorContains(d, err, part)
 	}
 	must(d, sell(context.Background(), "box"))
-	box, _ := d.holder(afterMug, "lock:item:box")
+	box, _ := d.takeOver(afterMug, "lock:item:box")
 	must(d, tokens.Guard(box, d.begin(false), "lock:item:box"))
 }
 
@@ -91,10 +91,10 @@ func guardsLocksSideBySide(d tokenTable) {
 	must(d, tokens.Guard(both, tx))
 	must(d, tx.Commit())
 
-	later, laterToken := d.holder(d.ctx, "customer")
+	later, laterToken := d.takeOver(d.ctx, "customer")
 	must(d, d.guardAndCommit(later))
 	unaware := context.WithoutCancel(both) // as a holder that has not noticed its loss
-	d.wantStale(tokens.Guard(unaware, d.begin(false)), customer.Token(), laterToken)
+	d.requireStale(tokens.Guard(unaware, d.begin(false)), customer.Token(), laterToken)
 }
 
 func guardsBehindRequire(d tokenTable) {
@@ -110,19 +110,19 @@ func guardsBehindRequire(d tokenTable) {
 		handler.ServeHTTP(w, req)
 		return w.Result()
 	}
-	earlier, earlierToken := d.holder(d.ctx, "lock:item:mug")
-	_, laterToken := d.holder(d.ctx, "lock:item:mug")
+	earlier, earlierToken := d.takeOver(d.ctx, "lock:item:mug")
+	_, laterToken := d.takeOver(d.ctx, "lock:item:mug")
 	if resp := put(laterToken); resp.StatusCode != http.StatusOK {
 		d.Errorf("the later holder gets %s", resp.Status)
 	}
-	d.wantStale(fence.Refused(put(earlierToken)), earlierToken, laterToken)
-	d.wantStale(d.guardAndCommit(earlier), earlierToken, laterToken)
+	d.requireStale(fence.Refused(put(earlierToken)), earlierToken, laterToken)
+	d.requireStale(d.guardAndCommit(earlier), earlierToken, laterToken)
 }
 
 func namesStaleLock(d tokenTable) {
-	valid, _ := d.holder(d.ctx, "a")
-	expired, _ := d.holder(valid, "b")
-	later, _ := d.holder(d.ctx, "b")
+	valid, _ := d.takeOver(d.ctx, "a")
+	expired, _ := d.takeOver(valid, "b")
+	later, _ := d.takeOver(d.ctx, "b")
 	must(d, d.guardAndCommit(fence.WithLock(later, "export", 2, 34)))
 	must(d, d.guardAndCommit(fence.WithLock(valid, "export", 1, 33)))
 	for want, ctx := range map[string]context.Context{

@@ -55,6 +55,6 @@ func deletesOldRowsBesideHolders(d tokenTable) {
 		must(d, d.guardAndCommit(others))
 		must(d, job.Commit())
 	}
-	d.wantRowCount(6) // all but order:3 and order:7
-	d.wantStale(d.guardAndCommit(withLocks(d.ctx, old, "order:5")), old, now)
+	d.assertRowCount(6) // all but order:3 and order:7
+	d.requireStale(d.guardAndCommit(withLocks(d.ctx, old, "order:5")), old, now)
 }

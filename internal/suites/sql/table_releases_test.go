@@ -139,7 +139,7 @@ func sharesRowsWithEarlierGuard(d tokenTable) {
 		})
 	}
 	running.Wait()
-	d.wantTable(fmt.Sprintf("open/%d/0 open/20/0 open/30/0", 10+processes*rounds))
+	d.assertInvoices(fmt.Sprintf("open/%d/0 open/20/0 open/30/0", 10+processes*rounds))
 }
 
 // In each table, version 0.6 has stored the token 34.
@@ -167,8 +167,8 @@ func usesOtherSafeTables(d tokenTable) {
 		tx := d.begin(false)
 		must(d, d.guardOf06(tx, 34, "größe"))
 		must(d, tx.Commit())
-		d.wantStale(d.guardAndCommit(withLocks(d.ctx, 33, "a", "größe")), 33, 34)
+		d.requireStale(d.guardAndCommit(withLocks(d.ctx, 33, "a", "größe")), 33, 34)
 		must(d, d.guardAndCommit(withLocks(d.ctx, 35, "a", "größe")))
-		d.wantRowCount(2)
+		d.assertRowCount(2)
 	}
 }

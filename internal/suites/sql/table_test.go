@@ -39,12 +39,12 @@ func TestTableOnMariaDB(t *testing.T) {
 
 	t.Run("snapshot isolation refuses a transaction that has read before its guard", func(t *testing.T) {
 		d := openTokenTable(t, setup{driver: "mysql", dsn: dsn + "?innodb_snapshot_isolation=ON"}, fence.MySQLTable("lock_tokens"))
-		earlier, _ := d.holder(d.ctx, "a")
+		earlier, _ := d.takeOver(d.ctx, "a")
 		must(t, d.guardAndCommit(earlier))
 		tx := d.begin(false)
 		must(t, tx.QueryRow(`SELECT total FROM invoice WHERE id = 1`).Scan(new(int)))
 		must(t, d.guardAndCommit(earlier))
-		later, _ := d.holder(d.ctx, "a")
+		later, _ := d.takeOver(d.ctx, "a")
 		if err := d.tokens.Guard(later, tx); !isConflict(err) {
 			t.Errorf("got %v, want a conflict", err)
 		}
@@ -127,7 +127,7 @@ func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 }
 
 func openTokenTable(t *testing.T, s setup, tokens fence.Table) tokenTable {
-	d := tokenTable{open(t, s), tokens, redlocktest.New(t, redlock.WithTTL(time.Hour))}
+	d := tokenTable{openDatabase(t, s), tokens, redlocktest.New(t, redlock.WithTTL(time.Hour))}
 	d.exec(`DROP TABLE IF EXISTS lock_tokens`)
 	for range 2 { // as at each start of a program
 		d.exec(tokens.CreateStatement())
@@ -135,9 +135,9 @@ func openTokenTable(t *testing.T, s setup, tokens fence.Table) tokenTable {
 	return d
 }
 
-// holder takes a lock away from its holder. It returns a context that carries the new grant, and that
+// takeOver takes a lock away from its holder. It returns a context that carries the new grant, and that
 // does not end with it, like that of a holder which has not noticed its loss.
-func (d tokenTable) holder(parent context.Context, name string, opts ...redlock.Option) (context.Context, redlock.Token) {
+func (d tokenTable) takeOver(parent context.Context, name string, opts ...redlock.Option) (context.Context, redlock.Token) {
 	d.Helper()
 	d.locks.Expire(name)
 	l, err := d.locks.Acquire(parent, name, opts...)
@@ -172,12 +172,12 @@ func numberedNames(n int) (names []string) {
 }
 
 func refusesAfterLaterHolder(d tokenTable) {
-	earlier, earlierToken := d.holder(d.ctx, "a")
+	earlier, earlierToken := d.takeOver(d.ctx, "a")
 	must(d, d.guardAndCommit(earlier))
 	must(d, d.guardAndCommit(earlier))
-	later, laterToken := d.holder(d.ctx, "a")
+	later, laterToken := d.takeOver(d.ctx, "a")
 	must(d, d.guardAndCommit(later))
-	d.wantStale(d.guardAndCommit(earlier), earlierToken, laterToken)
+	d.requireStale(d.guardAndCommit(earlier), earlierToken, laterToken)
 	must(d, d.guardAndCommit(later))
 }
 
@@ -186,33 +186,33 @@ func refusesSetWithStaleLock(d tokenTable) {
 	must(d, err)
 	set := context.WithoutCancel(all.Context())
 	must(d, d.guardAndCommit(set))
-	later, laterToken := d.holder(d.ctx, "b")
+	later, laterToken := d.takeOver(d.ctx, "b")
 	must(d, d.guardAndCommit(later))
-	d.wantStale(d.guardAndCommit(set), all.Lock("b").Token(), laterToken)
+	d.requireStale(d.guardAndCommit(set), all.Lock("b").Token(), laterToken)
 }
 
 func keepsNamesApart(d tokenTable) {
 	long := strings.Repeat("x", 500)
 	names := []string{"a", "A", "a ", "ä", "😀", "😁", "a\x00", "a\xff", "a'\\", "縗'", "?", "$1", "*/ --", "1", "01", long[:255], long + "1", long + "2"}
 	for _, name := range names {
-		ctx, _ := d.holder(d.ctx, name)
+		ctx, _ := d.takeOver(d.ctx, name)
 		must(d, d.guardAndCommit(ctx))
 	}
-	d.wantRowCount(len(names))
+	d.assertRowCount(len(names))
 }
 
 func ordersReadersAndWriters(d tokenTable) {
-	writer, writerToken := d.holder(d.ctx, "a")
-	reader, readerToken := d.holder(d.ctx, "a", redlock.WithShared())
+	writer, writerToken := d.takeOver(d.ctx, "a")
+	reader, readerToken := d.takeOver(d.ctx, "a", redlock.WithShared())
 	other, err := d.locks.NewClient().Acquire(d.ctx, "a", redlock.WithShared())
 	must(d, err)
 	must(d, d.guardAndCommit(other.Context()))
 	must(d, d.guardAndCommit(reader))
-	d.wantStale(d.guardAndCommit(writer), writerToken, readerToken)
+	d.requireStale(d.guardAndCommit(writer), writerToken, readerToken)
 
-	next, nextToken := d.holder(d.ctx, "a")
+	next, nextToken := d.takeOver(d.ctx, "a")
 	must(d, d.guardAndCommit(next))
-	d.wantStale(d.guardAndCommit(reader), readerToken, nextToken)
+	d.requireStale(d.guardAndCommit(reader), readerToken, nextToken)
 }
 
 // Two holders with one token each add 1 in a single transaction. The first time, the lock has no row. The
@@ -252,15 +252,15 @@ func losesNoUpdateWithEqualTokens(d tokenTable) {
 // The paused holder's token is in the row before its transaction begins, so that its guard has nothing to
 // change. The successor has a second lock, whose row it takes before it waits.
 func showsSuccessorAllWrites(d tokenTable) {
-	earlier, _ := d.holder(d.ctx, "b")
+	earlier, _ := d.takeOver(d.ctx, "b")
 	must(d, d.guardAndCommit(earlier))
 	paused := d.begin(false)
 	must(d, d.tokens.Guard(earlier, paused))
 	_, err := paused.ExecContext(d.ctx, `UPDATE invoice SET total = 11 WHERE id = 1`)
 	must(d, err)
 
-	outer, _ := d.holder(d.ctx, "a")
-	later, _ := d.holder(outer, "b")
+	outer, _ := d.takeOver(d.ctx, "a")
+	later, _ := d.takeOver(outer, "b")
 	successor := d.begin(false)
 	var total int
 	var reading sync.WaitGroup
@@ -324,8 +324,8 @@ func explainsWrongTable(d tokenTable) {
 		wrong = append(wrong, table(name, "token INTEGER"), table("name VARCHAR(2) PRIMARY KEY", token))
 	}
 	d.db.SetMaxIdleConns(0) // pgx keeps the statements that a connection has prepared for an earlier table
-	lower, _ := d.holder(d.ctx, "lock")
-	upper, _ := d.holder(d.ctx, "LOCK")
+	lower, _ := d.takeOver(d.ctx, "lock")
+	upper, _ := d.takeOver(d.ctx, "LOCK")
 	for _, columns := range wrong {
 		d.exec(`DROP TABLE IF EXISTS lock_tokens`)
 		if columns != "" {
@@ -344,12 +344,12 @@ func takesThousandsOfLocks(d tokenTable) {
 	last := names[len(names)-1]
 	all := withLocks(d.ctx, 33, names...)
 	must(d, d.guardAndCommit(all))
-	d.wantRowCount(len(names))
+	d.assertRowCount(len(names))
 	must(d, d.guardAndCommit(withLocks(d.ctx, 34, last)))
-	d.wantStale(d.guardAndCommit(withLocks(d.ctx, 33, names[len(names)-1000:]...)), 33, 34)
+	d.requireStale(d.guardAndCommit(withLocks(d.ctx, 33, names[len(names)-1000:]...)), 33, 34)
 }
 
-func (d tokenTable) wantRowCount(want int) {
+func (d tokenTable) assertRowCount(want int) {
 	d.Helper()
 	var rows int
 	must(d, d.db.QueryRowContext(d.ctx, `SELECT count(*) FROM lock_tokens`).Scan(&rows))

@@ -11,8 +11,8 @@ import (
 )
 
 func transactsOnlySuccessfulWork(d tokenTable) {
-	earlier, _ := d.holder(d.ctx, "a")
-	later, _ := d.holder(d.ctx, "a")
+	earlier, _ := d.takeOver(d.ctx, "a")
+	later, _ := d.takeOver(d.ctx, "a")
 	// addThen returns work that changes the first invoice, and then ends in some way.
 	addThen := func(end func() error) func(*sql.Tx) error {
 		return func(tx *sql.Tx) error {
@@ -38,7 +38,7 @@ func transactsOnlySuccessfulWork(d tokenTable) {
 	if busy := d.db.Stats().InUse; busy > 0 {
 		d.Fatalf("%d transactions are still open", busy)
 	}
-	d.wantTable("open/10/0 open/20/0 open/30/0")
+	d.assertInvoices("open/10/0 open/20/0 open/30/0")
 
 	conn, err := d.db.Conn(d.ctx)
 	must(d, err)
@@ -54,5 +54,5 @@ func transactsOnlySuccessfulWork(d tokenTable) {
 	ending, end := context.WithCancel(later)
 	defer end()
 	testenv.ErrorIs(d, d.tokens.Transact(ending, d.db, addThen(func() error { end(); return nil })), context.Canceled)
-	d.wantTable("open/12/0 open/20/0 open/30/0")
+	d.assertInvoices("open/12/0 open/20/0 open/30/0")
 }
