@@ -9,7 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var (
@@ -25,24 +26,23 @@ func TestMessagesGiveTheAddressOfAnExistingPage(t *testing.T) {
 			continue
 		}
 		code, err := parser.ParseFile(token.NewFileSet(), file, readFile(t, file), parser.SkipObjectResolution)
-		testenv.NoError(t, err)
+		require.NoError(t, err)
+
 		ast.Inspect(code, func(node ast.Node) bool {
 			if call, ok := node.(*ast.CallExpr); ok && isManualURL(call.Fun) {
 				addresses++
 				assertResolves(t, file, literalValue(call.Args[0]))
 				return false
 			}
-			if text := literalValue(node); pageName.MatchString(text) {
-				t.Errorf("%s names a page without manual.URL: %q", file, text)
-			}
+			assert.NotRegexp(t, pageName, literalValue(node), "%s names a page without manual.URL", file)
 			return true
 		})
 	}
-	if addresses == 0 {
-		t.Error("no code calls manual.URL")
-	}
+
+	assert.NotZero(t, addresses, "calls of manual.URL")
 }
 
+// isManualURL reports whether function is the expression manual.URL.
 func isManualURL(function ast.Expr) bool {
 	selector, ok := function.(*ast.SelectorExpr)
 	if !ok {

@@ -9,7 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var (
@@ -47,26 +48,24 @@ func TestMentionsOfPagesInCodeResolve(t *testing.T) {
 	}
 }
 
-// assertResolves checks that a file exists, and that exactly one of its headings has the anchor, if the target has one.
+// assertResolves checks that the target of a link exists. If the target has an anchor, exactly one
+// heading must match it.
 func assertResolves(t *testing.T, from, target string) {
 	t.Helper()
 	file, anchor, hasAnchor := strings.Cut(target, "#")
-	if _, err := fs.Stat(checkout, file); err != nil {
-		t.Errorf("%s: %v", from, err)
+	_, err := fs.Stat(checkout, file)
+	assert.NoError(t, err, "link in %s", from)
+	if err != nil || !hasAnchor {
 		return
 	}
-	if !hasAnchor {
-		return
-	}
+
 	found := 0
 	for _, title := range heading.FindAllStringSubmatch(readProse(t, file), -1) {
 		if anchorOf(title[1]) == anchor {
 			found++
 		}
 	}
-	if found != 1 {
-		t.Errorf("%s: %s matches %d headings", from, target, found)
-	}
+	assert.Equal(t, 1, found, "headings that match the link from %s to %s", from, target)
 }
 
 // anchorOf returns the anchor that GitHub gives to a heading.
@@ -77,28 +76,30 @@ func anchorOf(title string) string {
 // filesEndingIn returns the files of the checkout that have one of the extensions.
 func filesEndingIn(t *testing.T, extensions ...string) (names []string) {
 	t.Helper()
-	testenv.NoError(t, fs.WalkDir(checkout, ".", func(name string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.IsDir() && slices.Contains([]string{".git", "out", "testdata", "vendor"}, entry.Name()) {
+	ignored := []string{".git", "out", "testdata", "vendor"}
+	err := fs.WalkDir(checkout, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && slices.Contains(ignored, entry.Name()) {
 			return fs.SkipDir
 		}
 		if slices.Contains(extensions, path.Ext(name)) {
 			names = append(names, name)
 		}
 		return err
-	}))
-	if len(names) == 0 {
-		t.Fatalf("no file ends in %v", extensions)
-	}
+	})
+	require.NoError(t, err)
+	require.NotEmpty(t, names, "files that end in %v", extensions)
 	return names
 }
 
+// readProse returns a page without its code blocks.
 func readProse(t *testing.T, page string) string {
 	return codeBlock.ReplaceAllString(readFile(t, page), "")
 }
 
+// readFile reads a file, given its path from the root of the checkout.
 func readFile(t *testing.T, name string) string {
 	t.Helper()
 	text, err := fs.ReadFile(checkout, name)
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	return string(text)
 }

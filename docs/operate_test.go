@@ -4,14 +4,19 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
-// The redis.conf of masters.md has a password.
+// The redis.conf in masters.md sets a password, so a master refuses commands that come without it.
 func TestCommandsForAMasterAskForItsPassword(t *testing.T) {
+	redisCLI := regexp.MustCompile("redis-cli .*")
+
 	for _, page := range []string{"masters", "masters-reference", "one-redis", "stuck"} {
-		for _, line := range regexp.MustCompile("redis-cli .*").FindAllString(readFile(t, "docs/operate/"+page+".md"), -1) {
-			if !strings.Contains(line, "--askpass") && !strings.Contains(line, "SENTINEL") {
-				t.Errorf("%s.md: a master would refuse %s", page, line)
+		for _, command := range redisCLI.FindAllString(readFile(t, "docs/operate/"+page+".md"), -1) {
+			isForMaster := !strings.Contains(command, "SENTINEL")
+			if isForMaster {
+				assert.Contains(t, command, "--askpass", "command in %s.md", page)
 			}
 		}
 	}

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -17,9 +20,11 @@ func TestScriptForCronPutsTheScheduledTimeInTheID(t *testing.T) {
 	const day = 24 * time.Hour
 	script := readPage(t, "docs/guide/command.md").Section("If a repeat does harm").Blocks("sh")[0]
 	due := time.Date(2026, time.March, 29, 3, 0, 0, 0, time.UTC)
+
+	// The script finds only two programs: a date that the test sets, and a redlock that prints the ID.
 	stubs := t.TempDir()
 	for name, body := range map[string]string{"date": `echo "$NOW"`, "redlock": `echo "$RUN_ID"`} {
-		testenv.NoError(t, os.WriteFile(filepath.Join(stubs, name), []byte("#!/bin/sh\n"+body+"\n"), 0o700))
+		require.NoError(t, os.WriteFile(filepath.Join(stubs, name), []byte("#!/bin/sh\n"+body+"\n"), 0o700))
 	}
 
 	for name, test := range map[string]struct {
@@ -37,10 +42,8 @@ func TestScriptForCronPutsTheScheduledTimeInTheID(t *testing.T) {
 
 			got, err := shell.CombinedOutput()
 
-			testenv.NoError(t, err)
-			if want := fmt.Sprintf("report@%d\n", test.want.Unix()); string(got) != want {
-				t.Errorf("got the ID %q, want %q", got, want)
-			}
+			require.NoError(t, err)
+			assert.Equal(t, fmt.Sprintf("report@%d\n", test.want.Unix()), string(got))
 		})
 	}
 }
