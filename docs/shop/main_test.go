@@ -24,8 +24,13 @@ func newDatabase(t *testing.T) (*sql.DB, string) {
 func TestRunSellsEachMugOnce(t *testing.T) {
 	newDatabase(t) // skips the test if SQLite is missing
 	var out strings.Builder
-	testenv.NoError(t, run(t.Context(), &out, "", redlock.WithTTL(10*time.Minute), redlock.WithMasterTimeout(time.Minute)))
-	if !strings.HasSuffix(out.String(), "5 of 5 mugs sold, 0 left\n") {
-		t.Error(out.String())
+
+	// The timeouts are long enough for a busy machine.
+	err := run(t.Context(), &out, "", redlock.WithTTL(10*time.Minute), redlock.WithMasterTimeout(time.Minute))
+
+	testenv.NoError(t, err)
+	const want = "5 of 5 mugs sold, 0 left\n"
+	if got := out.String(); !strings.HasSuffix(got, want) {
+		t.Errorf("the output does not end in %q:\n%s", want, got)
 	}
 }

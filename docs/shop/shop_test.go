@@ -42,7 +42,9 @@ func (s Shop) sellWithoutGuard(ctx context.Context, item string, n int) error {
 
 func TestSellWithoutGuardLosesAnUpdate(t *testing.T) {
 	report := &expectedFailure{TB: t}
+
 	redlocktest.Explore(report, twoSales(t, Shop.sellWithoutGuard))
+
 	if !strings.Contains(report.message, "UPDATE item SET stock") {
 		t.Fatalf("Explore found no lost update: %q", report.message)
 	}
