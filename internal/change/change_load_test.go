@@ -1,27 +1,35 @@
 package change
 
 import (
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// setups goes from one master to five, to six, and replaces one. Then it goes back to a single other one.
-var setups = []Setup{newSetup("A", 1), newSetup("ABCDE", 3), newSetup("ABCDEF", 4), newSetup("BCDEFG", 4), newSetup("H", 1)}
+// setups lists the configurations that the fleet goes through.
+var setups = []Setup{
+	newSetup("A", 1),
+	newSetup("ABCDE", 3),  // grow to five masters
+	newSetup("ABCDEF", 4), // add one
+	newSetup("BCDEFG", 4), // replace one
+	newSetup("H", 1),      // move to a single new one
+}
 
-// The first master is the slowest to answer, and its clock is ahead.
+// firstAhead is how far the clock of master A is ahead. That master is also the slowest to answer.
 const firstAhead = 8 * time.Second
 
-// runChanges follows the story in virtual time, and returns the fleet at its end.
+// runChanges takes a fleet through all setups in virtual time, and returns the stopped fleet. It
+// deploys the steps that plan returns, and waits after each of them.
 func runChanges(t *testing.T, plan func(from, to Setup) []Setup, wait time.Duration) (f *fleet) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
@@ -29,12 +37,14 @@ func runChanges(t *testing.T, plan func(from, to Setup) []Setup, wait time.Durat
 		for i := 1; i < 8; i++ {
 			masters = append(masters, fake.New(i, &mu, time.Now))
 		}
+
 		clients := 0
 		f = &fleet{work: 100 * time.Millisecond, connect: func(s Setup) *redlock.Client {
 			clients++
 			var links []transport.Master
 			for _, name := range s.Masters {
 				i := int(name[0] - 'A')
+				// Each client has other delays, so that the clients win different quorums.
 				delay := time.Duration(1+(i+clients)%5) * time.Millisecond
 				if i == 0 {
 					delay = 10 * time.Millisecond
@@ -50,9 +60,10 @@ func runChanges(t *testing.T, plan func(from, to Setup) []Setup, wait time.Durat
 				})
 			}
 			client, err := redlock.NewOver(links, redlock.WithQuorum(s.Quorum), redlock.WithClock(clock.Runtime()))
-			testenv.NoError(t, err)
+			require.NoError(t, err)
 			return client
 		}}
+
 		f.deploy(setups[0])
 		for i, to := range setups[1:] {
 			for _, step := range plan(setups[i], to) {
@@ -66,21 +77,27 @@ func runChanges(t *testing.T, plan func(from, to Setup) []Setup, wait time.Durat
 	return f
 }
 
+// stepWait is how long an operator is told to wait after each step.
 var stepWait = Times{Lease: fleetTTL, MinHold: minHold, Fastest: firstAhead}.Wait()
 
 func TestPlannedStepsKeepAllLocksUnderLoad(t *testing.T) {
 	f := runChanges(t, Plan, stepWait)
-	if len(f.violations) > 0 || len(f.starved()) > 0 {
-		t.Errorf("breaks: %q; starved: %q", f.violations, f.starved())
-	}
+
+	assert.Empty(t, f.violations)
+	assert.Empty(t, f.starved(), "starved locks")
 	t.Logf("grants: %v", f.grants)
 }
 
-func TestFewerStepsOrWaitsBreakLocksUnderLoad(t *testing.T) {
+func TestSkippingStepsAllowsTwoHoldersUnderLoad(t *testing.T) {
 	direct := func(_, to Setup) []Setup { return []Setup{to} }
-	for want, f := range map[string]*fleet{"two holders of plain": runChanges(t, direct, 0), "a token out of order for idle": runChanges(t, Plan, 0)} {
-		if !slices.ContainsFunc(f.violations, func(text string) bool { return strings.HasPrefix(text, want) }) {
-			t.Errorf("want %s, got %q", want, f.violations)
-		}
-	}
+
+	f := runChanges(t, direct, 0)
+
+	assert.Regexp(t, `(?m)^two holders of plain`, strings.Join(f.violations, "\n"))
+}
+
+func TestSkippingWaitsBreaksTokenOrderUnderLoad(t *testing.T) {
+	f := runChanges(t, Plan, 0)
+
+	assert.Regexp(t, `(?m)^a token out of order for idle`, strings.Join(f.violations, "\n"))
 }

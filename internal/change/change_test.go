@@ -1,14 +1,20 @@
 package change
 
 import (
+	"fmt"
 	"math/bits"
-	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
-func newSetup(letters string, quorum int) Setup { return Setup{strings.Split(letters, ""), quorum} }
+// newSetup returns a setup with one master for each letter.
+func newSetup(letters string, quorum int) Setup {
+	return Setup{Masters: strings.Split(letters, ""), Quorum: quorum}
+}
 
 // quorums returns each smallest quorum, with a bit for each master.
 func quorums(s Setup) (all []uint) {
@@ -16,7 +22,7 @@ func quorums(s Setup) (all []uint) {
 	for _, name := range s.Masters {
 		masters |= 1 << (name[0] - 'A')
 	}
-	for set := masters; set > 0; set = (set - 1) & masters {
+	for set := masters; set > 0; set = (set - 1) & masters { // each subset
 		if bits.OnesCount(set) == s.Quorum {
 			all = append(all, set)
 		}
@@ -24,7 +30,8 @@ func quorums(s Setup) (all []uint) {
 	return all
 }
 
-// leastShared is Overlap by trial.
+// leastShared returns the fewest masters that a quorum of a shares with a quorum of b. Unlike
+// Overlap, it tries all pairs of quorums.
 func leastShared(a, b Setup) int {
 	least, others := len(a.Masters), quorums(b)
 	for _, q := range quorums(a) {
@@ -34,6 +41,9 @@ func leastShared(a, b Setup) int {
 	}
 	return least
 }
+
+// selfOverlap returns the fewest masters that two quorums of one setup share.
+func selfOverlap(s Setup) int { return 2*s.Quorum - len(s.Masters) }
 
 // eachPair visits all pairs of 1 to 7 masters, with all quorums and all numbers of shared masters.
 func eachPair(visit func(from, to Setup)) {
@@ -55,32 +65,36 @@ func TestPlanKeepsQuorumsOverlappingForEachPairOfSetups(t *testing.T) {
 	pairs := 0
 	eachPair(func(from, to Setup) {
 		pairs++
-		steps := Plan(from, to)
-		if last := steps[len(steps)-1]; !slices.Equal(last.Masters, to.Masters) || last.Quorum != to.Quorum {
-			t.Fatalf("%v to %v: %v", from, to, steps)
-		}
 		needed := min(leastShared(from, from), leastShared(to, to))
+
+		steps := Plan(from, to)
+
+		plan := fmt.Sprintf("from %v to %v in the steps %v", from, to, steps)
+		require.Equal(t, to, steps[len(steps)-1], plan)
+
+		// No step is less safe or less available than both ends.
 		before := from
 		for _, step := range steps {
-			if leastShared(before, step) < needed || 2*step.Quorum-len(step.Masters) < needed || step.Spare() < min(from.Spare(), to.Spare()) {
-				t.Errorf("%v to %v: %v is too weak", from, to, step)
-			}
+			assert.GreaterOrEqual(t, leastShared(before, step), needed, "overlap of %v with %v, %s", before, step, plan)
+			assert.GreaterOrEqual(t, selfOverlap(step), needed, "overlap within %v, %s", step, plan)
+			assert.GreaterOrEqual(t, step.Spare(), min(from.Spare(), to.Spare()), "spare masters of %v, %s", step, plan)
 			before = step
 		}
 		if len(steps) == 1 {
 			return
 		}
-		smaller := Setup{steps[0].Masters, steps[0].Quorum - 1}
-		if min(leastShared(from, smaller), leastShared(smaller, to), 2*smaller.Quorum-len(smaller.Masters)) >= needed {
-			t.Errorf("%v to %v: %v would be enough", from, to, smaller)
-		}
-		if leastShared(from, to) >= needed {
-			t.Errorf("%v to %v: one step would be enough", from, to)
-		}
+
+		// The intermediate step is necessary, and its quorum is as small as possible.
+		assert.Less(t, leastShared(from, to), needed, "one step would be enough, %s", plan)
+		smaller := Setup{Masters: steps[0].Masters, Quorum: steps[0].Quorum - 1}
+		overlap := min(leastShared(from, smaller), leastShared(smaller, to), selfOverlap(smaller))
+		assert.Less(t, overlap, needed, "%v would be enough, %s", smaller, plan)
 	})
 	t.Logf("%d pairs", pairs)
 }
 
+// Tokens may differ from a clock by 2 s in each direction, and the wait is the next whole second.
+// That makes 5 s if nothing else counts.
 func TestWaitCoversLocksClocksAndCounters(t *testing.T) {
 	const s = time.Second
 	for times, want := range map[Times]time.Duration{
@@ -90,8 +104,6 @@ func TestWaitCoversLocksClocksAndCounters(t *testing.T) {
 		{Slowest: -20 * s, Fastest: 7 * s}: 32 * s,
 		{Counter: time.Hour}:               time.Hour + 3*s,
 	} {
-		if got := times.Wait(); got != want {
-			t.Errorf("%+v: %v, want %v", times, got, want)
-		}
+		assert.Equal(t, want, times.Wait(), "%+v", times)
 	}
 }

@@ -18,11 +18,12 @@ const (
 	minHold   = 2 * time.Second
 )
 
-// A fleet is a service whose processes take all kinds of locks while they are replaced one by one. It watches their grants.
+// A fleet is a service whose processes acquire all kinds of locks while they are replaced one by
+// one. It records each grant that violates mutual exclusion or token order.
 type fleet struct {
 	connect func(Setup) *redlock.Client
-	work    time.Duration // under a lock
-	stops   [fleetSize]func()
+	work    time.Duration     // how long a process holds a lock
+	stops   [fleetSize]func() // stops each running process
 	deploys int
 
 	mu         sync.Mutex
@@ -31,13 +32,17 @@ type fleet struct {
 	violations []string
 }
 
+// A grant is a lock that one of the processes has acquired.
 type grant struct {
 	*redlock.Lock
-	reads     bool
-	keptUntil time.Time
+	reads     bool      // whether it is a read lock
+	keptUntil time.Time // the end of its minimum hold, if any
 }
 
-// deploy replaces each process. The last old one and the first new one take a lock that is idle during the whole step between them.
+// deploy replaces each process with one that uses s.
+//
+// The last process of deployment n and the first one of deployment n+2 also acquire the lock
+// "idle n". It is unused in between, so no client carries its counter over to the new masters.
 func (f *fleet) deploy(s Setup) {
 	f.deploys++
 	for i, stop := range f.stops {
@@ -53,6 +58,7 @@ func (f *fleet) deploy(s Setup) {
 	}
 }
 
+// start starts a process that keeps acquiring one lock of each kind.
 func (f *fleet) start(client *redlock.Client, number, deploy int) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var callers sync.WaitGroup
@@ -64,12 +70,14 @@ func (f *fleet) start(client *redlock.Client, number, deploy int) (stop func()) 
 			}
 		})
 	}
+
 	random := rand.New(rand.NewPCG(uint64(number), uint64(deploy)))
 	repeat(func() { f.hold(ctx, client, "plain", f.work, false) })
 	repeat(func() { f.hold(ctx, client, "slots", f.work, false, redlock.WithSlots(2)) })
 	repeat(func() { f.hold(ctx, client, "shared", f.work, random.IntN(3) > 0) })
 	repeat(func() { f.hold(ctx, client, "cron", 0, false, redlock.WithMinHold(minHold)) })
 	repeat(func() { f.hold(ctx, client, "leader", time.Hour, false, redlock.WithAutoExtend(redlock.NoLimit)) })
+
 	return func() {
 		cancel()
 		callers.Wait()
@@ -80,14 +88,17 @@ func (f *fleet) start(client *redlock.Client, number, deploy int) (stop func()) 
 	}
 }
 
+// stop stops all processes.
 func (f *fleet) stop() {
 	for _, stop := range f.stops {
 		stop()
 	}
 }
 
-// hold takes a lock for some time.
-func (f *fleet) hold(ctx context.Context, client *redlock.Client, name string, work time.Duration, reads bool, opts ...redlock.Option) {
+// hold acquires a lock, records the grant, and releases the lock after the duration work.
+func (f *fleet) hold(
+	ctx context.Context, client *redlock.Client, name string, work time.Duration, reads bool, opts ...redlock.Option,
+) {
 	if reads {
 		opts = append(opts, redlock.WithShared())
 	}
@@ -105,6 +116,7 @@ func (f *fleet) hold(ctx context.Context, client *redlock.Client, name string, w
 	}, append(opts, redlock.WithTTL(fleetTTL), redlock.WithMaxWait(time.Minute))...)
 }
 
+// observe checks a grant against the earlier grants of the same key.
 func (f *fleet) observe(g grant) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -115,10 +127,11 @@ func (f *fleet) observe(g grant) {
 		f.last, f.grants = map[string][]grant{}, map[string]int{}
 	}
 	f.grants[g.Name()]++
+
 	key := transport.SlotKey(g.Name(), g.Slot())
 	for _, last := range f.last[key] {
 		switch {
-		case g.reads && last.reads && g.Token() == last.Token():
+		case g.reads && last.reads && g.Token() == last.Token(): // readers share the lock
 		case last.Err() == nil || time.Now().Before(last.keptUntil):
 			f.violations = append(f.violations, "two holders of "+key)
 		case g.Token() <= last.Token():
@@ -128,7 +141,8 @@ func (f *fleet) observe(g grant) {
 	f.last[key] = append(slices.DeleteFunc(f.last[key], func(last grant) bool { return last.Err() != nil }), g)
 }
 
-// starved returns the locks that the fleet has seldom got.
+// starved returns the locks that were granted less than once in two deployments.
 func (f *fleet) starved() []string {
-	return slices.DeleteFunc([]string{"plain", "slots", "shared", "cron", "leader"}, func(name string) bool { return f.grants[name] >= f.deploys/2 })
+	names := []string{"plain", "slots", "shared", "cron", "leader"}
+	return slices.DeleteFunc(names, func(name string) bool { return f.grants[name] >= f.deploys/2 })
 }

@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -20,24 +23,29 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 
-var printedStep = regexp.MustCompile(`(?s)REDLOCK_MASTERS=(?:quorum=\d+,)?(\S+)\s+REDLOCK_QUORUM=(\d+).*?then wait (\w+)`)
+// printedStep matches a step in doctor's output, and captures its masters, quorum and wait.
+var printedStep = regexp.MustCompile(
+	`(?s)REDLOCK_MASTERS=(?:quorum=\d+,)?(\S+)\s+REDLOCK_QUORUM=(\d+).*?then wait (\w+)`)
 
 // The operator knows only what doctor prints. The clock of the first master is ahead.
 func TestFullStepsOfDoctorKeepAllLocksOnRealServers(t *testing.T) {
 	masterstest.NeedClock(t, masters.Process)
 	servers := masterstest.Take(t, masters.Process, 8, masters.NoPersistence)
 	_, err := servers[0].StepClock(testenv.Bounded(t), 3*time.Second)
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	urls := func(s Setup) (urls []string) {
 		for _, name := range s.Masters {
 			urls = append(urls, masterstest.URLs(servers, "")[name[0]-'A'])
 		}
 		return urls
 	}
-	command := filepath.Join(t.TempDir(), "redlock")
-	testenv.NoError(t, exec.Command("go", "build", "-buildvcs=false", "-o", command, "../../cmd/redlock").Run())
 
-	trace := &redlock.Trace{OtherList: func(_ string, err error) { t.Errorf("a false alarm: %v", err) }}
+	command := filepath.Join(t.TempDir(), "redlock")
+	require.NoError(t, exec.Command("go", "build", "-buildvcs=false", "-o", command, "../../cmd/redlock").Run())
+
+	trace := &redlock.Trace{OtherList: func(_ string, err error) {
+		assert.Fail(t, "false alarm about another list of masters", "%v", err)
+	}}
 	f := &fleet{work: 50 * time.Millisecond, connect: func(s Setup) (client *redlock.Client) {
 		testenv.Eventually(t, "the masters answer", func() bool {
 			client, err = redlock.Connect(t.Context(), s.Masters, redlock.WithQuorum(s.Quorum), redlock.WithTrace(trace))
@@ -45,25 +53,25 @@ func TestFullStepsOfDoctorKeepAllLocksOnRealServers(t *testing.T) {
 		})
 		return client
 	}}
-	f.deploy(Setup{urls(setups[0]), setups[0].Quorum})
+
+	f.deploy(Setup{Masters: urls(setups[0]), Quorum: setups[0].Quorum})
 	for i, to := range setups[1:] {
 		out, _ := exec.Command(command, "doctor", "--ttl", fleetTTL.String(), "--min-hold", minHold.String(),
 			"--masters", strings.Join(urls(setups[i]), ","), "--to", strings.Join(urls(to), ",")).CombinedOutput()
 		t.Logf("%s", out)
 		steps := printedStep.FindAllStringSubmatch(string(out), -1)
-		if len(steps) == 0 {
-			t.Error("doctor prints no step")
-		}
+		assert.NotEmpty(t, steps, "steps in doctor's output")
+
 		for _, step := range steps {
 			quorum, _ := strconv.Atoi(step[2])
 			wait, _ := time.ParseDuration(step[3])
-			f.deploy(Setup{strings.Split(step[1], ","), quorum})
+			f.deploy(Setup{Masters: strings.Split(step[1], ","), Quorum: quorum})
 			time.Sleep(wait)
 		}
 	}
 	f.stop()
-	if len(f.violations) > 0 || len(f.starved()) > 0 {
-		t.Errorf("breaks: %q; starved: %q", f.violations, f.starved())
-	}
+
+	assert.Empty(t, f.violations)
+	assert.Empty(t, f.starved(), "starved locks")
 	t.Logf("grants: %v", f.grants)
 }
