@@ -4,12 +4,15 @@ import (
 	"os/exec"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestHasEndedCountsAProcessThatWasNotWaitedFor(t *testing.T) {
 	zombie := exec.Command("true")
-	must(t, zombie.Start())
+	require.NoError(t, zombie.Start())
 	defer zombie.Wait()
+
 	testenv.Eventually(t, "the owner has ended", func() bool { return HasEnded(ownerOf(zombie.Process.Pid)) })
 }

@@ -5,25 +5,26 @@ package child
 import (
 	"os/exec"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestKillSucceedsIfTheSignalFailsAndTheProcessEnds(t *testing.T) {
 	p, err := StartMember(exec.Command("sleep", "0.2")) // it has no group that the signal could reach
-	must(t, err)
-	must(t, p.Kill(t.Context()))
+	require.NoError(t, err)
+
+	require.NoError(t, p.Kill(t.Context()))
 }
 
 func TestIsStoppedFollowsStopAndContinue(t *testing.T) {
 	p, err := Start(exec.Command("sleep", "600"))
-	must(t, err)
+	require.NoError(t, err)
 	defer p.Kill(t.Context())
 
-	must(t, p.Stop(t.Context()))
-	if !isStopped(p.PID()) {
-		t.Error("isStopped = false after Stop")
-	}
-	must(t, p.Continue(t.Context()))
-	if isStopped(p.PID()) {
-		t.Error("isStopped = true after Continue")
-	}
+	require.NoError(t, p.Stop(t.Context()))
+	assert.True(t, isStopped(p.PID()), "after Stop")
+
+	require.NoError(t, p.Continue(t.Context()))
+	assert.False(t, isStopped(p.PID()), "after Continue")
 }

@@ -8,25 +8,38 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
-
-var must = testenv.NoError
 
 func TestRemoveAbandonedDirsKeepsTheDirsOfRunningOwners(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	t.Setenv("HOME", t.TempDir())
 	ended := exec.Command("true")
-	must(t, ended.Run())
-	for owner, kept := range map[string]bool{ownerOf(ended.Process.Pid): false, Owner(): true, "another-machine/1": true} {
-		for _, parent := range []string{"", os.Getenv("HOME")} {
-			dir, err := TempDirIn(parent)
-			must(t, err)
-			must(t, os.WriteFile(filepath.Join(dir, ownerFile), []byte(owner), 0o600))
-			must(t, RemoveAbandonedDirs())
-			if _, err := os.Stat(dir); (err == nil) != kept {
-				t.Errorf("the folder of %s: %v", owner, err)
+	require.NoError(t, ended.Run())
+
+	for name, test := range map[string]struct {
+		owner string
+		kept  bool
+	}{
+		"owner has exited":            {owner: ownerOf(ended.Process.Pid), kept: false},
+		"owner is running":            {owner: Owner(), kept: true},
+		"owner is on another machine": {owner: "another-machine/1", kept: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, parent := range []string{"", os.Getenv("HOME")} { // "" stands for TMPDIR
+				dir, err := TempDirIn(parent)
+				require.NoError(t, err)
+				require.NoError(t, os.WriteFile(filepath.Join(dir, ownerFile), []byte(test.owner), 0o600))
+
+				require.NoError(t, RemoveAbandonedDirs())
+
+				if test.kept {
+					assert.DirExists(t, dir)
+				} else {
+					assert.NoDirExists(t, dir)
+				}
 			}
-		}
+		})
 	}
 }
