@@ -2,7 +2,6 @@ package dial_test
 
 import (
 	"context"
-	"errors"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -12,11 +11,14 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/dial"
 )
 
-// A network has addresses that say how they behave. It counts its open connections.
+// A network is a fake in which the address decides how a dial behaves. Addresses that connect does
+// not list answer at once. The network counts its open connections.
 type network struct{ open atomic.Int32 }
 
 func (n *network) connect(ctx context.Context, _, addr string) (net.Conn, error) {
@@ -35,6 +37,7 @@ func (n *network) connect(ctx context.Context, _, addr string) (net.Conn, error)
 	return connection{network: n, addr: addr}, nil
 }
 
+// A connection records the address that was dialed. It can only be closed.
 type connection struct {
 	net.Conn
 	network *network
@@ -46,6 +49,8 @@ func (c connection) Close() error {
 	return nil
 }
 
+// First tries the next address after a failure or after 250 ms, or sooner if that is necessary to
+// try all addresses within the timeout of 1 s.
 func TestFirstReachesAnyAddressThatAnswersInTime(t *testing.T) {
 	const ms = time.Millisecond
 	for addrs, want := range map[string]struct {
@@ -67,17 +72,19 @@ func TestFirstReachesAnyAddressThatAnswersInTime(t *testing.T) {
 			defer cancel()
 			var n network
 			began := time.Now()
+
 			conn, err := dial.First(ctx, n.connect, "tcp", strings.Fields(addrs)...)
+
 			got, _ := conn.(connection)
-			if took := time.Since(began); got.addr != want.addr || !errors.Is(err, want.err) || took != want.took {
-				t.Errorf("%s: got %q and %v after %v, want %+v", addrs, got.addr, err, took, want)
-			}
+			assert.Equal(t, want.addr, got.addr, addrs)
+			assert.ErrorIs(t, err, want.err, addrs)
+			assert.Equal(t, want.took, time.Since(began), addrs)
+
 			if err == nil {
 				conn.Close()
 			}
-			if time.Sleep(time.Hour); n.open.Load() != 0 {
-				t.Errorf("%s: %d connections stay open", addrs, n.open.Load())
-			}
+			time.Sleep(time.Hour) // let the slower dials finish
+			assert.Zero(t, n.open.Load(), "connections left open after dialing %s", addrs)
 		})
 	}
 }
@@ -85,9 +92,10 @@ func TestFirstReachesAnyAddressThatAnswersInTime(t *testing.T) {
 func TestApplyKeepsTheEmptyHostNote(t *testing.T) {
 	o := new(redis.Options)
 	dial.NoteEmptyHost(o)
-	before := dial.HasDialer(o)
+	require.False(t, dial.HasDialer(o), "notes: %q", o.NodeAddress)
+
 	dial.Dialer{}.Apply(o)
-	if before || !dial.HasDialer(o) || !dial.HasEmptyHost(o) {
-		t.Errorf("the notes are %q", o.NodeAddress)
-	}
+
+	assert.True(t, dial.HasDialer(o), "notes: %q", o.NodeAddress)
+	assert.True(t, dial.HasEmptyHost(o), "notes: %q", o.NodeAddress)
 }
