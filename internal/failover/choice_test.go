@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/alicebob/miniredis/v2/server"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/dial"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -26,7 +28,8 @@ func idleWatch(n int) *watch {
 	return w
 }
 
-// recordAnswers records one character for each Sentinel: a letter is a master, "-" is an error, and "." is no new answer.
+// recordAnswers records one character for each Sentinel: a letter is the master that it names, "-"
+// is an error, and "." is no new answer.
 func recordAnswers(w *watch, answers string) {
 	for i, c := range answers {
 		switch c {
@@ -40,35 +43,42 @@ func recordAnswers(w *watch, answers string) {
 }
 
 func TestWatchFollowsTheMasterThatMostSentinelsNameNow(t *testing.T) {
-	for name, test := range map[string]struct{ rounds, masters string }{
-		"one Sentinel":                    {"a b - a", "abba"},
-		"a minority":                      {"aaa b.. a.b", "aaa"},
-		"a stale first Sentinel":          {"abb", "b"},
-		"a majority":                      {"aaa .b. ..b", "aab"},
-		"a majority of five":              {"aaaaa bb... ....b", "aab"},
-		"a tie":                           {"aaa -.b .-.", "aab"},
-		"a tie with the first Sentinel":   {"aaa b.-", "aa"},
-		"three masters":                   {"aaa bc. ..c", "aac"},
-		"no answers":                      {"aaa --- a..", "aaa"},
-		"Sentinels die with their master": {"aaa --. ..b", "aab"},
-		"a Sentinel comes back stale":     {"aaa -bb a..", "abb"},
-		"a failover back":                 {"aaa bbb aaa", "aba"},
+	for name, test := range map[string]struct {
+		rounds  string // one word for each call of recordAnswers
+		masters string // the chosen master after each round
+	}{
+		"one Sentinel":                    {rounds: "a b - a", masters: "abba"},
+		"a minority":                      {rounds: "aaa b.. a.b", masters: "aaa"},
+		"a stale first Sentinel":          {rounds: "abb", masters: "b"},
+		"a majority":                      {rounds: "aaa .b. ..b", masters: "aab"},
+		"a majority of five":              {rounds: "aaaaa bb... ....b", masters: "aab"},
+		"a tie":                           {rounds: "aaa -.b .-.", masters: "aab"},
+		"a tie with the first Sentinel":   {rounds: "aaa b.-", masters: "aa"},
+		"three masters":                   {rounds: "aaa bc. ..c", masters: "aac"},
+		"no answers":                      {rounds: "aaa --- a..", masters: "aaa"},
+		"Sentinels die with their master": {rounds: "aaa --. ..b", masters: "aab"},
+		"a Sentinel comes back stale":     {rounds: "aaa -bb a..", masters: "abb"},
+		"a failover back":                 {rounds: "aaa bbb aaa", masters: "aba"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			rounds := strings.Fields(test.rounds)
 			w := idleWatch(len(rounds[0]))
 			var last string
 			var lastTerm context.Context
+
 			for i, round := range rounds {
 				recordAnswers(w, round)
 				want := test.masters[i : i+1]
-				if i > 0 && (lastTerm.Err() != nil) != (want != last) { // even if no client dials
-					t.Errorf("after %s, the term of %s has the error %v", round, last, lastTerm.Err())
+				if i > 0 {
+					// A change of master ends the term, even if no client dials.
+					termEnded := lastTerm.Err() != nil
+					assert.Equal(t, want != last, termEnded, "whether the term of %s has ended after %s", last, round)
 				}
+
 				addr, term, err := w.master(testenv.Bounded(t))
-				if addr != want || err != nil || term.Err() != nil {
-					t.Fatalf("after %s: got %q and %v, want %s in a term that lasts", round, addr, err, want)
-				}
+				require.NoError(t, err, "after %s", round)
+				require.Equal(t, want, addr, "after %s", round)
+				require.NoError(t, term.Err(), "the current term after %s", round)
 				last, lastTerm = addr, term
 			}
 		})
@@ -76,23 +86,27 @@ func TestWatchFollowsTheMasterThatMostSentinelsNameNow(t *testing.T) {
 }
 
 func TestFirstChoiceWaitsBrieflyForAMajority(t *testing.T) {
-	const soon, late, limit = stragglerWait - time.Millisecond, 10 * stragglerWait, time.Minute
+	const (
+		soon  = stragglerWait - time.Millisecond
+		late  = 10 * stragglerWait
+		limit = time.Minute
+	)
 	for name, test := range map[string]struct {
-		first, second string
+		first, second string        // see recordAnswers
 		delay         time.Duration // of the second answers
-		want          string
+		want          string        // the master, or "" for an error
 		after         time.Duration
 	}{
-		"a majority":                      {"aa.", "..b", soon, "a", 0},
-		"a stale Sentinel is the fastest": {"a..", ".bb", soon, "b", soon},
-		"two stale Sentinels of five":     {"aa...", "..bbb", soon, "b", soon},
-		"half of the Sentinels":           {"aa..", "..bb", soon, "a", soon},
-		"errors are not a majority":       {"a---...", "....bb.", soon, "b", stragglerWait},
-		"the others hang":                 {"a..", ".bb", late, "a", stragglerWait},
-		"the others are down":             {"-a-", "...", soon, "a", 0},
-		"errors do not start the wait":    {"--.", "..a", late, "a", late},
-		"all are down":                    {"---", "aaa", soon, "", 0},
-		"all hang":                        {"...", "...", soon, "", limit},
+		"a majority":                   {first: "aa.", second: "..b", delay: soon, want: "a", after: 0},
+		"the fastest is stale":         {first: "a..", second: ".bb", delay: soon, want: "b", after: soon},
+		"two stale Sentinels of five":  {first: "aa...", second: "..bbb", delay: soon, want: "b", after: soon},
+		"half of the Sentinels":        {first: "aa..", second: "..bb", delay: soon, want: "a", after: soon},
+		"errors are not votes":         {first: "a---...", second: "....bb.", delay: soon, want: "b", after: stragglerWait},
+		"the others hang":              {first: "a..", second: ".bb", delay: late, want: "a", after: stragglerWait},
+		"the others are down":          {first: "-a-", second: "...", delay: soon, want: "a", after: 0},
+		"errors do not start the wait": {first: "--.", second: "..a", delay: late, want: "a", after: late},
+		"all are down":                 {first: "---", second: "aaa", delay: soon, want: "", after: 0},
+		"all hang":                     {first: "...", second: "...", delay: soon, want: "", after: limit},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -101,11 +115,17 @@ func TestFirstChoiceWaitsBrieflyForAMajority(t *testing.T) {
 				w, began := idleWatch(len(test.first)), time.Now()
 				recordAnswers(w, test.first)
 				defer time.AfterFunc(test.delay, func() { recordAnswers(w, test.second) }).Stop()
+
 				for range 2 { // the second call does not wait again
 					addr, _, err := w.master(ctx)
-					if addr != test.want || (err != nil) != (addr == "") || time.Since(began) != test.after {
-						t.Errorf("got %q and %v after %v, want %q after %v", addr, err, time.Since(began), test.want, test.after)
+
+					if test.want == "" {
+						assert.Error(t, err)
+					} else {
+						assert.NoError(t, err)
 					}
+					assert.Equal(t, test.want, addr)
+					assert.Equal(t, test.after, time.Since(began))
 				}
 			})
 		})
@@ -114,25 +134,24 @@ func TestFirstChoiceWaitsBrieflyForAMajority(t *testing.T) {
 
 // The timeout also says how long a Sentinel that hangs keeps its vote.
 func TestGroupHasTheTimeoutOfItsDialerOrTheDefault(t *testing.T) {
-	if set, unset := newGroup().timeout(), new(Group).timeout(); set != time.Hour || unset != dial.DefaultTimeout {
-		t.Errorf("got %v and %v", set, unset)
-	}
+	assert.Equal(t, time.Hour, newGroup().timeout())
+	assert.Equal(t, dial.DefaultTimeout, new(Group).timeout())
 }
 
 func TestFirstChoiceDoesNotPreferTheFastestSentinel(t *testing.T) {
 	w := idleWatch(3)
+
 	recordAnswers(w, "..a")
-	if w.chosen != "" {
-		t.Errorf("the watch has chosen %s before any client has asked", w.chosen)
-	}
+
+	assert.Empty(t, w.chosen, "no client has asked for the master yet")
 }
 
 func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
 	srv, err := server.NewServer("127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	defer srv.Close()
 	var reply atomic.Value
-	must(t, srv.Register("SENTINEL", func(p *server.Peer, _ string, args []string) {
+	require.NoError(t, srv.Register("SENTINEL", func(p *server.Peer, _ string, args []string) {
 		if !slices.Equal(args, []string{"get-master-addr-by-name", "main"}) {
 			p.WriteError("ERR another question")
 			return
@@ -142,23 +161,41 @@ func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
 	g := newGroup(srv.Addr().String())
 	s := &sentinel{group: g, addr: g.Sentinels[0]}
 	defer s.disconnect()
+
+	// requireVote makes the Sentinel name a master at the given port, and checks that ask returns it.
 	requireVote := func(port string) {
 		t.Helper()
 		reply.Store("*2\r\n+::1\r\n+" + port + "\r\n")
-		if got := s.ask(testenv.Bounded(t)); got.err != nil || got.addr != "[::1]:"+port {
-			t.Fatalf("got %+v, want port %s", got, port)
-		}
+		got := s.ask(testenv.Bounded(t))
+		require.NoError(t, got.err)
+		require.Equal(t, "[::1]:"+port, got.addr)
 	}
-	for _, wrong := range []string{"*-1\r\n", "*0\r\n", "*1\r\n+a\r\n", "*3\r\n+a\r\n+1\r\n+2\r\n", "-ERR busy\r\n", "-ERR unknown command\r\n", "-NOAUTH\r\n", ""} {
+
+	for _, test := range []struct {
+		name, reply string
+		hangs       bool
+	}{
+		{name: "null", reply: "*-1\r\n"},
+		{name: "empty array", reply: "*0\r\n"},
+		{name: "no port", reply: "*1\r\n+a\r\n"},
+		{name: "extra element", reply: "*3\r\n+a\r\n+1\r\n+2\r\n"},
+		{name: "error", reply: "-ERR busy\r\n"},
+		{name: "not a Sentinel", reply: "-ERR unknown command\r\n"},
+		{name: "password required", reply: "-NOAUTH\r\n"},
+		{name: "no reply", hangs: true},
+	} {
 		requireVote("1")
 		requireVote("2")
-		reply.Store(wrong)
-		if wrong == "" { // the Sentinel hangs
+		reply.Store(test.reply)
+		if test.hangs {
 			g.Dialer.Timeout = time.Millisecond
 		}
-		if got := s.ask(t.Context()); got.err == nil || got.addr != "" || errors.Is(got.err, errNoAnswer) != (wrong == "") {
-			t.Errorf("%q: %+v", wrong, got)
-		}
+
+		got := s.ask(t.Context())
+
+		assert.Error(t, got.err, test.name)
+		assert.Empty(t, got.addr, test.name)
+		assert.Equal(t, test.hangs, errors.Is(got.err, errNoAnswer), "%s: whether %v is errNoAnswer", test.name, got.err)
 		g.Dialer.Timeout = time.Hour
 	}
 	requireVote("3")
@@ -169,45 +206,56 @@ func TestEachOpenConnectionKeepsFollowingTheSentinels(t *testing.T) {
 	addr, setMaster := startSentinel(t, former)
 	g := newGroup(addr)
 	first, closed, last := mustReach(t, g, former), mustReach(t, g, former), mustReach(t, g, former)
-	for range 3 {
+	for range 3 { // closing one connection repeatedly must not stop the watch for the others
 		closed.Close()
 	}
+
 	setMaster(promoted)
+
 	deadline, _ := testenv.Bounded(t).Deadline()
 	for _, conn := range []net.Conn{first, last} {
 		conn.SetReadDeadline(deadline)
 		_, err := conn.Read(make([]byte, 1))
-		testenv.ErrorIs(t, err, net.ErrClosed)
+		require.ErrorIs(t, err, net.ErrClosed)
 	}
 	mustReach(t, g, promoted)
 }
 
+// splitURL parses a URL and passes it to Split.
 func splitURL(t *testing.T, text string) (*Group, *url.URL, error) {
 	u, err := url.Parse(text)
-	must(t, err)
+	require.NoError(t, err)
 	return Split(u)
 }
 
 func TestSplitGivesEachSentinelOneVoteAndKeepsTheDatabase(t *testing.T) {
-	g, plain, err := splitURL(t, "redis://su:sp@B/3?addr=c:1&master_name=m%2B&addr=b:6379&addr=a:1&addr=C:1&username=u&password=p&db=4&replica_only=false")
-	must(t, err)
-	if !slices.Equal(g.Sentinels, []string{"a:1", "b:6379", "c:1"}) || g.MasterName != "m+" || g.Username != "su" || g.Password != "sp" || g.EmptyHost {
-		t.Errorf("%#v", g)
-	}
-	if plain.User.String() != "u:p" || plain.Path != "/3" || plain.Query().Encode() != "db=4" {
-		t.Errorf("the URL of the master is %v", plain)
-	}
+	g, master, err := splitURL(t, "redis://su:sp@B/3?addr=c:1&master_name=m%2B&addr=b:6379&addr=a:1&addr=C:1"+
+		"&username=u&password=p&db=4&replica_only=false")
+
+	require.NoError(t, err)
+	assert.Equal(t, []string{"a:1", "b:6379", "c:1"}, g.Sentinels)
+	assert.Equal(t, "m+", g.MasterName)
+	assert.Equal(t, "su", g.Username)
+	assert.Equal(t, "sp", g.Password)
+	assert.False(t, g.EmptyHost)
+
+	assert.Equal(t, "u:p", master.User.String())
+	assert.Equal(t, "/3", master.Path)
+	assert.Equal(t, "db=4", master.Query().Encode())
 }
 
 func TestSplitRefusesURLsThatCouldLeadToAnotherServer(t *testing.T) {
 	for _, query := range []string{
+		// The master's name is missing or ambiguous, or the query is malformed.
 		"addr=b:1", "master_name=", "master_name=m,n", "master_name=m&password=%zz",
+		// A Sentinel's address is invalid.
 		"master_name=m&addr=b", "master_name=m&addr=b:0", "master_name=m&addr=b:65536", "master_name=m&addr=$B:1",
+		// Requests could go to a replica.
 		"master_name=m&replica_only=true", "master_name=m&replica_only=maybe", "master_name=m&route_by_latency=true",
 		"master_name=m&route_randomly=true", "master_name=m&use_disconnected_replicas=true",
 	} {
-		if _, _, err := splitURL(t, "redis://a:1?"+query); err == nil {
-			t.Errorf("%s is accepted", query)
-		}
+		_, _, err := splitURL(t, "redis://a:1?"+query)
+
+		assert.Error(t, err, query)
 	}
 }

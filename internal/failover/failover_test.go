@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,21 +14,22 @@ import (
 
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
-var must = testenv.NoError
-
 // startSentinel starts a server that names a master, and returns a function that changes that master.
-func startSentinel(t *testing.T, master string) (addr string, name func(master string)) {
+func startSentinel(t *testing.T, master string) (addr string, setMaster func(string)) {
 	s, err := server.NewServer("127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(s.Close)
+
 	var named atomic.Value
 	named.Store(master)
-	must(t, s.Register("SENTINEL", func(p *server.Peer, _ string, _ []string) {
+	require.NoError(t, s.Register("SENTINEL", func(p *server.Peer, _ string, _ []string) {
 		p.WriteStrings(strings.Split(named.Load().(string), ":"))
 	}))
 	return s.Addr().String(), func(master string) { named.Store(master) }
@@ -40,20 +40,20 @@ func startSilentServer(t *testing.T) string {
 	return testnet.Serve(t, func(conn net.Conn) { io.Copy(io.Discard, conn) })
 }
 
+// newGroup returns a group with a timeout that even a busy machine does not hit.
 func newGroup(sentinels ...string) *Group {
 	g := &Group{MasterName: "main", Sentinels: sentinels}
 	g.Dialer.Timeout = time.Hour
 	return g
 }
 
+// mustReach dials the group, and checks that the connection leads to master.
 func mustReach(t *testing.T, g *Group, master string) net.Conn {
 	t.Helper()
 	conn, err := g.Dial(testenv.Bounded(t), "tcp", "")
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
-	if got := conn.RemoteAddr().String(); got != master {
-		t.Fatalf("connected to %s, want %s", got, master)
-	}
+	require.Equal(t, master, conn.RemoteAddr().String())
 	return conn
 }
 
@@ -62,21 +62,24 @@ func TestDialSkipsDeadAndHangingSentinelsAndLeavesNothingBehind(t *testing.T) {
 	master := startSilentServer(t)
 	working, _ := startSentinel(t, master)
 	g := newGroup(startSilentServer(t), testnet.UnusedAddr(t), working)
-	must(t, mustReach(t, g, master).Close())
-	if g.watch != nil {
-		t.Error("the group still asks its Sentinels")
-	}
+
+	conn := mustReach(t, g, master)
+	require.NoError(t, conn.Close())
+
+	assert.Nil(t, g.watch, "the group should have stopped asking its Sentinels")
 }
 
 func TestDialNamesEachSentinelThatFails(t *testing.T) {
 	g := newGroup(startSilentServer(t), testnet.UnusedAddr(t))
 	g.Dialer.Timeout = 100 * time.Millisecond
+
 	_, err := g.Dial(testenv.Bounded(t), "tcp", "")
-	testenv.ErrorContains(t, err, g.Sentinels[0]+": no answer")
-	testenv.ErrorContains(t, err, g.Sentinels[1])
-	if e, ok := errors.AsType[*Error](err); !ok || e.Mistake {
-		t.Errorf("an outage is not a mistake in the URL: %#v", err)
-	}
+
+	require.ErrorContains(t, err, g.Sentinels[0]+": no answer")
+	require.ErrorContains(t, err, g.Sentinels[1])
+	var failure *Error
+	require.ErrorAs(t, err, &failure)
+	assert.False(t, failure.Mistake, "an outage is not a mistake in the URL")
 }
 
 func TestConnectionEndsWhenMostSentinelsNameAnotherMaster(t *testing.T) {
@@ -88,37 +91,49 @@ func TestConnectionEndsWhenMostSentinelsNameAnotherMaster(t *testing.T) {
 	g.use() // keeps the watch between the connections
 	defer g.release()
 	conn := mustReach(t, g, former)
+
 	setSecond(promoted)
 	setThird(promoted)
+
 	deadline, _ := testenv.Bounded(t).Deadline()
 	conn.SetReadDeadline(deadline)
 	_, err := conn.Read(make([]byte, 1))
-	testenv.ErrorIs(t, err, net.ErrClosed)
+	require.ErrorIs(t, err, net.ErrClosed)
 	mustReach(t, g, promoted)
 }
 
 func TestConnectAcceptsOnlyCertificatesForTheServerOrASentinel(t *testing.T) {
 	pair, err := tls.LoadX509KeyPair(testnet.Certificate(t)) // for 127.0.0.1
-	must(t, err)
+	require.NoError(t, err)
 	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
-	must(t, err)
+	require.NoError(t, err)
 	testnet.ServeOn(t, l, func(conn net.Conn) { io.Copy(io.Discard, conn) })
 	roots := x509.NewCertPool()
 	roots.AddCert(pair.Leaf)
-	byName := strings.Replace(l.Addr().String(), "127.0.0.1", "localhost", 1)
-	for _, test := range []struct {
+	byIP := l.Addr().String()
+	byName := strings.Replace(byIP, "127.0.0.1", "localhost", 1)
+
+	for name, test := range map[string]struct {
 		addr, sentinel string // connect does not dial the Sentinel
 		accepted       bool
-	}{{l.Addr().String(), byName, true}, {byName, l.Addr().String(), true}, {byName, byName, false}} {
-		g := newGroup(test.sentinel)
-		g.Dialer.TLS = func() *tls.Config { return &tls.Config{RootCAs: roots} }
-		conn, err := g.connect(testenv.Bounded(t), test.addr, func(tcp *net.TCPConn) net.Conn { return tcp })
-		if (err == nil) != test.accepted {
-			t.Errorf("%+v: %v", test, err)
-		}
-		if err == nil {
+	}{
+		"certificate for the server": {addr: byIP, sentinel: byName, accepted: true},
+		"certificate for a Sentinel": {addr: byName, sentinel: byIP, accepted: true},
+		"certificate for neither":    {addr: byName, sentinel: byName, accepted: false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newGroup(test.sentinel)
+			g.Dialer.TLS = func() *tls.Config { return &tls.Config{RootCAs: roots} }
+
+			conn, err := g.connect(testenv.Bounded(t), test.addr, func(tcp *net.TCPConn) net.Conn { return tcp })
+
+			if !test.accepted {
+				assert.Error(t, err)
+				return
+			}
+			require.NoError(t, err)
 			conn.Close()
-		}
+		})
 	}
 }
 
@@ -128,32 +143,34 @@ func TestGroupOfReadsEmptyHosts(t *testing.T) {
 		"redis://a:1?master_name=m&addr=":   {"a:1"},
 		"redis://a:1?master_name=m&addr=:2": {"a:1", "localhost:2"},
 	} {
-		if g := GroupOf(url); !g.EmptyHost || !slices.Equal(g.Sentinels, want) {
-			t.Errorf("%s: %v, %v", url, g.Sentinels, g.EmptyHost)
-		}
+		g := GroupOf(url)
+
+		assert.True(t, g.EmptyHost, url)
+		assert.Equal(t, want, g.Sentinels, url)
 	}
 }
 
 func TestApplyMarksTheOptionsOfAGroup(t *testing.T) {
 	g, o := newGroup("127.0.0.1:1"), new(redis.Options)
+
 	g.Apply(o)
 	client := redis.NewClient(o)
 	defer client.Close()
-	if GroupBehind(t.Context(), client.Options()) != g || IsGroup(&redis.Options{Dialer: g.Dialer.Dial}) {
-		t.Error("the options do not say whether they lead to a group")
-	}
+
+	assert.Same(t, g, GroupBehind(t.Context(), client.Options()))
+	assert.False(t, IsGroup(&redis.Options{Dialer: g.Dialer.Dial}), "options that Apply has not marked")
 }
 
 func TestGroupBehindLooksThroughAWrapperOfTheDialer(t *testing.T) {
 	g, o := newGroup("127.0.0.1:1"), new(redis.Options)
 	g.Apply(o)
+	// This wrapper passes on neither the context nor the original error.
 	o.Dialer = func(_ context.Context, _, addr string) (net.Conn, error) {
 		_, err := g.Dial(context.Background(), "tcp", addr)
 		return nil, errors.New(err.Error())
 	}
-	if GroupBehind(t.Context(), o) != g {
-		t.Error("the group is not found")
-	}
+
+	assert.Same(t, g, GroupBehind(t.Context(), o))
 }
 
 func TestGroupBehindStopsAWrapperThatRetries(t *testing.T) {
@@ -166,18 +183,22 @@ func TestGroupBehindStopsAWrapperThatRetries(t *testing.T) {
 		}
 		return conn, err
 	}
-	if found := GroupBehind(t.Context(), o); found != g || dials != 1 {
-		t.Errorf("got %v after %d dials", found, dials)
-	}
+
+	found := GroupBehind(t.Context(), o)
+
+	assert.Same(t, g, found)
+	assert.Equal(t, 1, dials)
 }
 
 func TestGroupBehindClosesTheConnectionOfAnotherDialer(t *testing.T) {
 	o := new(redis.Options)
 	newGroup("127.0.0.1:1").Apply(o)
 	conn, _ := net.Pipe()
+
 	o.Dialer = func(context.Context, string, string) (net.Conn, error) { return conn, nil }
-	if g := GroupBehind(t.Context(), o); g != nil {
-		t.Errorf("got the group %v", g)
-	}
-	testenv.ErrorIs(t, conn.SetDeadline(time.Time{}), io.ErrClosedPipe)
+
+	found := GroupBehind(t.Context(), o)
+
+	assert.Nil(t, found)
+	require.ErrorIs(t, conn.SetDeadline(time.Time{}), io.ErrClosedPipe)
 }
