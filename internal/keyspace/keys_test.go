@@ -4,23 +4,34 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 func TestCountedByReturnsEachLockOfACounter(t *testing.T) {
-	for counter, want := range map[string][]string{
-		transport.CounterKey("a"): {"{a}", "a"}, transport.CounterKey("{a}b"): {"{a}b"}, transport.SharedCounterKey("a"): nil,
+	for name, test := range map[string]struct {
+		counter string
+		locks   []string
+		shared  bool
+	}{
+		"name without a hash tag": {counter: transport.CounterKey("a"), locks: []string{"{a}", "a"}},
+		"name with a hash tag":    {counter: transport.CounterKey("{a}b"), locks: []string{"{a}b"}},
+		"shared counter":          {counter: transport.SharedCounterKey("a"), shared: true},
 	} {
-		if got := keyspace.CountedBy(counter); !slices.Equal(got, want) || keyspace.IsSharedCounter(counter) != (want == nil) {
-			t.Errorf("%s: %q, want %q; shared: %v", counter, got, want, keyspace.IsSharedCounter(counter))
-		}
+		t.Run(name, func(t *testing.T) {
+			assert.Equal(t, test.locks, keyspace.CountedBy(test.counter))
+			assert.Equal(t, test.shared, keyspace.IsSharedCounter(test.counter))
+		})
 	}
 }
 
 func TestCompareKeepsTheSlotsOfALockTogether(t *testing.T) {
 	want := []string{"a", transport.SlotKey("a", 2), transport.SlotKey("a", 10), "b"}
-	if got := slices.SortedFunc(slices.Values(slices.Sorted(slices.Values(want))), keyspace.Compare); !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
-	}
+	keys := slices.Sorted(slices.Values(want)) // alphabetical order puts slot 10 before slot 2
+
+	slices.SortFunc(keys, keyspace.Compare)
+
+	assert.Equal(t, want, keys)
 }

@@ -3,10 +3,10 @@ package keyspace
 import (
 	"context"
 	"errors"
-	"slices"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 )
 
 // pagedMaster answers each SCAN with its next reply.
@@ -29,13 +29,16 @@ func TestScanContinuesAfterAnEmptyPageAndAnError(t *testing.T) {
 		redis.NewScanCmdResult(nil, 0, failure),
 		redis.NewScanCmdResult([]string{"b"}, 0, nil),
 	}}
+
 	var keys []string
 	var errs error
 	for scan := Strings(master); !scan.Done(); {
 		page, err := scan.Next(t.Context())
-		keys, errs = append(keys, page...), errors.Join(errs, err)
+		keys = append(keys, page...)
+		errs = errors.Join(errs, err)
 	}
-	if !slices.Equal(keys, []string{"a", "b"}) || !slices.Equal(master.cursors, []uint64{0, 7, 3, 3}) || !errors.Is(errs, failure) {
-		t.Errorf("keys %q, cursors %v, errors %v", keys, master.cursors, errs)
-	}
+
+	assert.Equal(t, []string{"a", "b"}, keys)
+	assert.Equal(t, []uint64{0, 7, 3, 3}, master.cursors, "the failed request should be repeated")
+	assert.ErrorIs(t, errs, failure)
 }

@@ -4,23 +4,29 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 func TestCountTicketsAndHasWriterReadEachKindOfTicket(t *testing.T) {
 	reader := transport.ReadingTicket(1, time.Second, "a") + " "
-	for _, c := range []struct {
-		list    string
-		tickets int
-		writer  bool
+	writer := transport.Ticket(2, "b") + " "
+	reservingWriter := transport.ReservingTicket(2, time.Second, "b") + " "
+
+	for name, test := range map[string]struct {
+		list      string
+		tickets   int
+		hasWriter bool
 	}{
-		{"", 0, false},
-		{reader, 1, false},
-		{transport.Ticket(2, "b") + " ", 1, true},
-		{reader + transport.ReservingTicket(2, time.Second, "b") + " ", 2, true},
+		"empty queue":                 {list: "", tickets: 0},
+		"reader":                      {list: reader, tickets: 1},
+		"writer":                      {list: writer, tickets: 1, hasWriter: true},
+		"reader and reserving writer": {list: reader + reservingWriter, tickets: 2, hasWriter: true},
 	} {
-		if tickets, writer := CountTickets(c.list), HasWriter(c.list); tickets != c.tickets || writer != c.writer {
-			t.Errorf("%q: %d tickets, writer %v", c.list, tickets, writer)
-		}
+		t.Run(name, func(t *testing.T) {
+			assert.Equal(t, test.tickets, CountTickets(test.list))
+			assert.Equal(t, test.hasWriter, HasWriter(test.list))
+		})
 	}
 }

@@ -5,26 +5,33 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 func TestOwnerOfAndLooksLikeLockReadEachKindOfValue(t *testing.T) {
-	random := strings.Repeat("3f", 20)
-	for _, c := range []struct {
+	random := strings.Repeat("3f", 20) // a holder's value starts with 20 random bytes in hex
+	const revoked = "web" + transport.RevokedSuffix
+
+	for name, test := range map[string]struct {
 		value, owner string
-		lock         bool
+		isLock       bool
 	}{
-		{random + " web-3:4242", "web-3:4242", true},
-		{random + " web" + transport.RevokedSuffix, "web" + transport.RevokedSuffix, true},
-		{random + " " + strings.Repeat("x", MaxOwnerLen+1), "", true},
-		{random, "", true},
-		{transport.ReservedPrefix + transport.Ticket(1, "channel"), "", true},
-		{transport.Readers{Token: 7, Gate: time.UnixMilli(0)}.String(), "", true},
-		{random + "0 web", "", false},
-		{"shared", "", false},
+		"holder":               {value: random + " web-3:4242", owner: "web-3:4242", isLock: true},
+		"revoked holder":       {value: random + " " + revoked, owner: revoked, isLock: true},
+		"owner too long":       {value: random + " " + strings.Repeat("x", MaxOwnerLen+1), isLock: true},
+		"no owner":             {value: random, isLock: true},
+		"reservation":          {value: transport.ReservedPrefix + transport.Ticket(1, "channel"), isLock: true},
+		"readers":              {value: transport.Readers{Token: 7, Gate: time.UnixMilli(0)}.String(), isLock: true},
+		"random part too long": {value: random + "0 web"},
+		"ordinary word":        {value: "shared"},
 	} {
-		if owner, lock := OwnerOf(c.value), looksLikeLock(c.value[:min(startLen, len(c.value))]); owner != c.owner || lock != c.lock {
-			t.Errorf("%q: owner %q, lock %v", c.value, owner, lock)
-		}
+		t.Run(name, func(t *testing.T) {
+			start := test.value[:min(startLen, len(test.value))] // a Finder reads no more than this
+
+			assert.Equal(t, test.owner, OwnerOf(test.value))
+			assert.Equal(t, test.isLock, looksLikeLock(start))
+		})
 	}
 }
