@@ -1,38 +1,62 @@
 package masterlist
 
 import (
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
+// assertAllParsersReturn checks that text gives the same URLs as a file, a line and a value.
+func assertAllParsersReturn(t *testing.T, want []string, text string) {
+	t.Helper()
+	for name, parse := range map[string]func(string) ([]string, error){
+		"ParseFile": ParseFile, "ParseLine": ParseLine, "ParseValue": ParseValue,
+	} {
+		got, err := parse(text)
+
+		assert.NoError(t, err, "%s(%q)", name, text)
+		assert.Equal(t, want, got, "%s(%q)", name, text)
+	}
+}
+
+// In each form, A and B stand for the addresses of two masters.
 func TestParseAcceptsListsAsPeopleWriteThem(t *testing.T) {
 	want := []string{"redis://a:1", "redis://[::1]:2"}
 	for _, form := range []string{
+		// Separators and invisible characters.
 		"A\nB", "A\r\nB\r\n", "A\rB", "A,B", "A, B,", "A,\nB", "A;B", "A B", "\tA\tB ", "\ufeffA\u00a0B\u200b",
+		// Quotes, JSON and YAML.
 		`"A","B"`, `"A,B"`, "'A'\n“B”", `["A", "B"]`, "[A, B]", "[A B]", "[\n \"A\",\n \"B\"\n]", "- A\n- B",
 		"---\n- A\n- B", "--- # masters\r\n- A\r\n- B\r\n...\r\n",
+		// Environment variables.
 		`export REDLOCK_MASTERS="A,B"`, "REDLOCK_NODES=A,B",
+		// Comments.
 		"# masters, c:3\n\nA # ask ops@example.com, not c:3\n#redis://:x@c\nB, #last", "A // first\nB",
 	} {
 		for _, scheme := range []string{"", "redis://"} {
+			// The first pair protects the A in REDLOCK_MASTERS.
 			text := strings.NewReplacer("MASTERS", "MASTERS", "A", scheme+"a:1", "B", scheme+"[::1]:2").Replace(form)
-			for _, parse := range []func(string) ([]string, error){ParseFile, ParseLine, ParseValue} {
-				if got, err := parse(text); err != nil || !slices.Equal(got, want) {
-					t.Errorf("%q: got %q, %v", text, got, err)
-				}
-			}
+
+			assertAllParsersReturn(t, want, text)
 		}
 	}
 }
 
 func TestParseFileKeepsPunctuationInAURL(t *testing.T) {
 	for _, url := range []string{
-		"redis://u:a,b;c'd@h:1", "redis://:1,a:2@h", "redis://:1,a:2;b@h", "redis://[::1]", "unix:///my sockets/a,b", "redis://h?client_name=a,b",
+		"redis://u:a,b;c'd@h:1",
+		"redis://:1,a:2@h",
+		"redis://:1,a:2;b@h",
+		"redis://[::1]",
+		"unix:///my sockets/a,b",
+		"redis://h?client_name=a,b",
 	} {
-		if got, err := ParseFile(url); err != nil || !slices.Equal(got, []string{url}) {
-			t.Errorf("%q: got %q, %v", url, got, err)
-		}
+		got, err := ParseFile(url)
+
+		assert.NoError(t, err, url)
+		assert.Equal(t, []string{url}, got)
 	}
 }
 
@@ -51,15 +75,18 @@ func TestParseFileNamesTheLineAndTheCause(t *testing.T) {
 		"redis://:s3cr3t@ a:1":             "a space",
 		"redis://a,b":                      "invalid host",
 	} {
-		_, err := ParseFile("# first\r\n\r\n" + line + "\r\nz:1")
-		if err == nil || !strings.HasPrefix(err.Error(), "line 3: ") || !strings.Contains(err.Error(), cause) || strings.Contains(err.Error(), "s3cr3t") {
-			t.Errorf("%q: got %v, want %q", line, err, cause)
-		}
+		t.Run(line, func(t *testing.T) {
+			_, err := ParseFile("# first\r\n\r\n" + line + "\r\nz:1")
+
+			require.ErrorContains(t, err, cause)
+			assert.Regexp(t, `^line 3: `, err.Error())
+			assert.NotContains(t, err.Error(), "s3cr3t")
+		})
 	}
 }
 
 func TestParseValueRefusesACommaInAPassword(t *testing.T) {
-	if _, err := ParseValue("redis://user:1,s3cr3t@h"); err == nil || !strings.Contains(err.Error(), "%2C") {
-		t.Errorf("got %v", err)
-	}
+	_, err := ParseValue("redis://user:1,s3cr3t@h")
+
+	assert.ErrorContains(t, err, "%2C", "the error should show how to encode the comma")
 }
