@@ -5,38 +5,59 @@ package nodes
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestPreferProcessesUnlessAnImageIsNamed(t *testing.T) {
-	for image, want := range map[string]string{"": "[process docker embedded]", "redis:8": "[docker process embedded]"} {
+	for image, want := range map[string]string{
+		"":        "[process docker embedded]",
+		"redis:8": "[docker process embedded]",
+	} {
 		t.Setenv("REDLOCK_REDIS_IMAGE", image)
-		if got := fmt.Sprint(PreferProcesses()); got != want {
-			t.Errorf("with the image %q: got %s, want %s", image, got, want)
-		}
+
+		assert.Equal(t, want, fmt.Sprint(PreferProcesses()), "with the image %q", image)
 	}
 }
 
 func TestConfirmNeedsAYes(t *testing.T) {
-	for answer, want := range map[string]bool{"y\n": true, "Yes\n": true, "n\n": false, "\n": false, "": false, "maybe\n": false} {
-		var said bytes.Buffer
-		err := confirm(t.Context(), &said, strings.NewReader(answer), "Keys will be written.")
-		if got := err == nil; got != want {
-			t.Errorf("%q: %v", answer, err)
-		}
-		if !strings.HasPrefix(said.String(), "Keys will be written.\n") {
-			t.Errorf("it says %q", &said)
-		}
+	for name, test := range map[string]struct {
+		answer    string
+		confirmed bool
+	}{
+		"y":            {answer: "y\n", confirmed: true},
+		"yes":          {answer: "Yes\n", confirmed: true},
+		"no":           {answer: "n\n"},
+		"empty line":   {answer: "\n"},
+		"end of input": {answer: ""},
+		"another word": {answer: "maybe\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var prompt bytes.Buffer
+
+			err := confirm(t.Context(), &prompt, strings.NewReader(test.answer), "Keys will be written.")
+
+			if test.confirmed {
+				assert.NoError(t, err)
+			} else {
+				assert.Error(t, err)
+			}
+			assert.Regexp(t, `^Keys will be written\.\n`, prompt.String())
+		})
 	}
+}
+
+func TestConfirmStopsWaitingWhenInterrupted(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	unanswered, _ := io.Pipe()
 	defer unanswered.Close()
-	if err := confirm(ctx, io.Discard, unanswered, ""); !errors.Is(err, context.Canceled) {
-		t.Errorf("interrupted: %v", err)
-	}
+
+	err := confirm(ctx, io.Discard, unanswered, "")
+
+	assert.ErrorIs(t, err, context.Canceled)
 }
