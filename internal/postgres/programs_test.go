@@ -5,18 +5,21 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestServerFolderNeedsTheServerBesideInitdb(t *testing.T) {
 	dir := t.TempDir()
-	for _, step := range []struct {
-		program string
-		want    bool
-	}{{"initdb", false}, {"postgres", true}} {
-		testenv.NoError(t, os.WriteFile(filepath.Join(dir, step.program), nil, 0o755))
-		if _, ok := serverFolder(dir); ok != step.want {
-			t.Errorf("after %s was installed: got %v", step.program, ok)
-		}
+	install := func(program string) {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, program), nil, 0o755))
 	}
+
+	install("initdb")
+	_, found := serverFolder(dir)
+	assert.False(t, found, "with initdb alone")
+
+	install("postgres")
+	_, found = serverFolder(dir)
+	assert.True(t, found, "with initdb and postgres")
 }
