@@ -2,33 +2,48 @@ package speed
 
 import (
 	"io"
-	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestRunTimesOnlyPairsThatSucceed(t *testing.T) {
+	const acquire, release = 3 * time.Nanosecond, time.Nanosecond
+	failForSecondCaller := func(caller int, held func()) error {
+		time.Sleep(acquire)
+		held()
+		time.Sleep(release)
+		if caller == 1 {
+			return io.EOF
+		}
+		return nil
+	}
+	// In both cases, the first caller completes two pairs.
+	want := Times{Acquire: []time.Duration{acquire, acquire}, Release: []time.Duration{release, release}, Err: io.EOF}
+
 	synctest.Test(t, func(t *testing.T) {
-		callers := make(Callers, 2)
-		for pairs, d := range map[int]time.Duration{2: 0, 1: 5} {
-			took := callers.Run(AtLeast(pairs, d), func(caller int, held func()) error {
-				time.Sleep(3 * time.Nanosecond)
-				held()
-				time.Sleep(time.Nanosecond)
-				return []error{nil, io.EOF}[caller]
-			})
-			if got := callers.Sum(); took != 8 || !reflect.DeepEqual(got, Times{[]time.Duration{3, 3}, []time.Duration{1, 1}, io.EOF}) {
-				t.Errorf("at least %d pairs and %v: %v in %v", pairs, d, got, took)
-			}
+		callers := make(Callers, 2) // shared, because a run must discard the previous run's results
+		for name, minimum := range map[string]struct {
+			pairs    int
+			duration time.Duration
+		}{
+			"two pairs":                 {pairs: 2},
+			"just longer than one pair": {pairs: 1, duration: acquire + release + 1},
+		} {
+			took := callers.Run(AtLeast(minimum.pairs, minimum.duration), failForSecondCaller)
+
+			assert.Equal(t, 2*(acquire+release), took, name)
+			assert.Equal(t, want, callers.Sum(), name)
 		}
 	})
 }
 
 func TestPercentileReturnsAMeasuredValue(t *testing.T) {
+	values := []int{40, 10, 30, 20}
+
 	for percent, want := range map[int]int{1: 10, 50: 20, 51: 30, 99: 40, 100: 40} {
-		if got := Percentile([]int{40, 10, 30, 20}, percent); got != want {
-			t.Errorf("p%d is %d, want %d", percent, got, want)
-		}
+		assert.Equal(t, want, Percentile(values, percent), "p%d", percent)
 	}
 }
