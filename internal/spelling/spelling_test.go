@@ -1,18 +1,29 @@
 package spelling
 
-import "testing"
+import (
+	"testing"
 
-func TestHintNamesOnlyANearName(t *testing.T) {
-	names := []string{"gc-pause-before-write", "gc-pause", "cas", "redis", "rediss"}
-	for typed, want := range map[string]string{
-		"gc-puase": "gc-pause", "GC_PAUS": "gc-pause", "pause": "gc-pause", "before": "gc-pause-before-write",
-		"csa": "cas", "reds": "redis", "redisss": "rediss", "": "", "e": "", "http": "",
+	"github.com/stretchr/testify/assert"
+)
+
+var knownNames = []string{"gc-pause-before-write", "gc-pause", "cas", "redis", "rediss"}
+
+func TestHintSuggestsTheClosestName(t *testing.T) {
+	for name, test := range map[string]struct{ typed, want string }{
+		"swapped letters":          {typed: "gc-puase", want: "gc-pause"},
+		"swap in a short name":     {typed: "csa", want: "cas"},
+		"other case and separator": {typed: "GC_PAUS", want: "gc-pause"},
+		"part of two names":        {typed: "pause", want: "gc-pause"},
+		"part of one name":         {typed: "before", want: "gc-pause-before-write"},
+		"missing letter":           {typed: "reds", want: "redis"},
+		"extra letter":             {typed: "redisss", want: "rediss"},
 	} {
-		if want != "" {
-			want = " (did you mean " + want + "?)"
-		}
-		if got := Hint(typed, names); got != want {
-			t.Errorf("%q: got %q, want %q", typed, got, want)
-		}
+		assert.Equal(t, " (did you mean "+test.want+"?)", Hint(test.typed, knownNames), name)
+	}
+}
+
+func TestHintIsEmptyIfNoNameIsClose(t *testing.T) {
+	for _, typed := range []string{"", "e", "http"} {
+		assert.Empty(t, Hint(typed, knownNames), "hint for %q", typed)
 	}
 }
