@@ -12,7 +12,7 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-// exportMark makes a name with a path, such as redlock.Client, an exported one.
+// exportMark is a prefix that makes go/types treat a qualified name, such as redlock.Client, as exported.
 const exportMark = "Exported:"
 
 // noise matches what a message of apidiff repeats: the mark, and the package of a method.
@@ -27,6 +27,7 @@ func findBreaks(oldRoot, newRoot string, dependencies map[string]source) ([]stri
 	loading.Go(func() { before, beforeErr = loadProject(oldRoot, dependencies) })
 	after, afterErr := loadProject(newRoot, dependencies)
 	loading.Wait()
+
 	// The release may have type errors, because it may import a library that the project has dropped
 	// since. If its API has a type of that library, apidiff reports the type as changed.
 	if err := errors.Join(append(after.errs, beforeErr, afterErr)...); err != nil {
@@ -37,7 +38,7 @@ func findBreaks(oldRoot, newRoot string, dependencies map[string]source) ([]stri
 	for path, old := range before.packages {
 		folder := strings.TrimPrefix(path, importPrefix)
 		switch pkg := after.packages[path]; {
-		case !isAPI(path):
+		case !isAPI(path): // importers cannot see it
 		case pkg == nil:
 			found = append(found, "package "+folder+": removed")
 		case pkg.Name() != old.Name():
@@ -46,11 +47,13 @@ func findBreaks(oldRoot, newRoot string, dependencies map[string]source) ([]stri
 			found = append(found, brokenLiterals(folder, old, pkg)...)
 		}
 	}
+
 	for _, change := range apidiff.Changes(merge(before), merge(after)).Changes {
 		if !change.Compatible {
 			found = append(found, noise.ReplaceAllString(change.Message, ""))
 		}
 	}
+
 	slices.Sort(found)
 	return slices.Compact(found), nil
 }
@@ -69,10 +72,12 @@ func merge(project *loader) *types.Package {
 			if !inProject(path) && !isGenericType(object) {
 				continue
 			}
+
 			name = strings.TrimPrefix(path, importPrefix) + "." + name
 			if object.Exported() && isAPI(path) {
 				name = exportMark + name
 			}
+
 			switch o := object.(type) {
 			case *types.TypeName:
 				*o = *types.NewTypeName(o.Pos(), merged, name, o.Type()) // in place, because its type points to it
@@ -106,8 +111,11 @@ func brokenLiterals(folder string, before, after *types.Package) (found []string
 		if !ok || !old.Exported() || current == nil || mayGrow.MatchString(folder+"."+name) {
 			continue
 		}
-		if want, got := literalFields(old), literalFields(current); len(want) > 0 && !slices.Equal(want, got) {
-			found = append(found, fmt.Sprintf("%s.%s: a literal without keys needs exactly the fields %v", folder, name, want))
+
+		want, got := literalFields(old), literalFields(current)
+		if len(want) > 0 && !slices.Equal(want, got) {
+			const format = "%s.%s: a literal without keys needs exactly the fields %v"
+			found = append(found, fmt.Sprintf(format, folder, name, want))
 		}
 	}
 	return found

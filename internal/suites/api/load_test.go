@@ -48,6 +48,7 @@ func listDependencies(modules ...string) (map[string]source, error) {
 		if err != nil {
 			return nil, fmt.Errorf("go list in %s: %w\n%s", module, err, &stderr)
 		}
+
 		for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {
 			var s source
 			if err := decoder.Decode(&s); err != nil {
@@ -65,6 +66,7 @@ func listDependencies(modules ...string) (map[string]source, error) {
 func loadProject(root string, dependencies map[string]source) (*loader, error) {
 	l := &loader{files: token.NewFileSet(), sources: map[string]source{}, packages: map[string]*types.Package{}}
 	maps.Copy(l.sources, dependencies)
+
 	err := fs.WalkDir(os.DirFS(root), ".", func(folder string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.IsDir() || folder == "." {
 			return err
@@ -79,6 +81,7 @@ func loadProject(root string, dependencies map[string]source) (*loader, error) {
 		l.sources[importPrefix+folder] = source{ImportPath: importPrefix + folder, Dir: pkg.Dir, GoFiles: pkg.GoFiles}
 		return err
 	})
+
 	for path := range l.sources {
 		if isAPI(path) {
 			_, loadErr := l.load(path)
@@ -108,6 +111,7 @@ func (l *loader) load(path string) (*types.Package, error) {
 	if !ok {
 		return nil, fmt.Errorf("no module has the package %s", path)
 	}
+
 	var files []*ast.File
 	for _, name := range s.GoFiles {
 		file, err := parser.ParseFile(l.files, filepath.Join(s.Dir, name), nil, parser.SkipObjectResolution)
@@ -116,9 +120,10 @@ func (l *loader) load(path string) (*types.Package, error) {
 		}
 		files = append(files, file)
 	}
+
 	config := types.Config{
 		IgnoreFuncBodies: true,
-		Importer:         importer{l, s.ImportMap},
+		Importer:         importer{loader: l, vendored: s.ImportMap},
 		Error: func(err error) {
 			if inProject(path) {
 				l.errs = append(l.errs, err)

@@ -10,19 +10,32 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 const root = "../../.."
 
-var must = testenv.NoError
-
 func TestPackagesKeepTheAPIOfTheLastRelease(t *testing.T) {
 	release, commit := lastRelease(t)
-	source := checkOut(t, commit)
+	oldRoot := checkOut(t, commit)
+	dependencies, err := listDependencies(importableModules(t)...)
+	require.NoError(t, err)
 
+	found, err := findBreaks(oldRoot, root, dependencies)
+
+	require.NoError(t, err)
+	assert.Empty(t, strings.Join(found, "\n"), "these changes break programs that use release %s", release)
+}
+
+// importableModules returns the folders of all modules that are not internal. It skips the test if
+// their dependencies have not been downloaded.
+func importableModules(t *testing.T) []string {
 	nested, err := exec.Command(root + "/.ci/modules").Output()
-	must(t, err)
+	require.NoError(t, err)
+
 	modules := []string{root}
 	for folder := range strings.FieldsSeq(string(nested)) {
 		if !isInternal(folder) {
@@ -32,25 +45,18 @@ func TestPackagesKeepTheAPIOfTheLastRelease(t *testing.T) {
 	for _, module := range modules {
 		testenv.Modules(t, module, "./...")
 	}
-	dependencies, err := listDependencies(modules...)
-	must(t, err)
-
-	found, err := findBreaks(source, root, dependencies)
-	must(t, err)
-	if len(found) > 0 {
-		t.Errorf("these changes break programs that use release %s:\n%s", release, strings.Join(found, "\n"))
-	}
+	return modules
 }
 
+// lastRelease returns the newest release that the compatibility suite knows.
 func lastRelease(t *testing.T) (name, commit string) {
 	files, _ := filepath.Glob(root + "/internal/suites/compat/testdata/*/commit")
-	if len(files) == 0 {
-		t.Fatal("internal/suites/compat/testdata has no release")
-	}
+	require.NotEmpty(t, files, "releases in internal/suites/compat/testdata")
+
 	nameOf := func(file string) string { return filepath.Base(filepath.Dir(file)) }
 	last := slices.MaxFunc(files, func(a, b string) int { return version.Compare("go"+nameOf(a), "go"+nameOf(b)) })
 	data, err := os.ReadFile(last)
-	must(t, err)
+	require.NoError(t, err)
 	return nameOf(last), strings.TrimSpace(string(data))
 }
 
@@ -59,12 +65,15 @@ func checkOut(t *testing.T, commit string) string {
 	if err := exec.Command("git", "cat-file", "-e", commit).Run(); err != nil {
 		testenv.Missing(t, fmt.Sprintf("the test needs git and a history with commit %s: %v", commit, err))
 	}
+
 	dir := t.TempDir()
 	archive := filepath.Join(dir, "source.tar")
-	for _, command := range [][]string{{"git", "-C", root, "archive", "-o", archive, commit}, {"tar", "-C", dir, "-xf", archive}} {
-		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", command, err, out)
-		}
+	for _, command := range [][]string{
+		{"git", "-C", root, "archive", "-o", archive, commit},
+		{"tar", "-C", dir, "-xf", archive},
+	} {
+		out, err := exec.Command(command[0], command[1:]...).CombinedOutput()
+		require.NoError(t, err, "%s:\n%s", command, out)
 	}
 	return dir
 }
