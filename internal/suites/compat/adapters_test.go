@@ -7,18 +7,25 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
-// A module may keep an adapter of an earlier release. Its go mod tidy then looks for each package that the adapter or its tests import.
+// A module may keep an adapter of an earlier release. Its go mod tidy then looks for each package
+// that the adapter or its tests import.
 func TestPackagesThatAdaptersImportStillExist(t *testing.T) {
 	imports := regexp.MustCompile(`"github.com/quorumlock/quorumlock/(.*)"`)
 	onEachRelease(t, func(t *testing.T, folder string) {
 		search := exec.Command("git", "grep", "-h", "quorumlock/", commitOf(t, folder), "--", "redlock/*lock/*.go")
 		search.Dir = root
 		found, err := search.Output()
-		must(t, err)
+		require.NoError(t, err)
+
 		for _, match := range imports.FindAllStringSubmatch(string(found), -1) {
-			mustGlob(t, filepath.Join(root, match[1], "*.go"))
+			sources, err := filepath.Glob(filepath.Join(root, match[1], "*.go"))
+			require.NoError(t, err)
+			assert.NotEmpty(t, sources, "source files of %s", match[0])
 		}
 	})
 }

@@ -4,13 +4,14 @@ package compat
 
 import (
 	"io"
-	"os"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -18,11 +19,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// The scenarios are subtests of one test, because building all releases is slow.
 func TestMixedFleet(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	old := buildReleases(t)
 	today := buildVersion(t, "today", root)
-	t.Run("keeps the rules", func(t *testing.T) { upgradeUnderFaults(t, startMasters(t, masters.AOFAlways), old, today) })
+
+	t.Run("keeps the rules", func(t *testing.T) {
+		upgradeUnderFaults(t, startMasters(t, masters.AOFAlways), old, today)
+	})
 	for _, v := range old {
 		t.Run(v.name+" wakes today", func(t *testing.T) { releaseWakes(t, v, today) })
 		t.Run("today wakes "+v.name, func(t *testing.T) { releaseWakes(t, today, v) })
@@ -52,84 +57,102 @@ func TestMixedFleet(t *testing.T) {
 			t.Run(v.name+" takes a file", func(t *testing.T) { shareFile(t, today, v) })
 		}
 		if v.hasStrict {
-			t.Run("keeps the rules in strict mode with "+v.name, func(t *testing.T) { upgradeStrictMode(t, v, today) })
+			t.Run("keeps the rules in strict mode with "+v.name, func(t *testing.T) {
+				upgradeStrictMode(t, v, today)
+			})
 		}
 	}
 }
 
+// releaseWakes checks that a release by one version wakes a waiter of another, which would otherwise
+// sleep for an hour.
 func releaseWakes(t *testing.T, from, to version) {
 	all := startMasters(t, masters.NoPersistence)
 	holder, waiter := from.start(t), to.start(t, "-retry=1h")
 	first := holder.mustDo(t, "acquire")
+
 	var second atomic.Int64
 	go func() {
 		token, _ := waiter.do("acquire")
 		second.Store(token)
 	}()
 	for _, m := range all {
-		testenv.Eventually(t, "the waiter subscribes", func() bool { return masterstest.Do(t, m.Client(), "PUBSUB", "CHANNELS") != "" })
+		testenv.Eventually(t, "the waiter subscribes", func() bool {
+			return masterstest.Do(t, m.Client(), "PUBSUB", "CHANNELS") != ""
+		})
 	}
-	// A waiter tries again after it has subscribed, and nothing shows that it has gone to sleep. If this is too short, the test still passes.
+	// A waiter tries again after it has subscribed, and nothing shows when it has gone to sleep. If this
+	// delay is too short, the test still passes.
 	time.Sleep(200 * time.Millisecond)
+
 	holder.mustDo(t, "release")
+
 	testenv.Eventually(t, "the waiter gets a larger token", func() bool { return second.Load() > first })
 }
 
-// findsOtherList lets an earlier release use only the first master, so that it holds the lock beside today's client.
+// findsOtherList lets an earlier release use only the first master, so that it holds the lock
+// beside today's client.
 func findsOtherList(t *testing.T, old version) {
 	startMasters(t, masters.NoPersistence)
-	ctx, urls := testenv.Bounded(t), strings.Split(os.Getenv("REDLOCK_NODES"), ",")
+	ctx, urls := testenv.Bounded(t), masterURLs()
 	t.Setenv("REDLOCK_NODES", urls[0])
 	holder := old.start(t)
 	holder.mustDo(t, "acquire")
+
 	var reported atomic.Bool
-	locks, err := redlock.Connect(ctx, urls, redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute),
-		redlock.WithTrace(&redlock.Trace{OtherList: func(string, error) { reported.Store(true) }}))
-	must(t, err)
-	defer locks.Close()
-	_, err = locks.Acquire(ctx, "job")
-	must(t, err)
+	trace := &redlock.Trace{OtherList: func(string, error) { reported.Store(true) }}
+	locks := connect(t, urls, redlock.WithTrace(trace))
+	_, err := locks.Acquire(ctx, "job")
+	require.NoError(t, err)
+
 	testenv.Eventually(t, "the second holder reports the first", func() bool {
 		holder.mustDo(t, "extend")
 		return reported.Load()
 	})
 }
 
+// waitsForReaders checks that a writer of an earlier release and today's readers exclude each other.
 func waitsForReaders(t *testing.T, old version) {
 	startMasters(t, masters.NoPersistence)
 	ctx := testenv.Bounded(t)
-	readers, err := redlock.Connect(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","),
-		redlock.WithShared(), redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute))
-	must(t, err)
-	defer readers.Close()
+	readers := connect(t, masterURLs(), redlock.WithShared())
 	l, err := readers.Acquire(ctx, "job")
-	must(t, err)
+	require.NoError(t, err)
+
 	writer := old.start(t)
 	_, err = writer.do("try")
-	testenv.ErrorContains(t, err, "held")
-	must(t, l.Release(ctx))
-	if token := writer.mustDo(t, "acquire"); token <= l.Token() {
-		t.Errorf("the writer has token %d after %d", token, l.Token())
-	}
+	require.ErrorContains(t, err, "held")
+
+	require.NoError(t, l.Release(ctx))
+	writerToken := writer.mustDo(t, "acquire")
+	assert.Greater(t, writerToken, l.Token())
+
 	_, err = readers.TryAcquire(ctx, l.Name())
-	testenv.ErrorIs(t, err, redlock.ErrHeld)
+	require.ErrorIs(t, err, redlock.ErrHeld)
 }
 
+// upgradeStrictMode checks that today's version honors the markers with which an earlier release has
+// initialized the masters for strict mode.
 func upgradeStrictMode(t *testing.T, old, today version) {
 	all := startMasters(t, masters.AOFAlways)
 	old.start(t, "-strict").mustDo(t, "initialize")
-	for _, m := range all { // a floor ahead of the clocks, so that only the counters can keep tokens in order
-		masterstest.Do(t, m.Client(), "EVAL", `return redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]):match('^%x+ ') .. ARGV[1])`,
-			1, "quorumlock:marker", time.Now().Add(time.Hour).UnixMicro())
+
+	// With a floor that is ahead of the clocks, only the counters can keep tokens in order.
+	const setFloor = `return redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]):match('^%x+ ') .. ARGV[1])`
+	for _, m := range all {
+		masterstest.Do(t, m.Client(), "EVAL", setFloor, 1, "quorumlock:marker", time.Now().Add(time.Hour).UnixMicro())
 	}
+
 	upgradeUnderFaults(t, all, []version{old}, today, "-strict")
 
+	// A majority of the masters loses its data while the lock is held.
 	old.start(t, "-strict").mustDo(t, "acquire")
 	for _, m := range all[:3] {
 		masterstest.Do(t, m.Client(), "FLUSHALL")
 	}
+
 	_, err := today.start(t, "-strict").do("try")
-	testenv.ErrorContains(t, err, "marker")
+	require.ErrorContains(t, err, "marker")
 }
 
 // upgradeUnderFaults runs all versions together with these flags, and then only today's version without them.
@@ -137,26 +160,31 @@ func upgradeUnderFaults(t *testing.T, all []*masters.Master, old []version, toda
 	const ttl = "-ttl=500ms"
 	flags = append(flags, ttl)
 	versions := append(slices.Clone(old), today)
+
 	var f fleet
 	defer f.stop()
 	for _, v := range versions {
 		f.add(v.start(t, flags...))
 	}
 	f.awaitGrants(t)
+
+	// A holder of each version crashes while a master is down.
 	for i, v := range versions {
 		master := all[i%len(all)]
-		must(t, master.Kill(t.Context()))
+		require.NoError(t, master.Kill(t.Context()))
 		holder := v.start(t, flags...)
 		testenv.Eventually(t, v.name+" holds the lock", func() bool { return f.hold(holder) == nil })
 		holder.kill()
-		must(t, master.Restart(t.Context()))
+		require.NoError(t, master.Restart(t.Context()))
 		f.awaitGrants(t)
 	}
+
 	f.stop()
 	f.add(today.start(t, ttl))
 	f.add(today.start(t, ttl))
 	f.awaitGrants(t)
 	f.stop()
+
 	f.check(t)
 }
 
@@ -176,6 +204,7 @@ type grant struct {
 	from, to    time.Time
 }
 
+// add makes c acquire and release the lock until it is killed.
 func (f *fleet) add(c *client) {
 	f.clients = append(f.clients, c)
 	f.running.Go(func() {
@@ -186,6 +215,7 @@ func (f *fleet) add(c *client) {
 	})
 }
 
+// stop kills all clients, but keeps their grants.
 func (f *fleet) stop() {
 	for _, c := range f.clients {
 		c.kill()
@@ -212,9 +242,10 @@ func (f *fleet) hold(c *client) error {
 	if err != nil {
 		return err
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.grants = append(f.grants, grant{c, slot, token, from, to})
+	f.grants = append(f.grants, grant{client: c, slot: slot, token: token, from: from, to: to})
 	return nil
 }
 
@@ -237,17 +268,20 @@ func (f *fleet) awaitGrants(t *testing.T) {
 	}
 }
 
+// check checks mutual exclusion and token order for each pair of grants. The fleet must be stopped.
 func (f *fleet) check(t *testing.T) {
 	slices.SortFunc(f.grants, func(a, b grant) int { return a.from.Compare(b.from) })
-	for i, b := range f.grants {
-		for _, a := range f.grants[:i] {
-			bothRead, together := a.client.reads && b.client.reads, b.from.Before(a.to)
+	for i, later := range f.grants {
+		for _, earlier := range f.grants[:i] {
+			shareReadLock := earlier.client.reads && later.client.reads && earlier.token == later.token
 			switch {
-			case a.slot != b.slot || bothRead && a.token == b.token:
-			case together:
-				t.Fatalf("%s and %s held the lock together, with the tokens %d and %d", a.client.name, b.client.name, a.token, b.token)
-			case b.token <= a.token:
-				t.Fatalf("%s got token %d after %s got %d", b.client.name, b.token, a.client.name, a.token)
+			case earlier.slot != later.slot || shareReadLock: // these do not exclude each other
+			case later.from.Before(earlier.to):
+				require.Fail(t, "two holders", "%s and %s held the lock together, with the tokens %d and %d",
+					earlier.client.name, later.client.name, earlier.token, later.token)
+			case later.token <= earlier.token:
+				require.Fail(t, "tokens out of order", "%s got token %d after %s got %d",
+					later.client.name, later.token, earlier.client.name, earlier.token)
 			}
 		}
 	}

@@ -9,49 +9,52 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9/logging"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 const root = "../../.."
 
-var must = testenv.NoError
-
 // releases returns the folder of each release.
 func releases(t *testing.T) []string {
-	// The cache of go test does not see the files that other processes read.
+	// The test cache does not see the files that child processes read, so list them in this process.
+	visit := func(_ string, _ fs.DirEntry, err error) error { return err }
 	for _, source := range []string{"Makefile", "chaos", "clock", "cmd", "internal", "quorum", "redlock"} {
-		must(t, filepath.WalkDir(filepath.Join(root, source), func(_ string, _ fs.DirEntry, err error) error { return err }))
+		require.NoError(t, filepath.WalkDir(filepath.Join(root, source), visit))
 	}
 	return mustGlob(t, "testdata/[0-9]*")
 }
 
+// onEachRelease runs a subtest with the folder of each release.
 func onEachRelease(t *testing.T, test func(t *testing.T, folder string)) {
 	for _, folder := range releases(t) {
 		t.Run(filepath.Base(folder), func(t *testing.T) { test(t, folder) })
 	}
 }
 
-// mustGlob returns at least one absolute path.
+// mustGlob returns the absolute paths that match pattern. There must be at least one.
 func mustGlob(t *testing.T, pattern string) []string {
 	t.Helper()
 	pattern, err := filepath.Abs(pattern)
-	must(t, err)
+	require.NoError(t, err)
 	paths, err := filepath.Glob(pattern)
-	if len(paths) == 0 {
-		t.Fatalf("no file matches %s: %v", pattern, err)
-	}
+	require.NoError(t, err)
+	require.NotEmpty(t, paths, "files that match %s", pattern)
 	return paths
 }
 
+// readLines returns the lines of a file.
 func readLines(t *testing.T, path string) []string {
 	t.Helper()
 	data, err := os.ReadFile(path)
-	must(t, err)
+	require.NoError(t, err)
 	return strings.Split(strings.TrimSpace(string(data)), "\n")
 }
 
@@ -60,9 +63,8 @@ func mustRun(t *testing.T, dir string, command ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(testenv.Bounded(t), command[0], command[1:]...)
 	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", command, err, out)
-	}
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s:\n%s", command, out)
 }
 
 // build builds programs with the module in dir, and returns their folder.
@@ -78,6 +80,7 @@ func build(t *testing.T, dir string, sources ...string) string {
 func startMasters(t *testing.T, persistence masters.Persistence) []*masters.Master {
 	logging.Disable()
 	all := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 5, Persistence: persistence, Dir: t.TempDir()})
+
 	var urls []string
 	for _, m := range all {
 		urls = append(urls, m.URL(m.Addr()))
@@ -85,4 +88,17 @@ func startMasters(t *testing.T, persistence masters.Persistence) []*masters.Mast
 	t.Setenv("REDLOCK_MASTERS", "") // redlock refuses two different lists
 	t.Setenv("REDLOCK_NODES", strings.Join(urls, ","))
 	return all
+}
+
+// masterURLs returns the URLs of the servers that startMasters has started.
+func masterURLs() []string { return strings.Split(os.Getenv("REDLOCK_NODES"), ",") }
+
+// connect returns today's client in the test's own process, with timeouts that a busy machine does not hit.
+func connect(t *testing.T, urls []string, opts ...redlock.Option) *redlock.Client {
+	t.Helper()
+	opts = append(opts, redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute))
+	locks, err := redlock.Connect(testenv.Bounded(t), urls, opts...)
+	require.NoError(t, err)
+	t.Cleanup(func() { locks.Close() })
+	return locks
 }

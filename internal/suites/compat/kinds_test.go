@@ -6,15 +6,20 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// shareLock lets both versions hold a lock of this kind together. Then they compete with ordinary holders while a master restarts.
+// shareLock lets both versions hold a lock of this kind together. Then they compete with ordinary
+// holders while a master restarts.
 func shareLock(t *testing.T, old, today version, kind string) {
 	all := startMasters(t, masters.AOFAlways)
 	both := []*client{old.start(t, kind), today.start(t, kind)}
+
 	for _, c := range both {
 		c.mustDo(t, "acquire")
 	}
@@ -32,10 +37,12 @@ func shareLock(t *testing.T, old, today version, kind string) {
 		f.add(v.start(t, ttl))
 	}
 	f.awaitGrants(t)
-	must(t, all[0].Kill(t.Context()))
+
+	require.NoError(t, all[0].Kill(t.Context()))
 	f.awaitGrants(t)
-	must(t, all[0].Restart(t.Context()))
+	require.NoError(t, all[0].Restart(t.Context()))
 	f.awaitGrants(t)
+
 	f.stop()
 	f.check(t)
 }
@@ -45,6 +52,7 @@ func takeTurns(t *testing.T, first version, waiters ...version) {
 	all := startMasters(t, masters.NoPersistence)
 	holder, granted := first.start(t), make(chan *client, len(waiters))
 	last := holder.mustDo(t, "acquire")
+
 	for i, v := range waiters {
 		c := v.start(t, "-retry=1h")
 		go func() {
@@ -53,35 +61,38 @@ func takeTurns(t *testing.T, first version, waiters ...version) {
 		}()
 		for _, m := range all {
 			testenv.Eventually(t, v.name+" enters the list", func() bool {
-				return strings.Count(m.Client().Get(t.Context(), transport.WaitersKey("job")).Val(), " ") == i+1
+				tickets := m.Client().Get(t.Context(), transport.WaitersKey("job")).Val()
+				return strings.Count(tickets, " ") == i+1 // each ticket ends in a space
 			})
 		}
 	}
+
 	for range waiters {
 		holder.mustDo(t, "release")
 		testenv.Eventually(t, "a waiter gets the lock", func() bool { return len(granted) > 0 })
 		holder = <-granted
+
 		token := holder.mustDo(t, "check")
-		if token <= last {
-			t.Errorf("%s has token %d after %d", holder.name, token, last)
-		}
+		assert.Greater(t, token, last, "token of %s", holder.name)
 		last = token
 	}
 }
 
-// shareEntry lets two readers of one client share an entry. A writer of the other version must wait for the last of them.
+// shareEntry lets two readers of one client share an entry. A writer of the other version must
+// wait for the last of them.
 func shareEntry(t *testing.T, reading, writing version) {
 	startMasters(t, masters.NoPersistence)
 	readers, writer := reading.start(t, "-shared"), writing.start(t)
+
 	token := readers.mustDo(t, "acquire")
-	if second := readers.mustDo(t, "replace"); second != token {
-		t.Errorf("the readers have the tokens %d and %d", token, second)
-	}
+	secondToken := readers.mustDo(t, "replace") // a second reader joins, and the first one leaves
+	assert.Equal(t, token, secondToken)
+
 	_, err := writer.do("try")
-	testenv.ErrorContains(t, err, "held")
+	require.ErrorContains(t, err, "held")
+
 	readers.mustDo(t, "extend")
 	readers.mustDo(t, "release")
-	if next := writer.mustDo(t, "acquire"); next <= token {
-		t.Errorf("token %d after %d", next, token)
-	}
+	writerToken := writer.mustDo(t, "acquire")
+	assert.Greater(t, writerToken, token)
 }

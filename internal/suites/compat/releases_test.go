@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
@@ -26,6 +28,7 @@ func TestProgramsOfEachReleaseRunOnItsStoredKeys(t *testing.T) {
 		bin := build(t, root, folder+"/program.go")
 		masterstest.Need(t, masters.Process)
 		startMastersWithKeys(t, folder)
+
 		mustRun(t, copyFiles(t, folder), bin+"/program")
 	})
 }
@@ -37,10 +40,12 @@ func TestSQLProgramsKeepTheirTransactionsGuarded(t *testing.T) {
 		tags += ",libsqlite3" // otherwise the driver compiles its own SQLite
 	}
 	masterstest.Need(t, masters.Process)
+
 	for _, source := range mustGlob(t, "testdata/*/sql.go") {
 		t.Run(filepath.Base(filepath.Dir(source)), func(t *testing.T) {
 			bin := build(t, filepath.Join(root, "internal/suites/sql"), tags, source)
 			startMasters(t, masters.NoPersistence)
+
 			mustRun(t, bin, "./sql")
 		})
 	}
@@ -50,9 +55,11 @@ func TestCommandsKeepTheirFlagsAndExitStatuses(t *testing.T) {
 	t.Setenv("PATH", build(t, root, "./cmd/...")+":"+os.Getenv("PATH"))
 	onEachRelease(t, func(t *testing.T, folder string) {
 		mustRun(t, root, append([]string{"make", "-n"}, readLines(t, folder+"/targets.txt")...)...)
+
 		for _, line := range readLines(t, folder+"/flags.txt") {
 			mustRun(t, t.TempDir(), append(strings.Fields(line), "--help")...) // the flags are parsed first
 		}
+
 		masterstest.Need(t, masters.Process)
 		startSentinel(t, startMastersWithKeys(t, folder)[0])
 		mustRun(t, copyFiles(t, folder), "sh", "-ex", folder+"/commands.sh", folder)
@@ -63,11 +70,13 @@ func TestCommandsKeepTheirFlagsAndExitStatuses(t *testing.T) {
 func copyFiles(t *testing.T, folder string) string {
 	dir := t.TempDir()
 	if _, err := os.Stat(folder + "/files"); err == nil {
-		must(t, os.CopyFS(dir, os.DirFS(folder+"/files")))
+		require.NoError(t, os.CopyFS(dir, os.DirFS(folder+"/files")))
 	}
 	return dir
 }
 
+// startMastersWithKeys starts masters with the keys that a release has stored. Each line of keys.txt
+// is a Redis command, whose words may contain the escapes of a Go string.
 func startMastersWithKeys(t *testing.T, folder string) []*masters.Master {
 	all := startMasters(t, masters.NoPersistence)
 	for _, m := range all {
@@ -75,7 +84,7 @@ func startMastersWithKeys(t *testing.T, folder string) []*masters.Master {
 			var command []any
 			for word := range strings.FieldsSeq(line) {
 				word, err := strconv.Unquote(`"` + word + `"`)
-				must(t, err)
+				require.NoError(t, err)
 				command = append(command, word)
 			}
 			masterstest.Do(t, m.Client(), command...)
@@ -87,9 +96,11 @@ func startMastersWithKeys(t *testing.T, folder string) []*masters.Master {
 // startSentinel starts a Sentinel that knows the master as main, and puts its address into SENTINEL.
 func startSentinel(t *testing.T, master *masters.Master) {
 	s, err := master.NewSentinel("sentinel")
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { s.Close() })
-	must(t, s.Start(testenv.Bounded(t), "sentinel monitor main "+strings.Replace(master.Addr(), ":", " ", 1)+" 2\n"))
+
+	hostAndPort := strings.Replace(master.Addr(), ":", " ", 1)
+	require.NoError(t, s.Start(testenv.Bounded(t), "sentinel monitor main "+hostAndPort+" 2\n"))
 	t.Setenv("SENTINEL", s.Addr())
 }
 
@@ -97,35 +108,42 @@ func TestLoadTranslatesTheFilesOfTheHarness(t *testing.T) {
 	onEachRelease(t, func(t *testing.T, folder string) {
 		for _, file := range mustGlob(t, folder+"/*-stories.json") {
 			results, err := report.Load(strings.TrimSuffix(file, "-stories.json") + ".json")
-			must(t, err)
+			require.NoError(t, err)
+			var keys []report.Key
 			for _, c := range results.Cells {
 				checkCell(t, c)
+				keys = append(keys, c.Key())
 			}
+
 			stories, err := report.LoadStories(file)
-			must(t, err)
+			require.NoError(t, err)
 			for _, s := range stories {
-				if !slices.ContainsFunc(results.Cells, func(c report.Cell) bool { return c.Key() == s.Key }) {
-					t.Errorf("the story of %v has no cell", s.Key)
-				}
-				if slices.ContainsFunc(s.Events, func(e chaos.Event) bool { return e.Kind == chaos.Refused && e.Op == "" }) {
-					t.Errorf("the story of %v has a refusal without its operation", s.Key)
+				assert.Contains(t, keys, s.Key, "each story needs a cell")
+				for _, e := range s.Events {
+					if e.Kind == chaos.Refused {
+						assert.NotEmpty(t, e.Op, "operation of a refusal in the story of %v", s.Key)
+					}
 				}
 			}
 		}
 	})
 }
 
+// checkCell checks that a stored cell has been translated to today's names.
 func checkCell(t *testing.T, c report.Cell) {
-	if scheme, _ := schemes.ByName(c.Scheme); scheme.Name != c.Scheme || !slices.Contains(chaos.Guards(), c.Guard) {
-		t.Errorf("%v has an unknown name", c.Key())
-	}
-	if strings.Contains(c.Fault, "redis") != (c.Resource == "redis") {
-		t.Errorf("%v has the resource %q", c.Key(), c.Resource)
-	}
+	scheme, _ := schemes.ByName(c.Scheme)
+	assert.Equal(t, scheme.Name, c.Scheme, "scheme of %v", c.Key())
+	assert.Contains(t, chaos.Guards(), c.Guard, "guard of %v", c.Key())
+
+	faultNamesRedis, resourceIsRedis := strings.Contains(c.Fault, "redis"), c.Resource == "redis"
+	assert.Equal(t, faultNamesRedis, resourceIsRedis, "%v has the resource %q", c.Key(), c.Resource)
+
 	if c.World == report.Sim && c.Verdict == chaos.Breaks {
-		if p, err := sim.ParsePlan(c.Plan); p.Scheme != c.Scheme || p.Fault != c.Fault || p.Guard != c.Guard {
-			t.Errorf("%v has the plan %q: %v", c.Key(), c.Plan, err)
-		}
+		plan, err := sim.ParsePlan(c.Plan)
+		about := fmt.Sprintf("%v has the plan %q: %v", c.Key(), c.Plan, err)
+		assert.Equal(t, c.Scheme, plan.Scheme, about)
+		assert.Equal(t, c.Fault, plan.Fault, about)
+		assert.Equal(t, c.Guard, plan.Guard, about)
 	}
 }
 
@@ -135,13 +153,13 @@ func TestSaveKeepsTheFieldsOfStoredResults(t *testing.T) {
 		for _, file := range mustGlob(t, folder+"/*-stories.json") {
 			stored, saved := strings.TrimSuffix(file, "-stories.json")+".json", t.TempDir()+"/results.json"
 			results, err := report.Load(stored)
-			must(t, err)
-			must(t, results.Save(saved))
+			require.NoError(t, err)
+
+			require.NoError(t, results.Save(saved))
+
 			got := jsonFields(t, saved)
 			for field := range jsonFields(t, stored) {
-				if !got[field] {
-					t.Errorf("%s has lost %s", filepath.Base(stored), field)
-				}
+				assert.Contains(t, got, field, "fields of %s after saving it again", filepath.Base(stored))
 			}
 		}
 	})
@@ -150,9 +168,10 @@ func TestSaveKeepsTheFieldsOfStoredResults(t *testing.T) {
 // jsonFields returns the path and the type of each value in a file, such as ".cells.runs (float64)".
 func jsonFields(t *testing.T, file string) map[string]bool {
 	data, err := os.ReadFile(file)
-	must(t, err)
+	require.NoError(t, err)
 	var whole any
-	must(t, json.Unmarshal(data, &whole))
+	require.NoError(t, json.Unmarshal(data, &whole))
+
 	fields := map[string]bool{}
 	var visit func(path string, value any)
 	visit = func(path string, value any) {

@@ -5,30 +5,38 @@ package compat
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// skipBeside closes a master under readers of both versions. No token is skipped while the old reader stays. After a skip, old clients wait.
+// skipBeside gives one master a counter above the readers' token, so that it admits no new readers.
+// Today's reader reopens such a master by skipping tokens, which old readers do not understand. So it
+// must not skip while an old reader holds the lock, and old clients must wait once it has skipped.
 func skipBeside(t *testing.T, old, today version) {
-	all, ctx, counter := startMasters(t, masters.NoPersistence), t.Context(), transport.CounterKey("job")
-	const token = 1000 // old enough for a skip
+	all := startMasters(t, masters.NoPersistence)
+	ctx, counter := t.Context(), transport.CounterKey("job")
+	const token int64 = 1000 // old enough for a skip
 	for i, m := range all {
 		// A list whose only entry has expired, so that the readers take this token.
-		must(t, m.Client().MSet(ctx, "job", "shared\n1000 0\ngone\t1", counter, token).Err())
+		require.NoError(t, m.Client().MSet(ctx, "job", "shared\n1000 0\ngone\t1", counter, token).Err())
 		if i == 0 {
-			must(t, m.Client().Incr(ctx, counter).Err())
+			require.NoError(t, m.Client().Incr(ctx, counter).Err())
 		}
 	}
-	oldReader, oldVisitor, oldWriter, reader := old.start(t, "-shared"), old.start(t, "-shared"), old.start(t), today.start(t, "-shared")
+	oldReader, oldVisitor, oldWriter := old.start(t, "-shared"), old.start(t, "-shared"), old.start(t)
+	reader := today.start(t, "-shared")
+
 	mustJoin := func(c *client) {
 		t.Helper()
-		if got := c.mustDo(t, "try"); got != token {
-			t.Fatalf("%s has token %d, want %d", c.name, got, token)
-		}
+		got := c.mustDo(t, "try")
+		require.Equal(t, token, got, "token of %s", c.name)
 	}
-	extendUntil := func(what string, holds func(transport.Readers) bool, holder *client) {
+	// extendUntil extends the holder's lock until the list of readers on each master satisfies holds.
+	extendUntil := func(holder *client, what string, holds func(transport.Readers) bool) {
 		for _, m := range all {
 			testenv.Eventually(t, what, func() bool {
 				holder.mustDo(t, "extend")
@@ -37,21 +45,26 @@ func skipBeside(t *testing.T, old, today version) {
 			})
 		}
 	}
+
+	// While the old reader stays, other old readers can join.
 	mustJoin(oldReader)
-	extendUntil("the old reader is listed", func(l transport.Readers) bool { return l.Entries[0].Value != "gone" }, oldReader)
+	extendUntil(oldReader, "the old reader is listed", func(l transport.Readers) bool {
+		return l.Entries[0].Value != "gone"
+	})
 	mustJoin(reader)
-	extendUntil("both readers are listed", func(l transport.Readers) bool { return len(l.Entries) == 2 }, reader)
+	extendUntil(reader, "both readers are listed", func(l transport.Readers) bool { return len(l.Entries) == 2 })
 	mustJoin(oldVisitor)
 	oldVisitor.mustDo(t, "release")
 	oldReader.mustDo(t, "release")
 
-	extendUntil("the master is open", func(l transport.Readers) bool { return l.Entries[0].Marked }, reader)
+	// Once it is alone, today's reader skips.
+	extendUntil(reader, "the master is open", func(l transport.Readers) bool { return l.Entries[0].Marked })
 	for _, c := range []*client{oldVisitor, oldWriter} {
 		_, err := c.do("try")
-		testenv.ErrorContains(t, err, "held")
+		require.ErrorContains(t, err, "held")
 	}
+
 	reader.mustDo(t, "release")
-	if next := oldVisitor.mustDo(t, "acquire"); next <= token {
-		t.Errorf("token %d after %d", next, token)
-	}
+	nextToken := oldVisitor.mustDo(t, "acquire")
+	assert.Greater(t, nextToken, token)
 }

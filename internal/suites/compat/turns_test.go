@@ -8,13 +8,21 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
-// getsTurns lets clients take the lock without a pause. A client of another version must get it between them, again and again.
+// getsTurns lets busy clients reacquire the lock without a pause. They must not starve a guest of
+// another version.
 func getsTurns(t *testing.T, guest version, busy ...version) {
-	const hold, turns, maxPasses = 50 * time.Millisecond, 4, 100
+	const (
+		hold            = 50 * time.Millisecond
+		turns           = 4   // how often the guest needs the lock
+		maxGrants int64 = 100 // the busy clients stop after this many, so that a starved guest finishes
+	)
 	startMasters(t, masters.NoPersistence)
+
 	var grants atomic.Int64
 	var loops sync.WaitGroup
 	defer loops.Wait()
@@ -23,13 +31,16 @@ func getsTurns(t *testing.T, guest version, busy ...version) {
 		defer c.kill()
 		c.mustDo(t, "acquire")
 		loops.Go(func() {
-			for err := error(nil); err == nil && grants.Add(1) < maxPasses; {
+			defer c.do("release")
+			for grants.Add(1) < maxGrants {
 				time.Sleep(hold)
-				_, err = c.do("again")
+				if _, err := c.do("again"); err != nil {
+					return
+				}
 			}
-			c.do("release")
 		})
 	}
+
 	c := guest.start(t, "-retry=1h")
 	for range turns {
 		before := grants.Load()
@@ -39,7 +50,6 @@ func getsTurns(t *testing.T, guest version, busy ...version) {
 		c.mustDo(t, "release")
 		time.Sleep(hold / 2)
 	}
-	if n := grants.Load(); n >= maxPasses {
-		t.Errorf("%s needed %d other grants for %d turns", guest.name, n, turns)
-	}
+
+	assert.Less(t, grants.Load(), maxGrants, "grants to other clients while %s took %d turns", guest.name, turns)
 }
