@@ -4,20 +4,33 @@ package install
 
 import (
 	"os/exec"
+	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
-// go mod tidy gives an importer the checksums for the tests of each package that it uses, with every build tag.
+const checkout = "../../.."
+
+// go mod tidy gives an importer the checksums for the tests of each package that it uses, with
+// every build tag.
 func TestImportersGetNeitherDockerNorRunc(t *testing.T) {
-	list := exec.Command("go", "list", "-deps", "-test", "-tags", "full,checkmutex", "./redlock/...", "./quorum/...", "./clock/...")
-	list.Dir = "../../.."
+	packages := listDependencies(t, ".",
+		"-test", "-tags", "full,checkmutex", "./redlock/...", "./quorum/...", "./clock/...")
+
+	require.Contains(t, packages, "/redlock.test\n")
+	containerTools := regexp.MustCompile(`(?m)^github\.com/(docker|moby|opencontainers|containerd|ory)/.*`)
+	assert.Empty(t, containerTools.FindAllString(packages, -1), "imported by a package for importers, or by its tests")
+}
+
+// listDependencies returns the output of go list -deps in a folder of the checkout.
+func listDependencies(t *testing.T, folder string, args ...string) string {
+	t.Helper()
+	list := exec.Command("go", append([]string{"list", "-deps"}, args...)...)
+	list.Dir = filepath.Join(checkout, folder)
 	out, err := list.CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "/redlock.test\n") {
-		t.Fatalf("go list: %v\n%s", err, out)
-	}
-	if found := regexp.MustCompile(`(?m)^github\.com/(docker|moby|opencontainers|containerd|ory)/.*`).Find(out); found != nil {
-		t.Errorf("a package for importers, or a test of it, imports %s", found)
-	}
+	require.NoError(t, err, "go list:\n%s", out)
+	return string(out)
 }

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -17,39 +19,48 @@ const module = "github.com/quorumlock/quorumlock"
 
 func TestGetBuildsTheProgramOfTheReadme(t *testing.T) {
 	publish(t)
-	mustRun(t, newProject(t, readmeProgram(t)), "go get "+module+"/redlock@main github.com/lib/pq && go build")
+	folder := newProject(t, readmeProgram(t))
+
+	mustRun(t, folder, "go get "+module+"/redlock@main github.com/lib/pq && go build")
 }
 
-// Our go.mod raises the modules that a service shares with the harness, although the lock imports none of them.
+// Our go.mod raises the modules that a service shares with the harness, although the lock imports
+// none of them.
 func TestGetKeepsAServiceBuilding(t *testing.T) {
 	publish(t)
 	for path, version := range map[string]string{
 		"github.com/testcontainers/testcontainers-go": "v0.38.0",
-		"go.opentelemetry.io/otel/sdk/metric":         "v1.24.0", // it does not compile with a later version of its API
+		// This one does not compile with a later version of its API.
+		"go.opentelemetry.io/otel/sdk/metric": "v1.24.0",
 	} {
 		t.Run(path, func(t *testing.T) {
-			folder := newProject(t, fmt.Sprintf("package main\nimport (_ %q; _ %q)\nfunc main() {}\n", path, module+"/redlock"))
-			mustRun(t, folder, "go get "+path+"@"+version+" && go get "+module+"/redlock@main && go mod tidy && go build")
-			if got := mustRun(t, folder, "go list -m -f '{{.Version}}' "+path); got != version {
-				t.Errorf("the service now has %s", got)
-			}
+			program := fmt.Sprintf("package main\nimport (_ %q; _ %q)\nfunc main() {}\n", path, module+"/redlock")
+			folder := newProject(t, program)
+			mustRun(t, folder, "go get "+path+"@"+version)
+
+			mustRun(t, folder, "go get "+module+"/redlock@main && go mod tidy && go build")
+
+			got := mustRun(t, folder, "go list -m -f '{{.Version}}' "+path)
+			assert.Equal(t, version, got, "the service should keep its version")
 		})
 	}
 }
 
-// The user gets the pinned version of the root. The tests of the module show whether that version is new enough.
+// The user gets the pinned version of the root. The tests of the module show whether that version
+// is new enough.
 func TestGetBuildsEachNestedModuleWithItsPin(t *testing.T) {
 	publish(t)
 	files, err := filepath.Glob(checkout + "/redlock/*/go.mod")
-	if len(files) == 0 {
-		t.Fatalf("found no nested module: %v", err)
-	}
+	require.NoError(t, err)
+	require.NotEmpty(t, files, "nested modules")
+
 	for _, file := range files {
 		name := filepath.Base(filepath.Dir(file))
 		t.Run(name, func(t *testing.T) {
 			defer advisePin(t)
 			path := module + "/redlock/" + name
 			folder := newProject(t, fmt.Sprintf("package main\nimport _ %q\nfunc main() {}\n", path))
+
 			mustRun(t, folder, "go get "+path+"@main && go run .")
 			t.Log(mustRun(t, folder, "go list -m "+module))
 			mustRun(t, folder, "go test -vet=off -mod=mod "+path)
@@ -64,15 +75,19 @@ func TestInstallGivesProgramsThatRunInAnEmptyFolder(t *testing.T) {
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 
 	t.Run("redlock", func(t *testing.T) {
-		if out := mustRun(t, t.TempDir(), "go install "+module+"/cmd/redlock@main && redlock --version"); !strings.Contains(out, "redlock v") {
-			t.Errorf("%q has no version", out)
-		}
+		out := mustRun(t, t.TempDir(), "go install "+module+"/cmd/redlock@main && redlock --version")
+
+		assert.Contains(t, out, "redlock v")
 	})
+
 	mustRun(t, t.TempDir(), "go install "+module+"/cmd/chaos@main")
 	t.Run("run", func(t *testing.T) {
-		runAndReplay(t, "chaos run --nodes embedded --scenario gc-pause --scheme redlock --resource memory", "out/partial/results.json")
+		runAndReplay(t, "chaos run --nodes embedded --scenario gc-pause --scheme redlock --resource memory",
+			"out/partial/results.json")
 	})
-	t.Run("play", func(t *testing.T) { mustRun(t, t.TempDir(), "chaos play --open=false && test -s out/play.html") })
+	t.Run("play", func(t *testing.T) {
+		mustRun(t, t.TempDir(), "chaos play --open=false && test -s out/play.html")
+	})
 	t.Run("search", func(t *testing.T) {
 		runAndReplay(t, "chaos search --scheme redlock --fault client-pause --out search.json", "search.json")
 	})
@@ -80,35 +95,40 @@ func TestInstallGivesProgramsThatRunInAnEmptyFolder(t *testing.T) {
 		defer advisePin(t)
 		mustRun(t, t.TempDir(), "go install "+module+"/chaos/peers@main")
 		testenv.RedisServer(t)
-		runAndReplay(t, "chaos run --nodes process --peers redsync --scenario gc-pause --scheme redsync", "out/partial/results.json")
+		runAndReplay(t, "chaos run --nodes process --peers redsync --scenario gc-pause --scheme redsync",
+			"out/partial/results.json")
 	})
 }
 
-// runAndReplay runs a command of the harness in an empty folder, and then each command that its results suggest.
+// runAndReplay runs a command of the harness in an empty folder, and then each command that its
+// results suggest.
 func runAndReplay(t *testing.T, command, resultsFile string) {
 	t.Helper()
 	folder := t.TempDir()
 	mustRun(t, folder, command)
 	results, err := report.Load(filepath.Join(folder, resultsFile))
-	testenv.NoError(t, err)
-	if len(results.Cells) == 0 {
-		t.Fatalf("%s has no results", command)
-	}
+	require.NoError(t, err)
+	require.NotEmpty(t, results.Cells, "results of %s", command)
+
 	for _, cell := range results.Cells {
 		t.Log(cell.Replay)
 		mustRun(t, folder, cell.Replay)
 	}
 }
 
-// publish makes the last commit the branch main of a bare repository, which the go command takes for the public one.
+// publish makes the last commit the branch main of a bare repository, which the go command takes
+// for the public one.
 func publish(t *testing.T) {
 	t.Helper()
 	folder := t.TempDir()
 	source, err := filepath.Abs(checkout)
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	t.Setenv("SOURCE", source)
+
 	if mustRun(t, source, "git rev-parse --is-shallow-repository") == "true" {
-		t.Run("the committed pin", func(t *testing.T) { t.Skip("NOT TESTED: the clone is shallow, so the test pins the last commit") })
+		t.Run("the committed pin", func(t *testing.T) {
+			t.Skip("NOT TESTED: the clone is shallow, so the test pins the last commit")
+		})
 		snapshot := t.TempDir()
 		mustRun(t, snapshot, `git -C "$SOURCE" archive HEAD | tar -x
 			git init -b main
@@ -116,6 +136,7 @@ func publish(t *testing.T) {
 			commit snapshot && .ci/pin move && commit pin`)
 		t.Setenv("SOURCE", snapshot)
 	}
+
 	mustRun(t, folder, `git init --bare -b main && git fetch --tags "$SOURCE" HEAD:refs/heads/main`)
 	t.Setenv("GOPRIVATE", module)
 	t.Setenv("GIT_CONFIG_COUNT", "1")
@@ -128,11 +149,12 @@ func publish(t *testing.T) {
 func newProject(t *testing.T, program string) string {
 	t.Helper()
 	folder := t.TempDir()
-	testenv.NoError(t, os.WriteFile(filepath.Join(folder, "main.go"), []byte(program), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(folder, "main.go"), []byte(program), 0o644))
 	mustRun(t, folder, "go mod init example.com/service")
 	return folder
 }
 
+// advisePin logs the usual remedy if the test of a nested module has failed.
 func advisePin(t *testing.T) {
 	if t.Failed() {
 		t.Log("If the module works in the checkout, it needs a later version of the root: run make pin, and commit.")

@@ -11,6 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/postgres"
@@ -18,13 +21,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-const checkout = "../../.."
-
 func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 
 func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "sell")
-	testenv.NoError(t, os.WriteFile(program+".go", []byte(readmeProgram(t)), 0o644))
+	require.NoError(t, os.WriteFile(program+".go", []byte(readmeProgram(t)), 0o644))
 	t.Setenv("PROGRAM", program)
 	mustRun(t, checkout, `go build -ldflags '-s -w' -o "$PROGRAM" "$PROGRAM.go"`)
 
@@ -32,30 +33,37 @@ func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 		testenv.Missing(t, err.Error())
 	}
 	server, err := postgres.Start(t.Context())
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	defer server.Close()
 	db, err := sql.Open("postgres", server.URL())
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	defer db.Close()
 	t.Setenv("DATABASE_URL", server.URL())
+
 	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
 	t.Setenv("REDLOCK_MASTERS", strings.Join(masterstest.URLs(all, ""), ","))
-	_, err = db.Exec(fence.PostgresTable("lock_tokens").CreateStatement())
-	testenv.NoError(t, err)
-	_, err = db.Exec(`CREATE TABLE item (stock int); INSERT INTO item VALUES (10)`)
-	testenv.NoError(t, err)
 
-	// After the first sale, a later holder has left its token in the table, so the second sale must fail.
-	for _, wantsError := range []bool{false, true} {
-		out, err := exec.CommandContext(t.Context(), program).CombinedOutput()
-		var stock int
-		testenv.NoError(t, db.QueryRow(`SELECT stock FROM item`).Scan(&stock))
-		if stock != 9 || (err != nil) != wantsError {
-			t.Errorf("the stock is %d, want 9; the program ended with %v, want an error: %t\n%s", stock, err, wantsError, out)
-		}
-		_, err = db.Exec(`UPDATE lock_tokens SET token = $1`, int64(1<<53))
-		testenv.NoError(t, err)
+	_, err = db.Exec(fence.PostgresTable("lock_tokens").CreateStatement())
+	require.NoError(t, err)
+	_, err = db.Exec(`CREATE TABLE item (stock int); INSERT INTO item VALUES (10)`)
+	require.NoError(t, err)
+
+	readStock := func() (stock int) {
+		require.NoError(t, db.QueryRow(`SELECT stock FROM item`).Scan(&stock))
+		return stock
 	}
+
+	out, err := exec.CommandContext(t.Context(), program).CombinedOutput()
+	assert.NoError(t, err, "the first sale:\n%s", out)
+	assert.Equal(t, 9, readStock(), "stock after the first sale")
+
+	// A later holder commits, with a token above any that the program can get.
+	_, err = db.Exec(`UPDATE lock_tokens SET token = $1`, int64(1<<53))
+	require.NoError(t, err)
+
+	out, err = exec.CommandContext(t.Context(), program).CombinedOutput()
+	assert.Error(t, err, "the stale sale:\n%s", out)
+	assert.Equal(t, 9, readStock(), "stock after the stale sale")
 }
 
 // aroundReadme provides the names that the code of the README uses.
@@ -108,8 +116,6 @@ func mustRun(t *testing.T, folder, commands string) string {
 	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-ec", commands)
 	cmd.Dir = folder
 	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s", commands, err, out)
-	}
+	require.NoError(t, err, "%s:\n%s", commands, out)
 	return strings.TrimSpace(string(out))
 }
