@@ -13,6 +13,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 	"github.com/lib/pq"
 	_ "github.com/mattn/go-sqlite3"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -21,8 +23,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-var must = testenv.NoError
-
+// A guard is a row guard: fence.SQL or fence.MySQL.
 type guard interface {
 	Get(ctx context.Context, db fence.Queryer, key any, token redlock.Token, dest ...any) error
 	GetForUpdate(ctx context.Context, db fence.Queryer, key any, token redlock.Token, dest ...any) error
@@ -40,58 +41,65 @@ type setup struct {
 
 func TestRowGuardOnPostgreSQL(t *testing.T) {
 	level := postgresDSN(t) + " default_transaction_isolation="
-	testRowGuard(t,
-		setup{"read committed", "postgres", level + "'read committed'", invoices, false},
-		setup{"repeatable read", "postgres", level + "'repeatable read'", invoices, true})
+	testRowGuard(t, invoices,
+		setup{name: "read committed", driver: "postgres", dsn: level + "'read committed'"},
+		setup{name: "repeatable read", driver: "postgres", dsn: level + "'repeatable read'", snapshots: true})
 }
+
+// foundRowsAsText makes MySQL's driver count matched rows instead of changed ones, and send
+// arguments as text.
+const foundRowsAsText = "clientFoundRows=true&interpolateParams=true"
 
 func TestRowGuardOnMariaDB(t *testing.T) {
 	dsn := mariaDSN(t)
-	table, level := fence.MySQL(invoices), dsn+"?tx_isolation="
-	testRowGuard(t,
-		setup{"read committed", "mysql", level + "'READ-COMMITTED'", table, false},
-		setup{"repeatable read", "mysql", level + "'REPEATABLE-READ'", table, true},
-		setup{"lax sql_mode", "mysql", dsn + "?sql_mode=''", table, true},
-		setup{"found rows as text", "mysql", dsn + "?clientFoundRows=true&interpolateParams=true", table, true})
+	level := dsn + "?tx_isolation="
+	testRowGuard(t, fence.MySQL(invoices),
+		setup{name: "read committed", driver: "mysql", dsn: level + "'READ-COMMITTED'"},
+		setup{name: "repeatable read", driver: "mysql", dsn: level + "'REPEATABLE-READ'", snapshots: true},
+		setup{name: "lax sql_mode", driver: "mysql", dsn: dsn + "?sql_mode=''", snapshots: true},
+		setup{name: "found rows as text", driver: "mysql", dsn: dsn + "?" + foundRowsAsText, snapshots: true})
 
 	t.Run("the statements of fence.SQL fail", func(t *testing.T) {
 		d := openDatabase(t, setup{driver: "mysql", dsn: dsn, guard: invoices})
-		_, err := d.get(d.db, 1, 33)
-		if err == nil || d.set(d.db, 1, 33, "sent") == nil {
-			t.Error("they pass")
-		}
+
+		_, getErr := d.get(d.db, 1, 33)
+		setErr := d.set(d.db, 1, 33, "sent")
+
+		assert.Error(t, getErr)
+		assert.Error(t, setErr)
 		d.assertInvoices("open/10/0 open/20/0 open/30/0")
 	})
 }
 
 func TestRowGuardOnMySQL(t *testing.T) {
 	dsn, isolation := mysqlServer(t)
-	table := fence.MySQL(invoices)
-	testRowGuard(t,
-		setup{"read committed", "mysql", dsn + isolation + "='READ-COMMITTED'", table, false},
-		setup{"repeatable read", "mysql", dsn + isolation + "='REPEATABLE-READ'", table, true},
-		setup{"lax sql_mode", "mysql", dsn + "sql_mode=''", table, true},
-		setup{"found rows as text", "mysql", dsn + "clientFoundRows=true&interpolateParams=true", table, true})
+	testRowGuard(t, fence.MySQL(invoices),
+		setup{name: "read committed", driver: "mysql", dsn: dsn + isolation + "='READ-COMMITTED'"},
+		setup{name: "repeatable read", driver: "mysql", dsn: dsn + isolation + "='REPEATABLE-READ'", snapshots: true},
+		setup{name: "lax sql_mode", driver: "mysql", dsn: dsn + "sql_mode=''", snapshots: true},
+		setup{name: "found rows as text", driver: "mysql", dsn: dsn + foundRowsAsText, snapshots: true})
 }
 
 func TestRowGuardOnSQLite(t *testing.T) {
-	testRowGuard(t, setup{"wal", "sqlite3", sqliteDSN(t), invoices, true})
+	testRowGuard(t, invoices, setup{name: "wal", driver: "sqlite3", dsn: sqliteDSN(t), snapshots: true})
 }
 
+// postgresDSN starts a server that stops when the test ends. It skips the test if PostgreSQL is missing.
 func postgresDSN(t testing.TB) string {
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
 	}
 	server, err := postgres.Start(testenv.Bounded(t))
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { server.Close() })
 	return server.URL()
 }
 
+// sqliteDSN creates an empty database. It skips the test if the driver was built without cgo.
 func sqliteDSN(t *testing.T) string {
 	dsn := filepath.Join(t.TempDir(), "db") + "?_journal_mode=WAL&_synchronous=OFF&_busy_timeout=600000"
 	db, err := sql.Open("sqlite3", dsn)
-	must(t, err)
+	require.NoError(t, err)
 	defer db.Close()
 	if err := db.Ping(); err != nil && strings.Contains(err.Error(), "CGO_ENABLED=0") {
 		testenv.Missing(t, "the driver of SQLite needs a C compiler")
@@ -99,15 +107,35 @@ func sqliteDSN(t *testing.T) string {
 	return dsn
 }
 
-func testRowGuard(t *testing.T, setups ...setup) {
+// openDB opens a connection pool that is closed when the test ends.
+func openDB(t testing.TB, driver, dsn string) *sql.DB {
+	t.Helper()
+	db, err := sql.Open(driver, dsn)
+	require.NoError(t, err)
+	t.Cleanup(func() { db.Close() })
+	return db
+}
+
+// mustExec runs statements that must succeed, on a pool or in a transaction.
+func mustExec(t testing.TB, on fence.Queryer, statements ...string) {
+	t.Helper()
+	for _, statement := range statements {
+		_, err := on.ExecContext(context.Background(), statement)
+		require.NoError(t, err, statement)
+	}
+}
+
+// testRowGuard checks all claims about a row guard in each setup.
+func testRowGuard(t *testing.T, g guard, setups ...setup) {
 	for _, s := range setups {
+		s.guard = g
 		for _, c := range claims {
 			t.Run(s.name+"/"+c.name, func(t *testing.T) { c.test(openDatabase(t, s)) })
 		}
 	}
 }
 
-// A database has three invoices that have seen no token.
+// A database is a test together with its table of three invoices, which have seen no token yet.
 type database struct {
 	*testing.T
 	setup
@@ -117,27 +145,35 @@ type database struct {
 
 func openDatabase(t *testing.T, s setup) database {
 	db, err := sql.Open(s.driver, s.dsn)
-	must(t, err)
+	require.NoError(t, err)
 	db.SetMaxIdleConns(2 * readers)
-	t.Cleanup(func() { must(t, db.Close()) })
-	d := database{t, s, testenv.Bounded(t), db}
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+
+	d := database{T: t, setup: s, ctx: testenv.Bounded(t), db: db}
 	d.exec(`DROP TABLE IF EXISTS invoice`)
 	d.exec(`CREATE TABLE invoice (id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token BIGINT DEFAULT 0)`)
 	d.exec(`INSERT INTO invoice (id, state, total) VALUES (1, 'open', 10), (2, 'open', 20), (3, 'open', 30)`)
 	return d
 }
 
+// exec runs a statement that must succeed.
 func (d database) exec(statement string) {
 	d.Helper()
 	_, err := d.db.ExecContext(d.ctx, statement)
-	must(d, err)
+	require.NoError(d, err, statement)
 }
 
+// These are the arguments of begin.
+const (
+	readWrite = false
+	readOnly  = true
+)
+
 // begin starts a transaction with the isolation level of the setup.
-func (d database) begin(readOnly bool) *sql.Tx {
+func (d database) begin(isReadOnly bool) *sql.Tx {
 	d.Helper()
-	tx, err := d.db.BeginTx(d.ctx, &sql.TxOptions{ReadOnly: readOnly})
-	must(d, err)
+	tx, err := d.db.BeginTx(d.ctx, &sql.TxOptions{ReadOnly: isReadOnly})
+	require.NoError(d, err)
 	d.Cleanup(func() { tx.Rollback() })
 	return tx
 }
@@ -145,51 +181,61 @@ func (d database) begin(readOnly bool) *sql.Tx {
 // sharedLock returns the context and the token of a reader.
 func (d database) sharedLock() (context.Context, redlock.Token) {
 	d.Helper()
-	l, err := redlocktest.New(d.T).NewClient().Acquire(d.ctx, "invoices", redlock.WithShared(), redlock.WithTTL(10*time.Minute))
-	must(d, err)
+	locks := redlocktest.New(d.T).NewClient()
+	l, err := locks.Acquire(d.ctx, "invoices", redlock.WithShared(), redlock.WithTTL(10*time.Minute))
+	require.NoError(d, err)
 	return l.Context(), l.Token()
 }
 
+// get reads an invoice's state through the guard.
 func (d database) get(on fence.Queryer, id int, token redlock.Token) (state string, err error) {
 	err = d.guard.Get(d.ctx, on, id, token, &state, new(int))
 	return state, err
 }
 
+// getForUpdate locks an invoice through the guard, and discards its values.
+func (d database) getForUpdate(on fence.Queryer, id int, token redlock.Token) error {
+	return d.guard.GetForUpdate(d.ctx, on, id, token, new(string), new(int))
+}
+
+// set writes an invoice's state through the guard, and sets its total to 3.
 func (d database) set(on fence.Queryer, id int, token redlock.Token, state string) error {
 	return d.guard.Set(d.ctx, on, id, token, state, 3)
 }
 
+// assertState checks what get returns. Like every guarded read, it stores the token in the row.
+// Any goroutine may call it.
 func (d database) assertState(on fence.Queryer, id int, token redlock.Token, want string) {
 	d.Helper()
-	if got, err := d.get(on, id, token); got != want || err != nil {
-		d.Errorf("token %d reads %q, %v; want %q", token, got, err, want)
-	}
+	got, err := d.get(on, id, token)
+	assert.NoError(d, err, "reading invoice %d with token %d", id, token)
+	assert.Equal(d, want, got, "state of invoice %d for token %d", id, token)
 }
 
+// requireStale checks that the guard has refused token because it has seen a larger one.
 func (d database) requireStale(err error, token, seen redlock.Token) {
 	d.Helper()
-	testenv.ErrorIs(d, err, fence.ErrStale)
-	want := fence.StaleError{Token: token, Seen: seen}
-	if got, ok := errors.AsType[*fence.StaleError](err); !ok || *got != want {
-		d.Errorf("got %v, want %v", err, &want)
-	}
+	require.ErrorIs(d, err, fence.ErrStale)
+	var stale *fence.StaleError
+	require.ErrorAs(d, err, &stale)
+	require.Equal(d, fence.StaleError{Token: token, Seen: seen}, *stale)
 }
 
-// assertInvoices checks state/total/token of each row.
+// assertInvoices checks the whole table. want has one word for each row, in the form "state/total/token".
 func (d database) assertInvoices(want string) {
 	d.Helper()
 	rows, err := d.db.QueryContext(d.ctx, `SELECT state, total, token FROM invoice ORDER BY id`)
-	must(d, err)
+	require.NoError(d, err)
+
 	var all []string
 	for rows.Next() {
 		var state, total, token string
-		must(d, rows.Scan(&state, &total, &token))
+		require.NoError(d, rows.Scan(&state, &total, &token))
 		all = append(all, fmt.Sprintf("%s/%s/%s", state, total, token))
 	}
-	must(d, rows.Err())
-	if got := strings.Join(all, " "); got != want {
-		d.Errorf("the table has %s, want %s", got, want)
-	}
+	require.NoError(d, rows.Err())
+
+	assert.Equal(d, want, strings.Join(all, " "), "state/total/token of each invoice")
 }
 
 // assertFirstRowLocked checks that a transaction has locked the first row.
@@ -199,22 +245,30 @@ func (d database) assertFirstRowLocked() {
 	if d.driver == "sqlite3" {
 		statement = `PRAGMA busy_timeout = 0; BEGIN IMMEDIATE`
 	}
+
 	other, err := sql.Open(d.driver, d.dsn)
-	must(d, err)
+	require.NoError(d, err)
 	defer other.Close()
+
 	_, err = other.ExecContext(d.ctx, statement)
-	if !strings.Contains(strings.ToLower(fmt.Sprint(err)), "lock") {
-		d.Errorf("the row is not locked: %v", err)
-	}
+
+	require.Error(d, err, "another connection could lock the row")
+	assert.Contains(d, strings.ToLower(err.Error()), "lock")
 }
 
 // isConflict reports whether the database has refused a statement because the row is newer than its snapshot.
 func isConflict(err error) bool {
 	if e, ok := errors.AsType[*pq.Error](err); ok {
-		return e.Code == "40001"
+		return e.Code == "40001" // serialization_failure
 	}
 	if e, ok := errors.AsType[*mysql.MySQLError](err); ok {
 		return e.Number == 1020 // with innodb_snapshot_isolation
 	}
-	return strings.Contains(fmt.Sprint(err), "database is locked") // the type of SQLite's errors exists only with cgo
+	// The type of SQLite's errors exists only with cgo.
+	return strings.Contains(fmt.Sprint(err), "database is locked")
+}
+
+// isStaleOrConflict reports whether either the guard or the database has refused an overtaken holder.
+func isStaleOrConflict(err error) bool {
+	return errors.Is(err, fence.ErrStale) || isConflict(err)
 }

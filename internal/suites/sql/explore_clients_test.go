@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	gormpostgres "gorm.io/driver/postgres"
 	"gorm.io/gorm"
 	"gorm.io/gorm/logger"
@@ -24,7 +25,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// This file shows how to give other clients to redlocktest.Explore. Each test explores a read-modify-write with and without the guard.
+// This file shows how to give other clients to redlocktest.Explore. Each test explores a
+// read-modify-write with and without the guard.
 
 // A pgxSteps makes each request of native pgx a step: Exec, Query and QueryRow, including BEGIN and
 // COMMIT, SendBatch and CopyFrom. No tracer sees the requests of Conn.PgConn; wrap them in Process.Step.
@@ -57,9 +59,15 @@ func (pgxSteps) TraceCopyFromEnd(context.Context, *pgx.Conn, pgx.TraceCopyFromEn
 
 func TestExploreWorksWithNativePgx(t *testing.T) {
 	dsn := postgresDSN(t)
-	for read, story := range map[string]string{
-		`UPDATE stock SET token = $1 WHERE id = 1 AND token <= $1 RETURNING n`: "",
-		`SELECT n FROM stock WHERE id = 1 AND token <= $1`:                     "B SELECT n FROM stock",
+	for name, test := range map[string]struct{ read, story string }{
+		"the read stores the token": {
+			read:  `UPDATE stock SET token = $1 WHERE id = 1 AND token <= $1 RETURNING n`,
+			story: noFailure,
+		},
+		"the read only compares the token": {
+			read:  `SELECT n FROM stock WHERE id = 1 AND token <= $1`,
+			story: "B SELECT n FROM stock",
+		},
 	} {
 		s := stockScenario(t, "pgx", dsn)
 		s.A = func(ctx context.Context, p *redlocktest.Process) error {
@@ -77,7 +85,7 @@ func TestExploreWorksWithNativePgx(t *testing.T) {
 			return p.Client.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) error {
 				return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
 					var n int
-					if err := tx.QueryRow(ctx, read, l.Token()).Scan(&n); err != nil {
+					if err := tx.QueryRow(ctx, test.read, l.Token()).Scan(&n); err != nil {
 						return err
 					}
 					_, err := tx.Exec(ctx, `UPDATE stock SET n = $1 WHERE id = 1`, n+1)
@@ -85,14 +93,17 @@ func TestExploreWorksWithNativePgx(t *testing.T) {
 				})
 			})
 		}
-		assertVerdict(t, s, story)
+
+		t.Run(name, func(t *testing.T) { assertVerdict(t, s, test.story) })
 	}
 }
 
-// sql.Conn.Raw needs the driver's own connection, so this test gives package sql a tracer in place of Process.OpenDB.
+// sql.Conn.Raw needs the driver's own connection, so this test gives package sql a tracer in place
+// of Process.OpenDB.
 func TestExploreSeesEachWayOfPgxToWrite(t *testing.T) {
 	dsn := postgresDSN(t)
 	const insert = `INSERT INTO line VALUES (1)`
+	// The code has no guard, so Explore must fail, and its report must contain the key of this map.
 	for story, write := range map[string]func(context.Context, *pgx.Conn) error{
 		"A INSERT INTO line": func(ctx context.Context, c *pgx.Conn) error {
 			return c.QueryRow(ctx, insert+" RETURNING n").Scan(nil)
@@ -107,7 +118,9 @@ func TestExploreSeesEachWayOfPgxToWrite(t *testing.T) {
 			_, err := c.CopyFrom(ctx, pgx.Identifier{"line"}, []string{"n"}, pgx.CopyFromRows([][]any{{1}}))
 			return err
 		},
-		`changes the state outside any step, after SELECT count`: func(ctx context.Context, c *pgx.Conn) error { return c.PgConn().Exec(ctx, insert).Close() },
+		`changes the state outside any step, after SELECT count`: func(ctx context.Context, c *pgx.Conn) error {
+			return c.PgConn().Exec(ctx, insert).Close()
+		},
 	} {
 		s := lineScenario(t, dsn)
 		s.A = func(ctx context.Context, p *redlocktest.Process) error {
@@ -126,16 +139,18 @@ func TestExploreSeesEachWayOfPgxToWrite(t *testing.T) {
 
 			return p.Client.Do(ctx, "line", func(ctx context.Context, _ *redlock.Lock) error {
 				var lines int
-				if err := conn.QueryRowContext(ctx, `SELECT count(*) FROM line`).Scan(&lines); err != nil || lines > 0 {
+				err := conn.QueryRowContext(ctx, `SELECT count(*) FROM line`).Scan(&lines)
+				if err != nil || lines > 0 {
 					return err
 				}
 				return conn.Raw(func(c any) error { return write(ctx, c.(*stdlib.Conn).Conn()) })
 			})
 		}
+
 		r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(t, s) })
-		if failed := r.Errors+r.Fatal != ""; !failed || !strings.Contains(r.String(), story) {
-			t.Errorf("want a failure with %q, got:\n%v", story, r)
-		}
+
+		assert.NotEmpty(t, r.Errors+r.Fatal, "want a failure, got:\n%v", r)
+		assert.Contains(t, r.String(), story)
 	}
 }
 
@@ -160,8 +175,9 @@ func TestExploreWorksWithGoRedis(t *testing.T) {
 	addr := miniredis.RunT(t).Addr()
 	admin := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1})
 	defer admin.Close()
-	for guardRead, story := range map[bool]string{true: "", false: "B hget stock value"} {
-		assertVerdict(t, redlocktest.Scenario{
+
+	for guardRead, story := range map[bool]string{true: noFailure, false: "B hget stock value"} {
+		s := redlocktest.Scenario{
 			Reset: func() error { return admin.HSet(t.Context(), "stock", "value", 100, "mark", 1).Err() },
 			State: func() (any, error) { return admin.HGet(t.Context(), "stock", "value").Int() },
 			A: func(ctx context.Context, p *redlocktest.Process) error {
@@ -184,16 +200,19 @@ func TestExploreWorksWithGoRedis(t *testing.T) {
 					return stock.Set(ctx, l.Token(), strconv.Itoa(n+1))
 				})
 			},
-		}, story)
+		}
+
+		t.Run(fmt.Sprint("guarded read=", guardRead), func(t *testing.T) { assertVerdict(t, s, story) })
 	}
 }
 
 func TestExploreWorksWithGORM(t *testing.T) {
 	dsn := postgresDSN(t)
-	for guarded, story := range map[bool]string{true: "", false: `A UPDATE "stock" SET "n"=`} {
+	for guarded, story := range map[bool]string{true: noFailure, false: `A UPDATE "stock" SET "n"=`} {
 		s := stockScenario(t, "pgx", dsn)
 		s.A = func(ctx context.Context, p *redlocktest.Process) error {
-			db, err := gorm.Open(gormpostgres.New(gormpostgres.Config{Conn: p.OpenDB("pgx", dsn)}), &gorm.Config{Logger: logger.Discard})
+			dialector := gormpostgres.New(gormpostgres.Config{Conn: p.OpenDB("pgx", dsn)})
+			db, err := gorm.Open(dialector, &gorm.Config{Logger: logger.Discard})
 			if err != nil {
 				return err
 			}
@@ -214,6 +233,7 @@ func TestExploreWorksWithGORM(t *testing.T) {
 				})
 			})
 		}
-		assertVerdict(t, s, story)
+
+		t.Run(fmt.Sprint("guarded=", guarded), func(t *testing.T) { assertVerdict(t, s, story) })
 	}
 }

@@ -12,24 +12,31 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// lineScenario creates the tables on PostgreSQL, and returns a scenario without calls. Its state is the number of lines.
+// lineScenario creates the tables on PostgreSQL, and returns a scenario without calls. Its state
+// is the number of lines.
 func lineScenario(t *testing.T, dsn string) redlocktest.Scenario {
 	stockScenario(t, "postgres", dsn)
-	db, err := sql.Open("postgres", dsn)
-	must(t, err)
-	t.Cleanup(func() { db.Close() })
-	_, err = db.Exec(`CREATE TABLE IF NOT EXISTS line (n INT);
-		CREATE OR REPLACE FUNCTION add_line() RETURNS INT AS 'INSERT INTO line VALUES (1) RETURNING n' LANGUAGE SQL`)
-	must(t, err)
+	db := openDB(t, "postgres", dsn)
+	mustExec(t, db,
+		`CREATE TABLE IF NOT EXISTS line (n INT)`,
+		`CREATE OR REPLACE FUNCTION add_line() RETURNS INT AS 'INSERT INTO line VALUES (1) RETURNING n' LANGUAGE SQL`)
+
 	return redlocktest.Scenario{
-		Reset: func() error { _, err := db.Exec(`DELETE FROM line; UPDATE stock SET token = 0`); return err },
-		State: func() (n any, err error) { err = db.QueryRow(`SELECT count(*) FROM line`).Scan(&n); return n, err },
+		Reset: func() error {
+			_, err := db.Exec(`DELETE FROM line; UPDATE stock SET token = 0`)
+			return err
+		},
+		State: func() (n any, err error) {
+			err = db.QueryRow(`SELECT count(*) FROM line`).Scan(&n)
+			return n, err
+		},
 	}
 }
 
 func TestExploreWorksWithCopyOfLibPq(t *testing.T) {
 	dsn := postgresDSN(t)
-	for guarded, story := range map[bool]string{true: "", false: `A COPY line \(n\) FROM STDIN -> 500 rows`} {
+	for guarded, story := range map[bool]string{true: noFailure, false: `A COPY line \(n\) FROM STDIN -> 500 rows`} {
+		// load fills the table if it is empty.
 		load := func(ctx context.Context, tx *sql.Tx, token redlock.Token) error {
 			if guarded {
 				if err := stock.GetForUpdate(ctx, tx, 1, token, new(int)); err != nil {
@@ -40,6 +47,7 @@ func TestExploreWorksWithCopyOfLibPq(t *testing.T) {
 			if err := tx.QueryRowContext(ctx, `SELECT count(*) FROM line`).Scan(&lines); err != nil || lines > 0 {
 				return err
 			}
+
 			rows, err := tx.PrepareContext(ctx, `COPY line (n) FROM STDIN`)
 			if err != nil {
 				return err
@@ -50,32 +58,40 @@ func TestExploreWorksWithCopyOfLibPq(t *testing.T) {
 					return err
 				}
 			}
-			_, err = rows.ExecContext(ctx)
+			_, err = rows.ExecContext(ctx) // ends the COPY
 			return err
 		}
+
 		s := lineScenario(t, dsn)
 		s.A = func(ctx context.Context, p *redlocktest.Process) error {
 			db := p.OpenDB("postgres", dsn)
 			return p.Client.Do(ctx, "line", func(ctx context.Context, l *redlock.Lock) error {
-				return unguarded(ctx, db, nil, func(tx *sql.Tx) error { return load(ctx, tx, l.Token()) })
+				return unguarded(ctx, db, func(tx *sql.Tx) error { return load(ctx, tx, l.Token()) })
 			})
 		}
-		assertVerdict(t, s, story)
+
+		t.Run(fmt.Sprint("guarded=", guarded), func(t *testing.T) { assertVerdict(t, s, story) })
 	}
 }
 
 // The job inserts the first line. If its lock is taken, it runs another statement in a transaction.
 func TestExploreJudgesASkippedJobByWhatItChanges(t *testing.T) {
 	dsn := postgresDSN(t)
-	for statement, story := range map[string]string{
-		"SET LOCAL lock_timeout = 0; SAVEPOINT a; UPDATE stock SET token = 1 WHERE id = 2": "",
-		"SELECT add_line() WHERE NOT EXISTS (SELECT FROM line)":                            `SELECT add_line\(\)`,
+	for name, test := range map[string]struct{ statement, story string }{
+		"an UPDATE that leaves the state unchanged": {
+			statement: "SET LOCAL lock_timeout = 0; SAVEPOINT a; UPDATE stock SET token = 1 WHERE id = 2",
+			story:     noFailure,
+		},
+		"a SELECT that writes": {
+			statement: "SELECT add_line() WHERE NOT EXISTS (SELECT FROM line)",
+			story:     `SELECT add_line\(\)`,
+		},
 	} {
 		s := lineScenario(t, dsn)
 		s.A = func(ctx context.Context, p *redlocktest.Process) error {
 			db := p.OpenDB("postgres", dsn)
 			err := p.Client.Do(ctx, "line", func(ctx context.Context, l *redlock.Lock) error {
-				return unguarded(ctx, db, nil, func(tx *sql.Tx) error {
+				return unguarded(ctx, db, func(tx *sql.Tx) error {
 					if err := stock.GetForUpdate(ctx, tx, 1, l.Token(), new(int)); err != nil {
 						return err
 					}
@@ -86,13 +102,17 @@ func TestExploreJudgesASkippedJobByWhatItChanges(t *testing.T) {
 			if !errors.Is(err, redlock.ErrHeld) {
 				return err
 			}
-			return unguarded(ctx, db, nil, func(tx *sql.Tx) error { _, err := tx.ExecContext(ctx, statement); return err })
+			return unguarded(ctx, db, func(tx *sql.Tx) error {
+				_, err := tx.ExecContext(ctx, test.statement)
+				return err
+			})
 		}
-		assertVerdict(t, s, story)
+
+		t.Run(name, func(t *testing.T) { assertVerdict(t, s, test.story) })
 	}
 }
 
-// After a timeout, the call looks whether its write has arrived, and repeats the write if it has not.
+// After a timeout, the call checks whether its write has arrived, and repeats the write if it has not.
 func TestExploreDelaysASelectThatWrites(t *testing.T) {
 	dsn := postgresDSN(t)
 	s := lineScenario(t, dsn)
@@ -106,22 +126,21 @@ func TestExploreDelaysASelectThatWrites(t *testing.T) {
 			return err
 		})
 	}
+
 	assertVerdict(t, s, `the delayed request ARRIVES: SELECT add_line\(\)`)
 }
 
-// The call has 96 locks, which all are in the statement of its guard. It reads before the guard.
+// The call holds 96 locks, all of which appear in its guard's statement. Its bug is that it reads
+// before the guard.
 func TestExploreAbbreviatesALongTransaction(t *testing.T) {
 	dsn, tokens := postgresDSN(t), fence.PostgresTable("tokens")
 	s := stockScenario(t, "postgres", dsn)
-	admin, err := sql.Open("postgres", dsn)
-	must(t, err)
-	defer admin.Close()
-	_, err = admin.Exec(tokens.CreateStatement())
-	must(t, err)
+	mustExec(t, openDB(t, "postgres", dsn), tokens.CreateStatement())
 	var names []string
 	for i := range 96 {
 		names = append(names, fmt.Sprint("item:", i))
 	}
+
 	s.A = func(ctx context.Context, p *redlocktest.Process) error {
 		code := shop{db: p.OpenDB("postgres", dsn)}
 		n, err := code.read(ctx, code.db)
@@ -140,5 +159,11 @@ func TestExploreAbbreviatesALongTransaction(t *testing.T) {
 			return code.write(all.Context(), tx, n+1)
 		})
 	}
-	assertVerdict(t, s, `^(.*\n){1,20}.*INSERT INTO tokens \.\.\. \(fence.Table.Guard\) \[item:0, token\d, .*\](.*\n){1,30}.*UPDATE stock SET(.*\n){1,15}The state is`)
+
+	// The story shows the guard and the write, with a bounded number of lines around them.
+	const story = `^(.*\n){1,20}` +
+		`.*INSERT INTO tokens \.\.\. \(fence.Table.Guard\) \[item:0, token\d, .*\](.*\n){1,30}` +
+		`.*UPDATE stock SET(.*\n){1,15}` +
+		`The state is`
+	assertVerdict(t, s, story)
 }

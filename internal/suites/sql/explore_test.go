@@ -4,15 +4,21 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/internal/testenv/verdict"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
+
+// initialStock is the stock after a scenario's Reset.
+const initialStock = 100
 
 var stock = fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"n"}}
 
@@ -43,6 +49,7 @@ func (s shop) write(ctx context.Context, on fence.Queryer, n int) error {
 	return err
 }
 
+// addPlain reads and writes the stock without a guard.
 func (s shop) addPlain(ctx context.Context, on fence.Queryer, _ redlock.Token) error {
 	n, err := s.read(ctx, on)
 	if err != nil {
@@ -51,6 +58,7 @@ func (s shop) addPlain(ctx context.Context, on fence.Queryer, _ redlock.Token) e
 	return s.write(ctx, on, n+s.n)
 }
 
+// addGuarded reads and writes the stock through the row guard.
 func (s shop) addGuarded(ctx context.Context, on fence.Queryer, token redlock.Token) error {
 	var n int
 	if err := s.guard.GetForUpdate(ctx, on, 1, token, &n); err != nil {
@@ -60,13 +68,13 @@ func (s shop) addGuarded(ctx context.Context, on fence.Queryer, token redlock.To
 }
 
 func (s shop) inTransaction(ctx context.Context, f func(*sql.Tx) error) error {
-	return unguarded(ctx, s.db, nil, f)
+	return unguarded(ctx, s.db, f)
 }
 
-// A section runs under the lock.
+// A section is a critical section: code that runs under the lock.
 type section struct {
 	name     string
-	brokenOn string // the drivers; empty if the section is right
+	brokenOn string // the drivers on which Explore must find a bug; empty for correct code
 	options  []redlock.Option
 	run      func(ctx context.Context, s shop, token redlock.Token) error
 }
@@ -74,7 +82,9 @@ type section struct {
 const everywhere = "postgres mysql sqlite3"
 
 var sections = []section{
-	{name: "a guard", run: func(ctx context.Context, s shop, token redlock.Token) error { return s.addGuarded(ctx, s.db, token) }},
+	{name: "a guard", run: func(ctx context.Context, s shop, token redlock.Token) error {
+		return s.addGuarded(ctx, s.db, token)
+	}},
 	{name: "a guard for a transaction", run: func(ctx context.Context, s shop, token redlock.Token) error {
 		return s.inTransaction(ctx, func(tx *sql.Tx) error {
 			var n int
@@ -107,12 +117,14 @@ var sections = []section{
 		errs := make(chan error)
 		for id := range 2 {
 			go func() {
-				_, err := s.db.ExecContext(ctx, s.sql(`UPDATE stock SET n = $1, token = $2 WHERE id = $3 AND token <= $4`), 7, token, id+1, token)
+				const set = `UPDATE stock SET n = $1, token = $2 WHERE id = $3 AND token <= $4`
+				_, err := s.db.ExecContext(ctx, s.sql(set), 7, token, id+1, token)
 				errs <- err
 			}()
 		}
 		return errors.Join(<-errs, <-errs)
 	}},
+
 	{name: "no guard", brokenOn: everywhere, run: func(ctx context.Context, s shop, token redlock.Token) error {
 		return s.addPlain(ctx, s.db, token)
 	}},
@@ -123,9 +135,13 @@ var sections = []section{
 		}
 		return s.guard.Set(ctx, s.db, 1, token, n+s.n)
 	}},
-	{name: "a transaction without a guard", brokenOn: "postgres mysql", run: func(ctx context.Context, s shop, token redlock.Token) error {
-		return s.inTransaction(ctx, func(tx *sql.Tx) error { return s.addPlain(ctx, tx, token) })
-	}},
+	{
+		name:     "a transaction without a guard",
+		brokenOn: "postgres mysql", // SQLite has one writer at a time
+		run: func(ctx context.Context, s shop, token redlock.Token) error {
+			return s.inTransaction(ctx, func(tx *sql.Tx) error { return s.addPlain(ctx, tx, token) })
+		},
+	},
 	{name: "a retry of COMMIT", brokenOn: everywhere, run: func(ctx context.Context, s shop, _ redlock.Token) error {
 		add := func(tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`), s.n)
@@ -136,8 +152,14 @@ var sections = []section{
 		}
 		return s.inTransaction(ctx, add)
 	}},
-	{name: "readers that write", brokenOn: everywhere, options: []redlock.Option{redlock.WithShared()},
-		run: func(ctx context.Context, s shop, token redlock.Token) error { return s.addGuarded(ctx, s.db, token) }},
+	{
+		name:     "readers that write",
+		brokenOn: everywhere,
+		options:  []redlock.Option{redlock.WithShared()},
+		run: func(ctx context.Context, s shop, token redlock.Token) error {
+			return s.addGuarded(ctx, s.db, token)
+		},
+	},
 }
 
 func TestExploreJudgesSectionsOnPostgreSQL(t *testing.T) {
@@ -145,7 +167,8 @@ func TestExploreJudgesSectionsOnPostgreSQL(t *testing.T) {
 }
 
 func TestExploreJudgesSectionsOnMariaDB(t *testing.T) {
-	// With snapshot isolation, the default since MariaDB 11.6.2, the server itself protects a transaction without a guard.
+	// With snapshot isolation, the default since MariaDB 11.6.2, the server itself protects a
+	// transaction without a guard.
 	dsn := mariaDSN(t) + "?innodb_lock_wait_timeout=600&innodb_snapshot_isolation=OFF"
 	exploreAll(t, "mysql", dsn, fence.MySQL(stock))
 }
@@ -156,19 +179,18 @@ func TestExploreJudgesSectionsOnSQLite(t *testing.T) {
 
 // stockScenario creates the table, and returns a scenario without calls.
 func stockScenario(t *testing.T, driver, dsn string) redlocktest.Scenario {
-	db, err := sql.Open(driver, dsn)
-	must(t, err)
-	t.Cleanup(func() { db.Close() })
-	for _, statement := range []string{
+	db := openDB(t, driver, dsn)
+	mustExec(t, db,
 		`DROP TABLE IF EXISTS stock`,
 		`CREATE TABLE stock (id BIGINT PRIMARY KEY, n BIGINT NOT NULL, token BIGINT NOT NULL DEFAULT 0)`,
 		`INSERT INTO stock (id, n) VALUES (1, 0), (2, 0)`,
-	} {
-		_, err := db.Exec(statement)
-		must(t, err)
-	}
+	)
+
 	return redlocktest.Scenario{
-		Reset: func() error { _, err := db.Exec(`UPDATE stock SET n = 100, token = 0`); return err },
+		Reset: func() error {
+			_, err := db.Exec(fmt.Sprintf(`UPDATE stock SET n = %d, token = 0`, initialStock))
+			return err
+		},
 		State: func() (any, error) {
 			var n [2]int
 			err := db.QueryRow(`SELECT a.n, b.n FROM stock a, stock b WHERE a.id = 1 AND b.id = 2`).Scan(&n[0], &n[1])
@@ -177,29 +199,36 @@ func stockScenario(t *testing.T, driver, dsn string) redlocktest.Scenario {
 	}
 }
 
-// assertVerdict requires a pass without a warning if story is empty. Otherwise it requires a failure whose story matches.
+// noFailure is the story of correct code, which must pass without a warning.
+const noFailure = ""
+
+// assertVerdict explores a scenario. Unless story is noFailure, Explore must fail with a report that
+// matches this regular expression.
 func assertVerdict(t *testing.T, s redlocktest.Scenario, story string) {
 	t.Helper()
 	r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(t, s) })
-	switch {
-	case story == "" && !strings.HasPrefix(r.String(), "redlocktest: no schedule is broken"):
-		t.Errorf("want a pass without a warning, got:\n%v", r)
-	case story != "" && !regexp.MustCompile(story).MatchString(r.Errors):
-		t.Errorf("want a story with %q, got:\n%v", story, r)
-	default:
-		t.Log(r)
+	t.Log(r)
+
+	if story == noFailure {
+		assert.Regexp(t, `^redlocktest: no schedule is broken`, r.String())
+	} else {
+		assert.Regexp(t, story, r.Errors)
 	}
 }
 
+// exploreAll checks that Explore fails for exactly the sections that are broken on this driver.
 func exploreAll(t *testing.T, driver, dsn string, g guard) {
 	for _, c := range sections {
 		t.Run(c.name, func(t *testing.T) {
 			s := stockScenario(t, driver, dsn)
 			s.A = func(ctx context.Context, p *redlocktest.Process) error {
-				shop := shop{p.Client, p.OpenDB(driver, dsn), g, driver == "mysql", 1}
-				return shop.locks.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) error { return c.run(ctx, shop, l.Token()) }, c.options...)
+				shop := shop{locks: p.Client, db: p.OpenDB(driver, dsn), guard: g, mysql: driver == "mysql", n: 1}
+				return shop.locks.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) error {
+					return c.run(ctx, shop, l.Token())
+				}, c.options...)
 			}
-			story := ""
+
+			story := noFailure
 			if strings.Contains(c.brokenOn, driver) {
 				story = `A UPDATE stock SET .* -> \d rows? +\(explore_test.go:\d+`
 			}

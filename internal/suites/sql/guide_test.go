@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	gormpostgres "gorm.io/driver/postgres"
 	"gorm.io/gorm"
 	"gorm.io/gorm/logger"
@@ -21,72 +23,94 @@ import (
 type recipeCall func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error
 
 // underLock returns a call that does the work under one lock.
-func underLock(work func(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error, opts ...redlock.Option) recipeCall {
+func underLock(
+	work func(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error, opts ...redlock.Option,
+) recipeCall {
 	return func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
-		return p.Client.Do(ctx, "lock:item:mug", func(ctx context.Context, l *redlock.Lock) error { return work(ctx, db, l, n) }, opts...)
+		return p.Client.Do(ctx, "lock:item:mug", func(ctx context.Context, l *redlock.Lock) error {
+			return work(ctx, db, l, n)
+		}, opts...)
 	}
 }
 
-// recipes has what the docs recommend. The wrong ones are what they warn of. SQLite is much faster, but runs one writing
-// transaction at a time, which would hide a missing guard.
+// recipes lists what the manual recommends, and the wrong variants that it warns against. SQLite is
+// much faster than PostgreSQL, but runs one writing transaction at a time, which would hide a missing
+// guard in a transaction.
 var recipes = []struct {
 	name, driver string
 	wrong        bool
 	call         recipeCall
 }{
-	{"the first example", "sqlite3", false, func(ctx context.Context, p *redlocktest.Process, db *sql.DB, _ int) error {
-		return firstExample(ctx, p.Client, db)
-	}},
-	{"a token in both statements", "sqlite3", false, underLock(func(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error {
-		return deposit(ctx, db, l.Token(), n)
-	})},
-	{"a token only in the write", "sqlite3", true, underLock(func(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error {
-		var total int
-		if err := db.QueryRowContext(ctx, `SELECT total FROM account WHERE id = 1`).Scan(&total); err != nil {
-			return err
-		}
-		return changeOneRow(ctx, db, `UPDATE account SET token = $1, total = $2 WHERE id = $3 AND token <= $1`, l.Token(), total+n, 1)
-	})},
+	{name: "the first example", driver: "sqlite3", call: runFirstExample},
+	{name: "a token in both statements", driver: "sqlite3", call: underLock(depositAfterGuardedRead)},
+	{name: "a token only in the write", driver: "sqlite3", wrong: true, call: underLock(depositAfterPlainRead)},
 
-	{"a guarded insert", "postgres", false, guardedTransaction(withItem, book)},
-	{"an insert in a plain transaction", "postgres", true, plainTransaction(book)},
-	{"a guarded delete", "postgres", false, guardedTransaction(withItemOfTheREADME, cancelUnlessLast)},
-	{"a delete in a plain transaction", "postgres", true, plainTransaction(cancelUnlessLast)},
+	{name: "a guarded insert", driver: "postgres", call: guardedTransaction(withItem, book)},
+	{name: "an insert in a plain transaction", driver: "postgres", wrong: true, call: plainTransaction(book)},
+	{name: "a guarded delete", driver: "postgres", call: guardedTransaction(withItemOfTheREADME, cancelUnlessLast)},
+	{name: "a delete in a plain transaction", driver: "postgres", wrong: true, call: plainTransaction(cancelUnlessLast)},
 
-	{"a token for each row", "sqlite3", false, func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
-		return moveStock(ctx, p.Client, db, map[string]int{"cup": -n, "mug": n})
-	}},
-	{"a row for each slot", "sqlite3", false, underLock(sellInSlot, redlock.WithSlots(2))},
-	{"a reader and a writer", "postgres", false, func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
-		if n == 2 {
-			return firstExample(ctx, p.Client, db)
-		}
-		return p.Client.Do(ctx, "lock:item:mug", func(ctx context.Context, l *redlock.Lock) error {
-			stock, err := readInSnapshot(ctx, db, l.Token())
-			p.Observe(stock)
-			return err
-		}, redlock.WithShared())
-	}},
-	{"readers that write", "sqlite3", true, underLock(sellInSlot, redlock.WithShared())},
+	{name: "a token for each row", driver: "sqlite3", call: moveCupsToMugs},
+	{name: "a row for each slot", driver: "sqlite3", call: underLock(sellInSlot, redlock.WithSlots(2))},
+	{name: "a reader and a writer", driver: "postgres", call: readBesideWriter},
+	{name: "readers that write", driver: "sqlite3", wrong: true, call: underLock(sellInSlot, redlock.WithShared())},
 
-	{"GORM in a guarded transaction", "postgres", false, withGORM(sellWithGORM)},
-	{"Updates of GORM", "postgres", false, withGORM(sellAndStore(func(guard *gorm.DB, mug *itemModel) *gorm.DB { return guard.Select("*").Updates(mug) }))},
-	{"Save of GORM", "postgres", true, withGORM(sellAndStore(func(guard *gorm.DB, mug *itemModel) *gorm.DB { return guard.Save(mug) }))},
+	{name: "GORM in a guarded transaction", driver: "postgres", call: withGORM(sellWithGORM)},
+	{name: "Updates of GORM", driver: "postgres", call: withGORM(sellAndStore(storeWithUpdates))},
+	{name: "Save of GORM", driver: "postgres", wrong: true, call: withGORM(sellAndStore(storeWithSave))},
 }
 
+func runFirstExample(ctx context.Context, p *redlocktest.Process, db *sql.DB, _ int) error {
+	return firstExample(ctx, p.Client, db)
+}
+
+func depositAfterGuardedRead(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error {
+	return deposit(ctx, db, l.Token(), n)
+}
+
+func depositAfterPlainRead(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error {
+	var total int
+	if err := db.QueryRowContext(ctx, `SELECT total FROM account WHERE id = 1`).Scan(&total); err != nil {
+		return err
+	}
+	const write = `UPDATE account SET token = $1, total = $2 WHERE id = $3 AND token <= $1`
+	return changeOneRow(ctx, db, write, l.Token(), total+n, 1)
+}
+
+func moveCupsToMugs(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
+	return moveStock(ctx, p.Client, db, map[string]int{"cup": -n, "mug": n})
+}
+
+// readBesideWriter reads the stock in the first process, and sells a mug in the second.
+func readBesideWriter(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
+	if n == 2 {
+		return firstExample(ctx, p.Client, db)
+	}
+	return p.Client.Do(ctx, "lock:item:mug", func(ctx context.Context, l *redlock.Lock) error {
+		stock, err := readInSnapshot(ctx, db, l.Token())
+		p.Observe(stock)
+		return err
+	}, redlock.WithShared())
+}
+
+// guardedTransaction returns a call that does the work inside a variant of withItem.
 func guardedTransaction(withItem handler, work func(context.Context, *sql.Tx, int) error) recipeCall {
 	return func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
-		return withItem(ctx, p.Client, db, "mug", func(ctx context.Context, tx *sql.Tx) error { return work(ctx, tx, n) })
+		return withItem(ctx, p.Client, db, "mug", func(ctx context.Context, tx *sql.Tx) error {
+			return work(ctx, tx, n)
+		})
 	}
 }
 
+// plainTransaction returns a call that does the work under the lock, but without a guard.
 func plainTransaction(work func(context.Context, *sql.Tx, int) error) recipeCall {
-	return underLock(func(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error {
-		return unguarded(ctx, db, l, func(tx *sql.Tx) error { return work(ctx, tx, n) })
+	return underLock(func(ctx context.Context, db *sql.DB, _ *redlock.Lock, n int) error {
+		return unguarded(ctx, db, func(tx *sql.Tx) error { return work(ctx, tx, n) })
 	})
 }
 
-func unguarded(ctx context.Context, db *sql.DB, _ *redlock.Lock, work func(*sql.Tx) error) error {
+// unguarded runs work in an ordinary transaction.
+func unguarded(ctx context.Context, db *sql.DB, work func(*sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
@@ -100,18 +124,22 @@ func unguarded(ctx context.Context, db *sql.DB, _ *redlock.Lock, work func(*sql.
 
 // book gives a seat to a guest, if it is free.
 func book(ctx context.Context, tx *sql.Tx, guest int) error {
-	_, err := tx.ExecContext(ctx, `INSERT INTO booking SELECT 'window', $1 WHERE NOT EXISTS (SELECT 1 FROM booking WHERE seat = 'window')`, fmt.Sprint(guest))
+	_, err := tx.ExecContext(ctx,
+		`INSERT INTO booking SELECT 'window', $1 WHERE NOT EXISTS (SELECT 1 FROM booking WHERE seat = 'window')`,
+		fmt.Sprint(guest))
 	return err
 }
 
 // cancelUnlessLast deletes the booking of a guest, if another one remains.
 func cancelUnlessLast(ctx context.Context, tx *sql.Tx, guest int) error {
-	_, err := tx.ExecContext(ctx, `DELETE FROM booking WHERE guest = $1 AND (SELECT count(*) FROM booking) > 1`, fmt.Sprint(guest))
+	_, err := tx.ExecContext(ctx,
+		`DELETE FROM booking WHERE guest = $1 AND (SELECT count(*) FROM booking) > 1`, fmt.Sprint(guest))
 	return err
 }
 
 type gormWork func(ctx context.Context, db *gorm.DB, l *redlock.Lock, n int) error
 
+// withGORM returns a call that does the work under the lock, through GORM.
 func withGORM(work gormWork) recipeCall {
 	return underLock(func(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error {
 		orm, err := gormOver(db)
@@ -122,8 +150,9 @@ func withGORM(work gormWork) recipeCall {
 	})
 }
 
+// gormOver wraps db in GORM. It turns off optional statements, so that Explore has fewer steps to try.
 func gormOver(db *sql.DB) (*gorm.DB, error) {
-	config := &gorm.Config{Logger: logger.Discard, DisableAutomaticPing: true, SkipDefaultTransaction: true} // fewer steps
+	config := &gorm.Config{Logger: logger.Discard, DisableAutomaticPing: true, SkipDefaultTransaction: true}
 	return gorm.Open(gormpostgres.New(gormpostgres.Config{Conn: db}), config)
 }
 
@@ -143,6 +172,10 @@ func sellAndStore(store func(guard *gorm.DB, mug *itemModel) *gorm.DB) gormWork 
 	}
 }
 
+func storeWithUpdates(guard *gorm.DB, mug *itemModel) *gorm.DB { return guard.Select("*").Updates(mug) }
+
+func storeWithSave(guard *gorm.DB, mug *itemModel) *gorm.DB { return guard.Save(mug) }
+
 func TestRecipesOfTheDocsPassExplore(t *testing.T) {
 	server := postgresDSN(t)
 	for i, recipe := range recipes {
@@ -160,14 +193,21 @@ func TestRecipesOfTheDocsPassExplore(t *testing.T) {
 					return recipe.call(ctx, p, p.OpenDB(recipe.driver, dsn), n)
 				}
 			}
+
 			report := &recipeReport{TB: t}
 			redlocktest.Explore(report, redlocktest.Scenario{
 				A: call(1), B: call(2),
-				Reset: func() error { _, err := db.Exec(resetRecipes); return err },
+				Reset: func() error {
+					_, err := db.Exec(resetRecipes)
+					return err
+				},
 				State: func() (any, error) { return readRecipeState(db) },
 			})
-			if found := report.story != ""; found != recipe.wrong {
-				t.Errorf("Explore has found damage: %v\n%s", found, report.story)
+
+			if recipe.wrong {
+				assert.NotEmpty(t, report.story, "Explore should find the bug")
+			} else {
+				assert.Empty(t, report.story)
 			}
 		})
 	}
@@ -187,9 +227,13 @@ func TestRecipeForMySQLPassesExplore(t *testing.T) {
 			})
 		}
 	}
+
 	redlocktest.Explore(t, redlocktest.Scenario{
 		A: sell(1), B: sell(2),
-		Reset: func() error { _, err := db.Exec(`UPDATE item SET stock = 10`); return err },
+		Reset: func() error {
+			_, err := db.Exec(`UPDATE item SET stock = 10`)
+			return err
+		},
 		State: func() (any, error) {
 			var stock int
 			err := db.QueryRow(`SELECT stock FROM item`).Scan(&stock)
@@ -203,6 +247,7 @@ const resetRecipes = `DELETE FROM item; DELETE FROM lock_tokens; DELETE FROM boo
 	INSERT INTO booking VALUES ('aisle', '1'), ('middle', '2');
 	INSERT INTO account (id, total) VALUES (1, 100)`
 
+// readRecipeState returns the rows of all tables, without their tokens.
 func readRecipeState(db *sql.DB) (state []string, err error) {
 	rows, err := db.Query(`SELECT name || ' ' || stock FROM item UNION ALL SELECT seat || ' ' || guest FROM booking
 		UNION ALL SELECT 'account ' || total FROM account ORDER BY 1`)
@@ -231,58 +276,65 @@ func (r *recipeReport) Errorf(format string, args ...any) { r.story = fmt.Sprint
 // newRecipeSchema creates and fills the tables in a schema of their own.
 func newRecipeSchema(t *testing.T, server, schema string) (db *sql.DB, dsn string) {
 	dsn = server + " search_path=" + schema
-	db, err := sql.Open("postgres", dsn)
-	must(t, err)
-	t.Cleanup(func() { db.Close() })
-	_, err = db.Exec(fmt.Sprintf("CREATE SCHEMA %s; %s; %s; %s", schema, tokens.CreateStatement(), strings.Join(recipeSchema, "; "), resetRecipes))
-	must(t, err)
+	db = openDB(t, "postgres", dsn)
+	mustExec(t, db, "CREATE SCHEMA "+schema, tokens.CreateStatement(), strings.Join(recipeSchema, "; "), resetRecipes)
 	return db, dsn
 }
 
 // newRecipeFile creates and fills the tables in SQLite.
 func newRecipeFile(t *testing.T) (db *sql.DB, dsn string) {
 	dsn = sqliteDSN(t)
-	db, err := sql.Open("sqlite3", dsn)
-	must(t, err)
-	t.Cleanup(func() { db.Close() })
-	_, err = db.Exec(fence.SQLiteTable("lock_tokens").CreateStatement() + "; " + strings.Join(recipeSchema, "; ") + "; " + resetRecipes)
-	must(t, err)
+	db = openDB(t, "sqlite3", dsn)
+	mustExec(t, db, fence.SQLiteTable("lock_tokens").CreateStatement(), strings.Join(recipeSchema, "; "), resetRecipes)
 	return db, dsn
 }
 
 func TestGORMSaveTurnsARefusedUpdateIntoAnUpsert(t *testing.T) {
 	db, _ := newRecipeSchema(t, postgresDSN(t), "save")
-	must(t, items.Set(t.Context(), db, "mug", 34, 8))
+	require.NoError(t, items.Set(t.Context(), db, "mug", 34, 8)) // token 34, stock 8
 	orm, err := gormOver(db)
-	must(t, err)
+	require.NoError(t, err)
 	stale := itemModel{Name: "mug", Stock: 9, Token: 33}
+
 	result := orm.Where("token <= ?", stale.Token).Save(&stale)
-	must(t, result.Error)
+
+	require.NoError(t, result.Error)
+	assert.Equal(t, int64(1), result.RowsAffected)
 	var row itemModel
-	must(t, orm.First(&row, "name = 'mug'").Error)
-	if row != stale || result.RowsAffected != 1 {
-		t.Errorf("the row is %+v, and Save has counted %d", row, result.RowsAffected)
-	}
+	require.NoError(t, orm.First(&row, "name = 'mug'").Error)
+	assert.Equal(t, stale, row, "Save overwrites the later holder's row")
 }
 
 // Each holder pauses in its transaction, after the guard has locked the row.
 func TestAPausedTransactionBlocksItsSuccessorsUntilTheServerEndsIt(t *testing.T) {
+	openPostgres := func(t *testing.T) (*sql.DB, guard) {
+		db, _ := newRecipeSchema(t, postgresDSN(t), "idle")
+		return db, items
+	}
+	openMariaDB := func(t *testing.T) (*sql.DB, guard) {
+		db, _ := newItemsOnMariaDB(t)
+		return db, fence.MySQL(items)
+	}
+
 	for name, test := range map[string]struct {
 		open                   func(t *testing.T) (*sql.DB, guard)
 		lockTimeout, idleLimit string
 	}{
-		"PostgreSQL": {func(t *testing.T) (*sql.DB, guard) {
-			db, _ := newRecipeSchema(t, postgresDSN(t), "idle")
-			return db, items
-		}, `SET LOCAL lock_timeout = '100ms'`, `SET idle_in_transaction_session_timeout = '100ms'`},
-		"MariaDB": {func(t *testing.T) (*sql.DB, guard) {
-			db, _ := newItemsOnMariaDB(t)
-			return db, fence.MySQL(items)
-		}, `SET innodb_lock_wait_timeout = 0`, `SET idle_transaction_timeout = 1`},
-		"MariaDB with the setting of MySQL": {func(t *testing.T) (*sql.DB, guard) {
-			db, _ := newItemsOnMariaDB(t)
-			return db, fence.MySQL(items)
-		}, `SET innodb_lock_wait_timeout = 0`, `SET wait_timeout = 1`},
+		"PostgreSQL": {
+			open:        openPostgres,
+			lockTimeout: `SET LOCAL lock_timeout = '100ms'`,
+			idleLimit:   `SET idle_in_transaction_session_timeout = '100ms'`,
+		},
+		"MariaDB": {
+			open:        openMariaDB,
+			lockTimeout: `SET innodb_lock_wait_timeout = 0`,
+			idleLimit:   `SET idle_transaction_timeout = 1`,
+		},
+		"MariaDB with the setting of MySQL": {
+			open:        openMariaDB,
+			lockTimeout: `SET innodb_lock_wait_timeout = 0`,
+			idleLimit:   `SET wait_timeout = 1`,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -291,39 +343,33 @@ func TestAPausedTransactionBlocksItsSuccessorsUntilTheServerEndsIt(t *testing.T)
 			db.SetMaxIdleConns(0) // so that no setting outlives its transaction
 			begin := func() *sql.Tx {
 				tx, err := db.BeginTx(ctx, nil)
-				must(t, err)
+				require.NoError(t, err)
 				t.Cleanup(func() { tx.Rollback() })
 				return tx
 			}
+
 			paused := begin()
-			must(t, table.Set(ctx, paused, "mug", 33, 9))
+			require.NoError(t, table.Set(ctx, paused, "mug", 33, 9))
 			for _, token := range []redlock.Token{34, 35} {
 				successor := begin()
-				_, err := successor.Exec(test.lockTimeout)
-				must(t, err)
-				testenv.ErrorContains(t, table.GetForUpdate(ctx, successor, "mug", token, new(int)), "timeout")
-				must(t, successor.Rollback())
+				mustExec(t, successor, test.lockTimeout)
+				require.ErrorContains(t, table.GetForUpdate(ctx, successor, "mug", token, new(int)), "timeout")
+				require.NoError(t, successor.Rollback())
 			}
 
-			_, err := paused.Exec(test.idleLimit)
-			must(t, err)
+			mustExec(t, paused, test.idleLimit)
 			var stock int
-			must(t, table.GetForUpdate(ctx, db, "mug", 36, &stock))
-			if err := paused.Commit(); err == nil || stock != 10 {
-				t.Errorf("the successor has read %d, and the paused holder's commit returns %v", stock, err)
-			}
+			require.NoError(t, table.GetForUpdate(ctx, db, "mug", 36, &stock))
+			assert.Equal(t, 10, stock, "the paused holder's write should have been rolled back")
+			assert.Error(t, paused.Commit())
 		})
 	}
 }
 
+// newItemsOnMariaDB starts a server whose item table has ten mugs.
 func newItemsOnMariaDB(t *testing.T) (db *sql.DB, dsn string) {
 	dsn = mariaDSN(t)
-	db, err := sql.Open("mysql", dsn)
-	must(t, err)
-	t.Cleanup(func() { db.Close() })
-	for _, statement := range []string{recipeSchema[0], `INSERT INTO item (name, stock) VALUES ('mug', 10)`} {
-		_, err := db.Exec(statement)
-		must(t, err)
-	}
+	db = openDB(t, "mysql", dsn)
+	mustExec(t, db, recipeSchema[0], `INSERT INTO item (name, stock) VALUES ('mug', 10)`)
 	return db, dsn
 }

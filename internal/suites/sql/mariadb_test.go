@@ -11,13 +11,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/internal/child"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// mysqlServer returns the server of QUORUMLOCK_MYSQL_DSN. Without one, MariaDB executes the statements as MySQL would read them.
-// The DSN ends where another parameter can follow, and isolation is the name of the parameter for the isolation level.
+// mysqlServer returns the server of QUORUMLOCK_MYSQL_DSN. Without one, MariaDB executes the
+// statements as MySQL would read them. The DSN ends where another parameter can follow, and
+// isolation is the name of the parameter for the isolation level.
 func mysqlServer(t *testing.T) (dsn, isolation string) {
 	switch dsn = os.Getenv("QUORUMLOCK_MYSQL_DSN"); {
 	case dsn == "":
@@ -37,34 +40,35 @@ func mariaDSN(t testing.TB) string {
 	if err != nil {
 		testenv.Missing(t, "no MariaDB: mariadbd is neither on PATH nor in /usr/sbin")
 	}
+
 	dir, err := child.TempDir()
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	data, socket := filepath.Join(dir, "data"), filepath.Join(dir, "socket")
-	must(t, os.MkdirAll(filepath.Join(data, "test"), 0o700)) // a database is a folder
+	require.NoError(t, os.MkdirAll(filepath.Join(data, "test"), 0o700)) // a database is a folder
 
 	// Without accounts, the server needs no system tables. Only this user can reach the socket.
-	cmd := exec.Command(program, "--no-defaults", "--datadir="+data, "--tmpdir="+dir, "--socket="+socket, "--skip-networking",
-		"--skip-grant-tables", "--innodb-log-file-size=4M", "--innodb-flush-log-at-trx-commit=0")
+	cmd := exec.Command(program, "--no-defaults", "--datadir="+data, "--tmpdir="+dir,
+		"--socket="+socket, "--skip-networking", "--skip-grant-tables",
+		"--innodb-log-file-size=4M", "--innodb-flush-log-at-trx-commit=0")
 	if os.Getuid() == 0 {
 		cmd.Args = append(cmd.Args, "--user=root") // it runs as root only on request
 	}
 	var log child.Tail
 	cmd.Stdout, cmd.Stderr = &log, &log
 	server, err := child.Start(cmd)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { server.Kill(context.Background()) })
 
 	ctx, dsn := testenv.Bounded(t), "root@unix("+socket+")/test"
 	db, err := sql.Open("mysql", dsn)
-	must(t, err)
+	require.NoError(t, err)
 	defer db.Close()
+
 	late := await.Until(ctx, 10*time.Millisecond, func() bool {
 		err = db.PingContext(ctx)
 		return err == nil || server.Ended()
 	})
-	if err := errors.Join(late, err); err != nil {
-		t.Fatalf("start MariaDB: %v: %s", err, &log)
-	}
+	require.NoError(t, errors.Join(late, err), "starting MariaDB:\n%s", &log)
 	return dsn
 }

@@ -9,16 +9,24 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
 // An overload has more requests for one lock than the lock can serve.
-type overload struct{ pause, work, deadline time.Duration }
+type overload struct {
+	pause    time.Duration // between two requests
+	work     time.Duration // how long a request holds the lock
+	deadline time.Duration // of each request
+}
 
 // A handler runs the work of a request under the lock.
-type handler func(ctx context.Context, locks *redlock.Client, db *sql.DB, item string, work func(context.Context, *sql.Tx) error) error
+type handler func(
+	ctx context.Context, locks *redlock.Client, db *sql.DB, item string, work func(context.Context, *sql.Tx) error,
+) error
 
 // usefulShare sends the requests to three instances in virtual time, and returns the share of the time
 // in which the lock did work that succeeded.
@@ -35,6 +43,7 @@ func (o overload) usefulShare(t *testing.T, handle handler) (share float64) {
 				return ctx.Err()
 			}
 		}
+
 		warmUp, measured := 4*o.deadline, 4*o.deadline
 		var succeeded atomic.Int64
 		var requests sync.WaitGroup
@@ -43,13 +52,17 @@ func (o overload) usefulShare(t *testing.T, handle handler) (share float64) {
 				ctx, cancel := context.WithTimeout(t.Context(), o.deadline)
 				defer cancel()
 				err := handle(ctx, instances[i%len(instances)], db, "mug", work)
-				if end := time.Since(start); err == nil && warmUp < end && end <= warmUp+measured {
+
+				end := time.Since(start)
+				isMeasured := warmUp < end && end <= warmUp+measured
+				if err == nil && isMeasured {
 					succeeded.Add(1)
 				}
 			})
 			time.Sleep(o.pause)
 		}
 		requests.Wait()
+
 		share = float64(succeeded.Load()) * o.work.Seconds() / measured.Seconds()
 	})
 	return share
@@ -66,18 +79,25 @@ func useSQLiteTokens(t *testing.T) {
 
 func TestWithItemKeepsAnOverloadedLockProductive(t *testing.T) {
 	useSQLiteTokens(t)
-	waitsUntilTheDeadline := func(ctx context.Context, locks *redlock.Client, _ *sql.DB, item string, work func(context.Context, *sql.Tx) error) error {
+	// Without a bound on the wait, a request gets the lock when it has no time left for its work.
+	waitsUntilTheDeadline := func(
+		ctx context.Context, locks *redlock.Client, _ *sql.DB, item string, work func(context.Context, *sql.Tx) error,
+	) error {
 		return locks.Do(ctx, item, func(ctx context.Context, _ *redlock.Lock) error { return work(ctx, nil) })
 	}
+
 	const ms = time.Millisecond
-	for _, o := range []overload{
-		{pause: 33 * ms, work: 50 * ms, deadline: time.Second},
-		{pause: 7 * ms, work: 50 * ms, deadline: 200 * ms},
-		{pause: 310 * ms, work: time.Second, deadline: 3 * time.Second},
+	for name, o := range map[string]overload{
+		"1.5 times the capacity": {pause: 33 * ms, work: 50 * ms, deadline: time.Second},
+		"7 times the capacity":   {pause: 7 * ms, work: 50 * ms, deadline: 200 * ms},
+		"slow work":              {pause: 310 * ms, work: time.Second, deadline: 3 * time.Second},
 	} {
-		bounded, unbounded := o.usefulShare(t, withItem), o.usefulShare(t, waitsUntilTheDeadline)
-		if bounded < 0.8 || unbounded > 0.2 {
-			t.Errorf("%+v: the lock does useful work for %.2f of the time, and for %.2f without a bound on the wait", o, bounded, unbounded)
-		}
+		t.Run(name, func(t *testing.T) {
+			bounded := o.usefulShare(t, withItem)
+			unbounded := o.usefulShare(t, waitsUntilTheDeadline)
+
+			assert.GreaterOrEqual(t, bounded, 0.8, "share of useful work with withItem")
+			assert.LessOrEqual(t, unbounded, 0.2, "share of useful work without a bound on the wait")
+		})
 	}
 }

@@ -7,11 +7,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// noStatements is the work of an empty transaction.
 func noStatements(context.Context, *sql.Tx) error { return nil }
 
 func TestWithItemsReportsWhyItsLockEnded(t *testing.T) {
@@ -20,15 +23,17 @@ func TestWithItemsReportsWhyItsLockEnded(t *testing.T) {
 		db, _ := newRecipeFile(t)
 		locks := redlocktest.New(t)
 		transfer := func(during func()) error {
-			return withItems(t.Context(), locks.Client, db, []string{"cup", "mug"}, func(ctx context.Context, _ *sql.Tx) error {
+			work := func(ctx context.Context, _ *sql.Tx) error {
 				during()
 				synctest.Wait() // for the rollback
 				return ctx.Err()
-			})
+			}
+			return withItems(t.Context(), locks.Client, db, []string{"cup", "mug"}, work)
 		}
-		must(t, transfer(func() { time.Sleep(redlock.DefaultTTL / 2) }))
-		testenv.ErrorIs(t, transfer(func() { time.Sleep(redlock.DefaultTTL) }), redlock.ErrExpired)
-		testenv.ErrorIs(t, transfer(func() { locks.Steal("lock:item:mug") }), redlock.ErrLost)
+
+		require.NoError(t, transfer(func() { time.Sleep(redlock.DefaultTTL / 2) }))
+		require.ErrorIs(t, transfer(func() { time.Sleep(redlock.DefaultTTL) }), redlock.ErrExpired)
+		require.ErrorIs(t, transfer(func() { locks.Steal("lock:item:mug") }), redlock.ErrLost)
 	})
 }
 
@@ -37,22 +42,27 @@ func TestWithItemsFreesItsLocksSoonWhileWithItemHoldsAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, _ := newRecipeFile(t)
 		locks := redlocktest.New(t)
-		must(t, withItem(t.Context(), locks.NewClient(), db, "mug", func(context.Context, *sql.Tx) error {
-			for deadline, want := range map[time.Duration]time.Duration{time.Minute: time.Second, time.Second: time.Second / 2} {
-				ctx, cancel := context.WithTimeout(t.Context(), deadline)
+
+		whileMugIsHeld := func(context.Context, *sql.Tx) error {
+			// withItems waits for half of the remaining time, but for no more than a second.
+			for _, test := range []struct{ deadline, wantWait time.Duration }{
+				{deadline: time.Minute, wantWait: time.Second},
+				{deadline: time.Second, wantWait: time.Second / 2},
+			} {
+				ctx, cancel := context.WithTimeout(t.Context(), test.deadline)
 				start := time.Now()
+
 				err := withItems(ctx, locks.Client, db, []string{"cup", "mug"}, noStatements)
 				cancel()
-				testenv.ErrorIs(t, err, redlock.ErrNotRun)
-				if waited := time.Since(start); waited != want {
-					t.Errorf("with a deadline of %v, withItems waited %v, want %v", deadline, waited, want)
-				}
+
+				require.ErrorIs(t, err, redlock.ErrNotRun)
+				assert.Equal(t, test.wantWait, time.Since(start), "wait with a deadline of %v", test.deadline)
 				synctest.Wait()
-				if locks.Held("lock:item:cup") {
-					t.Error("withItems kept its first lock")
-				}
+				assert.False(t, locks.Held("lock:item:cup"), "withItems should release its first lock")
 			}
 			return nil
-		}))
+		}
+
+		require.NoError(t, withItem(t.Context(), locks.NewClient(), db, "mug", whileMugIsHeld))
 	})
 }

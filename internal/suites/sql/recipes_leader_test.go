@@ -2,7 +2,6 @@ package sql_test
 
 import (
 	"context"
-	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"os"
@@ -15,6 +14,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -27,18 +28,24 @@ import (
 )
 
 func TestLeadWorkersLeadsAgainASecondAfterAnError(t *testing.T) {
-	for _, failure := range []error{driver.ErrBadConn, fence.ErrStale, redlock.ErrNoQuorum, context.Canceled, context.DeadlineExceeded} {
+	for _, failure := range []error{
+		driver.ErrBadConn, fence.ErrStale, redlock.ErrNoQuorum, context.Canceled, context.DeadlineExceeded,
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			start, terms := time.Now(), 0
-			err := leadWorkers(t.Context(), redlocktest.New(t).Client, func(context.Context) error {
-				if terms++; terms == 1 {
+			failOnce := func(context.Context) error {
+				terms++
+				if terms == 1 {
 					return failure
 				}
 				return nil
-			})
-			if took := time.Since(start); err != nil || terms != 2 || took != time.Second {
-				t.Errorf("after %q: got %v after %d terms and %v", failure, err, terms, took)
 			}
+
+			err := leadWorkers(t.Context(), redlocktest.New(t).Client, failOnce)
+
+			assert.NoError(t, err, "after %q", failure)
+			assert.Equal(t, 2, terms, "terms after %q", failure)
+			assert.Equal(t, time.Second, time.Since(start), "delay after %q", failure)
 		})
 	}
 }
@@ -47,52 +54,54 @@ func TestLeadWorkersReturnsOnShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
 		fail := func(context.Context) error { return driver.ErrBadConn }
-		const timeout = time.Second / 2
+		const timeout = time.Second / 2 // during the delay before the next term
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
+
 		start := time.Now()
-		testenv.ErrorIs(t, leadWorkers(ctx, locks.Client, fail), context.DeadlineExceeded)
-		if took := time.Since(start); took != timeout {
-			t.Errorf("leadWorkers returned after %v, want %v", took, timeout)
-		}
+		require.ErrorIs(t, leadWorkers(ctx, locks.Client, fail), context.DeadlineExceeded)
+		assert.Equal(t, timeout, time.Since(start))
 
 		time.AfterFunc(timeout, func() { locks.Close() })
-		testenv.ErrorIs(t, leadWorkers(testenv.Bounded(t), locks.Client, fail), redlock.ErrClosed)
+		require.ErrorIs(t, leadWorkers(testenv.Bounded(t), locks.Client, fail), redlock.ErrClosed)
 	})
 }
 
 func TestLeadWorkersResumesAfterRestartsOfPostgreSQLAndRedis(t *testing.T) {
 	masterstest.Need(t, masters.Process)
-	servers := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir(), Persistence: masters.AOFAlways})
+	config := masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir(), Persistence: masters.AOFAlways}
+	servers := masterstest.Start(t, config)
 	database := newRestartablePostgres(t)
-	db, err := sql.Open("pgx", database.dsn())
-	must(t, err)
-	defer db.Close()
-	_, err = db.Exec(tokens.CreateStatement())
-	must(t, err)
+	db := openDB(t, "pgx", database.dsn())
+	mustExec(t, db, tokens.CreateStatement())
+
 	ctx, stop := context.WithCancel(testenv.Bounded(t))
 	defer stop()
 	options, err := redlock.ParseURL(masterstest.URLs(servers, "")[0])
-	must(t, err)
+	require.NoError(t, err)
 	master := redis.NewClient(options)
 	defer master.Close()
 	locks, err := redlock.New([]redis.UniversalClient{master}, redlock.WithTTL(2*time.Second))
-	must(t, err)
+	require.NoError(t, err)
 	defer locks.Close()
 
 	var working atomic.Bool
 	worker := func(ctx context.Context) error {
 		defer working.Store(false)
-		for ; ; time.Sleep(10 * time.Millisecond) {
+		for {
 			if err := withItem(ctx, locks, db, "mug", noStatements); err != nil {
 				return err
 			}
 			working.Store(true)
+			time.Sleep(10 * time.Millisecond)
 		}
 	}
 	var instance sync.WaitGroup
 	instance.Go(func() { leadWorkers(ctx, locks, worker) })
-	defer func() { stop(); instance.Wait() }()
+	defer func() {
+		stop()
+		instance.Wait()
+	}()
 	stopped := func() bool { return !working.Load() }
 	testenv.Eventually(t, "the leader commits", working.Load)
 
@@ -101,9 +110,9 @@ func TestLeadWorkersResumesAfterRestartsOfPostgreSQLAndRedis(t *testing.T) {
 	database.start(t)
 	testenv.Eventually(t, "the leader commits after PostgreSQL restarted", working.Load)
 
-	must(t, servers[0].Kill(ctx))
+	require.NoError(t, servers[0].Kill(ctx))
 	testenv.Eventually(t, "the leader fails without Redis", stopped)
-	must(t, servers[0].Restart(ctx))
+	require.NoError(t, servers[0].Restart(ctx))
 	testenv.Eventually(t, "the leader commits after Redis restarted", working.Load)
 }
 
@@ -118,10 +127,12 @@ func newRestartablePostgres(t *testing.T) *restartablePostgres {
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
 	}
+
 	dir, err := child.TempDir()
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	must(t, os.Chmod(dir, 0o711)) // the server may run as another user
+	require.NoError(t, os.Chmod(dir, 0o711)) // the server may run as another user
+
 	p := &restartablePostgres{data: filepath.Join(dir, "data"), link: filepath.Join(dir, "run")}
 	p.start(t)
 	return p
@@ -133,12 +144,12 @@ func (p *restartablePostgres) dsn() string {
 
 func (p *restartablePostgres) start(t *testing.T) {
 	server, err := postgres.Open(testenv.Bounded(t), p.data)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { server.Close() })
-	must(t, os.Symlink(server.Config().Host, p.link))
+	require.NoError(t, os.Symlink(server.Config().Host, p.link))
 	p.server = server
 }
 
 func (p *restartablePostgres) stop(t *testing.T) {
-	must(t, errors.Join(p.server.Close(), os.Remove(p.link)))
+	require.NoError(t, errors.Join(p.server.Close(), os.Remove(p.link)))
 }

@@ -11,17 +11,24 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// Two instances start the same job. runScheduled waits for up to 15 s, holds the lock for at least
+// 30 s, and cancels a job after an hour.
 func TestRunScheduledRunsOnceOrReportsAnError(t *testing.T) {
 	for name, test := range map[string]struct {
-		spread, outage, work time.Duration
-		runs                 int64
-		err                  error
+		spread time.Duration // how much later the second instance starts
+		outage time.Duration // how long the masters are down at first
+		work   time.Duration
+		runs   int64
+		err    error
 	}{
 		"a short job":                {runs: 1},
 		"a late instance":            {spread: 14 * time.Second, runs: 1},
@@ -48,6 +55,7 @@ func TestRunScheduledRunsOnceOrReportsAnError(t *testing.T) {
 				if test.outage > 0 {
 					locks.Stop()
 				}
+
 				results := make([]error, len(clients))
 				var instances sync.WaitGroup
 				for i, client := range clients {
@@ -59,9 +67,9 @@ func TestRunScheduledRunsOnceOrReportsAnError(t *testing.T) {
 				time.Sleep(test.outage)
 				locks.Start()
 				instances.Wait()
-				if err := errors.Join(results...); runs.Load() != test.runs || !errors.Is(err, test.err) {
-					t.Errorf("got %d runs and error %v, want %d and %v", runs.Load(), err, test.runs, test.err)
-				}
+
+				assert.Equal(t, test.runs, runs.Load(), "completed runs")
+				assert.ErrorIs(t, errors.Join(results...), test.err)
 			})
 		})
 	}
@@ -71,10 +79,12 @@ func TestRunScheduledReportsErrHeldFromInsideTheJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
 		locks.Steal("lock:item:mug")
+
 		err := runScheduled(t.Context(), locks.Client, "lock:report", func(ctx context.Context, _ *redlock.Lock) error {
 			return withItem(ctx, locks.Client, nil, "mug", noStatements)
 		})
-		testenv.ErrorIs(t, err, redlock.ErrHeld)
+
+		require.ErrorIs(t, err, redlock.ErrHeld)
 	})
 }
 
@@ -99,9 +109,7 @@ func TestRunScheduledRepeatsJobsUnlessEachHasItsOwnGoroutine(t *testing.T) {
 					var started sync.WaitGroup
 					for i := range jobs {
 						started.Go(func() {
-							if err := runScheduled(t.Context(), instance, fmt.Sprint("lock:report:", i), job); err != nil {
-								t.Error(err)
-							}
+							assert.NoError(t, runScheduled(t.Context(), instance, fmt.Sprint("lock:report:", i), job))
 						})
 						if !test.ownGoroutine {
 							started.Wait()
@@ -110,9 +118,8 @@ func TestRunScheduledRepeatsJobsUnlessEachHasItsOwnGoroutine(t *testing.T) {
 					started.Wait()
 				}
 
-				if repeated := runs.Load() > jobs; repeated != test.wantRepeat {
-					t.Errorf("got %d runs of %d jobs, want a repeat: %v", runs.Load(), jobs, test.wantRepeat)
-				}
+				repeated := runs.Load() > jobs
+				assert.Equal(t, test.wantRepeat, repeated, "%d runs of %d jobs", runs.Load(), jobs)
 			})
 		})
 	}
@@ -124,12 +131,12 @@ type jobService struct {
 	due time.Time
 }
 
+// newJobService creates new tables, including the manual's table of job runs.
 func newJobService(t *testing.T, server testbed, locks *redlock.Client) jobService {
 	b := server.withNewTables(t)
 	db := b.open("")
 	create := testenv.ReadPage(t, "../../../docs/guide/go-recipes.md").Code("CREATE TABLE job_run")
-	_, err := db.Exec(`DROP TABLE IF EXISTS job_run; ` + create)
-	must(t, err)
+	mustExec(t, db, `DROP TABLE IF EXISTS job_run`, create)
 	return jobService{service: b.service(locks, db, 1), due: time.Now().Round(time.Hour)}
 }
 
@@ -147,13 +154,12 @@ func (s jobService) runWithScheduledTime(ctx context.Context) error {
 	return runIdempotent(ctx, s.locks, s.db, "lock:report", s.due, s.add)
 }
 
-func (s jobService) wantRuns(t *testing.T, want int) {
+// assertRuns checks how often the job has committed.
+func (s jobService) assertRuns(t *testing.T, want int) {
 	t.Helper()
 	stock, err := s.read(t.Context(), s.db)
-	must(t, err)
-	if got := stock - 100; got != want {
-		t.Errorf("got %d runs, want %d", got, want)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, want, stock-initialStock, "runs of the job")
 }
 
 // A pausingClock pauses a sleeping client: a timer that is due between from and until fires at until.
@@ -191,16 +197,20 @@ func TestPausedWaiterRepeatsAJobUnlessItsIDHasTheScheduledTime(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks := redlocktest.New(t)
 				first := newJobService(t, server, locks.Client)
-				pausePastHold := pausingClock{Clock: clock.Runtime(), from: first.due.Add(10 * time.Second), until: first.due.Add(time.Minute)}
+				pausePastHold := pausingClock{
+					Clock: clock.Runtime(),
+					from:  first.due.Add(10 * time.Second),
+					until: first.due.Add(time.Minute),
+				}
 				waiter := first
 				waiter.locks = locks.NewClient(redlock.WithClock(pausePastHold))
-				waiter.due = first.due.In(time.FixedZone("another zone", 5400))
+				waiter.due = first.due.In(time.FixedZone("another zone", 5400)) // must not change the ID
 
-				must(t, test.run(first, t.Context()))
+				require.NoError(t, test.run(first, t.Context()))
 				time.Sleep(2 * time.Second)
-				must(t, test.run(waiter, t.Context()))
+				require.NoError(t, test.run(waiter, t.Context()))
 
-				first.wantRuns(t, test.wantRuns)
+				first.assertRuns(t, test.wantRuns)
 			})
 		})
 	}
@@ -216,12 +226,12 @@ func TestRunIdempotentRunsBothJobsOfEveryTick(t *testing.T) {
 		for range ticks {
 			due := time.Now().Round(time.Hour)
 			for _, name := range names {
-				must(t, runIdempotent(t.Context(), s.locks, s.db, name, due, s.add))
+				require.NoError(t, runIdempotent(t.Context(), s.locks, s.db, name, due, s.add))
 			}
 			time.Sleep(time.Hour)
 		}
 
-		s.wantRuns(t, ticks*len(names))
+		s.assertRuns(t, ticks*len(names))
 	})
 }
 
@@ -232,10 +242,10 @@ func TestRunIdempotentDoesNotRecordAFailedRun(t *testing.T) {
 		failure := errors.New("the work has failed")
 		fail := func(context.Context, *sql.Tx) error { return failure }
 
-		testenv.ErrorIs(t, runIdempotent(t.Context(), s.locks, s.db, "lock:report", s.due, fail), failure)
+		require.ErrorIs(t, runIdempotent(t.Context(), s.locks, s.db, "lock:report", s.due, fail), failure)
 		time.Sleep(time.Minute)
-		must(t, s.runWithScheduledTime(t.Context()))
+		require.NoError(t, s.runWithScheduledTime(t.Context()))
 
-		s.wantRuns(t, 1)
+		s.assertRuns(t, 1)
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 // This file has the forms of rules_test.go for which Explore chooses the timing.
 
+// add reads and writes the stock. It relies on its caller to guard the transaction.
 func (s service) add(ctx context.Context, tx *sql.Tx) error { return s.addPlain(ctx, tx, 0) }
 
 // order returns a name that the other service does not use.
@@ -21,10 +22,13 @@ func (s service) order() string { return fmt.Sprint("order:", s.n) }
 // locked returns a call that runs under the lock of the stock.
 func locked(call serviceCall) serviceCall {
 	return func(s service, ctx context.Context) error {
-		return s.locks.Do(ctx, "lock:item:mug", func(ctx context.Context, _ *redlock.Lock) error { return call(s, ctx) })
+		return s.locks.Do(ctx, "lock:item:mug", func(ctx context.Context, _ *redlock.Lock) error {
+			return call(s, ctx)
+		})
 	}
 }
 
+// addInWithItem is the form that the guide recommends.
 func (s service) addInWithItem(ctx context.Context) error {
 	return withItem(ctx, s.locks, s.db, "mug", s.add)
 }
@@ -38,18 +42,25 @@ func (s service) addInWithItems(ctx context.Context) error {
 	return withItems(ctx, s.locks, s.db, items, s.add)
 }
 
+// addUnderOwnLock is wrong, because the two services protect the same row with different locks.
 func (s service) addUnderOwnLock(ctx context.Context) error {
 	return withItem(ctx, s.locks, s.db, s.order(), s.add)
 }
 
+// lockInsideTransaction is wrong, because the guard has run before the stock's lock is acquired.
 func (s service) lockInsideTransaction(ctx context.Context) error {
 	return withItem(ctx, s.locks, s.db, s.order(), func(ctx context.Context, tx *sql.Tx) error {
-		return s.locks.Do(ctx, "lock:item:mug", func(ctx context.Context, _ *redlock.Lock) error { return s.add(ctx, tx) })
+		return s.locks.Do(ctx, "lock:item:mug", func(ctx context.Context, _ *redlock.Lock) error {
+			return s.add(ctx, tx)
+		})
 	})
 }
 
+// lockAroundTransaction acquires both locks before the guard runs.
 func (s service) lockAroundTransaction(ctx context.Context) error {
-	return s.locks.Do(ctx, s.order(), func(ctx context.Context, _ *redlock.Lock) error { return s.addInWithItem(ctx) })
+	return s.locks.Do(ctx, s.order(), func(ctx context.Context, _ *redlock.Lock) error {
+		return s.addInWithItem(ctx)
+	})
 }
 
 // bindLocks returns a call that acquires two locks, and binds its context to the first n.
@@ -72,7 +83,8 @@ func bindLocks(n int) serviceCall {
 	}
 }
 
-// The guard locks its row only for its own transaction, so a statement on the pool can arrive after that.
+// writeThroughDB is wrong, because a statement on the pool can arrive after the guarded transaction
+// has ended.
 func (s service) writeThroughDB(ctx context.Context) error {
 	return withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
 		n, err := s.read(ctx, tx)
@@ -88,6 +100,7 @@ func (s service) addTo(ctx context.Context, n int) error {
 	return s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error { return s.write(ctx, tx, n+s.n) })
 }
 
+// readBeforeTransact is wrong, because an earlier holder can still commit after the read.
 func (s service) readBeforeTransact(ctx context.Context) error {
 	n, err := s.read(ctx, s.db)
 	if err != nil {
@@ -96,28 +109,40 @@ func (s service) readBeforeTransact(ctx context.Context) error {
 	return s.addTo(ctx, n)
 }
 
+// readInPlainTransaction has the same bug as readBeforeTransact.
 func (s service) readInPlainTransaction(ctx context.Context) error {
 	var n int
-	if err := s.inTransaction(ctx, func(tx *sql.Tx) (err error) { n, err = s.read(ctx, tx); return err }); err != nil {
+	err := s.inTransaction(ctx, func(tx *sql.Tx) (err error) {
+		n, err = s.read(ctx, tx)
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	return s.addTo(ctx, n)
 }
 
-// Here the lock of the row is not enough, so only the tokens protect the stock.
+// inTwoTransactions guards both the read and the write. No row is locked in between, so only the
+// tokens protect the stock.
 func (s service) inTwoTransactions(ctx context.Context) error {
 	var n int
-	if err := s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) (err error) { n, err = s.read(ctx, tx); return err }); err != nil {
+	err := s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) (err error) {
+		n, err = s.read(ctx, tx)
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	return s.addTo(ctx, n)
 }
 
-// findRefill returns sql.ErrNoRows unless a service has added to the stock. Its callers add only in that case.
+// findRefill returns sql.ErrNoRows unless a service has added to the stock. Its callers add only
+// in that case.
 func findRefill(ctx context.Context, tx *sql.Tx) error {
 	return tx.QueryRowContext(ctx, `SELECT id FROM stock WHERE n > 100`).Scan(new(int))
 }
 
+// refill adds to the stock in a single guarded statement.
 func (s service) refill(ctx context.Context) error {
 	return s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`), s.n)
@@ -125,6 +150,7 @@ func (s service) refill(ctx context.Context) error {
 	})
 }
 
+// lookAndReturnErrNoRows is wrong, because the error rolls back the token that protects the read.
 func (s service) lookAndReturnErrNoRows(ctx context.Context) error {
 	err := s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error { return findRefill(ctx, tx) })
 	if !errors.Is(err, sql.ErrNoRows) {
@@ -133,11 +159,13 @@ func (s service) lookAndReturnErrNoRows(ctx context.Context) error {
 	return s.refill(ctx)
 }
 
+// lookAndReturnNil commits its token even if it finds no row.
 func (s service) lookAndReturnNil(ctx context.Context) error {
 	var missing bool
 	err := s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error {
 		err := findRefill(ctx, tx)
-		if missing = errors.Is(err, sql.ErrNoRows); missing {
+		missing = errors.Is(err, sql.ErrNoRows)
+		if missing {
 			return nil
 		}
 		return err
@@ -148,6 +176,7 @@ func (s service) lookAndReturnNil(ctx context.Context) error {
 	return s.refill(ctx)
 }
 
+// readBeforeGuard is wrong, because an earlier holder can commit between the read and the guard.
 func (s service) readBeforeGuard(ctx context.Context) error {
 	return s.inTransaction(ctx, func(tx *sql.Tx) error {
 		n, err := s.read(ctx, tx)
@@ -168,6 +197,7 @@ func (s service) guardAndAdd(ctx context.Context, tx *sql.Tx) error {
 	return s.add(ctx, tx)
 }
 
+// inOneTransaction begins the transaction itself, and calls the guard first.
 func (s service) inOneTransaction(ctx context.Context) error {
 	return s.inTransaction(ctx, func(tx *sql.Tx) error { return s.guardAndAdd(ctx, tx) })
 }
@@ -192,6 +222,7 @@ func isNotRunOrStale(err error) bool {
 	return errors.Is(err, redlock.ErrNotRun) || errors.Is(err, fence.ErrStale)
 }
 
+// addIdempotently records a request ID along with the change, so that a retry adds nothing.
 func (s service) addIdempotently(ctx context.Context) error {
 	return withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
 		err := tx.QueryRowContext(ctx, s.sql(`SELECT id FROM request WHERE id = $1`), s.n).Scan(new(int))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -16,7 +17,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// This file has the forms of rules_test.go that run with one fixed timing, because Explore cannot show their harm.
+// This file has the forms of rules_test.go that run with one fixed timing, because Explore cannot
+// show their harm.
 
 // start returns a service that adds 1, and whose DSN ends with the parameter.
 func (b testbed) start(parameter string) (context.Context, service, *redlocktest.Locks) {
@@ -26,13 +28,15 @@ func (b testbed) start(parameter string) (context.Context, service, *redlocktest
 
 // connect returns a client of one Redis, whose keys a test can delete without the client noticing.
 func (b testbed) connect(ctx context.Context, master *miniredis.Miniredis) *redlock.Client {
-	locks, err := redlock.Connect(ctx, []string{"redis://" + master.Addr()}, redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute))
-	must(b, err)
+	locks, err := redlock.Connect(ctx, []string{"redis://" + master.Addr()},
+		redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute))
+	require.NoError(b, err)
 	b.Cleanup(func() { locks.Close() })
 	return locks
 }
 
-// checkLedger returns an error unless some call has succeeded, and the stock has risen by 1 for each such call.
+// checkLedger returns an error unless some call has succeeded, and the stock has risen by 1 for
+// each such call.
 func (b testbed) checkLedger(results ...error) error {
 	succeeded := 0
 	for _, err := range results {
@@ -40,36 +44,43 @@ func (b testbed) checkLedger(results ...error) error {
 			succeeded++
 		}
 	}
+
 	n, err := shop{}.read(b.Context(), b.open(""))
-	must(b, err)
-	if succeeded == 0 || n-100 != succeeded {
-		return fmt.Errorf("%d calls returned nil, and the stock rose by %d: %v", succeeded, n-100, results)
+	require.NoError(b, err)
+	added := n - initialStock
+	if succeeded == 0 || added != succeeded {
+		return fmt.Errorf("%d calls returned nil, and the stock rose by %d: %v", succeeded, added, results)
 	}
 	return nil
 }
 
-// moveWhileLocking moves the stock to another shelf, and so to another lock, just after a caller has read the shelf. Row 2 has the shelf.
+// moveWhileLocking moves the stock to another shelf, and so to another lock, just after a caller
+// has read the shelf. Row 2 has the shelf.
 func (b testbed) moveWhileLocking(checkAgain bool) error {
 	const readShelf = `SELECT n FROM stock WHERE id = 2`
 	ctx, s, _ := b.start("")
 	var shelf string
-	must(b, s.db.QueryRowContext(ctx, readShelf).Scan(&shelf))
-	must(b, withItems(ctx, s.locks, s.db, []string{shelf, "7"}, func(ctx context.Context, tx *sql.Tx) error {
+	require.NoError(b, s.db.QueryRowContext(ctx, readShelf).Scan(&shelf))
+
+	err := withItems(ctx, s.locks, s.db, []string{shelf, "7"}, func(ctx context.Context, tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE stock SET n = 7 WHERE id = 2`)
 		return err
-	}))
+	})
+	require.NoError(b, err, "moving the stock to shelf 7")
+
 	var rival error
-	err := withItem(ctx, s.locks, s.db, shelf, func(locked context.Context, tx *sql.Tx) error {
+	err = withItem(ctx, s.locks, s.db, shelf, func(locked context.Context, tx *sql.Tx) error {
 		var current string
-		must(b, tx.QueryRowContext(locked, readShelf).Scan(&current))
+		require.NoError(b, tx.QueryRowContext(locked, readShelf).Scan(&current))
 		n, err := s.read(locked, tx)
-		must(b, err)
+		require.NoError(b, err)
 		rival = withItem(ctx, s.locks, s.db, "7", s.add)
 		if checkAgain && current != shelf {
 			return errors.New("the stock has moved")
 		}
 		return s.write(locked, tx, n+1)
 	})
+
 	return b.checkLedger(err, rival)
 }
 
@@ -79,39 +90,46 @@ func (b testbed) addWithTwoSpellings(normalize bool) error {
 	add := func(id string, afterRead func()) error {
 		if normalize {
 			number, err := strconv.Atoi(id)
-			must(b, err)
+			require.NoError(b, err)
 			id = strconv.Itoa(number)
 		}
 		return s.locks.Do(ctx, "lock:item:"+id, func(ctx context.Context, _ *redlock.Lock) error {
 			return s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error {
 				var n int
-				must(b, tx.QueryRowContext(ctx, s.sql(`SELECT n FROM stock WHERE id = $1`), id).Scan(&n))
+				require.NoError(b, tx.QueryRowContext(ctx, s.sql(`SELECT n FROM stock WHERE id = $1`), id).Scan(&n))
 				afterRead()
 				return s.write(ctx, tx, n+1)
 			})
 		}, redlock.WithMaxWait(0))
 	}
+
 	var rival error
 	err := add("1", func() { rival = add("01", func() {}) })
+
 	return b.checkLedger(err, rival)
 }
 
+// nestWithItem starts a transaction that waits for a row that the enclosing transaction has locked.
 func (b testbed) nestWithItem() error {
 	ctx, s, _ := b.start(b.lockTimeout)
-	return withItem(ctx, s.locks, s.db, "cup", func(ctx context.Context, _ *sql.Tx) error { return s.addInWithItem(ctx) })
+	return withItem(ctx, s.locks, s.db, "cup", func(ctx context.Context, _ *sql.Tx) error {
+		return s.addInWithItem(ctx)
+	})
 }
 
 // readFromReplica uses an old snapshot as a replica that lags.
 func (b testbed) readFromReplica() error {
 	ctx, s, _ := b.start("")
 	replica, err := s.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
-	must(b, err)
+	require.NoError(b, err)
 	defer replica.Rollback()
+
 	add := func(ctx context.Context, tx *sql.Tx) error {
 		n, err := s.read(ctx, replica)
-		must(b, err)
+		require.NoError(b, err)
 		return s.write(ctx, tx, n+1)
 	}
+
 	return b.checkLedger(withItem(ctx, s.locks, s.db, "mug", add), withItem(ctx, s.locks, s.db, "mug", add))
 }
 
@@ -119,21 +137,24 @@ func (b testbed) readFromReplica() error {
 func (b testbed) workAfterRequest(keepsContext bool) error {
 	ctx, s, _ := b.start("")
 	background := context.Background()
-	must(b, withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, _ *sql.Tx) error {
+	err := withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, _ *sql.Tx) error {
 		if keepsContext {
 			background = context.WithoutCancel(ctx)
 		}
 		return nil
-	}))
-	must(b, s.addInWithItem(ctx))
-	return withItem(background, s.locks, s.db, "box", func(context.Context, *sql.Tx) error { return nil })
+	})
+	require.NoError(b, err)
+
+	require.NoError(b, s.addInWithItem(ctx))
+	return withItem(background, s.locks, s.db, "box", noStatements)
 }
 
 // pauseInTransaction pauses a holder in its transaction until the next holder has returned.
 func (b testbed) pauseInTransaction(holderParameter, nextParameter string) error {
 	ctx, next, locks := b.start(nextParameter)
 	l, err := locks.NewClient().Acquire(ctx, "lock:item:mug")
-	must(b, err)
+	require.NoError(b, err)
+
 	var result error
 	frozen := context.WithoutCancel(l.Context()) // a paused process does not react to its context
 	paused := b.tokens.Transact(frozen, b.open(holderParameter), func(*sql.Tx) error {
@@ -141,20 +162,22 @@ func (b testbed) pauseInTransaction(holderParameter, nextParameter string) error
 		result = next.addInWithItem(ctx)
 		return nil
 	})
+
 	return errors.Join(result, b.checkLedger(paused, result))
 }
 
-// expireAfter runs step between a holder's read and its write. After the step, the lease expires, and the next holder tries to add
-// to the stock.
+// expireAfter runs step between a holder's read and its write. After the step, the lease expires,
+// and the next holder tries to add to the stock.
 func (b testbed) expireAfter(step func(*sql.Tx) error) error {
 	ctx, s, locks := b.start(b.lockTimeout)
 	l, err := locks.NewClient().Acquire(ctx, "lock:item:mug")
-	must(b, err)
+	require.NoError(b, err)
+
 	var next error
 	frozen := context.WithoutCancel(l.Context()) // a paused process does not react to its context
 	paused := b.tokens.Transact(frozen, b.open(""), func(tx *sql.Tx) error {
 		n, err := s.read(ctx, tx)
-		must(b, err)
+		require.NoError(b, err)
 		stepErr := step(tx)
 		locks.Expire("lock:item:mug")
 		next = s.addInWithItem(ctx)
@@ -163,16 +186,15 @@ func (b testbed) expireAfter(step func(*sql.Tx) error) error {
 		}
 		return s.write(ctx, tx, n+1)
 	})
+
 	return b.checkLedger(paused, next)
 }
 
+// expireAfterStatements returns a form that runs the statements as the step of expireAfter.
 func expireAfterStatements(statements ...string) func(testbed) error {
 	return func(b testbed) error {
 		return b.expireAfter(func(tx *sql.Tx) error {
-			for _, statement := range statements {
-				_, err := tx.Exec(statement)
-				must(b, err)
-			}
+			mustExec(b, tx, statements...)
 			return nil
 		})
 	}
@@ -182,13 +204,14 @@ func expireAfterStatements(statements ...string) func(testbed) error {
 func (b testbed) deadlock(tx *sql.Tx) error {
 	const lockJob = `SELECT id FROM job WHERE id = 1 FOR UPDATE`
 	_, err := tx.Exec(lockJob)
-	must(b, err)
+	require.NoError(b, err)
+
 	rival, err := b.open("").Begin()
-	must(b, err)
+	require.NoError(b, err)
 	defer rival.Rollback()
 	for id := range 100 { // InnoDB rolls back the smaller transaction
 		_, err := rival.Exec(`INSERT INTO request VALUES (?)`, id)
-		must(b, err)
+		require.NoError(b, err)
 	}
 
 	rivalResult := make(chan error)
@@ -197,11 +220,13 @@ func (b testbed) deadlock(tx *sql.Tx) error {
 		rivalResult <- err
 	}()
 	_, err = tx.Exec(`DELETE FROM request WHERE id = 1`)
-	must(b, <-rivalResult)
-	testenv.ErrorContains(b, err, "Deadlock")
+
+	require.NoError(b, <-rivalResult)
+	require.ErrorContains(b, err, "Deadlock")
 	return err
 }
 
+// ignoreDeadlock continues after the server has rolled the transaction back.
 func (b testbed) ignoreDeadlock(tx *sql.Tx) error {
 	_ = b.deadlock(tx)
 	return nil
@@ -210,51 +235,69 @@ func (b testbed) ignoreDeadlock(tx *sql.Tx) error {
 // A leadFunc is leadWorkers, which the guide recommends for parallel workers, or leadPlainly.
 type leadFunc func(ctx context.Context, locks *redlock.Client, runWorkers func(context.Context) error) error
 
+// leadPlainly gives the workers the leader's own context, which carries the leader's lock.
 func leadPlainly(ctx context.Context, locks *redlock.Client, runWorkers func(context.Context) error) error {
-	return locks.Lead(ctx, "lock:scheduler", func(leaderCtx context.Context, _ *redlock.Lock) error { return runWorkers(leaderCtx) })
+	return locks.Lead(ctx, "lock:scheduler", func(leaderCtx context.Context, _ *redlock.Lock) error {
+		return runWorkers(leaderCtx)
+	})
 }
 
 // overlapWorkers runs one worker while another, for a different item, has its transaction open.
 func (b testbed) overlapWorkers(lead leadFunc) error {
 	ctx, s, _ := b.start(b.lockTimeout)
 	return lead(ctx, s.locks, func(ctx context.Context) error {
-		return withItem(ctx, s.locks, s.db, "cup", func(context.Context, *sql.Tx) error { return s.addInWithItem(ctx) })
+		return withItem(ctx, s.locks, s.db, "cup", func(context.Context, *sql.Tx) error {
+			return s.addInWithItem(ctx)
+		})
 	})
 }
 
-// deposeLeader lets a new leader add to the stock between the old leader's read and its write. It also requires that the old leader's
-// workers are canceled.
+// deposeLeader lets a new leader add to the stock between the old leader's read and its write. It
+// also requires that the old leader's workers are canceled.
 func (b testbed) deposeLeader(lead leadFunc) error {
 	ctx, s, locks := b.start("")
 	oneTerm, stop := context.WithCancel(ctx)
 	defer stop()
+
 	var deposed, successor error
 	err := lead(oneTerm, locks.NewClient(), func(work context.Context) error {
 		defer stop()
 		var n int
-		must(b, withItem(work, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) (err error) { n, err = s.read(ctx, tx); return err }))
+		read := func(ctx context.Context, tx *sql.Tx) (err error) {
+			n, err = s.read(ctx, tx)
+			return err
+		}
+		require.NoError(b, withItem(work, s.locks, s.db, "mug", read))
+
 		locks.Expire("lock:scheduler")
 		<-work.Done()
-		must(b, ctx.Err())
+		require.NoError(b, ctx.Err(), "losing the lock should cancel the workers before the test times out")
+
 		successor = lead(ctx, s.locks, s.addInWithItem)
 		unaware := context.WithoutCancel(work) // as a leader that has not noticed its loss
-		deposed = withItem(unaware, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error { return s.write(ctx, tx, n+1) })
+		deposed = withItem(unaware, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
+			return s.write(ctx, tx, n+1)
+		})
 		return nil
 	})
-	testenv.ErrorIs(b, err, context.Canceled)
+
+	require.ErrorIs(b, err, context.Canceled)
 	return b.checkLedger(deposed, successor)
 }
 
-// deposeLeaderUnnoticed deletes the leader's key, and lets a successor commit before the leader's own transaction.
+// deposeLeaderUnnoticed deletes the leader's key, and lets a successor commit before the leader's
+// own transaction.
 func (b testbed) deposeLeaderUnnoticed(leadAgain bool) error {
 	ctx, master := testenv.Bounded(b), miniredis.RunT(b)
 	s := b.service(b.connect(ctx, master), b.open(""), 1)
+
 	var successor error
 	err := leadPlainly(ctx, s.locks, func(leaderCtx context.Context) error {
 		master.Del("lock:scheduler")
 		successor = leadPlainly(ctx, b.connect(ctx, master), s.addInWithItem)
 		return s.addInWithItem(leaderCtx)
 	})
+
 	if leadAgain && errors.Is(err, fence.ErrStale) {
 		err = leadPlainly(ctx, s.locks, s.addInWithItem)
 	}
@@ -264,36 +307,39 @@ func (b testbed) deposeLeaderUnnoticed(leadAgain bool) error {
 	return b.checkLedger(successor, err)
 }
 
-// assignJobTwice lets a deposed leader and its successor each give the same job to a worker. The workers use the guide's statement.
+// assignJobTwice lets a deposed leader and its successor each give the same job to a worker. The
+// workers use the guide's statement.
 func (b testbed) assignJobTwice(checkRows bool) error {
 	claim := readGuide(b.T).Code("UPDATE job ")
 	ctx, s, locks := b.start("")
 	worker := func(ctx context.Context) error {
 		return withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
 			result, err := tx.ExecContext(ctx, s.sql(claim), 1)
-			must(b, err)
+			require.NoError(b, err)
 			claimed, err := result.RowsAffected()
-			must(b, err)
+			require.NoError(b, err)
 			if checkRows && claimed == 0 {
 				return nil
 			}
 			return s.add(ctx, tx)
 		})
 	}
+
 	oneTerm, stop := context.WithCancel(ctx)
 	defer stop()
 	err := leadWorkers(oneTerm, locks.NewClient(), func(work context.Context) error {
 		defer stop()
 		locks.Expire("lock:scheduler")
 		<-work.Done()
-		must(b, leadWorkers(ctx, s.locks, worker))
-		must(b, worker(context.WithoutCancel(work))) // as a leader that has not noticed its loss
+		require.NoError(b, leadWorkers(ctx, s.locks, worker))
+		require.NoError(b, worker(context.WithoutCancel(work))) // as a leader that has not noticed its loss
 		return nil
 	})
-	testenv.ErrorIs(b, err, context.Canceled)
+
+	require.ErrorIs(b, err, context.Canceled)
 	n, err := s.read(ctx, s.db)
-	must(b, err)
-	if runs := n - 100; runs != 1 {
+	require.NoError(b, err)
+	if runs := n - initialStock; runs != 1 {
 		return fmt.Errorf("the job ran %d times", runs)
 	}
 	return nil
@@ -302,13 +348,14 @@ func (b testbed) assignJobTwice(checkRows bool) error {
 // invalidateCache deletes a key on the lock's Redis in the middle of the work.
 func (b testbed) invalidateCache(key string) error {
 	ctx, cache := testenv.Bounded(b), miniredis.RunT(b)
+
 	return withItem(ctx, b.connect(ctx, cache), b.open(""), "mug", func(context.Context, *sql.Tx) error {
 		cache.Del(key)
 		_, err := b.connect(ctx, cache).TryAcquire(ctx, "lock:item:mug")
 		if err == nil {
 			return errors.New("the lock has two holders")
 		}
-		testenv.ErrorIs(b, err, redlock.ErrHeld)
+		require.ErrorIs(b, err, redlock.ErrHeld)
 		return nil
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
@@ -25,32 +27,140 @@ const (
 )
 
 var rules = []rule{
-	{"Always protect the same data with the same lock", "two locks for one row", "withItem", notSerializable},
-	{"Acquire every lock before `Transact`.", "Do inside withItem", "withItem inside Do", notSerializable},
-	{"If a lock name comes from the database, read it first, and check it again inside the transaction.",
-		"a name that is read once", "a name that is checked again", oneUpdateLost},
-	{"Do not nest `Transact` or `withItem`.", "withItem inside withItem", "withItems", lockTimeout},
-	{"Pass `Transact` a context that carries all your locks", "one of two locks bound", "both locks bound", notSerializable},
-	{"Send every statement through `tx`.", "a write through db", "withItem", notSerializable},
-	{"Read from the primary.", "a read from a replica", "withItem", oneUpdateLost},
-	{"Read inside `Transact`.", "a read before Transact", "withItem", notSerializable},
-	{"If the work has several transactions, run each through `Transact`, even one that only reads.",
-		"a plain transaction that reads", "two calls of Transact", notSerializable},
-	{"Return nil from a transaction if you act on what it has read.", "ErrNoRows returned", "ErrNoRows in a variable", notSerializable},
-	{"Start background work from `context.Background()`", "work under WithoutCancel", "work under Background", "which was released"},
-	{"Let the database end a transaction that stays idle.", "no idle timeout", "an idle timeout", lockTimeout},
-	{"For an ORM, another isolation level or TiDB, begin the transaction yourself, and call `Guard` before any other statement.",
-		"a read before Guard", "Guard first", notSerializable},
-	{"Give parallel workers a context without the leader's lock", "workers under leaderCtx", "workers under workerCtx", lockTimeout},
-	{"each worker must claim its job inside its transaction", "a job that is only marked", "a job that is claimed", "ran 2 times"},
-	{"Use `leaderCtx` for data that only the leader's lock protects.", "a deposed workerCtx", "a deposed leaderCtx", oneUpdateLost},
-	{"call `Lead` again after an error", "Lead called once", "Lead called again", "left the election.*stale fencing token"},
+	{
+		sentence: "Always protect the same data with the same lock",
+		wrong:    "two locks for one row",
+		right:    "withItem",
+		harm:     notSerializable,
+	},
+	{
+		sentence: "Acquire every lock before `Transact`.",
+		wrong:    "Do inside withItem",
+		right:    "withItem inside Do",
+		harm:     notSerializable,
+	},
+	{
+		sentence: "If a lock name comes from the database, read it first, and check it again inside the transaction.",
+		wrong:    "a name that is read once",
+		right:    "a name that is checked again",
+		harm:     oneUpdateLost,
+	},
+	{
+		sentence: "Do not nest `Transact` or `withItem`.",
+		wrong:    "withItem inside withItem",
+		right:    "withItems",
+		harm:     lockTimeout,
+	},
+	{
+		sentence: "Pass `Transact` a context that carries all your locks",
+		wrong:    "one of two locks bound",
+		right:    "both locks bound",
+		harm:     notSerializable,
+	},
+	{
+		sentence: "Send every statement through `tx`.",
+		wrong:    "a write through db",
+		right:    "withItem",
+		harm:     notSerializable,
+	},
+	{
+		sentence: "Read from the primary.",
+		wrong:    "a read from a replica",
+		right:    "withItem",
+		harm:     oneUpdateLost,
+	},
+	{
+		sentence: "Read inside `Transact`.",
+		wrong:    "a read before Transact",
+		right:    "withItem",
+		harm:     notSerializable,
+	},
+	{
+		sentence: "If the work has several transactions, run each through `Transact`, even one that only reads.",
+		wrong:    "a plain transaction that reads",
+		right:    "two calls of Transact",
+		harm:     notSerializable,
+	},
+	{
+		sentence: "Return nil from a transaction if you act on what it has read.",
+		wrong:    "ErrNoRows returned",
+		right:    "ErrNoRows in a variable",
+		harm:     notSerializable,
+	},
+	{
+		sentence: "Start background work from `context.Background()`",
+		wrong:    "work under WithoutCancel",
+		right:    "work under Background",
+		harm:     "which was released",
+	},
+	{
+		sentence: "Let the database end a transaction that stays idle.",
+		wrong:    "no idle timeout",
+		right:    "an idle timeout",
+		harm:     lockTimeout,
+	},
+	{
+		sentence: "For an ORM, another isolation level or TiDB, begin the transaction yourself, " +
+			"and call `Guard` before any other statement.",
+		wrong: "a read before Guard",
+		right: "Guard first",
+		harm:  notSerializable,
+	},
+	{
+		sentence: "Give parallel workers a context without the leader's lock",
+		wrong:    "workers under leaderCtx",
+		right:    "workers under workerCtx",
+		harm:     lockTimeout,
+	},
+	{
+		sentence: "each worker must claim its job inside its transaction",
+		wrong:    "a job that is only marked",
+		right:    "a job that is claimed",
+		harm:     "ran 2 times",
+	},
+	{
+		sentence: "Use `leaderCtx` for data that only the leader's lock protects.",
+		wrong:    "a deposed workerCtx",
+		right:    "a deposed leaderCtx",
+		harm:     oneUpdateLost,
+	},
+	{
+		sentence: "call `Lead` again after an error",
+		wrong:    "Lead called once",
+		right:    "Lead called again",
+		harm:     "left the election.*stale fencing token",
+	},
 
-	{"`ErrExpired` and `context.Canceled` do not mean a rollback.", "a retry after ErrExpired", "a retry after ErrStale", notSerializable},
-	{"`ErrExpired` and `context.Canceled` do not mean a rollback.", "a retry after a timeout", "a retry with a request ID", notSerializable},
-	{"The lock name is a Redis key, so store nothing else under it.", "a cache under the name", "a cache under another key", "two holders"},
-	{"Do not rename the locks of a running fleet", "two locks for one row", "withItem", notSerializable},
-	{"Normalize an ID before you put it in a lock name.", "an ID as it was sent", "a normalized ID", oneUpdateLost},
+	{
+		sentence: "`ErrExpired` and `context.Canceled` do not mean a rollback.",
+		wrong:    "a retry after ErrExpired",
+		right:    "a retry after ErrStale",
+		harm:     notSerializable,
+	},
+	{
+		sentence: "`ErrExpired` and `context.Canceled` do not mean a rollback.",
+		wrong:    "a retry after a timeout",
+		right:    "a retry with a request ID",
+		harm:     notSerializable,
+	},
+	{
+		sentence: "The lock name is a Redis key, so store nothing else under it.",
+		wrong:    "a cache under the name",
+		right:    "a cache under another key",
+		harm:     "two holders",
+	},
+	{
+		sentence: "Do not rename the locks of a running fleet",
+		wrong:    "two locks for one row",
+		right:    "withItem",
+		harm:     notSerializable,
+	},
+	{
+		sentence: "Normalize an ID before you put it in a lock name.",
+		wrong:    "an ID as it was sent",
+		right:    "a normalized ID",
+		harm:     oneUpdateLost,
+	},
 }
 
 const noImplicitCommit = "On MySQL and MariaDB, run no statement that commits implicitly"
@@ -62,32 +172,42 @@ var mysqlRules = []rule{
 	{sentence: noImplicitCommit, wrong: "ANALYZE TABLE", right: "DELETE", harm: oneUpdateLost},
 	{sentence: noImplicitCommit, wrong: "LOCK TABLES", right: "FOR UPDATE", harm: oneUpdateLost},
 	{sentence: noImplicitCommit, wrong: "BEGIN", right: "SAVEPOINT", harm: oneUpdateLost},
-	{sentence: "return a deadlock error instead of retrying the statement",
-		wrong: "a deadlock ignored", right: "a deadlock returned", harm: oneUpdateLost},
+	{
+		sentence: "return a deadlock error instead of retrying the statement",
+		wrong:    "a deadlock ignored",
+		right:    "a deadlock returned",
+		harm:     oneUpdateLost,
+	},
 }
 
 // forms has the code of the rules. Each form runs two calls, and returns the harm that it has seen, or nil.
 var forms = map[string]func(testbed) error{
-	"withItem":                       explored(service.addInWithItem),
-	"withItems":                      explored(service.addInWithItems),
-	"two locks for one row":          replayed(service.addUnderOwnLock, "overlap-A2-B4", "overlap-A2-B5"),
-	"Do inside withItem":             replayed(service.lockInsideTransaction, "overlap-A2-B6", "overlap-A2-B7"),
-	"withItem inside Do":             explored(service.lockAroundTransaction),
-	"one of two locks bound":         replayed(bindLocks(1), "pause-A7-B5", "pause-A8-B6"),
-	"both locks bound":               explored(bindLocks(2)),
-	"a write through db":             replayed(service.writeThroughDB, "late-A5-B5", "late-A6-B6"),
-	"a read before Transact":         replayed(locked(service.readBeforeTransact), "unnoticed-A2-B2", "unnoticed-A2-B2"),
-	"a plain transaction that reads": replayed(locked(service.readInPlainTransaction), "unnoticed-A2-B3", "unnoticed-A2-B3"),
-	"two calls of Transact":          explored(locked(service.inTwoTransactions)),
-	"ErrNoRows returned":             replayed(locked(service.lookAndReturnErrNoRows), "unnoticed-A2-B4", "unnoticed-A2-B5"),
-	"ErrNoRows in a variable":        explored(locked(service.lookAndReturnNil)),
-	"a read before Guard":            replayed(locked(service.readBeforeGuard), "unnoticed-A2-B3", "unnoticed-A2-B3"),
-	"Guard first":                    explored(locked(service.inOneTransaction)),
-	"a retry after ErrExpired":       replayed(retried(service.addInWithItem, isExpiredOrCanceled), "pause-A6-B1", "pause-A7-B1"),
-	"a retry after ErrStale":         explored(retried(service.addInWithItem, isNotRunOrStale)),
-	"a retry after a timeout":        replayed(retried(service.addInWithItem, isUnfinished), "late-A6-B1", "late-A7-B1"),
-	"a retry with a request ID":      explored(retried(service.addIdempotently, isUnfinished)),
+	// Correct code, for which Explore tries all schedules.
+	"withItem":                  explored(service.addInWithItem),
+	"withItems":                 explored(service.addInWithItems),
+	"withItem inside Do":        explored(service.lockAroundTransaction),
+	"both locks bound":          explored(bindLocks(2)),
+	"two calls of Transact":     explored(locked(service.inTwoTransactions)),
+	"ErrNoRows in a variable":   explored(locked(service.lookAndReturnNil)),
+	"Guard first":               explored(locked(service.inOneTransaction)),
+	"a retry after ErrStale":    explored(retried(service.addInWithItem, isNotRunOrStale)),
+	"a retry with a request ID": explored(retried(service.addIdempotently, isUnfinished)),
 
+	// Wrong code, with the schedules that Explore has reported for it on PostgreSQL and on MariaDB.
+	"two locks for one row":   replayed(service.addUnderOwnLock, "overlap-A2-B4", "overlap-A2-B5"),
+	"Do inside withItem":      replayed(service.lockInsideTransaction, "overlap-A2-B6", "overlap-A2-B7"),
+	"one of two locks bound":  replayed(bindLocks(1), "pause-A7-B5", "pause-A8-B6"),
+	"a write through db":      replayed(service.writeThroughDB, "late-A5-B5", "late-A6-B6"),
+	"a read before Transact":  replayed(locked(service.readBeforeTransact), "unnoticed-A2-B2", "unnoticed-A2-B2"),
+	"ErrNoRows returned":      replayed(locked(service.lookAndReturnErrNoRows), "unnoticed-A2-B4", "unnoticed-A2-B5"),
+	"a read before Guard":     replayed(locked(service.readBeforeGuard), "unnoticed-A2-B3", "unnoticed-A2-B3"),
+	"a retry after a timeout": replayed(retried(service.addInWithItem, isUnfinished), "late-A6-B1", "late-A7-B1"),
+	"a retry after ErrExpired": replayed(
+		retried(service.addInWithItem, isExpiredOrCanceled), "pause-A6-B1", "pause-A7-B1"),
+	"a plain transaction that reads": replayed(
+		locked(service.readInPlainTransaction), "unnoticed-A2-B3", "unnoticed-A2-B3"),
+
+	// Code that runs with one fixed timing.
 	"a name that is read once":     func(b testbed) error { return b.moveWhileLocking(false) },
 	"a name that is checked again": func(b testbed) error { return b.moveWhileLocking(true) },
 	"an ID as it was sent":         func(b testbed) error { return b.addWithTwoSpellings(false) },
@@ -109,6 +229,7 @@ var forms = map[string]func(testbed) error{
 	"a cache under the name":       func(b testbed) error { return b.invalidateCache("lock:item:mug") },
 	"a cache under another key":    func(b testbed) error { return b.invalidateCache("item:mug") },
 
+	// Steps that may end a transaction early on MySQL and MariaDB.
 	"TRUNCATE":            expireAfterStatements(`TRUNCATE job`),
 	"CREATE TABLE":        expireAfterStatements(`CREATE TABLE IF NOT EXISTS job (id INT)`),
 	"ANALYZE TABLE":       expireAfterStatements(`ANALYZE TABLE job`),
@@ -123,7 +244,10 @@ var forms = map[string]func(testbed) error{
 
 func TestRulesOfTheGuideSeparateWrongCodeFromRightCode(t *testing.T) {
 	sentences := boldSentences(readGuide(t))
-	for name, start := range map[string]func(*testing.T) testbed{"PostgreSQL": postgresTestbed, "MariaDB": mariaTestbed} {
+	for name, start := range map[string]func(*testing.T) testbed{
+		"PostgreSQL": postgresTestbed,
+		"MariaDB":    mariaTestbed,
+	} {
 		t.Run(name, func(t *testing.T) {
 			server := start(t)
 			// The guide's code uses this variable, so this test cannot run in parallel with others.
@@ -137,21 +261,20 @@ func TestRulesOfTheGuideSeparateWrongCodeFromRightCode(t *testing.T) {
 				}
 				return results[form]
 			}
+
 			applicable := rules
 			if server.driver == "mysql" {
 				applicable = slices.Concat(rules, mysqlRules)
 			}
 			for _, r := range applicable {
 				t.Run(r.wrong, func(t *testing.T) {
-					if !slices.Contains(sentences, r.sentence) {
-						t.Errorf("go.md has no bold sentence %q; if you reworded it, update its row in rules", r.sentence)
-					}
-					if harm := run(t, r.wrong); !regexp.MustCompile(r.harm).MatchString(fmt.Sprint(harm)) {
-						t.Errorf("%s: got %v, want %q", r.wrong, harm, r.harm)
-					}
-					if harm := run(t, r.right); harm != nil {
-						t.Errorf("%s: %v", r.right, harm)
-					}
+					assert.Contains(t, sentences, r.sentence, "if you reworded go.md, update the row in rules")
+
+					wrongHarm := run(t, r.wrong)
+					rightHarm := run(t, r.right)
+
+					assert.Regexp(t, r.harm, fmt.Sprint(wrongHarm), "the wrong form: %s", r.wrong)
+					assert.NoError(t, rightHarm, "the right form: %s", r.right)
 				})
 			}
 		})
@@ -160,10 +283,13 @@ func TestRulesOfTheGuideSeparateWrongCodeFromRightCode(t *testing.T) {
 
 func TestRulesForAGuardedTransactionAllHaveARow(t *testing.T) {
 	section := readGuide(t).Section("Rules for a guarded transaction")
+	var tested []string
+	for _, r := range slices.Concat(rules, mysqlRules) {
+		tested = append(tested, r.sentence)
+	}
+
 	for _, sentence := range boldSentences(section) {
-		if !slices.ContainsFunc(slices.Concat(rules, mysqlRules), func(r rule) bool { return r.sentence == sentence }) {
-			t.Errorf("go.md has the bold sentence %q, which needs a row in rules", sentence)
-		}
+		assert.Contains(t, tested, sentence, "each bold sentence in this section of go.md needs a row in rules")
 	}
 }
 

@@ -6,16 +6,20 @@ import (
 	"testing"
 
 	"github.com/alicebob/miniredis/v2"
+	"github.com/stretchr/testify/require"
 )
 
 func TestFirstProgramOfTheGuideNumbersItsSales(t *testing.T) {
 	t.Parallel()
 	env := append(os.Environ(), "DATABASE_URL="+postgresDSN(t), "REDLOCK_MASTERS=redis://"+miniredis.RunT(t).Addr())
+
 	for _, want := range []string{"sold mug number 1\n", "sold mug number 2\n"} {
 		cmd := exec.CommandContext(t.Context(), "go", "run", "./sale")
 		cmd.Env = env
-		if got, err := cmd.CombinedOutput(); err != nil || string(got) != want {
-			t.Fatalf("got %q and the error %v, want %q", got, err, want)
-		}
+
+		out, err := cmd.CombinedOutput()
+
+		require.NoError(t, err, "%s", out)
+		require.Equal(t, want, string(out))
 	}
 }

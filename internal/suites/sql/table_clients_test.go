@@ -9,12 +9,13 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jmoiron/sqlx"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/uptrace/bun"
 	"github.com/uptrace/bun/dialect/pgdialect"
 	"gorm.io/gorm"
 	"xorm.io/xorm"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -32,11 +33,13 @@ func sellWithSQLX(ctx context.Context, db *sqlx.DB) error {
 	if err := tokens.Guard(ctx, tx); err != nil {
 		return err
 	}
+
 	var stock int
 	if err := tx.GetContext(ctx, &stock, `SELECT stock FROM item WHERE name = 'mug'`); err != nil {
 		return err
 	}
-	if _, err := tx.NamedExecContext(ctx, `UPDATE item SET stock = :stock WHERE name = 'mug'`, map[string]any{"stock": stock - 1}); err != nil {
+	const update = `UPDATE item SET stock = :stock WHERE name = 'mug'`
+	if _, err := tx.NamedExecContext(ctx, update, map[string]any{"stock": stock - 1}); err != nil {
 		return err
 	}
 	return tx.Commit()
@@ -51,6 +54,7 @@ func sellWithSQLC(ctx context.Context, db *sql.DB, queries *sqlcQueries) error {
 	if err := tokens.Guard(ctx, tx); err != nil {
 		return err
 	}
+
 	stock, err := queries.WithTx(tx).GetStock(ctx, "mug")
 	if err != nil {
 		return err
@@ -81,6 +85,7 @@ func sellInGORMTransaction(ctx context.Context, db *gorm.DB) error {
 		if err := tokens.Guard(ctx, tx.Statement.ConnPool); err != nil {
 			return err
 		}
+
 		mug := itemModel{Name: "mug"}
 		if err := tx.First(&mug).Error; err != nil {
 			return err
@@ -120,6 +125,7 @@ func sellWithPgx(ctx context.Context, pool *pgxpool.Pool) error {
 		if err := fence.GuardPgx(ctx, tokens, tx); err != nil {
 			return err
 		}
+
 		var stock int
 		if err := tx.QueryRow(ctx, `SELECT stock FROM item WHERE name = 'mug'`).Scan(&stock); err != nil {
 			return err
@@ -132,19 +138,21 @@ func sellWithPgx(ctx context.Context, pool *pgxpool.Pool) error {
 func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
 	db, dsn := newRecipeSchema(t, postgresDSN(t), "libraries")
 	orm, err := gormOver(db)
-	must(t, err)
+	require.NoError(t, err)
 	prepared := orm.Session(&gorm.Session{PrepareStmt: true})
 	pool, err := pgxpool.New(t.Context(), dsn)
-	must(t, err)
+	require.NoError(t, err)
 	defer pool.Close()
 	engine, err := xorm.NewEngine("postgres", dsn)
-	must(t, err)
+	require.NoError(t, err)
 	defer engine.Close()
+
 	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
+	// acquire takes the lock over. Its context is never canceled, as if the holder were paused.
 	acquire := func() context.Context {
 		locks.Expire("lock:item:mug")
 		l, err := locks.Acquire(t.Context(), "lock:item:mug")
-		must(t, err)
+		require.NoError(t, err)
 		return context.WithoutCancel(l.Context())
 	}
 
@@ -158,33 +166,35 @@ func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
 		"pgx":            func(ctx context.Context) error { return sellWithPgx(ctx, pool) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := db.Exec(resetRecipes)
-			must(t, err)
+			mustExec(t, db, resetRecipes)
 			earlier, later := acquire(), acquire()
-			must(t, sell(earlier))
-			must(t, sell(later))
-			testenv.ErrorIs(t, sell(earlier), fence.ErrStale)
-			testenv.ErrorIs(t, sell(t.Context()), redlock.ErrInvalid)
+
+			require.NoError(t, sell(earlier))
+			require.NoError(t, sell(later))
+			require.ErrorIs(t, sell(earlier), fence.ErrStale)
+			require.ErrorIs(t, sell(t.Context()), redlock.ErrInvalid, "a context without a lock")
+
 			var stock int
-			if must(t, db.QueryRow(`SELECT stock FROM item WHERE name = 'mug'`).Scan(&stock)); stock != 8 {
-				t.Errorf("the stock is %d, want 8", stock)
-			}
+			require.NoError(t, db.QueryRow(`SELECT stock FROM item WHERE name = 'mug'`).Scan(&stock))
+			assert.Equal(t, 8, stock, "two of the ten mugs should be sold")
 		})
 	}
 
 	t.Run("their pools are refused", func(t *testing.T) {
 		ctx := acquire()
-		testenv.ErrorIs(t, tokens.Guard(ctx, sqlx.NewDb(db, "postgres")), redlock.ErrInvalid)
-		testenv.ErrorIs(t, tokens.Guard(ctx, orm.Statement.ConnPool), redlock.ErrInvalid)
-		testenv.ErrorIs(t, tokens.Guard(ctx, prepared.Statement.ConnPool), redlock.ErrInvalid)
-		testenv.ErrorIs(t, fence.GuardPgx(ctx, tokens, pool), redlock.ErrInvalid)
+
+		require.ErrorIs(t, tokens.Guard(ctx, sqlx.NewDb(db, "postgres")), redlock.ErrInvalid)
+		require.ErrorIs(t, tokens.Guard(ctx, orm.Statement.ConnPool), redlock.ErrInvalid)
+		require.ErrorIs(t, tokens.Guard(ctx, prepared.Statement.ConnPool), redlock.ErrInvalid)
+		require.ErrorIs(t, fence.GuardPgx(ctx, tokens, pool), redlock.ErrInvalid)
 	})
 
 	// A team may have both in use while it deploys the new guard.
 	t.Run("a row guard on the same table shares its tokens", func(t *testing.T) {
 		rows := fence.SQL{Table: "lock_tokens", Key: "name", Mark: "token", Columns: []string{"name"}}
 		ctx := acquire()
-		must(t, sellWithPgx(ctx, pool))
-		testenv.ErrorIs(t, rows.Get(ctx, db, "lock:item:mug", 1, new(string)), fence.ErrStale)
+		require.NoError(t, sellWithPgx(ctx, pool))
+
+		require.ErrorIs(t, rows.Get(ctx, db, "lock:item:mug", 1, new(string)), fence.ErrStale)
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/alicebob/miniredis/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -16,27 +18,27 @@ func TestTableGuardsEnt(t *testing.T) {
 	t.Parallel()
 	dsn := postgresDSN(t)
 	testenv.Modules(t, ".", "tool")
+
 	dir := t.TempDir()
-	must(t, os.CopyFS(dir, os.DirFS("testdata/ent")))
+	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/ent")))
 	for _, name := range []string{"go.mod", "go.sum"} {
 		text, err := os.ReadFile(name)
-		must(t, err)
-		must(t, os.WriteFile(filepath.Join(dir, name), text, 0o644))
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), text, 0o644))
 	}
+
 	checkout, err := filepath.Abs("../../..")
-	must(t, err)
+	require.NoError(t, err)
 	runGo := func(args ...string) string {
 		out, err := exec.CommandContext(t.Context(), "go", append([]string{"-C", dir}, args...)...).CombinedOutput()
-		if err != nil {
-			t.Fatalf("go %v: %v\n%s", args, err, out)
-		}
+		require.NoError(t, err, "go %v:\n%s", args, out)
 		return string(out)
 	}
 	runGo("mod", "edit", "-module", "example", "-replace", "github.com/quorumlock/quorumlock="+checkout)
 	runGo("tool", "ent", "generate", "--feature", "sql/execquery", "./ent/schema")
 
-	const want = "sale: <nil>\nsale: <nil>\nstale: true\nnot a transaction: true\nstock: 8\n"
-	if got := runGo("run", ".", dsn, "redis://"+miniredis.RunT(t).Addr()); got != want {
-		t.Errorf("got:\n%swant:\n%s", got, want)
-	}
+	out := runGo("run", ".", dsn, "redis://"+miniredis.RunT(t).Addr())
+
+	// See testdata/ent/main.go for the calls behind these lines.
+	assert.Equal(t, "sale: <nil>\nsale: <nil>\nstale: true\nnot a transaction: true\nstock: 8\n", out)
 }

@@ -3,30 +3,35 @@ package sql_test
 import (
 	"context"
 	"database/sql"
-	"fmt"
-	"regexp"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 // rules_test.go explores what PostgreSQL and MariaDB have in common.
 
-// assertStory requires that Explore finds a broken schedule of the call, and that its story matches.
+// assertStory checks that Explore finds a broken schedule of the call, and that its report matches
+// the regular expression story.
 func (b testbed) assertStory(call serviceCall, story string) {
 	b.Helper()
-	if err := explored(call)(b); !regexp.MustCompile(story).MatchString(fmt.Sprint(err)) {
-		b.Errorf("want a story with %q, got:\n%v", story, err)
-	}
+	err := explored(call)(b)
+	require.Error(b, err, "Explore should find a broken schedule")
+	assert.Regexp(b, story, err.Error())
 }
 
 func TestTablePassesExploreOnSQLite(t *testing.T) {
 	t.Parallel()
 	b := testbed{driver: "sqlite3", dsn: sqliteDSN(t), tokens: fence.SQLiteTable("lock_tokens")}
-	must(t, explored(locked(service.inTwoTransactions))(b.withNewTables(t)))
+	exploreCorrectCode := explored(locked(service.inTwoTransactions))
+
+	require.NoError(t, exploreCorrectCode(b.withNewTables(t)))
 
 	t.Run("but not if the read comes before Transact", func(t *testing.T) {
-		const story = `(?s)\(fence.Table.Guard\).*UPDATE stock SET [^(]*->` // only the guard's own statements have its name
+		// The report attributes only the guard's own statements to the guard.
+		const story = `(?s)\(fence.Table.Guard\).*UPDATE stock SET [^(]*->`
 		b.withNewTables(t).assertStory(locked(service.readBeforeTransact), story)
 	})
 	t.Run("but not if the reading transaction is rolled back", func(t *testing.T) {
@@ -34,22 +39,26 @@ func TestTablePassesExploreOnSQLite(t *testing.T) {
 	})
 }
 
-// The result of that SELECT is not used, but it fixes the snapshot.
+// The SELECT's result is not used, but it makes the transaction take its snapshot before the guard.
 func TestGuardAfterASelectLosesAnUpdateOnMariaDB(t *testing.T) {
 	t.Parallel()
-	mariaTestbed(t).withNewTables(t).assertStory(locked(func(s service, ctx context.Context) error {
+	b := mariaTestbed(t).withNewTables(t)
+	selectBeforeGuard := func(s service, ctx context.Context) error {
 		return s.inTransaction(ctx, func(tx *sql.Tx) error {
 			if err := tx.QueryRowContext(ctx, `SELECT id FROM stock WHERE id = 2`).Scan(new(int)); err != nil {
 				return err
 			}
 			return s.guardAndAdd(ctx, tx)
 		})
-	}), notSerializable)
+	}
+
+	b.assertStory(locked(selectBeforeGuard), notSerializable)
 }
 
 func TestExploreFindsAWriteBesideTheGuardedTransaction(t *testing.T) {
 	t.Parallel()
 	b := postgresTestbed(t).withNewTables(t)
-	b.scenario.Replay = "late-A5-B6"
+	b.scenario.Replay = "late-A5-B6" // a schedule that is known to be broken, to save time
+
 	b.assertStory(service.writeThroughDB, "the delayed request ARRIVES: UPDATE stock SET")
 }

@@ -3,12 +3,13 @@ package sql_test
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -32,27 +33,32 @@ func TestTableUsesTheRightLocks(t *testing.T) {
 func TestLockContextEndsWithTheCallerOrALock(t *testing.T) {
 	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
 	all, err := locks.AcquireAll(t.Context(), []string{"card", "customer"})
-	must(t, err)
+	require.NoError(t, err)
 
 	request, endRequest := context.WithTimeout(t.Context(), time.Millisecond)
 	defer endRequest()
 	ctx, cancel := all.Bind(request)
 	defer cancel()
-	testenv.Eventually(t, "the work ends with its request", func() bool { return ctx.Err() == context.DeadlineExceeded })
+	testenv.Eventually(t, "the work ends with its request", func() bool {
+		return ctx.Err() == context.DeadlineExceeded
+	})
 
 	ctx, cancel = all.Bind(t.Context())
 	defer cancel()
-	must(t, ctx.Err())
+	require.NoError(t, ctx.Err())
+
 	locks.Expire("customer")
 	testenv.Eventually(t, "the work ends with a lock", func() bool { return ctx.Err() != nil })
 }
 
 func guardsOuterLock(d tokenTable) {
-	nothing := func(context.Context, *sql.Tx) error { return nil }
 	earlier, earlierToken := d.takeOver(d.ctx, "customer")
 	later, laterToken := d.takeOver(d.ctx, "customer")
-	must(d, withItem(later, d.locks.Client, d.db, "box", nothing))
-	d.requireStale(withItem(earlier, d.locks.Client, d.db, "mug", nothing), earlierToken, laterToken)
+	require.NoError(d, withItem(later, d.locks.Client, d.db, "box", noStatements))
+
+	err := withItem(earlier, d.locks.Client, d.db, "mug", noStatements)
+
+	d.requireStale(err, earlierToken, laterToken)
 }
 
 func guardsBackgroundWork(d tokenTable) {
@@ -63,38 +69,42 @@ func guardsBackgroundWork(d tokenTable) {
 			return nil
 		})
 	}
-	must(d, sell(d.ctx, "mug"))
+	require.NoError(d, sell(d.ctx, "mug"))
 	afterMug := background
-	must(d, sell(d.ctx, "mug"))
+	require.NoError(d, sell(d.ctx, "mug"))
 
-	// The guard cannot know that the work does not rely on the released lock. Both remedies of its error work.
+	// The guard cannot know that the work does not rely on the released lock.
 	err := sell(afterMug, "box")
-	testenv.ErrorIs(d, err, fence.ErrStale)
-	for _, part := range []string{`lock "lock:item:mug", which was released`, "context.Background()", "Guard(ctx, tx, name1, name2)"} {
-		testenv.ErrorContains(d, err, part)
-	}
-	must(d, sell(context.Background(), "box"))
+	require.ErrorIs(d, err, fence.ErrStale)
+	require.ErrorContains(d, err, `lock "lock:item:mug", which was released`)
+	require.ErrorContains(d, err, "context.Background()")
+	require.ErrorContains(d, err, "Guard(ctx, tx, name1, name2)")
+
+	// Both remedies that the error suggests work.
+	require.NoError(d, sell(context.Background(), "box"))
 	box, _ := d.takeOver(afterMug, "lock:item:box")
-	must(d, tokens.Guard(box, d.begin(false), "lock:item:box"))
+	require.NoError(d, tokens.Guard(box, d.begin(readWrite), "lock:item:box"))
 }
 
 func guardsLocksSideBySide(d tokenTable) {
 	customer, err := d.locks.Acquire(d.ctx, "customer")
-	must(d, err)
+	require.NoError(d, err)
 	card, err := d.locks.Acquire(d.ctx, "card")
-	must(d, err)
-	tx := d.begin(false)
+	require.NoError(d, err)
+
+	tx := d.begin(readWrite)
 	first, cancel := customer.Bind(d.ctx)
 	defer cancel()
 	both, cancel := card.Bind(first)
 	defer cancel()
-	must(d, tokens.Guard(both, tx))
-	must(d, tx.Commit())
+	require.NoError(d, tokens.Guard(both, tx))
+	require.NoError(d, tx.Commit())
 
 	later, laterToken := d.takeOver(d.ctx, "customer")
-	must(d, d.guardAndCommit(later))
+	require.NoError(d, d.guardAndCommit(later))
+
 	unaware := context.WithoutCancel(both) // as a holder that has not noticed its loss
-	d.requireStale(tokens.Guard(unaware, d.begin(false)), customer.Token(), laterToken)
+	d.requireStale(tokens.Guard(unaware, d.begin(readWrite)), customer.Token(), laterToken)
 }
 
 func guardsBehindRequire(d tokenTable) {
@@ -110,11 +120,11 @@ func guardsBehindRequire(d tokenTable) {
 		handler.ServeHTTP(w, req)
 		return w.Result()
 	}
+
 	earlier, earlierToken := d.takeOver(d.ctx, "lock:item:mug")
 	_, laterToken := d.takeOver(d.ctx, "lock:item:mug")
-	if resp := put(laterToken); resp.StatusCode != http.StatusOK {
-		d.Errorf("the later holder gets %s", resp.Status)
-	}
+
+	assert.Equal(d, http.StatusOK, put(laterToken).StatusCode)
 	d.requireStale(fence.Refused(put(earlierToken)), earlierToken, laterToken)
 	d.requireStale(d.guardAndCommit(earlier), earlierToken, laterToken)
 }
@@ -123,14 +133,14 @@ func namesStaleLock(d tokenTable) {
 	valid, _ := d.takeOver(d.ctx, "a")
 	expired, _ := d.takeOver(valid, "b")
 	later, _ := d.takeOver(d.ctx, "b")
-	must(d, d.guardAndCommit(fence.WithLock(later, "export", 2, 34)))
-	must(d, d.guardAndCommit(fence.WithLock(valid, "export", 1, 33)))
-	for want, ctx := range map[string]context.Context{
-		`for lock "b"`: expired,
-		`33 is below 34 for slot 2 of lock "export"`: fence.WithLock(valid, "export", 2, 33),
-	} {
-		if err := d.guardAndCommit(ctx); !strings.HasSuffix(fmt.Sprint(err), want) {
-			d.Errorf("got %v, want a refusal that ends with %s", err, want)
-		}
-	}
+	require.NoError(d, d.guardAndCommit(fence.WithLock(later, "export", 2, 34))) // slot 2, token 34
+	require.NoError(d, d.guardAndCommit(fence.WithLock(valid, "export", 1, 33))) // slot 1, token 33
+
+	err := d.guardAndCommit(expired)
+	require.Error(d, err)
+	assert.Regexp(d, `for lock "b"$`, err.Error())
+
+	err = d.guardAndCommit(fence.WithLock(valid, "export", 2, 33))
+	require.Error(d, err)
+	assert.Regexp(d, `33 is below 34 for slot 2 of lock "export"$`, err.Error())
 }

@@ -10,26 +10,31 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 // storedNames are the locks that have a row in the tables of each release. The lock "seats" has two
 // more rows, one for each of its slots. All rows have storedToken, which is far ahead of every clock.
-var storedNames = []string{"item:mug", "Item:Mug ", `it's "größer"`, strings.Repeat("x", 256), "not text \xff", "sha256:0"}
+var storedNames = []string{
+	"item:mug", "Item:Mug ", `it's "größer"`, strings.Repeat("x", 256), "not text \xff", "sha256:0",
+}
 
-const storedToken = 8000000000000000
+const storedToken redlock.Token = 8_000_000_000_000_000
 
+// Each lock must find the row that an earlier release has stored for it, instead of adding a new one.
 func usesTablesOfReleases(d tokenTable) {
 	file := strings.Replace(d.driver, "pgx", "postgres", 1) + ".sql"
 	dumps, _ := filepath.Glob("../compat/testdata/*/tables/" + file)
-	if len(dumps) == 0 {
-		d.Fatalf("no release has %s", file)
-	}
+	require.NotEmpty(d, dumps, "releases that have %s", file)
+
 	var holders []*redlock.Lock
 	hold := func(name string, opts ...redlock.Option) {
 		l, err := d.locks.Acquire(d.ctx, name, opts...)
-		must(d, err)
+		require.NoError(d, err)
 		holders = append(holders, l)
 	}
 	for _, name := range storedNames {
@@ -42,26 +47,30 @@ func usesTablesOfReleases(d tokenTable) {
 		d.restore(dump)
 		for _, l := range holders {
 			err := d.guardAndCommit(l.Context())
-			if stale, ok := err.(*fence.StaleError); !ok || stale.Seen != storedToken { // as 0.6 documents it
-				d.Errorf("%s: lock %q, slot %d: got %v, want a refusal by the stored token", dump, l.Name(), l.Slot(), err)
-			}
+
+			about := fmt.Sprintf("%s: lock %q, slot %d", dump, l.Name(), l.Slot())
+			stale, ok := err.(*fence.StaleError) // version 0.6 documents that the error is not wrapped
+			require.True(d, ok, "%s: got %v, want a *fence.StaleError", about, err)
+			assert.Equal(d, storedToken, stale.Seen, about)
 		}
+
 		d.exec(`UPDATE lock_tokens SET token = 1`)
 		for _, l := range holders {
-			must(d, d.guardAndCommit(l.Context()))
+			require.NoError(d, d.guardAndCommit(l.Context()))
 		}
+
 		var rows, raised int
-		must(d, d.db.QueryRow(`SELECT COUNT(*), COUNT(NULLIF(token, 1)) FROM lock_tokens`).Scan(&rows, &raised))
-		if rows != len(holders) || raised != rows {
-			d.Errorf("%s: %d holders have raised %d of %d rows", dump, len(holders), raised, rows)
-		}
+		counts := d.db.QueryRow(`SELECT COUNT(*), COUNT(NULLIF(token, 1)) FROM lock_tokens`)
+		require.NoError(d, counts.Scan(&rows, &raised))
+		assert.Len(d, holders, rows, "%s should have one row for each holder", dump)
+		assert.Equal(d, rows, raised, "rows of %s with a raised token", dump)
 	}
 }
 
 // restore replaces the table of tokens with that of a file, which has one statement on each line.
 func (d tokenTable) restore(dump string) {
 	statements, err := os.ReadFile(dump)
-	must(d, err)
+	require.NoError(d, err)
 	d.exec(`DROP TABLE lock_tokens`)
 	for statement := range strings.Lines(string(statements)) {
 		d.exec(statement)
@@ -81,7 +90,8 @@ func (d tokenTable) guardOf06(tx *sql.Tx, token redlock.Token, rows ...string) (
 			}
 		case "sqlite3":
 			err = tx.QueryRow(`INSERT INTO lock_tokens (name, token) VALUES (?, ?)
-				ON CONFLICT (name) DO UPDATE SET token = MAX(token, excluded.token) RETURNING name, token`, row, token).Scan(new(any), new(any))
+				ON CONFLICT (name) DO UPDATE SET token = MAX(token, excluded.token) RETURNING name, token`,
+				row, token).Scan(new(any), new(any))
 		default:
 			_, err = tx.Exec(`INSERT INTO lock_tokens AS t (name, token) VALUES ($1, $2)
 				ON CONFLICT (name) DO UPDATE SET token = GREATEST(t.token, $2) RETURNING name, token`, row, token)
@@ -103,6 +113,7 @@ func sharesRowsWithEarlierGuard(d tokenTable) {
 		for _, i := range rand.Perm(len(pool))[:5] {
 			names = append(names, pool[i])
 		}
+
 		tx, err := d.db.BeginTx(d.ctx, nil)
 		if err != nil {
 			return err
@@ -116,6 +127,7 @@ func sharesRowsWithEarlierGuard(d tokenTable) {
 		if err != nil {
 			return err
 		}
+
 		var total int
 		if err := tx.QueryRow(`SELECT total FROM invoice WHERE id = 1`).Scan(&total); err != nil {
 			return err
@@ -125,20 +137,24 @@ func sharesRowsWithEarlierGuard(d tokenTable) {
 		}
 		return tx.Commit()
 	}
+
 	var running sync.WaitGroup
 	for process := range processes {
 		running.Go(func() {
 			for done := 0; done < rounds; {
-				if err := add(process%2 == 0); err == nil {
-					done++
-				} else if !d.snapshots || !isConflict(err) { // a deadlock is not such a conflict
-					d.Error(err)
+				err := add(process%2 == 0)
+				if d.snapshots && isConflict(err) { // a deadlock is not such a conflict
+					continue
+				}
+				if !assert.NoError(d, err) {
 					return
 				}
+				done++
 			}
 		})
 	}
 	running.Wait()
+
 	d.assertInvoices(fmt.Sprintf("open/%d/0 open/20/0 open/30/0", 10+processes*rounds))
 }
 
@@ -160,15 +176,17 @@ func usesOtherSafeTables(d tokenTable) {
 		}
 	}
 	d.db.SetMaxIdleConns(0) // pgx keeps the statements that a connection has prepared for an earlier table
+
 	for _, columns := range tables {
 		d.Log(columns)
 		d.exec(`DROP TABLE lock_tokens`)
 		d.exec(`CREATE TABLE lock_tokens (` + columns + `)`)
-		tx := d.begin(false)
-		must(d, d.guardOf06(tx, 34, "größe"))
-		must(d, tx.Commit())
+		tx := d.begin(readWrite)
+		require.NoError(d, d.guardOf06(tx, 34, "größe"))
+		require.NoError(d, tx.Commit())
+
 		d.requireStale(d.guardAndCommit(withLocks(d.ctx, 33, "a", "größe")), 33, 34)
-		must(d, d.guardAndCommit(withLocks(d.ctx, 35, "a", "größe")))
+		require.NoError(d, d.guardAndCommit(withLocks(d.ctx, 35, "a", "größe")))
 		d.assertRowCount(2)
 	}
 }

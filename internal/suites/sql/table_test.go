@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -28,26 +31,29 @@ func TestTableOnPostgreSQL(t *testing.T) {
 
 func TestTableOnMariaDB(t *testing.T) {
 	dsn := mariaDSN(t)
+	plain := dsn + "?innodb_snapshot_isolation=OFF"
 	testTable(t, fence.MySQLTable("lock_tokens"),
 		setup{name: "read committed", driver: "mysql", dsn: dsn + "?tx_isolation='READ-COMMITTED'"},
-		setup{name: "repeatable read", driver: "mysql", dsn: dsn + "?innodb_snapshot_isolation=OFF"},
-		setup{name: "serializable", driver: "mysql", dsn: dsn + "?tx_isolation='SERIALIZABLE'&innodb_snapshot_isolation=OFF"},
-		setup{name: "lax sql_mode", driver: "mysql", dsn: dsn + "?sql_mode=''&innodb_snapshot_isolation=OFF"},
-		setup{name: "found rows as text", driver: "mysql", dsn: dsn + "?clientFoundRows=true&interpolateParams=true&innodb_snapshot_isolation=OFF"},
-		setup{name: "ANSI", driver: "mysql", dsn: dsn + "?sql_mode='ANSI,NO_BACKSLASH_ESCAPES,EMPTY_STRING_IS_NULL'&innodb_snapshot_isolation=OFF"})
+		setup{name: "repeatable read", driver: "mysql", dsn: plain},
+		setup{name: "serializable", driver: "mysql", dsn: plain + "&tx_isolation='SERIALIZABLE'"},
+		setup{name: "lax sql_mode", driver: "mysql", dsn: plain + "&sql_mode=''"},
+		setup{name: "found rows as text", driver: "mysql", dsn: plain + "&" + foundRowsAsText},
+		setup{name: "ANSI", driver: "mysql", dsn: plain + "&sql_mode='ANSI,NO_BACKSLASH_ESCAPES,EMPTY_STRING_IS_NULL'"})
 	testSessionsOfMySQL(t, dsn+"?", "sql_mode='ORACLE'")
 
 	t.Run("snapshot isolation refuses a transaction that has read before its guard", func(t *testing.T) {
-		d := openTokenTable(t, setup{driver: "mysql", dsn: dsn + "?innodb_snapshot_isolation=ON"}, fence.MySQLTable("lock_tokens"))
+		s := setup{driver: "mysql", dsn: dsn + "?innodb_snapshot_isolation=ON"}
+		d := openTokenTable(t, s, fence.MySQLTable("lock_tokens"))
 		earlier, _ := d.takeOver(d.ctx, "a")
-		must(t, d.guardAndCommit(earlier))
-		tx := d.begin(false)
-		must(t, tx.QueryRow(`SELECT total FROM invoice WHERE id = 1`).Scan(new(int)))
-		must(t, d.guardAndCommit(earlier))
+		require.NoError(t, d.guardAndCommit(earlier))
+		tx := d.begin(readWrite)
+		require.NoError(t, tx.QueryRow(`SELECT total FROM invoice WHERE id = 1`).Scan(new(int)))
+		require.NoError(t, d.guardAndCommit(earlier))
 		later, _ := d.takeOver(d.ctx, "a")
-		if err := d.tokens.Guard(later, tx); !isConflict(err) {
-			t.Errorf("got %v, want a conflict", err)
-		}
+
+		err := d.tokens.Guard(later, tx)
+
+		assert.True(t, isConflict(err), "got %v, want a conflict", err)
 	})
 }
 
@@ -68,22 +74,28 @@ func TestTableOnMySQL(t *testing.T) {
 // testSessionsOfMySQL tries settings that change how the server reads a statement or shows a table.
 // The DSN ends where another parameter can follow.
 func testSessionsOfMySQL(t *testing.T, dsn string, more ...string) {
-	for _, setting := range append(more, "sql_mode='ANSI'", "sql_quote_show_create=0", "charset=latin1", "charset=gbk", "charset=utf8") {
+	settings := []string{"sql_mode='ANSI'", "sql_quote_show_create=0", "charset=latin1", "charset=gbk", "charset=utf8"}
+	for _, setting := range append(more, settings...) {
 		t.Run(setting, func(t *testing.T) {
 			d := openTokenTable(t, setup{driver: "mysql", dsn: dsn + setting}, fence.MySQLTable("lock_tokens"))
 			keepsNamesApart(d)
+
 			var schema string
-			must(t, d.db.QueryRow(`SELECT DATABASE()`).Scan(&schema))
+			require.NoError(t, d.db.QueryRow(`SELECT DATABASE()`).Scan(&schema))
 			tables := []string{"lock_tokens", schema + ".lock_tokens", "`" + schema + "`.`lock_tokens`"}
 			if strings.Contains(setting, "ANSI") {
 				tables = append(tables, `"`+schema+`"."lock_tokens"`)
 			}
+
+			// However the table is named, the guard must notice an engine without transactions.
 			for _, table := range tables {
 				d.tokens = fence.MySQLTable(table)
 				d.exec(`ALTER TABLE lock_tokens ENGINE=MyISAM`)
-				testenv.ErrorContains(t, d.guardAndCommit(withLocks(d.ctx, 33, "new")), "it uses the storage engine MyISAM")
+				err := d.guardAndCommit(withLocks(d.ctx, 33, "new"))
+				require.ErrorContains(t, err, "it uses the storage engine MyISAM", table)
+
 				d.exec(`ALTER TABLE lock_tokens ENGINE=InnoDB`)
-				must(t, d.guardAndCommit(withLocks(d.ctx, 33, "new")))
+				require.NoError(t, d.guardAndCommit(withLocks(d.ctx, 33, "new")))
 			}
 		})
 	}
@@ -101,6 +113,7 @@ type tokenTable struct {
 	locks  *redlocktest.Locks
 }
 
+// testTable checks all claims about a token table in each setup.
 func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 	for _, s := range setups {
 		for name, claim := range map[string]func(tokenTable){
@@ -127,7 +140,7 @@ func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 }
 
 func openTokenTable(t *testing.T, s setup, tokens fence.Table) tokenTable {
-	d := tokenTable{openDatabase(t, s), tokens, redlocktest.New(t, redlock.WithTTL(time.Hour))}
+	d := tokenTable{database: openDatabase(t, s), tokens: tokens, locks: redlocktest.New(t, redlock.WithTTL(time.Hour))}
 	d.exec(`DROP TABLE IF EXISTS lock_tokens`)
 	for range 2 { // as at each start of a program
 		d.exec(tokens.CreateStatement())
@@ -137,17 +150,19 @@ func openTokenTable(t *testing.T, s setup, tokens fence.Table) tokenTable {
 
 // takeOver takes a lock away from its holder. It returns a context that carries the new grant, and that
 // does not end with it, like that of a holder which has not noticed its loss.
-func (d tokenTable) takeOver(parent context.Context, name string, opts ...redlock.Option) (context.Context, redlock.Token) {
+func (d tokenTable) takeOver(
+	parent context.Context, name string, opts ...redlock.Option,
+) (context.Context, redlock.Token) {
 	d.Helper()
 	d.locks.Expire(name)
 	l, err := d.locks.Acquire(parent, name, opts...)
-	must(d, err)
+	require.NoError(d, err)
 	return context.WithoutCancel(l.Context()), l.Token()
 }
 
 // guardAndCommit runs a transaction that has only the guard.
 func (d tokenTable) guardAndCommit(ctx context.Context) error {
-	tx := d.begin(false)
+	tx := d.begin(readWrite)
 	defer tx.Rollback()
 	if err := d.tokens.Guard(ctx, tx); err != nil {
 		return err
@@ -173,31 +188,43 @@ func numberedNames(n int) (names []string) {
 
 func refusesAfterLaterHolder(d tokenTable) {
 	earlier, earlierToken := d.takeOver(d.ctx, "a")
-	must(d, d.guardAndCommit(earlier))
-	must(d, d.guardAndCommit(earlier))
+	require.NoError(d, d.guardAndCommit(earlier))
+	require.NoError(d, d.guardAndCommit(earlier))
+
 	later, laterToken := d.takeOver(d.ctx, "a")
-	must(d, d.guardAndCommit(later))
+	require.NoError(d, d.guardAndCommit(later))
+
 	d.requireStale(d.guardAndCommit(earlier), earlierToken, laterToken)
-	must(d, d.guardAndCommit(later))
+	require.NoError(d, d.guardAndCommit(later))
 }
 
 func refusesSetWithStaleLock(d tokenTable) {
 	all, err := d.locks.AcquireAll(d.ctx, []string{"a", "b", "c"})
-	must(d, err)
+	require.NoError(d, err)
 	set := context.WithoutCancel(all.Context())
-	must(d, d.guardAndCommit(set))
+	require.NoError(d, d.guardAndCommit(set))
+
 	later, laterToken := d.takeOver(d.ctx, "b")
-	must(d, d.guardAndCommit(later))
+	require.NoError(d, d.guardAndCommit(later))
+
 	d.requireStale(d.guardAndCommit(set), all.Lock("b").Token(), laterToken)
 }
 
 func keepsNamesApart(d tokenTable) {
 	long := strings.Repeat("x", 500)
-	names := []string{"a", "A", "a ", "ä", "😀", "😁", "a\x00", "a\xff", "a'\\", "縗'", "?", "$1", "*/ --", "1", "01", long[:255], long + "1", long + "2"}
+	names := []string{
+		"a", "A", "a ", "ä", "😀", "😁", // equal in some collations
+		"a\x00", "a\xff", // not valid text
+		"a'\\", "縗'", "?", "$1", "*/ --", // SQL syntax
+		"1", "01", // equal as numbers
+		long[:255], long + "1", long + "2", // equal if truncated
+	}
+
 	for _, name := range names {
 		ctx, _ := d.takeOver(d.ctx, name)
-		must(d, d.guardAndCommit(ctx))
+		require.NoError(d, d.guardAndCommit(ctx))
 	}
+
 	d.assertRowCount(len(names))
 }
 
@@ -205,13 +232,14 @@ func ordersReadersAndWriters(d tokenTable) {
 	writer, writerToken := d.takeOver(d.ctx, "a")
 	reader, readerToken := d.takeOver(d.ctx, "a", redlock.WithShared())
 	other, err := d.locks.NewClient().Acquire(d.ctx, "a", redlock.WithShared())
-	must(d, err)
-	must(d, d.guardAndCommit(other.Context()))
-	must(d, d.guardAndCommit(reader))
+	require.NoError(d, err)
+
+	require.NoError(d, d.guardAndCommit(other.Context()))
+	require.NoError(d, d.guardAndCommit(reader))
 	d.requireStale(d.guardAndCommit(writer), writerToken, readerToken)
 
 	next, nextToken := d.takeOver(d.ctx, "a")
-	must(d, d.guardAndCommit(next))
+	require.NoError(d, d.guardAndCommit(next))
 	d.requireStale(d.guardAndCommit(reader), readerToken, nextToken)
 }
 
@@ -226,26 +254,29 @@ func losesNoUpdateWithEqualTokens(d tokenTable) {
 		err = tx.QueryRowContext(ctx, `SELECT total FROM invoice WHERE id = 1`).Scan(&total)
 		return total, err
 	}
+
 	for range 2 {
-		first, second := d.begin(false), d.begin(false)
+		first, second := d.begin(readWrite), d.begin(readWrite)
 		before, err := read(first)
-		must(d, err)
+		require.NoError(d, err)
+
 		var after int
 		var refusal error
 		var reading sync.WaitGroup
 		reading.Go(func() { after, refusal = read(second) })
 		d.awaitWaitingTransaction()
 		_, err = first.ExecContext(ctx, fmt.Sprintf(`UPDATE invoice SET total = %d WHERE id = 1`, before+1))
-		must(d, err)
-		must(d, first.Commit())
+		require.NoError(d, err)
+		require.NoError(d, first.Commit())
 		reading.Wait()
-		switch {
-		case d.snapshots && !isConflict(refusal):
-			d.Errorf("the second holder has read %d, %v; want a conflict", after, refusal)
-		case !d.snapshots && (refusal != nil || after != before+1):
-			d.Errorf("the second holder has read %d, %v; want %d", after, refusal, before+1)
+
+		if d.snapshots {
+			assert.True(d, isConflict(refusal), "the second holder has read %d, %v; want a conflict", after, refusal)
+		} else {
+			assert.NoError(d, refusal)
+			assert.Equal(d, before+1, after, "the total that the second holder reads")
 		}
-		must(d, second.Rollback())
+		require.NoError(d, second.Rollback())
 	}
 }
 
@@ -253,15 +284,15 @@ func losesNoUpdateWithEqualTokens(d tokenTable) {
 // change. The successor has a second lock, whose row it takes before it waits.
 func showsSuccessorAllWrites(d tokenTable) {
 	earlier, _ := d.takeOver(d.ctx, "b")
-	must(d, d.guardAndCommit(earlier))
-	paused := d.begin(false)
-	must(d, d.tokens.Guard(earlier, paused))
+	require.NoError(d, d.guardAndCommit(earlier))
+	paused := d.begin(readWrite)
+	require.NoError(d, d.tokens.Guard(earlier, paused))
 	_, err := paused.ExecContext(d.ctx, `UPDATE invoice SET total = 11 WHERE id = 1`)
-	must(d, err)
+	require.NoError(d, err)
 
 	outer, _ := d.takeOver(d.ctx, "a")
 	later, _ := d.takeOver(outer, "b")
-	successor := d.begin(false)
+	successor := d.begin(readWrite)
 	var total int
 	var reading sync.WaitGroup
 	reading.Go(func() {
@@ -270,14 +301,15 @@ func showsSuccessorAllWrites(d tokenTable) {
 		}
 	})
 	d.awaitWaitingTransaction()
-	must(d, paused.Commit())
+	require.NoError(d, paused.Commit())
 	reading.Wait()
 
-	switch {
-	case d.snapshots && (!isConflict(err) || strings.Contains(err.Error(), "CREATE TABLE")):
-		d.Errorf("the successor has read %d, %v; want a conflict that does not blame the table", total, err)
-	case !d.snapshots && (err != nil || total != 11):
-		d.Errorf("the successor has read %d, %v; want 11", total, err)
+	if d.snapshots {
+		require.True(d, isConflict(err), "the successor has read %d, %v; want a conflict", total, err)
+		assert.NotContains(d, err.Error(), "CREATE TABLE", "the error should not blame the table")
+	} else {
+		assert.NoError(d, err)
+		assert.Equal(d, 11, total, "the total that the successor reads")
 	}
 }
 
@@ -290,51 +322,64 @@ func (d tokenTable) awaitWaitingTransaction() {
 	case "mysql":
 		count = `SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'`
 	}
+
 	testenv.Eventually(d.T, "a transaction waits", func() bool {
 		var waiting int
-		must(d, d.db.QueryRowContext(d.ctx, count).Scan(new(string), &waiting))
+		require.NoError(d, d.db.QueryRowContext(d.ctx, count).Scan(new(string), &waiting))
 		return waiting > 0
 	})
 }
 
-func explainsWrongTable(d tokenTable) {
+// wrongTables returns definitions of a token table that the guard cannot use, by their mistake.
+func wrongTables(driver string) map[string]string {
 	name, token, uses := "name TEXT PRIMARY KEY", "token BIGINT NOT NULL", ""
-	if d.driver == "mysql" {
+	if driver == "mysql" {
 		name, uses = "name VARBINARY(255) PRIMARY KEY", ", uses BIGINT NOT NULL"
 	}
 	table := func(columns ...string) string { return "(" + strings.Join(columns, ", ") + uses + ")" }
-	wrong := []string{
-		"", // no table
-		table("id INTEGER", token),
-		table(name, "mark BIGINT"),
-		table("name VARCHAR(99)", token),
-		table("name INTEGER PRIMARY KEY", token),
-		table(name, "token FLOAT4"),
+
+	wrong := map[string]string{
+		"no table":           "",
+		"no name column":     table("id INTEGER", token),
+		"no token column":    table(name, "mark BIGINT"),
+		"name is not unique": table("name VARCHAR(99)", token),
+		"name is a number":   table("name INTEGER PRIMARY KEY", token),
+		"token is rounded":   table(name, "token FLOAT4"),
 	}
-	if d.driver == "mysql" {
-		ignoresCase := table("name VARCHAR(99) PRIMARY KEY", token)
-		wrong = append(wrong, ignoresCase, table(name, token)+" ENGINE=MyISAM",
-			table("name VARBINARY(255)", token),
-			table("name VARBINARY(2) PRIMARY KEY", token),
-			table("id SERIAL PRIMARY KEY", "name VARBINARY(255)", token))
+	if driver == "mysql" {
+		wrong["name ignores case"] = table("name VARCHAR(99) PRIMARY KEY", token)
+		wrong["no transactions"] = table(name, token) + " ENGINE=MyISAM"
+		wrong["binary name is not unique"] = table("name VARBINARY(255)", token)
+		wrong["binary name is too short"] = table("name VARBINARY(2) PRIMARY KEY", token)
+		wrong["another primary key"] = table("id SERIAL PRIMARY KEY", "name VARBINARY(255)", token)
 	} else {
-		wrong = append(wrong, table(name, "token TEXT"), table(name, token, "owner TEXT NOT NULL"))
+		wrong["token is text"] = table(name, "token TEXT")
+		wrong["another required column"] = table(name, token, "owner TEXT NOT NULL")
 	}
-	if d.driver != "sqlite3" { // SQLite has no narrow columns
-		wrong = append(wrong, table(name, "token INTEGER"), table("name VARCHAR(2) PRIMARY KEY", token))
+	if driver != "sqlite3" { // SQLite has no narrow columns
+		wrong["token is too narrow"] = table(name, "token INTEGER")
+		wrong["name is too short"] = table("name VARCHAR(2) PRIMARY KEY", token)
 	}
+	return wrong
+}
+
+func explainsWrongTable(d tokenTable) {
 	d.db.SetMaxIdleConns(0) // pgx keeps the statements that a connection has prepared for an earlier table
 	lower, _ := d.takeOver(d.ctx, "lock")
 	upper, _ := d.takeOver(d.ctx, "LOCK")
-	for _, columns := range wrong {
+
+	for mistake, columns := range wrongTables(d.driver) {
 		d.exec(`DROP TABLE IF EXISTS lock_tokens`)
 		if columns != "" {
 			d.exec(`CREATE TABLE lock_tokens ` + columns)
 		}
+
+		// Some mistakes show only once the table has rows.
 		err := cmp.Or(d.guardAndCommit(lower), d.guardAndCommit(upper), d.guardAndCommit(lower))
-		if errors.Is(err, fence.ErrStale) || !strings.HasSuffix(fmt.Sprint(err), d.tokens.CreateStatement()) {
-			d.Errorf("with the table %q: got %v, want an error that says what to run", columns, err)
-		}
+
+		require.Error(d, err, mistake)
+		assert.NotErrorIs(d, err, fence.ErrStale, mistake)
+		assert.Regexp(d, regexp.QuoteMeta(d.tokens.CreateStatement())+"$", err.Error(), mistake)
 	}
 }
 
@@ -343,19 +388,20 @@ func takesThousandsOfLocks(d tokenTable) {
 	names := numberedNames(17000)
 	last := names[len(names)-1]
 	all := withLocks(d.ctx, 33, names...)
-	must(d, d.guardAndCommit(all))
+
+	require.NoError(d, d.guardAndCommit(all))
 	d.assertRowCount(len(names))
-	must(d, d.guardAndCommit(withLocks(d.ctx, 34, last)))
+
+	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, 34, last)))
 	d.requireStale(d.guardAndCommit(withLocks(d.ctx, 33, names[len(names)-1000:]...)), 33, 34)
 }
 
+// assertRowCount checks the number of rows in the token table.
 func (d tokenTable) assertRowCount(want int) {
 	d.Helper()
 	var rows int
-	must(d, d.db.QueryRowContext(d.ctx, `SELECT count(*) FROM lock_tokens`).Scan(&rows))
-	if rows != want {
-		d.Errorf("the table has %d rows, want %d", rows, want)
-	}
+	require.NoError(d, d.db.QueryRowContext(d.ctx, `SELECT count(*) FROM lock_tokens`).Scan(&rows))
+	assert.Equal(d, want, rows, "rows in lock_tokens")
 }
 
 func refusesCollidingNames(d tokenTable) {
@@ -368,22 +414,27 @@ func refusesCollidingNames(d tokenTable) {
 	}
 	d.exec(`DROP TABLE lock_tokens`)
 	d.exec(`CREATE TABLE lock_tokens (` + columns + `)`)
-	must(d, d.guardAndCommit(withLocks(d.ctx, 33, "lock", "z")))
+	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, 33, "lock", "z")))
+
 	err := d.guardAndCommit(withLocks(d.ctx, 34, "lock", "LOCK", "lock "))
-	testenv.ErrorContains(d, err, d.tokens.CreateStatement())
+
+	require.ErrorContains(d, err, d.tokens.CreateStatement())
 }
 
 // A server would rather scan the table than look up nearly all of its rows.
 func locksOnlyOwnRows(d tokenTable) {
 	most := withLocks(d.ctx, 33, numberedNames(20)...)
-	must(d, d.guardAndCommit(withLocks(most, 33, "other")))
+	require.NoError(d, d.guardAndCommit(withLocks(most, 33, "other")))
 	if d.driver == "mysql" {
 		d.exec(`ANALYZE TABLE lock_tokens`)
 	}
-	tx := d.begin(false)
-	must(d, d.tokens.Guard(most, tx))
+
+	tx := d.begin(readWrite)
+	require.NoError(d, d.tokens.Guard(most, tx))
 	if d.driver == "sqlite3" { // SQLite has one writer at a time
-		must(d, tx.Commit())
+		require.NoError(d, tx.Commit())
 	}
-	must(d, d.guardAndCommit(withLocks(d.ctx, 33, "other", "item:00005 and a half")))
+
+	// This would block if tx had locked another row, or the gap between two of its own.
+	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, 33, "other", "item:00005 and a half")))
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/internal/testenv/verdict"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -26,47 +28,52 @@ type testbed struct {
 	scenario redlocktest.Scenario // without calls
 }
 
+// postgresTestbed starts a PostgreSQL server.
 func postgresTestbed(t *testing.T) testbed {
 	return testbed{
-		driver: "postgres", dsn: postgresDSN(t), tokens: fence.PostgresTable("lock_tokens"),
-		lockTimeout: " lock_timeout=100", idleTimeout: " idle_in_transaction_session_timeout=1000",
+		driver:      "postgres",
+		dsn:         postgresDSN(t),
+		tokens:      fence.PostgresTable("lock_tokens"),
+		lockTimeout: " lock_timeout=100",
+		idleTimeout: " idle_in_transaction_session_timeout=1000",
 	}
 }
 
 // mariaTestbed turns snapshot isolation off, because it would catch some bugs that MySQL does not catch.
 func mariaTestbed(t *testing.T) testbed {
 	return testbed{
-		driver: "mysql", dsn: mariaDSN(t) + "?innodb_lock_wait_timeout=600&innodb_snapshot_isolation=OFF", tokens: fence.MySQLTable("lock_tokens"),
-		lockTimeout: "&innodb_lock_wait_timeout=0", idleTimeout: "&idle_transaction_timeout=1",
+		driver:      "mysql",
+		dsn:         mariaDSN(t) + "?innodb_lock_wait_timeout=600&innodb_snapshot_isolation=OFF",
+		tokens:      fence.MySQLTable("lock_tokens"),
+		lockTimeout: "&innodb_lock_wait_timeout=0",
+		idleTimeout: "&idle_transaction_timeout=1",
 	}
 }
 
-// withNewTables returns the testbed of one test, with a stock of 100, one open job, no tokens and no requests.
+// withNewTables returns the testbed of one test, with a stock of 100, one open job, no tokens and
+// no requests.
 func (b testbed) withNewTables(t *testing.T) testbed {
 	b.T, b.scenario = t, stockScenario(t, b.driver, b.dsn)
 	db := b.open("")
-	for _, statement := range []string{
+	mustExec(t, db,
 		`DROP TABLE IF EXISTS lock_tokens`, b.tokens.CreateStatement(),
 		`DROP TABLE IF EXISTS request`, `CREATE TABLE request (id BIGINT PRIMARY KEY)`,
-		`DROP TABLE IF EXISTS job`, `CREATE TABLE job (id INT PRIMARY KEY, done BOOLEAN)`, `INSERT INTO job VALUES (1, false)`,
-	} {
-		_, err := db.Exec(statement)
-		must(t, err)
-	}
+		`DROP TABLE IF EXISTS job`, `CREATE TABLE job (id INT PRIMARY KEY, done BOOLEAN)`,
+		`INSERT INTO job VALUES (1, false)`,
+	)
+
 	resetStock := b.scenario.Reset
 	b.scenario.Reset = func() error {
 		_, err := db.Exec(`DELETE FROM request`)
 		return errors.Join(err, resetStock())
 	}
-	must(t, b.scenario.Reset())
+	require.NoError(t, b.scenario.Reset())
 	return b
 }
 
+// open returns a new connection pool, whose DSN ends with the given parameter.
 func (b testbed) open(parameter string) *sql.DB {
-	db, err := sql.Open(b.driver, b.dsn+parameter)
-	must(b, err)
-	b.Cleanup(func() { db.Close() })
-	return db
+	return openDB(b, b.driver, b.dsn+parameter)
 }
 
 // A service is the code under test. It adds n to the stock.
@@ -76,13 +83,14 @@ type service struct {
 }
 
 func (b testbed) service(locks *redlock.Client, db *sql.DB, n int) service {
-	return service{shop{locks: locks, db: db, mysql: b.driver == "mysql", n: n}, b.tokens}
+	return service{shop: shop{locks: locks, db: db, mysql: b.driver == "mysql", n: n}, tokens: b.tokens}
 }
 
 // A serviceCall is one way in which a service can add to the stock.
 type serviceCall func(service, context.Context) error
 
-// explored returns a form in which Explore runs the call in two services. Its error has the story of a broken schedule.
+// explored returns a form in which Explore runs the call in two services. Its error has the story
+// of a broken schedule.
 func explored(call serviceCall) func(testbed) error {
 	return func(b testbed) error {
 		adding := func(n int) func(context.Context, *redlocktest.Process) error {
@@ -91,8 +99,10 @@ func explored(call serviceCall) func(testbed) error {
 			}
 		}
 		b.scenario.A, b.scenario.B = adding(1), adding(10)
+
 		report := verdict.Of(b.T, func(t testing.TB) { redlocktest.Explore(t, b.scenario) }).String()
 		b.Log(report)
+
 		if !strings.HasPrefix(report, "redlocktest: no schedule is broken") {
 			return errors.New(report)
 		}
@@ -100,7 +110,8 @@ func explored(call serviceCall) func(testbed) error {
 	}
 }
 
-// replayed is explored for a wrong call. It saves time by starting with a schedule that is known to be broken.
+// replayed is explored for a wrong call. It saves time by starting with a schedule that is known
+// to be broken.
 func replayed(call serviceCall, onPostgreSQL, onMariaDB string) func(testbed) error {
 	return func(b testbed) error {
 		b.scenario.Replay = onPostgreSQL
