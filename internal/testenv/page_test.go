@@ -3,9 +3,10 @@ package testenv
 import (
 	"fmt"
 	"runtime"
-	"strings"
 	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 const samplePage = "# Title\n`run first`\n" +
@@ -16,17 +17,12 @@ const samplePage = "# Title\n`run first`\n" +
 func TestPageFindsCode(t *testing.T) {
 	page := NewPage(t, "page.md", samplePage)
 	comment := NewPage(t, "doc.go", "// # One\n//\tf(1)\n// # Two\n//\tf(2)\n")
-	for want, got := range map[string]string{
-		"run first":   page.Code("run"),
-		"run second":  page.Section("Setup").Code("run"),
-		"stop":        page.Section("Cleanup").Find(`s\w+`),
-		"# comment\n": page.Blocks("ini")[0],
-		"2":           comment.Section("Two").Find(`f\((\d)\)`),
-	} {
-		if got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
+
+	assert.Equal(t, "run first", page.Code("run"))
+	assert.Equal(t, "run second", page.Section("Setup").Code("run"), "code that spans two lines in a subsection")
+	assert.Equal(t, "stop", page.Section("Cleanup").Find(`s\w+`))
+	assert.Equal(t, "# comment\n", page.Blocks("ini")[0])
+	assert.Equal(t, "2", comment.Section("Two").Find(`f\((\d)\)`))
 }
 
 // A fatalRecorder stores the message of Fatalf, and ends the calling goroutine.
@@ -41,18 +37,27 @@ func (r *fatalRecorder) Fatalf(format string, args ...any) {
 }
 
 func TestPageReportsWhatItLookedFor(t *testing.T) {
-	for want, search := range map[string]func(Page){
-		`page.md has no heading "comment"`:         func(p Page) { p.Section("comment") },
-		`"Setup" of page.md has no match for stop`: func(p Page) { p.Section("Setup").Find("stop") },
-		"`(restart": func(p Page) { p.Code("restart") },
-		"```sql":    func(p Page) { p.Blocks("sql") },
+	for name, test := range map[string]struct {
+		search func(Page)
+		want   string
+	}{
+		"Section": {
+			search: func(p Page) { p.Section("comment") }, // looks like a heading, but is in a code block
+			want:   `page.md has no heading "comment"`,
+		},
+		"Find": {
+			search: func(p Page) { p.Section("Setup").Find("stop") }, // is in the next section
+			want:   `"Setup" of page.md has no match for stop`,
+		},
+		"Code":   {search: func(p Page) { p.Code("restart") }, want: "`(restart"},
+		"Blocks": {search: func(p Page) { p.Blocks("sql") }, want: "```sql"},
 	} {
 		recorder := &fatalRecorder{TB: t}
+
 		var wg sync.WaitGroup
-		wg.Go(func() { search(NewPage(recorder, "page.md", samplePage)) })
+		wg.Go(func() { test.search(NewPage(recorder, "page.md", samplePage)) })
 		wg.Wait()
-		if !strings.Contains(recorder.message, want) {
-			t.Errorf("got the failure %q, want one that contains %q", recorder.message, want)
-		}
+
+		assert.Contains(t, recorder.message, test.want, name)
 	}
 }

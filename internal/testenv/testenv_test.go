@@ -10,9 +10,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
-// recorder is a test that notes what is said to it.
+// A recorder is a testing.TB that records a failure or a skip instead of reporting it.
 type recorder struct {
 	testing.TB
 	output          string
@@ -35,7 +38,7 @@ func (r *recorder) Skipf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// record runs ask as a test of its own would.
+// record calls find with a recorder. It uses a new goroutine, which a failure or a skip ends.
 func record(t *testing.T, find func(testing.TB) string) (path string, r *recorder) {
 	r = &recorder{TB: t}
 	done := make(chan struct{})
@@ -47,6 +50,7 @@ func record(t *testing.T, find func(testing.TB) string) (path string, r *recorde
 	return path, r
 }
 
+// finders holds the function that looks for each optional program.
 var finders = map[string]func(testing.TB) string{"redis-server": RedisServer, "chromium": Browser}
 
 func init() {
@@ -63,12 +67,12 @@ func withPrograms(t *testing.T, scripts map[string]string) (bin string) {
 		t.Setenv(name, "")
 	}
 	for name, script := range scripts {
-		NoError(t, os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script), 0o700))
+		require.NoError(t, os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script), 0o700))
 	}
 	return bin
 }
 
-// workingProgram is a script that passes each trial.
+// workingProgram is a script whose output satisfies all finders.
 const workingProgram = "echo Valkey version=8.1.1; echo Ready to accept connections unix"
 
 func TestMissingProgramSkipsUnlessRequired(t *testing.T) {
@@ -76,69 +80,87 @@ func TestMissingProgramSkipsUnlessRequired(t *testing.T) {
 	t.Setenv(skipsVar, skips)
 	t.Setenv(ServerVar, "")
 	t.Setenv("PATH", t.TempDir())
-	for _, required := range []string{"", "1"} {
-		t.Setenv(RequireVar, required)
-		for name, find := range finders {
-			_, r := record(t, find)
-			if r.failed != (required == "1") || r.skipped == r.failed || !strings.Contains(r.output, name) {
-				t.Errorf("%s, required %q: skipped %v, failed %v, said %q", name, required, r.skipped, r.failed, r.output)
-			}
-		}
+
+	for name, find := range finders {
+		t.Setenv(RequireVar, "")
+		_, optional := record(t, find)
+		assert.True(t, optional.skipped, name)
+		assert.False(t, optional.failed, name)
+		assert.Contains(t, optional.output, name)
+
+		t.Setenv(RequireVar, "1")
+		_, required := record(t, find)
+		assert.False(t, required.skipped, name)
+		assert.True(t, required.failed, name)
+		assert.Contains(t, required.output, name)
 	}
-	if reasons, err := os.ReadFile(skips); strings.Count(string(reasons), "\n") != len(finders) {
-		t.Errorf("the file of skips has %q: %v", reasons, err)
-	}
+
+	reasons, err := os.ReadFile(skips)
+	require.NoError(t, err)
+	assert.Equal(t, len(finders), strings.Count(string(reasons), "\n"), "want one line for each skip:\n%s", reasons)
 }
 
 func TestWorkingProgramIsFound(t *testing.T) {
 	for name, find := range finders {
-		want := filepath.Join(withPrograms(t, map[string]string{name: workingProgram}), name)
-		if path, r := record(t, find); path != want || r.output != "" {
-			t.Errorf("%s: %q, said %q", name, path, r.output)
-		}
+		bin := withPrograms(t, map[string]string{name: workingProgram})
+
+		path, r := record(t, find)
+
+		assert.Equal(t, filepath.Join(bin, name), path)
+		assert.Empty(t, r.output, name)
 	}
 }
 
 func TestBrokenProgramSkips(t *testing.T) {
 	for name, find := range finders {
 		withPrograms(t, map[string]string{name: "echo a library is missing; exit 1"})
-		if _, r := record(t, find); !r.skipped || !strings.Contains(r.output, "a library is missing") {
-			t.Errorf("%s: skipped %v, said %q", name, r.skipped, r.output)
-		}
+
+		_, r := record(t, find)
+
+		assert.True(t, r.skipped, name)
+		assert.Contains(t, r.output, "a library is missing", name)
 	}
 }
 
 func TestRedisServerSkipsAnOldServer(t *testing.T) {
 	withPrograms(t, map[string]string{"redis-server": "echo Redis version=6.0.16; echo Ready to accept connections"})
-	if _, r := record(t, RedisServer); !r.skipped || !strings.Contains(r.output, "older than 6.2") {
-		t.Errorf("skipped %v, said %q", r.skipped, r.output)
-	}
+
+	_, r := record(t, RedisServer)
+
+	assert.True(t, r.skipped)
+	assert.Contains(t, r.output, "older than 6.2")
 }
 
 func TestRedisServerAcceptsValkey(t *testing.T) {
 	bin := withPrograms(t, map[string]string{"valkey-server": workingProgram})
-	if path, r := record(t, RedisServer); path != filepath.Join(bin, "valkey-server") {
-		t.Errorf("%q, said %q", path, r.output)
-	}
+
+	path, r := record(t, RedisServer)
+
+	assert.Equal(t, filepath.Join(bin, "valkey-server"), path, r.output)
 }
 
 func TestRedisServerFailsIfTheNamedProgramIsMissing(t *testing.T) {
 	t.Setenv(RequireVar, "")
 	t.Setenv(ServerVar, "no-such-server")
-	if _, r := record(t, RedisServer); !r.failed || !strings.Contains(r.output, "no-such-server") {
-		t.Errorf("failed %v, said %q", r.failed, r.output)
-	}
+
+	_, r := record(t, RedisServer)
+
+	assert.True(t, r.failed)
+	assert.Contains(t, r.output, "no-such-server")
 }
 
 func TestMissingKeepsTheResultOutOfTheCache(t *testing.T) {
 	for range 2 {
-		out, err := exec.Command("go", "test", "-vet=off", "-run", "TestMissingProgramSkipsUnlessRequired", ".").CombinedOutput()
-		if err != nil || strings.Contains(string(out), "(cached)") {
-			t.Fatalf("%v: %s", err, out)
-		}
+		goTest := exec.Command("go", "test", "-vet=off", "-run", "TestMissingProgramSkipsUnlessRequired", ".")
+
+		out, err := goTest.CombinedOutput()
+
+		require.NoError(t, err, "%s", out)
+		require.NotContains(t, string(out), "(cached)")
 	}
 }
 
+// The test runs itself in a child process, where it hangs and then fails.
 func TestBoundedReportsWhereATestWasBlocked(t *testing.T) {
 	const hangVar = "QUORUMLOCK_HANG"
 	if os.Getenv(hangVar) != "" {
@@ -149,9 +171,10 @@ func TestBoundedReportsWhereATestWasBlocked(t *testing.T) {
 		})
 		return
 	}
+
 	t.Setenv(hangVar, "1")
 	out, _ := exec.Command(os.Args[0], "-test.run", t.Name(), "-test.count", "2").CombinedOutput()
-	if !strings.Contains(string(out), "the tests were waiting here") || strings.Count(string(out), "--- FAIL") != 1 {
-		t.Errorf("want one failure with the stacks, got:\n%s", out)
-	}
+
+	assert.Contains(t, string(out), "the tests were waiting here")
+	assert.Equal(t, 1, strings.Count(string(out), "--- FAIL"), "the second run should not start:\n%s", out)
 }

@@ -4,22 +4,32 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestPollGivesUpWithinAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		if ok := poll(func() bool { return false }); ok || time.Since(start) > time.Minute {
-			t.Errorf("%v after %v", ok, time.Since(start))
-		}
+
+		met := poll(func() bool { return false })
+
+		assert.False(t, met)
+		assert.LessOrEqual(t, time.Since(start), time.Minute)
 	})
 }
 
 func TestPollWaitsLongerOnASlowMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		attempts := 0
-		if !poll(func() bool { time.Sleep(time.Minute); attempts++; return attempts == 400 }) {
-			t.Errorf("gave up after %d attempts", attempts)
+		slowCondition := func() bool {
+			time.Sleep(time.Minute)
+			attempts++
+			return attempts == 400 // poll promises at least 450 attempts
 		}
+
+		met := poll(slowCondition)
+
+		assert.True(t, met, "poll gave up after %d attempts", attempts)
 	})
 }
