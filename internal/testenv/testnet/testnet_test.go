@@ -5,22 +5,26 @@ import (
 	"net"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/require"
 )
 
 func TestServeEndsAlthoughAClientStaysOpen(t *testing.T) {
 	var client net.Conn
 	t.Run("a test that leaves its client open", func(t *testing.T) {
 		accepted := make(chan struct{})
-		var err error
-		client, err = net.Dial("tcp", Serve(t, func(conn net.Conn) {
+		addr := Serve(t, func(conn net.Conn) {
 			close(accepted)
 			io.Copy(io.Discard, conn)
-		}))
-		testenv.NoError(t, err)
+		})
+
+		var err error
+		client, err = net.Dial("tcp", addr)
+		require.NoError(t, err)
 		<-accepted
 	})
 	defer client.Close()
+
+	// The subtest's cleanup has returned, and has closed the server's end.
 	_, err := client.Read(make([]byte, 1))
-	testenv.ErrorIs(t, err, io.EOF)
+	require.ErrorIs(t, err, io.EOF)
 }
