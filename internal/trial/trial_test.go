@@ -8,12 +8,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// engine is a kind of containers that can mount only one folder.
+// An engine is a fake container engine that can mount only what is below the folder that it shares.
 type engine struct {
 	masters.Kind
 	shares string
@@ -32,29 +35,34 @@ func TestKindFindsTheFolderThatAnEngineSharesAndLeavesNothing(t *testing.T) {
 	home, temporary := t.TempDir(), t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("TMPDIR", temporary)
-	for shares, want := range map[string]string{"/": "", temporary: "", home: home} {
-		if choice, lack := Kind(testenv.Bounded(t), engine{embedded.Kind, shares}); lack != nil || choice.Parent != want {
-			t.Errorf("sharing %s: the folder is %q: %v", shares, choice.Parent, lack)
-		}
+
+	for name, test := range map[string]struct{ shares, wantParent string }{
+		"everything is shared":  {shares: "/", wantParent: ""}, // "" stands for TMPDIR
+		"only TMPDIR is shared": {shares: temporary, wantParent: ""},
+		"only HOME is shared":   {shares: home, wantParent: home},
+	} {
+		choice, lack := Kind(testenv.Bounded(t), engine{Kind: embedded.Kind, shares: test.shares})
+
+		assert.Nil(t, lack, name)
+		assert.Equal(t, test.wantParent, choice.Parent, name)
 	}
-	if _, lack := Kind(testenv.Bounded(t), engine{embedded.Kind, "nothing"}); lack == nil || lack.Cause != "Docker cannot start a master: mounts denied" {
-		t.Errorf("sharing nothing: %v", lack)
-	}
+
+	_, lack := Kind(testenv.Bounded(t), engine{Kind: embedded.Kind, shares: "nothing"})
+	require.NotNil(t, lack, "nothing is shared")
+	assert.Equal(t, "Docker cannot start a master: mounts denied", lack.Cause)
+
 	for _, folder := range []string{home, temporary} {
-		if left, err := os.ReadDir(folder); err != nil || len(left) > 0 {
-			t.Errorf("%s has %v: %v", folder, left, err)
-		}
+		left, err := os.ReadDir(folder)
+		assert.NoError(t, err)
+		assert.Empty(t, left, "files left in %s", folder)
 	}
 }
 
 func TestRootCauseOmitsTheStepsAndKeepsTheEndOfALog(t *testing.T) {
 	ended := errors.New("it has ended")
-	for want, err := range map[string]error{
-		"it has ended":    errors.Join(fmt.Errorf("start: %w", ended), errors.New("cannot clean up")),
-		"wrong page size": fmt.Errorf("start: %w", fmt.Errorf("%w; its log ends:\nhello\nwrong page size", ended)),
-	} {
-		if got := rootCause(err); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
+	joined := errors.Join(fmt.Errorf("start: %w", ended), errors.New("cannot clean up"))
+	withLog := fmt.Errorf("start: %w", fmt.Errorf("%w; its log ends:\nhello\nwrong page size", ended))
+
+	assert.Equal(t, "it has ended", rootCause(joined))
+	assert.Equal(t, "wrong page size", rootCause(withLog))
 }
