@@ -2,19 +2,23 @@
 
 package checked
 
-import "testing"
+import (
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
 
 func TestMutexPanicsIfTheGoroutineHoldsAnother(t *testing.T) {
 	var outer, inner Mutex
 	for name, call := range map[string]func(){"Lock": inner.Lock, "AssertUnlocked": AssertUnlocked} {
-		func() {
+		t.Run(name, func(t *testing.T) {
 			outer.Lock()
-			defer outer.Unlock()
-			defer func() { recover() }()
-			call()
-			t.Errorf("%s does not panic", name)
-		}()
-		AssertUnlocked()
+			assert.Panics(t, call)
+
+			outer.Unlock()
+			assert.NotPanics(t, AssertUnlocked)
+		})
 	}
 }
 
@@ -22,14 +26,14 @@ func TestMutexAllowsAnotherGoroutineToHoldOne(t *testing.T) {
 	var ours, theirs Mutex
 	ours.Lock()
 	defer ours.Unlock()
-	panicked := make(chan any)
-	go func() {
-		defer func() { panicked <- recover() }()
-		AssertUnlocked()
-		theirs.Lock()
-		defer theirs.Unlock()
-	}()
-	if p := <-panicked; p != nil {
-		t.Error(p)
-	}
+
+	var other sync.WaitGroup
+	other.Go(func() {
+		assert.NotPanics(t, AssertUnlocked)
+		assert.NotPanics(t, func() {
+			theirs.Lock()
+			defer theirs.Unlock()
+		})
+	})
+	other.Wait()
 }
