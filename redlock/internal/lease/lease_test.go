@@ -9,8 +9,10 @@ import (
 	"time"
 	"weak"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock/internal/lease"
 )
 
@@ -18,6 +20,9 @@ const (
 	ttl      = 10 * time.Second
 	validity = 9898 * time.Millisecond // the TTL minus 1 % of drift and 2 ms
 )
+
+// endReasons lists the ways in which a lease can end.
+var endReasons = []error{lease.ErrExpired, lease.ErrLost, lease.ErrReleased}
 
 // A holder has a lease that began when the holder was created.
 type holder struct {
@@ -42,59 +47,57 @@ func (h *holder) attach() *lease.Context {
 	return ctx
 }
 
+// requireLeft checks for how much longer the lease is valid.
 func (h *holder) requireLeft(want time.Duration) {
 	h.t.Helper()
-	if got := h.Left(); got != want {
-		h.t.Fatalf("%v of the lease are left, want %v", got, want)
-	}
+	require.Equal(h.t, want, h.Left(), "time left")
 }
 
+// requireLosses checks that Terms.Lost has received these very errors, and no others.
 func (h *holder) requireLosses(want ...error) {
 	h.t.Helper()
-	if !slices.Equal(h.losses, want) {
-		h.t.Fatalf("Lost has received %v, want %v", h.losses, want)
-	}
+	require.True(h.t, slices.Equal(want, h.losses), "Lost has received %v, want %v", h.losses, want)
 }
 
 // cause returns why a context was canceled. It does not make the context read the clock.
 func cause(ctx *lease.Context) error { return context.Cause(ctx.Context) }
 
 func TestValiditySubtractsTheDrift(t *testing.T) {
-	for _, c := range []struct {
+	for name, test := range map[string]struct {
 		factor    float64
 		ttl, want time.Duration
 	}{
-		{0, time.Second, 998 * time.Millisecond},
-		{0.01, ttl, validity},
-		{0.25, time.Second, 748 * time.Millisecond},
-		{0, time.Millisecond, -time.Millisecond},
+		"no drift leaves the 2 ms margin": {factor: 0, ttl: time.Second, want: 998 * time.Millisecond},
+		"usual drift":                     {factor: 0.01, ttl: ttl, want: validity},
+		"large drift":                     {factor: 0.25, ttl: time.Second, want: 748 * time.Millisecond},
+		"TTL below the margin":            {factor: 0, ttl: time.Millisecond, want: -time.Millisecond},
 	} {
-		terms := lease.Terms{DriftFactor: c.factor}
-		if got := terms.Validity(c.ttl); got != c.want {
-			t.Errorf("a TTL of %v with a drift of %v is valid for %v, want %v", c.ttl, c.factor, got, c.want)
-		}
+		terms := lease.Terms{DriftFactor: test.factor}
+
+		assert.Equal(t, test.want, terms.Validity(test.ttl), name)
 	}
 }
 
 func TestLeaseCountsFromItsStart(t *testing.T) {
 	h := newHolder(t)
 	end := h.clock.Now().Add(validity)
+
 	h.clock.Advance(time.Second)
+
 	h.requireLeft(validity - time.Second)
-	if got := h.KeyLife(); got != ttl-time.Second {
-		t.Errorf("the key lives for %v, want %v", got, ttl-time.Second)
-	}
-	if h.EndsAt() != end || !h.Until().Equal(end.Wall) {
-		t.Errorf("EndsAt is %v and Until is %v, want %v", h.EndsAt(), h.Until(), end)
-	}
+	assert.Equal(t, ttl-time.Second, h.KeyLife())
+	assert.Equal(t, end, h.EndsAt())
+	assert.WithinDuration(t, end.Wall, h.Until(), 0)
 }
 
 func TestErrReportsTheEndAtItsExactTime(t *testing.T) {
 	h := newHolder(t)
+
 	h.clock.Advance(validity - 1)
-	testenv.NoError(t, h.Err())
+	require.NoError(t, h.Err())
+
 	h.clock.Advance(1)
-	testenv.ErrorIs(t, h.Err(), lease.ErrExpired)
+	require.ErrorIs(t, h.Err(), lease.ErrExpired)
 	h.requireLosses() // the caller of Err may hold a mutex that Lost needs
 }
 
@@ -105,44 +108,70 @@ func TestLeftFollowsTheClockThatHasAdvancedFurther(t *testing.T) {
 		time.Hour:   0,
 	} {
 		h := newHolder(t)
+
 		h.clock.Advance(time.Second)
 		h.clock.StepWall(step)
+
 		h.requireLeft(want)
 	}
 }
 
 func TestLeaseStaysEndedIfTheWallClockStepsBack(t *testing.T) {
 	h := newHolder(t)
+
 	h.clock.StepWall(time.Hour)
-	testenv.ErrorIs(t, h.Err(), lease.ErrExpired)
+	require.ErrorIs(t, h.Err(), lease.ErrExpired)
+
 	h.clock.StepWall(-time.Hour)
-	testenv.ErrorIs(t, h.Err(), lease.ErrExpired)
+	require.ErrorIs(t, h.Err(), lease.ErrExpired)
 	h.requireLeft(0)
 }
 
 func TestProlongCountsFromTheRequestAndNeverShortens(t *testing.T) {
-	const second, shortValidity = time.Second, 988 * time.Millisecond // of a TTL of one second
-	for name, c := range map[string]struct {
+	const shortValidity = 988 * time.Millisecond // for a TTL of one second
+	for name, test := range map[string]struct {
 		sent, answered, ttl time.Duration
 		accepted            bool
 		left                time.Duration
 	}{
-		"in time":                        {2 * second, 3 * second, ttl, true, validity - second},
-		"just before the old lease ends": {2 * second, validity - 1, ttl, true, 2*second + 1},
-		"when the old lease ends":        {2 * second, validity, ttl, false, 0},
-		"a short TTL that ends earlier":  {2 * second, 2 * second, second, true, validity - 2*second},
-		"a short TTL that ends later":    {9 * second, 9 * second, second, true, shortValidity},
-		"just before the new lease ends": {0, shortValidity - 1, second, true, validity - shortValidity + 1},
-		"when the new lease ends":        {0, shortValidity, second, false, validity - shortValidity},
+		"in time": {
+			sent: 2 * time.Second, answered: 3 * time.Second, ttl: ttl,
+			accepted: true, left: validity - time.Second,
+		},
+		"just before the old lease expires": {
+			sent: 2 * time.Second, answered: validity - 1, ttl: ttl,
+			accepted: true, left: 2*time.Second + 1,
+		},
+		"when the old lease expires": {
+			sent: 2 * time.Second, answered: validity, ttl: ttl,
+			accepted: false, left: 0,
+		},
+		"a short TTL that expires earlier": {
+			sent: 2 * time.Second, answered: 2 * time.Second, ttl: time.Second,
+			accepted: true, left: validity - 2*time.Second,
+		},
+		"a short TTL that expires later": {
+			sent: 9 * time.Second, answered: 9 * time.Second, ttl: time.Second,
+			accepted: true, left: shortValidity,
+		},
+		"just before the new lease expires": {
+			sent: 0, answered: shortValidity - 1, ttl: time.Second,
+			accepted: true, left: validity - shortValidity + 1,
+		},
+		"when the new lease expires": {
+			sent: 0, answered: shortValidity, ttl: time.Second,
+			accepted: false, left: validity - shortValidity,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHolder(t)
-			sent := h.clock.Now().Add(c.sent)
-			h.clock.Advance(c.answered)
-			if got := h.Prolong(sent, c.ttl); got != c.accepted {
-				t.Errorf("Prolong returns %t", got)
-			}
-			h.requireLeft(c.left)
+			sent := h.clock.Now().Add(test.sent)
+			h.clock.Advance(test.answered)
+
+			accepted := h.Prolong(sent, test.ttl)
+
+			assert.Equal(t, test.accepted, accepted)
+			h.requireLeft(test.left)
 		})
 	}
 }
@@ -151,62 +180,69 @@ func TestProlongKeepsTheLaterEndIfExtensionsOvertakeEachOther(t *testing.T) {
 	h := newHolder(t)
 	first, second := h.clock.Now().Add(time.Second), h.clock.Now().Add(2*time.Second)
 	h.clock.Advance(2 * time.Second)
-	if !h.Prolong(second, ttl) || !h.Prolong(first, ttl) {
-		t.Error("Prolong has refused an extension")
-	}
+
+	assert.True(t, h.Prolong(second, ttl), "the later extension")
+	assert.True(t, h.Prolong(first, ttl), "the overtaken extension")
+
 	h.requireLeft(validity)
 }
 
 func TestProlongDoesNotReviveAnEndedLease(t *testing.T) {
-	for _, reason := range []error{lease.ErrExpired, lease.ErrLost, lease.ErrReleased} {
+	for _, reason := range endReasons {
 		h := newHolder(t)
 		h.End(reason)
-		if h.Prolong(h.clock.Now(), 2*ttl) {
-			t.Errorf("Prolong succeeds after %q", reason)
-		}
+
+		accepted := h.Prolong(h.clock.Now(), 2*ttl)
+
+		assert.False(t, accepted, "extension after %q", reason)
 		h.requireLeft(0)
-		testenv.ErrorIs(t, h.Err(), reason)
+		require.ErrorIs(t, h.Err(), reason)
 	}
 }
 
 func TestProlongCountsAShorteningOnlyIfOneClockShowsAnEarlierEnd(t *testing.T) {
+	// The extension gains one second, so only a larger step back makes the lease end earlier.
 	for step, want := range map[time.Duration]int64{0: 0, time.Second: 0, -time.Second: 0, -time.Second - 1: 1} {
 		h := newHolder(t)
 		ctx := h.attach()
 		h.clock.Advance(time.Second)
 		h.clock.StepWall(step)
+
 		h.Prolong(h.clock.Now(), ttl)
+
 		h.requireLeft(validity)
-		if got := ctx.Shortenings(); got != want {
-			t.Errorf("%d shortenings after a step of %v, want %d", got, step, want)
-		}
+		assert.Equal(t, want, ctx.Shortenings(), "shortenings after a clock step of %v", step)
 	}
 }
 
 func TestProlongClearsTheLastFailure(t *testing.T) {
-	h, failure, other := newHolder(t), errors.New("no quorum"), errors.New("other")
+	h := newHolder(t)
+	failure, fallback := errors.New("no quorum"), errors.New("fallback")
 	h.NoteFailedExtension(failure)
-	testenv.ErrorIs(t, h.LastFailure(other), failure)
+	require.ErrorIs(t, h.LastFailure(fallback), failure)
+
 	h.Prolong(h.clock.Now(), ttl)
-	testenv.ErrorIs(t, h.LastFailure(other), other)
+
+	require.ErrorIs(t, h.LastFailure(fallback), fallback)
 }
 
 func TestEndKeepsTheFirstReason(t *testing.T) {
-	reasons := []error{lease.ErrExpired, lease.ErrLost, lease.ErrReleased}
-	for _, first := range reasons {
-		for _, second := range reasons {
+	for _, first := range endReasons {
+		for _, second := range endReasons {
 			h := newHolder(t)
 			ctx := h.attach()
+
 			h.End(first)
-			testenv.ErrorIs(t, cause(ctx), first)
-			testenv.ErrorIs(t, h.End(second), first)
-			testenv.ErrorIs(t, h.Err(), first)
+			require.ErrorIs(t, cause(ctx), first)
+
+			require.ErrorIs(t, h.End(second), first)
+			require.ErrorIs(t, h.Err(), first)
 		}
 	}
 }
 
 func TestEndBuildsNoErrorForAReleaseWithoutContexts(t *testing.T) {
-	testenv.NoError(t, newHolder(t).End(lease.ErrReleased))
+	require.NoError(t, newHolder(t).End(lease.ErrReleased))
 }
 
 func TestEndExplainsTheReason(t *testing.T) {
@@ -215,34 +251,40 @@ func TestEndExplainsTheReason(t *testing.T) {
 		reason, extension error
 		want              string
 	}{
-		{lease.ErrExpired, nil, "lease expired: it was not extended for 9.898s"},
-		{lease.ErrExpired, failure, "lease expired: last extension: no quorum"},
-		{lease.ErrLost, nil, "lock lost to another client"},
-		{lease.ErrLost, failure, "lock lost to another client: last extension: no quorum"},
-		{lease.ErrLost, lease.ErrRevoked, "revoked by an operator"},
-		{lease.ErrReleased, failure, "lock already released"},
+		{reason: lease.ErrExpired, want: "lease expired: it was not extended for 9.898s"},
+		{reason: lease.ErrExpired, extension: failure, want: "lease expired: last extension: no quorum"},
+		{reason: lease.ErrLost, want: "lock lost to another client"},
+		{reason: lease.ErrLost, extension: failure, want: "lock lost to another client: last extension: no quorum"},
+		{reason: lease.ErrLost, extension: lease.ErrRevoked, want: "revoked by an operator"},
+		{reason: lease.ErrReleased, extension: failure, want: "lock already released"},
 	} {
 		h := newHolder(t)
 		h.NoteFailedExtension(c.extension)
+
 		h.End(c.reason)
-		testenv.ErrorIs(t, h.Err(), c.reason)
-		if got, want := h.Err().Error(), `redlock: lock "job": `+c.want; got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
+
+		require.ErrorIs(t, h.Err(), c.reason)
+		assert.EqualError(t, h.Err(), `redlock: lock "job": `+c.want)
 	}
 }
 
 func TestAnnounceReportsALossOnceAndNoRelease(t *testing.T) {
 	for reason, want := range map[error][]error{
-		lease.ErrExpired: {lease.ErrExpired}, lease.ErrLost: {lease.ErrLost}, lease.ErrReleased: nil,
+		lease.ErrExpired:  {lease.ErrExpired},
+		lease.ErrLost:     {lease.ErrLost},
+		lease.ErrReleased: nil,
 	} {
 		h := newHolder(t)
 		h.Watch()
+
 		h.Announce()
-		h.requireLosses()
+		h.requireLosses() // the lease is still valid
+
 		h.End(reason)
 		h.Announce()
 		h.requireLosses(want...)
+
+		// Neither another call nor the timer reports the loss again.
 		h.Announce()
 		h.clock.Advance(ttl)
 		h.requireLosses(want...)
@@ -253,15 +295,19 @@ func TestAnnounceNeedsNoCallback(t *testing.T) {
 	h := newHolder(t)
 	h.Terms.Lost = nil
 	h.End(lease.ErrLost)
+
 	h.Announce()
+
 	h.requireLosses()
 }
 
 func TestTimerAnnouncesALossThatEndDidNotAnnounce(t *testing.T) {
 	h := newHolder(t)
 	h.Watch()
+
 	h.End(lease.ErrLost)
 	h.clock.Advance(validity)
+
 	h.requireLosses(lease.ErrLost)
 }
 
@@ -277,16 +323,19 @@ func TestTimerEndsTheLeaseAtItsExactTime(t *testing.T) {
 			ctx := h.attach()
 			h.clock.Advance(time.Second)
 			meanwhile(h)
+
 			h.clock.Advance(h.Left() - 1)
-			testenv.NoError(t, cause(ctx))
+			require.NoError(t, cause(ctx))
+
 			h.clock.Advance(1)
-			testenv.ErrorIs(t, cause(ctx), lease.ErrExpired)
+			require.ErrorIs(t, cause(ctx), lease.ErrExpired)
 			h.requireLosses(lease.ErrExpired)
 		})
 	}
 }
 
-// A pausingClock counts the timers. It pauses the process just before it sets each of the first ones.
+// A pausingClock counts the timers that are set and stopped. Just before it sets timer i, it
+// simulates a process pause of pauses[i].
 type pausingClock struct {
 	*clock.Virtual
 	pauses       []time.Duration
@@ -309,8 +358,10 @@ func TestTimerIsNotLateAfterAProcessPause(t *testing.T) {
 	for _, pauses := range [][]time.Duration{{time.Millisecond}, {time.Second, time.Second}, {validity}} {
 		h := newHolder(t)
 		h.Terms.Clock = &pausingClock{Virtual: h.clock, pauses: pauses}
+
 		h.Watch()
 		h.clock.Advance(h.Left())
+
 		h.requireLosses(lease.ErrExpired)
 	}
 }
@@ -319,20 +370,22 @@ func TestWatchSetsOneTimerWhichAReleaseStops(t *testing.T) {
 	h := newHolder(t)
 	timers := &pausingClock{Virtual: h.clock}
 	h.Terms.Clock = timers
+
 	h.Watch()
 	h.Watch()
 	h.End(lease.ErrReleased)
-	if timers.set != 1 || timers.stopped != 1 {
-		t.Errorf("%d timers were set and %d were stopped, want one each", timers.set, timers.stopped)
-	}
+
+	assert.Equal(t, 1, timers.set, "timers set")
+	assert.Equal(t, 1, timers.stopped, "timers stopped")
 }
 
 func TestAttachEndsTheContextOfAnEndedLease(t *testing.T) {
-	for _, reason := range []error{lease.ErrExpired, lease.ErrLost, lease.ErrReleased} {
+	for _, reason := range endReasons {
 		h := newHolder(t)
 		h.Watch()
 		h.End(reason)
-		testenv.ErrorIs(t, cause(h.attach()), reason)
+
+		require.ErrorIs(t, cause(h.attach()), reason)
 	}
 }
 
@@ -340,43 +393,48 @@ func TestAttachEndsTheContextOfAnEndedLease(t *testing.T) {
 func TestEndDropsTheContexts(t *testing.T) {
 	h := newHolder(t)
 	ctx := weak.Make(h.attach())
+
 	h.End(lease.ErrLost)
 	runtime.GC()
-	if ctx.Value() != nil {
-		t.Error("the lease keeps a context that has ended")
-	}
+
+	assert.Nil(t, ctx.Value(), "the canceled context should have been garbage collected")
 	runtime.KeepAlive(h)
 }
 
 func TestContextThatHasEndedChecksNoLease(t *testing.T) {
 	ctx := lease.NewContext(t.Context(), func() error {
-		t.Error("the context checks its leases")
+		assert.Fail(t, "the canceled context has checked its leases")
 		return nil
 	})
 	ctx.Cancel()
+
 	<-ctx.Done()
-	testenv.ErrorIs(t, ctx.Err(), context.Canceled)
+
+	require.ErrorIs(t, ctx.Err(), context.Canceled)
 }
 
 func TestDetachEndsOnlyItsOwnContext(t *testing.T) {
 	h := newHolder(t)
 	detached, other := h.attach(), h.attach()
+
 	h.Detach(detached)
-	testenv.ErrorIs(t, cause(detached), context.Canceled)
-	testenv.NoError(t, other.Err())
+	require.ErrorIs(t, cause(detached), context.Canceled)
+	require.NoError(t, other.Err())
+
 	h.End(lease.ErrLost)
-	testenv.ErrorIs(t, cause(other), lease.ErrLost)
+	require.ErrorIs(t, cause(other), lease.ErrLost)
 }
 
 func TestDetachedContextSeesNoShortening(t *testing.T) {
 	h := newHolder(t)
 	ctx := h.attach()
 	h.Detach(ctx)
+
 	h.clock.Advance(time.Second)
 	h.clock.StepWall(-time.Hour)
-	if h.Prolong(h.clock.Now(), ttl); ctx.Shortenings() != 0 {
-		t.Error("the lease has reported a shortening to a detached context")
-	}
+	h.Prolong(h.clock.Now(), ttl)
+
+	assert.Zero(t, ctx.Shortenings())
 }
 
 // A lateClock never runs its timers.
@@ -394,9 +452,10 @@ func TestContextEndsEvenIfTheTimerIsLate(t *testing.T) {
 			h.Terms.Clock = lateClock{h.clock}
 			ctx := h.attach()
 			h.clock.Advance(validity)
-			testenv.NoError(t, cause(ctx))
+			require.NoError(t, cause(ctx))
+
 			call(ctx)
-			testenv.ErrorIs(t, cause(ctx), lease.ErrExpired)
+			require.ErrorIs(t, cause(ctx), lease.ErrExpired)
 		})
 	}
 }
@@ -404,7 +463,9 @@ func TestContextEndsEvenIfTheTimerIsLate(t *testing.T) {
 func TestCancelEndsTheContextAndNotTheLease(t *testing.T) {
 	h := newHolder(t)
 	ctx := h.attach()
+
 	ctx.Cancel()
-	testenv.ErrorIs(t, ctx.Err(), context.Canceled)
-	testenv.NoError(t, h.Err())
+
+	require.ErrorIs(t, ctx.Err(), context.Canceled)
+	require.NoError(t, h.Err())
 }
