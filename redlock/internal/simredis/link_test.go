@@ -12,12 +12,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 const (
 	trip   = 8 * time.Millisecond
-	setKey = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n"
+	setKey = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n" // SET k v
 )
 
 // onLink runs f in virtual time, with an open connection.
@@ -27,7 +28,7 @@ func onLink(t *testing.T, f func(*testing.T, *Link, net.Conn)) {
 		defer network.Close()
 		l := network.NewServer().NewLink(trip)
 		c, err := l.Dial(t.Context(), "", "")
-		testenv.NoError(t, err)
+		require.NoError(t, err)
 		f(t, l, c)
 	})
 }
@@ -45,49 +46,77 @@ func outcome(err error) string {
 	return err.Error()
 }
 
-// A view is what both ends show of one request, and the result of a new dial.
+// A view is what became of a setKey request, and of a new dial.
 type view struct {
-	ran         bool
-	reply, dial string
+	ran         bool   // whether the server has run the request
+	reply, dial string // see outcome
 }
 
-// observe takes one second.
+// observe dials again, waits for one second, and then looks for the effect of setKey and its reply.
 func observe(t *testing.T, l *Link, c net.Conn) view {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	_, dialErr := l.Dial(ctx, "", "")
 	<-ctx.Done()
+
 	c.SetReadDeadline(time.Now())
 	_, readErr := io.ReadFull(c, make([]byte, len("+OK\r\n")))
 	value, _ := l.server.Get("k")
-	return view{value != "", outcome(readErr), outcome(dialErr)}
+	return view{ran: value != "", reply: outcome(readErr), dial: outcome(dialErr)}
 }
 
 func TestFaultsHoldUpOrLosePackets(t *testing.T) {
 	breaks := func(f Fault) func(*Link) func() { return func(l *Link) func() { return l.Break(f) } }
-	arrived, reset, lost := view{true, "works", "works"}, view{false, "fails", "works"}, view{false, "silent", "works"}
+	var (
+		arrived    = view{ran: true, reply: "works", dial: "works"}
+		notArrived = view{ran: false, reply: "silent", dial: "works"}
+		refused    = view{ran: false, reply: "fails", dial: "fails"}
+		reset      = view{ran: false, reply: "fails", dial: "works"}
+	)
+	const delay = 1500 * time.Millisecond // ends between the first observation and the second
+
 	for name, test := range map[string]struct {
 		begin         func(*Link) (end func())
 		during, after view
 	}{
-		"HoldsRequests": {breaks(Fault{HoldsRequests: true}), view{false, "silent", "silent"}, arrived},
-		"HoldsReplies":  {breaks(Fault{HoldsReplies: true}), view{true, "silent", "silent"}, arrived},
-		"Accepts":       {breaks(Fault{HoldsRequests: true, Accepts: true}), view{false, "silent", "works"}, arrived},
-		"RequestDelay":  {breaks(Fault{RequestDelay: 1500 * time.Millisecond}), view{false, "silent", "works"}, arrived},
-		"ReplyDelay":    {breaks(Fault{ReplyDelay: 1500 * time.Millisecond}), view{true, "silent", "works"}, arrived},
-		"Refuses":       {breaks(Fault{Refuses: true}), view{false, "fails", "fails"}, reset},
-		"Drop":          {func(l *Link) func() { l.Drop(); return func() {} }, lost, lost},
-		"Stall":         {func(l *Link) func() { return l.server.Stall() }, view{false, "silent", "works"}, arrived},
-		"Stop":          {func(l *Link) func() { return l.server.Stop() }, view{false, "fails", "fails"}, reset},
+		"HoldsRequests": {
+			begin:  breaks(Fault{HoldsRequests: true}),
+			during: view{ran: false, reply: "silent", dial: "silent"},
+			after:  arrived,
+		},
+		"HoldsReplies": {
+			begin:  breaks(Fault{HoldsReplies: true}),
+			during: view{ran: true, reply: "silent", dial: "silent"},
+			after:  arrived,
+		},
+		"ReplyDelay": {
+			begin:  breaks(Fault{ReplyDelay: delay}),
+			during: view{ran: true, reply: "silent", dial: "works"},
+			after:  arrived,
+		},
+		"Drop": {
+			begin: func(l *Link) func() {
+				l.Drop()
+				return func() {}
+			},
+			during: notArrived,
+			after:  notArrived,
+		},
+		"Accepts":      {begin: breaks(Fault{HoldsRequests: true, Accepts: true}), during: notArrived, after: arrived},
+		"RequestDelay": {begin: breaks(Fault{RequestDelay: delay}), during: notArrived, after: arrived},
+		"Refuses":      {begin: breaks(Fault{Refuses: true}), during: refused, after: reset},
+		"Stall":        {begin: func(l *Link) func() { return l.server.Stall() }, during: notArrived, after: arrived},
+		"Stop":         {begin: func(l *Link) func() { return l.server.Stop() }, during: refused, after: reset},
 	} {
-		onLink(t, func(t *testing.T, l *Link, c net.Conn) {
-			end := test.begin(l)
-			io.WriteString(c, setKey)
-			during := observe(t, l, c)
-			end()
-			if after := observe(t, l, c); during != test.during || after != test.after {
-				t.Errorf("%s: %+v, then %+v; want %+v, then %+v", name, during, after, test.during, test.after)
-			}
+		t.Run(name, func(t *testing.T) {
+			onLink(t, func(t *testing.T, l *Link, c net.Conn) {
+				end := test.begin(l)
+				io.WriteString(c, setKey)
+				assert.Equal(t, test.during, observe(t, l, c), "during the fault")
+
+				end()
+				assert.Equal(t, test.after, observe(t, l, c), "after the fault")
+			})
 		})
 	}
 }
@@ -98,11 +127,12 @@ func TestHeldRequestArrivesAfterItsConnectionIsClosed(t *testing.T) {
 		io.WriteString(c, setKey)
 		c.Close()
 		time.Sleep(time.Minute)
+
 		heal()
 		synctest.Wait()
-		if value, _ := l.server.Get("k"); value != "v" {
-			t.Error("the request is lost")
-		}
+
+		value, _ := l.server.Get("k")
+		assert.Equal(t, "v", value)
 	})
 }
 
@@ -113,9 +143,12 @@ func TestRoundTripTakesFromThreeQuartersOfTheTripToAllOfIt(t *testing.T) {
 			for range 100 {
 				began := time.Now()
 				io.WriteString(c, setKey)
-				if _, err := c.Read(make([]byte, 100)); err != nil || time.Since(began) < trip*3/4 || time.Since(began) > trip {
-					t.Fatalf("%v of %v: %v", time.Since(began), trip, err)
-				}
+				_, err := c.Read(make([]byte, 100))
+				took := time.Since(began)
+
+				require.NoError(t, err)
+				require.GreaterOrEqual(t, took, trip*3/4)
+				require.LessOrEqual(t, took, trip)
 			}
 		}
 	})
@@ -124,21 +157,21 @@ func TestRoundTripTakesFromThreeQuartersOfTheTripToAllOfIt(t *testing.T) {
 func TestResetLosesTheReplyOnItsWay(t *testing.T) {
 	onLink(t, func(t *testing.T, l *Link, c net.Conn) {
 		io.WriteString(c, setKey)
-		time.Sleep(trip * 5 / 8)
+		time.Sleep(trip * 5 / 8) // the request has arrived, but the reply has not
+
 		l.Reset()
-		if got, want := observe(t, l, c), (view{ran: true, reply: "fails", dial: "works"}); got != want {
-			t.Errorf("got %+v, want %+v", got, want)
-		}
+
+		assert.Equal(t, view{ran: true, reply: "fails", dial: "works"}, observe(t, l, c))
 	})
 }
 
 func TestBreakDelaysARequestSentAtTheSameInstant(t *testing.T) {
 	onLink(t, func(t *testing.T, l *Link, c net.Conn) {
 		io.WriteString(c, setKey)
+
 		l.Break(Fault{RequestDelay: time.Minute})
-		if got, want := observe(t, l, c), (view{reply: "silent", dial: "works"}); got != want {
-			t.Errorf("got %+v, want %+v", got, want)
-		}
+
+		assert.Equal(t, view{ran: false, reply: "silent", dial: "works"}, observe(t, l, c))
 	})
 }
 
@@ -146,12 +179,12 @@ func TestTapReportsACommandWhenItIsSentAndWhenItHasRun(t *testing.T) {
 	onLink(t, func(t *testing.T, l *Link, c net.Conn) {
 		reports := make(chan string, 4)
 		l.server.Tap(func(_ *Link, words []string, ran bool) { reports <- fmt.Sprint(words, ran) })
+
+		// The command is reported as a whole, even though it is written in two parts.
 		io.WriteString(c, setKey[:10])
 		io.WriteString(c, setKey[10:])
-		for _, want := range []string{"[SET k v] false", "[SET k v] true"} {
-			if got := <-reports; got != want {
-				t.Errorf("got %q, want %q", got, want)
-			}
-		}
+
+		assert.Equal(t, "[SET k v] false", <-reports)
+		assert.Equal(t, "[SET k v] true", <-reports)
 	})
 }

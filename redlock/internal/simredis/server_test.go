@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -19,52 +21,73 @@ const conversions = `
 local refused = redis.pcall('SET', KEYS[1], 'v', 'PX', 'soon')
 local done = redis.call('SET', KEYS[1], ARGV[1], 'PX', 3600000)
 local missing = redis.call('GET', 'missing')
-return {refused.err, done, done.ok, type(missing), missing, true, 2.9, redis.call('MGET', KEYS[1], 'missing'), #redis.call('TIME'),
+return {refused.err, done, done.ok, type(missing), missing, true, 2.9,
+  redis.call('MGET', KEYS[1], 'missing'), #redis.call('TIME'),
   string.format('%.0f', 2 ^ 53 - 1), ('007'):match('^0*(%d+)$') + 0, nil, 'after nil'}`
 
-// commands has words between bars. No reply depends on how fast they run.
+// hoursLeft is a command that returns the TTL of k in whole hours, so that the reply does not depend
+// on how fast the test runs.
+const hoursLeft = "EVAL|return math.ceil(redis.call('PTTL', KEYS[1]) / 3600000)|1|k"
+
+// commands run in this order. Bars separate their arguments.
 var commands = []string{
+	// A missing key.
 	"PING", "GET|k", "PTTL|k", "PEXPIRE|k|100", "DEL|k", "SET|k|a|XX",
+	// A key without a TTL.
 	"SET|k|a|NX", "SET|k|b|NX", "GET|k", "PTTL|k",
-	"PEXPIRE|k|3600000", "hours|k", "SET|k|b|XX|KEEPTTL", "hours|k", "SET|k|c", "PTTL|k",
-	"SET|k|d|PX|7200000", "hours|k", "SET|k|e|PX|0", "SET|k|e|PX|1.5", "SET|k|e|NEVER", "PEXPIRE|k|soon", "MGET|k|missing",
-	"SCAN|0|MATCH|k*|COUNT|1000", "SCAN|0|MATCH|x*|COUNT|1000",
-	"SET|k|f|PXAT|1", "GET|k", "SET|k|g", "PEXPIRE|k|0", "GET|k", "SET|k|h", "DEL|k", "PUBLISH|channel|message",
-	"EVAL|return 1|0", "EVALSHA|e0e1f9fabfc9d4800c877a703b823ac0578ff8db|0", "EVAL|return {err = 'MINE no'}|0", "EVAL|return|0",
+	// Setting, keeping and clearing a TTL.
+	"PEXPIRE|k|3600000", hoursLeft, "SET|k|b|XX|KEEPTTL", hoursLeft, "SET|k|c", "PTTL|k",
+	"SET|k|d|PX|7200000", hoursLeft,
+	// Invalid arguments.
+	"SET|k|e|PX|0", "SET|k|e|PX|1.5", "SET|k|e|NEVER", "PEXPIRE|k|soon",
+	// Reading several keys.
+	"MGET|k|missing", "SCAN|0|MATCH|k*|COUNT|1000", "SCAN|0|MATCH|x*|COUNT|1000",
+	// Three ways to delete a key.
+	"SET|k|f|PXAT|1", "GET|k", "SET|k|g", "PEXPIRE|k|0", "GET|k", "SET|k|h", "DEL|k",
+	// A channel without subscribers.
+	"PUBLISH|channel|message",
+	// Scripts. The hash is the SHA-1 of "return 1".
+	"EVAL|return 1|0", "EVALSHA|e0e1f9fabfc9d4800c877a703b823ac0578ff8db|0",
+	"EVAL|return {err = 'MINE no'}|0", "EVAL|return|0",
 	"EVAL|" + conversions + "|1|k|value", "GET|k",
 }
 
 func TestServerRepliesAsRedisDoes(t *testing.T) {
 	testenv.RedisServer(t)
 	addr := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0].Addr()
+
 	for _, protocol := range []int{2, 3} {
 		network := NewNetwork(1)
 		defer network.Close()
 		simulated := network.NewServer().NewLink(0).Options()
 		simulated.Protocol = protocol
-		got, want := collectReplies(t, simulated), collectReplies(t, &redis.Options{Addr: addr, Protocol: protocol})
-		for i := range want {
-			if got[i] != want[i] {
-				t.Errorf("RESP%d:\n got %s\nwant %s", protocol, got[i], want[i])
-			}
-		}
+
+		got := collectReplies(t, simulated)
+		want := collectReplies(t, &redis.Options{Addr: addr, Protocol: protocol})
+
+		assert.Equal(t, want, got, "RESP%d", protocol)
 	}
 }
 
+// collectReplies runs the commands, an unknown script and a subscription on a server, and returns
+// one line for each reply.
 func collectReplies(t *testing.T, o *redis.Options) (lines []string) {
 	o.ReadTimeout, o.DialTimeout = -1, time.Hour
 	ctx, client := testenv.Bounded(t), redis.NewClient(o)
 	defer client.Close()
+
 	for _, command := range commands {
-		text := strings.Replace(command, "hours|", "EVAL|return math.ceil(redis.call('PTTL', KEYS[1]) / 3600000)|1|", 1)
 		var words []any
-		for word := range strings.SplitSeq(text, "|") {
+		for word := range strings.SplitSeq(command, "|") {
 			words = append(words, word)
 		}
 		reply, err := client.Do(ctx, words...).Result()
 		lines = append(lines, fmt.Sprintf("%.40q: %#v, %v", command, reply, err))
 	}
-	lines = append(lines, fmt.Sprint(redis.HasErrorPrefix(client.EvalSha(ctx, strings.Repeat("0", 40), nil).Err(), "NOSCRIPT")))
+
+	// Only the prefix of this error is the same on all servers.
+	err := client.EvalSha(ctx, strings.Repeat("0", 40), nil).Err()
+	lines = append(lines, fmt.Sprint(redis.HasErrorPrefix(err, "NOSCRIPT")))
 
 	subscription := client.Subscribe(ctx, "news"+fmt.Sprint(o.Protocol))
 	defer subscription.Close()
@@ -72,10 +95,11 @@ func collectReplies(t *testing.T, o *redis.Options) (lines []string) {
 		message, err := subscription.Receive(ctx)
 		lines = append(lines, fmt.Sprint(message, err))
 	}
-	receive()
+	receive() // the confirmation
 	lines = append(lines, client.Publish(ctx, "news"+fmt.Sprint(o.Protocol), "text").String())
-	receive()
-	testenv.NoError(t, client.Del(ctx, "k").Err())
+	receive() // the message
+
+	require.NoError(t, client.Del(ctx, "k").Err())
 	return lines
 }
 
@@ -83,9 +107,11 @@ func TestServerClosesAConnectionThatSendsNoCommand(t *testing.T) {
 	network := NewNetwork(0)
 	defer network.Close()
 	conn, err := network.NewServer().NewLink(0).Dial(t.Context(), "", "")
-	testenv.NoError(t, err)
-	_, err = conn.Write([]byte("\x16\x03\r\n"))
-	testenv.NoError(t, err)
+	require.NoError(t, err)
+
+	_, err = conn.Write([]byte("\x16\x03\r\n")) // starts like a TLS handshake
+	require.NoError(t, err)
+
 	_, err = conn.Read(make([]byte, 1))
-	testenv.ErrorIs(t, err, syscall.ECONNRESET)
+	require.ErrorIs(t, err, syscall.ECONNRESET)
 }
