@@ -1,9 +1,10 @@
 package vote
 
 import (
-	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -13,7 +14,7 @@ import (
 // is free, or else the digit of its holder.
 func countSurveys(op transport.Op, words string) (*SlotChoice, *Ballot) {
 	request := transport.Request{Op: op, AnySlot: true, Kind: transport.Kind{Slots: 3, Slot: 1}}
-	c, b := new(SlotChoice), NewBallot(&request, 3, make([]Vote, 5))
+	c, b := new(SlotChoice), newBallotOfFive(request)
 	for master, word := range strings.Fields(words) {
 		survey := &transport.Survey{Offered: int16(strings.Index(word, "*")), Holders: make([]string, 3)}
 		for slot, holder := range word {
@@ -25,86 +26,95 @@ func countSurveys(op transport.Op, words string) (*SlotChoice, *Ballot) {
 		if survey.Offered < 0 {
 			r.Status = transport.Gone
 		}
-		c.Count(&b, r)
+		c.Count(b, r)
 	}
-	return c, &b
+	return c, b
 }
 
+// A pick is the slot that a SlotChoice has selected, and the number of masters that grant it.
 type pick struct {
 	slot   int16
 	grants int
 }
 
-func pickFor(op transport.Op) func(string) pick {
-	return func(words string) pick {
-		c, b := countSurveys(op, words)
-		return pick{c.Slot, b.Yes()}
-	}
-}
-
 func TestSlotChoicePicksTheSlotThatIsClosestToAQuorum(t *testing.T) {
-	check(t, pickFor(transport.OpAcquire), map[string]pick{
-		"*-- -*- --*":         {1, 1}, // in a tie, the first slot of the request
-		"*-- --*":             {2, 1},
-		"*-- *-- -*-":         {0, 2},
-		"*-- *-- 1-* 1-- 1--": {2, 1}, // a free slot, although another one has more grants
-		"*23 *24 155 146 147": {1, 0}, // not slot 0, which a quorum gives to one holder
-		"123 123 123":         {1, 0},
-		"*-- *-- *-- -*- -*-": {0, 3},
-	})
+	for replies, want := range map[string]pick{
+		"*-- -*- --*":         {slot: 1, grants: 1}, // in a tie, the first slot of the request
+		"*-- --*":             {slot: 2, grants: 1},
+		"*-- *-- -*-":         {slot: 0, grants: 2},
+		"*-- *-- 1-* 1-- 1--": {slot: 2, grants: 1}, // a free slot, although another one has more grants
+		"*23 *24 155 146 147": {slot: 1, grants: 0}, // not slot 0, which a quorum gives to one holder
+		"123 123 123":         {slot: 1, grants: 0},
+		"*-- *-- *-- -*- -*-": {slot: 0, grants: 3},
+	} {
+		choice, b := countSurveys(transport.OpAcquire, replies)
+
+		assert.Equal(t, want, pick{slot: choice.Slot, grants: b.Yes()}, replies)
+	}
 }
 
 func TestSlotChoiceCountsAWaitersTurnForEachFreeSlot(t *testing.T) {
-	check(t, pickFor(transport.OpWait), map[string]pick{
-		"*-- -*- --*": {1, 3},
-		"*1- *-- *--": {2, 3},
-		"*-- --- ---": {1, 1},
-	})
-}
+	for replies, want := range map[string]pick{
+		"*-- -*- --*": {slot: 1, grants: 3},
+		"*1- *-- *--": {slot: 2, grants: 3},
+		"*-- --- ---": {slot: 1, grants: 1},
+	} {
+		choice, b := countSurveys(transport.OpWait, replies)
 
-func TestOthersFreeListsTheSlotsThatAQuorumShowsAsFree(t *testing.T) {
-	check(t, func(w string) string {
-		c, b := countSurveys(transport.OpAcquire, w)
-		others := c.OthersFree(b)
-		if granted := b.Masters(func(v Vote) bool { return v.Answer == Granted }); len(granted) != 3 {
-			t.Errorf("%s: OthersFree has changed the votes to %+v", w, b.Votes)
-		}
-		return fmt.Sprint(others)
-	}, map[string]string{"-*- -*- -*-": "[2 0]", "*-- *-- *--": "[1 2]", "-*- -*1 -*-": "[0]"})
-}
-
-func TestUnanimousNeedsEveryMaster(t *testing.T) {
-	check(t, func(w string) bool { return Unanimous(plainBallot(transport.OpAcquire, w)) },
-		map[string]bool{"d5 d5 d5 d5 d5": true, "d5 d5 d5 d5": false})
-}
-
-func TestRefusalCallsALockBusyIfTheMastersGrantDifferentSlots(t *testing.T) {
-	if _, b := countSurveys(transport.OpAcquire, "*-- -*- --*"); Refusal(b) != Busy {
-		t.Errorf("the outcome is %v, want Busy", Refusal(b))
+		assert.Equal(t, want, pick{slot: choice.Slot, grants: b.Yes()}, replies)
 	}
 }
 
+func TestOthersFreeListsTheSlotsThatAQuorumShowsAsFree(t *testing.T) {
+	for replies, want := range map[string][]int16{
+		"-*- -*- -*-": {2, 0},
+		"*-- *-- *--": {1, 2},
+		"-*- -*1 -*-": {0},
+	} {
+		choice, b := countSurveys(transport.OpAcquire, replies)
+
+		others := choice.OthersFree(b)
+
+		assert.Equal(t, want, others, replies)
+		granted := b.Masters(func(v Vote) bool { return v.Answer == Granted })
+		assert.Len(t, granted, 3, "%s: OthersFree has changed the votes to %+v", replies, b.Votes)
+	}
+}
+
+func TestUnanimousNeedsEveryMaster(t *testing.T) {
+	assert.True(t, Unanimous(plainBallot(transport.OpAcquire, "d5 d5 d5 d5 d5")), "five grants")
+	assert.False(t, Unanimous(plainBallot(transport.OpAcquire, "d5 d5 d5 d5")), "four grants")
+}
+
+func TestRefusalCallsALockBusyIfTheMastersGrantDifferentSlots(t *testing.T) {
+	_, b := countSurveys(transport.OpAcquire, "*-- -*- --*")
+
+	assert.Equal(t, Busy, Refusal(b))
+}
+
 func TestNextSlotMoveEndsAfterASurveyOnlyIfNoSlotIsFree(t *testing.T) {
-	check(t, func(w string) Move {
-		_, b := countSurveys(transport.OpAcquire, w)
-		return NextSlotMove(b, Standing{Value: clientValue("5"), Rivals: stayingRival("")})
-	}, map[string]Move{"*-- -*- --*": AskNow, "123 123 123": Finish})
+	standing := Standing{Value: ourValue, Rivals: noRivalStays}
+	_, allFree := countSurveys(transport.OpAcquire, "*-- -*- --*")
+	_, allHeld := countSurveys(transport.OpAcquire, "123 123 123")
+
+	assert.Equal(t, AskNow, NextSlotMove(allFree, standing))
+	assert.Equal(t, Finish, NextSlotMove(allHeld, standing))
 }
 
 func TestNextSlotMoveStartsOverIfTheChosenSlotIsTaken(t *testing.T) {
-	for _, c := range []struct {
-		words  string
-		rounds int
-		want   Move
+	for name, test := range map[string]struct {
+		replies string // see parseReply
+		rounds  int
+		want    Move
 	}{
-		{"h1 h1 h1", MaxContestRounds - 1, MakeWay},
-		{"h1 h1 h1", MaxContestRounds, Finish},
-		{"e0 e0 e0", 1, Finish},
-		{"d5 d5 h6 h6 h7", 1, Lead},
+		"slot is taken":      {replies: "h1 h1 h1", rounds: MaxContestRounds - 1, want: MakeWay},
+		"no rounds are left": {replies: "h1 h1 h1", rounds: MaxContestRounds, want: Finish},
+		"masters fail":       {replies: "e0 e0 e0", rounds: 1, want: Finish},
+		"vote is split":      {replies: "d5 d5 h6 h6 h7", rounds: 1, want: Lead},
 	} {
-		standing := Standing{Value: clientValue("5"), ContestRounds: c.rounds, Rivals: stayingRival("")}
-		if got := NextSlotMove(plainBallot(transport.OpAcquire, c.words), standing); got != c.want {
-			t.Errorf("%s after %d rounds: got %v, want %v", c.words, c.rounds, got, c.want)
-		}
+		b := plainBallot(transport.OpAcquire, test.replies)
+		standing := Standing{Value: ourValue, ContestRounds: test.rounds, Rivals: noRivalStays}
+
+		assert.Equal(t, test.want, NextSlotMove(b, standing), name)
 	}
 }
