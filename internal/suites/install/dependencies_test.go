@@ -3,6 +3,8 @@
 package install
 
 import (
+	"io/fs"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -10,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 const checkout = "../../.."
@@ -23,6 +27,26 @@ func TestImportersGetNeitherDockerNorRunc(t *testing.T) {
 	require.Contains(t, packages, "/redlock.test\n")
 	containerTools := regexp.MustCompile(`(?m)^github\.com/(docker|moby|opencontainers|containerd|ory)/.*`)
 	assert.Empty(t, containerTools.FindAllString(packages, -1), "imported by a package for importers, or by its tests")
+}
+
+// Importers compile our packages but not their tests, so only test files may import testify.
+func TestOnlyTestsDependOnTestify(t *testing.T) {
+	adapters, err := fs.Glob(os.DirFS(checkout), "redlock/*/go.mod")
+	require.NoError(t, err)
+	require.NotEmpty(t, adapters)
+	testify := regexp.MustCompile(`(?m)^github\.com/stretchr/testify\b.*`)
+
+	for _, goMod := range append(adapters, "go.mod") {
+		t.Run(goMod, func(t *testing.T) {
+			module := filepath.Dir(goMod)
+			testenv.Modules(t, filepath.Join(checkout, module), "./...")
+
+			packages := listDependencies(t, module, "./...")
+
+			require.Contains(t, packages, "quorumlock/redlock\n")
+			assert.Empty(t, testify.FindAllString(packages, -1), "imported by a file that is not a test")
+		})
+	}
 }
 
 // listDependencies returns the output of go list -deps in a folder of the checkout.
