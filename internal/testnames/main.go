@@ -14,6 +14,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/quorumlock/quorumlock/internal/manual"
 )
 
 func main() {
@@ -51,8 +53,8 @@ func check(repo *tree, targets []target) (problems []string) {
 	for _, test := range repo.tests {
 		runsTest := func(t target) bool { return t.runs(repo, test) }
 		if !slices.ContainsFunc(targets, runsTest) {
-			problems = append(problems, fmt.Sprintf(
-				"%s: no make target runs %s; see \"Test names\" in CONTRIBUTING.md", test.file, test.name))
+			problems = append(problems, fmt.Sprintf("%s: no make target runs %s; see %s",
+				test.file, test.name, manual.URL("CONTRIBUTING.md#test-names")))
 		}
 	}
 	for _, mention := range repo.mentions {
