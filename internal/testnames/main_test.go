@@ -33,6 +33,7 @@ func TestCheckAcceptsSelectedTestsAndCurrentNames(t *testing.T) {
 		"lock/lock_windows_test.go": "package lock\nfunc TestJob() {}",
 		"one.md":                    "See `TestLockExpiresOnTime`.",
 		"group.md":                  "go test -run TestLock",
+		"sample.md":                 "```go\nfunc TestYourOwnCode(t *testing.T) {}\n```",
 	} {
 		assert.Empty(t, problemsWith(t, file, content), file)
 	}

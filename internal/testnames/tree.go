@@ -27,6 +27,9 @@ var (
 
 	// groupName matches a one-word prefix such as TestFull, which stands for all tests that have it.
 	groupName = regexp.MustCompile(`^Test[A-Z][a-z]+$`)
+
+	// sampleTest matches the declaration of a test that a page offers for its readers to copy.
+	sampleTest = regexp.MustCompile(`(?m)^func Test\w+`)
 )
 
 // readTree reads all pages and Go files, except for those in hidden folders and build output.
@@ -44,7 +47,7 @@ func readTree(files fs.FS) (*tree, error) {
 			t.isModule[path.Dir(file)] = true
 		case path.Ext(file) == ".md":
 			page, err := fs.ReadFile(files, file)
-			t.addMentions(file, string(page))
+			t.addMentions(file, sampleTest.ReplaceAllString(string(page), ""))
 			return err
 		case path.Ext(file) == ".go":
 			return t.readGoFile(file)
