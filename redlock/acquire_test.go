@@ -200,7 +200,7 @@ func TestCanceledAcquireLeavesNoKeyOnASlowNetwork(t *testing.T) {
 	}
 }
 
-func TestAcquireTakesAQuorumForOneLock(t *testing.T) {
+func TestAcquireAcceptsAQuorumPerLock(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.fault = failOn(errRequestLost, 0)
 	client := m.client(t)

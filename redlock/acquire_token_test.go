@@ -266,7 +266,7 @@ func TestTokenIgnoresOneMasterClockThatIsAhead(t *testing.T) {
 	})
 }
 
-func TestAcquireKeepsOtherDataUnderTheKeyOfTheCounter(t *testing.T) {
+func TestAcquireKeepsOtherDataInTheCounterKey(t *testing.T) {
 	c := startMasters(t, 5)
 	c.run("RPUSH {lock}:fence theirs")
 	for _, retention := range []time.Duration{0, time.Hour, redlock.DefaultFenceRetention} {

@@ -192,7 +192,7 @@ func TestDriftFactorMustCoverTheSlewOfBothClocks(t *testing.T) {
 // wait for them to expire.
 
 // The attempt fails after 2 ms, and deleting its two keys takes another millisecond.
-func TestFailedTryAcquireReturnsWhenItsGrantsAreTakenBack(t *testing.T) {
+func TestFailedTryAcquireWaitsForItsRollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.put("lock", "rival", 2, 3, 4)

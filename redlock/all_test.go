@@ -57,7 +57,7 @@ func TestLocksAnswerWithoutReadingEachLease(t *testing.T) {
 	}
 }
 
-func TestLocksEndWithTheFirstLeaseEvenIfItsTimerIsLate(t *testing.T) {
+func TestLocksExpireWithTheFirstLeaseEvenIfItsTimerIsLate(t *testing.T) {
 	for what, pass := range map[string]func(*clock.Virtual, time.Duration){"pause": (*clock.Virtual).Advance, "suspend": (*clock.Virtual).StepWall} {
 		for _, order := range []string{"abc", "bca", "cab"} { // of the extensions
 			t.Run(what+" "+order, func(t *testing.T) {
@@ -211,7 +211,7 @@ func TestAcquireAllSendsNothingBehindAnotherCallerOfItsClient(t *testing.T) {
 	mustHaveSent(t, m, transport.OpAcquire, "b", "a")
 }
 
-func TestAcquireAllNeverWaitsInACircle(t *testing.T) {
+func TestAcquireAllNeverDeadlocks(t *testing.T) {
 	c := startMasters(t, 3)
 	clients := []*redlock.Client{c.client(), c.client()}
 	sections := map[string]*criticalSection{"a": {}, "b": {}, "c": {}}
@@ -262,7 +262,7 @@ func TestAcquireAllReturnsAContextThatEndsWithTheFirstLostLock(t *testing.T) {
 	}
 }
 
-func TestAcquireAllFailsWhenALeaseEnds(t *testing.T) {
+func TestAcquireAllFailsWhenALeaseExpires(t *testing.T) {
 	t.Run("while it waits for the next lock", inBubble(func(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.put("b", "rival", 0, 1, 2)

@@ -16,8 +16,8 @@ type listedClient struct {
 	reports chan error
 }
 
-// listed connects to the masters with these letters. A small letter is another address of the same server.
-func (c *cluster) listed(letters string, quorum int, opts ...redlock.Option) listedClient {
+// connectToList connects to the masters with these letters. A small letter is another address of the same server.
+func (c *cluster) connectToList(letters string, quorum int, opts ...redlock.Option) listedClient {
 	var urls []string
 	for _, letter := range letters {
 		if letter >= 'a' {
@@ -39,7 +39,7 @@ func (c listedClient) seesOtherList(t *testing.T, names ...string) bool {
 	return slices.Contains(codes(health.Findings), redlock.FindingOtherList)
 }
 
-func (c listedClient) mustReport(t *testing.T, text string) {
+func (c listedClient) requireReport(t *testing.T, text string) {
 	t.Helper()
 	eventually(t, "the trace gets a report", func() bool { return len(c.reports) > 0 })
 	report := <-c.reports
@@ -47,7 +47,7 @@ func (c listedClient) mustReport(t *testing.T, text string) {
 	mustMention(t, report, text)
 }
 
-func TestSecondHolderReportsTheListOfTheFirst(t *testing.T) {
+func TestSecondHolderReportsTheFirstHoldersMasterList(t *testing.T) {
 	c := startMasters(t, 7)
 	for name, test := range map[string]struct {
 		first      string
@@ -63,11 +63,11 @@ func TestSecondHolderReportsTheListOfTheFirst(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := c.in(t)
-			first := mustAcquire(t, c.listed(test.first, test.quorum, test.kind, redlock.WithOwner("first")).Client, name)
-			second := c.listed("ABCDE", 3, test.then)
+			first := mustAcquire(t, c.connectToList(test.first, test.quorum, test.kind, redlock.WithOwner("first")).Client, name)
+			second := c.connectToList("ABCDE", 3, test.then)
 			eventually(t, "CheckLocks finds it", func() bool { return second.seesOtherList(t, name) })
 			l := mustAcquire(t, second.Client, name)
-			second.mustReport(t, "first uses lock")
+			second.requireReport(t, "first uses lock")
 			mustRelease(t, l)
 			mustRelease(t, first)
 			mustEqual(t, "Check remembers it", second.seesOtherList(t), true)
@@ -75,7 +75,7 @@ func TestSecondHolderReportsTheListOfTheFirst(t *testing.T) {
 	}
 }
 
-func TestCheckTellsListsThatFitFromOthers(t *testing.T) {
+func TestCheckReportsOnlyIncompatibleMasterLists(t *testing.T) {
 	c := startMasters(t, 6)
 	searches := c.direct[0].Eval(bounded(t), "return redis.acl_check_cmd and 1 or 0", nil).Val() == int64(1)
 	for _, test := range []struct {
@@ -95,9 +95,9 @@ func TestCheckTellsListsThatFitFromOthers(t *testing.T) {
 	} {
 		t.Run(test.holder+" and "+test.other, func(t *testing.T) {
 			c := c.in(t)
-			l := mustAcquire(t, c.listed(test.holder, test.holderQuorum).Client, "lock")
+			l := mustAcquire(t, c.connectToList(test.holder, test.holderQuorum).Client, "lock")
 			eventually(t, "all its masters have the key", func() bool { return c.held("lock") == len(test.holder) })
-			other := c.listed(test.other, test.otherQuorum)
+			other := c.connectToList(test.other, test.otherQuorum)
 			mustEqual(t, "CheckLocks", other.seesOtherList(t, "lock"), !test.fit)
 			mustEqual(t, "Check", other.seesOtherList(t), !test.fit && searches)
 			mustEqual(t, "CheckLocks of another lock", other.seesOtherList(t, "another"), false)
@@ -113,7 +113,7 @@ func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {
 	value := strings.Repeat("ab", 20) // as version 0.1 writes it
 	c.run("SET left-over "+value+" PX 600", 0)
 	c.run("SET lock "+value+" PX 600000", 0)
-	client := c.listed("ABC", 2)
+	client := c.connectToList("ABC", 2)
 	leftOver := mustAcquire(t, client.Client, "left-over")
 	mustEqual(t, "a key that is left over", client.seesOtherList(t, "left-over"), false)
 	mustEqual(t, "reports", len(client.reports), 0)
@@ -124,7 +124,7 @@ func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {
 		c.run("PEXPIRE lock 600000", 0)
 		return len(client.reports) > 0
 	})
-	client.mustReport(t, `another client is extending lock "lock"`)
+	client.requireReport(t, `another client is extending lock "lock"`)
 	mustRelease(t, l)
 }
 
@@ -135,7 +135,7 @@ func TestStatusAndRevokeCountAHolderByItsOwnQuorum(t *testing.T) {
 		letters          string
 		quorum, operator int
 	}{{"A", 1, 5}, {"ABC", 2, 4}, {"A", 1, 3}} {
-		holder, operator := c.listed(tc.letters, tc.quorum), c.listed("ABCDE", tc.operator)
+		holder, operator := c.connectToList(tc.letters, tc.quorum), c.connectToList("ABCDE", tc.operator)
 		for i, kind := range []redlock.Option{redlock.WithExclusive(), redlock.WithShared()} {
 			l := mustAcquire(t, holder.Client, fmt.Sprint("job", tc.operator, i), kind)
 			status, err := operator.Status(bounded(t), l.Name())

@@ -150,7 +150,7 @@ func TestCheckGivesUpOnSilentMasters(t *testing.T) {
 	})
 }
 
-func TestCheckEndsWithItsContext(t *testing.T) {
+func TestCheckReturnsIfItsContextIsCanceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := newClient(t, clientsOf(t, testnet.UnusedAddr(t))).Check(ctx)
@@ -207,7 +207,7 @@ func TestCheckFindsAMissingCommandOfAUserWithFewKeys(t *testing.T) {
 
 const clusterInfo = "# Server\r\nredis_version:7.0.15\r\nrun_id:c1\r\nrole:master\r\ncluster_enabled:1\r\n"
 
-func TestConnectGoesOnWithoutAMasterThatCannotVote(t *testing.T) {
+func TestConnectSucceedsWithoutAMasterThatCannotVote(t *testing.T) {
 	const moved = "-MOVED 1 127.0.0.1:1"
 	c := startServers(t, 4)
 	c.run(becomeReplica, 2)
@@ -251,15 +251,15 @@ func TestCheckAcceptsAClusterWithOneShard(t *testing.T) {
 	}
 }
 
-// balancer returns an address whose connections go to the servers in turn.
-func balancer(t *testing.T, addrs ...string) string {
+// startRoundRobin returns an address whose connections go to the servers in turn.
+func startRoundRobin(t *testing.T, addrs ...string) string {
 	var turn atomic.Int32
 	return testnet.Serve(t, func(conn net.Conn) { testnet.RelayTo(addrs[int(turn.Add(1))%len(addrs)])(conn) })
 }
 
 func TestConnectRefusesSeveralServersBehindOneAddress(t *testing.T) {
 	c := startServers(t, 4)
-	addr := balancer(t, c.addrs()[2:]...)
+	addr := startRoundRobin(t, c.addrs()[2:]...)
 	mustFind(t, second(connect(t, []string{"redis://" + addr})), redlock.ErrUnfit, redlock.FindingSeveralServers)
 	mustFind(t, second(connect(t, append(c.urls("")[:2], "redis://"+addr))), redlock.ErrUnfit, redlock.FindingSeveralServers)
 	mustFind(t, second(newClient(t, clientsOf(t, addr)).Check(bounded(t))), redlock.ErrUnfit, redlock.FindingSeveralServers)
@@ -341,7 +341,7 @@ func TestRunningClientReportsAnAddressThatLeadsToAnotherMasterNow(t *testing.T) 
 	mustFind(t, report, report, redlock.FindingSameServer)
 }
 
-func TestClientLeavesTheConnectionsOfARetiredUser(t *testing.T) {
+func TestClientReplacesTheConnectionsOfARetiredUser(t *testing.T) {
 	for _, unfitAtStart := range []bool{false, true} {
 		c := startServers(t, 1)
 		c.run("ACL SETUSER blue on >secret ~* &* +@all")
@@ -367,7 +367,7 @@ func TestClientLeavesTheConnectionsOfARetiredUser(t *testing.T) {
 	}
 }
 
-func TestRenewedUserKeepsItsConnectionIfAFurtherKeyIsDenied(t *testing.T) {
+func TestClientWithACredentialsProviderKeepsItsConnectionIfAnExtraKeyIsDenied(t *testing.T) {
 	c := startServers(t, 1)
 	c.run("ACL SETUSER narrow on >secret ~lock ~{lock}:fence ~{lock}:wait &* +@all")
 	var logins atomic.Int32
@@ -387,8 +387,8 @@ func TestRenewedUserKeepsItsConnectionIfAFurtherKeyIsDenied(t *testing.T) {
 	}
 }
 
-// checkWith runs Check and Start in virtual time, each on a new client.
-func checkWith(t *testing.T, o redis.Options, opts []redlock.Option, verify func(t *testing.T, took time.Duration, err error)) {
+// runStartAndCheck runs Check and Start in virtual time, each on a new client.
+func runStartAndCheck(t *testing.T, o redis.Options, opts []redlock.Option, verify func(t *testing.T, took time.Duration, err error)) {
 	for _, call := range []func(*redlock.Client, context.Context) error{
 		(*redlock.Client).Start,
 		func(c *redlock.Client, ctx context.Context) error { return second(c.Check(ctx)) },
@@ -420,7 +420,7 @@ func TestCheckWaitsTwoMasterTimeoutsForAnAnswer(t *testing.T) {
 			20 * time.Second:       {redlock.WithMasterTimeout(10 * time.Second)},
 			2 * time.Second:        nil,
 		} {
-			checkWith(t, o, opts, func(t *testing.T, took time.Duration, err error) {
+			runStartAndCheck(t, o, opts, func(t *testing.T, took time.Duration, err error) {
 				mustFind(t, err, redlock.ErrNoQuorum, redlock.FindingNoAnswer)
 				mustEqual(t, "the wait", took, want)
 			})
@@ -449,7 +449,7 @@ func TestCheckWaitsForAConnectionAsLongAsTheUserAllows(t *testing.T) {
 			conn, err := net.Dial(network, addr)
 			return &distantConn{Conn: conn, trip: test.trip}, err
 		}
-		checkWith(t, *o, test.opts, func(t *testing.T, _ time.Duration, err error) { must(t, err) })
+		runStartAndCheck(t, *o, test.opts, func(t *testing.T, _ time.Duration, err error) { must(t, err) })
 	}
 }
 

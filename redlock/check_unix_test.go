@@ -17,8 +17,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// serverWithout starts a server on which a command is renamed, and returns its socket. Its user "few" may use only the keys of "lock".
-func serverWithout(t *testing.T, command string) (socket string) {
+// startServerWithout starts a server on which a command is renamed, and returns its socket. Its user "few" may use only the keys of "lock".
+func startServerWithout(t *testing.T, command string) (socket string) {
 	socket = testnet.SocketPath(t)
 	cmd := exec.Command(testenv.RedisServer(t), "-")
 	cmd.Dir, cmd.Stdin = filepath.Dir(socket), strings.NewReader("port 0\nunixsocket socket\nuser few on >secret ~lock ~{lock}* &* +@all\nrename-command "+command+" other\n")
@@ -40,7 +40,7 @@ func TestCheckPassesOnlyIfLocksWorkWithARenamedCommand(t *testing.T) {
 	const needed = "EVAL EVALSHA SELECT TIME GET SET DEL PEXPIRE"
 	for command := range strings.FieldsSeq(needed + " MGET PTTL PUBLISH SUBSCRIBE PING INFO CONFIG SCAN HELLO CLIENT SCRIPT") {
 		t.Run(command, func(t *testing.T) {
-			socket := serverWithout(t, command)
+			socket := startServerWithout(t, command)
 			for _, user := range []string{"", "few:secret@"} {
 				o, err := redlock.ParseURL("unix://" + user + socket + "?db=1")
 				must(t, err)

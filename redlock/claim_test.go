@@ -63,7 +63,7 @@ func TestReleaseAsksASilentMasterForOneLockAtATime(t *testing.T) {
 	})
 }
 
-func TestReleaseIsRepeatedForABoundedNumberOfLocks(t *testing.T) {
+func TestReleaseIsRetriedForABoundedNumberOfLocks(t *testing.T) {
 	const bound = 1024
 	m := newMemoryMasters(3)
 	m.fault = failOn(errRequestLost, 2)
@@ -80,7 +80,7 @@ func TestReleaseIsRepeatedForABoundedNumberOfLocks(t *testing.T) {
 }
 
 // Each outage lets releases wait beyond the usual bound. They must not pile up for a master that stays away.
-func TestReleasesThatAQuorumHasConfirmedWaitWithinTheBound(t *testing.T) {
+func TestReleaseRetriesAreBoundedOnceAQuorumHasConfirmed(t *testing.T) {
 	const bound = 1024
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(3)
@@ -109,7 +109,7 @@ func TestReleasesThatAQuorumHasConfirmedWaitWithinTheBound(t *testing.T) {
 	})
 }
 
-func TestReleaseIsNotRepeatedIfOnlyAnOperatorCanHelp(t *testing.T) {
+func TestReleaseIsNotRetriedIfOnlyAnOperatorCanHelp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, refusal := range []serverError{
 			wrongType,
@@ -157,7 +157,7 @@ func TestAcquireGivesUpOnOtherDataAfterOneTTL(t *testing.T) {
 }
 
 // A request may arrive long after the client has given it up: after the release that would have deleted its key.
-func TestReleaseIsRepeatedAfterARequestThatArrivesLate(t *testing.T) {
+func TestReleaseIsRetriedAfterARequestThatArrivesLate(t *testing.T) {
 	for _, test := range []struct {
 		op   transport.Op
 		lost []int
@@ -217,7 +217,7 @@ var rejections = map[string]string{
 }
 
 // The limit is ten tries a second, after some that follow each other faster. go-redis repeats each try of a request.
-func TestClientPausesBeforeItConnectsAgainToAMasterThatRejectsIt(t *testing.T) {
+func TestClientBacksOffFromAMasterThatRejectsItsConnections(t *testing.T) {
 	for what, reply := range rejections {
 		addr := testnet.Serve(t, func(conn net.Conn) {
 			if reply != "" {
@@ -264,7 +264,7 @@ func TestTryAcquireUsesAMasterAsSoonAsItIsBack(t *testing.T) {
 	mustRelease(t, mustTryAcquire(t, bounded(t), client, "lock"))
 }
 
-func TestRepairIsRepeatedWhereARivalHadTheKey(t *testing.T) {
+func TestRepairIsRetriedWhereARivalHadTheKey(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.put("lock", "rival", 0, 1)
 	mustAcquire(t, m.client(t), "lock")

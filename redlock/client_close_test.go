@@ -121,31 +121,31 @@ func TestCloseWaitsForCallsThatAcquire(t *testing.T) {
 
 // Two rivals have three masters, so the call pauses in its contest: it makes way for smaller values, and
 // waits until larger ones have made way. No time passes after Close.
-func TestCloseEndsThePauseOfAContest(t *testing.T) {
+func TestCloseInterruptsTheBackoffAfterASplitVote(t *testing.T) {
 	for pause, digit := range map[string]string{"making way": "0", "leading": "f"} {
 		t.Run(pause, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
 			m.put("lock", strings.Repeat(digit, 40)+" rival-1", 0, 1)
 			m.put("lock", strings.Repeat(digit, 40)+" rival-2", 2)
 			call := acquireAsync(t.Context(), client.TryAcquire, "lock")
-			mustEndWithClose(t, client, call)
+			requireInterruptedByClose(t, client, call)
 			m.mustHave(t, "lock", 3)
 		}))
 	}
 }
 
-func TestCloseEndsThePauseBetweenTwoRequestsForAHold(t *testing.T) {
+func TestCloseInterruptsTheBackoffBetweenHoldRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t)
 		m.fault = onlyForOp(transport.OpExtend, failOn(syscall.ECONNREFUSED, 0, 1, 2))
 		call := acquireAsync(t.Context(), client.TryAcquire, "lock", redlock.WithMinHold(longHold))
-		mustEndWithClose(t, client, call)
+		requireInterruptedByClose(t, client, call)
 		m.mustHave(t, "lock", 0)
 	})
 }
 
-// mustEndWithClose closes a client whose call is pausing in a bubble, and lets no time pass.
-func mustEndWithClose(t *testing.T, client *redlock.Client, call <-chan result) {
+// requireInterruptedByClose closes a client whose call is pausing in a bubble, and lets no time pass.
+func requireInterruptedByClose(t *testing.T, client *redlock.Client, call <-chan result) {
 	t.Helper()
 	synctest.Wait()
 	mustEqual(t, "results before Close", len(call), 0)
@@ -158,7 +158,7 @@ func mustEndWithClose(t *testing.T, client *redlock.Client, call <-chan result) 
 }
 
 // The key would keep a master from other clients for the rest of the lease.
-func TestCloseEndsAPlannedRepair(t *testing.T) {
+func TestCloseCancelsAScheduledRepair(t *testing.T) {
 	m, client := clientInMemory(t)
 	m.fault = onlyForOp(transport.OpAcquire, failOn(errRequestLost, 4))
 	mustAcquire(t, client, "lock")

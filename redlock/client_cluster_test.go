@@ -326,7 +326,7 @@ func (c *cluster) twoShards(first func() string) []redis.UniversalClient {
 }
 
 // No timeout ends before the test does. So a lock that waited behind those of the silent shard would not be granted.
-func TestSilentShardStopsNoLockOnAnother(t *testing.T) {
+func TestSilentShardDoesNotBlockLocksOnAnotherShard(t *testing.T) {
 	c := startMasters(t, 2)
 	client := newClient(t, c.twoShards(c.masters[0].Addr))
 	acquireExtendRelease(t, client, onFirstShard)
@@ -370,14 +370,14 @@ func TestNewClientStartsWhileAShardIsDown(t *testing.T) {
 	}
 }
 
-// A transit is a hook that refuses so many script calls, as a cluster does while it moves their slot.
-type transit struct {
+// A slotMigrationHook is a hook that refuses so many script calls, as a cluster does while it moves their slot.
+type slotMigrationHook struct {
 	idleHook
 	refusal serverError
 	left    atomic.Int32
 }
 
-func (h *transit) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (h *slotMigrationHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		if cmd.Name() == "evalsha" && h.left.Add(-1) >= 0 {
 			return h.refusal
@@ -389,7 +389,7 @@ func (h *transit) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 func TestRequestsWaitWhileAClusterMovesTheirSlot(t *testing.T) {
 	c := startMasters(t, 2)
 	for _, refusal := range []serverError{"TRYAGAIN Multiple keys request during rehashing of slot", "CLUSTERDOWN The cluster is down", "ASK 3300 a:1"} {
-		masters, hook := c.twoShards(c.masters[0].Addr), &transit{refusal: refusal}
+		masters, hook := c.twoShards(c.masters[0].Addr), &slotMigrationHook{refusal: refusal}
 		masters[0].AddHook(hook)
 		client := newClient(t, masters)
 		hook.left.Store(5)

@@ -155,7 +155,7 @@ func TestSubscribeNamesALockWithoutThePrefixOfAHook(t *testing.T) {
 	mustEqual(t, "the name", <-names, "lock")
 }
 
-func TestHooksSeeEachCommandOnceAndInTheTypeOfGoRedis(t *testing.T) {
+func TestHooksSeeEachCommandOnceAsAGoRedisType(t *testing.T) {
 	c := startMasters(t, 1)
 	hook := &prefixHook{seen: map[redis.Cmder]string{}}
 	var wire recorder

@@ -70,7 +70,7 @@ func (m *namedMaster) client() *redlock.Client {
 	return m.network.client(list(m.app), redlock.WithMasterTimeout(time.Second))
 }
 
-func (m *namedMaster) started() *redlock.Client {
+func (m *namedMaster) startedClient() *redlock.Client {
 	client := m.client()
 	must(m.t, client.Start(m.t.Context()))
 	return client
@@ -89,8 +89,8 @@ func (m *namedMaster) restart() {
 	m.resets.Add(1)
 }
 
-// useMany lets the application use many connections at once. They are idle afterward.
-func (m *namedMaster) useMany() {
+// fillPool lets the application use many connections at once. They are idle afterward.
+func (m *namedMaster) fillPool() {
 	for working := 0; working < 8; {
 		conn := m.app.Conn()
 		if conn.Ping(m.t.Context()).Err() != nil { // from before a restart
@@ -153,12 +153,12 @@ func (m *namedMaster) mustReleaseAndKeepThePool(l *redlock.Lock) {
 
 func TestReleaseSucceedsAfterRestartsThatTheApplicationMeetsFirst(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
-		client := m.started()
+		client := m.startedClient()
 		locks := []*redlock.Lock{mustAcquire(t, client, t.Name()+" 1"), mustAcquire(t, client, t.Name()+" 2")}
 		time.Sleep(justLookedUp)
 		for _, l := range locks { // within one second
 			m.restart()
-			m.useMany()
+			m.fillPool()
 			m.mustReleaseAndKeepThePool(l)
 			time.Sleep(time.Millisecond) // until the client has inspected the new run
 		}
@@ -167,10 +167,10 @@ func TestReleaseSucceedsAfterRestartsThatTheApplicationMeetsFirst(t *testing.T) 
 
 func TestReleaseSucceedsAfterARestartWhileLookUpsFail(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
-		l := mustAcquire(t, m.started(), t.Name())
+		l := mustAcquire(t, m.startedClient(), t.Name())
 		time.Sleep(justLookedUp + 3*time.Second)
 		m.restart()
-		m.useMany()
+		m.fillPool()
 		m.noLookUps.Store(true)
 		m.mustReleaseAndKeepThePool(l)
 	})
@@ -179,7 +179,7 @@ func TestReleaseSucceedsAfterARestartWhileLookUpsFail(t *testing.T) {
 func TestReleaseSucceedsAfterARestartOfAServerThatOnlyCheckHasFollowed(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
 		client := m.client()
-		m.useMany()
+		m.fillPool()
 		m.target.Store(1)
 		health, err := client.Check(t.Context())
 		must(t, err)
@@ -187,15 +187,15 @@ func TestReleaseSucceedsAfterARestartOfAServerThatOnlyCheckHasFollowed(t *testin
 		l := mustAcquire(t, client, t.Name())
 		time.Sleep(2 * time.Second) // until the lock has returned its connection
 		m.restart()
-		m.useMany()
+		m.fillPool()
 		mustRelease(t, l)
 	})
 }
 
 func TestClientNeverReturnsToTheFormerServerOfAName(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
-		client := m.started()
-		m.useMany()
+		client := m.startedClient()
+		m.fillPool()
 		m.holdOnSecond(t.Name())
 		m.target.Store(1)
 		time.Sleep(justLookedUp)
@@ -212,7 +212,7 @@ func TestAcquireRefusesAFormerServerThatItHasNotMetWhileLookUpsFail(t *testing.T
 		must(t, old.Ping(t.Context()).Err())
 		m.holdOnSecond(t.Name())
 		m.target.Store(1)
-		client := m.started()
+		client := m.startedClient()
 		time.Sleep(justLookedUp)
 		m.noLookUps.Store(true)
 		must(t, old.Close())
@@ -224,8 +224,8 @@ func TestAcquireRefusesAFormerServerThatItHasNotMetWhileLookUpsFail(t *testing.T
 
 func TestAcquireSucceedsAfterAllConnectionsWereReset(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
-		client := m.started()
-		m.useMany()
+		client := m.startedClient()
+		m.fillPool()
 		m.resets.Add(1)
 		mustTryAcquire(t, t.Context(), client, t.Name())
 	})
@@ -245,6 +245,6 @@ func TestCheckLeavesGoRedisTheTimeToReachTheSecondAddressOfAName(t *testing.T) {
 			conn, err := net.Dial(network, addr)
 			return &distantConn{Conn: conn}, err
 		}
-		checkWith(t, o, nil, func(t *testing.T, _ time.Duration, err error) { must(t, err) })
+		runStartAndCheck(t, o, nil, func(t *testing.T, _ time.Duration, err error) { must(t, err) })
 	}
 }

@@ -227,9 +227,9 @@ func TestEveryCallGivesUpOnAStoppedQuorumAfterTheMasterTimeout(t *testing.T) {
 // followed is the time within which a client follows a name.
 const followed = 12 * time.Second
 
-// withName runs a test in virtual time, with a started client whose only master has a host name. That leads to the first of two servers,
+// withMovableHostName runs a test in virtual time, with a started client whose only master has a host name. That leads to the first of two servers,
 // until the test calls point. With -1, look-ups fail.
-func withName(t *testing.T, wrap bool, test func(t testing.TB, client *redlock.Client, point func(server int32))) {
+func withMovableHostName(t *testing.T, wrap bool, test func(t testing.TB, client *redlock.Client, point func(server int32))) {
 	c := startMasters(t, 2)
 	synctest.Test(t, func(t *testing.T) {
 		var target atomic.Int32
@@ -255,7 +255,7 @@ func withName(t *testing.T, wrap bool, test func(t testing.TB, client *redlock.C
 }
 
 func TestIdleClientFollowsAHostNameThereAndBack(t *testing.T) {
-	withName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
+	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
 		mustAcquire(t, client, "lock") // only the first server has this key
 		for server, want := range []redlock.State{redlock.StateFree, redlock.StateHeld} {
 			point(int32(1 - server))
@@ -268,7 +268,7 @@ func TestIdleClientFollowsAHostNameThereAndBack(t *testing.T) {
 }
 
 func TestHolderLosesItsLockIfTheNamesOfAQuorumMove(t *testing.T) {
-	withName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
+	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
 		l := mustAcquire(t, client, "lock")
 		point(1)
 		var err error
@@ -280,7 +280,7 @@ func TestHolderLosesItsLockIfTheNamesOfAQuorumMove(t *testing.T) {
 }
 
 func TestHolderKeepsItsLockWhileLookUpsFail(t *testing.T) {
-	withName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
+	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
 		l := mustAcquire(t, client, "lock")
 		point(-1)
 		time.Sleep(3 * followed)
@@ -290,7 +290,7 @@ func TestHolderKeepsItsLockWhileLookUpsFail(t *testing.T) {
 }
 
 func TestCheckReportsAMoveThatTheClientDoesNotFollow(t *testing.T) {
-	withName(t, true, func(t testing.TB, client *redlock.Client, point func(int32)) {
+	withMovableHostName(t, true, func(t testing.TB, client *redlock.Client, point func(int32)) {
 		point(1)
 		time.Sleep(followed)
 		health, err := client.Check(t.Context())

@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-func TestErrorOfTheScriptNamesFileAndLine(t *testing.T) {
+func TestScriptErrorNamesItsFileAndLine(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	addr := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0].Addr()
 	for _, c := range []struct {

@@ -76,7 +76,7 @@ func TestDoReturnsAnErrorIfTheLockWasLost(t *testing.T) {
 	}
 }
 
-func TestDoEndsItsContextWithTheCallers(t *testing.T) {
+func TestDoCancelsItsContextWithTheCallers(t *testing.T) {
 	type key struct{}
 	m := newMemoryMasters(5)
 	ctx, cancel := context.WithCancelCause(context.WithValue(t.Context(), key{}, "value"))
@@ -109,7 +109,7 @@ func TestDoRunsNothingWithoutTheLock(t *testing.T) {
 	mustBe(t, m.client(t).Do(ctx, "lock", mustNotRun(t)), context.Canceled)
 }
 
-func TestDoReturnsNoErrorOfTheRelease(t *testing.T) {
+func TestDoIgnoresReleaseErrors(t *testing.T) {
 	m, client := clientInMemory(t)
 	must(t, client.Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error { return l.Release(ctx) }))
 	must(t, client.Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
@@ -183,7 +183,7 @@ func mustHaveOutcome(t *testing.T, err, want error) {
 	}
 }
 
-func TestDoSaysThatTheFunctionHasNotRun(t *testing.T) {
+func TestDoReturnsErrNotRunIfItCannotAcquireTheLock(t *testing.T) {
 	for reason, prepare := range map[error]func(*memoryMasters, *redlock.Client, context.CancelFunc){
 		redlock.ErrHeld: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) { m.put("lock", "rival", 0, 1, 2) },
 		redlock.ErrNoQuorum: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) {
@@ -207,7 +207,7 @@ func TestDoSaysThatTheFunctionHasNotRun(t *testing.T) {
 }
 
 // The outer function may have done a part of its work, whatever has become of the inner one.
-func TestDoDoesNotTakeOverTheOutcomeOfAnotherCall(t *testing.T) {
+func TestDoDoesNotInheritTheOutcomeOfAnotherCall(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t, redlock.WithMaxWait(0))
 	m.put("taken", "rival", 0, 1, 2)

@@ -61,7 +61,7 @@ func TestAcquireCountsOneVoteForAServerBehindTwoAddresses(t *testing.T) {
 	mustRelease(t, l)
 }
 
-func TestAcquireCountsServersThatDoNotTellTheirIdentity(t *testing.T) {
+func TestAcquireCountsServersThatDoNotReportTheirIdentity(t *testing.T) {
 	c := startServers(t, 3)
 	c.run("ACL SETUSER default -info")
 	acquireExtendRelease(t, c.client(redlock.WithQuorum(3)), "lock")

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// silence makes an address ignore new connections, as behind a firewall. Linux does so for a listener whose queue is full.
-func silence(t *testing.T, addr netip.AddrPort) {
+// ignoreConnections makes an address ignore new connections, as behind a firewall. Linux does so for a listener whose queue is full.
+func ignoreConnections(t *testing.T, addr netip.AddrPort) {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	must(t, err)
 	t.Cleanup(func() { syscall.Close(fd) })
@@ -31,7 +31,7 @@ func TestConnectGetsPastASilentAddressOfAName(t *testing.T) {
 	t.Parallel()
 	addr := serveName(t, nil, record{"127.0.0.2", ""}, record{"127.0.0.3", startMasters(t, 1).addrs()[0]})
 	_, port, _ := net.SplitHostPort(addr)
-	silence(t, netip.MustParseAddrPort("127.0.0.2:"+port))
+	ignoreConnections(t, netip.MustParseAddrPort("127.0.0.2:"+port))
 	client, err := connect(t, []string{"redis://" + addr})
 	must(t, err)
 	acquireExtendRelease(t, client, "lock")

@@ -42,8 +42,8 @@ func serveName(t *testing.T, config *tls.Config, records ...record) string {
 	return net.JoinHostPort(testenv.HostName(ips...), port)
 }
 
-// onlyForNames returns the configuration of a server that refuses a client which does not ask for a host name.
-func onlyForNames(t *testing.T) *tls.Config {
+// tlsRequiringServerName returns the configuration of a server that refuses a client which does not ask for a host name.
+func tlsRequiringServerName(t *testing.T) *tls.Config {
 	pair, err := tls.LoadX509KeyPair(testnet.Certificate(t))
 	must(t, err)
 	return &tls.Config{GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
@@ -63,7 +63,7 @@ func TestConnectRefusesANameWithTheAddressesOfSeveralMasters(t *testing.T) {
 	mustFind(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
 	mustMention(t, err, "127.0.0.6")
 
-	encrypted := serveName(t, onlyForNames(t), records...)
+	encrypted := serveName(t, tlsRequiringServerName(t), records...)
 	for name, o := range map[string]redis.Options{
 		"go-redis":                 {Addr: plain, Network: "tcp4"},
 		"own dialer":               {Addr: plain, Dialer: new(net.Dialer).DialContext},
@@ -97,7 +97,7 @@ func TestConnectAcceptsANameWhoseAddressesLeadToOneMaster(t *testing.T) {
 }
 
 func TestConnectUsesTLSForAHostName(t *testing.T) {
-	url := "rediss://" + serveName(t, onlyForNames(t), record{"127.0.0.1", startMasters(t, 1).addrs()[0]})
+	url := "rediss://" + serveName(t, tlsRequiringServerName(t), record{"127.0.0.1", startMasters(t, 1).addrs()[0]})
 	mustFind(t, second(connect(t, []string{url})), redlock.ErrNoQuorum, redlock.FindingCertificate)
 	client, err := connect(t, []string{url + "?skip_verify=true"})
 	must(t, err)
@@ -135,6 +135,6 @@ func TestConnectFindsSeveralServersAsAUserWithoutAPassword(t *testing.T) {
 	c := startServers(t, 2)
 	c.run("ACL SETUSER locks on nopass ~* &* +@all")
 	c.run("CONFIG SET requirepass secret")
-	_, err := connect(t, []string{"redis://locks@" + balancer(t, c.addrs()...) + "?auth_empty_password=true"})
+	_, err := connect(t, []string{"redis://locks@" + startRoundRobin(t, c.addrs()...) + "?auth_empty_password=true"})
 	mustFind(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
 }

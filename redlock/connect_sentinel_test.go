@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestParseURLGivesAGroupOneNameAndTheLoginOfItsMaster(t *testing.T) {
+func TestParseURLGivesASentinelGroupOneNameAndItsMastersCredentials(t *testing.T) {
 	for _, url := range []string{
 		"redis://watcher:other@a:1/2?master_name=main&addr=b:1&username=app&password=s%26cret",
 		"rediss://b:1?password=s%26cret&username=app&addr=A:1&addr=b:1&db=2&master_name=main&replica_only=false&skip_verify=true",

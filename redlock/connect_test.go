@@ -82,8 +82,8 @@ func TestNewAcceptsEveryKindOfClientForOneServer(t *testing.T) {
 	callers.Wait()
 }
 
-// encrypt has a master listen for TLS too, and returns the address.
-func encrypt(t *testing.T, c *cluster, master int) string {
+// enableMasterTLS has a master listen for TLS too, and returns the address.
+func enableMasterTLS(t *testing.T, c *cluster, master int) string {
 	t.Helper()
 	// Since 7.2, a server without TLS has the settings too, and crashes if they are used. So start another one, which ends at once because it
 	// lacks either TLS or a certificate.
@@ -107,7 +107,7 @@ func encrypt(t *testing.T, c *cluster, master int) string {
 func TestConnectFindsAWrongUseOfTLS(t *testing.T) {
 	t.Parallel()
 	c := startServers(t, 1)
-	plain, encrypted := c.masters[0].Addr(), encrypt(t, c, 0)
+	plain, encrypted := c.masters[0].Addr(), enableMasterTLS(t, c, 0)
 	client, err := connect(t, []string{"rediss://" + encrypted + "?skip_verify=true"})
 	must(t, err)
 	must(t, client.Close())
@@ -161,7 +161,7 @@ func rights(t *testing.T) (rights string) {
 	return rights
 }
 
-func TestLockNeedsOnlyTheRightsInTheManual(t *testing.T) {
+func TestLockNeedsOnlyThePermissionsInTheManual(t *testing.T) {
 	c := startServers(t, 5)
 	c.run("ACL SETUSER locks reset resetchannels on >secret ~order* ~{order}* &quorumlock:*" + rights(t))
 	holder, waiter := c.connectAs("locks:secret", neverPolls), c.connectAs("locks:secret", neverPolls)
@@ -177,7 +177,7 @@ func TestLockNeedsOnlyTheRightsInTheManual(t *testing.T) {
 	}
 }
 
-func TestConnectNamesTheMissingRights(t *testing.T) {
+func TestConnectNamesTheMissingPermissions(t *testing.T) {
 	c := startServers(t, 3)
 	const all = "+eval +evalsha +get +mget +set +del +pexpire +pttl +time"
 	for _, test := range []struct {
@@ -214,7 +214,7 @@ func TestConnectNamesTheMissingRights(t *testing.T) {
 }
 
 // An operator may take a right away after Connect has checked it.
-func TestEveryCallReportsAMissingRight(t *testing.T) {
+func TestEveryCallReportsAMissingPermission(t *testing.T) {
 	c := startServers(t, 3)
 	c.run("ACL SETUSER locks reset on >secret ~*" + rights(t))
 	client := c.connectAs("locks:secret")
@@ -282,8 +282,8 @@ func TestConnectClosesItsConnections(t *testing.T) {
 // Errors name the ports that the system chooses, so that number has five digits and lies below the range of those ports.
 var secrets = []string{"s3cr3t", "14711"}
 
-// mustHide checks that no error of a tree contains a secret.
-func mustHide(t *testing.T, err error) {
+// assertHidesSecrets checks that no error of a tree contains a secret.
+func assertHidesSecrets(t *testing.T, err error) {
 	t.Helper()
 	for _, secret := range secrets {
 		if text := fmt.Sprintf("%v %+v %q", err, err, err); strings.Contains(text, secret) {
@@ -293,11 +293,11 @@ func mustHide(t *testing.T, err error) {
 	switch wrapping := err.(type) {
 	case interface{ Unwrap() error }:
 		if inner := wrapping.Unwrap(); inner != nil {
-			mustHide(t, inner)
+			assertHidesSecrets(t, inner)
 		}
 	case interface{ Unwrap() []error }:
 		for _, inner := range wrapping.Unwrap() {
-			mustHide(t, inner)
+			assertHidesSecrets(t, inner)
 		}
 	}
 }
@@ -321,11 +321,11 @@ func TestConnectRefusesURLsThatMayShowAPassword(t *testing.T) {
 		t.Run(url, func(t *testing.T) {
 			_, err := redlock.ParseURL(url)
 			requireOnlyError(t, err, redlock.ErrInvalid)
-			mustHide(t, err)
+			assertHidesSecrets(t, err)
 			for _, urls := range [][]string{{url}, {"redis://127.0.0.1:1", url, "redis://127.0.0.1:1"}} {
 				_, err := redlock.Connect(bounded(t), urls)
 				requireOnlyError(t, err, redlock.ErrInvalid)
-				mustHide(t, err)
+				assertHidesSecrets(t, err)
 			}
 		})
 	}
@@ -348,7 +348,7 @@ func TestConnectHidesPasswordsWithSpecialCharacters(t *testing.T) {
 					t.Errorf("%q: connected", url)
 					continue
 				}
-				mustHide(t, err)
+				assertHidesSecrets(t, err)
 			}
 		}
 	}
@@ -371,10 +371,10 @@ func TestErrorsAndLogsHideThePassword(t *testing.T) {
 			client := newClient(t, []redis.UniversalClient{open(t, *options)}, redlock.WithTrace(redlock.LogTrace(j.logger(slog.LevelDebug))))
 			_, err = client.TryAcquire(bounded(t), "lock")
 			requireOnlyError(t, err, redlock.ErrNoQuorum)
-			mustHide(t, err)
+			assertHidesSecrets(t, err)
 			health, err := client.Check(bounded(t))
 			requireOnlyError(t, err, redlock.ErrNoQuorum)
-			mustHide(t, err)
+			assertHidesSecrets(t, err)
 			must(t, client.Close())
 			if text := fmt.Sprint(j.next(), health); strings.Contains(text, "s3cr3t") || strings.Contains(text, "app:") {
 				t.Error(text)
@@ -419,7 +419,7 @@ func TestParseURLNamesTheCause(t *testing.T) {
 		for _, url := range urls {
 			_, err := redlock.ParseURL(url)
 			requireOnlyError(t, err, redlock.ErrInvalid)
-			mustHide(t, err)
+			assertHidesSecrets(t, err)
 			mustMention(t, err, cause)
 		}
 	}
