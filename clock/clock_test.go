@@ -64,8 +64,8 @@ func TestAddDoesNotOverflow(t *testing.T) {
 	}
 }
 
-// everyClock runs a test with each kind of clock.
-func everyClock(t *testing.T, test func(t *testing.T, c clock.Clock)) {
+// forEachClock runs a test with each kind of clock.
+func forEachClock(t *testing.T, test func(t *testing.T, c clock.Clock)) {
 	t.Run("System", func(t *testing.T) { test(t, clock.System()) })
 	t.Run("Runtime", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { test(t, clock.Runtime()) })
@@ -76,7 +76,7 @@ func everyClock(t *testing.T, test func(t *testing.T, c clock.Clock)) {
 }
 
 func TestNowReturnsAWallTimeWithoutAMonotonicPart(t *testing.T) {
-	everyClock(t, func(t *testing.T, c clock.Clock) {
+	forEachClock(t, func(t *testing.T, c clock.Clock) {
 		if wall := c.Now().Wall; wall != wall.Round(0) {
 			t.Errorf("%v has a monotonic part", wall)
 		}
@@ -86,7 +86,7 @@ func TestNowReturnsAWallTimeWithoutAMonotonicPart(t *testing.T) {
 func TestSleepReturnsAtOnceWithoutADuration(t *testing.T) {
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
-	everyClock(t, func(t *testing.T, c clock.Clock) {
+	forEachClock(t, func(t *testing.T, c clock.Clock) {
 		for _, d := range []time.Duration{0, -1, math.MinInt64} {
 			if err := c.Sleep(context.Background(), d); err != nil {
 				t.Errorf("Sleep(%d): %v", d, err)
@@ -98,8 +98,8 @@ func TestSleepReturnsAtOnceWithoutADuration(t *testing.T) {
 	})
 }
 
-func TestSleepEndsWithItsContext(t *testing.T) {
-	everyClock(t, func(t *testing.T, c clock.Clock) {
+func TestSleepReturnsWhenItsContextIsCanceled(t *testing.T) {
+	forEachClock(t, func(t *testing.T, c clock.Clock) {
 		for _, d := range []time.Duration{time.Hour, clock.Forever} {
 			ctx, cancel := context.WithCancel(context.Background())
 			slept := make(chan error)
@@ -116,7 +116,7 @@ func TestSleepEndsWithItsContext(t *testing.T) {
 }
 
 func TestAfterFuncNeverRunsInsideTheCall(t *testing.T) {
-	everyClock(t, func(t *testing.T, c clock.Clock) {
+	forEachClock(t, func(t *testing.T, c clock.Clock) {
 		for _, d := range []time.Duration{0, -time.Second} {
 			ran := make(chan struct{})
 			handed := make(chan struct{})
@@ -134,7 +134,7 @@ func TestAfterFuncNeverRunsInsideTheCall(t *testing.T) {
 }
 
 func TestStopPreventsTheFunction(t *testing.T) {
-	everyClock(t, func(t *testing.T, c clock.Clock) {
+	forEachClock(t, func(t *testing.T, c clock.Clock) {
 		for _, d := range []time.Duration{time.Minute, time.Hour, clock.Forever} {
 			stop := c.AfterFunc(d, func() { t.Errorf("AfterFunc(%v) ran", d) })
 			if !stop() {
@@ -177,9 +177,9 @@ func TestRuntimeFollowsPackageTime(t *testing.T) {
 	})
 }
 
-// everyMovingClock runs a test in a bubble with each clock that can be faked. The function advance
+// forEachMovableClock runs a test in a bubble with each clock that can be faked. The function advance
 // lets time pass, and returns when all other goroutines are blocked.
-func everyMovingClock(t *testing.T, test func(t *testing.T, c clock.Clock, advance func(time.Duration))) {
+func forEachMovableClock(t *testing.T, test func(t *testing.T, c clock.Clock, advance func(time.Duration))) {
 	for name, kind := range map[string]struct{ virtual, skewed bool }{
 		"Runtime":        {},
 		"Virtual":        {virtual: true},
@@ -210,7 +210,7 @@ func everyMovingClock(t *testing.T, test func(t *testing.T, c clock.Clock, advan
 var shortAndLong = []time.Duration{time.Millisecond, time.Second}
 
 func TestWaitsEndOnceAndOnTimeUnlessStopped(t *testing.T) {
-	everyMovingClock(t, func(t *testing.T, c clock.Clock, advance func(time.Duration)) {
+	forEachMovableClock(t, func(t *testing.T, c clock.Clock, advance func(time.Duration)) {
 		for _, d := range shortAndLong {
 			var ended atomic.Int64
 			c.AfterFunc(d, func() { ended.Add(1) })
@@ -235,7 +235,7 @@ func TestWaitsEndOnceAndOnTimeUnlessStopped(t *testing.T) {
 }
 
 func TestStopDoesNotWaitForARunningFunction(t *testing.T) {
-	everyMovingClock(t, func(t *testing.T, c clock.Clock, advance func(time.Duration)) {
+	forEachMovableClock(t, func(t *testing.T, c clock.Clock, advance func(time.Duration)) {
 		for _, d := range shortAndLong {
 			finish := make(chan struct{})
 			stop := c.AfterFunc(d, func() { <-finish })
@@ -249,7 +249,7 @@ func TestStopDoesNotWaitForARunningFunction(t *testing.T) {
 }
 
 func TestSleepReturnsTheErrorOfItsContextAndNotTheCause(t *testing.T) {
-	everyMovingClock(t, func(t *testing.T, c clock.Clock, _ func(time.Duration)) {
+	forEachMovableClock(t, func(t *testing.T, c clock.Clock, _ func(time.Duration)) {
 		for _, d := range []time.Duration{time.Hour, clock.Forever} {
 			ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, errors.New("cause"))
 			if err := c.Sleep(ctx, d); err != context.DeadlineExceeded {
@@ -261,7 +261,7 @@ func TestSleepReturnsTheErrorOfItsContextAndNotTheCause(t *testing.T) {
 }
 
 func TestAfterFuncNeedsNoGoroutineWhileItWaits(t *testing.T) {
-	everyClock(t, func(t *testing.T, c clock.Clock) {
+	forEachClock(t, func(t *testing.T, c clock.Clock) {
 		const waits = 1000
 		before := runtime.NumGoroutine()
 		for range waits {

@@ -51,7 +51,7 @@ func TestSignalWaitEndsWithTheFirstOfSetTimeoutAndContext(t *testing.T) {
 }
 
 func TestSetNeverBlocksAndEndsOnlyOneWait(t *testing.T) {
-	everyMovingClock(t, func(t *testing.T, c clock.Clock, _ func(time.Duration)) {
+	forEachMovableClock(t, func(t *testing.T, c clock.Clock, _ func(time.Duration)) {
 		signal := clock.NewSignal(c)
 		for range 3 {
 			signal.Set()
@@ -64,7 +64,7 @@ func TestSetNeverBlocksAndEndsOnlyOneWait(t *testing.T) {
 }
 
 func TestSignalWaitMeasuresEachLimitOnItsClock(t *testing.T) {
-	everyMovingClock(t, func(t *testing.T, c clock.Clock, advance func(time.Duration)) {
+	forEachMovableClock(t, func(t *testing.T, c clock.Clock, advance func(time.Duration)) {
 		signal := clock.NewSignal(c)
 		for _, d := range shortAndLong {
 			set := make(chan bool, 1)
@@ -82,7 +82,7 @@ func TestSignalWaitMeasuresEachLimitOnItsClock(t *testing.T) {
 }
 
 func TestNewSignalIsNotSetEvenIfAFreedOneWas(t *testing.T) {
-	everyClock(t, func(t *testing.T, c clock.Clock) {
+	forEachClock(t, func(t *testing.T, c clock.Clock) {
 		freed := clock.NewSignal(c)
 		freed.Set()
 		freed.Free()

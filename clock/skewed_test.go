@@ -333,8 +333,8 @@ func TestSkewedWorksOnASkewedClock(t *testing.T) {
 	}
 }
 
-// runOrStop checks, from several goroutines at once, that a function either runs or is stopped, and that the time never goes back.
-func runOrStop(t *testing.T, c clock.Clock) {
+// checkConcurrentTimers checks, from several goroutines at once, that a function either runs or is stopped, and that the time never goes back.
+func checkConcurrentTimers(t *testing.T, c clock.Clock) {
 	t.Helper()
 	const each = 1000
 	var ran, stopped atomic.Int64
@@ -364,7 +364,7 @@ func runOrStop(t *testing.T, c clock.Clock) {
 	}
 }
 
-func TestSystemIsSafeForConcurrentUse(t *testing.T) { runOrStop(t, clock.System()) }
+func TestSystemIsSafeForConcurrentUse(t *testing.T) { checkConcurrentTimers(t, clock.System()) }
 
 func TestSkewedIsSafeForConcurrentUse(t *testing.T) {
 	s := clock.NewSkewed(clock.System())
@@ -384,7 +384,7 @@ func TestSkewedIsSafeForConcurrentUse(t *testing.T) {
 			}
 		}
 	})
-	runOrStop(t, s)
+	checkConcurrentTimers(t, s)
 	close(done)
 	changers.Wait()
 }

@@ -32,8 +32,8 @@ func newFakeMachine() *fakeMachine {
 	return m
 }
 
-// wantIdle checks that the clock does nothing without pending waits.
-func (m *fakeMachine) wantIdle(t *testing.T, advance func(time.Duration)) {
+// assertIdle checks that the clock does nothing without pending waits.
+func (m *fakeMachine) assertIdle(t *testing.T, advance func(time.Duration)) {
 	advance(checkInterval)
 	reads := m.reads.Load()
 	advance(time.Hour)
@@ -53,7 +53,7 @@ func withFakeMachine(t *testing.T, test func(t *testing.T, m *fakeMachine, advan
 }
 
 // A timer and a sleeper wait for 10 s. The clocks change after one second.
-func TestWaitsEndByTheClockThatShowsMore(t *testing.T) {
+func TestWaitsFollowTheClockThatHasAdvancedFurther(t *testing.T) {
 	for name, tt := range map[string]struct{ step, suspend, earliest, latest time.Duration }{
 		"a forward step":               {8 * time.Second, 0, 2 * time.Second, 2*time.Second + checkInterval},
 		"a step beyond the end":        {time.Hour, 0, time.Second, time.Second + checkInterval},
@@ -121,7 +121,7 @@ func TestSystemDoesNothingWithoutWaits(t *testing.T) {
 			t.Errorf("read the clocks %d times in a second for a pending wait", m.reads.Load())
 		}
 		stop()
-		m.wantIdle(t, advance)
+		m.assertIdle(t, advance)
 
 		var fired atomic.Bool
 		m.AfterFunc(time.Minute, func() { fired.Store(true) })
@@ -130,11 +130,11 @@ func TestSystemDoesNothingWithoutWaits(t *testing.T) {
 		if !fired.Load() {
 			t.Error("a wait after an idle time does not end by the clocks")
 		}
-		m.wantIdle(t, advance)
+		m.assertIdle(t, advance)
 	})
 }
 
-func TestSleepLeavesNothingBehindWhenItsContextEnds(t *testing.T) {
+func TestCanceledSleepLeavesNothingBehind(t *testing.T) {
 	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
 		ctx, cancel := context.WithCancel(t.Context())
 		slept := make(chan error)
@@ -144,7 +144,7 @@ func TestSleepLeavesNothingBehindWhenItsContextEnds(t *testing.T) {
 		if err := <-slept; err != context.Canceled {
 			t.Error(err)
 		}
-		m.wantIdle(t, advance)
+		m.assertIdle(t, advance)
 	})
 }
 
@@ -237,7 +237,7 @@ func TestStopAndChecksNeverBothEndAWait(t *testing.T) {
 		if ran.Load() == 0 || stopped.Load() == 0 || ran.Load()+stopped.Load() != n {
 			t.Errorf("%d ran and %d were stopped of %d", ran.Load(), stopped.Load(), n)
 		}
-		m.wantIdle(t, advance)
+		m.assertIdle(t, advance)
 	})
 }
 

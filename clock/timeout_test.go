@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-func TestWithTimeoutEndsByItsClock(t *testing.T) {
+func TestWithTimeoutExpiresByItsClock(t *testing.T) {
 	v := clock.NewVirtual(noon)
 	ctx, cancel := clock.WithTimeout(context.Background(), v, 10*time.Second)
 	defer cancel()
@@ -45,7 +45,7 @@ func TestWithTimeoutReportsTheDeadlineOfItsParent(t *testing.T) {
 	}
 }
 
-func TestWithTimeoutHasEndedWhenItsCauseReturns(t *testing.T) {
+func TestWithTimeoutIsCanceledSynchronously(t *testing.T) {
 	lost := errors.New("lost")
 	for name, tt := range map[string]struct {
 		end   func(v *clock.Virtual, parent context.CancelCauseFunc, own context.CancelFunc)
@@ -79,7 +79,7 @@ func TestWithTimeoutHasEndedWhenItsCauseReturns(t *testing.T) {
 	}
 }
 
-func TestWithTimeoutEndsAtOnceWithoutADuration(t *testing.T) {
+func TestWithTimeoutExpiresAtOnceWithoutADuration(t *testing.T) {
 	for _, d := range []time.Duration{0, -time.Second} {
 		ctx, cancel := clock.WithTimeout(context.Background(), clock.NewVirtual(noon), d)
 		if err := ctx.Err(); err != context.DeadlineExceeded {

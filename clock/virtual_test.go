@@ -126,7 +126,7 @@ func TestAdvanceWakesSleepers(t *testing.T) {
 	}
 }
 
-func TestWaitersExcludesSleepersWhoseContextEnded(t *testing.T) {
+func TestWaitersExcludesCanceledSleepers(t *testing.T) {
 	v := clock.NewVirtual(noon)
 	for _, d := range []time.Duration{time.Second, clock.Forever} {
 		ctx, cancel := context.WithCancel(context.Background())
@@ -164,7 +164,7 @@ func TestVirtualIsSafeForConcurrentUse(t *testing.T) {
 			runtime.Gosched()
 		}
 	})
-	runOrStop(t, v)
+	checkConcurrentTimers(t, v)
 	cancel()
 	mover.Wait()
 }
