@@ -102,7 +102,7 @@ func TestAskYieldsConcurrentAnswersOnce(t *testing.T) {
 	})
 }
 
-func TestAskEndsWithItsContext(t *testing.T) {
+func TestAskStopsWhenItsContextIsCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -130,7 +130,7 @@ func TestAskEndsWithItsContext(t *testing.T) {
 	})
 }
 
-func TestAskYieldsAnswersThatCameBeforeItsContextEnded(t *testing.T) {
+func TestAskYieldsAnswersThatArrivedBeforeCancellation(t *testing.T) {
 	for range 100 {
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
