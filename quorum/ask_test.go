@@ -3,13 +3,16 @@ package quorum_test
 import (
 	"context"
 	"fmt"
-	"slices"
+	"maps"
 	"sync"
 	"testing"
 	"testing/synctest"
 
-	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/quorumlock/quorumlock/quorum"
 )
 
 func TestAskYieldsEachAnswerOnceInOrderOfArrival(t *testing.T) {
@@ -24,53 +27,52 @@ func TestAskYieldsEachAnswerOnceInOrderOfArrival(t *testing.T) {
 		doubled := rapid.SliceOfN(rapid.Bool(), n, n).Draw(t, "answers twice")
 		breakAfter := rapid.IntRange(-1, n).Draw(t, "break after")
 
-		answers := make([]func(string), 0, n)
-		reply := func(voter int) {
+		// answerNext lets the next voter in order answer, if one is left.
+		var answers []func(string)
+		pending := order
+		answerNext := func() {
+			if len(pending) == 0 {
+				return
+			}
+			voter := pending[0]
+			pending = pending[1:]
 			answers[voter](fmt.Sprint("first of ", voter))
 			if doubled[voter] {
 				answers[voter](fmt.Sprint("second of ", voter))
 			}
 		}
-		next := 0 // into order
-		var asked, got []int
-		sequence := quorum.Ask(context.Background(), n, func(voter int, answer func(string)) {
+		asked := []int{}
+		ask := func(voter int, answer func(string)) {
 			asked = append(asked, voter)
 			answers = append(answers, answer)
-			if len(answers) == n {
-				for ; next < atOnce; next++ {
-					reply(order[next])
-				}
-				if next == 0 {
-					reply(order[next])
-					next++
+			if len(asked) == n {
+				for range max(atOnce, 1) { // the loop needs one answer to get started
+					answerNext()
 				}
 			}
-		})
-		for voter, value := range sequence {
-			if want := fmt.Sprint("first of ", voter); value != want {
-				t.Fatalf("voter %d answered %q", voter, value)
-			}
+		}
+
+		var got []int
+		for voter, value := range quorum.Ask(context.Background(), n, ask) {
+			require.Equal(t, fmt.Sprint("first of ", voter), value)
 			got = append(got, voter)
 			if len(got) == breakAfter {
 				break
 			}
-			if next < n {
-				reply(order[next])
-				next++
-			}
+			answerNext()
 		}
+
 		want := order
 		if breakAfter > 0 {
 			want = order[:min(breakAfter, n)]
 		}
-		if !slices.Equal(got, want) {
-			t.Fatalf("yielded %v, want %v", got, want)
-		}
-		if !slices.Equal(asked, voters) {
-			t.Fatalf("asked %v", asked)
-		}
-		for voter := range answers {
-			reply(voter) // must be dropped, and must not block
+		require.Equal(t, want, got, "voters yielded")
+		require.Equal(t, voters, asked, "voters asked")
+
+		// Answers that arrive after the loop must not block.
+		for _, answer := range answers {
+			answer("late")
+			answer("late again")
 		}
 	})
 }
@@ -80,24 +82,26 @@ func TestAskYieldsConcurrentAnswersOnce(t *testing.T) {
 		n := rapid.IntRange(1, 70).Draw(t, "voters")
 		enough := rapid.IntRange(1, n).Draw(t, "enough")
 		var voting sync.WaitGroup
-		seen := make([]bool, n)
-		count := 0
-		for voter, value := range quorum.Ask(context.Background(), n, func(voter int, answer func(int)) {
+
+		answerTwice := func(voter int, answer func(int)) {
 			for range 2 {
 				voting.Go(func() { answer(voter * voter) })
 			}
-		}) {
-			if seen[voter] || value != voter*voter {
-				t.Fatalf("voter %d: seen before %v, answer %d", voter, seen[voter], value)
-			}
-			seen[voter] = true
-			if count++; count == enough {
+		}
+
+		var seen []int
+		for voter, value := range quorum.Ask(context.Background(), n, answerTwice) {
+			require.NotContains(t, seen, voter)
+			require.Less(t, voter, n)
+			require.GreaterOrEqual(t, voter, 0)
+			require.Equal(t, voter*voter, value)
+			seen = append(seen, voter)
+			if len(seen) == enough {
 				break
 			}
 		}
-		if count != enough {
-			t.Fatalf("%d answers, want %d", count, enough)
-		}
+
+		require.Len(t, seen, enough)
 		voting.Wait() // hangs if a late answer blocks
 	})
 }
@@ -107,62 +111,79 @@ func TestAskStopsWhenItsContextIsCanceled(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		var late []func(int)
-		var got []int
-		for voter := range quorum.Ask(ctx, 5, func(voter int, answer func(int)) {
+		onlyVoter3Answers := func(voter int, answer func(int)) {
 			if voter == 3 {
 				answer(0)
 				return
 			}
 			late = append(late, answer)
-		}) {
+		}
+
+		var got []int
+		for voter := range quorum.Ask(ctx, 5, onlyVoter3Answers) {
 			got = append(got, voter)
 			go func() {
 				synctest.Wait() // until the loop waits for the others
 				cancel()
 			}()
 		}
-		if !slices.Equal(got, []int{3}) {
-			t.Errorf("yielded %v, want [3]", got)
-		}
+
+		assert.Equal(t, []int{3}, got)
+
 		for _, answer := range late {
-			answer(0)
+			answer(0) // must not block
 		}
 	})
 }
 
 func TestAskYieldsAnswersThatArrivedBeforeCancellation(t *testing.T) {
-	for range 100 {
+	for range 100 { // because select chooses at random between an answer and the cancellation
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
-		var got []int
-		for voter := range quorum.Ask(ctx, 5, func(voter int, answer func(int)) {
+		lastVoterCancels := func(voter int, answer func(int)) {
 			if voter < 4 {
 				answer(0)
 			} else {
 				cancel()
 			}
-		}) {
+		}
+
+		var got []int
+		for voter := range quorum.Ask(ctx, 5, lastVoterCancels) {
 			got = append(got, voter)
 		}
-		if !slices.Equal(got, []int{0, 1, 2, 3}) {
-			t.Fatalf("yielded %v", got)
-		}
+
+		require.Equal(t, []int{0, 1, 2, 3}, got)
 	}
 }
 
 func TestAskSendsNothingWithoutNeed(t *testing.T) {
-	ended, cancel := context.WithCancel(context.Background())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	refuse := func(voter int, _ func(int)) { t.Errorf("asked voter %d", voter) }
-	for range quorum.Ask(ended, 5, refuse) {
-		t.Error("yielded an answer without a request")
+	tests := map[string]struct {
+		ctx    context.Context
+		voters int
+	}{
+		"canceled context":          {ctx: canceled, voters: 5},
+		"no voters":                 {ctx: t.Context(), voters: 0},
+		"negative number of voters": {ctx: t.Context(), voters: -1},
 	}
-	for _, n := range []int{0, -1} {
-		for range quorum.Ask(context.Background(), n, refuse) {
-			t.Error("yielded an answer without a request")
-		}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			answers := maps.Collect(quorum.Ask(test.ctx, test.voters, failIfAsked(t)))
+
+			assert.Empty(t, answers)
+		})
 	}
-	quorum.Ask(context.Background(), 5, refuse) // without a range
+}
+
+func TestAskSendsNothingUntilItsSequenceIsIterated(t *testing.T) {
+	quorum.Ask(t.Context(), 5, failIfAsked(t))
+}
+
+// failIfAsked returns an ask function that fails the test.
+func failIfAsked(t *testing.T) func(int, func(int)) {
+	return func(voter int, _ func(int)) { assert.Fail(t, "unexpected request", "voter %d", voter) }
 }
 
 func TestAskStartsANewRoundForEachRange(t *testing.T) {
@@ -173,17 +194,13 @@ func TestAskStartsANewRoundForEachRange(t *testing.T) {
 		}
 		answer(rounds)
 	})
-	for want := 1; want <= 2; want++ {
-		count := 0
-		for _, round := range sequence {
-			if round != want {
-				t.Errorf("round %d yields an answer of round %d", want, round)
-			}
-			count++
+
+	for round := 1; round <= 2; round++ {
+		var answers []int
+		for _, answer := range sequence {
+			answers = append(answers, answer)
 		}
-		if count != 3 {
-			t.Errorf("round %d: %d answers", want, count)
-		}
+		assert.Equal(t, []int{round, round, round}, answers)
 	}
 }
 

@@ -3,8 +3,9 @@ package quorum_test
 import (
 	"fmt"
 	"math"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/quorum"
 )
@@ -12,28 +13,30 @@ import (
 // Two sets of m out of n voters have one in common if 2m > n.
 func TestMajorityIsTheSmallestSizeThatIntersects(t *testing.T) {
 	for n := 1; n <= 100; n++ {
-		if m := quorum.Majority(n); 2*m <= n || 2*(m-1) > n {
-			t.Errorf("the majority of %d is %d", n, m)
-		}
+		m := quorum.Majority(n)
+
+		assert.Greater(t, 2*m, n, "Majority(%d) = %d is too small", n, m)
+		assert.LessOrEqual(t, 2*(m-1), n, "Majority(%d) = %d is too large", n, m)
 	}
-	if got := quorum.Majority(math.MinInt); got != 1 {
-		t.Errorf("the majority of a negative number: %d", got)
-	}
-	if got := quorum.Majority(math.MaxInt); got != math.MaxInt/2+1 {
-		t.Errorf("the majority of the largest number: %d", got)
-	}
+}
+
+func TestMajorityHandlesExtremeArguments(t *testing.T) {
+	assert.Equal(t, 1, quorum.Majority(math.MinInt))
+	assert.Equal(t, math.MaxInt/2+1, quorum.Majority(math.MaxInt))
 }
 
 func TestValidAcceptsExactlyMajorities(t *testing.T) {
 	for n := -3; n <= 12; n++ {
 		for need := -3; need <= 15; need++ {
-			want := n >= 1 && 2*need > n && need <= n
+			isMajority := n >= 1 && 2*need > n && need <= n
+
 			err := quorum.Valid(n, need)
-			if (err == nil) != want {
-				t.Errorf("Valid(%d, %d) = %v", n, need, err)
-			}
-			if err != nil && (!strings.Contains(err.Error(), fmt.Sprint(n)) || !strings.Contains(err.Error(), fmt.Sprint(need))) {
-				t.Errorf("the error does not name %d and %d: %v", n, need, err)
+
+			if isMajority {
+				assert.NoError(t, err, "Valid(%d, %d)", n, need)
+			} else {
+				assert.ErrorContains(t, err, fmt.Sprint(n), "Valid(%d, %d)", n, need)
+				assert.ErrorContains(t, err, fmt.Sprint(need), "Valid(%d, %d)", n, need)
 			}
 		}
 	}
@@ -50,22 +53,18 @@ func TestIntersectionCountsTheVotersThatTwoSetsMustShare(t *testing.T) {
 						want++
 					}
 				}
-				if got := quorum.Intersection(n, a, b); got != want {
-					t.Errorf("Intersection(%d, %d, %d) = %d, want %d", n, a, b, got, want)
-				}
+
+				assert.Equal(t, want, quorum.Intersection(n, a, b), "Intersection(%d, %d, %d)", n, a, b)
 			}
 		}
 	}
 }
 
 func TestOutcomeStringReturnsItsName(t *testing.T) {
-	for outcome, want := range map[quorum.Outcome]string{
-		quorum.Open: "open", quorum.Won: "won", quorum.Lost: "lost", 7: "Outcome(7)",
-	} {
-		if got := outcome.String(); got != want {
-			t.Errorf("%d is %q, want %q", int(outcome), got, want)
-		}
-	}
+	assert.Equal(t, "open", quorum.Open.String())
+	assert.Equal(t, "won", quorum.Won.String())
+	assert.Equal(t, "lost", quorum.Lost.String())
+	assert.Equal(t, "Outcome(7)", quorum.Outcome(7).String())
 }
 
 func ExampleValid() {

@@ -4,75 +4,91 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// The model keeps the votes in a map.
+// A tallyModel is the simplest implementation of a Tally: it keeps every vote in a map.
+type tallyModel struct {
+	voters, need int
+	votes        map[int]bool
+}
+
+// add records a vote, and reports whether it counts.
+func (m *tallyModel) add(voter int, yes bool) bool {
+	_, repeated := m.votes[voter]
+	if repeated || voter < 0 || voter >= m.voters {
+		return false
+	}
+	m.votes[voter] = yes
+	return true
+}
+
+// requireMatch compares everything that a tally reports with the model.
+func (m *tallyModel) requireMatch(t *rapid.T, tally *quorum.Tally) {
+	yes := 0
+	for _, vote := range m.votes {
+		if vote {
+			yes++
+		}
+	}
+	no := len(m.votes) - yes
+	want := quorum.Open
+	switch {
+	case yes >= m.need:
+		want = quorum.Won
+	case m.voters-no < m.need:
+		want = quorum.Lost
+	}
+
+	require.Equal(t, yes, tally.Yes(), "Yes")
+	require.Equal(t, no, tally.No(), "No")
+	require.Equal(t, m.voters-len(m.votes), tally.Pending(), "Pending")
+	require.Equal(t, want, tally.Outcome(), "Outcome after %d yes and %d no votes", yes, no)
+	require.Equal(t, want == quorum.Won, tally.Won(), "Won")
+	require.Equal(t, want == quorum.Lost, tally.Lost(), "Lost")
+	require.Equal(t, want != quorum.Open, tally.Decided(), "Decided")
+}
+
 func TestTallyMatchesASimpleModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
+		// A tally stores 64 voters per word, so the sizes cover one word, its boundary, and several.
 		n := rapid.OneOf(rapid.IntRange(-1, 9), rapid.IntRange(60, 70), rapid.IntRange(120, 300)).Draw(t, "voters")
 		need := rapid.IntRange(-1, n+2).Draw(t, "need")
 		tally := quorum.NewTally(n, need)
-		n = max(n, 0)
-		votes := make(map[int]bool)
-		decided := quorum.Open
-		check := func() {
-			yes, no := 0, 0
-			for _, vote := range votes {
-				if vote {
-					yes++
-				} else {
-					no++
-				}
+		model := tallyModel{voters: max(n, 0), need: max(need, 1), votes: map[int]bool{}}
+		model.requireMatch(t, &tally)
+
+		// Some votes are repeated, and some come from voters that do not exist.
+		for range rapid.IntRange(0, 2*model.voters+4).Draw(t, "votes") {
+			voter := rapid.IntRange(-2, model.voters+2).Draw(t, "voter")
+			yes := rapid.Bool().Draw(t, "yes")
+			wantCounted := model.add(voter, yes)
+			before := tally.Outcome()
+
+			counted := tally.Add(voter, yes)
+
+			require.Equal(t, wantCounted, counted, "Add(%d, %t)", voter, yes)
+			model.requireMatch(t, &tally)
+			if before != quorum.Open {
+				require.Equal(t, before, tally.Outcome(), "a decided outcome must be final")
 			}
-			if tally.Yes() != yes || tally.No() != no || tally.Pending() != n-len(votes) {
-				t.Fatalf("%d yes, %d no, %d pending; want %d, %d, %d", tally.Yes(), tally.No(), tally.Pending(), yes, no, n-len(votes))
-			}
-			worst, best := yes >= max(need, 1), n-no >= max(need, 1)
-			want := quorum.Open
-			if worst {
-				want = quorum.Won
-			} else if !best {
-				want = quorum.Lost
-			}
-			if got := tally.Outcome(); got != want {
-				t.Fatalf("%v after %d yes and %d no of %d, need %d; want %v", got, yes, no, n, need, want)
-			}
-			if decided != quorum.Open && tally.Outcome() != decided {
-				t.Fatalf("%v after it was %v", tally.Outcome(), decided)
-			}
-			decided = tally.Outcome()
-			if tally.Won() != (want == quorum.Won) || tally.Lost() != (want == quorum.Lost) || tally.Decided() != (want != quorum.Open) {
-				t.Fatalf("%v, but won %v, lost %v, decided %v", want, tally.Won(), tally.Lost(), tally.Decided())
-			}
-		}
-		check()
-		voter := rapid.IntRange(-2, n+2)
-		for range rapid.IntRange(0, 2*n+4).Draw(t, "votes") {
-			v, yes := voter.Draw(t, "voter"), rapid.Bool().Draw(t, "yes")
-			_, again := votes[v]
-			counts := v >= 0 && v < n && !again
-			if got := tally.Add(v, yes); got != counts {
-				t.Fatalf("Add(%d) = %v", v, got)
-			}
-			if counts {
-				votes[v] = yes
-			}
-			check()
 		}
 	})
 }
 
 func TestTallyOfFiveDoesNotAllocate(t *testing.T) {
-	if got := testing.AllocsPerRun(100, func() {
+	allocations := testing.AllocsPerRun(100, func() {
 		tally := quorum.NewTally(5, 3)
 		for voter := 0; !tally.Decided(); voter++ {
 			tally.Add(voter, true)
 		}
-	}); got != 0 {
-		t.Errorf("%v allocations", got)
-	}
+	})
+
+	assert.Zero(t, allocations)
 }
 
 func ExampleTally() {
