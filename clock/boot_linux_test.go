@@ -6,34 +6,34 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// The first number in /proc/uptime is CLOCK_BOOTTIME in seconds, see proc_uptime(5). In some containers it is smaller.
+// The first number in /proc/uptime is CLOCK_BOOTTIME in seconds; see proc_uptime(5). Some
+// containers report less, so it is only a lower bound.
 func TestBootMatchesTheUptimeOfTheMachine(t *testing.T) {
 	text, err := os.ReadFile("/proc/uptime")
-	must(t, err)
+	require.NoError(t, err)
 	var whole, hundredths int64
-	if _, err := fmt.Sscanf(string(text), "%d.%d", &whole, &hundredths); err != nil {
-		t.Fatal(err)
-	}
+	_, err = fmt.Sscanf(string(text), "%d.%d", &whole, &hundredths)
+	require.NoError(t, err)
 	uptime := time.Duration(whole)*time.Second + time.Duration(hundredths)*10*time.Millisecond
+
 	now := clock.System().Now()
-	if now.Boot < uptime {
-		t.Errorf("boot = %v, less than the uptime %v", now.Boot, uptime)
-	}
-	if year := now.Wall.Add(-now.Boot).Year(); year < 2000 {
-		t.Errorf("boot = %v, so the machine was started in %d", now.Boot, year)
-	}
+
+	assert.GreaterOrEqual(t, now.Boot, uptime)
+	bootYear := now.Wall.Add(-now.Boot).Year()
+	assert.GreaterOrEqual(t, bootYear, 2000, "Boot is implausibly large: %v", now.Boot)
 }
 
 func TestBootNeverGoesBackFromOneSystemClockToTheNext(t *testing.T) {
-	last := clock.System().Now()
+	readings := []time.Duration{clock.System().Now().Boot}
 	for range 100_000 {
-		now := clock.System().Now()
-		if now.Boot < last.Boot {
-			t.Fatalf("it went back by %v", last.Boot-now.Boot)
-		}
-		last = now
+		readings = append(readings, clock.System().Now().Boot)
 	}
+
+	assert.IsNonDecreasing(t, readings)
 }

@@ -5,18 +5,23 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
 
-// The process is paused before and after the system call. Both pauses together may be longer than the tolerance.
+// The process is paused before and after the system call. Both pauses together may be longer than
+// the tolerance.
 func TestBootKeepsUpWithTheTimersInSpiteOfPauses(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		pauses := rapid.SliceOfN(rapid.Int64Range(0, int64(tolerance)), 1, 50).Draw(rt, "pauses")
 		suspends := rapid.SliceOfN(rapid.SampledFrom([]time.Duration{0, 0, time.Hour}), 2, 20).Draw(rt, "suspends")
-		var leads, suspended []time.Duration // for each reading: Boot minus the monotonic clock, and what that should be
+
+		// Boot should lead the monotonic clock by the total time that the machine was suspended.
+		var leads, wantLeads []time.Duration
 		synctest.Test(t, func(*testing.T) {
 			began, calls := time.Now(), 0
-			var sum time.Duration
+			var suspended time.Duration
 			pause := func() {
 				calls++
 				time.Sleep(time.Duration(pauses[calls%len(pauses)]))
@@ -24,27 +29,27 @@ func TestBootKeepsUpWithTheTimersInSpiteOfPauses(t *testing.T) {
 			c := &bootClock{start: began, bootTime: func() (time.Duration, bool) {
 				pause()
 				defer pause()
-				return time.Since(began) + sum, true
+				return time.Since(began) + suspended, true
 			}}
+
 			for _, suspend := range suspends {
-				sum += suspend
+				suspended += suspend
 				time.Sleep(2 * checkInterval)
 				now := c.now()
-				leads, suspended = append(leads, now.Boot-now.Wall.Sub(began)), append(suspended, sum)
+				leads = append(leads, now.Boot-now.Wall.Sub(began))
+				wantLeads = append(wantLeads, suspended)
 			}
 		})
+
+		require.IsNonDecreasing(rt, leads, "Boot fell behind the monotonic clock")
 		for i, lead := range leads {
-			if i > 0 && lead < leads[i-1] {
-				rt.Fatalf("reading %d fell behind by %v", i, leads[i-1]-lead)
-			}
-			if (lead - suspended[i]).Abs() > tolerance {
-				rt.Fatalf("reading %d shows %v of suspend, want %v", i, lead, suspended[i])
-			}
+			deviation := (lead - wantLeads[i]).Abs()
+			require.LessOrEqual(rt, deviation, tolerance, "reading %d leads by %v, want %v", i, lead, wantLeads[i])
 		}
 	})
 }
 
-// Each call of System returns another clock, and processes compare their readings.
+// Each call of System returns a new clock, and different processes compare their readings.
 func TestFirstReadingOfAClockIsExactInSpiteOfPauses(t *testing.T) {
 	for _, pause := range []time.Duration{time.Microsecond, tolerance / 3, time.Second} {
 		synctest.Test(t, func(t *testing.T) {
@@ -56,9 +61,10 @@ func TestFirstReadingOfAClockIsExactInSpiteOfPauses(t *testing.T) {
 				exact = time.Hour + time.Since(began)
 				return exact, true
 			}}
-			if got := c.now().Boot; got != exact {
-				t.Errorf("with pauses of %v, Boot is off by %v", pause, got-exact)
-			}
+
+			got := c.now().Boot
+
+			assert.Equal(t, exact, got, "with pauses of %v", pause)
 		})
 	}
 }
@@ -66,32 +72,40 @@ func TestFirstReadingOfAClockIsExactInSpiteOfPauses(t *testing.T) {
 // Suspend moves the wall clock against the monotonic clock. A bubble cannot do that, so the test
 // moves the stored offset instead.
 func TestBootMeasuresAgainAfterTheIntervalOrASuspend(t *testing.T) {
-	for about, c := range map[string]struct {
+	tests := map[string]struct {
 		passed, wallJump time.Duration
 		measures         bool
 	}{
-		"within the interval":         {checkInterval, 0, false},
-		"after the interval":          {checkInterval + 1, 0, true},
-		"a jump within the tolerance": {time.Millisecond, tolerance, false},
-		"a jump forward":              {time.Millisecond, tolerance + 1, true},
-		"a jump back":                 {time.Millisecond, -tolerance - 1, true},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			began, calls := time.Now(), 0
-			boot := &bootClock{start: began, bootTime: func() (time.Duration, bool) {
-				calls++
-				return time.Hour + time.Since(began), true
-			}}
-			time.Sleep(time.Minute)
-			boot.now()
-			if calls != 1 {
-				t.Errorf("the first reading takes %d system calls", calls)
-			}
-			time.Sleep(c.passed)
-			boot.last.Load().wallOffset -= c.wallJump
-			if got, want := boot.now().Boot, time.Hour+time.Since(began); got != want || calls > 1 != c.measures {
-				t.Errorf("%s: Boot is %v after %d system calls, want %v", about, got, calls, want)
-			}
+		"within the interval":         {passed: checkInterval, measures: false},
+		"after the interval":          {passed: checkInterval + 1, measures: true},
+		"a jump within the tolerance": {passed: time.Millisecond, wallJump: tolerance, measures: false},
+		"a jump forward":              {passed: time.Millisecond, wallJump: tolerance + 1, measures: true},
+		"a jump back":                 {passed: time.Millisecond, wallJump: -tolerance - 1, measures: true},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				began, calls := time.Now(), 0
+				boot := &bootClock{start: began, bootTime: func() (time.Duration, bool) {
+					calls++
+					return time.Hour + time.Since(began), true
+				}}
+
+				time.Sleep(time.Minute)
+				boot.now()
+				assert.Equal(t, 1, calls, "system calls for the first reading")
+
+				time.Sleep(test.passed)
+				boot.last.Load().wallOffset -= test.wallJump
+				got := boot.now().Boot
+
+				assert.Equal(t, time.Hour+time.Since(began), got)
+				if test.measures {
+					assert.Greater(t, calls, 1, "system calls")
+				} else {
+					assert.Equal(t, 1, calls, "system calls")
+				}
+			})
 		})
 	}
 }
@@ -99,16 +113,17 @@ func TestBootMeasuresAgainAfterTheIntervalOrASuspend(t *testing.T) {
 func TestBootMeasuresAgainAfterAPauseDuringTheSystemCall(t *testing.T) {
 	for _, pause := range []time.Duration{tolerance, time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			began, next := time.Now(), pause
+			began, nextPause := time.Now(), pause
 			c := &bootClock{start: began, bootTime: func() (time.Duration, bool) {
 				boot := time.Hour + time.Since(began)
-				time.Sleep(next)
-				next = 0
+				time.Sleep(nextPause)
+				nextPause = 0 // only the first call is paused
 				return boot, true
 			}}
-			if got := c.now().Boot; got != time.Hour+pause {
-				t.Errorf("after a pause of %v, Boot is behind by %v", pause, time.Hour+pause-got)
-			}
+
+			got := c.now().Boot
+
+			assert.Equal(t, time.Hour+pause, got, "after a pause of %v", pause)
 		})
 	}
 }

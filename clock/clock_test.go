@@ -10,58 +10,63 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/quorumlock/quorumlock/clock"
 )
 
-var must = testenv.NoError
-
+// noon is the wall time at which the virtual clocks start.
 var noon = time.Date(2016, 2, 8, 12, 0, 0, 0, time.UTC)
 
 func TestSinceReturnsTheLargerDifference(t *testing.T) {
 	began := clock.Reading{Wall: noon, Boot: time.Hour}
-	for name, tt := range map[string]struct {
+	tests := map[string]struct {
 		wall, boot, want time.Duration
 	}{
-		"both agree":                       {10 * time.Second, 10 * time.Second, 10 * time.Second},
-		"the wall clock was set forward":   {time.Hour, 10 * time.Second, time.Hour},
-		"the wall clock was set back":      {-time.Hour, 10 * time.Second, 10 * time.Second},
-		"the other stopped during suspend": {time.Hour, 0, time.Hour},
-		"an earlier reading":               {-2 * time.Second, -time.Second, -time.Second},
-	} {
-		now := clock.Reading{Wall: began.Wall.Add(tt.wall), Boot: began.Boot + tt.boot}
-		if got := now.Since(began); got != tt.want {
-			t.Errorf("%s: since = %v, want %v", name, got, tt.want)
-		}
+		"both agree":                  {wall: 10 * time.Second, boot: 10 * time.Second, want: 10 * time.Second},
+		"wall clock set forward":      {wall: time.Hour, boot: 10 * time.Second, want: time.Hour},
+		"wall clock set back":         {wall: -time.Hour, boot: 10 * time.Second, want: 10 * time.Second},
+		"Boot stopped during suspend": {wall: time.Hour, boot: 0, want: time.Hour},
+		"earlier reading":             {wall: -2 * time.Second, boot: -time.Second, want: -time.Second},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			now := clock.Reading{Wall: began.Wall.Add(test.wall), Boot: began.Boot + test.boot}
+
+			assert.Equal(t, test.want, now.Since(began))
+		})
 	}
 }
 
 func TestSinceIgnoresBackwardSteps(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		span := rapid.Int64Range(0, int64(100*365*24*time.Hour))
+		const century = int64(100 * 365 * 24 * time.Hour)
+		span := rapid.Int64Range(0, century)
 		began := clock.Reading{Wall: noon, Boot: time.Duration(span.Draw(t, "boot"))}
 		passed := time.Duration(span.Draw(t, "passed"))
-		step := time.Duration(rapid.Int64Range(int64(-100*365*24*time.Hour), int64(100*365*24*time.Hour)).Draw(t, "step"))
+		step := time.Duration(rapid.Int64Range(-century, century).Draw(t, "step"))
+
 		now := began.Add(passed)
 		now.Wall = now.Wall.Add(step)
-		if got, want := now.Since(began), passed+max(step, 0); got != want {
-			t.Fatalf("%v passed, wall stepped by %v: since = %v, want %v", passed, step, got, want)
-		}
+
+		require.Equal(t, passed+max(step, 0), now.Since(began))
 	})
 }
 
 func TestAddDoesNotOverflow(t *testing.T) {
 	late := clock.Reading{Wall: noon, Boot: time.Hour}.Add(clock.Forever)
-	if late.Boot != clock.Forever {
-		t.Errorf("an hour plus Forever is %v", late.Boot)
-	}
-	if early := (clock.Reading{Wall: noon, Boot: -time.Hour}).Add(math.MinInt64); early.Boot != math.MinInt64 {
-		t.Errorf("the negative sum is %v", early.Boot)
-	}
-	if got := (clock.Reading{Wall: noon}).Add(-time.Second); got.Boot != -time.Second || !got.Wall.Equal(noon.Add(-time.Second)) {
-		t.Errorf("a second earlier is %v", got)
-	}
+	early := clock.Reading{Wall: noon, Boot: -time.Hour}.Add(math.MinInt64)
+
+	assert.Equal(t, clock.Forever, late.Boot)
+	assert.Equal(t, time.Duration(math.MinInt64), early.Boot)
+}
+
+func TestAddAcceptsANegativeDuration(t *testing.T) {
+	got := clock.Reading{Wall: noon}.Add(-time.Second)
+
+	assert.Equal(t, clock.Reading{Wall: noon.Add(-time.Second), Boot: -time.Second}, got)
 }
 
 // forEachClock runs a test with each kind of clock.
@@ -77,23 +82,20 @@ func forEachClock(t *testing.T, test func(t *testing.T, c clock.Clock)) {
 
 func TestNowReturnsAWallTimeWithoutAMonotonicPart(t *testing.T) {
 	forEachClock(t, func(t *testing.T, c clock.Clock) {
-		if wall := c.Now().Wall; wall != wall.Round(0) {
-			t.Errorf("%v has a monotonic part", wall)
-		}
+		wall := c.Now().Wall
+
+		assert.Equal(t, wall.Round(0), wall) // Round(0) strips the monotonic part
 	})
 }
 
 func TestSleepReturnsAtOnceWithoutADuration(t *testing.T) {
-	ended, cancel := context.WithCancel(context.Background())
+	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
+
 	forEachClock(t, func(t *testing.T, c clock.Clock) {
 		for _, d := range []time.Duration{0, -1, math.MinInt64} {
-			if err := c.Sleep(context.Background(), d); err != nil {
-				t.Errorf("Sleep(%d): %v", d, err)
-			}
-			if err := c.Sleep(ended, d); err != context.Canceled {
-				t.Errorf("Sleep(%d) on an ended context: %v", d, err)
-			}
+			assert.NoError(t, c.Sleep(context.Background(), d), "Sleep(%v)", d)
+			assert.Same(t, context.Canceled, c.Sleep(canceled, d), "Sleep(%v)", d)
 		}
 	})
 }
@@ -104,13 +106,11 @@ func TestSleepReturnsWhenItsContextIsCanceled(t *testing.T) {
 			ctx, cancel := context.WithCancel(context.Background())
 			slept := make(chan error)
 			go func() { slept <- c.Sleep(ctx, d) }()
+
 			cancel()
-			if err := <-slept; err != context.Canceled {
-				t.Errorf("Sleep(%v): %v", d, err)
-			}
-			if err := c.Sleep(ctx, d); err != context.Canceled {
-				t.Errorf("Sleep(%v) on an ended context: %v", d, err)
-			}
+
+			assert.Same(t, context.Canceled, <-slept, "Sleep(%v)", d)
+			assert.Same(t, context.Canceled, c.Sleep(ctx, d), "Sleep(%v) after the cancellation", d)
 		}
 	})
 }
@@ -119,16 +119,16 @@ func TestAfterFuncNeverRunsInsideTheCall(t *testing.T) {
 	forEachClock(t, func(t *testing.T, c clock.Clock) {
 		for _, d := range []time.Duration{0, -time.Second} {
 			ran := make(chan struct{})
-			handed := make(chan struct{})
+			returned := make(chan struct{})
+
 			stop := c.AfterFunc(d, func() {
-				<-handed
+				<-returned // deadlocks if AfterFunc calls the function itself
 				close(ran)
 			})
-			close(handed)
+			close(returned)
 			<-ran
-			if stop() {
-				t.Error("stop returned true after the function had run")
-			}
+
+			assert.False(t, stop(), "stop after the function has run")
 		}
 	})
 }
@@ -136,25 +136,26 @@ func TestAfterFuncNeverRunsInsideTheCall(t *testing.T) {
 func TestStopPreventsTheFunction(t *testing.T) {
 	forEachClock(t, func(t *testing.T, c clock.Clock) {
 		for _, d := range []time.Duration{time.Minute, time.Hour, clock.Forever} {
-			stop := c.AfterFunc(d, func() { t.Errorf("AfterFunc(%v) ran", d) })
-			if !stop() {
-				t.Errorf("AfterFunc(%v): the first stop returned false", d)
-			}
-			if stop() {
-				t.Errorf("AfterFunc(%v): the second stop returned true", d)
-			}
+			stop := c.AfterFunc(d, func() { assert.Fail(t, "a stopped function ran", "AfterFunc(%v)", d) })
+
+			assert.True(t, stop(), "first stop of AfterFunc(%v)", d)
+			assert.False(t, stop(), "second stop of AfterFunc(%v)", d)
 		}
 	})
 }
 
 func TestSleepIsNeverTooShort(t *testing.T) {
-	for name, c := range map[string]clock.Clock{"System": clock.System(), "Skewed": clock.NewSkewed(clock.System())} {
+	clocks := map[string]clock.Clock{
+		"System": clock.System(),
+		"Skewed": clock.NewSkewed(clock.System()),
+	}
+	for name, c := range clocks {
+		// The system clock has separate code for waits of more than 100 ms.
 		for _, d := range []time.Duration{time.Microsecond, time.Millisecond, 101 * time.Millisecond} {
 			began := c.Now()
-			must(t, c.Sleep(context.Background(), d))
-			if passed := c.Now().Since(began); passed < d {
-				t.Errorf("%s: Sleep(%v) returned after %v", name, d, passed)
-			}
+			require.NoError(t, c.Sleep(context.Background(), d))
+
+			assert.GreaterOrEqual(t, c.Now().Since(began), d, "%s clock", name)
 		}
 	}
 }
@@ -163,29 +164,26 @@ func TestRuntimeFollowsPackageTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clock.Runtime()
 		began, wall := c.Now(), time.Now()
-		must(t, c.Sleep(t.Context(), 3*time.Hour))
+
+		require.NoError(t, c.Sleep(t.Context(), 3*time.Hour))
+
 		now := c.Now()
-		if got := now.Boot - began.Boot; got != 3*time.Hour {
-			t.Errorf("boot moved by %v", got)
-		}
-		if got := now.Wall.Sub(began.Wall); got != 3*time.Hour {
-			t.Errorf("wall moved by %v", got)
-		}
-		if got := time.Since(wall); got != 3*time.Hour {
-			t.Errorf("package time moved by %v", got)
-		}
+		assert.Equal(t, 3*time.Hour, now.Boot-began.Boot)
+		assert.Equal(t, 3*time.Hour, now.Wall.Sub(began.Wall))
+		assert.Equal(t, 3*time.Hour, time.Since(wall))
 	})
 }
 
 // forEachMovableClock runs a test in a bubble with each clock that can be faked. The function advance
 // lets time pass, and returns when all other goroutines are blocked.
 func forEachMovableClock(t *testing.T, test func(t *testing.T, c clock.Clock, advance func(time.Duration))) {
-	for name, kind := range map[string]struct{ virtual, skewed bool }{
+	kinds := map[string]struct{ virtual, skewed bool }{
 		"Runtime":        {},
 		"Virtual":        {virtual: true},
 		"Skewed Runtime": {skewed: true},
 		"Skewed Virtual": {virtual: true, skewed: true},
-	} {
+	}
+	for name, kind := range kinds {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, move := clock.Runtime(), time.Sleep
@@ -206,7 +204,8 @@ func forEachMovableClock(t *testing.T, test func(t *testing.T, c clock.Clock, ad
 	}
 }
 
-// The system clock has separate code for waits of up to 100 ms.
+// shortAndLong covers both code paths of the system clock, which treats waits of up to 100 ms
+// separately.
 var shortAndLong = []time.Duration{time.Millisecond, time.Second}
 
 func TestWaitsEndOnceAndOnTimeUnlessStopped(t *testing.T) {
@@ -214,22 +213,22 @@ func TestWaitsEndOnceAndOnTimeUnlessStopped(t *testing.T) {
 		for _, d := range shortAndLong {
 			var ended atomic.Int64
 			c.AfterFunc(d, func() { ended.Add(1) })
-			stop := c.AfterFunc(d, func() { t.Errorf("AfterFunc(%v) ran after stop", d) })
+			stop := c.AfterFunc(d, func() { assert.Fail(t, "a stopped function ran", "AfterFunc(%v)", d) })
 			go func() {
 				if c.Sleep(t.Context(), d) == nil {
 					ended.Add(1)
 				}
 			}()
+
 			advance(d - 1)
-			if !stop() || ended.Load() != 0 {
-				t.Errorf("a wait of %v ended early", d)
-			}
-			for _, more := range []time.Duration{1, 2 * d} {
-				advance(more)
-				if got := ended.Load(); got != 2 {
-					t.Errorf("%d waits of %v have ended, want 2", got, d)
-				}
-			}
+			assert.True(t, stop(), "stop just before %v", d)
+			assert.Zero(t, ended.Load(), "waits that ended before %v", d)
+
+			advance(1)
+			assert.Equal(t, int64(2), ended.Load(), "waits that ended at %v", d)
+
+			advance(2 * d)
+			assert.Equal(t, int64(2), ended.Load(), "a wait of %v ended twice", d)
 		}
 	})
 }
@@ -240,9 +239,8 @@ func TestStopDoesNotWaitForARunningFunction(t *testing.T) {
 			finish := make(chan struct{})
 			stop := c.AfterFunc(d, func() { <-finish })
 			advance(d)
-			if stop() {
-				t.Errorf("AfterFunc(%v): stop returned true while the function was running", d)
-			}
+
+			assert.False(t, stop(), "stop while the function of AfterFunc(%v) is running", d)
 			close(finish)
 		}
 	})
@@ -252,9 +250,10 @@ func TestSleepReturnsTheErrorOfItsContextAndNotTheCause(t *testing.T) {
 	forEachMovableClock(t, func(t *testing.T, c clock.Clock, _ func(time.Duration)) {
 		for _, d := range []time.Duration{time.Hour, clock.Forever} {
 			ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, errors.New("cause"))
-			if err := c.Sleep(ctx, d); err != context.DeadlineExceeded {
-				t.Errorf("Sleep(%v) = %v, want %v", d, err, context.DeadlineExceeded)
-			}
+
+			err := c.Sleep(ctx, d)
+
+			assert.Equal(t, context.DeadlineExceeded, err, "Sleep(%v)", d)
 			cancel()
 		}
 	})
@@ -264,13 +263,14 @@ func TestAfterFuncNeedsNoGoroutineWhileItWaits(t *testing.T) {
 	forEachClock(t, func(t *testing.T, c clock.Clock) {
 		const waits = 1000
 		before := runtime.NumGoroutine()
+
 		for range waits {
-			defer c.AfterFunc(time.Hour, func() {})()
+			stop := c.AfterFunc(time.Hour, func() {})
+			defer stop()
 		}
+
 		// The count covers the whole process, so a few unrelated goroutines may come and go.
-		if added := runtime.NumGoroutine() - before; added > waits/2 {
-			t.Errorf("%d waits started %d goroutines", waits, added)
-		}
+		assert.LessOrEqual(t, runtime.NumGoroutine()-before, waits/2, "new goroutines")
 	})
 }
 
@@ -278,9 +278,7 @@ func TestNewVirtualAndFreezeDropTheMonotonicPart(t *testing.T) {
 	now := time.Now()
 	frozen := clock.NewSkewed(clock.NewVirtual(noon))
 	frozen.Freeze(now)
-	for _, c := range []clock.Clock{clock.NewVirtual(now), frozen} {
-		if got, want := c.Now().Wall, now.Round(0); got != want {
-			t.Errorf("%T shows %v, want %v", c, got, want)
-		}
-	}
+
+	assert.Equal(t, now.Round(0), clock.NewVirtual(now).Now().Wall)
+	assert.Equal(t, now.Round(0), frozen.Now().Wall)
 }

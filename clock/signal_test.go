@@ -6,44 +6,67 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/clock"
 )
 
 // A Signal has separate code for the clock of the machine and for other clocks.
 func TestSignalWaitEndsWithTheFirstOfSetTimeoutAndContext(t *testing.T) {
 	const second, never = time.Second, time.Hour
-	for clockName, newClock := range map[string]func() clock.Clock{
+	clocks := map[string]func() clock.Clock{
 		"Runtime": clock.Runtime,
 		"Skewed":  func() clock.Clock { return clock.NewSkewed(clock.Runtime()) },
-	} {
-		for about, c := range map[string]struct {
-			setAfter, limit, cancelAfter time.Duration
-			wantSet                      bool
-			wantWait                     time.Duration
-		}{
-			"set before":             {0, second, never, true, 0},
-			"set before, no time":    {0, 0, never, true, 0},
-			"set meanwhile":          {second, 2 * second, never, true, second},
-			"set meanwhile, forever": {second, clock.Forever, never, true, second},
-			"no time":                {never, 0, never, false, 0},
-			"negative time":          {never, -second, never, false, 0},
-			"context before timeout": {never, 2 * second, second, false, second},
-			"timeout":                {never, second, never, false, second},
-			"context":                {never, clock.Forever, second, false, second},
-		} {
-			t.Run(clockName+"/"+about, func(t *testing.T) {
+	}
+	tests := map[string]struct {
+		setAfter, limit, cancelAfter time.Duration
+		wantSet                      bool
+		wantWait                     time.Duration
+	}{
+		"already set": {
+			setAfter: 0, limit: second, cancelAfter: never, wantSet: true, wantWait: 0,
+		},
+		"already set, zero limit": {
+			setAfter: 0, limit: 0, cancelAfter: never, wantSet: true, wantWait: 0,
+		},
+		"set meanwhile": {
+			setAfter: second, limit: 2 * second, cancelAfter: never, wantSet: true, wantWait: second,
+		},
+		"set during an endless wait": {
+			setAfter: second, limit: clock.Forever, cancelAfter: never, wantSet: true, wantWait: second,
+		},
+		"zero limit": {
+			setAfter: never, limit: 0, cancelAfter: never, wantSet: false, wantWait: 0,
+		},
+		"negative limit": {
+			setAfter: never, limit: -second, cancelAfter: never, wantSet: false, wantWait: 0,
+		},
+		"canceled first": {
+			setAfter: never, limit: 2 * second, cancelAfter: second, wantSet: false, wantWait: second,
+		},
+		"timeout": {
+			setAfter: never, limit: second, cancelAfter: never, wantSet: false, wantWait: second,
+		},
+		"canceled during an endless wait": {
+			setAfter: never, limit: clock.Forever, cancelAfter: second, wantSet: false, wantWait: second,
+		},
+	}
+	for clockName, newClock := range clocks {
+		for name, test := range tests {
+			t.Run(clockName+"/"+name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					signal, began := clock.NewSignal(newClock()), time.Now()
-					ctx, cancel := context.WithTimeout(t.Context(), c.cancelAfter)
+					ctx, cancel := context.WithTimeout(t.Context(), test.cancelAfter)
 					defer cancel()
-					defer time.AfterFunc(c.setAfter, signal.Set).Stop()
+					defer time.AfterFunc(test.setAfter, signal.Set).Stop()
 					synctest.Wait()
-					if set := signal.Wait(ctx, c.limit); set != c.wantSet || time.Since(began) != c.wantWait {
-						t.Errorf("Wait returns %t after %v, want %t after %v", set, time.Since(began), c.wantSet, c.wantWait)
-					}
-					if signal.Wait(ctx, 0) {
-						t.Error("the signal is still set after Wait")
-					}
+
+					set := signal.Wait(ctx, test.limit)
+
+					assert.Equal(t, test.wantSet, set)
+					assert.Equal(t, test.wantWait, time.Since(began))
+					assert.False(t, signal.Wait(ctx, 0), "the signal is still set after Wait")
 				})
 			})
 		}
@@ -53,13 +76,13 @@ func TestSignalWaitEndsWithTheFirstOfSetTimeoutAndContext(t *testing.T) {
 func TestSetNeverBlocksAndEndsOnlyOneWait(t *testing.T) {
 	forEachMovableClock(t, func(t *testing.T, c clock.Clock, _ func(time.Duration)) {
 		signal := clock.NewSignal(c)
+
 		for range 3 {
 			signal.Set()
 		}
-		first, second := signal.Wait(t.Context(), 0), signal.Wait(t.Context(), 0)
-		if !first || second {
-			t.Errorf("Wait returns %t and %t, want true and false", first, second)
-		}
+
+		assert.True(t, signal.Wait(t.Context(), 0), "first Wait")
+		assert.False(t, signal.Wait(t.Context(), 0), "second Wait")
 	})
 }
 
@@ -69,14 +92,13 @@ func TestSignalWaitMeasuresEachLimitOnItsClock(t *testing.T) {
 		for _, d := range shortAndLong {
 			set := make(chan bool, 1)
 			go func() { set <- signal.Wait(t.Context(), d) }()
+
 			advance(d - 1)
-			if len(set) != 0 {
-				t.Fatalf("Wait(%v) returned early", d)
-			}
+			require.Empty(t, set, "Wait(%v) returned early", d)
+
 			advance(1)
-			if len(set) == 0 || <-set {
-				t.Fatalf("Wait(%v) did not return false at its limit", d)
-			}
+			require.NotEmpty(t, set, "Wait(%v) did not return at its limit", d)
+			require.False(t, <-set, "result of Wait(%v)", d)
 		}
 	})
 }
@@ -86,9 +108,10 @@ func TestNewSignalIsNotSetEvenIfAFreedOneWas(t *testing.T) {
 		freed := clock.NewSignal(c)
 		freed.Set()
 		freed.Free()
-		if clock.NewSignal(c).Wait(t.Context(), 0) {
-			t.Error("a new signal is set")
-		}
+
+		signal := clock.NewSignal(c) // may reuse the freed one
+
+		assert.False(t, signal.Wait(t.Context(), 0))
 	})
 }
 
@@ -118,23 +141,32 @@ func (w *countingWaker) SleepFor(s *clock.Signal, ctx context.Context, d time.Du
 func TestSignalSleepsOnAWakerOnlyIfItMustWait(t *testing.T) {
 	waker := &countingWaker{meanwhile: func() {}}
 	signal := clock.NewSignal(waker)
-	wait := func(d time.Duration, wantSet bool, wantSleeps, wantWakes int) {
-		t.Helper()
-		waker.sleeps = 0
-		if set := signal.Wait(t.Context(), d); set != wantSet || waker.sleeps != wantSleeps || waker.wakes != wantWakes {
-			t.Errorf("Wait(%v) returns %t after %d sleeps and %d wakes", d, set, waker.sleeps, waker.wakes)
-		}
-	}
-	wait(0, false, 0, 0)
+
+	// A zero limit needs no sleep.
+	assert.False(t, signal.Wait(t.Context(), 0))
+	assert.Zero(t, waker.sleeps)
+	assert.Zero(t, waker.wakes)
+
+	// Neither does a signal that is already set.
 	signal.Set()
-	wait(time.Second, true, 0, 1)
-	wait(time.Second, false, 1, 1)
+	assert.True(t, signal.Wait(t.Context(), time.Second))
+	assert.Zero(t, waker.sleeps)
+	assert.Equal(t, 1, waker.wakes)
+
+	// This wait sleeps until its limit.
+	assert.False(t, signal.Wait(t.Context(), time.Second))
+	assert.Equal(t, 1, waker.sleeps)
+	assert.Equal(t, 1, waker.wakes)
+
+	// This wait sleeps until Set wakes it.
 	waker.meanwhile = signal.Set
-	wait(time.Second, true, 1, 2)
-	if waker.sleeper != signal || waker.woken != signal {
-		t.Error("the waker got another signal")
-	}
-	if waker.ctx != t.Context() || waker.limit != time.Second {
-		t.Errorf("SleepFor got %v and %v, want the arguments of Wait", waker.ctx, waker.limit)
-	}
+	assert.True(t, signal.Wait(t.Context(), time.Second))
+	assert.Equal(t, 2, waker.sleeps)
+	assert.Equal(t, 2, waker.wakes)
+
+	// The waker receives the signal and the arguments of Wait.
+	assert.Same(t, signal, waker.sleeper)
+	assert.Same(t, signal, waker.woken)
+	assert.Same(t, t.Context(), waker.ctx)
+	assert.Equal(t, time.Second, waker.limit)
 }

@@ -4,24 +4,25 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/quorumlock/clock"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/quorumlock/quorumlock/clock"
 )
 
 func TestNewSkewedShowsTheTimeOfItsBase(t *testing.T) {
 	v := clock.NewVirtual(noon)
 	s := clock.NewSkewed(v)
+
 	for range 3 {
-		if s.Now() != v.Now() {
-			t.Errorf("%v instead of %v", s.Now(), v.Now())
-		}
+		assert.Equal(t, v.Now(), s.Now())
 		v.Advance(time.Second)
 		v.StepWall(time.Hour)
 	}
@@ -33,23 +34,18 @@ func TestFreezeLetsWaitsEndByTheBootClock(t *testing.T) {
 	past := noon.Add(-24 * time.Hour)
 	var fired bool
 	s.AfterFunc(10*time.Second, func() { fired = true })
+
 	s.Freeze(past)
 	v.Advance(5 * time.Second)
 	v.StepWall(time.Minute) // does not change the frozen clock
-	if now := s.Now(); !now.Wall.Equal(past) || now.Boot != 5*time.Second {
-		t.Errorf("frozen: %v", now)
-	}
-	if fired {
-		t.Error("the frozen wall clock ended a wait")
-	}
+	assert.Equal(t, clock.Reading{Wall: past, Boot: 5 * time.Second}, s.Now())
+	assert.False(t, fired, "after 5 s")
+
 	v.Advance(5 * time.Second)
-	if !fired {
-		t.Error("the boot clock has not ended a wait")
-	}
+	assert.True(t, fired, "after 10 s")
+
 	s.Step(time.Hour)
-	if now := s.Now(); !now.Wall.Equal(past.Add(time.Hour)) {
-		t.Errorf("the frozen time is %v", now.Wall)
-	}
+	assert.Equal(t, past.Add(time.Hour), s.Now().Wall, "Step must move a frozen clock")
 }
 
 func TestThawContinuesFromTheFrozenTime(t *testing.T) {
@@ -58,12 +54,12 @@ func TestThawContinuesFromTheFrozenTime(t *testing.T) {
 	s.Freeze(noon)
 	s.Step(time.Minute)
 	v.Advance(time.Hour)
+
 	s.Thaw()
 	v.Advance(time.Second)
+
 	want := clock.Reading{Wall: noon.Add(time.Minute + time.Second), Boot: time.Hour + time.Second}
-	if got := s.Now(); got != want {
-		t.Errorf("Now = %v, want %v", got, want)
-	}
+	assert.Equal(t, want, s.Now())
 }
 
 func TestSetRateChangesBothClocks(t *testing.T) {
@@ -71,109 +67,130 @@ func TestSetRateChangesBothClocks(t *testing.T) {
 		v := clock.NewVirtual(noon)
 		s := clock.NewSkewed(v)
 		want := s.Now().Add(passed)
-		must(t, s.SetRate(rate))
-		if s.SetRate(-1) == nil { // must leave the rate unchanged
-			t.Error("rate -1 was accepted")
-		}
+
+		require.NoError(t, s.SetRate(rate))
+		assert.Error(t, s.SetRate(-1)) // must leave the rate unchanged
 		v.Advance(10 * time.Second)
-		if got := s.Now(); got != want {
-			t.Errorf("at rate %v, Now = %v, want %v", rate, got, want)
-		}
+
+		assert.Equal(t, want, s.Now(), "at rate %v", rate)
 	}
 }
 
 // Three goroutines sleep for 10 s. The clock changes after 2 s.
 func TestSkewedAppliesAChangeToEveryPendingWait(t *testing.T) {
 	const second = time.Second
-	for name, tt := range map[string]struct {
+	tests := map[string]struct {
 		change func(*clock.Skewed)
 		want   time.Duration
 	}{
-		"slower":          {func(s *clock.Skewed) { s.SetRate(0.8) }, 12 * second},
-		"faster":          {func(s *clock.Skewed) { s.SetRate(2) }, 6 * second},
-		"a forward step":  {func(s *clock.Skewed) { s.Step(3 * second) }, 7 * second},
-		"a backward step": {func(s *clock.Skewed) { s.Step(-time.Hour) }, 10 * second},
-		"frozen ahead":    {func(s *clock.Skewed) { s.Freeze(time.Now().Add(3 * second)) }, 10 * second},
-		"thawed ahead":    {func(s *clock.Skewed) { s.Freeze(time.Now().Add(3 * second)); s.Thaw() }, 7 * second},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			s, began := clock.NewSkewed(clock.Runtime()), time.Now()
-			var sleepers sync.WaitGroup
-			for range 3 {
-				sleepers.Go(func() {
-					err := s.Sleep(t.Context(), 10*second)
-					if took := time.Since(began); err != nil || took != tt.want {
-						t.Errorf("%s: Sleep returned %v after %v, want nil after %v", name, err, took, tt.want)
-					}
-				})
-			}
-			time.Sleep(2 * second)
-			tt.change(s)
-			sleepers.Wait()
+		"slower": {
+			change: func(s *clock.Skewed) { s.SetRate(0.8) },
+			want:   12 * second,
+		},
+		"faster": {
+			change: func(s *clock.Skewed) { s.SetRate(2) },
+			want:   6 * second,
+		},
+		"a forward step": {
+			change: func(s *clock.Skewed) { s.Step(3 * second) },
+			want:   7 * second,
+		},
+		"a backward step": {
+			change: func(s *clock.Skewed) { s.Step(-time.Hour) },
+			want:   10 * second,
+		},
+		"frozen ahead": {
+			change: func(s *clock.Skewed) { s.Freeze(time.Now().Add(3 * second)) },
+			want:   10 * second,
+		},
+		"thawed ahead": {
+			change: func(s *clock.Skewed) {
+				s.Freeze(time.Now().Add(3 * second))
+				s.Thaw()
+			},
+			want: 7 * second,
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, began := clock.NewSkewed(clock.Runtime()), time.Now()
+				var sleepers sync.WaitGroup
+				for range 3 {
+					sleepers.Go(func() {
+						assert.NoError(t, s.Sleep(t.Context(), 10*second))
+						assert.Equal(t, test.want, time.Since(began))
+					})
+				}
+
+				time.Sleep(2 * second)
+				test.change(s)
+				sleepers.Wait()
+			})
 		})
 	}
 }
 
 func TestFreezeCausesNoBusyLoop(t *testing.T) {
-	c := &countingClock{Clock: clock.NewVirtual(noon)}
-	v := c.Clock.(*clock.Virtual)
+	v := clock.NewVirtual(noon)
+	c := &countingClock{Clock: v}
 	inner := clock.NewSkewed(c)
 	outer := clock.NewSkewed(inner)
 	var ended []time.Duration
 	for _, s := range []*clock.Skewed{inner, outer} {
 		s.AfterFunc(10*time.Second, func() { ended = append(ended, v.Now().Boot) })
 	}
+
 	inner.Freeze(noon.Add(10*time.Second - 1))
 	outer.Step(0) // restarts the timers with a nanosecond left on the frozen clock
 	v.Advance(time.Minute)
-	if len(ended) != 2 || ended[0] != 10*time.Second || ended[1] > 10*time.Second+100*time.Millisecond {
-		t.Errorf("waits of 10 s ended at %v", ended)
-	}
-	if got := c.created.Load(); got > 200 {
-		t.Errorf("two waits of 10 s created %d timers", got)
-	}
+
+	require.Len(t, ended, 2)
+	assert.Equal(t, 10*time.Second, ended[0])
+	assert.LessOrEqual(t, ended[1], 10*time.Second+100*time.Millisecond)
+	assert.LessOrEqual(t, c.created.Load(), int64(200), "each wait may create one timer per 100 ms")
 }
 
 func TestSetRateRefusesInvalidRates(t *testing.T) {
 	s := clock.NewSkewed(clock.NewVirtual(noon))
+
 	for _, rate := range []float64{0, -1, math.NaN(), math.Inf(1), math.Inf(-1)} {
-		if err := s.SetRate(rate); err == nil {
-			t.Errorf("rate %v was accepted", rate)
-		}
+		assert.Error(t, s.SetRate(rate), "rate %v", rate)
 	}
 	for _, rate := range []float64{math.SmallestNonzeroFloat64, math.MaxFloat64} {
-		if err := s.SetRate(rate); err != nil {
-			t.Errorf("rate %v: %v", rate, err)
-		}
+		assert.NoError(t, s.SetRate(rate), "rate %v", rate)
 	}
 }
 
 func TestSetRateCausesNoOverflow(t *testing.T) {
 	v := clock.NewVirtual(noon)
 	s := clock.NewSkewed(v)
-	must(t, s.SetRate(math.MaxFloat64))
+
+	require.NoError(t, s.SetRate(math.MaxFloat64))
 	v.Advance(time.Hour)
-	if boot := s.Now().Boot; boot != clock.Forever {
-		t.Errorf("boot = %v", boot)
-	}
-	must(t, s.SetRate(math.SmallestNonzeroFloat64))
-	s.AfterFunc(time.Second, func() { t.Error("a second on the slowest clock has ended") })
+	assert.Equal(t, clock.Forever, s.Now().Boot)
+
+	require.NoError(t, s.SetRate(math.SmallestNonzeroFloat64))
+	s.AfterFunc(time.Second, func() { assert.Fail(t, "a second has passed on the slowest possible clock") })
 	v.Advance(time.Hour)
 }
 
-// After random changes of a skewed clock, its time jumps only where it should. A wait ends when its time has passed by Reading.Since, within a
-// microsecond.
+// Under random changes, a skewed clock's time jumps only when it should, and each wait ends when
+// Reading.Since says that its time has passed.
 func TestSkewedWaitsMatchItsReadings(t *testing.T) {
 	span := func(longest time.Duration) *rapid.Generator[time.Duration] {
 		return rapid.Map(rapid.Int64Range(1, int64(longest)), func(ns int64) time.Duration { return time.Duration(ns) })
 	}
+	// A step goes up to 10 s in either direction.
+	step := rapid.Map(span(20*time.Second), func(d time.Duration) time.Duration { return d - 10*time.Second })
+
 	rapid.Check(t, func(t *rapid.T) {
 		v := clock.NewVirtual(noon)
 		s := clock.NewSkewed(v)
 		type wait struct {
 			began clock.Reading
 			d     time.Duration
-			over  bool
+			over  bool // fired or stopped
 			stop  func() bool
 		}
 		var waits []*wait
@@ -181,52 +198,42 @@ func TestSkewedWaitsMatchItsReadings(t *testing.T) {
 			v.Advance(1) // runs what a change has made due
 			for _, w := range waits {
 				// Readings are rounded down to nanoseconds, hence the microsecond.
-				if passed := s.Now().Since(w.began); !w.over && passed > w.d+time.Microsecond {
-					t.Fatalf("a wait of %v has not ended after %v", w.d, passed)
+				if !w.over {
+					require.LessOrEqual(t, s.Now().Since(w.began), w.d+time.Microsecond, "a wait is overdue")
 				}
 			}
 		}
-		wantReading := func(what string, want, got clock.Reading) {
-			if want != got {
-				t.Fatalf("%s: want %v, got %v", what, want, got)
-			}
-		}
+
 		t.Repeat(map[string]func(*rapid.T){
-			"": func(*rapid.T) { checkWaits() },
+			"": func(*rapid.T) { checkWaits() }, // rapid runs this after every action
 			"advance": func(t *rapid.T) {
 				v.Advance(span(10*time.Second).Draw(t, "by"))
 			},
 			"base wall steps": func(t *rapid.T) {
-				v.StepWall(span(20*time.Second).Draw(t, "by") - 10*time.Second)
+				v.StepWall(step.Draw(t, "by"))
 			},
 			"wall steps": func(t *rapid.T) {
-				before, by := s.Now(), span(20*time.Second).Draw(t, "by")-10*time.Second
+				before, by := s.Now(), step.Draw(t, "by")
 				s.Step(by)
-				before.Wall = before.Wall.Add(by)
-				wantReading("Step", before, s.Now())
+				require.Equal(t, clock.Reading{Wall: before.Wall.Add(by), Boot: before.Boot}, s.Now())
 			},
 			"rate": func(t *rapid.T) {
 				before := s.Now()
-				if err := s.SetRate(rapid.SampledFrom([]float64{1, 0.8, 1.08, 0.1, 7}).Draw(t, "rate")); err != nil {
-					t.Fatal(err)
-				}
-				wantReading("SetRate", before, s.Now())
+				rate := rapid.SampledFrom([]float64{1, 0.8, 1.08, 0.1, 7}).Draw(t, "rate")
+				require.NoError(t, s.SetRate(rate))
+				require.Equal(t, before, s.Now())
 			},
 			"freeze": func(t *rapid.T) {
-				before, at := s.Now(), noon.Add(span(20*time.Second).Draw(t, "at")-10*time.Second)
+				before, at := s.Now(), noon.Add(step.Draw(t, "at"))
 				s.Freeze(at)
-				wantReading("Freeze", clock.Reading{Wall: at, Boot: before.Boot}, s.Now())
+				require.Equal(t, clock.Reading{Wall: at, Boot: before.Boot}, s.Now())
 			},
 			"wait": func(t *rapid.T) {
 				w := &wait{began: s.Now(), d: span(20*time.Second).Draw(t, "d")}
 				w.stop = s.AfterFunc(w.d, func() {
-					if w.over {
-						t.Fatalf("a wait of %v ended twice", w.d)
-					}
+					require.False(t, w.over, "a wait of %v ended twice", w.d)
 					w.over = true
-					if passed := s.Now().Since(w.began); passed < w.d {
-						t.Fatalf("a wait of %v ended after %v", w.d, passed)
-					}
+					require.GreaterOrEqual(t, s.Now().Since(w.began), w.d, "a wait ended early")
 				})
 				waits = append(waits, w)
 			},
@@ -235,9 +242,7 @@ func TestSkewedWaitsMatchItsReadings(t *testing.T) {
 					return
 				}
 				w := waits[rapid.IntRange(0, len(waits)-1).Draw(t, "which")]
-				if prevented := w.stop(); prevented == w.over {
-					t.Fatalf("ended %v, prevented %v", w.over, prevented)
-				}
+				require.Equal(t, !w.over, w.stop(), "stop must report whether the wait was pending")
 				w.over = true
 			},
 		})
@@ -249,43 +254,42 @@ func TestStepWakesASleeper(t *testing.T) {
 	s := clock.NewSkewed(v)
 	slept := make(chan error)
 	go func() { slept <- s.Sleep(context.Background(), time.Hour) }()
-	for v.Waiters() < 1 {
-		runtime.Gosched()
-	}
+	awaitSleepers(v, 1)
+
 	s.Step(time.Hour)
-	v.Advance(1)
-	if err := <-slept; err != nil {
-		t.Error(err)
-	}
+	v.Advance(1) // runs the timer that the step has made due
+
+	assert.NoError(t, <-slept)
 }
 
 func TestStopFreesTheTimerOfTheBaseClock(t *testing.T) {
 	c := &countingClock{Clock: clock.NewVirtual(noon)}
 	s := clock.NewSkewed(c)
+
 	stop := s.AfterFunc(time.Hour, func() {})
 	s.Step(time.Minute)
-	if got := c.pending.Load(); got != 1 {
-		t.Errorf("%d timers for one wait", got)
-	}
+	assert.Equal(t, int64(1), c.pending.Load(), "timers before stop")
+
 	stop()
-	if got := c.pending.Load(); got != 0 {
-		t.Errorf("%d timers for a stopped wait", got)
-	}
-	ended, cancel := context.WithCancel(context.Background())
-	cancel()
-	if err := s.Sleep(ended, time.Hour); err != context.Canceled {
-		t.Error(err)
-	}
-	if got := c.pending.Load(); got != 0 {
-		t.Errorf("%d timers for a sleep that has ended", got)
-	}
-	created := c.created.Load()
-	if err := s.Sleep(ended, clock.Forever); err != context.Canceled || c.created.Load() != created {
-		t.Errorf("Sleep(Forever): %v, with %d timers", err, c.created.Load()-created)
-	}
+	assert.Zero(t, c.pending.Load(), "timers after stop")
 }
 
-// On a lateStopClock, stop always comes too late: f has started, and continues when the test calls fire.
+func TestCanceledSleepLeavesNoTimerOnTheBaseClock(t *testing.T) {
+	c := &countingClock{Clock: clock.NewVirtual(noon)}
+	s := clock.NewSkewed(c)
+	canceled, cancel := context.WithCancel(context.Background())
+	cancel()
+
+	assert.Same(t, context.Canceled, s.Sleep(canceled, time.Hour))
+	assert.Zero(t, c.pending.Load())
+
+	created := c.created.Load()
+	assert.Same(t, context.Canceled, s.Sleep(canceled, clock.Forever))
+	assert.Equal(t, created, c.created.Load(), "Sleep(Forever) must not create a timer")
+}
+
+// On a lateStopClock, stop always comes too late: f has started, and continues when the test calls
+// fire.
 type lateStopClock struct {
 	clock.Clock
 	fire func()
@@ -299,69 +303,68 @@ func (c *lateStopClock) AfterFunc(_ time.Duration, f func()) func() bool {
 func TestStopWinsAfterTheBaseClockHasFired(t *testing.T) {
 	c := &lateStopClock{Clock: clock.NewVirtual(noon)}
 	s := clock.NewSkewed(c)
-	stop := s.AfterFunc(time.Hour, func() { t.Error("ran") })
+
+	stop := s.AfterFunc(time.Hour, func() { assert.Fail(t, "a stopped function ran") })
 	s.Step(2 * time.Hour)
-	if !stop() {
-		t.Error("stop returned false")
-	}
+	assert.True(t, stop(), "stop before the base clock's function continues")
 	c.fire()
 
 	var ran int
 	stop = s.AfterFunc(time.Hour, func() { ran++ })
 	s.Step(2 * time.Hour)
 	c.fire()
-	if stop() || ran != 1 {
-		t.Errorf("ran %d times", ran)
-	}
+	assert.False(t, stop(), "stop after the function has run")
+	assert.Equal(t, 1, ran)
 }
 
 func TestSkewedWorksOnASkewedClock(t *testing.T) {
 	v := clock.NewVirtual(noon)
 	inner := clock.NewSkewed(v)
 	outer := clock.NewSkewed(inner)
-	must(t, inner.SetRate(0.5))
-	must(t, outer.SetRate(0.5))
+	require.NoError(t, inner.SetRate(0.5))
+	require.NoError(t, outer.SetRate(0.5))
 	var fired bool
 	outer.AfterFunc(time.Second, func() { fired = true })
+
 	v.Advance(4*time.Second - 1)
-	if fired {
-		t.Error("early")
-	}
+	assert.False(t, fired, "just before 4 s")
+
 	v.Advance(1)
-	if !fired {
-		t.Error("late")
-	}
+	assert.True(t, fired, "at a quarter of the speed, a second takes 4 s")
 }
 
-// checkConcurrentTimers checks, from several goroutines at once, that a function either runs or is stopped, and that the time never goes back.
+// checkConcurrentTimers checks, from several goroutines at once, that a function either runs or is
+// stopped, and that the time never goes back.
 func checkConcurrentTimers(t *testing.T, c clock.Clock) {
 	t.Helper()
-	const each = 1000
+	const goroutines, timersEach = 4, 1000
 	var ran, stopped atomic.Int64
 	var callers, running sync.WaitGroup
-	for range 4 {
+
+	for range goroutines {
 		callers.Go(func() {
 			last := c.Now()
-			for i := range each {
+			for i := range timersEach {
 				running.Add(1)
-				stop := c.AfterFunc(time.Duration(i%50)*time.Microsecond, func() { ran.Add(1); running.Done() })
+				stop := c.AfterFunc(time.Duration(i%50)*time.Microsecond, func() {
+					ran.Add(1)
+					running.Done()
+				})
 				if i%2 == 0 && stop() {
 					stopped.Add(1)
 					running.Done()
 				}
 				now := c.Now()
-				if now.Boot < last.Boot {
-					t.Errorf("boot went back from %v to %v", last.Boot, now.Boot)
-				}
+				assert.GreaterOrEqual(t, now.Boot, last.Boot, "Boot went backward")
 				last = now
 			}
 		})
 	}
 	callers.Wait()
 	running.Wait()
-	if got := ran.Load() + stopped.Load(); got != 4*each {
-		t.Errorf("%d ran and %d were stopped of %d", ran.Load(), stopped.Load(), 4*each)
-	}
+
+	assert.Equal(t, int64(goroutines*timersEach), ran.Load()+stopped.Load(),
+		"%d ran and %d were stopped", ran.Load(), stopped.Load())
 }
 
 func TestSystemIsSafeForConcurrentUse(t *testing.T) { checkConcurrentTimers(t, clock.System()) }
@@ -369,23 +372,18 @@ func TestSystemIsSafeForConcurrentUse(t *testing.T) { checkConcurrentTimers(t, c
 func TestSkewedIsSafeForConcurrentUse(t *testing.T) {
 	s := clock.NewSkewed(clock.System())
 	var changers sync.WaitGroup
-	done := make(chan struct{})
+	ctx, cancel := context.WithCancel(t.Context())
 	changers.Go(func() {
 		rates := []float64{0.5, 3, 1}
-		for i := 0; ; i++ {
-			select {
-			case <-done:
-				return
-			default:
-			}
-			s.Step(time.Duration(i%7-3) * time.Microsecond)
-			if err := s.SetRate(rates[i%len(rates)]); err != nil {
-				t.Error(err)
-			}
+		for i := 0; ctx.Err() == nil; i++ {
+			s.Step(time.Duration(i%7-3) * time.Microsecond) // from -3 to 3 µs
+			assert.NoError(t, s.SetRate(rates[i%len(rates)]))
 		}
 	})
+
 	checkConcurrentTimers(t, s)
-	close(done)
+
+	cancel()
 	changers.Wait()
 }
 

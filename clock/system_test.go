@@ -7,16 +7,19 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
 
-// A fakeMachine has clocks that a test can step or suspend. As on a real machine, this does not move the timers of package time.
+// A fakeMachine has clocks that a test can step or suspend. As on a real machine, this does not
+// move the timers of package time.
 type fakeMachine struct {
 	*system
 	began     time.Time
-	wall      atomic.Int64 // the sum of the wall clock's steps, ns
+	wall      atomic.Int64 // the sum of the wall clock's steps, in nanoseconds
 	reads     atomic.Int64 // how often the clocks were read
-	suspended atomic.Int64 // time of suspend, ns
+	suspended atomic.Int64 // the total time spent suspended, in nanoseconds
 }
 
 func newFakeMachine() *fakeMachine {
@@ -32,17 +35,23 @@ func newFakeMachine() *fakeMachine {
 	return m
 }
 
+// stepWall moves the wall clock by d.
+func (m *fakeMachine) stepWall(d time.Duration) { m.wall.Add(d.Nanoseconds()) }
+
+// suspend moves both clocks by d.
+func (m *fakeMachine) suspend(d time.Duration) { m.suspended.Add(d.Nanoseconds()) }
+
 // assertIdle checks that the clock does nothing without pending waits.
 func (m *fakeMachine) assertIdle(t *testing.T, advance func(time.Duration)) {
+	t.Helper()
 	advance(checkInterval)
 	reads := m.reads.Load()
 	advance(time.Hour)
-	if got := m.reads.Load() - reads; got != 0 {
-		t.Errorf("read the clocks %d times with nothing pending", got)
-	}
+	assert.Equal(t, reads, m.reads.Load(), "the clocks were read with no wait pending")
 }
 
-// withFakeMachine runs a test with a machine, and with a function that lets time pass. That function returns when all due functions have run.
+// withFakeMachine runs a test in a synctest bubble. Its advance function lets time pass, and
+// returns once all due functions have run.
 func withFakeMachine(t *testing.T, test func(t *testing.T, m *fakeMachine, advance func(time.Duration))) {
 	synctest.Test(t, func(t *testing.T) {
 		test(t, newFakeMachine(), func(d time.Duration) {
@@ -54,25 +63,41 @@ func withFakeMachine(t *testing.T, test func(t *testing.T, m *fakeMachine, advan
 
 // A timer and a sleeper wait for 10 s. The clocks change after one second.
 func TestWaitsFollowTheClockThatHasAdvancedFurther(t *testing.T) {
-	for name, tt := range map[string]struct{ step, suspend, earliest, latest time.Duration }{
-		"a forward step":               {8 * time.Second, 0, 2 * time.Second, 2*time.Second + checkInterval},
-		"a step beyond the end":        {time.Hour, 0, time.Second, time.Second + checkInterval},
-		"a suspend that only Boot has": {-2 * time.Hour, time.Hour, time.Second, time.Second + checkInterval},
-		"a backward step":              {-time.Hour, 0, 10 * time.Second, 10 * time.Second},
-	} {
-		withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
-			ended := make(chan error)
-			m.AfterFunc(10*time.Second, func() { ended <- nil })
-			go func() { ended <- m.Sleep(t.Context(), 10*time.Second) }()
-			advance(time.Second)
-			m.wall.Add(int64(tt.step))
-			m.suspended.Add(int64(tt.suspend))
-			for range 2 {
-				err := <-ended
-				if took := time.Since(m.began); err != nil || took < tt.earliest || took > tt.latest {
-					t.Errorf("%s: a wait ended after %v, with error %v", name, took, err)
+	tests := map[string]struct{ step, suspend, earliest, latest time.Duration }{
+		"a forward step": {
+			step: 8 * time.Second, earliest: 2 * time.Second, latest: 2*time.Second + checkInterval,
+		},
+		"a step beyond the end": {
+			step: time.Hour, earliest: time.Second, latest: time.Second + checkInterval,
+		},
+		"a suspend that only Boot has": {
+			step:     -2 * time.Hour,
+			suspend:  time.Hour,
+			earliest: time.Second,
+			latest:   time.Second + checkInterval,
+		},
+		"a backward step": {
+			step: -time.Hour, earliest: 10 * time.Second, latest: 10 * time.Second,
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
+				ended := make(chan error)
+				m.AfterFunc(10*time.Second, func() { ended <- nil })
+				go func() { ended <- m.Sleep(t.Context(), 10*time.Second) }()
+
+				advance(time.Second)
+				m.stepWall(test.step)
+				m.suspend(test.suspend)
+
+				for range 2 {
+					assert.NoError(t, <-ended)
+					took := time.Since(m.began)
+					assert.GreaterOrEqual(t, took, test.earliest)
+					assert.LessOrEqual(t, took, test.latest)
 				}
-			}
+			})
 		})
 	}
 }
@@ -89,11 +114,11 @@ func TestSuspendEndsEveryWaitWithin100ms(t *testing.T) {
 				<-t.Context().Done()
 			})
 		}
-		m.suspended.Add(int64(time.Hour))
+
+		m.suspend(time.Hour)
 		advance(limit)
-		if got := started.Load(); got != 4 {
-			t.Errorf("%d of 4 functions have started", got)
-		}
+
+		assert.Equal(t, int64(4), started.Load())
 	})
 }
 
@@ -101,35 +126,30 @@ func TestStopReturnsFalseAfterAStepEndedTheWait(t *testing.T) {
 	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
 		var ran atomic.Int64
 		stop := m.AfterFunc(time.Minute, func() { ran.Add(1) })
-		m.wall.Add(int64(time.Hour))
+
+		m.stepWall(time.Hour)
 		advance(checkInterval)
-		if stop() {
-			t.Error("stop returned true after the function had run")
-		}
+		assert.False(t, stop(), "stop after the function has run")
+
 		advance(time.Hour)
-		if got := ran.Load(); got != 1 {
-			t.Errorf("ran %d times", got)
-		}
+		assert.Equal(t, int64(1), ran.Load())
 	})
 }
 
 func TestSystemDoesNothingWithoutWaits(t *testing.T) {
 	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
-		stop := m.AfterFunc(time.Hour, func() { t.Error("ran") })
+		stop := m.AfterFunc(time.Hour, func() { assert.Fail(t, "a stopped function ran") })
 		advance(time.Second)
-		if m.reads.Load() < 10 {
-			t.Errorf("read the clocks %d times in a second for a pending wait", m.reads.Load())
-		}
+		assert.GreaterOrEqual(t, m.reads.Load(), int64(10), "a pending wait must be checked every 100 ms")
+
 		stop()
 		m.assertIdle(t, advance)
 
 		var fired atomic.Bool
 		m.AfterFunc(time.Minute, func() { fired.Store(true) })
-		m.wall.Add(int64(time.Hour))
+		m.stepWall(time.Hour)
 		advance(checkInterval)
-		if !fired.Load() {
-			t.Error("a wait after an idle time does not end by the clocks")
-		}
+		assert.True(t, fired.Load(), "the checks must resume for a new wait")
 		m.assertIdle(t, advance)
 	})
 }
@@ -140,10 +160,10 @@ func TestCanceledSleepLeavesNothingBehind(t *testing.T) {
 		slept := make(chan error)
 		go func() { slept <- m.Sleep(ctx, time.Hour) }()
 		advance(time.Second)
+
 		cancel()
-		if err := <-slept; err != context.Canceled {
-			t.Error(err)
-		}
+
+		assert.Same(t, context.Canceled, <-slept)
 		m.assertIdle(t, advance)
 	})
 }
@@ -153,14 +173,12 @@ func TestSleepForeverNeverReadsTheClock(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		slept := make(chan error)
 		go func() { slept <- m.Sleep(ctx, Forever) }()
+
 		advance(1000 * time.Hour)
-		if got := m.reads.Load(); got != 0 {
-			t.Errorf("read the clock %d times", got)
-		}
+		assert.Zero(t, m.reads.Load())
+
 		cancel()
-		if err := <-slept; err != context.Canceled {
-			t.Error(err)
-		}
+		assert.Same(t, context.Canceled, <-slept)
 	})
 }
 
@@ -169,52 +187,55 @@ func TestCheckEndsAWaitWhoseTimeHasJustPassed(t *testing.T) {
 		var due, early atomic.Bool
 		m.AfterFunc(time.Second, func() { due.Store(true) })
 		m.AfterFunc(time.Second+1, func() { early.Store(true) })
-		m.suspended.Add(int64(time.Second - checkInterval))
+
+		m.suspend(time.Second - checkInterval)
 		advance(checkInterval)
-		if !due.Load() || early.Load() {
-			t.Errorf("the wait that is due has ended: %t; the one that is not: %t", due.Load(), early.Load())
-		}
+
+		assert.True(t, due.Load(), "the wait that is due")
+		assert.False(t, early.Load(), "the wait with a nanosecond left")
 	})
 }
 
 func TestWaitEndsWithinOneCheckOfItsTime(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		steps := rapid.SliceOfN(rapid.Int64Range(-int64(time.Minute), int64(time.Minute)), 0, 8).Draw(rt, "wall steps")
-		sleeps := rapid.SliceOfN(rapid.Int64Range(0, int64(20*time.Second)), 0, 8).Draw(rt, "suspends")
+		suspends := rapid.SliceOfN(rapid.Int64Range(0, int64(20*time.Second)), 0, 8).Draw(rt, "suspends")
 		gaps := rapid.SliceOfN(rapid.Int64Range(0, int64(5*time.Second)), 16, 16).Draw(rt, "gaps")
 		d := time.Duration(rapid.Int64Range(1, int64(30*time.Second)).Draw(rt, "d"))
-		var failure string
+
+		// rapid cannot fail from inside the bubble, so the checks come after it.
+		var fired, firedEarly, overdue atomic.Bool
 		withFakeMachine(t, func(_ *testing.T, m *fakeMachine, advance func(time.Duration)) {
 			began := m.read()
-			var fired atomic.Bool
 			m.AfterFunc(d, func() {
 				fired.Store(true)
 				if m.read().Since(began) < d {
-					failure = "ended early"
+					firedEarly.Store(true)
 				}
 			})
+
+			// Steps and suspends take turns, separated by the gaps.
 			for i, gap := range gaps {
 				if i%2 == 0 && i/2 < len(steps) {
-					m.wall.Add(steps[i/2])
+					m.stepWall(time.Duration(steps[i/2]))
 				}
-				if i%2 == 1 && i/2 < len(sleeps) {
-					m.suspended.Add(sleeps[i/2])
+				if i%2 == 1 && i/2 < len(suspends) {
+					m.suspend(time.Duration(suspends[i/2]))
 				}
 				due := m.read().Since(began) >= d
 				advance(checkInterval)
 				if due && !fired.Load() {
-					failure = "still pending one check after its end"
+					overdue.Store(true)
 				}
 				advance(time.Duration(gap))
 			}
+
 			advance(d)
-			if !fired.Load() {
-				failure = "never ended"
-			}
 		})
-		if failure != "" {
-			rt.Fatalf("a wait of %v: %s", d, failure)
-		}
+
+		require.True(rt, fired.Load(), "the wait never ended")
+		require.False(rt, firedEarly.Load(), "the wait ended early")
+		require.False(rt, overdue.Load(), "the wait was still pending one check after it was due")
 	})
 }
 
@@ -231,12 +252,14 @@ func TestStopAndChecksNeverBothEndAWait(t *testing.T) {
 				}
 			})
 		}
+
 		advance(500 * time.Millisecond)
-		m.wall.Add(int64(500 * time.Millisecond))
+		m.stepWall(500 * time.Millisecond)
 		advance(time.Minute)
-		if ran.Load() == 0 || stopped.Load() == 0 || ran.Load()+stopped.Load() != n {
-			t.Errorf("%d ran and %d were stopped of %d", ran.Load(), stopped.Load(), n)
-		}
+
+		assert.Positive(t, ran.Load(), "the test needs waits that run")
+		assert.Positive(t, stopped.Load(), "the test needs waits that are stopped")
+		assert.Equal(t, int64(n), ran.Load()+stopped.Load())
 		m.assertIdle(t, advance)
 	})
 }
@@ -246,9 +269,8 @@ func TestSignalWorksInOneBubbleAfterAnother(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			signal := NewSignal(Runtime())
 			defer signal.Free()
-			if signal.Wait(t.Context(), time.Hour) {
-				t.Error("the signal is set")
-			}
+
+			assert.False(t, signal.Wait(t.Context(), time.Hour))
 		})
 	}
 }

@@ -8,6 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/clock"
 )
 
@@ -15,22 +18,23 @@ func TestWithTimeoutExpiresByItsClock(t *testing.T) {
 	v := clock.NewVirtual(noon)
 	ctx, cancel := clock.WithTimeout(context.Background(), v, 10*time.Second)
 	defer cancel()
+
 	v.Advance(10*time.Second - 1)
-	if ctx.Err() != nil || context.Cause(ctx) != nil {
-		t.Fatalf("ended early: %v, %v", ctx.Err(), context.Cause(ctx))
-	}
+	require.NoError(t, ctx.Err())
+	require.NoError(t, context.Cause(ctx))
+
 	v.Advance(1)
 	select {
 	case <-ctx.Done():
 	default:
-		t.Fatal("not done when Advance returns")
+		require.Fail(t, "the context is not done when Advance returns")
 	}
+
 	cancel()
 	late, cancelLate := context.WithCancel(ctx)
 	defer cancelLate()
-	if ctx.Err() != context.DeadlineExceeded || late.Err() != context.DeadlineExceeded {
-		t.Errorf("after cancel, err = %v, and %v for a context that is derived now", ctx.Err(), late.Err())
-	}
+	assert.Equal(t, context.DeadlineExceeded, ctx.Err(), "cancel must not change the error")
+	assert.Equal(t, context.DeadlineExceeded, late.Err(), "a context derived after the timeout")
 }
 
 func TestWithTimeoutReportsTheDeadlineOfItsParent(t *testing.T) {
@@ -39,42 +43,61 @@ func TestWithTimeoutReportsTheDeadlineOfItsParent(t *testing.T) {
 	defer cancelOuter()
 	inner, cancelInner := clock.WithTimeout(outer, v, time.Minute)
 	defer cancelInner()
+
 	v.Advance(time.Second)
-	if err := inner.Err(); err != context.DeadlineExceeded {
-		t.Errorf("err = %v", err)
-	}
+
+	assert.Equal(t, context.DeadlineExceeded, inner.Err())
+}
+
+// assertIdenticalError compares errors with ==, as callers do with a context's errors. ErrorIs
+// would accept a wrapped error, and Equal a copy.
+func assertIdenticalError(t *testing.T, want, got error) {
+	t.Helper()
+	identical := got == want
+	assert.True(t, identical, "got error %#v, want %#v", got, want)
 }
 
 func TestWithTimeoutIsCanceledSynchronously(t *testing.T) {
 	lost := errors.New("lost")
-	for name, tt := range map[string]struct {
-		end   func(v *clock.Virtual, parent context.CancelCauseFunc, own context.CancelFunc)
-		err   error
-		cause error
+	tests := map[string]struct {
+		end                func(v *clock.Virtual, parent context.CancelCauseFunc, own context.CancelFunc)
+		wantErr, wantCause error
 	}{
-		"its clock":  {func(v *clock.Virtual, _ context.CancelCauseFunc, _ context.CancelFunc) { v.Advance(time.Hour) }, context.DeadlineExceeded, context.DeadlineExceeded},
-		"its parent": {func(_ *clock.Virtual, parent context.CancelCauseFunc, _ context.CancelFunc) { parent(lost) }, context.Canceled, lost},
-		"its cancel": {func(_ *clock.Virtual, _ context.CancelCauseFunc, own context.CancelFunc) { own() }, context.Canceled, context.Canceled},
-	} {
+		"its clock": {
+			end:       func(v *clock.Virtual, _ context.CancelCauseFunc, _ context.CancelFunc) { v.Advance(time.Hour) },
+			wantErr:   context.DeadlineExceeded,
+			wantCause: context.DeadlineExceeded,
+		},
+		"its parent": {
+			end:       func(_ *clock.Virtual, parent context.CancelCauseFunc, _ context.CancelFunc) { parent(lost) },
+			wantErr:   context.Canceled,
+			wantCause: lost,
+		},
+		"its cancel": {
+			end:       func(_ *clock.Virtual, _ context.CancelCauseFunc, own context.CancelFunc) { own() },
+			wantErr:   context.Canceled,
+			wantCause: context.Canceled,
+		},
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			v := clock.NewVirtual(noon)
-			parent, endParent := context.WithCancelCause(context.Background())
+			parent, cancelParent := context.WithCancelCause(context.Background())
+			defer cancelParent(nil)
 			ctx, cancel := clock.WithTimeout(parent, v, time.Minute)
+			defer cancel()
 			derived, cancelDerived := context.WithCancel(ctx)
-			tt.end(v, endParent, cancel)
-			if ctx.Err() != tt.err || context.Cause(ctx) != tt.cause {
-				t.Errorf("err = %v, cause = %v", ctx.Err(), context.Cause(ctx))
-			}
-			if derived.Err() == nil || context.Cause(derived) != tt.cause {
-				t.Errorf("derived: err = %v, cause = %v", derived.Err(), context.Cause(derived))
-			}
-			v.Advance(time.Hour)
-			if ctx.Err() != tt.err {
-				t.Errorf("later, err = %v", ctx.Err())
-			}
-			cancelDerived()
-			cancel()
-			endParent(nil)
+			defer cancelDerived()
+
+			test.end(v, cancelParent, cancel)
+
+			assertIdenticalError(t, test.wantErr, ctx.Err())
+			assertIdenticalError(t, test.wantCause, context.Cause(ctx))
+			assert.Error(t, derived.Err())
+			assertIdenticalError(t, test.wantCause, context.Cause(derived))
+
+			v.Advance(time.Hour) // a later timeout changes nothing
+			assertIdenticalError(t, test.wantErr, ctx.Err())
 		})
 	}
 }
@@ -82,18 +105,19 @@ func TestWithTimeoutIsCanceledSynchronously(t *testing.T) {
 func TestWithTimeoutExpiresAtOnceWithoutADuration(t *testing.T) {
 	for _, d := range []time.Duration{0, -time.Second} {
 		ctx, cancel := clock.WithTimeout(context.Background(), clock.NewVirtual(noon), d)
-		if err := ctx.Err(); err != context.DeadlineExceeded {
-			t.Errorf("WithTimeout(%v): err = %v", d, err)
-		}
+
+		assert.Equal(t, context.DeadlineExceeded, ctx.Err(), "WithTimeout(%v)", d)
 		cancel()
 	}
 }
 
-// synctest fails the test if a goroutine is left.
+// No context is ever canceled, so a goroutine that watched one would stay blocked, and synctest
+// would fail the test.
 func TestWithTimeoutStartsNoGoroutine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		parent, end := context.WithCancel(context.Background())
-		_ = end
+		parent, cancelParent := context.WithCancel(context.Background())
+		_ = cancelParent // keeps go vet quiet
+
 		for range 10 {
 			ctx, cancel := clock.WithTimeout(parent, clock.NewVirtual(noon), time.Minute)
 			_, cancelDerived := context.WithCancel(ctx)
@@ -123,23 +147,24 @@ func (c *countingClock) AfterFunc(d time.Duration, f func()) func() bool {
 
 func TestWithTimeoutCancelStopsItsTimer(t *testing.T) {
 	c := &countingClock{Clock: clock.NewVirtual(noon)}
-	_, cancel := clock.WithTimeout(context.Background(), c, time.Minute)
-	if got := c.pending.Load(); got != 1 {
-		t.Fatalf("%d timers", got)
-	}
-	cancel()
-	cancel()
-	if got := c.pending.Load(); got != 0 {
-		t.Errorf("%d timers after cancel", got)
-	}
 
-	ended, end := context.WithCancel(context.Background())
-	end()
-	_, cancel = clock.WithTimeout(ended, c, time.Minute)
+	_, cancel := clock.WithTimeout(context.Background(), c, time.Minute)
+	require.Equal(t, int64(1), c.pending.Load(), "timers before cancel")
+
+	cancel()
+	cancel() // a second call is harmless
+	assert.Zero(t, c.pending.Load(), "timers after cancel")
+}
+
+func TestWithTimeoutLeavesNoTimerIfItsParentIsAlreadyCanceled(t *testing.T) {
+	c := &countingClock{Clock: clock.NewVirtual(noon)}
+	parent, cancelParent := context.WithCancel(context.Background())
+	cancelParent()
+
+	_, cancel := clock.WithTimeout(parent, c, time.Minute)
 	defer cancel()
-	if got := c.pending.Load(); got != 0 {
-		t.Errorf("%d timers for a parent that had ended", got)
-	}
+
+	assert.Zero(t, c.pending.Load())
 }
 
 func TestWithTimeoutReturnsADeadlineInPackageTime(t *testing.T) {
@@ -147,33 +172,60 @@ func TestWithTimeoutReturnsADeadlineInPackageTime(t *testing.T) {
 		now := time.Now()
 		slow := clock.NewSkewed(clock.Runtime())
 		slow.Step(-time.Hour)
-		must(t, slow.SetRate(0.5))
+		require.NoError(t, slow.SetRate(0.5))
 		early, cancelEarly := context.WithDeadline(t.Context(), now.Add(time.Second))
 		defer cancelEarly()
 		late, cancelLate := context.WithDeadline(t.Context(), now.Add(time.Hour))
 		defer cancelLate()
-		for name, tt := range map[string]struct {
+
+		tests := map[string]struct {
 			parent context.Context
 			clock  clock.Clock
-			want   time.Time
+			want   time.Time // zero for no deadline
 		}{
-			"the real time":                         {t.Context(), clock.Runtime(), now.Add(time.Minute)},
-			"a clock at half speed, an hour behind": {t.Context(), slow, now.Add(2 * time.Minute)},
-			"a virtual clock":                       {t.Context(), clock.NewVirtual(noon), time.Time{}},
-			"a virtual clock behind a skewed one":   {t.Context(), clock.NewSkewed(clock.NewVirtual(noon)), time.Time{}},
-			"an earlier parent":                     {early, slow, now.Add(time.Second)},
-			"a later parent":                        {late, clock.Runtime(), now.Add(time.Minute)},
-			"a later parent of a slow clock":        {late, slow, now.Add(2 * time.Minute)},
-			"a later parent of a virtual clock":     {late, clock.NewVirtual(noon), now.Add(time.Hour)},
-			"a virtual clock behind two others":     {t.Context(), clock.NewSkewed(clock.NewSkewed(clock.NewVirtual(noon))), time.Time{}},
-			"a slow clock behind a skewed one":      {t.Context(), clock.NewSkewed(slow), now.Add(2 * time.Minute)},
-			"a parent of a virtual clock":           {early, clock.NewVirtual(noon), now.Add(time.Second)},
-		} {
-			ctx, cancel := clock.WithTimeout(tt.parent, tt.clock, time.Minute)
+			"the real time": {
+				parent: t.Context(), clock: clock.Runtime(), want: now.Add(time.Minute),
+			},
+			"a clock at half speed, an hour behind": {
+				parent: t.Context(), clock: slow, want: now.Add(2 * time.Minute),
+			},
+			"a virtual clock": {
+				parent: t.Context(), clock: clock.NewVirtual(noon), want: time.Time{},
+			},
+			"a virtual clock behind a skewed one": {
+				parent: t.Context(), clock: clock.NewSkewed(clock.NewVirtual(noon)), want: time.Time{},
+			},
+			"an earlier parent": {
+				parent: early, clock: slow, want: now.Add(time.Second),
+			},
+			"a later parent": {
+				parent: late, clock: clock.Runtime(), want: now.Add(time.Minute),
+			},
+			"a later parent of a slow clock": {
+				parent: late, clock: slow, want: now.Add(2 * time.Minute),
+			},
+			"a later parent of a virtual clock": {
+				parent: late, clock: clock.NewVirtual(noon), want: now.Add(time.Hour),
+			},
+			"a virtual clock behind two others": {
+				parent: t.Context(),
+				clock:  clock.NewSkewed(clock.NewSkewed(clock.NewVirtual(noon))),
+				want:   time.Time{},
+			},
+			"a slow clock behind a skewed one": {
+				parent: t.Context(), clock: clock.NewSkewed(slow), want: now.Add(2 * time.Minute),
+			},
+			"a parent of a virtual clock": {
+				parent: early, clock: clock.NewVirtual(noon), want: now.Add(time.Second),
+			},
+		}
+		for name, test := range tests {
+			ctx, cancel := clock.WithTimeout(test.parent, test.clock, time.Minute)
+
 			got, ok := ctx.Deadline()
-			if ok == tt.want.IsZero() || !got.Equal(tt.want) {
-				t.Errorf("%s: deadline = %v, %v, want %v", name, got, ok, tt.want)
-			}
+
+			assert.Equal(t, !test.want.IsZero(), ok, "%s: whether there is a deadline", name)
+			assert.WithinDuration(t, test.want, got, 0, name)
 			cancel()
 		}
 	})
@@ -182,9 +234,9 @@ func TestWithTimeoutReturnsADeadlineInPackageTime(t *testing.T) {
 func TestWithTimeoutKeepsTheValuesOfItsParent(t *testing.T) {
 	type key struct{}
 	parent := context.WithValue(t.Context(), key{}, "value")
+
 	ctx, cancel := clock.WithTimeout(parent, clock.NewVirtual(noon), time.Minute)
 	defer cancel()
-	if got := ctx.Value(key{}); got != "value" {
-		t.Errorf("Value = %v, want the parent's value", got)
-	}
+
+	assert.Equal(t, "value", ctx.Value(key{}))
 }

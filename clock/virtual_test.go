@@ -10,23 +10,29 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/quorumlock/clock"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/quorumlock/quorumlock/clock"
 )
+
+// awaitSleepers waits until at least n goroutines are sleeping on v.
+func awaitSleepers(v *clock.Virtual, n int) {
+	for v.Waiters() < n {
+		runtime.Gosched()
+	}
+}
 
 func TestVirtualStandsStillUntilItIsMoved(t *testing.T) {
 	v := clock.NewVirtual(noon)
-	began := v.Now()
-	if !began.Wall.Equal(noon) || began.Boot != 0 {
-		t.Errorf("the first reading is %v", began)
-	}
+	assert.Equal(t, clock.Reading{Wall: noon}, v.Now())
+
 	v.Advance(time.Minute)
-	v.Advance(-time.Hour)
+	v.Advance(-time.Hour) // has no effect
 	v.StepWall(-time.Second)
-	now := v.Now()
-	if now.Boot != time.Minute || !now.Wall.Equal(noon.Add(59*time.Second)) {
-		t.Errorf("after a minute and a step back: %v", now)
-	}
+
+	assert.Equal(t, clock.Reading{Wall: noon.Add(59 * time.Second), Boot: time.Minute}, v.Now())
 }
 
 func TestAdvanceRunsFunctionsInOrder(t *testing.T) {
@@ -38,41 +44,37 @@ func TestAdvanceRunsFunctionsInOrder(t *testing.T) {
 		v := clock.NewVirtual(noon)
 		var want, got []timer
 		for order, ms := range rapid.SliceOf(rapid.IntRange(1, 9)).Draw(t, "timers in ms") {
-			this := timer{order, time.Duration(ms) * time.Millisecond}
+			this := timer{order: order, due: time.Duration(ms) * time.Millisecond}
 			want = append(want, this)
 			v.AfterFunc(this.due, func() {
-				if passed := v.Now().Boot; passed != this.due {
-					t.Fatalf("due at %v, ran at %v", this.due, passed)
-				}
+				require.Equal(t, this.due, v.Now().Boot, "time at which the function runs")
 				got = append(got, this)
 			})
 		}
 		slices.SortStableFunc(want, func(a, b timer) int { return cmp.Compare(a.due, b.due) })
+
 		for v.Now().Boot < 9*time.Millisecond {
 			v.Advance(time.Duration(rapid.IntRange(1, 5).Draw(t, "advance in ms")) * time.Millisecond)
 		}
-		if !slices.Equal(got, want) {
-			t.Fatalf("ran %v, want %v", got, want)
-		}
+
+		require.Equal(t, want, got)
 	})
 }
 
 func TestAdvanceRunsFunctionsThatAreAddedMeanwhile(t *testing.T) {
 	v := clock.NewVirtual(noon)
-	var at []time.Duration
+	var ranAt []time.Duration
 	var again func()
 	again = func() {
-		at = append(at, v.Now().Boot)
+		ranAt = append(ranAt, v.Now().Boot)
 		v.AfterFunc(time.Second, again)
 	}
 	v.AfterFunc(time.Second, again)
+
 	v.Advance(3500 * time.Millisecond)
-	if want := []time.Duration{time.Second, 2 * time.Second, 3 * time.Second}; !slices.Equal(at, want) {
-		t.Errorf("ran at %v, want %v", at, want)
-	}
-	if now := v.Now().Boot; now != 3500*time.Millisecond {
-		t.Errorf("the time is %v", now)
-	}
+
+	assert.Equal(t, []time.Duration{time.Second, 2 * time.Second, 3 * time.Second}, ranAt)
+	assert.Equal(t, 3500*time.Millisecond, v.Now().Boot)
 }
 
 func TestStepWallRunsFunctionsThatBecomeDue(t *testing.T) {
@@ -85,20 +87,14 @@ func TestStepWallRunsFunctionsThatBecomeDue(t *testing.T) {
 	v.AfterFunc(10*time.Second, func() { ran = append(ran, "10 s from the step") })
 
 	v.StepWall(10*time.Second - 1)
-	if len(ran) != 0 {
-		t.Errorf("ran early: %q", ran)
-	}
+	assert.Empty(t, ran)
+
 	v.StepWall(1)
-	if want := []string{"10 s from the step"}; !slices.Equal(ran, want) {
-		t.Errorf("ran %q, want %q", ran, want)
-	}
+	assert.Equal(t, []string{"10 s from the step"}, ran)
+
 	v.StepWall(time.Hour + 5*time.Second)
-	if want := []string{"10 s from the step", "10 s from second 5", "20 s from the start"}; !slices.Equal(ran, want) {
-		t.Errorf("ran %q, want %q", ran, want)
-	}
-	if now := v.Now().Boot; now != 5*time.Second {
-		t.Errorf("the step moved boot to %v", now)
-	}
+	assert.Equal(t, []string{"10 s from the step", "10 s from second 5", "20 s from the start"}, ran)
+	assert.Equal(t, 5*time.Second, v.Now().Boot, "steps must not move Boot")
 }
 
 func TestAdvanceWakesSleepers(t *testing.T) {
@@ -106,23 +102,17 @@ func TestAdvanceWakesSleepers(t *testing.T) {
 	woken := make(chan time.Duration)
 	for _, d := range []time.Duration{3 * time.Second, time.Second, 2 * time.Second} {
 		go func() {
-			if err := v.Sleep(context.Background(), d); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, v.Sleep(context.Background(), d))
 			woken <- d
 		}()
 	}
-	for v.Waiters() < 3 {
-		runtime.Gosched()
-	}
-	for want := time.Second; want <= 3*time.Second; want += time.Second {
+	awaitSleepers(v, 3)
+
+	for seconds := 1; seconds <= 3; seconds++ {
 		v.Advance(time.Second)
-		if got, left := v.Waiters(), 3-int(want/time.Second); got != left {
-			t.Errorf("%d goroutines sleep, want %d", got, left)
-		}
-		if got := <-woken; got != want {
-			t.Errorf("after %v, the goroutine with %v woke up", want, got)
-		}
+
+		assert.Equal(t, 3-seconds, v.Waiters(), "sleepers after %d s", seconds)
+		assert.Equal(t, time.Duration(seconds)*time.Second, <-woken)
 	}
 }
 
@@ -132,25 +122,21 @@ func TestWaitersExcludesCanceledSleepers(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		slept := make(chan error)
 		go func() { slept <- v.Sleep(ctx, d) }()
-		for v.Waiters() < 1 {
-			runtime.Gosched()
-		}
+		awaitSleepers(v, 1)
+
 		cancel()
-		if err := <-slept; err != context.Canceled {
-			t.Errorf("Sleep(%v): %v", d, err)
-		}
-		if got := v.Waiters(); got != 0 {
-			t.Errorf("%d goroutines sleep", got)
-		}
+
+		assert.Same(t, context.Canceled, <-slept, "Sleep(%v)", d)
+		assert.Zero(t, v.Waiters(), "after Sleep(%v)", d)
 	}
 }
 
 func TestWaitersExcludesPendingFunctions(t *testing.T) {
 	v := clock.NewVirtual(noon)
+
 	v.AfterFunc(time.Second, func() {})
-	if got := v.Waiters(); got != 0 {
-		t.Errorf("Waiters = %d, want 0", got)
-	}
+
+	assert.Zero(t, v.Waiters())
 }
 
 func TestVirtualIsSafeForConcurrentUse(t *testing.T) {
@@ -164,7 +150,9 @@ func TestVirtualIsSafeForConcurrentUse(t *testing.T) {
 			runtime.Gosched()
 		}
 	})
+
 	checkConcurrentTimers(t, v)
+
 	cancel()
 	mover.Wait()
 }
@@ -172,15 +160,15 @@ func TestVirtualIsSafeForConcurrentUse(t *testing.T) {
 func TestAdvanceSurvivesAFunctionThatEndsItsGoroutine(t *testing.T) {
 	v := clock.NewVirtual(noon)
 	v.AfterFunc(time.Second, runtime.Goexit)
+
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		v.Advance(time.Minute)
 	}()
 	<-ended
-	if now := v.Now().Boot; now != time.Second {
-		t.Errorf("the time is %v", now)
-	}
+
+	assert.Equal(t, time.Second, v.Now().Boot) // hangs if Advance has left the clock locked
 }
 
 func ExampleVirtual() {
