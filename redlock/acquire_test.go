@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -22,24 +24,27 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A lock that stands on more than a bare quorum survives the loss of more masters.
+// A lock that is stored on more than a bare quorum survives the loss of more masters.
 func TestAcquireReachesTheMastersThatItDoesNotWaitFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.delays = []time.Duration{4: 100 * time.Millisecond}
 		client := m.client(t)
-		mustAcquire(t, client, "first") // the slow master is busy with it
+		mustAcquire(t, client, "first") // keeps the slow master busy
+
 		mustAcquire(t, client, "lock")
 		m.mustHave(t, "lock", 4)
+
 		m.clock.Advance(100 * time.Millisecond)
 		m.mustHave(t, "lock", 5)
 	})
 }
 
-// A resending client is a go-redis client of a type that package redlock does not know. So its options stay as they are: it ignores
-// contexts, and sends a command again if the reply is lost.
+// A resendingClient is a go-redis client of a type that package redlock does not know, so its
+// options stay unchanged: it ignores contexts, and resends a command if the reply is lost.
 type resendingClient struct{ redis.UniversalClient }
 
+// resending wraps each client in a resendingClient.
 func resending(clients []redis.UniversalClient) (wrapped []redis.UniversalClient) {
 	for _, client := range clients {
 		wrapped = append(wrapped, resendingClient{client})
@@ -56,13 +61,14 @@ func TestAcquireIsGrantedWhenGoRedisSendsItAgain(t *testing.T) {
 		for _, p := range proxies[:lost] {
 			p.LoseReply()
 		}
+
 		l := mustTryAcquire(t, bounded(t), client, name)
+
 		c.awaitHeld(name)
-		for master, n := range c.counters(name) {
-			if n != l.Token() {
-				t.Errorf("master %d has the counter %d after the token %d", master, n, l.Token())
-			}
+		for master, counter := range c.counters(name) {
+			assert.Equal(t, l.Token(), counter, "counter of master %d after %d lost replies", master, lost)
 		}
+
 		mustRelease(t, l)
 		c.awaitFree()
 	}
@@ -75,13 +81,14 @@ func TestTryAcquireGetsAFreeLockThoughAFastMasterHasALeftoverKey(t *testing.T) {
 				m := newMemoryMasters(5)
 				m.delays = []time.Duration{3: slow, 4: slow}
 				client := m.client(t)
-				for _, name := range []string{"first", "second"} { // by the second, the client knows how slow they are
+				// By the second lock, the client has learned how slow the masters are.
+				for _, name := range []string{"first", "second"} {
 					m.put(name, "leftover", leftovers...)
+
 					acquired := acquireAsync(bounded(t), client.TryAcquire, name)
 					m.passUntil(t, "TryAcquire returns", 5*time.Millisecond, func() bool { return len(acquired) > 0 })
-					if r := <-acquired; r.err != nil {
-						t.Errorf("two masters take %v, %v have a leftover key, %s lock: %v", slow, leftovers, name, r.err)
-					}
+
+					assert.NoError(t, (<-acquired).err, "%s lock, delay %v, leftover keys on %v", name, slow, leftovers)
 				}
 			}
 		}
@@ -94,41 +101,49 @@ func TestTryAcquireSoonReleasesTheMastersThatARivalNeeds(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.delays = []time.Duration{4: clock.Forever}
 		m.put("lock", "rival", 0, 1)
+
 		acquired := acquireAsync(bounded(t), m.client(t).TryAcquire, "lock")
-		eventually(t, "it has masters", func() bool { return m.held("lock") == 5 && m.clock.Waiters() > 0 })
-		m.passUntil(t, "it releases them", time.Millisecond, func() bool { return m.held("lock") <= 3 })
-		if took := m.clock.Now().Boot; took > 100*time.Millisecond {
-			t.Errorf("that took %v", took)
-		}
-		m.put("lock", "", 0, 1)
-		m.passUntil(t, "it tries again", 5*time.Millisecond, func() bool { return len(acquired) > 0 })
+		eventually(t, "the attempt waits for the silent master", func() bool {
+			return m.held("lock") == 5 && m.clock.Waiters() > 0
+		})
+		m.passUntil(t, "the attempt rolls back", time.Millisecond, func() bool { return m.held("lock") <= 3 })
+		assert.LessOrEqual(t, m.clock.Now().Boot, 100*time.Millisecond, "time until the rollback")
+
+		m.deleteKey("lock", 0, 1)
+		m.passUntil(t, "TryAcquire returns", 5*time.Millisecond, func() bool { return len(acquired) > 0 })
 		awaitGrant(t, acquired)
 	})
 }
 
-// Each client gets two of the four masters that answer. If it waited for the fifth, it would block the other one.
+// Each client may get two of the four masters that reply. A client that then waited for the fifth
+// would block the other client.
 func TestAcquireDoesNotBlockAnotherClientWhileAMasterIsStopped(t *testing.T) {
 	c := startMasters(t, 5)
 	one, other := newClient(t, c.warm(c.clients())), newClient(t, c.warm(c.clients()))
 	c.pause(4)
+
 	for i := range 20 {
 		name := fmt.Sprint("lock ", i)
-		first, second := acquireAsync(bounded(t), one.Acquire, name), acquireAsync(bounded(t), other.Acquire, name)
+		first := acquireAsync(bounded(t), one.Acquire, name)
+		second := acquireAsync(bounded(t), other.Acquire, name)
+
 		select {
 		case r := <-first:
-			must(t, r.err)
+			require.NoError(t, r.err)
 			mustRelease(t, r.lock)
 			mustRelease(t, awaitGrant(t, second))
 		case r := <-second:
-			must(t, r.err)
+			require.NoError(t, r.err)
 			mustRelease(t, r.lock)
 			mustRelease(t, awaitGrant(t, first))
 		}
 	}
+
 	c.resume(4)
 }
 
-// The replies arrive a millisecond apart: first those to the acquire, then those to its confirmation.
+// The replies arrive a millisecond apart, first for the acquisition and then for its confirmation.
+// The test cancels in each of the gaps.
 func TestAcquireLeavesNoKeyWheneverItIsCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		granted, canceled := 0, 0
@@ -141,60 +156,68 @@ func TestAcquireLeavesNoKeyWheneverItIsCanceled(t *testing.T) {
 			client := m.client(t)
 			ctx, cancel := context.WithCancel(bounded(t))
 			m.clock.AfterFunc(at, cancel)
+
 			acquired := acquireAsync(ctx, client.TryAcquire, "lock")
 			m.passUntil(t, "TryAcquire returns", 500*time.Microsecond, func() bool { return len(acquired) > 0 })
+
 			if r := <-acquired; r.err == nil {
 				granted++
 				cancel()
-				mustBe(t, r.lock.Release(ctx), context.Canceled) // which does not wait
+				require.ErrorIs(t, r.lock.Release(ctx), context.Canceled) // sends the release without waiting
 			} else {
 				canceled++
-				mustBe(t, r.err, context.Canceled)
+				require.ErrorIs(t, r.err, context.Canceled)
 			}
 			m.close(t, client)
 			m.mustHave(t, "lock", 0)
 		}
-		if granted == 0 || canceled == 0 {
-			t.Errorf("%d attempts were granted and %d canceled: the test needs both", granted, canceled)
-		}
+
+		assert.Positive(t, granted, "the test needs granted attempts")
+		assert.Positive(t, canceled, "the test needs canceled attempts")
 	})
 }
 
-// late is a counter above any proposal. If one master has it, a token needs a confirmation.
+// late is 2^52, which exceeds any token that a client proposes. If one master has this counter, an
+// acquisition needs a second round to confirm its token.
 const late = "4503599627370496"
 
 func TestCanceledAcquireLeavesNoKeyOnASlowNetwork(t *testing.T) {
 	c := startMasters(t, 5)
 	proxies, clients := c.proxied()
-	for what, fault := range map[string]struct {
-		begin func(*proxy.Proxy, proxy.Direction)
-		in    proxy.Direction
+	faults := map[string]struct {
+		begin     func(*proxy.Proxy, proxy.Direction)
+		direction proxy.Direction
 	}{
-		"slow requests": {(*proxy.Proxy).Hold, proxy.Requests},
-		"slow replies":  {(*proxy.Proxy).Hold, proxy.Replies},
-		"lost replies":  {(*proxy.Proxy).Drop, proxy.Replies},
-	} {
-		t.Run(what, func(t *testing.T) {
+		"slow requests": {begin: (*proxy.Proxy).Hold, direction: proxy.Requests},
+		"slow replies":  {begin: (*proxy.Proxy).Hold, direction: proxy.Replies},
+		"lost replies":  {begin: (*proxy.Proxy).Drop, direction: proxy.Replies},
+	}
+	for name, fault := range faults {
+		t.Run(name, func(t *testing.T) {
 			c, client := c.in(t), newClient(t, clients)
 			for _, p := range proxies[:3] {
-				fault.begin(p, fault.in)
+				fault.begin(p, fault.direction)
 			}
+
+			// Start an attempt, and wait until it is stuck on all three masters.
 			ctx, cancel := context.WithCancel(bounded(t))
-			acquired := acquireAsync(ctx, client.TryAcquire, what)
+			acquired := acquireAsync(ctx, client.TryAcquire, name)
 			for i, p := range proxies[:3] {
-				if fault.in == proxy.Replies {
-					c.awaitAcquire(what, i)
+				if fault.direction == proxy.Replies {
+					c.awaitAcquire(name, i)
 					continue
 				}
 				_, err := p.Await(bounded(t), func(s proxy.Stats) bool { return s.Requests.Held > 0 })
-				must(t, err)
+				require.NoError(t, err)
 			}
+
 			cancel()
-			mustBe(t, (<-acquired).err, context.Canceled)
+			require.ErrorIs(t, (<-acquired).err, context.Canceled)
+
 			for _, p := range proxies[:3] {
-				p.Release(fault.in)
+				p.Release(fault.direction)
 			}
-			c.awaitAcquire(what)
+			c.awaitAcquire(name)
 			c.awaitFree()
 		})
 	}
@@ -204,8 +227,13 @@ func TestAcquireAcceptsAQuorumPerLock(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.fault = failOn(errRequestLost, 0)
 	client := m.client(t)
-	requireOnlyError(t, second(client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(5))), redlock.ErrNoQuorum)
-	requireOnlyError(t, second(client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(2))), redlock.ErrInvalid)
+
+	_, err := client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(5))
+	requireOnlyError(t, err, redlock.ErrNoQuorum)
+
+	_, err = client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(2))
+	requireOnlyError(t, err, redlock.ErrInvalid)
+
 	mustAcquire(t, client, "lock", redlock.WithQuorum(4))
 }
 
@@ -213,36 +241,39 @@ func TestAcquireServesEveryWaiterOfEveryClient(t *testing.T) {
 	c := startMasters(t, 5)
 	var waiters sync.WaitGroup
 	var section criticalSection
-	for range 4 {
+
+	const clients, waitersPerClient = 4, 25
+	for range clients {
 		client := c.client()
-		for range 25 {
+		for range waitersPerClient {
 			waiters.Go(func() {
-				if err := client.Do(bounded(t), "lock", func(_ context.Context, l *redlock.Lock) error {
+				err := client.Do(bounded(t), "lock", func(_ context.Context, l *redlock.Lock) error {
 					section.enter(t, l)
 					return nil
-				}); err != nil {
-					t.Error(err)
-				}
+				})
+				assert.NoError(t, err)
 			})
 		}
 	}
 	waiters.Wait()
-	mustEqual(t, "holders", section.entered.Load(), 100)
+
+	assert.Equal(t, int32(clients*waitersPerClient), section.entered.Load())
 }
 
-// For some time, a thousand callers want one of a hundred locks, again and again. Most of them wait for less than a second.
-// Meanwhile masters hang, are killed, and come back with their data.
 func TestAcquireExcludesOthersWhileMastersFail(t *testing.T) { acquireWhileMastersFail(t, time.Second) }
 
+// acquireWhileMastersFail lets 1000 callers compete for 100 locks. Most calls wait for less than a
+// second. Meanwhile, masters are paused, killed, and restarted with their data.
 func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 	const names, callers = 100, 1000
 	c := start(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
-	c.locks() // so that the test has its own connections
+	c.locks() // opens the test's own connections before the goroutines are counted
 	before := testenv.ClientGoroutines()
 	var clients []*redlock.Client
 	for range 4 {
-		// The client does not repeat every release that a master has missed, so some keys must expire.
-		clients = append(clients, c.connect(redlock.WithTTL(redlock.DefaultTTL), redlock.WithMasterTimeout(redlock.DefaultTTL/2)))
+		// The client does not retry every release that a master has missed, so some keys must expire.
+		client := c.connect(redlock.WithTTL(redlock.DefaultTTL), redlock.WithMasterTimeout(redlock.DefaultTTL/2))
+		clients = append(clients, client)
 	}
 
 	busy, stop := context.WithTimeout(t.Context(), duration)
@@ -251,7 +282,7 @@ func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 	var releasing sync.RWMutex
 	running.Go(func() { c.failUntil(busy, &releasing) })
 	var sections [names]criticalSection
-	var late atomic.Int32
+	var gaveUp atomic.Int32
 	for caller := range callers {
 		running.Go(func() {
 			random := rand.New(rand.NewPCG(uint64(caller), 7))
@@ -263,11 +294,14 @@ func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 				number := random.IntN(names)
 				ctx, cancel := context.WithTimeout(context.Background(), wait)
 				l, err := clients[random.IntN(len(clients))].Acquire(ctx, fmt.Sprint("lock ", number))
+
 				if err == nil {
 					sections[number].enter(t, l)
 					releaseUntilConfirmed(t, l, &releasing)
-				} else if late.Add(1); ctx.Err() == nil || !errors.Is(err, ctx.Err()) {
-					t.Errorf("%v, and the context's error is %v", err, ctx.Err())
+				} else {
+					gaveUp.Add(1)
+					assert.Error(t, ctx.Err(), "Acquire failed before its deadline: %v", err)
+					assert.ErrorIs(t, err, ctx.Err())
 				}
 				cancel()
 			}
@@ -279,57 +313,61 @@ func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 	for i := range sections {
 		entered += int(sections[i].entered.Load())
 	}
-	t.Logf("%d locks were granted, %d callers gave up", entered, late.Load())
-	if entered == 0 {
-		t.Error("no lock was granted")
-	}
+	t.Logf("%d locks were granted, %d callers gave up", entered, gaveUp.Load())
+	assert.Positive(t, entered, "granted locks")
+
 	c.awaitFree()
 	for _, client := range clients {
-		eventually(t, "no queue lingers", func() bool { return client.Queues() == 0 })
-		must(t, client.Close())
+		eventually(t, "all queues are deleted", func() bool { return client.Queues() == 0 })
+		require.NoError(t, client.Close())
 	}
 	testenv.NoMoreClientGoroutines(t, before)
 }
 
-// releaseUntilConfirmed releases a lock. A quorum may be missing for a moment: one master was killed, and two hang one after the other.
+// releaseUntilConfirmed retries a release until a quorum replies. The quorum may be missing
+// briefly, if one master was killed and two others are paused in succession.
 func releaseUntilConfirmed(t *testing.T, l *redlock.Lock, releasing *sync.RWMutex) {
 	for {
 		releasing.RLock()
 		err := l.Release(context.Background())
 		releasing.RUnlock()
 		if !errors.Is(err, redlock.ErrNoQuorum) {
-			if err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, err)
 			return
 		}
 	}
 }
 
-// failUntil makes one master hang and kills another one, again and again, until ctx ends. Then all are back.
+// failUntil repeatedly pauses one master and kills another until ctx is done. All masters are
+// running when it returns.
 //
-// A master restarts only when the releases that its crash has interrupted have returned. Otherwise a client could resend a release that
-// has already deleted the key, and would have to report that the restart may have lost the lock.
+// A master restarts only when the releases that its crash has interrupted have returned. Otherwise
+// a client could resend a release that has already deleted the key, and would have to report that
+// the restart may have lost the lock.
 func (c *cluster) failUntil(ctx context.Context, releasing *sync.RWMutex) {
 	random := rand.New(rand.NewPCG(9, 9))
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		two := random.Perm(len(c.masters))
-		c.pause(two[0])
-		c.kill(two[1])
+		order := random.Perm(len(c.masters))
+		paused, killed := order[0], order[1]
+		c.pause(paused)
+		c.kill(killed)
 		<-tick.C
-		c.resume(two[0])
+
+		c.resume(paused)
 		releasing.Lock()
 		//lint:ignore SA2001 Lock only waits for the releases that are under way.
 		releasing.Unlock()
-		c.restart(two[1])
+		c.restart(killed)
 		<-tick.C
 	}
 }
 
 func TestAcquireNeedsOnlyOneGoroutinePerWaiter(t *testing.T) { countGoroutinesOfWaiters(t, 1000) }
 
+// countGoroutinesOfWaiters checks that a client's own goroutines and connections do not grow with
+// the number of waiters.
 func countGoroutinesOfWaiters(t *testing.T, waiters int) {
 	c := startMasters(t, 5)
 	clients := c.warm(c.clients())
@@ -337,37 +375,36 @@ func countGoroutinesOfWaiters(t *testing.T, waiters int) {
 	client := newClient(t, clients)
 	holder := mustAcquire(t, newClient(t, c.warm(c.clients())), "lock")
 	before := testenv.ClientGoroutines()
+
 	ctx, cancel := context.WithCancel(bounded(t))
 	var running sync.WaitGroup
 	for range waiters {
 		running.Go(func() {
-			if _, err := client.Acquire(ctx, "lock"); !errors.Is(err, context.Canceled) {
-				t.Errorf("got %v", err)
-			}
+			_, err := client.Acquire(ctx, "lock")
+			assert.ErrorIs(t, err, context.Canceled)
 		})
 	}
-	eventually(t, "all wait", func() bool { return client.Queued("lock") == waiters-1 })
-	// Beside the waiters: a sender and a subscription for each master, and what go-redis has.
-	if n := testenv.ClientGoroutines() - before - waiters; n > 100 {
-		t.Errorf("%d goroutines beside those that wait", n)
-	}
-	if n := c.meanwhile().connections() - connections; n > 5*6 {
-		t.Errorf("%d connections for waiters", n)
-	}
+
+	eventually(t, "all callers are waiting", func() bool { return client.Queued("lock") == waiters-1 })
+	// The limits allow for a sender and a subscription per master, and for go-redis itself.
+	assert.LessOrEqual(t, testenv.ClientGoroutines()-before-waiters, 100, "goroutines besides the waiters")
+	assert.LessOrEqual(t, c.meanwhile().connections()-connections, 6*len(c.masters), "new connections")
+
 	cancel()
 	running.Wait()
 	mustRelease(t, holder)
-	eventually(t, "no queue lingers", func() bool { return client.Queues() == 0 })
-	must(t, client.Close())
+	eventually(t, "all queues are deleted", func() bool { return client.Queues() == 0 })
+	require.NoError(t, client.Close())
 	testenv.NoMoreClientGoroutines(t, before)
 }
 
-// A waiter may give up in the moment in which it could try.
+// A waiter may give up just as its turn comes.
 func TestAcquireServesWaitersWhileOthersGiveUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t)
 		var callers sync.WaitGroup
 		var section criticalSection
+
 		for seed := range 20 {
 			random := rand.New(rand.NewPCG(7, uint64(seed)))
 			callers.Go(func() {
@@ -380,29 +417,40 @@ func TestAcquireServesWaitersWhileOthersGiveUp(t *testing.T) {
 					if random.IntN(10) == 0 {
 						acquire = client.TryAcquire
 					}
-					if l, err := acquire(ctx, "lock"); err == nil {
+
+					l, err := acquire(ctx, "lock")
+					if err == nil {
 						section.enter(t, l)
 						l.Release(ctx)
-					} else if !errors.Is(err, context.Canceled) && !errors.Is(err, redlock.ErrHeld) {
-						t.Error(err)
+					} else if !errors.Is(err, context.Canceled) {
+						assert.ErrorIs(t, err, redlock.ErrHeld)
 					}
 					cancel()
 				}
 			})
 		}
+
 		done := make(chan struct{}, 1)
-		go func() { callers.Wait(); done <- struct{}{} }()
-		// Attempts that meet a TryAcquire, or a release without a waiter, need time.
+		go func() {
+			callers.Wait()
+			done <- struct{}{}
+		}()
+		// A waiter may back off after colliding with a TryAcquire or missing a release, so time
+		// must pass.
 		m.passUntil(t, "all callers are done", time.Millisecond, func() bool { return len(done) > 0 })
+
 		mustHaveNoQueue(t, client)
 	})
 }
 
-// Requests that are sent at the same time share one call of the script. Each has its own TTL, retention and outcome.
+// Concurrent requests share one script call, but each has its own TTL, retention and outcome. The
+// masters refuse three names: "list" has a key of the wrong type, "text" has an invalid counter,
+// and the ACL denies "forbidden".
 func TestTryAcquireFailsOnlyForTheRefusedNamesOfABatch(t *testing.T) {
 	const names, rounds = 100, 20
 	c := startServers(t, 5)
-	c.run("ACL SETUSER locks reset on >secret ~good* ~{good* ~list ~{list}* ~text ~{text}* ~quorumlock:check:fence" + rights(t))
+	const allowedKeys = "~good* ~{good* ~list ~{list}* ~text ~{text}* ~quorumlock:check:fence"
+	c.run("ACL SETUSER locks reset on >secret " + allowedKeys + rights(t))
 	c.run("RPUSH list theirs")
 	c.set("{text}:fence", "theirs")
 	client := c.connectAs("locks:secret")
@@ -414,17 +462,14 @@ func TestTryAcquireFailsOnlyForTheRefusedNamesOfABatch(t *testing.T) {
 		callers.Go(func() {
 			var section criticalSection
 			for round := range rounds {
-				l, err := client.TryAcquire(bounded(t), fmt.Sprint("good", i), redlock.WithTTL(ttl(i)), redlock.WithFenceRetention(retention(i)))
-				if err != nil {
-					t.Error(err)
+				l, err := client.TryAcquire(bounded(t), fmt.Sprint("good", i),
+					redlock.WithTTL(ttl(i)), redlock.WithFenceRetention(retention(i)))
+				if !assert.NoError(t, err) {
 					return
 				}
 				section.enter(t, l)
-				if round == rounds-1 {
-					return // and keep the lock
-				}
-				if err := l.Release(bounded(t)); err != nil {
-					t.Error(err)
+				if round < rounds-1 { // the last lock stays, so that its TTL can be checked
+					assert.NoError(t, l.Release(bounded(t)))
 				}
 			}
 		})
@@ -432,25 +477,36 @@ func TestTryAcquireFailsOnlyForTheRefusedNamesOfABatch(t *testing.T) {
 	for _, name := range []string{"list", "text", "forbidden"} {
 		callers.Go(func() {
 			for range rounds {
-				if _, err := client.TryAcquire(bounded(t), name); !errors.Is(err, redlock.ErrNoQuorum) {
-					t.Errorf("%q: %v", name, err)
-				}
+				_, err := client.TryAcquire(bounded(t), name)
+				assert.ErrorIs(t, err, redlock.ErrNoQuorum, "lock %q", name)
 			}
 		})
 	}
 	callers.Wait()
-	must(t, client.Close()) // when every master has replied
+	require.NoError(t, client.Close()) // waits for every master to reply
 
 	c.each(func(ctx context.Context, master *redis.Client) error {
 		for i := range names {
 			name := fmt.Sprint("good", i)
-			for key, want := range map[string]time.Duration{name: ttl(i), transport.CounterKey(name): retention(i)} {
-				left := master.PTTL(ctx, key).Val()
-				if forever := left == -1; forever != (want == 0) || !forever && (left <= want*3/4 || left > want) {
-					t.Errorf("%s has %v left, want %v", key, left, want)
-				}
-			}
+			assertKeyExpiresIn(t, ctx, master, name, ttl(i))
+			assertKeyExpiresIn(t, ctx, master, transport.CounterKey(name), retention(i))
 		}
 		return nil
 	})
+}
+
+// pttlWithoutExpiry is the result of PTTL for a key that never expires.
+const pttlWithoutExpiry = time.Duration(-1)
+
+// assertKeyExpiresIn checks a key's TTL, of which up to a quarter may have passed. If want is zero,
+// the key must never expire.
+func assertKeyExpiresIn(t *testing.T, ctx context.Context, master *redis.Client, key string, want time.Duration) {
+	t.Helper()
+	left := master.PTTL(ctx, key).Val()
+	if want == 0 {
+		assert.Equal(t, pttlWithoutExpiry, left, "TTL of %q", key)
+		return
+	}
+	assert.Greater(t, left, want*3/4, "TTL of %q", key)
+	assert.LessOrEqual(t, left, want, "TTL of %q", key)
 }

@@ -1,10 +1,13 @@
 package redlock_test
 
 import (
-	"slices"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -17,29 +20,28 @@ import (
 // The unique value. Each attempt stores its own random value in the lock's key, so that a release
 // can tell that key from the key of any other attempt.
 
-// Another client holds the lock during the first 50 attempts.
+// Another client holds the lock until the last attempt.
 func TestAcquireUsesANewValueForEachAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const attempts = 51
 		m := newMemoryMasters(5)
 		m.put("lock", "rival", 0, 1, 2)
 		m.before = func(request) {
-			if len(m.requests(transport.OpAcquire)) == 51 {
-				m.put("lock", "", 0, 1, 2)
+			if len(m.requests(transport.OpAcquire)) == attempts {
+				m.deleteKey("lock", 0, 1, 2)
 			}
 		}
+
 		acquired := acquireAsync(bounded(t), m.client(t).Acquire, "lock")
 		m.passUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
 		awaitGrant(t, acquired)
-		var values []string
+
+		distinct := map[string]bool{}
 		for _, r := range m.requests(transport.OpAcquire) {
-			values = append(values, r.Value)
-			if len(r.Value) < 20 {
-				t.Errorf("value %q is short", r.Value)
-			}
+			distinct[r.Value] = true
+			assert.GreaterOrEqual(t, len(r.Value), 20, "length of the value %q", r.Value)
 		}
-		if slices.Sort(values); len(slices.Compact(values)) != 51 {
-			t.Errorf("%d different values in 51 attempts", len(slices.Compact(values)))
-		}
+		assert.Len(t, distinct, attempts)
 	})
 }
 
@@ -52,30 +54,42 @@ func TestAcquireNeedsOnlyAMajority(t *testing.T) {
 		for b := range a {
 			m := newMemoryMasters(5)
 			m.fault = failOn(errRequestLost, a, b)
-			if _, err := m.client(t).TryAcquire(t.Context(), "lock"); err != nil {
-				t.Errorf("without masters %d and %d: %v", a, b, err)
-			}
+
+			_, err := m.client(t).TryAcquire(t.Context(), "lock")
+
+			assert.NoError(t, err, "without masters %d and %d", a, b)
 		}
 	}
 }
 
 // Acquiring, extending and releasing succeed with exactly a quorum, and fail with one master fewer.
 func TestEveryCallNeedsAQuorum(t *testing.T) {
-	for _, test := range []struct{ masters, quorum int }{{1, 1}, {3, 2}, {3, 3}, {26, 14}} {
-		m := newMemoryMasters(test.masters)
-		client := m.client(t, redlock.WithQuorum(test.quorum))
-		lost := []int{test.masters - 1}
-		for i := range test.masters - test.quorum {
-			lost = append(lost, i)
-		}
-		m.fault = failOn(errRequestLost, lost[1:]...)
-		acquireExtendRelease(t, client, "lock")
-		l := mustAcquire(t, client, "lock")
-		m.clock.Advance(time.Second)
-		m.setFault(failOn(errRequestLost, lost...)) // one more master fails
-		for _, err := range []error{l.Extend(t.Context()), second(client.TryAcquire(t.Context(), "another lock")), l.Release(t.Context())} {
-			requireOnlyError(t, err, redlock.ErrNoQuorum)
-		}
+	tests := []struct{ masters, quorum int }{
+		{masters: 1, quorum: 1},
+		{masters: 3, quorum: 2},
+		{masters: 3, quorum: 3},
+		{masters: 26, quorum: 14},
+	}
+	for _, test := range tests {
+		t.Run(fmt.Sprintf("%d of %d", test.quorum, test.masters), func(t *testing.T) {
+			m := newMemoryMasters(test.masters)
+			client := m.client(t, redlock.WithQuorum(test.quorum))
+			var down []int
+			for i := range test.masters - test.quorum {
+				down = append(down, i)
+			}
+
+			m.fault = failOn(errRequestLost, down...)
+			acquireExtendRelease(t, client, "lock")
+			l := mustAcquire(t, client, "lock")
+			m.clock.Advance(time.Second)
+
+			down = append(down, test.masters-1)
+			m.setFault(failOn(errRequestLost, down...))
+			requireOnlyError(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
+			mustFailToAcquire(t, client, "another lock", redlock.ErrNoQuorum)
+			requireOnlyError(t, l.Release(t.Context()), redlock.ErrNoQuorum)
+		})
 	}
 }
 
@@ -83,45 +97,47 @@ func TestEveryCallNeedsAQuorum(t *testing.T) {
 // subtracts the duration of the attempt from the lease. If nothing is left, the attempt fails.
 
 func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
-	for _, test := range []struct {
-		op       transport.Op
-		took     time.Duration
-		ok       bool
-		counter  string // the first master's counter; late forces a round that confirms the token
+	tests := map[string]struct {
+		op       transport.Op  // the slow round
+		took     time.Duration // a negative duration sets the wall clock back
+		granted  bool
+		counter  string // the first master's counter; a high one forces a confirmation round
 		confirms int    // expected number of such rounds
 	}{
-		{transport.OpAcquire, 0, true, "", 0},
-		{transport.OpAcquire, lease - 1, true, "", 0},
-		{transport.OpAcquire, lease, false, "", 0},
-		{transport.OpAcquire, lease, false, late, 0},
-		{transport.OpAcquire, time.Hour, false, "", 0},
-		{transport.OpAcquire, -time.Hour, true, "", 0}, // the wall clock is set back during the attempt
-		{transport.OpConfirm, lease - 1, true, late, 1},
-		{transport.OpConfirm, lease, false, late, 1},
-	} {
-		m := newMemoryMasters(5)
-		m.put("{lock}:fence", test.counter, 0)
-		m.after = func(r request) {
-			if r.Op == test.op {
-				m.clock.Advance(test.took)
-				m.clock.StepWall(min(test.took, 0))
+		"immediate":           {op: transport.OpAcquire, took: 0, granted: true},
+		"just in time":        {op: transport.OpAcquire, took: lease - 1, granted: true},
+		"just too late":       {op: transport.OpAcquire, took: lease, granted: false},
+		"too late to confirm": {op: transport.OpAcquire, took: lease, granted: false, counter: late},
+		"far too late":        {op: transport.OpAcquire, took: time.Hour, granted: false},
+		"clock set back":      {op: transport.OpAcquire, took: -time.Hour, granted: true},
+		"confirmed in time":   {op: transport.OpConfirm, took: lease - 1, granted: true, counter: late, confirms: 1},
+		"confirmed too late":  {op: transport.OpConfirm, took: lease, granted: false, counter: late, confirms: 1},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			m := newMemoryMasters(5)
+			m.put("{lock}:fence", test.counter, 0)
+			m.after = func(r request) {
+				if r.Op == test.op {
+					m.clock.Advance(test.took)
+					m.clock.StepWall(min(test.took, 0))
+				}
 			}
-		}
-		l, err := m.client(t).TryAcquire(t.Context(), "lock")
-		if n := len(m.requests(transport.OpConfirm)); n != test.confirms {
-			t.Errorf("%v took %v: %d confirmations, want %d", test.op, test.took, n, test.confirms)
-		}
-		if test.ok {
-			must(t, err)
-			if left := l.Remaining(); left != lease-max(test.took, 0) {
-				t.Errorf("%v took %v, and %v are left", test.op, test.took, left)
+
+			l, err := m.client(t).TryAcquire(t.Context(), "lock")
+
+			assert.Len(t, m.requests(transport.OpConfirm), test.confirms)
+			if test.granted {
+				require.NoError(t, err)
+				assert.Equal(t, lease-max(test.took, 0), l.Remaining())
+				return
 			}
-			continue
-		}
-		mustBe(t, err, redlock.ErrExpired)
-		if released := m.requests(transport.OpRelease); len(released) != 1 || len(released[0].Masters) != 5 || m.held("lock") != 0 {
-			t.Errorf("%v took %v: released %+v, %d masters have the key", test.op, test.took, released, m.held("lock"))
-		}
+			require.ErrorIs(t, err, redlock.ErrExpired)
+			releases := m.requests(transport.OpRelease)
+			require.Len(t, releases, 1)
+			assert.Len(t, releases[0].Masters, 5)
+			m.mustHave(t, "lock", 0)
+		})
 	}
 }
 
@@ -136,15 +152,16 @@ func TestAcquireCountsTheLeaseFromItsLastAttempt(t *testing.T) {
 				attempts = append(attempts, m.clock.Now())
 				m.clock.Advance(3 * time.Second)
 			}
-			if len(attempts) == 8 {
-				m.put("lock", "", 0, 1, 2)
+			if len(attempts) == 8 { // by now, more than two TTLs have passed
+				m.deleteKey("lock", 0, 1, 2)
 			}
 		}
+
 		acquired := acquireAsync(bounded(t), m.client(t).Acquire, "lock")
 		m.passUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
-		if until, want := awaitGrant(t, acquired).Until(), attempts[len(attempts)-1].Wall.Add(lease); !until.Equal(want) {
-			t.Errorf("the lease ends at %v, want %v", until, want)
-		}
+
+		lastAttempt := attempts[len(attempts)-1]
+		assert.WithinDuration(t, lastAttempt.Wall.Add(lease), awaitGrant(t, acquired).Until(), 0)
 	})
 }
 
@@ -153,22 +170,28 @@ func TestAcquireCountsTheLeaseFromItsLastAttempt(t *testing.T) {
 
 func TestLeaseIsTheTTLMinusElapsedTimeAndDrift(t *testing.T) {
 	const ms = time.Millisecond
-	for _, test := range []struct {
+	// By default, the TTL is 10 s, and the drift is 1 % of the TTL plus 2 ms.
+	tests := map[string]struct {
 		option        redlock.Option
 		elapsed, want time.Duration
 	}{
-		{redlock.WithTTL(10 * time.Second), 0, 9898 * ms}, // the default drift is 1 % plus 2 ms
-		{redlock.WithTTL(time.Second), 30 * ms, 958 * ms},
-		{redlock.WithDriftFactor(0.25), 30 * ms, 7468 * ms}, // the default TTL is 10 s
-	} {
-		m, client := clientInMemory(t, test.option)
-		m.after = func(request) { m.clock.Advance(test.elapsed) }
-		l := mustAcquire(t, client, "lock")
-		mustEqual(t, "the first lease", l.Remaining(), test.want)
-		m.clock.Advance(100 * ms)
-		must(t, l.Extend(t.Context()))
-		mustEqual(t, "the extended lease", l.Remaining(), test.want)
-		mustEqual(t, "the time until it expires", l.Until().Sub(m.now()), test.want)
+		"drift only":             {option: redlock.WithTTL(10 * time.Second), want: 9898 * ms},
+		"drift and elapsed time": {option: redlock.WithTTL(time.Second), elapsed: 30 * ms, want: 958 * ms},
+		"custom drift factor":    {option: redlock.WithDriftFactor(0.25), elapsed: 30 * ms, want: 7468 * ms},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			m, client := clientInMemory(t, test.option)
+			m.after = func(request) { m.clock.Advance(test.elapsed) }
+
+			l := mustAcquire(t, client, "lock")
+			assert.Equal(t, test.want, l.Remaining(), "the first lease")
+
+			m.clock.Advance(100 * ms)
+			require.NoError(t, l.Extend(t.Context()))
+			assert.Equal(t, test.want, l.Remaining(), "the extended lease")
+			assert.Equal(t, test.want, l.Until().Sub(m.now()), "the time until it expires")
+		})
 	}
 }
 
@@ -176,15 +199,21 @@ func TestLeaseIsTheTTLMinusElapsedTimeAndDrift(t *testing.T) {
 // the same amount. If the factor is too small, two clients consider the lock valid.
 func TestDriftFactorMustCoverTheSlewOfBothClocks(t *testing.T) {
 	for factor, enough := range map[float64]bool{0.08: false, 0.15: false, 0.16: true} {
-		m := newMemoryMasters(5)
-		slow := clock.NewSkewed(m.clock)
-		slow.SetRate(11.0 / 13)
-		l := mustAcquire(t, m.client(t, redlock.WithClock(slow), redlock.WithDriftFactor(factor)), "lock")
-		m.clock.Advance(redlock.DefaultTTL + time.Millisecond)
-		mustTryAcquire(t, t.Context(), m.client(t), "lock")
-		if ended := l.Err() != nil; ended != enough {
-			t.Errorf("factor %v: the lease has ended before the next grant: %v", factor, ended)
-		}
+		t.Run(fmt.Sprint(factor), func(t *testing.T) {
+			m := newMemoryMasters(5)
+			slow := clock.NewSkewed(m.clock)
+			require.NoError(t, slow.SetRate(11.0/13)) // 15.4 % slower than the masters
+			l := mustAcquire(t, m.client(t, redlock.WithClock(slow), redlock.WithDriftFactor(factor)), "lock")
+
+			m.clock.Advance(redlock.DefaultTTL + time.Millisecond)
+			mustTryAcquire(t, t.Context(), m.client(t), "lock")
+
+			if enough {
+				assert.Error(t, l.Err(), "the first lease must expire before the next grant")
+			} else {
+				assert.NoError(t, l.Err(), "the first lease should overlap the next grant")
+			}
+		})
 	}
 }
 
@@ -198,12 +227,13 @@ func TestFailedTryAcquireWaitsForItsRollback(t *testing.T) {
 		m.put("lock", "rival", 2, 3, 4)
 		const ms = time.Millisecond
 		m.delays = []time.Duration{ms, ms, 2 * ms, 2 * ms, 2 * ms}
+
 		acquired := acquireAsync(bounded(t), m.client(t).TryAcquire, "lock")
 		m.passUntil(t, "TryAcquire returns", ms/10, func() bool { return len(acquired) > 0 })
-		mustBe(t, (<-acquired).err, redlock.ErrHeld)
-		if values := m.get("lock"); !slices.Equal(values, []string{"", "", "rival", "rival", "rival"}) || m.clock.Now().Boot < 3*ms {
-			t.Errorf("after %v, the masters have %q", m.clock.Now().Boot, values)
-		}
+
+		require.ErrorIs(t, (<-acquired).err, redlock.ErrHeld)
+		assert.Equal(t, []string{"", "", "rival", "rival", "rival"}, m.get("lock"))
+		assert.GreaterOrEqual(t, m.clock.Now().Boot, 3*ms, "duration of TryAcquire")
 	})
 }
 
@@ -211,7 +241,9 @@ func TestFailedTryAcquireWaitsForItsRollback(t *testing.T) {
 func TestFailedTryAcquireRollsBackOnMastersThatDidNotReply(t *testing.T) {
 	m, client := clientInMemory(t)
 	m.fault = onlyForOp(transport.OpAcquire, failOn(errReplyLost, 2, 3, 4))
+
 	mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
+
 	m.mustHave(t, "lock", 0)
 }
 
@@ -220,20 +252,23 @@ func TestFailedTryAcquireRollsBackOnMastersThatDidNotReply(t *testing.T) {
 
 func TestReleaseKeepsAnotherClientsKey(t *testing.T) {
 	for rivals := 1; rivals <= 5; rivals++ {
-		m, l := lockInMemory(t)
-		want := make([]string, 5)
-		for i := range rivals {
-			m.put("lock", "rival", i)
-			want[i] = "rival"
-		}
-		if err := l.Release(t.Context()); rivals >= 3 {
-			mustBe(t, err, redlock.ErrLost)
-		} else {
-			must(t, err)
-		}
-		if values := m.get("lock"); !slices.Equal(values, want) {
-			t.Errorf("the masters have %q, want %q", values, want)
-		}
+		t.Run(fmt.Sprintf("rival on %d of 5 masters", rivals), func(t *testing.T) {
+			m, l := lockInMemory(t)
+			want := make([]string, 5)
+			for i := range rivals {
+				m.put("lock", "rival", i)
+				want[i] = "rival"
+			}
+
+			err := l.Release(t.Context())
+
+			if rivals >= 3 {
+				require.ErrorIs(t, err, redlock.ErrLost)
+			} else {
+				require.NoError(t, err)
+			}
+			assert.Equal(t, want, m.get("lock"))
+		})
 	}
 }
 
@@ -245,11 +280,12 @@ func TestLateReleaseKeepsTheNextHoldersKey(t *testing.T) {
 	requireOnlyError(t, l.Release(t.Context()), redlock.ErrNoQuorum)
 	m.setFault(nil)
 	next := mustAcquire(t, m.client(t), "lock")
+
 	mustRelease(t, l) // succeeds, because the first release did free the lock
 	m.deliver(m.requests(transport.OpRelease)[0], 0, 1, 2, 3, 4)
-	if held := m.held("lock"); held != 5 || next.Err() != nil {
-		t.Errorf("%d masters have the next holder's key, %v", held, next.Err())
-	}
+
+	m.mustHave(t, "lock", 5)
+	assert.NoError(t, next.Err())
 	requireOnlyError(t, l.Release(t.Context()), redlock.ErrReleased)
 }
 
@@ -257,8 +293,10 @@ func TestAcquireSucceedsOneTTLAfterTheHolderIsGone(t *testing.T) {
 	m := newMemoryMasters(5)
 	mustAcquire(t, m.client(t), "lock") // the holder never releases it
 	other := m.client(t)
+
 	m.clock.Advance(redlock.DefaultTTL)
 	mustFailToAcquire(t, other, "lock", redlock.ErrHeld)
+
 	m.clock.Advance(time.Millisecond) // Redis keeps a key through its last millisecond
 	mustAcquire(t, other, "lock")
 }

@@ -12,6 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/carried"
@@ -19,18 +22,23 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A timerlessClock counts its readings. Its timers never run, as in a process that has just woken from a pause.
+// A timerlessClock counts its readings. Its timers never run, as in a process that has just woken
+// from a pause.
 type timerlessClock struct {
 	*clock.Virtual
 	readings atomic.Int64
 }
 
-func (c *timerlessClock) Now() clock.Reading { c.readings.Add(1); return c.Virtual.Now() }
+func (c *timerlessClock) Now() clock.Reading {
+	c.readings.Add(1)
+	return c.Virtual.Now()
+}
 
 func (c *timerlessClock) AfterFunc(_ time.Duration, f func()) func() bool {
 	return c.Virtual.AfterFunc(24*time.Hour, f)
 }
 
+// A caller may check the set once per row, so a check must not read the clock once per lock.
 func TestLocksAnswerWithoutReadingEachLease(t *testing.T) {
 	const rows = 200
 	m := newMemoryMasters(1)
@@ -40,152 +48,192 @@ func TestLocksAnswerWithoutReadingEachLease(t *testing.T) {
 		names = append(names, fmt.Sprint("row:", i))
 	}
 	ls := mustAcquireAll(t, t.Context(), m.client(t, redlock.WithClock(c)), names...)
+
 	for range 4 { // beyond the first lease
 		m.clock.Advance(lease / 2)
-		must(t, ls.Extend(ls.Context()))
+		require.NoError(t, ls.Extend(ls.Context()))
+
 		before := c.readings.Load()
 		for _, name := range names {
 			ls.Context().Done()
-			must(t, ls.Context().Err())
-			must(t, ls.Err())
-			mustEqual(t, "the rest of the leases", ls.Remaining(), lease)
-			mustEqual(t, "the name", ls.Lock(name).Name(), name)
+			require.NoError(t, ls.Context().Err())
+			require.NoError(t, ls.Err())
+			assert.Equal(t, lease, ls.Remaining())
+			assert.Equal(t, name, ls.Lock(name).Name())
 		}
-		if perRow := (c.readings.Load() - before) / rows; perRow > 10 {
-			t.Fatalf("%d readings of the clock for each of %d rows", perRow, rows)
-		}
+
+		readingsPerRow := (c.readings.Load() - before) / rows
+		require.LessOrEqual(t, readingsPerRow, int64(10))
 	}
 }
 
 func TestLocksExpireWithTheFirstLeaseEvenIfItsTimerIsLate(t *testing.T) {
-	for what, pass := range map[string]func(*clock.Virtual, time.Duration){"pause": (*clock.Virtual).Advance, "suspend": (*clock.Virtual).StepWall} {
-		for _, order := range []string{"abc", "bca", "cab"} { // of the extensions
+	interruptions := map[string]func(*clock.Virtual, time.Duration){
+		"pause":   (*clock.Virtual).Advance,
+		"suspend": (*clock.Virtual).StepWall,
+	}
+	for what, pass := range interruptions {
+		for _, order := range []string{"abc", "bca", "cab"} { // the order in which the locks are extended
 			t.Run(what+" "+order, func(t *testing.T) {
 				m := newMemoryMasters(1)
-				ls := mustAcquireAll(t, t.Context(), m.client(t, redlock.WithClock(&timerlessClock{Virtual: m.clock})), "a", "b", "c")
+				client := m.client(t, redlock.WithClock(&timerlessClock{Virtual: m.clock}))
+				ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
 				for _, name := range order {
 					m.clock.Advance(time.Second)
-					must(t, ls.Lock(string(name)).Extend(t.Context()))
+					require.NoError(t, ls.Lock(string(name)).Extend(t.Context()))
 				}
-				pass(m.clock, lease-2*time.Second-1)
-				must(t, ls.Context().Err())
-				mustEqual(t, "the rest of the leases", ls.Remaining(), 1)
-				pass(m.clock, 1)
-				mustBe(t, ls.Context().Err(), context.Canceled)
-				mustEqual(t, "the cause", context.Cause(ls.Context()), ls.Lock(order[:1]).Err())
+
+				pass(m.clock, lease-2*time.Second-time.Nanosecond) // the first extension was 2 s ago
+				require.NoError(t, ls.Context().Err())
+				assert.Equal(t, time.Nanosecond, ls.Remaining())
+
+				pass(m.clock, time.Nanosecond)
+
+				require.ErrorIs(t, ls.Context().Err(), context.Canceled)
+				cause := context.Cause(ls.Context())
+				assert.Same(t, ls.Lock(order[:1]).Err(), cause)
 			})
 		}
 	}
 }
 
-// After a step back, one lease is the first to end on the boot-time clock, and another on the wall clock.
+// After a backward step, "a" expires first on the boot-time clock, and "b" on the wall clock.
 func TestLocksRemainAsLongAsTheFirstLeaseOnEitherClock(t *testing.T) {
 	m := newMemoryMasters(1)
 	ls := mustAcquireAll(t, t.Context(), m.client(t), "a", "b")
 	m.clock.Advance(time.Second)
 	m.clock.StepWall(-3 * time.Second)
-	must(t, ls.Lock("b").Extend(t.Context()))
-	mustEqual(t, "the rest by a", ls.Remaining(), lease-time.Second)
+	require.NoError(t, ls.Lock("b").Extend(t.Context()))
+
+	assert.Equal(t, lease-time.Second, ls.Remaining(), "limited by lock a")
+
 	m.clock.StepWall(2 * time.Second)
-	mustEqual(t, "the rest by b", ls.Remaining(), lease-2*time.Second)
+	assert.Equal(t, lease-2*time.Second, ls.Remaining(), "limited by lock b")
 }
 
 func TestLocksCarryTheirLocksAndThoseOfTheCaller(t *testing.T) {
 	_, client := clientInMemory(t)
 	outer := mustAcquire(t, client, "outer")
 	ls, err := client.AcquireAll(outer.Context(), []string{"a", "b", "c"}, redlock.WithShared())
-	must(t, err)
-	for ctx, want := range map[context.Context]int{ls.Context(): 3, ls.Lock("a").Context(): 1, ls.Lock("b").Context(): 2} {
-		for i, l := range append([]*redlock.Lock{outer}, ls.Locks()...) {
-			_, err := client.Acquire(ctx, l.Name(), redlock.WithMaxWait(0))
-			mustEqual(t, fmt.Sprintf("a context with %d locks carries %q", want, l.Name()), errors.Is(err, redlock.ErrInvalid), i <= want)
+	require.NoError(t, err)
+
+	// Acquire returns ErrInvalid for a lock that its context already carries.
+	carriedBy := func(ctx context.Context) (names []string) {
+		for _, name := range []string{"outer", "a", "b", "c"} {
+			_, err := client.Acquire(ctx, name, redlock.WithMaxWait(0))
+			if errors.Is(err, redlock.ErrInvalid) {
+				names = append(names, name)
+			}
 		}
+		return names
 	}
+	assert.Equal(t, []string{"outer", "a", "b", "c"}, carriedBy(ls.Context()))
+	assert.Equal(t, []string{"outer", "a"}, carriedBy(ls.Lock("a").Context()))
+	assert.Equal(t, []string{"outer", "a", "b"}, carriedBy(ls.Lock("b").Context()))
+
+	// Only the tokens of readers are marked as shared.
 	for _, l := range ls.Locks() {
-		mustEqual(t, "the mark of a reader", ls.Context().Value(carried.SharedToken(l.Token())), true)
+		shared, _ := ls.Context().Value(carried.SharedToken(l.Token())).(bool)
+		assert.True(t, shared, "token of %q", l.Name())
 	}
-	mustEqual(t, "the mark of a writer", mustAcquireAll(t, t.Context(), client, "w").Context().Value(carried.SharedToken(outer.Token())), nil)
+	writer := mustAcquireAll(t, t.Context(), client, "w")
+	assert.Nil(t, writer.Context().Value(carried.SharedToken(outer.Token())))
 }
 
 // mustAcquireAll acquires several locks.
 func mustAcquireAll(t testing.TB, ctx context.Context, client *redlock.Client, names ...string) *redlock.Locks {
 	t.Helper()
 	ls, err := client.AcquireAll(ctx, names)
-	must(t, err)
+	require.NoError(t, err)
 	return ls
 }
 
-// mustHaveSent checks the names in all requests for an operation, in their order.
+// mustHaveSent checks for which locks an operation was sent, and in which order.
 func mustHaveSent(t *testing.T, m *memoryMasters, op transport.Op, want ...string) {
 	t.Helper()
 	var names []string
 	for _, r := range m.requests(op) {
 		names = append(names, r.Name)
 	}
-	if !slices.Equal(names, want) {
-		t.Errorf("%v was sent for %q, want %q", op, names, want)
-	}
+	assert.Equal(t, want, names, "locks in %v requests", op)
 }
 
 func TestAcquireAllTakesLocksInOrderOfTheirNames(t *testing.T) {
 	m := newMemoryMasters(5)
 	given := []string{"c", "a", "b"}
+
 	ls := mustAcquireAll(t, t.Context(), m.client(t), given...)
-	if !slices.Equal(given, []string{"c", "a", "b"}) {
-		t.Errorf("the caller's names changed to %q", given)
-	}
+
+	assert.Equal(t, []string{"c", "a", "b"}, given, "the caller's slice must not change")
 	mustHaveSent(t, m, transport.OpAcquire, "a", "b", "c")
 	for i, name := range []string{"a", "b", "c"} {
 		l := ls.Lock(name)
-		if l == nil || l != ls.Locks()[i] || l.Name() != name || l.Err() != nil || m.held(name) != 5 {
-			t.Errorf("%d masters have %q: %+v", m.held(name), name, l)
-		}
+		require.NotNil(t, l, "lock %q", name)
+		assert.Same(t, ls.Locks()[i], l)
+		assert.Equal(t, name, l.Name())
+		assert.NoError(t, l.Err())
+		m.mustHave(t, name, 5)
 	}
-	if ls.Lock("d") != nil || ls.Err() != nil || ls.Context().Err() != nil {
-		t.Errorf("%v, %v, %v", ls.Lock("d"), ls.Err(), ls.Context().Err())
-	}
+	assert.Nil(t, ls.Lock("d"))
+	assert.NoError(t, ls.Err())
+	assert.NoError(t, ls.Context().Err())
+}
 
-	must(t, ls.Release(ls.Context())) // which ends with the first
+func TestLocksAreReleasedInReverseOrderOfTheirNames(t *testing.T) {
+	m, client := clientInMemory(t)
+	ls := mustAcquireAll(t, t.Context(), client, "c", "a", "b")
+
+	require.NoError(t, ls.Release(ls.Context())) // even though the first release cancels this context
+
 	mustHaveSent(t, m, transport.OpRelease, "c", "b", "a")
 	<-ls.Context().Done()
-	for _, err := range []error{ls.Err(), context.Cause(ls.Context()), ls.Release(t.Context())} {
-		mustBe(t, err, redlock.ErrReleased)
-	}
+	require.ErrorIs(t, ls.Err(), redlock.ErrReleased)
+	require.ErrorIs(t, context.Cause(ls.Context()), redlock.ErrReleased)
+	require.ErrorIs(t, ls.Release(t.Context()), redlock.ErrReleased)
 }
 
 func TestAcquireAllKeepsNoLockIfItFails(t *testing.T) {
-	for what, test := range map[string]struct {
+	tests := map[string]struct {
 		prepare func(m *memoryMasters, cancel context.CancelFunc) *redlock.Trace
 		want    error
 	}{
-		"another client has the last lock, and the call is canceled": {func(m *memoryMasters, cancel context.CancelFunc) *redlock.Trace {
-			m.put("c", "rival", 0, 1, 2)
-			return &redlock.Trace{Refused: func(string, error) { cancel() }}
-		}, context.Canceled},
-		"no quorum answers for the last lock, and the call is canceled": {func(m *memoryMasters, cancel context.CancelFunc) *redlock.Trace {
-			m.fault = func(_ int, r request) error {
-				if r.Name == "c" {
-					return errRequestLost
-				}
-				return nil
-			}
-			return &redlock.Trace{Refused: func(string, error) { cancel() }}
-		}, context.Canceled},
-		"a callback panics for each grant": {func(*memoryMasters, context.CancelFunc) *redlock.Trace {
-			return &redlock.Trace{Granted: func(string, redlock.Token, time.Duration) { panic(errOwn) }}
-		}, errOwn},
-		"a callback panics": {func(*memoryMasters, context.CancelFunc) *redlock.Trace {
-			return &redlock.Trace{RoundStarted: func(op redlock.Op, name string) {
-				if op == transport.OpAcquire && name == "c" {
-					panic(errOwn)
-				}
-			}}
-		}, errOwn},
-	} {
+		"another client has the last lock, and the call is canceled": {
+			prepare: func(m *memoryMasters, cancel context.CancelFunc) *redlock.Trace {
+				m.put("c", "rival", 0, 1, 2)
+				return &redlock.Trace{Refused: func(string, error) { cancel() }}
+			},
+			want: context.Canceled,
+		},
+		"no quorum answers for the last lock, and the call is canceled": {
+			prepare: func(m *memoryMasters, cancel context.CancelFunc) *redlock.Trace {
+				m.fault = forLock("c", failOn(errRequestLost, 0, 1, 2))
+				return &redlock.Trace{Refused: func(string, error) { cancel() }}
+			},
+			want: context.Canceled,
+		},
+		"a callback panics for each grant": {
+			prepare: func(*memoryMasters, context.CancelFunc) *redlock.Trace {
+				return &redlock.Trace{Granted: func(string, redlock.Token, time.Duration) { panic(errOwn) }}
+			},
+			want: errOwn,
+		},
+		"a callback panics for the last lock": {
+			prepare: func(*memoryMasters, context.CancelFunc) *redlock.Trace {
+				return &redlock.Trace{RoundStarted: func(op redlock.Op, name string) {
+					if op == transport.OpAcquire && name == "c" {
+						panic(errOwn)
+					}
+				}}
+			},
+			want: errOwn,
+		},
+	}
+	for what, test := range tests {
 		t.Run(what, func(t *testing.T) {
 			m := newMemoryMasters(3)
 			ctx, cancel := context.WithCancel(bounded(t))
 			client := m.client(t, redlock.WithTrace(test.prepare(m, cancel)))
+
 			ls, err := func() (ls *redlock.Locks, err error) {
 				defer func() {
 					if p := recover(); p != nil {
@@ -194,12 +242,13 @@ func TestAcquireAllKeepsNoLockIfItFails(t *testing.T) {
 				}()
 				return client.AcquireAll(ctx, []string{"a", "b", "c"})
 			}()
-			mustBe(t, err, test.want)
-			if ls != nil {
-				t.Errorf("got %v beside the error", ls)
-			}
+
+			require.ErrorIs(t, err, test.want)
+			assert.Nil(t, ls)
 			// The canceled caller does not wait for its releases.
-			eventually(t, "the other locks are free", func() bool { return m.held("a")+m.held("b")+client.Queues() == 0 })
+			eventually(t, "no key or queue is left", func() bool {
+				return m.held("a") == 0 && m.held("b") == 0 && client.Queues() == 0
+			})
 		})
 	}
 }
@@ -207,7 +256,10 @@ func TestAcquireAllKeepsNoLockIfItFails(t *testing.T) {
 func TestAcquireAllSendsNothingBehindAnotherCallerOfItsClient(t *testing.T) {
 	m, client := clientInMemory(t)
 	mustAcquire(t, client, "b")
-	mustBe(t, second(client.AcquireAll(t.Context(), []string{"a", "b", "c"}, redlock.WithMaxWait(0))), redlock.ErrHeld)
+
+	_, err := client.AcquireAll(t.Context(), []string{"a", "b", "c"}, redlock.WithMaxWait(0))
+
+	require.ErrorIs(t, err, redlock.ErrHeld)
 	mustHaveSent(t, m, transport.OpAcquire, "b", "a")
 }
 
@@ -215,25 +267,25 @@ func TestAcquireAllNeverDeadlocks(t *testing.T) {
 	c := startMasters(t, 3)
 	clients := []*redlock.Client{c.client(), c.client()}
 	sections := map[string]*criticalSection{"a": {}, "b": {}, "c": {}}
+
 	var callers sync.WaitGroup
 	for i, names := range [][]string{{"a", "b", "c"}, {"c", "b", "a"}, {"b", "c"}, {"c", "a"}} {
 		callers.Go(func() {
 			for range 8 {
 				ls, err := clients[i%2].AcquireAll(bounded(t), names)
-				if err != nil {
-					t.Error(err)
+				if !assert.NoError(t, err) {
 					return
 				}
 				for _, l := range ls.Locks() {
 					sections[l.Name()].enter(t, l)
 				}
-				if err := errors.Join(ls.Extend(bounded(t)), ls.Release(bounded(t))); err != nil {
-					t.Error(err)
-				}
+				assert.NoError(t, ls.Extend(bounded(t)))
+				assert.NoError(t, ls.Release(bounded(t)))
 			}
 		})
 	}
 	callers.Wait()
+
 	c.awaitFree()
 }
 
@@ -242,24 +294,27 @@ func TestAcquireAllReturnsAContextThatEndsWithTheFirstLostLock(t *testing.T) {
 	m := newMemoryMasters(5)
 	ctx, cancel := context.WithCancel(context.WithValue(t.Context(), key{}, "value"))
 	ls := mustAcquireAll(t, ctx, m.client(t), "a", "b", "c")
+
+	// The context keeps the caller's values, but ignores the caller's cancellation.
 	cancel()
-	must(t, ls.Context().Err())
-	mustEqual(t, "the context's value", ls.Context().Value(key{}), "value")
+	require.NoError(t, ls.Context().Err())
+	assert.Equal(t, "value", ls.Context().Value(key{}), "the context's value")
 
 	m.clock.Advance(time.Second)
 	m.put("b", "rival", 0, 1, 2)
-	mustBe(t, ls.Extend(t.Context()), redlock.ErrLost)
-	if a, all, c := ls.Lock("a").Remaining(), ls.Remaining(), ls.Lock("c").Remaining(); a != lease || all != 0 || c != lease {
-		t.Errorf("%v and %v are left of the other locks, %v of all", a, c, all)
-	}
+	require.ErrorIs(t, ls.Extend(t.Context()), redlock.ErrLost)
+	assert.Equal(t, lease, ls.Lock("a").Remaining())
+	assert.Zero(t, ls.Remaining())
+	assert.Equal(t, lease, ls.Lock("c").Remaining())
+
 	<-ls.Context().Done()
-	if lost := ls.Lock("b").Err(); context.Cause(ls.Context()) != lost || ls.Err() != lost {
-		t.Errorf("%v, %v, want %v", context.Cause(ls.Context()), ls.Err(), lost)
-	}
-	mustBe(t, ls.Release(t.Context()), redlock.ErrLost)
-	if m.held("a")+m.held("c") != 0 {
-		t.Errorf("%d and %d masters have the other locks", m.held("a"), m.held("c"))
-	}
+	lost := ls.Lock("b").Err()
+	assert.Same(t, lost, context.Cause(ls.Context()))
+	assert.Same(t, lost, ls.Err())
+
+	require.ErrorIs(t, ls.Release(t.Context()), redlock.ErrLost)
+	m.mustHave(t, "a", 0)
+	m.mustHave(t, "c", 0)
 }
 
 func TestAcquireAllFailsWhenALeaseExpires(t *testing.T) {
@@ -267,20 +322,24 @@ func TestAcquireAllFailsWhenALeaseExpires(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.put("b", "rival", 0, 1, 2)
 		client := m.client(t)
-		failed := make(chan error, 1)
-		go func() {
-			_, err := client.AcquireAll(context.Background(), []string{"a", "b"})
-			failed <- err
-		}()
-		m.passUntil(t, "AcquireAll returns", redlock.DefaultRetryMax, func() bool { return len(failed) > 0 })
-		requireOnlyError(t, <-failed, redlock.ErrExpired)
+
+		_, err := m.measure(t, redlock.DefaultRetryMax, func() error {
+			return second(client.AcquireAll(context.Background(), []string{"a", "b"}))
+		})
+
+		requireOnlyError(t, err, redlock.ErrExpired)
+
 	}))
+
 	t.Run("while the last lock is granted", func(t *testing.T) {
 		m := newMemoryMasters(5)
-		m.before = beforeOp(transport.OpAcquire, func() { m.clock.Advance(20 * time.Second) }) // so the lease of a ends before d is granted
+		// Each grant takes a third of the TTL, so "a" expires before "d" is granted.
+		m.before = beforeOp(transport.OpAcquire, func() { m.clock.Advance(20 * time.Second) })
 		client := m.client(t, redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(time.Minute/2))
+
 		_, err := client.AcquireAll(t.Context(), []string{"a", "b", "c", "d"})
-		mustBe(t, err, redlock.ErrExpired)
+
+		require.ErrorIs(t, err, redlock.ErrExpired)
 		eventually(t, "all locks are free", func() bool { return m.held("a")+m.held("b")+m.held("c")+m.held("d") == 0 })
 	})
 }
@@ -293,129 +352,156 @@ func TestAcquireAllExtendsTheFirstLocksWhileItWaits(t *testing.T) {
 		acquired := make(chan *redlock.Locks, 1)
 		go func() {
 			ls, err := client.AcquireAll(context.Background(), []string{"a", "b"})
-			if err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, err)
 			acquired <- ls
 		}()
+
+		// pass advances the clock until ok returns true, checking the first lock at every step.
 		pass := func(what string, ok func() bool) {
 			t.Helper()
 			m.passUntil(t, what, redlock.DefaultRetryMax/10, func() bool {
-				if left := m.timeLeft(0, "a"); left <= redlock.DefaultTTL/2 {
-					t.Fatalf("the first lock has %v left", left)
-				}
+				require.Greater(t, m.timeLeft(0, "a"), redlock.DefaultTTL/2, "TTL of the first lock")
 				return ok()
 			})
 		}
+
 		pass("three leases have passed", func() bool { return m.clock.Now().Boot > 3*redlock.DefaultTTL })
-		m.put("b", "", 0, 1, 2)
+		m.deleteKey("b", 0, 1, 2)
 		pass("AcquireAll returns", func() bool { return len(acquired) > 0 })
-		if ls := <-acquired; ls != nil {
-			must(t, ls.Err())
-		}
+
+		ls := <-acquired
+		require.NotNil(t, ls)
+		require.NoError(t, ls.Err())
 	})
 }
 
 func TestAcquireAllReentersTheLocksOfItsContext(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithReentrant())
 	outer := mustAcquireAll(t, t.Context(), client, "b", "a")
+
 	inner := mustAcquireAll(t, outer.Context(), client, "c", "b")
-	if inner.Lock("b").Token() != outer.Lock("b").Token() {
-		t.Error("b was acquired again")
-	}
+	assert.Equal(t, outer.Lock("b").Token(), inner.Lock("b").Token())
 	mustRelease(t, mustTryAcquire(t, inner.Context(), client, "a"))
 	mustHaveSent(t, m, transport.OpAcquire, "a", "b", "c")
-	must(t, inner.Release(t.Context()))
+
+	require.NoError(t, inner.Release(t.Context()))
 	mustHaveSent(t, m, transport.OpRelease, "c")
-	must(t, outer.Err())
-	must(t, outer.Context().Err())
-	must(t, outer.Release(t.Context()))
+	require.NoError(t, outer.Err())
+	require.NoError(t, outer.Context().Err())
+
+	require.NoError(t, outer.Release(t.Context()))
 	mustHaveSent(t, m, transport.OpRelease, "c", "b", "a")
 }
 
 func TestAcquireAllRefusesInvalidArguments(t *testing.T) {
 	m, client := clientInMemory(t)
-	for says, names := range map[string][]string{
-		"no lock names": nil, "is empty": {"a", ""}, "twice": {"a", "b", "a"}, "513 bytes": {"a", strings.Repeat("x", 513)},
-		`":fence"`: {"a", "z:fence"},
-	} {
-		_, err := client.AcquireAll(t.Context(), names)
-		mustRefuse(t, err, says)
+
+	namesByMessage := map[string][]string{
+		"no lock names": nil,
+		"is empty":      {"a", ""},
+		"twice":         {"a", "b", "a"},
+		"513 bytes":     {"a", strings.Repeat("x", 513)},
+		`":fence"`:      {"a", "z:fence"},
 	}
-	_, err := client.AcquireAll(nil, []string{"a"}) //lint:ignore SA1012 it is what is tested
+	for message, names := range namesByMessage {
+		_, err := client.AcquireAll(t.Context(), names)
+		mustRefuse(t, err, message)
+	}
+
+	_, err := client.AcquireAll(nil, []string{"a"}) //lint:ignore SA1012 the nil context is under test
 	mustRefuse(t, err, "context is nil")
+
 	_, err = client.AcquireAll(t.Context(), []string{"a"}, redlock.WithTTL(0))
 	mustRefuse(t, err, "TTL 0s")
-	must(t, client.Close())
+
+	require.NoError(t, client.Close())
 	_, err = client.AcquireAll(t.Context(), []string{"a"})
-	mustBe(t, err, redlock.ErrClosed)
+	require.ErrorIs(t, err, redlock.ErrClosed)
+
 	mustHaveSentNothing(t, m)
 }
 
 func TestLocksEndWhenAnyLockEnds(t *testing.T) {
-	for want, end := range map[error]func(*memoryMasters, *redlock.Lock){
+	endings := map[error]func(*memoryMasters, *redlock.Lock){
 		redlock.ErrExpired:  losses[redlock.ErrExpired],
 		redlock.ErrLost:     losses[redlock.ErrLost],
 		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock) { l.Release(context.Background()) },
-	} {
+	}
+	for want, end := range endings {
 		for _, name := range []string{"a", "b", "c"} {
 			t.Run(fmt.Sprint(name, " ", want), func(t *testing.T) {
 				m, client := clientInMemory(t)
 				ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
-				early, _ := ls.Bind(t.Context())
-				derived := []context.Context{derive(t, early), derive(t, ls.Context())}
+				boundBefore, _ := ls.Bind(t.Context())
+				derived := []context.Context{derive(t, boundBefore), derive(t, ls.Context())}
 				others := slices.DeleteFunc(ls.Locks(), func(l *redlock.Lock) bool { return l.Name() == name })
 				m.clock.Advance(time.Second)
 				for _, l := range others {
-					must(t, l.Extend(t.Context()))
+					require.NoError(t, l.Extend(t.Context()))
 				}
-				mustEqual(t, "the shortest lease", ls.Remaining(), lease-time.Second)
+				assert.Equal(t, lease-time.Second, ls.Remaining(), "the shortest lease")
 
 				end(m, ls.Lock(name))
+
 				for _, ctx := range derived {
-					mustBe(t, ctx.Err(), context.Canceled)
+					require.ErrorIs(t, ctx.Err(), context.Canceled)
 					requireOnlyError(t, context.Cause(ctx), want)
 				}
-				late, _ := ls.Bind(t.Context())
-				for _, err := range []error{context.Cause(late), ls.Err(), ls.Extend(t.Context())} {
+
+				boundAfter, _ := ls.Bind(t.Context())
+				for _, err := range []error{context.Cause(boundAfter), ls.Err(), ls.Extend(t.Context())} {
 					requireOnlyError(t, err, want)
-					mustMention(t, err, fmt.Sprintf("%q", name))
+					require.ErrorContains(t, err, fmt.Sprintf("%q", name))
 				}
-				mustEqual(t, "time left", ls.Remaining(), 0)
+				assert.Zero(t, ls.Remaining(), "time left")
+
 				for _, l := range others {
-					must(t, l.Context().Err())
-					mustEqual(t, "the lease of "+l.Name(), l.Remaining(), lease)
+					require.NoError(t, l.Context().Err())
+					assert.Equal(t, lease, l.Remaining(), "the lease of "+l.Name())
 				}
 			})
 		}
 	}
 }
 
+// Err goes by the order of the names, whereas the context keeps the cause that came first in time.
 func TestLocksReportTheFirstEndedLockByName(t *testing.T) {
 	m, client := clientInMemory(t)
 	ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
+
 	mustRelease(t, ls.Lock("c"))
 	losses[redlock.ErrLost](m, ls.Lock("b"))
+
 	requireOnlyError(t, ls.Err(), redlock.ErrLost)
 	requireOnlyError(t, context.Cause(ls.Context()), redlock.ErrReleased)
 }
 
 func TestLocksContinueAfterFailuresAndJoinTheErrors(t *testing.T) {
-	for name, test := range map[string]struct {
-		call func(*redlock.Locks, context.Context) error
-		left time.Duration
-	}{"Extend": {(*redlock.Locks).Extend, redlock.DefaultTTL}, "Release": {(*redlock.Locks).Release, 0}} {
+	tests := map[string]struct {
+		call    func(*redlock.Locks, context.Context) error
+		wantTTL time.Duration // of the two locks for which the call succeeds
+	}{
+		"Extend":  {call: (*redlock.Locks).Extend, wantTTL: redlock.DefaultTTL},
+		"Release": {call: (*redlock.Locks).Release, wantTTL: 0},
+	}
+	for name, test := range tests {
 		t.Run(name, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
 			ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c", "d", "e")
 			mustRefuse(t, test.call(ls, nil), "context is nil")
+
 			m.clock.Advance(time.Second)
 			m.put("b", "rival", 0, 1, 2)
-			m.put("c", "", 0, 1, 2, 3, 4)
+			m.deleteKey("c", 0, 1, 2, 3, 4)
 			m.setFault(forLock("d", failOn(errRequestLost, 0, 1, 2)))
-			mustBe(t, test.call(ls, t.Context()), redlock.ErrLost, redlock.ErrExpired, redlock.ErrNoQuorum)
-			mustEqual(t, "the TTL of a", m.timeLeft(0, "a"), test.left)
-			mustEqual(t, "the TTL of e", m.timeLeft(0, "e"), test.left)
+
+			err := test.call(ls, t.Context())
+
+			require.ErrorIs(t, err, redlock.ErrLost, "lock b")
+			require.ErrorIs(t, err, redlock.ErrExpired, "lock c")
+			require.ErrorIs(t, err, redlock.ErrNoQuorum, "lock d")
+			assert.Equal(t, test.wantTTL, m.timeLeft(0, "a"), "the TTL of a")
+			assert.Equal(t, test.wantTTL, m.timeLeft(0, "e"), "the TTL of e")
 		}))
 	}
 }
@@ -426,10 +512,12 @@ func TestLocksReportAnExtensionThatTimesOut(t *testing.T) {
 		ls := mustAcquireAll(t, t.Context(), client, "a", "b")
 		m.clock.Advance(time.Second)
 		m.delayAll(time.Second)
+
 		_, err := m.measure(t, 10*time.Millisecond, func() error { return ls.Extend(t.Context()) })
+
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
-		mustMention(t, err, `extend "b"`)
-		must(t, ls.Err())
+		require.ErrorContains(t, err, `extend "b"`)
+		require.NoError(t, ls.Err())
 	})
 }
 
@@ -440,29 +528,36 @@ func TestAcquireAllHoldsOnlyEarlierNamesWhileItWaits(t *testing.T) {
 		var begun, done journal
 		trace := &redlock.Trace{Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
 			begun.add("%s", name)
-			return func(_ redlock.Token, err error) { done.add("%s %t", name, err == nil) }
+			return func(_ redlock.Token, err error) { done.add("%s granted=%t", name, err == nil) }
 		}}
-		m.clock.AfterFunc(time.Second, func() {
+		m.clock.AfterFunc(time.Second, func() { // halfway through the wait for "c"
 			for name, want := range map[string]int{"a": 5, "b": 5, "d": 0, "e": 0} {
 				m.mustHave(t, name, want)
 			}
 		})
+
 		_, err := m.measure(t, 100*time.Millisecond, func() error {
 			return second(client.AcquireAll(t.Context(), []string{"e", "d", "c", "b", "a"}, redlock.WithTrace(trace)))
 		})
+
 		requireOnlyError(t, err, redlock.ErrHeld)
-		mustEqual(t, "keys left", m.held("a")+m.held("b"), 0)
+		m.mustHave(t, "a", 0)
+		m.mustHave(t, "b", 0)
 		begun.mustHave(t, "a", "b", "c", "d", "e")
-		done.mustHave(t, "a true", "b true", "c false", "d false", "e false")
+		done.mustHave(t, "a granted=true", "b granted=true", "c granted=false", "d granted=false", "e granted=false")
 	})
 }
 
+// The call waits 2 s for "b" and another 2 s for "c". Only the sum exceeds the maximum of 3 s.
 func TestAcquireAllAppliesTheMaximumWaitToEachLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
 		mustAcquire(t, locks.NewClient(), "b", redlock.WithTTL(2*time.Second))
 		mustAcquire(t, locks.NewClient(), "c", redlock.WithTTL(4*time.Second))
-		must(t, second(locks.AcquireAll(t.Context(), []string{"a", "b", "c"}, redlock.WithMaxWait(3*time.Second))))
+
+		_, err := locks.AcquireAll(t.Context(), []string{"a", "b", "c"}, redlock.WithMaxWait(3*time.Second))
+
+		require.NoError(t, err)
 	})
 }
 
@@ -472,11 +567,13 @@ func TestAcquireAllStopsWaitingWhenItLosesAnyLock(t *testing.T) {
 			locks, start := redlocktest.New(t), time.Now()
 			locks.Steal("d")
 			time.AfterFunc(time.Second, func() { locks.Expire(name) })
+
 			_, err := locks.AcquireAll(t.Context(), []string{"a", "b", "c", "d"})
+
 			requireOnlyError(t, err, redlock.ErrExpired)
-			mustMention(t, err, fmt.Sprintf("%q", name))
-			mustEqual(t, "the wait", time.Since(start), time.Second)
-			mustEqual(t, "holders left", locks.Holders("a")+locks.Holders("b")+locks.Holders("c"), 0)
+			require.ErrorContains(t, err, fmt.Sprintf("%q", name))
+			assert.Equal(t, time.Second, time.Since(start), "the wait")
+			assert.Zero(t, locks.Holders("a")+locks.Holders("b")+locks.Holders("c"), "holders left")
 		}))
 	}
 }
@@ -485,9 +582,13 @@ func TestAcquireAllKeepsNoHoldIfALaterHoldFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithMinHold(time.Hour))
 		m.fault = forLock("b", onlyForOp(transport.OpExtend, failOn(errRequestLost, 0, 1, 2)))
-		_, err := m.measure(t, 250*time.Millisecond, func() error { return second(client.AcquireAll(t.Context(), []string{"a", "b", "c"})) })
-		mustBe(t, err, redlock.ErrNoQuorum)
-		mustEqual(t, "keys left", m.held("a")+m.held("b")+m.held("c"), 0)
+
+		_, err := m.measure(t, 250*time.Millisecond, func() error {
+			return second(client.AcquireAll(t.Context(), []string{"a", "b", "c"}))
+		})
+
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		assert.Zero(t, m.held("a")+m.held("b")+m.held("c"), "keys left")
 	})
 }
 
@@ -497,18 +598,24 @@ func TestLocksReleaseWaitsUnderTheContextOfAnyLock(t *testing.T) {
 			m, client := clientInMemory(t)
 			ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
 			m.delayAll(time.Millisecond)
-			must(t, second(m.measure(t, time.Millisecond, func() error { return ls.Release(ls.Lock(name).Context()) })))
+
+			_, err := m.measure(t, time.Millisecond, func() error { return ls.Release(ls.Lock(name).Context()) })
+
+			require.NoError(t, err)
 		}))
 	}
 }
 
 func TestLocksReleaseWaitsUnderAContextBoundToALaterLock(t *testing.T) {
-	inBubble(func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t)
 		ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
 		bound, cancel := ls.Lock("b").Bind(t.Context())
 		defer cancel()
 		m.delayAll(time.Millisecond)
-		must(t, second(m.measure(t, time.Millisecond, func() error { return ls.Release(bound) })))
-	})(t)
+
+		_, err := m.measure(t, time.Millisecond, func() error { return ls.Release(bound) })
+
+		require.NoError(t, err)
+	})
 }

@@ -6,17 +6,21 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A listedClient has some masters of a cluster, and the reports of its trace.
+// A listedClient uses a subset of a cluster's masters, and collects its Trace.OtherList reports.
 type listedClient struct {
 	*redlock.Client
 	reports chan error
 }
 
-// connectToList connects to the masters with these letters. A small letter is another address of the same server.
+// connectToList connects to the masters named by letters: "A" is the first master, "B" the second,
+// and so on. A lowercase letter stands for the same server at a different address.
 func (c *cluster) connectToList(letters string, quorum int, opts ...redlock.Option) listedClient {
 	var urls []string
 	for _, letter := range letters {
@@ -26,87 +30,108 @@ func (c *cluster) connectToList(letters string, quorum int, opts ...redlock.Opti
 			urls = append(urls, c.urls("")[letter-'A'])
 		}
 	}
+
 	reports := make(chan error, 100)
 	trace := &redlock.Trace{OtherList: func(_ string, err error) { reports <- err }}
 	client, err := connect(c.t, urls, append(opts, redlock.WithQuorum(quorum), redlock.WithTrace(trace))...)
-	must(c.t, err)
+	require.NoError(c.t, err)
 	return listedClient{client, reports}
 }
 
+// seesOtherList reports whether CheckLocks finds a client with an incompatible master list.
 func (c listedClient) seesOtherList(t *testing.T, names ...string) bool {
+	t.Helper()
 	health, err := c.CheckLocks(bounded(t), names...)
-	must(t, err)
+	require.NoError(t, err)
 	return slices.Contains(codes(health.Findings), redlock.FindingOtherList)
 }
 
+// requireReport waits for a report of an incompatible master list, which must contain text.
 func (c listedClient) requireReport(t *testing.T, text string) {
 	t.Helper()
 	eventually(t, "the trace gets a report", func() bool { return len(c.reports) > 0 })
 	report := <-c.reports
-	mustFind(t, report, report, redlock.FindingOtherList)
-	mustMention(t, report, text)
+	assertFindingCode(t, report, redlock.FindingOtherList)
+	require.ErrorContains(t, report, text)
 }
 
+// The second holder needs three of the masters ABCDE, which it gets despite the first holder.
 func TestSecondHolderReportsTheFirstHoldersMasterList(t *testing.T) {
 	c := startMasters(t, 7)
-	for name, test := range map[string]struct {
-		first      string
-		quorum     int
-		kind, then redlock.Option
+	exclusive, shared, slots := redlock.WithExclusive(), redlock.WithShared(), redlock.WithSlots(2)
+	tests := map[string]struct {
+		list          string // the first holder's masters
+		quorum        int    // the first holder's quorum
+		first, second redlock.Option
 	}{
-		"one master":    {"A", 1, redlock.WithExclusive(), redlock.WithExclusive()},
-		"other masters": {"ABF", 3, redlock.WithExclusive(), redlock.WithExclusive()},
-		"as many":       {"ABFG", 3, redlock.WithExclusive(), redlock.WithExclusive()},
-		"a reader":      {"A", 1, redlock.WithShared(), redlock.WithExclusive()},
-		"then a reader": {"A", 1, redlock.WithExclusive(), redlock.WithShared()},
-		"slots":         {"A", 1, redlock.WithSlots(2), redlock.WithSlots(2)},
-	} {
+		"one master":    {list: "A", quorum: 1, first: exclusive, second: exclusive},
+		"three masters": {list: "ABF", quorum: 3, first: exclusive, second: exclusive},
+		"four masters":  {list: "ABFG", quorum: 3, first: exclusive, second: exclusive},
+		"reader first":  {list: "A", quorum: 1, first: shared, second: exclusive},
+		"reader second": {list: "A", quorum: 1, first: exclusive, second: shared},
+		"slots":         {list: "A", quorum: 1, first: slots, second: slots},
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			c := c.in(t)
-			first := mustAcquire(t, c.connectToList(test.first, test.quorum, test.kind, redlock.WithOwner("first")).Client, name)
-			second := c.connectToList("ABCDE", 3, test.then)
-			eventually(t, "CheckLocks finds it", func() bool { return second.seesOtherList(t, name) })
-			l := mustAcquire(t, second.Client, name)
+			first := c.connectToList(test.list, test.quorum, test.first, redlock.WithOwner("first"))
+			firstLock := mustAcquire(t, first.Client, name)
+			second := c.connectToList("ABCDE", 3, test.second)
+			eventually(t, "CheckLocks finds the other list", func() bool { return second.seesOtherList(t, name) })
+
+			secondLock := mustAcquire(t, second.Client, name)
+
 			second.requireReport(t, "first uses lock")
-			mustRelease(t, l)
-			mustRelease(t, first)
-			mustEqual(t, "Check remembers it", second.seesOtherList(t), true)
+
+			mustRelease(t, secondLock)
+			mustRelease(t, firstLock)
+			assert.True(t, second.seesOtherList(t), "the finding must outlast the locks")
 		})
 	}
 }
 
+// Two lists are compatible if every quorum of one overlaps every quorum of the other.
 func TestCheckReportsOnlyIncompatibleMasterLists(t *testing.T) {
 	c := startMasters(t, 6)
-	searches := c.direct[0].Eval(bounded(t), "return redis.acl_check_cmd and 1 or 0", nil).Val() == int64(1)
-	for _, test := range []struct {
+	// Without a lock name, Check scans for locks, but only if scripts can query the ACL (Redis 7).
+	canScan := c.direct[0].Eval(bounded(t), "return redis.acl_check_cmd and 1 or 0", nil).Val() == int64(1)
+	tests := []struct {
 		holder, other             string
 		holderQuorum, otherQuorum int
-		fit                       bool
+		compatible                bool
 	}{
-		{"ABCDE", "EDCBA", 3, 3, true},
-		{"ABCDE", "abcde", 3, 3, true},
-		{"A", "ABCDE", 1, 5, true},
-		{"ABCDE", "A", 5, 1, true},
-		{"ABC", "abCDE", 2, 4, true},
-		{"ABCDEF", "ABCDF", 4, 3, true},
-		{"ABCDE", "A", 3, 1, false},
-		{"ABC", "ABCDE", 2, 3, false},
-		{"ABCDE", "ABCDF", 3, 3, false},
-	} {
+		{holder: "ABCDE", other: "EDCBA", holderQuorum: 3, otherQuorum: 3, compatible: true},
+		{holder: "ABCDE", other: "abcde", holderQuorum: 3, otherQuorum: 3, compatible: true},
+		{holder: "A", other: "ABCDE", holderQuorum: 1, otherQuorum: 5, compatible: true},
+		{holder: "ABCDE", other: "A", holderQuorum: 5, otherQuorum: 1, compatible: true},
+		{holder: "ABC", other: "abCDE", holderQuorum: 2, otherQuorum: 4, compatible: true},
+		{holder: "ABCDEF", other: "ABCDF", holderQuorum: 4, otherQuorum: 3, compatible: true},
+		{holder: "ABCDE", other: "A", holderQuorum: 3, otherQuorum: 1, compatible: false},
+		{holder: "ABC", other: "ABCDE", holderQuorum: 2, otherQuorum: 3, compatible: false},
+		{holder: "ABCDE", other: "ABCDF", holderQuorum: 3, otherQuorum: 3, compatible: false},
+	}
+	for _, test := range tests {
 		t.Run(test.holder+" and "+test.other, func(t *testing.T) {
 			c := c.in(t)
 			l := mustAcquire(t, c.connectToList(test.holder, test.holderQuorum).Client, "lock")
-			eventually(t, "all its masters have the key", func() bool { return c.held("lock") == len(test.holder) })
+			eventually(t, "all the holder's masters have the key", func() bool {
+				return c.held("lock") == len(test.holder)
+			})
+
 			other := c.connectToList(test.other, test.otherQuorum)
-			mustEqual(t, "CheckLocks", other.seesOtherList(t, "lock"), !test.fit)
-			mustEqual(t, "Check", other.seesOtherList(t), !test.fit && searches)
-			mustEqual(t, "CheckLocks of another lock", other.seesOtherList(t, "another"), false)
+
+			assert.Equal(t, !test.compatible, other.seesOtherList(t, "lock"), "CheckLocks")
+			assert.Equal(t, !test.compatible && canScan, other.seesOtherList(t), "Check")
+			assert.False(t, other.seesOtherList(t, "another"), "CheckLocks of another lock")
+
 			mustRelease(t, l)
 			c.awaitFree()
 		})
 	}
 }
 
+// A key from version 0.1 does not identify its client's masters. It may just be left over from a
+// failed attempt, so only an extension proves that it has a holder.
 func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
@@ -114,9 +139,10 @@ func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {
 	c.run("SET left-over "+value+" PX 600", 0)
 	c.run("SET lock "+value+" PX 600000", 0)
 	client := c.connectToList("ABC", 2)
+
 	leftOver := mustAcquire(t, client.Client, "left-over")
-	mustEqual(t, "a key that is left over", client.seesOtherList(t, "left-over"), false)
-	mustEqual(t, "reports", len(client.reports), 0)
+	assert.False(t, client.seesOtherList(t, "left-over"), "a key that is left over")
+	assert.Empty(t, client.reports, "reports")
 	mustRelease(t, leftOver)
 
 	l := mustAcquire(t, client.Client, "lock")
@@ -128,27 +154,36 @@ func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {
 	mustRelease(t, l)
 }
 
-// During a change of the masters, the operator's settings may be a step ahead of the holder's, or even two.
+// While masters are being added, the operator's settings may be one or two steps ahead of the holder's.
 func TestStatusAndRevokeCountAHolderByItsOwnQuorum(t *testing.T) {
 	c := startMasters(t, 5)
-	for _, tc := range []struct {
-		letters          string
-		quorum, operator int
-	}{{"A", 1, 5}, {"ABC", 2, 4}, {"A", 1, 3}} {
-		holder, operator := c.connectToList(tc.letters, tc.quorum), c.connectToList("ABCDE", tc.operator)
-		for i, kind := range []redlock.Option{redlock.WithExclusive(), redlock.WithShared()} {
-			l := mustAcquire(t, holder.Client, fmt.Sprint("job", tc.operator, i), kind)
-			status, err := operator.Status(bounded(t), l.Name())
-			must(t, err)
-			if status.State != redlock.StateHeld || len(status.Holders) != 1 || status.Holders[0].Token != l.Token() {
-				t.Fatalf("%+v: %v; holders: %v", tc, status, status.Holders)
+	tests := map[string]struct {
+		holderList                   string
+		holderQuorum, operatorQuorum int
+	}{
+		"one step ahead of one master":    {holderList: "A", holderQuorum: 1, operatorQuorum: 5},
+		"one step ahead of three masters": {holderList: "ABC", holderQuorum: 2, operatorQuorum: 4},
+		"two steps ahead":                 {holderList: "A", holderQuorum: 1, operatorQuorum: 3},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			holder := c.in(t).connectToList(test.holderList, test.holderQuorum)
+			operator := c.in(t).connectToList("ABCDE", test.operatorQuorum)
+			for i, kind := range []redlock.Option{redlock.WithExclusive(), redlock.WithShared()} {
+				l := mustAcquire(t, holder.Client, fmt.Sprint("job", test.operatorQuorum, i), kind)
+
+				status, err := operator.Status(bounded(t), l.Name())
+				require.NoError(t, err)
+
+				require.Equal(t, redlock.StateHeld, status.State, "status: %v", status)
+				require.Len(t, status.Holders, 1)
+				require.Equal(t, l.Token(), status.Holders[0].Token)
+				assert.Contains(t, status.String(), "different masters or a different quorum")
+
+				requireOnlyError(t, operator.Revoke(bounded(t), status.Holders, redlock.WithMaxWait(0)), redlock.ErrHeld)
+				requireOnlyError(t, l.Release(bounded(t)), redlock.ErrLost)
+				require.NoError(t, operator.Revoke(bounded(t), status.Holders))
 			}
-			if !strings.Contains(status.String(), "different masters or a different quorum") {
-				t.Errorf("%+v: %v", tc, status)
-			}
-			requireOnlyError(t, operator.Revoke(bounded(t), status.Holders, redlock.WithMaxWait(0)), redlock.ErrHeld)
-			requireOnlyError(t, l.Release(bounded(t)), redlock.ErrLost)
-			must(t, operator.Revoke(bounded(t), status.Holders))
-		}
+		})
 	}
 }

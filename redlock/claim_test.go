@@ -13,6 +13,8 @@ import (
 	"weak"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
@@ -30,7 +32,8 @@ var _ redis.Error = serverError("")
 
 const wrongType = serverError("WRONGTYPE Operation against a key holding the wrong kind of value")
 
-// releasesOn returns how many releases a master has got, of all locks or of one.
+// releasesOn returns how many releases a master has received for the named lock, or for all locks
+// if name is empty.
 func (m *memoryMasters) releasesOn(master int, name string) (n int) {
 	for _, r := range m.requests(transport.OpRelease) {
 		if slices.Contains(r.Masters, master) && (name == "" || r.Name == name) {
@@ -49,74 +52,88 @@ func TestReleaseAsksASilentMasterForOneLockAtATime(t *testing.T) {
 		for i := range locks {
 			mustRelease(t, mustAcquire(t, client, fmt.Sprint("lock ", i)))
 		}
+
 		began := m.clock.Now()
-		m.passUntil(t, "the silent master is asked again", 10*time.Millisecond, func() bool { return m.releasesOn(4, "") >= locks+5 })
-		if took := m.clock.Now().Since(began); took < 2*time.Second {
-			t.Errorf("it was asked 5 more times in %v", took)
-		}
+		m.passUntil(t, "the silent master is asked again", 10*time.Millisecond, func() bool {
+			return m.releasesOn(4, "") >= locks+5
+		})
+		assert.GreaterOrEqual(t, m.clock.Now().Since(began), 2*time.Second, "time for five retries, 500 ms apart")
+
 		m.setFault(nil)
 		before := m.releasesOn(4, "")
-		m.passUntil(t, "all releases are repeated", 10*time.Millisecond, func() bool { return m.releasesOn(4, "") >= before+locks })
-		if passed := m.clock.Now().Boot; passed > redlock.DefaultTTL {
-			t.Errorf("they were repeated after %v", passed)
-		}
+		m.passUntil(t, "all releases are retried", 10*time.Millisecond, func() bool {
+			return m.releasesOn(4, "") >= before+locks
+		})
+		assert.LessOrEqual(t, m.clock.Now().Boot, redlock.DefaultTTL, "time until all releases are retried")
 	})
 }
 
+// releaseRetryLimit is the number of releases that a client queues for an unreachable master.
+const releaseRetryLimit = 1024
+
 func TestReleaseIsRetriedForABoundedNumberOfLocks(t *testing.T) {
-	const bound = 1024
 	m := newMemoryMasters(3)
 	m.fault = failOn(errRequestLost, 2)
 	client := m.client(t)
-	for i := range bound + 100 {
+	for i := range releaseRetryLimit + 100 {
 		mustRelease(t, mustAcquire(t, client, fmt.Sprint("lock ", i)))
 	}
 	eventually(t, "the client waits", func() bool { return m.clock.Waiters() > 0 })
+
 	m.setFault(nil)
 	before := len(m.requests(transport.OpRelease))
 	m.clock.Advance(500 * time.Millisecond) // the master timeout
 	m.awaitPauses(t, 1)
-	mustEqual(t, "repeated releases", len(m.requests(transport.OpRelease))-before, bound)
+
+	assert.Equal(t, releaseRetryLimit, len(m.requests(transport.OpRelease))-before, "retried releases")
 }
 
-// Each outage lets releases wait beyond the usual bound. They must not pile up for a master that stays away.
+// Releases may exceed the limit while the quorum is down. Once it has confirmed them, they must not
+// pile up for a master that stays down.
 func TestReleaseRetriesAreBoundedOnceAQuorumHasConfirmed(t *testing.T) {
-	const bound = 1024
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(3)
 		m.fault = failOn(errRequestLost, 2)
 		client := m.client(t, redlock.WithClock(clock.Runtime()), redlock.WithTTL(time.Hour))
 		var locks []*redlock.Lock
-		for i := range bound + 100 {
+		for i := range releaseRetryLimit + 100 {
 			locks = append(locks, mustAcquire(t, client, fmt.Sprint("lock ", i)))
 		}
+
 		m.setFault(failOn(errRequestLost, 1, 2))
 		for _, l := range locks {
-			mustBe(t, l.Release(t.Context()), redlock.ErrNoQuorum)
+			require.ErrorIs(t, l.Release(t.Context()), redlock.ErrNoQuorum)
 		}
+
+		// The quorum recovers first, and master 2 ten seconds later.
 		m.setFault(failOn(errRequestLost, 2))
 		time.Sleep(10 * time.Second)
-		repeated := map[string]bool{}
+
+		retried := map[string]bool{}
 		m.setFault(func(master int, r request) error {
 			if master == 2 && r.Op == transport.OpRelease {
-				repeated[r.Name] = true
+				retried[r.Name] = true
 			}
 			return nil
 		})
 		time.Sleep(10 * time.Second)
-		must(t, client.Close())
-		mustEqual(t, "the locks whose release is repeated", len(repeated), bound)
+		require.NoError(t, client.Close())
+
+		assert.Len(t, retried, releaseRetryLimit, "the locks whose release is retried")
 	})
 }
 
 func TestReleaseIsNotRetriedIfOnlyAnOperatorCanHelp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, refusal := range []serverError{
-			wrongType,
-			"NOPERM this user has no permissions to run the 'evalsha' command",
-			"ERR The user executing the script can't run this command or subcommand script: 62, on @user_script:1.",
-			"ERR Error running script (call to f_62): @user_script:43: WRONGTYPE Operation against a key",
-		} {
+	refusals := map[string]serverError{
+		"wrong type":    wrongType,
+		"script denied": "NOPERM this user has no permissions to run the 'evalsha' command",
+		"command denied in the script": "ERR The user executing the script can't run this command or subcommand " +
+			"script: 62, on @user_script:1.",
+		"wrong type in the script": "ERR Error running script (call to f_62): @user_script:43: " +
+			"WRONGTYPE Operation against a key",
+	}
+	for name, refusal := range refusals {
+		t.Run(name, inBubble(func(t *testing.T) {
 			m := newMemoryMasters(5)
 			m.fault = func(master int, r request) error {
 				switch {
@@ -128,18 +145,24 @@ func TestReleaseIsNotRetriedIfOnlyAnOperatorCanHelp(t *testing.T) {
 				return errRequestLost
 			}
 			client := m.client(t)
+
 			mustRelease(t, mustAcquire(t, client, "refused"))
 			mustRelease(t, mustAcquire(t, client, "lost"))
-			m.passUntil(t, "the lost release is repeated", 10*time.Millisecond, func() bool { return m.releasesOn(4, "lost") > 3 })
-			mustEqual(t, "releases after "+string(refusal), m.releasesOn(4, "refused"), 1)
-		}
-	})
+			m.passUntil(t, "the lost release is retried", 10*time.Millisecond, func() bool {
+				return m.releasesOn(4, "lost") > 3
+			})
+
+			assert.Equal(t, 1, m.releasesOn(4, "refused"))
+		}))
+	}
 }
 
 func TestAcquireReturnsIfOnlyAnOperatorCanHelp(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.fault = failOn(serverError("ERR ACL failure in script: no right"), 0, 1, 2)
-	_, err := m.client(t).Acquire(bounded(t), "lock") // the clock stands still: a second attempt would never begin
+
+	_, err := m.client(t).Acquire(bounded(t), "lock") // the clock stands still, so a retry would hang
+
 	requireOnlyError(t, err, redlock.ErrNoQuorum)
 }
 
@@ -147,42 +170,48 @@ func TestAcquireGivesUpOnOtherDataAfterOneTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.fault = failOn(wrongType, 0, 1, 2)
+
 		acquired := acquireAsync(bounded(t), m.client(t).Acquire, "lock")
 		m.passUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
+
 		requireOnlyError(t, (<-acquired).err, redlock.ErrNoQuorum)
-		if took := m.clock.Now().Boot; took < redlock.DefaultTTL {
-			t.Errorf("it gave up after %v", took)
-		}
+		assert.GreaterOrEqual(t, m.clock.Now().Boot, redlock.DefaultTTL, "time until Acquire gave up")
 	})
 }
 
-// A request may arrive long after the client has given it up: after the release that would have deleted its key.
+// A request may arrive long after it has timed out, and even after the release that should have
+// deleted its key.
 func TestReleaseIsRetriedAfterARequestThatArrivesLate(t *testing.T) {
-	for _, test := range []struct {
-		op   transport.Op
-		lost []int
-	}{{transport.OpAcquire, []int{0, 1, 2}}, {transport.OpAcquire, []int{3, 4}}, {transport.OpRepair, []int{0, 1}}} {
-		t.Run(fmt.Sprint(test.op, test.lost), inBubble(func(t *testing.T) {
+	tests := map[string]struct {
+		op        transport.Op
+		delayedOn []int
+		wantErr   error
+	}{
+		"failed acquisition":  {op: transport.OpAcquire, delayedOn: []int{0, 1, 2}, wantErr: redlock.ErrNoQuorum},
+		"granted acquisition": {op: transport.OpAcquire, delayedOn: []int{3, 4}},
+		"repair":              {op: transport.OpRepair, delayedOn: []int{0, 1}},
+	}
+	for name, test := range tests {
+		t.Run(name, inBubble(func(t *testing.T) {
 			m := newMemoryMasters(5)
-			m.fault = onlyForOp(test.op, failOn(errRequestLost, test.lost...))
+			m.fault = onlyForOp(test.op, failOn(errRequestLost, test.delayedOn...))
 			l, err := m.client(t).TryAcquire(t.Context(), "lock")
+			require.ErrorIs(t, err, test.wantErr)
 			if test.op == transport.OpRepair {
-				m.put("lock", "", test.lost...)
+				m.deleteKey("lock", test.delayedOn...)
 				m.clock.Advance(time.Second)
-				must(t, l.Extend(t.Context()))
+				require.NoError(t, l.Extend(t.Context()))
 				eventually(t, "the repair is sent", func() bool { return len(m.requests(test.op)) > 0 })
 			}
-			if len(test.lost) == 3 {
-				mustBe(t, err, redlock.ErrNoQuorum)
-			} else {
+			if test.wantErr == nil {
 				mustRelease(t, l)
 			}
-			eventually(t, "the release is over", func() bool { return m.clock.Waiters() > 0 })
-			m.deliver(m.requests(test.op)[0], test.lost...)
+			eventually(t, "the client waits to retry the release", func() bool { return m.clock.Waiters() > 0 })
+
+			m.deliver(m.requests(test.op)[0], test.delayedOn...)
+
 			m.passUntil(t, "the key is deleted", 10*time.Millisecond, func() bool { return m.held("lock") == 0 })
-			if passed := m.clock.Now().Boot; passed > redlock.DefaultTTL/2 {
-				t.Errorf("it was deleted after %v", passed)
-			}
+			assert.LessOrEqual(t, m.clock.Now().Boot, redlock.DefaultTTL/2, "time until the key is deleted")
 		}))
 	}
 }
@@ -190,64 +219,85 @@ func TestReleaseIsRetriedAfterARequestThatArrivesLate(t *testing.T) {
 func TestLateRequestLeavesAKeyForAtMostOneTTL(t *testing.T) {
 	m, l := lockInMemory(t)
 	m.clock.Advance(time.Second)
-	m.put("lock", "", 4)
-	must(t, l.Extend(t.Context()))
-	eventually(t, "it repairs", func() bool { return len(m.requests(transport.OpRepair)) == 1 })
+	m.deleteKey("lock", 4)
+	require.NoError(t, l.Extend(t.Context()))
+	eventually(t, "the repair is sent", func() bool { return len(m.requests(transport.OpRepair)) == 1 })
 	mustRelease(t, l)
 	m.clock.Advance(time.Hour)
+
 	for _, r := range m.requests(transport.OpAcquire, transport.OpExtend, transport.OpRepair) {
 		m.deliver(r, r.Masters...)
-		if creates := r.Op != transport.OpExtend; creates != (m.held("lock") > 0) {
-			t.Errorf("after a late %v, %d masters have the key", r.Op, m.held("lock"))
+		if r.Op == transport.OpExtend {
+			assert.Zero(t, m.held("lock"), "keys created by a late extension")
+		} else {
+			assert.Positive(t, m.held("lock"), "keys created by a late %v", r.Op)
 		}
+
 		m.clock.Advance(redlock.DefaultTTL + time.Millisecond)
 		m.mustHave(t, "lock", 0)
 	}
 }
 
-// These are replies of servers, or of a balancer in front of a dead one, that then close the connection.
+// rejections holds what a server, or a load balancer in front of a dead server, may send before it
+// closes the connection.
 var rejections = map[string]string{
-	"closes":       "",
-	"password":     "-WRONGPASS invalid username-password pair or user is disabled.\r\n",
-	"no password":  "-NOAUTH Authentication required.\r\n",
-	"no right":     "-NOPERM this user has no permissions to run the 'hello' command\r\n",
-	"loading":      "-LOADING Redis is loading the dataset in memory\r\n",
-	"full":         "-ERR max number of clients reached\r\n",
-	"not a server": "HTTP/1.1 400 Bad Request\r\n\r\n",
+	"closes":        "",
+	"password":      "-WRONGPASS invalid username-password pair or user is disabled.\r\n",
+	"no password":   "-NOAUTH Authentication required.\r\n",
+	"no permission": "-NOPERM this user has no permissions to run the 'hello' command\r\n",
+	"loading":       "-LOADING Redis is loading the dataset in memory\r\n",
+	"full":          "-ERR max number of clients reached\r\n",
+	"not a server":  "HTTP/1.1 400 Bad Request\r\n\r\n",
 }
 
-// The limit is ten tries a second, after some that follow each other faster. go-redis repeats each try of a request.
+// After an initial burst, the client makes at most ten attempts per second. Requests need more
+// connections than subscriptions do, because go-redis retries each attempt.
 func TestClientBacksOffFromAMasterThatRejectsItsConnections(t *testing.T) {
-	for what, reply := range rejections {
+	for name, reply := range rejections {
 		addr := testnet.Serve(t, func(conn net.Conn) {
 			if reply != "" {
 				conn.Read(make([]byte, 1024))
 				io.WriteString(conn, reply)
 			}
 		})
-		for _, subscribes := range []bool{false, true} {
-			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
-				n.trip = 100 * time.Microsecond // so that time passes even for a client that does not pause
-				o := redis.Options{Addr: addr, Dialer: n.dial, PoolSize: n.options(addr).PoolSize, MaintNotificationsConfig: n.options(addr).MaintNotificationsConfig}
-				master := transport.NewRedis(open(t, o), 1)
-				start, first, perSecond := time.Now(), 50.0, 50.0
-				if subscribes {
-					first, perSecond = 30, 10
-					master.Subscribe(t.Context(), "channel", func(string) { t.Error("it was woken") })
-					time.Sleep(time.Second)
-				}
-				queue := transport.NewMasters([]transport.Master{master}, clock.Runtime())
-				defer queue.Close()
-				for !subscribes && time.Since(start) < time.Second/2 {
-					if reply := queue.Ask(t.Context(), 0, transport.Request{Name: "lock", Value: "v", TTL: long, Timeout: long}); reply.Err == nil {
-						t.Errorf("%s: got a reply: %+v", what, reply)
-					}
-				}
-				if got, most := n.dials.Load(), int64(first+perSecond*time.Since(start).Seconds()); got < 1 || got > most {
-					t.Errorf("%s, subscribes: %v: %d connections in %v, want 1 to %d", what, subscribes, got, time.Since(start), most)
-				}
-			})
+		newMaster := func(t *testing.T, n *virtualNetwork) *transport.Redis {
+			n.trip = 100 * time.Microsecond // so that time passes even if the client never backs off
+			return transport.NewRedis(open(t, redis.Options{
+				Addr:                     addr,
+				Dialer:                   n.dial,
+				PoolSize:                 n.options(addr).PoolSize,
+				MaintNotificationsConfig: n.options(addr).MaintNotificationsConfig,
+			}), 1)
 		}
+
+		t.Run(name+"/requests", func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
+				const burst, perSecond = 50, 50
+				queue := transport.NewMasters([]transport.Master{newMaster(t, n)}, clock.Runtime())
+				defer queue.Close()
+				acquire := transport.Request{Name: "lock", Value: "v", TTL: long, Timeout: long}
+
+				start := time.Now()
+				for time.Since(start) < time.Second/2 {
+					assert.Error(t, queue.Ask(t.Context(), 0, acquire).Err)
+				}
+
+				assert.Positive(t, n.dials.Load())
+				assert.LessOrEqual(t, n.dials.Load(), int64(burst+perSecond*time.Since(start).Seconds()))
+			})
+		})
+
+		t.Run(name+"/subscription", func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
+				const burst, perSecond = 30, 10
+
+				newMaster(t, n).Subscribe(t.Context(), "channel", func(string) { assert.Fail(t, "unexpected wake-up") })
+				time.Sleep(time.Second)
+
+				assert.Positive(t, n.dials.Load())
+				assert.LessOrEqual(t, n.dials.Load(), int64(burst+perSecond))
+			})
+		})
 	}
 }
 
@@ -260,7 +310,9 @@ func TestTryAcquireUsesAMasterAsSoonAsItIsBack(t *testing.T) {
 	for range 10 {
 		mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 	}
+
 	proxies[0].Redirect(c.masters[0].Addr())
+
 	mustRelease(t, mustTryAcquire(t, bounded(t), client, "lock"))
 }
 
@@ -269,77 +321,95 @@ func TestRepairIsRetriedWhereARivalHadTheKey(t *testing.T) {
 	m.put("lock", "rival", 0, 1)
 	mustAcquire(t, m.client(t), "lock")
 	m.clock.Advance(time.Second)
-	m.put("lock", "", 0, 1)
+
+	m.deleteKey("lock", 0, 1)
 	m.clock.Advance(time.Second)
+
 	m.mustHave(t, "lock", 5)
 }
 
-// The release finds an expired extension in the queue of a stalled master. That ends the extension's round, which wants a repair.
+// The release finds an expired extension in a stalled master's queue. Dropping it completes the
+// extension's round, which then asks for a repair of master 0.
 func TestReleaseReturnsIfItEndsTheRoundOfAnExtension(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.delays = make([]time.Duration, 5)
 		client := m.client(t)
 		l := mustAcquire(t, client, "lock", redlock.WithMasterTimeout(30*time.Millisecond))
-		m.put("lock", "", 0)
+		m.deleteKey("lock", 0)
 		m.delays[4] = clock.Forever
 		mustAcquire(t, client, "keeps the master busy")
 		m.clock.Advance(time.Millisecond)
-		must(t, l.Extend(bounded(t)))
+		require.NoError(t, l.Extend(bounded(t)))
 		m.clock.Advance(100 * time.Millisecond)
+
 		mustRelease(t, l)
-		mustEqual(t, "the key after the release", m.get("lock")[0], "")
+
+		assert.Empty(t, m.get("lock")[0], "the key after the release")
 	})
 }
 
 func TestReleaseWithdrawsARepairThatItOvertakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, l := lockInMemory(t)
-		m.put("lock", "", 0, 1)
-		m.before = beforeOp(transport.OpRepair, func() { mustRelease(t, l) }) // on its way to the first master, and not yet to the second
-		m.delays = []time.Duration{0, 1, 0, 0, 0}                             // the second master ends the round of the extension
+		m.deleteKey("lock", 0, 1)
+		// The release comes when the repair is on its way to master 0, but not yet to master 1.
+		m.before = beforeOp(transport.OpRepair, func() { mustRelease(t, l) })
+		m.delays = []time.Duration{0, time.Nanosecond, 0, 0, 0} // master 1 completes the extension's round
 		m.clock.Advance(time.Second)
-		must(t, l.Extend(bounded(t)))
+
+		require.NoError(t, l.Extend(bounded(t)))
 		m.clock.Advance(time.Millisecond)
-		mustBe(t, l.Err(), redlock.ErrReleased)
+
+		require.ErrorIs(t, l.Err(), redlock.ErrReleased)
 		m.mustHave(t, "lock", 0)
 	})
 }
 
 func TestRollbackDeletesAKeyThatArrivesAfterARivalsRelease(t *testing.T) {
 	for _, lateness := range []time.Duration{0, time.Second, 5 * time.Second} {
-		m := newMemoryMasters(5)
-		m.put("lock", "rival", 0, 1, 2, 3, 4)
-		m.fault = onlyForOp(transport.OpAcquire, failOn(errRequestLost, 0, 1, 2))
-		mustBe(t, second(m.client(t).TryAcquire(t.Context(), "lock")), redlock.ErrNoQuorum)
-		pass := func(d time.Duration) {
-			for end := m.clock.Now().Boot + d; m.clock.Now().Boot < end; m.awaitPauses(t, 3) {
-				m.clock.Advance(500 * time.Millisecond)
+		t.Run(lateness.String(), func(t *testing.T) {
+			m := newMemoryMasters(5)
+			m.put("lock", "rival", 0, 1, 2, 3, 4)
+			m.fault = onlyForOp(transport.OpAcquire, failOn(errRequestLost, 0, 1, 2))
+			_, err := m.client(t).TryAcquire(t.Context(), "lock")
+			require.ErrorIs(t, err, redlock.ErrNoQuorum)
+			// pass advances the clock by d. After each master timeout, it lets the client retry its
+			// rollback on the three silent masters.
+			pass := func(d time.Duration) {
+				end := m.clock.Now().Boot + d
+				for m.clock.Now().Boot < end {
+					m.clock.Advance(500 * time.Millisecond)
+					m.awaitPauses(t, 3)
+				}
 			}
-		}
-		pass(lateness)
-		m.put("lock", "", 0, 1, 2, 3, 4)
-		m.deliver(m.requests(transport.OpAcquire)[0], 0, 1, 2)
-		pass(2 * time.Second)
-		m.mustHave(t, "lock", 0)
+
+			pass(lateness)
+			m.deleteKey("lock", 0, 1, 2, 3, 4)
+			m.deliver(m.requests(transport.OpAcquire)[0], 0, 1, 2)
+			pass(2 * time.Second)
+
+			m.mustHave(t, "lock", 0)
+		})
 	}
 }
 
 func TestLockThatIsNeverReleasedFreesItsMemory(t *testing.T) {
 	m, client := clientInMemory(t)
 	mustAcquire(t, client, "used").Context()
-	locks := []weak.Pointer[redlock.Lock]{
-		weak.Make(mustAcquire(t, client, "acquired")), weak.Make(mustTryAcquire(t, t.Context(), client, "tried")),
-		weak.Make(mustAcquire(t, client, "extended", redlock.WithAutoExtend(time.Minute))),
+	locks := map[string]weak.Pointer[redlock.Lock]{
+		"acquired": weak.Make(mustAcquire(t, client, "acquired")),
+		"tried":    weak.Make(mustTryAcquire(t, t.Context(), client, "tried")),
+		"extended": weak.Make(mustAcquire(t, client, "extended", redlock.WithAutoExtend(time.Minute))),
 	}
+
 	m.clock.Advance(2 * time.Minute)
 	mustHaveNoQueue(t, client)
 	clear(m.records) // the test's own pointers to the requests
 	runtime.GC()
-	for _, l := range locks {
-		if l := l.Value(); l != nil {
-			t.Errorf("%q is still in memory", l.Name())
-		}
+
+	for name, l := range locks {
+		assert.Nil(t, l.Value(), "lock %q is still in memory", name)
 	}
 }
 
@@ -347,16 +417,26 @@ func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
 	client := newMemoryMasters(5).client(t)
 	outer := mustAcquire(t, client, "lock")
 	inner := mustTryAcquire(t, outer.Context(), client, "another lock")
-	ctx, nothing := context.WithoutCancel(inner.Context()), func(context.Context, *redlock.Lock) error { return nil }
-	for _, err := range []error{
-		second(client.Acquire(ctx, "lock")), second(client.AcquireAll(ctx, []string{"a", "lock"})), second(client.Names().Lock(ctx, "lock")),
-		client.Do(ctx, "lock", nothing), client.Lead(ctx, "lock", nothing),
-	} {
-		mustBe(t, err, redlock.ErrInvalid, redlock.ErrHeld)
-		mustMention(t, err, "WithReentrant, which does not exclude the holder's own goroutines")
+	ctx := context.WithoutCancel(inner.Context())
+	nothing := func(context.Context, *redlock.Lock) error { return nil }
+
+	errs := map[string]error{
+		"Acquire":    second(client.Acquire(ctx, "lock")),
+		"AcquireAll": second(client.AcquireAll(ctx, []string{"a", "lock"})),
+		"Names.Lock": second(client.Names().Lock(ctx, "lock")),
+		"Do":         client.Do(ctx, "lock", nothing),
+		"Lead":       client.Lead(ctx, "lock", nothing),
 	}
+
+	for call, err := range errs {
+		require.ErrorIs(t, err, redlock.ErrInvalid, call)
+		require.ErrorIs(t, err, redlock.ErrHeld, call)
+		require.ErrorContains(t, err, "WithReentrant, which does not exclude the holder's own goroutines", call)
+
+	}
+
 	mustRelease(t, outer)
-	must(t, client.Do(ctx, "lock", nothing))
+	require.NoError(t, client.Do(ctx, "lock", nothing))
 }
 
 func TestCloseReturnsToEveryCallerWhenTheWorkEnds(t *testing.T) {
@@ -365,12 +445,14 @@ func TestCloseReturnsToEveryCallerWhenTheWorkEnds(t *testing.T) {
 		m.delays = []time.Duration{4: time.Millisecond}
 		client := m.client(t)
 		mustAcquire(t, client, "lock")
+
 		closed := make(chan error, 3)
 		for range cap(closed) {
 			go func() { closed <- client.Close() }()
 		}
 		m.awaitPauses(t, cap(closed))
 		m.clock.Advance(time.Millisecond)
+
 		eventually(t, "all calls return", func() bool { return len(closed) == cap(closed) })
 	})
 }

@@ -2,7 +2,6 @@ package redlock_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -11,6 +10,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -22,10 +24,15 @@ func TestReleaseAfterCloseDeletesTheKeyAndReturnsItsConnection(t *testing.T) {
 	clients := c.clients()
 	client := newClient(t, clients)
 	l := mustAcquire(t, client, "lock")
-	must(t, client.Close())
-	must(t, l.Release(bounded(t)))
+	require.NoError(t, client.Close())
+
+	require.NoError(t, l.Release(bounded(t)))
+
 	c.mustBeFree()
-	eventually(t, "the pool has it", func() bool { s := clients[0].PoolStats(); return s.IdleConns == s.TotalConns })
+	eventually(t, "the connection is back in the pool", func() bool {
+		pool := clients[0].PoolStats()
+		return pool.IdleConns == pool.TotalConns
+	})
 }
 
 func TestCloseReturnsWhileMastersAreStopped(t *testing.T) {
@@ -37,62 +44,71 @@ func TestCloseReturnsWhileMastersAreStopped(t *testing.T) {
 	c.awaitWaiters("lock", 1)
 	c.pause(0, 1, 2)
 	_, err := client.TryAcquire(bounded(t), "another lock")
-	mustBe(t, err, redlock.ErrNoQuorum)
-	must(t, client.Close())
-	mustBe(t, (<-waiting).err, redlock.ErrClosed)
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
+
+	require.NoError(t, client.Close())
+
+	require.ErrorIs(t, (<-waiting).err, redlock.ErrClosed)
 	c.resume(0, 1, 2)
 }
 
-// While a client is closed, 50 callers do everything at once. Each call returns a lock or an error.
 func TestCloseLeavesNothingRunning(t *testing.T) { closeDuringCalls(t, 2) }
 
+// closeDuringCalls closes a client while 50 goroutines make random calls, once per round. Every
+// call must return, and no goroutine or key may be left.
 func closeDuringCalls(t *testing.T, rounds int) {
 	c := startMasters(t, 5)
 	clients := c.warm(c.clients())
 	before := testenv.ClientGoroutines()
+
 	for round := range rounds {
-		client, err := redlock.New(clients, redlock.WithTTL(time.Second), redlock.WithAutoExtend(time.Minute), redlock.WithReentrant())
-		must(t, err)
+		client, err := redlock.New(clients,
+			redlock.WithTTL(time.Second), redlock.WithAutoExtend(time.Minute), redlock.WithReentrant())
+		require.NoError(t, err)
 		var callers sync.WaitGroup
-		closed, closing := context.WithCancel(t.Context())
+		calling, stopCalling := context.WithCancel(t.Context())
 		for caller := range 50 {
 			callers.Go(func() {
 				random := rand.New(rand.NewPCG(uint64(round), uint64(caller)))
-				for closed.Err() == nil {
+				for calling.Err() == nil {
 					callOnce(client, random)
 				}
 			})
 		}
 		eventually(t, "there is traffic", func() bool { return len(c.locks()) > 0 })
-		must(t, client.Close())
-		closing()
+
+		require.NoError(t, client.Close())
+		stopCalling()
 		callers.Wait()
-		if _, err := client.TryAcquire(bounded(t), "lock"); !errors.Is(err, redlock.ErrClosed) {
-			t.Errorf("a closed client returns %v", err)
-		}
+
+		_, err = client.TryAcquire(bounded(t), "lock")
+		assert.ErrorIs(t, err, redlock.ErrClosed)
 	}
+
 	testenv.NoMoreClientGoroutines(t, before)
 	c.awaitFree()
 }
 
-// callOnce makes a random call with a random deadline.
+// callOnce makes a random call with a random deadline. It ignores errors, because the client may be
+// closed at any time.
 func callOnce(client *redlock.Client, random *rand.Rand) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(random.IntN(int(300*time.Millisecond))))
 	defer cancel()
 	name := fmt.Sprint("lock ", random.IntN(5))
+
 	switch random.IntN(4) {
-	case 0:
+	case 0: // a reentrant call
 		client.Do(ctx, name, func(ctx context.Context, _ *redlock.Lock) error {
 			return client.Do(ctx, name, func(ctx context.Context, l *redlock.Lock) error { return l.Extend(ctx) })
 		})
-	case 1:
+	case 1: // an extension that races with the release
 		if ls, err := client.AcquireAll(ctx, []string{name, "lock 5"}); err == nil {
 			go ls.Extend(ctx)
 			ls.Release(ctx)
 		}
-	case 2:
-		client.TryAcquire(ctx, name) // and never release it
-	case 3:
+	case 2: // a lock that is never released
+		client.TryAcquire(ctx, name)
+	case 3: // concurrent releases
 		if l, err := client.Acquire(ctx, name); err == nil {
 			for range 3 {
 				go l.Release(ctx)
@@ -101,35 +117,38 @@ func callOnce(client *redlock.Client, random *rand.Rand) {
 	}
 }
 
-// Close ends the connections that Connect has made. A call that finds the client closed still needs them to take its grants back.
+// Close closes the connections that Connect opened, but an interrupted call still needs them to
+// roll back its grants.
 func TestCloseWaitsForCallsThatAcquire(t *testing.T) {
 	m, client := clientInMemory(t)
 	closed := make(chan error, 1)
 	closeMeanwhile := func(context.Context, string) func(redlock.Token, error) {
 		go func() { closed <- client.Close() }()
 		eventually(t, "Close waits or returns", func() bool { return m.clock.Waiters() > 0 || len(closed) > 0 })
-		if len(closed) > 0 {
-			t.Error("Close has returned before the call")
-		}
+		assert.Empty(t, closed, "Close returned before TryAcquire")
 		return nil
 	}
+
 	_, err := client.TryAcquire(bounded(t), "lock", redlock.WithTrace(&redlock.Trace{Acquiring: closeMeanwhile}))
-	mustBe(t, err, redlock.ErrClosed)
-	must(t, <-closed)
+
+	require.ErrorIs(t, err, redlock.ErrClosed)
+	require.NoError(t, <-closed)
 	m.mustHave(t, "lock", 0)
 }
 
-// Two rivals have three masters, so the call pauses in its contest: it makes way for smaller values, and
-// waits until larger ones have made way. No time passes after Close.
+// Two rivals share three masters, so no client has a quorum. The call yields to rivals with smaller
+// values, and waits for rivals with larger values to yield. A value starts with 40 hex digits.
 func TestCloseInterruptsTheBackoffAfterASplitVote(t *testing.T) {
-	for pause, digit := range map[string]string{"making way": "0", "leading": "f"} {
-		t.Run(pause, inBubble(func(t *testing.T) {
+	for name, digit := range map[string]string{"smaller rivals": "0", "larger rivals": "f"} {
+		t.Run(name, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
 			m.put("lock", strings.Repeat(digit, 40)+" rival-1", 0, 1)
 			m.put("lock", strings.Repeat(digit, 40)+" rival-2", 2)
+
 			call := acquireAsync(t.Context(), client.TryAcquire, "lock")
+
 			requireInterruptedByClose(t, client, call)
-			m.mustHave(t, "lock", 3)
+			m.mustHave(t, "lock", 3) // only the rivals' keys
 		}))
 	}
 }
@@ -138,32 +157,37 @@ func TestCloseInterruptsTheBackoffBetweenHoldRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t)
 		m.fault = onlyForOp(transport.OpExtend, failOn(syscall.ECONNREFUSED, 0, 1, 2))
+
 		call := acquireAsync(t.Context(), client.TryAcquire, "lock", redlock.WithMinHold(longHold))
+
 		requireInterruptedByClose(t, client, call)
 		m.mustHave(t, "lock", 0)
 	})
 }
 
-// requireInterruptedByClose closes a client whose call is pausing in a bubble, and lets no time pass.
+// requireInterruptedByClose closes the client, and requires that a blocked call returns ErrClosed
+// without any time passing. It works only inside synctest.Test.
 func requireInterruptedByClose(t *testing.T, client *redlock.Client, call <-chan result) {
 	t.Helper()
 	synctest.Wait()
-	mustEqual(t, "results before Close", len(call), 0)
+	assert.Empty(t, call, "the call returned before Close")
+
 	go client.Close()
 	synctest.Wait()
-	if len(call) == 0 {
-		t.Fatal("the call still pauses after Close")
-	}
-	mustBe(t, (<-call).err, redlock.ErrClosed)
+
+	require.NotEmpty(t, call, "the call is still blocked after Close")
+	require.ErrorIs(t, (<-call).err, redlock.ErrClosed)
 }
 
-// The key would keep a master from other clients for the rest of the lease.
+// A repaired key would block that master for other clients until the lease expires.
 func TestCloseCancelsAScheduledRepair(t *testing.T) {
 	m, client := clientInMemory(t)
 	m.fault = onlyForOp(transport.OpAcquire, failOn(errRequestLost, 4))
 	mustAcquire(t, client, "lock")
-	must(t, client.Close())
+
+	require.NoError(t, client.Close())
 	m.clock.Advance(time.Second)
+
 	m.mustHave(t, "lock", 4)
 }
 
@@ -171,7 +195,9 @@ func TestCloseLeavesTheCallersRedisClientsOpen(t *testing.T) {
 	clients := startMasters(t, 1).clients()
 	client := newClient(t, clients)
 	acquireExtendRelease(t, client, "lock")
-	must(t, client.Close())
-	must(t, clients[0].Ping(bounded(t)).Err())
-	mustBe(t, client.Start(bounded(t)), redlock.ErrClosed)
+
+	require.NoError(t, client.Close())
+
+	require.NoError(t, clients[0].Ping(bounded(t)).Err())
+	require.ErrorIs(t, client.Start(bounded(t)), redlock.ErrClosed)
 }

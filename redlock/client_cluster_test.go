@@ -12,6 +12,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -23,10 +25,10 @@ import (
 // becomeReplica makes a master the replica of a port on which no server can listen.
 const becomeReplica = "REPLICAOF 127.0.0.1 0"
 
-// A cluster is some masters and, for each, a connection of the test's own.
+// A cluster is a set of independent masters, with a direct connection from the test to each.
 //
-// A call of the client returns at a quorum, while its requests to the other masters are still under way. So the methods that read or change
-// masters first wait for these requests.
+// A client's call returns as soon as a quorum has replied, while its other requests are still in
+// flight. The methods that read or change masters therefore wait for those requests first.
 type cluster struct {
 	t       testing.TB
 	masters []*masters.Master
@@ -34,18 +36,19 @@ type cluster struct {
 	busy    bool // see meanwhile
 }
 
-// startMasters returns n redis-servers or, where there are none, embedded masters.
+// startMasters starts n Redis servers, or embedded masters if Redis is not installed.
 func startMasters(t testing.TB, n int) *cluster {
 	t.Helper()
 	return start(t, masterstest.ProcessOrEmbedded(t), n, masters.NoPersistence)
 }
 
-// startServers returns n redis-servers, or skips the test.
+// startServers starts n Redis servers, or skips the test if Redis is not installed.
 func startServers(t testing.TB, n int) *cluster {
 	t.Helper()
 	return start(t, masters.Process, n, masters.NoPersistence)
 }
 
+// start returns a cluster of n masters of the given kind.
 func start(t testing.TB, kind masters.Kind, n int, persistence masters.Persistence) *cluster {
 	t.Helper()
 	all := masterstest.Take(t, kind, n, persistence)
@@ -57,7 +60,7 @@ func start(t testing.TB, kind masters.Kind, n int, persistence masters.Persisten
 			MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 		})
 		c.direct = append(c.direct, client)
-		t.Cleanup(func() { must(t, client.Close()) })
+		t.Cleanup(func() { require.NoError(t, client.Close()) })
 	}
 	return c
 }
@@ -67,18 +70,18 @@ func (c *cluster) in(t testing.TB) *cluster {
 	return &cluster{t: t, masters: c.masters, direct: c.direct}
 }
 
-// meanwhile returns the same cluster for commands that are meant to meet a call or a request under way. They do not wait for it.
+// meanwhile returns a view of the cluster whose methods do not wait for in-flight requests.
 func (c *cluster) meanwhile() *cluster {
 	return &cluster{t: c.t, masters: c.masters, direct: c.direct, busy: true}
 }
 
-// settle waits until no client of the test has a call or a request under way. Only a timer starts the next one: an automatic extension, or
-// the repair of a master that did not grant a lock.
+// settle waits until none of the test's clients has a call or request in flight. After that, only a
+// timer can start one, for an automatic extension or a repair.
 func (c *cluster) settle() {
 	c.t.Helper()
 	for client, test := range openClients.Range {
 		if test == topLevelName(c.t) {
-			eventually(c.t, "the clients have nothing under way", client.(*redlock.Client).Settled)
+			eventually(c.t, "the client has nothing in flight", client.(*redlock.Client).Settled)
 		}
 	}
 }
@@ -90,20 +93,22 @@ func (c *cluster) addrs() (addrs []string) {
 	return addrs
 }
 
-// urls returns a URL for each master. user is empty, or a name with a password.
+// urls returns a URL for each master. user is either empty or "name:password".
 func (c *cluster) urls(user string) []string { return masterstest.URLs(c.masters, user) }
 
 // clients returns a go-redis client for each master.
 func (c *cluster) clients() []redis.UniversalClient { return clientsOf(c.t, c.addrs()...) }
 
-// clientsOf returns a go-redis client for each address. Left alone, it waits for a reply until the test ends.
+// clientsOf returns a go-redis client for each address, whose read timeout outlasts the test.
 func clientsOf(t testing.TB, addrs ...string) (clients []redis.UniversalClient) {
 	for _, addr := range addrs {
-		clients = append(clients, open(t, redis.Options{Addr: addr, ReadTimeout: long, DialerRetryTimeout: time.Millisecond}))
+		o := redis.Options{Addr: addr, ReadTimeout: long, DialerRetryTimeout: time.Millisecond}
+		clients = append(clients, open(t, o))
 	}
 	return clients
 }
 
+// open returns a go-redis client that is closed when the test ends.
 func open(t testing.TB, o redis.Options) *redis.Client {
 	client := redis.NewClient(&o)
 	t.Cleanup(func() { client.Close() })
@@ -116,13 +121,14 @@ func (c *cluster) client(opts ...redlock.Option) *redlock.Client {
 	return newClient(c.t, c.clients(), opts...)
 }
 
-// connect returns a client that Connect has made.
+// connect returns a client from Connect.
 func (c *cluster) connect(opts ...redlock.Option) *redlock.Client { return c.connectAs("", opts...) }
 
+// connectAs is like connect, but authenticates as user, given as "name:password".
 func (c *cluster) connectAs(user string, opts ...redlock.Option) *redlock.Client {
 	c.t.Helper()
 	client, err := connect(c.t, c.urls(user), opts...)
-	must(c.t, err)
+	require.NoError(c.t, err)
 	return client
 }
 
@@ -141,21 +147,21 @@ func (c *cluster) proxied() (proxies []*proxy.Proxy, clients []redis.UniversalCl
 	c.t.Helper()
 	for _, master := range c.masters {
 		p, err := proxy.New(master.Addr())
-		must(c.t, err)
-		c.t.Cleanup(func() { must(c.t, p.Close()) })
+		require.NoError(c.t, err)
+		c.t.Cleanup(func() { require.NoError(c.t, p.Close()) })
 		proxies = append(proxies, p)
 		clients = append(clients, clientsOf(c.t, p.Addr())...)
 	}
 	return proxies, c.warm(clients)
 }
 
-// warm uses every master once through these clients. Then they have a connection to each, which knows the scripts, and a fault meets
-// the command that it is meant for.
+// warm opens a connection from each client and loads the scripts, so that a later fault hits the
+// intended command and not the handshake.
 func (c *cluster) warm(clients []redis.UniversalClient) []redis.UniversalClient {
 	c.t.Helper()
 	client := newClient(c.t, clients)
 	mustRelease(c.t, mustAcquire(c.t, client, "warm"))
-	must(c.t, client.Close()) // when every master has replied
+	require.NoError(c.t, client.Close()) // waits for every master to reply
 	return clients
 }
 
@@ -163,32 +169,32 @@ func (c *cluster) pause(which ...int) {
 	c.t.Helper()
 	for _, i := range which {
 		_, err := c.masters[i].Pause(bounded(c.t))
-		must(c.t, err)
+		require.NoError(c.t, err)
 	}
 }
 
 func (c *cluster) resume(which ...int) {
 	c.t.Helper()
 	for _, i := range which {
-		must(c.t, c.masters[i].Resume(bounded(c.t)))
+		require.NoError(c.t, c.masters[i].Resume(bounded(c.t)))
 	}
 }
 
 func (c *cluster) kill(which ...int) {
 	c.t.Helper()
 	for _, i := range which {
-		must(c.t, c.masters[i].Kill(bounded(c.t)))
+		require.NoError(c.t, c.masters[i].Kill(bounded(c.t)))
 	}
 }
 
 func (c *cluster) restart(which ...int) {
 	c.t.Helper()
 	for _, i := range which {
-		must(c.t, c.masters[i].Restart(bounded(c.t)))
+		require.NoError(c.t, c.masters[i].Restart(bounded(c.t)))
 	}
 }
 
-// each calls do for some of the masters, for all if none is named.
+// each calls do for the given masters, or for all if none is given.
 func (c *cluster) each(do func(ctx context.Context, master *redis.Client) error, which ...int) {
 	c.t.Helper()
 	if !c.busy {
@@ -196,21 +202,24 @@ func (c *cluster) each(do func(ctx context.Context, master *redis.Client) error,
 	}
 	for i, master := range c.direct {
 		if len(which) == 0 || slices.Contains(which, i) {
-			must(c.t, do(bounded(c.t), master))
+			require.NoError(c.t, do(bounded(c.t), master))
 		}
 	}
 }
 
-// run has some of the masters run a command, all if none is named. Its words are separated by spaces.
+// run runs a space-separated command on the given masters, or on all if none is given.
 func (c *cluster) run(command string, which ...int) {
 	c.t.Helper()
 	words := masterstest.Words(command)
 	c.each(func(ctx context.Context, master *redis.Client) error { return master.Do(ctx, words...).Err() }, which...)
 }
 
+// set sets a key without an expiry on the given masters, or on all if none is given.
 func (c *cluster) set(key, value string, which ...int) {
 	c.t.Helper()
-	c.each(func(ctx context.Context, master *redis.Client) error { return master.Set(ctx, key, value, 0).Err() }, which...)
+	c.each(func(ctx context.Context, master *redis.Client) error {
+		return master.Set(ctx, key, value, 0).Err()
+	}, which...)
 }
 
 // get returns the value that each master has for a key, "" for none.
@@ -238,7 +247,7 @@ func (c *cluster) counters(name string) (counters []redlock.Token) {
 	c.t.Helper()
 	for _, text := range c.get(transport.CounterKey(name)) {
 		n, err := strconv.ParseInt("0"+text, 10, 64)
-		must(c.t, err)
+		require.NoError(c.t, err)
 		counters = append(counters, n)
 	}
 	return counters
@@ -252,13 +261,14 @@ func (c *cluster) setCounters(name string, counters ...redlock.Token) {
 	}
 }
 
-// locks returns the keys on all masters that are not counters, noted tokens or lists of waiters.
+// locks returns the lock keys of all masters, leaving out counters, recorded tokens and waiter lists.
 func (c *cluster) locks() (locks []string) {
 	c.t.Helper()
 	c.each(func(ctx context.Context, master *redis.Client) error {
 		keys, err := master.Keys(ctx, "*").Result()
 		for _, key := range keys {
-			if !strings.HasSuffix(key, ":fence") && !strings.HasSuffix(key, ":fence:token") && !strings.HasSuffix(key, ":wait") {
+			isFence := strings.HasSuffix(key, ":fence") || strings.HasSuffix(key, ":fence:token")
+			if !isFence && !strings.HasSuffix(key, ":wait") {
 				locks = append(locks, key)
 			}
 		}
@@ -267,7 +277,8 @@ func (c *cluster) locks() (locks []string) {
 	return locks
 }
 
-// awaitAcquire waits until some of the masters have run an acquire, all if none is named. Then its key is there, if it stays.
+// awaitAcquire waits until the given masters, or all if none is given, have run an acquisition. It
+// watches the counter, because the lock key may already have been deleted.
 func (c *cluster) awaitAcquire(name string, which ...int) {
 	c.t.Helper()
 	counter := transport.CounterKey(name)
@@ -283,7 +294,7 @@ func (c *cluster) awaitHeld(name string) {
 	eventually(c.t, "all masters have the key", func() bool { return c.meanwhile().held(name) == len(c.masters) })
 }
 
-// awaitFree waits until no master has the key of a lock.
+// awaitFree waits until no master has a lock key.
 func (c *cluster) awaitFree() {
 	c.t.Helper()
 	eventually(c.t, "no master has a lock", func() bool { return len(c.locks()) == 0 })
@@ -303,45 +314,51 @@ func (c *cluster) connections() (n int) {
 	return n
 }
 
-// mustBeFree checks that no master has the key of a lock.
+// mustBeFree checks that no master has a lock key.
 func (c *cluster) mustBeFree() {
 	c.t.Helper()
-	if left := c.locks(); len(left) > 0 {
-		c.t.Errorf("keys are left: %q", left)
-	}
+	assert.Empty(c.t, c.locks(), "lock keys left on the masters")
 }
 
+// These hash tags place a lock on one of the shards of twoShards.
 const onFirstShard, onSecondShard = "{b}", "{a}" // hash slots 3300 and 15495
 
-// twoShards returns a cluster client. first returns the address of the first shard.
+// twoShards returns a Redis Cluster client. Master 1 serves its second shard, and first returns the
+// address of its first shard.
 func (c *cluster) twoShards(first func() string) []redis.UniversalClient {
-	client := redis.NewClusterClient(&redis.ClusterOptions{ReadTimeout: long, ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+	slots := func(context.Context) ([]redis.ClusterSlot, error) {
 		return []redis.ClusterSlot{
 			{Start: 0, End: 8191, Nodes: []redis.ClusterNode{{Addr: first()}}},
 			{Start: 8192, End: 16383, Nodes: []redis.ClusterNode{{Addr: c.masters[1].Addr()}}},
 		}, nil
-	}})
+	}
+	client := redis.NewClusterClient(&redis.ClusterOptions{ReadTimeout: long, ClusterSlots: slots})
 	c.t.Cleanup(func() { client.Close() })
 	return []redis.UniversalClient{client}
 }
 
-// No timeout ends before the test does. So a lock that waited behind those of the silent shard would not be granted.
+// No timeout expires during the test, so a request that was queued behind the silent shard's
+// requests would hang.
 func TestSilentShardDoesNotBlockLocksOnAnotherShard(t *testing.T) {
+	const locksPerShard = 8
 	c := startMasters(t, 2)
 	client := newClient(t, c.twoShards(c.masters[0].Addr))
 	acquireExtendRelease(t, client, onFirstShard)
 	acquireExtendRelease(t, client, onSecondShard)
+
 	c.pause(0)
 	var sent atomic.Int32
 	counted := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { sent.Add(1) }})
 	var waiting []<-chan result
-	for i := range 8 {
+	for i := range locksPerShard {
 		waiting = append(waiting, acquireAsync(bounded(t), client.Acquire, fmt.Sprint(onFirstShard, i), counted))
 	}
-	eventually(t, "the requests are sent", func() bool { return sent.Load() >= 8 })
-	for i := range 8 {
+	eventually(t, "the requests are sent", func() bool { return sent.Load() >= locksPerShard })
+
+	for i := range locksPerShard {
 		acquireExtendRelease(t, client, fmt.Sprint(onSecondShard, i))
 	}
+
 	c.resume(0)
 	for _, results := range waiting {
 		mustRelease(t, awaitGrant(t, results))
@@ -351,30 +368,37 @@ func TestSilentShardDoesNotBlockLocksOnAnotherShard(t *testing.T) {
 func TestLockFollowsTheFailoverOfASilentShard(t *testing.T) {
 	c := startMasters(t, 2)
 	var first atomic.Int32
-	client := newClient(t, c.twoShards(func() string { return c.masters[first.Load()].Addr() }), redlock.WithMasterTimeout(100*time.Millisecond))
+	shards := c.twoShards(func() string { return c.masters[first.Load()].Addr() })
+	client := newClient(t, shards, redlock.WithMasterTimeout(100*time.Millisecond))
 	mustAcquire(t, client, onFirstShard+"before")
+
 	c.pause(0)
 	defer c.resume(0)
 	first.Store(1)
+
 	mustAcquire(t, client, onFirstShard+"after")
 }
 
-// One of the two shards has the key of the check.
+// Each shard fails in turn, because only one of them has the key that Start uses for its check.
 func TestNewClientStartsWhileAShardIsDown(t *testing.T) {
 	for down, name := range []string{onSecondShard, onFirstShard} {
-		c := startMasters(t, 2)
-		c.kill(down)
-		client := newClient(t, c.twoShards(c.masters[0].Addr))
-		must(t, client.Start(bounded(t)))
-		acquireExtendRelease(t, client, name)
+		t.Run(fmt.Sprintf("shard %d is down", down), func(t *testing.T) {
+			c := startMasters(t, 2)
+			c.kill(down)
+			client := newClient(t, c.twoShards(c.masters[0].Addr))
+
+			require.NoError(t, client.Start(bounded(t)))
+
+			acquireExtendRelease(t, client, name)
+		})
 	}
 }
 
-// A slotMigrationHook is a hook that refuses so many script calls, as a cluster does while it moves their slot.
+// A slotMigrationHook refuses script calls, as Redis Cluster does while it migrates their slot.
 type slotMigrationHook struct {
 	idleHook
 	refusal serverError
-	left    atomic.Int32
+	left    atomic.Int32 // how many more calls to refuse
 }
 
 func (h *slotMigrationHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
@@ -388,16 +412,26 @@ func (h *slotMigrationHook) ProcessHook(next redis.ProcessHook) redis.ProcessHoo
 
 func TestRequestsWaitWhileAClusterMovesTheirSlot(t *testing.T) {
 	c := startMasters(t, 2)
-	for _, refusal := range []serverError{"TRYAGAIN Multiple keys request during rehashing of slot", "CLUSTERDOWN The cluster is down", "ASK 3300 a:1"} {
-		masters, hook := c.twoShards(c.masters[0].Addr), &slotMigrationHook{refusal: refusal}
-		masters[0].AddHook(hook)
-		client := newClient(t, masters)
-		hook.left.Store(5)
-		l, err := client.TryAcquire(bounded(t), onFirstShard)
-		must(t, err)
-		hook.left.Store(5)
-		must(t, l.Extend(bounded(t)))
-		hook.left.Store(5)
-		must(t, l.Release(bounded(t)))
+	refusals := []serverError{
+		"TRYAGAIN Multiple keys request during rehashing of slot",
+		"CLUSTERDOWN The cluster is down",
+		"ASK 3300 a:1",
+	}
+	for _, refusal := range refusals {
+		t.Run(string(refusal), func(t *testing.T) {
+			masters, hook := c.twoShards(c.masters[0].Addr), &slotMigrationHook{refusal: refusal}
+			masters[0].AddHook(hook)
+			client := newClient(t, masters)
+
+			hook.left.Store(5)
+			l, err := client.TryAcquire(bounded(t), onFirstShard)
+			require.NoError(t, err)
+
+			hook.left.Store(5)
+			require.NoError(t, l.Extend(bounded(t)))
+
+			hook.left.Store(5)
+			require.NoError(t, l.Release(bounded(t)))
+		})
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -18,10 +20,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// list returns its arguments as the slice that New takes.
 func list(clients ...redis.UniversalClient) []redis.UniversalClient { return clients }
 
-// forEachKindOfClient runs a test on two new servers for each kind of client.
-func forEachKindOfClient(t *testing.T, test func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient)) {
+// forEachKindOfClient runs a subtest with two new masters for each kind of go-redis client. The
+// subtest calls open to create clients of that kind.
+func forEachKindOfClient(
+	t *testing.T, test func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient),
+) {
 	for name, build := range goredis.Kinds {
 		t.Run(name, func(t *testing.T) {
 			c := startMasters(t, 2)
@@ -34,16 +40,19 @@ func forEachKindOfClient(t *testing.T, test func(t *testing.T, c *cluster, open 
 	}
 }
 
-// movingAddress returns options that lead to the first master. After move, new connections lead to the second.
+// movingAddress returns options that lead to the first master. After move, new connections lead to
+// the second.
 func movingAddress(c *cluster) (o redis.Options, move func()) {
 	var target atomic.Int32
-	return redis.Options{Addr: c.addrs()[0], Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
+	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, c.addrs()[target.Load()])
-	}}, func() { target.Store(1) }
+	}
+	return redis.Options{Addr: c.addrs()[0], Dialer: dial}, func() { target.Store(1) }
 }
 
-// stoppedClock leaves a master timeout to the connection. However busy the machine is, no request expires in its queue, and no call gives
-// up before its batch has failed.
+// stoppedClock stops the client's clock, so that only the connection enforces the master timeout.
+// However busy the machine is, no request expires in its queue, and no call gives up before its
+// batch has failed.
 func stoppedClock() redlock.Option { return redlock.WithClock(clock.NewVirtual(time.Now())) }
 
 func TestNewRefusesUnsafeClients(t *testing.T) {
@@ -56,21 +65,35 @@ func TestNewRefusesUnsafeClients(t *testing.T) {
 		t.Cleanup(func() { client.Close() })
 		return client
 	}
-	multi, err := redis.NewMultiDBClient(bounded(t), &redis.MultiDBOptions{Clients: []redis.MultiDBClientConfig{{Options: &redis.Options{Addr: addrs[0]}}}})
-	must(t, err)
+	multi, err := redis.NewMultiDBClient(bounded(t), &redis.MultiDBOptions{
+		Clients: []redis.MultiDBClientConfig{{Options: &redis.Options{Addr: addrs[0]}}},
+	})
+	require.NoError(t, err)
 	defer multi.Close()
-	type unexported struct{ *resendingClient }
-	for text, clients := range map[string][]redis.UniversalClient{
-		"is a redis.Ring":          list(ring),
-		"moves a lock":             list(unexported{&resendingClient{ring}}),
-		"is a redis.MultiDBClient": list(multi),
-		"may move a lock":          list(unexported{&resendingClient{multi}}),
-		"to another server":        list(goredis.Pipelining(multi)),
-		"same cluster":             list(resendingClient{clusterClient(true)}, clusterClient(false)),
-	} {
-		_, err := redlock.New(clients)
-		mustBe(t, err, redlock.ErrInvalid)
-		mustMention(t, err, text)
+	type unexported struct{ *resendingClient } // hides a client behind an unexported field
+
+	tests := map[string]struct {
+		clients []redis.UniversalClient
+		want    string
+	}{
+		"Ring":                     {clients: list(ring), want: "is a redis.Ring"},
+		"wrapped Ring":             {clients: list(unexported{&resendingClient{ring}}), want: "moves a lock"},
+		"MultiDBClient":            {clients: list(multi), want: "is a redis.MultiDBClient"},
+		"wrapped MultiDBClient":    {clients: list(unexported{&resendingClient{multi}}), want: "may move a lock"},
+		"pipelining MultiDBClient": {clients: list(goredis.Pipelining(multi)), want: "to another server"},
+		"one cluster twice": {
+			clients: list(resendingClient{clusterClient(true)}, clusterClient(false)),
+			want:    "same cluster",
+		},
+	}
+	for name, test := range tests {
+
+		t.Run(name, func(t *testing.T) {
+			_, err := redlock.New(test.clients)
+
+			require.ErrorIs(t, err, redlock.ErrInvalid)
+			require.ErrorContains(t, err, test.want)
+		})
 	}
 }
 
@@ -83,8 +106,10 @@ func TestClientLeavesADemotedMaster(t *testing.T) {
 		c.set("held", "rival")
 		acquireAsync(bounded(t), client.Acquire, "held")
 		eventually(t, "the client subscribes", func() bool { return subscribed(0) })
+
 		move()
 		c.meanwhile().run("REPLICAOF "+strings.Replace(c.addrs()[1], ":", " ", 1), 0)
+
 		mustAcquire(t, client, "lock")
 		eventually(t, "the subscription moves", func() bool { return subscribed(1) && !subscribed(0) })
 	})
@@ -95,29 +120,36 @@ func TestClientSendsABatchAgainIfItsConnectionBreaks(t *testing.T) {
 		proxies, _ := c.proxied()
 		client := newClient(t, list(open(redis.Options{Addr: proxies[0].Addr()})))
 		mustRelease(t, mustAcquire(t, client, "lock"))
+
 		proxies[0].LoseReply()
 		l, err := client.TryAcquire(bounded(t), "lock")
-		must(t, err)
+		require.NoError(t, err)
+
 		proxies[0].LoseReply()
-		must(t, l.Release(bounded(t)))
+		require.NoError(t, l.Release(bounded(t)))
 	})
 }
 
 func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
-		finish := make(chan struct{})
-		master := open(redis.Options{Addr: c.addrs()[0], OnConnect: func(context.Context, *redis.Conn) error { <-finish; return nil }})
+		finishHandshake := make(chan struct{})
+		master := open(redis.Options{Addr: c.addrs()[0], OnConnect: func(context.Context, *redis.Conn) error {
+			<-finishHandshake
+			return nil
+		}})
 		var settled atomic.Bool
-		client := observed(t, list(master), func(int, *transport.Call) {}, func(int, *transport.Call) { settled.Store(true) },
-			stoppedClock())
+		onSend := func(int, *transport.Call) {}
+		onReply := func(int, *transport.Call) { settled.Store(true) }
+		client := observed(t, list(master), onSend, onReply, stoppedClock())
+
 		_, err := client.TryAcquire(bounded(t), "late", redlock.WithMasterTimeout(50*time.Millisecond))
-		mustBe(t, err, os.ErrDeadlineExceeded)
+		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 		eventually(t, "the batch ends", settled.Load)
-		close(finish)
+
+		close(finishHandshake)
 		mustAcquire(t, client, "lock")
-		if c.counters("late")[0] != 0 {
-			t.Error("the acquire was sent after its deadline")
-		}
+
+		assert.Zero(t, c.counters("late")[0], "the acquisition was sent after its deadline")
 	})
 }
 
@@ -126,40 +158,52 @@ func TestAcquireReturnsIfTheRedisClientIsClosed(t *testing.T) {
 		master := open(redis.Options{Addr: c.addrs()[0]})
 		client := newClient(t, list(master))
 		mustRelease(t, mustAcquire(t, client, "lock"))
-		must(t, transport.Unwrap(master).Close())
+		require.NoError(t, transport.Unwrap(master).Close())
 		ctx := bounded(t)
+
 		_, err := client.Acquire(ctx, "lock")
-		mustBe(t, err, redis.ErrClosed)
-		must(t, ctx.Err())
+
+		require.ErrorIs(t, err, redis.ErrClosed)
+		require.NoError(t, ctx.Err(), "Acquire retried until its deadline")
 	})
 }
 
 func TestAcquireNamesWhatKeepsItFromAMaster(t *testing.T) {
 	c := startServers(t, 1)
 	addr := c.addrs()[0]
-	fails := func(master *redis.Client, text string, opts ...redlock.Option) {
-		t.Helper()
-		mustMention(t, second(newClient(t, list(master), opts...).TryAcquire(bounded(t), "job")), text)
+	tryAcquire := func(master *redis.Client, opts ...redlock.Option) error {
+		_, err := newClient(t, list(master), opts...).TryAcquire(bounded(t), "job")
+		return err
 	}
 
+	// The ACL denies the lock's keys.
 	c.run("ACL SETUSER orders on >secret ~order:* +@all")
-	fails(open(t, redis.Options{Addr: addr, Username: "orders", Password: "secret"}), "'~job' '~{job}:fence'")
+	err := tryAcquire(open(t, redis.Options{Addr: addr, Username: "orders", Password: "secret"}))
+	require.ErrorContains(t, err, "'~job' '~{job}:fence'")
 
+	// The application is using the pool's only connection.
 	small := open(t, redis.Options{Addr: addr, PoolSize: 1})
 	conn := small.Conn()
 	defer conn.Close()
-	must(t, conn.Ping(bounded(t)).Err())
-	fails(small, "enlarge the pool", redlock.WithMasterTimeout(200*time.Millisecond), stoppedClock())
+	require.NoError(t, conn.Ping(bounded(t)).Err())
+	err = tryAcquire(small, redlock.WithMasterTimeout(200*time.Millisecond), stoppedClock())
+	require.ErrorContains(t, err, "enlarge the pool")
 
+	// The server accepts no more connections.
 	c.run("CONFIG SET maxclients 1")
-	fails(open(t, redis.Options{Addr: addr}), "maxclients")
+	err = tryAcquire(open(t, redis.Options{Addr: addr}))
+	require.ErrorContains(t, err, "maxclients")
 }
 
 func TestNewAcceptsClusterClientThatReadsFromReplicas(t *testing.T) {
 	addrs := startMasters(t, 1).addrs()
-	master := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, ReadOnly: true, RouteByLatency: true, RouteRandomly: true})
+	master := redis.NewClusterClient(&redis.ClusterOptions{
+		Addrs: addrs, ReadOnly: true, RouteByLatency: true, RouteRandomly: true,
+	})
 	defer master.Close()
+
 	client, err := redlock.New([]redis.UniversalClient{master})
-	must(t, err)
+
+	require.NoError(t, err)
 	client.Close()
 }

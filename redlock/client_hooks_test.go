@@ -3,7 +3,6 @@ package redlock_test
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +10,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
@@ -21,7 +22,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// blockingHook blocks the first script call until the test ends.
+// A blockingHook blocks the first script call until end is closed.
 type blockingHook struct {
 	idleHook
 	end  <-chan struct{}
@@ -40,12 +41,13 @@ func (h *blockingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 func TestHooksRunAndCannotBlockAMaster(t *testing.T) {
 	t.Parallel()
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
-		master, hook := open(redis.Options{Addr: c.addrs()[0]}), &blockingHook{end: t.Context().Done()}
+		hook := &blockingHook{end: t.Context().Done()}
+		master := open(redis.Options{Addr: c.addrs()[0]})
 		master.AddHook(hook)
+
 		mustAcquire(t, newClient(t, list(master), redlock.WithMasterTimeout(200*time.Millisecond)), "lock")
-		if !hook.used.Load() {
-			t.Error("the hook did not run")
-		}
+
+		assert.True(t, hook.used.Load(), "the hook did not run")
 	})
 }
 
@@ -53,16 +55,21 @@ func TestHooksRunAndCannotBlockAMaster(t *testing.T) {
 type prefixHook struct {
 	idleHook
 	mu   sync.Mutex
-	seen map[redis.Cmder]string // with the arguments of that time
+	seen map[redis.Cmder]string // each command's arguments when the hook ran
 }
 
+func newPrefixHook() *prefixHook {
+	return &prefixHook{seen: make(map[redis.Cmder]string)}
+}
+
+// add prefixes the keys of the commands, and records the commands.
 func (h *prefixHook) add(cmds ...redis.Cmder) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, cmd := range cmds {
 		var keys []any
 		switch args := cmd.Args(); args[0] {
-		case "eval", "evalsha":
+		case "eval", "evalsha": // EVAL script numkeys key...
 			keys = args[3 : 3+args[2].(int)]
 		case "get", "pttl":
 			keys = args[1:]
@@ -75,43 +82,51 @@ func (h *prefixHook) add(cmds ...redis.Cmder) {
 }
 
 func (h *prefixHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error { h.add(cmd); return next(ctx, cmd) }
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		h.add(cmd)
+		return next(ctx, cmd)
+	}
 }
+
 func (h *prefixHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error { h.add(cmds...); return next(ctx, cmds) }
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		h.add(cmds...)
+		return next(ctx, cmds)
+	}
 }
 
 func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
-		hook := &prefixHook{seen: map[redis.Cmder]string{}}
+		hook := newPrefixHook()
 		master := open(redis.Options{Addr: c.addrs()[0]})
 		master.AddHook(hook)
 		client, rival := newClient(t, list(master)), newClient(t, list(master))
+
 		for i, kind := range []redlock.Option{redlock.WithExclusive(), redlock.WithSlots(1), redlock.WithShared()} {
 			name := fmt.Sprint("{lock}", i)
 			l, err := client.Acquire(bounded(t), name, kind)
-			must(t, err)
-			must(t, l.Extend(bounded(t)))
-			mustEqual(t, "keys with one prefix", c.direct[0].Exists(bounded(t), "shop:"+name).Val(), 1)
+			require.NoError(t, err)
+			require.NoError(t, l.Extend(bounded(t)))
+
+			assert.Equal(t, int64(1), c.direct[0].Exists(bounded(t), "shop:"+name).Val(), "the prefixed key must exist")
 			mustFailToAcquire(t, rival, name, redlock.ErrHeld)
 			status, err := rival.Status(bounded(t), name)
-			must(t, err)
-			mustEqual(t, "the holders that Status finds", len(status.Holders), 1)
+			require.NoError(t, err)
+			assert.Len(t, status.Holders, 1)
 			mustRelease(t, l)
 		}
+
 		for _, key := range c.direct[0].Keys(bounded(t), "*").Val() {
-			if !strings.HasPrefix(key, "shop:{lock}") {
-				t.Errorf("the master has the key %q", key)
-			}
+			assert.Regexp(t, `^shop:\{lock\}`, key)
 		}
+
+		// The client must not reuse the memory of a command that a hook may have kept.
 		hook.mu.Lock()
 		defer hook.mu.Unlock()
 		for cmd, args := range hook.seen {
-			mustEqual(t, "a command that the hook has kept", fmt.Sprint(cmd.Args()), args)
+			assert.Equal(t, args, fmt.Sprint(cmd.Args()))
 			for _, arg := range cmd.Args() {
-				if _, ok := arg.(*string); ok {
-					t.Fatalf("%s has a pointer as an argument", cmd.Name())
-				}
+				require.IsNotType(t, new(string), arg, "argument of %s", cmd.Name())
 			}
 		}
 	})
@@ -119,88 +134,102 @@ func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
 
 func TestHooksMayPrefixTheKeysOfChecksRevocationsAndStrictMode(t *testing.T) {
 	for _, strict := range []bool{false, true} {
-		c := startServers(t, 1)
-		c.run("ACL SETUSER shop on >secret +@all &* ~shop:*")
-		master := open(t, redis.Options{Addr: c.addrs()[0], Username: "shop", Password: "secret"})
-		master.AddHook(&prefixHook{seen: map[redis.Cmder]string{}})
-		client := newClient(t, list(master))
-		if strict {
-			client = newClient(t, list(master), redlock.WithStrict())
-			must(t, client.Initialize(bounded(t), redlock.Initialization{LongestTTL: redlock.MinTTL, First: true}))
-		}
-		must(t, client.Start(bounded(t)))
-		must(t, second(client.Check(bounded(t))))
-		mustRelease(t, mustAcquire(t, client, "lock", redlock.WithMinHold(time.Hour)))
-		status, err := client.Status(bounded(t), "lock")
-		must(t, err)
-		mustEqual(t, "the holders that Status finds", len(status.Holders), 1)
-		must(t, client.Revoke(bounded(t), status.Holders))
-		mustRelease(t, mustAcquire(t, client, "lock"))
+		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
+			c := startServers(t, 1)
+			c.run("ACL SETUSER shop on >secret +@all &* ~shop:*")
+			master := open(t, redis.Options{Addr: c.addrs()[0], Username: "shop", Password: "secret"})
+			master.AddHook(newPrefixHook())
+			client := newClient(t, list(master))
+			if strict {
+				client = newClient(t, list(master), redlock.WithStrict())
+				first := redlock.Initialization{LongestTTL: redlock.MinTTL, First: true}
+				require.NoError(t, client.Initialize(bounded(t), first))
+			}
+
+			require.NoError(t, client.Start(bounded(t)))
+			_, err := client.Check(bounded(t))
+			require.NoError(t, err)
+
+			mustRelease(t, mustAcquire(t, client, "lock", redlock.WithMinHold(time.Hour)))
+			status, err := client.Status(bounded(t), "lock")
+			require.NoError(t, err)
+			assert.Len(t, status.Holders, 1)
+
+			require.NoError(t, client.Revoke(bounded(t), status.Holders))
+			mustRelease(t, mustAcquire(t, client, "lock"))
+		})
 	}
 }
 
 func TestSubscribeNamesALockWithoutThePrefixOfAHook(t *testing.T) {
 	c := startMasters(t, 1)
 	client := open(t, redis.Options{Addr: c.addrs()[0]})
-	client.AddHook(&prefixHook{seen: map[redis.Cmder]string{}})
+	client.AddHook(newPrefixHook())
 	master := transport.NewRedis(client, 1)
 	locks, err := redlock.NewOver([]transport.Master{master})
-	must(t, err)
+	require.NoError(t, err)
 	defer locks.Close()
 	mustAcquire(t, locks, "lock")
 	names := make(chan string, 8)
 	master.Subscribe(t.Context(), "channel", func(name string) { names <- name })
 	<-names // the subscription has begun
+
 	c.run("PUBLISH channel shop:lock")
-	mustEqual(t, "the name", <-names, "lock")
+
+	assert.Equal(t, "lock", <-names)
 }
 
 func TestHooksSeeEachCommandOnceAsAGoRedisType(t *testing.T) {
 	c := startMasters(t, 1)
-	hook := &prefixHook{seen: map[redis.Cmder]string{}}
+	hook := newPrefixHook()
 	var wire recorder
 	master := open(t, redis.Options{Addr: c.addrs()[0], Dialer: wire.dial})
 	master.AddHook(hook)
 	client := newClient(t, list(master))
+
 	mustRelease(t, mustAcquire(t, client, "lock"))
-	must(t, client.Close())
+	require.NoError(t, client.Close())
+
 	hook.mu.Lock()
 	defer hook.mu.Unlock()
 	counts := map[string]int{}
 	for cmd := range hook.seen {
 		counts[cmd.Name()]++
-		if kind := fmt.Sprintf("%T", cmd); !strings.HasPrefix(kind, "*redis.") || cmd.Name() == "evalsha" && kind != "*redis.Cmd" {
-			t.Errorf("%s is a %s", cmd.Name(), kind)
+		assert.Regexp(t, `^\*redis\.`, fmt.Sprintf("%T", cmd), "type of %s", cmd.Name())
+		if cmd.Name() == "evalsha" {
+			assert.IsType(t, new(redis.Cmd), cmd)
 		}
 	}
+
 	for _, name := range []string{"eval", "evalsha"} {
-		if sent := wire.count(name); sent == 0 || sent != counts[name] {
-			t.Errorf("the hook has seen %s %d times, and the client has sent it %d times", name, counts[name], sent)
-		}
+		sent := wire.count(name)
+		assert.Positive(t, sent, "%s commands sent", name)
+		assert.Equal(t, sent, counts[name], "%s commands seen by the hook", name)
 	}
-	if counts["info"] == 0 {
-		t.Error("the hook has not seen INFO")
-	}
+	assert.Positive(t, counts["info"], "info commands seen by the hook")
 }
 
-// The hooks of a cluster client do not run in the clients of its shards, which the check uses.
+// CheckLocks uses a cluster client's per-shard clients, which do not run the cluster client's hooks.
 func TestCheckLocksUsesThePrefixOfAHookWithEachKindOfClient(t *testing.T) {
 	c := startServers(t, 1)
 	c.run("ACL SETUSER shop on >secret +@all &* ~shop:{lock}* ~shop:quorumlock:*")
 	for kind, open := range goredis.Kinds {
 		t.Run(kind, func(t *testing.T) {
-			master := open(redis.Options{Addr: c.addrs()[0], OnConnect: func(ctx context.Context, conn *redis.Conn) error {
+			logIn := func(ctx context.Context, conn *redis.Conn) error {
 				return conn.AuthACL(ctx, "shop", "secret").Err()
-			}})
-			defer transport.Unwrap(master).Close()
-			master.AddHook(&prefixHook{seen: map[redis.Cmder]string{}})
-			client := newClient(t, list(master))
-			health, err := client.CheckLocks(bounded(t), "{lock}")
-			must(t, err)
-			if found := health.Masters[0].Findings; slices.Contains(codes(found), redlock.FindingUntriedRights) {
-				t.Error(found)
 			}
-			mustMention(t, second(client.CheckLocks(bounded(t), "{other}")), `["shop:{other}"`)
+			master := open(redis.Options{Addr: c.addrs()[0], OnConnect: logIn})
+			defer transport.Unwrap(master).Close()
+			master.AddHook(newPrefixHook())
+			client := newClient(t, list(master))
+
+			health, err := client.CheckLocks(bounded(t), "{lock}")
+			require.NoError(t, err)
+			found := health.Masters[0].Findings
+			assert.NotContains(t, codes(found), redlock.FindingUntriedRights, "findings: %v", found)
+
+			_, err = client.CheckLocks(bounded(t), "{other}")
+			require.ErrorContains(t, err, `["shop:{other}"`)
 		})
 	}
 }
@@ -210,10 +239,14 @@ func TestCheckFindsTheMarkerBehindAHookWithEachKindOfClient(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			master := open(redis.Options{Addr: startServers(t, 1).addrs()[0]})
 			defer transport.Unwrap(master).Close()
-			master.AddHook(&prefixHook{seen: map[redis.Cmder]string{}})
+			master.AddHook(newPrefixHook())
 			client := newClient(t, list(master), redlock.WithStrict())
-			must(t, client.Initialize(bounded(t), redlock.Initialization{LongestTTL: redlock.MinTTL, First: true}))
-			must(t, second(client.Check(bounded(t))))
+			first := redlock.Initialization{LongestTTL: redlock.MinTTL, First: true}
+			require.NoError(t, client.Initialize(bounded(t), first))
+
+			_, err := client.Check(bounded(t))
+
+			require.NoError(t, err)
 		})
 	}
 }
@@ -222,32 +255,36 @@ func TestCheckLocksUsesThePrefixOfAHookOnReplicas(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	pool := masters.NewPool(masters.Process, t.TempDir())
 	defer pool.Close()
-	g, err := sentinel.Start(t.Context(), pool, chaos.Sentinel{DownAfter: time.Hour})
-	must(t, err)
-	defer g.Close()
+	group, err := sentinel.Start(t.Context(), pool, chaos.Sentinel{DownAfter: time.Hour})
+	require.NoError(t, err)
+	defer group.Close()
+
 	allow := func(keys string, servers ...*masters.Master) {
 		for _, server := range servers {
 			masterstest.Do(t, server.Client(), masterstest.Words("ACL SETUSER shop reset on >secret +@all &* "+keys)...)
 		}
 	}
-	o, err := redlock.ParseURL("redis://" + g.Sentinels[0].Addr() + "?dial_timeout=1m&username=shop&password=secret&master_name=" +
-		g.Addresses().Options().MasterName)
-	must(t, err)
+
+	o, err := redlock.ParseURL("redis://" + group.Sentinels[0].Addr() +
+		"?dial_timeout=1m&username=shop&password=secret&master_name=" + group.Addresses().Options().MasterName)
+	require.NoError(t, err)
 	master := open(t, *o)
-	master.AddHook(&prefixHook{seen: map[redis.Cmder]string{}})
+	master.AddHook(newPrefixHook())
 	client := newClient(t, list(master))
 	blamedReplicas := func() int {
 		health, err := client.CheckLocks(bounded(t), "lock")
-		must(t, err)
+		require.NoError(t, err)
 		return strings.Count(strings.Join(health.Masters[0].Warnings, "\n"), "may not use the keys")
 	}
 
-	// The second user may not use the key of the check, so the master cannot show its name.
+	// The second set of patterns denies the check's own key, so the master cannot return that key's
+	// prefixed name.
 	for _, keys := range []string{"~shop:*", "~shop:lock ~shop:{lock}*"} {
-		allow(keys, g.Master)
-		allow(keys, g.Replicas...)
-		mustEqual(t, "replicas that lack the rights of "+keys, blamedReplicas(), 0)
-		allow("~other:*", g.Replicas[0])
+		allow(keys, group.Master)
+		allow(keys, group.Replicas...)
+		assert.Zero(t, blamedReplicas(), "with the key patterns %s", keys)
+
+		allow("~other:*", group.Replicas[0])
 		eventually(t, "CheckLocks blames one replica", func() bool { return blamedReplicas() == 1 })
 	}
 }

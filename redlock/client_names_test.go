@@ -13,40 +13,53 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// justLookedUp is a time after Start at which the client has just asked where its name leads.
+// justLookedUp is a time after Start at which the client has just resolved its host name again, as
+// it does every 10 s.
 const justLookedUp = 10*time.Second + 100*time.Millisecond
 
 // poolOptions change which connection go-redis lends, when it dials, or how it logs in.
 var poolOptions = map[string]func(*redis.Options){
-	"defaults":       func(*redis.Options) {},
-	"FIFO":           func(o *redis.Options) { o.PoolFIFO = true },
-	"spares":         func(o *redis.Options) { o.MinIdleConns = 4 },
-	"spares in FIFO": func(o *redis.Options) { o.MinIdleConns, o.PoolFIFO, o.PoolSize = 4, true, 40 },
+	"defaults": func(*redis.Options) {},
+	"FIFO":     func(o *redis.Options) { o.PoolFIFO = true },
+	"spares":   func(o *redis.Options) { o.MinIdleConns = 4 },
+	"spares in FIFO": func(o *redis.Options) {
+		o.MinIdleConns = 4
+		o.PoolFIFO = true
+		o.PoolSize = 40
+	},
 	"limited ages": func(o *redis.Options) {
-		o.MinIdleConns, o.ConnMaxLifetime, o.ConnMaxIdleTime = 1, time.Hour, time.Minute
+		o.MinIdleConns = 1
+		o.ConnMaxLifetime = time.Hour
+		o.ConnMaxIdleTime = time.Minute
 	},
 	"another login": func(o *redis.Options) {
-		o.Protocol, o.DB, o.MinIdleConns, o.PoolFIFO = 2, 3, 2, true
+		o.Protocol = 2
+		o.DB = 3
+		o.MinIdleConns = 2
+		o.PoolFIFO = true
 		o.CredentialsProvider = func() (string, string) { return "default", "any" }
 		o.OnConnect = func(ctx context.Context, conn *redis.Conn) error { return conn.Ping(ctx).Err() }
 	},
 }
 
-// A namedMaster is a host name in virtual time, and the go-redis client that an application has for it.
+// A namedMaster simulates a master behind a host name, in virtual time.
 type namedMaster struct {
 	t       testing.TB
 	network *virtualNetwork
 	addrs   []string
 	options redis.Options
-	app     *redis.Client
+	app     *redis.Client // shared by the application and the lock client
 
-	target           atomic.Int32 // the index of the server that new connections reach
-	noLookUps        atomic.Bool  // the name server is silent
-	resets, restarts atomic.Int32
+	target    atomic.Int32 // the index of the server that new connections reach
+	noLookUps atomic.Bool  // the name server is silent
+	resets    atomic.Int32 // each increment breaks all existing connections
+	restarts  atomic.Int32 // each increment changes the server's run_id
 }
 
 // withEachPool runs a test for each of poolOptions. The name leads to the first of two servers.
@@ -55,7 +68,8 @@ func withEachPool(t *testing.T, test func(t testing.TB, m *namedMaster)) {
 	for name, change := range poolOptions {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, network *virtualNetwork) {
-				m := &namedMaster{t: struct{ testing.TB }{t}, network: network, addrs: addrs} // hides Deadline, which panics in virtual time
+				tb := struct{ testing.TB }{t} // hides Deadline, which panics in virtual time
+				m := &namedMaster{t: tb, network: network, addrs: addrs}
 				m.options = network.options("master.test")
 				m.options.Dialer = m.dial
 				change(&m.options)
@@ -66,13 +80,14 @@ func withEachPool(t *testing.T, test func(t testing.TB, m *namedMaster)) {
 	}
 }
 
+// client returns a lock client that uses the application's connection pool.
 func (m *namedMaster) client() *redlock.Client {
 	return m.network.client(list(m.app), redlock.WithMasterTimeout(time.Second))
 }
 
 func (m *namedMaster) startedClient() *redlock.Client {
 	client := m.client()
-	must(m.t, client.Start(m.t.Context()))
+	require.NoError(m.t, client.Start(m.t.Context()))
 	return client
 }
 
@@ -83,13 +98,13 @@ func (m *namedMaster) holdOnSecond(name string) {
 	mustAcquire(m.t, m.network.client(list(open(m.t, o))), name)
 }
 
-// restart ends all connections, and gives the server another run_id. The server keeps its data.
+// restart breaks all connections, and gives the server a new run_id. The server keeps its data.
 func (m *namedMaster) restart() {
 	m.restarts.Add(1)
 	m.resets.Add(1)
 }
 
-// fillPool lets the application use many connections at once. They are idle afterward.
+// fillPool uses eight connections at once, and leaves them idle in the application's pool.
 func (m *namedMaster) fillPool() {
 	for working := 0; working < 8; {
 		conn := m.app.Conn()
@@ -109,13 +124,14 @@ func (m *namedMaster) dial(ctx context.Context, network, _ string) (net.Conn, er
 		return nil, &net.DNSError{Err: "i/o timeout", IsTimeout: true}
 	}
 	conn, err := m.network.dial(ctx, network, m.addrs[m.target.Load()])
-	return namedConn{conn, m, m.resets.Load()}, err
+	return namedConn{Conn: conn, master: m, resets: m.resets.Load()}, err
 }
 
+// A namedConn is a connection that is subject to its master's resets and restarts.
 type namedConn struct {
 	net.Conn
 	master *namedMaster
-	resets int32 // before it was dialed
+	resets int32 // the master's count when the connection was dialed
 }
 
 func (c namedConn) Write(data []byte) (int, error) {
@@ -125,9 +141,12 @@ func (c namedConn) Write(data []byte) (int, error) {
 	return c.Conn.Write(data)
 }
 
-var runIDField, uptimeField = regexp.MustCompile(`run_id:(\w{4})`), regexp.MustCompile(`uptime_in_seconds:(\d+)`)
+var (
+	runIDField  = regexp.MustCompile(`run_id:(\w{4})`)
+	uptimeField = regexp.MustCompile(`uptime_in_seconds:(\d+)`)
+)
 
-// Read makes INFO show the restarts.
+// Read edits INFO replies in place, so that after a restart they show a new run_id and no uptime.
 func (c namedConn) Read(data []byte) (int, error) {
 	n, err := c.Conn.Read(data)
 	if restarts := c.master.restarts.Load(); restarts > 0 {
@@ -141,14 +160,13 @@ func (c namedConn) Read(data []byte) (int, error) {
 	return n, err
 }
 
-// mustReleaseAndKeepThePool checks that a release succeeds, and closes no idle connection of the application.
+// mustReleaseAndKeepThePool checks that a release succeeds, and closes no idle connection of the
+// application.
 func (m *namedMaster) mustReleaseAndKeepThePool(l *redlock.Lock) {
 	m.t.Helper()
 	before := m.app.PoolStats().IdleConns
 	mustRelease(m.t, l)
-	if after := m.app.PoolStats().TotalConns; after < before {
-		m.t.Errorf("the pool had %d idle connections, and has %d in all", before, after)
-	}
+	assert.GreaterOrEqual(m.t, m.app.PoolStats().TotalConns, before, "connections in the pool")
 }
 
 func TestReleaseSucceedsAfterRestartsThatTheApplicationMeetsFirst(t *testing.T) {
@@ -156,11 +174,13 @@ func TestReleaseSucceedsAfterRestartsThatTheApplicationMeetsFirst(t *testing.T) 
 		client := m.startedClient()
 		locks := []*redlock.Lock{mustAcquire(t, client, t.Name()+" 1"), mustAcquire(t, client, t.Name()+" 2")}
 		time.Sleep(justLookedUp)
-		for _, l := range locks { // within one second
+
+		for _, l := range locks { // both restarts happen within one second
 			m.restart()
 			m.fillPool()
+
 			m.mustReleaseAndKeepThePool(l)
-			time.Sleep(time.Millisecond) // until the client has inspected the new run
+			time.Sleep(time.Millisecond) // until the client has inspected the restarted server
 		}
 	})
 }
@@ -169,9 +189,11 @@ func TestReleaseSucceedsAfterARestartWhileLookUpsFail(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
 		l := mustAcquire(t, m.startedClient(), t.Name())
 		time.Sleep(justLookedUp + 3*time.Second)
+
 		m.restart()
 		m.fillPool()
 		m.noLookUps.Store(true)
+
 		m.mustReleaseAndKeepThePool(l)
 	})
 }
@@ -182,12 +204,15 @@ func TestReleaseSucceedsAfterARestartOfAServerThatOnlyCheckHasFollowed(t *testin
 		m.fillPool()
 		m.target.Store(1)
 		health, err := client.Check(t.Context())
-		must(t, err)
+		require.NoError(t, err)
 		mustHave(t, health.Masters[0], redlock.FindingMoved)
+
 		l := mustAcquire(t, client, t.Name())
 		time.Sleep(2 * time.Second) // until the lock has returned its connection
+
 		m.restart()
 		m.fillPool()
+
 		mustRelease(t, l)
 	})
 }
@@ -197,8 +222,10 @@ func TestClientNeverReturnsToTheFormerServerOfAName(t *testing.T) {
 		client := m.startedClient()
 		m.fillPool()
 		m.holdOnSecond(t.Name())
+
 		m.target.Store(1)
 		time.Sleep(justLookedUp)
+
 		for range 6 {
 			mustFailToAcquire(t, client, t.Name(), redlock.ErrHeld)
 			time.Sleep(1100 * time.Millisecond) // so that the next call takes another connection
@@ -209,16 +236,18 @@ func TestClientNeverReturnsToTheFormerServerOfAName(t *testing.T) {
 func TestAcquireRefusesAFormerServerThatItHasNotMetWhileLookUpsFail(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
 		old := m.app.Conn()
-		must(t, old.Ping(t.Context()).Err())
+		require.NoError(t, old.Ping(t.Context()).Err())
 		m.holdOnSecond(t.Name())
 		m.target.Store(1)
 		client := m.startedClient()
 		time.Sleep(justLookedUp)
 		m.noLookUps.Store(true)
-		must(t, old.Close())
-		if _, err := client.TryAcquire(t.Context(), t.Name()); err == nil {
-			t.Error("two clients have the lock")
-		}
+		require.NoError(t, old.Close()) // returns a connection to the former server to the pool
+
+		_, err := client.TryAcquire(t.Context(), t.Name())
+
+		assert.Error(t, err, "two clients hold the lock")
+
 	})
 }
 
@@ -226,25 +255,32 @@ func TestAcquireSucceedsAfterAllConnectionsWereReset(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
 		client := m.startedClient()
 		m.fillPool()
+
 		m.resets.Add(1)
+
 		mustTryAcquire(t, t.Context(), client, t.Name())
 	})
 }
 
-// The dialer of go-redis gives a silent first address half of its dial timeout.
+// The go-redis dialer spends half of its 5 s timeout on a silent first address.
 func TestCheckLeavesGoRedisTheTimeToReachTheSecondAddressOfAName(t *testing.T) {
 	addr := startMasters(t, 1).addrs()[0]
 	parsed, err := redlock.ParseURL("redis://master.test?dial_timeout=5s")
-	must(t, err)
-	mustEqual(t, "ParseURL leaves the dialer to go-redis", parsed.Dialer == nil, true)
-	for _, o := range []redis.Options{*parsed, {Addr: parsed.Addr, MaintNotificationsConfig: parsed.MaintNotificationsConfig}} {
+	require.NoError(t, err)
+	assert.Nil(t, parsed.Dialer, "ParseURL must leave the dialer to go-redis")
+	defaults := redis.Options{Addr: parsed.Addr, MaintNotificationsConfig: parsed.MaintNotificationsConfig}
+
+	for _, o := range []redis.Options{*parsed, defaults} {
+
 		o.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
-			if time.Sleep(2500 * time.Millisecond); ctx.Err() != nil {
+			time.Sleep(2500 * time.Millisecond)
+			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
 			conn, err := net.Dial(network, addr)
 			return &distantConn{Conn: conn}, err
 		}
-		runStartAndCheck(t, o, nil, func(t *testing.T, _ time.Duration, err error) { must(t, err) })
+
+		runStartAndCheck(t, o, nil, func(t *testing.T, _ time.Duration, err error) { require.NoError(t, err) })
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
@@ -33,17 +35,21 @@ func TestClientUsesANewConnectionIfAServerHasClosedTheOldOne(t *testing.T) {
 	disconnect := func() {
 		t.Helper()
 		for _, r := range relays {
-			eventually(t, "no client is connected", func() bool { // a connection that is being made escapes the first time
+			// Retry, because disconnect misses a connection that is still being established.
+			eventually(t, "no client is connected", func() bool {
 				r.disconnect()
 				return r.connections() == 0
 			})
 		}
 	}
+
 	disconnect()
 	l := mustTryAcquire(t, bounded(t), client, "lock")
 	c.awaitAcquire("lock")
+
 	disconnect()
-	must(t, l.Extend(bounded(t)))
+	require.NoError(t, l.Extend(bounded(t)))
+
 	disconnect()
 	mustRelease(t, l)
 	c.awaitFree()
@@ -55,10 +61,12 @@ func TestReleaseReachesMastersThatWereReplicas(t *testing.T) {
 	client := newClient(t, c.warm(c.clients()))
 	l := mustAcquire(t, client, "lock")
 	c.awaitAcquire("lock")
+
 	c.run(becomeReplica, 0, 1, 2)
 	requireOnlyError(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
-	must(t, l.Err())
+	require.NoError(t, l.Err())
 	requireOnlyError(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
+
 	c.run("REPLICAOF NO ONE", 0, 1, 2)
 	c.awaitFree()
 	mustRelease(t, mustAcquire(t, client, "lock"))
@@ -70,9 +78,11 @@ func TestExtendAndReleaseNeedNoMemoryOnTheMasters(t *testing.T) {
 	l := mustAcquire(t, client, "lock")
 	c.awaitAcquire("lock")
 	c.run("CONFIG SET maxmemory 1")
-	must(t, l.Extend(bounded(t)))
+
+	require.NoError(t, l.Extend(bounded(t)))
 	mustRelease(t, l)
 	c.awaitFree()
+
 	mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 	c.awaitFree()
 }
@@ -84,12 +94,14 @@ func TestExtendAndReleaseKeepAKeyOfAnotherType(t *testing.T) {
 		m.masters[i].Store("lock").Do(m.now(), "DEL", "lock")
 		m.masters[i].Store("lock").Do(m.now(), "LPUSH", "lock", "theirs")
 	}
+
 	requireOnlyError(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
 	requireOnlyError(t, l.Release(t.Context()), redlock.ErrNoQuorum)
+
 	for i := range m.masters {
-		if n, _, err := m.masters[i].Store("lock").Do(m.now(), "LPUSH", "lock", "more"); n != "2" || err != nil {
-			t.Errorf("master %d has a list of %s, %v", i, n, err)
-		}
+		length, _, err := m.masters[i].Store("lock").Do(m.now(), "LPUSH", "lock", "more")
+		assert.NoError(t, err, "master %d", i)
+		assert.Equal(t, "2", length, "length of the list on master %d", i)
 	}
 }
 
@@ -99,27 +111,34 @@ func TestClientFailsIfTheRedisClientsAreClosed(t *testing.T) {
 	client := newClient(t, clients)
 	l := mustAcquire(t, client, "lock")
 	c.awaitAcquire("lock")
-	for i, master := range clients {
-		must(t, master.Close())
-		if i == 1 {
-			must(t, l.Extend(bounded(t)))
-		}
+
+	for _, master := range clients[:2] {
+		require.NoError(t, master.Close())
 	}
-	_, err := client.TryAcquire(bounded(t), "another lock")
-	for _, err := range []error{l.Extend(bounded(t)), l.Release(bounded(t)), err} {
+	require.NoError(t, l.Extend(bounded(t)), "a quorum is still open")
+
+	for _, master := range clients[2:] {
+		require.NoError(t, master.Close())
+	}
+	_, acquireErr := client.TryAcquire(bounded(t), "another lock")
+	extendErr := l.Extend(bounded(t))
+	releaseErr := l.Release(bounded(t))
+
+	for _, err := range []error{acquireErr, extendErr, releaseErr} {
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
-		mustBe(t, err, redis.ErrClosed)
+		require.ErrorIs(t, err, redis.ErrClosed)
 	}
 }
 
 func TestReleaseReportsAnExpiredLeaseThoughItIsSentTwice(t *testing.T) {
 	c := startMasters(t, 1)
 	proxies, clients := c.proxied()
-	frozen := clock.NewSkewed(clock.System())
-	l := mustAcquire(t, newClient(t, clients, redlock.WithClock(frozen)), "lock")
-	frozen.Step(long)
+	clientClock := clock.NewSkewed(clock.System())
+	l := mustAcquire(t, newClient(t, clients, redlock.WithClock(clientClock)), "lock")
+	clientClock.Step(long)
 	c.run("DEL lock")
 	proxies[0].LoseReply()
+
 	requireOnlyError(t, l.Release(bounded(t)), redlock.ErrExpired)
 }
 
@@ -133,10 +152,11 @@ func eachKindOfClient(c *cluster) map[string]*redlock.Client {
 	}
 }
 
-// Neither the master timeout nor those of go-redis end before the test does. So a call that waited for the stopped master would not return.
+// No timeout expires during the test, so a call that waited for the stopped master would hang.
 func TestNoCallWaitsForAStoppedMaster(t *testing.T) {
 	c := startMasters(t, 5)
 	clients := eachKindOfClient(c)
+
 	for _, stopped := range []int{0, 4} {
 		c.pause(stopped)
 		for kind, client := range clients {
@@ -144,19 +164,20 @@ func TestNoCallWaitsForAStoppedMaster(t *testing.T) {
 		}
 		c.resume(stopped)
 	}
+
 	c.awaitFree()
 }
 
 func TestNoCallWaitsForASlowMinority(t *testing.T) {
 	c := startServers(t, 5)
-	for what, begin := range map[string]func(c *cluster, clients []redis.UniversalClient) (end func()){
+	faults := map[string]func(c *cluster, clients []redis.UniversalClient) (end func()){
 		"a master is busy with a script": func(c *cluster, clients []redis.UniversalClient) func() {
 			c.run("CONFIG SET lua-time-limit 1", 4)
 			go clients[4].Eval(context.Background(), "while true do end", nil)
 			busy := func() bool { return redis.HasErrorPrefix(c.direct[4].Ping(bounded(c.t)).Err(), "BUSY") }
-			eventually(c.t, "it is busy", busy)
+			eventually(c.t, "the master is busy", busy)
 			return func() {
-				must(c.t, c.direct[4].ScriptKill(bounded(c.t)).Err())
+				require.NoError(c.t, c.direct[4].ScriptKill(bounded(c.t)).Err())
 				eventually(c.t, "the script ends", func() bool { return !busy() })
 			}
 		},
@@ -172,7 +193,7 @@ func TestNoCallWaitsForASlowMinority(t *testing.T) {
 			for _, i := range []int{0, 4} {
 				client := open(c.t, redis.Options{Addr: c.masters[i].Addr(), PoolSize: 1})
 				go client.BLPop(context.Background(), 0, "queue")
-				eventually(c.t, "its connection is in use", func() bool {
+				eventually(c.t, "the pool's only connection is in use", func() bool {
 					return client.PoolStats().TotalConns == 1 && client.PoolStats().IdleConns == 0
 				})
 				clients[i] = client
@@ -181,23 +202,26 @@ func TestNoCallWaitsForASlowMinority(t *testing.T) {
 		},
 		"a server accepts connections and is silent": func(c *cluster, clients []redis.UniversalClient) func() {
 			silent, err := net.Listen("tcp", "127.0.0.1:0") // its backlog accepts them
-			must(c.t, err)
+			require.NoError(c.t, err)
 			clients[4] = clientsOf(c.t, silent.Addr().String())[0]
 			return func() { silent.Close() }
 		},
-	} {
-		t.Run(what, func(t *testing.T) {
+	}
+	for name, begin := range faults {
+		t.Run(name, func(t *testing.T) {
 			c := c.in(t)
 			clients := c.clients()
 			end := begin(c, clients)
+
 			acquireExtendRelease(t, newClient(t, clients), "lock")
+
 			end()
 			c.awaitFree()
 		})
 	}
 }
 
-// The timeouts of go-redis do not end before the test does.
+// The go-redis timeouts outlast the test, so only the master timeout can make the calls return.
 func TestEveryCallGivesUpOnAStoppedQuorumAfterTheMasterTimeout(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
@@ -209,32 +233,40 @@ func TestEveryCallGivesUpOnAStoppedQuorumAfterTheMasterTimeout(t *testing.T) {
 	}
 	c.settle()
 	c.pause(0, 1, 2)
+
 	for kind, client := range clients {
-		_, err := client.TryAcquire(bounded(t), "another lock", timeout)
-		mustCount(t, err, "acquire", "another lock")
-		extended, released := locks[kind].Extend(bounded(t)), locks[kind].Release(bounded(t))
-		mustCount(t, extended, "extend", kind)
-		mustCount(t, released, "release", kind)
-		for _, err := range []error{err, extended, released} {
+		_, acquireErr := client.TryAcquire(bounded(t), "another lock", timeout)
+		extendErr := locks[kind].Extend(bounded(t))
+		releaseErr := locks[kind].Release(bounded(t))
+
+		mustCount(t, acquireErr, "acquire", "another lock")
+		mustCount(t, extendErr, "extend", kind)
+		mustCount(t, releaseErr, "release", kind)
+		for _, err := range []error{acquireErr, extendErr, releaseErr} {
+
 			requireOnlyError(t, err, redlock.ErrNoQuorum)
-			mustBe(t, err, os.ErrDeadlineExceeded)
+			require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 		}
 	}
+
 	c.resume(0, 1, 2)
 	c.awaitFree()
 }
 
-// followed is the time within which a client follows a name.
-const followed = 12 * time.Second
+// timeToFollowName is the time within which a client notices that a host name points to another server.
+const timeToFollowName = 12 * time.Second
 
-// withMovableHostName runs a test in virtual time, with a started client whose only master has a host name. That leads to the first of two servers,
-// until the test calls point. With -1, look-ups fail.
-func withMovableHostName(t *testing.T, wrap bool, test func(t testing.TB, client *redlock.Client, point func(server int32))) {
+// withMovableHostName runs a test in virtual time, with a started client whose only master has a
+// host name. The name points to server 0 of two until the test calls point; point(-1) makes lookups
+// fail. If wrap is set, the go-redis client is hidden inside an unknown type.
+func withMovableHostName(
+	t *testing.T, wrap bool, test func(t testing.TB, client *redlock.Client, point func(server int32)),
+) {
 	c := startMasters(t, 2)
 	synctest.Test(t, func(t *testing.T) {
 		var target atomic.Int32
 		o, err := redlock.ParseURL("redis://master.test")
-		must(t, err)
+		require.NoError(t, err)
 		o.Dialer = func(context.Context, string, string) (net.Conn, error) {
 			if target.Load() < 0 {
 				return nil, &net.DNSError{Err: "server misbehaving"}
@@ -249,7 +281,8 @@ func withMovableHostName(t *testing.T, wrap bool, test func(t testing.TB, client
 		client := newClient(t, list(master), redlock.WithClock(clock.Runtime()))
 		defer time.Sleep(10 * long) // until all connections have ended
 		defer client.Close()
-		must(t, client.Start(t.Context()))
+
+		require.NoError(t, client.Start(t.Context()))
 		test(struct{ testing.TB }{t}, client, target.Store) // hides Deadline, which panics in virtual time
 	})
 }
@@ -257,34 +290,42 @@ func withMovableHostName(t *testing.T, wrap bool, test func(t testing.TB, client
 func TestIdleClientFollowsAHostNameThereAndBack(t *testing.T) {
 	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
 		mustAcquire(t, client, "lock") // only the first server has this key
-		for server, want := range []redlock.State{redlock.StateFree, redlock.StateHeld} {
-			point(int32(1 - server))
-			time.Sleep(followed)
+		stateAfterMoveTo := func(server int32) redlock.State {
+			point(server)
+			time.Sleep(timeToFollowName)
 			status, err := client.Status(t.Context(), "lock")
-			must(t, err)
-			mustEqual(t, "the lock", status.State, want)
+			require.NoError(t, err)
+			return status.State
 		}
+
+		assert.Equal(t, redlock.StateFree, stateAfterMoveTo(1))
+		assert.Equal(t, redlock.StateHeld, stateAfterMoveTo(0))
 	})
 }
 
 func TestHolderLosesItsLockIfTheNamesOfAQuorumMove(t *testing.T) {
 	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
 		l := mustAcquire(t, client, "lock")
+
 		point(1)
 		var err error
-		for began := time.Now(); err == nil && time.Since(began) <= followed; time.Sleep(time.Second / 2) { // its connection is never idle
+		for began := time.Now(); err == nil && time.Since(began) <= timeToFollowName; {
 			err = l.Extend(t.Context())
+			time.Sleep(time.Second / 2) // too short for the connection to become idle
 		}
-		mustBe(t, err, redlock.ErrExpired)
+
+		require.ErrorIs(t, err, redlock.ErrExpired)
 	})
 }
 
 func TestHolderKeepsItsLockWhileLookUpsFail(t *testing.T) {
 	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
 		l := mustAcquire(t, client, "lock")
+
 		point(-1)
-		time.Sleep(3 * followed)
-		must(t, l.Extend(t.Context()))
+		time.Sleep(3 * timeToFollowName)
+
+		require.NoError(t, l.Extend(t.Context()))
 		mustRelease(t, l)
 	})
 }
@@ -292,9 +333,11 @@ func TestHolderKeepsItsLockWhileLookUpsFail(t *testing.T) {
 func TestCheckReportsAMoveThatTheClientDoesNotFollow(t *testing.T) {
 	withMovableHostName(t, true, func(t testing.TB, client *redlock.Client, point func(int32)) {
 		point(1)
-		time.Sleep(followed)
+		time.Sleep(timeToFollowName)
+
 		health, err := client.Check(t.Context())
-		must(t, err)
+
+		require.NoError(t, err)
 		mustHave(t, health.Masters[0], redlock.FindingMoved)
 	})
 }
@@ -303,56 +346,68 @@ func TestCheckReportsAMoveThatTheClientDoesNotFollow(t *testing.T) {
 func ask(t *testing.T, c *cluster, r transport.Request) transport.Reply {
 	t.Helper()
 	r.Timeout = long
-	return transport.NewMasters([]transport.Master{transport.NewRedis(c.clients()[0], 1)}, clock.System()).Ask(bounded(t), 0, r)
+	master := transport.NewRedis(c.clients()[0], 1)
+	return transport.NewMasters([]transport.Master{master}, clock.System()).Ask(bounded(t), 0, r)
 }
 
-// Requests may arrive late, twice or in another order. What a master keeps for a client must then last as long as the longest of
-// them says.
+// Requests may arrive late, twice or out of order. A master must keep each key for the longest time
+// that any of them asked for.
 func TestLateRequestShortensNoExpiry(t *testing.T) {
-	const forever = -1
+	const forever = 0
 	c := startMasters(t, 1)
-	send := func(op transport.Op, ttl, retention time.Duration) {
+	send := func(t *testing.T, op transport.Op, ttl, retention time.Duration) {
 		t.Helper()
-		token := redlock.Token(min(op, 1)) // an acquire without a proposal counts from 1
-		reply := ask(t, c, transport.Request{Op: op, Name: "lock", Value: "ours", Token: token, TTL: ttl, Retention: retention})
-		if reply.Err != nil || reply.Status != transport.Done || reply.Token != 1 {
-			t.Errorf("%v: %+v", op, reply)
+		r := transport.Request{Op: op, Name: "lock", Value: "ours", TTL: ttl, Retention: retention}
+		if op != transport.OpAcquire {
+			r.Token = 1 // the token that an acquisition without a proposal gets
 		}
+		reply := ask(t, c, r)
+		assert.NoError(t, reply.Err, "reply to %v", op)
+		assert.Equal(t, transport.Done, reply.Status, "reply to %v", op)
+		assert.Equal(t, redlock.Token(1), reply.Token, "reply to %v", op)
 	}
-	mustHaveLeft := func(key string, want time.Duration) {
+	assertTTL := func(t *testing.T, key string, want time.Duration) {
 		t.Helper()
-		left := c.direct[0].PTTL(bounded(t), key).Val()
-		if want == forever && left != forever || want != forever && (left <= want*3/4 || left > want) {
-			t.Errorf("%s has %v left, want %v", key, left, want)
-		}
+		assertKeyExpiresIn(t, bounded(t), c.direct[0], key, want)
 	}
-	for _, late := range []transport.Op{transport.OpAcquire, transport.OpConfirm, transport.OpExtend, transport.OpRepair} {
+
+	ops := []transport.Op{transport.OpAcquire, transport.OpConfirm, transport.OpExtend, transport.OpRepair}
+	for _, late := range ops {
 		t.Run(late.String(), func(t *testing.T) {
-			c.run("FLUSHALL")
-			send(transport.OpAcquire, long, 4*time.Hour)
-			send(late, long/2, 2*time.Hour)
-			mustHaveLeft("lock", long)
-			mustHaveLeft("{lock}:fence", 4*time.Hour)
+			c.in(t).run("FLUSHALL")
 
-			send(transport.OpExtend, 2*long, 8*time.Hour)
-			mustHaveLeft("lock", 2*long)
-			mustHaveLeft("{lock}:fence", 8*time.Hour)
+			send(t, transport.OpAcquire, long, 4*time.Hour)
+			send(t, late, long/2, 2*time.Hour)
+			assertTTL(t, "lock", long)
+			assertTTL(t, "{lock}:fence", 4*time.Hour)
 
-			send(transport.OpExtend, long, 0)
-			send(late, long, 2*time.Hour)
-			mustHaveLeft("lock", 2*long)
-			mustHaveLeft("{lock}:fence", forever)
+			send(t, transport.OpExtend, 2*long, 8*time.Hour)
+			assertTTL(t, "lock", 2*long)
+			assertTTL(t, "{lock}:fence", 8*time.Hour)
+
+			send(t, transport.OpExtend, long, forever)
+			send(t, late, long, 2*time.Hour)
+			assertTTL(t, "lock", 2*long)
+			assertTTL(t, "{lock}:fence", forever)
 		})
 	}
-	c.run("FLUSHALL")
-	c.set("lock", "ours") // by hand, without an expiry
-	c.setCounters("lock", 1)
-	send(transport.OpExtend, long, time.Hour)
-	mustHaveLeft("lock", long)
+
+	t.Run("a lock key without an expiry gets one", func(t *testing.T) {
+		c := c.in(t)
+		c.run("FLUSHALL")
+		c.set("lock", "ours")
+		c.setCounters("lock", 1)
+
+		send(t, transport.OpExtend, long, time.Hour)
+
+		assertTTL(t, "lock", long)
+	})
 }
 
 func TestClientWorksWhileScriptsAreFlushed(t *testing.T) { lockWhileScriptsAreFlushed(t, 12) }
 
+// lockWhileScriptsAreFlushed lets 16 callers use a lock each while every master's script cache is
+// flushed continuously. A third of the acquisitions are canceled.
 func lockWhileScriptsAreFlushed(t *testing.T, rounds int) {
 	c := startMasters(t, 5)
 	client := c.client()
@@ -365,6 +420,7 @@ func lockWhileScriptsAreFlushed(t *testing.T, rounds int) {
 			}
 		})
 	}
+
 	for caller := range 16 {
 		callers.Go(func() {
 			random := rand.New(rand.NewPCG(1, uint64(caller)))
@@ -376,14 +432,15 @@ func lockWhileScriptsAreFlushed(t *testing.T, rounds int) {
 					go cancel()
 				}
 				l, err := client.Acquire(ctx, fmt.Sprint("lock ", caller))
-				if err == nil {
+				switch {
+				case err == nil:
 					section.enter(t, l)
-					err = errors.Join(l.Extend(context.Background()), l.Release(context.Background()))
-				} else if canceled && errors.Is(err, context.Canceled) {
-					err = nil
-				}
-				if err != nil {
-					t.Error(err)
+					assert.NoError(t, l.Extend(context.Background()))
+					assert.NoError(t, l.Release(context.Background()))
+				case canceled:
+					assert.ErrorIs(t, err, context.Canceled)
+				default:
+					assert.NoError(t, err)
 				}
 				cancel()
 			}
@@ -392,13 +449,14 @@ func lockWhileScriptsAreFlushed(t *testing.T, rounds int) {
 	callers.Wait()
 	stop()
 	flushes.Wait()
-	must(t, client.Close())
+
+	require.NoError(t, client.Close())
 	c.mustBeFree()
 }
 
 func TestAcquireCountsAMasterWithAnInvalidReplyAsFailed(t *testing.T) {
 	c := startMasters(t, 5)
-	for what, reply := range map[string]string{
+	replies := map[string]string{
 		"another protocol":    "HTTP/1.1 400 Bad Request\r\n\r\n",
 		"an unknown type":     "\x00\xff\r\n",
 		"no value":            "$-1\r\n",
@@ -414,28 +472,33 @@ func TestAcquireCountsAMasterWithAnInvalidReplyAsFailed(t *testing.T) {
 		"an endless list":     "*2147483647\r\n",
 		"an invalid length":   "$99999999999999999999\r\n",
 		"a closed connection": "",
-	} {
-		t.Run(what, func(t *testing.T) {
+	}
+	for name, reply := range replies {
+		t.Run(name, func(t *testing.T) {
 			c := c.in(t)
 			invalid := testnet.Serve(t, testnet.ReplyAlways(reply))
 			addrs := c.addrs()
 			addrs[0], addrs[3] = invalid, invalid
 			clients := clientsOf(t, addrs...)
+
+			// Two invalid masters leave a quorum.
 			acquireExtendRelease(t, newClient(t, clients), "lock")
-			must(t, errors.Join(clients[0].Close(), clients[3].Close())) // some replies never end
+			require.NoError(t, errors.Join(clients[0].Close(), clients[3].Close())) // some replies never end
+
+			// Three do not. If a healthy master misses the short timeout, the result is the same.
 			addrs[4] = invalid
-			timeout := redlock.WithMasterTimeout(50 * time.Millisecond) // a master that misses it only adds to the failures
+			timeout := redlock.WithMasterTimeout(50 * time.Millisecond)
 			mustFailToAcquire(t, newClient(t, clientsOf(t, addrs...), timeout), "lock", redlock.ErrNoQuorum)
 			c.awaitFree()
 		})
 	}
 }
 
-// A counter that is not one is a key that somebody else has written.
+// An invalid counter means that another application has written the key.
 func TestAcquireIsRefusedIfTheCounterIsInvalid(t *testing.T) {
 	c := startMasters(t, 5)
 	client := c.client()
-	spoil := func(c *cluster, name, value string, which ...int) {
+	corrupt := func(c *cluster, name, value string, which ...int) {
 		key := transport.CounterKey(name)
 		c.each(func(ctx context.Context, master *redis.Client) error {
 			master.Del(ctx, key)
@@ -448,17 +511,24 @@ func TestAcquireIsRefusedIfTheCounterIsInvalid(t *testing.T) {
 			return master.Set(ctx, key, value, 0).Err()
 		}, which...)
 	}
-	for i, value := range []string{
+
+	values := []string{
 		"a list", "a hash", "many", "", "-1", "1.5", "1e300", "inf", "nan", "12 monkeys", "\x00\xff",
-		"1000000 monkeys!", // as long as the next counter, and less
-		fmt.Sprint(largestToken), "9007199254740992", "18446744073709551616", "1234567890123456789012345678901234567890",
-	} {
+		"1000000 monkeys!", // has the length of the next counter, and sorts before it
+
+		// These numbers are too large to increment.
+		fmt.Sprint(largestToken), "9007199254740992", "18446744073709551616",
+		"1234567890123456789012345678901234567890",
+	}
+	for i, value := range values {
 		t.Run(value, func(t *testing.T) {
 			c, name := c.in(t), fmt.Sprint("lock ", i)
-			spoil(c, name, value, 0, 1)
+
+			corrupt(c, name, value, 0, 1)
 			mustRelease(t, mustAcquire(t, client, name)) // a minority does no harm
 			c.awaitFree()
-			spoil(c, name, value, 0, 1, 2)
+
+			corrupt(c, name, value, 0, 1, 2)
 			mustFailToAcquire(t, client, name, redlock.ErrNoQuorum)
 			c.awaitFree()
 		})
@@ -468,21 +538,21 @@ func TestAcquireIsRefusedIfTheCounterIsInvalid(t *testing.T) {
 // An overlapHook counts the calls that begin while two others are in flight.
 type overlapHook struct {
 	idleHook
-	flying, overlaps atomic.Int32
+	inFlight, overlaps atomic.Int32
 }
 
 func (h *overlapHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
-		defer h.flying.Add(-1)
-		if h.flying.Add(1) > 2 && cmd.Name() == "evalsha" {
+		defer h.inFlight.Add(-1)
+		if h.inFlight.Add(1) > 2 && cmd.Name() == "evalsha" {
 			h.overlaps.Add(1)
 		}
 		return next(ctx, cmd)
 	}
 }
 
-// overlapBatches calls try from several goroutines, with new names, until many batches to the first of these distant masters have
-// overlapped. It checks that they need few connections.
+// overlapBatches calls try concurrently, each time with a new lock name, until many batches to the
+// first master have overlapped. It checks that the client needs few connections for that.
 func overlapBatches(t *testing.T, addrs []string, try func(client *redlock.Client, name string)) {
 	inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
 		n.trip = 10 * time.Millisecond
@@ -490,8 +560,10 @@ func overlapBatches(t *testing.T, addrs []string, try func(client *redlock.Clien
 		var hook overlapHook
 		clients[0].AddHook(&hook)
 		client := n.client(clients)
-		enough := func() bool { return hook.overlaps.Load() >= 30 }
+		const wantOverlaps = int32(30)
+		enough := func() bool { return hook.overlaps.Load() >= wantOverlaps }
 		end := time.Now().Add(50 * n.trip)
+
 		var callers sync.WaitGroup
 		for caller := range 12 {
 			callers.Go(func() {
@@ -502,33 +574,36 @@ func overlapBatches(t *testing.T, addrs []string, try func(client *redlock.Clien
 			})
 		}
 		callers.Wait()
-		if !enough() {
-			t.Errorf("only %d batches have overlapped", hook.overlaps.Load())
-		}
-		must(t, client.Close())
+
+		assert.GreaterOrEqual(t, hook.overlaps.Load(), wantOverlaps, "overlapping batches")
+
+		require.NoError(t, client.Close())
 		time.Sleep(time.Minute)
-		const lanes = 8 // each may miss the idle connection that it has seen, and open its own
-		if pool := clients[0].PoolStats(); pool.TotalConns > 2*lanes || pool.IdleConns != pool.TotalConns {
-			t.Errorf("the pool has %d connections, and got %d back", pool.TotalConns, pool.IdleConns)
-		}
+		// Each lane carries one batch at a time. It may lose the race for an idle connection, and
+		// open another.
+		const lanes = 8
+		pool := clients[0].PoolStats()
+		assert.LessOrEqual(t, int(pool.TotalConns), 2*lanes, "connections in the pool")
+		assert.Equal(t, pool.TotalConns, pool.IdleConns, "every connection must be back in the pool")
 	})
 }
 
 func TestDoOverlapsBatchesToDistantMastersOnFewConnections(t *testing.T) {
 	c := startMasters(t, 3)
+
 	overlapBatches(t, c.addrs(), func(client *redlock.Client, name string) {
-		if err := client.Do(context.Background(), name, func(ctx context.Context, l *redlock.Lock) error { return l.Extend(ctx) }); err != nil {
-			t.Error(err)
-		}
+		extend := func(ctx context.Context, l *redlock.Lock) error { return l.Extend(ctx) }
+		assert.NoError(t, client.Do(context.Background(), name, extend))
 	})
+
 	c.awaitFree()
 }
 
 func TestTryAcquireCountsOneVoteForAServerWhileBatchesOverlap(t *testing.T) {
 	addr := startMasters(t, 1).addrs()[0]
+
 	overlapBatches(t, []string{addr, addr}, func(client *redlock.Client, name string) {
-		if _, err := client.TryAcquire(context.Background(), name); err == nil {
-			t.Error("one server is a quorum of two")
-		}
+		_, err := client.TryAcquire(context.Background(), name)
+		assert.Error(t, err, "one server counted as a quorum of two")
 	})
 }

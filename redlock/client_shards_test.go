@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -46,6 +47,7 @@ func degradedCluster(t *testing.T, failed int) redis.UniversalClient {
 		})
 	}
 	m.shards[failed].Nodes[0].Health = "fail"
+
 	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, ReadTimeout: long})
 	client.OnNewNode(func(node *redis.Client) { node.AddHook(m) })
 	t.Cleanup(func() { client.Close() })
@@ -56,9 +58,10 @@ func degradedCluster(t *testing.T, failed int) redis.UniversalClient {
 type renameHook struct {
 	idleHook
 	rename  func(key string) string
-	rejects atomic.Bool // it fails before renaming, like a circuit breaker
+	rejects atomic.Bool // fail each command before renaming it, like a circuit breaker
 }
 
+// apply renames the keys in commands of the form EVAL script numkeys key...
 func (h *renameHook) apply(cmds ...redis.Cmder) {
 	for _, cmd := range cmds {
 		if args := cmd.Args(); strings.HasPrefix(cmd.Name(), "eval") {
@@ -86,12 +89,15 @@ func (h *renameHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.P
 	}
 }
 
+// toSecondShard prefixes a key with a hash tag, which takes precedence over the key's own.
 func toSecondShard(key string) string { return onSecondShard + key }
 
+// The lock name hashes to the failed shard, but the hook moves its keys to the healthy one.
 func TestAcquireReachesTheHealthyShardOfAPrefixedKey(t *testing.T) {
 	for _, rejectsFirst := range []bool{false, true} {
 		t.Run(fmt.Sprint("first call rejected: ", rejectsFirst), func(t *testing.T) {
-			master, hook := degradedCluster(t, 0), &renameHook{rename: toSecondShard}
+			master := degradedCluster(t, 0)
+			hook := &renameHook{rename: toSecondShard}
 			master.AddHook(hook)
 			client := newClient(t, list(master))
 			if rejectsFirst {
@@ -100,6 +106,7 @@ func TestAcquireReachesTheHealthyShardOfAPrefixedKey(t *testing.T) {
 				eventually(t, "the client is idle", client.Settled)
 				hook.rejects.Store(false)
 			}
+
 			acquireExtendRelease(t, client, onFirstShard)
 		})
 	}
@@ -114,14 +121,19 @@ func TestAcquireReachesAHealthyShardIfAHookRewritesHashTags(t *testing.T) {
 		_, err := client.TryAcquire(bounded(t), onSecondShard, redlock.WithMasterTimeout(200*time.Millisecond))
 		return strings.Contains(fmt.Sprint(err), redis.ErrClusterTopologyUnhealthy.Error())
 	})
+
 	acquireExtendRelease(t, client, onFirstShard)
 }
 
-// One of the two shards has the key that Start uses for its check.
+// Each shard fails in turn, because only one of them has the key that Start uses for its check.
 func TestStartSucceedsWhileTheSlotMapMarksAShardAsFailed(t *testing.T) {
 	for failed, name := range []string{onSecondShard, onFirstShard} {
-		client := newClient(t, list(degradedCluster(t, failed)))
-		must(t, client.Start(bounded(t)))
-		acquireExtendRelease(t, client, name)
+		t.Run(fmt.Sprintf("shard %d has failed", failed), func(t *testing.T) {
+			client := newClient(t, list(degradedCluster(t, failed)))
+
+			require.NoError(t, client.Start(bounded(t)))
+
+			acquireExtendRelease(t, client, name)
+		})
 	}
 }

@@ -3,16 +3,20 @@ package redlock_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// losses are the ways in which a holder loses its lock, with the error that it gets.
+// losses maps each error for a lost lock to a function that causes it.
 var losses = map[error]func(m *memoryMasters, l *redlock.Lock){
 	redlock.ErrExpired: func(m *memoryMasters, l *redlock.Lock) { m.clock.Advance(l.Remaining()) },
 	redlock.ErrLost: func(m *memoryMasters, l *redlock.Lock) {
@@ -24,53 +28,75 @@ var losses = map[error]func(m *memoryMasters, l *redlock.Lock){
 
 func TestDoRunsTheFunctionUnderTheLock(t *testing.T) {
 	m := newMemoryMasters(5)
-	if err := m.client(t).Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error {
-		if m.held("lock") != 5 || l.Err() != nil || ctx.Err() != nil || l.Token() == 0 {
-			t.Errorf("%d masters have it, %v, %v, token %d", m.held("lock"), l.Err(), ctx.Err(), l.Token())
-		}
+
+	err := m.client(t).Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error {
+		m.mustHave(t, "lock", 5)
+		assert.NoError(t, l.Err())
+		assert.NoError(t, ctx.Err())
+		assert.NotZero(t, l.Token())
 		return errOwn
-	}); err != errOwn {
-		t.Errorf("Do returned %v", err)
-	}
+	})
+
+	assert.Same(t, errOwn, err, "Do must return the function's error unwrapped")
 	m.mustHave(t, "lock", 0)
 }
 
 func TestDoReleasesTheLockIfTheFunctionDoesNotReturn(t *testing.T) {
-	for what, test := range map[string]struct {
+	tests := map[string]struct {
 		end       func()
-		recovered any
-	}{"panic": {func() { panic(errOwn) }, errOwn}, "Goexit": {runtime.Goexit, nil}} {
-		m, client := clientInMemory(t)
-		returned, recovered := false, make(chan any)
-		go func() {
-			defer func() { recovered <- recover() }()
-			client.Do(context.Background(), "lock", func(context.Context, *redlock.Lock) error { test.end(); return nil })
-			returned = true
-		}()
-		if got := <-recovered; got != test.recovered || returned || m.held("lock") != 0 {
-			t.Errorf("%s: recovered %v, Do returned: %v, %d masters have the lock", what, got, returned, m.held("lock"))
-		}
+		wantPanic error
+	}{
+		"panic":  {end: func() { panic(errOwn) }, wantPanic: errOwn},
+		"Goexit": {end: runtime.Goexit},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			m, client := clientInMemory(t)
+
+			returned, recovered := false, make(chan any)
+			go func() {
+				defer func() { recovered <- recover() }()
+				client.Do(context.Background(), "lock", func(context.Context, *redlock.Lock) error {
+					test.end()
+					return nil
+				})
+				returned = true
+			}()
+
+			if test.wantPanic != nil {
+				assert.Same(t, test.wantPanic, <-recovered)
+			} else {
+				assert.Nil(t, <-recovered)
+			}
+			assert.False(t, returned, "Do returned normally")
+			m.mustHave(t, "lock", 0)
+		})
 	}
 }
 
 func TestDoReturnsAnErrorIfTheLockWasLost(t *testing.T) {
+	releases := map[string][]redlock.Option{"foreground": nil, "background": {redlock.WithBackgroundRelease()}}
 	for want, lose := range losses {
 		for _, own := range []error{nil, errOwn} {
-			for _, opts := range [][]redlock.Option{nil, {redlock.WithBackgroundRelease()}} {
-				m := newMemoryMasters(5)
-				err := m.client(t, opts...).Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error {
-					lose(m, l)
-					<-ctx.Done()
-					mustBe(t, context.Cause(ctx), want)
-					return own
+			for release, opts := range releases {
+				t.Run(fmt.Sprintf("%v/function returns %v/%s release", want, own, release), func(t *testing.T) {
+					m, client := clientInMemory(t, opts...)
+
+					err := client.Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error {
+						lose(m, l)
+						<-ctx.Done()
+						require.ErrorIs(t, context.Cause(ctx), want)
+						return own
+					})
+
+					require.ErrorIs(t, err, want)
+					if own != nil {
+						require.ErrorIs(t, err, own)
+						mustHaveOutcome(t, err, nil)
+					} else {
+						mustHaveOutcome(t, err, redlock.ErrFinishedLate)
+					}
 				})
-				mustBe(t, err, want)
-				if own != nil {
-					mustBe(t, err, own)
-					mustHaveOutcome(t, err, nil)
-				} else {
-					mustHaveOutcome(t, err, redlock.ErrFinishedLate)
-				}
 			}
 		}
 	}
@@ -80,25 +106,30 @@ func TestDoCancelsItsContextWithTheCallers(t *testing.T) {
 	type key struct{}
 	m := newMemoryMasters(5)
 	ctx, cancel := context.WithCancelCause(context.WithValue(t.Context(), key{}, "value"))
-	mustBe(t, m.client(t).Do(ctx, "lock", func(ctx context.Context, l *redlock.Lock) error {
-		mustEqual(t, "the caller's value", ctx.Value(key{}), "value")
+
+	err := m.client(t).Do(ctx, "lock", func(ctx context.Context, l *redlock.Lock) error {
+		assert.Equal(t, "value", ctx.Value(key{}), "the caller's value")
 		cancel(errOwn)
 		<-ctx.Done()
-		mustBe(t, context.Cause(ctx), errOwn)
-		must(t, l.Err()) // the lock itself is valid
+		require.ErrorIs(t, context.Cause(ctx), errOwn)
+		require.NoError(t, l.Err()) // the lock itself is valid
 		return ctx.Err()
-	}), context.Canceled)
+	})
+
+	require.ErrorIs(t, err, context.Canceled)
 	m.mustHave(t, "lock", 0)
 }
 
-// Unlike that of Do, the context of Acquire bounds the wait, and not the lock.
+// Unlike Do's context, Acquire's context limits only the wait.
 func TestAcquireReturnsALockThatOutlivesItsContext(t *testing.T) {
 	m := newMemoryMasters(5)
 	ctx, cancel := context.WithCancel(t.Context())
 	l := mustTryAcquire(t, ctx, m.client(t), "lock")
+
 	cancel()
-	must(t, l.Context().Err())
-	must(t, l.Err())
+
+	require.NoError(t, l.Context().Err())
+	require.NoError(t, l.Err())
 }
 
 func TestDoRunsNothingWithoutTheLock(t *testing.T) {
@@ -106,39 +137,53 @@ func TestDoRunsNothingWithoutTheLock(t *testing.T) {
 	m.put("lock", "rival", 0, 1, 2)
 	ctx, cancel := context.WithCancel(t.Context())
 	m.before = func(request) { cancel() }
-	mustBe(t, m.client(t).Do(ctx, "lock", mustNotRun(t)), context.Canceled)
+
+	err := m.client(t).Do(ctx, "lock", mustNotRun(t))
+
+	require.ErrorIs(t, err, context.Canceled)
 }
 
 func TestDoIgnoresReleaseErrors(t *testing.T) {
 	m, client := clientInMemory(t)
-	must(t, client.Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error { return l.Release(ctx) }))
-	must(t, client.Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
+
+	err := client.Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error { return l.Release(ctx) })
+	require.NoError(t, err, "the function has already released the lock")
+
+	err = client.Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
 		m.fault = failOn(errReplyLost, 0, 1, 2)
 		return nil
-	}))
+	})
+	require.NoError(t, err, "no quorum confirms the release")
 }
 
 func TestDoOnlyTracesALossThatTheReleaseDiscovers(t *testing.T) {
-	var released error
-	trace := &redlock.Trace{Released: func(_ string, _ time.Duration, err error) { released = err }}
+	var releaseErr error
+	trace := &redlock.Trace{Released: func(_ string, _ time.Duration, err error) { releaseErr = err }}
 	m, client := clientInMemory(t, redlock.WithTrace(trace))
-	must(t, client.Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
+
+	err := client.Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
 		m.put("lock", "another holder", 0, 1, 2, 3, 4)
 		return nil
-	}))
-	mustBe(t, released, redlock.ErrLost)
+	})
+
+	require.NoError(t, err)
+	require.ErrorIs(t, releaseErr, redlock.ErrLost)
 }
 
 func TestDoReturnsBeforeABackgroundReleaseIsConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
+		client := m.client(t, redlock.WithBackgroundRelease())
 		m.delays = make([]time.Duration, 5)
-		must(t, m.client(t, redlock.WithBackgroundRelease()).Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
+
+		err := client.Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
 			for i := range m.delays {
-				m.delays[i] = time.Millisecond // which does not pass: a caller that waited would hang
+				m.delays[i] = time.Millisecond // the clock stands still, so waiting for a reply would hang
 			}
 			return nil
-		}))
+		})
+
+		require.NoError(t, err)
 		mustHaveSent(t, m, transport.OpRelease, "lock")
 	})
 }
@@ -146,87 +191,117 @@ func TestDoReturnsBeforeABackgroundReleaseIsConfirmed(t *testing.T) {
 // The next request follows the background release on the same connections.
 func TestDoIsGrantedAtOnceAfterABackgroundRelease(t *testing.T) {
 	c := startMasters(t, 5)
-	client := newClient(t, c.warm(c.clients()), redlock.WithBackgroundRelease(),
-		redlock.WithTrace(&redlock.Trace{Refused: func(_ string, err error) { t.Errorf("an attempt was refused: %v", err) }}))
+	trace := &redlock.Trace{Refused: func(_ string, err error) { assert.Fail(t, "an attempt was refused", "%v", err) }}
+	client := newClient(t, c.warm(c.clients()), redlock.WithBackgroundRelease(), redlock.WithTrace(trace))
 	var section criticalSection
-	for range 100 {
-		for _, end := range []func(context.Context, *redlock.Lock) error{
-			func(context.Context, *redlock.Lock) error { return nil },
-			func(ctx context.Context, l *redlock.Lock) error { return l.Extend(ctx) },
-			func(ctx context.Context, l *redlock.Lock) error { return l.Release(ctx) },
-			func(context.Context, *redlock.Lock) error { panic(errOwn) },
-		} {
-			func() {
-				defer func() {
-					if p := recover(); p != nil && p != errOwn {
-						panic(p)
-					}
-				}()
-				must(t, client.Do(bounded(t), "lock", func(ctx context.Context, l *redlock.Lock) error {
-					section.enter(t, l)
-					return end(ctx, l)
-				}))
-			}()
-		}
+	do := func(work func(context.Context, *redlock.Lock) error) error {
+		return client.Do(bounded(t), "lock", func(ctx context.Context, l *redlock.Lock) error {
+			section.enter(t, l)
+			return work(ctx, l)
+		})
 	}
-	must(t, client.Close())
+
+	for range 100 {
+		require.NoError(t, do(func(context.Context, *redlock.Lock) error { return nil }))
+		require.NoError(t, do(func(ctx context.Context, l *redlock.Lock) error { return l.Extend(ctx) }))
+		require.NoError(t, do(func(ctx context.Context, l *redlock.Lock) error { return l.Release(ctx) }))
+		require.PanicsWithValue(t, errOwn, func() {
+			do(func(context.Context, *redlock.Lock) error { panic(errOwn) })
+		})
+	}
+
+	require.NoError(t, client.Close())
 	c.mustBeFree()
 }
 
-// mustHaveOutcome checks that err matches no other outcome than want, which is ErrNotRun, ErrFinishedLate or nil.
+// mustHaveOutcome checks which of ErrNotRun and ErrFinishedLate err matches. If want is nil, it
+// must match neither.
 func mustHaveOutcome(t *testing.T, err, want error) {
 	t.Helper()
 	for _, outcome := range []error{redlock.ErrNotRun, redlock.ErrFinishedLate} {
-		if is := errors.Is(err, outcome); is != (outcome == want) {
-			t.Errorf("%v matches %q: %v", err, outcome, is)
+		if outcome == want {
+			assert.ErrorIs(t, err, outcome)
+		} else {
+			assert.NotErrorIs(t, err, outcome)
 		}
 	}
 }
 
 func TestDoReturnsErrNotRunIfItCannotAcquireTheLock(t *testing.T) {
-	for reason, prepare := range map[error]func(*memoryMasters, *redlock.Client, context.CancelFunc){
-		redlock.ErrHeld: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) { m.put("lock", "rival", 0, 1, 2) },
+	failures := map[error]func(*memoryMasters, *redlock.Client, context.CancelFunc){
+		redlock.ErrHeld: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) {
+			m.put("lock", "rival", 0, 1, 2)
+		},
 		redlock.ErrNoQuorum: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) {
 			m.fault = failOn(errRequestLost, 0, 1, 2)
 		},
 		redlock.ErrClosed: func(_ *memoryMasters, c *redlock.Client, _ context.CancelFunc) { c.Close() },
 		context.Canceled:  func(_ *memoryMasters, _ *redlock.Client, cancel context.CancelFunc) { cancel() },
 		redlock.ErrExpired: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) {
+			// The drift factor leaves a lease of only 98 ms.
 			m.before = func(request) { m.clock.Advance(100 * time.Millisecond) }
 		},
-	} {
-		m := newMemoryMasters(5)
-		client := m.client(t, redlock.WithMaxWait(0), redlock.WithDriftFactor(0.99))
-		ctx, cancel := context.WithCancel(t.Context())
-		prepare(m, client, cancel)
-		err := client.Do(ctx, "lock", mustNotRun(t))
-		mustBe(t, err, reason)
-		mustHaveOutcome(t, err, redlock.ErrNotRun)
-		cancel()
+	}
+	for reason, prepare := range failures {
+		t.Run(reason.Error(), func(t *testing.T) {
+			m := newMemoryMasters(5)
+			client := m.client(t, redlock.WithMaxWait(0), redlock.WithDriftFactor(0.99))
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			prepare(m, client, cancel)
+
+			err := client.Do(ctx, "lock", mustNotRun(t))
+
+			require.ErrorIs(t, err, reason)
+			mustHaveOutcome(t, err, redlock.ErrNotRun)
+		})
 	}
 }
 
-// The outer function may have done a part of its work, whatever has become of the inner one.
+// The outer function may have done part of its work, whatever happened to the inner one.
 func TestDoDoesNotInheritTheOutcomeOfAnotherCall(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t, redlock.WithMaxWait(0))
 	m.put("taken", "rival", 0, 1, 2)
 	notRun := client.Do(t.Context(), "taken", mustNotRun(t))
-	late := client.Do(t.Context(), "slow", func(_ context.Context, l *redlock.Lock) error { m.clock.Advance(l.Remaining()); return nil })
-	for inner, reason := range map[*error]error{&notRun: redlock.ErrHeld, &late: redlock.ErrExpired} {
-		for _, call := range []func(context.Context, string, func(context.Context, *redlock.Lock) error, ...redlock.Option) error{client.Do, client.Lead} {
-			err := call(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return errors.Join(errOwn, *inner) })
-			mustBe(t, err, errOwn, reason, *inner)
-			mustHaveOutcome(t, err, nil)
-			if _, ok := errors.AsType[*redlock.QuorumError](err); ok != (reason == redlock.ErrHeld) {
-				t.Errorf("%v has a QuorumError: %v", err, ok)
-			}
+	finishedLate := client.Do(t.Context(), "slow", func(_ context.Context, l *redlock.Lock) error {
+		m.clock.Advance(l.Remaining())
+		return nil
+	})
 
-			group, cancel := context.WithCancelCause(t.Context()) // as errgroup does
-			cancel(*inner)
-			err = call(group, "lock", mustNotRun(t))
-			mustBe(t, err, context.Canceled, reason)
-			mustHaveOutcome(t, err, redlock.ErrNotRun)
+	tests := map[string]struct {
+		inner, reason   error
+		wantQuorumError bool
+	}{
+		"not run":       {inner: notRun, reason: redlock.ErrHeld, wantQuorumError: true},
+		"finished late": {inner: finishedLate, reason: redlock.ErrExpired},
+	}
+	type runFunc = func(context.Context, string, func(context.Context, *redlock.Lock) error, ...redlock.Option) error
+	for name, test := range tests {
+		for method, call := range map[string]runFunc{"Do": client.Do, "Lead": client.Lead} {
+			t.Run(method+"/"+name+"/as the function's error", func(t *testing.T) {
+				err := call(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
+					return errors.Join(errOwn, test.inner)
+				})
+
+				require.ErrorIs(t, err, errOwn)
+				require.ErrorIs(t, err, test.reason)
+				require.ErrorIs(t, err, test.inner)
+				mustHaveOutcome(t, err, nil)
+				_, isQuorumError := errors.AsType[*redlock.QuorumError](err)
+				assert.Equal(t, test.wantQuorumError, isQuorumError, "error: %v", err)
+			})
+
+			t.Run(method+"/"+name+"/as the context's cause", func(t *testing.T) {
+				group, cancel := context.WithCancelCause(t.Context()) // as errgroup does
+				cancel(test.inner)
+
+				err := call(group, "lock", mustNotRun(t))
+
+				require.ErrorIs(t, err, context.Canceled)
+				require.ErrorIs(t, err, test.reason)
+				mustHaveOutcome(t, err, redlock.ErrNotRun)
+			})
 		}
 	}
 }

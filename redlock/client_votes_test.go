@@ -7,43 +7,50 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// The second address moves to another server, but its pooled connection still leads to the first.
 func TestAcquireCountsTheServerOfTheConnectionThatVoted(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		o, move := movingAddress(c)
 		moved := open(o)
-		must(t, transport.Unwrap(moved).Ping(bounded(t)).Err())
+		require.NoError(t, transport.Unwrap(moved).Ping(bounded(t)).Err())
+
 		move()
+
 		mustFailToAcquire(t, newClient(t, list(c.clients()[0], moved)), "lock", redlock.ErrNoQuorum)
 	})
 }
 
-// Of the masters A, A and B, B is lost: then no quorum is left, however often A grants.
+// The client's masters are A, A and B. Once B is down there is no quorum, even though A grants twice.
 func TestAcquireCountsOneVoteForAServerThatIsGivenTwice(t *testing.T) {
 	c := startMasters(t, 2)
 	proxies, _ := c.proxied()
 	client := newClient(t, clientsOf(t, c.masters[0].Addr(), proxies[0].Addr(), c.masters[1].Addr()))
 	l := mustAcquire(t, client, "lock")
-	must(t, l.Extend(bounded(t)))
+	require.NoError(t, l.Extend(bounded(t)))
+
 	c.kill(1)
+
 	requireOnlyError(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
-	must(t, l.Err()) // the old lease is valid
+	require.NoError(t, l.Err()) // the old lease is valid
 	mustFailToAcquire(t, client, "another lock", redlock.ErrNoQuorum)
 }
 
-// Of the masters A, B and C, the address of B begins to lead to A, and C is lost.
+// The client's masters are A, B and C. Then B's address is redirected to A, and C goes down.
 func TestAcquireCountsOneVoteForAServerBehindTwoAddresses(t *testing.T) {
 	c := startMasters(t, 3)
 	proxies, clients := c.proxied()
 	client := newClient(t, clients)
 	l := mustAcquire(t, client, "lock")
 	c.awaitAcquire("lock")
-	must(t, l.Extend(bounded(t)))
+	require.NoError(t, l.Extend(bounded(t)))
 
 	proxies[1].Redirect(c.masters[0].Addr())
 	proxies[2].Redirect(testnet.UnusedAddr(t))
@@ -52,10 +59,11 @@ func TestAcquireCountsOneVoteForAServerBehindTwoAddresses(t *testing.T) {
 		mustFailToAcquire(t, client, "another lock", redlock.ErrNoQuorum)
 	}
 
+	// With B back, there are two distinct servers again.
 	proxies[1].Redirect(c.masters[1].Addr())
 	for range 3 {
 		other := mustTryAcquire(t, bounded(t), client, "another lock")
-		must(t, other.Extend(bounded(t)))
+		require.NoError(t, other.Extend(bounded(t)))
 		mustRelease(t, other)
 	}
 	mustRelease(t, l)
@@ -64,38 +72,46 @@ func TestAcquireCountsOneVoteForAServerBehindTwoAddresses(t *testing.T) {
 func TestAcquireCountsServersThatDoNotReportTheirIdentity(t *testing.T) {
 	c := startServers(t, 3)
 	c.run("ACL SETUSER default -info")
+
 	acquireExtendRelease(t, c.client(redlock.WithQuorum(3)), "lock")
 }
 
-// The client sends two INFO when it takes a connection from the pool. It does so at most twice a second:
-// when the connection is a second old, and when the worker that has it ends.
+// The client sends two INFO commands whenever it takes a connection from the pool. That happens at
+// most twice a second: when the connection is a second old, and when its worker exits.
 func TestAcquireSeldomAsksForTheIdentityOfAMaster(t *testing.T) {
 	c := startMasters(t, 1)
 	var wire recorder
 	client := newClient(t, list(open(t, redis.Options{Addr: c.addrs()[0], ReadTimeout: long, Dialer: wire.dial})))
-	ran := func() (n int) { // includes the calls of scripts; 0 on an embedded master, which has no statistics
-		fmt.Sscanf(c.direct[0].InfoMap(bounded(t), "commandstats").Item("Commandstats", "cmdstat_info"), "calls=%d", &n)
+	// infoCalls returns the server's count of INFO calls, including calls from scripts. It returns
+	// 0 for an embedded master, which keeps no statistics.
+	infoCalls := func() (n int) {
+		stats := c.direct[0].InfoMap(bounded(t), "commandstats").Item("Commandstats", "cmdstat_info")
+		fmt.Sscanf(stats, "calls=%d", &n)
 		return n
 	}
-	before, start := ran()+1, time.Now() // ran itself sends INFO
+	before, start := infoCalls()+1, time.Now() // infoCalls itself sends INFO
+
 	for range 200 {
 		mustRelease(t, mustAcquire(t, client, "lock"))
 	}
-	if n := max(wire.count("info"), ran()-before); n == 0 || n > 9+4*int(time.Since(start).Seconds()) {
-		t.Errorf("asked %d times for 200 locks", n)
-	}
+
+	const initially, perSecond = 9, 4
+	calls := max(wire.count("info"), infoCalls()-before)
+	assert.Positive(t, calls)
+	assert.LessOrEqual(t, calls, initially+perSecond*int(time.Since(start).Seconds()), "INFO calls for 200 locks")
 }
 
 func TestAcquireCountsNoVoteOfAReplicaThatAcceptsWrites(t *testing.T) {
 	c := startServers(t, 2)
 	c.run("CONFIG SET replica-read-only no", 0)
 	c.run("REPLICAOF "+strings.Replace(c.masters[1].Addr(), ":", " ", 1), 0)
+
 	for _, clients := range [][]redis.UniversalClient{c.clients(), resending(c.clients())} {
-		requireOnlyError(t, second(newClient(t, clients[:1]).TryAcquire(bounded(t), "lock")), redlock.ErrNoQuorum)
+		mustFailToAcquire(t, newClient(t, clients[:1]), "lock", redlock.ErrNoQuorum)
 	}
 }
 
-// The vote of a master that has just restarted does not count. Here only such a master has the key of another client.
+// A master that has just restarted has no vote, so the rival's key on it must not cause ErrHeld.
 func TestTryAcquireReturnsNoQuorumIfOnlyARestartedMasterIsHeld(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.fault = failOn(errRequestLost, 1, 2, 3)
@@ -104,5 +120,6 @@ func TestTryAcquireReturnsNoQuorumIfOnlyARestartedMasterIsHeld(t *testing.T) {
 		master.Stop()
 		master.Start()
 	}
+
 	mustFailToAcquire(t, m.client(t, redlock.WithRejoinDelay(time.Minute)), "lock", redlock.ErrNoQuorum)
 }

@@ -7,32 +7,41 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
-// ignoreConnections makes an address ignore new connections, as behind a firewall. Linux does so for a listener whose queue is full.
+// ignoreConnections makes an address drop connection attempts, as a firewall would. It fills a
+// listener's backlog, after which Linux ignores further attempts.
 func ignoreConnections(t *testing.T, addr netip.AddrPort) {
+	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { syscall.Close(fd) })
-	must(t, syscall.Bind(fd, &syscall.SockaddrInet4{Addr: addr.Addr().As4(), Port: int(addr.Port())}))
-	must(t, syscall.Listen(fd, 0))
-	for timeout := long; ; timeout = 200 * time.Millisecond { // the queue has room for at least one
+	require.NoError(t, syscall.Bind(fd, &syscall.SockaddrInet4{Addr: addr.Addr().As4(), Port: int(addr.Port())}))
+	require.NoError(t, syscall.Listen(fd, 0))
+
+	// The backlog has room for at least one connection, so the first dial must not time out.
+	for timeout := long; ; timeout = 200 * time.Millisecond {
 		conn, err := net.DialTimeout("tcp", addr.String(), timeout)
 		if os.IsTimeout(err) {
 			return
 		}
-		must(t, err)
+		require.NoError(t, err)
 		t.Cleanup(func() { conn.Close() })
 	}
 }
 
-// The dial timeout is an hour, of which a net.Dialer would give the silent address one half.
+// The dial timeout is an hour, and a net.Dialer would spend half of it on the silent address.
 func TestConnectGetsPastASilentAddressOfAName(t *testing.T) {
 	t.Parallel()
-	addr := serveName(t, nil, record{"127.0.0.2", ""}, record{"127.0.0.3", startMasters(t, 1).addrs()[0]})
+	master := startMasters(t, 1).addrs()[0]
+	addr := serveName(t, nil, record{ip: "127.0.0.2"}, record{ip: "127.0.0.3", master: master})
 	_, port, _ := net.SplitHostPort(addr)
 	ignoreConnections(t, netip.MustParseAddrPort("127.0.0.2:"+port))
+
 	client, err := connect(t, []string{"redis://" + addr})
-	must(t, err)
+
+	require.NoError(t, err)
 	acquireExtendRelease(t, client, "lock")
 }

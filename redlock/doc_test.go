@@ -3,45 +3,58 @@ package redlock_test
 import (
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
+// readFile returns the contents of a file.
 func readFile(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(name)
-	must(t, err)
+	require.NoError(t, err)
 	return string(text)
 }
 
-// A service that uses the lock, or a guard of package fence, must not get more dependencies than the lock needs.
+const quorumlockModule = "github.com/quorumlock/quorumlock/"
+
+// nonStandardDeps returns the given packages and all their dependencies outside the standard library.
+func nonStandardDeps(t *testing.T, packages ...string) []string {
+	t.Helper()
+	args := append([]string{"list", "-deps", "-f", "{{if not .Standard}}{{.ImportPath}}{{end}}"}, packages...)
+	out, err := exec.Command("go", args...).Output()
+	require.NoError(t, err)
+	return strings.Fields(string(out))
+}
+
+// A service that imports redlock or fence must get no dependencies beyond those that the lock needs.
 func TestRedlockImportsOnlyGoRedisAndGoMultierror(t *testing.T) {
-	imports := func(packages ...string) []string {
-		t.Helper()
-		args := append([]string{"list", "-deps", "-f", "{{if not .Standard}}{{.ImportPath}}{{end}}"}, packages...)
-		out, err := exec.Command("go", args...).Output()
-		must(t, err)
-		return strings.Fields(string(out))
+	allowed := nonStandardDeps(t,
+		"github.com/redis/go-redis/v9",
+		"github.com/redis/go-redis/v9/maintnotifications",
+		"github.com/hashicorp/go-multierror",
+	)
+	ownPackages := []string{
+		"clock", "quorum", "redlock", "redlock/transport", "redlock/fence", "redlock/diagnosis",
+		"redlock/internal/checked", "redlock/internal/testhook", "redlock/internal/vote", "redlock/internal/carried",
+		"redlock/internal/lease", "redlock/internal/queue", "redlock/internal/timer",
+		"internal/dial", "internal/failover", "internal/keyspace", "internal/manual",
 	}
-	const module = "github.com/quorumlock/quorumlock/"
-	allowed := append(imports("github.com/redis/go-redis/v9", "github.com/redis/go-redis/v9/maintnotifications", "github.com/hashicorp/go-multierror"),
-		module+"clock", module+"quorum", module+"redlock", module+"redlock/transport", module+"redlock/fence",
-		module+"redlock/diagnosis", module+"redlock/internal/checked", module+"redlock/internal/testhook", module+"redlock/internal/vote",
-		module+"redlock/internal/carried", module+"redlock/internal/lease", module+"redlock/internal/queue", module+"redlock/internal/timer",
-		module+"internal/dial", module+"internal/failover", module+"internal/keyspace", module+"internal/manual")
-	found := imports(module+"redlock", module+"redlock/fence")
-	for _, path := range found {
-		if !slices.Contains(allowed, path) {
-			t.Errorf("package redlock or fence imports %s", path)
-		}
+	for _, name := range ownPackages {
+		allowed = append(allowed, quorumlockModule+name)
 	}
-	if !slices.Contains(found, module+"redlock") {
-		t.Errorf("go list reports %q", found)
-	}
-	for _, lower := range []string{"quorum", "clock"} {
-		if got := imports(module + lower); !slices.Equal(got, []string{module + lower}) {
-			t.Errorf("package %s imports %q", lower, got)
-		}
+
+	found := nonStandardDeps(t, quorumlockModule+"redlock", quorumlockModule+"redlock/fence")
+
+	assert.Subset(t, allowed, found)
+	assert.Contains(t, found, quorumlockModule+"redlock", "go list must report the package itself")
+}
+
+func TestQuorumAndClockImportOnlyTheStandardLibrary(t *testing.T) {
+	for _, name := range []string{"quorum", "clock"} {
+		path := quorumlockModule + name
+		assert.Equal(t, []string{path}, nonStandardDeps(t, path))
 	}
 }

@@ -9,33 +9,37 @@ import (
 
 var realStragglerWait = stragglerWait
 
-// On a busy machine, any master may answer later than Start usually waits. So Start waits for all, unless a test calls UseRealStragglerWait.
+// On a busy machine, any master may reply after Start has stopped waiting for stragglers. In tests,
+// Start therefore waits for all masters, unless the test calls UseRealStragglerWait.
 func init() { stragglerWait = time.Hour }
 
-// UseRealStragglerWait restores that wait for a test that is not parallel.
+// UseRealStragglerWait restores the production value until the test ends. The test must not be
+// parallel, because the value is global.
 func UseRealStragglerWait(t *testing.T) {
 	before := stragglerWait
 	stragglerWait = realStragglerWait
 	t.Cleanup(func() { stragglerWait = before })
 }
 
-// Settled reports whether the client has no call and no request under way. It ignores the repetitions of releases, which may go on for
-// minutes, and only delete the client's own keys.
+// Settled reports whether the client has no call or request in flight. It ignores release retries,
+// which may continue for minutes and only delete the client's own keys.
 func (c *Client) Settled() bool {
-	repeating := int64(0)
+	var activeRetriers int64 // each counts as one unit of work
 	for i := range c.retriers {
 		r := &c.retriers[i]
 		r.mu.Lock()
-		repeating += int64(min(len(r.waiting), 1))
+		if len(r.waiting) > 0 {
+			activeRetriers++
+		}
 		r.mu.Unlock()
 	}
-	return c.core.work.Load() == repeating
+	return c.core.work.Load() == activeRetriers
 }
 
 // Queued returns how many acquisitions wait behind the front of a name's queue.
 func (c *Client) Queued(name string) int { return c.queues.Waiting(name) }
 
-// DialTimeout returns that of the first master of a client from Connect.
+// DialTimeout returns the first master's dial timeout. The client must come from Connect.
 func (c *Client) DialTimeout() time.Duration {
 	return diagnosis.DialTimeout(redisServers(c)[0].Client())
 }
@@ -50,14 +54,14 @@ func (l *Lock) Contexts() int {
 // Queues returns how many names have a queue.
 func (c *Client) Queues() int { return c.queues.Len() }
 
-// Entries returns how many entries take new readers.
+// Entries returns how many reader entries are open for new readers to join.
 func (c *Client) Entries() int {
 	c.entries.mu.Lock()
 	defer c.entries.mu.Unlock()
 	return len(c.entries.current)
 }
 
-// ErrNotAwaited is the reason of a master that had not replied when the outcome was known.
+// ErrNotAwaited is reported for a master that had not replied by the time the outcome was known.
 var ErrNotAwaited = errNotAwaited
 
 // These functions build the errors that nest one message in another.
