@@ -339,7 +339,7 @@ func (s lease) violation() string {
 
 func (s lease) canonical() lease {
 	s.masters = sorted(s.masters, func(m leaseMaster) uint64 {
-		return packed(m.holder, m.left, m.yes, m.young, m.wasOld)
+		return uint64(m.holder)<<32 | uint64(m.left)<<24 | uint64(m.yes)<<16 | uint64(m.young)<<8 | uint64(m.wasOld)
 	})
 	return s
 }

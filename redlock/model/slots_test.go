@@ -111,9 +111,7 @@ func (s *slots) mayTake(c, slot int) bool {
 	p := pick{n: uint8(slot)}
 	for i, m := range s.masters {
 		for n, clients := range m.counted {
-			if hasBit(clients, c) {
-				p.granted[i] |= 1 << n
-			}
+			p.granted[i] |= (clients >> c & 1) << n
 		}
 	}
 	return mayTakeSlot(p)

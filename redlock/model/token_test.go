@@ -296,7 +296,11 @@ func (s tokens) violation() string {
 
 func (s tokens) canonical() tokens {
 	s.masters = sorted(s.masters, func(m tokenMaster) uint64 {
-		return packed(m.holder, m.counter, m.replies[0], m.replies[1], m.replies[2])
+		key := uint64(m.holder)<<8 | uint64(m.counter)
+		for _, reply := range m.replies {
+			key = key<<8 | uint64(reply)
+		}
+		return key
 	})
 	return s
 }
