@@ -16,12 +16,12 @@ func TestBenchDeletesItsKeys(t *testing.T) {
 	c.do("SET other data")
 	before := c.keys()
 	execute(c.env(), "bench", "--clients", "3", "--count", "20", "--duration", "1m", longTTL).
-		want(t, 0, "a lock for each client (3 clients): 20 pairs", "one lock for all (3 clients): 20 pairs", "p99", "acquire", "release")
+		assertExit(t, 0, "a lock for each client (3 clients): 20 pairs", "one lock for all (3 clients): 20 pairs", "p99", "acquire", "release")
 	eventually(t, "bench has deleted its keys", func() bool { return strings.Join(c.keys(), " ") == strings.Join(before, " ") })
-	execute(c.env(), "bench", "--clients", "2", "--duration", "1s", longTTL).want(t, 0, "pairs in")
-	execute(envWith(append(c.urls(""), c.urls("")[0])...), "bench").want(t, exitUnfit, "is the same server as")
+	execute(c.env(), "bench", "--clients", "2", "--duration", "1s", longTTL).assertExit(t, 0, "pairs in")
+	execute(envWith(append(c.urls(""), c.urls("")[0])...), "bench").assertExit(t, exitUnfit, "is the same server as")
 	c.kill(0, 1)
-	execute(c.env(), "bench").want(t, exitNoQuorum, "1 of 3 masters are usable, but a lock needs 2")
+	execute(c.env(), "bench").assertExit(t, exitNoQuorum, "1 of 3 masters are usable, but a lock needs 2")
 }
 
 func TestBenchExitsWith70IfItLosesLocks(t *testing.T) {
@@ -35,7 +35,7 @@ func TestBenchExitsWith70IfItLosesLocks(t *testing.T) {
 			}
 		}})
 		leaseOptions = func(ttl time.Duration) []redlock.Option { return append(withLongTimeout(ttl), lose) }
-		execute(c.env(), "bench", "--clients=1", "--count=4", "--duration=1m", longTTL).want(t, exitInternal, want)
+		execute(c.env(), "bench", "--clients=1", "--count=4", "--duration=1m", longTTL).assertExit(t, exitInternal, want)
 	}
 }
 
@@ -47,5 +47,5 @@ func TestBenchExitsWith69IfTheMastersFailAfterItsCheck(t *testing.T) {
 	leaseOptions = func(ttl time.Duration) []redlock.Option {
 		return append(withLongTimeout(ttl), fail, redlock.WithMaxWait(0))
 	}
-	execute(c.env(), "bench", "--clients=1", "--count=1", "--duration=1m", longTTL).want(t, exitNoQuorum, "0 pairs")
+	execute(c.env(), "bench", "--clients=1", "--count=1", "--duration=1m", longTTL).assertExit(t, exitNoQuorum, "0 pairs")
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestDoctorJudgesARealSentinelGroup(t *testing.T) {
+func TestDoctorChecksARealSentinelGroup(t *testing.T) {
 	t.Parallel()
 	g, err := sentinel.Start(t.Context(), processPool(t), chaos.Sentinel{DownAfter: time.Hour})
 	must(t, err)
@@ -31,11 +31,11 @@ func TestDoctorJudgesARealSentinelGroup(t *testing.T) {
 	}
 	set("appendfsync", "always")
 	set("appendonly", "yes")
-	check(all).want(t, exitWarning, "min-replicas-to-write is off")
+	check(all).assertExit(t, exitWarning, "min-replicas-to-write is off")
 
 	set("min-replicas-to-write", "1")
 	set("min-replicas-max-lag", "10")
-	check(all).want(t, exitWarning, "min-replicas-max-lag is 10", "min-replicas-max-lag 2"+onEveryServer)
+	check(all).assertExit(t, exitWarning, "min-replicas-max-lag is 10", "min-replicas-max-lag 2"+onEveryServer)
 
 	set("min-replicas-max-lag", "2")
 	var got result
@@ -43,15 +43,15 @@ func TestDoctorJudgesARealSentinelGroup(t *testing.T) {
 		got = check(all)
 		return got.status == exitHealthy && strings.Count(got.stdout, "up: 3 of 3, needed: 2; replicas that could take over: 2") == 3
 	})
-	got.want(t, exitHealthy, "the master is 127.0.0.1:", "found no problems, but only stopping the master proves that failover works")
-	check(first).want(t, exitHealthy, "the URL omits", "&addr="+g.Sentinels[1].Addr(), "&addr="+g.Sentinels[2].Addr())
+	got.assertExit(t, exitHealthy, "the master is 127.0.0.1:", "found no problems, but only stopping the master proves that failover works")
+	check(first).assertExit(t, exitHealthy, "the URL omits", "&addr="+g.Sentinels[1].Addr(), "&addr="+g.Sentinels[2].Addr())
 
 	must(t, g.Master.Client().Do(bounded(t), "ACL", "SETUSER", "app", "on", ">pw", "~*", "allchannels", "+@all").Err())
-	check(all+"&username=app&password=pw").want(t, exitWarning, "set it up like the master")
+	check(all+"&username=app&password=pw").assertExit(t, exitWarning, "set it up like the master")
 	for _, r := range g.Replicas {
 		must(t, r.Client().Do(bounded(t), "ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "-evalsha").Err())
 	}
-	check(all+"&username=app&password=pw").want(t, exitWarning, "may not run EVALSHA", "set it up like the master")
+	check(all+"&username=app&password=pw").assertExit(t, exitWarning, "may not run EVALSHA", "set it up like the master")
 
 	// One replica differs from the master in one thing. The remedy makes the group healthy again.
 	asApp := strings.Replace(all, "?", "/2?", 1) + "&username=app&password=pw"
@@ -69,17 +69,17 @@ func TestDoctorJudgesARealSentinelGroup(t *testing.T) {
 	} {
 		replica := g.Replicas[0]
 		masterstest.Do(t, replica.Client(), masterstest.Words(c.change)...)
-		execute(envWith(asApp), append(doctor, "--key=report")...).want(t, exitWarning, "the replica "+replica.Addr(), c.finding, onEveryServer)
+		execute(envWith(asApp), append(doctor, "--key=report")...).assertExit(t, exitWarning, "the replica "+replica.Addr(), c.finding, onEveryServer)
 		masterstest.Do(t, replica.Client(), masterstest.Words(c.remedy)...)
 	}
-	execute(envWith(asApp), append(doctor, "--key=report")...).want(t, exitHealthy)
+	execute(envWith(asApp), append(doctor, "--key=report")...).assertExit(t, exitHealthy)
 
 	// A user without CONFIG cannot see the settings for a cut, but one without INFO can.
 	masterstest.Do(t, g.Master.Client(), masterstest.Words("ACL SETUSER app -config")...)
-	check(asApp).want(t, exitHealthy, "unknown: appendfsync, min-replicas-to-write, min-replicas-max-lag")
+	check(asApp).assertExit(t, exitHealthy, "unknown: appendfsync, min-replicas-to-write, min-replicas-max-lag")
 	masterstest.Do(t, g.Replicas[0].Client(), masterstest.Words("ACL SETUSER app -info")...)
 	masterstest.Do(t, g.Replicas[0].Client(), masterstest.Words("CONFIG SET min-replicas-to-write 2")...)
-	check(asApp).want(t, exitWarning, "a new master would refuse all locks")
+	check(asApp).assertExit(t, exitWarning, "a new master would refuse all locks")
 	set("min-replicas-to-write", "1")
 
 	for _, server := range servers { // monitoring takes this command for an attack
@@ -92,7 +92,7 @@ func TestDoctorJudgesARealSentinelGroup(t *testing.T) {
 		must(t, s.Client().Do(bounded(t), "ACL", "SETUSER", "locks", "on", ">pw").Err())
 	}
 	got = check(strings.Replace(all, "//", "//locks:pw@", 1))
-	got.want(t, exitCritical, "this Sentinel needs", "+sentinel|get-master-addr-by-name")
+	got.assertExit(t, exitCritical, "this Sentinel needs", "+sentinel|get-master-addr-by-name")
 	if strings.Contains(got.stdout, "+eval") {
 		t.Errorf("doctor blames the master: %v", got)
 	}
@@ -100,12 +100,12 @@ func TestDoctorJudgesARealSentinelGroup(t *testing.T) {
 	for _, s := range g.Sentinels {
 		must(t, s.Client().Do(bounded(t), "ACL", "SETUSER", "locks", "on", ">pw", "+sentinel|get-master-addr-by-name").Err())
 	}
-	check(strings.Replace(all, "//", "//locks:pw@", 1)).want(t, exitHealthy, "no details available", "see the notes for what could not be checked")
+	check(strings.Replace(all, "//", "//locks:pw@", 1)).assertExit(t, exitHealthy, "no details available", "see the notes for what could not be checked")
 
 	for _, s := range g.Sentinels[1:] {
 		must(t, s.Client().Do(bounded(t), "SENTINEL", "REMOVE", g.Addresses().Options().MasterName).Err())
 	}
-	check(all).want(t, exitWarning, "does not know this master_name", "needs 2 Sentinels, but the group has only 1")
+	check(all).assertExit(t, exitWarning, "does not know this master_name", "needs 2 Sentinels, but the group has only 1")
 }
 
 func TestSubcommandsSayWhereThePasswordOfAGroupsMasterGoes(t *testing.T) {
@@ -113,11 +113,11 @@ func TestSubcommandsSayWhereThePasswordOfAGroupsMasterGoes(t *testing.T) {
 	master, s := startSentinel(t)
 	must(t, master.Client().Do(bounded(t), "ACL", "SETUSER", "default", "resetpass", ">s3cr3t").Err())
 	env := envWith("redis://:s3cr3t@" + s.Addr() + "?dial_timeout=1m&master_name=main")
-	execute(env, "doctor").want(t, exitCritical, "the master rejected the credentials", "username and password parameters")
-	execute(env, "run", "--key", "job", "true").want(t, exitNoQuorum, "username and password parameters")
+	execute(env, "doctor").assertExit(t, exitCritical, "the master rejected the credentials", "username and password parameters")
+	execute(env, "run", "--key", "job", "true").assertExit(t, exitNoQuorum, "username and password parameters")
 }
 
-func TestDoctorAsksForMinReplicasOnlyWhereMakeOddsDoes(t *testing.T) {
+func TestDoctorAsksForMinReplicasOnlyWithSeveralReplicas(t *testing.T) {
 	for replicas, note := range []bool{true, true, false, false} {
 		if isNote(redlock.FindingNoMinReplicas, redlock.MasterHealth{Replicas: replicas}, true) != note {
 			t.Errorf("%d replicas: want a note: %v", replicas, note)

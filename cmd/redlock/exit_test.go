@@ -38,7 +38,7 @@ func TestRunExitsWith75AfterALateGrant(t *testing.T) {
 		onFakeHost(t, name, func(t *testing.T, h *fakeHost) {
 			h.skipIfHeld = skip
 			pause := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { time.Sleep(h.ttl) }})
-			if text := describe(h.want(exitNotGranted, "", pause)); !strings.Contains(text, "use a longer --ttl") {
+			if text := describe(h.runExpecting(exitNotGranted, "", pause)); !strings.Contains(text, "use a longer --ttl") {
 				t.Error(text)
 			}
 		})
@@ -50,7 +50,7 @@ func TestRunKeepsTheStatusOfItsJobIfTheReleaseFails(t *testing.T) {
 		onFakeHost(t, name, func(t *testing.T, h *fakeHost) {
 			h.command = fakeCommand{work: 2 * time.Second, status: status}
 			h.at(1, h.stopMasters)
-			h.want(status, "started ended")
+			h.runExpecting(status, "started ended")
 			if text := h.stderr.String(); !strings.Contains(text, "too few masters confirmed the release") {
 				t.Errorf("got the warning %q", text)
 			}
@@ -58,7 +58,7 @@ func TestRunKeepsTheStatusOfItsJobIfTheReleaseFails(t *testing.T) {
 	}
 }
 
-func TestRunPrefers80To79(t *testing.T) {
+func TestRunReportsAStaleTokenRatherThanALostLock(t *testing.T) {
 	for name, cause := range map[string]func(*fakeHost){
 		"limit":      func(h *fakeHost) { h.limit = h.ttl },
 		"outage":     func(h *fakeHost) { h.at(1, h.stopMasters) },
@@ -67,7 +67,7 @@ func TestRunPrefers80To79(t *testing.T) {
 		onFakeHost(t, name, func(t *testing.T, h *fakeHost) {
 			h.command = fakeCommand{polite: true, status: exitStale}
 			cause(h)
-			h.want(exitStale, "started terminated ended")
+			h.runExpecting(exitStale, "started terminated ended")
 		})
 	}
 }
@@ -79,7 +79,7 @@ func TestRunAndLeadExitWithTheSignalThatInterruptsTheirWait(t *testing.T) {
 				h.leads, h.skipIfHeld, h.wait = leads, !leads, forever
 				h.steal()
 				h.at(1, h.sender(s))
-				h.want(status, "")
+				h.runExpecting(status, "")
 			})
 		}
 	}
@@ -100,9 +100,9 @@ func TestCommandsHaveAStatusForAServerThatTheyCannotUse(t *testing.T) {
 			if command == "doctor" {
 				unfit, noQuorum = exitCritical, exitCritical
 			}
-			execute(envWith(sentinel), args...).want(t, unfit, "is a Sentinel")
-			execute(envWith(protected), args...).want(t, noQuorum)
-			execute(nil, args...).want(t, exitUsage, "no masters")
+			execute(envWith(sentinel), args...).assertExit(t, unfit, "is a Sentinel")
+			execute(envWith(protected), args...).assertExit(t, noQuorum)
+			execute(nil, args...).assertExit(t, exitUsage, "no masters")
 		})
 	}
 }
@@ -133,10 +133,10 @@ func TestCommandsExitWithTheSignalThatInterruptsARequest(t *testing.T) {
 			waiting, stalled := context.WithCancel(bounded(t))
 			defer stalled()
 			addr := testnet.Serve(t, func(conn net.Conn) { relay(stallingConn{conn, stalled}) })
-			p := start(t, envWith(addr), strings.Fields(command)...)
+			p := startRedlock(t, envWith(addr), strings.Fields(command)...)
 			<-waiting.Done()
 			p.signal(syscall.SIGTERM)
-			p.wait().want(t, 143, "interrupted by a signal")
+			p.wait().assertExit(t, 143, "interrupted by a signal")
 		})
 	}
 }
@@ -155,16 +155,16 @@ func executeWithBrokenStreams(env []string, args ...string) result {
 func TestReportsExitWith70IfTheirOutputFails(t *testing.T) {
 	env := startMasters(t, 1).env()
 	for _, command := range []string{"status k", "status k --json", "list", "list --json", "doctor", "doctor --json"} {
-		executeWithBrokenStreams(env, strings.Fields(command)...).want(t, exitInternal, "no space left")
+		executeWithBrokenStreams(env, strings.Fields(command)...).assertExit(t, exitInternal, "no space left")
 	}
 }
 
 func TestReadAndWriteExitWith74IfTheirStreamFails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
-	execute(withToken("33"), "write", path).want(t, 0)
-	executeWithBrokenStreams(withToken("33"), "read", path).want(t, exitFileError, "no space left")
-	executeWithBrokenStreams(withToken("33"), "write", path).want(t, exitFileError, "unexpected EOF")
-	wantFile(t, path, "input\n")
+	execute(withToken("33"), "write", path).assertExit(t, 0)
+	executeWithBrokenStreams(withToken("33"), "read", path).assertExit(t, exitFileError, "no space left")
+	executeWithBrokenStreams(withToken("33"), "write", path).assertExit(t, exitFileError, "unexpected EOF")
+	assertFile(t, path, "input\n")
 }
 
 func TestStatusTakesItsExitStatusOnlyFromSlotZero(t *testing.T) {
@@ -173,8 +173,8 @@ func TestStatusTakesItsExitStatusOnlyFromSlotZero(t *testing.T) {
 	c.acquire("k", redlock.WithSlots(2))
 	c.do("DEL {k}:slot:1", 1)
 	c.kill(2)
-	execute(c.env(), "status", "{k}:slot:1").want(t, exitNoQuorum, "unknown")
-	execute(c.env(), "status", "k").want(t, 0, "unknown")
+	execute(c.env(), "status", "{k}:slot:1").assertExit(t, exitNoQuorum, "unknown")
+	execute(c.env(), "status", "k").assertExit(t, 0, "unknown")
 }
 
 func TestDescribeUsesTheOperationsVerb(t *testing.T) {

@@ -17,7 +17,7 @@ func (m *managedRedis) promote() {
 	m.endpoint.Redirect(m.fronts[1])
 }
 
-func TestCommandsWaitOutAFailoverThatFallsIntoTheirStart(t *testing.T) {
+func TestCommandsWaitOutAFailoverAtStartup(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{"run --wait=1m", "lead"} {
 		for name, fault := range map[string]func(*managedRedis){
@@ -31,12 +31,12 @@ func TestCommandsWaitOutAFailoverThatFallsIntoTheirStart(t *testing.T) {
 				t.Parallel()
 				m := startManaged(t)
 				fault(m)
-				p := startWith(t, func(cmd *exec.Cmd) { cmd.Stderr = cmd.Stdout }, m.env(),
+				p := startRedlockWith(t, func(cmd *exec.Cmd) { cmd.Stderr = cmd.Stdout }, m.env(),
 					append(strings.Fields(command), "--key=k", longTTL, "echo", "started")...)
 				p.skipTo("retrying")
 				m.promote()
 				p.skipTo("started")
-				p.wait().want(t, 0)
+				p.wait().assertExit(t, 0)
 			})
 		}
 	}
@@ -47,7 +47,7 @@ func (p *process) skipTo(text string) {
 	p.t.Helper()
 	var output string
 	for !strings.Contains(output, text) {
-		line, ok := p.next()
+		line, ok := p.nextLine()
 		if output += line + "\n"; !ok {
 			p.t.Fatalf("the output does not contain %q:\n%s", text, output)
 		}
@@ -58,7 +58,7 @@ func TestRunRefusesAReplicaThatOutlastsItsWait(t *testing.T) {
 	t.Parallel()
 	m := startManaged(t)
 	for _, wait := range []string{"--wait=0", "--wait=1s"} {
-		execute(envWith(m.fronts[1]), "run", "--key=k", wait, "true").want(t, exitUnfit, "is a replica")
+		execute(envWith(m.fronts[1]), "run", "--key=k", wait, "true").assertExit(t, exitUnfit, "is a replica")
 	}
 }
 
@@ -68,8 +68,8 @@ func TestLeaderKeepsItsLockThroughAFailover(t *testing.T) {
 		t.Run(hidden, func(t *testing.T) {
 			t.Parallel()
 			m := startManaged(t, strings.Fields(hidden)...)
-			leader := start(t, m.env(), "lead", "--key=k", "--ttl=15s", testBinary(t), "child:polite")
-			leader.wantLine("started")
+			leader := startRedlock(t, m.env(), "lead", "--key=k", "--ttl=15s", testBinary(t), "child:polite")
+			leader.requireLine("started")
 			m.waitUntilHeld("k")
 			m.do("REPLICAOF NO ONE", 1)
 			m.replicate(0, 1)
@@ -80,7 +80,7 @@ func TestLeaderKeepsItsLockThroughAFailover(t *testing.T) {
 			m.promote()
 			m.awaitExtension("k", 1)
 			leader.signal(syscall.SIGTERM)
-			leader.wait().want(t, 0)
+			leader.wait().assertExit(t, 0)
 		})
 	}
 }

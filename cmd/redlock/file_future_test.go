@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestRemedyOfTheManualCuresATokenFromTheFuture(t *testing.T) {
+func TestDocumentedRemedyRecoversFromATokenFromTheFuture(t *testing.T) {
 	page := readPage(t, "docs/operate/stuck.md")
 	script := page.Find(`--askpass EVAL "(.*)" 1 '.*' LARGER_TOKEN`)
 	key := page.Find(`'(\S*)' LARGER_TOKEN`)
@@ -35,8 +35,8 @@ func TestRemedyOfTheManualCuresATokenFromTheFuture(t *testing.T) {
 			return l.Token()
 		}
 		future := time.Now().AddDate(1, 0, 0).UnixMicro()
-		read(future).want(t, 0)
-		read(nextToken()).want(t, exitStale, fmt.Sprint("is below ", future), "clock was ahead", "stuck.md#the-guard-refuses-every-holder")
+		read(future).assertExit(t, 0)
+		read(nextToken()).assertExit(t, exitStale, fmt.Sprint("is below ", future), "clock was ahead", "stuck.md#the-guard-refuses-every-holder")
 
 		last := future
 		for range 2 { // the second time, the counters have moved on
@@ -50,9 +50,9 @@ func TestRemedyOfTheManualCuresATokenFromTheFuture(t *testing.T) {
 				master.Close()
 			}
 			token := nextToken()
-			read(token).want(t, 0)
+			read(token).assertExit(t, 0)
 			refusal := read(last)
-			refusal.want(t, exitStale)
+			refusal.assertExit(t, exitStale)
 			if strings.Contains(refusal.String(), "clock was ahead") {
 				t.Errorf("an ordinary refusal blames a clock: %v", refusal)
 			}

@@ -18,7 +18,7 @@ func TestWriteKeepsTheFileAfterASignalToItsJob(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			folder := t.TempDir()
 			must(t, os.WriteFile(filepath.Join(folder, "report"), []byte("old"), 0o644))
-			p := startWith(t, func(cmd *exec.Cmd) { cmd.Dir = folder }, c.env(), "run", "--key", name, longTTL, "--",
+			p := startRedlockWith(t, func(cmd *exec.Cmd) { cmd.Dir = folder }, c.env(), "run", "--key", name, longTTL, "--",
 				"sh", "-c", "trap : INT; "+script, testBinary(t))
 			eventually(t, "the draft has the first line", func() bool {
 				drafts, _ := filepath.Glob(filepath.Join(folder, ".report.fence", "*.draft-*"))
@@ -26,18 +26,18 @@ func TestWriteKeepsTheFileAfterASignalToItsJob(t *testing.T) {
 				return string(text) == "started\n"
 			})
 			p.signal(syscall.SIGINT)
-			p.wait().want(t, exitFileError, "a signal interrupted the job")
-			wantFile(t, filepath.Join(folder, "report"), "old")
+			p.wait().assertExit(t, exitFileError, "a signal interrupted the job")
+			assertFile(t, filepath.Join(folder, "report"), "old")
 		})
 	}
 }
 
 func TestJobCanSaveItsStateAfterASignal(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state")
-	p := start(t, startMasters(t, 1).env(), "run", "--key", "state", longTTL, "--", "sh", "-c",
+	p := startRedlock(t, startMasters(t, 1).env(), "run", "--key", "state", longTTL, "--", "sh", "-c",
 		`trap 'echo saved | "$0" write "$1"; exit' TERM; echo started; while :; do sleep 0.05; done`, testBinary(t), path)
-	p.wantLine("started")
+	p.requireLine("started")
 	p.signal(syscall.SIGTERM)
 	p.wait()
-	wantFile(t, path, "saved\n")
+	assertFile(t, path, "saved\n")
 }

@@ -4,7 +4,7 @@ package main
 
 import "testing"
 
-func TestFullRunKeepsToItsSlotsUnderFaults(t *testing.T) {
+func TestFullRunRespectsItsSlotsUnderFaults(t *testing.T) {
 	runCrowd(t, 50, 3, "--slots=3")
 }
 

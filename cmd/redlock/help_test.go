@@ -13,7 +13,7 @@ import (
 func helpOf(t *testing.T, subcommand ...string) string {
 	t.Helper()
 	got := execute(nil, append(subcommand, "--help")...)
-	got.want(t, 0, "Usage:")
+	got.assertExit(t, 0, "Usage:")
 	return got.stdout
 }
 

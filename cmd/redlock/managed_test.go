@@ -87,14 +87,14 @@ func awaitHealthy(t *testing.T, env []string) {
 func TestDoctorAcceptsOneRedis(t *testing.T) {
 	c := startServers(t, 1)
 	awaitHealthy(t, c.env())
-	execute(c.env(), doctor...).want(t, exitHealthy, "note: ", "no locks while it is down", "the masters are fine")
-	execute(c.env(), append(doctor, "--json")...).want(t, exitHealthy, `"no-spare"`, `"note"`)
+	execute(c.env(), doctor...).assertExit(t, exitHealthy, "note: ", "no locks while it is down", "the masters are fine")
+	execute(c.env(), append(doctor, "--json")...).assertExit(t, exitHealthy, `"no-spare"`, `"note"`)
 	c.do("CONFIG SET appendonly no")
-	execute(c.env(), doctor...).want(t, exitWarning, "CONFIG SET appendonly yes")
+	execute(c.env(), doctor...).assertExit(t, exitWarning, "CONFIG SET appendonly yes")
 
 	c.do("ACL SETUSER locks on >secret ~* &* +@all -config -mget")
 	execute(envWith(c.urls("locks:secret")...), doctor...).
-		want(t, exitWarning, "parameter group", "on your own server: ACL SETUSER", "on a managed Redis: grant this user +mget")
+		assertExit(t, exitWarning, "parameter group", "on your own server: ACL SETUSER", "on a managed Redis: grant this user +mget")
 }
 
 func TestDoctorAcceptsAManagedRedisAndNamesWhatIsUnknown(t *testing.T) {
@@ -107,7 +107,7 @@ func TestDoctorAcceptsAManagedRedisAndNamesWhatIsUnknown(t *testing.T) {
 			m := startManaged(t, strings.Fields(hidden)...)
 			m.do("CONFIG SET appendonly no")
 			awaitHealthy(t, m.env())
-			execute(m.env(), doctor...).want(t, exitHealthy, unknown, "until its failover completes", "see the notes for what could not be checked")
+			execute(m.env(), doctor...).assertExit(t, exitHealthy, unknown, "until its failover completes", "see the notes for what could not be checked")
 			for _, command := range []string{"run", "lead"} {
 				if got := execute(m.env(), command, "--key=k", longTTL, "true"); got != (result{}) {
 					t.Errorf("cron would send mail for %s: %v", command, got)
@@ -130,7 +130,7 @@ func TestDoctorGivesAManagedRedisOnlyRemediesOfItsProvider(t *testing.T) {
 			t.Errorf("with %s: %v", denied, got)
 		}
 	}
-	execute(m.env(), doctor...).want(t, exitWarning, "volatile-lru may evict locks", "noeviction in the provider's console", "add a replica")
+	execute(m.env(), doctor...).assertExit(t, exitWarning, "volatile-lru may evict locks", "noeviction in the provider's console", "add a replica")
 }
 
 // The password stands for a token of IAM or Entra, and the certificate is of an unknown authority.
@@ -144,16 +144,16 @@ func TestLeaderKeepsItsLockWithARenewedTokenAndSkipVerify(t *testing.T) {
 	must(t, err)
 	testnet.ServeOn(t, l, testnet.RelayTo(c.masters[0].Addr()))
 	url, token := "rediss://locks@"+l.Addr().String()+"?dial_timeout=1m", fileWith(t, "first")
-	execute(envWith(url), "doctor", "--password-file", token).want(t, exitCritical, "certificate")
+	execute(envWith(url), "doctor", "--password-file", token).assertExit(t, exitCritical, "certificate")
 
-	leader := start(t, envWith(url+"&skip_verify=true"), "lead", "--key=k", "--password-file", token, testBinary(t), "child:polite")
-	leader.wantLine("started")
+	leader := startRedlock(t, envWith(url+"&skip_verify=true"), "lead", "--key=k", "--password-file", token, testBinary(t), "child:polite")
+	leader.requireLine("started")
 	must(t, os.Rename(fileWith(t, "second"), token))
 	c.do("ACL SETUSER locks resetpass >second")
 	c.do("CLIENT KILL USER locks")
 	c.awaitExtension("k", 0)
 	leader.signal(syscall.SIGTERM)
-	leader.wait().want(t, 0)
+	leader.wait().assertExit(t, 0)
 }
 
 // awaitExtension returns when the holder of a lock has extended it on this master.
@@ -181,14 +181,14 @@ func TestRunNamesEvictionAsACauseOfALostLock(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			m := startManaged(t)
 			m.do("CONFIG SET maxmemory-policy " + test.policy)
-			holder := start(t, m.env(), "run", "--key=k", test.ttl, testBinary(t), "child:polite")
-			holder.wantLine("started")
+			holder := startRedlock(t, m.env(), "run", "--key=k", test.ttl, testBinary(t), "child:polite")
+			holder.requireLine("started")
 			m.do(test.loss, 0)
 			if test.ttl == longTTL {
 				holder.signal(syscall.SIGTERM)
 			}
 			got := holder.wait()
-			got.want(t, exitLockLost)
+			got.assertExit(t, exitLockLost)
 			if strings.Contains(got.stderr, "may have evicted the lock") != (test.policy != "noeviction") {
 				t.Error(got)
 			}

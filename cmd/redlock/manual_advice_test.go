@@ -19,14 +19,14 @@ func sentinelSection(t *testing.T) testenv.Page {
 	return readPage(t, "docs/operate/one-redis.md").Section("Sentinel")
 }
 
-func TestManualGivesTheRightsForTheLocksOfBench(t *testing.T) {
+func TestManualGivesThePermissionsForTheLocksOfBench(t *testing.T) {
 	keys := readPage(t, "docs/operate/masters.md").Section("Permissions").Code("~redlock-bench:")
 	c := startServers(t, 1)
 	c.do(unquote(strings.Replace(userOfTheManual(t), "~*", keys, 1)))
-	execute(envWith(c.urls("locks:PASSWORD")...), "run", "--key=redlock-bench:1", longTTL, "true").want(t, 0)
+	execute(envWith(c.urls("locks:PASSWORD")...), "run", "--key=redlock-bench:1", longTTL, "true").assertExit(t, 0)
 }
 
-func TestSentinelURLOfTheManualLogsInAsItsUser(t *testing.T) {
+func TestDocumentedSentinelURLAuthenticatesAsTheDocumentedUser(t *testing.T) {
 	url := sentinelSection(t).Find(`REDLOCK_MASTERS='(.*?)'\s+redlock doctor --password-file`)
 	master, s := startSentinel(t)
 	c := &cluster{t: t}
@@ -38,15 +38,15 @@ func TestSentinelURLOfTheManualLogsInAsItsUser(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
 	must(t, os.WriteFile(file, []byte("PASSWORD\n"), 0o600))
 	url = strings.NewReplacer("s1:26379", s.Addr(), "s2:26379", s.Addr(), "s3:26379", s.Addr(), "mymaster", "main").Replace(url)
-	execute(envWith(url), "run", "--password-file", file, "--key=report", longTTL, "true").want(t, 0)
+	execute(envWith(url), "run", "--password-file", file, "--key=report", longTTL, "true").assertExit(t, 0)
 }
 
-func TestAdviceAgainstAHangingJobSuitsTheHoldOfADailyJob(t *testing.T) {
+func TestDocumentedLimitWorksWithTheDocumentedMinimumHold(t *testing.T) {
 	cron := readPage(t, "docs/guide/command.md").Section("cron")
 	flags := cron.Code("--limit ") + " " + cron.Section("How long to hold").Code("--min-hold ")
 	c := startMasters(t, 1)
 	for range 2 {
-		execute(c.env(), strings.Fields("run --key=report --ttl=10m --skip-if-held "+flags+" true")...).want(t, 0)
+		execute(c.env(), strings.Fields("run --key=report --ttl=10m --skip-if-held "+flags+" true")...).assertExit(t, 0)
 	}
 }
 
@@ -75,6 +75,6 @@ func TestSkippedCronLineKeepsTheBackupOnlyInsideAShell(t *testing.T) {
 func TestDoctorAcceptsTheMarkerAfterStrictMode(t *testing.T) {
 	c := startServers(t, 3)
 	eventually(t, "the servers have been up for a second", func() bool { return execute(c.env(), doctor...).status == exitHealthy })
-	execute(c.env(), "init", "--first", "--longest-ttl=10ms").want(t, 0)
-	execute(c.env(), doctor...).want(t, exitHealthy, "note: ", "otherwise change nothing")
+	execute(c.env(), "init", "--first", "--longest-ttl=10ms").assertExit(t, 0)
+	execute(c.env(), doctor...).assertExit(t, exitHealthy, "note: ", "otherwise change nothing")
 }

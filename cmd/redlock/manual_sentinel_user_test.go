@@ -32,8 +32,8 @@ func TestSentinelUserIsTheSameOnBothPages(t *testing.T) {
 func TestSentinelUserLetsEachClientFollowAFailover(t *testing.T) {
 	t.Parallel()
 	g := startGroupWithUser(t, sentinelSection(t).Find(sentinelUserLine.String()))
-	g.sentinels[0].wantFailoverChannelsOnly()
-	g.wantFailoverFollowed(g.connectEachKind())
+	g.sentinels[0].requireFailoverChannelsOnly()
+	g.requireFailoverFollowed(g.connectEachKind())
 }
 
 func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
@@ -49,12 +49,12 @@ func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
 	for _, command := range section.FindAll(`(?m)^ {6}[A-Z]+ .+`) {
 		s.do(command)
 		for _, locks := range running {
-			g.wantLocks(locks)
+			g.assertLockingWorks(locks)
 		}
 	}
-	g.wantFailoverFollowed(running)
+	g.requireFailoverFollowed(running)
 	s.restartSentinel("")
-	s.wantFailoverChannelsOnly()
+	s.requireFailoverChannelsOnly()
 }
 
 // startGroupWithUser starts a group with one Sentinel, which is enough for SENTINEL FAILOVER.
@@ -80,15 +80,15 @@ func (g *pageGroup) connectEachKind() map[string]*redlock.Client {
 		locks, err := redlock.New([]redis.UniversalClient{master}, withLongTimeout(time.Minute)...)
 		must(g.t, err)
 		g.t.Cleanup(func() { locks.Close(); master.Close() })
-		g.wantLocks(locks)
+		g.assertLockingWorks(locks)
 		clients[kind] = locks
 	}
 	return clients
 }
 
-// wantFailoverFollowed promotes a replica, and checks that each client finds a lock that is held
+// requireFailoverFollowed promotes a replica, and checks that each client finds a lock that is held
 // there. The old master stays writable, so the clients can learn of the failover only from Sentinel.
-func (g *pageGroup) wantFailoverFollowed(clients map[string]*redlock.Client) {
+func (g *pageGroup) requireFailoverFollowed(clients map[string]*redlock.Client) {
 	t, s := g.t, g.sentinels[0]
 	eventually(t, "all clients but that of Connect subscribe", func() bool {
 		return strings.Count(s.do("CLIENT LIST"), " sub=2 ") == len(clients)-1
@@ -118,9 +118,9 @@ func (g *pageGroup) wantFailoverFollowed(clients map[string]*redlock.Client) {
 	}))
 }
 
-// wantFailoverChannelsOnly checks that the user may do what go-redis's subscription does, but may
+// requireFailoverChannelsOnly checks that the user may do what go-redis's subscription does, but may
 // not read the messages between Sentinels.
-func (s *pageServer) wantFailoverChannelsOnly() {
+func (s *pageServer) requireFailoverChannelsOnly() {
 	ctx := bounded(s.t)
 	user := redis.NewSentinelClient(&redis.Options{Addr: s.addr, Username: "locks", Password: "PASSWORD", ReadTimeout: -1})
 	defer user.Close()

@@ -75,7 +75,7 @@ func (s *pageServer) do(command string) string {
 }
 
 // The server is writing a snapshot, so Redis only schedules the append-only file.
-func TestServerWithDataKeepsItOnTheWayToThePagesSettings(t *testing.T) {
+func TestEnablingPersistenceAsAdvisedKeepsTheData(t *testing.T) {
 	t.Parallel()
 	t.Run("page", func(t *testing.T) {
 		followAdviceOnPersistence(t, readPage(t, "docs/operate/masters.md").Section("Settings"))
@@ -108,7 +108,7 @@ func followAdviceOnPersistence(t *testing.T, advice testenv.Page) {
 
 	env := envWith("redis://locks:PASSWORD@" + s.addr)
 	eventually(t, "doctor accepts the server", func() bool { return execute(env, doctor...).status == exitHealthy })
-	execute(env, "run", "--key=report", longTTL, "true").want(t, 0)
+	execute(env, "run", "--key=report", longTTL, "true").assertExit(t, 0)
 }
 
 // startReplicatedMaster starts the master and the replicas of one-redis.md. It also returns the page's file for their Sentinels.
@@ -125,7 +125,7 @@ func startReplicatedMaster(t *testing.T) (master *pageServer, sentinelConfig str
 	return master, onThisMachine(fileOfPage(t, "one-redis.md", "port"))
 }
 
-func TestSentinelGroupOfThePageGrantsLocksAfterItsMasterHasDied(t *testing.T) {
+func TestDocumentedSentinelGroupGrantsLocksAfterItsMasterDies(t *testing.T) {
 	t.Parallel()
 	master, sentinelConfig := startReplicatedMaster(t)
 	url := sentinelSection(t).Find(`REDLOCK_MASTERS='(.*?)'`)
@@ -150,5 +150,5 @@ func TestSentinelGroupOfThePageGrantsLocksAfterItsMasterHasDied(t *testing.T) {
 
 	must(t, master.process.Kill(bounded(t)))
 	url = strings.Replace(url, "locks@", "locks:PASSWORD@", 1) + "&password=PASSWORD" // as in Go
-	execute(envWith(url), "run", "--key=report", "--wait=100s", longTTL, "true").want(t, 0)
+	execute(envWith(url), "run", "--key=report", "--wait=100s", longTTL, "true").assertExit(t, 0)
 }

@@ -32,14 +32,14 @@ func TestSentinelUpgradeKeepsLockingAvailable(t *testing.T) {
 			g.apply(step)
 			must(t, running.Close())
 			running = g.connect()
-			g.wantLocks(running)
+			g.assertLockingWorks(running)
 			continue
 		}
 		for _, s := range g.sentinels {
 			s.enter(step.commands)
-			g.wantLocks(running)
+			g.assertLockingWorks(running)
 			s.restartSentinel("")
-			g.wantLocks(running)
+			g.assertLockingWorks(running)
 			g.awaitPings()
 		}
 	}
@@ -49,7 +49,7 @@ func TestSentinelUpgradeKeepsLockingAvailable(t *testing.T) {
 	eventually(t, "doctor accepts the group", g.isHealthy)
 
 	must(t, g.master.process.Kill(bounded(t)))
-	g.wantLocks(running)
+	g.assertLockingWorks(running)
 }
 
 func TestSentinelUpgradeStopsLockingInAnyOtherOrder(t *testing.T) {
@@ -66,9 +66,9 @@ func TestSentinelUpgradeStopsLockingInAnyOtherOrder(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := startOpenGroup(t)
-			g.run(g.sentinels...).want(t, 0)
+			g.run(g.sentinels...).assertExit(t, 0)
 			g.apply(c.steps...)
-			g.run(g.sentinels...).want(t, exitNoQuorum, c.refusal)
+			g.run(g.sentinels...).assertExit(t, exitNoQuorum, c.refusal)
 		})
 	}
 }
@@ -174,13 +174,13 @@ func (g *pageGroup) run(sentinels ...*pageServer) result {
 	return execute(envWith(g.url(sentinels)), "run", "--key", rand.Text(), "--wait=100s", longTTL, "true")
 }
 
-// wantLocks checks that a running client gets a lock, and also a new client of each Sentinel. A client that knows all Sentinels
+// assertLockingWorks checks that a running client gets a lock, and also a new client of each Sentinel. A client that knows all Sentinels
 // would hide that one of them refuses it.
-func (g *pageGroup) wantLocks(running *redlock.Client) {
+func (g *pageGroup) assertLockingWorks(running *redlock.Client) {
 	g.t.Helper()
 	must(g.t, running.Do(bounded(g.t), rand.Text(), func(context.Context, *redlock.Lock) error { return nil }))
 	for _, s := range g.sentinels {
-		g.run(s).want(g.t, 0)
+		g.run(s).assertExit(g.t, 0)
 	}
 }
 

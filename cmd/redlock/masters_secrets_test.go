@@ -31,7 +31,7 @@ func TestOutputContainsNoPassword(t *testing.T) {
 			t.Errorf("%q prints the password: %v", args, got)
 		}
 		if status >= 0 {
-			got.want(t, status)
+			got.assertExit(t, status)
 		}
 	}
 	run := func(args ...string) []string {
@@ -51,7 +51,7 @@ func TestOutputContainsNoPassword(t *testing.T) {
 	check(0, good, "bench", "--count", "1", "--clients", "1", longTTL)
 	check(exitNoQuorum, wrong, "bench", "--count", "1", "--clients", "1", longTTL)
 	got := execute(nil, "status", "k", "--masters", c.urls("locker:" + secret)[0])
-	got.want(t, 0, "warning: every user of this machine can read a password")
+	got.assertExit(t, 0, "warning: every user of this machine can read a password")
 
 	// URLs in which the password looks like another part, and texts that are not URLs.
 	for _, url := range []string{
@@ -99,12 +99,12 @@ func TestCommandsConnectWithTLS(t *testing.T) {
 	}
 	env := envWith(urls...)
 	args := []string{"run", "--key", "k", longTTL, "--wait", "0", "--tls-ca", cert, "--tls-cert", cert, "--tls-key", key, "echo", "started"}
-	execute(env, args...).want(t, 0, "started")
-	execute(env, append([]string{"status", "k"}, args[6:12]...)...).want(t, 0, "free on 3 of 3")
-	execute(env, "run", "--key", "k", longTTL, "--wait", "0", "echo", "started").want(t, exitNoQuorum, "certificate")
-	execute(env, "doctor").want(t, exitCritical, "certificate", "-> check --tls-ca")
-	execute(env, "doctor", "--tls-ca", cert).want(t, exitCritical, "certificate") // the client certificate is missing
-	execute(c.env(), args...).want(t, exitUsage, "need a rediss:// URL")
+	execute(env, args...).assertExit(t, 0, "started")
+	execute(env, append([]string{"status", "k"}, args[6:12]...)...).assertExit(t, 0, "free on 3 of 3")
+	execute(env, "run", "--key", "k", longTTL, "--wait", "0", "echo", "started").assertExit(t, exitNoQuorum, "certificate")
+	execute(env, "doctor").assertExit(t, exitCritical, "certificate", "-> check --tls-ca")
+	execute(env, "doctor", "--tls-ca", cert).assertExit(t, exitCritical, "certificate") // the client certificate is missing
+	execute(c.env(), args...).assertExit(t, exitUsage, "need a rediss:// URL")
 }
 
 // startTLSProxy forwards TLS connections to a master. Both sides must show a certificate.

@@ -33,7 +33,7 @@ func TestRunRefusesToWaitForItsOwnLock(t *testing.T) {
 		{keyVar + "=" + key, fmt.Sprint(tokenVar, "=", outer.Token())}, // of an earlier release
 	} {
 		for _, args := range [][]string{{"run", "--skip-if-held"}, {"run", "--wait=forever"}, {"run", "--shared"}, {"lead"}} {
-			inside(env, args...).want(t, exitNotGranted, "would wait for itself")
+			inside(env, args...).assertExit(t, exitNotGranted, "would wait for itself")
 		}
 	}
 
@@ -47,8 +47,8 @@ func TestRunRefusesToWaitForItsOwnLock(t *testing.T) {
 	reader := c.acquire(key, redlock.WithOwner(owner), redlock.WithShared())
 	c.acquire(key, redlock.WithOwner("other"), redlock.WithShared())
 	reading := envOfJob(nil, owner, reader)
-	inside(reading, "run", "--shared").want(t, 0, "the work")
-	inside(reading, "run", "--wait=forever").want(t, exitNotGranted, "would wait for itself")
+	inside(reading, "run", "--shared").assertExit(t, 0, "the work")
+	inside(reading, "run", "--wait=forever").assertExit(t, exitNotGranted, "would wait for itself")
 	must(t, reader.Release(bounded(t)))
 	if got := inside(reading, "run", "--skip-if-held"); got != (result{}) {
 		t.Errorf("while only another reader has the token: %v", got)

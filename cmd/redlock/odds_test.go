@@ -30,8 +30,8 @@ func printedCommand(t *testing.T, answers map[string]string) string {
 	return command
 }
 
-// mustRunJob runs a command in a shell, and checks that it runs ./job once, under the lock, and prints nothing else.
-func mustRunJob(t *testing.T, command string) {
+// assertRunsJob runs a command in a shell, and checks that it runs ./job once, under the lock, and prints nothing else.
+func assertRunsJob(t *testing.T, command string) {
 	t.Helper()
 	dir := t.TempDir()
 	must(t, os.Symlink(testBinary(t), filepath.Join(dir, "redlock")))
@@ -45,7 +45,7 @@ func mustRunJob(t *testing.T, command string) {
 	}
 }
 
-func TestCommandsOfTheAdviceRunAsPrinted(t *testing.T) {
+func TestAdvisedCommandsRunAsPrinted(t *testing.T) {
 	c := startServers(t, 5)
 	_, s := startSentinel(t)
 	addresses := []string{"s1:26379", s.Addr(), "s2:26379", s.Addr(), "s3:26379", s.Addr(), "mymaster", "main"}
@@ -60,7 +60,7 @@ func TestCommandsOfTheAdviceRunAsPrinted(t *testing.T) {
 				if !tried[command] {
 					tried[command] = true
 					ownKey := strings.Replace(command, " job ", fmt.Sprintf(" job%d ", len(tried)), 1) // an earlier lock may have a minimum hold
-					mustRunJob(t, withLongDial(strings.NewReplacer(addresses...).Replace(ownKey)))
+					assertRunsJob(t, withLongDial(strings.NewReplacer(addresses...).Replace(ownKey)))
 				}
 			}
 		}

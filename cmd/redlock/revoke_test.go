@@ -20,26 +20,26 @@ func TestRevokeEndsAJobBeforeTheNextOneStarts(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
 	mayEnd := t.TempDir() + "/go"
-	job := start(t, c.env(), "run", "--key=k", "--ttl=20s", "--grace=10s", "--owner=web", "sh", "-c",
+	job := startRedlock(t, c.env(), "run", "--key=k", "--ttl=20s", "--grace=10s", "--owner=web", "sh", "-c",
 		fmt.Sprintf(`trap 'echo term; until [ -e %s ]; do sleep 0.2; done; exit' TERM; echo started; while :; do sleep 0.2; done`, mayEnd))
-	job.wantLine("started")
+	job.requireLine("started")
 	c.waitUntilHeld("k")
 	c.kill(4)
-	execute(c.env(), "revoke", "k", "--finished").want(t, exitNotGranted, "web has not finished")
-	execute(c.env(), "revoke", "k", "--token=7").want(t, 0, "nothing to revoke")
-	execute(c.env(), "revoke", "k", "--wait=0").want(t, exitNotGranted, "revoking web", "web is revoked, but")
-	execute(c.env(), "status", "k").want(t, 0, "held by web (revoked) on 4 of 5", "SINCE ABOUT", "s ago)")
-	execute(c.env(), "run", "--key=k", "--wait=0", "true").want(t, exitNotGranted, "(revoked)")
-	job.wantLine("term")
+	execute(c.env(), "revoke", "k", "--finished").assertExit(t, exitNotGranted, "web has not finished")
+	execute(c.env(), "revoke", "k", "--token=7").assertExit(t, 0, "nothing to revoke")
+	execute(c.env(), "revoke", "k", "--wait=0").assertExit(t, exitNotGranted, "revoking web", "web is revoked, but")
+	execute(c.env(), "status", "k").assertExit(t, 0, "held by web (revoked) on 4 of 5", "SINCE ABOUT", "s ago)")
+	execute(c.env(), "run", "--key=k", "--wait=0", "true").assertExit(t, exitNotGranted, "(revoked)")
+	job.requireLine("term")
 	must(t, os.WriteFile(mayEnd, nil, 0o600))
-	job.wait().want(t, exitLockLost, "revoked by an operator", "exited within its lease")
-	execute(c.env(), "run", "--key=k", longTTL, "--wait=0", "true").want(t, 0)
+	job.wait().assertExit(t, exitLockLost, "revoked by an operator", "exited within its lease")
+	execute(c.env(), "run", "--key=k", longTTL, "--wait=0", "true").assertExit(t, 0)
 }
 
 func TestRunRaisesNoAlarmIfOnlyItsReleaseFindsARevocation(t *testing.T) {
 	c := startMasters(t, 1)
 	got := execute(append(c.env(), runAsRedlock+"=1"), "run", "--key=k", longTTL, testBinary(t), "revoke", "k", "--wait=0", "--masters", c.urls("")[0])
-	if got.want(t, exitLockLost, "exited within its lease"); strings.Contains(got.stderr, "another command") {
+	if got.assertExit(t, exitLockLost, "exited within its lease"); strings.Contains(got.stderr, "another command") {
 		t.Error(got)
 	}
 }
@@ -69,26 +69,26 @@ func TestMessagesDoNotAdviseAFlagThatWasGiven(t *testing.T) {
 
 func TestRevokeEndsAMinimumHoldAndWakesTheWaiter(t *testing.T) {
 	c := startMasters(t, 3)
-	execute(c.env(), "run", "--key=k", longTTL, "--min-hold=22h", "true").want(t, 0)
-	waiter := start(t, c.env(), "run", "--key=k", longTTL, "--wait=forever", "true")
+	execute(c.env(), "run", "--key=k", longTTL, "--min-hold=22h", "true").assertExit(t, 0)
+	waiter := startRedlock(t, c.env(), "run", "--key=k", longTTL, "--wait=forever", "true")
 	eventually(t, "the waiter is listed", func() bool { return c.status("k").Waiters == 1 })
-	execute(c.env(), "revoke", "k", "--finished").want(t, 0, "(minimum hold)", "gone")
-	waiter.wait().want(t, 0)
+	execute(c.env(), "revoke", "k", "--finished").assertExit(t, 0, "(minimum hold)", "gone")
+	waiter.wait().assertExit(t, 0)
 }
 
 func TestRevokeChoosesAmongSeveralHolders(t *testing.T) {
 	c := startMasters(t, 3)
 	for _, kind := range []redlock.Option{redlock.WithSlots(2), redlock.WithShared()} {
 		a, b := c.acquire("k", kind, redlock.WithOwner("a")), c.acquire("k", kind, redlock.WithOwner("b"))
-		execute(c.env(), "revoke", "k").want(t, exitUsage, "has 2 holders", "--all")
-		execute(c.env(), "revoke", "k", "--owner=a", "--wait=0").want(t, exitNotGranted)
+		execute(c.env(), "revoke", "k").assertExit(t, exitUsage, "has 2 holders", "--all")
+		execute(c.env(), "revoke", "k", "--owner=a", "--wait=0").assertExit(t, exitNotGranted)
 		testenv.ErrorIs(t, a.Extend(bounded(t)), redlock.ErrLost)
 		must(t, b.Extend(bounded(t)))
-		execute(c.env(), "revoke", "k", "--all", "--slot="+fmt.Sprint(b.Slot()), "--wait=0").want(t, exitNotGranted)
+		execute(c.env(), "revoke", "k", "--all", "--slot="+fmt.Sprint(b.Slot()), "--wait=0").assertExit(t, exitNotGranted)
 		testenv.ErrorIs(t, b.Extend(bounded(t)), redlock.ErrLost)
 		testenv.ErrorIs(t, a.Release(bounded(t)), redlock.ErrLost)
 		testenv.ErrorIs(t, b.Release(bounded(t)), redlock.ErrLost)
-		execute(c.env(), "revoke", "k").want(t, 0, "nothing to revoke")
+		execute(c.env(), "revoke", "k").assertExit(t, 0, "nothing to revoke")
 	}
 }
 
@@ -97,57 +97,57 @@ func TestRevokeSucceedsOnASplitOnlyWhenTheKeysAreGone(t *testing.T) {
 	for i, owner := range []string{"a", "a", "b", "b", "c"} {
 		must(t, c.masters[i].Client().Set(bounded(t), "k", strings.Repeat(owner, 40)+" "+owner, time.Hour).Err())
 	}
-	execute(c.env(), "revoke", "k", "--all", "--wait=0").want(t, exitNotGranted, "a is revoked, but", "c is revoked, but")
-	execute(c.env(), "revoke", "k", "--owner=c", "--dead-at-my-risk").want(t, 0, "gone; the lock is now split")
-	execute(c.env(), "revoke", "k", "--all", "--dead-at-my-risk").want(t, 0, "the next client can get the lock")
-	execute(c.env(), "run", "--key=k", longTTL, "--wait=0", "true").want(t, 0)
+	execute(c.env(), "revoke", "k", "--all", "--wait=0").assertExit(t, exitNotGranted, "a is revoked, but", "c is revoked, but")
+	execute(c.env(), "revoke", "k", "--owner=c", "--dead-at-my-risk").assertExit(t, 0, "gone; the lock is now split")
+	execute(c.env(), "revoke", "k", "--all", "--dead-at-my-risk").assertExit(t, 0, "the next client can get the lock")
+	execute(c.env(), "run", "--key=k", longTTL, "--wait=0", "true").assertExit(t, 0)
 }
 
-func TestRevokeDoesNotSucceedWithoutKnowing(t *testing.T) {
+func TestRevokeFailsIfItCannotVerifyTheToken(t *testing.T) {
 	c := startMasters(t, 3)
 	l := c.acquire("k", redlock.WithOwner("web"))
 	for master := range 3 {
 		c.do(fmt.Sprint("SET {k}:fence ", l.Token()+int64(master+1)), master)
 	}
 	token := fmt.Sprint("--token=", l.Token())
-	execute(c.env(), "revoke", "k", token).want(t, exitNoQuorum, "cannot tell whether web has token")
+	execute(c.env(), "revoke", "k", token).assertExit(t, exitNoQuorum, "cannot tell whether web has token")
 	must(t, l.Extend(bounded(t)))
-	execute(c.env(), "revoke", "k", token, "--wait=0").want(t, exitNotGranted, "web is revoked")
+	execute(c.env(), "revoke", "k", token, "--wait=0").assertExit(t, exitNotGranted, "web is revoked")
 
 	for _, m := range c.masters { // its only reader has expired
-		must(t, m.Client().Set(bounded(t), "readers", "shared\n1 1\n"+hash+" web\t1", 0).Err())
+		must(t, m.Client().Set(bounded(t), "readers", "shared\n1 1\n"+lockValue+" web\t1", 0).Err())
 	}
-	execute(c.env(), "revoke", "readers").want(t, exitNotGranted, "no holder to revoke", "without an expiry")
+	execute(c.env(), "revoke", "readers").assertExit(t, exitNotGranted, "no holder to revoke", "without an expiry")
 }
 
 func TestRevokeChangesNoOtherData(t *testing.T) {
 	c := startMasters(t, 3)
-	for _, command := range []string{"SET k theirs EX 600", "SET k " + hash + " EX 600", "HSET k a 1"} {
+	for _, command := range []string{"SET k theirs EX 600", "SET k " + lockValue + " EX 600", "HSET k a 1"} {
 		c.do("DEL k")
 		c.do(command)
 		before := c.masters[0].Client().Dump(bounded(t), "k").Val()
-		execute(c.env(), "revoke", "k").want(t, exitForeign, "stop that program")
+		execute(c.env(), "revoke", "k").assertExit(t, exitForeign, "stop that program")
 		if c.masters[0].Client().Dump(bounded(t), "k").Val() != before {
 			t.Errorf("revoke has changed the key of %s", command)
 		}
 	}
 	c.acquire("lasting")
 	c.do("PERSIST lasting")
-	execute(c.env(), "revoke", "lasting").want(t, exitNotGranted, "has no expiry")
+	execute(c.env(), "revoke", "lasting").assertExit(t, exitNotGranted, "has no expiry")
 	c.kill(0, 1)
-	execute(c.env(), "revoke", "lasting").want(t, exitNoQuorum, "1 of 3 masters answered", "connection refused")
-	execute(c.env(), "revoke", "free").want(t, exitNoQuorum, "too few masters")
+	execute(c.env(), "revoke", "lasting").assertExit(t, exitNoQuorum, "1 of 3 masters answered", "connection refused")
+	execute(c.env(), "revoke", "free").assertExit(t, exitNoQuorum, "too few masters")
 }
 
-func TestRevokeWorksOnFullMastersAndWithFewRights(t *testing.T) {
+func TestRevokeWorksOnFullMastersAndWithFewPermissions(t *testing.T) {
 	c := startServers(t, 1)
 	c.do("ACL SETUSER old on >secret ~old ~{old}:fence +eval +evalsha +get +set +del +pexpire +time")
 	old := c.acquire("old")
-	execute(envWith(c.urls("old:secret")...), "revoke", "old", "--wait=0").want(t, exitNotGranted)
+	execute(envWith(c.urls("old:secret")...), "revoke", "old", "--wait=0").assertExit(t, exitNotGranted)
 	locks := []*redlock.Lock{c.acquire("writer"), c.acquire("reader", redlock.WithShared())}
 	c.do("CONFIG SET maxmemory 1")
 	for _, l := range locks {
-		execute(c.env(), "revoke", l.Name(), "--wait=0").want(t, exitNotGranted)
+		execute(c.env(), "revoke", l.Name(), "--wait=0").assertExit(t, exitNotGranted)
 	}
 	for _, l := range append(locks, old) {
 		if left := c.masters[0].Client().PTTL(bounded(t), l.Name()).Val(); left < l.Remaining()-time.Second {
@@ -157,7 +157,7 @@ func TestRevokeWorksOnFullMastersAndWithFewRights(t *testing.T) {
 	}
 }
 
-func TestRunNamesALockThatWillNotEnd(t *testing.T) {
+func TestRunReportsAStuckLockInsteadOfSkipping(t *testing.T) {
 	c := startMasters(t, 3)
 	skip := func(flags ...string) result {
 		return execute(c.env(), append(append([]string{"run", "--key=k", "--min-hold=30s", "--skip-if-held"}, flags...), "false")...)
@@ -173,22 +173,22 @@ func TestRunNamesALockThatWillNotEnd(t *testing.T) {
 	c.do("PERSIST k", 0)
 	quiet()
 	c.do("PERSIST k")
-	skip().want(t, exitNotGranted, `lock "k" is stuck`, "has no expiry on 3 of 3", "another library")
-	skip("--stuck-after=0").want(t, exitNotGranted, "has no expiry")
+	skip().assertExit(t, exitNotGranted, `lock "k" is stuck`, "has no expiry on 3 of 3", "another library")
+	skip("--stuck-after=0").assertExit(t, exitNotGranted, "has no expiry")
 	c.do("PEXPIRE k 999999999999999")
-	skip().want(t, exitNotGranted, "will not expire for")
+	skip().assertExit(t, exitNotGranted, "will not expire for")
 	quiet("--stuck-after=0")
 	c.do("DEL k")
 	c.do("HSET k a 1")
-	skip().want(t, exitNoQuorum, `lock "k"`, "unrelated data")
+	skip().assertExit(t, exitNoQuorum, `lock "k"`, "unrelated data")
 	c.do("EXPIRE k 99999999")
-	skip().want(t, exitNotGranted, "data of another type")
+	skip().assertExit(t, exitNotGranted, "data of another type")
 
 	c.do("DEL k")
 	c.acquire("k", redlock.WithOwner("web"))
 	quiet()
 	c.do(fmt.Sprint("SET {k}:fence ", time.Now().Add(-72*time.Hour).UnixMicro()))
-	skip().want(t, exitNotGranted, "has been held for about 72h", "currently by web")
+	skip().assertExit(t, exitNotGranted, "has been held for about 72h", "currently by web")
 	quiet("--stuck-after=100h")
 	quiet("--limit=48h")
 	c.acquire("k", redlock.WithSlots(2))

@@ -24,7 +24,7 @@ import (
 
 const asReader, asWriter = "--shared", "--shared=false"
 
-func TestRunKeepsToItsSlotsUnderFaults(t *testing.T) { runCrowd(t, 7, 3, "--slots=3") }
+func TestRunRespectsItsSlotsUnderFaults(t *testing.T) { runCrowd(t, 7, 3, "--slots=3") }
 
 func TestRunKeepsWritersAloneUnderFaults(t *testing.T) {
 	runCrowd(t, 7, 1, asReader, asReader, asWriter)
@@ -97,9 +97,9 @@ func runCrowd(t *testing.T, n, slots int, flags ...string) {
 		must(t, l.Release(bounded(t)))
 	}
 	go func() { processes.Wait(); cancel() }()
-	stops := c.stopPairs(ctx)
+	stops := c.pausePairs(ctx)
 	for slot := range slots {
-		checkTokens(t, filepath.Join(all.dir, strconv.Itoa(slot)))
+		assertTokenOrder(t, filepath.Join(all.dir, strconv.Itoa(slot)))
 	}
 	t.Logf("%v in %v; at most %d at once; %d stops of two masters",
 		fates, time.Since(began).Round(time.Millisecond), all.most, stops)
@@ -112,7 +112,7 @@ func (all *crowd) run(t *testing.T, flag string, f fate) {
 		ttl = "--ttl=4s" // the others wait for its end
 	}
 	var input io.WriteCloser
-	p := startWith(t, func(cmd *exec.Cmd) {
+	p := startRedlockWith(t, func(cmd *exec.Cmd) {
 		var err error
 		input, err = cmd.StdinPipe()
 		must(t, err)
@@ -123,7 +123,7 @@ func (all *crowd) run(t *testing.T, flag string, f fate) {
 		return
 	}
 	if f != killedWaiter {
-		if line, ok := p.next(); ok && line != "started" {
+		if line, ok := p.nextLine(); ok && line != "started" {
 			t.Error(line)
 		} else if ok {
 			all.count(1)
@@ -137,7 +137,7 @@ func (all *crowd) run(t *testing.T, flag string, f fate) {
 		return
 	}
 	input.Close()
-	p.wait().want(t, 0)
+	p.wait().assertExit(t, 0)
 }
 
 func (all *crowd) count(entered int) {
@@ -147,8 +147,8 @@ func (all *crowd) count(entered int) {
 	all.most = max(all.most, all.inside)
 }
 
-// stopPairs stops one pair of masters after the other, until ctx ends.
-func (c *cluster) stopPairs(ctx context.Context) (stops int) {
+// pausePairs stops one pair of masters after the other, until ctx ends.
+func (c *cluster) pausePairs(ctx context.Context) (stops int) {
 	for ; ctx.Err() == nil; stops++ {
 		pair := c.masters[stops%(len(c.masters)-1):][:2]
 		for _, m := range pair {
@@ -164,8 +164,8 @@ func (c *cluster) stopPairs(ctx context.Context) (stops int) {
 	return stops
 }
 
-// checkTokens reads the file of a slot. Tokens must not fall, and only readers may have the same one.
-func checkTokens(t *testing.T, path string) {
+// assertTokenOrder reads the file of a slot. Tokens must not fall, and only readers may have the same one.
+func assertTokenOrder(t *testing.T, path string) {
 	data, err := os.ReadFile(path)
 	must(t, err)
 	var last, token redlock.Token

@@ -33,7 +33,7 @@ func TestRunReturnsTheCommandsExitStatus(t *testing.T) {
 func TestRunReturnsTheStatusOfACommandThatWasPaused(t *testing.T) {
 	t.Parallel()
 	const script = `(while sleep 0.3; do kill -CONT $$; done) & kill -STOP $$; kill $!; exit 7`
-	execute(startMasters(t, 3).env(), "run", "--key", "k", longTTL, "sh", "-c", script).want(t, 7)
+	execute(startMasters(t, 3).env(), "run", "--key", "k", longTTL, "sh", "-c", script).assertExit(t, 7)
 }
 
 func TestRunConnectsTheCommandsInputAndOutput(t *testing.T) {
@@ -68,18 +68,18 @@ func TestRunStartsNothingWhileTheLockIsHeld(t *testing.T) {
 		if got.status == exitNoQuorum || strings.Contains(got.stdout, "started") {
 			t.Errorf("wait %s: %v", wait, got)
 		}
-		got.want(t, exitNotGranted, `lock "k"`)
+		got.assertExit(t, exitNotGranted, `lock "k"`)
 	}
-	p := start(t, c.env(), "run", "--key", "k", "--wait", "forever", longTTL, "--", "echo", "started")
+	p := startRedlock(t, c.env(), "run", "--key", "k", "--wait", "forever", longTTL, "--", "echo", "started")
 	must(t, l.Release(bounded(t)))
-	p.wantLine("started")
-	p.wait().want(t, 0)
+	p.requireLine("started")
+	p.wait().assertExit(t, 0)
 }
 
 func TestRunKeepsTheLockForItsMinimumHold(t *testing.T) {
 	c := startMasters(t, 3)
 	for _, want := range []int{0, exitNotGranted} {
-		execute(c.env(), "run", "--key", "k", "--wait", "0", "--min-hold", "10m", "--", "true").want(t, want)
+		execute(c.env(), "run", "--key", "k", "--wait", "0", "--min-hold", "10m", "--", "true").assertExit(t, want)
 	}
 }
 
@@ -87,14 +87,14 @@ func TestRunStartsNothingWithoutAQuorum(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
 	c.kill(0, 1)
-	execute(c.env(), "run", "--key", "k", longTTL, "--", "echo", "started").want(t, 0, "started")
+	execute(c.env(), "run", "--key", "k", longTTL, "--", "echo", "started").assertExit(t, 0, "started")
 	c.kill(2)
 	for wait, need := range map[string]string{"0": "a lock needs 3", "1s": "(need 3)"} {
 		got := execute(c.env(), "run", "--key", "k", "--wait", wait, longTTL, "--", "echo", "started")
 		if got.stdout != "" || wait == "0" && strings.Contains(got.stderr, "retrying") {
 			t.Error(got)
 		}
-		got.want(t, exitNoQuorum, need, c.masters[0].Addr(), "connection refused", "redlock doctor")
+		got.assertExit(t, exitNoQuorum, need, c.masters[0].Addr(), "connection refused", "redlock doctor")
 	}
 }
 
@@ -102,14 +102,14 @@ func TestRunWarnsThatItWaitsForTheMasters(t *testing.T) {
 	c := startMasters(t, 3)
 	c.kill(0, 1)
 	mergeOutput := func(cmd *exec.Cmd) { cmd.Stderr = cmd.Stdout }
-	p := startWith(t, mergeOutput, c.env(), "run", "--key", "k", "--wait", "forever", longTTL, "--", "true")
+	p := startRedlockWith(t, mergeOutput, c.env(), "run", "--key", "k", "--wait", "forever", longTTL, "--", "true")
 	for line, ok := "", true; !strings.Contains(line, "retrying"); {
-		if line, ok = p.next(); !ok {
+		if line, ok = p.nextLine(); !ok {
 			t.Fatal("redlock has ended without a warning")
 		}
 	}
 	p.signal(syscall.SIGTERM)
-	p.wait().want(t, 128+int(syscall.SIGTERM))
+	p.wait().assertExit(t, 128+int(syscall.SIGTERM))
 }
 
 func TestRunAndLeadAnnounceNoRetryAfterAWrongPassword(t *testing.T) {
@@ -117,7 +117,7 @@ func TestRunAndLeadAnnounceNoRetryAfterAWrongPassword(t *testing.T) {
 	c.do("ACL SETUSER locks on >right ~* &* +@all")
 	for _, command := range []string{"run", "lead"} {
 		got := execute(envWith(c.urls("locks:wrong")...), command, "--key", "k", longTTL, "--", "echo", "started")
-		got.want(t, exitNoQuorum, "WRONGPASS")
+		got.assertExit(t, exitNoQuorum, "WRONGPASS")
 		if got.stdout != "" || strings.Contains(got.stderr, "retrying") {
 			t.Error(got)
 		}
@@ -128,7 +128,7 @@ func TestRunReportsAMasterThatRefusesTheLock(t *testing.T) {
 	c := startMasters(t, 3)
 	c.do("RPUSH k data")
 	got := execute(c.env(), "run", "--key", "k", "--wait", "200ms", longTTL, "--", "echo", "started")
-	got.want(t, exitNoQuorum, "has unrelated data under the lock's key")
+	got.assertExit(t, exitNoQuorum, "has unrelated data under the lock's key")
 	if strings.Contains(got.stdout, "started") || strings.Contains(got.stderr, "may keep") {
 		t.Error(got)
 	}
@@ -138,7 +138,7 @@ func TestRunRefusesAServerGivenTwice(t *testing.T) {
 	c := startMasters(t, 2)
 	urls := append(c.urls(""), c.urls("")[0])
 	execute(envWith(urls...), "run", "--key", "k", longTTL, "--", "echo", "started").
-		want(t, exitUnfit, "is the same server as", "redlock doctor")
+		assertExit(t, exitUnfit, "is the same server as", "redlock doctor")
 	if keys := c.keys(); len(keys) > 0 {
 		t.Errorf("the masters have keys: %q", keys)
 	}
@@ -149,13 +149,13 @@ func TestRunWarnsOfAMasterThatTurnsOutUnfit(t *testing.T) {
 	held, answer := context.WithCancel(t.Context())
 	defer answer()
 	alias := testnet.Serve(t, func(conn net.Conn) { <-held.Done(); testnet.RelayTo(c.masters[0].Addr())(conn) })
-	p := startWith(t, func(cmd *exec.Cmd) { cmd.Stderr = cmd.Stdout }, envWith(append(c.urls(""), alias)...),
+	p := startRedlockWith(t, func(cmd *exec.Cmd) { cmd.Stderr = cmd.Stdout }, envWith(append(c.urls(""), alias)...),
 		"run", "--key", "k", "--ttl=1m", "--", testBinary(t), "child:polite")
-	p.wantLine("started")
+	p.requireLine("started")
 	answer()
-	p.wantLine("redlock: warning: " + alias + ": is the same server as " + c.masters[0].Addr() + " (master 1)")
+	p.requireLine("redlock: warning: " + alias + ": is the same server as " + c.masters[0].Addr() + " (master 1)")
 	p.signal(syscall.SIGTERM)
-	p.wait().want(t, 0)
+	p.wait().assertExit(t, 0)
 }
 
 func TestRunReportsACommandThatCannotStart(t *testing.T) {
@@ -179,7 +179,7 @@ func TestRunReportsACommandThatCannotStart(t *testing.T) {
 	} {
 		name := fmt.Sprint("k", i)
 		got := execute(c.env(), "run", "--key", name, longTTL, "--", test.command)
-		got.want(t, test.status, "redlock: "+test.command)
+		got.assertExit(t, test.status, "redlock: "+test.command)
 		if acquired := slices.Contains(c.keys(), "{"+name+"}:fence"); acquired != test.acquires {
 			t.Errorf("%s: acquired the lock: %v", test.command, acquired)
 		}
@@ -208,12 +208,12 @@ func TestCommandLineErrorsExitWith64(t *testing.T) {
 		"run --key k --stuck-after -1s true", "doctor --min-hold 1m", "list a b", "init x --longest-ttl 1m",
 	} {
 		got := execute(env, strings.Fields(args)...)
-		got.want(t, exitUsage, "redlock: ", "See redlock")
+		got.assertExit(t, exitUsage, "redlock: ", "See redlock")
 		if strings.Contains(got.stderr, "redlock: redlock") || got.stdout != "" {
 			t.Errorf("%s: %v", args, got)
 		}
 	}
-	execute(os.Environ(), "status", "k").want(t, exitUsage, "no masters: use --masters")
+	execute(os.Environ(), "status", "k").assertExit(t, exitUsage, "no masters: use --masters")
 }
 
 func TestHelpHasExamplesAndFitsATerminal(t *testing.T) {
@@ -257,12 +257,12 @@ func TestRunEndsTheCommandWhenTheLockIsLost(t *testing.T) {
 		t.Run(test.child+" "+test.reason, func(t *testing.T) {
 			t.Parallel()
 			c := startMasters(t, 5)
-			p := start(t, c.env(), "run", "--key", "k", shortTTL, "--", testBinary(t), test.child)
-			p.wantLine("started")
+			p := startRedlock(t, c.env(), "run", "--key", "k", shortTTL, "--", testBinary(t), test.child)
+			p.requireLine("started")
 			test.lose(c)
-			p.wantLine("received terminated")
+			p.requireLine("received terminated")
 			p.waitForOutputEnd()
-			p.wait().want(t, exitLockLost, `lock "k"`, "terminating the command; it will be killed in ", test.reason, test.ending)
+			p.wait().assertExit(t, exitLockLost, `lock "k"`, "terminating the command; it will be killed in ", test.reason, test.ending)
 		})
 	}
 }
@@ -270,28 +270,28 @@ func TestRunEndsTheCommandWhenTheLockIsLost(t *testing.T) {
 func TestRunEndsChildProcessesWhenTheLockIsLost(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
-	p := start(t, c.env(), "run", "--key", "k", shortTTL, "--", "sh", "-c", `"$0" child:stubborn & wait`, testBinary(t))
-	p.wantLine("started")
+	p := startRedlock(t, c.env(), "run", "--key", "k", shortTTL, "--", "sh", "-c", `"$0" child:stubborn & wait`, testBinary(t))
+	p.requireLine("started")
 	c.do("SET k other")
 	p.waitForOutputEnd()
-	p.wait().want(t, exitLockLost)
+	p.wait().assertExit(t, exitLockLost)
 }
 
 func TestRunEndsTheCommandAtItsLimit(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
-	p := start(t, c.env(), "run", "--key", "k", shortTTL, "--limit", "8s", "--", testBinary(t), "child:stubborn")
-	p.wantLine("started")
-	p.wantLine("received terminated")
+	p := startRedlock(t, c.env(), "run", "--key", "k", shortTTL, "--limit", "8s", "--", testBinary(t), "child:stubborn")
+	p.requireLine("started")
+	p.requireLine("received terminated")
 	p.waitForOutputEnd()
-	p.wait().want(t, exitLockLost, `lock "k" reached --limit 8s`, "status 137")
+	p.wait().assertExit(t, exitLockLost, `lock "k" reached --limit 8s`, "status 137")
 }
 
-func TestRunSuspectsNoSecondCommandIfItsOwnHasEndedInTime(t *testing.T) {
+func TestRunReportsNoOverlapIfItsCommandExitsWithinTheLease(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
-	r := start(t, c.env(), "run", "--key", "k", "--ttl=12s", "--limit=12s", "--grace=6s", "--", "sleep", "60").wait()
-	r.want(t, exitLockLost, `lock "k" could not be kept, but its lease had time left when the command exited with status 143`)
+	r := startRedlock(t, c.env(), "run", "--key", "k", "--ttl=12s", "--limit=12s", "--grace=6s", "--", "sleep", "60").wait()
+	r.assertExit(t, exitLockLost, `lock "k" could not be kept, but its lease had time left when the command exited with status 143`)
 	if strings.Contains(r.stderr, "another command") {
 		t.Error(r)
 	}
@@ -300,34 +300,34 @@ func TestRunSuspectsNoSecondCommandIfItsOwnHasEndedInTime(t *testing.T) {
 func TestRunReportsALossThatTheReleaseFinds(t *testing.T) {
 	c := startMasters(t, 3)
 	for _, lose := range []string{"SET k other", "DEL k"} {
-		p := start(t, c.env(), "run", "--key", "k", longTTL, "--", testBinary(t), "child:polite")
-		p.wantLine("started")
+		p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "--", testBinary(t), "child:polite")
+		p.requireLine("started")
 		c.do(lose)
 		p.signal(syscall.SIGTERM)
-		p.wait().want(t, exitLockLost, `lock "k" was lost before the command exited with status 0`)
+		p.wait().assertExit(t, exitLockLost, `lock "k" was lost before the command exited with status 0`)
 		c.do("DEL k")
 	}
 }
 
 func TestRunForwardsSignals(t *testing.T) {
 	c := startMasters(t, 3)
-	p := start(t, c.env(), "run", "--key", "k", longTTL, "--", testBinary(t), "child:polite")
-	p.wantLine("started")
+	p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "--", testBinary(t), "child:polite")
+	p.requireLine("started")
 	for s, want := range map[syscall.Signal]string{
 		syscall.SIGHUP: "received hangup", syscall.SIGUSR1: "received user defined signal 1", syscall.SIGQUIT: "received quit",
 	} {
 		p.signal(s)
-		p.wantLine(want)
+		p.requireLine(want)
 	}
 	p.signal(syscall.SIGINT)
-	p.wantLine("received interrupt")
+	p.requireLine("received interrupt")
 	if got := p.wait(); got != (result{status: 3}) {
 		t.Error(got)
 	}
 	c.waitUntilFree("k")
 
-	p = start(t, c.env(), "run", "--key", "k", longTTL, "--", "sh", "-c", "echo started; exec cat /dev/zero >/dev/null")
-	p.wantLine("started")
+	p = startRedlock(t, c.env(), "run", "--key", "k", longTTL, "--", "sh", "-c", "echo started; exec cat /dev/zero >/dev/null")
+	p.requireLine("started")
 	p.signal(syscall.SIGTERM)
 	if got := p.wait(); got != (result{status: 143}) {
 		t.Error(got)
@@ -338,11 +338,11 @@ func TestRunForwardsSignals(t *testing.T) {
 func TestRunStopsWaitingOnASignal(t *testing.T) {
 	c := startMasters(t, 3)
 	l := c.acquire("k")
-	p := start(t, c.env(), "run", "--key", "k", "--wait", "forever", longTTL, "--", "echo", "started")
+	p := startRedlock(t, c.env(), "run", "--key", "k", "--wait", "forever", longTTL, "--", "echo", "started")
 	eventually(t, "redlock waits", func() bool { return c.status("k").Waiters == 1 })
 	p.signal(syscall.SIGTERM)
 	p.waitForOutputEnd()
-	p.wait().want(t, 143, "redlock: interrupted by a signal: terminated")
+	p.wait().assertExit(t, 143, "redlock: interrupted by a signal: terminated")
 	must(t, l.Release(bounded(t)))
 }
 
@@ -350,20 +350,20 @@ func TestRunReadsMastersFromAFileOrFlags(t *testing.T) {
 	c := startMasters(t, 3)
 	file := fileWith(t, "# the masters\n\n  "+strings.Join(c.urls(""), "\r\n")+"\n")
 	unused := envWith(testnet.UnusedAddr(t))
-	execute(unused, "run", "--masters-file", file, "--key", "k", longTTL, "true").want(t, 0)
+	execute(unused, "run", "--masters-file", file, "--key", "k", longTTL, "true").assertExit(t, 0)
 	args := []string{"run", "--key", "k", longTTL}
 	for _, url := range c.urls("") {
 		args = append(args, "--masters", url)
 	}
-	execute(unused, slices.Concat(args, []string{"true"})...).want(t, 0)
-	execute(unused, slices.Concat(args, []string{"--quorum", "3", "true"})...).want(t, 0)
+	execute(unused, slices.Concat(args, []string{"true"})...).assertExit(t, 0)
+	execute(unused, slices.Concat(args, []string{"--quorum", "3", "true"})...).assertExit(t, 0)
 	c.kill(0)
-	execute(unused, slices.Concat(args, []string{"--quorum", "3", "--wait", "0", "true"})...).want(t, exitNoQuorum, "needs 3")
+	execute(unused, slices.Concat(args, []string{"--quorum", "3", "--wait", "0", "true"})...).assertExit(t, exitNoQuorum, "needs 3")
 }
 
-func TestRunAcceptsAKeyLikeThatOfAListOfWaiters(t *testing.T) {
+func TestRunAcceptsALockNameThatLooksLikeAQueueKey(t *testing.T) {
 	c := startMasters(t, 1)
-	execute(c.env(), "run", "--key", "{a}:wait", longTTL, "echo", "started").want(t, 0, "started")
+	execute(c.env(), "run", "--key", "{a}:wait", longTTL, "echo", "started").assertExit(t, 0, "started")
 }
 
 func TestRunHoldsNothingForACommandThatNeverRan(t *testing.T) {
@@ -371,7 +371,7 @@ func TestRunHoldsNothingForACommandThatNeverRan(t *testing.T) {
 	for text, status := range map[string]int{"#!/no/such/shell\n": exitNotFound, "\x7fELF\x02\x01": exitNotExecutable} {
 		command := fileWith(t, text)
 		must(t, os.Chmod(command, 0o700))
-		execute(c.env(), "run", "--key=k", "--wait=0", longTTL, "--limit=1h", "--min-hold=22h", command).want(t, status)
+		execute(c.env(), "run", "--key=k", "--wait=0", longTTL, "--limit=1h", "--min-hold=22h", command).assertExit(t, status)
 		c.waitUntilFree("k")
 	}
 }

@@ -27,9 +27,9 @@ func TestCommandsRunAScriptWithoutAnInterpreterLine(t *testing.T) {
 			}
 		}
 		path := filepath.Join(t.TempDir(), "report")
-		execute(withToken("1"), "write", path, "--", script, "a b", "0").want(t, 0)
-		execute(withToken("1"), "write", path, "--", script, "other", "7").want(t, 7, script+" exited with status 7")
-		wantFile(t, path, output)
+		execute(withToken("1"), "write", path, "--", script, "a b", "0").assertExit(t, 0)
+		execute(withToken("1"), "write", path, "--", script, "other", "7").assertExit(t, 7, script+" exited with status 7")
+		assertFile(t, path, output)
 	}
 }
 
@@ -43,7 +43,7 @@ func TestCommandsGiveNoBinaryToTheShell(t *testing.T) {
 		binary := programWith(t, head+"\necho started\n")
 		for _, args := range [][]string{{"run", "--key=k", longTTL}, {"lead", "--key=k", longTTL}, {"write", binary + ".out"}} {
 			got := execute(append(c.env(), withToken("1")...), append(args, "--", binary)...)
-			if got.want(t, exitNotExecutable, binary+" cannot be executed"); got.stdout != "" {
+			if got.assertExit(t, exitNotExecutable, binary+" cannot be executed"); got.stdout != "" {
 				t.Errorf("%s of a binary for %s: %v", args[0], name, got)
 			}
 		}

@@ -41,7 +41,7 @@ func TestCommandLineWorksInAnotherFolderAndEnvironment(t *testing.T) {
 func TestWriteAdvisesALineThatSuitsTheFile(t *testing.T) {
 	t.Chdir(t.TempDir())
 	env := []string{tokenVar + "=1"}
-	execute(env, "write", "--", "-a b").want(t, 0)
+	execute(env, "write", "--", "-a b").assertExit(t, 0)
 	var stderr strings.Builder
 	run([]string{"write", "--", "-a b"}, env, strings.NewReader(""), &stderr, &stderr)
 	if !strings.Contains(stderr.String(), "redlock write './-a b' -- COMMAND") {

@@ -29,9 +29,9 @@ func TestCommandsSayWhatTheyWaitFor(t *testing.T) {
 	c := startMasters(t, 1)
 	c.acquire("k")
 	wantNotice := func(args, notice string) {
-		p := startWith(t, mergeOutput, append(c.env(), slowAfterVar+"=0"), strings.Fields(args)...)
+		p := startRedlockWith(t, mergeOutput, append(c.env(), slowAfterVar+"=0"), strings.Fields(args)...)
 		for line, ok := "", true; !strings.HasPrefix(line, "redlock: "+notice); {
-			if line, ok = p.next(); !ok {
+			if line, ok = p.nextLine(); !ok {
 				t.Fatalf("%s has ended without saying %q", args, notice)
 			}
 		}
@@ -44,14 +44,14 @@ func TestCommandsSayWhatTheyWaitFor(t *testing.T) {
 	_, err := c.masters[0].Pause(bounded(t))
 	must(t, err)
 	defer func() { must(t, c.masters[0].Resume(bounded(t))) }()
-	p := startWith(t, mergeOutput, append(c.env(), slowAfterVar+"=0"), "list")
-	p.wantLine("redlock: scanning all keys on the masters (--timeout 1m0s)")
+	p := startRedlockWith(t, mergeOutput, append(c.env(), slowAfterVar+"=0"), "list")
+	p.requireLine("redlock: scanning all keys on the masters (--timeout 1m0s)")
 }
 
 func TestRunWaitsSilentlyWithoutATerminal(t *testing.T) {
 	c := startMasters(t, 1)
 	l := c.acquire("k")
-	p := start(t, append(c.env(), slowAfterVar+"=0"), "run", "--key=k", "--wait=forever", longTTL, "true")
+	p := startRedlock(t, append(c.env(), slowAfterVar+"=0"), "run", "--key=k", "--wait=forever", longTTL, "true")
 	eventually(t, "redlock waits", func() bool { return c.status("k").Waiters == 1 })
 	must(t, l.Release(bounded(t)))
 	if got := p.wait(); got != (result{}) {
@@ -59,13 +59,13 @@ func TestRunWaitsSilentlyWithoutATerminal(t *testing.T) {
 	}
 }
 
-func TestRevokeNamesTheWayOutBeforeItWaitsForALongLease(t *testing.T) {
+func TestRevokeGivesAdviceBeforeItWaitsForALongLease(t *testing.T) {
 	c := startMasters(t, 1)
 	c.acquire("k")
-	p := startWith(t, mergeOutput, c.env(), "revoke", "k")
-	p.next() // names the holder
-	p.next() // says why revoke waits
-	p.wantLine("  -> if the holder is dead, its lock will outlast this wait; " + adviceIfDead)
+	p := startRedlockWith(t, mergeOutput, c.env(), "revoke", "k")
+	p.nextLine() // names the holder
+	p.nextLine() // says why revoke waits
+	p.requireLine("  -> if the holder is dead, its lock will outlast this wait; " + adviceIfDead)
 	p.signal(syscall.SIGTERM)
 	p.wait()
 	if got := execute(c.env(), "revoke", "k", "--dead-at-my-risk"); got.status != 0 || got.stderr != "" {

@@ -18,7 +18,7 @@ func TestStatusShowsTheStateOfALock(t *testing.T) {
 	c := startMasters(t, 5)
 	status := func(want int, state redlock.State, texts ...string) (p lockStatus) {
 		t.Helper()
-		execute(c.env(), "status", "k").want(t, want, texts...)
+		execute(c.env(), "status", "k").assertExit(t, want, texts...)
 		got := execute(c.env(), "status", "k", "--json")
 		if err := json.Unmarshal([]byte(got.stdout), &p); err != nil || got.status != want || p.State != state || len(p.Masters) != 5 || p.Quorum != 3 {
 			t.Errorf("%v: %v", err, got)
@@ -61,7 +61,7 @@ func TestStatusAnswersDespiteAStalledMaster(t *testing.T) {
 	c := startMasters(t, 3)
 	_, err := c.masters[0].Pause(bounded(t))
 	must(t, err)
-	execute(c.env(), "status", "k").want(t, 0, "free on 2 of 3", "no answer within")
+	execute(c.env(), "status", "k").assertExit(t, 0, "free on 2 of 3", "no answer within")
 	must(t, c.masters[0].Resume(bounded(t)))
 }
 
@@ -69,8 +69,8 @@ func TestStatusShowsAReservation(t *testing.T) {
 	c := startMasters(t, 1)
 	value := transport.ReservedPrefix + transport.ReservingTicket(1, time.Second, "quorumlock:a")
 	must(t, c.masters[0].Client().Set(bounded(t), "k", value, time.Hour).Err())
-	execute(c.env(), "status", "k").want(t, 0, "(reserved)", "k: reserved for a waiting client on 1 of 1")
-	execute(c.env(), "status", "k", "--json").want(t, 0, `"state": "reserved"`)
+	execute(c.env(), "status", "k").assertExit(t, 0, "(reserved)", "k: reserved for a waiting client on 1 of 1")
+	execute(c.env(), "status", "k", "--json").assertExit(t, 0, `"state": "reserved"`)
 }
 
 func TestStatusAndDoctorNameAKeyThatBlocksTheLock(t *testing.T) {
@@ -86,13 +86,13 @@ func TestStatusAndDoctorNameAKeyThatBlocksTheLock(t *testing.T) {
 	} {
 		c.do("FLUSHALL")
 		c.do(bad.command, 0)
-		execute(c.env(), "doctor", "--key=k").want(t, exitWarning, bad.doctor)
+		execute(c.env(), "doctor", "--key=k").assertExit(t, exitWarning, bad.doctor)
 		c.do(bad.command, 1, 2)
-		execute(c.env(), "doctor", "--key=k").want(t, exitCritical, bad.doctor, "a lock named by --key cannot be acquired")
-		execute(c.env(), "status", "k").want(t, bad.exit, bad.status)
+		execute(c.env(), "doctor", "--key=k").assertExit(t, exitCritical, bad.doctor, "a lock named by --key cannot be acquired")
+		execute(c.env(), "status", "k").assertExit(t, bad.exit, bad.status)
 	}
 	c.do("DEL k")
 	c.do("HSET k a 1")
 	c.do("EXPIRE k 600")
-	execute(c.env(), "doctor", "--key=k").want(t, exitWarning, "until that key expires")
+	execute(c.env(), "doctor", "--key=k").assertExit(t, exitWarning, "until that key expires")
 }

@@ -39,7 +39,7 @@ func eachShape(t *testing.T, flags string, test func(c *cluster, p *process, wor
 		running.Go(func() {
 			t.Run(name, func(t *testing.T) {
 				c := startMasters(t, 1)
-				p := start(t, c.env(), append(strings.Fields("run --key k "+flags), "sh", "-c", script, work)...)
+				p := startRedlock(t, c.env(), append(strings.Fields("run --key k "+flags), "sh", "-c", script, work)...)
 				test(c, p, p.nextNumber())
 			})
 		})
@@ -48,7 +48,7 @@ func eachShape(t *testing.T, flags string, test func(c *cluster, p *process, wor
 }
 
 func (p *process) nextNumber() int {
-	line, _ := p.next()
+	line, _ := p.nextLine()
 	n, err := strconv.Atoi(line)
 	must(p.t, err)
 	return n
@@ -56,17 +56,17 @@ func (p *process) nextNumber() int {
 
 func (c *cluster) isHeld() bool { return slices.Contains(c.keys(), "k") }
 
-func (c *cluster) awaitEnd(pid int) {
+func (c *cluster) awaitExit(pid int) {
 	eventually(c.t, "the process ends", func() bool { return syscall.Kill(pid, 0) == syscall.ESRCH })
 }
 
 func TestRunKeepsTheLockUntilTheLastProcessEnds(t *testing.T) {
 	eachShape(t, longTTL, func(c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGTERM)
-		p.wantLine("cleans up")
-		execute(c.env(), "run", "--key", "k", "--wait", "300ms", "true").want(c.t, exitNotGranted)
+		p.requireLine("cleans up")
+		execute(c.env(), "run", "--key", "k", "--wait", "300ms", "true").assertExit(c.t, exitNotGranted)
 		must(c.t, syscall.Kill(worker, syscall.SIGUSR1))
-		p.wantLine("clean")
+		p.requireLine("clean")
 		p.wait()
 		c.waitUntilFree("k")
 	})
@@ -76,26 +76,26 @@ func TestRunGivesEachProcessTheGrace(t *testing.T) {
 	eachShape(t, "--ttl 12s --grace 6s", func(c *cluster, p *process, worker int) {
 		must(c.t, syscall.Kill(worker, syscall.SIGSTOP))
 		c.do("SET k other")
-		p.wantLine("cleans up")
+		p.requireLine("cleans up")
 		must(c.t, syscall.Kill(worker, syscall.SIGUSR1))
-		p.wantLine("clean")
-		p.wait().want(c.t, exitLockLost)
+		p.requireLine("clean")
+		p.wait().assertExit(c.t, exitLockLost)
 	})
 }
 
 func TestKillingRedlockKillsEachProcess(t *testing.T) {
 	eachShape(t, longTTL, func(c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGKILL)
-		c.awaitEnd(worker)
+		c.awaitExit(worker)
 	})
 }
 
 func TestStoppingRedlockKillsEachProcessWithTheLease(t *testing.T) {
 	eachShape(t, shortTTL, func(c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGSTOP)
-		c.awaitEnd(worker)
+		c.awaitExit(worker)
 		p.signal(syscall.SIGCONT)
-		p.wait().want(c.t, exitLockLost)
+		p.wait().assertExit(c.t, exitLockLost)
 	})
 }
 
@@ -103,7 +103,7 @@ func TestRunEndsADaemonWhateverHappensToTheKeeper(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 1)
 	for s, status := range map[syscall.Signal]int{syscall.SIGKILL: 137, syscall.SIGSTOP: 143} {
-		p := start(t, c.env(), "run", "--key", "k", longTTL, "sh", "-c",
+		p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "sh", "-c",
 			`trap 'echo $PPID' USR1; setsid sh -c 'echo $$; exec sleep 1000' & while :; do sleep 0.5; done 2>&-`)
 		daemon := p.nextNumber()
 		p.signal(syscall.SIGUSR1) // the answer shows that the keeper has reported the start
@@ -111,8 +111,8 @@ func TestRunEndsADaemonWhateverHappensToTheKeeper(t *testing.T) {
 		if s == syscall.SIGSTOP {
 			p.signal(syscall.SIGTERM)
 		}
-		c.awaitEnd(daemon)
-		p.wait().want(t, status)
+		c.awaitExit(daemon)
+		p.wait().assertExit(t, status)
 	}
 }
 
@@ -121,30 +121,30 @@ func TestRunFindsADaemonInTheProcOfAnOuterNamespace(t *testing.T) {
 	container := []string{"unshare", "--pid", "--fork", "--kill-child"}
 	c := startMasters(t, 1)
 	needRoot(t, container...)
-	p := startWith(t, under(container...), c.env(), "run", "--key", "k", shortTTL, "setsid", "sh", "-c", "echo ready; exec sleep 1000")
-	p.wantLine("ready")
+	p := startRedlockWith(t, under(container...), c.env(), "run", "--key", "k", shortTTL, "setsid", "sh", "-c", "echo ready; exec sleep 1000")
+	p.requireLine("ready")
 	c.do("SET k other")
-	p.wait().want(t, exitLockLost)
+	p.wait().assertExit(t, exitLockLost)
 }
 
 func TestRunNamesADaemonThatKeepsTheLock(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 1)
 	for _, args := range [][]string{{"sh", "-c", "setsid sleep 1000 2>&- & echo $!"}, {"--leave-daemons", "sh", "-c", "sleep 1000 2>&- & echo $!"}} {
-		p := startWith(t, mergeOutput, c.env(), append([]string{"run", "--key", "k", longTTL}, args...)...)
+		p := startRedlockWith(t, mergeOutput, c.env(), append([]string{"run", "--key", "k", longTTL}, args...)...)
 		daemon := p.nextNumber()
-		p.wantLine(fmt.Sprintf("redlock: the command exited but left a daemon or another process running (PID %d)", daemon))
-		p.wantLine(`  redlock will hold lock "k" until the last one exits`)
+		p.requireLine(fmt.Sprintf("redlock: the command exited but left a daemon or another process running (PID %d)", daemon))
+		p.requireLine(`  redlock will hold lock "k" until the last one exits`)
 		must(t, syscall.Kill(daemon, syscall.SIGKILL))
-		p.wait().want(t, 0)
+		p.wait().assertExit(t, 0)
 	}
 }
 
 func TestRunLeavesDaemonsOnRequest(t *testing.T) {
 	c := startMasters(t, 1)
-	p := start(t, c.env(), "run", "--key", "k", longTTL, "--leave-daemons", "sh", "-c", "setsid sleep 100 2>&- & echo $!")
+	p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "--leave-daemons", "sh", "-c", "setsid sleep 100 2>&- & echo $!")
 	daemon := p.nextNumber()
-	p.wait().want(t, 0)
+	p.wait().assertExit(t, 0)
 	must(t, syscall.Kill(daemon, syscall.SIGKILL))
 }
 
@@ -165,13 +165,13 @@ func TestLeadSurvivesAnErrorPipeThatIsClosedOrFull(t *testing.T) {
 			defer r.Close()
 			defer w.Close()
 			spoil(r, w)
-			p := startWith(t, func(cmd *exec.Cmd) { cmd.Stderr = w }, c.env(), "lead", "--key", "k", shortTTL, "sh", "-c", "sleep 100 & echo $!; wait")
+			p := startRedlockWith(t, func(cmd *exec.Cmd) { cmd.Stderr = w }, c.env(), "lead", "--key", "k", shortTTL, "sh", "-c", "sleep 100 & echo $!; wait")
 			worker := p.nextNumber()
 			c.do("DEL k")
-			c.awaitEnd(worker)
+			c.awaitExit(worker)
 			p.nextNumber() // it leads again
 			p.signal(syscall.SIGTERM)
-			p.wait().want(t, 143)
+			p.wait().assertExit(t, 143)
 		})
 	}
 }
@@ -179,9 +179,9 @@ func TestLeadSurvivesAnErrorPipeThatIsClosedOrFull(t *testing.T) {
 func TestRunPassesOnDescriptorsAndIgnoresNoSignal(t *testing.T) {
 	c := startMasters(t, 1)
 	third := func(cmd *exec.Cmd) { cmd.ExtraFiles = []*os.File{cmd.Stdout.(*os.File)} }
-	p := startWith(t, third, c.env(), "run", "--key", "k", longTTL, "sh", "-c", "grep SigIgn /proc/self/status | tail -c 7 >&3")
-	p.wantLine("000000") // the signals up to 24
-	p.wait().want(t, 0)
+	p := startRedlockWith(t, third, c.env(), "run", "--key", "k", longTTL, "sh", "-c", "grep SigIgn /proc/self/status | tail -c 7 >&3")
+	p.requireLine("000000") // the signals up to 24
+	p.wait().assertExit(t, 0)
 }
 
 // needRoot skips the test unless this user may run a program, which needs the rights of root.
@@ -209,7 +209,7 @@ func TestRunHoldsTheLockForAProcessThatItCannotEnd(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			c := startMasters(t, 1)
-			p := startWith(t, under(weak...), c.env(),
+			p := startRedlockWith(t, under(weak...), c.env(),
 				slices.Concat(strings.Fields("run --key k "+shortTTL+" --limit 8s "+kind), other, []string{"sh", "-c", "echo $$; exec sleep 100"})...)
 			worker := p.nextNumber()
 			c.do("DEL k {k}:slot:1")
@@ -218,12 +218,12 @@ func TestRunHoldsTheLockForAProcessThatItCannotEnd(t *testing.T) {
 			case "--slots=2":
 				c.acquire("k", redlock.WithSlots(2))
 			case "--shared":
-				execute(c.env(), "run", "--key=k", longTTL, kind, "true").want(t, 0)
+				execute(c.env(), "run", "--key=k", longTTL, kind, "true").assertExit(t, 0)
 			}
-			execute(c.env(), "run", "--key=k", rival, "--wait=9s", "true").want(t, exitNotGranted)
+			execute(c.env(), "run", "--key=k", rival, "--wait=9s", "true").assertExit(t, exitNotGranted)
 			must(t, syscall.Kill(worker, syscall.SIGKILL))
-			p.wait().want(t, exitLockLost, "cannot terminate the command", "sudo redlock")
-			execute(c.env(), "run", "--key=k", longTTL, rival, "true").want(t, 0)
+			p.wait().assertExit(t, exitLockLost, "cannot terminate the command", "sudo redlock")
+			execute(c.env(), "run", "--key=k", longTTL, rival, "true").assertExit(t, 0)
 		})
 	}
 }
@@ -234,8 +234,8 @@ func TestRunRaisesNoAlarmIfTheSignalIsRelayed(t *testing.T) {
 	weak, other := []string{"setpriv", "--bounding-set=-kill", "--inh-caps=-kill"}, []string{"setpriv", "--reuid=65534"}
 	needRoot(t, slices.Concat(weak, other)...)
 	const script = `trap : TERM; { trap : TERM; sh -c 'echo ready; exec sleep 100'; sleep 2; } | setpriv --reuid=65534 cat; exit 5`
-	p := startWith(t, under(weak...), startMasters(t, 1).env(), "run", "--key=k", longTTL, "sh", "-c", script)
-	p.wantLine("ready")
+	p := startRedlockWith(t, under(weak...), startMasters(t, 1).env(), "run", "--key=k", longTTL, "sh", "-c", script)
+	p.requireLine("ready")
 	p.signal(syscall.SIGTERM)
 	if got := p.wait(); got.status != 5 || strings.Contains(got.stderr, "cannot terminate") {
 		t.Error(got)
@@ -249,7 +249,7 @@ func TestRunCollectsOrphansAsTheFirstProcess(t *testing.T) {
 	needRoot(t, container...)
 	const script = `orphan=$(sleep 100 >&- & echo $!); kill $orphan $OTHER; while [ -e /proc/$orphan -o -e /proc/$OTHER ]; do sleep 0.01; done; exit 7`
 	first := under(append(container, "sh", "-c", `sleep 100 & OTHER=$! exec "$@"`, "sh")...)
-	startWith(t, first, c.env(), "run", "--key", "k", longTTL, "sh", "-c", script).wait().want(t, 7)
+	startRedlockWith(t, first, c.env(), "run", "--key", "k", longTTL, "sh", "-c", script).wait().assertExit(t, 7)
 }
 
 func TestCronLineRunsOncePerTickAndIsSilent(t *testing.T) { runCronLine(t, *ticks) }
@@ -260,7 +260,7 @@ func runCronLine(t *testing.T, ticks int) {
 		runs := filepath.Join(t.TempDir(), "runs")
 		var machines []*process
 		for range 3 {
-			machines = append(machines, start(t, c.env(),
+			machines = append(machines, startRedlock(t, c.env(),
 				"run", "--key", fmt.Sprint("tick ", tick), "--min-hold", "10m", "--skip-if-held", "sh", "-c", `echo run >>"$0"`, runs))
 		}
 		time.Sleep(time.Duration(7*tick%30) * time.Millisecond) // so that the master dies at each step of a call
@@ -275,9 +275,9 @@ func runCronLine(t *testing.T, ticks int) {
 			t.Errorf("tick %d: %q", tick, text)
 		}
 	}
-	execute(c.env(), "run", "--key", "k", "--skip-if-held", "sh", "-c", "exit 75").want(t, 75)
+	execute(c.env(), "run", "--key", "k", "--skip-if-held", "sh", "-c", "exit 75").assertExit(t, 75)
 	c.kill(0, 1, 2)
-	execute(c.env(), "run", "--key", "k", "--skip-if-held", "true").want(t, exitNoQuorum, "needs 3")
+	execute(c.env(), "run", "--key", "k", "--skip-if-held", "true").assertExit(t, exitNoQuorum, "needs 3")
 }
 
 var ticks = flag.Int("ticks", 5, "of TestCronLineRunsOncePerTickAndIsSilent")

@@ -31,25 +31,25 @@ func TestRunLendsTheTerminalToTheCommand(t *testing.T) {
 		echo "status $?"; read x; echo "then $x"
 		"$0" run --key k --ttl 10m -- sh -c 'echo more; read x'; echo "status $?"
 		echo piped | "$0" run --key k --ttl 10m -- sh -c 'cat; read x </dev/tty; echo "asked $x"'`
-	converse(t, script, []step{
+	runInTerminal(t, script, []step{
 		{"ready", "\x1aone\n"}, {"got one", "two\n"}, {"got two", ""}, {"status 7", "three\n"}, {"then three", ""},
 		{"more", "\x03"}, {"status 130", ""}, {"piped", "four\n"}, {"asked four", ""},
 	})
 }
 
 func TestRunLeavesTheTerminalToAPager(t *testing.T) {
-	converse(t, `set -m; "$0" run --key k --ttl 10m yes | sh -c 'read x; echo ready; read x </dev/tty; echo "got $x"'`,
+	runInTerminal(t, `set -m; "$0" run --key k --ttl 10m yes | sh -c 'read x; echo ready; read x </dev/tty; echo "got $x"'`,
 		[]step{{"ready", "\x1aone\n"}, {"got one", ""}})
 }
 
 func TestRunContinuesAChildOfTheCommandThatTheTerminalStops(t *testing.T) {
-	converse(t, `true | "$0" run --key k --ttl 10m sh -c 'trap : TSTP TTIN; sed -u "s/^/got /;2q" /dev/tty; true'`,
+	runInTerminal(t, `true | "$0" run --key k --ttl 10m sh -c 'trap : TSTP TTIN; sed -u "s/^/got /;2q" /dev/tty; true'`,
 		[]step{{"", "one\n"}, {"got one", "\x1atwo\n"}, {"got two", ""}})
 }
 
 // The command stops redlock. The shell reads after the keeper has ended.
 func TestStoppingRedlockLeavesTheTerminalToTheShell(t *testing.T) {
-	converse(t, `set -m; export f="`+t.TempDir()+`/pids"
+	runInTerminal(t, `set -m; export f="`+t.TempDir()+`/pids"
 		"$0" run --key k --ttl 8s sh -c 'read a b c owner d </proc/$PPID/stat; echo $PPID $owner >"$f"; kill -STOP $owner; exec sleep 100'
 		read keeper owner <"$f"; until [ "$(sleep 0.5; cut -d' ' -f3 /proc/$keeper/stat)" = Z ]; do :; done
 		echo ready; read x; echo "got $x"; kill -KILL $owner`,
@@ -59,8 +59,8 @@ func TestStoppingRedlockLeavesTheTerminalToTheShell(t *testing.T) {
 // A step is what a user types when a text appears.
 type step struct{ text, typed string }
 
-// converse runs a script in a terminal. $0 is redlock.
-func converse(t *testing.T, script string, steps []step) {
+// runInTerminal runs a script in a terminal. $0 is redlock.
+func runInTerminal(t *testing.T, script string, steps []step) {
 	t.Parallel()
 	c := startMasters(t, 3)
 	keyboard, terminal := openTerminal(t)

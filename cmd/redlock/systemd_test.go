@@ -58,7 +58,7 @@ func TestSystemdAcceptsTheUnitsOfTheGuide(t *testing.T) {
 		}
 		add(command[1], "#!/bin/sh\n", 0o755)
 		args := strings.Fields(command[2])
-		execute(nil, append([]string{args[0], "--help"}, args[1:]...)...).want(t, 0) // an unknown flag fails even so
+		execute(nil, append([]string{args[0], "--help"}, args[1:]...)...).assertExit(t, 0) // an unknown flag fails even so
 	}
 	// For a wrong setting, verify prints a line and ends with 0.
 	if out, err := verify.CombinedOutput(); err != nil || len(out) > 0 {

@@ -66,10 +66,10 @@ func TestRevokeLineEndsOnlyItsOwnHold(t *testing.T) {
 	r, _ := dailyRunner(t, "k", "--masters", strings.Join(c.urls(""), ","))
 	dead := c.acquire("k", redlock.WithMinHold(r.minHold))
 	line := strings.Fields(r.revokeLine(dead.Token()))[1:]
-	execute(nil, append(line, "--finished")...).want(t, exitUsage, "cannot be used with --finished")
-	execute(nil, line...).want(t, 0, "gone")
+	execute(nil, append(line, "--finished")...).assertExit(t, exitUsage, "cannot be used with --finished")
+	execute(nil, line...).assertExit(t, 0, "gone")
 	next := c.acquire("k")
-	execute(nil, line...).want(t, 0, "nothing to revoke")
+	execute(nil, line...).assertExit(t, 0, "nothing to revoke")
 	must(t, next.Extend(bounded(t)))
 }
 

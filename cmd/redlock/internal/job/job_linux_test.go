@@ -30,8 +30,8 @@ var shapes = map[string]string{
 	"daemon":     `(setsid sh -c "$0" &); exit 7`,
 }
 
-// script returns a command, and a function that waits until its worker runs. The worker does not end by itself.
-func script(t *testing.T, text string) (cmd *exec.Cmd, awaitWorker func() (pid int)) {
+// scriptCommand returns a command, and a function that waits until its worker runs. The worker does not end by itself.
+func scriptCommand(t *testing.T, text string) (cmd *exec.Cmd, awaitWorker func() (pid int)) {
 	output, w, err := os.Pipe()
 	must(t, err)
 	t.Cleanup(func() { output.Close(); w.Close() })
@@ -57,7 +57,7 @@ func endChildren(t *testing.T) {
 }
 
 func startScript(t *testing.T, text string, leaveDaemons bool) (j *Job, worker int) {
-	cmd, awaitWorker := script(t, text)
+	cmd, awaitWorker := scriptCommand(t, text)
 	t.Cleanup(func() { endChildren(t) })
 	j, err := Start(Spec{Cmd: cmd, KillAfter: time.Hour, LeaveDaemons: leaveDaemons})
 	must(t, err)
@@ -74,7 +74,7 @@ func receive[T any](t *testing.T, c <-chan T) (value T) {
 	return value
 }
 
-func runs(pid int) bool {
+func isRunning(pid int) bool {
 	state := readStatus(fmt.Sprint(pid)).field("State")
 	return len(state) > 0 && state[0] != "Z"
 }
@@ -108,8 +108,8 @@ func TestJobIsDoneOnlyAfterEachProcessHasEnded(t *testing.T) {
 			t.Run(name+"/"+shape, func(t *testing.T) {
 				j, worker := startScript(t, text, false)
 				test.end(t, j, worker)
-				if got := receive(t, j.Done); got.Killed != test.killed || got.Status == 0 && shape == "command" || runs(worker) {
-					t.Errorf("%+v; the worker runs: %v", got, runs(worker))
+				if got := receive(t, j.Done); got.Killed != test.killed || got.Status == 0 && shape == "command" || isRunning(worker) {
+					t.Errorf("%+v; the worker runs: %v", got, isRunning(worker))
 				}
 			})
 		}
@@ -127,8 +127,8 @@ func TestJobOutlastsItsCommand(t *testing.T) {
 				t.Errorf("the leftovers are %v, want %d; done: %v", got, worker, len(j.Done) > 0)
 			}
 			j.Signal(syscall.SIGUSR1) // without the command, all processes get it
-			if got := receive(t, j.Done); got != (Result{Status: 7}) || runs(worker) {
-				t.Errorf("%+v; the worker runs: %v", got, runs(worker))
+			if got := receive(t, j.Done); got != (Result{Status: 7}) || isRunning(worker) {
+				t.Errorf("%+v; the worker runs: %v", got, isRunning(worker))
 			}
 		})
 	}
@@ -153,7 +153,7 @@ func TestLeaveDaemonsEndsOnlyTheGroupOfTheCommand(t *testing.T) {
 				j, worker := startScript(t, shapes[shape], true)
 				end(j)
 				receive(t, j.Done)
-				testenv.Eventually(t, "only a daemon runs", func() bool { return runs(worker) == survives })
+				testenv.Eventually(t, "only a daemon runs", func() bool { return isRunning(worker) == survives })
 				if survives {
 					must(t, syscall.Kill(worker, syscall.SIGKILL))
 				}
@@ -163,7 +163,7 @@ func TestLeaveDaemonsEndsOnlyTheGroupOfTheCommand(t *testing.T) {
 }
 
 func TestStartSetsTheFirstDeadline(t *testing.T) {
-	cmd, _ := script(t, shapes["command"])
+	cmd, _ := scriptCommand(t, shapes["command"])
 	defer endChildren(t)
 	j, err := Start(Spec{Cmd: cmd, KillAfter: time.Millisecond})
 	must(t, err)
@@ -213,18 +213,18 @@ func TestCommandDiesWithItsKeeper(t *testing.T) {
 	defer ours.Close()
 	defer theirs.Close()
 	must(t, json.NewEncoder(ours).Encode(order{KillAfter: time.Hour}))
-	cmd, awaitWorker := script(t, shapes["command"])
+	cmd, awaitWorker := scriptCommand(t, shapes["command"])
 	cmd.Path, cmd.Args, cmd.ExtraFiles = thisProgram(), append([]string{keeperName, "3", cmd.Path}, cmd.Args...), []*os.File{theirs}
 	must(t, cmd.Start())
 	defer endChildren(t)
 	worker := awaitWorker()
 	must(t, cmd.Process.Kill())
 	cmd.Wait()
-	testenv.Eventually(t, "the command has ended", func() bool { return !runs(worker) })
+	testenv.Eventually(t, "the command has ended", func() bool { return !isRunning(worker) })
 }
 
-func TestWatchKillsFromTheLatestDeadlineOnAndReportsASurvivor(t *testing.T) {
-	cmd, awaitWorker := script(t, shapes["command"])
+func TestWatchKillsAtTheLatestDeadlineAndReportsASurvivor(t *testing.T) {
+	cmd, awaitWorker := scriptCommand(t, shapes["command"])
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	must(t, cmd.Start())
 	defer endChildren(t)
@@ -268,7 +268,7 @@ func TestWatchKillsFromTheLatestDeadlineOnAndReportsASurvivor(t *testing.T) {
 
 // The system reports success for a group if it has signaled any of its processes.
 func TestSignalWarnsOfOneProcessOfAnotherUserInTheGroup(t *testing.T) {
-	cmd, awaitWorker := script(t, shapes["child"])
+	cmd, awaitWorker := scriptCommand(t, shapes["child"])
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	must(t, cmd.Start())
 	defer endChildren(t)
@@ -286,7 +286,7 @@ func TestSignalWarnsOfOneProcessOfAnotherUserInTheGroup(t *testing.T) {
 	}
 }
 
-func TestJobDoesNotTakeAnOrphanForItsCommand(t *testing.T) {
+func TestJobDoesNotMistakeAnOrphanForItsCommand(t *testing.T) {
 	j, orphan := startScript(t, `(sh -c "$0" &); exec sleep 600`, false)
 	testenv.Eventually(t, "the keeper has adopted it", func() bool { return readStatus(fmt.Sprint(orphan)).number("PPid", 0) == j.process.Pid })
 	must(t, syscall.Kill(orphan, syscall.SIGKILL))

@@ -38,7 +38,7 @@ func signalRefusingGroup(t *testing.T, script string) (warned bool) {
 	return reports.Len() > 0
 }
 
-func TestSignalDoesNotTakeZombiesForAnotherUser(t *testing.T) {
+func TestSignalDoesNotMistakeZombiesForAnotherUser(t *testing.T) {
 	if signalRefusingGroup(t, "exit") {
 		t.Error("the keeper warns of a command that has ended")
 	}
