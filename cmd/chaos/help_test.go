@@ -19,7 +19,7 @@ func helpOf(t *testing.T, args ...string) string {
 	root.SetArgs(append(args, "--help"))
 	root.SetOut(&help)
 	testenv.NoError(t, root.Execute())
-	contains(t, help.String(), "Usage:")
+	assertContainsAll(t, help.String(), "Usage:")
 	return help.String()
 }
 

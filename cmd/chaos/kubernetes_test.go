@@ -88,8 +88,8 @@ type resources struct {
 	Requests, Limits struct{ CPU, Memory, Storage string }
 }
 
-// jobs returns the jobs of a file in docs/harness/kubernetes by their names.
-func jobs(t *testing.T, file string) map[string]jobSpec {
+// readJobs returns the jobs of a file in docs/harness/kubernetes by their names.
+func readJobs(t *testing.T, file string) map[string]jobSpec {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join("..", "..", "docs", "harness", "kubernetes", file))
 	testenv.NoError(t, err)
@@ -112,9 +112,9 @@ func jobs(t *testing.T, file string) map[string]jobSpec {
 	}
 }
 
-// command returns the command of a job's container as a local process. Kubernetes replaces $(NAME) by the value of a variable. The
+// containerCommand returns the command of a job's container as a local process. Kubernetes replaces $(NAME) by the value of a variable. The
 // volume is a folder.
-func command(t *testing.T, job jobSpec, volume string, variables map[string]string, more ...string) *exec.Cmd {
+func containerCommand(t *testing.T, job jobSpec, volume string, variables map[string]string, more ...string) *exec.Cmd {
 	c := job.Template.Spec.Containers[0]
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), programVar+"=1")
@@ -130,7 +130,7 @@ func command(t *testing.T, job jobSpec, volume string, variables map[string]stri
 }
 
 func TestKubernetesJobsMergeTheShardsOfASearch(t *testing.T) {
-	all := jobs(t, "search.yaml")
+	all := readJobs(t, "search.yaml")
 	search, merge := all["quorumlock-search"], all["quorumlock-merge"]
 	if search.CompletionMode != "Indexed" || search.Completions < 2 {
 		t.Fatalf("the search has no shards: %+v", search)
@@ -145,9 +145,9 @@ func TestKubernetesJobsMergeTheShardsOfASearch(t *testing.T) {
 			}
 		})
 	}
-	run(command(t, merge, volume, nil)) // both jobs start at the same time
+	run(containerCommand(t, merge, volume, nil)) // both jobs start at the same time
 	for index := range search.Completions {
-		run(command(t, search, volume, map[string]string{"JOB_COMPLETION_INDEX": strconv.Itoa(index)},
+		run(containerCommand(t, search, volume, map[string]string{"JOB_COMPLETION_INDEX": strconv.Itoa(index)},
 			"--scheme=redlock", "--fault=client-pause", "--guard=reads+writes", "--schedules="+strconv.Itoa(schedules)))
 	}
 	running.Wait()
@@ -159,7 +159,7 @@ func TestKubernetesJobsMergeTheShardsOfASearch(t *testing.T) {
 
 func TestKubernetesJobsRetryFailuresButNoFindings(t *testing.T) {
 	for _, file := range []string{"search.yaml", "soak.yaml"} {
-		for name, job := range jobs(t, file) {
+		for name, job := range readJobs(t, file) {
 			final := map[int]bool{}
 			for _, rule := range job.PodFailurePolicy.Rules {
 				if rule.OnExitCodes.Operator == "In" && (rule.Action == "FailIndex" || rule.Action == "FailJob") {
@@ -179,7 +179,7 @@ func TestKubernetesJobsRetryFailuresButNoFindings(t *testing.T) {
 }
 
 func TestKubernetesSoakHasValidFlags(t *testing.T) {
-	args := jobs(t, "soak.yaml")["quorumlock-soak"].Template.Spec.Containers[0].Args
+	args := readJobs(t, "soak.yaml")["quorumlock-soak"].Template.Spec.Containers[0].Args
 	soak := soakCommand()
 	if err := soak.ParseFlags(args[1:]); err != nil || args[0] != soak.Name() || len(soak.Flags().Args()) > 0 {
 		t.Errorf("%q: %v", args, err)

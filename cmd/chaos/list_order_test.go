@@ -13,11 +13,11 @@ import (
 
 func TestListAndAnUnknownNameBeginWithTheScenariosOfTheTable(t *testing.T) {
 	const table = "gc-pause, delayed-write, pause-in-acquire, clock-jump, crash-no-persistence, failover-after-wrong-clock, server-down, crash-alone, "
-	var said strings.Builder
+	var printed strings.Builder
 	cmd := listCommand()
-	cmd.SetOut(&said)
+	cmd.SetOut(&printed)
 	testenv.NoError(t, cmd.RunE(cmd, nil))
-	section, _, _ := strings.Cut(said.String(), "\nLocks\n")
+	section, _, _ := strings.Cut(printed.String(), "\nLocks\n")
 	var names []string
 	for _, match := range regexp.MustCompile(`(?m)^  (\S+)$`).FindAllStringSubmatch(section, -1) {
 		names = append(names, match[1])

@@ -72,7 +72,7 @@ func TestRunReturnsStatusThreeForWrongArguments(t *testing.T) {
 		{"merge"},
 		{"no-such-command"},
 	} {
-		exits(t, failed, args...)
+		assertExit(t, failed, args...)
 	}
 }
 
@@ -85,7 +85,7 @@ func TestSearchKeepsOldResultsAfterWrongArguments(t *testing.T) {
 	}
 }
 
-func TestSearchPrintsAReplayCommand(t *testing.T) {
+func TestReplayExampleChoosesABreakAndPrefersRedlock(t *testing.T) {
 	cell := func(scheme string, verdict chaos.Outcome) report.Cell {
 		return report.Cell{Scheme: scheme, Verdict: verdict, Replay: "the story of " + scheme}
 	}
@@ -102,7 +102,7 @@ func TestSearchPrintsAReplayCommand(t *testing.T) {
 
 func TestHelpAndListSucceed(t *testing.T) {
 	for _, args := range [][]string{{"--help"}, {"run", "--help"}, {"soak", "--help"}, {"list"}} {
-		exits(t, asExpected, args...)
+		assertExit(t, asExpected, args...)
 	}
 }
 
@@ -110,11 +110,11 @@ func TestHelpAndListSucceed(t *testing.T) {
 func TestReplayPrintsARunFromItsPlanOrResults(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "search.json")
 	cell := []string{"--scheme", "redlock", "--fault", "client-pause", "--guard", "none"}
-	exits(t, asExpected, slices.Concat([]string{"search", "--schedules", "300", "--out", out}, cell)...)
+	assertExit(t, asExpected, slices.Concat([]string{"search", "--schedules", "300", "--out", out}, cell)...)
 	results, err := report.Load(out)
 	testenv.NoError(t, err)
 	told := replay(t, results.Cells[0].Plan)
-	contains(t, told, "  1 ", "lost update", "=> breaks", "not linearizable")
+	assertContainsAll(t, told, "  1 ", "lost update", "=> breaks", "not linearizable")
 	if again := replay(t, slices.Concat([]string{"--from", out}, cell)...); again != told {
 		t.Errorf("from the results it is another story:\n%s\nbut was:\n%s", again, told)
 	}
@@ -132,36 +132,36 @@ func TestReplayPrintsTheScheduleOfASeed(t *testing.T) {
 
 func replay(t *testing.T, args ...string) string {
 	t.Helper()
-	var said bytes.Buffer
+	var printed bytes.Buffer
 	cmd := replayCommand()
 	cmd.SetArgs(args)
-	cmd.SetOut(&said)
+	cmd.SetOut(&printed)
 	if err := cmd.Execute(); err != nil {
 		t.Fatalf("replay %v: %v", args, err)
 	}
-	return said.String()
+	return printed.String()
 }
 
-// playPart plays a limited run, and returns its output and its results.
-func playPart(t *testing.T, flags runFlags) (string, report.Results) {
+// mustRunSuite plays a limited run, and returns its output and its results.
+func mustRunSuite(t *testing.T, flags runFlags) (string, report.Results) {
 	t.Helper()
-	var said strings.Builder
-	if err := runSuite(testenv.Bounded(t), &said, flags); err != nil {
-		t.Fatalf("%v\n%s", err, &said)
+	var printed strings.Builder
+	if err := runSuite(testenv.Bounded(t), &printed, flags); err != nil {
+		t.Fatalf("%v\n%s", err, &printed)
 	}
 	results, err := report.Load(filepath.Join(flags.out, partialFolder, "results.json"))
 	testenv.NoError(t, err)
-	return said.String(), results
+	return printed.String(), results
 }
 
-func exits(t *testing.T, want int, args ...string) {
+func assertExit(t *testing.T, want int, args ...string) {
 	t.Helper()
 	if got := run(args); got != want {
 		t.Errorf("chaos %s: exit status %d, want %d", strings.Join(args, " "), got, want)
 	}
 }
 
-func contains(t *testing.T, text string, parts ...string) {
+func assertContainsAll(t *testing.T, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(text, part) {
@@ -179,8 +179,8 @@ func TestRunPrintsEventsAndWritesResults(t *testing.T) {
 		return string(data)
 	}
 	testenv.NoError(t, os.WriteFile(file("../results.json"), []byte("of a complete run"), 0o644))
-	said, results := playPart(t, runFlags{nodes: "embedded", out: out, Options: suite.Options{Scenario: "gc-pause", Scheme: "redlock", Guard: "none", Resource: "memory"}})
-	contains(t, said, "Kleppmann", "is paused (SIGSTOP)", "lost update", "breaks, as expected", "With the lock alone, redlock BROKE", "Not tried: fencing", "WARNING")
+	printed, results := mustRunSuite(t, runFlags{nodes: "embedded", out: out, Options: suite.Options{Scenario: "gc-pause", Scheme: "redlock", Guard: "none", Resource: "memory"}})
+	assertContainsAll(t, printed, "Kleppmann", "is paused (SIGSTOP)", "lost update", "breaks, as expected", "With the lock alone, redlock BROKE", "Not tried: fencing", "WARNING")
 	if len(results.Cells) != 1 || results.Cells[0].Verdict != chaos.Breaks || results.Cells[0].Reached != 1 {
 		t.Fatalf("the results are %+v", results.Cells)
 	}
@@ -188,32 +188,32 @@ func TestRunPrintsEventsAndWritesResults(t *testing.T) {
 	if err != nil || len(stories) != 1 || stories[0].Key != results.Cells[0].Key() || len(stories[0].Faults()) == 0 {
 		t.Errorf("the stories are %+v, %v", stories, err)
 	}
-	contains(t, read("report.html"), "lost update")
-	contains(t, results.Cells[0].Replay, "SCENARIO=gc-pause SCHEME=redlock GUARD=no-guard")
+	assertContainsAll(t, read("report.html"), "lost update")
+	assertContainsAll(t, results.Cells[0].Replay, "SCENARIO=gc-pause SCHEME=redlock GUARD=no-guard")
 
 	t.Run("a partial run does not replace a complete one", func(t *testing.T) {
-		contains(t, read("../results.json"), "of a complete run")
-		exits(t, failed, "report", file("results.json"))
+		assertContainsAll(t, read("../results.json"), "of a complete run")
+		assertExit(t, failed, "report", file("results.json"))
 	})
 	t.Run("report writes the same page, or only the counts without the stories", func(t *testing.T) {
-		exits(t, asExpected, "report", file("results.json"), "--html", file("again.html"))
+		assertExit(t, asExpected, "report", file("results.json"), "--html", file("again.html"))
 		if read("again.html") != read("report.html") {
 			t.Error("the pages differ")
 		}
 		testenv.NoError(t, os.Remove(file("results-stories.json")))
-		exits(t, asExpected, "report", file("results.json"), "--html", file("counts.html"))
-		contains(t, read("counts.html"), "SCENARIO=gc-pause")
+		assertExit(t, asExpected, "report", file("results.json"), "--html", file("counts.html"))
+		assertContainsAll(t, read("counts.html"), "SCENARIO=gc-pause")
 	})
 }
 
 func TestInterruptedRunKeepsItsResults(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
-	var said bytes.Buffer
+	var printed bytes.Buffer
 	w := writerFunc(func(p []byte) (int, error) {
 		if bytes.Contains(p, []byte("[2/")) {
 			interrupt()
 		}
-		return said.Write(p)
+		return printed.Write(p)
 	})
 	out := t.TempDir()
 	err := runSuite(ctx, w, runFlags{nodes: "embedded", out: out, Options: suite.Options{Scenario: "gc-pause", Scheme: "redlock", Resource: "memory"}})
@@ -225,7 +225,7 @@ func TestInterruptedRunKeepsItsResults(t *testing.T) {
 		t.Errorf("it kept %+v, %v", results, err)
 	}
 	// After a stall, later runs pass the first one.
-	contains(t, said.String(), fmt.Sprintf("the harness stopped after %d of 4 runs", len(results.Cells)))
+	assertContainsAll(t, printed.String(), fmt.Sprintf("the harness stopped after %d of 4 runs", len(results.Cells)))
 }
 
 type writerFunc func([]byte) (int, error)
@@ -234,10 +234,10 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 func TestExitWithDescribesUnexpectedResults(t *testing.T) {
 	c := report.Cell{Fault: "gc-pause", Scheme: "redlock", Guard: chaos.GuardReadsWrites, Overlaps: 1, Verdict: chaos.Breaks, Expected: chaos.Holds, Replay: "make chaos"}
-	var said bytes.Buffer
-	err := exitWith(&said, report.Results{Cells: []report.Cell{c}})
-	if !errors.Is(err, status(unexpected)) || !strings.Contains(said.String(), "two clients held the lock at once") {
-		t.Errorf("%v: %s", err, &said)
+	var printed bytes.Buffer
+	err := exitWith(&printed, report.Results{Cells: []report.Cell{c}})
+	if !errors.Is(err, status(unexpected)) || !strings.Contains(printed.String(), "two clients held the lock at once") {
+		t.Errorf("%v: %s", err, &printed)
 	}
 }
 

@@ -16,6 +16,6 @@ func TestInterruptedSoakWaitsInTurnAndTouchesOnlyItsOwnKeys(t *testing.T) {
 	soakUntilALeaseIsOutlived(t, o.nodes, func() { o.awaitWaiters(t) })
 }
 
-func TestRunPlaysOnThreeExistingMasters(t *testing.T) {
+func TestRunWorksOnThreeExistingMasters(t *testing.T) {
 	startOwnerOf(t, 3).run(t, "run", "--scenario", "gc-pause", "--scheme", "redlock", "--guard", "reads+writes")
 }

@@ -57,7 +57,7 @@ func wantOutputWith(t *testing.T, output, want string) {
 	}
 }
 
-func wantMergedRuns(t *testing.T, want int) {
+func assertMergedRuns(t *testing.T, want int) {
 	t.Helper()
 	merged, err := report.Load("out/search.json")
 	testenv.NoError(t, err)
@@ -111,7 +111,7 @@ func TestMergeWaitsForTheRerunOfAnInterruptedShard(t *testing.T) {
 	err := runLine(testenv.Bounded(t), rerun, "merge --wait 1h a.json")
 
 	testenv.NoError(t, err)
-	wantMergedRuns(t, 10)
+	assertMergedRuns(t, 10)
 }
 
 func TestMergeWarnsOfAShardThatReachedItsTimeLimit(t *testing.T) {
@@ -123,7 +123,7 @@ func TestMergeWarnsOfAShardThatReachedItsTimeLimit(t *testing.T) {
 	output := mustRunLine(t, "merge a.json b.json")
 
 	wantOutputWith(t, output, "b.json is incomplete: shard 1/2 reached its --time limit after 0 of 1")
-	wantMergedRuns(t, 10)
+	assertMergedRuns(t, 10)
 }
 
 func TestMergeCountsADuplicateOnce(t *testing.T) {
@@ -135,7 +135,7 @@ func TestMergeCountsADuplicateOnce(t *testing.T) {
 	output := mustRunLine(t, "merge a.json a.json copy.json rerun.json")
 
 	wantOutputWith(t, output, "copy.json duplicates a.json")
-	wantMergedRuns(t, 10)
+	assertMergedRuns(t, 10)
 }
 
 func TestMergeTellsOlderShardsFromTheirCopies(t *testing.T) {
@@ -151,7 +151,7 @@ func TestMergeTellsOlderShardsFromTheirCopies(t *testing.T) {
 
 	mustRunLine(t, "merge a.json copy.json b.json")
 
-	wantMergedRuns(t, 20)
+	assertMergedRuns(t, 20)
 }
 
 func TestMergeWarnsOfOverlappingShards(t *testing.T) {
@@ -183,7 +183,7 @@ func TestMergeSumsDisjointShards(t *testing.T) {
 			if strings.Contains(output, "warning:") {
 				t.Errorf("got output %q, want no warning", output)
 			}
-			wantMergedRuns(t, 20)
+			assertMergedRuns(t, 20)
 		})
 	}
 }

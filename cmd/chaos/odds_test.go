@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestCommandsNameTheNumberThatMakesNoSense(t *testing.T) {
+func TestCommandsNameTheFlagOfAnInvalidNumber(t *testing.T) {
 	for _, cmd := range []*cobra.Command{oddsCommand(), runCommand()} {
 		cmd.SetArgs([]string{"--round-trip", "2"})
 		cmd.SilenceUsage, cmd.SilenceErrors = true, true
@@ -41,8 +41,8 @@ func TestMakePassesTheNumbersOfItsCommandLineOnly(t *testing.T) {
 		variables = append(variables, strings.ToUpper(strings.ReplaceAll(f.Key, "-", "_"))+"=7")
 	}
 	for _, target := range []string{"odds", "chaos"} {
-		contains(t, dryRun([]string{"LEASE=1s"}, "TTL=60s", target), "--lease '60s'")
-		contains(t, dryRun(nil, "TTL=60s", "LEASE=1s", target), "--lease '1s'", "LEASE overrides TTL")
+		assertContainsAll(t, dryRun([]string{"LEASE=1s"}, "TTL=60s", target), "--lease '60s'")
+		assertContainsAll(t, dryRun(nil, "TTL=60s", "LEASE=1s", target), "--lease '1s'", "LEASE overrides TTL")
 		if inherited := dryRun([]string{"TTL=60s"}, target); strings.Contains(inherited, "--lease") {
 			t.Errorf("make %s takes TTL from the environment:\n%s", target, inherited)
 		}
@@ -57,10 +57,10 @@ func TestMakePassesTheNumbersOfItsCommandLineOnly(t *testing.T) {
 
 func TestOddsExplainsAPausePastTheLeaseThatCausesNoDoubleRun(t *testing.T) {
 	for args, want := range map[string]bool{"--preset cron": true, "--preset cron --pause 1s": false, "--preset leader": false} {
-		said, err := runOdds(t, args)
+		printed, err := runOdds(t, args)
 		testenv.NoError(t, err)
-		if strings.Contains(said, "The paused holder does lose its lease.") != want {
-			t.Errorf("%s: want the explanation: %v, got:\n%s", args, want, said)
+		if strings.Contains(printed, "The paused holder does lose its lease.") != want {
+			t.Errorf("%s: want the explanation: %v, got:\n%s", args, want, printed)
 		}
 	}
 }

@@ -35,6 +35,6 @@ func TestReportWithoutGoSaysHowToGetThePlayground(t *testing.T) {
 	testenv.NoError(t, saveReport(t.Context(), io.Discard, path, report.Results{}, nil))
 	page, err := os.ReadFile(path)
 	testenv.NoError(t, err)
-	contains(t, string(page), "make play")
-	exits(t, failed, "play", "--out", t.TempDir())
+	assertContainsAll(t, string(page), "make play")
+	assertExit(t, failed, "play", "--out", t.TempDir())
 }

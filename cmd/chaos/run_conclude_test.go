@@ -48,8 +48,8 @@ func TestConcludeNamesThePageBeforeItCompilesThePlayground(t *testing.T) {
 	testenv.NoError(t, conclude(t.Context(), w, recordOf(heldCell), 1, runFlags{out: out}, nil))
 
 	const promise = "reload this page"
-	contains(t, readFile(t, seen), "You can open "+page, "Compiling its playground", promise, "gc-pause/file")
-	contains(t, readFile(t, page), "make play") // after the build has failed
+	assertContainsAll(t, readFile(t, seen), "You can open "+page, "Compiling its playground", promise, "gc-pause/file")
+	assertContainsAll(t, readFile(t, page), "make play") // after the build has failed
 }
 
 func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
@@ -61,19 +61,19 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 	record.Meta.Partial, record.Table = "", new(odds.Compute(odds.Defaults()))
 	for _, gaveNumbers := range []bool{false, true} {
 		flags := runFlags{out: t.TempDir(), gaveNumbers: gaveNumbers}
-		var said strings.Builder
-		testenv.NoError(t, conclude(t.Context(), &said, record, 2, flags, nil))
-		_, after, _ := strings.Cut(said.String(), "Compiling its playground")
+		var printed strings.Builder
+		testenv.NoError(t, conclude(t.Context(), &printed, record, 2, flags, nil))
+		_, after, _ := strings.Cut(printed.String(), "Compiling its playground")
 		lines := strings.Split(after, "\n")
 		var table strings.Builder
 		testenv.NoError(t, record.Terminal(&table))
-		contains(t, strings.Join(lines[max(len(lines)-30, 0):], "\n"), table.String(), "Is an update lost?", "make properties", filepath.Join(flags.out, pageFile))
-		if n := strings.Count(said.String(), table.String()); n != 1 {
-			t.Errorf("the end has the table %d times:\n%s", n, &said)
+		assertContainsAll(t, strings.Join(lines[max(len(lines)-30, 0):], "\n"), table.String(), "Is an update lost?", "make properties", filepath.Join(flags.out, pageFile))
+		if n := strings.Count(printed.String(), table.String()); n != 1 {
+			t.Errorf("the end has the table %d times:\n%s", n, &printed)
 		}
 		for _, text := range []string{"FORMULAS", record.Table.Grid().Title} {
-			if strings.Contains(said.String(), text) != gaveNumbers {
-				t.Errorf("with numbers: %v, %q in:\n%s", gaveNumbers, text, &said)
+			if strings.Contains(printed.String(), text) != gaveNumbers {
+				t.Errorf("with numbers: %v, %q in:\n%s", gaveNumbers, text, &printed)
 			}
 		}
 	}
@@ -92,8 +92,8 @@ func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {
 	for name, stopped := range map[string]error{"complete": nil, "interrupted": context.Canceled} {
 		t.Run(name, func(t *testing.T) {
 			out := t.TempDir()
-			var said strings.Builder
-			if err := conclude(t.Context(), &said, record, 3, runFlags{out: out}, stopped); stopped == nil && !errors.Is(err, status(unexpected)) {
+			var printed strings.Builder
+			if err := conclude(t.Context(), &printed, record, 3, runFlags{out: out}, stopped); stopped == nil && !errors.Is(err, status(unexpected)) {
 				t.Errorf("the error is %v", err)
 			}
 			testenv.NoError(t, conclude(t.Context(), io.Discard, recordOf(heldCell), 1, runFlags{out: out}, nil))
@@ -102,10 +102,10 @@ func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {
 			if err != nil || len(logs) != 3 {
 				t.Fatalf("the logs are %q, %v", logs, err)
 			}
-			contains(t, said.String(), filepath.Dir(logs[0]))
-			contains(t, readFile(t, logs[0]), "the plays that broke", broke.Replay, "its commit")
-			contains(t, readFile(t, logs[1]), "the plays that stalled")
-			contains(t, readFile(t, logs[2]), "its plan", "requests the lock")
+			assertContainsAll(t, printed.String(), filepath.Dir(logs[0]))
+			assertContainsAll(t, readFile(t, logs[0]), "the plays that broke", broke.Replay, "its commit")
+			assertContainsAll(t, readFile(t, logs[1]), "the plays that stalled")
+			assertContainsAll(t, readFile(t, logs[2]), "its plan", "requests the lock")
 		})
 	}
 }

@@ -38,9 +38,9 @@ func TestRunIsInconclusiveIfAFaultHasNoEffect(t *testing.T) {
 			t.Parallel()
 			cmd := exec.CommandContext(t.Context(), program, "run", "--nodes", "process", "--scenario", scenario, "--scheme", "redlock",
 				"--guard", "no-guard", "--resource", "memory", "--out", t.TempDir())
-			said, _ := cmd.CombinedOutput()
-			if status := cmd.ProcessState.ExitCode(); status != inconclusive || !strings.Contains(string(said), "the fault had no effect") {
-				t.Errorf("exit status %d, want %d\n%s", status, inconclusive, said)
+			printed, _ := cmd.CombinedOutput()
+			if status := cmd.ProcessState.ExitCode(); status != inconclusive || !strings.Contains(string(printed), "the fault had no effect") {
+				t.Errorf("exit status %d, want %d\n%s", status, inconclusive, printed)
 			}
 		})
 	}

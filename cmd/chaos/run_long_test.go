@@ -9,15 +9,15 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestRunPlaysTheBreakFirst(t *testing.T) {
+func TestRunShowsTheBreakFirst(t *testing.T) {
 	t.Parallel()
-	said, _ := playPart(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: suite.Options{Scenario: "gc-pause", Resource: "memory"}})
-	contains(t, said, "[1/14] scenario gc-pause, lock redlock, no guard", "[2/14] scenario gc-pause, lock redlock, guard writes")
+	printed, _ := mustRunSuite(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: suite.Options{Scenario: "gc-pause", Resource: "memory"}})
+	assertContainsAll(t, printed, "[1/14] scenario gc-pause, lock redlock, no guard", "[2/14] scenario gc-pause, lock redlock, guard writes")
 }
 
 func TestRunDoesNotBlameACorrectLock(t *testing.T) {
 	t.Parallel()
-	playLocks(t, 8, asExpected, []lockCase{
+	assertVerdicts(t, 8, asExpected, []lockCase{
 		{1, "looks-first", "acquire-race", "holds, as expected"},
 		{5, "in-turn", "acquire-race", "holds, as expected"},
 		{1, "unchecked", "pause-in-acquire", "holds, as expected"},
@@ -66,7 +66,7 @@ func TestRunDoesNotBlameACorrectLock(t *testing.T) {
 
 func TestRunDoesNotBlameRedisPy(t *testing.T) {
 	t.Parallel()
-	playLock(t, redisPy(t), "pause-in-acquire", asExpected, "holds, as expected")
+	assertVerdict(t, redisPy(t), "pause-in-acquire", asExpected, "holds, as expected")
 }
 
 func redisPy(t *testing.T) string {

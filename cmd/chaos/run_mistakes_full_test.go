@@ -12,11 +12,11 @@ func TestFullRunOfAllScenariosNamesTheMistakeOfALock(t *testing.T) {
 	for i := range cases {
 		cases[i].scenario = ""
 	}
-	playLocks(t, 3, unexpected, cases)
+	assertVerdicts(t, 3, unexpected, cases)
 }
 
 func TestFullRunDoesNotBlameACorrectLock(t *testing.T) {
-	playLocks(t, 2, asExpected, []lockCase{
+	assertVerdicts(t, 2, asExpected, []lockCase{
 		{masters: 1, variants: "token-after"},
 		{masters: 1, variants: "rounds-up looks-first unchecked"},
 		{masters: 5, variants: "in-turn reentrant"},
@@ -28,4 +28,4 @@ func TestFullRunDoesNotBlameACorrectLock(t *testing.T) {
 	})
 }
 
-func TestFullRunDoesNotBlameRedisPy(t *testing.T) { playLock(t, redisPy(t), "", asExpected, "") }
+func TestFullRunDoesNotBlameRedisPy(t *testing.T) { assertVerdict(t, redisPy(t), "", asExpected, "") }

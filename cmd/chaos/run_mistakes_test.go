@@ -23,16 +23,16 @@ type lockCase struct {
 
 func TestRunStopsALockThatBreaksABasicRule(t *testing.T) {
 	t.Parallel()
-	playLocks(t, 1, unexpected, []lockCase{{1, "no-nx", "", "1 combination run"}})
+	assertVerdicts(t, 1, unexpected, []lockCase{{1, "no-nx", "", "1 combination run"}})
 }
 
 func TestRunContinuesUntilARuleSaysWhyTheKeysExpireEarly(t *testing.T) {
 	t.Parallel()
-	playLocks(t, 1, unexpected, []lockCase{{1, "half-lease", "", "last for the whole lease"}})
+	assertVerdicts(t, 1, unexpected, []lockCase{{1, "half-lease", "", "last for the whole lease"}})
 }
 
-// playLocks plays several locks at once. They mostly wait for leases, so the number of CPUs is not the limit.
-func playLocks(t *testing.T, atOnce int, want status, cases []lockCase) {
+// assertVerdicts plays several locks at once. They mostly wait for leases, so the number of CPUs is not the limit.
+func assertVerdicts(t *testing.T, atOnce int, want status, cases []lockCase) {
 	var playing sync.WaitGroup
 	slots := make(chan struct{}, atOnce)
 	for _, c := range cases {
@@ -40,7 +40,7 @@ func playLocks(t *testing.T, atOnce int, want status, cases []lockCase) {
 		playing.Go(func() {
 			defer func() { <-slots }()
 			t.Run(fmt.Sprint(c.masters, " ", c.variants), func(t *testing.T) {
-				playLock(t, testlock.Command(c.masters, c.variants), c.scenario, want, c.says)
+				assertVerdict(t, testlock.Command(c.masters, c.variants), c.scenario, want, c.says)
 			})
 		})
 	}
@@ -49,7 +49,7 @@ func playLocks(t *testing.T, atOnce int, want status, cases []lockCase) {
 
 var verdictLine = regexp.MustCompile(`^(PASSED|FAILED|NO VERDICT): `)
 
-func playLock(t *testing.T, command, scenario string, want status, says string) {
+func assertVerdict(t *testing.T, command, scenario string, want status, says string) {
 	t.Helper()
 	nodes := "embedded"
 	if scenario == "" { // some scenarios need real masters

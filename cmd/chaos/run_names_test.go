@@ -12,13 +12,13 @@ import (
 
 func TestRunAcceptsNamesInAnySpelling(t *testing.T) {
 	flags := runFlags{nodes: "Embedded", out: t.TempDir(), Options: suite.Options{Scenario: "GC_Pause", Scheme: "Red-Lock", Guard: "NONE", Resource: "MEMORY"}}
-	said, results := playPart(t, flags)
+	printed, results := mustRunSuite(t, flags)
 	if c := results.Cells; len(c) != 1 || c[0].Fault != "gc-pause" || c[0].Scheme != "redlock" || c[0].Guard != "no-guard" {
-		t.Errorf("played %+v:\n%s", c, said)
+		t.Errorf("played %+v:\n%s", c, printed)
 	}
 }
 
-func TestRunNamesTheNearestName(t *testing.T) {
+func TestRunSuggestsTheNearestName(t *testing.T) {
 	for want, options := range map[string]suite.Options{
 		"gc-pause": {Scenario: "gc-puase"}, "redlock": {Scheme: "redlok"}, "reads+writes": {Guard: "read-write"},
 		"postgres": {Resource: "PostgreSQL"}, "embedded": {},
@@ -38,9 +38,9 @@ func TestReplayAcceptsNamesInAnySpelling(t *testing.T) {
 func TestRunAcceptsTheHeadingsOfTheTable(t *testing.T) {
 	for heading, guard := range map[string]string{"lock-alone": "no-guard", "fencing": "reads+writes"} {
 		options := suite.Options{Scenario: "gc-pause", Scheme: "one-redis", Guard: heading}
-		said, results := playPart(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: options})
+		printed, results := mustRunSuite(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: options})
 		if c := results.Cells; len(c) != 1 || c[0].Scheme != "redlock-one" || string(c[0].Guard) != guard {
-			t.Errorf("ran %+v:\n%s", c, said)
+			t.Errorf("ran %+v:\n%s", c, printed)
 		}
 	}
 }

@@ -24,17 +24,17 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 	}
 	ctx, interrupt := context.WithCancel(testenv.Bounded(t))
 	defer interrupt()
-	var said strings.Builder
+	var printed strings.Builder
 	var firstScreen, page string
 	w := writerFunc(func(p []byte) (int, error) {
 		if strings.Contains(string(p), interimPageFile) {
-			firstScreen, page = said.String(), readFile(t, filepath.Join(out, interimPageFile))
+			firstScreen, page = printed.String(), readFile(t, filepath.Join(out, interimPageFile))
 			for _, name := range earlier {
-				contains(t, readFile(t, filepath.Join(out, name)), "of an earlier run")
+				assertContainsAll(t, readFile(t, filepath.Join(out, name)), "of an earlier run")
 			}
 			interrupt()
 		}
-		return said.Write(p)
+		return printed.Write(p)
 	})
 	err := runSuite(ctx, w, runFlags{nodes: "embedded", out: out, Options: suite.Options{Schedules: 1, Jobs: 5}})
 	testenv.ErrorIs(t, err, context.Canceled)
@@ -42,8 +42,8 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 	_, err = os.Stat(filepath.Join(out, interimPageFile))
 	testenv.ErrorIs(t, err, fs.ErrNotExist)
 	partialPage := filepath.Join(out, partialFolder, pageFile)
-	if !strings.HasSuffix(said.String(), partialPage+"\n") || readFile(t, partialPage) == "" {
-		t.Errorf("the output does not end with the report that remains:\n%s", &said)
+	if !strings.HasSuffix(printed.String(), partialPage+"\n") || readFile(t, partialPage) == "" {
+		t.Errorf("the output does not end with the report that remains:\n%s", &printed)
 	}
 	kept, err := report.Load(filepath.Join(out, partialFolder, resultsFile))
 	testenv.NoError(t, err)
@@ -54,8 +54,8 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 	if !strings.HasSuffix(firstScreen, table.String()) || strings.Contains(firstScreen, "not run") {
 		t.Errorf("the first screen is\n%s\nand the results have\n%s", firstScreen, &table)
 	}
-	contains(t, firstScreen, "Kleppmann's pause")
-	contains(t, page, "The run is still in progress", "Redlock or one Redis?", "<table")
+	assertContainsAll(t, firstScreen, "Kleppmann's pause")
+	assertContainsAll(t, page, "The run is still in progress", "Redlock or one Redis?", "<table")
 	for _, text := range []string{"Who was right?", "reload this page"} {
 		if strings.Contains(page, text) {
 			t.Errorf("the first page says %q", text)

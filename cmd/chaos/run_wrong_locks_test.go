@@ -108,5 +108,5 @@ var wrongLocks = []lockCase{
 
 func TestRunNamesTheMistakeOfALock(t *testing.T) {
 	t.Parallel()
-	playLocks(t, 8, unexpected, wrongLocks)
+	assertVerdicts(t, 8, unexpected, wrongLocks)
 }

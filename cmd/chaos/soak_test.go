@@ -60,7 +60,7 @@ func TestReportSoakPrintsALineEachMinute(t *testing.T) {
 
 // This test must not be parallel. Its masters are goroutines of this process, and beside a test that keeps the
 // processors busy they answer too late, so that no client gets the lock.
-func TestSoakWithoutDamageLeavesNothing(t *testing.T) {
+func TestSoakWithoutCorruptionLeavesNoFiles(t *testing.T) {
 	folder := soakUntilALeaseIsOutlived(t, "embedded", func() {})
 	if left, err := filepath.Glob(filepath.Join(folder, "soak", "*")); len(left) > 0 || err != nil {
 		t.Errorf("left behind: %v, %v", left, err)
