@@ -10,17 +10,20 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
-// signalRefusingGroup signals a job whose group refuses signals as long as it exists, as on macOS a
-// group of zombies or of another user does. It returns whether the keeper has warned its owner.
-func signalRefusingGroup(t *testing.T, script string) (warned bool) {
+// signalRefusingGroup runs a script until it closes its output, makes a keeper signal it, and returns the keeper's
+// reports to its owner. The script's process group refuses signals with EPERM, as macOS does both for zombies and
+// for another user's processes.
+func signalRefusingGroup(t *testing.T, script string) string {
+	t.Helper()
 	cmd := exec.Command("sh", "-c", script)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	output, err := cmd.StdoutPipe()
-	testenv.NoError(t, err)
-	testenv.NoError(t, cmd.Start())
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
 	defer cmd.Wait()
 	defer cmd.Process.Kill()
 	io.Copy(io.Discard, output)
@@ -32,20 +35,21 @@ func signalRefusingGroup(t *testing.T, script string) (warned bool) {
 		}
 		return syscall.EPERM
 	}
+
 	var reports bytes.Buffer
 	k := &keeper{reports: json.NewEncoder(&reports), terminal: &terminal{fd: -1}, pid: cmd.Process.Pid}
 	k.signal(syscall.SIGTERM)
-	return reports.Len() > 0
+	return reports.String()
 }
 
 func TestSignalDoesNotMistakeZombiesForAnotherUser(t *testing.T) {
-	if signalRefusingGroup(t, "exit") {
-		t.Error("the keeper warns of a command that has ended")
-	}
+	reports := signalRefusingGroup(t, "exit")
+
+	assert.Empty(t, reports, "the keeper must not warn about a command that has exited")
 }
 
 func TestSignalWarnsOfAGroupThatKeepsRefusing(t *testing.T) {
-	if !signalRefusingGroup(t, "exec sleep 600 >&-") {
-		t.Error("the keeper does not warn")
-	}
+	reports := signalRefusingGroup(t, "exec sleep 600 >&-")
+
+	assert.NotEmpty(t, reports, "the keeper must warn about a command that it cannot signal")
 }
