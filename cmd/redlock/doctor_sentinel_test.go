@@ -8,6 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
@@ -15,112 +19,186 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// healthySentinel is doctor's line for a Sentinel that sees the whole group.
+const healthySentinel = "up: 3 of 3, needed: 2; replicas that could take over: 2"
+
+// A group takes seconds to start, so the subtests share one, and each builds on the previous one's settings.
 func TestDoctorChecksARealSentinelGroup(t *testing.T) {
 	t.Parallel()
 	g, err := sentinel.Start(t.Context(), processPool(t), chaos.Sentinel{DownAfter: time.Hour})
-	must(t, err)
+	require.NoError(t, err)
 	defer g.Close()
-	first := "redis://" + g.Sentinels[0].Addr() + "?dial_timeout=1m&master_name=" + g.Addresses().Options().MasterName
-	all := fmt.Sprintf("%s&addr=%s&addr=%s", first, g.Sentinels[1].Addr(), g.Sentinels[2].Addr())
-	check := func(url string) result { return execute(envWith(url), "doctor") }
+
+	masterName := g.Addresses().Options().MasterName
+	firstSentinelURL := "redis://" + g.Sentinels[0].Addr() + "?dial_timeout=1m&master_name=" + masterName
+	url := fmt.Sprintf("%s&addr=%s&addr=%s", firstSentinelURL, g.Sentinels[1].Addr(), g.Sentinels[2].Addr())
+	appURL := url + "&username=app&password=pw"
+	appInDatabase2 := envWith(strings.Replace(appURL, "?", "/2?", 1))
 	servers := append([]*masters.Master{g.Master}, g.Replicas...)
-	set := func(name, value string) {
-		for _, server := range servers {
-			must(t, server.Client().ConfigSet(bounded(t), name, value).Err())
-		}
-	}
-	set("appendfsync", "always")
-	set("appendonly", "yes")
-	check(all).assertExit(t, exitWarning, "min-replicas-to-write is off")
+	replica := g.Replicas[0]
+	sendTo(t, "CONFIG SET appendfsync always", servers...)
+	sendTo(t, "CONFIG SET appendonly yes", servers...)
 
-	set("min-replicas-to-write", "1")
-	set("min-replicas-max-lag", "10")
-	check(all).assertExit(t, exitWarning, "min-replicas-max-lag is 10", "min-replicas-max-lag 2"+onEveryServer)
+	t.Run("min-replicas settings", func(t *testing.T) {
+		execute(envWith(url), "doctor").assertExit(t, exitWarning, "min-replicas-to-write is off")
 
-	set("min-replicas-max-lag", "2")
-	var got result
-	eventually(t, "the group is fine", func() bool {
-		got = check(all)
-		return got.status == exitHealthy && strings.Count(got.stdout, "up: 3 of 3, needed: 2; replicas that could take over: 2") == 3
+		sendTo(t, "CONFIG SET min-replicas-to-write 1", servers...)
+		sendTo(t, "CONFIG SET min-replicas-max-lag 10", servers...)
+		execute(envWith(url), "doctor").
+			assertExit(t, exitWarning, "min-replicas-max-lag is 10", "min-replicas-max-lag 2"+onEveryServer)
 	})
-	got.assertExit(t, exitHealthy, "the master is 127.0.0.1:", "found no problems, but only stopping the master proves that failover works")
-	check(first).assertExit(t, exitHealthy, "the URL omits", "&addr="+g.Sentinels[1].Addr(), "&addr="+g.Sentinels[2].Addr())
 
-	must(t, g.Master.Client().Do(bounded(t), "ACL", "SETUSER", "app", "on", ">pw", "~*", "allchannels", "+@all").Err())
-	check(all+"&username=app&password=pw").assertExit(t, exitWarning, "set it up like the master")
-	for _, r := range g.Replicas {
-		must(t, r.Client().Do(bounded(t), "ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "-evalsha").Err())
-	}
-	check(all+"&username=app&password=pw").assertExit(t, exitWarning, "may not run EVALSHA", "set it up like the master")
+	t.Run("healthy group", func(t *testing.T) {
+		sendTo(t, "CONFIG SET min-replicas-max-lag 2", servers...)
 
-	// One replica differs from the master in one thing. The remedy makes the group healthy again.
-	asApp := strings.Replace(all, "?", "/2?", 1) + "&username=app&password=pw"
-	for _, server := range servers {
-		masterstest.Do(t, server.Client(), masterstest.Words("ACL SETUSER app reset on >pw ~* allchannels +@all")...)
-	}
-	for _, c := range []struct{ change, finding, remedy string }{
-		{"ACL SETUSER app resetkeys ~quorumlock:*", `may not use the keys ["report"`, "ACL SETUSER app ~*"},
-		{"ACL SETUSER app -select", "may not run SELECT", "ACL SETUSER app +select"},
-		{"ACL SETUSER app -publish", "channels that wake waiters", "ACL SETUSER app +publish"},
-		{"CONFIG SET maxmemory 1", "its maxmemory is 1", "CONFIG SET maxmemory 0"},
-		{"CONFIG SET maxmemory-policy allkeys-lru", "allkeys-lru may evict locks", "CONFIG SET maxmemory-policy noeviction"},
-		{"CONFIG SET appendfsync no", "appendfsync is no", "CONFIG SET appendfsync always"},
-		{"CONFIG SET min-replicas-max-lag 0", "min-replicas-to-write is off", "CONFIG SET min-replicas-max-lag 2"},
-	} {
-		replica := g.Replicas[0]
-		masterstest.Do(t, replica.Client(), masterstest.Words(c.change)...)
-		execute(envWith(asApp), append(doctor, "--key=report")...).assertExit(t, exitWarning, "the replica "+replica.Addr(), c.finding, onEveryServer)
-		masterstest.Do(t, replica.Client(), masterstest.Words(c.remedy)...)
-	}
-	execute(envWith(asApp), append(doctor, "--key=report")...).assertExit(t, exitHealthy)
+		var got result
+		eventually(t, "the group is healthy", func() bool {
+			got = execute(envWith(url), "doctor")
+			return got.status == exitHealthy && strings.Count(got.stdout, healthySentinel) == 3
+		})
 
-	// A user without CONFIG cannot see the settings for a cut, but one without INFO can.
-	masterstest.Do(t, g.Master.Client(), masterstest.Words("ACL SETUSER app -config")...)
-	check(asApp).assertExit(t, exitHealthy, "unknown: appendfsync, min-replicas-to-write, min-replicas-max-lag")
-	masterstest.Do(t, g.Replicas[0].Client(), masterstest.Words("ACL SETUSER app -info")...)
-	masterstest.Do(t, g.Replicas[0].Client(), masterstest.Words("CONFIG SET min-replicas-to-write 2")...)
-	check(asApp).assertExit(t, exitWarning, "a new master would refuse all locks")
-	set("min-replicas-to-write", "1")
+		got.assertExit(t, exitHealthy,
+			"the master is 127.0.0.1:", "found no problems, but only stopping the master proves that failover works")
+	})
 
-	for _, server := range servers { // monitoring takes this command for an attack
-		if stats := masterstest.Do(t, server.Client(), "INFO", "commandstats"); strings.Contains(stats, "cmdstat_slaveof") {
-			t.Errorf("doctor has sent SLAVEOF:\n%s", stats)
+	t.Run("URL omits Sentinels", func(t *testing.T) {
+		execute(envWith(firstSentinelURL), "doctor").
+			assertExit(t, exitHealthy, "the URL omits", "&addr="+g.Sentinels[1].Addr(), "&addr="+g.Sentinels[2].Addr())
+	})
+
+	t.Run("replicas lack the user or its permissions", func(t *testing.T) {
+		sendTo(t, "ACL SETUSER app on >pw ~* allchannels +@all", g.Master)
+
+		execute(envWith(appURL), "doctor").assertExit(t, exitWarning, "set it up like the master")
+
+		sendTo(t, "ACL SETUSER app on >pw ~* +@all -evalsha", g.Replicas...)
+		execute(envWith(appURL), "doctor").
+			assertExit(t, exitWarning, "may not run EVALSHA", "set it up like the master")
+	})
+
+	t.Run("one replica differs from the master", func(t *testing.T) {
+		sendTo(t, "ACL SETUSER app reset on >pw ~* allchannels +@all", servers...)
+
+		tests := []struct {
+			change, finding, remedy string
+		}{
+			{
+				change:  "ACL SETUSER app resetkeys ~quorumlock:*",
+				finding: `may not use the keys ["report"`,
+				remedy:  "ACL SETUSER app ~*",
+			},
+			{change: "ACL SETUSER app -select", finding: "may not run SELECT", remedy: "ACL SETUSER app +select"},
+			{
+				change:  "ACL SETUSER app -publish",
+				finding: "channels that wake waiters",
+				remedy:  "ACL SETUSER app +publish",
+			},
+			{change: "CONFIG SET maxmemory 1", finding: "its maxmemory is 1", remedy: "CONFIG SET maxmemory 0"},
+			{
+				change:  "CONFIG SET maxmemory-policy allkeys-lru",
+				finding: "allkeys-lru may evict locks",
+				remedy:  "CONFIG SET maxmemory-policy noeviction",
+			},
+			{
+				change:  "CONFIG SET appendfsync no",
+				finding: "appendfsync is no",
+				remedy:  "CONFIG SET appendfsync always",
+			},
+			{
+				change:  "CONFIG SET min-replicas-max-lag 0",
+				finding: "min-replicas-to-write is off",
+				remedy:  "CONFIG SET min-replicas-max-lag 2",
+			},
 		}
-	}
+		for _, tt := range tests {
+			sendTo(t, tt.change, replica)
+			got := executeDoctor(appInDatabase2, "--key=report")
+			sendTo(t, tt.remedy, replica)
 
-	for _, s := range g.Sentinels {
-		must(t, s.Client().Do(bounded(t), "ACL", "SETUSER", "locks", "on", ">pw").Err())
-	}
-	got = check(strings.Replace(all, "//", "//locks:pw@", 1))
-	got.assertExit(t, exitCritical, "this Sentinel needs", "+sentinel|get-master-addr-by-name")
-	if strings.Contains(got.stdout, "+eval") {
-		t.Errorf("doctor blames the master: %v", got)
-	}
+			got.assertExit(t, exitWarning, "the replica "+replica.Addr(), tt.finding, onEveryServer)
+		}
 
-	for _, s := range g.Sentinels {
-		must(t, s.Client().Do(bounded(t), "ACL", "SETUSER", "locks", "on", ">pw", "+sentinel|get-master-addr-by-name").Err())
-	}
-	check(strings.Replace(all, "//", "//locks:pw@", 1)).assertExit(t, exitHealthy, "no details available", "see the notes for what could not be checked")
+		executeDoctor(appInDatabase2, "--key=report").assertExit(t, exitHealthy)
+	})
 
-	for _, s := range g.Sentinels[1:] {
-		must(t, s.Client().Do(bounded(t), "SENTINEL", "REMOVE", g.Addresses().Options().MasterName).Err())
+	t.Run("settings are unknown without CONFIG", func(t *testing.T) {
+		sendTo(t, "ACL SETUSER app -config", g.Master)
+
+		execute(appInDatabase2, "doctor").
+			assertExit(t, exitHealthy, "unknown: appendfsync, min-replicas-to-write, min-replicas-max-lag")
+	})
+
+	t.Run("settings are checked without INFO", func(t *testing.T) {
+		sendTo(t, "ACL SETUSER app -info", replica)
+		sendTo(t, "CONFIG SET min-replicas-to-write 2", replica)
+		defer sendTo(t, "CONFIG SET min-replicas-to-write 1", servers...)
+
+		execute(appInDatabase2, "doctor").assertExit(t, exitWarning, "a new master would refuse all locks")
+	})
+
+	// Monitoring tools treat SLAVEOF as an attack.
+	t.Run("SLAVEOF is never sent", func(t *testing.T) {
+		for _, server := range servers {
+			assert.NotContains(t, masterstest.Do(t, server.Client(), "INFO", "commandstats"), "cmdstat_slaveof")
+		}
+	})
+
+	t.Run("Sentinel user lacks permissions", func(t *testing.T) {
+		env := envWith(strings.Replace(url, "//", "//locks:pw@", 1))
+
+		sendTo(t, "ACL SETUSER locks on >pw", g.Sentinels...)
+		got := execute(env, "doctor")
+		got.assertExit(t, exitCritical, "this Sentinel needs", "+sentinel|get-master-addr-by-name")
+		assert.NotContains(t, got.stdout, "+eval", "doctor must not blame the master")
+
+		sendTo(t, "ACL SETUSER locks on >pw +sentinel|get-master-addr-by-name", g.Sentinels...)
+		execute(env, "doctor").
+			assertExit(t, exitHealthy, "no details available", "see the notes for what could not be checked")
+	})
+
+	t.Run("too few Sentinels know the master", func(t *testing.T) {
+		sendTo(t, "SENTINEL REMOVE "+masterName, g.Sentinels[1:]...)
+
+		execute(envWith(url), "doctor").
+			assertExit(t, exitWarning, "does not know this master_name", "needs 2 Sentinels, but the group has only 1")
+	})
+}
+
+// sendTo sends a command to each master, replica or Sentinel. The command must succeed.
+func sendTo[S interface{ Client() *redis.Client }](t *testing.T, command string, servers ...S) {
+	t.Helper()
+	for _, server := range servers {
+		require.NoError(t, server.Client().Do(bounded(t), masterstest.Words(command)...).Err(), command)
 	}
-	check(all).assertExit(t, exitWarning, "does not know this master_name", "needs 2 Sentinels, but the group has only 1")
 }
 
 func TestSubcommandsSayWhereThePasswordOfAGroupsMasterGoes(t *testing.T) {
 	t.Parallel()
 	master, s := startSentinel(t)
-	must(t, master.Client().Do(bounded(t), "ACL", "SETUSER", "default", "resetpass", ">s3cr3t").Err())
+	sendTo(t, "ACL SETUSER default resetpass >s3cr3t", master)
 	env := envWith("redis://:s3cr3t@" + s.Addr() + "?dial_timeout=1m&master_name=main")
-	execute(env, "doctor").assertExit(t, exitCritical, "the master rejected the credentials", "username and password parameters")
+
+	execute(env, "doctor").assertExit(t, exitCritical,
+		"the master rejected the credentials", "username and password parameters")
 	execute(env, "run", "--key", "job", "true").assertExit(t, exitNoQuorum, "username and password parameters")
 }
 
 func TestDoctorAsksForMinReplicasOnlyWithSeveralReplicas(t *testing.T) {
-	for replicas, note := range []bool{true, true, false, false} {
-		if isNote(redlock.FindingNoMinReplicas, redlock.MasterHealth{Replicas: replicas}, true) != note {
-			t.Errorf("%d replicas: want a note: %v", replicas, note)
-		}
+	tests := []struct {
+		name      string
+		replicas  int
+		onlyANote bool
+	}{
+		{name: "no replica", replicas: 0, onlyANote: true},
+		{name: "one replica", replicas: 1, onlyANote: true},
+		{name: "two replicas", replicas: 2, onlyANote: false},
+		{name: "three replicas", replicas: 3, onlyANote: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			got := isNote(redlock.FindingNoMinReplicas, redlock.MasterHealth{Replicas: tt.replicas}, true)
+
+			assert.Equal(t, tt.onlyANote, got)
+		})
 	}
 }

@@ -14,6 +14,9 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -22,14 +25,26 @@ import (
 
 // Scripts depend on the numbers, and the other tests use only the constants.
 func TestExitStatusesKeepTheirNumbers(t *testing.T) {
-	for want, got := range map[int]int{
-		0: exitHealthy, 1: exitWarning, 2: exitCritical,
-		64: exitUsage, 65: exitForeign, 66: exitNoFile, 69: exitNoQuorum, 70: exitInternal, 74: exitFileError, 75: exitNotGranted,
-		78: exitUnfit, 79: exitLockLost, 80: exitStale, 126: exitNotExecutable, 127: exitNotFound, 128: exitSignal,
-	} {
-		if got != want {
-			t.Errorf("status %d has become %d", want, got)
-		}
+	statuses := map[int]int{
+		0:   exitHealthy,
+		1:   exitWarning,
+		2:   exitCritical,
+		64:  exitUsage,
+		65:  exitForeign,
+		66:  exitNoFile,
+		69:  exitNoQuorum,
+		70:  exitInternal,
+		74:  exitFileError,
+		75:  exitNotGranted,
+		78:  exitUnfit,
+		79:  exitLockLost,
+		80:  exitStale,
+		126: exitNotExecutable,
+		127: exitNotFound,
+		128: exitSignal,
+	}
+	for want, got := range statuses {
+		assert.Equal(t, want, got)
 	}
 }
 
@@ -37,10 +52,13 @@ func TestRunExitsWith75AfterALateGrant(t *testing.T) {
 	for name, skip := range map[string]bool{"by default": false, "with --skip-if-held": true} {
 		onFakeHost(t, name, func(t *testing.T, h *fakeHost) {
 			h.skipIfHeld = skip
+
+			// The client pauses for a whole lease at the start of each round.
 			pause := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { time.Sleep(h.ttl) }})
-			if text := describe(h.runExpecting(exitNotGranted, "", pause)); !strings.Contains(text, "use a longer --ttl") {
-				t.Error(text)
-			}
+
+			err := h.runExpecting(exitNotGranted, "", pause)
+
+			assert.Contains(t, describe(err), "use a longer --ttl")
 		})
 	}
 }
@@ -49,36 +67,44 @@ func TestRunKeepsTheStatusOfItsJobIfTheReleaseFails(t *testing.T) {
 	for name, status := range map[string]int{"success": 0, "failure": 7} {
 		onFakeHost(t, name, func(t *testing.T, h *fakeHost) {
 			h.command = fakeCommand{work: 2 * time.Second, status: status}
-			h.at(1, h.stopMasters)
+			h.at(time.Second, h.stopMasters)
+
 			h.runExpecting(status, "started ended")
-			if text := h.stderr.String(); !strings.Contains(text, "too few masters confirmed the release") {
-				t.Errorf("got the warning %q", text)
-			}
+			assert.Contains(t, h.stderr.String(), "too few masters confirmed the release")
 		})
 	}
 }
 
 func TestRunReportsAStaleTokenRatherThanALostLock(t *testing.T) {
-	for name, cause := range map[string]func(*fakeHost){
+	causes := map[string]func(*fakeHost){
 		"limit":      func(h *fakeHost) { h.limit = h.ttl },
-		"outage":     func(h *fakeHost) { h.at(1, h.stopMasters) },
-		"revocation": func(h *fakeHost) { h.at(1, h.revoke) },
-	} {
+		"outage":     func(h *fakeHost) { h.at(time.Second, h.stopMasters) },
+		"revocation": func(h *fakeHost) { h.at(time.Second, h.revoke) },
+	}
+	for name, cause := range causes {
 		onFakeHost(t, name, func(t *testing.T, h *fakeHost) {
 			h.command = fakeCommand{polite: true, status: exitStale}
 			cause(h)
+
 			h.runExpecting(exitStale, "started terminated ended")
 		})
 	}
 }
 
 func TestRunAndLeadExitWithTheSignalThatInterruptsTheirWait(t *testing.T) {
+	statuses := map[syscall.Signal]int{
+		syscall.SIGHUP:  129,
+		syscall.SIGINT:  130,
+		syscall.SIGQUIT: 131,
+		syscall.SIGTERM: 143,
+	}
 	for name, leads := range map[string]bool{"run": false, "lead": true} {
-		for s, status := range map[syscall.Signal]int{syscall.SIGHUP: 129, syscall.SIGINT: 130, syscall.SIGQUIT: 131, syscall.SIGTERM: 143} {
+		for s, status := range statuses {
 			onFakeHost(t, name+"/"+s.String(), func(t *testing.T, h *fakeHost) {
 				h.leads, h.skipIfHeld, h.wait = leads, !leads, forever
 				h.steal()
-				h.at(1, h.sender(s))
+				h.at(time.Second, h.sender(s))
+
 				h.runExpecting(status, "")
 			})
 		}
@@ -93,13 +119,21 @@ var commandsWithMasters = []string{
 func TestCommandsHaveAStatusForAServerThatTheyCannotUse(t *testing.T) {
 	const noAuth = "-NOAUTH Authentication required."
 	sentinel := masterstest.Answering(t, map[string]string{"TIME": "-ERR unknown command 'time'", "SENTINEL": noAuth})
-	protected := masterstest.Answering(t, map[string]string{"TIME": noAuth, "INFO": noAuth, "EVAL": noAuth, "EVALSHA": noAuth, "SCAN": noAuth})
+	protected := masterstest.Answering(t, map[string]string{
+		"TIME":    noAuth,
+		"INFO":    noAuth,
+		"EVAL":    noAuth,
+		"EVALSHA": noAuth,
+		"SCAN":    noAuth,
+	})
+
 	for _, command := range commandsWithMasters {
 		t.Run(command, func(t *testing.T) {
 			args, unfit, noQuorum := strings.Fields(command), exitUnfit, exitNoQuorum
 			if command == "doctor" {
 				unfit, noQuorum = exitCritical, exitCritical
 			}
+
 			execute(envWith(sentinel), args...).assertExit(t, unfit, "is a Sentinel")
 			execute(envWith(protected), args...).assertExit(t, noQuorum)
 			execute(nil, args...).assertExit(t, exitUsage, "no masters")
@@ -113,6 +147,7 @@ type stallingConn struct {
 	stalled func()
 }
 
+// keyRequest matches the name of a command that works on keys, as it appears on the wire.
 var keyRequest = regexp.MustCompile(`(?i)\n(eval|evalsha|scan|get|mget)\r`)
 
 func (c stallingConn) Read(p []byte) (int, error) {
@@ -128,6 +163,7 @@ func (c stallingConn) Read(p []byte) (int, error) {
 func TestCommandsExitWithTheSignalThatInterruptsARequest(t *testing.T) {
 	t.Parallel() // list exits only after the timeout of its request
 	relay := testnet.RelayTo(startMasters(t, 1).masters[0].Addr())
+
 	for _, command := range commandsWithMasters {
 		t.Run(command, func(t *testing.T) {
 			waiting, stalled := context.WithCancel(bounded(t))
@@ -135,12 +171,15 @@ func TestCommandsExitWithTheSignalThatInterruptsARequest(t *testing.T) {
 			addr := testnet.Serve(t, func(conn net.Conn) { relay(stallingConn{conn, stalled}) })
 			p := startRedlock(t, envWith(addr), strings.Fields(command)...)
 			<-waiting.Done()
+
 			p.signal(syscall.SIGTERM)
-			p.wait().assertExit(t, 143, "interrupted by a signal")
+
+			p.wait().assertExit(t, exitSIGTERM, "interrupted by a signal")
 		})
 	}
 }
 
+// fullDisk is a writer that always fails with ENOSPC.
 type fullDisk struct{}
 
 func (fullDisk) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
@@ -148,20 +187,26 @@ func (fullDisk) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
 // executeWithBrokenStreams runs the command with a truncated input, and with its output on a full disk.
 func executeWithBrokenStreams(env []string, args ...string) result {
 	var stderr sharedOutput
-	status := run(args, env, io.MultiReader(strings.NewReader("half"), iotest.ErrReader(io.ErrUnexpectedEOF)), fullDisk{}, &stderr)
-	return result{status, "", stderr.String()}
+	stdin := io.MultiReader(strings.NewReader("half"), iotest.ErrReader(io.ErrUnexpectedEOF))
+	status := run(args, env, stdin, fullDisk{}, &stderr)
+	return result{args: args, status: status, stderr: stderr.String()}
 }
 
 func TestReportsExitWith70IfTheirOutputFails(t *testing.T) {
 	env := startMasters(t, 1).env()
+
 	for _, command := range []string{"status k", "status k --json", "list", "list --json", "doctor", "doctor --json"} {
-		executeWithBrokenStreams(env, strings.Fields(command)...).assertExit(t, exitInternal, "no space left")
+		got := executeWithBrokenStreams(env, strings.Fields(command)...)
+
+		got.assertExit(t, exitInternal, "no space left")
 	}
 }
 
 func TestReadAndWriteExitWith74IfTheirStreamFails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
+
 	execute(withToken("33"), "write", path).assertExit(t, 0)
+
 	executeWithBrokenStreams(withToken("33"), "read", path).assertExit(t, exitFileError, "no space left")
 	executeWithBrokenStreams(withToken("33"), "write", path).assertExit(t, exitFileError, "unexpected EOF")
 	assertFile(t, path, "input\n")
@@ -172,48 +217,45 @@ func TestStatusTakesItsExitStatusOnlyFromSlotZero(t *testing.T) {
 	c.acquire("k", redlock.WithSlots(2))
 	c.acquire("k", redlock.WithSlots(2))
 	c.do("DEL {k}:slot:1", 1)
-	c.kill(2)
+	c.kill(2) // slot 1 is now held on one master, free on one, and unknown on the third
+
 	execute(c.env(), "status", "{k}:slot:1").assertExit(t, exitNoQuorum, "unknown")
 	execute(c.env(), "status", "k").assertExit(t, 0, "unknown")
 }
 
 func TestDescribeUsesTheOperationsVerb(t *testing.T) {
-	for op, want := range map[string]string{
+	wantByOperation := map[string]string{
 		"acquire": "2 of 5 masters granted it",
 		"extend":  "2 of 5 masters extended it",
 		"release": "2 of 5 masters released it",
 		"status":  "2 of 5 masters answered",
-	} {
+	}
+	for op, want := range wantByOperation {
 		got := describe(&redlock.QuorumError{Op: op, Name: "k", Won: 2, Unknown: 3, Need: 3})
 
-		if !strings.Contains(got, want) {
-			t.Errorf("%s: got %q, want it to contain %q", op, got, want)
-		}
+		assert.Contains(t, got, want)
 	}
 }
 
 func TestDescribeDoesNotBlameTheGrantForALateRelease(t *testing.T) {
 	locks := redlocktest.New(t)
 	l, err := locks.TryAcquire(t.Context(), "k")
-	must(t, err)
+	require.NoError(t, err)
 	locks.Expire("k")
 
 	got := describe(l.Release(t.Context()))
 
-	if want := `release "k": lease expired`; !strings.Contains(got, want) {
-		t.Errorf("got %q, want it to contain %q", got, want)
-	}
+	assert.Contains(t, got, `release "k": lease expired`)
 }
 
 func TestCommandsDoNotRepeatAnAddressInItsDialError(t *testing.T) {
 	addr := testnet.UnusedAddr(t)
+
 	for _, command := range []string{"run --key=k --wait=0 true", "status k", "list", "doctor"} {
 		for _, url := range []string{addr, addr + "?master_name=main"} {
 			got := execute(envWith(url), strings.Fields(command)...)
 
-			if output, want := got.stdout+got.stderr, "dial tcp: connect:"; !strings.Contains(output, want) {
-				t.Errorf("%s with %s: got %q, want it to contain %q", command, url, output, want)
-			}
+			assert.Contains(t, got.output(), "dial tcp: connect:", "%s with %s", command, url)
 		}
 	}
 }

@@ -5,15 +5,13 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -21,42 +19,54 @@ func TestDocumentedRemedyRecoversFromATokenFromTheFuture(t *testing.T) {
 	page := readPage(t, "docs/operate/stuck.md")
 	script := page.Find(`--askpass EVAL "(.*)" 1 '.*' LARGER_TOKEN`)
 	key := page.Find(`'(\S*)' LARGER_TOKEN`)
-	for _, n := range []int{1, 5} {
-		c := startMasters(t, n)
-		path := filepath.Join(t.TempDir(), "report")
-		testenv.NoError(t, os.WriteFile(path, nil, 0o600))
-		read := func(token redlock.Token) result {
-			return execute([]string{fmt.Sprint(tokenVar, "=", token)}, "read", path)
-		}
-		nextToken := func() redlock.Token {
-			l := c.acquire("nightly-report")
-			testenv.NoError(t, l.Release(t.Context()))
-			c.waitUntilFree("nightly-report")
-			return l.Token()
-		}
-		future := time.Now().AddDate(1, 0, 0).UnixMicro()
-		read(future).assertExit(t, 0)
-		read(nextToken()).assertExit(t, exitStale, fmt.Sprint("is below ", future), "clock was ahead", "stuck.md#the-guard-refuses-every-holder")
+	const lockName = "nightly-report" // as in the manual
 
-		last := future
-		for range 2 { // the second time, the counters have moved on
-			for _, url := range c.urls("") {
-				options, err := redis.ParseURL(url)
-				testenv.NoError(t, err)
-				master := redis.NewClient(options)
-				if err := master.Eval(t.Context(), script, []string{key}, future).Err(); !errors.Is(err, redis.Nil) {
-					testenv.NoError(t, err)
-				}
-				master.Close()
+	for _, n := range []int{1, 5} {
+		t.Run(fmt.Sprint(n, " masters"), func(t *testing.T) {
+			c := startMasters(t, n)
+			path := fileWith(t, "")
+			read := func(token redlock.Token) result {
+				return execute(withToken(fmt.Sprint(token)), "read", path)
 			}
-			token := nextToken()
-			read(token).assertExit(t, 0)
-			refusal := read(last)
-			refusal.assertExit(t, exitStale)
-			if strings.Contains(refusal.String(), "clock was ahead") {
-				t.Errorf("an ordinary refusal blames a clock: %v", refusal)
+
+			nextToken := func() redlock.Token {
+				l := c.acquire(lockName)
+				require.NoError(t, l.Release(t.Context()))
+				c.waitUntilFree(lockName)
+				return l.Token()
 			}
-			last = token
+
+			// Once the file has accepted a token from the future, it refuses every new holder.
+			future := time.Now().AddDate(1, 0, 0).UnixMicro()
+			read(future).assertExit(t, 0)
+			read(nextToken()).assertExit(t, exitStale,
+				fmt.Sprint("is below ", future), "clock was ahead", "stuck.md#the-guard-refuses-every-holder")
+
+			// The remedy raises the counters. Applying it a second time must not lower them again.
+			previous := future
+			for range 2 {
+				c.evalOnEachMaster(script, key, future)
+				token := nextToken()
+
+				read(token).assertExit(t, 0)
+
+				refusal := read(previous)
+				refusal.assertExit(t, exitStale)
+				assert.NotContains(t, refusal.output(), "clock was ahead", "an ordinary refusal must not blame a clock")
+				previous = token
+			}
+		})
+	}
+}
+
+// evalOnEachMaster runs a script with one key and one argument. The script need not return a value.
+func (c *cluster) evalOnEachMaster(script, key string, arg any) {
+	c.t.Helper()
+	c.settle()
+	for _, master := range c.masters {
+		err := master.Client().Eval(c.t.Context(), script, []string{key}, arg).Err()
+		if !errors.Is(err, redis.Nil) {
+			require.NoError(c.t, err)
 		}
 	}
 }

@@ -6,26 +6,37 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
-// The shell starts redlock write with SIGINT ignored, so the input always ends before a signal ends redlock write.
+// A signal can cut a producer's output short, so write must not publish it. The scripts make write ignore SIGINT,
+// so that it always sees the end of its input. In the scripts, $0 is this binary.
 func TestWriteKeepsTheFileAfterASignalToItsJob(t *testing.T) {
 	c := startMasters(t, 1)
-	for name, script := range map[string]string{
+
+	scripts := map[string]string{
 		"pipe":    `"$0" child:polite | { trap '' INT; "$0" write report; }`,
 		"command": `trap '' INT; "$0" write report -- sh -c '"$0" child:polite; true' "$0"`,
-	} {
+	}
+	for name, script := range scripts {
 		t.Run(name, func(t *testing.T) {
 			folder := t.TempDir()
-			must(t, os.WriteFile(filepath.Join(folder, "report"), []byte("old"), 0o644))
-			p := startRedlockWith(t, func(cmd *exec.Cmd) { cmd.Dir = folder }, c.env(), "run", "--key", name, longTTL, "--",
+			require.NoError(t, os.WriteFile(filepath.Join(folder, "report"), []byte("old"), 0o644))
+			inFolder := func(cmd *exec.Cmd) { cmd.Dir = folder }
+			p := startRedlockWith(t, inFolder, c.env(), "run", "--key", name, longTTL, "--",
 				"sh", "-c", "trap : INT; "+script, testBinary(t))
 			eventually(t, "the draft has the first line", func() bool {
 				drafts, _ := filepath.Glob(filepath.Join(folder, ".report.fence", "*.draft-*"))
-				text, _ := os.ReadFile(append(drafts, "")[0])
+				if len(drafts) == 0 {
+					return false
+				}
+				text, _ := os.ReadFile(drafts[0])
 				return string(text) == "started\n"
 			})
+
 			p.signal(syscall.SIGINT)
+
 			p.wait().assertExit(t, exitFileError, "a signal interrupted the job")
 			assertFile(t, filepath.Join(folder, "report"), "old")
 		})
@@ -33,11 +44,14 @@ func TestWriteKeepsTheFileAfterASignalToItsJob(t *testing.T) {
 }
 
 func TestJobCanSaveItsStateAfterASignal(t *testing.T) {
+	const script = `trap 'echo saved | "$0" write "$1"; exit' TERM; echo started; while :; do sleep 0.05; done`
+	c := startMasters(t, 1)
 	path := filepath.Join(t.TempDir(), "state")
-	p := startRedlock(t, startMasters(t, 1).env(), "run", "--key", "state", longTTL, "--", "sh", "-c",
-		`trap 'echo saved | "$0" write "$1"; exit' TERM; echo started; while :; do sleep 0.05; done`, testBinary(t), path)
+	p := startRedlock(t, c.env(), "run", "--key", "state", longTTL, "--", "sh", "-c", script, testBinary(t), path)
 	p.requireLine("started")
+
 	p.signal(syscall.SIGTERM)
 	p.wait()
+
 	assertFile(t, path, "saved\n")
 }

@@ -10,26 +10,37 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
+// withToken returns an environment that contains only this fencing token.
 func withToken(token string) []string { return []string{tokenVar + "=" + token} }
 
+// assertFile checks the contents of a file.
 func assertFile(t *testing.T, path, want string) {
 	t.Helper()
-	if got, err := os.ReadFile(path); string(got) != want || err != nil {
-		t.Errorf("the file has %.40q, %v; want %q", got, err, want)
+	got, err := os.ReadFile(path)
+	if assert.NoError(t, err) {
+		assert.Equal(t, want, string(got), "contents of %s", path)
 	}
 }
 
 func TestReadAndWriteHaveAStatusForEachOutcome(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
+
+	// A read records its token even if the file does not exist yet.
 	execute(withToken("34"), "read", path).assertExit(t, exitNoFile, "no such file")
 	execute(withToken("33"), "write", path).assertExit(t, exitStale, "33 is below 34")
 	execute(withToken("34"), "write", path).assertExit(t, 0)
 	execute(withToken("35"), "read", path).assertExit(t, 0, "input\n")
-	if r := execute(withToken("34"), "read", path); r.status != exitStale || r.stdout != "" {
-		t.Errorf("a stale read: %v", r)
-	}
+
+	staleRead := execute(withToken("34"), "read", path)
+	staleRead.assertExit(t, exitStale)
+	assert.Empty(t, staleRead.stdout)
+
+	// Invalid calls leave the file unchanged.
 	for _, command := range []string{"read", "write"} {
 		execute(nil, command, path).assertExit(t, exitUsage, tokenVar, "redlock run")
 		execute(withToken("0"), command, path).assertExit(t, exitUsage, "not a fencing token")
@@ -37,6 +48,7 @@ func TestReadAndWriteHaveAStatusForEachOutcome(t *testing.T) {
 		execute(withToken("35"), command, filepath.Dir(path)).assertExit(t, exitUsage, "not a regular file")
 		execute(withToken("35"), command, path+".d/report").assertExit(t, exitFileError, "no such file")
 	}
+
 	assertFile(t, path, "input\n")
 }
 
@@ -44,44 +56,61 @@ func TestWriteThatIsStoppedNeitherBlocksNorOverwrites(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
 	var input io.WriteCloser
 	p := startRedlockWith(t, func(cmd *exec.Cmd) { input, _ = cmd.StdinPipe() }, withToken("33"), "write", path)
-	_, err := io.WriteString(input, strings.Repeat("late", 1<<19)) // more than a pipe holds, so the token has been accepted
-	must(t, err)
+
+	// 2 MiB is more than a pipe holds, so this returns only after the file has accepted token 33.
+	_, err := io.WriteString(input, strings.Repeat("late", 1<<19))
+	require.NoError(t, err)
+
 	p.signal(syscall.SIGSTOP)
 	execute(withToken("34"), "write", path).assertExit(t, 0)
-	must(t, input.Close())
+
+	require.NoError(t, input.Close())
 	p.signal(syscall.SIGCONT)
+
 	p.wait().assertExit(t, exitStale, "33 is below 34")
 	assertFile(t, path, "input\n")
 }
 
 func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
-	for _, lost := range []bool{false, true} {
-		c := startMasters(t, 1)
-		path := filepath.Join(t.TempDir(), "report")
-		var input io.WriteCloser
-		p := startRedlockWith(t, func(cmd *exec.Cmd) { input, _ = cmd.StdinPipe() }, c.env(), "run", "--key", "report", longTTL, "--",
-			"sh", "-ec", `"$0" write "$1" -- echo first; "$0" read "$1"; "$0" write "$1"`, testBinary(t), path)
-		p.requireLine("first")
-		if lost {
-			c.do("DEL report")
-		}
-		execute(withToken("9007199254740991"), "read", path).assertExit(t, 0, "first")
-		must(t, input.Close())
-		r := p.wait()
-		r.assertExit(t, exitStale, "a holder with a larger token")
-		if strings.Contains(r.stderr, "was lost before the command exited") != lost {
-			t.Errorf("lost %v: %v", lost, r)
-		}
-		assertFile(t, path, "first\n")
+	// The script's last write blocks until the test closes its input.
+	const script = `"$0" write "$1" -- echo first; "$0" read "$1"; "$0" write "$1"`
+	const largestToken = "9007199254740991" // 2^53 - 1
+
+	for name, lost := range map[string]bool{"lock is held": false, "lock is lost": true} {
+		t.Run(name, func(t *testing.T) {
+			c := startMasters(t, 1)
+			path := filepath.Join(t.TempDir(), "report")
+			var input io.WriteCloser
+			pipeInput := func(cmd *exec.Cmd) { input, _ = cmd.StdinPipe() }
+			p := startRedlockWith(t, pipeInput, c.env(), "run", "--key", "report", longTTL, "--",
+				"sh", "-ec", script, testBinary(t), path)
+			p.requireLine("first")
+
+			if lost {
+				c.do("DEL report")
+			}
+			execute(withToken(largestToken), "read", path).assertExit(t, 0, "first")
+
+			require.NoError(t, input.Close())
+			got := p.wait()
+
+			got.assertExit(t, exitStale, "a holder with a larger token")
+			assertContainsIf(t, lost, got.stderr, "was lost before the command exited")
+			assertFile(t, path, "first\n")
+		})
 	}
 }
 
 func TestWritePublishesOnlyAfterStatusZero(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write := func(command ...string) result {
-		return execute(append(os.Environ(), withToken("34")...), append([]string{"write", "report", "--"}, command...)...)
+		env := append(os.Environ(), withToken("34")...)
+		return execute(env, append([]string{"write", "report", "--"}, command...)...)
 	}
+
 	write("sh", "-c", "cat; (echo late) & echo $REDLOCK_TOKEN >&2").assertExit(t, 0, "34")
+
+	// None of these failures replaces the file.
 	write("sh", "-c", "echo half; exit 5").assertExit(t, 5, "not replaced")
 	write("sh", "-c", "echo half; kill -KILL $$").assertExit(t, exitSignal+int(syscall.SIGKILL))
 	write("./missing").assertExit(t, exitNotFound)
@@ -89,43 +118,56 @@ func TestWritePublishesOnlyAfterStatusZero(t *testing.T) {
 	write().assertExit(t, exitUsage)
 	execute(withToken("34"), "write", "report", "true").assertExit(t, exitUsage)
 	execute(withToken("33"), "write", "report", "--", "touch", "started").assertExit(t, exitStale)
-	if _, err := os.Stat("started"); err == nil {
-		t.Error("the command has run with a stale token")
-	}
+	assert.NoFileExists(t, "started", "a stale token must not start the command")
 	assertFile(t, "report", "input\nlate\n")
-	execute(withToken("34"), "write", "--", "-f", "--", "echo", "--").assertExit(t, 0)
+}
+
+func TestWriteAcceptsAFileNameThatStartsWithADash(t *testing.T) {
+	t.Chdir(t.TempDir())
+
+	got := execute(withToken("34"), "write", "--", "-f", "--", "echo", "--")
+
+	got.assertExit(t, 0)
 	assertFile(t, "-f", "--\n")
 }
 
-// politeProducer prints half of its output, and ends with status 0 when it is asked to.
+// politeProducer prints half of its output, and exits with 0 on SIGTERM.
 const politeProducer = `trap 'exit 0' TERM; echo half; echo started >&2; while :; do sleep 0.05; done`
 
 func TestWriteKeepsTheFileAfterASignalEvenIfItsCommandSucceeds(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
-	must(t, os.WriteFile(path, []byte("old"), 0o644))
-	p := startRedlockWith(t, func(cmd *exec.Cmd) { cmd.Stderr = cmd.Stdout }, append(os.Environ(), withToken("33")...),
+	require.NoError(t, os.WriteFile(path, []byte("old"), 0o644))
+	p := startRedlockWith(t, mergeOutput, append(os.Environ(), withToken("33")...),
 		"write", path, "--", "sh", "-c", politeProducer)
 	p.requireLine("started")
+
 	p.signal(syscall.SIGTERM)
-	p.wait().assertExit(t, exitSignal+int(syscall.SIGTERM))
+
+	p.wait().assertExit(t, exitSIGTERM)
 	assertFile(t, path, "old")
 }
 
 func TestWriteWarnsIfItsInputEmptiesAFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
-	must(t, os.WriteFile(path, []byte("old"), 0o644))
+	require.NoError(t, os.WriteFile(path, []byte("old"), 0o644))
+
 	startRedlock(t, withToken("33"), "write", path).wait().assertExit(t, 0, "warning", "now empty")
-	if r := startRedlock(t, withToken("33"), "write", path).wait(); r != (result{}) {
-		t.Errorf("the file was empty before: %v", r)
-	}
+
+	// The file is already empty, so a second write does not warn.
+	startRedlock(t, withToken("33"), "write", path).wait().assertSilentExit(t, 0)
 }
 
 func TestWriteWarnsOnlyUnderASharedLock(t *testing.T) {
-	env, path := append(startMasters(t, 1).env(), sharedVar+"=1"), filepath.Join(t.TempDir(), "report")
+	env := append(startMasters(t, 1).env(), sharedVar+"=1") // as if inherited from an outer run
+	path := filepath.Join(t.TempDir(), "report")
+
 	for flag, warns := range map[string]bool{"--shared": true, "--shared=false": false} {
-		r := startRedlock(t, env, "run", "--key", "report", longTTL, flag, "--", testBinary(t), "write", path).wait()
-		if r.status != 0 || strings.Contains(r.stderr, "do not use --shared") != warns {
-			t.Errorf("%s: %v", flag, r)
-		}
+		t.Run(flag, func(t *testing.T) {
+			r := startRedlock(t, env,
+				"run", "--key", "report", longTTL, flag, "--", testBinary(t), "write", path).wait()
+
+			r.assertExit(t, 0)
+			assertContainsIf(t, warns, r.stderr, "do not use --shared")
+		})
 	}
 }

@@ -4,4 +4,8 @@ package main
 
 import "testing"
 
-func TestFullCronLineRunsOncePerTickAndIsSilent(t *testing.T) { runCronLine(t, 30) }
+// With 30 ticks, a master dies at each of runCronLine's offsets, from 0 to 29 ms.
+func TestFullCronLineRunsOncePerTickAndIsSilent(t *testing.T) {
+	const ticks = 30
+	runCronLine(t, ticks)
+}

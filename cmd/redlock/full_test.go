@@ -4,10 +4,12 @@ package main
 
 import "testing"
 
+// These tests repeat those of run_faults_test.go with more processes.
+
 func TestFullRunRespectsItsSlotsUnderFaults(t *testing.T) {
-	runCrowd(t, 50, 3, "--slots=3")
+	runCrowd(t, crowdConfig{processes: 50, slots: 3, flags: []string{"--slots=3"}})
 }
 
 func TestFullRunKeepsWritersAloneUnderFaults(t *testing.T) {
-	runCrowd(t, 50, 1, asReader, asReader, asReader, asWriter)
+	runCrowd(t, crowdConfig{processes: 50, slots: 1, flags: []string{asReader, asReader, asReader, asWriter}})
 }

@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/internal/testenv/golden"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -30,73 +32,93 @@ func TestReportsMatchTheirGoldenFiles(t *testing.T) {
 	texts := map[string]string{}
 	for name, r := range reports {
 		var text strings.Builder
-		must(t, r.print(&text, strings.HasSuffix(name, ".json")))
+		require.NoError(t, r.print(&text, strings.HasSuffix(name, ".json")))
 		texts[name] = text.String()
 	}
+
 	golden.Match(t, texts)
 }
 
+// addDoctorExamples adds doctor's reports, keyed by their golden files. Three healthy masters degrade step by step.
 func addDoctorExamples(reports map[string]printer) {
 	var health redlock.Health
 	for i := range 3 {
 		health.Masters = append(health.Masters, redlock.MasterHealth{
-			Node: fmt.Sprintf("10.0.0.%d:6379", i+1), Reachable: true, Version: "7.4.1", RunID: fmt.Sprint("run ", i+1), Role: "master",
-			MaxmemoryPolicy: "noeviction", AppendOnly: "yes", AppendFsync: "always",
-			ClockOffset: 2 * time.Millisecond, RoundTrip: 450 * time.Microsecond, Uptime: 36 * time.Hour, UptimeKnown: true,
+			Node:            fmt.Sprintf("10.0.0.%d:6379", i+1),
+			Reachable:       true,
+			Version:         "7.4.1",
+			RunID:           fmt.Sprint("run ", i+1),
+			Role:            "master",
+			MaxmemoryPolicy: "noeviction",
+			AppendOnly:      "yes",
+			AppendFsync:     "always",
+			ClockOffset:     2 * time.Millisecond,
+			RoundTrip:       450 * time.Microsecond,
+			Uptime:          36 * time.Hour,
+			UptimeKnown:     true,
 		})
 	}
-	add := func(name string, err error) { reports["doctor/"+name] = new(newReport(health, err, 2)) }
-	find := func(master int, code redlock.FindingCode, text string) {
+
+	const quorum = 2
+	add := func(name string, err error) { reports["doctor/"+name] = new(newReport(health, err, quorum)) }
+	addFinding := func(master int, code redlock.FindingCode, text string) {
 		health.Masters[master].Add(redlock.Finding{Code: code, Err: errors.New(text)})
 	}
+
 	stop := func(master int) {
 		health.Masters[master] = redlock.MasterHealth{Node: health.Masters[master].Node}
-		find(master, redlock.FindingRefused, "connection refused")
+		addFinding(master, redlock.FindingRefused, "connection refused")
 	}
+
 	add("fine.txt", nil)
 
 	group := health.Masters[0]
 	group.Node, group.Address, group.Replicas = "main (Sentinel s1:26379)", group.Node, 2
-	group.Sentinels = map[string]string{"s1:26379": "reports 10.0.0.1:6379", "s2:26379": "reports no master: no answer in time"}
+	group.Sentinels = map[string]string{
+		"s1:26379": "reports 10.0.0.1:6379",
+		"s2:26379": "reports no master: no answer in time",
+	}
 	group.Add(redlock.Finding{Code: redlock.FindingNoMinReplicas, Err: errors.New("min-replicas-to-write is off")})
 	for _, name := range []string{"doctor/sentinel.txt", "doctor/sentinel.json"} {
 		reports[name] = new(newReport(redlock.Health{Masters: []redlock.MasterHealth{group}}, nil, 1))
 	}
 
 	health.Masters[0].MaxmemoryPolicy = "allkeys-lru"
-	find(0, redlock.FindingEviction, "maxmemory-policy allkeys-lru may evict locks")
+	addFinding(0, redlock.FindingEviction, "maxmemory-policy allkeys-lru may evict locks")
 	stop(1)
 	add("warnings.txt", nil)
 	add("warnings.json", nil)
 
 	health.Masters[2].Role = "slave"
-	find(2, redlock.FindingReplica, "is a replica")
+	addFinding(2, redlock.FindingReplica, "is a replica")
 	add("unfit.txt", redlock.ErrUnfit)
 
 	stop(2)
 	add("no-quorum.txt", redlock.ErrNoQuorum)
 }
 
-// addLockExamples must run in virtual time, so that tokens and times are always the same.
+// addLockExamples adds the reports of status and list. It must run in virtual time, so that tokens and times are
+// always the same.
 func addLockExamples(t *testing.T, reports map[string]printer) {
 	time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)))
 	random := rand.NewChaCha8([32]byte{}) // chooses the slots
 	locks := redlocktest.New(t, redlock.WithTTL(time.Minute), redlock.WithRandom(random))
-	take := func(owner, name string, opts ...redlock.Option) {
+	acquire := func(owner, name string, opts ...redlock.Option) {
 		_, err := locks.NewClient(redlock.WithOwner(owner)).TryAcquire(t.Context(), name, opts...)
-		must(t, err)
+		require.NoError(t, err)
 		time.Sleep(5 * time.Second)
 	}
-	take("web-1:100", "held")
-	take("web-1:101", "readers", redlock.WithShared())
-	take("web-2:102", "readers", redlock.WithShared())
-	take("web-1:103", "slots", redlock.WithSlots(2))
-	take("web-2:104", "slots", redlock.WithSlots(2))
+
+	acquire("web-1:100", "held")
+	acquire("web-1:101", "readers", redlock.WithShared())
+	acquire("web-2:102", "readers", redlock.WithShared())
+	acquire("web-1:103", "slots", redlock.WithSlots(2))
+	acquire("web-2:104", "slots", redlock.WithSlots(2))
 	locks.Stop(4)
 
 	status := func(name string) printer {
 		all, err := readStatus(t.Context(), locks.Client, name, 0)
-		must(t, err)
+		require.NoError(t, err)
 		for _, slot := range all.Slots {
 			for i, h := range slot.Holders {
 				slot.Holders[i].Since = h.Since.UTC()
@@ -106,12 +128,18 @@ func addLockExamples(t *testing.T, reports map[string]printer) {
 		s.addSlots(all)
 		return &s
 	}
+
 	for _, name := range []string{"free", "held", "readers", "slots"} {
 		reports["status/"+name+".txt"] = status(name)
 	}
 	reports["status/held.json"] = status("held")
-	list := &lockList{Locks: readStatuses(t.Context(), locks.Client, []string{"held", "readers"}), Masters: []masterScan{{Master: "master 1", Complete: true}}}
-	list.summarize(10, 1)
+
+	list := &lockList{
+		Locks:   readStatuses(t.Context(), locks.Client, []string{"held", "readers"}),
+		Masters: []masterScan{{Master: "master 1", Complete: true}},
+	}
+	const limit, quorum = 10, 1
+	list.summarize(limit, quorum)
 	reports["list/locks.txt"] = list
 
 	locks.Stop(2, 3)

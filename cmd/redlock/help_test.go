@@ -4,9 +4,11 @@ package main
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // helpOf returns the help of a subcommand, or that of redlock itself if there is no argument.
@@ -17,7 +19,7 @@ func helpOf(t *testing.T, subcommand ...string) string {
 	return got.stdout
 }
 
-// namesIn returns what the group of the pattern matches in a help text, in the order of the text.
+// namesIn returns the pattern's first group for each match in a help text.
 func namesIn(help, pattern string) (names []string) {
 	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(help, -1) {
 		names = append(names, match[1])
@@ -25,6 +27,7 @@ func namesIn(help, pattern string) (names []string) {
 	return names
 }
 
+// These patterns capture the name in a row of a help text.
 const (
 	subcommandRow = `(?m)^  ([a-z]+) {2,}[A-Z]`
 	flagRow       = `(?m)^      --([a-z-]+)`
@@ -34,16 +37,15 @@ func TestHelpShowsNothingDeprecated(t *testing.T) {
 	deprecated := regexp.MustCompile(`(?i)deprecated|\bstrict\b|\binit\b|marker|--node|REDLOCK_NODES|` +
 		`(version|release) v?0\.\d|earlier (version|release)`)
 	helps := map[string]string{"redlock": helpOf(t)}
+
 	for _, name := range namesIn(helps["redlock"], subcommandRow) {
 		helps[name] = helpOf(t, name)
 	}
-	if helps["run"] == "" || helps["write"] == "" {
-		t.Fatalf("the test cannot find the subcommands in:\n%s", helps["redlock"])
-	}
+	require.Contains(t, helps, "run")
+	require.Contains(t, helps, "write")
+
 	for name, help := range helps {
-		if found := deprecated.FindAllString(help, -1); found != nil {
-			t.Errorf("the help of %s shows %q", name, found)
-		}
+		assert.Empty(t, deprecated.FindAllString(help, -1), "help of %s", name)
 	}
 }
 
@@ -52,30 +54,55 @@ func TestHiddenNamesAreAcceptedWithoutAWarning(t *testing.T) {
 	for _, name := range strings.Fields("run lead status list revoke doctor bench") {
 		lines = append(lines, name+" --strict --node=a --nodes-file=b")
 	}
-	for _, line := range lines {
-		args := strings.Fields(line)
-		got := execute(nil, append(args, "--help")...) // an unknown flag fails even so
-		if got != (result{stdout: helpOf(t, args[0])}) {
-			t.Errorf("%s: %v", line, got)
-		}
-	}
 
-	c := startMasters(t, 1)
-	env := []string{nodesVar + "=" + getenv(c.env(), mastersVar)}
-	if got := execute(env, "status", "k"); got.status != 0 || got.stderr != "" {
-		t.Errorf("with %s: %v", nodesVar, got)
+	for _, line := range lines {
+		t.Run(line, func(t *testing.T) {
+			args := strings.Fields(line)
+
+			got := execute(nil, append(args, "--help")...) // an unknown flag fails despite --help
+
+			got.assertExit(t, 0)
+			assert.Equal(t, helpOf(t, args[0]), got.stdout)
+			assert.Empty(t, got.stderr)
+		})
 	}
 }
 
+func TestHiddenVariableIsAcceptedWithoutAWarning(t *testing.T) {
+	c := startMasters(t, 1)
+	env := []string{nodesVar + "=" + getenv(c.env(), mastersVar)}
+
+	got := execute(env, "status", "k")
+
+	got.assertExit(t, 0)
+	assert.Empty(t, got.stderr)
+}
+
 func TestHelpBeginsWithTheUsualNames(t *testing.T) {
-	for subcommand, test := range map[string]struct{ row, first string }{
-		"":     {subcommandRow, "doctor lead run status"},
-		"run":  {flagRow, "key ttl wait skip-if-held min-hold"},
-		"lead": {flagRow, "key ttl masters masters-file"},
-	} {
-		got, want := namesIn(helpOf(t, strings.Fields(subcommand)...), test.row), strings.Fields(test.first)
-		if len(got) < len(want) || !slices.Equal(got[:len(want)], want) {
-			t.Errorf("%q --help lists %q, want %q first", subcommand, got, want)
-		}
+	tests := []struct {
+		name, subcommand, row string
+		wantFirst             []string
+	}{
+		{name: "subcommands", row: subcommandRow, wantFirst: []string{"doctor", "lead", "run", "status"}},
+		{
+			name:       "flags of run",
+			subcommand: "run",
+			row:        flagRow,
+			wantFirst:  []string{"key", "ttl", "wait", "skip-if-held", "min-hold"},
+		},
+		{
+			name:       "flags of lead",
+			subcommand: "lead",
+			row:        flagRow,
+			wantFirst:  []string{"key", "ttl", "masters", "masters-file"},
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			names := namesIn(helpOf(t, strings.Fields(tt.subcommand)...), tt.row)
+
+			require.GreaterOrEqual(t, len(names), len(tt.wantFirst), "names: %q", names)
+			assert.Equal(t, tt.wantFirst, names[:len(tt.wantFirst)])
+		})
 	}
 }

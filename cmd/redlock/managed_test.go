@@ -15,6 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
@@ -27,6 +30,7 @@ type managedRedis struct {
 	fronts   []string // for each server, the address that hides these things
 }
 
+// startManaged starts a managedRedis that hides these fields of INFO. Server 0 is the master.
 func startManaged(t *testing.T, hiddenFields ...string) *managedRedis {
 	m := &managedRedis{cluster: startServers(t, 2)}
 	m.do("CONFIG SET repl-diskless-sync-delay 0")
@@ -34,23 +38,26 @@ func startManaged(t *testing.T, hiddenFields ...string) *managedRedis {
 	eventually(t, "the replica has the data", func() bool {
 		return strings.Contains(m.masters[1].Client().Info(bounded(t), "replication").Val(), "master_link_status:up")
 	})
+
 	for _, server := range m.masters {
 		m.fronts = append(m.fronts, testnet.Serve(t, hideFrom(server.Addr(), hiddenFields)))
 	}
 	var err error
 	m.endpoint, err = proxy.New(m.fronts[0])
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { m.endpoint.Close() })
 	return m
 }
 
+// env returns an environment with the endpoint as the only master.
 func (m *managedRedis) env() []string { return envWith(m.endpoint.Addr()) }
 
+// replicate makes one server a replica of the other.
 func (m *managedRedis) replicate(replica, master int) {
 	m.do("REPLICAOF "+strings.Replace(m.masters[master].Addr(), ":", " ", 1), replica)
 }
 
-// hideFrom relays connections to a server. It spoils the names of commands and fields, and keeps
+// hideFrom relays connections to a server. It corrupts the names of commands and fields, and keeps
 // their lengths, so that it need not parse the protocol.
 func hideFrom(addr string, fields []string) func(net.Conn) {
 	copyLines := func(to, from net.Conn, hides func(line string) bool) {
@@ -60,7 +67,8 @@ func hideFrom(addr string, fields []string) func(net.Conn) {
 			if hides(line) {
 				line = "_" + line[1:]
 			}
-			if io.WriteString(to, line); err != nil {
+			io.WriteString(to, line)
+			if err != nil {
 				return
 			}
 		}
@@ -78,40 +86,51 @@ func hideFrom(addr string, fields []string) func(net.Conn) {
 	}
 }
 
-// awaitHealthy waits until a server that has just started is old enough for doctor.
-func awaitHealthy(t *testing.T, env []string) {
-	t.Helper()
-	eventually(t, "doctor ends with 0", func() bool { return execute(env, doctor...).status == exitHealthy })
-}
-
 func TestDoctorAcceptsOneRedis(t *testing.T) {
 	c := startServers(t, 1)
 	awaitHealthy(t, c.env())
-	execute(c.env(), doctor...).assertExit(t, exitHealthy, "note: ", "no locks while it is down", "the masters are fine")
-	execute(c.env(), append(doctor, "--json")...).assertExit(t, exitHealthy, `"no-spare"`, `"note"`)
+
+	executeDoctor(c.env()).assertExit(t, exitHealthy, "note: ", "no locks while it is down", "the masters are fine")
+	executeDoctor(c.env(), "--json").assertExit(t, exitHealthy, `"no-spare"`, `"note"`)
+
 	c.do("CONFIG SET appendonly no")
-	execute(c.env(), doctor...).assertExit(t, exitWarning, "CONFIG SET appendonly yes")
+	executeDoctor(c.env()).assertExit(t, exitWarning, "CONFIG SET appendonly yes")
 
 	c.do("ACL SETUSER locks on >secret ~* &* +@all -config -mget")
-	execute(envWith(c.urls("locks:secret")...), doctor...).
-		assertExit(t, exitWarning, "parameter group", "on your own server: ACL SETUSER", "on a managed Redis: grant this user +mget")
+	executeDoctor(envWith(c.urls("locks:secret")...)).
+		assertExit(t, exitWarning,
+			"parameter group", "on your own server: ACL SETUSER", "on a managed Redis: grant this user +mget")
 }
 
 func TestDoctorAcceptsAManagedRedisAndNamesWhatIsUnknown(t *testing.T) {
-	for hidden, unknown := range map[string]string{
-		"":                         "unknown: appendfsync\n",
-		"run_id uptime_in_seconds": "unknown: appendfsync, uptime\n",
-		"role aof_enabled maxmemory_policy redis_version valkey_version": "appendonly, maxmemory-policy, version, role\n",
-	} {
-		t.Run(hidden, func(t *testing.T) {
-			m := startManaged(t, strings.Fields(hidden)...)
+	tests := []struct {
+		name, hiddenFields, wantUnknown string
+	}{
+		{name: "complete INFO", wantUnknown: "unknown: appendfsync\n"},
+		{
+			name:         "hidden identity",
+			hiddenFields: "run_id uptime_in_seconds",
+			wantUnknown:  "unknown: appendfsync, uptime\n",
+		},
+		{
+			name:         "hidden settings",
+			hiddenFields: "role aof_enabled maxmemory_policy redis_version valkey_version",
+			wantUnknown:  "appendonly, maxmemory-policy, version, role\n",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			m := startManaged(t, strings.Fields(tt.hiddenFields)...)
 			m.do("CONFIG SET appendonly no")
 			awaitHealthy(t, m.env())
-			execute(m.env(), doctor...).assertExit(t, exitHealthy, unknown, "until its failover completes", "see the notes for what could not be checked")
+
+			executeDoctor(m.env()).
+				assertExit(t, exitHealthy,
+					tt.wantUnknown, "until its failover completes", "see the notes for what could not be checked")
+
+			// Any output would make cron send mail.
 			for _, command := range []string{"run", "lead"} {
-				if got := execute(m.env(), command, "--key=k", longTTL, "true"); got != (result{}) {
-					t.Errorf("cron would send mail for %s: %v", command, got)
-				}
+				execute(m.env(), command, "--key=k", longTTL, "true").assertSilentExit(t, 0)
 			}
 		})
 	}
@@ -123,34 +142,44 @@ func TestDoctorGivesAManagedRedisOnlyRemediesOfItsProvider(t *testing.T) {
 	m.do("CONFIG SET appendonly no")
 	m.do("CONFIG SET maxmemory-policy volatile-lru")
 	impossible := regexp.MustCompile(`CONFIG SET|ACL SETUSER|ACL SAVE|REPLICAOF`)
+
 	for _, denied := range []string{"-mget", "-info", "-time", "-publish", "resetkeys ~other"} {
 		m.do("ACL SETUSER locks reset on >secret ~* &* +@all " + denied)
+
 		got := execute(envWith("redis://locks:secret@"+m.endpoint.Addr()), "doctor", "--key=k")
-		if impossible.MatchString(got.stdout) || !strings.Contains(got.stdout, "provider's console") {
-			t.Errorf("with %s: %v", denied, got)
-		}
+
+		assert.NotRegexp(t, impossible, got.stdout, "with %s", denied)
+		assert.Contains(t, got.stdout, "provider's console", "with %s", denied)
 	}
-	execute(m.env(), doctor...).assertExit(t, exitWarning, "volatile-lru may evict locks", "noeviction in the provider's console", "add a replica")
+
+	executeDoctor(m.env()).assertExit(t, exitWarning,
+		"volatile-lru may evict locks", "noeviction in the provider's console", "add a replica")
 }
 
-// The password stands for a token of IAM or Entra, and the certificate is of an unknown authority.
+// The password stands for an IAM or Entra token, and the certificate is from an unknown authority.
 func TestLeaderKeepsItsLockWithARenewedTokenAndSkipVerify(t *testing.T) {
 	t.Parallel()
 	c := startServers(t, 1)
 	c.do("ACL SETUSER locks on >first ~* &* +@all")
 	pair, err := tls.LoadX509KeyPair(testnet.Certificate(t))
-	must(t, err)
+	require.NoError(t, err)
 	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
-	must(t, err)
+	require.NoError(t, err)
 	testnet.ServeOn(t, l, testnet.RelayTo(c.masters[0].Addr()))
-	url, token := "rediss://locks@"+l.Addr().String()+"?dial_timeout=1m", fileWith(t, "first")
+	url := "rediss://locks@" + l.Addr().String() + "?dial_timeout=1m"
+	token := fileWith(t, "first")
+
 	execute(envWith(url), "doctor", "--password-file", token).assertExit(t, exitCritical, "certificate")
 
-	leader := startRedlock(t, envWith(url+"&skip_verify=true"), "lead", "--key=k", "--password-file", token, testBinary(t), "child:polite")
+	leader := startRedlock(t, envWith(url+"&skip_verify=true"),
+		"lead", "--key=k", "--password-file", token, testBinary(t), "child:polite")
 	leader.requireLine("started")
-	must(t, os.Rename(fileWith(t, "second"), token))
+
+	// The token is replaced, and the leader has to reconnect.
+	require.NoError(t, os.Rename(fileWith(t, "second"), token))
 	c.do("ACL SETUSER locks resetpass >second")
 	c.do("CLIENT KILL USER locks")
+
 	c.awaitExtension("k", 0)
 	leader.signal(syscall.SIGTERM)
 	leader.wait().assertExit(t, 0)
@@ -170,28 +199,29 @@ func (c *cluster) awaitExtension(name string, master int) {
 
 func TestRunNamesEvictionAsACauseOfALostLock(t *testing.T) {
 	t.Parallel()
-	for _, test := range []struct {
+	tests := []struct {
 		name, policy, loss, ttl string
 	}{
-		{"found by the release", "volatile-lru", "DEL k", longTTL},
-		{"found by an extension", "volatile-lru", "DEL k", "--ttl=10s"},
-		{"taken by a rival", "allkeys-lru", "SET k rival PX 600000", longTTL},
-		{"without eviction", "noeviction", "DEL k", longTTL},
-	} {
-		t.Run(test.name, func(t *testing.T) {
+		{name: "found by the release", policy: "volatile-lru", loss: "DEL k", ttl: longTTL},
+		{name: "found by an extension", policy: "volatile-lru", loss: "DEL k", ttl: "--ttl=10s"},
+		{name: "taken by a rival", policy: "allkeys-lru", loss: "SET k rival PX 600000", ttl: longTTL},
+		{name: "without eviction", policy: "noeviction", loss: "DEL k", ttl: longTTL},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			m := startManaged(t)
-			m.do("CONFIG SET maxmemory-policy " + test.policy)
-			holder := startRedlock(t, m.env(), "run", "--key=k", test.ttl, testBinary(t), "child:polite")
+			m.do("CONFIG SET maxmemory-policy " + tt.policy)
+			holder := startRedlock(t, m.env(), "run", "--key=k", tt.ttl, testBinary(t), "child:polite")
 			holder.requireLine("started")
-			m.do(test.loss, 0)
-			if test.ttl == longTTL {
+
+			m.do(tt.loss, 0)
+			if tt.ttl == longTTL { // no extension is due, so make the job exit
 				holder.signal(syscall.SIGTERM)
 			}
 			got := holder.wait()
+
 			got.assertExit(t, exitLockLost)
-			if strings.Contains(got.stderr, "may have evicted the lock") != (test.policy != "noeviction") {
-				t.Error(got)
-			}
+			assertContainsIf(t, tt.policy != "noeviction", got.stderr, "may have evicted the lock")
 		})
 	}
 }

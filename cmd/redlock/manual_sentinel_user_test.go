@@ -12,26 +12,29 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // These tests use the Sentinel user of one-redis.md and upgrading.md with each kind of client.
 
+// sentinelUserLine matches the user's name and ACL rules.
 var sentinelUserLine = regexp.MustCompile(`locks on >.*`)
 
 func TestSentinelUserIsTheSameOnBothPages(t *testing.T) {
 	want := sentinelSection(t).Find(sentinelUserLine.String())
+
 	got := readPage(t, "docs/operate/upgrading.md").FindAll(sentinelUserLine.String())
-	if len(got) != 2 || got[0] != want || got[1] != want {
-		t.Errorf("upgrading.md has %q, want %q twice", got, want)
-	}
+
+	assert.Equal(t, []string{want, want}, got)
 }
 
 func TestSentinelUserLetsEachClientFollowAFailover(t *testing.T) {
 	t.Parallel()
 	g := startGroupWithUser(t, sentinelSection(t).Find(sentinelUserLine.String()))
+
 	g.sentinels[0].requireFailoverChannelsOnly()
 	g.requireFailoverFollowed(g.connectEachKind())
 }
@@ -45,14 +48,19 @@ func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
 		return strings.Contains(s.do("ACL LOG"), "subscribe")
 	})
 
+	// Locking stays available after each command, which the page indents by six spaces.
 	section := readPage(t, "docs/operate/upgrading.md").Section("From 0.12 or earlier")
 	for _, command := range section.FindAll(`(?m)^ {6}[A-Z]+ .+`) {
 		s.do(command)
+
 		for _, locks := range running {
 			g.assertLockingWorks(locks)
 		}
 	}
+
 	g.requireFailoverFollowed(running)
+
+	// The new permissions survive a restart.
 	s.restartSentinel("")
 	s.requireFailoverChannelsOnly()
 }
@@ -72,14 +80,18 @@ func (g *pageGroup) connectEachKind() map[string]*redlock.Client {
 		Username: "locks", Password: "PASSWORD", SentinelUsername: "locks", SentinelPassword: "PASSWORD",
 	}
 	clients := map[string]*redlock.Client{"Connect": g.connect()}
-	for kind, master := range map[string]redis.UniversalClient{
+	redisClients := map[string]redis.UniversalClient{
 		"NewFailoverClient":        redis.NewFailoverClient(options.Failover()),
 		"NewFailoverClusterClient": redis.NewFailoverClusterClient(options.Failover()),
 		"NewUniversalClient":       redis.NewUniversalClient(options),
-	} {
+	}
+	for kind, master := range redisClients {
 		locks, err := redlock.New([]redis.UniversalClient{master}, withLongTimeout(time.Minute)...)
-		must(g.t, err)
-		g.t.Cleanup(func() { locks.Close(); master.Close() })
+		require.NoError(g.t, err)
+		g.t.Cleanup(func() {
+			locks.Close()
+			master.Close()
+		})
 		g.assertLockingWorks(locks)
 		clients[kind] = locks
 	}
@@ -93,6 +105,8 @@ func (g *pageGroup) requireFailoverFollowed(clients map[string]*redlock.Client) 
 	eventually(t, "all clients but that of Connect subscribe", func() bool {
 		return strings.Count(s.do("CLIENT LIST"), " sub=2 ") == len(clients)-1
 	})
+
+	// Keep the old master writable, and prevent the Sentinel from demoting it.
 	g.master.do("CONFIG SET min-replicas-to-write 0")
 	g.master.do("ACL SETUSER default -slaveof -replicaof")
 	eventually(t, "the Sentinel starts a failover", func() bool {
@@ -103,7 +117,8 @@ func (g *pageGroup) requireFailoverFollowed(clients map[string]*redlock.Client) 
 		return net.JoinHostPort(host, port) != g.master.addr
 	})
 	eventually(t, "the new master grants locks", func() bool { return g.run(s).status == 0 })
-	must(t, g.connect().Do(bounded(t), "job", func(context.Context, *redlock.Lock) error {
+
+	require.NoError(t, g.connect().Do(bounded(t), "job", func(context.Context, *redlock.Lock) error {
 		for kind, locks := range clients {
 			eventually(t, kind+" finds the lock held", func() bool {
 				l, err := locks.TryAcquire(bounded(t), "job")
@@ -122,7 +137,12 @@ func (g *pageGroup) requireFailoverFollowed(clients map[string]*redlock.Client) 
 // not read the messages between Sentinels.
 func (s *pageServer) requireFailoverChannelsOnly() {
 	ctx := bounded(s.t)
-	user := redis.NewSentinelClient(&redis.Options{Addr: s.addr, Username: "locks", Password: "PASSWORD", ReadTimeout: -1})
+	user := redis.NewSentinelClient(&redis.Options{
+		Addr:        s.addr,
+		Username:    "locks",
+		Password:    "PASSWORD",
+		ReadTimeout: -1,
+	})
 	defer user.Close()
 	subscribe := func(channels ...string) error {
 		subscription := user.Subscribe(ctx, channels...)
@@ -130,7 +150,8 @@ func (s *pageServer) requireFailoverChannelsOnly() {
 		_, err := subscription.Receive(ctx)
 		return err
 	}
-	must(s.t, user.Ping(ctx).Err())
-	must(s.t, subscribe("+switch-master", "+slave-reconf-done"))
-	testenv.ErrorContains(s.t, subscribe("__sentinel__:hello"), "NOPERM")
+
+	require.NoError(s.t, user.Ping(ctx).Err())
+	require.NoError(s.t, subscribe("+switch-master", "+slave-reconf-done"))
+	require.ErrorContains(s.t, subscribe("__sentinel__:hello"), "NOPERM")
 }

@@ -14,9 +14,10 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -27,48 +28,62 @@ func TestSentinelUpgradeKeepsLockingAvailable(t *testing.T) {
 	g := startOpenGroup(t)
 	eventually(t, "the Sentinels know the whole group", g.isHealthy)
 	running := g.connect()
+
 	for _, step := range upgradeSteps(t) {
-		if step.credentials != "" {
+		if step.credentials != "" { // the clients are redeployed
 			g.apply(step)
-			must(t, running.Close())
+			require.NoError(t, running.Close())
 			running = g.connect()
 			g.assertLockingWorks(running)
 			continue
 		}
+
+		// The Sentinels are changed and restarted one at a time.
 		for _, s := range g.sentinels {
 			s.enter(step.commands)
 			g.assertLockingWorks(running)
+
 			s.restartSentinel("")
 			g.assertLockingWorks(running)
 			g.awaitPings()
 		}
 	}
+
+	// The Sentinels now require authentication, and can still fail over.
 	for _, s := range g.sentinels {
-		testenv.ErrorContains(t, s.anonymous().Do(bounded(t), "SENTINEL", "FAILOVER", "mymaster").Err(), "NOAUTH")
+		err := s.anonymous().Do(bounded(t), "SENTINEL", "FAILOVER", "mymaster").Err()
+
+		require.ErrorContains(t, err, "NOAUTH")
 	}
+
 	eventually(t, "doctor accepts the group", g.isHealthy)
 
-	must(t, g.master.process.Kill(bounded(t)))
+	require.NoError(t, g.master.process.Kill(bounded(t)))
+
 	g.assertLockingWorks(running)
 }
 
 func TestSentinelUpgradeStopsLockingInAnyOtherOrder(t *testing.T) {
 	t.Parallel()
 	steps := upgradeSteps(t)
+
 	// Each of the five other orders begins in one of these ways.
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		steps   []upgradeStep
 		refusal string
 	}{
-		"clients first":  {steps[1:2], "WRONGPASS"},
-		"password first": {steps[2:], "NOAUTH"},
-		"clients last":   {[]upgradeStep{steps[0], steps[2]}, "NOAUTH"},
-	} {
+		"clients first":  {steps: steps[1:2], refusal: "WRONGPASS"},
+		"password first": {steps: steps[2:], refusal: "NOAUTH"},
+		"clients last":   {steps: []upgradeStep{steps[0], steps[2]}, refusal: "NOAUTH"},
+	}
+	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			g := startOpenGroup(t)
+
 			g.run(g.sentinels...).assertExit(t, 0)
-			g.apply(c.steps...)
-			g.run(g.sentinels...).assertExit(t, exitNoQuorum, c.refusal)
+
+			g.apply(tt.steps...)
+			g.run(g.sentinels...).assertExit(t, exitNoQuorum, tt.refusal)
 		})
 	}
 }
@@ -77,12 +92,16 @@ func TestSentinelUpgradeLosesTheQuorumWithoutSentinelPass(t *testing.T) {
 	t.Parallel()
 	g := startOpenGroup(t)
 	eventually(t, "the Sentinels know the whole group", g.isHealthy)
+
 	for _, step := range upgradeSteps(t) {
-		step.commands = slices.DeleteFunc(step.commands, func(c string) bool { return strings.Contains(c, "sentinel-pass") })
+		step.commands = slices.DeleteFunc(step.commands, func(c string) bool {
+			return strings.Contains(c, "sentinel-pass")
+		})
 		g.apply(step)
 	}
 	s := g.sentinels[0]
 	s.restartSentinel("")
+
 	eventually(t, "the other Sentinels refuse the restarted one", func() bool {
 		return redis.HasErrorPrefix(s.admin.Do(bounded(t), "SENTINEL", "CKQUORUM", "mymaster").Err(), "NOQUORUM")
 	})
@@ -92,8 +111,11 @@ func TestSentinelUpgradeByRequirepassLeavesTheSentinelOpen(t *testing.T) {
 	t.Parallel()
 	sentinelSection(t).Code("user default") // the page must warn about this line
 	s := startOpenGroup(t).sentinels[0]
+
 	s.restartSentinel("requirepass ADMIN_PASSWORD\n")
-	s.enter([]string{"SENTINEL FLUSHCONFIG"})
+
+	assert.NoError(t, s.anonymous().Do(bounded(t), "SENTINEL", "FLUSHCONFIG").Err(),
+		"an anonymous client is still an administrator")
 }
 
 // An upgradeStep has either commands for each Sentinel, or credentials for the clients' URL.
@@ -110,14 +132,12 @@ func upgradeSteps(t *testing.T) (steps []upgradeStep) {
 			commands:    regexp.MustCompile(`(?m)^ {9}.+`).FindAllString(text, -1),
 			credentials: regexp.MustCompile(`\w+:\w+@`).FindString(text),
 		}
-		if step.commands == nil && step.credentials == "" {
-			t.Fatalf("a step in upgrading.md has neither indented commands nor user:password@:\n%s", text)
-		}
+		require.NotZero(t, step, "a step in upgrading.md has neither indented commands nor user:password@:\n%s", text)
+
 		steps = append(steps, step)
 	}
-	if len(steps) != 3 {
-		t.Fatalf("want three steps in upgrading.md, got %q", steps)
-	}
+
+	require.Len(t, steps, 3, "steps in upgrading.md")
 	return steps
 }
 
@@ -133,7 +153,9 @@ type pageGroup struct {
 func startOpenGroup(t *testing.T) *pageGroup {
 	master, config := startReplicatedMaster(t)
 	config = regexp.MustCompile(`(?m)^ +(requirepass|user) .*`).ReplaceAllString(config, "")
-	config += "sentinel failover-timeout mymaster 10000\n" // by default, a split vote delays the failover by six minutes
+
+	// By default, a split vote delays the failover by six minutes.
+	config += "sentinel failover-timeout mymaster 10000\n"
 	g := &pageGroup{t: t, master: master}
 	for range 3 {
 		s := newPageServer(t)
@@ -143,6 +165,7 @@ func startOpenGroup(t *testing.T) *pageGroup {
 	return g
 }
 
+// apply carries out each step on the whole group, without restarting a Sentinel.
 func (g *pageGroup) apply(steps ...upgradeStep) {
 	for _, step := range steps {
 		if step.credentials != "" {
@@ -154,6 +177,7 @@ func (g *pageGroup) apply(steps ...upgradeStep) {
 	}
 }
 
+// url returns the group's URL for a client that knows only these Sentinels.
 func (g *pageGroup) url(sentinels []*pageServer) string {
 	url := "redis://" + g.credentials + sentinels[0].addr + "?master_name=mymaster&username=locks&password=PASSWORD"
 	for _, s := range sentinels[1:] {
@@ -162,31 +186,36 @@ func (g *pageGroup) url(sentinels []*pageServer) string {
 	return withLongDial(url)
 }
 
+// connect returns a new client that knows all Sentinels.
 func (g *pageGroup) connect() *redlock.Client {
 	locks, err := redlock.Connect(bounded(g.t), []string{g.url(g.sentinels)}, withLongTimeout(time.Minute)...)
-	must(g.t, err)
+	require.NoError(g.t, err)
 	g.t.Cleanup(func() { locks.Close() })
 	return locks
 }
 
-// run takes a lock with a new client that knows only these Sentinels. Each call has its own lock, because a failover can lose a release.
+// run takes a lock with a new client that knows only these Sentinels. Each call has its own lock, because a
+// failover can lose a release.
 func (g *pageGroup) run(sentinels ...*pageServer) result {
 	return execute(envWith(g.url(sentinels)), "run", "--key", rand.Text(), "--wait=100s", longTTL, "true")
 }
 
-// assertLockingWorks checks that a running client gets a lock, and also a new client of each Sentinel. A client that knows all Sentinels
-// would hide that one of them refuses it.
+// assertLockingWorks checks that a running client gets a lock, and also a new client of each Sentinel. A client
+// that knows all Sentinels would hide that one of them refuses it.
 func (g *pageGroup) assertLockingWorks(running *redlock.Client) {
 	g.t.Helper()
-	must(g.t, running.Do(bounded(g.t), rand.Text(), func(context.Context, *redlock.Lock) error { return nil }))
+	require.NoError(g.t, running.Do(bounded(g.t), rand.Text(), func(context.Context, *redlock.Lock) error {
+		return nil
+	}))
 	for _, s := range g.sentinels {
 		g.run(s).assertExit(g.t, 0)
 	}
 }
 
+// isHealthy reports whether all three Sentinels see the whole group.
 func (g *pageGroup) isHealthy() bool {
-	got := execute(envWith(g.url(g.sentinels)), doctor...)
-	return strings.Count(got.stdout, "up: 3 of 3, needed: 2; replicas that could take over: 2") == 3
+	got := executeDoctor(envWith(g.url(g.sentinels)))
+	return strings.Count(got.stdout, healthySentinel) == 3
 }
 
 // awaitPings waits until both other Sentinels have accepted a new PING from each Sentinel.
@@ -196,10 +225,10 @@ func (g *pageGroup) awaitPings() {
 		eventually(g.t, "the Sentinels authenticate to each other", func() bool {
 			elapsed := time.Since(began)
 			peers := redis.NewMapStringStringSliceCmd(g.t.Context(), "SENTINEL", "SENTINELS", "mymaster")
-			must(g.t, s.admin.Process(bounded(g.t), peers))
+			require.NoError(g.t, s.admin.Process(bounded(g.t), peers))
 			return len(peers.Val()) == 2 && !slices.ContainsFunc(peers.Val(), func(peer map[string]string) bool {
 				age, err := time.ParseDuration(peer["last-ok-ping-reply"] + "ms")
-				must(g.t, err)
+				require.NoError(g.t, err)
 				return age+time.Millisecond > elapsed // the age is rounded
 			})
 		})
@@ -213,6 +242,7 @@ func (s *pageServer) anonymous() *redis.Client {
 	return client
 }
 
+// enter sends commands over one anonymous connection. Each must succeed.
 func (s *pageServer) enter(commands []string) {
 	prompt := s.anonymous()
 	for _, command := range commands {
@@ -224,6 +254,6 @@ func (s *pageServer) enter(commands []string) {
 func (s *pageServer) restartSentinel(lines string) {
 	s.stop()
 	saved, err := os.ReadFile(filepath.Join(s.folder, "server.conf"))
-	must(s.t, err)
+	require.NoError(s.t, err)
 	s.start(string(saved)+lines, "--sentinel")
 }

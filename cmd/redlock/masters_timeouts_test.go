@@ -4,13 +4,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/internal/dial"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// realAnswerTimeout is the value of minAnswerTimeout before TestMain lengthens it.
 var realAnswerTimeout = minAnswerTimeout
 
-// useRealAnswerTimeout undoes the change of TestMain, for a test that is not parallel.
+// useRealAnswerTimeout restores the real timeout until the test ends. The test must not be parallel.
 func useRealAnswerTimeout(t *testing.T) {
 	before := minAnswerTimeout
 	minAnswerTimeout = realAnswerTimeout
@@ -19,23 +22,34 @@ func useRealAnswerTimeout(t *testing.T) {
 
 func TestOperatorCommandsLeaveTimeForTheDialTimeout(t *testing.T) {
 	useRealAnswerTimeout(t)
-	for parameters, want := range map[string]time.Duration{"": 2 * time.Second, "?dial_timeout=30s": 31 * time.Second} {
-		flags := masterFlags{urls: []string{"redis://127.0.0.1:1" + parameters}}
-		c, err := flags.dial() // sends nothing
-		testenv.NoError(t, err)
-		if got := answerTimeout(c...); got != want {
-			t.Errorf("%q: got %v, want %v", parameters, got, want)
-		}
-		c.close()
+
+	tests := []struct {
+		name, url string
+		want      time.Duration
+	}{
+		{name: "default dial timeout", url: "redis://127.0.0.1:1", want: 2 * time.Second},
+		{name: "long dial timeout", url: "redis://127.0.0.1:1?dial_timeout=30s", want: 31 * time.Second},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			flags := masterFlags{urls: []string{tt.url}}
+			clients, err := flags.dial() // sends nothing
+			require.NoError(t, err)
+			defer clients.close()
+
+			assert.Equal(t, tt.want, answerTimeout(clients...), "want the dial timeout plus a second")
+		})
 	}
 }
 
 func TestCommandsTryAllAddressesOfANameWithinTheShortDialTimeout(t *testing.T) {
-	all, err := (&masterFlags{urls: []string{"redis://a.test", "rediss://b.test"}}).options()
-	testenv.NoError(t, err)
+	flags := masterFlags{urls: []string{"redis://a.test", "rediss://b.test"}}
+
+	all, err := flags.options()
+	require.NoError(t, err)
+
 	for _, o := range all {
-		if !dial.HasDialer(o) || o.DialTimeout != time.Second {
-			t.Errorf("%s has another dialer, or the dial timeout %v", o.Addr, o.DialTimeout)
-		}
+		assert.True(t, dial.HasDialer(o), "%s must use the dialer that tries all addresses", o.Addr)
+		assert.Equal(t, time.Second, o.DialTimeout, o.Addr)
 	}
 }

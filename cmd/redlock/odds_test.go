@@ -9,8 +9,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/odds"
 	chaosreport "github.com/quorumlock/quorumlock/chaos/report"
@@ -20,13 +24,13 @@ import (
 func printedCommand(t *testing.T, answers map[string]string) string {
 	t.Helper()
 	n, err := odds.Parse(answers)
-	must(t, err)
+	require.NoError(t, err)
 	var text bytes.Buffer
-	must(t, chaosreport.Results{Table: new(odds.Compute(n))}.TerminalOdds(&text))
+	require.NoError(t, chaosreport.Results{Table: new(odds.Compute(n))}.TerminalOdds(&text))
+
+	// A backslash continues the command on the next line.
 	command := regexp.MustCompile(`(?m)^ +redlock (run|lead) (.*\\\n)*.*`).FindString(text.String())
-	if command == "" {
-		t.Fatalf("no command in:\n%s", &text)
-	}
+	require.NotEmpty(t, command, "no command in:\n%s", &text)
 	return command
 }
 
@@ -34,15 +38,21 @@ func printedCommand(t *testing.T, answers map[string]string) string {
 func assertRunsJob(t *testing.T, command string) {
 	t.Helper()
 	dir := t.TempDir()
-	must(t, os.Symlink(testBinary(t), filepath.Join(dir, "redlock")))
-	must(t, os.WriteFile(filepath.Join(dir, "job"), []byte("#!/bin/sh\necho \"ran${REDLOCK_TOKEN:+ with a token}\"\n"), 0o700))
+	require.NoError(t, os.Symlink(testBinary(t), filepath.Join(dir, "redlock")))
+	const job = "#!/bin/sh\necho \"ran${REDLOCK_TOKEN:+ with a token}\"\n"
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "job"), []byte(job), 0o700))
+
 	shell := exec.CommandContext(bounded(t), "sh", "-c", command)
-	shell.Dir, shell.Env = dir, append(os.Environ(), runAsRedlock+"=1", "PATH="+dir+":"+os.Getenv("PATH"))
+	shell.Dir = dir
+	shell.Env = append(os.Environ(), runAsRedlock+"=1", "PATH="+dir+":"+os.Getenv("PATH"))
 	var stderr bytes.Buffer
 	shell.Stderr = &stderr
-	if out, err := shell.Output(); err != nil || string(out) != "ran with a token\n" || strings.Contains(stderr.String(), "warning") {
-		t.Errorf("%s\n%v: %s%s", command, err, out, &stderr)
-	}
+
+	out, err := shell.Output()
+
+	assert.NoError(t, err, "%s\n%s", command, &stderr)
+	assert.Equal(t, "ran with a token\n", string(out), command)
+	assert.NotContains(t, stderr.String(), "warning", command)
 }
 
 func TestAdvisedCommandsRunAsPrinted(t *testing.T) {
@@ -52,17 +62,26 @@ func TestAdvisedCommandsRunAsPrinted(t *testing.T) {
 	for i, m := range c.masters {
 		addresses = append(addresses, fmt.Sprintf("redis%d:6379", i+1), m.Addr())
 	}
-	tried := map[string]bool{}
+	toTestServers := strings.NewReplacer(addresses...)
+
+	for i, command := range advisedCommands(t) {
+		// Each command gets its own lock, because an earlier one may have a minimum hold.
+		command = strings.Replace(command, " job ", fmt.Sprintf(" job%d ", i), 1)
+
+		assertRunsJob(t, withLongDial(toTestServers.Replace(command)))
+	}
+}
+
+// advisedCommands returns the distinct commands that make odds prints for all combinations of answers.
+func advisedCommands(t *testing.T) (commands []string) {
 	for _, preset := range []string{"jobs", "cron", "leader", "records", "hot"} {
 		for _, data := range []string{"no", "yes"} {
 			for _, goOn := range []string{"", "no", "failover", "yes", "two"} {
-				command := printedCommand(t, map[string]string{"preset": preset, "data": data, "go-on": goOn, "lease": "30s"})
-				if !tried[command] {
-					tried[command] = true
-					ownKey := strings.Replace(command, " job ", fmt.Sprintf(" job%d ", len(tried)), 1) // an earlier lock may have a minimum hold
-					assertRunsJob(t, withLongDial(strings.NewReplacer(addresses...).Replace(ownKey)))
-				}
+				answers := map[string]string{"preset": preset, "data": data, "go-on": goOn, "lease": "30s"}
+				commands = append(commands, printedCommand(t, answers))
 			}
 		}
 	}
+	slices.Sort(commands)
+	return slices.Compact(commands)
 }

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"strings"
@@ -11,7 +10,9 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -20,28 +21,37 @@ func TestRevokeEndsAJobBeforeTheNextOneStarts(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
 	mayEnd := t.TempDir() + "/go"
-	job := startRedlock(t, c.env(), "run", "--key=k", "--ttl=20s", "--grace=10s", "--owner=web", "sh", "-c",
-		fmt.Sprintf(`trap 'echo term; until [ -e %s ]; do sleep 0.2; done; exit' TERM; echo started; while :; do sleep 0.2; done`, mayEnd))
+	script := fmt.Sprintf(`trap 'echo term; until [ -e %s ]; do sleep 0.2; done; exit' TERM; `, mayEnd) +
+		`echo started; while :; do sleep 0.2; done`
+	job := startRedlock(t, c.env(), "run", "--key=k", "--ttl=20s", "--grace=10s", "--owner=web", "sh", "-c", script)
 	job.requireLine("started")
 	c.waitUntilHeld("k")
 	c.kill(4)
+
+	// Revoke spares a holder that does not match its flags.
 	execute(c.env(), "revoke", "k", "--finished").assertExit(t, exitNotGranted, "web has not finished")
 	execute(c.env(), "revoke", "k", "--token=7").assertExit(t, 0, "nothing to revoke")
+
+	// A revoked holder keeps the lock until its job exits.
 	execute(c.env(), "revoke", "k", "--wait=0").assertExit(t, exitNotGranted, "revoking web", "web is revoked, but")
 	execute(c.env(), "status", "k").assertExit(t, 0, "held by web (revoked) on 4 of 5", "SINCE ABOUT", "s ago)")
 	execute(c.env(), "run", "--key=k", "--wait=0", "true").assertExit(t, exitNotGranted, "(revoked)")
 	job.requireLine("term")
-	must(t, os.WriteFile(mayEnd, nil, 0o600))
+
+	require.NoError(t, os.WriteFile(mayEnd, nil, 0o600))
 	job.wait().assertExit(t, exitLockLost, "revoked by an operator", "exited within its lease")
 	execute(c.env(), "run", "--key=k", longTTL, "--wait=0", "true").assertExit(t, 0)
 }
 
 func TestRunRaisesNoAlarmIfOnlyItsReleaseFindsARevocation(t *testing.T) {
 	c := startMasters(t, 1)
-	got := execute(append(c.env(), runAsRedlock+"=1"), "run", "--key=k", longTTL, testBinary(t), "revoke", "k", "--wait=0", "--masters", c.urls("")[0])
-	if got.assertExit(t, exitLockLost, "exited within its lease"); strings.Contains(got.stderr, "another command") {
-		t.Error(got)
-	}
+
+	// The job revokes its own lock, and exits before the next extension.
+	got := execute(append(c.env(), runAsRedlock+"=1"),
+		"run", "--key=k", longTTL, testBinary(t), "revoke", "k", "--wait=0", "--masters", c.urls("")[0])
+
+	got.assertExit(t, exitLockLost, "exited within its lease")
+	assert.NotContains(t, got.stderr, "another command")
 }
 
 func TestMessagesDoNotAdviseAFlagThatWasGiven(t *testing.T) {
@@ -51,53 +61,71 @@ func TestMessagesDoNotAdviseAFlagThatWasGiven(t *testing.T) {
 		c.acquire("slots", redlock.WithSlots(2), redlock.WithOwner("web"))
 	}
 	c.do("SET lasting theirs")
-	for _, test := range []struct {
-		args, flag string
+
+	tests := []struct {
+		line, flag string
 		status     int
 	}{
-		{"revoke readers --all --wait=0", "--dead-at-my-risk", exitNotGranted},
-		{"revoke slots", "--owner=web", exitUsage},
-		{"run --key=lasting --skip-if-held FLAG true", "--stuck-after=0", exitNotGranted},
-	} {
-		before, after, _ := strings.Cut(test.args, "FLAG")
-		got := execute(c.env(), strings.Fields(before+" "+test.flag+after)...)
-		if name, _, _ := strings.Cut(test.flag, "="); got.status != test.status || strings.Contains(got.stderr, name) {
-			t.Errorf("%s with %s: %v", test.args, test.flag, got)
-		}
+		{line: "revoke readers --all --wait=0 --dead-at-my-risk", flag: "--dead-at-my-risk", status: exitNotGranted},
+		{line: "revoke slots --owner=web", flag: "--owner", status: exitUsage},
+		{line: "run --key=lasting --skip-if-held --stuck-after=0 true", flag: "--stuck-after", status: exitNotGranted},
+	}
+	for _, tt := range tests {
+		t.Run(tt.flag, func(t *testing.T) {
+			got := execute(c.env(), strings.Fields(tt.line)...)
+
+			got.assertExit(t, tt.status)
+			assert.NotContains(t, got.stderr, tt.flag)
+		})
 	}
 }
 
 func TestRevokeEndsAMinimumHoldAndWakesTheWaiter(t *testing.T) {
 	c := startMasters(t, 3)
+
 	execute(c.env(), "run", "--key=k", longTTL, "--min-hold=22h", "true").assertExit(t, 0)
+
 	waiter := startRedlock(t, c.env(), "run", "--key=k", longTTL, "--wait=forever", "true")
 	eventually(t, "the waiter is listed", func() bool { return c.status("k").Waiters == 1 })
+
 	execute(c.env(), "revoke", "k", "--finished").assertExit(t, 0, "(minimum hold)", "gone")
 	waiter.wait().assertExit(t, 0)
 }
 
 func TestRevokeChoosesAmongSeveralHolders(t *testing.T) {
-	c := startMasters(t, 3)
-	for _, kind := range []redlock.Option{redlock.WithSlots(2), redlock.WithShared()} {
-		a, b := c.acquire("k", kind, redlock.WithOwner("a")), c.acquire("k", kind, redlock.WithOwner("b"))
-		execute(c.env(), "revoke", "k").assertExit(t, exitUsage, "has 2 holders", "--all")
-		execute(c.env(), "revoke", "k", "--owner=a", "--wait=0").assertExit(t, exitNotGranted)
-		testenv.ErrorIs(t, a.Extend(bounded(t)), redlock.ErrLost)
-		must(t, b.Extend(bounded(t)))
-		execute(c.env(), "revoke", "k", "--all", "--slot="+fmt.Sprint(b.Slot()), "--wait=0").assertExit(t, exitNotGranted)
-		testenv.ErrorIs(t, b.Extend(bounded(t)), redlock.ErrLost)
-		testenv.ErrorIs(t, a.Release(bounded(t)), redlock.ErrLost)
-		testenv.ErrorIs(t, b.Release(bounded(t)), redlock.ErrLost)
-		execute(c.env(), "revoke", "k").assertExit(t, 0, "nothing to revoke")
+	kinds := map[string]redlock.Option{"slots": redlock.WithSlots(2), "readers": redlock.WithShared()}
+	for name, kind := range kinds {
+		t.Run(name, func(t *testing.T) {
+			c := startMasters(t, 3)
+			a := c.acquire("k", kind, redlock.WithOwner("a"))
+			b := c.acquire("k", kind, redlock.WithOwner("b"))
+
+			execute(c.env(), "revoke", "k").assertExit(t, exitUsage, "has 2 holders", "--all")
+
+			execute(c.env(), "revoke", "k", "--owner=a", "--wait=0").assertExit(t, exitNotGranted)
+			require.ErrorIs(t, a.Extend(bounded(t)), redlock.ErrLost)
+			require.NoError(t, b.Extend(bounded(t)), "b is not revoked yet")
+
+			execute(c.env(), "revoke", "k", "--all", "--slot="+fmt.Sprint(b.Slot()), "--wait=0").
+				assertExit(t, exitNotGranted)
+			require.ErrorIs(t, b.Extend(bounded(t)), redlock.ErrLost)
+
+			require.ErrorIs(t, a.Release(bounded(t)), redlock.ErrLost)
+			require.ErrorIs(t, b.Release(bounded(t)), redlock.ErrLost)
+			execute(c.env(), "revoke", "k").assertExit(t, 0, "nothing to revoke")
+		})
 	}
 }
 
 func TestRevokeSucceedsOnASplitOnlyWhenTheKeysAreGone(t *testing.T) {
 	c := startMasters(t, 5)
 	for i, owner := range []string{"a", "a", "b", "b", "c"} {
-		must(t, c.masters[i].Client().Set(bounded(t), "k", strings.Repeat(owner, 40)+" "+owner, time.Hour).Err())
+		value := strings.Repeat(owner, 40) + " " + owner // 40 hex digits, followed by the owner
+		require.NoError(t, c.masters[i].Client().Set(bounded(t), "k", value, time.Hour).Err())
 	}
-	execute(c.env(), "revoke", "k", "--all", "--wait=0").assertExit(t, exitNotGranted, "a is revoked, but", "c is revoked, but")
+
+	execute(c.env(), "revoke", "k", "--all", "--wait=0").
+		assertExit(t, exitNotGranted, "a is revoked, but", "c is revoked, but")
 	execute(c.env(), "revoke", "k", "--owner=c", "--dead-at-my-risk").assertExit(t, 0, "gone; the lock is now split")
 	execute(c.env(), "revoke", "k", "--all", "--dead-at-my-risk").assertExit(t, 0, "the next client can get the lock")
 	execute(c.env(), "run", "--key=k", longTTL, "--wait=0", "true").assertExit(t, 0)
@@ -106,34 +134,54 @@ func TestRevokeSucceedsOnASplitOnlyWhenTheKeysAreGone(t *testing.T) {
 func TestRevokeFailsIfItCannotVerifyTheToken(t *testing.T) {
 	c := startMasters(t, 3)
 	l := c.acquire("k", redlock.WithOwner("web"))
+
+	// The counters disagree, so the holder's token is unknown.
 	for master := range 3 {
 		c.do(fmt.Sprint("SET {k}:fence ", l.Token()+int64(master+1)), master)
 	}
 	token := fmt.Sprint("--token=", l.Token())
-	execute(c.env(), "revoke", "k", token).assertExit(t, exitNoQuorum, "cannot tell whether web has token")
-	must(t, l.Extend(bounded(t)))
-	execute(c.env(), "revoke", "k", token, "--wait=0").assertExit(t, exitNotGranted, "web is revoked")
 
+	execute(c.env(), "revoke", "k", token).assertExit(t, exitNoQuorum, "cannot tell whether web has token")
+
+	// An extension makes the token known again.
+	require.NoError(t, l.Extend(bounded(t)))
+	execute(c.env(), "revoke", "k", token, "--wait=0").assertExit(t, exitNotGranted, "web is revoked")
+}
+
+func TestRevokeFailsOnASharedKeyWithoutAReader(t *testing.T) {
+	c := startMasters(t, 3)
 	for _, m := range c.masters { // its only reader has expired
-		must(t, m.Client().Set(bounded(t), "readers", "shared\n1 1\n"+lockValue+" web\t1", 0).Err())
+		require.NoError(t, m.Client().Set(bounded(t), "readers", "shared\n1 1\n"+lockValue+" web\t1", 0).Err())
 	}
-	execute(c.env(), "revoke", "readers").assertExit(t, exitNotGranted, "no holder to revoke", "without an expiry")
+
+	got := execute(c.env(), "revoke", "readers")
+
+	got.assertExit(t, exitNotGranted, "no holder to revoke", "without an expiry")
 }
 
 func TestRevokeChangesNoOtherData(t *testing.T) {
 	c := startMasters(t, 3)
+
 	for _, command := range []string{"SET k theirs EX 600", "SET k " + lockValue + " EX 600", "HSET k a 1"} {
 		c.do("DEL k")
 		c.do(command)
 		before := c.masters[0].Client().Dump(bounded(t), "k").Val()
-		execute(c.env(), "revoke", "k").assertExit(t, exitForeign, "stop that program")
-		if c.masters[0].Client().Dump(bounded(t), "k").Val() != before {
-			t.Errorf("revoke has changed the key of %s", command)
-		}
+
+		got := execute(c.env(), "revoke", "k")
+
+		got.assertExit(t, exitForeign, "stop that program")
+
+		assert.Equal(t, before, c.masters[0].Client().Dump(bounded(t), "k").Val(), "the key after %s", command)
 	}
+}
+
+func TestRevokeFailsWithoutAnExpiryOrAQuorum(t *testing.T) {
+	c := startMasters(t, 3)
 	c.acquire("lasting")
 	c.do("PERSIST lasting")
+
 	execute(c.env(), "revoke", "lasting").assertExit(t, exitNotGranted, "has no expiry")
+
 	c.kill(0, 1)
 	execute(c.env(), "revoke", "lasting").assertExit(t, exitNoQuorum, "1 of 3 masters answered", "connection refused")
 	execute(c.env(), "revoke", "free").assertExit(t, exitNoQuorum, "too few masters")
@@ -143,76 +191,101 @@ func TestRevokeWorksOnFullMastersAndWithFewPermissions(t *testing.T) {
 	c := startServers(t, 1)
 	c.do("ACL SETUSER old on >secret ~old ~{old}:fence +eval +evalsha +get +set +del +pexpire +time")
 	old := c.acquire("old")
+
 	execute(envWith(c.urls("old:secret")...), "revoke", "old", "--wait=0").assertExit(t, exitNotGranted)
+
 	locks := []*redlock.Lock{c.acquire("writer"), c.acquire("reader", redlock.WithShared())}
 	c.do("CONFIG SET maxmemory 1")
+
 	for _, l := range locks {
 		execute(c.env(), "revoke", l.Name(), "--wait=0").assertExit(t, exitNotGranted)
 	}
+
+	// All three locks are revoked, and none of their leases is shortened.
 	for _, l := range append(locks, old) {
-		if left := c.masters[0].Client().PTTL(bounded(t), l.Name()).Val(); left < l.Remaining()-time.Second {
-			t.Errorf("the key of %s has %v left", l.Name(), left)
-		}
-		testenv.ErrorIs(t, l.Extend(bounded(t)), redlock.ErrLost)
+		left := c.masters[0].Client().PTTL(bounded(t), l.Name()).Val()
+		assert.GreaterOrEqual(t, left, l.Remaining()-time.Second, "expiry of %s", l.Name())
+		require.ErrorIs(t, l.Extend(bounded(t)), redlock.ErrLost)
 	}
 }
 
+// runCronJob runs a typical cron job: it has a minimum hold, and is skipped if its lock is held.
+func (c *cluster) runCronJob(flags ...string) result {
+	return c.runUnlessHeld(append(flags, "--min-hold=30s")...)
+}
+
+// Another library's key is stuck once a quorum of masters will not expire it.
 func TestRunReportsAStuckLockInsteadOfSkipping(t *testing.T) {
 	c := startMasters(t, 3)
-	skip := func(flags ...string) result {
-		return execute(c.env(), append(append([]string{"run", "--key=k", "--min-hold=30s", "--skip-if-held"}, flags...), "false")...)
-	}
-	quiet := func(flags ...string) {
-		t.Helper()
-		if got := skip(flags...); got != (result{}) {
-			t.Errorf("an ordinary skip: %v", got)
-		}
-	}
-	c.do("SET k theirs EX 600")
-	quiet()
-	c.do("PERSIST k", 0)
-	quiet()
-	c.do("PERSIST k")
-	skip().assertExit(t, exitNotGranted, `lock "k" is stuck`, "has no expiry on 3 of 3", "another library")
-	skip("--stuck-after=0").assertExit(t, exitNotGranted, "has no expiry")
-	c.do("PEXPIRE k 999999999999999")
-	skip().assertExit(t, exitNotGranted, "will not expire for")
-	quiet("--stuck-after=0")
-	c.do("DEL k")
-	c.do("HSET k a 1")
-	skip().assertExit(t, exitNoQuorum, `lock "k"`, "unrelated data")
-	c.do("EXPIRE k 99999999")
-	skip().assertExit(t, exitNotGranted, "data of another type")
 
-	c.do("DEL k")
+	c.do("SET k theirs EX 600")
+	c.runCronJob().assertSilentExit(t, 0)
+
+	c.do("PERSIST k", 0)
+	c.runCronJob().assertSilentExit(t, 0)
+
+	c.do("PERSIST k")
+	c.runCronJob().assertExit(t, exitNotGranted, `lock "k" is stuck`, "has no expiry on 3 of 3", "another library")
+	c.runCronJob("--stuck-after=0").assertExit(t, exitNotGranted, "has no expiry")
+
+	c.do("PEXPIRE k 999999999999999")
+	c.runCronJob().assertExit(t, exitNotGranted, "will not expire for")
+	c.runCronJob("--stuck-after=0").assertSilentExit(t, 0)
+}
+
+func TestRunReportsUnrelatedDataInsteadOfSkipping(t *testing.T) {
+	c := startMasters(t, 3)
+
+	c.do("HSET k a 1")
+	c.runCronJob().assertExit(t, exitNoQuorum, `lock "k"`, "unrelated data")
+
+	c.do("EXPIRE k 99999999")
+	c.runCronJob().assertExit(t, exitNotGranted, "data of another type")
+}
+
+func TestRunReportsALockThatIsHeldForTooLongInsteadOfSkipping(t *testing.T) {
+	c := startMasters(t, 3)
+
 	c.acquire("k", redlock.WithOwner("web"))
-	quiet()
+	c.runCronJob().assertSilentExit(t, 0)
+
+	// The counter dates the grant three days back.
 	c.do(fmt.Sprint("SET {k}:fence ", time.Now().Add(-72*time.Hour).UnixMicro()))
-	skip().assertExit(t, exitNotGranted, "has been held for about 72h", "currently by web")
-	quiet("--stuck-after=100h")
-	quiet("--limit=48h")
+	c.runCronJob().assertExit(t, exitNotGranted, "has been held for about 72h", "currently by web")
+	c.runCronJob("--stuck-after=100h").assertSilentExit(t, 0)
+	c.runCronJob("--limit=48h").assertSilentExit(t, 0)
+
+	// A recent grant on another slot shows that the job still runs.
 	c.acquire("k", redlock.WithSlots(2))
-	quiet("--slots=2")
+	c.runCronJob("--slots=2").assertSilentExit(t, 0)
 }
 
 func TestCommandsPrintNamesAsText(t *testing.T) {
 	c := startServers(t, 1)
+
+	// The name has a terminal escape sequence, control characters and invisible Unicode characters.
 	const name = "a\x1b[2J\r\n\x7f\u009b\u202e\U000e0001b"
 	c.acquire(name)
 	c.do("ACL SETUSER locks on >secret ~other +@all")
+	commands := [][]string{
+		{"status", name},
+		{"status", "--json", name},
+		{"status", "--" + name},
+		{"list"},
+		{"list", "--json"},
+		{"doctor", "--key", name},
+		{"run", "--wait=0", "--key", name, "true"},
+		{"revoke", "--wait=0", name},
+	}
+	unprintable := func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }
+
 	for _, env := range [][]string{c.env(), envWith(c.urls("locks:secret")...)} {
-		for _, args := range [][]string{
-			{"status", name}, {"status", "--json", name}, {"list"}, {"list", "--json"}, {"doctor", "--key", name}, {"status", "--" + name},
-			{"run", "--wait=0", "--key", name, "true"}, {"revoke", "--wait=0", name},
-		} {
+		for _, args := range commands {
 			got := execute(env, args...)
-			if strings.ContainsFunc(got.stdout+got.stderr, func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) {
-				t.Errorf("%q: %q", args, got)
-			}
+
+			assert.False(t, strings.ContainsFunc(got.output(), unprintable), "unprintable character in %q", got)
 		}
 	}
-	var s lockStatus
-	if must(t, json.Unmarshal([]byte(execute(c.env(), "status", "--json", name).stdout), &s)); s.Key != name {
-		t.Errorf("JSON has the name %q", s.Key)
-	}
+
+	assert.Equal(t, name, c.status(name).Key, "JSON must preserve the name")
 }

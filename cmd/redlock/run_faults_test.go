@@ -18,19 +18,25 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 const asReader, asWriter = "--shared", "--shared=false"
 
-func TestRunRespectsItsSlotsUnderFaults(t *testing.T) { runCrowd(t, 7, 3, "--slots=3") }
-
-func TestRunKeepsWritersAloneUnderFaults(t *testing.T) {
-	runCrowd(t, 7, 1, asReader, asReader, asWriter)
+func TestRunRespectsItsSlotsUnderFaults(t *testing.T) {
+	runCrowd(t, crowdConfig{processes: 7, slots: 3, flags: []string{"--slots=3"}})
 }
 
-// runHolder locks the file of its slot, so that the kernel notices a second holder. It appends its token, and ends with its input.
+func TestRunKeepsWritersAloneUnderFaults(t *testing.T) {
+	runCrowd(t, crowdConfig{processes: 7, slots: 1, flags: []string{asReader, asReader, asWriter}})
+}
+
+// runHolder is the job of each process. It locks its slot's file with flock, so that the kernel detects a second
+// holder. It appends its token to that file, and exits when its input is closed.
 func runHolder(dir, flag string) {
 	how := syscall.LOCK_EX
 	if flag == asReader {
@@ -41,6 +47,7 @@ func runHolder(dir, flag string) {
 		fmt.Println("one holder too many:", err)
 		os.Exit(1)
 	}
+
 	fmt.Fprintln(file, os.Getenv(tokenVar), flag)
 	fmt.Println("started")
 	io.Copy(io.Discard, os.Stdin)
@@ -57,6 +64,23 @@ const (
 	killedWaiter fate = "killed waiters"
 )
 
+// fateOf returns the fate of process i. Of every seven, one is killed as a waiter, and one as a holder.
+func fateOf(i int) fate {
+	switch i % 7 {
+	case 1:
+		return killedWaiter
+	case 3:
+		return killedHolder
+	default:
+		return finished
+	}
+}
+
+type crowdConfig struct {
+	processes, slots int
+	flags            []string // assigned to the processes in turn
+}
+
 // A crowd is a number of processes that want one lock.
 type crowd struct {
 	ctx    context.Context // ends after the last process, or if the test fails
@@ -65,42 +89,53 @@ type crowd struct {
 	queued chan struct{} // closed when all processes wait
 
 	mu           sync.Mutex
-	inside, most int
+	inside, most int // the current and the largest number of running jobs
 }
 
-// runCrowd starts n processes, which use the flags in turn. It kills two in seven, and stops two of five masters at a time.
-func runCrowd(t *testing.T, n, slots int, flags ...string) {
+// runCrowd lets processes compete for a lock while it kills some of them, and pauses two of five masters at a time.
+// It checks that no slot has conflicting holders, and that each slot's tokens are in order.
+func runCrowd(t *testing.T, config crowdConfig) {
 	c := startMasters(t, 5)
 	ctx, cancel := context.WithCancel(bounded(t))
 	all := &crowd{ctx: ctx, env: c.env(), dir: t.TempDir(), queued: make(chan struct{})}
+
+	// The test holds every slot until all processes are waiting.
 	var blockers []*redlock.Lock
-	for slot := range slots {
-		must(t, os.WriteFile(filepath.Join(all.dir, strconv.Itoa(slot)), nil, 0o600))
-		blockers = append(blockers, c.acquire("k", redlock.WithSlots(slots)))
+	for slot := range config.slots {
+		require.NoError(t, os.WriteFile(filepath.Join(all.dir, strconv.Itoa(slot)), nil, 0o600))
+		blockers = append(blockers, c.acquire("k", redlock.WithSlots(config.slots)))
 	}
+
 	var processes sync.WaitGroup
 	defer processes.Wait()
 	defer cancel()
 	fates := map[fate]int{}
-	for i := range n {
-		f := cmp.Or(map[int]fate{1: killedWaiter, 3: killedHolder}[i%7], finished)
+	for i := range config.processes {
+		f, flag := fateOf(i), config.flags[i%len(config.flags)]
 		fates[f]++
-		processes.Go(func() { t.Run(strconv.Itoa(i), func(t *testing.T) { all.run(t, flags[i%len(flags)], f) }) })
+		processes.Go(func() { t.Run(strconv.Itoa(i), func(t *testing.T) { all.run(t, flag, f) }) })
 	}
+
 	eventually(t, "all processes wait", func() bool {
-		must(t, clock.System().Sleep(ctx, 100*time.Millisecond))
-		return c.status("k").Waiters >= n
+		require.NoError(t, clock.System().Sleep(ctx, 100*time.Millisecond))
+		return c.status("k").Waiters >= config.processes
 	})
+
 	close(all.queued)
 	began := time.Now()
 	for _, l := range blockers {
-		must(t, l.Release(bounded(t)))
+		require.NoError(t, l.Release(bounded(t)))
 	}
-	go func() { processes.Wait(); cancel() }()
+	go func() {
+		processes.Wait()
+		cancel()
+	}()
 	stops := c.pausePairs(ctx)
-	for slot := range slots {
+
+	for slot := range config.slots {
 		assertTokenOrder(t, filepath.Join(all.dir, strconv.Itoa(slot)))
 	}
+
 	t.Logf("%v in %v; at most %d at once; %d stops of two masters",
 		fates, time.Since(began).Round(time.Millisecond), all.most, stops)
 }
@@ -109,28 +144,31 @@ func runCrowd(t *testing.T, n, slots int, flags ...string) {
 func (all *crowd) run(t *testing.T, flag string, f fate) {
 	ttl := "--ttl=30s"
 	if f != finished {
-		ttl = "--ttl=4s" // the others wait for its end
+		ttl = "--ttl=4s" // the others wait for this lease to expire
 	}
 	var input io.WriteCloser
-	p := startRedlockWith(t, func(cmd *exec.Cmd) {
+	pipeInput := func(cmd *exec.Cmd) {
 		var err error
 		input, err = cmd.StdinPipe()
-		must(t, err)
-	}, slices.Clip(all.env), "run", "--key=k", ttl, "--wait=5m", flag, testBinary(t), "child:holder", all.dir, flag)
+		require.NoError(t, err)
+	}
+
+	p := startRedlockWith(t, pipeInput, slices.Clip(all.env),
+		"run", "--key=k", ttl, "--wait=5m", flag, testBinary(t), "child:holder", all.dir, flag)
 	select {
 	case <-all.queued:
 	case <-all.ctx.Done():
 		return
 	}
 	if f != killedWaiter {
-		if line, ok := p.nextLine(); ok && line != "started" {
-			t.Error(line)
-		} else if ok {
+		if line, ok := p.nextLine(); ok {
+			assert.Equal(t, "started", line)
 			all.count(1)
 			time.Sleep(200 * time.Millisecond) // the work
 			all.count(-1)
 		}
 	}
+
 	if f != finished {
 		p.cmd.Process.Kill()
 		p.wait()
@@ -140,6 +178,7 @@ func (all *crowd) run(t *testing.T, flag string, f fate) {
 	p.wait().assertExit(t, 0)
 }
 
+// count adds entered to the number of running jobs.
 func (all *crowd) count(entered int) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -147,17 +186,17 @@ func (all *crowd) count(entered int) {
 	all.most = max(all.most, all.inside)
 }
 
-// pausePairs stops one pair of masters after the other, until ctx ends.
+// pausePairs pauses one pair of masters after another until ctx is done, and returns the number of pauses.
 func (c *cluster) pausePairs(ctx context.Context) (stops int) {
 	for ; ctx.Err() == nil; stops++ {
 		pair := c.masters[stops%(len(c.masters)-1):][:2]
 		for _, m := range pair {
 			_, err := m.Pause(bounded(c.t))
-			must(c.t, err)
+			require.NoError(c.t, err)
 		}
 		clock.System().Sleep(ctx, 700*time.Millisecond)
 		for _, m := range pair {
-			must(c.t, m.Resume(bounded(c.t)))
+			require.NoError(c.t, m.Resume(bounded(c.t)))
 		}
 		clock.System().Sleep(ctx, 300*time.Millisecond)
 	}
@@ -167,14 +206,17 @@ func (c *cluster) pausePairs(ctx context.Context) (stops int) {
 // assertTokenOrder reads the file of a slot. Tokens must not fall, and only readers may have the same one.
 func assertTokenOrder(t *testing.T, path string) {
 	data, err := os.ReadFile(path)
-	must(t, err)
+	require.NoError(t, err)
 	var last, token redlock.Token
 	var lastFlag, flag string
 	for line := range strings.Lines(string(data)) {
 		_, err := fmt.Sscan(line, &token, &flag)
-		must(t, err)
-		if token < last || token == last && (flag != asReader || lastFlag != asReader) {
-			t.Errorf("token %d (%s) after %d (%s)", token, flag, last, lastFlag)
+		require.NoError(t, err)
+
+		if flag == asReader && lastFlag == asReader {
+			assert.GreaterOrEqual(t, token, last, "grants:\n%s", data)
+		} else {
+			assert.Greater(t, token, last, "grants:\n%s", data)
 		}
 		last, lastFlag = token, flag
 	}

@@ -5,46 +5,59 @@ package main
 import (
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 func TestPrintedLinesReachAShellUnchanged(t *testing.T) {
 	names := []string{
-		"", "a b", `it's "so"`, "-k", "--", "a\nb", "a\n\n", "\n", "-\ta\r", "größe 日本", "a\u00a0\u202e", "\xff%s\\n", "\x1b[2J1",
-		"$HOME `id` *", "~", "#", "a!b", "https://user@host/path", "with args beginning with: x",
+		"", "a b", `it's "so"`, // quoting
+		"-k", "--", // flags
+		"a\nb", "a\n\n", "\n", "-\ta\r", "\x1b[2J1", // control characters
+		"größe 日本", "a\u00a0\u202e", "\xff%s\\n", // Unicode and invalid UTF-8
+		"$HOME `id` *", "~", "#", "a!b", // shell syntax
+		"https://user@host/path", "with args beginning with: x", // text that messages usually redact
 	}
 	var printed strings.Builder
+
 	printMessage(&printed, shellLine(append([]string{"printf", `%s\0`}, names...)...))
 	out, err := exec.Command("sh", "-c", strings.TrimPrefix(printed.String(), "redlock: ")).Output()
-	must(t, err)
-	if got := strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00"); !slices.Equal(got, names) {
-		t.Errorf("%s gives %q", &printed, got)
-	}
-	if rules := transport.KeyRules("a\r\x1b\u00a0é"); rules != "'~a????é'" {
-		t.Errorf("the ACL rule is %q", rules)
-	}
+	require.NoError(t, err)
+
+	got := strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00")
+	assert.Equal(t, names, got, "printed line: %s", &printed)
+}
+
+func TestKeyRulesReplaceEachUnprintableByteWithAWildcard(t *testing.T) {
+	rules := transport.KeyRules("a\r\x1b\u00a0é") // U+00A0 has two bytes
+
+	assert.Equal(t, "'~a????é'", rules)
 }
 
 func TestCommandLineWorksInAnotherFolderAndEnvironment(t *testing.T) {
 	path, err := filepath.Abs("-masters")
-	must(t, err)
+	require.NoError(t, err)
 	f := masterFlags{file: "-masters", env: []string{quorumVar + "=4"}}
-	if got, want := f.commandLine("status", "k"), "redlock status k --masters-file "+shellWord(path)+" --quorum 4"; got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
+
+	got := f.commandLine("status", "k")
+
+	assert.Equal(t, "redlock status k --masters-file "+shellWord(path)+" --quorum 4", got)
 }
 
 func TestWriteAdvisesALineThatSuitsTheFile(t *testing.T) {
 	t.Chdir(t.TempDir())
 	env := []string{tokenVar + "=1"}
+
 	execute(env, "write", "--", "-a b").assertExit(t, 0)
+
+	// Emptying the file causes a warning with advice.
 	var stderr strings.Builder
 	run([]string{"write", "--", "-a b"}, env, strings.NewReader(""), &stderr, &stderr)
-	if !strings.Contains(stderr.String(), "redlock write './-a b' -- COMMAND") {
-		t.Error(&stderr)
-	}
+
+	assert.Contains(t, stderr.String(), "redlock write './-a b' -- COMMAND")
 }

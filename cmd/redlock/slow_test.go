@@ -3,24 +3,38 @@
 package main
 
 import (
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestExplainIfSlowIsSilentAboutAFastStep(t *testing.T) {
-	for step, want := range map[time.Duration]string{slowAfter / 2: "", 2 * slowAfter: "redlock: why\n"} {
-		synctest.Test(t, func(t *testing.T) {
-			var printed strings.Builder
-			done := explainIfSlow(&printed, "why")
-			time.Sleep(step)
-			done()
-			time.Sleep(2 * slowAfter)
-			if printed.String() != want {
-				t.Errorf("after a step of %v: %q", step, &printed)
-			}
+	tests := []struct {
+		name     string
+		duration time.Duration
+		want     string
+	}{
+		{name: "fast step", duration: slowAfter / 2, want: ""},
+		{name: "slow step", duration: 2 * slowAfter, want: "redlock: why\n"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var printed strings.Builder
+
+				done := explainIfSlow(&printed, "why")
+				time.Sleep(tt.duration)
+				done()
+				time.Sleep(2 * slowAfter) // nothing may be printed after done
+
+				assert.Equal(t, tt.want, printed.String())
+			})
 		})
 	}
 }
@@ -28,23 +42,36 @@ func TestExplainIfSlowIsSilentAboutAFastStep(t *testing.T) {
 func TestCommandsSayWhatTheyWaitFor(t *testing.T) {
 	c := startMasters(t, 1)
 	c.acquire("k")
-	wantNotice := func(args, notice string) {
-		p := startRedlockWith(t, mergeOutput, append(c.env(), slowAfterVar+"=0"), strings.Fields(args)...)
-		for line, ok := "", true; !strings.HasPrefix(line, "redlock: "+notice); {
-			if line, ok = p.nextLine(); !ok {
-				t.Fatalf("%s has ended without saying %q", args, notice)
-			}
-		}
-		p.signal(syscall.SIGTERM)
-		p.wait()
+	env := append(c.env(), slowAfterVar+"=0")
+
+	tests := []struct {
+		line, notice string
+	}{
+		{line: "lead --key=k true", notice: `redlock: standing by for lock "k"`},
+		{line: "revoke k --wait=forever", notice: "redlock: waiting (--wait forever) for the holder to release"},
+		{line: "bench --duration=10m --count=1000000 --clients=1", notice: "redlock: measuring a lock for each client"},
 	}
-	wantNotice("lead --key=k true", `standing by for lock "k"`)
-	wantNotice("revoke k --wait=forever", "waiting (--wait forever) for the holder to release")
-	wantNotice("bench --duration=10m --count=1000000 --clients=1", "measuring a lock for each client")
+	for _, tt := range tests {
+		t.Run(tt.line, func(t *testing.T) {
+			p := startRedlockWith(t, mergeOutput, env, strings.Fields(tt.line)...)
+
+			line := p.skipTo(tt.notice)
+			p.signal(syscall.SIGTERM)
+			p.wait()
+
+			assert.Regexp(t, "^"+regexp.QuoteMeta(tt.notice), line)
+		})
+	}
+}
+
+func TestListSaysThatItIsScanningAStalledMaster(t *testing.T) {
+	c := startMasters(t, 1)
 	_, err := c.masters[0].Pause(bounded(t))
-	must(t, err)
-	defer func() { must(t, c.masters[0].Resume(bounded(t))) }()
+	require.NoError(t, err)
+	defer func() { require.NoError(t, c.masters[0].Resume(bounded(t))) }()
+
 	p := startRedlockWith(t, mergeOutput, append(c.env(), slowAfterVar+"=0"), "list")
+
 	p.requireLine("redlock: scanning all keys on the masters (--timeout 1m0s)")
 }
 
@@ -53,22 +80,26 @@ func TestRunWaitsSilentlyWithoutATerminal(t *testing.T) {
 	l := c.acquire("k")
 	p := startRedlock(t, append(c.env(), slowAfterVar+"=0"), "run", "--key=k", "--wait=forever", longTTL, "true")
 	eventually(t, "redlock waits", func() bool { return c.status("k").Waiters == 1 })
-	must(t, l.Release(bounded(t)))
-	if got := p.wait(); got != (result{}) {
-		t.Error(got)
-	}
+
+	require.NoError(t, l.Release(bounded(t)))
+
+	p.wait().assertSilentExit(t, 0)
 }
 
 func TestRevokeGivesAdviceBeforeItWaitsForALongLease(t *testing.T) {
 	c := startMasters(t, 1)
 	c.acquire("k")
+
 	p := startRedlockWith(t, mergeOutput, c.env(), "revoke", "k")
 	p.nextLine() // names the holder
 	p.nextLine() // says why revoke waits
 	p.requireLine("  -> if the holder is dead, its lock will outlast this wait; " + adviceIfDead)
+
 	p.signal(syscall.SIGTERM)
 	p.wait()
-	if got := execute(c.env(), "revoke", "k", "--dead-at-my-risk"); got.status != 0 || got.stderr != "" {
-		t.Error(got)
-	}
+
+	// The advice works.
+	got := execute(c.env(), "revoke", "k", "--dead-at-my-risk")
+	got.assertExit(t, 0)
+	assert.Empty(t, got.stderr)
 }

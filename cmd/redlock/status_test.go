@@ -3,96 +3,155 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-func TestStatusShowsTheStateOfALock(t *testing.T) {
+// assertStatus runs status for the lock "k" on five masters, as text and as JSON, and returns the JSON report.
+func (c *cluster) assertStatus(exit int, state redlock.State, texts ...string) lockStatus {
+	t := c.t
+	t.Helper()
+	execute(c.env(), "status", "k").assertExit(t, exit, texts...)
+
+	got := execute(c.env(), "status", "k", "--json")
+	status := decodeJSON[lockStatus](t, got)
+	got.assertExit(t, exit)
+	assert.Equal(t, state, status.State, got.String())
+	assert.Equal(t, 3, status.Quorum)
+	require.Len(t, status.Masters, 5)
+	return status
+}
+
+func TestStatusShowsAFreeLock(t *testing.T) {
 	c := startMasters(t, 5)
-	status := func(want int, state redlock.State, texts ...string) (p lockStatus) {
-		t.Helper()
-		execute(c.env(), "status", "k").assertExit(t, want, texts...)
-		got := execute(c.env(), "status", "k", "--json")
-		if err := json.Unmarshal([]byte(got.stdout), &p); err != nil || got.status != want || p.State != state || len(p.Masters) != 5 || p.Quorum != 3 {
-			t.Errorf("%v: %v", err, got)
-		}
-		return p
-	}
-	status(0, redlock.StateFree, "k: free on 5 of 5 masters (quorum 3)")
+
+	c.assertStatus(0, redlock.StateFree, "k: free on 5 of 5 masters (quorum 3)")
+}
+
+func TestStatusShowsTheHolderButNotItsRandomValue(t *testing.T) {
+	c := startMasters(t, 5)
 	l := c.acquire("k")
 	host, err := os.Hostname()
-	must(t, err)
+	require.NoError(t, err)
 	owner := fmt.Sprintf("%s:%d", host, os.Getpid())
-	p := status(0, redlock.StateHeld, "k: held by "+owner+" on 5 of 5 masters (quorum 3), for another ")
-	if random := c.masters[0].Client().Get(bounded(t), "k").Val()[:8]; strings.Contains(fmt.Sprint(p), random) {
-		t.Errorf("%+v contains the value of the key", p)
+	random := c.masters[0].Client().Get(bounded(t), "k").Val()[:8]
+
+	status := c.assertStatus(0, redlock.StateHeld, "k: held by "+owner+" on 5 of 5 masters (quorum 3), for another ")
+
+	assert.NotContains(t, fmt.Sprint(status), random)
+
+	for _, m := range status.Masters {
+		assert.Equal(t, redlock.StateHeld, m.State)
+		assert.Equal(t, owner, m.Holder)
+		assert.Equal(t, l.Token(), m.Counter)
+		require.NotNil(t, m.LeftMS)
+		assert.Positive(t, *m.LeftMS)
 	}
-	for _, m := range p.Masters {
-		if m.State != redlock.StateHeld || m.Holder != owner || m.Counter != l.Token() || m.LeftMS == nil || *m.LeftMS <= 0 {
-			t.Errorf("%+v", m)
-		}
-	}
+}
+
+func TestStatusShowsTheStateThatAQuorumAgreesOn(t *testing.T) {
+	c := startMasters(t, 5)
+	c.acquire("k")
+
 	c.do("DEL k", 3, 4)
-	status(0, redlock.StateHeld, "on 3 of 5")
+	c.assertStatus(0, redlock.StateHeld, "on 3 of 5")
+
 	c.do("DEL k", 2)
-	status(0, redlock.StateFree, "free on 3 of 5 masters", "a pending or failed attempt")
+	c.assertStatus(0, redlock.StateFree, "free on 3 of 5 masters", "a pending or failed attempt")
+
 	c.do("SET k other", 2, 3)
-	status(0, redlock.StateSplit, "split: ", "held by an unknown client on 2", "free on 1", "never")
+	c.assertStatus(0, redlock.StateSplit, "split: ", "held by an unknown client on 2", "free on 1", "never")
+
 	c.do("SET k other", 4)
-	status(0, redlock.StateHeld, "held by an unknown client on 3 of 5 masters (quorum 3), without an expiry", "another library")
+	c.assertStatus(0, redlock.StateHeld, "held by an unknown client on 3 of 5 masters (quorum 3), without an expiry",
+		"another library")
+
 	c.kill(4)
-	if p := status(exitNoQuorum, redlock.StateUnknown, "unknown: ", "errors from 1", "connection refused"); p.Masters[4].Error == "" {
-		t.Errorf("%+v", p)
-	}
+	status := c.assertStatus(exitNoQuorum, redlock.StateUnknown, "unknown: ", "errors from 1", "connection refused")
+	assert.NotEmpty(t, status.Masters[4].Error)
+
 	c.do("DEL k", 0, 1, 2, 3)
 	c.do("LPUSH k 1", 0)
-	status(0, redlock.StateFree, "free on 3 of 5", "has unrelated data under the lock's key", "WRONGTYPE")
+	c.assertStatus(0, redlock.StateFree, "free on 3 of 5", "has unrelated data under the lock's key", "WRONGTYPE")
 }
 
 func TestStatusAnswersDespiteAStalledMaster(t *testing.T) {
 	useRealAnswerTimeout(t)
 	c := startMasters(t, 3)
 	_, err := c.masters[0].Pause(bounded(t))
-	must(t, err)
-	execute(c.env(), "status", "k").assertExit(t, 0, "free on 2 of 3", "no answer within")
-	must(t, c.masters[0].Resume(bounded(t)))
+	require.NoError(t, err)
+
+	got := execute(c.env(), "status", "k")
+
+	got.assertExit(t, 0, "free on 2 of 3", "no answer within")
+
+	require.NoError(t, c.masters[0].Resume(bounded(t)))
 }
 
 func TestStatusShowsAReservation(t *testing.T) {
 	c := startMasters(t, 1)
 	value := transport.ReservedPrefix + transport.ReservingTicket(1, time.Second, "quorumlock:a")
-	must(t, c.masters[0].Client().Set(bounded(t), "k", value, time.Hour).Err())
+	require.NoError(t, c.masters[0].Client().Set(bounded(t), "k", value, time.Hour).Err())
+
 	execute(c.env(), "status", "k").assertExit(t, 0, "(reserved)", "k: reserved for a waiting client on 1 of 1")
 	execute(c.env(), "status", "k", "--json").assertExit(t, 0, `"state": "reserved"`)
 }
 
 func TestStatusAndDoctorNameAKeyThatBlocksTheLock(t *testing.T) {
-	c := startMasters(t, 3)
-	for _, bad := range []struct {
-		command, doctor, status string
-		exit                    int
+	tests := []struct {
+		command, wantDoctor, wantStatus string
+		exit                            int
 	}{
-		{"SET {k}:fence wood", `other than a counter under the key "{k}:fence"`, "the lock's counter key", exitNoQuorum},
-		{"HSET {k}:fence a 1", `other than a counter under the key "{k}:fence"`, "unrelated data", exitNoQuorum},
-		{"HSET k a 1", `another type under the key "k"`, "another type", exitNoQuorum},
-		{"SET k theirs", `no expiry on the key "k"`, "without an expiry", 0},
-	} {
-		c.do("FLUSHALL")
-		c.do(bad.command, 0)
-		execute(c.env(), "doctor", "--key=k").assertExit(t, exitWarning, bad.doctor)
-		c.do(bad.command, 1, 2)
-		execute(c.env(), "doctor", "--key=k").assertExit(t, exitCritical, bad.doctor, "a lock named by --key cannot be acquired")
-		execute(c.env(), "status", "k").assertExit(t, bad.exit, bad.status)
+		{
+			command:    "SET {k}:fence wood",
+			wantDoctor: `other than a counter under the key "{k}:fence"`,
+			wantStatus: "the lock's counter key",
+			exit:       exitNoQuorum,
+		},
+		{
+			command:    "HSET {k}:fence a 1",
+			wantDoctor: `other than a counter under the key "{k}:fence"`,
+			wantStatus: "unrelated data",
+			exit:       exitNoQuorum,
+		},
+		{
+			command:    "HSET k a 1",
+			wantDoctor: `another type under the key "k"`,
+			wantStatus: "another type",
+			exit:       exitNoQuorum,
+		},
+		{command: "SET k theirs", wantDoctor: `no expiry on the key "k"`, wantStatus: "without an expiry", exit: 0},
 	}
-	c.do("DEL k")
+	for _, tt := range tests {
+		t.Run(tt.command, func(t *testing.T) {
+			c := startMasters(t, 3)
+
+			// On one master, the key is only a warning.
+			c.do(tt.command, 0)
+			execute(c.env(), "doctor", "--key=k").assertExit(t, exitWarning, tt.wantDoctor)
+
+			c.do(tt.command, 1, 2)
+			execute(c.env(), "doctor", "--key=k").
+				assertExit(t, exitCritical, tt.wantDoctor, "a lock named by --key cannot be acquired")
+			execute(c.env(), "status", "k").assertExit(t, tt.exit, tt.wantStatus)
+		})
+	}
+}
+
+func TestDoctorOnlyWarnsOfABlockingKeyThatExpires(t *testing.T) {
+	c := startMasters(t, 3)
 	c.do("HSET k a 1")
 	c.do("EXPIRE k 600")
-	execute(c.env(), "doctor", "--key=k").assertExit(t, exitWarning, "until that key expires")
+
+	got := execute(c.env(), "doctor", "--key=k")
+
+	got.assertExit(t, exitWarning, "until that key expires")
 }

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -29,11 +31,13 @@ var shapes = map[string]string{
 	"daemon":     `(setsid sh -c "$0" &)`,
 }
 
-// eachShape runs a test for each shape of a job. The work prints its process ID. After SIGTERM, it cleans up until it gets SIGUSR1.
-// It sleeps in long steps, because each step starts a process.
+// eachShape runs a test for each shape of a job. The work prints its process ID. After SIGTERM, it cleans up until
+// it gets SIGUSR1. It sleeps in long steps, because each step starts a process.
 func eachShape(t *testing.T, flags string, test func(c *cluster, p *process, worker int)) {
-	const work = `trap 'echo cleans up' TERM; trap 'echo clean; exit' USR1; n=$(seq 400); echo $$; for i in $n; do sleep 0.5; done 2>/dev/null`
+	const work = `trap 'echo cleans up' TERM; trap 'echo clean; exit' USR1; ` +
+		`n=$(seq 400); echo $$; for i in $n; do sleep 0.5; done 2>/dev/null`
 	t.Parallel()
+
 	var running sync.WaitGroup // they mostly wait, so more of them run than t.Parallel allows
 	for name, script := range shapes {
 		running.Go(func() {
@@ -47,15 +51,18 @@ func eachShape(t *testing.T, flags string, test func(c *cluster, p *process, wor
 	running.Wait()
 }
 
+// nextNumber reads a line that contains only a number, such as a process ID.
 func (p *process) nextNumber() int {
 	line, _ := p.nextLine()
 	n, err := strconv.Atoi(line)
-	must(p.t, err)
+	require.NoError(p.t, err)
 	return n
 }
 
+// isHeld reports whether a master has the lock "k".
 func (c *cluster) isHeld() bool { return slices.Contains(c.keys(), "k") }
 
+// awaitExit waits until the process no longer exists.
 func (c *cluster) awaitExit(pid int) {
 	eventually(c.t, "the process ends", func() bool { return syscall.Kill(pid, 0) == syscall.ESRCH })
 }
@@ -64,9 +71,13 @@ func TestRunKeepsTheLockUntilTheLastProcessEnds(t *testing.T) {
 	eachShape(t, longTTL, func(c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGTERM)
 		p.requireLine("cleans up")
-		execute(c.env(), "run", "--key", "k", "--wait", "300ms", "true").assertExit(c.t, exitNotGranted)
-		must(c.t, syscall.Kill(worker, syscall.SIGUSR1))
+		got := execute(c.env(), "run", "--key", "k", "--wait", "300ms", "true")
+
+		got.assertExit(c.t, exitNotGranted)
+
+		require.NoError(c.t, syscall.Kill(worker, syscall.SIGUSR1))
 		p.requireLine("clean")
+
 		p.wait()
 		c.waitUntilFree("k")
 	})
@@ -74,10 +85,12 @@ func TestRunKeepsTheLockUntilTheLastProcessEnds(t *testing.T) {
 
 func TestRunGivesEachProcessTheGrace(t *testing.T) {
 	eachShape(t, "--ttl 12s --grace 6s", func(c *cluster, p *process, worker int) {
-		must(c.t, syscall.Kill(worker, syscall.SIGSTOP))
+		require.NoError(c.t, syscall.Kill(worker, syscall.SIGSTOP))
+
 		c.do("SET k other")
 		p.requireLine("cleans up")
-		must(c.t, syscall.Kill(worker, syscall.SIGUSR1))
+
+		require.NoError(c.t, syscall.Kill(worker, syscall.SIGUSR1))
 		p.requireLine("clean")
 		p.wait().assertExit(c.t, exitLockLost)
 	})
@@ -94,23 +107,30 @@ func TestStoppingRedlockKillsEachProcessWithTheLease(t *testing.T) {
 	eachShape(t, shortTTL, func(c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGSTOP)
 		c.awaitExit(worker)
+
 		p.signal(syscall.SIGCONT)
+
 		p.wait().assertExit(c.t, exitLockLost)
 	})
 }
 
 func TestRunEndsADaemonWhateverHappensToTheKeeper(t *testing.T) {
 	t.Parallel()
+	// The job starts a daemon, which prints its process ID. On SIGUSR1, the job prints the keeper's.
+	const script = `trap 'echo $PPID' USR1; setsid sh -c 'echo $$; exec sleep 1000' & while :; do sleep 0.5; done 2>&-`
 	c := startMasters(t, 1)
+
 	for s, status := range map[syscall.Signal]int{syscall.SIGKILL: 137, syscall.SIGSTOP: 143} {
-		p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "sh", "-c",
-			`trap 'echo $PPID' USR1; setsid sh -c 'echo $$; exec sleep 1000' & while :; do sleep 0.5; done 2>&-`)
+		p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "sh", "-c", script)
 		daemon := p.nextNumber()
 		p.signal(syscall.SIGUSR1) // the answer shows that the keeper has reported the start
-		must(t, syscall.Kill(p.nextNumber(), s))
+		keeper := p.nextNumber()
+
+		require.NoError(t, syscall.Kill(keeper, s))
 		if s == syscall.SIGSTOP {
 			p.signal(syscall.SIGTERM)
 		}
+
 		c.awaitExit(daemon)
 		p.wait().assertExit(t, status)
 	}
@@ -121,70 +141,99 @@ func TestRunFindsADaemonInTheProcOfAnOuterNamespace(t *testing.T) {
 	container := []string{"unshare", "--pid", "--fork", "--kill-child"}
 	c := startMasters(t, 1)
 	needRoot(t, container...)
-	p := startRedlockWith(t, under(container...), c.env(), "run", "--key", "k", shortTTL, "setsid", "sh", "-c", "echo ready; exec sleep 1000")
+	p := startRedlockWith(t, under(container...), c.env(), "run", "--key", "k", shortTTL, "setsid",
+		"sh", "-c", "echo ready; exec sleep 1000")
 	p.requireLine("ready")
+
 	c.do("SET k other")
+
 	p.wait().assertExit(t, exitLockLost)
 }
 
 func TestRunNamesADaemonThatKeepsTheLock(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 1)
-	for _, args := range [][]string{{"sh", "-c", "setsid sleep 1000 2>&- & echo $!"}, {"--leave-daemons", "sh", "-c", "sleep 1000 2>&- & echo $!"}} {
+
+	jobs := [][]string{
+		{"sh", "-c", "setsid sleep 1000 2>&- & echo $!"},
+		{"--leave-daemons", "sh", "-c", "sleep 1000 2>&- & echo $!"},
+	}
+	for _, args := range jobs {
 		p := startRedlockWith(t, mergeOutput, c.env(), append([]string{"run", "--key", "k", longTTL}, args...)...)
+
 		daemon := p.nextNumber()
-		p.requireLine(fmt.Sprintf("redlock: the command exited but left a daemon or another process running (PID %d)", daemon))
+		const notice = "redlock: the command exited but left a daemon or another process running (PID %d)"
+		p.requireLine(fmt.Sprintf(notice, daemon))
 		p.requireLine(`  redlock will hold lock "k" until the last one exits`)
-		must(t, syscall.Kill(daemon, syscall.SIGKILL))
+
+		require.NoError(t, syscall.Kill(daemon, syscall.SIGKILL))
 		p.wait().assertExit(t, 0)
 	}
 }
 
 func TestRunLeavesDaemonsOnRequest(t *testing.T) {
 	c := startMasters(t, 1)
-	p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "--leave-daemons", "sh", "-c", "setsid sleep 100 2>&- & echo $!")
+
+	p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "--leave-daemons",
+		"sh", "-c", "setsid sleep 100 2>&- & echo $!")
 	daemon := p.nextNumber()
 	p.wait().assertExit(t, 0)
-	must(t, syscall.Kill(daemon, syscall.SIGKILL))
+
+	assert.NoError(t, syscall.Kill(daemon, syscall.SIGKILL), "the daemon must still exist")
 }
 
 func TestLeadSurvivesAnErrorPipeThatIsClosedOrFull(t *testing.T) {
 	t.Parallel()
-	for name, spoil := range map[string]func(r, w *os.File){
+	faults := map[string]func(r, w *os.File){
 		"closed": func(r, _ *os.File) { r.Close() },
 		"full": func(_, w *os.File) {
 			size, _ := unix.FcntlInt(w.Fd(), unix.F_GETPIPE_SZ, 0)
 			w.Write(make([]byte, size))
 		},
-	} {
+	}
+	for name, breakPipe := range faults {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := startMasters(t, 1)
 			r, w, err := os.Pipe()
-			must(t, err)
+			require.NoError(t, err)
 			defer r.Close()
 			defer w.Close()
-			spoil(r, w)
-			p := startRedlockWith(t, func(cmd *exec.Cmd) { cmd.Stderr = w }, c.env(), "lead", "--key", "k", shortTTL, "sh", "-c", "sleep 100 & echo $!; wait")
+			breakPipe(r, w)
+			p := startRedlockWith(t, func(cmd *exec.Cmd) { cmd.Stderr = w }, c.env(), "lead", "--key", "k", shortTTL,
+				"sh", "-c", "sleep 100 & echo $!; wait")
 			worker := p.nextNumber()
+
+			// Losing the lock makes redlock write to the pipe.
 			c.do("DEL k")
 			c.awaitExit(worker)
 			p.nextNumber() // it leads again
+
 			p.signal(syscall.SIGTERM)
-			p.wait().assertExit(t, 143)
+
+			p.wait().assertExit(t, exitSIGTERM)
 		})
 	}
 }
 
 func TestRunPassesOnDescriptorsAndIgnoresNoSignal(t *testing.T) {
 	c := startMasters(t, 1)
-	third := func(cmd *exec.Cmd) { cmd.ExtraFiles = []*os.File{cmd.Stdout.(*os.File)} }
-	p := startRedlockWith(t, third, c.env(), "run", "--key", "k", longTTL, "sh", "-c", "grep SigIgn /proc/self/status | tail -c 7 >&3")
-	p.requireLine("000000") // the signals up to 24
+	asDescriptor3 := func(cmd *exec.Cmd) { cmd.ExtraFiles = []*os.File{cmd.Stdout.(*os.File)} }
+
+	p := startRedlockWith(t, asDescriptor3, c.env(), "run", "--key", "k", longTTL,
+		"sh", "-c", "grep SigIgn /proc/self/status | tail -c 7 >&3")
+
+	p.requireLine("000000") // the mask of ignored signals, from 1 to 24
 	p.wait().assertExit(t, 0)
 }
 
-// needRoot skips the test unless this user may run a program, which needs the rights of root.
+// These command prefixes need root.
+var (
+	withoutCapKill = []string{"setpriv", "--bounding-set=-kill", "--inh-caps=-kill"}
+	asOtherUser    = []string{"setpriv", "--reuid=65534"}
+)
+
+// needRoot skips the test unless this user may run a command that needs root.
 func needRoot(t *testing.T, command ...string) {
 	err := exec.Command(command[0], append(command[1:], "true")...).Run()
 	if err != nil {
@@ -203,25 +252,37 @@ func under(command ...string) func(*exec.Cmd) {
 // Without CAP_KILL, redlock cannot end a process of another user, as if the command used sudo.
 func TestRunHoldsTheLockForAProcessThatItCannotEnd(t *testing.T) {
 	t.Parallel()
-	weak, other := []string{"setpriv", "--bounding-set=-kill", "--inh-caps=-kill"}, []string{"setpriv", "--reuid=65534"}
-	needRoot(t, slices.Concat(weak, other)...)
-	for kind, rival := range map[string]string{"--slots=1": "--slots=1", "--slots=2": "--slots=2", "--shared": "--slots=1"} {
+	needRoot(t, slices.Concat(withoutCapKill, asOtherUser)...)
+
+	rivalByKind := map[string]string{
+		"--slots=1": "--slots=1",
+		"--slots=2": "--slots=2",
+		"--shared":  "--slots=1",
+	}
+	for kind, rival := range rivalByKind {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			c := startMasters(t, 1)
-			p := startRedlockWith(t, under(weak...), c.env(),
-				slices.Concat(strings.Fields("run --key k "+shortTTL+" --limit 8s "+kind), other, []string{"sh", "-c", "echo $$; exec sleep 100"})...)
+			run := []string{"run", "--key", "k", shortTTL, "--limit", "8s", kind}
+			job := []string{"sh", "-c", "echo $$; exec sleep 100"}
+			p := startRedlockWith(t, under(withoutCapKill...), c.env(), slices.Concat(run, asOtherUser, job)...)
 			worker := p.nextNumber()
+
 			c.do("DEL k {k}:slot:1")
-			eventually(t, "redlock has the lock again", func() bool { return c.isHeld() || slices.Contains(c.keys(), "{k}:slot:1") })
+			eventually(t, "redlock has the lock again", func() bool {
+				return c.isHeld() || slices.Contains(c.keys(), "{k}:slot:1")
+			})
 			switch kind { // the process leaves room for another holder
 			case "--slots=2":
 				c.acquire("k", redlock.WithSlots(2))
 			case "--shared":
 				execute(c.env(), "run", "--key=k", longTTL, kind, "true").assertExit(t, 0)
 			}
+
+			// The rival waits for longer than both the lease and the limit.
 			execute(c.env(), "run", "--key=k", rival, "--wait=9s", "true").assertExit(t, exitNotGranted)
-			must(t, syscall.Kill(worker, syscall.SIGKILL))
+
+			require.NoError(t, syscall.Kill(worker, syscall.SIGKILL))
 			p.wait().assertExit(t, exitLockLost, "cannot terminate the command", "sudo redlock")
 			execute(c.env(), "run", "--key=k", longTTL, rival, "true").assertExit(t, 0)
 		})
@@ -231,15 +292,18 @@ func TestRunHoldsTheLockForAProcessThatItCannotEnd(t *testing.T) {
 // Like sudo, the shell gets the signal, and makes the process of the other user end.
 func TestRunRaisesNoAlarmIfTheSignalIsRelayed(t *testing.T) {
 	t.Parallel()
-	weak, other := []string{"setpriv", "--bounding-set=-kill", "--inh-caps=-kill"}, []string{"setpriv", "--reuid=65534"}
-	needRoot(t, slices.Concat(weak, other)...)
-	const script = `trap : TERM; { trap : TERM; sh -c 'echo ready; exec sleep 100'; sleep 2; } | setpriv --reuid=65534 cat; exit 5`
-	p := startRedlockWith(t, under(weak...), startMasters(t, 1).env(), "run", "--key=k", longTTL, "sh", "-c", script)
+	needRoot(t, slices.Concat(withoutCapKill, asOtherUser)...)
+	const script = `trap : TERM; { trap : TERM; sh -c 'echo ready; exec sleep 100'; sleep 2; } | ` +
+		`setpriv --reuid=65534 cat; exit 5`
+	p := startRedlockWith(t, under(withoutCapKill...), startMasters(t, 1).env(), "run", "--key=k", longTTL,
+		"sh", "-c", script)
 	p.requireLine("ready")
+
 	p.signal(syscall.SIGTERM)
-	if got := p.wait(); got.status != 5 || strings.Contains(got.stderr, "cannot terminate") {
-		t.Error(got)
-	}
+	got := p.wait()
+
+	got.assertExit(t, 5)
+	assert.NotContains(t, got.stderr, "cannot terminate")
 }
 
 // One orphan comes from the command, and one is redlock's own child from before its start.
@@ -247,13 +311,19 @@ func TestRunCollectsOrphansAsTheFirstProcess(t *testing.T) {
 	container := []string{"unshare", "--pid", "--fork", "--kill-child", "--mount-proc"}
 	c := startMasters(t, 1)
 	needRoot(t, container...)
-	const script = `orphan=$(sleep 100 >&- & echo $!); kill $orphan $OTHER; while [ -e /proc/$orphan -o -e /proc/$OTHER ]; do sleep 0.01; done; exit 7`
+	const script = `orphan=$(sleep 100 >&- & echo $!); kill $orphan $OTHER; ` +
+		`while [ -e /proc/$orphan -o -e /proc/$OTHER ]; do sleep 0.01; done; exit 7`
 	first := under(append(container, "sh", "-c", `sleep 100 & OTHER=$! exec "$@"`, "sh")...)
+
 	startRedlockWith(t, first, c.env(), "run", "--key", "k", longTTL, "sh", "-c", script).wait().assertExit(t, 7)
 }
 
+var ticks = flag.Int("ticks", 5, "number of cron ticks in TestCronLineRunsOncePerTickAndIsSilent")
+
 func TestCronLineRunsOncePerTickAndIsSilent(t *testing.T) { runCronLine(t, *ticks) }
 
+// runCronLine starts the same cron line on three machines at each tick, while a master crashes and restarts. It
+// checks that the job runs once per tick, and that no machine prints anything.
 func runCronLine(t *testing.T, ticks int) {
 	c := startMasters(t, 5)
 	for tick := range ticks {
@@ -261,23 +331,24 @@ func runCronLine(t *testing.T, ticks int) {
 		var machines []*process
 		for range 3 {
 			machines = append(machines, startRedlock(t, c.env(),
-				"run", "--key", fmt.Sprint("tick ", tick), "--min-hold", "10m", "--skip-if-held", "sh", "-c", `echo run >>"$0"`, runs))
+				"run", "--key", fmt.Sprint("tick ", tick), "--min-hold", "10m", "--skip-if-held",
+				"sh", "-c", `echo run >>"$0"`, runs))
 		}
-		time.Sleep(time.Duration(7*tick%30) * time.Millisecond) // so that the master dies at each step of a call
+
+		// Vary the delay from 0 to 29 ms, so that the master dies at each step of a call.
+		time.Sleep(time.Duration(7*tick%30) * time.Millisecond)
 		c.kill(tick % 5)
-		must(t, c.masters[tick%5].Restart(bounded(t)))
+		require.NoError(t, c.masters[tick%5].Restart(bounded(t)))
 		for _, p := range machines {
-			if got := p.wait(); got != (result{}) {
-				t.Errorf("tick %d: %v", tick, got)
-			}
+			p.wait().assertSilentExit(t, 0)
 		}
-		if text, _ := os.ReadFile(runs); string(text) != "run\n" {
-			t.Errorf("tick %d: %q", tick, text)
-		}
+
+		assertFile(t, runs, "run\n")
 	}
+
+	// Neither the job's own status 75 nor an outage counts as a skip.
 	execute(c.env(), "run", "--key", "k", "--skip-if-held", "sh", "-c", "exit 75").assertExit(t, 75)
+
 	c.kill(0, 1, 2)
 	execute(c.env(), "run", "--key", "k", "--skip-if-held", "true").assertExit(t, exitNoQuorum, "needs 3")
 }
-
-var ticks = flag.Int("ticks", 5, "of TestCronLineRunsOncePerTickAndIsSilent")

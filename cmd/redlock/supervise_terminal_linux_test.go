@@ -8,58 +8,84 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
 
-// openTerminal opens a pseudo-terminal. The command uses terminal; what the test writes to keyboard is typed there (ptmx(4)).
+const ctrlC, ctrlZ = "\x03", "\x1a"
+
+// openTerminal opens a pseudo-terminal (see ptmx(4)). Bytes written to keyboard arrive as input on terminal.
 func openTerminal(t *testing.T) (keyboard, terminal *os.File) {
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { keyboard.Close() })
-	must(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	require.NoError(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	number, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
-	must(t, err)
+	require.NoError(t, err)
 	terminal, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|syscall.O_NOCTTY, 0)
-	must(t, err)
+	require.NoError(t, err)
 	return keyboard, terminal
 }
 
-// A script reads from the terminal while redlock runs and afterwards. Ctrl-Z (\x1a) changes nothing.
+// A script reads from the terminal while redlock runs and afterwards. Ctrl-Z changes nothing.
 func TestRunLendsTheTerminalToTheCommand(t *testing.T) {
 	const script = `"$0" run --key k --ttl 10m -- sh -c 'echo ready; read x; echo "got $x"; read x; echo "got $x"; exit 7'
 		echo "status $?"; read x; echo "then $x"
 		"$0" run --key k --ttl 10m -- sh -c 'echo more; read x'; echo "status $?"
 		echo piped | "$0" run --key k --ttl 10m -- sh -c 'cat; read x </dev/tty; echo "asked $x"'`
+
 	runInTerminal(t, script, []step{
-		{"ready", "\x1aone\n"}, {"got one", "two\n"}, {"got two", ""}, {"status 7", "three\n"}, {"then three", ""},
-		{"more", "\x03"}, {"status 130", ""}, {"piped", "four\n"}, {"asked four", ""},
+		{await: "ready", typed: ctrlZ + "one\n"},
+		{await: "got one", typed: "two\n"},
+		{await: "got two"},
+		{await: "status 7", typed: "three\n"},
+		{await: "then three"},
+		{await: "more", typed: ctrlC},
+		{await: "status 130"},
+		{await: "piped", typed: "four\n"},
+		{await: "asked four"},
 	})
 }
 
 func TestRunLeavesTheTerminalToAPager(t *testing.T) {
-	runInTerminal(t, `set -m; "$0" run --key k --ttl 10m yes | sh -c 'read x; echo ready; read x </dev/tty; echo "got $x"'`,
-		[]step{{"ready", "\x1aone\n"}, {"got one", ""}})
+	script := `set -m; "$0" run --key k --ttl 10m yes | sh -c 'read x; echo ready; read x </dev/tty; echo "got $x"'`
+
+	runInTerminal(t, script, []step{
+		{await: "ready", typed: ctrlZ + "one\n"},
+		{await: "got one"},
+	})
 }
 
 func TestRunContinuesAChildOfTheCommandThatTheTerminalStops(t *testing.T) {
-	runInTerminal(t, `true | "$0" run --key k --ttl 10m sh -c 'trap : TSTP TTIN; sed -u "s/^/got /;2q" /dev/tty; true'`,
-		[]step{{"", "one\n"}, {"got one", "\x1atwo\n"}, {"got two", ""}})
+	script := `true | "$0" run --key k --ttl 10m sh -c 'trap : TSTP TTIN; sed -u "s/^/got /;2q" /dev/tty; true'`
+
+	runInTerminal(t, script, []step{
+		{typed: "one\n"},
+		{await: "got one", typed: ctrlZ + "two\n"},
+		{await: "got two"},
+	})
 }
 
-// The command stops redlock. The shell reads after the keeper has ended.
+// The job stops redlock, which is its keeper's parent. Once the lease has expired and the keeper is a zombie, the
+// shell must be able to read from the terminal.
 func TestStoppingRedlockLeavesTheTerminalToTheShell(t *testing.T) {
-	runInTerminal(t, `set -m; export f="`+t.TempDir()+`/pids"
-		"$0" run --key k --ttl 8s sh -c 'read a b c owner d </proc/$PPID/stat; echo $PPID $owner >"$f"; kill -STOP $owner; exec sleep 100'
+	script := `set -m; export f="` + t.TempDir() + `/pids"
+		"$0" run --key k --ttl 8s sh -c 'read a b c owner d </proc/$PPID/stat; echo $PPID $owner >"$f"
+			kill -STOP $owner; exec sleep 100'
 		read keeper owner <"$f"; until [ "$(sleep 0.5; cut -d' ' -f3 /proc/$keeper/stat)" = Z ]; do :; done
-		echo ready; read x; echo "got $x"; kill -KILL $owner`,
-		[]step{{"ready", "one\n"}, {"got one", ""}})
+		echo ready; read x; echo "got $x"; kill -KILL $owner`
+
+	runInTerminal(t, script, []step{
+		{await: "ready", typed: "one\n"},
+		{await: "got one"},
+	})
 }
 
-// A step is what a user types when a text appears.
-type step struct{ text, typed string }
+// A step waits until a text appears on the terminal, and then types a reply.
+type step struct{ await, typed string }
 
-// runInTerminal runs a script in a terminal. $0 is redlock.
+// runInTerminal runs a script in a terminal, with redlock as $0, and follows the steps. The script must succeed.
 func runInTerminal(t *testing.T, script string, steps []step) {
 	t.Parallel()
 	c := startMasters(t, 3)
@@ -68,9 +94,10 @@ func runInTerminal(t *testing.T, script string, steps []step) {
 	cmd.Env = append(c.env(), runAsRedlock+"=1")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = terminal, terminal, terminal
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	must(t, cmd.Start())
-	must(t, terminal.Close())
+	require.NoError(t, cmd.Start())
+	require.NoError(t, terminal.Close())
 	defer cmd.Process.Kill()
+
 	printed := make(chan string, 100)
 	go func() {
 		defer close(printed)
@@ -83,18 +110,20 @@ func runInTerminal(t *testing.T, script string, steps []step) {
 			printed <- string(b[:n])
 		}
 	}()
-	all := ""
+
+	screen := ""
 	for _, step := range steps {
-		eventually(t, step.text, func() bool {
+		eventually(t, "the terminal shows "+step.await, func() bool {
 			select {
 			case output := <-printed:
-				all += output
+				screen += output
 			default:
 			}
-			return strings.Contains(all, step.text)
+			return strings.Contains(screen, step.await)
 		})
 		_, err := keyboard.WriteString(step.typed)
-		must(t, err)
+		require.NoError(t, err)
 	}
-	must(t, cmd.Wait())
+
+	require.NoError(t, cmd.Wait())
 }

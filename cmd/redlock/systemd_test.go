@@ -10,58 +10,74 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// inGuide returns what the group of the pattern matches in the guide to the command.
+// inGuide returns the pattern's group from its first match in the command guide.
 func inGuide(t *testing.T, pattern string) string {
 	t.Helper()
 	return readPage(t, "docs/guide/command.md").Find(pattern)
 }
 
+// unitOfTheGuide returns the guide's systemd unit that starts with this line.
 func unitOfTheGuide(t *testing.T, firstLine string) string {
 	t.Helper()
 	return inGuide(t, "(?s)```ini\n("+regexp.QuoteMeta(firstLine)+"\n.*?)```")
 }
 
+// cronLineOfTheGuide returns the command of the guide's daily crontab entry.
 func cronLineOfTheGuide(t *testing.T) string { return inGuide(t, `\n0 3 \* \* \* (.*)`) }
 
 func TestTimerOfTheGuideRunsTheCronLineOnTime(t *testing.T) {
-	if service := unitOfTheGuide(t, "# report.service"); !strings.Contains(service, "/"+cronLineOfTheGuide(t)+"\n") {
-		t.Errorf("the service has another command than the crontab:\n%s", service)
-	}
-	if timer := unitOfTheGuide(t, "# report.timer"); !strings.Contains(timer, "\nAccuracySec=1s\n") {
-		t.Errorf("the timer may fire after the minimum hold:\n%s", timer)
-	}
+	service := unitOfTheGuide(t, "# report.service")
+	timer := unitOfTheGuide(t, "# report.timer")
+
+	assert.Contains(t, service, "/"+cronLineOfTheGuide(t)+"\n", "the service must run the crontab's command")
+	assert.Contains(t, timer, "\nAccuracySec=1s\n", "a less accurate timer may fire after the minimum hold")
 }
 
 func TestSystemdAcceptsTheUnitsOfTheGuide(t *testing.T) {
 	analyze, root := testenv.Program(t, "systemd-analyze"), t.TempDir()
-	add := func(path, text string, mode os.FileMode) {
-		must(t, os.MkdirAll(filepath.Dir(root+path), 0o755))
-		must(t, os.WriteFile(root+path, []byte(text), mode))
+	install := func(path, text string, mode os.FileMode) {
+		require.NoError(t, os.MkdirAll(filepath.Dir(root+path), 0o755))
+		require.NoError(t, os.WriteFile(root+path, []byte(text), mode))
 	}
-	add("/etc/systemd/system/sysinit.target", "[Unit]\nDescription=What every service requires\n", 0o644)
+
+	install("/etc/systemd/system/sysinit.target", "[Unit]\nDescription=What every service requires\n", 0o644)
 	verify := exec.Command(analyze, "verify", "--root="+root, "--man=no")
-	for name, firstLine := range map[string]string{
-		"scheduler.service": "[Unit]", "report.service": "# report.service", "report.timer": "# report.timer",
-	} {
+
+	firstLines := map[string]string{
+		"scheduler.service": "[Unit]",
+		"report.service":    "# report.service",
+		"report.timer":      "# report.timer",
+	}
+	for name, firstLine := range firstLines {
 		unit := unitOfTheGuide(t, firstLine)
-		add("/etc/systemd/system/"+name, unit, 0o644)
+		install("/etc/systemd/system/"+name, unit, 0o644)
 		verify.Args = append(verify.Args, name)
 		if filepath.Ext(name) != ".service" {
 			continue
 		}
+
+		// systemd checks only that the program exists, so let redlock check the flags.
 		command := regexp.MustCompile(`\nExecStart=(\S+) (.*)`).FindStringSubmatch(unit)
-		if command == nil || !strings.Contains(unit, "\nKillMode=mixed\n") {
-			t.Fatalf("%s lacks a command or KillMode=mixed:\n%s", name, unit)
-		}
-		add(command[1], "#!/bin/sh\n", 0o755)
+		require.NotNil(t, command, "%s has no command:\n%s", name, unit)
+		require.Contains(t, unit, "\nKillMode=mixed\n", name)
+
+		install(command[1], "#!/bin/sh\n", 0o755)
 		args := strings.Fields(command[2])
-		execute(nil, append([]string{args[0], "--help"}, args[1:]...)...).assertExit(t, 0) // an unknown flag fails even so
+
+		// An unknown flag still fails.
+		got := execute(nil, append([]string{args[0], "--help"}, args[1:]...)...)
+
+		got.assertExit(t, 0)
 	}
-	// For a wrong setting, verify prints a line and ends with 0.
-	if out, err := verify.CombinedOutput(); err != nil || len(out) > 0 {
-		t.Errorf("%v: %s", err, out)
-	}
+
+	out, err := verify.CombinedOutput()
+
+	assert.NoError(t, err)
+	assert.Empty(t, string(out), "verify reports a wrong setting only in its output")
 }

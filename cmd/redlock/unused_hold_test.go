@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -17,47 +19,82 @@ import (
 
 // dailyRunner returns a runner with a long hold and these flags for the masters, and what it prints.
 func dailyRunner(t *testing.T, key string, flags ...string) (*runner, *strings.Builder) {
-	r := &runner{key: key, ttl: redlock.DefaultTTL, minHold: 22 * time.Hour, kind: kindFlags{slots: 1}, cobra: new(cobra.Command)}
+	r := &runner{
+		key:     key,
+		ttl:     redlock.DefaultTTL,
+		minHold: 22 * time.Hour,
+		kind:    kindFlags{slots: 1},
+		cobra:   new(cobra.Command),
+	}
 	printed := new(strings.Builder)
 	r.cobra.SetErr(printed)
 	r.masters.addTo(r.cobra)
-	must(t, r.cobra.ParseFlags(flags))
+	require.NoError(t, r.cobra.ParseFlags(flags))
 	return r, printed
 }
 
 func TestRunNamesOnlyAHoldThatItCannotDrop(t *testing.T) {
-	for outage, warns := range map[time.Duration]bool{3 * time.Second: false, time.Minute: true} {
-		synctest.Test(t, func(t *testing.T) {
-			locks := redlocktest.New(t)
-			r, printed := dailyRunner(t, "k")
-			l, err := locks.Acquire(t.Context(), "k", redlock.WithMinHold(r.minHold))
-			must(t, err)
-			r.lastToken.Store(l.Token())
-			locks.Stop(0, 1, 2)
-			defer time.AfterFunc(outage, func() { locks.Start(0, 1, 2) }).Stop()
-			l.CancelMinHold()
-			l.Release(t.Context())
-			r.dropUnusedHold(locks.Client, nil)
-			if line := fmt.Sprintf("redlock revoke k --token %d --dead-at-my-risk", l.Token()); strings.Contains(printed.String(), line) != warns {
-				t.Errorf("after an outage of %v: %q", outage, printed)
-			}
-			if !warns {
-				_, err = locks.NewClient().TryAcquire(t.Context(), "k")
-				must(t, err)
-			}
+	tests := []struct {
+		name   string
+		outage time.Duration
+		warns  bool
+	}{
+		{name: "short outage", outage: 3 * time.Second, warns: false},
+		{name: "long outage", outage: time.Minute, warns: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				locks := redlocktest.New(t)
+				r, printed := dailyRunner(t, "k")
+				l, err := locks.Acquire(t.Context(), "k", redlock.WithMinHold(r.minHold))
+				require.NoError(t, err)
+				r.lastToken.Store(l.Token())
+				locks.Stop(0, 1, 2)
+				defer time.AfterFunc(tt.outage, func() { locks.Start(0, 1, 2) }).Stop()
+
+				l.CancelMinHold()
+				l.Release(t.Context())
+				r.dropUnusedHold(locks.Client, nil)
+
+				advice := fmt.Sprintf("redlock revoke k --token %d --dead-at-my-risk", l.Token())
+				assertContainsIf(t, tt.warns, printed.String(), advice)
+				if !tt.warns {
+					_, err = locks.NewClient().TryAcquire(t.Context(), "k")
+					assert.NoError(t, err, "the hold must be gone")
+				}
+			})
 		})
 	}
 }
 
 func TestRevokeLineSuitsAShellAndHasNoPassword(t *testing.T) {
-	for _, test := range []struct{ key, flag, want string }{
-		{"it's", "--masters-file=/a b", `redlock revoke 'it'\''s' --token 7 --dead-at-my-risk --masters-file '/a b'`},
-		{"-k", "--quorum=4", "redlock revoke --token 7 --dead-at-my-risk --quorum 4 -- -k"},
-		{"k", "--masters=redis://:secret@a", "redlock revoke k --token 7 --dead-at-my-risk    # with the same masters in REDLOCK_MASTERS"},
-	} {
-		if r, _ := dailyRunner(t, test.key, test.flag); r.revokeLine(7) != test.want {
-			t.Errorf("got %s, want %s", r.revokeLine(7), test.want)
-		}
+	tests := []struct{ name, key, flag, want string }{
+		{
+			name: "quoting",
+			key:  "it's",
+			flag: "--masters-file=/a b",
+			want: `redlock revoke 'it'\''s' --token 7 --dead-at-my-risk --masters-file '/a b'`,
+		},
+		{
+			name: "name with a dash",
+			key:  "-k",
+			flag: "--quorum=4",
+			want: "redlock revoke --token 7 --dead-at-my-risk --quorum 4 -- -k",
+		},
+		{
+			name: "password",
+			key:  "k",
+			flag: "--masters=redis://:secret@a",
+			want: "redlock revoke k --token 7 --dead-at-my-risk    # with the same masters in REDLOCK_MASTERS",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			r, _ := dailyRunner(t, tt.key, tt.flag)
+
+			assert.Equal(t, tt.want, r.revokeLine(7))
+		})
 	}
 }
 
@@ -66,38 +103,68 @@ func TestRevokeLineEndsOnlyItsOwnHold(t *testing.T) {
 	r, _ := dailyRunner(t, "k", "--masters", strings.Join(c.urls(""), ","))
 	dead := c.acquire("k", redlock.WithMinHold(r.minHold))
 	line := strings.Fields(r.revokeLine(dead.Token()))[1:]
+
 	execute(nil, append(line, "--finished")...).assertExit(t, exitUsage, "cannot be used with --finished")
 	execute(nil, line...).assertExit(t, 0, "gone")
+
+	// Running the same line again does not affect the next holder.
 	next := c.acquire("k")
 	execute(nil, line...).assertExit(t, 0, "nothing to revoke")
-	must(t, next.Extend(bounded(t)))
+	require.NoError(t, next.Extend(bounded(t)))
 }
 
 func TestRunNamesWhatAFailedAttemptMayHaveLeft(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		ttl, outage time.Duration
 		kind        kindFlags
 		want        string
 	}{
-		"a long lease":   {time.Hour, time.Minute, kindFlags{slots: 1}, "redlock revoke k --owner web --all --dead-at-my-risk"},
-		"slots":          {time.Hour, time.Minute, kindFlags{slots: 3}, "redlock revoke k --owner web --all --dead-at-my-risk"},
-		"a reader":       {time.Hour, time.Minute, kindFlags{slots: 1, shared: true}, "redis-cli DEL k"},
-		"a short outage": {time.Hour, 8 * time.Second, kindFlags{slots: 1}, ""},
-		"a short lease":  {redlock.DefaultTTL, time.Minute, kindFlags{slots: 1}, ""},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			r, printed := dailyRunner(t, "k")
-			r.ttl, r.minHold, r.kind, r.owner, r.started = test.ttl, 0, test.kind, "web", true
-			r.masters.env = envWith("redis://a")
-			opts, err := r.options()
-			must(t, err)
-			locks := redlocktest.New(t, append(opts, redlock.WithMasterTimeout(time.Second))...)
-			locks.Stop(0, 1, 2)
-			defer time.AfterFunc(test.outage, func() { locks.Start(0, 1, 2) }).Stop()
-			err = r.run(locks.Client, nil)
-			if got := printed.String(); exitStatus(err) != exitNoQuorum || !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
-				t.Errorf("%s: %v: %q", name, err, got)
-			}
+		"a long lease": {
+			ttl:    time.Hour,
+			outage: time.Minute,
+			kind:   kindFlags{slots: 1},
+			want:   "redlock revoke k --owner web --all --dead-at-my-risk",
+		},
+		"slots": {
+			ttl:    time.Hour,
+			outage: time.Minute,
+			kind:   kindFlags{slots: 3},
+			want:   "redlock revoke k --owner web --all --dead-at-my-risk",
+		},
+		"a reader": {
+			ttl:    time.Hour,
+			outage: time.Minute,
+			kind:   kindFlags{slots: 1, shared: true},
+			want:   "redis-cli DEL k",
+		},
+		"a short outage": {ttl: time.Hour, outage: 8 * time.Second, kind: kindFlags{slots: 1}, want: ""},
+		"a short lease":  {ttl: redlock.DefaultTTL, outage: time.Minute, kind: kindFlags{slots: 1}, want: ""},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, printed := dailyRunner(t, "k")
+				r.ttl = tt.ttl
+				r.minHold = 0
+				r.kind = tt.kind
+				r.owner = "web"
+				r.started = true
+				r.masters.env = envWith("redis://a")
+				opts, err := r.options()
+				require.NoError(t, err)
+				locks := redlocktest.New(t, append(opts, redlock.WithMasterTimeout(time.Second))...)
+				locks.Stop(0, 1, 2)
+				defer time.AfterFunc(tt.outage, func() { locks.Start(0, 1, 2) }).Stop()
+
+				err = r.run(locks.Client, nil)
+
+				assert.Equal(t, exitNoQuorum, exitStatus(err), "error: %v", err)
+				if tt.want == "" {
+					assert.Empty(t, printed.String())
+				} else {
+					assert.Contains(t, printed.String(), tt.want)
+				}
+			})
 		})
 	}
 }
