@@ -6,26 +6,28 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestWriterAddsALineOnlyAfterSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		w := Start(&out, "starting")
-		time.Sleep(2*Silence + time.Second)
+
+		time.Sleep(2*Silence + time.Second) // two heartbeats
 		w.Begin("testing")
 		for range 3 {
 			fmt.Fprintln(w, "progress")
-			time.Sleep(Silence - time.Second)
+			time.Sleep(Silence - time.Second) // too short for a heartbeat
 		}
-		time.Sleep(2 * time.Second)
+		time.Sleep(2 * time.Second) // completes the last silence
 		w.Stop()
-		time.Sleep(time.Hour)
+		time.Sleep(time.Hour) // no heartbeat follows Stop
+
 		const want = "still starting (15s elapsed)\nstill starting (30s elapsed)\n" +
 			"progress\nprogress\nprogress\nstill testing (1m14s elapsed)\n"
-		if out.String() != want {
-			t.Errorf("the output is\n%s", &out)
-		}
+		assert.Equal(t, want, out.String())
 	})
 }
 
@@ -33,13 +35,13 @@ func TestWriterDoesNotInterruptAQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		w := Start(&out, "starting")
-		fmt.Fprint(w, "Continue? [y/N] ")
+
+		fmt.Fprint(w, "Continue? [y/N] ") // the unfinished line suppresses heartbeats until Begin
 		time.Sleep(time.Minute + time.Second)
 		w.Begin("testing")
 		time.Sleep(Silence)
 		w.Stop()
-		if want := "Continue? [y/N] still testing (1m15s elapsed)\n"; out.String() != want {
-			t.Errorf("the output is\n%s", &out)
-		}
+
+		assert.Equal(t, "Continue? [y/N] still testing (1m15s elapsed)\n", out.String())
 	})
 }
