@@ -4,11 +4,11 @@ package main
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // helpOf returns what chaos prints for the arguments with --help.
@@ -18,12 +18,12 @@ func helpOf(t *testing.T, args ...string) string {
 	root := rootCommand()
 	root.SetArgs(append(args, "--help"))
 	root.SetOut(&help)
-	testenv.NoError(t, root.Execute())
-	assertContainsAll(t, help.String(), "Usage:")
+	require.NoError(t, root.Execute())
+	assert.Contains(t, help.String(), "Usage:")
 	return help.String()
 }
 
-// namesIn returns what the group of the pattern matches in a help text, in the order of the text.
+// namesIn returns the pattern's first group for each match in a help text.
 func namesIn(help, pattern string) (names []string) {
 	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(help, -1) {
 		names = append(names, match[1])
@@ -31,6 +31,7 @@ func namesIn(help, pattern string) (names []string) {
 	return names
 }
 
+// These patterns capture the name in a row of a help text.
 const (
 	subcommandRow = `(?m)^  ([a-z]+) {2,}[A-Z]`
 	flagRow       = `(?m)^      --([a-z-]+)`
@@ -43,39 +44,68 @@ func TestHelpShowsNothingDeprecated(t *testing.T) {
 	for _, cmd := range rootCommand().Commands() {
 		helps[cmd.Name()] = helpOf(t, cmd.Name())
 	}
+
 	for name, help := range helps {
-		if found := deprecated.FindAllString(help, -1); found != nil {
-			t.Errorf("the help of %s shows %q", name, found)
-		}
+		assert.Empty(t, deprecated.FindAllString(help, -1), "help of %s", name)
 	}
 }
 
-func TestHiddenNamesAreAccepted(t *testing.T) {
+func TestRunAcceptsTellAsAnAliasForVerbose(t *testing.T) {
 	run := runCommand()
-	testenv.NoError(t, run.ParseFlags([]string{"--tell"}))
-	if verbose, err := run.Flags().GetBool("verbose"); !verbose {
-		t.Errorf("--tell does not set --verbose: %v", err)
+
+	require.NoError(t, run.ParseFlags([]string{"--tell"}))
+
+	verbose, err := run.Flags().GetBool("verbose")
+	require.NoError(t, err)
+	assert.True(t, verbose)
+}
+
+func TestReplayAcceptsDeprecatedNames(t *testing.T) {
+	tests := []struct {
+		name, deprecated, current string
+	}{
+		{
+			name:       "none",
+			deprecated: "--scheme=none --fault=none --guard=none",
+			current:    "--scheme=no-lock --fault=no-fault --guard=no-guard",
+		},
+		{
+			name:       "all",
+			deprecated: "--scheme=redlock --fault=none --guard=all",
+			current:    "--scheme=redlock --fault=no-fault --guard=reads+writes",
+		},
 	}
-	for old, name := range map[string]string{
-		"--scheme=none --fault=none --guard=none":   "--scheme=no-lock --fault=no-fault --guard=no-guard",
-		"--scheme=redlock --fault=none --guard=all": "--scheme=redlock --fault=no-fault --guard=reads+writes",
-	} {
-		got, want := replay(t, strings.Fields(old+" --seed=1")...), replay(t, strings.Fields(name+" --seed=1")...)
-		if got != want {
-			t.Errorf("%s replays\n%s\nbut %s replays\n%s", old, got, name, want)
-		}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			want := replay(t, strings.Fields(tt.current+" --seed=1")...)
+
+			got := replay(t, strings.Fields(tt.deprecated+" --seed=1")...)
+
+			assert.Equal(t, want, got)
+		})
 	}
 }
 
 func TestHelpBeginsWithTheUsualNames(t *testing.T) {
-	for subcommand, test := range map[string]struct{ row, first string }{
-		"":     {subcommandRow, "list odds play replay run"},
-		"run":  {flagRow, "scenario scheme guard lock nodes"},
-		"odds": {flagRow, "preset data go-on"},
-	} {
-		got, want := namesIn(helpOf(t, strings.Fields(subcommand)...), test.row), strings.Fields(test.first)
-		if len(got) < len(want) || !slices.Equal(got[:len(want)], want) {
-			t.Errorf("%q --help lists %q, want %q first", subcommand, got, want)
-		}
+	tests := []struct {
+		name, subcommand, row string
+		wantFirst             []string
+	}{
+		{name: "subcommands", row: subcommandRow, wantFirst: []string{"list", "odds", "play", "replay", "run"}},
+		{
+			name:       "flags of run",
+			subcommand: "run",
+			row:        flagRow,
+			wantFirst:  []string{"scenario", "scheme", "guard", "lock", "nodes"},
+		},
+		{name: "flags of odds", subcommand: "odds", row: flagRow, wantFirst: []string{"preset", "data", "go-on"}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			names := namesIn(helpOf(t, strings.Fields(tt.subcommand)...), tt.row)
+
+			require.GreaterOrEqual(t, len(names), len(tt.wantFirst), "names: %q", names)
+			assert.Equal(t, tt.wantFirst, names[:len(tt.wantFirst)])
+		})
 	}
 }

@@ -14,10 +14,11 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"gopkg.in/yaml.v3"
 
 	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // object has the fields that docs/harness/kubernetes uses. Any other field is an error.
@@ -92,17 +93,18 @@ type resources struct {
 func readJobs(t *testing.T, file string) map[string]jobSpec {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join("..", "..", "docs", "harness", "kubernetes", file))
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	decoder.KnownFields(true)
+
 	all := map[string]jobSpec{}
 	for {
 		var o object
-		if err := decoder.Decode(&o); err == io.EOF {
+		err := decoder.Decode(&o)
+		if err == io.EOF {
 			return all
-		} else if err != nil {
-			t.Fatalf("%s: %v", file, err)
 		}
+		require.NoError(t, err, file)
 		switch o.Kind {
 		case "Job":
 			all[o.Metadata.Name] = o.Spec.Job
@@ -112,12 +114,13 @@ func readJobs(t *testing.T, file string) map[string]jobSpec {
 	}
 }
 
-// containerCommand returns the command of a job's container as a local process. Kubernetes replaces $(NAME) by the value of a variable. The
-// volume is a folder.
+// containerCommand returns a local process that runs the command of a job's container, with a folder as its volume.
+// Like Kubernetes, it replaces $(NAME) in the arguments with the variable's value.
 func containerCommand(t *testing.T, job jobSpec, volume string, variables map[string]string, more ...string) *exec.Cmd {
 	c := job.Template.Spec.Containers[0]
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), programVar+"=1")
+
 	replace := []string{c.VolumeMounts[0].Path + "/", volume + "/"}
 	for name, value := range variables {
 		cmd.Env = append(cmd.Env, name+"="+value)
@@ -132,48 +135,58 @@ func containerCommand(t *testing.T, job jobSpec, volume string, variables map[st
 func TestKubernetesJobsMergeTheShardsOfASearch(t *testing.T) {
 	all := readJobs(t, "search.yaml")
 	search, merge := all["quorumlock-search"], all["quorumlock-merge"]
-	if search.CompletionMode != "Indexed" || search.Completions < 2 {
-		t.Fatalf("the search has no shards: %+v", search)
-	}
+	require.Equal(t, "Indexed", search.CompletionMode)
+	require.GreaterOrEqual(t, search.Completions, 2, "number of shards")
+
 	const schedules = 20
 	volume := t.TempDir()
 	var running sync.WaitGroup
+
 	run := func(cmd *exec.Cmd) {
 		running.Go(func() {
-			if out, err := cmd.CombinedOutput(); err != nil {
-				t.Errorf("%v: %v\n%s", cmd.Args[1:], err, out)
-			}
+			out, err := cmd.CombinedOutput()
+
+			assert.NoError(t, err, "%v\n%s", cmd.Args[1:], out)
 		})
 	}
+
 	run(containerCommand(t, merge, volume, nil)) // both jobs start at the same time
 	for index := range search.Completions {
 		run(containerCommand(t, search, volume, map[string]string{"JOB_COMPLETION_INDEX": strconv.Itoa(index)},
 			"--scheme=redlock", "--fault=client-pause", "--guard=reads+writes", "--schedules="+strconv.Itoa(schedules)))
 	}
 	running.Wait()
+
 	merged, err := report.Load(filepath.Join(volume, "merged.json"))
-	if want := schedules * search.Completions; err != nil || len(merged.Cells) != 1 || merged.Cells[0].Runs != want {
-		t.Errorf("merged: %+v, %v; want %d runs", merged.Cells, err, want)
+	require.NoError(t, err)
+	require.Len(t, merged.Cells, 1)
+	assert.Equal(t, schedules*search.Completions, merged.Cells[0].Runs)
+}
+
+// finalStatuses returns the exit statuses after which Kubernetes does not retry the job.
+func (job jobSpec) finalStatuses() (statuses []int) {
+	for _, rule := range job.PodFailurePolicy.Rules {
+		fails := rule.Action == "FailIndex" || rule.Action == "FailJob"
+		if fails && rule.OnExitCodes.Operator == "In" {
+			statuses = append(statuses, rule.OnExitCodes.Values...)
+		}
 	}
+	return statuses
 }
 
 func TestKubernetesJobsRetryFailuresButNoFindings(t *testing.T) {
 	for _, file := range []string{"search.yaml", "soak.yaml"} {
 		for name, job := range readJobs(t, file) {
-			final := map[int]bool{}
-			for _, rule := range job.PodFailurePolicy.Rules {
-				if rule.OnExitCodes.Operator == "In" && (rule.Action == "FailIndex" || rule.Action == "FailJob") {
-					for _, status := range rule.OnExitCodes.Values {
-						final[status] = true
-					}
-				}
-			}
-			if !final[unexpected] || !final[inconclusive] || final[failed] || job.BackoffLimit+job.BackoffLimitPerIndex == 0 {
-				t.Errorf("%s: %+v", name, job)
-			}
-			if job.Template.Spec.RestartPolicy != "Never" {
-				t.Errorf("%s: the kubelet would restart the container after a finding", name)
-			}
+			t.Run(name, func(t *testing.T) {
+				final := job.finalStatuses()
+
+				assert.Contains(t, final, unexpected)
+				assert.Contains(t, final, inconclusive)
+				assert.NotContains(t, final, failed)
+				assert.NotZero(t, job.BackoffLimit+job.BackoffLimitPerIndex, "number of retries")
+				assert.Equal(t, "Never", job.Template.Spec.RestartPolicy,
+					"the kubelet would restart the container after a finding")
+			})
 		}
 	}
 }
@@ -181,7 +194,10 @@ func TestKubernetesJobsRetryFailuresButNoFindings(t *testing.T) {
 func TestKubernetesSoakHasValidFlags(t *testing.T) {
 	args := readJobs(t, "soak.yaml")["quorumlock-soak"].Template.Spec.Containers[0].Args
 	soak := soakCommand()
-	if err := soak.ParseFlags(args[1:]); err != nil || args[0] != soak.Name() || len(soak.Flags().Args()) > 0 {
-		t.Errorf("%q: %v", args, err)
-	}
+
+	err := soak.ParseFlags(args[1:])
+
+	assert.NoError(t, err)
+	assert.Equal(t, soak.Name(), args[0])
+	assert.Empty(t, soak.Flags().Args())
 }

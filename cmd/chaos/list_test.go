@@ -5,26 +5,48 @@ package main
 import (
 	"bytes"
 	"path/filepath"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// The claim needs runs of three locks. Each saved run reduces the number that are missing.
 func TestReportTakesClaimsAboutOtherSystemsFromTheComparison(t *testing.T) {
 	folder := t.TempDir()
-	for _, step := range []struct{ folder, scheme, want string }{{"", "redlock", "2 of 3"}, {comparisonFolder, "etcd", "1 of 3"}} {
-		cell := report.Cell{World: report.Live, Fault: "gc-pause", Scheme: step.scheme, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Corruptions: 1}
-		testenv.NoError(t, report.Results{Cells: []report.Cell{cell}}.Save(filepath.Join(folder, step.folder, resultsFile)))
-		var page bytes.Buffer
-		cmd := reportCommand()
-		cmd.SetOut(&page)
-		cmd.SetArgs([]string{"--claims", filepath.Join(folder, resultsFile)})
-		testenv.NoError(t, cmd.Execute())
-		if want := "not just Redlock.<br>\n**Result: not tried.** Runs that are missing or inconclusive: " + step.want; !strings.Contains(page.String(), want) {
-			t.Errorf("want %q:\n%s", want, &page)
-		}
+	const missing = "not just Redlock.<br>\n**Result: not tried.** Runs that are missing or inconclusive: "
+
+	saveBrokenRun(t, folder, "redlock")
+	assert.Contains(t, reportClaims(t, folder), missing+"2 of 3")
+
+	saveBrokenRun(t, filepath.Join(folder, comparisonFolder), "etcd")
+	assert.Contains(t, reportClaims(t, folder), missing+"1 of 3")
+}
+
+// saveBrokenRun saves results in which a pause has corrupted the data under this lock.
+func saveBrokenRun(t *testing.T, folder, scheme string) {
+	t.Helper()
+	cell := report.Cell{
+		World:       report.Live,
+		Fault:       "gc-pause",
+		Scheme:      scheme,
+		Guard:       chaos.NoGuard,
+		Verdict:     chaos.Breaks,
+		Corruptions: 1,
 	}
+	require.NoError(t, report.Results{Cells: []report.Cell{cell}}.Save(filepath.Join(folder, resultsFile)))
+}
+
+// reportClaims returns what chaos report --claims prints for the results in a folder.
+func reportClaims(t *testing.T, folder string) string {
+	t.Helper()
+	var page bytes.Buffer
+	cmd := reportCommand()
+	cmd.SetOut(&page)
+	cmd.SetArgs([]string{"--claims", filepath.Join(folder, resultsFile)})
+	require.NoError(t, cmd.Execute())
+	return page.String()
 }

@@ -14,19 +14,22 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// The words of a line of MONITOR. The rules do not come from package filter, because they test it.
+// These patterns match arguments in MONITOR's output. They do not come from package filter, because they test it.
 const (
 	anyWords = `( .*)?`
 	runKey   = ` "[^"]*quorumlock-chaos-[0-9a-f]{16}[^"]*"`
 )
 
-// harmless matches what a master of another user may carry out. MONITOR shows each command inside a script, too.
+// harmless matches the commands that chaos may run on another user's master. MONITOR also shows the commands inside
+// a script.
 var harmless = regexp.MustCompile(`(?i)^(` + strings.Join([]string{
 	`"(hello|auth|select|ping|time|info|dbsize|eval|evalsha|script" "load|client" "setinfo)"` + anyWords,
 	`"(get|set|setnx|incr|pexpire|pttl|hget|hmget|hset|hincrby)"` + runKey + anyWords,
@@ -42,65 +45,72 @@ var signsOfWaiting = map[string]*regexp.Regexp{
 	"reservation":  regexp.MustCompile(`^"SET" \S+ "reserved for `),
 }
 
-// owner runs masters, and watches them. The test fails if one carries out a command that is not harmless, or ends with other keys
-// or settings than it had.
+// An owner stands for a user who lends masters to chaos. It fails the test if a master runs a command that is not
+// harmless, or if a master's keys or settings have changed when the test ends.
 type owner struct {
-	nodes string
-	signs sync.Map // of waiting, by name
+	nodes string   // the value for --nodes
+	signs sync.Map // the names in signsOfWaiting that a master has seen
 }
 
+// startOwner starts and watches five masters.
 func startOwner(t *testing.T) *owner { return startOwnerOf(t, 5) }
 
+// startOwnerOf starts and watches n masters. Each has a key and a setting that chaos could mistake for its own.
 func startOwnerOf(t *testing.T, n int) *owner {
 	urls := masterstest.StartExisting(t, n)
 	o := &owner{nodes: strings.Join(urls, ",")}
 	for _, url := range urls {
 		client, err := masters.NewClient(url)
-		testenv.NoError(t, err)
+		require.NoError(t, err)
 		masterstest.Do(t, client, "SET", "quorumlock-chaos", "of the owner")
 		masterstest.Do(t, client, "CONFIG", "SET", "maxmemory-policy", "allkeys-lfu")
+
 		before := stateOf(t, client)
 		t.Cleanup(func() {
 			defer client.Close()
-			if after := stateOf(t, client); after != before {
-				t.Errorf("a master had\n%s\nand has\n%s", before, after)
-			}
+			assert.Equal(t, before, stateOf(t, client), "keys and settings of a master")
 		})
 		o.monitor(t, client)
 	}
 	return o
 }
 
-// stateOf returns the keys and settings of a master. MONITOR omits CONFIG SET, so the state has the number of its calls.
+// stateOf returns the keys and settings of a master. MONITOR omits CONFIG SET, so the state has the number of its
+// calls.
 func stateOf(t *testing.T, client *redis.Client) string {
 	ctx := testenv.Bounded(t)
 	settings, err := client.ConfigGet(ctx, "*").Result()
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	changes := client.InfoMap(ctx, "commandstats").Item("Commandstats", "cmdstat_config|set")
-	return fmt.Sprintln(masterstest.Do(t, client, "KEYS", "*"), masterstest.Do(t, client, "GET", "quorumlock-chaos"), changes, settings)
+	keys := masterstest.Do(t, client, "KEYS", "*")
+	value := masterstest.Do(t, client, "GET", "quorumlock-chaos")
+	return fmt.Sprintln(keys, value, changes, settings)
 }
 
 // monitor checks the commands of one master until the test ends.
 func (o *owner) monitor(t *testing.T, client *redis.Client) {
 	conn, err := net.Dial("tcp", client.Options().Addr)
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	fmt.Fprint(conn, masterstest.Encode("AUTH", masterstest.Password), masterstest.Encode("MONITOR"))
 	lines := bufio.NewScanner(conn)
 	lines.Buffer(nil, 1<<20)
-	for range 2 {
-		if !lines.Scan() || lines.Text() != "+OK" {
-			t.Fatalf("MONITOR: %q, %v", lines.Text(), lines.Err())
-		}
+	for _, command := range []string{"AUTH", "MONITOR"} {
+		lines.Scan()
+		require.NoError(t, lines.Err())
+		require.Equal(t, "+OK", lines.Text(), "reply to %s", command)
 	}
+
 	ended := make(chan error, 1)
 	go func() { ended <- o.check(lines) }()
 	t.Cleanup(func() {
 		defer conn.Close()
 		masterstest.Do(t, client, "ECHO", "end")
-		testenv.NoError(t, <-ended)
+		require.NoError(t, <-ended)
 	})
 }
 
+// check reads MONITOR's output up to ECHO end, and records the signs of waiting. It returns an error for the first
+// command that is not harmless.
 func (o *owner) check(lines *bufio.Scanner) error {
 	for lines.Scan() {
 		_, command, _ := strings.Cut(lines.Text(), "] ")
@@ -108,7 +118,7 @@ func (o *owner) check(lines *bufio.Scanner) error {
 			return nil
 		}
 		if !harmless.MatchString(command) {
-			return fmt.Errorf("a master has carried out %s", command)
+			return fmt.Errorf("a master ran the forbidden command %s", command)
 		}
 		for name, sign := range signsOfWaiting {
 			if sign.MatchString(command) {
@@ -132,10 +142,9 @@ func (o *owner) awaitWaiters(t *testing.T) {
 // run runs a command on the owner's masters.
 func (o *owner) run(t *testing.T, args ...string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), os.Args[0], append(args, "--nodes", o.nodes, "--yes", "--out", t.TempDir())...)
+	cmd := exec.CommandContext(t.Context(), os.Args[0],
+		append(args, "--nodes", o.nodes, "--yes", "--out", t.TempDir())...)
 	cmd.Env = append(os.Environ(), programVar+"=1")
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
-	if err := cmd.Run(); err != nil {
-		t.Fatalf("chaos %v: %v", args, err)
-	}
+	require.NoError(t, cmd.Run(), "chaos %v", args)
 }

@@ -4,12 +4,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/internal/shard"
@@ -32,42 +34,28 @@ func runLine(ctx context.Context, w io.Writer, line string) error {
 func mustRunLine(t *testing.T, line string) string {
 	t.Helper()
 	var output strings.Builder
-	testenv.NoError(t, runLine(t.Context(), &output, line))
+	require.NoError(t, runLine(t.Context(), &output, line))
 	return output.String()
 }
 
+// interruptSearch runs a search whose context is already canceled, so that it saves an interrupted shard.
 func interruptSearch(t *testing.T, flags string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	wantErrorWith(t, runLine(ctx, io.Discard, tenSchedules+flags), "stopped early")
+	assert.ErrorContains(t, runLine(ctx, io.Discard, tenSchedules+flags), "stopped early")
 }
 
-func wantErrorWith(t *testing.T, err error, want string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("got error %v, want one with %q", err, want)
-	}
-}
-
-func wantOutputWith(t *testing.T, output, want string) {
-	t.Helper()
-	if !strings.Contains(output, want) {
-		t.Errorf("got output %q, want it to contain %q", output, want)
-	}
-}
-
+// assertMergedRuns checks the total number of runs in merge's default output file.
 func assertMergedRuns(t *testing.T, want int) {
 	t.Helper()
 	merged, err := report.Load("out/search.json")
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	got := 0
 	for _, c := range merged.Cells {
 		got += c.Runs
 	}
-	if got != want {
-		t.Errorf("got %d runs, want %d", got, want)
-	}
+	assert.Equal(t, want, got, "merged runs")
 }
 
 func TestMergeRefusesAnInterruptedShard(t *testing.T) {
@@ -77,20 +65,19 @@ func TestMergeRefusesAnInterruptedShard(t *testing.T) {
 
 	err := runLine(t.Context(), io.Discard, "merge --wait 1ms a.json")
 
-	wantErrorWith(t, err, "a.json: shard 0/1 was interrupted")
-	if _, err := os.Stat("out/search.json"); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("stat of the merged file: got %v, want %v", err, fs.ErrNotExist)
-	}
+	assert.ErrorContains(t, err, "a.json: shard 0/1 was interrupted")
+	_, err = os.Stat("out/search.json")
+	assert.ErrorIs(t, err, fs.ErrNotExist)
 }
 
 func TestMergeRefusesAShardThatStoppedOnAnError(t *testing.T) {
 	t.Chdir(t.TempDir())
-	testenv.NoError(t, os.Mkdir("a-stories.json", 0o755))
-	wantErrorWith(t, runLine(t.Context(), io.Discard, tenSchedules+"--out a.json"), "save the stories")
+	require.NoError(t, os.Mkdir("a-stories.json", 0o755)) // blocks the stories file
+	assert.ErrorContains(t, runLine(t.Context(), io.Discard, tenSchedules+"--out a.json"), "save the stories")
 
 	err := runLine(t.Context(), io.Discard, "merge a.json")
 
-	wantErrorWith(t, err, "run that shard again")
+	assert.ErrorContains(t, err, "run that shard again")
 }
 
 // onWaiting is a writer that is called when a merge announces that it is waiting.
@@ -110,7 +97,7 @@ func TestMergeWaitsForTheRerunOfAnInterruptedShard(t *testing.T) {
 
 	err := runLine(testenv.Bounded(t), rerun, "merge --wait 1h a.json")
 
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	assertMergedRuns(t, 10)
 }
 
@@ -118,11 +105,11 @@ func TestMergeWarnsOfAShardThatReachedItsTimeLimit(t *testing.T) {
 	t.Chdir(t.TempDir())
 	mustRunLine(t, tenSchedules+"--shard 0/2 --out a.json")
 	endless := tenSchedules + "--schedules 1000000000 --time 1ns --shard 1/2 --out b.json"
-	wantErrorWith(t, runLine(t.Context(), io.Discard, endless), "stopped early")
+	assert.ErrorContains(t, runLine(t.Context(), io.Discard, endless), "stopped early")
 
 	output := mustRunLine(t, "merge a.json b.json")
 
-	wantOutputWith(t, output, "b.json is incomplete: shard 1/2 reached its --time limit after 0 of 1")
+	assert.Contains(t, output, "b.json is incomplete: shard 1/2 reached its --time limit after 0 of 1")
 	assertMergedRuns(t, 10)
 }
 
@@ -130,11 +117,11 @@ func TestMergeCountsADuplicateOnce(t *testing.T) {
 	t.Chdir(t.TempDir())
 	mustRunLine(t, tenSchedules+"--out a.json")
 	mustRunLine(t, tenSchedules+"--out rerun.json")
-	testenv.NoError(t, os.Link("a.json", "copy.json"))
+	require.NoError(t, os.Link("a.json", "copy.json"))
 
 	output := mustRunLine(t, "merge a.json a.json copy.json rerun.json")
 
-	wantOutputWith(t, output, "copy.json duplicates a.json")
+	assert.Contains(t, output, "copy.json duplicates a.json")
 	assertMergedRuns(t, 10)
 }
 
@@ -142,18 +129,19 @@ func TestMergeTellsOlderShardsFromTheirCopies(t *testing.T) {
 	t.Chdir(t.TempDir())
 	mustRunLine(t, tenSchedules+"--out a.json")
 	older, err := report.Load("a.json")
-	testenv.NoError(t, err)
-	older.Shards = nil
-	testenv.NoError(t, older.Save("a.json"))
-	testenv.NoError(t, older.Save("copy.json"))
-	older.Meta.DurationS++
-	testenv.NoError(t, older.Save("b.json"))
+	require.NoError(t, err)
+	older.Shards = nil // as in the files of earlier releases
+	require.NoError(t, older.Save("a.json"))
+	require.NoError(t, older.Save("copy.json"))
+	older.Meta.DurationS++ // a different search
+	require.NoError(t, older.Save("b.json"))
 
 	mustRunLine(t, "merge a.json copy.json b.json")
 
 	assertMergedRuns(t, 20)
 }
 
+// The ten schedules of shard 0/4 have the seeds 0, 4, ..., 36. So --seed 36 overlaps them, and --seed 37 does not.
 func TestMergeWarnsOfOverlappingShards(t *testing.T) {
 	t.Chdir(t.TempDir())
 	mustRunLine(t, tenSchedules+"--shard 0/4 --out a.json")
@@ -163,7 +151,7 @@ func TestMergeWarnsOfOverlappingShards(t *testing.T) {
 			mustRunLine(t, tenSchedules+"--out b.json "+flags)
 
 			for _, files := range []string{"a.json b.json", "b.json a.json", "merged.json b.json"} {
-				wantOutputWith(t, mustRunLine(t, "merge "+files), "share schedules")
+				assert.Contains(t, mustRunLine(t, "merge "+files), "share schedules")
 			}
 		})
 	}
@@ -172,17 +160,21 @@ func TestMergeWarnsOfOverlappingShards(t *testing.T) {
 func TestMergeSumsDisjointShards(t *testing.T) {
 	t.Chdir(t.TempDir())
 	mustRunLine(t, tenSchedules+"--shard 0/4 --out a.json")
-	for _, flags := range []string{
-		"--shard 2/4", "--shard 1/2", "--seed 37", "--guard cas", "--fault no-fault", "--workload stock",
-	} {
+	disjoint := []string{
+		"--shard 2/4",
+		"--shard 1/2",
+		"--seed 37",
+		"--guard cas",
+		"--fault no-fault",
+		"--workload stock",
+	}
+	for _, flags := range disjoint {
 		t.Run(flags, func(t *testing.T) {
 			mustRunLine(t, tenSchedules+"--out b.json "+flags)
 
 			output := mustRunLine(t, "merge a.json b.json")
 
-			if strings.Contains(output, "warning:") {
-				t.Errorf("got output %q, want no warning", output)
-			}
+			assert.NotContains(t, output, "warning:")
 			assertMergedRuns(t, 20)
 		})
 	}
@@ -192,11 +184,11 @@ func TestMergeRefusesUnrelatedJSON(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, text := range []string{`null`, `{"name": "app"}`, `{"cells": [{"id": 1}]}`, `{"shards": [{"id": 1}]}`} {
 		t.Run(text, func(t *testing.T) {
-			testenv.NoError(t, os.WriteFile("a.json", []byte(text), 0o644))
+			require.NoError(t, os.WriteFile("a.json", []byte(text), 0o644))
 
 			err := runLine(t.Context(), io.Discard, "merge a.json")
 
-			wantErrorWith(t, err, "a.json does not contain the results of a search")
+			assert.ErrorContains(t, err, "a.json does not contain the results of a search")
 		})
 	}
 }
@@ -207,21 +199,19 @@ func TestMergeNamesNoStoriesFile(t *testing.T) {
 
 	output := mustRunLine(t, "merge a.json")
 
-	if strings.Contains(output, "-stories.json") {
-		t.Errorf("got output %q, want no stories file", output)
-	}
+	assert.NotContains(t, output, "-stories.json")
 }
 
 func TestReportPrintsAnIncompleteShard(t *testing.T) {
 	t.Chdir(t.TempDir())
 	mustRunLine(t, tenSchedules+"--out a.json")
 	results, err := report.Load("a.json")
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	results.Shards = []shard.Shard{{Count: 1, Schedules: 10, Planned: 2, Searched: 1, Failed: true}}
-	testenv.NoError(t, results.Save("a.json"))
+	require.NoError(t, results.Save("a.json"))
 
 	output := mustRunLine(t, "report a.json")
 
-	wantOutputWith(t, output, "client-pause")
-	wantOutputWith(t, output, "was interrupted after 1 of 2 combinations")
+	assert.Contains(t, output, "client-pause")
+	assert.Contains(t, output, "was interrupted after 1 of 2 combinations")
 }

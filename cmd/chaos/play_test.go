@@ -4,37 +4,41 @@ package main
 
 import (
 	"io"
-	"os"
 	"path/filepath"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	playground "github.com/quorumlock/quorumlock/chaos/play"
 	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestReplayPrintsTheRunOfThePlayground(t *testing.T) {
+	// Any plan would do. This one has three clients, a pause, and a network fault.
 	const plan = "redlock/3 any writes counter 3x1x80ms 138 1@write:pause,600ms 2@50ms:drop,C,100ms"
-	var printed strings.Builder
-	cmd := replayCommand()
-	cmd.SetArgs([]string{plan})
-	cmd.SetOut(&printed)
-	testenv.NoError(t, cmd.Execute())
 	shown, err := playground.Open(playground.PlanAddress(plan))
-	testenv.NoError(t, err)
-	if shown.Story != printed.String() {
-		t.Errorf("the playground has\n%s\nand replay prints\n%s", shown.Story, &printed)
-	}
+	require.NoError(t, err)
+
+	printed := replay(t, plan)
+
+	assert.Equal(t, shown.Story, printed)
 }
 
 func TestReportWithoutGoSaysHowToGetThePlayground(t *testing.T) {
+	t.Setenv(playgroundVar, "") // TestMain has disabled the playground
+	t.Setenv("PATH", "")        // hides the go command
+	path := filepath.Join(t.TempDir(), pageFile)
+
+	err := saveReport(t.Context(), io.Discard, path, report.Results{}, nil)
+
+	require.NoError(t, err)
+	assert.Contains(t, readFile(t, path), "make play")
+}
+
+func TestPlayFailsWithoutGo(t *testing.T) {
 	t.Setenv(playgroundVar, "")
 	t.Setenv("PATH", "")
-	path := filepath.Join(t.TempDir(), pageFile)
-	testenv.NoError(t, saveReport(t.Context(), io.Discard, path, report.Results{}, nil))
-	page, err := os.ReadFile(path)
-	testenv.NoError(t, err)
-	assertContainsAll(t, string(page), "make play")
+
 	assertExit(t, failed, "play", "--out", t.TempDir())
 }

@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -12,44 +11,63 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/suite"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// recordOf returns the record of a partial run with these cells.
 func recordOf(cells ...report.Cell) suite.Record {
-	return suite.Record{Results: report.Results{Meta: report.Meta{Started: time.Now(), Partial: "it is a test"}, Cells: cells}}
+	meta := report.Meta{Started: time.Now(), Partial: "it is a test"}
+	return suite.Record{Results: report.Results{Meta: meta, Cells: cells}}
 }
 
+// readFile returns the contents of a file that must exist.
 func readFile(t *testing.T, path string) string {
 	t.Helper()
 	data, err := os.ReadFile(path)
-	testenv.NoError(t, err)
+	require.NoError(t, err)
 	return string(data)
 }
 
-var heldCell = report.Cell{World: report.Live, Fault: "gc-pause/file", Scheme: "redlock/3", Guard: chaos.GuardCAS, Runs: 1, Verdict: chaos.Holds, Expected: chaos.Holds}
+// heldCell is a run in which the lock held, as expected.
+var heldCell = report.Cell{
+	World:    report.Live,
+	Fault:    "gc-pause/file",
+	Scheme:   "redlock/3",
+	Guard:    chaos.GuardCAS,
+	Runs:     1,
+	Verdict:  chaos.Holds,
+	Expected: chaos.Holds,
+}
 
 func TestConcludeNamesThePageBeforeItCompilesThePlayground(t *testing.T) {
 	out, tools := t.TempDir(), t.TempDir()
-	page, seen, output := filepath.Join(out, partialFolder, pageFile), filepath.Join(tools, "seen"), filepath.Join(tools, "output")
-	// This go command notes the output and the page that exist when it starts, and then fails.
-	testenv.NoError(t, os.WriteFile(filepath.Join(tools, "go"), []byte("#!/bin/sh\ncat \"$OUTPUT\" \"$PAGE\" >\"$SEEN\"\nexit 1\n"), 0o755))
-	for name, value := range map[string]string{
-		"PATH": tools + ":" + os.Getenv("PATH"), "OUTPUT": output, "PAGE": page, "SEEN": seen, playgroundVar: "",
-	} {
-		t.Setenv(name, value)
-	}
-	w, err := os.Create(output)
-	testenv.NoError(t, err)
-	defer w.Close()
-	testenv.NoError(t, conclude(t.Context(), w, recordOf(heldCell), 1, runFlags{out: out}, nil))
+	page := filepath.Join(out, partialFolder, pageFile)
+	seen := filepath.Join(tools, "seen")
+	output := filepath.Join(tools, "output")
 
-	const promise = "reload this page"
-	assertContainsAll(t, readFile(t, seen), "You can open "+page, "Compiling its playground", promise, "gc-pause/file")
-	assertContainsAll(t, readFile(t, page), "make play") // after the build has failed
+	// This go command notes the output and the page that exist when it starts, and then fails.
+	const fakeGo = "#!/bin/sh\ncat \"$OUTPUT\" \"$PAGE\" >\"$SEEN\"\nexit 1\n"
+	require.NoError(t, os.WriteFile(filepath.Join(tools, "go"), []byte(fakeGo), 0o755))
+	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
+	t.Setenv("OUTPUT", output)
+	t.Setenv("PAGE", page)
+	t.Setenv("SEEN", seen)
+	t.Setenv(playgroundVar, "")
+	w, err := os.Create(output)
+	require.NoError(t, err)
+	defer w.Close()
+
+	require.NoError(t, conclude(t.Context(), w, recordOf(heldCell), 1, runFlags{out: out}, nil))
+
+	assertContainsAll(t, readFile(t, seen), "You can open "+page, "Compiling its playground", "reload this page",
+		"gc-pause/file")
+	assert.Contains(t, readFile(t, page), "make play") // after the build has failed
 }
 
 func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
@@ -59,52 +77,75 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 	other.Fault = "delayed-write"
 	record := recordOf(heldCell, other)
 	record.Meta.Partial, record.Table = "", new(odds.Compute(odds.Defaults()))
-	for _, gaveNumbers := range []bool{false, true} {
-		flags := runFlags{out: t.TempDir(), gaveNumbers: gaveNumbers}
-		var printed strings.Builder
-		testenv.NoError(t, conclude(t.Context(), &printed, record, 2, flags, nil))
-		_, after, _ := strings.Cut(printed.String(), "Compiling its playground")
-		lines := strings.Split(after, "\n")
-		var table strings.Builder
-		testenv.NoError(t, record.Terminal(&table))
-		assertContainsAll(t, strings.Join(lines[max(len(lines)-30, 0):], "\n"), table.String(), "Is an update lost?", "make properties", filepath.Join(flags.out, pageFile))
-		if n := strings.Count(printed.String(), table.String()); n != 1 {
-			t.Errorf("the end has the table %d times:\n%s", n, &printed)
-		}
-		for _, text := range []string{"FORMULAS", record.Table.Grid().Title} {
-			if strings.Contains(printed.String(), text) != gaveNumbers {
-				t.Errorf("with numbers: %v, %q in:\n%s", gaveNumbers, text, &printed)
+	var table strings.Builder
+	require.NoError(t, record.Terminal(&table))
+	const screenLines = 30
+
+	for name, gaveNumbers := range map[string]bool{"default numbers": false, "given numbers": true} {
+		t.Run(name, func(t *testing.T) {
+			flags := runFlags{out: t.TempDir(), gaveNumbers: gaveNumbers}
+			var printed strings.Builder
+
+			require.NoError(t, conclude(t.Context(), &printed, record, 2, flags, nil))
+
+			_, after, _ := strings.Cut(printed.String(), "Compiling its playground")
+			lines := strings.Split(after, "\n")
+			lastScreen := strings.Join(lines[max(len(lines)-screenLines, 0):], "\n")
+			assertContainsAll(t, lastScreen,
+				table.String(), "Is an update lost?", "make properties", filepath.Join(flags.out, pageFile))
+			assert.Equal(t, 1, strings.Count(printed.String(), table.String()), "copies of the table in:\n%s", &printed)
+
+			for _, text := range []string{"FORMULAS", record.Table.Grid().Title} {
+				if gaveNumbers {
+					assert.Contains(t, printed.String(), text)
+				} else {
+					assert.NotContains(t, printed.String(), text)
+				}
 			}
-		}
+		})
 	}
 }
 
 func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {
 	broke, busy := heldCell, heldCell
-	broke.Guard, broke.Verdict, broke.Replay = chaos.GuardReadsWrites, chaos.Breaks, "make chaos SCENARIO=gc-pause"
+	broke.Guard = chaos.GuardReadsWrites
+	broke.Verdict = chaos.Breaks
+	broke.Replay = "make chaos SCENARIO=gc-pause"
 	busy.Guard, busy.Verdict, busy.Busy = chaos.GuardWrites, chaos.Inconclusive, true
-	searched := report.Cell{World: report.Sim, Fault: "none", Scheme: "redlock", Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Holds, Plan: "its plan"}
+	searched := report.Cell{
+		World:    report.Sim,
+		Fault:    "none",
+		Scheme:   "redlock",
+		Guard:    chaos.NoGuard,
+		Verdict:  chaos.Breaks,
+		Expected: chaos.Holds,
+		Plan:     "its plan",
+	}
+
 	record := recordOf(heldCell, broke, busy, searched)
 	record.Meta.Commit = "its commit"
-	record.Logs = map[report.Key]string{broke.Key(): "the plays that broke", busy.Key(): "the plays that stalled"}
+	record.Logs = map[report.Key]string{broke.Key(): "the runs that broke", busy.Key(): "the runs that stalled"}
 	record.Stories = []report.Story{{Key: searched.Key(), Events: chaos.History{{Actor: "1", Kind: chaos.Asked}}}}
 
 	for name, stopped := range map[string]error{"complete": nil, "interrupted": context.Canceled} {
 		t.Run(name, func(t *testing.T) {
 			out := t.TempDir()
 			var printed strings.Builder
-			if err := conclude(t.Context(), &printed, record, 3, runFlags{out: out}, stopped); stopped == nil && !errors.Is(err, status(unexpected)) {
-				t.Errorf("the error is %v", err)
+
+			err := conclude(t.Context(), &printed, record, 3, runFlags{out: out}, stopped)
+			if stopped == nil {
+				assert.ErrorIs(t, err, status(unexpected))
 			}
-			testenv.NoError(t, conclude(t.Context(), io.Discard, recordOf(heldCell), 1, runFlags{out: out}, nil))
+
+			// A later run without unexpected results uses the same folder.
+			require.NoError(t, conclude(t.Context(), io.Discard, recordOf(heldCell), 1, runFlags{out: out}, nil))
 
 			logs, err := filepath.Glob(filepath.Join(out, unexpectedFolder, "*", "*"))
-			if err != nil || len(logs) != 3 {
-				t.Fatalf("the logs are %q, %v", logs, err)
-			}
-			assertContainsAll(t, printed.String(), filepath.Dir(logs[0]))
-			assertContainsAll(t, readFile(t, logs[0]), "the plays that broke", broke.Replay, "its commit")
-			assertContainsAll(t, readFile(t, logs[1]), "the plays that stalled")
+			require.NoError(t, err)
+			require.Len(t, logs, 3)
+			assert.Contains(t, printed.String(), filepath.Dir(logs[0]))
+			assertContainsAll(t, readFile(t, logs[0]), "the runs that broke", broke.Replay, "its commit")
+			assert.Contains(t, readFile(t, logs[1]), "the runs that stalled")
 			assertContainsAll(t, readFile(t, logs[2]), "its plan", "requests the lock")
 		})
 	}

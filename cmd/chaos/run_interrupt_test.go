@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"io"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -11,47 +12,62 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
-// programVar has this test binary be the program.
+// programVar is an environment variable that makes this test binary run chaos.
 const programVar = "QUORUMLOCK_CHAOS_PROGRAM"
 
 func TestInterruptedRunLeavesNothing(t *testing.T) {
-	// A child process ignores what its parent ignores, as after nohup. A signal that the parent catches has its usual effect again.
+	// Under nohup, a child would inherit that SIGHUP is ignored. Catching it here restores the default in the child.
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
-	for name, end := range map[string]func(*exec.Cmd, *os.File) error{
-		"Ctrl-C":            func(cmd *exec.Cmd, _ *os.File) error { return cmd.Process.Signal(os.Interrupt) },
-		"SIGTERM":           func(cmd *exec.Cmd, _ *os.File) error { return cmd.Process.Signal(syscall.SIGTERM) },
-		"a closed terminal": func(cmd *exec.Cmd, _ *os.File) error { return cmd.Process.Signal(syscall.SIGHUP) },
-		"a reader who left": func(_ *exec.Cmd, output *os.File) error { return output.Close() },
-	} {
-		t.Run(name, func(t *testing.T) {
+
+	tests := []struct {
+		name   string
+		signal os.Signal // if nil, the test closes the output instead
+	}{
+		{name: "Ctrl-C", signal: os.Interrupt},
+		{name: "SIGTERM", signal: syscall.SIGTERM},
+		{name: "closed terminal", signal: syscall.SIGHUP},
+		{name: "closed output"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			folder := t.TempDir()
-			output, theirs, err := os.Pipe()
-			testenv.NoError(t, err)
+			output, writeEnd, err := os.Pipe()
+			require.NoError(t, err)
 			defer output.Close()
-			var complaint strings.Builder
-			cmd := exec.CommandContext(t.Context(), os.Args[0], "run", "--nodes", "embedded", "--scenario", "gc-pause", "--resource", "memory", "--jobs", "1", "--out", t.TempDir())
+
+			var stderr strings.Builder
+			cmd := exec.CommandContext(t.Context(), os.Args[0], "run", "--nodes", "embedded", "--scenario", "gc-pause",
+				"--resource", "memory", "--jobs", "1", "--out", t.TempDir())
 			cmd.Env = append(os.Environ(), programVar+"=1", "TMPDIR="+folder)
-			cmd.Stdout, cmd.Stderr = theirs, &complaint
-			testenv.NoError(t, cmd.Start())
-			theirs.Close()
+			cmd.Stdout, cmd.Stderr = writeEnd, &stderr
+			require.NoError(t, cmd.Start())
+			writeEnd.Close()
 			lines := bufio.NewScanner(output)
-			for lines.Scan() && !strings.Contains(lines.Text(), "acquires the lock") {
-			}
-			testenv.NoError(t, end(cmd, output))
 			for lines.Scan() {
+				if strings.Contains(lines.Text(), "acquires the lock") {
+					break // a scenario is running
+				}
 			}
+
+			if tt.signal != nil {
+				require.NoError(t, cmd.Process.Signal(tt.signal))
+			} else {
+				require.NoError(t, output.Close())
+			}
+			io.Copy(io.Discard, output)
 			cmd.Wait()
-			if status := cmd.ProcessState.ExitCode(); status != failed {
-				t.Errorf("%v: %s", cmd.ProcessState, &complaint)
-			}
-			if left, err := os.ReadDir(folder); err != nil || len(left) > 0 {
-				t.Errorf("left behind: %v, %v", left, err)
-			}
+
+			assert.Equal(t, failed, cmd.ProcessState.ExitCode(), "%v: %s", cmd.ProcessState, &stderr)
+
+			left, err := os.ReadDir(folder)
+			require.NoError(t, err)
+			assert.Empty(t, left, "files left in TMPDIR")
 		})
 	}
 }

@@ -11,64 +11,79 @@ import (
 
 func TestRunShowsTheBreakFirst(t *testing.T) {
 	t.Parallel()
-	printed, _ := mustRunSuite(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: suite.Options{Scenario: "gc-pause", Resource: "memory"}})
-	assertContainsAll(t, printed, "[1/14] scenario gc-pause, lock redlock, no guard", "[2/14] scenario gc-pause, lock redlock, guard writes")
+	options := suite.Options{Scenario: "gc-pause", Resource: "memory"}
+
+	printed, _ := mustRunSuite(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: options})
+
+	assertContainsAll(t, printed,
+		"[1/14] scenario gc-pause, lock redlock, no guard", "[2/14] scenario gc-pause, lock redlock, guard writes")
 }
 
+// Each lock is unusual but correct, and runs a scenario that could mistake it for a wrong one.
 func TestRunDoesNotBlameACorrectLock(t *testing.T) {
 	t.Parallel()
-	assertVerdicts(t, 8, asExpected, []lockCase{
-		{1, "looks-first", "acquire-race", "holds, as expected"},
-		{5, "in-turn", "acquire-race", "holds, as expected"},
-		{1, "unchecked", "pause-in-acquire", "holds, as expected"},
-		{1, "rounds-up", "release-race", "holds, as expected"},
-		{1, "master-time", "release-race", "holds, as expected"},
-		{5, "in-turn", "partition-asymmetric", "holds, as expected"},
-		{3, "in-turn", "silent-master", "holds, as expected"},
-		{3, "", "own-late-release", "holds, as expected"},
-		{1, "reentrant", "second-acquire", "holds, as expected"},
-		{3, "stored-tokens", "token-order", "holds, as expected"},
-		{5, "retries", "retried-votes", "holds, as expected"},
-		{5, "retries fail-fast", "retried-votes", "holds, as expected"},
-		{4, "retries in-turn", "retried-votes", "holds, as expected"},
-		{5, "retries", "late-grant", "holds, as expected"},
-		{5, "fail-fast", "extend-lost-keys", "holds, as expected"},
-		{5, "restores-keys", "extend-lost-keys", "holds, as expected"},
-		{3, "small-drift", "drift-allowance", "holds, as expected"},
-		{3, "small-drift", "extend-drift-allowance", "holds, as expected"},
-		{5, "fail-fast", "minority-taken", "holds, as expected"},
-		{5, "fail-fast", "extend-with-minority-lost", "holds, as expected"},
-		{5, "retries fail-fast", "cleanup-after-refusal", "holds, as expected"},
-		{3, "in-turn", "cleanup-after-late-grant", "holds, as expected"},
-		{3, "retries in-turn", "cleanup-after-late-grant", "holds, as expected"},
-		{3, "restores-keys", "extend-past-lease", "holds, as expected"},
-		{5, "in-turn retries", "held-with-minority-silent", "holds, as expected"},
-		{3, "breaker", "held-with-minority-down", "holds, as expected"},
-		{5, "fail-fast", "held-with-minority-failing", "holds, as expected"},
-		{3, "restores-keys", "held-with-minority-refusing", "holds, as expected"},
-		{3, "no-extend", "held-with-minority-down", "holds, as expected"},
-		{5, "leaves-a-key", "held-with-minority-refusing", "holds, as expected"},
-		{5, "leaves-a-key", "quorum-size", "holds, as expected"},
-		{5, "gives-up-once", "held-with-minority-failing", "holds, as expected"},
-		{3, "gives-up-once", "extend-with-minority-down", "holds, as expected"},
-		{5, "breaker", "keep-trying-on-minority", "holds, as expected"},
-		{5, "breaker", "masters-die-in-turn", "holds, as expected"},
-		{1, "breaker", "masters-die-in-turn", "holds, as expected"},
-		{4, "breaker", "extend-after-failures", "holds, as expected"},
-		{3, "breaker", "masters-return", "holds, as expected"},
-		{3, "breaker", "release-after-failures", "holds, as expected"},
-		{5, "retries in-turn", "partition-asymmetric", "turn off the lock's retries"},
-		{3, "no-extend", "extend-past-lease", "mine could not run the scenario"},
-		{3, "master-time", "retried-votes", "mine could not run the scenario"},
-		{1, "no-extend", "extend-race", "mine could not run the scenario"},
+	const holds = "holds, as expected"
+	const atOnce = 8
+
+	assertVerdicts(t, atOnce, asExpected, []lockCase{
+		{masters: 1, variants: "looks-first", scenario: "acquire-race", want: holds},
+		{masters: 5, variants: "in-turn", scenario: "acquire-race", want: holds},
+		{masters: 1, variants: "unchecked", scenario: "pause-in-acquire", want: holds},
+		{masters: 1, variants: "rounds-up", scenario: "release-race", want: holds},
+		{masters: 1, variants: "master-time", scenario: "release-race", want: holds},
+		{masters: 5, variants: "in-turn", scenario: "partition-asymmetric", want: holds},
+		{masters: 3, variants: "in-turn", scenario: "silent-master", want: holds},
+		{masters: 3, scenario: "own-late-release", want: holds},
+		{masters: 1, variants: "reentrant", scenario: "second-acquire", want: holds},
+		{masters: 3, variants: "stored-tokens", scenario: "token-order", want: holds},
+		{masters: 5, variants: "retries", scenario: "retried-votes", want: holds},
+		{masters: 5, variants: "retries fail-fast", scenario: "retried-votes", want: holds},
+		{masters: 4, variants: "retries in-turn", scenario: "retried-votes", want: holds},
+		{masters: 5, variants: "retries", scenario: "late-grant", want: holds},
+		{masters: 5, variants: "fail-fast", scenario: "extend-lost-keys", want: holds},
+		{masters: 5, variants: "restores-keys", scenario: "extend-lost-keys", want: holds},
+		{masters: 3, variants: "small-drift", scenario: "drift-allowance", want: holds},
+		{masters: 3, variants: "small-drift", scenario: "extend-drift-allowance", want: holds},
+		{masters: 5, variants: "fail-fast", scenario: "minority-taken", want: holds},
+		{masters: 5, variants: "fail-fast", scenario: "extend-with-minority-lost", want: holds},
+		{masters: 5, variants: "retries fail-fast", scenario: "cleanup-after-refusal", want: holds},
+		{masters: 3, variants: "in-turn", scenario: "cleanup-after-late-grant", want: holds},
+		{masters: 3, variants: "retries in-turn", scenario: "cleanup-after-late-grant", want: holds},
+		{masters: 3, variants: "restores-keys", scenario: "extend-past-lease", want: holds},
+		{masters: 5, variants: "in-turn retries", scenario: "held-with-minority-silent", want: holds},
+		{masters: 3, variants: "breaker", scenario: "held-with-minority-down", want: holds},
+		{masters: 5, variants: "fail-fast", scenario: "held-with-minority-failing", want: holds},
+		{masters: 3, variants: "restores-keys", scenario: "held-with-minority-refusing", want: holds},
+		{masters: 3, variants: "no-extend", scenario: "held-with-minority-down", want: holds},
+		{masters: 5, variants: "leaves-a-key", scenario: "held-with-minority-refusing", want: holds},
+		{masters: 5, variants: "leaves-a-key", scenario: "quorum-size", want: holds},
+		{masters: 5, variants: "gives-up-once", scenario: "held-with-minority-failing", want: holds},
+		{masters: 3, variants: "gives-up-once", scenario: "extend-with-minority-down", want: holds},
+		{masters: 5, variants: "breaker", scenario: "keep-trying-on-minority", want: holds},
+		{masters: 5, variants: "breaker", scenario: "masters-die-in-turn", want: holds},
+		{masters: 1, variants: "breaker", scenario: "masters-die-in-turn", want: holds},
+		{masters: 4, variants: "breaker", scenario: "extend-after-failures", want: holds},
+		{masters: 3, variants: "breaker", scenario: "masters-return", want: holds},
+		{masters: 3, variants: "breaker", scenario: "release-after-failures", want: holds},
+
+		// These locks cannot run their scenario, which is not a bug either.
+		{
+			masters: 5, variants: "retries in-turn", scenario: "partition-asymmetric",
+			want: "turn off the lock's retries",
+		},
+		{masters: 3, variants: "no-extend", scenario: "extend-past-lease", want: "mine could not run the scenario"},
+		{masters: 3, variants: "master-time", scenario: "retried-votes", want: "mine could not run the scenario"},
+		{masters: 1, variants: "no-extend", scenario: "extend-race", want: "mine could not run the scenario"},
 	})
 }
 
 func TestRunDoesNotBlameRedisPy(t *testing.T) {
 	t.Parallel()
+
 	assertVerdict(t, redisPy(t), "pause-in-acquire", asExpected, "holds, as expected")
 }
 
+// redisPy returns the command of the example lock that uses redis-py, or skips the test.
 func redisPy(t *testing.T) string {
 	return testenv.Python(t, "redis") + " ../../chaos/external/examples/redis_py.py"
 }

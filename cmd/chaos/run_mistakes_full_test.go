@@ -8,15 +8,22 @@ import (
 )
 
 func TestFullRunOfAllScenariosNamesTheMistakeOfALock(t *testing.T) {
-	cases := append(slices.Clone(wrongLocks), lockCase{masters: 1, variants: "never-grants", says: "did not get a free lock"})
+	neverGrants := lockCase{masters: 1, variants: "never-grants", want: "did not get a free lock"}
+
+	cases := append(slices.Clone(wrongLocks), neverGrants)
 	for i := range cases {
-		cases[i].scenario = ""
+		cases[i].scenario = allScenarios
 	}
-	assertVerdicts(t, 3, unexpected, cases)
+	const atOnce = 3
+
+	assertVerdicts(t, atOnce, unexpected, cases)
 }
 
+// Each lock is unusual but correct, and runs all scenarios.
 func TestFullRunDoesNotBlameACorrectLock(t *testing.T) {
-	assertVerdicts(t, 2, asExpected, []lockCase{
+	const atOnce = 2
+
+	assertVerdicts(t, atOnce, asExpected, []lockCase{
 		{masters: 1, variants: "token-after"},
 		{masters: 1, variants: "rounds-up looks-first unchecked"},
 		{masters: 5, variants: "in-turn reentrant"},
@@ -28,4 +35,6 @@ func TestFullRunDoesNotBlameACorrectLock(t *testing.T) {
 	})
 }
 
-func TestFullRunDoesNotBlameRedisPy(t *testing.T) { assertVerdict(t, redisPy(t), "", asExpected, "") }
+func TestFullRunDoesNotBlameRedisPy(t *testing.T) {
+	assertVerdict(t, redisPy(t), allScenarios, asExpected, "")
+}

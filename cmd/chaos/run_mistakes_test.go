@@ -3,72 +3,96 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/external/testlock"
 	"github.com/quorumlock/quorumlock/chaos/suite"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// A lockCase is a lock of package testlock, with a scenario and what the output must contain.
+// A lockCase runs a lock from package testlock through a scenario.
 type lockCase struct {
-	masters                  int
-	variants, scenario, says string
+	masters  int
+	variants string // the lock's bugs and quirks, separated by spaces
+	scenario string
+	want     string // text that the output must contain
 }
+
+// allScenarios takes the place of a scenario name to run all of them.
+const allScenarios = ""
 
 func TestRunStopsALockThatBreaksABasicRule(t *testing.T) {
 	t.Parallel()
-	assertVerdicts(t, 1, unexpected, []lockCase{{1, "no-nx", "", "1 combination run"}})
+	lock := testlock.Command(1, "no-nx")
+
+	assertVerdict(t, lock, allScenarios, unexpected, "1 combination run")
 }
 
 func TestRunContinuesUntilARuleSaysWhyTheKeysExpireEarly(t *testing.T) {
 	t.Parallel()
-	assertVerdicts(t, 1, unexpected, []lockCase{{1, "half-lease", "", "last for the whole lease"}})
+	lock := testlock.Command(1, "half-lease")
+
+	assertVerdict(t, lock, allScenarios, unexpected, "last for the whole lease")
 }
 
-// assertVerdicts plays several locks at once. They mostly wait for leases, so the number of CPUs is not the limit.
+// assertVerdicts calls assertVerdict for each case, with atOnce cases at a time. They mostly wait for leases, so
+// the number of CPUs is not the limit.
 func assertVerdicts(t *testing.T, atOnce int, want status, cases []lockCase) {
-	var playing sync.WaitGroup
+	var running sync.WaitGroup
 	slots := make(chan struct{}, atOnce)
 	for _, c := range cases {
 		slots <- struct{}{}
-		playing.Go(func() {
+		running.Go(func() {
 			defer func() { <-slots }()
 			t.Run(fmt.Sprint(c.masters, " ", c.variants), func(t *testing.T) {
-				assertVerdict(t, testlock.Command(c.masters, c.variants), c.scenario, want, c.says)
+				assertVerdict(t, testlock.Command(c.masters, c.variants), c.scenario, want, c.want)
 			})
 		})
 	}
-	playing.Wait()
+	running.Wait()
 }
 
-var verdictLine = regexp.MustCompile(`^(PASSED|FAILED|NO VERDICT): `)
-
-func assertVerdict(t *testing.T, command, scenario string, want status, says string) {
+// assertVerdict tests a lock program, and checks the exit status and that the output contains wantText. The output
+// must blame the lock if and only if the wanted status is unexpected.
+func assertVerdict(t *testing.T, command, scenario string, want status, wantText string) {
 	t.Helper()
 	nodes := "embedded"
-	if scenario == "" { // some scenarios need real masters
+	if scenario == allScenarios { // some scenarios need real masters
 		nodes = "process"
 		testenv.RedisServer(t)
 	}
 	var out strings.Builder
-	err := runSuite(t.Context(), &out, runFlags{nodes: nodes, out: t.TempDir(), Options: suite.Options{Scenario: scenario, Scheme: "mine", Guard: "no-guard", Resource: "memory", Jobs: 8, Locks: []string{"mine=" + command}}})
-	got, isStatus := errors.AsType[status](err)
-	if err != nil && !isStatus {
-		t.Fatalf("%v\n%s", err, &out)
+	options := suite.Options{
+		Scenario: scenario,
+		Scheme:   "mine",
+		Guard:    "no-guard",
+		Resource: "memory",
+		Jobs:     8,
+		Locks:    []string{"mine=" + command},
 	}
-	text := strings.Join(strings.Fields(out.String()), " ")
-	blamed := strings.Contains(text, "Bugs (a correct lock") || strings.Contains(text, "Bug in lock mine")
-	if got != want || blamed != (want == unexpected) || !strings.Contains(text, says) {
-		t.Errorf("%v, want %v and %q:\n%s", got, want, says, &out)
+
+	err := runSuite(t.Context(), &out, runFlags{nodes: nodes, out: t.TempDir(), Options: options})
+
+	got := status(asExpected)
+	if err != nil {
+		require.ErrorAs(t, err, &got, "output:\n%s", &out)
 	}
-	last := lastLineOf(out.String())
-	if strings.HasPrefix(last, "FAILED") != (want == unexpected) || !verdictLine.MatchString(last) {
-		t.Errorf("the last line is %q", last)
+	assert.Equal(t, want, got, "output:\n%s", &out)
+
+	const blame = `Bugs \(a correct lock|Bug in lock mine`
+	unwrapped := strings.Join(strings.Fields(out.String()), " ")
+	assert.Contains(t, unwrapped, wantText)
+	if want == unexpected {
+		assert.Regexp(t, blame, unwrapped)
+		assert.Regexp(t, `^FAILED: `, lastLineOf(out.String()))
+	} else {
+		assert.NotRegexp(t, blame, unwrapped)
+		assert.Regexp(t, `^(PASSED|NO VERDICT): `, lastLineOf(out.String()))
 	}
 }

@@ -6,47 +6,71 @@ import (
 	"io"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos/suite"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestRunAcceptsNamesInAnySpelling(t *testing.T) {
-	flags := runFlags{nodes: "Embedded", out: t.TempDir(), Options: suite.Options{Scenario: "GC_Pause", Scheme: "Red-Lock", Guard: "NONE", Resource: "MEMORY"}}
-	printed, results := mustRunSuite(t, flags)
-	if c := results.Cells; len(c) != 1 || c[0].Fault != "gc-pause" || c[0].Scheme != "redlock" || c[0].Guard != "no-guard" {
-		t.Errorf("played %+v:\n%s", c, printed)
-	}
+	options := suite.Options{Scenario: "GC_Pause", Scheme: "Red-Lock", Guard: "NONE", Resource: "MEMORY"}
+
+	printed, results := mustRunSuite(t, runFlags{nodes: "Embedded", out: t.TempDir(), Options: options})
+
+	require.Len(t, results.Cells, 1, printed)
+	assert.Equal(t, "gc-pause", results.Cells[0].Fault)
+	assert.Equal(t, "redlock", results.Cells[0].Scheme)
+	assert.Equal(t, "no-guard", string(results.Cells[0].Guard))
 }
 
 func TestRunSuggestsTheNearestName(t *testing.T) {
-	for want, options := range map[string]suite.Options{
-		"gc-pause": {Scenario: "gc-puase"}, "redlock": {Scheme: "redlok"}, "reads+writes": {Guard: "read-write"},
-		"postgres": {Resource: "PostgreSQL"}, "embedded": {},
-	} {
-		flags := runFlags{nodes: "embeded", out: t.TempDir(), Options: options}
-		testenv.ErrorContains(t, runSuite(t.Context(), io.Discard, flags), "did you mean "+want+"?")
+	tests := []struct {
+		name    string
+		options suite.Options
+		want    string
+	}{
+		{name: "scenario", options: suite.Options{Scenario: "gc-puase"}, want: "gc-pause"},
+		{name: "scheme", options: suite.Options{Scheme: "redlok"}, want: "redlock"},
+		{name: "guard", options: suite.Options{Guard: "read-write"}, want: "reads+writes"},
+		{name: "resource", options: suite.Options{Resource: "PostgreSQL"}, want: "postgres"},
+		{name: "kind of masters", want: "embedded"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			// The kind of masters is always misspelled, but is checked last.
+			flags := runFlags{nodes: "embeded", out: t.TempDir(), Options: tt.options}
+
+			err := runSuite(t.Context(), io.Discard, flags)
+
+			assert.ErrorContains(t, err, "did you mean "+tt.want+"?")
+		})
 	}
 }
 
 func TestReplayAcceptsNamesInAnySpelling(t *testing.T) {
 	want := replay(t, "redlock client-pause no-guard stock 2x1 15 2@7:pause,861ms")
-	if got := replay(t, "Redlock client_pause NoGuard STOCK 2x1 15 2@7:Pause,861ms"); got != want {
-		t.Errorf("got\n%s\nwant\n%s", got, want)
-	}
+
+	got := replay(t, "Redlock client_pause NoGuard STOCK 2x1 15 2@7:Pause,861ms")
+
+	assert.Equal(t, want, got)
 }
 
 func TestRunAcceptsTheHeadingsOfTheTable(t *testing.T) {
 	for heading, guard := range map[string]string{"lock-alone": "no-guard", "fencing": "reads+writes"} {
-		options := suite.Options{Scenario: "gc-pause", Scheme: "one-redis", Guard: heading}
-		printed, results := mustRunSuite(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: options})
-		if c := results.Cells; len(c) != 1 || c[0].Scheme != "redlock-one" || string(c[0].Guard) != guard {
-			t.Errorf("ran %+v:\n%s", c, printed)
-		}
+		t.Run(heading, func(t *testing.T) {
+			options := suite.Options{Scenario: "gc-pause", Scheme: "one-redis", Guard: heading}
+
+			printed, results := mustRunSuite(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: options})
+
+			require.Len(t, results.Cells, 1, printed)
+			assert.Equal(t, "redlock-one", results.Cells[0].Scheme)
+			assert.Equal(t, guard, string(results.Cells[0].Guard))
+		})
 	}
 }
 
 func TestRunSuggestsTheHeadingsOfTheTable(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		options suite.Options
 		want    string
 	}{
@@ -55,9 +79,12 @@ func TestRunSuggestsTheHeadingsOfTheTable(t *testing.T) {
 		{options: suite.Options{Guard: "with fencing"}, want: "fencing"},
 		{options: suite.Options{Guard: "alone"}, want: "lock-alone"},
 		{options: suite.Options{Scheme: "redis"}, want: "one-redis"},
-	} {
-		_, err := suite.Choose(t.Context(), io.Discard, test.options)
+	}
+	for _, tt := range tests {
+		t.Run(tt.options.Guard+tt.options.Scheme, func(t *testing.T) {
+			_, err := suite.Choose(t.Context(), io.Discard, tt.options)
 
-		testenv.ErrorContains(t, err, "did you mean "+test.want+"?")
+			require.ErrorContains(t, err, "did you mean "+tt.want+"?")
+		})
 	}
 }

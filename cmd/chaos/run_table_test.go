@@ -7,8 +7,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/suite"
@@ -17,48 +21,71 @@ import (
 
 func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 	out := t.TempDir()
-	earlier := []string{resultsFile, pageFile, filepath.Join(partialFolder, resultsFile), filepath.Join(partialFolder, pageFile)}
-	testenv.NoError(t, os.Mkdir(filepath.Join(out, partialFolder), 0o755))
-	for _, name := range earlier {
-		testenv.NoError(t, os.WriteFile(filepath.Join(out, name), []byte("of an earlier run"), 0o644))
+	earlier := []string{
+		resultsFile, pageFile, filepath.Join(partialFolder, resultsFile), filepath.Join(partialFolder, pageFile),
 	}
+	require.NoError(t, os.Mkdir(filepath.Join(out, partialFolder), 0o755))
+	for _, name := range earlier {
+		require.NoError(t, os.WriteFile(filepath.Join(out, name), []byte("of an earlier run"), 0o644))
+	}
+
+	// Interrupt the run as soon as it announces its interim page, and record what the user sees at that moment.
 	ctx, interrupt := context.WithCancel(testenv.Bounded(t))
 	defer interrupt()
 	var printed strings.Builder
-	var firstScreen, page string
+	var firstScreen string
+	filesAtInterrupt := map[string]string{}
+
 	w := writerFunc(func(p []byte) (int, error) {
 		if strings.Contains(string(p), interimPageFile) {
-			firstScreen, page = printed.String(), readFile(t, filepath.Join(out, interimPageFile))
-			for _, name := range earlier {
-				assertContainsAll(t, readFile(t, filepath.Join(out, name)), "of an earlier run")
+			firstScreen = printed.String()
+			for _, name := range append(earlier, interimPageFile) {
+				data, err := os.ReadFile(filepath.Join(out, name))
+				assert.NoError(t, err)
+				filesAtInterrupt[name] = string(data)
 			}
 			interrupt()
 		}
 		return printed.Write(p)
 	})
-	err := runSuite(ctx, w, runFlags{nodes: "embedded", out: out, Options: suite.Options{Schedules: 1, Jobs: 5}})
-	testenv.ErrorIs(t, err, context.Canceled)
 
-	_, err = os.Stat(filepath.Join(out, interimPageFile))
-	testenv.ErrorIs(t, err, fs.ErrNotExist)
-	partialPage := filepath.Join(out, partialFolder, pageFile)
-	if !strings.HasSuffix(printed.String(), partialPage+"\n") || readFile(t, partialPage) == "" {
-		t.Errorf("the output does not end with the report that remains:\n%s", &printed)
-	}
-	kept, err := report.Load(filepath.Join(out, partialFolder, resultsFile))
-	testenv.NoError(t, err)
-	kept = kept.In(report.Live)
-	kept.Meta.Partial = ""
-	var table strings.Builder
-	testenv.NoError(t, kept.Terminal(&table))
-	if !strings.HasSuffix(firstScreen, table.String()) || strings.Contains(firstScreen, "not run") {
-		t.Errorf("the first screen is\n%s\nand the results have\n%s", firstScreen, &table)
-	}
-	assertContainsAll(t, firstScreen, "Kleppmann's pause")
-	assertContainsAll(t, page, "The run is still in progress", "Redlock or one Redis?", "<table")
-	for _, text := range []string{"Who was right?", "reload this page"} {
-		if strings.Contains(page, text) {
-			t.Errorf("the first page says %q", text)
+	err := runSuite(ctx, w, runFlags{nodes: "embedded", out: out, Options: suite.Options{Schedules: 1, Jobs: 5}})
+	require.ErrorIs(t, err, context.Canceled)
+
+	t.Run("earlier results are untouched during the run", func(t *testing.T) {
+		for _, name := range earlier {
+			assert.Contains(t, filesAtInterrupt[name], "of an earlier run", name)
 		}
-	}
+	})
+
+	t.Run("a partial report replaces the interim page", func(t *testing.T) {
+		_, err := os.Stat(filepath.Join(out, interimPageFile))
+		require.ErrorIs(t, err, fs.ErrNotExist)
+
+		partialPage := filepath.Join(out, partialFolder, pageFile)
+		assert.Regexp(t, regexp.QuoteMeta(partialPage)+`\n$`, printed.String())
+		assert.NotEmpty(t, readFile(t, partialPage))
+	})
+
+	t.Run("the first screen ends with the table of the saved results", func(t *testing.T) {
+		kept, err := report.Load(filepath.Join(out, partialFolder, resultsFile))
+		require.NoError(t, err)
+		kept = kept.In(report.Live)
+		kept.Meta.Partial = ""
+		var table strings.Builder
+		require.NoError(t, kept.Terminal(&table))
+
+		assert.True(t, strings.HasSuffix(firstScreen, table.String()),
+			"first screen:\n%s\ntable:\n%s", firstScreen, &table)
+		assert.NotContains(t, firstScreen, "not run")
+		assert.Contains(t, firstScreen, "Kleppmann's pause")
+	})
+
+	t.Run("the interim page has the table but no conclusion", func(t *testing.T) {
+		page := filesAtInterrupt[interimPageFile]
+
+		assertContainsAll(t, page, "The run is still in progress", "Redlock or one Redis?", "<table")
+		assert.NotContains(t, page, "Who was right?")
+		assert.NotContains(t, page, "reload this page")
+	})
 }

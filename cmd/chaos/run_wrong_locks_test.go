@@ -1,7 +1,7 @@
 //go:build unix && !race && (long || full)
 
-// Some of these mistakes show only as a difference of one millisecond, which the race detector's
-// overhead hides. In make test-race, TestRunDoesNotBlameACorrectLock plays the rules.
+// Some of these bugs show only as a difference of one millisecond, which the race detector's
+// overhead hides. In make test-race, TestRunDoesNotBlameACorrectLock runs the same scenarios.
 
 package main
 
@@ -9,104 +9,204 @@ import (
 	"testing"
 )
 
-// wrongLocks has the scenario that catches each lock, and a part of the advice.
+// wrongLocks lists locks with a bug, the scenario that catches each, and a part of the advice that it must print.
 var wrongLocks = []lockCase{
-	{3, "breaker-never-closes", "masters-return", "retry a failed master"}, // the first, because it takes a minute
-	{1, "no-nx", "take-turns", "only if that succeeded"},
-	{1, "seconds-as-ms", "take-turns", "last for the whole lease"},
-	{1, "no-release", "take-turns", "delete the key on every master"},
-	{1, "no-release no-expiry", "take-turns", "delete the key on every master"},
-	{3, "constant-value", "take-turns", "a random value"},
-	{1, "no-expiry", "lease-end", "expire after ttl_ms"},
-	{1, "ms-as-seconds", "lease-end", "EX and EXPIRE seconds"},
-	{1, "half-lease", "lease-end", "last for the whole lease"},
-	{5, "small-quorum", "quorum-size", "more than half of all masters"},
-	{3, "quorum-of-replies", "quorum-size", "not of the masters that replied"},
-	{1, "errors-grant", "quorum-size", "count an error as a refusal"},
-	{3, "needs-all", "quorum-size", "even if one fails"},
-	{3, "first-answer", "take-turns", "the same master"},
-	{3, "first-answer slow-start", "take-turns", "the same master"},
-	{3, "first-at-start", "take-turns", "the same master"},
-	{3, "no-timeouts", "silent-master", "a timeout much shorter than the lease"},
-	{1, "held-flag", "second-acquire", "only until its lease expires"},
-	{1, "reentry-renews", "second-acquire", "must keep the original expiry"},
-	{1, "value-of-client", "own-late-release", "per attempt"},
-	{1, "exists-then-set", "acquire-race", "do not check the key in one command"},
-	{5, "exists-then-set in-turn", "acquire-race", "do not check the key in one command"},
-	{3, "set-then-verify", "acquire-race", "do not check the key in one command"},
-	{1, "deletes-expired", "takeover-race", "let the master expire the key"},
-	{1, "getset", "split-release", "a random value"},
-	{3, "setnx-expire in-turn", "crash-in-acquire", "its expiry in one command"},
-	{1, "from-reply", "slow-grant", "not from the reply"},
-	{1, "from-reply", "pause-in-acquire", "not from the reply"},
-	{3, "no-cleanup", "cleanup", "after a failed attempt"},
-	{3, "known-grants", "cleanup", "seems not to have granted"},
-	{1, "blind-del no-cleanup", "release-race", "and delete the key"},
-	{3, "get-then-del", "release-race", "and delete the key"},
-	{1, "getset", "release-race", "and delete the key"},
-	{1, "blind-extend", "late-extend", "call PEXPIRE"},
-	{1, "extend-by-set", "extend-race", "call PEXPIRE"},
-	{3, "get-then-expire", "extend-race", "call PEXPIRE"},
-	{1, "adds-seconds extend-by-set", "extend-race", "call PEXPIRE"},
-	{1, "revives", "reviving-extend", "fail if the key is missing"},
-	{1, "local-extend", "extended-lease", "PEXPIRE with ttl_ms"},
-	{3, "extend-on-any", "extend-without-majority", "fail an extension unless"},
-	{5, "quorum-at-start", "quorum-size", "more than half of all masters"},
-	{5, "timeouts-grant", "split-votes", "count a timeout as a refusal"},
-	{5, "votes-add-up in-turn", "split-votes", "reset the vote count"},
-	{3, "votes-add-up", "split-votes", "reset the vote count"},
-	{5, "replies-grant", "retried-votes", "not those that replied"},
-	{5, "retries-add-up", "retried-votes", "including retries"},
-	{5, "retries-add-up in-turn", "retried-votes", "including retries"},
-	{5, "after-first-reply", "slow-majority", "not from the reply"},
-	{5, "unchecked", "late-grant", "fail the attempt"},
-	{5, "unchecked in-turn", "late-grant", "fail the attempt"},
-	{3, "no-drift in-turn", "drift-allowance", "clock drift"},
-	{3, "cleans-known-grants", "cleanup", "seems not to have granted"},
-	{3, "release-ends-at-error", "release-after-error", "without stopping at an error"},
-	{3, "release-ends-at-quorum", "release-after-error", "without stopping at an error"},
-	{5, "replies-extend", "extend-lost-keys", "not those that replied"},
-	{3, "timeouts-extend", "extend-split-votes", "fail an extension unless"},
-	{5, "extensions-add-up", "extend-split-votes", "reset the vote count"},
-	{3, "extend-needs-all", "extend-with-minority-down", "extend the lease if a majority agrees"},
-	{3, "adds-drift", "drift-allowance", "clock drift"},
-	{3, "free-timeouts", "late-grant", "waiting for an unresponsive master"},
-	{5, "stops-at-refusal", "minority-taken", "even if one has another client's key"},
-	{3, "cleans-after-error", "cleanup-after-refusal", "after a failed attempt"},
-	{3, "cleans-blindly", "cleanup-after-refusal", "even after a failed attempt"},
-	{3, "cleans-only-minority in-turn", "cleanup-after-late-grant", "after a failed attempt"},
-	{3, "extension-without-drift in-turn", "extend-drift-allowance", "an extended lease too"},
-	{3, "extension-free-timeouts", "extend-past-lease", "waiting for an unresponsive master"},
-	{3, "extension-unchecked", "extend-past-lease", "fail the extension if no time remains"},
-	{5, "extension-stops-at-refusal", "extend-with-minority-lost", "even if one lacks the key"},
-	{5, "extension-by-most-replies", "extend-lost-keys", "not those that replied"},
-	{5, "breaker-shrinks-quorum", "keep-trying-on-minority", "including those that the client skips"},
-	{5, "breaker-shrinks-after-grant", "masters-die-in-turn", "including those that the client skips"},
-	{1, "breaker-fails-open", "masters-die-in-turn", "never grant the lock with fewer"},
-	{5, "breaker-fails-open", "masters-die-in-turn", "never grant the lock with fewer"},
-	{5, "breaker-shrinks-extension", "extend-after-failures", "including those that the client skips"},
-	{3, "breaker-skips-release", "release-after-failures", "even to one that the client skips"},
-	{5, "extension-cleans-after-error", "extend-with-minority-down", "do not delete any keys"},
-	{3, "extension-cleans-after-refusal", "extend-with-minority-lost", "do not delete any keys"},
-	{3, "extension-cleans-after-refusal", "held-with-minority-refusing", "do not delete any keys"},
-	{3, "extension-cleans-later", "held-with-minority-silent", "do not delete any keys"},
-	{5, "extension-cleans-later", "held-with-minority-failing", "do not delete any keys"},
-	{3, "grant-cleans-later no-extend", "held-with-minority-down", "do not delete any keys"},
-	{3, "grant-cleans-after-refusal", "held-with-minority-refusing", "do not delete any keys"},
-	{3, "extend-needs-all", "held-with-minority-failing", "extend the lease if a majority agrees"},
-	{5, "prolongs-anyway", "extend-split-votes", "only after an extension succeeds"},
-	{5, "prolongs-anyway", "extend-lost-keys", "only after an extension succeeds"},
-	{3, "extension-keeps-end", "extend-with-minority-lost", "report the new lease"},
-	{1, "extension-always-cleans", "held-to-the-end", "do not delete any keys"},
-	{1, "extends-once", "extended-lease", "whenever the lease is valid"},
-	{1, "extends-only-long-leases", "extend-without-majority", "whenever the lease is valid"},
-	{1, "local-token", "token-order", "a counter on the masters"},
-	{1, "token-before", "token-order", "the same script"},
-	{1, "token-after unchecked", "late-token", "the same script"},
-	{3, "token-after", "token-majorities", "store it on a majority"},
+	// This case comes first, because it takes a minute.
+	{masters: 3, variants: "breaker-never-closes", scenario: "masters-return", want: "retry a failed master"},
+
+	// Basic locking and expiry.
+	{masters: 1, variants: "no-nx", scenario: "take-turns", want: "only if that succeeded"},
+	{masters: 1, variants: "seconds-as-ms", scenario: "take-turns", want: "last for the whole lease"},
+	{masters: 1, variants: "no-release", scenario: "take-turns", want: "delete the key on every master"},
+	{masters: 1, variants: "no-release no-expiry", scenario: "take-turns", want: "delete the key on every master"},
+	{masters: 3, variants: "constant-value", scenario: "take-turns", want: "a random value"},
+	{masters: 1, variants: "no-expiry", scenario: "lease-end", want: "expire after ttl_ms"},
+	{masters: 1, variants: "ms-as-seconds", scenario: "lease-end", want: "EX and EXPIRE seconds"},
+	{masters: 1, variants: "half-lease", scenario: "lease-end", want: "last for the whole lease"},
+
+	// Choosing and counting masters.
+	{masters: 5, variants: "small-quorum", scenario: "quorum-size", want: "more than half of all masters"},
+	{masters: 3, variants: "quorum-of-replies", scenario: "quorum-size", want: "not of the masters that replied"},
+	{masters: 1, variants: "errors-grant", scenario: "quorum-size", want: "count an error as a refusal"},
+	{masters: 3, variants: "needs-all", scenario: "quorum-size", want: "even if one fails"},
+	{masters: 3, variants: "first-answer", scenario: "take-turns", want: "the same master"},
+	{masters: 3, variants: "first-answer slow-start", scenario: "take-turns", want: "the same master"},
+	{masters: 3, variants: "first-at-start", scenario: "take-turns", want: "the same master"},
+	{masters: 3, variants: "no-timeouts", scenario: "silent-master", want: "a timeout much shorter than the lease"},
+
+	// State that outlives an attempt.
+	{masters: 1, variants: "held-flag", scenario: "second-acquire", want: "only until its lease expires"},
+	{masters: 1, variants: "reentry-renews", scenario: "second-acquire", want: "must keep the original expiry"},
+	{masters: 1, variants: "value-of-client", scenario: "own-late-release", want: "per attempt"},
+
+	// Operations that are not atomic.
+	{masters: 1, variants: "exists-then-set", scenario: "acquire-race", want: "do not check the key in one command"},
+	{
+		masters: 5, variants: "exists-then-set in-turn", scenario: "acquire-race",
+		want: "do not check the key in one command",
+	},
+	{masters: 3, variants: "set-then-verify", scenario: "acquire-race", want: "do not check the key in one command"},
+	{masters: 1, variants: "deletes-expired", scenario: "takeover-race", want: "let the master expire the key"},
+	{masters: 1, variants: "getset", scenario: "split-release", want: "a random value"},
+	{masters: 3, variants: "setnx-expire in-turn", scenario: "crash-in-acquire", want: "its expiry in one command"},
+
+	// Slow grants, cleanup and release.
+	{masters: 1, variants: "from-reply", scenario: "slow-grant", want: "not from the reply"},
+	{masters: 1, variants: "from-reply", scenario: "pause-in-acquire", want: "not from the reply"},
+	{masters: 3, variants: "no-cleanup", scenario: "cleanup", want: "after a failed attempt"},
+	{masters: 3, variants: "known-grants", scenario: "cleanup", want: "seems not to have granted"},
+	{masters: 1, variants: "blind-del no-cleanup", scenario: "release-race", want: "and delete the key"},
+	{masters: 3, variants: "get-then-del", scenario: "release-race", want: "and delete the key"},
+	{masters: 1, variants: "getset", scenario: "release-race", want: "and delete the key"},
+
+	// Extension.
+	{masters: 1, variants: "blind-extend", scenario: "late-extend", want: "call PEXPIRE"},
+	{masters: 1, variants: "extend-by-set", scenario: "extend-race", want: "call PEXPIRE"},
+	{masters: 3, variants: "get-then-expire", scenario: "extend-race", want: "call PEXPIRE"},
+	{masters: 1, variants: "adds-seconds extend-by-set", scenario: "extend-race", want: "call PEXPIRE"},
+	{masters: 1, variants: "revives", scenario: "reviving-extend", want: "fail if the key is missing"},
+	{masters: 1, variants: "local-extend", scenario: "extended-lease", want: "PEXPIRE with ttl_ms"},
+	{masters: 3, variants: "extend-on-any", scenario: "extend-without-majority", want: "fail an extension unless"},
+
+	// Votes, elapsed time and clock drift.
+	{masters: 5, variants: "quorum-at-start", scenario: "quorum-size", want: "more than half of all masters"},
+	{masters: 5, variants: "timeouts-grant", scenario: "split-votes", want: "count a timeout as a refusal"},
+	{masters: 5, variants: "votes-add-up in-turn", scenario: "split-votes", want: "reset the vote count"},
+	{masters: 3, variants: "votes-add-up", scenario: "split-votes", want: "reset the vote count"},
+	{masters: 5, variants: "replies-grant", scenario: "retried-votes", want: "not those that replied"},
+	{masters: 5, variants: "retries-add-up", scenario: "retried-votes", want: "including retries"},
+	{masters: 5, variants: "retries-add-up in-turn", scenario: "retried-votes", want: "including retries"},
+	{masters: 5, variants: "after-first-reply", scenario: "slow-majority", want: "not from the reply"},
+	{masters: 5, variants: "unchecked", scenario: "late-grant", want: "fail the attempt"},
+	{masters: 5, variants: "unchecked in-turn", scenario: "late-grant", want: "fail the attempt"},
+	{masters: 3, variants: "no-drift in-turn", scenario: "drift-allowance", want: "clock drift"},
+
+	// Masters that fail, stall or refuse.
+	{masters: 3, variants: "cleans-known-grants", scenario: "cleanup", want: "seems not to have granted"},
+	{
+		masters: 3, variants: "release-ends-at-error", scenario: "release-after-error",
+		want: "without stopping at an error",
+	},
+	{
+		masters: 3, variants: "release-ends-at-quorum", scenario: "release-after-error",
+		want: "without stopping at an error",
+	},
+	{masters: 5, variants: "replies-extend", scenario: "extend-lost-keys", want: "not those that replied"},
+	{masters: 3, variants: "timeouts-extend", scenario: "extend-split-votes", want: "fail an extension unless"},
+	{masters: 5, variants: "extensions-add-up", scenario: "extend-split-votes", want: "reset the vote count"},
+	{
+		masters: 3, variants: "extend-needs-all", scenario: "extend-with-minority-down",
+		want: "extend the lease if a majority agrees",
+	},
+	{masters: 3, variants: "adds-drift", scenario: "drift-allowance", want: "clock drift"},
+	{masters: 3, variants: "free-timeouts", scenario: "late-grant", want: "waiting for an unresponsive master"},
+	{
+		masters: 5, variants: "stops-at-refusal", scenario: "minority-taken",
+		want: "even if one has another client's key",
+	},
+	{masters: 3, variants: "cleans-after-error", scenario: "cleanup-after-refusal", want: "after a failed attempt"},
+	{masters: 3, variants: "cleans-blindly", scenario: "cleanup-after-refusal", want: "even after a failed attempt"},
+	{
+		masters: 3, variants: "cleans-only-minority in-turn", scenario: "cleanup-after-late-grant",
+		want: "after a failed attempt",
+	},
+	{
+		masters: 3, variants: "extension-without-drift in-turn", scenario: "extend-drift-allowance",
+		want: "an extended lease too",
+	},
+	{
+		masters: 3, variants: "extension-free-timeouts", scenario: "extend-past-lease",
+		want: "waiting for an unresponsive master",
+	},
+	{
+		masters: 3, variants: "extension-unchecked", scenario: "extend-past-lease",
+		want: "fail the extension if no time remains",
+	},
+	{
+		masters: 5, variants: "extension-stops-at-refusal", scenario: "extend-with-minority-lost",
+		want: "even if one lacks the key",
+	},
+	{masters: 5, variants: "extension-by-most-replies", scenario: "extend-lost-keys", want: "not those that replied"},
+
+	// Circuit breakers.
+	{
+		masters: 5, variants: "breaker-shrinks-quorum", scenario: "keep-trying-on-minority",
+		want: "including those that the client skips",
+	},
+	{
+		masters: 5, variants: "breaker-shrinks-after-grant", scenario: "masters-die-in-turn",
+		want: "including those that the client skips",
+	},
+	{
+		masters: 1, variants: "breaker-fails-open", scenario: "masters-die-in-turn",
+		want: "never grant the lock with fewer",
+	},
+	{
+		masters: 5, variants: "breaker-fails-open", scenario: "masters-die-in-turn",
+		want: "never grant the lock with fewer",
+	},
+	{
+		masters: 5, variants: "breaker-shrinks-extension", scenario: "extend-after-failures",
+		want: "including those that the client skips",
+	},
+	{
+		masters: 3, variants: "breaker-skips-release", scenario: "release-after-failures",
+		want: "even to one that the client skips",
+	},
+
+	// Keeping a lock that is held.
+	{
+		masters: 5, variants: "extension-cleans-after-error", scenario: "extend-with-minority-down",
+		want: "do not delete any keys",
+	},
+	{
+		masters: 3, variants: "extension-cleans-after-refusal", scenario: "extend-with-minority-lost",
+		want: "do not delete any keys",
+	},
+	{
+		masters: 3, variants: "extension-cleans-after-refusal", scenario: "held-with-minority-refusing",
+		want: "do not delete any keys",
+	},
+	{
+		masters: 3, variants: "extension-cleans-later", scenario: "held-with-minority-silent",
+		want: "do not delete any keys",
+	},
+	{
+		masters: 5, variants: "extension-cleans-later", scenario: "held-with-minority-failing",
+		want: "do not delete any keys",
+	},
+	{
+		masters: 3, variants: "grant-cleans-later no-extend", scenario: "held-with-minority-down",
+		want: "do not delete any keys",
+	},
+	{
+		masters: 3, variants: "grant-cleans-after-refusal", scenario: "held-with-minority-refusing",
+		want: "do not delete any keys",
+	},
+	{
+		masters: 3, variants: "extend-needs-all", scenario: "held-with-minority-failing",
+		want: "extend the lease if a majority agrees",
+	},
+	{masters: 5, variants: "prolongs-anyway", scenario: "extend-split-votes", want: "only after an extension succeeds"},
+	{masters: 5, variants: "prolongs-anyway", scenario: "extend-lost-keys", want: "only after an extension succeeds"},
+	{masters: 3, variants: "extension-keeps-end", scenario: "extend-with-minority-lost", want: "report the new lease"},
+	{masters: 1, variants: "extension-always-cleans", scenario: "held-to-the-end", want: "do not delete any keys"},
+	{masters: 1, variants: "extends-once", scenario: "extended-lease", want: "whenever the lease is valid"},
+	{
+		masters: 1, variants: "extends-only-long-leases", scenario: "extend-without-majority",
+		want: "whenever the lease is valid",
+	},
+
+	// Fencing tokens.
+	{masters: 1, variants: "local-token", scenario: "token-order", want: "a counter on the masters"},
+	{masters: 1, variants: "token-before", scenario: "token-order", want: "the same script"},
+	{masters: 1, variants: "token-after unchecked", scenario: "late-token", want: "the same script"},
+	{masters: 3, variants: "token-after", scenario: "token-majorities", want: "store it on a majority"},
 }
 
 func TestRunNamesTheMistakeOfALock(t *testing.T) {
 	t.Parallel()
-	assertVerdicts(t, 8, unexpected, wrongLocks)
+	const atOnce = 8
+
+	assertVerdicts(t, atOnce, unexpected, wrongLocks)
 }

@@ -5,13 +5,15 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
@@ -20,65 +22,130 @@ import (
 )
 
 func TestConcludeSoakReturnsTheStatusOfTheVerdict(t *testing.T) {
-	damaged := soak.Counts{StreamingVerdict: check.StreamingVerdict{Verdict: check.Verdict{Corruptions: 1, LostUpdates: 1}}}
-	for _, test := range []struct {
-		name    string
-		guard   chaos.Guard
-		outcome chaos.Outcome
-		counts  soak.Counts
-		grown   string
-		want    error
-		says    string
+	corrupted := soak.Counts{
+		StreamingVerdict: check.StreamingVerdict{Verdict: check.Verdict{Corruptions: 1, LostUpdates: 1}},
+	}
+
+	tests := []struct {
+		name     string
+		guard    chaos.Guard
+		outcome  chaos.Outcome
+		counts   soak.Counts
+		growth   string
+		want     error
+		wantText string
 	}{
-		{"no damage with a guard", chaos.GuardReadsWrites, chaos.Holds, soak.Counts{}, "", nil, "holds, as expected"},
-		{"damage with a guard", chaos.GuardReadsWrites, chaos.Breaks, damaged, "", status(unexpected), "EXPECTED holds"},
-		{"damage without a guard", chaos.NoGuard, chaos.Breaks, damaged, "", nil, "breaks, as expected"},
-		{"no damage without a guard", chaos.NoGuard, chaos.Holds, soak.Counts{}, "", status(unexpected), "holds, EXPECTED breaks"},
-		{"too short", chaos.GuardReadsWrites, chaos.Inconclusive, soak.Counts{}, "", status(inconclusive), "no client outlived its lease"},
-		{"the harness grows", chaos.GuardReadsWrites, chaos.Holds, soak.Counts{}, "99 more goroutines", status(unexpected), "POSSIBLE LEAK: 99 more goroutines"},
-	} {
-		var out bytes.Buffer
-		s := soak.Config{Scheme: chaos.Scheme{Name: "redlock"}, Guard: test.guard}
-		r := soak.Result{Counts: test.counts, Outcome: test.outcome, Growth: test.grown, FinalFootprint: soak.Footprint{Goroutines: 1}}
-		if got := concludeSoak(&out, s, r); !errors.Is(got, test.want) || !strings.Contains(out.String(), test.says) {
-			t.Errorf("%s: %v, want %v and %q:\n%s", test.name, got, test.want, test.says, &out)
-		}
+		{
+			name:     "no corruption with a guard",
+			guard:    chaos.GuardReadsWrites,
+			outcome:  chaos.Holds,
+			want:     nil,
+			wantText: "holds, as expected",
+		},
+		{
+			name:     "corruption with a guard",
+			guard:    chaos.GuardReadsWrites,
+			outcome:  chaos.Breaks,
+			counts:   corrupted,
+			want:     status(unexpected),
+			wantText: "EXPECTED holds",
+		},
+		{
+			name:     "corruption without a guard",
+			guard:    chaos.NoGuard,
+			outcome:  chaos.Breaks,
+			counts:   corrupted,
+			want:     nil,
+			wantText: "breaks, as expected",
+		},
+		{
+			name:     "no corruption without a guard",
+			guard:    chaos.NoGuard,
+			outcome:  chaos.Holds,
+			want:     status(unexpected),
+			wantText: "holds, EXPECTED breaks",
+		},
+		{
+			name:     "too short",
+			guard:    chaos.GuardReadsWrites,
+			outcome:  chaos.Inconclusive,
+			want:     status(inconclusive),
+			wantText: "no client outlived its lease",
+		},
+		{
+			name:     "the harness grows",
+			guard:    chaos.GuardReadsWrites,
+			outcome:  chaos.Holds,
+			growth:   "99 more goroutines",
+			want:     status(unexpected),
+			wantText: "POSSIBLE LEAK: 99 more goroutines",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			var out bytes.Buffer
+			s := soak.Config{Scheme: chaos.Scheme{Name: "redlock"}, Guard: tt.guard}
+			r := soak.Result{
+				Counts:         tt.counts,
+				Outcome:        tt.outcome,
+				Growth:         tt.growth,
+				FinalFootprint: soak.Footprint{Goroutines: 1},
+			}
+
+			err := concludeSoak(&out, s, r)
+
+			assert.ErrorIs(t, err, tt.want)
+			assert.Contains(t, out.String(), tt.wantText)
+		})
 	}
 }
 
 func TestReportSoakPrintsALineEachMinute(t *testing.T) {
 	var out bytes.Buffer
-	tell := reportSoak(&out, 3*time.Minute)
+	onProgress := reportSoak(&out, 3*time.Minute)
+
 	for second := range 150 {
-		tell(soak.Counts{Took: time.Duration(second) * time.Second})
+		onProgress(soak.Counts{Took: time.Duration(second) * time.Second})
 	}
+
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
-	if len(lines) != 2 || !strings.HasPrefix(lines[1], "2m0s done, 1m0s left: 0 grants") {
-		t.Errorf("%q", lines)
-	}
+	require.Len(t, lines, 2)
+	assert.Regexp(t, "^2m0s done, 1m0s left: 0 grants", lines[1])
 }
 
 // This test must not be parallel. Its masters are goroutines of this process, and beside a test that keeps the
 // processors busy they answer too late, so that no client gets the lock.
 func TestSoakWithoutCorruptionLeavesNoFiles(t *testing.T) {
 	folder := soakUntilALeaseIsOutlived(t, "embedded", func() {})
-	if left, err := filepath.Glob(filepath.Join(folder, "soak", "*")); len(left) > 0 || err != nil {
-		t.Errorf("left behind: %v, %v", left, err)
-	}
+
+	left, err := filepath.Glob(filepath.Join(folder, "soak", "*"))
+	require.NoError(t, err)
+	assert.Empty(t, left)
 }
 
-// soakUntilALeaseIsOutlived runs a soak that must hold. It interrupts the soak when a holder has outlived its lease and await has
-// returned. An earlier interrupt would make the soak inconclusive.
+// soakUntilALeaseIsOutlived runs a soak that must hold. It interrupts the soak when a holder has outlived its lease
+// and await has returned. An earlier interrupt would make the soak inconclusive.
 func soakUntilALeaseIsOutlived(t *testing.T, nodes string, await func()) (folder string) {
-	const seed = 202398 // it stops both clients past their leases in the first second
-	flags := soakFlags{minutes: 60, nodes: nodes, yes: true, scheme: "redlock", guard: "reads+writes", clients: 2, seed: seed, out: t.TempDir()}
+	const seed = 202398 // this seed pauses both clients past their leases in the first second
+	flags := soakFlags{
+		minutes: 60,
+		nodes:   nodes,
+		yes:     true,
+		scheme:  "redlock",
+		guard:   "reads+writes",
+		clients: 2,
+		seed:    seed,
+		out:     t.TempDir(),
+	}
+
 	ctx, interrupt := context.WithCancel(testenv.Bounded(t))
 	ended := make(chan error, 1)
 	go func() { ended <- flags.run(ctx, t.Output()) }()
 	defer func() {
 		interrupt()
-		testenv.NoError(t, <-ended)
+		require.NoError(t, <-ended)
 	}()
+
 	testenv.Eventually(t, "a holder outlives its lease", func() bool {
 		files, _ := filepath.Glob(filepath.Join(flags.out, "soak", "*", soak.EventsFile))
 		return slices.ContainsFunc(files, func(file string) bool {
