@@ -52,8 +52,8 @@ func checkFailoverTime(t *testing.T, pool *masters.Pool, name string, settings c
 		took := time.Duration(f.MS * float64(time.Millisecond))
 		t.Logf("%v: %v; simulated: %v to %v", used, took, shortest, longest)
 
-		require.GreaterOrEqual(t, took, shortest-tolerance)
-		require.GreaterOrEqual(t, used.DownAfter, settings.Detection())
+		require.GreaterOrEqual(t, took, shortest-tolerance, "%+v", f)
+		require.GreaterOrEqual(t, used.DownAfter, settings.Detection(), "%+v", f)
 		require.NotEmpty(t, f.Redis, "the server version")
 		if took <= longest+tolerance {
 			return

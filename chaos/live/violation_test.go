@@ -70,5 +70,5 @@ func TestPlayUntilReachedKeepsAViolationBeforeAFailedStep(t *testing.T) {
 
 	require.NoError(t, err)
 	assert.Equal(t, chaos.Breaks, result.Verdict.Outcome, "error: %v\nhistory:\n%s", result.Err, result.History)
-	assert.Equal(t, 1, attempts)
+	assert.Equal(t, 1, attempts, "history:\n%s", result.History)
 }

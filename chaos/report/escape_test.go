@@ -2,6 +2,7 @@ package report
 
 import (
 	"html"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -24,13 +25,22 @@ func TestOutputsEscapeUntrustedText(t *testing.T) {
 			assert.Contains(t, output, "bold", "the text must be escaped, not dropped")
 		}
 		for _, markup := range []string{"<img", "[a](", "**bold", "`tick", "http://x", "\n# title", "\x1b"} {
-			assert.NotContains(t, markdown, markup)
+			assertAbsent(t, markdown, markup)
 		}
 		for _, code := range []string{"\x1b", "\u009b", "\u202e"} {
-			assert.NotContains(t, terminal, code)
+			assertAbsent(t, terminal, code)
 		}
-		assert.NotContains(t, page, "<img src=x")
+		assertAbsent(t, page, "<img src=x")
 		assert.Contains(t, r.Cells[0].Scheme, outside, "rendering must not modify the results")
+	}
+}
+
+// assertAbsent is like assert.NotContains, but prints only the text around the match, because a
+// whole report is too long to show.
+func assertAbsent(t *testing.T, text, part string) {
+	t.Helper()
+	if i := strings.Index(text, part); i >= 0 {
+		t.Errorf("found %q in %.200q", part, text[max(i-100, 0):])
 	}
 }
 

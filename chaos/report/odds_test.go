@@ -73,8 +73,8 @@ func TestTerminalOddsBeginsWithTheVerdictAndEndsWithItsSettings(t *testing.T) {
 			assertMaxWidth(t, text, 80)
 			assert.Regexp(t, "^VERDICT: "+regexp.QuoteMeta(verdict), sentences(text))
 			screen := lastScreen(text)
-			assert.Contains(t, screen, verdict)
-			assert.Regexp(t, regexp.QuoteMeta(settings)+"$", screen)
+			assert.Contains(t, screen, verdict, "full output:\n%s", text)
+			assert.Regexp(t, regexp.QuoteMeta(settings)+"$", screen, "full output:\n%s", text)
 		})
 	}
 }

@@ -32,7 +32,7 @@ func TestTerminalSaysWhatBrokeHeldAndWasNotTriedInOneScenario(t *testing.T) {
 		- Not tried: the lock alone, fencing of reads and writes, optimistic locking.
 		Fencing only the writes is not enough in general: see the scenario`, oldHolderFirst+".")
 	ending := got[max(0, len(got)-len(want)):]
-	assert.Equal(t, want, ending)
+	assert.Equal(t, want, ending, "full output:\n%s", got)
 }
 
 func TestTerminalSaysWhetherLockingStoppedInAnOutage(t *testing.T) {

@@ -1,6 +1,7 @@
 package masters_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -55,6 +56,14 @@ func assertClockOffset(t *testing.T, m *masters.Master, want time.Duration) {
 
 // errorOf returns the error of a call with two results.
 func errorOf[T any](_ T, err error) error { return err }
+
+// mustInject injects a fault, and logs the proof that it took effect.
+func mustInject(t *testing.T, fault func(context.Context) (proof string, err error)) {
+	t.Helper()
+	proof, err := fault(testenv.Bounded(t))
+	require.NoError(t, err)
+	t.Log(proof)
+}
 
 // assertEmulated checks whether a fault's proof says that the fault was only emulated.
 func assertEmulated(t *testing.T, want bool, proof string) {

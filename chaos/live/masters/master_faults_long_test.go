@@ -33,9 +33,10 @@ func TestPowerLossKeepsWhatWasOnDiskOnEachKind(t *testing.T) {
 				do(t, m, "SET", "old", "1")
 				do(t, m, "SET", "new", "1")
 
-				_, err := m.PowerLoss(testenv.Bounded(t))
+				proof, err := m.PowerLoss(testenv.Bounded(t))
 
 				require.NoError(t, err)
+				t.Log(proof)
 				assertReply(t, m, tt.wantKeys, "EXISTS", "old", "new")
 			})
 		})
@@ -64,6 +65,7 @@ func TestPowerLossLosesWritesSinceTheLastFsyncOnEachKind(t *testing.T) {
 		proof, err := m.PowerLoss(ctx)
 
 		require.NoError(t, err)
+		t.Log(proof)
 		assertReply(t, m, "1", "EXISTS", "old", "new")
 		assertEmulated(t, true, proof)
 	})
@@ -96,6 +98,7 @@ func TestEvictRemovesKeysAsThePolicyDoesOnEachKind(t *testing.T) {
 				proof, err := m.Evict(testenv.Bounded(t), policy, "lock")
 
 				require.NoError(t, err)
+				t.Log(proof)
 				assertEmulated(t, c.Kind == embedded.Kind, proof)
 				assertReply(t, m, "0", "EXISTS", "lock")
 				if policy == "volatile-lru" {

@@ -62,13 +62,13 @@ func TestPauseResumesAMasterIfTheProofFailsOnEachKind(t *testing.T) {
 func TestKillAndCloseStopAPausedMasterOnEachKind(t *testing.T) {
 	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		ctx := testenv.Bounded(t)
-		require.NoError(t, errorOf(m.Pause(ctx)))
+		mustInject(t, m.Pause)
 
 		require.NoError(t, m.Kill(ctx))
 		require.NoError(t, m.Restart(ctx))
 		do(t, m, "PING")
 
-		require.NoError(t, errorOf(m.Pause(ctx)))
+		mustInject(t, m.Pause)
 		require.NoError(t, m.Close())
 	})
 }

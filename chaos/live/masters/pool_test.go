@@ -41,7 +41,7 @@ func TestReturnMakesMastersAsGoodAsNewOnEachKind(t *testing.T) {
 			do(t, m, "SET", "lock", "1")
 		}
 		sha := do(t, all[0], "SCRIPT", "LOAD", "return 1")
-		require.NoError(t, errorOf(all[1].Pause(ctx)))
+		mustInject(t, all[1].Pause)
 		require.NoError(t, all[2].Kill(ctx))
 		require.NoError(t, all[2].Restart(ctx))
 
@@ -112,7 +112,7 @@ func TestPowerLossAfterReturnKeepsOldKeysDeletedOnEachKind(t *testing.T) {
 		m := mustTake(t, p, 1, masters.AOFEverysec)[0]
 		do(t, m, "SET", "lock", "1")
 
-		require.NoError(t, errorOf(m.PowerLoss(testenv.Bounded(t))))
+		mustInject(t, m.PowerLoss)
 
 		assertReply(t, m, "0", "DBSIZE")
 	})

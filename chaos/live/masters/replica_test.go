@@ -28,10 +28,10 @@ func TestReplicaHasOnlyTheKeysFromBeforeItsPartitionOnEachKind(t *testing.T) {
 		require.NoError(t, err)
 
 		do(t, m, "SET", "copied", "1")
-		require.NoError(t, errorOf(r.Cut(ctx)))
+		mustInject(t, r.Cut)
 		do(t, m, "SET", "late", "1")
 		require.NoError(t, m.Kill(ctx))
-		require.NoError(t, errorOf(r.Promote(ctx)))
+		mustInject(t, r.Promote)
 
 		assertReply(t, r.Master, "2", "EXISTS", "before", "copied")
 		assertReply(t, r.Master, "0", "EXISTS", "late")

@@ -114,7 +114,7 @@ func TestRunWithoutAGuardFindsCorruption(t *testing.T) {
 		c, r := runUntil(t, kind, chaos.NoGuard, func(c Counts) bool { return c.LostUpdates > 0 })
 
 		assert.Equal(t, chaos.Breaks, r.Outcome, "%+v", r.Counts)
-		assert.NotEmpty(t, r.FirstDamage)
+		assert.NotEmpty(t, r.FirstDamage, "%+v", r.Counts)
 
 		events, err := os.ReadFile(filepath.Join(c.Folder, EventsFile))
 		require.NoError(t, err)
@@ -136,8 +136,8 @@ func TestRunStopsAfterItsConfiguredLength(t *testing.T) {
 	r, err := Run(testenv.Bounded(t), c)
 
 	require.NoError(t, errors.Join(err, c.Pool.Close()))
-	assert.False(t, r.Interrupted)
-	assert.GreaterOrEqual(t, r.Took, c.Length/2)
+	assert.False(t, r.Interrupted, "%+v", r)
+	assert.GreaterOrEqual(t, r.Took, c.Length/2, "%+v", r)
 	assert.Zero(t, r.Corruptions, "%+v", r)
 }
 
