@@ -83,7 +83,7 @@ func requireEvent(t *testing.T, h chaos.History, actor string, kind chaos.Kind) 
 	return h[i]
 }
 
-func TestGuardRefusesTheWriteOfAPausedHolderOnEachKind(t *testing.T) {
+func TestGuardRefusesAPausedHoldersWriteOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		result := runScenario(t, masterstest.NewPool(t, c.Kind), "gc-pause", "redlock", chaos.GuardReadsWrites)
 
@@ -93,7 +93,7 @@ func TestGuardRefusesTheWriteOfAPausedHolderOnEachKind(t *testing.T) {
 	})
 }
 
-func TestPlayReportsTheGrantOfAHeldLock(t *testing.T) {
+func TestPlayReportsALockThatIsGrantedTwice(t *testing.T) {
 	broken, err := schemes.ByName("no-lock") // it grants every attempt
 	require.NoError(t, err)
 	pool := masterstest.NewPool(t, embedded.Kind)

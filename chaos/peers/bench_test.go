@@ -47,7 +47,7 @@ func TestBenchPrintsEveryMeasurement(t *testing.T) {
 		`slots.* [1-9]\d+ / [1-9]\d+ bytes`)
 }
 
-func TestContendCountsTheAttemptsOfBothLibraries(t *testing.T) {
+func TestContendCountsAttemptsForBothLibraries(t *testing.T) {
 	testenv.RedisServer(t)
 	// For example: | 90 / 45 | 2.00 | 1.5 / 3.0 |
 	const cells = ` +\| +\d+ / \d+ \| +[\d.]+ \| +[1-9][\d.]+ / [1-9][\d.]+ \|`

@@ -19,7 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestListNamesTheVersionOfEachLibrary(t *testing.T) {
+func TestListIncludesLibraryVersions(t *testing.T) {
 	out, err := exec.Command("go", "run", ".", "list").Output() // a test binary does not know the versions
 	require.NoError(t, err)
 

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestClientPassesTheTestsOfRedsync(t *testing.T) {
+func TestClientPassesTheRedsyncTestSuite(t *testing.T) {
 	t.Parallel()
 	testenv.RedisServer(t)
 	// These tests need an extension that creates a lock, and a release by another process.

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-func TestOutputsSayOnceThatTheMachineWasTooBusy(t *testing.T) {
+func TestOutputsWarnOnceAboutABusyMachine(t *testing.T) {
 	held := newCell(chaos.Holds, chaos.Holds)
 	held.StallMS = 300
 	spoiled := newCell(chaos.Holds, chaos.Inconclusive)

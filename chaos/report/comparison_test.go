@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-func TestComparisonConclusionSaysOnlyWhatTheRunSupports(t *testing.T) {
+func TestComparisonConcludesOnlyWhatTheRunSupports(t *testing.T) {
 	const (
 		broke       = "A holder that paused past its lease broke "
 		withEtcd    = broke + "10 of the 11 locks, on Redis, etcd, ZooKeeper and PostgreSQL; "

@@ -67,7 +67,7 @@ func TestMakeResultsCopiesTheWholeOverviewIntoTheREADME(t *testing.T) {
 	}
 }
 
-func TestMakeResultsPutsTheFullOutputOfThePropertiesOnItsOwnPage(t *testing.T) {
+func TestMakeResultsPutsTheFullPropertyOutputOnItsOwnPage(t *testing.T) {
 	read, err := makeResults(t, overviewRun(), passingProperties)
 	require.NoError(t, err)
 

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check/figures"
 )
 
-func TestTimeWithoutLockSaysWhetherItIncludesDetection(t *testing.T) {
+func TestTimeWithoutLockShowsWhetherItIncludesDetection(t *testing.T) {
 	sentinel := []figures.Failover{{MS: 31900, DownAfterMS: 30000}, {MS: 2300, DownAfterMS: 1000, Missed: 1}}
 	tests := []struct {
 		name     string

@@ -234,7 +234,7 @@ func TestPageUnfoldsRunsAndClaimsOnlyForTheirAddress(t *testing.T) {
 	}
 }
 
-func TestPageOfManyLocksFitsItsWindow(t *testing.T) {
+func TestPageWithManyLocksFitsItsWindow(t *testing.T) {
 	open := needBrowser(t)
 	path := savePage(t, comparisonRun(), nil)
 

@@ -68,7 +68,7 @@ func TestPageAnswersAsTheReaderTypes(t *testing.T) {
 	p.awaitVisible("#n-status", "previous numbers")
 }
 
-func TestPageGivesTheAdviceOfTheCommandForAPreset(t *testing.T) {
+func TestPageAndCommandGiveTheSameAdviceForEachPreset(t *testing.T) {
 	p := openPlayground(t, phoneWidth, SavePlayground)
 	p.run(`(e => {
 		e.value = 'yes';

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestOverviewOfThePageLinksEachCellToItsRecord(t *testing.T) {
+func TestHTMLOverviewLinksEachCellToItsRecord(t *testing.T) {
 	r, stories := answeredRun()
 
 	body := pageBody(t, r, stories)

@@ -39,7 +39,7 @@ func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 	}
 }
 
-func TestTerminalSaysWhetherAllWasAsExpected(t *testing.T) {
+func TestTerminalReportsWhetherAllOutcomesWereExpected(t *testing.T) {
 	tests := []struct {
 		name  string
 		extra Cell

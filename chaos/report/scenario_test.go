@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-func TestTerminalSaysWhatBrokeHeldAndWasNotTriedInOneScenario(t *testing.T) {
+func TestTerminalSummarizesASingleScenarioByGuard(t *testing.T) {
 	run := func(resource, scheme string, guard chaos.Guard, verdict chaos.Outcome) Cell {
 		fault := strings.TrimSuffix("gc-pause/"+resource, "/")
 		return Cell{World: Live, Fault: fault, Resource: resource, Scheme: scheme, Guard: guard, Verdict: verdict}
@@ -35,7 +35,7 @@ func TestTerminalSaysWhatBrokeHeldAndWasNotTriedInOneScenario(t *testing.T) {
 	assert.Equal(t, want, ending, "full output:\n%s", got)
 }
 
-func TestTerminalSaysWhetherLockingStoppedInAnOutage(t *testing.T) {
+func TestTerminalReportsWhetherLockingStoppedInAnOutage(t *testing.T) {
 	const stopped = "stayed safe, but locking stopped while the server was down."
 	for _, test := range []struct{ scenario, scheme, want string }{
 		{scenario: "server-down", scheme: "redlock", want: "stayed safe and available."},

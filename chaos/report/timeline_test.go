@@ -216,7 +216,7 @@ func TestTimelineShowsALeaseExpiryOnce(t *testing.T) {
 	assert.Equal(t, 1, countRows(ofDeadHolder, "its lease"))
 }
 
-func TestStoryOfASearchCountsOnlyItsOwnSchedule(t *testing.T) {
+func TestSearchStoryCountsOnlyItsOwnSchedule(t *testing.T) {
 	c := Cell{World: Sim, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Runs: 512, Overlaps: 22, Corruptions: 9}
 
 	view := newCellView(c, &Story{Events: gcPause(false)})

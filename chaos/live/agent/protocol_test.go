@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
 )
 
-func TestReplyKeepsTheKindOfAnError(t *testing.T) {
+func TestReplyPreservesTheErrorKind(t *testing.T) {
 	tests := []struct {
 		name string
 		sent error

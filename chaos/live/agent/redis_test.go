@@ -30,7 +30,7 @@ func startEmbedded(t *testing.T) *masters.Master {
 	return masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1})[0]
 }
 
-func TestDoReturnsTheRepliesOfRedisAsTextOnEachKind(t *testing.T) {
+func TestDoReturnsRepliesAsTextOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		r := connectTo(t, masterstest.Start(t, c)[0].Addr())
 

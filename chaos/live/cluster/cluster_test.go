@@ -46,7 +46,7 @@ func mustTake(t *testing.T, p *Pool) *Cluster {
 	return c
 }
 
-func TestTakeReturnsTheStandardErrorOfAServerThatExits(t *testing.T) {
+func TestTakeReportsStderrIfAServerExits(t *testing.T) {
 	p := newPool(t, 3, `if [ $3 = 1 ]; then echo the reason >&2; exit 1; fi; exec sleep 600`)
 
 	_, err := p.Take(testenv.Bounded(t))
@@ -54,7 +54,7 @@ func TestTakeReturnsTheStandardErrorOfAServerThatExits(t *testing.T) {
 	require.ErrorContains(t, err, "fake B: it exited: exit status 1: the reason")
 }
 
-func TestStartReturnsTheStandardErrorOfAServerThatIsNeverReady(t *testing.T) {
+func TestStartReportsStderrIfAServerIsNeverReady(t *testing.T) {
 	testenv.LeavesNoGoroutine(t)
 	s := Server{Server: &masters.Server{Dir: t.TempDir()}}
 	s.system.Command = `sh -c 'echo the reason >&2; touch "$1/started"; exec sleep 600'`

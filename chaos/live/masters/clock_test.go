@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestStringOfAClockStepIsOneLine(t *testing.T) {
+func TestClockStepPrintsOnOneLine(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 678e6, time.UTC)
 	s := ClockStep{Before: at, After: at.Add(time.Minute + time.Millisecond), Moved: time.Minute}
 

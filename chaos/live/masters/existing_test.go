@@ -23,7 +23,7 @@ func TestAvailableRefusesMoreExistingMastersThanARunCanHave(t *testing.T) {
 	assert.Regexp(t, fmt.Sprintf("supports 1 to %d$", chaos.MaxMasters), err.Error())
 }
 
-func TestFaultsOfExistingMastersAreUnsupported(t *testing.T) {
+func TestExistingMastersRefuseAllFaults(t *testing.T) {
 	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
 	ctx := testenv.Bounded(t)
 	m := mustTake(t, masterstest.NewPool(t, masters.Existing(urls)), 1, masters.NoPersistence)[0]
@@ -43,7 +43,7 @@ func TestFaultsOfExistingMastersAreUnsupported(t *testing.T) {
 	}
 }
 
-func TestReturnDeletesOnlyTheKeysOfTheHarness(t *testing.T) {
+func TestReturnDeletesOnlyHarnessKeys(t *testing.T) {
 	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
 	p := masterstest.NewPool(t, masters.Existing(urls))
 	assert.Contains(t, p.Warning(), p.Lock())

@@ -136,7 +136,7 @@ func TestReturnClosesConnectionsOnEachKind(t *testing.T) {
 	})
 }
 
-func TestCloseOfAPoolClosesAllMastersOnEachKind(t *testing.T) {
+func TestClosingAPoolClosesAllMastersOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		p := masters.NewPool(c.Kind, c.Dir)
 		idle, inUse := mustTake(t, p, 2, masters.NoPersistence), mustTake(t, p, 2, masters.AOFAlways)

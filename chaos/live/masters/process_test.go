@@ -94,7 +94,7 @@ func TestMastersExitWhenTheirParentIsKilled(t *testing.T) {
 	}
 }
 
-func TestStartReportsTheLogOfAServerThatFails(t *testing.T) {
+func TestStartReportsTheServerLogOnFailure(t *testing.T) {
 	bin := t.TempDir()
 	script := "#!/bin/sh\n[ \"$1\" = --version ] && echo v=7.0.0 && exit\necho no such setting\nexit 1\n"
 	require.NoError(t, os.WriteFile(filepath.Join(bin, "redis-server"), []byte(script), 0o700))
@@ -136,7 +136,7 @@ func TestKillReportsAServerThatHasAlreadyExited(t *testing.T) {
 	require.NoError(t, m.Restart(testenv.Bounded(t)))
 }
 
-func TestMastersOfOneFolderShareTheClockLibrary(t *testing.T) {
+func TestMastersInOneFolderShareTheClockLibrary(t *testing.T) {
 	masterstest.NeedClock(t, masters.Process)
 	dir := filepath.Join(t.TempDir(), "with space: and colon")
 	require.NoError(t, os.Mkdir(dir, 0o700))

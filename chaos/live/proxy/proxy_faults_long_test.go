@@ -98,7 +98,7 @@ func TestHoldStopsReadingWhenTheProxyIsFull(t *testing.T) {
 	assert.LessOrEqual(t, peak, int64(maxHeld*11/10), "bytes held at once")
 }
 
-func TestFaultsKeepTheOrderOfBytes(t *testing.T) {
+func TestFaultsNeverReorderBytes(t *testing.T) {
 	p, l := startServer(t)
 	ctx, cancel := context.WithCancel(testenv.Bounded(t))
 	var faults sync.WaitGroup

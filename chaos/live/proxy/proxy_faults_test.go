@@ -70,7 +70,7 @@ func TestReleaseDeliversARequestWhoseClientHasClosed(t *testing.T) {
 	awaitStats(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
 }
 
-func TestDropLosesHeldAndLaterBytesOfOneDirection(t *testing.T) {
+func TestDropDiscardsHeldAndLaterBytesInOneDirection(t *testing.T) {
 	inEachDirection(t, func(t *testing.T, p *proxy.Proxy, dir proxy.Direction, from, to net.Conn) {
 		p.Hold(dir)
 		send(t, from, "held")

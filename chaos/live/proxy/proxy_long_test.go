@@ -44,7 +44,7 @@ func keepBusy(conn net.Conn, busy func()) {
 	}
 }
 
-func TestCloseEndsBusyConnections(t *testing.T) {
+func TestCloseTerminatesBusyConnections(t *testing.T) {
 	p, l := startServer(t)
 	var connections, warmingUp sync.WaitGroup
 	for range 8 {

@@ -25,7 +25,7 @@ func TestTableDividesWithinARound(t *testing.T) {
 	assert.Equal(t, want, got)
 }
 
-func TestFormatPercentilesCountsRoundTripsOfTheQuorum(t *testing.T) {
+func TestFormatPercentilesCountsQuorumRoundTrips(t *testing.T) {
 	latenciesMS := []float64{30, 60, 45} // across regions, a round trip to the quorum takes 30 ms
 
 	assert.Equal(t, "1.50 / 2.00", formatPercentiles(regions, latenciesMS))

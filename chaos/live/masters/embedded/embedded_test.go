@@ -40,7 +40,7 @@ return {now[1], redis.call('PTTL', KEYS[1]) > 0 and 'held' or 'free'}`
 	assert.Equal(t, "held", got[1], "a key set after the step must not expire at once")
 }
 
-func TestTTLsRunAtTheRateOfTheClockUnderLoad(t *testing.T) {
+func TestKeysDoNotExpireEarlyUnderLoad(t *testing.T) {
 	const ttl = 10 * time.Minute
 	const readTTL = "return redis.call('PTTL', KEYS[1])"
 	m := startMaster(t)

@@ -113,7 +113,7 @@ func TestFilterRunsOnlyScriptsThatItHasGuarded(t *testing.T) {
 	}
 }
 
-func TestFilterKeepsRepliesInOrderAndEndsABrokenStream(t *testing.T) {
+func TestFilterKeepsRepliesInOrderAndClosesAMalformedStream(t *testing.T) {
 	f, _, _ := openFilter(t)
 	conn, err := net.Dial("tcp", f.Addr())
 	require.NoError(t, err)

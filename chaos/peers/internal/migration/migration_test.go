@@ -128,7 +128,7 @@ func TestHandlerKeepsItsBoundsAndExcludesAllLibraries(t *testing.T) {
 	}
 }
 
-func TestCallsReturnTheErrorsOfTheTable(t *testing.T) {
+func TestCallsReturnTheDocumentedErrors(t *testing.T) {
 	t.Parallel()
 	rdb, ctx := startServer(t), testenv.Bounded(t)
 	locks := newClient(t, rdb)

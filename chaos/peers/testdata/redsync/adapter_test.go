@@ -1,5 +1,5 @@
 // Package redsync has the part of redsync's API that redsync's own tests use, over this project's client.
-// TestClientPassesTheTestsOfRedsync adds those tests.
+// TestClientPassesTheRedsyncTestSuite adds those tests.
 package redsync
 
 import (
