@@ -102,8 +102,8 @@ func TestPlayReportsThatEmbeddedMastersHaveNoSentinels(t *testing.T) {
 func TestHealthyGroupReportsNoFailoverOrRefusal(t *testing.T) {
 	t.Parallel()
 	masterstest.Need(t, masters.Process)
-	g, err := sentinel.Start(testenv.Bounded(t),
-		masterstest.NewPool(t, masters.Process), chaos.Sentinel{MaxLag: time.Hour})
+	pool := masterstest.NewPool(t, masters.Process)
+	g, err := sentinel.Start(testenv.Bounded(t), pool, chaos.Sentinel{MaxLag: time.Hour})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, g.Close()) }()
 

@@ -21,11 +21,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// redsyncExpiry is the default length of a lease in redsync.
+// redsyncExpiry is redsync's default TTL.
 const redsyncExpiry = 8 * time.Second
 
-// TestExtendWhileOneMasterHangs shows what docs/results/comparison.md says about a holder that
-// extends its lease after one of five masters has stopped.
+// TestExtendWhileOneMasterHangs verifies the claims in docs/results/comparison.md about a holder
+// that extends its lease after one of five masters has stopped.
 func TestExtendWhileOneMasterHangs(t *testing.T) {
 	testenv.RedisServer(t)
 
@@ -126,7 +126,7 @@ func (f fiveMasters) lockAndHang(t *testing.T, acquire func(name string) error) 
 	require.NoError(t, err)
 }
 
-// lockRedsyncAndHang calls lockAndHang for a mutex of redsync, and returns that mutex.
+// lockRedsyncAndHang calls lockAndHang for a redsync mutex, and returns that mutex.
 func (f fiveMasters) lockRedsyncAndHang(t *testing.T, options ...redsync.Option) (mutex *redsync.Mutex) {
 	var pools []redsyncredis.Pool
 	for _, client := range f.clients {

@@ -41,7 +41,7 @@ func TestLockProgramRecoversFromServerFaults(t *testing.T) {
 	}
 }
 
-// testClock steps the clocks of the servers. Only a row in PostgreSQL has a lease that depends on them.
+// testClock steps the servers' clocks. Only the postgres-row lease depends on them.
 func testClock(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
 	testenv.Compiler(t)
 	one, two := startPeers(t, "lock", kind.Name), startPeers(t, "lock", kind.Name)

@@ -38,7 +38,7 @@ type program struct {
 	*child.Process
 	t     *testing.T
 	in    io.Writer
-	lines *bufio.Scanner // of its standard output
+	lines *bufio.Scanner // reads its standard output
 }
 
 // startPeers starts the peers command with the given arguments, and kills it after the test.
@@ -63,7 +63,7 @@ func startCommand(t *testing.T, cmd *exec.Cmd) *program {
 	return &program{Process: process, t: t, in: in, lines: bufio.NewScanner(out)}
 }
 
-// reply has the fields of all replies of a lock program.
+// reply holds any reply from a lock program.
 type reply struct {
 	Granted   bool
 	Remaining *int64 `json:"remaining_ms"`

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	_ "golang.org/x/sync/errgroup" // the tests of redsync import it
+	_ "golang.org/x/sync/errgroup" // redsync's tests import it
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )

@@ -19,7 +19,8 @@ import (
 )
 
 func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
-	const height = 28                                  // leaves room for the command's last lines and the shell's prompt
+	const height = 28 // leaves room for the command's last lines and the shell's prompt
+
 	for _, nodes := range []string{"", embeddedKind} { // on macOS, the clock scenarios run on miniredis
 		r := overviewRun()
 		for i, c := range r.Cells {

@@ -15,12 +15,12 @@ import (
 // describeColumn describes the bars or bands of a timeline's column, with one word per row. A
 // segment appears as its kind, such as "lease", or as "lease:begins" if it has an edge in that row.
 // Segments that share a row are joined by "+", and an empty row is "-".
-func describeColumn(l timeline, name string, of func(timelineCell) []segment) string {
+func describeColumn(l timeline, name string, segmentsOf func(timelineCell) []segment) string {
 	column := slices.IndexFunc(l.Columns, func(c column) bool { return c.Name == name })
 	var words []string
 	for _, row := range l.Rows {
 		var segments []string
-		for _, s := range of(row.Cells[column]) {
+		for _, s := range segmentsOf(row.Cells[column]) {
 			text := s.Kind
 			if s.Edge != "" {
 				text += ":" + s.Edge
@@ -209,11 +209,11 @@ func TestTimelineShowsALeaseExpiryOnce(t *testing.T) {
 	expired := chaos.Event{At: 51 * ms, Actor: "1", Kind: chaos.Expired, Text: "its lease is over"}
 	left := chaos.Event{At: 60 * ms, Actor: "1", Kind: chaos.Left}
 
-	ofLateHolder := newTimeline(chaos.History{granted, expired, left})
-	ofDeadHolder := newTimeline(chaos.History{granted, died, expired})
+	lateHolder := newTimeline(chaos.History{granted, expired, left})
+	deadHolder := newTimeline(chaos.History{granted, died, expired})
 
-	assert.Equal(t, 1, countRows(ofLateHolder, "its lease"))
-	assert.Equal(t, 1, countRows(ofDeadHolder, "its lease"))
+	assert.Equal(t, 1, countRows(lateHolder, "its lease"))
+	assert.Equal(t, 1, countRows(deadHolder, "its lease"))
 }
 
 func TestSearchStoryCountsOnlyItsOwnSchedule(t *testing.T) {

@@ -154,7 +154,7 @@ func TestReturnKeepsOnlyClustersWithoutFaults(t *testing.T) {
 }
 
 func TestLeaderIgnoresPausedAndKilledServers(t *testing.T) {
-	p := newPool(t, 3, `echo "{\"leader\":true}"; `+ready+replies) // each server says that it leads
+	p := newPool(t, 3, `echo "{\"leader\":true}"; `+ready+replies) // each server claims to be the leader
 	c := mustTake(t, p)
 	defer func() { require.NoError(t, p.Return(c)) }()
 	a, b := c.Servers[0], c.Servers[1]

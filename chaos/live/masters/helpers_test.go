@@ -65,7 +65,7 @@ func mustInject(t *testing.T, fault func(context.Context) (proof string, err err
 	t.Log(proof)
 }
 
-// assertEmulated checks whether a fault's proof says that the fault was only emulated.
+// assertEmulated checks whether a fault's proof marks it as emulated.
 func assertEmulated(t *testing.T, want bool, proof string) {
 	t.Helper()
 	assert.Equal(t, want, strings.HasPrefix(proof, "emulated:"), "whether %q reports an emulated fault", proof)

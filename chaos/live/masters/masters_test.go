@@ -61,8 +61,9 @@ func TestRestartWithAOFKeepsKeysAndLosesScriptsOnEachKind(t *testing.T) {
 		for round := range 3 {
 			do(t, m, "INCR", "counter")
 			do(t, m, "SET", "lease", "1", "PX", "600000")
-			const script = "return redis.sha1hex(ARGV[1])" // given its own text, it returns its own hash
-			sha := do(t, m, "EVAL", script, 0, script)     // Redis 6.2 would write SCRIPT LOAD to its file
+			// Redis 6.2 would persist SCRIPT LOAD, so use EVAL with a script that returns its own hash.
+			const script = "return redis.sha1hex(ARGV[1])"
+			sha := do(t, m, "EVAL", script, 0, script)
 			assertReply(t, m, "1", "SCRIPT", "EXISTS", sha)
 
 			require.NoError(t, m.Kill(ctx))

@@ -24,7 +24,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// maxHeld is roughly the number of bytes that a proxy buffers for one connection.
+// maxHeld is the number of bytes that a proxy buffers for one connection, to within 10%.
 const maxHeld = 1 << 20
 
 // A client that stops waiting for a lost reply must not mistake the next reply for it.
@@ -101,6 +101,8 @@ func TestHoldStopsReadingWhenTheProxyIsFull(t *testing.T) {
 func TestFaultsNeverReorderBytes(t *testing.T) {
 	p, l := startServer(t)
 	ctx, cancel := context.WithCancel(testenv.Bounded(t))
+
+	// Keep delaying, holding and releasing both directions while four connections stream data.
 	var faults sync.WaitGroup
 	for _, dir := range []proxy.Direction{proxy.Requests, proxy.Replies} {
 		faults.Go(func() {

@@ -175,7 +175,7 @@ func TestPlanNeverCombinesDataLossAndClientClocks(t *testing.T) {
 	}
 }
 
-// requireOneFaultyMasterAtATime checks that the faults of masters do not overlap.
+// requireOneFaultyMasterAtATime checks that master faults do not overlap.
 func requireOneFaultyMasterAtATime(t *testing.T, faults []Fault) {
 	t.Helper()
 	var previousEnd time.Duration
@@ -209,22 +209,22 @@ func TestEveryKindOfFaultTakesEffect(t *testing.T) {
 	onTwoKinds(t, func(t *testing.T, kind masters.Kind) {
 		r := startRunner(t, kind)
 		c := r.config
-		var ofClients, ofMasters []Fault
+		var clientFaults, masterFaults []Fault
 		for i, k := range kinds() {
 			f := Fault{Kind: k.name}
 			random := rand.New(rand.NewPCG(1, uint64(i)))
 			k.plan(planner{Rand: random, layout: layoutOf(c.Scheme.Masters), ttl: c.TTL}, &f)
 			f.For = min(f.For, c.TTL*6/5) // just long enough to outlast a lease
 			if k.targetsMaster {
-				ofMasters = append(ofMasters, f)
+				masterFaults = append(masterFaults, f)
 				continue
 			}
 			f.Client = 1 + i%c.Clients
-			ofClients = append(ofClients, f)
+			clientFaults = append(clientFaults, f)
 		}
 
-		r.injectAll(ofClients)
-		r.injectAll(ofMasters) // later, because a PING to a paused master proves nothing about the network
+		r.injectAll(clientFaults)
+		r.injectAll(masterFaults) // later, because a PING to a paused master proves nothing about the network
 		require.NoError(t, errors.Join(context.Cause(r.ctx), r.endWorkloads()))
 
 		counts := r.journal.counts()
@@ -309,11 +309,11 @@ func TestAwaitRecoveryRetriesAMasterThatIsDown(t *testing.T) {
 
 func TestAwaitRecoveryLeavesNoTokenAheadOfTheClock(t *testing.T) {
 	r := startRunner(t, embedded.Kind)
+	counterKey := transport.CounterKey(r.config.Pool.Lock())
 	testenv.Eventually(t, "a token is ahead of the clock", func() bool {
 		ahead := time.Now().Add(10 * r.config.TTL) // longer than the quiet time
 		for _, m := range r.masters {
-			require.NoError(t,
-				m.Client().Set(r.ctx, transport.CounterKey(r.config.Pool.Lock()), ahead.UnixMicro(), 0).Err())
+			require.NoError(t, m.Client().Set(r.ctx, counterKey, ahead.UnixMicro(), 0).Err())
 		}
 		return r.tokensAhead() > 0
 	})

@@ -25,8 +25,8 @@ func writeContexts(t *testing.T, current string, hosts map[string]string) {
 	}
 	t.Setenv("DOCKER_CONFIG", dir)
 
-	require.NoError(t,
-		os.WriteFile(filepath.Join(dir, "config.json"), fmt.Appendf(nil, `{"currentContext": %q}`, current), 0o600))
+	config := fmt.Appendf(nil, `{"currentContext": %q}`, current)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "config.json"), config, 0o600))
 	for name, host := range hosts {
 		folder := filepath.Join(dir, "contexts", "meta", fmt.Sprintf("%x", sha256.Sum256([]byte(name))))
 		require.NoError(t, os.MkdirAll(folder, 0o700))

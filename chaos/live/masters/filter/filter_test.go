@@ -21,6 +21,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// do sends a command that must succeed, and returns the reply as text.
 var do = masterstest.Do
 
 // openFilter starts a master with the key "theirs", and a filter for the lock "ours". client
