@@ -48,6 +48,7 @@ func TestReadAddressReturnsTheFieldsOfTheForm(t *testing.T) {
 func TestReadFieldsAnswersWithTheAdvice(t *testing.T) {
 	form := ReadFields(map[string]string{"preset": "leader", "go-on": "two", "restarts-per-year": "1"})
 
+	require.Empty(t, form.Problem)
 	assert.Contains(t, form.Sheet, "Redlock on five masters.")
 	assert.Contains(t, form.Sheet, "The lease is 15 s")
 	assert.NotRegexp(t, `NaN|Inf|%!`, form.Sheet)

@@ -40,7 +40,7 @@ func TestExamplesHoldUntilTheReaderFollowsTheHint(t *testing.T) {
 
 			assert.Equal(t, chaos.Holds, before.Outcome, before.Story)
 			assert.Equal(t, chaos.Breaks, after.Outcome, after.Story)
-			assert.Equal(t, chaos.GuardReadsWrites, after.Mend, "the suggested guard")
+			assert.Equal(t, chaos.GuardReadsWrites, after.Mend, "the suggested guard for:\n%s", after.Story)
 		})
 	}
 }

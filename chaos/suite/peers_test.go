@@ -31,7 +31,7 @@ func TestListPeersOmitsLocksThatCannotRun(t *testing.T) {
 
 	locks, missing, err := listPeers(t.Context(), &out, program, "all")
 
-	require.NoError(t, err)
+	require.NoError(t, err, "output:\n%s", &out)
 	require.Len(t, locks, 1)
 	assert.Equal(t, "one", locks[0].Name)
 	assert.Equal(t, []string{"two (no java)"}, missing)
