@@ -60,9 +60,11 @@ func TestOpenRunsEachScenarioAsExpected(t *testing.T) {
 }
 
 func TestVerdictClaimsNothingAboutGrantsThatWereNotRecorded(t *testing.T) {
-	r := mustOpen(t, "#play=oversell,redlock,no-guard")
+	recorded := mustOpen(t, "#play=crash-alone,redlock,no-guard")
+	unrecorded := mustOpen(t, "#play=oversell,redlock,no-guard")
 
-	assert.NotContains(t, r.Verdict, "No two")
+	assert.Contains(t, recorded.Verdict, "No two")
+	assert.NotContains(t, unrecorded.Verdict, "No two")
 }
 
 func TestTraceDoesNotChangeTheRun(t *testing.T) {
