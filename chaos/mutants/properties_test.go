@@ -32,9 +32,7 @@ func init() { active.Mutant = os.Getenv("MUTANT") }
 // case is run again. The seed is fixed so that the test has the same result every time.
 const sometimes = `package redlock
 
-import (
-	"math/rand/v2"
-)
+import "math/rand/v2"
 
 var bugChance = rand.New(rand.NewPCG(1, 1))
 

@@ -8,7 +8,7 @@ import (
 
 // By default, a failover takes 32 s. The command's wait must be shorter than its minimum hold,
 // which in turn must end before the job's next run.
-func TestCommandFromCronWaitsOutAFailoverOrSaysThatItCannot(t *testing.T) {
+func TestCommandFromCronWaitsOutAFailoverOrWarnsThatItCannot(t *testing.T) {
 	tests := []struct {
 		name        string
 		address     string
@@ -58,7 +58,7 @@ func TestCommandFromCronWaitsOutAFailoverOrSaysThatItCannot(t *testing.T) {
 			advice := commandAdvice(t, "preset=cron,"+tt.address)
 
 			assert.Contains(t, advice.Command, tt.wantFlags)
-			assertSaysExactlyIf(t, tt.wantWarning, advice.Take, "too often to wait")
+			assertContainsIff(t, tt.wantWarning, advice.Take, "too often to wait")
 		})
 	}
 }

@@ -34,7 +34,8 @@ func checkStrata(t *testing.T, n Numbers, row Row, fault Fault, runs int) {
 	stratified := mustSimulate(t, n, row, fault, size{runs: runs, events: 1000 * runs}).TwoHolders
 
 	assert.GreaterOrEqual(t, events, 20, "too few runs had two holders for a meaningful comparison")
-	assert.True(t, stratified.Overlaps(plain.Estimate), "the intervals must overlap: stratified %v, plain %v", stratified, plain)
+	assert.True(t, stratified.Overlaps(plain.Estimate),
+		"the intervals must overlap: stratified %v, plain %v", stratified, plain)
 }
 
 func TestStrataMatchRunsAtRandomMoments(t *testing.T) {

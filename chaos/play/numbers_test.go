@@ -34,7 +34,7 @@ func TestReadAddressNamesTheInvalidField(t *testing.T) {
 	}
 }
 
-func TestReadAddressReturnsTheFieldsOfTheForm(t *testing.T) {
+func TestReadAddressRestoresTheFormFields(t *testing.T) {
 	typed := ReadFields(map[string]string{"lease": " 90s ", "rate": "2/h", "pauses-per-year": "0.5"})
 	escaped := strings.ReplaceAll(typed.Address, ",", "%2C") // as a chat program may pass it on
 

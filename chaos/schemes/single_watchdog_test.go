@@ -85,7 +85,7 @@ func TestSingleWatchdogSignalsNoLoss(t *testing.T) {
 	s.assertReleases(two)
 }
 
-func TestReleaseDuringAnExtensionEndsTheWatchdog(t *testing.T) {
+func TestReleaseDuringAnExtensionStopsTheWatchdog(t *testing.T) {
 	s := newSetup(t, singleWatchdog)
 	timers := &timerCounter{Clock: s.clock}
 	hold := s.mustAcquire(s.newClientWithClock(timers))

@@ -71,7 +71,7 @@ func TestRunJudgesAFaultOfAnyLength(t *testing.T) {
 	}
 }
 
-func TestRunHoldsOnlyIfItHasEnded(t *testing.T) {
+func TestRunHoldsOnlyIfItFinishes(t *testing.T) {
 	tests := []struct {
 		name string
 		plan string

@@ -88,7 +88,7 @@ func TestRunnerGivesTheSameHistoryWhenReused(t *testing.T) {
 	}
 }
 
-func TestParsePlanReadsTheTextOfAPlan(t *testing.T) {
+func TestParsePlanRoundTripsGeneratedPlans(t *testing.T) {
 	const seeds = 50
 	forEachPlan(chaos.GuardReadsWrites, seeds, func(_ chaos.Scheme, plan Plan) {
 		text := plan.String()
@@ -178,7 +178,7 @@ func TestReadWriteGuardProtectsASharedLockIfMastersLoseData(t *testing.T) {
 
 // The first two examples are from the section "Protecting a resource with a lock" of Kleppmann's
 // "How to do distributed locking", and the others from "Breaking Redlock with bad timings".
-func TestSearchFindsTheBreaksOfTheArticle(t *testing.T) {
+func TestSearchFindsKleppmannsCounterexamples(t *testing.T) {
 	const maxSteps = 10 // a story must be as short as the article's lists
 	tests := []struct {
 		name   string

@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 )
 
-func TestParseLocksQuotesTheOptionOfALock(t *testing.T) {
+func TestParseLocksQuotesTheOptionForAShell(t *testing.T) {
 	const flag = `mine=sh -c 'python3 "my lock.py"'`
 	locks, err := parseLocks([]string{flag})
 	require.NoError(t, err)

@@ -48,7 +48,7 @@ func TestListPeersFailsIfANamedLockCannotRun(t *testing.T) {
 	assert.Error(t, err, "an unknown lock")
 }
 
-func TestFindPeersSearchesThePathOrSaysHowToInstall(t *testing.T) {
+func TestFindPeersSearchesThePathOrExplainsHowToInstall(t *testing.T) {
 	t.Chdir(t.TempDir())
 	program := filepath.Join(t.TempDir(), "peers")
 	t.Setenv("PATH", filepath.Dir(program))
