@@ -348,6 +348,7 @@ func perform(t rapid.TB, r resource, step operation) {
 	}
 
 	if step.refusedBy != 0 {
+		require.ErrorIs(t, err, fence.ErrStale, "%s with token %d", step.op, step.token)
 		requireStale(t, err, fence.StaleError{Token: step.token, Seen: step.refusedBy})
 		return
 	}

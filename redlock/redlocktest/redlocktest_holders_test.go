@@ -80,7 +80,9 @@ func TestExpireAdmitsSeveralWaitersToAStolenLock(t *testing.T) {
 					}()
 				}
 				time.Sleep(time.Second)
-				require.Empty(t, granted, "no waiter may return while the lock is stolen")
+				if len(granted) > 0 {
+					require.FailNow(t, "a waiter returned while the lock was stolen", "error: %v", <-granted)
+				}
 
 				locks.Expire("a")
 				synctest.Wait()

@@ -88,7 +88,7 @@ func TestStatusShowsAHolderWhileMastersAreDown(t *testing.T) {
 		assert.Error(t, status.Slots[0].Masters[0].Err, "master 0 is down")
 		assert.NotRegexp(t, `[0-9a-f]{40}`, fmt.Sprintf("%#v", status), "the status must not reveal the lock's value")
 
-		require.Len(t, status.Holders, 1)
+		require.Len(t, status.Holders, 1, "slots: %v", status.Slots)
 		holder := status.Holders[0]
 		assert.Equal(t, "web", holder.Owner)
 		assert.Equal(t, l.Token(), holder.Token)
@@ -102,7 +102,7 @@ func TestStatusShowsAHolderWhileMastersAreDown(t *testing.T) {
 
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		assert.Equal(t, redlock.StateUnknown, status.State, "slots: %v", status.Slots)
-		assert.Len(t, status.Holders, 1)
+		assert.Len(t, status.Holders, 1, "slots: %v", status.Slots)
 	})
 }
 

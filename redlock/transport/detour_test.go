@@ -164,6 +164,7 @@ func TestGoRedisPreparesADetourAsAnyOtherConnection(t *testing.T) {
 
 		assert.True(f, authenticated.Load(), assumes("a subscription authenticates"))
 		got := commands()
+		f.Log("the server ran", got)
 		assert.Equal(f, []string{"hello", "client", "time", "get"}, got[:min(4, len(got))],
 			assumes("OnConnect follows authentication and the pipeline that names the client and selects the database"))
 	})

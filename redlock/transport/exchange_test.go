@@ -22,5 +22,5 @@ func TestRequestFailsIfItIsNotSent(t *testing.T) {
 
 	reply := masters.Ask(t.Context(), 0, acquire)
 
-	assert.ErrorIs(t, reply.Err, errBlocked)
+	assert.ErrorIs(t, reply.Err, errBlocked, "reply: %+v", reply)
 }

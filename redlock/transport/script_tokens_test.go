@@ -38,7 +38,7 @@ var epoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 func TestScriptKeepsTokensInOrder(t *testing.T) {
 	violation, grants := searchTokens(t, transport.Script, 100)
 
-	assert.Empty(t, violation)
+	assert.Empty(t, violation, "after %d grants", grants)
 	assert.GreaterOrEqual(t, grants, 500, "too few grants to show anything")
 }
 
