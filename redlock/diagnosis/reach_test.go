@@ -21,7 +21,7 @@ func failingDialer(err error) func(context.Context, string, string) (net.Conn, e
 	return func(context.Context, string, string) (net.Conn, error) { return nil, err }
 }
 
-func TestExamineUsesTheDialerOfTheClient(t *testing.T) {
+func TestExamineUsesTheClientsDialer(t *testing.T) {
 	addr := testnet.Serve(t, func(net.Conn) { assert.Fail(t, "Examine bypassed the dialer") })
 	dialer := failingDialer(errors.New("the tunnel is down"))
 

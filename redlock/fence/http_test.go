@@ -185,7 +185,7 @@ func sentTokens(t *testing.T, req *http.Request) (tokens []string, err error) {
 	return tokens, err
 }
 
-func TestTransportSendsTheTokenOfTheHeaderOrTheContext(t *testing.T) {
+func TestTransportSendsTheTokenFromTheHeaderOrContext(t *testing.T) {
 	req := newRequest()
 	req = req.WithContext(fence.WithToken(req.Context(), 33))
 
@@ -283,7 +283,7 @@ func TestRefusedKeepsTheBodyReadable(t *testing.T) {
 	assert.True(t, body.closed, "Close must reach the original body")
 }
 
-func TestHandlersOverrideTheCacheHeadersOfTheWrappedHandler(t *testing.T) {
+func TestHandlersOverrideTheWrappedHandlersCacheHeaders(t *testing.T) {
 	allow := func(w http.ResponseWriter) {
 		w.Header().Set("Cache-Control", "max-age=60")
 		w.Header().Set("CDN-Cache-Control", "max-age=60")
@@ -337,7 +337,7 @@ func TestWrappedHandlerCanControlItsConnection(t *testing.T) {
 	assert.Equal(t, http.StatusNoContent, resp.StatusCode)
 }
 
-func TestErrorReplacesTheHeadersOfThePlannedResponse(t *testing.T) {
+func TestErrorReplacesHeadersThatWereAlreadySet(t *testing.T) {
 	w := httptest.NewRecorder()
 	w.Header().Set("Content-Length", "4")
 	w.Header().Set("Cache-Control", "max-age=60")

@@ -226,7 +226,7 @@ func (r fixedReply) getAndSet(ctx context.Context) []error {
 	return []error{err, v.Set(ctx, 33, "7")}
 }
 
-func TestRedisReturnsTheErrorOfItsClient(t *testing.T) {
+func TestRedisReturnsClientErrors(t *testing.T) {
 	for _, failure := range append([]error{redis.Nil, redis.ErrClosed}, failures...) {
 		for _, err := range (fixedReply{err: failure}).getAndSet(t.Context()) {
 			require.ErrorIs(t, err, failure)

@@ -225,7 +225,7 @@ func TestGetOnlyReadsIfTheRowHasTheToken(t *testing.T) {
 	assert.Zero(t, got, "a refused Get must read nothing")
 }
 
-func TestSetReturnsTheErrorOfItsContext(t *testing.T) {
+func TestSetFailsIfItsContextIsCanceled(t *testing.T) {
 	db := openInvoices(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

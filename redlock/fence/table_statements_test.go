@@ -244,7 +244,7 @@ func TestGuardUsesABoundedSetOfStatements(t *testing.T) {
 	}
 }
 
-func TestGuardSaysHowToCreateTheTableOnlyIfTheTableIsTheCause(t *testing.T) {
+func TestGuardSuggestsCreatingTheTableOnlyIfItIsMissing(t *testing.T) {
 	for table, missing := range map[fence.Table]error{
 		fence.PostgresTable("t"): undefinedTable,
 		fence.MySQLTable("t"):    errors.New("Error 1146 (42S02): Table 'shop.t' doesn't exist"),
@@ -265,7 +265,7 @@ func TestGuardSaysHowToCreateTheTableOnlyIfTheTableIsTheCause(t *testing.T) {
 	}
 }
 
-func TestGuardNamesTheRefusedLockAndSaysIfItWasReleased(t *testing.T) {
+func TestGuardReportsTheRefusedLockAndWhetherItWasReleased(t *testing.T) {
 	laterToken := func(_ string, args values) ([]values, error) {
 		return []values{{args[0], args[1].(int64) + 1}}, nil
 	}

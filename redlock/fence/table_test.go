@@ -90,7 +90,7 @@ func TestTableGuardsAllEnclosingLocksInSortedOrder(t *testing.T) {
 	assertGuardedRows(t, outer.Context(), "m")
 }
 
-func TestTableUsesTheTokenOfALockThatWasAcquiredAgain(t *testing.T) {
+func TestTableUsesTheNewTokenForAReacquiredLock(t *testing.T) {
 	locks := redlocktest.New(t)
 	lost := mustAcquire(t, t.Context(), locks.Client, "a")
 	locks.Expire("a")
@@ -114,7 +114,7 @@ func TestTableHasARowForEachSlot(t *testing.T) {
 }
 
 // Users have stored these names, so the expectations must never change.
-func TestTableKeepsTheNamesOfItsRows(t *testing.T) {
+func TestTableRowNamesAreStable(t *testing.T) {
 	locks := redlocktest.New(t)
 
 	for name, row := range map[string]string{

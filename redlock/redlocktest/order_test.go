@@ -103,7 +103,7 @@ func exploreUnderTimePressure(t *testing.T, call section) (report verdict.Report
 	return report, left
 }
 
-func TestExploreSaysWhatItHasCoveredBeforeTheDeadline(t *testing.T) {
+func TestExploreReportsItsCoverageBeforeTheDeadline(t *testing.T) {
 	call := longSection{reads: 30, guardRead: true, guardWrite: true}.section()
 
 	report, left := exploreUnderTimePressure(t, call)

@@ -33,7 +33,7 @@ func acquireThreeTimes(t *testing.T, locks *redlocktest.Locks, kind redlock.Opti
 	return all
 }
 
-func TestExpireAndStealEndTheLeasesOfAllHolders(t *testing.T) {
+func TestExpireAndStealAffectEveryHolder(t *testing.T) {
 	for name, kind := range kinds {
 		t.Run(name, func(t *testing.T) {
 			inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {

@@ -41,7 +41,7 @@ func holdersOf(t *testing.T, locks *redlocktest.Locks) []redlock.Holder {
 	return status.Holders
 }
 
-func TestRevokeEndsAllReadersOfOneEntryAndNoOther(t *testing.T) {
+func TestRevokeAffectsExactlyTheReadersThatShareAnEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t, redlock.WithOwner("web"))
 		service := locks.NewClient(redlock.WithShared(), redlock.WithAutoExtend(time.Hour))
@@ -158,7 +158,7 @@ func TestRevokeOnOneMasterFailsTheNextExtension(t *testing.T) {
 	})
 }
 
-func TestRevokeEndsTheMinimumHoldOnlyOfAFinishedJob(t *testing.T) {
+func TestRevokeCancelsAMinimumHoldOnlyIfTheJobHasFinished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks, atOnce := redlocktest.New(t), redlock.WithMaxWait(0)
 

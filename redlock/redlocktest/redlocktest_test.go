@@ -41,7 +41,7 @@ func inRealAndVirtualTime(t *testing.T, test func(*testing.T, *redlocktest.Locks
 	t.Run("synctest", func(t *testing.T) { synctest.Test(t, run) })
 }
 
-func TestExpireEndsOneLeaseBeforeItReturns(t *testing.T) {
+func TestExpireCancelsOnlyTheNamedLockBeforeReturning(t *testing.T) {
 	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
 		var traced error
 		trace := &redlock.Trace{Lost: func(name string, cause error) {
@@ -65,7 +65,7 @@ func TestExpireEndsOneLeaseBeforeItReturns(t *testing.T) {
 	})
 }
 
-func TestExpireEndsAMinimumHold(t *testing.T) {
+func TestExpireCancelsAMinimumHold(t *testing.T) {
 	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
 		l := mustAcquire(t, locks.Client, "a", redlock.WithMinHold(time.Hour))
 		require.NoError(t, l.Release(t.Context()))
@@ -168,7 +168,7 @@ func TestExpireWakesAWaiterAtOnce(t *testing.T) {
 	}
 }
 
-func TestLeasesFollowTheClockOfTheTest(t *testing.T) {
+func TestLeasesFollowTheTestClock(t *testing.T) {
 	check := func(t *testing.T, locks *redlocktest.Locks, advance func(time.Duration)) {
 		a := mustAcquire(t, locks.Client, "a") // for the default TTL of 10 s
 

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestCauseOfKnowsTheErrorsOfEachVersion(t *testing.T) {
+func TestCauseOfRecognizesErrorsFromEachServerVersion(t *testing.T) {
 	for text, want := range map[string]Cause{
 		"NOPERM No permissions to access a key":                                              CauseNoRights,
 		"NOPERM User OOM has no permissions to run the 'evalsha' command":                    CauseNoRights,

@@ -90,7 +90,7 @@ func TestShardsOfNeedsACluster(t *testing.T) {
 	assert.Nil(t, shardsOf(NewRedis(single, 1)))
 }
 
-func TestRoomIsWhatIsLeftOfHalfOfThePool(t *testing.T) {
+func TestRoomIsHalfThePoolMinusConnectionsInUse(t *testing.T) {
 	client := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial, PoolSize: 20}))
 
 	got := roomIn(client, &redis.PoolStats{TotalConns: 7, IdleConns: 3, PendingRequests: 1})

@@ -194,7 +194,7 @@ func TestGoRedisSendsNothingElseOnADetourAndClosesIt(t *testing.T) {
 	})
 }
 
-func TestGoRedisBoundsADetourByTheTimeoutOfTheCopy(t *testing.T) {
+func TestGoRedisAppliesTheCopiedClientsTimeoutToADetour(t *testing.T) {
 	withFixture(t, func(o *redis.Options) { o.ReadTimeout, o.MaxRetries = time.Hour, 3 }, func(f *fixture) {
 		var err error
 		var took time.Duration

@@ -19,7 +19,7 @@ import (
 
 var errNoKeyAccess = scriptError("NOPERM No permissions to access a key")
 
-func TestErrorShowsWhatBecameOfTheConnection(t *testing.T) {
+func TestErrorsAreClassifiedByConnectionState(t *testing.T) {
 	type result struct{ noConnection, broken, replyLost, unfit bool }
 	for err, want := range map[error]result{
 		io.EOF: {noConnection: true, broken: true, replyLost: true},
@@ -103,7 +103,7 @@ func TestExplainAddsAdviceToAPoolTimeout(t *testing.T) {
 	require.ErrorContains(t, explain(redis.ErrPoolTimeout, time.Second), poolAdvice)
 }
 
-func TestExplainNamesTheFileOfALineInTheScript(t *testing.T) {
+func TestExplainMapsAScriptLineToItsSourceFile(t *testing.T) {
 	last := strings.Count(join("batch.lua"), "\n")
 	for line, want := range map[int]string{last: "batch.lua:" + strconv.Itoa(last), last + 1: "keys.lua:1"} {
 		got := explain(scriptError("ERR user_script:"+strconv.Itoa(line)), time.Second)

@@ -21,7 +21,7 @@ func scriptArguments(r transport.Request) (words []string) {
 	return words
 }
 
-func TestRequestForAKnownSlotIsThatOfAnOrdinaryLock(t *testing.T) {
+func TestKnownSlotIsRequestedLikeAnOrdinaryLock(t *testing.T) {
 	for _, slot := range []int16{0, 249} {
 		for _, op := range []transport.Op{transport.OpConfirm, transport.OpExtend, transport.OpAcquire, transport.OpRepair} {
 			onlySlot := op == transport.OpAcquire || op == transport.OpRepair // the others imply it

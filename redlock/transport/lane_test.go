@@ -208,7 +208,7 @@ func TestLanesOpenNoConnectionForACallThatMustWaitForItsLock(t *testing.T) {
 	assert.Equal(t, 1, path.wanted, "extra connections, when only the call for b can be sent")
 }
 
-func TestLanesOverlapOnlyWhereItPays(t *testing.T) {
+func TestLanesOverlapOnlyWhenWorthwhile(t *testing.T) {
 	const requests, warmUp = 3000, 2850
 	tests := []struct {
 		name              string

@@ -45,7 +45,7 @@ func TestLookReplyCombinesAKeysValueAndTTL(t *testing.T) {
 	}
 }
 
-func TestLookReportsTheTimeOfTheServer(t *testing.T) {
+func TestLookReportsTheServerTime(t *testing.T) {
 	onBothPaths(t, func(f *fixture) {
 		f.server.StepClock(time.Hour)
 

@@ -63,7 +63,7 @@ func TestTakeLeavesOutCallsThatHaveTimedOut(t *testing.T) {
 	assert.ErrorIs(t, m.replies["passed"].Err, os.ErrDeadlineExceeded)
 }
 
-func TestSendFailsTheOldCallsOfAStalledMaster(t *testing.T) {
+func TestSendFailsTimedOutCallsToAStalledMaster(t *testing.T) {
 	m := newManualMaster()
 
 	for _, name := range []string{"first", "second", "third"} {
@@ -124,7 +124,7 @@ func TestBatchAndScriptCallAreBoundedByTheirCost(t *testing.T) {
 	}
 }
 
-func TestSettleLearnsTheLatencyAndTheTimeOfAMaster(t *testing.T) {
+func TestSettleRecordsTheMastersLatencyAndTime(t *testing.T) {
 	const roundTrip = 3 * time.Millisecond
 	const shown int64 = 5_000_000_000 // the master's clock, in microseconds
 	m := newManualMaster()
@@ -207,7 +207,7 @@ func TestObserveReportsEachCallBeforeAndAfterTheMaster(t *testing.T) {
 	assert.Len(t, m.replies, 2)
 }
 
-func TestGatherEndsWithTheLastReplyOrTheTimeout(t *testing.T) {
+func TestGatherReturnsAtTheLastReplyOrTheTimeout(t *testing.T) {
 	const timeout = 2500 * time.Millisecond // request i gets its reply after i+1 seconds
 	for n, want := range []time.Duration{0, time.Second, 2 * time.Second, timeout} {
 		synctest.Test(t, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRouteKeepsTheShardOfALockUntilItsCallsHaveReplies(t *testing.T) {
+func TestRouteKeepsALockOnItsShardWhileCallsArePending(t *testing.T) {
 	address := "old"
 	s := &shards{addressFor: func(string) (string, error) { return address, nil }, pending: map[string]*pendingLock{}}
 	s.loaded.Store(true)
@@ -41,7 +41,7 @@ func TestRouteKeepsTheShardOfALockUntilItsCallsHaveReplies(t *testing.T) {
 	assert.Empty(t, s.pending)
 }
 
-func TestFindGuessesAShardUntilTheMapOfTheClusterIsLoaded(t *testing.T) {
+func TestFindGuessesAShardUntilTheClusterMapIsLoaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failure := errors.New("no map")
 		s := &shards{addressFor: func(string) (string, error) { return "shard", failure }}
@@ -65,7 +65,7 @@ func TestFindGuessesAShardUntilTheMapOfTheClusterIsLoaded(t *testing.T) {
 	})
 }
 
-func TestShardLookupsUseThePrefixOfAHook(t *testing.T) {
+func TestShardLookupsUseAHooksKeyPrefix(t *testing.T) {
 	const first, second = "127.0.0.1:1", "127.0.0.1:2"
 	slots := func(context.Context) ([]redis.ClusterSlot, error) {
 		return []redis.ClusterSlot{

@@ -36,7 +36,7 @@ func TestTimeIsTheMedianOfTheMastersThatHaveAnswered(t *testing.T) {
 
 // The offset is 1000 µs. The request leaves at 100 µs and its reply arrives at 200 µs, so a master
 // with that offset shows a time from 1100 to 1200 µs.
-func TestLearnKeepsAnOffsetThatFitsAndElseTakesTheSmallest(t *testing.T) {
+func TestLearnKeepsAConsistentOffsetOrTakesTheSmallestPossible(t *testing.T) {
 	for shown, want := range map[int64]int64{1099: 899, 1100: 1000, 1200: 1000, 1201: 1001} {
 		known := masterTime{offsets: make([]int64, 1), trustedUntil: make([]time.Duration, 1)}
 		known.learn(0, 1000, 0, 0)
@@ -48,7 +48,7 @@ func TestLearnKeepsAnOffsetThatFitsAndElseTakesTheSmallest(t *testing.T) {
 }
 
 // The masters' clocks are 0 s, 0.5 s and an hour behind the median.
-func TestBoundOfAnOldEstimateAllowsForTheSkewOfTheMasters(t *testing.T) {
+func TestBoundOnAnOldEstimateAllowsForClockSkew(t *testing.T) {
 	c := clock.NewVirtual(time.Unix(1000, 0))
 	masters := NewMasters(make([]Master, 5), c)
 	for master, behind := range []time.Duration{0, 0, 0, time.Second / 2, time.Hour} {

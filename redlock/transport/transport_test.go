@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-func TestCounterKeyKeepsTheTagOfTheLock(t *testing.T) {
+func TestCounterKeyKeepsTheLocksHashTag(t *testing.T) {
 	for name, want := range map[string]string{
 		"lock":     "{lock}:fence",
 		"a:b":      "{a:b}:fence",
@@ -32,7 +32,7 @@ func TestCounterKeyKeepsTheTagOfTheLock(t *testing.T) {
 	}
 }
 
-func TestCounterKeyIsInTheHashSlotOfTheLock(t *testing.T) {
+func TestCounterKeySharesTheLocksHashSlot(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	names := []string{
 		" ", "a\r\nb", "\x00", "\xff\xfe", "замок", "a:fence:b", "lock:wait", "{}:wait", strings.Repeat("{", 1000),

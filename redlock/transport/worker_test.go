@@ -100,7 +100,7 @@ func TestDistantServerGetsOverlappingBatches(t *testing.T) {
 	})
 }
 
-func TestSubscribeNotifiesOnceAndEndsIfTheClientIsClosed(t *testing.T) {
+func TestSubscribeNotifiesOnceAndStopsIfTheClientIsClosed(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
 		var notified atomic.Int32
 		f.client.Close()
@@ -136,7 +136,7 @@ func TestStalledServerFailsABatchAtItsTimeout(t *testing.T) {
 }
 
 // Otherwise an acquire could reach the server after its release.
-func TestAcquireIsNotSentIfTheHandshakeEndsAfterItsTimeout(t *testing.T) {
+func TestAcquireIsNotSentIfItTimesOutDuringTheHandshake(t *testing.T) {
 	onBothPaths(t, func(f *fixture) {
 		require.NoError(f, f.ask(Request{Op: OpExtend}).Err) // loads the script
 		f.link.Reset()
@@ -181,7 +181,7 @@ func TestBatchGetsPastBrokenConnectionsThatThePoolHasDialedAhead(t *testing.T) {
 	})
 }
 
-func TestSlowRequestDoesNotInheritTheShortTimeoutOfAConnection(t *testing.T) {
+func TestSlowRequestDoesNotInheritAConnectionsShortTimeout(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
 		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
 		f.link.SetTrip(5 * time.Second)
@@ -193,7 +193,7 @@ func TestSlowRequestDoesNotInheritTheShortTimeoutOfAConnection(t *testing.T) {
 	})
 }
 
-func TestAbandonedWorkerEndsAlthoughTheServerStaysStalled(t *testing.T) {
+func TestAbandonedWorkerExitsEvenIfTheServerStaysStalled(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
 		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
 		f.server.Stall()
@@ -412,7 +412,7 @@ func TestWorkerPausesLongerAfterEachFailureToConnect(t *testing.T) {
 	})
 }
 
-func TestCloseReturnsTheConnectionOfAnIdleWorker(t *testing.T) {
+func TestCloseReturnsAnIdleWorkersConnection(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
 		masters := NewMasters([]Master{f.master}, clock.Runtime())
 		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
