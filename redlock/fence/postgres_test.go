@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// database returns the PostgreSQL database that all tests share. It ends the test if PostgreSQL is
+// database returns the PostgreSQL database that all tests share. It stops the test if PostgreSQL is
 // not installed.
 func database(t testing.TB) *sql.DB {
 	t.Helper()

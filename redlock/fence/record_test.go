@@ -263,7 +263,7 @@ func TestFileRemovesWhatAKilledWriterHasLeft(t *testing.T) {
 		want := []string{".", ".data.fence", ".data.fence/token", ".data.fence/token/34", "data"}
 		assert.Equal(t, want, left, "killed at step %d", steps)
 
-		killed.run(toTheEnd) // ends its goroutine
+		killed.run(toTheEnd) // lets its goroutine exit
 	}
 }
 

@@ -274,7 +274,7 @@ func TestGuardsSendNoStatementAfterCancel(t *testing.T) {
 	}
 }
 
-// An uncountedDB is a database that cannot say how many rows a statement has changed.
+// An uncountedDB is a database that cannot report how many rows a statement has changed.
 type uncountedDB struct {
 	fence.Queryer
 	sql.Result

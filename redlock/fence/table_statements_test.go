@@ -155,7 +155,7 @@ func TestGuardAcceptsOnlyTheTokenThatItsRowHas(t *testing.T) {
 	}
 }
 
-// requireWrongTable checks that err says how to create the table, and does not blame the token.
+// requireWrongTable checks that err explains how to create the table, and does not blame the token.
 func requireWrongTable(t *testing.T, table fence.Table, err error) {
 	t.Helper()
 	require.ErrorContains(t, err, table.CreateStatement())

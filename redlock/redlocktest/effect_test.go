@@ -49,7 +49,7 @@ func TestExploreCountsASkippedJobWhoseSelectWrites(t *testing.T) {
 	report := explore(t, againstItself(job))
 
 	assert.Contains(t, report.Errors, "the lock is taken")
-	assert.Regexp(t, `SELECT add_one\(\)`, report.Errors)
+	assert.Contains(t, report.Errors, "SELECT add_one()")
 	assert.Contains(t, report.Errors, `Replay: "overlap`)
 }
 

@@ -93,9 +93,9 @@ func TestStatusShowsAHolderWhileMastersAreDown(t *testing.T) {
 		assert.Equal(t, "web", holder.Owner)
 		assert.Equal(t, l.Token(), holder.Token)
 		assert.Equal(t, l.Slot(), holder.Slot)
-		assert.Equal(t, 7*time.Second, holder.Left)
+		assert.Equal(t, 7*time.Second, holder.Left, "3 s into the default TTL of 10 s")
 		assert.WithinDuration(t, granted, holder.Since, 0)
-		assert.Equal(t, 3, holder.Masters)
+		assert.Equal(t, 3, holder.Masters, "two of the five masters are down")
 
 		locks.Stop(2)
 		status, err = locks.Status(t.Context(), "job")

@@ -35,11 +35,11 @@ type fixture struct {
 
 const fixturePoolSize = 4
 
-// withFixture runs a test in virtual time. change may adjust the options of the client.
+// withFixture runs a test in virtual time. change may adjust the client's options.
 func withFixture(t *testing.T, change func(*redis.Options), test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := simredis.NewNetwork(1)
-		defer time.Sleep(time.Minute) // until the worker and the goroutines of go-redis have ended
+		defer time.Sleep(time.Minute) // until the worker and go-redis's goroutines have exited
 		defer network.Close()
 		f := &fixture{T: t, server: network.NewServer()}
 		f.link = f.server.NewLink(time.Millisecond)

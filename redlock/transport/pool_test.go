@@ -27,7 +27,7 @@ func TestFillPoolOpensABoundedNumberOfConnections(t *testing.T) {
 			wantMax:   maxLanes - 3,
 		},
 		{name: "only the wanted ones", poolSize: 100, requested: 2, busyLanes: 1, wantMin: 2, wantMax: 2},
-		// a connection whose dial has begun counts twice
+		// A connection that is being dialed counts twice.
 		{name: "half of the pool", poolSize: 6, requested: 100, wantMin: 2, wantMax: 3},
 	}
 	for _, tt := range tests {

@@ -87,6 +87,8 @@ func TestSendAnswersGoneOnceUnlessIsTrue(t *testing.T) {
 	assert.Equal(t, Gone, m.replies["after"].Status)
 }
 
+// A batch is full once its cost reaches 256. A reader costs 5, and any other request costs 1, plus 1
+// for every four slots that the script reads.
 func TestBatchAndScriptCallAreBoundedByTheirCost(t *testing.T) {
 	const calls = maxBatch + 10
 	tests := []struct {

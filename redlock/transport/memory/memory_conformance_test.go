@@ -22,7 +22,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
-// A search on the model says something about real masters only if both behave alike. So both get
+// A search on the model is valid for real masters only if both behave alike. So both get
 // the same steps here. After each step, they must have the same replies, messages, keys and
 // lifetimes. The server carries out a batch with one call of the script, and the model one request
 // at a time.

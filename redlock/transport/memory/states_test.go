@@ -14,7 +14,7 @@ import (
 )
 
 // states counts how often the stories have reached each state. Agreement between the model and the
-// script says nothing about a state that never occurs.
+// script proves nothing about a state that never occurs.
 type states map[string]int
 
 // expect adds a state to those that assertAllReached checks.
