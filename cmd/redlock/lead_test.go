@@ -142,12 +142,12 @@ func TestLeadExitsOnASignalDuringTheGracePeriod(t *testing.T) {
 
 func TestLeadOutlastsWrongPermissionsAndFollowsARenewedPassword(t *testing.T) {
 	t.Parallel()
-	tests := map[string]struct{ fault, password string }{
-		"permission": {fault: "-@scripting", password: "old"},
-		"password":   {fault: "resetpass >new", password: "new"},
+	tests := map[string]struct{ fault, password, reason string }{
+		"permission": {fault: "-@scripting", password: "old", reason: "a permission required for locking"},
+		"password":   {fault: "resetpass >new", password: "new", reason: "password"},
 	}
-	for reason, tt := range tests {
-		t.Run(reason, func(t *testing.T) {
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := startServers(t, 1)
 			c.do("ACL SETUSER leader on >old ~* &* +@all")
@@ -169,7 +169,7 @@ func TestLeadOutlastsWrongPermissionsAndFollowsARenewedPassword(t *testing.T) {
 			p.requireLine("started")
 
 			p.signal(syscall.SIGINT)
-			p.wait().assertExit(t, 3, reason)
+			p.wait().assertExit(t, 3, tt.reason)
 		})
 	}
 }
