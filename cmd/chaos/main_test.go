@@ -207,8 +207,8 @@ func TestRunPrintsEventsAndWritesResults(t *testing.T) {
 	assertContainsAll(t, printed, "Kleppmann", "is paused (SIGSTOP)", "lost update", "breaks, as expected",
 		"With the lock alone, redlock BROKE", "Not tried: fencing", "WARNING")
 	require.Len(t, results.Cells, 1)
-	require.Equal(t, chaos.Breaks, results.Cells[0].Verdict)
-	require.Equal(t, 1, results.Cells[0].Reached)
+	require.Equal(t, chaos.Breaks, results.Cells[0].Verdict, "cell: %+v", results.Cells[0])
+	require.Equal(t, 1, results.Cells[0].Reached, "cell: %+v", results.Cells[0])
 
 	stories, err := report.LoadStories(file("results-stories.json"))
 	require.NoError(t, err)

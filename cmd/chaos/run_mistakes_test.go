@@ -83,7 +83,7 @@ func assertVerdict(t *testing.T, command, scenario string, want status, wantText
 	if err != nil {
 		require.ErrorAs(t, err, &got, "output:\n%s", &out)
 	}
-	assert.Equal(t, want, got, "output:\n%s", &out)
+	assert.Equal(t, want, got, "exit status")
 
 	const blame = `Bugs \(a correct lock|Bug in lock mine`
 	unwrapped := strings.Join(strings.Fields(out.String()), " ")
@@ -94,5 +94,8 @@ func assertVerdict(t *testing.T, command, scenario string, want status, wantText
 	} else {
 		assert.NotRegexp(t, blame, unwrapped)
 		assert.Regexp(t, `^(PASSED|NO VERDICT): `, lastLineOf(out.String()))
+	}
+	if t.Failed() {
+		t.Logf("output:\n%s", &out)
 	}
 }

@@ -37,7 +37,7 @@ func (list lockList) requireLocks(t *testing.T, names ...string) {
 		got = append(got, l.Key)
 	}
 
-	require.Equal(t, names, got)
+	require.Equal(t, names, got, "list: %+v", list)
 	require.True(t, list.Complete, "the list is incomplete: %+v", list)
 }
 

@@ -327,7 +327,7 @@ func TestCronLineRunsOncePerTickAndIsSilent(t *testing.T) { runCronLine(t, *tick
 func runCronLine(t *testing.T, ticks int) {
 	c := startMasters(t, 5)
 	for tick := range ticks {
-		runs := filepath.Join(t.TempDir(), "runs")
+		runs := filepath.Join(t.TempDir(), fmt.Sprint("runs-of-tick-", tick))
 		var machines []*process
 		for range 3 {
 			machines = append(machines, startRedlock(t, c.env(),
