@@ -25,7 +25,7 @@ var firstScenarios = []string{
 	"crash-alone",
 }
 
-func TestListBeginsWithTheScenariosOfTheTable(t *testing.T) {
+func TestListShowsTheMainScenariosFirst(t *testing.T) {
 	var printed strings.Builder
 	cmd := listCommand()
 	cmd.SetOut(&printed)
@@ -41,7 +41,7 @@ func TestListBeginsWithTheScenariosOfTheTable(t *testing.T) {
 	assert.Equal(t, firstScenarios, names[:len(firstScenarios)])
 }
 
-func TestUnknownScenarioErrorBeginsWithTheScenariosOfTheTable(t *testing.T) {
+func TestUnknownScenarioErrorListsTheMainScenariosFirst(t *testing.T) {
 	_, err := scenarios.ByName("kleppmann")
 
 	require.ErrorContains(t, err, "expected one of "+strings.Join(firstScenarios, ", ")+", ")
@@ -57,7 +57,7 @@ func TestListFitsTheWidthOfATerminal(t *testing.T) {
 	}
 }
 
-func TestListEndsWithTheScenariosOfTheTable(t *testing.T) {
+func TestListRepeatsTheReadmeScenariosLast(t *testing.T) {
 	const want = "gc-pause, delayed-write, pause-in-acquire, clock-jump, crash-no-persistence, " +
 		"failover-after-wrong-clock"
 	var list strings.Builder

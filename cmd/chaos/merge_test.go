@@ -125,7 +125,7 @@ func TestMergeCountsADuplicateOnce(t *testing.T) {
 	assertMergedRuns(t, 10)
 }
 
-func TestMergeTellsOlderShardsFromTheirCopies(t *testing.T) {
+func TestMergeDetectsDuplicatesInTheOlderFormat(t *testing.T) {
 	t.Chdir(t.TempDir())
 	mustRunLine(t, tenSchedules+"--out a.json")
 	older, err := report.Load("a.json")

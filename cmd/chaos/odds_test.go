@@ -55,7 +55,7 @@ func TestMakeAcceptsTTLAsAnAliasForLease(t *testing.T) {
 	}
 }
 
-func TestMakePassesTheNumbersOfItsCommandLineOnly(t *testing.T) {
+func TestMakePassesOddsVariablesFromArgumentsButNotFromTheEnvironment(t *testing.T) {
 	testenv.Program(t, "make")
 	variables := []string{"PRESET=7"}
 	for _, f := range odds.Fields() {

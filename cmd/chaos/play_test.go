@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/report"
 )
 
-func TestReplayPrintsTheRunOfThePlayground(t *testing.T) {
+func TestReplayMatchesThePlayground(t *testing.T) {
 	// Any plan would do. This one has three clients, a pause, and a network fault.
 	const plan = "redlock/3 any writes counter 3x1x80ms 138 1@write:pause,600ms 2@50ms:drop,C,100ms"
 	shown, err := playground.Open(playground.PlanAddress(plan))
@@ -25,7 +25,7 @@ func TestReplayPrintsTheRunOfThePlayground(t *testing.T) {
 	assert.Equal(t, shown.Story, printed)
 }
 
-func TestReportWithoutGoSaysHowToGetThePlayground(t *testing.T) {
+func TestReportWithoutGoExplainsHowToBuildThePlayground(t *testing.T) {
 	t.Setenv(playgroundVar, "") // TestMain has disabled the playground
 	t.Setenv("PATH", "")        // hides the go command
 	path := filepath.Join(t.TempDir(), pageFile)

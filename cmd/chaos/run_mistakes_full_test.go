@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestFullRunOfAllScenariosNamesTheMistakeOfALock(t *testing.T) {
+func TestFullRunOfAllScenariosDiagnosesEachBuggyLock(t *testing.T) {
 	neverGrants := lockCase{masters: 1, variants: "never-grants", want: "did not get a free lock"}
 
 	cases := append(slices.Clone(wrongLocks), neverGrants)

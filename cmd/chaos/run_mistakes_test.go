@@ -34,7 +34,7 @@ func TestRunStopsALockThatBreaksABasicRule(t *testing.T) {
 	assertVerdict(t, lock, allScenarios, unexpected, "1 combination run")
 }
 
-func TestRunContinuesUntilARuleSaysWhyTheKeysExpireEarly(t *testing.T) {
+func TestRunContinuesUntilARuleExplainsAnEarlyExpiry(t *testing.T) {
 	t.Parallel()
 	lock := testlock.Command(1, "half-lease")
 

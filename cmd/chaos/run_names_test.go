@@ -55,7 +55,7 @@ func TestReplayAcceptsNamesInAnySpelling(t *testing.T) {
 	assert.Equal(t, want, got)
 }
 
-func TestRunAcceptsTheHeadingsOfTheTable(t *testing.T) {
+func TestRunAcceptsTableHeadingsAsNames(t *testing.T) {
 	for heading, guard := range map[string]string{"lock-alone": "no-guard", "fencing": "reads+writes"} {
 		t.Run(heading, func(t *testing.T) {
 			options := suite.Options{Scenario: "gc-pause", Scheme: "one-redis", Guard: heading}
@@ -69,7 +69,7 @@ func TestRunAcceptsTheHeadingsOfTheTable(t *testing.T) {
 	}
 }
 
-func TestRunSuggestsTheHeadingsOfTheTable(t *testing.T) {
+func TestRunSuggestsTableHeadingsForSimilarNames(t *testing.T) {
 	tests := []struct {
 		options suite.Options
 		want    string

@@ -204,7 +204,7 @@ var wrongLocks = []lockCase{
 	{masters: 3, variants: "token-after", scenario: "token-majorities", want: "store it on a majority"},
 }
 
-func TestRunNamesTheMistakeOfALock(t *testing.T) {
+func TestRunDiagnosesEachBuggyLock(t *testing.T) {
 	t.Parallel()
 	const atOnce = 8
 

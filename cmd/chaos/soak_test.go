@@ -21,7 +21,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-func TestConcludeSoakReturnsTheStatusOfTheVerdict(t *testing.T) {
+func TestConcludeSoakMapsEachVerdictToAnExitStatus(t *testing.T) {
 	corrupted := soak.Counts{
 		StreamingVerdict: check.StreamingVerdict{Verdict: check.Verdict{Corruptions: 1, LostUpdates: 1}},
 	}

@@ -172,7 +172,7 @@ func sendTo[S interface{ Client() *redis.Client }](t *testing.T, command string,
 	}
 }
 
-func TestSubcommandsSayWhereThePasswordOfAGroupsMasterGoes(t *testing.T) {
+func TestCommandsExplainWhereASentinelURLTakesTheMasterPassword(t *testing.T) {
 	t.Parallel()
 	master, s := startSentinel(t)
 	sendTo(t, "ACL SETUSER default resetpass >s3cr3t", master)

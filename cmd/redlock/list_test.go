@@ -170,7 +170,7 @@ func TestListFindsLocksOfStrictMode(t *testing.T) {
 	execute(c.env(), "list").assertExit(t, 0, "only with --strict")
 }
 
-func TestListSaysIfItHasSeenOnlyOneShard(t *testing.T) {
+func TestListIsIncompleteIfAClusterMayHaveOtherShards(t *testing.T) {
 	tests := []struct {
 		name, clusterInfo, want string
 	}{

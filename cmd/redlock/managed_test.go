@@ -136,7 +136,7 @@ func TestDoctorAcceptsAManagedRedisAndNamesWhatIsUnknown(t *testing.T) {
 	}
 }
 
-func TestDoctorGivesAManagedRedisOnlyRemediesOfItsProvider(t *testing.T) {
+func TestDoctorAdvisesOnlyWhatAManagedRedisAllows(t *testing.T) {
 	m := startManaged(t)
 	m.do("REPLICAOF NO ONE", 1)
 	m.do("CONFIG SET appendonly no")

@@ -21,10 +21,10 @@ func sentinelSection(t *testing.T) testenv.Page {
 	return readPage(t, "docs/operate/one-redis.md").Section("Sentinel")
 }
 
-func TestManualGivesThePermissionsForTheLocksOfBench(t *testing.T) {
+func TestDocumentedPermissionsCoverBenchLocks(t *testing.T) {
 	keys := readPage(t, "docs/operate/masters.md").Section("Permissions").Code("~redlock-bench:")
 	c := startServers(t, 1)
-	c.do(unquote(strings.Replace(userOfTheManual(t), "~*", keys, 1)))
+	c.do(unquote(strings.Replace(documentedUser(t), "~*", keys, 1)))
 
 	got := execute(envWith(c.urls("locks:PASSWORD")...), "run", "--key=redlock-bench:1", longTTL, "true")
 
@@ -34,7 +34,7 @@ func TestManualGivesThePermissionsForTheLocksOfBench(t *testing.T) {
 func TestDocumentedSentinelURLAuthenticatesAsTheDocumentedUser(t *testing.T) {
 	url := sentinelSection(t).Find(`REDLOCK_MASTERS='(.*?)'\s+redlock doctor --password-file`)
 	master, s := startSentinel(t)
-	sendTo(t, unquote(userOfTheManual(t)), master)
+	sendTo(t, unquote(documentedUser(t)), master)
 	sendTo(t, "ACL SETUSER default resetpass >ADMIN_PASSWORD", master)
 	user := sentinelSection(t).Find(`user (locks on \S+ \S+)`) // with only its first permission
 	sendTo(t, "ACL SETUSER "+user, s)

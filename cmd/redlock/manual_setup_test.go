@@ -24,8 +24,8 @@ import (
 
 // These tests start real servers with the files that the pages for operators show.
 
-// fileOfPage returns the indented block of a page that begins with this word.
-func fileOfPage(t *testing.T, page, firstWord string) string {
+// configInPage returns the indented block of a page that begins with this word.
+func configInPage(t *testing.T, page, firstWord string) string {
 	t.Helper()
 	return readPage(t, "docs/operate/"+page).Find(`\n\n    ` + firstWord + `.*\n(?:    .*\n|\n)*`)
 }
@@ -114,7 +114,7 @@ func followAdviceOnPersistence(t *testing.T, advice testenv.Page) {
 		return !slices.ContainsFunc(fields, func(field string) bool { return !strings.Contains(info, field) })
 	})
 	s.stop()
-	s.start(fileOfPage(t, "masters.md", "bind"))
+	s.start(configInPage(t, "masters.md", "bind"))
 
 	assert.Equal(t, "1 2", s.do("MGET a b"), "data after the restart")
 
@@ -128,7 +128,7 @@ func followAdviceOnPersistence(t *testing.T, advice testenv.Page) {
 func startReplicatedMaster(t *testing.T) (master *pageServer, sentinelConfig string) {
 	master = newPageServer(t)
 	onThisMachine := strings.NewReplacer("10.0.0.1 6379", strings.Replace(master.addr, ":", " ", 1)).Replace
-	ofReplica := fileOfPage(t, "masters.md", "bind") + onThisMachine(fileOfPage(t, "one-redis.md", "masterauth"))
+	ofReplica := configInPage(t, "masters.md", "bind") + onThisMachine(configInPage(t, "one-redis.md", "masterauth"))
 	ofMaster, _, _ := strings.Cut(ofReplica, "replicaof")
 
 	master.start(ofMaster, "--repl-diskless-sync-delay", "0")
@@ -138,7 +138,7 @@ func startReplicatedMaster(t *testing.T) (master *pageServer, sentinelConfig str
 	eventually(t, "the replicas follow", func() bool {
 		return strings.Count(master.do("INFO replication"), "state=online") == 2
 	})
-	return master, onThisMachine(fileOfPage(t, "one-redis.md", "port"))
+	return master, onThisMachine(configInPage(t, "one-redis.md", "port"))
 }
 
 func TestDocumentedSentinelGroupGrantsLocksAfterItsMasterDies(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// envOfJob returns the environment that a run with this owner gives its job.
-func envOfJob(env []string, owner string, l *redlock.Lock) []string {
+// jobEnv returns the environment that a run with this owner gives its job.
+func jobEnv(env []string, owner string, l *redlock.Lock) []string {
 	return (&runner{key: l.Name(), owner: owner, masters: masterFlags{env: env}}).environment(l)
 }
 
@@ -33,11 +33,11 @@ func (c *cluster) executeNested(env []string, args ...string) result {
 func TestRunRefusesToWaitForItsOwnLock(t *testing.T) {
 	c := startMasters(t, 1)
 	outer := c.acquire(nestedKey, redlock.WithOwner(nestedOwner))
-	direct := envOfJob(nil, nestedOwner, outer)
+	direct := jobEnv(nil, nestedOwner, outer)
 
 	envs := map[string][]string{
 		"directly nested":          direct,
-		"another lock in between":  envOfJob(direct, nestedOwner, c.acquire("between")),
+		"another lock in between":  jobEnv(direct, nestedOwner, c.acquire("between")),
 		"under an earlier release": {keyVar + "=" + nestedKey, fmt.Sprint(tokenVar, "=", outer.Token())},
 	}
 	for name, env := range envs {
@@ -52,7 +52,7 @@ func TestRunRefusesToWaitForItsOwnLock(t *testing.T) {
 func TestRunDoesNotMistakeALaterGrantForItsOwn(t *testing.T) {
 	c := startMasters(t, 1)
 	outer := c.acquire(nestedKey, redlock.WithOwner(nestedOwner))
-	env := envOfJob(nil, nestedOwner, outer)
+	env := jobEnv(nil, nestedOwner, outer)
 	require.NoError(t, outer.Release(bounded(t)))
 	c.acquire(nestedKey, redlock.WithOwner(nestedOwner))
 
@@ -65,7 +65,7 @@ func TestRunUnderASharedLockCanReadButNotWrite(t *testing.T) {
 	c := startMasters(t, 1)
 	reader := c.acquire(nestedKey, redlock.WithOwner(nestedOwner), redlock.WithShared())
 	c.acquire(nestedKey, redlock.WithOwner("other"), redlock.WithShared())
-	env := envOfJob(nil, nestedOwner, reader)
+	env := jobEnv(nil, nestedOwner, reader)
 
 	c.executeNested(env, "run", "--shared").assertExit(t, 0, "the work")
 	c.executeNested(env, "run", "--wait=forever").assertExit(t, exitNotGranted, "would wait for itself")
@@ -82,7 +82,7 @@ func TestRunFindsItsOwnSlotOnceTheMastersAnswer(t *testing.T) {
 		for range 2 {
 			l, err := locks.NewClient(redlock.WithOwner("web")).Acquire(t.Context(), "k")
 			require.NoError(t, err)
-			envs = append(envs, envOfJob(nil, "web", l))
+			envs = append(envs, jobEnv(nil, "web", l))
 		}
 
 		for _, env := range envs {

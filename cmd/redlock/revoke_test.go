@@ -17,7 +17,7 @@ import (
 )
 
 // The revoked job is slow to end. Its release then frees the lock before the lease would.
-func TestRevokeEndsAJobBeforeTheNextOneStarts(t *testing.T) {
+func TestRevokeTerminatesAJobBeforeTheNextOneStarts(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
 	mayEnd := t.TempDir() + "/go"
@@ -43,7 +43,7 @@ func TestRevokeEndsAJobBeforeTheNextOneStarts(t *testing.T) {
 	execute(c.env(), "run", "--key=k", longTTL, "--wait=0", "true").assertExit(t, 0)
 }
 
-func TestRunRaisesNoAlarmIfOnlyItsReleaseFindsARevocation(t *testing.T) {
+func TestRunReportsNoOverlapIfOnlyItsReleaseFindsARevocation(t *testing.T) {
 	c := startMasters(t, 1)
 
 	// The job revokes its own lock, and exits before the next extension.
@@ -80,7 +80,7 @@ func TestMessagesDoNotAdviseAFlagThatWasGiven(t *testing.T) {
 	}
 }
 
-func TestRevokeEndsAMinimumHoldAndWakesTheWaiter(t *testing.T) {
+func TestRevokeCancelsAMinimumHoldAndWakesTheWaiter(t *testing.T) {
 	c := startMasters(t, 3)
 
 	execute(c.env(), "run", "--key=k", longTTL, "--min-hold=22h", "true").assertExit(t, 0)

@@ -345,7 +345,7 @@ func loseQuorum(c *cluster) { c.kill(majority...) }
 // takeOver gives the lock to another client.
 func takeOver(c *cluster) { c.do("SET k other", majority...) }
 
-func TestRunEndsTheCommandWhenTheLockIsLost(t *testing.T) {
+func TestRunTerminatesTheCommandWhenTheLockIsLost(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		child  string
@@ -395,7 +395,7 @@ func TestRunEndsTheCommandWhenTheLockIsLost(t *testing.T) {
 	}
 }
 
-func TestRunEndsChildProcessesWhenTheLockIsLost(t *testing.T) {
+func TestRunTerminatesChildProcessesWhenTheLockIsLost(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
 	p := startRedlock(t, c.env(), "run", "--key", "k", shortTTL, "--",
@@ -408,7 +408,7 @@ func TestRunEndsChildProcessesWhenTheLockIsLost(t *testing.T) {
 	p.wait().assertExit(t, exitLockLost)
 }
 
-func TestRunEndsTheCommandAtItsLimit(t *testing.T) {
+func TestRunTerminatesTheCommandAtItsLimit(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
 	p := startRedlock(t, c.env(), "run", "--key", "k", shortTTL, "--limit", "8s", "--", testBinary(t), "child:stubborn")

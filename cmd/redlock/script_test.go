@@ -55,7 +55,7 @@ func TestCommandsRunAScriptWithoutAnInterpreterLine(t *testing.T) {
 	}
 }
 
-func TestCommandsGiveNoBinaryToTheShell(t *testing.T) {
+func TestCommandsNeverRunABinaryAsAShellScript(t *testing.T) {
 	c := startMasters(t, 1)
 
 	executableHeaders := map[string]string{

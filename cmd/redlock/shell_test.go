@@ -49,7 +49,7 @@ func TestCommandLineWorksInAnotherFolderAndEnvironment(t *testing.T) {
 	assert.Equal(t, "redlock status k --masters-file "+shellWord(path)+" --quorum 4", got)
 }
 
-func TestWriteAdvisesALineThatSuitsTheFile(t *testing.T) {
+func TestWriteQuotesTheFileNameInItsAdvice(t *testing.T) {
 	t.Chdir(t.TempDir())
 	env := []string{tokenVar + "=1"}
 

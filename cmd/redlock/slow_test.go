@@ -39,7 +39,7 @@ func TestExplainIfSlowIsSilentAboutAFastStep(t *testing.T) {
 	}
 }
 
-func TestCommandsSayWhatTheyWaitFor(t *testing.T) {
+func TestCommandsReportWhatTheyAreWaitingFor(t *testing.T) {
 	c := startMasters(t, 1)
 	c.acquire("k")
 	env := append(c.env(), slowAfterVar+"=0")
@@ -64,7 +64,7 @@ func TestCommandsSayWhatTheyWaitFor(t *testing.T) {
 	}
 }
 
-func TestListSaysThatItIsScanningAStalledMaster(t *testing.T) {
+func TestListAnnouncesItsScanWhileAMasterIsStalled(t *testing.T) {
 	c := startMasters(t, 1)
 	_, err := c.masters[0].Pause(bounded(t))
 	require.NoError(t, err)

@@ -27,7 +27,7 @@ func TestStrictModeRefusesMastersWithoutAMarker(t *testing.T) {
 	execute(c.env(), "doctor", "--strict").assertExit(t, exitCritical, "has no marker", "redlock init")
 }
 
-func TestInitLetsMastersCountInStrictMode(t *testing.T) {
+func TestInitEnablesLockingInStrictMode(t *testing.T) {
 	c := startMasters(t, 5)
 
 	execute(c.env(), "init", shortInit, "--first").assertExit(t, 0, "waiting 10ms", "all masters have their marker")

@@ -67,7 +67,7 @@ func (c *cluster) awaitExit(pid int) {
 	eventually(c.t, "the process ends", func() bool { return syscall.Kill(pid, 0) == syscall.ESRCH })
 }
 
-func TestRunKeepsTheLockUntilTheLastProcessEnds(t *testing.T) {
+func TestRunKeepsTheLockUntilTheLastProcessExits(t *testing.T) {
 	eachShape(t, longTTL, func(c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGTERM)
 		p.requireLine("cleans up")
@@ -83,7 +83,7 @@ func TestRunKeepsTheLockUntilTheLastProcessEnds(t *testing.T) {
 	})
 }
 
-func TestRunGivesEachProcessTheGrace(t *testing.T) {
+func TestRunGivesEachProcessTheGracePeriod(t *testing.T) {
 	eachShape(t, "--ttl 12s --grace 6s", func(c *cluster, p *process, worker int) {
 		require.NoError(c.t, syscall.Kill(worker, syscall.SIGSTOP))
 
@@ -114,7 +114,7 @@ func TestStoppingRedlockKillsEachProcessWithTheLease(t *testing.T) {
 	})
 }
 
-func TestRunEndsADaemonWhateverHappensToTheKeeper(t *testing.T) {
+func TestRunTerminatesADaemonEvenIfTheKeeperIsKilledOrStopped(t *testing.T) {
 	t.Parallel()
 	// The job starts a daemon, which prints its process ID. On SIGUSR1, the job prints the keeper's.
 	const script = `trap 'echo $PPID' USR1; setsid sh -c 'echo $$; exec sleep 1000' & while :; do sleep 0.5; done 2>&-`
@@ -250,7 +250,7 @@ func under(command ...string) func(*exec.Cmd) {
 }
 
 // Without CAP_KILL, redlock cannot end a process of another user, as if the command used sudo.
-func TestRunHoldsTheLockForAProcessThatItCannotEnd(t *testing.T) {
+func TestRunHoldsTheLockForAnUnkillableProcess(t *testing.T) {
 	t.Parallel()
 	needRoot(t, slices.Concat(withoutCapKill, asOtherUser)...)
 
@@ -290,7 +290,7 @@ func TestRunHoldsTheLockForAProcessThatItCannotEnd(t *testing.T) {
 }
 
 // Like sudo, the shell gets the signal, and makes the process of the other user end.
-func TestRunRaisesNoAlarmIfTheSignalIsRelayed(t *testing.T) {
+func TestRunDoesNotWarnIfTheSignalIsRelayed(t *testing.T) {
 	t.Parallel()
 	needRoot(t, slices.Concat(withoutCapKill, asOtherUser)...)
 	const script = `trap : TERM; { trap : TERM; sh -c 'echo ready; exec sleep 100'; sleep 2; } | ` +

@@ -57,7 +57,7 @@ func TestRunLeavesTheTerminalToAPager(t *testing.T) {
 	})
 }
 
-func TestRunContinuesAChildOfTheCommandThatTheTerminalStops(t *testing.T) {
+func TestRunResumesAChildProcessStoppedByTheTerminal(t *testing.T) {
 	script := `true | "$0" run --key k --ttl 10m sh -c 'trap : TSTP TTIN; sed -u "s/^/got /;2q" /dev/tty; true'`
 
 	runInTerminal(t, script, []step{

@@ -16,30 +16,30 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// inGuide returns the pattern's group from its first match in the command guide.
-func inGuide(t *testing.T, pattern string) string {
+// findInGuide returns the pattern's group from its first match in the command guide.
+func findInGuide(t *testing.T, pattern string) string {
 	t.Helper()
 	return readPage(t, "docs/guide/command.md").Find(pattern)
 }
 
-// unitOfTheGuide returns the guide's systemd unit that starts with this line.
-func unitOfTheGuide(t *testing.T, firstLine string) string {
+// documentedUnit returns the guide's systemd unit that starts with this line.
+func documentedUnit(t *testing.T, firstLine string) string {
 	t.Helper()
-	return inGuide(t, "(?s)```ini\n("+regexp.QuoteMeta(firstLine)+"\n.*?)```")
+	return findInGuide(t, "(?s)```ini\n("+regexp.QuoteMeta(firstLine)+"\n.*?)```")
 }
 
-// cronLineOfTheGuide returns the command of the guide's daily crontab entry.
-func cronLineOfTheGuide(t *testing.T) string { return inGuide(t, `\n0 3 \* \* \* (.*)`) }
+// documentedCronLine returns the command of the guide's daily crontab entry.
+func documentedCronLine(t *testing.T) string { return findInGuide(t, `\n0 3 \* \* \* (.*)`) }
 
-func TestTimerOfTheGuideRunsTheCronLineOnTime(t *testing.T) {
-	service := unitOfTheGuide(t, "# report.service")
-	timer := unitOfTheGuide(t, "# report.timer")
+func TestDocumentedTimerRunsTheCronLineOnTime(t *testing.T) {
+	service := documentedUnit(t, "# report.service")
+	timer := documentedUnit(t, "# report.timer")
 
-	assert.Contains(t, service, "/"+cronLineOfTheGuide(t)+"\n", "the service must run the crontab's command")
+	assert.Contains(t, service, "/"+documentedCronLine(t)+"\n", "the service must run the crontab's command")
 	assert.Contains(t, timer, "\nAccuracySec=1s\n", "a less accurate timer may fire after the minimum hold")
 }
 
-func TestSystemdAcceptsTheUnitsOfTheGuide(t *testing.T) {
+func TestSystemdAcceptsTheDocumentedUnits(t *testing.T) {
 	analyze, root := testenv.Program(t, "systemd-analyze"), t.TempDir()
 	install := func(path, text string, mode os.FileMode) {
 		require.NoError(t, os.MkdirAll(filepath.Dir(root+path), 0o755))
@@ -55,7 +55,7 @@ func TestSystemdAcceptsTheUnitsOfTheGuide(t *testing.T) {
 		"report.timer":      "# report.timer",
 	}
 	for name, firstLine := range firstLines {
-		unit := unitOfTheGuide(t, firstLine)
+		unit := documentedUnit(t, firstLine)
 		install("/etc/systemd/system/"+name, unit, 0o644)
 		verify.Args = append(verify.Args, name)
 		if filepath.Ext(name) != ".service" {

@@ -68,7 +68,7 @@ func TestRunNamesOnlyAHoldThatItCannotDrop(t *testing.T) {
 	}
 }
 
-func TestRevokeLineSuitsAShellAndHasNoPassword(t *testing.T) {
+func TestRevokeLineIsShellQuotedAndOmitsThePassword(t *testing.T) {
 	tests := []struct{ name, key, flag, want string }{
 		{
 			name: "quoting",
@@ -98,7 +98,7 @@ func TestRevokeLineSuitsAShellAndHasNoPassword(t *testing.T) {
 	}
 }
 
-func TestRevokeLineEndsOnlyItsOwnHold(t *testing.T) {
+func TestRevokeLineCancelsOnlyItsOwnHold(t *testing.T) {
 	c := startMasters(t, 3)
 	r, _ := dailyRunner(t, "k", "--masters", strings.Join(c.urls(""), ","))
 	dead := c.acquire("k", redlock.WithMinHold(r.minHold))

@@ -53,8 +53,8 @@ func scriptCommand(t *testing.T, text string) (cmd *exec.Cmd, awaitWorker func()
 	}
 }
 
-// endChildren kills and reaps all descendants, so that the next test inherits none.
-func endChildren(t *testing.T) {
+// killChildren kills and reaps all descendants, so that the next test inherits none.
+func killChildren(t *testing.T) {
 	testenv.Eventually(t, "all children have ended", func() bool {
 		for _, p := range descendants() {
 			syscall.Kill(p.pid, syscall.SIGKILL)
@@ -66,7 +66,7 @@ func endChildren(t *testing.T) {
 // startScript starts a script as a job, and returns the job and the process ID of its running worker.
 func startScript(t *testing.T, text string, leaveDaemons bool) (j *Job, worker int) {
 	cmd, awaitWorker := scriptCommand(t, text)
-	t.Cleanup(func() { endChildren(t) })
+	t.Cleanup(func() { killChildren(t) })
 	j, err := Start(Spec{Cmd: cmd, KillAfter: time.Hour, LeaveDaemons: leaveDaemons})
 	require.NoError(t, err)
 	return j, awaitWorker()
@@ -89,7 +89,7 @@ func isRunning(pid int) bool {
 	return len(state) > 0 && state[0] != "Z"
 }
 
-func TestJobIsDoneOnlyAfterEachProcessHasEnded(t *testing.T) {
+func TestJobIsDoneOnlyAfterEveryProcessExits(t *testing.T) {
 	tests := map[string]struct {
 		end    func(t *testing.T, j *Job, worker int)
 		killed bool
@@ -179,7 +179,7 @@ func TestSignalToReloadReachesOnlyTheCommand(t *testing.T) {
 	assert.Equal(t, Result{Status: signalStatus + int(syscall.SIGUSR1), Killed: true}, receive(t, j.Done))
 }
 
-func TestLeaveDaemonsEndsOnlyTheGroupOfTheCommand(t *testing.T) {
+func TestLeaveDaemonsKillsOnlyTheCommandsProcessGroup(t *testing.T) {
 	endings := map[string]func(*Job){
 		"deadline":      func(j *Job) { j.KillAfter(0) },
 		"killed keeper": func(j *Job) { j.process.Kill() },
@@ -203,7 +203,7 @@ func TestLeaveDaemonsEndsOnlyTheGroupOfTheCommand(t *testing.T) {
 
 func TestStartSetsTheFirstDeadline(t *testing.T) {
 	cmd, _ := scriptCommand(t, shapes["command"])
-	defer endChildren(t)
+	defer killChildren(t)
 
 	j, err := Start(Spec{Cmd: cmd, KillAfter: time.Millisecond})
 
@@ -284,7 +284,7 @@ func TestCommandDiesWithItsKeeper(t *testing.T) {
 	cmd.Path = thisProgram()
 	cmd.ExtraFiles = []*os.File{theirs}
 	require.NoError(t, cmd.Start())
-	defer endChildren(t)
+	defer killChildren(t)
 	worker := awaitWorker()
 
 	require.NoError(t, cmd.Process.Kill())
@@ -297,7 +297,7 @@ func TestWatchKillsAtTheLatestDeadlineAndReportsASurvivor(t *testing.T) {
 	cmd, awaitWorker := scriptCommand(t, shapes["command"])
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	require.NoError(t, cmd.Start())
-	defer endChildren(t)
+	defer killChildren(t)
 	awaitWorker()
 	defer func() { kill = syscall.Kill }()
 
@@ -349,7 +349,7 @@ func TestSignalWarnsOfOneProcessOfAnotherUserInTheGroup(t *testing.T) {
 	cmd, awaitWorker := scriptCommand(t, shapes["child"])
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	require.NoError(t, cmd.Start())
-	defer endChildren(t)
+	defer killChildren(t)
 	worker := awaitWorker()
 	defer syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 

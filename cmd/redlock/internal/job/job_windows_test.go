@@ -54,7 +54,7 @@ func startParentAndChild(t *testing.T) (*Job, *bufio.Reader) {
 	return j, output
 }
 
-func TestCommandEndsWithAllItsProcesses(t *testing.T) {
+func TestJobLeavesNoProcessRunning(t *testing.T) {
 	endings := map[string]func(*Job){
 		"deadline": func(j *Job) { j.KillAfter(0) },
 		"end of the command": func(j *Job) {
