@@ -37,7 +37,7 @@ var harmless = regexp.MustCompile(`(?i)^(` + strings.Join([]string{
 	`"(publish|subscribe)"( "quorumlock::?\w*"|` + runKey + `)` + anyWords,
 }, "|") + `)$`)
 
-// signsOfWaiting has the commands that show clients waiting in turn.
+// signsOfWaiting matches the commands that clients send while they queue for a lock.
 var signsOfWaiting = map[string]*regexp.Regexp{
 	"subscription": regexp.MustCompile(`^"subscribe" "quorumlock:[0-9a-f]+"`),
 	"ticket":       regexp.MustCompile(`^"SET" "\S+:wait" `),
@@ -139,7 +139,7 @@ func (o *owner) awaitWaiters(t *testing.T) {
 	}
 }
 
-// run runs a command on the owner's masters.
+// run runs chaos, which must succeed, on the owner's masters.
 func (o *owner) run(t *testing.T, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0],

@@ -51,7 +51,7 @@ func TestConcludeNamesThePageBeforeItCompilesThePlayground(t *testing.T) {
 	seen := filepath.Join(tools, "seen")
 	output := filepath.Join(tools, "output")
 
-	// This go command notes the output and the page that exist when it starts, and then fails.
+	// This fake go command saves the output and the page that exist when it starts, and then fails.
 	const fakeGo = "#!/bin/sh\ncat \"$OUTPUT\" \"$PAGE\" >\"$SEEN\"\nexit 1\n"
 	require.NoError(t, os.WriteFile(filepath.Join(tools, "go"), []byte(fakeGo), 0o755))
 	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))

@@ -131,7 +131,7 @@ func TestWriteAcceptsAFileNameThatStartsWithADash(t *testing.T) {
 	assertFile(t, "-f", "--\n")
 }
 
-// politeProducer prints half of its output, and exits with 0 on SIGTERM.
+// politeProducer is a script that prints half of its output, and exits with 0 on SIGTERM.
 const politeProducer = `trap 'exit 0' TERM; echo half; echo started >&2; while :; do sleep 0.05; done`
 
 func TestWriteKeepsTheFileAfterASignalEvenIfItsCommandSucceeds(t *testing.T) {

@@ -61,12 +61,12 @@ func TestLeadReplacesALeaderThatIsStopped(t *testing.T) {
 	require.NoError(t, syscall.Kill(first.pid, syscall.SIGSTOP))
 	second := nextWriter(b)
 	second.requireWrite(writeAccepted)
-	first.requireWrite(writeStale) // it continues before redlock can end it
+	first.requireWrite(writeStale) // the job resumes before redlock can terminate it
 
 	// When a resumes, it terminates its job and stands by.
 	require.NoError(t, syscall.Kill(first.keeper, syscall.SIGCONT))
 	a.signal(syscall.SIGCONT)
-	eventually(t, "the first leader's command has ended", func() bool {
+	eventually(t, "the first leader's command has exited", func() bool {
 		return syscall.Kill(first.pid, 0) == syscall.ESRCH
 	})
 	second.requireWrite(writeAccepted)
@@ -99,7 +99,7 @@ func TestLeadStartsTheCommandAgainWhenTheMastersAreBack(t *testing.T) {
 
 	p.signal(syscall.SIGINT)
 	p.requireLine("received interrupt")
-	p.wait().assertExit(t, 3, "connection refused", "waiting to become the leader again")
+	p.wait().assertExit(t, exitChildInterrupted, "connection refused", "waiting to become the leader again")
 }
 
 func TestLeadExitsWithItsCommand(t *testing.T) {
@@ -169,7 +169,7 @@ func TestLeadOutlastsWrongPermissionsAndFollowsARenewedPassword(t *testing.T) {
 			p.requireLine("started")
 
 			p.signal(syscall.SIGINT)
-			p.wait().assertExit(t, 3, tt.reason)
+			p.wait().assertExit(t, exitChildInterrupted, tt.reason)
 		})
 	}
 }

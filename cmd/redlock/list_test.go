@@ -91,9 +91,9 @@ func TestListShowsTheHolderAndTheWaiters(t *testing.T) {
 	require.NotNil(t, lock.LeftMS)
 	assert.Positive(t, *lock.LeftMS)
 	assert.Contains(t, lock.Holder, ":", "want HOST:PID")
-	got := execute(c.env(), "list")
 
-	got.assertExit(t, 0, lock.Holder, `"b\n*"`, "locks: 6\n")
+	// The text output shows the same holder, and quotes an unprintable name.
+	execute(c.env(), "list").assertExit(t, 0, lock.Holder, `"b\n*"`, "locks: 6\n")
 }
 
 func TestListNeedsAQuorum(t *testing.T) {

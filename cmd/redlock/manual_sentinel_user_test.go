@@ -103,7 +103,7 @@ func (g *pageGroup) connectEachKind() map[string]*redlock.Client {
 func (g *pageGroup) requireFailoverFollowed(clients map[string]*redlock.Client) {
 	t, s := g.t, g.sentinels[0]
 	eventually(t, "all clients but that of Connect subscribe", func() bool {
-		return strings.Count(s.do("CLIENT LIST"), " sub=2 ") == len(clients)-1
+		return strings.Count(s.do("CLIENT LIST"), " sub=2 ") == len(clients)-1 // two channels each
 	})
 
 	// Keep the old master writable, and prevent the Sentinel from demoting it.

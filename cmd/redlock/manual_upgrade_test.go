@@ -124,7 +124,7 @@ type upgradeStep struct {
 	credentials string
 }
 
-// upgradeSteps returns the numbered steps in the order of the page.
+// upgradeSteps returns the numbered steps in page order. The page indents their commands by nine spaces.
 func upgradeSteps(t *testing.T) (steps []upgradeStep) {
 	section := readPage(t, "docs/operate/upgrading.md").Section("From 0.10 or earlier")
 	for _, text := range regexp.MustCompile(`\n +\d\. `).Split(section.Text, -1)[1:] {

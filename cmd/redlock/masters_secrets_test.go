@@ -214,6 +214,6 @@ func TestNewConnectionReadsRenewedFiles(t *testing.T) {
 	// If the files become unusable, it keeps their last valid contents.
 	require.NoError(t, os.Remove(oldKey))
 	require.NoError(t, os.WriteFile(flags.file, nil, 0o600))
-	link.Redirect(c.masters[0].Addr()) // ends the open connections
+	link.Redirect(c.masters[0].Addr()) // closes the open connections
 	eventually(t, "the client reconnects", func() bool { return clients[0].Ping(bounded(t)).Err() == nil })
 }

@@ -16,12 +16,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// The revoked job is slow to end. Its release then frees the lock before the lease would.
+// The revoked job is slow to exit. Its release then frees the lock before the lease expires.
 func TestRevokeTerminatesAJobBeforeTheNextOneStarts(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
-	mayEnd := t.TempDir() + "/go"
-	script := fmt.Sprintf(`trap 'echo term; until [ -e %s ]; do sleep 0.2; done; exit' TERM; `, mayEnd) +
+	mayExit := t.TempDir() + "/go"
+	script := fmt.Sprintf(`trap 'echo term; until [ -e %s ]; do sleep 0.2; done; exit' TERM; `, mayExit) +
 		`echo started; while :; do sleep 0.2; done`
 	job := startRedlock(t, c.env(), "run", "--key=k", "--ttl=20s", "--grace=10s", "--owner=web", "sh", "-c", script)
 	job.requireLine("started")
@@ -38,7 +38,7 @@ func TestRevokeTerminatesAJobBeforeTheNextOneStarts(t *testing.T) {
 	execute(c.env(), "run", "--key=k", "--wait=0", "true").assertExit(t, exitNotGranted, "(revoked)")
 	job.requireLine("term")
 
-	require.NoError(t, os.WriteFile(mayEnd, nil, 0o600))
+	require.NoError(t, os.WriteFile(mayExit, nil, 0o600))
 	job.wait().assertExit(t, exitLockLost, "revoked by an operator", "exited within its lease")
 	execute(c.env(), "run", "--key=k", longTTL, "--wait=0", "true").assertExit(t, 0)
 }
@@ -170,7 +170,6 @@ func TestRevokeChangesNoOtherData(t *testing.T) {
 		got := execute(c.env(), "revoke", "k")
 
 		got.assertExit(t, exitForeign, "stop that program")
-
 		assert.Equal(t, before, c.masters[0].Client().Dump(bounded(t), "k").Val(), "the key after %s", command)
 	}
 }

@@ -76,14 +76,15 @@ func fateOf(i int) fate {
 	}
 }
 
+// A crowdConfig describes the processes that runCrowd starts.
 type crowdConfig struct {
 	processes, slots int
 	flags            []string // assigned to the processes in turn
 }
 
-// A crowd is a number of processes that want one lock.
+// A crowd is a group of processes that compete for one lock.
 type crowd struct {
-	ctx    context.Context // ends after the last process, or if the test fails
+	ctx    context.Context // canceled when the last process exits, or if the test fails
 	env    []string
 	dir    string        // has a file for each slot
 	queued chan struct{} // closed when all processes wait
@@ -140,7 +141,7 @@ func runCrowd(t *testing.T, config crowdConfig) {
 		fates, time.Since(began).Round(time.Millisecond), all.most, stops)
 }
 
-// run starts a process, and gives it its fate.
+// run starts a process, and then kills it or lets it finish, according to f.
 func (all *crowd) run(t *testing.T, flag string, f fate) {
 	ttl := "--ttl=30s"
 	if f != finished {
@@ -203,7 +204,7 @@ func (c *cluster) pausePairs(ctx context.Context) (stops int) {
 	return stops
 }
 
-// assertTokenOrder reads the file of a slot. Tokens must not fall, and only readers may have the same one.
+// assertTokenOrder reads a slot's file. Tokens must never decrease, and only readers may share one.
 func assertTokenOrder(t *testing.T, path string) {
 	data, err := os.ReadFile(path)
 	require.NoError(t, err)

@@ -313,6 +313,7 @@ func TestHelpHasExamplesAndFitsATerminal(t *testing.T) {
 	for _, command := range []string{"", "run", "lead", "status", "doctor", "bench"} {
 		t.Run("redlock "+command, func(t *testing.T) {
 			got := execute(nil, strings.Fields(command+" --help")...)
+
 			got.assertExit(t, 0)
 			assert.Empty(t, got.stderr)
 			assert.Contains(t, got.stdout, "Examples:")
@@ -465,7 +466,7 @@ func TestRunForwardsSignals(t *testing.T) {
 	p.signal(syscall.SIGINT)
 
 	p.requireLine("received interrupt")
-	p.wait().assertSilentExit(t, 3)
+	p.wait().assertSilentExit(t, exitChildInterrupted)
 	c.waitUntilFree("k")
 }
 

@@ -92,7 +92,7 @@ func TestRevokeGivesAdviceBeforeItWaitsForALongLease(t *testing.T) {
 
 	p := startRedlockWith(t, mergeOutput, c.env(), "revoke", "k")
 	p.nextLine() // names the holder
-	p.nextLine() // says why revoke waits
+	p.nextLine() // explains why revoke waits
 	p.requireLine("  -> if the holder is dead, its lock will outlast this wait; " + adviceIfDead)
 
 	p.signal(syscall.SIGTERM)

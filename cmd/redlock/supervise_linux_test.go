@@ -64,7 +64,7 @@ func (c *cluster) isHeld() bool { return slices.Contains(c.keys(), "k") }
 
 // awaitExit waits until the process no longer exists.
 func (c *cluster) awaitExit(pid int) {
-	eventually(c.t, "the process ends", func() bool { return syscall.Kill(pid, 0) == syscall.ESRCH })
+	eventually(c.t, "the process exits", func() bool { return syscall.Kill(pid, 0) == syscall.ESRCH })
 }
 
 func TestRunKeepsTheLockUntilTheLastProcessExits(t *testing.T) {
@@ -72,7 +72,6 @@ func TestRunKeepsTheLockUntilTheLastProcessExits(t *testing.T) {
 		p.signal(syscall.SIGTERM)
 		p.requireLine("cleans up")
 		got := execute(c.env(), "run", "--key", "k", "--wait", "300ms", "true")
-
 		got.assertExit(c.t, exitNotGranted)
 
 		require.NoError(c.t, syscall.Kill(worker, syscall.SIGUSR1))
@@ -237,7 +236,7 @@ var (
 func needRoot(t *testing.T, command ...string) {
 	err := exec.Command(command[0], append(command[1:], "true")...).Run()
 	if err != nil {
-		testenv.Missing(t, fmt.Sprintf("%s, with the rights of root: %v", command[0], err))
+		testenv.Missing(t, fmt.Sprintf("%s, with root privileges: %v", command[0], err))
 	}
 }
 
@@ -249,7 +248,7 @@ func under(command ...string) func(*exec.Cmd) {
 	}
 }
 
-// Without CAP_KILL, redlock cannot end a process of another user, as if the command used sudo.
+// Without CAP_KILL, redlock cannot kill another user's process, as if the command used sudo.
 func TestRunHoldsTheLockForAnUnkillableProcess(t *testing.T) {
 	t.Parallel()
 	needRoot(t, slices.Concat(withoutCapKill, asOtherUser)...)
@@ -289,7 +288,7 @@ func TestRunHoldsTheLockForAnUnkillableProcess(t *testing.T) {
 	}
 }
 
-// Like sudo, the shell gets the signal, and makes the process of the other user end.
+// Like sudo, the shell gets the signal, and makes the other user's process exit.
 func TestRunDoesNotWarnIfTheSignalIsRelayed(t *testing.T) {
 	t.Parallel()
 	needRoot(t, slices.Concat(withoutCapKill, asOtherUser)...)

@@ -34,7 +34,7 @@ var shapes = map[string]string{
 	"daemon":     `(setsid sh -c "$0" &); exit 7`,
 }
 
-// scriptCommand returns a command, and a function that waits until its worker runs. The worker does not end by itself.
+// scriptCommand returns a command, and a function that waits until its worker runs. The worker never exits by itself.
 func scriptCommand(t *testing.T, text string) (cmd *exec.Cmd, awaitWorker func() (pid int)) {
 	output, w, err := os.Pipe()
 	require.NoError(t, err)
@@ -55,7 +55,7 @@ func scriptCommand(t *testing.T, text string) (cmd *exec.Cmd, awaitWorker func()
 
 // killChildren kills and reaps all descendants, so that the next test inherits none.
 func killChildren(t *testing.T) {
-	testenv.Eventually(t, "all children have ended", func() bool {
+	testenv.Eventually(t, "all children have exited", func() bool {
 		for _, p := range descendants() {
 			syscall.Kill(p.pid, syscall.SIGKILL)
 		}
@@ -290,7 +290,7 @@ func TestCommandDiesWithItsKeeper(t *testing.T) {
 	require.NoError(t, cmd.Process.Kill())
 	cmd.Wait()
 
-	testenv.Eventually(t, "the command has ended", func() bool { return !isRunning(worker) })
+	testenv.Eventually(t, "the command has exited", func() bool { return !isRunning(worker) })
 }
 
 func TestWatchKillsAtTheLatestDeadlineAndReportsASurvivor(t *testing.T) {
