@@ -46,7 +46,7 @@ func TestReaderLeavesNoKeysOnARejoiningMaster(t *testing.T) {
 
 		assert.Error(s, err)
 		keys := s.masters[0].Do("SCAN", "0").([]any)[1].([]any) // the reply is a cursor and the keys
-		assert.Empty(s, keys)
+		assert.Empty(s, keys, "after: %v", err)
 	})
 }
 
@@ -105,7 +105,7 @@ func (s *situation) assertNoQuorumAfter(d time.Duration, call func(context.Conte
 	s.Helper()
 	began := s.now()
 	err := call(s.ctx)
-	assert.Equal(s, d, s.now()-began)
+	assert.Equal(s, d, s.now()-began, "duration of the call, which returned: %v", err)
 	assert.ErrorIs(s, err, redlock.ErrNoQuorum)
 }
 
@@ -279,7 +279,8 @@ func (s *situation) workBeyondLoss(ctx context.Context, c *client, k kind, lease
 		bothRead := k == reader && other.kind == reader
 		if other.Slot() == l.Slot() && !bothRead {
 			assert.LessOrEqual(s, other.Until(), time.Now(),
-				"token %d was granted while token %d may still work", l.Token(), other.Token())
+				"token %d was granted while token %d may work until %v",
+				l.Token(), other.Token(), other.Until().Sub(s.start))
 		}
 	}
 

@@ -208,7 +208,7 @@ func TestReaderPassesADeadWriterButNotTheNextOne(t *testing.T) {
 				_, err := clients[place].Acquire(s.ctx, "lock", waiter.kind.option(), redlock.WithMaxWait(maxWait))
 
 				if !waiter.getsIn {
-					assert.Error(s, err, "waiter %d", place)
+					assert.Error(s, err, "waiter %d got in %v after the writers died", place, s.now()-death)
 					return
 				}
 				assert.NoError(s, err, "waiter %d", place)
