@@ -76,9 +76,11 @@ type aging struct {
 }
 
 func newAging(r agingRules) *machine[aging] {
-	m := &machine[aging]{start: aging{clock: 1}, violation: aging.violation, canonical: func(s aging) aging {
-		return s
-	}}
+	m := &machine[aging]{
+		start:     aging{clock: 1},
+		violation: aging.violation,
+		canonical: func(s aging) aging { return s },
+	}
 
 	m.add((*aging).tick, "the clock ticks")
 	m.add(func(s *aging) bool {

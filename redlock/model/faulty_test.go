@@ -42,6 +42,9 @@ var (
 	}
 )
 
+// quickCounterBound is the largest counter of a correct master, except in the full tests.
+const quickCounterBound = 2
+
 func TestLeaseHasOneHolderDespiteFaultyMasters(t *testing.T) {
 	for _, c := range tolerated {
 		t.Run(c.String(), func(t *testing.T) { requireSafe(t, newFaultyLease(c)) })
@@ -50,7 +53,7 @@ func TestLeaseHasOneHolderDespiteFaultyMasters(t *testing.T) {
 
 func TestTokensStayOrderedDespiteFaultyMasters(t *testing.T) {
 	for _, c := range tolerated[:4] { // the largest cluster is left to the full tests
-		t.Run(c.String(), func(t *testing.T) { requireSafe(t, newFaultyTokens(c, 2)) })
+		t.Run(c.String(), func(t *testing.T) { requireSafe(t, newFaultyTokens(c, quickCounterBound)) })
 	}
 }
 
@@ -58,7 +61,7 @@ func TestOneMoreFaultyMasterBreaksBothGuarantees(t *testing.T) {
 	for _, c := range tooMany {
 		t.Run(c.String(), func(t *testing.T) {
 			requireCounterexample(t, newFaultyLease(c))
-			requireCounterexample(t, newFaultyTokens(c, 2))
+			requireCounterexample(t, newFaultyTokens(c, quickCounterBound))
 		})
 	}
 }

@@ -70,9 +70,11 @@ const (
 )
 
 func newRevoking(clients string, defect revokeDefect) *machine[revoking] {
-	m := &machine[revoking]{canonical: revoking.canonical, violation: func(s revoking) string {
-		return s.violation(clients)
-	}}
+	m := &machine[revoking]{
+		violation: func(s revoking) string { return s.violation(clients) },
+		canonical: revoking.canonical,
+	}
+
 	m.add((*revoking).tick, "a tick passes")
 	m.add(func(s *revoking) bool {
 		s.released = true

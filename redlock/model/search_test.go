@@ -15,7 +15,7 @@ type machine[S comparable] struct {
 	start S
 	steps []step[S]
 
-	// violation says which guarantee a state breaks. It returns "" for a good state.
+	// violation describes the guarantee that a state breaks, or returns "" for a good state.
 	violation func(S) string
 
 	// canonical returns the same state for all states that differ only in the order of the masters.

@@ -203,9 +203,9 @@ func (r sharingRules) acquire(s *sharing, m *sharingMaster, c int) bool {
 		m.counter++
 		m.token = m.counter
 	case m.token > 0 && (m.token == m.counter || r.defect == joinIgnoresCounter):
-	// The reader reuses the last readers' token, because no later token has been counted.
+		// The reader reuses the last readers' token, because no later token has been counted.
 	case m.marks != 0 && r.clients[c] == 'R':
-	// A mark keeps the list open, except for readers of version 0.3.
+		// A mark keeps the list open, except for readers of version 0.3.
 	case m.readers != 0:
 		return false // the list is closed
 	case r.defect == firstReaderDoesNotCount && m.counter > 0:

@@ -233,7 +233,7 @@ func (s *tokens) choose(c int, pair [2]int, wrongClock bool, defect tokenDefect)
 	return step.Action == vote.Confirm && s.beginConfirm(c, uint8(step.Token))
 }
 
-// chooseSmaller confirms the smaller counter, whatever package vote says. The proof allows that too.
+// chooseSmaller confirms the smaller counter, whatever package vote decides. The proof allows it.
 func (s *tokens) chooseSmaller(c, i, j int) bool {
 	n := min(s.masters[i].replies[c], s.masters[j].replies[c])
 	return s.clients[c].phase == asking && n > 0 && s.beginConfirm(c, n)
