@@ -183,8 +183,9 @@ func (r *run) expectCleanUp(c *call) {
 	if keepsHold {
 		return // these keys must stay for the hold, and checkKeyTTL bounds their TTL
 	}
-	if c.Many > 1024 {
-		return // a client remembers missed releases for only so many locks per master
+	const maxMissedReleases = 1024 // a client remembers no more per master
+	if c.Many > maxMissedReleases {
+		return
 	}
 
 	for master := range c.process.Trips {
@@ -308,7 +309,7 @@ const (
 	checkTimeout = time.Second // the master timeout of a check, unless the client has chosen one
 )
 
-// gracePeriods says how long each kind of goroutine may keep running after Close.
+// gracePeriods limits how long each kind of goroutine may keep running after Close.
 type gracePeriods struct{ ordinary, check, slowExtension time.Duration }
 
 func (r *run) gracePeriodsOf(p *process) gracePeriods {
@@ -385,7 +386,7 @@ func (r *run) checkLastWrites() {
 	}
 }
 
-// allowedGoroutines says which goroutines of closed clients may still be running.
+// allowedGoroutines describes the goroutines of closed clients that may still be running.
 type allowedGoroutines struct {
 	checks   bool // all that belong to a check of the masters
 	requests int  // this many that wait in go-redis for a reply

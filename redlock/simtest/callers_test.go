@@ -268,7 +268,7 @@ func (r *run) extend(c *call, h held) error {
 	return err
 }
 
-// workAndRelease works, gives up the locks as c.End says, and checks the release.
+// workAndRelease works, gives up the locks according to c.End, and checks the release.
 func (r *run) workAndRelease(c *call, h held) {
 	r.work(c, h)
 	if c.End == abandons {

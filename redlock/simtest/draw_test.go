@@ -144,7 +144,7 @@ func (g *planGenerator) extra() bool { return g.percent(g.extras) }
 // rare is like extra, for options that should be less common.
 func (g *planGenerator) rare() bool { return g.extra() && g.percent(g.extras) }
 
-// majoritySetup returns the masters numbered from to to-1, with a majority as the quorum.
+// majoritySetup returns the masters in [from, to), with a majority as the quorum.
 func majoritySetup(from, to int) (s change.Setup) {
 	for master := from; master < to; master++ {
 		s.Masters = append(s.Masters, strconv.Itoa(master))
@@ -282,6 +282,9 @@ func (g *planGenerator) drawExtras(c *clientPlan) {
 
 // addSteadyCaller adds a caller whose random options end neither its call nor its lock early.
 func (g *planGenerator) addSteadyCaller(c callerPlan) { g.addCaller(c, true) }
+
+// addUnsteadyCaller adds a caller whose random options may cut its call or its lock short.
+func (g *planGenerator) addUnsteadyCaller(c callerPlan) { g.addCaller(c, false) }
 
 // addCaller gives a caller a random kind and options, and adds it to the plan. Unless the caller is
 // steady, those options may end its call or its lock early.
@@ -452,7 +455,7 @@ func (g *planGenerator) mixed() {
 			Rest:   g.between(0, oneOf(g, 0, g.ttl)),
 			Hold:   hold,
 		}
-		g.addCaller(c, false)
+		g.addUnsteadyCaller(c)
 	}
 
 	for _, call := range []string{"revoke", "check", "bad-input", "other-library"} {

@@ -146,7 +146,7 @@ func (r *run) checkIdleTime(l *lock, waiters []*call) {
 		"the lock has been free for %v, and %v still waits; allowed: %v", idle, waiters, allowed)
 }
 
-// allowedDelay returns how long a free lock may take to reach a waiter, and the guarantee that says so.
+// allowedDelay returns how long a free lock may take to reach a waiter, and the guarantee that applies.
 func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
 	trips := 3*r.settleTime() + r.gaps(c)
 	hasLed := c.Call == "lead" && len(c.grants) > 0

@@ -30,8 +30,9 @@ func (s *situation) mustTryRead(c *client, opts ...redlock.Option) *redlock.Lock
 // advanceTwoCounters moves the counters of the first two masters ahead of the others, as a failed
 // attempt does.
 func (s *situation) advanceTwoCounters() {
+	const lead = 9 // microseconds
 	for master := range 2 {
-		s.setCounter(master, "lock", time.Now().UnixMicro()+9)
+		s.setCounter(master, "lock", time.Now().UnixMicro()+lead)
 	}
 	time.Sleep(5 * ms)
 }

@@ -224,8 +224,8 @@ func (r *run) addGrant(c *call, l *redlock.Lock) *grant {
 		keepers:  map[int]bool{},
 	}
 	g.survives = r.extendsInTime(g)
-	r.note(name,
-		"%v: has %q, token %d, slot %d, until %v", c, name, use(l.Token)(), l.Slot(), use(l.Until)().Sub(r.start))
+	r.note(name, "%v: has %q, token %d, slot %d, until %v",
+		c, name, use(l.Token)(), l.Slot(), use(l.Until)().Sub(r.start))
 	c.grants[name] = g
 	r.noteLease(g)
 

@@ -323,8 +323,8 @@ func (r *run) noteCommand(master int, from *simredis.Link, words []string, reply
 	if strings.HasPrefix(strings.ToUpper(words[0]), "EVAL") {
 		words = words[3:] // without EVAL, the script and the number of keys
 	}
-	r.note("",
-		"    client %d to master %d: %.300s: %.200q", sender, master, strings.Join(words, " | "), fmt.Sprint(reply))
+	r.note("", "    client %d to master %d: %.300s: %.200q",
+		sender, master, strings.Join(words, " | "), fmt.Sprint(reply))
 }
 
 // slack returns the measurement error of a wait of d: clocks drift, and masters round to milliseconds.

@@ -13,7 +13,7 @@ import (
 // The checkers in this file cover the safety guarantees, and make no exceptions. They skip a case
 // only where redlock/doc.go says that the guarantee does not apply.
 
-// A tolerance says which guarantees still apply under the faults of a plan.
+// A tolerance records which guarantees still apply under the faults of a plan.
 type tolerance struct {
 	exclusion bool // enough masters keep their keys
 	tokens    bool // enough masters keep their counters

@@ -147,7 +147,7 @@ func TestAcquireAllMakesFewAttemptsIfItWaitsForEachName(t *testing.T) {
 			}
 		}))
 
-		assert.LessOrEqual(s, int(attempts.Load()), 6*len(names))
+		assert.LessOrEqual(s, int(attempts.Load()), 6*len(names), "at most six attempts per name")
 	})
 }
 

@@ -98,8 +98,9 @@ func TestWaiterIsQuietWhileTheLockIsHeld(t *testing.T) {
 		}
 		calls.Wait()
 
-		for _, c := range s.clients {
-			assert.LessOrEqual(s, c.links[4].Requests("lock"), 30, "requests of %v in a minute", c)
+		const reachable = 4 // clientsOfAQuorum never cuts off the last master
+		for _, c := range clients {
+			assert.LessOrEqual(s, c.links[reachable].Requests("lock"), 30, "requests of %v in a minute", c)
 		}
 	})
 }
@@ -110,7 +111,8 @@ func TestTurnEndsIfNoCallerComesBack(t *testing.T) {
 		var loops sync.WaitGroup
 		for _, c := range s.clientsOfAQuorum(3, ms) {
 			loops.Go(func() {
-				for range 2 + s.intn(10) {
+				calls := 2 + s.intn(10)
+				for range calls {
 					assert.NoError(s, c.Do(s.ctx, "lock", noWork))
 				}
 				if s.percent(50) {
@@ -202,13 +204,14 @@ func (s *situation) skipVanished(vanished int) {
 		redlock.WithAutoExtend(redlock.NoLimit))
 	holder := clients[0]
 	var locks []*redlock.Lock
-	for range kinds[0] {
+	for range kinds[0] { // once per slot
 		locks = append(locks, s.mustAcquire(holder, kinds[0]))
 	}
 
 	var free time.Duration // when the lock becomes free; guarded by s.mu
 	var doomed []*client
 	var calls sync.WaitGroup
+	// The survivors' places in the queue.
 	places := []int{oneOf(s, 0, vanished+1), 1 + s.intn(vanished), vanished + 2}
 	s.note("lock", "kinds %v, survivors at %v, round trips of up to %v", kinds, places, trip)
 	for place, c := range clients[1:] {
