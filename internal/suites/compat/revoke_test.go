@@ -52,7 +52,7 @@ func revokeHolder(t *testing.T, old version, flags ...string) {
 	require.NoError(t, err)
 	require.Len(t, status.Holders, 1, "status: %v", status)
 	assert.True(t, status.Holders[0].Revoked, "status: %v", status)
-	assert.GreaterOrEqual(t, status.Holders[0].Left, 5*time.Minute)
+	assert.GreaterOrEqual(t, status.Holders[0].Left, 5*time.Minute, "status: %v", status)
 }
 
 // isRevokedBy lets an earlier release revoke a holder of today.

@@ -55,7 +55,7 @@ func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 
 	out, err := exec.CommandContext(t.Context(), program).CombinedOutput()
 	assert.NoError(t, err, "the first sale:\n%s", out)
-	assert.Equal(t, 9, readStock(), "stock after the first sale")
+	assert.Equal(t, 9, readStock(), "stock after the first sale:\n%s", out)
 
 	// A later holder commits, with a token above any that the program can get.
 	_, err = db.Exec(`UPDATE lock_tokens SET token = $1`, int64(1<<53))
@@ -63,7 +63,7 @@ func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 
 	out, err = exec.CommandContext(t.Context(), program).CombinedOutput()
 	assert.Error(t, err, "the stale sale:\n%s", out)
-	assert.Equal(t, 9, readStock(), "stock after the stale sale")
+	assert.Equal(t, 9, readStock(), "stock after the stale sale:\n%s", out)
 }
 
 // aroundReadme provides the names that the code of the README uses.

@@ -42,6 +42,7 @@ func usesTablesOfReleases(d tokenTable) {
 	}
 	hold("seats", redlock.WithSlots(2))
 	hold("seats", redlock.WithSlots(2))
+	wantRows := len(holders)
 
 	for _, dump := range dumps {
 		d.restore(dump)
@@ -62,7 +63,7 @@ func usesTablesOfReleases(d tokenTable) {
 		var rows, raised int
 		counts := d.db.QueryRow(`SELECT COUNT(*), COUNT(NULLIF(token, 1)) FROM lock_tokens`)
 		require.NoError(d, counts.Scan(&rows, &raised))
-		assert.Len(d, holders, rows, "%s should have one row for each holder", dump)
+		assert.Equal(d, wantRows, rows, "%s should have one row for each holder", dump)
 		assert.Equal(d, rows, raised, "rows of %s with a raised token", dump)
 	}
 }

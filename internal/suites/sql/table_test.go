@@ -5,7 +5,9 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -368,7 +370,9 @@ func explainsWrongTable(d tokenTable) {
 	lower, _ := d.takeOver(d.ctx, "lock")
 	upper, _ := d.takeOver(d.ctx, "LOCK")
 
-	for mistake, columns := range wrongTables(d.driver) {
+	tables := wrongTables(d.driver)
+	for _, mistake := range slices.Sorted(maps.Keys(tables)) {
+		columns := tables[mistake]
 		d.exec(`DROP TABLE IF EXISTS lock_tokens`)
 		if columns != "" {
 			d.exec(`CREATE TABLE lock_tokens ` + columns)
