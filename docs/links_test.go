@@ -23,7 +23,7 @@ var (
 	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
 )
 
-func TestLinksOfPagesResolve(t *testing.T) {
+func TestLinksInPagesResolve(t *testing.T) {
 	for _, page := range filesEndingIn(t, ".md") {
 		for _, link := range localLink.FindAllStringSubmatch(readProse(t, page), -1) {
 			target := link[1]

@@ -28,7 +28,7 @@ var printedStep = regexp.MustCompile(
 	`(?s)REDLOCK_MASTERS=(?:quorum=\d+,)?(\S+)\s+REDLOCK_QUORUM=(\d+).*?then wait (\w+)`)
 
 // The operator knows only what doctor prints. The clock of the first master is ahead.
-func TestFullStepsOfDoctorKeepAllLocksOnRealServers(t *testing.T) {
+func TestFullDoctorStepsKeepAllLocksOnRealServers(t *testing.T) {
 	masterstest.NeedClock(t, masters.Process)
 	servers := masterstest.Take(t, masters.Process, 8, masters.NoPersistence)
 	_, err := servers[0].StepClock(testenv.Bounded(t), 3*time.Second)

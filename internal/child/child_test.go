@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestKillSucceedsIfTheSignalFailsAndTheProcessEnds(t *testing.T) {
+func TestKillSucceedsIfTheSignalFailsButTheProcessExits(t *testing.T) {
 	p, err := StartMember(exec.Command("sleep", "0.2")) // it has no group that the signal could reach
 	require.NoError(t, err)
 

@@ -133,7 +133,7 @@ func TestFirstChoiceWaitsBrieflyForAMajority(t *testing.T) {
 }
 
 // The timeout also says how long a Sentinel that hangs keeps its vote.
-func TestGroupHasTheTimeoutOfItsDialerOrTheDefault(t *testing.T) {
+func TestGroupUsesItsDialersTimeoutOrTheDefault(t *testing.T) {
 	assert.Equal(t, time.Hour, newGroup().timeout())
 	assert.Equal(t, dial.DefaultTimeout, new(Group).timeout())
 }

@@ -82,7 +82,7 @@ func TestDialNamesEachSentinelThatFails(t *testing.T) {
 	assert.False(t, failure.Mistake, "an outage is not a mistake in the URL")
 }
 
-func TestConnectionEndsWhenMostSentinelsNameAnotherMaster(t *testing.T) {
+func TestConnectionClosesWhenMostSentinelsNameAnotherMaster(t *testing.T) {
 	former, promoted := startSilentServer(t), startSilentServer(t)
 	stale, _ := startSentinel(t, former)
 	second, setSecond := startSentinel(t, former)
@@ -150,7 +150,7 @@ func TestGroupOfReadsEmptyHosts(t *testing.T) {
 	}
 }
 
-func TestApplyMarksTheOptionsOfAGroup(t *testing.T) {
+func TestApplyMarksOptionsAsBelongingToAGroup(t *testing.T) {
 	g, o := newGroup("127.0.0.1:1"), new(redis.Options)
 
 	g.Apply(o)
@@ -161,7 +161,7 @@ func TestApplyMarksTheOptionsOfAGroup(t *testing.T) {
 	assert.False(t, IsGroup(&redis.Options{Dialer: g.Dialer.Dial}), "options that Apply has not marked")
 }
 
-func TestGroupBehindLooksThroughAWrapperOfTheDialer(t *testing.T) {
+func TestGroupBehindLooksThroughAWrappedDialer(t *testing.T) {
 	g, o := newGroup("127.0.0.1:1"), new(redis.Options)
 	g.Apply(o)
 	// This wrapper passes on neither the context nor the original error.
@@ -190,7 +190,7 @@ func TestGroupBehindStopsAWrapperThatRetries(t *testing.T) {
 	assert.Equal(t, 1, dials)
 }
 
-func TestGroupBehindClosesTheConnectionOfAnotherDialer(t *testing.T) {
+func TestGroupBehindClosesAnotherDialersConnection(t *testing.T) {
 	o := new(redis.Options)
 	newGroup("127.0.0.1:1").Apply(o)
 	conn, _ := net.Pipe()

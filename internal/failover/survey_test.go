@@ -49,7 +49,7 @@ func TestReadCountsOnlyReplicasThatCouldTakeOver(t *testing.T) {
 	assert.Equal(t, want, got)
 }
 
-func TestSurveyEndsAlthoughASentinelHangs(t *testing.T) {
+func TestSurveyReturnsEvenIfASentinelHangs(t *testing.T) {
 	testenv.LeavesNoGoroutine(t)
 	g := newGroup(startSilentServer(t))
 	g.Dialer.Timeout = 50 * time.Millisecond

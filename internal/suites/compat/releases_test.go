@@ -104,7 +104,7 @@ func startSentinel(t *testing.T, master *masters.Master) {
 	t.Setenv("SENTINEL", s.Addr())
 }
 
-func TestLoadTranslatesTheFilesOfTheHarness(t *testing.T) {
+func TestLoadTranslatesOldResultFiles(t *testing.T) {
 	onEachRelease(t, func(t *testing.T, folder string) {
 		for _, file := range mustGlob(t, folder+"/*-stories.json") {
 			results, err := report.Load(strings.TrimSuffix(file, "-stories.json") + ".json")

@@ -17,7 +17,7 @@ import (
 
 const module = "github.com/quorumlock/quorumlock"
 
-func TestGetBuildsTheProgramOfTheReadme(t *testing.T) {
+func TestGetBuildsTheReadmeProgram(t *testing.T) {
 	publish(t)
 	folder := newProject(t, readmeProgram(t))
 

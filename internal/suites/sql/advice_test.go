@@ -64,7 +64,7 @@ func TestResultOfAnExternalCallIsStoredOnlyWithoutCancel(t *testing.T) {
 	require.ErrorIs(t, err, redlock.ErrFinishedLate)
 }
 
-func TestGuardOfAReaderWaitsForTheTransactionOfAnother(t *testing.T) {
+func TestGuardWaitsForAnotherReadersTransaction(t *testing.T) {
 	d := openTokenTable(t, setup{driver: "postgres", dsn: postgresDSN(t)}, tokens)
 	reader, _ := d.sharedLock() // readers have the same token, so one context serves for both
 	require.NoError(t, d.guardAndCommit(reader))
@@ -89,7 +89,7 @@ func TestDocumentedRoleSettingReachesANewSession(t *testing.T) {
 	assert.Equal(t, redlock.DefaultTTL.String(), timeout)
 }
 
-func TestIdleTimeoutEndsATransactionWithoutALockUnlessItIsRaised(t *testing.T) {
+func TestIdleTimeoutAbortsAnUnguardedTransactionUnlessRaised(t *testing.T) {
 	page := testenv.ReadPage(t, "../../../docs/operate/token-table.md")
 	raise := page.Section("End the transactions of paused holders").Find("SET LOCAL [^`]*")
 	db, _ := newRecipeSchema(t, postgresDSN(t), "healthy")

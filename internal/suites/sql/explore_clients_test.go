@@ -100,7 +100,7 @@ func TestExploreWorksWithNativePgx(t *testing.T) {
 
 // sql.Conn.Raw needs the driver's own connection, so this test gives package sql a tracer in place
 // of Process.OpenDB.
-func TestExploreSeesEachWayOfPgxToWrite(t *testing.T) {
+func TestExploreSeesEveryKindOfPgxWrite(t *testing.T) {
 	dsn := postgresDSN(t)
 	const insert = `INSERT INTO line VALUES (1)`
 	// The code has no guard, so Explore must fail, and its report must contain the key of this map.

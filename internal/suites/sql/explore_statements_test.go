@@ -33,7 +33,7 @@ func lineScenario(t *testing.T, dsn string) redlocktest.Scenario {
 	}
 }
 
-func TestExploreWorksWithCopyOfLibPq(t *testing.T) {
+func TestExploreWorksWithLibPqCopy(t *testing.T) {
 	dsn := postgresDSN(t)
 	for guarded, story := range map[bool]string{true: noFailure, false: `A COPY line \(n\) FROM STDIN -> 500 rows`} {
 		// load fills the table if it is empty.

@@ -176,7 +176,7 @@ func storeWithUpdates(guard *gorm.DB, mug *itemModel) *gorm.DB { return guard.Se
 
 func storeWithSave(guard *gorm.DB, mug *itemModel) *gorm.DB { return guard.Save(mug) }
 
-func TestRecipesOfTheDocsPassExplore(t *testing.T) {
+func TestDocumentedRecipesPassExplore(t *testing.T) {
 	server := postgresDSN(t)
 	for i, recipe := range recipes {
 		t.Run(recipe.name, func(t *testing.T) {
@@ -306,7 +306,7 @@ func TestGORMSaveTurnsARefusedUpdateIntoAnUpsert(t *testing.T) {
 }
 
 // Each holder pauses in its transaction, after the guard has locked the row.
-func TestAPausedTransactionBlocksItsSuccessorsUntilTheServerEndsIt(t *testing.T) {
+func TestPausedTransactionBlocksSuccessorsUntilTheServerAbortsIt(t *testing.T) {
 	openPostgres := func(t *testing.T) (*sql.DB, guard) {
 		db, _ := newRecipeSchema(t, postgresDSN(t), "idle")
 		return db, items

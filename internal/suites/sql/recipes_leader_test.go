@@ -67,7 +67,7 @@ func TestLeadWorkersReturnsOnShutdown(t *testing.T) {
 	})
 }
 
-func TestLeadWorkersResumesAfterRestartsOfPostgreSQLAndRedis(t *testing.T) {
+func TestLeadWorkersResumesAfterPostgreSQLAndRedisRestart(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	config := masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir(), Persistence: masters.AOFAlways}
 	servers := masterstest.Start(t, config)

@@ -242,7 +242,7 @@ var forms = map[string]func(testbed) error{
 	"a deadlock returned": func(b testbed) error { return b.expireAfter(b.deadlock) },
 }
 
-func TestRulesOfTheGuideSeparateWrongCodeFromRightCode(t *testing.T) {
+func TestGuideRulesSeparateWrongCodeFromRightCode(t *testing.T) {
 	sentences := boldSentences(readGuide(t))
 	for name, start := range map[string]func(*testing.T) testbed{
 		"PostgreSQL": postgresTestbed,

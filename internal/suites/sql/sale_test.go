@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestFirstProgramOfTheGuideNumbersItsSales(t *testing.T) {
+func TestFirstGuideProgramNumbersItsSales(t *testing.T) {
 	t.Parallel()
 	env := append(os.Environ(), "DATABASE_URL="+postgresDSN(t), "REDLOCK_MASTERS=redis://"+miniredis.RunT(t).Addr())
 

@@ -30,7 +30,7 @@ func TestTableUsesTheRightLocks(t *testing.T) {
 	}
 }
 
-func TestLockContextEndsWithTheCallerOrALock(t *testing.T) {
+func TestBoundContextIsCanceledByItsParentOrALostLock(t *testing.T) {
 	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
 	all, err := locks.AcquireAll(t.Context(), []string{"card", "customer"})
 	require.NoError(t, err)

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestServeEndsAlthoughAClientStaysOpen(t *testing.T) {
+func TestServeStopsEvenIfAClientStaysConnected(t *testing.T) {
 	var client net.Conn
 	t.Run("a test that leaves its client open", func(t *testing.T) {
 		accepted := make(chan struct{})

@@ -90,7 +90,7 @@ func TestLeaseCountsFromItsStart(t *testing.T) {
 	assert.WithinDuration(t, end.Wall, h.Until(), 0)
 }
 
-func TestErrReportsTheEndAtItsExactTime(t *testing.T) {
+func TestErrReportsExpiryExactlyOnTime(t *testing.T) {
 	h := newHolder(t)
 
 	h.clock.Advance(validity - 1)
@@ -311,7 +311,7 @@ func TestTimerAnnouncesALossThatEndDidNotAnnounce(t *testing.T) {
 	h.requireLosses(lease.ErrLost)
 }
 
-func TestTimerEndsTheLeaseAtItsExactTime(t *testing.T) {
+func TestTimerExpiresTheLeaseExactlyOnTime(t *testing.T) {
 	for name, meanwhile := range map[string]func(*holder){
 		"nothing":         func(*holder) {},
 		"an extension":    func(h *holder) { h.Prolong(h.clock.Now(), ttl) },
@@ -379,7 +379,7 @@ func TestWatchSetsOneTimerWhichAReleaseStops(t *testing.T) {
 	assert.Equal(t, 1, timers.stopped, "timers stopped")
 }
 
-func TestAttachEndsTheContextOfAnEndedLease(t *testing.T) {
+func TestAttachCancelsTheContextIfTheLeaseIsOver(t *testing.T) {
 	for _, reason := range endReasons {
 		h := newHolder(t)
 		h.Watch()
@@ -401,7 +401,7 @@ func TestEndDropsTheContexts(t *testing.T) {
 	runtime.KeepAlive(h)
 }
 
-func TestContextThatHasEndedChecksNoLease(t *testing.T) {
+func TestCanceledContextChecksNoLease(t *testing.T) {
 	ctx := lease.NewContext(t.Context(), func() error {
 		assert.Fail(t, "the canceled context has checked its leases")
 		return nil
@@ -413,7 +413,7 @@ func TestContextThatHasEndedChecksNoLease(t *testing.T) {
 	require.ErrorIs(t, ctx.Err(), context.Canceled)
 }
 
-func TestDetachEndsOnlyItsOwnContext(t *testing.T) {
+func TestDetachCancelsOnlyItsOwnContext(t *testing.T) {
 	h := newHolder(t)
 	detached, other := h.attach(), h.attach()
 
@@ -442,7 +442,7 @@ type lateClock struct{ *clock.Virtual }
 
 func (lateClock) AfterFunc(time.Duration, func()) func() bool { return func() bool { return true } }
 
-func TestContextEndsEvenIfTheTimerIsLate(t *testing.T) {
+func TestContextIsCanceledEvenIfTheTimerIsLate(t *testing.T) {
 	for method, call := range map[string]func(*lease.Context){
 		"Err":  func(ctx *lease.Context) { ctx.Err() },
 		"Done": func(ctx *lease.Context) { ctx.Done() },
@@ -460,7 +460,7 @@ func TestContextEndsEvenIfTheTimerIsLate(t *testing.T) {
 	}
 }
 
-func TestCancelEndsTheContextAndNotTheLease(t *testing.T) {
+func TestCancelingAContextLeavesTheLeaseValid(t *testing.T) {
 	h := newHolder(t)
 	ctx := h.attach()
 

@@ -136,7 +136,7 @@ func TestHeldRequestArrivesAfterItsConnectionIsClosed(t *testing.T) {
 	})
 }
 
-func TestRoundTripTakesFromThreeQuartersOfTheTripToAllOfIt(t *testing.T) {
+func TestRoundTripTakes75To100PercentOfTheConfiguredTime(t *testing.T) {
 	onLink(t, func(t *testing.T, l *Link, c net.Conn) {
 		for _, trip := range []time.Duration{trip, time.Second} {
 			l.SetTrip(trip)

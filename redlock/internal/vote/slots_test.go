@@ -92,7 +92,7 @@ func TestRefusalCallsALockBusyIfTheMastersGrantDifferentSlots(t *testing.T) {
 	assert.Equal(t, Busy, Refusal(b))
 }
 
-func TestNextSlotMoveEndsAfterASurveyOnlyIfNoSlotIsFree(t *testing.T) {
+func TestNextSlotMoveFinishesAfterASurveyOnlyIfNoSlotIsFree(t *testing.T) {
 	standing := Standing{Value: ourValue, Rivals: noRivalStays}
 	_, allFree := countSurveys(transport.OpAcquire, "*-- -*- --*")
 	_, allHeld := countSurveys(transport.OpAcquire, "123 123 123")

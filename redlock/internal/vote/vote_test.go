@@ -107,7 +107,7 @@ func TestChooseTokenAcceptsOnlyEqualCounters(t *testing.T) {
 	}
 }
 
-func TestChooseTokenOfANewClientAvoidsAClockThatIsFarAhead(t *testing.T) {
+func TestChooseTokenForANewClientAvoidsAClockThatIsFarAhead(t *testing.T) {
 	b := newBallotOfFive(transport.Request{Token: 1})
 	for master, micros := range []int64{5e6, 9e12, 6e6} {
 		NoChoice{}.Count(b, Reply{Master: master, Reply: transport.Reply{Token: micros, Time: micros}})
@@ -117,7 +117,7 @@ func TestChooseTokenOfANewClientAvoidsAClockThatIsFarAhead(t *testing.T) {
 	assert.Equal(t, Step{Action: Confirm, Token: 7e6, Hurry: true}, ChooseToken(b))
 }
 
-func TestChooseTokenComparesACounterWithTheTimeOfItsOwnMaster(t *testing.T) {
+func TestChooseTokenComparesACounterWithItsOwnMastersTime(t *testing.T) {
 	const proposal = 100
 	for name, test := range map[string]struct {
 		replies []transport.Reply
