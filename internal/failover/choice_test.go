@@ -132,7 +132,7 @@ func TestFirstChoiceWaitsBrieflyForAMajority(t *testing.T) {
 	}
 }
 
-// The timeout also says how long a Sentinel that hangs keeps its vote.
+// The timeout also limits how long a hung Sentinel keeps its vote.
 func TestGroupUsesItsDialersTimeoutOrTheDefault(t *testing.T) {
 	assert.Equal(t, time.Hour, newGroup().timeout())
 	assert.Equal(t, dial.DefaultTimeout, new(Group).timeout())

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
-// shareFile lets a holder stop within a write. After a later holder of the other version has read
+// shareFile pauses a holder during a write. After a later holder of the other version has read
 // the file, that write must fail.
 func shareFile(t *testing.T, first, second version) {
 	startMasters(t, masters.NoPersistence)

@@ -55,7 +55,7 @@ func revokeHolder(t *testing.T, old version, flags ...string) {
 	assert.GreaterOrEqual(t, status.Holders[0].Left, 5*time.Minute, "status: %v", status)
 }
 
-// isRevokedBy lets an earlier release revoke a holder of today.
+// isRevokedBy lets an earlier release revoke a lock that today's version holds.
 func isRevokedBy(t *testing.T, old, today version, flags ...string) {
 	startMasters(t, masters.NoPersistence)
 	holder, operator := today.start(t, flags...), old.start(t)

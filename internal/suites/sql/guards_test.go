@@ -216,7 +216,7 @@ func markAmongColumns(d database) {
 	require.ErrorIs(d, set(d.ctx, d.db, 1, 33, 0), redlock.ErrInvalid)
 }
 
-// One goroutine has all transactions open, so a reader that waited for another would never end.
+// One goroutine has all transactions open, so a reader that waited for another would hang.
 // They read in opposite orders.
 func readersInTransactions(d database) {
 	ctx, token := d.sharedLock()

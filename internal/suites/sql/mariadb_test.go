@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// mysqlServer returns the server of QUORUMLOCK_MYSQL_DSN. Without one, MariaDB executes the
+// mysqlServer returns the server named by QUORUMLOCK_MYSQL_DSN. Without one, MariaDB executes the
 // statements as MySQL would read them. The DSN ends where another parameter can follow, and
 // isolation is the name of the parameter for the isolation level.
 func mysqlServer(t *testing.T) (dsn, isolation string) {

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// This file has the claims of testTable about creating the token table and deleting its old rows.
+// This file holds testTable's claims about creating the token table and deleting its old rows.
 
 // Each process also creates a table of its own in the same call, as the guide's program does.
 func isCreatedConcurrently(d tokenTable) {

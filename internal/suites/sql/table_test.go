@@ -59,7 +59,7 @@ func TestTableOnMariaDB(t *testing.T) {
 	})
 }
 
-// The server is that of QUORUMLOCK_MYSQL_DSN. Without one, MariaDB executes the statements as MySQL
+// QUORUMLOCK_MYSQL_DSN names the server. Without one, MariaDB executes the statements as MySQL
 // would read them. To test your own server, give the tests an empty database, in which they create
 // and drop tables:
 //
@@ -150,8 +150,8 @@ func openTokenTable(t *testing.T, s setup, tokens fence.Table) tokenTable {
 	return d
 }
 
-// takeOver takes a lock away from its holder. It returns a context that carries the new grant, and that
-// does not end with it, like that of a holder which has not noticed its loss.
+// takeOver takes a lock away from its holder. It returns a context that carries the new grant and is
+// never canceled, as if the new holder did not notice when it loses the lock.
 func (d tokenTable) takeOver(
 	parent context.Context, name string, opts ...redlock.Option,
 ) (context.Context, redlock.Token) {

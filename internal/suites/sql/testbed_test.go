@@ -89,8 +89,8 @@ func (b testbed) service(locks *redlock.Client, db *sql.DB, n int) service {
 // A serviceCall is one way in which a service can add to the stock.
 type serviceCall func(service, context.Context) error
 
-// explored returns a form in which Explore runs the call in two services. Its error has the story
-// of a broken schedule.
+// explored returns a form in which Explore runs the call in two services. Its error describes
+// a broken schedule.
 func explored(call serviceCall) func(testbed) error {
 	return func(b testbed) error {
 		adding := func(n int) func(context.Context, *redlocktest.Process) error {
@@ -110,8 +110,8 @@ func explored(call serviceCall) func(testbed) error {
 	}
 }
 
-// replayed is explored for a wrong call. It saves time by starting with a schedule that is known
-// to be broken.
+// replayed is like explored, but for a call with a bug. It saves time by starting with a schedule
+// that is known to be broken.
 func replayed(call serviceCall, onPostgreSQL, onMariaDB string) func(testbed) error {
 	return func(b testbed) error {
 		b.scenario.Replay = onPostgreSQL

@@ -40,7 +40,7 @@ func newHolder(t *testing.T) *holder {
 	return h
 }
 
-// attach returns a context that ends with the lease.
+// attach returns a context that is canceled when the lease is over.
 func (h *holder) attach() *lease.Context {
 	ctx := lease.NewContext(h.t.Context(), h.Err)
 	h.Attach(ctx)
