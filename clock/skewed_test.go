@@ -343,7 +343,8 @@ func checkConcurrentTimers(t *testing.T, c clock.Clock) {
 
 	for range goroutines {
 		callers.Go(func() {
-			last := c.Now()
+			// Assertions lock t, which would serialize the goroutines, so the check comes last.
+			readings := []time.Duration{c.Now().Boot}
 			for i := range timersEach {
 				running.Add(1)
 				stop := c.AfterFunc(time.Duration(i%50)*time.Microsecond, func() {
@@ -354,10 +355,9 @@ func checkConcurrentTimers(t *testing.T, c clock.Clock) {
 					stopped.Add(1)
 					running.Done()
 				}
-				now := c.Now()
-				assert.GreaterOrEqual(t, now.Boot, last.Boot, "Boot went backward")
-				last = now
+				readings = append(readings, c.Now().Boot)
 			}
+			assert.IsNonDecreasing(t, readings, "Boot went backward")
 		})
 	}
 	callers.Wait()
