@@ -149,11 +149,11 @@ func TestCheckAcceptsTheLossOfAMinority(t *testing.T) {
 
 		for i, m := range health.Masters {
 			if i < down {
-				assert.False(t, m.Reachable, "master %d with %d down", i, down)
-				assert.NotEmpty(t, m.Errors, "master %d with %d down", i, down)
+				assert.False(t, m.Reachable, "master %d with %d down: %+v", i, down, m)
+				assert.NotEmpty(t, m.Errors, "master %d with %d down: %+v", i, down, m)
 			} else {
-				assert.True(t, m.Reachable, "master %d with %d down", i, down)
-				assert.Empty(t, m.Errors, "master %d with %d down", i, down)
+				assert.True(t, m.Reachable, "master %d with %d down: %+v", i, down, m)
+				assert.Empty(t, m.Errors, "master %d with %d down: %+v", i, down, m)
 			}
 		}
 
@@ -224,8 +224,9 @@ func TestCheckFindsMastersThatRefuseWrites(t *testing.T) {
 
 				health, err := client.Check(bounded(t))
 
-				mustHave(t, health.Masters[refusing], test.want)
-				assert.True(t, health.Masters[refusing].Reachable, "master %d", refusing)
+				m := health.Masters[refusing]
+				mustHave(t, m, test.want)
+				assert.True(t, m.Reachable, "master %d: %+v", refusing, m)
 				if refusing < 2 { // a quorum still accepts writes
 					require.NoError(t, err)
 					acquireExtendRelease(t, client, "lock")
@@ -464,6 +465,7 @@ func TestRunningClientReportsAnAddressThatLeadsToAnotherMasterNow(t *testing.T) 
 }
 
 func TestClientReplacesTheConnectionsOfARetiredUser(t *testing.T) {
+	testenv.RedisServer(t)
 	// setUp returns a client whose new connections authenticate as user, initially "blue".
 	setUp := func(t *testing.T) (c *cluster, client *redlock.Client, user *atomic.Value) {
 		c = startServers(t, 1)

@@ -279,7 +279,8 @@ func TestClientBacksOffFromAMasterThatRejectsItsConnections(t *testing.T) {
 
 				start := time.Now()
 				for time.Since(start) < time.Second/2 {
-					assert.Error(t, queue.Ask(t.Context(), 0, acquire).Err)
+					got := queue.Ask(t.Context(), 0, acquire)
+					assert.Error(t, got.Err, "reply: %+v", got)
 				}
 
 				assert.Positive(t, n.dials.Load())

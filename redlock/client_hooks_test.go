@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/live/sentinel"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testenv/goredis"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -133,6 +134,7 @@ func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
 }
 
 func TestHooksMayPrefixTheKeysOfChecksRevocationsAndStrictMode(t *testing.T) {
+	testenv.RedisServer(t)
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
 			c := startServers(t, 1)
