@@ -33,10 +33,10 @@ func TestAcquireReachesTheMastersThatItDoesNotWaitFor(t *testing.T) {
 		mustAcquire(t, client, "first") // keeps the slow master busy
 
 		mustAcquire(t, client, "lock")
-		m.mustHave(t, "lock", 4)
+		m.assertKeyCount(t, "lock", 4)
 
 		m.clock.Advance(100 * time.Millisecond)
-		m.mustHave(t, "lock", 5)
+		m.assertKeyCount(t, "lock", 5)
 	})
 }
 
@@ -152,7 +152,7 @@ func TestAcquireLeavesNoKeyWheneverItIsCanceled(t *testing.T) {
 			for i := range m.masters {
 				m.delays = append(m.delays, time.Duration(i+1)*time.Millisecond)
 			}
-			m.put("{lock}:fence", late, 0)
+			m.put("{lock}:fence", highCounter, 0)
 			client := m.client(t)
 			ctx, cancel := context.WithCancel(bounded(t))
 			m.clock.AfterFunc(at, cancel)
@@ -169,7 +169,7 @@ func TestAcquireLeavesNoKeyWheneverItIsCanceled(t *testing.T) {
 				require.ErrorIs(t, r.err, context.Canceled)
 			}
 			m.close(t, client)
-			m.mustHave(t, "lock", 0)
+			m.assertKeyCount(t, "lock", 0)
 		}
 
 		assert.Positive(t, granted, "the test needs granted attempts")
@@ -177,9 +177,9 @@ func TestAcquireLeavesNoKeyWheneverItIsCanceled(t *testing.T) {
 	})
 }
 
-// late is 2^52, which exceeds any token that a client proposes. If one master has this counter, an
+// highCounter is 2^52, which exceeds any token that a client proposes. If one master has this counter, an
 // acquisition needs a second round to confirm its token.
-const late = "4503599627370496"
+const highCounter = "4503599627370496"
 
 func TestCanceledAcquireLeavesNoKeyOnASlowNetwork(t *testing.T) {
 	c := startMasters(t, 5)
@@ -266,7 +266,7 @@ func TestAcquireExcludesOthersWhileMastersFail(t *testing.T) { acquireWhileMaste
 // second. Meanwhile, masters are paused, killed, and restarted with their data.
 func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 	const names, callers = 100, 1000
-	c := start(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
+	c := startCluster(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
 	c.locks() // opens the test's own connections before the goroutines are counted
 	before := testenv.ClientGoroutines()
 	var clients []*redlock.Client
@@ -439,7 +439,7 @@ func TestAcquireServesWaitersWhileOthersGiveUp(t *testing.T) {
 		// must pass.
 		m.passUntil(t, "all callers are done", time.Millisecond, func() bool { return len(done) > 0 })
 
-		mustHaveNoQueue(t, client)
+		assertNoQueues(t, client)
 	})
 }
 
@@ -450,7 +450,7 @@ func TestTryAcquireFailsOnlyForTheRefusedNamesOfABatch(t *testing.T) {
 	const names, rounds = 100, 20
 	c := startServers(t, 5)
 	const allowedKeys = "~good* ~{good* ~list ~{list}* ~text ~{text}* ~quorumlock:check:fence"
-	c.run("ACL SETUSER locks reset on >secret " + allowedKeys + rights(t))
+	c.run("ACL SETUSER locks reset on >secret " + allowedKeys + documentedCommands(t))
 	c.run("RPUSH list theirs")
 	c.set("{text}:fence", "theirs")
 	client := c.connectAs("locks:secret")

@@ -50,7 +50,7 @@ func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
 		require.NoError(c.t, client.Close())
 	}
 
-	c.set("{lock}:fence", late) // above the masters' clocks
+	c.set("{lock}:fence", highCounter) // above the masters' clocks
 	acquireNext(t)
 
 	// The events happen in this order, each to the lock that was acquired after the previous one.
@@ -159,7 +159,7 @@ func TestCounterOutlivesItsLockByTheRetention(t *testing.T) {
 
 	mustRelease(t, l)
 	m.clock.Advance(time.Hour + time.Millisecond)
-	m.mustHave(t, "{lock}:fence", 0)
+	m.assertKeyCount(t, "{lock}:fence", 0)
 
 	mustAcquire(t, client, "lock", redlock.WithFenceRetention(0))
 	assertCounterTTL(0) // no expiry
@@ -286,7 +286,7 @@ func (withoutTime) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pro
 }
 
 func TestStartLearnsTheTimeInAScript(t *testing.T) {
-	c := start(t, embedded.Kind, 3, masters.NoPersistence)
+	c := startCluster(t, embedded.Kind, 3, masters.NoPersistence)
 	clients := c.clients()
 	for i, client := range clients {
 		_, err := c.masters[i].StepClock(bounded(t), -1900*time.Millisecond)
@@ -312,7 +312,7 @@ func TestConnectLearnsTheTimeOfTheMasters(t *testing.T) {
 }
 
 func TestTokenIgnoresOneMasterClockThatIsAhead(t *testing.T) {
-	c := start(t, embedded.Kind, 5, masters.NoPersistence)
+	c := startCluster(t, embedded.Kind, 5, masters.NoPersistence)
 	_, err := c.masters[0].StepClock(bounded(t), 1000*time.Hour)
 	require.NoError(t, err)
 	client := c.client()

@@ -107,11 +107,11 @@ func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 		"immediate":           {op: transport.OpAcquire, took: 0, granted: true},
 		"just in time":        {op: transport.OpAcquire, took: lease - 1, granted: true},
 		"just too late":       {op: transport.OpAcquire, took: lease, granted: false},
-		"too late to confirm": {op: transport.OpAcquire, took: lease, granted: false, counter: late},
+		"too late to confirm": {op: transport.OpAcquire, took: lease, granted: false, counter: highCounter},
 		"far too late":        {op: transport.OpAcquire, took: time.Hour, granted: false},
 		"clock set back":      {op: transport.OpAcquire, took: -time.Hour, granted: true},
-		"confirmed in time":   {op: transport.OpConfirm, took: lease - 1, granted: true, counter: late, confirms: 1},
-		"confirmed too late":  {op: transport.OpConfirm, took: lease, granted: false, counter: late, confirms: 1},
+		"confirmed in time":   {op: transport.OpConfirm, took: lease - 1, granted: true, counter: highCounter, confirms: 1},
+		"confirmed too late":  {op: transport.OpConfirm, took: lease, granted: false, counter: highCounter, confirms: 1},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -136,7 +136,7 @@ func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 			releases := m.requests(transport.OpRelease)
 			require.Len(t, releases, 1)
 			assert.Len(t, releases[0].Masters, 5)
-			m.mustHave(t, "lock", 0)
+			m.assertKeyCount(t, "lock", 0)
 		})
 	}
 }
@@ -244,7 +244,7 @@ func TestFailedTryAcquireRollsBackOnMastersThatDidNotReply(t *testing.T) {
 
 	mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 
-	m.mustHave(t, "lock", 0)
+	m.assertKeyCount(t, "lock", 0)
 }
 
 // The release. A master deletes the key only if it still contains the holder's value. If the holder
@@ -284,7 +284,7 @@ func TestLateReleaseKeepsTheNextHoldersKey(t *testing.T) {
 	mustRelease(t, l) // succeeds, because the first release did free the lock
 	m.deliver(m.requests(transport.OpRelease)[0], 0, 1, 2, 3, 4)
 
-	m.mustHave(t, "lock", 5)
+	m.assertKeyCount(t, "lock", 5)
 	assert.NoError(t, next.Err())
 	requireOnlyError(t, l.Release(t.Context()), redlock.ErrReleased)
 }

@@ -148,8 +148,8 @@ func mustAcquireAll(t testing.TB, ctx context.Context, client *redlock.Client, n
 	return ls
 }
 
-// mustHaveSent checks for which locks an operation was sent, and in which order.
-func mustHaveSent(t *testing.T, m *memoryMasters, op transport.Op, want ...string) {
+// assertSent checks for which locks an operation was sent, and in which order.
+func assertSent(t *testing.T, m *memoryMasters, op transport.Op, want ...string) {
 	t.Helper()
 	var names []string
 	for _, r := range m.requests(op) {
@@ -165,14 +165,14 @@ func TestAcquireAllTakesLocksInOrderOfTheirNames(t *testing.T) {
 	ls := mustAcquireAll(t, t.Context(), m.client(t), given...)
 
 	assert.Equal(t, []string{"c", "a", "b"}, given, "the caller's slice must not change")
-	mustHaveSent(t, m, transport.OpAcquire, "a", "b", "c")
+	assertSent(t, m, transport.OpAcquire, "a", "b", "c")
 	for i, name := range []string{"a", "b", "c"} {
 		l := ls.Lock(name)
 		require.NotNil(t, l, "lock %q", name)
 		assert.Same(t, ls.Locks()[i], l)
 		assert.Equal(t, name, l.Name())
 		assert.NoError(t, l.Err())
-		m.mustHave(t, name, 5)
+		m.assertKeyCount(t, name, 5)
 	}
 	assert.Nil(t, ls.Lock("d"))
 	assert.NoError(t, ls.Err())
@@ -185,7 +185,7 @@ func TestLocksAreReleasedInReverseOrderOfTheirNames(t *testing.T) {
 
 	require.NoError(t, ls.Release(ls.Context())) // even though the first release cancels this context
 
-	mustHaveSent(t, m, transport.OpRelease, "c", "b", "a")
+	assertSent(t, m, transport.OpRelease, "c", "b", "a")
 	<-ls.Context().Done()
 	require.ErrorIs(t, ls.Err(), redlock.ErrReleased)
 	require.ErrorIs(t, context.Cause(ls.Context()), redlock.ErrReleased)
@@ -213,19 +213,19 @@ func TestAcquireAllKeepsNoLockIfItFails(t *testing.T) {
 		},
 		"a callback panics for each grant": {
 			prepare: func(*memoryMasters, context.CancelFunc) *redlock.Trace {
-				return &redlock.Trace{Granted: func(string, redlock.Token, time.Duration) { panic(errOwn) }}
+				return &redlock.Trace{Granted: func(string, redlock.Token, time.Duration) { panic(errCaller) }}
 			},
-			want: errOwn,
+			want: errCaller,
 		},
 		"a callback panics for the last lock": {
 			prepare: func(*memoryMasters, context.CancelFunc) *redlock.Trace {
 				return &redlock.Trace{RoundStarted: func(op redlock.Op, name string) {
 					if op == transport.OpAcquire && name == "c" {
-						panic(errOwn)
+						panic(errCaller)
 					}
 				}}
 			},
-			want: errOwn,
+			want: errCaller,
 		},
 	}
 	for what, test := range tests {
@@ -260,7 +260,7 @@ func TestAcquireAllSendsNothingBehindAnotherCallerOfItsClient(t *testing.T) {
 	_, err := client.AcquireAll(t.Context(), []string{"a", "b", "c"}, redlock.WithMaxWait(0))
 
 	require.ErrorIs(t, err, redlock.ErrHeld)
-	mustHaveSent(t, m, transport.OpAcquire, "b", "a")
+	assertSent(t, m, transport.OpAcquire, "b", "a")
 }
 
 func TestAcquireAllNeverDeadlocks(t *testing.T) {
@@ -289,7 +289,7 @@ func TestAcquireAllNeverDeadlocks(t *testing.T) {
 	c.awaitFree()
 }
 
-func TestAcquireAllReturnsAContextThatEndsWithTheFirstLostLock(t *testing.T) {
+func TestAcquireAllCancelsItsContextWhenAnyLockIsLost(t *testing.T) {
 	type key struct{}
 	m := newMemoryMasters(5)
 	ctx, cancel := context.WithCancel(context.WithValue(t.Context(), key{}, "value"))
@@ -313,8 +313,8 @@ func TestAcquireAllReturnsAContextThatEndsWithTheFirstLostLock(t *testing.T) {
 	assert.Same(t, lost, ls.Err())
 
 	require.ErrorIs(t, ls.Release(t.Context()), redlock.ErrLost)
-	m.mustHave(t, "a", 0)
-	m.mustHave(t, "c", 0)
+	m.assertKeyCount(t, "a", 0)
+	m.assertKeyCount(t, "c", 0)
 }
 
 func TestAcquireAllFailsWhenALeaseExpires(t *testing.T) {
@@ -324,7 +324,7 @@ func TestAcquireAllFailsWhenALeaseExpires(t *testing.T) {
 		client := m.client(t)
 
 		_, err := m.measure(t, redlock.DefaultRetryMax, func() error {
-			return second(client.AcquireAll(context.Background(), []string{"a", "b"}))
+			return errorOf(client.AcquireAll(context.Background(), []string{"a", "b"}))
 		})
 
 		requireOnlyError(t, err, redlock.ErrExpired)
@@ -382,15 +382,15 @@ func TestAcquireAllReentersTheLocksOfItsContext(t *testing.T) {
 	inner := mustAcquireAll(t, outer.Context(), client, "c", "b")
 	assert.Equal(t, outer.Lock("b").Token(), inner.Lock("b").Token())
 	mustRelease(t, mustTryAcquire(t, inner.Context(), client, "a"))
-	mustHaveSent(t, m, transport.OpAcquire, "a", "b", "c")
+	assertSent(t, m, transport.OpAcquire, "a", "b", "c")
 
 	require.NoError(t, inner.Release(t.Context()))
-	mustHaveSent(t, m, transport.OpRelease, "c")
+	assertSent(t, m, transport.OpRelease, "c")
 	require.NoError(t, outer.Err())
 	require.NoError(t, outer.Context().Err())
 
 	require.NoError(t, outer.Release(t.Context()))
-	mustHaveSent(t, m, transport.OpRelease, "c", "b", "a")
+	assertSent(t, m, transport.OpRelease, "c", "b", "a")
 }
 
 func TestAcquireAllRefusesInvalidArguments(t *testing.T) {
@@ -405,23 +405,23 @@ func TestAcquireAllRefusesInvalidArguments(t *testing.T) {
 	}
 	for message, names := range namesByMessage {
 		_, err := client.AcquireAll(t.Context(), names)
-		mustRefuse(t, err, message)
+		requireInvalid(t, err, message)
 	}
 
 	_, err := client.AcquireAll(nil, []string{"a"}) //lint:ignore SA1012 the nil context is under test
-	mustRefuse(t, err, "context is nil")
+	requireInvalid(t, err, "context is nil")
 
 	_, err = client.AcquireAll(t.Context(), []string{"a"}, redlock.WithTTL(0))
-	mustRefuse(t, err, "TTL 0s")
+	requireInvalid(t, err, "TTL 0s")
 
 	require.NoError(t, client.Close())
 	_, err = client.AcquireAll(t.Context(), []string{"a"})
 	require.ErrorIs(t, err, redlock.ErrClosed)
 
-	mustHaveSentNothing(t, m)
+	assertNothingSent(t, m)
 }
 
-func TestLocksEndWhenAnyLockEnds(t *testing.T) {
+func TestLocksBecomeInvalidWhenAnyLockDoes(t *testing.T) {
 	endings := map[error]func(*memoryMasters, *redlock.Lock){
 		redlock.ErrExpired:  losses[redlock.ErrExpired],
 		redlock.ErrLost:     losses[redlock.ErrLost],
@@ -465,7 +465,7 @@ func TestLocksEndWhenAnyLockEnds(t *testing.T) {
 }
 
 // Err goes by the order of the names, whereas the context keeps the cause that came first in time.
-func TestLocksReportTheFirstEndedLockByName(t *testing.T) {
+func TestLocksReportTheFirstInvalidLockInNameOrder(t *testing.T) {
 	m, client := clientInMemory(t)
 	ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
 
@@ -488,7 +488,7 @@ func TestLocksContinueAfterFailuresAndJoinTheErrors(t *testing.T) {
 		t.Run(name, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
 			ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c", "d", "e")
-			mustRefuse(t, test.call(ls, nil), "context is nil")
+			requireInvalid(t, test.call(ls, nil), "context is nil")
 
 			m.clock.Advance(time.Second)
 			m.put("b", "rival", 0, 1, 2)
@@ -532,19 +532,19 @@ func TestAcquireAllHoldsOnlyEarlierNamesWhileItWaits(t *testing.T) {
 		}}
 		m.clock.AfterFunc(time.Second, func() { // halfway through the wait for "c"
 			for name, want := range map[string]int{"a": 5, "b": 5, "d": 0, "e": 0} {
-				m.mustHave(t, name, want)
+				m.assertKeyCount(t, name, want)
 			}
 		})
 
 		_, err := m.measure(t, 100*time.Millisecond, func() error {
-			return second(client.AcquireAll(t.Context(), []string{"e", "d", "c", "b", "a"}, redlock.WithTrace(trace)))
+			return errorOf(client.AcquireAll(t.Context(), []string{"e", "d", "c", "b", "a"}, redlock.WithTrace(trace)))
 		})
 
 		requireOnlyError(t, err, redlock.ErrHeld)
-		m.mustHave(t, "a", 0)
-		m.mustHave(t, "b", 0)
-		begun.mustHave(t, "a", "b", "c", "d", "e")
-		done.mustHave(t, "a granted=true", "b granted=true", "c granted=false", "d granted=false", "e granted=false")
+		m.assertKeyCount(t, "a", 0)
+		m.assertKeyCount(t, "b", 0)
+		begun.assertNewLines(t, "a", "b", "c", "d", "e")
+		done.assertNewLines(t, "a granted=true", "b granted=true", "c granted=false", "d granted=false", "e granted=false")
 	})
 }
 
@@ -584,7 +584,7 @@ func TestAcquireAllKeepsNoHoldIfALaterHoldFails(t *testing.T) {
 		m.fault = forLock("b", onlyForOp(transport.OpExtend, failOn(errRequestLost, 0, 1, 2)))
 
 		_, err := m.measure(t, 250*time.Millisecond, func() error {
-			return second(client.AcquireAll(t.Context(), []string{"a", "b", "c"}))
+			return errorOf(client.AcquireAll(t.Context(), []string{"a", "b", "c"}))
 		})
 
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)

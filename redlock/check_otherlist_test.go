@@ -43,7 +43,7 @@ func (c listedClient) seesOtherList(t *testing.T, names ...string) bool {
 	t.Helper()
 	health, err := c.CheckLocks(bounded(t), names...)
 	require.NoError(t, err)
-	return slices.Contains(codes(health.Findings), redlock.FindingOtherList)
+	return slices.Contains(findingCodes(health.Findings), redlock.FindingOtherList)
 }
 
 // requireReport waits for a report of an incompatible master list, which must contain text.

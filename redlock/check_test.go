@@ -25,16 +25,16 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// codes returns the code of each finding.
-func codes(findings []redlock.Finding) (codes []redlock.FindingCode) {
+// findingCodes returns the code of each finding.
+func findingCodes(findings []redlock.Finding) (codes []redlock.FindingCode) {
 	for _, f := range findings {
 		codes = append(codes, f.Code)
 	}
 	return codes
 }
 
-// mustFind checks that err matches kind, and wraps a finding with the given code.
-func mustFind(t testing.TB, err, kind error, want redlock.FindingCode) {
+// requireFinding checks that err matches kind, and wraps a finding with the given code.
+func requireFinding(t testing.TB, err, kind error, want redlock.FindingCode) {
 	t.Helper()
 	require.ErrorIs(t, err, kind)
 	assertFindingCode(t, err, want)
@@ -49,10 +49,10 @@ func assertFindingCode(t testing.TB, err error, want redlock.FindingCode) {
 	}
 }
 
-// mustHave checks that one of a master's findings has the given code.
-func mustHave(t testing.TB, m redlock.MasterHealth, want redlock.FindingCode) {
+// assertHasFinding checks that one of a master's findings has the given code.
+func assertHasFinding(t testing.TB, m redlock.MasterHealth, want redlock.FindingCode) {
 	t.Helper()
-	assert.Contains(t, codes(m.Findings), want, "findings: %v", m.Findings)
+	assert.Contains(t, findingCodes(m.Findings), want, "findings: %v", m.Findings)
 }
 
 // traceUnfitMasters returns an option that sends each Trace.MasterUnfit report to the channel.
@@ -83,10 +83,10 @@ func TestCheckReportsTheStateOfEachMaster(t *testing.T) {
 			assert.LessOrEqual(t, m.ClockOffset.Abs(), m.RoundTrip, "the master shares this machine's clock")
 			assert.LessOrEqual(t, m.Uptime, long)
 			assert.Empty(t, m.Errors)
-			assert.Equal(t, []redlock.FindingCode{redlock.FindingRestarted}, codes(m.Findings))
+			assert.Equal(t, []redlock.FindingCode{redlock.FindingRestarted}, findingCodes(m.Findings))
 		})
 	}
-	c.mustBeFree()
+	c.assertNoLockKeys()
 }
 
 func TestCheckRefusesTheSameServerTwice(t *testing.T) {
@@ -94,12 +94,12 @@ func TestCheckRefusesTheSameServerTwice(t *testing.T) {
 	proxies, _ := c.proxied()
 
 	health, err := newClient(t, clientsOf(t, append(c.addrs(), proxies[1].Addr())...)).Check(bounded(t))
-	mustFind(t, err, redlock.ErrUnfit, redlock.FindingSameServer)
+	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSameServer)
 	assert.Empty(t, health.Masters[1].Errors, "the server's first address")
 	assert.Len(t, health.Masters[4].Errors, 1, "the server's second address")
 
 	_, err = connect(t, append(c.urls(""), "redis://"+proxies[1].Addr()))
-	mustFind(t, err, redlock.ErrUnfit, redlock.FindingSameServer)
+	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSameServer)
 }
 
 func TestCheckRefusesAReplica(t *testing.T) {
@@ -108,7 +108,7 @@ func TestCheckRefusesAReplica(t *testing.T) {
 
 	health, err := c.client().Check(bounded(t))
 
-	mustFind(t, err, redlock.ErrUnfit, redlock.FindingReplica)
+	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingReplica)
 	assert.Equal(t, "slave", health.Masters[2].Role)
 	assert.Len(t, health.Masters[2].Errors, 1)
 
@@ -125,7 +125,7 @@ func TestConnectAcceptsMastersThatWillRejoin(t *testing.T) {
 	const delay = 2 * long
 
 	health, err := c.connect(redlock.WithRejoinDelay(delay)).Check(bounded(t))
-	mustFind(t, err, redlock.ErrNoQuorum, redlock.FindingRejoining)
+	requireFinding(t, err, redlock.ErrNoQuorum, redlock.FindingRejoining)
 	var rejoin *redlock.RejoinError
 	require.ErrorAs(t, err, &rejoin, "health: %+v", health)
 	assert.GreaterOrEqual(t, rejoin.Left, delay/2)
@@ -225,7 +225,7 @@ func TestCheckFindsMastersThatRefuseWrites(t *testing.T) {
 				health, err := client.Check(bounded(t))
 
 				m := health.Masters[refusing]
-				mustHave(t, m, test.want)
+				assertHasFinding(t, m, test.want)
 				assert.True(t, m.Reachable, "master %d: %+v", refusing, m)
 				if refusing < 2 { // a quorum still accepts writes
 					require.NoError(t, err)
@@ -244,7 +244,7 @@ func TestCheckRefusesTheSameServerTwiceWithEachKindOfClient(t *testing.T) {
 
 		_, err := newClient(t, list(open(o), open(o))).Check(bounded(t))
 
-		mustFind(t, err, redlock.ErrUnfit, redlock.FindingSameServer)
+		requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSameServer)
 	})
 }
 
@@ -264,7 +264,7 @@ func TestCheckFindsAMissingCommandOfAUserWithFewKeys(t *testing.T) {
 
 	_, err := connect(t, c.urls("locks:secret"))
 
-	mustFind(t, err, redlock.ErrUnfit, redlock.FindingMissingRights)
+	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingMissingRights)
 	require.ErrorContains(t, err, "+del")
 }
 
@@ -322,12 +322,12 @@ func TestConnectSucceedsWithoutAMasterThatCannotVote(t *testing.T) {
 			require.Len(t, reports, 1)
 			assertFindingCode(t, <-reports, test.code)
 			_, err = client.Check(bounded(t))
-			mustFind(t, err, redlock.ErrUnfit, test.code)
+			requireFinding(t, err, redlock.ErrUnfit, test.code)
 			require.NoError(t, client.Close())
 
 			// Connect fails if the other masters are not a quorum.
 			_, err = connect(t, []string{c.urls("")[0], test.url})
-			mustFind(t, err, redlock.ErrUnfit, test.code)
+			requireFinding(t, err, redlock.ErrUnfit, test.code)
 			_, err = connect(t, []string{c.urls("")[0], test.url, "redis://" + testnet.UnusedAddr(t)})
 			requireOnlyError(t, err, redlock.ErrNoQuorum)
 		})
@@ -352,7 +352,7 @@ func TestCheckAcceptsAClusterWithOneShard(t *testing.T) {
 			health, err := client.Check(bounded(t))
 			require.NoError(t, err)
 
-			found := codes(health.Masters[0].Findings)
+			found := findingCodes(health.Masters[0].Findings)
 			assert.Equal(t, test.wantWarning, slices.Contains(found, redlock.FindingClusterMode), "findings: %v", found)
 			require.NoError(t, client.Close())
 		})
@@ -373,17 +373,17 @@ func TestConnectRefusesSeveralServersBehindOneAddress(t *testing.T) {
 	addr := startRoundRobin(t, c.addrs()[2:]...)
 
 	_, err := connect(t, []string{"redis://" + addr})
-	mustFind(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
+	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
 
 	_, err = connect(t, append(c.urls("")[:2], "redis://"+addr))
-	mustFind(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
+	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
 
 	_, err = newClient(t, clientsOf(t, addr)).Check(bounded(t))
-	mustFind(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
+	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
 
 	c.run(becomeReplica, 3) // as after a failover
 	health, _ := newClient(t, clientsOf(t, addr)).Check(bounded(t))
-	assert.NotContains(t, codes(health.Masters[0].Findings), redlock.FindingSeveralServers)
+	assert.NotContains(t, findingCodes(health.Masters[0].Findings), redlock.FindingSeveralServers)
 }
 
 func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
@@ -482,7 +482,7 @@ func TestClientReplacesTheConnectionsOfARetiredUser(t *testing.T) {
 	t.Run("before Start", func(t *testing.T) {
 		c, client, user := setUp(t)
 		c.run("ACL SETUSER blue -@scripting")
-		mustFind(t, client.Start(bounded(t)), redlock.ErrUnfit, redlock.FindingMissingRights)
+		requireFinding(t, client.Start(bounded(t)), redlock.ErrUnfit, redlock.FindingMissingRights)
 
 		user.Store("green")
 
@@ -527,7 +527,7 @@ func runStartAndCheck(
 	opts = append(opts, redlock.WithTTL(long), redlock.WithClock(clock.Runtime()))
 	calls := []func(*redlock.Client, context.Context) error{
 		(*redlock.Client).Start,
-		func(c *redlock.Client, ctx context.Context) error { return second(c.Check(ctx)) },
+		func(c *redlock.Client, ctx context.Context) error { return errorOf(c.Check(ctx)) },
 	}
 	for _, call := range calls {
 		synctest.Test(t, func(t *testing.T) {
@@ -563,7 +563,7 @@ func TestCheckWaitsTwoMasterTimeoutsForAnAnswer(t *testing.T) {
 		}
 		for want, opts := range optionsByWait {
 			runStartAndCheck(t, o, opts, func(t *testing.T, took time.Duration, err error) {
-				mustFind(t, err, redlock.ErrNoQuorum, redlock.FindingNoAnswer)
+				requireFinding(t, err, redlock.ErrNoQuorum, redlock.FindingNoAnswer)
 				assert.Equal(t, want, took, "the wait")
 			})
 		}
@@ -630,7 +630,7 @@ func TestConnectDialsForAsLongAsTheMasterTimeout(t *testing.T) {
 }
 
 func TestCheckLocksFindsABadKeyOfAnyName(t *testing.T) {
-	c := start(t, embedded.Kind, 1, masters.NoPersistence)
+	c := startCluster(t, embedded.Kind, 1, masters.NoPersistence)
 	client := c.client()
 	c.set("endless", "theirs")
 	c.set("{counter}:fence", "text")
@@ -648,7 +648,7 @@ func TestCheckLocksFindsABadKeyOfAnyName(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			health, err := client.CheckLocks(bounded(t), "free", name)
 
-			mustHave(t, health.Masters[0], want)
+			assertHasFinding(t, health.Masters[0], want)
 			if want == redlock.FindingBadKey {
 				requireOnlyError(t, err, redlock.ErrNoQuorum)
 			} else {
@@ -660,5 +660,5 @@ func TestCheckLocksFindsABadKeyOfAnyName(t *testing.T) {
 	assert.Equal(t, int64(4), c.direct[0].DBSize(bounded(t)).Val(), "CheckLocks must not add or delete keys")
 
 	_, err := client.CheckLocks(bounded(t), "free", "")
-	mustRefuse(t, err, "empty")
+	requireInvalid(t, err, "empty")
 }

@@ -66,7 +66,7 @@ func TestCheckPassesOnlyIfLocksWorkWithARenamedCommand(t *testing.T) {
 				}
 				require.NoError(t, err)
 				if command == "PUBLISH" || command == "SUBSCRIBE" {
-					mustHave(t, health.Masters[0], redlock.FindingNoChannels)
+					assertHasFinding(t, health.Masters[0], redlock.FindingNoChannels)
 				}
 
 				// Check has passed, so every kind of lock must work.

@@ -234,7 +234,7 @@ func TestLateRequestLeavesAKeyForAtMostOneTTL(t *testing.T) {
 		}
 
 		m.clock.Advance(redlock.DefaultTTL + time.Millisecond)
-		m.mustHave(t, "lock", 0)
+		m.assertKeyCount(t, "lock", 0)
 	}
 }
 
@@ -326,12 +326,12 @@ func TestRepairIsRetriedWhereARivalHadTheKey(t *testing.T) {
 	m.deleteKey("lock", 0, 1)
 	m.clock.Advance(time.Second)
 
-	m.mustHave(t, "lock", 5)
+	m.assertKeyCount(t, "lock", 5)
 }
 
 // The release finds an expired extension in a stalled master's queue. Dropping it completes the
 // extension's round, which then asks for a repair of master 0.
-func TestReleaseReturnsIfItEndsTheRoundOfAnExtension(t *testing.T) {
+func TestReleaseReturnsIfItCompletesAnExtensionRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.delays = make([]time.Duration, 5)
@@ -363,7 +363,7 @@ func TestReleaseWithdrawsARepairThatItOvertakes(t *testing.T) {
 		m.clock.Advance(time.Millisecond)
 
 		require.ErrorIs(t, l.Err(), redlock.ErrReleased)
-		m.mustHave(t, "lock", 0)
+		m.assertKeyCount(t, "lock", 0)
 	})
 }
 
@@ -390,7 +390,7 @@ func TestRollbackDeletesAKeyThatArrivesAfterARivalsRelease(t *testing.T) {
 			m.deliver(m.requests(transport.OpAcquire)[0], 0, 1, 2)
 			pass(2 * time.Second)
 
-			m.mustHave(t, "lock", 0)
+			m.assertKeyCount(t, "lock", 0)
 		})
 	}
 }
@@ -405,7 +405,7 @@ func TestLockThatIsNeverReleasedFreesItsMemory(t *testing.T) {
 	}
 
 	m.clock.Advance(2 * time.Minute)
-	mustHaveNoQueue(t, client)
+	assertNoQueues(t, client)
 	clear(m.records) // the test's own pointers to the requests
 	runtime.GC()
 
@@ -422,9 +422,9 @@ func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
 	nothing := func(context.Context, *redlock.Lock) error { return nil }
 
 	errs := map[string]error{
-		"Acquire":    second(client.Acquire(ctx, "lock")),
-		"AcquireAll": second(client.AcquireAll(ctx, []string{"a", "lock"})),
-		"Names.Lock": second(client.Names().Lock(ctx, "lock")),
+		"Acquire":    errorOf(client.Acquire(ctx, "lock")),
+		"AcquireAll": errorOf(client.AcquireAll(ctx, []string{"a", "lock"})),
+		"Names.Lock": errorOf(client.Names().Lock(ctx, "lock")),
 		"Do":         client.Do(ctx, "lock", nothing),
 		"Lead":       client.Lead(ctx, "lock", nothing),
 	}
@@ -440,7 +440,7 @@ func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
 	require.NoError(t, client.Do(ctx, "lock", nothing))
 }
 
-func TestCloseReturnsToEveryCallerWhenTheWorkEnds(t *testing.T) {
+func TestConcurrentCloseCallsReturnOnceRequestsFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
 		m.delays = []time.Duration{4: time.Millisecond}

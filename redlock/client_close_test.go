@@ -28,7 +28,7 @@ func TestReleaseAfterCloseDeletesTheKeyAndReturnsItsConnection(t *testing.T) {
 
 	require.NoError(t, l.Release(bounded(t)))
 
-	c.mustBeFree()
+	c.assertNoLockKeys()
 	eventually(t, "the connection is back in the pool", func() bool {
 		pool := clients[0].PoolStats()
 		return pool.IdleConns == pool.TotalConns
@@ -133,7 +133,7 @@ func TestCloseWaitsForCallsThatAcquire(t *testing.T) {
 
 	require.ErrorIs(t, err, redlock.ErrClosed)
 	require.NoError(t, <-closed)
-	m.mustHave(t, "lock", 0)
+	m.assertKeyCount(t, "lock", 0)
 }
 
 // Two rivals share three masters, so no client has a quorum. The call yields to rivals with smaller
@@ -148,7 +148,7 @@ func TestCloseInterruptsTheBackoffAfterASplitVote(t *testing.T) {
 			call := acquireAsync(t.Context(), client.TryAcquire, "lock")
 
 			requireInterruptedByClose(t, client, call)
-			m.mustHave(t, "lock", 3) // only the rivals' keys
+			m.assertKeyCount(t, "lock", 3) // only the rivals' keys
 		}))
 	}
 }
@@ -161,7 +161,7 @@ func TestCloseInterruptsTheBackoffBetweenHoldRequests(t *testing.T) {
 		call := acquireAsync(t.Context(), client.TryAcquire, "lock", redlock.WithMinHold(longHold))
 
 		requireInterruptedByClose(t, client, call)
-		m.mustHave(t, "lock", 0)
+		m.assertKeyCount(t, "lock", 0)
 	})
 }
 
@@ -188,7 +188,7 @@ func TestCloseCancelsAScheduledRepair(t *testing.T) {
 	require.NoError(t, client.Close())
 	m.clock.Advance(time.Second)
 
-	m.mustHave(t, "lock", 4)
+	m.assertKeyCount(t, "lock", 4)
 }
 
 func TestCloseLeavesTheCallersRedisClientsOpen(t *testing.T) {

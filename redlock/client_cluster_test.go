@@ -39,17 +39,17 @@ type cluster struct {
 // startMasters starts n Redis servers, or embedded masters if Redis is not installed.
 func startMasters(t testing.TB, n int) *cluster {
 	t.Helper()
-	return start(t, masterstest.ProcessOrEmbedded(t), n, masters.NoPersistence)
+	return startCluster(t, masterstest.ProcessOrEmbedded(t), n, masters.NoPersistence)
 }
 
 // startServers starts n Redis servers, or skips the test if Redis is not installed.
 func startServers(t testing.TB, n int) *cluster {
 	t.Helper()
-	return start(t, masters.Process, n, masters.NoPersistence)
+	return startCluster(t, masters.Process, n, masters.NoPersistence)
 }
 
-// start returns a cluster of n masters of the given kind.
-func start(t testing.TB, kind masters.Kind, n int, persistence masters.Persistence) *cluster {
+// startCluster returns a cluster of n masters of the given kind.
+func startCluster(t testing.TB, kind masters.Kind, n int, persistence masters.Persistence) *cluster {
 	t.Helper()
 	all := masterstest.Take(t, kind, n, persistence)
 	c := &cluster{t: t, masters: all}
@@ -314,8 +314,8 @@ func (c *cluster) connections() (n int) {
 	return n
 }
 
-// mustBeFree checks that no master has a lock key.
-func (c *cluster) mustBeFree() {
+// assertNoLockKeys checks that no master has a lock key.
+func (c *cluster) assertNoLockKeys() {
 	c.t.Helper()
 	assert.Empty(c.t, c.locks(), "lock keys left on the masters")
 }

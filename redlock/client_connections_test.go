@@ -140,7 +140,7 @@ func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
 		var settled atomic.Bool
 		onSend := func(int, *transport.Call) {}
 		onReply := func(int, *transport.Call) { settled.Store(true) }
-		client := observed(t, list(master), onSend, onReply, stoppedClock())
+		client := observedClient(t, list(master), onSend, onReply, stoppedClock())
 
 		_, err := client.TryAcquire(bounded(t), "late", redlock.WithMasterTimeout(50*time.Millisecond))
 		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
@@ -168,7 +168,7 @@ func TestAcquireReturnsIfTheRedisClientIsClosed(t *testing.T) {
 	})
 }
 
-func TestAcquireNamesWhatKeepsItFromAMaster(t *testing.T) {
+func TestAcquireExplainsWhyItCannotUseAMaster(t *testing.T) {
 	c := startServers(t, 1)
 	addr := c.addrs()[0]
 	tryAcquire := func(master *redis.Client, opts ...redlock.Option) error {

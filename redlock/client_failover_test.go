@@ -100,7 +100,7 @@ func TestSubscribeFollowsTheFailoverOfAKilledShard(t *testing.T) {
 	eventually(t, "the client subscribes on the new master", func() bool { return subscriptions.Load() > 1 })
 }
 
-func TestTryAcquireReloadsTheSlotMapSeldomWhileAShardStaysDown(t *testing.T) {
+func TestTryAcquireLimitsSlotMapReloadsWhileAShardIsDown(t *testing.T) {
 	shard := &slotMap{servers: startMasters(t, 2)}
 	client := newClient(t, list(shard.client(t)))
 	acquireExtendRelease(t, client, "before")

@@ -228,7 +228,7 @@ func TestCheckLocksUsesThePrefixOfAHookWithEachKindOfClient(t *testing.T) {
 			health, err := client.CheckLocks(bounded(t), "{lock}")
 			require.NoError(t, err)
 			found := health.Masters[0].Findings
-			assert.NotContains(t, codes(found), redlock.FindingUntriedRights, "findings: %v", found)
+			assert.NotContains(t, findingCodes(found), redlock.FindingUntriedRights, "findings: %v", found)
 
 			_, err = client.CheckLocks(bounded(t), "{other}")
 			require.ErrorContains(t, err, `["shop:{other}"`)

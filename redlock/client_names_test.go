@@ -169,7 +169,7 @@ func (m *namedMaster) mustReleaseAndKeepThePool(l *redlock.Lock) {
 	assert.GreaterOrEqual(m.t, m.app.PoolStats().TotalConns, before, "connections in the pool")
 }
 
-func TestReleaseSucceedsAfterRestartsThatTheApplicationMeetsFirst(t *testing.T) {
+func TestReleaseSucceedsAfterRestartsThatTheApplicationNoticesFirst(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
 		client := m.startedClient()
 		locks := []*redlock.Lock{mustAcquire(t, client, t.Name()+" 1"), mustAcquire(t, client, t.Name()+" 2")}
@@ -205,7 +205,7 @@ func TestReleaseSucceedsAfterARestartOfAServerThatOnlyCheckHasFollowed(t *testin
 		m.target.Store(1)
 		health, err := client.Check(t.Context())
 		require.NoError(t, err)
-		mustHave(t, health.Masters[0], redlock.FindingMoved)
+		assertHasFinding(t, health.Masters[0], redlock.FindingMoved)
 
 		l := mustAcquire(t, client, t.Name())
 		time.Sleep(2 * time.Second) // until the lock has returned its connection
@@ -233,7 +233,7 @@ func TestClientNeverReturnsToTheFormerServerOfAName(t *testing.T) {
 	})
 }
 
-func TestAcquireRefusesAFormerServerThatItHasNotMetWhileLookUpsFail(t *testing.T) {
+func TestAcquireRefusesAnUnknownFormerServerWhileLookUpsFail(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
 		old := m.app.Conn()
 		require.NoError(t, old.Ping(t.Context()).Err())
@@ -263,7 +263,7 @@ func TestAcquireSucceedsAfterAllConnectionsWereReset(t *testing.T) {
 }
 
 // The go-redis dialer spends half of its 5 s timeout on a silent first address.
-func TestCheckLeavesGoRedisTheTimeToReachTheSecondAddressOfAName(t *testing.T) {
+func TestCheckGivesGoRedisTimeToDialASecondAddress(t *testing.T) {
 	addr := startMasters(t, 1).addrs()[0]
 	parsed, err := redlock.ParseURL("redis://master.test?dial_timeout=5s")
 	require.NoError(t, err)

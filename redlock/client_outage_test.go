@@ -239,9 +239,9 @@ func TestEveryCallGivesUpOnAStoppedQuorumAfterTheMasterTimeout(t *testing.T) {
 		extendErr := locks[kind].Extend(bounded(t))
 		releaseErr := locks[kind].Release(bounded(t))
 
-		mustCount(t, acquireErr, "acquire", "another lock")
-		mustCount(t, extendErr, "extend", kind)
-		mustCount(t, releaseErr, "release", kind)
+		requireQuorumError(t, acquireErr, "acquire", "another lock")
+		requireQuorumError(t, extendErr, "extend", kind)
+		requireQuorumError(t, releaseErr, "release", kind)
 		for _, err := range []error{acquireErr, extendErr, releaseErr} {
 
 			requireOnlyError(t, err, redlock.ErrNoQuorum)
@@ -338,12 +338,12 @@ func TestCheckReportsAMoveThatTheClientDoesNotFollow(t *testing.T) {
 		health, err := client.Check(t.Context())
 
 		require.NoError(t, err)
-		mustHave(t, health.Masters[0], redlock.FindingMoved)
+		assertHasFinding(t, health.Masters[0], redlock.FindingMoved)
 	})
 }
 
-// ask sends a request to the first master.
-func ask(t *testing.T, c *cluster, r transport.Request) transport.Reply {
+// askFirstMaster sends a request to the first master.
+func askFirstMaster(t *testing.T, c *cluster, r transport.Request) transport.Reply {
 	t.Helper()
 	r.Timeout = long
 	master := transport.NewRedis(c.clients()[0], 1)
@@ -352,7 +352,7 @@ func ask(t *testing.T, c *cluster, r transport.Request) transport.Reply {
 
 // Requests may arrive late, twice or out of order. A master must keep each key for the longest time
 // that any of them asked for.
-func TestLateRequestShortensNoExpiry(t *testing.T) {
+func TestLateRequestNeverShortensATTL(t *testing.T) {
 	const forever = 0
 	c := startMasters(t, 1)
 	send := func(t *testing.T, op transport.Op, ttl, retention time.Duration) {
@@ -361,7 +361,7 @@ func TestLateRequestShortensNoExpiry(t *testing.T) {
 		if op != transport.OpAcquire {
 			r.Token = 1 // the token that an acquisition without a proposal gets
 		}
-		reply := ask(t, c, r)
+		reply := askFirstMaster(t, c, r)
 		assert.NoError(t, reply.Err, "reply to %v", op)
 		assert.Equal(t, transport.Done, reply.Status, "reply to %v", op)
 		assert.Equal(t, redlock.Token(1), reply.Token, "reply to %v", op)
@@ -451,7 +451,7 @@ func lockWhileScriptsAreFlushed(t *testing.T, rounds int) {
 	flushes.Wait()
 
 	require.NoError(t, client.Close())
-	c.mustBeFree()
+	c.assertNoLockKeys()
 }
 
 func TestAcquireCountsAMasterWithAnInvalidReplyAsFailed(t *testing.T) {

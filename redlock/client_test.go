@@ -30,15 +30,15 @@ func TestDoRunsTheFunctionUnderTheLock(t *testing.T) {
 	m := newMemoryMasters(5)
 
 	err := m.client(t).Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error {
-		m.mustHave(t, "lock", 5)
+		m.assertKeyCount(t, "lock", 5)
 		assert.NoError(t, l.Err())
 		assert.NoError(t, ctx.Err())
 		assert.NotZero(t, l.Token())
-		return errOwn
+		return errCaller
 	})
 
-	assert.Same(t, errOwn, err, "Do must return the function's error unwrapped")
-	m.mustHave(t, "lock", 0)
+	assert.Same(t, errCaller, err, "Do must return the function's error unwrapped")
+	m.assertKeyCount(t, "lock", 0)
 }
 
 func TestDoReleasesTheLockIfTheFunctionDoesNotReturn(t *testing.T) {
@@ -46,7 +46,7 @@ func TestDoReleasesTheLockIfTheFunctionDoesNotReturn(t *testing.T) {
 		end       func()
 		wantPanic error
 	}{
-		"panic":  {end: func() { panic(errOwn) }, wantPanic: errOwn},
+		"panic":  {end: func() { panic(errCaller) }, wantPanic: errCaller},
 		"Goexit": {end: runtime.Goexit},
 	}
 	for name, test := range tests {
@@ -69,7 +69,7 @@ func TestDoReleasesTheLockIfTheFunctionDoesNotReturn(t *testing.T) {
 				assert.Nil(t, <-recovered)
 			}
 			assert.False(t, returned, "Do returned normally")
-			m.mustHave(t, "lock", 0)
+			m.assertKeyCount(t, "lock", 0)
 		})
 	}
 }
@@ -77,7 +77,7 @@ func TestDoReleasesTheLockIfTheFunctionDoesNotReturn(t *testing.T) {
 func TestDoReturnsAnErrorIfTheLockWasLost(t *testing.T) {
 	releases := map[string][]redlock.Option{"foreground": nil, "background": {redlock.WithBackgroundRelease()}}
 	for want, lose := range losses {
-		for _, own := range []error{nil, errOwn} {
+		for _, own := range []error{nil, errCaller} {
 			for release, opts := range releases {
 				t.Run(fmt.Sprintf("%v/function returns %v/%s release", want, own, release), func(t *testing.T) {
 					m, client := clientInMemory(t, opts...)
@@ -92,9 +92,9 @@ func TestDoReturnsAnErrorIfTheLockWasLost(t *testing.T) {
 					require.ErrorIs(t, err, want)
 					if own != nil {
 						require.ErrorIs(t, err, own)
-						mustHaveOutcome(t, err, nil)
+						assertOutcome(t, err, nil)
 					} else {
-						mustHaveOutcome(t, err, redlock.ErrFinishedLate)
+						assertOutcome(t, err, redlock.ErrFinishedLate)
 					}
 				})
 			}
@@ -109,15 +109,15 @@ func TestDoCancelsItsContextWithTheCallers(t *testing.T) {
 
 	err := m.client(t).Do(ctx, "lock", func(ctx context.Context, l *redlock.Lock) error {
 		assert.Equal(t, "value", ctx.Value(key{}), "the caller's value")
-		cancel(errOwn)
+		cancel(errCaller)
 		<-ctx.Done()
-		require.ErrorIs(t, context.Cause(ctx), errOwn)
+		require.ErrorIs(t, context.Cause(ctx), errCaller)
 		require.NoError(t, l.Err()) // the lock itself is valid
 		return ctx.Err()
 	})
 
 	require.ErrorIs(t, err, context.Canceled)
-	m.mustHave(t, "lock", 0)
+	m.assertKeyCount(t, "lock", 0)
 }
 
 // Unlike Do's context, Acquire's context limits only the wait.
@@ -138,7 +138,7 @@ func TestDoRunsNothingWithoutTheLock(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	m.before = func(request) { cancel() }
 
-	err := m.client(t).Do(ctx, "lock", mustNotRun(t))
+	err := m.client(t).Do(ctx, "lock", failIfCalled(t))
 
 	require.ErrorIs(t, err, context.Canceled)
 }
@@ -184,7 +184,7 @@ func TestDoReturnsBeforeABackgroundReleaseIsConfirmed(t *testing.T) {
 		})
 
 		require.NoError(t, err)
-		mustHaveSent(t, m, transport.OpRelease, "lock")
+		assertSent(t, m, transport.OpRelease, "lock")
 	})
 }
 
@@ -205,18 +205,18 @@ func TestDoIsGrantedAtOnceAfterABackgroundRelease(t *testing.T) {
 		require.NoError(t, do(func(context.Context, *redlock.Lock) error { return nil }))
 		require.NoError(t, do(func(ctx context.Context, l *redlock.Lock) error { return l.Extend(ctx) }))
 		require.NoError(t, do(func(ctx context.Context, l *redlock.Lock) error { return l.Release(ctx) }))
-		require.PanicsWithValue(t, errOwn, func() {
-			do(func(context.Context, *redlock.Lock) error { panic(errOwn) })
+		require.PanicsWithValue(t, errCaller, func() {
+			do(func(context.Context, *redlock.Lock) error { panic(errCaller) })
 		})
 	}
 
 	require.NoError(t, client.Close())
-	c.mustBeFree()
+	c.assertNoLockKeys()
 }
 
-// mustHaveOutcome checks which of ErrNotRun and ErrFinishedLate err matches. If want is nil, it
+// assertOutcome checks which of ErrNotRun and ErrFinishedLate err matches. If want is nil, it
 // must match neither.
-func mustHaveOutcome(t *testing.T, err, want error) {
+func assertOutcome(t *testing.T, err, want error) {
 	t.Helper()
 	for _, outcome := range []error{redlock.ErrNotRun, redlock.ErrFinishedLate} {
 		if outcome == want {
@@ -250,10 +250,10 @@ func TestDoReturnsErrNotRunIfItCannotAcquireTheLock(t *testing.T) {
 			defer cancel()
 			prepare(m, client, cancel)
 
-			err := client.Do(ctx, "lock", mustNotRun(t))
+			err := client.Do(ctx, "lock", failIfCalled(t))
 
 			require.ErrorIs(t, err, reason)
-			mustHaveOutcome(t, err, redlock.ErrNotRun)
+			assertOutcome(t, err, redlock.ErrNotRun)
 		})
 	}
 }
@@ -263,7 +263,7 @@ func TestDoDoesNotInheritTheOutcomeOfAnotherCall(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t, redlock.WithMaxWait(0))
 	m.put("taken", "rival", 0, 1, 2)
-	notRun := client.Do(t.Context(), "taken", mustNotRun(t))
+	notRun := client.Do(t.Context(), "taken", failIfCalled(t))
 	finishedLate := client.Do(t.Context(), "slow", func(_ context.Context, l *redlock.Lock) error {
 		m.clock.Advance(l.Remaining())
 		return nil
@@ -281,13 +281,13 @@ func TestDoDoesNotInheritTheOutcomeOfAnotherCall(t *testing.T) {
 		for method, call := range map[string]runFunc{"Do": client.Do, "Lead": client.Lead} {
 			t.Run(method+"/"+name+"/as the function's error", func(t *testing.T) {
 				err := call(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
-					return errors.Join(errOwn, test.inner)
+					return errors.Join(errCaller, test.inner)
 				})
 
-				require.ErrorIs(t, err, errOwn)
+				require.ErrorIs(t, err, errCaller)
 				require.ErrorIs(t, err, test.reason)
 				require.ErrorIs(t, err, test.inner)
-				mustHaveOutcome(t, err, nil)
+				assertOutcome(t, err, nil)
 				_, isQuorumError := errors.AsType[*redlock.QuorumError](err)
 				assert.Equal(t, test.wantQuorumError, isQuorumError, "error: %v", err)
 			})
@@ -296,11 +296,11 @@ func TestDoDoesNotInheritTheOutcomeOfAnotherCall(t *testing.T) {
 				group, cancel := context.WithCancelCause(t.Context()) // as errgroup does
 				cancel(test.inner)
 
-				err := call(group, "lock", mustNotRun(t))
+				err := call(group, "lock", failIfCalled(t))
 
 				require.ErrorIs(t, err, context.Canceled)
 				require.ErrorIs(t, err, test.reason)
-				mustHaveOutcome(t, err, redlock.ErrNotRun)
+				assertOutcome(t, err, redlock.ErrNotRun)
 			})
 		}
 	}

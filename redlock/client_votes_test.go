@@ -101,7 +101,7 @@ func TestAcquireSeldomAsksForTheIdentityOfAMaster(t *testing.T) {
 	assert.LessOrEqual(t, calls, initially+perSecond*int(time.Since(start).Seconds()), "INFO calls for 200 locks")
 }
 
-func TestAcquireCountsNoVoteOfAReplicaThatAcceptsWrites(t *testing.T) {
+func TestAcquireIgnoresAWritableReplicasVote(t *testing.T) {
 	c := startServers(t, 2)
 	c.run("CONFIG SET replica-read-only no", 0)
 	c.run("REPLICAOF "+strings.Replace(c.masters[1].Addr(), ":", " ", 1), 0)

@@ -75,7 +75,7 @@ func TestConnectRefusesANameWithTheAddressesOfSeveralMasters(t *testing.T) {
 	plain := serveName(t, nil, records...)
 
 	_, err := connect(t, []string{"redis://" + plain})
-	mustFind(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
+	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
 	require.ErrorContains(t, err, "127.0.0.6")
 
 	encrypted := serveName(t, tlsRequiringServerName(t), records...)
@@ -88,7 +88,7 @@ func TestConnectRefusesANameWithTheAddressesOfSeveralMasters(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, err := newClient(t, list(open(t, o))).Check(bounded(t))
 
-			mustFind(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
+			requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
 		})
 	}
 }
@@ -111,7 +111,7 @@ func TestConnectAcceptsANameWhoseAddressesLeadToOneMaster(t *testing.T) {
 
 			health, err := client.Check(bounded(t))
 			require.NoError(t, err)
-			assert.NotContains(t, codes(health.Masters[0].Findings), redlock.FindingUntriedAddress)
+			assert.NotContains(t, findingCodes(health.Masters[0].Findings), redlock.FindingUntriedAddress)
 		})
 	}
 }
@@ -121,7 +121,7 @@ func TestConnectUsesTLSForAHostName(t *testing.T) {
 	url := "rediss://" + serveName(t, tlsRequiringServerName(t), record{ip: "127.0.0.1", master: master})
 
 	_, err := connect(t, []string{url})
-	mustFind(t, err, redlock.ErrNoQuorum, redlock.FindingCertificate)
+	requireFinding(t, err, redlock.ErrNoQuorum, redlock.FindingCertificate)
 
 	client, err := connect(t, []string{url + "?skip_verify=true"})
 	require.NoError(t, err)
@@ -149,7 +149,7 @@ func TestCheckWarnsIfItCannotAskEachAddressOfAName(t *testing.T) {
 			health, err := newClient(t, list(open(t, redis.Options{Addr: addr, Dialer: byNameOnly}))).Check(bounded(t))
 
 			require.NoError(t, err)
-			mustHave(t, health.Masters[0], redlock.FindingUntriedAddress)
+			assertHasFinding(t, health.Masters[0], redlock.FindingUntriedAddress)
 			assert.Contains(t, fmt.Sprint(health.Masters[0].Warnings), cause)
 		})
 	}
@@ -167,7 +167,7 @@ func TestCheckWarnsIfItsOwnConnectionsCannotLogIn(t *testing.T) {
 	health, err := newClient(t, list(open(t, o))).Check(bounded(t))
 
 	require.NoError(t, err)
-	mustHave(t, health.Masters[0], redlock.FindingUntriedAddress)
+	assertHasFinding(t, health.Masters[0], redlock.FindingUntriedAddress)
 }
 
 func TestConnectFindsSeveralServersAsAUserWithoutAPassword(t *testing.T) {
@@ -177,5 +177,5 @@ func TestConnectFindsSeveralServersAsAUserWithoutAPassword(t *testing.T) {
 
 	_, err := connect(t, []string{"redis://locks@" + startRoundRobin(t, c.addrs()...) + "?auth_empty_password=true"})
 
-	mustFind(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
+	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
 }

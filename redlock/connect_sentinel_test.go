@@ -57,7 +57,7 @@ func TestParseURLRefusesAWrongSentinelURLWithoutQuotingIt(t *testing.T) {
 	}
 }
 
-func TestParseURLShowsItsOwnFormForTheSentinelURLOfAnotherLibrary(t *testing.T) {
+func TestParseURLSuggestsItsOwnSyntaxForForeignSentinelURLs(t *testing.T) {
 	urls := []string{
 		"redis+sentinel://:s3cr3t@a:1,b:1/main/0",
 		"rediss+sentinel://u:s3cr3t@a/main",
@@ -105,7 +105,7 @@ func TestCheckWarnsOfAnEmptyHost(t *testing.T) {
 			health, err := client.Check(bounded(t))
 
 			require.NoError(t, err)
-			found := codes(health.Masters[0].Findings)
+			found := findingCodes(health.Masters[0].Findings)
 			assert.Equal(t, test.wantWarning, slices.Contains(found, redlock.FindingEmptyHost), "findings: %v", found)
 		})
 	}

@@ -134,7 +134,7 @@ func TestConnectFindsAWrongUseOfTLS(t *testing.T) {
 			// The call needs a timeout, because the plain port never answers a TLS handshake.
 			_, err := connect(t, []string{test.url}, redlock.WithMasterTimeout(2*time.Second))
 
-			mustFind(t, err, redlock.ErrNoQuorum, test.want)
+			requireFinding(t, err, redlock.ErrNoQuorum, test.want)
 		})
 
 	}
@@ -165,32 +165,32 @@ func TestConnectFindsWhyAMasterCannotBeReached(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, err := connect(t, []string{test.url})
 
-			mustFind(t, err, redlock.ErrNoQuorum, test.want)
+			requireFinding(t, err, redlock.ErrNoQuorum, test.want)
 		})
 
 	}
 }
 
-// userOfTheManual returns the ACL rules that docs/operate/masters.md recommends.
-func userOfTheManual(t *testing.T) string {
+// documentedACL returns the ACL rules that docs/operate/masters.md recommends.
+func documentedACL(t *testing.T) string {
 	return testenv.ReadPage(t, "../docs/operate/masters.md").Find(`    user locks (.*)`)
 }
 
-// rights returns the command permissions among those rules, each preceded by a space.
-func rights(t *testing.T) (rights string) {
+// documentedCommands returns the command permissions among those rules, each preceded by a space.
+func documentedCommands(t *testing.T) (rules string) {
 	t.Helper()
-	list := userOfTheManual(t)
+	list := documentedACL(t)
 	for _, word := range strings.Fields(list) {
 		if strings.HasPrefix(word, "+") {
-			rights += " " + word
+			rules += " " + word
 		}
 	}
-	return rights
+	return rules
 }
 
 func TestLockNeedsOnlyThePermissionsInTheManual(t *testing.T) {
 	c := startServers(t, 5)
-	c.run("ACL SETUSER locks reset resetchannels on >secret ~order* ~{order}* &quorumlock:*" + rights(t))
+	c.run("ACL SETUSER locks reset resetchannels on >secret ~order* ~{order}* &quorumlock:*" + documentedCommands(t))
 	holder, waiter := c.connectAs("locks:secret", neverPolls), c.connectAs("locks:secret", neverPolls)
 
 	l := mustAcquire(t, holder, "order")
@@ -226,11 +226,11 @@ func TestConnectNamesTheMissingPermissions(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.rules, func(t *testing.T) {
 			c := c.in(t)
-			c.run("ACL SETUSER locks reset on >secret ~*" + rights(t) + " " + test.rules)
+			c.run("ACL SETUSER locks reset on >secret ~*" + documentedCommands(t) + " " + test.rules)
 
 			_, err := connect(t, c.urls("locks:secret"), test.opts...)
 
-			mustFind(t, err, redlock.ErrUnfit, redlock.FindingMissingRights)
+			requireFinding(t, err, redlock.ErrUnfit, redlock.FindingMissingRights)
 			require.ErrorContains(t, err, "may not run "+test.command+", which")
 			require.ErrorContains(t, err, `"ACL SETUSER <user> `+test.advice+`"`)
 
@@ -242,13 +242,13 @@ func TestConnectNamesTheMissingPermissions(t *testing.T) {
 		})
 	}
 
-	c.mustBeFree()
+	c.assertNoLockKeys()
 }
 
 // An operator may revoke a permission after Connect has checked it.
 func TestEveryCallReportsAMissingPermission(t *testing.T) {
 	c := startServers(t, 3)
-	c.run("ACL SETUSER locks reset on >secret ~*" + rights(t))
+	c.run("ACL SETUSER locks reset on >secret ~*" + documentedCommands(t))
 	client := c.connectAs("locks:secret")
 	for _, command := range []string{"time", "pexpire", "set", "del", "evalsha"} {
 		t.Run(command, func(t *testing.T) {

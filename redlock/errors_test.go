@@ -79,9 +79,9 @@ func (c *cluster) snapshotPath(master int) string {
 	return filepath.Join(dir["dir"], "dump.rdb")
 }
 
-// mustCount returns the *QuorumError in err. It checks that the counts add up, and that there is a reason for each
+// requireQuorumError returns the *QuorumError in err. It checks that the counts add up, and that there is a reason for each
 // of the five masters that did not grant.
-func mustCount(t *testing.T, err error, op, name string) *redlock.QuorumError {
+func requireQuorumError(t *testing.T, err error, op, name string) *redlock.QuorumError {
 	t.Helper()
 	var e *redlock.QuorumError
 	require.ErrorAs(t, err, &e)
@@ -160,7 +160,7 @@ func TestTryAcquireReportsTheFailureKindAndEachMastersCause(t *testing.T) {
 				return
 			}
 			requireOnlyError(t, err, test.want)
-			for _, reason := range mustCount(t, err, "acquire", "lock").Errors.WrappedErrors() {
+			for _, reason := range requireQuorumError(t, err, "acquire", "lock").Errors.WrappedErrors() {
 				e, _ := errors.AsType[*redlock.MasterError](reason)
 				require.Contains(t, c.addrs(), e.Node)
 				kind := kinds[slices.Index(c.addrs(), e.Node)]
@@ -192,7 +192,7 @@ func TestAcquireReturnsWhyItsLastAttemptFailed(t *testing.T) {
 			_, err := client.Acquire(ctx, "lock") // the client's clock is stopped, so it makes one attempt
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			require.ErrorIs(t, err, want)
-			mustCount(t, err, "acquire", "lock")
+			requireQuorumError(t, err, "acquire", "lock")
 
 			ctx, cancel = context.WithCancel(t.Context())
 			cancelOnRefusal := redlock.WithTrace(&redlock.Trace{Refused: func(string, error) { cancel() }})
@@ -206,19 +206,19 @@ func TestAcquireReturnsWhyItsLastAttemptFailed(t *testing.T) {
 func TestAcquireReturnsTheCauseOfACanceledContext(t *testing.T) {
 	m, client := clientInMemory(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
-	cancel(errOwn)
+	cancel(errCaller)
 
 	for _, err := range eachCall(t, client, ctx, "lock") {
 		require.ErrorIs(t, err, context.Canceled)
-		require.ErrorIs(t, err, errOwn)
+		require.ErrorIs(t, err, errCaller)
 	}
-	mustHaveSentNothing(t, m)
+	assertNothingSent(t, m)
 
 	// The call does not queue behind a holder either.
 	l := mustAcquire(t, client, "lock")
-	require.ErrorIs(t, second(client.Acquire(ctx, "lock")), context.Canceled)
+	require.ErrorIs(t, errorOf(client.Acquire(ctx, "lock")), context.Canceled)
 	mustRelease(t, l)
-	mustHaveNoQueue(t, client)
+	assertNoQueues(t, client)
 }
 
 func TestTryAcquireWrapsNetworkErrors(t *testing.T) {
@@ -263,13 +263,13 @@ func TestQuorumErrorDescribesEachMaster(t *testing.T) {
 		// Of nine masters, one grants, five refuse, two fail, and the last one is slow.
 		m := newMemoryMasters(9)
 		m.put("lock", goneHolder, 1, 2, 3, 4, 5)
-		m.fault = failOn(errOwn, 6, 7)
+		m.fault = failOn(errCaller, 6, 7)
 		m.delays = []time.Duration{8: 100 * time.Millisecond}
 
 		_, err := m.client(t).TryAcquire(t.Context(), "lock")
 
 		require.ErrorIs(t, err, redlock.ErrHeld)
-		require.ErrorIs(t, err, errOwn)
+		require.ErrorIs(t, err, errCaller)
 		var e *redlock.QuorumError
 		require.ErrorAs(t, err, &e)
 		assert.Equal(t, 5, e.Need)
@@ -277,7 +277,7 @@ func TestQuorumErrorDescribesEachMaster(t *testing.T) {
 		assert.Equal(t, 5, e.Lost)
 		assert.Equal(t, 3, e.Unknown)
 		assert.Equal(t, "web-3:4242", e.Owner)
-		assert.Equal(t, []string{"master 7, master 8: " + errOwn.Error()}, e.Reasons())
+		assert.Equal(t, []string{"master 7, master 8: " + errCaller.Error()}, e.Reasons())
 
 		assert.Len(t, e.Masters(), 8, "masters that did not grant")
 		for i, master := range e.Masters() {
@@ -300,7 +300,7 @@ func TestQuorumErrorCountsAMissingKeyAsARefusal(t *testing.T) {
 
 			err := call(l, t.Context())
 
-			for _, master := range mustCount(t, err, op, "lock").Masters() {
+			for _, master := range requireQuorumError(t, err, op, "lock").Masters() {
 				assert.True(t, master.Refused(), "not a refusal: %v", master)
 			}
 		})
@@ -327,7 +327,7 @@ func TestRejoinErrorReportsWhenTheMasterVotesAgain(t *testing.T) {
 
 		_, err := locks.TryAcquire(t.Context(), "lock")
 
-		assert.Equal(t, 3, mustCount(t, err, "acquire", "lock").Unknown, "masters without a vote")
+		assert.Equal(t, 3, requireQuorumError(t, err, "acquire", "lock").Unknown, "masters without a vote")
 		var e *redlock.RejoinError
 		require.ErrorAs(t, err, &e)
 		require.GreaterOrEqual(t, e.Left, 40*time.Second, "20 s of the delay have passed")
@@ -345,7 +345,7 @@ func TestOperatorCallsReportACanceledContextAndAClosedClient(t *testing.T) {
 	sent := len(m.requests())
 	requireEachCallFails := func(ctx context.Context, want error) {
 		t.Helper()
-		require.ErrorIs(t, second(client.Status(ctx, "lock")), want)
+		require.ErrorIs(t, errorOf(client.Status(ctx, "lock")), want)
 		require.ErrorIs(t, client.CheckStuck(ctx, "lock"), want)
 		require.ErrorIs(t, client.Revoke(ctx, holders, redlock.WithMaxWait(0)), want)
 		assert.Len(t, m.requests(), sent, "requests")
@@ -358,7 +358,7 @@ func TestOperatorCallsReportACanceledContextAndAClosedClient(t *testing.T) {
 	cancel()
 	requireEachCallFails(canceled, context.Canceled)
 	requireOnlyError(t, client.CheckStuck(canceled, "lock"), context.Canceled) // and not an outage
-	requireOnlyError(t, second(client.Status(canceled, "lock")), context.Canceled)
+	requireOnlyError(t, errorOf(client.Status(canceled, "lock")), context.Canceled)
 
 	require.NoError(t, client.Close())
 	requireEachCallFails(t.Context(), redlock.ErrClosed)

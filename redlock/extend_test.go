@@ -34,7 +34,7 @@ func TestExtendProlongsTheLeaseFromNow(t *testing.T) {
 		assert.Equal(t, token, l.Token())
 		assert.NoError(t, l.Err())
 		assert.NoError(t, l.Context().Err())
-		m.mustHave(t, "lock", 5)
+		m.assertKeyCount(t, "lock", 5)
 	}
 
 	m.clock.Advance(lease)
@@ -163,7 +163,7 @@ func TestExtendDoesNotCountMastersWithoutTheKey(t *testing.T) {
 			require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrExpired)
 
 			require.ErrorIs(t, l.Err(), redlock.ErrExpired)
-			m.mustHave(t, "lock", matching)
+			m.assertKeyCount(t, "lock", matching)
 			assert.Empty(t, m.requests(transport.OpRepair))
 		})
 	}
@@ -181,8 +181,8 @@ func TestRepairKeepsAnotherClientsKey(t *testing.T) {
 	assert.Equal(t, "rival", m.get("lock")[4])
 }
 
-// mustHold requires that the lock is valid, and that a quorum has its key.
-func mustHold(t *testing.T, m *memoryMasters, l *redlock.Lock) {
+// requireHeld requires that the lock is valid, and that a quorum has its key.
+func requireHeld(t *testing.T, m *memoryMasters, l *redlock.Lock) {
 	t.Helper()
 	require.NoError(t, l.Err())
 	require.NoError(t, l.Context().Err(), "cause: %v", context.Cause(l.Context()))
@@ -204,7 +204,7 @@ func TestAutoExtendKeepsTheLockUntilItsLimit(t *testing.T) {
 			latest := l.Until().Add(limit - lease)
 
 			for until := l.Until(); l.Context().Err() == nil; until = l.Until() {
-				mustHold(t, m, l)
+				requireHeld(t, m, l)
 				m.clock.Advance(100 * time.Millisecond)
 				require.WithinRange(t, l.Until(), until, latest)
 			}
@@ -234,17 +234,17 @@ func TestAutoExtendRetriesUntilTheLeaseExpires(t *testing.T) {
 	for range 5 {
 		m.fault = failOn(errRequestLost, 0, 1, 2)
 		m.clock.Advance(6 * time.Second)
-		mustHold(t, m, l)
+		requireHeld(t, m, l)
 		m.fault = nil
 		m.clock.Advance(4 * time.Second)
-		mustHold(t, m, l)
+		requireHeld(t, m, l)
 	}
 
 	// The last outage is permanent.
 	m.fault = failOn(errRequestLost, 0, 1, 2)
 	until, tried := l.Until(), len(m.requests(transport.OpExtend))
 	m.clock.Advance(l.Remaining() - 1)
-	mustHold(t, m, l)
+	requireHeld(t, m, l)
 	assert.GreaterOrEqual(t, len(m.requests(transport.OpExtend))-tried, 5, "retries")
 	assert.WithinDuration(t, until, l.Until(), 0)
 
@@ -309,8 +309,8 @@ func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
 	}
 }
 
-// observed returns a client that calls sent for each request to a master, and replied for each reply.
-func observed(
+// observedClient returns a client that calls sent for each request to a master, and replied for each reply.
+func observedClient(
 	t *testing.T, clients []redis.UniversalClient, sent, replied func(int, *transport.Call), opts ...redlock.Option,
 ) *redlock.Client {
 	t.Helper()
@@ -353,7 +353,7 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 			confirmed.Add(1)
 		}
 	}
-	client := observed(t, c.warm(c.clients()), onSend, onReply, redlock.WithClock(watch), redlock.WithAutoExtend(12*long))
+	client := observedClient(t, c.warm(c.clients()), onSend, onReply, redlock.WithClock(watch), redlock.WithAutoExtend(12*long))
 
 	for round := range rounds {
 		name := fmt.Sprint("lock-", round)
@@ -384,7 +384,7 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 	}
 
 	require.NoError(t, client.Close())
-	c.mustBeFree()
+	c.assertNoLockKeys()
 }
 
 // clientWithDelay returns a client in a synctest bubble, and its masters' reply delay, which the test may set.

@@ -99,13 +99,13 @@ func (m *stallingMasters) afterAll(op transport.Op, f func()) {
 
 // callsWithHold are the ways to get the lock "job". Each returns nil if the work could begin.
 var callsWithHold = map[string]func(context.Context, *redlock.Client) error{
-	"TryAcquire": func(ctx context.Context, c *redlock.Client) error { return second(c.TryAcquire(ctx, "job")) },
-	"Acquire":    func(ctx context.Context, c *redlock.Client) error { return second(c.Acquire(ctx, "job")) },
+	"TryAcquire": func(ctx context.Context, c *redlock.Client) error { return errorOf(c.TryAcquire(ctx, "job")) },
+	"Acquire":    func(ctx context.Context, c *redlock.Client) error { return errorOf(c.Acquire(ctx, "job")) },
 	"AcquireAll": func(ctx context.Context, c *redlock.Client) error {
-		return second(c.AcquireAll(ctx, []string{"job", "other"}))
+		return errorOf(c.AcquireAll(ctx, []string{"job", "other"}))
 	},
 	"a slot": func(ctx context.Context, c *redlock.Client) error {
-		return second(c.Acquire(ctx, "job", redlock.WithSlots(2)))
+		return errorOf(c.Acquire(ctx, "job", redlock.WithSlots(2)))
 	},
 	"Do": func(ctx context.Context, c *redlock.Client) error {
 		return c.Do(ctx, "job", doNothing)
@@ -116,8 +116,8 @@ var callsWithHold = map[string]func(context.Context, *redlock.Client) error{
 	},
 }
 
-// mustHaveHolders checks how many holders Status finds in the first two slots of a lock.
-func (m *stallingMasters) mustHaveHolders(t *testing.T, name string, want int) {
+// assertHolderCount checks how many holders Status finds in the first two slots of a lock.
+func (m *stallingMasters) assertHolderCount(t *testing.T, name string, want int) {
 	t.Helper()
 	status, err := m.healthyClient(t).Status(t.Context(), name, redlock.WithSlots(2))
 	require.NoError(t, err)
@@ -136,9 +136,9 @@ func TestAttemptWithoutAnswersHoldsOnlyALease(t *testing.T) {
 			err := call(ctx, m.stalledClient(t, redlock.WithMinHold(longHold)))
 
 			require.Error(t, err)
-			m.mustHaveHolders(t, "job", 1)
+			m.assertHolderCount(t, "job", 1)
 			time.Sleep(redlock.DefaultTTL)
-			m.mustHaveHolders(t, "job", 0)
+			m.assertHolderCount(t, "job", 0)
 		}))
 	}
 }
@@ -156,7 +156,7 @@ func TestCallThatIsCanceledAfterItsGrantHoldsNothing(t *testing.T) {
 				require.ErrorIs(t, call(ctx, m.stalledClient(t, redlock.WithMinHold(longHold))), context.Canceled)
 
 				time.Sleep(time.Second)
-				m.mustHaveHolders(t, "job", 0)
+				m.assertHolderCount(t, "job", 0)
 			}))
 		}
 	}
@@ -174,9 +174,9 @@ func TestCallPlacesItsHoldDespiteAStall(t *testing.T) {
 			require.NoError(t, client.Close())
 
 			time.Sleep(longHold - time.Minute)
-			m.mustHaveHolders(t, "job", 1)
+			m.assertHolderCount(t, "job", 1)
 			time.Sleep(time.Minute)
-			m.mustHaveHolders(t, "job", 0)
+			m.assertHolderCount(t, "job", 0)
 		}))
 	}
 }
@@ -199,9 +199,9 @@ func TestUnconfirmedHoldIsReleasedWhenTheMastersReturn(t *testing.T) {
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, "minimum hold")
 		time.Sleep(30 * time.Second)
-		m.mustHaveHolders(t, "job", 1)
+		m.assertHolderCount(t, "job", 1)
 		time.Sleep(30 * time.Second)
-		m.mustHaveHolders(t, "job", 0)
+		m.assertHolderCount(t, "job", 0)
 	}))
 
 	t.Run("Acquire", inBubble(func(t *testing.T) {
@@ -227,7 +227,7 @@ func TestAcquireAllPlacesNoHoldWhileItWaits(t *testing.T) {
 			if partitioned {
 				m.set(fake.Trip{There: clock.Forever})
 				time.Sleep(redlock.DefaultTTL + time.Second)
-				m.mustHaveHolders(t, "job", 0)
+				m.assertHolderCount(t, "job", 0)
 				require.ErrorIs(t, <-result, redlock.ErrExpired)
 				return
 			}
@@ -235,7 +235,7 @@ func TestAcquireAllPlacesNoHoldWhileItWaits(t *testing.T) {
 			mustRelease(t, rival)
 			require.NoError(t, <-result)
 			time.Sleep(longHold - 2*time.Minute)
-			m.mustHaveHolders(t, "job", 1)
+			m.assertHolderCount(t, "job", 1)
 		}))
 	}
 }
@@ -330,8 +330,8 @@ func TestLocksSurviveTheOutageThatOneLockSurvives(t *testing.T) {
 	})
 }
 
-// mustBeFreeAfter checks that another client gets the lock when d has passed, and not before.
-func mustBeFreeAfter(t *testing.T, m *memoryMasters, name string, d time.Duration) {
+// requireFreeAfter checks that another client gets the lock when d has passed, and not before.
+func requireFreeAfter(t *testing.T, m *memoryMasters, name string, d time.Duration) {
 	t.Helper()
 	other := m.client(t)
 
@@ -390,7 +390,7 @@ func TestReleaseKeepsTheLockForItsMinimumHold(t *testing.T) {
 
 			use(t, m, m.client(t, redlock.WithMinHold(hold)))
 
-			mustBeFreeAfter(t, m, "lock", hold-time.Second)
+			requireFreeAfter(t, m, "lock", hold-time.Second)
 		})
 	}
 }
@@ -401,7 +401,7 @@ func TestReleaseDeletesTheKeyAfterTheMinimumHold(t *testing.T) {
 
 	mustRelease(t, l)
 
-	m.mustHave(t, "lock", 0)
+	m.assertKeyCount(t, "lock", 0)
 }
 
 func TestMinimumHoldOutlastsAHolderThatIsGone(t *testing.T) {
@@ -410,7 +410,7 @@ func TestMinimumHoldOutlastsAHolderThatIsGone(t *testing.T) {
 	// The holder never releases the lock.
 	mustAcquire(t, m.client(t), "lock", redlock.WithTTL(time.Second), redlock.WithMinHold(3*time.Second))
 
-	mustBeFreeAfter(t, m, "lock", 3*time.Second)
+	requireFreeAfter(t, m, "lock", 3*time.Second)
 }
 
 // Any request of the holder may reach a master after the release, and more than once.
@@ -430,7 +430,7 @@ func TestLateRequestDoesNotChangeTheMinimumHold(t *testing.T) {
 
 	sent := m.requests(transport.OpAcquire, transport.OpExtend, transport.OpRepair, transport.OpRelease)
 	assert.Len(t, sent, 4, "one request of each kind was late")
-	mustBeFreeAfter(t, m, "lock", time.Second)
+	requireFreeAfter(t, m, "lock", time.Second)
 }
 
 func TestMinimumHoldReachesAMasterThatMissedTheRelease(t *testing.T) {
@@ -444,8 +444,8 @@ func TestMinimumHoldReachesAMasterThatMissedTheRelease(t *testing.T) {
 		m.setFault(nil)
 
 		m.passUntil(t, "the release is repeated", 10*time.Millisecond, func() bool { return m.releasesOn(2, "lock") == 2 })
-		mustBeFreeAfter(t, m, "lock", 4*time.Second-m.clock.Now().Boot)
-		m.mustHave(t, "lock", 0)
+		requireFreeAfter(t, m, "lock", 4*time.Second-m.clock.Now().Boot)
+		m.assertKeyCount(t, "lock", 0)
 	})
 }
 
@@ -459,7 +459,7 @@ func TestClockJumpDoesNotChangeTheMinimumHold(t *testing.T) {
 			m.clock.StepWall(step)
 			mustRelease(t, l)
 
-			mustBeFreeAfter(t, m, "lock", 2*time.Second)
+			requireFreeAfter(t, m, "lock", 2*time.Second)
 		})
 	}
 }
@@ -472,7 +472,7 @@ func TestAcquireAllKeepsNoMinimumHoldIfItFails(t *testing.T) {
 		redlock.WithMinHold(time.Second), redlock.WithMaxWait(0))
 
 	requireOnlyError(t, err, redlock.ErrHeld)
-	m.mustHave(t, "a", 0)
+	m.assertKeyCount(t, "a", 0)
 }
 
 func TestErrorNamesTheOwnerOfAMinimumHold(t *testing.T) {
@@ -495,7 +495,7 @@ func TestMinimumHoldReachesTheMastersThatARivalHad(t *testing.T) {
 
 	mustRelease(t, l)
 
-	m.mustHave(t, "lock", 5)
+	m.assertKeyCount(t, "lock", 5)
 }
 
 func TestMinimumHoldLengthensNeitherLeaseNorLimit(t *testing.T) {
@@ -508,7 +508,7 @@ func TestMinimumHoldLengthensNeitherLeaseNorLimit(t *testing.T) {
 
 	m.clock.Advance(time.Second)
 	require.ErrorIs(t, l.Err(), redlock.ErrExpired)
-	mustBeFreeAfter(t, m, "lock", hold-time.Minute)
+	requireFreeAfter(t, m, "lock", hold-time.Minute)
 }
 
 func TestLockOfACrashedHolderIsFreeAfterItsHoldAndItsLastLease(t *testing.T) {
@@ -523,14 +523,14 @@ func TestLockOfACrashedHolderIsFreeAfterItsHoldAndItsLastLease(t *testing.T) {
 				m.put("lock", "", elapsedSeconds%5)
 				m.clock.Advance(3 * time.Second)
 				require.NoError(t, l.Extend(t.Context()))
-				m.mustHave(t, "lock", 5)
+				m.assertKeyCount(t, "lock", 5)
 			}
 
 			rest := max(hold-crash, ttl)
 			for master := range m.masters {
 				assert.Equal(t, rest, m.timeLeft(master, "lock"), "the key's TTL on master %d", master)
 			}
-			mustBeFreeAfter(t, m, "lock", rest)
+			requireFreeAfter(t, m, "lock", rest)
 		})
 	}
 }
@@ -549,7 +549,7 @@ func TestReleaseFreesALockWhoseHoldIsCanceled(t *testing.T) {
 	l.CancelMinHold()
 	mustRelease(t, l)
 
-	m.mustHave(t, "lock", 0)
+	m.assertKeyCount(t, "lock", 0)
 }
 
 func TestCancelMinHoldWorksOnlyOnTheLastHandle(t *testing.T) {

@@ -58,7 +58,7 @@ func TestAcquireAllAdmitsSeveralHolders(t *testing.T) {
 	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		first, err := locks.AcquireAll(t.Context(), []string{"a", "b"}, kind)
 		require.NoError(t, err)
-		require.NoError(t, second(locks.AcquireAll(t.Context(), []string{"b", "a"}, kind)))
+		require.NoError(t, errorOf(locks.AcquireAll(t.Context(), []string{"b", "a"}, kind)))
 		assert.Equal(t, 2, locks.Holders("a"))
 		assert.Equal(t, 2, locks.Holders("b"))
 
@@ -100,7 +100,7 @@ func TestMinHoldKeepsEachSlot(t *testing.T) {
 			require.NoError(t, mustTryAcquire(t, t.Context(), locks.Client, "a").Release(t.Context()))
 
 			time.Sleep(59 * time.Second)
-			requireOnlyError(t, second(locks.TryAcquire(t.Context(), "a")), redlock.ErrHeld)
+			requireOnlyError(t, errorOf(locks.TryAcquire(t.Context(), "a")), redlock.ErrHeld)
 			time.Sleep(3 * time.Second)
 		}
 	})
@@ -138,14 +138,14 @@ func TestCallsRefuseInvalidUsesOfSlotsAndSharedLocks(t *testing.T) {
 		"a reader with a minimum hold": {shared, redlock.WithMinHold(time.Second)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			requireOnlyError(t, second(locks.TryAcquire(ctx, "a", opts...)), redlock.ErrInvalid)
+			requireOnlyError(t, errorOf(locks.TryAcquire(ctx, "a", opts...)), redlock.ErrInvalid)
 		})
 	}
 
 	requireOnlyError(t, locks.Lead(ctx, "a", doNothing, shared), redlock.ErrInvalid)
 
 	for _, kind := range multiHolderKinds {
-		requireOnlyError(t, second(locks.Names(kind).Lock(ctx, "a")), redlock.ErrInvalid)
+		requireOnlyError(t, errorOf(locks.Names(kind).Lock(ctx, "a")), redlock.ErrInvalid)
 		_, err := redlock.New(startMasters(t, 1).clients(), kind, redlock.WithStrict())
 		require.ErrorContains(t, err, "strict mode does not support slots")
 	}
@@ -173,12 +173,12 @@ func TestAcquireAdmitsSeveralHoldersOnEachServer(t *testing.T) {
 		readThenWrite(t, c, a, b)
 	}
 
-	t.Run("embedded", func(t *testing.T) { use(t, start(t, embedded.Kind, 3, masters.NoPersistence), "") })
+	t.Run("embedded", func(t *testing.T) { use(t, startCluster(t, embedded.Kind, 3, masters.NoPersistence), "") })
 	for name, rules := range map[string]string{"documented permissions": "", "without MGET and PTTL": " -mget -pttl"} {
 		t.Run(name, func(t *testing.T) {
 			c := startServers(t, 3)
 			const user = "locks reset resetchannels on >secret ~order:* ~{order:* ~quorumlock:check:fence &quorumlock:*"
-			c.run("ACL SETUSER " + user + rights(t) + rules)
+			c.run("ACL SETUSER " + user + documentedCommands(t) + rules)
 			use(t, c, "locks:secret")
 		})
 	}
@@ -190,7 +190,7 @@ func handOverSlot(t *testing.T, c *cluster, a, b *redlock.Client) {
 	slots := redlock.WithSlots(2)
 	one, two := mustAcquire(t, a, name, slots), mustAcquire(t, a, name, slots)
 	assert.ElementsMatch(t, []int{0, 1}, []int{one.Slot(), two.Slot()})
-	requireOnlyError(t, second(b.TryAcquire(bounded(t), name, slots)), redlock.ErrHeld)
+	requireOnlyError(t, errorOf(b.TryAcquire(bounded(t), name, slots)), redlock.ErrHeld)
 	mustFailToAcquire(t, b, name, redlock.ErrHeld)
 
 	waiter := acquireAsync(bounded(t), b.Acquire, name, slots)
@@ -220,7 +220,7 @@ func readThenWrite(t *testing.T, c *cluster, a, b *redlock.Client) {
 	c.awaitHeld(transport.WaitersKey(name))
 	mustRelease(t, two)
 	writer := awaitGrant(t, waiter)
-	requireOnlyError(t, second(a.TryAcquire(bounded(t), name, shared)), redlock.ErrHeld)
+	requireOnlyError(t, errorOf(a.TryAcquire(bounded(t), name, shared)), redlock.ErrHeld)
 
 	waiter = acquireAsync(bounded(t), a.Acquire, name, shared)
 	mustRelease(t, writer)

@@ -43,7 +43,7 @@ func TestLeadRunsTheFunctionAgainAfterEachLoss(t *testing.T) {
 		losses[len(terms)%2](l)
 		<-ctx.Done()
 		if len(terms) > 2 {
-			return errOwn
+			return errCaller
 		}
 		return nil
 	}
@@ -53,22 +53,22 @@ func TestLeadRunsTheFunctionAgainAfterEachLoss(t *testing.T) {
 	require.NoError(t, err)
 	assert.Len(t, terms, 5)
 	assert.IsIncreasing(t, terms)
-	m.mustHave(t, "lock", 0)
+	m.assertKeyCount(t, "lock", 0)
 }
 
 func TestLeadReturnsTheLeadersError(t *testing.T) {
 	m, client := clientInMemory(t)
 
-	err := client.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return errOwn })
+	err := client.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return errCaller })
 
-	assert.Same(t, errOwn, err)
-	m.mustHave(t, "lock", 0)
+	assert.Same(t, errCaller, err)
+	m.assertKeyCount(t, "lock", 0)
 }
 
 func TestLeadRefusesANilFunction(t *testing.T) {
 	_, client := clientInMemory(t)
 
-	mustRefuse(t, client.Lead(t.Context(), "lock", nil), "function")
+	requireInvalid(t, client.Lead(t.Context(), "lock", nil), "function")
 }
 
 func TestLeadKeepsTheLockWithoutALimit(t *testing.T) {
@@ -117,7 +117,7 @@ func TestLeadReturnsWhenItsContextIsCanceled(t *testing.T) {
 	m.put("lock", "rival", 0, 1, 2)
 	ctx, cancel = context.WithCancel(t.Context())
 	ended := make(chan error)
-	go func() { ended <- client.Lead(ctx, "lock", mustNotRun(t)) }()
+	go func() { ended <- client.Lead(ctx, "lock", failIfCalled(t)) }()
 	m.awaitPauses(t, 1)
 	cancel()
 	err = <-ended
@@ -127,7 +127,7 @@ func TestLeadReturnsWhenItsContextIsCanceled(t *testing.T) {
 }
 
 func TestLeadDoesNotReturnErrNotRunAfterATerm(t *testing.T) {
-	for _, own := range []error{nil, errOwn} {
+	for _, own := range []error{nil, errCaller} {
 		t.Run(fmt.Sprint("the leader returns ", own), func(t *testing.T) {
 			m := newMemoryMasters(1)
 
@@ -138,7 +138,7 @@ func TestLeadDoesNotReturnErrNotRunAfterATerm(t *testing.T) {
 			}, redlock.WithMaxWait(0))
 
 			require.ErrorIs(t, err, redlock.ErrHeld)
-			mustHaveOutcome(t, err, nil)
+			assertOutcome(t, err, nil)
 		})
 	}
 }
@@ -153,12 +153,12 @@ func TestLeadReportsTheErrorOfALeaderThatLostItsLock(t *testing.T) {
 		m.put("lock", "rival", 0)
 		m.clock.Advance(redlock.DefaultTTL)
 		cancel()
-		return errOwn
+		return errCaller
 	}, redlock.WithTrace(&redlock.Trace{LeadFailed: func(_ string, err error) { traced = err }}))
 
 	require.ErrorIs(t, err, context.Canceled)
-	require.ErrorIs(t, err, errOwn)
-	require.ErrorIs(t, traced, errOwn)
+	require.ErrorIs(t, err, errCaller)
+	require.ErrorIs(t, traced, errCaller)
 }
 
 func TestLeadReportsAFaultAndOutlastsIt(t *testing.T) {
@@ -192,7 +192,7 @@ func TestLeadIgnoresTheClientsMaximumWaitAndReturnsOnClose(t *testing.T) {
 		time.AfterFunc(3*time.Second, func() { locks.Close() })
 
 		for range 2 { // during the wait, and on the closed client
-			err := locks.Lead(t.Context(), "lock", mustNotRun(t))
+			err := locks.Lead(t.Context(), "lock", failIfCalled(t))
 			require.ErrorIs(t, err, redlock.ErrClosed)
 			require.ErrorIs(t, err, redlock.ErrNotRun)
 		}
@@ -203,10 +203,10 @@ func TestInvalidCallsReportThatTheFunctionHasNotRun(t *testing.T) {
 	_, client := clientInMemory(t)
 
 	for name, err := range map[string]error{
-		"Do without a name":     client.Do(t.Context(), "", mustNotRun(t)),
+		"Do without a name":     client.Do(t.Context(), "", failIfCalled(t)),
 		"Do without a function": client.Do(t.Context(), "lock", nil),
-		"Lead without a name":   client.Lead(t.Context(), "", mustNotRun(t)),
-		"Lead as a reader":      client.Lead(t.Context(), "lock", mustNotRun(t), redlock.WithShared()),
+		"Lead without a name":   client.Lead(t.Context(), "", failIfCalled(t)),
+		"Lead as a reader":      client.Lead(t.Context(), "lock", failIfCalled(t), redlock.WithShared()),
 	} {
 		assert.ErrorIs(t, err, redlock.ErrInvalid, name)
 		assert.ErrorIs(t, err, redlock.ErrNotRun, name)
@@ -224,15 +224,15 @@ func TestLeadTracesOnlyTheErrorsOfLostTerms(t *testing.T) {
 
 		err := locks.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) (err error) {
 			if len(results) == 0 {
-				return errOwn
+				return errCaller
 			}
 			locks.Expire("lock")
 			err, results = results[0], results[1:]
 			return err
 		})
 
-		assert.Same(t, errOwn, err)
-		traced.mustHave(t, "lock: first", "lock: third")
+		assert.Same(t, errCaller, err)
+		traced.assertNewLines(t, "lock: first", "lock: third")
 	})
 }
 
@@ -254,7 +254,7 @@ func TestLeadLogsAnUntracedOutageOnceAMinute(t *testing.T) {
 			mustAcquire(t, m.client(t), "lock", redlock.WithTTL(time.Hour))
 			m.setFault(failOn(errRequestLost, test.down...))
 
-			go client.Lead(t.Context(), "lock", mustNotRun(t))
+			go client.Lead(t.Context(), "lock", failIfCalled(t))
 			m.pass(t, 150*time.Second) // into the third minute
 
 			assert.Len(t, log.next(), test.warnings, "warnings")

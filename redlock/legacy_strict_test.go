@@ -58,8 +58,8 @@ func TestStrictModeGivesNoVoteToAFlushedMaster(t *testing.T) {
 	c.run("FLUSHALL", 1)
 	for _, err := range []error{
 		c.initialize(false, func() { assert.Fail(t, "Initialize must not wait without a majority") }),
-		second(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "held")),
-		second(connect(t, c.urls(""), redlock.WithStrict())),
+		errorOf(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "held")),
+		errorOf(connect(t, c.urls(""), redlock.WithStrict())),
 		l.Extend(bounded(t)),
 	} {
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
@@ -71,13 +71,13 @@ func TestStrictModeGivesNoVoteToACopiedMarker(t *testing.T) {
 	c := startMarkedMasters(t)
 
 	c.set(redlock.MarkerKey, c.get(redlock.MarkerKey)[0], 1)
-	mustFind(t, second(connect(t, c.urls(""), redlock.WithStrict())), redlock.ErrUnfit, redlock.FindingCopiedMarker)
+	requireFinding(t, errorOf(connect(t, c.urls(""), redlock.WithStrict())), redlock.ErrUnfit, redlock.FindingCopiedMarker)
 
 	c.run("FLUSHALL", 2)
 	for _, err := range []error{
 		c.initialize(false),
 		c.initialize(true),
-		second(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "lock")),
+		errorOf(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "lock")),
 	} {
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, "has another master's marker")
@@ -108,7 +108,7 @@ func TestTokensIncreaseBeforeDuringAndAfterStrictMode(t *testing.T) {
 	enter()
 	health, err := c.client().Check(bounded(t))
 	require.NoError(t, err)
-	assert.Contains(t, codes(health.Masters[0].Findings), redlock.FindingNotStrict, "health: %+v", health)
+	assert.Contains(t, findingCodes(health.Masters[0].Findings), redlock.FindingNotStrict, "health: %+v", health)
 }
 
 func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {

@@ -62,7 +62,7 @@ func TestBindCarriesItsOwnAndTheCallersLocks(t *testing.T) {
 			guarded = append(guarded, l.Name)
 		}
 		for _, name := range []string{"outer", "b"} {
-			require.ErrorIs(t, second(client.Acquire(ctx, name)), redlock.ErrInvalid)
+			require.ErrorIs(t, errorOf(client.Acquire(ctx, name)), redlock.ErrInvalid)
 			assert.Contains(t, guarded, name, "the locks that a guard checks")
 		}
 
@@ -159,7 +159,7 @@ func TestBindInheritsFromTheCallerAndCancelKeepsTheLock(t *testing.T) {
 		cancel()
 		synctest.Wait()
 		requireOnlyError(t, context.Cause(ctx), context.Canceled)
-		m.mustHave(t, "b", 5)
+		m.assertKeyCount(t, "b", 5)
 		require.NoError(t, running.Err())
 
 		m.clock.Advance(lease)
@@ -208,7 +208,7 @@ func TestReleaseIsSentEvenIfItsContextIsCanceled(t *testing.T) {
 		requireOnlyError(t, held.Release(ctx), context.Canceled)
 
 		m.clock.Advance(2 * time.Millisecond)
-		m.mustHave(t, "a", 0)
-		m.mustHave(t, "b", 0)
+		m.assertKeyCount(t, "a", 0)
+		m.assertKeyCount(t, "b", 0)
 	})
 }

@@ -42,7 +42,7 @@ func TestContextIsCanceledWhenTheLeaseExpires(t *testing.T) {
 
 	m.clock.StepWall(-time.Hour)
 	require.ErrorIs(t, l.Err(), redlock.ErrExpired, "a clock jump must not revive the lease")
-	mustHaveSent(t, m, transport.OpExtend)
+	assertSent(t, m, transport.OpExtend)
 }
 
 func TestContextIsCanceledOnTimeDespiteASlowCallback(t *testing.T) {
@@ -219,7 +219,7 @@ func TestReleaseCancelsAllContextsBeforeItIsSent(t *testing.T) {
 	require.NoError(t, contexts["a"][0].Err())
 
 	mustRelease(t, inner)
-	mustHaveSent(t, m, transport.OpRelease, "b", "a")
+	assertSent(t, m, transport.OpRelease, "b", "a")
 }
 
 func TestContextNeedsNoGoroutineForDerivedContexts(t *testing.T) {
@@ -305,7 +305,7 @@ func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
 
 			releaseDuringAndAfterFault(t, l, stallQuorum, endStall)
 		})
-		c.mustBeFree()
+		c.assertNoLockKeys()
 	})
 
 	t.Run("masters are killed", func(t *testing.T) {
@@ -331,7 +331,7 @@ func TestReleaseReachesMastersThatWereStopped(t *testing.T) {
 					missed.Add(1)
 				}
 			}
-			client := observed(t, n.clients(addrs...), func(int, *transport.Call) {}, countMissed,
+			client := observedClient(t, n.clients(addrs...), func(int, *transport.Call) {}, countMissed,
 				redlock.WithMasterTimeout(300*time.Millisecond), redlock.WithClock(clock.Runtime()))
 			acquireExtendRelease(t, client, "warm")
 			synctest.Wait()
@@ -351,7 +351,7 @@ func TestReleaseReachesMastersThatWereStopped(t *testing.T) {
 		})
 
 		c.awaitAcquire(what)
-		c.mustBeFree()
+		c.assertNoLockKeys()
 	}
 }
 
@@ -442,13 +442,13 @@ func TestReleaseDeletesAReentrantLockWithItsLastHandle(t *testing.T) {
 		assert.Equal(t, lease, inner.Remaining())
 		assert.NoError(t, inner.Err())
 		assert.NoError(t, inner.Context().Err())
-		m.mustHave(t, "lock", 5)
+		m.assertKeyCount(t, "lock", 5)
 	}
 
 	require.NoError(t, inner.Extend(t.Context()))
 	mustRelease(t, inner)
 	require.ErrorIs(t, context.Cause(inner.Context()), redlock.ErrReleased)
-	m.mustHave(t, "lock", 0)
+	m.assertKeyCount(t, "lock", 0)
 }
 
 func TestDoSharesTheLockOfItsContext(t *testing.T) {
@@ -468,8 +468,8 @@ func TestDoSharesTheLockOfItsContext(t *testing.T) {
 	require.NoError(t, client.Do(t.Context(), "lock", nest))
 
 	assert.Equal(t, 4, depth)
-	mustHaveSent(t, m, transport.OpAcquire, "lock")
-	mustHaveSent(t, m, transport.OpRelease, "lock")
+	assertSent(t, m, transport.OpAcquire, "lock")
+	assertSent(t, m, transport.OpRelease, "lock")
 }
 
 func TestAcquireReentersOnlyItsOwnLock(t *testing.T) {
@@ -477,9 +477,9 @@ func TestAcquireReentersOnlyItsOwnLock(t *testing.T) {
 	client, reentrant := m.client(t), m.client(t, redlock.WithReentrant())
 	l := mustAcquire(t, client, "lock")
 
-	require.ErrorIs(t, second(client.TryAcquire(l.Context(), "lock")), redlock.ErrHeld, "without WithReentrant")
-	require.ErrorIs(t, second(reentrant.TryAcquire(t.Context(), "lock")), redlock.ErrHeld, "an unrelated context")
-	require.ErrorIs(t, second(reentrant.TryAcquire(l.Context(), "lock")), redlock.ErrHeld, "another client's lock")
+	require.ErrorIs(t, errorOf(client.TryAcquire(l.Context(), "lock")), redlock.ErrHeld, "without WithReentrant")
+	require.ErrorIs(t, errorOf(reentrant.TryAcquire(t.Context(), "lock")), redlock.ErrHeld, "an unrelated context")
+	require.ErrorIs(t, errorOf(reentrant.TryAcquire(l.Context(), "lock")), redlock.ErrHeld, "another client's lock")
 
 	// Another name is a new lock, whose context still carries the first one.
 	other, err := client.TryAcquire(l.Context(), "another lock", redlock.WithReentrant())
@@ -490,11 +490,11 @@ func TestAcquireReentersOnlyItsOwnLock(t *testing.T) {
 	for _, l := range []*redlock.Lock{inner, other, l} {
 		mustRelease(t, l)
 	}
-	mustHaveSent(t, m, transport.OpRelease, "another lock", "lock")
+	assertSent(t, m, transport.OpRelease, "another lock", "lock")
 }
 
-// second returns only the error of a call with two results.
-func second[T any](_ T, err error) error { return err }
+// errorOf returns only the error of a call with two results.
+func errorOf[T any](_ T, err error) error { return err }
 
 func TestAcquireDoesNotReenterALockThatIsNoLongerHeld(t *testing.T) {
 	for want, end := range map[error]func(m *memoryMasters, l *redlock.Lock){
@@ -567,5 +567,5 @@ func TestReentrantLockKeepsTheOptionsOfTheFirstCall(t *testing.T) {
 
 	mustRelease(t, outer)
 	mustRelease(t, inner)
-	m.mustHave(t, "lock", 0)
+	m.assertKeyCount(t, "lock", 0)
 }

@@ -52,12 +52,12 @@ func TestUnlockKeepsTheLockUntilTheLastCallerUnlocks(t *testing.T) {
 			assert.ErrorContains(t, err, "without an Unlock")
 			assert.NotContains(t, err.Error(), "another client")
 			require.NoError(t, last.Err())
-			m.mustHave(t, "lock", 5)
+			m.assertKeyCount(t, "lock", 5)
 		}
 
 		require.NoError(t, names.Unlock(t.Context(), "lock"))
 		require.ErrorIs(t, last.Err(), redlock.ErrReleased)
-		m.mustHave(t, "lock", 0)
+		m.assertKeyCount(t, "lock", 0)
 	})
 }
 
@@ -104,13 +104,13 @@ func TestNamesCountsOnlySuccessfulLocksAndEveryUnlock(t *testing.T) {
 	opts := []redlock.Option{redlock.WithMaxWait(0)}
 	names := client.Names(opts...)
 	clear(opts) // Names must have copied them
-	require.NoError(t, second(names.Lock(t.Context(), "a")))
-	require.NoError(t, second(names.Lock(t.Context(), "b")))
+	require.NoError(t, errorOf(names.Lock(t.Context(), "a")))
+	require.NoError(t, errorOf(names.Lock(t.Context(), "b")))
 
 	// Neither a failed Lock nor an invalid Unlock counts.
-	requireOnlyError(t, second(names.Lock(t.Context(), "b")), redlock.ErrHeld)
+	requireOnlyError(t, errorOf(names.Lock(t.Context(), "b")), redlock.ErrHeld)
 	var nilContext context.Context
-	mustRefuse(t, names.Unlock(nilContext, "b"), "context is nil")
+	requireInvalid(t, names.Unlock(nilContext, "b"), "context is nil")
 
 	// An Unlock counts even if it finds no quorum.
 	m.setFault(forLock("b", failOn(errReplyLost, 0, 1, 2)))

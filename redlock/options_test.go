@@ -251,20 +251,20 @@ func TestOptionEffectsCoversEveryOption(t *testing.T) {
 	}
 }
 
-// mustRefuse checks that an error is ErrInvalid, and contains the message.
-func mustRefuse(t *testing.T, err error, message string) {
+// requireInvalid checks that an error is ErrInvalid, and contains the message.
+func requireInvalid(t *testing.T, err error, message string) {
 	t.Helper()
 	requireOnlyError(t, err, redlock.ErrInvalid)
 	assert.ErrorContains(t, err, message)
 }
 
-func mustHaveSentNothing(t *testing.T, m *memoryMasters) {
+func assertNothingSent(t *testing.T, m *memoryMasters) {
 	t.Helper()
 	assert.Empty(t, m.requests())
 }
 
-// mustNotRun returns a function for Do or Lead that fails the test if it is called.
-func mustNotRun(t *testing.T) func(context.Context, *redlock.Lock) error {
+// failIfCalled returns a function for Do or Lead that fails the test if it is called.
+func failIfCalled(t *testing.T) func(context.Context, *redlock.Lock) error {
 	return func(context.Context, *redlock.Lock) error {
 		assert.Fail(t, "the function must not run")
 		return nil
@@ -275,7 +275,7 @@ func mustNotRun(t *testing.T) func(context.Context, *redlock.Lock) error {
 func eachCall(t *testing.T, client *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) []error {
 	_, acquired := client.Acquire(ctx, name, opts...)
 	_, tried := client.TryAcquire(ctx, name, opts...)
-	return []error{acquired, tried, client.Do(ctx, name, mustNotRun(t), opts...)}
+	return []error{acquired, tried, client.Do(ctx, name, failIfCalled(t), opts...)}
 }
 
 // The keys of the table are the texts that the errors must contain.
@@ -329,18 +329,18 @@ func TestAcquireRefusesInvalidOptions(t *testing.T) {
 	} {
 		t.Run(message, func(t *testing.T) {
 			_, err := redlock.NewOver(m.all(), opt)
-			mustRefuse(t, err, message)
+			requireInvalid(t, err, message)
 			_, err = redlock.New(clientsOf(t, testnet.UnusedAddr(t)), opt)
-			mustRefuse(t, err, message)
+			requireInvalid(t, err, message)
 			_, err = redlock.Connect(t.Context(), []string{"redis://" + testnet.UnusedAddr(t)}, opt)
-			mustRefuse(t, err, message)
+			requireInvalid(t, err, message)
 			for _, err := range eachCall(t, client, t.Context(), "lock", opt) {
-				mustRefuse(t, err, message)
+				requireInvalid(t, err, message)
 			}
 		})
 	}
 
-	mustHaveSentNothing(t, m)
+	assertNothingSent(t, m)
 }
 
 func TestNewAndAcquireRefuseAnInvalidClockRandomSourceOrRejoinDelay(t *testing.T) {
@@ -372,16 +372,16 @@ func TestNewAndAcquireRefuseAnInvalidClockRandomSourceOrRejoinDelay(t *testing.T
 			if test.newErr == "" {
 				require.NoError(t, err)
 			} else {
-				mustRefuse(t, err, test.newErr)
+				requireInvalid(t, err, test.newErr)
 			}
 
 			for _, err := range eachCall(t, client, t.Context(), "lock", test.opt) {
-				mustRefuse(t, err, test.callErr)
+				requireInvalid(t, err, test.callErr)
 			}
 		})
 	}
 
-	mustHaveSentNothing(t, m)
+	assertNothingSent(t, m)
 }
 
 func TestAcquireRefusesInvalidNames(t *testing.T) {
@@ -397,11 +397,11 @@ func TestAcquireRefusesInvalidNames(t *testing.T) {
 		":fence":                 `":fence"`,
 	} {
 		for _, err := range eachCall(t, client, t.Context(), name, redlock.WithReentrant()) {
-			mustRefuse(t, err, message)
+			requireInvalid(t, err, message)
 		}
 	}
 
-	mustHaveSentNothing(t, m)
+	assertNothingSent(t, m)
 }
 
 func TestNewRefusesMissingMasters(t *testing.T) {
@@ -418,15 +418,15 @@ func TestNewRefusesMissingMasters(t *testing.T) {
 		{masters: []redis.UniversalClient{good, good, (*redis.Ring)(nil)}, message: "master 3 of 3 is nil"},
 	} {
 		_, err := redlock.New(test.masters)
-		mustRefuse(t, err, test.message)
+		requireInvalid(t, err, test.message)
 	}
 
 	_, err := redlock.NewOver(nil)
-	mustRefuse(t, err, "no masters")
+	requireInvalid(t, err, "no masters")
 	_, err = redlock.NewOver([]transport.Master{nil})
-	mustRefuse(t, err, "master 1 of 1 is nil")
+	requireInvalid(t, err, "master 1 of 1 is nil")
 	_, err = redlock.Connect(t.Context(), nil)
-	mustRefuse(t, err, "no masters")
+	requireInvalid(t, err, "no masters")
 }
 
 func TestNilArgumentsAreRefused(t *testing.T) {
@@ -442,11 +442,11 @@ func TestNilArgumentsAreRefused(t *testing.T) {
 	errs = append(errs, l.Extend(nilContext), l.Release(nilContext), connected, checked)
 
 	for _, err := range errs {
-		mustRefuse(t, err, "context is nil")
+		requireInvalid(t, err, "context is nil")
 	}
-	mustRefuse(t, client.Do(t.Context(), "another lock", nil), "function")
+	requireInvalid(t, client.Do(t.Context(), "another lock", nil), "function")
 	_, err := client.Check(t.Context())
-	mustRefuse(t, err, "not Redis")
+	requireInvalid(t, err, "not Redis")
 
 	require.NoError(t, l.Err())
 	assert.Empty(t, m.requests()[sent:])
@@ -463,7 +463,7 @@ func TestAcquireIsRefusedAfterClose(t *testing.T) {
 	}
 
 	require.NoError(t, client.Close())
-	mustHaveSentNothing(t, m)
+	assertNothingSent(t, m)
 }
 
 func TestMasterTimeoutFollowsTheTTLWithinItsBounds(t *testing.T) {
@@ -518,7 +518,7 @@ func TestAcquireFailsWithoutRandomNumbers(t *testing.T) {
 	_, err := m.client(t, redlock.WithRandom(strings.NewReader("too short"))).TryAcquire(t.Context(), "lock")
 
 	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
-	mustHaveSentNothing(t, m)
+	assertNothingSent(t, m)
 }
 
 // unusualNames are valid lock names that could be mistaken for syntax, for one of our own keys, or for a hash tag.
@@ -620,7 +620,7 @@ func TestOptionsDetermineTheFirstRequest(t *testing.T) {
 			mustAcquire(t, m.client(t, test.opts...), "client options")
 			mustAcquire(t, m.client(t), "call options", test.opts...)
 
-			mustHaveSent(t, m, transport.OpAcquire, "client options", "call options")
+			assertSent(t, m, transport.OpAcquire, "client options", "call options")
 			for _, r := range m.requests(transport.OpAcquire) {
 				assert.Equal(t, test.ttl, r.TTL, "%s: TTL", r.Name)
 				assert.Equal(t, test.timeout, r.Timeout, "%s: timeout", r.Name)
@@ -637,7 +637,7 @@ func TestRejoinDelayAndRetentionMustCoverTheMinimumHold(t *testing.T) {
 		redlock.WithRejoinDelay(59 * time.Second),     // must be at least the hold
 		redlock.WithFenceRetention(119 * time.Second), // must be at least twice the hold
 	} {
-		mustRefuse(t, second(client.TryAcquire(t.Context(), "lock", opt)), "minimum hold 1m0s")
+		requireInvalid(t, errorOf(client.TryAcquire(t.Context(), "lock", opt)), "minimum hold 1m0s")
 	}
 
 	mustAcquire(t, client, "lock", redlock.WithRejoinDelay(time.Minute), redlock.WithFenceRetention(2*time.Minute))
@@ -713,7 +713,7 @@ func TestOnlyDoAndLeadUseTheClientsBackgroundRelease(t *testing.T) {
 				require.NoError(t, err)
 				assert.Equal(t, want, took, "the wait for the release")
 				m.close(t, client) // waits for a background release
-				traced.mustHave(t, "lock released after 1ms: <nil>")
+				traced.assertNewLines(t, "lock released after 1ms: <nil>")
 			}))
 		}
 	}

@@ -52,7 +52,7 @@ func TestReleaseReportsEachReadersOwnLease(t *testing.T) {
 }
 
 func TestAbandonedReaderEntryExpiresWithItsTTL(t *testing.T) {
-	panics := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { panic(errOwn) }})
+	panics := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { panic(errCaller) }})
 	for name, abandon := range map[string]func(*testing.T, *redlock.Client){
 		"it never releases": func(t *testing.T, client *redlock.Client) {
 			mustAcquire(t, client, "lock")

@@ -19,13 +19,13 @@ import (
 func TestCallsCopyTheLockName(t *testing.T) {
 	ctx := context.Background()
 	for call, use := range map[string]func(c *redlock.Client, name string) error{
-		"Acquire":    func(c *redlock.Client, name string) error { return second(c.Acquire(ctx, name)) },
-		"TryAcquire": func(c *redlock.Client, name string) error { return second(c.TryAcquire(ctx, name)) },
-		"AcquireAll": func(c *redlock.Client, name string) error { return second(c.AcquireAll(ctx, []string{name})) },
+		"Acquire":    func(c *redlock.Client, name string) error { return errorOf(c.Acquire(ctx, name)) },
+		"TryAcquire": func(c *redlock.Client, name string) error { return errorOf(c.TryAcquire(ctx, name)) },
+		"AcquireAll": func(c *redlock.Client, name string) error { return errorOf(c.AcquireAll(ctx, []string{name})) },
 		"Do":         func(c *redlock.Client, name string) error { return c.Do(ctx, name, doNothing) },
 		"Lead":       func(c *redlock.Client, name string) error { return c.Lead(ctx, name, doNothing) },
 		"Status": func(c *redlock.Client, name string) error {
-			return second(c.Status(ctx, name, redlock.WithSlots(1)))
+			return errorOf(c.Status(ctx, name, redlock.WithSlots(1)))
 		},
 		"CheckStuck": func(c *redlock.Client, name string) error { return c.CheckStuck(ctx, name) },
 	} {
@@ -66,7 +66,7 @@ func TestNamesCopiesTheNamesOfLockAndUnlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
 		names := locks.Names()
-		lock := func(name string) { require.NoError(t, second(names.Lock(t.Context(), name))) }
+		lock := func(name string) { require.NoError(t, errorOf(names.Lock(t.Context(), name))) }
 
 		testenv.Reused("item", lock)
 		locks.Expire("item")

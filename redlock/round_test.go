@@ -18,7 +18,7 @@ func TestRoundTimesOutEvenIfTheClockGoesBack(t *testing.T) {
 		m, client := clientInMemory(t)
 
 		err := m.callDuringClockJump(t, transport.OpAcquire, func() error {
-			return second(client.TryAcquire(t.Context(), "lock"))
+			return errorOf(client.TryAcquire(t.Context(), "lock"))
 		})
 
 		requireOnlyError(t, err, redlock.ErrNoQuorum)

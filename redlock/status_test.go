@@ -119,7 +119,7 @@ func TestAcquireDoesNotWaitForStatus(t *testing.T) {
 	clients[0].AddHook(hook)
 	client := newClient(t, clients)
 	returned := make(chan error)
-	go func() { returned <- second(client.Status(t.Context(), "job")) }()
+	go func() { returned <- errorOf(client.Status(t.Context(), "job")) }()
 	<-stalled
 
 	acquireExtendRelease(t, client, "job")
@@ -164,7 +164,7 @@ func TestStatusCombinesTheMastersStates(t *testing.T) {
 			status, err := client.Status(t.Context(), "lock")
 
 			if want.state == redlock.StateUnknown {
-				requireOnlyError(t, mustCount(t, err, "status", "lock"), redlock.ErrNoQuorum)
+				requireOnlyError(t, requireQuorumError(t, err, "status", "lock"), redlock.ErrNoQuorum)
 			} else {
 				require.NoError(t, err)
 			}
@@ -218,7 +218,7 @@ func TestStatusReportsWhenTheHolderLosesItsQuorum(t *testing.T) {
 	}, slot.Masters[4], "the last master")
 
 	// A counter that is far in the past or in the future does not date the grant.
-	for _, notATime := range []string{"7", late} {
+	for _, notATime := range []string{"7", highCounter} {
 		m.put(transport.CounterKey("lock"), notATime, 0, 1, 2, 3, 4)
 		assert.Equal(t, time.Time{}, onlyHolder(t, client, "lock").Since, "the grant time for token %s", notATime)
 	}
@@ -316,7 +316,7 @@ func TestStatusWaitsOneMasterTimeoutForASilentMaster(t *testing.T) {
 		m.delays = []time.Duration{4: clock.Forever}
 
 		took, err := m.measure(t, 100*time.Millisecond, func() error {
-			return second(client.Status(t.Context(), "lock", redlock.WithMasterTimeout(2*time.Second)))
+			return errorOf(client.Status(t.Context(), "lock", redlock.WithMasterTimeout(2*time.Second)))
 		})
 
 		require.NoError(t, err)
@@ -335,7 +335,7 @@ func TestStatusReportsOtherData(t *testing.T) {
 	assert.False(t, h.Revocable())
 
 	c.set("{lock}:fence", "text")
-	requireOnlyError(t, second(client.Status(bounded(t), "lock")), redlock.ErrNoQuorum)
+	requireOnlyError(t, errorOf(client.Status(bounded(t), "lock")), redlock.ErrNoQuorum)
 }
 
 func TestStatusOmitsAReaderWhoseLeaseHasExpired(t *testing.T) {

@@ -50,8 +50,8 @@ func (j *journal) next() (lines []string) {
 	return lines
 }
 
-// mustHave checks the lines that were added since the last call.
-func (j *journal) mustHave(t *testing.T, want ...string) {
+// assertNewLines checks the lines that were added since the last call.
+func (j *journal) assertNewLines(t *testing.T, want ...string) {
 	t.Helper()
 	assert.Equal(t, want, j.next())
 }
@@ -111,7 +111,7 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 		redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(10*time.Second))
 
 	l := mustAcquire(t, client, "lock")
-	j.mustHave(t,
+	j.assertNewLines(t,
 		"acquire lock",
 		"acquire lock: master 0, ok: true, after 1s",
 		"acquire lock: master 1, ok: true, after 1s",
@@ -120,7 +120,7 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 	)
 
 	mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
-	j.mustHave(t,
+	j.assertNewLines(t,
 		"acquire lock",
 		"acquire lock: master 0, ok: false, after 1s",
 		"acquire lock: master 1, ok: false, after 1s",
@@ -129,7 +129,7 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 	)
 
 	require.NoError(t, l.Extend(t.Context()))
-	j.mustHave(t,
+	j.assertNewLines(t,
 		"extend lock",
 		"extend lock: master 0, ok: true, after 1s",
 		"extend lock: master 1, ok: true, after 1s",
@@ -139,7 +139,7 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 
 	m.fault = failOn(errRequestLost, 0, 2)
 	require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
-	j.mustHave(t,
+	j.assertNewLines(t,
 		"extend lock",
 		"extend lock: master 0, ok: false, after 1s",
 		"extend lock: master 1, ok: true, after 1s",
@@ -150,7 +150,7 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 
 	m.put("lock", "rival", 0, 1)
 	require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrLost)
-	j.mustHave(t,
+	j.assertNewLines(t,
 		"extend lock",
 		"extend lock: master 0, ok: false, after 1s",
 		"extend lock: master 1, ok: false, after 1s",
@@ -160,7 +160,7 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 	)
 
 	require.ErrorIs(t, l.Release(t.Context()), redlock.ErrLost)
-	j.mustHave(t,
+	j.assertNewLines(t,
 		"release lock",
 		"release lock: master 0, ok: false, after 1s",
 		"release lock: master 1, ok: false, after 1s",
@@ -171,7 +171,7 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 	mustAcquire(t, client, "another lock")
 	j.next()
 	m.clock.Advance(time.Minute)
-	j.mustHave(t, "another lock lost: lease expired")
+	j.assertNewLines(t, "another lock lost: lease expired")
 }
 
 func TestTraceIsCalledWhenAMasterIsCleanedUpLate(t *testing.T) {
@@ -212,7 +212,7 @@ func TestTraceIsCalledForEachAcquisitionUnderItsContext(t *testing.T) {
 	ctx := context.WithValue(t.Context(), key{}, "me")
 
 	ls := mustAcquireAll(t, ctx, client, "b", "a")
-	j.mustHave(t,
+	j.assertNewLines(t,
 		"a begins for me",
 		"b begins for me",
 		"a granted",
@@ -223,23 +223,23 @@ func TestTraceIsCalledForEachAcquisitionUnderItsContext(t *testing.T) {
 
 	_, err := client.TryAcquire(ctx, "a")
 	require.ErrorIs(t, err, redlock.ErrHeld)
-	j.mustHave(t, "a begins for me", "a refused", "a ends: false, held by another client")
+	j.assertNewLines(t, "a begins for me", "a refused", "a ends: false, held by another client")
 
 	waiting, cancel := context.WithCancel(ctx)
 	acquired := enqueueCaller(waiting, t, client, "a")
 	cancel()
 	require.ErrorIs(t, (<-acquired).err, context.Canceled)
-	j.mustHave(t, "a begins for me", "a ends: false, held by another client") // the queued caller made no attempt
+	j.assertNewLines(t, "a begins for me", "a ends: false, held by another client") // the queued caller made no attempt
 
 	// Neither a reentry nor an invalid call is an acquisition.
 	mustRelease(t, mustTryAcquire(t, ls.Context(), client, "a"))
 	_, err = client.Acquire(ctx, "")
 	require.ErrorIs(t, err, redlock.ErrInvalid)
-	j.mustHave(t)
+	j.assertNewLines(t)
 
 	// Acquiring may return nil.
 	mustAcquire(t, client, "silent")
-	j.mustHave(t, "silent begins for <nil>", "silent granted")
+	j.assertNewLines(t, "silent begins for <nil>", "silent granted")
 }
 
 func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
@@ -268,7 +268,7 @@ func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
 	client := m.client(t, redlock.WithTrace(joined))
 
 	l := mustAcquire(t, client, "lock")
-	order.mustHave(t, "one begins", "two begins", "three begins", "one ends", "three ends")
+	order.assertNewLines(t, "one begins", "two begins", "three begins", "one ends", "three ends")
 
 	mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
 	m.put("lock", "rival", 0, 1)
@@ -306,7 +306,7 @@ func TestJoinTracesJoinsEachCallback(t *testing.T) {
 	for field, f := range reflect.ValueOf(*joined).Fields() {
 		require.NotNil(t, f.Interface(), "%s is not joined", field.Name)
 		f.Call(zeros(f.Type().Ins()))
-		calls.mustHave(t, "first "+field.Name, "second "+field.Name)
+		calls.assertNewLines(t, "first "+field.Name, "second "+field.Name)
 	}
 }
 
@@ -325,14 +325,14 @@ func TestTraceReceivesTheTokenAndBothFormsOfEachReply(t *testing.T) {
 				MasterAnswered: current.trace().NodeAnswered,
 				NodeAnswered:   former.trace().NodeAnswered,
 			}))
-			m.put("{lock}:fence", late, 0, 1, 2, 3, 4) // so that the locks of a set have different tokens
+			m.put("{lock}:fence", highCounter, 0, 1, 2, 3, 4) // so that the locks of a set have different tokens
 
 			err := call(t.Context(), client, func(l *redlock.Lock) {
 				assert.Equal(t, []redlock.Token{l.Token(), l.Token()}, tokens["lock"], "from Granted and Acquiring")
 			})
 
 			require.NoError(t, err)
-			current.mustHave(t, former.next()...)
+			current.assertNewLines(t, former.next()...)
 		}))
 	}
 }
@@ -348,7 +348,7 @@ func TestTraceReportsNeitherARollbackAsAReleaseNorAReleaseAsALoss(t *testing.T) 
 	mustRelease(t, mustAcquire(t, client, "lock"))
 	m.clock.Advance(time.Minute)
 
-	j.mustHave(t, "acquire taken", "acquire lock", "release lock", "lock released after 0s: <nil>")
+	j.assertNewLines(t, "acquire taken", "acquire lock", "release lock", "lock released after 0s: <nil>")
 }
 
 func TestClientWorksWithAnEmptyTrace(t *testing.T) {
@@ -374,7 +374,7 @@ func TestLogTraceLogsEachEventAtItsLevel(t *testing.T) {
 	require.NoError(t, l.Extend(t.Context()))
 	mustRelease(t, l)
 
-	j.mustHave(t,
+	j.assertNewLines(t,
 		`level=DEBUG msg="redlock: round started" name=lock op=acquire`,
 		`level=DEBUG msg="redlock: node answered" name=lock op=acquire node=0 took=0s`,
 		`level=INFO msg="redlock: granted" name=lock token=TOKEN took=0s`,
@@ -397,12 +397,12 @@ func TestLogTraceLogsEachEventAtItsLevel(t *testing.T) {
 	trace.Lost("lock", redlock.ErrExpired)
 	trace.Released("lock", time.Second, redlock.ErrExpired)
 	trace.CleanedUp("lock", 3)
-	trace.LeadFailed("lock", errOwn)
-	trace.MasterUnfit(3, errOwn)
-	trace.OtherList("lock", errOwn)
-	trace.Stuck("lock", errOwn)
+	trace.LeadFailed("lock", errCaller)
+	trace.MasterUnfit(3, errCaller)
+	trace.OtherList("lock", errCaller)
+	trace.Stuck("lock", errCaller)
 
-	j.mustHave(t,
+	j.assertNewLines(t,
 		`level=WARN msg="redlock: refused" name=lock err="redlock: acquire \"lock\": `+
 			`no quorum of masters (0 of 1 masters granted, need 1): master 1: the request is lost: i/o timeout"`,
 		`level=WARN msg="redlock: not extended" name=lock err="no quorum of masters"`,
@@ -429,7 +429,7 @@ func TestLogTraceWarnsOfLateKeysOnceAMinutePerMaster(t *testing.T) {
 		trace.CleanedUp("c", 0)
 		trace.CleanedUp("c", 1)
 
-		j.mustHave(t,
+		j.assertNewLines(t,
 			`level=WARN msg="redlock: key deleted late" name=a node=0`,
 			`level=DEBUG msg="redlock: key deleted late" name=b node=0`,
 			`level=WARN msg="redlock: key deleted late" name=b node=1`,

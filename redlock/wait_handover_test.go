@@ -79,7 +79,7 @@ func TestReleaseWakesTheClientThatHasWaitedLongest(t *testing.T) {
 
 // wakesInOrder lists three waiters out of order, and checks which of them each release wakes.
 func wakesInOrder(t *testing.T, kind masters.Kind) {
-	c := start(t, kind, 1, masters.NoPersistence)
+	c := startCluster(t, kind, 1, masters.NoPersistence)
 	l := mustAcquire(t, c.client(), "lock")
 	subscription := c.direct[0].Subscribe(bounded(t), "first", "second", "third")
 	defer subscription.Close()
@@ -90,7 +90,7 @@ func wakesInOrder(t *testing.T, kind masters.Kind) {
 	send := func(op transport.Op, since int, channel string) {
 		t.Helper()
 		ticket := transport.Ticket(int64(since), channel)
-		reply := ask(t, c, transport.Request{Op: op, Name: "lock", Value: ticket})
+		reply := askFirstMaster(t, c, transport.Request{Op: op, Name: "lock", Value: ticket})
 		require.NoError(t, reply.Err)
 	}
 
@@ -302,7 +302,7 @@ func TestUnrelatedSubscriberDoesNotChangeTheHandover(t *testing.T) {
 				require.NoError(t, listener.PSubscribe(ctx, pattern))
 			}
 			for range 2 {
-				require.NoError(t, second(listener.Receive(ctx)))
+				require.NoError(t, errorOf(listener.Receive(ctx)))
 			}
 
 			dead := transport.ReservingTicket(1, long, "quorumlock:dead")
@@ -310,7 +310,7 @@ func TestUnrelatedSubscriberDoesNotChangeTheHandover(t *testing.T) {
 			c.set("lock", "ours")
 			c.set(transport.WaitersKey("lock"), dead+" "+live+" ")
 
-			reply := ask(t, c, transport.Request{
+			reply := askFirstMaster(t, c, transport.Request{
 				Op: transport.OpRelease, Name: "lock", Value: "ours", Wake: true, Announce: true, Yield: pattern != "",
 			})
 
@@ -324,7 +324,7 @@ func TestDocumentedPermissionsLeaveNothingInTheACLLog(t *testing.T) {
 	page := testenv.ReadPage(t, "../docs/operate/masters-reference.md")
 	channels := page.Section("What each permission is for").Code("&*:")
 	c := startServers(t, 1)
-	c.run("ACL SETUSER locks reset " + userOfTheManual(t))
+	c.run("ACL SETUSER locks reset " + documentedACL(t))
 	version := c.direct[0].InfoMap(bounded(t), "server").Item("Server", "redis_version")
 	if strings.HasPrefix(version, "6.") {
 		c.run("ACL SETUSER locks " + channels)
@@ -355,7 +355,7 @@ func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 		"readers":  {option: redlock.WithShared()},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := start(t, masters.Process, 1, masters.AOFAlways)
+			c := startCluster(t, masters.Process, 1, masters.AOFAlways)
 			for range max(holders.slots, 1) {
 				mustAcquire(t, c.client(), "lock", holders.option)
 			}

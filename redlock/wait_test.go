@@ -30,7 +30,7 @@ func (m *memoryMasters) awaitPauses(t testing.TB, n int) {
 	eventually(t, "the goroutines are asleep", func() bool { return m.clock.Waiters() == n })
 }
 
-func mustHaveNoQueue(t testing.TB, client *redlock.Client) {
+func assertNoQueues(t testing.TB, client *redlock.Client) {
 	t.Helper()
 	assert.Zero(t, client.Queues(), "queues")
 }
@@ -54,7 +54,7 @@ func TestAcquireServesWaitersInOrderOfArrival(t *testing.T) {
 	mustRelease(t, l)
 
 	assert.Len(t, m.requests(transport.OpAcquire), 1+len(waiting), "one attempt for each caller")
-	mustHaveNoQueue(t, client)
+	assertNoQueues(t, client)
 }
 
 func TestAcquireAsksTheMastersOnlyForTheFirstWaiter(t *testing.T) {
@@ -68,7 +68,7 @@ func TestAcquireAsksTheMastersOnlyForTheFirstWaiter(t *testing.T) {
 	mustRelease(t, mustAcquire(t, client, "another lock")) // has a queue of its own
 	m.awaitPauses(t, 2)
 
-	mustHaveSent(t, m, transport.OpAcquire, "lock", "another lock")
+	assertSent(t, m, transport.OpAcquire, "lock", "another lock")
 
 	cancel()
 	require.ErrorIs(t, (<-first).err, context.Canceled)
@@ -84,10 +84,10 @@ func TestAcquireLetsTheNextWaiterTryAtOnce(t *testing.T) {
 			gone := enqueueCaller(ctx, t, client, "lock")
 			next := enqueueCaller(bounded(t), t, client, "lock")
 
-			cancel(errOwn)
+			cancel(errCaller)
 			err := (<-gone).err
 			require.ErrorIs(t, err, context.Canceled)
-			require.ErrorIs(t, err, errOwn)
+			require.ErrorIs(t, err, errCaller)
 			require.ErrorIs(t, err, redlock.ErrHeld)
 			mustRelease(t, l)
 			return next
@@ -143,7 +143,7 @@ func TestAcquireLetsTheNextWaiterTryAtOnce(t *testing.T) {
 			l := awaitGrant(t, next)
 			m.setFault(nil)
 			mustRelease(t, l)
-			mustHaveNoQueue(t, client)
+			assertNoQueues(t, client)
 		})
 	}
 }
@@ -230,18 +230,18 @@ func TestCloseInterruptsEveryWaiter(t *testing.T) {
 		require.ErrorIs(t, err, redlock.ErrHeld)
 	}
 	mustRelease(t, l)
-	mustHaveNoQueue(t, client)
+	assertNoQueues(t, client)
 }
 
 func TestAcquireLeavesTheQueueIfACallbackPanics(t *testing.T) {
 	m, client := clientInMemory(t)
 	for _, trace := range []*redlock.Trace{
-		{Granted: func(string, redlock.Token, time.Duration) { panic(errOwn) }},
-		{RoundStarted: func(transport.Op, string) { panic(errOwn) }},
+		{Granted: func(string, redlock.Token, time.Duration) { panic(errCaller) }},
+		{RoundStarted: func(transport.Op, string) { panic(errCaller) }},
 	} {
 		assert.Panics(t, func() { client.Acquire(bounded(t), "lock", redlock.WithTrace(trace)) })
 
-		mustHaveNoQueue(t, client)
+		assertNoQueues(t, client)
 		m.put("lock", "", 0, 1, 2, 3, 4)
 	}
 }
@@ -383,8 +383,8 @@ func TestMaximumWaitAppliesToAQueuedCaller(t *testing.T) {
 		requireOnlyError(t, (<-acquired).err, redlock.ErrHeld)
 		require.NoError(t, l.Err())
 		mustRelease(t, l)
-		mustHaveNoQueue(t, client)
-		mustHaveSent(t, m, transport.OpAcquire, "lock")
+		assertNoQueues(t, client)
+		assertSent(t, m, transport.OpAcquire, "lock")
 	})
 }
 
