@@ -177,10 +177,6 @@ func TestAcquireLeavesNoKeyWheneverItIsCanceled(t *testing.T) {
 	})
 }
 
-// highCounter is 2^52, which exceeds any token that a client proposes. If one master has this counter, an
-// acquisition needs a second round to confirm its token.
-const highCounter = "4503599627370496"
-
 func TestCanceledAcquireLeavesNoKeyOnASlowNetwork(t *testing.T) {
 	c := startMasters(t, 5)
 	proxies, clients := c.proxied()

@@ -104,14 +104,20 @@ func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 		counter  string // the first master's counter; a high one forces a confirmation round
 		confirms int    // expected number of such rounds
 	}{
-		"immediate":           {op: transport.OpAcquire, took: 0, granted: true},
-		"just in time":        {op: transport.OpAcquire, took: lease - 1, granted: true},
-		"just too late":       {op: transport.OpAcquire, took: lease, granted: false},
-		"too late to confirm": {op: transport.OpAcquire, took: lease, granted: false, counter: highCounter},
-		"far too late":        {op: transport.OpAcquire, took: time.Hour, granted: false},
-		"clock set back":      {op: transport.OpAcquire, took: -time.Hour, granted: true},
-		"confirmed in time":   {op: transport.OpConfirm, took: lease - 1, granted: true, counter: highCounter, confirms: 1},
-		"confirmed too late":  {op: transport.OpConfirm, took: lease, granted: false, counter: highCounter, confirms: 1},
+		"immediate":     {op: transport.OpAcquire, took: 0, granted: true},
+		"just in time":  {op: transport.OpAcquire, took: lease - 1, granted: true},
+		"just too late": {op: transport.OpAcquire, took: lease, granted: false},
+		"too late to confirm": {
+			op: transport.OpAcquire, took: lease, granted: false, counter: highCounter,
+		},
+		"far too late":   {op: transport.OpAcquire, took: time.Hour, granted: false},
+		"clock set back": {op: transport.OpAcquire, took: -time.Hour, granted: true},
+		"confirmed in time": {
+			op: transport.OpConfirm, took: lease - 1, granted: true, counter: highCounter, confirms: 1,
+		},
+		"confirmed too late": {
+			op: transport.OpConfirm, took: lease, granted: false, counter: highCounter, confirms: 1,
+		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

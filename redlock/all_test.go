@@ -328,7 +328,6 @@ func TestAcquireAllFailsWhenALeaseExpires(t *testing.T) {
 		})
 
 		requireOnlyError(t, err, redlock.ErrExpired)
-
 	}))
 
 	t.Run("while the last lock is granted", func(t *testing.T) {

@@ -207,7 +207,9 @@ func TestCheckFindsMastersThatRefuseWrites(t *testing.T) {
 		want       redlock.FindingCode
 	}{
 		{
-			begin: "CONFIG SET maxmemory 1", end: "CONFIG SET maxmemory 0", want: redlock.FindingOutOfMemory,
+			begin: "CONFIG SET maxmemory 1",
+			end:   "CONFIG SET maxmemory 0",
+			want:  redlock.FindingOutOfMemory,
 		},
 		{
 			begin: "CONFIG SET min-replicas-to-write 1",

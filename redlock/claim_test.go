@@ -433,7 +433,6 @@ func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
 		require.ErrorIs(t, err, redlock.ErrInvalid, call)
 		require.ErrorIs(t, err, redlock.ErrHeld, call)
 		require.ErrorContains(t, err, "WithReentrant, which does not exclude the holder's own goroutines", call)
-
 	}
 
 	mustRelease(t, outer)

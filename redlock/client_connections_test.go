@@ -87,7 +87,6 @@ func TestNewRefusesUnsafeClients(t *testing.T) {
 		},
 	}
 	for name, test := range tests {
-
 		t.Run(name, func(t *testing.T) {
 			_, err := redlock.New(test.clients)
 

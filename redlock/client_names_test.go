@@ -247,7 +247,6 @@ func TestAcquireRefusesAnUnknownFormerServerWhileLookUpsFail(t *testing.T) {
 		_, err := client.TryAcquire(t.Context(), t.Name())
 
 		assert.Error(t, err, "two clients hold the lock")
-
 	})
 }
 
@@ -271,7 +270,6 @@ func TestCheckGivesGoRedisTimeToDialASecondAddress(t *testing.T) {
 	defaults := redis.Options{Addr: parsed.Addr, MaintNotificationsConfig: parsed.MaintNotificationsConfig}
 
 	for _, o := range []redis.Options{*parsed, defaults} {
-
 		o.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
 			time.Sleep(2500 * time.Millisecond)
 			if ctx.Err() != nil {

@@ -243,7 +243,6 @@ func TestEveryCallGivesUpOnAStoppedQuorumAfterTheMasterTimeout(t *testing.T) {
 		requireQuorumError(t, extendErr, "extend", kind)
 		requireQuorumError(t, releaseErr, "release", kind)
 		for _, err := range []error{acquireErr, extendErr, releaseErr} {
-
 			requireOnlyError(t, err, redlock.ErrNoQuorum)
 			require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 		}

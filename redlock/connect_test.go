@@ -136,7 +136,6 @@ func TestConnectFindsAWrongUseOfTLS(t *testing.T) {
 
 			requireFinding(t, err, redlock.ErrNoQuorum, test.want)
 		})
-
 	}
 }
 
@@ -167,7 +166,6 @@ func TestConnectFindsWhyAMasterCannotBeReached(t *testing.T) {
 
 			requireFinding(t, err, redlock.ErrNoQuorum, test.want)
 		})
-
 	}
 }
 
@@ -179,8 +177,7 @@ func documentedACL(t *testing.T) string {
 // documentedCommands returns the command permissions among those rules, each preceded by a space.
 func documentedCommands(t *testing.T) (rules string) {
 	t.Helper()
-	list := documentedACL(t)
-	for _, word := range strings.Fields(list) {
+	for _, word := range strings.Fields(documentedACL(t)) {
 		if strings.HasPrefix(word, "+") {
 			rules += " " + word
 		}

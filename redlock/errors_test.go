@@ -79,8 +79,8 @@ func (c *cluster) snapshotPath(master int) string {
 	return filepath.Join(dir["dir"], "dump.rdb")
 }
 
-// requireQuorumError returns the *QuorumError in err. It checks that the counts add up, and that there is a reason for each
-// of the five masters that did not grant.
+// requireQuorumError returns the *QuorumError in err. It checks that the counts add up, and that
+// there is a reason for each of the five masters that did not grant.
 func requireQuorumError(t *testing.T, err error, op, name string) *redlock.QuorumError {
 	t.Helper()
 	var e *redlock.QuorumError

@@ -353,7 +353,8 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 			confirmed.Add(1)
 		}
 	}
-	client := observedClient(t, c.warm(c.clients()), onSend, onReply, redlock.WithClock(watch), redlock.WithAutoExtend(12*long))
+	client := observedClient(t, c.warm(c.clients()), onSend, onReply,
+		redlock.WithClock(watch), redlock.WithAutoExtend(12*long))
 
 	for round := range rounds {
 		name := fmt.Sprint("lock-", round)

@@ -493,9 +493,6 @@ func TestAcquireReentersOnlyItsOwnLock(t *testing.T) {
 	assertSent(t, m, transport.OpRelease, "another lock", "lock")
 }
 
-// errorOf returns only the error of a call with two results.
-func errorOf[T any](_ T, err error) error { return err }
-
 func TestAcquireDoesNotReenterALockThatIsNoLongerHeld(t *testing.T) {
 	for want, end := range map[error]func(m *memoryMasters, l *redlock.Lock){
 		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock) { mustRelease(t, l) },
