@@ -101,7 +101,7 @@ func (set *setAcquisition) acquireMissing(ctx context.Context, names []string) e
 			return err
 		case lost != nil: // the loss interrupted the wait, so report it as the cause
 			name := names[min(len(set.kept), len(names)-1)]
-			return fmt.Errorf("redlock: acquire %q and others: lost while waiting: %w", name, lost)
+			return fmt.Errorf("redlock: acquire %q and others: an earlier lock was lost while waiting: %w", name, lost)
 		}
 	}
 	return nil

@@ -107,7 +107,7 @@ func (r *round) addEviction(master int, refusal error) error {
 		return refusal
 	}
 	if finding, evicts := r.core.evictions.Load(master); evicts {
-		return fmt.Errorf("%w; it may have evicted the lock: %w", refusal, finding.(Finding))
+		return fmt.Errorf("%w; the master may have evicted the lock: %w", refusal, finding.(Finding))
 	}
 	return refusal
 }

@@ -92,10 +92,10 @@ func (c *Client) settingsToRevoke(ctx context.Context, holders []Holder, opts []
 	}
 	for _, h := range holders {
 		if h.value == nil {
-			return nil, invalid("a holder to revoke must come from Status")
+			return nil, invalid("a holder passed to Revoke must come from Status")
 		}
 		if !h.Revocable() {
-			return nil, invalid("lock %q: its key contains %v; the program that wrote it would not notice a revocation; stop that program first", h.lock, h)
+			return nil, invalid("lock %q: its key contains %v; the program that wrote it would not notice a revocation, so stop that program first", h.lock, h)
 		}
 	}
 	clearAllowedOptions := func(s *settings) { s.maxWait, s.timeout = 0, 0 }

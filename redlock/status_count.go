@@ -240,7 +240,7 @@ func (c *slotTally) summary(s *SlotStatus, largest []masterView) (text string) {
 		if len(s.Holders) > 0 && s.Holders[0].Kind == HolderOtherType {
 			text = fmt.Sprintf("unknown: the key has data of another type (%s)", c.details())
 		} else if slices.ContainsFunc(s.Masters, hasOtherData) {
-			text = fmt.Sprintf("unknown: too few masters can grant the lock, and some have unrelated data under its key or its counter (%s)", c.details())
+			text = fmt.Sprintf("unknown: too few masters can grant the lock, and some have unrelated data under its key or its counter key (%s)", c.details())
 		} else if c.quorumAnswered() {
 			text = fmt.Sprintf("unknown: no client can get the lock, because some masters have its key and others are failing (%s)", c.details())
 		}

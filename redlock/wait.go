@@ -137,7 +137,7 @@ func (w *waiter) arrive(taken bool) waiterState {
 		return competing
 	}
 	if w.reason == nil {
-		w.setReason(fmt.Errorf("redlock: acquire %q: %w: that client has waited longer", w.name, ErrHeld))
+		w.setReason(fmt.Errorf("redlock: acquire %q: %w that has waited longer", w.name, ErrHeld))
 	}
 	if w.settings.exclusive() && !w.client.subscriptions.Connected() {
 		w.client.core.sleep(w.ctx, minShortGap) // give the next client time to take the lock

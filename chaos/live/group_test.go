@@ -95,7 +95,7 @@ func TestPlayReportsThatEmbeddedMastersHaveNoSentinels(t *testing.T) {
 	result := runScenario(t, masterstest.NewPool(t, embedded.Kind), "sentinel-failover", "single", chaos.NoGuard)
 
 	require.ErrorIs(t, result.Err, masters.ErrKind)
-	assert.Contains(t, masters.Reason(result.Err), "no Sentinels")
+	assert.Contains(t, masters.Reason(result.Err), "cannot have replicas or Sentinels")
 	assert.Equal(t, chaos.Inconclusive, result.Verdict.Outcome)
 }
 

@@ -96,7 +96,7 @@ func (m *master) Start() (proof string, err error) {
 		return "", err
 	}
 	if keeps := m.backend.run.persistence() != masters.NoPersistence; m.keys > 0 && (keys > 0) != keeps {
-		return "", masters.NoEffect("it had %d keys before and %d after", m.keys, keys)
+		return "", masters.NoEffect("the master had %d keys before and %d after", m.keys, keys)
 	}
 	return fmt.Sprintf("it has %d keys", keys), nil
 }

@@ -43,7 +43,7 @@ func MeasureLatency(ctx context.Context, r Run, m *figures.Measures) error {
 				return err
 			}
 			if fastest := slices.Min(took); fastest < setting.roundTrip {
-				return masters.NoEffect("with a round trip of %v an acquisition took %v", setting.roundTrip, fastest)
+				return masters.NoEffect("with a round trip of %v, an acquisition took %v", setting.roundTrip, fastest)
 			}
 			var medians []float64 // one for each of five batches; their spread estimates the noise
 			for part := range slices.Chunk(took, setting.times/5) {

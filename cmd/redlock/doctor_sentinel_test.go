@@ -160,7 +160,7 @@ func TestDoctorChecksARealSentinelGroup(t *testing.T) {
 		sendTo(t, "SENTINEL REMOVE "+masterName, g.Sentinels[1:]...)
 
 		execute(envWith(url), "doctor").
-			assertExit(t, exitWarning, "does not know this master_name", "needs 2 Sentinels, but the group has only 1")
+			assertExit(t, exitWarning, "unknown master_name", "needs 2 Sentinels, but the group has only 1")
 	})
 }
 

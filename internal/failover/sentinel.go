@@ -64,13 +64,13 @@ func (s *sentinel) masterAddr(ctx context.Context) (string, error) {
 	switch {
 	case errors.Is(err, redis.Nil):
 		if names := listServers(ctx, client, masterName, "masters"); names != nil {
-			return "", configError("it does not know this master_name, only " + strings.Join(names, " and "))
+			return "", configError("unknown master_name; this Sentinel monitors " + strings.Join(names, " and "))
 		}
-		return "", configError("it does not know this master_name")
+		return "", configError("unknown master_name")
 	case isUnknownCommand(err):
-		return "", configError("it is not a Sentinel, but a URL with master_name must list Sentinel addresses")
+		return "", configError("this server is not a Sentinel, but a URL with master_name must list Sentinel addresses")
 	case redis.HasErrorPrefix(err, "NOAUTH"):
-		return "", fmt.Errorf("this Sentinel requires a password, but the client has none for it (%w)", err)
+		return "", fmt.Errorf("this Sentinel requires a password, but the client has no Sentinel password (%w)", err)
 	case redis.HasErrorPrefix(err, "WRONGPASS"):
 		return "", fmt.Errorf("this Sentinel rejected the client's username or password (%w)", err)
 	case redis.HasErrorPrefix(err, "NOPERM"):

@@ -46,7 +46,7 @@ func toURL(entry string) (string, error) {
 	case address.MatchString(entry):
 		entry = "redis://" + entry
 	case misspelledQuorum(entry):
-		return "", errors.New("the text is not a URL; write a quorum as in quorum=3")
+		return "", errors.New("the text is not a URL; to set the quorum, use the form quorum=3")
 	case !strings.ContainsAny(entry, "/@"):
 		return "", errors.New("the text is neither a URL nor host:port; put redis:// before a host, or # before a title or comment")
 	}

@@ -251,7 +251,7 @@ func (s *Server) run(ctx context.Context, programs, data string, attr *syscall.S
 	case waitErr != nil:
 		return fmt.Errorf("%w: %w: %s", waitErr, err, &log)
 	case err != nil:
-		return fmt.Errorf("it exited: %v: %s", s.process.Err(), &log)
+		return fmt.Errorf("the server exited: %v: %s", s.process.Err(), &log)
 	}
 	return nil
 }

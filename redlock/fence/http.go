@@ -102,7 +102,7 @@ func parseHeader(values []string) (redlock.Token, error) {
 		return 0, errMissing
 	}
 	if len(values) > 1 {
-		return 0, invalid("%d %s headers", len(values), Header)
+		return 0, invalid("the request has %d %s headers, but must have only one", len(values), Header)
 	}
 	token, err := strconv.ParseInt(values[0], 10, 64)
 	if err != nil || strconv.FormatInt(token, 10) != values[0] {

@@ -29,7 +29,7 @@ func (r row) do(op string, values []any, operation func() error) error {
 		return invalid("Table, Key, Mark and at least one column must be set: %q", s)
 	}
 	if len(values) != len(s.Columns) {
-		return invalid("%d values for the columns %q", len(values), s.Columns)
+		return invalid("got %d values for the columns %q", len(values), s.Columns)
 	}
 	isMark := func(column string) bool { return strings.EqualFold(column, s.Mark) }
 	if op == "write" && slices.ContainsFunc(s.Columns, isMark) {

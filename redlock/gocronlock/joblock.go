@@ -32,7 +32,7 @@ func JobLock(ctx context.Context) (*redlock.Lock, error) {
 	defer running.Unlock()
 	runs := running.runs[ctx.Done()]
 	if ctx.Done() == nil || len(runs) == 0 {
-		return nil, fmt.Errorf("gocronlock: %w: no job with this context runs under a locker; pass the context that gocron gives to the task",
+		return nil, fmt.Errorf("gocronlock: %w: the context is not from a job running under a locker; pass the context that gocron gives to the task",
 			redlock.ErrInvalid)
 	}
 	for _, r := range runs {

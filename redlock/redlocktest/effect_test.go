@@ -136,6 +136,6 @@ func TestExploreDoesNotFailASkippedJobBecauseStateWasSlowOnce(t *testing.T) {
 
 	report := explore(t, s)
 
-	assert.Contains(t, report.Log, "broke once, but not in")
+	assert.Contains(t, report.Log, "broke once, but then passed")
 	assert.Contains(t, report.Log, "no schedule is broken")
 }

@@ -43,7 +43,7 @@ func (e *explorer) report() (string, error) {
 		}
 	}
 	if len(broken) > 0 {
-		e.warn("%d schedules broke once, but not in %d replays each. The shortest is %v:\n\n%s",
+		e.warn("%d schedules broke once, but then passed %d replays each. The shortest is %v:\n\n%s",
 			len(broken), replaysToClear, broken[0].schedule, e.traceAndVerdict(broken[0]))
 	}
 	return "", nil
@@ -73,7 +73,7 @@ func (e *explorer) recheck(first *run) (trace string, err error) {
 	if first.twoFaults {
 		advice = "the calls wait for each other until a lease expires. Guard the work that follows, or avoid the wait, for example with AcquireAll."
 	}
-	return fmt.Sprintf("%s\n%d replays could not clear this schedule, because %s",
+	return fmt.Sprintf("%s\n%d replays of this schedule were inconclusive, because %s",
 		e.traceAndVerdict(first), maxAttempts, advice), nil
 }
 

@@ -146,7 +146,7 @@ func (e *explorer) exploreEachAgainstItself() (report string, err error) {
 		e.skipped += twins.skipped
 		e.stopped = e.stopped || twins.stopped
 		for _, warning := range twins.warnings {
-			e.warn("with %s against itself, %s", roleNames[role], warning)
+			e.warn("when %s runs against itself, %s", roleNames[role], warning)
 		}
 	}
 	return "", nil

@@ -193,7 +193,7 @@ func (e *explorer) learnSerialOrders() error {
 		e.shuffles++
 	}
 	if len(e.serial) > known {
-		e.warn("the state depends on the order of the goroutines within a call. A lock does not keep them apart.")
+		e.warn("the state depends on the order of the goroutines within a call. A lock does not serialize those goroutines.")
 	}
 	return nil
 }

@@ -85,7 +85,7 @@ func TestExploreFailsIfTheReplaysOfABrokenScheduleMissItsFault(t *testing.T) {
 
 	report := explore(t, s)
 
-	assert.Contains(t, report.Errors, "replays could not clear this schedule")
+	assert.Contains(t, report.Errors, "replays of this schedule were inconclusive")
 	assert.Contains(t, report.Errors, "Make Reset restore")
 }
 

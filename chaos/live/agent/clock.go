@@ -15,7 +15,7 @@ func (p *process) stepClock(d time.Duration) reply {
 	moved := p.clockOffset() - before
 	// The tolerance allows for the process being descheduled between the readings.
 	if tolerance := d.Abs() / 10; (moved - d).Abs() > tolerance {
-		return failed(masters.NoEffect("its wall clock moved by %v", moved))
+		return failed(masters.NoEffect("the client's wall clock moved by %v", moved))
 	}
 	return reply{Proof: p.describeOffset()}
 }
@@ -46,9 +46,9 @@ func (p *process) setClockRate(rate float64) reply {
 	machine := machineAfter - machineBefore
 	own := ownAfter - ownBefore
 	if seen := own.Seconds() / machine.Seconds(); seen < rate-tolerance || seen > rate+tolerance {
-		return failed(masters.NoEffect("in %v its clock advanced by %v", machine, own))
+		return failed(masters.NoEffect("in %v, the client's clock advanced by %v", machine, own))
 	}
-	return reply{Proof: fmt.Sprintf("in %.1f ms it advanced by %.1f ms", machine.Seconds()*1e3, own.Seconds()*1e3)}
+	return reply{Proof: fmt.Sprintf("in %.1f ms, the clock advanced by %.1f ms", machine.Seconds()*1e3, own.Seconds()*1e3)}
 }
 
 // readClocks reads the machine's and the client's clocks as close together as possible, retrying if

@@ -78,7 +78,7 @@ func (s *Server) receive(ctx context.Context) (event, error) {
 		return event{}, fmt.Errorf("%w: %s", s.Ended(), s.Process.Log())
 	case <-ctx.Done():
 		err := errors.Join(context.Cause(ctx), s.Kill(context.WithoutCancel(ctx)))
-		return event{}, fmt.Errorf("it is not responding: %w: %s", err, s.Process.Log())
+		return event{}, fmt.Errorf("the server is not responding: %w: %s", err, s.Process.Log())
 	}
 }
 

@@ -24,7 +24,7 @@ func (m *Master) WithPolicy(ctx context.Context, policy string, observe func() (
 	return m.do("set the eviction policy of", func() (seen string, err error) {
 		s, ok := m.backend.(*redisServer)
 		if !ok {
-			return "", fmt.Errorf("%w: it has no settings", ErrKind)
+			return "", fmt.Errorf("%w be reconfigured", ErrKind)
 		}
 		if err = s.limitMemory(ctx, policy, 0); err == nil {
 			seen, err = observe()
@@ -62,7 +62,7 @@ func (s *redisServer) Evict(ctx context.Context, policy string, keys []string) (
 	case after-before < len(keys):
 		return "", NoEffect("evicted_keys %d -> %d", before, after)
 	case took >= ttl:
-		return "", NoEffect("it took %v, so a key may have expired by then", took)
+		return "", NoEffect("the eviction took %v, so a key may have expired instead", took)
 	}
 	return fmt.Sprintf("maxmemory-policy %s: evicted_keys %d -> %d, gone: %s",
 		policy, before, after, strings.Join(keys, " and ")), nil

@@ -22,7 +22,7 @@ func (m *Master) FailWrites(ctx context.Context, fail bool) (proof string, err e
 			FailWrites(context.Context, bool) error
 		})
 		if !ok {
-			return "", fmt.Errorf("%w: it has no settings", ErrKind)
+			return "", fmt.Errorf("%w be reconfigured", ErrKind)
 		}
 		if err := backend.FailWrites(ctx, fail); err != nil {
 			return "", err

@@ -25,7 +25,7 @@ func (m *Master) StartReplica(ctx context.Context) (r *Replica, err error) {
 	_, err = m.do("start a replica of", func() (string, error) {
 		s, ok := m.backend.(*redisServer)
 		if !ok {
-			return "", fmt.Errorf("%w: it has no replication", ErrKind)
+			return "", fmt.Errorf("%w have replicas", ErrKind)
 		}
 		r = &Replica{source: m}
 		if err := r.start(ctx, s.group.start); err != nil {
@@ -135,7 +135,7 @@ func (r *Replica) Promote(ctx context.Context) (proof string, err error) {
 		role, err = info(ctx, r.client, "replication", "role")
 	}
 	if err == nil && role != "master" {
-		err = NoEffect("its role is %q", role)
+		err = NoEffect("the server's role is %q", role)
 	}
 	if err != nil {
 		return "", fmt.Errorf("promote the replica of master %s: %w", r.source.name, err)

@@ -24,7 +24,7 @@ type Containers interface {
 // pool does not start real Redis servers, the error wraps [ErrKind].
 func (p *Pool) StartDisposable(ctx context.Context, name string) (*Master, error) {
 	if p.IsExisting() {
-		return nil, fmt.Errorf("%w: the harness does not manage them, so it cannot add replicas or Sentinels", ErrKind)
+		return nil, fmt.Errorf("%w be given replicas or Sentinels: the harness does not manage them", ErrKind)
 	}
 	start, err := p.forDisposables(ctx).prepare(ctx, NoPersistence)
 	if err != nil {
@@ -35,7 +35,7 @@ func (p *Pool) StartDisposable(ctx context.Context, name string) (*Master, error
 		return nil, fmt.Errorf("start server %s: %w", name, err)
 	}
 	if _, ok := m.backend.(*redisServer); !ok {
-		return nil, errors.Join(fmt.Errorf("%w: they have no replicas and no Sentinels", ErrKind), m.Close())
+		return nil, errors.Join(fmt.Errorf("%w have replicas or Sentinels", ErrKind), m.Close())
 	}
 	return m, nil
 }

@@ -29,7 +29,7 @@ func OpenFolder(ctx context.Context, dir string, fixedClock bool) (*Folder, erro
 	if err != nil {
 		return nil, err
 	}
-	f := &Folder{Path: dir, clockErr: Unsupported("the masters are for benchmarks")}
+	f := &Folder{Path: dir, clockErr: Unsupported("the masters were started for benchmarks, without an adjustable clock")}
 	if !fixedClock {
 		f.ClockLibrary, f.clockErr = clockLibrary(ctx, dir)
 	}

@@ -94,7 +94,7 @@ func testSessionsOfMySQL(t *testing.T, dsn string, more ...string) {
 				d.tokens = fence.MySQLTable(table)
 				d.exec(`ALTER TABLE lock_tokens ENGINE=MyISAM`)
 				err := d.guardAndCommit(withLocks(d.ctx, 33, "new"))
-				require.ErrorContains(t, err, "it uses the storage engine MyISAM", table)
+				require.ErrorContains(t, err, "the table uses the storage engine MyISAM", table)
 
 				d.exec(`ALTER TABLE lock_tokens ENGINE=InnoDB`)
 				require.NoError(t, d.guardAndCommit(withLocks(d.ctx, 33, "new")))

@@ -97,5 +97,5 @@ func (q *Queue) reason(own error) error {
 
 // heldLocally returns the reason for waiting behind a caller that was granted the lock.
 func heldLocally(name string) error {
-	return fmt.Errorf("redlock: acquire %q: %w: another caller in this process", name, ErrHeld)
+	return fmt.Errorf("redlock: acquire %q: %w (a caller in this process)", name, ErrHeld)
 }

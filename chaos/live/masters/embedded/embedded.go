@@ -160,7 +160,7 @@ func (b *backend) Kill(context.Context) error {
 
 func (b *backend) LosePower(ctx context.Context) (string, error) {
 	if b.persistence == masters.AOFEverysec {
-		return "", fmt.Errorf("%w: it has no file to truncate", masters.ErrKind)
+		return "", fmt.Errorf("%w lose recent writes: they have no file to truncate", masters.ErrKind)
 	}
 	return "emulated", b.Kill(ctx)
 }

@@ -27,7 +27,7 @@ const noScript = "0000000000000000000000000000000000000000"
 // so the filter substitutes a key private to the run.
 const checkKey = "quorumlock:check:fence"
 
-var errKeyCount = errors.New("ERR the script's number of keys is missing or wrong")
+var errKeyCount = errors.New("ERR the script's key count is missing or wrong")
 
 // checkScript validates a script call's declared keys and rewrites it to call the guarded script.
 func (c *connection) checkScript(name string, args []string) ([]string, error) {
