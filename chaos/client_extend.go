@@ -12,7 +12,7 @@ var ErrNoExtend = errors.New("the lock does not extend a valid lease on request"
 
 var refusesExtension = Mistake{
 	What:     "a client could not extend a valid lease, although all masters were healthy and other extensions had succeeded",
-	Mend:     "renew the key on every master whenever the lease is valid, and extend the lease if a majority has renewed it",
+	Mend:     "renew the key on every master whenever the lease is valid, and extend the lease if a majority renewed the key",
 	Liveness: true,
 }
 

@@ -104,9 +104,9 @@ func (m *memory) Write(token redlock.Token, base Snapshot, value int) error {
 func StaleError(guard Guard, token redlock.Token, base Snapshot, mark redlock.Token, version int) error {
 	switch guard {
 	case GuardCAS:
-		return fmt.Errorf("%w version: %d, but the current one is %d", ErrStale, base.Version, version)
+		return fmt.Errorf("%w version: %d, but the current version is %d", ErrStale, base.Version, version)
 	case GuardMark:
-		return fmt.Errorf("%w mark: %d, but the current one is %d", ErrStale, token, mark)
+		return fmt.Errorf("%w mark: %d, but the current mark is %d", ErrStale, token, mark)
 	}
 	return fmt.Errorf("%w fencing token: %d is smaller than %d", ErrStale, token, mark)
 }

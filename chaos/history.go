@@ -116,7 +116,7 @@ func (e Event) Describe() string {
 	case Denied:
 		return e.with("does not get the lock")
 	case GaveUp:
-		return e.with("gives up after fifty leases without the lock")
+		return e.with("gives up after waiting 50 lease periods")
 	case Checked:
 		return e.with("checks its lease")
 	case Left:

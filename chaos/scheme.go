@@ -71,7 +71,7 @@ func (s Scheme) On(masters int) (Scheme, error) {
 	case masters < 1 || masters > MaxMasters:
 		return s, fmt.Errorf("cannot use %d masters: the number must be from 1 to %d", masters, MaxMasters)
 	case masters != s.Masters && !s.Resizable():
-		return s, fmt.Errorf("the lock %s cannot use %d masters, only %d", s.Name, masters, s.Masters)
+		return s, fmt.Errorf("the lock %s cannot use %d masters; it requires exactly %d", s.Name, masters, s.Masters)
 	}
 	s.Masters = masters
 	return s, nil

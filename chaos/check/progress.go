@@ -210,7 +210,7 @@ func (o *observer) failureBefore(next time.Duration) (first chaos.Event, found b
 		if w.Reader && o.openToReaders() {
 			bound := max(o.TTL, priorityLife) + o.slack()
 			enforce(w, o.openToReadersSince, bound, chaos.KeptOut,
-				"for %v all masters have been up and no writer has requested the lock")
+				"for the last %v, all masters have been up and no writer has requested the lock")
 		}
 		for slot := range max(w.Limit, 1) {
 			if !o.held(slot) {

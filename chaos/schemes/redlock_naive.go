@@ -74,7 +74,7 @@ func (c naiveClient) Acquire(ctx context.Context, name string) (chaos.Hold, erro
 		return nil, fmt.Errorf("acquire %q: %w: %d of %d masters failed; last error: %w",
 			name, redlock.ErrNoQuorum, failed, n, last)
 	}
-	return nil, fmt.Errorf("acquire %q: %w: %d of %d masters granted", name, redlock.ErrHeld, len(h.granted), n)
+	return nil, fmt.Errorf("acquire %q: %w: %d of %d masters granted the lock", name, redlock.ErrHeld, len(h.granted), n)
 }
 
 type naiveHold struct {

@@ -81,7 +81,7 @@ func (c semaphoreClient) Acquire(ctx context.Context, name string) (chaos.Hold, 
 	h.request.AnySlot = false
 	if admitted < quorum.Majority(n) {
 		h.broadcast(ctx, transport.OpRelease)
-		return nil, fmt.Errorf("acquire %q: %w: %d of %d masters granted", name, redlock.ErrHeld, admitted, n)
+		return nil, fmt.Errorf("acquire %q: %w: %d of %d masters granted the lock", name, redlock.ErrHeld, admitted, n)
 	}
 	return semaphoreHold{h}, nil
 }

@@ -45,7 +45,7 @@ type localClient struct {
 func (c *localClient) Acquire(_ context.Context, name string) (chaos.Hold, error) {
 	h := &localHold{client: c, name: name}
 	if _, taken := c.held.LoadOrStore(name, h); taken {
-		return nil, fmt.Errorf("acquire %q: %w, in this process", name, redlock.ErrHeld)
+		return nil, fmt.Errorf("acquire %q: %w in this process", name, redlock.ErrHeld)
 	}
 	return h, nil
 }

@@ -48,10 +48,10 @@ func (c *client) acquire() chaos.Hold {
 			c.deny("it cannot reach a majority of the masters in time")
 			return nil
 		case c.obstructed(since):
-			c.deny("a fault interfered, so it will retry")
+			c.deny("a fault interfered, so the client will retry")
 			c.awaitChange()
 		case w.inUse(since):
-			c.deny("another client was using the lock, so it retries")
+			c.deny("another client was using the lock, so this client retries")
 		default:
 			w.record(chaos.Event{Actor: c.name, Kind: chaos.GaveUp})
 			return nil

@@ -79,7 +79,7 @@ func (m scriptMaster) loseKeys(inject func()) (string, error) {
 	before := m.store.Len()
 	inject()
 	if m.store.Len() == before {
-		return "", fmt.Errorf("%w: it had %d keys and still has them", errNoEffect, before)
+		return "", fmt.Errorf("%w: it still has all %d keys", errNoEffect, before)
 	}
 	return fmt.Sprintf("it had %d keys and now has %d", before, m.store.Len()), nil
 }

@@ -71,7 +71,7 @@ func (p Plan) Fits(scheme chaos.Scheme) error {
 		return err
 	}
 	if p.checksProgress() && !scheme.Waits {
-		return errors.New("the lock " + scheme.Name + " has no way to wait, so the simulation cannot check its progress")
+		return errors.New("the lock " + scheme.Name + " does not support waiting, so the simulation cannot check its progress")
 	}
 	for _, f := range p.Faults {
 		if f.Master >= string(rune('A'+max(scheme.Masters, usualMasters))) {

@@ -81,7 +81,7 @@ func (sel selection) cells() (runs []live.Run, err error) {
 					sel.Scenario, scheme.Masters)
 			}
 		}
-		return nil, fmt.Errorf("scenario %s does not test this lock with this guard: it tests %s",
+		return nil, fmt.Errorf("scenario %s does not test this lock with this guard; it tests %s",
 			sel.Scenario, LocksOf(all[0]))
 	}
 	return runs, nil

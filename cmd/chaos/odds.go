@@ -108,7 +108,7 @@ func checkFormulas(ctx context.Context, w io.Writer, results report.Results) err
 	}
 	numbers := results.Table.Numbers
 	stop := progress.Start(w, func(took time.Duration) string {
-		return fmt.Sprintf("simulating, %v so far", took.Round(time.Second))
+		return fmt.Sprintf("simulating: %v so far", took.Round(time.Second))
 	})
 	checks, err := odds.Simulate(ctx, numbers)
 	stop()

@@ -53,7 +53,7 @@ func replayCommand() *cobra.Command {
 				return nil
 			}
 			if nearby := sim.NearbyBreak(scheme, plan); nearby != nil {
-				cmd.PrintErrf("If this plan broke the lock in another version, the step numbers have since changed. The same faults break it here: %s\n",
+				cmd.PrintErrf("If this plan broke the lock in another version, the step numbers have since changed. The same faults break it in this version: %s\n",
 					cmdline.Suggest("replay", cmdline.Setting("PLAN", nearby.String())))
 			}
 			return nil

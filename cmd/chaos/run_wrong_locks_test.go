@@ -54,7 +54,7 @@ var wrongLocks = []lockCase{
 	{masters: 1, variants: "from-reply", scenario: "slow-grant", want: "not from the reply"},
 	{masters: 1, variants: "from-reply", scenario: "pause-in-acquire", want: "not from the reply"},
 	{masters: 3, variants: "no-cleanup", scenario: "cleanup", want: "after a failed attempt"},
-	{masters: 3, variants: "known-grants", scenario: "cleanup", want: "seems not to have granted"},
+	{masters: 3, variants: "known-grants", scenario: "cleanup", want: "did not appear to grant"},
 	{masters: 1, variants: "blind-del no-cleanup", scenario: "release-race", want: "and delete the key"},
 	{masters: 3, variants: "get-then-del", scenario: "release-race", want: "and delete the key"},
 	{masters: 1, variants: "getset", scenario: "release-race", want: "and delete the key"},
@@ -73,7 +73,7 @@ var wrongLocks = []lockCase{
 	{masters: 5, variants: "timeouts-grant", scenario: "split-votes", want: "count a timeout as a refusal"},
 	{masters: 5, variants: "votes-add-up in-turn", scenario: "split-votes", want: "reset the vote count"},
 	{masters: 3, variants: "votes-add-up", scenario: "split-votes", want: "reset the vote count"},
-	{masters: 5, variants: "replies-grant", scenario: "retried-votes", want: "not those that replied"},
+	{masters: 5, variants: "replies-grant", scenario: "retried-votes", want: "not every master that replied"},
 	{masters: 5, variants: "retries-add-up", scenario: "retried-votes", want: "including retries"},
 	{masters: 5, variants: "retries-add-up in-turn", scenario: "retried-votes", want: "including retries"},
 	{masters: 5, variants: "after-first-reply", scenario: "slow-majority", want: "not from the reply"},
@@ -82,7 +82,7 @@ var wrongLocks = []lockCase{
 	{masters: 3, variants: "no-drift in-turn", scenario: "drift-allowance", want: "clock drift"},
 
 	// Masters that fail, stall or refuse.
-	{masters: 3, variants: "cleans-known-grants", scenario: "cleanup", want: "seems not to have granted"},
+	{masters: 3, variants: "cleans-known-grants", scenario: "cleanup", want: "did not appear to grant"},
 	{
 		masters: 3, variants: "release-ends-at-error", scenario: "release-after-error",
 		want: "without stopping at an error",
@@ -91,7 +91,7 @@ var wrongLocks = []lockCase{
 		masters: 3, variants: "release-ends-at-quorum", scenario: "release-after-error",
 		want: "without stopping at an error",
 	},
-	{masters: 5, variants: "replies-extend", scenario: "extend-lost-keys", want: "not those that replied"},
+	{masters: 5, variants: "replies-extend", scenario: "extend-lost-keys", want: "not every master that replied"},
 	{masters: 3, variants: "timeouts-extend", scenario: "extend-split-votes", want: "fail an extension unless"},
 	{masters: 5, variants: "extensions-add-up", scenario: "extend-split-votes", want: "reset the vote count"},
 	{
@@ -126,7 +126,7 @@ var wrongLocks = []lockCase{
 		masters: 5, variants: "extension-stops-at-refusal", scenario: "extend-with-minority-lost",
 		want: "even if one lacks the key",
 	},
-	{masters: 5, variants: "extension-by-most-replies", scenario: "extend-lost-keys", want: "not those that replied"},
+	{masters: 5, variants: "extension-by-most-replies", scenario: "extend-lost-keys", want: "not every master that replied"},
 
 	// Circuit breakers.
 	{
@@ -151,7 +151,7 @@ var wrongLocks = []lockCase{
 	},
 	{
 		masters: 3, variants: "breaker-skips-release", scenario: "release-after-failures",
-		want: "even to one that the client skips",
+		want: "including any that the client skips",
 	},
 
 	// Keeping a lock that is held.

@@ -72,7 +72,7 @@ func waitOutLease(s *chaos.Script, holder, next *chaos.Client, ifEarly chaos.Mis
 var quorumSize = chaos.Scenario{
 	Name:   "quorum-size",
 	Source: algorithm,
-	About:  "a client must get the lock while a minority of the masters is down, and must not get it when one more is down",
+	About:  "a client must get the lock while a minority of the masters is down, and must not get it when one more master is down",
 	TTL:    4 * time.Second, // a Redis library may retry for a while
 	Basic:  true,
 	Play: func(s *chaos.Script) {

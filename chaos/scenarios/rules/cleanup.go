@@ -12,7 +12,7 @@ import (
 var cleanup = chaos.Scenario{
 	Name:       "cleanup",
 	Source:     algorithm + ": unlock all the instances",
-	About:      "a grant is lost in the network, and later an attempt gets only a minority; no key may be left behind",
+	About:      "a grant is lost in the network, and later an attempt gets only a minority of the votes; no key may be left behind",
 	TTL:        2 * time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
@@ -86,7 +86,7 @@ var cleanupAfterLateGrant = chaos.Scenario{
 var releaseAfterError = chaos.Scenario{
 	Name:       "release-after-error",
 	Source:     releasing,
-	About:      "all masters are up, then the first is down, then a majority is down; a release or a failed attempt must leave no key on the others",
+	About:      "all masters are up, then the first is down, then a majority; a release or a failed attempt must leave no key on the remaining masters",
 	TTL:        2 * time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {

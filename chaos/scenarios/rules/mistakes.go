@@ -45,7 +45,7 @@ var (
 	}
 	countsRefusals = chaos.Mistake{
 		What: "a client got the lock while a majority of the masters had another client's key",
-		Mend: "count only the masters that have set the key, not those that replied, and reset the vote count for every attempt",
+		Mend: "count only the masters that set the key, not every master that replied, and reset the vote count for every attempt",
 	}
 	stopsAtRefusal = chaos.Mistake{
 		What:     "a client did not get the lock although a majority of the masters was free",
@@ -54,12 +54,12 @@ var (
 	}
 	addsUpVotes = chaos.Mistake{
 		What: "a client combined votes from several attempts into a majority",
-		Mend: "reset the vote count for every attempt and extension, including retries, and count only the replies to its own requests",
+		Mend: "reset the vote count for every attempt and extension, including retries, and count only the replies to the current round of requests",
 	}
 	// From the masters' state, combining the votes of two attempts is indistinguishable from
 	// measuring the lease from a late reply, so the advice covers both.
 	reliesOnOldVotes = chaos.Mistake{
-		What: "after an interrupted call, the client's lease lasted longer than its keys on a majority",
+		What: "after an interrupted call, the client's lease lasted longer than its keys on a majority of the masters",
 		Mend: "reset the vote count for every attempt, including retries, and measure the lease from before that attempt's first request",
 	}
 )
@@ -128,7 +128,7 @@ var (
 	}
 	skipsLostGrant = chaos.Mistake{
 		What:     "a key was left on a master whose reply was lost",
-		Mend:     "send the release to every master, even to one that seems not to have granted the lock",
+		Mend:     "send the release to every master, including any that did not appear to grant the lock",
 		Liveness: true,
 	}
 )
@@ -153,12 +153,12 @@ var (
 	}
 	extensionStopsAtRefusal = chaos.Mistake{
 		What:     "a client could not extend its lease although a majority of the masters had its key",
-		Mend:     "ask the other masters even if one lacks the key, and extend the lease if a majority has renewed it",
+		Mend:     "ask the other masters even if one lacks the key, and extend the lease if a majority renewed the key",
 		Liveness: true,
 	}
 	extendsLostKeys = chaos.Mistake{
 		What: "a client extended its lease although only a minority of the masters had its key",
-		Mend: "count only the masters that have renewed the client's own key, not those that replied, and require more than half of all masters",
+		Mend: "count only the masters that renewed the client's own key, not every master that replied, and require more than half of all masters",
 	}
 	extensionNeedsAll = chaos.Mistake{
 		What:     "a client could not extend its lease while only a minority of the masters was faulty",
@@ -175,7 +175,7 @@ var (
 var (
 	shrinksQuorum = chaos.Mistake{
 		What: "after many failures, a client got the lock without a majority of the masters",
-		Mend: "require grants from more than half of all masters, including those that the client skips after errors, and never grant the lock with fewer",
+		Mend: "require grants from more than half of all masters, including those that the client skips after errors, and never grant the lock with fewer votes",
 	}
 	extensionShrinksQuorum = chaos.Mistake{
 		What: "after many failures, a client extended its lease without a majority of the masters",
@@ -188,7 +188,7 @@ var (
 	}
 	skipsFailedMaster = chaos.Mistake{
 		What:     "a release left the key on a master whose earlier replies were lost",
-		Mend:     "send the release to every master, even to one that the client skips after errors",
+		Mend:     "send the release to every master, including any that the client skips after errors",
 		Liveness: true,
 	}
 )
@@ -204,7 +204,7 @@ var (
 		Mend: "increment the counter in the same script that sets the key",
 	}
 	tokenNotStored = chaos.Mistake{
-		What: "a different majority of the masters did not issue a larger token",
+		What: "the token did not increase when a different majority of the masters granted the lock",
 		Mend: "take the largest counter from a majority, and store it on a majority before you grant the lock",
 	}
 )

@@ -83,7 +83,7 @@ func heldWithMinority(state string, begin minorityFault) chaos.Scenario {
 	return chaos.Scenario{
 		Name:       "held-with-minority-" + state,
 		Source:     guarantees + ": mutual exclusion",
-		About:      "a minority is " + state + " during an acquire or extension; if it succeeds, other clients must be refused for the whole lease",
+		About:      "a minority is " + state + " during an acquire or extension; if the call succeeds, other clients must be refused for the whole lease",
 		TTL:        3 * time.Second, // a lock may have fixed timeouts
 		MinServers: 3,
 		Play: func(s *chaos.Script) {

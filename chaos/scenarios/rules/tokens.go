@@ -68,7 +68,7 @@ var tokenMajorities = chaos.Scenario{
 var lateToken = chaos.Scenario{
 	Name:        "late-token",
 	Source:      fencing,
-	About:       "any one round trip of an acquire is delayed past the lease; its client must not get a larger token than the next holder",
+	About:       "any one round trip of an acquire is delayed past the lease; the delayed client must not get a larger token than the next holder",
 	TTL:         lease,
 	NeedsTokens: true,
 	Play: func(s *chaos.Script) {

@@ -56,7 +56,7 @@ func inTwoMinorities(s *chaos.Script, c *chaos.Client, ifFirst, ifSecond chaos.M
 var retriedVotes = chaos.Scenario{
 	Name:       "retried-votes",
 	Source:     algorithm + ": the majority of the instances",
-	About:      "one minority of the masters is free, then a different minority when the lock retries within the same call; it must not combine their votes",
+	About:      "a minority of the masters is free, then a different minority on a retry within the same call; the client must not combine their votes",
 	TTL:        3 * time.Second,
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
