@@ -228,7 +228,7 @@ func TestConnectNamesTheMissingPermissions(t *testing.T) {
 			_, err := connect(t, c.urls("locks:secret"), test.opts...)
 
 			requireFinding(t, err, redlock.ErrUnfit, redlock.FindingMissingRights)
-			require.ErrorContains(t, err, "may not run "+test.command+", which")
+			require.ErrorContains(t, err, "cannot run "+test.command+", which")
 			require.ErrorContains(t, err, `"ACL SETUSER <user> `+test.advice+`"`)
 
 			// Following the advice fixes the problem.

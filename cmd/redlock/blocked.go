@@ -56,7 +56,7 @@ func (b *blockage) cause() string {
 	text := fmt.Sprintf("%s needs %d free masters but has %d: its key is on %s",
 		b.subject(), b.quorum, b.free, strings.Join(b.taken, ", "))
 	if len(b.failing) > 0 {
-		text += ", and " + strings.Join(b.failing, ", ") + " cannot grant it"
+		text += ", and " + strings.Join(b.failing, ", ") + " cannot grant the lock"
 	}
 	return text
 }

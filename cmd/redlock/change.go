@@ -194,7 +194,7 @@ func (d *doctorFlags) newChangeReport(ctx context.Context, from, to examinedList
 		case i < 0:
 			all = append(all, m)
 		case m.client.Options().DB != to.listed[i].client.Options().DB:
-			c.addObstacle("%s would switch databases, but a list cannot contain the same server twice: remove it in one change, and add it in another",
+			c.addObstacle("%s would switch databases, but a list cannot contain the same server twice: remove the server in one change, and add it back in another",
 				m.health.Node)
 		default:
 			m = to.listed[i]

@@ -57,28 +57,28 @@ func (c *changeReport) measure(ctx context.Context, all []listedMaster, counterK
 	wait := t.Wait()
 	if lease := largest.lease; lease.life > wait {
 		t.Lease = lease.life.Truncate(time.Second) + time.Second
-		c.addNote("lock %q has a lease of at least %v, which the waits allow for; --ttl must cover the longest lease of any client",
+		c.addNote("lock %q has a lease of at least %v, so the wait after each step accounts for it; --ttl must cover the longest lease that any client uses",
 			lease.key, lease.life.Truncate(time.Second))
 	}
 	if hold := largest.hold; hold.life > wait {
 		t.MinHold = hold.life.Truncate(time.Second) + time.Second
-		c.addNote("lock %q has a minimum hold of about %v, which the waits allow for; --min-hold must cover the longest one of any client",
+		c.addNote("lock %q has a minimum hold of about %v, so the wait after each step accounts for it; --min-hold must cover the longest hold that any client uses",
 			hold.key, hold.life.Round(time.Second))
 	}
 	if largest.nonExpiring != "" {
 		c.addNote("the key for lock %q never expires, so no wait is long enough; see redlock status", largest.nonExpiring)
 	}
 	if ahead := t.Counter - t.Fastest; ahead > transport.Tolerance {
-		c.addNote("counter %q is %v ahead of all clocks, which the waits allow for",
+		c.addNote("counter %q is %v ahead of all clocks, so the wait after each step accounts for the difference",
 			largest.key, ahead.Round(time.Second))
 	}
 	if len(silent) > 0 {
-		c.addNote("the waits do not allow for the clocks and locks on %s, which did not answer; "+
+		c.addNote("the wait after each step does not account for the clocks and locks on %s, which did not answer; "+
 			"if those masters will be used, run doctor again once they respond",
 			strings.Join(silent, ", "))
 	}
 	if len(unsearched) > 0 {
-		c.addNote("doctor could not scan the counters on %s (requires +scan); except for --key, the waits assume that no counter "+
+		c.addNote("doctor could not scan the counters on %s (requires +scan); except for locks named by --key, the wait times assume that no counter "+
 			"is ahead of the clocks, and that no lock outlasts --ttl and --min-hold", strings.Join(unsearched, ", "))
 	}
 	return t

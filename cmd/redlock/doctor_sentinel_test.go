@@ -73,7 +73,7 @@ func TestDoctorChecksARealSentinelGroup(t *testing.T) {
 
 		sendTo(t, "ACL SETUSER app on >pw ~* +@all -evalsha", g.Replicas...)
 		execute(envWith(appURL), "doctor").
-			assertExit(t, exitWarning, "may not run EVALSHA", "set it up like the master")
+			assertExit(t, exitWarning, "cannot run EVALSHA", "set it up like the master")
 	})
 
 	t.Run("one replica differs from the master", func(t *testing.T) {
@@ -84,10 +84,10 @@ func TestDoctorChecksARealSentinelGroup(t *testing.T) {
 		}{
 			{
 				change:  "ACL SETUSER app resetkeys ~quorumlock:*",
-				finding: `may not use the keys ["report"`,
+				finding: `lacks permission to use the keys ["report"`,
 				remedy:  "ACL SETUSER app ~*",
 			},
-			{change: "ACL SETUSER app -select", finding: "may not run SELECT", remedy: "ACL SETUSER app +select"},
+			{change: "ACL SETUSER app -select", finding: "lacks permission to run SELECT", remedy: "ACL SETUSER app +select"},
 			{
 				change:  "ACL SETUSER app -publish",
 				finding: "channels that wake waiters",

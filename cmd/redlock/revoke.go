@@ -149,7 +149,7 @@ func (r *revoker) adviceToWait(name string, holders []redlock.Holder) string {
 			"  -> if you are sure that all the lock's readers have exited, run this on each master:\n  " +
 			r.masters.deleteLine(name)
 	case r.dead || r.finished:
-		return caution + "redlock status shows what is left"
+		return caution + "redlock status shows what still blocks the lock"
 	}
 	return caution + adviceIfDead
 }
@@ -227,7 +227,7 @@ func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 			instead = "omit --token"
 		}
 		err := fmt.Errorf("lock %q: the masters cannot tell whether %v has token %d; nothing was changed\n"+
-			"  -> if redlock status shows the holder that you mean, %s",
+			"  -> if redlock status shows the holder you want to revoke, %s",
 			status.Name, status.Holders[unsure], r.token, instead)
 		return nil, exitError{exitNoQuorum, err}
 	case len(holders) == 0 && unknown >= 0:

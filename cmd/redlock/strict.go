@@ -74,7 +74,7 @@ Exit status:
 			err = locks.Initialize(ctx, setup)
 			switch {
 			case err == nil:
-				setup.Tell("all masters have their marker")
+				setup.Tell("all masters have a marker")
 			case ctx.Err() != nil:
 				return context.Cause(ctx)
 			case errors.As(err, &q):
@@ -92,7 +92,7 @@ Exit status:
 
 // describeMarkers returns the error message for an init that left some masters without a marker.
 func describeMarkers(q *redlock.QuorumError, n int, first bool) string {
-	text := fmt.Sprintf("%d of %d masters have their marker; run redlock init again once this is fixed:", q.Won, n)
+	text := fmt.Sprintf("%d of %d masters have a marker; run redlock init again once this is fixed:", q.Won, n)
 	if majority := n/2 + 1; !first && q.Won < majority {
 		text = fmt.Sprintf("nothing was changed: %d of %d masters have a marker (need %d); "+
 			"use --first if the masters are new, or if their data cannot be restored:", q.Won, n, majority)

@@ -30,7 +30,7 @@ func TestStrictModeRefusesMastersWithoutAMarker(t *testing.T) {
 func TestInitEnablesLockingInStrictMode(t *testing.T) {
 	c := startMasters(t, 5)
 
-	execute(c.env(), "init", shortInit, "--first").assertExit(t, 0, "waiting 10ms", "all masters have their marker")
+	execute(c.env(), "init", shortInit, "--first").assertExit(t, 0, "waiting 10ms", "all masters have a marker")
 
 	execute(c.env(), "run", "--strict", "--key=k", "--wait=0", "true").assertSilentExit(t, 0)
 	execute(c.env(), "bench", "--strict", "--count=10", "--clients=2").assertExit(t, 0)
@@ -49,5 +49,5 @@ func TestStrictModeExcludesAMasterThatLostItsDataUntilInit(t *testing.T) {
 	// Init restores master 0's marker, but cannot reach master 4.
 	c.kill(4)
 	execute(c.env(), "init", shortInit).
-		assertExit(t, exitNoQuorum, "4 of 5 masters have their marker", "connection refused")
+		assertExit(t, exitNoQuorum, "4 of 5 masters have a marker", "connection refused")
 }

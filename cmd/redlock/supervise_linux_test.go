@@ -163,7 +163,7 @@ func TestRunNamesADaemonThatKeepsTheLock(t *testing.T) {
 		daemon := p.nextNumber()
 		const notice = "redlock: the command exited but left a daemon or another process running (PID %d)"
 		p.requireLine(fmt.Sprintf(notice, daemon))
-		p.requireLine(`  redlock will hold lock "k" until the last one exits`)
+		p.requireLine(`  redlock will hold lock "k" until the last process exits`)
 
 		require.NoError(t, syscall.Kill(daemon, syscall.SIGKILL))
 		p.wait().assertExit(t, 0)

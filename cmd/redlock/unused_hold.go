@@ -150,16 +150,16 @@ func (r *runner) ownerName() string {
 // cleanupAdvice returns instructions for removing the keys of the grant with the given token, or
 // all of this process's keys if token is 0.
 func (r *runner) cleanupAdvice(token redlock.Token) string {
-	const when = "when the masters answer again"
+	const when = "once the masters are reachable again"
 	switch {
 	case r.kind.shared: // revocation cannot shorten a reader's lease
-		return fmt.Sprintf("%s, and if redlock status shows no other reader or holder, run this on each master:\n  %s",
+		return fmt.Sprintf("%s, check that redlock status shows no other reader or holder, then run this on each master:\n  %s",
 			when, r.masters.deleteLine(r.key))
 	case r.owner != "" && (token == 0 || r.masters.strict):
-		return fmt.Sprintf("%s, and if no other job runs as %s, clear it with:\n  %s",
+		return fmt.Sprintf("%s, check that no other job is using the owner name %s, then clear the lock with:\n  %s",
 			when, r.owner, r.revokeLine(token))
 	}
-	return fmt.Sprintf("%s, clear it with:\n  %s", when, r.revokeLine(token))
+	return fmt.Sprintf("%s, clear the lock with:\n  %s", when, r.revokeLine(token))
 }
 
 func (r *runner) revokeLine(token redlock.Token) string {

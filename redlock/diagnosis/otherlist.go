@@ -105,7 +105,7 @@ func (l *List) checkHolding(quorum int, v view, h, before *holding) *Finding {
 	return nil
 }
 
-const twoHolders = "both can hold that lock at the same time"
+const twoHolders = "both clients can hold that lock at the same time"
 
 func (l *List) otherList(quorum int, key, value, detail string) *Finding {
 	other, _ := stampOf(value)

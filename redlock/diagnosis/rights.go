@@ -99,7 +99,7 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 		if transport.CauseOf(err) == transport.CauseNoRights { // the command or the key was denied
 			if answer, err = run.withoutKey.StringSlice(); err == nil {
 				m.addFinding(FindingUntriedRights,
-					"this user may not use the key %q, which Check uses to test the locking commands", keyOf(run.withKey))
+					"this user lacks permission to use the key %q, which Check uses to test the locking commands", keyOf(run.withKey))
 			}
 		}
 		switch {
@@ -123,7 +123,7 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 		}
 	}
 	if len(optional) > 0 {
-		m.addFinding(FindingFewRights, "this user may not run %s, so locking takes extra commands; %s",
+		m.addFinding(FindingFewRights, "this user cannot run %s, so locking takes extra commands; %s",
 			strings.Join(optional, ", "), m.howToAllow(commandRules(optional)))
 	}
 	if len(missing) == 0 {
@@ -138,9 +138,9 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 	}
 	advice := m.howToAllow(rule)
 	if strings.Contains(reason.Error(), "Unknown") {
-		advice = "remove its rename-command from the server's configuration, or from the provider's parameter group"
+		advice = "remove the matching rename-command from the server's configuration, or from the provider's parameter group"
 	}
-	m.addFinding(FindingMissingRights, "this user may not run %s, which locks need; %s (%w)",
+	m.addFinding(FindingMissingRights, "this user cannot run %s, which locks need; %s (%w)",
 		strings.Join(missing, ", "), advice, reason)
 	return nil
 }
@@ -149,9 +149,9 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 // ACL SETUSER.
 func (m *MasterHealth) howToAllow(rules string) string {
 	if m.Managed {
-		return fmt.Sprintf("to allow it, add \"%s\" to the user's ACL permissions", rules)
+		return fmt.Sprintf("to grant access, add \"%s\" to the user's ACL permissions", rules)
 	}
-	return fmt.Sprintf("to allow it, run \"ACL SETUSER <user> %s\"", rules)
+	return fmt.Sprintf("to grant access, run \"ACL SETUSER <user> %s\"", rules)
 }
 
 func commandRules(commands []string) string {
@@ -169,7 +169,7 @@ func (m *MasterHealth) readKeys(r *replies, _ *Config) error {
 		}
 	}
 	if len(denied) > 0 {
-		m.addFinding(FindingMissingRights, "this user may not use the keys %q; %s",
+		m.addFinding(FindingMissingRights, "this user lacks permission to use the keys %q; %s",
 			denied, m.howToAllow(transport.KeyRules(denied...)))
 	}
 	return nil
@@ -195,9 +195,9 @@ func tryChannels(ctx context.Context, m *MasterHealth, client redis.UniversalCli
 	case err := <-result:
 		switch {
 		case redis.HasErrorPrefix(err, "unknown command"):
-			m.addFinding(FindingNoChannels, "lacks a command that wakes waiters, so they are slow to notice a free lock (%w)", err)
+			m.addFinding(FindingNoChannels, "lacks a command that wakes waiters, so waiters are slow to notice a free lock (%w)", err)
 		case transport.CauseOf(err) == transport.CauseNoRights && !transport.DeniesSelect(err):
-			m.addFinding(FindingNoChannels, "this user may not use the channels that wake waiters, so they are slow to notice a free lock; "+
+			m.addFinding(FindingNoChannels, "this user lacks permission to use the channels that wake waiters, so waiters are slow to notice a free lock; "+
 				"%s, with '&quorumlock:*' unless the user has all channels (%w)",
 				m.howToAllow("+subscribe +publish"), err)
 		}

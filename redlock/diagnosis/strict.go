@@ -48,7 +48,7 @@ func (m *MasterHealth) readMarker(r *replies, s *Config) error {
 		m.addFinding(FindingNotStrict, "is initialized for strict mode, which protects locks only if all clients use it")
 	case !s.Strict || m.Marker != "": // the client and the master agree
 	case transport.CauseOf(err) == transport.CauseNoRights:
-		m.addFinding(FindingMissingRights, "this user may not read %q, which strict mode needs; %s (%w)",
+		m.addFinding(FindingMissingRights, "this user lacks permission to read %q, which strict mode needs; %s (%w)",
 			transport.MarkerKey, m.howToAllow("~quorumlock:*"), err)
 	case err == nil || m.findRefusal(err) != nil:
 		// The marker is missing, or the read failed and findRefusal added no finding to explain
