@@ -18,7 +18,7 @@ func (n Numbers) aboutCommand(r Row) Advice {
 	var notes []string
 	if n.failsOpen(r) {
 		r = n.redlock()
-		notes = append(notes, "The command never runs a job without its lock, so locking must stay available. That requires "+r.Name+".")
+		notes = append(notes, "The command never runs a job without its lock, so locking must stay available, which requires "+r.Name+".")
 	}
 	ttl := n.commandTTL()
 	subcommand, flags := "run", n.runFlags(r, ttl)
@@ -31,7 +31,7 @@ func (n Numbers) aboutCommand(r Row) Advice {
 		notes = append(notes, "For a managed Redis, use its primary endpoint.")
 	}
 	if ttl > n.Lease {
-		notes = append(notes, "The command uses a longer TTL to give the masters time to reply.")
+		notes = append(notes, "It uses a longer TTL to give the masters time to reply.")
 	}
 	if r.Sentinel && n.minHold(r) > 0 && n.cronWait(r) < n.failoverWait() {
 		notes = append(notes, "The job runs too often to wait out a failover, so lower Sentinel's down-after.")

@@ -178,7 +178,7 @@ func (n Numbers) check() error {
 			Duration(n.RoundTrip), Duration(n.Lease), minTripsPerLease, Duration(roundUp(minTripsPerLease*n.RoundTrip)))
 	case n.queues() && n.load() > maxLoad:
 		return refuse("rate", "%s is more work than one lock can handle on any setup: a job takes %s and a handover takes two round trips of %s, "+
-			"so the limit is %s. Use a conditional update, which needs no lock. Alternatively, split the lock or batch the jobs. If the jobs use many locks, "+
+			"so the limit is %s. Use a conditional update, which needs no lock, or split the lock, or batch the jobs. If the jobs use many locks, "+
 			"specify the rate per lock",
 			rateText(n.Rate), Duration(n.Work), Duration(n.RoundTrip), rateText(maxLoad/n.jobTime().Seconds()))
 	case n.Rate > maxRate:

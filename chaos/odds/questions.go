@@ -42,7 +42,7 @@ const (
 )
 
 var goOnChoices = []Choice{
-	{string(MayStop), "no, locking can wait for the server"},
+	{string(MayStop), "no, locking can wait until it is back"},
 	{string(AfterFailover), "locking can wait for our existing failover"},
 	{string(WithOneDown), "yes, it cannot wait for a failover"},
 	{string(WithTwoDown), "yes, even while two are down"},

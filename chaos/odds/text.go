@@ -122,7 +122,7 @@ func (n Numbers) notes() []string {
 // aboutUnnoticedPause explains why a pause that outlasts the lease causes no double run here, even
 // though it causes a lost update in "make chaos".
 func (n Numbers) aboutUnnoticedPause() string {
-	why := "The paused holder does lose its lease. That row shows ≈0 only because no other client requests the lock during the pause"
+	why := "The paused holder does lose its lease. Its row shows ≈0 only because no other client requests the lock during the pause"
 	if n.Shape == Cron && !n.waits() {
 		why += ": the others have skipped this job, and the next job starts later"
 	}

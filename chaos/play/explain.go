@@ -38,11 +38,11 @@ const (
 	lateWrite  = "Client 1 sends its write in time, but the network delivers it after the lease has expired."
 	noHelp     = " Five masters do not help."
 	checksTime = "The client checks the time after the replies, so it sees that its lease has expired and does not take the lock."
-	clockOnOne = "The clock jumps past the end of the lease, so the only key expires early, and client 2 gets the lock."
+	clockOnOne = "The clock jumps past the lease, so the only key expires early, and client 2 gets the lock."
 	emptyOnOne = "The server restarts without the only key, so client 2 gets the lock while client 1 still has time left."
-	bare       = "Client 1 has only three of the five masters. Here a partition caused that, but a race or an outage can do the same. "
+	bare       = "Client 1 has only three of the five masters: here after a partition, but a race or an outage can do the same. "
 	fourOthers = "Client 1 has all five keys and loses only one, so client 2 falls short of a majority. That is no guarantee, because a race can leave " +
-		"a holder with only three keys. Our client repairs its missing keys, which only makes that less likely."
+		"a holder with only three keys. Our client repairs its missing keys, which only makes that rarer."
 )
 
 // causes holds the explanations for the scenarios in the overview table, and for the two that

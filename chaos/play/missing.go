@@ -23,7 +23,7 @@ func (r *Run) missingInPlan() (notes []string) {
 			note := fmt.Sprintf("This lock does not use master %s, so a fault there has no effect.", f.Master)
 			notes = append(notes, note)
 		case !happened:
-			notes = append(notes, "A fault did not happen, because the run never reached its trigger.")
+			notes = append(notes, "A fault did not happen, because the run never reached that point.")
 		}
 	}
 	slices.Sort(notes)

@@ -32,7 +32,7 @@ func (r Results) busyWarning() (text string) {
 	}
 	switch {
 	case busyCells > 0:
-		text = fmt.Sprintf(" That left %d of %d combinations without a result (?), which is no reflection on those locks.",
+		text = fmt.Sprintf(" That left %d of %d combinations without a result (?), which says nothing about their locks.",
 			busyCells, r.tested()) + text
 	case text == "":
 		return ""

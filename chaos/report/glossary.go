@@ -15,7 +15,7 @@ const (
 	termsAbout = "Most distributed locks are leases. A lease expires after a set time, even if its holder is paused and does not notice. So the " +
 		"resource that the lock protects should check each operation. Such a check is a guard. A fencing token is a number that grows with each " +
 		"grant of the lock. A run breaks if data was corrupted, or if the lock failed: it was never freed, was granted too late, or gave a guard a " +
-		"bad token. Without a guard, a run also breaks if two clients held the lock at once."
+		"bad token. Without a guard it also breaks if two clients held the lock at once."
 	scenariosAbout = "A scenario is a script that injects its faults at the worst moment. It shows what can happen, not how often."
 	severalAbout   = "Without a guard, a run breaks if a semaphore has too many holders, or if a writer overlaps with a reader."
 	searchTitle    = "Faults in the simulation"

@@ -9,7 +9,7 @@ import (
 const (
 	progressTitle = "Does every waiter get the lock?"
 	progressAbout = "In the simulation, this project's clients repeatedly acquired the lock or elected a leader. A break here is a wait " +
-		"that took too long. Such a wait corrupts no data, and no guard helps."
+		"that took too long. It corrupts no data, and no guard helps."
 )
 
 // progressLines returns one line for each kind of progress failure, and one for all other results.

@@ -42,7 +42,7 @@ func (r Results) multiHolderFindings() (items []findingItem) {
 	}
 	intro := fmt.Sprintf("With no fault injected, five clients competed for a lock that allows %d holders.", schemes.Limit)
 	add("fourth-holder", intro, func(c Cell) string {
-		return fmt.Sprintf("With %s, %d clients held it at once.", c.Scheme, c.Holders)
+		return fmt.Sprintf("With %s, %d held it at once.", c.Scheme, c.Holders)
 	})
 	add("late-writer", "A paused writer wrote after its lease had expired, while two readers held the lock.", func(c Cell) string {
 		switch with := "With " + c.Guard.Label(); {

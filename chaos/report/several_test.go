@@ -23,7 +23,7 @@ func TestOutputsNameOnlyTheSemaphoresThatRan(t *testing.T) {
 	outputs := []string{render(t, r.Terminal), render(t, r.Tables), renderPage(t, r, nil)}
 	sections := newPage(r, nil).Worlds
 
-	const finding = "With majority-semaphore, 4 clients held it at once."
+	const finding = "With majority-semaphore, 4 held it at once."
 	for _, output := range outputs {
 		assert.Equal(t, 1, strings.Count(sentences(output), finding), "occurrences of %q in:\n%s", finding, output)
 		assert.NotContains(t, output, "late-writer")

@@ -129,7 +129,7 @@ func TestOddsBeginsWithItsVerdict(t *testing.T) {
 		},
 		{
 			args: "--data no --go-on no --restarts-per-year 2",
-			want: `^VERDICT: Use one Redis\. .* by lease .* Set on the servers: .* -- \./job$`,
+			want: `^VERDICT: One Redis\. .* by lease .* Set on the servers: .* -- \./job$`,
 		},
 	}
 	for _, tt := range tests {

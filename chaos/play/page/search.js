@@ -23,7 +23,7 @@ async function startSearch() {
   $('search').textContent = 'Stop';
   $('found').ariaBusy = true;
   for (let left = budget / slice; left > 0; left--) {
-    $('found').textContent = s.best ? `The lock broke with ${count(s.best.Faults, 'fault')}. Looking for a simpler case…` : `No failure in ${count(s.reached, 'schedule')} so far…`;
+    $('found').textContent = s.best ? `It broke with ${count(s.best.Faults, 'fault')}. Looking for a simpler case…` : `No failure in ${count(s.reached, 'schedule')} so far…`;
     const found = await call('search', textOf({...base, label: faults[s.slices % faults.length]}), Math.floor(s.slices / faults.length) * slice, slice);
     if (search !== s) return;
     s.slices++;
@@ -42,7 +42,7 @@ async function endSearch(prefix) {
   if (best) await load(planAddress(best.Plan));
   else $('search').textContent = 'Keep searching';
   $('among').value = label;
-  $('found').textContent = prefix + (best ? `The lock broke with ${count(best.Faults, 'fault')}, the fewest found in ${count(reached, 'schedule')}.` :
+  $('found').textContent = prefix + (best ? `It broke with ${count(best.Faults, 'fault')}, the fewest found in ${count(reached, 'schedule')}.` :
     `No failure in ${count(reached, 'random schedule')}. That is not a proof.`);
 }
 
