@@ -23,6 +23,10 @@ const (
 // of the properties. It returns a function that reads a page from that folder.
 func makeResults(t *testing.T, r Results, properties string) (read func(page string) string, err error) {
 	t.Helper()
+	if _, err := exec.LookPath("awk"); err != nil {
+		testenv.Missing(t, "awk is not installed")
+	}
+
 	folder := t.TempDir()
 	for name, text := range map[string]string{
 		".ci/properties":              "#!/bin/sh\n" + properties,
