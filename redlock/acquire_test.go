@@ -276,7 +276,7 @@ func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 	defer stop()
 	var running sync.WaitGroup
 	var releasing sync.RWMutex
-	running.Go(func() { c.failUntil(busy, &releasing) })
+	running.Go(func() { assert.NoError(t, c.failUntil(busy, &releasing)) })
 	var sections [names]criticalSection
 	var gaveUp atomic.Int32
 	for caller := range callers {
@@ -335,29 +335,38 @@ func releaseUntilConfirmed(t *testing.T, l *redlock.Lock, releasing *sync.RWMute
 }
 
 // failUntil repeatedly pauses one master and kills another until ctx is done. All masters are
-// running when it returns.
+// running when it returns nil. Any goroutine may call it.
 //
 // A master restarts only when the releases that its crash has interrupted have returned. Otherwise
 // a client could resend a release that has already deleted the key, and would have to report that
 // the restart may have lost the lock.
-func (c *cluster) failUntil(ctx context.Context, releasing *sync.RWMutex) {
+func (c *cluster) failUntil(ctx context.Context, releasing *sync.RWMutex) error {
 	random := rand.New(rand.NewPCG(9, 9))
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		order := random.Perm(len(c.masters))
-		paused, killed := order[0], order[1]
-		c.pause(paused)
-		c.kill(killed)
+		paused, killed := c.masters[order[0]], c.masters[order[1]]
+		if _, err := paused.Pause(bounded(c.t)); err != nil {
+			return err
+		}
+		if err := killed.Kill(bounded(c.t)); err != nil {
+			return err
+		}
 		<-tick.C
 
-		c.resume(paused)
+		if err := paused.Resume(bounded(c.t)); err != nil {
+			return err
+		}
 		releasing.Lock()
 		//lint:ignore SA2001 Lock only waits for the releases that are under way.
 		releasing.Unlock()
-		c.restart(killed)
+		if err := killed.Restart(bounded(c.t)); err != nil {
+			return err
+		}
 		<-tick.C
 	}
+	return nil
 }
 
 func TestAcquireNeedsOnlyOneGoroutinePerWaiter(t *testing.T) { countGoroutinesOfWaiters(t, 1000) }
