@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,7 +19,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -386,139 +384,6 @@ func TestConnectRefusesSeveralServersBehindOneAddress(t *testing.T) {
 	c.run(becomeReplica, 3) // as after a failover
 	health, _ := newClient(t, clientsOf(t, addr)).Check(bounded(t))
 	assert.NotContains(t, findingCodes(health.Masters[0].Findings), redlock.FindingSeveralServers)
-}
-
-func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
-	t.Parallel()
-	testenv.RedisServer(t)
-	tests := map[string]struct {
-		code              redlock.FindingCode
-		fault, fix        string
-		shards, skipStart bool
-	}{
-		"replica":        {code: redlock.FindingReplica, fault: becomeReplica, fix: "REPLICAOF NO ONE"},
-		"without Start":  {code: redlock.FindingReplica, fault: becomeReplica, skipStart: true},
-		"SET denied":     {code: redlock.FindingMissingRights, fault: "ACL SETUSER default -set"},
-		"scripts denied": {code: redlock.FindingMissingRights, fault: "ACL SETUSER default -@scripting"},
-		"on a shard":     {code: redlock.FindingMissingRights, fault: "ACL SETUSER default -@scripting", shards: true},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			c := startServers(t, 2)
-			masters := clientsOf(t, c.addrs()[0])
-			if test.shards {
-				masters = c.twoShards(c.masters[0].Addr)
-			}
-			trace, reports := traceUnfitMasters()
-			client := newClient(t, masters, trace)
-			if !test.skipStart {
-				require.NoError(t, client.Start(bounded(t)))
-			}
-			acquireExtendRelease(t, client, onFirstShard)
-
-			c.run(test.fault, 0)
-			defer c.run("ACL SETUSER default +@all", 0)
-			mustFailToAcquire(t, client, onFirstShard, redlock.ErrNoQuorum)
-			eventually(t, "the master is reported", func() bool { return len(reports) > 0 })
-			assertFindingCode(t, <-reports, test.code)
-
-			if test.fix == "" {
-				return
-			}
-
-			c.run(test.fix, 0)
-			c.run("CONFIG RESETSTAT", 0)
-			eventually(t, "the master is inspected", func() bool {
-				acquireExtendRelease(t, client, onFirstShard)
-				// An inspection runs CONFIG GET. Before Redis 7, the statistics do not list
-				// subcommands.
-				stats := c.masters[0].Client().Info(bounded(t), "commandstats").Val()
-				return strings.Contains(stats, "config|get:") || strings.Contains(stats, "config:calls=3")
-			})
-			assert.Empty(t, reports, "further reports")
-
-			c.run(test.fault, 0)
-			eventually(t, "the master is reported again", func() bool {
-				mustFailToAcquire(t, client, onFirstShard, redlock.ErrNoQuorum)
-				return len(reports) > 0
-			})
-		})
-	}
-}
-
-func TestRunningClientReportsAnAddressThatLeadsToAnotherMasterNow(t *testing.T) {
-	c := startMasters(t, 3)
-	var target atomic.Int32
-	target.Store(2)
-	third := startRelay(t, func() string { return c.addrs()[target.Load()] })
-	trace, reports := traceUnfitMasters()
-	client, err := connect(t, append(c.urls("")[:2], "redis://"+third.addr), trace)
-	require.NoError(t, err)
-	defer client.Close()
-
-	target.Store(0)
-	third.disconnect()
-	eventually(t, "the master is reported", func() bool {
-		acquireExtendRelease(t, client, "lock")
-		return len(reports) > 0
-	})
-
-	assertFindingCode(t, <-reports, redlock.FindingSameServer)
-}
-
-func TestClientReplacesTheConnectionsOfARetiredUser(t *testing.T) {
-	testenv.RedisServer(t)
-	// setUp returns a client whose new connections authenticate as user, initially "blue".
-	setUp := func(t *testing.T) (c *cluster, client *redlock.Client, user *atomic.Value) {
-		c = startServers(t, 1)
-		c.run("ACL SETUSER blue on >secret ~* &* +@all")
-		c.run("ACL SETUSER green on >secret ~* &* +@all")
-		user = new(atomic.Value)
-		user.Store("blue")
-		master := open(t, redis.Options{Addr: c.addrs()[0], CredentialsProvider: func() (string, string) {
-			return user.Load().(string), "secret"
-		}})
-		return c, newClient(t, list(master)), user
-	}
-
-	t.Run("before Start", func(t *testing.T) {
-		c, client, user := setUp(t)
-		c.run("ACL SETUSER blue -@scripting")
-		requireFinding(t, client.Start(bounded(t)), redlock.ErrUnfit, redlock.FindingMissingRights)
-
-		user.Store("green")
-
-		require.NoError(t, client.Start(bounded(t)))
-	})
-
-	t.Run("while holding a lock", func(t *testing.T) {
-		c, client, user := setUp(t)
-		l := mustAcquire(t, client, "lock")
-
-		user.Store("green")
-		c.run("ACL SETUSER blue reset")
-
-		mustRelease(t, l)
-	})
-}
-
-func TestClientWithACredentialsProviderKeepsItsConnectionIfAnExtraKeyIsDenied(t *testing.T) {
-	c := startServers(t, 1)
-	c.run("ACL SETUSER narrow on >secret ~lock ~{lock}:fence ~{lock}:wait &* +@all")
-	var logins atomic.Int32
-	master := open(t, redis.Options{Addr: c.addrs()[0], CredentialsProvider: func() (string, string) {
-		logins.Add(1)
-		return "narrow", "secret"
-	}})
-	client := newClient(t, []redis.UniversalClient{master})
-
-	const calls = 20
-	for range calls {
-		_, err := client.Status(bounded(t), "lock")
-		require.NoError(t, err)
-	}
-
-	assert.Less(t, logins.Load(), int32(calls), "every call opened a new connection")
 }
 
 // runStartAndCheck calls Start and Check in virtual time, each on a new client, and passes each

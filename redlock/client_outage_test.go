@@ -8,9 +8,7 @@ import (
 	"net"
 	"os"
 	"sync"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -252,95 +250,6 @@ func TestEveryCallGivesUpOnAStoppedQuorumAfterTheMasterTimeout(t *testing.T) {
 	c.awaitFree()
 }
 
-// timeToFollowName is the time within which a client notices that a host name points to another server.
-const timeToFollowName = 12 * time.Second
-
-// withMovableHostName runs a test in virtual time, with a started client whose only master has a
-// host name. The name points to server 0 of two until the test calls point; point(-1) makes lookups
-// fail. If wrap is set, the go-redis client is hidden inside an unknown type.
-func withMovableHostName(
-	t *testing.T, wrap bool, test func(t testing.TB, client *redlock.Client, point func(server int32)),
-) {
-	c := startMasters(t, 2)
-	synctest.Test(t, func(t *testing.T) {
-		var target atomic.Int32
-		o, err := redlock.ParseURL("redis://master.test")
-		require.NoError(t, err)
-		o.Dialer = func(context.Context, string, string) (net.Conn, error) {
-			if target.Load() < 0 {
-				return nil, &net.DNSError{Err: "server misbehaving"}
-			}
-			conn, err := net.Dial("tcp", c.addrs()[target.Load()])
-			return &distantConn{Conn: conn}, err
-		}
-		var master redis.UniversalClient = open(t, *o)
-		if wrap {
-			master = struct{ redis.UniversalClient }{master}
-		}
-		client := newClient(t, list(master), redlock.WithClock(clock.Runtime()))
-		defer time.Sleep(10 * long) // until all connections have ended
-		defer client.Close()
-
-		require.NoError(t, client.Start(t.Context()))
-		test(struct{ testing.TB }{t}, client, target.Store) // hides Deadline, which panics in virtual time
-	})
-}
-
-func TestIdleClientFollowsAHostNameThereAndBack(t *testing.T) {
-	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
-		mustAcquire(t, client, "lock") // only the first server has this key
-		stateAfterMoveTo := func(server int32) redlock.State {
-			point(server)
-			time.Sleep(timeToFollowName)
-			status, err := client.Status(t.Context(), "lock")
-			require.NoError(t, err)
-			return status.State
-		}
-
-		assert.Equal(t, redlock.StateFree, stateAfterMoveTo(1))
-		assert.Equal(t, redlock.StateHeld, stateAfterMoveTo(0))
-	})
-}
-
-func TestHolderLosesItsLockIfTheNamesOfAQuorumMove(t *testing.T) {
-	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
-		l := mustAcquire(t, client, "lock")
-
-		point(1)
-		var err error
-		for began := time.Now(); err == nil && time.Since(began) <= timeToFollowName; {
-			err = l.Extend(t.Context())
-			time.Sleep(time.Second / 2) // too short for the connection to become idle
-		}
-
-		require.ErrorIs(t, err, redlock.ErrExpired)
-	})
-}
-
-func TestHolderKeepsItsLockWhileLookUpsFail(t *testing.T) {
-	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
-		l := mustAcquire(t, client, "lock")
-
-		point(-1)
-		time.Sleep(3 * timeToFollowName)
-
-		require.NoError(t, l.Extend(t.Context()))
-		mustRelease(t, l)
-	})
-}
-
-func TestCheckReportsAMoveThatTheClientDoesNotFollow(t *testing.T) {
-	withMovableHostName(t, true, func(t testing.TB, client *redlock.Client, point func(int32)) {
-		point(1)
-		time.Sleep(timeToFollowName)
-
-		health, err := client.Check(t.Context())
-
-		require.NoError(t, err)
-		assertHasFinding(t, health.Masters[0], redlock.FindingMoved)
-	})
-}
-
 // askFirstMaster sends a request to the first master.
 func askFirstMaster(t *testing.T, c *cluster, r transport.Request) transport.Reply {
 	t.Helper()
@@ -532,77 +441,4 @@ func TestAcquireIsRefusedIfTheCounterIsInvalid(t *testing.T) {
 			c.awaitFree()
 		})
 	}
-}
-
-// An overlapHook counts the calls that begin while two others are in flight.
-type overlapHook struct {
-	idleHook
-	inFlight, overlaps atomic.Int32
-}
-
-func (h *overlapHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error {
-		defer h.inFlight.Add(-1)
-		if h.inFlight.Add(1) > 2 && cmd.Name() == "evalsha" {
-			h.overlaps.Add(1)
-		}
-		return next(ctx, cmd)
-	}
-}
-
-// overlapBatches calls try concurrently, each time with a new lock name, until many batches to the
-// first master have overlapped. It checks that the client needs few connections for that.
-func overlapBatches(t *testing.T, addrs []string, try func(client *redlock.Client, name string)) {
-	inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
-		n.trip = 10 * time.Millisecond
-		clients := n.clients(addrs...)
-		var hook overlapHook
-		clients[0].AddHook(&hook)
-		client := n.client(clients)
-		const wantOverlaps = int32(30)
-		enough := func() bool { return hook.overlaps.Load() >= wantOverlaps }
-		end := time.Now().Add(50 * n.trip)
-
-		var callers sync.WaitGroup
-		for caller := range 12 {
-			callers.Go(func() {
-				for i := 0; !enough() && time.Now().Before(end); i++ {
-					time.Sleep(time.Duration(caller) * n.trip / 10) // so that the callers do not share one batch
-					try(client, fmt.Sprint(caller, ":", i))
-				}
-			})
-		}
-		callers.Wait()
-
-		assert.GreaterOrEqual(t, hook.overlaps.Load(), wantOverlaps, "overlapping batches")
-
-		require.NoError(t, client.Close())
-		time.Sleep(time.Minute)
-		// Each lane carries one batch at a time. It may lose the race for an idle connection, and
-		// open another.
-		const lanes = 8
-		pool := clients[0].PoolStats()
-		assert.LessOrEqual(t, int(pool.TotalConns), 2*lanes, "connections in the pool")
-		assert.Equal(t, pool.TotalConns, pool.IdleConns, "every connection must be back in the pool")
-	})
-}
-
-func TestDoOverlapsBatchesToDistantMastersOnFewConnections(t *testing.T) {
-	c := startMasters(t, 3)
-
-	overlapBatches(t, c.addrs(), func(client *redlock.Client, name string) {
-		extend := func(ctx context.Context, l *redlock.Lock) error { return l.Extend(ctx) }
-		assert.NoError(t, client.Do(context.Background(), name, extend))
-	})
-
-	c.awaitFree()
-}
-
-func TestTryAcquireCountsOneVoteForAServerWhileBatchesOverlap(t *testing.T) {
-	addr := startMasters(t, 1).addrs()[0]
-
-	overlapBatches(t, []string{addr, addr}, func(client *redlock.Client, name string) {
-		_, err := client.TryAcquire(context.Background(), name)
-		assert.Error(t, err, "one server counted as a quorum of two")
-	})
 }

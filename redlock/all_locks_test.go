@@ -1,0 +1,279 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/carried"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// A timerlessClock counts its readings. Its timers never run, as in a process that has just woken
+// from a pause.
+type timerlessClock struct {
+	*clock.Virtual
+	readings atomic.Int64
+}
+
+func (c *timerlessClock) Now() clock.Reading {
+	c.readings.Add(1)
+	return c.Virtual.Now()
+}
+
+func (c *timerlessClock) AfterFunc(_ time.Duration, f func()) func() bool {
+	return c.Virtual.AfterFunc(24*time.Hour, f)
+}
+
+// A caller may check the set once per row, so a check must not read the clock once per lock.
+func TestLocksAnswerWithoutReadingEachLease(t *testing.T) {
+	const rows = 200
+	m := newMemoryMasters(1)
+	c := &timerlessClock{Virtual: m.clock}
+	var names []string
+	for i := range rows {
+		names = append(names, fmt.Sprint("row:", i))
+	}
+	ls := mustAcquireAll(t, t.Context(), m.client(t, redlock.WithClock(c)), names...)
+
+	for range 4 { // beyond the first lease
+		m.clock.Advance(lease / 2)
+		require.NoError(t, ls.Extend(ls.Context()))
+
+		before := c.readings.Load()
+		for _, name := range names {
+			ls.Context().Done()
+			require.NoError(t, ls.Context().Err())
+			require.NoError(t, ls.Err())
+			assert.Equal(t, lease, ls.Remaining())
+			assert.Equal(t, name, ls.Lock(name).Name())
+		}
+
+		readingsPerRow := (c.readings.Load() - before) / rows
+		require.LessOrEqual(t, readingsPerRow, int64(10))
+	}
+}
+
+func TestLocksExpireWithTheFirstLeaseEvenIfItsTimerIsLate(t *testing.T) {
+	interruptions := map[string]func(*clock.Virtual, time.Duration){
+		"pause":   (*clock.Virtual).Advance,
+		"suspend": (*clock.Virtual).StepWall,
+	}
+	for what, pass := range interruptions {
+		for _, order := range []string{"abc", "bca", "cab"} { // the order in which the locks are extended
+			t.Run(what+" "+order, func(t *testing.T) {
+				m := newMemoryMasters(1)
+				client := m.client(t, redlock.WithClock(&timerlessClock{Virtual: m.clock}))
+				ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
+				for _, name := range order {
+					m.clock.Advance(time.Second)
+					require.NoError(t, ls.Lock(string(name)).Extend(t.Context()))
+				}
+
+				pass(m.clock, lease-2*time.Second-time.Nanosecond) // the first extension was 2 s ago
+				require.NoError(t, ls.Context().Err())
+				assert.Equal(t, time.Nanosecond, ls.Remaining())
+
+				pass(m.clock, time.Nanosecond)
+
+				require.ErrorIs(t, ls.Context().Err(), context.Canceled)
+				cause := context.Cause(ls.Context())
+				assert.Same(t, ls.Lock(order[:1]).Err(), cause)
+			})
+		}
+	}
+}
+
+// After a backward step, "a" expires first on the boot-time clock, and "b" on the wall clock.
+func TestLocksRemainAsLongAsTheFirstLeaseOnEitherClock(t *testing.T) {
+	m := newMemoryMasters(1)
+	ls := mustAcquireAll(t, t.Context(), m.client(t), "a", "b")
+	m.clock.Advance(time.Second)
+	m.clock.StepWall(-3 * time.Second)
+	require.NoError(t, ls.Lock("b").Extend(t.Context()))
+
+	assert.Equal(t, lease-time.Second, ls.Remaining(), "limited by lock a")
+
+	m.clock.StepWall(2 * time.Second)
+	assert.Equal(t, lease-2*time.Second, ls.Remaining(), "limited by lock b")
+}
+
+func TestLocksCarryTheirLocksAndThoseOfTheCaller(t *testing.T) {
+	_, client := clientInMemory(t)
+	outer := mustAcquire(t, client, "outer")
+	ls, err := client.AcquireAll(outer.Context(), []string{"a", "b", "c"}, redlock.WithShared())
+	require.NoError(t, err)
+
+	// Acquire returns ErrInvalid for a lock that its context already carries.
+	carriedBy := func(ctx context.Context) (names []string) {
+		for _, name := range []string{"outer", "a", "b", "c"} {
+			_, err := client.Acquire(ctx, name, redlock.WithMaxWait(0))
+			if errors.Is(err, redlock.ErrInvalid) {
+				names = append(names, name)
+			}
+		}
+		return names
+	}
+	assert.Equal(t, []string{"outer", "a", "b", "c"}, carriedBy(ls.Context()))
+	assert.Equal(t, []string{"outer", "a"}, carriedBy(ls.Lock("a").Context()))
+	assert.Equal(t, []string{"outer", "a", "b"}, carriedBy(ls.Lock("b").Context()))
+
+	// Only the tokens of readers are marked as shared.
+	for _, l := range ls.Locks() {
+		shared, _ := ls.Context().Value(carried.SharedToken(l.Token())).(bool)
+		assert.True(t, shared, "token of %q", l.Name())
+	}
+	writer := mustAcquireAll(t, t.Context(), client, "w")
+	assert.Nil(t, writer.Context().Value(carried.SharedToken(outer.Token())))
+}
+
+func TestLocksAreReleasedInReverseOrderOfTheirNames(t *testing.T) {
+	m, client := clientInMemory(t)
+	ls := mustAcquireAll(t, t.Context(), client, "c", "a", "b")
+
+	require.NoError(t, ls.Release(ls.Context())) // even though the first release cancels this context
+
+	assertSent(t, m, transport.OpRelease, "c", "b", "a")
+	<-ls.Context().Done()
+	require.ErrorIs(t, ls.Err(), redlock.ErrReleased)
+	require.ErrorIs(t, context.Cause(ls.Context()), redlock.ErrReleased)
+	require.ErrorIs(t, ls.Release(t.Context()), redlock.ErrReleased)
+}
+
+func TestLocksBecomeInvalidWhenAnyLockDoes(t *testing.T) {
+	endings := map[error]func(*memoryMasters, *redlock.Lock){
+		redlock.ErrExpired:  losses[redlock.ErrExpired],
+		redlock.ErrLost:     losses[redlock.ErrLost],
+		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock) { l.Release(context.Background()) },
+	}
+	for want, end := range endings {
+		for _, name := range []string{"a", "b", "c"} {
+			t.Run(fmt.Sprint(name, " ", want), func(t *testing.T) {
+				m, client := clientInMemory(t)
+				ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
+				boundBefore, _ := ls.Bind(t.Context())
+				derived := []context.Context{derive(t, boundBefore), derive(t, ls.Context())}
+				others := slices.DeleteFunc(ls.Locks(), func(l *redlock.Lock) bool { return l.Name() == name })
+				m.clock.Advance(time.Second)
+				for _, l := range others {
+					require.NoError(t, l.Extend(t.Context()))
+				}
+				assert.Equal(t, lease-time.Second, ls.Remaining(), "the shortest lease")
+
+				end(m, ls.Lock(name))
+
+				for _, ctx := range derived {
+					require.ErrorIs(t, ctx.Err(), context.Canceled)
+					requireOnlyError(t, context.Cause(ctx), want)
+				}
+
+				boundAfter, _ := ls.Bind(t.Context())
+				for _, err := range []error{context.Cause(boundAfter), ls.Err(), ls.Extend(t.Context())} {
+					requireOnlyError(t, err, want)
+					require.ErrorContains(t, err, fmt.Sprintf("%q", name))
+				}
+				assert.Zero(t, ls.Remaining(), "time left")
+
+				for _, l := range others {
+					require.NoError(t, l.Context().Err())
+					assert.Equal(t, lease, l.Remaining(), "the lease of "+l.Name())
+				}
+			})
+		}
+	}
+}
+
+// Err goes by the order of the names, whereas the context keeps the cause that came first in time.
+func TestLocksReportTheFirstInvalidLockInNameOrder(t *testing.T) {
+	m, client := clientInMemory(t)
+	ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
+
+	mustRelease(t, ls.Lock("c"))
+	losses[redlock.ErrLost](m, ls.Lock("b"))
+
+	requireOnlyError(t, ls.Err(), redlock.ErrLost)
+	requireOnlyError(t, context.Cause(ls.Context()), redlock.ErrReleased)
+}
+
+func TestLocksContinueAfterFailuresAndJoinTheErrors(t *testing.T) {
+	tests := map[string]struct {
+		call    func(*redlock.Locks, context.Context) error
+		wantTTL time.Duration // of the two locks for which the call succeeds
+	}{
+		"Extend":  {call: (*redlock.Locks).Extend, wantTTL: redlock.DefaultTTL},
+		"Release": {call: (*redlock.Locks).Release, wantTTL: 0},
+	}
+	for name, test := range tests {
+		t.Run(name, inBubble(func(t *testing.T) {
+			m, client := clientInMemory(t)
+			ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c", "d", "e")
+			requireInvalid(t, test.call(ls, nil), "context is nil")
+
+			m.clock.Advance(time.Second)
+			m.put("b", "rival", 0, 1, 2)
+			m.deleteKey("c", 0, 1, 2, 3, 4)
+			m.setFault(forLock("d", failOn(errRequestLost, 0, 1, 2)))
+
+			err := test.call(ls, t.Context())
+
+			require.ErrorIs(t, err, redlock.ErrLost, "lock b")
+			require.ErrorIs(t, err, redlock.ErrExpired, "lock c")
+			require.ErrorIs(t, err, redlock.ErrNoQuorum, "lock d")
+			assert.Equal(t, test.wantTTL, m.timeLeft(0, "a"), "the TTL of a")
+			assert.Equal(t, test.wantTTL, m.timeLeft(0, "e"), "the TTL of e")
+		}))
+	}
+}
+
+func TestLocksReportAnExtensionThatTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithMasterTimeout(100*time.Millisecond))
+		ls := mustAcquireAll(t, t.Context(), client, "a", "b")
+		m.clock.Advance(time.Second)
+		m.delayAll(time.Second)
+
+		_, err := m.measure(t, 10*time.Millisecond, func() error { return ls.Extend(t.Context()) })
+
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
+		require.ErrorContains(t, err, `extend "b"`)
+		require.NoError(t, ls.Err())
+	})
+}
+
+func TestLocksReleaseWaitsUnderTheContextOfAnyLock(t *testing.T) {
+	for _, name := range []string{"a", "b", "c"} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			m, client := clientInMemory(t)
+			ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
+			m.delayAll(time.Millisecond)
+
+			_, err := m.measure(t, time.Millisecond, func() error { return ls.Release(ls.Lock(name).Context()) })
+
+			require.NoError(t, err)
+		}))
+	}
+}
+
+func TestLocksReleaseWaitsUnderAContextBoundToALaterLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t)
+		ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
+		bound, cancel := ls.Lock("b").Bind(t.Context())
+		defer cancel()
+		m.delayAll(time.Millisecond)
+
+		_, err := m.measure(t, time.Millisecond, func() error { return ls.Release(bound) })
+
+		require.NoError(t, err)
+	})
+}

@@ -1,0 +1,106 @@
+package redlock_test
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// timeToFollowName is the time within which a client notices that a host name points to another server.
+const timeToFollowName = 12 * time.Second
+
+// withMovableHostName runs a test in virtual time, with a started client whose only master has a
+// host name. The name points to server 0 of two until the test calls point; point(-1) makes lookups
+// fail. If wrap is set, the go-redis client is hidden inside an unknown type.
+func withMovableHostName(
+	t *testing.T, wrap bool, test func(t testing.TB, client *redlock.Client, point func(server int32)),
+) {
+	c := startMasters(t, 2)
+	synctest.Test(t, func(t *testing.T) {
+		var target atomic.Int32
+		o, err := redlock.ParseURL("redis://master.test")
+		require.NoError(t, err)
+		o.Dialer = func(context.Context, string, string) (net.Conn, error) {
+			if target.Load() < 0 {
+				return nil, &net.DNSError{Err: "server misbehaving"}
+			}
+			conn, err := net.Dial("tcp", c.addrs()[target.Load()])
+			return &distantConn{Conn: conn}, err
+		}
+		var master redis.UniversalClient = open(t, *o)
+		if wrap {
+			master = struct{ redis.UniversalClient }{master}
+		}
+		client := newClient(t, list(master), redlock.WithClock(clock.Runtime()))
+		defer time.Sleep(10 * long) // until all connections have ended
+		defer client.Close()
+
+		require.NoError(t, client.Start(t.Context()))
+		test(struct{ testing.TB }{t}, client, target.Store) // hides Deadline, which panics in virtual time
+	})
+}
+
+func TestIdleClientFollowsAHostNameThereAndBack(t *testing.T) {
+	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
+		mustAcquire(t, client, "lock") // only the first server has this key
+		stateAfterMoveTo := func(server int32) redlock.State {
+			point(server)
+			time.Sleep(timeToFollowName)
+			status, err := client.Status(t.Context(), "lock")
+			require.NoError(t, err)
+			return status.State
+		}
+
+		assert.Equal(t, redlock.StateFree, stateAfterMoveTo(1))
+		assert.Equal(t, redlock.StateHeld, stateAfterMoveTo(0))
+	})
+}
+
+func TestHolderLosesItsLockIfTheNamesOfAQuorumMove(t *testing.T) {
+	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
+		l := mustAcquire(t, client, "lock")
+
+		point(1)
+		var err error
+		for began := time.Now(); err == nil && time.Since(began) <= timeToFollowName; {
+			err = l.Extend(t.Context())
+			time.Sleep(time.Second / 2) // too short for the connection to become idle
+		}
+
+		require.ErrorIs(t, err, redlock.ErrExpired)
+	})
+}
+
+func TestHolderKeepsItsLockWhileLookUpsFail(t *testing.T) {
+	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
+		l := mustAcquire(t, client, "lock")
+
+		point(-1)
+		time.Sleep(3 * timeToFollowName)
+
+		require.NoError(t, l.Extend(t.Context()))
+		mustRelease(t, l)
+	})
+}
+
+func TestCheckReportsAMoveThatTheClientDoesNotFollow(t *testing.T) {
+	withMovableHostName(t, true, func(t testing.TB, client *redlock.Client, point func(int32)) {
+		point(1)
+		time.Sleep(timeToFollowName)
+
+		health, err := client.Check(t.Context())
+
+		require.NoError(t, err)
+		assertHasFinding(t, health.Masters[0], redlock.FindingMoved)
+	})
+}

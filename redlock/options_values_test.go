@@ -1,0 +1,273 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+func TestMasterTimeoutFollowsTheTTLWithinItsBounds(t *testing.T) {
+	for ttl, want := range map[time.Duration]time.Duration{
+		10 * time.Millisecond:  5 * time.Millisecond,
+		100 * time.Millisecond: 5 * time.Millisecond,
+		time.Second:            50 * time.Millisecond,
+		10 * time.Second:       500 * time.Millisecond,
+		10 * time.Hour:         500 * time.Millisecond,
+		redlock.MaxTTL:         500 * time.Millisecond,
+	} {
+		t.Run(ttl.String(), func(t *testing.T) {
+			m := newMemoryMasters(5)
+
+			mustRelease(t, mustAcquire(t, m.client(t), "lock", redlock.WithTTL(ttl), redlock.WithFenceRetention(0)))
+
+			for _, r := range m.requests() {
+				assert.Equal(t, want, r.Timeout, "the timeout of %v", r.Op)
+			}
+		})
+	}
+}
+
+func TestAcquireAcceptsTheLargestValues(t *testing.T) {
+	m := newMemoryMasters(5)
+	client := m.client(t, redlock.WithQuorum(5))
+
+	l := mustAcquire(t, client, strings.Repeat("x", redlock.MaxNameLen),
+		redlock.WithTTL(redlock.MaxTTL),
+		redlock.WithDriftFactor(0),
+		redlock.WithRetry(1, math.MaxInt64),
+		redlock.WithAutoExtend(redlock.NoLimit),
+		redlock.WithFenceRetention(math.MaxInt64),
+		redlock.WithOwner(strings.Repeat("x", 128)))
+
+	assert.Equal(t, redlock.MaxTTL-2*time.Millisecond, l.Remaining(), "the TTL minus the fixed part of the drift")
+	mustRelease(t, l)
+}
+
+func TestAcquireTruncatesTheTTLToWholeMilliseconds(t *testing.T) {
+	m := newMemoryMasters(5)
+
+	l := mustAcquire(t, m.client(t), "lock", redlock.WithTTL(time.Second+999*time.Microsecond), redlock.WithDriftFactor(0))
+
+	assert.Equal(t, time.Second, m.requests(transport.OpAcquire)[0].TTL)
+	assert.Equal(t, time.Second-2*time.Millisecond, l.Remaining(), "the TTL minus the fixed part of the drift")
+}
+
+func TestAcquireFailsWithoutRandomNumbers(t *testing.T) {
+	m := newMemoryMasters(5)
+
+	_, err := m.client(t, redlock.WithRandom(strings.NewReader("too short"))).TryAcquire(t.Context(), "lock")
+
+	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
+	assertNothingSent(t, m)
+}
+
+// unusualNames are valid lock names that could be mistaken for syntax, for one of our own keys, or for a hash tag.
+var unusualNames = []string{
+	" ", "a lock with spaces ", "line\nbreak\r\n", "\x00", "zero\x00inside", "schloß", "锁", "🔒", "\xff\xfe",
+	"half \xe2\x82", "%s %d", "*", "?[a-z]", "'\"`$(rm)", "-1", "0", "nil", "EVAL", "a:fence:b", ":fenc", "lock:FENCE",
+	"lock:wait", ":wait", "{}:wait",
+	"{", "}", "{}", "}{", "{{", "}}", "{}{", "{a}", "{a", "a}", "a{b}c", "a{}b", "a{}{b}", "{{a}}", "{a}{b}", "a{b}c}d",
+	strings.Repeat("x", redlock.MaxNameLen), strings.Repeat("{", redlock.MaxNameLen),
+	strings.Repeat("\x00", redlock.MaxNameLen),
+}
+
+func TestAcquireAcceptsUnusualNames(t *testing.T) {
+	c := startMasters(t, 5)
+	client := c.client()
+
+	for _, name := range unusualNames {
+		l := mustAcquire(t, client, name)
+		assert.Equal(t, name, l.Name())
+		require.NoError(t, l.Extend(bounded(t)))
+		c.awaitHeld(name)
+		mustFailToAcquire(t, client, name, redlock.ErrHeld)
+
+		mustRelease(t, l)
+		c.each(func(ctx context.Context, master *redis.Client) error {
+			eventually(t, "only the counter is left", func() bool {
+				return slices.Equal(master.Keys(ctx, "*").Val(), []string{transport.CounterKey(name)})
+			})
+			return master.FlushAll(ctx).Err()
+		})
+	}
+}
+
+func TestAcquireKeepsLocksApartThatShareACounter(t *testing.T) {
+	_, client := clientInMemory(t)
+	var a, tagged criticalSection
+
+	for range 5 { // both locks use the counter {a}:fence
+		first, second := mustAcquire(t, client, "a"), mustAcquire(t, client, "{a}")
+		a.enter(t, first)
+		tagged.enter(t, second)
+		require.NoError(t, first.Extend(t.Context()))
+		require.NoError(t, second.Extend(t.Context()))
+		mustRelease(t, first)
+		mustRelease(t, second)
+	}
+}
+
+func TestOptionsDetermineTheFirstRequest(t *testing.T) {
+	const ms, s, minute, hour = time.Millisecond, time.Second, time.Minute, time.Hour
+	type options = []redlock.Option
+	for name, test := range map[string]struct {
+		opts                    options
+		ttl, timeout, retention time.Duration
+	}{
+		"defaults": {ttl: 10 * s, timeout: 500 * ms, retention: 10 * minute},
+		"long TTL": {opts: options{redlock.WithTTL(hour)}, ttl: hour, timeout: 500 * ms, retention: 2 * hour},
+		"quorum of four": {
+			opts:      options{redlock.WithTTL(400 * ms), redlock.WithQuorum(4)},
+			ttl:       400 * ms,
+			timeout:   20 * ms,
+			retention: 10 * minute,
+		},
+		"quorum of all": {
+			opts:      options{redlock.WithTTL(400 * ms), redlock.WithQuorum(5)},
+			ttl:       400 * ms,
+			timeout:   200 * ms,
+			retention: 10 * minute,
+		},
+		"long hold": {
+			opts:      options{redlock.WithMinHold(hour)},
+			ttl:       10 * s,
+			timeout:   500 * ms,
+			retention: 2 * hour,
+		},
+		"hold, short TTL": {
+			opts:      options{redlock.WithTTL(100 * ms), redlock.WithMinHold(4 * s)},
+			ttl:       400 * ms,
+			timeout:   200 * ms,
+			retention: 10 * minute,
+		},
+		"hold, auto-extend": {
+			opts:      options{redlock.WithTTL(s), redlock.WithMinHold(4 * s), redlock.WithAutoExtend(s)},
+			ttl:       s,
+			timeout:   50 * ms,
+			retention: 10 * minute,
+		},
+		"short retention": {
+			opts:      options{redlock.WithTTL(s), redlock.WithFenceRetention(2 * s)},
+			ttl:       s,
+			timeout:   50 * ms,
+			retention: 5 * s,
+		},
+		"endless retention": {opts: options{redlock.WithFenceRetention(0)}, ttl: 10 * s, timeout: 500 * ms, retention: 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMemoryMasters(5)
+
+			mustAcquire(t, m.client(t, test.opts...), "client options")
+			mustAcquire(t, m.client(t), "call options", test.opts...)
+
+			assertSent(t, m, transport.OpAcquire, "client options", "call options")
+			for _, r := range m.requests(transport.OpAcquire) {
+				assert.Equal(t, test.ttl, r.TTL, "%s: TTL", r.Name)
+				assert.Equal(t, test.timeout, r.Timeout, "%s: timeout", r.Name)
+				assert.Equal(t, test.retention, r.Retention, "%s: retention", r.Name)
+			}
+		})
+	}
+}
+
+func TestRejoinDelayAndRetentionMustCoverTheMinimumHold(t *testing.T) {
+	_, client := clientInMemory(t, redlock.WithTTL(time.Second), redlock.WithMinHold(time.Minute))
+
+	for _, opt := range []redlock.Option{
+		redlock.WithRejoinDelay(59 * time.Second),     // must be at least the hold
+		redlock.WithFenceRetention(119 * time.Second), // must be at least twice the hold
+	} {
+		requireInvalid(t, errorOf(client.TryAcquire(t.Context(), "lock", opt)), "minimum hold 1m0s")
+	}
+
+	mustAcquire(t, client, "lock", redlock.WithRejoinDelay(time.Minute), redlock.WithFenceRetention(2*time.Minute))
+}
+
+func TestDefaultQuorumIsMoreThanHalf(t *testing.T) {
+	for n, want := range map[int]int{1: 1, 2: 2, 3: 2, 4: 3, 5: 3, 6: 4, 7: 4} {
+		status := statusOf(t, newMemoryMasters(n).client(t), "lock")
+
+		assert.Equal(t, want, status.Quorum, "the quorum of %d masters", n)
+	}
+}
+
+func TestDefaultOwnerIsHostAndPID(t *testing.T) {
+	host, err := os.Hostname()
+	require.NoError(t, err)
+
+	m, _ := lockInMemory(t)
+
+	assert.Equal(t, fmt.Sprint(host, ":", os.Getpid()), redlock.OwnerOf(m.get("lock")[0]))
+	assert.Empty(t, redlock.OwnerOf("some other value"), "the owner of a foreign value")
+}
+
+func TestRetryBackoffDoublesFromMinToMax(t *testing.T) {
+	const ms = time.Millisecond
+	for name, test := range map[string]struct {
+		opts     []redlock.Option
+		min, max time.Duration
+	}{
+		"default":   {min: 10 * ms, max: 250 * ms},
+		"WithRetry": {opts: []redlock.Option{redlock.WithRetry(100*ms, 900*ms)}, min: 100 * ms, max: 900 * ms},
+	} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			m, client := clientInMemory(t)
+			m.fault = failOn(errRequestLost, 0, 1, 2, 3, 4)
+			var attempts []time.Duration
+			m.before = beforeOp(transport.OpAcquire, func() { attempts = append(attempts, m.clock.Now().Boot) })
+
+			go client.Acquire(t.Context(), "lock", test.opts...)
+			m.passUntil(t, "60 attempts have failed", test.min, func() bool { return len(attempts) >= 60 })
+
+			limit, longest := test.min, time.Duration(0)
+			for i := range attempts[1:] {
+				pause := attempts[i+1] - attempts[i]
+				assert.LessOrEqual(t, pause, limit, "pause %d", i)
+				limit, longest = min(2*limit, test.max), max(longest, pause)
+			}
+			assert.Greater(t, longest, test.max/2, "the longest pause must come near the maximum")
+		}))
+	}
+}
+
+func TestOnlyDoAndLeadUseTheClientsBackgroundRelease(t *testing.T) {
+	const roundTrip = time.Millisecond
+	for name, call := range lockingCalls {
+		for _, background := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/background=", background), inBubble(func(t *testing.T) {
+				var traced journal
+				opts := []redlock.Option{redlock.WithTrace(&redlock.Trace{Released: traced.trace().Released})}
+				want := roundTrip
+				if background {
+					opts = append(opts, redlock.WithBackgroundRelease())
+					if name == "Do" || name == "Lead" {
+						want = 0
+					}
+				}
+				m, client := clientInMemory(t, opts...)
+
+				took, err := m.measure(t, roundTrip, func() error {
+					return call(t.Context(), client, func(*redlock.Lock) { m.delayAll(roundTrip) }, redlock.WithOwner("me"))
+				})
+
+				require.NoError(t, err)
+				assert.Equal(t, want, took, "the wait for the release")
+				m.close(t, client) // waits for a background release
+				traced.assertNewLines(t, "lock released after 1ms: <nil>")
+			}))
+		}
+	}
+}
