@@ -152,7 +152,7 @@ func TestAcquireLeavesNoKeyWheneverItIsCanceled(t *testing.T) {
 			for i := range m.masters {
 				m.delays = append(m.delays, time.Duration(i+1)*time.Millisecond)
 			}
-			m.put("{lock}:fence", highCounter, 0)
+			m.put("{lock}:fence", highCounter, 0) // adds a confirmation round
 			client := m.client(t)
 			ctx, cancel := context.WithCancel(bounded(t))
 			m.clock.AfterFunc(at, cancel)
@@ -272,6 +272,7 @@ func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 		clients = append(clients, client)
 	}
 
+	// Compete for the locks while the masters fail.
 	busy, stop := context.WithTimeout(t.Context(), duration)
 	defer stop()
 	var running sync.WaitGroup
@@ -312,6 +313,7 @@ func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 	t.Logf("%d locks were granted, %d callers gave up", entered, gaveUp.Load())
 	assert.Positive(t, entered, "granted locks")
 
+	// No key, queue or goroutine may be left.
 	c.awaitFree()
 	for _, client := range clients {
 		eventually(t, "all queues are deleted", func() bool { return client.Queues() == 0 })
@@ -460,6 +462,7 @@ func TestTryAcquireFailsOnlyForTheRefusedNamesOfABatch(t *testing.T) {
 	c.set("{text}:fence", "theirs")
 	client := c.connectAs("locks:secret")
 
+	// The good names cycle through three TTLs and four retentions, one of which is 0 (forever).
 	ttl := func(i int) time.Duration { return long * time.Duration(1+i%3) }
 	retention := func(i int) time.Duration { return 8 * long * time.Duration(i%4) }
 	var callers sync.WaitGroup

@@ -31,7 +31,7 @@ func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
 	behind := clock.NewSkewed(clock.System())
 
 	// acquireNext acquires the lock with a new client, and checks that the token has increased.
-	acquireNext := func(t *testing.T) {
+	acquireNext := func() {
 		t.Helper()
 		behind.Step(-time.Hour)
 		client = unstartedClient(t, clients, redlock.WithClock(behind))
@@ -41,74 +41,74 @@ func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
 
 	// spreadToken extends the lock until every master has its token. It then closes the client, so
 	// that no request is in flight.
-	spreadToken := func(c *cluster) {
-		c.t.Helper()
-		eventually(c.t, "all masters know the token", func() bool {
-			require.NoError(c.t, l.Extend(bounded(c.t)))
+	spreadToken := func() {
+		t.Helper()
+		eventually(t, "all masters know the token", func() bool {
+			require.NoError(t, l.Extend(bounded(t)))
 			return slices.Min(c.counters("lock")) >= l.Token()
 		})
-		require.NoError(c.t, client.Close())
+		require.NoError(t, client.Close())
 	}
 
 	c.set("{lock}:fence", highCounter) // above the masters' clocks
-	acquireNext(t)
+	acquireNext()
 
 	// The events happen in this order, each to the lock that was acquired after the previous one.
 	events := []struct {
 		name   string
-		happen func(c *cluster)
+		happen func()
 	}{
-		{name: "released", happen: func(c *cluster) { mustRelease(c.t, l) }},
-		{name: "deleted", happen: func(c *cluster) {
-			spreadToken(c)
+		{name: "released", happen: func() { mustRelease(t, l) }},
+		{name: "deleted", happen: func() {
+			spreadToken()
 			c.run("DEL lock")
 		}},
-		{name: "expired", happen: func(c *cluster) {
-			spreadToken(c)
+		{name: "expired", happen: func() {
+			spreadToken()
 			c.run("PEXPIRE lock 1")
 			c.awaitFree()
 		}},
-		{name: "lost by two masters", happen: func(c *cluster) {
-			spreadToken(c)
+		{name: "lost by two masters", happen: func() {
+			spreadToken()
 			c.run("FLUSHALL", 0, 1)
-			mustRelease(c.t, l)
+			mustRelease(t, l)
 		}},
-		{name: "lost by two other masters", happen: func(c *cluster) {
-			spreadToken(c)
+		{name: "lost by two other masters", happen: func() {
+			spreadToken()
 			c.run("FLUSHALL", 3, 4)
-			mustRelease(c.t, l)
+			mustRelease(t, l)
 		}},
-		{name: "on two masters that are killed", happen: func(c *cluster) {
-			spreadToken(c)
-			mustRelease(c.t, l)
+		{name: "on two masters that are killed", happen: func() {
+			spreadToken()
+			mustRelease(t, l)
 			c.kill(1, 2)
 			c.restart(1, 2)
 		}},
-		{name: "lost by one master to a rival", happen: func(c *cluster) {
-			spreadToken(c)
-			mustRelease(c.t, l)
+		{name: "lost by one master to a rival", happen: func() {
+			spreadToken()
+			mustRelease(t, l)
 			c.run("FLUSHALL", 2)
 			c.set("lock", "rival", 2)
 		}},
-		{name: "released by the rival", happen: func(c *cluster) {
-			mustRelease(c.t, l)
+		{name: "released by the rival", happen: func() {
+			mustRelease(t, l)
 			c.run("DEL lock", 2)
 		}},
-		{name: "different counters on all masters", happen: func(c *cluster) {
-			spreadToken(c)
-			mustRelease(c.t, l)
+		{name: "different counters on all masters", happen: func() {
+			spreadToken()
+			mustRelease(t, l)
 			c.setCounters("lock", l.Token(), l.Token()+1, l.Token()+2, l.Token()+3, l.Token()+4)
 		}},
-		{name: "extended", happen: func(c *cluster) {
-			require.NoError(c.t, l.Extend(bounded(c.t)))
-			mustRelease(c.t, l)
+		{name: "extended", happen: func() {
+			require.NoError(t, l.Extend(bounded(t)))
+			mustRelease(t, l)
 		}},
 	}
 	for _, event := range events {
-		t.Run(event.name, func(t *testing.T) {
-			event.happen(c.in(t))
-			acquireNext(t)
-		})
+		t.Log("event:", event.name)
+		event.happen()
+		acquireNext()
+		require.NoError(t, client.Close())
 	}
 }
 
@@ -117,7 +117,7 @@ func TestTokensIncreaseAfterAllCountersAreLost(t *testing.T) {
 	first := mustAcquire(t, client, "lock")
 	mustRelease(t, first)
 	m.clock.Advance(time.Millisecond)
-	m.deleteKey("{lock}:fence", 0, 1, 2, 3, 4)
+	m.deleteOnAll("{lock}:fence")
 
 	next := mustAcquire(t, m.client(t), "lock")
 
@@ -215,40 +215,45 @@ func TestAcquireNeedsOneRoundTripWithAWrongClock(t *testing.T) {
 // Three clients with wrong clocks acquire the lock in turn, and the masters lose the second grant.
 // The clients are either new, or have been idle for a day.
 func TestTokenDoesNotRepeatWhateverTheClientsClocksShow(t *testing.T) {
-	for _, n := range []int{1, 5} {
-		for _, wrong := range []time.Duration{-time.Second, -50 * time.Millisecond, 50 * time.Millisecond, time.Second} {
+	offsets := []time.Duration{-time.Second, -50 * time.Millisecond, 50 * time.Millisecond, time.Second}
+	for _, masterCount := range []int{1, 5} {
+		for _, offset := range offsets {
 			for _, idle := range []bool{false, true} {
-				t.Run(fmt.Sprintf("%d masters, offset %v, idle %t", n, wrong, idle), func(t *testing.T) {
-					m := newMemoryMasters(n)
-					own := &driftingClock{Clock: m.clock}
-					var clients [3]*redlock.Client
-					for i := range clients {
-						clients[i] = m.client(t, redlock.WithClock(own))
-						if idle {
-							mustRelease(t, mustAcquire(t, clients[i], "other"))
-						}
-					}
-					m.clock.Advance(24 * time.Hour)
-					own.gained = wrong
-					grant := func(c *redlock.Client) redlock.Token {
-						m.clock.Advance(time.Millisecond)
-						l := mustAcquire(t, c, "lock")
-						mustRelease(t, l)
-						return l.Token()
-					}
-
-					grant(m.client(t))
-					saved, lost := grant(clients[0]), grant(clients[1])
-					for master := range n {
-						m.put("{lock}:fence", fmt.Sprint(saved), master)
-					}
-					next := grant(clients[2])
-
-					assert.Greater(t, next, lost)
+				t.Run(fmt.Sprintf("%d masters, offset %v, idle %t", masterCount, offset, idle), func(t *testing.T) {
+					checkTokenAfterLostGrant(t, masterCount, offset, idle)
 				})
 			}
 		}
 	}
+}
+
+// checkTokenAfterLostGrant rolls the counters back by one grant, and checks that the next token
+// still exceeds the lost one.
+func checkTokenAfterLostGrant(t *testing.T, masterCount int, offset time.Duration, idle bool) {
+	m := newMemoryMasters(masterCount)
+	clientClock := &driftingClock{Clock: m.clock}
+	var clients [3]*redlock.Client
+	for i := range clients {
+		clients[i] = m.client(t, redlock.WithClock(clientClock))
+		if idle {
+			mustRelease(t, mustAcquire(t, clients[i], "other"))
+		}
+	}
+	m.clock.Advance(24 * time.Hour)
+	clientClock.gained = offset
+	nextToken := func(c *redlock.Client) redlock.Token {
+		m.clock.Advance(time.Millisecond)
+		l := mustAcquire(t, c, "lock")
+		mustRelease(t, l)
+		return l.Token()
+	}
+
+	nextToken(m.client(t)) // a client with a correct clock creates the counter
+	saved := nextToken(clients[0])
+	lost := nextToken(clients[1])
+	m.putOnAll("{lock}:fence", fmt.Sprint(saved))
+
+	assert.Greater(t, nextToken(clients[2]), lost)
 }
 
 // A driftingClock has gained time on both its wall clock and its boot-time clock.
@@ -348,10 +353,10 @@ func TestAcquireKeepsOtherDataInTheCounterKey(t *testing.T) {
 }
 
 func TestDefaultRetentionFollowsTheLease(t *testing.T) {
-	const lease = 1000 * time.Hour
+	const lifetime = 1000 * time.Hour
 	options := map[string]redlock.Option{
-		"ttl":  redlock.WithTTL(lease),
-		"hold": redlock.WithMinHold(lease),
+		"ttl":  redlock.WithTTL(lifetime),
+		"hold": redlock.WithMinHold(lifetime),
 	}
 	for name, option := range options {
 		t.Run(name, func(t *testing.T) {
@@ -359,7 +364,7 @@ func TestDefaultRetentionFollowsTheLease(t *testing.T) {
 
 			mustAcquire(t, m.client(t), name, option)
 
-			assert.Equal(t, 2*lease, m.timeLeft(0, transport.CounterKey(name)), "TTL of the counter")
+			assert.Equal(t, 2*lifetime, m.timeLeft(0, transport.CounterKey(name)), "TTL of the counter")
 		})
 	}
 }

@@ -105,7 +105,7 @@ func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 		confirms int    // expected number of such rounds
 	}{
 		"immediate":     {op: transport.OpAcquire, took: 0, granted: true},
-		"just in time":  {op: transport.OpAcquire, took: lease - 1, granted: true},
+		"just in time":  {op: transport.OpAcquire, took: lease - time.Nanosecond, granted: true},
 		"just too late": {op: transport.OpAcquire, took: lease, granted: false},
 		"too late to confirm": {
 			op: transport.OpAcquire, took: lease, granted: false, counter: highCounter,
@@ -113,7 +113,7 @@ func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 		"far too late":   {op: transport.OpAcquire, took: time.Hour, granted: false},
 		"clock set back": {op: transport.OpAcquire, took: -time.Hour, granted: true},
 		"confirmed in time": {
-			op: transport.OpConfirm, took: lease - 1, granted: true, counter: highCounter, confirms: 1,
+			op: transport.OpConfirm, took: lease - time.Nanosecond, granted: true, counter: highCounter, confirms: 1,
 		},
 		"confirmed too late": {
 			op: transport.OpConfirm, took: lease, granted: false, counter: highCounter, confirms: 1,

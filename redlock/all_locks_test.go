@@ -38,6 +38,7 @@ func (c *timerlessClock) AfterFunc(_ time.Duration, f func()) func() bool {
 // A caller may check the set once per row, so a check must not read the clock once per lock.
 func TestLocksAnswerWithoutReadingEachLease(t *testing.T) {
 	const rows = 200
+	const maxReadingsPerRow int64 = 10 // far fewer than one per lock
 	m := newMemoryMasters(1)
 	c := &timerlessClock{Virtual: m.clock}
 	var names []string
@@ -52,7 +53,7 @@ func TestLocksAnswerWithoutReadingEachLease(t *testing.T) {
 
 		before := c.readings.Load()
 		for _, name := range names {
-			ls.Context().Done()
+			ls.Context().Done() // called only so that its clock readings count
 			require.NoError(t, ls.Context().Err())
 			require.NoError(t, ls.Err())
 			assert.Equal(t, lease, ls.Remaining())
@@ -60,7 +61,7 @@ func TestLocksAnswerWithoutReadingEachLease(t *testing.T) {
 		}
 
 		readingsPerRow := (c.readings.Load() - before) / rows
-		require.LessOrEqual(t, readingsPerRow, int64(10))
+		require.LessOrEqual(t, readingsPerRow, maxReadingsPerRow)
 	}
 }
 
@@ -163,6 +164,8 @@ func TestLocksBecomeInvalidWhenAnyLockDoes(t *testing.T) {
 				ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
 				boundBefore, _ := ls.Bind(t.Context())
 				derived := []context.Context{derive(t, boundBefore), derive(t, ls.Context())}
+
+				// Extend the other locks, so that this one expires first.
 				others := slices.DeleteFunc(ls.Locks(), func(l *redlock.Lock) bool { return l.Name() == name })
 				m.clock.Advance(time.Second)
 				for _, l := range others {
@@ -221,7 +224,7 @@ func TestLocksContinueAfterFailuresAndJoinTheErrors(t *testing.T) {
 
 			m.clock.Advance(time.Second)
 			m.put("b", "rival", 0, 1, 2)
-			m.deleteKey("c", 0, 1, 2, 3, 4)
+			m.deleteOnAll("c")
 			m.setFault(forLock("d", failOn(errRequestLost, 0, 1, 2)))
 
 			err := test.call(ls, t.Context())
@@ -250,6 +253,7 @@ func TestLocksReportAnExtensionThatTimesOut(t *testing.T) {
 	})
 }
 
+// Release cancels each lock's context, which must not stop it from waiting for the masters.
 func TestLocksReleaseWaitsUnderTheContextOfAnyLock(t *testing.T) {
 	for _, name := range []string{"a", "b", "c"} {
 		t.Run(name, inBubble(func(t *testing.T) {
@@ -275,5 +279,38 @@ func TestLocksReleaseWaitsUnderAContextBoundToALaterLock(t *testing.T) {
 		_, err := m.measure(t, time.Millisecond, func() error { return ls.Release(bound) })
 
 		require.NoError(t, err)
+	})
+}
+
+// truncated shortens the error of a large set, which describes every lock that failed.
+func truncated(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%.300v", err)
+}
+
+// The set has more locks than the client extends at once, and more than it usually queues releases for.
+func TestLocksSurviveTheOutageThatOneLockSurvives(t *testing.T) {
+	var names []string
+	for i := range 1500 {
+		names = append(names, fmt.Sprint(i))
+	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newStallingMasters()
+		set := mustAcquireAll(t, t.Context(), m.stalledClient(t), names...)
+		time.Sleep(5 * time.Second)
+
+		m.loseFor(2500 * time.Millisecond)
+		require.NoError(t, truncated(set.Extend(t.Context())))
+
+		start := time.Now()
+		m.loseFor(2500 * time.Millisecond)
+		require.ErrorIs(t, set.Release(t.Context()), redlock.ErrNoQuorum)
+		assert.LessOrEqual(t, time.Since(start), time.Second, "the release may take two master timeouts")
+
+		time.Sleep(4 * time.Second)
+		_, err := m.healthyClient(t).AcquireAll(t.Context(), names, redlock.WithMaxWait(0))
+		assert.NoError(t, truncated(err), "the repeated releases must have freed every lock")
 	})
 }

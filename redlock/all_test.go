@@ -56,6 +56,16 @@ func TestAcquireAllTakesLocksInOrderOfTheirNames(t *testing.T) {
 	assert.NoError(t, ls.Context().Err())
 }
 
+// acquireAllAndRecover calls AcquireAll. If a callback panics with an error, it returns that error.
+func acquireAllAndRecover(ctx context.Context, client *redlock.Client, names ...string) (ls *redlock.Locks, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = p.(error)
+		}
+	}()
+	return client.AcquireAll(ctx, names)
+}
+
 func TestAcquireAllKeepsNoLockIfItFails(t *testing.T) {
 	tests := map[string]struct {
 		prepare func(m *memoryMasters, cancel context.CancelFunc) *redlock.Trace
@@ -98,14 +108,7 @@ func TestAcquireAllKeepsNoLockIfItFails(t *testing.T) {
 			ctx, cancel := context.WithCancel(bounded(t))
 			client := m.client(t, redlock.WithTrace(test.prepare(m, cancel)))
 
-			ls, err := func() (ls *redlock.Locks, err error) {
-				defer func() {
-					if p := recover(); p != nil {
-						err = p.(error)
-					}
-				}()
-				return client.AcquireAll(ctx, []string{"a", "b", "c"})
-			}()
+			ls, err := acquireAllAndRecover(ctx, client, "a", "b", "c")
 
 			require.ErrorIs(t, err, test.want)
 			assert.Nil(t, ls)
@@ -127,6 +130,8 @@ func TestAcquireAllSendsNothingBehindAnotherCallerOfItsClient(t *testing.T) {
 	assertSent(t, m, transport.OpAcquire, "b", "a")
 }
 
+// The callers list overlapping names in opposite orders, which would deadlock unless AcquireAll sorted
+// them.
 func TestAcquireAllNeverDeadlocks(t *testing.T) {
 	c := startMasters(t, 3)
 	clients := []*redlock.Client{c.client(), c.client()}
@@ -336,7 +341,9 @@ func TestAcquireAllStopsWaitingWhenItLosesAnyLock(t *testing.T) {
 			requireOnlyError(t, err, redlock.ErrExpired)
 			require.ErrorContains(t, err, fmt.Sprintf("%q", name))
 			assert.Equal(t, time.Second, time.Since(start), "the wait")
-			assert.Zero(t, locks.Holders("a")+locks.Holders("b")+locks.Holders("c"), "holders left")
+			for _, acquired := range []string{"a", "b", "c"} {
+				assert.Zero(t, locks.Holders(acquired), "holders of %q", acquired)
+			}
 		}))
 	}
 }
@@ -351,6 +358,8 @@ func TestAcquireAllKeepsNoHoldIfALaterHoldFails(t *testing.T) {
 		})
 
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		assert.Zero(t, m.held("a")+m.held("b")+m.held("c"), "keys left")
+		for _, name := range []string{"a", "b", "c"} {
+			m.assertKeyCount(t, name, 0)
+		}
 	})
 }

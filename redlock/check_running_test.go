@@ -17,9 +17,11 @@ func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
 	t.Parallel()
 	testenv.RedisServer(t)
 	tests := map[string]struct {
-		code              redlock.FindingCode
-		fault, fix        string
-		shards, skipStart bool
+		code      redlock.FindingCode
+		fault     string // the command that makes the master unfit
+		fix       string // if set, the test also fixes the master and repeats the fault
+		shards    bool   // the master is a shard of a Redis Cluster
+		skipStart bool
 	}{
 		"replica":        {code: redlock.FindingReplica, fault: becomeReplica, fix: "REPLICAOF NO ONE"},
 		"without Start":  {code: redlock.FindingReplica, fault: becomeReplica, skipStart: true},
@@ -41,6 +43,7 @@ func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
 			}
 			acquireExtendRelease(t, client, onFirstShard)
 
+			// The client reports the fault.
 			c.run(test.fault, 0)
 			defer c.run("ACL SETUSER default +@all", 0)
 			mustFailToAcquire(t, client, onFirstShard, redlock.ErrNoQuorum)
@@ -51,6 +54,7 @@ func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
 				return
 			}
 
+			// It reports nothing once the master is fixed.
 			c.run(test.fix, 0)
 			c.run("CONFIG RESETSTAT", 0)
 			eventually(t, "the master is inspected", func() bool {
@@ -62,6 +66,7 @@ func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
 			})
 			assert.Empty(t, reports, "further reports")
 
+			// It reports the fault again if it returns.
 			c.run(test.fault, 0)
 			eventually(t, "the master is reported again", func() bool {
 				mustFailToAcquire(t, client, onFirstShard, redlock.ErrNoQuorum)
@@ -81,7 +86,7 @@ func TestRunningClientReportsAnAddressThatLeadsToAnotherMasterNow(t *testing.T) 
 	require.NoError(t, err)
 	defer client.Close()
 
-	target.Store(0)
+	target.Store(0) // the first and the third address now lead to the same server
 	third.disconnect()
 	eventually(t, "the master is reported", func() bool {
 		acquireExtendRelease(t, client, "lock")
@@ -91,6 +96,7 @@ func TestRunningClientReportsAnAddressThatLeadsToAnotherMasterNow(t *testing.T) 
 	assertFindingCode(t, <-reports, redlock.FindingSameServer)
 }
 
+// When credentials are rotated, pooled connections stay authenticated as the old user.
 func TestClientReplacesTheConnectionsOfARetiredUser(t *testing.T) {
 	testenv.RedisServer(t)
 	// setUp returns a client whose new connections authenticate as user, initially "blue".
@@ -127,6 +133,8 @@ func TestClientReplacesTheConnectionsOfARetiredUser(t *testing.T) {
 	})
 }
 
+// Status also reads keys that this user's ACL denies, which must not be mistaken for rotated
+// credentials.
 func TestClientWithACredentialsProviderKeepsItsConnectionIfAnExtraKeyIsDenied(t *testing.T) {
 	c := startServers(t, 1)
 	c.run("ACL SETUSER narrow on >secret ~lock ~{lock}:fence ~{lock}:wait &* +@all")

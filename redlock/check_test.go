@@ -138,31 +138,35 @@ func TestConnectAcceptsMastersThatWillRejoin(t *testing.T) {
 func TestCheckAcceptsTheLossOfAMinority(t *testing.T) {
 	c := startMasters(t, 5)
 	client := c.client()
-	for down := range 6 {
-		if down > 0 {
-			c.kill(down - 1)
-		}
-
+	// checkWithDown returns the error of Check, whose report must show only the first masters as down.
+	checkWithDown := func(down int) error {
+		t.Helper()
 		health, err := client.Check(bounded(t))
-
-		for i, m := range health.Masters {
-			if i < down {
-				assert.False(t, m.Reachable, "master %d with %d down: %+v", i, down, m)
-				assert.NotEmpty(t, m.Errors, "master %d with %d down: %+v", i, down, m)
-			} else {
-				assert.True(t, m.Reachable, "master %d with %d down: %+v", i, down, m)
-				assert.Empty(t, m.Errors, "master %d with %d down: %+v", i, down, m)
-			}
+		for _, m := range health.Masters[:down] {
+			assert.False(t, m.Reachable, "with %d down: %+v", down, m)
+			assert.NotEmpty(t, m.Errors, "with %d down: %+v", down, m)
 		}
-
-		if down < 3 {
-			require.NoError(t, err)
-			require.NoError(t, c.connect().Close())
-			continue
+		for _, m := range health.Masters[down:] {
+			assert.True(t, m.Reachable, "with %d down: %+v", down, m)
+			assert.Empty(t, m.Errors, "with %d down: %+v", down, m)
 		}
-		requireOnlyError(t, err, redlock.ErrNoQuorum)
-		_, err = connect(t, c.urls(""))
-		requireOnlyError(t, err, redlock.ErrNoQuorum)
+		return err
+	}
+	require.NoError(t, checkWithDown(0))
+	require.NoError(t, c.connect().Close())
+
+	// Check and Connect succeed while a minority is down.
+	for _, down := range []int{1, 2} {
+		c.kill(down - 1)
+		require.NoError(t, checkWithDown(down))
+		require.NoError(t, c.connect().Close())
+	}
+
+	// Both fail once a majority is down.
+	for _, down := range []int{3, 4, 5} {
+		c.kill(down - 1)
+		requireOnlyError(t, checkWithDown(down), redlock.ErrNoQuorum)
+		requireOnlyError(t, errorOf(connect(t, c.urls(""))), redlock.ErrNoQuorum)
 	}
 }
 
@@ -485,7 +489,7 @@ func TestCheckWaitsForAConnectionAsLongAsTheUserAllows(t *testing.T) {
 func TestConnectDialsForAsLongAsTheMasterTimeout(t *testing.T) {
 	url := startMasters(t, 1).urls("")[0]
 	tests := map[string]time.Duration{
-		"":                 long / 2,
+		"":                 long / 2, // the master timeout that connect sets
 		"?dial_timeout=1m": time.Minute,
 	}
 	for parameters, want := range tests {

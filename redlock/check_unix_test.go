@@ -6,7 +6,6 @@ import (
 	"net"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -46,36 +45,71 @@ func startServerWithout(t *testing.T, command string) (socket string) {
 	return socket
 }
 
-func TestCheckPassesOnlyIfLocksWorkWithARenamedCommand(t *testing.T) {
-	testenv.RedisServer(t)
-	required := strings.Fields("EVAL EVALSHA SELECT TIME GET SET DEL PEXPIRE")
-	optional := strings.Fields("MGET PTTL PUBLISH SUBSCRIBE PING INFO CONFIG SCAN HELLO CLIENT SCRIPT")
-	for _, command := range slices.Concat(required, optional) {
-		t.Run(command, func(t *testing.T) {
-			socket := startServerWithout(t, command)
-			for _, user := range []string{"", "few:secret@"} {
-				o, err := redlock.ParseURL("unix://" + user + socket + "?db=1")
-				require.NoError(t, err)
-				client := newClient(t, list(open(t, *o)))
+// forEachUser runs a subtest with a client of the default user, and one with a client of "few".
+// Both use database 1, so that they need SELECT.
+func forEachUser(t *testing.T, socket string, test func(*testing.T, *redlock.Client)) {
+	users := []struct{ name, credentials string }{
+		{name: "default"},
+		{name: "few", credentials: "few:secret@"},
+	}
+	for _, user := range users {
+		t.Run(user.name, func(t *testing.T) {
+			o, err := redlock.ParseURL("unix://" + user.credentials + socket + "?db=1")
+			require.NoError(t, err)
+			test(t, newClient(t, list(open(t, *o))))
+		})
+	}
+}
 
+func TestCheckFailsIfARequiredCommandIsRenamed(t *testing.T) {
+	testenv.RedisServer(t)
+	for _, command := range []string{"EVAL", "EVALSHA", "SELECT", "TIME", "GET", "SET", "DEL", "PEXPIRE"} {
+		t.Run(command, func(t *testing.T) {
+			forEachUser(t, startServerWithout(t, command), func(t *testing.T, client *redlock.Client) {
+				_, err := client.Check(bounded(t))
+
+				require.Error(t, err)
+				require.Regexp(t, "[Uu]nknown", err.Error())
+			})
+		})
+	}
+}
+
+func TestCheckPassesAndLocksWorkIfAnOptionalCommandIsRenamed(t *testing.T) {
+	testenv.RedisServer(t)
+	tests := []struct {
+		command     string
+		wantFinding redlock.FindingCode
+	}{
+		{command: "MGET"},
+		{command: "PTTL"},
+		{command: "PUBLISH", wantFinding: redlock.FindingNoChannels},
+		{command: "SUBSCRIBE", wantFinding: redlock.FindingNoChannels},
+		{command: "PING"},
+		{command: "INFO"},
+		{command: "CONFIG"},
+		{command: "SCAN"},
+		{command: "HELLO"},
+		{command: "CLIENT"},
+		{command: "SCRIPT"},
+	}
+	kinds := []redlock.Option{redlock.WithSlots(1), redlock.WithSlots(2), redlock.WithShared()}
+	for _, test := range tests {
+		t.Run(test.command, func(t *testing.T) {
+			forEachUser(t, startServerWithout(t, test.command), func(t *testing.T, client *redlock.Client) {
 				health, err := client.Check(bounded(t))
 
-				if slices.Contains(required, command) {
-					require.ErrorContains(t, err, "nknown") // Redis writes both "unknown" and "Unknown"
-					continue
-				}
 				require.NoError(t, err)
-				if command == "PUBLISH" || command == "SUBSCRIBE" {
-					assertHasFinding(t, health.Masters[0], redlock.FindingNoChannels)
+				if test.wantFinding != "" {
+					assertHasFinding(t, health.Masters[0], test.wantFinding)
 				}
 
-				// Check has passed, so every kind of lock must work.
-				for _, opt := range []redlock.Option{redlock.WithSlots(1), redlock.WithSlots(2), redlock.WithShared()} {
-					l := mustAcquire(t, client, "lock", opt)
+				for _, kind := range kinds {
+					l := mustAcquire(t, client, "lock", kind)
 					require.NoError(t, l.Extend(bounded(t)))
 					mustRelease(t, l)
 				}
-			}
+			})
 		})
 	}
 }

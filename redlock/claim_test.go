@@ -32,11 +32,12 @@ var _ redis.Error = serverError("")
 
 const wrongType = serverError("WRONGTYPE Operation against a key holding the wrong kind of value")
 
-// releasesOn returns how many releases a master has received for the named lock, or for all locks
-// if name is empty.
+const anyLock = ""
+
+// releasesOn returns how many releases a master has received for the named lock, or for anyLock.
 func (m *memoryMasters) releasesOn(master int, name string) (n int) {
 	for _, r := range m.requests(transport.OpRelease) {
-		if slices.Contains(r.Masters, master) && (name == "" || r.Name == name) {
+		if slices.Contains(r.Masters, master) && (name == anyLock || r.Name == name) {
 			n++
 		}
 	}
@@ -45,9 +46,9 @@ func (m *memoryMasters) releasesOn(master int, name string) (n int) {
 
 func TestReleaseAsksASilentMasterForOneLockAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const locks = 100
+		const locks, silentMaster = 100, 4
 		m := newMemoryMasters(5)
-		m.fault = failOn(errRequestLost, 4)
+		m.fault = failOn(errRequestLost, silentMaster)
 		client := m.client(t)
 		for i := range locks {
 			mustRelease(t, mustAcquire(t, client, fmt.Sprint("lock ", i)))
@@ -55,14 +56,14 @@ func TestReleaseAsksASilentMasterForOneLockAtATime(t *testing.T) {
 
 		began := m.clock.Now()
 		m.passUntil(t, "the silent master is asked again", 10*time.Millisecond, func() bool {
-			return m.releasesOn(4, "") >= locks+5
+			return m.releasesOn(silentMaster, anyLock) >= locks+5
 		})
 		assert.GreaterOrEqual(t, m.clock.Now().Since(began), 2*time.Second, "time for five retries, 500 ms apart")
 
 		m.setFault(nil)
-		before := m.releasesOn(4, "")
+		before := m.releasesOn(silentMaster, anyLock)
 		m.passUntil(t, "all releases are retried", 10*time.Millisecond, func() bool {
-			return m.releasesOn(4, "") >= before+locks
+			return m.releasesOn(silentMaster, anyLock) >= before+locks
 		})
 		assert.LessOrEqual(t, m.clock.Now().Boot, redlock.DefaultTTL, "time until all releases are retried")
 	})
@@ -82,7 +83,7 @@ func TestReleaseIsRetriedForABoundedNumberOfLocks(t *testing.T) {
 
 	m.setFault(nil)
 	before := len(m.requests(transport.OpRelease))
-	m.clock.Advance(500 * time.Millisecond) // the master timeout
+	m.clock.Advance(defaultMasterTimeout)
 	m.awaitPauses(t, 1)
 
 	assert.Equal(t, releaseRetryLimit, len(m.requests(transport.OpRelease))-before, "retried releases")
@@ -124,6 +125,7 @@ func TestReleaseRetriesAreBoundedOnceAQuorumHasConfirmed(t *testing.T) {
 }
 
 func TestReleaseIsNotRetriedIfOnlyAnOperatorCanHelp(t *testing.T) {
+	const faultyMaster = 4
 	refusals := map[string]serverError{
 		"wrong type":    wrongType,
 		"script denied": "NOPERM this user has no permissions to run the 'evalsha' command",
@@ -137,7 +139,7 @@ func TestReleaseIsNotRetriedIfOnlyAnOperatorCanHelp(t *testing.T) {
 			m := newMemoryMasters(5)
 			m.fault = func(master int, r request) error {
 				switch {
-				case master != 4:
+				case master != faultyMaster:
 					return nil
 				case r.Name == "refused":
 					return refusal
@@ -149,10 +151,10 @@ func TestReleaseIsNotRetriedIfOnlyAnOperatorCanHelp(t *testing.T) {
 			mustRelease(t, mustAcquire(t, client, "refused"))
 			mustRelease(t, mustAcquire(t, client, "lost"))
 			m.passUntil(t, "the lost release is retried", 10*time.Millisecond, func() bool {
-				return m.releasesOn(4, "lost") > 3
+				return m.releasesOn(faultyMaster, "lost") > 3
 			})
 
-			assert.Equal(t, 1, m.releasesOn(4, "refused"))
+			assert.Equal(t, 1, m.releasesOn(faultyMaster, "refused"))
 		}))
 	}
 }
@@ -197,7 +199,7 @@ func TestReleaseIsRetriedAfterARequestThatArrivesLate(t *testing.T) {
 			m.fault = onlyForOp(test.op, failOn(errRequestLost, test.delayedOn...))
 			l, err := m.client(t).TryAcquire(t.Context(), "lock")
 			require.ErrorIs(t, err, test.wantErr)
-			if test.op == transport.OpRepair {
+			if test.op == transport.OpRepair { // an extension repairs the masters that lack the key
 				m.deleteKey("lock", test.delayedOn...)
 				m.clock.Advance(time.Second)
 				require.NoError(t, l.Extend(t.Context()))
@@ -355,7 +357,7 @@ func TestReleaseWithdrawsARepairThatItOvertakes(t *testing.T) {
 		m, l := lockInMemory(t)
 		m.deleteKey("lock", 0, 1)
 		// The release comes when the repair is on its way to master 0, but not yet to master 1.
-		m.before = beforeOp(transport.OpRepair, func() { mustRelease(t, l) })
+		m.before = beforeOp(transport.OpRepair, func() { assert.NoError(t, l.Release(bounded(t))) })
 		m.delays = []time.Duration{0, time.Nanosecond, 0, 0, 0} // master 1 completes the extension's round
 		m.clock.Advance(time.Second)
 
@@ -371,7 +373,7 @@ func TestRollbackDeletesAKeyThatArrivesAfterARivalsRelease(t *testing.T) {
 	for _, lateness := range []time.Duration{0, time.Second, 5 * time.Second} {
 		t.Run(lateness.String(), func(t *testing.T) {
 			m := newMemoryMasters(5)
-			m.put("lock", "rival", 0, 1, 2, 3, 4)
+			m.putOnAll("lock", "rival")
 			m.fault = onlyForOp(transport.OpAcquire, failOn(errRequestLost, 0, 1, 2))
 			_, err := m.client(t).TryAcquire(t.Context(), "lock")
 			require.ErrorIs(t, err, redlock.ErrNoQuorum)
@@ -380,13 +382,13 @@ func TestRollbackDeletesAKeyThatArrivesAfterARivalsRelease(t *testing.T) {
 			pass := func(d time.Duration) {
 				end := m.clock.Now().Boot + d
 				for m.clock.Now().Boot < end {
-					m.clock.Advance(500 * time.Millisecond)
+					m.clock.Advance(defaultMasterTimeout)
 					m.awaitPauses(t, 3)
 				}
 			}
 
 			pass(lateness)
-			m.deleteKey("lock", 0, 1, 2, 3, 4)
+			m.deleteOnAll("lock")
 			m.deliver(m.requests(transport.OpAcquire)[0], 0, 1, 2)
 			pass(2 * time.Second)
 
@@ -419,14 +421,13 @@ func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
 	outer := mustAcquire(t, client, "lock")
 	inner := mustTryAcquire(t, outer.Context(), client, "another lock")
 	ctx := context.WithoutCancel(inner.Context())
-	nothing := func(context.Context, *redlock.Lock) error { return nil }
 
 	errs := map[string]error{
 		"Acquire":    errorOf(client.Acquire(ctx, "lock")),
 		"AcquireAll": errorOf(client.AcquireAll(ctx, []string{"a", "lock"})),
 		"Names.Lock": errorOf(client.Names().Lock(ctx, "lock")),
-		"Do":         client.Do(ctx, "lock", nothing),
-		"Lead":       client.Lead(ctx, "lock", nothing),
+		"Do":         client.Do(ctx, "lock", doNothing),
+		"Lead":       client.Lead(ctx, "lock", doNothing),
 	}
 
 	for call, err := range errs {
@@ -436,7 +437,7 @@ func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
 	}
 
 	mustRelease(t, outer)
-	require.NoError(t, client.Do(ctx, "lock", nothing))
+	require.NoError(t, client.Do(ctx, "lock", doNothing))
 }
 
 func TestConcurrentCloseCallsReturnOnceRequestsFinish(t *testing.T) {
@@ -446,13 +447,14 @@ func TestConcurrentCloseCallsReturnOnceRequestsFinish(t *testing.T) {
 		client := m.client(t)
 		mustAcquire(t, client, "lock")
 
-		closed := make(chan error, 3)
-		for range cap(closed) {
+		const callers = 3
+		closed := make(chan error, callers)
+		for range callers {
 			go func() { closed <- client.Close() }()
 		}
-		m.awaitPauses(t, cap(closed))
+		m.awaitPauses(t, callers)
 		m.clock.Advance(time.Millisecond)
 
-		eventually(t, "all calls return", func() bool { return len(closed) == cap(closed) })
+		eventually(t, "all calls return", func() bool { return len(closed) == callers })
 	})
 }

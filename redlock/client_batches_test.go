@@ -40,6 +40,8 @@ func overlapBatches(t *testing.T, addrs []string, try func(client *redlock.Clien
 		var hook overlapHook
 		clients[0].AddHook(&hook)
 		client := n.client(clients)
+
+		// The callers stop after enough overlaps, or give up after 50 round trips.
 		const wantOverlaps = int32(30)
 		enough := func() bool { return hook.overlaps.Load() >= wantOverlaps }
 		end := time.Now().Add(50 * n.trip)

@@ -86,6 +86,7 @@ func (c *cluster) settle() {
 	}
 }
 
+// addrs returns each master's address.
 func (c *cluster) addrs() (addrs []string) {
 	for _, master := range c.masters {
 		addrs = append(addrs, master.Addr())
@@ -165,6 +166,7 @@ func (c *cluster) warm(clients []redis.UniversalClient) []redis.UniversalClient 
 	return clients
 }
 
+// pause freezes the given masters until resume is called.
 func (c *cluster) pause(which ...int) {
 	c.t.Helper()
 	for _, i := range which {
@@ -173,6 +175,7 @@ func (c *cluster) pause(which ...int) {
 	}
 }
 
+// resume lets paused masters continue.
 func (c *cluster) resume(which ...int) {
 	c.t.Helper()
 	for _, i := range which {
@@ -180,6 +183,7 @@ func (c *cluster) resume(which ...int) {
 	}
 }
 
+// kill crashes the given masters.
 func (c *cluster) kill(which ...int) {
 	c.t.Helper()
 	for _, i := range which {
@@ -187,6 +191,7 @@ func (c *cluster) kill(which ...int) {
 	}
 }
 
+// restart starts killed masters again.
 func (c *cluster) restart(which ...int) {
 	c.t.Helper()
 	for _, i := range which {
@@ -381,7 +386,7 @@ func TestLockFollowsTheFailoverOfASilentShard(t *testing.T) {
 
 // Each shard fails in turn, because only one of them has the key that Start uses for its check.
 func TestNewClientStartsWhileAShardIsDown(t *testing.T) {
-	for down, name := range []string{onSecondShard, onFirstShard} {
+	for down, onHealthyShard := range []string{0: onSecondShard, 1: onFirstShard} {
 		t.Run(fmt.Sprintf("shard %d is down", down), func(t *testing.T) {
 			c := startMasters(t, 2)
 			c.kill(down)
@@ -389,7 +394,7 @@ func TestNewClientStartsWhileAShardIsDown(t *testing.T) {
 
 			require.NoError(t, client.Start(bounded(t)))
 
-			acquireExtendRelease(t, client, name)
+			acquireExtendRelease(t, client, onHealthyShard)
 		})
 	}
 }
@@ -411,6 +416,7 @@ func (h *slotMigrationHook) ProcessHook(next redis.ProcessHook) redis.ProcessHoo
 }
 
 func TestRequestsWaitWhileAClusterMovesTheirSlot(t *testing.T) {
+	const refusalsPerCall = 5
 	c := startMasters(t, 2)
 	refusals := []serverError{
 		"TRYAGAIN Multiple keys request during rehashing of slot",
@@ -423,14 +429,14 @@ func TestRequestsWaitWhileAClusterMovesTheirSlot(t *testing.T) {
 			masters[0].AddHook(hook)
 			client := newClient(t, masters)
 
-			hook.left.Store(5)
+			hook.left.Store(refusalsPerCall)
 			l, err := client.TryAcquire(bounded(t), onFirstShard)
 			require.NoError(t, err)
 
-			hook.left.Store(5)
+			hook.left.Store(refusalsPerCall)
 			require.NoError(t, l.Extend(bounded(t)))
 
-			hook.left.Store(5)
+			hook.left.Store(refusalsPerCall)
 			require.NoError(t, l.Release(bounded(t)))
 		})
 	}

@@ -60,8 +60,8 @@ func TestNewRefusesUnsafeClients(t *testing.T) {
 	ring := redis.NewRing(&redis.RingOptions{})
 	defer ring.Close()
 	addrs := startMasters(t, 1).addrs()
-	clusterClient := func(random bool) redis.UniversalClient {
-		client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, RouteRandomly: random})
+	clusterClient := func(o redis.ClusterOptions) redis.UniversalClient {
+		client := redis.NewClusterClient(&o)
 		t.Cleanup(func() { client.Close() })
 		return client
 	}
@@ -82,8 +82,11 @@ func TestNewRefusesUnsafeClients(t *testing.T) {
 		"wrapped MultiDBClient":    {clients: list(unexported{&resendingClient{multi}}), want: "may move a lock"},
 		"pipelining MultiDBClient": {clients: list(goredis.Pipelining(multi)), want: "to another server"},
 		"one cluster twice": {
-			clients: list(resendingClient{clusterClient(true)}, clusterClient(false)),
-			want:    "same cluster",
+			clients: list(
+				resendingClient{clusterClient(redis.ClusterOptions{Addrs: addrs, RouteRandomly: true})},
+				clusterClient(redis.ClusterOptions{Addrs: addrs}),
+			),
+			want: "same cluster",
 		},
 	}
 	for name, test := range tests {
@@ -129,6 +132,8 @@ func TestClientSendsABatchAgainIfItsConnectionBreaks(t *testing.T) {
 	})
 }
 
+// The handshake finishes after the acquisition has timed out. Sending the request then would set a key
+// that has no holder.
 func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		finishHandshake := make(chan struct{})

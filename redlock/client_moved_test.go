@@ -19,11 +19,20 @@ import (
 // timeToFollowName is the time within which a client notices that a host name points to another server.
 const timeToFollowName = 12 * time.Second
 
+// The targets that the host name can point to.
+const (
+	firstServer  = 0
+	secondServer = 1
+	noServer     = -1 // lookups fail
+)
+
+// The go-redis client is passed to New either as it is, or wrapped in a type that redlock does not know.
+const plainClient, wrappedClient = false, true
+
 // withMovableHostName runs a test in virtual time, with a started client whose only master has a
-// host name. The name points to server 0 of two until the test calls point; point(-1) makes lookups
-// fail. If wrap is set, the go-redis client is hidden inside an unknown type.
+// host name. The name points to the first server until the test calls pointTo.
 func withMovableHostName(
-	t *testing.T, wrap bool, test func(t testing.TB, client *redlock.Client, point func(server int32)),
+	t *testing.T, wrap bool, test func(t testing.TB, client *redlock.Client, pointTo func(server int32)),
 ) {
 	c := startMasters(t, 2)
 	synctest.Test(t, func(t *testing.T) {
@@ -31,7 +40,7 @@ func withMovableHostName(
 		o, err := redlock.ParseURL("redis://master.test")
 		require.NoError(t, err)
 		o.Dialer = func(context.Context, string, string) (net.Conn, error) {
-			if target.Load() < 0 {
+			if target.Load() == noServer {
 				return nil, &net.DNSError{Err: "server misbehaving"}
 			}
 			conn, err := net.Dial("tcp", c.addrs()[target.Load()])
@@ -51,26 +60,26 @@ func withMovableHostName(
 }
 
 func TestIdleClientFollowsAHostNameThereAndBack(t *testing.T) {
-	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
+	withMovableHostName(t, plainClient, func(t testing.TB, client *redlock.Client, pointTo func(int32)) {
 		mustAcquire(t, client, "lock") // only the first server has this key
 		stateAfterMoveTo := func(server int32) redlock.State {
-			point(server)
+			pointTo(server)
 			time.Sleep(timeToFollowName)
 			status, err := client.Status(t.Context(), "lock")
 			require.NoError(t, err)
 			return status.State
 		}
 
-		assert.Equal(t, redlock.StateFree, stateAfterMoveTo(1))
-		assert.Equal(t, redlock.StateHeld, stateAfterMoveTo(0))
+		assert.Equal(t, redlock.StateFree, stateAfterMoveTo(secondServer))
+		assert.Equal(t, redlock.StateHeld, stateAfterMoveTo(firstServer))
 	})
 }
 
 func TestHolderLosesItsLockIfTheNamesOfAQuorumMove(t *testing.T) {
-	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
+	withMovableHostName(t, plainClient, func(t testing.TB, client *redlock.Client, pointTo func(int32)) {
 		l := mustAcquire(t, client, "lock")
 
-		point(1)
+		pointTo(secondServer)
 		var err error
 		for began := time.Now(); err == nil && time.Since(began) <= timeToFollowName; {
 			err = l.Extend(t.Context())
@@ -82,10 +91,10 @@ func TestHolderLosesItsLockIfTheNamesOfAQuorumMove(t *testing.T) {
 }
 
 func TestHolderKeepsItsLockWhileLookUpsFail(t *testing.T) {
-	withMovableHostName(t, false, func(t testing.TB, client *redlock.Client, point func(int32)) {
+	withMovableHostName(t, plainClient, func(t testing.TB, client *redlock.Client, pointTo func(int32)) {
 		l := mustAcquire(t, client, "lock")
 
-		point(-1)
+		pointTo(noServer)
 		time.Sleep(3 * timeToFollowName)
 
 		require.NoError(t, l.Extend(t.Context()))
@@ -94,8 +103,8 @@ func TestHolderKeepsItsLockWhileLookUpsFail(t *testing.T) {
 }
 
 func TestCheckReportsAMoveThatTheClientDoesNotFollow(t *testing.T) {
-	withMovableHostName(t, true, func(t testing.TB, client *redlock.Client, point func(int32)) {
-		point(1)
+	withMovableHostName(t, wrappedClient, func(t testing.TB, client *redlock.Client, pointTo func(int32)) {
+		pointTo(secondServer)
 		time.Sleep(timeToFollowName)
 
 		health, err := client.Check(t.Context())

@@ -85,6 +85,7 @@ func (m *namedMaster) client() *redlock.Client {
 	return m.network.client(list(m.app), redlock.WithMasterTimeout(time.Second))
 }
 
+// startedClient is like client, but also calls Start.
 func (m *namedMaster) startedClient() *redlock.Client {
 	client := m.client()
 	require.NoError(m.t, client.Start(m.t.Context()))
@@ -97,6 +98,9 @@ func (m *namedMaster) holdOnSecond(name string) {
 	o.Addr, o.Dialer = m.addrs[1], m.network.dial
 	mustAcquire(m.t, m.network.client(list(open(m.t, o))), name)
 }
+
+// pointToSecondServer changes the DNS record. Existing connections still lead to the first server.
+func (m *namedMaster) pointToSecondServer() { m.target.Store(1) }
 
 // restart breaks all connections, and gives the server a new run_id. The server keeps its data.
 func (m *namedMaster) restart() {
@@ -118,6 +122,7 @@ func (m *namedMaster) fillPool() {
 	time.Sleep(time.Millisecond) // until the pool has dialed its spare connections
 }
 
+// dial connects to the server that the host name currently points to.
 func (m *namedMaster) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	if m.noLookUps.Load() {
 		<-ctx.Done()
@@ -169,6 +174,8 @@ func (m *namedMaster) mustReleaseAndKeepThePool(l *redlock.Lock) {
 	assert.GreaterOrEqual(m.t, m.app.PoolStats().TotalConns, before, "connections in the pool")
 }
 
+// The application reconnects first, so the client finds pooled connections with a run_id that it has
+// never seen. It must not mistake them for connections to a former server.
 func TestReleaseSucceedsAfterRestartsThatTheApplicationNoticesFirst(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
 		client := m.startedClient()
@@ -202,7 +209,7 @@ func TestReleaseSucceedsAfterARestartOfAServerThatOnlyCheckHasFollowed(t *testin
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
 		client := m.client()
 		m.fillPool()
-		m.target.Store(1)
+		m.pointToSecondServer()
 		health, err := client.Check(t.Context())
 		require.NoError(t, err)
 		assertHasFinding(t, health.Masters[0], redlock.FindingMoved)
@@ -217,13 +224,15 @@ func TestReleaseSucceedsAfterARestartOfAServerThatOnlyCheckHasFollowed(t *testin
 	})
 }
 
+// The pool still has connections to the first server, where the lock is free. Using one of them would
+// create a second holder.
 func TestClientNeverReturnsToTheFormerServerOfAName(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
 		client := m.startedClient()
 		m.fillPool()
 		m.holdOnSecond(t.Name())
 
-		m.target.Store(1)
+		m.pointToSecondServer()
 		time.Sleep(justLookedUp)
 
 		for range 6 {
@@ -233,12 +242,14 @@ func TestClientNeverReturnsToTheFormerServerOfAName(t *testing.T) {
 	})
 }
 
+// The application opened a connection before the host name moved, and the client started afterward.
+// That connection leads to a server on which the lock is free.
 func TestAcquireRefusesAnUnknownFormerServerWhileLookUpsFail(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
 		old := m.app.Conn()
 		require.NoError(t, old.Ping(t.Context()).Err())
 		m.holdOnSecond(t.Name())
-		m.target.Store(1)
+		m.pointToSecondServer()
 		client := m.startedClient()
 		time.Sleep(justLookedUp)
 		m.noLookUps.Store(true)

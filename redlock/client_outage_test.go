@@ -284,15 +284,18 @@ func TestLateRequestNeverShortensATTL(t *testing.T) {
 		t.Run(late.String(), func(t *testing.T) {
 			c.in(t).run("FLUSHALL")
 
+			// A late request with shorter times changes nothing.
 			send(t, transport.OpAcquire, long, 4*time.Hour)
 			send(t, late, long/2, 2*time.Hour)
 			assertTTL(t, "lock", long)
 			assertTTL(t, "{lock}:fence", 4*time.Hour)
 
+			// Longer times take effect.
 			send(t, transport.OpExtend, 2*long, 8*time.Hour)
 			assertTTL(t, "lock", 2*long)
 			assertTTL(t, "{lock}:fence", 8*time.Hour)
 
+			// A counter that is kept forever never gets an expiry again.
 			send(t, transport.OpExtend, long, forever)
 			send(t, late, long, 2*time.Hour)
 			assertTTL(t, "lock", 2*long)
@@ -406,6 +409,7 @@ func TestAcquireCountsAMasterWithAnInvalidReplyAsFailed(t *testing.T) {
 func TestAcquireIsRefusedIfTheCounterIsInvalid(t *testing.T) {
 	c := startMasters(t, 5)
 	client := c.client()
+	// corrupt sets the counter to value. The values "a list" and "a hash" create a key of that type.
 	corrupt := func(c *cluster, name, value string, which ...int) {
 		key := transport.CounterKey(name)
 		c.each(func(ctx context.Context, master *redis.Client) error {

@@ -32,6 +32,9 @@ func (m degradedMap) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
+// The indexes of the shards of degradedCluster.
+const firstShard, secondShard = 0, 1
+
 // degradedCluster returns a client for two shards. The slot map marks one of them as failed.
 func degradedCluster(t *testing.T, failed int) redis.UniversalClient {
 	addrs := startMasters(t, 2).addrs()
@@ -65,8 +68,10 @@ type renameHook struct {
 func (h *renameHook) apply(cmds ...redis.Cmder) {
 	for _, cmd := range cmds {
 		if args := cmd.Args(); strings.HasPrefix(cmd.Name(), "eval") {
-			for i := range args[2].(int) {
-				args[3+i] = h.rename(args[3+i].(string))
+			keyCount := args[2].(int)
+			keys := args[3 : 3+keyCount]
+			for i, key := range keys {
+				keys[i] = h.rename(key.(string))
 			}
 		}
 	}
@@ -96,7 +101,7 @@ func toSecondShard(key string) string { return onSecondShard + key }
 func TestAcquireReachesTheHealthyShardOfAPrefixedKey(t *testing.T) {
 	for _, rejectsFirst := range []bool{false, true} {
 		t.Run(fmt.Sprint("first call rejected: ", rejectsFirst), func(t *testing.T) {
-			master := degradedCluster(t, 0)
+			master := degradedCluster(t, firstShard)
 			hook := &renameHook{rename: toSecondShard}
 			master.AddHook(hook)
 			client := newClient(t, list(master))
@@ -114,7 +119,7 @@ func TestAcquireReachesTheHealthyShardOfAPrefixedKey(t *testing.T) {
 
 func TestAcquireReachesAHealthyShardIfAHookRewritesHashTags(t *testing.T) {
 	swap := strings.NewReplacer(onFirstShard, onSecondShard, onSecondShard, onFirstShard)
-	master := degradedCluster(t, 0)
+	master := degradedCluster(t, firstShard)
 	master.AddHook(&renameHook{rename: swap.Replace})
 	client := newClient(t, list(master))
 	eventually(t, "go-redis refuses a lock on the failed shard", func() bool {
@@ -127,13 +132,13 @@ func TestAcquireReachesAHealthyShardIfAHookRewritesHashTags(t *testing.T) {
 
 // Each shard fails in turn, because only one of them has the key that Start uses for its check.
 func TestStartSucceedsWhileTheSlotMapMarksAShardAsFailed(t *testing.T) {
-	for failed, name := range []string{onSecondShard, onFirstShard} {
+	for failed, onHealthyShard := range []string{firstShard: onSecondShard, secondShard: onFirstShard} {
 		t.Run(fmt.Sprintf("shard %d has failed", failed), func(t *testing.T) {
 			client := newClient(t, list(degradedCluster(t, failed)))
 
 			require.NoError(t, client.Start(bounded(t)))
 
-			acquireExtendRelease(t, client, name)
+			acquireExtendRelease(t, client, onHealthyShard)
 		})
 	}
 }

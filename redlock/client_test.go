@@ -76,26 +76,28 @@ func TestDoReleasesTheLockIfTheFunctionDoesNotReturn(t *testing.T) {
 
 func TestDoReturnsAnErrorIfTheLockWasLost(t *testing.T) {
 	releases := map[string][]redlock.Option{"foreground": nil, "background": {redlock.WithBackgroundRelease()}}
+	results := []struct{ returned, wantOutcome error }{
+		{returned: nil, wantOutcome: redlock.ErrFinishedLate},
+		{returned: errCaller, wantOutcome: nil},
+	}
 	for want, lose := range losses {
-		for _, own := range []error{nil, errCaller} {
+		for _, work := range results {
 			for release, opts := range releases {
-				t.Run(fmt.Sprintf("%v/function returns %v/%s release", want, own, release), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%v/function returns %v/%s release", want, work.returned, release), func(t *testing.T) {
 					m, client := clientInMemory(t, opts...)
 
 					err := client.Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error {
 						lose(m, l)
 						<-ctx.Done()
 						require.ErrorIs(t, context.Cause(ctx), want)
-						return own
+						return work.returned
 					})
 
 					require.ErrorIs(t, err, want)
-					if own != nil {
-						require.ErrorIs(t, err, own)
-						assertOutcome(t, err, nil)
-					} else {
-						assertOutcome(t, err, redlock.ErrFinishedLate)
+					if work.returned != nil {
+						require.ErrorIs(t, err, work.returned)
 					}
+					assertOutcome(t, err, work.wantOutcome)
 				})
 			}
 		}
@@ -162,7 +164,7 @@ func TestDoOnlyTracesALossThatTheReleaseDiscovers(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithTrace(trace))
 
 	err := client.Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
-		m.put("lock", "another holder", 0, 1, 2, 3, 4)
+		m.putOnAll("lock", "another holder")
 		return nil
 	})
 

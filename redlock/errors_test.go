@@ -3,7 +3,6 @@ package redlock_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -100,7 +99,7 @@ func requireQuorumError(t *testing.T, err error, op, name string) *redlock.Quoru
 
 func TestTryAcquireReportsTheFailureKindAndEachMastersCause(t *testing.T) {
 	c := startServers(t, 5)
-	for _, test := range []struct {
+	tests := []struct {
 		masters string // the name of each master's condition
 		want    error
 	}{
@@ -128,21 +127,12 @@ func TestTryAcquireReportsTheFailureKindAndEachMastersCause(t *testing.T) {
 		{masters: "MISCONF refused hung free free", want: redlock.ErrNoQuorum},
 		{masters: "NOPERM OOM free free free", want: nil},
 		{masters: "hung refused free free free", want: nil},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.masters, func(t *testing.T) {
 			c := c.in(t)
-			kinds := strings.Fields(test.masters)
-			var hung []string
-			for master, kind := range kinds {
-				require.Contains(t, masterConditions, kind)
-				if condition := masterConditions[kind]; condition.begin != nil {
-					condition.begin(c, master)
-					t.Cleanup(func() { condition.end(c, master) })
-				}
-				if kind == "hung" {
-					hung = append(hung, c.addrs()[master])
-				}
-			}
+			conditions := strings.Fields(test.masters)
+			hung := c.beginConditions(conditions)
 
 			var err error
 			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
@@ -163,25 +153,49 @@ func TestTryAcquireReportsTheFailureKindAndEachMastersCause(t *testing.T) {
 			for _, reason := range requireQuorumError(t, err, "acquire", "lock").Errors.WrappedErrors() {
 				e, _ := errors.AsType[*redlock.MasterError](reason)
 				require.Contains(t, c.addrs(), e.Node)
-				kind := kinds[slices.Index(c.addrs(), e.Node)]
-				timedOut := kind == "hung" && errors.Is(e, os.ErrDeadlineExceeded)
-				if timedOut || errors.Is(e, redlock.ErrNotAwaited) {
-					continue
-				}
-				assert.NotEqual(t, "free", kind, "a free master is blamed: %v", e)
-				assert.Equal(t, kind == "held", e.Refused(), "Refused of a %s master: %v", kind, e)
-				assert.ErrorContains(t, e, masterConditions[kind].code)
+				assertErrorFitsCondition(t, e, conditions[slices.Index(c.addrs(), e.Node)])
 			}
 		})
 	}
 }
 
+// beginConditions puts each master in the named condition until the test ends. It returns the
+// addresses of the "hung" masters, which the caller must stall.
+func (c *cluster) beginConditions(names []string) (hung []string) {
+	c.t.Helper()
+	for master, name := range names {
+		require.Contains(c.t, masterConditions, name)
+		if condition := masterConditions[name]; condition.begin != nil {
+			condition.begin(c, master)
+			c.t.Cleanup(func() { condition.end(c, master) })
+		}
+		if name == "hung" {
+			hung = append(hung, c.addrs()[master])
+		}
+	}
+	return hung
+}
+
+// assertErrorFitsCondition checks that a master's error describes its condition, unless the call
+// returned without waiting for that master.
+func assertErrorFitsCondition(t *testing.T, e *redlock.MasterError, condition string) {
+	t.Helper()
+	timedOut := condition == "hung" && errors.Is(e, os.ErrDeadlineExceeded)
+	if timedOut || errors.Is(e, redlock.ErrNotAwaited) {
+		return
+	}
+	assert.NotEqual(t, "free", condition, "a free master is blamed: %v", e)
+	assert.Equal(t, condition == "held", e.Refused(), "Refused of a %s master: %v", condition, e)
+	assert.ErrorContains(t, e, masterConditions[condition].code)
+}
+
 func TestAcquireReturnsWhyItsLastAttemptFailed(t *testing.T) {
-	for want, begin := range map[error]func(m *memoryMasters){
+	tests := map[error]func(m *memoryMasters){
 		redlock.ErrHeld:     func(m *memoryMasters) { m.put("lock", "rival", 0, 1, 2) },
 		redlock.ErrNoQuorum: func(m *memoryMasters) { m.fault = failOn(errRequestLost, 0, 1, 2) },
 		redlock.ErrExpired:  func(m *memoryMasters) { m.after = func(request) { m.clock.Advance(time.Hour) } },
-	} {
+	}
+	for want, begin := range tests {
 		t.Run(want.Error(), inBubble(func(t *testing.T) {
 			m := newMemoryMasters(5)
 			begin(m)
@@ -250,10 +264,11 @@ func TestReleaseReportsAConnectionTimeoutAsAMissingReply(t *testing.T) {
 	defer c.resume(0)
 	master := transport.NewMasters([]transport.Master{transport.NewRedis(clients[0], 1)}, clock.System())
 	const timeout = 100 * time.Millisecond
+	release := &transport.Request{Op: transport.OpRelease, Name: "lock", Value: "ours", Timeout: timeout}
+	send := func(_ int, to transport.Receiver) { master.SendTo(0, release, to) }
 
-	reply := master.Gather(bounded(t), long, 1, func(_ int, to transport.Receiver) { // waits for the connection's timeout
-		master.SendTo(0, &transport.Request{Op: transport.OpRelease, Name: "lock", Value: "ours", Timeout: timeout}, to)
-	})[0]
+	// Gather's own timeout is long, so the connection's timeout fires first.
+	reply := master.Gather(bounded(t), long, 1, send)[0]
 
 	assert.EqualError(t, reply.Err, transport.TooLate(timeout).Error())
 }
@@ -279,24 +294,33 @@ func TestQuorumErrorDescribesEachMaster(t *testing.T) {
 		assert.Equal(t, "web-3:4242", e.Owner)
 		assert.Equal(t, []string{"master 7, master 8: " + errCaller.Error()}, e.Reasons())
 
-		assert.Len(t, e.Masters(), 8, "masters that did not grant")
-		for i, master := range e.Masters() {
-			assert.Equal(t, fmt.Sprint("master ", i+2), master.Master(), "the name")
-			assert.Equal(t, i < 5, master.Refused(), "%s refused", master.Master())
-			assert.Equal(t, i == 7, master.Pending(), "%s is pending", master.Master())
+		var names, refused, pending []string
+		for _, master := range e.Masters() {
+			names = append(names, master.Master())
+			if master.Refused() {
+				refused = append(refused, master.Master())
+			}
+			if master.Pending() {
+				pending = append(pending, master.Master())
+			}
 		}
+		wantRefused := []string{"master 2", "master 3", "master 4", "master 5", "master 6"} // numbered from 1
+		assert.Equal(t, wantRefused, refused)
+		assert.Equal(t, []string{"master 9"}, pending)
+		assert.Equal(t, append(wantRefused, "master 7", "master 8", "master 9"), names, "masters that did not grant")
 	})
 }
 
 func TestQuorumErrorCountsAMissingKeyAsARefusal(t *testing.T) {
-	for op, call := range map[string]func(*redlock.Lock, context.Context) error{
+	calls := map[string]func(*redlock.Lock, context.Context) error{
 		"extend":  (*redlock.Lock).Extend,
 		"release": (*redlock.Lock).Release,
-	} {
+	}
+	for op, call := range calls {
 		t.Run(op, func(t *testing.T) {
 			m, l := lockInMemory(t)
 			m.clock.Advance(time.Second)
-			m.put("lock", "", 0, 1, 2, 3, 4)
+			m.deleteOnAll("lock")
 
 			err := call(l, t.Context())
 
@@ -308,11 +332,12 @@ func TestQuorumErrorCountsAMissingKeyAsARefusal(t *testing.T) {
 }
 
 func TestSentinelsMatchOnlyTheirDocumentedParents(t *testing.T) {
-	for err, parent := range map[error]error{
+	parents := map[error]error{
 		redlock.ErrRevoked: redlock.ErrLost,
 		redlock.ErrClosed:  redlock.ErrInvalid,
 		redlock.ErrUnfit:   redlock.ErrInvalid,
-	} {
+	}
+	for err, parent := range parents {
 		requireOnlyError(t, err, parent)
 		assert.NotErrorIs(t, parent, err)
 	}

@@ -36,7 +36,7 @@ func TestNestedErrorsNameTheLockOnce(t *testing.T) {
 	canceled := redlock.ContextError(ctx, "acquire", name)
 	held := errors.New(prefix + "held")
 
-	for title, test := range map[string]struct {
+	tests := map[string]struct {
 		cause, last error
 		want        string
 	}{
@@ -61,7 +61,8 @@ func TestNestedErrorsNameTheLockOnce(t *testing.T) {
 			cause: redlock.ErrClosed, last: held,
 			want: `the client is closed; last attempt: acquire "a\": b": held`,
 		},
-	} {
+	}
+	for title, test := range tests {
 		t.Run(title, func(t *testing.T) {
 			err := redlock.WithLastFailure(test.cause, test.last)
 
@@ -86,7 +87,7 @@ func TestErrNamesTheLockOnceAfterAFailedExtension(t *testing.T) {
 func TestMasterErrorPrintsTheAddressOnce(t *testing.T) {
 	local := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 50000}
 	remote := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 6379}
-	for _, test := range []struct {
+	tests := []struct {
 		master, op   string
 		source, addr net.Addr
 		want         string
@@ -97,7 +98,8 @@ func TestMasterErrorPrintsTheAddressOnce(t *testing.T) {
 		{master: "[::1]:6379", op: "dial", addr: &net.TCPAddr{IP: net.IPv6loopback, Port: 6379}, want: "dial tcp: EOF"},
 		{master: "/a b.sock", op: "dial", addr: &net.UnixAddr{Net: "unix", Name: "/a b.sock"}, want: "dial unix: EOF"},
 		{master: "localhost:6379", op: "dial", addr: remote, want: "dial tcp 127.0.0.1:6379: EOF"},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.op+" "+test.master, func(t *testing.T) {
 			network := &net.OpError{
 				Op:     test.op,

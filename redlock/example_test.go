@@ -324,7 +324,11 @@ func ExampleClient_Status_watchTheLeader() {
 		}
 	}
 	for _, host := range []string{"web-1", "web-2"} {
-		locks.Lead(ctx, "scheduler", func(context.Context, *redlock.Lock) error { look(); look(); return nil }, redlock.WithOwner(host))
+		locks.Lead(ctx, "scheduler", func(context.Context, *redlock.Lock) error {
+			look()
+			look() // prints nothing, because the term is the same
+			return nil
+		}, redlock.WithOwner(host))
 	}
 	// Output:
 	// web-1 leads

@@ -18,15 +18,17 @@ import (
 )
 
 // Every connection that carries a packet during the outage stays silent for good. So a pool of two
-// connections can afford to lose the extension, but not also an early repetition.
+// connections can afford to lose the extension, but not also an early retry.
 func TestAutoExtendOutlastsAnOutageWithASmallPool(t *testing.T) {
 	const ms = time.Millisecond
+	masterTimeouts := []time.Duration{500 * ms, 1500 * ms, 2000 * ms, 3000 * ms, 5000 * ms, 9000 * ms}
 	defer dropPooledTimers()
 	for kind := range goredis.Kinds {
 		for _, poolSize := range []int{2, 3, 4} {
-			for _, timeout := range []time.Duration{500 * ms, 1500 * ms, 2000 * ms, 3000 * ms, 5000 * ms, 9000 * ms} {
+			for _, timeout := range masterTimeouts {
 				dropPooledTimers()
-				t.Run(fmt.Sprintf("%s/pool of %d/timeout of %v", kind, poolSize, timeout), inBubble(func(t *testing.T) {
+				name := fmt.Sprintf("%s/pool of %d/timeout of %v", kind, poolSize, timeout)
+				t.Run(name, inBubble(func(t *testing.T) {
 					holdThroughOutage(t, kind, poolSize, timeout)
 				}))
 			}
@@ -52,12 +54,13 @@ func holdThroughOutage(t *testing.T, kind string, poolSize int, timeout time.Dur
 	l, err := client.Acquire(t.Context(), "lock", redlock.WithAutoExtend(redlock.NoLimit))
 	require.NoError(t, err)
 
-	time.Sleep(redlock.DefaultTTL/3 - 50*time.Millisecond)
+	const firstExtension, outage = redlock.DefaultTTL / 3, redlock.DefaultTTL / 5
+	time.Sleep(firstExtension - 50*time.Millisecond)
 	heal := link.Break(simredis.Fault{HoldsRequests: true, Accepts: true})
-	time.Sleep(redlock.DefaultTTL / 5)
+	time.Sleep(outage)
 	link.Drop()
 	heal()
-	time.Sleep(redlock.DefaultTTL)
+	time.Sleep(redlock.DefaultTTL) // beyond the first lease
 
 	require.NoError(t, l.Err())
 }

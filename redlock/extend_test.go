@@ -81,8 +81,19 @@ func TestExtendFailsIfTheOldLeaseExpiresBeforeTheReplies(t *testing.T) {
 	require.ErrorIs(t, l.Err(), redlock.ErrExpired)
 }
 
+func TestExtendKeepsTheLockIfAnotherClientHasAMinority(t *testing.T) {
+	for _, rivalMasters := range [][]int{{0}, {0, 1}} {
+		m, l := lockInMemory(t)
+		m.clock.Advance(time.Second)
+		m.put("lock", "rival", rivalMasters...)
+
+		require.NoError(t, l.Extend(t.Context()), "rival on %v", rivalMasters)
+		require.NoError(t, l.Err(), "rival on %v", rivalMasters)
+	}
+}
+
 func TestExtendLosesTheLockIfAnotherClientHasAQuorum(t *testing.T) {
-	for rivals := 1; rivals <= 5; rivals++ {
+	for _, rivals := range []int{3, 4, 5} {
 		t.Run(fmt.Sprintf("the rival has %d of 5 masters", rivals), func(t *testing.T) {
 			m := newMemoryMasters(5)
 			lost := 0
@@ -95,16 +106,11 @@ func TestExtendLosesTheLockIfAnotherClientHasAQuorum(t *testing.T) {
 
 			err := l.Extend(t.Context())
 
-			if rivals < 3 {
-				require.NoError(t, err)
-				require.NoError(t, l.Err())
-				return
-			}
 			require.ErrorIs(t, err, redlock.ErrLost)
 			<-l.Context().Done()
 
 			// The loss is final, even if the rival leaves.
-			m.put("lock", "", 0, 1, 2, 3, 4)
+			m.deleteOnAll("lock")
 			assert.ErrorIs(t, l.Extend(t.Context()), redlock.ErrLost)
 			assert.ErrorIs(t, l.Err(), redlock.ErrLost)
 			assert.ErrorIs(t, context.Cause(l.Context()), redlock.ErrLost)
@@ -134,7 +140,7 @@ func TestExtendRepairsMastersThatLostTheirData(t *testing.T) {
 	l := mustAcquire(t, m.client(t, redlock.WithMasterTimeout(5*time.Second)), "lock")
 	m.clock.Advance(time.Second)
 	for _, key := range []string{"lock", "{lock}:fence"} {
-		m.put(key, "", 1, 3)
+		m.deleteKey(key, 1, 3)
 	}
 	m.before = beforeOp(transport.OpExtend, func() { m.clock.Advance(2 * time.Second) })
 
@@ -157,7 +163,7 @@ func TestExtendDoesNotCountMastersWithoutTheKey(t *testing.T) {
 			m, l := lockInMemory(t)
 			m.clock.Advance(time.Second)
 			for i := matching; i < 5; i++ {
-				m.put("lock", "", i)
+				m.deleteKey("lock", i)
 			}
 
 			require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrExpired)
@@ -172,7 +178,7 @@ func TestExtendDoesNotCountMastersWithoutTheKey(t *testing.T) {
 func TestRepairKeepsAnotherClientsKey(t *testing.T) {
 	m, l := lockInMemory(t)
 	m.clock.Advance(time.Second)
-	m.put("lock", "", 4)
+	m.deleteKey("lock", 4)
 	m.before = beforeOp(transport.OpRepair, func() { m.put("lock", "rival", 4) }) // just before the repair
 
 	require.NoError(t, l.Extend(t.Context()))
@@ -192,13 +198,14 @@ func requireHeld(t *testing.T, m *memoryMasters, l *redlock.Lock) {
 
 func TestAutoExtendKeepsTheLockUntilItsLimit(t *testing.T) {
 	// The uneven limits fall between two extensions, and are not whole milliseconds.
-	for _, limit := range []time.Duration{
+	limits := []time.Duration{
 		redlock.DefaultTTL,
 		11234567 * time.Microsecond,
 		13703701 * time.Microsecond,
 		18641969 * time.Microsecond,
 		65 * time.Second,
-	} {
+	}
+	for _, limit := range limits {
 		t.Run(limit.String(), func(t *testing.T) {
 			m, l := lockInMemory(t, redlock.WithAutoExtend(limit))
 			latest := l.Until().Add(limit - lease)
@@ -243,34 +250,37 @@ func TestAutoExtendRetriesUntilTheLeaseExpires(t *testing.T) {
 	// The last outage is permanent.
 	m.fault = failOn(errRequestLost, 0, 1, 2)
 	until, tried := l.Until(), len(m.requests(transport.OpExtend))
-	m.clock.Advance(l.Remaining() - 1)
+	m.clock.Advance(l.Remaining() - time.Nanosecond)
 	requireHeld(t, m, l)
 	assert.GreaterOrEqual(t, len(m.requests(transport.OpExtend))-tried, 5, "retries")
 	assert.WithinDuration(t, until, l.Until(), 0)
 
-	m.clock.Advance(1)
+	m.clock.Advance(time.Nanosecond)
 	require.ErrorIs(t, context.Cause(l.Context()), redlock.ErrExpired)
 }
 
 func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
-	for what, test := range map[string]struct {
-		end  func(t *testing.T, m *memoryMasters, client *redlock.Client, l *redlock.Lock)
-		want error
+	tests := map[string]struct {
+		end        func(t *testing.T, m *memoryMasters, client *redlock.Client, l *redlock.Lock)
+		want       error
+		wantLosses int32 // calls of Trace.Lost
 	}{
 		"expired": {
 			end: func(_ *testing.T, m *memoryMasters, _ *redlock.Client, l *redlock.Lock) {
 				m.fault = failOn(errRequestLost, 0, 1, 2)
 				m.clock.Advance(l.Remaining())
 			},
-			want: redlock.ErrExpired,
+			want:       redlock.ErrExpired,
+			wantLosses: 1,
 		},
 		"lost": {
 			end: func(_ *testing.T, m *memoryMasters, _ *redlock.Client, l *redlock.Lock) {
 				m.put("lock", "rival", 0, 1, 2)
 				m.clock.Advance(5 * time.Second)
-				m.put("lock", "", 0, 1, 2)
+				m.deleteKey("lock", 0, 1, 2)
 			},
-			want: redlock.ErrLost,
+			want:       redlock.ErrLost,
+			wantLosses: 1,
 		},
 		"released": {
 			end:  func(t *testing.T, _ *memoryMasters, _ *redlock.Client, l *redlock.Lock) { mustRelease(t, l) },
@@ -279,13 +289,15 @@ func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
 		"the client is closed": {
 			end: func(t *testing.T, m *memoryMasters, client *redlock.Client, l *redlock.Lock) {
 				require.NoError(t, client.Close())
-				m.clock.Advance(l.Remaining() - 1)
+				m.clock.Advance(l.Remaining() - time.Nanosecond)
 				require.NoError(t, l.Err())
-				m.clock.Advance(1)
+				m.clock.Advance(time.Nanosecond)
 			},
-			want: redlock.ErrExpired,
+			want:       redlock.ErrExpired,
+			wantLosses: 1,
 		},
-	} {
+	}
+	for what, test := range tests {
 		t.Run(what, func(t *testing.T) {
 			m, client := clientInMemory(t)
 			var lost atomic.Int32
@@ -300,11 +312,7 @@ func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
 			assert.Empty(t, m.requests()[sent:], "requests after the lock has ended")
 			require.ErrorIs(t, l.Err(), test.want)
 			require.ErrorIs(t, context.Cause(l.Context()), test.want)
-			if test.want == redlock.ErrReleased {
-				assert.Zero(t, lost.Load(), "traced losses")
-			} else {
-				assert.Equal(t, int32(1), lost.Load(), "traced losses")
-			}
+			assert.Equal(t, test.wantLosses, lost.Load(), "traced losses")
 		})
 	}
 }
@@ -331,7 +339,7 @@ func TestReleaseIsSentAfterEveryRepair(t *testing.T) { releaseDuringRepairs(t, 9
 // releaseDuringRepairs races a release against a repair in each round, and checks that no key is left.
 func releaseDuringRepairs(t *testing.T, rounds int) {
 	c := startMasters(t, 5)
-	watch := clock.NewVirtual(time.Now())
+	clientClock := clock.NewVirtual(time.Now())
 	type key struct {
 		master int
 		name   string
@@ -354,7 +362,7 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 		}
 	}
 	client := observedClient(t, c.warm(c.clients()), onSend, onReply,
-		redlock.WithClock(watch), redlock.WithAutoExtend(12*long))
+		redlock.WithClock(clientClock), redlock.WithAutoExtend(12*long))
 
 	for round := range rounds {
 		name := fmt.Sprint("lock-", round)
@@ -362,17 +370,18 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 		c.awaitAcquire(name, round%5)
 		c.meanwhile().run("DEL "+name, round%5) // so that the next extension sends a repair
 
+		// Even rounds race an automatic extension, and odd rounds a manual one.
 		var extending sync.WaitGroup
 		if round%2 == 0 {
-			extending.Go(func() { watch.Advance(long / 3) }) // starts an automatic extension
+			extending.Go(func() { clientClock.Advance(long / 3) }) // starts an automatic extension
 		} else {
-			watch.Advance(time.Second)
+			clientClock.Advance(time.Second)
 			l.Extend(context.Background()) // usually returns before the master without the key has replied
 		}
 		if round == 1 { // in the other rounds, the release may come first
 			eventually(t, "the key is repaired", func() bool { return repairs.Load() > 0 })
 		}
-		if round%3 > 0 {
+		if round%3 > 0 { // two rounds in three add a concurrent extension
 			extending.Go(func() { l.Extend(context.Background()) })
 		}
 		mustRelease(t, l)
@@ -412,11 +421,12 @@ func clientWithDelay(t *testing.T, n int, opts ...redlock.Option) (*redlock.Clie
 }
 
 func TestExtendSucceedsIfSlowMastersReplyWithinTheLease(t *testing.T) {
-	for name, kind := range map[string]redlock.Option{
+	tests := map[string]redlock.Option{
 		"exclusive": redlock.WithExclusive(),
 		"slots":     redlock.WithSlots(3),
 		"shared":    redlock.WithShared(),
-	} {
+	}
+	for name, kind := range tests {
 		// The default master timeout is 500 ms.
 		for _, roundTrip := range []time.Duration{400 * time.Millisecond, 600 * time.Millisecond, 3 * time.Second} {
 			t.Run(fmt.Sprint(name, "/", roundTrip), inBubble(func(t *testing.T) {
@@ -489,6 +499,8 @@ func TestExtendContinuesInTheBackgroundAfterAnExplicitTimeout(t *testing.T) {
 	})
 }
 
+// When an extension times out after 500 ms, the client sends a "slow round", which may wait for the
+// rest of the lease. The next retry is due another 500 ms later.
 func TestLostSlowRoundDelaysNeitherTheRetryNorOtherLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, delay := clientWithDelay(t, 1)
@@ -534,9 +546,9 @@ func TestAutoExtendRunsEveryThirdOfTheTTLUntilClose(t *testing.T) {
 	token := l.Token()
 
 	for n := range 3 {
-		m.clock.Advance(3*time.Second - 1)
+		m.clock.Advance(3*time.Second - time.Nanosecond)
 		assert.Len(t, m.requests(transport.OpExtend), n, "extensions just before one is due")
-		m.clock.Advance(1)
+		m.clock.Advance(time.Nanosecond)
 		assert.Len(t, m.requests(transport.OpExtend), n+1, "extensions")
 	}
 	assert.Equal(t, token, l.Token())
@@ -557,7 +569,7 @@ func TestExtendWaitsAboutAMinuteForSilentMasters(t *testing.T) {
 		took, err := m.measure(t, 250*time.Millisecond, func() error { return l.Extend(t.Context()) })
 
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
-		assert.Equal(t, 500*time.Millisecond+time.Minute, took, "the wait") // the master timeout comes first
+		assert.Equal(t, defaultMasterTimeout+time.Minute, took, "the wait")
 		require.NoError(t, l.Err())
 	})
 }

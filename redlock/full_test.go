@@ -17,6 +17,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// The first five tests are longer runs of the tests with the same names without "Full".
+
 func TestFullAcquireExcludesOthersWhileMastersFail(t *testing.T) {
 	acquireWhileMastersFail(t, 10*time.Second)
 }
@@ -41,6 +43,7 @@ func TestFullAcquireExcludesOthersWithTheRejoinDelay(t *testing.T) {
 	assert.GreaterOrEqual(t, len(held), restarts/10, "grants during %d restarts", restarts)
 }
 
+// This is the control for the test above: it shows that the restarts can break mutual exclusion.
 func TestFullAcquireAdmitsASecondHolderWithoutTheRejoinDelay(t *testing.T) {
 	const maxRestarts = 600
 	foundOverlap := func(held []holding) bool { return describeOverlap(held) != "" }
@@ -87,7 +90,9 @@ func holdForRandomTime(ctx context.Context, l *redlock.Lock, start time.Time) (b
 
 // holdWhileMastersRestart lets five clients compete for a lock, and returns their holdings. It stops after the
 // given number of restarts, or earlier if enough is not nil and returns true.
-func holdWhileMastersRestart(t *testing.T, restarts int, enough func([]holding) bool, opts ...redlock.Option) []holding {
+func holdWhileMastersRestart(
+	t *testing.T, restarts int, enough func([]holding) bool, opts ...redlock.Option,
+) []holding {
 	c := startServers(t, 5)
 	start := time.Now()
 	ctx, stop := context.WithCancel(t.Context())
@@ -97,7 +102,7 @@ func holdWhileMastersRestart(t *testing.T, restarts int, enough func([]holding) 
 
 	for i := range 5 {
 		proxies, clients := c.proxied()
-		for _, master := range []int{(i + 3) % 5, (i + 4) % 5} {
+		for _, master := range []int{(i + 3) % 5, (i + 4) % 5} { // client i reaches masters i, i+1 and i+2
 			proxies[master].Cut()
 		}
 		client, err := redlock.New(clients, append(opts, redlock.WithTTL(time.Second))...)

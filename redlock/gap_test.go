@@ -19,6 +19,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A busy lock passes directly from one of our clients to the next, so another library's clients
+// would never find it free. To give them a chance, some releases leave a gap; see gap.go.
+
 // A mixedFleet is a set of our clients that share one busy lock with the clients of another library.
 type mixedFleet struct {
 	clients int
@@ -26,6 +29,34 @@ type mixedFleet struct {
 	pollers int           // clients of the other library, which retry after 50 to 250 ms, as redsync does
 	work    time.Duration // with the lock
 	rest    time.Duration // between two calls
+
+	pollersStartAfter time.Duration
+}
+
+// poll acts as one client of the other library until ctx is done, and returns its number of grants.
+// mu guards the master.
+func (f mixedFleet) poll(ctx context.Context, id int, master *fake.Master, mu *sync.Mutex) (grants int32) {
+	const minPause, maxJitter = 50 * time.Millisecond, 200 * time.Millisecond
+	random := rand.New(rand.NewPCG(uint64(id), 0))
+	send := func(op transport.Op) bool {
+		mu.Lock()
+		defer mu.Unlock()
+		r := &transport.Request{Op: op, Name: "lock", Value: fmt.Sprint("poller ", id), TTL: time.Minute}
+		return master.Run(r).Status == transport.Done
+	}
+
+	time.Sleep(f.pollersStartAfter)
+	for ctx.Err() == nil {
+		if !send(transport.OpAcquire) {
+			time.Sleep(minPause + time.Duration(random.Int64N(int64(maxJitter))))
+			continue
+		}
+		time.Sleep(f.work)
+		send(transport.OpRelease)
+		grants++
+		time.Sleep(minPause)
+	}
+	return grants
 }
 
 // run runs the fleet for 15 s, and returns how often each library was granted the lock.
@@ -33,44 +64,24 @@ func (f mixedFleet) run(t *testing.T, opts ...redlock.Option) (ours, theirs int3
 	var granted, polled atomic.Int32
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
-		master, watch := fake.New(1, &mu, time.Now), clock.Runtime()
-		send := func(op transport.Op, poller int) bool {
-			mu.Lock()
-			defer mu.Unlock()
-			r := &transport.Request{Op: op, Name: "lock", Value: fmt.Sprint("poller ", poller), TTL: time.Minute}
-			return master.Run(r).Status == transport.Done
-		}
+		master := fake.New(1, &mu, time.Now)
+		opts := append(opts, redlock.WithClock(clock.Runtime()))
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
 
 		var workers sync.WaitGroup
 		for i := range f.pollers {
-			workers.Go(func() {
-				// With WithOtherLibraries, the pollers get their share even if the lock is busy before they start.
-				time.Sleep(time.Duration(len(opts)) * time.Second)
-				random := rand.New(rand.NewPCG(uint64(i), 0))
-				for ; ctx.Err() == nil; time.Sleep(f.rest) {
-					if !send(transport.OpAcquire, i) {
-						jitter := time.Duration(random.Int64N(int64(200 * time.Millisecond)))
-						time.Sleep(50*time.Millisecond + jitter - f.rest)
-						continue
-					}
-					time.Sleep(f.work)
-					send(transport.OpRelease, i)
-					polled.Add(1)
-					time.Sleep(50*time.Millisecond - f.rest)
-				}
-			})
+			workers.Go(func() { polled.Add(f.poll(ctx, i, master, &mu)) })
 		}
 
-		time.Sleep(time.Millisecond) // the fleet begins with the other library
+		time.Sleep(time.Millisecond) // so that pollers without a delay get the lock first
 		work := func(context.Context, *redlock.Lock) error {
 			time.Sleep(f.work)
 			granted.Add(1)
 			return nil
 		}
 		for range f.clients {
-			client, err := redlock.NewOver([]transport.Master{master}, append(opts, redlock.WithClock(watch))...)
+			client, err := redlock.NewOver([]transport.Master{master}, opts...)
 			require.NoError(t, err)
 			defer client.Close()
 			for range f.callers {
@@ -94,11 +105,20 @@ func TestAcquireLeavesAnotherLibraryItsShare(t *testing.T) {
 		"one busy client":  {clients: 1, callers: 4, pollers: 2, work: 20 * ms},
 		"many short holds": {clients: 8, callers: 1, pollers: 3, work: 10 * ms, rest: 50 * ms},
 	}
-	options := map[string][]redlock.Option{"default": nil, "WithOtherLibraries": {redlock.WithOtherLibraries()}}
-	for name, fleet := range fleets {
-		for option, opts := range options {
-			t.Run(name+"/"+option, func(t *testing.T) {
-				ours, theirs := fleet.run(t, opts...)
+	modes := map[string]struct {
+		opts              []redlock.Option
+		pollersStartAfter time.Duration
+	}{
+		"default": {},
+		// With this option, the pollers get their share even if the lock is busy before they start.
+		"WithOtherLibraries": {opts: []redlock.Option{redlock.WithOtherLibraries()}, pollersStartAfter: time.Second},
+	}
+	for fleetName, fleet := range fleets {
+		for modeName, mode := range modes {
+			t.Run(fleetName+"/"+modeName, func(t *testing.T) {
+				fleet.pollersStartAfter = mode.pollersStartAfter
+
+				ours, theirs := fleet.run(t, mode.opts...)
 
 				const onePerSecond int32 = 15
 				assert.GreaterOrEqual(t, ours, onePerSecond, "grants to our clients")
@@ -116,6 +136,8 @@ func TestAcquireLeavesNoGapsWithoutAnotherLibrary(t *testing.T) {
 	assert.GreaterOrEqual(t, grants, int32(145), "there is time for 150 grants")
 }
 
+// A gap lasts 300 ms, which is longer than most of these timeouts. A caller must stop waiting for the
+// gap early enough to get the free lock.
 func TestAcquireLeavesAGapInTimeForItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		master := fake.New(1, new(sync.Mutex), time.Now)
@@ -140,7 +162,7 @@ func TestAcquireLeavesAGapInTimeForItsDeadline(t *testing.T) {
 			}
 			cancel()
 			require.NoError(t, release(t.Context()))
-			time.Sleep(70 * time.Millisecond)
+			time.Sleep(70 * time.Millisecond) // so that the calls begin at different points of the gaps
 		}
 	})
 }
@@ -158,12 +180,15 @@ func TestWaiterDoesNotOverwriteALockNamedLikeTheWaiterList(t *testing.T) {
 	mustRelease(t, namedLikeTheList) // fails if the waiter has changed its key
 }
 
+// A key of another type counts as a holder if it expires, and as a failure if it does not. Acquire
+// retries in both cases.
 func TestAcquireWaitsUntilOtherDataIsGone(t *testing.T) {
 	c := startMasters(t, 1)
-	for want, expiry := range map[error]string{
+	expiryByRefusal := map[error]string{
 		redlock.ErrHeld:     "EXPIRE lock 10000",
 		redlock.ErrNoQuorum: "PERSIST lock",
-	} {
+	}
+	for want, expiry := range expiryByRefusal {
 		c.run("HSET lock theirs 1")
 		c.run(expiry)
 		deleteOnRefusal := redlock.WithTrace(&redlock.Trace{Refused: func(_ string, err error) {

@@ -31,20 +31,23 @@ type stallingMasters struct {
 
 func newStallingMasters() *stallingMasters {
 	m := &stallingMasters{after: func(*transport.Request) {}}
-	m.set(fake.Trip{})
+	m.setDelays(fake.Trip{})
 	for i := range 3 {
 		m.masters = append(m.masters, fake.New(i+1, &m.mu, time.Now))
 	}
 	return m
 }
 
-// set sets the delays of all later requests and replies. A delay of clock.Forever loses them.
-func (m *stallingMasters) set(trip fake.Trip) { m.trip.Store(&trip) }
+// setDelays sets the delays of all later requests and replies. A delay of clock.Forever loses them.
+func (m *stallingMasters) setDelays(trip fake.Trip) { m.trip.Store(&trip) }
+
+func (m *stallingMasters) loseRequests() { m.setDelays(fake.Trip{There: clock.Forever}) }
+func (m *stallingMasters) loseReplies()  { m.setDelays(fake.Trip{Back: clock.Forever}) }
 
 // loseFor loses all requests for a time.
 func (m *stallingMasters) loseFor(d time.Duration) {
-	m.set(fake.Trip{There: clock.Forever})
-	time.AfterFunc(d, func() { m.set(fake.Trip{}) })
+	m.loseRequests()
+	time.AfterFunc(d, func() { m.setDelays(fake.Trip{}) })
 }
 
 // stalledClient returns a client whose traffic the test controls.
@@ -124,12 +127,14 @@ func (m *stallingMasters) assertHolderCount(t *testing.T, name string, want int)
 	assert.Len(t, status.Holders, want, "holders of %q", name)
 }
 
+// The masters set the key, but their replies and the rollback are lost. The failed attempt must block
+// the lock for one TTL, not for the whole hold.
 func TestAttemptWithoutAnswersHoldsOnlyALease(t *testing.T) {
 	for name, call := range callsWithHold {
 		t.Run(name, inBubble(func(t *testing.T) {
 			m := newStallingMasters()
-			m.set(fake.Trip{Back: clock.Forever})
-			m.afterAll(transport.OpAcquire, func() { m.set(fake.Trip{There: clock.Forever}) })
+			m.loseReplies()
+			m.afterAll(transport.OpAcquire, func() { m.loseRequests() })
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 
@@ -148,7 +153,7 @@ func TestCallThatIsCanceledAfterItsGrantHoldsNothing(t *testing.T) {
 		for _, op := range []transport.Op{transport.OpAcquire, transport.OpExtend} {
 			t.Run(fmt.Sprint(name, " at ", op), inBubble(func(t *testing.T) {
 				m := newStallingMasters()
-				m.set(fake.Trip{Back: time.Millisecond})
+				m.setDelays(fake.Trip{Back: time.Millisecond})
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				m.afterAll(op, cancel)
@@ -166,7 +171,7 @@ func TestCallPlacesItsHoldDespiteAStall(t *testing.T) {
 	for name, call := range callsWithHold {
 		t.Run(name, inBubble(func(t *testing.T) {
 			m := newStallingMasters()
-			m.set(fake.Trip{Back: time.Millisecond})
+			m.setDelays(fake.Trip{Back: time.Millisecond})
 			m.afterAll(transport.OpAcquire, func() { m.loseFor(5 * time.Second) })
 			client := m.stalledClient(t, redlock.WithMinHold(longHold))
 
@@ -185,8 +190,8 @@ func TestUnconfirmedHoldIsReleasedWhenTheMastersReturn(t *testing.T) {
 	// The masters place the hold, but their replies are lost. Then they are unreachable for a minute.
 	setUp := func(t *testing.T) (*stallingMasters, *redlock.Client) {
 		m := newStallingMasters()
-		m.set(fake.Trip{Back: time.Millisecond})
-		m.afterAll(transport.OpAcquire, func() { m.set(fake.Trip{Back: clock.Forever}) })
+		m.setDelays(fake.Trip{Back: time.Millisecond})
+		m.afterAll(transport.OpAcquire, func() { m.loseReplies() })
 		time.AfterFunc(2*time.Second, func() { m.loseFor(time.Minute) })
 		return m, m.stalledClient(t, redlock.WithMinHold(longHold))
 	}
@@ -213,31 +218,36 @@ func TestUnconfirmedHoldIsReleasedWhenTheMastersReturn(t *testing.T) {
 }
 
 func TestAcquireAllPlacesNoHoldWhileItWaits(t *testing.T) {
-	for name, partitioned := range map[string]bool{"the rival releases": false, "the waiter is partitioned": true} {
-		t.Run(name, inBubble(func(t *testing.T) {
-			m := newStallingMasters()
-			rival := mustAcquire(t, m.healthyClient(t), "other", redlock.WithTTL(time.Hour))
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			result := make(chan error, 1)
-			client := m.stalledClient(t, redlock.WithMinHold(longHold))
-			go func() { result <- callsWithHold["AcquireAll"](ctx, client) }()
-			time.Sleep(time.Minute)
-
-			if partitioned {
-				m.set(fake.Trip{There: clock.Forever})
-				time.Sleep(redlock.DefaultTTL + time.Second)
-				m.assertHolderCount(t, "job", 0)
-				require.ErrorIs(t, <-result, redlock.ErrExpired)
-				return
-			}
-
-			mustRelease(t, rival)
-			require.NoError(t, <-result)
-			time.Sleep(longHold - 2*time.Minute)
-			m.assertHolderCount(t, "job", 1)
-		}))
+	// setUp starts a call that acquires "job", and lets it wait a minute for the rival's lock "other".
+	setUp := func(t *testing.T) (m *stallingMasters, rival *redlock.Lock, result chan error) {
+		m = newStallingMasters()
+		rival = mustAcquire(t, m.healthyClient(t), "other", redlock.WithTTL(time.Hour))
+		result = make(chan error, 1)
+		client := m.stalledClient(t, redlock.WithMinHold(longHold))
+		go func() { result <- errorOf(client.AcquireAll(t.Context(), []string{"job", "other"})) }()
+		time.Sleep(time.Minute)
+		return m, rival, result
 	}
+
+	t.Run("the waiter is partitioned", inBubble(func(t *testing.T) {
+		m, _, result := setUp(t)
+
+		m.loseRequests()
+		time.Sleep(redlock.DefaultTTL + time.Second)
+
+		m.assertHolderCount(t, "job", 0)
+		require.ErrorIs(t, <-result, redlock.ErrExpired)
+	}))
+
+	t.Run("the rival releases", inBubble(func(t *testing.T) {
+		m, rival, result := setUp(t)
+
+		mustRelease(t, rival)
+
+		require.NoError(t, <-result)
+		time.Sleep(longHold - 2*time.Minute)
+		m.assertHolderCount(t, "job", 1)
+	}))
 }
 
 func TestLeaseThatIsNotExtendedLastsAsLongAsTheHold(t *testing.T) {
@@ -282,7 +292,7 @@ func TestExtendAddsOnlyTheTTLIfTheCallerExtendsInTime(t *testing.T) {
 func TestHoldIsPlacedEvenIfTheTTLIsShorterThanTheRoundTrips(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newStallingMasters()
-		m.set(fake.Trip{There: 40 * time.Millisecond, Back: 40 * time.Millisecond})
+		m.setDelays(fake.Trip{There: 40 * time.Millisecond, Back: 40 * time.Millisecond})
 		client := m.stalledClient(t, redlock.WithTTL(100*time.Millisecond), redlock.WithMinHold(longHold))
 
 		_, err := client.TryAcquire(t.Context(), "job")
@@ -295,39 +305,6 @@ func TestHoldWithinTheTTLNeedsOneRoundTrip(t *testing.T) {
 	m, _ := lockInMemory(t, redlock.WithMinHold(redlock.DefaultTTL))
 
 	assert.Len(t, m.requests(), 1)
-}
-
-// truncated shortens the error of a large set, which describes every lock that failed.
-func truncated(err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%.300v", err)
-}
-
-// The set has more locks than the client extends at once, and more than it usually queues releases for.
-func TestLocksSurviveTheOutageThatOneLockSurvives(t *testing.T) {
-	var names []string
-	for i := range 1500 {
-		names = append(names, fmt.Sprint(i))
-	}
-	synctest.Test(t, func(t *testing.T) {
-		m := newStallingMasters()
-		set := mustAcquireAll(t, t.Context(), m.stalledClient(t), names...)
-		time.Sleep(5 * time.Second)
-
-		m.loseFor(2500 * time.Millisecond)
-		require.NoError(t, truncated(set.Extend(t.Context())))
-
-		start := time.Now()
-		m.loseFor(2500 * time.Millisecond)
-		require.ErrorIs(t, set.Release(t.Context()), redlock.ErrNoQuorum)
-		assert.LessOrEqual(t, time.Since(start), time.Second, "the release may take two master timeouts")
-
-		time.Sleep(4 * time.Second)
-		_, err := m.healthyClient(t).AcquireAll(t.Context(), names, redlock.WithMaxWait(0))
-		assert.NoError(t, truncated(err), "the repeated releases must have freed every lock")
-	})
 }
 
 // requireFreeAfter checks that another client gets the lock when d has passed, and not before.
@@ -352,7 +329,7 @@ func TestReleaseKeepsTheLockForItsMinimumHold(t *testing.T) {
 	}
 
 	// Each case holds the lock for one second.
-	for what, use := range map[string]func(t *testing.T, m *memoryMasters, client *redlock.Client){
+	tests := map[string]func(t *testing.T, m *memoryMasters, client *redlock.Client){
 		"Release": func(t *testing.T, m *memoryMasters, client *redlock.Client) {
 			l := mustAcquire(t, client, "lock")
 			m.clock.Advance(time.Second)
@@ -384,7 +361,8 @@ func TestReleaseKeepsTheLockForItsMinimumHold(t *testing.T) {
 			require.NoError(t, l.Extend(t.Context()))
 			mustRelease(t, l)
 		},
-	} {
+	}
+	for what, use := range tests {
 		t.Run(what, func(t *testing.T) {
 			m := newMemoryMasters(5)
 
@@ -416,7 +394,7 @@ func TestMinimumHoldOutlastsAHolderThatIsGone(t *testing.T) {
 // Any request of the holder may reach a master after the release, and more than once.
 func TestLateRequestDoesNotChangeTheMinimumHold(t *testing.T) {
 	m, l := lockInMemory(t, redlock.WithMinHold(3*time.Second))
-	m.put("lock", "", 0) // so that the extension sends a repair
+	m.deleteKey("lock", 0) // so that the extension sends a repair
 	m.clock.Advance(time.Second)
 	require.NoError(t, l.Extend(t.Context()))
 	eventually(t, "the key is repaired", func() bool { return m.held("lock") == 5 })
@@ -491,7 +469,7 @@ func TestMinimumHoldReachesTheMastersThatARivalHad(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.put("lock", "rival", 0, 1)
 	l := mustAcquire(t, m.client(t), "lock", redlock.WithMinHold(time.Minute))
-	m.put("lock", "", 0, 1)
+	m.deleteKey("lock", 0, 1)
 
 	mustRelease(t, l)
 
@@ -520,7 +498,7 @@ func TestLockOfACrashedHolderIsFreeAfterItsHoldAndItsLastLease(t *testing.T) {
 			for m.clock.Now().Boot < crash {
 				// Each master loses the key in turn, so that repairs must restore the hold too.
 				elapsedSeconds := int(m.clock.Now().Boot / time.Second)
-				m.put("lock", "", elapsedSeconds%5)
+				m.deleteKey("lock", elapsedSeconds%5)
 				m.clock.Advance(3 * time.Second)
 				require.NoError(t, l.Extend(t.Context()))
 				m.assertKeyCount(t, "lock", 5)
@@ -553,7 +531,7 @@ func TestReleaseFreesALockWhoseHoldIsCanceled(t *testing.T) {
 }
 
 func TestCancelMinHoldWorksOnlyOnTheLastHandle(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		run  func(t *testing.T, outer, inner *redlock.Lock)
 		left time.Duration
 	}{
@@ -578,7 +556,8 @@ func TestCancelMinHoldWorksOnlyOnTheLastHandle(t *testing.T) {
 			},
 			left: 0,
 		},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			m, client := clientInMemory(t, redlock.WithReentrant(), redlock.WithMinHold(time.Hour))
 			outer := mustAcquire(t, client, "lock")

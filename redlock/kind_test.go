@@ -78,12 +78,13 @@ func TestReentryNeedsTheSameKind(t *testing.T) {
 		assert.Equal(t, outer.Token(), inner.Token())
 		require.NoError(t, inner.Release(t.Context()))
 
-		for name, opts := range map[string][]redlock.Option{
+		invalid := map[string][]redlock.Option{
 			"no options":                   nil,
 			"the same kind, not reentrant": {kind},
 			"reentrant, but exclusive":     {redlock.WithReentrant()},
 			"reentrant, with three slots":  {redlock.WithReentrant(), redlock.WithSlots(3)},
-		} {
+		}
+		for name, opts := range invalid {
 			_, err := locks.Acquire(outer.Context(), "a", opts...)
 			require.ErrorIs(t, err, redlock.ErrInvalid, name)
 		}
@@ -117,7 +118,7 @@ func TestLeadElectsOneLeaderForEachSlot(t *testing.T) {
 			})
 		}
 
-		for range 2 {
+		for range 2 { // the first election, and the one after both leases have expired
 			time.Sleep(time.Minute)
 			require.Len(t, terms, 2, "new terms")
 			require.ElementsMatch(t, []int{0, 1}, []int{<-terms, <-terms}, "the leaders' slots")
@@ -127,16 +128,18 @@ func TestLeadElectsOneLeaderForEachSlot(t *testing.T) {
 }
 
 func TestCallsRefuseInvalidUsesOfSlotsAndSharedLocks(t *testing.T) {
-	locks, ctx, shared := redlocktest.New(t), t.Context(), redlock.WithShared()
+	ctx, shared := t.Context(), redlock.WithShared()
+	locks := redlocktest.New(t)
 	locks.Stop() // a request would fail with a different error
 
-	for name, opts := range map[string][]redlock.Option{
+	invalid := map[string][]redlock.Option{
 		"no slots":                     {redlock.WithSlots(0)},
 		"negative slots":               {redlock.WithSlots(-1)},
 		"too many slots":               {redlock.WithSlots(redlock.MaxSlots + 1)},
 		"a reader with slots":          {shared, redlock.WithSlots(2)},
 		"a reader with a minimum hold": {shared, redlock.WithMinHold(time.Second)},
-	} {
+	}
+	for name, opts := range invalid {
 		t.Run(name, func(t *testing.T) {
 			requireOnlyError(t, errorOf(locks.TryAcquire(ctx, "a", opts...)), redlock.ErrInvalid)
 		})
@@ -249,16 +252,24 @@ func TestExtendAndReleaseOfSeveralHoldersNeedNoFreeMemory(t *testing.T) {
 	}
 }
 
+// A master that has lost its data is closed to new readers. To reopen it, a reader first raises the
+// counters of a quorum, which is called a skip; see readers_skip.go. That must work even if the quorum
+// is out of memory.
 func TestSkipNeedsNoFreeMemory(t *testing.T) {
 	c := startServers(t, 3)
-	const oldToken = 1000
+	const oldToken = 1000 // a reader sends a skip only if its token is old
 	c.set("a", transport.Readers{Token: oldToken, Gate: time.UnixMilli(0)}.String())
 	c.setCounters("a", oldToken, oldToken, oldToken)
 	l := mustAcquire(t, c.client(redlock.WithShared()), "a")
 	// In a master's list of readers, "+" is the prefix of a marked entry; see transport.Readers.
 	extendAndCheckOpen := func() bool {
 		require.NoError(t, l.Extend(bounded(t)))
-		return !slices.ContainsFunc(c.get("a"), func(list string) bool { return !strings.Contains(list, "\n+") })
+		for _, readers := range c.get("a") {
+			if !strings.Contains(readers, "\n+") {
+				return false
+			}
+		}
+		return true
 	}
 	eventually(t, "all masters have the reader", extendAndCheckOpen)
 

@@ -21,38 +21,43 @@ import (
 
 func TestLeadRunsTheFunctionAgainAfterEachLoss(t *testing.T) {
 	m := newMemoryMasters(5)
-	var terms []redlock.Token
-	losses := []func(l *redlock.Lock){
-		func(l *redlock.Lock) {
-			m.setFault(failOn(errRequestLost, 0, 1, 2))
-			m.clock.Advance(l.Remaining())
-			m.setFault(nil)
-		},
-		func(l *redlock.Lock) {
-			m.put("lock", "rival", 0, 1, 2)
-			m.clock.Advance(redlock.DefaultTTL / 2)
-			m.put("lock", "", 0, 1, 2)
-		},
+	expireInOutage := func(l *redlock.Lock) {
+		m.setFault(failOn(errRequestLost, 0, 1, 2))
+		m.clock.Advance(l.Remaining())
+		m.setFault(nil)
 	}
-	// The leader loses four terms, two in each way. Lead must continue whether or not it then returns an error.
+	loseToRival := func(*redlock.Lock) {
+		m.put("lock", "rival", 0, 1, 2)
+		m.clock.Advance(redlock.DefaultTTL / 2) // the next extension finds the rival
+		m.deleteKey("lock", 0, 1, 2)
+	}
+	// Lead must continue after a lost term, whether or not the leader returns an error.
+	lostTerms := []struct {
+		lose   func(*redlock.Lock)
+		result error
+	}{
+		{lose: loseToRival, result: nil},
+		{lose: expireInOutage, result: nil},
+		{lose: loseToRival, result: errCaller},
+		{lose: expireInOutage, result: errCaller},
+	}
+	var tokens []redlock.Token
 	lead := func(ctx context.Context, l *redlock.Lock) error {
-		terms = append(terms, l.Token())
-		if len(terms) > 2*len(losses) {
+		term := len(tokens)
+		tokens = append(tokens, l.Token())
+		if term >= len(lostTerms) {
 			return nil
 		}
-		losses[len(terms)%2](l)
+		lostTerms[term].lose(l)
 		<-ctx.Done()
-		if len(terms) > 2 {
-			return errCaller
-		}
-		return nil
+		return lostTerms[term].result
 	}
 
 	err := m.client(t, redlock.WithMaxWait(0)).Lead(t.Context(), "lock", lead)
 
 	require.NoError(t, err)
-	assert.Len(t, terms, 5)
-	assert.IsIncreasing(t, terms)
+	assert.Len(t, tokens, len(lostTerms)+1)
+	assert.IsIncreasing(t, tokens)
 	m.assertKeyCount(t, "lock", 0)
 }
 
@@ -202,12 +207,13 @@ func TestLeadIgnoresTheClientsMaximumWaitAndReturnsOnClose(t *testing.T) {
 func TestInvalidCallsReportThatTheFunctionHasNotRun(t *testing.T) {
 	_, client := clientInMemory(t)
 
-	for name, err := range map[string]error{
+	errs := map[string]error{
 		"Do without a name":     client.Do(t.Context(), "", failIfCalled(t)),
 		"Do without a function": client.Do(t.Context(), "lock", nil),
 		"Lead without a name":   client.Lead(t.Context(), "", failIfCalled(t)),
 		"Lead as a reader":      client.Lead(t.Context(), "lock", failIfCalled(t), redlock.WithShared()),
-	} {
+	}
+	for name, err := range errs {
 		assert.ErrorIs(t, err, redlock.ErrInvalid, name)
 		assert.ErrorIs(t, err, redlock.ErrNotRun, name)
 	}
@@ -238,7 +244,7 @@ func TestLeadTracesOnlyTheErrorsOfLostTerms(t *testing.T) {
 
 func TestLeadLogsAnUntracedOutageOnceAMinute(t *testing.T) {
 	defer slog.SetDefault(slog.Default())
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		trace    redlock.Trace
 		down     []int
 		warnings int
@@ -246,7 +252,8 @@ func TestLeadLogsAnUntracedOutageOnceAMinute(t *testing.T) {
 		"outage":         {down: []int{0, 1, 2}, warnings: 3},
 		"traced outage":  {down: []int{0, 1, 2}, trace: redlock.Trace{Refused: func(string, error) {}}},
 		"another leader": {},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, inBubble(func(t *testing.T) {
 			var log journal
 			slog.SetDefault(log.logger(slog.LevelWarn))

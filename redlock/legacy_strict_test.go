@@ -16,13 +16,22 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// initialize calls Initialize with a new client. The functions run before its wait.
-func (c *cluster) initialize(first bool, meanwhile ...func()) error {
+// In strict mode, a master votes only if it has a marker key. Initialize writes the markers, after
+// waiting for all leases to expire. A master that loses its data therefore loses its vote too.
+
+// The values of Initialization.First.
+const (
+	firstTime     = true  // all masters must reply, but none needs a marker
+	afterDataLoss = false // a majority must still have its markers
+)
+
+// initialize calls Initialize with a new client. The beforeWait functions run before its wait.
+func (c *cluster) initialize(first bool, beforeWait ...func()) error {
 	return c.client(redlock.WithStrict()).Initialize(bounded(c.t), redlock.Initialization{
 		LongestTTL: redlock.MinTTL,
 		First:      first,
 		Tell: func(string) {
-			for _, f := range meanwhile {
+			for _, f := range beforeWait {
 				f()
 			}
 		},
@@ -32,7 +41,7 @@ func (c *cluster) initialize(first bool, meanwhile ...func()) error {
 // startMarkedMasters returns three masters that are initialized for strict mode.
 func startMarkedMasters(t *testing.T) *cluster {
 	c := startMasters(t, 3)
-	require.NoError(t, c.initialize(true))
+	require.NoError(t, c.initialize(firstTime))
 	return c
 }
 
@@ -56,12 +65,13 @@ func TestStrictModeGivesNoVoteToAFlushedMaster(t *testing.T) {
 
 	// One marked master is not.
 	c.run("FLUSHALL", 1)
-	for _, err := range []error{
-		c.initialize(false, func() { assert.Fail(t, "Initialize must not wait without a majority") }),
+	errs := []error{
+		c.initialize(afterDataLoss, func() { assert.Fail(t, "Initialize must not wait without a majority") }),
 		errorOf(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "held")),
 		errorOf(connect(t, c.urls(""), redlock.WithStrict())),
 		l.Extend(bounded(t)),
-	} {
+	}
+	for _, err := range errs {
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		require.ErrorIs(t, err, redlock.ErrUnmarked)
 	}
@@ -70,15 +80,19 @@ func TestStrictModeGivesNoVoteToAFlushedMaster(t *testing.T) {
 func TestStrictModeGivesNoVoteToACopiedMarker(t *testing.T) {
 	c := startMarkedMasters(t)
 
+	// Master 1 gets the marker of master 0.
 	c.set(redlock.MarkerKey, c.get(redlock.MarkerKey)[0], 1)
-	requireFinding(t, errorOf(connect(t, c.urls(""), redlock.WithStrict())), redlock.ErrUnfit, redlock.FindingCopiedMarker)
+	_, err := connect(t, c.urls(""), redlock.WithStrict())
+	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingCopiedMarker)
 
+	// Without master 2, the original and the copy are not a quorum.
 	c.run("FLUSHALL", 2)
-	for _, err := range []error{
-		c.initialize(false),
-		c.initialize(true),
+	errs := []error{
+		c.initialize(afterDataLoss),
+		c.initialize(firstTime),
 		errorOf(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "lock")),
-	} {
+	}
+	for _, err := range errs {
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, "has another master's marker")
 	}
@@ -96,15 +110,18 @@ func TestTokensIncreaseBeforeDuringAndAfterStrictMode(t *testing.T) {
 	c.set(transport.CounterKey("lock"), fmt.Sprint(section.last), 2)
 	c.run("LPUSH garden:fence post") // foreign data that is named like a counter
 
-	require.NoError(t, c.initialize(true))
+	// Strict mode begins.
+	require.NoError(t, c.initialize(firstTime))
 	enter(redlock.WithStrict())
 
+	// Each master loses its data in turn.
 	for master := range 3 {
 		c.run("FLUSHALL", master)
-		require.NoError(t, c.initialize(false))
+		require.NoError(t, c.initialize(afterDataLoss))
 	}
 	enter(redlock.WithStrict())
 
+	// A client without strict mode follows.
 	enter()
 	health, err := c.client().Check(bounded(t))
 	require.NoError(t, err)
@@ -115,14 +132,15 @@ func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {
 	testenv.RedisServer(t)
 	c := startMarkedMasters(t)
 	before := c.get(redlock.MarkerKey)
-	require.NoError(t, c.initialize(true, func() { assert.Fail(t, "Initialize must not wait for marked masters") }))
+	err := c.initialize(firstTime, func() { assert.Fail(t, "Initialize must not wait for marked masters") })
+	require.NoError(t, err)
 	c.run("FLUSHALL", 0)
 
 	// The context's deadline passes during the wait.
-	watch := clock.NewVirtual(epoch)
-	ctx, cancel := clock.WithTimeout(t.Context(), watch, time.Second)
+	virtual := clock.NewVirtual(epoch)
+	ctx, cancel := clock.WithTimeout(t.Context(), virtual, time.Second)
 	defer cancel()
-	timesOutDuringWait := redlock.Initialization{LongestTTL: long, Tell: func(string) { watch.Advance(time.Second) }}
+	timesOutDuringWait := redlock.Initialization{LongestTTL: long, Tell: func(string) { virtual.Advance(time.Second) }}
 	requireOnlyError(t, c.client(redlock.WithStrict()).Initialize(ctx, timesOutDuringWait), context.DeadlineExceeded)
 
 	// The client is closed.
@@ -134,15 +152,18 @@ func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {
 	require.ErrorIs(t, closing.Initialize(bounded(t), closesDuringWait), redlock.ErrClosed)
 
 	// The master loses its data again.
-	require.ErrorIs(t, c.initialize(false, func() { c.run("FLUSHALL", 0) }), redlock.ErrUnmarked)
+	err = c.initialize(afterDataLoss, func() { c.run("FLUSHALL", 0) })
+	require.ErrorIs(t, err, redlock.ErrUnmarked)
 
 	// A later call of Initialize replaces the marker.
-	require.ErrorIs(t, c.initialize(false, func() { c.set(redlock.MarkerKey, "abc", 0) }), redlock.ErrUnmarked)
+	err = c.initialize(afterDataLoss, func() { c.set(redlock.MarkerKey, "abc", 0) })
+	require.ErrorIs(t, err, redlock.ErrUnmarked)
 
 	// The user loses an ACL permission.
-	require.ErrorContains(t, c.initialize(true, func() { c.run("ACL SETUSER default -scan") }), "NOPERM")
+	err = c.initialize(firstTime, func() { c.run("ACL SETUSER default -scan") })
+	require.ErrorContains(t, err, "NOPERM")
 	c.run("ACL SETUSER default +scan")
-	for _, first := range []bool{false, true} {
+	for _, first := range []bool{afterDataLoss, firstTime} {
 		err := c.initialize(first, func() { c.run("ACL SETUSER default -eval", 1) })
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		c.run("ACL SETUSER default +eval")

@@ -19,9 +19,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// While the lock's own channel has a subscriber, each of these long holds may end with a gap.
+// A version 0.1 waiter subscribes to the lock's own channel. While it does, a release may leave the
+// lock free for a moment (a gap; see gap.go). The releasing client's callers must not use that gap to
+// overtake another client's waiter.
 func TestReleaseLetsNoCallerOvertakeAWaiterInTheGapsForVersion01(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		acquire func(*redlock.Client, context.Context, string, ...redlock.Option) (*redlock.Lock, error)
 		callers int
 		opts    []redlock.Option
@@ -39,13 +41,14 @@ func TestReleaseLetsNoCallerOvertakeAWaiterInTheGapsForVersion01(t *testing.T) {
 			callers: 1,
 			opts:    []redlock.Option{redlock.WithBackgroundRelease()},
 		},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, inBubble(func(t *testing.T) {
-			master, watch := fake.New(1, new(sync.Mutex), time.Now), clock.Runtime()
+			master := fake.New(1, new(sync.Mutex), time.Now)
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-			master.Subscribe(ctx, transport.ReleaseChannel("lock"), func(string) {})
+			master.Subscribe(ctx, transport.ReleaseChannel("lock"), func(string) {}) // as version 0.1 does
 			connect := func() *redlock.Client {
-				client, err := redlock.NewOver([]transport.Master{master}, redlock.WithClock(watch))
+				client, err := redlock.NewOver([]transport.Master{master}, redlock.WithClock(clock.Runtime()))
 				require.NoError(t, err)
 				t.Cleanup(func() { client.Close() })
 				return client
@@ -110,16 +113,18 @@ func TestLockNeedsNeitherMGETNorPTTL(t *testing.T) {
 	acquireExtendRelease(t, client, "lock")
 	mustRelease(t, mustAcquire(t, client, "lock", redlock.WithFenceRetention(0)))
 
-	l := mustAcquire(t, client, "lock", redlock.WithMinHold(long/4))
+	const minHold = long / 4
+	l := mustAcquire(t, client, "lock", redlock.WithMinHold(minHold))
 	c.run("EXPIRE lock 1000") // much less than the TTL, so that the extension shows
 	require.NoError(t, l.Extend(bounded(t)))
 	assert.GreaterOrEqual(t, left("lock"), long/2, "the extended lease")
-	assert.Equal(t, time.Duration(-1), left("{lock}:fence"), "the counter must still have no expiry")
+	assert.Equal(t, pttlWithoutExpiry, left("{lock}:fence"), "the counter must still have no expiry")
 
+	// The release shortens the TTL to what is left of the hold.
 	mustRelease(t, l)
 	hold := left("lock")
-	assert.GreaterOrEqual(t, hold, long/8)
-	assert.LessOrEqual(t, hold, long/4)
+	assert.GreaterOrEqual(t, hold, minHold/2)
+	assert.LessOrEqual(t, hold, minHold)
 }
 
 func TestReleaseWakesAWaiterWithTheChannelsOfVersion01(t *testing.T) {
@@ -153,15 +158,16 @@ func TestFirstTokenIsAboveTheCountersOfStrictMode(t *testing.T) {
 	c.set(transport.MarkerKey, fmt.Sprint("abc ", floor))
 	client := c.client()
 
-	for name, counter := range map[string]redlock.Token{
-		"lock":            floor + 100,
-		"\xff{é}\x00":     floor + 200,
-		"below the floor": 1,
-	} {
-		c.set(transport.SharedCounterKey(name), fmt.Sprint(counter))
+	tests := map[string]struct{ counter, want redlock.Token }{
+		"lock":            {counter: floor + 100, want: floor + 101},
+		"\xff{é}\x00":     {counter: floor + 200, want: floor + 201},
+		"below the floor": {counter: 1, want: floor + 1},
+	}
+	for name, test := range tests {
+		c.set(transport.SharedCounterKey(name), fmt.Sprint(test.counter))
 
 		l := mustAcquire(t, client, name)
 
-		assert.Equal(t, max(counter, floor)+1, l.Token(), "the token of %q", name)
+		assert.Equal(t, test.want, l.Token(), "the token of %q", name)
 	}
 }

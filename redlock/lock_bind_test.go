@@ -74,14 +74,19 @@ func TestBindCarriesItsOwnAndTheCallersLocks(t *testing.T) {
 }
 
 func TestBindShowsEachKindOfLockToTheGuards(t *testing.T) {
-	for kind, option := range map[string]redlock.Option{
-		"exclusive": redlock.WithExclusive(),
-		"slot":      redlock.WithSlots(2),
-		"shared":    redlock.WithShared(),
-	} {
+	tests := map[string]struct {
+		option       redlock.Option
+		otherHolders int
+		wantReader   bool
+	}{
+		"exclusive": {option: redlock.WithExclusive()},
+		"slot":      {option: redlock.WithSlots(2), otherHolders: 1},
+		"shared":    {option: redlock.WithShared(), wantReader: true},
+	}
+	for kind, test := range tests {
 		t.Run(kind, inBubble(func(t *testing.T) {
-			_, client := clientInMemory(t, option)
-			if kind == "slot" {
+			_, client := clientInMemory(t, test.option)
+			for range test.otherHolders {
 				mustAcquire(t, client, "alone") // so that the next holder has slot 1
 			}
 			alone := mustAcquire(t, client, "alone")
@@ -90,13 +95,14 @@ func TestBindShowsEachKindOfLockToTheGuards(t *testing.T) {
 			set, err := client.AcquireAll(t.Context(), []string{"in a set"})
 			require.NoError(t, err)
 
-			for held, l := range map[binder]*redlock.Lock{alone: alone, handle: alone, set: set.Lock("in a set")} {
+			carriedLocks := map[binder]*redlock.Lock{alone: alone, handle: alone, set: set.Lock("in a set")}
+			for held, l := range carriedLocks {
 				ctx, _ := held.Bind(t.Context())
 
 				want := []carried.Lock{{Name: l.Name(), Slot: l.Slot(), Token: l.Token()}}
 				assert.Equal(t, want, carried.Locks(ctx))
 				isReader := ctx.Value(carried.SharedToken(l.Token())) != nil
-				assert.Equal(t, kind == "shared", isReader, "whether a guard treats the holder of %q as a reader", l.Name())
+				assert.Equal(t, test.wantReader, isReader, "whether the token of %q is marked as shared", l.Name())
 			}
 		}))
 	}
@@ -168,19 +174,20 @@ func TestBindInheritsFromTheCallerAndCancelKeepsTheLock(t *testing.T) {
 }
 
 func TestBindNoticesAnExpiredLeaseBeforeTimersRun(t *testing.T) {
-	for name, pick := range map[string]func(*redlock.Locks) binder{
+	tests := map[string]func(*redlock.Locks) binder{
 		"lock": func(ls *redlock.Locks) binder { return ls.Lock("b") },
 		"set":  func(ls *redlock.Locks) binder { return ls },
-	} {
+	}
+	for name, pick := range tests {
 		t.Run(name, func(t *testing.T) {
 			m := newMemoryMasters(1)
 			client := m.client(t, redlock.WithClock(&timerlessClock{Virtual: m.clock}))
 			ls := mustAcquireAll(t, t.Context(), client, "a", "b")
 			ctx, _ := pick(ls).Bind(t.Context())
 
-			m.clock.Advance(lease - 1)
+			m.clock.Advance(lease - time.Nanosecond)
 			require.NoError(t, ls.Lock("a").Extend(ctx))
-			m.clock.Advance(1)
+			m.clock.Advance(time.Nanosecond)
 
 			require.ErrorIs(t, ctx.Err(), context.Canceled)
 			requireOnlyError(t, context.Cause(ctx), redlock.ErrExpired)

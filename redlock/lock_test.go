@@ -30,23 +30,23 @@ func derive(t *testing.T, parent context.Context) context.Context {
 func TestContextIsCanceledWhenTheLeaseExpires(t *testing.T) {
 	m, l := lockInMemory(t)
 
-	m.clock.Advance(lease - 1)
+	m.clock.Advance(lease - time.Nanosecond)
 	assert.NoError(t, l.Context().Err())
 	assert.NoError(t, l.Err())
 	assert.Equal(t, time.Nanosecond, l.Remaining())
 
-	m.clock.Advance(1)
+	m.clock.Advance(time.Nanosecond)
 	assert.Error(t, l.Context().Err())
 	assert.Zero(t, l.Remaining())
 	require.ErrorIs(t, context.Cause(l.Context()), redlock.ErrExpired)
 
 	m.clock.StepWall(-time.Hour)
 	require.ErrorIs(t, l.Err(), redlock.ErrExpired, "a clock jump must not revive the lease")
-	assertSent(t, m, transport.OpExtend)
+	assert.Empty(t, m.requests(transport.OpExtend))
 }
 
 func TestContextIsCanceledOnTimeDespiteASlowCallback(t *testing.T) {
-	for _, takes := range []time.Duration{time.Second, lease - 1, lease, time.Hour} {
+	for _, takes := range []time.Duration{time.Second, lease - time.Nanosecond, lease, time.Hour} {
 		t.Run(takes.String(), func(t *testing.T) {
 			m := newMemoryMasters(5)
 			l := mustAcquire(t, m.client(t), "lock", redlock.WithTrace(&redlock.Trace{
@@ -85,10 +85,10 @@ func TestContextIsCanceledOnTimeAfterAPauseBeforeItsTimerIsSet(t *testing.T) {
 	ctx := derive(t, l.Context())
 	require.Zero(t, pause, "the client must have set a timer")
 
-	m.clock.Advance(lease - 5*time.Second - 1)
+	m.clock.Advance(lease - 5*time.Second - time.Nanosecond)
 	require.NoError(t, ctx.Err())
 
-	m.clock.Advance(1)
+	m.clock.Advance(time.Nanosecond)
 	require.ErrorIs(t, context.Cause(ctx), redlock.ErrExpired)
 }
 
@@ -121,7 +121,7 @@ func (c *stalledClock) fire() {
 }
 
 func TestContextIsDoneAfterAPauseEvenBeforeTimersRun(t *testing.T) {
-	for what, ask := range map[string]func(ctx context.Context) error{
+	tests := map[string]func(ctx context.Context) error{
 		"Err":   func(ctx context.Context) error { return ctx.Err() },
 		"Cause": context.Cause,
 		"Done": func(ctx context.Context) error {
@@ -132,7 +132,8 @@ func TestContextIsDoneAfterAPauseEvenBeforeTimersRun(t *testing.T) {
 				return nil
 			}
 		},
-	} {
+	}
+	for what, ask := range tests {
 		for first, owner := range []string{"lock", "reentrant handle", "set"} { // whose context is read first
 			t.Run(what+"/"+owner, func(t *testing.T) {
 				m := newMemoryMasters(5)
@@ -145,12 +146,12 @@ func TestContextIsDoneAfterAPauseEvenBeforeTimersRun(t *testing.T) {
 				}
 				derived := derive(t, contexts[first])
 
-				m.clock.Advance(lease - 1)
+				m.clock.Advance(lease - time.Nanosecond)
 				for _, ctx := range contexts {
 					require.NoError(t, ask(ctx))
 				}
 
-				m.clock.Advance(1)
+				m.clock.Advance(time.Nanosecond)
 				assert.Error(t, ask(contexts[first]))
 				for _, ctx := range append(contexts, derived) {
 					require.ErrorIs(t, context.Cause(ctx), redlock.ErrExpired)
@@ -175,7 +176,7 @@ func TestErrRunsNoCallback(t *testing.T) {
 	assert.Zero(t, lost, "traced losses")
 
 	late.fire()
-	late.fire()
+	late.fire() // the loss must still be traced only once
 	assert.Equal(t, 1, lost, "traced losses")
 }
 
@@ -197,6 +198,7 @@ func TestContextIsCanceledBeforeACallbackSeesTheLoss(t *testing.T) {
 	require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrLost)
 }
 
+// Another client may get the lock as soon as the release arrives, so the work must be canceled first.
 func TestReleaseCancelsAllContextsBeforeItIsSent(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithReentrant())
 	outer := mustAcquire(t, client, "a")
@@ -258,10 +260,11 @@ func TestReleaseDeletesOnlyItsOwnKey(t *testing.T) {
 }
 
 func TestReleaseReturnsAnErrorIfTheLeaseHasExpired(t *testing.T) {
-	for what, end := range map[string]func(m *memoryMasters){
+	tests := map[string]func(m *memoryMasters){
 		"by the client's clock": func(m *memoryMasters) { m.clock.Advance(redlock.DefaultTTL + time.Millisecond) },
-		"on the masters":        func(m *memoryMasters) { m.put("lock", "", 0, 1, 2, 3, 4) },
-	} {
+		"on the masters":        func(m *memoryMasters) { m.deleteOnAll("lock") },
+	}
+	for what, end := range tests {
 		t.Run(what, func(t *testing.T) {
 			m, l := lockInMemory(t)
 			end(m)
@@ -299,7 +302,7 @@ func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
 			synctest.Wait()
 			stallQuorum := func() { n.stall(c.addrs()[:3]...) }
 			endStall := func() {
-				n.stall()
+				n.endStall()
 				time.Sleep(time.Millisecond)
 			}
 
@@ -323,7 +326,14 @@ func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
 func TestReleaseReachesMastersThatWereStopped(t *testing.T) {
 	c := startMasters(t, 5)
 	addrs := c.addrs()
-	for what, stopped := range map[string][]string{"lock": addrs[3:], "attempt": addrs[:3]} {
+	tests := map[string]struct {
+		stopped   []string
+		wantGrant bool
+	}{
+		"lock":    {stopped: addrs[3:], wantGrant: true},
+		"attempt": {stopped: addrs[:3], wantGrant: false},
+	}
+	for what, test := range tests {
 		inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
 			var missed atomic.Int32
 			countMissed := func(_ int, call *transport.Call) {
@@ -337,17 +347,17 @@ func TestReleaseReachesMastersThatWereStopped(t *testing.T) {
 			synctest.Wait()
 
 			// The acquire arrives, but its timeout closes the connection, and no new one gets through its handshake.
-			n.stall(stopped...)
-			if what == "lock" {
+			n.stall(test.stopped...)
+			if test.wantGrant {
 				mustRelease(t, mustAcquire(t, client, what))
 			} else {
 				mustFailToAcquire(t, client, what, redlock.ErrNoQuorum)
 			}
 			time.Sleep(3 * time.Second)
-			assert.GreaterOrEqual(t, int(missed.Load()), len(stopped), "missed releases of the %s", what)
+			assert.GreaterOrEqual(t, int(missed.Load()), len(test.stopped), "missed releases of the %s", what)
 
-			n.stall()
-			time.Sleep(10 * time.Second)
+			n.endStall()
+			time.Sleep(10 * time.Second) // the client retries the releases
 		})
 
 		c.awaitAcquire(what)
@@ -494,11 +504,12 @@ func TestAcquireReentersOnlyItsOwnLock(t *testing.T) {
 }
 
 func TestAcquireDoesNotReenterALockThatIsNoLongerHeld(t *testing.T) {
-	for want, end := range map[error]func(m *memoryMasters, l *redlock.Lock){
+	tests := map[error]func(m *memoryMasters, l *redlock.Lock){
 		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock) { mustRelease(t, l) },
 		redlock.ErrExpired:  losses[redlock.ErrExpired],
 		redlock.ErrLost:     losses[redlock.ErrLost],
-	} {
+	}
+	for want, end := range tests {
 		m, client := clientInMemory(t, redlock.WithReentrant())
 		l := mustAcquire(t, client, "lock")
 		end(m, l)

@@ -66,6 +66,7 @@ func acquireInSet(others ...string) returningMethod {
 	}
 }
 
+// acquireByNames acquires a lock with Names.Lock.
 func acquireByNames(c *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) (*redlock.Lock, error) {
 	return c.Names(opts...).Lock(ctx, name)
 }
@@ -172,7 +173,7 @@ var optionEffects = map[string]func(t *testing.T, x *optionTrial){
 		})
 	},
 	"WithMaxWait": func(t *testing.T, x *optionTrial) {
-		x.put("lock", "rival", 0, 1, 2, 3, 4)
+		x.putOnAll("lock", "rival")
 
 		err := x.call(x.ctx, x.client, func(*redlock.Lock) {
 			assert.Fail(t, "a held lock was granted")
@@ -255,6 +256,7 @@ func requireInvalid(t *testing.T, err error, message string) {
 	assert.ErrorContains(t, err, message)
 }
 
+// assertNothingSent checks that no master has received a request.
 func assertNothingSent(t *testing.T, m *memoryMasters) {
 	t.Helper()
 	assert.Empty(t, m.requests())
@@ -279,7 +281,7 @@ func eachCall(t *testing.T, client *redlock.Client, ctx context.Context, name st
 func TestAcquireRefusesInvalidOptions(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t)
-	for message, opt := range map[string]redlock.Option{
+	options := map[string]redlock.Option{
 		"Option":                   {},
 		"TTL 0s":                   redlock.WithTTL(0),
 		"TTL -1s":                  redlock.WithTTL(-time.Second),
@@ -323,7 +325,8 @@ func TestAcquireRefusesInvalidOptions(t *testing.T) {
 		"printable text":           redlock.WithOwner("web\n3"),
 		"257":                      redlock.WithSlots(257),
 		"stuck-lock threshold -1s": redlock.WithStuckAfter(0, -time.Second),
-	} {
+	}
+	for message, opt := range options {
 		t.Run(message, func(t *testing.T) {
 			_, err := redlock.NewOver(m.all(), opt)
 			requireInvalid(t, err, message)
@@ -343,7 +346,7 @@ func TestAcquireRefusesInvalidOptions(t *testing.T) {
 func TestNewAndAcquireRefuseAnInvalidClockRandomSourceOrRejoinDelay(t *testing.T) {
 	m, client := clientInMemory(t)
 	const onlyForNew, nilRandom = "can only be passed to New", "randomness is nil"
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		opt     redlock.Option
 		newErr  string // "" if New accepts the option
 		callErr string
@@ -363,7 +366,8 @@ func TestNewAndAcquireRefuseAnInvalidClockRandomSourceOrRejoinDelay(t *testing.T
 			newErr:  "rejoin delay 9s",
 			callErr: "rejoin delay 9s",
 		},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			_, err := redlock.NewOver(m.all(), test.opt)
 			if test.newErr == "" {
@@ -385,14 +389,15 @@ func TestAcquireRefusesInvalidNames(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t)
 
-	for name, message := range map[string]string{
+	tests := map[string]string{
 		"":                       "empty",
 		strings.Repeat("x", 513): "513 bytes",
 		strings.Repeat("ä", 257): "514 bytes",
 		"lock:fence":             `"lock:fence"`,
 		"{lock}:fence":           `"{lock}:fence"`,
 		":fence":                 `":fence"`,
-	} {
+	}
+	for name, message := range tests {
 		for _, err := range eachCall(t, client, t.Context(), name, redlock.WithReentrant()) {
 			requireInvalid(t, err, message)
 		}
@@ -403,7 +408,7 @@ func TestAcquireRefusesInvalidNames(t *testing.T) {
 
 func TestNewRefusesMissingMasters(t *testing.T) {
 	good := clientsOf(t, testnet.UnusedAddr(t))[0]
-	for _, test := range []struct {
+	tests := []struct {
 		masters []redis.UniversalClient
 		message string
 	}{
@@ -413,7 +418,8 @@ func TestNewRefusesMissingMasters(t *testing.T) {
 		{masters: []redis.UniversalClient{(*redis.Client)(nil)}, message: "master 1 of 1 is nil"},
 		{masters: []redis.UniversalClient{good, (*redis.ClusterClient)(nil)}, message: "master 2 of 2 is nil"},
 		{masters: []redis.UniversalClient{good, good, (*redis.Ring)(nil)}, message: "master 3 of 3 is nil"},
-	} {
+	}
+	for _, test := range tests {
 		_, err := redlock.New(test.masters)
 		requireInvalid(t, err, test.message)
 	}
@@ -442,9 +448,19 @@ func TestNilArgumentsAreRefused(t *testing.T) {
 		requireInvalid(t, err, "context is nil")
 	}
 	requireInvalid(t, client.Do(t.Context(), "another lock", nil), "function")
-	_, err := client.Check(t.Context())
-	requireInvalid(t, err, "not Redis")
 
+	require.NoError(t, l.Err())
+	assert.Empty(t, m.requests()[sent:])
+}
+
+func TestCheckRefusesMastersThatAreNotRedis(t *testing.T) {
+	m, client := clientInMemory(t)
+	l := mustAcquire(t, client, "lock")
+	sent := len(m.requests())
+
+	_, err := client.Check(t.Context())
+
+	requireInvalid(t, err, "not Redis")
 	require.NoError(t, l.Err())
 	assert.Empty(t, m.requests()[sent:])
 }

@@ -19,15 +19,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// The default timeout is a twentieth of the TTL, but between 5 ms and 500 ms.
 func TestMasterTimeoutFollowsTheTTLWithinItsBounds(t *testing.T) {
-	for ttl, want := range map[time.Duration]time.Duration{
+	tests := map[time.Duration]time.Duration{
 		10 * time.Millisecond:  5 * time.Millisecond,
 		100 * time.Millisecond: 5 * time.Millisecond,
 		time.Second:            50 * time.Millisecond,
 		10 * time.Second:       500 * time.Millisecond,
 		10 * time.Hour:         500 * time.Millisecond,
 		redlock.MaxTTL:         500 * time.Millisecond,
-	} {
+	}
+	for ttl, want := range tests {
 		t.Run(ttl.String(), func(t *testing.T) {
 			m := newMemoryMasters(5)
 
@@ -120,10 +122,13 @@ func TestAcquireKeepsLocksApartThatShareACounter(t *testing.T) {
 	}
 }
 
+// A key lives for the TTL or the minimum hold, whichever is longer. The default timeout is a twentieth
+// of that time (of the TTL, with auto-extend), or half if the quorum needs all masters, but at most
+// 500 ms. The default retention is twice that time, but at least 10 minutes.
 func TestOptionsDetermineTheFirstRequest(t *testing.T) {
 	const ms, s, minute, hour = time.Millisecond, time.Second, time.Minute, time.Hour
 	type options = []redlock.Option
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		opts                    options
 		ttl, timeout, retention time.Duration
 	}{
@@ -149,7 +154,7 @@ func TestOptionsDetermineTheFirstRequest(t *testing.T) {
 		},
 		"hold, short TTL": {
 			opts:      options{redlock.WithTTL(100 * ms), redlock.WithMinHold(4 * s)},
-			ttl:       400 * ms,
+			ttl:       400 * ms, // lengthened to cover two rounds
 			timeout:   200 * ms,
 			retention: 10 * minute,
 		},
@@ -163,10 +168,11 @@ func TestOptionsDetermineTheFirstRequest(t *testing.T) {
 			opts:      options{redlock.WithTTL(s), redlock.WithFenceRetention(2 * s)},
 			ttl:       s,
 			timeout:   50 * ms,
-			retention: 5 * s,
+			retention: 5 * s, // raised to the minimum
 		},
 		"endless retention": {opts: options{redlock.WithFenceRetention(0)}, ttl: 10 * s, timeout: 500 * ms, retention: 0},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			m := newMemoryMasters(5)
 
@@ -186,10 +192,11 @@ func TestOptionsDetermineTheFirstRequest(t *testing.T) {
 func TestRejoinDelayAndRetentionMustCoverTheMinimumHold(t *testing.T) {
 	_, client := clientInMemory(t, redlock.WithTTL(time.Second), redlock.WithMinHold(time.Minute))
 
-	for _, opt := range []redlock.Option{
+	options := []redlock.Option{
 		redlock.WithRejoinDelay(59 * time.Second),     // must be at least the hold
 		redlock.WithFenceRetention(119 * time.Second), // must be at least twice the hold
-	} {
+	}
+	for _, opt := range options {
 		requireInvalid(t, errorOf(client.TryAcquire(t.Context(), "lock", opt)), "minimum hold 1m0s")
 	}
 
@@ -216,13 +223,14 @@ func TestDefaultOwnerIsHostAndPID(t *testing.T) {
 
 func TestRetryBackoffDoublesFromMinToMax(t *testing.T) {
 	const ms = time.Millisecond
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		opts     []redlock.Option
 		min, max time.Duration
 	}{
 		"default":   {min: 10 * ms, max: 250 * ms},
 		"WithRetry": {opts: []redlock.Option{redlock.WithRetry(100*ms, 900*ms)}, min: 100 * ms, max: 900 * ms},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
 			m.fault = failOn(errRequestLost, 0, 1, 2, 3, 4)
@@ -236,7 +244,8 @@ func TestRetryBackoffDoublesFromMinToMax(t *testing.T) {
 			for i := range attempts[1:] {
 				pause := attempts[i+1] - attempts[i]
 				assert.LessOrEqual(t, pause, limit, "pause %d", i)
-				limit, longest = min(2*limit, test.max), max(longest, pause)
+				limit = min(2*limit, test.max)
+				longest = max(longest, pause)
 			}
 			assert.Greater(t, longest, test.max/2, "the longest pause must come near the maximum")
 		}))
@@ -245,22 +254,30 @@ func TestRetryBackoffDoublesFromMinToMax(t *testing.T) {
 
 func TestOnlyDoAndLeadUseTheClientsBackgroundRelease(t *testing.T) {
 	const roundTrip = time.Millisecond
+	tests := map[string]struct {
+		opts     []redlock.Option
+		wantWait map[string]time.Duration // for the calls that do not wait one round trip
+	}{
+		"foreground": {},
+		"background": {
+			opts:     []redlock.Option{redlock.WithBackgroundRelease()},
+			wantWait: map[string]time.Duration{"Do": 0, "Lead": 0},
+		},
+	}
 	for name, call := range lockingCalls {
-		for _, background := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, "/background=", background), inBubble(func(t *testing.T) {
-				var traced journal
-				opts := []redlock.Option{redlock.WithTrace(&redlock.Trace{Released: traced.trace().Released})}
-				want := roundTrip
-				if background {
-					opts = append(opts, redlock.WithBackgroundRelease())
-					if name == "Do" || name == "Lead" {
-						want = 0
-					}
+		for mode, test := range tests {
+			t.Run(name+"/"+mode, inBubble(func(t *testing.T) {
+				want, listed := test.wantWait[name]
+				if !listed {
+					want = roundTrip
 				}
-				m, client := clientInMemory(t, opts...)
+				var traced journal
+				trace := redlock.WithTrace(&redlock.Trace{Released: traced.trace().Released})
+				m, client := clientInMemory(t, append(test.opts, trace)...)
+				delayRelease := func(*redlock.Lock) { m.delayAll(roundTrip) }
 
 				took, err := m.measure(t, roundTrip, func() error {
-					return call(t.Context(), client, func(*redlock.Lock) { m.delayAll(roundTrip) }, redlock.WithOwner("me"))
+					return call(t.Context(), client, delayRelease, redlock.WithOwner("me"))
 				})
 
 				require.NoError(t, err)

@@ -8,8 +8,10 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
+
+// A shared lock's key lists its readers as entries. Several readers of one client can share an
+// entry, which the last of them releases; see readers_entry.go.
 
 // entries returns how many entries the first master has for "lock".
 func (m *memoryMasters) entries() int {
@@ -53,14 +55,15 @@ func TestReleaseReportsEachReadersOwnLease(t *testing.T) {
 
 func TestAbandonedReaderEntryExpiresWithItsTTL(t *testing.T) {
 	panics := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { panic(errCaller) }})
-	for name, abandon := range map[string]func(*testing.T, *redlock.Client){
+	tests := map[string]func(*testing.T, *redlock.Client){
 		"it never releases": func(t *testing.T, client *redlock.Client) {
 			mustAcquire(t, client, "lock")
 		},
 		"its attempt panics": func(t *testing.T, client *redlock.Client) {
 			assert.Panics(t, func() { mustAcquire(t, client, "lock", panics) })
 		},
-	} {
+	}
+	for name, abandon := range tests {
 		t.Run(name, func(t *testing.T) {
 			m, client := clientInMemory(t, redlock.WithShared())
 			abandon(t, client)
@@ -96,10 +99,10 @@ func TestAcquireDoesNotRestoreTheLostEntryOfAnotherReader(t *testing.T) {
 func TestReleaseOfAnEntryIsRepeatedForItsEarlierReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithShared())
-		var late *transport.Request
+		var late *request // the first request to master 0
 		m.fault = func(master int, r request) error {
 			if master == 0 && late == nil {
-				late = &r.Request
+				late = &r
 				return errRequestLost
 			}
 			return nil
@@ -109,9 +112,7 @@ func TestReleaseOfAnEntryIsRepeatedForItsEarlierReaders(t *testing.T) {
 		mustRelease(t, last)
 
 		late.TTL = 1000 * time.Hour // so only a release removes it
-		m.mu.Lock()
-		m.masters[0].Run(late)
-		m.mu.Unlock()
+		m.deliver(*late, 0)
 
 		assert.Equal(t, 1, m.entries(), "entries after the late request")
 		m.passUntil(t, "the entry is gone", time.Millisecond, func() bool { return m.entries() == 0 })

@@ -12,22 +12,26 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// The first shard is down, and a rival holds a lock on the second. Both shards belong to one master,
+// but the errors for the two locks must differ.
 func TestAcquireReportsAnOutageOnlyForLocksOnTheDeadShard(t *testing.T) {
+	const concurrentCallers = 8
 	c := startMasters(t, 2)
 	mustAcquire(t, newClient(t, c.twoShards(c.masters[0].Addr)), onSecondShard)
 	client := newClient(t, c.twoShards(c.masters[0].Addr))
 	acquireExtendRelease(t, client, onFirstShard)
 	c.kill(0)
 
-	for _, test := range []struct {
+	tests := []struct {
 		name          string
 		want, wantNot error
 	}{
 		{name: onFirstShard, want: redlock.ErrNoQuorum, wantNot: redlock.ErrHeld},
 		{name: onSecondShard, want: redlock.ErrHeld, wantNot: redlock.ErrNoQuorum},
-	} {
+	}
+	for _, test := range tests {
 		var callers sync.WaitGroup
-		for range 8 {
+		for range concurrentCallers {
 			callers.Go(func() {
 				_, err := client.Acquire(bounded(t), test.name, redlock.WithMaxWait(0))
 
@@ -39,40 +43,47 @@ func TestAcquireReportsAnOutageOnlyForLocksOnTheDeadShard(t *testing.T) {
 	}
 }
 
+// The ACL of version 0.1 denies access to the waiter list, so a waiter's polls fail. Those failures
+// must not make a held lock look like an outage.
 func TestAcquireReportsAHeldLockIfTheUserMayNotPoll(t *testing.T) {
 	c := startServers(t, 3)
 	mustAcquire(t, c.client(), "lock")
 	client := c.clientWithLegacyACL()
 
-	// A waiter polls between its attempts, so it has been denied by the start of the second one.
-	mustReportHolder := func() {
-		t.Helper()
-		ctx, cancel := context.WithCancel(bounded(t))
-		defer cancel()
-		attempts := 0
-		callBehindWaiter := func(redlock.Op, string) {
-			attempts++
-			if attempts < 2 {
-				return
-			}
-			_, err := client.Acquire(ctx, "lock", redlock.WithMaxWait(0))
-			requireOnlyError(t, err, redlock.ErrHeld)
-			if attempts == 4 {
-				cancel()
-			}
-		}
+	// All three masters deny polls.
+	requireWaitersGetErrHeld(t, client)
 
-		_, err := client.Acquire(ctx, "lock",
-			redlock.WithRetry(time.Millisecond, 10*time.Millisecond),
-			redlock.WithTrace(&redlock.Trace{RoundStarted: callBehindWaiter}))
-
-		require.ErrorIs(t, err, context.Canceled)
-		require.ErrorIs(t, err, redlock.ErrHeld)
-	}
-	mustReportHolder()
-
-	// Neither the master that still denies polls nor the one that is down blocks a quorum alone.
+	// Master 0 allows polls, master 1 is down, and master 2 still denies them. Neither problem blocks
+	// a quorum alone.
 	c.run("ACL SETUSER old ~{lock}:wait", 0)
 	c.kill(1)
-	mustReportHolder()
+	requireWaitersGetErrHeld(t, client)
+}
+
+// requireWaitersGetErrHeld waits for "lock" during a few attempts. Both that waiter and the callers
+// that arrive behind it must get ErrHeld.
+func requireWaitersGetErrHeld(t *testing.T, client *redlock.Client) {
+	t.Helper()
+	const lastAttempt = 4
+	ctx, cancel := context.WithCancel(bounded(t))
+	defer cancel()
+	attempt := 0
+	callBehindWaiter := func(redlock.Op, string) {
+		attempt++
+		if attempt == 1 {
+			return // the waiter polls between attempts, so no poll has been denied yet
+		}
+		_, err := client.Acquire(ctx, "lock", redlock.WithMaxWait(0))
+		requireOnlyError(t, err, redlock.ErrHeld)
+		if attempt == lastAttempt {
+			cancel()
+		}
+	}
+
+	_, err := client.Acquire(ctx, "lock",
+		redlock.WithRetry(time.Millisecond, 10*time.Millisecond),
+		redlock.WithTrace(&redlock.Trace{RoundStarted: callBehindWaiter}))
+
+	require.ErrorIs(t, err, context.Canceled)
+	require.ErrorIs(t, err, redlock.ErrHeld)
 }

@@ -18,7 +18,7 @@ import (
 
 func TestCallsCopyTheLockName(t *testing.T) {
 	ctx := context.Background()
-	for call, use := range map[string]func(c *redlock.Client, name string) error{
+	tests := map[string]func(c *redlock.Client, name string) error{
 		"Acquire":    func(c *redlock.Client, name string) error { return errorOf(c.Acquire(ctx, name)) },
 		"TryAcquire": func(c *redlock.Client, name string) error { return errorOf(c.TryAcquire(ctx, name)) },
 		"AcquireAll": func(c *redlock.Client, name string) error { return errorOf(c.AcquireAll(ctx, []string{name})) },
@@ -28,7 +28,8 @@ func TestCallsCopyTheLockName(t *testing.T) {
 			return errorOf(c.Status(ctx, name, redlock.WithSlots(1)))
 		},
 		"CheckStuck": func(c *redlock.Client, name string) error { return c.CheckStuck(ctx, name) },
-	} {
+	}
+	for call, use := range tests {
 		t.Run(call, func(t *testing.T) {
 			m, client := clientInMemory(t)
 

@@ -20,7 +20,7 @@ import (
 // other settings must copy them first, or it would change all later calls. Each case takes one of the
 // paths on which a call changes its settings.
 func TestCallsLeaveTheClientSettingsUnchanged(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		opts []Option
 		call func(*testing.T, *Client, *offerCounter)
 	}{
@@ -28,7 +28,8 @@ func TestCallsLeaveTheClientSettingsUnchanged(t *testing.T) {
 		"an offered slot":            {opts: []Option{WithSlots(3)}, call: takeOfferedSlots},
 		"the quorum of a revocation": {call: revokeHolderWithSmallQuorum},
 		"the timeout of a check":     {call: checkKeys},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				offers := new(offerCounter)

@@ -129,64 +129,109 @@ func TestAcquireDoesNotWaitForStatus(t *testing.T) {
 }
 
 func TestStatusCombinesTheMastersStates(t *testing.T) {
-	// Each character is one master: free (-), down (?), or held by the owner of that name.
-	for masters, want := range map[string]struct {
-		state  redlock.State
-		owners string
+	// A master is either free, down, or held by the named owner.
+	const free, down = "free", "down"
+	// The values sort in the opposite order of their owners, by which Status must sort the holders.
+	values := map[string]string{"a": fmt.Sprintf("%040x a", 25), "b": fmt.Sprintf("%040x b", 24)}
+	wantSummaries := map[string]masterSummary{
+		free: {state: redlock.StateFree},
+		down: {state: redlock.StateUnknown, failed: true},
+		"a":  {state: redlock.StateHeld, holder: "a", expiryKnown: true},
+		"b":  {state: redlock.StateHeld, holder: "b", expiryKnown: true},
+	}
+	type holder struct {
+		owner   string
+		masters int
+	}
+	tests := []struct {
+		masters     []string
+		wantState   redlock.State
+		wantHolders []holder
 	}{
-		"-----": {state: redlock.StateFree, owners: ""},
-		"a?---": {state: redlock.StateFree, owners: ""},
-		"aa---": {state: redlock.StateFree, owners: ""},
-		"--aaa": {state: redlock.StateHeld, owners: "a"},
-		"b?aaa": {state: redlock.StateHeld, owners: "a"},
-		"bb-aa": {state: redlock.StateSplit, owners: "ab"},
-		"--?aa": {state: redlock.StateUnknown, owners: "a"},
-		"bb?aa": {state: redlock.StateUnknown, owners: "ab"},
-		"--?ab": {state: redlock.StateUnknown, owners: "ab"},
-		"--???": {state: redlock.StateUnknown, owners: ""},
-	} {
-		t.Run(masters, func(t *testing.T) {
+		{masters: []string{free, free, free, free, free}, wantState: redlock.StateFree},
+		{masters: []string{"a", down, free, free, free}, wantState: redlock.StateFree},
+		{masters: []string{"a", "a", free, free, free}, wantState: redlock.StateFree},
+		{
+			masters:     []string{free, free, "a", "a", "a"},
+			wantState:   redlock.StateHeld,
+			wantHolders: []holder{{owner: "a", masters: 3}},
+		},
+		{
+			masters:     []string{"b", down, "a", "a", "a"},
+			wantState:   redlock.StateHeld,
+			wantHolders: []holder{{owner: "a", masters: 3}},
+		},
+		{
+			masters:     []string{"b", "b", free, "a", "a"},
+			wantState:   redlock.StateSplit,
+			wantHolders: []holder{{owner: "a", masters: 2}, {owner: "b", masters: 2}},
+		},
+		{
+			masters:     []string{free, free, down, "a", "a"},
+			wantState:   redlock.StateUnknown,
+			wantHolders: []holder{{owner: "a", masters: 2}},
+		},
+		{
+			masters:     []string{"b", "b", down, "a", "a"},
+			wantState:   redlock.StateUnknown,
+			wantHolders: []holder{{owner: "a", masters: 2}, {owner: "b", masters: 2}},
+		},
+		{
+			masters:     []string{free, free, down, "a", "b"},
+			wantState:   redlock.StateUnknown,
+			wantHolders: []holder{{owner: "a", masters: 1}, {owner: "b", masters: 1}},
+		},
+		{masters: []string{free, free, down, down, down}, wantState: redlock.StateUnknown},
+	}
+	for _, test := range tests {
+		t.Run(strings.Join(test.masters, " "), func(t *testing.T) {
 			m, client := clientInMemory(t)
-			var states []redlock.State
-			for i, c := range masters {
-				switch c {
-				case '-':
-					states = append(states, redlock.StateFree)
-				case '?':
-					states = append(states, redlock.StateUnknown)
+			for i, master := range test.masters {
+				if master == down {
 					m.masters[i].Stop()
-				default:
-					states = append(states, redlock.StateHeld)
-					m.put("lock", fmt.Sprintf("%040x %c", 'z'-c, c), i) // values sort in reverse order of owners
+				} else if master != free {
+					m.put("lock", values[master], i)
 				}
 			}
 
 			status, err := client.Status(t.Context(), "lock")
 
-			if want.state == redlock.StateUnknown {
+			if test.wantState == redlock.StateUnknown {
 				requireOnlyError(t, requireQuorumError(t, err, "status", "lock"), redlock.ErrNoQuorum)
 			} else {
 				require.NoError(t, err)
 			}
-			assert.Equal(t, want.state, status.State)
+			assert.Equal(t, test.wantState, status.State)
 
-			owners := ""
+			var holders []holder
 			for _, h := range status.Holders {
-				owners += h.Owner
-				assert.Equal(t, strings.Count(masters, h.Owner), h.Masters, "masters held by %s", h.Owner)
+				holders = append(holders, holder{owner: h.Owner, masters: h.Masters})
 				assert.Equal(t, redlock.NoLimit, h.Left)
 			}
-			assert.Equal(t, want.owners, owners)
+			assert.Equal(t, test.wantHolders, holders)
 
-			for i, state := range states {
+			for i, master := range test.masters {
 				got := status.Slots[0].Masters[i]
-				assert.Equal(t, state, got.State, "%s: state", got.Master)
-				assert.Equal(t, strings.Trim(masters[i:i+1], "-?"), got.Holder, "%s: holder", got.Master)
-				assert.Equal(t, state == redlock.StateUnknown, got.Err != nil, "%s: has an error", got.Master)
-				assert.Equal(t, state != redlock.StateHeld, got.Left == redlock.UnknownLeft,
-					"%s: expiry is unknown", got.Master)
+				assert.Equal(t, wantSummaries[master], summarize(got), "status: %+v", got)
 			}
 		})
+	}
+}
+
+// A masterSummary has the parts of a MasterStatus that follow from the master's condition.
+type masterSummary struct {
+	state       redlock.State
+	holder      string
+	failed      bool
+	expiryKnown bool
+}
+
+func summarize(s redlock.MasterStatus) masterSummary {
+	return masterSummary{
+		state:       s.State,
+		holder:      s.Holder,
+		failed:      s.Err != nil,
+		expiryKnown: s.Left != redlock.UnknownLeft,
 	}
 }
 
@@ -219,7 +264,7 @@ func TestStatusReportsWhenTheHolderLosesItsQuorum(t *testing.T) {
 
 	// A counter that is far in the past or in the future does not date the grant.
 	for _, notATime := range []string{"7", highCounter} {
-		m.put(transport.CounterKey("lock"), notATime, 0, 1, 2, 3, 4)
+		m.putOnAll(transport.CounterKey("lock"), notATime)
 		assert.Equal(t, time.Time{}, onlyHolder(t, client, "lock").Since, "the grant time for token %s", notATime)
 	}
 }
@@ -234,16 +279,18 @@ func TestStatusNamesEachKindOfHolder(t *testing.T) {
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	m.put("foreign", "theirs", 2, 3, 4)
 
-	for name, want := range map[string]struct {
-		kind         redlock.HolderKind
-		owner, shown string
+	tests := map[string]struct {
+		kind                           redlock.HolderKind
+		owner, shown                   string
+		finished, revoked, irrevocable bool
 	}{
 		"writer":   {kind: redlock.HolderExclusive, owner: "web", shown: "web"},
 		"reader":   {kind: redlock.HolderReader, owner: "web", shown: "shared"},
-		"finished": {kind: redlock.HolderExclusive, owner: "web", shown: "web (minimum hold)"},
-		"revoked":  {kind: redlock.HolderExclusive, owner: "web", shown: "web (revoked)"},
-		"foreign":  {kind: redlock.HolderForeign, owner: "", shown: "unknown"},
-	} {
+		"finished": {kind: redlock.HolderExclusive, owner: "web", shown: "web (minimum hold)", finished: true},
+		"revoked":  {kind: redlock.HolderExclusive, owner: "web", shown: "web (revoked)", revoked: true},
+		"foreign":  {kind: redlock.HolderForeign, owner: "", shown: "unknown", irrevocable: true},
+	}
+	for name, want := range tests {
 		t.Run(name, func(t *testing.T) {
 			slot := statusOf(t, client, name).Slots[0]
 
@@ -252,9 +299,9 @@ func TestStatusNamesEachKindOfHolder(t *testing.T) {
 			assert.Equal(t, want.owner, h.Owner)
 			assert.Equal(t, want.shown, slot.Holder)
 			assert.Equal(t, want.shown, slot.Masters[4].Holder)
-			assert.Equal(t, name == "finished", h.Finished)
-			assert.Equal(t, name == "revoked", h.Revoked)
-			assert.Equal(t, name != "foreign", h.Revocable())
+			assert.Equal(t, want.finished, h.Finished)
+			assert.Equal(t, want.revoked, h.Revoked)
+			assert.Equal(t, !want.irrevocable, h.Revocable())
 			if want.kind == redlock.HolderExclusive {
 				assert.Equal(t, want.shown, redlock.OwnerOf(m.get(name)[4]))
 			}

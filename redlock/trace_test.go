@@ -80,7 +80,7 @@ func (j *journal) trace() *redlock.Trace {
 			j.add("%v %s: master %d, ok: %v, after %v", op, name, node, err == nil, took)
 		},
 		Granted: func(name string, token redlock.Token, took time.Duration) {
-			j.add("%s granted, %v, after %v", name, token > 0, took)
+			j.add("%s granted, has token: %v, after %v", name, token > 0, took)
 		},
 		Refused:      func(name string, err error) { j.add("%s refused: %v", name, kindOf(err)) },
 		Extended:     func(name string, until time.Time) { j.add("%s extended until :%02d", name, until.Second()) },
@@ -116,7 +116,7 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 		"acquire lock: master 0, ok: true, after 1s",
 		"acquire lock: master 1, ok: true, after 1s",
 		"acquire lock: master 2, ok: true, after 1s",
-		"lock granted, true, after 1s",
+		"lock granted, has token: true, after 1s",
 	)
 
 	mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
@@ -204,7 +204,9 @@ func TestTraceIsCalledForEachAcquisitionUnderItsContext(t *testing.T) {
 			if name == "silent" {
 				return nil
 			}
-			return func(token redlock.Token, err error) { j.add("%s ends: %v, %v", name, token > 0, kindOf(err)) }
+			return func(token redlock.Token, err error) {
+				j.add("%s ends, has token: %v, error: %v", name, token > 0, kindOf(err))
+			}
 		},
 		Granted: func(name string, _ redlock.Token, _ time.Duration) { j.add("%s granted", name) },
 		Refused: func(name string, _ error) { j.add("%s refused", name) },
@@ -216,20 +218,21 @@ func TestTraceIsCalledForEachAcquisitionUnderItsContext(t *testing.T) {
 		"a begins for me",
 		"b begins for me",
 		"a granted",
-		"a ends: true, <nil>",
+		"a ends, has token: true, error: <nil>",
 		"b granted",
-		"b ends: true, <nil>",
+		"b ends, has token: true, error: <nil>",
 	)
 
 	_, err := client.TryAcquire(ctx, "a")
 	require.ErrorIs(t, err, redlock.ErrHeld)
-	j.assertNewLines(t, "a begins for me", "a refused", "a ends: false, held by another client")
+	j.assertNewLines(t, "a begins for me", "a refused", "a ends, has token: false, error: held by another client")
 
 	waiting, cancel := context.WithCancel(ctx)
 	acquired := enqueueCaller(waiting, t, client, "a")
 	cancel()
 	require.ErrorIs(t, (<-acquired).err, context.Canceled)
-	j.assertNewLines(t, "a begins for me", "a ends: false, held by another client") // the queued caller made no attempt
+	// The queued caller made no attempt, so it was not refused.
+	j.assertNewLines(t, "a begins for me", "a ends, has token: false, error: held by another client")
 
 	// Neither a reentry nor an invalid call is an acquisition.
 	mustRelease(t, mustTryAcquire(t, ls.Context(), client, "a"))
@@ -245,6 +248,7 @@ func TestTraceIsCalledForEachAcquisitionUnderItsContext(t *testing.T) {
 func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
 	m := newMemoryMasters(3)
 	var first, second, order journal
+	const withEnd, withoutEnd = true, false
 	// mark returns a trace that records the start of an acquisition, and optionally its end.
 	mark := func(text string, ends bool) *redlock.Trace {
 		return &redlock.Trace{Acquiring: func(context.Context, string) func(redlock.Token, error) {
@@ -258,12 +262,12 @@ func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
 	joined := redlock.JoinTraces(
 		first.trace(),
 		nil,
-		mark("one", true),
+		mark("one", withEnd),
 		new(redlock.Trace),
 		redlock.JoinTraces(),
-		mark("two", false),
+		mark("two", withoutEnd),
 		second.trace(),
-		mark("three", true),
+		mark("three", withEnd),
 	)
 	client := m.client(t, redlock.WithTrace(joined))
 
@@ -281,6 +285,7 @@ func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
 	assert.Equal(t, lines, second.next())
 }
 
+// The test uses reflection, so that it fails if a callback is added to Trace but not to JoinTraces.
 func TestJoinTracesJoinsEachCallback(t *testing.T) {
 	zeros := func(types iter.Seq[reflect.Type]) (values []reflect.Value) {
 		for typ := range types {
@@ -325,7 +330,7 @@ func TestTraceReceivesTheTokenAndBothFormsOfEachReply(t *testing.T) {
 				MasterAnswered: current.trace().NodeAnswered,
 				NodeAnswered:   former.trace().NodeAnswered,
 			}))
-			m.put("{lock}:fence", highCounter, 0, 1, 2, 3, 4) // so that the locks of a set have different tokens
+			m.putOnAll("{lock}:fence", highCounter) // so that the locks of a set have different tokens
 
 			err := call(t.Context(), client, func(l *redlock.Lock) {
 				assert.Equal(t, []redlock.Token{l.Token(), l.Token()}, tokens["lock"], "from Granted and Acquiring")
@@ -361,7 +366,7 @@ func TestClientWorksWithAnEmptyTrace(t *testing.T) {
 	mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 }
 
-func TestLogTraceLogsEachEventAtItsLevel(t *testing.T) {
+func TestLogTraceLogsRoutineEventsAsDebugOrInfo(t *testing.T) {
 	m := newMemoryMasters(1)
 	var j journal
 	trace := redlock.LogTrace(j.logger(slog.LevelDebug))
@@ -389,9 +394,15 @@ func TestLogTraceLogsEachEventAtItsLevel(t *testing.T) {
 		`level=DEBUG msg="redlock: node answered" name=lock op=release node=0 took=0s`,
 		`level=INFO msg="redlock: released" name=lock held=1s`,
 	)
+}
 
+func TestLogTraceLogsProblemsAsWarningsOrErrors(t *testing.T) {
+	m := newMemoryMasters(1)
 	m.fault = failOn(errRequestLost, 0)
 	_, noQuorum := m.client(t).TryAcquire(t.Context(), "lock")
+	var j journal
+	trace := redlock.LogTrace(j.logger(slog.LevelDebug))
+
 	trace.Refused("lock", noQuorum)
 	trace.ExtendFailed("lock", redlock.ErrNoQuorum)
 	trace.Lost("lock", redlock.ErrExpired)

@@ -37,7 +37,7 @@ func (c *cluster) waiters(name string) (n []int64) {
 		}
 		subscribed := int64(0)
 		for _, ticket := range strings.Fields(tickets) {
-			_, channel, _ := strings.Cut(ticket, "-")
+			_, channel, _ := strings.Cut(ticket, "-") // a ticket ends with its waiter's channel
 			subscribed += master.PubSubNumSub(ctx, channel).Val()[channel]
 		}
 		n = append(n, subscribed)
@@ -72,35 +72,46 @@ func TestReleaseWakesAnotherClient(t *testing.T) {
 func TestReleaseWakesTheClientThatHasWaitedLongest(t *testing.T) {
 	for _, kind := range []masters.Kind{masters.Process, embedded.Kind} {
 		if kind == embedded.Kind || masterstest.HasServer(t) {
-			t.Run(kind.String(), func(t *testing.T) { wakesInOrder(t, kind) })
+			t.Run(kind.String(), func(t *testing.T) { checkWakeUpOrder(t, kind) })
 		}
 	}
 }
 
-// wakesInOrder lists three waiters out of order, and checks which of them each release wakes.
-func wakesInOrder(t *testing.T, kind masters.Kind) {
+// checkWakeUpOrder lists three waiters out of order, and checks which of them each release wakes.
+func checkWakeUpOrder(t *testing.T, kind masters.Kind) {
 	c := startCluster(t, kind, 1, masters.NoPersistence)
 	l := mustAcquire(t, c.client(), "lock")
 	subscription := c.direct[0].Subscribe(bounded(t), "first", "second", "third")
 	defer subscription.Close()
-	for range 3 {
+	for range 3 { // one confirmation per channel
 		_, err := subscription.Receive(bounded(t))
 		require.NoError(t, err)
 	}
-	send := func(op transport.Op, since int, channel string) {
+
+	// The waiter "disconnected" has waited longest, but its channel has no subscriber.
+	waitingSince := map[string]int64{"disconnected": 0, "first": 1, "second": 2, "third": 3}
+	send := func(op transport.Op, channel string) {
 		t.Helper()
-		ticket := transport.Ticket(int64(since), channel)
+		ticket := transport.Ticket(waitingSince[channel], channel)
 		reply := askFirstMaster(t, c, transport.Request{Op: op, Name: "lock", Value: ticket})
 		require.NoError(t, reply.Err)
 	}
+	send(transport.OpWait, "third")
+	send(transport.OpWait, "first")
+	send(transport.OpWait, "second")
+	send(transport.OpWait, "first") // a repeated request gets no second place
+	send(transport.OpWait, "disconnected")
 
-	send(transport.OpWait, 3, "third")
-	send(transport.OpWait, 1, "first")
-	send(transport.OpWait, 2, "second")
-	send(transport.OpWait, 1, "first")        // a repeated request gets no second place
-	send(transport.OpWait, 0, "disconnected") // without a subscriber
-
-	for i, want := range []string{"first", "first", "second", "third"} {
+	releases := []struct {
+		wantWoken string
+		then      transport.Op // what the woken waiter sends
+	}{
+		{wantWoken: "first", then: transport.OpWait}, // another client was faster, so it waits again
+		{wantWoken: "first", then: transport.OpLeave},
+		{wantWoken: "second", then: transport.OpLeave},
+		{wantWoken: "third", then: transport.OpLeave},
+	}
+	for i, release := range releases {
 		mustRelease(t, l)
 		message, err := subscription.ReceiveMessage(bounded(t))
 		// Skip the notices to the waiter that is next in line.
@@ -108,15 +119,11 @@ func wakesInOrder(t *testing.T, kind masters.Kind) {
 			message, err = subscription.ReceiveMessage(bounded(t))
 		}
 		require.NoError(t, err)
-		assert.Equal(t, want, message.Channel, "the waiter that release %d wakes", i)
+		assert.Equal(t, release.wantWoken, message.Channel, "the waiter that release %d wakes", i)
 		assert.Equal(t, "lock", message.Payload)
 
 		l = mustAcquire(t, c.client(), "lock")
-		if i == 0 { // another client gets the lock first, and this one waits again
-			send(transport.OpWait, 1, want)
-		} else {
-			send(transport.OpLeave, i, want)
-		}
+		send(release.then, release.wantWoken)
 	}
 
 	mustRelease(t, l)
@@ -181,30 +188,31 @@ func TestReleaseWakesAWaiterAfterARestartOfAllMasters(t *testing.T) {
 
 func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
 	c := startMasters(t, 5)
-	cases := map[string]string{
-		"unknown type of client":     "",
-		"no permission to publish":   "ACL SETUSER default -publish",
-		"no permission to subscribe": "ACL SETUSER default -subscribe",
+	tests := map[string]struct {
+		wrapped       bool // the go-redis clients are hidden inside an unknown type
+		deniedCommand string
+	}{
+		"unknown type of client":     {wrapped: true},
+		"no permission to publish":   {deniedCommand: "publish"},
+		"no permission to subscribe": {deniedCommand: "subscribe"},
 	}
-	for what, command := range cases {
-		t.Run(what, func(t *testing.T) {
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			c := c.in(t)
 			clients := c.clients()
-			if command == "" {
+			if test.wrapped {
 				clients = resending(clients)
-			} else {
+			}
+			if test.deniedCommand != "" {
 				testenv.RedisServer(t)
-				c.run(command)
+				c.run("ACL SETUSER default -" + test.deniedCommand)
+				defer c.run("ACL SETUSER default +@all")
 			}
 
 			l := mustAcquire(t, c.client(), "lock")
 			next := acquireAsync(bounded(t), newClient(t, clients).Acquire, "lock")
 			mustRelease(t, l)
 			mustRelease(t, awaitGrant(t, next))
-
-			if command != "" {
-				c.run("ACL SETUSER default +@all")
-			}
 		})
 	}
 }
@@ -233,29 +241,39 @@ func TestFailedTryAcquireWakesNoWaiter(t *testing.T) {
 func TestCloseStopsSubscriptions(t *testing.T) {
 	c := startMasters(t, 5)
 	clients := c.warm(c.clients())
-	for _, closesWhileWaiting := range []bool{true, false} {
+
+	t.Run("while the client waits", func(t *testing.T) {
 		before := testenv.ClientGoroutines()
 		holder, waiter := newClient(t, clients), newClient(t, clients, neverPolls)
 		l := mustAcquire(t, holder, "lock")
 		next := acquireAsync(bounded(t), waiter.Acquire, "lock")
-		c.awaitWaiters("lock", 1)
+		c.in(t).awaitWaiters("lock", 1)
 
-		if closesWhileWaiting {
-			require.NoError(t, waiter.Close())
-			err := (<-next).err
-			require.ErrorIs(t, err, redlock.ErrClosed)
-			require.ErrorIs(t, err, redlock.ErrHeld)
-			c.awaitWaiters("lock", 0)
-			mustRelease(t, l)
-		} else {
-			mustRelease(t, l)
-			mustRelease(t, awaitGrant(t, next))
-			require.NoError(t, waiter.Close())
-		}
+		require.NoError(t, waiter.Close())
+
+		err := (<-next).err
+		require.ErrorIs(t, err, redlock.ErrClosed)
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		c.in(t).awaitWaiters("lock", 0)
+		mustRelease(t, l)
+		require.NoError(t, holder.Close())
+		testenv.NoMoreClientGoroutines(t, before)
+	})
+
+	t.Run("after the client has waited", func(t *testing.T) {
+		before := testenv.ClientGoroutines()
+		holder, waiter := newClient(t, clients), newClient(t, clients, neverPolls)
+		l := mustAcquire(t, holder, "lock")
+		next := acquireAsync(bounded(t), waiter.Acquire, "lock")
+		c.in(t).awaitWaiters("lock", 1)
+		mustRelease(t, l)
+		mustRelease(t, awaitGrant(t, next))
+
+		require.NoError(t, waiter.Close())
 		require.NoError(t, holder.Close())
 
 		testenv.NoMoreClientGoroutines(t, before)
-	}
+	})
 }
 
 func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
@@ -288,20 +306,25 @@ func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
 	}
 }
 
-// A monitoring tool's subscription must not make a dead waiter look alive. The empty pattern stands for a
-// subscription to the lock's own channel.
+// A monitoring tool's subscription must not make a dead waiter look alive.
 func TestUnrelatedSubscriberDoesNotChangeTheHandover(t *testing.T) {
-	for _, pattern := range []string{"*", "quorumlock:*", "*:free", ""} {
-		t.Run(pattern, func(t *testing.T) {
+	tests := []struct {
+		subscribe func(*redis.PubSub, context.Context, ...string) error
+		to        string
+		yield     bool // the release leaves the lock free if the lock's own channel has a subscriber
+	}{
+		{subscribe: (*redis.PubSub).PSubscribe, to: "*", yield: true},
+		{subscribe: (*redis.PubSub).PSubscribe, to: "quorumlock:*", yield: true},
+		{subscribe: (*redis.PubSub).PSubscribe, to: "*:free", yield: true},
+		{subscribe: (*redis.PubSub).Subscribe, to: transport.ReleaseChannel("lock"), yield: false},
+	}
+	for _, test := range tests {
+		t.Run(test.to, func(t *testing.T) {
 			c, ctx := startMasters(t, 1), bounded(t)
 			listener := c.direct[0].Subscribe(ctx, "quorumlock:live")
 			defer listener.Close()
-			if pattern == "" {
-				require.NoError(t, listener.Subscribe(ctx, transport.ReleaseChannel("lock")))
-			} else {
-				require.NoError(t, listener.PSubscribe(ctx, pattern))
-			}
-			for range 2 {
+			require.NoError(t, test.subscribe(listener, ctx, test.to))
+			for range 2 { // one confirmation per subscription
 				require.NoError(t, errorOf(listener.Receive(ctx)))
 			}
 
@@ -311,7 +334,7 @@ func TestUnrelatedSubscriberDoesNotChangeTheHandover(t *testing.T) {
 			c.set(transport.WaitersKey("lock"), dead+" "+live+" ")
 
 			reply := askFirstMaster(t, c, transport.Request{
-				Op: transport.OpRelease, Name: "lock", Value: "ours", Wake: true, Announce: true, Yield: pattern != "",
+				Op: transport.OpRelease, Name: "lock", Value: "ours", Wake: true, Announce: true, Yield: test.yield,
 			})
 
 			require.NoError(t, reply.Err)
@@ -346,14 +369,15 @@ func TestDocumentedPermissionsLeaveNothingInTheACLLog(t *testing.T) {
 func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 	testenv.RedisServer(t)
 	const waiters = 1200
-	for name, holders := range map[string]struct {
+	tests := map[string]struct {
 		option redlock.Option
 		slots  int16
 	}{
 		"ordinary": {option: redlock.WithSlots(1)},
 		"slots":    {option: redlock.WithSlots(2), slots: 2},
 		"readers":  {option: redlock.WithShared()},
-	} {
+	}
+	for name, holders := range tests {
 		t.Run(name, func(t *testing.T) {
 			c := startCluster(t, masters.Process, 1, masters.AOFAlways)
 			for range max(holders.slots, 1) {
@@ -367,7 +391,7 @@ func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 			waiterList := strings.Join(tickets, " ") + " "
 			require.NoError(t, c.direct[0].Set(bounded(t), transport.WaitersKey("lock"), waiterList, time.Minute).Err())
 
-			size := func() int {
+			aofSize := func() int {
 				info := c.direct[0].InfoMap(bounded(t), "persistence")
 				n, err := strconv.Atoi(info.Item("Persistence", "aof_current_size"))
 				require.NoError(t, err)
@@ -375,7 +399,7 @@ func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 			}
 			master := transport.NewMasters([]transport.Master{transport.NewRedis(c.clients()[0], 1)}, clock.System())
 
-			before, began := size(), time.Now()
+			before, began := aofSize(), time.Now()
 			for i := 0; i < waiters; i += 10 {
 				r := transport.WaitRequest(transport.Kind{Slots: holders.slots}, "lock", tickets[i])
 				r.Timeout, r.AnySlot = long, holders.slots > 0
@@ -383,7 +407,7 @@ func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 			}
 
 			const bytesPerSecond = 600 // a few short commands, and far less than one copy of the list
-			written, took := size()-before, time.Since(began)
+			written, took := aofSize()-before, time.Since(began)
 			assert.LessOrEqual(t, float64(written), bytesPerSecond*(1+took.Seconds()), "bytes written in %v", took)
 		})
 	}

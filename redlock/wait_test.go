@@ -30,6 +30,7 @@ func (m *memoryMasters) awaitPauses(t testing.TB, n int) {
 	eventually(t, "the goroutines are asleep", func() bool { return m.clock.Waiters() == n })
 }
 
+// assertNoQueues checks that the client has deleted the queue of every lock name.
 func assertNoQueues(t testing.TB, client *redlock.Client) {
 	t.Helper()
 	assert.Zero(t, client.Queues(), "queues")
@@ -59,7 +60,7 @@ func TestAcquireServesWaitersInOrderOfArrival(t *testing.T) {
 
 func TestAcquireAsksTheMastersOnlyForTheFirstWaiter(t *testing.T) {
 	m, client := clientInMemory(t)
-	m.put("lock", "rival", 0, 1, 2, 3, 4)
+	m.putOnAll("lock", "rival")
 	ctx, cancel := context.WithCancel(bounded(t))
 
 	first := acquireAsync(ctx, client.Acquire, "lock")
@@ -77,7 +78,7 @@ func TestAcquireAsksTheMastersOnlyForTheFirstWaiter(t *testing.T) {
 
 func TestAcquireLetsTheNextWaiterTryAtOnce(t *testing.T) {
 	// Each case queues the next waiter behind another caller, makes that caller leave, and returns the waiter.
-	for what, leave := range map[string]func(*testing.T, *memoryMasters, *redlock.Client) <-chan result{
+	tests := map[string]func(*testing.T, *memoryMasters, *redlock.Client) <-chan result{
 		"when a waiter gives up": func(t *testing.T, _ *memoryMasters, client *redlock.Client) <-chan result {
 			l := mustAcquire(t, client, "lock")
 			ctx, cancel := context.WithCancelCause(bounded(t))
@@ -93,13 +94,13 @@ func TestAcquireLetsTheNextWaiterTryAtOnce(t *testing.T) {
 			return next
 		},
 		"when the first waiter gives up": func(t *testing.T, m *memoryMasters, client *redlock.Client) <-chan result {
-			m.put("lock", "rival", 0, 1, 2, 3, 4)
+			m.putOnAll("lock", "rival")
 			ctx, cancel := context.WithCancel(bounded(t))
 			first := acquireAsync(ctx, client.Acquire, "lock")
 			m.awaitPauses(t, 1)
 			next := enqueueCaller(bounded(t), t, client, "lock")
 
-			m.put("lock", "", 0, 1, 2, 3, 4)
+			m.deleteOnAll("lock")
 			cancel()
 			err := (<-first).err
 			require.ErrorIs(t, err, context.Canceled)
@@ -134,7 +135,8 @@ func TestAcquireLetsTheNextWaiterTryAtOnce(t *testing.T) {
 			mustRelease(t, l)
 			return next
 		},
-	} {
+	}
+	for what, leave := range tests {
 		t.Run(what, func(t *testing.T) {
 			m, client := clientInMemory(t, redlock.WithReentrant())
 
@@ -171,14 +173,14 @@ func TestAcquireReportsTheFirstWaitersFailureToTheNext(t *testing.T) {
 
 func TestTryAcquireDoesNotQueue(t *testing.T) {
 	m, client := clientInMemory(t)
-	m.put("lock", "rival", 0, 1, 2, 3, 4)
+	m.putOnAll("lock", "rival")
 	first := acquireAsync(bounded(t), client.Acquire, "lock")
 	m.awaitPauses(t, 1)
 	second := enqueueCaller(bounded(t), t, client, "lock")
 
 	mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
 
-	m.put("lock", "", 0, 1, 2, 3, 4)
+	m.deleteOnAll("lock")
 	// TryAcquire overtakes both waiters, and its release wakes them.
 	mustRelease(t, mustTryAcquire(t, bounded(t), client, "lock"))
 	mustRelease(t, awaitGrant(t, first))
@@ -195,7 +197,7 @@ func TestAcquireLetsTheNextWaiterTryWhenALockIsLost(t *testing.T) {
 			lose(m, l)
 			require.ErrorIs(t, l.Err(), want)
 			synctest.Wait() // the next waiter sees the rival, if there is one
-			m.put("lock", "", 0, 1, 2, 3, 4)
+			m.deleteOnAll("lock")
 			// The client first yields to other processes.
 			m.passUntil(t, "the next waiter gets the lock", time.Millisecond, func() bool { return len(next) > 0 })
 
@@ -214,13 +216,13 @@ func TestAcquireLetsTheNextWaiterTryWhenALockIsLost(t *testing.T) {
 func TestCloseInterruptsEveryWaiter(t *testing.T) {
 	m, client := clientInMemory(t)
 	l := mustAcquire(t, client, "ours")
-	m.put("theirs", "rival", 0, 1, 2, 3, 4)
+	m.putOnAll("theirs", "rival")
 	waiting := []<-chan result{
 		enqueueCaller(bounded(t), t, client, "ours"),
 		enqueueCaller(bounded(t), t, client, "ours"),
 		acquireAsync(bounded(t), client.Acquire, "theirs"),
 	}
-	m.awaitPauses(t, 3)
+	m.awaitPauses(t, len(waiting))
 
 	require.NoError(t, client.Close())
 
@@ -235,14 +237,15 @@ func TestCloseInterruptsEveryWaiter(t *testing.T) {
 
 func TestAcquireLeavesTheQueueIfACallbackPanics(t *testing.T) {
 	m, client := clientInMemory(t)
-	for _, trace := range []*redlock.Trace{
+	traces := []*redlock.Trace{
 		{Granted: func(string, redlock.Token, time.Duration) { panic(errCaller) }},
 		{RoundStarted: func(transport.Op, string) { panic(errCaller) }},
-	} {
+	}
+	for _, trace := range traces {
 		assert.Panics(t, func() { client.Acquire(bounded(t), "lock", redlock.WithTrace(trace)) })
 
 		assertNoQueues(t, client)
-		m.put("lock", "", 0, 1, 2, 3, 4)
+		m.deleteOnAll("lock")
 	}
 }
 
@@ -252,7 +255,7 @@ func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
 		m := newMemoryMasters(5)
 		client, rival := m.client(t), m.client(t, redlock.WithRetry(time.Microsecond, time.Microsecond))
 		l := mustAcquire(t, client, "lock")
-		m.clock.Advance(100 * time.Millisecond)
+		m.clock.Advance(100 * time.Millisecond) // the client yields once per 100 ms
 		next := enqueueCaller(bounded(t), t, client, "lock")
 		others := acquireAsync(bounded(t), rival.Acquire, "lock")
 		synctest.Wait()
@@ -261,10 +264,10 @@ func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
 		synctest.Wait()
 		assert.Zero(t, m.held("lock"), "masters with the key")
 
-		m.clock.Advance(time.Microsecond)
+		m.clock.Advance(time.Microsecond) // the rival's backoff
 		theirs := awaitGrant(t, others)
 
-		m.clock.Advance(5 * time.Millisecond)
+		m.clock.Advance(5 * time.Millisecond) // the time for which the client yields
 		mustRelease(t, theirs)
 		m.passUntil(t, "the client gets the lock back", time.Millisecond, func() bool { return len(next) > 0 })
 		mustRelease(t, awaitGrant(t, next))
@@ -273,12 +276,13 @@ func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
 
 // If a holder never releases its lock, the client may not notice the expiry until the next caller arrives.
 func TestAcquireIsGrantedAfterAnExpiredLockOfTheSameClient(t *testing.T) {
-	for name, notice := range map[string]func(*redlock.Lock) error{
+	tests := map[string]func(*redlock.Lock) error{
 		"unnoticed":                nil,
 		"noticed by Err":           (*redlock.Lock).Err,
 		"noticed by Extend":        func(l *redlock.Lock) error { return l.Extend(context.Background()) },
 		"noticed by a new context": func(l *redlock.Lock) error { return context.Cause(l.Context()) },
-	} {
+	}
+	for name, notice := range tests {
 		t.Run(name, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
 			l := mustAcquire(t, client, "lock")
@@ -344,7 +348,7 @@ func TestTryAcquireHasOneWinnerInEachRace(t *testing.T) {
 }
 
 func TestAcquireReturnsTheReasonAfterTheMaximumWait(t *testing.T) {
-	for what, test := range map[string]struct {
+	tests := map[string]struct {
 		prepare func(m *memoryMasters)
 		want    error
 	}{
@@ -356,7 +360,8 @@ func TestAcquireReturnsTheReasonAfterTheMaximumWait(t *testing.T) {
 			prepare: func(m *memoryMasters) { m.setFault(failOn(errRequestLost, 0, 1, 2)) },
 			want:    redlock.ErrNoQuorum,
 		},
-	} {
+	}
+	for what, test := range tests {
 		for _, wait := range []time.Duration{0, time.Second} {
 			t.Run(fmt.Sprint(what, "/", wait), inBubble(func(t *testing.T) {
 				m := newMemoryMasters(5)
@@ -395,7 +400,7 @@ func TestAcquireTriesAgainAtTheEndOfTheMaximumWait(t *testing.T) {
 	acquired := acquireAsync(t.Context(), m.client(t, neverPolls, redlock.WithMaxWait(time.Second)).Acquire, "lock")
 	m.awaitPauses(t, 1)
 
-	m.put("lock", "", 0, 1, 2) // without a message
+	m.deleteKey("lock", 0, 1, 2) // without waking the waiter
 	m.clock.Advance(time.Second)
 
 	mustRelease(t, awaitGrant(t, acquired))

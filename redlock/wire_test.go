@@ -58,6 +58,7 @@ type recorder struct {
 	sent []*bytes.Buffer // by connection
 }
 
+// dial is a go-redis Dialer whose connections are recorded.
 func (r *recorder) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err != nil {
@@ -125,6 +126,9 @@ func (n *virtualNetwork) stall(addrs ...string) {
 	}
 }
 
+// endStall lets all servers reply again.
+func (n *virtualNetwork) endStall() { n.stalled.Clear() }
+
 // options returns the options that Connect would use for a server, with the network's dialer.
 func (n *virtualNetwork) options(addr string) redis.Options {
 	o, err := redlock.ParseURL("redis://" + addr)
@@ -146,6 +150,7 @@ func (n *virtualNetwork) client(masters []redis.UniversalClient, opts ...redlock
 	return newClient(n.t, masters, append(opts, redlock.WithClock(clock.Runtime()))...)
 }
 
+// dial is a go-redis Dialer whose connections have the round-trip time, and can be stalled.
 func (n *virtualNetwork) dial(_ context.Context, network, addr string) (net.Conn, error) {
 	n.dials.Add(1)
 	server, err := net.Dial(network, addr)
