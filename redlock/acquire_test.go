@@ -86,7 +86,7 @@ func TestTryAcquireGetsAFreeLockThoughAFastMasterHasALeftoverKey(t *testing.T) {
 					m.put(name, "leftover", leftovers...)
 
 					acquired := acquireAsync(bounded(t), client.TryAcquire, name)
-					m.passUntil(t, "TryAcquire returns", 5*time.Millisecond, func() bool { return len(acquired) > 0 })
+					m.advanceUntil(t, "TryAcquire returns", 5*time.Millisecond, func() bool { return len(acquired) > 0 })
 
 					assert.NoError(t, (<-acquired).err, "%s lock, delay %v, leftover keys on %v", name, slow, leftovers)
 				}
@@ -106,11 +106,11 @@ func TestTryAcquireSoonReleasesTheMastersThatARivalNeeds(t *testing.T) {
 		eventually(t, "the attempt waits for the silent master", func() bool {
 			return m.held("lock") == 5 && m.clock.Waiters() > 0
 		})
-		m.passUntil(t, "the attempt rolls back", time.Millisecond, func() bool { return m.held("lock") <= 3 })
+		m.advanceUntil(t, "the attempt rolls back", time.Millisecond, func() bool { return m.held("lock") <= 3 })
 		assert.LessOrEqual(t, m.clock.Now().Boot, 100*time.Millisecond, "time until the rollback")
 
 		m.deleteKey("lock", 0, 1)
-		m.passUntil(t, "TryAcquire returns", 5*time.Millisecond, func() bool { return len(acquired) > 0 })
+		m.advanceUntil(t, "TryAcquire returns", 5*time.Millisecond, func() bool { return len(acquired) > 0 })
 		awaitGrant(t, acquired)
 	})
 }
@@ -158,7 +158,7 @@ func TestAcquireLeavesNoKeyWheneverItIsCanceled(t *testing.T) {
 			m.clock.AfterFunc(at, cancel)
 
 			acquired := acquireAsync(ctx, client.TryAcquire, "lock")
-			m.passUntil(t, "TryAcquire returns", 500*time.Microsecond, func() bool { return len(acquired) > 0 })
+			m.advanceUntil(t, "TryAcquire returns", 500*time.Microsecond, func() bool { return len(acquired) > 0 })
 
 			if r := <-acquired; r.err == nil {
 				granted++
@@ -190,7 +190,7 @@ func TestCanceledAcquireLeavesNoKeyOnASlowNetwork(t *testing.T) {
 	}
 	for name, fault := range faults {
 		t.Run(name, func(t *testing.T) {
-			c, client := c.in(t), newClient(t, clients)
+			c, client := c.forTest(t), newClient(t, clients)
 			for _, p := range proxies[:3] {
 				fault.begin(p, fault.direction)
 			}
@@ -395,7 +395,7 @@ func countGoroutinesOfWaiters(t *testing.T, waiters int) {
 	eventually(t, "all callers are waiting", func() bool { return client.Queued("lock") == waiters-1 })
 	// The limits allow for a sender and a subscription per master, and for go-redis itself.
 	assert.LessOrEqual(t, testenv.ClientGoroutines()-before-waiters, 100, "goroutines besides the waiters")
-	assert.LessOrEqual(t, c.meanwhile().connections()-connections, 6*len(c.masters), "new connections")
+	assert.LessOrEqual(t, c.withoutSettling().connections()-connections, 6*len(c.masters), "new connections")
 
 	cancel()
 	running.Wait()
@@ -444,7 +444,7 @@ func TestAcquireServesWaitersWhileOthersGiveUp(t *testing.T) {
 		}()
 		// A waiter may back off after colliding with a TryAcquire or missing a release, so time
 		// must pass.
-		m.passUntil(t, "all callers are done", time.Millisecond, func() bool { return len(done) > 0 })
+		m.advanceUntil(t, "all callers are done", time.Millisecond, func() bool { return len(done) > 0 })
 
 		assertNoQueues(t, client)
 	})

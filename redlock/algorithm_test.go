@@ -33,7 +33,7 @@ func TestAcquireUsesANewValueForEachAttempt(t *testing.T) {
 		}
 
 		acquired := acquireAsync(bounded(t), m.client(t).Acquire, "lock")
-		m.passUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
+		m.advanceUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
 		awaitGrant(t, acquired)
 
 		distinct := map[string]bool{}
@@ -105,18 +105,18 @@ func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 		confirms int    // expected number of such rounds
 	}{
 		"immediate":     {op: transport.OpAcquire, took: 0, granted: true},
-		"just in time":  {op: transport.OpAcquire, took: lease - time.Nanosecond, granted: true},
-		"just too late": {op: transport.OpAcquire, took: lease, granted: false},
+		"just in time":  {op: transport.OpAcquire, took: defaultLease - time.Nanosecond, granted: true},
+		"just too late": {op: transport.OpAcquire, took: defaultLease, granted: false},
 		"too late to confirm": {
-			op: transport.OpAcquire, took: lease, granted: false, counter: highCounter,
+			op: transport.OpAcquire, took: defaultLease, granted: false, counter: highCounter,
 		},
 		"far too late":   {op: transport.OpAcquire, took: time.Hour, granted: false},
 		"clock set back": {op: transport.OpAcquire, took: -time.Hour, granted: true},
 		"confirmed in time": {
-			op: transport.OpConfirm, took: lease - time.Nanosecond, granted: true, counter: highCounter, confirms: 1,
+			op: transport.OpConfirm, took: defaultLease - time.Nanosecond, granted: true, counter: highCounter, confirms: 1,
 		},
 		"confirmed too late": {
-			op: transport.OpConfirm, took: lease, granted: false, counter: highCounter, confirms: 1,
+			op: transport.OpConfirm, took: defaultLease, granted: false, counter: highCounter, confirms: 1,
 		},
 	}
 	for name, test := range tests {
@@ -135,7 +135,7 @@ func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 			assert.Len(t, m.requests(transport.OpConfirm), test.confirms)
 			if test.granted {
 				require.NoError(t, err)
-				assert.Equal(t, lease-max(test.took, 0), l.Remaining())
+				assert.Equal(t, defaultLease-max(test.took, 0), l.Remaining())
 				return
 			}
 			require.ErrorIs(t, err, redlock.ErrExpired)
@@ -164,10 +164,10 @@ func TestAcquireCountsTheLeaseFromItsLastAttempt(t *testing.T) {
 		}
 
 		acquired := acquireAsync(bounded(t), m.client(t).Acquire, "lock")
-		m.passUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
+		m.advanceUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
 
 		lastAttempt := attempts[len(attempts)-1]
-		assert.WithinDuration(t, lastAttempt.Wall.Add(lease), awaitGrant(t, acquired).Until(), 0)
+		assert.WithinDuration(t, lastAttempt.Wall.Add(defaultLease), awaitGrant(t, acquired).Until(), 0)
 	})
 }
 
@@ -235,7 +235,7 @@ func TestFailedTryAcquireWaitsForItsRollback(t *testing.T) {
 		m.delays = []time.Duration{ms, ms, 2 * ms, 2 * ms, 2 * ms}
 
 		acquired := acquireAsync(bounded(t), m.client(t).TryAcquire, "lock")
-		m.passUntil(t, "TryAcquire returns", ms/10, func() bool { return len(acquired) > 0 })
+		m.advanceUntil(t, "TryAcquire returns", ms/10, func() bool { return len(acquired) > 0 })
 
 		require.ErrorIs(t, (<-acquired).err, redlock.ErrHeld)
 		assert.Equal(t, []string{"", "", "rival", "rival", "rival"}, m.get("lock"))

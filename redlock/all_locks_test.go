@@ -48,7 +48,7 @@ func TestLocksAnswerWithoutReadingEachLease(t *testing.T) {
 	ls := mustAcquireAll(t, t.Context(), m.client(t, redlock.WithClock(c)), names...)
 
 	for range 4 { // beyond the first lease
-		m.clock.Advance(lease / 2)
+		m.clock.Advance(defaultLease / 2)
 		require.NoError(t, ls.Extend(ls.Context()))
 
 		before := c.readings.Load()
@@ -56,7 +56,7 @@ func TestLocksAnswerWithoutReadingEachLease(t *testing.T) {
 			ls.Context().Done() // called only so that its clock readings count
 			require.NoError(t, ls.Context().Err())
 			require.NoError(t, ls.Err())
-			assert.Equal(t, lease, ls.Remaining())
+			assert.Equal(t, defaultLease, ls.Remaining())
 			assert.Equal(t, name, ls.Lock(name).Name())
 		}
 
@@ -81,7 +81,7 @@ func TestLocksExpireWithTheFirstLeaseEvenIfItsTimerIsLate(t *testing.T) {
 					require.NoError(t, ls.Lock(string(name)).Extend(t.Context()))
 				}
 
-				pass(m.clock, lease-2*time.Second-time.Nanosecond) // the first extension was 2 s ago
+				pass(m.clock, defaultLease-2*time.Second-time.Nanosecond) // the first extension was 2 s ago
 				require.NoError(t, ls.Context().Err())
 				assert.Equal(t, time.Nanosecond, ls.Remaining())
 
@@ -103,10 +103,10 @@ func TestLocksRemainAsLongAsTheFirstLeaseOnEitherClock(t *testing.T) {
 	m.clock.StepWall(-3 * time.Second)
 	require.NoError(t, ls.Lock("b").Extend(t.Context()))
 
-	assert.Equal(t, lease-time.Second, ls.Remaining(), "limited by lock a")
+	assert.Equal(t, defaultLease-time.Second, ls.Remaining(), "limited by lock a")
 
 	m.clock.StepWall(2 * time.Second)
-	assert.Equal(t, lease-2*time.Second, ls.Remaining(), "limited by lock b")
+	assert.Equal(t, defaultLease-2*time.Second, ls.Remaining(), "limited by lock b")
 }
 
 func TestLocksCarryTheirLocksAndThoseOfTheCaller(t *testing.T) {
@@ -153,8 +153,8 @@ func TestLocksAreReleasedInReverseOrderOfTheirNames(t *testing.T) {
 
 func TestLocksBecomeInvalidWhenAnyLockDoes(t *testing.T) {
 	endings := map[error]func(*memoryMasters, *redlock.Lock){
-		redlock.ErrExpired:  losses[redlock.ErrExpired],
-		redlock.ErrLost:     losses[redlock.ErrLost],
+		redlock.ErrExpired:  loseLockWith[redlock.ErrExpired],
+		redlock.ErrLost:     loseLockWith[redlock.ErrLost],
 		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock) { l.Release(context.Background()) },
 	}
 	for want, end := range endings {
@@ -163,7 +163,7 @@ func TestLocksBecomeInvalidWhenAnyLockDoes(t *testing.T) {
 				m, client := clientInMemory(t)
 				ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
 				boundBefore, _ := ls.Bind(t.Context())
-				derived := []context.Context{derive(t, boundBefore), derive(t, ls.Context())}
+				derived := []context.Context{childContext(t, boundBefore), childContext(t, ls.Context())}
 
 				// Extend the other locks, so that this one expires first.
 				others := slices.DeleteFunc(ls.Locks(), func(l *redlock.Lock) bool { return l.Name() == name })
@@ -171,7 +171,7 @@ func TestLocksBecomeInvalidWhenAnyLockDoes(t *testing.T) {
 				for _, l := range others {
 					require.NoError(t, l.Extend(t.Context()))
 				}
-				assert.Equal(t, lease-time.Second, ls.Remaining(), "the shortest lease")
+				assert.Equal(t, defaultLease-time.Second, ls.Remaining(), "the shortest lease")
 
 				end(m, ls.Lock(name))
 
@@ -189,7 +189,7 @@ func TestLocksBecomeInvalidWhenAnyLockDoes(t *testing.T) {
 
 				for _, l := range others {
 					require.NoError(t, l.Context().Err())
-					assert.Equal(t, lease, l.Remaining(), "the lease of "+l.Name())
+					assert.Equal(t, defaultLease, l.Remaining(), "the lease of "+l.Name())
 				}
 			})
 		}
@@ -202,7 +202,7 @@ func TestLocksReportTheFirstInvalidLockInNameOrder(t *testing.T) {
 	ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
 
 	mustRelease(t, ls.Lock("c"))
-	losses[redlock.ErrLost](m, ls.Lock("b"))
+	loseLockWith[redlock.ErrLost](m, ls.Lock("b"))
 
 	requireOnlyError(t, ls.Err(), redlock.ErrLost)
 	requireOnlyError(t, context.Cause(ls.Context()), redlock.ErrReleased)

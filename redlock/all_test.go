@@ -172,9 +172,9 @@ func TestAcquireAllCancelsItsContextWhenAnyLockIsLost(t *testing.T) {
 	m.clock.Advance(time.Second)
 	m.put("b", "rival", 0, 1, 2)
 	require.ErrorIs(t, ls.Extend(t.Context()), redlock.ErrLost)
-	assert.Equal(t, lease, ls.Lock("a").Remaining())
+	assert.Equal(t, defaultLease, ls.Lock("a").Remaining())
 	assert.Zero(t, ls.Remaining())
-	assert.Equal(t, lease, ls.Lock("c").Remaining())
+	assert.Equal(t, defaultLease, ls.Lock("c").Remaining())
 
 	<-ls.Context().Done()
 	lost := ls.Lock("b").Err()
@@ -227,7 +227,7 @@ func TestAcquireAllExtendsTheFirstLocksWhileItWaits(t *testing.T) {
 		// pass advances the clock until ok returns true, checking the first lock at every step.
 		pass := func(what string, ok func() bool) {
 			t.Helper()
-			m.passUntil(t, what, redlock.DefaultRetryMax/10, func() bool {
+			m.advanceUntil(t, what, redlock.DefaultRetryMax/10, func() bool {
 				require.Greater(t, m.timeLeft(0, "a"), redlock.DefaultTTL/2, "TTL of the first lock")
 				return ok()
 			})

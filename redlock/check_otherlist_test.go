@@ -73,7 +73,7 @@ func TestSecondHolderReportsTheFirstHoldersMasterList(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			c := c.in(t)
+			c := c.forTest(t)
 			first := c.connectToList(test.list, test.quorum, test.first, redlock.WithOwner("first"))
 			firstLock := mustAcquire(t, first.Client, name)
 			second := c.connectToList("ABCDE", 3, test.second)
@@ -112,7 +112,7 @@ func TestCheckReportsOnlyIncompatibleMasterLists(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.holder+" and "+test.other, func(t *testing.T) {
-			c := c.in(t)
+			c := c.forTest(t)
 			l := mustAcquire(t, c.connectToList(test.holder, test.holderQuorum).Client, "lock")
 			eventually(t, "all the holder's masters have the key", func() bool {
 				return c.held("lock") == len(test.holder)
@@ -167,8 +167,8 @@ func TestStatusAndRevokeCountAHolderByItsOwnQuorum(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			holder := c.in(t).connectToList(test.holderList, test.holderQuorum)
-			operator := c.in(t).connectToList("ABCDE", test.operatorQuorum)
+			holder := c.forTest(t).connectToList(test.holderList, test.holderQuorum)
+			operator := c.forTest(t).connectToList("ABCDE", test.operatorQuorum)
 			for i, kind := range []redlock.Option{redlock.WithExclusive(), redlock.WithShared()} {
 				l := mustAcquire(t, holder.Client, fmt.Sprint("job", test.operatorQuorum, i), kind)
 

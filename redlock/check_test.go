@@ -221,7 +221,7 @@ func TestCheckFindsMastersThatRefuseWrites(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(string(test.want), func(t *testing.T) {
-			c := c.in(t)
+			c := c.forTest(t)
 			defer c.run(test.end)
 			for refusing := range c.masters {
 				c.run(test.begin, refusing)

@@ -55,14 +55,14 @@ func TestReleaseAsksASilentMasterForOneLockAtATime(t *testing.T) {
 		}
 
 		began := m.clock.Now()
-		m.passUntil(t, "the silent master is asked again", 10*time.Millisecond, func() bool {
+		m.advanceUntil(t, "the silent master is asked again", 10*time.Millisecond, func() bool {
 			return m.releasesOn(silentMaster, anyLock) >= locks+5
 		})
 		assert.GreaterOrEqual(t, m.clock.Now().Since(began), 2*time.Second, "time for five retries, 500 ms apart")
 
 		m.setFault(nil)
 		before := m.releasesOn(silentMaster, anyLock)
-		m.passUntil(t, "all releases are retried", 10*time.Millisecond, func() bool {
+		m.advanceUntil(t, "all releases are retried", 10*time.Millisecond, func() bool {
 			return m.releasesOn(silentMaster, anyLock) >= before+locks
 		})
 		assert.LessOrEqual(t, m.clock.Now().Boot, redlock.DefaultTTL, "time until all releases are retried")
@@ -84,7 +84,7 @@ func TestReleaseIsRetriedForABoundedNumberOfLocks(t *testing.T) {
 	m.setFault(nil)
 	before := len(m.requests(transport.OpRelease))
 	m.clock.Advance(defaultMasterTimeout)
-	m.awaitPauses(t, 1)
+	m.awaitSleepers(t, 1)
 
 	assert.Equal(t, releaseRetryLimit, len(m.requests(transport.OpRelease))-before, "retried releases")
 }
@@ -150,7 +150,7 @@ func TestReleaseIsNotRetriedIfOnlyAnOperatorCanHelp(t *testing.T) {
 
 			mustRelease(t, mustAcquire(t, client, "refused"))
 			mustRelease(t, mustAcquire(t, client, "lost"))
-			m.passUntil(t, "the lost release is retried", 10*time.Millisecond, func() bool {
+			m.advanceUntil(t, "the lost release is retried", 10*time.Millisecond, func() bool {
 				return m.releasesOn(faultyMaster, "lost") > 3
 			})
 
@@ -174,7 +174,7 @@ func TestAcquireGivesUpOnOtherDataAfterOneTTL(t *testing.T) {
 		m.fault = failOn(wrongType, 0, 1, 2)
 
 		acquired := acquireAsync(bounded(t), m.client(t).Acquire, "lock")
-		m.passUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
+		m.advanceUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
 
 		requireOnlyError(t, (<-acquired).err, redlock.ErrNoQuorum)
 		assert.GreaterOrEqual(t, m.clock.Now().Boot, redlock.DefaultTTL, "time until Acquire gave up")
@@ -212,7 +212,7 @@ func TestReleaseIsRetriedAfterARequestThatArrivesLate(t *testing.T) {
 
 			m.deliver(m.requests(test.op)[0], test.delayedOn...)
 
-			m.passUntil(t, "the key is deleted", 10*time.Millisecond, func() bool { return m.held("lock") == 0 })
+			m.advanceUntil(t, "the key is deleted", 10*time.Millisecond, func() bool { return m.held("lock") == 0 })
 			assert.LessOrEqual(t, m.clock.Now().Boot, redlock.DefaultTTL/2, "time until the key is deleted")
 		}))
 	}
@@ -383,7 +383,7 @@ func TestRollbackDeletesAKeyThatArrivesAfterARivalsRelease(t *testing.T) {
 				end := m.clock.Now().Boot + d
 				for m.clock.Now().Boot < end {
 					m.clock.Advance(defaultMasterTimeout)
-					m.awaitPauses(t, 3)
+					m.awaitSleepers(t, 3)
 				}
 			}
 
@@ -452,7 +452,7 @@ func TestConcurrentCloseCallsReturnOnceRequestsFinish(t *testing.T) {
 		for range callers {
 			go func() { closed <- client.Close() }()
 		}
-		m.awaitPauses(t, callers)
+		m.awaitSleepers(t, callers)
 		m.clock.Advance(time.Millisecond)
 
 		eventually(t, "all calls return", func() bool { return len(closed) == callers })

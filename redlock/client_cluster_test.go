@@ -33,7 +33,7 @@ type cluster struct {
 	t       testing.TB
 	masters []*masters.Master
 	direct  []*redis.Client
-	busy    bool // see meanwhile
+	busy    bool // see withoutSettling
 }
 
 // startMasters starts n Redis servers, or embedded masters if Redis is not installed.
@@ -65,13 +65,13 @@ func startCluster(t testing.TB, kind masters.Kind, n int, persistence masters.Pe
 	return c
 }
 
-// in returns the same cluster for a subtest.
-func (c *cluster) in(t testing.TB) *cluster {
+// forTest returns the same cluster for a subtest.
+func (c *cluster) forTest(t testing.TB) *cluster {
 	return &cluster{t: t, masters: c.masters, direct: c.direct}
 }
 
-// meanwhile returns a view of the cluster whose methods do not wait for in-flight requests.
-func (c *cluster) meanwhile() *cluster {
+// withoutSettling returns a view of the cluster whose methods do not wait for in-flight requests.
+func (c *cluster) withoutSettling() *cluster {
 	return &cluster{t: c.t, masters: c.masters, direct: c.direct, busy: true}
 }
 
@@ -287,7 +287,7 @@ func (c *cluster) locks() (locks []string) {
 func (c *cluster) awaitAcquire(name string, which ...int) {
 	c.t.Helper()
 	counter := transport.CounterKey(name)
-	c.meanwhile().each(func(ctx context.Context, master *redis.Client) error {
+	c.withoutSettling().each(func(ctx context.Context, master *redis.Client) error {
 		eventually(c.t, "the master runs the acquire", func() bool { return master.Exists(ctx, counter).Val() == 1 })
 		return nil
 	}, which...)
@@ -296,7 +296,7 @@ func (c *cluster) awaitAcquire(name string, which ...int) {
 // awaitHeld waits until all masters have the key.
 func (c *cluster) awaitHeld(name string) {
 	c.t.Helper()
-	eventually(c.t, "all masters have the key", func() bool { return c.meanwhile().held(name) == len(c.masters) })
+	eventually(c.t, "all masters have the key", func() bool { return c.withoutSettling().held(name) == len(c.masters) })
 }
 
 // awaitFree waits until no master has a lock key.

@@ -110,7 +110,7 @@ func TestClientLeavesADemotedMaster(t *testing.T) {
 		eventually(t, "the client subscribes", func() bool { return subscribed(0) })
 
 		move()
-		c.meanwhile().run("REPLICAOF "+strings.Replace(c.addrs()[1], ":", " ", 1), 0)
+		c.withoutSettling().run("REPLICAOF "+strings.Replace(c.addrs()[1], ":", " ", 1), 0)
 
 		mustAcquire(t, client, "lock")
 		eventually(t, "the subscription moves", func() bool { return subscribed(1) && !subscribed(0) })

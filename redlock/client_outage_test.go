@@ -181,11 +181,11 @@ func TestNoCallWaitsForASlowMinority(t *testing.T) {
 		},
 		"a master has paused its clients": func(c *cluster, _ []redis.UniversalClient) func() {
 			c.run("CLIENT PAUSE 100000000 WRITE", 0)
-			return func() { c.meanwhile().run("CLIENT UNPAUSE", 0) }
+			return func() { c.withoutSettling().run("CLIENT UNPAUSE", 0) }
 		},
 		"two masters accept no more connections": func(c *cluster, _ []redis.UniversalClient) func() {
 			c.run("CONFIG SET maxclients 1", 0, 1)
-			return func() { c.meanwhile().run("CONFIG SET maxclients 100", 0, 1) }
+			return func() { c.withoutSettling().run("CONFIG SET maxclients 100", 0, 1) }
 		},
 		"two connection pools are exhausted": func(c *cluster, clients []redis.UniversalClient) func() {
 			for _, i := range []int{0, 4} {
@@ -196,7 +196,7 @@ func TestNoCallWaitsForASlowMinority(t *testing.T) {
 				})
 				clients[i] = client
 			}
-			return func() { c.meanwhile().run("RPUSH queue value", 0, 4) }
+			return func() { c.withoutSettling().run("RPUSH queue value", 0, 4) }
 		},
 		"a server accepts connections and is silent": func(c *cluster, clients []redis.UniversalClient) func() {
 			silent, err := net.Listen("tcp", "127.0.0.1:0") // its backlog accepts them
@@ -207,7 +207,7 @@ func TestNoCallWaitsForASlowMinority(t *testing.T) {
 	}
 	for name, begin := range faults {
 		t.Run(name, func(t *testing.T) {
-			c := c.in(t)
+			c := c.forTest(t)
 			clients := c.clients()
 			end := begin(c, clients)
 
@@ -282,7 +282,7 @@ func TestLateRequestNeverShortensATTL(t *testing.T) {
 	ops := []transport.Op{transport.OpAcquire, transport.OpConfirm, transport.OpExtend, transport.OpRepair}
 	for _, late := range ops {
 		t.Run(late.String(), func(t *testing.T) {
-			c.in(t).run("FLUSHALL")
+			c.forTest(t).run("FLUSHALL")
 
 			// A late request with shorter times changes nothing.
 			send(t, transport.OpAcquire, long, 4*time.Hour)
@@ -304,7 +304,7 @@ func TestLateRequestNeverShortensATTL(t *testing.T) {
 	}
 
 	t.Run("a lock key without an expiry gets one", func(t *testing.T) {
-		c := c.in(t)
+		c := c.forTest(t)
 		c.run("FLUSHALL")
 		c.set("lock", "ours")
 		c.setCounters("lock", 1)
@@ -386,7 +386,7 @@ func TestAcquireCountsAMasterWithAnInvalidReplyAsFailed(t *testing.T) {
 	}
 	for name, reply := range replies {
 		t.Run(name, func(t *testing.T) {
-			c := c.in(t)
+			c := c.forTest(t)
 			invalid := testnet.Serve(t, testnet.ReplyAlways(reply))
 			addrs := c.addrs()
 			addrs[0], addrs[3] = invalid, invalid
@@ -434,7 +434,7 @@ func TestAcquireIsRefusedIfTheCounterIsInvalid(t *testing.T) {
 	}
 	for i, value := range values {
 		t.Run(value, func(t *testing.T) {
-			c, name := c.in(t), fmt.Sprint("lock ", i)
+			c, name := c.forTest(t), fmt.Sprint("lock ", i)
 
 			corrupt(c, name, value, 0, 1)
 			mustRelease(t, mustAcquire(t, client, name)) // a minority does no harm

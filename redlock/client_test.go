@@ -16,8 +16,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// losses maps each error for a lost lock to a function that causes it.
-var losses = map[error]func(m *memoryMasters, l *redlock.Lock){
+// loseLockWith maps each error for a lost lock to a function that causes it.
+var loseLockWith = map[error]func(m *memoryMasters, l *redlock.Lock){
 	redlock.ErrExpired: func(m *memoryMasters, l *redlock.Lock) { m.clock.Advance(l.Remaining()) },
 	redlock.ErrLost: func(m *memoryMasters, l *redlock.Lock) {
 		m.clock.Advance(time.Second)
@@ -80,7 +80,7 @@ func TestDoReturnsAnErrorIfTheLockWasLost(t *testing.T) {
 		{returned: nil, wantOutcome: redlock.ErrFinishedLate},
 		{returned: errCaller, wantOutcome: nil},
 	}
-	for want, lose := range losses {
+	for want, lose := range loseLockWith {
 		for _, work := range results {
 			for release, opts := range releases {
 				t.Run(fmt.Sprintf("%v/function returns %v/%s release", want, work.returned, release), func(t *testing.T) {

@@ -222,7 +222,7 @@ func TestConnectNamesTheMissingPermissions(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.rules, func(t *testing.T) {
-			c := c.in(t)
+			c := c.forTest(t)
 			c.run("ACL SETUSER locks reset on >secret ~*" + documentedCommands(t) + " " + test.rules)
 
 			_, err := connect(t, c.urls("locks:secret"), test.opts...)
@@ -249,7 +249,7 @@ func TestEveryCallReportsAMissingPermission(t *testing.T) {
 	client := c.connectAs("locks:secret")
 	for _, command := range []string{"time", "pexpire", "set", "del", "evalsha"} {
 		t.Run(command, func(t *testing.T) {
-			c := c.in(t)
+			c := c.forTest(t)
 			l := mustAcquire(t, client, "lock")
 			c.awaitAcquire("lock")
 			c.run("ACL SETUSER locks -" + command)

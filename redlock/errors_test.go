@@ -130,7 +130,7 @@ func TestTryAcquireReportsTheFailureKindAndEachMastersCause(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.masters, func(t *testing.T) {
-			c := c.in(t)
+			c := c.forTest(t)
 			conditions := strings.Fields(test.masters)
 			hung := c.beginConditions(conditions)
 
@@ -222,7 +222,7 @@ func TestAcquireReturnsTheCauseOfACanceledContext(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(errCaller)
 
-	for _, err := range eachCall(t, client, ctx, "lock") {
+	for _, err := range acquisitionErrors(t, client, ctx, "lock") {
 		require.ErrorIs(t, err, context.Canceled)
 		require.ErrorIs(t, err, errCaller)
 	}

@@ -30,21 +30,21 @@ func TestExtendProlongsTheLeaseFromNow(t *testing.T) {
 
 		until = until.Add(6 * time.Second)
 		assert.WithinDuration(t, until, l.Until(), 0)
-		assert.Equal(t, lease, l.Remaining())
+		assert.Equal(t, defaultLease, l.Remaining())
 		assert.Equal(t, token, l.Token())
 		assert.NoError(t, l.Err())
 		assert.NoError(t, l.Context().Err())
 		m.assertKeyCount(t, "lock", 5)
 	}
 
-	m.clock.Advance(lease)
+	m.clock.Advance(defaultLease)
 	require.ErrorIs(t, context.Cause(l.Context()), redlock.ErrExpired)
 }
 
 func TestExtendSendsNothingIfItCannotSucceed(t *testing.T) {
 	t.Run("the lease has expired", func(t *testing.T) {
 		m, l := lockInMemory(t)
-		m.clock.Advance(lease)
+		m.clock.Advance(defaultLease)
 
 		require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrExpired)
 
@@ -74,7 +74,7 @@ func TestExtendSendsNothingIfItCannotSucceed(t *testing.T) {
 
 func TestExtendFailsIfTheOldLeaseExpiresBeforeTheReplies(t *testing.T) {
 	m, l := lockInMemory(t)
-	m.clock.Advance(lease - time.Second)
+	m.clock.Advance(defaultLease - time.Second)
 	m.before = beforeOp(transport.OpExtend, func() { m.clock.Advance(time.Second) })
 
 	require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrExpired)
@@ -208,7 +208,7 @@ func TestAutoExtendKeepsTheLockUntilItsLimit(t *testing.T) {
 	for _, limit := range limits {
 		t.Run(limit.String(), func(t *testing.T) {
 			m, l := lockInMemory(t, redlock.WithAutoExtend(limit))
-			latest := l.Until().Add(limit - lease)
+			latest := l.Until().Add(limit - defaultLease)
 
 			for until := l.Until(); l.Context().Err() == nil; until = l.Until() {
 				requireHeld(t, m, l)
@@ -368,7 +368,7 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 		name := fmt.Sprint("lock-", round)
 		l := mustAcquire(t, client, name)
 		c.awaitAcquire(name, round%5)
-		c.meanwhile().run("DEL "+name, round%5) // so that the next extension sends a repair
+		c.withoutSettling().run("DEL "+name, round%5) // so that the next extension sends a repair
 
 		// Even rounds race an automatic extension, and odd rounds a manual one.
 		var extending sync.WaitGroup
@@ -481,7 +481,7 @@ func TestExtendWaitsForSilentMastersUntilTheLeaseExpires(t *testing.T) {
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 
 		require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrExpired)
-		assert.Equal(t, lease, time.Since(start), "the end of the wait")
+		assert.Equal(t, defaultLease, time.Since(start), "the end of the wait")
 	})
 }
 
@@ -495,7 +495,7 @@ func TestExtendContinuesInTheBackgroundAfterAnExplicitTimeout(t *testing.T) {
 		requireOnlyError(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
 		time.Sleep(3 * time.Second)
 
-		assert.Equal(t, lease-3*time.Second, l.Remaining(), "the new lease began 3 s ago, with the slow round")
+		assert.Equal(t, defaultLease-3*time.Second, l.Remaining(), "the new lease began 3 s ago, with the slow round")
 	})
 }
 

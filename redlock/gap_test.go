@@ -193,7 +193,7 @@ func TestAcquireWaitsUntilOtherDataIsGone(t *testing.T) {
 		c.run(expiry)
 		deleteOnRefusal := redlock.WithTrace(&redlock.Trace{Refused: func(_ string, err error) {
 			requireOnlyError(t, err, want)
-			c.meanwhile().run("DEL lock")
+			c.withoutSettling().run("DEL lock")
 		}})
 
 		mustRelease(t, mustAcquire(t, c.client(), "lock", deleteOnRefusal))

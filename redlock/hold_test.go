@@ -421,7 +421,7 @@ func TestMinimumHoldReachesAMasterThatMissedTheRelease(t *testing.T) {
 		mustRelease(t, l)
 		m.setFault(nil)
 
-		m.passUntil(t, "the release is repeated", 10*time.Millisecond, func() bool { return m.releasesOn(2, "lock") == 2 })
+		m.advanceUntil(t, "the release is repeated", 10*time.Millisecond, func() bool { return m.releasesOn(2, "lock") == 2 })
 		requireFreeAfter(t, m, "lock", 4*time.Second-m.clock.Now().Boot)
 		m.assertKeyCount(t, "lock", 0)
 	})
@@ -479,7 +479,7 @@ func TestMinimumHoldReachesTheMastersThatARivalHad(t *testing.T) {
 func TestMinimumHoldLengthensNeitherLeaseNorLimit(t *testing.T) {
 	const hold = 10 * time.Minute
 	m, l := lockInMemory(t, redlock.WithMinHold(hold), redlock.WithAutoExtend(time.Minute))
-	assert.Equal(t, lease, l.Remaining())
+	assert.Equal(t, defaultLease, l.Remaining())
 
 	m.clock.Advance(time.Minute - time.Second)
 	require.NoError(t, l.Err())

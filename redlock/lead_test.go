@@ -97,7 +97,7 @@ func TestLeadReplacesAStoppedLeaderWithinTheBackoff(t *testing.T) {
 		const step = 50 * time.Millisecond
 
 		go func() { led <- client.Lead(t.Context(), "lock", doNothing) }()
-		m.passUntil(t, "another client has led", step, func() bool { return len(led) > 0 })
+		m.advanceUntil(t, "another client has led", step, func() bool { return len(led) > 0 })
 
 		require.NoError(t, <-led)
 		elapsed := m.clock.Now().Boot
@@ -123,7 +123,7 @@ func TestLeadReturnsWhenItsContextIsCanceled(t *testing.T) {
 	ctx, cancel = context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- client.Lead(ctx, "lock", failIfCalled(t)) }()
-	m.awaitPauses(t, 1)
+	m.awaitSleepers(t, 1)
 	cancel()
 	err = <-ended
 	require.ErrorIs(t, err, context.Canceled)
@@ -177,11 +177,11 @@ func TestLeadReportsAFaultAndOutlastsIt(t *testing.T) {
 			client, led := m.client(t), make(chan error, 1)
 
 			go func() { led <- client.Lead(t.Context(), "lock", doNothing) }()
-			m.passUntil(t, "the fault has lasted", time.Second, func() bool {
+			m.advanceUntil(t, "the fault has lasted", time.Second, func() bool {
 				return len(led) > 0 || m.clock.Now().Boot > 20*time.Second
 			})
 			m.setFault(nil)
-			m.passUntil(t, "the client has led", time.Second, func() bool { return len(led) > 0 })
+			m.advanceUntil(t, "the client has led", time.Second, func() bool { return len(led) > 0 })
 
 			require.NoError(t, <-led)
 			assert.LessOrEqual(t, len(m.requests(transport.OpAcquire)), 30, "attempts during a fault of 20 s")
@@ -262,7 +262,7 @@ func TestLeadLogsAnUntracedOutageOnceAMinute(t *testing.T) {
 			m.setFault(failOn(errRequestLost, test.down...))
 
 			go client.Lead(t.Context(), "lock", failIfCalled(t))
-			m.pass(t, 150*time.Second) // into the third minute
+			m.advanceInSteps(t, 150*time.Second) // into the third minute
 
 			assert.Len(t, log.next(), test.warnings, "warnings")
 		}))

@@ -145,8 +145,8 @@ func TestReleaseOfVersion01WakesAWaiter(t *testing.T) {
 	next := acquireAsync(bounded(t), c.client(neverPolls).Acquire, "lock")
 	c.awaitOldSubscriber("lock")
 
-	c.meanwhile().run("DEL lock")
-	c.meanwhile().run("PUBLISH {lock}:free 1")
+	c.withoutSettling().run("DEL lock")
+	c.withoutSettling().run("PUBLISH {lock}:free 1")
 
 	eventually(t, "the waiter is woken", func() bool { return len(next) > 0 })
 	mustRelease(t, awaitGrant(t, next))

@@ -155,7 +155,7 @@ func TestBindInheritsFromTheCallerAndCancelKeepsTheLock(t *testing.T) {
 		request, end := context.WithTimeout(context.WithValue(t.Context(), key{}, "value"), time.Second)
 		defer end()
 		running, _ := held.Bind(t.Context())
-		running = derive(t, running)
+		running = childContext(t, running)
 
 		ctx, cancel := held.Bind(request)
 		deadline, _ := ctx.Deadline()
@@ -168,7 +168,7 @@ func TestBindInheritsFromTheCallerAndCancelKeepsTheLock(t *testing.T) {
 		m.assertKeyCount(t, "b", 5)
 		require.NoError(t, running.Err())
 
-		m.clock.Advance(lease)
+		m.clock.Advance(defaultLease)
 		require.ErrorIs(t, running.Err(), context.Canceled)
 	})
 }
@@ -185,7 +185,7 @@ func TestBindNoticesAnExpiredLeaseBeforeTimersRun(t *testing.T) {
 			ls := mustAcquireAll(t, t.Context(), client, "a", "b")
 			ctx, _ := pick(ls).Bind(t.Context())
 
-			m.clock.Advance(lease - time.Nanosecond)
+			m.clock.Advance(defaultLease - time.Nanosecond)
 			require.NoError(t, ls.Lock("a").Extend(ctx))
 			m.clock.Advance(time.Nanosecond)
 

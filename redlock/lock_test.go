@@ -18,9 +18,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// derive returns a child context. Unlike a lock's own context, it does not check the lease when it is read, so it
+// childContext returns a child context. Unlike a lock's own context, it does not check the lease when it is read, so it
 // shows whether the parent has been canceled.
-func derive(t *testing.T, parent context.Context) context.Context {
+func childContext(t *testing.T, parent context.Context) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithCancel(parent)
 	t.Cleanup(cancel)
@@ -30,7 +30,7 @@ func derive(t *testing.T, parent context.Context) context.Context {
 func TestContextIsCanceledWhenTheLeaseExpires(t *testing.T) {
 	m, l := lockInMemory(t)
 
-	m.clock.Advance(lease - time.Nanosecond)
+	m.clock.Advance(defaultLease - time.Nanosecond)
 	assert.NoError(t, l.Context().Err())
 	assert.NoError(t, l.Err())
 	assert.Equal(t, time.Nanosecond, l.Remaining())
@@ -46,17 +46,17 @@ func TestContextIsCanceledWhenTheLeaseExpires(t *testing.T) {
 }
 
 func TestContextIsCanceledOnTimeDespiteASlowCallback(t *testing.T) {
-	for _, takes := range []time.Duration{time.Second, lease - time.Nanosecond, lease, time.Hour} {
+	for _, takes := range []time.Duration{time.Second, defaultLease - time.Nanosecond, defaultLease, time.Hour} {
 		t.Run(takes.String(), func(t *testing.T) {
 			m := newMemoryMasters(5)
 			l := mustAcquire(t, m.client(t), "lock", redlock.WithTrace(&redlock.Trace{
 				Granted: func(string, redlock.Token, time.Duration) { m.clock.Advance(takes) },
 			}))
-			ctx := derive(t, l.Context())
+			ctx := childContext(t, l.Context())
 
-			if takes < lease {
+			if takes < defaultLease {
 				require.NoError(t, ctx.Err())
-				m.clock.Advance(lease - takes)
+				m.clock.Advance(defaultLease - takes)
 			}
 			require.ErrorIs(t, context.Cause(ctx), redlock.ErrExpired)
 		})
@@ -82,10 +82,10 @@ func TestContextIsCanceledOnTimeAfterAPauseBeforeItsTimerIsSet(t *testing.T) {
 	m := newMemoryMasters(5)
 	pause := 5 * time.Second
 	l := mustAcquire(t, m.client(t, redlock.WithClock(pausingClock{m.clock, &pause})), "lock")
-	ctx := derive(t, l.Context())
+	ctx := childContext(t, l.Context())
 	require.Zero(t, pause, "the client must have set a timer")
 
-	m.clock.Advance(lease - 5*time.Second - time.Nanosecond)
+	m.clock.Advance(defaultLease - 5*time.Second - time.Nanosecond)
 	require.NoError(t, ctx.Err())
 
 	m.clock.Advance(time.Nanosecond)
@@ -144,9 +144,9 @@ func TestContextIsDoneAfterAPauseEvenBeforeTimersRun(t *testing.T) {
 					mustTryAcquire(t, l.Context(), client, "lock").Context(),
 					mustAcquireAll(t, l.Context(), client, "lock", "other").Context(),
 				}
-				derived := derive(t, contexts[first])
+				derived := childContext(t, contexts[first])
 
-				m.clock.Advance(lease - time.Nanosecond)
+				m.clock.Advance(defaultLease - time.Nanosecond)
 				for _, ctx := range contexts {
 					require.NoError(t, ask(ctx))
 				}
@@ -170,7 +170,7 @@ func TestErrRunsNoCallback(t *testing.T) {
 		Lost: func(string, error) { lost++ },
 	}))
 
-	m.clock.Advance(lease)
+	m.clock.Advance(defaultLease)
 	require.ErrorIs(t, l.Err(), redlock.ErrExpired)
 	require.ErrorIs(t, context.Cause(l.Context()), redlock.ErrExpired)
 	assert.Zero(t, lost, "traced losses")
@@ -204,12 +204,12 @@ func TestReleaseCancelsAllContextsBeforeItIsSent(t *testing.T) {
 	outer := mustAcquire(t, client, "a")
 	inner := mustTryAcquire(t, outer.Context(), client, "a")
 	mustRelease(t, outer)
-	require.ErrorIs(t, context.Cause(derive(t, outer.Context())), redlock.ErrReleased)
+	require.ErrorIs(t, context.Cause(childContext(t, outer.Context())), redlock.ErrReleased)
 
 	both := mustAcquireAll(t, inner.Context(), client, "a", "b")
 	contexts := map[string][]context.Context{
-		"a": {derive(t, inner.Context()), derive(t, both.Context()), derive(t, both.Lock("a").Context())},
-		"b": {derive(t, both.Context()), derive(t, both.Lock("b").Context())},
+		"a": {childContext(t, inner.Context()), childContext(t, both.Context()), childContext(t, both.Lock("a").Context())},
+		"b": {childContext(t, both.Context()), childContext(t, both.Lock("b").Context())},
 	}
 	m.before = func(r request) {
 		for i, ctx := range contexts[r.Name] {
@@ -230,11 +230,11 @@ func TestContextNeedsNoGoroutineForDerivedContexts(t *testing.T) {
 
 	var derived []context.Context
 	for range 1000 {
-		derived = append(derived, derive(t, l.Context()))
+		derived = append(derived, childContext(t, l.Context()))
 	}
 	assert.Less(t, runtime.NumGoroutine()-before, len(derived), "new goroutines")
 
-	m.clock.Advance(lease)
+	m.clock.Advance(defaultLease)
 	for _, ctx := range derived {
 		require.ErrorIs(t, context.Cause(ctx), redlock.ErrExpired)
 	}
@@ -449,7 +449,7 @@ func TestReleaseDeletesAReentrantLockWithItsLastHandle(t *testing.T) {
 		assert.ErrorIs(t, context.Cause(l.Context()), redlock.ErrReleased)
 		assert.Zero(t, l.Remaining())
 
-		assert.Equal(t, lease, inner.Remaining())
+		assert.Equal(t, defaultLease, inner.Remaining())
 		assert.NoError(t, inner.Err())
 		assert.NoError(t, inner.Context().Err())
 		m.assertKeyCount(t, "lock", 5)
@@ -506,8 +506,8 @@ func TestAcquireReentersOnlyItsOwnLock(t *testing.T) {
 func TestAcquireDoesNotReenterALockThatIsNoLongerHeld(t *testing.T) {
 	tests := map[error]func(m *memoryMasters, l *redlock.Lock){
 		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock) { mustRelease(t, l) },
-		redlock.ErrExpired:  losses[redlock.ErrExpired],
-		redlock.ErrLost:     losses[redlock.ErrLost],
+		redlock.ErrExpired:  loseLockWith[redlock.ErrExpired],
+		redlock.ErrLost:     loseLockWith[redlock.ErrLost],
 	}
 	for want, end := range tests {
 		m, client := clientInMemory(t, redlock.WithReentrant())
@@ -515,7 +515,7 @@ func TestAcquireDoesNotReenterALockThatIsNoLongerHeld(t *testing.T) {
 		end(m, l)
 		sent := len(m.requests())
 
-		for _, err := range eachCall(t, client, context.WithoutCancel(l.Context()), "lock") {
+		for _, err := range acquisitionErrors(t, client, context.WithoutCancel(l.Context()), "lock") {
 			require.ErrorIs(t, err, want)
 		}
 		assert.Empty(t, m.requests()[sent:], "requests after %q", want)
@@ -571,7 +571,7 @@ func TestReentrantLockKeepsTheOptionsOfTheFirstCall(t *testing.T) {
 
 	m.clock.Advance(time.Second)
 	require.NoError(t, inner.Extend(t.Context()))
-	assert.Equal(t, lease, outer.Remaining())
+	assert.Equal(t, defaultLease, outer.Remaining())
 
 	mustRelease(t, outer)
 	mustRelease(t, inner)

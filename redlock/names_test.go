@@ -23,7 +23,7 @@ func lockByName(t testing.TB, m *memoryMasters, names *redlock.Names, name strin
 		l, err := names.Lock(bounded(t), name)
 		locked <- result{l, err}
 	}()
-	m.passUntil(t, "Lock returns", time.Millisecond, func() bool { return len(locked) > 0 })
+	m.advanceUntil(t, "Lock returns", time.Millisecond, func() bool { return len(locked) > 0 })
 	return awaitGrant(t, locked)
 }
 

@@ -270,8 +270,8 @@ func failIfCalled(t *testing.T) func(context.Context, *redlock.Lock) error {
 	}
 }
 
-// eachCall returns the errors of all methods that acquire one lock.
-func eachCall(t *testing.T, client *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) []error {
+// acquisitionErrors returns the errors of all methods that acquire one lock.
+func acquisitionErrors(t *testing.T, client *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) []error {
 	_, acquired := client.Acquire(ctx, name, opts...)
 	_, tried := client.TryAcquire(ctx, name, opts...)
 	return []error{acquired, tried, client.Do(ctx, name, failIfCalled(t), opts...)}
@@ -334,7 +334,7 @@ func TestAcquireRefusesInvalidOptions(t *testing.T) {
 			requireInvalid(t, err, message)
 			_, err = redlock.Connect(t.Context(), []string{"redis://" + testnet.UnusedAddr(t)}, opt)
 			requireInvalid(t, err, message)
-			for _, err := range eachCall(t, client, t.Context(), "lock", opt) {
+			for _, err := range acquisitionErrors(t, client, t.Context(), "lock", opt) {
 				requireInvalid(t, err, message)
 			}
 		})
@@ -376,7 +376,7 @@ func TestNewAndAcquireRefuseAnInvalidClockRandomSourceOrRejoinDelay(t *testing.T
 				requireInvalid(t, err, test.newErr)
 			}
 
-			for _, err := range eachCall(t, client, t.Context(), "lock", test.opt) {
+			for _, err := range acquisitionErrors(t, client, t.Context(), "lock", test.opt) {
 				requireInvalid(t, err, test.callErr)
 			}
 		})
@@ -398,7 +398,7 @@ func TestAcquireRefusesInvalidNames(t *testing.T) {
 		":fence":                 `":fence"`,
 	}
 	for name, message := range tests {
-		for _, err := range eachCall(t, client, t.Context(), name, redlock.WithReentrant()) {
+		for _, err := range acquisitionErrors(t, client, t.Context(), name, redlock.WithReentrant()) {
 			requireInvalid(t, err, message)
 		}
 	}
@@ -441,7 +441,7 @@ func TestNilArgumentsAreRefused(t *testing.T) {
 
 	_, connected := redlock.Connect(nilContext, []string{"redis://" + testnet.UnusedAddr(t)})
 	_, checked := newClient(t, clientsOf(t, testnet.UnusedAddr(t))).Check(nilContext)
-	errs := eachCall(t, client, nilContext, "another lock")
+	errs := acquisitionErrors(t, client, nilContext, "another lock")
 	errs = append(errs, l.Extend(nilContext), l.Release(nilContext), connected, checked)
 
 	for _, err := range errs {
@@ -470,7 +470,7 @@ func TestAcquireIsRefusedAfterClose(t *testing.T) {
 	client := m.client(t)
 	require.NoError(t, client.Close())
 
-	for _, err := range eachCall(t, client, t.Context(), "lock") {
+	for _, err := range acquisitionErrors(t, client, t.Context(), "lock") {
 		require.ErrorIs(t, err, redlock.ErrClosed)
 		require.ErrorIs(t, err, redlock.ErrInvalid)
 	}

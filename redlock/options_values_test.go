@@ -238,7 +238,7 @@ func TestRetryBackoffDoublesFromMinToMax(t *testing.T) {
 			m.before = beforeOp(transport.OpAcquire, func() { attempts = append(attempts, m.clock.Now().Boot) })
 
 			go client.Acquire(t.Context(), "lock", test.opts...)
-			m.passUntil(t, "60 attempts have failed", test.min, func() bool { return len(attempts) >= 60 })
+			m.advanceUntil(t, "60 attempts have failed", test.min, func() bool { return len(attempts) >= 60 })
 
 			limit, longest := test.min, time.Duration(0)
 			for i := range attempts[1:] {

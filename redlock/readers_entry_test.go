@@ -43,7 +43,7 @@ func TestReleaseReportsEachReadersOwnLease(t *testing.T) {
 	mustRelease(t, early)
 	requireOnlyError(t, early.Release(t.Context()), redlock.ErrReleased)
 
-	m.clock.Advance(lease)
+	m.clock.Advance(defaultLease)
 	requireOnlyError(t, late.Release(t.Context()), redlock.ErrExpired)
 	assert.Equal(t, 1, m.entries(), "entries before the last release")
 
@@ -88,7 +88,7 @@ func TestAcquireDoesNotRestoreTheLostEntryOfAnotherReader(t *testing.T) {
 		}
 
 		next := acquireAsync(t.Context(), client.TryAcquire, "lock")
-		m.passUntil(t, "the next reader has an answer", time.Millisecond, func() bool { return len(next) > 0 })
+		m.advanceUntil(t, "the next reader has an answer", time.Millisecond, func() bool { return len(next) > 0 })
 		awaitGrant(t, next)
 
 		requireOnlyError(t, first.Extend(t.Context()), redlock.ErrExpired)
@@ -115,6 +115,6 @@ func TestReleaseOfAnEntryIsRepeatedForItsEarlierReaders(t *testing.T) {
 		m.deliver(*late, 0)
 
 		assert.Equal(t, 1, m.entries(), "entries after the late request")
-		m.passUntil(t, "the entry is gone", time.Millisecond, func() bool { return m.entries() == 0 })
+		m.advanceUntil(t, "the entry is gone", time.Millisecond, func() bool { return m.entries() == 0 })
 	})
 }

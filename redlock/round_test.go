@@ -58,6 +58,6 @@ func (m *memoryMasters) callDuringClockJump(t *testing.T, op transport.Op, call 
 
 	m.before = nil
 	m.clock.StepWall(-step)
-	m.passUntil(t, "the call returns", time.Millisecond, func() bool { return len(ended) > 0 })
+	m.advanceUntil(t, "the call returns", time.Millisecond, func() bool { return len(ended) > 0 })
 	return <-ended
 }

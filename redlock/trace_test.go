@@ -183,7 +183,7 @@ func TestTraceIsCalledWhenAMasterIsCleanedUpLate(t *testing.T) {
 		mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 		awaitCleanup := func(master int) {
 			want := fmt.Sprintf("lock cleaned up on master %d", master)
-			m.passUntil(t, want, 100*time.Millisecond, func() bool { return slices.Equal(j.next(), []string{want}) })
+			m.advanceUntil(t, want, 100*time.Millisecond, func() bool { return slices.Equal(j.next(), []string{want}) })
 		}
 
 		m.setFault(failOn(errReplyLost, 2))

@@ -30,7 +30,7 @@ var neverPolls = redlock.WithRetry(redlock.MaxTTL, redlock.MaxTTL)
 // waiters returns how many clients wait for a lock on each master, and can be woken.
 func (c *cluster) waiters(name string) (n []int64) {
 	c.t.Helper()
-	c.meanwhile().each(func(ctx context.Context, master *redis.Client) error {
+	c.withoutSettling().each(func(ctx context.Context, master *redis.Client) error {
 		tickets, err := master.Get(ctx, transport.WaitersKey(name)).Result()
 		if errors.Is(err, redis.Nil) {
 			err = nil
@@ -198,7 +198,7 @@ func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			c := c.in(t)
+			c := c.forTest(t)
 			clients := c.clients()
 			if test.wrapped {
 				clients = resending(clients)
@@ -247,14 +247,14 @@ func TestCloseStopsSubscriptions(t *testing.T) {
 		holder, waiter := newClient(t, clients), newClient(t, clients, neverPolls)
 		l := mustAcquire(t, holder, "lock")
 		next := acquireAsync(bounded(t), waiter.Acquire, "lock")
-		c.in(t).awaitWaiters("lock", 1)
+		c.forTest(t).awaitWaiters("lock", 1)
 
 		require.NoError(t, waiter.Close())
 
 		err := (<-next).err
 		require.ErrorIs(t, err, redlock.ErrClosed)
 		require.ErrorIs(t, err, redlock.ErrHeld)
-		c.in(t).awaitWaiters("lock", 0)
+		c.forTest(t).awaitWaiters("lock", 0)
 		mustRelease(t, l)
 		require.NoError(t, holder.Close())
 		testenv.NoMoreClientGoroutines(t, before)
@@ -265,7 +265,7 @@ func TestCloseStopsSubscriptions(t *testing.T) {
 		holder, waiter := newClient(t, clients), newClient(t, clients, neverPolls)
 		l := mustAcquire(t, holder, "lock")
 		next := acquireAsync(bounded(t), waiter.Acquire, "lock")
-		c.in(t).awaitWaiters("lock", 1)
+		c.forTest(t).awaitWaiters("lock", 1)
 		mustRelease(t, l)
 		mustRelease(t, awaitGrant(t, next))
 
@@ -281,7 +281,7 @@ func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
 	const beforeSubscribing, afterSubscribing = "before the waiter subscribes", "after it has subscribed"
 	for _, when := range []string{beforeSubscribing, afterSubscribing} {
 		t.Run(when, func(t *testing.T) {
-			c := c.in(t)
+			c := c.forTest(t)
 			holder := newClient(t, c.warm(c.clients()))
 			waiter := newClient(t, c.warm(c.clients()), neverPolls)
 			l := mustAcquire(t, holder, when)

@@ -24,8 +24,8 @@ func enqueueCaller(ctx context.Context, t testing.TB, client *redlock.Client, na
 	return acquired
 }
 
-// awaitPauses waits until n goroutines sleep. By then, the callers at the front of each queue have made an attempt.
-func (m *memoryMasters) awaitPauses(t testing.TB, n int) {
+// awaitSleepers waits until n goroutines sleep. By then, the callers at the front of each queue have made an attempt.
+func (m *memoryMasters) awaitSleepers(t testing.TB, n int) {
 	t.Helper()
 	eventually(t, "the goroutines are asleep", func() bool { return m.clock.Waiters() == n })
 }
@@ -64,10 +64,10 @@ func TestAcquireAsksTheMastersOnlyForTheFirstWaiter(t *testing.T) {
 	ctx, cancel := context.WithCancel(bounded(t))
 
 	first := acquireAsync(ctx, client.Acquire, "lock")
-	m.awaitPauses(t, 1)
+	m.awaitSleepers(t, 1)
 	second := enqueueCaller(ctx, t, client, "lock")
 	mustRelease(t, mustAcquire(t, client, "another lock")) // has a queue of its own
-	m.awaitPauses(t, 2)
+	m.awaitSleepers(t, 2)
 
 	assertSent(t, m, transport.OpAcquire, "lock", "another lock")
 
@@ -97,7 +97,7 @@ func TestAcquireLetsTheNextWaiterTryAtOnce(t *testing.T) {
 			m.putOnAll("lock", "rival")
 			ctx, cancel := context.WithCancel(bounded(t))
 			first := acquireAsync(ctx, client.Acquire, "lock")
-			m.awaitPauses(t, 1)
+			m.awaitSleepers(t, 1)
 			next := enqueueCaller(bounded(t), t, client, "lock")
 
 			m.deleteOnAll("lock")
@@ -156,7 +156,7 @@ func TestAcquireReportsTheFirstWaitersFailureToTheNext(t *testing.T) {
 	client := m.client(t)
 	ctx, cancel := context.WithCancel(bounded(t))
 	first := acquireAsync(ctx, client.Acquire, "lock")
-	m.awaitPauses(t, 1+3) // the waiter's backoff, and a repeated release for each failing master
+	m.awaitSleepers(t, 1+3) // the waiter's backoff, and a repeated release for each failing master
 	waiting, stop := context.WithCancel(ctx)
 	second := enqueueCaller(waiting, t, client, "lock")
 
@@ -175,7 +175,7 @@ func TestTryAcquireDoesNotQueue(t *testing.T) {
 	m, client := clientInMemory(t)
 	m.putOnAll("lock", "rival")
 	first := acquireAsync(bounded(t), client.Acquire, "lock")
-	m.awaitPauses(t, 1)
+	m.awaitSleepers(t, 1)
 	second := enqueueCaller(bounded(t), t, client, "lock")
 
 	mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
@@ -188,7 +188,7 @@ func TestTryAcquireDoesNotQueue(t *testing.T) {
 }
 
 func TestAcquireLetsTheNextWaiterTryWhenALockIsLost(t *testing.T) {
-	for want, lose := range losses {
+	for want, lose := range loseLockWith {
 		t.Run(want.Error(), inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
 			l := mustAcquire(t, client, "lock")
@@ -199,7 +199,7 @@ func TestAcquireLetsTheNextWaiterTryWhenALockIsLost(t *testing.T) {
 			synctest.Wait() // the next waiter sees the rival, if there is one
 			m.deleteOnAll("lock")
 			// The client first yields to other processes.
-			m.passUntil(t, "the next waiter gets the lock", time.Millisecond, func() bool { return len(next) > 0 })
+			m.advanceUntil(t, "the next waiter gets the lock", time.Millisecond, func() bool { return len(next) > 0 })
 
 			after := enqueueCaller(bounded(t), t, client, "lock")
 			l.Release(bounded(t)) // the former holder's release must not advance the queue
@@ -207,7 +207,7 @@ func TestAcquireLetsTheNextWaiterTryWhenALockIsLost(t *testing.T) {
 
 			mustRelease(t, awaitGrant(t, next))
 			// After seeing a rival from another library, the client leaves a gap for it.
-			m.passUntil(t, "the last waiter gets the lock", time.Millisecond, func() bool { return len(after) > 0 })
+			m.advanceUntil(t, "the last waiter gets the lock", time.Millisecond, func() bool { return len(after) > 0 })
 			mustRelease(t, awaitGrant(t, after))
 		}))
 	}
@@ -222,7 +222,7 @@ func TestCloseInterruptsEveryWaiter(t *testing.T) {
 		enqueueCaller(bounded(t), t, client, "ours"),
 		acquireAsync(bounded(t), client.Acquire, "theirs"),
 	}
-	m.awaitPauses(t, len(waiting))
+	m.awaitSleepers(t, len(waiting))
 
 	require.NoError(t, client.Close())
 
@@ -269,7 +269,7 @@ func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
 
 		m.clock.Advance(5 * time.Millisecond) // the time for which the client yields
 		mustRelease(t, theirs)
-		m.passUntil(t, "the client gets the lock back", time.Millisecond, func() bool { return len(next) > 0 })
+		m.advanceUntil(t, "the client gets the lock back", time.Millisecond, func() bool { return len(next) > 0 })
 		mustRelease(t, awaitGrant(t, next))
 	})
 }
@@ -294,7 +294,7 @@ func TestAcquireIsGrantedAfterAnExpiredLockOfTheSameClient(t *testing.T) {
 			next := acquireAsync(bounded(t), client.Acquire, "lock")
 
 			// The client first yields to other processes.
-			m.passUntil(t, "the next caller gets the lock", time.Millisecond, func() bool { return len(next) > 0 })
+			m.advanceUntil(t, "the next caller gets the lock", time.Millisecond, func() bool { return len(next) > 0 })
 			mustRelease(t, awaitGrant(t, next))
 		}))
 	}
@@ -306,7 +306,7 @@ func TestAcquireDoesNotReportAnotherLocksFailure(t *testing.T) {
 	m.put("theirs", "rival", 0)
 	ctx, cancel := context.WithCancel(bounded(t))
 	refused := acquireAsync(ctx, client.Acquire, "theirs")
-	m.awaitPauses(t, 1)
+	m.awaitSleepers(t, 1)
 	cancel()
 	<-refused
 
@@ -368,7 +368,7 @@ func TestAcquireReturnsTheReasonAfterTheMaximumWait(t *testing.T) {
 				test.prepare(m)
 
 				acquired := acquireAsync(t.Context(), m.client(t, redlock.WithMaxWait(wait)).Acquire, "lock")
-				m.passUntil(t, "Acquire returns", 50*time.Millisecond, func() bool { return len(acquired) > 0 })
+				m.advanceUntil(t, "Acquire returns", 50*time.Millisecond, func() bool { return len(acquired) > 0 })
 
 				requireOnlyError(t, (<-acquired).err, test.want)
 				assert.Equal(t, wait, m.clock.Now().Boot, "the time until it returns")
@@ -383,7 +383,7 @@ func TestMaximumWaitAppliesToAQueuedCaller(t *testing.T) {
 		l := mustAcquire(t, client, "lock")
 
 		acquired := enqueueCaller(t.Context(), t, client, "lock")
-		m.passUntil(t, "Acquire returns", 50*time.Millisecond, func() bool { return len(acquired) > 0 })
+		m.advanceUntil(t, "Acquire returns", 50*time.Millisecond, func() bool { return len(acquired) > 0 })
 
 		requireOnlyError(t, (<-acquired).err, redlock.ErrHeld)
 		require.NoError(t, l.Err())
@@ -398,7 +398,7 @@ func TestAcquireTriesAgainAtTheEndOfTheMaximumWait(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.put("lock", "rival", 0, 1, 2)
 	acquired := acquireAsync(t.Context(), m.client(t, neverPolls, redlock.WithMaxWait(time.Second)).Acquire, "lock")
-	m.awaitPauses(t, 1)
+	m.awaitSleepers(t, 1)
 
 	m.deleteKey("lock", 0, 1, 2) // without waking the waiter
 	m.clock.Advance(time.Second)
@@ -430,7 +430,7 @@ func TestAcquireDoesNotCountItsTimeInLineAsAFailure(t *testing.T) {
 		defer m.close(t, client)
 		holder := mustAcquire(t, m.client(t), "lock", redlock.WithTTL(long))
 		acquired := acquireAsync(t.Context(), client.Acquire, "lock")
-		m.passUntil(t, "the waiter has been in line for two TTLs", step, func() bool {
+		m.advanceUntil(t, "the waiter has been in line for two TTLs", step, func() bool {
 			return m.clock.Now().Boot > 2*redlock.DefaultTTL
 		})
 
@@ -466,7 +466,7 @@ func TestAcquireBlamesTheSilentMastersIfItTimesOutDuringARound(t *testing.T) {
 			defer cancel()
 
 			ended := acquireAsync(ctx, client.Acquire, "lock")
-			m.passUntil(t, "the call returns", time.Millisecond, func() bool { return len(ended) > 0 })
+			m.advanceUntil(t, "the call returns", time.Millisecond, func() bool { return len(ended) > 0 })
 
 			err := (<-ended).err
 			require.ErrorIs(t, err, context.DeadlineExceeded)
