@@ -113,7 +113,8 @@ func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 		"far too late":   {op: transport.OpAcquire, took: time.Hour, granted: false},
 		"clock set back": {op: transport.OpAcquire, took: -time.Hour, granted: true},
 		"confirmed in time": {
-			op: transport.OpConfirm, took: defaultLease - time.Nanosecond, granted: true, counter: highCounter, confirms: 1,
+			op: transport.OpConfirm, took: defaultLease - time.Nanosecond, granted: true,
+			counter: highCounter, confirms: 1,
 		},
 		"confirmed too late": {
 			op: transport.OpConfirm, took: defaultLease, granted: false, counter: highCounter, confirms: 1,

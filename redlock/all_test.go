@@ -312,7 +312,8 @@ func TestAcquireAllHoldsOnlyEarlierNamesWhileItWaits(t *testing.T) {
 		m.assertKeyCount(t, "a", 0)
 		m.assertKeyCount(t, "b", 0)
 		begun.assertNewLines(t, "a", "b", "c", "d", "e")
-		done.assertNewLines(t, "a granted=true", "b granted=true", "c granted=false", "d granted=false", "e granted=false")
+		done.assertNewLines(t,
+			"a granted=true", "b granted=true", "c granted=false", "d granted=false", "e granted=false")
 	})
 }
 

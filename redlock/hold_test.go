@@ -421,7 +421,9 @@ func TestMinimumHoldReachesAMasterThatMissedTheRelease(t *testing.T) {
 		mustRelease(t, l)
 		m.setFault(nil)
 
-		m.advanceUntil(t, "the release is repeated", 10*time.Millisecond, func() bool { return m.releasesOn(2, "lock") == 2 })
+		m.advanceUntil(t, "the release is repeated", 10*time.Millisecond, func() bool {
+			return m.releasesOn(2, "lock") == 2
+		})
 		requireFreeAfter(t, m, "lock", 4*time.Second-m.clock.Now().Boot)
 		m.assertKeyCount(t, "lock", 0)
 	})

@@ -208,7 +208,11 @@ func TestReleaseCancelsAllContextsBeforeItIsSent(t *testing.T) {
 
 	both := mustAcquireAll(t, inner.Context(), client, "a", "b")
 	contexts := map[string][]context.Context{
-		"a": {childContext(t, inner.Context()), childContext(t, both.Context()), childContext(t, both.Lock("a").Context())},
+		"a": {
+			childContext(t, inner.Context()),
+			childContext(t, both.Context()),
+			childContext(t, both.Lock("a").Context()),
+		},
 		"b": {childContext(t, both.Context()), childContext(t, both.Lock("b").Context())},
 	}
 	m.before = func(r request) {

@@ -271,7 +271,9 @@ func failIfCalled(t *testing.T) func(context.Context, *redlock.Lock) error {
 }
 
 // acquisitionErrors returns the errors of all methods that acquire one lock.
-func acquisitionErrors(t *testing.T, client *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) []error {
+func acquisitionErrors(
+	t *testing.T, client *redlock.Client, ctx context.Context, name string, opts ...redlock.Option,
+) []error {
 	_, acquired := client.Acquire(ctx, name, opts...)
 	_, tried := client.TryAcquire(ctx, name, opts...)
 	return []error{acquired, tried, client.Do(ctx, name, failIfCalled(t), opts...)}

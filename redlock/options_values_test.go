@@ -61,7 +61,8 @@ func TestAcquireAcceptsTheLargestValues(t *testing.T) {
 func TestAcquireTruncatesTheTTLToWholeMilliseconds(t *testing.T) {
 	m := newMemoryMasters(5)
 
-	l := mustAcquire(t, m.client(t), "lock", redlock.WithTTL(time.Second+999*time.Microsecond), redlock.WithDriftFactor(0))
+	l := mustAcquire(t, m.client(t), "lock",
+		redlock.WithTTL(time.Second+999*time.Microsecond), redlock.WithDriftFactor(0))
 
 	assert.Equal(t, time.Second, m.requests(transport.OpAcquire)[0].TTL)
 	assert.Equal(t, time.Second-2*time.Millisecond, l.Remaining(), "the TTL minus the fixed part of the drift")
