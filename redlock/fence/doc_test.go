@@ -11,7 +11,7 @@ import (
 
 // As in the examples, a deposit is a read and a write with the same token.
 func TestDepositPassesExploreWithEachGuard(t *testing.T) {
-	eachGuard(t, func(t *testing.T, fresh func(testing.TB) resource) {
+	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
 		var account watchedResource
 		deposit := func(n int) func(context.Context, *redlocktest.Process) error {
 			return func(ctx context.Context, p *redlocktest.Process) error {
@@ -35,7 +35,7 @@ func TestDepositPassesExploreWithEachGuard(t *testing.T) {
 			A: deposit(1),
 			B: deposit(2),
 			Reset: func() error {
-				account.reset(fresh(t))
+				account.reset(newResource(t))
 				return nil
 			},
 			State: account.peek,

@@ -27,9 +27,9 @@ type resource interface {
 	write(redlock.Token, int) error
 }
 
-// eachGuard runs a test with every guard. Each call to fresh creates a resource with the value 0,
+// eachGuard runs a test with every guard. Each call to newResource creates a resource with the value 0,
 // whose guard has seen no token.
-func eachGuard(t *testing.T, test func(t *testing.T, fresh func(testing.TB) resource)) {
+func eachGuard(t *testing.T, test func(t *testing.T, newResource func(testing.TB) resource)) {
 	t.Run("memory", func(t *testing.T) { test(t, newMemory) })
 	t.Run("redis", func(t *testing.T) { test(t, openRedis(t)) })
 	t.Run("sql", func(t *testing.T) { test(t, openSQL(t)) })
@@ -37,12 +37,12 @@ func eachGuard(t *testing.T, test func(t *testing.T, fresh func(testing.TB) reso
 	t.Run("file", func(t *testing.T) { test(t, newFile) })
 }
 
-func newMemory(testing.TB) resource { return memory{new(fence.Value[int])} }
+func newMemory(testing.TB) resource { return inMemory{new(fence.Value[int])} }
 
-type memory struct{ value *fence.Value[int] }
+type inMemory struct{ value *fence.Value[int] }
 
-func (m memory) read(token redlock.Token) (int, error)      { return m.value.Read(token) }
-func (m memory) write(token redlock.Token, value int) error { return m.value.Write(token, value) }
+func (m inMemory) read(token redlock.Token) (int, error)      { return m.value.Read(token) }
+func (m inMemory) write(token redlock.Token, value int) error { return m.value.Write(token, value) }
 
 type inFile struct {
 	t    testing.TB
@@ -206,7 +206,7 @@ const (
 	read  = "read"
 	write = "write"
 
-	largest = 1<<53 - 1 // the largest valid token
+	maxToken = 1<<53 - 1 // the largest valid token
 )
 
 func TestGuardsAcceptAndRefuseTokens(t *testing.T) {
@@ -253,16 +253,16 @@ func TestGuardsAcceptAndRefuseTokens(t *testing.T) {
 		}},
 		{name: "tokens may have gaps", steps: []operation{
 			{op: write, token: 1, value: 7},
-			{op: write, token: largest, value: 8},
-			{op: write, token: 1, value: 9, refusedBy: largest},
-			{op: read, token: largest, value: 8},
+			{op: write, token: maxToken, value: 8},
+			{op: write, token: 1, value: 9, refusedBy: maxToken},
+			{op: read, token: maxToken, value: 8},
 		}},
 		{name: "large tokens are compared exactly", steps: []operation{
-			{op: write, token: largest - 1, value: 7},
-			{op: write, token: largest - 2, value: 8, refusedBy: largest - 1},
-			{op: write, token: largest, value: 9},
-			{op: read, token: largest - 1, refusedBy: largest},
-			{op: read, token: largest, value: 9},
+			{op: write, token: maxToken - 1, value: 7},
+			{op: write, token: maxToken - 2, value: 8, refusedBy: maxToken - 1},
+			{op: write, token: maxToken, value: 9},
+			{op: read, token: maxToken - 1, refusedBy: maxToken},
+			{op: read, token: maxToken, value: 9},
 		}},
 		{name: "tokens are compared as numbers, not as text", steps: []operation{
 			{op: write, token: 9, value: 7},
@@ -270,10 +270,10 @@ func TestGuardsAcceptAndRefuseTokens(t *testing.T) {
 			{op: read, token: 9, refusedBy: 10},
 		}},
 	}
-	eachGuard(t, func(t *testing.T, fresh func(testing.TB) resource) {
+	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
 		for _, tt := range tests {
 			t.Run(tt.name, func(t *testing.T) {
-				r := fresh(t)
+				r := newResource(t)
 
 				for _, step := range tt.steps {
 					perform(t, r, step)
@@ -284,8 +284,8 @@ func TestGuardsAcceptAndRefuseTokens(t *testing.T) {
 }
 
 func TestGuardsRefuseInvalidTokens(t *testing.T) {
-	eachGuard(t, func(t *testing.T, fresh func(testing.TB) resource) {
-		r := fresh(t)
+	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
+		r := newResource(t)
 		require.NoError(t, r.write(2, 7))
 
 		for _, token := range []redlock.Token{0, -1, 1 << 53, 1<<53 + 1, 1<<63 - 1} {
@@ -300,16 +300,16 @@ func TestGuardsRefuseInvalidTokens(t *testing.T) {
 
 // A model does what every guard must do.
 type model struct {
-	mark  redlock.Token
-	value int
+	largestToken redlock.Token
+	value        int
 }
 
 // next applies an operation to the model, and returns it with its expected result.
 func (m *model) next(op string, token redlock.Token, value int) operation {
-	if token < m.mark {
-		return operation{op: op, token: token, value: value, refusedBy: m.mark}
+	if token < m.largestToken {
+		return operation{op: op, token: token, value: value, refusedBy: m.largestToken}
 	}
-	m.mark = token
+	m.largestToken = token
 	if op == write {
 		m.value = value
 	}
@@ -317,14 +317,14 @@ func (m *model) next(op string, token redlock.Token, value int) operation {
 }
 
 func TestGuardsBehaveLikeTheModel(t *testing.T) {
-	eachGuard(t, func(t *testing.T, fresh func(testing.TB) resource) {
+	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
 		rapid.Check(t, func(rt *rapid.T) {
-			r, m := fresh(t), model{}
+			r, m := newResource(t), model{}
 			// The two narrow ranges make equal and adjacent tokens likely.
 			tokens := rapid.OneOf(
 				rapid.Uint64Range(1, 5),
-				rapid.Uint64Range(largest-2, largest),
-				rapid.Uint64Range(1, largest),
+				rapid.Uint64Range(maxToken-2, maxToken),
+				rapid.Uint64Range(1, maxToken),
 			)
 
 			for i := range rapid.IntRange(1, 12).Draw(rt, "steps") {

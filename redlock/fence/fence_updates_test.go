@@ -19,7 +19,7 @@ import (
 // A holder adds 1 to a resource, by a read and a later write.
 type holder struct {
 	token   redlock.Token
-	reading bool // it has read, and will write next
+	hasRead bool // it has read, and will write next
 	read    int
 }
 
@@ -56,17 +56,17 @@ func interleave(t *rapid.T, on resource) *run {
 // step runs the next operation of one holder.
 func (r *run) step(t *rapid.T, on resource, h *holder) {
 	var err error
-	if h.reading {
+	if h.hasRead {
 		err = on.write(h.token, h.read+1)
 		r.log = append(r.log, fmt.Sprintf("%d writes %d: %v", h.token, h.read+1, err))
 		if err == nil {
 			r.acknowledged++
 		}
-		h.reading = false
+		h.hasRead = false
 	} else {
 		h.read, err = on.read(h.token)
 		r.log = append(r.log, fmt.Sprintf("%d reads %d: %v", h.token, h.read, err))
-		h.reading = err == nil
+		h.hasRead = err == nil
 	}
 
 	if errors.Is(err, fence.ErrStale) {
@@ -77,11 +77,11 @@ func (r *run) step(t *rapid.T, on resource, h *holder) {
 }
 
 func TestReadModifyWriteLosesNoUpdate(t *testing.T) {
-	eachGuard(t, func(t *testing.T, fresh func(testing.TB) resource) {
+	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
 		written, refused := 0, 0
 
 		rapid.Check(t, func(rt *rapid.T) {
-			r := interleave(rt, fresh(t))
+			r := interleave(rt, newResource(t))
 
 			require.Zero(rt, r.lost(), "lost updates, out of %d:\n%s", r.acknowledged, strings.Join(r.log, "\n"))
 			written += r.acknowledged
@@ -126,8 +126,8 @@ func TestGuardingOnlyWritesLosesAnUpdate(t *testing.T) {
 
 func TestConcurrentHoldersLoseNoUpdate(t *testing.T) {
 	const holders, rounds = 8, 5
-	eachGuard(t, func(t *testing.T, fresh func(testing.TB) resource) {
-		r := fresh(t)
+	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
+		r := newResource(t)
 
 		var all sync.WaitGroup
 		acknowledged := make([]int, holders)

@@ -72,7 +72,7 @@ func TestWriteKeepsTheFileIfItsInputFails(t *testing.T) {
 
 	for _, path := range []string{"report", "missing"} {
 		file := fence.NewFileWithoutSync(path)
-		for _, failure := range failures {
+		for _, failure := range assortedErrors {
 			for _, start := range []string{"", "ha"} { // the input fails at once, or halfway
 				input := io.MultiReader(strings.NewReader(start), iotest.ErrReader(failure))
 				require.ErrorIs(t, file.WriteFrom(34, input), failure)

@@ -89,8 +89,8 @@ func parseNumber(t testing.TB, text string) int {
 
 var errFailure = errors.New("failure")
 
-// failures lists errors that a guard must return, even though other code often ignores or retries them.
-var failures = []error{
+// assortedErrors lists errors that a guard must return, even though other code often ignores or retries them.
+var assortedErrors = []error{
 	errFailure,
 	context.Canceled, context.DeadlineExceeded,
 	io.ErrUnexpectedEOF, fmt.Errorf("truncated: %w", io.EOF), io.ErrClosedPipe,

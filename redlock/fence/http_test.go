@@ -350,7 +350,7 @@ func TestErrorReplacesHeadersThatWereAlreadySet(t *testing.T) {
 }
 
 func TestTransportReturnsAnErrorWithoutARetry(t *testing.T) {
-	for _, failure := range failures {
+	for _, failure := range assortedErrors {
 		calls := 0
 		base := roundTrip(func(*http.Request) (*http.Response, error) {
 			calls++
@@ -365,7 +365,7 @@ func TestTransportReturnsAnErrorWithoutARetry(t *testing.T) {
 }
 
 func TestRefusedReportsABodyThatItCannotRead(t *testing.T) {
-	for _, failure := range failures {
+	for _, failure := range assortedErrors {
 		resp := &http.Response{
 			StatusCode: http.StatusPreconditionFailed, Body: io.NopCloser(iotest.ErrReader(failure)),
 			Header: http.Header{"Content-Type": {"application/problem+json"}},

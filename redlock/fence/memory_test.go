@@ -94,7 +94,7 @@ func TestGuardsReturnTheOperationsErrorAndKeepItsToken(t *testing.T) {
 		"Read": (*fence.Guards).Read,
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, failure := range failures {
+			for _, failure := range assortedErrors {
 				var g fence.Guards
 				fail := func() error { return failure }
 

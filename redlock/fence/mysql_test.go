@@ -13,7 +13,7 @@ import (
 )
 
 // In these tests, the holder of the token 33 uses the row with the key "k".
-var stock = fence.MySQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"n"}}
+var mysqlStock = fence.MySQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"n"}}
 
 // selectMySQLStock returns a SELECT that finds one row with this token.
 func selectMySQLStock(columns, suffix string, token redlock.Token) step {
@@ -35,9 +35,9 @@ var raiseMySQLToken = step{
 	args:      values{int64(33), "k", int64(33)},
 }
 
-// requireLastReadDecides checks that the guard follows steps with a locking read, and that it fails if
+// requireTokenRecheck checks that the guard follows steps with a locking read, and that it fails if
 // that read finds a later token or if any statement fails.
-func requireLastReadDecides(t *testing.T, guard func(*sql.Tx) error, columns string, steps ...step) {
+func requireTokenRecheck(t *testing.T, guard func(*sql.Tx) error, columns string, steps ...step) {
 	t.Helper()
 	finding := func(token redlock.Token) []step {
 		return append(slices.Clip(steps), selectMySQLStock(columns, " FOR UPDATE", token))
@@ -54,8 +54,8 @@ func requireLastReadDecides(t *testing.T, guard func(*sql.Tx) error, columns str
 }
 
 func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
-	get := func(tx *sql.Tx) error { return stock.Get(t.Context(), tx, "k", 33, new(string)) }
-	getForUpdate := func(tx *sql.Tx) error { return stock.GetForUpdate(t.Context(), tx, "k", 33, new(string)) }
+	get := func(tx *sql.Tx) error { return mysqlStock.Get(t.Context(), tx, "k", 33, new(string)) }
+	getForUpdate := func(tx *sql.Tx) error { return mysqlStock.GetForUpdate(t.Context(), tx, "k", 33, new(string)) }
 	plain := func(token redlock.Token) step { return selectMySQLStock("token, n", "", token) }
 	locking := func(token redlock.Token) step { return selectMySQLStock("token, n", " FOR UPDATE", token) }
 
@@ -66,7 +66,7 @@ func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
 
 	t.Run("Get refuses a stale token", func(t *testing.T) {
 		requireStale(t, runScript(t, get, plain(34)), fence.StaleError{Token: 33, Seen: 34})
-		requireLastReadDecides(t, get, "token, n", plain(32))
+		requireTokenRecheck(t, get, "token, n", plain(32))
 	})
 
 	t.Run("GetForUpdate always locks the row", func(t *testing.T) {
@@ -74,8 +74,8 @@ func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
 	})
 
 	t.Run("GetForUpdate refuses a stale token", func(t *testing.T) {
-		requireLastReadDecides(t, getForUpdate, "token, n")
-		requireLastReadDecides(t, getForUpdate, "token, n", locking(32), raiseMySQLToken)
+		requireTokenRecheck(t, getForUpdate, "token, n")
+		requireTokenRecheck(t, getForUpdate, "token, n", locking(32), raiseMySQLToken)
 	})
 
 	t.Run("two rows have the key", func(t *testing.T) {
@@ -94,7 +94,7 @@ func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
 }
 
 func TestMySQLWritesOnlyARowThatHasItsToken(t *testing.T) {
-	set := func(tx *sql.Tx) error { return stock.Set(t.Context(), tx, "k", 33, "8") }
+	set := func(tx *sql.Tx) error { return mysqlStock.Set(t.Context(), tx, "k", 33, "8") }
 	locking := func(token redlock.Token) step { return selectMySQLStock("token", " FOR UPDATE", token) }
 	unchanged := step{statement: "UPDATE stock SET n = ? WHERE id = ? AND token = ?", args: values{"8", "k", int64(33)}}
 	changed := unchanged
@@ -109,8 +109,8 @@ func TestMySQLWritesOnlyARowThatHasItsToken(t *testing.T) {
 	})
 
 	t.Run("refuses a stale token at each read", func(t *testing.T) {
-		requireLastReadDecides(t, set, "token")
-		requireLastReadDecides(t, set, "token", locking(32), raiseMySQLToken)
-		requireLastReadDecides(t, set, "token", locking(33), unchanged)
+		requireTokenRecheck(t, set, "token")
+		requireTokenRecheck(t, set, "token", locking(32), raiseMySQLToken)
+		requireTokenRecheck(t, set, "token", locking(33), unchanged)
 	})
 }

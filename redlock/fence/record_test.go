@@ -127,9 +127,9 @@ type takeover struct {
 	laterWrites bool // the later holder writes after its read
 }
 
-// stopAnywhere stops the earlier holder and a read by the later holder at every combination of their
+// tryEveryInterleaving stops the earlier holder and a read by the later holder at every combination of their
 // steps, and then calls continueBoth. It returns the first violation.
-func stopAnywhere(t *testing.T, d disk, race takeover) error {
+func tryEveryInterleaving(t *testing.T, d disk, race takeover) error {
 	for earlySteps, earlyEnded := 1, false; !earlyEnded; earlySteps++ {
 		for laterSteps, laterEnded := 1, false; !laterEnded; laterSteps++ {
 			file := &File{path: filepath.Join(t.TempDir(), "data"), disk: d}
@@ -196,13 +196,13 @@ func TestFileIsSafeWhereverProcessesAreStopped(t *testing.T) {
 			{used: used, earlyWrites: true, laterWrites: true},
 			{used: used, laterWrites: true},
 		} {
-			assert.NoError(t, stopAnywhere(t, unsynced{}, race), "%+v", race)
+			assert.NoError(t, tryEveryInterleaving(t, unsynced{}, race), "%+v", race)
 		}
 	}
 }
 
 func TestFileRefusesEachOfSeveralStoppedWriters(t *testing.T) {
-	for steps, last := 1, false; !last; steps++ {
+	for steps, finished := 1, false; !finished; steps++ {
 		file := NewFileWithoutSync(filepath.Join(t.TempDir(), "data"))
 		require.NoError(t, file.Write(33, []byte("old")))
 		var writers []*process
@@ -210,7 +210,7 @@ func TestFileRefusesEachOfSeveralStoppedWriters(t *testing.T) {
 			writer := startProcess(file.disk, file.path, writes(33))
 			writer.run(steps)
 			writers = append(writers, writer)
-			last = writer.ended
+			finished = writer.ended
 		}
 
 		_, err := file.Read(34)
@@ -236,20 +236,20 @@ func (d keepsDrafts) List(path string) ([]string, error) {
 }
 
 func TestStoppedWriterOverwritesLaterDataIfItsDraftStays(t *testing.T) {
-	err := stopAnywhere(t, keepsDrafts{}, takeover{used: true, earlyWrites: true, laterWrites: true})
+	err := tryEveryInterleaving(t, keepsDrafts{}, takeover{used: true, earlyWrites: true, laterWrites: true})
 
 	assert.ErrorContains(t, err, `the file has "written by 33"`)
 }
 
 // A process that never continues runs no deferred call, like one that was killed.
 func TestFileRemovesWhatAKilledWriterHasLeft(t *testing.T) {
-	for steps, last := 1, false; !last; steps++ {
+	for steps, finished := 1, false; !finished; steps++ {
 		folder := t.TempDir()
 		file := NewFileWithoutSync(filepath.Join(folder, "data"))
 		require.NoError(t, os.WriteFile(file.path, []byte("old"), 0o644))
 		killed := startProcess(file.disk, file.path, writes(33))
 		killed.run(steps)
-		last = killed.ended
+		finished = killed.ended
 
 		text, err := reads(34)(file)
 
@@ -296,7 +296,7 @@ func TestWriteSyncsEachStepBeforeTheNext(t *testing.T) {
 }
 
 func TestWriteSurvivesADiskErrorAtEachStep(t *testing.T) {
-	for failing := 1; ; failing++ {
+	for failingCall := 1; ; failingCall++ {
 		file := NewFileWithoutSync(filepath.Join(t.TempDir(), "data"))
 		require.NoError(t, os.WriteFile(file.path, []byte("old"), 0o644))
 		calls := 0
@@ -305,21 +305,21 @@ func TestWriteSurvivesADiskErrorAtEachStep(t *testing.T) {
 				return nil
 			}
 			calls++
-			if calls == failing {
+			if calls == failingCall {
 				return syscall.EIO
 			}
 			return nil
 		})
 
 		_, err := writes(33)(faulty)
-		if calls < failing {
+		if calls < failingCall {
 			return // every call has had its turn to fail
 		}
 
-		assert.ErrorIs(t, err, syscall.EIO, "call %d failed", failing)
+		assert.ErrorIs(t, err, syscall.EIO, "call %d failed", failingCall)
 		text, err := reads(34)(file)
-		assert.NoError(t, err, "next holder's read after call %d failed", failing)
-		assert.Contains(t, []string{"old", "written by 33"}, text, "after call %d failed", failing)
+		assert.NoError(t, err, "next holder's read after call %d failed", failingCall)
+		assert.Contains(t, []string{"old", "written by 33"}, text, "after call %d failed", failingCall)
 	}
 }
 
@@ -327,7 +327,7 @@ func TestWriteSurvivesADiskErrorAtEachStep(t *testing.T) {
 func TestFileReturnsADiskErrorAtEachStepOfATakeover(t *testing.T) {
 	for name, operation := range map[string]func(*File) (string, error){"read": reads(34), "write": writes(34)} {
 		for _, failure := range []error{syscall.EIO, syscall.ENOSPC, syscall.EACCES} {
-			for failing := 1; ; failing++ {
+			for failingCall := 1; ; failingCall++ {
 				folder := t.TempDir()
 				file := NewFileWithoutSync(filepath.Join(folder, "data"))
 				require.NoError(t, file.Write(33, []byte("old")))
@@ -340,21 +340,21 @@ func TestFileReturnsADiskErrorAtEachStepOfATakeover(t *testing.T) {
 						return nil
 					}
 					calls++
-					if calls == failing {
+					if calls == failingCall {
 						return failure
 					}
-					if call == "rename" && filepath.Base(path) == "data" && calls < failing {
+					if call == "rename" && filepath.Base(path) == "data" && calls < failingCall {
 						want = "written by 34"
 					}
 					return nil
 				})
 
 				text, err := operation(faulty)
-				if calls < failing {
+				if calls < failingCall {
 					break // every call has had its turn to fail
 				}
 
-				what := fmt.Sprintf("%s in which call %d failed with %q", name, failing, failure)
+				what := fmt.Sprintf("%s in which call %d failed with %q", name, failingCall, failure)
 				assert.ErrorIs(t, err, failure, what)
 				assert.Empty(t, text, what)
 				left, err := os.ReadFile(file.path)

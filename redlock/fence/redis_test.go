@@ -227,7 +227,7 @@ func (r fixedReply) getAndSet(ctx context.Context) []error {
 }
 
 func TestRedisReturnsClientErrors(t *testing.T) {
-	for _, failure := range append([]error{redis.Nil, redis.ErrClosed}, failures...) {
+	for _, failure := range append([]error{redis.Nil, redis.ErrClosed}, assortedErrors...) {
 		for _, err := range (fixedReply{err: failure}).getAndSet(t.Context()) {
 			require.ErrorIs(t, err, failure)
 		}

@@ -16,7 +16,7 @@ import (
 )
 
 // These tests need no database. The holder of the token 33 uses the row with the key "k".
-var sqlStock = fence.SQL(stock)
+var sqlStock = fence.SQL(mysqlStock)
 
 // A stateError is a PostgreSQL error with this SQLSTATE.
 type stateError string
@@ -182,7 +182,7 @@ func TestRowGuardsSendNothingThatCouldLowerTheToken(t *testing.T) {
 		"SQL, token column":   func(tx *sql.Tx) error { return withMark.Set(t.Context(), tx, "k", 33, 1) },
 		"MySQL, token column": func(tx *sql.Tx) error { return fence.MySQL(withMark).Set(t.Context(), tx, "k", 33, 1) },
 		"SQL, zero token":     func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 0, "8") },
-		"MySQL, zero token":   func(tx *sql.Tx) error { return stock.Set(t.Context(), tx, "k", 0, "8") },
+		"MySQL, zero token":   func(tx *sql.Tx) error { return mysqlStock.Set(t.Context(), tx, "k", 0, "8") },
 	} {
 		assert.ErrorIs(t, runScript(t, guard), redlock.ErrInvalid, name)
 	}
@@ -243,7 +243,7 @@ func TestGetReturnsNoColumnToAStaleReader(t *testing.T) {
 
 	t.Run("MySQL", func(t *testing.T) {
 		var column string
-		get := func(tx *sql.Tx) error { return stock.Get(t.Context(), tx, "k", 33, &column) }
+		get := func(tx *sql.Tx) error { return mysqlStock.Get(t.Context(), tx, "k", 33, &column) }
 
 		err := runScript(t, get, selectMySQLStock("token, n", "", 34))
 
@@ -267,7 +267,7 @@ func TestGuardsSendNoStatementAfterCancel(t *testing.T) {
 	assert.ErrorIs(t, err, context.Canceled)
 
 	for _, operation := range []func(context.Context, fence.Queryer, any, redlock.Token, ...any) error{
-		sqlStock.Get, sqlStock.GetForUpdate, sqlStock.Set, stock.Get, stock.GetForUpdate, stock.Set,
+		sqlStock.Get, sqlStock.GetForUpdate, sqlStock.Set, mysqlStock.Get, mysqlStock.GetForUpdate, mysqlStock.Set,
 	} {
 		err := runScript(t, func(tx *sql.Tx) error { return operation(ctx, tx, "k", 33, new(string)) })
 		assert.ErrorIs(t, err, context.Canceled)

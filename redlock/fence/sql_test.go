@@ -99,14 +99,14 @@ func TestSQLReportsAMissingRow(t *testing.T) {
 	assert.NotErrorIs(t, setErr, fence.ErrStale)
 }
 
-// A slowDB calls meanwhile after each statement.
-type slowDB struct {
+// A hookedDB calls afterExec after each statement.
+type hookedDB struct {
 	fence.Queryer
-	meanwhile func()
+	afterExec func()
 }
 
-func (l slowDB) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
-	defer l.meanwhile()
+func (l hookedDB) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	defer l.afterExec()
 	return l.Queryer.ExecContext(ctx, query, args...)
 }
 
@@ -115,7 +115,7 @@ func TestSetReportsARowThatWasInsertedTooLate(t *testing.T) {
 	mustExec(t, db, `DELETE FROM invoice`)
 	insert := func() { mustExec(t, db, `INSERT INTO invoice VALUES (1, 'open', 10)`) }
 
-	err := invoices.Set(testenv.Bounded(t), slowDB{Queryer: db, meanwhile: insert}, 1, 33, "sent", 20)
+	err := invoices.Set(testenv.Bounded(t), hookedDB{Queryer: db, afterExec: insert}, 1, 33, "sent", 20)
 
 	assert.ErrorIs(t, err, sql.ErrNoRows)
 }

@@ -250,7 +250,7 @@ func TestGuardSuggestsCreatingTheTableOnlyIfItIsMissing(t *testing.T) {
 		fence.MySQLTable("t"):    errors.New("Error 1146 (42S02): Table 'shop.t' doesn't exist"),
 		fence.SQLiteTable("t"):   errors.New("no such table: t"),
 	} {
-		for _, failure := range append([]error{missing}, failures...) {
+		for _, failure := range append([]error{missing}, assortedErrors...) {
 			err := inFakeTx(t, guardAB(table), func(string, values) ([]values, error) { return nil, failure })
 
 			require.ErrorIs(t, err, failure)

@@ -114,7 +114,7 @@ func TestTransactSkipsTheWorkIfTheGuardFails(t *testing.T) {
 		require.ErrorIs(t, db.transact("begin rollback"), fence.ErrNoLock)
 	})
 
-	for _, failure := range failures {
+	for _, failure := range assortedErrors {
 		onRecordingDB(t, failure.Error(), func(t *testing.T, db *recordingDB) {
 			db.during["guard"] = func() error { return failure }
 
@@ -129,7 +129,7 @@ func TestTransactStopsAtAnErrorAndReturnsItUnchanged(t *testing.T) {
 		"work":   "begin guard work rollback",
 		"commit": "begin guard work commit",
 	} {
-		for _, failure := range append([]error{driver.ErrBadConn, fence.ErrStale}, failures...) {
+		for _, failure := range append([]error{driver.ErrBadConn, fence.ErrStale}, assortedErrors...) {
 			if call == "begin" && failure == driver.ErrBadConn { // package sql tries other connections
 				continue
 			}
@@ -165,7 +165,7 @@ func TestTransactRollsBackIfItsContextIsCanceledDuringTheWork(t *testing.T) {
 		assertSameError(t, context.DeadlineExceeded, db.transact(calls))
 	})
 
-	for _, failure := range failures {
+	for _, failure := range assortedErrors {
 		onRecordingDB(t, failure.Error(), func(t *testing.T, db *recordingDB) {
 			db.cancelDuring("work", failure)
 
