@@ -40,8 +40,8 @@ func (f *fixture) onDetour(use func(*redis.Conn)) {
 	require.Equal(f, int32(1), calls.Load(), assumes("a subscription does not reconnect after OnConnect has failed"))
 }
 
-// commands returns a function that lists the commands that the server has run since this call.
-func (f *fixture) commands() func() []string {
+// recordCommands returns a function that lists the commands that the server has run since this call.
+func (f *fixture) recordCommands() func() []string {
 	var names []string
 	f.server.Tap(func(_ *simredis.Link, words []string, ran bool) {
 		if ran {
@@ -158,7 +158,7 @@ func TestGoRedisPreparesADetourAsAnyOtherConnection(t *testing.T) {
 				authenticated.Store(true)
 			}
 		}
-		commands := f.commands()
+		commands := f.recordCommands()
 
 		f.onDetour(func(conn *redis.Conn) { conn.Get(f.Context(), "key") })
 
@@ -180,7 +180,7 @@ func TestGoRedisSendsNothingElseOnADetourAndClosesIt(t *testing.T) {
 	withFixture(t, enableNotifications, func(f *fixture) {
 		hook := new(countingHook)
 		f.client.AddHook(hook)
-		commands := f.commands()
+		commands := f.recordCommands()
 
 		f.onDetour(func(conn *redis.Conn) { conn.Get(f.Context(), "key") })
 

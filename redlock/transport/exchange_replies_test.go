@@ -57,9 +57,9 @@ func withFixture(t *testing.T, change func(*redis.Options), test func(*fixture))
 	})
 }
 
-// onBothPaths runs a test with a client that lends a connection, which gets whole batches, and with
+// withPlainAndWrappedClient runs a test with a client that lends a connection, which gets whole batches, and with
 // a wrapped client, which gets one script call for each request.
-func onBothPaths(t *testing.T, test func(*fixture)) {
+func withPlainAndWrappedClient(t *testing.T, test func(*fixture)) {
 	t.Run("plain", func(t *testing.T) { withFixture(t, nil, test) })
 	t.Run("wrapped", func(t *testing.T) {
 		withFixture(t, nil, func(f *fixture) {
@@ -101,8 +101,8 @@ func (f *fixture) addExtension(name string) {
 	f.add(Request{Op: OpExtend, Name: name, Token: token}, "ours", fmt.Sprint("done ", token))
 }
 
-// addMixture adds five calls for locks of their own, all with different replies.
-func (f *fixture) addMixture() {
+// addMixedCalls adds five calls for locks of their own, all with different replies.
+func (f *fixture) addMixedCalls() {
 	n := strconv.Itoa(len(f.batch))
 	f.add(Request{Op: OpAcquire, Name: "taken" + n}, "rival"+n, "held by rival"+n)
 	f.addExtension("extended" + n)
@@ -223,10 +223,10 @@ func TestDetourGivesEachExtensionItsOwnReply(t *testing.T) {
 }
 
 func TestBatchOfSeveralScriptCallsGivesEachCallItsOwnReply(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
+	withPlainAndWrappedClient(t, func(f *fixture) {
 		for range 2 { // the server lacks the script only the first time
 			for len(f.batch) <= maxBatch {
-				f.addMixture()
+				f.addMixedCalls()
 			}
 
 			f.sendAndCheck()
@@ -235,52 +235,52 @@ func TestBatchOfSeveralScriptCallsGivesEachCallItsOwnReply(t *testing.T) {
 }
 
 func TestScriptThatVanishesInABatchLeavesEachCallItsOwnReply(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
+	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.refuse("unlucky", "NOSCRIPT No matching script", 1)
 		f.warmUp()
 		for len(f.batch) <= maxBatch {
-			f.addMixture()
+			f.addMixedCalls()
 		}
 		f.addExtension("unlucky")
-		f.addMixture() // may run twice, and its release must stay a success
+		f.addMixedCalls() // may run twice, and its release must stay a success
 
 		f.sendAndCheck()
 	})
 }
 
 func TestRefusedKeyFailsOnlyItsOwnCall(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
+	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.refuse("forbidden", deniedKey, always)
-		f.addMixture()
+		f.addMixedCalls()
 		f.add(Request{Op: OpExtend, Name: "forbidden", Token: 1}, "ours", deniedKey)
-		f.addMixture()
+		f.addMixedCalls()
 
 		f.sendAndCheck()
 	})
 }
 
 func TestReleaseWithLegacyPermissionsGetsItsOwnReply(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
+	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.refuse(WaitersKey("old"), deniedKey, always)
 		f.refuse(WaitersKey("old and gone"), deniedKey, always)
 		f.warmUp()
-		f.addMixture()
+		f.addMixedCalls()
 		f.add(Request{Op: OpRelease, Name: "old"}, "ours", "done 0")
 		f.add(Request{Op: OpRelease, Name: "old and gone"}, "", "gone")
-		f.addMixture()
+		f.addMixedCalls()
 
 		f.sendAndCheck()
 	})
 }
 
 func TestCallThatWaitsForAMovingSlotGetsItsOwnReply(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
+	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.refuse("moving", "TRYAGAIN Multiple keys request during rehashing of slot", 4)
 		f.refuse("moving too", "CLUSTERDOWN The cluster is down", 3)
 		f.warmUp()
-		f.addMixture()
+		f.addMixedCalls()
 		f.addExtension("moving")
-		f.addMixture()
+		f.addMixedCalls()
 		f.add(Request{Op: OpAcquire, Name: "moving too"}, "rival", "held by rival")
 
 		f.sendAndCheck()
@@ -289,12 +289,12 @@ func TestCallThatWaitsForAMovingSlotGetsItsOwnReply(t *testing.T) {
 
 // The second release finds its key gone, and still counts as a success. No other call may gain from that.
 func TestBatchThatIsSentAgainGivesEachCallItsOwnReply(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
-		f.addMixture() // a wrapped client has another pool for pipelines
+	withPlainAndWrappedClient(t, func(f *fixture) {
+		f.addMixedCalls() // a wrapped client has another pool for pipelines
 		f.sendAndCheck()
-		f.addMixture()
+		f.addMixedCalls()
 		f.add(Request{Op: OpRelease, Name: "lapsed", Lapsed: true}, "", "gone")
-		f.addMixture()
+		f.addMixedCalls()
 
 		heal := f.link.Break(simredis.Fault{HoldsReplies: true})
 		time.AfterFunc(10*time.Millisecond, func() {
@@ -309,9 +309,9 @@ func TestBatchThatIsSentAgainGivesEachCallItsOwnReply(t *testing.T) {
 }
 
 func TestBatchWithExtraKeysGivesEachCallItsOwnSlots(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
+	withPlainAndWrappedClient(t, func(f *fixture) {
 		for _, name := range []string{"a", "b"} {
-			f.addMixture()
+			f.addMixedCalls()
 			f.server.Do("SET", SlotKey(name, 1), "second of "+name, "PX", "60000")
 			secondSlot := Request{Op: OpAcquire, Name: name, Kind: Kind{Slots: 2, Slot: 1}}
 			f.add(secondSlot, "first of "+name, "held by second of "+name)
@@ -322,7 +322,7 @@ func TestBatchWithExtraKeysGivesEachCallItsOwnSlots(t *testing.T) {
 }
 
 func TestLookGivesEachCallItsOwnReply(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
+	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.server.Do("SET", SlotKey("slots", 2), "holder")
 		f.add(LookRequest("a", "a"), "holder of a", "has holder of a")
 		f.add(LastSlotRequest("slots", 4), "", "done 2")
@@ -359,7 +359,7 @@ func TestGatherGivesEachRequestItsOwnReplyFromAllQueues(t *testing.T) {
 		masters.routers[0].shards.loaded.Store(true)
 
 		for i := range 4 {
-			f.addMixture()
+			f.addMixedCalls()
 			f.addExtension(fmt.Sprint("slow", i))
 			f.batch[len(f.batch)-1].Slow = true
 			name := strings.Repeat("x", i+1)

@@ -27,13 +27,13 @@ type simulatedPath struct {
 	delay   func() time.Duration // one way
 	fails   func() bool          // whether the next batch, or the next search for an idle connection, fails
 
-	filled                bool // whether the pool has extra connections
-	wanted                int  // connections requested when the pool was last filled
+	poolFilled            bool // whether the pool has extra connections
+	connsRequested        int  // connections requested when the pool was last filled
 	inFlight, maxInFlight int  // batches
 
 	sent              Token                   // requests are numbered by their tokens
 	arrived, answered map[string]Token        // the last request of each lock
-	took              map[Token]time.Duration // the latency of each answered request
+	latency           map[Token]time.Duration // the latency of each answered request
 }
 
 // newSimulatedPath returns the path to the first of a client's masters. The other masters get no
@@ -46,7 +46,7 @@ func newSimulatedPath(t *testing.T, masters int, roundTrip time.Duration) *simul
 		fails:    func() bool { return false },
 		arrived:  map[string]Token{},
 		answered: map[string]Token{},
-		took:     map[Token]time.Duration{},
+		latency:  map[Token]time.Duration{},
 	}
 	path.masters = NewMasters(slices.Repeat([]Master{path}, masters), path.clock)
 	path.masters.queues[0].lanes = nil
@@ -54,9 +54,11 @@ func newSimulatedPath(t *testing.T, masters int, roundTrip time.Duration) *simul
 	return path
 }
 
-func (path *simulatedPath) Name() string                       { return "master" }
-func (path *simulatedPath) connected() bool                    { return path.filled && !path.fails() }
-func (path *simulatedPath) fillPool(n, _ int, _ time.Duration) { path.filled, path.wanted = true, n }
+func (path *simulatedPath) Name() string    { return "master" }
+func (path *simulatedPath) connected() bool { return path.poolFilled && !path.fails() }
+func (path *simulatedPath) fillPool(n, _ int, _ time.Duration) {
+	path.poolFilled, path.connsRequested = true, n
+}
 
 func (path *simulatedPath) Serve(q Queue) {
 	path.clock.AfterFunc(time.Microsecond, func() { path.carry(q) })
@@ -100,10 +102,10 @@ func (path *simulatedPath) send(r Request, then func()) {
 	r.Token = path.sent
 	start := path.clock.Now()
 	path.masters.SendTo(0, &r, receiverFunc(func(reply Reply) {
-		if _, duplicate := path.took[r.Token]; duplicate {
+		if _, duplicate := path.latency[r.Token]; duplicate {
 			path.t.Fatalf("request %d has two replies", r.Token)
 		}
-		path.took[r.Token] = path.clock.Now().Since(start)
+		path.latency[r.Token] = path.clock.Now().Since(start)
 		if reply.Err == nil {
 			path.requireInOrder(path.answered, &r)
 		}
@@ -134,7 +136,7 @@ func TestLanesKeepTheOrderOfEachLockAndAnswerEachRequest(t *testing.T) {
 			path.sendRandomTraffic(rand.New(rand.NewPCG(seed, 0)))
 			path.clock.Advance(time.Hour)
 
-			assert.Len(t, path.took, int(path.sent), "each request must have a reply")
+			assert.Len(t, path.latency, int(path.sent), "each request must have a reply")
 			assert.LessOrEqual(t, path.maxInFlight, maxLanes)
 			assert.Zero(t, path.masters.queues[0].serving, "lanes still in use")
 			assert.Empty(t, path.masters.queues[0].inFlight, "locks still in flight")
@@ -205,7 +207,7 @@ func TestLanesOpenNoConnectionForACallThatMustWaitForItsLock(t *testing.T) {
 		send(lock)
 	}
 
-	assert.Equal(t, 1, path.wanted, "extra connections, when only the call for b can be sent")
+	assert.Equal(t, 1, path.connsRequested, "extra connections, when only the call for b can be sent")
 }
 
 func TestLanesOverlapOnlyWhenWorthwhile(t *testing.T) {
@@ -232,7 +234,7 @@ func TestLanesOverlapOnlyWhenWorthwhile(t *testing.T) {
 				path.clock.Advance(tt.period)
 			}
 
-			assert.Equal(t, tt.overlaps, path.filled, "whether more connections were opened")
+			assert.Equal(t, tt.overlaps, path.poolFilled, "whether more connections were opened")
 			if !tt.overlaps {
 				assert.Equal(t, 1, path.maxInFlight)
 				return
@@ -243,17 +245,17 @@ func TestLanesOverlapOnlyWhenWorthwhile(t *testing.T) {
 			if tt.roundTrip <= shortWait { // the last connection would save too little to be opened
 				longest = tt.roundTrip * 120 / 100
 			}
-			for request, took := range path.took {
+			for request, latency := range path.latency {
 				if request > warmUp {
-					assert.LessOrEqual(t, took, longest, "latency of request %d", request)
+					assert.LessOrEqual(t, latency, longest, "latency of request %d", request)
 				}
 			}
 		})
 	}
 }
 
-// callInTurn starts callers that each send a request shortly after their last one has its reply.
-func (path *simulatedPath) callInTurn(callers int) {
+// startCallers starts callers that each send a request shortly after their last one has its reply.
+func (path *simulatedPath) startCallers(callers int) {
 	random := rand.New(rand.NewPCG(1, 0))
 	var next func()
 	next = func() {
@@ -269,12 +271,12 @@ func (path *simulatedPath) callInTurn(callers int) {
 // steadyLatencies warms up for 100 round trips, and returns the latency of each call in the next 100.
 func steadyLatencies(t *testing.T, masters, callers int, roundTrip time.Duration) []time.Duration {
 	path := newSimulatedPath(t, masters, roundTrip)
-	path.callInTurn(callers)
+	path.startCallers(callers)
 	path.clock.Advance(100 * roundTrip)
 
-	clear(path.took)
+	clear(path.latency)
 	path.clock.Advance(100 * roundTrip)
-	return slices.Collect(maps.Values(path.took))
+	return slices.Collect(maps.Values(path.latency))
 }
 
 func TestLanesSeldomMakeAFewCallersWaitOnAShortRoundTrip(t *testing.T) {
@@ -347,7 +349,7 @@ func TestLanesStopOverlappingIfTheMasterFailsOrIsOverloaded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := newSimulatedPath(t, 1, 2*ms)
-			path.callInTurn(callers)
+			path.startCallers(callers)
 			path.clock.Advance(200 * ms)
 			require.Equal(t, callers, path.maxInFlight, "before the fault")
 
@@ -416,10 +418,10 @@ func TestLanesOverlapSoonAfterAMasterHasMovedAway(t *testing.T) {
 	path.delay = func() time.Duration { return roundTrip / 2 }
 	path.sendSteadily(400, period)
 
-	for request, took := range path.took {
+	for request, latency := range path.latency {
 		sinceMove := time.Duration(request-requestsBefore) * period
 		if sinceMove > (fewTrips+2)*roundTrip {
-			assert.LessOrEqual(t, took, roundTrip*115/100, "latency of request %d", request)
+			assert.LessOrEqual(t, latency, roundTrip*115/100, "latency of request %d", request)
 		}
 	}
 }
@@ -432,13 +434,13 @@ func TestLanesOpenNoConnectionForOneCallAtATime(t *testing.T) {
 	next()
 	path.clock.Advance(5 * time.Second)
 
-	assert.False(t, path.filled, "the client has opened a connection, although no request waits")
+	assert.False(t, path.poolFilled, "the client has opened a connection, although no request waits")
 }
 
 func TestLanesTakeNoIdleConnectionForRareConcurrentCalls(t *testing.T) {
 	const roundTrip = 2 * time.Millisecond
 	random, path := rand.New(rand.NewPCG(1, 0)), newSimulatedPath(t, 1, roundTrip)
-	path.filled = true
+	path.poolFilled = true
 
 	// Requests arrive at random, on average five round trips apart.
 	for i := range 1000 {
@@ -455,6 +457,6 @@ func TestLanesStopOverlappingIfThatLengthensTheRoundTrip(t *testing.T) {
 
 	path.sendSteadily(1000, ms)
 
-	median := slices.Sorted(maps.Values(path.took))[len(path.took)/2]
+	median := slices.Sorted(maps.Values(path.latency))[len(path.latency)/2]
 	assert.LessOrEqual(t, median, 5*maxLanes*ms, "half of the round trip with all lanes in use")
 }

@@ -46,7 +46,7 @@ func TestLookReplyCombinesAKeysValueAndTTL(t *testing.T) {
 }
 
 func TestLookReportsTheServerTime(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
+	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.server.StepClock(time.Hour)
 
 		earliest := time.Now().Add(time.Hour).UnixMicro()

@@ -91,7 +91,7 @@ func searchTokens(t *testing.T, script string, histories int) (violation string,
 		var last redlock.Token
 		for range 20 {
 			for range h.IntN(6) {
-				h.fault()
+				h.injectFault()
 			}
 			token, granted := h.useLock(t)
 			if !granted {
@@ -114,14 +114,14 @@ type history struct {
 	masters       []*luaMaster
 	client        *redlock.Client
 	elapsed       time.Duration // true time since epoch
-	wrong         time.Duration // the error of the client's wall clock
-	gained        time.Duration // the error of the client's boot-time clock
+	wallError     time.Duration // the error of the client's wall clock
+	bootError     time.Duration // the error of the client's boot-time clock
 	losesCounters bool
 	hidesTime     bool // from the client, so that it cannot make up for a wrong script
 }
 
 func (h *history) Now() clock.Reading {
-	return clock.Reading{Wall: epoch.Add(h.elapsed + h.wrong), Boot: h.elapsed + h.gained}
+	return clock.Reading{Wall: epoch.Add(h.elapsed + h.wallError), Boot: h.elapsed + h.bootError}
 }
 
 func (h *history) AfterFunc(time.Duration, func()) func() bool { return func() bool { return true } }
@@ -141,8 +141,8 @@ func (h *history) Read(p []byte) (int, error) {
 
 func (h *history) oneOf(times ...time.Duration) time.Duration { return times[h.IntN(len(times))] }
 
-// fault injects one random fault.
-func (h *history) fault() {
+// injectFault injects one random fault.
+func (h *history) injectFault() {
 	switch m := h.masters[h.IntN(len(h.masters))]; h.IntN(7) {
 	case 0: // time passes, perhaps until counters expire
 		h.elapsed += h.oneOf(time.Second, time.Minute, redlock.DefaultFenceRetention+time.Millisecond, 2*day)
@@ -169,7 +169,7 @@ func (h *history) fault() {
 	case 5: // the client restarts
 		h.client = nil
 	case 6: // the client's boot-time clock jumps ahead
-		h.gained += h.oneOf(time.Second, day)
+		h.bootError += h.oneOf(time.Second, day)
 	}
 }
 
@@ -181,7 +181,7 @@ func (h *history) useLock(t *testing.T) (token redlock.Token, granted bool) {
 		h.client, err = redlock.NewOver(masters, redlock.WithClock(h), redlock.WithRandom(h))
 		require.NoError(t, err)
 	}
-	h.wrong = h.oneOf(0, -day, year, -1900*time.Millisecond, 1900*time.Millisecond)
+	h.wallError = h.oneOf(0, -day, year, -1900*time.Millisecond, 1900*time.Millisecond)
 	repartition := func() {
 		one := h.IntN(len(h.masters) + 1)
 		for i, m := range h.masters {

@@ -18,14 +18,14 @@ func TestTimeIsTheMedianOfTheMastersThatHaveAnswered(t *testing.T) {
 	assert.Equal(t, int64(1001), seconds(), "before the first reply, the client's clock counts")
 
 	// With an even number of masters, the earlier of the two middle clocks counts.
-	for master, step := range []struct{ shown, median int64 }{
-		{shown: 5000, median: 5000},
-		{shown: 9000, median: 5000},
-		{shown: 7000, median: 7000},
-		{shown: 2000, median: 5000},
-		{shown: 8000, median: 7000},
+	for master, step := range []struct{ reported, median int64 }{
+		{reported: 5000, median: 5000},
+		{reported: 9000, median: 5000},
+		{reported: 7000, median: 7000},
+		{reported: 2000, median: 5000},
+		{reported: 8000, median: 7000},
 	} {
-		masters.SetTime(master, time.Unix(step.shown, 0))
+		masters.SetTime(master, time.Unix(step.reported, 0))
 		assert.Equal(t, step.median, seconds(), "with %d masters", master+1)
 	}
 
@@ -37,13 +37,13 @@ func TestTimeIsTheMedianOfTheMastersThatHaveAnswered(t *testing.T) {
 // The offset is 1000 µs. The request leaves at 100 µs and its reply arrives at 200 µs, so a master
 // with that offset shows a time from 1100 to 1200 µs.
 func TestLearnKeepsAConsistentOffsetOrTakesTheSmallestPossible(t *testing.T) {
-	for shown, want := range map[int64]int64{1099: 899, 1100: 1000, 1200: 1000, 1201: 1001} {
-		known := masterTime{offsets: make([]int64, 1), trustedUntil: make([]time.Duration, 1)}
-		known.learn(0, 1000, 0, 0)
+	for reported, want := range map[int64]int64{1099: 899, 1100: 1000, 1200: 1000, 1201: 1001} {
+		estimate := masterTime{offsets: make([]int64, 1), trustedUntil: make([]time.Duration, 1)}
+		estimate.learn(0, 1000, 0, 0)
 
-		known.learn(0, shown, 100*time.Microsecond, 200*time.Microsecond)
+		estimate.learn(0, reported, 100*time.Microsecond, 200*time.Microsecond)
 
-		assert.Equal(t, want, known.median.Load(), "offset after a reply that shows %d µs", shown)
+		assert.Equal(t, want, estimate.median.Load(), "offset after a reply that shows %d µs", reported)
 	}
 }
 
@@ -84,12 +84,12 @@ func TestBoundHoldsWhileRepliesCorrectAnOldEstimate(t *testing.T) {
 
 // The client is paused for a minute while the reply is on its way, and its clock may drift meanwhile.
 func TestLearnDoesNotTrustAReplyThatIsReadLate(t *testing.T) {
-	known := masterTime{offsets: make([]int64, 1), trustedUntil: make([]time.Duration, 1)}
-	shown := time.Unix(9000, 0).UnixMicro()
-	known.learn(0, shown, 0, 0)
+	estimate := masterTime{offsets: make([]int64, 1), trustedUntil: make([]time.Duration, 1)}
+	reported := time.Unix(9000, 0).UnixMicro()
+	estimate.learn(0, reported, 0, 0)
 
-	known.learn(0, shown, 0, time.Minute)
+	estimate.learn(0, reported, 0, time.Minute)
 
-	proposal := shown + time.Minute.Microseconds()
-	assert.Equal(t, proposal-maxLead.Microseconds(), known.earliest(proposal, time.Minute))
+	proposal := reported + time.Minute.Microseconds()
+	assert.Equal(t, proposal-maxLead.Microseconds(), estimate.earliest(proposal, time.Minute))
 }

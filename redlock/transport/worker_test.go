@@ -52,7 +52,7 @@ func (f *fixture) fillIdle(n int) {
 }
 
 func TestReplyNamesTheServerThatHasAnswered(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
+	withPlainAndWrappedClient(t, func(f *fixture) {
 		for range 2 {
 			runID := runIDOf(f.server)
 
@@ -68,7 +68,7 @@ func TestReplyNamesTheServerThatHasAnswered(t *testing.T) {
 
 func TestBatchIsOneScriptCall(t *testing.T) {
 	withFixture(t, nil, func(f *fixture) {
-		f.addMixture()
+		f.addMixedCalls()
 
 		f.sendAndCheck()
 
@@ -113,7 +113,7 @@ func TestSubscribeNotifiesOnceAndStopsIfTheClientIsClosed(t *testing.T) {
 }
 
 func TestStalledServerFailsABatchAtItsTimeout(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
+	withPlainAndWrappedClient(t, func(f *fixture) {
 		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
 		const timeout = 2 * time.Second
 		resume := f.server.Stall()
@@ -137,7 +137,7 @@ func TestStalledServerFailsABatchAtItsTimeout(t *testing.T) {
 
 // Otherwise an acquire could reach the server after its release.
 func TestAcquireIsNotSentIfItTimesOutDuringTheHandshake(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
+	withPlainAndWrappedClient(t, func(f *fixture) {
 		require.NoError(f, f.ask(Request{Op: OpExtend}).Err) // loads the script
 		f.link.Reset()
 		resume := f.server.Stall()
@@ -153,7 +153,7 @@ func TestAcquireIsNotSentIfItTimesOutDuringTheHandshake(t *testing.T) {
 }
 
 func TestDistantMasterGetsAConnectionAlthoughTheHandshakeOutlastsABatch(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
+	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.link.SetTrip(400 * time.Millisecond)
 		require.ErrorIs(f, f.ask(Request{Op: OpExtend}).Err, os.ErrDeadlineExceeded)
 
@@ -242,7 +242,7 @@ func TestReleaseFollowsAnAcquireThatWaitsForAMovingSlot(t *testing.T) {
 }
 
 func TestDroppedConnectionsCostOnlyOneTimeout(t *testing.T) {
-	onBothPaths(t, func(f *fixture) {
+	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.fillIdle(fixturePoolSize - 1)
 		f.link.Drop()
 

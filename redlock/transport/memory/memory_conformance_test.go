@@ -32,21 +32,21 @@ func TestModelRepliesLikeTheScript(t *testing.T) {
 	t.Run("redis-server", func(t *testing.T) {
 		c := newComparison(t, startRedisServer(t))
 
-		c.runRandom(t, redisWords, 400)
-		c.runEveryState(t, redisWords)
+		c.runRandom(t, redisInputs, 400)
+		c.runEveryState(t, redisInputs)
 
 		c.reached.assertAllReached(t)
 	})
 
 	// Machines without redis-server use miniredis. Its Lua is slow, so it gets fewer stories.
 	t.Run("miniredis", func(t *testing.T) {
-		newComparison(t, startMiniredis(t)).runRandom(t, commonWords, 20)
+		newComparison(t, startMiniredis(t)).runRandom(t, commonInputs, 20)
 	})
 }
 
 const (
-	ample      = time.Minute // a timeout that no reply comes near
-	endChannel = "end"       // its message follows those of a step
+	longTimeout = time.Minute // a timeout that no reply comes near
+	endChannel  = "end"       // its message follows those of a step
 )
 
 // A comparison sends the same steps to a server and to a model.
@@ -85,7 +85,7 @@ func newComparison(t *testing.T, s server) *comparison {
 }
 
 // runRandom compares a number of generated stories. Flags on the command line override its settings.
-func (c *comparison) runRandom(t *testing.T, w words, stories int) {
+func (c *comparison) runRandom(t *testing.T, in inputs, stories int) {
 	if testing.Short() { // rapid would run fewer and shorter stories, which do not reach every state
 		require.NoError(t, flag.Set("test.short", "false"))
 		defer flag.Set("test.short", "true")
@@ -100,14 +100,14 @@ func (c *comparison) runRandom(t *testing.T, w words, stories int) {
 
 	rapid.Check(t, func(t *rapid.T) {
 		c.begin(t)
-		steps := drawStory(t, w, c).steps()
+		steps := drawStory(t, in, c).steps()
 		t.Repeat(map[string]func(*rapid.T){"step": func(t *rapid.T) { c.run(steps.Draw(t, "step")) }})
 	})
 }
 
 // runEveryState compares the enumerated stories, which cover cases that random ones would miss.
-func (c *comparison) runEveryState(t *testing.T, w words) {
-	for steps := range everyState(w) {
+func (c *comparison) runEveryState(t *testing.T, in inputs) {
+	for steps := range everyState(in) {
 		c.begin(t)
 		c.run(steps...)
 	}
@@ -117,7 +117,7 @@ func (c *comparison) runEveryState(t *testing.T, w words) {
 		c.begin(t)
 		c.run(steps...)
 	}
-	for steps := range everyList {
+	for steps := range everyReaderList {
 		c.begin(t)
 		c.run(steps...)
 	}
@@ -131,7 +131,7 @@ func (c *comparison) begin(t rapid.TB) {
 	c.model = &memory.Store{Started: started, Publish: func(channel, message string) bool {
 		arrives := slices.Contains(subscribed, channel)
 		if arrives {
-			c.sent = append(c.sent, showMessage(channel, message))
+			c.sent = append(c.sent, formatMessage(channel, message))
 			c.reached.noteMessage(message)
 		}
 		return arrives
@@ -205,8 +205,8 @@ func (c *comparison) runBatch(t *transcript, batch []transport.Request) {
 		return
 	}
 
-	replies := c.script.Gather(c.ctx, ample, len(batch), func(i int, to transport.Receiver) {
-		batch[i].Timeout = ample
+	replies := c.script.Gather(c.ctx, longTimeout, len(batch), func(i int, to transport.Receiver) {
+		batch[i].Timeout = longTimeout
 		c.script.SendTo(0, &batch[i], to)
 		if i == len(batch)-1 {
 			c.batcher.flush()
@@ -214,7 +214,7 @@ func (c *comparison) runBatch(t *transcript, batch []transport.Request) {
 	})
 
 	for i, reply := range replies {
-		t.add(showReply(reply), showReply(c.model.Run(&batch[i], c.now)))
+		t.add(formatReply(reply), formatReply(c.model.Run(&batch[i], c.now)))
 	}
 	c.reached.noteBatch(batch, replies)
 }
@@ -226,7 +226,7 @@ func (c *comparison) runCommand(t *transcript, command []string) {
 		args = append(args, word)
 	}
 	answer, err := c.server.Do(c.ctx, args...).Result()
-	t.add(showAnswer(fmt.Sprint(answer), true, err), showAnswer(c.model.Do(c.now, command...)))
+	t.add(formatResult(fmt.Sprint(answer), true, err), formatResult(c.model.Do(c.now, command...)))
 }
 
 // readMessages records what the server and the model have published since the last call.
@@ -239,7 +239,7 @@ func (c *comparison) readMessages(t *transcript) {
 		if m.Channel == endChannel {
 			return
 		}
-		t.server = append(t.server, showMessage(m.Channel, m.Payload))
+		t.server = append(t.server, formatMessage(m.Channel, m.Payload))
 	}
 }
 
@@ -253,31 +253,33 @@ func (c *comparison) readKeys(t *transcript) {
 	}
 
 	keys, pipe := slices.Sorted(maps.Keys(c.keys)), c.server.Pipeline()
-	values, lives := make([]*redis.StringCmd, len(keys)), make([]*redis.DurationCmd, len(keys))
+	values, ttls := make([]*redis.StringCmd, len(keys)), make([]*redis.DurationCmd, len(keys))
 	for i, key := range keys {
-		values[i], lives[i] = pipe.Get(c.ctx, key), pipe.PTTL(c.ctx, key)
+		values[i], ttls[i] = pipe.Get(c.ctx, key), pipe.PTTL(c.ctx, key)
 	}
 	pipe.Exec(c.ctx) // each command has its own error
 
 	for i, key := range keys {
-		require.NoError(c.t, lives[i].Err())
-		c.reached.noteKey(values[i].Val(), lives[i].Val())
-		var serverLife time.Duration
+		require.NoError(c.t, ttls[i].Err())
+		c.reached.noteKey(values[i].Val(), ttls[i].Val())
+		var serverTTL time.Duration
 		if values[i].Err() == nil {
-			serverLife = max(lives[i].Val(), 0)
+			serverTTL = max(ttls[i].Val(), 0)
 		}
-		_, modelLife, _ := c.model.Get(key, c.now)
+		_, modelTTL, _ := c.model.Get(key, c.now)
 		const format = "key %q: %s for %v"
-		t.add(fmt.Sprintf(format, key, showAnswer(values[i].Val(), true, values[i].Err()), serverLife),
-			fmt.Sprintf(format, key, showAnswer(c.model.Do(c.now, "GET", key)), modelLife))
+		t.add(fmt.Sprintf(format, key, formatResult(values[i].Val(), true, values[i].Err()), serverTTL),
+			fmt.Sprintf(format, key, formatResult(c.model.Do(c.now, "GET", key)), modelTTL))
 	}
 	t.add(fmt.Sprint(len(present), " keys"), fmt.Sprint(c.model.Len(), " keys"))
 }
 
-func showMessage(channel, message string) string { return fmt.Sprintf("%s gets %q", channel, message) }
+func formatMessage(channel, message string) string {
+	return fmt.Sprintf("%s gets %q", channel, message)
+}
 
-// showReply formats the fields of a reply that must be the same for the server and the model.
-func showReply(r transport.Reply) string {
+// formatReply formats the fields of a reply that must be the same for the server and the model.
+func formatReply(r transport.Reply) string {
 	if r.Err != nil {
 		return fmt.Sprintf("%v, slots %v", r.Err, r.Survey)
 	}
@@ -289,8 +291,8 @@ func showReply(r transport.Reply) string {
 		r.Status, r.Token, r.Holder, r.Quiet, r.Survey, r.Time, r.Uptime, marker)
 }
 
-// showAnswer formats the result of a plain command.
-func showAnswer(text string, ok bool, err error) string {
+// formatResult formats the result of a plain command.
+func formatResult(text string, ok bool, err error) string {
 	switch {
 	case err != nil && !errors.Is(err, redis.Nil):
 		return strings.Replace(err.Error(), "time in 'set' command", "time in set", 1) // as Redis 6.2 words it

@@ -83,12 +83,12 @@ func (s states) noteMessage(message string) {
 }
 
 // noteKey counts the notable values and TTLs of a key.
-func (s states) noteKey(value string, life time.Duration) {
+func (s states) noteKey(value string, ttl time.Duration) {
 	readers, _ := transport.ParseReaders(value)
 	s.note("three readers", len(readers.Entries) > 2)
 	s.note("a reservation", transport.IsReservation(value))
 	s.note("a minimum hold", strings.HasSuffix(value, transport.KeptSuffix))
-	s.note("a key in its last millisecond", life == 0)
+	s.note("a key in its last millisecond", ttl == 0)
 }
 
 // assertAllReached checks that each expected state was reached at least three times.

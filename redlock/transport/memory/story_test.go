@@ -46,42 +46,42 @@ const (
 	day = 24 * time.Hour
 )
 
-// words are the parts of stories that depend on the server.
-type words struct {
-	texts   []string        // values that other programs store
-	wrong   [][]string      // commands that every server refuses
-	times   []time.Duration // amounts by which the clock moves
-	markers []string        // values of strict mode's marker key
+// inputs are the parts of stories that depend on the server.
+type inputs struct {
+	texts           []string        // values that other programs store
+	invalidCommands [][]string      // commands that every server refuses
+	clockSteps      []time.Duration // amounts by which the clock moves
+	markers         []string        // values of strict mode's marker key
 }
 
-// commonWords avoids the cases in which miniredis differs from Redis: unusual numbers, some error
+// commonInputs avoids the cases in which miniredis differs from Redis: unusual numbers, some error
 // messages, the millisecond in which a key expires, and Lua's bit library, which the script needs
 // after strict mode.
-var commonWords = words{
+var commonInputs = inputs{
 	texts: []string{
 		"1", "2", "41", "mine", "yours", "", "two\nlines", "a\ttab",
 		"-1", "1.5", "1.0", "1e3", "0x10", "nan", "inf", " 1", "1 ", "1\n", "1\x00",
 		"9007199254740990", "9007199254740991",
 	},
-	wrong: [][]string{
+	invalidCommands: [][]string{
 		{"GET"}, {"GET", "a", "a"}, {"SET", "a"}, {"SETNX", "a"}, {"DEL"}, {"INCR"}, {"INCR", "a", "1"}, {"PEXPIRE", "a"},
 		{"SET", "a", "1", "PX", "soon"}, {"SET", "a", "1", "AT", "1"},
 		{"PEXPIRE", "a", "soon"}, {"PEXPIRE", "a", ""}, {"PEXPIRE", "a", "1.5"},
 	},
 	// Multiples of 77 ms avoid the exact millisecond in which a round TTL expires.
-	times: []time.Duration{
+	clockSteps: []time.Duration{
 		77 * ms, 9 * 77 * ms, 30 * 77 * ms, -77 * ms, 77 * time.Second, 77 * time.Hour, -77 * time.Minute,
 	},
 }
 
-// redisWords adds the cases that need a real redis-server.
-var redisWords = words{
-	texts: slices.Concat(commonWords.texts, []string{"007", "+1", "-0", "00"}),
-	wrong: slices.Concat(commonWords.wrong, [][]string{
+// redisInputs adds the cases that need a real redis-server.
+var redisInputs = inputs{
+	texts: slices.Concat(commonInputs.texts, []string{"007", "+1", "-0", "00"}),
+	invalidCommands: slices.Concat(commonInputs.invalidCommands, [][]string{
 		{"SET", "a", "1", "PX"}, {"SET", "a", "1", "PX", "0"}, {"SET", "a", "1", "PX", "-1"},
 		{"SET", "a", "1", "PX", "+60000"}, {"PEXPIRE", "a", "060000"},
 	}),
-	times: slices.Concat(commonWords.times, []time.Duration{
+	clockSteps: slices.Concat(commonInputs.clockSteps, []time.Duration{
 		ms, 333 * time.Microsecond, 200 * ms, time.Second, time.Second, 1001 * ms, 2 * time.Second,
 	}),
 	markers: []string{"abc 0", "abc 7", "f00 1900000000000000", "not a marker"},
@@ -96,7 +96,7 @@ var values = []string{"mine", "yours", "theirs", "\x00\xff\r"}
 // A story is a generated sequence of steps. Its steps draw from only a few names, clients and
 // operations, so that their requests interact.
 type story struct {
-	words
+	inputs
 	*comparison
 	names   []string
 	clients []int
@@ -115,7 +115,7 @@ func pick[T any](t *rapid.T, values ...T) T {
 }
 
 // drawStory draws the names, clients and operations that a story's steps will use.
-func drawStory(t *rapid.T, w words, c *comparison) story {
+func drawStory(t *rapid.T, in inputs, c *comparison) story {
 	const acquire, release, wait = transport.OpAcquire, transport.OpRelease, transport.OpWait
 	holding := []transport.Op{acquire, acquire, transport.OpConfirm, transport.OpExtend, transport.OpRepair, release}
 	waiting := []transport.Op{acquire, acquire, release, release, wait, wait, wait, transport.OpLeave}
@@ -123,7 +123,7 @@ func drawStory(t *rapid.T, w words, c *comparison) story {
 	reader := transport.Kind{Shared: true}
 
 	return story{
-		words: w, comparison: c,
+		inputs: in, comparison: c,
 		names: pick(t, [][]string{
 			{"a"}, {"a"}, {"a"}, {"old"}, {"old"}, {"{shop}:7"},
 			{"two words", "\x00{\xff}\r\n"}, {"{}x", "half{open"}, {"back}", "a{b}{c}"},
@@ -135,7 +135,7 @@ func drawStory(t *rapid.T, w words, c *comparison) story {
 		clients: pick(t, []int{0, 1, 2, 3}, []int{0, 1, 2, 3}, []int{0, 0, 1}),
 		ops:     pick(t, slices.Concat(holding, waiting), holding, waiting, revoking),
 		foreign: pick(t, false, false, true),
-		strict:  w.markers != nil && pick(t, false, false, false, true),
+		strict:  in.markers != nil && pick(t, false, false, false, true),
 	}
 }
 
@@ -144,7 +144,7 @@ func (s story) steps() *rapid.Generator[step] {
 	return rapid.Custom(func(t *rapid.T) step {
 		switch what := pick(t, "batch", "batch", "batch", "clock", "clock", "foreign", "foreign", "marker"); {
 		case what == "clock":
-			return step{elapses: pick(t, s.times...)}
+			return step{elapses: pick(t, s.clockSteps...)}
 		case what == "foreign" && s.foreign:
 			return step{command: s.command(t)}
 		case what == "marker" && s.strict:
@@ -284,22 +284,22 @@ func (s story) command(t *rapid.T) []string {
 	counter := transport.CounterKey(lock)
 	key := pick(t, lock, lock, counter, counter, transport.WaitersKey(name))
 	text := pick(t, s.texts...)
-	life := pick(t, "1000", "86400000")
+	ttl := pick(t, "1000", "86400000")
 
 	return pick(t, [][]string{
 		{"DEL", key}, {"DEL", key}, {"GET", key}, {"INCR", lock},
 		{"SETNX", key, text}, {"setnx", key, text},
 		{"LPUSH", key, "1"}, {"LPUSH", key, "1"},
 		{"SET", key, text}, {"SET", key, text, "NX"},
-		{"SET", key, text, "PX", life}, {"set", key, text, "px", life, "nx"},
-		{"PEXPIRE", key, life}, {"PEXPIRE", key, life}, {"PEXPIRE", key, "0"}, {"PEXPIRE", key, "-1"},
-		pick(t, s.wrong...),
+		{"SET", key, text, "PX", ttl}, {"set", key, text, "px", ttl, "nx"},
+		{"PEXPIRE", key, ttl}, {"PEXPIRE", key, ttl}, {"PEXPIRE", key, "0"}, {"PEXPIRE", key, "-1"},
+		pick(t, s.invalidCommands...),
 	}...)
 }
 
-// everyList yields each request of a reader for lists with and without marks, and with counters
+// everyReaderList yields each request of a reader for lists with and without marks, and with counters
 // around the token and the bound.
-func everyList(yield func([]step) bool) {
+func everyReaderList(yield func([]step) bool) {
 	token, end := epoch.UnixMicro(), epoch.Add(time.Second)
 	var requests []transport.Request
 	for _, r := range []transport.Request{
@@ -393,12 +393,12 @@ func silentWriter() []step {
 
 // everyState yields each operation with each holder and each text of the counter. Random stories
 // would miss some of these.
-func everyState(w words) iter.Seq[[]step] {
+func everyState(in inputs) iter.Seq[[]step] {
 	holders := [][]string{{"DEL", "a"}, {"SET", "a", "mine", "PX", "1000"}, {"SET", "a", "yours", "PX", "1000"}}
 
 	counters := [][]string{{"DEL", transport.CounterKey("a")}}
 	tooLarge := []string{"9007199254740992", "9223372036854775807", "99999999999999999999"}
-	for _, text := range slices.Concat(w.texts, tooLarge) {
+	for _, text := range slices.Concat(in.texts, tooLarge) {
 		counters = append(counters, []string{"SET", transport.CounterKey("a"), text})
 	}
 
