@@ -10,8 +10,11 @@ import (
 	"pgregory.net/rapid"
 )
 
-// The process is paused before and after the system call. Both pauses together may be longer than
-// the tolerance.
+// These tests replace bootClock.bootTime, the system call, with a function in virtual time. Where it
+// adds an hour, that is the machine's uptime at the start of the test.
+
+// The process is paused both before and after the system call that reads the boot time. Each pause
+// is within the tolerance, but their sum may exceed it.
 func TestBootKeepsUpWithTheTimersInSpiteOfPauses(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		pauses := rapid.SliceOfN(rapid.Int64Range(0, int64(tolerance)), 1, 50).Draw(rt, "pauses")
@@ -69,18 +72,18 @@ func TestFirstReadingOfAClockIsExactInSpiteOfPauses(t *testing.T) {
 	}
 }
 
-// Suspend moves the wall clock against the monotonic clock. A bubble cannot do that, so the test
+// Suspend moves the wall clock against the monotonic clock. synctest cannot do that, so the test
 // moves the stored offset instead.
 func TestBootMeasuresAgainAfterTheIntervalOrASuspend(t *testing.T) {
 	tests := map[string]struct {
 		passed, wallJump time.Duration
-		measures         bool
+		wantSystemCall   bool
 	}{
-		"within the interval":         {passed: checkInterval, measures: false},
-		"after the interval":          {passed: checkInterval + 1, measures: true},
-		"a jump within the tolerance": {passed: time.Millisecond, wallJump: tolerance, measures: false},
-		"a jump forward":              {passed: time.Millisecond, wallJump: tolerance + 1, measures: true},
-		"a jump back":                 {passed: time.Millisecond, wallJump: -tolerance - 1, measures: true},
+		"within the interval":         {passed: checkInterval, wantSystemCall: false},
+		"after the interval":          {passed: checkInterval + 1, wantSystemCall: true},
+		"a jump within the tolerance": {passed: time.Millisecond, wallJump: tolerance, wantSystemCall: false},
+		"a jump forward":              {passed: time.Millisecond, wallJump: tolerance + 1, wantSystemCall: true},
+		"a jump back":                 {passed: time.Millisecond, wallJump: -tolerance - 1, wantSystemCall: true},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -100,7 +103,7 @@ func TestBootMeasuresAgainAfterTheIntervalOrASuspend(t *testing.T) {
 				got := boot.now().Boot
 
 				assert.Equal(t, time.Hour+time.Since(began), got)
-				if test.measures {
+				if test.wantSystemCall {
 					assert.Greater(t, calls, 1, "system calls")
 				} else {
 					assert.Equal(t, 1, calls, "system calls")

@@ -25,31 +25,40 @@ func TestSignalWaitEndsWithTheFirstOfSetTimeoutAndContext(t *testing.T) {
 		wantWait                     time.Duration
 	}{
 		"already set": {
-			setAfter: 0, limit: second, cancelAfter: never, wantSet: true, wantWait: 0,
+			setAfter: 0, limit: second, cancelAfter: never,
+			wantSet: true, wantWait: 0,
 		},
 		"already set, zero limit": {
-			setAfter: 0, limit: 0, cancelAfter: never, wantSet: true, wantWait: 0,
+			setAfter: 0, limit: 0, cancelAfter: never,
+			wantSet: true, wantWait: 0,
 		},
 		"set meanwhile": {
-			setAfter: second, limit: 2 * second, cancelAfter: never, wantSet: true, wantWait: second,
+			setAfter: second, limit: 2 * second, cancelAfter: never,
+			wantSet: true, wantWait: second,
 		},
 		"set during an endless wait": {
-			setAfter: second, limit: clock.Forever, cancelAfter: never, wantSet: true, wantWait: second,
+			setAfter: second, limit: clock.Forever, cancelAfter: never,
+			wantSet: true, wantWait: second,
 		},
 		"zero limit": {
-			setAfter: never, limit: 0, cancelAfter: never, wantSet: false, wantWait: 0,
+			setAfter: never, limit: 0, cancelAfter: never,
+			wantSet: false, wantWait: 0,
 		},
 		"negative limit": {
-			setAfter: never, limit: -second, cancelAfter: never, wantSet: false, wantWait: 0,
+			setAfter: never, limit: -second, cancelAfter: never,
+			wantSet: false, wantWait: 0,
 		},
 		"canceled first": {
-			setAfter: never, limit: 2 * second, cancelAfter: second, wantSet: false, wantWait: second,
+			setAfter: never, limit: 2 * second, cancelAfter: second,
+			wantSet: false, wantWait: second,
 		},
 		"timeout": {
-			setAfter: never, limit: second, cancelAfter: never, wantSet: false, wantWait: second,
+			setAfter: never, limit: second, cancelAfter: never,
+			wantSet: false, wantWait: second,
 		},
 		"canceled during an endless wait": {
-			setAfter: never, limit: clock.Forever, cancelAfter: second, wantSet: false, wantWait: second,
+			setAfter: never, limit: clock.Forever, cancelAfter: second,
+			wantSet: false, wantWait: second,
 		},
 	}
 	for clockName, newClock := range clocks {

@@ -85,30 +85,30 @@ func TestSkewedAppliesAChangeToEveryPendingWait(t *testing.T) {
 	}{
 		"slower": {
 			change: func(s *clock.Skewed) { s.SetRate(0.8) },
-			want:   12 * second,
+			want:   12 * second, // 2 s + 8 s / 0.8
 		},
 		"faster": {
 			change: func(s *clock.Skewed) { s.SetRate(2) },
-			want:   6 * second,
+			want:   6 * second, // 2 s + 8 s / 2
 		},
 		"a forward step": {
 			change: func(s *clock.Skewed) { s.Step(3 * second) },
-			want:   7 * second,
+			want:   7 * second, // the wall clock has skipped 3 s
 		},
 		"a backward step": {
 			change: func(s *clock.Skewed) { s.Step(-time.Hour) },
-			want:   10 * second,
+			want:   10 * second, // by the boot clock
 		},
 		"frozen ahead": {
 			change: func(s *clock.Skewed) { s.Freeze(time.Now().Add(3 * second)) },
-			want:   10 * second,
+			want:   10 * second, // by the boot clock
 		},
 		"thawed ahead": {
 			change: func(s *clock.Skewed) {
 				s.Freeze(time.Now().Add(3 * second))
 				s.Thaw()
 			},
-			want: 7 * second,
+			want: 7 * second, // the wall clock has skipped 3 s
 		},
 	}
 	for name, test := range tests {
@@ -131,6 +131,8 @@ func TestSkewedAppliesAChangeToEveryPendingWait(t *testing.T) {
 	}
 }
 
+// A frozen wall clock can stay a nanosecond short of a deadline forever. A wait that always set its
+// timer to the remaining time would then wake up every nanosecond.
 func TestFreezeCausesNoBusyLoop(t *testing.T) {
 	v := clock.NewVirtual(noon)
 	c := &countingClock{Clock: v}
@@ -146,9 +148,9 @@ func TestFreezeCausesNoBusyLoop(t *testing.T) {
 	v.Advance(time.Minute)
 
 	require.Len(t, ended, 2)
-	assert.Equal(t, 10*time.Second, ended[0])
-	assert.LessOrEqual(t, ended[1], 10*time.Second+100*time.Millisecond)
-	assert.LessOrEqual(t, c.created.Load(), int64(200), "each wait may create one timer per 100 ms")
+	assert.Equal(t, 10*time.Second, ended[0], "the first wait ends on time")
+	assert.LessOrEqual(t, ended[1], 10*time.Second+100*time.Millisecond, "the second may be 100 ms late")
+	assert.LessOrEqual(t, c.created.Load(), int64(200), "two waits of 10 s, with one timer per 100 ms each")
 }
 
 func TestSetRateRefusesInvalidRates(t *testing.T) {
@@ -308,11 +310,17 @@ func TestStopWinsAfterTheBaseClockHasFired(t *testing.T) {
 	s.Step(2 * time.Hour)
 	assert.True(t, stop(), "stop before the base clock's function continues")
 	c.fire()
+}
 
+func TestStopReturnsFalseAfterASkewedClockHasRunTheFunction(t *testing.T) {
+	c := &lateStopClock{Clock: clock.NewVirtual(noon)}
+	s := clock.NewSkewed(c)
 	var ran int
-	stop = s.AfterFunc(time.Hour, func() { ran++ })
+	stop := s.AfterFunc(time.Hour, func() { ran++ })
+
 	s.Step(2 * time.Hour)
 	c.fire()
+
 	assert.False(t, stop(), "stop after the function has run")
 	assert.Equal(t, 1, ran)
 }

@@ -70,7 +70,7 @@ func TestWaitsFollowTheClockThatHasAdvancedFurther(t *testing.T) {
 		"a step beyond the end": {
 			step: time.Hour, earliest: time.Second, latest: time.Second + checkInterval,
 		},
-		"a suspend that only Boot has": {
+		"a suspend hidden by a backward step": {
 			step:     -2 * time.Hour,
 			suspend:  time.Hour,
 			earliest: time.Second,
@@ -91,7 +91,7 @@ func TestWaitsFollowTheClockThatHasAdvancedFurther(t *testing.T) {
 				m.stepWall(test.step)
 				m.suspend(test.suspend)
 
-				for range 2 {
+				for range 2 { // the timer and the sleeper
 					assert.NoError(t, <-ended)
 					took := time.Since(m.began)
 					assert.GreaterOrEqual(t, took, test.earliest)
@@ -245,7 +245,8 @@ func TestStopAndChecksNeverBothEndAWait(t *testing.T) {
 		var ran, stopped atomic.Int64
 		for i := range n {
 			stop := m.AfterFunc(time.Second+time.Duration(i%3)*checkInterval, func() { ran.Add(1) })
-			// Stop it at the same times at which timers fire and checks run.
+			// The waits last from 1 s to 1.2 s. The stops come at each check from 0 to 1.2 s, so that
+			// they race with both the timers and the checks.
 			time.AfterFunc(time.Duration(i%13)*checkInterval, func() {
 				if stop() {
 					stopped.Add(1)
@@ -264,6 +265,8 @@ func TestStopAndChecksNeverBothEndAWait(t *testing.T) {
 	})
 }
 
+// NewSignal may reuse a freed Signal, but a channel or timer from one synctest bubble must never be
+// used in another.
 func TestSignalWorksInOneBubbleAfterAnother(t *testing.T) {
 	for range 3 {
 		synctest.Test(t, func(t *testing.T) {
