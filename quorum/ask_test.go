@@ -15,6 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
+// Voters answer in a random order, and some answer twice. The first answers arrive while Ask is still
+// sending its requests, and one more arrives in each iteration of the loop.
 func TestAskYieldsEachAnswerOnceInOrderOfArrival(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(0, 80).Draw(t, "voters")
@@ -23,9 +25,9 @@ func TestAskYieldsEachAnswerOnceInOrderOfArrival(t *testing.T) {
 			voters[i] = i
 		}
 		order := rapid.Permutation(voters).Draw(t, "order of arrival")
-		atOnce := rapid.IntRange(0, n).Draw(t, "answers that come while asking")
-		doubled := rapid.SliceOfN(rapid.Bool(), n, n).Draw(t, "answers twice")
-		breakAfter := rapid.IntRange(-1, n).Draw(t, "break after")
+		earlyAnswers := rapid.IntRange(0, n).Draw(t, "answers that come while asking")
+		answersTwice := rapid.SliceOfN(rapid.Bool(), n, n).Draw(t, "answers twice")
+		breakAfter := rapid.IntRange(-1, n).Draw(t, "break after") // below 1, the loop never breaks
 
 		// answerNext lets the next voter in order answer, if one is left.
 		var answers []func(string)
@@ -37,7 +39,7 @@ func TestAskYieldsEachAnswerOnceInOrderOfArrival(t *testing.T) {
 			voter := pending[0]
 			pending = pending[1:]
 			answers[voter](fmt.Sprint("first of ", voter))
-			if doubled[voter] {
+			if answersTwice[voter] {
 				answers[voter](fmt.Sprint("second of ", voter))
 			}
 		}
@@ -46,7 +48,7 @@ func TestAskYieldsEachAnswerOnceInOrderOfArrival(t *testing.T) {
 			asked = append(asked, voter)
 			answers = append(answers, answer)
 			if len(asked) == n {
-				for range max(atOnce, 1) { // the loop needs one answer to get started
+				for range max(earlyAnswers, 1) { // the loop needs one answer to get started
 					answerNext()
 				}
 			}
@@ -157,7 +159,7 @@ func TestAskYieldsAnswersThatArrivedBeforeCancellation(t *testing.T) {
 	}
 }
 
-func TestAskSendsNothingWithoutNeed(t *testing.T) {
+func TestAskSendsNothingAfterCancelOrWithoutVoters(t *testing.T) {
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	tests := map[string]struct {
