@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
+// Two run_ids at one address usually mean a load balancer, but a restart changes the run_id too.
 func TestExamineDoesNotMistakeARestartForALoadBalancer(t *testing.T) {
 	s, err := server.NewServer("127.0.0.1:0")
 	require.NoError(t, err)
@@ -32,6 +33,8 @@ func TestExamineDoesNotMistakeARestartForALoadBalancer(t *testing.T) {
 			p.WriteBulk("# Server\r\nrun_id:after\r\n")
 		}
 	}))
+
+	// Every script succeeds with an empty reply.
 	for _, command := range []string{"EVAL", "EVALSHA"} {
 		require.NoError(t, s.Register(command, func(p *server.Peer, _ string, _ []string) { p.WriteLen(0) }))
 	}
@@ -42,21 +45,24 @@ func TestExamineDoesNotMistakeARestartForALoadBalancer(t *testing.T) {
 	assert.GreaterOrEqual(t, asked.Load(), int32(2), "Examine must see both run_ids")
 }
 
-func TestExamineWaitsForRoomOnAFullServer(t *testing.T) {
+func TestExamineRetriesIfTheServerIsAtItsConnectionLimit(t *testing.T) {
+	// Examine probes for a load balancer with four waves of three connections. Refusing two more than
+	// that also hits the connection of the check itself at least twice.
+	const refused = 4*3 + 2
 	master := startServer(t)
+
 	for name, refusal := range map[string]string{
 		"with an error reply":          "-ERR max number of clients reached\r\n",
 		"without a reply, as with TLS": "",
 	} {
 		t.Run(name, func(t *testing.T) {
-			const refused = 4*3 + 2 // all probes, and at least two connections of the check
 			var connections atomic.Int32
 			addr := testnet.Serve(t, func(conn net.Conn) {
 				if connections.Add(1) > refused {
 					testnet.RelayTo(master.Addr())(conn)
 					return
 				}
-				conn.Read(make([]byte, 1024))
+				conn.Read(make([]byte, 1024)) // waits for the first command
 				io.WriteString(conn, refusal)
 			})
 

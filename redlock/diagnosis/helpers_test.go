@@ -23,10 +23,16 @@ func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 func startServer(t *testing.T, commands ...string) *masters.Master {
 	t.Helper()
 	m := masterstest.Take(t, masters.Process, 1, masters.NoPersistence)[0]
+	runCommands(t, m, commands...)
+	return m
+}
+
+// runCommands runs Redis commands, which must succeed.
+func runCommands(t *testing.T, m *masters.Master, commands ...string) {
+	t.Helper()
 	for _, command := range commands {
 		masterstest.Do(t, m.Client(), masterstest.Words(command)...)
 	}
-	return m
 }
 
 // examine returns the health of the master at an address.

@@ -14,11 +14,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
-func TestExamineRefusesAnOldVersion(t *testing.T) {
-	for version, supported := range map[string]bool{
-		"6.2.0": true, "6.2": true, "7.0.15": true, "10.0.1": true, "8": true,
-		"6.0.16": false, "5.0.7": false, "6.1.999": false, "2.8": false, "unstable": false,
-	} {
+// examineVersions examines a fake Redis and a fake Valkey server of each version, and passes the
+// results to check.
+func examineVersions(t *testing.T, versions []string, check func(*testing.T, diagnosis.MasterHealth)) {
+	for _, version := range versions {
 		for product, info := range map[string]string{
 			"Redis": "redis_version:" + version,
 			// Valkey also claims to be Redis 7.2.4.
@@ -28,15 +27,27 @@ func TestExamineRefusesAnOldVersion(t *testing.T) {
 				health := examine(t, masterstest.WithInfo(t, info))
 
 				assert.Equal(t, version, health.Version)
-				if supported {
-					assertUsable(t, health)
-					return
-				}
-				finding := mustFind(t, health, diagnosis.FindingOldVersion)
-				assert.Equal(t, diagnosis.Unfit, finding.Code.Severity())
+				check(t, health)
 			})
 		}
 	}
+}
+
+func TestExamineAcceptsASupportedVersion(t *testing.T) {
+	versions := []string{"6.2.0", "6.2", "7.0.15", "10.0.1", "8"}
+
+	examineVersions(t, versions, func(t *testing.T, health diagnosis.MasterHealth) {
+		assertUsable(t, health)
+	})
+}
+
+func TestExamineRefusesAnOldVersion(t *testing.T) {
+	versions := []string{"6.0.16", "5.0.7", "6.1.999", "2.8", "unstable"}
+
+	examineVersions(t, versions, func(t *testing.T, health diagnosis.MasterHealth) {
+		finding := mustFind(t, health, diagnosis.FindingOldVersion)
+		assert.Equal(t, diagnosis.Unfit, finding.Code.Severity())
+	})
 }
 
 func TestExamineAcceptsAMasterWithoutInfoAndConfig(t *testing.T) {
@@ -58,71 +69,70 @@ func TestExamineWarnsOfAServerWithoutRunID(t *testing.T) {
 func TestExamineWarnsOfSettingsThatLoseLocks(t *testing.T) {
 	master := startServer(t)
 
-	// The cases share the server, and "late fsync" relies on the case before it to enable the AOF.
+	// The cases share the server, so each undoes what would affect the others.
 	tests := []struct {
-		name          string
-		before, after string
-		want          diagnosis.FindingCode
+		name        string
+		setup, undo []string
+		want        diagnosis.FindingCode
 	}{
 		{
-			name:   "eviction of any key",
-			before: "CONFIG SET maxmemory-policy allkeys-lru",
-			after:  "CONFIG SET maxmemory-policy noeviction",
-			want:   diagnosis.FindingEviction,
+			name:  "eviction of any key",
+			setup: []string{"CONFIG SET maxmemory-policy allkeys-lru"},
+			undo:  []string{"CONFIG SET maxmemory-policy noeviction"},
+			want:  diagnosis.FindingEviction,
 		},
 		{
-			name:   "eviction of expiring keys",
-			before: "CONFIG SET maxmemory-policy volatile-ttl",
-			after:  "CONFIG SET maxmemory-policy noeviction",
-			want:   diagnosis.FindingEviction,
+			name:  "eviction of expiring keys",
+			setup: []string{"CONFIG SET maxmemory-policy volatile-ttl"},
+			undo:  []string{"CONFIG SET maxmemory-policy noeviction"},
+			want:  diagnosis.FindingEviction,
 		},
 		{
-			name:   "no AOF",
-			before: "CONFIG SET appendonly no",
-			after:  "CONFIG SET appendonly yes",
-			want:   diagnosis.FindingNoPersistence,
+			name:  "no AOF",
+			setup: []string{"CONFIG SET appendonly no"},
+			want:  diagnosis.FindingNoPersistence,
 		},
 		{
-			name:   "late fsync",
-			before: "CONFIG SET appendfsync everysec",
-			after:  "CONFIG SET appendonly no",
-			want:   diagnosis.FindingLateSync,
+			name:  "late fsync",
+			setup: []string{"CONFIG SET appendonly yes", "CONFIG SET appendfsync everysec"},
+			undo:  []string{"CONFIG SET appendonly no"},
+			want:  diagnosis.FindingLateSync,
 		},
 		{
-			name:   "INFO denied",
-			before: "ACL SETUSER default -info",
-			after:  "ACL SETUSER default +@all",
-			want:   diagnosis.FindingNoInfo,
+			name:  "INFO denied",
+			setup: []string{"ACL SETUSER default -info"},
+			undo:  []string{"ACL SETUSER default +@all"},
+			want:  diagnosis.FindingNoInfo,
 		},
 		{
-			name:   "MGET denied",
-			before: "ACL SETUSER default -mget",
-			after:  "ACL SETUSER default +@all",
-			want:   diagnosis.FindingFewRights,
+			name:  "MGET denied",
+			setup: []string{"ACL SETUSER default -mget"},
+			undo:  []string{"ACL SETUSER default +@all"},
+			want:  diagnosis.FindingFewRights,
 		},
 		{
-			name:   "PTTL denied",
-			before: "ACL SETUSER default -pttl",
-			after:  "ACL SETUSER default +@all",
-			want:   diagnosis.FindingFewRights,
+			name:  "PTTL denied",
+			setup: []string{"ACL SETUSER default -pttl"},
+			undo:  []string{"ACL SETUSER default +@all"},
+			want:  diagnosis.FindingFewRights,
 		},
 		{
-			name:   "CONFIG denied",
-			before: "ACL SETUSER default -config",
-			after:  "ACL SETUSER default +@all",
-			want:   diagnosis.FindingNoConfig,
+			name:  "CONFIG denied",
+			setup: []string{"ACL SETUSER default -config"},
+			undo:  []string{"ACL SETUSER default +@all"},
+			want:  diagnosis.FindingNoConfig,
 		},
 		{
-			name:   "only some keys allowed",
-			before: "ACL SETUSER default resetkeys ~order*",
-			after:  "ACL SETUSER default allkeys",
-			want:   diagnosis.FindingUntriedRights,
+			name:  "only some keys allowed",
+			setup: []string{"ACL SETUSER default resetkeys ~order*"},
+			undo:  []string{"ACL SETUSER default allkeys"},
+			want:  diagnosis.FindingUntriedRights,
 		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			masterstest.Do(t, master.Client(), masterstest.Words(tt.before)...)
-			defer masterstest.Do(t, master.Client(), masterstest.Words(tt.after)...)
+			runCommands(t, master, tt.setup...)
+			defer runCommands(t, master, tt.undo...)
 
 			health := examine(t, master.Addr())
 
@@ -147,17 +157,28 @@ func TestExamineWarnsOfAWrongClock(t *testing.T) {
 	kind := masterstest.ProcessOrEmbedded(t)
 	masterstest.NeedClock(t, kind)
 
-	for _, step := range []time.Duration{0, time.Hour, -time.Hour} {
-		master := masterstest.Take(t, kind, 1, masters.NoPersistence)[0]
-		if step != 0 {
-			_, err := master.StepClock(testenv.Bounded(t), step)
-			require.NoError(t, err)
-		}
+	tests := []struct {
+		name        string
+		offset      time.Duration
+		wantWarning bool
+	}{
+		{name: "correct", offset: 0, wantWarning: false},
+		{name: "ahead", offset: time.Hour, wantWarning: true},
+		{name: "behind", offset: -time.Hour, wantWarning: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			master := masterstest.Take(t, kind, 1, masters.NoPersistence)[0]
+			if tt.offset != 0 {
+				_, err := master.StepClock(testenv.Bounded(t), tt.offset)
+				require.NoError(t, err)
+			}
 
-		health := examine(t, master.Addr())
+			health := examine(t, master.Addr())
 
-		assertUsable(t, health)
-		warned := slices.Contains(findingCodes(health), diagnosis.FindingClock)
-		assert.Equal(t, step != 0, warned, "clock warning at an offset of %v: %q", health.ClockOffset, health.Warnings)
+			assertUsable(t, health)
+			warned := slices.Contains(findingCodes(health), diagnosis.FindingClock)
+			assert.Equal(t, tt.wantWarning, warned, "offset %v, warnings %q", health.ClockOffset, health.Warnings)
+		})
 	}
 }

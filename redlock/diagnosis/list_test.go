@@ -34,7 +34,7 @@ func TestFitsAcceptsOnlyListsWhoseQuorumsIntersectOurs(t *testing.T) {
 	ours := listOf(t, "abcde")
 	tests := []struct {
 		name         string
-		masters      string
+		masters      string // the other client's list, with one letter per master
 		quorum       int
 		fits, misfit bool // both are false if the stamp alone cannot tell
 	}{
@@ -64,6 +64,6 @@ func TestQuorumOfReadsOnlyValuesWithAStamp(t *testing.T) {
 
 	assert.Equal(t, 4, diagnosis.QuorumOf(stamped))
 	assert.Zero(t, diagnosis.QuorumOf(tooManyMasters), "16 masters do not fit in a stamp")
-	assert.Zero(t, diagnosis.QuorumOf("0123456789abcdef0123456789abcdef01234567"))
+	assert.Zero(t, diagnosis.QuorumOf("0123456789abcdef0123456789abcdef01234567"), "a random value without a stamp")
 	assert.Zero(t, diagnosis.QuorumOf("a value of another library"))
 }

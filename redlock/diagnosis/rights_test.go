@@ -6,7 +6,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 
-	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
@@ -16,7 +15,7 @@ func TestExamineNamesTheSettingOrPermissionToChange(t *testing.T) {
 
 	tests := []struct {
 		name     string
-		aclRule  string
+		aclRule  string // takes one permission away
 		wantText string
 		wantCode diagnosis.FindingCode
 	}{
@@ -25,19 +24,30 @@ func TestExamineNamesTheSettingOrPermissionToChange(t *testing.T) {
 			wantText: "no-appendfsync-on-rewrite",
 			wantCode: diagnosis.FindingNoRewriteSync,
 		},
-		{name: "SELECT denied", aclRule: "-select", wantText: "+select", wantCode: diagnosis.FindingMissingRights},
+		{
+			name:     "SELECT denied",
+			aclRule:  "-select",
+			wantText: "+select",
+			wantCode: diagnosis.FindingMissingRights,
+		},
 		{
 			name:     "no channels",
 			aclRule:  "resetchannels",
 			wantText: "&quorumlock:*",
 			wantCode: diagnosis.FindingNoChannels,
 		},
-		{name: "SUBSCRIBE denied", aclRule: "-subscribe", wantText: "+subscribe", wantCode: diagnosis.FindingNoChannels},
+		{
+			name:     "SUBSCRIBE denied",
+			aclRule:  "-subscribe",
+			wantText: "+subscribe",
+			wantCode: diagnosis.FindingNoChannels,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			masterstest.Do(t, master.Client(), masterstest.Words(allowEverything+tt.aclRule)...)
+			runCommands(t, master, allowEverything+tt.aclRule)
 
+			// The client sends SELECT only for a database other than 0.
 			health := examineWith(t, redis.Options{Addr: master.Addr(), Username: "locks", Password: "secret", DB: 1})
 
 			finding := mustFind(t, health, tt.wantCode)
