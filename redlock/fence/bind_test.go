@@ -3,7 +3,6 @@ package fence_test
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -15,11 +14,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// Guards read a lock's slot and kind from the context, so a context from Bind must carry the lock.
 func TestGuardsFindEachKindOfLockAfterBind(t *testing.T) {
 	tests := []struct {
 		name       string
 		option     redlock.Option
-		secondSlot bool
+		secondSlot bool // another holder takes the first slot
 		shared     bool
 	}{
 		{name: "exclusive", option: redlock.WithExclusive()},
@@ -33,11 +33,13 @@ func TestGuardsFindEachKindOfLockAfterBind(t *testing.T) {
 				mustAcquire(t, t.Context(), locks.Client, "alone") // occupies slot 0
 			}
 
+			// A single lock.
 			l := mustAcquire(t, t.Context(), locks.Client, "alone")
 			ctx, cancel := l.Bind(t.Context())
 			defer cancel()
 			assertGuardsFind(t, ctx, l, tt.shared)
 
+			// A member of a set of locks.
 			set, err := locks.AcquireAll(t.Context(), []string{"member"})
 			require.NoError(t, err)
 			ctx, cancel = set.Bind(t.Context())
@@ -51,10 +53,12 @@ func TestGuardsFindEachKindOfLockAfterBind(t *testing.T) {
 func assertGuardsFind(t *testing.T, ctx context.Context, l *redlock.Lock, shared bool) {
 	t.Helper()
 
+	// A token table uses the row of the lock's slot.
 	row := transport.SlotKey(l.Name(), l.Slot())
 	tokens := assertGuardedRows(t, ctx, row)
 	assert.Equal(t, l.Token(), tokens[row], "token sent to the token table")
 
+	// An HTTP request has a header that says whether the lock is shared.
 	req := newRequest().WithContext(ctx)
 	fence.SetHeader(req, l.Token())
 	marked := req.Header.Get("Fencing-Token-Shared") != ""
@@ -66,6 +70,5 @@ func assertGuardsFind(t *testing.T, ctx context.Context, l *redlock.Lock, shared
 		statement = selectStock("token, n", l.Token())
 	}
 	get := func(tx *sql.Tx) error { return sqlStock.Get(ctx, tx, "k", l.Token(), new(string)) }
-	onSQLite := failingWith(readOnlyIs(""), errors.New("no such function"))
-	require.NoError(t, runScript(t, get, onSQLite, statement))
+	require.NoError(t, runScript(t, get, readOnlyUnknown, statement))
 }

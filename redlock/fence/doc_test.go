@@ -9,7 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// As in the examples, a deposit is a read and a write with the same token.
+// The examples implement a deposit as a read and a write with the same token. Explore fails this test
+// if any fault can make two such deposits lose an update.
 func TestDepositPassesExploreWithEachGuard(t *testing.T) {
 	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
 		var account watchedResource
@@ -17,11 +18,11 @@ func TestDepositPassesExploreWithEachGuard(t *testing.T) {
 			return func(ctx context.Context, p *redlocktest.Process) error {
 				return p.Client.Do(ctx, "account", func(ctx context.Context, l *redlock.Lock) error {
 					var total int
-					read := account.with(l.Token(), func(r resource) (err error) {
+					read := account.step(l.Token(), func(r resource) (err error) {
 						total, err = r.read(l.Token())
 						return err
 					})
-					write := account.with(l.Token(), func(r resource) error { return r.write(l.Token(), total+n) })
+					write := account.step(l.Token(), func(r resource) error { return r.write(l.Token(), total+n) })
 
 					if err := p.Step(ctx, "read", read); err != nil {
 						return err
@@ -50,14 +51,16 @@ type watchedResource struct {
 	seen     redlock.Token
 }
 
+// reset replaces the resource with an unused one.
 func (w *watchedResource) reset(r resource) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.resource, w.seen = r, 1
+	w.resource = r
+	w.seen = 1 // the smallest valid token
 }
 
-// with returns a step that records token and runs operation.
-func (w *watchedResource) with(token redlock.Token, operation func(resource) error) func(context.Context) error {
+// step returns a step that records token and runs operation.
+func (w *watchedResource) step(token redlock.Token, operation func(resource) error) func(context.Context) error {
 	return func(context.Context) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -66,6 +69,7 @@ func (w *watchedResource) with(token redlock.Token, operation func(resource) err
 	}
 }
 
+// peek returns the current value, without raising the token that the guard has seen.
 func (w *watchedResource) peek() (any, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -27,8 +28,8 @@ type resource interface {
 	write(redlock.Token, int) error
 }
 
-// eachGuard runs a test with every guard. Each call to newResource creates a resource with the value 0,
-// whose guard has seen no token.
+// eachGuard runs a test with every guard. Each call to newResource creates a resource with the
+// value 0, whose guard has seen no token.
 func eachGuard(t *testing.T, test func(t *testing.T, newResource func(testing.TB) resource)) {
 	t.Run("memory", func(t *testing.T) { test(t, newMemory) })
 	t.Run("redis", func(t *testing.T) { test(t, openRedis(t)) })
@@ -39,11 +40,13 @@ func eachGuard(t *testing.T, test func(t *testing.T, newResource func(testing.TB
 
 func newMemory(testing.TB) resource { return inMemory{new(fence.Value[int])} }
 
+// inMemory is a resource that fence.Value guards.
 type inMemory struct{ value *fence.Value[int] }
 
 func (m inMemory) read(token redlock.Token) (int, error)      { return m.value.Read(token) }
 func (m inMemory) write(token redlock.Token, value int) error { return m.value.Write(token, value) }
 
+// inFile is a resource that fence.File guards.
 type inFile struct {
 	t    testing.TB
 	file *fence.File
@@ -65,6 +68,7 @@ func (f inFile) write(token redlock.Token, value int) error {
 	return f.file.Write(token, fmt.Append(nil, value))
 }
 
+// inRedis is a resource that fence.Redis guards.
 type inRedis struct {
 	t     testing.TB
 	value *fence.Redis
@@ -89,6 +93,7 @@ func (r inRedis) write(token redlock.Token, value int) error {
 	return r.value.Set(testenv.Bounded(r.t), token, fmt.Sprint(value))
 }
 
+// inSQL is a resource that fence.SQL guards.
 type inSQL struct {
 	t     testing.TB
 	db    fence.Queryer
@@ -125,6 +130,7 @@ func (s inSQL) write(token redlock.Token, value int) error {
 	return s.table.Set(testenv.Bounded(s.t), s.db, s.id, token, value)
 }
 
+// overHTTP is a resource that fence.Handler guards.
 type overHTTP struct {
 	t      testing.TB
 	client *http.Client
@@ -286,9 +292,9 @@ func TestGuardsAcceptAndRefuseTokens(t *testing.T) {
 func TestGuardsRefuseInvalidTokens(t *testing.T) {
 	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
 		r := newResource(t)
-		require.NoError(t, r.write(2, 7))
+		perform(t, r, operation{op: write, token: 2, value: 7})
 
-		for _, token := range []redlock.Token{0, -1, 1 << 53, 1<<53 + 1, 1<<63 - 1} {
+		for _, token := range []redlock.Token{0, -1, maxToken + 1, maxToken + 2, math.MaxInt64} {
 			_, err := r.read(token)
 			require.ErrorIs(t, err, redlock.ErrInvalid, "read with token %d", token)
 			require.ErrorIs(t, r.write(token, 8), redlock.ErrInvalid, "write with token %d", token)
@@ -298,7 +304,7 @@ func TestGuardsRefuseInvalidTokens(t *testing.T) {
 	})
 }
 
-// A model does what every guard must do.
+// A model is the specification of a guard: it refuses any token below the largest that it has seen.
 type model struct {
 	largestToken redlock.Token
 	value        int
@@ -329,7 +335,10 @@ func TestGuardsBehaveLikeTheModel(t *testing.T) {
 
 			for i := range rapid.IntRange(1, 12).Draw(rt, "steps") {
 				op := rapid.SampledFrom([]string{read, write}).Draw(rt, "op")
-				perform(rt, r, m.next(op, redlock.Token(tokens.Draw(rt, "token")), i+1))
+				token := redlock.Token(tokens.Draw(rt, "token"))
+				uniqueValue := i + 1
+
+				perform(rt, r, m.next(op, token, uniqueValue))
 			}
 		})
 	})

@@ -9,6 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
+// Tokens are timestamps in microseconds. If the guard has seen one from the future, it will refuse
+// every holder until then, unless the current tokens are from the future too.
 func TestStaleErrorBlamesAClockOnlyIfTheNextHolderWillBeRefusedToo(t *testing.T) {
 	now, tomorrow := time.Now().UnixMicro(), time.Now().AddDate(0, 0, 1).UnixMicro()
 	const hint = "is in the future"

@@ -17,6 +17,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
+// The guard of the file "report" keeps its state in a folder, called its record. The largest token
+// is the name of the only file in .report.fence/token.
+
 // The IDs of three unprivileged users.
 const alice, bob, carol = 12345, 12346, 12347
 
@@ -53,6 +56,9 @@ func writing(file *fence.File, token redlock.Token) func() error {
 // The extended attributes in which Linux stores access control lists (ACLs).
 const accessACL, defaultACL = "system.posix_acl_access", "system.posix_acl_default"
 
+// The permissions of an ACL entry.
+const permRW, permRWX = 0o6, 0o7
+
 // setACL sets an ACL that gives perm to the owner and to one more user, and nothing to anyone else.
 func setACL(t *testing.T, path, list string, user, perm uint32) {
 	const (
@@ -65,6 +71,7 @@ func setACL(t *testing.T, path, list string, user, perm uint32) {
 		tagMask  = 16
 		tagOther = 32
 	)
+	// Each entry has a 16-bit tag, 16 bits of permissions and a 32-bit ID.
 	data, err := binary.Append(nil, binary.LittleEndian, []uint32{
 		version,
 		perm<<16 | tagOwner, noID,
@@ -96,9 +103,9 @@ func TestWriteKeepsTheAccessControlList(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("with", nil, 0o600))
 	require.NoError(t, os.WriteFile("without", nil, 0o640))
-	setACL(t, "with", accessACL, alice, 0o6)
-	setACL(t, ".", accessACL, alice, 0o7)
-	setACL(t, ".", defaultACL, bob, 0o7) // drafts inherit it
+	setACL(t, "with", accessACL, alice, permRW)
+	setACL(t, ".", accessACL, alice, permRWX)
+	setACL(t, ".", defaultACL, bob, permRWX) // the guard's temporary files inherit it
 
 	for _, path := range []string{"with", "without"} {
 		before := readACL(path)
@@ -113,7 +120,7 @@ func TestWriteKeepsTheAccessControlList(t *testing.T) {
 func TestWriteByAUserInTheACLKeepsTheOwnersAccess(t *testing.T) {
 	file := sharedFolder(t, 0o777)
 	require.NoError(t, asUser(t, alice, func() error { return os.WriteFile("report", nil, 0o600) }))
-	setACL(t, "report", accessACL, bob, 0o6)
+	setACL(t, "report", accessACL, bob, permRW)
 
 	for i, user := range []int{bob, alice, bob, alice} {
 		token := redlock.Token(33 + i)
@@ -123,6 +130,8 @@ func TestWriteByAUserInTheACLKeepsTheOwnersAccess(t *testing.T) {
 	}
 }
 
+// Cleanup jobs delete old files, so a read must update the modification time of the token file, even
+// if another user has created it.
 func TestEachUserRenewsTheRecord(t *testing.T) {
 	file := sharedFolder(t, 0o777)
 	require.NoError(t, asUser(t, alice, writing(file, 33)))
@@ -136,14 +145,16 @@ func TestEachUserRenewsTheRecord(t *testing.T) {
 	assert.GreaterOrEqual(t, info.ModTime(), old.AddDate(0, 6, 0), "modification time of the token")
 }
 
+// In a sticky folder such as /tmp, users cannot rename each other's files. Alice owns the report, and
+// must still be able to write it after root has read it.
 func TestReadInAStickyFolderDoesNotLockTheOwnerOut(t *testing.T) {
 	create := func(t *testing.T) {
 		require.NoError(t, asUser(t, alice, func() error { return os.WriteFile("report", nil, 0o644) }))
 	}
 
 	for name, before := range map[string]func(*testing.T, *fence.File){
-		"root is first": func(t *testing.T, _ *fence.File) { create(t) },
-		"another user is first": func(t *testing.T, file *fence.File) {
+		"root is the first to read": func(t *testing.T, _ *fence.File) { create(t) },
+		"another user has tried to read": func(t *testing.T, file *fence.File) {
 			create(t)
 			require.ErrorContains(t, asUser(t, bob, reading(file, 31)), "sticky")
 		},

@@ -21,6 +21,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
+// The guard of the file "report" keeps its state in the folder .report.fence, called its record. The
+// record holds the largest token as a file name, and a draft for each unfinished write.
+
 // newReport changes into a new folder, and writes "old" to the guarded file "report" with token 33.
 func newReport(t *testing.T) *fence.File {
 	t.Chdir(t.TempDir())
@@ -128,7 +131,6 @@ func TestFileHasOneTokenForAllItsNames(t *testing.T) {
 		"a/up":   "../link",
 		"deep":   "a/b",
 		"around": "deep/../up",
-		"early":  "later", // the target does not exist yet
 	} {
 		require.NoError(t, os.Symlink(target, link))
 	}
@@ -142,9 +144,15 @@ func TestFileHasOneTokenForAllItsNames(t *testing.T) {
 		requireStale(t, file.Write(token-1, nil), fence.StaleError{Token: token - 1, Seen: token})
 		assertContents(t, "report", name)
 	}
+}
 
-	require.NoError(t, fence.NewFile("early").Write(33, []byte("new")))
-	assertContents(t, "later", "new")
+func TestWriteCreatesTheTargetOfADanglingSymlink(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.Symlink("target", "link"))
+
+	require.NoError(t, fence.NewFile("link").Write(33, []byte("new")))
+
+	assertContents(t, "target", "new")
 }
 
 func TestFileRefusesWhatIsNotARegularFile(t *testing.T) {
@@ -174,7 +182,11 @@ func TestWriteKeepsPermissionsAndOwner(t *testing.T) {
 
 	require.NoError(t, fence.NewFile("report").Write(33, []byte("new")))
 
-	for path, want := range map[string]fs.FileMode{"report": 0o660, ".report.fence": 0o770, ".report.fence/token": 0o770} {
+	for path, want := range map[string]fs.FileMode{
+		"report":              0o660,
+		".report.fence":       0o770,
+		".report.fence/token": 0o770,
+	} {
 		info, err := os.Stat(path)
 		require.NoError(t, err)
 		stat := info.Sys().(*syscall.Stat_t)

@@ -89,7 +89,8 @@ func parseNumber(t testing.TB, text string) int {
 
 var errFailure = errors.New("failure")
 
-// assortedErrors lists errors that a guard must return, even though other code often ignores or retries them.
+// assortedErrors lists errors that a guard must return, even though other code often ignores or
+// retries them.
 var assortedErrors = []error{
 	errFailure,
 	context.Canceled, context.DeadlineExceeded,

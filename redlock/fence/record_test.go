@@ -21,7 +21,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A watchedDisk runs the hook before ahead of each call, and fails the call if the hook fails.
+// These tests stop or fail a File at each of its file system calls. A write first creates a draft,
+// which is a temporary file, and a later holder deletes earlier drafts; see [record].
+
+// A watchedDisk calls a hook before each operation, and fails the operation if the hook fails.
 type watchedDisk struct {
 	disk
 	before func(call, path string) error
@@ -127,8 +130,8 @@ type takeover struct {
 	laterWrites bool // the later holder writes after its read
 }
 
-// tryEveryInterleaving stops the earlier holder and a read by the later holder at every combination of their
-// steps, and then calls continueBoth. It returns the first violation.
+// tryEveryInterleaving stops the earlier holder and a read by the later holder at every combination
+// of their steps, and then calls continueBoth. It returns the first violation.
 func tryEveryInterleaving(t *testing.T, d disk, race takeover) error {
 	for earlySteps, earlyEnded := 1, false; !earlyEnded; earlySteps++ {
 		for laterSteps, laterEnded := 1, false; !laterEnded; laterSteps++ {
@@ -183,21 +186,24 @@ func continueBoth(file *File, early, later *process, race takeover) error {
 		return fmt.Errorf("the earlier write returns %v, and the later holder has read %q", early.err, found)
 	case !errors.Is(stale, ErrStale):
 		return fmt.Errorf("the token went back: %v", stale)
-	case len(left) != 1:
+	case len(left) != 1: // only the token folder may remain
 		return fmt.Errorf("the record has %q", left)
 	}
 	return nil
 }
 
 func TestFileIsSafeWhereverProcessesAreStopped(t *testing.T) {
-	for _, used := range []bool{false, true} {
-		for _, race := range []takeover{
-			{used: used, earlyWrites: true},
-			{used: used, earlyWrites: true, laterWrites: true},
-			{used: used, laterWrites: true},
-		} {
-			assert.NoError(t, tryEveryInterleaving(t, unsynced{}, race), "%+v", race)
-		}
+	for name, race := range map[string]takeover{
+		"new file, write against read":   {earlyWrites: true},
+		"new file, write against write":  {earlyWrites: true, laterWrites: true},
+		"new file, read against write":   {laterWrites: true},
+		"used file, write against read":  {used: true, earlyWrites: true},
+		"used file, write against write": {used: true, earlyWrites: true, laterWrites: true},
+		"used file, read against write":  {used: true, laterWrites: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			assert.NoError(t, tryEveryInterleaving(t, unsynced{}, race))
+		})
 	}
 }
 
@@ -235,6 +241,7 @@ func (d keepsDrafts) List(path string) ([]string, error) {
 	return slices.DeleteFunc(names, func(name string) bool { return strings.Contains(name, draftInfix) }), err
 }
 
+// This shows that tryEveryInterleaving can find a real bug.
 func TestStoppedWriterOverwritesLaterDataIfItsDraftStays(t *testing.T) {
 	err := tryEveryInterleaving(t, keepsDrafts{}, takeover{used: true, earlyWrites: true, laterWrites: true})
 
@@ -327,40 +334,47 @@ func TestWriteSurvivesADiskErrorAtEachStep(t *testing.T) {
 func TestFileReturnsADiskErrorAtEachStepOfATakeover(t *testing.T) {
 	for name, operation := range map[string]func(*File) (string, error){"read": reads(34), "write": writes(34)} {
 		for _, failure := range []error{syscall.EIO, syscall.ENOSPC, syscall.EACCES} {
-			for failingCall := 1; ; failingCall++ {
-				folder := t.TempDir()
-				file := NewFileWithoutSync(filepath.Join(folder, "data"))
-				require.NoError(t, file.Write(33, []byte("old")))
-				earlierDraft := filepath.Join(folder, ".data.fence", "33"+draftInfix+"A")
-				require.NoError(t, os.WriteFile(earlierDraft, nil, 0o644))
-
-				calls, want := 0, "old"
-				faulty := watchedFile(file.disk, file.path, func(call, path string) error {
-					if call == "remove" && strings.Contains(path, "34"+draftInfix) {
-						return nil
-					}
-					calls++
-					if calls == failingCall {
-						return failure
-					}
-					if call == "rename" && filepath.Base(path) == "data" && calls < failingCall {
-						want = "written by 34"
-					}
-					return nil
-				})
-
-				text, err := operation(faulty)
-				if calls < failingCall {
-					break // every call has had its turn to fail
-				}
-
-				what := fmt.Sprintf("%s in which call %d failed with %q", name, failingCall, failure)
-				assert.ErrorIs(t, err, failure, what)
-				assert.Empty(t, text, what)
-				left, err := os.ReadFile(file.path)
-				require.NoError(t, err, what)
-				assert.Equal(t, want, string(left), what)
-			}
+			t.Run(name+"/"+failure.Error(), func(t *testing.T) { failEachCallOfTakeover(t, operation, failure) })
 		}
+	}
+}
+
+// failEachCallOfTakeover repeats an operation with token 34, and fails a different disk call each
+// time. The operation must return the failure, and the file must keep its old contents unless the
+// draft was already renamed.
+func failEachCallOfTakeover(t *testing.T, operation func(*File) (string, error), failure error) {
+	for failingCall := 1; ; failingCall++ {
+		folder := t.TempDir()
+		file := NewFileWithoutSync(filepath.Join(folder, "data"))
+		require.NoError(t, file.Write(33, []byte("old")))
+		earlierDraft := filepath.Join(folder, ".data.fence", "33"+draftInfix+"A")
+		require.NoError(t, os.WriteFile(earlierDraft, nil, 0o644))
+
+		calls, want := 0, "old"
+		faulty := watchedFile(file.disk, file.path, func(call, path string) error {
+			if call == "remove" && strings.Contains(path, "34"+draftInfix) { // cleanup of its own draft
+				return nil
+			}
+			calls++
+			if calls == failingCall {
+				return failure
+			}
+			if call == "rename" && filepath.Base(path) == "data" && calls < failingCall {
+				want = "written by 34"
+			}
+			return nil
+		})
+
+		text, err := operation(faulty)
+		if calls < failingCall {
+			return // every call has had its turn to fail
+		}
+
+		what := fmt.Sprintf("call %d failed", failingCall)
+		assert.ErrorIs(t, err, failure, what)
+		assert.Empty(t, text, what)
+		left, err := os.ReadFile(file.path)
+		require.NoError(t, err, what)
+		assert.Equal(t, want, string(left), what)
 	}
 }

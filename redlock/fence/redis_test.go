@@ -23,19 +23,19 @@ type repeatHook struct {
 	meanwhile func()
 }
 
-func (b repeatHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (h repeatHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		if err := next(ctx, cmd); err != nil || !strings.HasPrefix(cmd.Name(), "eval") {
 			return err
 		}
-		b.meanwhile()
+		h.meanwhile()
 		return next(ctx, cmd)
 	}
 }
 
-func (b repeatHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (h repeatHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (b repeatHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (h repeatHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return next
 }
 
@@ -56,6 +56,7 @@ func assertValue(t *testing.T, v *fence.Redis, token redlock.Token, want string)
 	assert.Equal(t, want, got)
 }
 
+// These clients can send a key to another server, which has not seen its token.
 func TestRedisRefusesAClientThatMovesKeys(t *testing.T) {
 	addr := startRedis(t)
 	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"one": addr, "two": startRedis(t)}})
@@ -168,9 +169,9 @@ func TestRedisRefusesAKeyWithOtherData(t *testing.T) {
 		assertRefused(t)
 	})
 
-	require.NoError(t, client.Del(testenv.Bounded(t), "guarded").Err())
 	for _, mark := range []string{"", "x", "-1", " 1", "0x10", "1e3", "1.5", "9007199254740992"} {
 		t.Run("invalid stored token "+mark, func(t *testing.T) {
+			require.NoError(t, client.Del(testenv.Bounded(t), "guarded").Err())
 			stored := map[string]string{"mark": mark, "value": "6"}
 			require.NoError(t, client.HSet(testenv.Bounded(t), "guarded", stored).Err())
 
@@ -191,7 +192,7 @@ func TestRedisLoadsAMissingScriptAgain(t *testing.T) {
 	assertValue(t, v, 33, "7")
 }
 
-func TestRedisGetWritesNothingIfTheTokenIsThere(t *testing.T) {
+func TestRedisGetWritesNothingIfTheTokenIsAlreadyStored(t *testing.T) {
 	client := connect(t, startRedis(t))
 	value := fence.NewRedis(client, "catalog")
 	require.NoError(t, value.Set(testenv.Bounded(t), 33, "old"))

@@ -27,7 +27,7 @@ func TestGuardsKeepTheTokenOfAReusedName(t *testing.T) {
 func TestConstructorsCopyTheirNames(t *testing.T) {
 	t.Run("WithLock", func(t *testing.T) {
 		var ctx context.Context
-		testenv.Reused("item", func(name string) { ctx = fence.WithLock(t.Context(), name, 0, 33) })
+		testenv.Reused("item", func(name string) { ctx = fence.WithLock(t.Context(), name, firstSlot, 33) })
 
 		assertGuardedRows(t, ctx, "item")
 	})

@@ -15,7 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// These tests need no database. The holder of the token 33 uses the row with the key "k".
+// These tests need no database: runScript checks that a guard sends exactly the listed statements.
+// The holder of the token 33 uses the row with the key "k".
 var sqlStock = fence.SQL(mysqlStock)
 
 // A stateError is a PostgreSQL error with this SQLSTATE.
@@ -49,12 +50,15 @@ func readOnlyIs(setting string) step {
 	return step{statement: "SELECT current_setting('transaction_read_only')", rows: []values{{setting}}}
 }
 
+// readOnlyUnknown is that query on SQLite, which does not support it.
+var readOnlyUnknown = failingWith(readOnlyIs(""), errors.New("no such function"))
+
 // selectStock returns a SELECT that finds one row with this token.
 func selectStock(columns string, token any) step {
 	const from = "FROM stock WHERE id = $1"
 	row := values{int64(1), token} // the number of matching rows comes first
 	if columns != "token" {
-		row = append(row, "7")
+		row = append(row, "7") // the column n
 	}
 	return step{
 		statement: "SELECT (SELECT count(*) " + from + "), " + columns + " " + from,
@@ -68,9 +72,11 @@ func lockStock(token redlock.Token) step {
 	return step{statement: sqlStock.ReadStatement(), args: values{"k", token}, rows: []values{{"7"}}}
 }
 
+// An UPDATE that matches no row does not say why, so the guard reads the row to choose its error.
 func TestSQLFailsWheneverItsUpdateFindsNoRow(t *testing.T) {
 	write := step{statement: sqlStock.WriteStatement(), args: values{"k", int64(33), "8"}, rows: []values{{}}}
-	// columnFits asks whether the column stores tokens exactly. A float32 would round 16777217.
+	// columnFits asks whether the column stores tokens exactly. A float32 would round
+	// 16777217, which is 2^24 + 1.
 	columnFits := func(fit bool) step {
 		const statement = "SELECT CAST(COALESCE('16777217', token) AS BIGINT) = 16777217" +
 			" AND (token <= $1) = (CAST(token AS BIGINT) <= CAST($1 AS BIGINT)) FROM stock WHERE id = $2"
@@ -104,6 +110,7 @@ func TestSQLFailsWheneverItsUpdateFindsNoRow(t *testing.T) {
 			run := func(steps ...step) error { return runScript(t, tt.guard, slices.Concat(tt.before, steps)...) }
 			missed := findingNoRow(tt.update)
 
+			// The UPDATE succeeds or fails, so no further statement is needed.
 			assert.NoError(t, run(tt.update))
 			assert.ErrorIs(t, run(failingWith(tt.update, errBroken)), errBroken)
 
@@ -133,15 +140,22 @@ func TestGetSkipsTheUpdateOnlyForAReaderWhoseTokenTheRowHas(t *testing.T) {
 	readOnly := readOnlyIs("on")
 	rowHas := func(token redlock.Token) step { return selectStock("token, n", token) }
 
-	assert.NoError(t, runScript(t, get, readOnly, rowHas(33)))
-	assert.NoError(t, runScript(t, get, readOnly, rowHas(32), lockStock(33)))
-	requireStale(t, runScript(t, get, readOnly, rowHas(34)), fence.StaleError{Token: 33, Seen: 34})
-	assert.ErrorIs(t, runScript(t, get, failingWith(readOnly, queryCanceled)), queryCanceled)
+	t.Run("same token", func(t *testing.T) {
+		assert.NoError(t, runScript(t, get, readOnly, rowHas(33)))
+	})
+	t.Run("earlier token", func(t *testing.T) {
+		assert.NoError(t, runScript(t, get, readOnly, rowHas(32), lockStock(33)))
+	})
+	t.Run("later token", func(t *testing.T) {
+		requireStale(t, runScript(t, get, readOnly, rowHas(34)), fence.StaleError{Token: 33, Seen: 34})
+	})
+	t.Run("the read-only check fails", func(t *testing.T) {
+		assert.ErrorIs(t, runScript(t, get, failingWith(readOnly, queryCanceled)), queryCanceled)
+	})
 }
 
 // SQLite cannot report whether a transaction is read-only.
 func TestGetRecognizesAReaderByItsContextOnSQLite(t *testing.T) {
-	unknown := failingWith(readOnlyIs(""), errors.New("no such function"))
 	locks := redlocktest.New(t)
 	reader := mustAcquire(t, t.Context(), locks.Client, "r", redlock.WithShared())
 	writer := mustAcquire(t, t.Context(), locks.Client, "w")
@@ -149,9 +163,14 @@ func TestGetRecognizesAReaderByItsContextOnSQLite(t *testing.T) {
 		return func(tx *sql.Tx) error { return sqlStock.Get(l.Context(), tx, "k", token, new(string)) }
 	}
 
-	require.NoError(t, runScript(t, getAs(reader, reader.Token()), unknown, selectStock("token, n", reader.Token())))
-	require.NoError(t, runScript(t, getAs(reader, 33), unknown, lockStock(33)))
-	require.NoError(t, runScript(t, getAs(writer, writer.Token()), unknown, lockStock(writer.Token())))
+	err := runScript(t, getAs(reader, reader.Token()), readOnlyUnknown, selectStock("token, n", reader.Token()))
+	require.NoError(t, err, "a reader with its own token needs only a SELECT")
+
+	err = runScript(t, getAs(reader, 33), readOnlyUnknown, lockStock(33))
+	require.NoError(t, err, "a reader with another token must lock the row")
+
+	err = runScript(t, getAs(writer, writer.Token()), readOnlyUnknown, lockStock(writer.Token()))
+	require.NoError(t, err, "a writer must lock the row")
 }
 
 func TestGetChecksTheTokenAgainAfterAConflict(t *testing.T) {
@@ -176,11 +195,12 @@ func TestGetChecksTheTokenAgainAfterAConflict(t *testing.T) {
 }
 
 func TestRowGuardsSendNothingThatCouldLowerTheToken(t *testing.T) {
-	withMark := fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"TOKEN"}}
+	// The token column is also a data column, so Set could overwrite it.
+	badTable := fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"TOKEN"}}
 
 	for name, guard := range map[string]func(*sql.Tx) error{
-		"SQL, token column":   func(tx *sql.Tx) error { return withMark.Set(t.Context(), tx, "k", 33, 1) },
-		"MySQL, token column": func(tx *sql.Tx) error { return fence.MySQL(withMark).Set(t.Context(), tx, "k", 33, 1) },
+		"SQL, token column":   func(tx *sql.Tx) error { return badTable.Set(t.Context(), tx, "k", 33, 1) },
+		"MySQL, token column": func(tx *sql.Tx) error { return fence.MySQL(badTable).Set(t.Context(), tx, "k", 33, 1) },
 		"SQL, zero token":     func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 0, "8") },
 		"MySQL, zero token":   func(tx *sql.Tx) error { return mysqlStock.Set(t.Context(), tx, "k", 0, "8") },
 	} {
@@ -189,7 +209,7 @@ func TestRowGuardsSendNothingThatCouldLowerTheToken(t *testing.T) {
 }
 
 func TestSQLReadsALargeTokenFromAColumnOfDoubles(t *testing.T) {
-	const later = 1<<53 - 1
+	const later = maxToken
 	get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", later-1, new(string)) }
 
 	err := runScript(t, get, readOnlyIs("on"), selectStock("token, n", float64(later)))
@@ -217,7 +237,7 @@ func (r *pgxReply) Query(context.Context, string, ...any) (*pgxReply, error) {
 func TestGuardPgxReturnsEachRefusalAndEachError(t *testing.T) {
 	guard := func(stored redlock.Token, reply pgxReply) error {
 		reply.values = []any{"a", stored}
-		err := fence.GuardPgx(fence.WithLock(t.Context(), "a", 0, 33), lockTokens, &reply)
+		err := fence.GuardPgx(fence.WithLock(t.Context(), "a", firstSlot, 33), lockTokens, &reply)
 		assert.False(t, reply.open, "the guard must close its rows")
 		return err
 	}
@@ -245,7 +265,7 @@ func TestGetReturnsNoColumnToAStaleReader(t *testing.T) {
 		var column string
 		get := func(tx *sql.Tx) error { return mysqlStock.Get(t.Context(), tx, "k", 33, &column) }
 
-		err := runScript(t, get, selectMySQLStock("token, n", "", 34))
+		err := runScript(t, get, selectMySQLStock("token, n", withoutLock, 34))
 
 		assertUnwrappedStale(t, err)
 		assert.Empty(t, column)
@@ -260,7 +280,7 @@ func assertUnwrappedStale(t *testing.T, err error) {
 }
 
 func TestGuardsSendNoStatementAfterCancel(t *testing.T) {
-	ctx, cancel := context.WithCancel(fence.WithLock(t.Context(), "a", 0, 33))
+	ctx, cancel := context.WithCancel(fence.WithLock(t.Context(), "a", firstSlot, 33))
 	cancel()
 
 	err := runScript(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) })

@@ -17,8 +17,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// These tests guard the locks "a" and "b" on a fake database; see runScript. The row of "a" is always
+// correct, and the cases vary what the database returns for "b".
+
 const (
 	tokenA, tokenB redlock.Token = 33, 44
+
+	hexA, hexB = "61", "62" // the lock names in hex
 
 	// definition is MySQL's reply to SHOW CREATE TABLE for a correct token table.
 	definition = "CREATE TABLE `t` (\n" +
@@ -35,7 +40,8 @@ var rowA, rowB = values{"a", tokenA}, values{"b", tokenB}
 
 // guardAB returns a guard for the locks "a" and "b".
 func guardAB(table fence.Table) func(*sql.Tx) error {
-	ctx := fence.WithLock(fence.WithLock(context.Background(), "b", 0, tokenB), "a", 0, tokenA)
+	ctx := fence.WithLock(context.Background(), "b", firstSlot, tokenB)
+	ctx = fence.WithLock(ctx, "a", firstSlot, tokenA)
 	return func(tx *sql.Tx) error { return table.Guard(ctx, tx) }
 }
 
@@ -52,16 +58,16 @@ func insertAB(table string, returned ...values) step {
 	return step{
 		statement: "INSERT INTO " + table + " (name, token, uses) VALUES (UNHEX(?), ?, 1), (UNHEX(?), ?, 1)" + keepLarger +
 			" /*M!100500 RETURNING name, token */",
-		args: values{"61", tokenA, "62", tokenB},
+		args: values{hexA, tokenA, hexB, tokenB},
 		rows: returned,
 	}
 }
 
-// A tableScript has the steps of guardAB on one kind of database, if it finds these rows for the
-// lock "b".
+// A tableScript lists the statements that guardAB must send to one kind of database, given the rows
+// that the database returns for the lock "b".
 type tableScript struct {
 	table fence.Table
-	steps func(b ...values) []step
+	steps func(rowsOfB ...values) []step
 }
 
 // rowByRow returns the script for a MySQL table whose definition has these replacements, so that the
@@ -71,30 +77,30 @@ func rowByRow(oldNew ...string) tableScript {
 		insert   = "INSERT INTO t (name, token, uses) VALUES (?, ?, 1)" + keepLarger
 		readBack = "SELECT name, token FROM t WHERE name = ? FOR UPDATE"
 	)
-	return tableScript{table: fence.MySQLTable("t"), steps: func(b ...values) []step {
+	return tableScript{table: fence.MySQLTable("t"), steps: func(rowsOfB ...values) []step {
 		return []step{
 			showCreateTable("t", oldNew...),
 			{statement: insert, args: rowA},
 			{statement: readBack, args: values{"a"}, rows: []values{rowA}},
 			{statement: insert, args: rowB},
-			{statement: readBack, args: values{"b"}, rows: b},
+			{statement: readBack, args: values{"b"}, rows: rowsOfB},
 		}
 	}}
 }
 
 // oneStatement returns the script for a database that writes and returns both rows in one statement.
 func oneStatement(table fence.Table, statement string) tableScript {
-	return tableScript{table: table, steps: func(b ...values) []step {
-		return []step{{statement: statement, args: slices.Concat(rowA, rowB), rows: append(b, rowA)}}
+	return tableScript{table: table, steps: func(rowsOfB ...values) []step {
+		return []step{{statement: statement, args: slices.Concat(rowA, rowB), rows: append(rowsOfB, rowA)}}
 	}}
 }
 
 // selectAB returns MySQL's read of both locks, which finds these rows for the lock "b".
-func selectAB(b ...values) step {
+func selectAB(rowsOfB ...values) step {
 	return step{
 		statement: "SELECT name, token FROM t FORCE INDEX (PRIMARY) WHERE name IN (UNHEX(?), UNHEX(?)) FOR UPDATE",
-		args:      values{"61", "62"},
-		rows:      append(b, rowA),
+		args:      values{hexA, hexB},
+		rows:      append(rowsOfB, rowA),
 	}
 }
 
@@ -103,15 +109,15 @@ var tableScripts = map[string]tableScript{
 		" ON CONFLICT (name) DO UPDATE SET token = GREATEST(t.token, excluded.token) RETURNING name, token"),
 	"SQLite": oneStatement(fence.SQLiteTable("t"), "INSERT INTO t (name, token) VALUES (?, ?), (?, ?)"+
 		" ON CONFLICT (name) DO UPDATE SET token = MAX(token, excluded.token) RETURNING name, token"),
-	"MariaDB": {table: fence.MySQLTable("t"), steps: func(b ...values) []step {
-		steps := []step{showCreateTable("t"), insertAB("t", append(b, rowA)...)}
-		if len(b) != 1 {
-			steps = append(steps, selectAB(b...))
+	"MariaDB": {table: fence.MySQLTable("t"), steps: func(rowsOfB ...values) []step {
+		steps := []step{showCreateTable("t"), insertAB("t", append(rowsOfB, rowA)...)}
+		if len(rowsOfB) != 1 { // the guard falls back on a SELECT, as on MySQL
+			steps = append(steps, selectAB(rowsOfB...))
 		}
 		return steps
 	}},
-	"MySQL": {table: fence.MySQLTable("t"), steps: func(b ...values) []step {
-		return []step{showCreateTable("t"), insertAB("t"), selectAB(b...)}
+	"MySQL": {table: fence.MySQLTable("t"), steps: func(rowsOfB ...values) []step {
+		return []step{showCreateTable("t"), insertAB("t"), selectAB(rowsOfB...)}
 	}},
 	"MySQL with a VARCHAR name": rowByRow("varbinary", "varchar"),
 	"MySQL with a narrow token": rowByRow("`token` bigint", "`token` int"),
@@ -133,24 +139,37 @@ func TestGuardAcceptsOnlyTheTokenThatItsRowHas(t *testing.T) {
 				err := runScript(t, guard, s.steps(values{"b", larger})...)
 				requireStale(t, err, fence.StaleError{Token: tokenB, Seen: tokenB + 1})
 			}
+		})
+	}
+}
 
-			for name, wrong := range map[string][]values{
-				"no row":             {},
-				"two rows":           {rowB, rowB},
-				"name in other case": {{"B", tokenB}},
-				"smaller token":      {{"b", tokenB - 1}},
-				"NULL token":         {{"b", nil}},
-				"float token":        {{"b", 44.0}},
-				"text token":         {{"b", "44"}},
-				"decimal token":      {{"b", []byte("44.0")}},
-				"overflowing token":  {{"b", []byte("99999999999999999999")}},
-			} {
-				t.Run(name, func(t *testing.T) {
-					requireWrongTable(t, s.table, runScript(t, guard, s.steps(wrong...)...))
-				})
-			}
+func TestGuardBlamesTheTableForAnUnexpectedRow(t *testing.T) {
+	unexpected := map[string][]values{
+		"no row":             {},
+		"two rows":           {rowB, rowB},
+		"name in other case": {{"B", tokenB}},
+		"smaller token":      {{"b", tokenB - 1}},
+		"NULL token":         {{"b", nil}},
+		"float token":        {{"b", 44.0}},
+		"text token":         {{"b", "44"}},
+		"decimal token":      {{"b", []byte("44.0")}},
+		"overflowing token":  {{"b", []byte("99999999999999999999")}},
+	}
+	for database, s := range tableScripts {
+		for name, rowsOfB := range unexpected {
+			t.Run(database+"/"+name, func(t *testing.T) {
+				err := runScript(t, guardAB(s.table), s.steps(rowsOfB...)...)
 
-			requireFailureAtEachStep(t, guard, s.steps(rowB)...)
+				requireWrongTable(t, s.table, err)
+			})
+		}
+	}
+}
+
+func TestGuardReturnsTheErrorOfEachStatement(t *testing.T) {
+	for database, s := range tableScripts {
+		t.Run(database, func(t *testing.T) {
+			requireFailureAtEachStep(t, guardAB(s.table), s.steps(rowB)...)
 		})
 	}
 }
@@ -176,16 +195,20 @@ func TestGuardLooksUpAnEngineThatTheDefinitionOmits(t *testing.T) {
 		"`s.1`.t": {statement: findEngine + "?", args: values{"t", "s.1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			hidden := func(engines ...values) []step {
+			stepsFinding := func(engines ...values) []step {
 				lookUp.rows = engines
 				return []step{showCreateTable(name, " ENGINE=InnoDB", ""), insertAB(name, rowA, rowB), lookUp}
 			}
 			table, innoDB := fence.MySQLTable(name), values{"t", "InnoDB"}
 
-			require.NoError(t, runScript(t, guardAB(table), hidden(innoDB)...))
-			requireFailureAtEachStep(t, guardAB(table), hidden(innoDB)...)
-			for _, engines := range [][]values{{}, {{"t", "MyISAM"}}, {innoDB, {"T", "MyISAM"}}} {
-				requireWrongTable(t, table, runScript(t, guardAB(table), hidden(engines...)...))
+			require.NoError(t, runScript(t, guardAB(table), stepsFinding(innoDB)...))
+			requireFailureAtEachStep(t, guardAB(table), stepsFinding(innoDB)...)
+			for _, engines := range [][]values{
+				{},                        // no table
+				{{"t", "MyISAM"}},         // no row locks
+				{innoDB, {"T", "MyISAM"}}, // two tables match the name
+			} {
+				requireWrongTable(t, table, runScript(t, guardAB(table), stepsFinding(engines...)...))
 			}
 		})
 	}
@@ -203,44 +226,44 @@ func TestCreateStatementGivesEachNameOneRowWithAnExactToken(t *testing.T) {
 	}
 }
 
-// GORM with PrepareStmt caches every distinct statement. The database here finds no rows, so that
-// the guard sends its fallback statements too.
+// statementsFor guards a number of locks, and returns the text of each statement sent. The database
+// finds no rows, so that the guard sends its fallback statements too.
+func statementsFor(t *testing.T, table fence.Table, namePrefix string, locks int) (statements []string) {
+	t.Helper()
+	ctx, unsent := t.Context(), map[any]bool{}
+	for i := range locks {
+		token := redlock.Token(locks*locks + i) // differs from call to call
+		ctx = fence.WithLock(ctx, fmt.Sprint(namePrefix, i), firstSlot, token)
+		unsent[token] = true
+	}
+	record := func(statement string, args values) ([]values, error) {
+		statements = append(statements, statement)
+		for _, arg := range args {
+			delete(unsent, arg)
+		}
+		if first := showCreateTable("t"); statement == first.statement {
+			return first.rows, nil
+		}
+		return nil, nil
+	}
+
+	err := inFakeTx(t, func(tx *sql.Tx) error { return table.Guard(ctx, tx) }, record)
+
+	requireWrongTable(t, table, err)
+	assert.Empty(t, unsent, "each of the %d tokens must be an argument", locks)
+	return statements
+}
+
+// GORM with PrepareStmt caches every distinct statement, so lock names and tokens must not appear in
+// the text.
 func TestGuardUsesABoundedSetOfStatements(t *testing.T) {
 	const batch = 400 // the most locks in one statement
 	for _, table := range []fence.Table{fence.PostgresTable("t"), fence.SQLiteTable("t"), fence.MySQLTable("t")} {
-		texts := map[string]bool{}
-		guard := func(prefix string, locks int) {
-			ctx, unsent := t.Context(), map[any]bool{}
-			for i := range locks {
-				token := redlock.Token(locks*locks + i) // differs from call to call
-				ctx = fence.WithLock(ctx, fmt.Sprint(prefix, i), 0, token)
-				unsent[token] = true
-			}
-			record := func(statement string, args values) ([]values, error) {
-				texts[statement] = true
-				for _, arg := range args {
-					delete(unsent, arg)
-				}
-				if first := showCreateTable("t"); statement == first.statement {
-					return first.rows, nil
-				}
-				return nil, nil
-			}
+		known := statementsFor(t, table, "a", batch+1) // a full batch, and a batch of one
 
-			err := inFakeTx(t, func(tx *sql.Tx) error { return table.Guard(ctx, tx) }, record)
-
-			requireWrongTable(t, table, err)
-			assert.Empty(t, unsent, "each of the %d tokens must be an argument", locks)
-		}
-
-		guard("a", batch+1)
-		known := len(texts)
 		for _, locks := range []int{1, batch, 3*batch + 1} {
-			guard("b", locks)
+			assert.Subset(t, known, statementsFor(t, table, "b", locks), "statements for %d other locks", locks)
 		}
-
-		added := len(texts) - known
-		assert.Zero(t, added, "new statements for other lock names and counts")
 	}
 }
 
@@ -250,24 +273,25 @@ func TestGuardSuggestsCreatingTheTableOnlyIfItIsMissing(t *testing.T) {
 		fence.MySQLTable("t"):    errors.New("Error 1146 (42S02): Table 'shop.t' doesn't exist"),
 		fence.SQLiteTable("t"):   errors.New("no such table: t"),
 	} {
-		for _, failure := range append([]error{missing}, assortedErrors...) {
+		guardFailingWith := func(failure error) error {
 			err := inFakeTx(t, guardAB(table), func(string, values) ([]values, error) { return nil, failure })
-
 			require.ErrorIs(t, err, failure)
 			assert.NotErrorIs(t, err, fence.ErrStale)
 			assert.NotErrorIs(t, err, redlock.ErrInvalid)
-			if failure == missing {
-				assert.ErrorContains(t, err, table.CreateStatement())
-			} else {
-				assert.NotContains(t, err.Error(), table.CreateStatement())
-			}
+			return err
+		}
+
+		assert.ErrorContains(t, guardFailingWith(missing), table.CreateStatement())
+		for _, other := range assortedErrors {
+			assert.NotContains(t, guardFailingWith(other).Error(), table.CreateStatement())
 		}
 	}
 }
 
 func TestGuardReportsTheRefusedLockAndWhetherItWasReleased(t *testing.T) {
 	laterToken := func(_ string, args values) ([]values, error) {
-		return []values{{args[0], args[1].(int64) + 1}}, nil
+		name, token := args[0], args[1].(int64)
+		return []values{{name, token + 1}}, nil
 	}
 	// refusal returns the first clause of the guard's error.
 	refusal := func(ctx context.Context) string {

@@ -20,6 +20,9 @@ import (
 
 var lockTokens = fence.PostgresTable("lock_tokens")
 
+// firstSlot is the slot to pass to WithLock for a lock that has only one.
+const firstSlot = 0
+
 // A fakePgxTx accepts each token, and records the rows in the order in which they were asked for.
 type fakePgxTx struct {
 	rows   []string
@@ -51,14 +54,21 @@ func (r *echoedRows) Scan(dest ...any) error {
 	return nil
 }
 
-// assertGuardedRows guards the named locks, or all locks in ctx if there are no names. It checks
-// the rows and their order against the comma-separated list want, and returns each row's token.
-func assertGuardedRows(t *testing.T, ctx context.Context, want string, names ...string) map[string]redlock.Token {
+// assertGuardedRows checks that guarding all locks in ctx uses exactly these rows, in this order. It
+// returns each row's token.
+func assertGuardedRows(t *testing.T, ctx context.Context, want ...string) map[string]redlock.Token {
+	t.Helper()
+	tx := mustGuard(t, ctx)
+	assert.Equal(t, want, tx.rows, "rows that the guard locked")
+	return tx.tokens
+}
+
+// mustGuard guards the named locks, or all locks in ctx if there are no names, in a new transaction.
+func mustGuard(t *testing.T, ctx context.Context, names ...string) *fakePgxTx {
 	t.Helper()
 	tx := &fakePgxTx{tokens: map[string]redlock.Token{}}
 	require.NoError(t, fence.GuardPgx(ctx, lockTokens, tx, names...))
-	assert.Equal(t, want, strings.Join(tx.rows, ","), "rows that the guard locked")
-	return tx.tokens
+	return tx
 }
 
 // mustAcquire acquires a lock that does not expire during the test.
@@ -71,6 +81,7 @@ func mustAcquire(
 	return l
 }
 
+// Transactions that locked their rows in different orders could deadlock.
 func TestTableGuardsAllEnclosingLocksInSortedOrder(t *testing.T) {
 	locks := redlocktest.New(t)
 	outer := mustAcquire(t, t.Context(), locks.NewClient(), "m")
@@ -80,13 +91,15 @@ func TestTableGuardsAllEnclosingLocksInSortedOrder(t *testing.T) {
 	again := mustAcquire(t, inner.Context(), locks.Client, "a", redlock.WithReentrant())
 	ctx := context.WithoutCancel(again.Context())
 
-	tokens := assertGuardedRows(t, ctx, "a,b,m,z")
+	tokens := assertGuardedRows(t, ctx, "a", "b", "m", "z")
 	for _, l := range []*redlock.Lock{outer, inner, all.Lock("a"), all.Lock("z")} {
 		assert.Equal(t, l.Token(), tokens[l.Name()], "token of row %s", l.Name())
 	}
 
-	selected := []string{"z", "b", "z"}
-	assertGuardedRows(t, ctx, "b,z", selected...)
+	named := mustGuard(t, ctx, "z", "b", "z")
+	assert.Equal(t, []string{"b", "z"}, named.rows, "named locks are sorted too, and guarded only once")
+
+	// An outer context does not carry the inner locks.
 	assertGuardedRows(t, outer.Context(), "m")
 }
 
@@ -109,7 +122,10 @@ func TestTableHasARowForEachSlot(t *testing.T) {
 
 	for range 2 {
 		l := mustAcquire(t, t.Context(), locks.Client, "export", redlock.WithSlots(2))
-		assertGuardedRows(t, l.Context(), exportRows[l.Slot()], "export")
+
+		tx := mustGuard(t, l.Context(), "export")
+
+		assert.Equal(t, []string{exportRows[l.Slot()]}, tx.rows)
 	}
 }
 
@@ -151,10 +167,10 @@ func TestTableRefusesInvalidArgumentsBeforeSendingAStatement(t *testing.T) {
 			noLock: true,
 		},
 
-		{name: "empty lock name", err: guardWith("", 0, 33), want: "empty name"},
-		{name: "zero token", err: guardWith("b", 0, 0), want: "0 is not a fencing token"},
-		{name: "negative token", err: guardWith("b", 0, -1, "b"), want: `(lock "b")`},
-		{name: "token too large", err: guardWith("b", 0, 1<<53), want: "is not a fencing token"},
+		{name: "empty lock name", err: guardWith("", firstSlot, 33), want: "empty name"},
+		{name: "zero token", err: guardWith("b", firstSlot, 0), want: "0 is not a fencing token"},
+		{name: "negative token", err: guardWith("b", firstSlot, -1, "b"), want: `(lock "b")`},
+		{name: "token too large", err: guardWith("b", firstSlot, maxToken+1), want: "is not a fencing token"},
 		{name: "negative slot", err: guardWith("b", -1, 33), want: "cannot have slot -1"},
 		{name: "slot too large", err: guardWith("b", redlock.MaxSlots, 33), want: "cannot have slot 256"},
 
@@ -183,9 +199,11 @@ func TestWithLockUsesTheSameRowAsTheAcquiredLock(t *testing.T) {
 		l := mustAcquire(t, t.Context(), locks.Client, "export", redlock.WithSlots(2))
 		ctx := fence.WithLock(outer.Context(), l.Name(), l.Slot(), l.Token())
 
+		tx := mustGuard(t, ctx, "export")
+
 		row := exportRows[l.Slot()]
-		tokens := assertGuardedRows(t, ctx, row, "export")
-		assert.Equal(t, l.Token(), tokens[row], "token of row %s", row)
+		assert.Equal(t, []string{row}, tx.rows)
+		assert.Equal(t, l.Token(), tx.tokens[row], "token of row %s", row)
 	}
 }
 
@@ -193,10 +211,10 @@ func TestWithLockNestsWithAcquiredLocks(t *testing.T) {
 	locks := redlocktest.New(t)
 	outer := mustAcquire(t, t.Context(), locks.Client, "m")
 
-	inner := mustAcquire(t, fence.WithLock(outer.Context(), "z", 0, 33), locks.Client, "a")
-	assertGuardedRows(t, inner.Context(), "a,m,z")
+	inner := mustAcquire(t, fence.WithLock(outer.Context(), "z", firstSlot, 33), locks.Client, "a")
+	assertGuardedRows(t, inner.Context(), "a", "m", "z")
 
-	tokens := assertGuardedRows(t, fence.WithLock(inner.Context(), "z", 0, 34), "a,m,z")
+	tokens := assertGuardedRows(t, fence.WithLock(inner.Context(), "z", firstSlot, 34), "a", "m", "z")
 	assert.Equal(t, redlock.Token(34), tokens["z"], "the innermost token wins")
 }
 
@@ -204,7 +222,7 @@ func TestWithLockDoesNotLetItsCallerReenter(t *testing.T) {
 	locks := redlocktest.New(t)
 	l := mustAcquire(t, t.Context(), locks.Client, "a")
 
-	_, err := locks.TryAcquire(fence.WithLock(t.Context(), "a", 0, l.Token()), "a", redlock.WithReentrant())
+	_, err := locks.TryAcquire(fence.WithLock(t.Context(), "a", firstSlot, l.Token()), "a", redlock.WithReentrant())
 
 	require.ErrorIs(t, err, redlock.ErrHeld)
 }

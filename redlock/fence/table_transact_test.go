@@ -35,7 +35,7 @@ type recordingDB struct {
 func onRecordingDB(t *testing.T, name string, test func(*testing.T, *recordingDB)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			db := &recordingDB{t: t, ctx: fence.WithLock(t.Context(), "a", 0, tokenA), stored: tokenA}
+			db := &recordingDB{t: t, ctx: fence.WithLock(t.Context(), "a", firstSlot, tokenA), stored: tokenA}
 			db.during = map[string]func() error{"rollback": func() error { return connectionFailure }}
 			db.fakeDB = func(string, values) ([]values, error) { return []values{{"a", db.stored}}, db.call("guard") }
 			db.pool = sql.OpenDB(db)
@@ -62,8 +62,9 @@ func (db *recordingDB) call(name string) error {
 	return nil
 }
 
-// transact calls Transact, and checks the recorded calls even after a panic.
-func (db *recordingDB) transact(wantCalls string) error {
+// transactExpecting calls Transact and returns its error. Even after a panic, it checks the recorded
+// calls against wantCalls, which lists their names in order.
+func (db *recordingDB) transactExpecting(wantCalls string) error {
 	defer func() {
 		synctest.Wait() // after a cancellation, package sql rolls back in a goroutine
 		assert.Equal(db.t, wantCalls, strings.Join(db.calls, " "), "calls of the transaction")
@@ -94,7 +95,7 @@ func (db *recordingDB) cancelDuring(call string, err error) {
 
 func TestTransactCommitsAfterTheGuardAndTheWork(t *testing.T) {
 	onRecordingDB(t, "success", func(t *testing.T, db *recordingDB) {
-		assert.NoError(t, db.transact("begin guard work commit"))
+		assert.NoError(t, db.transactExpecting("begin guard work commit"))
 	})
 }
 
@@ -102,7 +103,7 @@ func TestTransactSkipsTheWorkIfTheGuardFails(t *testing.T) {
 	onRecordingDB(t, "a stale token", func(t *testing.T, db *recordingDB) {
 		db.stored = tokenB
 
-		err := db.transact("begin guard rollback")
+		err := db.transactExpecting("begin guard rollback")
 
 		requireStale(t, err, fence.StaleError{Token: tokenA, Seen: tokenB})
 		assertUnwrappedStale(t, err)
@@ -111,14 +112,14 @@ func TestTransactSkipsTheWorkIfTheGuardFails(t *testing.T) {
 	onRecordingDB(t, "no lock", func(t *testing.T, db *recordingDB) {
 		db.ctx = t.Context()
 
-		require.ErrorIs(t, db.transact("begin rollback"), fence.ErrNoLock)
+		require.ErrorIs(t, db.transactExpecting("begin rollback"), fence.ErrNoLock)
 	})
 
 	for _, failure := range assortedErrors {
 		onRecordingDB(t, failure.Error(), func(t *testing.T, db *recordingDB) {
 			db.during["guard"] = func() error { return failure }
 
-			require.ErrorIs(t, db.transact("begin guard rollback"), failure)
+			require.ErrorIs(t, db.transactExpecting("begin guard rollback"), failure)
 		})
 	}
 }
@@ -136,7 +137,7 @@ func TestTransactStopsAtAnErrorAndReturnsItUnchanged(t *testing.T) {
 			onRecordingDB(t, call+"/"+failure.Error(), func(t *testing.T, db *recordingDB) {
 				db.during[call] = func() error { return failure }
 
-				assertSameError(t, failure, db.transact(calls))
+				assertSameError(t, failure, db.transactExpecting(calls))
 			})
 		}
 	}
@@ -146,7 +147,7 @@ func TestTransactRollsBackAndPassesOnAPanic(t *testing.T) {
 	onRecordingDB(t, "in the work", func(t *testing.T, db *recordingDB) {
 		db.during["work"] = func() error { panic(errFailure) }
 
-		assert.PanicsWithValue(t, errFailure, func() { db.transact("begin guard work rollback") })
+		assert.PanicsWithValue(t, errFailure, func() { db.transactExpecting("begin guard work rollback") })
 	})
 }
 
@@ -156,20 +157,20 @@ func TestTransactRollsBackIfItsContextIsCanceledDuringTheWork(t *testing.T) {
 	onRecordingDB(t, "the work returns at once", func(t *testing.T, db *recordingDB) {
 		db.cancelDuring("work", nil)
 
-		assertSameError(t, context.Canceled, db.transact(calls))
+		assertSameError(t, context.Canceled, db.transactExpecting(calls))
 	})
 
 	onRecordingDB(t, "the work returns after the rollback", func(t *testing.T, db *recordingDB) {
 		db.expireDuring("work", nil)
 
-		assertSameError(t, context.DeadlineExceeded, db.transact(calls))
+		assertSameError(t, context.DeadlineExceeded, db.transactExpecting(calls))
 	})
 
 	for _, failure := range assortedErrors {
 		onRecordingDB(t, failure.Error(), func(t *testing.T, db *recordingDB) {
 			db.cancelDuring("work", failure)
 
-			assertSameError(t, failure, db.transact(calls))
+			assertSameError(t, failure, db.transactExpecting(calls))
 		})
 	}
 }
@@ -183,13 +184,13 @@ func TestTransactReturnsTheResultOfACommitThatOutlastsItsContext(t *testing.T) {
 		onRecordingDB(t, name, func(t *testing.T, db *recordingDB) {
 			db.cancelDuring("commit", result)
 
-			assertSameError(t, result, db.transact("begin guard work commit"))
+			assertSameError(t, result, db.transactExpecting("begin guard work commit"))
 		})
 	}
 }
 
 func TestTransactRefusesANilArgument(t *testing.T) {
-	ctx := fence.WithLock(t.Context(), "a", 0, tokenA)
+	ctx := fence.WithLock(t.Context(), "a", firstSlot, tokenA)
 
 	require.ErrorIs(t, lockTokens.Transact(ctx, nil, func(*sql.Tx) error { return nil }), redlock.ErrInvalid)
 	require.ErrorIs(t, lockTokens.Transact(ctx, new(sql.DB), nil), redlock.ErrInvalid)

@@ -85,17 +85,17 @@ func TestHandlerGivesRequestsTheirTurns(t *testing.T) {
 		{name: "a stale request is refused without waiting", requests: []queuedRequest{
 			{method: "GET", token: "33", wantEnd: 10 * time.Second},
 			{method: "PUT", token: "34", wantEnd: 20 * time.Second},
-			{method: "GET", token: "33", wantEnd: 0, wantStatus: 412},
+			{method: "GET", token: "33", wantEnd: 0, wantStatus: http.StatusPreconditionFailed},
 		}},
 		{name: "a larger token passes the queue", requests: []queuedRequest{
 			{method: "GET", token: "33", wantEnd: 10 * time.Second},
-			{method: "PUT", token: "33", wantEnd: 0, wantStatus: 412},
-			{method: "GET", token: "33", wantEnd: 0, wantStatus: 412},
+			{method: "PUT", token: "33", wantEnd: 0, wantStatus: http.StatusPreconditionFailed},
+			{method: "GET", token: "33", wantEnd: 0, wantStatus: http.StatusPreconditionFailed},
 			{method: "PUT", token: "34", wantEnd: 20 * time.Second},
 		}},
 		{name: "a canceled request leaves the queue", requests: []queuedRequest{
 			{method: "GET", token: "33", wantEnd: 10 * time.Second},
-			{method: "PUT", token: "33", canceled: true, wantEnd: time.Second, wantStatus: 503},
+			{method: "PUT", token: "33", canceled: true, wantEnd: time.Second, wantStatus: http.StatusServiceUnavailable},
 			{method: "GET", token: "33", wantEnd: 11 * time.Second},
 		}},
 	}
