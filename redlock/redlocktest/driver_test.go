@@ -42,6 +42,7 @@ func (oldDriver) Close() error                        { return nil }
 func (oldDriver) Commit() error                       { return nil }
 func (oldDriver) Rollback() error                     { return nil }
 
+// An oldStatement ignores its SQL text, and converts its own arguments.
 type oldStatement struct{}
 
 // An amount is an argument that only the driver's converter accepts.
@@ -58,8 +59,9 @@ func (oldStatement) Exec(args []driver.Value) (driver.Result, error) {
 	return driver.ResultNoRows, nil
 }
 
-// futureRows have a method that a later package sql may call. Their second column tells whether
-// package sql itself has fetched the row.
+// futureRows is a result of one row. FutureMethod stands for an optional interface that a later
+// release of Go may add. The column "unwrapped" is true if package sql has called Next, rather than
+// a wrapper that copies the rows.
 type futureRows struct{ done bool }
 
 func (*futureRows) Columns() []string { return []string{"n", "unwrapped"} }
@@ -70,8 +72,9 @@ func (r *futureRows) Next(dest []driver.Value) error {
 	if r.done {
 		return io.EOF
 	}
+	r.done = true
+	dest[0] = oldNumber.Load()
 	dest[1] = bytes.Contains(debug.Stack(), []byte("database/sql.(*Rows).Next"))
-	dest[0], r.done = oldNumber.Load(), true
 	return nil
 }
 

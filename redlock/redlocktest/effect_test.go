@@ -22,6 +22,8 @@ func ifHeld(f section) section {
 	}
 }
 
+// A job that finds its lock taken may still send requests, for example to log that. Some of these
+// look like writes, but none changes the state.
 func TestExploreLetsASkippedJobTakeStepsThatChangeNothing(t *testing.T) {
 	steps := []string{"-- name: LastRun :one\nSELECT runs", "SET x = 1", "INSERT INTO log", "look at the job"}
 	job := ifHeld(func(ctx context.Context, s service) error {
@@ -99,6 +101,7 @@ func TestExploreNeverAttributesAChangeToARead(t *testing.T) {
 	}
 }
 
+// The first read is not a step, so Explore cannot see it. Both calls can read 100 and then write 101.
 func TestExploreFindsAnUnwrappedReadBeforeTheLock(t *testing.T) {
 	call := func(ctx context.Context, s service) error {
 		var cached int
@@ -126,9 +129,10 @@ func TestExploreDoesNotFailASkippedJobBecauseStateWasSlowOnce(t *testing.T) {
 		return s.Step(ctx, "INSERT INTO log", func(context.Context) error { return nil })
 	})
 	s := againstItself(job)
-	state, wasSlow := s.State, new(atomic.Bool)
+	state := s.State
+	var wasSlow atomic.Bool
 	s.State = func() (any, error) {
-		if skipped.Load() && !wasSlow.Swap(true) {
+		if skipped.Load() && !wasSlow.Swap(true) { // only the first call after a skipped job
 			time.Sleep(time.Minute)
 		}
 		return state()

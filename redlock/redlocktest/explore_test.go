@@ -17,6 +17,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// In these scenarios, the values x and y start at 100. Call A adds 1 and call B adds 2, which is each
+// call's s.n. The fixtures are in helpers_test.go.
+
 // setConcurrently sets x and y to the same value, in two goroutines. The write of x is always guarded.
 func setConcurrently(guardY bool) section {
 	return locked(func(ctx context.Context, s service, token redlock.Token) error {
@@ -43,14 +46,14 @@ func TestExplorePassesCorrectCode(t *testing.T) {
 		"a minimum hold":                    guarded(redlock.WithMinHold(time.Hour)),
 		"a maximum wait":                    guarded(redlock.WithMaxWait(time.Hour)),
 		"a release in the background":       guarded(redlock.WithBackgroundRelease(), redlock.WithAutoExtend(time.Minute)),
-		"goroutines":                        setConcurrently(true),
+		"goroutines":                        setConcurrently(withGuard),
 		"work that outlasts its TTL": func(ctx context.Context, s service) error {
 			return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
 				time.Sleep(redlock.MinTTL)
 				return s.add(ctx, "x", l.Token(), l.Token())
 			}, redlock.WithTTL(redlock.MinTTL))
 		},
-		"slots with their own data": perSlot(true),
+		"slots with their own data": perSlot(withGuard),
 		"a retry after a refusal": func(ctx context.Context, s service) error {
 			for {
 				if err := guarded()(ctx, s); !errors.Is(err, fence.ErrStale) {
@@ -120,6 +123,12 @@ func TestExplorePassesCorrectCode(t *testing.T) {
 	}
 }
 
+// The name of the broken schedule starts with the fault that Explore has injected:
+//
+//   - overlap: none, the calls merely run at the same time
+//   - pause: a call is paused until its lease expires
+//   - unnoticed: a call loses its lock without noticing
+//   - late: a request times out, but still takes effect
 func TestExploreFindsEachBug(t *testing.T) {
 	tests := []struct {
 		name  string
@@ -163,7 +172,7 @@ func TestExploreFindsEachBug(t *testing.T) {
 		},
 		{name: "readers that write", fault: "overlap", call: guarded(redlock.WithShared())},
 		{name: "slots that share a guard", fault: "overlap", call: guarded(redlock.WithSlots(2))},
-		{name: "slots without a guard", fault: "pause", call: perSlot(false)},
+		{name: "slots without a guard", fault: "pause", call: perSlot(withoutGuard)},
 		{
 			name:  "two locks for one guard",
 			fault: "overlap",
@@ -185,7 +194,7 @@ func TestExploreFindsEachBug(t *testing.T) {
 				return s.add(all.Context(), "x", all.Locks()[0].Token(), all.Locks()[0].Token())
 			},
 		},
-		{name: "a goroutine without the token", fault: "pause", call: setConcurrently(false)},
+		{name: "a goroutine without the token", fault: "pause", call: setConcurrently(withoutGuard)},
 		{
 			name:  "a read before the lock",
 			fault: "overlap",
@@ -227,6 +236,7 @@ func TestExploreFindsEachBug(t *testing.T) {
 	}
 }
 
+// The schedule "pause-A3-B3" pauses A at its third step, while B takes three steps.
 func TestExploreReportsTheShortestTraceAndReplaysIt(t *testing.T) {
 	s := newScenario(unguarded, unguarded)
 	const trace = `
@@ -268,6 +278,7 @@ func TestExploreChecksWhatACallObserves(t *testing.T) {
 			})
 		})
 	})
+	const withRecheck, withoutRecheck = true, false
 	// sum observes x+y, which move keeps at 200. Only a final guarded read can reveal a move in between.
 	sum := func(recheck bool) section {
 		return func(ctx context.Context, s service) error {
@@ -283,10 +294,10 @@ func TestExploreChecksWhatACallObserves(t *testing.T) {
 		}
 	}
 
-	rechecked := explore(t, newScenario(move, sum(true)))
+	rechecked := explore(t, newScenario(move, sum(withRecheck)))
 	assertPasses(t, rechecked)
 
-	unchecked := explore(t, newScenario(move, sum(false)))
+	unchecked := explore(t, newScenario(move, sum(withoutRecheck)))
 	assert.Contains(t, unchecked.Errors, "B observes [201]")
 }
 
@@ -299,8 +310,10 @@ func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
 	})
 	s, data := newScenarioWithStore(both, both)
 
+	// By default, a call that updates x but not y is a failure.
 	assert.Contains(t, explore(t, s).Errors, "must not be half done")
 
+	// A Check replaces that rule. This one only requires that y includes each successful call.
 	clear(data.marks) // each Explore has its own masters
 	s.Check = func(a, b error) error {
 		y := data.values["y"]
@@ -313,6 +326,7 @@ func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
 	}
 	assertPasses(t, explore(t, s))
 
+	// An error from Check fails the test.
 	clear(data.marks)
 	s.Check = func(a, _ error) error { return a }
 	assert.Contains(t, explore(t, s).Errors, "Check fails: ")
@@ -384,8 +398,9 @@ func TestExploreWarnsOfLocksInOppositeOrders(t *testing.T) {
 func TestExploreCountsItsSchedules(t *testing.T) {
 	report := explore(t, againstItself(guarded()))
 
-	// A has two requests, and B three steps. Each request meets 3 pauses, 3 unnoticed losses, 4 delays,
-	// and an overlap that locks B out.
+	// A has two requests, and B has three steps. Each request is tried with 3 pauses, 3 unnoticed
+	// losses, 4 delays and 1 overlap, so 2 * 11 schedules run. The overlap locks B out at its first
+	// step, so 2 * 2 are skipped.
 	assert.Contains(t, report.Log, "22 run, 4 skipped")
 }
 
@@ -408,6 +423,7 @@ func TestExplorePassesTheTurnIfAStepWaitsForTheOtherCall(t *testing.T) {
 	assertPasses(t, report)
 }
 
+// The counts are twice those of TestExploreCountsItsSchedules, because both A and B get faults here.
 func TestExploreSkipsNothingForASlowResource(t *testing.T) {
 	slow := func(guardRead bool) section {
 		return locked(func(ctx context.Context, s service, token redlock.Token) error {
@@ -420,10 +436,10 @@ func TestExploreSkipsNothingForASlowResource(t *testing.T) {
 		})
 	}
 
-	correct := explore(t, newScenario(slow(true), slow(true)))
+	correct := explore(t, newScenario(slow(withGuard), slow(withGuard)))
 	assert.Contains(t, correct.Log, "no schedule is broken: 44 run, 8 skipped")
 
-	unguardedRead := explore(t, newScenario(slow(false), slow(false)))
+	unguardedRead := explore(t, newScenario(slow(withoutGuard), slow(withoutGuard)))
 	assert.Contains(t, unguardedRead.Errors, "broken schedules: 4 (44 run")
 }
 

@@ -26,6 +26,9 @@ type store struct {
 // noToken bypasses the store's guard.
 const noToken = 0
 
+// These name the argument of helpers that can leave a step unguarded.
+const withGuard, withoutGuard = true, false
+
 // tokenIf returns token if guard is set, and noToken otherwise.
 func tokenIf(guard bool, token redlock.Token) redlock.Token {
 	if guard {
@@ -76,12 +79,12 @@ func (s service) set(ctx context.Context, key string, token redlock.Token, value
 }
 
 // add increases key by s.n in two steps, each with its own token.
-func (s service) add(ctx context.Context, key string, read, write redlock.Token) error {
-	value, err := s.get(ctx, key, read)
+func (s service) add(ctx context.Context, key string, readToken, writeToken redlock.Token) error {
+	value, err := s.get(ctx, key, readToken)
 	if err != nil {
 		return err
 	}
-	return s.set(ctx, key, write, value+s.n)
+	return s.set(ctx, key, writeToken, value+s.n)
 }
 
 // guarded returns a correct section, which locks x and adds to it with the token on both steps.

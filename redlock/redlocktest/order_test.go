@@ -15,6 +15,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// A long critical section has too many schedules to run them all quickly. These tests check that
+// Explore tries the most promising ones first.
+
 // A longSection adds to x halfway through many unrelated reads.
 type longSection struct {
 	reads                 int
@@ -43,7 +46,7 @@ func withRunLimit(call section, maxRuns int) redlocktest.Scenario {
 	s, data := newScenarioWithStore(call, call)
 	s.B = nil
 	s.Check = func(a, b error) error {
-		if x := data.values["x"]; a == nil && b == nil && x != 102 {
+		if x := data.values["x"]; a == nil && b == nil && x != 102 { // each call adds 1 to 100
 			return fmt.Errorf("x is %d", x)
 		}
 		return nil
@@ -60,8 +63,9 @@ func withRunLimit(call section, maxRuns int) redlocktest.Scenario {
 	return s
 }
 
-func TestExploreReportsALongSectionSoonAndShowsItsWrites(t *testing.T) {
-	s := withRunLimit(longSection{reads: 100}.section(), 100)
+func TestExploreStopsEarlyAndShortensTheTraceOfALongSection(t *testing.T) {
+	const maxRuns = 100
+	s := withRunLimit(longSection{reads: 100}.section(), maxRuns)
 
 	report := explore(t, s)
 
@@ -71,11 +75,14 @@ func TestExploreReportsALongSectionSoonAndShowsItsWrites(t *testing.T) {
 	assert.LessOrEqual(t, strings.Count(report.Errors, "\n"), 40, "lines in the report:\n%v", report)
 }
 
-func TestExploreSoonFindsAReadWithoutAGuardInALongSection(t *testing.T) {
-	s := withRunLimit(longSection{reads: 20, guardWrite: true}.section(), 300)
+func TestExploreQuicklyFindsAnUnguardedReadInALongSection(t *testing.T) {
+	const maxRuns = 300
+	s := withRunLimit(longSection{reads: 20, guardWrite: true}.section(), maxRuns)
 
 	report := explore(t, s)
 
+	// The acquire and 11 other reads come first, so step 13 reads x and step 14 writes it. A loses its
+	// lock at the write, which arrives after B's read.
 	assert.Contains(t, report.String(), `Replay: "unnoticed-A14-B13"`)
 }
 
@@ -90,7 +97,8 @@ func (t testWithDeadline) Deadline() (time.Time, bool) { return t.deadline, true
 // exploreUnderTimePressure makes each run take 10 s, in a test that has ten minutes. It also returns
 // the time that is left afterward.
 func exploreUnderTimePressure(t *testing.T, call section) (report verdict.Report, left time.Duration) {
-	s := withRunLimit(call, 1000)
+	const maxRuns = 1000
+	s := withRunLimit(call, maxRuns)
 	beforeEachRun(&s, func() { time.Sleep(10 * time.Second) })
 
 	synctest.Test(t, func(t *testing.T) {
@@ -108,6 +116,7 @@ func TestExploreReportsItsCoverageBeforeTheDeadline(t *testing.T) {
 
 	report, left := exploreUnderTimePressure(t, call)
 
+	// There are 4 kinds of fault for each of 32 requests. Explore may use half of the ten minutes.
 	assert.Regexp(t, `warning: Explore stopped early.* \d+ of 128 possible faults`, report.Log)
 	assert.Regexp(t, `no schedule is broken: \d+ run.*the others not tried`, report.Log)
 	assert.GreaterOrEqual(t, left, 4*time.Minute, "time left for other tests")

@@ -56,7 +56,7 @@ func TestExpireAndStealAffectEveryHolder(t *testing.T) {
 
 				// Once the stolen lock expires, a bare quorum can grant it to three holders again.
 				locks.Expire("a")
-				locks.Stop(0, 1, 2)
+				locks.Stop(0, 1, 2) // three of the five masters
 				requireAcquireFails(t, locks.Client, "a", redlock.ErrNoQuorum, kind)
 				locks.Start(0)
 				acquireThreeTimes(t, locks, kind)

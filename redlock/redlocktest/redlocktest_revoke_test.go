@@ -80,6 +80,7 @@ func TestStatusShowsAHolderWhileMastersAreDown(t *testing.T) {
 		l, granted := mustHoldJob(t, locks, kind), time.Now()
 		time.Sleep(3 * time.Second)
 
+		// With a quorum, Status knows every detail.
 		locks.Stop(0, 1)
 		status, err := locks.Status(t.Context(), "job")
 
@@ -97,6 +98,7 @@ func TestStatusShowsAHolderWhileMastersAreDown(t *testing.T) {
 		assert.WithinDuration(t, granted, holder.Since, 0)
 		assert.Equal(t, 3, holder.Masters, "two of the five masters are down")
 
+		// Without a quorum, it fails, but still lists the holder.
 		locks.Stop(2)
 		status, err = locks.Status(t.Context(), "job")
 
@@ -109,25 +111,36 @@ func TestStatusShowsAHolderWhileMastersAreDown(t *testing.T) {
 // A holder notices the revocation at its next extension, after a third of its TTL. If it does not
 // release the lock then, Revoke waits until the lease expires.
 func TestRevokeWaitsUntilTheHolderIsGone(t *testing.T) {
-	onEachKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
-		for _, releases := range []bool{true, false} {
-			l, start := mustHoldJob(t, locks, kind, redlock.WithAutoExtend(redlock.NoLimit)), time.Now()
-			least, most := redlock.DefaultTTL, redlock.DefaultTTL+time.Second
-			if releases {
-				context.AfterFunc(l.Context(), func() { l.Release(t.Context()) })
-				least, most = redlock.DefaultTTL/3, redlock.DefaultTTL/2
-			}
+	const ttl = redlock.DefaultTTL
+	tests := []struct {
+		name             string
+		releases         bool
+		minWait, maxWait time.Duration
+	}{
+		{name: "the holder releases", releases: true, minWait: ttl / 3, maxWait: ttl / 2},
+		{name: "the lease expires", releases: false, minWait: ttl, maxWait: ttl + time.Second},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			onEachKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
+				l := mustHoldJob(t, locks, kind, redlock.WithAutoExtend(redlock.NoLimit))
+				if tt.releases {
+					context.AfterFunc(l.Context(), func() { l.Release(t.Context()) })
+				}
 
-			err := locks.Revoke(t.Context(), holdersOf(t, locks))
-			took := time.Since(start)
+				start := time.Now()
+				err := locks.Revoke(t.Context(), holdersOf(t, locks))
+				took := time.Since(start)
 
-			require.NoError(t, err)
-			assert.ErrorIs(t, l.Err(), redlock.ErrLost)
-			assert.GreaterOrEqual(t, took, least, "holder releases: %t", releases)
-			assert.LessOrEqual(t, took, most, "holder releases: %t", releases)
-			assert.False(t, locks.Held("job"), "the lock must be free")
-		}
-	})
+				require.NoError(t, err)
+				assert.ErrorIs(t, l.Err(), redlock.ErrLost)
+				assert.GreaterOrEqual(t, took, tt.minWait)
+				assert.LessOrEqual(t, took, tt.maxWait)
+				assert.False(t, locks.Held("job"), "the lock must be free")
+				mustHoldJob(t, locks, kind)
+			})
+		})
+	}
 }
 
 func TestRevokeLeavesTheSuccessorAlone(t *testing.T) {
@@ -143,7 +156,7 @@ func TestRevokeLeavesTheSuccessorAlone(t *testing.T) {
 	})
 }
 
-// The masters that the revocation has missed would be a quorum.
+// The four masters that missed the revocation are a quorum, but the holder must still lose its lock.
 func TestRevokeOnOneMasterFailsTheNextExtension(t *testing.T) {
 	onEachKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		l := mustHoldJob(t, locks, kind)
@@ -162,12 +175,14 @@ func TestRevokeCancelsAMinimumHoldOnlyIfTheJobHasFinished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks, atOnce := redlocktest.New(t), redlock.WithMaxWait(0)
 
+		// A job that is still running keeps the lock until it releases it.
 		running := mustHoldJob(t, locks, redlock.WithMinHold(time.Hour))
 		require.ErrorIs(t, locks.Revoke(t.Context(), holdersOf(t, locks), atOnce), redlock.ErrHeld)
 		_, err := locks.TryAcquire(t.Context(), "job")
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		require.ErrorIs(t, running.Release(t.Context()), redlock.ErrLost)
 
+		// A job that has finished loses the rest of its minimum hold at once.
 		finished := mustHoldJob(t, locks, redlock.WithMinHold(time.Hour))
 		locks.Stop(1, 2, 3, 4) // one master is enough to show that the job has finished
 		require.ErrorIs(t, finished.Release(t.Context()), redlock.ErrNoQuorum)
@@ -193,6 +208,8 @@ func TestStatusAndRevokeRefuseBadInput(t *testing.T) {
 	assert.ErrorIs(t, err, redlock.ErrInvalid, "option that Revoke does not take")
 }
 
+// Masters record a holder's state in a suffix such as "(revoked)". An owner name that ends in such a
+// suffix gets brackets instead.
 func TestRevokeDoesNotMistakeAnOwnerNameForAState(t *testing.T) {
 	for owner, shown := range map[string]string{
 		"web (minimum hold)": "web [minimum hold]",

@@ -2,7 +2,6 @@ package redlocktest_test
 
 import (
 	"context"
-	"fmt"
 	"runtime"
 	"sync"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/testenv/verdict"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
@@ -45,7 +45,7 @@ func TestExpireCancelsOnlyTheNamedLockBeforeReturning(t *testing.T) {
 	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
 		var traced error
 		trace := &redlock.Trace{Lost: func(name string, cause error) {
-			if !locks.Held(name) {
+			if !locks.Held(name) { // the lock must already be free when the trace runs
 				traced = cause
 			}
 		}}
@@ -97,11 +97,11 @@ func TestStealTakesTheLockWithALargerToken(t *testing.T) {
 
 func TestStopOfAMajorityFailsRequestsUntilStart(t *testing.T) {
 	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
-		locks.Stop(0, 4)
+		locks.Stop(0, 4) // three of the five masters remain
 		a := mustAcquire(t, locks.Client, "a")
 		time.Sleep(time.Millisecond) // a full lease needs no extension
 
-		locks.Stop(2)
+		locks.Stop(2) // two remain
 		requireAcquireFails(t, locks.Client, "b", redlock.ErrNoQuorum)
 		require.ErrorIs(t, a.Extend(t.Context()), redlock.ErrNoQuorum)
 
@@ -229,29 +229,15 @@ func TestDoExcludesOtherClientsWhileLeasesExpire(t *testing.T) {
 	})
 }
 
-// A fatalRecorder records the message of Fatalf and exits the goroutine, without failing the test.
-type fatalRecorder struct {
-	testing.TB
-	message string
-}
-
-func (r *fatalRecorder) Fatalf(format string, args ...any) {
-	r.message = fmt.Sprintf(format, args...)
-	runtime.Goexit()
-}
-
 func TestWrongArgumentsFailTheTest(t *testing.T) {
 	for want, use := range map[string]func(testing.TB){
-		"TTL":       func(t testing.TB) { redlocktest.New(t, redlock.WithTTL(1)) },
+		"TTL":       func(t testing.TB) { redlocktest.New(t, redlock.WithTTL(time.Nanosecond)) },
 		"master 5":  func(t testing.TB) { redlocktest.New(t).Stop(5) },
 		"master -1": func(t testing.TB) { redlocktest.New(t).Start(-1) },
 	} {
-		r := &fatalRecorder{TB: t}
+		report := verdict.Of(t, use)
 
-		var test sync.WaitGroup
-		test.Go(func() { use(r) })
-		test.Wait()
-
-		assert.Contains(t, r.message, want)
+		assert.Contains(t, report.Fatal, want)
+		assert.Empty(t, report.Errors)
 	}
 }

@@ -16,6 +16,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// These tests cover schedules whose first run is inconclusive, for example because the code under test
+// is flaky or changes the state outside its steps. The fixtures are in helpers_test.go.
+
 // assertPassesWithWarning checks that Explore has passed, and has logged a matching warning.
 func assertPassesWithWarning(t *testing.T, r verdict.Report, warning string) {
 	t.Helper()
@@ -30,8 +33,9 @@ func countRuns(s *redlocktest.Scenario) *atomic.Int64 {
 	return runs
 }
 
-// The clock ticks after 50 and 100 runs. No serial order has the time between these ticks, so many
-// harmless schedules look broken until they are replayed. They are shorter than the lost updates.
+// The state includes a clock that ticks after 50 and after 100 runs. No serial run sees the time
+// between these ticks, so many harmless schedules look broken until they are replayed. Their traces
+// are shorter than that of the real lost update, but must not hide it.
 func TestExploreFindsALostUpdateDespiteAClockInTheState(t *testing.T) {
 	call := locked(func(ctx context.Context, s service, _ redlock.Token) error {
 		for range 2 {
@@ -45,7 +49,8 @@ func TestExploreFindsALostUpdateDespiteAClockInTheState(t *testing.T) {
 	state, runs := s.State, countRuns(&s)
 	s.State = func() (any, error) {
 		values, err := state()
-		return fmt.Sprint(values, " at ", min(runs.Load()/50, 2)), err
+		ticks := min(runs.Load()/50, 2)
+		return fmt.Sprint(values, " at ", ticks), err
 	}
 
 	report := explore(t, s)
@@ -54,7 +59,8 @@ func TestExploreFindsALostUpdateDespiteAClockInTheState(t *testing.T) {
 	assert.Contains(t, report.Errors, "leave tokens, timestamps")
 }
 
-func TestExploreClearsEachOfManySchedulesThatBrokeOnce(t *testing.T) {
+// Check fails in runs 21 to 40, whatever their schedules. All 20 schedules pass when they are replayed.
+func TestExploreOnlyWarnsOfFailuresThatDoNotReproduce(t *testing.T) {
 	s := newScenario(guarded(), guarded())
 	runs := countRuns(&s)
 	s.Check = func(_, _ error) error {
@@ -69,6 +75,8 @@ func TestExploreClearsEachOfManySchedulesThatBrokeOnce(t *testing.T) {
 	assertPassesWithWarning(t, report, "20 schedules broke once")
 }
 
+// After the first failure, the calls hit a cache that Reset does not clear. The replays then take no
+// steps, so their success proves nothing.
 func TestExploreFailsIfTheReplaysOfABrokenScheduleMissItsFault(t *testing.T) {
 	var cached atomic.Bool
 	call := func(ctx context.Context, s service) error {
@@ -128,7 +136,8 @@ func TestExploreChecksAScheduleInWhichASecondLeaseMustExpire(t *testing.T) {
 func TestExploreTriesAgainIfACallMissesItsFault(t *testing.T) {
 	var runs *atomic.Int64
 	call := func(ctx context.Context, s service) error {
-		if n := runs.Load(); n > 12 && n%3 != 0 { // after the serial orders
+		// Once the serial runs are over, two of every three runs fail before their first step.
+		if n := runs.Load(); n > 12 && n%3 != 0 {
 			return errors.New("the machine is busy")
 		}
 		return unguarded(ctx, s)
@@ -138,7 +147,7 @@ func TestExploreTriesAgainIfACallMissesItsFault(t *testing.T) {
 
 	report := explore(t, s)
 
-	assert.Regexp(t, `broken schedules: \d+ \(44 run`, report.Errors)
+	assert.Regexp(t, `broken schedules: \d+ \(44 run`, report.Errors, "all 22 schedules of each call must run")
 }
 
 func TestExploreFailsAChangeOutsideTheSteps(t *testing.T) {
@@ -232,23 +241,35 @@ func TestExploreRunsCallsThatShareNoLockAgainstThemselves(t *testing.T) {
 			})
 		}
 	}
-	safe, buggy := underOwnLock(true), underOwnLock(false)
+	safe, buggy := underOwnLock(withGuard), underOwnLock(withoutGuard)
 	readWithoutLock := func(ctx context.Context, s service) error {
 		_, err := s.get(ctx, "1", noToken)
 		return err
 	}
 
-	report := explore(t, newScenario(safe, safe))
-	assertPassesWithWarning(t, report, "A and B never take the same lock")
+	t.Run("both are safe", func(t *testing.T) {
+		report := explore(t, newScenario(safe, safe))
 
-	report = explore(t, newScenario(safe, buggy))
-	assert.Contains(t, report.Errors, "ran B against itself")
-	assert.Contains(t, report.Errors, "broken schedules")
+		assertPassesWithWarning(t, report, "A and B never take the same lock")
+	})
 
-	report = explore(t, newScenario(safe, readWithoutLock))
-	assertPassesWithWarning(t, report, "B took no lock")
+	t.Run("B is buggy", func(t *testing.T) {
+		report := explore(t, newScenario(safe, buggy))
 
-	report = explore(t, newScenario(buggy, readWithoutLock))
-	assert.Contains(t, report.Errors, "ran A against itself")
-	assert.Contains(t, report.Errors, "broken schedules")
+		assert.Contains(t, report.Errors, "ran B against itself")
+		assert.Contains(t, report.Errors, "broken schedules")
+	})
+
+	t.Run("A is safe and B takes no lock", func(t *testing.T) {
+		report := explore(t, newScenario(safe, readWithoutLock))
+
+		assertPassesWithWarning(t, report, "B took no lock")
+	})
+
+	t.Run("A is buggy and B takes no lock", func(t *testing.T) {
+		report := explore(t, newScenario(buggy, readWithoutLock))
+
+		assert.Contains(t, report.Errors, "ran A against itself")
+		assert.Contains(t, report.Errors, "broken schedules")
+	})
 }
