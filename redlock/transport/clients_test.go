@@ -34,30 +34,25 @@ func TestUnwrapFindsTheOnlyClientInAWrapper(t *testing.T) {
 	}
 	inner := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
 	other := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
-	circle := new(embedding)
-	circle.UniversalClient = circle
+	ambiguous := &withField{first: inner, second: other}
+	cyclic := new(embedding)
+	cyclic.UniversalClient = cyclic
 
 	tests := []struct {
-		name      string
-		client    redis.UniversalClient
-		wantInner bool // otherwise Unwrap returns its argument
+		name   string
+		client redis.UniversalClient
+		want   redis.UniversalClient
 	}{
-		{name: "no wrapper", client: inner, wantInner: true},
-		{name: "two wrappers", client: &embedding{embedding{inner}}, wantInner: true},
-		{name: "a field", client: &withField{first: inner}, wantInner: true},
-		{name: "embedded before a field", client: &withField{UniversalClient: inner, first: other}, wantInner: true},
-		{name: "two fields", client: &withField{first: inner, second: other}, wantInner: false},
-		{name: "a wrapper of itself", client: circle, wantInner: false},
+		{name: "no wrapper", client: inner, want: inner},
+		{name: "two wrappers", client: &embedding{embedding{inner}}, want: inner},
+		{name: "a field", client: &withField{first: inner}, want: inner},
+		{name: "embedded before a field", client: &withField{UniversalClient: inner, first: other}, want: inner},
+		{name: "two fields", client: ambiguous, want: ambiguous},
+		{name: "a wrapper of itself", client: cyclic, want: cyclic},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got := Unwrap(tt.client)
-
-			if tt.wantInner {
-				assert.Same(t, inner, got)
-			} else {
-				assert.Same(t, tt.client, got)
-			}
+			assert.Same(t, tt.want, Unwrap(tt.client))
 		})
 	}
 }
@@ -70,6 +65,8 @@ func TestCheckClientRefusesARingEvenInAWrapper(t *testing.T) {
 	require.ErrorContains(t, NewRedis(ring, 1).admit(t.Context()), "redis.Ring")
 }
 
+// CheckClient compares its first argument with the earlier masters. A cluster that was listed twice
+// would count twice toward a quorum.
 func TestCheckClientGivesAClusterOneVote(t *testing.T) {
 	const a, b, c = "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"
 	cluster := func(addrs ...string) redis.UniversalClient {
@@ -98,6 +95,7 @@ func TestRoomIsHalfThePoolMinusConnectionsInUse(t *testing.T) {
 	assert.Equal(t, 5, got, "10 connections, less 4 in use and 1 requested")
 }
 
+// Lanes may use half of the pool, so a second lane needs a pool of four connections.
 func TestNewMastersNotesAPoolWithOnlyOneSlowLane(t *testing.T) {
 	for size, want := range map[int]bool{1: true, 3: true, 4: false} {
 		client := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial, PoolSize: size}))
@@ -129,7 +127,12 @@ func TestLanesLeaveHalfOfThePoolToTheApplication(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			o := &redis.Options{Dialer: neverDial, PoolSize: tt.size, MaxActiveConns: tt.maxActive, MaxIdleConns: tt.maxIdle}
+			o := &redis.Options{
+				Dialer:         neverDial,
+				PoolSize:       tt.size,
+				MaxActiveConns: tt.maxActive,
+				MaxIdleConns:   tt.maxIdle,
+			}
 
 			r := NewRedis(closeOnCleanup(t, redis.NewClient(o)), 1)
 

@@ -18,6 +18,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
+// A detour is a connection outside the pool, which the client uses while go-redis refuses to dial.
+//
 // detour.go relies on behavior that go-redis does not document. Each test in this file checks a part
 // of that behavior, and names the assumption if a new version of go-redis breaks it.
 
@@ -26,7 +28,7 @@ func assumes(assumption string) string {
 	return fmt.Sprintf("detour.go assumes that %s. That is not true of go-redis %s.", assumption, redis.Version())
 }
 
-// onDetour calls use with a connection from withNewConnection.
+// onDetour calls use with a connection from withNewConnection, whose timeout is one second.
 func (f *fixture) onDetour(use func(*redis.Conn)) {
 	f.Helper()
 	var calls atomic.Int32
@@ -102,7 +104,7 @@ func (h *countingHook) count(cmds ...redis.Cmder) {
 }
 
 func TestGoRedisPausesThePoolButNotASubscription(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		f.pausePool()
 
 		err := f.client.Ping(f.Context()).Err()
@@ -116,7 +118,7 @@ func TestGoRedisPausesThePoolButNotASubscription(t *testing.T) {
 }
 
 func TestGoRedisGivesACopyOfAClientItsOwnOptions(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		copied := f.client.WithTimeout(time.Second)
 		require.NotSame(f, f.client.Options(), copied.Options(), assumes("WithTimeout copies the application's options"))
 
@@ -126,7 +128,7 @@ func TestGoRedisGivesACopyOfAClientItsOwnOptions(t *testing.T) {
 }
 
 func TestGoRedisAppliesTheHooksToADetour(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		hook := new(countingHook)
 		f.client.AddHook(hook)
 		f.server.Do("SET", "key", "value")
@@ -195,7 +197,11 @@ func TestGoRedisSendsNothingElseOnADetourAndClosesIt(t *testing.T) {
 }
 
 func TestGoRedisAppliesTheCopiedClientsTimeoutToADetour(t *testing.T) {
-	withFixture(t, func(o *redis.Options) { o.ReadTimeout, o.MaxRetries = time.Hour, 3 }, func(f *fixture) {
+	waitAndRetry := func(o *redis.Options) {
+		o.ReadTimeout = time.Hour
+		o.MaxRetries = 3
+	}
+	withFixture(t, waitAndRetry, func(f *fixture) {
 		var err error
 		var took time.Duration
 		f.onDetour(func(conn *redis.Conn) {

@@ -17,8 +17,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
-// A reply that reaches the wrong call is a vote that the master has not given. So each test in this
-// file covers one of the ways in which a batch is split or retried, with calls whose replies differ.
+// A reply that reached the wrong call would count as a vote that the master never cast. Each test in
+// this file covers one way in which a batch is split or retried, with calls whose replies differ.
 
 // A fixture is a simulated server with a go-redis client, in virtual time.
 type fixture struct {
@@ -35,8 +35,11 @@ type fixture struct {
 
 const fixturePoolSize = 4
 
-// withFixture runs a test in virtual time. change may adjust the client's options.
-func withFixture(t *testing.T, change func(*redis.Options), test func(*fixture)) {
+// defaultOptions leaves the options of a fixture's client unchanged.
+func defaultOptions(*redis.Options) {}
+
+// withFixture runs a test in virtual time, with a client whose options configure has adjusted.
+func withFixture(t *testing.T, configure func(*redis.Options), test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := simredis.NewNetwork(1)
 		defer time.Sleep(time.Minute) // until the worker and go-redis's goroutines have exited
@@ -45,10 +48,10 @@ func withFixture(t *testing.T, change func(*redis.Options), test func(*fixture))
 		f.link = f.server.NewLink(time.Millisecond)
 
 		o := f.link.Options()
-		o.PoolSize, o.DialerRetries, o.MaxRetries = fixturePoolSize, 1, -1
-		if change != nil {
-			change(o)
-		}
+		o.PoolSize = fixturePoolSize
+		o.DialerRetries = 1
+		o.MaxRetries = -1 // disables retries
+		configure(o)
 		f.client = redis.NewClient(o)
 		defer f.client.Close()
 		f.master = NewRedis(f.client, 1)
@@ -57,12 +60,12 @@ func withFixture(t *testing.T, change func(*redis.Options), test func(*fixture))
 	})
 }
 
-// withPlainAndWrappedClient runs a test with a client that lends a connection, which gets whole batches, and with
-// a wrapped client, which gets one script call for each request.
+// withPlainAndWrappedClient runs a test twice. A plain go-redis client gets whole batches on one
+// connection, whereas a wrapped client gets one script call for each request.
 func withPlainAndWrappedClient(t *testing.T, test func(*fixture)) {
-	t.Run("plain", func(t *testing.T) { withFixture(t, nil, test) })
+	t.Run("plain", func(t *testing.T) { withFixture(t, defaultOptions, test) })
 	t.Run("wrapped", func(t *testing.T) {
-		withFixture(t, nil, func(f *fixture) {
+		withFixture(t, defaultOptions, func(f *fixture) {
 			f.master = NewRedis(struct{ redis.UniversalClient }{f.client}, 1)
 			test(f)
 		})
@@ -79,36 +82,55 @@ func (f *fixture) pausePool() {
 	time.Sleep(10 * time.Millisecond) // the pool dials once more in the background, and then sleeps
 }
 
-// add adds a request to the batch, and want as the summary of its expected reply. Unless holder is
-// empty, add first stores it in the lock's key.
-func (f *fixture) add(r Request, holder, want string) {
+// A testCall is a request with the state of its lock and its expected reply.
+type testCall struct {
+	request Request
+	holder  string // the value in the lock's key beforehand, if any; the request's own is "ours"
+	want    string // the summary of the reply
+}
+
+// add stores the call's holder on the server, and adds its request to the batch.
+func (f *fixture) add(call testCall) {
+	r := call.request
 	r.Timeout = time.Second
 	if r.Op != OpLook {
 		r.Value, r.TTL = "ours", time.Minute
 	}
-	if holder != "" {
-		f.server.Do("SET", r.Name, holder, "PX", "60000")
+	if call.holder != "" {
+		f.server.Do("SET", r.Name, call.holder, "PX", "60000")
 	}
 	new(Masters).prepare(&r)
 	f.batch = append(f.batch, Call{Request: &r})
-	f.want = append(f.want, want)
+	f.want = append(f.want, call.want)
 }
 
 // addExtension adds an extension that succeeds, and whose reply shows a counter of its own.
 func (f *fixture) addExtension(name string) {
 	token := Token(1000 + len(f.batch))
 	f.server.Do("SET", CounterKey(name), fmt.Sprint(token))
-	f.add(Request{Op: OpExtend, Name: name, Token: token}, "ours", fmt.Sprint("done ", token))
+	f.add(testCall{
+		request: Request{Op: OpExtend, Name: name, Token: token},
+		holder:  "ours",
+		want:    fmt.Sprint("done ", token),
+	})
 }
 
 // addMixedCalls adds five calls for locks of their own, all with different replies.
 func (f *fixture) addMixedCalls() {
 	n := strconv.Itoa(len(f.batch))
-	f.add(Request{Op: OpAcquire, Name: "taken" + n}, "rival"+n, "held by rival"+n)
+	f.add(testCall{
+		request: Request{Op: OpAcquire, Name: "taken" + n},
+		holder:  "rival" + n,
+		want:    "held by rival" + n,
+	})
 	f.addExtension("extended" + n)
-	f.add(Request{Op: OpExtend, Name: "expired" + n, Token: 1}, "", "gone")
-	f.add(Request{Op: OpRelease, Name: "released" + n}, "ours", "done 0")
-	f.add(Request{Op: OpExtend, Name: "lost" + n, Token: 1}, "thief"+n, "held by thief"+n)
+	f.add(testCall{request: Request{Op: OpExtend, Name: "expired" + n, Token: 1}, want: "gone"})
+	f.add(testCall{request: Request{Op: OpRelease, Name: "released" + n}, holder: "ours", want: "done 0"})
+	f.add(testCall{
+		request: Request{Op: OpExtend, Name: "lost" + n, Token: 1},
+		holder:  "thief" + n,
+		want:    "held by thief" + n,
+	})
 }
 
 // sendAndCheck gives the batch to the master, and checks the reply to each call.
@@ -203,19 +225,27 @@ func (f *fixture) warmUp() {
 }
 
 const (
-	always    = 1000 // more refusals than any test uses up
+	// How often fixture.refuse fails a call.
+	once   = 1
+	always = 1000 // more refusals than any test uses up
+
 	deniedKey = "NOPERM this user has no permissions to access one of the keys used as arguments"
 )
 
+// While the pool refuses to dial, only extensions are sent, on a connection outside the pool.
 func TestDetourGivesEachExtensionItsOwnReply(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		f.pausePool()
-		f.add(Request{Op: OpAcquire, Name: "taken"}, "rival", "no connection")
+		f.add(testCall{request: Request{Op: OpAcquire, Name: "taken"}, holder: "rival", want: "no connection"})
 		f.addExtension("a")
-		f.add(Request{Op: OpExtend, Name: "lost", Token: 1}, "thief", "no connection") // only a success counts
-		f.add(Request{Op: OpRelease, Name: "released"}, "ours", "no connection")
+		f.add(testCall{
+			request: Request{Op: OpExtend, Name: "lost", Token: 1},
+			holder:  "thief",
+			want:    "no connection", // a detour reports only successes
+		})
+		f.add(testCall{request: Request{Op: OpRelease, Name: "released"}, holder: "ours", want: "no connection"})
 		f.addExtension("b")
-		f.add(Request{Op: OpAcquire, Name: "free"}, "", "no connection")
+		f.add(testCall{request: Request{Op: OpAcquire, Name: "free"}, want: "no connection"})
 		f.addExtension("c")
 
 		f.sendAndCheck()
@@ -236,7 +266,7 @@ func TestBatchOfSeveralScriptCallsGivesEachCallItsOwnReply(t *testing.T) {
 
 func TestScriptThatVanishesInABatchLeavesEachCallItsOwnReply(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
-		f.refuse("unlucky", "NOSCRIPT No matching script", 1)
+		f.refuse("unlucky", "NOSCRIPT No matching script", once)
 		f.warmUp()
 		for len(f.batch) <= maxBatch {
 			f.addMixedCalls()
@@ -252,7 +282,11 @@ func TestRefusedKeyFailsOnlyItsOwnCall(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.refuse("forbidden", deniedKey, always)
 		f.addMixedCalls()
-		f.add(Request{Op: OpExtend, Name: "forbidden", Token: 1}, "ours", deniedKey)
+		f.add(testCall{
+			request: Request{Op: OpExtend, Name: "forbidden", Token: 1},
+			holder:  "ours",
+			want:    deniedKey,
+		})
 		f.addMixedCalls()
 
 		f.sendAndCheck()
@@ -265,8 +299,8 @@ func TestReleaseWithLegacyPermissionsGetsItsOwnReply(t *testing.T) {
 		f.refuse(WaitersKey("old and gone"), deniedKey, always)
 		f.warmUp()
 		f.addMixedCalls()
-		f.add(Request{Op: OpRelease, Name: "old"}, "ours", "done 0")
-		f.add(Request{Op: OpRelease, Name: "old and gone"}, "", "gone")
+		f.add(testCall{request: Request{Op: OpRelease, Name: "old"}, holder: "ours", want: "done 0"})
+		f.add(testCall{request: Request{Op: OpRelease, Name: "old and gone"}, want: "gone"})
 		f.addMixedCalls()
 
 		f.sendAndCheck()
@@ -275,25 +309,31 @@ func TestReleaseWithLegacyPermissionsGetsItsOwnReply(t *testing.T) {
 
 func TestCallThatWaitsForAMovingSlotGetsItsOwnReply(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
-		f.refuse("moving", "TRYAGAIN Multiple keys request during rehashing of slot", 4)
-		f.refuse("moving too", "CLUSTERDOWN The cluster is down", 3)
+		const refusals = 4
+		f.refuse("moving", "TRYAGAIN Multiple keys request during rehashing of slot", refusals)
+		f.refuse("moving too", "CLUSTERDOWN The cluster is down", refusals-1) // recovers first
 		f.warmUp()
 		f.addMixedCalls()
 		f.addExtension("moving")
 		f.addMixedCalls()
-		f.add(Request{Op: OpAcquire, Name: "moving too"}, "rival", "held by rival")
+		f.add(testCall{
+			request: Request{Op: OpAcquire, Name: "moving too"},
+			holder:  "rival",
+			want:    "held by rival",
+		})
 
 		f.sendAndCheck()
 	})
 }
 
-// The second release finds its key gone, and still counts as a success. No other call may gain from that.
+// A release that is sent again finds its key gone, and still counts as a success. That exception must
+// not apply to any other call in the batch.
 func TestBatchThatIsSentAgainGivesEachCallItsOwnReply(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.addMixedCalls() // a wrapped client has another pool for pipelines
 		f.sendAndCheck()
 		f.addMixedCalls()
-		f.add(Request{Op: OpRelease, Name: "lapsed", Lapsed: true}, "", "gone")
+		f.add(testCall{request: Request{Op: OpRelease, Name: "lapsed", Lapsed: true}, want: "gone"})
 		f.addMixedCalls()
 
 		heal := f.link.Break(simredis.Fault{HoldsReplies: true})
@@ -314,7 +354,7 @@ func TestBatchWithExtraKeysGivesEachCallItsOwnSlots(t *testing.T) {
 			f.addMixedCalls()
 			f.server.Do("SET", SlotKey(name, 1), "second of "+name, "PX", "60000")
 			secondSlot := Request{Op: OpAcquire, Name: name, Kind: Kind{Slots: 2, Slot: 1}}
-			f.add(secondSlot, "first of "+name, "held by second of "+name)
+			f.add(testCall{request: secondSlot, holder: "first of " + name, want: "held by second of " + name})
 		}
 
 		f.sendAndCheck()
@@ -324,10 +364,10 @@ func TestBatchWithExtraKeysGivesEachCallItsOwnSlots(t *testing.T) {
 func TestLookGivesEachCallItsOwnReply(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.server.Do("SET", SlotKey("slots", 2), "holder")
-		f.add(LookRequest("a", "a"), "holder of a", "has holder of a")
-		f.add(LastSlotRequest("slots", 4), "", "done 2")
-		f.add(LookRequest("free", "free"), "", "gone")
-		f.add(LookRequest("b", "b"), "holder of b", "has holder of b")
+		f.add(testCall{request: LookRequest("a", "a"), holder: "holder of a", want: "has holder of a"})
+		f.add(testCall{request: LastSlotRequest("slots", 4), want: "done 2"})
+		f.add(testCall{request: LookRequest("free", "free"), want: "gone"})
+		f.add(testCall{request: LookRequest("b", "b"), holder: "holder of b", want: "has holder of b"})
 
 		f.sendAndCheck()
 	})
@@ -363,7 +403,7 @@ func TestGatherGivesEachRequestItsOwnReplyFromAllQueues(t *testing.T) {
 			f.addExtension(fmt.Sprint("slow", i))
 			f.batch[len(f.batch)-1].Slow = true
 			name := strings.Repeat("x", i+1)
-			f.add(LookRequest(name, name), name, "has "+name)
+			f.add(testCall{request: LookRequest(name, name), holder: name, want: "has " + name})
 		}
 
 		replies := masters.Gather(f.Context(), time.Second, len(f.batch), func(i int, to Receiver) {

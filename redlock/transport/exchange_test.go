@@ -11,6 +11,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
+// Once too many workers are stuck in go-redis, a master sends no more batches. Their requests need an
+// explicit error, because the zero Reply means success.
 func TestRequestFailsIfItIsNotSent(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Addr: testnet.UnusedAddr(t)})
 	defer client.Close()

@@ -21,17 +21,29 @@ func scriptArguments(r transport.Request) (words []string) {
 	return words
 }
 
+// Once the client knows its slot, the cost of a request must not grow with the number of slots.
 func TestKnownSlotIsRequestedLikeAnOrdinaryLock(t *testing.T) {
-	for _, slot := range []int16{0, 249} {
-		for _, op := range []transport.Op{transport.OpConfirm, transport.OpExtend, transport.OpAcquire, transport.OpRepair} {
-			onlySlot := op == transport.OpAcquire || op == transport.OpRepair // the others imply it
-			kind := transport.Kind{Slots: 250, Slot: slot, OnlySlot: onlySlot}
+	const slots = 250
+	tests := []struct {
+		op       transport.Op
+		onlySlot bool // implied by confirm and extend
+	}{
+		{op: transport.OpConfirm},
+		{op: transport.OpExtend},
+		{op: transport.OpAcquire, onlySlot: true},
+		{op: transport.OpRepair, onlySlot: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.op.String(), func(t *testing.T) {
+			for _, slot := range []int16{0, slots - 1} {
+				kind := transport.Kind{Slots: slots, Slot: slot, OnlySlot: tt.onlySlot}
 
-			forSlot := scriptArguments(transport.Request{Op: op, Name: "lock", Kind: kind})
-			ordinary := scriptArguments(transport.Request{Op: op, Name: transport.SlotKey("lock", int(slot))})
+				forSlot := scriptArguments(transport.Request{Op: tt.op, Name: "lock", Kind: kind})
+				ordinary := scriptArguments(transport.Request{Op: tt.op, Name: transport.SlotKey("lock", int(slot))})
 
-			assert.Equal(t, ordinary, forSlot, "%v of slot %d", op, slot)
-		}
+				assert.Equal(t, ordinary, forSlot, "slot %d", slot)
+			}
+		})
 	}
 }
 

@@ -15,7 +15,17 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
+// A lane carries one batch at a time over its own connection. Batches overlap if several lanes are in
+// use at once, which helps with a distant master, but harms an overloaded one; see pacer.go.
+
 const ms = time.Millisecond
+
+// Arguments of newSimulatedPath.
+const (
+	oneMaster, fiveMasters = 1, 5
+
+	variableRoundTrip = 0 // the test sets simulatedPath.delay
+)
 
 // A simulatedPath is the network path to one master, in virtual time. It checks that each lock's
 // requests and replies arrive in order. Those checks avoid testify, because they run hundreds of
@@ -121,6 +131,8 @@ func (path *simulatedPath) sendSteadily(n int, period time.Duration) {
 	}
 }
 
+func seededRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }
+
 // jitter returns a source of random delays from base up to base+spread.
 func jitter(random *rand.Rand, base, spread time.Duration) func() time.Duration {
 	return func() time.Duration { return base + time.Duration(random.Int64N(int64(spread))) }
@@ -131,9 +143,9 @@ func TestLanesKeepTheOrderOfEachLockAndAnswerEachRequest(t *testing.T) {
 	overlapped := 0
 	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			path := newSimulatedPath(t, 1, 0)
+			path := newSimulatedPath(t, oneMaster, variableRoundTrip)
 
-			path.sendRandomTraffic(rand.New(rand.NewPCG(seed, 0)))
+			path.sendRandomTraffic(seededRand(seed))
 			path.clock.Advance(time.Hour)
 
 			assert.Len(t, path.latency, int(path.sent), "each request must have a reply")
@@ -160,7 +172,7 @@ func (path *simulatedPath) sendRandomTraffic(random *rand.Rand) {
 	path.delay = func() time.Duration {
 		spread := distance / 3
 		if oneIn(30) {
-			spread *= 64
+			spread *= 64 // a latency spike
 		}
 		return distance/2 + upTo(spread)
 	}
@@ -193,7 +205,7 @@ func (path *simulatedPath) sendRandomTraffic(random *rand.Rand) {
 
 func TestLanesOpenNoConnectionForACallThatMustWaitForItsLock(t *testing.T) {
 	const roundTrip = 30 * time.Millisecond
-	path := newSimulatedPath(t, 1, roundTrip)
+	path := newSimulatedPath(t, oneMaster, roundTrip)
 	send := func(lock string) {
 		path.send(Request{Name: lock, Timeout: time.Second}, func() {})
 		path.clock.Advance(time.Millisecond)
@@ -210,53 +222,64 @@ func TestLanesOpenNoConnectionForACallThatMustWaitForItsLock(t *testing.T) {
 	assert.Equal(t, 1, path.connsRequested, "extra connections, when only the call for b can be sent")
 }
 
-func TestLanesOverlapOnlyWhenWorthwhile(t *testing.T) {
+func TestLanesOverlapIfTheRoundTripOutweighsTheExtraBatches(t *testing.T) {
 	const requests, warmUp = 3000, 2850
 	tests := []struct {
 		name              string
 		masters           int
 		roundTrip, period time.Duration
-		strict            bool
-		overlaps          bool
+		maxLatency        time.Duration
 	}{
-		{name: "five distant masters", masters: 5, roundTrip: 30 * ms, period: 3 * ms, overlaps: true},
-		{name: "one master nearby", masters: 1, roundTrip: 2 * ms, period: ms / 7, overlaps: true},
-		{name: "five masters nearby", masters: 5, roundTrip: 2 * ms, period: ms / 7},
-		{name: "rare requests", masters: 5, roundTrip: 30 * ms, period: time.Second},
-		{name: "strict mode", masters: 5, roundTrip: 30 * ms, period: 3 * ms, strict: true},
+		{name: "five distant masters", masters: 5, roundTrip: 30 * ms, period: 3 * ms, maxLatency: 30 * ms * 115 / 100},
+		// Calls wait 20% longer here, not 15%, because the last connection would save too little to be opened.
+		{name: "one master nearby", masters: 1, roundTrip: 2 * ms, period: ms / 7, maxLatency: 2 * ms * 120 / 100},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			path := newSimulatedPath(t, tt.masters, tt.roundTrip)
 
-			for i := range requests {
-				path.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute, Strict: tt.strict}, func() {})
-				path.clock.Advance(tt.period)
-			}
+			path.sendSteadily(requests, tt.period)
 
-			assert.Equal(t, tt.overlaps, path.poolFilled, "whether more connections were opened")
-			if !tt.overlaps {
-				assert.Equal(t, 1, path.maxInFlight)
-				return
-			}
+			assert.True(t, path.poolFilled, "more connections must be opened")
 			assert.Greater(t, path.maxInFlight, 1)
-
-			longest := tt.roundTrip * 115 / 100
-			if tt.roundTrip <= shortWait { // the last connection would save too little to be opened
-				longest = tt.roundTrip * 120 / 100
-			}
 			for request, latency := range path.latency {
 				if request > warmUp {
-					assert.LessOrEqual(t, latency, longest, "latency of request %d", request)
+					assert.LessOrEqual(t, latency, tt.maxLatency, "latency of request %d", request)
 				}
 			}
 		})
 	}
 }
 
+func TestLanesDoNotOverlapWithoutBenefitOrInStrictMode(t *testing.T) {
+	const requests = 3000
+	tests := []struct {
+		name              string
+		roundTrip, period time.Duration
+		strict            bool
+	}{
+		{name: "masters nearby", roundTrip: 2 * ms, period: ms / 7},
+		{name: "rare requests", roundTrip: 30 * ms, period: time.Second},
+		{name: "strict mode", roundTrip: 30 * ms, period: 3 * ms, strict: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			path := newSimulatedPath(t, fiveMasters, tt.roundTrip)
+
+			for i := range requests {
+				path.send(Request{Name: fmt.Sprint(i), Timeout: time.Minute, Strict: tt.strict}, func() {})
+				path.clock.Advance(tt.period)
+			}
+
+			assert.False(t, path.poolFilled, "no more connections may be opened")
+			assert.Equal(t, 1, path.maxInFlight)
+		})
+	}
+}
+
 // startCallers starts callers that each send a request shortly after their last one has its reply.
 func (path *simulatedPath) startCallers(callers int) {
-	random := rand.New(rand.NewPCG(1, 0))
+	random := seededRand(1)
 	var next func()
 	next = func() {
 		path.clock.AfterFunc(time.Duration(1+random.IntN(200))*time.Microsecond, func() {
@@ -281,7 +304,7 @@ func steadyLatencies(t *testing.T, masters, callers int, roundTrip time.Duration
 
 func TestLanesSeldomMakeAFewCallersWaitOnAShortRoundTrip(t *testing.T) {
 	const roundTrip = 3 * time.Millisecond
-	for masters, maxCallers := range map[int]int{1: maxLanes, 5: 4} {
+	for masters, maxCallers := range map[int]int{oneMaster: maxLanes, fiveMasters: 4} {
 		for callers := 2; callers <= maxCallers; callers++ {
 			latencies := steadyLatencies(t, masters, callers, roundTrip)
 
@@ -293,7 +316,7 @@ func TestLanesSeldomMakeAFewCallersWaitOnAShortRoundTrip(t *testing.T) {
 
 func TestLanesNeverMakeAFewCallersWaitOnALongRoundTrip(t *testing.T) {
 	const roundTrip = shortWait + time.Millisecond
-	for masters, maxCallers := range map[int]int{1: maxLanes, 5: 4} {
+	for masters, maxCallers := range map[int]int{oneMaster: maxLanes, fiveMasters: 4} {
 		for callers := 2; callers <= maxCallers; callers++ {
 			latencies := steadyLatencies(t, masters, callers, roundTrip)
 
@@ -302,19 +325,23 @@ func TestLanesNeverMakeAFewCallersWaitOnALongRoundTrip(t *testing.T) {
 	}
 }
 
+// pacerNow is the current time in the tests that call a pacer directly. It never advances.
+const pacerNow time.Duration = 0
+
+// Two calls get a batch each in any case, so overlapping them costs nothing.
 func TestPacerOverlapsOnLoopbackOnlyForTwoCalls(t *testing.T) {
 	for calls, want := range map[int]time.Duration{2: 0, 3: clock.Forever, 16: clock.Forever} {
 		p := busyPacer(calls, 50*time.Microsecond)
 
-		assert.Equal(t, want, p.untilNext(calls-1, 0), "delay of the second batch with %d calls", calls)
+		assert.Equal(t, want, p.untilNext(calls-1, pacerNow), "delay of the second batch with %d calls", calls)
 	}
 }
 
 func TestPacerNeedsNewWaitsBeforeEachAdditionalConnection(t *testing.T) {
 	p := pacer{distance: time.Millisecond, waitHistory: math.MaxUint64} // calls waited in every round trip
 
-	first := p.connectionsFor(1, 0)
-	second := p.connectionsFor(1, 0)
+	first := p.connectionsFor(1, pacerNow)
+	second := p.connectionsFor(1, pacerNow)
 
 	assert.Equal(t, 1, first)
 	assert.Zero(t, second)
@@ -323,8 +350,8 @@ func TestPacerNeedsNewWaitsBeforeEachAdditionalConnection(t *testing.T) {
 func TestPacerStartsABatchThatHasItsShare(t *testing.T) {
 	p := busyPacer(2*maxLanes, maxLanes*ms) // each lane's share is two calls and 1 ms
 
-	assert.Equal(t, ms, p.untilNext(1, 0), "delay with one call waiting")
-	assert.Zero(t, p.untilNext(2, 0), "delay with two calls waiting")
+	assert.Equal(t, ms, p.untilNext(1, pacerNow), "delay with one call waiting")
+	assert.Zero(t, p.untilNext(2, pacerNow), "delay with two calls waiting")
 }
 
 // busyPacer returns a pacer that knows its master's round trip and the demand, and has just sent
@@ -333,22 +360,22 @@ func busyPacer(calls int, roundTrip time.Duration) *pacer {
 	p := &pacer{masters: 1, lanes: maxLanes}
 	for range minTrips {
 		p.expect(calls)
-		p.batchFinished(p.batchStarted(1, 0), roundTrip)
+		p.batchFinished(p.batchStarted(1, pacerNow), roundTrip)
 	}
 	p.expect(calls)
-	p.batchStarted(1, 0)
+	p.batchStarted(1, pacerNow)
 	return p
 }
 
 func TestLanesStopOverlappingIfTheMasterFailsOrIsOverloaded(t *testing.T) {
 	const callers = 4
-	random := rand.New(rand.NewPCG(1, 0))
+	random := seededRand(1)
 	for name, startFault := range map[string]func(*simulatedPath){
 		"failing":    func(path *simulatedPath) { path.fails = func() bool { return true } },
 		"overloaded": func(path *simulatedPath) { path.delay = jitter(random, 3*ms, 20*ms) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			path := newSimulatedPath(t, 1, 2*ms)
+			path := newSimulatedPath(t, oneMaster, 2*ms)
 			path.startCallers(callers)
 			path.clock.Advance(200 * ms)
 			require.Equal(t, callers, path.maxInFlight, "before the fault")
@@ -364,8 +391,8 @@ func TestLanesStopOverlappingIfTheMasterFailsOrIsOverloaded(t *testing.T) {
 }
 
 func TestLanesOverlapAlthoughFsyncMakesShortRoundTripsVary(t *testing.T) {
-	path := newSimulatedPath(t, 1, 0)
-	path.delay = jitter(rand.New(rand.NewPCG(1, 0)), ms, ms)
+	path := newSimulatedPath(t, oneMaster, variableRoundTrip)
+	path.delay = jitter(seededRand(1), ms, ms)
 	path.sendSteadily(2500, ms/7) // warm-up
 	path.maxInFlight = 0
 
@@ -377,7 +404,8 @@ func TestLanesOverlapAlthoughFsyncMakesShortRoundTripsVary(t *testing.T) {
 // If many clients overload the masters, round trips are long too. More batches would add to the
 // load, and so keep the round trips long.
 func TestLanesDoNotMistakeAQueueForDistance(t *testing.T) {
-	random, path := rand.New(rand.NewPCG(1, 0)), newSimulatedPath(t, 5, 2*ms)
+	random := seededRand(1)
+	path := newSimulatedPath(t, fiveMasters, 2*ms)
 	path.sendSteadily(300, 3*ms)
 
 	path.delay = jitter(random, 3*ms, 20*ms)
@@ -395,8 +423,8 @@ func TestLanesSeldomOverlapIfOverloadIsAllTheyHaveSeen(t *testing.T) {
 	const clients = 50
 	overlapped := 0
 	for seed := range uint64(clients) {
-		path := newSimulatedPath(t, 5, 0)
-		path.delay = jitter(rand.New(rand.NewPCG(seed, 0)), 2*ms, 4*ms)
+		path := newSimulatedPath(t, fiveMasters, variableRoundTrip)
+		path.delay = jitter(seededRand(seed), 2*ms, 4*ms)
 		path.sendSteadily(200, 2*ms) // warm-up
 		path.maxInFlight = 0
 
@@ -412,12 +440,13 @@ func TestLanesSeldomOverlapIfOverloadIsAllTheyHaveSeen(t *testing.T) {
 func TestLanesOverlapSoonAfterAMasterHasMovedAway(t *testing.T) {
 	const requestsBefore = 200
 	const roundTrip, period = 30 * ms, 3 * ms
-	path := newSimulatedPath(t, 5, 2*ms)
+	path := newSimulatedPath(t, fiveMasters, 2*ms)
 	path.sendSteadily(requestsBefore, period)
 
 	path.delay = func() time.Duration { return roundTrip / 2 }
 	path.sendSteadily(400, period)
 
+	// The pacer needs fewTrips round trips to adapt. Soon after, calls take at most 15% longer than one.
 	for request, latency := range path.latency {
 		sinceMove := time.Duration(request-requestsBefore) * period
 		if sinceMove > (fewTrips+2)*roundTrip {
@@ -427,7 +456,7 @@ func TestLanesOverlapSoonAfterAMasterHasMovedAway(t *testing.T) {
 }
 
 func TestLanesOpenNoConnectionForOneCallAtATime(t *testing.T) {
-	path := newSimulatedPath(t, 1, 30*time.Millisecond)
+	path := newSimulatedPath(t, oneMaster, 30*time.Millisecond)
 	var next func()
 	next = func() { path.send(Request{Name: fmt.Sprint(path.sent), Timeout: time.Minute}, next) }
 
@@ -439,7 +468,8 @@ func TestLanesOpenNoConnectionForOneCallAtATime(t *testing.T) {
 
 func TestLanesTakeNoIdleConnectionForRareConcurrentCalls(t *testing.T) {
 	const roundTrip = 2 * time.Millisecond
-	random, path := rand.New(rand.NewPCG(1, 0)), newSimulatedPath(t, 1, roundTrip)
+	random := seededRand(1)
+	path := newSimulatedPath(t, oneMaster, roundTrip)
 	path.poolFilled = true
 
 	// Requests arrive at random, on average five round trips apart.
@@ -452,7 +482,7 @@ func TestLanesTakeNoIdleConnectionForRareConcurrentCalls(t *testing.T) {
 }
 
 func TestLanesStopOverlappingIfThatLengthensTheRoundTrip(t *testing.T) {
-	path := newSimulatedPath(t, 5, 0)
+	path := newSimulatedPath(t, fiveMasters, variableRoundTrip)
 	path.delay = func() time.Duration { return time.Duration(path.inFlight) * 5 * ms }
 
 	path.sendSteadily(1000, ms)

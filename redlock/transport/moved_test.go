@@ -15,6 +15,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
+// A DNS change can move a master's host name to another server, while pooled connections still lead
+// to the former one. These tests check how the client detects that.
+
 // runIDOf returns a server's run_id, which changes at each restart.
 func runIDOf(server *simredis.Server) string {
 	return infoField(server.Do("INFO", "server").(string), "run_id")
@@ -45,7 +48,7 @@ func TestReplyFromAHostNamesFormerServerDoesNotCount(t *testing.T) {
 	withFixture(t, dialRoute, func(f *fixture) {
 		network := simredis.NewNetwork(2)
 		defer network.Close()
-		network.NewServer() // it has the same run_id as the server of the fixture
+		network.NewServer() // skipped, because its run_id equals that of the fixture's server
 		current := network.NewServer()
 		current.Do("SET", "lock", "rival")
 
@@ -66,23 +69,24 @@ func TestReplyFromAHostNamesFormerServerDoesNotCount(t *testing.T) {
 func TestHostMovedTrustsOnlyANewConnectionALookUpOrARestart(t *testing.T) {
 	tests := []struct {
 		name          string
-		shown, uptime string // the run_id and the uptime in seconds that the connection reports
+		runID, uptime string // the run_id and the uptime in seconds that the connection reports
 		isNew         bool
 		lookUpFinds   string // empty if the lookup fails
 		wantMoved     bool
 		wantTarget    string
 	}{
-		{name: "the same server", shown: "known", wantTarget: "known"},
-		{name: "an unknown server", shown: "", wantTarget: "known"},
-		{name: "a new connection", shown: "other", isNew: true, wantTarget: "other"},
-		{name: "the name leads there", shown: "other", lookUpFinds: "other", wantTarget: "other"},
+		{name: "the same server", runID: "known", wantTarget: "known"},
+		{name: "an unknown server", runID: "", wantTarget: "known"},
+		{name: "a new connection", runID: "other", isNew: true, wantTarget: "other"},
+		{name: "the lookup finds the same server", runID: "other", lookUpFinds: "other", wantTarget: "other"},
 		{
-			name: "the name leads elsewhere", shown: "other", uptime: "5", lookUpFinds: "third",
+			name: "the lookup finds a third server", runID: "other", uptime: "5", lookUpFinds: "third",
 			wantMoved: true, wantTarget: "third",
 		},
-		{name: "a restart", shown: "other", uptime: "58", wantTarget: "other"},
-		{name: "perhaps an older server", shown: "other", uptime: "59", wantMoved: true, wantTarget: "known"},
-		{name: "no uptime", shown: "other", wantMoved: true, wantTarget: "known"},
+		// The uptime is rounded down to seconds, so 59 may mean a full minute.
+		{name: "a restart", runID: "other", uptime: "58", wantTarget: "other"},
+		{name: "perhaps an older server", runID: "other", uptime: "59", wantMoved: true, wantTarget: "known"},
+		{name: "no uptime", runID: "other", wantMoved: true, wantTarget: "known"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -103,7 +107,7 @@ func TestHostMovedTrustsOnlyANewConnectionALookUpOrARestart(t *testing.T) {
 				}
 				conn.handshake.begun.Store(tt.isNew)
 
-				moved := conn.hostMoved(t.Context(), serverOf(tt.shown), "\nuptime_in_seconds:"+tt.uptime+"\r\n")
+				moved := conn.hostMoved(t.Context(), serverOf(tt.runID), "\nuptime_in_seconds:"+tt.uptime+"\r\n")
 
 				assert.Equal(t, tt.wantMoved, moved)
 				assert.Equal(t, tt.wantTarget, r.inspection.target.Load().server.Value())
@@ -120,9 +124,9 @@ func TestIsNewOnlyIfThePoolHasDialedForTheWorker(t *testing.T) {
 		minIdle   int
 		want      bool
 	}{
-		{name: "it was used before", before: redis.PoolStats{}, want: false},
+		{name: "no handshake, so the connection was used before", before: redis.PoolStats{}, want: false},
 		{name: "the pool was empty", handshake: true, before: redis.PoolStats{}, want: true},
-		{name: "the pool had it", handshake: true, before: redis.PoolStats{IdleConns: 1}, want: false},
+		{name: "the pool had an idle connection", handshake: true, before: redis.PoolStats{IdleConns: 1}, want: false},
 		{name: "the pool has dialed", handshake: true, before: redis.PoolStats{IdleConns: 1, Misses: 1}, want: true},
 		{
 			name:      "the dial may be for another use",

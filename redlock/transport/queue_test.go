@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"fmt"
 	"os"
 	"slices"
 	"strconv"
@@ -51,7 +50,7 @@ func namesIn(batch []Call) (names []string) {
 func TestTakeLeavesOutCallsThatHaveTimedOut(t *testing.T) {
 	m := newManualMaster()
 	m.send(Request{Name: "long", Timeout: 3 * time.Second})
-	m.send(Request{Name: "passed", Timeout: time.Second})
+	m.send(Request{Name: "expired", Timeout: time.Second})
 	m.send(Request{Name: "short", Timeout: time.Second + 1})
 	m.clock.Advance(time.Second)
 
@@ -60,9 +59,10 @@ func TestTakeLeavesOutCallsThatHaveTimedOut(t *testing.T) {
 	assert.Equal(t, []string{"long", "short"}, namesIn(batch))
 	assert.Equal(t, 2*time.Second, timeout, "the longest remaining timeout")
 	assert.Len(t, m.replies, 1)
-	assert.ErrorIs(t, m.replies["passed"].Err, os.ErrDeadlineExceeded)
+	assert.ErrorIs(t, m.replies["expired"].Err, os.ErrDeadlineExceeded)
 }
 
+// The master takes no batch. The third call is sent after 4 s, when only the first has timed out.
 func TestSendFailsTimedOutCallsToAStalledMaster(t *testing.T) {
 	m := newManualMaster()
 
@@ -75,7 +75,7 @@ func TestSendFailsTimedOutCallsToAStalledMaster(t *testing.T) {
 	assert.ErrorIs(t, m.replies["first"].Err, os.ErrDeadlineExceeded)
 }
 
-func TestSendAnswersGoneOnceUnlessIsTrue(t *testing.T) {
+func TestSendSkipsARequestWhoseUnlessFlagIsSet(t *testing.T) {
 	m, released := newManualMaster(), new(atomic.Bool)
 
 	m.send(Request{Name: "before", Timeout: time.Second, Unless: released})
@@ -85,6 +85,18 @@ func TestSendAnswersGoneOnceUnlessIsTrue(t *testing.T) {
 	batch, _ := m.ready[0].Take()
 	assert.Equal(t, []string{"before"}, namesIn(batch))
 	assert.Equal(t, Gone, m.replies["after"].Status)
+}
+
+// firstBatch queues n copies of r, each for another lock, and returns the first batch.
+func firstBatch(n int, r Request) []Call {
+	m := newManualMaster()
+	r.Timeout = time.Second
+	for i := range n {
+		r.Name = strconv.Itoa(i)
+		m.send(r)
+	}
+	batch, _ := m.ready[0].Take()
+	return batch
 }
 
 // A batch is full once its cost reaches 256. A reader costs 5, and any other request costs 1, plus 1
@@ -97,32 +109,25 @@ func TestBatchAndScriptCallAreBoundedByTheirCost(t *testing.T) {
 		perBatch int
 	}{
 		{name: "exclusive", perBatch: 256},
-		{name: "shared", kind: Kind{Shared: true}, perBatch: 52},
-		{name: "few slots", kind: Kind{Slots: 4}, perBatch: 128},
-		{name: "many slots", kind: Kind{Slots: 250}, perBatch: 5},
+		{name: "shared", kind: Kind{Shared: true}, perBatch: 52},  // 256 / 5, rounded up
+		{name: "few slots", kind: Kind{Slots: 4}, perBatch: 128},  // 256 / 2
+		{name: "many slots", kind: Kind{Slots: 250}, perBatch: 5}, // 256 / 63, rounded up
 		{name: "one of many slots", kind: Kind{Slots: 250, OnlySlot: true}, perBatch: 256},
 	}
 	for _, tt := range tests {
-		for _, slow := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s/slow=%t", tt.name, slow), func(t *testing.T) {
-				m := newManualMaster()
-				for i := range calls {
-					m.send(Request{Name: strconv.Itoa(i), Kind: tt.kind, Slow: slow, Timeout: time.Second})
-				}
+		t.Run(tt.name, func(t *testing.T) {
+			ordinary := firstBatch(calls, Request{Kind: tt.kind})
+			slow := firstBatch(calls, Request{Kind: tt.kind, Slow: true})
 
-				batch, _ := m.ready[0].Take()
+			assert.Equal(t, tt.perBatch, tt.kind.PerBatch())
+			assert.Len(t, ordinary, tt.perBatch)
+			assert.Len(t, slow, calls, "a slow batch takes every call")
+			for name, batch := range map[string][]Call{"ordinary": ordinary, "slow": slow} {
 				parts := splitByCost(batch)
-
-				assert.Equal(t, tt.perBatch, tt.kind.PerBatch())
-				if slow {
-					assert.Len(t, batch, calls, "a slow batch takes every call")
-				} else {
-					assert.Len(t, batch, tt.perBatch)
-				}
-				assert.Len(t, parts[0], tt.perBatch, "first script call")
-				assert.Equal(t, namesIn(batch), namesIn(slices.Concat(parts...)), "all script calls together")
-			})
-		}
+				assert.Len(t, parts[0], tt.perBatch, "first script call of the %s batch", name)
+				assert.Equal(t, namesIn(batch), namesIn(slices.Concat(parts...)), "all calls of the %s batch", name)
+			}
+		})
 	}
 }
 
@@ -211,22 +216,36 @@ func TestObserveReportsEachCallBeforeAndAfterTheMaster(t *testing.T) {
 
 func TestGatherReturnsAtTheLastReplyOrTheTimeout(t *testing.T) {
 	const timeout = 2500 * time.Millisecond // request i gets its reply after i+1 seconds
-	for n, want := range []time.Duration{0, time.Second, 2 * time.Second, timeout} {
-		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
+	tests := []struct {
+		name         string
+		requests     int
+		wantAnswered int
+		wantDuration time.Duration
+	}{
+		{name: "no request", requests: 0, wantAnswered: 0, wantDuration: 0},
+		{name: "one request", requests: 1, wantAnswered: 1, wantDuration: time.Second},
+		{name: "two requests", requests: 2, wantAnswered: 2, wantDuration: 2 * time.Second},
+		{name: "the third reply is late", requests: 3, wantAnswered: 2, wantDuration: timeout},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				masters := NewMasters(nil, clock.Runtime())
+				began := time.Now()
 
-			replies := NewMasters(nil, clock.Runtime()).Gather(t.Context(), timeout, n, func(i int, to Receiver) {
-				time.AfterFunc(time.Duration(i+1)*time.Second, func() { to.Receive(0, Reply{}) })
-			})
+				replies := masters.Gather(t.Context(), timeout, tt.requests, func(i int, to Receiver) {
+					time.AfterFunc(time.Duration(i+1)*time.Second, func() { to.Receive(0, Reply{}) })
+				})
 
-			assert.Equal(t, want, time.Since(began), "duration of %d requests", n)
-			for i, reply := range replies {
-				if i < 2 {
-					assert.NoError(t, reply.Err, "request %d of %d", i, n)
-				} else {
-					assert.ErrorIs(t, reply.Err, os.ErrDeadlineExceeded, "request %d of %d", i, n)
+				assert.Equal(t, tt.wantDuration, time.Since(began))
+				require.Len(t, replies, tt.requests)
+				for _, answered := range replies[:tt.wantAnswered] {
+					assert.NoError(t, answered.Err)
 				}
-			}
+				for _, late := range replies[tt.wantAnswered:] {
+					assert.ErrorIs(t, late.Err, os.ErrDeadlineExceeded)
+				}
+			})
 		})
 	}
 }

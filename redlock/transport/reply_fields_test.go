@@ -8,9 +8,18 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// A reply has one line per request. A bare number is a token. Otherwise the first letter stands for
-// Ahead, Error, Gone, Held, a Survey of slots, a Marker or Unmarked. The footer, such as "5 6 7", has
-// the server's time in seconds and microseconds, and its uptime.
+// A reply has one line per request, in one of these forms (see scripts/batch.lua):
+//
+//	<token>                        done
+//	A<counter>                     the counter is ahead
+//	E<message>                     an error
+//	G                              the key is gone
+//	H<milliseconds> <holder>       held by another client
+//	S<slot>\t<holders>\t<line>     the offered slot or -1, and each slot's holder
+//	M<marker> <line>               the master's marker, in strict mode
+//	U                              the master has no marker
+//
+// The footer, such as "5 6 7", has the server's time in seconds and microseconds, and its uptime.
 func TestParseReadsEachFieldOfAReply(t *testing.T) {
 	anySlot := Request{Kind: Kind{Slots: 2}, AnySlot: true}
 	strict := Request{Op: OpExtend, Strict: true}

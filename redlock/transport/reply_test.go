@@ -21,6 +21,22 @@ const fullServer = `redis = {pcall = function(command, ...)
   return ({MGET = values, TIME = {'1', '0'}, PTTL = 1})[command] or {err = '-OOM ' .. TEXT}
 end}`
 
+// evalOnFullServer runs the script on fullServer with text as TEXT, and returns its reply.
+func evalOnFullServer(t *testing.T, text string, keys, args []string) string {
+	state := lua.NewState()
+	defer state.Close()
+	for name, words := range map[string][]string{"KEYS": keys, "ARGV": args} {
+		list := state.NewTable()
+		for _, word := range words {
+			list.Append(lua.LString(word))
+		}
+		state.SetGlobal(name, list)
+	}
+	state.SetGlobal("TEXT", lua.LString(text))
+	require.NoError(t, state.DoString(fullServer+"\n"+script))
+	return state.ToString(-1)
+}
+
 // unsentBatch returns a batch of calls that have no replies yet.
 func unsentBatch(requests ...Request) (batch []Call) {
 	for _, r := range requests {
@@ -30,35 +46,28 @@ func unsentBatch(requests ...Request) (batch []Call) {
 	return batch
 }
 
+// Newlines and tabs separate the parts of a reply. If a holder's value or an error message contains
+// them, each request must still get its own answer.
 func FuzzScriptAnswersEachRequestWhateverTheTexts(f *testing.F) {
 	for _, text := range []string{"", "as Redis 6.2 ends it\r\n", "\n7\n7\n7", "\t7\t", "\x00\n"} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		batch := unsentBatch(
-			Request{Name: "free"},
-			Request{Name: "free", Kind: Kind{Shared: true}},
-			Request{Name: "taken", Kind: Kind{Slots: 2}, AnySlot: true},
+			// These six requests must write, and so fail.
+			Request{Name: "free", Op: OpAcquire},
+			Request{Name: "free", Op: OpAcquire, Kind: Kind{Shared: true}},
+			Request{Name: "taken", Op: OpAcquire, Kind: Kind{Slots: 2}, AnySlot: true},
 			Request{Name: "own", Op: OpExtend},
 			Request{Name: "own", Op: OpRelease},
 			Request{Name: "own", Op: OpRelease, Keep: time.Second},
-			Request{Name: "taken"},
+			// These two need no write.
+			Request{Name: "taken", Op: OpAcquire},
 			Request{Name: "free", Op: OpRelease},
 		)
 
 		RunScript(batch, func(keys, args []string) string {
-			state := lua.NewState()
-			defer state.Close()
-			for name, words := range map[string][]string{"KEYS": keys, "ARGV": args} {
-				list := state.NewTable()
-				for _, word := range words {
-					list.Append(lua.LString(word))
-				}
-				state.SetGlobal(name, list)
-			}
-			state.SetGlobal("TEXT", lua.LString(text))
-			require.NoError(t, state.DoString(fullServer+"\n"+script))
-			return state.ToString(-1)
+			return evalOnFullServer(t, text, keys, args)
 		})
 
 		writes, held, gone := batch[:6], batch[6].Reply, batch[7].Reply
@@ -157,6 +166,8 @@ func TestParseFailsTheWholeBatchIfTheReplyIsMalformed(t *testing.T) {
 	}
 }
 
+// Whatever the reply, parse either fails the whole batch, or takes each token from the last field of
+// the request's own line.
 func FuzzParseGrantsOnlyByTheRequestsOwnLine(f *testing.F) {
 	for _, text := range append(malformedReplies(), mixedReply) {
 		f.Add(text)

@@ -36,20 +36,25 @@ const (
 var epoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func TestScriptKeepsTokensInOrder(t *testing.T) {
-	violation, grants := searchTokens(t, transport.Script, 100)
+	const histories = 100
+
+	violation, grants := searchTokens(t, transport.Script, histories)
 
 	assert.Empty(t, violation, "after %d grants", grants)
 	assert.GreaterOrEqual(t, grants, 500, "too few grants to show anything")
 }
 
+// Each case plants a bug in the script. If the search finds it, the rule is necessary, and the search
+// is strong enough to test it.
 func TestScriptNeedsEachRuleForTokens(t *testing.T) {
+	const maxHistories = 2000
 	tests := []struct {
 		name      string
 		rule, bug string // Lua code in the script, and its replacement
 	}{
 		{name: "a proposal may be far behind", rule: "proposal < now - TOLERANCE", bug: "false"},
 		{
-			name: "it may be far behind if the lock has a counter",
+			name: "a proposal may be far behind if the lock has a counter",
 			rule: "proposal < now - TOLERANCE",
 			bug:  "counted == 0 and proposal < now - TOLERANCE",
 		},
@@ -58,14 +63,14 @@ func TestScriptNeedsEachRuleForTokens(t *testing.T) {
 			rule: "proposal > now + TOLERANCE or (earliest and now < earliest)",
 			bug:  "false",
 		},
-		{name: "a counter that is ahead lives no longer", rule: "math.ceil(ahead / MILLISECOND_US)", bug: "0"},
-		{name: "an acquire does not count", rule: "return counted + 1", bug: "return counted"},
+		{name: "a counter that is ahead gets no extra TTL", rule: "math.ceil(ahead / MILLISECOND_US)", bug: "0"},
+		{name: "an acquire does not increment the counter", rule: "return counted + 1", bug: "return counted"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			broken := strings.Replace(transport.Script, tt.rule, tt.bug, 1)
 
-			violation, grants := searchTokens(t, broken, 2000)
+			violation, grants := searchTokens(t, broken, maxHistories)
 
 			t.Logf("after %d grants: %s", grants, violation)
 			assert.NotEmpty(t, violation, "the search must find the bug")
@@ -107,7 +112,8 @@ func searchTokens(t *testing.T, script string, histories int) (violation string,
 	return "", grants
 }
 
-// A history has one client at a time, and is the clock of that client. Its timers never fire.
+// A history is one random sequence of faults and lock calls, with one client at a time. It also serves
+// as that client's clock, whose timers never fire, and as its source of random bytes.
 type history struct {
 	*rand.Rand
 	interpreter   *interpreter
@@ -181,15 +187,16 @@ func (h *history) useLock(t *testing.T) (token redlock.Token, granted bool) {
 		h.client, err = redlock.NewOver(masters, redlock.WithClock(h), redlock.WithRandom(h))
 		require.NoError(t, err)
 	}
-	h.wallError = h.oneOf(0, -day, year, -1900*time.Millisecond, 1900*time.Millisecond)
+	const barelyTolerated = transport.Tolerance - 100*time.Millisecond
+	h.wallError = h.oneOf(0, -day, year, -barelyTolerated, barelyTolerated)
 	repartition := func() {
-		one := h.IntN(len(h.masters) + 1)
+		one := h.IntN(len(h.masters) + 1) // the extra value partitions no master
 		for i, m := range h.masters {
 			m.partitioned = i == one
 		}
 	}
 	for _, m := range h.masters {
-		m.Master.Store("lock").Do(m.now(), "DEL", "lock")
+		m.Master.Store("lock").Do(m.now(), "DEL", "lock") // as if any earlier lease had expired
 	}
 
 	repartition()
@@ -213,24 +220,27 @@ func TestLateRepairGivesNoReaderAStaleToken(t *testing.T) {
 			TTL: time.Second, Retention: time.Minute,
 		})
 	}
-	old := run(transport.OpAcquire, "old", 1).Token
+	old := run(transport.OpAcquire, "old", transport.OwnTime).Token
 	m.elapsed += time.Hour
 
 	run(transport.OpRepair, "old", old)
-	reply := run(transport.OpAcquire, "new", 1)
+	reply := run(transport.OpAcquire, "new", transport.OwnTime)
 	assert.Equal(t, transport.Held, reply.Status, "the repaired list must admit no reader: %+v", reply)
 
 	run(transport.OpRelease, "old", 0)
-	reply = run(transport.OpAcquire, "new", 1)
+	reply = run(transport.OpAcquire, "new", transport.OwnTime)
 	assert.Greater(t, reply.Token, old)
 }
 
-// Otherwise each master would open its list with another token, which overlapping readers cannot change.
-func TestReaderOfANewClientGetsAWholeSecond(t *testing.T) {
+// A new client proposes no time, so each master uses its own. Without rounding, the masters would all
+// choose different tokens, which cannot be changed while readers overlap.
+func TestReaderOfANewClientGetsATokenRoundedToASecond(t *testing.T) {
 	m := newLuaMaster(&history{interpreter: newInterpreter(t, transport.Script), elapsed: time.Second / 3})
 	reader := transport.Kind{Shared: true}
 
-	reply := m.run(&transport.Request{Kind: reader, Name: "lock", Value: "new", Token: 1, TTL: time.Second})
+	reply := m.run(&transport.Request{
+		Kind: reader, Name: "lock", Value: "new", Token: transport.OwnTime, TTL: time.Second,
+	})
 
 	assert.Equal(t, epoch.UnixMicro(), reply.Token, "reply: %+v", reply)
 }

@@ -12,6 +12,8 @@ import (
 
 // These tests read the texts that masters store. Other versions of the client read them too.
 
+// A ticket has 16 digits for the time at which the wait began, a 0 if the waiter is a reader, any
+// reservation in milliseconds, and then a dash and the channel.
 func TestTicketKeepsItsFields(t *testing.T) {
 	const since, ms = 1_700_000_000_000_000, time.Millisecond
 	tests := []struct {
@@ -51,7 +53,10 @@ func TestTicketKeepsItsFields(t *testing.T) {
 }
 
 func TestParseReadersReadsWhatStringWrites(t *testing.T) {
-	const text = "shared\n7 1000\n+first\t3000\nsecond\t2000"
+	const text = "shared\n" +
+		"7 1000\n" + // the token and the gate
+		"+first\t3000\n" + // a marked reader and its expiry
+		"second\t2000"
 	want := transport.Readers{Token: 7, Gate: time.UnixMilli(1000), Entries: []transport.Reader{
 		{Value: "first", End: time.UnixMilli(3000), Marked: true},
 		{Value: "second", End: time.UnixMilli(2000)},

@@ -48,13 +48,14 @@ type pingServer struct {
 	pings  atomic.Int32
 }
 
+// serve answers the commands on conn. It needs no parser, because RESP puts each word on its own line.
 func (s *pingServer) serve(conn net.Conn) {
 	for in := bufio.NewScanner(conn); in.Scan(); {
 		switch in.Text() {
 		case "hello":
 			io.WriteString(conn, "-ERR unknown command\r\n")
 		case "subscribe":
-			io.WriteString(conn, "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
+			io.WriteString(conn, "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n") // ["subscribe", "c", 1]
 		case "ping":
 			s.pings.Add(1)
 			if !s.silent.Load() {

@@ -34,20 +34,46 @@ func TestTimeIsTheMedianOfTheMastersThatHaveAnswered(t *testing.T) {
 	assert.Equal(t, int64(7001), seconds(), "elapsed time counts, but a jump of the wall clock does not")
 }
 
+// onlyMaster is the index of the master in an estimate from newEstimate.
+const onlyMaster = 0
+
+// newEstimate returns the estimate for one master, whose clock showed this many microseconds when the
+// client's boot time was 0.
+func newEstimate(reported int64) *masterTime {
+	const sent, received = 0, 0
+	estimate := &masterTime{offsets: make([]int64, 1), trustedUntil: make([]time.Duration, 1)}
+	estimate.learn(onlyMaster, reported, sent, received)
+	return estimate
+}
+
 // The offset is 1000 µs. The request leaves at 100 µs and its reply arrives at 200 µs, so a master
-// with that offset shows a time from 1100 to 1200 µs.
+// with that offset reports a time from 1100 to 1200 µs.
 func TestLearnKeepsAConsistentOffsetOrTakesTheSmallestPossible(t *testing.T) {
-	for reported, want := range map[int64]int64{1099: 899, 1100: 1000, 1200: 1000, 1201: 1001} {
-		estimate := masterTime{offsets: make([]int64, 1), trustedUntil: make([]time.Duration, 1)}
-		estimate.learn(0, 1000, 0, 0)
+	const offset = 1000
+	const sent, received = 100 * time.Microsecond, 200 * time.Microsecond
+	tests := []struct {
+		name                 string
+		reported, wantOffset int64
+	}{
+		{name: "too early", reported: 1099, wantOffset: 1099 - 200},
+		{name: "earliest consistent time", reported: 1100, wantOffset: offset},
+		{name: "latest consistent time", reported: 1200, wantOffset: offset},
+		{name: "too late", reported: 1201, wantOffset: 1201 - 200},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			estimate := newEstimate(offset)
 
-		estimate.learn(0, reported, 100*time.Microsecond, 200*time.Microsecond)
+			estimate.learn(onlyMaster, tt.reported, sent, received)
 
-		assert.Equal(t, want, estimate.median.Load(), "offset after a reply that shows %d µs", reported)
+			assert.Equal(t, tt.wantOffset, estimate.median.Load())
+		})
 	}
 }
 
-// The masters' clocks are 0 s, 0.5 s and an hour behind the median.
+// A token proposed from an old estimate carries a bound: the earliest time that a master's clock may
+// show. The bound allows for the master that is 0.5 s behind, but ignores the one that is an hour
+// behind, because that exceeds Tolerance.
 func TestBoundOnAnOldEstimateAllowsForClockSkew(t *testing.T) {
 	c := clock.NewVirtual(time.Unix(1000, 0))
 	masters := NewMasters(make([]Master, 5), c)
@@ -71,7 +97,7 @@ func TestBoundHoldsWhileRepliesCorrectAnOldEstimate(t *testing.T) {
 	for master := range 5 {
 		masters.SetTime(master, time.Unix(9000, 0))
 	}
-	c.Advance(101 * time.Second)
+	c.Advance(101 * time.Second) // while only 100 s pass on the masters
 	proposal := masters.Time(c.Now())
 
 	for master := range 5 {
@@ -84,12 +110,13 @@ func TestBoundHoldsWhileRepliesCorrectAnOldEstimate(t *testing.T) {
 
 // The client is paused for a minute while the reply is on its way, and its clock may drift meanwhile.
 func TestLearnDoesNotTrustAReplyThatIsReadLate(t *testing.T) {
-	estimate := masterTime{offsets: make([]int64, 1), trustedUntil: make([]time.Duration, 1)}
+	const sent, received = 0, time.Minute
 	reported := time.Unix(9000, 0).UnixMicro()
-	estimate.learn(0, reported, 0, 0)
+	estimate := newEstimate(reported)
 
-	estimate.learn(0, reported, 0, time.Minute)
+	estimate.learn(onlyMaster, reported, sent, received)
 
-	proposal := reported + time.Minute.Microseconds()
-	assert.Equal(t, proposal-maxLead.Microseconds(), estimate.earliest(proposal, time.Minute))
+	proposal := reported + received.Microseconds()
+	bound := estimate.earliest(proposal, received)
+	assert.Equal(t, proposal-maxLead.Microseconds(), bound, "a trusted estimate would have no bound")
 }

@@ -32,6 +32,7 @@ func TestCounterKeyKeepsTheLocksHashTag(t *testing.T) {
 	}
 }
 
+// Redis Cluster runs a script only if all of its keys are in one hash slot.
 func TestCounterKeySharesTheLocksHashSlot(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	names := []string{

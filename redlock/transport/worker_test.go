@@ -67,7 +67,7 @@ func TestReplyNamesTheServerThatHasAnswered(t *testing.T) {
 }
 
 func TestBatchIsOneScriptCall(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		f.addMixedCalls()
 
 		f.sendAndCheck()
@@ -101,7 +101,7 @@ func TestDistantServerGetsOverlappingBatches(t *testing.T) {
 }
 
 func TestSubscribeNotifiesOnceAndStopsIfTheClientIsClosed(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		var notified atomic.Int32
 		f.client.Close()
 
@@ -141,7 +141,7 @@ func TestAcquireIsNotSentIfItTimesOutDuringTheHandshake(t *testing.T) {
 		require.NoError(f, f.ask(Request{Op: OpExtend}).Err) // loads the script
 		f.link.Reset()
 		resume := f.server.Stall()
-		time.AfterFunc(1500*time.Millisecond, resume)
+		time.AfterFunc(1500*time.Millisecond, resume) // after the request's timeout of 1 s
 
 		reply := f.ask(Request{Op: OpAcquire})
 		time.Sleep(10 * time.Second)
@@ -154,17 +154,17 @@ func TestAcquireIsNotSentIfItTimesOutDuringTheHandshake(t *testing.T) {
 
 func TestDistantMasterGetsAConnectionAlthoughTheHandshakeOutlastsABatch(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
-		f.link.SetTrip(400 * time.Millisecond)
+		f.link.SetTrip(400 * time.Millisecond) // the timeout of 1 s allows only two round trips
 		require.ErrorIs(f, f.ask(Request{Op: OpExtend}).Err, os.ErrDeadlineExceeded)
 
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the handshake finishes in the background
 
 		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
 	})
 }
 
 func TestBatchGetsPastAPoolFullOfBrokenConnections(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		f.fillIdle(fixturePoolSize)
 		f.link.Reset()
 
@@ -182,9 +182,9 @@ func TestBatchGetsPastBrokenConnectionsThatThePoolHasDialedAhead(t *testing.T) {
 }
 
 func TestSlowRequestDoesNotInheritAConnectionsShortTimeout(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
-		f.link.SetTrip(5 * time.Second)
+		f.link.SetTrip(5 * time.Second) // longer than the first request's timeout
 
 		reply := f.ask(Request{Op: OpExtend, Slow: true, Timeout: 14 * time.Second})
 
@@ -194,7 +194,7 @@ func TestSlowRequestDoesNotInheritAConnectionsShortTimeout(t *testing.T) {
 }
 
 func TestAbandonedWorkerExitsEvenIfTheServerStaysStalled(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
 		f.server.Stall()
 
@@ -208,14 +208,14 @@ func TestAbandonedWorkerExitsEvenIfTheServerStaysStalled(t *testing.T) {
 func TestDeniedBatchIsRetriedOnlyIfCredentialsMayHaveRotated(t *testing.T) {
 	askDeniedOnce := func(f *fixture) error {
 		f.fillIdle(1)
-		f.refuse("lock", "NOPERM no evalsha", 1)
+		f.refuse("lock", "NOPERM no evalsha", once)
 		return f.ask(Request{Op: OpAcquire}).Err
 	}
 	useProvider := func(o *redis.Options) {
 		o.CredentialsProvider = func() (user, password string) { return "", "" }
 	}
 
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		assert.Error(f, askDeniedOnce(f), "with fixed credentials")
 	})
 	withFixture(t, useProvider, func(f *fixture) {
@@ -224,18 +224,19 @@ func TestDeniedBatchIsRetriedOnlyIfCredentialsMayHaveRotated(t *testing.T) {
 }
 
 func TestRevocationNeedsNoAccessToTheWaitersKey(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
-		f.refuse(WaitersKey("lock"), errNoKeyAccess.Error(), 1)
+	withFixture(t, defaultOptions, func(f *fixture) {
+		f.refuse(WaitersKey("lock"), errNoKeyAccess.Error(), once)
 
-		require.NoError(f, f.ask(RevokeRequest(Kind{}, "lock", "ours", false)).Err)
+		const finished = false
+		require.NoError(f, f.ask(RevokeRequest(Kind{}, "lock", "ours", finished)).Err)
 	})
 }
 
 func TestReleaseFollowsAnAcquireThatWaitsForAMovingSlot(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		f.refuse(CounterKey("lock"), "TRYAGAIN later", 2) // the whole batch, and then the acquire alone
-		f.add(Request{Op: OpAcquire, Name: "lock"}, "", "done 1")
-		f.add(Request{Op: OpRelease, Name: "lock"}, "", "done 0")
+		f.add(testCall{request: Request{Op: OpAcquire, Name: "lock"}, want: "done 1"})
+		f.add(testCall{request: Request{Op: OpRelease, Name: "lock"}, want: "done 0"})
 
 		f.sendAndCheck()
 	})
@@ -253,22 +254,32 @@ func TestDroppedConnectionsCostOnlyOneTimeout(t *testing.T) {
 
 // The server runs a release, and the connection breaks before the reply. The second release finds no key.
 func TestRepeatedReleaseCountsOnlyOnTheSameServer(t *testing.T) {
-	for restarts, want := range map[bool]Status{false: Done, true: Gone} {
-		withFixture(t, nil, func(f *fixture) {
-			require.NoError(f, f.ask(Request{Op: OpAcquire}).Err)
-			heal := f.link.Break(simredis.Fault{HoldsReplies: true})
-			time.AfterFunc(10*time.Millisecond, func() {
-				f.link.Reset()
-				if restarts {
-					f.restartServer()
-				}
-				heal()
+	tests := []struct {
+		name     string
+		restarts bool
+		want     Status
+	}{
+		{name: "same server", restarts: false, want: Done},
+		{name: "restarted server", restarts: true, want: Gone},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			withFixture(t, defaultOptions, func(f *fixture) {
+				require.NoError(f, f.ask(Request{Op: OpAcquire}).Err)
+				heal := f.link.Break(simredis.Fault{HoldsReplies: true})
+				time.AfterFunc(10*time.Millisecond, func() {
+					f.link.Reset()
+					if tt.restarts {
+						f.restartServer()
+					}
+					heal()
+				})
+
+				reply := f.ask(Request{Op: OpRelease})
+
+				assert.NoError(f, reply.Err)
+				assert.Equal(f, tt.want, reply.Status)
 			})
-
-			reply := f.ask(Request{Op: OpRelease})
-
-			assert.NoError(f, reply.Err, "server restarts: %t", restarts)
-			assert.Equal(f, want, reply.Status, "server restarts: %t", restarts)
 		})
 	}
 }
@@ -297,7 +308,7 @@ func TestReleaseThatWasNotSentBeforeCountsOnlyIfItFindsItsKey(t *testing.T) {
 		withFixture(t, closeEarlyConnections, func(f *fixture) {
 			time.Sleep(time.Second)
 			f.master.noteServer(serverOf(runIDOf(f.server))) // as after an acquire
-			f.add(Request{Op: OpRelease, Name: "lock"}, holder, want)
+			f.add(testCall{request: Request{Op: OpRelease, Name: "lock"}, holder: holder, want: want})
 
 			f.sendAndCheck()
 		})
@@ -327,37 +338,49 @@ func (h infoHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proc
 	}
 }
 
-func TestGrantCountsUnlessInfoShowsAReplicaOrFailsTemporarily(t *testing.T) {
+func TestGrantCountsIfInfoShowsAMasterOrIsDenied(t *testing.T) {
+	for name, info := range map[string]infoHook{
+		"a master":       {text: "\nrole:master"},
+		"INFO is denied": {err: scriptError("NOPERM no info")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFixture(t, defaultOptions, func(f *fixture) {
+				f.client.AddHook(info)
+
+				reply := f.ask(Request{Op: OpAcquire})
+
+				assert.NoError(f, reply.Err)
+				assert.Equal(f, CauseUnknown, CauseOf(reply.Err))
+			})
+		})
+	}
+}
+
+func TestGrantFailsIfInfoShowsAReplicaOrFailsTemporarily(t *testing.T) {
 	tests := []struct {
 		name string
 		info infoHook
-		want Cause // CauseUnknown for a grant
+		want Cause
 	}{
-		{name: "a master", info: infoHook{text: "\nrole:master"}},
-		{name: "INFO is denied", info: infoHook{err: scriptError("NOPERM no info")}},
 		{name: "a replica", info: infoHook{text: "\nrole:slave"}, want: CauseReplica},
 		{name: "a busy server", info: infoHook{err: scriptError("BUSY with a script")}, want: CauseRefusesWrites},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			withFixture(t, nil, func(f *fixture) {
+			withFixture(t, defaultOptions, func(f *fixture) {
 				f.client.AddHook(tt.info)
 
 				reply := f.ask(Request{Op: OpAcquire})
 
+				assert.Error(f, reply.Err)
 				assert.Equal(f, tt.want, CauseOf(reply.Err), "cause of %v", reply.Err)
-				if tt.want == CauseUnknown {
-					assert.NoError(f, reply.Err)
-				} else {
-					assert.Error(f, reply.Err)
-				}
 			})
 		})
 	}
 }
 
 func TestAdmissionKeepsABatchFromTheServer(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		unfit := errors.New("unfit")
 		f.master.SetAdmission(func(context.Context) error { return unfit })
 
@@ -369,10 +392,10 @@ func TestAdmissionKeepsABatchFromTheServer(t *testing.T) {
 }
 
 func TestWitnessGetsEachAnswerOfTheServer(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		var answers []Answer
 		f.master.SetWitness(func(a Answer) { answers = append(answers, a) })
-		f.refuse("lock", "ERR unknown command", 1)
+		f.refuse("lock", "ERR unknown command", once)
 		server := serverOf(runIDOf(f.server))
 
 		f.ask(Request{Op: OpExtend}) // refused
@@ -385,7 +408,7 @@ func TestWitnessGetsEachAnswerOfTheServer(t *testing.T) {
 }
 
 func TestCallWaitsForAMovingSlotForThreeQuartersOfItsTimeout(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		f.refuse("lock", "TRYAGAIN later", always)
 
 		began := time.Now()
@@ -394,7 +417,7 @@ func TestCallWaitsForAMovingSlotForThreeQuartersOfItsTimeout(t *testing.T) {
 
 		assert.ErrorContains(f, reply.Err, "TRYAGAIN")
 		assert.GreaterOrEqual(f, took, 700*time.Millisecond)
-		assert.LessOrEqual(f, took, 750*time.Millisecond)
+		assert.LessOrEqual(f, took, 750*time.Millisecond, "three quarters of 1 s")
 	})
 }
 
@@ -413,7 +436,7 @@ func TestWorkerPausesLongerAfterEachFailureToConnect(t *testing.T) {
 }
 
 func TestCloseReturnsAnIdleWorkersConnection(t *testing.T) {
-	withFixture(t, nil, func(f *fixture) {
+	withFixture(t, defaultOptions, func(f *fixture) {
 		masters := NewMasters([]Master{f.master}, clock.Runtime())
 		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
 		require.Zero(f, f.client.PoolStats().IdleConns, "the worker keeps its connection")

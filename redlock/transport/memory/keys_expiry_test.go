@@ -15,6 +15,7 @@ import (
 
 var epoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
+// Redis compares whole milliseconds, and expires a key only once its deadline has passed.
 func TestModelKeepsAKeyInTheMillisecondOfItsExpiry(t *testing.T) {
 	const ttl = time.Second
 	const lock, counter = "lock", "{lock}:fence"
@@ -34,7 +35,7 @@ func TestModelKeepsAKeyInTheMillisecondOfItsExpiry(t *testing.T) {
 		{name: "SET PX", key: lock, steps: []step{plain("SET", lock, "1", "PX", "1000")}},
 		{name: "SET NX PX", key: lock, steps: []step{plain("SET", lock, "1", "NX", "PX", "1000")}},
 		{name: "PEXPIRE", key: lock, steps: []step{plain("SETNX", lock, "1"), plain("PEXPIRE", lock, "1000")}},
-		{name: "INCR leaves it", key: lock, steps: []step{plain("SET", lock, "1", "PX", "1000"), plain("INCR", lock)}},
+		{name: "SET PX, INCR", key: lock, steps: []step{plain("SET", lock, "1", "PX", "1000"), plain("INCR", lock)}},
 		{name: "acquire", key: lock, steps: []step{acquire}},
 		{name: "repeated acquire", key: lock, steps: []step{acquire, acquire}},
 		{name: "extend", key: lock, steps: []step{hold, extend}},

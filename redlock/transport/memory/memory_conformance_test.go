@@ -22,17 +22,18 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
-// A search on the model is valid for real masters only if both behave alike. So both get
-// the same steps here. After each step, they must have the same replies, messages, keys and
-// lifetimes. The server carries out a batch with one call of the script, and the model one request
-// at a time.
+// Other tests use the model, memory.Store, in place of real masters, so the two must behave alike.
+// This test runs the same stories, or sequences of steps, on both. After each step, they must have
+// the same replies, messages, keys and TTLs. The server runs a batch with one call of the script,
+// and the model runs one request at a time.
 //
 // The flags -rapid.seed and -rapid.checks choose other stories, and more of them.
 func TestModelRepliesLikeTheScript(t *testing.T) {
 	t.Run("redis-server", func(t *testing.T) {
+		const stories = 400
 		c := newComparison(t, startRedisServer(t))
 
-		c.runRandom(t, redisInputs, 400)
+		c.runRandom(t, redisInputs, stories)
 		c.runEveryState(t, redisInputs)
 
 		c.reached.assertAllReached(t)
@@ -40,13 +41,14 @@ func TestModelRepliesLikeTheScript(t *testing.T) {
 
 	// Machines without redis-server use miniredis. Its Lua is slow, so it gets fewer stories.
 	t.Run("miniredis", func(t *testing.T) {
-		newComparison(t, startMiniredis(t)).runRandom(t, commonInputs, 20)
+		const stories = 20
+		newComparison(t, startMiniredis(t)).runRandom(t, commonInputs, stories)
 	})
 }
 
 const (
 	longTimeout = time.Minute // a timeout that no reply comes near
-	endChannel  = "end"       // its message follows those of a step
+	endChannel  = "end"       // a message here marks the end of a step's messages
 )
 
 // A comparison sends the same steps to a server and to a model.
@@ -125,7 +127,9 @@ func (c *comparison) runEveryState(t *testing.T, in inputs) {
 
 // begin deletes all keys and resets the clock.
 func (c *comparison) begin(t rapid.TB) {
-	c.t, c.now, c.keys = t, epoch, map[string]bool{}
+	c.t = t
+	c.now = epoch
+	c.keys = map[string]bool{}
 	require.NoError(c.t, c.server.FlushDB(c.ctx).Err())
 	c.server.setClock(c.now)
 	c.model = &memory.Store{Started: started, Publish: func(channel, message string) bool {
@@ -141,31 +145,32 @@ func (c *comparison) begin(t rapid.TB) {
 // A transcript has what the server and the model have done.
 type transcript struct{ server, model []string }
 
-func (t *transcript) add(server, model string) {
-	t.server, t.model = append(t.server, server), append(t.model, model)
+func (log *transcript) add(server, model string) {
+	log.server = append(log.server, server)
+	log.model = append(log.model, model)
 }
 
 // run carries out steps, and fails if the server and the model differ.
 func (c *comparison) run(steps ...step) {
-	var t transcript
+	var log transcript
 	for _, s := range steps {
 		switch {
 		case s.batch != nil:
-			c.runBatch(&t, slices.Clone(s.batch))
+			c.runBatch(&log, slices.Clone(s.batch))
 		case s.command != nil:
-			c.runCommand(&t, s.command)
+			c.runCommand(&log, s.command)
 		default:
 			c.now = c.now.Add(s.elapses)
 			c.server.setClock(c.now)
 		}
 	}
 
-	c.readMessages(&t)
-	c.readKeys(&t)
-	if !slices.Equal(t.server, t.model) {
+	c.readMessages(&log)
+	c.readKeys(&log)
+	if !slices.Equal(log.server, log.model) {
 		c.t.Logf("after %#v", steps)
-		c.t.Logf("the server:\n  %s", strings.Join(t.server, "\n  "))
-		c.t.Logf("the model:\n  %s", strings.Join(t.model, "\n  "))
+		c.t.Logf("the server:\n  %s", strings.Join(log.server, "\n  "))
+		c.t.Logf("the model:\n  %s", strings.Join(log.model, "\n  "))
 		c.t.Fatalf("the model differs from the script") // rapid shrinks only while this text stays the same
 	}
 }
@@ -196,12 +201,12 @@ func (b *batcher) flush() {
 }
 
 // runBatch sends a batch to the server and the model, and records their replies.
-func (c *comparison) runBatch(t *transcript, batch []transport.Request) {
+func (c *comparison) runBatch(log *transcript, batch []transport.Request) {
 	look := slices.IndexFunc(batch, func(r transport.Request) bool { return r.Op == transport.OpLook })
 	if look >= 0 && len(batch) > 1 { // looks have their own queue, so each is sent alone
 		split := max(look, 1)
-		c.runBatch(t, batch[:split])
-		c.runBatch(t, batch[split:])
+		c.runBatch(log, batch[:split])
+		c.runBatch(log, batch[split:])
 		return
 	}
 
@@ -214,24 +219,26 @@ func (c *comparison) runBatch(t *transcript, batch []transport.Request) {
 	})
 
 	for i, reply := range replies {
-		t.add(formatReply(reply), formatReply(c.model.Run(&batch[i], c.now)))
+		log.add(formatReply(reply), formatReply(c.model.Run(&batch[i], c.now)))
 	}
 	c.reached.noteBatch(batch, replies)
 }
 
 // runCommand sends a plain Redis command to the server and the model, and records their replies.
-func (c *comparison) runCommand(t *transcript, command []string) {
+func (c *comparison) runCommand(log *transcript, command []string) {
 	var args []any
 	for _, word := range command {
 		args = append(args, word)
 	}
 	answer, err := c.server.Do(c.ctx, args...).Result()
-	t.add(formatResult(fmt.Sprint(answer), true, err), formatResult(c.model.Do(c.now, command...)))
+	log.add(formatServerResult(answer, err), formatResult(c.model.Do(c.now, command...)))
 }
 
 // readMessages records what the server and the model have published since the last call.
-func (c *comparison) readMessages(t *transcript) {
-	t.model, c.sent = append(t.model, c.sent...), nil
+func (c *comparison) readMessages(log *transcript) {
+	log.model = append(log.model, c.sent...)
+	c.sent = nil
+
 	require.NoError(c.t, c.server.Publish(c.ctx, endChannel, "").Err())
 	for {
 		m, err := c.messages.ReceiveMessage(c.ctx)
@@ -239,21 +246,23 @@ func (c *comparison) readMessages(t *transcript) {
 		if m.Channel == endChannel {
 			return
 		}
-		t.server = append(t.server, formatMessage(m.Channel, m.Payload))
+		log.server = append(log.server, formatMessage(m.Channel, m.Payload))
 	}
 }
 
 // readKeys records each key's value and TTL. It also reads the keys that have expired, which deletes
 // them. Otherwise they might return when the clock steps back.
-func (c *comparison) readKeys(t *transcript) {
+func (c *comparison) readKeys(log *transcript) {
 	present, err := c.server.Keys(c.ctx, "*").Result()
 	require.NoError(c.t, err)
 	for _, key := range present {
 		c.keys[key] = true
 	}
 
-	keys, pipe := slices.Sorted(maps.Keys(c.keys)), c.server.Pipeline()
-	values, ttls := make([]*redis.StringCmd, len(keys)), make([]*redis.DurationCmd, len(keys))
+	keys := slices.Sorted(maps.Keys(c.keys))
+	pipe := c.server.Pipeline()
+	values := make([]*redis.StringCmd, len(keys))
+	ttls := make([]*redis.DurationCmd, len(keys))
 	for i, key := range keys {
 		values[i], ttls[i] = pipe.Get(c.ctx, key), pipe.PTTL(c.ctx, key)
 	}
@@ -267,11 +276,13 @@ func (c *comparison) readKeys(t *transcript) {
 			serverTTL = max(ttls[i].Val(), 0)
 		}
 		_, modelTTL, _ := c.model.Get(key, c.now)
+		serverValue := formatServerResult(values[i].Result())
+		modelValue := formatResult(c.model.Do(c.now, "GET", key))
+
 		const format = "key %q: %s for %v"
-		t.add(fmt.Sprintf(format, key, formatResult(values[i].Val(), true, values[i].Err()), serverTTL),
-			fmt.Sprintf(format, key, formatResult(c.model.Do(c.now, "GET", key)), modelTTL))
+		log.add(fmt.Sprintf(format, key, serverValue, serverTTL), fmt.Sprintf(format, key, modelValue, modelTTL))
 	}
-	t.add(fmt.Sprint(len(present), " keys"), fmt.Sprint(c.model.Len(), " keys"))
+	log.add(fmt.Sprint(len(present), " keys"), fmt.Sprint(c.model.Len(), " keys"))
 }
 
 func formatMessage(channel, message string) string {
@@ -289,6 +300,11 @@ func formatReply(r transport.Reply) string {
 	}
 	return fmt.Sprintf("%v %d, holder %q, quiet %v, slots %#v, time %d, uptime %v, marker %q",
 		r.Status, r.Token, r.Holder, r.Quiet, r.Survey, r.Time, r.Uptime, marker)
+}
+
+// formatServerResult is formatResult for go-redis, which reports a nil reply as an error.
+func formatServerResult(value any, err error) string {
+	return formatResult(fmt.Sprint(value), err == nil, err)
 }
 
 // formatResult formats the result of a plain command.

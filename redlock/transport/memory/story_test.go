@@ -15,6 +15,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
+// This file generates the stories for TestModelRepliesLikeTheScript. A story is a sequence of steps
+// that both the script and the model run. Most are random, and the rest enumerate rare cases.
+
 // A step is a batch of requests, a command of another program, or a change of the clock.
 type step struct {
 	batch   []transport.Request
@@ -61,7 +64,7 @@ var commonInputs = inputs{
 	texts: []string{
 		"1", "2", "41", "mine", "yours", "", "two\nlines", "a\ttab",
 		"-1", "1.5", "1.0", "1e3", "0x10", "nan", "inf", " 1", "1 ", "1\n", "1\x00",
-		"9007199254740990", "9007199254740991",
+		"9007199254740990", "9007199254740991", // 2^53 - 2 and 2^53 - 1
 	},
 	invalidCommands: [][]string{
 		{"GET"}, {"GET", "a", "a"}, {"SET", "a"}, {"SETNX", "a"}, {"DEL"}, {"INCR"}, {"INCR", "a", "1"}, {"PEXPIRE", "a"},
@@ -114,13 +117,20 @@ func pick[T any](t *rapid.T, values ...T) T {
 	return values[hashed%uint64(len(values))]
 }
 
+// oneIn returns true with a probability of 1/n, and shrinks toward false.
+func oneIn(t *rapid.T, n int) bool {
+	outcomes := make([]bool, n)
+	outcomes[n-1] = true
+	return pick(t, outcomes...)
+}
+
 // drawStory draws the names, clients and operations that a story's steps will use.
 func drawStory(t *rapid.T, in inputs, c *comparison) story {
 	const acquire, release, wait = transport.OpAcquire, transport.OpRelease, transport.OpWait
 	holding := []transport.Op{acquire, acquire, transport.OpConfirm, transport.OpExtend, transport.OpRepair, release}
 	waiting := []transport.Op{acquire, acquire, release, release, wait, wait, wait, transport.OpLeave}
 	revoking := slices.Concat(holding, []transport.Op{transport.OpRevoke, transport.OpRevoke, transport.OpLook, wait})
-	reader := transport.Kind{Shared: true}
+	reader, writer := transport.Kind{Shared: true}, transport.Kind{}
 
 	return story{
 		inputs: in, comparison: c,
@@ -130,12 +140,13 @@ func drawStory(t *rapid.T, in inputs, c *comparison) story {
 			{"a", "{a}"}, // these two share a counter
 		}...),
 		kinds: pick(t, [][]transport.Kind{
-			{{}}, {{Slots: 2}}, {{Slots: 3}}, {reader, {}}, {reader, reader, reader, {}}, {reader, {}, {Slots: 3}},
+			{writer}, {{Slots: 2}}, {{Slots: 3}},
+			{reader, writer}, {reader, reader, reader, writer}, {reader, writer, {Slots: 3}},
 		}...),
 		clients: pick(t, []int{0, 1, 2, 3}, []int{0, 1, 2, 3}, []int{0, 0, 1}),
 		ops:     pick(t, slices.Concat(holding, waiting), holding, waiting, revoking),
-		foreign: pick(t, false, false, true),
-		strict:  in.markers != nil && pick(t, false, false, false, true),
+		foreign: oneIn(t, 3),
+		strict:  in.markers != nil && oneIn(t, 4),
 	}
 }
 
@@ -151,9 +162,10 @@ func (s story) steps() *rapid.Generator[step] {
 			return step{command: []string{"SET", transport.MarkerKey, pick(t, s.markers...)}}
 		}
 
-		strict := s.strict && pick(t, true, false) // a batch comes from one client
+		strict := s.strict && !oneIn(t, 2) // a batch comes from one client
 		requests := rapid.Custom(func(t *rapid.T) transport.Request { return s.request(t, strict) })
-		return step{batch: rapid.SliceOfN(requests, 1, pick(t, 12, 3, 1)).Draw(t, "")}
+		maxRequests := pick(t, 12, 3, 1)
+		return step{batch: rapid.SliceOfN(requests, 1, maxRequests).Draw(t, "")}
 	})
 }
 
@@ -166,15 +178,16 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 	}
 	if r.Slots > 0 {
 		r.Slot = pick[int16](t, 0, 1, 2) % r.Slots
-		r.AnySlot = r.Op == transport.OpWait || r.Op == transport.OpAcquire && pick(t, true, true, false)
-		r.OnlySlot = !r.AnySlot && r.Op != transport.OpLeave && pick(t, false, true)
+		r.AnySlot = r.Op == transport.OpWait || r.Op == transport.OpAcquire && !oneIn(t, 3)
+		r.OnlySlot = !r.AnySlot && r.Op != transport.OpLeave && oneIn(t, 2)
 	} else if !r.Shared && client == 3 {
 		r.Value += "\n" // the separator of the script's replies
 	}
 
 	switch ticket := drawTicket(t, client, r.Shared); r.Op {
 	case transport.OpWait, transport.OpLeave:
-		r.Value, r.Wake = ticket, r.Op == transport.OpLeave && pick(t, true, false)
+		r.Value = ticket
+		r.Wake = r.Op == transport.OpLeave && !oneIn(t, 2)
 		if r.Op == transport.OpWait {
 			r.LimitReservations(pick(t, 0, ms, 50*ms, time.Second))
 			r.RefuseIfTicketAfter(pick(t, 0, 0, epoch.UnixMicro()-1, epoch.UnixMicro()))
@@ -187,31 +200,32 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 			transport.LastSlotRequest(r.Name, 3),
 		)
 	case transport.OpRevoke:
-		return transport.RevokeRequest(r.Kind, r.Name, r.Value, !r.Shared && pick(t, false, false, false, true))
+		finished := !r.Shared && oneIn(t, 4)
+		return transport.RevokeRequest(r.Kind, r.Name, r.Value, finished)
 	case transport.OpRelease:
 		r.Ticket = pick(t, "", ticket)
-		r.Wake = pick(t, true, true, false)
-		r.Announce = pick(t, false, true)
-		r.Yield = pick(t, false, true)
+		r.Wake = !oneIn(t, 3)
+		r.Announce = oneIn(t, 2)
+		r.Yield = oneIn(t, 2)
 		if !r.Shared {
 			r.Keep = pick(t, 0, 0, 0, 0, 0, 200*ms, 2*time.Second)
 		}
 		return r
 	case transport.OpAcquire:
 		r.Ticket = pick(t, "", ticket)
-		r.Joins = r.Shared && pick(t, false, false, true)
+		r.Joins = r.Shared && oneIn(t, 3)
 		r.Bound = pick(t, 0, 0, s.now.UnixMicro(), s.now.UnixMicro()+1)
 	case transport.OpExtend:
-		r.Short = pick(t, false, true)
+		r.Short = oneIn(t, 2)
 	}
 
 	// The remaining operations all carry a token and a lease.
 	r.Strict = strict
-	r.Uptime = pick(t, false, false, true)
+	r.Uptime = oneIn(t, 3)
 	r.Token = s.token(t, r)
 	r.TTL = pick(t, time.Second, 5*time.Second)
 	r.Retention = pick(t, time.Minute, time.Minute, time.Second, day, day, day+time.Hour)
-	if s.foreign && pick(t, false, false, false, true) {
+	if s.foreign && oneIn(t, 4) {
 		r.Retention = 0
 	}
 	if r.Shared {
@@ -234,7 +248,7 @@ func (s story) varyReader(t *rapid.T, r *transport.Request) {
 		r.Token = pick(t, r.Token, list.Token)
 	}
 	r.Op = pick(t, r.Op, r.Op, r.Op, transport.OpSkip)
-	if r.Op == transport.OpSkip || r.Op == transport.OpRepair && pick(t, true, false) {
+	if r.Op == transport.OpSkip || r.Op == transport.OpRepair && !oneIn(t, 2) {
 		r.Bound = max(r.Token+1, s.token(t, *r))
 	}
 }
@@ -260,7 +274,7 @@ func (s story) token(t *rapid.T, r transport.Request) transport.Token {
 // drawTicket draws a waiter's ticket. A few have no subscriber, or are not in the waiter's usual form.
 func drawTicket(t *rapid.T, client int, reads bool) string {
 	since, channel := epoch.UnixMicro()+pick[int64](t, 0, 0, 0, 1), subscribed[client]
-	switch pick(t, "", "", "", "", "", "disconnected", "other form") {
+	switch pick(t, "usual", "usual", "usual", "usual", "usual", "disconnected", "other form") {
 	case "disconnected":
 		channel = "absent"
 	case "other form":
@@ -284,7 +298,7 @@ func (s story) command(t *rapid.T) []string {
 	counter := transport.CounterKey(lock)
 	key := pick(t, lock, lock, counter, counter, transport.WaitersKey(name))
 	text := pick(t, s.texts...)
-	ttl := pick(t, "1000", "86400000")
+	ttl := pick(t, "1000", "86400000") // a second or a day
 
 	return pick(t, [][]string{
 		{"DEL", key}, {"DEL", key}, {"GET", key}, {"INCR", lock},
@@ -342,6 +356,12 @@ func everyReaderList(yield func([]step) bool) {
 	}
 }
 
+// Arguments of RevokeRequest and Request.Release.
+const (
+	hasFinished, stillRunning = true, false
+	wakeWaiter, noWake        = true, false
+)
+
 // leaseOps are the operations with which a holder obtains or keeps its lease.
 var leaseOps = []transport.Op{transport.OpAcquire, transport.OpConfirm, transport.OpExtend, transport.OpRepair}
 
@@ -352,12 +372,13 @@ func everyRevocation(yield func([]step) bool) {
 		own := transport.Request{
 			Kind: kind, Name: "a", Value: "mine", Token: epoch.UnixMicro(), TTL: time.Minute, Retention: time.Hour,
 		}
-		revoke, kept := transport.RevokeRequest(kind, "a", "mine", false), own.Release(true)
+		revoke := transport.RevokeRequest(kind, "a", "mine", stillRunning)
+		withMinHold := own.Release(wakeWaiter)
 		if !kind.Shared {
-			kept.Keep = time.Second
+			withMinHold.Keep = time.Second
 		}
-		revokeFinished := transport.RevokeRequest(kind, "a", "mine", true)
-		requests := []transport.Request{revoke, revokeFinished, own.Release(false), own.Release(true), kept}
+		revokeFinished := transport.RevokeRequest(kind, "a", "mine", hasFinished)
+		requests := []transport.Request{revoke, revokeFinished, own.Release(noWake), own.Release(wakeWaiter), withMinHold}
 		for _, op := range leaseOps {
 			r := own
 			r.Op = op
@@ -402,8 +423,8 @@ func everyState(in inputs) iter.Seq[[]step] {
 		counters = append(counters, []string{"SET", transport.CounterKey("a"), text})
 	}
 
-	kept := transport.Request{Op: transport.OpRelease, Name: "a", Value: "mine", Keep: time.Minute}
-	batches := [][]transport.Request{{kept.Release(false)}, {kept, kept}}
+	withMinHold := transport.Request{Op: transport.OpRelease, Name: "a", Value: "mine", Keep: time.Minute}
+	batches := [][]transport.Request{{withMinHold.Release(noWake)}, {withMinHold, withMinHold}}
 	tokens := []transport.Token{0, 2, epoch.UnixMicro(), epoch.Add(time.Hour).UnixMicro(), memory.MaxCounter - 1}
 	for _, op := range leaseOps {
 		for _, token := range tokens {
