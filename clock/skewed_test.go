@@ -310,17 +310,12 @@ func TestStopWinsAfterTheBaseClockHasFired(t *testing.T) {
 	s.Step(2 * time.Hour)
 	assert.True(t, stop(), "stop before the base clock's function continues")
 	c.fire()
-}
 
-func TestStopReturnsFalseAfterASkewedClockHasRunTheFunction(t *testing.T) {
-	c := &lateStopClock{Clock: clock.NewVirtual(noon)}
-	s := clock.NewSkewed(c)
+	// Another step runs a new function, but does not revive the stopped one.
 	var ran int
-	stop := s.AfterFunc(time.Hour, func() { ran++ })
-
+	stop = s.AfterFunc(time.Hour, func() { ran++ })
 	s.Step(2 * time.Hour)
 	c.fire()
-
 	assert.False(t, stop(), "stop after the function has run")
 	assert.Equal(t, 1, ran)
 }
