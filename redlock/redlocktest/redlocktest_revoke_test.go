@@ -120,27 +120,25 @@ func TestRevokeWaitsUntilTheHolderIsGone(t *testing.T) {
 		{name: "the holder releases", releases: true, minWait: ttl / 3, maxWait: ttl / 2},
 		{name: "the lease expires", releases: false, minWait: ttl, maxWait: ttl + time.Second},
 	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			onEachKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
-				l := mustHoldJob(t, locks, kind, redlock.WithAutoExtend(redlock.NoLimit))
-				if tt.releases {
-					context.AfterFunc(l.Context(), func() { l.Release(t.Context()) })
-				}
+	onEachKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
+		// The cases share the masters, to show that one revocation does not affect the next.
+		for _, tt := range tests {
+			l := mustHoldJob(t, locks, kind, redlock.WithAutoExtend(redlock.NoLimit))
+			if tt.releases {
+				context.AfterFunc(l.Context(), func() { l.Release(t.Context()) })
+			}
 
-				start := time.Now()
-				err := locks.Revoke(t.Context(), holdersOf(t, locks))
-				took := time.Since(start)
+			start := time.Now()
+			err := locks.Revoke(t.Context(), holdersOf(t, locks))
+			took := time.Since(start)
 
-				require.NoError(t, err)
-				assert.ErrorIs(t, l.Err(), redlock.ErrLost)
-				assert.GreaterOrEqual(t, took, tt.minWait)
-				assert.LessOrEqual(t, took, tt.maxWait)
-				assert.False(t, locks.Held("job"), "the lock must be free")
-				mustHoldJob(t, locks, kind)
-			})
-		})
-	}
+			require.NoError(t, err, tt.name)
+			assert.ErrorIs(t, l.Err(), redlock.ErrLost, tt.name)
+			assert.GreaterOrEqual(t, took, tt.minWait, tt.name)
+			assert.LessOrEqual(t, took, tt.maxWait, tt.name)
+			assert.False(t, locks.Held("job"), "the lock must be free after %s", tt.name)
+		}
+	})
 }
 
 func TestRevokeLeavesTheSuccessorAlone(t *testing.T) {
