@@ -38,7 +38,7 @@ const fixturePoolSize = 4
 // defaultOptions leaves the options of a fixture's client unchanged.
 func defaultOptions(*redis.Options) {}
 
-// withFixture runs a test in virtual time, with a client whose options configure has adjusted.
+// withFixture runs a test in virtual time. It first calls configure with the client's options.
 func withFixture(t *testing.T, configure func(*redis.Options), test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := simredis.NewNetwork(1)

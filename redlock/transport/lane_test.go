@@ -231,7 +231,7 @@ func TestLanesOverlapIfTheRoundTripOutweighsTheExtraBatches(t *testing.T) {
 		maxLatency        time.Duration
 	}{
 		{name: "five distant masters", masters: 5, roundTrip: 30 * ms, period: 3 * ms, maxLatency: 30 * ms * 115 / 100},
-		// Calls wait 20% longer here, not 15%, because the last connection would save too little to be opened.
+		// The margin is 20% here, not 15%, because the last connection would save too little to be opened.
 		{name: "one master nearby", masters: 1, roundTrip: 2 * ms, period: ms / 7, maxLatency: 2 * ms * 120 / 100},
 	}
 	for _, tt := range tests {
@@ -446,7 +446,7 @@ func TestLanesOverlapSoonAfterAMasterHasMovedAway(t *testing.T) {
 	path.delay = func() time.Duration { return roundTrip / 2 }
 	path.sendSteadily(400, period)
 
-	// The pacer needs fewTrips round trips to adapt. Soon after, calls take at most 15% longer than one.
+	// The pacer needs fewTrips round trips to adapt. Soon after, a call takes at most 1.15 round trips.
 	for request, latency := range path.latency {
 		sinceMove := time.Duration(request-requestsBefore) * period
 		if sinceMove > (fewTrips+2)*roundTrip {
