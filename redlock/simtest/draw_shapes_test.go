@@ -1,0 +1,401 @@
+package simtest
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/change"
+)
+
+// mixed generates a little of everything.
+func (g *planGenerator) mixed() {
+	clients := g.addClients(2+g.intn(3), anyDistance)
+	for range 3 + g.intn(4) {
+		hold := g.between(0, oneOf(g, g.ttl/50, g.ttl/4, 2*g.ttl))
+		c := callerPlan{
+			Client: oneOf(g, clients...),
+			Call:   g.anyCall(),
+			Locks:  []string{oneOf(g, "a", "a", "b")},
+			Start:  g.between(0, g.ttl),
+			Again:  g.intn(5),
+			Rest:   g.between(0, oneOf(g, 0, g.ttl)),
+			Hold:   hold,
+		}
+		g.addUnsteadyCaller(c)
+	}
+
+	for _, call := range []string{"revoke", "check", "bad-input", "other-library"} {
+		if g.percent(20) {
+			g.Callers = append(g.Callers, callerPlan{
+				Client: oneOf(g, clients...),
+				Call:   call,
+				Locks:  []string{"a"},
+				Start:  g.between(0, 2*g.ttl),
+				Hold:   g.ttl / 10,
+				Traced: g.percent(50),
+			})
+		}
+	}
+
+	g.addRandomFaults(g.intn(7), 2*g.ttl)
+	g.Length = oneOf(g, g.between(0, 2*g.ttl), 4*g.ttl+10*second, 4*g.ttl+10*second)
+}
+
+// busy generates callers that ask again as soon as they have released the lock.
+func (g *planGenerator) busy() {
+	const turns = 16
+	clients := g.addNearClients(2 + g.intn(2))
+	hold := oneOf(g, 12*ms, 40*ms, 500*ms, 500*ms)
+	again := max(turns, int(turns*30*ms/hold))
+
+	for i, client := range append(clients, g.some(g.intn(2), clients)...) {
+		c := callerPlan{Client: client, Call: g.waitingCall(), Start: g.between(0, hold), Again: again, Hold: hold}
+		if i > 0 && g.percent(60) {
+			c.Start = g.between(2*hold, 4*hold)
+			c.Again = 2
+			c.Rest = 2 * hold
+		}
+		if g.percent(15) {
+			c.MaxWait = hold / 2
+		}
+		g.addSteadyCaller(c)
+	}
+
+	if g.percent(25) { // this caller does not wait, and may arrive during a gap
+		g.addSteadyCaller(callerPlan{Call: "try", Start: g.between(hold, 4*hold), Again: again, Hold: hold})
+	}
+
+	switch g.intn(4) {
+	case 0:
+		g.Callers = slices.Insert(g.Callers, 0, callerPlan{
+			Call:  "other-library",
+			Locks: []string{"a"},
+			Hold:  hold,
+			Again: g.intn(3),
+		})
+	case 1:
+		for i := range g.Clients {
+			g.Clients[i].OtherLibraries = g.percent(80)
+		}
+	}
+
+	g.Length = time.Duration(2*again)*hold + 10*second
+	if len(g.Masters) == 3 && len(g.setups) == 1 && g.percent(40) {
+		g.splitTime()
+	} else {
+		g.maybeLoseMinority(50)
+	}
+}
+
+// splitTime sets the clock of one of three masters back, and stops another master before the first
+// client has seen it. That client's estimate of the masters' time is then behind the other
+// clients'.
+func (g *planGenerator) splitTime() {
+	const later = 7 * second
+	g.Masters = []clockPlan{{Ahead: oneOf(g, -3*second, -time.Hour)}, {}, {}}
+	g.Clients[0].Cold, g.Clients[0].Starts = true, false
+	g.Faults = append(g.Faults, fault{Kind: "restart", At: second / 2, Masters: []int{2}})
+
+	g.Length += later
+	for i := range g.Callers {
+		g.Callers[i].Start += later
+	}
+	for _, client := range g.allClients()[1:] {
+		g.Callers = append(g.Callers, callerPlan{Client: client, Call: "try", Locks: []string{"early"}})
+	}
+}
+
+// standbys generates a holder and many waiters. Some of them vanish together, with the holder or
+// before its release.
+func (g *planGenerator) standbys() {
+	g.ttl = oneOf(g, second, g.ttl, 10*second)
+	clients := g.addNearClients(3 + g.intn(5))
+	call := oneOf(g, "lead", "lead", "acquire", "do")
+	at := g.between(9*second, 12*second)
+	firstSurvivor := oneOf(g, 1, 1, 1+g.intn(len(clients)-1), len(clients)-1, len(clients)-1)
+	doomed := slices.Clone(clients[1:firstSurvivor])
+
+	holder := callerPlan{Call: call, AutoExtend: noLimit, Hold: at + g.between(0, second)}
+	switch g.intn(4) {
+	case 0, 1: // the holder vanishes too
+		holder.Hold = never
+		doomed = append(doomed, 0)
+	case 2: // the holder exits after its release
+		g.Faults = append(g.Faults, fault{Kind: "close", At: holder.Hold + 4*g.Clients[0].trip(), Clients: []int{0}})
+	}
+	if g.percent(40) {
+		holder.TTL = max(10*second, g.Clients[0].TTL)
+	}
+	if g.percent(30) { // the last waiter has a shorter TTL than the others
+		last := &g.Clients[len(clients)-1]
+		last.TTL, last.Timeout = second, min(last.timeout(last.TTL), 500*ms)
+	}
+
+	g.addSteadyCaller(holder)
+	for range g.Callers[0].slots() - 1 { // fill the other slots
+		g.Callers = append(g.Callers, g.Callers[0])
+	}
+	for i, client := range clients[1:] {
+		g.addSteadyCaller(callerPlan{
+			Client: client,
+			Call:   call,
+			Start:  second + time.Duration(i)*g.between(10*ms, 15*ms),
+			Hold:   100 * ms,
+		})
+	}
+
+	if g.percent(50) { // the waiters get slow replies while they take their tickets
+		g.Faults = append(g.Faults, fault{
+			Kind:    "slow",
+			At:      second,
+			For:     200 * ms,
+			Amount:  g.Clients[1].timeout(g.ttl) * oneOf[time.Duration](g, 6, 9) / 10,
+			Clients: clients[1 : len(clients)-1],
+			Masters: g.allMasters(),
+		})
+	} else {
+		g.maybeLoseMinority(30)
+	}
+
+	g.Faults = append(g.Faults, fault{
+		Kind:    oneOf(g, "vanish", "vanish", "vanish", "crash", "close"),
+		At:      at,
+		Clients: doomed,
+	})
+	g.Length = at + max(holder.TTL, g.Clients[0].TTL) + g.ttl + 4*second
+}
+
+// holderDies generates a holder that dies, and one waiter that no message wakes.
+func (g *planGenerator) holderDies() {
+	g.addNearClients(2)
+	call := oneOf(g, "lead", "acquire", "do")
+	at := g.between(second, 3*second)
+
+	for client := range 2 {
+		g.addSteadyCaller(callerPlan{
+			Client:     client,
+			Call:       call,
+			Start:      time.Duration(client) * 100 * ms,
+			AutoExtend: noLimit,
+			Hold:       never,
+		})
+	}
+
+	g.Faults = []fault{{Kind: oneOf(g, "vanish", "crash"), At: at + second, Clients: []int{0}}}
+	g.Length = at + g.Clients[0].TTL + 4*second
+}
+
+// races generates clients that split the masters, because all their requests reach one master at
+// about the same moment.
+func (g *planGenerator) races() {
+	const races = 10
+	clients := g.addClients(oneOf(g, 2, 2, 2, 3, 5), anyDistance)
+	if g.percent(50) {
+		g.kinds = []kind{reader, writer}
+	}
+
+	for race := range races {
+		master := g.intn(len(g.Masters))
+		for _, client := range clients {
+			trip := g.Clients[client].Trips[master]
+			start := time.Duration(race+1)*second - trip/2 + g.upTo(trip/10+1)
+			g.addSteadyCaller(callerPlan{
+				Client: client,
+				Call:   "try",
+				Locks:  []string{strconv.Itoa(race)},
+				Start:  start,
+				Hold:   g.ttl / 4,
+			})
+		}
+	}
+
+	g.maybeLoseMinority(40)
+	g.Length = (races+1)*second + g.ttl
+}
+
+// alone generates one client without rivals, and a fault that hits a call.
+func (g *planGenerator) alone() {
+	g.addClients(1, anyDistance)
+	at := g.between(second, 3*second)
+	length := oneOf(g, g.between(g.ttl/20, g.ttl/4), g.between(g.ttl*7/10, g.ttl*9/10), g.between(ms, 3*g.ttl))
+
+	g.addSteadyCaller(callerPlan{Call: "try", Start: at + ms})
+	for i := range 4 {
+		c := callerPlan{
+			Call:  g.anyCall(),
+			Locks: []string{strconv.Itoa(i)},
+			Start: oneOf(g, g.between(0, at), at, at+ms),
+			Hold:  oneOf(g, 0, second, 3*g.ttl),
+		}
+		c.Extends = g.percent(40)
+		g.addCaller(c, g.percent(30))
+	}
+	g.Callers = append(g.Callers, callerPlan{
+		Call:   oneOf(g, "check", "revoke"),
+		Locks:  []string{"0"},
+		Start:  at + 10*ms,
+		Traced: g.percent(50),
+	})
+
+	g.addFault(at, length, oneOf(g, g.allMasters(), g.allMasters(), g.some(1, g.allMasters())), outages...)
+	g.Length = oneOf(g, at+length/2, at+length+3*g.ttl, at+length+3*g.ttl)
+}
+
+// besideAMinority generates one client without rivals that has lost a minority of its masters. The
+// client may be closed while it holds locks.
+func (g *planGenerator) besideAMinority() {
+	g.addNearClients(1)
+	for i := range 4 {
+		start := time.Duration(i) * g.ttl / 8
+		g.addCaller(callerPlan{
+			Call:    g.anyCall(),
+			Locks:   []string{strconv.Itoa(i)},
+			Start:   start,
+			Hold:    oneOf(g, 0, g.ttl/2),
+			Extends: true,
+		}, g.percent(70))
+	}
+
+	g.maybeLoseMinority(100)
+	g.Length = oneOf(g, g.ttl/2, 2*g.ttl)
+}
+
+// longHolder generates waiters behind a holder that keeps the lock for several TTLs.
+func (g *planGenerator) longHolder() {
+	clients := g.addNearClients(2 + g.intn(2))
+	hold := 2*g.ttl + 12*second
+	if len(g.setups) > 1 && g.percent(50) {
+		g.kinds = []kind{reader}
+	}
+
+	g.addSteadyCaller(callerPlan{Call: "acquire", AutoExtend: noLimit, Hold: hold})
+	for _, client := range clients[1:] {
+		g.addSteadyCaller(callerPlan{
+			Client:     client,
+			Call:       g.waitingCall(),
+			Start:      g.between(second, 5*second),
+			Hold:       oneOf(g, 100*ms, hold),
+			AutoExtend: noLimit,
+		})
+	}
+
+	g.maybeLoseMinority(30)
+	g.Length = hold + oneOf(g, -second, 3*second)
+}
+
+// faultyMaster generates rivals on four or six masters, where one master may safely lose its data.
+func (g *planGenerator) faultyMaster() {
+	n := oneOf(g, 4, 4, 6)
+	g.Masters = make([]clockPlan, n)
+	g.setups = []change.Setup{majoritySetup(0, n)}
+	for _, client := range g.addNearClients(2) {
+		g.addSteadyCaller(callerPlan{
+			Client: client,
+			Call:   g.waitingCall(),
+			Start:  g.between(0, g.ttl/20),
+			Again:  1,
+			Hold:   g.ttl / 4,
+		})
+	}
+
+	g.addFault(g.between(0, g.ttl/2), g.ttl/20, g.allMasters(), "flush", "restart-empty", "clock-ahead")
+	g.Length = 2 * g.ttl
+}
+
+// revocations generates an operator who revokes holders that keep extending their locks.
+func (g *planGenerator) revocations() {
+	clients := g.addNearClients(3)
+	for _, client := range []int{1, 2, 1} {
+		c := callerPlan{
+			Client:     client,
+			Call:       g.waitingCall(),
+			Again:      6,
+			AutoExtend: noLimit,
+			Hold:       oneOf(g, g.ttl/4, 3*g.ttl),
+			Linger:     oneOf(g, 0, g.ttl/2),
+		}
+		g.addCaller(c, g.percent(70))
+	}
+
+	g.Callers = append(g.Callers, callerPlan{
+		Client:  clients[0],
+		Call:    "revoke",
+		Locks:   []string{"a"},
+		Slots:   int(g.kinds[len(g.kinds)-1]),
+		Start:   g.ttl / 8,
+		Again:   6,
+		Rest:    g.ttl / 8,
+		Hold:    oneOf(g, 0, 0, g.ttl/2),
+		MaxWait: oneOf(g, noWait, 0, 0),
+	})
+
+	g.addRandomFaults(g.intn(4), 4*g.ttl)
+	g.Length = 6 * g.ttl
+}
+
+// crowd generates one client with many locks, and a fault that each of them must survive.
+func (g *planGenerator) crowd() {
+	g.ttl = 10 * second
+	g.extras = 0
+	g.setups = []change.Setup{majoritySetup(0, min(len(g.Masters), 3))}
+	many := oneOf(g, 30, 30, 30, 100, 100, 800, 800, 2000)
+	if many > 100 {
+		g.setups[0] = majoritySetup(0, 1)
+	}
+	g.Masters = make([]clockPlan, len(g.setups[0].Masters))
+
+	g.addNearClients(1)
+	g.Clients[0].Cold = false
+	g.Clients[0].Idle = oneOf(g, 0, 12, 12)
+	c := callerPlan{
+		Call:       oneOf(g, "all", "all", "acquire"),
+		Locks:      []string{"many"},
+		Many:       many,
+		Hold:       18 * second,
+		AutoExtend: noLimit,
+	}
+	if c.Call == "all" && g.percent(50) {
+		c.AutoExtend, c.Extends = 0, true
+	}
+	g.addSteadyCaller(c)
+
+	f := oneOf(g,
+		fault{Kind: "drop"},
+		fault{Kind: "slow", Amount: 600 * ms},
+		fault{Kind: oneOf(g, "swallow", "swallow", "stall"), For: g.ttl / 5})
+	f.At = g.between(4500*ms, 6500*ms)
+	f.Clients = []int{0}
+	f.Masters = g.allMasters()
+	g.Faults = []fault{f}
+	g.Length = 20 * second
+}
+
+// smallPool generates a holder with few connections and a short TTL, whose masters have a brief
+// outage. go-redis stops dialing for a second after as many failed dials as the pool has
+// connections.
+func (g *planGenerator) smallPool() {
+	g.ttl = oneOf(g, 300*ms, 600*ms, second, 2*second)
+	g.extras = 0
+	g.addNearClients(1)
+	g.Clients[0].GoRedis = oneOf(g, "small-pool", "small-pool-one-dial", "small-pool-one-dial")
+	for i := range oneOf(g, 1, 6, 6, 6) {
+		g.addSteadyCaller(callerPlan{
+			Call:       "acquire",
+			Locks:      []string{strconv.Itoa(i)},
+			Start:      g.between(0, g.ttl/3),
+			Hold:       4 * g.ttl,
+			AutoExtend: noLimit,
+		})
+	}
+
+	at := g.between(g.ttl, 2*g.ttl)
+	g.addFault(at, g.ttl/5, g.allMasters(),
+		"refuse", "refuse", "refuse", "restart", "restart", "cut", "swallow", "stall", "drop")
+	dialsFail := g.Faults[0].Kind == "refuse" || g.Faults[0].Kind == "restart"
+	if dialsFail && g.percent(70) { // the application's own dials fail too
+		g.Clients[0].Idle = 4
+		g.Callers = append(g.Callers, callerPlan{Call: "fill-pools", Locks: []string{"none"}, Start: at + ms, Again: 1})
+	}
+	g.Length = 5 * g.ttl
+}
