@@ -45,7 +45,7 @@ func TestTraceReportsNoOutageIfCallersLeaveHealthyMastersEarly(t *testing.T) {
 			onFiveMasters(t, seeds(1), func(s *situation) {
 				c := s.clientAt(trip, s.forbidOutages())
 
-				s.stream(c, wait, second, s.wantReason(redlock.ErrNoQuorum))
+				s.keepCalling(c, wait, second, s.wantReason(redlock.ErrNoQuorum))
 				time.Sleep(2 * usualTimeout) // for late calls of the trace
 			})
 		})
@@ -63,7 +63,7 @@ func TestTraceReportsNoOutageIfClientsCompeteOnHealthyMasters(t *testing.T) {
 				for _, c := range clients {
 					wait := wait
 					wait.limit = s.upTo(4 * trip)
-					callers.Go(func() { s.stream(c, wait, second, func(error) {}) })
+					callers.Go(func() { s.keepCalling(c, wait, second, func(error) {}) })
 				}
 				callers.Wait()
 				time.Sleep(2 * usualTimeout) // for late calls of the trace
@@ -87,7 +87,7 @@ func TestTraceReportsHangingMastersEvenIfEveryCallerLeavesEarly(t *testing.T) {
 				c.breakLinks(partition, 0, 1, 2)
 
 				for elapsed := range 5 { // the alert must not resolve while the outage lasts
-					s.stream(c, wait, second, s.wantReason(redlock.ErrNoQuorum))
+					s.keepCalling(c, wait, second, s.wantReason(redlock.ErrNoQuorum))
 					traced := outages.Swap(0)
 					assert.Positive(s, traced, "attempts traced as an outage in second %d", elapsed)
 				}

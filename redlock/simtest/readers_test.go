@@ -49,7 +49,7 @@ func TestWaitersTakeTurnsToReadAndWrite(t *testing.T) {
 			if i < writers {
 				k = writer
 			}
-			w.addCaller(clients[i%len(clients)], loop{
+			w.assertServed(clients[i%len(clients)], loop{
 				kind:    k,
 				until:   600 * ms,
 				hold:    oneOf(s, 5*ms, 20*ms),
@@ -120,11 +120,11 @@ func TestReadersDoNotStarveAWriterWithoutSubscriptions(t *testing.T) {
 
 		w, c := workload{situation: s}, s.nearClient()
 		for _, other := range s.clientsOfAQuorum(5, 2*ms) {
-			w.addCaller(other, loop{kind: reader, until: 1200 * ms, hold: 50 * ms, maxWait: 2 * second})
+			w.assertServed(other, loop{kind: reader, until: 1200 * ms, hold: 50 * ms, maxWait: 2 * second})
 		}
 
 		time.Sleep(100 * ms)
-		w.addCaller(c, loop{kind: writer, hold: ms, maxWait: second})
+		w.assertServed(c, loop{kind: writer, hold: ms, maxWait: second})
 		w.callers.Wait()
 	})
 }
@@ -230,12 +230,12 @@ func TestReaderWithoutAnAgreeingQuorumTakesPriority(t *testing.T) {
 		others, c := s.clientsWithin(4, 2*ms), s.nearClient()
 		s.advanceTwoCounters()
 		for _, other := range others {
-			w.addCaller(other, loop{kind: reader, until: 3 * second, hold: 100 * ms, maxWait: 2 * second})
+			w.assertServed(other, loop{kind: reader, until: 3 * second, hold: 100 * ms, maxWait: 2 * second})
 		}
 
 		time.Sleep(second / 2)
 		c.breakLinks(oneOf(s, refusal, partition), 4)
-		w.addCaller(c, loop{kind: reader, hold: ms, maxWait: 2 * second})
+		w.assertServed(c, loop{kind: reader, hold: ms, maxWait: 2 * second})
 		w.callers.Wait()
 	})
 }

@@ -59,8 +59,8 @@ func (w boundedWait) call(ctx context.Context, c *client) (err error) {
 	return c.Do(ctx, "lock", noWork, opts...)
 }
 
-// stream starts two calls every 30 ms for the duration d, and passes each result to check.
-func (s *situation) stream(c *client, w boundedWait, d time.Duration, check func(error)) {
+// keepCalling starts two calls every 30 ms for the duration d, and passes each result to check.
+func (s *situation) keepCalling(c *client, w boundedWait, d time.Duration, check func(error)) {
 	var callers sync.WaitGroup
 	for end := s.now() + d; s.now() < end; time.Sleep(30 * ms) {
 		for range 2 {
@@ -77,7 +77,7 @@ func (s *situation) assertReason(want, err error) {
 	assert.Len(s, reasonsOf(err), 1, "reasons at %v in: %v", s.now(), err)
 }
 
-// wantReason returns assertReason as a check for stream.
+// wantReason returns assertReason as a check for keepCalling.
 func (s *situation) wantReason(want error) func(error) {
 	return func(err error) { s.assertReason(want, err) }
 }
@@ -106,7 +106,7 @@ func TestWaitForAFreeLockReportsAnOutageFromTheFirstCall(t *testing.T) {
 
 		for _, fault := range []simredis.Fault{partition, refusal} {
 			heal := c.breakLinks(fault, 0, 1, 2)
-			s.stream(c, w, second/2, s.wantReason(redlock.ErrNoQuorum))
+			s.keepCalling(c, w, second/2, s.wantReason(redlock.ErrNoQuorum))
 			heal()
 		}
 	})
@@ -118,11 +118,11 @@ func TestWaitOfAnIdleClientDoesNotReportAPastOutage(t *testing.T) {
 		s.occupy(holder, w.kind)
 
 		heal := c.breakLinks(partition, 0, 1, 2)
-		s.stream(c, w, usualTimeout, s.wantReason(redlock.ErrNoQuorum))
+		s.keepCalling(c, w, usualTimeout, s.wantReason(redlock.ErrNoQuorum))
 
 		heal()
 		time.Sleep(2 * usualTimeout)
-		s.stream(c, w, usualTimeout, s.wantReason(redlock.ErrHeld))
+		s.keepCalling(c, w, usualTimeout, s.wantReason(redlock.ErrHeld))
 	})
 }
 
@@ -137,7 +137,7 @@ func TestWaitOfABusyClientFollowsAnOutageAndTheRecovery(t *testing.T) {
 			time.AfterFunc(end-begin, heal)
 		})
 
-		s.stream(c, w, end+second, func(err error) {
+		s.keepCalling(c, w, end+second, func(err error) {
 			switch now := s.now(); {
 			case now < begin || now > end+lag:
 				s.assertReason(redlock.ErrHeld, err)

@@ -36,9 +36,9 @@ func (s *situation) mustAcquireAll(c *client, names []string, opts ...redlock.Op
 	return all
 }
 
-// cycleAll acquires, extends and releases a set of locks, and asserts that each step takes at most
+// assertSetCycle acquires, extends and releases a set of locks, and asserts that each step takes at most
 // bound.
-func (s *situation) cycleAll(c *client, names []string, bound time.Duration, opts ...redlock.Option) {
+func (s *situation) assertSetCycle(c *client, names []string, bound time.Duration, opts ...redlock.Option) {
 	var all *redlock.Locks
 	s.assertWithin(bound, "AcquireAll", func() { all = s.mustAcquireAll(c, names, opts...) })
 	s.assertWithin(bound, "Extend", func() { require.NoError(s, all.Extend(all.Context())) })
@@ -62,7 +62,7 @@ func testSharedRoundTrips(t *testing.T, names int) {
 					c := s.clientAt(mediumTrip)
 					fault(c)
 
-					s.cycleAll(c, numberedNames(names), 3*mediumTrip, k.option())
+					s.assertSetCycle(c, numberedNames(names), 3*mediumTrip, k.option())
 				})
 			})
 		}
@@ -71,8 +71,8 @@ func testSharedRoundTrips(t *testing.T, names int) {
 
 func TestAcquireAllSendsNoMoreThanSlowMastersAnswerInTime(t *testing.T) {
 	onMasters(t, []int{1}, seeds(1), func(s *situation) {
-		s.cycleAll(s.clientAt(usualTimeout*3/4), numberedNames(10), usualTTL)
-		s.cycleAll(s.clientAt(usualTimeout/4), numberedNames(30), usualTTL, redlock.WithSlots(redlock.MaxSlots))
+		s.assertSetCycle(s.clientAt(usualTimeout*3/4), numberedNames(10), usualTTL)
+		s.assertSetCycle(s.clientAt(usualTimeout/4), numberedNames(30), usualTTL, redlock.WithSlots(redlock.MaxSlots))
 	})
 }
 
@@ -87,7 +87,7 @@ func TestAcquireAllBoundsItsGoroutines(t *testing.T) {
 			most = max(most, runtime.NumGoroutine())
 		})
 
-		s.cycleAll(c, numberedNames(locks), 6*mediumTrip, countGoroutines)
+		s.assertSetCycle(c, numberedNames(locks), 6*mediumTrip, countGoroutines)
 
 		assert.LessOrEqual(s, most-before, locks/2, "additional goroutines")
 	})
@@ -304,7 +304,7 @@ func TestAcquireAllDoesNotWaitForASilentMasterBesideAWrongClock(t *testing.T) {
 				c := s.clientAt(mediumTrip, redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(8*second))
 				c.breakLinks(partition, 0)
 
-				s.cycleAll(c, numberedNames(30), 20*mediumTrip, k.option())
+				s.assertSetCycle(c, numberedNames(30), 20*mediumTrip, k.option())
 			})
 		})
 	}

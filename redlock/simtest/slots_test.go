@@ -47,7 +47,7 @@ func (s *situation) shareSlotsAmong(clients []*client, callers int, length time.
 
 	w := workload{situation: s}
 	for i := range callers {
-		w.addCaller(clients[i%len(clients)], loop{kind: withSlots(slots), until: length, hold: hold, maxWait: maxWait})
+		w.assertServed(clients[i%len(clients)], loop{kind: withSlots(slots), until: length, hold: hold, maxWait: maxWait})
 	}
 	w.callers.Wait()
 
@@ -142,7 +142,7 @@ func TestBusyClientLeavesASlotToAnother(t *testing.T) {
 		other := s.clientsWithin(1, oneOf(s, 2*ms, 20*ms))[0]
 		w := workload{situation: s}
 		for range 3 * slots {
-			w.addCaller(busy, loop{
+			w.assertServed(busy, loop{
 				kind:    withSlots(slots),
 				until:   6 * jobTime,
 				hold:    jobTime * 9 / 10,
@@ -151,7 +151,7 @@ func TestBusyClientLeavesASlotToAnother(t *testing.T) {
 		}
 
 		time.Sleep(s.upTo(3 * jobTime))
-		w.addCaller(other, loop{kind: withSlots(slots), until: s.now() + jobTime/2, hold: ms, maxWait: 2 * jobTime})
+		w.assertServed(other, loop{kind: withSlots(slots), until: s.now() + jobTime/2, hold: ms, maxWait: 2 * jobTime})
 		w.callers.Wait()
 	})
 }

@@ -179,7 +179,7 @@ func TestWaitersOutlastClientsThatStop(t *testing.T) {
 			k := oneOf(s, kinds...)
 			survives := i%2 == 0
 			if survives {
-				w.addCaller(c, loop{kind: k, until: 2 * second, hold: 100 * ms, maxWait: 10 * second})
+				w.assertServed(c, loop{kind: k, until: 2 * second, hold: 100 * ms, maxWait: 10 * second})
 			} else {
 				time.AfterFunc(s.upTo(second/2), func() { c.Acquire(s.ctx, "lock", k.option()) })
 				time.AfterFunc(s.upTo(second), func() { c.breakLinks(oneOf(s, partition, refusal)) })
