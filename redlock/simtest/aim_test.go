@@ -179,6 +179,7 @@ func requestsIn(words []string) (requests []wireRequest) {
 		return nil
 	}
 
+	// The words are: EVAL script keyCount keys... args...
 	keyCount, _ := strconv.Atoi(words[2])
 	keys, args := words[3:3+keyCount], words[3+keyCount:]
 	var commonLease string

@@ -16,6 +16,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// Operators alert on ErrNoQuorum in a trace. It must therefore appear if masters fail, but not if a
+// caller merely gives up before healthy masters can reply.
+
 // waysToLock covers each kind of lock, and a set of locks. Each call is limited by a deadline.
 var waysToLock = map[string]boundedWait{
 	"writer": {kind: writer, deadline: true},
@@ -23,6 +26,9 @@ var waysToLock = map[string]boundedWait{
 	"slots":  {kind: twoSlots, deadline: true},
 	"set":    {kind: writer, all: true, deadline: true},
 }
+
+// waitForLateTraces waits for the trace callbacks of attempts that outlive their callers.
+func waitForLateTraces() { time.Sleep(2 * usualTimeout) }
 
 // forbidOutages returns a trace that fails the test if an attempt or a call is traced as an outage.
 func (s *situation) forbidOutages() redlock.Option {
@@ -40,13 +46,13 @@ func (s *situation) forbidOutages() redlock.Option {
 func TestTraceReportsNoOutageIfCallersLeaveHealthyMastersEarly(t *testing.T) {
 	const trip = 10 * ms
 	for name, wait := range waysToLock {
-		wait.limit = trip / 2
+		wait.limit = trip / 2 // before any reply arrives
 		t.Run(name, func(t *testing.T) {
 			onFiveMasters(t, seeds(1), func(s *situation) {
 				c := s.clientAt(trip, s.forbidOutages())
 
 				s.keepCalling(c, wait, second, s.wantReason(redlock.ErrNoQuorum))
-				time.Sleep(2 * usualTimeout) // for late calls of the trace
+				waitForLateTraces()
 			})
 		})
 	}
@@ -54,6 +60,7 @@ func TestTraceReportsNoOutageIfCallersLeaveHealthyMastersEarly(t *testing.T) {
 
 func TestTraceReportsNoOutageIfClientsCompeteOnHealthyMasters(t *testing.T) {
 	const trip = 10 * ms
+	ignoreResult := func(error) {} // only the trace matters
 	for name, wait := range waysToLock {
 		t.Run(name, func(t *testing.T) {
 			onFiveMasters(t, seeds(4), func(s *situation) {
@@ -63,10 +70,10 @@ func TestTraceReportsNoOutageIfClientsCompeteOnHealthyMasters(t *testing.T) {
 				for _, c := range clients {
 					wait := wait
 					wait.limit = s.upTo(4 * trip)
-					callers.Go(func() { s.keepCalling(c, wait, second, func(error) {}) })
+					callers.Go(func() { s.keepCalling(c, wait, second, ignoreResult) })
 				}
 				callers.Wait()
-				time.Sleep(2 * usualTimeout) // for late calls of the trace
+				waitForLateTraces()
 			})
 		})
 	}
@@ -74,7 +81,7 @@ func TestTraceReportsNoOutageIfClientsCompeteOnHealthyMasters(t *testing.T) {
 
 func TestTraceReportsHangingMastersEvenIfEveryCallerLeavesEarly(t *testing.T) {
 	for name, wait := range waysToLock {
-		wait.limit = usualTimeout / 10
+		wait.limit = usualTimeout / 10 // long before a master times out
 		t.Run(name, func(t *testing.T) {
 			onFiveMasters(t, seeds(1), func(s *situation) {
 				var outages atomic.Int64
@@ -84,7 +91,7 @@ func TestTraceReportsHangingMastersEvenIfEveryCallerLeavesEarly(t *testing.T) {
 					}
 				}
 				c := s.nearClient(redlock.WithTrace(&redlock.Trace{Refused: countOutages}))
-				c.breakLinks(partition, 0, 1, 2)
+				c.breakLinks(partition, majorityOfFive...)
 
 				for elapsed := range 5 { // the alert must not resolve while the outage lasts
 					s.keepCalling(c, wait, second, s.wantReason(redlock.ErrNoQuorum))
@@ -96,7 +103,7 @@ func TestTraceReportsHangingMastersEvenIfEveryCallerLeavesEarly(t *testing.T) {
 	}
 }
 
-// redlock run needs the votes to decide whether an interrupted attempt may have left keys.
+// The command "redlock run" needs the votes to decide whether an interrupted attempt left keys.
 func TestTraceGetsTheVotesOfACanceledAttemptButLogsNoWarning(t *testing.T) {
 	const trip = 10 * ms
 	onFiveMasters(t, seeds(1), func(s *situation) {
@@ -110,7 +117,7 @@ func TestTraceGetsTheVotesOfACanceledAttemptButLogsNoWarning(t *testing.T) {
 		time.AfterFunc(trip/2, cancel)
 
 		c.Acquire(ctx, "lock", redlock.WithTrace(trace))
-		time.Sleep(2 * usualTimeout) // for late calls of the trace
+		waitForLateTraces()
 
 		require.Len(s, refusals, 1)
 		assert.ErrorIs(s, refusals[0], context.Canceled)

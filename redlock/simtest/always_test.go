@@ -48,7 +48,7 @@ func (r *run) checkTimeouts(p *process, op string, began, timeout time.Duration)
 		began = max(began, l.Traffic().LastReply.Sub(r.start))
 	}
 	if took := r.now() - began; took > 0 {
-		r.check(callsTimeOut, took <= 2*timeout+slack(took), "",
+		r.check(callsTimeOut, took <= 2*timeout+slack(took), allLocks,
 			"%s of %v waits %v for silent masters; the timeout is %v", op, p, took, timeout)
 	}
 }
@@ -97,7 +97,7 @@ func (r *run) quorumReplied(p *process, since time.Duration) bool {
 	return replied >= p.quorum()
 }
 
-// noteRound records that a call asks the masters. A confirmation is a new question with timeouts of
+// noteRound records that a call asks the masters. A confirmation is a new request with timeouts of
 // its own, but only after a quorum has replied. Otherwise the call would wait again for masters
 // that it knows to be silent.
 func (r *run) noteRound(c *call, op redlock.Op) {
@@ -164,7 +164,7 @@ func (r *run) checkLossIsFinal(g *grant) {
 		stillLost := g.Err() != nil && g.Remaining() == 0 && context.Cause(g.Context()) != nil
 		r.check(lossIsSignaled, stillLost, g.Name(), "%v is valid again after: %v", g, g.loss)
 	} else if g.survives && r.now()-g.at > g.call.ttl {
-		r.check(locksSurvive, true, "", "") // the lock outlived its TTL, which counts toward coverage
+		r.check(locksSurvive, true, allLocks, "") // the lock outlived its TTL, which counts toward coverage
 	}
 }
 
@@ -215,7 +215,7 @@ func (r *run) cleanUpTime(c *call, master int) (due time.Duration, answersInTime
 		}
 	}
 
-	answer := c.timeout + 4*trip // the rest of a batch, a handshake and the request
+	answer := c.timeout + handshakeTrips*trip // the rest of a batch, a handshake and the request
 	return max(r.now(), last) + wait, last-first+answer < c.ttl
 }
 
@@ -312,16 +312,17 @@ const (
 // gracePeriods limits how long each kind of goroutine may keep running after Close.
 type gracePeriods struct{ ordinary, check, slowExtension time.Duration }
 
+// gracePeriodsOf returns the grace periods for a client's goroutines.
 func (r *run) gracePeriodsOf(p *process) gracePeriods {
-	a := gracePeriods{ordinary: fewTimeouts * p.longestTimeout}
+	grace := gracePeriods{ordinary: fewTimeouts * p.longestTimeout}
 	// A check has a master timeout of its own, which may be longer than that of any lock.
-	a.check = a.ordinary + fewTimeouts*checkTimeout
+	grace.check = grace.ordinary + fewTimeouts*checkTimeout
 	if len(p.failedExtensions) > 0 {
 		// A slow extension waits in go-redis for up to a minute, and Close cannot interrupt it.
 		last := slices.Max(p.failedExtensions)
-		a.slowExtension = a.ordinary + last + time.Minute - min(p.ended, r.now())
+		grace.slowExtension = grace.ordinary + last + time.Minute - min(p.ended, r.now())
 	}
-	return a
+	return grace
 }
 
 // checkAfterClose checks that the closed clients' goroutines exit, and that they send nothing more.
@@ -340,9 +341,9 @@ func (r *run) checkAfterClose() {
 	slowRequests := 0
 	r.mu.Lock()
 	for _, p := range r.processes {
-		a := r.gracePeriodsOf(p)
-		longest.check = max(longest.check, a.check)
-		longest.slowExtension = max(longest.slowExtension, a.slowExtension)
+		grace := r.gracePeriodsOf(p)
+		longest.check = max(longest.check, grace.check)
+		longest.slowExtension = max(longest.slowExtension, grace.slowExtension)
 		// Each slow extension may leave one goroutine per master in go-redis.
 		slowRequests += len(p.failedExtensions) * len(p.links)
 	}
@@ -374,14 +375,14 @@ func (r *run) checkLastWrites() {
 			continue // a link cannot tell the writes of that library from those of the client
 		}
 
-		a := r.gracePeriodsOf(p)
-		allowed := max(a.ordinary, a.slowExtension)
+		grace := r.gracePeriodsOf(p)
+		allowed := max(grace.ordinary, grace.slowExtension)
 		if p.checks {
-			allowed = max(allowed, a.check)
+			allowed = max(allowed, grace.check)
 		}
 		for master, l := range p.links {
 			late := l.Traffic().LastWrite.Sub(r.start.Add(max(p.ended, p.lastCall)))
-			r.check(goroutinesEnd, late <= allowed, "", "%v writes to master %d %v after Close", p, master, late)
+			r.check(goroutinesEnd, late <= allowed, allLocks, "%v writes to master %d %v after Close", p, master, late)
 		}
 	}
 }
@@ -413,7 +414,7 @@ func (r *run) checkGoroutines(limit allowedGoroutines) (found bool) {
 		}
 
 		found = found || ours != nil
-		r.check(goroutinesEnd, allowed, "", "after Close, a goroutine is still in %v", ours)
+		r.check(goroutinesEnd, allowed, allLocks, "after Close, a goroutine is still in %v", ours)
 	}
 	return found
 }

@@ -249,7 +249,7 @@ func (r *run) extend(c *call, h held) error {
 
 	var concurrent sync.WaitGroup
 	defer concurrent.Wait()
-	if c.Traced && c.Many == 0 {
+	if c.Traced && c.Many == 0 { // these callers also cover two concurrent extensions
 		concurrent.Go(func() { h.extend(ctx) })
 	}
 
@@ -324,6 +324,8 @@ func (r *run) revoke(c *call) {
 
 	status, _ := use(p.Status)(r.ctx, name, slots...)
 	r.note(name, "%v: the status is %v", c, status)
+
+	// Choose the holders to revoke.
 	holders := slices.DeleteFunc(status.Holders, func(h redlock.Holder) bool { return !use(h.Revocable)() })
 	if len(holders) > 1 && r.percent(50) {
 		chosen := oneOf(r, holders...).Owner
@@ -339,6 +341,7 @@ func (r *run) revoke(c *call) {
 	}
 	r.mu.Unlock()
 
+	// Revoke them after a pause, during which the status may become stale.
 	if len(holders) == 0 || !sleep(p.running, c.Hold) {
 		return
 	}
@@ -424,7 +427,7 @@ func (r *run) passBadInput(c *call) {
 	for _, err := range []error{optionErr, nameErr, setErr, statusErr, doErr, revokeErr} {
 		closed := errors.Is(err, redlock.ErrClosed) && p.closed()
 		refused := isBadInput(err) || closed
-		r.check(badInput, refused && r.now() == began, "", "bad input returns %v after %v", err, r.now()-began)
+		r.check(badInput, refused && r.now() == began, allLocks, "bad input returns %v after %v", err, r.now()-began)
 	}
 }
 

@@ -15,15 +15,20 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// A client needs another connection to a master only to send a batch before the previous one is
+// answered. These tests check that it opens one only if the load calls for it.
+
 // mostConnections runs load on a new client, and returns the largest number of connections that the
 // client then has to any one master.
 func mostConnections(t *testing.T, masters int, trip time.Duration, load func(w *world, c *client)) (most int) {
-	inWorld(t, 1, masters, func(w *world) {
+	const seed = 1
+	const poolSize = 20 // well above any expected number of connections
+	inWorld(t, seed, masters, func(w *world) {
 		trips := map[int]time.Duration{}
 		for i := range masters {
 			trips[i] = trip
 		}
-		c := w.connect(trips, func(o *redis.Options) { o.PoolSize = 20 })
+		c := w.connect(trips, func(o *redis.Options) { o.PoolSize = poolSize })
 		require.NoError(w, c.warmUp(w.Context()))
 
 		load(w, c)
@@ -46,10 +51,11 @@ func (c *client) holdFor(w *world, lock string, d time.Duration) {
 
 func TestSparseTrafficKeepsOneConnectionToANearMaster(t *testing.T) {
 	const callsPerSecond = 50
+	const acquireRequests = 1000 // to all masters together
 	poissonArrivals := func(w *world, c *client) {
 		var calls sync.WaitGroup
 		gaps := rand.New(rand.NewPCG(1, 0))
-		for i := range 1000 / len(w.masters) {
+		for i := range acquireRequests / len(w.masters) {
 			time.Sleep(time.Duration(gaps.ExpFloat64() * float64(second) / callsPerSecond))
 			calls.Go(func() { c.holdFor(w, fmt.Sprint(i), 5*ms) })
 		}
@@ -57,7 +63,7 @@ func TestSparseTrafficKeepsOneConnectionToANearMaster(t *testing.T) {
 	}
 
 	for _, masters := range []int{1, 5} {
-		for _, trip := range []time.Duration{ms / 5, ms, 3 * ms, 9 * ms / 2} {
+		for _, trip := range []time.Duration{ms / 5, ms, 3 * ms, 4500 * time.Microsecond} {
 			t.Run(fmt.Sprintf("%d masters, round trip %v", masters, trip), func(t *testing.T) {
 				assert.Equal(t, 1, mostConnections(t, masters, trip, poissonArrivals))
 			})
@@ -66,6 +72,7 @@ func TestSparseTrafficKeepsOneConnectionToANearMaster(t *testing.T) {
 }
 
 func TestBusyCallersGetUpToOneConnectionEach(t *testing.T) {
+	const masters, callsEach = 1, 100
 	for _, trip := range []time.Duration{ms / 5, ms, 2 * ms, 30 * ms} {
 		for _, callers := range []int{1, 2, 3, 4, 6} {
 			t.Run(fmt.Sprintf("%d callers, round trip %v", callers, trip), func(t *testing.T) {
@@ -73,7 +80,7 @@ func TestBusyCallersGetUpToOneConnectionEach(t *testing.T) {
 					var loops sync.WaitGroup
 					for caller := range callers {
 						loops.Go(func() {
-							for i := range 100 {
+							for i := range callsEach {
 								time.Sleep(w.upTo(trip / 4))
 								c.holdFor(w, fmt.Sprint(caller, " ", i), 0)
 							}
@@ -82,7 +89,7 @@ func TestBusyCallersGetUpToOneConnectionEach(t *testing.T) {
 					loops.Wait()
 				}
 
-				connections := mostConnections(t, 1, trip, tightLoops)
+				connections := mostConnections(t, masters, trip, tightLoops)
 
 				assert.LessOrEqual(t, connections, callers)
 				overlapPaysOff := callers > 1 && trip >= ms
@@ -96,22 +103,28 @@ func TestBusyCallersGetUpToOneConnectionEach(t *testing.T) {
 
 // Most calls of a burst have to wait, but the connection is idle nearly all the time.
 func TestRareBurstsKeepOneConnectionToANearMaster(t *testing.T) {
+	const (
+		bursts = 40
+		pause  = second / 4 // between two bursts
+		trip   = 2 * ms
+		hold   = ms / 2
+	)
 	for _, masters := range []int{1, 5} {
 		for _, burst := range []int{2, 4, 8} {
 			t.Run(fmt.Sprintf("%d masters, bursts of %d", masters, burst), func(t *testing.T) {
 				rareBursts := func(w *world, c *client) {
-					for range 40 {
-						time.Sleep(second / 4)
+					for range bursts {
+						time.Sleep(pause)
 						var calls sync.WaitGroup
 						for i := range burst {
-							calls.Go(func() { c.holdFor(w, fmt.Sprint(i), ms/2) })
+							calls.Go(func() { c.holdFor(w, fmt.Sprint(i), hold) })
 							time.Sleep(ms / 10)
 						}
 						calls.Wait()
 					}
 				}
 
-				assert.Equal(t, 1, mostConnections(t, masters, 2*ms, rareBursts))
+				assert.Equal(t, 1, mostConnections(t, masters, trip, rareBursts))
 			})
 		}
 	}

@@ -20,6 +20,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A firewall may silently drop all idle connections at once. Trying them one after the other would
+// cost the client a timeout for each.
 func TestClientTriesOnlyOneOfItsDeadConnections(t *testing.T) {
 	const seed, masters, idle = 1, 1, 8
 	for kind, open := range goredis.Kinds {

@@ -31,7 +31,9 @@ var aimedSteps = []step{
 func (g *planGenerator) aimedFaults() {
 	g.addThreeClients()
 	for i := range phases {
-		g.addPhase(g.drawPhase(oneOf(g, aimedSteps...), i == phases-1), strconv.Itoa(i))
+		last := i == phases-1
+		p := g.drawPhase(oneOf(g, aimedSteps...), last)
+		g.addPhase(p, strconv.Itoa(i))
 	}
 }
 
@@ -39,7 +41,8 @@ func (g *planGenerator) aimedFaults() {
 // during its first outage and fails to reset.
 func (g *planGenerator) repeatedOutage() {
 	g.addThreeClients()
-	p := g.drawPhase(oneOf(g, aimedSteps...), false)
+	const last = false // the target must survive the phase to repeat it
+	p := g.drawPhase(oneOf(g, aimedSteps...), last)
 	sameLock := g.percent(50)
 	for i := range phases {
 		lock := strconv.Itoa(i)
@@ -104,7 +107,8 @@ func (g *planGenerator) overtakenRequests() {
 	for i, k := range slices.Repeat(kinds, 2) {
 		g.kinds = []kind{k}
 		start := time.Duration(i)*2*g.ttl + second
-		masters := g.some(oneOf(g, max((len(g.Masters)-1)/2, 1), len(g.Masters)), g.allMasters())
+		minority := max((len(g.Masters)-1)/2, 1)
+		masters := g.some(oneOf(g, minority, len(g.Masters)), g.allMasters())
 		late := fault{
 			Kind:    "late",
 			At:      start,

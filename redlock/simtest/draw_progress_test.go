@@ -113,7 +113,7 @@ func (g *planGenerator) setBesideWrongClock() {
 		Again: 1,
 		Rest:  second,
 	})
-	g.addFault(second/2, 0, []int{0}, "stall", "cut")
+	g.addFault(second/2, forever, []int{0}, "stall", "cut")
 	g.Length = 4 * second
 }
 
@@ -132,14 +132,14 @@ func (g *planGenerator) shortLeases() {
 	g.extras = 0
 	clients := g.addNearClients(3 + g.intn(2))
 
-	const at = 6 * second
-	g.addSteadyCaller(callerPlan{Call: "acquire", AutoExtend: noLimit, Hold: at + g.between(0, g.ttl)})
+	const vanishAt = 6 * second
+	g.addSteadyCaller(callerPlan{Call: "acquire", AutoExtend: noLimit, Hold: vanishAt + g.between(0, g.ttl)})
 	for _, client := range clients[1:] {
 		g.addSteadyCaller(callerPlan{Client: client, Call: "acquire", Start: time.Duration(client) * 50 * ms})
 	}
 
-	g.Faults = append(g.Faults, fault{Kind: "vanish", At: at, Clients: clients[1 : len(clients)-1]})
-	g.Length = at + 4*second
+	g.Faults = append(g.Faults, fault{Kind: "vanish", At: vanishAt, Clients: clients[1 : len(clients)-1]})
+	g.Length = vanishAt + 4*second
 }
 
 // shortLeaseBehindVanished generates a waiter with a short TTL. The waiters before it ask for long
@@ -157,8 +157,8 @@ func (g *planGenerator) shortLeaseBehindVanished() {
 	last.TTL = oneOf(g, 100*ms, 150*ms, 300*ms, 600*ms, second, 2*second)
 	g.Clients = append(g.Clients, last)
 
-	at := g.between(3*second, 9*second)
-	g.addSteadyCaller(callerPlan{Call: "acquire", AutoExtend: noLimit, Hold: at + second/2})
+	vanishAt := g.between(3*second, 9*second)
+	g.addSteadyCaller(callerPlan{Call: "acquire", AutoExtend: noLimit, Hold: vanishAt + second/2})
 	for range g.Callers[0].slots() - 1 { // fill the other slots
 		g.Callers = append(g.Callers, g.Callers[0])
 	}
@@ -170,7 +170,7 @@ func (g *planGenerator) shortLeaseBehindVanished() {
 	// Slow replies make the waiters ask for long reservations.
 	g.Faults = []fault{
 		{Kind: "slow", At: second, For: 200 * ms, Amount: 450 * ms, Clients: doomed, Masters: g.allMasters()},
-		{Kind: "vanish", At: at, Clients: doomed},
+		{Kind: "vanish", At: vanishAt, Clients: doomed},
 	}
 	readerStays := g.percent(50)
 	if readerStays {
@@ -184,7 +184,7 @@ func (g *planGenerator) shortLeaseBehindVanished() {
 	} else {
 		g.Faults = append(g.Faults, fault{Kind: "close", At: g.Callers[0].Hold + 20*ms, Clients: []int{0}})
 	}
-	g.Length = at + 6*second
+	g.Length = vanishAt + 6*second
 }
 
 // distantWaiterBehindHolds generates a short job that starts as soon as its last minimum hold has
@@ -244,12 +244,13 @@ func (g *planGenerator) standbysVanishWithTheHolder() {
 	}
 	g.addSteadyCaller(callerPlan{Client: len(gone), Call: call, Start: 2 * second})
 
-	at := g.between(3*second, 9*second)
+	// Slow replies make the waiters ask for long reservations.
+	vanishAt := g.between(3*second, 9*second)
 	g.Faults = []fault{
 		{Kind: "slow", At: second, For: 200 * ms, Amount: 450 * ms, Clients: gone[1:], Masters: g.allMasters()},
-		{Kind: "vanish", At: at, Clients: gone},
+		{Kind: "vanish", At: vanishAt, Clients: gone},
 	}
-	g.Length = at + g.ttl + 4*second
+	g.Length = vanishAt + g.ttl + 4*second
 }
 
 // waiterWithALaterTime generates two busy clients whose estimate of the masters' time is an hour
@@ -294,7 +295,7 @@ func (g *planGenerator) queuedCallersGiveUp() {
 	for i := range phases {
 		start := time.Duration(i) * 4 * second
 		lock := []string{strconv.Itoa(i)}
-		for range max(g.kinds[0], 1) {
+		for range g.kinds[0].slots() { // the rival fills all slots
 			g.Callers = append(g.Callers, callerPlan{
 				Client: rival,
 				Call:   "acquire",

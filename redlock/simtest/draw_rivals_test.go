@@ -8,6 +8,9 @@ import (
 	"github.com/quorumlock/quorumlock/internal/change"
 )
 
+// This file generates plans in which calls, deadlines and revocations race. A value that is repeated
+// in a call of oneOf is more likely to be chosen.
+
 // atMostThreeMasters drops all further masters, so that the plan runs faster.
 func (g *planGenerator) atMostThreeMasters() {
 	if len(g.Masters) > 3 {
@@ -33,7 +36,7 @@ func (g *planGenerator) scramble() {
 
 	for round := range 6 {
 		name := strconv.Itoa(round)
-		for _, client := range append(g.allClients(), 0) {
+		for _, client := range append(g.allClients(), 0) { // client 0 has two callers
 			c := callerPlan{
 				Client: client,
 				Call:   oneOf(g, "try", "acquire", "do", "all", "all"),
@@ -85,6 +88,7 @@ func (g *planGenerator) changingQuorums() {
 // longOutage partitions a waiter for so long that each of its backoffs reaches its limit, and its
 // ticket may expire. The holder releases the lock as soon as the waiter must have recovered.
 func (g *planGenerator) longOutage() {
+	const waiter = 1 // client 0 is the holder
 	g.ttl = 30 * second
 	g.kinds = []kind{oneOf(g, writer, writer, twoSlots)}
 	g.atMostThreeMasters()
@@ -93,12 +97,12 @@ func (g *planGenerator) longOutage() {
 		g.setups = []change.Setup{majoritySetup(0, 1)}
 	}
 	g.addNearClients(2)
-	g.Clients[1].Retry = second // fewer attempts make a cheaper plan
+	g.Clients[waiter].Retry = second // fewer attempts make a cheaper plan
 
 	f := fault{
 		Kind:    oneOf(g, "refuse", "refuse", "refuse", "cut"),
 		At:      2 * second,
-		Clients: []int{1},
+		Clients: []int{waiter},
 		Masters: g.allMasters(),
 	}
 	f.For = g.between(12*second, 80*second)
@@ -116,7 +120,8 @@ func (g *planGenerator) longOutage() {
 		})
 		otherSlots := slices.Repeat(g.Callers[first:], g.Callers[first].slots()-1)
 		g.Callers = append(g.Callers, otherSlots...)
-		g.addSteadyCaller(callerPlan{Client: 1, Call: oneOf(g, "acquire", "do", "lead"), Locks: lock, Start: second})
+		call := oneOf(g, "acquire", "do", "lead")
+		g.addSteadyCaller(callerPlan{Client: waiter, Call: call, Locks: lock, Start: second})
 	}
 	g.Length = recovered + 6*second
 }
@@ -219,7 +224,8 @@ func (g *planGenerator) deadlinesDuringOutage() {
 	g.ttl = oneOf(g, 2*second, 4*second)
 	g.kinds = []kind{writer, writer, reader, twoSlots}
 	g.atMostThreeMasters()
-	g.addClients(1, g.percent(50))
+	near := g.percent(50)
+	g.addClients(1, near)
 
 	ttl := g.Clients[target].TTL
 	s := oneOf(g, acquiring, confirming, placingHold, placingHold, extending, releasing)

@@ -8,6 +8,9 @@ import (
 	"github.com/quorumlock/quorumlock/internal/change"
 )
 
+// This file has the general shapes of plans. A value that is repeated in a call of oneOf is more
+// likely to be chosen, and a caller without a Client belongs to client 0.
+
 // mixed generates a little of everything.
 func (g *planGenerator) mixed() {
 	clients := g.addClients(2+g.intn(3), anyDistance)
@@ -67,14 +70,14 @@ func (g *planGenerator) busy() {
 	}
 
 	switch g.intn(4) {
-	case 0:
+	case 0: // another library competes for the lock
 		g.Callers = slices.Insert(g.Callers, 0, callerPlan{
 			Call:  "other-library",
 			Locks: []string{"a"},
 			Hold:  hold,
 			Again: g.intn(3),
 		})
-	case 1:
+	case 1: // most clients expect another library, but there is none
 		for i := range g.Clients {
 			g.Clients[i].OtherLibraries = g.percent(80)
 		}
@@ -229,7 +232,8 @@ func (g *planGenerator) alone() {
 			Hold:  oneOf(g, 0, second, 3*g.ttl),
 		}
 		c.Extends = g.percent(40)
-		g.addCaller(c, g.percent(30))
+		steady := g.percent(30)
+		g.addCaller(c, steady)
 	}
 	g.Callers = append(g.Callers, callerPlan{
 		Call:   oneOf(g, "check", "revoke"),
@@ -248,13 +252,15 @@ func (g *planGenerator) besideAMinority() {
 	g.addNearClients(1)
 	for i := range 4 {
 		start := time.Duration(i) * g.ttl / 8
-		g.addCaller(callerPlan{
+		c := callerPlan{
 			Call:    g.anyCall(),
 			Locks:   []string{strconv.Itoa(i)},
 			Start:   start,
 			Hold:    oneOf(g, 0, g.ttl/2),
 			Extends: true,
-		}, g.percent(70))
+		}
+		steady := g.percent(70)
+		g.addCaller(c, steady)
 	}
 
 	g.maybeLoseMinority(100)
@@ -306,7 +312,7 @@ func (g *planGenerator) faultyMaster() {
 // revocations generates an operator who revokes holders that keep extending their locks.
 func (g *planGenerator) revocations() {
 	clients := g.addNearClients(3)
-	for _, client := range []int{1, 2, 1} {
+	for _, client := range []int{1, 2, 1} { // client 0 is the operator, and client 1 has two callers
 		c := callerPlan{
 			Client:     client,
 			Call:       g.waitingCall(),
@@ -315,7 +321,8 @@ func (g *planGenerator) revocations() {
 			Hold:       oneOf(g, g.ttl/4, 3*g.ttl),
 			Linger:     oneOf(g, 0, g.ttl/2),
 		}
-		g.addCaller(c, g.percent(70))
+		steady := g.percent(70)
+		g.addCaller(c, steady)
 	}
 
 	g.Callers = append(g.Callers, callerPlan{

@@ -178,7 +178,7 @@ func (g *planGenerator) drawMasters(shape shape) {
 		first := g.intn(len(steps) - 1)
 		n, g.setups = c.newEnd, steps[first:first+2]
 	} else if g.percent(10) {
-		g.setups[0].Quorum = min(n/2+2, n)
+		g.setups[0].Quorum = min(n/2+2, n) // one more than a majority
 	}
 
 	g.Masters = make([]clockPlan, n)
@@ -222,10 +222,13 @@ func (g *planGenerator) drawCommonSettings() {
 }
 
 // addNearClients adds n clients whose round trips are short compared with the master timeout.
-func (g *planGenerator) addNearClients(n int) (numbers []int) { return g.addClients(n, true) }
+func (g *planGenerator) addNearClients(n int) (numbers []int) { return g.addClients(n, nearOnly) }
 
-// anyDistance tells addClients that a round trip may take most of the master timeout.
-const anyDistance = false
+// The values of the argument near of addClients.
+const (
+	nearOnly    = true
+	anyDistance = false // a round trip may take most of the master timeout
+)
 
 // addClients adds n clients with random options, and returns their numbers.
 func (g *planGenerator) addClients(n int, near bool) (numbers []int) {
@@ -281,10 +284,16 @@ func (g *planGenerator) drawExtras(c *clientPlan) {
 }
 
 // addSteadyCaller adds a caller whose random options end neither its call nor its lock early.
-func (g *planGenerator) addSteadyCaller(c callerPlan) { g.addCaller(c, true) }
+func (g *planGenerator) addSteadyCaller(c callerPlan) {
+	const steady = true
+	g.addCaller(c, steady)
+}
 
 // addUnsteadyCaller adds a caller whose random options may cut its call or its lock short.
-func (g *planGenerator) addUnsteadyCaller(c callerPlan) { g.addCaller(c, false) }
+func (g *planGenerator) addUnsteadyCaller(c callerPlan) {
+	const steady = false
+	g.addCaller(c, steady)
+}
 
 // addCaller gives a caller a random kind and options, and adds it to the plan. Unless the caller is
 // steady, those options may end its call or its lock early.
@@ -437,6 +446,6 @@ func (g *planGenerator) maybeLoseMinority(chance int) {
 	if spare > 0 && g.percent(chance) {
 		rightClocks := slices.DeleteFunc(g.allMasters(), func(master int) bool { return g.Masters[master].Ahead != 0 })
 		masters := g.some(oneOf(g, 1, spare), rightClocks)
-		g.addFault(0, 0, masters, "cut", "refuse", "slow", "slow", "slow", "stall", "restart")
+		g.addFault(0, forever, masters, "cut", "refuse", "slow", "slow", "slow", "stall", "restart")
 	}
 }

@@ -20,18 +20,24 @@ import (
 )
 
 // longTimeouts lists master timeouts that users choose when their masters are slow.
-var longTimeouts = []time.Duration{usualTTL / 8, usualTTL / 5, usualTTL * 2 / 5, usualTTL * 9 / 10}
+var longTimeouts = []time.Duration{usualTTL / 8, usualTTL / 5, usualTTL * 2 / 5, longestTimeout}
+
+// longestTimeout is so long that the lease would expire if a due extension waited for all of it.
+const longestTimeout = usualTTL * 9 / 10
+
+// extendInterval is how often a holder extends its lock.
+const extendInterval = usualTTL / 3
 
 func TestAutoExtendSurvivesAnOutageWithALongMasterTimeout(t *testing.T) {
 	for _, timeout := range longTimeouts {
-		for name, outage := range map[string]simredis.Fault{"refusal": refusal, "cut": partition} {
+		for name, outage := range map[string]simredis.Fault{"refusal": refusal, "partition": partition} {
 			t.Run(fmt.Sprint(timeout, " ", name), func(t *testing.T) {
 				onThreeMasters(t, seeds(4), func(s *situation) {
 					c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(timeout))
 					l := s.mustAcquire(c, writer, redlock.WithAutoExtend(redlock.NoLimit))
 
 					// The outage begins shortly before the first extension is due.
-					time.Sleep(usualTTL/3 - s.upTo(usualTTL/5))
+					time.Sleep(extendInterval - s.upTo(usualTTL/5))
 					heal := c.breakLinks(outage)
 					time.Sleep(usualTTL / 5)
 					heal()
@@ -51,6 +57,7 @@ func TestAutoExtendKeepsALockOnMastersThatUseMostOfALongTimeout(t *testing.T) {
 				c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(timeout))
 				l := s.mustAcquire(c, writer, redlock.WithAutoExtend(redlock.NoLimit))
 
+				// A lease must cover the round trips of two extensions, so each stays below half the TTL.
 				c.setTrips(min(timeout*9/10, usualTTL*2/5))
 				time.Sleep(5 * usualTTL)
 
@@ -63,14 +70,14 @@ func TestAutoExtendKeepsALockOnMastersThatUseMostOfALongTimeout(t *testing.T) {
 func TestExtendSurvivesAnOutageAfterAMinimumHold(t *testing.T) {
 	const hold = 8 * usualTTL
 	onThreeMasters(t, seeds(1), func(s *situation) {
-		c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(usualTTL*9/10))
+		c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(longestTimeout))
 		l := s.mustAcquire(c, writer, redlock.WithMinHold(hold))
 		for s.now() < hold {
-			time.Sleep(usualTTL / 3)
+			time.Sleep(extendInterval)
 			require.NoError(s, l.Extend(s.ctx))
 		}
 
-		time.Sleep(usualTTL / 3)
+		time.Sleep(extendInterval)
 		c.dropConnections()
 
 		assert.NoError(s, l.Extend(s.ctx))
@@ -88,9 +95,10 @@ func TestExtendWaitsForSlowMastersThatAcceptNoFurtherConnection(t *testing.T) {
 				return nil
 			}
 		}
-		c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(usualTTL*9/10))
+		c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(longestTimeout))
 		l := s.mustAcquire(c, writer)
 
+		// Only the first round can succeed, and its replies are slow.
 		full.Store(true)
 		c.setTrips(usualTTL * 3 / 10)
 		time.AfterFunc(usualTTL/10, func() { c.setTrips(mediumTrip) }) // by then, the first round is in flight
@@ -99,9 +107,14 @@ func TestExtendWaitsForSlowMastersThatAcceptNoFurtherConnection(t *testing.T) {
 	})
 }
 
+// An application's dial hook may add TLS or a tunnel, so even an extension that dials outside the
+// pool must use it.
 func TestExtensionNeverDialsPastADialHook(t *testing.T) {
 	onThreeMasters(t, seeds(1), func(s *situation) {
-		s.goRedis = func(o *redis.Options) { o.DialerRetries, o.MaxRetries = 1, -1 }
+		s.goRedis = func(o *redis.Options) {
+			o.DialerRetries = 1
+			o.MaxRetries = noRetries
+		}
 		c := s.nearClient()
 		l := s.mustAcquire(c, writer)
 		time.Sleep(2 * second)
@@ -132,7 +145,7 @@ func TestEachKindOfSetSurvivesLostRequestsWithALongMasterTimeout(t *testing.T) {
 		for _, automatic := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%v, automatic=%t", k, automatic), func(t *testing.T) {
 				onThreeMasters(t, seeds(1), func(s *situation) {
-					c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(usualTTL*9/10))
+					c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(longestTimeout))
 					options := []redlock.Option{k.option()}
 					if automatic {
 						options = append(options, redlock.WithAutoExtend(redlock.NoLimit))
@@ -141,11 +154,11 @@ func TestEachKindOfSetSurvivesLostRequestsWithALongMasterTimeout(t *testing.T) {
 
 					time.Sleep(usualTTL / 4)
 					c.dropConnections()
-					for range 4 {
+					for range 4 { // longer than the TTL
 						if !automatic {
 							require.NoError(s, set.Extend(s.ctx))
 						}
-						time.Sleep(usualTTL / 3)
+						time.Sleep(extendInterval)
 					}
 
 					assert.NoError(s, set.Err())

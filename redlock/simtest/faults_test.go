@@ -13,7 +13,7 @@ import (
 type fault struct {
 	Kind    string        // a key of faultKinds
 	At      time.Duration `yaml:",omitempty"`
-	For     time.Duration `yaml:",omitempty"` // 0 if it never ends
+	For     time.Duration `yaml:",omitempty"` // its duration, or forever
 	Amount  time.Duration `yaml:",omitempty"` // the size of a delay or a clock jump
 	Clients []int         `yaml:",flow,omitempty"`
 	Masters []int         `yaml:",flow,omitempty"`
@@ -104,6 +104,9 @@ var faultKinds = map[string]faultKind{
 	}},
 }
 
+// forever is the duration of a fault that never ends.
+const forever time.Duration = 0
+
 // never is a time after the end of every plan.
 const never = 1000 * time.Hour
 
@@ -124,7 +127,7 @@ func (f fault) end() time.Duration {
 	switch {
 	case f.kind().instant:
 		return f.At
-	case f.For == 0:
+	case f.For == forever:
 		return never
 	}
 	return f.At + f.For + f.Amount
@@ -162,17 +165,17 @@ func (r *run) inject(f fault) {
 		r.mu.Unlock()
 	}
 
-	r.note("", "FAULT %v", f)
+	r.note(allLocks, "FAULT %v", f)
 	r.noteKeepersOfAll()
 	ends := r.startFault(f)
-	if f.kind().instant || f.For == 0 {
+	if f.kind().instant || f.For == forever {
 		return
 	}
 
 	if !sleep(r.ctx, f.For) {
 		return
 	}
-	r.note("", "end of %v", f)
+	r.note(allLocks, "end of %v", f)
 	for _, end := range ends {
 		end()
 	}

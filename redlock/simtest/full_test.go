@@ -13,13 +13,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// These tests repeat those of the other files with more seeds or at a larger scale.
+
 func TestFullSearchFindsNoViolation(t *testing.T) { searchFor(t, 10*time.Minute) }
 
 // The listed tests are those whose situations vary most from seed to seed.
 func TestFullSituationsHoldWithMoreSeeds(t *testing.T) {
 	defer func(before int) { *times = before }(*times)
-	*times *= 20
+	*times *= 20 // multiplies the seeds of each test
+
 	situations := []func(*testing.T){
+		// races_test.go
 		TestRaceHasOneWinner,
 		TestRaceHasOneWinnerIfAMasterDies,
 		TestRaceHasAWinnerIfClientsStop,
@@ -28,6 +32,8 @@ func TestFullSituationsHoldWithMoreSeeds(t *testing.T) {
 		TestRaceAmongReadersAdmitsThemAll,
 		TestMaximumWaitEndsAContest,
 		TestContestedGrantTakesTheMastersThatARivalLeaves,
+
+		// turns_test.go
 		TestWaitersTakeTurns,
 		TestWaiterGetsTheLockSoonAfterItIsFree,
 		TestWaiterIsQuietWhileTheLockIsHeld,
@@ -37,10 +43,14 @@ func TestFullSituationsHoldWithMoreSeeds(t *testing.T) {
 		TestVanishedWaitersAreSkipped,
 		TestVanishedWaitersAreSkippedBehindAnExpiredReader,
 		TestVanishedWaitersWithLongRoundTripsAreSkipped,
+
+		// slots_test.go
 		TestWaitersTakeSlotsInTurn,
 		TestJobsUseAllSlots,
 		TestCallersTakeSlotsThatBecomeFreeTogether,
 		TestBusyClientLeavesASlotToAnother,
+
+		// readers_test.go
 		TestWaitersTakeTurnsToReadAndWrite,
 		TestWaiterWakesIfAllReadersThatItSawHaveFailed,
 		TestReadersDoNotStarveAWriterWithoutSubscriptions,
@@ -52,29 +62,43 @@ func TestFullSituationsHoldWithMoreSeeds(t *testing.T) {
 		TestReadersOfOneClientHaveOneEntry,
 		TestReadersThatNeverExtendOutlastARollingRestart,
 		TestReaderThatNeverExtendsOpensTheMastersThatItMissed,
+
+		// sets_test.go
 		TestAcquireAllHoldsNoLaterLockWhileItWaits,
 		TestAcquireAllDoesNotOvertakeAWaiter,
 		TestAcquireAllHasAWinnerAmongCallersThatDoNotWait,
 		TestAcquireAllOutlastsARivalThatGivesItsLocksBack,
 		TestAcquireAllServesOverlappingSets,
+
+		// masters_test.go
 		TestRandomFaultsLeaveNoHungCallsOrKeys,
 		TestRevokeNeverAllowsTwoHoldersUnderRandomFaults,
 	}
 
 	for _, test := range situations {
-		qualified := runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name()
-		t.Run(strings.TrimPrefix(path.Ext(qualified), "."), test)
+		t.Run(nameOf(test), test)
 	}
 }
 
-func TestFullAcquireAllSharesRoundTrips(t *testing.T) { testSharedRoundTrips(t, 100) }
+// nameOf returns the name of a test function, without its package.
+func nameOf(test func(*testing.T)) string {
+	qualified := runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name()
+	return strings.TrimPrefix(path.Ext(qualified), ".")
+}
+
+func TestFullAcquireAllSharesRoundTrips(t *testing.T) {
+	const locks = 100
+	testSharedRoundTrips(t, locks)
+}
 
 func TestFullAHundredVanishedWaitersAreSkipped(t *testing.T) {
-	onFiveMasters(t, seeds(6), func(s *situation) { s.skipVanished(100) })
+	const waiters = 100
+	onFiveMasters(t, seeds(6), func(s *situation) { s.skipVanished(waiters) })
 }
 
 func TestFullFiftyWaitersTakeSlotsInTurn(t *testing.T) {
-	onFourToSixMasters(t, seeds(4), func(s *situation) { s.shareSlots(50, 2*second) })
+	const clients, length = 50, 2 * second
+	onFourToSixMasters(t, seeds(4), func(s *situation) { s.shareSlots(clients, length) })
 }
 
 func TestFullJobsUseAllSlots(t *testing.T) {
@@ -95,5 +119,6 @@ func TestFullJobsUseTheLargestNumberOfSlots(t *testing.T) {
 }
 
 func TestFullCallersTakeSlotsThatBecomeFreeTogether(t *testing.T) {
-	onFiveMasters(t, seeds(10), func(s *situation) { s.freeSlotsTogether(30) })
+	const slots = 30
+	onFiveMasters(t, seeds(10), func(s *situation) { s.freeSlotsTogether(slots) })
 }

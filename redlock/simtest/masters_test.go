@@ -58,6 +58,7 @@ func TestMinimumHoldSurvivesAFaultyMasterOfSix(t *testing.T) {
 		first.breakLinks(partition, 0, 1)
 		require.NoError(s, s.mustAcquire(first, writer, redlock.WithMinHold(usualTTL/2)).Release(s.ctx))
 
+		// Masters 0 to 2 now lack the key. They are a quorum of five, but not of six.
 		s.masters[2].Flush()
 		_, err := next.TryAcquire(s.ctx, "lock")
 
@@ -127,7 +128,7 @@ func (s *situation) breakAtRandom(ctx context.Context) {
 				earlier()
 			}
 			heal[c.links[master]] = c.breakLinks(f, master)
-			s.note("", "%v, master %d: %+v", c, master, f)
+			s.note(allLocks, "%v, master %d: %+v", c, master, f)
 		}
 	}
 
@@ -148,9 +149,11 @@ func TestRandomFaultsLeaveNoHungCallsOrKeys(t *testing.T) {
 			Lost:           func(string, error) {},
 		}
 		for range 2 + s.intn(3) {
-			s.clientsWithin(1, oneOf(s, 2*ms, 20*ms), redlock.WithTTL(time.Minute), redlock.WithTrace(trace))
+			s.clientWithin(oneOf(s, 2*ms, 20*ms), redlock.WithTTL(time.Minute), redlock.WithTrace(trace))
 		}
 
+		// Each client has two callers, which make random calls while the faults last, and then wait
+		// for a lock once more.
 		faulty, cancel := context.WithTimeout(s.ctx, second)
 		defer cancel()
 		var callers sync.WaitGroup
@@ -173,16 +176,23 @@ func TestRandomFaultsLeaveNoHungCallsOrKeys(t *testing.T) {
 		s.breakAtRandom(faulty)
 
 		s.assertWithin(12*second, "the last waiter", callers.Wait)
-		time.Sleep(longestDelay + 2*second)
-		for i, master := range s.masters {
-			for _, name := range names {
-				for slot := range mostSlots {
-					value, life := master.Get(transport.SlotKey(name, slot))
-					assert.Empty(s, value, "master %d keeps slot %d of %q for %v", i, slot, name, life)
-				}
+
+		time.Sleep(longestDelay + 2*second) // for delayed requests, and the releases that follow them
+		s.assertNoKeys(names)
+	})
+}
+
+// assertNoKeys asserts that no master has a key for any slot of the named locks.
+func (s *situation) assertNoKeys(names []string) {
+	s.Helper()
+	for i, master := range s.masters {
+		for _, name := range names {
+			for slot := range mostSlots {
+				value, life := master.Get(transport.SlotKey(name, slot))
+				assert.Empty(s, value, "master %d keeps slot %d of %q for %v", i, slot, name, life)
 			}
 		}
-	})
+	}
 }
 
 // callAtRandom acquires, extends and releases a lock with random deadlines. Each call must return
@@ -244,8 +254,9 @@ func TestRevokeNeverAllowsTwoHoldersUnderRandomFaults(t *testing.T) {
 			})
 		}
 
+		// Meanwhile, the operator revokes the holders that Status shows.
 		for done := 0; done < revocations && sleep(ctx, s.upTo(usualTimeout)); {
-			status, _ := operator.Status(ctx, "lock", redlock.WithSlots(int(max(kinds[0], 1))))
+			status, _ := operator.Status(ctx, "lock", redlock.WithSlots(kinds[0].slots()))
 			if len(status.Holders) == 0 {
 				continue
 			}
@@ -284,6 +295,7 @@ func (s *situation) workBeyondLoss(ctx context.Context, c *client, k kind, lease
 		}
 	}
 
+	// Work until the job is done or the lock is lost, and sometimes for a while longer.
 	working.Store(holder{l, k}, true)
 	sleep(l.Context(), oneOf(s, usualTimeout, 5*lease, 5*lease))
 	time.Sleep(s.upTo(oneOf(s, 0, lease)))

@@ -132,28 +132,28 @@ func (r *run) openList(master int, name string) (token redlock.Token, open bool)
 func (r *run) checkIdleTime(l *lock, waiters []*call) {
 	since := never
 	var allowed time.Duration
-	j := freeLockIsGranted
+	guarantee := freeLockIsGranted
 	for _, c := range waiters {
 		since = min(since, c.since)
-		delay, guarantee := r.allowedDelay(l, c)
+		delay, applies := r.allowedDelay(l, c)
 		if delay > allowed {
-			allowed, j = delay, guarantee
+			allowed, guarantee = delay, applies
 		}
 	}
 
 	idle := r.now() - max(since, l.watch.idleSince)
-	r.check(j, idle <= allowed+2*tick, l.name,
+	r.check(guarantee, idle <= allowed+2*tick, l.name,
 		"the lock has been free for %v, and %v still waits; allowed: %v", idle, waiters, allowed)
 }
 
 // allowedDelay returns how long a free lock may take to reach a waiter, and the guarantee that applies.
 func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
-	trips := 3*r.settleTime() + r.gaps(c)
+	overhead := 3*r.settleTime() + r.gaps(c)
 	hasLed := c.Call == "lead" && len(c.grants) > 0
 	if hasLed && !r.undisturbed(c.since) {
 		// Lead first releases the lock that it has lost. No quorum grants that, so it waits for all
 		// masters.
-		trips += 2 * c.timeout
+		overhead += 2 * c.timeout
 	}
 
 	gone := r.deadHolder(l)
@@ -162,19 +162,19 @@ func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
 	switch {
 	case followsLeader && l.watch.vanished:
 		// Standbys have stopped too, and the masters need up to a second to skip them.
-		return time.Second + trips, leaderIsReplaced
+		return time.Second + overhead, leaderIsReplaced
 	case followsLeader:
-		return c.process.retry() + trips, leaderIsReplaced
+		return c.process.retry() + overhead, leaderIsReplaced
 	case l.watch.vanished:
-		ttl := max(c.ttl, time.Second) // a roll call takes its time, however short the TTL is
-		return ttl + time.Second + trips, vanishedWaitersAreSkipped
+		ttl := max(c.ttl, time.Second) // finding the live waiters takes time, however short the TTL is
+		return ttl + time.Second + overhead, vanishedWaitersAreSkipped
 	}
 
 	backoff := c.process.retry() // no message may have woken the waiter
 	if gone != nil {
-		return backoff + trips, goneHolderFreesLock
+		return backoff + overhead, goneHolderFreesLock
 	}
-	return backoff + trips, freeLockIsGranted
+	return backoff + overhead, freeLockIsGranted
 }
 
 // deadHolder returns the call that last blocked a lock's waiters if its process has died, or else nil.

@@ -29,6 +29,7 @@ func (r *run) checkLoad(l *lock, waiters []*call) {
 		return
 	}
 
+	// Start a new window, and check the previous one if it was complete.
 	before := w.requests
 	w.windowStart = r.now()
 	w.requests = map[linkID]int{}
@@ -54,7 +55,8 @@ func (r *run) checkLoad(l *lock, waiters []*call) {
 // allowedRate returns how many requests per second the client of a waiter may send for the lock.
 func (r *run) allowedRate(l *lock, c *call, waiters []*call) float64 {
 	const requestsPerPeriod = 4
-	period, others := time.Second, 0.0
+	period := time.Second
+	otherCallersRate := 0.0
 	for i, caller := range r.plan.Callers {
 		if !slices.Contains(caller.Locks, l.name) {
 			continue
@@ -67,15 +69,15 @@ func (r *run) allowedRate(l *lock, c *call, waiters []*call) float64 {
 
 		// The link also counts the requests of the client's other callers.
 		const extensionsPerTTL, revocationsPerSecond = 7, 8
-		others += extensionsPerTTL / ttl.Seconds()
+		otherCallersRate += extensionsPerTTL / ttl.Seconds()
 		if caller.Call == "revoke" {
-			others += revocationsPerSecond
+			otherCallersRate += revocationsPerSecond
 		}
 	}
 
 	// The holder of each further slot has a lease of its own, whose end the waiter may poll twice a
 	// TTL.
-	rate := float64(requestsPerPeriod+2*(c.slots()-1))/period.Seconds() + others
+	rate := float64(requestsPerPeriod+2*(c.slots()-1))/period.Seconds() + otherCallersRate
 
 	seesHolder := r.heldByQuorum(l, c) && !awaitsWriterWithOtherMasters(c, waiters)
 	heldByOtherLibrary := ownerOf(l.watch.blocker) == ""

@@ -68,6 +68,8 @@ func (r *run) gaps(c *call) (d time.Duration) {
 // although its master is up.
 func (r *run) metDeadConnection(c *call) bool { return r.metDeadConnectionSince(c, c.start) }
 
+// metDeadConnectionSince is like metDeadConnection, but for the part of the call from the given
+// time on.
 func (r *run) metDeadConnectionSince(c *call, since time.Duration) bool {
 	for _, link := range c.process.links {
 		if link.Traffic().LastLostWrite.After(r.start.Add(since - 2*c.process.longestTimeout)) {

@@ -103,23 +103,27 @@ func (c noSubscriptions) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
+// breakSubscriptions makes all subscriptions of new clients fail.
+func (s *situation) breakSubscriptions() {
+	usual := s.goRedis
+	s.goRedis = func(o *redis.Options) {
+		usual(o)
+		dial := o.Dialer
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			return noSubscriptions{conn}, nil
+		}
+	}
+}
+
 func TestReadersDoNotStarveAWriterWithoutSubscriptions(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
-		usual := s.goRedis
-		s.goRedis = func(o *redis.Options) {
-			usual(o)
-			dial := o.Dialer
-			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-				conn, err := dial(ctx, network, addr)
-				if err != nil {
-					return nil, err
-				}
-				return noSubscriptions{conn}, nil
-			}
-		}
-
+		s.breakSubscriptions()
 		w, c := workload{situation: s}, s.nearClient()
-		for _, other := range s.clientsOfAQuorum(5, 2*ms) {
+		for _, other := range s.clientsOfAQuorum(5, nearTrip) {
 			w.assertServed(other, loop{kind: reader, until: 1200 * ms, hold: 50 * ms, maxWait: 2 * second})
 		}
 
@@ -133,7 +137,7 @@ func TestReadersDoNotStarveAWriterWithoutSubscriptions(t *testing.T) {
 func TestOverlappingReadersOfOneClientDoNotStarveAWriter(t *testing.T) {
 	const hold = 20 * ms
 	onFiveMasters(t, seeds(2), func(s *situation) {
-		readers, c := s.clientsWithin(1, 4*ms)[0], s.nearClient()
+		readers, c := s.clientWithin(4*ms), s.nearClient()
 		reading, stop := context.WithTimeout(s.ctx, second)
 		var calls sync.WaitGroup
 		defer calls.Wait()
@@ -161,22 +165,23 @@ const pastDeadWriter = 2100 * ms
 func TestWriterHasPriorityOnlyWhileItWaits(t *testing.T) {
 	const writerLeaves = time.Minute
 	onThreeToSixMasters(t, seeds(2), func(s *situation) {
-		clients := s.clientsOfAQuorum(3, 2*ms, redlock.WithAutoExtend(redlock.NoLimit))
-		s.mustAcquire(clients[0], reader)
+		clients := s.clientsOfAQuorum(3, nearTrip, redlock.WithAutoExtend(redlock.NoLimit))
+		firstReader, waitingWriter, lateReader := clients[0], clients[1], clients[2]
+		s.mustAcquire(firstReader, reader)
 		ctx, giveUp := context.WithCancel(s.ctx)
 		defer giveUp()
-		go clients[1].Acquire(ctx, "lock")
+		go waitingWriter.Acquire(ctx, "lock")
 
 		// The writer either gives up or is partitioned.
 		leave, bound := giveUp, 20*ms
 		if s.percent(50) {
-			leave = func() { clients[1].breakLinks(partition) }
+			leave = func() { waitingWriter.breakLinks(partition) }
 			bound = pastDeadWriter
 		}
 		time.AfterFunc(writerLeaves-s.now(), leave)
 
 		time.Sleep(second)
-		s.mustAcquire(clients[2], reader, redlock.WithMaxWait(2*writerLeaves))
+		s.mustAcquire(lateReader, reader, redlock.WithMaxWait(2*writerLeaves))
 
 		assert.GreaterOrEqual(s, s.now(), writerLeaves, "the reader overtook the waiting writer")
 		assert.LessOrEqual(s, s.now()-writerLeaves, bound, "the reader's delay after the writer left")
@@ -196,7 +201,7 @@ func TestReaderPassesADeadWriterButNotTheNextOne(t *testing.T) {
 		{kind: reader},
 	}
 	onFiveMasters(t, seeds(1), func(s *situation) {
-		holder, clients := s.nearClient(), s.clientsWithin(len(queue), 2*ms)
+		holder, clients := s.nearClient(), s.clientsWithin(len(queue), nearTrip)
 		s.mustTryRead(holder, redlock.WithAutoExtend(redlock.NoLimit))
 
 		var calls sync.WaitGroup
@@ -227,7 +232,7 @@ func TestReaderPassesADeadWriterButNotTheNextOne(t *testing.T) {
 func TestReaderWithoutAnAgreeingQuorumTakesPriority(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		w := workload{situation: s}
-		others, c := s.clientsWithin(4, 2*ms), s.nearClient()
+		others, c := s.clientsWithin(4, nearTrip), s.nearClient()
 		s.advanceTwoCounters()
 		for _, other := range others {
 			w.assertServed(other, loop{kind: reader, until: 3 * second, hold: 100 * ms, maxWait: 2 * second})
@@ -242,16 +247,17 @@ func TestReaderWithoutAnAgreeingQuorumTakesPriority(t *testing.T) {
 
 func TestReaderGivesUpItsPriorityIfAnotherStaysForever(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
-		clients := s.clientsWithin(3, 2*ms, redlock.WithAutoExtend(redlock.NoLimit))
+		clients := s.clientsWithin(3, nearTrip, redlock.WithAutoExtend(redlock.NoLimit))
+		holder, lockedOut, newcomer := clients[0], clients[1], clients[2]
 		s.advanceTwoCounters()
-		s.mustAcquire(clients[0], reader)
+		s.mustAcquire(holder, reader)
 
 		// The second reader finds no quorum that agrees on the token, so it takes priority.
-		clients[1].breakLinks(refusal, 4)
-		go clients[1].Acquire(s.ctx, "lock", redlock.WithShared())
+		lockedOut.breakLinks(refusal, 4)
+		go lockedOut.Acquire(s.ctx, "lock", redlock.WithShared())
 		time.Sleep(2 * second)
 
-		s.mustAcquire(clients[2], reader, redlock.WithMaxWait(usualTTL))
+		s.mustAcquire(newcomer, reader, redlock.WithMaxWait(usualTTL))
 	})
 }
 
@@ -290,7 +296,7 @@ func TestReadersOfOneClientHaveOneEntry(t *testing.T) {
 
 func TestReadersThatNeverExtendOutlastARollingRestart(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
-		clients := s.clientsWithin(2, 2*ms, redlock.WithTTL(2*second))
+		clients := s.clientsWithin(2, nearTrip, redlock.WithTTL(2*second))
 		held := s.mustTryRead(clients[1])
 
 		// overlap passes the lock between the two clients for longer than a TTL, without ever
@@ -315,55 +321,75 @@ func TestReadersThatNeverExtendOutlastARollingRestart(t *testing.T) {
 
 func TestReaderThatNeverExtendsOpensTheMastersThatItMissed(t *testing.T) {
 	onFiveMasters(t, seeds(2), func(s *situation) {
-		clients := s.clientsWithin(2, 2*ms, redlock.WithTTL(time.Minute))
-		heal := clients[0].breakLinks(partition, 0, 1)
-		s.mustTryRead(clients[0])
+		clients := s.clientsWithin(2, nearTrip, redlock.WithTTL(time.Minute))
+		holder, newcomer := clients[0], clients[1]
+
+		// Masters 0 and 1 miss the grant, and their counters then pass its token.
+		heal := holder.breakLinks(partition, 0, 1)
+		s.mustTryRead(holder)
 		time.Sleep(s.upTo(10 * second))
 		s.advanceTwoCounters()
 
-		clients[0].links[0].Drop() // the first requests never arrive
-		clients[0].links[1].Drop()
+		holder.links[0].Drop() // the first requests never arrive
+		holder.links[1].Drop()
 		heal()
-		time.Sleep(5 * second)
+		time.Sleep(5 * second) // for the holder's repairs
 
-		// The second reader needs both of the missed masters for its quorum.
-		clients[1].breakLinks(refusal, 3, 4)
-		s.mustTryRead(clients[1])
+		// The newcomer needs both of the missed masters for its quorum.
+		newcomer.breakLinks(refusal, 3, 4)
+		s.mustTryRead(newcomer)
 	})
 }
 
-// The counter of a closed master follows its clock if that is more than 2 s ahead of the readers'
-// token.
+// A master whose counter has passed the readers' token is closed to new readers, until a reader
+// skips the tokens in between. The counter of a closed master follows its clock if that is more
+// than 2 s ahead of the readers' token.
 func TestSkipOpensMastersAndLeadsOnlyAsFarAsTheirClocks(t *testing.T) {
-	for _, ahead := range []time.Duration{-2500 * ms, 0, 200 * ms, 1990 * ms, 2500 * ms} {
-		t.Run(ahead.String(), func(t *testing.T) {
+	tests := []struct {
+		ahead   time.Duration // the clock error of the closed masters
+		maxLead time.Duration // how far another master's counter may get ahead of its correct clock
+	}{
+		{ahead: -2500 * ms, maxLead: 0},
+		{ahead: 0, maxLead: 0},
+		{ahead: 200 * ms, maxLead: 200 * ms},
+		{ahead: 1990 * ms, maxLead: second}, // a skip never leads by more than a second
+		{ahead: 2500 * ms, maxLead: second},
+	}
+	for _, tt := range tests {
+		t.Run(tt.ahead.String(), func(t *testing.T) {
 			onFiveMasters(t, seeds(2), func(s *situation) {
-				clients := s.clientsWithin(2, 2*ms, redlock.WithTTL(time.Minute))
-				heal := clients[0].breakLinks(refusal, 0, 1)
-				s.mustTryRead(clients[0])
+				clients := s.clientsWithin(2, nearTrip, redlock.WithTTL(time.Minute))
+				holder, newcomer := clients[0], clients[1]
 
-				s.masters[0].StepClock(ahead)
-				s.masters[1].StepClock(ahead)
+				// Masters 0 and 1 miss the grant, and their counters then pass its token.
+				heal := holder.breakLinks(refusal, 0, 1)
+				s.mustTryRead(holder)
+
+				s.masters[0].StepClock(tt.ahead)
+				s.masters[1].StepClock(tt.ahead)
 				s.advanceTwoCounters()
 				heal()
 
+				// Watch master 2 for five seconds, while the holder reopens the missed masters.
 				for range 50 {
 					time.Sleep(100 * ms)
 					text, _ := s.masters[2].Get(transport.CounterKey("lock"))
 					counter, err := transport.ParseCounter(text)
 					require.NoError(s, err)
 					lead := time.Until(time.UnixMicro(counter))
-					require.LessOrEqual(s, lead, min(max(ahead, 0), second), "the counter's lead over a correct clock")
+					require.LessOrEqual(s, lead, tt.maxLead, "the counter's lead over a correct clock")
 				}
 
-				// The second reader needs both of the missed masters for its quorum.
-				clients[1].breakLinks(refusal, 3, 4)
-				s.mustTryRead(clients[1])
+				// The newcomer needs both of the missed masters for its quorum.
+				newcomer.breakLinks(refusal, 3, 4)
+				s.mustTryRead(newcomer)
 			})
 		})
 	}
 }
 
+// Consecutive readers may share a token, but only while it is within the tolerance of the masters'
+// clocks. The loop lasts 5 s, more than twice that tolerance.
 func TestReadersDoNotReuseAnOldToken(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		c := s.nearClient()

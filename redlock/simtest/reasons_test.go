@@ -14,6 +14,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
+// A call that gives up reports why it had to wait: ErrHeld for a holder, or ErrNoQuorum for an
+// outage. These tests check that the reason is up to date, even if the call only waited behind
+// other callers of its client. A local holder is one in the caller's own client.
+
 // A boundedWait is one way to wait for "lock" for a limited time.
 type boundedWait struct {
 	kind     kind
@@ -21,6 +25,9 @@ type boundedWait struct {
 	deadline bool // limit the context instead of using WithMaxWait
 	limit    time.Duration
 }
+
+// withoutWaiting asks for an exclusive lock with a maximum wait of 0.
+var withoutWaiting = boundedWait{kind: writer, limit: 0}
 
 // forEachWait runs f on five masters for each kind of lock and each way to bound a wait.
 func forEachWait(t *testing.T, f func(*situation, boundedWait)) {
@@ -94,9 +101,8 @@ func reasonsOf(err error) (reasons []error) {
 
 // occupy makes c hold "lock" so that no room is left for a caller of kind k.
 func (s *situation) occupy(c *client, k kind) {
-	slots := max(k, writer)
-	for range slots {
-		s.mustAcquire(c, slots, redlock.WithTTL(time.Minute))
+	for range k.slots() {
+		s.mustAcquire(c, withSlots(k.slots()), redlock.WithTTL(time.Minute))
 	}
 }
 
@@ -105,7 +111,7 @@ func TestWaitForAFreeLockReportsAnOutageFromTheFirstCall(t *testing.T) {
 		c := s.nearClient()
 
 		for _, fault := range []simredis.Fault{partition, refusal} {
-			heal := c.breakLinks(fault, 0, 1, 2)
+			heal := c.breakLinks(fault, majorityOfFive...)
 			s.keepCalling(c, w, second/2, s.wantReason(redlock.ErrNoQuorum))
 			heal()
 		}
@@ -117,7 +123,7 @@ func TestWaitOfAnIdleClientDoesNotReportAPastOutage(t *testing.T) {
 		holder, c := s.nearClient(), s.nearClient()
 		s.occupy(holder, w.kind)
 
-		heal := c.breakLinks(partition, 0, 1, 2)
+		heal := c.breakLinks(partition, majorityOfFive...)
 		s.keepCalling(c, w, usualTimeout, s.wantReason(redlock.ErrNoQuorum))
 
 		heal()
@@ -133,7 +139,7 @@ func TestWaitOfABusyClientFollowsAnOutageAndTheRecovery(t *testing.T) {
 		holder, c := s.nearClient(), s.nearClient()
 		s.occupy(holder, w.kind)
 		time.AfterFunc(begin-s.now(), func() {
-			heal := c.breakLinks(partition, 0, 1, 2)
+			heal := c.breakLinks(partition, majorityOfFive...)
 			time.AfterFunc(end-begin, heal)
 		})
 
@@ -155,7 +161,7 @@ func TestWaitBehindASleepingWaiterReportsWhatAnotherCallerSaw(t *testing.T) {
 		go c.Acquire(s.ctx, "lock", w.kind.option())
 		time.Sleep(second)
 
-		heal := c.breakLinks(partition, 0, 1, 2)
+		heal := c.breakLinks(partition, majorityOfFive...)
 		_, err := c.TryAcquire(s.ctx, "lock")
 		s.assertReason(redlock.ErrNoQuorum, err)
 		s.assertReason(redlock.ErrNoQuorum, w.call(s.ctx, c))
@@ -170,7 +176,7 @@ func TestAcquireAllDropsAnEarlyRefusalAfterAnOutage(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		holder, c := s.nearClient(), s.nearClient()
 		s.mustAcquire(holder, writer, redlock.WithTTL(second))
-		time.AfterFunc(second/2, func() { c.breakLinks(partition, 0, 1, 2) })
+		time.AfterFunc(second/2, func() { c.breakLinks(partition, majorityOfFive...) })
 
 		w := boundedWait{kind: writer, all: true, deadline: true, limit: 3 * second}
 		s.assertReason(redlock.ErrNoQuorum, w.call(s.ctx, c))
@@ -181,13 +187,13 @@ func TestWaitBehindALocalHolderReportsTheHolderDuringAnOutage(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		c := s.nearClient()
 		s.occupy(c, writer)
-		c.breakLinks(partition, 0, 1, 2)
+		c.breakLinks(partition, majorityOfFive...)
 
 		_, err := c.TryAcquire(s.ctx, "lock")
 		s.assertReason(redlock.ErrNoQuorum, err)
 
 		s.assertWithin(0, "a call that may not wait", func() {
-			s.assertReason(redlock.ErrHeld, boundedWait{kind: writer}.call(s.ctx, c))
+			s.assertReason(redlock.ErrHeld, withoutWaiting.call(s.ctx, c))
 		})
 	})
 }
@@ -197,12 +203,12 @@ func TestWaitReportsTheOutageInWhichALocalLeaseExpired(t *testing.T) {
 		c := s.nearClient()
 		l := s.mustAcquire(c, writer, redlock.WithTTL(second), redlock.WithAutoExtend(redlock.NoLimit))
 
-		c.breakLinks(partition, 0, 1, 2)
+		c.breakLinks(partition, majorityOfFive...)
 		go c.Acquire(s.ctx, "lock")
 		<-l.Context().Done()
 		time.Sleep(usualTimeout / 2)
 
-		s.assertReason(redlock.ErrNoQuorum, boundedWait{kind: writer}.call(s.ctx, c))
+		s.assertReason(redlock.ErrNoQuorum, withoutWaiting.call(s.ctx, c))
 	})
 }
 
@@ -211,7 +217,7 @@ func TestWaitDoesNotReportAnOutageThatALocalHolderOutlasted(t *testing.T) {
 		c := s.clientAt(4 * ms)
 		l := s.mustAcquire(c, writer)
 
-		heal := c.breakLinks(partition, 0, 1, 2)
+		heal := c.breakLinks(partition, majorityOfFive...)
 		_, err := c.TryAcquire(s.ctx, "lock")
 		s.assertReason(redlock.ErrNoQuorum, err)
 
@@ -221,7 +227,7 @@ func TestWaitDoesNotReportAnOutageThatALocalHolderOutlasted(t *testing.T) {
 
 		go l.Release(s.ctx)
 		time.Sleep(ms) // the next caller's attempt is in flight
-		s.assertReason(redlock.ErrHeld, boundedWait{kind: writer}.call(s.ctx, c))
+		s.assertReason(redlock.ErrHeld, withoutWaiting.call(s.ctx, c))
 	})
 }
 
@@ -231,13 +237,13 @@ func TestWaitReportsTheOutageInWhichALocalHolderReleased(t *testing.T) {
 		l := s.mustAcquire(c, writer)
 		go c.Acquire(s.ctx, "lock")
 
-		c.breakLinks(partition, 0, 1, 2)
+		c.breakLinks(partition, majorityOfFive...)
 		_, err := c.TryAcquire(s.ctx, "lock")
 		s.assertReason(redlock.ErrNoQuorum, err)
 
 		go l.Release(s.ctx)
 		time.Sleep(ms) // the next caller's attempt is in flight
-		s.assertReason(redlock.ErrNoQuorum, boundedWait{kind: writer}.call(s.ctx, c))
+		s.assertReason(redlock.ErrNoQuorum, withoutWaiting.call(s.ctx, c))
 	})
 }
 

@@ -53,7 +53,7 @@ type run struct {
 // A failure is a violation of a guarantee.
 type failure struct {
 	judge  *judge
-	lock   string // "" if it concerns no particular lock
+	lock   string // a lock name, or allLocks
 	events string // the events that led to it
 }
 
@@ -78,15 +78,18 @@ type process struct {
 	checks           bool            // it has checked its masters
 }
 
+// go-redis turns these settings off with -1, because 0 selects the default.
+const noRetries, noTimeout = -1, -1
+
 // goRedisOptions lists go-redis configurations that applications may use.
 var goRedisOptions = map[string]func(*redis.Options){
 	"":                    func(*redis.Options) {},
 	"resp2":               func(o *redis.Options) { o.Protocol = 2 },
 	"small-pool":          func(o *redis.Options) { o.PoolSize = 4 },
 	"small-pool-one-dial": func(o *redis.Options) { o.PoolSize, o.DialerRetries = 4, 1 },
-	"no-timeouts":         func(o *redis.Options) { o.ReadTimeout, o.WriteTimeout = -1, -1 },
+	"no-timeouts":         func(o *redis.Options) { o.ReadTimeout, o.WriteTimeout = noTimeout, noTimeout },
 	"as-connect": func(o *redis.Options) {
-		o.MaxRetries = -1
+		o.MaxRetries = noRetries
 		o.DialerRetries = 1
 		o.ContextTimeoutEnabled = true
 		o.DisableIdentity = true
@@ -115,6 +118,7 @@ func runPlan(t *testing.T, p plan) (f *failure) {
 			r.tapNetwork()
 		}
 
+		// Start the faults and the callers, and run the periodic checks until the plan ends.
 		for _, f := range p.Faults {
 			r.goroutines.Go(func() { r.inject(f) })
 		}
@@ -126,6 +130,7 @@ func runPlan(t *testing.T, p plan) (f *failure) {
 			r.checkKeys()
 		}
 
+		// Shut down, and check what the clients leave behind.
 		r.stop()
 		r.closeAll()
 		cancel()
@@ -258,12 +263,12 @@ func (p *process) close() {
 	const forWorkers = 50 * time.Millisecond
 	took := r.now() - began
 	allowed := 3*p.longestTimeout + forWorkers + slack(took)
-	r.check(goroutinesEnd, took <= allowed, "", "Close of %v takes %v", p, took)
+	r.check(goroutinesEnd, took <= allowed, allLocks, "Close of %v takes %v", p, took)
 }
 
 // closeAll closes each client from two goroutines at once, even if faults are still active.
 func (r *run) closeAll() {
-	r.note("", "all clients are closed")
+	r.note(allLocks, "all clients are closed")
 	for _, p := range slices.Repeat(r.processes, 2) {
 		r.goroutines.Go(p.close)
 	}
@@ -287,7 +292,7 @@ func (r *run) check(j *judge, holds bool, lock, format string, args ...any) {
 	}
 }
 
-// formatEvents returns all faults and the latest events of one lock, or of all locks if lock is "".
+// formatEvents returns all faults and the latest events of one lock, or of allLocks.
 func (r *run) formatEvents(lock string) string {
 	const maxLines = 30
 	r.eventsMu.Lock()
@@ -295,8 +300,8 @@ func (r *run) formatEvents(lock string) string {
 
 	var lines []string
 	for _, e := range slices.Backward(r.events) {
-		concernsAll := e.lock == ""
-		relevant := lock == "" || e.lock == lock
+		concernsAll := e.lock == allLocks
+		relevant := lock == allLocks || e.lock == lock
 		fits := len(lines) < maxLines || *wire
 		if concernsAll || (relevant && fits) {
 			lines = append(lines, e.String())
@@ -309,7 +314,7 @@ func (r *run) formatEvents(lock string) string {
 // noteCommand inspects a command that a master has executed, and logs it if -wire is set.
 func (r *run) noteCommand(master int, from *simredis.Link, words []string, reply any) {
 	if slices.ContainsFunc(words, func(word string) bool { return strings.HasPrefix(word, badName) }) {
-		r.check(badInput, false, "", "master %d gets %q", master, words)
+		r.check(badInput, false, allLocks, "master %d gets %q", master, words)
 	}
 
 	sender := slices.IndexFunc(r.clients, func(c *client) bool { return c.links[master] == from })
@@ -323,7 +328,7 @@ func (r *run) noteCommand(master int, from *simredis.Link, words []string, reply
 	if strings.HasPrefix(strings.ToUpper(words[0]), "EVAL") {
 		words = words[3:] // without EVAL, the script and the number of keys
 	}
-	r.note("", "    client %d to master %d: %.300s: %.200q",
+	r.note(allLocks, "    client %d to master %d: %.300s: %.200q",
 		sender, master, strings.Join(words, " | "), fmt.Sprint(reply))
 }
 

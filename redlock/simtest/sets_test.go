@@ -45,11 +45,14 @@ func (s *situation) assertSetCycle(c *client, names []string, bound time.Duratio
 	s.assertWithin(bound, "Release", func() { require.NoError(s, all.Release(all.Locks()[0].Context())) })
 }
 
-func TestAcquireAllSharesRoundTrips(t *testing.T) { testSharedRoundTrips(t, 12) }
+func TestAcquireAllSharesRoundTrips(t *testing.T) {
+	const locks = 12
+	testSharedRoundTrips(t, locks)
+}
 
 // testSharedRoundTrips asserts that each call on a set of the given size takes at most three round
 // trips.
-func testSharedRoundTrips(t *testing.T, names int) {
+func testSharedRoundTrips(t *testing.T, locks int) {
 	faults := map[string]func(*client){
 		"all up":       func(*client) {},
 		"one silent":   func(c *client) { c.breakLinks(partition, 0) },
@@ -62,7 +65,7 @@ func testSharedRoundTrips(t *testing.T, names int) {
 					c := s.clientAt(mediumTrip)
 					fault(c)
 
-					s.assertSetCycle(c, numberedNames(names), 3*mediumTrip, k.option())
+					s.assertSetCycle(c, numberedNames(locks), 3*mediumTrip, k.option())
 				})
 			})
 		}
@@ -70,15 +73,18 @@ func testSharedRoundTrips(t *testing.T, names int) {
 }
 
 func TestAcquireAllSendsNoMoreThanSlowMastersAnswerInTime(t *testing.T) {
-	onMasters(t, []int{1}, seeds(1), func(s *situation) {
-		s.assertSetCycle(s.clientAt(usualTimeout*3/4), numberedNames(10), usualTTL)
-		s.assertSetCycle(s.clientAt(usualTimeout/4), numberedNames(30), usualTTL, redlock.WithSlots(redlock.MaxSlots))
+	onOneMaster(t, seeds(1), func(s *situation) {
+		verySlow := s.clientAt(usualTimeout * 3 / 4)
+		s.assertSetCycle(verySlow, numberedNames(10), usualTTL)
+
+		slow := s.clientAt(usualTimeout / 4)
+		s.assertSetCycle(slow, numberedNames(30), usualTTL, redlock.WithSlots(redlock.MaxSlots))
 	})
 }
 
 func TestAcquireAllBoundsItsGoroutines(t *testing.T) {
 	const locks = 600
-	onMasters(t, []int{1}, seeds(1), func(s *situation) {
+	onOneMaster(t, seeds(1), func(s *situation) {
 		c := s.clientAt(mediumTrip)
 		before, most := runtime.NumGoroutine(), 0
 		countGoroutines := onRound(func(redlock.Op) {
@@ -93,6 +99,7 @@ func TestAcquireAllBoundsItsGoroutines(t *testing.T) {
 	})
 }
 
+// A set that held a later name while it waited for an earlier one could deadlock with another set.
 func TestAcquireAllHoldsNoLaterLockWhileItWaits(t *testing.T) {
 	onThreeMasters(t, seeds(1), func(s *situation) {
 		names, taken := numberedNames(100), oneOf(s, 0, 1, 50, 98)
@@ -120,6 +127,7 @@ func TestAcquireAllHoldsNoLaterLockWhileItWaits(t *testing.T) {
 		later := s.mustAcquireAll(rival, names[taken+1:], redlock.WithMaxWait(0))
 		require.NoError(s, later.Release(s.ctx))
 
+		// Once that name is free, the call gets all locks and traces each token once.
 		require.NoError(s, held.Release(s.ctx))
 		s.assertWithin(4*mediumTrip, "AcquireAll", call.Wait)
 
@@ -136,6 +144,8 @@ func TestAcquireAllMakesFewAttemptsIfItWaitsForEachName(t *testing.T) {
 	onThreeMasters(t, seeds(1), func(s *situation) {
 		names := numberedNames(60)
 		rival, c := s.clientAt(mediumTrip), s.clientAt(mediumTrip)
+
+		// The rival holds all locks, and releases one every ten round trips.
 		for i, l := range s.mustAcquireAll(rival, names).Locks() {
 			time.AfterFunc(time.Duration(i+1)*10*mediumTrip, func() { l.Release(s.ctx) })
 		}
@@ -161,6 +171,7 @@ func TestAcquireAllDoesNotOvertakeAWaiter(t *testing.T) {
 		}
 		held := s.mustAcquireAll(c, names)
 
+		// The waiter asks for one lock of the set.
 		var served atomic.Bool
 		var call sync.WaitGroup
 		call.Go(func() {
@@ -172,6 +183,7 @@ func TestAcquireAllDoesNotOvertakeAWaiter(t *testing.T) {
 		})
 		time.Sleep(second)
 
+		// The whole set is requested again right after its release.
 		require.NoError(s, held.Release(s.ctx))
 		held = s.mustAcquireAll(next, names)
 
@@ -217,9 +229,10 @@ func TestAcquireAllOutlastsARivalThatGivesItsLocksBack(t *testing.T) {
 	})
 }
 
-// Some callers acquire one name at a time, as earlier releases do. A deadlock would last until a
+// Some callers acquire one name at a time, as earlier versions do. A deadlock would last until a
 // lease expires.
 func TestAcquireAllServesOverlappingSets(t *testing.T) {
+	const locks, callers, setsEach = 12, 6, 3
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		kinds := oneOf(s, []kind{writer}, []kind{writer, reader}, []kind{twoSlots})
 		clients := s.clientsWithin(3, mediumTrip)
@@ -230,11 +243,12 @@ func TestAcquireAllServesOverlappingSets(t *testing.T) {
 		}
 
 		var calls sync.WaitGroup
-		for range 6 {
-			c, k, perCall := oneOf(s, clients...), oneOf(s, kinds...), oneOf(s, 1, 12, 12)
+		for range callers {
+			c, k := oneOf(s, clients...), oneOf(s, kinds...)
+			perCall := oneOf(s, 1, locks, locks)
 			calls.Go(func() {
-				for range 3 {
-					names := slices.DeleteFunc(numberedNames(12), func(string) bool { return s.percent(50) })
+				for range setsEach {
+					names := slices.DeleteFunc(numberedNames(locks), func(string) bool { return s.percent(50) })
 					s.assertWithin(usualTTL/2, "a caller", func() { s.holdInParts(c, k, names, perCall) })
 				}
 			})
@@ -268,6 +282,7 @@ func TestAcquireAllKeepsTheMinimumHoldOfAnOuterLock(t *testing.T) {
 				ctx := context.WithoutCancel(outer.Context())
 				time.AfterFunc(second, func() { outer.Release(s.ctx) })
 
+				// The set reenters the outer lock, outlives its release, and then fails.
 				names := []string{"lock", taken}
 				_, err := c.AcquireAll(ctx, names, redlock.WithReentrant(), redlock.WithMaxWait(2*second))
 				require.ErrorIs(s, err, redlock.ErrHeld)

@@ -2,5 +2,6 @@
 
 package simtest
 
-// slowdown divides the numbers of seeds.
+// slowdown divides the numbers of seeds. Without the race detector, all seeds run; see
+// size_race_test.go.
 const slowdown = 1

@@ -17,25 +17,29 @@ import (
 const jobTime = 200 * ms
 
 func TestWaitersTakeSlotsInTurn(t *testing.T) {
-	onThreeToSixMasters(t, seeds(1), func(s *situation) { s.shareSlots(oneOf(s, 10, 4, 1), second) })
+	onThreeToSixMasters(t, seeds(1), func(s *situation) {
+		clients := oneOf(s, 10, 4, 1)
+		s.shareSlots(clients, second)
+	})
 }
 
 // The remaining masters sometimes reserve different slots for a waiter.
 func TestWaitersKeepSlotsBusyOnABareQuorum(t *testing.T) {
+	const callers = 5
 	onFiveMasters(t, seeds(6), func(s *situation) {
 		clients := s.clientsWithin(4, ms)
 		for _, c := range clients {
 			c.breakLinks(partition, 0, 1)
 		}
 
-		s.shareSlotsAmong(clients, 5, second)
+		s.shareSlotsAmong(clients, callers, second)
 	})
 }
 
 // shareSlots runs shareSlotsAmong on new clients, with more callers than slots.
-func (s *situation) shareSlots(processes int, length time.Duration) {
-	clients := s.clientsOfAQuorum(processes, ms)
-	callers := max(processes, oneOf(s, 5, 8))
+func (s *situation) shareSlots(clientCount int, length time.Duration) {
+	clients := s.clientsOfAQuorum(clientCount, ms)
+	callers := max(clientCount, oneOf(s, 5, 8))
 	s.shareSlotsAmong(clients, callers, length)
 }
 
@@ -96,7 +100,8 @@ func (s *situation) runJobs(b jobBatch) {
 }
 
 func TestCallersTakeSlotsThatBecomeFreeTogether(t *testing.T) {
-	onFiveMasters(t, seeds(1), func(s *situation) { s.freeSlotsTogether(10) })
+	const slots = 10
+	onFiveMasters(t, seeds(1), func(s *situation) { s.freeSlotsTogether(slots) })
 }
 
 // freeSlotsTogether frees all slots at the same moment, by release or by expiry. It asserts that
@@ -105,6 +110,8 @@ func (s *situation) freeSlotsTogether(slots int) {
 	const trip = 10 * ms
 	waiters := s.clientsWithin(oneOf(s, 1, 2, 5), trip)
 	holders := s.clientsOfAQuorum(oneOf(s, 1, 3), trip)
+
+	// Fill all slots until the time usualTTL.
 	expires := s.percent(50)
 	for i := range slots {
 		holder := holders[i%len(holders)]
@@ -116,6 +123,7 @@ func (s *situation) freeSlotsTogether(slots int) {
 		}
 	}
 
+	// Start one waiter per slot, and count the rounds between their first attempts and that time.
 	var idleRounds atomic.Int64
 	count := onRound(func(redlock.Op) {
 		if s.now() > usualTTL/4 && s.now() < usualTTL-trip/2 {
@@ -128,7 +136,7 @@ func (s *situation) freeSlotsTogether(slots int) {
 	}
 	calls.Wait()
 
-	allowed := time.Duration(4+4*len(waiters)) * trip
+	allowed := time.Duration(4+4*len(waiters)) * trip // four round trips, and four more per client
 	assert.LessOrEqual(s, s.now()-usualTTL, allowed, "delay of %d clients (expiry: %t)", len(waiters), expires)
 	assert.Zero(s, idleRounds.Load(), "attempts while no slot was free (expiry: %t)", expires)
 }
@@ -139,7 +147,7 @@ func TestBusyClientLeavesASlotToAnother(t *testing.T) {
 	const slots = 8
 	onThreeToSixMasters(t, seeds(1), func(s *situation) {
 		busy := s.nearClient(redlock.WithMinHold(oneOf(s, 0, jobTime)))
-		other := s.clientsWithin(1, oneOf(s, 2*ms, 20*ms))[0]
+		other := s.clientWithin(oneOf(s, 2*ms, 20*ms))
 		w := workload{situation: s}
 		for range 3 * slots {
 			w.assertServed(busy, loop{
@@ -182,6 +190,7 @@ func TestCallerThatGivesUpAnOfferedSlotLeavesTheQueue(t *testing.T) {
 		calls.Wait()
 		time.Sleep(second)
 
+		// A third caller gets the remaining slot only if the second one has left the queue.
 		s.mustAcquire(c, twoSlots, redlock.WithMaxWait(second))
 	})
 }

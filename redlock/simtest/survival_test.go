@@ -66,8 +66,8 @@ func (r *run) checkSurvival(g *grant) {
 // leaseStart returns when the latest lease of a grant began.
 func (g *grant) leaseStart() time.Duration { return min(g.renewed, g.until-g.call.ttl) }
 
-// hadQuorum reports whether a quorum has answered within a limit during the last lease of a grant,
-// apart from one outage of this length. A negative length allows none.
+// hadQuorum reports whether a quorum answered within limit throughout a grant's last lease, except
+// during one outage of the given length. A negative length allows no outage.
 func (r *run) hadQuorum(g *grant, limit, outage time.Duration) bool {
 	var absences []absence
 	for master := range g.keepers { // only the masters that have the key can keep the lock
@@ -76,14 +76,14 @@ func (r *run) hadQuorum(g *grant, limit, outage time.Duration) bool {
 
 	// Try the start of each absence as the start of the outage.
 	return slices.ContainsFunc(absences, func(earliest absence) bool {
-		back := 0
+		available := 0
 		for _, a := range absences {
 			withinOutage := earliest.from <= a.from && a.to <= earliest.from+outage
 			if a == noAbsence || withinOutage {
-				back++
+				available++
 			}
 		}
-		return back >= g.call.process.quorum()
+		return available >= g.call.process.quorum()
 	})
 }
 
@@ -95,7 +95,8 @@ var (
 	wholeAbsence = absence{from: -never, to: never}
 )
 
-// absenceOf returns when a master has not answered within a limit during the last lease of a grant.
+// absenceOf returns the part of a grant's last lease during which a master did not answer within
+// limit.
 func (r *run) absenceOf(g *grant, master int, limit time.Duration) absence {
 	trips := time.Duration(handshakeTrips) // the answer may need a new connection
 	answer := trips * g.call.process.Trips[master]

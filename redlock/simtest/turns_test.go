@@ -18,7 +18,8 @@ import (
 // Each client acquires the lock repeatedly. Whatever its wall clock shows, it never waits for more
 // than two cycles, where a cycle is one turn of every client.
 func TestWaitersTakeTurns(t *testing.T) {
-	const trip, turn = ms, 25 * ms
+	const trip = ms
+	const turn = 25 * ms // maxTenure in package queue
 	onThreeToSixMasters(t, seeds(2), func(s *situation) {
 		var attempts, grants atomic.Int64
 		count := onRound(func(op redlock.Op) {
@@ -57,38 +58,41 @@ func TestWaitersTakeTurns(t *testing.T) {
 // Whatever happens to the holder and the first waiter, the second waiter gets the lock without a
 // backoff, which would take an hour.
 func TestWaiterGetsTheLockSoonAfterItIsFree(t *testing.T) {
+	const ttl = 3 * second
 	onFourToSixMasters(t, seeds(8), func(s *situation) {
-		clients := s.clientsOfAQuorum(3, 2*ms, redlock.WithRetry(time.Hour, time.Hour), redlock.WithTTL(3*second))
-		minHold, free := oneOf(s, 0, 2*second), 3*second
-		l := s.mustAcquire(clients[0], writer, redlock.WithMinHold(minHold))
+		clients := s.clientsOfAQuorum(3, nearTrip, redlock.WithRetry(time.Hour, time.Hour), redlock.WithTTL(ttl))
+		holder, firstWaiter, secondWaiter := clients[0], clients[1], clients[2]
+		minHold := oneOf(s, 0, 2*second)
+		l := s.mustAcquire(holder, writer, redlock.WithMinHold(minHold))
 		ctx, giveUp := context.WithCancel(s.ctx)
 		defer giveUp()
-		go clients[1].Do(ctx, "lock", noWork)
+		go firstWaiter.Do(ctx, "lock", noWork)
 
 		// The holder either releases the lock or lets it expire.
+		freeAt := ttl
 		if s.percent(67) {
-			free = max(second, minHold)
+			freeAt = max(second, minHold)
 			time.AfterFunc(second, func() { l.Release(s.ctx) })
 		}
 
 		// The first waiter gives up around that time, is partitioned, or takes its turn.
 		switch s.intn(4) {
 		case 0:
-			time.AfterFunc(oneOf(s, second, free)-2*ms+s.upTo(6*ms), giveUp)
+			time.AfterFunc(oneOf(s, second, freeAt)-2*ms+s.upTo(6*ms), giveUp)
 		case 1, 2:
-			time.AfterFunc(second/2, func() { clients[1].breakLinks(oneOf(s, partition, refusal)) })
+			time.AfterFunc(second/2, func() { firstWaiter.breakLinks(oneOf(s, partition, refusal)) })
 		}
 
 		time.Sleep(100 * ms)
-		require.NoError(s, clients[2].Do(s.ctx, "lock", noWork))
+		require.NoError(s, secondWaiter.Do(s.ctx, "lock", noWork))
 
-		assert.LessOrEqual(s, s.now()-free, 200*ms, "time for which the lock was free")
+		assert.LessOrEqual(s, s.now()-freeAt, 200*ms, "time for which the lock was free")
 	})
 }
 
 func TestWaiterIsQuietWhileTheLockIsHeld(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
-		clients := s.clientsOfAQuorum(4, 2*ms,
+		clients := s.clientsOfAQuorum(4, nearTrip,
 			redlock.WithAutoExtend(redlock.NoLimit), redlock.WithMaxWait(time.Minute))
 
 		// One client wins, and the others wait for a minute.
@@ -128,10 +132,11 @@ func TestTurnEndsIfNoCallerComesBack(t *testing.T) {
 // The callers of one client need a few round trips together, not one each. Readers first wait for a
 // writer.
 func TestCallersOfOneClientEnterTogether(t *testing.T) {
+	const callers = 30
 	for _, k := range []kind{reader, withSlots(40)} {
 		t.Run(k.String(), func(t *testing.T) {
 			onMasters(t, []int{3, 5}, seeds(1), func(s *situation) {
-				c := s.clientsWithin(1, 10*ms)[0]
+				c := s.clientWithin(10 * ms)
 				l := s.mustAcquire(c, writer)
 				var maxWait time.Duration
 				if k == reader {
@@ -140,7 +145,7 @@ func TestCallersOfOneClientEnterTogether(t *testing.T) {
 				}
 
 				var calls sync.WaitGroup
-				for range 30 {
+				for range callers {
 					calls.Go(func() { s.assertAcquires(c, k, redlock.WithMaxWait(maxWait)) })
 				}
 				calls.Wait()
@@ -153,7 +158,7 @@ func TestAcquireReportsAContextThatEndsDuringARefusal(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		c, holder := s.nearClient(), s.nearClient()
 		s.mustAcquire(holder, writer)
-		s.mustAcquire(holder, twoSlots)
+		s.mustAcquire(holder, twoSlots) // takes the second slot
 
 		for _, k := range []kind{reader, twoSlots} {
 			ctx, cancel := context.WithCancel(s.ctx)
@@ -172,7 +177,7 @@ func TestAcquireReportsAContextThatEndsDuringARefusal(t *testing.T) {
 func TestWaitersOutlastClientsThatStop(t *testing.T) {
 	onThreeToSixMasters(t, seeds(1), func(s *situation) {
 		kinds := oneOf(s, []kind{threeSlots}, []kind{reader, reader, writer})
-		clients := s.clientsOfAQuorum(12, 2*ms, redlock.WithTTL(second))
+		clients := s.clientsOfAQuorum(12, nearTrip, redlock.WithTTL(second))
 
 		w := workload{situation: s}
 		for i, c := range clients {
@@ -204,19 +209,19 @@ func (s *situation) skipVanished(vanished int) {
 		redlock.WithAutoExtend(redlock.NoLimit))
 	holder := clients[0]
 	var locks []*redlock.Lock
-	for range kinds[0] { // once per slot
+	for range kinds[0].slots() {
 		locks = append(locks, s.mustAcquire(holder, kinds[0]))
 	}
 
+	// Queue the waiters, 10 ms apart.
 	var free time.Duration // when the lock becomes free; guarded by s.mu
 	var doomed []*client
 	var calls sync.WaitGroup
-	// The survivors' places in the queue.
-	places := []int{oneOf(s, 0, vanished+1), 1 + s.intn(vanished), vanished + 2}
-	s.note("lock", "kinds %v, survivors at %v, round trips of up to %v", kinds, places, trip)
+	survivorPlaces := []int{oneOf(s, 0, vanished+1), 1 + s.intn(vanished), vanished + 2}
+	s.note("lock", "kinds %v, survivors at %v, round trips of up to %v", kinds, survivorPlaces, trip)
 	for place, c := range clients[1:] {
 		k := oneOf(s, kinds...)
-		if slices.Contains(places, place) {
+		if slices.Contains(survivorPlaces, place) {
 			calls.Go(func() {
 				err := c.Do(s.ctx, "lock", noWork, k.option(), redlock.WithMaxWait(time.Minute))
 				s.mu.Lock()
@@ -232,11 +237,18 @@ func (s *situation) skipVanished(vanished int) {
 		time.Sleep(10 * ms)
 	}
 
+	// All but the survivors vanish.
 	time.Sleep(second + s.upTo(lease))
 	for _, c := range doomed {
 		c.breakLinks(fault)
 	}
 
+	// The holder gives up the lock in one of three ways.
+	releaseAll := func() {
+		for _, l := range locks {
+			require.NoError(s, l.Release(s.ctx))
+		}
+	}
 	freeIn := func(d time.Duration) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -245,17 +257,14 @@ func (s *situation) skipVanished(vanished int) {
 	freeIn(lease)
 	end := oneOf(s, "vanishes", "releases", "exits")
 	s.note("lock", "%d waiters vanish (%+v), and the holder %s", vanished, fault, end)
-	if end == "vanishes" {
-		holder.breakLinks(fault)
-		locks = nil
-	}
-	for _, l := range locks {
-		require.NoError(s, l.Release(s.ctx))
-	}
 	switch end {
+	case "vanishes":
+		holder.breakLinks(fault)
 	case "exits":
+		releaseAll()
 		holder.Close()
 	case "releases":
+		releaseAll()
 		freeIn(0)
 	}
 
@@ -278,7 +287,7 @@ func TestVanishedWaitersAreSkippedBehindAnExpiredReader(t *testing.T) {
 	const lease = 2 * second
 	onFiveMasters(t, seeds(2), func(s *situation) {
 		readers := s.nearClient(redlock.WithTTL(lease))
-		doomed := s.clientsWithin(4, 2*ms)
+		doomed := s.clientsWithin(4, nearTrip)
 		c := s.nearClient()
 		s.mustAcquire(readers, reader)
 		time.Sleep(lease / 2)

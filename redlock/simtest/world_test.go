@@ -42,10 +42,13 @@ type world struct {
 	events   []event
 }
 
+// allLocks takes the place of a lock name in events and checks that concern no particular lock.
+const allLocks = ""
+
 // An event is a line of a world's event log. It is formatted only after a failure.
 type event struct {
 	at     time.Duration
-	lock   string // "" if the event concerns all locks
+	lock   string // a lock name, or allLocks
 	format string
 	args   []any
 }
