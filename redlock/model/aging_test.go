@@ -24,6 +24,7 @@ func TestAgingKeepsReadersAboveAWriter(t *testing.T) {
 	}
 }
 
+// The search finds a violation as soon as one rule is missing.
 func TestAgingNeedsEachRule(t *testing.T) {
 	for name, rules := range map[string]agingRules{
 		"a late repair ignores the clock":        {fate: expires, noFloor: true},
@@ -37,10 +38,10 @@ func TestAgingNeedsEachRule(t *testing.T) {
 
 // Times and tokens are in ticks.
 const (
-	agingTolerance = 1
-	agingRetention = 2*agingTolerance + 1
+	agingTolerance = 1                    // how far a proposal may be from the master's clock
+	agingRetention = 2*agingTolerance + 1 // how long a counter lasts; see expiry_test.go
 	writerToken    = 5
-	lastAgingTick  = 10
+	lastAgingTick  = 10 // bounds the search
 )
 
 // A counterFate is the way in which the master's counter disappears.
@@ -75,6 +76,7 @@ type aging struct {
 	lowReader bool // the master has admitted a reader that is not above the writer
 }
 
+// newAging returns the model of one master whose counter expires or is lost.
 func newAging(r agingRules) *machine[aging] {
 	m := &machine[aging]{
 		start:     aging{clock: 1},
@@ -98,6 +100,7 @@ func newAging(r agingRules) *machine[aging] {
 		m.add(func(s *aging) bool { return !s.listed && s.count(s.next(n)) }, "a failed attempt proposes %d", n)
 		m.add(func(s *aging) bool { return s.skip(r, n) }, "a reader skips to %d", n)
 		for bound := n; bound <= lastAgingTick && r.fate == expires; bound++ {
+			// No reader has the writer's token, or has won a skip over it.
 			sparesWriter := n > writerToken || (n < writerToken && bound <= writerToken)
 			if sparesWriter {
 				m.add(func(s *aging) bool { return s.repair(r, n, bound) },

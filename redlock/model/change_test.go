@@ -12,129 +12,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// changing is the state of one lock while an operator changes the masters. A tick is a second. A
-// grant is a single step, because the other models show what holds on a master that two quorums
-// share.
-type changing struct {
-	deployed, oldest uint8 // the indexes of the newest and the oldest setup in use
-	waited           int8  // ticks since the last client of an earlier setup exited
-
-	// The latest grant.
-	setup   uint8 // the index of its client's setup
-	masters uint8 // a bit for each master that has its key and its counter
-	life    int8  // the rest of its lease or minimum hold
-	lead    int8  // how far its token is ahead of true time
-
-	lowList int8 // the TTL of a dead reader's list whose token is not above the latest grant's
-
-	broken string // the violated guarantee, or ""
-}
-
-// A procedure is the plan that the operator follows.
-type procedure struct {
-	setups         []change.Setup // starting with the old setup
-	real           change.Times   // may differ from the times that wait was computed from
-	wait           time.Duration  // the pause between two steps
-	keepsOldHolder bool           // the operator continues while a holder of an earlier setup still extends
-}
-
-func ticks(d time.Duration) int8 { return int8(d / time.Second) }
-
-// quorumsOf returns every smallest quorum of a setup, as a bit set in which master A is bit 0.
-func quorumsOf(s change.Setup) (all []uint8) {
-	var masters uint8
-	for _, name := range s.Masters {
-		masters |= 1 << (name[0] - 'A')
-	}
-
-	for set := masters; set > 0; set = (set - 1) & masters { // visits each subset
-		if bits.OnesCount8(set) == s.Quorum {
-			all = append(all, set)
-		}
-	}
-	return all
-}
-
-func newChanging(p procedure) *machine[changing] {
-	// lowest and highest bound how far a new token can be ahead of true time.
-	lowest, highest := ticks(p.real.Slowest-transport.Tolerance), ticks(p.real.Fastest+transport.Tolerance)
-	hold, wait := ticks(max(p.real.Lease, p.real.MinHold)), ticks(p.wait)
-	m := &machine[changing]{
-		start:     changing{waited: wait, masters: quorumsOf(p.setups[0])[0], lead: ticks(p.real.Counter)},
-		violation: func(s changing) string { return s.broken },
-		canonical: func(s changing) changing { return s },
-	}
-
-	m.add(func(s *changing) bool {
-		s.life = max(s.life-1, 0)
-		s.waited = min(s.waited+1, wait)
-		s.lead = max(s.lead-1, lowest-1)
-		s.lowList = max(s.lowList-1, 0)
-		return true
-	}, "a second passes")
-
-	m.add(func(s *changing) bool {
-		stepIsComplete := s.oldest == s.deployed && s.waited == wait
-		s.deployed++
-		return stepIsComplete && int(s.deployed) < len(p.setups)
-	}, "the first client gets the next setup")
-	m.add(func(s *changing) bool {
-		rolling := s.oldest < s.deployed
-		s.oldest, s.waited = s.deployed, 0
-		return rolling
-	}, "the last client of the earlier setup ends")
-
-	m.add(func(s *changing) bool {
-		extends := s.life > 0 && (s.setup >= s.oldest || p.keepsOldHolder)
-		s.life = hold
-		return extends
-	}, "the holder extends")
-	m.add(func(s *changing) bool {
-		s.life = 0
-		return true
-	}, "the holder releases")
-	m.add(func(s *changing) bool {
-		s.masters = 0
-		return s.life+s.lowList == 0 && s.lead < lowest
-	}, "the counters expire")
-	m.add(func(s *changing) bool {
-		s.lowList = ticks(p.real.Lease)
-		return lowest <= s.lead
-	}, "a reader begins a list on other masters, and dies")
-
-	for i, setup := range p.setups {
-		for _, quorum := range quorumsOf(setup) {
-			for _, proposal := range []int8{lowest, highest} {
-				m.add(func(s *changing) bool { return s.grant(uint8(i), quorum, proposal, hold) },
-					"a client of %v gets the masters %04b, which count to at least %+d s", setup, quorum, proposal)
-			}
-		}
-	}
-	return m
-}
-
-// grant gives the lock to a client of a setup, and records whether that breaks a guarantee.
-func (s *changing) grant(setup, quorum uint8, proposal, hold int8) bool {
-	inUse := s.oldest <= setup && setup <= s.deployed
-	meets := s.masters&quorum != 0 // the quorum shares a master with the latest grant
-	switch {
-	case !inUse, meets && s.life > 0:
-		return false
-	case s.life > 0:
-		s.broken = "two holders"
-	case !meets && proposal <= s.lead:
-		s.broken = "the token is out of order"
-	case !meets && s.lowList > 0:
-		s.broken = "a reader joins the list, and its token is out of order"
-	}
-
-	s.setup = setup
-	s.masters = quorum
-	s.life = hold
-	s.lead = max(s.lead, proposal)
-	return true
-}
-
 // changes lists the changes to check. Each letter is a master.
 var changes = []struct{ from, to string }{
 	{from: "A", to: "ABC"},
@@ -174,6 +51,7 @@ func TestPlannedStepsKeepOneHolderAndOrderedTokens(t *testing.T) {
 	}
 }
 
+// The search finds a violation as soon as the operator deviates from the procedure.
 func TestChangingMastersNeedsEachRule(t *testing.T) {
 	shortest := change.Times{Lease: time.Second}.Wait()
 	for _, c := range changes {
@@ -199,4 +77,132 @@ func TestChangingMastersNeedsEachRule(t *testing.T) {
 			}
 		})
 	}
+}
+
+// changing is the state of one lock while an operator changes the masters. A tick is a second. A
+// grant is a single step, because the other models show what holds on a master that two quorums
+// share.
+type changing struct {
+	deployed, oldest uint8 // the indexes of the newest and the oldest setup in use
+	waited           int8  // ticks since the last client of an earlier setup exited
+
+	// The latest grant.
+	setup   uint8 // the index of its client's setup
+	masters uint8 // a bit for each master that has its key and its counter
+	life    int8  // the rest of its lease or minimum hold
+	lead    int8  // how far its token is ahead of true time
+
+	lowList int8 // the TTL of a dead reader's list whose token is not above the latest grant's
+
+	broken string // the violated guarantee, or ""
+}
+
+// A procedure is the plan that the operator follows.
+type procedure struct {
+	setups         []change.Setup // starting with the old setup
+	real           change.Times   // may differ from the times that wait was computed from
+	wait           time.Duration  // the pause between two steps
+	keepsOldHolder bool           // the operator continues while a holder of an earlier setup still extends
+}
+
+// ticks converts a duration to ticks of the model.
+func ticks(d time.Duration) int8 { return int8(d / time.Second) }
+
+// quorumsOf returns every smallest quorum of a setup, as a bit set in which master A is bit 0.
+func quorumsOf(s change.Setup) (all []uint8) {
+	var masters uint8
+	for _, name := range s.Masters {
+		masters |= 1 << (name[0] - 'A')
+	}
+
+	for set := masters; set > 0; set = (set - 1) & masters { // visits each subset
+		if bits.OnesCount8(set) == s.Quorum {
+			all = append(all, set)
+		}
+	}
+	return all
+}
+
+// newChanging returns the model of an operator who follows p while clients use the lock.
+func newChanging(p procedure) *machine[changing] {
+	// lowest and highest bound how far a new token can be ahead of true time.
+	lowest, highest := ticks(p.real.Slowest-transport.Tolerance), ticks(p.real.Fastest+transport.Tolerance)
+	hold, wait := ticks(max(p.real.Lease, p.real.MinHold)), ticks(p.wait)
+	m := &machine[changing]{
+		start:     changing{waited: wait, masters: quorumsOf(p.setups[0])[0], lead: ticks(p.real.Counter)},
+		violation: func(s changing) string { return s.broken },
+		canonical: func(s changing) changing { return s },
+	}
+
+	m.add(func(s *changing) bool {
+		s.life = max(s.life-1, 0)
+		s.waited = min(s.waited+1, wait)
+		s.lead = max(s.lead-1, lowest-1)
+		s.lowList = max(s.lowList-1, 0)
+		return true
+	}, "a second passes")
+
+	// The operator rolls out the setups.
+	m.add(func(s *changing) bool {
+		stepIsComplete := s.oldest == s.deployed && s.waited == wait
+		s.deployed++
+		return stepIsComplete && int(s.deployed) < len(p.setups)
+	}, "the first client gets the next setup")
+	m.add(func(s *changing) bool {
+		rolling := s.oldest < s.deployed
+		s.oldest, s.waited = s.deployed, 0
+		return rolling
+	}, "the last client of the earlier setup ends")
+
+	// The keys and counters change between two grants.
+	m.add(func(s *changing) bool {
+		extends := s.life > 0 && (s.setup >= s.oldest || p.keepsOldHolder)
+		s.life = hold
+		return extends
+	}, "the holder extends")
+	m.add(func(s *changing) bool {
+		s.life = 0
+		return true
+	}, "the holder releases")
+	m.add(func(s *changing) bool {
+		s.masters = 0
+		return s.life == 0 && s.lowList == 0 && s.lead < lowest
+	}, "the counters expire")
+	m.add(func(s *changing) bool {
+		s.lowList = ticks(p.real.Lease)
+		return lowest <= s.lead
+	}, "a reader begins a list on other masters, and dies")
+
+	// Any quorum of a setup may grant the lock.
+	for i, setup := range p.setups {
+		for _, quorum := range quorumsOf(setup) {
+			for _, proposal := range []int8{lowest, highest} {
+				m.add(func(s *changing) bool { return s.grant(uint8(i), quorum, proposal, hold) },
+					"a client of %v gets the masters %04b, which count to at least %+d s", setup, quorum, proposal)
+			}
+		}
+	}
+	return m
+}
+
+// grant gives the lock to a client of a setup, and records whether that breaks a guarantee.
+func (s *changing) grant(setup, quorum uint8, proposal, hold int8) bool {
+	inUse := s.oldest <= setup && setup <= s.deployed
+	meets := s.masters&quorum != 0 // the quorum shares a master with the latest grant
+	switch {
+	case !inUse, meets && s.life > 0:
+		return false
+	case s.life > 0:
+		s.broken = "two holders"
+	case !meets && proposal <= s.lead:
+		s.broken = "the token is out of order"
+	case !meets && s.lowList > 0:
+		s.broken = "a reader joins the list, and its token is out of order"
+	}
+
+	s.setup = setup
+	s.masters = quorum
+	s.life = hold
+	s.lead = max(s.lead, proposal)
+	return true
 }

@@ -145,7 +145,7 @@ type pick struct {
 func (p pick) offers(grant func(n int) transport.Reply) *offers {
 	var o offers
 	for i, set := range p.granted {
-		for n := range 8 {
+		for n := range 8 { // the bits of set
 			if hasBit(set, n) {
 				o[i] = append(o[i], grant(n))
 			}
@@ -172,7 +172,8 @@ var mayRead = cached(func(p pick) bool {
 	grantToken := func(n int) transport.Reply { return transport.Reply{Token: transport.Token(n)} }
 	return p.offers(grantToken).anyArrival(func(replies []vote.Reply) bool {
 		var choice vote.TokenChoice
-		step := choice.ChooseToken(count(transport.Request{}, &choice, replies), transport.Token(p.n)+1)
+		limit := transport.Token(p.n) + 1 // tokens from here on are attributed to a faulty clock
+		step := choice.ChooseToken(count(transport.Request{}, &choice, replies), limit)
 		return step.Action == vote.Accept && step.Token == transport.Token(p.n)
 	})
 })

@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// The proof of the tokens needs one fact about the master that two quorums share: after its
-// decisive answer for one client, it gives another client only larger counters. This model checks
-// that fact for counters that expire. Clients may propose, confirm and repair any number at any
-// time, so neither their clocks nor those of other masters matter.
+// The token proof needs one fact about the master that two quorums share: after its decisive answer
+// to one client, the reply whose counter becomes that client's token, it gives another client only
+// larger counters. This model checks that fact for counters that expire. Clients may propose,
+// confirm and repair any number at any time, so neither their clocks nor other masters' matter.
 
 func TestTokensStayOrderedIfCountersExpire(t *testing.T) {
 	for tolerance := range int8(3) {
@@ -36,7 +36,7 @@ func TestExpiringCountersNeedEachRule(t *testing.T) {
 		"the key outlives the counter, because its TTL is longer": func(r *expiryRules) { r.longTTL = true },
 	} {
 		t.Run(name, func(t *testing.T) {
-			rules := expiryRules{tolerance: 1, back: 1, retention: 4}
+			rules := expiryRules{tolerance: 1, back: 1, retention: 4} // safe until changed: 2*1 + 1 + 1
 			change(&rules)
 
 			requireCounterexample(t, newExpiry(rules))
@@ -47,11 +47,12 @@ func TestExpiringCountersNeedEachRule(t *testing.T) {
 // Times and counters are in ticks, up to lastTick.
 const lastTick = 12
 
-// expiryRules selects a variant of the model.
+// expiryRules selects a variant of the model. The letters are those of
+// docs/design/proofs/tokens.md.
 type expiryRules struct {
-	tolerance int8 // S of docs/design/proofs/tokens.md
+	tolerance int8 // S: how far a proposal may be from the clock
 	back      int8 // K: how far the clock may be behind the latest time that it has shown
-	retention int8 // R
+	retention int8 // R: how long a counter lasts
 
 	// Incorrect variants, described in TestExpiringCountersNeedEachRule.
 	noFloor, floorOnlyAtFirst, fixedLife, longTTL bool
@@ -67,6 +68,7 @@ type expiry struct {
 	a, b     int8 // the decisive answers to A and B, or 0
 }
 
+// newExpiry returns the model of the shared master under the given rules.
 func newExpiry(r expiryRules) *machine[expiry] {
 	m := &machine[expiry]{start: expiry{clock: 1, latest: 1}, canonical: func(s expiry) expiry { return s }}
 	m.violation = func(s expiry) string {

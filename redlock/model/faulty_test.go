@@ -52,7 +52,7 @@ func TestLeaseHasOneHolderDespiteFaultyMasters(t *testing.T) {
 }
 
 func TestTokensStayOrderedDespiteFaultyMasters(t *testing.T) {
-	for _, c := range tolerated[:4] { // the largest cluster is left to the full tests
+	for _, c := range tolerated[:len(tolerated)-1] { // the largest cluster is left to the full tests
 		t.Run(c.String(), func(t *testing.T) { requireSafe(t, newFaultyTokens(c, quickCounterBound)) })
 	}
 }
@@ -134,6 +134,7 @@ func (c cluster) mayWin(round tally) (won bool) {
 	return won
 }
 
+// newFaultyLease returns the model of two clients that compete for the lock on cluster c.
 func newFaultyLease(c cluster) *machine[faultyLease] {
 	wins := cached(c.mayWin)
 	m := &machine[faultyLease]{violation: faultyLease.violation, canonical: faultyLease.canonical}
@@ -151,32 +152,32 @@ func newFaultyLease(c cluster) *machine[faultyLease] {
 		}
 		m.add(func(s *faultyLease) bool { return s.decide(client, wins) },
 			"%s wins its round, with the faulty masters", name)
-		m.add(func(s *faultyLease) bool { return s.endRound(client, false) }, "%s's round times out", name)
+		m.add(func(s *faultyLease) bool { return s.endRound(client) }, "%s's round times out", name)
 		m.add(func(s *faultyLease) bool { return s.end(client) }, "%s's lease ends", name)
 	}
 	return m
 }
 
-func (k *correctMaster) has(client int) bool { return k.holder == uint8(1+client) }
+func (m *correctMaster) has(client int) bool { return m.holder == uint8(1+client) }
 
 // expire deletes the key, unless its holder still relies on it.
-func (k *correctMaster) expire() bool {
-	needed := k.answered || k.backs
-	*k = correctMaster{}
+func (m *correctMaster) expire() bool {
+	needed := m.answered || m.backs
+	*m = correctMaster{}
 	return !needed
 }
 
 // set gives a free key to a client.
-func (k *correctMaster) set(client int) bool {
-	free := k.holder == 0
-	k.holder = uint8(1 + client)
+func (m *correctMaster) set(client int) bool {
+	free := m.holder == 0
+	m.holder = uint8(1 + client)
 	return free
 }
 
 // answer grants the open round of the client that has the key.
-func (k *correctMaster) answer(client int) bool {
-	k.answered = true
-	return k.has(client)
+func (m *correctMaster) answer(client int) bool {
+	m.answered = true
+	return m.has(client)
 }
 
 // decide ends an acquire, or an extension if the client has the lock.
@@ -185,8 +186,8 @@ func (s *faultyLease) decide(client int, wins func(tally) bool) bool {
 	if s.phases[client] == granted {
 		op = transport.OpExtend
 	}
-	for _, k := range s.masters {
-		if k.has(client) && k.answered {
+	for _, master := range s.masters {
+		if master.has(client) && master.answered {
 			grants++
 		}
 	}
@@ -195,17 +196,19 @@ func (s *faultyLease) decide(client int, wins func(tally) bool) bool {
 		return false
 	}
 	s.phases[client] = granted
-	return s.endRound(client, true)
+	for i := range s.masters {
+		if master := &s.masters[i]; master.has(client) {
+			master.backs = master.answered // the new lease relies on this round's grants
+		}
+	}
+	return s.endRound(client)
 }
 
-// endRound closes a client's round. If newLease is set, the lease now relies on that round's grants.
-func (s *faultyLease) endRound(client int, newLease bool) bool {
+// endRound closes a client's round.
+func (s *faultyLease) endRound(client int) bool {
 	for i := range s.masters {
-		if k := &s.masters[i]; k.has(client) {
-			if newLease {
-				k.backs = k.answered
-			}
-			k.answered = false
+		if master := &s.masters[i]; master.has(client) {
+			master.answered = false
 		}
 	}
 	return true
@@ -216,8 +219,8 @@ func (s *faultyLease) end(client int) bool {
 	s.ended[client] = true
 	s.phases[client] = waiting
 	for i := range s.masters {
-		if k := &s.masters[i]; k.has(client) {
-			k.answered, k.backs = false, false
+		if master := &s.masters[i]; master.has(client) {
+			master.answered, master.backs = false, false
 		}
 	}
 	return true
@@ -232,7 +235,9 @@ func (s faultyLease) violation() string {
 
 func (s faultyLease) canonical() faultyLease {
 	bit := map[bool]uint8{true: 1}
-	sortBy(s.masters[:], func(k correctMaster) uint64 { return packed(k.holder, bit[k.answered], bit[k.backs]) })
+	sortBy(s.masters[:], func(master correctMaster) uint64 {
+		return packed(master.holder, bit[master.answered], bit[master.backs])
+	})
 	return s
 }
 

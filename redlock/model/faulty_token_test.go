@@ -9,6 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// The tests of this model are in faulty_test.go.
+
 // faultyTokens is the model of token_test.go for a [cluster]. A key vanishes right before the next
 // request sets one, which saves states.
 type faultyTokens struct {
@@ -97,8 +99,9 @@ func (c cluster) tokenSteps(r roundReplies, largest uint8) (steps []vote.Step) {
 
 // ask makes client c send its acquire.
 func (s *faultyTokens) ask(c int) bool {
+	const proposal = 1
 	t := tokens{clients: s.clients}
-	asked := t.ask(c, 1)
+	asked := t.ask(c, proposal)
 	s.clients = t.clients
 	return asked
 }
@@ -155,7 +158,7 @@ func (s *faultyTokens) replies(c int) roundReplies {
 	return r
 }
 
-// take ends the client's round with a step.
+// take ends client c's round by accepting the step's token, or by starting to confirm it.
 func (s *faultyTokens) take(c int, step vote.Step) bool {
 	client := &s.clients[c]
 	if client.phase != asking && client.phase != confirming {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// These tests repeat the searches of the other files with larger bounds.
+// These tests repeat the searches of the other files with larger bounds. In a list of clients, R is
+// a reader, W is a writer, and O is a reader of version 0.3.
 
 func TestFullLeaseHasOneHolder(t *testing.T) {
 	requireSafe(t, newLease(leaseBounds{clients: 3, ttl: 3}, noLeaseDefect))
@@ -23,10 +24,10 @@ func TestFullRejoinDelayKeepsOneHolder(t *testing.T) {
 }
 
 func TestFullTokensAreUniqueAndOrdered(t *testing.T) {
-	requireSafe(t, newTokens(tokenBounds{clients: 2, counter: 4}, noTokenDefect))
+	requireSafe(t, newTokens(tokenBounds{clients: 2, maxCounter: 4}, noTokenDefect))
 
 	// With three clients and a counter of 3, the states would need more than 6 GB.
-	requireSafe(t, newTokens(tokenBounds{clients: 3, counter: 2}, noTokenDefect))
+	requireSafe(t, newTokens(tokenBounds{clients: 3, maxCounter: 2}, noTokenDefect))
 }
 
 func TestFullTokensStayOrderedDespiteFaultyMasters(t *testing.T) {
@@ -37,20 +38,32 @@ func TestFullTokensStayOrderedDespiteFaultyMasters(t *testing.T) {
 }
 
 func TestFullSharedLockKeepsBothGuarantees(t *testing.T) {
+	tests := []sharingRules{
+		{clients: "RW", maxCounter: 3},
+		{clients: "RWW", maxCounter: 2},
+		{clients: "RRW", maxCounter: 2},
+	}
 	for _, leases := range []bool{true, false} {
-		for clients, counter := range map[string]uint8{"RW": 3, "RWW": 2, "RRW": 2} {
-			t.Run(fmt.Sprintf("%s, leases=%t", clients, leases), func(t *testing.T) {
-				requireSafe(t, newSharing(sharingRules{clients: clients, counter: counter, leases: leases}))
+		for _, rules := range tests {
+			rules.leases = leases
+			t.Run(fmt.Sprintf("%s, leases=%t", rules.clients, leases), func(t *testing.T) {
+				requireSafe(t, newSharing(rules))
 			})
 		}
 	}
 }
 
 func TestFullSkipKeepsBothGuarantees(t *testing.T) {
+	tests := []sharingRules{
+		{clients: "RW", maxCounter: skipBound + 1},
+		{clients: "RR", maxCounter: skipBound},
+		{clients: "RO", maxCounter: skipBound},
+	}
 	for _, leases := range []bool{true, false} {
-		for clients, counter := range map[string]uint8{"RW": skipBound + 1, "RR": skipBound, "RO": skipBound} {
-			t.Run(fmt.Sprintf("%s, leases=%t", clients, leases), func(t *testing.T) {
-				requireSafe(t, newSkipping(sharingRules{clients: clients, counter: counter, leases: leases}))
+		for _, rules := range tests {
+			rules.leases = leases
+			t.Run(fmt.Sprintf("%s, leases=%t", rules.clients, leases), func(t *testing.T) {
+				requireSafe(t, newSkipping(rules))
 			})
 		}
 	}

@@ -67,7 +67,7 @@ const (
 // leaseBounds limits the size of the model.
 type leaseBounds struct {
 	clients int // up to maxClients
-	ttl     int // of an acquire, in ticks, up to maxTTL
+	ttl     int // an acquire's TTL, in ticks, up to maxTTL
 }
 
 func (b leaseBounds) String() string { return fmt.Sprintf("%d clients, %d ticks", b.clients, b.ttl) }
@@ -106,9 +106,10 @@ type leaseClient struct {
 	valid uint8    // ticks for which the client considers the lock valid
 	round request  // the acquire or extension whose replies the client counts; 0 = none
 	age   uint8    // ticks since it sent that round
-	sent  requests // ever
+	sent  requests // all requests that it has sent so far
 }
 
+// A phase is how far a client has come with its only acquisition.
 type phase uint8
 
 const (
@@ -145,6 +146,7 @@ type requests uint16
 func (set requests) has(r request) bool { return set>>r&1 == 1 }
 func (set *requests) add(r request)     { *set |= 1 << r }
 
+// newLease returns the model of clients that acquire, extend, repair and release one lock.
 func newLease(b leaseBounds, defect leaseDefect) *machine[lease] {
 	m := &machine[lease]{violation: lease.violation, canonical: lease.canonical}
 	m.add((*lease).tick, "a tick passes")

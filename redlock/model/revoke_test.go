@@ -44,7 +44,14 @@ const (
 	revokeSetsExpiry revokeDefect = "the list expires with the revoked entry"
 )
 
-const revokeTTL = 2 // ticks
+// The TTLs that requests ask for, in ticks.
+const (
+	revokeTTL = 2 // for acquires and extensions
+	repairTTL = 1
+)
+
+// The operator revokes clientA, and must not affect clientB.
+const clientA, clientB = 0, 1
 
 // revoking is one state. Any request of a client may arrive at any time, even after its release.
 type revoking struct {
@@ -69,6 +76,7 @@ const (
 	keptValue           // the holder has released the lock, and only its minimum hold remains
 )
 
+// newRevoking returns the model of an operator who revokes the first of the clients.
 func newRevoking(clients string, defect revokeDefect) *machine[revoking] {
 	m := &machine[revoking]{
 		violation: func(s revoking) string { return s.violation(clients) },
@@ -85,25 +93,25 @@ func newRevoking(clients string, defect revokeDefect) *machine[revoking] {
 		at := masterName(i)
 		for c := range clients {
 			name := clientName(c)
-			m.add(func(s *revoking) bool { return s.masters[i].enter(clients, c, revokeTTL, true) },
+			m.add(func(s *revoking) bool { return s.masters[i].acquire(clients, c) },
 				"%s's acquire reaches %s", name, at)
-			m.add(func(s *revoking) bool { return s.masters[i].enter(clients, c, 1, false) },
+			m.add(func(s *revoking) bool { return s.masters[i].enter(clients, c, repairTTL) },
 				"%s's repair reaches %s", name, at)
 			m.add(func(s *revoking) bool { return s.masters[i].extend(c, defect) },
 				"%s's extension reaches %s", name, at)
 		}
 
 		m.add(func(s *revoking) bool { return s.released && s.masters[i].release() }, "A's release reaches %s", at)
-		m.add(func(s *revoking) bool { return s.released && clients[0] == 'W' && s.masters[i].keep() },
+		m.add(func(s *revoking) bool { return s.released && clients[clientA] == writerRole && s.masters[i].keep() },
 			"A's release with a minimum hold reaches %s", at)
 
 		m.add(func(s *revoking) bool {
 			s.sawKept = true
-			return s.masters[i][0].suffix == keptValue
+			return s.masters[i][clientA].suffix == keptValue
 		}, "Status sees the minimum hold on %s", at)
 		m.add(func(s *revoking) bool { return s.masters[i].revoke(defect) }, "the revocation of A reaches %s", at)
 		m.add(func(s *revoking) bool {
-			s.masters[i].remove(0)
+			s.masters[i].remove(clientA)
 			return s.sawKept || defect == revokeGuessesEnd
 		}, "the revocation of a finished A reaches %s", at)
 	}
@@ -125,13 +133,25 @@ func (s *revoking) tick() bool {
 	return true
 }
 
+// remove deletes client c's entry.
 func (m *revokingMaster) remove(c int) { m[c].left, m[c].suffix = 0, plainValue }
 
 // conflict reports whether clients a and b exclude each other, because one of them is a writer.
-func conflict(clients string, a, b int) bool { return clients[a] == 'W' || clients[b] == 'W' }
+func conflict(clients string, a, b int) bool {
+	return clients[a] == writerRole || clients[b] == writerRole
+}
 
-// enter runs an acquire or a repair of a client that has no entry. Only an acquire counts as a grant.
-func (m *revokingMaster) enter(clients string, c int, life uint8, counts bool) bool {
+// acquire runs client c's acquire. Unlike a repair, it counts as a grant.
+func (m *revokingMaster) acquire(clients string, c int) bool {
+	if !m.enter(clients, c, revokeTTL) {
+		return false
+	}
+	m[c].relied = revokeTTL
+	return true
+}
+
+// enter gives client c an entry for life ticks, unless it has one or conflicts with another entry.
+func (m *revokingMaster) enter(clients string, c int, life uint8) bool {
 	for other := range clients {
 		if m[other].left > 0 && (other == c || conflict(clients, c, other)) {
 			return false
@@ -139,9 +159,6 @@ func (m *revokingMaster) enter(clients string, c int, life uint8, counts bool) b
 	}
 
 	m[c].left = life
-	if counts {
-		m[c].relied = life
-	}
 	return true
 }
 
@@ -158,26 +175,26 @@ func (m *revokingMaster) extend(c int, defect revokeDefect) bool {
 
 // release runs A's release, which leaves a minimum hold in place.
 func (m *revokingMaster) release() bool {
-	if m[0].suffix != keptValue {
-		m.remove(0)
+	if m[clientA].suffix != keptValue {
+		m.remove(clientA)
 	}
 	return true
 }
 
 // keep runs A's release with a minimum hold. A revoked holder gets no hold.
 func (m *revokingMaster) keep() bool {
-	if m[0].left == 0 || m[0].suffix != plainValue {
+	if m[clientA].left == 0 || m[clientA].suffix != plainValue {
 		return m.release()
 	}
-	m[0].suffix = keptValue
+	m[clientA].suffix = keptValue
 	return true
 }
 
 // revoke marks A's entry as revoked, or deletes it if only its minimum hold remains.
 func (m *revokingMaster) revoke(defect revokeDefect) bool {
-	c := 0
-	if defect == revokeHitsAnyone && m[0].left == 0 {
-		c = 1
+	c := clientA
+	if defect == revokeHitsAnyone && m[clientA].left == 0 {
+		c = clientB
 	}
 	if m[c].left == 0 {
 		return false
@@ -192,7 +209,7 @@ func (m *revokingMaster) revoke(defect revokeDefect) bool {
 	case revokeShortens:
 		m[c].left = 1
 	case revokeSetsExpiry:
-		m[1].left = min(m[1].left, m[0].left)
+		m[clientB].left = min(m[clientB].left, m[clientA].left)
 	}
 	return true
 }
@@ -205,7 +222,7 @@ func (s *revoking) works(c int) bool {
 			votes++
 		}
 	}
-	stopped := c == 0 && s.released
+	stopped := c == clientA && s.released
 	return votes >= majority && !stopped
 }
 

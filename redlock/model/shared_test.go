@@ -7,12 +7,21 @@ import (
 	"testing"
 )
 
+// A list of clients has one letter per client, so "RW" is a reader and a writer.
+const (
+	readerRole    = 'R'
+	writerRole    = 'W'
+	oldReaderRole = 'O' // a reader of version 0.3
+)
+
+var roleNames = map[rune]string{readerRole: "reader", writerRole: "writer", oldReaderRole: "old reader"}
+
 // No other client considers its lock valid while a writer does, and overlapping readers have the
 // same token.
 func TestSharedLockKeepsWritersApart(t *testing.T) {
 	for _, clients := range []string{"RR", "RW"} {
 		t.Run(clients, func(t *testing.T) {
-			requireSafe(t, newSharing(sharingRules{clients: clients, counter: 2, leases: true}))
+			requireSafe(t, newSharing(sharingRules{clients: clients, maxCounter: 2, leases: true}))
 		})
 	}
 }
@@ -22,19 +31,19 @@ func TestSharedLockKeepsWritersApart(t *testing.T) {
 func TestSharedTokensAreOrdered(t *testing.T) {
 	for _, clients := range []string{"RR", "RW"} {
 		t.Run(clients, func(t *testing.T) {
-			requireSafe(t, newSharing(sharingRules{clients: clients, counter: 2}))
+			requireSafe(t, newSharing(sharingRules{clients: clients, maxCounter: 2}))
 		})
 	}
 }
 
 func TestSharedLockNeedsEachRule(t *testing.T) {
 	for _, rules := range []sharingRules{
-		{defect: releaseDeletesList, clients: "RR", counter: 2, leases: true},
-		{defect: everyReaderCounts, clients: "RR", counter: 2, leases: true},
-		{defect: confirmIgnoresReaders, clients: "RR", counter: 2, leases: true},
-		{defect: extendIgnoresToken, clients: "RR", counter: 2, leases: true},
-		{defect: firstReaderDoesNotCount, clients: "RW", counter: 2},
-		{defect: joinIgnoresCounter, clients: "RRW", counter: 2},
+		{defect: releaseDeletesList, clients: "RR", maxCounter: 2, leases: true},
+		{defect: everyReaderCounts, clients: "RR", maxCounter: 2, leases: true},
+		{defect: confirmIgnoresReaders, clients: "RR", maxCounter: 2, leases: true},
+		{defect: extendIgnoresToken, clients: "RR", maxCounter: 2, leases: true},
+		{defect: firstReaderDoesNotCount, clients: "RW", maxCounter: 2},
+		{defect: joinIgnoresCounter, clients: "RRW", maxCounter: 2},
 	} {
 		t.Run(string(rules.defect), func(t *testing.T) { requireCounterexample(t, newSharing(rules)) })
 	}
@@ -54,10 +63,10 @@ const (
 
 // sharingRules selects the clients, the bounds and the variant of the model.
 type sharingRules struct {
-	clients string // R for each reader, W for each writer, O for each reader of version 0.3
-	counter uint8  // the search leaves out states in which a master counts beyond this
-	leases  bool   // a client stops counting an answer before its entry expires, as lease_test.go shows
-	defect  sharingDefect
+	clients    string // the role of each client
+	maxCounter uint8  // the search leaves out states in which a master counts beyond this
+	leases     bool   // a client stops counting an answer before its entry expires, as lease_test.go shows
+	defect     sharingDefect
 }
 
 // sharing is one state. Each master may run each request that was ever sent, at any time and any
@@ -90,18 +99,19 @@ func (r sharingRules) onMasters(m *machine[sharing]) func(do masterStep, name st
 	return func(do masterStep, name string, args ...any) {
 		for i := range masterCount {
 			m.add(func(s *sharing) bool {
-				return do(s, &s.masters[i]) && s.masters[i].counter <= r.counter
+				return do(s, &s.masters[i]) && s.masters[i].counter <= r.maxCounter
 			}, name, append(args, masterName(i))...)
 		}
 	}
 }
 
+// newSharing returns the model of readers and writers that share one lock.
 func newSharing(r sharingRules) *machine[sharing] {
 	m := &machine[sharing]{violation: r.violation, canonical: sharing.canonical}
 	onMasters := r.onMasters(m)
 	onMasters(func(_ *sharing, m *sharingMaster) bool {
 		m.counter++
-		return m.readers|m.writer == 0
+		return m.readers == 0 && m.writer == 0
 	}, "a failed attempt counts on %s")
 	onMasters(func(_ *sharing, m *sharingMaster) bool {
 		m.token = 0
@@ -109,7 +119,7 @@ func newSharing(r sharingRules) *machine[sharing] {
 	}, "the last shared token expires on %s")
 
 	for c, role := range r.clients {
-		name := map[rune]string{'R': "reader ", 'O': "old reader ", 'W': "writer "}[role] + clientName(c)
+		name := roleNames[role] + " " + clientName(c)
 		m.add(func(s *sharing) bool { return s.ask(c) }, "%s sends an acquire", name)
 		onMasters(func(s *sharing, m *sharingMaster) bool { return r.acquire(s, m, c) },
 			"the acquire of %s reaches %s", name)
@@ -119,7 +129,7 @@ func newSharing(r sharingRules) *machine[sharing] {
 			"%s extends on %s", name)
 		onMasters(func(_ *sharing, m *sharingMaster) bool { return r.vanish(m, c) }, "%s vanishes from %s", name)
 
-		for n := uint8(1); n <= r.counter; n++ {
+		for n := uint8(1); n <= r.maxCounter; n++ {
 			m.add(func(s *sharing) bool { return s.beginConfirm(c, n) }, "%s sends a confirmation of %d", name, n)
 			m.add(func(s *sharing) bool { return r.grant(s, c, n) }, "%s gets the lock with token %d", name, n)
 			onMasters(func(s *sharing, m *sharingMaster) bool { return r.confirm(s, m, c, n) },
@@ -131,8 +141,9 @@ func newSharing(r sharingRules) *machine[sharing] {
 
 // ask makes client c send its acquire.
 func (s *sharing) ask(c int) bool {
+	const noProposal = 0
 	plain := tokens{clients: s.clients}
-	ok := plain.ask(c, 0)
+	ok := plain.ask(c, noProposal)
 	s.clients = plain.clients
 	return ok
 }
@@ -168,7 +179,7 @@ func (r sharingRules) mayAccept(s *sharing, c int, n uint8) bool {
 	switch confirms := s.clients[c].token; {
 	case confirms != 0:
 		return confirms == n && mayConfirm(agreeing)
-	case r.clients[c] != 'W':
+	case r.clients[c] != writerRole:
 		return mayRead(p)
 	}
 	return mayAcquire(agreeing)
@@ -196,7 +207,7 @@ func (r sharingRules) acquire(s *sharing, m *sharingMaster, c int) bool {
 	switch {
 	case s.clients[c].phase == waiting || m.writer != 0:
 		return false
-	case r.clients[c] == 'W':
+	case r.clients[c] == writerRole:
 		m.counter++
 		return r.enter(m, c, m.counter) && s.answer(m, c, m.counter)
 	case r.defect == everyReaderCounts:
@@ -204,7 +215,7 @@ func (r sharingRules) acquire(s *sharing, m *sharingMaster, c int) bool {
 		m.token = m.counter
 	case m.token > 0 && (m.token == m.counter || r.defect == joinIgnoresCounter):
 		// The reader reuses the last readers' token, because no later token has been counted.
-	case m.marks != 0 && r.clients[c] == 'R':
+	case m.marks != 0 && r.clients[c] == readerRole:
 		// A mark keeps the list open, except for readers of version 0.3.
 	case m.readers != 0:
 		return false // the list is closed
@@ -233,11 +244,11 @@ func (r sharingRules) enter(m *sharingMaster, c int, token uint8) bool {
 	m.marks &^= 1 << c
 
 	blockedByWriter := m.writer&^(1<<c) != 0
-	blockedByReaders := m.readers != 0 && (r.clients[c] == 'W' || m.token != token)
+	blockedByReaders := m.readers != 0 && (r.clients[c] == writerRole || m.token != token)
 	switch {
 	case blockedByWriter || blockedByReaders:
 		return false
-	case r.clients[c] == 'W':
+	case r.clients[c] == writerRole:
 		m.writer = 1 << c
 	default:
 		m.readers |= 1 << c
@@ -245,7 +256,7 @@ func (r sharingRules) enter(m *sharingMaster, c int, token uint8) bool {
 	}
 
 	m.counter = max(m.counter, token)
-	if r.clients[c] == 'R' && (staysOpen || m.open()) {
+	if r.clients[c] == readerRole && (staysOpen || m.open()) {
 		m.marks |= 1 << c
 	}
 	return true
@@ -255,7 +266,7 @@ func (r sharingRules) enter(m *sharingMaster, c int, token uint8) bool {
 func (r sharingRules) confirm(s *sharing, m *sharingMaster, c int, n uint8) bool {
 	sent := hasBit(s.clients[c].confirmed, n)
 	hasKey := hasBit(m.readers|m.writer, c)
-	admitted := r.clients[c] == 'R' && m.token == n && m.open()
+	admitted := r.clients[c] == readerRole && m.token == n && m.open()
 	counterIsAhead := m.counter > n && !admitted
 	if !sent || !hasKey || counterIsAhead {
 		return false
@@ -275,7 +286,7 @@ func (r sharingRules) repair(s *sharing, m *sharingMaster, c int, bound uint8) b
 	token := s.clients[c].token
 	takesOver := m.token < bound || r.defect == repairTakesAnyList
 	hasOtherList := m.readers != 0 && m.token != token
-	if r.clients[c] == 'R' && hasOtherList && takesOver {
+	if r.clients[c] == readerRole && hasOtherList && takesOver {
 		m.token = token
 		if r.defect != marksStay {
 			m.marks = 0

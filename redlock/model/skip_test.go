@@ -10,19 +10,21 @@ import (
 // This model adds skips to that of shared_test.go. In a skip, a reader has a quorum agree never to
 // grant the tokens between its own and a bound. It may then open masters whose counters are in that
 // range. The model begins when reader A has its token from a bare quorum.
+//
+// In a list of clients, R is a reader, W is a writer, and O is a reader of version 0.3.
 
 func TestSkipKeepsBothGuarantees(t *testing.T) {
-	requireSafe(t, newSkipping(sharingRules{clients: "RW", counter: skipBound}))
+	requireSafe(t, newSkipping(sharingRules{clients: "RW", maxCounter: skipBound}))
 }
 
 func TestSkipNeedsEachRule(t *testing.T) {
 	for _, rules := range []sharingRules{
-		{defect: skipNeedsNoQuorum, clients: "RW", counter: skipBound},
-		{defect: skipKeepsCounter, clients: "RW", counter: skipBound},
-		{defect: closedListSkips, clients: "RW", counter: skipBound},
-		{defect: boundIncluded, clients: "RO", counter: skipBound, leases: true},
-		{defect: repairTakesAnyList, clients: "RR", counter: 2, leases: true},
-		{defect: marksStay, clients: "RR", counter: skipBound},
+		{defect: skipNeedsNoQuorum, clients: "RW", maxCounter: skipBound},
+		{defect: skipKeepsCounter, clients: "RW", maxCounter: skipBound},
+		{defect: closedListSkips, clients: "RW", maxCounter: skipBound},
+		{defect: boundIncluded, clients: "RO", maxCounter: skipBound, leases: true},
+		{defect: repairTakesAnyList, clients: "RR", maxCounter: 2, leases: true},
+		{defect: marksStay, clients: "RR", maxCounter: skipBound},
 	} {
 		t.Run(string(rules.defect), func(t *testing.T) { requireCounterexample(t, newSkipping(rules)) })
 	}
@@ -44,6 +46,8 @@ const (
 	skipBound = 3 // A skips the tokens above its own and below this one
 )
 
+// newSkipping returns the model of newSharing, in which reader A already holds the lock and may
+// skip.
 func newSkipping(r sharingRules) *machine[sharing] {
 	m := newSharing(r)
 	m.start.clients[readerA] = tokenClient{phase: granted, token: tokenOfA}
@@ -120,8 +124,8 @@ func (r sharingRules) wrongNewcomer(s *sharing) string {
 		if earlier.phase != granted {
 			continue
 		}
-		for p.n = 1; p.n <= r.counter; p.n++ {
-			tooLow := p.n < earlier.token || (p.n == earlier.token && r.clients[c] == 'W')
+		for p.n = 1; p.n <= r.maxCounter; p.n++ {
+			tooLow := p.n < earlier.token || (p.n == earlier.token && r.clients[c] == writerRole)
 			differs := p.n != earlier.token && s.hasMajority(c, earlier.token)
 			if (tooLow || differs) && mayRead(p) {
 				return fmt.Sprintf("%s has token %d, and a new reader gets %d", clientName(c), earlier.token, p.n)

@@ -28,6 +28,8 @@ const (
 
 const slotCount = 2
 
+func otherSlot(slot int) int { return 1 - slot }
+
 // slots is one state. It needs no clock: lease_test.go shows that a client stops counting a grant
 // before the key expires.
 type slots struct {
@@ -41,20 +43,21 @@ type slotMaster struct {
 	counted [slotCount]uint8 // bit c: client c counts a grant of this key
 }
 
+// newSlots returns the model of clients that each ask for any slot, and then commit to one.
 func newSlots(defect slotDefect) *machine[slots] {
 	m := &machine[slots]{canonical: slots.canonical, violation: func(s slots) string { return s.violation(defect) }}
 	for c := range maxClients {
-		name, client := clientName(c), uint8(1)<<c
+		name, clientBit := clientName(c), uint8(1)<<c
 		for slot := range slotCount {
 			m.add(func(s *slots) bool { return s.choose(c, slot, defect) }, "%s chooses slot %d", name, slot)
 
 			for i := range masterCount {
 				at := masterName(i)
-				m.add(func(s *slots) bool { return s.masters[i].takeAny(client, slot, defect) },
+				m.add(func(s *slots) bool { return s.masters[i].takeAny(clientBit, slot, defect) },
 					"%s's acquire gets slot %d on %s", name, slot, at)
-				m.add(func(s *slots) bool { return hasBit(s.chosen[c], slot) && s.masters[i].take(client, slot) },
+				m.add(func(s *slots) bool { return hasBit(s.chosen[c], slot) && s.masters[i].take(clientBit, slot) },
 					"%s's request for slot %d reaches %s", name, slot, at)
-				m.add(func(s *slots) bool { return s.masters[i].expire(client, slot) },
+				m.add(func(s *slots) bool { return s.masters[i].expire(clientBit, slot) },
 					"%s's key for slot %d expires on %s", name, slot, at)
 			}
 		}
@@ -69,28 +72,28 @@ func (s *slots) choose(c, slot int, defect slotDefect) bool {
 	return first || defect == choiceChanges
 }
 
-// expire deletes a client's key for a slot. In all methods of slotMaster, client is the client's bit.
-func (m *slotMaster) expire(client uint8, slot int) bool {
-	m.holder[slot] &^= client
-	m.counted[slot] &^= client
+// expire deletes a client's key for a slot.
+func (m *slotMaster) expire(clientBit uint8, slot int) bool {
+	m.holder[slot] &^= clientBit
+	m.counted[slot] &^= clientBit
 	return true
 }
 
 // takeAny runs an acquire that accepts any slot. The model lets the master pick any free one.
-func (m *slotMaster) takeAny(client uint8, slot int, defect slotDefect) bool {
-	keepsOtherSlot := m.holder[1-slot] == client && defect != acquireMovesKey
+func (m *slotMaster) takeAny(clientBit uint8, slot int, defect slotDefect) bool {
+	keepsOtherSlot := m.holder[otherSlot(slot)] == clientBit && defect != acquireMovesKey
 	if m.holder[slot] != 0 || keepsOtherSlot {
 		return false
 	}
-	return m.take(client, slot)
+	return m.take(clientBit, slot)
 }
 
 // take runs an acquire or a repair for one slot. It deletes the client's key of the other slot.
-func (m *slotMaster) take(client uint8, slot int) bool {
-	m.holder[1-slot] &^= client
+func (m *slotMaster) take(clientBit uint8, slot int) bool {
+	m.holder[otherSlot(slot)] &^= clientBit
 	if m.holder[slot] == 0 {
-		m.holder[slot] = client
-		m.counted[slot] |= client
+		m.holder[slot] = clientBit
+		m.counted[slot] |= clientBit
 	}
 	return true
 }

@@ -13,7 +13,7 @@ import (
 // token is smaller. This holds although keys vanish at any time, and without any clock. Counters do
 // not fall.
 func TestTokensAreUniqueAndOrdered(t *testing.T) {
-	requireSafe(t, newTokens(tokenBounds{clients: 2, counter: 3}, noTokenDefect))
+	requireSafe(t, newTokens(tokenBounds{clients: 2, maxCounter: 3}, noTokenDefect))
 }
 
 // The search finds equal tokens as soon as one rule is missing.
@@ -30,7 +30,7 @@ func TestTokensNeedEachRule(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			requireCounterexample(t, newTokens(tokenBounds{clients: 2, counter: 3}, tt.defect))
+			requireCounterexample(t, newTokens(tokenBounds{clients: 2, maxCounter: 3}, tt.defect))
 		})
 	}
 }
@@ -49,8 +49,8 @@ const (
 
 // tokenBounds limits the size of the model.
 type tokenBounds struct {
-	clients int // up to maxClients
-	counter int // the search leaves out states in which a master counts beyond this; up to 7
+	clients    int // up to maxClients
+	maxCounter int // the search leaves out states in which a master counts beyond this; up to 7
 }
 
 // tokens is one state of the model. As in the model of the lease, each client acquires the lock
@@ -77,6 +77,7 @@ type tokenClient struct {
 	before    uint8 // bit c: client c had its lock before this client asked
 }
 
+// A tokenPhase is how far a client has come in getting its token.
 type tokenPhase uint8
 
 const (
@@ -86,6 +87,7 @@ const (
 	granted
 )
 
+// newTokens returns the model of clients that each acquire the lock and choose a token.
 func newTokens(b tokenBounds, defect tokenDefect) *machine[tokens] {
 	m := &machine[tokens]{violation: tokens.violation, canonical: tokens.canonical}
 	for i := range masterCount {
@@ -94,12 +96,12 @@ func newTokens(b tokenBounds, defect tokenDefect) *machine[tokens] {
 
 	for c := range b.clients {
 		name := clientName(c)
-		for proposal := range uint8(2) {
-			m.add(func(s *tokens) bool { return s.ask(c, 1+proposal) },
-				"%s sends an acquire that proposes %d", name, 1+proposal)
+		for _, proposal := range []uint8{1, 2} {
+			m.add(func(s *tokens) bool { return s.ask(c, proposal) },
+				"%s sends an acquire that proposes %d", name, proposal)
 		}
 		for i := range masterCount {
-			addTokenRequests(m, c, i, uint8(b.counter), defect)
+			addTokenRequests(m, c, i, uint8(b.maxCounter), defect)
 			addTokenDecisions(m, c, i, defect)
 		}
 	}
@@ -127,13 +129,14 @@ func addTokenRequests(m *machine[tokens], c, i int, maxCounter uint8, defect tok
 // addTokenDecisions adds the steps in which client c acts on the replies of master i and the next
 // master.
 func addTokenDecisions(m *machine[tokens], c, i int, defect tokenDefect) {
+	const rightClock, wrongClock = false, true
 	name := clientName(c)
 	j := (i + 1) % masterCount
 	for _, pair := range [][2]int{{i, j}, {j, i}} {
 		first, second := masterName(pair[0]), masterName(pair[1])
-		m.add(func(s *tokens) bool { return s.choose(c, pair, false, defect) },
+		m.add(func(s *tokens) bool { return s.choose(c, pair, rightClock, defect) },
 			"%s decides on the replies of %s and %s", name, first, second)
-		m.add(func(s *tokens) bool { return s.choose(c, pair, true, defect) },
+		m.add(func(s *tokens) bool { return s.choose(c, pair, wrongClock, defect) },
 			"%s decides on the replies of %s, whose clock is wrong, and %s", name, first, second)
 	}
 
