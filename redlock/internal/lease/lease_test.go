@@ -3,6 +3,7 @@ package lease_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"slices"
 	"testing"
@@ -53,7 +54,7 @@ func (h *holder) requireLeft(want time.Duration) {
 	require.Equal(h.t, want, h.Left(), "time left")
 }
 
-// requireLosses checks that Terms.Lost has received these very errors, and no others.
+// requireLosses checks that Terms.Lost has received exactly these errors, compared by identity.
 func (h *holder) requireLosses(want ...error) {
 	h.t.Helper()
 	require.True(h.t, slices.Equal(want, h.losses), "Lost has received %v, want %v", h.losses, want)
@@ -72,9 +73,11 @@ func TestValiditySubtractsTheDrift(t *testing.T) {
 		"large drift":                     {factor: 0.25, ttl: time.Second, want: 748 * time.Millisecond},
 		"TTL below the margin":            {factor: 0, ttl: time.Millisecond, want: -time.Millisecond},
 	} {
-		terms := lease.Terms{DriftFactor: test.factor}
+		t.Run(name, func(t *testing.T) {
+			terms := lease.Terms{DriftFactor: test.factor}
 
-		assert.Equal(t, test.want, terms.Validity(test.ttl), name)
+			assert.Equal(t, test.want, terms.Validity(test.ttl))
+		})
 	}
 }
 
@@ -93,26 +96,28 @@ func TestLeaseCountsFromItsStart(t *testing.T) {
 func TestErrReportsExpiryExactlyOnTime(t *testing.T) {
 	h := newHolder(t)
 
-	h.clock.Advance(validity - 1)
+	h.clock.Advance(validity - time.Nanosecond)
 	require.NoError(t, h.Err())
 
-	h.clock.Advance(1)
+	h.clock.Advance(time.Nanosecond)
 	require.ErrorIs(t, h.Err(), lease.ErrExpired)
-	h.requireLosses() // the caller of Err may hold a mutex that Lost needs
+	assert.Empty(t, h.losses) // the caller of Err may hold a mutex that Lost needs
 }
 
 func TestLeftFollowsTheClockThatHasAdvancedFurther(t *testing.T) {
-	for step, want := range map[time.Duration]time.Duration{
-		-time.Hour:  validity - time.Second,
-		time.Second: validity - 2*time.Second,
-		time.Hour:   0,
+	for name, test := range map[string]struct{ step, want time.Duration }{
+		"the wall clock steps back":            {step: -time.Hour, want: validity - time.Second},
+		"the wall clock steps forward":         {step: time.Second, want: validity - 2*time.Second},
+		"the wall clock steps past the expiry": {step: time.Hour, want: 0},
 	} {
-		h := newHolder(t)
+		t.Run(name, func(t *testing.T) {
+			h := newHolder(t)
 
-		h.clock.Advance(time.Second)
-		h.clock.StepWall(step)
+			h.clock.Advance(time.Second)
+			h.clock.StepWall(test.step)
 
-		h.requireLeft(want)
+			h.requireLeft(test.want)
+		})
 	}
 }
 
@@ -139,8 +144,8 @@ func TestProlongCountsFromTheRequestAndNeverShortens(t *testing.T) {
 			accepted: true, left: validity - time.Second,
 		},
 		"just before the old lease expires": {
-			sent: 2 * time.Second, answered: validity - 1, ttl: ttl,
-			accepted: true, left: 2*time.Second + 1,
+			sent: 2 * time.Second, answered: validity - time.Nanosecond, ttl: ttl,
+			accepted: true, left: 2*time.Second + time.Nanosecond,
 		},
 		"when the old lease expires": {
 			sent: 2 * time.Second, answered: validity, ttl: ttl,
@@ -155,8 +160,8 @@ func TestProlongCountsFromTheRequestAndNeverShortens(t *testing.T) {
 			accepted: true, left: shortValidity,
 		},
 		"just before the new lease expires": {
-			sent: 0, answered: shortValidity - 1, ttl: time.Second,
-			accepted: true, left: validity - shortValidity + 1,
+			sent: 0, answered: shortValidity - time.Nanosecond, ttl: time.Second,
+			accepted: true, left: validity - shortValidity + time.Nanosecond,
 		},
 		"when the new lease expires": {
 			sent: 0, answered: shortValidity, ttl: time.Second,
@@ -189,29 +194,42 @@ func TestProlongKeepsTheLaterEndIfExtensionsOvertakeEachOther(t *testing.T) {
 
 func TestProlongDoesNotReviveAnEndedLease(t *testing.T) {
 	for _, reason := range endReasons {
-		h := newHolder(t)
-		h.End(reason)
+		t.Run(reason.Error(), func(t *testing.T) {
+			h := newHolder(t)
+			h.End(reason)
 
-		accepted := h.Prolong(h.clock.Now(), 2*ttl)
+			accepted := h.Prolong(h.clock.Now(), 2*ttl)
 
-		assert.False(t, accepted, "extension after %q", reason)
-		h.requireLeft(0)
-		require.ErrorIs(t, h.Err(), reason)
+			assert.False(t, accepted)
+			h.requireLeft(0)
+			require.ErrorIs(t, h.Err(), reason)
+		})
 	}
 }
 
+// Callers that cache the expiry recompute it when the number of shortenings changes.
 func TestProlongCountsAShorteningOnlyIfOneClockShowsAnEarlierEnd(t *testing.T) {
 	// The extension gains one second, so only a larger step back makes the lease end earlier.
-	for step, want := range map[time.Duration]int64{0: 0, time.Second: 0, -time.Second: 0, -time.Second - 1: 1} {
-		h := newHolder(t)
-		ctx := h.attach()
-		h.clock.Advance(time.Second)
-		h.clock.StepWall(step)
+	for name, test := range map[string]struct {
+		step time.Duration
+		want int64
+	}{
+		"no step":                 {step: 0, want: 0},
+		"a step forward":          {step: time.Second, want: 0},
+		"a step back by the gain": {step: -time.Second, want: 0},
+		"a larger step back":      {step: -time.Second - time.Nanosecond, want: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHolder(t)
+			ctx := h.attach()
+			h.clock.Advance(time.Second)
+			h.clock.StepWall(test.step)
 
-		h.Prolong(h.clock.Now(), ttl)
+			h.Prolong(h.clock.Now(), ttl)
 
-		h.requireLeft(validity)
-		assert.Equal(t, want, ctx.Shortenings(), "shortenings after a clock step of %v", step)
+			h.requireLeft(validity)
+			assert.Equal(t, test.want, ctx.Shortenings())
+		})
 	}
 }
 
@@ -229,14 +247,16 @@ func TestProlongClearsTheLastFailure(t *testing.T) {
 func TestEndKeepsTheFirstReason(t *testing.T) {
 	for _, first := range endReasons {
 		for _, second := range endReasons {
-			h := newHolder(t)
-			ctx := h.attach()
+			t.Run(fmt.Sprint(first, ", then ", second), func(t *testing.T) {
+				h := newHolder(t)
+				ctx := h.attach()
 
-			h.End(first)
-			require.ErrorIs(t, cause(ctx), first)
+				h.End(first)
+				require.ErrorIs(t, cause(ctx), first)
 
-			require.ErrorIs(t, h.End(second), first)
-			require.ErrorIs(t, h.Err(), first)
+				require.ErrorIs(t, h.End(second), first)
+				require.ErrorIs(t, h.Err(), first)
+			})
 		}
 	}
 }
@@ -258,13 +278,15 @@ func TestEndExplainsTheReason(t *testing.T) {
 		{reason: lease.ErrLost, extension: lease.ErrRevoked, want: "revoked by an operator"},
 		{reason: lease.ErrReleased, extension: failure, want: "lock already released"},
 	} {
-		h := newHolder(t)
-		h.NoteFailedExtension(c.extension)
+		t.Run(c.want, func(t *testing.T) {
+			h := newHolder(t)
+			h.NoteFailedExtension(c.extension)
 
-		h.End(c.reason)
+			h.End(c.reason)
 
-		require.ErrorIs(t, h.Err(), c.reason)
-		assert.EqualError(t, h.Err(), `redlock: lock "job": `+c.want)
+			require.ErrorIs(t, h.Err(), c.reason)
+			assert.EqualError(t, h.Err(), `redlock: lock "job": `+c.want)
+		})
 	}
 }
 
@@ -274,20 +296,22 @@ func TestAnnounceReportsALossOnceAndNoRelease(t *testing.T) {
 		lease.ErrLost:     {lease.ErrLost},
 		lease.ErrReleased: nil,
 	} {
-		h := newHolder(t)
-		h.Watch()
+		t.Run(reason.Error(), func(t *testing.T) {
+			h := newHolder(t)
+			h.Watch()
 
-		h.Announce()
-		h.requireLosses() // the lease is still valid
+			h.Announce()
+			assert.Empty(t, h.losses) // the lease is still valid
 
-		h.End(reason)
-		h.Announce()
-		h.requireLosses(want...)
+			h.End(reason)
+			h.Announce()
+			h.requireLosses(want...)
 
-		// Neither another call nor the timer reports the loss again.
-		h.Announce()
-		h.clock.Advance(ttl)
-		h.requireLosses(want...)
+			// Neither another call nor the timer reports the loss again.
+			h.Announce()
+			h.clock.Advance(ttl)
+			h.requireLosses(want...)
+		})
 	}
 }
 
@@ -298,7 +322,7 @@ func TestAnnounceNeedsNoCallback(t *testing.T) {
 
 	h.Announce()
 
-	h.requireLosses()
+	assert.Empty(t, h.losses)
 }
 
 func TestTimerAnnouncesALossThatEndDidNotAnnounce(t *testing.T) {
@@ -324,10 +348,10 @@ func TestTimerExpiresTheLeaseExactlyOnTime(t *testing.T) {
 			h.clock.Advance(time.Second)
 			meanwhile(h)
 
-			h.clock.Advance(h.Left() - 1)
+			h.clock.Advance(h.Left() - time.Nanosecond)
 			require.NoError(t, cause(ctx))
 
-			h.clock.Advance(1)
+			h.clock.Advance(time.Nanosecond)
 			require.ErrorIs(t, cause(ctx), lease.ErrExpired)
 			h.requireLosses(lease.ErrExpired)
 		})
@@ -355,14 +379,20 @@ func (c *pausingClock) AfterFunc(d time.Duration, f func()) func() bool {
 }
 
 func TestTimerIsNotLateAfterAProcessPause(t *testing.T) {
-	for _, pauses := range [][]time.Duration{{time.Millisecond}, {time.Second, time.Second}, {validity}} {
-		h := newHolder(t)
-		h.Terms.Clock = &pausingClock{Virtual: h.clock, pauses: pauses}
+	for name, pauses := range map[string][]time.Duration{
+		"a short pause":              {time.Millisecond},
+		"two pauses in a row":        {time.Second, time.Second},
+		"a pause of the whole lease": {validity},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHolder(t)
+			h.Terms.Clock = &pausingClock{Virtual: h.clock, pauses: pauses}
 
-		h.Watch()
-		h.clock.Advance(h.Left())
+			h.Watch()
+			h.clock.Advance(h.Left())
 
-		h.requireLosses(lease.ErrExpired)
+			h.requireLosses(lease.ErrExpired)
+		})
 	}
 }
 
@@ -381,15 +411,17 @@ func TestWatchSetsOneTimerWhichAReleaseStops(t *testing.T) {
 
 func TestAttachCancelsTheContextIfTheLeaseIsOver(t *testing.T) {
 	for _, reason := range endReasons {
-		h := newHolder(t)
-		h.Watch()
-		h.End(reason)
+		t.Run(reason.Error(), func(t *testing.T) {
+			h := newHolder(t)
+			h.Watch()
+			h.End(reason)
 
-		require.ErrorIs(t, cause(h.attach()), reason)
+			require.ErrorIs(t, cause(h.attach()), reason)
+		})
 	}
 }
 
-// Otherwise each call of Err would cancel all of them again.
+// If the lease kept its canceled contexts, each call of Err would cancel all of them again.
 func TestEndDropsTheContexts(t *testing.T) {
 	h := newHolder(t)
 	ctx := weak.Make(h.attach())
