@@ -24,7 +24,8 @@ const (
 // onLink runs f in virtual time, with an open connection.
 func onLink(t *testing.T, f func(*testing.T, *Link, net.Conn)) {
 	synctest.Test(t, func(t *testing.T) {
-		network := NewNetwork(1)
+		const seed = 1
+		network := NewNetwork(seed)
 		defer network.Close()
 		l := network.NewServer().NewLink(trip)
 		c, err := l.Dial(t.Context(), "", "")
@@ -33,15 +34,22 @@ func onLink(t *testing.T, f func(*testing.T, *Link, net.Conn)) {
 	})
 }
 
+// The expected outcomes of a dial or a read.
+const (
+	works  = "works"
+	silent = "silent" // it times out
+	fails  = "fails"  // the connection is refused or reset
+)
+
 // outcome names the result of a dial or a read.
 func outcome(err error) string {
 	switch {
 	case err == nil:
-		return "works"
+		return works
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
-		return "silent"
+		return silent
 	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.ECONNREFUSED):
-		return "fails"
+		return fails
 	}
 	return err.Error()
 }
@@ -68,10 +76,10 @@ func observe(t *testing.T, l *Link, c net.Conn) view {
 func TestFaultsHoldUpOrLosePackets(t *testing.T) {
 	breaks := func(f Fault) func(*Link) func() { return func(l *Link) func() { return l.Break(f) } }
 	var (
-		arrived    = view{ran: true, reply: "works", dial: "works"}
-		notArrived = view{ran: false, reply: "silent", dial: "works"}
-		refused    = view{ran: false, reply: "fails", dial: "fails"}
-		reset      = view{ran: false, reply: "fails", dial: "works"}
+		arrived    = view{ran: true, reply: works, dial: works}
+		notArrived = view{ran: false, reply: silent, dial: works}
+		refused    = view{ran: false, reply: fails, dial: fails}
+		reset      = view{ran: false, reply: fails, dial: works}
 	)
 	const delay = 1500 * time.Millisecond // ends between the first observation and the second
 
@@ -81,17 +89,17 @@ func TestFaultsHoldUpOrLosePackets(t *testing.T) {
 	}{
 		"HoldsRequests": {
 			begin:  breaks(Fault{HoldsRequests: true}),
-			during: view{ran: false, reply: "silent", dial: "silent"},
+			during: view{ran: false, reply: silent, dial: silent},
 			after:  arrived,
 		},
 		"HoldsReplies": {
 			begin:  breaks(Fault{HoldsReplies: true}),
-			during: view{ran: true, reply: "silent", dial: "silent"},
+			during: view{ran: true, reply: silent, dial: silent},
 			after:  arrived,
 		},
 		"ReplyDelay": {
 			begin:  breaks(Fault{ReplyDelay: delay}),
-			during: view{ran: true, reply: "silent", dial: "works"},
+			during: view{ran: true, reply: silent, dial: works},
 			after:  arrived,
 		},
 		"Drop": {
@@ -161,7 +169,7 @@ func TestResetLosesTheReplyOnItsWay(t *testing.T) {
 
 		l.Reset()
 
-		assert.Equal(t, view{ran: true, reply: "fails", dial: "works"}, observe(t, l, c))
+		assert.Equal(t, view{ran: true, reply: fails, dial: works}, observe(t, l, c))
 	})
 }
 
@@ -171,20 +179,20 @@ func TestBreakDelaysARequestSentAtTheSameInstant(t *testing.T) {
 
 		l.Break(Fault{RequestDelay: time.Minute})
 
-		assert.Equal(t, view{ran: false, reply: "silent", dial: "works"}, observe(t, l, c))
+		assert.Equal(t, view{ran: false, reply: silent, dial: works}, observe(t, l, c))
 	})
 }
 
 func TestTapReportsACommandWhenItIsSentAndWhenItHasRun(t *testing.T) {
 	onLink(t, func(t *testing.T, l *Link, c net.Conn) {
 		reports := make(chan string, 4)
-		l.server.Tap(func(_ *Link, words []string, ran bool) { reports <- fmt.Sprint(words, ran) })
+		l.server.Tap(func(_ *Link, words []string, ran bool) { reports <- fmt.Sprintf("%v ran=%t", words, ran) })
 
 		// The command is reported as a whole, even though it is written in two parts.
 		io.WriteString(c, setKey[:10])
 		io.WriteString(c, setKey[10:])
 
-		assert.Equal(t, "[SET k v] false", <-reports)
-		assert.Equal(t, "[SET k v] true", <-reports)
+		assert.Equal(t, "[SET k v] ran=false", <-reports)
+		assert.Equal(t, "[SET k v] ran=true", <-reports)
 	})
 }

@@ -27,76 +27,118 @@ return {refused.err, done, done.ok, type(missing), missing, true, 2.9,
 
 // hoursLeft is a command that returns the TTL of k in whole hours, so that the reply does not depend
 // on how fast the test runs.
-const hoursLeft = "EVAL|return math.ceil(redis.call('PTTL', KEYS[1]) / 3600000)|1|k"
+var hoursLeft = []any{"EVAL", "return math.ceil(redis.call('PTTL', KEYS[1]) / 3600000)", "1", "k"}
 
-// commands run in this order. Bars separate their arguments.
-var commands = []string{
+// TTLs in milliseconds.
+const oneHour, twoHours = "3600000", "7200000"
+
+// commands run in this order, on the simulated server and on a real one.
+var commands = [][]any{
 	// A missing key.
-	"PING", "GET|k", "PTTL|k", "PEXPIRE|k|100", "DEL|k", "SET|k|a|XX",
+	{"PING"},
+	{"GET", "k"},
+	{"PTTL", "k"},
+	{"PEXPIRE", "k", "100"},
+	{"DEL", "k"},
+	{"SET", "k", "a", "XX"},
+
 	// A key without a TTL.
-	"SET|k|a|NX", "SET|k|b|NX", "GET|k", "PTTL|k",
+	{"SET", "k", "a", "NX"},
+	{"SET", "k", "b", "NX"},
+	{"GET", "k"},
+	{"PTTL", "k"},
+
 	// Setting, keeping and clearing a TTL.
-	"PEXPIRE|k|3600000", hoursLeft, "SET|k|b|XX|KEEPTTL", hoursLeft, "SET|k|c", "PTTL|k",
-	"SET|k|d|PX|7200000", hoursLeft,
+	{"PEXPIRE", "k", oneHour},
+	hoursLeft,
+	{"SET", "k", "b", "XX", "KEEPTTL"},
+	hoursLeft,
+	{"SET", "k", "c"},
+	{"PTTL", "k"},
+	{"SET", "k", "d", "PX", twoHours},
+	hoursLeft,
+
 	// Invalid arguments.
-	"SET|k|e|PX|0", "SET|k|e|PX|1.5", "SET|k|e|NEVER", "PEXPIRE|k|soon",
+	{"SET", "k", "e", "PX", "0"},
+	{"SET", "k", "e", "PX", "1.5"},
+	{"SET", "k", "e", "NEVER"},
+	{"PEXPIRE", "k", "soon"},
+
 	// Reading several keys.
-	"MGET|k|missing", "SCAN|0|MATCH|k*|COUNT|1000", "SCAN|0|MATCH|x*|COUNT|1000",
+	{"MGET", "k", "missing"},
+	{"SCAN", "0", "MATCH", "k*", "COUNT", "1000"},
+	{"SCAN", "0", "MATCH", "x*", "COUNT", "1000"},
+
 	// Three ways to delete a key.
-	"SET|k|f|PXAT|1", "GET|k", "SET|k|g", "PEXPIRE|k|0", "GET|k", "SET|k|h", "DEL|k",
+	{"SET", "k", "f", "PXAT", "1"},
+	{"GET", "k"},
+	{"SET", "k", "g"},
+	{"PEXPIRE", "k", "0"},
+	{"GET", "k"},
+	{"SET", "k", "h"},
+	{"DEL", "k"},
+
 	// A channel without subscribers.
-	"PUBLISH|channel|message",
+	{"PUBLISH", "channel", "message"},
+
 	// Scripts. The hash is the SHA-1 of "return 1".
-	"EVAL|return 1|0", "EVALSHA|e0e1f9fabfc9d4800c877a703b823ac0578ff8db|0",
-	"EVAL|return {err = 'MINE no'}|0", "EVAL|return|0",
-	"EVAL|" + conversions + "|1|k|value", "GET|k",
+	{"EVAL", "return 1", "0"},
+	{"EVALSHA", "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "0"},
+	{"EVAL", "return {err = 'MINE no'}", "0"},
+	{"EVAL", "return", "0"},
+	{"EVAL", conversions, "1", "k", "value"},
+	{"GET", "k"},
 }
 
+// Tests on simulated masters are only meaningful if those masters reply as real ones do.
 func TestServerRepliesAsRedisDoes(t *testing.T) {
+	const seed, roundTrip = 1, 0
 	testenv.RedisServer(t)
 	addr := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0].Addr()
 
 	for _, protocol := range []int{2, 3} {
-		network := NewNetwork(1)
-		defer network.Close()
-		simulated := network.NewServer().NewLink(0).Options()
-		simulated.Protocol = protocol
+		t.Run(fmt.Sprint("RESP", protocol), func(t *testing.T) {
+			network := NewNetwork(seed)
+			defer network.Close()
+			simulated := network.NewServer().NewLink(roundTrip).Options()
+			simulated.Protocol = protocol
 
-		got := collectReplies(t, simulated)
-		want := collectReplies(t, &redis.Options{Addr: addr, Protocol: protocol})
+			got := collectReplies(t, simulated)
+			want := collectReplies(t, &redis.Options{Addr: addr, Protocol: protocol})
 
-		assert.Equal(t, want, got, "RESP%d", protocol)
+			assert.Equal(t, want, got)
+		})
 	}
 }
 
 // collectReplies runs the commands, an unknown script and a subscription on a server, and returns
 // one line for each reply.
 func collectReplies(t *testing.T, o *redis.Options) (lines []string) {
-	o.ReadTimeout, o.DialTimeout = -1, time.Hour
+	t.Helper()
+	const noTimeout = -1
+	o.ReadTimeout, o.DialTimeout = noTimeout, time.Hour
 	ctx, client := testenv.Bounded(t), redis.NewClient(o)
 	defer client.Close()
 
 	for _, command := range commands {
-		var words []any
-		for word := range strings.SplitSeq(command, "|") {
-			words = append(words, word)
-		}
-		reply, err := client.Do(ctx, words...).Result()
+		reply, err := client.Do(ctx, command...).Result()
 		lines = append(lines, fmt.Sprintf("%.40q: %#v, %v", command, reply, err))
 	}
 
 	// Only the prefix of this error is the same on all servers.
-	err := client.EvalSha(ctx, strings.Repeat("0", 40), nil).Err()
+	unknownHash := strings.Repeat("0", 40)
+	err := client.EvalSha(ctx, unknownHash, nil).Err()
 	lines = append(lines, fmt.Sprint(redis.HasErrorPrefix(err, "NOSCRIPT")))
 
-	subscription := client.Subscribe(ctx, "news"+fmt.Sprint(o.Protocol))
+	channel := fmt.Sprint("news", o.Protocol)
+	subscription := client.Subscribe(ctx, channel)
 	defer subscription.Close()
 	receive := func() {
 		message, err := subscription.Receive(ctx)
 		lines = append(lines, fmt.Sprint(message, err))
 	}
 	receive() // the confirmation
-	lines = append(lines, client.Publish(ctx, "news"+fmt.Sprint(o.Protocol), "text").String())
+	lines = append(lines, client.Publish(ctx, channel, "text").String())
 	receive() // the message
 
 	require.NoError(t, client.Del(ctx, "k").Err())
@@ -104,9 +146,10 @@ func collectReplies(t *testing.T, o *redis.Options) (lines []string) {
 }
 
 func TestServerClosesAConnectionThatSendsNoCommand(t *testing.T) {
-	network := NewNetwork(0)
+	const seed, roundTrip = 0, 0
+	network := NewNetwork(seed)
 	defer network.Close()
-	conn, err := network.NewServer().NewLink(0).Dial(t.Context(), "", "")
+	conn, err := network.NewServer().NewLink(roundTrip).Dial(t.Context(), "", "")
 	require.NoError(t, err)
 
 	_, err = conn.Write([]byte("\x16\x03\r\n")) // starts like a TLS handshake
