@@ -11,36 +11,82 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Most tests give the replies of five masters as words such as "d5" (granted) and "h1" (held by
-// client 1). See parseReply for the notation.
+// These ballots have five masters and a quorum of three. A master without a reply is still pending.
 
 func TestBallotClassifiesTheReplies(t *testing.T) {
 	type result struct{ quorate, unreachable, explained, contested, free, taken bool }
-	for replies, want := range map[string]result{
-		"d5 d5":          {},
-		"d5 d5 ..":       {unreachable: true},
-		"e0 y5 h1":       {},
-		"e0 y5 e0":       {unreachable: true, explained: true},
-		"d5 d5 d5":       {quorate: true, explained: true, free: true},
-		"d5 g0 g0":       {quorate: true, free: true},
-		"d5 d5 h1":       {quorate: true, contested: true},
-		"h1 h1 h2":       {quorate: true, explained: true, contested: true},
-		"h1 h1 h1":       {quorate: true, explained: true, contested: true, taken: true},
-		"h1 w1 w2":       {quorate: true, explained: true, contested: true, taken: true},
-		"h1 h2 w1 d5 d5": {quorate: true, explained: true, contested: true},
-	} {
-		b := plainBallot(transport.OpAcquire, replies)
+	tests := map[string]struct {
+		replies  []Reply
+		timedOut bool
+		want     result
+	}{
+		"two grants so far": {
+			replies: []Reply{grant(5), grant(5)},
+			want:    result{},
+		},
+		"two grants and a timeout": {
+			replies:  []Reply{grant(5), grant(5)},
+			timedOut: true,
+			want:     result{unreachable: true},
+		},
+		"two invalid votes": {
+			replies: []Reply{failure, rejoining(5), heldBy(1)},
+			want:    result{},
+		},
+		"three invalid votes": {
+			replies: []Reply{failure, rejoining(5), failure},
+			want:    result{unreachable: true, explained: true},
+		},
+		"a quorum grants": {
+			replies: []Reply{grant(5), grant(5), grant(5)},
+			want:    result{quorate: true, explained: true, free: true},
+		},
+		"a quorum is free, but has not granted": {
+			replies: []Reply{grant(5), noKey, noKey},
+			want:    result{quorate: true, free: true},
+		},
+		"a rival has one master": {
+			replies: []Reply{grant(5), grant(5), heldBy(1)},
+			want:    result{quorate: true, contested: true},
+		},
+		"two rivals share a quorum": {
+			replies: []Reply{heldBy(1), heldBy(1), heldBy(2)},
+			want:    result{quorate: true, explained: true, contested: true},
+		},
+		"one rival has a quorum": {
+			replies: []Reply{heldBy(1), heldBy(1), heldBy(1)},
+			want:    result{quorate: true, explained: true, contested: true, taken: true},
+		},
+		"a rival and reservations form a quorum": {
+			replies: []Reply{heldBy(1), reservedFor(1), reservedFor(2)},
+			want:    result{quorate: true, explained: true, contested: true, taken: true},
+		},
+		"two rivals and a reservation": {
+			replies: []Reply{heldBy(1), heldBy(2), reservedFor(1), grant(5), grant(5)},
+			want:    result{quorate: true, explained: true, contested: true},
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := plainBallot(transport.OpAcquire, tt.replies...)
+			b.TimedOut = tt.timedOut
 
-		got := result{
-			quorate: b.Quorate(), unreachable: b.Unreachable(), explained: b.Explained(),
-			contested: b.Contested(), free: b.Free(), taken: b.Taken(),
-		}
-		assert.Equal(t, want, got, replies)
+			got := result{
+				quorate:     b.Quorate(),
+				unreachable: b.Unreachable(),
+				explained:   b.Explained(),
+				contested:   b.Contested(),
+				free:        b.Free(),
+				taken:       b.Taken(),
+			}
+
+			assert.Equal(t, tt.want, got)
+		})
 	}
 }
 
 func TestBallotCountsAnUnknownStatusAsAFailure(t *testing.T) {
-	b := plainBallot(transport.OpAcquire, "d5 d5")
+	b := plainBallot(transport.OpAcquire, grant(5), grant(5))
 	const unknownStatus = transport.Ahead + 1
 
 	NoChoice{}.Count(b, Reply{Master: 2, Reply: transport.Reply{Status: unknownStatus}})
@@ -51,7 +97,7 @@ func TestBallotCountsAnUnknownStatusAsAFailure(t *testing.T) {
 }
 
 func TestBallotKeepsTheSecondsUntilAMasterRejoins(t *testing.T) {
-	b := plainBallot(transport.OpAcquire, "d5 d5")
+	b := plainBallot(transport.OpAcquire, grant(5), grant(5))
 
 	NoChoice{}.Count(b, Reply{Master: 2, RejoinsIn: time.Minute})
 
@@ -61,21 +107,39 @@ func TestBallotKeepsTheSecondsUntilAMasterRejoins(t *testing.T) {
 
 func TestBallotRecordsWhetherAReleaseWokeAWaiter(t *testing.T) {
 	// In the reply to a release, the counter is a code for what the master did with the lock.
-	for replies, want := range map[string]struct{ handedOver, yielded bool }{
-		"d0 d0 d0": {},
-		"d1 d0 d0": {handedOver: true},
-		"d2 d0 d0": {handedOver: true, yielded: true},
-	} {
-		b := plainBallot(transport.OpRelease, replies)
+	handedOver, yielded := withCounter(deleted, 1), withCounter(deleted, 2)
+	tests := map[string]struct {
+		replies                     []Reply
+		wantHandedOver, wantYielded bool
+	}{
+		"no waiter": {
+			replies: []Reply{deleted, deleted, deleted},
+		},
+		"one master wakes a waiter": {
+			replies:        []Reply{handedOver, deleted, deleted},
+			wantHandedOver: true,
+		},
+		"one master yields to a version 0.1 waiter": {
+			replies:        []Reply{yielded, deleted, deleted},
+			wantHandedOver: true,
+			wantYielded:    true,
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := plainBallot(transport.OpRelease, tt.replies...)
 
-		assert.Equal(t, want.handedOver, b.HandedOver(), replies)
-		assert.Equal(t, want.yielded, b.Yielded(), replies)
+			assert.Equal(t, tt.wantHandedOver, b.HandedOver(), "HandedOver")
+			assert.Equal(t, tt.wantYielded, b.Yielded(), "Yielded")
+		})
 	}
 }
 
+// A server that is listed under two addresses must vote only once, or two quorums might not
+// overlap.
 func TestVotedAsFindsAServerThatHasAlreadyVoted(t *testing.T) {
 	first, second, failed := unique.Make("first"), unique.Make("second"), unique.Make("failed")
-	b := plainBallot(transport.OpAcquire, "")
+	b := plainBallot(transport.OpAcquire)
 	for master, r := range []transport.Reply{
 		{Server: first},
 		{Server: second, Status: transport.Held},
@@ -106,32 +170,78 @@ func TestVotedAsFindsAServerThatHasAlreadyVoted(t *testing.T) {
 }
 
 func TestHolderIsTheClientWithMostMasters(t *testing.T) {
-	for replies, want := range map[string]struct {
-		value   string
-		masters int
+	tests := map[string]struct {
+		replies     []Reply
+		wantValue   string
+		wantMasters int
 	}{
-		"d5 d5 g0":       {},
-		"h1 h2 h2 d5":    {value: clientValue("2"), masters: 2},
-		"h1 h1 h2 h2":    {value: clientValue("1"), masters: 2},
-		"w1 w1 w1 h2 e0": {value: clientValue("2"), masters: 1},
-	} {
-		value, masters := plainBallot(transport.OpAcquire, replies).Holder()
+		"no holder": {
+			replies: []Reply{grant(5), grant(5), noKey},
+		},
+		"one client has more masters": {
+			replies:     []Reply{heldBy(1), heldBy(2), heldBy(2), grant(5)},
+			wantValue:   clientValue(2),
+			wantMasters: 2,
+		},
+		"the first client wins a tie": {
+			replies:     []Reply{heldBy(1), heldBy(1), heldBy(2), heldBy(2)},
+			wantValue:   clientValue(1),
+			wantMasters: 2,
+		},
+		"reservations do not count": {
+			replies:     []Reply{reservedFor(1), reservedFor(1), reservedFor(1), heldBy(2), failure},
+			wantValue:   clientValue(2),
+			wantMasters: 1,
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			value, masters := plainBallot(transport.OpAcquire, tt.replies...).Holder()
 
-		assert.Equal(t, want.value, value, replies)
-		assert.Equal(t, want.masters, masters, replies)
+			assert.Equal(t, tt.wantValue, value)
+			assert.Equal(t, tt.wantMasters, masters)
+		})
 	}
 }
 
 func TestQuietForEndsWhenTheHoldersFirstKeyExpires(t *testing.T) {
 	const limit = 8 * time.Second
-	for replies, want := range map[string]time.Duration{
-		"h4 h4 h4 h1 d0": 4 * time.Second,
-		"h4 h4 w2":       2 * time.Second,
-		"w3 w3 w3 d0":    3 * time.Second,
-		"r6 r5 r7":       5 * time.Second,
-		"h9 h9 h9":       limit,
-		"f4 f4 f4":       0, // another library sends no message
-	} {
-		assert.Equal(t, want, plainBallot(transport.OpWait, replies).QuietFor(limit), replies)
+
+	// The key of client or waiter n expires in n seconds.
+	tests := map[string]struct {
+		replies []Reply
+		want    time.Duration
+	}{
+		"a minority's key does not count": {
+			replies: []Reply{heldBy(4), heldBy(4), heldBy(4), heldBy(1), grant(0)},
+			want:    4 * time.Second,
+		},
+		"a reservation expires first": {
+			replies: []Reply{heldBy(4), heldBy(4), reservedFor(2)},
+			want:    2 * time.Second,
+		},
+		"only reservations": {
+			replies: []Reply{reservedFor(3), reservedFor(3), reservedFor(3), grant(0)},
+			want:    3 * time.Second,
+		},
+		"readers": {
+			replies: []Reply{heldByReadersFor(6), heldByReadersFor(5), heldByReadersFor(7)},
+			want:    5 * time.Second,
+		},
+		"the keys outlast the limit": {
+			replies: []Reply{heldBy(9), heldBy(9), heldBy(9)},
+			want:    limit,
+		},
+		"another library wakes no waiter": {
+			replies: []Reply{otherLibrary(4), otherLibrary(4), otherLibrary(4)},
+			want:    0,
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := plainBallot(transport.OpWait, tt.replies...)
+
+			assert.Equal(t, tt.want, b.QuietFor(limit))
+		})
 	}
 }

@@ -1,7 +1,7 @@
 package vote
 
 import (
-	"strings"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -9,17 +9,32 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// countSurveys counts the replies of five masters to a request for any of three slots, beginning with
-// slot 1. A word has a character for each slot: "*" if the master offers the slot, "-" if the slot
-// is free, or else the digit of its holder.
-func countSurveys(op transport.Op, words string) (*SlotChoice, *Ballot) {
+// A slotStates is what one master reports about slots 0, 1 and 2.
+type slotStates [3]int
+
+// A slot is offered to us, free, or held by another client.
+const (
+	offered = iota - 1
+	free
+	client1
+	client2
+	client3
+	client4
+	client5
+	client6
+	client7
+)
+
+// countSurveys counts the replies to a request for any of three slots that tries slot 1 first. There
+// are five masters, and those without a reply are still pending.
+func countSurveys(op transport.Op, replies []slotStates) (*SlotChoice, *Ballot) {
 	request := transport.Request{Op: op, AnySlot: true, Kind: transport.Kind{Slots: 3, Slot: 1}}
 	c, b := new(SlotChoice), newBallotOfFive(request)
-	for master, word := range strings.Fields(words) {
-		survey := &transport.Survey{Offered: int16(strings.Index(word, "*")), Holders: make([]string, 3)}
-		for slot, holder := range word {
-			if holder != '*' && holder != '-' {
-				survey.Holders[slot] = clientValue(string(holder))
+	for master, states := range replies {
+		survey := &transport.Survey{Offered: int16(slices.Index(states[:], offered)), Holders: make([]string, 3)}
+		for slot, state := range states {
+			if state != offered && state != free {
+				survey.Holders[slot] = clientValue(state)
 			}
 		}
 		r := Reply{Master: master, Reply: transport.Reply{Survey: survey}}
@@ -38,64 +53,159 @@ type pick struct {
 }
 
 func TestSlotChoicePicksTheSlotThatIsClosestToAQuorum(t *testing.T) {
-	for replies, want := range map[string]pick{
-		"*-- -*- --*":         {slot: 1, grants: 1}, // in a tie, the first slot of the request
-		"*-- --*":             {slot: 2, grants: 1},
-		"*-- *-- -*-":         {slot: 0, grants: 2},
-		"*-- *-- 1-* 1-- 1--": {slot: 2, grants: 1}, // a free slot, although another one has more grants
-		"*23 *24 155 146 147": {slot: 1, grants: 0}, // not slot 0, which a quorum gives to one holder
-		"123 123 123":         {slot: 1, grants: 0},
-		"*-- *-- *-- -*- -*-": {slot: 0, grants: 3},
-	} {
-		choice, b := countSurveys(transport.OpAcquire, replies)
+	tests := map[string]struct {
+		replies []slotStates
+		want    pick
+	}{
+		"a tie goes to the request's first slot": {
+			replies: []slotStates{{offered, free, free}, {free, offered, free}, {free, free, offered}},
+			want:    pick{slot: 1, grants: 1},
+		},
+		"a tie without that slot goes to the next one": {
+			replies: []slotStates{{offered, free, free}, {free, free, offered}},
+			want:    pick{slot: 2, grants: 1},
+		},
+		"the slot with the most grants": {
+			replies: []slotStates{{offered, free, free}, {offered, free, free}, {free, offered, free}},
+			want:    pick{slot: 0, grants: 2},
+		},
+		"a free slot beats a taken one with more grants": {
+			replies: []slotStates{
+				{offered, free, free},
+				{offered, free, free},
+				{client1, free, offered},
+				{client1, free, free},
+				{client1, free, free},
+			},
+			want: pick{slot: 2, grants: 1},
+		},
+		"a contested slot beats a taken one with more grants": {
+			replies: []slotStates{
+				{offered, client2, client3},
+				{offered, client2, client4},
+				{client1, client5, client5},
+				{client1, client4, client6},
+				{client1, client4, client7},
+			},
+			want: pick{slot: 1, grants: 0},
+		},
+		"all slots are taken": {
+			replies: []slotStates{
+				{client1, client2, client3},
+				{client1, client2, client3},
+				{client1, client2, client3},
+			},
+			want: pick{slot: 1, grants: 0},
+		},
+		"a quorum grants one slot": {
+			replies: []slotStates{
+				{offered, free, free},
+				{offered, free, free},
+				{offered, free, free},
+				{free, offered, free},
+				{free, offered, free},
+			},
+			want: pick{slot: 0, grants: 3},
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			choice, b := countSurveys(transport.OpAcquire, tt.replies)
 
-		assert.Equal(t, want, pick{slot: choice.Slot, grants: b.Yes()}, replies)
+			assert.Equal(t, tt.want, pick{slot: choice.Slot, grants: b.Yes()})
+		})
 	}
 }
 
+// A waiter whose turn has come may request any free slot, whichever slot the master offers.
 func TestSlotChoiceCountsAWaitersTurnForEachFreeSlot(t *testing.T) {
-	for replies, want := range map[string]pick{
-		"*-- -*- --*": {slot: 1, grants: 3},
-		"*1- *-- *--": {slot: 2, grants: 3},
-		"*-- --- ---": {slot: 1, grants: 1},
-	} {
-		choice, b := countSurveys(transport.OpWait, replies)
+	tests := map[string]struct {
+		replies []slotStates
+		want    pick
+	}{
+		"each master offers a different slot": {
+			replies: []slotStates{{offered, free, free}, {free, offered, free}, {free, free, offered}},
+			want:    pick{slot: 1, grants: 3},
+		},
+		"the request's first slot is held on one master": {
+			replies: []slotStates{{offered, client1, free}, {offered, free, free}, {offered, free, free}},
+			want:    pick{slot: 2, grants: 3},
+		},
+		"only one master offers a slot": {
+			replies: []slotStates{{offered, free, free}, {free, free, free}, {free, free, free}},
+			want:    pick{slot: 1, grants: 1},
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			choice, b := countSurveys(transport.OpWait, tt.replies)
 
-		assert.Equal(t, want, pick{slot: choice.Slot, grants: b.Yes()}, replies)
+			assert.Equal(t, tt.want, pick{slot: choice.Slot, grants: b.Yes()})
+		})
 	}
 }
 
 func TestOthersFreeListsTheSlotsThatAQuorumShowsAsFree(t *testing.T) {
-	for replies, want := range map[string][]int16{
-		"-*- -*- -*-": {2, 0},
-		"*-- *-- *--": {1, 2},
-		"-*- -*1 -*-": {0},
-	} {
-		choice, b := countSurveys(transport.OpAcquire, replies)
+	tests := map[string]struct {
+		replies []slotStates
+		want    []int16
+	}{
+		"the list wraps around": {
+			replies: []slotStates{{free, offered, free}, {free, offered, free}, {free, offered, free}},
+			want:    []int16{2, 0},
+		},
+		"the list begins at the request's first slot": {
+			replies: []slotStates{{offered, free, free}, {offered, free, free}, {offered, free, free}},
+			want:    []int16{1, 2},
+		},
+		"one slot is free on only two masters": {
+			replies: []slotStates{{free, offered, free}, {free, offered, client1}, {free, offered, free}},
+			want:    []int16{0},
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			choice, b := countSurveys(transport.OpAcquire, tt.replies)
 
-		others := choice.OthersFree(b)
+			others := choice.OthersFree(b)
 
-		assert.Equal(t, want, others, replies)
-		granted := b.Masters(func(v Vote) bool { return v.Answer == Granted })
-		assert.Len(t, granted, 3, "%s: OthersFree has changed the votes to %+v", replies, b.Votes)
+			assert.Equal(t, tt.want, others)
+			granted := b.Masters(func(v Vote) bool { return v.Answer == Granted })
+			assert.Len(t, granted, 3, "OthersFree has changed the votes to %+v", b.Votes)
+		})
 	}
 }
 
 func TestUnanimousNeedsEveryMaster(t *testing.T) {
-	assert.True(t, Unanimous(plainBallot(transport.OpAcquire, "d5 d5 d5 d5 d5")), "five grants")
-	assert.False(t, Unanimous(plainBallot(transport.OpAcquire, "d5 d5 d5 d5")), "four grants")
+	fiveGrants := slices.Repeat([]Reply{grant(5)}, 5)
+	fourGrants := fiveGrants[:4]
+
+	assert.True(t, Unanimous(plainBallot(transport.OpAcquire, fiveGrants...)))
+	assert.False(t, Unanimous(plainBallot(transport.OpAcquire, fourGrants...)))
 }
 
 func TestRefusalCallsALockBusyIfTheMastersGrantDifferentSlots(t *testing.T) {
-	_, b := countSurveys(transport.OpAcquire, "*-- -*- --*")
+	_, b := countSurveys(transport.OpAcquire, []slotStates{
+		{offered, free, free},
+		{free, offered, free},
+		{free, free, offered},
+	})
 
 	assert.Equal(t, Busy, Refusal(b))
 }
 
 func TestNextSlotMoveFinishesAfterASurveyOnlyIfNoSlotIsFree(t *testing.T) {
 	standing := Standing{Value: ourValue, Rivals: noRivalStays}
-	_, allFree := countSurveys(transport.OpAcquire, "*-- -*- --*")
-	_, allHeld := countSurveys(transport.OpAcquire, "123 123 123")
+	_, allFree := countSurveys(transport.OpAcquire, []slotStates{
+		{offered, free, free},
+		{free, offered, free},
+		{free, free, offered},
+	})
+	_, allHeld := countSurveys(transport.OpAcquire, []slotStates{
+		{client1, client2, client3},
+		{client1, client2, client3},
+		{client1, client2, client3},
+	})
 
 	assert.Equal(t, AskNow, NextSlotMove(allFree, standing))
 	assert.Equal(t, Finish, NextSlotMove(allHeld, standing))
@@ -103,16 +213,32 @@ func TestNextSlotMoveFinishesAfterASurveyOnlyIfNoSlotIsFree(t *testing.T) {
 
 func TestNextSlotMoveStartsOverIfTheChosenSlotIsTaken(t *testing.T) {
 	for name, test := range map[string]struct {
-		replies string // see parseReply
+		replies []Reply
 		rounds  int
 		want    Move
 	}{
-		"slot is taken":      {replies: "h1 h1 h1", rounds: MaxContestRounds - 1, want: MakeWay},
-		"no rounds are left": {replies: "h1 h1 h1", rounds: MaxContestRounds, want: Finish},
-		"masters fail":       {replies: "e0 e0 e0", rounds: 1, want: Finish},
-		"vote is split":      {replies: "d5 d5 h6 h6 h7", rounds: 1, want: Lead},
+		"slot is taken": {
+			replies: []Reply{heldBy(1), heldBy(1), heldBy(1)},
+			rounds:  MaxContestRounds - 1,
+			want:    MakeWay,
+		},
+		"no rounds are left": {
+			replies: []Reply{heldBy(1), heldBy(1), heldBy(1)},
+			rounds:  MaxContestRounds,
+			want:    Finish,
+		},
+		"masters fail": {
+			replies: []Reply{failure, failure, failure},
+			rounds:  1,
+			want:    Finish,
+		},
+		"vote is split": {
+			replies: []Reply{grant(5), grant(5), heldBy(6), heldBy(6), heldBy(7)},
+			rounds:  1,
+			want:    Lead,
+		},
 	} {
-		b := plainBallot(transport.OpAcquire, test.replies)
+		b := plainBallot(transport.OpAcquire, test.replies...)
 		standing := Standing{Value: ourValue, ContestRounds: test.rounds, Rivals: noRivalStays}
 
 		assert.Equal(t, test.want, NextSlotMove(b, standing), name)

@@ -3,6 +3,7 @@ package vote
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -13,57 +14,62 @@ import (
 )
 
 // ourValue belongs to the client under test, which is client 5.
-var ourValue = clientValue("5")
+var ourValue = clientValue(5)
 
-// clientValue returns the value that a client stores in the key. Values sort like their digits.
-func clientValue(digit string) string { return strings.Repeat(digit, 40) + " owner" }
+// clientValue returns the value that a client stores in the key. Values sort like the client numbers.
+func clientValue(client int) string { return strings.Repeat(strconv.Itoa(client), 40) + " owner" }
 
-// parseReply returns the reply that a word stands for. A word is a letter and a digit:
-//
-//	d7  grants with counter 7        h7  is held by client 7
-//	t7  grants with its own time     k7  is kept for the minimum hold of client 7
-//	y7  grants while it rejoins      v7  is held by client 7, which an operator has revoked
-//	s1  grants slot 1                f7  is held by client 7 of another library
-//	a7  is ahead, with counter 7     w7  is reserved for waiter 7
-//	g0  has no key                   r0  is held by readers
-//	e0  fails
-//
-// A master that is held reports its digit as the seconds for which it stays quiet.
-func parseReply(request transport.Request, master int, word string) Reply {
-	digit := word[1:]
-	r := Reply{Master: master, Reply: transport.Reply{Token: int64(word[1] - '0')}}
-	holders := map[byte]string{
-		'h': clientValue(digit),
-		'k': clientValue(digit) + transport.KeptSuffix,
-		'v': clientValue(digit) + transport.RevokedSuffix,
-		'f': "foreign " + digit,
-		'w': transport.ReservedPrefix + digit,
-		'r': transport.SharedHolder,
-	}
-	if holder, held := holders[word[0]]; held {
-		r.Status, r.Holder, r.Quiet = transport.Held, holder, time.Duration(r.Token)*time.Second
-		return r
-	}
+// Replies that need no argument.
+var (
+	noKey         = Reply{Reply: transport.Reply{Status: transport.Gone}}
+	failure       = Reply{Reply: transport.Reply{Err: errors.New("down")}}
+	deleted       = Reply{Reply: transport.Reply{Status: transport.Done}} // the reply to a release
+	heldByReaders = heldByReadersFor(0)
+)
 
-	switch word[0] {
-	case 'd': // a reply is a grant by default
-	case 't':
-		r.Time = r.Token
-	case 'y':
-		r.RejoinsIn = time.Second
-	case 's':
-		r.Survey = &transport.Survey{Offered: int16(r.Token), Holders: make([]string, request.Slots)}
-	case 'a':
-		r.Status = transport.Ahead
-	case 'g':
-		r.Status = transport.Gone
-	case 'e':
-		r.Err = errors.New("down")
-	default:
-		panic("unknown reply " + word)
-	}
+// withCounter returns r with the given token counter.
+func withCounter(r Reply, counter transport.Token) Reply {
+	r.Token = counter
 	return r
 }
+
+// grant is the reply of a master that carried out the request.
+func grant(counter transport.Token) Reply { return Reply{Reply: transport.Reply{Token: counter}} }
+
+// grantOwnTime is a grant whose counter is the master's own time.
+func grantOwnTime(now int64) Reply { return Reply{Reply: transport.Reply{Token: now, Time: now}} }
+
+// rejoining is a grant that does not count, because the master is still in its rejoin delay.
+func rejoining(counter transport.Token) Reply {
+	return Reply{Reply: transport.Reply{Token: counter}, RejoinsIn: time.Second}
+}
+
+// counterAhead refuses a confirmation because the master's counter is above the token.
+func counterAhead(counter transport.Token) Reply {
+	return Reply{Reply: transport.Reply{Status: transport.Ahead, Token: counter}}
+}
+
+// held is the reply of a master whose key has the given value for another n seconds. Its counter is
+// also n.
+func held(value string, n int) Reply {
+	return Reply{Reply: transport.Reply{
+		Status: transport.Held,
+		Holder: value,
+		Token:  transport.Token(n),
+		Quiet:  time.Duration(n) * time.Second,
+	}}
+}
+
+// These functions return a refusal for each kind of holder.
+
+func heldBy(client int) Reply       { return held(clientValue(client), client) }
+func minHoldOf(client int) Reply    { return held(clientValue(client)+transport.KeptSuffix, client) }
+func revoked(client int) Reply      { return held(clientValue(client)+transport.RevokedSuffix, client) }
+func otherLibrary(client int) Reply { return held("foreign "+strconv.Itoa(client), client) }
+func reservedFor(waiter int) Reply {
+	return held(transport.ReservedPrefix+strconv.Itoa(waiter), waiter)
+}
+func heldByReadersFor(seconds int) Reply { return held(transport.SharedHolder, seconds) }
 
 // newBallotOfFive returns an empty ballot for five masters with a quorum of three.
 func newBallotOfFive(request transport.Request) *Ballot {
@@ -71,52 +77,87 @@ func newBallotOfFive(request transport.Request) *Ballot {
 	return &b
 }
 
-// countReplies counts one reply for each word. The rest of the five masters have not answered yet,
-// and the word ".." means that they have timed out.
-func countReplies(request transport.Request, choice Choice, words string) *Ballot {
+// countReplies counts the replies of the first masters. The rest of the five have not answered yet.
+func countReplies(request transport.Request, choice Choice, replies ...Reply) *Ballot {
 	b := newBallotOfFive(request)
-	for master, word := range strings.Fields(words) {
-		if word == ".." {
-			b.TimedOut = true
-		} else {
-			choice.Count(b, parseReply(request, master, word))
-		}
+	for master, r := range replies {
+		r.Master = master
+		choice.Count(b, r)
 	}
 	return b
 }
 
 // plainBallot counts the replies to our request for an ordinary lock, with the token 5.
-func plainBallot(op transport.Op, words string) *Ballot {
-	return countReplies(transport.Request{Op: op, Value: ourValue, Token: 5}, NoChoice{}, words)
+func plainBallot(op transport.Op, replies ...Reply) *Ballot {
+	return countReplies(transport.Request{Op: op, Value: ourValue, Token: 5}, NoChoice{}, replies...)
 }
 
 func TestChooseTokenAcceptsOnlyEqualCounters(t *testing.T) {
-	for replies, want := range map[string]Step{
-		"d5 d5 d5 d9":    {Action: Accept, Token: 5}, // the last reply arrives after the quorum
-		"d5 d7 d5":       {Action: Confirm, Token: 7},
-		"d7 d7 d5":       {Action: Confirm, Token: 7},
-		"t5 t9 t5":       {Action: Confirm, Token: 5, Hurry: true}, // 9 comes from a faulty clock
-		"d0 d0 d0":       {Action: Confirm, Token: 1},              // the masters have lost their counters
-		"t7 t9 t9":       {Action: Confirm, Token: 9},
-		"t9 t9 t9":       {Action: Accept, Token: 9},
-		"d6 d7 t9":       {Action: Confirm, Token: 7, Hurry: true},
-		"d1 d1 d1":       {Action: Accept, Token: 1},
-		"d5 d5 y5 e0 h1": {Action: Fail},
-	} {
-		assert.Equal(t, want, ChooseToken(plainBallot(transport.OpAcquire, replies)), replies)
+	tests := map[string]struct {
+		replies []Reply
+		want    Step
+	}{
+		"a larger counter arrives after the quorum": {
+			replies: []Reply{grant(5), grant(5), grant(5), grant(9)},
+			want:    Step{Action: Accept, Token: 5},
+		},
+		"one counter is larger": {
+			replies: []Reply{grant(5), grant(7), grant(5)},
+			want:    Step{Action: Confirm, Token: 7},
+		},
+		"one counter is smaller": {
+			replies: []Reply{grant(7), grant(7), grant(5)},
+			want:    Step{Action: Confirm, Token: 7},
+		},
+		"two masters take the proposal and one clock is ahead": {
+			replies: []Reply{grantOwnTime(5), grantOwnTime(9), grantOwnTime(5)},
+			want:    Step{Action: Confirm, Token: 5, Hurry: true},
+		},
+		"the masters have lost their counters": {
+			replies: []Reply{grant(0), grant(0), grant(0)},
+			want:    Step{Action: Confirm, Token: 1},
+		},
+		"all masters use their own time, and differ": {
+			replies: []Reply{grantOwnTime(7), grantOwnTime(9), grantOwnTime(9)},
+			want:    Step{Action: Confirm, Token: 9},
+		},
+		"all masters use their own time, and agree": {
+			replies: []Reply{grantOwnTime(9), grantOwnTime(9), grantOwnTime(9)},
+			want:    Step{Action: Accept, Token: 9},
+		},
+		"different counters and a clock that is ahead": {
+			replies: []Reply{grant(6), grant(7), grantOwnTime(9)},
+			want:    Step{Action: Confirm, Token: 7, Hurry: true},
+		},
+		"the smallest possible token": {
+			replies: []Reply{grant(1), grant(1), grant(1)},
+			want:    Step{Action: Accept, Token: 1},
+		},
+		"no quorum": {
+			replies: []Reply{grant(5), grant(5), rejoining(5), failure, heldBy(1)},
+			want:    Step{Action: Fail},
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := plainBallot(transport.OpAcquire, tt.replies...)
+
+			assert.Equal(t, tt.want, ChooseToken(b))
+		})
 	}
 }
 
 func TestChooseTokenForANewClientAvoidsAClockThatIsFarAhead(t *testing.T) {
-	b := newBallotOfFive(transport.Request{Token: 1})
-	for master, micros := range []int64{5e6, 9e12, 6e6} {
-		NoChoice{}.Count(b, Reply{Master: master, Reply: transport.Reply{Token: micros, Time: micros}})
-	}
+	const second = 1_000_000 // tokens are in microseconds
+	b := countReplies(transport.Request{Token: 1}, NoChoice{},
+		grantOwnTime(5*second), grantOwnTime(9_000_000*second), grantOwnTime(6*second))
 
-	// The token is the earliest time plus transport.Tolerance.
-	assert.Equal(t, Step{Action: Confirm, Token: 7e6, Hurry: true}, ChooseToken(b))
+	// The token is the earliest time plus transport.Tolerance, which is 2 s.
+	assert.Equal(t, Step{Action: Confirm, Token: 7 * second, Hurry: true}, ChooseToken(b))
 }
 
+// A counter between the proposal and its master's time was only incremented. A master that lost its
+// data could count to the same number again, so the client confirms that master's time instead.
 func TestChooseTokenComparesACounterWithItsOwnMastersTime(t *testing.T) {
 	const proposal = 100
 	for name, test := range map[string]struct {
@@ -150,128 +191,287 @@ func TestChooseTokenComparesACounterWithItsOwnMastersTime(t *testing.T) {
 }
 
 func TestAfterConfirmNeedsAQuorum(t *testing.T) {
-	for replies, want := range map[string]Step{
-		"a9 d5 d5 d5":    {Action: Accept, Token: 5},
-		"d5 d5 a8 a7 e0": {Action: Confirm, Token: 8},
-		"d5 d5 g0 h9 y9": {Action: Fail},
-		"d5 d5 e0 e0 e0": {Action: Fail},
-	} {
-		assert.Equal(t, want, AfterConfirm(plainBallot(transport.OpConfirm, replies)), replies)
+	tests := map[string]struct {
+		replies []Reply
+		want    Step
+	}{
+		"a quorum confirms": {
+			replies: []Reply{counterAhead(9), grant(5), grant(5), grant(5)},
+			want:    Step{Action: Accept, Token: 5},
+		},
+		"no quorum, and two counters are ahead": {
+			replies: []Reply{grant(5), grant(5), counterAhead(8), counterAhead(7), failure},
+			want:    Step{Action: Confirm, Token: 8},
+		},
+		"no quorum, and no counter that counts is ahead": {
+			replies: []Reply{grant(5), grant(5), noKey, heldBy(9), rejoining(9)},
+			want:    Step{Action: Fail},
+		},
+		"a majority fails": {
+			replies: []Reply{grant(5), grant(5), failure, failure, failure},
+			want:    Step{Action: Fail},
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := plainBallot(transport.OpConfirm, tt.replies...)
+
+			assert.Equal(t, tt.want, AfterConfirm(b))
+		})
 	}
 }
 
 func TestTokenChoiceConfirmsDifferentTokens(t *testing.T) {
 	const limit = 8 // tokens from here on come from a faulty clock
-	for replies, want := range map[string]Step{
-		"d5 d6 d5 d5 d6": {Action: Accept, Token: 5},
-		"d5 d6 d5 d9":    {Action: Confirm, Token: 6, Hurry: true},
-		"d5 d5 d9":       {Action: Confirm, Token: 9, Hurry: true},
-		"d5 d6 y5":       {Action: Fail},
-		"d5 d6 d7 d7 d8": {Action: Confirm, Token: 7, Hurry: true},
-		"d5 d5 h5 g5 e5": {Action: Fail},
-		"d5 d5 d5 d6 d6": {Action: Accept, Token: 5},
-	} {
-		var choice TokenChoice
-		b := countReplies(transport.Request{}, &choice, replies)
+	tests := map[string]struct {
+		replies []Reply
+		want    Step
+	}{
+		"a quorum agrees after a different token": {
+			replies: []Reply{grant(5), grant(6), grant(5), grant(5), grant(6)},
+			want:    Step{Action: Accept, Token: 5},
+		},
+		"a token above the limit is ignored": {
+			replies: []Reply{grant(5), grant(6), grant(5), grant(9)},
+			want:    Step{Action: Confirm, Token: 6, Hurry: true},
+		},
+		"a token above the limit is needed for the quorum": {
+			replies: []Reply{grant(5), grant(5), grant(9)},
+			want:    Step{Action: Confirm, Token: 9, Hurry: true},
+		},
+		"a rejoining master does not count": {
+			replies: []Reply{grant(5), grant(6), rejoining(5)},
+			want:    Step{Action: Fail},
+		},
+		"a token at the limit is ignored": {
+			replies: []Reply{grant(5), grant(6), grant(7), grant(7), grant(8)},
+			want:    Step{Action: Confirm, Token: 7, Hurry: true},
+		},
+		"refusals with the same counter do not count": {
+			replies: []Reply{grant(5), grant(5), heldBy(5), withCounter(noKey, 5), withCounter(failure, 5)},
+			want:    Step{Action: Fail},
+		},
+		"a quorum agrees before a different token": {
+			replies: []Reply{grant(5), grant(5), grant(5), grant(6), grant(6)},
+			want:    Step{Action: Accept, Token: 5},
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			var choice TokenChoice
+			b := countReplies(transport.Request{}, &choice, tt.replies...)
 
-		assert.Equal(t, want, choice.ChooseToken(b, limit), replies)
+			assert.Equal(t, tt.want, choice.ChooseToken(b, limit))
+		})
 	}
 }
 
 func TestSlotChoiceCountsOneSlot(t *testing.T) {
-	for replies, want := range map[string]struct {
-		slot         int16
-		grants, keys int
-	}{
-		"s0 s1 s1 s2 s1": {slot: 1, grants: 3, keys: 5},
-		"s0 s2 s2":       {slot: 2, grants: 2, keys: 3},
-		"d1 d1 d1":       {}, // these masters do not support slots
-	} {
-		var choice SlotChoice
-		b := countReplies(transport.Request{AnySlot: true, Kind: transport.Kind{Slots: 3}}, &choice, replies)
+	request := transport.Request{AnySlot: true, Kind: transport.Kind{Slots: 3}}
+	grantSlot := func(slot int16) Reply {
+		r := grant(transport.Token(slot))
+		r.Survey = &transport.Survey{Offered: slot, Holders: make([]string, request.Slots)}
+		return r
+	}
 
-		assert.Equal(t, want.slot, choice.Slot, replies)
-		assert.Equal(t, want.grants, b.Yes(), replies)
-		assert.Len(t, b.Masters(Vote.HasKey), want.keys, replies)
+	tests := map[string]struct {
+		replies              []Reply
+		wantSlot             int16
+		wantGrants, wantKeys int
+	}{
+		"one slot has a quorum": {
+			replies:    []Reply{grantSlot(0), grantSlot(1), grantSlot(1), grantSlot(2), grantSlot(1)},
+			wantSlot:   1,
+			wantGrants: 3,
+			wantKeys:   5,
+		},
+		"no slot has a quorum": {
+			replies:    []Reply{grantSlot(0), grantSlot(2), grantSlot(2)},
+			wantSlot:   2,
+			wantGrants: 2,
+			wantKeys:   3,
+		},
+		"the masters do not support slots": {
+			replies: []Reply{grant(1), grant(1), grant(1)},
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			var choice SlotChoice
+			b := countReplies(request, &choice, tt.replies...)
+
+			assert.Equal(t, tt.wantSlot, choice.Slot, "slot")
+			assert.Equal(t, tt.wantGrants, b.Yes(), "grants")
+			assert.Len(t, b.Masters(Vote.HasKey), tt.wantKeys, "masters with a key")
+		})
 	}
 }
 
 func TestExtensionEndsTheLeaseIfAQuorumLacksTheKey(t *testing.T) {
-	for replies, want := range map[string]struct {
-		outcome Outcome
-		ends    bool
+	tests := map[string]struct {
+		replies     []Reply
+		wantOutcome Outcome
+		wantEnds    bool
 	}{
-		"g0 h1 d5 d5 d5": {outcome: Success},
-		"h1 h1 h2":       {outcome: Lost, ends: true},
-		"d5 d5 g0 g0 h1": {outcome: Expired, ends: true},
-		"d5 d5 y5 g0 e0": {outcome: NoQuorum},
-		"d5 d5 d5 v5":    {outcome: Lost, ends: true}, // one revocation outweighs a quorum
-		"d5 d5 d5 v1 k5": {outcome: Success},          // another client was revoked
-	} {
-		outcome, ends := Extension(plainBallot(transport.OpExtend, replies))
+		"a quorum extends": {
+			replies:     []Reply{noKey, heldBy(1), grant(5), grant(5), grant(5)},
+			wantOutcome: Success,
+		},
+		"other clients hold a quorum": {
+			replies:     []Reply{heldBy(1), heldBy(1), heldBy(2)},
+			wantOutcome: Lost,
+			wantEnds:    true,
+		},
+		"a quorum lacks our key": {
+			replies:     []Reply{grant(5), grant(5), noKey, noKey, heldBy(1)},
+			wantOutcome: Expired,
+			wantEnds:    true,
+		},
+		"too few valid votes": {
+			replies:     []Reply{grant(5), grant(5), rejoining(5), noKey, failure},
+			wantOutcome: NoQuorum,
+		},
+		"one revocation of our lock outweighs a quorum": {
+			replies:     []Reply{grant(5), grant(5), grant(5), revoked(5)},
+			wantOutcome: Lost,
+			wantEnds:    true,
+		},
+		"another client was revoked": {
+			replies:     []Reply{grant(5), grant(5), grant(5), revoked(1), minHoldOf(5)},
+			wantOutcome: Success,
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			outcome, ends := Extension(plainBallot(transport.OpExtend, tt.replies...))
 
-		assert.Equal(t, want.outcome, outcome, replies)
-		assert.Equal(t, want.ends, ends, replies)
+			assert.Equal(t, tt.wantOutcome, outcome)
+			assert.Equal(t, tt.wantEnds, ends, "whether the lease ends")
+		})
 	}
 }
 
+// The first release may have deleted a key even though its reply was lost.
 func TestReleaseCountsMissingKeysOnlyIfRepeated(t *testing.T) {
-	for replies, want := range map[string]struct{ first, repeated Outcome }{
-		"d0 d0 e0 g0 g0": {first: Success, repeated: Success},
-		"d0 d0 g0 g0 g0": {first: Expired, repeated: Success},
-		"h1 h1 h1":       {first: Lost, repeated: Success},
-		"d0 d0 e0 e0 e0": {first: NoQuorum, repeated: NoQuorum},
-		"d0 d0 d0":       {first: Success, repeated: Success},
-		"d0 g0 h1 e0 e0": {first: Success, repeated: Success},
-		"d0 g0 g0 h1 e0": {first: Expired, repeated: Success},
-		"d0 g0 h1 ..":    {first: Success, repeated: Success},
-		"g0 h1 h1 h1 e0": {first: Lost, repeated: Success},
-		"d0 d0 ..":       {first: NoQuorum, repeated: NoQuorum},
-	} {
-		b := plainBallot(transport.OpRelease, replies)
+	tests := map[string]struct {
+		replies                 []Reply
+		timedOut                bool
+		wantFirst, wantRepeated Outcome
+	}{
+		"a failed master could complete the quorum": {
+			replies:      []Reply{deleted, deleted, failure, noKey, noKey},
+			wantFirst:    Success,
+			wantRepeated: Success,
+		},
+		"a quorum has no key": {
+			replies:      []Reply{deleted, deleted, noKey, noKey, noKey},
+			wantFirst:    Expired,
+			wantRepeated: Success,
+		},
+		"another client holds a quorum": {
+			replies:      []Reply{heldBy(1), heldBy(1), heldBy(1)},
+			wantFirst:    Lost,
+			wantRepeated: Success,
+		},
+		"a majority fails": {
+			replies:      []Reply{deleted, deleted, failure, failure, failure},
+			wantFirst:    NoQuorum,
+			wantRepeated: NoQuorum,
+		},
+		"a quorum deletes the key": {
+			replies:      []Reply{deleted, deleted, deleted},
+			wantFirst:    Success,
+			wantRepeated: Success,
+		},
+		"two failed masters could complete the quorum": {
+			replies:      []Reply{deleted, noKey, heldBy(1), failure, failure},
+			wantFirst:    Success,
+			wantRepeated: Success,
+		},
+		"a failed master cannot complete the quorum": {
+			replies:      []Reply{deleted, noKey, noKey, heldBy(1), failure},
+			wantFirst:    Expired,
+			wantRepeated: Success,
+		},
+		"two silent masters could complete the quorum": {
+			replies:      []Reply{deleted, noKey, heldBy(1)},
+			timedOut:     true,
+			wantFirst:    Success,
+			wantRepeated: Success,
+		},
+		"another client holds a quorum, and a master fails": {
+			replies:      []Reply{noKey, heldBy(1), heldBy(1), heldBy(1), failure},
+			wantFirst:    Lost,
+			wantRepeated: Success,
+		},
+		"a majority is silent": {
+			replies:      []Reply{deleted, deleted},
+			timedOut:     true,
+			wantFirst:    NoQuorum,
+			wantRepeated: NoQuorum,
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := plainBallot(transport.OpRelease, tt.replies...)
+			b.TimedOut = tt.timedOut
 
-		assert.Equal(t, want.first, Release(b, false), "first release: %s", replies)
-		assert.Equal(t, want.repeated, Release(b, true), "repeated release: %s", replies)
+			assert.Equal(t, tt.wantFirst, Release(b, false), "first release")
+			assert.Equal(t, tt.wantRepeated, Release(b, true), "repeated release")
+		})
 	}
 }
 
 func TestSingleMasterDecidesEachOutcomeAlone(t *testing.T) {
-	ballotOfOne := func(op transport.Op, reply string) *Ballot {
+	ballotOfOne := func(op transport.Op, reply Reply) *Ballot {
 		request := transport.Request{Op: op}
 		b := NewBallot(&request, 1, make([]Vote, 1))
-		NoChoice{}.Count(&b, parseReply(request, 0, reply))
+		NoChoice{}.Count(&b, reply)
 		return &b
 	}
 
-	for reply, want := range map[string]struct {
+	tests := map[string]struct {
+		reply     Reply
 		extension Outcome
 		ends      bool
 		release   Outcome
 	}{
-		"d5": {extension: Success, release: Success},
-		"g0": {extension: Expired, ends: true, release: Expired},
-		"h1": {extension: Lost, ends: true, release: Lost},
-		"e0": {extension: NoQuorum, release: NoQuorum},
-	} {
-		extension, ends := Extension(ballotOfOne(transport.OpExtend, reply))
-		release := Release(ballotOfOne(transport.OpRelease, reply), false)
+		"grant":   {reply: grant(5), extension: Success, release: Success},
+		"no key":  {reply: noKey, extension: Expired, ends: true, release: Expired},
+		"held":    {reply: heldBy(1), extension: Lost, ends: true, release: Lost},
+		"failure": {reply: failure, extension: NoQuorum, release: NoQuorum},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			const repeated = false
+			extension, ends := Extension(ballotOfOne(transport.OpExtend, tt.reply))
+			release := Release(ballotOfOne(transport.OpRelease, tt.reply), repeated)
 
-		assert.Equal(t, want.extension, extension, reply)
-		assert.Equal(t, want.ends, ends, reply)
-		assert.Equal(t, want.release, release, reply)
+			assert.Equal(t, tt.extension, extension, "extension")
+			assert.Equal(t, tt.ends, ends, "whether the lease ends")
+			assert.Equal(t, tt.release, release, "release")
+		})
 	}
 }
 
 func TestRefusalBlamesARivalOnlyIfAQuorumHasAnswered(t *testing.T) {
-	for replies, want := range map[string]Outcome{
-		"d5 g0 h1":    Busy,
-		"d5 g0 g0":    Expired,
-		"d5 d5 a7":    NoQuorum,
-		"h1 e0 e0 y5": NoQuorum,
-		"h1 h1":       NoQuorum,
-		"d5 g0":       NoQuorum,
-	} {
-		assert.Equal(t, want, Refusal(plainBallot(transport.OpConfirm, replies)), replies)
+	tests := map[string]struct {
+		replies []Reply
+		want    Outcome
+	}{
+		"a rival":                  {replies: []Reply{grant(5), noKey, heldBy(1)}, want: Busy},
+		"missing keys":             {replies: []Reply{grant(5), noKey, noKey}, want: Expired},
+		"a counter is ahead":       {replies: []Reply{grant(5), grant(5), counterAhead(7)}, want: NoQuorum},
+		"a rival, one valid vote":  {replies: []Reply{heldBy(1), failure, failure, rejoining(5)}, want: NoQuorum},
+		"a rival, two votes":       {replies: []Reply{heldBy(1), heldBy(1)}, want: NoQuorum},
+		"a missing key, two votes": {replies: []Reply{grant(5), noKey}, want: NoQuorum},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := plainBallot(transport.OpConfirm, tt.replies...)
+
+			assert.Equal(t, tt.want, Refusal(b))
+		})
 	}
 }
 
@@ -283,27 +483,87 @@ const noRivalStays stayingRival = ""
 func (s stayingRival) Stays(value string) bool { return value == string(s) }
 
 func TestNextMoveLetsTheSmallestValueLead(t *testing.T) {
-	standing := Standing{Value: ourValue, Rivals: stayingRival(clientValue("9"))}
-	for replies, want := range map[string]Move{
-		"d5 d5 h6 h6 h7": Lead,    // our value is the smallest
-		"d5 d5 h6 h6 h4": MakeWay, // client 4 has a smaller one
-		"h6 h6 h7 h7 h8": MakeWay, // we have no grant
-		"d5 d5 h6 h6 h6": Finish,  // client 6 has a quorum
-		"d5 h6 h9 h9 e0": Finish,  // client 9 and the failure leave no quorum
-		"d5 d5 h6 h9 h9": Lead,    // client 6 may still back off
-		"d5 d5 h9 h9":    Finish,  // the only rival stays
-		"d5 d5 g0 g0 g0": Finish,  // there is no rival
-		"d5 h6 f1 f2 k7": Finish,  // three keys belong to clients that do not compete
-		"d5 h6 h9 f1 e0": Finish,
-		"d5 d5 h6 f1 k4": Lead, // a minimum hold does not compete
-		"d5 d5 f1 f2 g0": MakeWay,
-		"d5 d5 h5 h6 h6": Lead,
-		"d5 d5 r0 f1 e0": MakeWay, // we outnumber the readers
-		"d5 r0 e0 e0 h6": Finish,  // we cannot outnumber the readers
-		"d5 r0 r0 e0":    Finish,
-		"d5 r0 e0 e0":    MakeWay, // the last master may let us outnumber them
-	} {
-		assert.Equal(t, want, NextMove(plainBallot(transport.OpAcquire, replies), standing), replies)
+	// We are client 5, and client 9 never backs off.
+	standing := Standing{Value: ourValue, Rivals: stayingRival(clientValue(9))}
+	tests := map[string]struct {
+		replies []Reply
+		want    Move
+	}{
+		"our value is the smallest": {
+			replies: []Reply{grant(5), grant(5), heldBy(6), heldBy(6), heldBy(7)},
+			want:    Lead,
+		},
+		"a rival has a smaller value": {
+			replies: []Reply{grant(5), grant(5), heldBy(6), heldBy(6), heldBy(4)},
+			want:    MakeWay,
+		},
+		"we have no grant": {
+			replies: []Reply{heldBy(6), heldBy(6), heldBy(7), heldBy(7), heldBy(8)},
+			want:    MakeWay,
+		},
+		"a rival has a quorum": {
+			replies: []Reply{grant(5), grant(5), heldBy(6), heldBy(6), heldBy(6)},
+			want:    Finish,
+		},
+		"a staying rival and a failure leave no quorum": {
+			replies: []Reply{grant(5), heldBy(6), heldBy(9), heldBy(9), failure},
+			want:    Finish,
+		},
+		"one rival stays, but another may back off": {
+			replies: []Reply{grant(5), grant(5), heldBy(6), heldBy(9), heldBy(9)},
+			want:    Lead,
+		},
+		"the only rival stays": {
+			replies: []Reply{grant(5), grant(5), heldBy(9), heldBy(9)},
+			want:    Finish,
+		},
+		"there is no rival": {
+			replies: []Reply{grant(5), grant(5), noKey, noKey, noKey},
+			want:    Finish,
+		},
+		"a majority of the keys do not compete": {
+			replies: []Reply{grant(5), heldBy(6), otherLibrary(1), otherLibrary(2), minHoldOf(7)},
+			want:    Finish,
+		},
+		"a staying rival, another library and a failure leave no quorum": {
+			replies: []Reply{grant(5), heldBy(6), heldBy(9), otherLibrary(1), failure},
+			want:    Finish,
+		},
+		"a minimum hold with a smaller value does not compete": {
+			replies: []Reply{grant(5), grant(5), heldBy(6), otherLibrary(1), minHoldOf(4)},
+			want:    Lead,
+		},
+		"only other libraries have keys": {
+			replies: []Reply{grant(5), grant(5), otherLibrary(1), otherLibrary(2), noKey},
+			want:    MakeWay,
+		},
+		"an equal value is not smaller": {
+			replies: []Reply{grant(5), grant(5), heldBy(5), heldBy(6), heldBy(6)},
+			want:    Lead,
+		},
+		"we outnumber the readers": {
+			replies: []Reply{grant(5), grant(5), heldByReaders, otherLibrary(1), failure},
+			want:    MakeWay,
+		},
+		"we only tie with the readers": {
+			replies: []Reply{grant(5), heldByReaders, failure, failure, heldBy(6)},
+			want:    Finish,
+		},
+		"the last master could only tie us with the readers": {
+			replies: []Reply{grant(5), heldByReaders, heldByReaders, failure},
+			want:    Finish,
+		},
+		"the last master may let us outnumber the readers": {
+			replies: []Reply{grant(5), heldByReaders, failure, failure},
+			want:    MakeWay,
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := plainBallot(transport.OpAcquire, tt.replies...)
+
+			assert.Equal(t, tt.want, NextMove(b, standing))
+		})
 	}
 }
 
@@ -318,7 +578,7 @@ func TestNextMoveBoundsTheRounds(t *testing.T) {
 		{Overdue: true, ContestRounds: 2*maxLeadRounds + 1}: Finish,
 	} {
 		standing.Value, standing.Rivals = ourValue, noRivalStays
-		splitVote := plainBallot(transport.OpAcquire, "d5 d5 h6 h6 h7")
+		splitVote := plainBallot(transport.OpAcquire, grant(5), grant(5), heldBy(6), heldBy(6), heldBy(7))
 
 		assert.Equal(t, want, NextMove(splitVote, standing), "%+v", standing)
 	}
@@ -326,8 +586,8 @@ func TestNextMoveBoundsTheRounds(t *testing.T) {
 
 func TestNextReaderMoveEndsTheContestOnceAQuorumIsFree(t *testing.T) {
 	standing := Standing{Value: ourValue, Rivals: noRivalStays}
-	threeFree := countReplies(transport.Request{}, new(TokenChoice), "d5 d6 d7 h6 h6")
-	twoFree := countReplies(transport.Request{}, new(TokenChoice), "d5 d6 h6 h6 h7")
+	threeFree := countReplies(transport.Request{}, new(TokenChoice), grant(5), grant(6), grant(7), heldBy(6), heldBy(6))
+	twoFree := countReplies(transport.Request{}, new(TokenChoice), grant(5), grant(6), heldBy(6), heldBy(6), heldBy(7))
 
 	assert.Equal(t, Finish, NextReaderMove(threeFree, standing))
 	assert.Equal(t, Lead, NextReaderMove(twoFree, standing))
@@ -335,11 +595,11 @@ func TestNextReaderMoveEndsTheContestOnceAQuorumIsFree(t *testing.T) {
 
 func TestTokenChoiceKeepsItsTokenOnceSettled(t *testing.T) {
 	var c TokenChoice
-	b := countReplies(transport.Request{}, &c, "d5 g5")
+	b := countReplies(transport.Request{}, &c, grant(5), withCounter(noKey, 5))
 
 	c.Settle()
-	for master := 2; master < 5; master++ {
-		c.Count(b, parseReply(transport.Request{}, master, "d6"))
+	for master := 2; master < 5; master++ { // a quorum grants another token, but too late
+		c.Count(b, Reply{Master: master, Reply: transport.Reply{Token: 6}})
 	}
 
 	assert.Equal(t, 1, b.Yes(), "grants among %+v", b.Votes)
@@ -348,30 +608,72 @@ func TestTokenChoiceKeepsItsTokenOnceSettled(t *testing.T) {
 }
 
 func TestWorthRetryNeedsAMinorityWithoutAVote(t *testing.T) {
-	for replies, want := range map[string]bool{
-		"d5 d5 g0 g0 e0": true,
-		"d5 d5 g0 g0":    true,
-		"d5 d5 g0 g0 g0": false,
-		"d5 d5 e0 e0 e0": false,
-		"h1 h1 h1 e0":    false,
-	} {
-		assert.Equal(t, want, WorthRetry(plainBallot(transport.OpConfirm, replies)), replies)
+	tests := map[string]struct {
+		replies []Reply
+		want    bool
+	}{
+		"one master fails":       {replies: []Reply{grant(5), grant(5), noKey, noKey, failure}, want: true},
+		"one master is slow":     {replies: []Reply{grant(5), grant(5), noKey, noKey}, want: true},
+		"all masters have voted": {replies: []Reply{grant(5), grant(5), noKey, noKey, noKey}, want: false},
+		"a majority fails":       {replies: []Reply{grant(5), grant(5), failure, failure, failure}, want: false},
+		"a rival has a quorum":   {replies: []Reply{heldBy(1), heldBy(1), heldBy(1), failure}, want: false},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := plainBallot(transport.OpConfirm, tt.replies...)
+
+			assert.Equal(t, tt.want, WorthRetry(b))
+		})
 	}
 }
 
+// A waiter may have seen the failed attempt's keys on a quorum, and gone to sleep.
 func TestRollbackWakesUnlessAnotherClientWillDoSo(t *testing.T) {
-	for replies, want := range map[string]struct{ normally, ifCanceled bool }{
-		"d5 h1 h1 h2":    {normally: false, ifCanceled: false}, // we cannot have had a quorum
-		"d5 d5 h1":       {normally: false, ifCanceled: true},  // we are still competing
-		"d5 d5 h1 ..":    {normally: true, ifCanceled: true},
-		"d5 d5 h1 h1 e0": {normally: true, ifCanceled: true},
-		"d5 d5 d5 h1":    {normally: true, ifCanceled: true},
-		"d5 d5 g0":       {normally: true, ifCanceled: true},
-	} {
-		b := plainBallot(transport.OpAcquire, replies)
+	tests := map[string]struct {
+		replies                      []Reply
+		timedOut                     bool
+		wantNormally, wantIfCanceled bool
+	}{
+		"we cannot have had a quorum": {
+			replies:        []Reply{grant(5), heldBy(1), heldBy(1), heldBy(2)},
+			wantNormally:   false,
+			wantIfCanceled: false,
+		},
+		"we are still competing": {
+			replies:        []Reply{grant(5), grant(5), heldBy(1)},
+			wantNormally:   false,
+			wantIfCanceled: true,
+		},
+		"the round has timed out": {
+			replies:        []Reply{grant(5), grant(5), heldBy(1)},
+			timedOut:       true,
+			wantNormally:   true,
+			wantIfCanceled: true,
+		},
+		"a failed master may have completed our quorum": {
+			replies:        []Reply{grant(5), grant(5), heldBy(1), heldBy(1), failure},
+			wantNormally:   true,
+			wantIfCanceled: true,
+		},
+		"we had a quorum": {
+			replies:        []Reply{grant(5), grant(5), grant(5), heldBy(1)},
+			wantNormally:   true,
+			wantIfCanceled: true,
+		},
+		"there is no rival": {
+			replies:        []Reply{grant(5), grant(5), noKey},
+			wantNormally:   true,
+			wantIfCanceled: true,
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := plainBallot(transport.OpAcquire, tt.replies...)
+			b.TimedOut = tt.timedOut
 
-		assert.Equal(t, want.normally, RollbackWakes(b, false), replies)
-		assert.Equal(t, want.ifCanceled, RollbackWakes(b, true), "canceled: %s", replies)
+			assert.Equal(t, tt.wantNormally, RollbackWakes(b, false), "not canceled")
+			assert.Equal(t, tt.wantIfCanceled, RollbackWakes(b, true), "canceled")
+		})
 	}
 }
 
@@ -395,11 +697,13 @@ func TestVoteReportsWhetherTheMasterMayHaveOurKey(t *testing.T) {
 
 func TestBacksLeaseNamesTheOperationsThatNeedAQuorum(t *testing.T) {
 	want := []transport.Op{transport.OpAcquire, transport.OpConfirm, transport.OpExtend, transport.OpSkip}
-	for op := range transport.OpLook + 1 {
+	const lastOp = transport.OpLook
+	for op := range lastOp + 1 {
 		assert.Equal(t, slices.Contains(want, op), BacksLease(op), "operation %v", op)
 	}
 }
 
+// Redis reports its uptime in whole seconds, and may overstate it by up to a second.
 func TestRejoinsInRoundsTheDelayUpAndAddsASecond(t *testing.T) {
 	const second = time.Second
 	for _, c := range []struct{ delay, uptime, want time.Duration }{
@@ -407,7 +711,7 @@ func TestRejoinsInRoundsTheDelayUpAndAddsASecond(t *testing.T) {
 		{delay: 10 * second, uptime: 10 * second, want: second},
 		{delay: 10 * second, uptime: 11 * second, want: 0},
 		{delay: 10 * second, uptime: time.Hour, want: 0},
-		{delay: 10*second + 1, uptime: 11 * second, want: second},
+		{delay: 10*second + time.Nanosecond, uptime: 11 * second, want: second},
 	} {
 		assert.Equal(t, c.want, RejoinsIn(c.delay, c.uptime), "delay %v, uptime %v", c.delay, c.uptime)
 	}
