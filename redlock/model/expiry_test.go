@@ -47,12 +47,12 @@ func TestExpiringCountersNeedEachRule(t *testing.T) {
 // Times and counters are in ticks, up to lastTick.
 const lastTick = 12
 
-// expiryRules selects a variant of the model. The letters are those of
+// expiryRules selects a variant of the model. See "When a counter expires" in
 // docs/design/proofs/tokens.md.
 type expiryRules struct {
-	tolerance int8 // S: how far a proposal may be from the clock
-	back      int8 // K: how far the clock may be behind the latest time that it has shown
-	retention int8 // R: how long a counter lasts
+	tolerance int8 // how far a proposal may be from the clock
+	back      int8 // how far the clock may be behind the latest time that it has shown
+	retention int8 // how long a counter lasts
 
 	// Incorrect variants, described in TestExpiringCountersNeedEachRule.
 	noFloor, floorOnlyAtFirst, fixedLife, longTTL bool
