@@ -224,7 +224,7 @@ func (g *planGenerator) drawCommonSettings() {
 // addNearClients adds n clients whose round trips are short compared with the master timeout.
 func (g *planGenerator) addNearClients(n int) (numbers []int) { return g.addClients(n, nearOnly) }
 
-// The values of the argument near of addClients.
+// These constants tell addClients how far the clients may be from the masters.
 const (
 	nearOnly    = true
 	anyDistance = false // a round trip may take most of the master timeout

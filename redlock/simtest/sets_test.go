@@ -36,8 +36,8 @@ func (s *situation) mustAcquireAll(c *client, names []string, opts ...redlock.Op
 	return all
 }
 
-// assertSetCycle acquires, extends and releases a set of locks, and asserts that each step takes at most
-// bound.
+// assertSetCycle acquires, extends and releases a set of locks, and asserts that each step takes
+// at most bound.
 func (s *situation) assertSetCycle(c *client, names []string, bound time.Duration, opts ...redlock.Option) {
 	var all *redlock.Locks
 	s.assertWithin(bound, "AcquireAll", func() { all = s.mustAcquireAll(c, names, opts...) })
@@ -282,7 +282,7 @@ func TestAcquireAllKeepsTheMinimumHoldOfAnOuterLock(t *testing.T) {
 				ctx := context.WithoutCancel(outer.Context())
 				time.AfterFunc(second, func() { outer.Release(s.ctx) })
 
-				// The set reenters the outer lock, outlives its release, and then fails.
+				// The set includes the outer lock, and fails only after that lock has been released.
 				names := []string{"lock", taken}
 				_, err := c.AcquireAll(ctx, names, redlock.WithReentrant(), redlock.WithMaxWait(2*second))
 				require.ErrorIs(s, err, redlock.ErrHeld)

@@ -51,7 +51,8 @@ func (s *situation) shareSlotsAmong(clients []*client, callers int, length time.
 
 	w := workload{situation: s}
 	for i := range callers {
-		w.assertServed(clients[i%len(clients)], loop{kind: withSlots(slots), until: length, hold: hold, maxWait: maxWait})
+		c := clients[i%len(clients)]
+		w.assertServed(c, loop{kind: withSlots(slots), until: length, hold: hold, maxWait: maxWait})
 	}
 	w.callers.Wait()
 
