@@ -1,0 +1,211 @@
+//go:build unix
+
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/cmd/redlock/internal/job"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+// A fakeCommand describes how a fakeHost's job behaves.
+type fakeCommand struct {
+	work       time.Duration // 5 minutes by default
+	status     int
+	polite     bool // exits one second after SIGTERM
+	unkillable bool
+	startErr   error
+	pause      time.Duration // how long the runner is paused after it starts the job
+}
+
+// A fakeHost is a runner for the lock "k" with a lease of a minute and a grace of 15 seconds. It records what
+// happens to its jobs.
+type fakeHost struct {
+	*runner
+	t       *testing.T
+	locks   *redlocktest.Locks
+	command fakeCommand
+	signals chan os.Signal
+	stderr  sharedOutput
+	began   time.Time
+
+	mu     sync.Mutex
+	events []string
+	times  []time.Duration // of the events
+	specs  []job.Spec
+	last   *job.Job
+}
+
+func newFakeHost(t *testing.T, locks *redlocktest.Locks) *fakeHost {
+	h := &fakeHost{t: t, locks: locks, signals: make(chan os.Signal, 16), began: time.Now()}
+	h.runner = &runner{
+		key:        "k",
+		ttl:        time.Minute,
+		grace:      15 * time.Second,
+		kind:       kindFlags{slots: 1},
+		args:       []string{"work"},
+		started:    true,
+		stuckAfter: redlock.DefaultStuckAfter,
+		cobra:      new(cobra.Command),
+		clock:      clock.Runtime(),
+		startJob:   h.startFake,
+	}
+	h.cobra.SetErr(&h.stderr)
+	h.masters.addTo(h.cobra)
+	return h
+}
+
+// onFakeHost runs a subtest in virtual time.
+func onFakeHost(t *testing.T, name string, test func(*testing.T, *fakeHost)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { test(t, newFakeHost(t, redlocktest.New(t))) })
+	})
+}
+
+// record adds an event at the current time. The caller must hold h.mu.
+func (h *fakeHost) record(event string) {
+	h.events, h.times = append(h.events, event), append(h.times, time.Since(h.began))
+}
+
+// startFake replaces job.Start with the fake job that h.command describes.
+func (h *fakeHost) startFake(spec job.Spec) (*job.Job, error) {
+	if h.command.startErr != nil {
+		return nil, h.command.startErr
+	}
+
+	j := &job.Job{
+		Done:       make(chan job.Result, 1),
+		Leftovers:  make(chan []int, 1),
+		Foreign:    make(chan struct{}, 1),
+		Unkillable: make(chan struct{}, 1),
+	}
+	ended := false
+	end := func(event string, result job.Result) func() {
+		return func() {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			survives := result.Killed && h.command.unkillable
+			if !ended && !survives {
+				ended = true
+				h.record(event)
+				j.Done <- result
+			}
+		}
+	}
+
+	exit := end("ended", job.Result{Status: h.command.status})
+	time.AfterFunc(cmp.Or(h.command.work, 5*time.Minute), exit)
+	deadline := time.AfterFunc(spec.KillAfter, end("killed", job.Result{Status: 137, Killed: true}))
+	j.KillAfter = func(d time.Duration) { deadline.Reset(d) }
+	j.Signal = func(s os.Signal) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if !ended {
+			h.record(s.String())
+		}
+		if s == syscall.SIGTERM && h.command.polite {
+			time.AfterFunc(time.Second, exit)
+		}
+	}
+
+	h.mu.Lock()
+	h.record("started")
+	h.specs, h.last = append(h.specs, spec), j
+	h.mu.Unlock()
+	time.Sleep(h.command.pause)
+	return j, nil
+}
+
+// job returns the job that started last.
+func (h *fakeHost) job() *job.Job {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.last
+}
+
+// at calls f on another goroutine after the delay.
+func (h *fakeHost) at(delay time.Duration, f func()) {
+	timer := time.AfterFunc(delay, f)
+	h.t.Cleanup(func() { timer.Stop() })
+}
+
+// The following methods are the faults that tests schedule with at.
+
+func (h *fakeHost) stopMasters()              { h.locks.Stop(0, 1, 2) }
+func (h *fakeHost) startMasters()             { h.locks.Start() }
+func (h *fakeHost) steal()                    { h.locks.Steal("k") }
+func (h *fakeHost) expire()                   { h.locks.Expire("k") }
+func (h *fakeHost) sender(s os.Signal) func() { return func() { h.signals <- s } }
+
+func (h *fakeHost) revoke() {
+	status, err := h.locks.Status(h.t.Context(), "k")
+	err = errors.Join(err, h.locks.Revoke(h.t.Context(), status.Holders))
+	if h.t.Context().Err() == nil { // the test may finish before Revoke returns
+		assert.NoError(h.t, err)
+	}
+}
+
+// client returns a new client with the runner's options and these.
+func (h *fakeHost) client(more ...redlock.Option) *redlock.Client {
+	opts, err := h.options()
+	require.NoError(h.t, err)
+	return h.locks.NewClient(slices.Concat(opts, more, []redlock.Option{redlock.WithMasterTimeout(time.Second)})...)
+}
+
+// runExpecting runs or leads, checks the exit status and the events, and returns the runner's error. The events are
+// separated by spaces: "started", "ended" if the job exits by itself, "killed" at its deadline, and the name of
+// each signal that it receives, such as "terminated" for SIGTERM.
+func (h *fakeHost) runExpecting(status int, events string, opts ...redlock.Option) error {
+	h.t.Helper()
+	defer time.AfterFunc(time.Hour, func() { panic(h.t.Name() + ": the runner does not end") }).Stop()
+	action := h.run
+	if h.leads {
+		action, h.wait = h.lead, forever
+	}
+
+	got, err := 0, action(h.client(opts...), h.signals)
+	if err != nil {
+		got = exitStatus(err)
+	}
+
+	history := fmt.Sprintf("error: %v\nevents: %q at %v\n%s", err, h.events, h.times, &h.stderr)
+	require.Equal(h.t, status, got, history)
+	require.Equal(h.t, events, strings.Join(h.events, " "), history)
+	return err
+}
+
+// assertTimes checks the time of each event.
+func (h *fakeHost) assertTimes(times ...time.Duration) {
+	h.t.Helper()
+	assert.Equal(h.t, times, h.times, "times of %q", h.events)
+}
+
+// assertHolders checks how many clients hold the lock now.
+func (h *fakeHost) assertHolders(n int) {
+	h.t.Helper()
+	assert.Equal(h.t, n, h.locks.Holders("k"), "holders after %v", time.Since(h.began))
+}
+
+// validity returns for how long a new lease is valid.
+func (h *fakeHost) validity() time.Duration {
+	l, err := h.locks.TryAcquire(h.t.Context(), "another lock", redlock.WithTTL(h.ttl))
+	require.NoError(h.t, err)
+	return l.Remaining()
+}
