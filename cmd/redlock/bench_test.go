@@ -34,14 +34,14 @@ func TestBenchStopsAfterItsDuration(t *testing.T) {
 func TestBenchRefusesAServerGivenTwice(t *testing.T) {
 	c := startMasters(t, 3)
 
-	got := execute(envWith(append(c.urls(""), c.urls("")[0])...), "bench")
+	got := execute(envWith(append(c.urls(), c.urls()[0])...), "bench")
 
 	got.assertExit(t, exitUnfit, "is the same server as")
 }
 
 func TestBenchExitsWith69WithoutAQuorum(t *testing.T) {
 	c := startMasters(t, 3)
-	c.kill(0, 1)
+	c.killMasters(0, 1)
 
 	got := execute(c.env(), "bench")
 

@@ -103,7 +103,7 @@ func TestRunAndLeadExitWithTheSignalThatInterruptsTheirWait(t *testing.T) {
 			onFakeHost(t, name+"/"+s.String(), func(t *testing.T, h *fakeHost) {
 				h.leads, h.skipIfHeld, h.wait = leads, !leads, forever
 				h.steal()
-				h.at(time.Second, h.sender(s))
+				h.at(time.Second, h.sendSignal(s))
 
 				h.runExpecting(status, "")
 			})
@@ -216,8 +216,8 @@ func TestStatusTakesItsExitStatusOnlyFromSlotZero(t *testing.T) {
 	c := startMasters(t, 3)
 	c.acquire("k", redlock.WithSlots(2))
 	c.acquire("k", redlock.WithSlots(2))
-	c.do("DEL {k}:slot:1", 1)
-	c.kill(2) // slot 1 is now held on one master, free on one, and unknown on the third
+	c.onMaster(1).do("DEL {k}:slot:1")
+	c.killMaster(2) // slot 1 is now held on one master, free on one, and unknown on the third
 
 	execute(c.env(), "status", "{k}:slot:1").assertExit(t, exitNoQuorum, "unknown")
 	execute(c.env(), "status", "k").assertExit(t, 0, "unknown")

@@ -12,7 +12,7 @@ import (
 
 // promote makes the replica the master, and moves the endpoint to it.
 func (m *managedRedis) promote() {
-	m.do("REPLICAOF NO ONE", 1)
+	m.onMaster(1).do("REPLICAOF NO ONE")
 	m.endpoint.Redirect(m.fronts[1])
 }
 
@@ -22,7 +22,7 @@ func TestCommandsWaitOutAFailoverAtStartup(t *testing.T) {
 
 	faults := map[string]func(*managedRedis){
 		"a replica":          func(m *managedRedis) { m.endpoint.Redirect(m.fronts[1]) },
-		"closed connections": func(m *managedRedis) { m.kill(0) },
+		"closed connections": func(m *managedRedis) { m.killMaster(0) },
 		"loading": func(m *managedRedis) {
 			m.endpoint.Redirect(testnet.Serve(m.t, testnet.ReplyAlways(loading)))
 		},
@@ -75,9 +75,9 @@ func TestLeaderKeepsItsLockThroughAFailover(t *testing.T) {
 			m.waitUntilHeld("k")
 
 			// The servers swap roles, but the endpoint moves only after an extension has failed.
-			m.do("REPLICAOF NO ONE", 1)
+			m.onMaster(1).do("REPLICAOF NO ONE")
 			m.replicate(0, 1)
-			m.do("CONFIG RESETSTAT", 0)
+			m.onMaster(0).do("CONFIG RESETSTAT")
 			eventually(t, "the former master has refused an extension", func() bool {
 				return strings.Contains(m.masters[0].Client().Info(bounded(t), "errorstats").Val(), "errorstat_")
 			})

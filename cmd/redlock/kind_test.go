@@ -109,7 +109,7 @@ func TestCommandsUseAndShowReaders(t *testing.T) {
 func TestDoctorNamesThePermissionsForSlotsAndReaders(t *testing.T) {
 	c := startServers(t, 1)
 	c.do("ACL SETUSER locks on >secret ~k ~{k}:fence ~{k}:wait ~quorumlock:check:fence &* +@all")
-	env := envWith(c.urls("locks:secret")...)
+	env := envWith(c.urlsAs("locks:secret")...)
 	awaitHealthy(t, env, "--key=k")
 
 	execute(env, "status", "k").assertExit(t, 0, "k: free")

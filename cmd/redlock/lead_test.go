@@ -19,8 +19,8 @@ type writer struct {
 	pid, keeper int
 }
 
-// nextWriter waits until p becomes the leader, and returns its job.
-func nextWriter(p *process) writer {
+// awaitWriter waits until p becomes the leader, and returns its job.
+func awaitWriter(p *process) writer {
 	p.t.Helper()
 	w := writer{leader: p}
 	line, _ := p.nextLine()
@@ -51,7 +51,7 @@ func TestLeadReplacesALeaderThatIsStopped(t *testing.T) {
 	}
 
 	a := lead(shortTTL)
-	first := nextWriter(a)
+	first := awaitWriter(a)
 	first.requireWrite(writeAccepted)
 
 	// All of a's processes stop, so its lease expires and b takes over.
@@ -59,7 +59,7 @@ func TestLeadReplacesALeaderThatIsStopped(t *testing.T) {
 	a.signal(syscall.SIGSTOP)
 	require.NoError(t, syscall.Kill(first.keeper, syscall.SIGSTOP))
 	require.NoError(t, syscall.Kill(first.pid, syscall.SIGSTOP))
-	second := nextWriter(b)
+	second := awaitWriter(b)
 	second.requireWrite(writeAccepted)
 	first.requireWrite(writeStale) // the job resumes before redlock can terminate it
 
@@ -75,7 +75,7 @@ func TestLeadReplacesALeaderThatIsStopped(t *testing.T) {
 	b.signal(syscall.SIGTERM)
 	b.wait().assertExit(t, exitSIGTERM)
 
-	third := nextWriter(a)
+	third := awaitWriter(a)
 	assert.Greater(t, second.term, first.term)
 	assert.Greater(t, third.term, second.term)
 
@@ -152,7 +152,7 @@ func TestLeadOutlastsWrongPermissionsAndFollowsARenewedPassword(t *testing.T) {
 			c := startServers(t, 1)
 			c.do("ACL SETUSER leader on >old ~* &* +@all")
 			password := fileWith(t, "old")
-			p := startRedlock(t, envWith(c.urls("leader")...),
+			p := startRedlock(t, envWith(c.urlsAs("leader")...),
 				"lead", "--key=k", shortTTL, "--password-file", password, testBinary(t), "child:polite")
 			p.requireLine("started")
 

@@ -74,7 +74,7 @@ func TestListShowsLocksAndNoOtherData(t *testing.T) {
 
 func TestListShowsTheHolderAndTheWaiters(t *testing.T) {
 	c := startMastersWithSixLocks(t)
-	waiter, err := redlock.Connect(bounded(t), c.urls(""), withLongTimeout(time.Minute)...)
+	waiter, err := redlock.Connect(bounded(t), c.urls(), withLongTimeout(time.Minute)...)
 	require.NoError(t, err)
 	defer waiter.Close()
 	var waiting sync.WaitGroup
@@ -99,10 +99,10 @@ func TestListShowsTheHolderAndTheWaiters(t *testing.T) {
 func TestListNeedsAQuorum(t *testing.T) {
 	c := startMastersWithSixLocks(t)
 
-	c.kill(0)
+	c.killMaster(0)
 	execute(c.env(), "list").assertExit(t, 0, "locks: 6\n", "connection refused")
 
-	c.kill(1)
+	c.killMaster(1)
 	execute(c.env(), "list").assertExit(t, exitNoQuorum, "incomplete: 1 of 3")
 }
 
@@ -119,7 +119,7 @@ func TestListAndStatusFindKeysThatHaveOutlivedTheirCounters(t *testing.T) {
 
 	c.do("ACL SETUSER looks on >secret ~* +get")
 
-	for _, env := range [][]string{c.env(), envWith(c.urls("looks:secret")...)} {
+	for _, env := range [][]string{c.env(), envWith(c.urlsAs("looks:secret")...)} {
 		got := execute(env, "status", "export")
 
 		got.assertExit(t, 0, "held slots: 1")
@@ -164,7 +164,7 @@ func TestListFindsLocksOfStrictMode(t *testing.T) {
 
 	// Locks share their counters in strict mode, so unrelated data can appear to have one.
 	c.do("SET " + transport.SharedCounterKey("session") + " 1")
-	c.do("SET session "+lockValue+" EX 600", 0)
+	c.onMaster(0).do("SET session " + lockValue + " EX 600")
 
 	c.list("--strict").requireLocks(t, "k")
 	execute(c.env(), "list").assertExit(t, 0, "only with --strict")

@@ -40,7 +40,7 @@ func startManaged(t *testing.T, hiddenFields ...string) *managedRedis {
 	})
 
 	for _, server := range m.masters {
-		m.fronts = append(m.fronts, testnet.Serve(t, hideFrom(server.Addr(), hiddenFields)))
+		m.fronts = append(m.fronts, testnet.Serve(t, hidingRelay(server.Addr(), hiddenFields)))
 	}
 	var err error
 	m.endpoint, err = proxy.New(m.fronts[0])
@@ -54,12 +54,12 @@ func (m *managedRedis) env() []string { return envWith(m.endpoint.Addr()) }
 
 // replicate makes one server a replica of the other.
 func (m *managedRedis) replicate(replica, master int) {
-	m.do("REPLICAOF "+strings.Replace(m.masters[master].Addr(), ":", " ", 1), replica)
+	m.onMaster(replica).do("REPLICAOF " + strings.Replace(m.masters[master].Addr(), ":", " ", 1))
 }
 
-// hideFrom relays connections to a server. It corrupts the names of commands and fields, and keeps
+// hidingRelay relays connections to a server. It corrupts the names of commands and fields, and keeps
 // their lengths, so that it need not parse the protocol.
-func hideFrom(addr string, fields []string) func(net.Conn) {
+func hidingRelay(addr string, fields []string) func(net.Conn) {
 	copyLines := func(to, from net.Conn, hides func(line string) bool) {
 		defer to.Close()
 		for in := bufio.NewReader(from); ; {
@@ -97,7 +97,7 @@ func TestDoctorAcceptsOneRedis(t *testing.T) {
 	executeDoctor(c.env()).assertExit(t, exitWarning, "CONFIG SET appendonly yes")
 
 	c.do("ACL SETUSER locks on >secret ~* &* +@all -config -mget")
-	executeDoctor(envWith(c.urls("locks:secret")...)).
+	executeDoctor(envWith(c.urlsAs("locks:secret")...)).
 		assertExit(t, exitWarning,
 			"parameter group", "on your own server: ACL SETUSER", "on a managed Redis: grant this user +mget")
 }
@@ -138,7 +138,7 @@ func TestDoctorAcceptsAManagedRedisAndNamesWhatIsUnknown(t *testing.T) {
 
 func TestDoctorAdvisesOnlyWhatAManagedRedisAllows(t *testing.T) {
 	m := startManaged(t)
-	m.do("REPLICAOF NO ONE", 1)
+	m.onMaster(1).do("REPLICAOF NO ONE")
 	m.do("CONFIG SET appendonly no")
 	m.do("CONFIG SET maxmemory-policy volatile-lru")
 	impossible := regexp.MustCompile(`CONFIG SET|ACL SETUSER|ACL SAVE|REPLICAOF`)
@@ -214,7 +214,7 @@ func TestRunNamesEvictionAsACauseOfALostLock(t *testing.T) {
 			holder := startRedlock(t, m.env(), "run", "--key=k", tt.ttl, testBinary(t), "child:polite")
 			holder.requireLine("started")
 
-			m.do(tt.loss, 0)
+			m.onMaster(0).do(tt.loss)
 			if tt.ttl == longTTL { // no extension is due, so make the job exit
 				holder.signal(syscall.SIGTERM)
 			}

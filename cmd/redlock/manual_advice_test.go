@@ -26,7 +26,7 @@ func TestDocumentedPermissionsCoverBenchLocks(t *testing.T) {
 	c := startServers(t, 1)
 	c.do(unquote(strings.Replace(documentedUser(t), "~*", keys, 1)))
 
-	got := execute(envWith(c.urls("locks:PASSWORD")...), "run", "--key=redlock-bench:1", longTTL, "true")
+	got := execute(envWith(c.urlsAs("locks:PASSWORD")...), "run", "--key=redlock-bench:1", longTTL, "true")
 
 	got.assertExit(t, 0)
 }

@@ -66,15 +66,15 @@ func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
 }
 
 // startGroupWithUser starts a group with one Sentinel, which is enough for SENTINEL FAILOVER.
-func startGroupWithUser(t *testing.T, user string) *pageGroup {
+func startGroupWithUser(t *testing.T, user string) *documentedGroup {
 	master, config := startReplicatedMaster(t)
-	s := newPageServer(t)
+	s := newDocumentedServer(t)
 	s.start(sentinelUserLine.ReplaceAllLiteralString(config, user), "--sentinel")
-	return &pageGroup{t: t, master: master, sentinels: []*pageServer{s}, credentials: "locks:PASSWORD@"}
+	return &documentedGroup{t: t, master: master, sentinels: []*documentedServer{s}, credentials: "locks:PASSWORD@"}
 }
 
 // connectEachKind returns one client of each kind that supports Sentinel, by its constructor's name.
-func (g *pageGroup) connectEachKind() map[string]*redlock.Client {
+func (g *documentedGroup) connectEachKind() map[string]*redlock.Client {
 	options := &redis.UniversalOptions{
 		MasterName: "mymaster", Addrs: []string{g.sentinels[0].addr},
 		Username: "locks", Password: "PASSWORD", SentinelUsername: "locks", SentinelPassword: "PASSWORD",
@@ -100,7 +100,7 @@ func (g *pageGroup) connectEachKind() map[string]*redlock.Client {
 
 // requireFailoverFollowed promotes a replica, and checks that each client finds a lock that is held
 // there. The old master stays writable, so the clients can learn of the failover only from Sentinel.
-func (g *pageGroup) requireFailoverFollowed(clients map[string]*redlock.Client) {
+func (g *documentedGroup) requireFailoverFollowed(clients map[string]*redlock.Client) {
 	t, s := g.t, g.sentinels[0]
 	eventually(t, "all clients but that of Connect subscribe", func() bool {
 		return strings.Count(s.do("CLIENT LIST"), " sub=2 ") == len(clients)-1 // two channels each
@@ -135,7 +135,7 @@ func (g *pageGroup) requireFailoverFollowed(clients map[string]*redlock.Client) 
 
 // requireFailoverChannelsOnly checks that the user may do what go-redis's subscription does, but may
 // not read the messages between Sentinels.
-func (s *pageServer) requireFailoverChannelsOnly() {
+func (s *documentedServer) requireFailoverChannelsOnly() {
 	ctx := bounded(s.t)
 	user := redis.NewSentinelClient(&redis.Options{
 		Addr:        s.addr,

@@ -30,16 +30,16 @@ func configInPage(t *testing.T, page, firstWord string) string {
 	return readPage(t, "docs/operate/"+page).Find(`\n\n    ` + firstWord + `.*\n(?:    .*\n|\n)*`)
 }
 
-// A pageServer runs on a port of its own, in place of the address that its page shows.
-type pageServer struct {
+// A documentedServer runs on a port of its own, in place of the address that its page shows.
+type documentedServer struct {
 	t            *testing.T
 	addr, folder string
 	admin        *redis.Client
 	process      *child.Process
 }
 
-// newPageServer reserves a port and a folder for a server, but does not start it.
-func newPageServer(t *testing.T) *pageServer {
+// newDocumentedServer reserves a port and a folder for a server, but does not start it.
+func newDocumentedServer(t *testing.T) *documentedServer {
 	testenv.RedisServer(t)
 	addr, reservation, err := masters.ReservePort()
 	require.NoError(t, err)
@@ -48,12 +48,12 @@ func newPageServer(t *testing.T) *pageServer {
 		admin.Close()
 		reservation.Close()
 	})
-	return &pageServer{t: t, addr: addr, folder: t.TempDir(), admin: admin}
+	return &documentedServer{t: t, addr: addr, folder: t.TempDir(), admin: admin}
 }
 
 // start starts the server with a configuration, and waits until it is ready. The log shows that this
 // process has the port, and no other.
-func (s *pageServer) start(config string, flags ...string) {
+func (s *documentedServer) start(config string, flags ...string) {
 	file := filepath.Join(s.folder, "server.conf")
 	log := filepath.Join(s.t.TempDir(), "log")
 	require.NoError(s.t, os.WriteFile(file, []byte(strings.ReplaceAll(config, "/var/lib/redis", s.folder)), 0o600))
@@ -74,13 +74,13 @@ func (s *pageServer) start(config string, flags ...string) {
 }
 
 // stop shuts the server down cleanly, and waits until it has exited.
-func (s *pageServer) stop() {
+func (s *documentedServer) stop() {
 	require.NoError(s.t, s.process.Signal(syscall.SIGTERM))
 	<-s.process.Done()
 }
 
 // do sends a command as the administrator, and returns the reply.
-func (s *pageServer) do(command string) string {
+func (s *documentedServer) do(command string) string {
 	return masterstest.Do(s.t, s.admin, masterstest.Words(command)...)
 }
 
@@ -100,7 +100,7 @@ func TestEnablingPersistenceAsAdvisedKeepsTheData(t *testing.T) {
 // configuration, and checks that it has kept its data.
 func followAdviceOnPersistence(t *testing.T, advice testenv.Page) {
 	t.Parallel()
-	s := newPageServer(t)
+	s := newDocumentedServer(t)
 	s.start("requirepass ADMIN_PASSWORD")
 	s.do("MSET a 1 b 2")
 	s.do("CONFIG SET rdb-key-save-delay 500000") // microseconds per key, so the snapshot takes a second
@@ -125,15 +125,15 @@ func followAdviceOnPersistence(t *testing.T, advice testenv.Page) {
 
 // startReplicatedMaster starts the master and the replicas of one-redis.md. It also returns the page's file for
 // their Sentinels.
-func startReplicatedMaster(t *testing.T) (master *pageServer, sentinelConfig string) {
-	master = newPageServer(t)
+func startReplicatedMaster(t *testing.T) (master *documentedServer, sentinelConfig string) {
+	master = newDocumentedServer(t)
 	onThisMachine := strings.NewReplacer("10.0.0.1 6379", strings.Replace(master.addr, ":", " ", 1)).Replace
 	ofReplica := configInPage(t, "masters.md", "bind") + onThisMachine(configInPage(t, "one-redis.md", "masterauth"))
 	ofMaster, _, _ := strings.Cut(ofReplica, "replicaof")
 
 	master.start(ofMaster, "--repl-diskless-sync-delay", "0")
 	for range 2 {
-		newPageServer(t).start(ofReplica, "--repl-diskless-sync-delay", "0")
+		newDocumentedServer(t).start(ofReplica, "--repl-diskless-sync-delay", "0")
 	}
 	eventually(t, "the replicas follow", func() bool {
 		return strings.Count(master.do("INFO replication"), "state=online") == 2
@@ -148,7 +148,7 @@ func TestDocumentedSentinelGroupGrantsLocksAfterItsMasterDies(t *testing.T) {
 	password := fileWith(t, "PASSWORD\n")
 
 	for _, name := range []string{"s1", "s2", "s3"} {
-		s := newPageServer(t)
+		s := newDocumentedServer(t)
 		s.start(sentinelConfig, "--sentinel")
 		url = strings.Replace(url, name+":26379", s.addr, 1)
 

@@ -141,24 +141,24 @@ func upgradeSteps(t *testing.T) (steps []upgradeStep) {
 	return steps
 }
 
-// A pageGroup is the Sentinel group of one-redis.md.
-type pageGroup struct {
+// A documentedGroup is the Sentinel group of one-redis.md.
+type documentedGroup struct {
 	t           *testing.T
-	master      *pageServer
-	sentinels   []*pageServer
+	master      *documentedServer
+	sentinels   []*documentedServer
 	credentials string // for the Sentinels, in the URL of new clients
 }
 
 // startOpenGroup starts a group whose Sentinels require no authentication.
-func startOpenGroup(t *testing.T) *pageGroup {
+func startOpenGroup(t *testing.T) *documentedGroup {
 	master, config := startReplicatedMaster(t)
 	config = regexp.MustCompile(`(?m)^ +(requirepass|user) .*`).ReplaceAllString(config, "")
 
 	// By default, a split vote delays the failover by six minutes.
 	config += "sentinel failover-timeout mymaster 10000\n"
-	g := &pageGroup{t: t, master: master}
+	g := &documentedGroup{t: t, master: master}
 	for range 3 {
-		s := newPageServer(t)
+		s := newDocumentedServer(t)
 		s.start(config, "--sentinel")
 		g.sentinels = append(g.sentinels, s)
 	}
@@ -166,7 +166,7 @@ func startOpenGroup(t *testing.T) *pageGroup {
 }
 
 // apply carries out each step on the whole group, without restarting a Sentinel.
-func (g *pageGroup) apply(steps ...upgradeStep) {
+func (g *documentedGroup) apply(steps ...upgradeStep) {
 	for _, step := range steps {
 		if step.credentials != "" {
 			g.credentials = step.credentials
@@ -178,7 +178,7 @@ func (g *pageGroup) apply(steps ...upgradeStep) {
 }
 
 // url returns the group's URL for a client that knows only these Sentinels.
-func (g *pageGroup) url(sentinels []*pageServer) string {
+func (g *documentedGroup) url(sentinels []*documentedServer) string {
 	url := "redis://" + g.credentials + sentinels[0].addr + "?master_name=mymaster&username=locks&password=PASSWORD"
 	for _, s := range sentinels[1:] {
 		url += "&addr=" + s.addr
@@ -187,7 +187,7 @@ func (g *pageGroup) url(sentinels []*pageServer) string {
 }
 
 // connect returns a new client that knows all Sentinels.
-func (g *pageGroup) connect() *redlock.Client {
+func (g *documentedGroup) connect() *redlock.Client {
 	locks, err := redlock.Connect(bounded(g.t), []string{g.url(g.sentinels)}, withLongTimeout(time.Minute)...)
 	require.NoError(g.t, err)
 	g.t.Cleanup(func() { locks.Close() })
@@ -196,13 +196,13 @@ func (g *pageGroup) connect() *redlock.Client {
 
 // run takes a lock with a new client that knows only these Sentinels. Each call has its own lock, because a
 // failover can lose a release.
-func (g *pageGroup) run(sentinels ...*pageServer) result {
+func (g *documentedGroup) run(sentinels ...*documentedServer) result {
 	return execute(envWith(g.url(sentinels)), "run", "--key", rand.Text(), "--wait=100s", longTTL, "true")
 }
 
 // assertLockingWorks checks that a running client gets a lock, and also a new client of each Sentinel. A client
 // that knows all Sentinels would hide that one of them refuses it.
-func (g *pageGroup) assertLockingWorks(running *redlock.Client) {
+func (g *documentedGroup) assertLockingWorks(running *redlock.Client) {
 	g.t.Helper()
 	require.NoError(g.t, running.Do(bounded(g.t), rand.Text(), func(context.Context, *redlock.Lock) error {
 		return nil
@@ -213,13 +213,13 @@ func (g *pageGroup) assertLockingWorks(running *redlock.Client) {
 }
 
 // isHealthy reports whether all three Sentinels see the whole group.
-func (g *pageGroup) isHealthy() bool {
+func (g *documentedGroup) isHealthy() bool {
 	got := executeDoctor(envWith(g.url(g.sentinels)))
 	return strings.Count(got.stdout, healthySentinel) == 3
 }
 
 // awaitPings waits until both other Sentinels have accepted a new PING from each Sentinel.
-func (g *pageGroup) awaitPings() {
+func (g *documentedGroup) awaitPings() {
 	began := time.Now()
 	for _, s := range g.sentinels {
 		eventually(g.t, "the Sentinels authenticate to each other", func() bool {
@@ -236,14 +236,14 @@ func (g *pageGroup) awaitPings() {
 }
 
 // anonymous returns a client with one connection and no credentials, like the prompt of redis-cli.
-func (s *pageServer) anonymous() *redis.Client {
+func (s *documentedServer) anonymous() *redis.Client {
 	client := redis.NewClient(&redis.Options{Addr: s.addr, PoolSize: 1, ReadTimeout: -1})
 	s.t.Cleanup(func() { client.Close() })
 	return client
 }
 
 // enter sends commands over one anonymous connection. Each must succeed.
-func (s *pageServer) enter(commands []string) {
+func (s *documentedServer) enter(commands []string) {
 	prompt := s.anonymous()
 	for _, command := range commands {
 		masterstest.Do(s.t, prompt, masterstest.Words(command)...)
@@ -251,7 +251,7 @@ func (s *pageServer) enter(commands []string) {
 }
 
 // restartSentinel restarts a Sentinel with the file that it has saved, followed by these lines.
-func (s *pageServer) restartSentinel(lines string) {
+func (s *documentedServer) restartSentinel(lines string) {
 	s.stop()
 	saved, err := os.ReadFile(filepath.Join(s.folder, "server.conf"))
 	require.NoError(s.t, err)

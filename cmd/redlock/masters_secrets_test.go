@@ -41,7 +41,7 @@ func TestOutputContainsNoPassword(t *testing.T) {
 	bench := []string{"bench", "--count", "1", "--clients", "1", longTTL}
 
 	t.Run("accepted credentials", func(t *testing.T) {
-		env := envWith(c.urls("locker:" + secret)...)
+		env := envWith(c.urlsAs("locker:" + secret)...)
 
 		executeWithoutLeak(t, env, runPrintingJob()...).assertExit(t, 0)
 		executeWithoutLeak(t, env, "status", "k").assertExit(t, 0)
@@ -52,7 +52,7 @@ func TestOutputContainsNoPassword(t *testing.T) {
 	})
 
 	t.Run("rejected credentials", func(t *testing.T) {
-		env := envWith(c.urls("nobody:" + secret)...)
+		env := envWith(c.urlsAs("nobody:" + secret)...)
 
 		executeWithoutLeak(t, env, runPrintingJob()...).assertExit(t, exitNoQuorum)
 		executeWithoutLeak(t, env, "doctor").assertExit(t, exitCritical)
@@ -62,7 +62,7 @@ func TestOutputContainsNoPassword(t *testing.T) {
 	})
 
 	t.Run("password file", func(t *testing.T) {
-		env := envWith(c.urls("locker")...)
+		env := envWith(c.urlsAs("locker")...)
 		right, wrong := fileWith(t, secret+"\n"), fileWith(t, "not "+secret)
 
 		executeWithoutLeak(t, env, runPrintingJob("--password-file", right)...).assertExit(t, 0)
@@ -72,7 +72,7 @@ func TestOutputContainsNoPassword(t *testing.T) {
 	t.Run("URL in the wrong place", func(t *testing.T) {
 		// Each prefix could make a parser end the password early.
 		for _, prefix := range []string{"", "1#", "1/", "1?", "1@", "1 ", `1"`, "1\\", "1\t", "1%", "é"} {
-			url := c.urls("locker:" + prefix + secret)[0]
+			url := c.urlsAs("locker:" + prefix + secret)[0]
 
 			executeWithoutLeak(t, nil, url).assertExit(t, exitUsage)
 			executeWithoutLeak(t, nil, "run", "--key", "k", "--wait", url).assertExit(t, exitUsage)
@@ -89,7 +89,7 @@ func TestStatusWarnsOfAPasswordOnTheCommandLine(t *testing.T) {
 	c := startMasters(t, 1)
 	masterstest.RequireLogin(t, c.masters, "locker", secret)
 
-	got := execute(nil, "status", "k", "--masters", c.urls("locker:" + secret)[0])
+	got := execute(nil, "status", "k", "--masters", c.urlsAs("locker:" + secret)[0])
 
 	got.assertExit(t, 0, "warning: every user of this machine can read a password")
 }

@@ -27,7 +27,7 @@ const nestedKey, nestedOwner = "a:b,c", "web 1"
 
 // executeNested runs redlock on nestedKey, as a job with this environment would.
 func (c *cluster) executeNested(env []string, args ...string) result {
-	return execute(env, append(args, "--masters", c.urls("")[0], "--key", nestedKey, longTTL, "echo", "the work")...)
+	return execute(env, append(args, "--masters", c.urls()[0], "--key", nestedKey, longTTL, "echo", "the work")...)
 }
 
 func TestRunRefusesToWaitForItsOwnLock(t *testing.T) {

@@ -26,7 +26,7 @@ func TestRevokeTerminatesAJobBeforeTheNextOneStarts(t *testing.T) {
 	job := startRedlock(t, c.env(), "run", "--key=k", "--ttl=20s", "--grace=10s", "--owner=web", "sh", "-c", script)
 	job.requireLine("started")
 	c.waitUntilHeld("k")
-	c.kill(4)
+	c.killMaster(4)
 
 	// Revoke spares a holder that does not match its flags.
 	execute(c.env(), "revoke", "k", "--finished").assertExit(t, exitNotGranted, "web has not finished")
@@ -48,7 +48,7 @@ func TestRunReportsNoOverlapIfOnlyItsReleaseFindsARevocation(t *testing.T) {
 
 	// The job revokes its own lock, and exits before the next extension.
 	got := execute(append(c.env(), runAsRedlock+"=1"),
-		"run", "--key=k", longTTL, testBinary(t), "revoke", "k", "--wait=0", "--masters", c.urls("")[0])
+		"run", "--key=k", longTTL, testBinary(t), "revoke", "k", "--wait=0", "--masters", c.urls()[0])
 
 	got.assertExit(t, exitLockLost, "exited within its lease")
 	assert.NotContains(t, got.stderr, "another command")
@@ -137,7 +137,7 @@ func TestRevokeFailsIfItCannotVerifyTheToken(t *testing.T) {
 
 	// The counters disagree, so the holder's token is unknown.
 	for master := range 3 {
-		c.do(fmt.Sprint("SET {k}:fence ", l.Token()+int64(master+1)), master)
+		c.onMaster(master).do(fmt.Sprint("SET {k}:fence ", l.Token()+int64(master+1)))
 	}
 	token := fmt.Sprint("--token=", l.Token())
 
@@ -181,7 +181,7 @@ func TestRevokeFailsWithoutAnExpiryOrAQuorum(t *testing.T) {
 
 	execute(c.env(), "revoke", "lasting").assertExit(t, exitNotGranted, "has no expiry")
 
-	c.kill(0, 1)
+	c.killMasters(0, 1)
 	execute(c.env(), "revoke", "lasting").assertExit(t, exitNoQuorum, "1 of 3 masters answered", "connection refused")
 	execute(c.env(), "revoke", "free").assertExit(t, exitNoQuorum, "too few masters")
 }
@@ -191,7 +191,7 @@ func TestRevokeWorksOnFullMastersAndWithFewPermissions(t *testing.T) {
 	c.do("ACL SETUSER old on >secret ~old ~{old}:fence +eval +evalsha +get +set +del +pexpire +time")
 	old := c.acquire("old")
 
-	execute(envWith(c.urls("old:secret")...), "revoke", "old", "--wait=0").assertExit(t, exitNotGranted)
+	execute(envWith(c.urlsAs("old:secret")...), "revoke", "old", "--wait=0").assertExit(t, exitNotGranted)
 
 	locks := []*redlock.Lock{c.acquire("writer"), c.acquire("reader", redlock.WithShared())}
 	c.do("CONFIG SET maxmemory 1")
@@ -220,7 +220,7 @@ func TestRunReportsAStuckLockInsteadOfSkipping(t *testing.T) {
 	c.do("SET k theirs EX 600")
 	c.runCronJob().assertSilentExit(t, 0)
 
-	c.do("PERSIST k", 0)
+	c.onMaster(0).do("PERSIST k")
 	c.runCronJob().assertSilentExit(t, 0)
 
 	c.do("PERSIST k")
@@ -278,7 +278,7 @@ func TestCommandsPrintNamesAsText(t *testing.T) {
 	}
 	unprintable := func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }
 
-	for _, env := range [][]string{c.env(), envWith(c.urls("locks:secret")...)} {
+	for _, env := range [][]string{c.env(), envWith(c.urlsAs("locks:secret")...)} {
 		for _, args := range commands {
 			got := execute(env, args...)
 

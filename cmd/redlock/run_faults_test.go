@@ -28,11 +28,11 @@ import (
 const asReader, asWriter = "--shared", "--shared=false"
 
 func TestRunRespectsItsSlotsUnderFaults(t *testing.T) {
-	runCrowd(t, crowdConfig{processes: 7, slots: 3, flags: []string{"--slots=3"}})
+	runContention(t, contentionConfig{processes: 7, slots: 3, flags: []string{"--slots=3"}})
 }
 
 func TestRunKeepsWritersAloneUnderFaults(t *testing.T) {
-	runCrowd(t, crowdConfig{processes: 7, slots: 1, flags: []string{asReader, asReader, asWriter}})
+	runContention(t, contentionConfig{processes: 7, slots: 1, flags: []string{asReader, asReader, asWriter}})
 }
 
 // runHolder is the job of each process. It locks its slot's file with flock, so that the kernel detects a second
@@ -76,34 +76,34 @@ func fateOf(i int) fate {
 	}
 }
 
-// A crowdConfig describes the processes that runCrowd starts.
-type crowdConfig struct {
+// A contentionConfig describes the processes that runContention starts.
+type contentionConfig struct {
 	processes, slots int
 	flags            []string // assigned to the processes in turn
 }
 
-// A crowd is a group of processes that compete for one lock.
-type crowd struct {
+// A contention is a group of processes that compete for one lock.
+type contention struct {
 	ctx    context.Context // canceled when the last process exits, or if the test fails
 	env    []string
 	dir    string        // has a file for each slot
 	queued chan struct{} // closed when all processes wait
 
-	mu           sync.Mutex
-	inside, most int // the current and the largest number of running jobs
+	mu                  sync.Mutex
+	running, maxRunning int // the current and the largest number of running jobs
 }
 
-// runCrowd lets processes compete for a lock while it kills some of them, and pauses two of five masters at a time.
+// runContention lets processes compete for a lock while it kills some of them, and pauses two of five masters at a time.
 // It checks that no slot has conflicting holders, and that each slot's tokens are in order.
-func runCrowd(t *testing.T, config crowdConfig) {
+func runContention(t *testing.T, config contentionConfig) {
 	c := startMasters(t, 5)
 	ctx, cancel := context.WithCancel(bounded(t))
-	all := &crowd{ctx: ctx, env: c.env(), dir: t.TempDir(), queued: make(chan struct{})}
+	group := &contention{ctx: ctx, env: c.env(), dir: t.TempDir(), queued: make(chan struct{})}
 
 	// The test holds every slot until all processes are waiting.
 	var blockers []*redlock.Lock
 	for slot := range config.slots {
-		require.NoError(t, os.WriteFile(filepath.Join(all.dir, strconv.Itoa(slot)), nil, 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(group.dir, strconv.Itoa(slot)), nil, 0o600))
 		blockers = append(blockers, c.acquire("k", redlock.WithSlots(config.slots)))
 	}
 
@@ -114,7 +114,7 @@ func runCrowd(t *testing.T, config crowdConfig) {
 	for i := range config.processes {
 		f, flag := fateOf(i), config.flags[i%len(config.flags)]
 		fates[f]++
-		processes.Go(func() { t.Run(strconv.Itoa(i), func(t *testing.T) { all.run(t, flag, f) }) })
+		processes.Go(func() { t.Run(strconv.Itoa(i), func(t *testing.T) { group.run(t, flag, f) }) })
 	}
 
 	eventually(t, "all processes wait", func() bool {
@@ -122,7 +122,7 @@ func runCrowd(t *testing.T, config crowdConfig) {
 		return c.status("k").Waiters >= config.processes
 	})
 
-	close(all.queued)
+	close(group.queued)
 	began := time.Now()
 	for _, l := range blockers {
 		require.NoError(t, l.Release(bounded(t)))
@@ -131,18 +131,18 @@ func runCrowd(t *testing.T, config crowdConfig) {
 		processes.Wait()
 		cancel()
 	}()
-	stops := c.pausePairs(ctx)
+	pauses := c.pausePairs(ctx)
 
 	for slot := range config.slots {
-		assertTokenOrder(t, filepath.Join(all.dir, strconv.Itoa(slot)))
+		assertTokenOrder(t, filepath.Join(group.dir, strconv.Itoa(slot)))
 	}
 
-	t.Logf("%v in %v; at most %d at once; %d stops of two masters",
-		fates, time.Since(began).Round(time.Millisecond), all.most, stops)
+	t.Logf("%v in %v; at most %d at once; %d pauses of two masters",
+		fates, time.Since(began).Round(time.Millisecond), group.maxRunning, pauses)
 }
 
 // run starts a process, and then kills it or lets it finish, according to f.
-func (all *crowd) run(t *testing.T, flag string, f fate) {
+func (group *contention) run(t *testing.T, flag string, f fate) {
 	ttl := "--ttl=30s"
 	if f != finished {
 		ttl = "--ttl=4s" // the others wait for this lease to expire
@@ -154,19 +154,19 @@ func (all *crowd) run(t *testing.T, flag string, f fate) {
 		require.NoError(t, err)
 	}
 
-	p := startRedlockWith(t, pipeInput, slices.Clip(all.env),
-		"run", "--key=k", ttl, "--wait=5m", flag, testBinary(t), "child:holder", all.dir, flag)
+	p := startRedlockWith(t, pipeInput, slices.Clip(group.env),
+		"run", "--key=k", ttl, "--wait=5m", flag, testBinary(t), "child:holder", group.dir, flag)
 	select {
-	case <-all.queued:
-	case <-all.ctx.Done():
+	case <-group.queued:
+	case <-group.ctx.Done():
 		return
 	}
 	if f != killedWaiter {
 		if line, ok := p.nextLine(); ok {
 			assert.Equal(t, "started", line)
-			all.count(1)
+			group.addRunning(1)
 			time.Sleep(200 * time.Millisecond) // the work
-			all.count(-1)
+			group.addRunning(-1)
 		}
 	}
 
@@ -179,18 +179,18 @@ func (all *crowd) run(t *testing.T, flag string, f fate) {
 	p.wait().assertExit(t, 0)
 }
 
-// count adds entered to the number of running jobs.
-func (all *crowd) count(entered int) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.inside += entered
-	all.most = max(all.most, all.inside)
+// addRunning adds delta to the number of running jobs.
+func (group *contention) addRunning(delta int) {
+	group.mu.Lock()
+	defer group.mu.Unlock()
+	group.running += delta
+	group.maxRunning = max(group.maxRunning, group.running)
 }
 
 // pausePairs pauses one pair of masters after another until ctx is done, and returns the number of pauses.
-func (c *cluster) pausePairs(ctx context.Context) (stops int) {
-	for ; ctx.Err() == nil; stops++ {
-		pair := c.masters[stops%(len(c.masters)-1):][:2]
+func (c *cluster) pausePairs(ctx context.Context) (pauses int) {
+	for ; ctx.Err() == nil; pauses++ {
+		pair := c.masters[pauses%(len(c.masters)-1):][:2]
 		for _, m := range pair {
 			_, err := m.Pause(bounded(c.t))
 			require.NoError(c.t, err)
@@ -201,7 +201,7 @@ func (c *cluster) pausePairs(ctx context.Context) (stops int) {
 		}
 		clock.System().Sleep(ctx, 300*time.Millisecond)
 	}
-	return stops
+	return pauses
 }
 
 // assertTokenOrder reads a slot's file. Tokens must never decrease, and only readers may share one.

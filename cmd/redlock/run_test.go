@@ -111,11 +111,11 @@ func TestRunKeepsTheLockForItsMinimumHold(t *testing.T) {
 func TestRunStartsNothingWithoutAQuorum(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
-	c.kill(0, 1)
+	c.killMasters(0, 1)
 
 	execute(c.env(), "run", "--key", "k", longTTL, "--", "echo", "started").assertExit(t, 0, "started")
 
-	c.kill(2)
+	c.killMaster(2)
 
 	for wait, need := range map[string]string{"0": "a lock needs 3", "1s": "(need 3)"} {
 		got := execute(c.env(), "run", "--key", "k", "--wait", wait, longTTL, "--", "echo", "started")
@@ -130,7 +130,7 @@ func TestRunStartsNothingWithoutAQuorum(t *testing.T) {
 
 func TestRunWarnsThatItWaitsForTheMasters(t *testing.T) {
 	c := startMasters(t, 3)
-	c.kill(0, 1)
+	c.killMasters(0, 1)
 
 	p := startRedlockWith(t, mergeOutput, c.env(), "run", "--key", "k", "--wait", "forever", longTTL, "--", "true")
 	p.skipTo("retrying")
@@ -144,7 +144,7 @@ func TestRunAndLeadAnnounceNoRetryAfterAWrongPassword(t *testing.T) {
 	c.do("ACL SETUSER locks on >right ~* &* +@all")
 
 	for _, command := range []string{"run", "lead"} {
-		got := execute(envWith(c.urls("locks:wrong")...), command, "--key", "k", longTTL, "--", "echo", "started")
+		got := execute(envWith(c.urlsAs("locks:wrong")...), command, "--key", "k", longTTL, "--", "echo", "started")
 
 		got.assertExit(t, exitNoQuorum, "WRONGPASS")
 		assert.Empty(t, got.stdout, command)
@@ -165,7 +165,7 @@ func TestRunReportsAMasterThatRefusesTheLock(t *testing.T) {
 
 func TestRunRefusesAServerGivenTwice(t *testing.T) {
 	c := startMasters(t, 2)
-	urls := append(c.urls(""), c.urls("")[0])
+	urls := append(c.urls(), c.urls()[0])
 
 	got := execute(envWith(urls...), "run", "--key", "k", longTTL, "--", "echo", "started")
 
@@ -183,7 +183,7 @@ func TestRunWarnsOfAMasterThatTurnsOutUnfit(t *testing.T) {
 		<-held.Done()
 		testnet.RelayTo(c.masters[0].Addr())(conn)
 	})
-	p := startRedlockWith(t, mergeOutput, envWith(append(c.urls(""), alias)...),
+	p := startRedlockWith(t, mergeOutput, envWith(append(c.urls(), alias)...),
 		"run", "--key", "k", "--ttl=1m", "--", testBinary(t), "child:polite")
 	p.requireLine("started")
 
@@ -341,10 +341,10 @@ func TestVersionAndCompletionPrintToStandardOutput(t *testing.T) {
 var majority = []int{1, 2, 4}
 
 // loseQuorum kills a majority of five masters.
-func loseQuorum(c *cluster) { c.kill(majority...) }
+func loseQuorum(c *cluster) { c.killMasters(majority...) }
 
 // takeOver gives the lock to another client.
-func takeOver(c *cluster) { c.do("SET k other", majority...) }
+func takeOver(c *cluster) { c.onMasters(majority...).do("SET k other") }
 
 func TestRunTerminatesTheCommandWhenTheLockIsLost(t *testing.T) {
 	t.Parallel()
@@ -497,19 +497,19 @@ func TestRunStopsWaitingOnASignal(t *testing.T) {
 
 func TestRunReadsMastersFromAFileOrFlags(t *testing.T) {
 	c := startMasters(t, 3)
-	file := fileWith(t, "# the masters\n\n  "+strings.Join(c.urls(""), "\r\n")+"\n")
+	file := fileWith(t, "# the masters\n\n  "+strings.Join(c.urls(), "\r\n")+"\n")
 	unused := envWith(testnet.UnusedAddr(t)) // the flags must override this variable
 
 	execute(unused, "run", "--masters-file", file, "--key", "k", longTTL, "true").assertExit(t, 0)
 
 	args := []string{"run", "--key", "k", longTTL}
-	for _, url := range c.urls("") {
+	for _, url := range c.urls() {
 		args = append(args, "--masters", url)
 	}
 	execute(unused, slices.Concat(args, []string{"true"})...).assertExit(t, 0)
 	execute(unused, slices.Concat(args, []string{"--quorum", "3", "true"})...).assertExit(t, 0)
 
-	c.kill(0)
+	c.killMaster(0)
 	execute(unused, slices.Concat(args, []string{"--quorum", "3", "--wait", "0", "true"})...).
 		assertExit(t, exitNoQuorum, "needs 3")
 }

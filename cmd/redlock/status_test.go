@@ -61,25 +61,25 @@ func TestStatusShowsTheStateThatAQuorumAgreesOn(t *testing.T) {
 	c := startMasters(t, 5)
 	c.acquire("k")
 
-	c.do("DEL k", 3, 4)
+	c.onMasters(3, 4).do("DEL k")
 	c.assertStatus(0, redlock.StateHeld, "on 3 of 5")
 
-	c.do("DEL k", 2)
+	c.onMaster(2).do("DEL k")
 	c.assertStatus(0, redlock.StateFree, "free on 3 of 5 masters", "a pending or failed attempt")
 
-	c.do("SET k other", 2, 3)
+	c.onMasters(2, 3).do("SET k other")
 	c.assertStatus(0, redlock.StateSplit, "split: ", "held by an unknown client on 2", "free on 1", "never")
 
-	c.do("SET k other", 4)
+	c.onMaster(4).do("SET k other")
 	c.assertStatus(0, redlock.StateHeld, "held by an unknown client on 3 of 5 masters (quorum 3), without an expiry",
 		"another library")
 
-	c.kill(4)
+	c.killMaster(4)
 	status := c.assertStatus(exitNoQuorum, redlock.StateUnknown, "unknown: ", "errors from 1", "connection refused")
 	assert.NotEmpty(t, status.Masters[4].Error)
 
-	c.do("DEL k", 0, 1, 2, 3)
-	c.do("LPUSH k 1", 0)
+	c.onMasters(0, 1, 2, 3).do("DEL k")
+	c.onMaster(0).do("LPUSH k 1")
 	c.assertStatus(0, redlock.StateFree, "free on 3 of 5", "has unrelated data under the lock's key", "WRONGTYPE")
 }
 
@@ -135,10 +135,10 @@ func TestStatusAndDoctorNameAKeyThatBlocksTheLock(t *testing.T) {
 			c := startMasters(t, 3)
 
 			// On one master, the key is only a warning.
-			c.do(tt.command, 0)
+			c.onMaster(0).do(tt.command)
 			execute(c.env(), "doctor", "--key=k").assertExit(t, exitWarning, tt.wantDoctor)
 
-			c.do(tt.command, 1, 2)
+			c.onMasters(1, 2).do(tt.command)
 			execute(c.env(), "doctor", "--key=k").
 				assertExit(t, exitCritical, tt.wantDoctor, "a lock named by --key cannot be acquired")
 			execute(c.env(), "status", "k").assertExit(t, tt.exit, tt.wantStatus)

@@ -42,12 +42,12 @@ func TestStrictModeExcludesAMasterThatLostItsDataUntilInit(t *testing.T) {
 	execute(c.env(), "init", shortInit, "--first").assertExit(t, 0)
 
 	c.do("SET " + transport.SharedCounterKey("k") + " 01234567")
-	c.do("FLUSHALL", 0)
+	c.onMaster(0).do("FLUSHALL")
 	execute(c.env(), "status", "--strict", "k").assertExit(t, 0, "free on 4 of 5", "has no marker", " 1234567")
 	execute(c.env(), "doctor", "--strict").assertExit(t, exitWarning, "has no marker")
 
 	// Init restores master 0's marker, but cannot reach master 4.
-	c.kill(4)
+	c.killMaster(4)
 	execute(c.env(), "init", shortInit).
 		assertExit(t, exitNoQuorum, "4 of 5 masters have a marker", "connection refused")
 }

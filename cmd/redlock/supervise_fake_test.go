@@ -148,11 +148,11 @@ func (h *fakeHost) at(delay time.Duration, f func()) {
 
 // The following methods are the faults that tests schedule with at.
 
-func (h *fakeHost) stopMasters()              { h.locks.Stop(0, 1, 2) }
-func (h *fakeHost) startMasters()             { h.locks.Start() }
-func (h *fakeHost) steal()                    { h.locks.Steal("k") }
-func (h *fakeHost) expire()                   { h.locks.Expire("k") }
-func (h *fakeHost) sender(s os.Signal) func() { return func() { h.signals <- s } }
+func (h *fakeHost) stopMasters()                  { h.locks.Stop(0, 1, 2) }
+func (h *fakeHost) startMasters()                 { h.locks.Start() }
+func (h *fakeHost) steal()                        { h.locks.Steal("k") }
+func (h *fakeHost) expire()                       { h.locks.Expire("k") }
+func (h *fakeHost) sendSignal(s os.Signal) func() { return func() { h.signals <- s } }
 
 func (h *fakeHost) revoke() {
 	status, err := h.locks.Status(h.t.Context(), "k")

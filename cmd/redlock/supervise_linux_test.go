@@ -31,9 +31,9 @@ var shapes = map[string]string{
 	"daemon":     `(setsid sh -c "$0" &)`,
 }
 
-// eachShape runs a test for each shape of a job. The work prints its process ID. After SIGTERM, it cleans up until
+// forEachJobShape runs a test for each shape of a job. The work prints its process ID. After SIGTERM, it cleans up until
 // it gets SIGUSR1. It sleeps in long steps, because each step starts a process.
-func eachShape(t *testing.T, flags string, test func(c *cluster, p *process, worker int)) {
+func forEachJobShape(t *testing.T, flags string, test func(c *cluster, p *process, worker int)) {
 	const work = `trap 'echo cleans up' TERM; trap 'echo clean; exit' USR1; ` +
 		`n=$(seq 400); echo $$; for i in $n; do sleep 0.5; done 2>/dev/null`
 	t.Parallel()
@@ -68,7 +68,7 @@ func (c *cluster) awaitExit(pid int) {
 }
 
 func TestRunKeepsTheLockUntilTheLastProcessExits(t *testing.T) {
-	eachShape(t, longTTL, func(c *cluster, p *process, worker int) {
+	forEachJobShape(t, longTTL, func(c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGTERM)
 		p.requireLine("cleans up")
 		got := execute(c.env(), "run", "--key", "k", "--wait", "300ms", "true")
@@ -83,7 +83,7 @@ func TestRunKeepsTheLockUntilTheLastProcessExits(t *testing.T) {
 }
 
 func TestRunGivesEachProcessTheGracePeriod(t *testing.T) {
-	eachShape(t, "--ttl 12s --grace 6s", func(c *cluster, p *process, worker int) {
+	forEachJobShape(t, "--ttl 12s --grace 6s", func(c *cluster, p *process, worker int) {
 		require.NoError(c.t, syscall.Kill(worker, syscall.SIGSTOP))
 
 		c.do("SET k other")
@@ -96,14 +96,14 @@ func TestRunGivesEachProcessTheGracePeriod(t *testing.T) {
 }
 
 func TestKillingRedlockKillsEachProcess(t *testing.T) {
-	eachShape(t, longTTL, func(c *cluster, p *process, worker int) {
+	forEachJobShape(t, longTTL, func(c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGKILL)
 		c.awaitExit(worker)
 	})
 }
 
 func TestStoppingRedlockKillsEachProcessWithTheLease(t *testing.T) {
-	eachShape(t, shortTTL, func(c *cluster, p *process, worker int) {
+	forEachJobShape(t, shortTTL, func(c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGSTOP)
 		c.awaitExit(worker)
 
@@ -336,7 +336,7 @@ func runCronLine(t *testing.T, ticks int) {
 
 		// Vary the delay from 0 to 29 ms, so that the master dies at each step of a call.
 		time.Sleep(time.Duration(7*tick%30) * time.Millisecond)
-		c.kill(tick % 5)
+		c.killMaster(tick % 5)
 		require.NoError(t, c.masters[tick%5].Restart(bounded(t)))
 		for _, p := range machines {
 			p.wait().assertSilentExit(t, 0)
@@ -348,6 +348,6 @@ func runCronLine(t *testing.T, ticks int) {
 	// Neither the job's own status 75 nor an outage counts as a skip.
 	execute(c.env(), "run", "--key", "k", "--skip-if-held", "sh", "-c", "exit 75").assertExit(t, 75)
 
-	c.kill(0, 1, 2)
+	c.killMasters(0, 1, 2)
 	execute(c.env(), "run", "--key", "k", "--skip-if-held", "true").assertExit(t, exitNoQuorum, "needs 3")
 }

@@ -100,7 +100,7 @@ func TestRevokeLineIsShellQuotedAndOmitsThePassword(t *testing.T) {
 
 func TestRevokeLineCancelsOnlyItsOwnHold(t *testing.T) {
 	c := startMasters(t, 3)
-	r, _ := dailyRunner(t, "k", "--masters", strings.Join(c.urls(""), ","))
+	r, _ := dailyRunner(t, "k", "--masters", strings.Join(c.urls(), ","))
 	dead := c.acquire("k", redlock.WithMinHold(r.minHold))
 	line := strings.Fields(r.revokeLine(dead.Token()))[1:]
 
