@@ -20,10 +20,19 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// These tests must not run in parallel, because the owner of a job collects all its children.
+// A job involves four processes. The owner, here the test, starts a keeper. The keeper starts the command, here a
+// shell script, and the script starts a worker or becomes one.
+//
+// These tests must not run in parallel, because the owner of a job reaps all its children.
+
+// These are the values of Spec.LeaveDaemons.
+const (
+	superviseDaemons = false
+	ignoreDaemons    = true
+)
 
 // killedResult is the result of a job whose command the keeper has killed with SIGKILL.
-var killedResult = Result{Status: 137, Killed: true}
+var killedResult = Result{Status: 128 + int(syscall.SIGKILL), Killed: true}
 
 // shapes are the ways in which a script can start its worker, which is in $0.
 var shapes = map[string]string{
@@ -121,6 +130,7 @@ func TestJobIsDoneOnlyAfterEveryProcessExits(t *testing.T) {
 		},
 		"dead owner": {
 			end: func(t *testing.T, j *Job, _ int) {
+				// To the keeper, a closed socket means that its owner has died.
 				socket, err := j.keeper.SyscallConn()
 				require.NoError(t, err)
 				require.NoError(t, socket.Control(func(fd uintptr) { syscall.Shutdown(int(fd), syscall.SHUT_WR) }))
@@ -131,7 +141,7 @@ func TestJobIsDoneOnlyAfterEveryProcessExits(t *testing.T) {
 	for name, tt := range tests {
 		for shape, text := range shapes {
 			t.Run(name+"/"+shape, func(t *testing.T) {
-				j, worker := startScript(t, text, false)
+				j, worker := startScript(t, text, superviseDaemons)
 
 				tt.end(t, j, worker)
 				got := receive(t, j.Done)
@@ -163,14 +173,14 @@ func TestJobOutlastsItsCommand(t *testing.T) {
 			assert.Empty(t, j.Done, "the job is done before its worker")
 
 			j.Signal(syscall.SIGUSR1) // without the command, all processes get it
-			assert.Equal(t, Result{Status: 7}, receive(t, j.Done))
+			assert.Equal(t, Result{Status: 7}, receive(t, j.Done), "want the status of the script's exit 7")
 			assert.False(t, isRunning(worker), "the worker is still running")
 		})
 	}
 }
 
 func TestSignalToReloadReachesOnlyTheCommand(t *testing.T) {
-	j, worker := startScript(t, `sh -c "$0" & wait`, false)
+	j, worker := startScript(t, `sh -c "$0" & wait`, superviseDaemons)
 
 	j.Signal(syscall.SIGUSR1)
 	assert.Equal(t, []int{worker}, receive(t, j.Leftovers))
@@ -187,7 +197,7 @@ func TestLeaveDaemonsKillsOnlyTheCommandsProcessGroup(t *testing.T) {
 	for name, end := range endings {
 		for shape, survives := range map[string]bool{"child": false, "session": true} {
 			t.Run(name+"/"+shape, func(t *testing.T) {
-				j, worker := startScript(t, shapes[shape], true)
+				j, worker := startScript(t, shapes[shape], ignoreDaemons)
 
 				end(j)
 				receive(t, j.Done)
@@ -221,7 +231,7 @@ func TestStartReportsWhyTheCommandHasNotStarted(t *testing.T) {
 
 // A signal to the owner's group must not stop or kill the keeper.
 func TestKeeperHasItsOwnProcessGroup(t *testing.T) {
-	j, _ := startScript(t, shapes["command"], false)
+	j, _ := startScript(t, shapes["command"], superviseDaemons)
 	defer killJob(t, j)
 
 	group, err := syscall.Getpgid(j.process.Pid)
@@ -233,21 +243,21 @@ func TestKeeperHasItsOwnProcessGroup(t *testing.T) {
 // The owner and the keeper detect each other's death when their socket closes, so each end must be open in only one
 // process.
 func TestKeeperSocketIsNotInherited(t *testing.T) {
-	j, worker := startScript(t, shapes["command"], false)
+	j, worker := startScript(t, shapes["command"], superviseDaemons)
 	defer killJob(t, j)
 	info, err := j.keeper.Stat()
 	require.NoError(t, err)
 	ownersEnd := fmt.Sprintf("socket:[%d]", info.Sys().(*syscall.Stat_t).Ino)
 
-	ofOwner := openSockets(t, os.Getpid())
-	ofKeeper := openSockets(t, j.process.Pid)
-	ofWorker := openSockets(t, worker)
+	ownerSockets := openSockets(t, os.Getpid())
+	keeperSockets := openSockets(t, j.process.Pid)
+	workerSockets := openSockets(t, worker)
 
-	assert.NotContains(t, ofKeeper, ownersEnd)
+	assert.NotContains(t, keeperSockets, ownersEnd)
 
-	onlyOfKeeper := slices.DeleteFunc(ofKeeper, func(name string) bool { return slices.Contains(ofOwner, name) })
-	require.Len(t, onlyOfKeeper, 1)
-	assert.NotContains(t, ofWorker, onlyOfKeeper[0])
+	keeperOnly := slices.DeleteFunc(keeperSockets, func(name string) bool { return slices.Contains(ownerSockets, name) })
+	require.Len(t, keeperOnly, 1)
+	assert.NotContains(t, workerSockets, keeperOnly[0])
 }
 
 // killJob kills a job, and waits until it is done.
@@ -303,9 +313,11 @@ func TestWatchKillsAtTheLatestDeadlineAndReportsASurvivor(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		var reports bytes.Buffer
-		k := &keeper{reports: json.NewEncoder(&reports), terminal: &terminal{fd: -1}, pid: cmd.Process.Pid}
-		began, killedAfter := time.Now(), time.Duration(0)
+		k := &keeper{reports: json.NewEncoder(&reports), terminal: noTerminal(), pid: cmd.Process.Pid}
+		began := time.Now()
+		var killedAfter time.Duration
 
+		// Record the time of the first SIGKILL, and let the process survive it for longer than killTime.
 		kill = func(target int, s syscall.Signal) error {
 			if s != syscall.SIGKILL {
 				return nil
@@ -367,7 +379,7 @@ func TestSignalWarnsOfOneProcessOfAnotherUserInTheGroup(t *testing.T) {
 			var reports bytes.Buffer
 			k := &keeper{
 				reports:  json.NewEncoder(&reports),
-				terminal: &terminal{fd: -1},
+				terminal: noTerminal(),
 				pid:      cmd.Process.Pid,
 				exited:   true,
 			}
@@ -380,7 +392,7 @@ func TestSignalWarnsOfOneProcessOfAnotherUserInTheGroup(t *testing.T) {
 }
 
 func TestJobDoesNotMistakeAnOrphanForItsCommand(t *testing.T) {
-	j, orphan := startScript(t, `(sh -c "$0" &); exec sleep 600`, false)
+	j, orphan := startScript(t, `(sh -c "$0" &); exec sleep 600`, superviseDaemons)
 	testenv.Eventually(t, "the keeper has adopted it", func() bool {
 		return readStatus(fmt.Sprint(orphan)).number("PPid", 0) == j.process.Pid
 	})
@@ -389,7 +401,8 @@ func TestJobDoesNotMistakeAnOrphanForItsCommand(t *testing.T) {
 	testenv.Eventually(t, "the keeper has collected it", func() bool { return syscall.Kill(orphan, 0) != nil })
 	j.Signal(syscall.SIGTERM)
 
-	assert.Equal(t, Result{Status: 143}, receive(t, j.Done), "want the command's SIGTERM, not the orphan's SIGKILL")
+	assert.Equal(t, Result{Status: 128 + int(syscall.SIGTERM)}, receive(t, j.Done),
+		"want the command's SIGTERM, not the orphan's SIGKILL")
 }
 
 func TestAwaitPassesOnEachReport(t *testing.T) {
@@ -397,7 +410,7 @@ func TestAwaitPassesOnEachReport(t *testing.T) {
 
 	tests := []struct {
 		name, report                   string
-		foreign, unkillable, leftovers int
+		foreign, unkillable, leftovers int // the number of notifications on each channel
 	}{
 		{name: "another user's process", report: `{}`, foreign: 1},
 		{name: "unkillable process", report: `{"Unkillable": true}`, unkillable: 1},

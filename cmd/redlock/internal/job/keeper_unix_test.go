@@ -14,6 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// noTerminal returns the terminal of a keeper that has none.
+func noTerminal() *terminal { return &terminal{fd: -1} }
+
 // signalRefusingGroup runs a script until it closes its output, makes a keeper signal it, and returns the keeper's
 // reports to its owner. The script's process group refuses signals with EPERM, as macOS does both for zombies and
 // for another user's processes.
@@ -37,7 +40,7 @@ func signalRefusingGroup(t *testing.T, script string) string {
 	}
 
 	var reports bytes.Buffer
-	k := &keeper{reports: json.NewEncoder(&reports), terminal: &terminal{fd: -1}, pid: cmd.Process.Pid}
+	k := &keeper{reports: json.NewEncoder(&reports), terminal: noTerminal(), pid: cmd.Process.Pid}
 	k.signal(syscall.SIGTERM)
 	return reports.String()
 }
