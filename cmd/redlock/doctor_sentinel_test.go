@@ -22,146 +22,186 @@ import (
 // healthySentinel is doctor's line for a Sentinel that sees the whole group.
 const healthySentinel = "up: 3 of 3, needed: 2; replicas that could take over: 2"
 
-// A group takes seconds to start, so the subtests share one, and each builds on the previous one's settings.
+// A group takes seconds to start, so the subtests share one. Each subtest undoes its changes.
 func TestDoctorChecksARealSentinelGroup(t *testing.T) {
 	t.Parallel()
-	g, err := sentinel.Start(t.Context(), processPool(t), chaos.Sentinel{DownAfter: time.Hour})
+	g := startHealthyGroup(t)
+
+	t.Run("min-replicas settings", g.testMinReplicas)
+	t.Run("URL omits Sentinels", g.testOmittedSentinels)
+	t.Run("replicas lack the user or its permissions", g.testUserOnReplicas)
+	t.Run("one replica differs from the master", g.testDifferentReplica)
+	t.Run("user cannot run CONFIG or INFO", g.testHiddenSettings)
+	t.Run("Sentinel user lacks permissions", g.testSentinelUser)
+
+	// Monitoring tools treat SLAVEOF as an attack, so none of doctor's runs may have sent it.
+	for _, server := range g.servers {
+		assert.NotContains(t, masterstest.Do(t, server.Client(), "INFO", "commandstats"), "cmdstat_slaveof")
+	}
+
+	// Finally, break up the group: doctor warns if too few Sentinels know the master.
+	sendTo(t, "SENTINEL REMOVE "+g.Addresses().Options().MasterName, g.Sentinels[1:]...)
+	execute(envWith(g.url), "doctor").
+		assertExit(t, exitWarning, "unknown master_name", "needs 2 Sentinels, but the group has only 1")
+}
+
+// A healthyGroup is a master, two replicas and three Sentinels with the recommended settings.
+type healthyGroup struct {
+	*sentinel.Group
+	servers []*masters.Master // the master and its replicas
+
+	firstSentinelURL string // lists only the first Sentinel
+	url              string // lists all Sentinels
+	appURL           string // like url, but authenticates to the master as the user "app"
+}
+
+// startHealthyGroup starts a group, and checks that doctor finds no problem with it.
+func startHealthyGroup(t *testing.T) *healthyGroup {
+	group, err := sentinel.Start(t.Context(), processPool(t), chaos.Sentinel{DownAfter: time.Hour})
 	require.NoError(t, err)
-	defer g.Close()
+	t.Cleanup(func() { group.Close() })
 
+	g := &healthyGroup{Group: group, servers: append([]*masters.Master{group.Master}, group.Replicas...)}
 	masterName := g.Addresses().Options().MasterName
-	firstSentinelURL := "redis://" + g.Sentinels[0].Addr() + "?dial_timeout=1m&master_name=" + masterName
-	url := fmt.Sprintf("%s&addr=%s&addr=%s", firstSentinelURL, g.Sentinels[1].Addr(), g.Sentinels[2].Addr())
-	appURL := url + "&username=app&password=pw"
-	appInDatabase2 := envWith(strings.Replace(appURL, "?", "/2?", 1))
-	servers := append([]*masters.Master{g.Master}, g.Replicas...)
+	g.firstSentinelURL = "redis://" + g.Sentinels[0].Addr() + "?dial_timeout=1m&master_name=" + masterName
+	g.url = fmt.Sprintf("%s&addr=%s&addr=%s", g.firstSentinelURL, g.Sentinels[1].Addr(), g.Sentinels[2].Addr())
+	g.appURL = g.url + "&username=app&password=pw"
+
+	sendTo(t, "CONFIG SET appendfsync always", g.servers...)
+	sendTo(t, "CONFIG SET appendonly yes", g.servers...)
+	g.resetMinReplicas(t)
+
+	var got result
+	eventually(t, "the group is healthy", func() bool {
+		got = execute(envWith(g.url), "doctor")
+		return got.status == exitHealthy && strings.Count(got.stdout, healthySentinel) == len(g.Sentinels)
+	})
+	got.assertExit(t, exitHealthy,
+		"the master is 127.0.0.1:", "found no problems, but only stopping the master proves that failover works")
+	return g
+}
+
+// resetMinReplicas gives all servers the recommended min-replicas settings.
+func (g *healthyGroup) resetMinReplicas(t *testing.T) {
+	sendTo(t, "CONFIG SET min-replicas-to-write 1", g.servers...)
+	sendTo(t, "CONFIG SET min-replicas-max-lag 2", g.servers...)
+}
+
+// addAppUser gives all servers an unrestricted user "app" until the test ends, and returns its environment. The
+// URL selects database 2, so that the user needs SELECT.
+func (g *healthyGroup) addAppUser(t *testing.T) (env []string) {
+	sendTo(t, "ACL SETUSER app reset on >pw ~* allchannels +@all", g.servers...)
+	t.Cleanup(func() { sendTo(t, "ACL DELUSER app", g.servers...) })
+	return envWith(strings.Replace(g.appURL, "?", "/2?", 1))
+}
+
+func (g *healthyGroup) testMinReplicas(t *testing.T) {
+	defer g.resetMinReplicas(t)
+
+	// These are Redis's defaults.
+	sendTo(t, "CONFIG SET min-replicas-to-write 0", g.servers...)
+	sendTo(t, "CONFIG SET min-replicas-max-lag 10", g.servers...)
+	execute(envWith(g.url), "doctor").assertExit(t, exitWarning, "min-replicas-to-write is off")
+
+	sendTo(t, "CONFIG SET min-replicas-to-write 1", g.servers...)
+	execute(envWith(g.url), "doctor").
+		assertExit(t, exitWarning, "min-replicas-max-lag is 10", "min-replicas-max-lag 2"+onEveryServer)
+}
+
+func (g *healthyGroup) testOmittedSentinels(t *testing.T) {
+	got := execute(envWith(g.firstSentinelURL), "doctor")
+
+	got.assertExit(t, exitHealthy, "the URL omits", "&addr="+g.Sentinels[1].Addr(), "&addr="+g.Sentinels[2].Addr())
+}
+
+// Redis does not replicate users, so a user that exists only on the master stops working after a failover.
+func (g *healthyGroup) testUserOnReplicas(t *testing.T) {
+	defer sendTo(t, "ACL DELUSER app", g.servers...)
+
+	sendTo(t, "ACL SETUSER app on >pw ~* allchannels +@all", g.Master)
+	execute(envWith(g.appURL), "doctor").assertExit(t, exitWarning, "set it up like the master")
+
+	sendTo(t, "ACL SETUSER app on >pw ~* +@all -evalsha", g.Replicas...)
+	execute(envWith(g.appURL), "doctor").assertExit(t, exitWarning, "cannot run EVALSHA", "set it up like the master")
+}
+
+func (g *healthyGroup) testDifferentReplica(t *testing.T) {
+	env := g.addAppUser(t)
 	replica := g.Replicas[0]
-	sendTo(t, "CONFIG SET appendfsync always", servers...)
-	sendTo(t, "CONFIG SET appendonly yes", servers...)
 
-	t.Run("min-replicas settings", func(t *testing.T) {
-		execute(envWith(url), "doctor").assertExit(t, exitWarning, "min-replicas-to-write is off")
-
-		sendTo(t, "CONFIG SET min-replicas-to-write 1", servers...)
-		sendTo(t, "CONFIG SET min-replicas-max-lag 10", servers...)
-		execute(envWith(url), "doctor").
-			assertExit(t, exitWarning, "min-replicas-max-lag is 10", "min-replicas-max-lag 2"+onEveryServer)
-	})
-
-	t.Run("healthy group", func(t *testing.T) {
-		sendTo(t, "CONFIG SET min-replicas-max-lag 2", servers...)
-
-		var got result
-		eventually(t, "the group is healthy", func() bool {
-			got = execute(envWith(url), "doctor")
-			return got.status == exitHealthy && strings.Count(got.stdout, healthySentinel) == 3
-		})
-
-		got.assertExit(t, exitHealthy,
-			"the master is 127.0.0.1:", "found no problems, but only stopping the master proves that failover works")
-	})
-
-	t.Run("URL omits Sentinels", func(t *testing.T) {
-		execute(envWith(firstSentinelURL), "doctor").
-			assertExit(t, exitHealthy, "the URL omits", "&addr="+g.Sentinels[1].Addr(), "&addr="+g.Sentinels[2].Addr())
-	})
-
-	t.Run("replicas lack the user or its permissions", func(t *testing.T) {
-		sendTo(t, "ACL SETUSER app on >pw ~* allchannels +@all", g.Master)
-
-		execute(envWith(appURL), "doctor").assertExit(t, exitWarning, "set it up like the master")
-
-		sendTo(t, "ACL SETUSER app on >pw ~* +@all -evalsha", g.Replicas...)
-		execute(envWith(appURL), "doctor").
-			assertExit(t, exitWarning, "cannot run EVALSHA", "set it up like the master")
-	})
-
-	t.Run("one replica differs from the master", func(t *testing.T) {
-		sendTo(t, "ACL SETUSER app reset on >pw ~* allchannels +@all", servers...)
-
-		tests := []struct {
-			change, finding, remedy string
-		}{
-			{
-				change:  "ACL SETUSER app resetkeys ~quorumlock:*",
-				finding: `lacks permission to use the keys ["report"`,
-				remedy:  "ACL SETUSER app ~*",
-			},
-			{change: "ACL SETUSER app -select", finding: "lacks permission to run SELECT", remedy: "ACL SETUSER app +select"},
-			{
-				change:  "ACL SETUSER app -publish",
-				finding: "channels that wake waiters",
-				remedy:  "ACL SETUSER app +publish",
-			},
-			{change: "CONFIG SET maxmemory 1", finding: "its maxmemory is 1", remedy: "CONFIG SET maxmemory 0"},
-			{
-				change:  "CONFIG SET maxmemory-policy allkeys-lru",
-				finding: "allkeys-lru may evict locks",
-				remedy:  "CONFIG SET maxmemory-policy noeviction",
-			},
-			{
-				change:  "CONFIG SET appendfsync no",
-				finding: "appendfsync is no",
-				remedy:  "CONFIG SET appendfsync always",
-			},
-			{
-				change:  "CONFIG SET min-replicas-max-lag 0",
-				finding: "min-replicas-to-write is off",
-				remedy:  "CONFIG SET min-replicas-max-lag 2",
-			},
-		}
-		for _, tt := range tests {
+	tests := []struct {
+		change, finding, undo string
+	}{
+		{
+			change:  "ACL SETUSER app resetkeys ~quorumlock:*",
+			finding: `lacks permission to use the keys ["report"`,
+			undo:    "ACL SETUSER app ~*",
+		},
+		{change: "ACL SETUSER app -select", finding: "lacks permission to run SELECT", undo: "ACL SETUSER app +select"},
+		{
+			change:  "ACL SETUSER app -publish",
+			finding: "channels that wake waiters",
+			undo:    "ACL SETUSER app +publish",
+		},
+		{change: "CONFIG SET maxmemory 1", finding: "its maxmemory is 1", undo: "CONFIG SET maxmemory 0"},
+		{
+			change:  "CONFIG SET maxmemory-policy allkeys-lru",
+			finding: "allkeys-lru may evict locks",
+			undo:    "CONFIG SET maxmemory-policy noeviction",
+		},
+		{
+			change:  "CONFIG SET appendfsync no",
+			finding: "appendfsync is no",
+			undo:    "CONFIG SET appendfsync always",
+		},
+		{
+			change:  "CONFIG SET min-replicas-max-lag 0",
+			finding: "min-replicas-to-write is off",
+			undo:    "CONFIG SET min-replicas-max-lag 2",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.change, func(t *testing.T) {
 			sendTo(t, tt.change, replica)
-			got := executeDoctor(appInDatabase2, "--key=report")
-			sendTo(t, tt.remedy, replica)
+			defer sendTo(t, tt.undo, replica)
+
+			got := executeDoctor(env, "--key=report")
 
 			got.assertExit(t, exitWarning, "the replica "+replica.Addr(), tt.finding, onEveryServer)
-		}
+		})
+	}
 
-		executeDoctor(appInDatabase2, "--key=report").assertExit(t, exitHealthy)
-	})
+	executeDoctor(env, "--key=report").assertExit(t, exitHealthy)
+}
 
-	t.Run("settings are unknown without CONFIG", func(t *testing.T) {
-		sendTo(t, "ACL SETUSER app -config", g.Master)
+func (g *healthyGroup) testHiddenSettings(t *testing.T) {
+	defer g.resetMinReplicas(t)
+	env := g.addAppUser(t)
+	replica := g.Replicas[0]
 
-		execute(appInDatabase2, "doctor").
-			assertExit(t, exitHealthy, "unknown: appendfsync, min-replicas-to-write, min-replicas-max-lag")
-	})
+	// Without CONFIG, the master's settings are unknown.
+	sendTo(t, "ACL SETUSER app -config", g.Master)
+	execute(env, "doctor").
+		assertExit(t, exitHealthy, "unknown: appendfsync, min-replicas-to-write, min-replicas-max-lag")
 
-	t.Run("settings are checked without INFO", func(t *testing.T) {
-		sendTo(t, "ACL SETUSER app -info", replica)
-		sendTo(t, "CONFIG SET min-replicas-to-write 2", replica)
-		defer sendTo(t, "CONFIG SET min-replicas-to-write 1", servers...)
+	// A replica's settings are checked even without INFO. Once promoted, it would have one replica, not two.
+	sendTo(t, "ACL SETUSER app -info", replica)
+	sendTo(t, "CONFIG SET min-replicas-to-write 2", replica)
+	execute(env, "doctor").assertExit(t, exitWarning, "a new master would refuse all locks")
+}
 
-		execute(appInDatabase2, "doctor").assertExit(t, exitWarning, "a new master would refuse all locks")
-	})
+func (g *healthyGroup) testSentinelUser(t *testing.T) {
+	defer sendTo(t, "ACL DELUSER locks", g.Sentinels...)
+	env := envWith(strings.Replace(g.url, "//", "//locks:pw@", 1))
 
-	// Monitoring tools treat SLAVEOF as an attack.
-	t.Run("SLAVEOF is never sent", func(t *testing.T) {
-		for _, server := range servers {
-			assert.NotContains(t, masterstest.Do(t, server.Client(), "INFO", "commandstats"), "cmdstat_slaveof")
-		}
-	})
+	sendTo(t, "ACL SETUSER locks on >pw", g.Sentinels...)
+	got := execute(env, "doctor")
+	got.assertExit(t, exitCritical, "this Sentinel needs", "+sentinel|get-master-addr-by-name")
+	assert.NotContains(t, got.stdout, "+eval", "doctor must not blame the master")
 
-	t.Run("Sentinel user lacks permissions", func(t *testing.T) {
-		env := envWith(strings.Replace(url, "//", "//locks:pw@", 1))
-
-		sendTo(t, "ACL SETUSER locks on >pw", g.Sentinels...)
-		got := execute(env, "doctor")
-		got.assertExit(t, exitCritical, "this Sentinel needs", "+sentinel|get-master-addr-by-name")
-		assert.NotContains(t, got.stdout, "+eval", "doctor must not blame the master")
-
-		sendTo(t, "ACL SETUSER locks on >pw +sentinel|get-master-addr-by-name", g.Sentinels...)
-		execute(env, "doctor").
-			assertExit(t, exitHealthy, "no details available", "see the notes for what could not be checked")
-	})
-
-	t.Run("too few Sentinels know the master", func(t *testing.T) {
-		sendTo(t, "SENTINEL REMOVE "+masterName, g.Sentinels[1:]...)
-
-		execute(envWith(url), "doctor").
-			assertExit(t, exitWarning, "unknown master_name", "needs 2 Sentinels, but the group has only 1")
-	})
+	sendTo(t, "ACL SETUSER locks on >pw +sentinel|get-master-addr-by-name", g.Sentinels...)
+	execute(env, "doctor").
+		assertExit(t, exitHealthy, "no details available", "see the notes for what could not be checked")
 }
 
 // sendTo sends a command to each master, replica or Sentinel. The command must succeed.
@@ -184,6 +224,8 @@ func TestCommandsExplainWhereASentinelURLTakesTheMasterPassword(t *testing.T) {
 }
 
 func TestDoctorAsksForMinReplicasOnlyWithSeveralReplicas(t *testing.T) {
+	const isOnlyMaster = true
+
 	tests := []struct {
 		name      string
 		replicas  int
@@ -196,7 +238,7 @@ func TestDoctorAsksForMinReplicasOnlyWithSeveralReplicas(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got := isNote(redlock.FindingNoMinReplicas, redlock.MasterHealth{Replicas: tt.replicas}, true)
+			got := isNote(redlock.FindingNoMinReplicas, redlock.MasterHealth{Replicas: tt.replicas}, isOnlyMaster)
 
 			assert.Equal(t, tt.onlyANote, got)
 		})

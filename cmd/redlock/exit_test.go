@@ -56,7 +56,7 @@ func TestRunExitsWith75AfterALateGrant(t *testing.T) {
 			// The client pauses for a whole lease at the start of each round.
 			pause := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { time.Sleep(h.ttl) }})
 
-			err := h.runExpecting(exitNotGranted, "", pause)
+			err := h.runExpecting(exitNotGranted, neverStarted, pause)
 
 			assert.Contains(t, describe(err), "use a longer --ttl")
 		})
@@ -69,7 +69,7 @@ func TestRunKeepsTheStatusOfItsJobIfTheReleaseFails(t *testing.T) {
 			h.command = fakeCommand{work: 2 * time.Second, status: status}
 			h.at(time.Second, h.stopMasters)
 
-			h.runExpecting(status, "started ended")
+			h.runExpecting(status, jobEvents{started, exited})
 			assert.Contains(t, h.stderr.String(), "too few masters confirmed the release")
 		})
 	}
@@ -86,7 +86,7 @@ func TestRunReportsAStaleTokenRatherThanALostLock(t *testing.T) {
 			h.command = fakeCommand{polite: true, status: exitStale}
 			cause(h)
 
-			h.runExpecting(exitStale, "started terminated ended")
+			h.runExpecting(exitStale, jobEvents{started, gotSIGTERM, exited})
 		})
 	}
 }
@@ -101,11 +101,13 @@ func TestRunAndLeadExitWithTheSignalThatInterruptsTheirWait(t *testing.T) {
 	for name, leads := range map[string]bool{"run": false, "lead": true} {
 		for s, status := range statuses {
 			onFakeHost(t, name+"/"+s.String(), func(t *testing.T, h *fakeHost) {
-				h.leads, h.skipIfHeld, h.wait = leads, !leads, forever
+				h.leads = leads
+				h.skipIfHeld = !leads // an interrupted run must not count as skipped
+				h.wait = forever
 				h.steal()
 				h.at(time.Second, h.sendSignal(s))
 
-				h.runExpecting(status, "")
+				h.runExpecting(status, neverStarted)
 			})
 		}
 	}
@@ -129,8 +131,9 @@ func TestCommandsHaveAStatusForAServerThatTheyCannotUse(t *testing.T) {
 
 	for _, command := range commandsWithMasters {
 		t.Run(command, func(t *testing.T) {
-			args, unfit, noQuorum := strings.Fields(command), exitUnfit, exitNoQuorum
-			if command == "doctor" {
+			args := strings.Fields(command)
+			unfit, noQuorum := exitUnfit, exitNoQuorum
+			if command == "doctor" { // doctor reports a severity instead of a cause
 				unfit, noQuorum = exitCritical, exitCritical
 			}
 
@@ -168,7 +171,7 @@ func TestCommandsExitWithTheSignalThatInterruptsARequest(t *testing.T) {
 		t.Run(command, func(t *testing.T) {
 			waiting, stalled := context.WithCancel(bounded(t))
 			defer stalled()
-			addr := testnet.Serve(t, func(conn net.Conn) { relay(stallingConn{conn, stalled}) })
+			addr := testnet.Serve(t, func(conn net.Conn) { relay(stallingConn{Conn: conn, stalled: stalled}) })
 			p := startRedlock(t, envWith(addr), strings.Fields(command)...)
 			<-waiting.Done()
 

@@ -12,8 +12,8 @@ import (
 
 // promote makes the replica the master, and moves the endpoint to it.
 func (m *managedRedis) promote() {
-	m.onMaster(1).do("REPLICAOF NO ONE")
-	m.endpoint.Redirect(m.fronts[1])
+	m.onMaster(standby).do("REPLICAOF NO ONE")
+	m.endpoint.Redirect(m.fronts[standby])
 }
 
 func TestCommandsWaitOutAFailoverAtStartup(t *testing.T) {
@@ -21,8 +21,8 @@ func TestCommandsWaitOutAFailoverAtStartup(t *testing.T) {
 	const loading = "-LOADING Redis is loading the dataset in memory\r\n"
 
 	faults := map[string]func(*managedRedis){
-		"a replica":          func(m *managedRedis) { m.endpoint.Redirect(m.fronts[1]) },
-		"closed connections": func(m *managedRedis) { m.killMaster(0) },
+		"a replica":          func(m *managedRedis) { m.endpoint.Redirect(m.fronts[standby]) },
+		"closed connections": func(m *managedRedis) { m.killMaster(primary) },
 		"loading": func(m *managedRedis) {
 			m.endpoint.Redirect(testnet.Serve(m.t, testnet.ReplyAlways(loading)))
 		},
@@ -51,7 +51,7 @@ func TestRunRefusesAReplicaThatOutlastsItsWait(t *testing.T) {
 	m := startManaged(t)
 
 	for _, wait := range []string{"--wait=0", "--wait=1s"} {
-		got := execute(envWith(m.fronts[1]), "run", "--key=k", wait, "true")
+		got := execute(envWith(m.fronts[standby]), "run", "--key=k", wait, "true")
 
 		got.assertExit(t, exitUnfit, "is a replica")
 	}
@@ -70,20 +70,20 @@ func TestLeaderKeepsItsLockThroughAFailover(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			m := startManaged(t, tt.hiddenFields...)
-			leader := startRedlock(t, m.env(), "lead", "--key=k", "--ttl=15s", testBinary(t), "child:polite")
+			leader := startRedlock(t, m.env(), "lead", "--key=k", "--ttl=15s", testBinary(t), politeJob)
 			leader.requireLine("started")
 			m.waitUntilHeld("k")
 
 			// The servers swap roles, but the endpoint moves only after an extension has failed.
-			m.onMaster(1).do("REPLICAOF NO ONE")
-			m.replicate(0, 1)
-			m.onMaster(0).do("CONFIG RESETSTAT")
+			m.onMaster(standby).do("REPLICAOF NO ONE")
+			m.replicate(primary, standby)
+			m.onMaster(primary).do("CONFIG RESETSTAT")
 			eventually(t, "the former master has refused an extension", func() bool {
-				return strings.Contains(m.masters[0].Client().Info(bounded(t), "errorstats").Val(), "errorstat_")
+				return strings.Contains(m.masters[primary].Client().Info(bounded(t), "errorstats").Val(), "errorstat_")
 			})
 			m.promote()
 
-			m.awaitExtension("k", 1)
+			m.awaitExtension("k", standby)
 			leader.signal(syscall.SIGTERM)
 
 			leader.wait().assertExit(t, 0)

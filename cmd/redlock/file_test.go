@@ -15,7 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// withToken returns an environment that contains only this fencing token.
+// withToken returns an environment that contains only this fencing token. In these tests, 33 is usually a stale
+// holder's token, and 34 its successor's.
 func withToken(token string) []string { return []string{tokenVar + "=" + token} }
 
 // assertFile checks the contents of a file.
@@ -39,8 +40,13 @@ func TestReadAndWriteHaveAStatusForEachOutcome(t *testing.T) {
 	staleRead := execute(withToken("34"), "read", path)
 	staleRead.assertExit(t, exitStale)
 	assert.Empty(t, staleRead.stdout)
+	assertFile(t, path, "input\n")
+}
 
-	// Invalid calls leave the file unchanged.
+func TestReadAndWriteKeepTheFileAfterAnInvalidCall(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "report")
+	execute(withToken("35"), "write", path).assertExit(t, 0)
+
 	for _, command := range []string{"read", "write"} {
 		execute(nil, command, path).assertExit(t, exitUsage, tokenVar, "redlock run")
 		execute(withToken("0"), command, path).assertExit(t, exitUsage, "not a fencing token")
@@ -72,7 +78,7 @@ func TestWriteThatIsStoppedNeitherBlocksNorOverwrites(t *testing.T) {
 }
 
 func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
-	// The script's last write blocks until the test closes its input.
+	// In the script, $0 is redlock and $1 is the file. The last write blocks until the test closes its input.
 	const script = `"$0" write "$1" -- echo first; "$0" read "$1"; "$0" write "$1"`
 	const largestToken = "9007199254740991" // 2^53 - 1
 
@@ -86,6 +92,7 @@ func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
 				"sh", "-ec", script, testBinary(t), path)
 			p.requireLine("first")
 
+			// A later holder reads the file, which makes the job's token stale.
 			if lost {
 				c.do("DEL report")
 			}
@@ -108,6 +115,7 @@ func TestWritePublishesOnlyAfterStatusZero(t *testing.T) {
 		return execute(env, append([]string{"write", "report", "--"}, command...)...)
 	}
 
+	// The file gets all output, including that of a background process.
 	write("sh", "-c", "cat; (echo late) & echo $REDLOCK_TOKEN >&2").assertExit(t, 0, "34")
 
 	// None of these failures replaces the file.

@@ -71,17 +71,7 @@ func addDoctorExamples(reports map[string]printer) {
 	}
 
 	add("fine.txt", nil)
-
-	group := health.Masters[0]
-	group.Node, group.Address, group.Replicas = "main (Sentinel s1:26379)", group.Node, 2
-	group.Sentinels = map[string]string{
-		"s1:26379": "reports 10.0.0.1:6379",
-		"s2:26379": "reports no master: no answer in time",
-	}
-	group.Add(redlock.Finding{Code: redlock.FindingNoMinReplicas, Err: errors.New("min-replicas-to-write is off")})
-	for _, name := range []string{"doctor/sentinel.txt", "doctor/sentinel.json"} {
-		reports[name] = new(newReport(redlock.Health{Masters: []redlock.MasterHealth{group}}, nil, 1))
-	}
+	addSentinelExamples(reports, health.Masters[0])
 
 	health.Masters[0].MaxmemoryPolicy = "allkeys-lru"
 	addFinding(0, redlock.FindingEviction, "maxmemory-policy allkeys-lru may evict locks")
@@ -95,6 +85,22 @@ func addDoctorExamples(reports map[string]printer) {
 
 	stop(2)
 	add("no-quorum.txt", redlock.ErrNoQuorum)
+}
+
+// addSentinelExamples adds doctor's reports for a healthy master, after turning it into a Sentinel group.
+func addSentinelExamples(reports map[string]printer, group redlock.MasterHealth) {
+	const quorum = 1
+	group.Address = group.Node
+	group.Node = "main (Sentinel s1:26379)"
+	group.Replicas = 2
+	group.Sentinels = map[string]string{
+		"s1:26379": "reports 10.0.0.1:6379",
+		"s2:26379": "reports no master: no answer in time",
+	}
+	group.Add(redlock.Finding{Code: redlock.FindingNoMinReplicas, Err: errors.New("min-replicas-to-write is off")})
+	for _, name := range []string{"doctor/sentinel.txt", "doctor/sentinel.json"} {
+		reports[name] = new(newReport(redlock.Health{Masters: []redlock.MasterHealth{group}}, nil, quorum))
+	}
 }
 
 // addLockExamples adds the reports of status and list. It must run in virtual time, so that tokens and times are
@@ -114,17 +120,18 @@ func addLockExamples(t *testing.T, reports map[string]printer) {
 	acquire("web-2:102", "readers", redlock.WithShared())
 	acquire("web-1:103", "slots", redlock.WithSlots(2))
 	acquire("web-2:104", "slots", redlock.WithSlots(2))
-	locks.Stop(4)
+	locks.Stop(4) // the last of five masters
 
+	const allSlots, firstSlot = 0, 0
 	status := func(name string) printer {
-		all, err := readStatus(t.Context(), locks.Client, name, 0)
+		all, err := readStatus(t.Context(), locks.Client, name, allSlots)
 		require.NoError(t, err)
 		for _, slot := range all.Slots {
 			for i, h := range slot.Holders {
-				slot.Holders[i].Since = h.Since.UTC()
+				slot.Holders[i].Since = h.Since.UTC() // independent of this machine's time zone
 			}
 		}
-		s := newSlotStatus(all, 0)
+		s := newSlotStatus(all, firstSlot)
 		s.addSlots(all)
 		return &s
 	}
@@ -142,6 +149,6 @@ func addLockExamples(t *testing.T, reports map[string]printer) {
 	list.summarize(limit, quorum)
 	reports["list/locks.txt"] = list
 
-	locks.Stop(2, 3)
+	locks.Stop(2, 3) // the remaining two masters are not a quorum
 	reports["status/unknown.txt"] = status("held")
 }

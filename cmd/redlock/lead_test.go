@@ -31,8 +31,8 @@ func awaitWriter(p *process) writer {
 
 // These are the lines that runWriter prints after a write.
 const (
-	writeAccepted = "true false"
-	writeStale    = "false true"
+	writeAccepted = "write accepted"
+	writeStale    = "stale token"
 )
 
 // requireWrite makes the writer write, resuming it if it is stopped, and checks the outcome.
@@ -47,7 +47,7 @@ func TestLeadReplacesALeaderThatIsStopped(t *testing.T) {
 	c := startMasters(t, 5)
 	lead := func(ttl string) *process {
 		return startRedlock(t, c.env(),
-			"lead", "--key", "k", ttl, "--", testBinary(t), "child:writer", c.masters[0].Addr())
+			"lead", "--key", "k", ttl, "--", testBinary(t), writerJob, c.masters[0].Addr())
 	}
 
 	a := lead(shortTTL)
@@ -86,7 +86,7 @@ func TestLeadReplacesALeaderThatIsStopped(t *testing.T) {
 func TestLeadStartsTheCommandAgainWhenTheMastersAreBack(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
-	p := startRedlock(t, c.env(), "lead", "--key", "k", shortTTL, "--", testBinary(t), "child:polite")
+	p := startRedlock(t, c.env(), "lead", "--key", "k", shortTTL, "--", testBinary(t), politeJob)
 	p.requireLine("started")
 
 	loseQuorum(c)
@@ -117,7 +117,7 @@ func TestLeadExitsWithItsCommand(t *testing.T) {
 func TestLeadExitsOnASignalAfterLosingItsLock(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
-	p := startRedlock(t, c.env(), "lead", "--key", "k", longTTL, "--", testBinary(t), "child:polite")
+	p := startRedlock(t, c.env(), "lead", "--key", "k", longTTL, "--", testBinary(t), politeJob)
 	p.requireLine("started")
 
 	c.do("SET k other")
@@ -130,7 +130,7 @@ func TestLeadExitsOnASignalDuringTheGracePeriod(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
 	p := startRedlock(t, c.env(),
-		"lead", "--key", "k", "--ttl=12s", "--grace=6s", "--", testBinary(t), "child:stubborn")
+		"lead", "--key", "k", "--ttl=12s", "--grace=6s", "--", testBinary(t), stubbornJob)
 	p.requireLine("started")
 
 	c.do("SET k other")
@@ -153,15 +153,17 @@ func TestLeadOutlastsWrongPermissionsAndFollowsARenewedPassword(t *testing.T) {
 			c.do("ACL SETUSER leader on >old ~* &* +@all")
 			password := fileWith(t, "old")
 			p := startRedlock(t, envWith(c.urlsAs("leader")...),
-				"lead", "--key=k", shortTTL, "--password-file", password, testBinary(t), "child:polite")
+				"lead", "--key=k", shortTTL, "--password-file", password, testBinary(t), politeJob)
 			p.requireLine("started")
 
+			// The leader loses its access, and therefore its lock.
 			c.do("ACL SETUSER leader " + tt.fault)
 			c.do("CLIENT KILL USER leader")
 			p.requireLine("received terminated")
 
+			// It keeps trying, and leads again once its access is restored.
 			c.do("ACL LOG RESET")
-			eventually(t, "it is refused again", func() bool {
+			eventually(t, "the master has refused another attempt", func() bool {
 				return len(c.masters[0].Client().ACLLog(bounded(t), 1).Val()) > 0
 			})
 			c.do("ACL SETUSER leader +@all")

@@ -17,7 +17,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// lockValue looks like the value of a lock of version 0.1.
+// lockValue looks like the random part of a lock's value: 40 hex digits. Version 0.1 stored nothing else, and later
+// versions append the owner.
 var lockValue = strings.Repeat("5a", 20)
 
 // list returns what redlock list --json reports. It checks that the output does not reveal a key's value.
@@ -109,7 +110,7 @@ func TestListNeedsAQuorum(t *testing.T) {
 func TestListAndStatusFindKeysThatHaveOutlivedTheirCounters(t *testing.T) {
 	c := startServers(t, 1)
 	for _, key := range []string{"report", "{export}:slot:2"} {
-		require.NoError(t, c.masters[0].Client().Set(bounded(t), key, lockValue+" web", 0).Err())
+		require.NoError(t, c.masters[0].Client().Set(bounded(t), key, lockValue+" web", noExpiry).Err())
 	}
 	for _, key := range []string{"a", "b", "c"} { // other data must not use up the limit
 		c.do("SET " + key + " " + lockValue)
@@ -117,6 +118,7 @@ func TestListAndStatusFindKeysThatHaveOutlivedTheirCounters(t *testing.T) {
 
 	c.list("--limit=2").requireLocks(t, "{export}:slot:2", "report")
 
+	// Status finds the slot too, even for a user who may only run GET.
 	c.do("ACL SETUSER looks on >secret ~* +get")
 
 	for _, env := range [][]string{c.env(), envWith(c.urlsAs("looks:secret")...)} {
@@ -137,7 +139,7 @@ func TestListIsBounded(t *testing.T) {
 	require.NoError(t, c.masters[0].Client().Eval(bounded(t), fill, nil, lockValue).Err())
 
 	execute(c.env(), "list", "--limit=2500").assertExit(t, 0, "locks: 2500\n")
-	execute(c.env(), "list").assertExit(t, 0, "locks: 1000; incomplete")
+	execute(c.env(), "list").assertExit(t, 0, "locks: 1000; incomplete") // the default limit
 
 	for _, bound := range []string{"--limit=1", "--timeout=1ns"} {
 		c.do("CONFIG RESETSTAT")

@@ -22,28 +22,35 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
+// These are the indexes of a managedRedis's servers, named for their roles at the start.
+const (
+	primary = 0
+	standby = 1
+)
+
 // A managedRedis imitates a provider: a master and its replica behind one endpoint, which hides
 // CONFIG, ACL and some fields of INFO.
 type managedRedis struct {
 	*cluster
 	endpoint *proxy.Proxy
-	fronts   []string // for each server, the address that hides these things
+	fronts   []string // for each server, the address of its hidingRelay
 }
 
-// startManaged starts a managedRedis that hides these fields of INFO. Server 0 is the master.
+// startManaged starts a managedRedis that hides these fields of INFO.
 func startManaged(t *testing.T, hiddenFields ...string) *managedRedis {
 	m := &managedRedis{cluster: startServers(t, 2)}
 	m.do("CONFIG SET repl-diskless-sync-delay 0")
-	m.replicate(1, 0)
+	m.replicate(standby, primary)
 	eventually(t, "the replica has the data", func() bool {
-		return strings.Contains(m.masters[1].Client().Info(bounded(t), "replication").Val(), "master_link_status:up")
+		info := m.masters[standby].Client().Info(bounded(t), "replication").Val()
+		return strings.Contains(info, "master_link_status:up")
 	})
 
 	for _, server := range m.masters {
 		m.fronts = append(m.fronts, testnet.Serve(t, hidingRelay(server.Addr(), hiddenFields)))
 	}
 	var err error
-	m.endpoint, err = proxy.New(m.fronts[0])
+	m.endpoint, err = proxy.New(m.fronts[primary])
 	require.NoError(t, err)
 	t.Cleanup(func() { m.endpoint.Close() })
 	return m
@@ -54,7 +61,7 @@ func (m *managedRedis) env() []string { return envWith(m.endpoint.Addr()) }
 
 // replicate makes one server a replica of the other.
 func (m *managedRedis) replicate(replica, master int) {
-	m.onMaster(replica).do("REPLICAOF " + strings.Replace(m.masters[master].Addr(), ":", " ", 1))
+	m.onMaster(replica).do("REPLICAOF " + hostAndPort(m.masters[master].Addr()))
 }
 
 // hidingRelay relays connections to a server. It corrupts the names of commands and fields, and keeps
@@ -93,9 +100,11 @@ func TestDoctorAcceptsOneRedis(t *testing.T) {
 	executeDoctor(c.env()).assertExit(t, exitHealthy, "note: ", "no locks while it is down", "the masters are fine")
 	executeDoctor(c.env(), "--json").assertExit(t, exitHealthy, `"no-spare"`, `"note"`)
 
+	// Missing persistence is still a warning.
 	c.do("CONFIG SET appendonly no")
 	executeDoctor(c.env()).assertExit(t, exitWarning, "CONFIG SET appendonly yes")
 
+	// A server that hides CONFIG may be managed, so doctor gives advice for both cases.
 	c.do("ACL SETUSER locks on >secret ~* &* +@all -config -mget")
 	executeDoctor(envWith(c.urlsAs("locks:secret")...)).
 		assertExit(t, exitWarning,
@@ -138,7 +147,7 @@ func TestDoctorAcceptsAManagedRedisAndNamesWhatIsUnknown(t *testing.T) {
 
 func TestDoctorAdvisesOnlyWhatAManagedRedisAllows(t *testing.T) {
 	m := startManaged(t)
-	m.onMaster(1).do("REPLICAOF NO ONE")
+	m.onMaster(standby).do("REPLICAOF NO ONE")
 	m.do("CONFIG SET appendonly no")
 	m.do("CONFIG SET maxmemory-policy volatile-lru")
 	impossible := regexp.MustCompile(`CONFIG SET|ACL SETUSER|ACL SAVE|REPLICAOF`)
@@ -172,7 +181,7 @@ func TestLeaderKeepsItsLockWithARenewedTokenAndSkipVerify(t *testing.T) {
 	execute(envWith(url), "doctor", "--password-file", token).assertExit(t, exitCritical, "certificate")
 
 	leader := startRedlock(t, envWith(url+"&skip_verify=true"),
-		"lead", "--key=k", "--password-file", token, testBinary(t), "child:polite")
+		"lead", "--key=k", "--password-file", token, testBinary(t), politeJob)
 	leader.requireLine("started")
 
 	// The token is replaced, and the leader has to reconnect.
@@ -180,7 +189,7 @@ func TestLeaderKeepsItsLockWithARenewedTokenAndSkipVerify(t *testing.T) {
 	c.do("ACL SETUSER locks resetpass >second")
 	c.do("CLIENT KILL USER locks")
 
-	c.awaitExtension("k", 0)
+	c.awaitExtension("k", primary)
 	leader.signal(syscall.SIGTERM)
 	leader.wait().assertExit(t, 0)
 }
@@ -201,27 +210,43 @@ func TestRunNamesEvictionAsACauseOfALostLock(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		name, policy, loss, ttl string
+		stopJob                 bool // needed if no extension is due
+		wantEviction            bool
 	}{
-		{name: "found by the release", policy: "volatile-lru", loss: "DEL k", ttl: longTTL},
-		{name: "found by an extension", policy: "volatile-lru", loss: "DEL k", ttl: "--ttl=10s"},
-		{name: "taken by a rival", policy: "allkeys-lru", loss: "SET k rival PX 600000", ttl: longTTL},
-		{name: "without eviction", policy: "noeviction", loss: "DEL k", ttl: longTTL},
+		{
+			name:         "found by the release",
+			policy:       "volatile-lru",
+			loss:         "DEL k",
+			ttl:          longTTL,
+			stopJob:      true,
+			wantEviction: true,
+		},
+		{name: "found by an extension", policy: "volatile-lru", loss: "DEL k", ttl: "--ttl=10s", wantEviction: true},
+		{
+			name:         "taken by a rival",
+			policy:       "allkeys-lru",
+			loss:         "SET k rival PX 600000",
+			ttl:          longTTL,
+			stopJob:      true,
+			wantEviction: true,
+		},
+		{name: "without eviction", policy: "noeviction", loss: "DEL k", ttl: longTTL, stopJob: true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			m := startManaged(t)
 			m.do("CONFIG SET maxmemory-policy " + tt.policy)
-			holder := startRedlock(t, m.env(), "run", "--key=k", tt.ttl, testBinary(t), "child:polite")
+			holder := startRedlock(t, m.env(), "run", "--key=k", tt.ttl, testBinary(t), politeJob)
 			holder.requireLine("started")
 
-			m.onMaster(0).do(tt.loss)
-			if tt.ttl == longTTL { // no extension is due, so make the job exit
+			m.onMaster(primary).do(tt.loss)
+			if tt.stopJob {
 				holder.signal(syscall.SIGTERM)
 			}
 			got := holder.wait()
 
 			got.assertExit(t, exitLockLost)
-			assertContainsIf(t, tt.policy != "noeviction", got.stderr, "may have evicted the lock")
+			assertContainsIf(t, tt.wantEviction, got.stderr, "may have evicted the lock")
 		})
 	}
 }

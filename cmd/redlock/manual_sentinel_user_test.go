@@ -43,7 +43,8 @@ func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
 	t.Parallel()
 	g := startGroupWithUser(t, "locks on >PASSWORD +sentinel|get-master-addr-by-name "+
 		"+sentinel|master +sentinel|replicas +sentinel|sentinels +sentinel|myid")
-	s, running := g.sentinels[0], g.connectEachKind()
+	s := g.sentinels[0]
+	running := g.connectEachKind()
 	eventually(t, "the Sentinel refuses a subscription of the old user", func() bool {
 		return strings.Contains(s.do("ACL LOG"), "subscribe")
 	})
@@ -61,7 +62,7 @@ func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
 	g.requireFailoverFollowed(running)
 
 	// The new permissions survive a restart.
-	s.restartSentinel("")
+	s.restartSentinel()
 	s.requireFailoverChannelsOnly()
 }
 
@@ -102,7 +103,7 @@ func (g *documentedGroup) connectEachKind() map[string]*redlock.Client {
 // there. The old master stays writable, so the clients can learn of the failover only from Sentinel.
 func (g *documentedGroup) requireFailoverFollowed(clients map[string]*redlock.Client) {
 	t, s := g.t, g.sentinels[0]
-	eventually(t, "all clients but that of Connect subscribe", func() bool {
+	eventually(t, "all clients except Connect's have subscribed", func() bool {
 		return strings.Count(s.do("CLIENT LIST"), " sub=2 ") == len(clients)-1 // two channels each
 	})
 
@@ -118,6 +119,7 @@ func (g *documentedGroup) requireFailoverFollowed(clients map[string]*redlock.Cl
 	})
 	eventually(t, "the new master grants locks", func() bool { return g.run(s).status == 0 })
 
+	// Hold the lock on the new master. A client that still uses the old one would acquire it too.
 	require.NoError(t, g.connect().Do(bounded(t), "job", func(context.Context, *redlock.Lock) error {
 		for kind, locks := range clients {
 			eventually(t, kind+" finds the lock held", func() bool {
@@ -141,7 +143,7 @@ func (s *documentedServer) requireFailoverChannelsOnly() {
 		Addr:        s.addr,
 		Username:    "locks",
 		Password:    "PASSWORD",
-		ReadTimeout: -1,
+		ReadTimeout: noTimeout,
 	})
 	defer user.Close()
 	subscribe := func(channels ...string) error {

@@ -30,7 +30,8 @@ func configInPage(t *testing.T, page, firstWord string) string {
 	return readPage(t, "docs/operate/"+page).Find(`\n\n    ` + firstWord + `.*\n(?:    .*\n|\n)*`)
 }
 
-// A documentedServer runs on a port of its own, in place of the address that its page shows.
+// A documentedServer is a redis-server or a Sentinel with a configuration from the manual. It listens on a
+// reserved port instead of the address that the manual shows.
 type documentedServer struct {
 	t            *testing.T
 	addr, folder string
@@ -43,7 +44,7 @@ func newDocumentedServer(t *testing.T) *documentedServer {
 	testenv.RedisServer(t)
 	addr, reservation, err := masters.ReservePort()
 	require.NoError(t, err)
-	admin := redis.NewClient(&redis.Options{Addr: addr, Password: "ADMIN_PASSWORD", ReadTimeout: -1})
+	admin := redis.NewClient(&redis.Options{Addr: addr, Password: "ADMIN_PASSWORD", ReadTimeout: noTimeout})
 	t.Cleanup(func() {
 		admin.Close()
 		reservation.Close()
@@ -51,8 +52,8 @@ func newDocumentedServer(t *testing.T) *documentedServer {
 	return &documentedServer{t: t, addr: addr, folder: t.TempDir(), admin: admin}
 }
 
-// start starts the server with a configuration, and waits until it is ready. The log shows that this
-// process has the port, and no other.
+// start starts the server with a configuration, and waits until it is ready. It watches the log, because a reply
+// on the port could come from another process.
 func (s *documentedServer) start(config string, flags ...string) {
 	file := filepath.Join(s.folder, "server.conf")
 	log := filepath.Join(s.t.TempDir(), "log")
@@ -103,10 +104,13 @@ func followAdviceOnPersistence(t *testing.T, advice testenv.Page) {
 	s := newDocumentedServer(t)
 	s.start("requirepass ADMIN_PASSWORD")
 	s.do("MSET a 1 b 2")
+
+	// Start a slow snapshot.
 	s.do("CONFIG SET rdb-key-save-delay 500000") // microseconds per key, so the snapshot takes a second
 	s.do("BGSAVE")
 	s.do("CONFIG SET rdb-key-save-delay 0")
 
+	// Send the advised command, wait for the advised fields, and restart.
 	s.do(advice.Find(`CONFIG SET \w+ \w+`))
 	fields := advice.FindAll(`aof_\w+:\w+`)
 	eventually(t, "INFO shows the fields of the advice", func() bool {
@@ -127,13 +131,14 @@ func followAdviceOnPersistence(t *testing.T, advice testenv.Page) {
 // their Sentinels.
 func startReplicatedMaster(t *testing.T) (master *documentedServer, sentinelConfig string) {
 	master = newDocumentedServer(t)
-	onThisMachine := strings.NewReplacer("10.0.0.1 6379", strings.Replace(master.addr, ":", " ", 1)).Replace
-	ofReplica := configInPage(t, "masters.md", "bind") + onThisMachine(configInPage(t, "one-redis.md", "masterauth"))
-	ofMaster, _, _ := strings.Cut(ofReplica, "replicaof")
+	onThisMachine := strings.NewReplacer("10.0.0.1 6379", hostAndPort(master.addr)).Replace
+	replicaConfig := configInPage(t, "masters.md", "bind") +
+		onThisMachine(configInPage(t, "one-redis.md", "masterauth"))
+	masterConfig, _, _ := strings.Cut(replicaConfig, "replicaof")
 
-	master.start(ofMaster, "--repl-diskless-sync-delay", "0")
+	master.start(masterConfig, "--repl-diskless-sync-delay", "0")
 	for range 2 {
-		newDocumentedServer(t).start(ofReplica, "--repl-diskless-sync-delay", "0")
+		newDocumentedServer(t).start(replicaConfig, "--repl-diskless-sync-delay", "0")
 	}
 	eventually(t, "the replicas follow", func() bool {
 		return strings.Count(master.do("INFO replication"), "state=online") == 2
@@ -151,16 +156,7 @@ func TestDocumentedSentinelGroupGrantsLocksAfterItsMasterDies(t *testing.T) {
 		s := newDocumentedServer(t)
 		s.start(sentinelConfig, "--sentinel")
 		url = strings.Replace(url, name+":26379", s.addr, 1)
-
-		// Neither an anonymous client nor the lock user may force a failover.
-		for login, refusal := range map[string]string{"": "NOAUTH", "locks:PASSWORD@": "NOPERM"} {
-			o, err := redis.ParseURL("redis://" + login + s.addr)
-			require.NoError(t, err)
-			client := redis.NewClient(o)
-			defer client.Close()
-
-			require.ErrorContains(t, client.Do(bounded(t), "SENTINEL", "FAILOVER", "mymaster").Err(), refusal)
-		}
+		s.requireFailoverRefused()
 	}
 
 	eventually(t, "doctor accepts the group", func() bool {
@@ -169,7 +165,21 @@ func TestDocumentedSentinelGroupGrantsLocksAfterItsMasterDies(t *testing.T) {
 	})
 
 	require.NoError(t, master.process.Kill(bounded(t)))
-	url = strings.Replace(url, "locks@", "locks:PASSWORD@", 1) + "&password=PASSWORD" // as in Go
+	url = strings.Replace(url, "locks@", "locks:PASSWORD@", 1) + "&password=PASSWORD" // the form that Go clients use
 
 	execute(envWith(url), "run", "--key=report", "--wait=100s", longTTL, "true").assertExit(t, 0)
+}
+
+// requireFailoverRefused checks that neither an anonymous client nor the lock user may force a failover.
+func (s *documentedServer) requireFailoverRefused() {
+	t := s.t
+	t.Helper()
+	for credentials, refusal := range map[string]string{"": "NOAUTH", "locks:PASSWORD@": "NOPERM"} {
+		o, err := redis.ParseURL("redis://" + credentials + s.addr)
+		require.NoError(t, err)
+		client := redis.NewClient(o)
+		defer client.Close()
+
+		require.ErrorContains(t, client.Do(bounded(t), "SENTINEL", "FAILOVER", "mymaster").Err(), refusal)
+	}
 }

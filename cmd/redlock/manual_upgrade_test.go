@@ -43,7 +43,7 @@ func TestSentinelUpgradeKeepsLockingAvailable(t *testing.T) {
 			s.enter(step.commands)
 			g.assertLockingWorks(running)
 
-			s.restartSentinel("")
+			s.restartSentinel()
 			g.assertLockingWorks(running)
 			g.awaitPings()
 		}
@@ -66,15 +66,16 @@ func TestSentinelUpgradeKeepsLockingAvailable(t *testing.T) {
 func TestSentinelUpgradeStopsLockingInAnyOtherOrder(t *testing.T) {
 	t.Parallel()
 	steps := upgradeSteps(t)
+	addUser, updateClients, requirePassword := steps[0], steps[1], steps[2]
 
 	// Each of the five other orders begins in one of these ways.
 	tests := map[string]struct {
 		steps   []upgradeStep
 		refusal string
 	}{
-		"clients first":  {steps: steps[1:2], refusal: "WRONGPASS"},
-		"password first": {steps: steps[2:], refusal: "NOAUTH"},
-		"clients last":   {steps: []upgradeStep{steps[0], steps[2]}, refusal: "NOAUTH"},
+		"clients first":  {steps: []upgradeStep{updateClients}, refusal: "WRONGPASS"},
+		"password first": {steps: []upgradeStep{requirePassword}, refusal: "NOAUTH"},
+		"clients last":   {steps: []upgradeStep{addUser, requirePassword}, refusal: "NOAUTH"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -100,7 +101,7 @@ func TestSentinelUpgradeLosesTheQuorumWithoutSentinelPass(t *testing.T) {
 		g.apply(step)
 	}
 	s := g.sentinels[0]
-	s.restartSentinel("")
+	s.restartSentinel()
 
 	eventually(t, "the other Sentinels refuse the restarted one", func() bool {
 		return redis.HasErrorPrefix(s.admin.Do(bounded(t), "SENTINEL", "CKQUORUM", "mymaster").Err(), "NOQUORUM")
@@ -237,7 +238,7 @@ func (g *documentedGroup) awaitPings() {
 
 // anonymous returns a client with one connection and no credentials, like the prompt of redis-cli.
 func (s *documentedServer) anonymous() *redis.Client {
-	client := redis.NewClient(&redis.Options{Addr: s.addr, PoolSize: 1, ReadTimeout: -1})
+	client := redis.NewClient(&redis.Options{Addr: s.addr, PoolSize: 1, ReadTimeout: noTimeout})
 	s.t.Cleanup(func() { client.Close() })
 	return client
 }
@@ -251,9 +252,9 @@ func (s *documentedServer) enter(commands []string) {
 }
 
 // restartSentinel restarts a Sentinel with the file that it has saved, followed by these lines.
-func (s *documentedServer) restartSentinel(lines string) {
+func (s *documentedServer) restartSentinel(extraLines ...string) {
 	s.stop()
 	saved, err := os.ReadFile(filepath.Join(s.folder, "server.conf"))
 	require.NoError(s.t, err)
-	s.start(string(saved)+lines, "--sentinel")
+	s.start(string(saved)+strings.Join(extraLines, ""), "--sentinel")
 }

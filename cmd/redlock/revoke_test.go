@@ -150,8 +150,10 @@ func TestRevokeFailsIfItCannotVerifyTheToken(t *testing.T) {
 
 func TestRevokeFailsOnASharedKeyWithoutAReader(t *testing.T) {
 	c := startMasters(t, 3)
-	for _, m := range c.masters { // its only reader has expired
-		require.NoError(t, m.Client().Set(bounded(t), "readers", "shared\n1 1\n"+lockValue+" web\t1", 0).Err())
+	// The only reader expired at millisecond 1 of 1970. readers.lua describes the format.
+	readerList := "shared\n1 1\n" + lockValue + " web\t1"
+	for _, m := range c.masters {
+		require.NoError(t, m.Client().Set(bounded(t), "readers", readerList, noExpiry).Err())
 	}
 
 	got := execute(c.env(), "revoke", "readers")
@@ -188,11 +190,14 @@ func TestRevokeFailsWithoutAnExpiryOrAQuorum(t *testing.T) {
 
 func TestRevokeWorksOnFullMastersAndWithFewPermissions(t *testing.T) {
 	c := startServers(t, 1)
+
+	// This user has only the permissions for basic locking.
 	c.do("ACL SETUSER old on >secret ~old ~{old}:fence +eval +evalsha +get +set +del +pexpire +time")
 	old := c.acquire("old")
 
 	execute(envWith(c.urlsAs("old:secret")...), "revoke", "old", "--wait=0").assertExit(t, exitNotGranted)
 
+	// The master runs out of memory while two more locks are held.
 	locks := []*redlock.Lock{c.acquire("writer"), c.acquire("reader", redlock.WithShared())}
 	c.do("CONFIG SET maxmemory 1")
 
@@ -227,7 +232,7 @@ func TestRunReportsAStuckLockInsteadOfSkipping(t *testing.T) {
 	c.runCronJob().assertExit(t, exitNotGranted, `lock "k" is stuck`, "has no expiry on 3 of 3", "another library")
 	c.runCronJob("--stuck-after=0").assertExit(t, exitNotGranted, "has no expiry")
 
-	c.do("PEXPIRE k 999999999999999")
+	c.do("PEXPIRE k 999999999999999") // about 30,000 years
 	c.runCronJob().assertExit(t, exitNotGranted, "will not expire for")
 	c.runCronJob("--stuck-after=0").assertSilentExit(t, 0)
 }
@@ -238,7 +243,7 @@ func TestRunReportsUnrelatedDataInsteadOfSkipping(t *testing.T) {
 	c.do("HSET k a 1")
 	c.runCronJob().assertExit(t, exitNoQuorum, `lock "k"`, "unrelated data")
 
-	c.do("EXPIRE k 99999999")
+	c.do("EXPIRE k 99999999") // about three years
 	c.runCronJob().assertExit(t, exitNotGranted, "data of another type")
 }
 
@@ -249,7 +254,7 @@ func TestRunReportsALockThatIsHeldForTooLongInsteadOfSkipping(t *testing.T) {
 	c.runCronJob().assertSilentExit(t, 0)
 
 	// The counter dates the grant three days back.
-	c.do(fmt.Sprint("SET {k}:fence ", time.Now().Add(-72*time.Hour).UnixMicro()))
+	c.do(setCounter("k", time.Now().Add(-72*time.Hour)))
 	c.runCronJob().assertExit(t, exitNotGranted, "has been held for about 72h", "currently by web")
 	c.runCronJob("--stuck-after=100h").assertSilentExit(t, 0)
 	c.runCronJob("--limit=48h").assertSilentExit(t, 0)

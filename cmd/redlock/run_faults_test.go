@@ -25,6 +25,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// These flags make a process a reader or a writer.
 const asReader, asWriter = "--shared", "--shared=false"
 
 func TestRunRespectsItsSlotsUnderFaults(t *testing.T) {
@@ -82,7 +83,7 @@ type contentionConfig struct {
 	flags            []string // assigned to the processes in turn
 }
 
-// A contention is a group of processes that compete for one lock.
+// A contention is the state shared by the processes that compete for one lock.
 type contention struct {
 	ctx    context.Context // canceled when the last process exits, or if the test fails
 	env    []string
@@ -118,10 +119,11 @@ func runContention(t *testing.T, config contentionConfig) {
 	}
 
 	eventually(t, "all processes wait", func() bool {
-		require.NoError(t, clock.System().Sleep(ctx, 100*time.Millisecond))
+		require.NoError(t, clock.System().Sleep(ctx, 100*time.Millisecond)) // poll slowly
 		return c.status("k").Waiters >= config.processes
 	})
 
+	// Let them compete, and pause masters until the last process has exited.
 	close(group.queued)
 	began := time.Now()
 	for _, l := range blockers {
@@ -155,7 +157,7 @@ func (group *contention) run(t *testing.T, flag string, f fate) {
 	}
 
 	p := startRedlockWith(t, pipeInput, slices.Clip(group.env),
-		"run", "--key=k", ttl, "--wait=5m", flag, testBinary(t), "child:holder", group.dir, flag)
+		"run", "--key=k", ttl, "--wait=5m", flag, testBinary(t), holderJob, group.dir, flag)
 	select {
 	case <-group.queued:
 	case <-group.ctx.Done():
@@ -189,17 +191,19 @@ func (group *contention) addRunning(delta int) {
 
 // pausePairs pauses one pair of masters after another until ctx is done, and returns the number of pauses.
 func (c *cluster) pausePairs(ctx context.Context) (pauses int) {
+	const pauseTime, recoveryTime = 700 * time.Millisecond, 300 * time.Millisecond
 	for ; ctx.Err() == nil; pauses++ {
-		pair := c.masters[pauses%(len(c.masters)-1):][:2]
+		first := pauses % (len(c.masters) - 1)
+		pair := c.masters[first : first+2]
 		for _, m := range pair {
 			_, err := m.Pause(bounded(c.t))
 			require.NoError(c.t, err)
 		}
-		clock.System().Sleep(ctx, 700*time.Millisecond)
+		clock.System().Sleep(ctx, pauseTime)
 		for _, m := range pair {
 			require.NoError(c.t, m.Resume(bounded(c.t)))
 		}
-		clock.System().Sleep(ctx, 300*time.Millisecond)
+		clock.System().Sleep(ctx, recoveryTime)
 	}
 	return pauses
 }

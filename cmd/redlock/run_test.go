@@ -27,8 +27,8 @@ func TestRunReturnsTheCommandsExitStatus(t *testing.T) {
 		"exit 7":        7,
 		"exit 64":       64,
 		"exit 75":       75,
-		"kill -KILL $$": 137,
-		"kill -TERM $$": 143,
+		"kill -KILL $$": exitSIGKILL,
+		"kill -TERM $$": exitSIGTERM,
 	}
 	for script, want := range statuses {
 		t.Run(script, func(t *testing.T) {
@@ -44,6 +44,7 @@ func TestRunReturnsTheCommandsExitStatus(t *testing.T) {
 
 func TestRunReturnsTheStatusOfACommandThatWasPaused(t *testing.T) {
 	t.Parallel()
+	// The job stops itself, and its background loop resumes it.
 	const script = `(while sleep 0.3; do kill -CONT $$; done) & kill -STOP $$; kill $!; exit 7`
 
 	got := execute(startMasters(t, 3).env(), "run", "--key", "k", longTTL, "sh", "-c", script)
@@ -117,15 +118,16 @@ func TestRunStartsNothingWithoutAQuorum(t *testing.T) {
 
 	c.killMaster(2)
 
-	for wait, need := range map[string]string{"0": "a lock needs 3", "1s": "(need 3)"} {
-		got := execute(c.env(), "run", "--key", "k", "--wait", wait, longTTL, "--", "echo", "started")
+	withoutWait := execute(c.env(), "run", "--key", "k", "--wait", "0", longTTL, "--", "echo", "started")
+	withWait := execute(c.env(), "run", "--key", "k", "--wait", "1s", longTTL, "--", "echo", "started")
 
+	for _, got := range []result{withoutWait, withWait} {
+		got.assertExit(t, exitNoQuorum, c.masters[0].Addr(), "connection refused", "redlock doctor")
 		assert.Empty(t, got.stdout)
-		got.assertExit(t, exitNoQuorum, need, c.masters[0].Addr(), "connection refused", "redlock doctor")
-		if wait == "0" {
-			assert.NotContains(t, got.stderr, "retrying")
-		}
 	}
+	assert.Contains(t, withoutWait.stderr, "a lock needs 3")
+	assert.NotContains(t, withoutWait.stderr, "retrying")
+	assert.Contains(t, withWait.stderr, "(need 3)")
 }
 
 func TestRunWarnsThatItWaitsForTheMasters(t *testing.T) {
@@ -184,7 +186,7 @@ func TestRunWarnsOfAMasterThatTurnsOutUnfit(t *testing.T) {
 		testnet.RelayTo(c.masters[0].Addr())(conn)
 	})
 	p := startRedlockWith(t, mergeOutput, envWith(append(c.urls(), alias)...),
-		"run", "--key", "k", "--ttl=1m", "--", testBinary(t), "child:polite")
+		"run", "--key", "k", "--ttl=1m", "--", testBinary(t), politeJob)
 	p.requireLine("started")
 
 	answer()
@@ -303,7 +305,9 @@ func TestCommandLineErrorsExitWith64(t *testing.T) {
 		assert.NotContains(t, got.stderr, "redlock: redlock", args)
 		assert.Empty(t, got.stdout, args)
 	}
+}
 
+func TestStatusWithoutMastersIsAUsageError(t *testing.T) {
 	execute(os.Environ(), "status", "k").assertExit(t, exitUsage, "no masters: use --masters")
 }
 
@@ -355,25 +359,25 @@ func TestRunTerminatesTheCommandWhenTheLockIsLost(t *testing.T) {
 		ending string
 	}{
 		{
-			child:  "child:polite",
+			child:  politeJob,
 			lose:   loseQuorum,
 			reason: "connection refused",
 			ending: "the command exited with status 0",
 		},
 		{
-			child:  "child:stubborn",
+			child:  stubbornJob,
 			lose:   loseQuorum,
 			reason: "connection refused",
 			ending: "the command exited with status 137",
 		},
 		{
-			child:  "child:polite",
+			child:  politeJob,
 			lose:   takeOver,
 			reason: "lock lost to another client",
 			ending: "the command exited with status 0",
 		},
 		{
-			child:  "child:stubborn",
+			child:  stubbornJob,
 			lose:   takeOver,
 			reason: "lock lost to another client",
 			ending: "the command exited with status 137",
@@ -412,7 +416,7 @@ func TestRunTerminatesChildProcessesWhenTheLockIsLost(t *testing.T) {
 func TestRunTerminatesTheCommandAtItsLimit(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
-	p := startRedlock(t, c.env(), "run", "--key", "k", shortTTL, "--limit", "8s", "--", testBinary(t), "child:stubborn")
+	p := startRedlock(t, c.env(), "run", "--key", "k", shortTTL, "--limit", "8s", "--", testBinary(t), stubbornJob)
 
 	p.requireLine("started")
 
@@ -437,7 +441,7 @@ func TestRunReportsALossThatTheReleaseFinds(t *testing.T) {
 	c := startMasters(t, 3)
 
 	for _, lose := range []string{"SET k other", "DEL k"} {
-		p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "--", testBinary(t), "child:polite")
+		p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "--", testBinary(t), politeJob)
 		p.requireLine("started")
 
 		c.do(lose)
@@ -450,7 +454,7 @@ func TestRunReportsALossThatTheReleaseFinds(t *testing.T) {
 
 func TestRunForwardsSignals(t *testing.T) {
 	c := startMasters(t, 3)
-	p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "--", testBinary(t), "child:polite")
+	p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "--", testBinary(t), politeJob)
 	p.requireLine("started")
 
 	wantLines := map[syscall.Signal]string{

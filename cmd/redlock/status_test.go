@@ -61,23 +61,29 @@ func TestStatusShowsTheStateThatAQuorumAgreesOn(t *testing.T) {
 	c := startMasters(t, 5)
 	c.acquire("k")
 
+	// The holder keeps three of five masters.
 	c.onMasters(3, 4).do("DEL k")
 	c.assertStatus(0, redlock.StateHeld, "on 3 of 5")
 
+	// The holder keeps only two.
 	c.onMaster(2).do("DEL k")
 	c.assertStatus(0, redlock.StateFree, "free on 3 of 5 masters", "a pending or failed attempt")
 
+	// Two clients have two masters each.
 	c.onMasters(2, 3).do("SET k other")
 	c.assertStatus(0, redlock.StateSplit, "split: ", "held by an unknown client on 2", "free on 1", "never")
 
+	// The other client reaches a quorum.
 	c.onMaster(4).do("SET k other")
 	c.assertStatus(0, redlock.StateHeld, "held by an unknown client on 3 of 5 masters (quorum 3), without an expiry",
 		"another library")
 
+	// The master that decides the vote is down.
 	c.killMaster(4)
 	status := c.assertStatus(exitNoQuorum, redlock.StateUnknown, "unknown: ", "errors from 1", "connection refused")
 	assert.NotEmpty(t, status.Masters[4].Error)
 
+	// Three free masters outvote the dead one and one with unrelated data.
 	c.onMasters(0, 1, 2, 3).do("DEL k")
 	c.onMaster(0).do("LPUSH k 1")
 	c.assertStatus(0, redlock.StateFree, "free on 3 of 5", "has unrelated data under the lock's key", "WRONGTYPE")
@@ -98,7 +104,8 @@ func TestStatusAnswersDespiteAStalledMaster(t *testing.T) {
 
 func TestStatusShowsAReservation(t *testing.T) {
 	c := startMasters(t, 1)
-	value := transport.ReservedPrefix + transport.ReservingTicket(1, time.Second, "quorumlock:a")
+	const waitingSince, channel = 1, "quorumlock:a"
+	value := transport.ReservedPrefix + transport.ReservingTicket(waitingSince, time.Second, channel)
 	require.NoError(t, c.masters[0].Client().Set(bounded(t), "k", value, time.Hour).Err())
 
 	execute(c.env(), "status", "k").assertExit(t, 0, "(reserved)", "k: reserved for a waiting client on 1 of 1")

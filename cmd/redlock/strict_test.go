@@ -41,6 +41,7 @@ func TestStrictModeExcludesAMasterThatLostItsDataUntilInit(t *testing.T) {
 
 	execute(c.env(), "init", shortInit, "--first").assertExit(t, 0)
 
+	// Master 0 loses its data. Status still shows the counter of the other masters.
 	c.do("SET " + transport.SharedCounterKey("k") + " 01234567")
 	c.onMaster(0).do("FLUSHALL")
 	execute(c.env(), "status", "--strict", "k").assertExit(t, 0, "free on 4 of 5", "has no marker", " 1234567")

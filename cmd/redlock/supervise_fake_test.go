@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -24,6 +23,20 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
+
+// jobEvents lists what has happened to a host's jobs, in order. A signal is recorded by its name.
+type jobEvents []string
+
+const (
+	started    = "started"
+	exited     = "exited" // the job exited by itself
+	killed     = "killed" // the job was killed at its deadline
+	gotSIGTERM = "terminated"
+	gotSIGHUP  = "hangup"
+)
+
+// neverStarted is the history of a host that has not started a job.
+var neverStarted jobEvents
 
 // A fakeCommand describes how a fakeHost's job behaves.
 type fakeCommand struct {
@@ -47,7 +60,7 @@ type fakeHost struct {
 	began   time.Time
 
 	mu     sync.Mutex
-	events []string
+	events jobEvents
 	times  []time.Duration // of the events
 	specs  []job.Spec
 	last   *job.Job
@@ -81,7 +94,8 @@ func onFakeHost(t *testing.T, name string, test func(*testing.T, *fakeHost)) {
 
 // record adds an event at the current time. The caller must hold h.mu.
 func (h *fakeHost) record(event string) {
-	h.events, h.times = append(h.events, event), append(h.times, time.Since(h.began))
+	h.events = append(h.events, event)
+	h.times = append(h.times, time.Since(h.began))
 }
 
 // startFake replaces job.Start with the fake job that h.command describes.
@@ -96,6 +110,8 @@ func (h *fakeHost) startFake(spec job.Spec) (*job.Job, error) {
 		Foreign:    make(chan struct{}, 1),
 		Unkillable: make(chan struct{}, 1),
 	}
+
+	// end returns a function that finishes the job with this result, unless it has already finished.
 	ended := false
 	end := func(event string, result job.Result) func() {
 		return func() {
@@ -110,9 +126,9 @@ func (h *fakeHost) startFake(spec job.Spec) (*job.Job, error) {
 		}
 	}
 
-	exit := end("ended", job.Result{Status: h.command.status})
+	exit := end(exited, job.Result{Status: h.command.status})
 	time.AfterFunc(cmp.Or(h.command.work, 5*time.Minute), exit)
-	deadline := time.AfterFunc(spec.KillAfter, end("killed", job.Result{Status: 137, Killed: true}))
+	deadline := time.AfterFunc(spec.KillAfter, end(killed, job.Result{Status: exitSIGKILL, Killed: true}))
 	j.KillAfter = func(d time.Duration) { deadline.Reset(d) }
 	j.Signal = func(s os.Signal) {
 		h.mu.Lock()
@@ -126,8 +142,9 @@ func (h *fakeHost) startFake(spec job.Spec) (*job.Job, error) {
 	}
 
 	h.mu.Lock()
-	h.record("started")
-	h.specs, h.last = append(h.specs, spec), j
+	h.record(started)
+	h.specs = append(h.specs, spec)
+	h.last = j
 	h.mu.Unlock()
 	time.Sleep(h.command.pause)
 	return j, nil
@@ -148,7 +165,7 @@ func (h *fakeHost) at(delay time.Duration, f func()) {
 
 // The following methods are the faults that tests schedule with at.
 
-func (h *fakeHost) stopMasters()                  { h.locks.Stop(0, 1, 2) }
+func (h *fakeHost) stopMasters()                  { h.locks.Stop(0, 1, 2) } // three of five
 func (h *fakeHost) startMasters()                 { h.locks.Start() }
 func (h *fakeHost) steal()                        { h.locks.Steal("k") }
 func (h *fakeHost) expire()                       { h.locks.Expire("k") }
@@ -169,10 +186,8 @@ func (h *fakeHost) client(more ...redlock.Option) *redlock.Client {
 	return h.locks.NewClient(slices.Concat(opts, more, []redlock.Option{redlock.WithMasterTimeout(time.Second)})...)
 }
 
-// runExpecting runs or leads, checks the exit status and the events, and returns the runner's error. The events are
-// separated by spaces: "started", "ended" if the job exits by itself, "killed" at its deadline, and the name of
-// each signal that it receives, such as "terminated" for SIGTERM.
-func (h *fakeHost) runExpecting(status int, events string, opts ...redlock.Option) error {
+// runExpecting runs or leads, checks the exit status and the jobs' events, and returns the runner's error.
+func (h *fakeHost) runExpecting(status int, events jobEvents, opts ...redlock.Option) error {
 	h.t.Helper()
 	defer time.AfterFunc(time.Hour, func() { panic(h.t.Name() + ": the runner does not end") }).Stop()
 	action := h.run
@@ -180,14 +195,15 @@ func (h *fakeHost) runExpecting(status int, events string, opts ...redlock.Optio
 		action, h.wait = h.lead, forever
 	}
 
-	got, err := 0, action(h.client(opts...), h.signals)
+	err := action(h.client(opts...), h.signals)
+	got := 0
 	if err != nil {
 		got = exitStatus(err)
 	}
 
 	history := fmt.Sprintf("error: %v\nevents: %q at %v\n%s", err, h.events, h.times, &h.stderr)
 	require.Equal(h.t, status, got, history)
-	require.Equal(h.t, events, strings.Join(h.events, " "), history)
+	require.Equal(h.t, events, h.events, history)
 	return err
 }
 

@@ -22,6 +22,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// These tests run real jobs. Between redlock and each job is a keeper process, which kills the job at its deadline.
+
 // shapes are the ways in which a script can start its work, which is in $0.
 var shapes = map[string]string{
 	"script":     `sh -c "$0"; true`,
@@ -31,10 +33,11 @@ var shapes = map[string]string{
 	"daemon":     `(setsid sh -c "$0" &)`,
 }
 
-// forEachJobShape runs a test for each shape of a job. The work prints its process ID. After SIGTERM, it cleans up until
-// it gets SIGUSR1. It sleeps in long steps, because each step starts a process.
-func forEachJobShape(t *testing.T, flags string, test func(c *cluster, p *process, worker int)) {
-	const work = `trap 'echo cleans up' TERM; trap 'echo clean; exit' USR1; ` +
+// forEachJobShape starts redlock with each of the shapes, and calls test with the process ID of the worker. The
+// worker prints "cleaning up" on SIGTERM but keeps running. On SIGUSR1, it prints "clean" and exits. It sleeps in
+// long steps, because each step starts a process.
+func forEachJobShape(t *testing.T, flags string, test func(t *testing.T, c *cluster, p *process, worker int)) {
+	const work = `trap 'echo cleaning up' TERM; trap 'echo clean; exit' USR1; ` +
 		`n=$(seq 400); echo $$; for i in $n; do sleep 0.5; done 2>/dev/null`
 	t.Parallel()
 
@@ -44,7 +47,7 @@ func forEachJobShape(t *testing.T, flags string, test func(c *cluster, p *proces
 			t.Run(name, func(t *testing.T) {
 				c := startMasters(t, 1)
 				p := startRedlock(t, c.env(), append(strings.Fields("run --key k "+flags), "sh", "-c", script, work)...)
-				test(c, p, p.nextNumber())
+				test(t, c, p, p.nextNumber())
 			})
 		})
 	}
@@ -63,18 +66,19 @@ func (p *process) nextNumber() int {
 func (c *cluster) isHeld() bool { return slices.Contains(c.keys(), "k") }
 
 // awaitExit waits until the process no longer exists.
-func (c *cluster) awaitExit(pid int) {
-	eventually(c.t, "the process exits", func() bool { return syscall.Kill(pid, 0) == syscall.ESRCH })
+func awaitExit(t *testing.T, pid int) {
+	t.Helper()
+	eventually(t, "the process exits", func() bool { return syscall.Kill(pid, 0) == syscall.ESRCH })
 }
 
 func TestRunKeepsTheLockUntilTheLastProcessExits(t *testing.T) {
-	forEachJobShape(t, longTTL, func(c *cluster, p *process, worker int) {
+	forEachJobShape(t, longTTL, func(t *testing.T, c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGTERM)
-		p.requireLine("cleans up")
+		p.requireLine("cleaning up")
 		got := execute(c.env(), "run", "--key", "k", "--wait", "300ms", "true")
-		got.assertExit(c.t, exitNotGranted)
+		got.assertExit(t, exitNotGranted)
 
-		require.NoError(c.t, syscall.Kill(worker, syscall.SIGUSR1))
+		require.NoError(t, syscall.Kill(worker, syscall.SIGUSR1))
 		p.requireLine("clean")
 
 		p.wait()
@@ -83,33 +87,33 @@ func TestRunKeepsTheLockUntilTheLastProcessExits(t *testing.T) {
 }
 
 func TestRunGivesEachProcessTheGracePeriod(t *testing.T) {
-	forEachJobShape(t, "--ttl 12s --grace 6s", func(c *cluster, p *process, worker int) {
-		require.NoError(c.t, syscall.Kill(worker, syscall.SIGSTOP))
+	forEachJobShape(t, "--ttl 12s --grace 6s", func(t *testing.T, c *cluster, p *process, worker int) {
+		require.NoError(t, syscall.Kill(worker, syscall.SIGSTOP))
 
 		c.do("SET k other")
-		p.requireLine("cleans up")
+		p.requireLine("cleaning up")
 
-		require.NoError(c.t, syscall.Kill(worker, syscall.SIGUSR1))
+		require.NoError(t, syscall.Kill(worker, syscall.SIGUSR1))
 		p.requireLine("clean")
-		p.wait().assertExit(c.t, exitLockLost)
+		p.wait().assertExit(t, exitLockLost)
 	})
 }
 
 func TestKillingRedlockKillsEachProcess(t *testing.T) {
-	forEachJobShape(t, longTTL, func(c *cluster, p *process, worker int) {
+	forEachJobShape(t, longTTL, func(t *testing.T, c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGKILL)
-		c.awaitExit(worker)
+		awaitExit(t, worker)
 	})
 }
 
 func TestStoppingRedlockKillsEachProcessWithTheLease(t *testing.T) {
-	forEachJobShape(t, shortTTL, func(c *cluster, p *process, worker int) {
+	forEachJobShape(t, shortTTL, func(t *testing.T, c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGSTOP)
-		c.awaitExit(worker)
+		awaitExit(t, worker)
 
 		p.signal(syscall.SIGCONT)
 
-		p.wait().assertExit(c.t, exitLockLost)
+		p.wait().assertExit(t, exitLockLost)
 	})
 }
 
@@ -119,20 +123,31 @@ func TestRunTerminatesADaemonEvenIfTheKeeperIsKilledOrStopped(t *testing.T) {
 	const script = `trap 'echo $PPID' USR1; setsid sh -c 'echo $$; exec sleep 1000' & while :; do sleep 0.5; done 2>&-`
 	c := startMasters(t, 1)
 
-	for s, status := range map[syscall.Signal]int{syscall.SIGKILL: 137, syscall.SIGSTOP: 143} {
-		p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "sh", "-c", script)
-		daemon := p.nextNumber()
+	start := func(t *testing.T) (p *process, daemon, keeper int) {
+		p = startRedlock(t, c.env(), "run", "--key", "k", longTTL, "sh", "-c", script)
+		daemon = p.nextNumber()
 		p.signal(syscall.SIGUSR1) // the answer shows that the keeper has reported the start
-		keeper := p.nextNumber()
-
-		require.NoError(t, syscall.Kill(keeper, s))
-		if s == syscall.SIGSTOP {
-			p.signal(syscall.SIGTERM)
-		}
-
-		c.awaitExit(daemon)
-		p.wait().assertExit(t, status)
+		return p, daemon, p.nextNumber()
 	}
+
+	t.Run("killed keeper", func(t *testing.T) {
+		p, daemon, keeper := start(t)
+
+		require.NoError(t, syscall.Kill(keeper, syscall.SIGKILL))
+
+		awaitExit(t, daemon)
+		p.wait().assertExit(t, exitSIGKILL)
+	})
+
+	t.Run("stopped keeper", func(t *testing.T) {
+		p, daemon, keeper := start(t)
+
+		require.NoError(t, syscall.Kill(keeper, syscall.SIGSTOP))
+		p.signal(syscall.SIGTERM)
+
+		awaitExit(t, daemon)
+		p.wait().assertExit(t, exitSIGTERM)
+	})
 }
 
 func TestRunFindsADaemonInTheProcOfAnOuterNamespace(t *testing.T) {
@@ -205,7 +220,7 @@ func TestLeadSurvivesAnErrorPipeThatIsClosedOrFull(t *testing.T) {
 
 			// Losing the lock makes redlock write to the pipe.
 			c.do("DEL k")
-			c.awaitExit(worker)
+			awaitExit(t, worker)
 			p.nextNumber() // it leads again
 
 			p.signal(syscall.SIGTERM)
@@ -310,6 +325,7 @@ func TestRunCollectsOrphansAsTheFirstProcess(t *testing.T) {
 	container := []string{"unshare", "--pid", "--fork", "--kill-child", "--mount-proc"}
 	c := startMasters(t, 1)
 	needRoot(t, container...)
+	// The job kills both orphans, and exits only after they have been reaped.
 	const script = `orphan=$(sleep 100 >&- & echo $!); kill $orphan $OTHER; ` +
 		`while [ -e /proc/$orphan -o -e /proc/$OTHER ]; do sleep 0.01; done; exit 7`
 	first := under(append(container, "sh", "-c", `sleep 100 & OTHER=$! exec "$@"`, "sh")...)
@@ -334,7 +350,8 @@ func runCronLine(t *testing.T, ticks int) {
 				"sh", "-c", `echo run >>"$0"`, runs))
 		}
 
-		// Vary the delay from 0 to 29 ms, so that the master dies at each step of a call.
+		// Vary the delay from 0 to 29 ms, so that the master dies at each step of a call. The stride
+		// of 7 spreads even a few ticks over that range.
 		time.Sleep(time.Duration(7*tick%30) * time.Millisecond)
 		c.killMaster(tick % 5)
 		require.NoError(t, c.masters[tick%5].Restart(bounded(t)))

@@ -36,18 +36,24 @@ func TestRunLendsTheTerminalToTheCommand(t *testing.T) {
 		echo piped | "$0" run --key k --ttl 10m -- sh -c 'cat; read x </dev/tty; echo "asked $x"'`
 
 	runInTerminal(t, script, []step{
+		// The job reads two lines, and then the shell reads one.
 		{await: "ready", typed: ctrlZ + "one\n"},
 		{await: "got one", typed: "two\n"},
 		{await: "got two"},
 		{await: "status 7", typed: "three\n"},
 		{await: "then three"},
+
+		// Ctrl-C interrupts the second job: 130 is 128 + SIGINT.
 		{await: "more", typed: ctrlC},
 		{await: "status 130"},
+
+		// The third job can open the terminal even though its input is a pipe.
 		{await: "piped", typed: "four\n"},
 		{await: "asked four"},
 	})
 }
 
+// Like less, the second command of the pipeline reads its keys from /dev/tty while the job runs.
 func TestRunLeavesTheTerminalToAPager(t *testing.T) {
 	script := `set -m; "$0" run --key k --ttl 10m yes | sh -c 'read x; echo ready; read x </dev/tty; echo "got $x"'`
 
@@ -57,6 +63,7 @@ func TestRunLeavesTheTerminalToAPager(t *testing.T) {
 	})
 }
 
+// The job's shell catches the terminal's stop signals, so they stop only its child, sed, which echoes two lines.
 func TestRunResumesAChildProcessStoppedByTheTerminal(t *testing.T) {
 	script := `true | "$0" run --key k --ttl 10m sh -c 'trap : TSTP TTIN; sed -u "s/^/got /;2q" /dev/tty; true'`
 
@@ -71,7 +78,7 @@ func TestRunResumesAChildProcessStoppedByTheTerminal(t *testing.T) {
 // shell must be able to read from the terminal.
 func TestStoppingRedlockLeavesTheTerminalToTheShell(t *testing.T) {
 	script := `set -m; export f="` + t.TempDir() + `/pids"
-		"$0" run --key k --ttl 8s sh -c 'read a b c owner d </proc/$PPID/stat; echo $PPID $owner >"$f"
+		"$0" run --key k --ttl 8s sh -c 'read pid name state owner rest </proc/$PPID/stat; echo $PPID $owner >"$f"
 			kill -STOP $owner; exec sleep 100'
 		read keeper owner <"$f"; until [ "$(sleep 0.5; cut -d' ' -f3 /proc/$keeper/stat)" = Z ]; do :; done
 		echo ready; read x; echo "got $x"; kill -KILL $owner`
@@ -98,19 +105,7 @@ func runInTerminal(t *testing.T, script string, steps []step) {
 	require.NoError(t, terminal.Close())
 	defer cmd.Process.Kill()
 
-	printed := make(chan string, 100)
-	go func() {
-		defer close(printed)
-		b := make([]byte, 1000)
-		for {
-			n, err := keyboard.Read(b)
-			if err != nil {
-				return // EIO: all processes have closed the terminal
-			}
-			printed <- string(b[:n])
-		}
-	}()
-
+	printed := readInBackground(keyboard)
 	screen := ""
 	for _, step := range steps {
 		eventually(t, "the terminal shows "+step.await, func() bool {
@@ -126,4 +121,21 @@ func runInTerminal(t *testing.T, script string, steps []step) {
 	}
 
 	require.NoError(t, cmd.Wait())
+}
+
+// readInBackground delivers what the terminal prints, until it is closed.
+func readInBackground(keyboard *os.File) <-chan string {
+	printed := make(chan string, 100)
+	go func() {
+		defer close(printed)
+		b := make([]byte, 1000)
+		for {
+			n, err := keyboard.Read(b)
+			if err != nil {
+				return // EIO: all processes have closed the terminal
+			}
+			printed <- string(b[:n])
+		}
+	}()
+	return printed
 }

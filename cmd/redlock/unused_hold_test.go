@@ -17,7 +17,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// dailyRunner returns a runner with a long hold and these flags for the masters, and what it prints.
+// dailyRunner returns the runner of a daily job, with a minimum hold of 22 hours, and its standard error. The flags
+// select the masters.
 func dailyRunner(t *testing.T, key string, flags ...string) (*runner, *strings.Builder) {
 	r := &runner{
 		key:     key,
@@ -33,6 +34,8 @@ func dailyRunner(t *testing.T, key string, flags ...string) (*runner, *strings.B
 	return r, printed
 }
 
+// If a job never started, its minimum hold would block the other machines for nothing. The runner tries to drop the
+// hold, and tells the operator how to revoke it if the masters stay down.
 func TestRunNamesOnlyAHoldThatItCannotDrop(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -50,7 +53,7 @@ func TestRunNamesOnlyAHoldThatItCannotDrop(t *testing.T) {
 				l, err := locks.Acquire(t.Context(), "k", redlock.WithMinHold(r.minHold))
 				require.NoError(t, err)
 				r.lastToken.Store(l.Token())
-				locks.Stop(0, 1, 2)
+				locks.Stop(0, 1, 2) // three of five masters
 				defer time.AfterFunc(tt.outage, func() { locks.Start(0, 1, 2) }).Stop()
 
 				l.CancelMinHold()
@@ -117,7 +120,7 @@ func TestRunNamesWhatAFailedAttemptMayHaveLeft(t *testing.T) {
 	tests := map[string]struct {
 		ttl, outage time.Duration
 		kind        kindFlags
-		want        string
+		want        string // the advised command, or empty if the runner must print nothing
 	}{
 		"a long lease": {
 			ttl:    time.Hour,
@@ -153,7 +156,7 @@ func TestRunNamesWhatAFailedAttemptMayHaveLeft(t *testing.T) {
 				opts, err := r.options()
 				require.NoError(t, err)
 				locks := redlocktest.New(t, append(opts, redlock.WithMasterTimeout(time.Second))...)
-				locks.Stop(0, 1, 2)
+				locks.Stop(0, 1, 2) // three of five masters
 				defer time.AfterFunc(tt.outage, func() { locks.Start(0, 1, 2) }).Stop()
 
 				err = r.run(locks.Client, nil)
