@@ -48,12 +48,13 @@ func TestUnknownScenarioErrorListsTheMainScenariosFirst(t *testing.T) {
 }
 
 func TestListFitsTheWidthOfATerminal(t *testing.T) {
+	const terminalColumns = 80
 	var list strings.Builder
 
 	printList(&list)
 
 	for line := range strings.SplitSeq(list.String(), "\n") {
-		assert.LessOrEqual(t, len(line), 80, line)
+		assert.LessOrEqual(t, len(line), terminalColumns, line)
 	}
 }
 

@@ -69,7 +69,7 @@ func TestRunReturnsStatusThreeForWrongArguments(t *testing.T) {
 		{"search", "--workload", "no-such-thing"},
 		{"soak", "--guard", "no-such-thing"},
 		{"soak", "--scheme", "single"}, // one master
-		{"soak", "--minutes", "0.01"},
+		{"soak", "--minutes", "0.01"},  // too short
 		{"soak", "--clients", "1"},
 		{"soak", "--nodes", "no-such-thing"},
 		{"merge"},
@@ -199,36 +199,51 @@ func assertContainsAll(t *testing.T, text string, parts ...string) {
 func TestRunPrintsEventsAndWritesResults(t *testing.T) {
 	out := t.TempDir()
 	file := func(name string) string { return filepath.Join(out, partialFolder, name) }
-	require.NoError(t, os.WriteFile(file("../results.json"), []byte("of a complete run"), 0o644))
+	completeResults := filepath.Join(out, "results.json")
+	require.NoError(t, os.WriteFile(completeResults, []byte("of a complete run"), 0o644))
 	options := suite.Options{Scenario: "gc-pause", Scheme: "redlock", Guard: "none", Resource: "memory"}
 
 	printed, results := mustRunSuite(t, runFlags{nodes: "embedded", out: out, Options: options})
 
-	assertContainsAll(t, printed, "Kleppmann", "is paused (SIGSTOP)", "lost update", "breaks, as expected",
-		"With the lock alone, redlock BROKE", "Not tried: fencing", "WARNING")
-	require.Len(t, results.Cells, 1)
-	require.Equal(t, chaos.Breaks, results.Cells[0].Verdict, "cell: %+v", results.Cells[0])
-	require.Equal(t, 1, results.Cells[0].Reached, "cell: %+v", results.Cells[0])
+	require.Len(t, results.Cells, 1, printed)
+	cell := results.Cells[0]
 
-	stories, err := report.LoadStories(file("results-stories.json"))
-	require.NoError(t, err)
-	require.Len(t, stories, 1)
-	assert.Equal(t, results.Cells[0].Key(), stories[0].Key)
-	assert.NotEmpty(t, stories[0].Faults())
-	assert.Contains(t, readFile(t, file("report.html")), "lost update")
-	assert.Contains(t, results.Cells[0].Replay, "SCENARIO=gc-pause SCHEME=redlock GUARD=no-guard")
+	t.Run("the output explains the break", func(t *testing.T) {
+		assertContainsAll(t, printed, "Kleppmann", "is paused (SIGSTOP)", "lost update", "breaks, as expected",
+			"With the lock alone, redlock BROKE", "Not tried: fencing", "WARNING")
+	})
+
+	t.Run("the results record the break", func(t *testing.T) {
+		assert.Equal(t, chaos.Breaks, cell.Verdict, "cell: %+v", cell)
+		assert.Equal(t, 1, cell.Reached, "cell: %+v", cell)
+		assert.Contains(t, cell.Replay, "SCENARIO=gc-pause SCHEME=redlock GUARD=no-guard")
+	})
+
+	t.Run("the events are saved", func(t *testing.T) {
+		stories, err := report.LoadStories(file("results-stories.json"))
+
+		require.NoError(t, err)
+		require.Len(t, stories, 1)
+		assert.Equal(t, cell.Key(), stories[0].Key)
+		assert.NotEmpty(t, stories[0].Faults())
+		assert.Contains(t, readFile(t, file("report.html")), "lost update")
+	})
 
 	t.Run("a partial run does not replace a complete one", func(t *testing.T) {
-		assert.Contains(t, readFile(t, file("../results.json")), "of a complete run")
+		assert.Contains(t, readFile(t, completeResults), "of a complete run")
 		assertExit(t, failed, "report", file("results.json"))
 	})
 
-	t.Run("report writes the same page, or only the counts without the stories", func(t *testing.T) {
+	t.Run("report writes the same page", func(t *testing.T) {
 		assertExit(t, asExpected, "report", file("results.json"), "--html", file("again.html"))
 		assert.Equal(t, readFile(t, file("report.html")), readFile(t, file("again.html")))
+	})
 
-		require.NoError(t, os.Remove(file("results-stories.json")))
-		assertExit(t, asExpected, "report", file("results.json"), "--html", file("counts.html"))
+	t.Run("report writes only the counts without the stories file", func(t *testing.T) {
+		resultsOnly := filepath.Join(t.TempDir(), "results.json")
+		require.NoError(t, os.WriteFile(resultsOnly, []byte(readFile(t, file("results.json"))), 0o644))
+
+		assertExit(t, asExpected, "report", resultsOnly, "--html", file("counts.html"))
 		assert.Contains(t, readFile(t, file("counts.html")), "SCENARIO=gc-pause")
 	})
 }
@@ -304,6 +319,8 @@ func TestRunNamesTheErrorOfALockProgram(t *testing.T) {
 	}
 }
 
+// Escape sequences such as ESC [2J, which clears the screen, must not reach the terminal. Only the prefix that
+// redraws the progress line is kept.
 func TestOutputReplacesControlCharacters(t *testing.T) {
 	file, err := os.Create(filepath.Join(t.TempDir(), "output"))
 	require.NoError(t, err)

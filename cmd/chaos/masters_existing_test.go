@@ -4,7 +4,9 @@ package main
 
 import "testing"
 
-// In these tests, the owner does the checking: it fails the test if chaos touches other keys or any setting.
+// These tests run chaos on masters that belong to another user. The assertions are in startOwner, which watches the
+// masters with MONITOR, and fails the test if chaos touches other keys or any setting. awaitWaiters confirms that
+// clients have queued for a lock, so that those commands were checked too.
 
 func TestRunWaitsInTurnAndTouchesOnlyItsOwnKeys(t *testing.T) {
 	o := startOwner(t)

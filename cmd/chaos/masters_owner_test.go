@@ -37,8 +37,8 @@ var harmless = regexp.MustCompile(`(?i)^(` + strings.Join([]string{
 	`"(publish|subscribe)"( "quorumlock::?\w*"|` + runKey + `)` + anyWords,
 }, "|") + `)$`)
 
-// signsOfWaiting matches the commands that clients send while they queue for a lock.
-var signsOfWaiting = map[string]*regexp.Regexp{
+// queueCommands matches the commands that clients send while they queue for a lock.
+var queueCommands = map[string]*regexp.Regexp{
 	"subscription": regexp.MustCompile(`^"subscribe" "quorumlock:[0-9a-f]+"`),
 	"ticket":       regexp.MustCompile(`^"SET" "\S+:wait" `),
 	"message":      regexp.MustCompile(`^"PUBLISH" "quorumlock:[0-9a-f]+"`),
@@ -49,7 +49,7 @@ var signsOfWaiting = map[string]*regexp.Regexp{
 // harmless, or if a master's keys or settings have changed when the test ends.
 type owner struct {
 	nodes string   // the value for --nodes
-	signs sync.Map // the names in signsOfWaiting that a master has seen
+	seen  sync.Map // the names in queueCommands that a master has seen
 }
 
 // startOwner starts and watches five masters.
@@ -93,7 +93,7 @@ func (o *owner) monitor(t *testing.T, client *redis.Client) {
 	require.NoError(t, err)
 	fmt.Fprint(conn, masterstest.Encode("AUTH", masterstest.Password), masterstest.Encode("MONITOR"))
 	lines := bufio.NewScanner(conn)
-	lines.Buffer(nil, 1<<20)
+	lines.Buffer(nil, 1<<20) // an EVAL line contains the whole script
 	for _, command := range []string{"AUTH", "MONITOR"} {
 		lines.Scan()
 		require.NoError(t, lines.Err())
@@ -101,7 +101,7 @@ func (o *owner) monitor(t *testing.T, client *redis.Client) {
 	}
 
 	ended := make(chan error, 1)
-	go func() { ended <- o.check(lines) }()
+	go func() { ended <- o.checkCommands(lines) }()
 	t.Cleanup(func() {
 		defer conn.Close()
 		masterstest.Do(t, client, "ECHO", "end")
@@ -109,9 +109,9 @@ func (o *owner) monitor(t *testing.T, client *redis.Client) {
 	})
 }
 
-// check reads MONITOR's output up to ECHO end, and records the signs of waiting. It returns an error for the first
-// command that is not harmless.
-func (o *owner) check(lines *bufio.Scanner) error {
+// checkCommands reads MONITOR's output up to ECHO end, and records which queueCommands it contains. It returns an
+// error for the first command that is not harmless.
+func (o *owner) checkCommands(lines *bufio.Scanner) error {
 	for lines.Scan() {
 		_, command, _ := strings.Cut(lines.Text(), "] ")
 		if command == `"ECHO" "end"` {
@@ -120,20 +120,20 @@ func (o *owner) check(lines *bufio.Scanner) error {
 		if !harmless.MatchString(command) {
 			return fmt.Errorf("a master ran the forbidden command %s", command)
 		}
-		for name, sign := range signsOfWaiting {
-			if sign.MatchString(command) {
-				o.signs.Store(name, true)
+		for name, pattern := range queueCommands {
+			if pattern.MatchString(command) {
+				o.seen.Store(name, true)
 			}
 		}
 	}
 	return fmt.Errorf("MONITOR has ended early: %v", lines.Err())
 }
 
-// awaitWaiters returns when the masters have seen every sign of waiting.
+// awaitWaiters returns when the masters have seen each of the queueCommands.
 func (o *owner) awaitWaiters(t *testing.T) {
-	for name := range signsOfWaiting {
+	for name := range queueCommands {
 		testenv.Eventually(t, "a master sees a "+name, func() bool {
-			_, seen := o.signs.Load(name)
+			_, seen := o.seen.Load(name)
 			return seen
 		})
 	}

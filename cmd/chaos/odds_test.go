@@ -44,34 +44,34 @@ func TestMakeAcceptsTTLAsAnAliasForLease(t *testing.T) {
 
 	for _, target := range []string{"odds", "chaos"} {
 		t.Run(target, func(t *testing.T) {
-			given := dryRunMake(t, []string{"LEASE=1s"}, "TTL=60s", target)
+			fromArguments := dryRunMake(t, []string{"LEASE=1s"}, "TTL=60s", target)
 			overridden := dryRunMake(t, nil, "TTL=60s", "LEASE=1s", target)
-			inherited := dryRunMake(t, []string{"TTL=60s"}, target)
+			fromEnvironment := dryRunMake(t, []string{"TTL=60s"}, target)
 
-			assert.Contains(t, given, "--lease '60s'")
+			assert.Contains(t, fromArguments, "--lease '60s'")
 			assertContainsAll(t, overridden, "--lease '1s'", "LEASE overrides TTL")
-			assert.NotContains(t, inherited, "--lease")
+			assert.NotContains(t, fromEnvironment, "--lease")
 		})
 	}
 }
 
 func TestMakePassesOddsVariablesFromArgumentsButNotFromTheEnvironment(t *testing.T) {
 	testenv.Program(t, "make")
-	variables := []string{"PRESET=7"}
+	variables := []string{"PRESET=7"} // make does not validate the value
 	for _, f := range odds.Fields() {
 		variables = append(variables, strings.ToUpper(strings.ReplaceAll(f.Key, "-", "_"))+"=7")
 	}
 
 	for _, target := range []string{"odds", "chaos"} {
 		t.Run(target, func(t *testing.T) {
-			given := dryRunMake(t, nil, append(variables, target)...)
-			inherited := dryRunMake(t, variables, target)
+			fromArguments := dryRunMake(t, nil, append(variables, target)...)
+			fromEnvironment := dryRunMake(t, variables, target)
 
 			for _, f := range append(odds.Fields(), odds.Field{Key: odds.PresetKey}) {
 				flag := "--" + f.Key + " '7'"
 
-				assert.Contains(t, given, flag)
-				assert.NotContains(t, inherited, flag)
+				assert.Contains(t, fromArguments, flag)
+				assert.NotContains(t, fromEnvironment, flag)
 			}
 		})
 	}

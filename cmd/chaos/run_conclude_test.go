@@ -20,6 +20,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/suite"
 )
 
+// onePlannedRun tells conclude that a record with one cell is complete.
+const onePlannedRun = 1
+
 // recordOf returns the record of a partial run with these cells.
 func recordOf(cells ...report.Cell) suite.Record {
 	meta := report.Meta{Started: time.Now(), Partial: "it is a test"}
@@ -63,7 +66,7 @@ func TestConcludeNamesThePageBeforeItCompilesThePlayground(t *testing.T) {
 	require.NoError(t, err)
 	defer w.Close()
 
-	require.NoError(t, conclude(t.Context(), w, recordOf(heldCell), 1, runFlags{out: out}, nil))
+	require.NoError(t, conclude(t.Context(), w, recordOf(heldCell), onePlannedRun, runFlags{out: out}, nil))
 
 	assertContainsAll(t, readFile(t, seen), "You can open "+page, "Compiling its playground", "reload this page",
 		"gc-pause/file")
@@ -76,7 +79,8 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 	other := heldCell
 	other.Fault = "delayed-write"
 	record := recordOf(heldCell, other)
-	record.Meta.Partial, record.Table = "", new(odds.Compute(odds.Defaults()))
+	record.Meta.Partial = "" // only a complete run prints the table
+	record.Table = new(odds.Compute(odds.Defaults()))
 	var table strings.Builder
 	require.NoError(t, record.Terminal(&table))
 	const screenLines = 30
@@ -86,7 +90,7 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 			flags := runFlags{out: t.TempDir(), gaveNumbers: gaveNumbers}
 			var printed strings.Builder
 
-			require.NoError(t, conclude(t.Context(), &printed, record, 2, flags, nil))
+			require.NoError(t, conclude(t.Context(), &printed, record, len(record.Cells), flags, nil))
 
 			_, after, _ := strings.Cut(printed.String(), "Compiling its playground")
 			lines := strings.Split(after, "\n")
@@ -107,11 +111,17 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 }
 
 func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {
-	broke, busy := heldCell, heldCell
+	// Three results need a log: an unexpected break, a run on a busy machine, and a break that the search found.
+	broke := heldCell
 	broke.Guard = chaos.GuardReadsWrites
 	broke.Verdict = chaos.Breaks
 	broke.Replay = "make chaos SCENARIO=gc-pause"
-	busy.Guard, busy.Verdict, busy.Busy = chaos.GuardWrites, chaos.Inconclusive, true
+
+	busy := heldCell
+	busy.Guard = chaos.GuardWrites
+	busy.Verdict = chaos.Inconclusive
+	busy.Busy = true
+
 	searched := report.Cell{
 		World:    report.Sim,
 		Fault:    "none",
@@ -122,6 +132,7 @@ func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {
 		Plan:     "its plan",
 	}
 
+	const plannedRuns = 3 // the search does not count
 	record := recordOf(heldCell, broke, busy, searched)
 	record.Meta.Commit = "its commit"
 	record.Logs = map[report.Key]string{broke.Key(): "the runs that broke", busy.Key(): "the runs that stalled"}
@@ -132,21 +143,23 @@ func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {
 			out := t.TempDir()
 			var printed strings.Builder
 
-			err := conclude(t.Context(), &printed, record, 3, runFlags{out: out}, stopped)
+			err := conclude(t.Context(), &printed, record, plannedRuns, runFlags{out: out}, stopped)
 			if stopped == nil {
 				assert.ErrorIs(t, err, status(unexpected))
 			}
 
 			// A later run without unexpected results uses the same folder.
-			require.NoError(t, conclude(t.Context(), io.Discard, recordOf(heldCell), 1, runFlags{out: out}, nil))
+			err = conclude(t.Context(), io.Discard, recordOf(heldCell), onePlannedRun, runFlags{out: out}, nil)
+			require.NoError(t, err)
 
 			logs, err := filepath.Glob(filepath.Join(out, unexpectedFolder, "*", "*"))
 			require.NoError(t, err)
 			require.Len(t, logs, 3)
-			assert.Contains(t, printed.String(), filepath.Dir(logs[0]))
-			assertContainsAll(t, readFile(t, logs[0]), "the runs that broke", broke.Replay, "its commit")
-			assert.Contains(t, readFile(t, logs[1]), "the runs that stalled")
-			assertContainsAll(t, readFile(t, logs[2]), "its plan", "requests the lock")
+			brokeLog, busyLog, searchLog := logs[0], logs[1], logs[2]
+			assert.Contains(t, printed.String(), filepath.Dir(brokeLog))
+			assertContainsAll(t, readFile(t, brokeLog), "the runs that broke", broke.Replay, "its commit")
+			assert.Contains(t, readFile(t, busyLog), "the runs that stalled")
+			assertContainsAll(t, readFile(t, searchLog), "its plan", "requests the lock")
 		})
 	}
 }

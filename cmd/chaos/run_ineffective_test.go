@@ -32,7 +32,7 @@ func buildWithIneffectiveFaults(t *testing.T) string {
 			Package: "chaos/live/proxy",
 			Patch:   "LoseReply() {\n...\n- p.loseReply = true",
 		},
-		// Without this, each run would wait for 20 seconds until the proxy holds the write.
+		// Without this, each run would wait for 20 seconds until the proxy holds the write. 1e9 ns is one second.
 		mutants.Mutant{
 			Name:    "short-wait",
 			Package: "chaos/live/agent",
@@ -56,7 +56,7 @@ func buildWithIneffectiveFaults(t *testing.T) string {
 // A run whose faults have no effect proves nothing, so it must not report that the locks hold.
 func TestRunIsInconclusiveIfAFaultHasNoEffect(t *testing.T) {
 	t.Parallel()
-	testenv.RedisServer(t)
+	testenv.RedisServer(t) // these two calls skip the test if a program is missing
 	testenv.Compiler(t)
 	program := buildWithIneffectiveFaults(t)
 

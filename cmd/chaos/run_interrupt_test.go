@@ -19,7 +19,7 @@ import (
 // programVar is an environment variable that makes this test binary run chaos.
 const programVar = "QUORUMLOCK_CHAOS_PROGRAM"
 
-func TestInterruptedRunLeavesNothing(t *testing.T) {
+func TestInterruptedRunLeavesNoTemporaryFiles(t *testing.T) {
 	// Under nohup, a child would inherit that SIGHUP is ignored. Catching it here restores the default in the child.
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
@@ -36,7 +36,7 @@ func TestInterruptedRunLeavesNothing(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			folder := t.TempDir()
+			tmpDir := t.TempDir()
 			output, writeEnd, err := os.Pipe()
 			require.NoError(t, err)
 			defer output.Close()
@@ -44,16 +44,11 @@ func TestInterruptedRunLeavesNothing(t *testing.T) {
 			var stderr strings.Builder
 			cmd := exec.CommandContext(t.Context(), os.Args[0], "run", "--nodes", "embedded", "--scenario", "gc-pause",
 				"--resource", "memory", "--jobs", "1", "--out", t.TempDir())
-			cmd.Env = append(os.Environ(), programVar+"=1", "TMPDIR="+folder)
+			cmd.Env = append(os.Environ(), programVar+"=1", "TMPDIR="+tmpDir)
 			cmd.Stdout, cmd.Stderr = writeEnd, &stderr
 			require.NoError(t, cmd.Start())
 			writeEnd.Close()
-			lines := bufio.NewScanner(output)
-			for lines.Scan() {
-				if strings.Contains(lines.Text(), "acquires the lock") {
-					break // a scenario is running
-				}
-			}
+			skipToLine(output, "acquires the lock") // a scenario is running
 
 			if tt.signal != nil {
 				require.NoError(t, cmd.Process.Signal(tt.signal))
@@ -65,9 +60,18 @@ func TestInterruptedRunLeavesNothing(t *testing.T) {
 
 			assert.Equal(t, failed, cmd.ProcessState.ExitCode(), "%v: %s", cmd.ProcessState, &stderr)
 
-			left, err := os.ReadDir(folder)
+			left, err := os.ReadDir(tmpDir)
 			require.NoError(t, err)
 			assert.Empty(t, left, "files left in TMPDIR")
 		})
+	}
+}
+
+// skipToLine reads r until a line contains text, or until its end.
+func skipToLine(r io.Reader, text string) {
+	for lines := bufio.NewScanner(r); lines.Scan(); {
+		if strings.Contains(lines.Text(), text) {
+			return
+		}
 	}
 }

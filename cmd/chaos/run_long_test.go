@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// The run without a guard loses an update, so the user sees the problem before the guards that address it.
 func TestRunShowsTheBreakFirst(t *testing.T) {
 	t.Parallel()
 	options := suite.Options{Scenario: "gc-pause", Resource: "memory"}
@@ -19,13 +20,14 @@ func TestRunShowsTheBreakFirst(t *testing.T) {
 		"[1/14] scenario gc-pause, lock redlock, no guard", "[2/14] scenario gc-pause, lock redlock, guard writes")
 }
 
-// Each lock is unusual but correct, and runs a scenario that could mistake it for a wrong one.
+// Each lock is unusual but correct, and runs a scenario that could mistake it for a buggy one.
+// chaos/external/testlock/variants.go defines the variants.
 func TestRunDoesNotBlameACorrectLock(t *testing.T) {
 	t.Parallel()
 	const holds = "holds, as expected"
-	const atOnce = 8
+	const parallelism = 8
 
-	assertVerdicts(t, atOnce, asExpected, []lockCase{
+	assertVerdicts(t, parallelism, asExpected, []lockCase{
 		{masters: 1, variants: "looks-first", scenario: "acquire-race", want: holds},
 		{masters: 5, variants: "in-turn", scenario: "acquire-race", want: holds},
 		{masters: 1, variants: "unchecked", scenario: "pause-in-acquire", want: holds},

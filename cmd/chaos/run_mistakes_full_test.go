@@ -14,16 +14,16 @@ func TestFullRunOfAllScenariosDiagnosesEachBuggyLock(t *testing.T) {
 	for i := range cases {
 		cases[i].scenario = allScenarios
 	}
-	const atOnce = 3
+	const parallelism = 3
 
-	assertVerdicts(t, atOnce, unexpected, cases)
+	assertVerdicts(t, parallelism, unexpected, cases)
 }
 
 // Each lock is unusual but correct, and runs all scenarios.
 func TestFullRunDoesNotBlameACorrectLock(t *testing.T) {
-	const atOnce = 2
+	const parallelism = 2
 
-	assertVerdicts(t, atOnce, asExpected, []lockCase{
+	assertVerdicts(t, parallelism, asExpected, []lockCase{
 		{masters: 1, variants: "token-after"},
 		{masters: 1, variants: "rounds-up looks-first unchecked"},
 		{masters: 5, variants: "in-turn reentrant"},

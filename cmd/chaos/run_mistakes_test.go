@@ -24,28 +24,31 @@ type lockCase struct {
 	want     string // text that the output must contain
 }
 
+// oneMaster is the number of masters of a plain Redis lock.
+const oneMaster = 1
+
 // allScenarios takes the place of a scenario name to run all of them.
 const allScenarios = ""
 
 func TestRunStopsALockThatBreaksABasicRule(t *testing.T) {
 	t.Parallel()
-	lock := testlock.Command(1, "no-nx")
+	lock := testlock.Command(oneMaster, "no-nx") // overwrites another holder's key
 
 	assertVerdict(t, lock, allScenarios, unexpected, "1 combination run")
 }
 
 func TestRunContinuesUntilARuleExplainsAnEarlyExpiry(t *testing.T) {
 	t.Parallel()
-	lock := testlock.Command(1, "half-lease")
+	lock := testlock.Command(oneMaster, "half-lease") // its key expires too early
 
 	assertVerdict(t, lock, allScenarios, unexpected, "last for the whole lease")
 }
 
-// assertVerdicts calls assertVerdict for each case, with atOnce cases at a time. They mostly wait for leases, so
+// assertVerdicts calls assertVerdict for each case, several at a time. They mostly wait for leases, so
 // the number of CPUs is not the limit.
-func assertVerdicts(t *testing.T, atOnce int, want status, cases []lockCase) {
+func assertVerdicts(t *testing.T, parallelism int, want status, cases []lockCase) {
 	var running sync.WaitGroup
-	slots := make(chan struct{}, atOnce)
+	slots := make(chan struct{}, parallelism)
 	for _, c := range cases {
 		slots <- struct{}{}
 		running.Go(func() {

@@ -48,6 +48,7 @@ func TestRunSuggestsTheNearestName(t *testing.T) {
 }
 
 func TestReplayAcceptsNamesInAnySpelling(t *testing.T) {
+	// A plan is: scheme, fault, guard, workload, clients x rounds, seed, and client@step:fault,duration.
 	want := replay(t, "redlock client-pause no-guard stock 2x1 15 2@7:pause,861ms")
 
 	got := replay(t, "Redlock client_pause NoGuard STOCK 2x1 15 2@7:Pause,861ms")

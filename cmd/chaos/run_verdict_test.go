@@ -15,6 +15,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/report"
 )
 
+// emptyLockFlag is the value of --lock that make passes if the user has not given a lock.
+const emptyLockFlag = ""
+
 func TestEndWithVerdictPassesOnlyALockWhoseRequiredRunsHeld(t *testing.T) {
 	cell := func(scenario string, expected, verdict chaos.Outcome) report.Cell {
 		return report.Cell{Scheme: "mine", Fault: scenario, Guard: chaos.NoGuard, Expected: expected, Verdict: verdict}
@@ -31,8 +34,8 @@ func TestEndWithVerdictPassesOnlyALockWhoseRequiredRunsHeld(t *testing.T) {
 	impossible := cell("extend-race", chaos.Inconclusive, chaos.Inconclusive)
 	busy := crashed
 	busy.Busy = true
-	ofOther := broke
-	ofOther.Scheme = "redlock"
+	otherLockBroke := broke
+	otherLockBroke.Scheme = "redlock"
 
 	tests := []struct {
 		name    string
@@ -52,7 +55,7 @@ func TestEndWithVerdictPassesOnlyALockWhoseRequiredRunsHeld(t *testing.T) {
 		},
 		{
 			name:    "another lock breaks",
-			results: run(held, ofOther),
+			results: run(held, otherLockBroke),
 			err:     status(unexpected),
 			want:    "PASSED: lock mine showed no bugs in take-turns.",
 		},
@@ -108,7 +111,7 @@ func TestEndWithVerdictPassesOnlyALockWhoseRequiredRunsHeld(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var out strings.Builder
 
-			err := endWithVerdict(&out, []string{"", "mine=./lock"}, tt.results, tt.err)
+			err := endWithVerdict(&out, []string{emptyLockFlag, "mine=./lock"}, tt.results, tt.err)
 			if errors.Is(err, context.Canceled) { // main prints such an error
 				out.WriteString(err.Error())
 			}
@@ -122,7 +125,7 @@ func TestEndWithVerdictPassesOnlyALockWhoseRequiredRunsHeld(t *testing.T) {
 func TestEndWithVerdictAddsNothingWithoutALock(t *testing.T) {
 	var out strings.Builder
 
-	err := endWithVerdict(&out, []string{""}, report.Results{}, nil)
+	err := endWithVerdict(&out, []string{emptyLockFlag}, report.Results{}, nil)
 
 	require.NoError(t, err)
 	assert.Empty(t, out.String())

@@ -10,6 +10,7 @@ import (
 )
 
 // wrongLocks lists locks with a bug, the scenario that catches each, and a part of the advice that it must print.
+// chaos/external/testlock/variants.go defines the variants.
 var wrongLocks = []lockCase{
 	// This case comes first, because it takes a minute.
 	{masters: 3, variants: "breaker-never-closes", scenario: "masters-return", want: "retry a failed master"},
@@ -126,7 +127,10 @@ var wrongLocks = []lockCase{
 		masters: 5, variants: "extension-stops-at-refusal", scenario: "extend-with-minority-lost",
 		want: "even if one lacks the key",
 	},
-	{masters: 5, variants: "extension-by-most-replies", scenario: "extend-lost-keys", want: "not every master that replied"},
+	{
+		masters: 5, variants: "extension-by-most-replies", scenario: "extend-lost-keys",
+		want: "not every master that replied",
+	},
 
 	// Circuit breakers.
 	{
@@ -206,7 +210,7 @@ var wrongLocks = []lockCase{
 
 func TestRunDiagnosesEachBuggyLock(t *testing.T) {
 	t.Parallel()
-	const atOnce = 8
+	const parallelism = 8
 
-	assertVerdicts(t, atOnce, unexpected, wrongLocks)
+	assertVerdicts(t, parallelism, unexpected, wrongLocks)
 }

@@ -73,7 +73,7 @@ func TestConcludeSoakMapsEachVerdictToAnExitStatus(t *testing.T) {
 			wantText: "no client outlived its lease",
 		},
 		{
-			name:     "the harness grows",
+			name:     "goroutine leak",
 			guard:    chaos.GuardReadsWrites,
 			outcome:  chaos.Holds,
 			growth:   "99 more goroutines",
@@ -104,7 +104,7 @@ func TestReportSoakPrintsALineEachMinute(t *testing.T) {
 	var out bytes.Buffer
 	onProgress := reportSoak(&out, 3*time.Minute)
 
-	for second := range 150 {
+	for second := range 150 { // two and a half minutes
 		onProgress(soak.Counts{Took: time.Duration(second) * time.Second})
 	}
 

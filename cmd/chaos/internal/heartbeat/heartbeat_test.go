@@ -25,6 +25,7 @@ func TestWriterAddsALineOnlyAfterSilence(t *testing.T) {
 		w.Stop()
 		time.Sleep(time.Hour) // no heartbeat follows Stop
 
+		// Silence is 15 s. The last progress line is at 31 + 2*14 = 59 s, so the next heartbeat is at 74 s.
 		const want = "still starting (15s elapsed)\nstill starting (30s elapsed)\n" +
 			"progress\nprogress\nprogress\nstill testing (1m14s elapsed)\n"
 		assert.Equal(t, want, out.String())
