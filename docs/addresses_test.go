@@ -19,6 +19,7 @@ var (
 	pageName  = regexp.MustCompile(`\w\.md\b`)
 )
 
+// A user without a checkout cannot follow a relative path, so messages must link to the manual with manual.URL.
 func TestMessagesGiveTheAddressOfAnExistingPage(t *testing.T) {
 	addresses := 0
 	for _, file := range filesEndingIn(t, ".go") {

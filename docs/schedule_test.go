@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// All machines must derive the same ID for the daily 03:00 run, even if they start it early or late.
 func TestScriptForCronPutsTheScheduledTimeInTheID(t *testing.T) {
 	const day = 24 * time.Hour
 	script := readPage(t, "docs/guide/command.md").Section("If a repeat does harm").Blocks("sh")[0]
