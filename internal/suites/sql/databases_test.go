@@ -129,7 +129,7 @@ func mustExec(t testing.TB, on fence.Queryer, statements ...string) {
 func testRowGuard(t *testing.T, g guard, setups ...setup) {
 	for _, s := range setups {
 		s.guard = g
-		for _, c := range claims {
+		for _, c := range rowGuardTests {
 			t.Run(s.name+"/"+c.name, func(t *testing.T) { c.test(openDatabase(t, s)) })
 		}
 	}

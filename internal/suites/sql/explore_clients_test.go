@@ -59,14 +59,14 @@ func (pgxSteps) TraceCopyFromEnd(context.Context, *pgx.Conn, pgx.TraceCopyFromEn
 
 func TestExploreWorksWithNativePgx(t *testing.T) {
 	dsn := postgresDSN(t)
-	for name, test := range map[string]struct{ read, story string }{
+	for name, test := range map[string]struct{ read, wantReport string }{
 		"the read stores the token": {
-			read:  `UPDATE stock SET token = $1 WHERE id = 1 AND token <= $1 RETURNING n`,
-			story: noFailure,
+			read:       `UPDATE stock SET token = $1 WHERE id = 1 AND token <= $1 RETURNING n`,
+			wantReport: noFailure,
 		},
 		"the read only compares the token": {
-			read:  `SELECT n FROM stock WHERE id = 1 AND token <= $1`,
-			story: "B SELECT n FROM stock",
+			read:       `SELECT n FROM stock WHERE id = 1 AND token <= $1`,
+			wantReport: "B SELECT n FROM stock",
 		},
 	} {
 		s := stockScenario(t, "pgx", dsn)
@@ -94,7 +94,7 @@ func TestExploreWorksWithNativePgx(t *testing.T) {
 			})
 		}
 
-		t.Run(name, func(t *testing.T) { assertVerdict(t, s, test.story) })
+		t.Run(name, func(t *testing.T) { assertVerdict(t, s, test.wantReport) })
 	}
 }
 
@@ -104,7 +104,7 @@ func TestExploreSeesEveryKindOfPgxWrite(t *testing.T) {
 	dsn := postgresDSN(t)
 	const insert = `INSERT INTO line VALUES (1)`
 	// The code has no guard, so Explore must fail, and its report must contain the key of this map.
-	for story, write := range map[string]func(context.Context, *pgx.Conn) error{
+	for wantReport, write := range map[string]func(context.Context, *pgx.Conn) error{
 		"A INSERT INTO line": func(ctx context.Context, c *pgx.Conn) error {
 			return c.QueryRow(ctx, insert+" RETURNING n").Scan(nil)
 		},
@@ -150,7 +150,7 @@ func TestExploreSeesEveryKindOfPgxWrite(t *testing.T) {
 		r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(t, s) })
 
 		assert.NotEmpty(t, r.Errors+r.Fatal, "want a failure, got:\n%v", r)
-		assert.Contains(t, r.String(), story)
+		assert.Contains(t, r.String(), wantReport)
 	}
 }
 
@@ -176,7 +176,7 @@ func TestExploreWorksWithGoRedis(t *testing.T) {
 	admin := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1})
 	defer admin.Close()
 
-	for guardRead, story := range map[bool]string{true: noFailure, false: "B hget stock value"} {
+	for guardRead, wantReport := range map[bool]string{true: noFailure, false: "B hget stock value"} {
 		s := redlocktest.Scenario{
 			Reset: func() error { return admin.HSet(t.Context(), "stock", "value", 100, "mark", 1).Err() },
 			State: func() (any, error) { return admin.HGet(t.Context(), "stock", "value").Int() },
@@ -202,13 +202,13 @@ func TestExploreWorksWithGoRedis(t *testing.T) {
 			},
 		}
 
-		t.Run(fmt.Sprint("guarded read=", guardRead), func(t *testing.T) { assertVerdict(t, s, story) })
+		t.Run(fmt.Sprint("guarded read=", guardRead), func(t *testing.T) { assertVerdict(t, s, wantReport) })
 	}
 }
 
 func TestExploreWorksWithGORM(t *testing.T) {
 	dsn := postgresDSN(t)
-	for guarded, story := range map[bool]string{true: noFailure, false: `A UPDATE "stock" SET "n"=`} {
+	for guarded, wantReport := range map[bool]string{true: noFailure, false: `A UPDATE "stock" SET "n"=`} {
 		s := stockScenario(t, "pgx", dsn)
 		s.A = func(ctx context.Context, p *redlocktest.Process) error {
 			dialector := gormpostgres.New(gormpostgres.Config{Conn: p.OpenDB("pgx", dsn)})
@@ -234,6 +234,6 @@ func TestExploreWorksWithGORM(t *testing.T) {
 			})
 		}
 
-		t.Run(fmt.Sprint("guarded=", guarded), func(t *testing.T) { assertVerdict(t, s, story) })
+		t.Run(fmt.Sprint("guarded=", guarded), func(t *testing.T) { assertVerdict(t, s, wantReport) })
 	}
 }

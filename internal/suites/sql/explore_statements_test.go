@@ -35,7 +35,7 @@ func lineScenario(t *testing.T, dsn string) redlocktest.Scenario {
 
 func TestExploreWorksWithLibPqCopy(t *testing.T) {
 	dsn := postgresDSN(t)
-	for guarded, story := range map[bool]string{true: noFailure, false: `A COPY line \(n\) FROM STDIN -> 500 rows`} {
+	for guarded, wantReport := range map[bool]string{true: noFailure, false: `A COPY line \(n\) FROM STDIN -> 500 rows`} {
 		// load fills the table if it is empty.
 		load := func(ctx context.Context, tx *sql.Tx, token redlock.Token) error {
 			if guarded {
@@ -66,32 +66,32 @@ func TestExploreWorksWithLibPqCopy(t *testing.T) {
 		s.A = func(ctx context.Context, p *redlocktest.Process) error {
 			db := p.OpenDB("postgres", dsn)
 			return p.Client.Do(ctx, "line", func(ctx context.Context, l *redlock.Lock) error {
-				return unguarded(ctx, db, func(tx *sql.Tx) error { return load(ctx, tx, l.Token()) })
+				return inPlainTransaction(ctx, db, func(tx *sql.Tx) error { return load(ctx, tx, l.Token()) })
 			})
 		}
 
-		t.Run(fmt.Sprint("guarded=", guarded), func(t *testing.T) { assertVerdict(t, s, story) })
+		t.Run(fmt.Sprint("guarded=", guarded), func(t *testing.T) { assertVerdict(t, s, wantReport) })
 	}
 }
 
 // The job inserts the first line. If its lock is taken, it runs another statement in a transaction.
 func TestExploreJudgesASkippedJobByWhatItChanges(t *testing.T) {
 	dsn := postgresDSN(t)
-	for name, test := range map[string]struct{ statement, story string }{
+	for name, test := range map[string]struct{ statement, wantReport string }{
 		"an UPDATE that leaves the state unchanged": {
-			statement: "SET LOCAL lock_timeout = 0; SAVEPOINT a; UPDATE stock SET token = 1 WHERE id = 2",
-			story:     noFailure,
+			statement:  "SET LOCAL lock_timeout = 0; SAVEPOINT a; UPDATE stock SET token = 1 WHERE id = 2",
+			wantReport: noFailure,
 		},
 		"a SELECT that writes": {
-			statement: "SELECT add_line() WHERE NOT EXISTS (SELECT FROM line)",
-			story:     `SELECT add_line\(\)`,
+			statement:  "SELECT add_line() WHERE NOT EXISTS (SELECT FROM line)",
+			wantReport: `SELECT add_line\(\)`,
 		},
 	} {
 		s := lineScenario(t, dsn)
 		s.A = func(ctx context.Context, p *redlocktest.Process) error {
 			db := p.OpenDB("postgres", dsn)
 			err := p.Client.Do(ctx, "line", func(ctx context.Context, l *redlock.Lock) error {
-				return unguarded(ctx, db, func(tx *sql.Tx) error {
+				return inPlainTransaction(ctx, db, func(tx *sql.Tx) error {
 					if err := stock.GetForUpdate(ctx, tx, 1, l.Token(), new(int)); err != nil {
 						return err
 					}
@@ -102,13 +102,13 @@ func TestExploreJudgesASkippedJobByWhatItChanges(t *testing.T) {
 			if !errors.Is(err, redlock.ErrHeld) {
 				return err
 			}
-			return unguarded(ctx, db, func(tx *sql.Tx) error {
+			return inPlainTransaction(ctx, db, func(tx *sql.Tx) error {
 				_, err := tx.ExecContext(ctx, test.statement)
 				return err
 			})
 		}
 
-		t.Run(name, func(t *testing.T) { assertVerdict(t, s, test.story) })
+		t.Run(name, func(t *testing.T) { assertVerdict(t, s, test.wantReport) })
 	}
 }
 
@@ -160,10 +160,10 @@ func TestExploreAbbreviatesALongTransaction(t *testing.T) {
 		})
 	}
 
-	// The story shows the guard and the write, with a bounded number of lines around them.
-	const story = `^(.*\n){1,20}` +
+	// The wantReport shows the guard and the write, with a bounded number of lines around them.
+	const wantReport = `^(.*\n){1,20}` +
 		`.*INSERT INTO tokens \.\.\. \(fence.Table.Guard\) \[item:0, token\d, .*\](.*\n){1,30}` +
 		`.*UPDATE stock SET(.*\n){1,15}` +
 		`The state is`
-	assertVerdict(t, s, story)
+	assertVerdict(t, s, wantReport)
 }

@@ -68,7 +68,7 @@ func (s shop) addGuarded(ctx context.Context, on fence.Queryer, token redlock.To
 }
 
 func (s shop) inTransaction(ctx context.Context, f func(*sql.Tx) error) error {
-	return unguarded(ctx, s.db, f)
+	return inPlainTransaction(ctx, s.db, f)
 }
 
 // A section is a critical section: code that runs under the lock.
@@ -199,20 +199,20 @@ func stockScenario(t *testing.T, driver, dsn string) redlocktest.Scenario {
 	}
 }
 
-// noFailure is the story of correct code, which must pass without a warning.
+// noFailure is the wantReport of correct code, which must pass without a warning.
 const noFailure = ""
 
-// assertVerdict explores a scenario. Unless story is noFailure, Explore must fail with a report that
+// assertVerdict explores a scenario. Unless wantReport is noFailure, Explore must fail with a report that
 // matches this regular expression.
-func assertVerdict(t *testing.T, s redlocktest.Scenario, story string) {
+func assertVerdict(t *testing.T, s redlocktest.Scenario, wantReport string) {
 	t.Helper()
 	r := verdict.Of(t, func(t testing.TB) { redlocktest.Explore(t, s) })
 	t.Log(r)
 
-	if story == noFailure {
+	if wantReport == noFailure {
 		assert.Regexp(t, `^redlocktest: no schedule is broken`, r.String())
 	} else {
-		assert.Regexp(t, story, r.Errors)
+		assert.Regexp(t, wantReport, r.Errors)
 	}
 }
 
@@ -228,11 +228,11 @@ func exploreAll(t *testing.T, driver, dsn string, g guard) {
 				}, c.options...)
 			}
 
-			story := noFailure
+			wantReport := noFailure
 			if strings.Contains(c.brokenOn, driver) {
-				story = `A UPDATE stock SET .* -> \d rows? +\(explore_test.go:\d+`
+				wantReport = `A UPDATE stock SET .* -> \d rows? +\(explore_test.go:\d+`
 			}
-			assertVerdict(t, s, story)
+			assertVerdict(t, s, wantReport)
 		})
 	}
 }

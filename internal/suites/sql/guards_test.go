@@ -22,32 +22,32 @@ const readers = 8
 //
 // The helpers take a connection, an invoice and a token, in that order. So d.set(d.db, 1, 33, "sent")
 // writes to invoice 1 with token 33, outside any transaction.
-var claims = []struct {
+var rowGuardTests = []struct {
 	name string
 	test func(database)
 }{
-	{name: "operations change only their row", test: changeOnlyTheirRow},
-	{name: "a repeated write is accepted", test: repeatedWrite},
-	{name: "large tokens are exact", test: largeTokens},
-	{name: "a missing row is not a refusal", test: missingRow},
-	{name: "a write is not lost if its row comes too late", test: lateRow},
-	{name: "a NULL token refuses everything", test: nullToken},
-	{name: "a key of several rows is refused", test: repeatedKey},
-	{name: "a narrow column lets no stale token pass", test: narrowColumn},
-	{name: "a column of text lets no stale token pass", test: textColumn},
-	{name: "a value cannot replace the token", test: markAmongColumns},
-	{name: "readers in transactions read together", test: readersInTransactions},
-	{name: "the first readers of a token all succeed", test: firstReaders},
-	{name: "a stale reader sees no later write", test: staleReader},
-	{name: "a read that is overtaken sees no later write", test: overtakenRead},
-	{name: "an old snapshot lets no stale token pass", test: oldSnapshot},
-	{name: "GetForUpdate keeps a later holder waiting", test: getForUpdateBlocks},
-	{name: "a transaction that may write locks the row", test: getLocks},
-	{name: "concurrent holders lose no update", test: concurrentHolders},
+	{name: "operations change only their row", test: testOperationsChangeOnlyTheirRow},
+	{name: "a repeated write is accepted", test: testRepeatedWrite},
+	{name: "large tokens are exact", test: testLargeTokens},
+	{name: "a missing row is not a refusal", test: testMissingRow},
+	{name: "a write is not lost if its row comes too late", test: testRowInsertedDuringSet},
+	{name: "a NULL token refuses everything", test: testNullToken},
+	{name: "a key of several rows is refused", test: testDuplicateKey},
+	{name: "a narrow column lets no stale token pass", test: testNarrowColumn},
+	{name: "a column of text lets no stale token pass", test: testTextColumn},
+	{name: "a value cannot replace the token", test: testTokenColumnAsValue},
+	{name: "readers in transactions read together", test: testReadersInTransactions},
+	{name: "the first readers of a token all succeed", test: testFirstReaders},
+	{name: "a stale reader sees no later write", test: testStaleReader},
+	{name: "a read that is overtaken sees no later write", test: testOvertakenRead},
+	{name: "an old snapshot lets no stale token pass", test: testOldSnapshot},
+	{name: "GetForUpdate keeps a later holder waiting", test: testGetForUpdateBlocks},
+	{name: "a transaction that may write locks the row", test: testGetLocksTheRow},
+	{name: "concurrent holders lose no update", test: testConcurrentHolders},
 }
 
 // Each token and value is also the key of a row, so an argument in the wrong place changes that row.
-func changeOnlyTheirRow(d database) {
+func testOperationsChangeOnlyTheirRow(d database) {
 	require.NoError(d, d.set(d.db, 1, 2, "sent"))
 	d.assertInvoices("sent/3/2 open/20/0 open/30/0")
 
@@ -60,7 +60,7 @@ func changeOnlyTheirRow(d database) {
 	d.assertInvoices("sent/3/3 open/20/0 open/30/0")
 }
 
-func repeatedWrite(d database) {
+func testRepeatedWrite(d database) {
 	tx := d.begin(readWrite)
 	d.assertState(tx, 1, 33, "open")
 	require.NoError(d, d.set(tx, 1, 33, "sent"))
@@ -73,7 +73,7 @@ func repeatedWrite(d database) {
 	d.requireStale(d.set(d.db, 1, 32, "sent"), 32, 33) // the same values
 }
 
-func largeTokens(d database) {
+func testLargeTokens(d database) {
 	const largest = 1<<53 - 1
 	require.NoError(d, d.set(d.db, 1, largest-1, "sent"))
 	d.assertState(d.db, 1, largest, "sent")
@@ -82,7 +82,7 @@ func largeTokens(d database) {
 	require.ErrorIs(d, d.set(d.db, 1, largest+1, "paid"), redlock.ErrInvalid)
 }
 
-func missingRow(d database) {
+func testMissingRow(d database) {
 	_, err := d.get(d.db, 4, 33)
 	require.ErrorIs(d, err, sql.ErrNoRows)
 	require.ErrorIs(d, d.getForUpdate(d.db, 4, 33), sql.ErrNoRows)
@@ -114,7 +114,7 @@ func (p *pausingQueryer) QueryRowContext(ctx context.Context, query string, args
 }
 
 // Set may succeed or report the missing row, but it must not report success without having written.
-func lateRow(d database) {
+func testRowInsertedDuringSet(d database) {
 	insertRow := func() { d.exec(`INSERT INTO invoice VALUES (4, 'open', 40, 33)`) }
 
 	err := d.set(&pausingQueryer{Queryer: d.db, statement: 2, meanwhile: insertRow}, 4, 33, "sent")
@@ -126,7 +126,7 @@ func lateRow(d database) {
 	}
 }
 
-func nullToken(d database) {
+func testNullToken(d database) {
 	d.exec(`UPDATE invoice SET token = NULL`)
 
 	_, err := d.get(d.db, 1, 33)
@@ -134,7 +134,7 @@ func nullToken(d database) {
 	require.ErrorContains(d, d.set(d.db, 1, 33, "sent"), "NULL")
 }
 
-func repeatedKey(d database) {
+func testDuplicateKey(d database) {
 	d.exec(`DROP TABLE invoice`)
 	d.exec(`CREATE TABLE invoice (id BIGINT, state TEXT, total BIGINT, token BIGINT)`)
 	d.exec(`INSERT INTO invoice VALUES (1, 'open', 10, 33), (1, 'open', 10, 33)`)
@@ -153,7 +153,7 @@ func repeatedKey(d database) {
 	d.assertInvoices("open/10/33 open/10/33 open/20/0 open/20/0 sent/3/33")
 }
 
-func narrowColumn(d database) {
+func testNarrowColumn(d database) {
 	const token = 1796131690326815 // a realistic token: a time in microseconds
 	// narrow maps the column types that cannot hold the token to a part of the expected error.
 	narrow := map[string]map[string]string{
@@ -188,7 +188,7 @@ func narrowColumn(d database) {
 }
 
 // In alphabetical order, 9 comes after 10.
-func textColumn(d database) {
+func testTextColumn(d database) {
 	d.exec(`DROP TABLE invoice`)
 	d.exec(`CREATE TABLE invoice (id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token VARCHAR(20))`)
 	d.exec(`INSERT INTO invoice VALUES (1, 'open', 10, '10'), (2, 'open', 20, '9')`)
@@ -206,7 +206,7 @@ func textColumn(d database) {
 	}
 }
 
-func markAmongColumns(d database) {
+func testTokenColumnAsValue(d database) {
 	table := fence.SQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"TOKEN"}}
 	set := table.Set
 	if d.driver == "mysql" {
@@ -218,7 +218,7 @@ func markAmongColumns(d database) {
 
 // One goroutine has all transactions open, so a reader that waited for another would hang.
 // They read in opposite orders.
-func readersInTransactions(d database) {
+func testReadersInTransactions(d database) {
 	ctx, token := d.sharedLock()
 	if d.driver == "sqlite3" {
 		d.ctx = ctx
@@ -244,7 +244,7 @@ func readersInTransactions(d database) {
 	}
 }
 
-func firstReaders(d database) {
+func testFirstReaders(d database) {
 	for token := redlock.Token(1); token <= 20; token++ {
 		// No reader writes the token before all have found that it is new.
 		var found, all sync.WaitGroup
@@ -264,7 +264,7 @@ func firstReaders(d database) {
 	d.requireStale(d.set(d.db, 1, 19, "sent"), 19, 20)
 }
 
-func staleReader(d database) {
+func testStaleReader(d database) {
 	var token redlock.Token
 	d.ctx, token = d.sharedLock()
 	d.assertState(d.db, 1, token, "open")
@@ -283,7 +283,7 @@ func staleReader(d database) {
 }
 
 // A later holder writes before each of Get's statements in turn, until Get has no more statements.
-func overtakenRead(d database) {
+func testOvertakenRead(d database) {
 	for statement, overtaken := 1, true; overtaken; statement++ {
 		d.exec(`UPDATE invoice SET state = 'open', token = 0`)
 		overtaken = false
@@ -302,7 +302,7 @@ func overtakenRead(d database) {
 }
 
 // The snapshot has the token of the operation, or a smaller one. The row has a larger one.
-func oldSnapshot(d database) {
+func testOldSnapshot(d database) {
 	for _, c := range []struct {
 		name      string
 		seen      int // the token in the snapshot
@@ -328,7 +328,7 @@ func oldSnapshot(d database) {
 	}
 }
 
-func getForUpdateBlocks(d database) {
+func testGetForUpdateBlocks(d database) {
 	d.assertState(d.db, 1, 33, "open")
 	tx := d.begin(readWrite)
 	require.NoError(d, d.getForUpdate(tx, 1, 33))
@@ -343,7 +343,7 @@ func getForUpdateBlocks(d database) {
 
 // The row already has the token, so only the lock keeps a later holder away from the other tables
 // of the transaction.
-func getLocks(d database) {
+func testGetLocksTheRow(d database) {
 	shared, token := d.sharedLock()
 	read := d.guard.Get
 	if d.driver == "mysql" {
@@ -365,7 +365,7 @@ func getLocks(d database) {
 }
 
 // The holders use the invoice's state as a counter, which must end at the number of accepted writes.
-func concurrentHolders(d database) {
+func testConcurrentHolders(d database) {
 	d.exec(`UPDATE invoice SET state = '0'`)
 	var last, accepted atomic.Int64
 	var all sync.WaitGroup

@@ -47,7 +47,7 @@ var recipes = []struct {
 
 	{name: "a guarded insert", driver: "postgres", call: guardedTransaction(withItem, book)},
 	{name: "an insert in a plain transaction", driver: "postgres", wrong: true, call: plainTransaction(book)},
-	{name: "a guarded delete", driver: "postgres", call: guardedTransaction(withItemOfTheREADME, cancelUnlessLast)},
+	{name: "a guarded delete", driver: "postgres", call: guardedTransaction(withItemFromREADME, cancelUnlessLast)},
 	{name: "a delete in a plain transaction", driver: "postgres", wrong: true, call: plainTransaction(cancelUnlessLast)},
 
 	{name: "a token for each row", driver: "sqlite3", call: moveCupsToMugs},
@@ -105,12 +105,12 @@ func guardedTransaction(withItem handler, work func(context.Context, *sql.Tx, in
 // plainTransaction returns a call that does the work under the lock, but without a guard.
 func plainTransaction(work func(context.Context, *sql.Tx, int) error) recipeCall {
 	return underLock(func(ctx context.Context, db *sql.DB, _ *redlock.Lock, n int) error {
-		return unguarded(ctx, db, func(tx *sql.Tx) error { return work(ctx, tx, n) })
+		return inPlainTransaction(ctx, db, func(tx *sql.Tx) error { return work(ctx, tx, n) })
 	})
 }
 
-// unguarded runs work in an ordinary transaction.
-func unguarded(ctx context.Context, db *sql.DB, work func(*sql.Tx) error) error {
+// inPlainTransaction runs work in an ordinary transaction.
+func inPlainTransaction(ctx context.Context, db *sql.DB, work func(*sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
@@ -186,7 +186,7 @@ func TestDocumentedRecipesPassExplore(t *testing.T) {
 			if recipe.driver == "postgres" {
 				db, dsn = newRecipeSchema(t, server, fmt.Sprint("recipe", i))
 			} else {
-				db, dsn = newRecipeFile(t)
+				db, dsn = newRecipeSQLite(t)
 			}
 			call := func(n int) func(context.Context, *redlocktest.Process) error {
 				return func(ctx context.Context, p *redlocktest.Process) error {
@@ -205,9 +205,9 @@ func TestDocumentedRecipesPassExplore(t *testing.T) {
 			})
 
 			if recipe.wrong {
-				assert.NotEmpty(t, report.story, "Explore should find the bug")
+				assert.NotEmpty(t, report.failure, "Explore should find the bug")
 			} else {
-				assert.Empty(t, report.story)
+				assert.Empty(t, report.failure)
 			}
 		})
 	}
@@ -265,13 +265,13 @@ func readRecipeState(db *sql.DB) (state []string, err error) {
 	return state, rows.Err()
 }
 
-// A recipeReport keeps the story with which Explore would fail the test.
+// A recipeReport keeps the failure with which Explore would fail the test.
 type recipeReport struct {
 	testing.TB
-	story string
+	failure string
 }
 
-func (r *recipeReport) Errorf(format string, args ...any) { r.story = fmt.Sprintf(format, args...) }
+func (r *recipeReport) Errorf(format string, args ...any) { r.failure = fmt.Sprintf(format, args...) }
 
 // newRecipeSchema creates and fills the tables in a schema of their own.
 func newRecipeSchema(t *testing.T, server, schema string) (db *sql.DB, dsn string) {
@@ -281,8 +281,8 @@ func newRecipeSchema(t *testing.T, server, schema string) (db *sql.DB, dsn strin
 	return db, dsn
 }
 
-// newRecipeFile creates and fills the tables in SQLite.
-func newRecipeFile(t *testing.T) (db *sql.DB, dsn string) {
+// newRecipeSQLite creates and fills the tables in SQLite.
+func newRecipeSQLite(t *testing.T) (db *sql.DB, dsn string) {
 	dsn = sqliteDSN(t)
 	db = openDB(t, "sqlite3", dsn)
 	mustExec(t, db, fence.SQLiteTable("lock_tokens").CreateStatement(), strings.Join(recipeSchema, "; "), resetRecipes)

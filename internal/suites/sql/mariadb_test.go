@@ -24,7 +24,7 @@ import (
 func mysqlServer(t *testing.T) (dsn, isolation string) {
 	switch dsn = os.Getenv("QUORUMLOCK_MYSQL_DSN"); {
 	case dsn == "":
-		return new(wire).mysqlDSN(mariaDSN(t), true) + "?innodb_snapshot_isolation=OFF&", "tx_isolation"
+		return new(countingDialer).mysqlDSN(mariaDSN(t), true) + "?innodb_snapshot_isolation=OFF&", "tx_isolation"
 	case strings.Contains(dsn, "?"):
 		return dsn + "&", "transaction_isolation"
 	}

@@ -32,7 +32,7 @@ type handler func(
 // in which the lock did work that succeeded.
 func (o overload) usefulShare(t *testing.T, handle handler) (share float64) {
 	synctest.Test(t, func(t *testing.T) {
-		db, _ := newRecipeFile(t)
+		db, _ := newRecipeSQLite(t)
 		locks := redlocktest.New(t)
 		instances := []*redlock.Client{locks.Client, locks.NewClient(), locks.NewClient()}
 		work := func(ctx context.Context, _ *sql.Tx) error {

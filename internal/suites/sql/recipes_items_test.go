@@ -20,7 +20,7 @@ func noStatements(context.Context, *sql.Tx) error { return nil }
 func TestWithItemsReportsWhyItsLockEnded(t *testing.T) {
 	useSQLiteTokens(t)
 	synctest.Test(t, func(t *testing.T) {
-		db, _ := newRecipeFile(t)
+		db, _ := newRecipeSQLite(t)
 		locks := redlocktest.New(t)
 		transfer := func(during func()) error {
 			work := func(ctx context.Context, _ *sql.Tx) error {
@@ -40,7 +40,7 @@ func TestWithItemsReportsWhyItsLockEnded(t *testing.T) {
 func TestWithItemsFreesItsLocksSoonWhileWithItemHoldsAnother(t *testing.T) {
 	useSQLiteTokens(t)
 	synctest.Test(t, func(t *testing.T) {
-		db, _ := newRecipeFile(t)
+		db, _ := newRecipeSQLite(t)
 		locks := redlocktest.New(t)
 
 		whileMugIsHeld := func(context.Context, *sql.Tx) error {

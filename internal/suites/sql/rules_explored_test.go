@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// This file has the forms of rules_test.go for which Explore chooses the timing.
+// This file has the variants of rules_test.go for which Explore chooses the timing.
 
 // add reads and writes the stock. It relies on its caller to guard the transaction.
 func (s service) add(ctx context.Context, tx *sql.Tx) error { return s.addPlain(ctx, tx, 0) }
@@ -28,7 +28,7 @@ func locked(call serviceCall) serviceCall {
 	}
 }
 
-// addInWithItem is the form that the guide recommends.
+// addInWithItem is the variant that the guide recommends.
 func (s service) addInWithItem(ctx context.Context) error {
 	return withItem(ctx, s.locks, s.db, "mug", s.add)
 }

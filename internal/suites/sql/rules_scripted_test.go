@@ -17,8 +17,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// This file has the forms of rules_test.go that run with one fixed timing, because Explore cannot
-// show their harm.
+// This file has the variants of rules_test.go that run with one fixed timing, because Explore cannot
+// show their wantErr.
 
 // start returns a service that adds 1, and whose DSN ends with the parameter.
 func (b testbed) start(parameter string) (context.Context, service, *redlocktest.Locks) {
@@ -35,9 +35,9 @@ func (b testbed) connect(ctx context.Context, master *miniredis.Miniredis) *redl
 	return locks
 }
 
-// checkLedger returns an error unless some call has succeeded, and the stock has risen by 1 for
+// checkNoUpdateLost returns an error unless some call has succeeded, and the stock has risen by 1 for
 // each such call.
-func (b testbed) checkLedger(results ...error) error {
+func (b testbed) checkNoUpdateLost(results ...error) error {
 	succeeded := 0
 	for _, err := range results {
 		if err == nil {
@@ -81,7 +81,7 @@ func (b testbed) moveWhileLocking(checkAgain bool) error {
 		return s.write(locked, tx, n+1)
 	})
 
-	return b.checkLedger(err, rival)
+	return b.checkNoUpdateLost(err, rival)
 }
 
 // addWithTwoSpellings runs a request for row "01" between the read and the write of one for row "1".
@@ -106,7 +106,7 @@ func (b testbed) addWithTwoSpellings(normalize bool) error {
 	var rival error
 	err := add("1", func() { rival = add("01", func() {}) })
 
-	return b.checkLedger(err, rival)
+	return b.checkNoUpdateLost(err, rival)
 }
 
 // nestWithItem starts a transaction that waits for a row that the enclosing transaction has locked.
@@ -130,7 +130,7 @@ func (b testbed) readFromReplica() error {
 		return s.write(ctx, tx, n+1)
 	}
 
-	return b.checkLedger(withItem(ctx, s.locks, s.db, "mug", add), withItem(ctx, s.locks, s.db, "mug", add))
+	return b.checkNoUpdateLost(withItem(ctx, s.locks, s.db, "mug", add), withItem(ctx, s.locks, s.db, "mug", add))
 }
 
 // workAfterRequest runs the background work of a request after the next request has used the same lock.
@@ -163,7 +163,7 @@ func (b testbed) pauseInTransaction(holderParameter, nextParameter string) error
 		return nil
 	})
 
-	return errors.Join(result, b.checkLedger(paused, result))
+	return errors.Join(result, b.checkNoUpdateLost(paused, result))
 }
 
 // expireAfter runs step between a holder's read and its write. After the step, the lease expires,
@@ -187,10 +187,10 @@ func (b testbed) expireAfter(step func(*sql.Tx) error) error {
 		return s.write(ctx, tx, n+1)
 	})
 
-	return b.checkLedger(paused, next)
+	return b.checkNoUpdateLost(paused, next)
 }
 
-// expireAfterStatements returns a form that runs the statements as the step of expireAfter.
+// expireAfterStatements returns a variant that runs the statements as the step of expireAfter.
 func expireAfterStatements(statements ...string) func(testbed) error {
 	return func(b testbed) error {
 		return b.expireAfter(func(tx *sql.Tx) error {
@@ -232,11 +232,11 @@ func (b testbed) ignoreDeadlock(tx *sql.Tx) error {
 	return nil
 }
 
-// A leadFunc is leadWorkers, which the guide recommends for parallel workers, or leadPlainly.
+// A leadFunc is leadWorkers, which the guide recommends for parallel workers, or leadWithLeaderCtx.
 type leadFunc func(ctx context.Context, locks *redlock.Client, runWorkers func(context.Context) error) error
 
-// leadPlainly gives the workers the leader's own context, which carries the leader's lock.
-func leadPlainly(ctx context.Context, locks *redlock.Client, runWorkers func(context.Context) error) error {
+// leadWithLeaderCtx gives the workers the leader's own context, which carries the leader's lock.
+func leadWithLeaderCtx(ctx context.Context, locks *redlock.Client, runWorkers func(context.Context) error) error {
 	return locks.Lead(ctx, "lock:scheduler", func(leaderCtx context.Context, _ *redlock.Lock) error {
 		return runWorkers(leaderCtx)
 	})
@@ -282,7 +282,7 @@ func (b testbed) deposeLeader(lead leadFunc) error {
 	})
 
 	require.ErrorIs(b, err, context.Canceled)
-	return b.checkLedger(deposed, successor)
+	return b.checkNoUpdateLost(deposed, successor)
 }
 
 // deposeLeaderUnnoticed deletes the leader's key, and lets a successor commit before the leader's
@@ -292,19 +292,19 @@ func (b testbed) deposeLeaderUnnoticed(leadAgain bool) error {
 	s := b.service(b.connect(ctx, master), b.open(""), 1)
 
 	var successor error
-	err := leadPlainly(ctx, s.locks, func(leaderCtx context.Context) error {
+	err := leadWithLeaderCtx(ctx, s.locks, func(leaderCtx context.Context) error {
 		master.Del("lock:scheduler")
-		successor = leadPlainly(ctx, b.connect(ctx, master), s.addInWithItem)
+		successor = leadWithLeaderCtx(ctx, b.connect(ctx, master), s.addInWithItem)
 		return s.addInWithItem(leaderCtx)
 	})
 
 	if leadAgain && errors.Is(err, fence.ErrStale) {
-		err = leadPlainly(ctx, s.locks, s.addInWithItem)
+		err = leadWithLeaderCtx(ctx, s.locks, s.addInWithItem)
 	}
 	if err != nil {
 		return fmt.Errorf("the process has left the election: %w", err)
 	}
-	return b.checkLedger(successor, err)
+	return b.checkNoUpdateLost(successor, err)
 }
 
 // assignJobTwice lets a deposed leader and its successor each give the same job to a worker. The

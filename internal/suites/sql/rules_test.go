@@ -16,8 +16,8 @@ import (
 // A rule is a bold sentence of docs/guide/go.md, with code that ignores it and code that follows it.
 type rule struct {
 	sentence     string
-	wrong, right string // keys of forms
-	harm         string // a regular expression for what the wrong form reports
+	wrong, right string // keys of variants
+	wantErr      string // a regular expression for what the wrong variant reports
 }
 
 const (
@@ -31,135 +31,135 @@ var rules = []rule{
 		sentence: "Always protect the same data with the same lock",
 		wrong:    "two locks for one row",
 		right:    "withItem",
-		harm:     notSerializable,
+		wantErr:  notSerializable,
 	},
 	{
 		sentence: "Acquire every lock before `Transact`.",
 		wrong:    "Do inside withItem",
 		right:    "withItem inside Do",
-		harm:     notSerializable,
+		wantErr:  notSerializable,
 	},
 	{
 		sentence: "If a lock name comes from the database, read it first, and check it again inside the transaction.",
 		wrong:    "a name that is read once",
 		right:    "a name that is checked again",
-		harm:     oneUpdateLost,
+		wantErr:  oneUpdateLost,
 	},
 	{
 		sentence: "Do not nest `Transact` or `withItem`.",
 		wrong:    "withItem inside withItem",
 		right:    "withItems",
-		harm:     lockTimeout,
+		wantErr:  lockTimeout,
 	},
 	{
 		sentence: "Pass `Transact` a context that carries all your locks",
 		wrong:    "one of two locks bound",
 		right:    "both locks bound",
-		harm:     notSerializable,
+		wantErr:  notSerializable,
 	},
 	{
 		sentence: "Send every statement through `tx`.",
 		wrong:    "a write through db",
 		right:    "withItem",
-		harm:     notSerializable,
+		wantErr:  notSerializable,
 	},
 	{
 		sentence: "Read from the primary.",
 		wrong:    "a read from a replica",
 		right:    "withItem",
-		harm:     oneUpdateLost,
+		wantErr:  oneUpdateLost,
 	},
 	{
 		sentence: "Read inside `Transact`.",
 		wrong:    "a read before Transact",
 		right:    "withItem",
-		harm:     notSerializable,
+		wantErr:  notSerializable,
 	},
 	{
 		sentence: "If the work has several transactions, run each through `Transact`, even one that only reads.",
 		wrong:    "a plain transaction that reads",
 		right:    "two calls of Transact",
-		harm:     notSerializable,
+		wantErr:  notSerializable,
 	},
 	{
 		sentence: "Return nil from a transaction if you act on what it has read.",
 		wrong:    "ErrNoRows returned",
 		right:    "ErrNoRows in a variable",
-		harm:     notSerializable,
+		wantErr:  notSerializable,
 	},
 	{
 		sentence: "Start background work from `context.Background()`",
 		wrong:    "work under WithoutCancel",
 		right:    "work under Background",
-		harm:     "which was released",
+		wantErr:  "which was released",
 	},
 	{
 		sentence: "Let the database end a transaction that stays idle.",
 		wrong:    "no idle timeout",
 		right:    "an idle timeout",
-		harm:     lockTimeout,
+		wantErr:  lockTimeout,
 	},
 	{
 		sentence: "For an ORM, another isolation level or TiDB, begin the transaction yourself, " +
 			"and call `Guard` before any other statement.",
-		wrong: "a read before Guard",
-		right: "Guard first",
-		harm:  notSerializable,
+		wrong:   "a read before Guard",
+		right:   "Guard first",
+		wantErr: notSerializable,
 	},
 	{
 		sentence: "Give parallel workers a context without the leader's lock",
 		wrong:    "workers under leaderCtx",
 		right:    "workers under workerCtx",
-		harm:     lockTimeout,
+		wantErr:  lockTimeout,
 	},
 	{
 		sentence: "each worker must claim its job inside its transaction",
 		wrong:    "a job that is only marked",
 		right:    "a job that is claimed",
-		harm:     "ran 2 times",
+		wantErr:  "ran 2 times",
 	},
 	{
 		sentence: "Use `leaderCtx` for data that only the leader's lock protects.",
 		wrong:    "a deposed workerCtx",
 		right:    "a deposed leaderCtx",
-		harm:     oneUpdateLost,
+		wantErr:  oneUpdateLost,
 	},
 	{
 		sentence: "call `Lead` again after an error",
 		wrong:    "Lead called once",
 		right:    "Lead called again",
-		harm:     "left the election.*stale fencing token",
+		wantErr:  "left the election.*stale fencing token",
 	},
 
 	{
 		sentence: "`ErrExpired` and `context.Canceled` do not mean a rollback.",
 		wrong:    "a retry after ErrExpired",
 		right:    "a retry after ErrStale",
-		harm:     notSerializable,
+		wantErr:  notSerializable,
 	},
 	{
 		sentence: "`ErrExpired` and `context.Canceled` do not mean a rollback.",
 		wrong:    "a retry after a timeout",
 		right:    "a retry with a request ID",
-		harm:     notSerializable,
+		wantErr:  notSerializable,
 	},
 	{
 		sentence: "The lock name is a Redis key, so store nothing else under it.",
 		wrong:    "a cache under the name",
 		right:    "a cache under another key",
-		harm:     "two holders",
+		wantErr:  "two holders",
 	},
 	{
 		sentence: "Do not rename the locks of a running fleet",
 		wrong:    "two locks for one row",
 		right:    "withItem",
-		harm:     notSerializable,
+		wantErr:  notSerializable,
 	},
 	{
 		sentence: "Normalize an ID before you put it in a lock name.",
 		wrong:    "an ID as it was sent",
 		right:    "a normalized ID",
-		harm:     oneUpdateLost,
+		wantErr:  oneUpdateLost,
 	},
 }
 
@@ -167,21 +167,21 @@ const noImplicitCommit = "On MySQL and MariaDB, run no statement that commits im
 
 // mysqlRules apply only to MySQL and MariaDB.
 var mysqlRules = []rule{
-	{sentence: noImplicitCommit, wrong: "TRUNCATE", right: "DELETE", harm: oneUpdateLost},
-	{sentence: noImplicitCommit, wrong: "CREATE TABLE", right: "DELETE", harm: oneUpdateLost},
-	{sentence: noImplicitCommit, wrong: "ANALYZE TABLE", right: "DELETE", harm: oneUpdateLost},
-	{sentence: noImplicitCommit, wrong: "LOCK TABLES", right: "FOR UPDATE", harm: oneUpdateLost},
-	{sentence: noImplicitCommit, wrong: "BEGIN", right: "SAVEPOINT", harm: oneUpdateLost},
+	{sentence: noImplicitCommit, wrong: "TRUNCATE", right: "DELETE", wantErr: oneUpdateLost},
+	{sentence: noImplicitCommit, wrong: "CREATE TABLE", right: "DELETE", wantErr: oneUpdateLost},
+	{sentence: noImplicitCommit, wrong: "ANALYZE TABLE", right: "DELETE", wantErr: oneUpdateLost},
+	{sentence: noImplicitCommit, wrong: "LOCK TABLES", right: "FOR UPDATE", wantErr: oneUpdateLost},
+	{sentence: noImplicitCommit, wrong: "BEGIN", right: "SAVEPOINT", wantErr: oneUpdateLost},
 	{
 		sentence: "return a deadlock error instead of retrying the statement",
 		wrong:    "a deadlock ignored",
 		right:    "a deadlock returned",
-		harm:     oneUpdateLost,
+		wantErr:  oneUpdateLost,
 	},
 }
 
-// forms has the code of the rules. Each form runs two calls, and returns the harm that it has seen, or nil.
-var forms = map[string]func(testbed) error{
+// variants has the code of the rules. Each variant runs two calls, and returns the wantErr that it has seen, or nil.
+var variants = map[string]func(testbed) error{
 	// Correct code, for which Explore tries all schedules.
 	"withItem":                  explored(service.addInWithItem),
 	"withItems":                 explored(service.addInWithItems),
@@ -218,12 +218,12 @@ var forms = map[string]func(testbed) error{
 	"work under Background":        func(b testbed) error { return b.workAfterRequest(false) },
 	"no idle timeout":              func(b testbed) error { return b.pauseInTransaction("", b.lockTimeout) },
 	"an idle timeout":              func(b testbed) error { return b.pauseInTransaction(b.idleTimeout, "") },
-	"workers under leaderCtx":      func(b testbed) error { return b.overlapWorkers(leadPlainly) },
+	"workers under leaderCtx":      func(b testbed) error { return b.overlapWorkers(leadWithLeaderCtx) },
 	"workers under workerCtx":      func(b testbed) error { return b.overlapWorkers(leadWorkers) },
 	"a job that is only marked":    func(b testbed) error { return b.assignJobTwice(false) },
 	"a job that is claimed":        func(b testbed) error { return b.assignJobTwice(true) },
 	"a deposed workerCtx":          func(b testbed) error { return b.deposeLeader(leadWorkers) },
-	"a deposed leaderCtx":          func(b testbed) error { return b.deposeLeader(leadPlainly) },
+	"a deposed leaderCtx":          func(b testbed) error { return b.deposeLeader(leadWithLeaderCtx) },
 	"Lead called once":             func(b testbed) error { return b.deposeLeaderUnnoticed(false) },
 	"Lead called again":            func(b testbed) error { return b.deposeLeaderUnnoticed(true) },
 	"a cache under the name":       func(b testbed) error { return b.invalidateCache("lock:item:mug") },
@@ -254,12 +254,12 @@ func TestGuideRulesSeparateWrongCodeFromRightCode(t *testing.T) {
 			defer func(old fence.Table) { tokens = old }(tokens)
 			tokens = server.tokens
 
-			results := map[string]error{} // several rules share a form
-			run := func(t *testing.T, form string) error {
-				if _, done := results[form]; !done {
-					results[form] = forms[form](server.withNewTables(t))
+			results := map[string]error{} // several rules share a variant
+			run := func(t *testing.T, variant string) error {
+				if _, done := results[variant]; !done {
+					results[variant] = variants[variant](server.withNewTables(t))
 				}
-				return results[form]
+				return results[variant]
 			}
 
 			applicable := rules
@@ -270,11 +270,11 @@ func TestGuideRulesSeparateWrongCodeFromRightCode(t *testing.T) {
 				t.Run(r.wrong, func(t *testing.T) {
 					assert.Contains(t, sentences, r.sentence, "if you reworded go.md, update the row in rules")
 
-					wrongHarm := run(t, r.wrong)
-					rightHarm := run(t, r.right)
+					wrongErr := run(t, r.wrong)
+					rightErr := run(t, r.right)
 
-					assert.Regexp(t, r.harm, fmt.Sprint(wrongHarm), "the wrong form: %s", r.wrong)
-					assert.NoError(t, rightHarm, "the right form: %s", r.right)
+					assert.Regexp(t, r.wantErr, fmt.Sprint(wrongErr), "the wrong variant: %s", r.wrong)
+					assert.NoError(t, rightErr, "the right variant: %s", r.right)
 				})
 			}
 		})

@@ -13,13 +13,13 @@ import (
 
 // rules_test.go explores what PostgreSQL and MariaDB have in common.
 
-// assertStory checks that Explore finds a broken schedule of the call, and that its report matches
-// the regular expression story.
-func (b testbed) assertStory(call serviceCall, story string) {
+// assertExploreFails checks that Explore finds a broken schedule of the call, and that its report matches
+// the regular expression wantReport.
+func (b testbed) assertExploreFails(call serviceCall, wantReport string) {
 	b.Helper()
 	err := explored(call)(b)
 	require.Error(b, err, "Explore should find a broken schedule")
-	assert.Regexp(b, story, err.Error())
+	assert.Regexp(b, wantReport, err.Error())
 }
 
 func TestTablePassesExploreOnSQLite(t *testing.T) {
@@ -31,11 +31,11 @@ func TestTablePassesExploreOnSQLite(t *testing.T) {
 
 	t.Run("but not if the read comes before Transact", func(t *testing.T) {
 		// The report attributes only the guard's own statements to the guard.
-		const story = `(?s)\(fence.Table.Guard\).*UPDATE stock SET [^(]*->`
-		b.withNewTables(t).assertStory(locked(service.readBeforeTransact), story)
+		const wantReport = `(?s)\(fence.Table.Guard\).*UPDATE stock SET [^(]*->`
+		b.withNewTables(t).assertExploreFails(locked(service.readBeforeTransact), wantReport)
 	})
 	t.Run("but not if the reading transaction is rolled back", func(t *testing.T) {
-		b.withNewTables(t).assertStory(locked(service.lookAndReturnErrNoRows), notSerializable)
+		b.withNewTables(t).assertExploreFails(locked(service.lookAndReturnErrNoRows), notSerializable)
 	})
 }
 
@@ -52,7 +52,7 @@ func TestGuardAfterASelectLosesAnUpdateOnMariaDB(t *testing.T) {
 		})
 	}
 
-	b.assertStory(locked(selectBeforeGuard), notSerializable)
+	b.assertExploreFails(locked(selectBeforeGuard), notSerializable)
 }
 
 func TestExploreFindsAWriteBesideTheGuardedTransaction(t *testing.T) {
@@ -60,5 +60,5 @@ func TestExploreFindsAWriteBesideTheGuardedTransaction(t *testing.T) {
 	b := postgresTestbed(t).withNewTables(t)
 	b.scenario.Replay = "late-A5-B6" // a schedule that is known to be broken, to save time
 
-	b.assertStory(service.writeThroughDB, "the delayed request ARRIVES: UPDATE stock SET")
+	b.assertExploreFails(service.writeThroughDB, "the delayed request ARRIVES: UPDATE stock SET")
 }

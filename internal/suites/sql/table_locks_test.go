@@ -19,14 +19,14 @@ import (
 
 func TestTableUsesTheRightLocks(t *testing.T) {
 	s := setup{driver: "postgres", dsn: postgresDSN(t)}
-	for name, claim := range map[string]func(tokenTable){
-		"around withItem":                 guardsOuterLock,
-		"in work that outlives a lock":    guardsBackgroundWork,
-		"of two that are side by side":    guardsLocksSideBySide,
-		"in a handler that has one token": guardsBehindRequire,
-		"and names the stale one":         namesStaleLock,
+	for name, test := range map[string]func(tokenTable){
+		"around withItem":                 testGuardsOuterLock,
+		"in work that outlives a lock":    testGuardsBackgroundWork,
+		"of two that are side by side":    testGuardsLocksSideBySide,
+		"in a handler that has one token": testGuardsBehindRequire,
+		"and names the stale one":         testNamesStaleLock,
 	} {
-		t.Run(name, func(t *testing.T) { claim(openTokenTable(t, s, tokens)) })
+		t.Run(name, func(t *testing.T) { test(openTokenTable(t, s, tokens)) })
 	}
 }
 
@@ -51,7 +51,7 @@ func TestBoundContextIsCanceledByItsParentOrALostLock(t *testing.T) {
 	testenv.Eventually(t, "the work ends with a lock", func() bool { return ctx.Err() != nil })
 }
 
-func guardsOuterLock(d tokenTable) {
+func testGuardsOuterLock(d tokenTable) {
 	earlier, earlierToken := d.takeOver(d.ctx, "customer")
 	later, laterToken := d.takeOver(d.ctx, "customer")
 	require.NoError(d, withItem(later, d.locks.Client, d.db, "box", noStatements))
@@ -61,7 +61,7 @@ func guardsOuterLock(d tokenTable) {
 	d.requireStale(err, earlierToken, laterToken)
 }
 
-func guardsBackgroundWork(d tokenTable) {
+func testGuardsBackgroundWork(d tokenTable) {
 	var background context.Context
 	sell := func(ctx context.Context, item string) error {
 		return withItem(ctx, d.locks.Client, d.db, item, func(ctx context.Context, _ *sql.Tx) error {
@@ -86,7 +86,7 @@ func guardsBackgroundWork(d tokenTable) {
 	require.NoError(d, tokens.Guard(box, d.begin(readWrite), "lock:item:box"))
 }
 
-func guardsLocksSideBySide(d tokenTable) {
+func testGuardsLocksSideBySide(d tokenTable) {
 	customer, err := d.locks.Acquire(d.ctx, "customer")
 	require.NoError(d, err)
 	card, err := d.locks.Acquire(d.ctx, "card")
@@ -107,7 +107,7 @@ func guardsLocksSideBySide(d tokenTable) {
 	d.requireStale(tokens.Guard(unaware, d.begin(readWrite)), customer.Token(), laterToken)
 }
 
-func guardsBehindRequire(d tokenTable) {
+func testGuardsBehindRequire(d tokenTable) {
 	handler := fence.Require(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		token, _ := fence.TokenFrom(req.Context())
 		if err := d.guardAndCommit(fence.WithLock(req.Context(), "lock:item:mug", 0, token)); err != nil {
@@ -129,7 +129,7 @@ func guardsBehindRequire(d tokenTable) {
 	d.requireStale(d.guardAndCommit(earlier), earlierToken, laterToken)
 }
 
-func namesStaleLock(d tokenTable) {
+func testNamesStaleLock(d tokenTable) {
 	valid, _ := d.takeOver(d.ctx, "a")
 	expired, _ := d.takeOver(valid, "b")
 	later, _ := d.takeOver(d.ctx, "b")

@@ -13,7 +13,7 @@ import (
 // This file holds testTable's claims about creating the token table and deleting its old rows.
 
 // Each process also creates a table of its own in the same call, as the guide's program does.
-func isCreatedConcurrently(d tokenTable) {
+func testConcurrentCreation(d tokenTable) {
 	create := d.tokens.CreateStatement()
 	if d.driver != "mysql" { // that driver takes one statement at a time
 		create += `; CREATE TABLE IF NOT EXISTS sale (number BIGINT)`
@@ -37,7 +37,7 @@ func isCreatedConcurrently(d tokenTable) {
 }
 
 // A long job has its transaction open, with a current lock and with a lock whose row was old.
-func deletesOldRowsBesideHolders(d tokenTable) {
+func testCleanupBlocksNoHolder(d tokenTable) {
 	now := time.Now().UnixMicro()
 	old := time.Now().AddDate(0, 0, -31).UnixMicro() // the cleanup keeps 30 days
 	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, old, "order:1", "order:3", "order:5", "order:7")))

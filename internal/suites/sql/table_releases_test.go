@@ -26,7 +26,7 @@ var storedNames = []string{
 const storedToken redlock.Token = 8_000_000_000_000_000
 
 // Each lock must find the row that an earlier release has stored for it, instead of adding a new one.
-func usesTablesOfReleases(d tokenTable) {
+func testTablesOfEarlierReleases(d tokenTable) {
 	file := strings.Replace(d.driver, "pgx", "postgres", 1) + ".sql"
 	dumps, _ := filepath.Glob("../compat/testdata/*/tables/" + file)
 	require.NotEmpty(d, dumps, "releases that have %s", file)
@@ -79,8 +79,8 @@ func (d tokenTable) restore(dump string) {
 	d.exec(d.tokens.CreateStatement()) // as at each start of a program
 }
 
-// guardOf06 locks and raises rows with the statements of version 0.6.
-func (d tokenTable) guardOf06(tx *sql.Tx, token redlock.Token, rows ...string) (err error) {
+// guardAsVersion06 locks and raises rows with the statements of version 0.6.
+func (d tokenTable) guardAsVersion06(tx *sql.Tx, token redlock.Token, rows ...string) (err error) {
 	for _, row := range slices.Sorted(slices.Values(rows)) {
 		switch d.driver {
 		case "mysql":
@@ -106,7 +106,7 @@ func (d tokenTable) guardOf06(tx *sql.Tx, token redlock.Token, rows ...string) (
 
 // Old and new guards take overlapping sets of rows, whose names each collation sorts differently. All
 // sets have the lock "b", and only its row protects the total.
-func sharesRowsWithEarlierGuard(d tokenTable) {
+func testSharesRowsWithVersion06(d tokenTable) {
 	const processes, rounds = 4, 20
 	pool := []string{"a", "A", "B", "a ", "ä", "z", "_", "😀", "10", "9"}
 	add := func(old bool) error {
@@ -121,7 +121,7 @@ func sharesRowsWithEarlierGuard(d tokenTable) {
 		}
 		defer tx.Rollback()
 		if old {
-			err = d.guardOf06(tx, 33, names...)
+			err = d.guardAsVersion06(tx, 33, names...)
 		} else {
 			err = d.tokens.Guard(withLocks(d.ctx, 33, names...), tx)
 		}
@@ -160,7 +160,7 @@ func sharesRowsWithEarlierGuard(d tokenTable) {
 }
 
 // In each table, version 0.6 has stored the token 34.
-func usesOtherSafeTables(d tokenTable) {
+func testOtherSafeSchemas(d tokenTable) {
 	tables := []string{
 		`name VARCHAR(255) NOT NULL UNIQUE, token BIGINT NOT NULL`,
 		`token BIGINT, note TEXT, name TEXT, PRIMARY KEY (name)`,
@@ -183,7 +183,7 @@ func usesOtherSafeTables(d tokenTable) {
 		d.exec(`DROP TABLE lock_tokens`)
 		d.exec(`CREATE TABLE lock_tokens (` + columns + `)`)
 		tx := d.begin(readWrite)
-		require.NoError(d, d.guardOf06(tx, 34, "größe"))
+		require.NoError(d, d.guardAsVersion06(tx, 34, "größe"))
 		require.NoError(d, tx.Commit())
 
 		d.requireStale(d.guardAndCommit(withLocks(d.ctx, 33, "a", "größe")), 33, 34)

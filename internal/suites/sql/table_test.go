@@ -41,7 +41,7 @@ func TestTableOnMariaDB(t *testing.T) {
 		setup{name: "lax sql_mode", driver: "mysql", dsn: plain + "&sql_mode=''"},
 		setup{name: "found rows as text", driver: "mysql", dsn: plain + "&" + foundRowsAsText},
 		setup{name: "ANSI", driver: "mysql", dsn: plain + "&sql_mode='ANSI,NO_BACKSLASH_ESCAPES,EMPTY_STRING_IS_NULL'"})
-	testSessionsOfMySQL(t, dsn+"?", "sql_mode='ORACLE'")
+	testMySQLSessionSettings(t, dsn+"?", "sql_mode='ORACLE'")
 
 	t.Run("snapshot isolation refuses a transaction that has read before its guard", func(t *testing.T) {
 		s := setup{driver: "mysql", dsn: dsn + "?innodb_snapshot_isolation=ON"}
@@ -70,17 +70,17 @@ func TestTableOnMySQL(t *testing.T) {
 		setup{name: "read committed", driver: "mysql", dsn: dsn + isolation + "='READ-COMMITTED'"},
 		setup{name: "repeatable read", driver: "mysql", dsn: dsn + isolation + "='REPEATABLE-READ'"},
 		setup{name: "ANSI", driver: "mysql", dsn: dsn + "sql_mode='ANSI,NO_BACKSLASH_ESCAPES'"})
-	testSessionsOfMySQL(t, dsn)
+	testMySQLSessionSettings(t, dsn)
 }
 
-// testSessionsOfMySQL tries settings that change how the server reads a statement or shows a table.
+// testMySQLSessionSettings tries settings that change how the server reads a statement or shows a table.
 // The DSN ends where another parameter can follow.
-func testSessionsOfMySQL(t *testing.T, dsn string, more ...string) {
+func testMySQLSessionSettings(t *testing.T, dsn string, more ...string) {
 	settings := []string{"sql_mode='ANSI'", "sql_quote_show_create=0", "charset=latin1", "charset=gbk", "charset=utf8"}
 	for _, setting := range append(more, settings...) {
 		t.Run(setting, func(t *testing.T) {
 			d := openTokenTable(t, setup{driver: "mysql", dsn: dsn + setting}, fence.MySQLTable("lock_tokens"))
-			keepsNamesApart(d)
+			testKeepsNamesApart(d)
 
 			var schema string
 			require.NoError(t, d.db.QueryRow(`SELECT DATABASE()`).Scan(&schema))
@@ -118,25 +118,25 @@ type tokenTable struct {
 // testTable checks all claims about a token table in each setup.
 func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 	for _, s := range setups {
-		for name, claim := range map[string]func(tokenTable){
-			"refuses a holder after a later one":           refusesAfterLaterHolder,
-			"commits only work that has succeeded":         transactsOnlySuccessfulWork,
-			"refuses a set with one stale lock":            refusesSetWithStaleLock,
-			"keeps similar names apart":                    keepsNamesApart,
-			"orders readers and writers":                   ordersReadersAndWriters,
-			"shows a successor all that it has waited for": showsSuccessorAllWrites,
-			"loses no update with equal tokens":            losesNoUpdateWithEqualTokens,
-			"says what to run for a wrong table":           explainsWrongTable,
-			"uses the tables of earlier releases":          usesTablesOfReleases,
-			"uses other tables that are safe":              usesOtherSafeTables,
-			"shares its rows with version 0.6":             sharesRowsWithEarlierGuard,
-			"takes thousands of locks":                     takesThousandsOfLocks,
-			"refuses two names with one row":               refusesCollidingNames,
-			"locks only its own rows":                      locksOnlyOwnRows,
-			"is created by three processes at once":        isCreatedConcurrently,
-			"loses its old rows without blocking a holder": deletesOldRowsBesideHolders,
+		for name, test := range map[string]func(tokenTable){
+			"refuses a holder after a later one":           testRefusesAfterLaterHolder,
+			"commits only work that has succeeded":         testTransactCommitsOnlyOnSuccess,
+			"refuses a set with one stale lock":            testRefusesSetWithStaleLock,
+			"keeps similar names apart":                    testKeepsNamesApart,
+			"orders readers and writers":                   testOrdersReadersAndWriters,
+			"shows a successor all that it has waited for": testShowsSuccessorAllWrites,
+			"loses no update with equal tokens":            testLosesNoUpdateWithEqualTokens,
+			"says what to run for a wrong table":           testExplainsWrongTable,
+			"uses the tables of earlier releases":          testTablesOfEarlierReleases,
+			"uses other tables that are safe":              testOtherSafeSchemas,
+			"shares its rows with version 0.6":             testSharesRowsWithVersion06,
+			"takes thousands of locks":                     testTakesThousandsOfLocks,
+			"refuses two names with one row":               testRefusesCollidingNames,
+			"locks only its own rows":                      testLocksOnlyOwnRows,
+			"is created by three processes at once":        testConcurrentCreation,
+			"loses its old rows without blocking a holder": testCleanupBlocksNoHolder,
 		} {
-			t.Run(s.name+"/"+name, func(t *testing.T) { claim(openTokenTable(t, s, tokens)) })
+			t.Run(s.name+"/"+name, func(t *testing.T) { test(openTokenTable(t, s, tokens)) })
 		}
 	}
 }
@@ -188,7 +188,7 @@ func numberedNames(n int) (names []string) {
 	return names
 }
 
-func refusesAfterLaterHolder(d tokenTable) {
+func testRefusesAfterLaterHolder(d tokenTable) {
 	earlier, earlierToken := d.takeOver(d.ctx, "a")
 	require.NoError(d, d.guardAndCommit(earlier))
 	require.NoError(d, d.guardAndCommit(earlier))
@@ -200,7 +200,7 @@ func refusesAfterLaterHolder(d tokenTable) {
 	require.NoError(d, d.guardAndCommit(later))
 }
 
-func refusesSetWithStaleLock(d tokenTable) {
+func testRefusesSetWithStaleLock(d tokenTable) {
 	all, err := d.locks.AcquireAll(d.ctx, []string{"a", "b", "c"})
 	require.NoError(d, err)
 	set := context.WithoutCancel(all.Context())
@@ -212,7 +212,7 @@ func refusesSetWithStaleLock(d tokenTable) {
 	d.requireStale(d.guardAndCommit(set), all.Lock("b").Token(), laterToken)
 }
 
-func keepsNamesApart(d tokenTable) {
+func testKeepsNamesApart(d tokenTable) {
 	long := strings.Repeat("x", 500)
 	names := []string{
 		"a", "A", "a ", "ä", "😀", "😁", // equal in some collations
@@ -230,7 +230,7 @@ func keepsNamesApart(d tokenTable) {
 	d.assertRowCount(len(names))
 }
 
-func ordersReadersAndWriters(d tokenTable) {
+func testOrdersReadersAndWriters(d tokenTable) {
 	writer, writerToken := d.takeOver(d.ctx, "a")
 	reader, readerToken := d.takeOver(d.ctx, "a", redlock.WithShared())
 	other, err := d.locks.NewClient().Acquire(d.ctx, "a", redlock.WithShared())
@@ -247,7 +247,7 @@ func ordersReadersAndWriters(d tokenTable) {
 
 // Two holders with one token each add 1 in a single transaction. The first time, the lock has no row. The
 // second time, its row has the token already.
-func losesNoUpdateWithEqualTokens(d tokenTable) {
+func testLosesNoUpdateWithEqualTokens(d tokenTable) {
 	ctx := withLocks(d.ctx, 33, "a")
 	read := func(tx *sql.Tx) (total int, err error) {
 		if err := d.tokens.Guard(ctx, tx); err != nil {
@@ -284,7 +284,7 @@ func losesNoUpdateWithEqualTokens(d tokenTable) {
 
 // The paused holder's token is in the row before its transaction begins, so that its guard has nothing to
 // change. The successor has a second lock, whose row it takes before it waits.
-func showsSuccessorAllWrites(d tokenTable) {
+func testShowsSuccessorAllWrites(d tokenTable) {
 	earlier, _ := d.takeOver(d.ctx, "b")
 	require.NoError(d, d.guardAndCommit(earlier))
 	paused := d.begin(readWrite)
@@ -365,7 +365,7 @@ func wrongTables(driver string) map[string]string {
 	return wrong
 }
 
-func explainsWrongTable(d tokenTable) {
+func testExplainsWrongTable(d tokenTable) {
 	d.db.SetMaxIdleConns(0) // pgx keeps the statements that a connection has prepared for an earlier table
 	lower, _ := d.takeOver(d.ctx, "lock")
 	upper, _ := d.takeOver(d.ctx, "LOCK")
@@ -388,7 +388,7 @@ func explainsWrongTable(d tokenTable) {
 }
 
 // The locks need more arguments than SQLite allows in one statement.
-func takesThousandsOfLocks(d tokenTable) {
+func testTakesThousandsOfLocks(d tokenTable) {
 	names := numberedNames(17000)
 	last := names[len(names)-1]
 	all := withLocks(d.ctx, 33, names...)
@@ -408,7 +408,7 @@ func (d tokenTable) assertRowCount(want int) {
 	assert.Equal(d, want, rows, "rows in lock_tokens")
 }
 
-func refusesCollidingNames(d tokenTable) {
+func testRefusesCollidingNames(d tokenTable) {
 	columns := `name TEXT COLLATE NOCASE PRIMARY KEY, token BIGINT`
 	switch d.driver {
 	case "mysql":
@@ -426,7 +426,7 @@ func refusesCollidingNames(d tokenTable) {
 }
 
 // A server would rather scan the table than look up nearly all of its rows.
-func locksOnlyOwnRows(d tokenTable) {
+func testLocksOnlyOwnRows(d tokenTable) {
 	most := withLocks(d.ctx, 33, numberedNames(20)...)
 	require.NoError(d, d.guardAndCommit(withLocks(most, 33, "other")))
 	if d.driver == "mysql" {

@@ -12,9 +12,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// transactsOnlySuccessfulWork is a claim of testTable. The first invoice's total, which starts at 10,
+// testTransactCommitsOnlyOnSuccess is a test of testTable. The first invoice's total, which starts at 10,
 // counts the transactions that commit.
-func transactsOnlySuccessfulWork(d tokenTable) {
+func testTransactCommitsOnlyOnSuccess(d tokenTable) {
 	earlier, _ := d.takeOver(d.ctx, "a")
 	later, _ := d.takeOver(d.ctx, "a")
 	// addThen returns work that changes the first invoice, and then ends in some way.
