@@ -12,9 +12,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
-// shareFile pauses a holder during a write. After a later holder of the other version has read
+// testFileRefusesStaleHolder pauses a holder during a write. After a later holder of the other version has read
 // the file, that write must fail.
-func shareFile(t *testing.T, first, second version) {
+func testFileRefusesStaleHolder(t *testing.T, first, second version) {
 	startMasters(t, masters.NoPersistence)
 	path := filepath.Join(t.TempDir(), "report.csv")
 	t.Setenv("GUARDED_FILE", path)

@@ -23,50 +23,50 @@ import (
 func TestMixedFleet(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	old := buildReleases(t)
-	today := buildVersion(t, "today", root)
+	current := buildVersion(t, "current", root)
 
 	t.Run("keeps the rules", func(t *testing.T) {
-		upgradeUnderFaults(t, startMasters(t, masters.AOFAlways), old, today)
+		testUpgradeUnderFaults(t, startMasters(t, masters.AOFAlways), old, current)
 	})
 	for _, v := range old {
-		t.Run(v.name+" wakes today", func(t *testing.T) { releaseWakes(t, v, today) })
-		t.Run("today wakes "+v.name, func(t *testing.T) { releaseWakes(t, today, v) })
-		t.Run(v.name+" waits for readers", func(t *testing.T) { waitsForReaders(t, v) })
-		t.Run("finds "+v.name+" on one master", func(t *testing.T) { findsOtherList(t, v) })
-		t.Run("revokes "+v.name, func(t *testing.T) { revokeHolder(t, v) })
+		t.Run(v.name+" wakes current", func(t *testing.T) { testReleaseWakesWaiter(t, v, current) })
+		t.Run("current wakes "+v.name, func(t *testing.T) { testReleaseWakesWaiter(t, current, v) })
+		t.Run(v.name+" waits for readers", func(t *testing.T) { testWriterWaitsForReaders(t, v) })
+		t.Run("finds "+v.name+" on one master", func(t *testing.T) { testDetectsOtherMasterList(t, v) })
+		t.Run("revokes "+v.name, func(t *testing.T) { testRevokeOldHolder(t, v) })
 		if v.name == "0.1" {
-			t.Run("today gets turns beside 0.1", func(t *testing.T) { getsTurns(t, today, v) })
-			t.Run("0.1 gets turns beside today", func(t *testing.T) { getsTurns(t, v, today, today, today) })
+			t.Run("current gets turns beside 0.1", func(t *testing.T) { testNoStarvation(t, current, v) })
+			t.Run("0.1 gets turns beside current", func(t *testing.T) { testNoStarvation(t, v, current, current, current) })
 		}
 		if v.name == "0.3" { // the only release whose readers cannot skip
-			t.Run("skips tokens beside 0.3", func(t *testing.T) { skipBeside(t, v, today) })
+			t.Run("skips tokens beside 0.3", func(t *testing.T) { testTokenSkipWithOldReaders(t, v, current) })
 		}
 		if v.hasKinds {
-			t.Run("shares slots with "+v.name, func(t *testing.T) { shareLock(t, v, today, "-two-slots") })
-			t.Run("reads with "+v.name, func(t *testing.T) { shareLock(t, v, today, "-shared") })
-			t.Run("revokes a slot of "+v.name, func(t *testing.T) { revokeHolder(t, v, "-two-slots") })
-			t.Run("revokes a reader of "+v.name, func(t *testing.T) { revokeHolder(t, v, "-shared") })
-			t.Run("waits in one list with "+v.name, func(t *testing.T) { takeTurns(t, v, today, v, today) })
+			t.Run("shares slots with "+v.name, func(t *testing.T) { testHoldLockTogether(t, v, current, "-two-slots") })
+			t.Run("reads with "+v.name, func(t *testing.T) { testHoldLockTogether(t, v, current, "-shared") })
+			t.Run("revokes a slot of "+v.name, func(t *testing.T) { testRevokeOldHolder(t, v, "-two-slots") })
+			t.Run("revokes a reader of "+v.name, func(t *testing.T) { testRevokeOldHolder(t, v, "-shared") })
+			t.Run("waits in one list with "+v.name, func(t *testing.T) { testWaitersShareOneQueue(t, v, current, v, current) })
 		}
 		if v.hasOperator {
-			t.Run(v.name+" revokes today", func(t *testing.T) { isRevokedBy(t, v, today) })
-			t.Run(v.name+" revokes a reader of today", func(t *testing.T) { isRevokedBy(t, v, today, "-shared") })
-			t.Run("waits for a shared entry of "+v.name, func(t *testing.T) { shareEntry(t, v, today) })
-			t.Run(v.name+" waits for a shared entry", func(t *testing.T) { shareEntry(t, today, v) })
-			t.Run("takes a file from "+v.name, func(t *testing.T) { shareFile(t, v, today) })
-			t.Run(v.name+" takes a file", func(t *testing.T) { shareFile(t, today, v) })
+			t.Run(v.name+" revokes current", func(t *testing.T) { testRevokeByOldOperator(t, v, current) })
+			t.Run(v.name+" revokes a reader of current", func(t *testing.T) { testRevokeByOldOperator(t, v, current, "-shared") })
+			t.Run("waits for a shared entry of "+v.name, func(t *testing.T) { testWriterWaitsForSharedEntry(t, v, current) })
+			t.Run(v.name+" waits for a shared entry", func(t *testing.T) { testWriterWaitsForSharedEntry(t, current, v) })
+			t.Run("takes a file from "+v.name, func(t *testing.T) { testFileRefusesStaleHolder(t, v, current) })
+			t.Run(v.name+" takes a file", func(t *testing.T) { testFileRefusesStaleHolder(t, current, v) })
 		}
 		if v.hasStrict {
 			t.Run("keeps the rules in strict mode with "+v.name, func(t *testing.T) {
-				upgradeStrictMode(t, v, today)
+				testUpgradeInStrictMode(t, v, current)
 			})
 		}
 	}
 }
 
-// releaseWakes checks that a release by one version wakes a waiter of another, which would otherwise
+// testReleaseWakesWaiter checks that a release by one version wakes a waiter of another, which would otherwise
 // sleep for an hour.
-func releaseWakes(t *testing.T, from, to version) {
+func testReleaseWakesWaiter(t *testing.T, from, to version) {
 	all := startMasters(t, masters.NoPersistence)
 	holder, waiter := from.start(t), to.start(t, "-retry=1h")
 	first := holder.mustDo(t, "acquire")
@@ -90,9 +90,9 @@ func releaseWakes(t *testing.T, from, to version) {
 	testenv.Eventually(t, "the waiter gets a larger token", func() bool { return second.Load() > first })
 }
 
-// findsOtherList lets an earlier release use only the first master, so that it holds the lock
+// testDetectsOtherMasterList lets an earlier release use only the first master, so that it holds the lock
 // beside today's client.
-func findsOtherList(t *testing.T, old version) {
+func testDetectsOtherMasterList(t *testing.T, old version) {
 	startMasters(t, masters.NoPersistence)
 	ctx, urls := testenv.Bounded(t), masterURLs()
 	t.Setenv("REDLOCK_NODES", urls[0])
@@ -111,8 +111,8 @@ func findsOtherList(t *testing.T, old version) {
 	})
 }
 
-// waitsForReaders checks that a writer of an earlier release and today's readers exclude each other.
-func waitsForReaders(t *testing.T, old version) {
+// testWriterWaitsForReaders checks that a writer of an earlier release and today's readers exclude each other.
+func testWriterWaitsForReaders(t *testing.T, old version) {
 	startMasters(t, masters.NoPersistence)
 	ctx := testenv.Bounded(t)
 	readers := connect(t, masterURLs(), redlock.WithShared())
@@ -131,9 +131,9 @@ func waitsForReaders(t *testing.T, old version) {
 	require.ErrorIs(t, err, redlock.ErrHeld)
 }
 
-// upgradeStrictMode checks that today's version honors the markers with which an earlier release has
+// testUpgradeInStrictMode checks that today's version honors the markers with which an earlier release has
 // initialized the masters for strict mode.
-func upgradeStrictMode(t *testing.T, old, today version) {
+func testUpgradeInStrictMode(t *testing.T, old, current version) {
 	all := startMasters(t, masters.AOFAlways)
 	old.start(t, "-strict").mustDo(t, "initialize")
 
@@ -143,7 +143,7 @@ func upgradeStrictMode(t *testing.T, old, today version) {
 		masterstest.Do(t, m.Client(), "EVAL", setFloor, 1, "quorumlock:marker", time.Now().Add(time.Hour).UnixMicro())
 	}
 
-	upgradeUnderFaults(t, all, []version{old}, today, "-strict")
+	testUpgradeUnderFaults(t, all, []version{old}, current, "-strict")
 
 	// A majority of the masters loses its data while the lock is held.
 	old.start(t, "-strict").mustDo(t, "acquire")
@@ -151,15 +151,15 @@ func upgradeStrictMode(t *testing.T, old, today version) {
 		masterstest.Do(t, m.Client(), "FLUSHALL")
 	}
 
-	_, err := today.start(t, "-strict").do("try")
+	_, err := current.start(t, "-strict").do("try")
 	require.ErrorContains(t, err, "marker")
 }
 
-// upgradeUnderFaults runs all versions together with these flags, and then only today's version without them.
-func upgradeUnderFaults(t *testing.T, all []*masters.Master, old []version, today version, flags ...string) {
+// testUpgradeUnderFaults runs all versions together with these flags, and then only today's version without them.
+func testUpgradeUnderFaults(t *testing.T, all []*masters.Master, old []version, current version, flags ...string) {
 	const ttl = "-ttl=500ms"
 	flags = append(flags, ttl)
-	versions := append(slices.Clone(old), today)
+	versions := append(slices.Clone(old), current)
 
 	var f fleet
 	defer f.stop()
@@ -180,8 +180,8 @@ func upgradeUnderFaults(t *testing.T, all []*masters.Master, old []version, toda
 	}
 
 	f.stop()
-	f.add(today.start(t, ttl))
-	f.add(today.start(t, ttl))
+	f.add(current.start(t, ttl))
+	f.add(current.start(t, ttl))
 	f.awaitGrants(t)
 	f.stop()
 

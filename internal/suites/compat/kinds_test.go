@@ -14,11 +14,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// shareLock lets both versions hold a lock of this kind together. Then they compete with ordinary
+// testHoldLockTogether lets both versions hold a lock of this kind together. Then they compete with ordinary
 // holders while a master restarts.
-func shareLock(t *testing.T, old, today version, kind string) {
+func testHoldLockTogether(t *testing.T, old, current version, kind string) {
 	all := startMasters(t, masters.AOFAlways)
-	both := []*client{old.start(t, kind), today.start(t, kind)}
+	both := []*client{old.start(t, kind), current.start(t, kind)}
 
 	for _, c := range both {
 		c.mustDo(t, "acquire")
@@ -31,7 +31,7 @@ func shareLock(t *testing.T, old, today version, kind string) {
 	const ttl = "-ttl=1s"
 	var f fleet
 	defer f.stop()
-	for _, v := range []version{old, today} {
+	for _, v := range []version{old, current} {
 		f.add(v.start(t, ttl, kind))
 		f.add(v.start(t, ttl, kind))
 		f.add(v.start(t, ttl))
@@ -47,8 +47,8 @@ func shareLock(t *testing.T, old, today version, kind string) {
 	f.check(t)
 }
 
-// takeTurns lets clients queue up behind a holder. They must enter one list, and each must get the lock.
-func takeTurns(t *testing.T, first version, waiters ...version) {
+// testWaitersShareOneQueue lets clients queue up behind a holder. They must enter one list, and each must get the lock.
+func testWaitersShareOneQueue(t *testing.T, first version, waiters ...version) {
 	all := startMasters(t, masters.NoPersistence)
 	holder, granted := first.start(t), make(chan *client, len(waiters))
 	last := holder.mustDo(t, "acquire")
@@ -78,9 +78,9 @@ func takeTurns(t *testing.T, first version, waiters ...version) {
 	}
 }
 
-// shareEntry lets two readers of one client share an entry. A writer of the other version must
+// testWriterWaitsForSharedEntry lets two readers of one client share an entry. A writer of the other version must
 // wait for the last of them.
-func shareEntry(t *testing.T, reading, writing version) {
+func testWriterWaitsForSharedEntry(t *testing.T, reading, writing version) {
 	startMasters(t, masters.NoPersistence)
 	readers, writer := reading.start(t, "-shared"), writing.start(t)
 

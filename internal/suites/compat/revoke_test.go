@@ -14,9 +14,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// revokeHolder revokes a holder of an earlier release. Its scripts must not extend the key. Only a
+// testRevokeOldHolder revokes a holder of an earlier release. Its scripts must not extend the key. Only a
 // release that knows revocations may delete it.
-func revokeHolder(t *testing.T, old version, flags ...string) {
+func testRevokeOldHolder(t *testing.T, old version, flags ...string) {
 	startMasters(t, masters.NoPersistence)
 	ctx := testenv.Bounded(t)
 	operator := connect(t, masterURLs())
@@ -55,10 +55,10 @@ func revokeHolder(t *testing.T, old version, flags ...string) {
 	assert.GreaterOrEqual(t, status.Holders[0].Left, 5*time.Minute, "status: %v", status)
 }
 
-// isRevokedBy lets an earlier release revoke a lock that today's version holds.
-func isRevokedBy(t *testing.T, old, today version, flags ...string) {
+// testRevokeByOldOperator lets an earlier release revoke a lock that today's version holds.
+func testRevokeByOldOperator(t *testing.T, old, current version, flags ...string) {
 	startMasters(t, masters.NoPersistence)
-	holder, operator := today.start(t, flags...), old.start(t)
+	holder, operator := current.start(t, flags...), old.start(t)
 	token := holder.mustDo(t, "acquire")
 
 	_, err := operator.do("revoke")

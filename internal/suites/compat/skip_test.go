@@ -13,10 +13,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// skipBeside gives one master a counter above the readers' token, so that it admits no new readers.
+// testTokenSkipWithOldReaders gives one master a counter above the readers' token, so that it admits no new readers.
 // Today's reader reopens such a master by skipping tokens, which old readers do not understand. So it
 // must not skip while an old reader holds the lock, and old clients must wait once it has skipped.
-func skipBeside(t *testing.T, old, today version) {
+func testTokenSkipWithOldReaders(t *testing.T, old, current version) {
 	all := startMasters(t, masters.NoPersistence)
 	ctx, counter := t.Context(), transport.CounterKey("job")
 	const token int64 = 1000 // old enough for a skip
@@ -27,8 +27,8 @@ func skipBeside(t *testing.T, old, today version) {
 			require.NoError(t, m.Client().Incr(ctx, counter).Err())
 		}
 	}
-	oldReader, oldVisitor, oldWriter := old.start(t, "-shared"), old.start(t, "-shared"), old.start(t)
-	reader := today.start(t, "-shared")
+	oldReader, secondOldReader, oldWriter := old.start(t, "-shared"), old.start(t, "-shared"), old.start(t)
+	reader := current.start(t, "-shared")
 
 	mustJoin := func(c *client) {
 		t.Helper()
@@ -53,18 +53,18 @@ func skipBeside(t *testing.T, old, today version) {
 	})
 	mustJoin(reader)
 	extendUntil(reader, "both readers are listed", func(l transport.Readers) bool { return len(l.Entries) == 2 })
-	mustJoin(oldVisitor)
-	oldVisitor.mustDo(t, "release")
+	mustJoin(secondOldReader)
+	secondOldReader.mustDo(t, "release")
 	oldReader.mustDo(t, "release")
 
 	// Once it is alone, today's reader skips.
 	extendUntil(reader, "the master is open", func(l transport.Readers) bool { return l.Entries[0].Marked })
-	for _, c := range []*client{oldVisitor, oldWriter} {
+	for _, c := range []*client{secondOldReader, oldWriter} {
 		_, err := c.do("try")
 		require.ErrorContains(t, err, "held")
 	}
 
 	reader.mustDo(t, "release")
-	nextToken := oldVisitor.mustDo(t, "acquire")
+	nextToken := secondOldReader.mustDo(t, "acquire")
 	assert.Greater(t, nextToken, token)
 }

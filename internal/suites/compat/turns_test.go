@@ -13,13 +13,13 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
-// getsTurns lets busy clients reacquire the lock without a pause. They must not starve a guest of
+// testNoStarvation lets busy clients reacquire the lock without a pause. They must not starve a waiter of
 // another version.
-func getsTurns(t *testing.T, guest version, busy ...version) {
+func testNoStarvation(t *testing.T, waiter version, busy ...version) {
 	const (
 		hold            = 50 * time.Millisecond
-		turns           = 4   // how often the guest needs the lock
-		maxGrants int64 = 100 // the busy clients stop after this many, so that a starved guest finishes
+		turns           = 4   // how often the waiter needs the lock
+		maxGrants int64 = 100 // the busy clients stop after this many, so that a starved waiter finishes
 	)
 	startMasters(t, masters.NoPersistence)
 
@@ -41,7 +41,7 @@ func getsTurns(t *testing.T, guest version, busy ...version) {
 		})
 	}
 
-	c := guest.start(t, "-retry=1h")
+	c := waiter.start(t, "-retry=1h")
 	for range turns {
 		before := grants.Load()
 		c.mustDo(t, "acquire")
@@ -51,5 +51,5 @@ func getsTurns(t *testing.T, guest version, busy ...version) {
 		time.Sleep(hold / 2)
 	}
 
-	assert.Less(t, grants.Load(), maxGrants, "grants to other clients while %s took %d turns", guest.name, turns)
+	assert.Less(t, grants.Load(), maxGrants, "grants to other clients while %s took %d turns", waiter.name, turns)
 }
