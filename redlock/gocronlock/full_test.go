@@ -49,9 +49,9 @@ func schedule(urls []string) error {
 	if err != nil {
 		return err
 	}
-	wrong := clock.NewSkewed(clock.System())
-	wrong.Step(offset)
-	locks, err := redlock.Connect(context.Background(), urls, redlock.WithClock(wrong))
+	skewed := clock.NewSkewed(clock.System())
+	skewed.Step(offset)
+	locks, err := redlock.Connect(context.Background(), urls, redlock.WithClock(skewed))
 	if err != nil {
 		return err
 	}

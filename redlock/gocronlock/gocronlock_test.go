@@ -24,31 +24,31 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	testproc.Main(counter.run)
+	testproc.Main(schedulerProcess.run)
 	os.Exit(masterstest.Main(m))
 }
 
-// skewed is a clock that is off by a constant.
-type skewed struct {
+// skewedClock is a clock that is off by a constant.
+type skewedClock struct {
 	clockwork.Clock
 	offset time.Duration
 }
 
-func (s skewed) Now() time.Time                  { return s.Clock.Now().Add(s.offset) }
-func (s skewed) Since(t time.Time) time.Duration { return s.Now().Sub(t) }
-func (s skewed) Until(t time.Time) time.Duration { return t.Sub(s.Now()) }
+func (s skewedClock) Now() time.Time                  { return s.Clock.Now().Add(s.offset) }
+func (s skewedClock) Since(t time.Time) time.Duration { return s.Now().Sub(t) }
+func (s skewedClock) Until(t time.Time) time.Duration { return t.Sub(s.Now()) }
 
 // startScheduler runs a job every second, on a clock that is off by offset. Each run passes its tick, in Unix
 // seconds, to started.
 func startScheduler(locks *redlock.Client, offset time.Duration, started func(tick int)) (gocron.Scheduler, error) {
-	wrong := skewed{clockwork.NewRealClock(), offset}
-	s, err := gocron.NewScheduler(gocron.WithClock(wrong), gocron.WithDistributedLocker(gocronlock.NewLocker(locks, tick)))
+	skewed := skewedClock{clockwork.NewRealClock(), offset}
+	s, err := gocron.NewScheduler(gocron.WithClock(skewed), gocron.WithDistributedLocker(gocronlock.NewLocker(locks, tick)))
 	if err != nil {
 		return nil, err
 	}
 
 	_, err = s.NewJob(gocron.CronJob("* * * * * *", true), gocron.NewTask(func() {
-		started(int(wrong.Now().Round(tick).Unix()))
+		started(int(skewed.Now().Round(tick).Unix()))
 		time.Sleep(work)
 	}), gocron.WithName("report"))
 	s.Start()

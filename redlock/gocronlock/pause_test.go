@@ -22,13 +22,13 @@ import (
 
 var tokens = fence.PostgresTable("lock_tokens")
 
-// A counter is a scheduler in a process of its own. Its job adds a row to the table "runs", once.
-type counter struct {
+// A schedulerProcess is a scheduler in a process of its own. Its job adds a row to the table "runs", once.
+type schedulerProcess struct {
 	Masters  []string
 	Database string
 }
 
-func (c counter) run() error {
+func (c schedulerProcess) run() error {
 	locks, err := redlock.Connect(context.Background(), c.Masters)
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func TestGuardRefusesAJobThatWasPaused(t *testing.T) {
 		require.NoError(t, err)
 	}
 	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways)
-	c := counter{Masters: masterstest.URLs(all, ""), Database: server.URL()}
+	c := schedulerProcess{Masters: masterstest.URLs(all, ""), Database: server.URL()}
 
 	paused := testproc.Start(t, c)
 	paused.Await("running")

@@ -25,10 +25,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// A wrapper hides all methods of a driver's connections that are not required, as the plainest tracing library would.
-type wrapper struct{ driver.Connector }
+// A minimalConnector hides all methods of a driver's connections that are not required, as the plainest tracing library would.
+type minimalConnector struct{ driver.Connector }
 
-func (w wrapper) Connect(ctx context.Context) (driver.Conn, error) {
+func (w minimalConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	conn, err := w.Connector.Connect(ctx)
 	return struct{ driver.Conn }{conn}, err
 }
@@ -58,9 +58,9 @@ func drivers(t *testing.T, url string) map[string]driver.Connector {
 	}
 }
 
-// A loss is a migration that loses the connection with the advisory lock, and then tries to write to the
+// A lossCase is a migration that loses the connection with the advisory lock, and then tries to write to the
 // table "written".
-type loss struct {
+type lossCase struct {
 	name    string
 	inTx    func(ctx context.Context, tx *sql.Tx, lose func()) error
 	options []goose.ProviderOption
@@ -68,8 +68,8 @@ type loss struct {
 
 const write = "INSERT INTO written VALUES (1);\n"
 
-// around returns a Go migration that calls lose between two lists of statements, one per line. It ignores all errors.
-func around(before, after string) func(context.Context, *sql.Tx, func()) error {
+// loseLockBetween returns a Go migration that calls lose between two lists of statements, one per line. It ignores all errors.
+func loseLockBetween(before, after string) func(context.Context, *sql.Tx, func()) error {
 	return func(ctx context.Context, tx *sql.Tx, lose func()) error {
 		for statement := range strings.Lines(before) {
 			tx.ExecContext(ctx, statement)
@@ -82,15 +82,15 @@ func around(before, after string) func(context.Context, *sql.Tx, func()) error {
 	}
 }
 
-var losses = []loss{
-	{name: "Go", inTx: around(write, write)},
+var lossCases = []lossCase{
+	{name: "Go", inTx: loseLockBetween(write, write)},
 	{
 		name:    "WithDisableVersioning",
-		inTx:    around(write, ""),
+		inTx:    loseLockBetween(write, ""),
 		options: []goose.ProviderOption{goose.WithDisableVersioning(true)},
 	},
-	{name: "a savepoint", inTx: around(write+"SAVEPOINT s\nSELECT 1/0", "ROLLBACK TO s")},
-	{name: "another role and its own COMMIT", inTx: around("SET LOCAL ROLE pg_monitor", "COMMIT\n"+write)},
+	{name: "a savepoint", inTx: loseLockBetween(write+"SAVEPOINT s\nSELECT 1/0", "ROLLBACK TO s")},
+	{name: "another role and its own COMMIT", inTx: loseLockBetween("SET LOCAL ROLE pg_monitor", "COMMIT\n"+write)},
 	{name: "open rows", inTx: func(ctx context.Context, tx *sql.Tx, lose func()) error {
 		if _, err := tx.ExecContext(ctx, write); err != nil {
 			return err
@@ -114,10 +114,10 @@ func TestSessionLockLetsNothingCommitAfterTheSecondConnectionIsLost(t *testing.T
 	_, err := admin.Exec("CREATE TABLE written (n int)")
 	require.NoError(t, err)
 	all := drivers(t, startPooler(t, url))
-	all["wrapped pq"], all["wrapped pgxpool"] = wrapper{all["pq"]}, wrapper{all["pgxpool"]}
+	all["wrapped pq"], all["wrapped pgxpool"] = minimalConnector{all["pq"]}, minimalConnector{all["pgxpool"]}
 
 	for name, connector := range all {
-		for _, l := range losses {
+		for _, l := range lossCases {
 			t.Run(name+"/"+l.name, func(t *testing.T) { l.test(t, admin, sql.OpenDB(connector)) })
 		}
 	}
@@ -133,10 +133,10 @@ func terminateLockHolder(t *testing.T, admin *sql.DB) {
 }
 
 // test runs the migration and a second one on db, and checks through admin that neither has committed.
-func (l loss) test(t *testing.T, admin, db *sql.DB) {
+func (l lossCase) test(t *testing.T, admin, db *sql.DB) {
 	defer db.Close()
 	db.SetMaxIdleConns(0) // as stdlib.OpenDBFromPool does
-	locker := &spy{SessionLocker: gooselock.New(redlocktest.New(t).Client, "k", db, redlock.WithTTL(time.Hour))}
+	locker := &spyLocker{SessionLocker: gooselock.New(redlocktest.New(t).Client, "k", db, redlock.WithTTL(time.Hour))}
 	lose := func() {
 		terminateLockHolder(t, admin)
 		testenv.Eventually(t, "the session has ended", locker.ended)
@@ -161,19 +161,19 @@ func (l loss) test(t *testing.T, admin, db *sql.DB) {
 	require.NoError(t, err)
 }
 
-// A spy is a locker that records the connection that goose has locked.
-type spy struct {
+// A spyLocker is a locker that records the connection that goose has locked.
+type spyLocker struct {
 	lock.SessionLocker
 	conn *sql.Conn
 }
 
-func (s *spy) SessionLock(ctx context.Context, conn *sql.Conn) error {
+func (s *spyLocker) SessionLock(ctx context.Context, conn *sql.Conn) error {
 	s.conn = conn
 	return s.SessionLocker.SessionLock(ctx, conn)
 }
 
 // ended reports whether the locker has ended the session.
-func (s *spy) ended() bool { return s.conn.Raw(func(any) error { return nil }) != nil }
+func (s *spyLocker) ended() bool { return s.conn.Raw(func(any) error { return nil }) != nil }
 
 // otherDatabase is a driver for a database that does not understand PostgreSQL's statements.
 type otherDatabase struct {

@@ -33,15 +33,15 @@ func TestMain(m *testing.M) {
 
 // A migrator can be paused at these points.
 const (
-	waiting       = "waiting" // has the lease, and waits for the lock in the database
-	inTransaction = "in_transaction"
-	between       = "between_transactions"
-	noTransaction = "no_transaction" // after the first statement of an SQL migration without a transaction
-	runDB         = "run_db"         // after the statement of a Go migration without a transaction
+	waiting             = "waiting" // has the lease, and waits for the lock in the database
+	inTransaction       = "in_transaction"
+	betweenTransactions = "between_transactions"
+	noTransaction       = "no_transaction" // after the first statement of an SQL migration without a transaction
+	runDB               = "run_db"         // after the statement of a Go migration without a transaction
 )
 
-// errLease is how a migrator reports that its lease has expired or its lock was lost.
-var errLease = errors.New("the lease has ended")
+// errLeaseEnded is how a migrator reports that its lease has expired or its lock was lost.
+var errLeaseEnded = errors.New("the lease has ended")
 
 // shortTTL is the TTL of a process that is paused. The test waits until that lease expires.
 const shortTTL = 2 * time.Second
@@ -76,7 +76,7 @@ func (m migrator) run() error {
 
 	err = m.migrate(ctx, locks, db)
 	if errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost) { // ErrLost while the successor has the lease
-		return errLease
+		return errLeaseEnded
 	}
 	return err
 }
@@ -128,7 +128,7 @@ func (m migrator) reach(point string) {
 func (m migrator) Printf(format string, args ...any) {
 	switch line := fmt.Sprintf(format, args...); {
 	case strings.Contains(line, "2_plain.sql"):
-		m.reach(between)
+		m.reach(betweenTransactions)
 	case strings.Contains(line, "SELECT '"+noTransaction):
 		m.reach(noTransaction)
 	}
@@ -165,10 +165,10 @@ func assertSucceeds(t *testing.T, p *testproc.Process) {
 	assert.Empty(t, p.Await(testproc.Finished), "the process's error")
 }
 
-// assertLosesLease waits for a process to finish with errLease.
+// assertLosesLease waits for a process to finish with errLeaseEnded.
 func assertLosesLease(t *testing.T, p *testproc.Process) {
 	t.Helper()
-	assert.Equal(t, errLease.Error(), p.Await(testproc.Finished), "the paused process's error")
+	assert.Equal(t, errLeaseEnded.Error(), p.Await(testproc.Finished), "the paused process's error")
 }
 
 // pauseHolder pauses a process that has both locks, until its successor has the lease.
@@ -205,12 +205,12 @@ func startMasters(t *testing.T) []string {
 }
 
 func TestSessionLockAppliesEachMigrationOnceAfterAPause(t *testing.T) {
-	forEachRoute(t, func(t *testing.T, url string, admin *sql.DB) {
+	withAndWithoutPooler(t, func(t *testing.T, url string, admin *sql.DB) {
 		urls := startMasters(t)
 
 		var cases sync.WaitGroup // t.Parallel would let only a few cases wait for their leases together
 		for _, driver := range []string{"postgres", "pgx"} {
-			for _, point := range []string{waiting, inTransaction, between, noTransaction, runDB} {
+			for _, point := range []string{waiting, inTransaction, betweenTransactions, noTransaction, runDB} {
 				m := migrator{Masters: urls, Driver: driver, URL: url, Name: driver + "_" + point, TTL: time.Minute}
 				cases.Go(func() { t.Run(m.Name, func(t *testing.T) { m.test(t, admin, point) }) })
 			}
@@ -243,7 +243,7 @@ func TestSessionLockOverridesUnsafeServerDefaults(t *testing.T) {
 	m := migrator{Masters: urls, Driver: "pgx", URL: startPooler(t, url), Name: "items", TTL: time.Minute}
 	m.createTable(t, admin)
 
-	paused := m.pauseAt(t, between)
+	paused := m.pauseAt(t, betweenTransactions)
 	successor := testproc.Start(t, m)
 	successor.Await(waiting)
 	successor.Resume()

@@ -76,8 +76,8 @@ ignore_startup_parameters = extra_float_digits
 	return url
 }
 
-// forEachRoute runs a test on a new database, directly and behind PgBouncer. admin is always direct.
-func forEachRoute(t *testing.T, test func(t *testing.T, url string, admin *sql.DB)) {
+// withAndWithoutPooler runs a test on a new database, directly and behind PgBouncer. admin is always direct.
+func withAndWithoutPooler(t *testing.T, test func(t *testing.T, url string, admin *sql.DB)) {
 	t.Run("direct", func(t *testing.T) {
 		url := startPostgres(t)
 		test(t, url, openDB(t, url))
@@ -118,7 +118,7 @@ func inTx(step func(context.Context, *sql.Tx) error) *goose.Migration {
 }
 
 func TestSessionLockProtectsASmallPool(t *testing.T) {
-	forEachRoute(t, func(t *testing.T, url string, admin *sql.DB) {
+	withAndWithoutPooler(t, func(t *testing.T, url string, admin *sql.DB) {
 		check := func() error {
 			if n := countRows(t, admin, advisoryLocks); n != 1 {
 				return fmt.Errorf("the migration runs under %d advisory locks", n)
@@ -155,7 +155,7 @@ func TestSessionLockNeedsNoSecondDirectConnection(t *testing.T) {
 	for name, db := range map[string]*sql.DB{
 		"pq":         openDB(t, url),
 		"pgxpool":    stdlib.OpenDBFromPool(newPgxPool(t, url, 1)),
-		"wrapped pq": sql.OpenDB(wrapper{drivers(t, url)["pq"]}),
+		"wrapped pq": sql.OpenDB(minimalConnector{drivers(t, url)["pq"]}),
 	} {
 		defer db.Close()
 		step := inTx(func(context.Context, *sql.Tx) error {
@@ -200,7 +200,7 @@ func TestSessionLockRefusesAPoolThatWouldHang(t *testing.T) {
 }
 
 func TestSessionLockLetsAnIndexBeCreatedConcurrently(t *testing.T) {
-	forEachRoute(t, func(t *testing.T, url string, admin *sql.DB) {
+	withAndWithoutPooler(t, func(t *testing.T, url string, admin *sql.DB) {
 		_, err := admin.Exec("CREATE TABLE items (n int)")
 		require.NoError(t, err)
 		const migration = "-- +goose NO TRANSACTION\n-- +goose Up\nCREATE INDEX CONCURRENTLY ON items (n);\n"
@@ -244,7 +244,7 @@ func TestSessionUnlockFreesTheDatabaseAfterACancellation(t *testing.T) {
 }
 
 func TestSessionLockWaitsForTheDatabaseUntilItsContextIsDone(t *testing.T) {
-	forEachRoute(t, func(t *testing.T, url string, _ *sql.DB) {
+	withAndWithoutPooler(t, func(t *testing.T, url string, _ *sql.DB) {
 		locks, db := redlocktest.New(t), openDB(t, url)
 
 		// The first migration loses its lease, but keeps the advisory lock. A second one gets the lease, and is

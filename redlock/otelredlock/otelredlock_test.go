@@ -25,29 +25,29 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// A setup has locks, and the metrics and spans that their client records.
-type setup struct {
+// A fixture has locks, and the metrics and spans that their client records.
+type fixture struct {
 	locks   *redlocktest.Locks
 	reader  *sdkmetric.ManualReader
 	spans   *tracetest.SpanRecorder
 	tracers *sdktrace.TracerProvider
 }
 
-func newSetup(t *testing.T, opts ...otelredlock.Option) *setup {
+func newFixture(t *testing.T, opts ...otelredlock.Option) *fixture {
 	t.Helper()
-	s := &setup{reader: sdkmetric.NewManualReader(), spans: tracetest.NewSpanRecorder()}
-	s.tracers = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(s.spans))
-	trace, err := otelredlock.New(sdkmetric.NewMeterProvider(sdkmetric.WithReader(s.reader)), s.tracers, opts...)
+	f := &fixture{reader: sdkmetric.NewManualReader(), spans: tracetest.NewSpanRecorder()}
+	f.tracers = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(f.spans))
+	trace, err := otelredlock.New(sdkmetric.NewMeterProvider(sdkmetric.WithReader(f.reader)), f.tracers, opts...)
 	require.NoError(t, err)
-	s.locks = redlocktest.New(t, redlock.WithTTL(time.Minute), redlock.WithTrace(trace))
-	return s
+	f.locks = redlocktest.New(t, redlock.WithTTL(time.Minute), redlock.WithTrace(trace))
+	return f
 }
 
 // measured returns the number of measurements by "name unit {attributes}".
-func (s *setup) measured(t *testing.T) map[string]int {
+func (f *fixture) measured(t *testing.T) map[string]int {
 	t.Helper()
 	var all metricdata.ResourceMetrics
-	require.NoError(t, s.reader.Collect(context.Background(), &all))
+	require.NoError(t, f.reader.Collect(context.Background(), &all))
 
 	got := map[string]int{}
 	for _, scope := range all.ScopeMetrics {
@@ -76,9 +76,9 @@ func (s *setup) measured(t *testing.T) map[string]int {
 
 // assertMeasured compares all series that are not zero. It ignores the replies of single masters, because the
 // number of replies that the client waits for varies.
-func (s *setup) assertMeasured(t *testing.T, want map[string]int) {
+func (f *fixture) assertMeasured(t *testing.T, want map[string]int) {
 	t.Helper()
-	got := s.measured(t)
+	got := f.measured(t)
 	maps.DeleteFunc(got, func(series string, n int) bool {
 		return n == 0 || strings.HasPrefix(series, "redlock.node.duration")
 	})
@@ -92,13 +92,13 @@ func replySeries(master int, op, outcome string) string {
 }
 
 func TestTraceRecordsMetrics(t *testing.T) {
-	s := newSetup(t)
+	f := newFixture(t)
 	ctx := t.Context()
 
 	// A lock is granted, refused to a second caller, and released.
-	l, err := s.locks.Acquire(ctx, "invoice:1")
+	l, err := f.locks.Acquire(ctx, "invoice:1")
 	require.NoError(t, err)
-	_, err = s.locks.TryAcquire(ctx, "invoice:1")
+	_, err = f.locks.TryAcquire(ctx, "invoice:1")
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	require.NoError(t, l.Extend(ctx))
 	require.NoError(t, l.Release(ctx))
@@ -108,32 +108,32 @@ func TestTraceRecordsMetrics(t *testing.T) {
 		"redlock.attempt.failures {attempt} {error.type=held}": 1,
 		"redlock.hold.duration s {}":                           1,
 	}
-	s.assertMeasured(t, want)
+	f.assertMeasured(t, want)
 
 	// A lock cannot be extended, and is lost.
-	l, err = s.locks.Acquire(ctx, "invoice:2")
+	l, err = f.locks.Acquire(ctx, "invoice:2")
 	require.NoError(t, err)
-	s.locks.Stop()
+	f.locks.Stop()
 	require.ErrorIs(t, l.Extend(ctx), redlock.ErrNoQuorum)
-	s.locks.Start()
-	s.locks.Steal("invoice:2")
+	f.locks.Start()
+	f.locks.Steal("invoice:2")
 	require.ErrorIs(t, l.Release(ctx), redlock.ErrLost)
 	want["redlock.acquire.duration s {}"] = 2
 	want["redlock.lost {lock} {error.type=lost}"] = 1
 	want["redlock.extend.failures {extension} {error.type=no_quorum}"] = 1
 	want["redlock.hold.duration s {error.type=lost}"] = 1
-	s.assertMeasured(t, want)
+	f.assertMeasured(t, want)
 
 	// An attempt finds no quorum.
-	s.locks.Stop(0, 1, 2)
-	_, err = s.locks.TryAcquire(ctx, "invoice:3")
+	f.locks.Stop(0, 1, 2)
+	_, err = f.locks.TryAcquire(ctx, "invoice:3")
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	want["redlock.acquire.duration s {error.type=no_quorum}"] = 1
 	want["redlock.attempt.failures {attempt} {error.type=no_quorum}"] = 1
-	s.assertMeasured(t, want)
+	f.assertMeasured(t, want)
 
 	// Each master's replies to all these calls were recorded.
-	got := s.measured(t)
+	got := f.measured(t)
 	for master := range redlocktest.Masters {
 		granted := 0
 		for _, op := range []string{"acquire", "confirm", "extend", "repair", "release"} {
@@ -156,8 +156,8 @@ func TestTraceRecordsMetrics(t *testing.T) {
 }
 
 func TestCountersStartAtZero(t *testing.T) {
-	assertZeros := func(s *setup, class string) {
-		got := s.measured(t)
+	assertZeros := func(f *fixture, class string) {
+		got := f.measured(t)
 		for _, format := range []string{
 			"redlock.lost {lock} {error.type=expired%s}",
 			"redlock.lost {lock} {error.type=lost%s}",
@@ -170,17 +170,17 @@ func TestCountersStartAtZero(t *testing.T) {
 		}
 	}
 
-	assertZeros(newSetup(t), "")
+	assertZeros(newFixture(t), "")
 
 	// The counters of a class appear with its first lock.
-	s := newSetup(t, otelredlock.WithClass(strings.ToUpper))
+	f := newFixture(t, otelredlock.WithClass(strings.ToUpper))
 	for _, name := range []string{"a", "b"} {
-		_, err := s.locks.Acquire(t.Context(), name)
+		_, err := f.locks.Acquire(t.Context(), name)
 		require.NoError(t, err)
-		assertZeros(s, ",redlock.class="+strings.ToUpper(name))
+		assertZeros(f, ",redlock.class="+strings.ToUpper(name))
 	}
 	testenv.Eventually(t, "the counter of stragglers is 0", func() bool {
-		n, ok := s.measured(t)["redlock.stragglers {key} {redlock.class=B,redlock.node=2}"]
+		n, ok := f.measured(t)["redlock.stragglers {key} {redlock.class=B,redlock.node=2}"]
 		return ok && n == 0
 	})
 }
@@ -188,31 +188,31 @@ func TestCountersStartAtZero(t *testing.T) {
 func TestTraceCountsAStuckLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const series = "redlock.stuck {report} {}"
-		s := newSetup(t)
-		initial := s.measured(t)
+		f := newFixture(t)
+		initial := f.measured(t)
 		assert.Contains(t, initial, series)
 		assert.Zero(t, initial[series])
 
-		_, err := s.locks.NewClient().Acquire(t.Context(), "a", redlock.WithTTL(redlock.MaxTTL))
+		_, err := f.locks.NewClient().Acquire(t.Context(), "a", redlock.WithTTL(redlock.MaxTTL))
 		require.NoError(t, err)
-		_, err = s.locks.Acquire(t.Context(), "a", redlock.WithMaxWait(30*time.Second))
+		_, err = f.locks.Acquire(t.Context(), "a", redlock.WithMaxWait(30*time.Second))
 
 		require.ErrorIs(t, err, redlock.ErrHeld)
-		assert.Equal(t, 1, s.measured(t)[series])
+		assert.Equal(t, 1, f.measured(t)[series])
 	})
 }
 
 func TestWithClassAddsAnAttribute(t *testing.T) {
-	s := newSetup(t, otelredlock.WithClass(func(name string) string {
+	f := newFixture(t, otelredlock.WithClass(func(name string) string {
 		class, _, _ := strings.Cut(name, ":")
 		return class
 	}))
 
 	for _, name := range []string{"invoice:1", "invoice:2", "account:1"} {
-		require.NoError(t, s.locks.Do(t.Context(), name, func(context.Context, *redlock.Lock) error { return nil }))
+		require.NoError(t, f.locks.Do(t.Context(), name, func(context.Context, *redlock.Lock) error { return nil }))
 	}
 
-	s.assertMeasured(t, map[string]int{
+	f.assertMeasured(t, map[string]int{
 		"redlock.acquire.duration s {redlock.class=invoice}": 2,
 		"redlock.acquire.duration s {redlock.class=account}": 1,
 		"redlock.hold.duration s {redlock.class=invoice}":    2,
@@ -221,22 +221,22 @@ func TestWithClassAddsAnAttribute(t *testing.T) {
 }
 
 func TestTraceRecordsASpanForEachAcquisition(t *testing.T) {
-	s := newSetup(t)
-	ctx, caller := s.tracers.Tracer("test").Start(t.Context(), "caller")
+	f := newFixture(t)
+	ctx, caller := f.tracers.Tracer("test").Start(t.Context(), "caller")
 
 	// One acquisition succeeds. Another is refused, and is canceled at least 10 ms later.
-	l, err := s.locks.Acquire(ctx, "lock")
+	l, err := f.locks.Acquire(ctx, "lock")
 	require.NoError(t, err)
-	s.locks.Steal("held")
+	f.locks.Steal("held")
 	waiting, cancel := context.WithCancel(ctx)
 	began := time.Now()
 	acquired := make(chan error)
 	go func() {
-		_, err := s.locks.Acquire(waiting, "held")
+		_, err := f.locks.Acquire(waiting, "held")
 		acquired <- err
 	}()
 	testenv.Eventually(t, "an attempt is refused", func() bool {
-		return s.measured(t)["redlock.attempt.failures {attempt} {error.type=held}"] > 0
+		return f.measured(t)["redlock.attempt.failures {attempt} {error.type=held}"] > 0
 	})
 	time.Sleep(10 * time.Millisecond)
 	cancel()
@@ -244,7 +244,7 @@ func TestTraceRecordsASpanForEachAcquisition(t *testing.T) {
 	require.NoError(t, l.Release(ctx))
 	caller.End()
 
-	ended := s.spans.Ended()
+	ended := f.spans.Ended()
 	require.Len(t, ended, 3, "two acquisitions and their caller")
 	for i, span := range ended[:2] {
 		assert.Equal(t, "redlock.acquire", span.Name(), "span %d", i)
