@@ -12,7 +12,6 @@ import (
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
@@ -23,7 +22,8 @@ func TestGORMUpdatesSellsTheLastItemOnlyWithAMap(t *testing.T) {
 	db, _ := newRecipeSchema(t, postgresDSN(t), "updates")
 	orm, err := gormOver(db)
 	require.NoError(t, err)
-	require.NoError(t, items.Set(t.Context(), db, "mug", 34, 1)) // token 34, stock 1
+	const mugsLeft = 1
+	require.NoError(t, items.Set(t.Context(), db, "mug", successorToken, mugsLeft))
 
 	// The steps run in this order, on the same row.
 	for _, step := range []struct {
@@ -33,9 +33,27 @@ func TestGORMUpdatesSellsTheLastItemOnlyWithAMap(t *testing.T) {
 		wantRows  int64
 		wantStock int
 	}{
-		{name: "struct", token: 34, values: itemModel{Stock: 0, Token: 34}, wantRows: 1, wantStock: 1},
-		{name: "stale map", token: 33, values: map[string]any{"stock": 0, "token": 33}, wantRows: 0, wantStock: 1},
-		{name: "map", token: 34, values: map[string]any{"stock": 0, "token": 34}, wantRows: 1, wantStock: 0},
+		{
+			name:      "struct",
+			token:     successorToken,
+			values:    itemModel{Stock: 0, Token: successorToken},
+			wantRows:  1,
+			wantStock: 1,
+		},
+		{
+			name:      "stale map",
+			token:     holderToken,
+			values:    map[string]any{"stock": 0, "token": holderToken},
+			wantRows:  0,
+			wantStock: 1,
+		},
+		{
+			name:      "map",
+			token:     successorToken,
+			values:    map[string]any{"stock": 0, "token": successorToken},
+			wantRows:  1,
+			wantStock: 0,
+		},
 	} {
 		row := itemModel{Name: "mug"}
 
@@ -44,10 +62,12 @@ func TestGORMUpdatesSellsTheLastItemOnlyWithAMap(t *testing.T) {
 		require.NoError(t, result.Error, step.name)
 		assert.Equal(t, step.wantRows, result.RowsAffected, step.name)
 		require.NoError(t, orm.First(&row).Error)
-		assert.Equal(t, itemModel{Name: "mug", Stock: step.wantStock, Token: 34}, row, step.name)
+		assert.Equal(t, itemModel{Name: "mug", Stock: step.wantStock, Token: successorToken}, row, step.name)
 	}
 }
 
+// An external call, such as a payment, cannot be undone, so its result must be stored even if the lease
+// has expired in the meantime.
 func TestResultOfAnExternalCallIsStoredOnlyWithoutCancel(t *testing.T) {
 	db, _ := newRecipeSchema(t, postgresDSN(t), "external")
 	store := func(ctx context.Context) error {
@@ -120,7 +140,7 @@ func TestGuardNeedsExactlyTheDocumentedPrivileges(t *testing.T) {
 		tx, err := app.Begin()
 		require.NoError(t, err)
 		defer tx.Commit()
-		return tokens.Guard(fence.WithLock(t.Context(), "item:mug", 0, 33), tx)
+		return tokens.Guard(withLocks(t.Context(), holderToken, "item:mug"), tx)
 	}
 
 	for privilege := range strings.SplitSeq(privileges, ", ") {

@@ -36,7 +36,7 @@ var invoices = fence.SQL{Table: "invoice", Key: "id", Mark: "token", Columns: []
 type setup struct {
 	name, driver, dsn string
 	guard             guard
-	snapshots         bool // a transaction keeps seeing what it saw first
+	snapshots         bool // whether a transaction reads from a snapshot
 }
 
 func TestRowGuardOnPostgreSQL(t *testing.T) {
@@ -62,12 +62,12 @@ func TestRowGuardOnMariaDB(t *testing.T) {
 	t.Run("the statements of fence.SQL fail", func(t *testing.T) {
 		d := openDatabase(t, setup{driver: "mysql", dsn: dsn, guard: invoices})
 
-		_, getErr := d.get(d.db, 1, 33)
-		setErr := d.set(d.db, 1, 33, "sent")
+		_, getErr := d.get(d.db, invoice1, holderToken)
+		setErr := d.set(d.db, invoice1, holderToken, "sent")
 
 		assert.Error(t, getErr)
 		assert.Error(t, setErr)
-		d.assertInvoices("open/10/0 open/20/0 open/30/0")
+		d.assertFirstInvoice(invoice{state: "open", total: initialTotal})
 	})
 }
 
@@ -125,7 +125,7 @@ func mustExec(t testing.TB, on fence.Queryer, statements ...string) {
 	}
 }
 
-// testRowGuard checks all claims about a row guard in each setup.
+// testRowGuard runs all rowGuardTests in each setup.
 func testRowGuard(t *testing.T, g guard, setups ...setup) {
 	for _, s := range setups {
 		s.guard = g
@@ -135,7 +135,34 @@ func testRowGuard(t *testing.T, g guard, setups ...setup) {
 	}
 }
 
-// A database is a test together with its table of three invoices, which have seen no token yet.
+// These are the IDs in the invoice table.
+const (
+	invoice1       = 1
+	invoice2       = 2
+	invoice3       = 3
+	missingInvoice = 4
+)
+
+// These are the tokens of three consecutive holders of a lock.
+const (
+	predecessorToken = 32
+	holderToken      = 33
+	successorToken   = 34
+)
+
+const (
+	initialTotal = 10 // invoice1's total in a new table
+	writtenTotal = 3  // the total that database.set writes
+)
+
+// An invoice is a row of the invoice table, without its ID.
+type invoice struct {
+	state string
+	total int
+	token redlock.Token
+}
+
+// A database is a test together with its table of three open invoices, whose tokens are 0.
 type database struct {
 	*testing.T
 	setup
@@ -143,6 +170,7 @@ type database struct {
 	db  *sql.DB
 }
 
+// openDatabase connects to the database, and recreates the invoice table.
 func openDatabase(t *testing.T, s setup) database {
 	db, err := sql.Open(s.driver, s.dsn)
 	require.NoError(t, err)
@@ -198,9 +226,9 @@ func (d database) getForUpdate(on fence.Queryer, id int, token redlock.Token) er
 	return d.guard.GetForUpdate(d.ctx, on, id, token, new(string), new(int))
 }
 
-// set writes an invoice's state through the guard, and sets its total to 3.
+// set writes an invoice's state through the guard, and sets its total to writtenTotal.
 func (d database) set(on fence.Queryer, id int, token redlock.Token, state string) error {
-	return d.guard.Set(d.ctx, on, id, token, state, 3)
+	return d.guard.Set(d.ctx, on, id, token, state, writtenTotal)
 }
 
 // assertState checks what get returns. Like every guarded read, it stores the token in the row.
@@ -221,21 +249,27 @@ func (d database) requireStale(err error, token, seen redlock.Token) {
 	require.Equal(d, fence.StaleError{Token: token, Seen: seen}, *stale)
 }
 
-// assertInvoices checks the whole table. want has one word for each row, in the form "state/total/token".
-func (d database) assertInvoices(want string) {
+// assertFirstInvoice checks invoice1, and that the other invoices are unchanged.
+func (d database) assertFirstInvoice(want invoice) {
+	d.Helper()
+	d.assertInvoices(want, invoice{state: "open", total: 20}, invoice{state: "open", total: 30})
+}
+
+// assertInvoices checks the whole table, in the order of the IDs.
+func (d database) assertInvoices(want ...invoice) {
 	d.Helper()
 	rows, err := d.db.QueryContext(d.ctx, `SELECT state, total, token FROM invoice ORDER BY id`)
 	require.NoError(d, err)
 
-	var all []string
+	var got []invoice
 	for rows.Next() {
-		var state, total, token string
-		require.NoError(d, rows.Scan(&state, &total, &token))
-		all = append(all, fmt.Sprintf("%s/%s/%s", state, total, token))
+		var row invoice
+		require.NoError(d, rows.Scan(&row.state, &row.total, &row.token))
+		got = append(got, row)
 	}
 	require.NoError(d, rows.Err())
 
-	assert.Equal(d, want, strings.Join(all, " "), "state/total/token of each invoice")
+	assert.Equal(d, want, got)
 }
 
 // assertFirstRowLocked checks that a transaction has locked the first row.

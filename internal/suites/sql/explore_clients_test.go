@@ -26,7 +26,8 @@ import (
 )
 
 // This file shows how to give other clients to redlocktest.Explore. Each test explores a
-// read-modify-write with and without the guard.
+// read-modify-write with and without the guard. Explore runs the code in two processes, A and B, and
+// its report lists their steps, such as "B SELECT n FROM stock".
 
 // A pgxSteps makes each request of native pgx a step: Exec, Query and QueryRow, including BEGIN and
 // COMMIT, SendBatch and CopyFrom. No tracer sees the requests of Conn.PgConn; wrap them in Process.Step.
@@ -172,23 +173,30 @@ func (p redisSteps) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pr
 }
 
 func TestExploreWorksWithGoRedis(t *testing.T) {
+	const noTimeout = -1
 	addr := miniredis.RunT(t).Addr()
-	admin := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1})
+	admin := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: noTimeout})
 	defer admin.Close()
 
-	for guardRead, wantReport := range map[bool]string{true: noFailure, false: "B hget stock value"} {
+	for name, test := range map[string]struct {
+		guardRead  bool
+		wantReport string
+	}{
+		"guarded read":   {guardRead: true, wantReport: noFailure},
+		"unguarded read": {wantReport: "B hget stock value"},
+	} {
 		s := redlocktest.Scenario{
-			Reset: func() error { return admin.HSet(t.Context(), "stock", "value", 100, "mark", 1).Err() },
+			Reset: func() error { return admin.HSet(t.Context(), "stock", "value", initialStock, "mark", 1).Err() },
 			State: func() (any, error) { return admin.HGet(t.Context(), "stock", "value").Int() },
 			A: func(ctx context.Context, p *redlocktest.Process) error {
-				client := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1})
+				client := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: noTimeout})
 				client.AddHook(redisSteps{p})
 				context.AfterFunc(ctx, func() { client.Close() }) // a late command needs the client after the call
 
 				stock := fence.NewRedis(client, "stock")
 				return p.Client.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) (err error) {
 					var value string
-					if guardRead {
+					if test.guardRead {
 						value, _, err = stock.Get(ctx, l.Token())
 					} else {
 						value, err = client.HGet(ctx, "stock", "value").Result()
@@ -202,13 +210,19 @@ func TestExploreWorksWithGoRedis(t *testing.T) {
 			},
 		}
 
-		t.Run(fmt.Sprint("guarded read=", guardRead), func(t *testing.T) { assertVerdict(t, s, wantReport) })
+		t.Run(name, func(t *testing.T) { assertVerdict(t, s, test.wantReport) })
 	}
 }
 
 func TestExploreWorksWithGORM(t *testing.T) {
 	dsn := postgresDSN(t)
-	for guarded, wantReport := range map[bool]string{true: noFailure, false: `A UPDATE "stock" SET "n"=`} {
+	for name, test := range map[string]struct {
+		guarded    bool
+		wantReport string
+	}{
+		"guarded":   {guarded: true, wantReport: noFailure},
+		"unguarded": {wantReport: `A UPDATE "stock" SET "n"=`},
+	} {
 		s := stockScenario(t, "pgx", dsn)
 		s.A = func(ctx context.Context, p *redlocktest.Process) error {
 			dialector := gormpostgres.New(gormpostgres.Config{Conn: p.OpenDB("pgx", dsn)})
@@ -219,7 +233,7 @@ func TestExploreWorksWithGORM(t *testing.T) {
 
 			return p.Client.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) error {
 				return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
-					if guarded {
+					if test.guarded {
 						fenced := tx.Table("stock").Where("id = 1 AND token <= ?", l.Token()).Update("token", l.Token())
 						if fenced.RowsAffected == 0 {
 							return cmp.Or(fenced.Error, fence.ErrStale)
@@ -234,6 +248,6 @@ func TestExploreWorksWithGORM(t *testing.T) {
 			})
 		}
 
-		t.Run(fmt.Sprint("guarded=", guarded), func(t *testing.T) { assertVerdict(t, s, wantReport) })
+		t.Run(name, func(t *testing.T) { assertVerdict(t, s, test.wantReport) })
 	}
 }

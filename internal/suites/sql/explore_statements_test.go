@@ -12,10 +12,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// lineScenario creates the tables on PostgreSQL, and returns a scenario without calls. Its state
-// is the number of lines.
+// lineScenario creates an empty table "line" on PostgreSQL, and returns a scenario whose state is the
+// number of its rows. The caller adds the code under test.
 func lineScenario(t *testing.T, dsn string) redlocktest.Scenario {
-	stockScenario(t, "postgres", dsn)
+	stockScenario(t, "postgres", dsn) // creates the row that stores the token
 	db := openDB(t, "postgres", dsn)
 	mustExec(t, db,
 		`CREATE TABLE IF NOT EXISTS line (n INT)`,
@@ -35,11 +35,17 @@ func lineScenario(t *testing.T, dsn string) redlocktest.Scenario {
 
 func TestExploreWorksWithLibPqCopy(t *testing.T) {
 	dsn := postgresDSN(t)
-	for guarded, wantReport := range map[bool]string{true: noFailure, false: `A COPY line \(n\) FROM STDIN -> 500 rows`} {
+	for name, test := range map[string]struct {
+		guarded    bool
+		wantReport string
+	}{
+		"guarded":   {guarded: true, wantReport: noFailure},
+		"unguarded": {wantReport: `A COPY line \(n\) FROM STDIN -> 500 rows`},
+	} {
 		// load fills the table if it is empty.
 		load := func(ctx context.Context, tx *sql.Tx, token redlock.Token) error {
-			if guarded {
-				if err := stock.GetForUpdate(ctx, tx, 1, token, new(int)); err != nil {
+			if test.guarded {
+				if err := stock.GetForUpdate(ctx, tx, stockRow, token, new(int)); err != nil {
 					return err
 				}
 			}
@@ -70,7 +76,7 @@ func TestExploreWorksWithLibPqCopy(t *testing.T) {
 			})
 		}
 
-		t.Run(fmt.Sprint("guarded=", guarded), func(t *testing.T) { assertVerdict(t, s, wantReport) })
+		t.Run(name, func(t *testing.T) { assertVerdict(t, s, test.wantReport) })
 	}
 }
 
@@ -92,7 +98,7 @@ func TestExploreJudgesASkippedJobByWhatItChanges(t *testing.T) {
 			db := p.OpenDB("postgres", dsn)
 			err := p.Client.Do(ctx, "line", func(ctx context.Context, l *redlock.Lock) error {
 				return inPlainTransaction(ctx, db, func(tx *sql.Tx) error {
-					if err := stock.GetForUpdate(ctx, tx, 1, l.Token(), new(int)); err != nil {
+					if err := stock.GetForUpdate(ctx, tx, stockRow, l.Token(), new(int)); err != nil {
 						return err
 					}
 					_, err := tx.ExecContext(ctx, `INSERT INTO line SELECT 1 WHERE NOT EXISTS (SELECT FROM line)`)
@@ -142,8 +148,8 @@ func TestExploreAbbreviatesALongTransaction(t *testing.T) {
 	}
 
 	s.A = func(ctx context.Context, p *redlocktest.Process) error {
-		code := shop{db: p.OpenDB("postgres", dsn)}
-		n, err := code.read(ctx, code.db)
+		svc := service{db: p.OpenDB("postgres", dsn)}
+		n, err := svc.read(ctx, svc.db)
 		if err != nil {
 			return err
 		}
@@ -152,15 +158,15 @@ func TestExploreAbbreviatesALongTransaction(t *testing.T) {
 			return err
 		}
 		defer all.Release(ctx)
-		return code.inTransaction(all.Context(), func(tx *sql.Tx) error {
+		return svc.inTransaction(all.Context(), func(tx *sql.Tx) error {
 			if err := tokens.Guard(all.Context(), tx); err != nil {
 				return err
 			}
-			return code.write(all.Context(), tx, n+1)
+			return svc.write(all.Context(), tx, n+1)
 		})
 	}
 
-	// The wantReport shows the guard and the write, with a bounded number of lines around them.
+	// The report shows the guard and the write, with a bounded number of lines around them.
 	const wantReport = `^(.*\n){1,20}` +
 		`.*INSERT INTO tokens \.\.\. \(fence.Table.Guard\) \[item:0, token\d, .*\](.*\n){1,30}` +
 		`.*UPDATE stock SET(.*\n){1,15}` +

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"strings"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -20,131 +20,144 @@ import (
 // initialStock is the stock after a scenario's Reset.
 const initialStock = 100
 
+// These are the IDs of the stock table's rows.
+const (
+	stockRow = 1
+	otherRow = 2
+)
+
+// stock is the row guard for that table.
 var stock = fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"n"}}
 
-// A shop is the code under test. It adds n to the stock.
-type shop struct {
-	locks *redlock.Client
-	db    *sql.DB
-	guard guard
-	mysql bool
-	n     int
+// A service is the code under test. It adds its amount to the stock, which is in stockRow.
+type service struct {
+	locks  *redlock.Client
+	db     *sql.DB
+	mysql  bool
+	amount int
+
+	// A test sets the guard that its code uses.
+	guard  guard
+	tokens fence.Table
 }
 
-// sql writes the placeholders of a statement as the database wants them.
-func (s shop) sql(statement string) string {
+// sql converts a statement's placeholders to the database's syntax.
+func (s service) sql(statement string) string {
 	if s.mysql {
 		return regexp.MustCompile(`\$\d`).ReplaceAllString(statement, "?")
 	}
 	return statement
 }
 
-func (s shop) read(ctx context.Context, on fence.Queryer) (n int, err error) {
+func (s service) read(ctx context.Context, on fence.Queryer) (n int, err error) {
 	err = on.QueryRowContext(ctx, `SELECT n FROM stock WHERE id = 1`).Scan(&n)
 	return n, err
 }
 
-func (s shop) write(ctx context.Context, on fence.Queryer, n int) error {
+func (s service) write(ctx context.Context, on fence.Queryer, n int) error {
 	_, err := on.ExecContext(ctx, s.sql(`UPDATE stock SET n = $1 WHERE id = 1`), n)
 	return err
 }
 
 // addPlain reads and writes the stock without a guard.
-func (s shop) addPlain(ctx context.Context, on fence.Queryer, _ redlock.Token) error {
+func (s service) addPlain(ctx context.Context, on fence.Queryer) error {
 	n, err := s.read(ctx, on)
 	if err != nil {
 		return err
 	}
-	return s.write(ctx, on, n+s.n)
+	return s.write(ctx, on, n+s.amount)
 }
 
 // addGuarded reads and writes the stock through the row guard.
-func (s shop) addGuarded(ctx context.Context, on fence.Queryer, token redlock.Token) error {
+func (s service) addGuarded(ctx context.Context, on fence.Queryer, token redlock.Token) error {
 	var n int
-	if err := s.guard.GetForUpdate(ctx, on, 1, token, &n); err != nil {
+	if err := s.guard.GetForUpdate(ctx, on, stockRow, token, &n); err != nil {
 		return err
 	}
-	return s.guard.Set(ctx, on, 1, token, n+s.n)
+	return s.guard.Set(ctx, on, stockRow, token, n+s.amount)
 }
 
-func (s shop) inTransaction(ctx context.Context, f func(*sql.Tx) error) error {
+func (s service) inTransaction(ctx context.Context, f func(*sql.Tx) error) error {
 	return inPlainTransaction(ctx, s.db, f)
 }
 
 // A section is a critical section: code that runs under the lock.
 type section struct {
 	name     string
-	brokenOn string // the drivers on which Explore must find a bug; empty for correct code
+	brokenOn []string // the drivers on which Explore must find a bug; empty for correct code
 	options  []redlock.Option
-	run      func(ctx context.Context, s shop, token redlock.Token) error
+	run      func(ctx context.Context, s service, token redlock.Token) error
 }
 
-const everywhere = "postgres mysql sqlite3"
+var allDrivers = []string{"postgres", "mysql", "sqlite3"}
 
 var sections = []section{
-	{name: "a guard", run: func(ctx context.Context, s shop, token redlock.Token) error {
+	// Correct code.
+	{name: "a guard", run: func(ctx context.Context, s service, token redlock.Token) error {
 		return s.addGuarded(ctx, s.db, token)
 	}},
-	{name: "a guard for a transaction", run: func(ctx context.Context, s shop, token redlock.Token) error {
+	{name: "a guard for a transaction", run: func(ctx context.Context, s service, token redlock.Token) error {
 		return s.inTransaction(ctx, func(tx *sql.Tx) error {
 			var n int
-			if err := s.guard.GetForUpdate(ctx, tx, 2, token, &n); err != nil {
+			if err := s.guard.GetForUpdate(ctx, tx, otherRow, token, &n); err != nil {
 				return err
 			}
-			return s.addPlain(ctx, tx, token)
+			return s.addPlain(ctx, tx)
 		})
 	}},
-	{name: "one prepared statement", run: func(ctx context.Context, s shop, _ redlock.Token) error {
+	{name: "one prepared statement", run: func(ctx context.Context, s service, _ redlock.Token) error {
 		add, err := s.db.PrepareContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`))
 		if err != nil {
 			return err
 		}
 		defer add.Close()
-		_, err = add.ExecContext(ctx, s.n)
+		_, err = add.ExecContext(ctx, s.amount)
 		return err
 	}},
-	{name: "a transaction that is never rolled back", run: func(ctx context.Context, s shop, _ redlock.Token) error {
+	{name: "a transaction that is never rolled back", run: func(ctx context.Context, s service, _ redlock.Token) error {
 		tx, err := s.db.Begin()
 		if err != nil {
 			return err
 		}
-		if _, err := tx.ExecContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`), s.n); err != nil {
+		if _, err := tx.ExecContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`), s.amount); err != nil {
 			return err
 		}
 		return tx.Commit()
 	}},
-	{name: "goroutines", run: func(ctx context.Context, s shop, token redlock.Token) error {
+	{name: "goroutines", run: func(ctx context.Context, s service, token redlock.Token) error {
 		errs := make(chan error)
-		for id := range 2 {
+		const newStock = 7
+		for _, id := range []int{stockRow, otherRow} {
 			go func() {
 				const set = `UPDATE stock SET n = $1, token = $2 WHERE id = $3 AND token <= $4`
-				_, err := s.db.ExecContext(ctx, s.sql(set), 7, token, id+1, token)
+				_, err := s.db.ExecContext(ctx, s.sql(set), newStock, token, id, token)
 				errs <- err
 			}()
 		}
 		return errors.Join(<-errs, <-errs)
 	}},
 
-	{name: "no guard", brokenOn: everywhere, run: func(ctx context.Context, s shop, token redlock.Token) error {
-		return s.addPlain(ctx, s.db, token)
+	// Code that loses or repeats an update.
+	{name: "no guard", brokenOn: allDrivers, run: func(ctx context.Context, s service, token redlock.Token) error {
+		return s.addPlain(ctx, s.db)
 	}},
-	{name: "a plain read", brokenOn: everywhere, run: func(ctx context.Context, s shop, token redlock.Token) error {
+	{name: "a plain read", brokenOn: allDrivers, run: func(ctx context.Context, s service, token redlock.Token) error {
 		n, err := s.read(ctx, s.db)
 		if err != nil {
 			return err
 		}
-		return s.guard.Set(ctx, s.db, 1, token, n+s.n)
+		return s.guard.Set(ctx, s.db, stockRow, token, n+s.amount)
 	}},
 	{
 		name:     "a transaction without a guard",
-		brokenOn: "postgres mysql", // SQLite has one writer at a time
-		run: func(ctx context.Context, s shop, token redlock.Token) error {
-			return s.inTransaction(ctx, func(tx *sql.Tx) error { return s.addPlain(ctx, tx, token) })
+		brokenOn: []string{"postgres", "mysql"}, // SQLite has one writer at a time
+		run: func(ctx context.Context, s service, token redlock.Token) error {
+			return s.inTransaction(ctx, func(tx *sql.Tx) error { return s.addPlain(ctx, tx) })
 		},
 	},
-	{name: "a retry of COMMIT", brokenOn: everywhere, run: func(ctx context.Context, s shop, _ redlock.Token) error {
+	{name: "a retry of COMMIT", brokenOn: allDrivers, run: func(ctx context.Context, s service, _ redlock.Token) error {
 		add := func(tx *sql.Tx) error {
-			_, err := tx.ExecContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`), s.n)
+			_, err := tx.ExecContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`), s.amount)
 			return err
 		}
 		if s.inTransaction(ctx, add) == nil {
@@ -154,9 +167,9 @@ var sections = []section{
 	}},
 	{
 		name:     "readers that write",
-		brokenOn: everywhere,
+		brokenOn: allDrivers,
 		options:  []redlock.Option{redlock.WithShared()},
-		run: func(ctx context.Context, s shop, token redlock.Token) error {
+		run: func(ctx context.Context, s service, token redlock.Token) error {
 			return s.addGuarded(ctx, s.db, token)
 		},
 	},
@@ -177,7 +190,8 @@ func TestExploreJudgesSectionsOnSQLite(t *testing.T) {
 	exploreAll(t, "sqlite3", sqliteDSN(t), stock)
 }
 
-// stockScenario creates the table, and returns a scenario without calls.
+// stockScenario creates the stock table, and returns a scenario that resets and reads it. The caller
+// adds the code under test.
 func stockScenario(t *testing.T, driver, dsn string) redlocktest.Scenario {
 	db := openDB(t, driver, dsn)
 	mustExec(t, db,
@@ -199,7 +213,7 @@ func stockScenario(t *testing.T, driver, dsn string) redlocktest.Scenario {
 	}
 }
 
-// noFailure is the wantReport of correct code, which must pass without a warning.
+// noFailure is the wantReport for correct code, which must pass without a warning.
 const noFailure = ""
 
 // assertVerdict explores a scenario. Unless wantReport is noFailure, Explore must fail with a report that
@@ -222,14 +236,15 @@ func exploreAll(t *testing.T, driver, dsn string, g guard) {
 		t.Run(c.name, func(t *testing.T) {
 			s := stockScenario(t, driver, dsn)
 			s.A = func(ctx context.Context, p *redlocktest.Process) error {
-				shop := shop{locks: p.Client, db: p.OpenDB(driver, dsn), guard: g, mysql: driver == "mysql", n: 1}
-				return shop.locks.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) error {
-					return c.run(ctx, shop, l.Token())
+				db := p.OpenDB(driver, dsn)
+				svc := service{locks: p.Client, db: db, guard: g, mysql: driver == "mysql", amount: 1}
+				return svc.locks.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) error {
+					return c.run(ctx, svc, l.Token())
 				}, c.options...)
 			}
 
 			wantReport := noFailure
-			if strings.Contains(c.brokenOn, driver) {
+			if slices.Contains(c.brokenOn, driver) {
 				wantReport = `A UPDATE stock SET .* -> \d rows? +\(explore_test.go:\d+`
 			}
 			assertVerdict(t, s, wantReport)

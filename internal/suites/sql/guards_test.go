@@ -18,10 +18,7 @@ import (
 // readers is the number of concurrent readers in the tests of read locks.
 const readers = 8
 
-// claims must hold for the row guard on each database. Each starts with the invoices 1 to 3.
-//
-// The helpers take a connection, an invoice and a token, in that order. So d.set(d.db, 1, 33, "sent")
-// writes to invoice 1 with token 33, outside any transaction.
+// rowGuardTests run on each database, and each starts with a new invoice table; see testRowGuard.
 var rowGuardTests = []struct {
 	name string
 	test func(database)
@@ -46,47 +43,49 @@ var rowGuardTests = []struct {
 	{name: "concurrent holders lose no update", test: testConcurrentHolders},
 }
 
-// Each token and value is also the key of a row, so an argument in the wrong place changes that row.
+// Each token and total is also the ID of a row, so an argument in the wrong place changes that row.
 func testOperationsChangeOnlyTheirRow(d database) {
-	require.NoError(d, d.set(d.db, 1, 2, "sent"))
-	d.assertInvoices("sent/3/2 open/20/0 open/30/0")
+	const earlier, later redlock.Token = invoice2, invoice3
+	require.NoError(d, d.set(d.db, invoice1, earlier, "sent"))
+	d.assertFirstInvoice(invoice{state: "sent", total: writtenTotal, token: earlier})
 
-	d.assertState(d.db, 1, 3, "sent")
+	d.assertState(d.db, invoice1, later, "sent") // also stores the later token
 
-	_, err := d.get(d.db, 1, 2)
-	d.requireStale(err, 2, 3)
-	d.requireStale(d.getForUpdate(d.db, 1, 2), 2, 3)
-	d.requireStale(d.set(d.db, 1, 2, "paid"), 2, 3)
-	d.assertInvoices("sent/3/3 open/20/0 open/30/0")
+	_, err := d.get(d.db, invoice1, earlier)
+	d.requireStale(err, earlier, later)
+	d.requireStale(d.getForUpdate(d.db, invoice1, earlier), earlier, later)
+	d.requireStale(d.set(d.db, invoice1, earlier, "paid"), earlier, later)
+	d.assertFirstInvoice(invoice{state: "sent", total: writtenTotal, token: later})
 }
 
+// MySQL counts no row for an UPDATE that changes nothing. The guard must not mistake that for a refusal.
 func testRepeatedWrite(d database) {
 	tx := d.begin(readWrite)
-	d.assertState(tx, 1, 33, "open")
-	require.NoError(d, d.set(tx, 1, 33, "sent"))
-	require.NoError(d, d.set(tx, 1, 33, "sent"))
+	d.assertState(tx, invoice1, holderToken, "open")
+	require.NoError(d, d.set(tx, invoice1, holderToken, "sent"))
+	require.NoError(d, d.set(tx, invoice1, holderToken, "sent"))
 	require.NoError(d, tx.Commit())
 
-	require.NoError(d, d.set(d.db, 1, 33, "sent"))
-	require.NoError(d, d.getForUpdate(d.db, 1, 33))
+	require.NoError(d, d.set(d.db, invoice1, holderToken, "sent"))
+	require.NoError(d, d.getForUpdate(d.db, invoice1, holderToken))
 
-	d.requireStale(d.set(d.db, 1, 32, "sent"), 32, 33) // the same values
+	d.requireStale(d.set(d.db, invoice1, predecessorToken, "sent"), predecessorToken, holderToken) // the same values
 }
 
 func testLargeTokens(d database) {
-	const largest = 1<<53 - 1
-	require.NoError(d, d.set(d.db, 1, largest-1, "sent"))
-	d.assertState(d.db, 1, largest, "sent")
+	const largest = 1<<53 - 1 // the largest valid token
+	require.NoError(d, d.set(d.db, invoice1, largest-1, "sent"))
+	d.assertState(d.db, invoice1, largest, "sent")
 
-	d.requireStale(d.set(d.db, 1, largest-1, "paid"), largest-1, largest)
-	require.ErrorIs(d, d.set(d.db, 1, largest+1, "paid"), redlock.ErrInvalid)
+	d.requireStale(d.set(d.db, invoice1, largest-1, "paid"), largest-1, largest)
+	require.ErrorIs(d, d.set(d.db, invoice1, largest+1, "paid"), redlock.ErrInvalid)
 }
 
 func testMissingRow(d database) {
-	_, err := d.get(d.db, 4, 33)
+	_, err := d.get(d.db, missingInvoice, holderToken)
 	require.ErrorIs(d, err, sql.ErrNoRows)
-	require.ErrorIs(d, d.getForUpdate(d.db, 4, 33), sql.ErrNoRows)
-	require.ErrorIs(d, d.set(d.db, 4, 33, "sent"), sql.ErrNoRows)
+	require.ErrorIs(d, d.getForUpdate(d.db, missingInvoice, holderToken), sql.ErrNoRows)
+	require.ErrorIs(d, d.set(d.db, missingInvoice, holderToken, "sent"), sql.ErrNoRows)
 }
 
 // A pausingQueryer calls meanwhile just before the statement with the given number, counted from 1.
@@ -115,12 +114,15 @@ func (p *pausingQueryer) QueryRowContext(ctx context.Context, query string, args
 
 // Set may succeed or report the missing row, but it must not report success without having written.
 func testRowInsertedDuringSet(d database) {
-	insertRow := func() { d.exec(`INSERT INTO invoice VALUES (4, 'open', 40, 33)`) }
+	insertRow := func() {
+		d.exec(fmt.Sprintf(`INSERT INTO invoice VALUES (%d, 'open', 40, %d)`, missingInvoice, holderToken))
+	}
+	db := &pausingQueryer{Queryer: d.db, statement: 2, meanwhile: insertRow}
 
-	err := d.set(&pausingQueryer{Queryer: d.db, statement: 2, meanwhile: insertRow}, 4, 33, "sent")
+	err := d.set(db, missingInvoice, holderToken, "sent")
 
 	if err == nil {
-		d.assertState(d.db, 4, 33, "sent")
+		d.assertState(d.db, missingInvoice, holderToken, "sent")
 	} else {
 		require.ErrorIs(d, err, sql.ErrNoRows)
 	}
@@ -129,28 +131,34 @@ func testRowInsertedDuringSet(d database) {
 func testNullToken(d database) {
 	d.exec(`UPDATE invoice SET token = NULL`)
 
-	_, err := d.get(d.db, 1, 33)
+	_, err := d.get(d.db, invoice1, holderToken)
 	require.ErrorContains(d, err, "NULL")
-	require.ErrorContains(d, d.set(d.db, 1, 33, "sent"), "NULL")
+	require.ErrorContains(d, d.set(d.db, invoice1, holderToken, "sent"), "NULL")
 }
 
 func testDuplicateKey(d database) {
 	d.exec(`DROP TABLE invoice`)
 	d.exec(`CREATE TABLE invoice (id BIGINT, state TEXT, total BIGINT, token BIGINT)`)
-	d.exec(`INSERT INTO invoice VALUES (1, 'open', 10, 33), (1, 'open', 10, 33)`)
+	d.exec(fmt.Sprintf(`INSERT INTO invoice VALUES (1, 'open', 10, %[1]d), (1, 'open', 10, %[1]d)`, holderToken))
 	d.exec(`INSERT INTO invoice VALUES (2, 'open', 20, 0), (2, 'open', 20, 0)`)
 	d.exec(`INSERT INTO invoice VALUES (3, 'open', 30, 0)`)
 
 	const want = "2 rows have this key, but the column id must be unique"
-	for id := 1; id <= 2; id++ {
-		_, err := d.get(d.db, id, 33)
+	for _, id := range []int{invoice1, invoice2} {
+		_, err := d.get(d.db, id, holderToken)
 		require.ErrorContains(d, err, want, "invoice %d", id)
-		require.ErrorContains(d, d.set(d.db, id, 33, "sent"), want, "invoice %d", id)
-		require.ErrorContains(d, d.getForUpdate(d.db, id, 33), want, "invoice %d", id)
+		require.ErrorContains(d, d.set(d.db, id, holderToken, "sent"), want, "invoice %d", id)
+		require.ErrorContains(d, d.getForUpdate(d.db, id, holderToken), want, "invoice %d", id)
 	}
 
-	require.NoError(d, d.set(d.db, 3, 33, "sent"))
-	d.assertInvoices("open/10/33 open/10/33 open/20/0 open/20/0 sent/3/33")
+	require.NoError(d, d.set(d.db, invoice3, holderToken, "sent"))
+	d.assertInvoices(
+		invoice{state: "open", total: 10, token: holderToken},
+		invoice{state: "open", total: 10, token: holderToken},
+		invoice{state: "open", total: 20},
+		invoice{state: "open", total: 20},
+		invoice{state: "sent", total: writtenTotal, token: holderToken},
+	)
 }
 
 func testNarrowColumn(d database) {
@@ -169,16 +177,16 @@ func testNarrowColumn(d database) {
 		d.exec(`CREATE TABLE invoice (id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token ` + kind + `)`)
 		d.exec(`INSERT INTO invoice VALUES (1, 'open', 10, '0')`)
 
-		laterErr := d.set(d.db, 1, token+1, "sent")
-		staleErr := d.set(d.db, 1, token, "paid")
+		laterErr := d.set(d.db, invoice1, token+1, "sent")
+		staleErr := d.set(d.db, invoice1, token, "paid")
 
 		if !isNarrow {
 			require.NoError(d, laterErr, kind)
 			d.requireStale(staleErr, token, token+1)
-			d.assertState(d.db, 1, token+1, "sent")
+			d.assertState(d.db, invoice1, token+1, "sent")
 			continue
 		}
-		_, getErr := d.get(d.db, 1, token+1)
+		_, getErr := d.get(d.db, invoice1, token+1)
 		require.ErrorContains(d, laterErr, cause, kind)
 		require.ErrorContains(d, staleErr, cause, kind)
 		require.ErrorContains(d, getErr, cause, kind)
@@ -187,22 +195,25 @@ func testNarrowColumn(d database) {
 	}
 }
 
-// In alphabetical order, 9 comes after 10.
+// Compared as text, token 9 would count as later than token 10.
 func testTextColumn(d database) {
 	d.exec(`DROP TABLE invoice`)
 	d.exec(`CREATE TABLE invoice (id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token VARCHAR(20))`)
 	d.exec(`INSERT INTO invoice VALUES (1, 'open', 10, '10'), (2, 'open', 20, '9')`)
 
-	d.requireStale(d.set(d.db, 1, 9, "paid"), 9, 10)
-	d.requireStale(d.getForUpdate(d.db, 1, 9), 9, 10)
-	require.NoError(d, d.set(d.db, 1, 11, "sent"))
+	d.requireStale(d.set(d.db, invoice1, 9, "paid"), 9, 10)
+	d.requireStale(d.getForUpdate(d.db, invoice1, 9), 9, 10)
+	require.NoError(d, d.set(d.db, invoice1, 11, "sent"))
 
-	err := d.set(d.db, 2, 10, "sent")
+	err := d.set(d.db, invoice2, 10, "sent")
 	if d.driver == "mysql" { // MySQL converts the text to a number before it compares
 		require.NoError(d, err)
 	} else {
 		require.ErrorContains(d, err, "must be a BIGINT")
-		d.assertInvoices("sent/3/11 open/20/9")
+		d.assertInvoices(
+			invoice{state: "sent", total: writtenTotal, token: 11},
+			invoice{state: "open", total: 20, token: 9},
+		)
 	}
 }
 
@@ -213,7 +224,7 @@ func testTokenColumnAsValue(d database) {
 		set = fence.MySQL(table).Set
 	}
 
-	require.ErrorIs(d, set(d.ctx, d.db, 1, 33, 0), redlock.ErrInvalid)
+	require.ErrorIs(d, set(d.ctx, d.db, invoice1, holderToken, 0), redlock.ErrInvalid)
 }
 
 // One goroutine has all transactions open, so a reader that waited for another would hang.
@@ -221,31 +232,34 @@ func testTokenColumnAsValue(d database) {
 func testReadersInTransactions(d database) {
 	ctx, token := d.sharedLock()
 	if d.driver == "sqlite3" {
-		d.ctx = ctx
+		d.ctx = ctx // on SQLite, only the shared lock's context marks a transaction as read-only
 	}
 
 	var all []*sql.Tx
 	for i := range readers {
-		d.assertState(d.db, 1, token, "open")
-		d.assertState(d.db, 2, token, "open")
+		d.assertState(d.db, invoice1, token, "open")
+		d.assertState(d.db, invoice2, token, "open")
+		// Only PostgreSQL needs READ ONLY, so elsewhere half of the readers omit it.
 		isReadOnly := d.driver == "postgres" || i >= readers/2
 		all = append(all, d.begin(isReadOnly))
 	}
 
-	for step := range 2 {
+	ids := []int{invoice1, invoice2}
+	for step := range ids {
 		for i, tx := range all {
-			d.assertState(tx, 1+(i+step)%2, token, "open")
+			d.assertState(tx, ids[(i+step)%len(ids)], token, "open")
 		}
 	}
 
-	require.NoError(d, d.set(d.db, 1, token+1, "sent")) // nor does the next writer wait
+	require.NoError(d, d.set(d.db, invoice1, token+1, "sent")) // nor does the next writer wait
 	for _, tx := range all {
 		require.NoError(d, tx.Commit())
 	}
 }
 
 func testFirstReaders(d database) {
-	for token := redlock.Token(1); token <= 20; token++ {
+	const lastToken = 20
+	for token := redlock.Token(1); token <= lastToken; token++ {
 		// No reader writes the token before all have found that it is new.
 		var found, all sync.WaitGroup
 		found.Add(readers)
@@ -256,28 +270,28 @@ func testFirstReaders(d database) {
 
 		for range readers {
 			db := &pausingQueryer{Queryer: d.db, statement: 2, meanwhile: awaitOthers}
-			all.Go(func() { d.assertState(db, 1, token, "open") })
+			all.Go(func() { d.assertState(db, invoice1, token, "open") })
 		}
 		all.Wait()
 	}
 
-	d.requireStale(d.set(d.db, 1, 19, "sent"), 19, 20)
+	d.requireStale(d.set(d.db, invoice1, lastToken-1, "sent"), lastToken-1, lastToken)
 }
 
 func testStaleReader(d database) {
 	var token redlock.Token
 	d.ctx, token = d.sharedLock()
-	d.assertState(d.db, 1, token, "open")
+	d.assertState(d.db, invoice1, token, "open")
 	tx, late := d.begin(readOnly), d.begin(readOnly)
-	d.assertState(tx, 1, token, "open")
+	d.assertState(tx, invoice1, token, "open")
 
-	require.NoError(d, d.set(d.db, 1, token+1, "sent"))
+	require.NoError(d, d.set(d.db, invoice1, token+1, "sent"))
 	if d.snapshots {
-		d.assertState(tx, 1, token, "open")
+		d.assertState(tx, invoice1, token, "open")
 		tx = late // has no snapshot yet
 	}
 
-	state, err := d.get(tx, 1, token)
+	state, err := d.get(tx, invoice1, token)
 	d.requireStale(err, token, token+1)
 	assert.Empty(d, state, "a refused Get should return no data")
 }
@@ -289,13 +303,14 @@ func testOvertakenRead(d database) {
 		overtaken = false
 		overtake := func() {
 			overtaken = true
-			require.NoError(d, d.set(d.db, 1, 34, "sent"))
+			require.NoError(d, d.set(d.db, invoice1, successorToken, "sent"))
 		}
+		db := &pausingQueryer{Queryer: d.db, statement: statement, meanwhile: overtake}
 
-		state, err := d.get(&pausingQueryer{Queryer: d.db, statement: statement, meanwhile: overtake}, 1, 33)
+		state, err := d.get(db, invoice1, holderToken)
 
 		if overtaken {
-			d.requireStale(err, 33, 34)
+			d.requireStale(err, holderToken, successorToken)
 		}
 		assert.NotEqual(d, "sent", state, "Get was overtaken before statement %d", statement)
 	}
@@ -308,35 +323,39 @@ func testOldSnapshot(d database) {
 		seen      int // the token in the snapshot
 		operation func(*sql.Tx) error
 	}{
-		{name: "Set", seen: 33, operation: func(tx *sql.Tx) error { return d.set(tx, 1, 33, "paid") }},
-		{name: "GetForUpdate", seen: 33, operation: func(tx *sql.Tx) error { return d.getForUpdate(tx, 1, 33) }},
-		{name: "Get", seen: 32, operation: func(tx *sql.Tx) error {
-			_, err := d.get(tx, 1, 33)
+		{name: "Set", seen: holderToken, operation: func(tx *sql.Tx) error {
+			return d.set(tx, invoice1, holderToken, "paid")
+		}},
+		{name: "GetForUpdate", seen: holderToken, operation: func(tx *sql.Tx) error {
+			return d.getForUpdate(tx, invoice1, holderToken)
+		}},
+		{name: "Get", seen: predecessorToken, operation: func(tx *sql.Tx) error {
+			_, err := d.get(tx, invoice1, holderToken)
 			return err
 		}},
 	} {
 		d.exec(fmt.Sprintf(`UPDATE invoice SET token = %d WHERE id = 1`, c.seen))
 		tx := d.begin(readWrite)
 		require.NoError(d, tx.QueryRowContext(d.ctx, `SELECT token FROM invoice WHERE id = 1`).Scan(new(int)))
-		d.assertState(d.db, 1, 34, "open")
+		d.assertState(d.db, invoice1, successorToken, "open")
 
 		err := c.operation(tx)
 
 		assert.True(d, isStaleOrConflict(err), "%s returned %v, want a refusal", c.name, err)
 		require.NoError(d, tx.Rollback())
-		d.assertInvoices("open/10/34 open/20/0 open/30/0")
+		d.assertFirstInvoice(invoice{state: "open", total: initialTotal, token: successorToken})
 	}
 }
 
 func testGetForUpdateBlocks(d database) {
-	d.assertState(d.db, 1, 33, "open")
+	d.assertState(d.db, invoice1, holderToken, "open")
 	tx := d.begin(readWrite)
-	require.NoError(d, d.getForUpdate(tx, 1, 33))
+	require.NoError(d, d.getForUpdate(tx, invoice1, holderToken))
 	d.assertFirstRowLocked()
 
 	var later sync.WaitGroup
-	later.Go(func() { d.assertState(d.db, 1, 34, "sent") })
-	require.NoError(d, d.set(tx, 1, 33, "sent"))
+	later.Go(func() { d.assertState(d.db, invoice1, successorToken, "sent") })
+	require.NoError(d, d.set(tx, invoice1, holderToken, "sent"))
 	require.NoError(d, tx.Commit())
 	later.Wait()
 }
@@ -347,18 +366,18 @@ func testGetLocksTheRow(d database) {
 	shared, token := d.sharedLock()
 	read := d.guard.Get
 	if d.driver == "mysql" {
-		read = d.guard.GetForUpdate
+		read = d.guard.GetForUpdate // MySQL.Get assumes a read-only transaction
 	}
 	assertLocks := func(ctx context.Context, token redlock.Token) {
-		d.assertState(d.db, 1, token, "open")
+		d.assertState(d.db, invoice1, token, "open")
 		tx := d.begin(readWrite)
-		require.NoError(d, read(ctx, tx, 1, token, new(string), new(int)))
+		require.NoError(d, read(ctx, tx, invoice1, token, new(string), new(int)))
 		d.assertFirstRowLocked()
 		require.NoError(d, tx.Commit())
 	}
 
 	assertLocks(d.ctx, token)
-	if d.driver != "sqlite3" {
+	if d.driver != "sqlite3" { // on SQLite, this context means that the transaction is read-only
 		assertLocks(shared, token)
 	}
 	assertLocks(shared, token+1) // the token of another lock
@@ -367,17 +386,18 @@ func testGetLocksTheRow(d database) {
 // The holders use the invoice's state as a counter, which must end at the number of accepted writes.
 func testConcurrentHolders(d database) {
 	d.exec(`UPDATE invoice SET state = '0'`)
+	const holders, attempts = 4, 25
 	var last, accepted atomic.Int64
 	var all sync.WaitGroup
 
-	for range 4 {
+	for range holders {
 		all.Go(func() {
-			for range 25 {
+			for range attempts {
 				token := last.Add(1)
-				text, err := d.get(d.db, 1, token)
+				text, err := d.get(d.db, invoice1, token)
 				if err == nil {
 					n, _ := strconv.Atoi(text)
-					err = d.set(d.db, 1, token, strconv.Itoa(n+1))
+					err = d.set(d.db, invoice1, token, strconv.Itoa(n+1))
 				}
 				if err == nil {
 					accepted.Add(1)
@@ -389,6 +409,6 @@ func testConcurrentHolders(d database) {
 	}
 	all.Wait()
 
-	d.assertState(d.db, 1, last.Add(1), fmt.Sprint(accepted.Load()))
+	d.assertState(d.db, invoice1, last.Add(1), fmt.Sprint(accepted.Load()))
 	assert.NotZero(d, accepted.Load(), "accepted writes")
 }

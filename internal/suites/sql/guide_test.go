@@ -242,6 +242,10 @@ func TestRecipeForMySQLPassesExplore(t *testing.T) {
 	})
 }
 
+// initialMugs is the stock that resetRecipes and newItemsOnMariaDB insert.
+const initialMugs = 10
+
+// resetRecipes restores the rows with which each recipe starts.
 const resetRecipes = `DELETE FROM item; DELETE FROM lock_tokens; DELETE FROM booking; DELETE FROM account;
 	INSERT INTO item (name, stock) VALUES ('mug', 10), ('cup', 10), ('slot 0', 10), ('slot 1', 10);
 	INSERT INTO booking VALUES ('aisle', '1'), ('middle', '2');
@@ -265,7 +269,7 @@ func readRecipeState(db *sql.DB) (state []string, err error) {
 	return state, rows.Err()
 }
 
-// A recipeReport keeps the failure with which Explore would fail the test.
+// A recipeReport records Explore's failure message instead of failing the test.
 type recipeReport struct {
 	testing.TB
 	failure string
@@ -290,11 +294,12 @@ func newRecipeSQLite(t *testing.T) (db *sql.DB, dsn string) {
 }
 
 func TestGORMSaveTurnsARefusedUpdateIntoAnUpsert(t *testing.T) {
+	const successorStock = 8
 	db, _ := newRecipeSchema(t, postgresDSN(t), "save")
-	require.NoError(t, items.Set(t.Context(), db, "mug", 34, 8)) // token 34, stock 8
+	require.NoError(t, items.Set(t.Context(), db, "mug", successorToken, successorStock))
 	orm, err := gormOver(db)
 	require.NoError(t, err)
-	stale := itemModel{Name: "mug", Stock: 9, Token: 33}
+	stale := itemModel{Name: "mug", Stock: 9, Token: holderToken}
 
 	result := orm.Where("token <= ?", stale.Token).Save(&stale)
 
@@ -348,19 +353,21 @@ func TestPausedTransactionBlocksSuccessorsUntilTheServerAbortsIt(t *testing.T) {
 				return tx
 			}
 
+			// While the transaction is open, each successor times out waiting for the row.
 			paused := begin()
-			require.NoError(t, table.Set(ctx, paused, "mug", 33, 9))
-			for _, token := range []redlock.Token{34, 35} {
+			require.NoError(t, table.Set(ctx, paused, "mug", holderToken, initialMugs-1))
+			for _, token := range []redlock.Token{successorToken, successorToken + 1} {
 				successor := begin()
 				mustExec(t, successor, test.lockTimeout)
 				require.ErrorContains(t, table.GetForUpdate(ctx, successor, "mug", token, new(int)), "timeout")
 				require.NoError(t, successor.Rollback())
 			}
 
+			// An idle timeout makes the server roll it back, which frees the row.
 			mustExec(t, paused, test.idleLimit)
 			var stock int
-			require.NoError(t, table.GetForUpdate(ctx, db, "mug", 36, &stock))
-			assert.Equal(t, 10, stock, "the paused holder's write should have been rolled back")
+			require.NoError(t, table.GetForUpdate(ctx, db, "mug", successorToken+2, &stock))
+			assert.Equal(t, initialMugs, stock, "the paused holder's write should have been rolled back")
 			assert.Error(t, paused.Commit())
 		})
 	}
@@ -370,6 +377,6 @@ func TestPausedTransactionBlocksSuccessorsUntilTheServerAbortsIt(t *testing.T) {
 func newItemsOnMariaDB(t *testing.T) (db *sql.DB, dsn string) {
 	dsn = mariaDSN(t)
 	db = openDB(t, "mysql", dsn)
-	mustExec(t, db, recipeSchema[0], `INSERT INTO item (name, stock) VALUES ('mug', 10)`)
+	mustExec(t, db, createItemTable, `INSERT INTO item (name, stock) VALUES ('mug', 10)`)
 	return db, dsn
 }

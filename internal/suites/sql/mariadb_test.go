@@ -19,12 +19,13 @@ import (
 )
 
 // mysqlServer returns the server named by QUORUMLOCK_MYSQL_DSN. Without one, MariaDB executes the
-// statements as MySQL would read them. The DSN ends where another parameter can follow, and
+// statements as MySQL would read them. The DSN ends in "?" or "&", ready for another parameter, and
 // isolation is the name of the parameter for the isolation level.
 func mysqlServer(t *testing.T) (dsn, isolation string) {
 	switch dsn = os.Getenv("QUORUMLOCK_MYSQL_DSN"); {
 	case dsn == "":
-		return new(countingDialer).mysqlDSN(mariaDSN(t), true) + "?innodb_snapshot_isolation=OFF&", "tx_isolation"
+		dialer := &countingDialer{asMySQL: true}
+		return dialer.mysqlDSN(mariaDSN(t)) + "?innodb_snapshot_isolation=OFF&", "tx_isolation"
 	case strings.Contains(dsn, "?"):
 		return dsn + "&", "transaction_isolation"
 	}
@@ -65,10 +66,10 @@ func mariaDSN(t testing.TB) string {
 	require.NoError(t, err)
 	defer db.Close()
 
-	late := await.Until(ctx, 10*time.Millisecond, func() bool {
+	timeoutErr := await.Until(ctx, 10*time.Millisecond, func() bool {
 		err = db.PingContext(ctx)
 		return err == nil || server.Ended()
 	})
-	require.NoError(t, errors.Join(late, err), "starting MariaDB:\n%s", &log)
+	require.NoError(t, errors.Join(timeoutErr, err), "starting MariaDB:\n%s", &log)
 	return dsn
 }

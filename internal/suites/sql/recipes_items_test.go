@@ -31,12 +31,18 @@ func TestWithItemsReportsWhyItsLockEnded(t *testing.T) {
 			return withItems(t.Context(), locks.Client, db, []string{"cup", "mug"}, work)
 		}
 
-		require.NoError(t, transfer(func() { time.Sleep(redlock.DefaultTTL / 2) }))
-		require.ErrorIs(t, transfer(func() { time.Sleep(redlock.DefaultTTL) }), redlock.ErrExpired)
-		require.ErrorIs(t, transfer(func() { locks.Steal("lock:item:mug") }), redlock.ErrLost)
+		finishInTime := func() { time.Sleep(redlock.DefaultTTL / 2) }
+		outlastLease := func() { time.Sleep(redlock.DefaultTTL) }
+		loseOneLock := func() { locks.Steal("lock:item:mug") }
+
+		require.NoError(t, transfer(finishInTime))
+		require.ErrorIs(t, transfer(outlastLease), redlock.ErrExpired)
+		require.ErrorIs(t, transfer(loseOneLock), redlock.ErrLost)
 	})
 }
 
+// withItems holds the cup's lock while it waits for the mug's, so a long wait would block every caller
+// that needs only the cup.
 func TestWithItemsFreesItsLocksSoonWhileWithItemHoldsAnother(t *testing.T) {
 	useSQLiteTokens(t)
 	synctest.Test(t, func(t *testing.T) {

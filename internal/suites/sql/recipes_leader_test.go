@@ -58,10 +58,12 @@ func TestLeadWorkersReturnsOnShutdown(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 
+		// It returns as soon as its context is done.
 		start := time.Now()
 		require.ErrorIs(t, leadWorkers(ctx, locks.Client, fail), context.DeadlineExceeded)
 		assert.Equal(t, timeout, time.Since(start))
 
+		// It also returns if the client is closed.
 		time.AfterFunc(timeout, func() { locks.Close() })
 		require.ErrorIs(t, leadWorkers(testenv.Bounded(t), locks.Client, fail), redlock.ErrClosed)
 	})
@@ -85,6 +87,7 @@ func TestLeadWorkersResumesAfterPostgreSQLAndRedisRestart(t *testing.T) {
 	require.NoError(t, err)
 	defer locks.Close()
 
+	// The leader commits transactions in a loop. working is true from its first commit until it fails.
 	var working atomic.Bool
 	worker := func(ctx context.Context) error {
 		defer working.Store(false)

@@ -24,19 +24,19 @@ import (
 // 30 s, and cancels a job after an hour.
 func TestRunScheduledRunsOnceOrReportsAnError(t *testing.T) {
 	for name, test := range map[string]struct {
-		spread time.Duration // how much later the second instance starts
-		outage time.Duration // how long the masters are down at first
-		work   time.Duration
-		runs   int64
-		err    error
+		spread   time.Duration // how much later the second instance starts
+		outage   time.Duration // how long the masters are down at first
+		work     time.Duration
+		wantRuns int64
+		wantErr  error
 	}{
-		"a short job":                {runs: 1},
-		"a late instance":            {spread: 14 * time.Second, runs: 1},
-		"a wait beyond the hold":     {spread: 16 * time.Second, runs: 2},
-		"a job longer than the hold": {work: 50 * time.Minute, runs: 1},
-		"a hung job":                 {work: 2 * time.Hour, err: redlock.ErrExpired},
-		"a short outage":             {outage: 10 * time.Second, runs: 1},
-		"a long outage":              {outage: time.Minute, err: redlock.ErrNoQuorum},
+		"a short job":                {wantRuns: 1},
+		"a late instance":            {spread: 14 * time.Second, wantRuns: 1},
+		"a wait beyond the hold":     {spread: 16 * time.Second, wantRuns: 2},
+		"a job longer than the hold": {work: 50 * time.Minute, wantRuns: 1},
+		"a hung job":                 {work: 2 * time.Hour, wantErr: redlock.ErrExpired},
+		"a short outage":             {outage: 10 * time.Second, wantRuns: 1},
+		"a long outage":              {outage: time.Minute, wantErr: redlock.ErrNoQuorum},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -68,13 +68,15 @@ func TestRunScheduledRunsOnceOrReportsAnError(t *testing.T) {
 				locks.Start()
 				instances.Wait()
 
-				assert.Equal(t, test.runs, runs.Load(), "completed runs")
-				assert.ErrorIs(t, errors.Join(results...), test.err)
+				assert.Equal(t, test.wantRuns, runs.Load(), "completed runs")
+				assert.ErrorIs(t, errors.Join(results...), test.wantErr)
 			})
 		})
 	}
 }
 
+// runScheduled ignores ErrHeld for the job's own lock, but must not ignore it for a lock that the job
+// needs.
 func TestRunScheduledReportsErrHeldFromInsideTheJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
@@ -88,6 +90,8 @@ func TestRunScheduledReportsErrHeldFromInsideTheJob(t *testing.T) {
 	})
 }
 
+// The second instance waits 15 s for each job that the first has run. In a loop, these waits add up to
+// more than the minimum hold of 30 s, so it finds the later locks free and runs their jobs again.
 func TestRunScheduledRepeatsJobsUnlessEachHasItsOwnGoroutine(t *testing.T) {
 	for name, test := range map[string]struct {
 		ownGoroutine, wantRepeat bool
@@ -97,7 +101,7 @@ func TestRunScheduledRepeatsJobsUnlessEachHasItsOwnGoroutine(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				const jobs = 4
+				const jobs = 4 // enough to outlast the hold
 				locks := redlocktest.New(t)
 				var runs atomic.Int64
 				job := func(context.Context, *redlock.Lock) error {
@@ -134,10 +138,10 @@ type jobService struct {
 // newJobService creates new tables, including the manual's table of job runs.
 func newJobService(t *testing.T, server testbed, locks *redlock.Client) jobService {
 	b := server.withNewTables(t)
-	db := b.open("")
+	db := b.open()
 	create := testenv.ReadPage(t, "../../../docs/guide/go-recipes.md").Code("CREATE TABLE job_run")
 	mustExec(t, db, `DROP TABLE IF EXISTS job_run`, create)
-	return jobService{service: b.service(locks, db, 1), due: time.Now().Round(time.Hour)}
+	return jobService{service: b.newService(locks, db), due: time.Now().Round(time.Hour)}
 }
 
 func (s jobService) runWithoutID(ctx context.Context) error {
@@ -204,7 +208,7 @@ func TestPausedWaiterRepeatsAJobUnlessItsIDHasTheScheduledTime(t *testing.T) {
 				}
 				waiter := first
 				waiter.locks = locks.NewClient(redlock.WithClock(pausePastHold))
-				waiter.due = first.due.In(time.FixedZone("another zone", 5400)) // must not change the ID
+				waiter.due = first.due.In(time.FixedZone("another zone", 90*60)) // must not change the ID
 
 				require.NoError(t, test.run(first, t.Context()))
 				time.Sleep(2 * time.Second)
@@ -243,7 +247,7 @@ func TestRunIdempotentDoesNotRecordAFailedRun(t *testing.T) {
 		fail := func(context.Context, *sql.Tx) error { return failure }
 
 		require.ErrorIs(t, runIdempotent(t.Context(), s.locks, s.db, "lock:report", s.due, fail), failure)
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // past the minimum hold
 		require.NoError(t, s.runWithScheduledTime(t.Context()))
 
 		s.assertRuns(t, 1)

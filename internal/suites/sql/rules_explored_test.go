@@ -11,13 +11,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// This file has the variants of rules_test.go for which Explore chooses the timing.
+// This file has the variants for rules_test.go whose timing Explore chooses. Two services run the same
+// method at once. The method is wrong if a pause or a delayed request can make it lose or repeat an
+// update of the stock.
 
 // add reads and writes the stock. It relies on its caller to guard the transaction.
-func (s service) add(ctx context.Context, tx *sql.Tx) error { return s.addPlain(ctx, tx, 0) }
+func (s service) add(ctx context.Context, tx *sql.Tx) error { return s.addPlain(ctx, tx) }
 
 // order returns a name that the other service does not use.
-func (s service) order() string { return fmt.Sprint("order:", s.n) }
+func (s service) order() string { return fmt.Sprint("order:", s.amount) }
 
 // locked returns a call that runs under the lock of the stock.
 func locked(call serviceCall) serviceCall {
@@ -36,7 +38,7 @@ func (s service) addInWithItem(ctx context.Context) error {
 // addInWithItems names the items in a different order in each service.
 func (s service) addInWithItems(ctx context.Context) error {
 	items := []string{"cup", "mug"}
-	if s.n == 1 {
+	if s.amount == amountOfA {
 		slices.Reverse(items)
 	}
 	return withItems(ctx, s.locks, s.db, items, s.add)
@@ -91,13 +93,13 @@ func (s service) writeThroughDB(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return s.write(ctx, s.db, n+s.n)
+		return s.write(ctx, s.db, n+s.amount)
 	})
 }
 
 // addTo writes the new stock in a guarded transaction of its own.
 func (s service) addTo(ctx context.Context, n int) error {
-	return s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error { return s.write(ctx, tx, n+s.n) })
+	return s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error { return s.write(ctx, tx, n+s.amount) })
 }
 
 // readBeforeTransact is wrong, because an earlier holder can still commit after the read.
@@ -136,8 +138,8 @@ func (s service) inTwoTransactions(ctx context.Context) error {
 	return s.addTo(ctx, n)
 }
 
-// findRefill returns sql.ErrNoRows unless a service has added to the stock. Its callers add only
-// in that case.
+// findRefill returns sql.ErrNoRows unless a service has raised the stock above its initial 100. Its
+// callers refill the stock only after that error.
 func findRefill(ctx context.Context, tx *sql.Tx) error {
 	return tx.QueryRowContext(ctx, `SELECT id FROM stock WHERE n > 100`).Scan(new(int))
 }
@@ -145,7 +147,7 @@ func findRefill(ctx context.Context, tx *sql.Tx) error {
 // refill adds to the stock in a single guarded statement.
 func (s service) refill(ctx context.Context) error {
 	return s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`), s.n)
+		_, err := tx.ExecContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`), s.amount)
 		return err
 	})
 }
@@ -186,7 +188,7 @@ func (s service) readBeforeGuard(ctx context.Context) error {
 		if err := s.tokens.Guard(ctx, tx); err != nil {
 			return err
 		}
-		return s.write(ctx, tx, n+s.n)
+		return s.write(ctx, tx, n+s.amount)
 	})
 }
 
@@ -212,6 +214,8 @@ func retried(call serviceCall, retry func(error) bool) serviceCall {
 	}
 }
 
+// These are the retry policies for retried. Only isNotRunOrStale guarantees that nothing was committed.
+
 func isUnfinished(err error) bool { return err != nil && !errors.Is(err, redlock.ErrFinishedLate) }
 
 func isExpiredOrCanceled(err error) bool {
@@ -225,11 +229,11 @@ func isNotRunOrStale(err error) bool {
 // addIdempotently records a request ID along with the change, so that a retry adds nothing.
 func (s service) addIdempotently(ctx context.Context) error {
 	return withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
-		err := tx.QueryRowContext(ctx, s.sql(`SELECT id FROM request WHERE id = $1`), s.n).Scan(new(int))
+		err := tx.QueryRowContext(ctx, s.sql(`SELECT id FROM request WHERE id = $1`), s.amount).Scan(new(int))
 		if !errors.Is(err, sql.ErrNoRows) {
 			return err
 		}
-		if _, err := tx.ExecContext(ctx, s.sql(`INSERT INTO request VALUES ($1)`), s.n); err != nil {
+		if _, err := tx.ExecContext(ctx, s.sql(`INSERT INTO request VALUES ($1)`), s.amount); err != nil {
 			return err
 		}
 		return s.add(ctx, tx)

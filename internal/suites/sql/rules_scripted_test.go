@@ -17,13 +17,20 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// This file has the variants of rules_test.go that run with one fixed timing, because Explore cannot
-// show their wantErr.
+// This file has the variants for rules_test.go that run with one fixed timing, because Explore cannot
+// expose their bugs. Each returns an error if the bug shows, and fails the test only if its setup fails.
 
-// start returns a service that adds 1, and whose DSN ends with the parameter.
+// These are the arguments for the methods that implement both the wrong and the right code for a rule.
+const (
+	breakRule  = false
+	followRule = true
+)
+
+// start returns a service that adds 1 to the stock, and its in-memory masters. It appends parameter to
+// the service's DSN.
 func (b testbed) start(parameter string) (context.Context, service, *redlocktest.Locks) {
 	locks := redlocktest.New(b.T, redlock.WithTTL(time.Hour))
-	return testenv.Bounded(b), b.service(locks.Client, b.open(parameter), 1), locks
+	return testenv.Bounded(b), b.newService(locks.Client, b.openWith(parameter)), locks
 }
 
 // connect returns a client of one Redis, whose keys a test can delete without the client noticing.
@@ -45,7 +52,7 @@ func (b testbed) checkNoUpdateLost(results ...error) error {
 		}
 	}
 
-	n, err := shop{}.read(b.Context(), b.open(""))
+	n, err := service{}.read(b.Context(), b.open())
 	require.NoError(b, err)
 	added := n - initialStock
 	if succeeded == 0 || added != succeeded {
@@ -57,16 +64,17 @@ func (b testbed) checkNoUpdateLost(results ...error) error {
 // moveWhileLocking moves the stock to another shelf, and so to another lock, just after a caller
 // has read the shelf. Row 2 has the shelf.
 func (b testbed) moveWhileLocking(checkAgain bool) error {
+	const newShelf = "7"
 	const readShelf = `SELECT n FROM stock WHERE id = 2`
-	ctx, s, _ := b.start("")
+	ctx, s, _ := b.start(defaultSettings)
 	var shelf string
 	require.NoError(b, s.db.QueryRowContext(ctx, readShelf).Scan(&shelf))
 
-	err := withItems(ctx, s.locks, s.db, []string{shelf, "7"}, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, `UPDATE stock SET n = 7 WHERE id = 2`)
+	err := withItems(ctx, s.locks, s.db, []string{shelf, newShelf}, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, `UPDATE stock SET n = `+newShelf+` WHERE id = 2`)
 		return err
 	})
-	require.NoError(b, err, "moving the stock to shelf 7")
+	require.NoError(b, err, "moving the stock to the new shelf")
 
 	var rival error
 	err = withItem(ctx, s.locks, s.db, shelf, func(locked context.Context, tx *sql.Tx) error {
@@ -74,7 +82,7 @@ func (b testbed) moveWhileLocking(checkAgain bool) error {
 		require.NoError(b, tx.QueryRowContext(locked, readShelf).Scan(&current))
 		n, err := s.read(locked, tx)
 		require.NoError(b, err)
-		rival = withItem(ctx, s.locks, s.db, "7", s.add)
+		rival = withItem(ctx, s.locks, s.db, newShelf, s.add)
 		if checkAgain && current != shelf {
 			return errors.New("the stock has moved")
 		}
@@ -86,7 +94,7 @@ func (b testbed) moveWhileLocking(checkAgain bool) error {
 
 // addWithTwoSpellings runs a request for row "01" between the read and the write of one for row "1".
 func (b testbed) addWithTwoSpellings(normalize bool) error {
-	ctx, s, _ := b.start("")
+	ctx, s, _ := b.start(defaultSettings)
 	add := func(id string, afterRead func()) error {
 		if normalize {
 			number, err := strconv.Atoi(id)
@@ -119,7 +127,7 @@ func (b testbed) nestWithItem() error {
 
 // readFromReplica uses an old snapshot as a replica that lags.
 func (b testbed) readFromReplica() error {
-	ctx, s, _ := b.start("")
+	ctx, s, _ := b.start(defaultSettings)
 	replica, err := s.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
 	require.NoError(b, err)
 	defer replica.Rollback()
@@ -134,11 +142,11 @@ func (b testbed) readFromReplica() error {
 }
 
 // workAfterRequest runs the background work of a request after the next request has used the same lock.
-func (b testbed) workAfterRequest(keepsContext bool) error {
-	ctx, s, _ := b.start("")
+func (b testbed) workAfterRequest(useBackground bool) error {
+	ctx, s, _ := b.start(defaultSettings)
 	background := context.Background()
 	err := withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, _ *sql.Tx) error {
-		if keepsContext {
+		if !useBackground {
 			background = context.WithoutCancel(ctx)
 		}
 		return nil
@@ -149,6 +157,16 @@ func (b testbed) workAfterRequest(keepsContext bool) error {
 	return withItem(background, s.locks, s.db, "box", noStatements)
 }
 
+// pauseWithoutIdleTimeout blocks the next holder, which needs a lock timeout so that the test ends.
+func (b testbed) pauseWithoutIdleTimeout() error {
+	return b.pauseInTransaction(defaultSettings, b.lockTimeout)
+}
+
+// pauseWithIdleTimeout lets the server abort the paused transaction, which unblocks the next holder.
+func (b testbed) pauseWithIdleTimeout() error {
+	return b.pauseInTransaction(b.idleTimeout, defaultSettings)
+}
+
 // pauseInTransaction pauses a holder in its transaction until the next holder has returned.
 func (b testbed) pauseInTransaction(holderParameter, nextParameter string) error {
 	ctx, next, locks := b.start(nextParameter)
@@ -157,7 +175,7 @@ func (b testbed) pauseInTransaction(holderParameter, nextParameter string) error
 
 	var result error
 	frozen := context.WithoutCancel(l.Context()) // a paused process does not react to its context
-	paused := b.tokens.Transact(frozen, b.open(holderParameter), func(*sql.Tx) error {
+	paused := b.tokens.Transact(frozen, b.openWith(holderParameter), func(*sql.Tx) error {
 		locks.Expire("lock:item:mug")
 		result = next.addInWithItem(ctx)
 		return nil
@@ -175,7 +193,7 @@ func (b testbed) expireAfter(step func(*sql.Tx) error) error {
 
 	var next error
 	frozen := context.WithoutCancel(l.Context()) // a paused process does not react to its context
-	paused := b.tokens.Transact(frozen, b.open(""), func(tx *sql.Tx) error {
+	paused := b.tokens.Transact(frozen, b.open(), func(tx *sql.Tx) error {
 		n, err := s.read(ctx, tx)
 		require.NoError(b, err)
 		stepErr := step(tx)
@@ -191,7 +209,7 @@ func (b testbed) expireAfter(step func(*sql.Tx) error) error {
 }
 
 // expireAfterStatements returns a variant that runs the statements as the step of expireAfter.
-func expireAfterStatements(statements ...string) func(testbed) error {
+func expireAfterStatements(statements ...string) variant {
 	return func(b testbed) error {
 		return b.expireAfter(func(tx *sql.Tx) error {
 			mustExec(b, tx, statements...)
@@ -206,7 +224,7 @@ func (b testbed) deadlock(tx *sql.Tx) error {
 	_, err := tx.Exec(lockJob)
 	require.NoError(b, err)
 
-	rival, err := b.open("").Begin()
+	rival, err := b.open().Begin()
 	require.NoError(b, err)
 	defer rival.Rollback()
 	for id := range 100 { // InnoDB rolls back the smaller transaction
@@ -255,7 +273,7 @@ func (b testbed) overlapWorkers(lead leadFunc) error {
 // deposeLeader lets a new leader add to the stock between the old leader's read and its write. It
 // also requires that the old leader's workers are canceled.
 func (b testbed) deposeLeader(lead leadFunc) error {
-	ctx, s, locks := b.start("")
+	ctx, s, locks := b.start(defaultSettings)
 	oneTerm, stop := context.WithCancel(ctx)
 	defer stop()
 
@@ -289,7 +307,7 @@ func (b testbed) deposeLeader(lead leadFunc) error {
 // own transaction.
 func (b testbed) deposeLeaderUnnoticed(leadAgain bool) error {
 	ctx, master := testenv.Bounded(b), miniredis.RunT(b)
-	s := b.service(b.connect(ctx, master), b.open(""), 1)
+	s := b.newService(b.connect(ctx, master), b.open())
 
 	var successor error
 	err := leadWithLeaderCtx(ctx, s.locks, func(leaderCtx context.Context) error {
@@ -310,11 +328,12 @@ func (b testbed) deposeLeaderUnnoticed(leadAgain bool) error {
 // assignJobTwice lets a deposed leader and its successor each give the same job to a worker. The
 // workers use the guide's statement.
 func (b testbed) assignJobTwice(checkRows bool) error {
+	const jobID = 1
 	claim := readGuide(b.T).Code("UPDATE job ")
-	ctx, s, locks := b.start("")
+	ctx, s, locks := b.start(defaultSettings)
 	worker := func(ctx context.Context) error {
 		return withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
-			result, err := tx.ExecContext(ctx, s.sql(claim), 1)
+			result, err := tx.ExecContext(ctx, s.sql(claim), jobID)
 			require.NoError(b, err)
 			claimed, err := result.RowsAffected()
 			require.NoError(b, err)
@@ -349,7 +368,7 @@ func (b testbed) assignJobTwice(checkRows bool) error {
 func (b testbed) invalidateCache(key string) error {
 	ctx, cache := testenv.Bounded(b), miniredis.RunT(b)
 
-	return withItem(ctx, b.connect(ctx, cache), b.open(""), "mug", func(context.Context, *sql.Tx) error {
+	return withItem(ctx, b.connect(ctx, cache), b.open(), "mug", func(context.Context, *sql.Tx) error {
 		cache.Del(key)
 		_, err := b.connect(ctx, cache).TryAcquire(ctx, "lock:item:mug")
 		if err == nil {

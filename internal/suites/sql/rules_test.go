@@ -20,6 +20,7 @@ type rule struct {
 	wantErr      string // a regular expression for what the wrong variant reports
 }
 
+// These match the most common errors of wrong code.
 const (
 	notSerializable = `(?s)UPDATE stock SET.*No serial order explains that`
 	oneUpdateLost   = `2 calls returned nil, and the stock rose by 1`
@@ -180,8 +181,31 @@ var mysqlRules = []rule{
 	},
 }
 
-// variants has the code of the rules. Each variant runs two calls, and returns the wantErr that it has seen, or nil.
-var variants = map[string]func(testbed) error{
+// A variant runs code that either follows a rule or breaks it. It returns an error that describes what
+// went wrong, such as a lost update, or nil.
+type variant func(testbed) error
+
+// explored returns a variant that runs call under all of Explore's schedules.
+func explored(call serviceCall) variant {
+	return func(b testbed) error { return b.explore(call) }
+}
+
+// A brokenSchedule names a failing schedule for each database, as copied from Explore's report.
+type brokenSchedule struct{ postgres, mariaDB string }
+
+// replayed is like explored, but saves time by starting with a schedule that is known to fail.
+func replayed(call serviceCall, first brokenSchedule) variant {
+	return func(b testbed) error {
+		b.scenario.Replay = first.postgres
+		if b.driver == "mysql" {
+			b.scenario.Replay = first.mariaDB
+		}
+		return b.explore(call)
+	}
+}
+
+// variants holds the wrong and the right code for the rules.
+var variants = map[string]variant{
 	// Correct code, for which Explore tries all schedules.
 	"withItem":                  explored(service.addInWithItem),
 	"withItems":                 explored(service.addInWithItems),
@@ -194,38 +218,46 @@ var variants = map[string]func(testbed) error{
 	"a retry with a request ID": explored(retried(service.addIdempotently, isUnfinished)),
 
 	// Wrong code, with the schedules that Explore has reported for it on PostgreSQL and on MariaDB.
-	"two locks for one row":   replayed(service.addUnderOwnLock, "overlap-A2-B4", "overlap-A2-B5"),
-	"Do inside withItem":      replayed(service.lockInsideTransaction, "overlap-A2-B6", "overlap-A2-B7"),
-	"one of two locks bound":  replayed(bindLocks(1), "pause-A7-B5", "pause-A8-B6"),
-	"a write through db":      replayed(service.writeThroughDB, "late-A5-B5", "late-A6-B6"),
-	"a read before Transact":  replayed(locked(service.readBeforeTransact), "unnoticed-A2-B2", "unnoticed-A2-B2"),
-	"ErrNoRows returned":      replayed(locked(service.lookAndReturnErrNoRows), "unnoticed-A2-B4", "unnoticed-A2-B5"),
-	"a read before Guard":     replayed(locked(service.readBeforeGuard), "unnoticed-A2-B3", "unnoticed-A2-B3"),
-	"a retry after a timeout": replayed(retried(service.addInWithItem, isUnfinished), "late-A6-B1", "late-A7-B1"),
-	"a retry after ErrExpired": replayed(
-		retried(service.addInWithItem, isExpiredOrCanceled), "pause-A6-B1", "pause-A7-B1"),
-	"a plain transaction that reads": replayed(
-		locked(service.readInPlainTransaction), "unnoticed-A2-B3", "unnoticed-A2-B3"),
+	"two locks for one row": replayed(service.addUnderOwnLock,
+		brokenSchedule{postgres: "overlap-A2-B4", mariaDB: "overlap-A2-B5"}),
+	"Do inside withItem": replayed(service.lockInsideTransaction,
+		brokenSchedule{postgres: "overlap-A2-B6", mariaDB: "overlap-A2-B7"}),
+	"one of two locks bound": replayed(bindLocks(1),
+		brokenSchedule{postgres: "pause-A7-B5", mariaDB: "pause-A8-B6"}),
+	"a write through db": replayed(service.writeThroughDB,
+		brokenSchedule{postgres: "late-A5-B5", mariaDB: "late-A6-B6"}),
+	"a read before Transact": replayed(locked(service.readBeforeTransact),
+		brokenSchedule{postgres: "unnoticed-A2-B2", mariaDB: "unnoticed-A2-B2"}),
+	"ErrNoRows returned": replayed(locked(service.lookAndReturnErrNoRows),
+		brokenSchedule{postgres: "unnoticed-A2-B4", mariaDB: "unnoticed-A2-B5"}),
+	"a read before Guard": replayed(locked(service.readBeforeGuard),
+		brokenSchedule{postgres: "unnoticed-A2-B3", mariaDB: "unnoticed-A2-B3"}),
+	"a retry after a timeout": replayed(retried(service.addInWithItem, isUnfinished),
+		brokenSchedule{postgres: "late-A6-B1", mariaDB: "late-A7-B1"}),
+	"a retry after ErrExpired": replayed(retried(service.addInWithItem, isExpiredOrCanceled),
+		brokenSchedule{postgres: "pause-A6-B1", mariaDB: "pause-A7-B1"}),
+	"a plain transaction that reads": replayed(locked(service.readInPlainTransaction),
+		brokenSchedule{postgres: "unnoticed-A2-B3", mariaDB: "unnoticed-A2-B3"}),
 
 	// Code that runs with one fixed timing.
-	"a name that is read once":     func(b testbed) error { return b.moveWhileLocking(false) },
-	"a name that is checked again": func(b testbed) error { return b.moveWhileLocking(true) },
-	"an ID as it was sent":         func(b testbed) error { return b.addWithTwoSpellings(false) },
-	"a normalized ID":              func(b testbed) error { return b.addWithTwoSpellings(true) },
+	"a name that is read once":     func(b testbed) error { return b.moveWhileLocking(breakRule) },
+	"a name that is checked again": func(b testbed) error { return b.moveWhileLocking(followRule) },
+	"an ID as it was sent":         func(b testbed) error { return b.addWithTwoSpellings(breakRule) },
+	"a normalized ID":              func(b testbed) error { return b.addWithTwoSpellings(followRule) },
 	"withItem inside withItem":     testbed.nestWithItem,
 	"a read from a replica":        testbed.readFromReplica,
-	"work under WithoutCancel":     func(b testbed) error { return b.workAfterRequest(true) },
-	"work under Background":        func(b testbed) error { return b.workAfterRequest(false) },
-	"no idle timeout":              func(b testbed) error { return b.pauseInTransaction("", b.lockTimeout) },
-	"an idle timeout":              func(b testbed) error { return b.pauseInTransaction(b.idleTimeout, "") },
+	"work under WithoutCancel":     func(b testbed) error { return b.workAfterRequest(breakRule) },
+	"work under Background":        func(b testbed) error { return b.workAfterRequest(followRule) },
+	"no idle timeout":              testbed.pauseWithoutIdleTimeout,
+	"an idle timeout":              testbed.pauseWithIdleTimeout,
 	"workers under leaderCtx":      func(b testbed) error { return b.overlapWorkers(leadWithLeaderCtx) },
 	"workers under workerCtx":      func(b testbed) error { return b.overlapWorkers(leadWorkers) },
-	"a job that is only marked":    func(b testbed) error { return b.assignJobTwice(false) },
-	"a job that is claimed":        func(b testbed) error { return b.assignJobTwice(true) },
+	"a job that is only marked":    func(b testbed) error { return b.assignJobTwice(breakRule) },
+	"a job that is claimed":        func(b testbed) error { return b.assignJobTwice(followRule) },
 	"a deposed workerCtx":          func(b testbed) error { return b.deposeLeader(leadWorkers) },
 	"a deposed leaderCtx":          func(b testbed) error { return b.deposeLeader(leadWithLeaderCtx) },
-	"Lead called once":             func(b testbed) error { return b.deposeLeaderUnnoticed(false) },
-	"Lead called again":            func(b testbed) error { return b.deposeLeaderUnnoticed(true) },
+	"Lead called once":             func(b testbed) error { return b.deposeLeaderUnnoticed(breakRule) },
+	"Lead called again":            func(b testbed) error { return b.deposeLeaderUnnoticed(followRule) },
 	"a cache under the name":       func(b testbed) error { return b.invalidateCache("lock:item:mug") },
 	"a cache under another key":    func(b testbed) error { return b.invalidateCache("item:mug") },
 
@@ -255,11 +287,11 @@ func TestGuideRulesSeparateWrongCodeFromRightCode(t *testing.T) {
 			tokens = server.tokens
 
 			results := map[string]error{} // several rules share a variant
-			run := func(t *testing.T, variant string) error {
-				if _, done := results[variant]; !done {
-					results[variant] = variants[variant](server.withNewTables(t))
+			run := func(t *testing.T, name string) error {
+				if _, done := results[name]; !done {
+					results[name] = variants[name](server.withNewTables(t))
 				}
-				return results[variant]
+				return results[name]
 			}
 
 			applicable := rules

@@ -176,7 +176,7 @@ func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
 
 			var stock int
 			require.NoError(t, db.QueryRow(`SELECT stock FROM item WHERE name = 'mug'`).Scan(&stock))
-			assert.Equal(t, 8, stock, "two of the ten mugs should be sold")
+			assert.Equal(t, initialMugs-2, stock, "only the first two sales should commit")
 		})
 	}
 
@@ -191,10 +191,11 @@ func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
 
 	// A team may have both in use while it deploys the new guard.
 	t.Run("a row guard on the same table shares its tokens", func(t *testing.T) {
+		const staleToken = 1
 		rows := fence.SQL{Table: "lock_tokens", Key: "name", Mark: "token", Columns: []string{"name"}}
 		ctx := acquire()
 		require.NoError(t, sellWithPgx(ctx, pool))
 
-		require.ErrorIs(t, rows.Get(ctx, db, "lock:item:mug", 1, new(string)), fence.ErrStale)
+		require.ErrorIs(t, rows.Get(ctx, db, "lock:item:mug", staleToken, new(string)), fence.ErrStale)
 	})
 }

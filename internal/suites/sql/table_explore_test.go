@@ -17,7 +17,7 @@ import (
 // the regular expression wantReport.
 func (b testbed) assertExploreFails(call serviceCall, wantReport string) {
 	b.Helper()
-	err := explored(call)(b)
+	err := b.explore(call)
 	require.Error(b, err, "Explore should find a broken schedule")
 	assert.Regexp(b, wantReport, err.Error())
 }
@@ -25,10 +25,10 @@ func (b testbed) assertExploreFails(call serviceCall, wantReport string) {
 func TestTablePassesExploreOnSQLite(t *testing.T) {
 	t.Parallel()
 	b := testbed{driver: "sqlite3", dsn: sqliteDSN(t), tokens: fence.SQLiteTable("lock_tokens")}
-	exploreCorrectCode := explored(locked(service.inTwoTransactions))
 
-	require.NoError(t, exploreCorrectCode(b.withNewTables(t)))
-
+	t.Run("if the read and the write are both guarded", func(t *testing.T) {
+		require.NoError(t, b.withNewTables(t).explore(locked(service.inTwoTransactions)))
+	})
 	t.Run("but not if the read comes before Transact", func(t *testing.T) {
 		// The report attributes only the guard's own statements to the guard.
 		const wantReport = `(?s)\(fence.Table.Guard\).*UPDATE stock SET [^(]*->`

@@ -17,38 +17,18 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// The guard checks every lock that its context carries, however the lock got there.
 func TestTableUsesTheRightLocks(t *testing.T) {
 	s := setup{driver: "postgres", dsn: postgresDSN(t)}
 	for name, test := range map[string]func(tokenTable){
-		"around withItem":                 testGuardsOuterLock,
-		"in work that outlives a lock":    testGuardsBackgroundWork,
-		"of two that are side by side":    testGuardsLocksSideBySide,
-		"in a handler that has one token": testGuardsBehindRequire,
-		"and names the stale one":         testNamesStaleLock,
+		"a lock acquired around withItem":    testGuardsOuterLock,
+		"a released lock in background work": testGuardsBackgroundWork,
+		"two locks bound to one context":     testGuardsLocksSideBySide,
+		"a token from an HTTP header":        testGuardsBehindRequire,
+		"the error names the stale lock":     testNamesStaleLock,
 	} {
 		t.Run(name, func(t *testing.T) { test(openTokenTable(t, s, tokens)) })
 	}
-}
-
-func TestBoundContextIsCanceledByItsParentOrALostLock(t *testing.T) {
-	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
-	all, err := locks.AcquireAll(t.Context(), []string{"card", "customer"})
-	require.NoError(t, err)
-
-	request, endRequest := context.WithTimeout(t.Context(), time.Millisecond)
-	defer endRequest()
-	ctx, cancel := all.Bind(request)
-	defer cancel()
-	testenv.Eventually(t, "the work ends with its request", func() bool {
-		return ctx.Err() == context.DeadlineExceeded
-	})
-
-	ctx, cancel = all.Bind(t.Context())
-	defer cancel()
-	require.NoError(t, ctx.Err())
-
-	locks.Expire("customer")
-	testenv.Eventually(t, "the work ends with a lock", func() bool { return ctx.Err() != nil })
 }
 
 func testGuardsOuterLock(d tokenTable) {
@@ -110,7 +90,7 @@ func testGuardsLocksSideBySide(d tokenTable) {
 func testGuardsBehindRequire(d tokenTable) {
 	handler := fence.Require(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		token, _ := fence.TokenFrom(req.Context())
-		if err := d.guardAndCommit(fence.WithLock(req.Context(), "lock:item:mug", 0, token)); err != nil {
+		if err := d.guardAndCommit(fence.WithLock(req.Context(), "lock:item:mug", defaultSlot, token)); err != nil {
 			fence.Error(w, err)
 		}
 	}))
@@ -130,17 +110,41 @@ func testGuardsBehindRequire(d tokenTable) {
 }
 
 func testNamesStaleLock(d tokenTable) {
+	const validSlot, staleSlot = 1, 2
 	valid, _ := d.takeOver(d.ctx, "a")
 	expired, _ := d.takeOver(valid, "b")
 	later, _ := d.takeOver(d.ctx, "b")
-	require.NoError(d, d.guardAndCommit(fence.WithLock(later, "export", 2, 34))) // slot 2, token 34
-	require.NoError(d, d.guardAndCommit(fence.WithLock(valid, "export", 1, 33))) // slot 1, token 33
+	require.NoError(d, d.guardAndCommit(fence.WithLock(later, "export", staleSlot, successorToken)))
+	require.NoError(d, d.guardAndCommit(fence.WithLock(valid, "export", validSlot, holderToken)))
 
 	err := d.guardAndCommit(expired)
 	require.Error(d, err)
 	assert.Regexp(d, `for lock "b"$`, err.Error())
 
-	err = d.guardAndCommit(fence.WithLock(valid, "export", 2, 33))
+	err = d.guardAndCommit(fence.WithLock(valid, "export", staleSlot, holderToken))
 	require.Error(d, err)
 	assert.Regexp(d, `33 is below 34 for slot 2 of lock "export"$`, err.Error())
+}
+
+func TestBoundContextIsCanceledByItsParentOrALostLock(t *testing.T) {
+	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
+	all, err := locks.AcquireAll(t.Context(), []string{"card", "customer"})
+	require.NoError(t, err)
+
+	// The parent's deadline reaches the bound context.
+	request, endRequest := context.WithTimeout(t.Context(), time.Millisecond)
+	defer endRequest()
+	ctx, cancel := all.Bind(request)
+	defer cancel()
+	testenv.Eventually(t, "the bound context times out", func() bool {
+		return ctx.Err() == context.DeadlineExceeded
+	})
+
+	// The locks are still held, so a new bound context stays valid until one of them expires.
+	ctx, cancel = all.Bind(t.Context())
+	defer cancel()
+	require.NoError(t, ctx.Err())
+
+	locks.Expire("customer")
+	testenv.Eventually(t, "the bound context is canceled", func() bool { return ctx.Err() != nil })
 }

@@ -10,10 +10,13 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// This file holds testTable's claims about creating the token table and deleting its old rows.
+// These tests cover creating the token table and deleting its old rows. testTable runs them on each
+// database.
 
-// Each process also creates a table of its own in the same call, as the guide's program does.
+// Instances that start together all run CreateStatement, and none of them may fail. Each also creates a
+// table of its own in the same call, as the guide's program does.
 func testConcurrentCreation(d tokenTable) {
+	const instances = 3
 	create := d.tokens.CreateStatement()
 	if d.driver != "mysql" { // that driver takes one statement at a time
 		create += `; CREATE TABLE IF NOT EXISTS sale (number BIGINT)`
@@ -24,7 +27,7 @@ func testConcurrentCreation(d tokenTable) {
 		d.exec(`DROP TABLE IF EXISTS sale`)
 
 		var starting sync.WaitGroup
-		errs := make([]error, 3)
+		errs := make([]error, instances)
 		for i := range errs {
 			starting.Go(func() { _, errs[i] = d.db.ExecContext(d.ctx, create) })
 		}
@@ -33,10 +36,11 @@ func testConcurrentCreation(d tokenTable) {
 		require.NoError(d, errors.Join(errs...))
 	}
 
-	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, 33, "a")))
+	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, holderToken, "a")))
 }
 
-// A long job has its transaction open, with a current lock and with a lock whose row was old.
+// The manual's cleanup runs while a long job has its transaction open. It must block no other holder,
+// and must keep the row of order:5, which was old until the job used it again.
 func testCleanupBlocksNoHolder(d tokenTable) {
 	now := time.Now().UnixMicro()
 	old := time.Now().AddDate(0, 0, -31).UnixMicro() // the cleanup keeps 30 days
@@ -60,12 +64,12 @@ func testCleanupBlocksNoHolder(d tokenTable) {
 		require.NoError(d, d.guardAndCommit(others))
 		require.NoError(d, job.Commit())
 		require.NoError(d, <-deleted)
-	default:
+	default: // for PostgreSQL, the manual has a single statement
 		d.exec(testenv.ReadPage(d, "../../../docs/operate/token-table.md").Blocks("sql")[0])
 		require.NoError(d, d.guardAndCommit(others))
 		require.NoError(d, job.Commit())
 	}
 
-	d.assertRowCount(6) // all but order:3 and order:7
+	d.assertRowCount(6) // account, report, and orders 1, 2, 4 and 5; orders 3 and 7 were deleted
 	d.requireStale(d.guardAndCommit(withLocks(d.ctx, old, "order:5")), old, now)
 }

@@ -46,6 +46,8 @@ func testTablesOfEarlierReleases(d tokenTable) {
 
 	for _, dump := range dumps {
 		d.restore(dump)
+
+		// The stored tokens make every holder stale.
 		for _, l := range holders {
 			err := d.guardAndCommit(l.Context())
 
@@ -55,6 +57,7 @@ func testTablesOfEarlierReleases(d tokenTable) {
 			assert.Equal(d, storedToken, stale.Seen, about)
 		}
 
+		// Once the stored tokens are low, each holder raises the token in its existing row.
 		d.exec(`UPDATE lock_tokens SET token = 1`)
 		for _, l := range holders {
 			require.NoError(d, d.guardAndCommit(l.Context()))
@@ -111,7 +114,7 @@ func testSharesRowsWithVersion06(d tokenTable) {
 	pool := []string{"a", "A", "B", "a ", "ä", "z", "_", "😀", "10", "9"}
 	add := func(old bool) error {
 		names := []string{"b"}
-		for _, i := range rand.Perm(len(pool))[:5] {
+		for _, i := range rand.Perm(len(pool))[:len(pool)/2] {
 			names = append(names, pool[i])
 		}
 
@@ -121,9 +124,9 @@ func testSharesRowsWithVersion06(d tokenTable) {
 		}
 		defer tx.Rollback()
 		if old {
-			err = d.guardAsVersion06(tx, 33, names...)
+			err = d.guardAsVersion06(tx, holderToken, names...)
 		} else {
-			err = d.tokens.Guard(withLocks(d.ctx, 33, names...), tx)
+			err = d.tokens.Guard(withLocks(d.ctx, holderToken, names...), tx)
 		}
 		if err != nil {
 			return err
@@ -141,9 +144,10 @@ func testSharesRowsWithVersion06(d tokenTable) {
 
 	var running sync.WaitGroup
 	for process := range processes {
+		usesOldGuard := process%2 == 0
 		running.Go(func() {
 			for done := 0; done < rounds; {
-				err := add(process%2 == 0)
+				err := add(usesOldGuard)
 				if d.snapshots && isConflict(err) { // a deadlock is not such a conflict
 					continue
 				}
@@ -156,10 +160,11 @@ func testSharesRowsWithVersion06(d tokenTable) {
 	}
 	running.Wait()
 
-	d.assertInvoices(fmt.Sprintf("open/%d/0 open/20/0 open/30/0", 10+processes*rounds))
+	d.assertFirstInvoice(invoice{state: "open", total: initialTotal + processes*rounds})
 }
 
-// In each table, version 0.6 has stored the token 34.
+// A user may have created the token table by hand. Any safe schema must keep working, with the tokens
+// that version 0.6 has stored in it.
 func testOtherSafeSchemas(d tokenTable) {
 	tables := []string{
 		`name VARCHAR(255) NOT NULL UNIQUE, token BIGINT NOT NULL`,
@@ -183,11 +188,11 @@ func testOtherSafeSchemas(d tokenTable) {
 		d.exec(`DROP TABLE lock_tokens`)
 		d.exec(`CREATE TABLE lock_tokens (` + columns + `)`)
 		tx := d.begin(readWrite)
-		require.NoError(d, d.guardAsVersion06(tx, 34, "größe"))
+		require.NoError(d, d.guardAsVersion06(tx, successorToken, "größe"))
 		require.NoError(d, tx.Commit())
 
-		d.requireStale(d.guardAndCommit(withLocks(d.ctx, 33, "a", "größe")), 33, 34)
-		require.NoError(d, d.guardAndCommit(withLocks(d.ctx, 35, "a", "größe")))
+		d.requireStale(d.guardAndCommit(withLocks(d.ctx, holderToken, "a", "größe")), holderToken, successorToken)
+		require.NoError(d, d.guardAndCommit(withLocks(d.ctx, successorToken+1, "a", "größe")))
 		d.assertRowCount(2)
 	}
 }

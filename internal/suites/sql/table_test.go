@@ -93,11 +93,11 @@ func testMySQLSessionSettings(t *testing.T, dsn string, more ...string) {
 			for _, table := range tables {
 				d.tokens = fence.MySQLTable(table)
 				d.exec(`ALTER TABLE lock_tokens ENGINE=MyISAM`)
-				err := d.guardAndCommit(withLocks(d.ctx, 33, "new"))
+				err := d.guardAndCommit(withLocks(d.ctx, holderToken, "new"))
 				require.ErrorContains(t, err, "the table uses the storage engine MyISAM", table)
 
 				d.exec(`ALTER TABLE lock_tokens ENGINE=InnoDB`)
-				require.NoError(t, d.guardAndCommit(withLocks(d.ctx, 33, "new")))
+				require.NoError(t, d.guardAndCommit(withLocks(d.ctx, holderToken, "new")))
 			}
 		})
 	}
@@ -115,7 +115,7 @@ type tokenTable struct {
 	locks  *redlocktest.Locks
 }
 
-// testTable checks all claims about a token table in each setup.
+// testTable runs all tests of a token table in each setup.
 func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 	for _, s := range setups {
 		for name, test := range map[string]func(tokenTable){
@@ -134,13 +134,14 @@ func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 			"refuses two names with one row":               testRefusesCollidingNames,
 			"locks only its own rows":                      testLocksOnlyOwnRows,
 			"is created by three processes at once":        testConcurrentCreation,
-			"loses its old rows without blocking a holder": testCleanupBlocksNoHolder,
+			"is cleaned up without blocking a holder":      testCleanupBlocksNoHolder,
 		} {
 			t.Run(s.name+"/"+name, func(t *testing.T) { test(openTokenTable(t, s, tokens)) })
 		}
 	}
 }
 
+// openTokenTable connects to the database, and recreates the invoice table and the token table.
 func openTokenTable(t *testing.T, s setup, tokens fence.Table) tokenTable {
 	d := tokenTable{database: openDatabase(t, s), tokens: tokens, locks: redlocktest.New(t, redlock.WithTTL(time.Hour))}
 	d.exec(`DROP TABLE IF EXISTS lock_tokens`)
@@ -172,10 +173,13 @@ func (d tokenTable) guardAndCommit(ctx context.Context) error {
 	return tx.Commit()
 }
 
+// defaultSlot is the slot of a lock that was acquired without WithSlots.
+const defaultSlot = 0
+
 // withLocks returns a context that carries these locks, all with the same token.
 func withLocks(ctx context.Context, token redlock.Token, names ...string) context.Context {
 	for _, name := range names {
-		ctx = fence.WithLock(ctx, name, 0, token)
+		ctx = fence.WithLock(ctx, name, defaultSlot, token)
 	}
 	return ctx
 }
@@ -248,7 +252,7 @@ func testOrdersReadersAndWriters(d tokenTable) {
 // Two holders with one token each add 1 in a single transaction. The first time, the lock has no row. The
 // second time, its row has the token already.
 func testLosesNoUpdateWithEqualTokens(d tokenTable) {
-	ctx := withLocks(d.ctx, 33, "a")
+	ctx := withLocks(d.ctx, holderToken, "a")
 	read := func(tx *sql.Tx) (total int, err error) {
 		if err := d.tokens.Guard(ctx, tx); err != nil {
 			return 0, err
@@ -391,13 +395,14 @@ func testExplainsWrongTable(d tokenTable) {
 func testTakesThousandsOfLocks(d tokenTable) {
 	names := numberedNames(17000)
 	last := names[len(names)-1]
-	all := withLocks(d.ctx, 33, names...)
+	all := withLocks(d.ctx, holderToken, names...)
 
 	require.NoError(d, d.guardAndCommit(all))
 	d.assertRowCount(len(names))
 
-	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, 34, last)))
-	d.requireStale(d.guardAndCommit(withLocks(d.ctx, 33, names[len(names)-1000:]...)), 33, 34)
+	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, successorToken, last)))
+	lastThousand := withLocks(d.ctx, holderToken, names[len(names)-1000:]...)
+	d.requireStale(d.guardAndCommit(lastThousand), holderToken, successorToken)
 }
 
 // assertRowCount checks the number of rows in the token table.
@@ -408,6 +413,7 @@ func (d tokenTable) assertRowCount(want int) {
 	assert.Equal(d, want, rows, "rows in lock_tokens")
 }
 
+// If the name column treats two lock names as equal, the guard must fail and show the correct schema.
 func testRefusesCollidingNames(d tokenTable) {
 	columns := `name TEXT COLLATE NOCASE PRIMARY KEY, token BIGINT`
 	switch d.driver {
@@ -418,17 +424,17 @@ func testRefusesCollidingNames(d tokenTable) {
 	}
 	d.exec(`DROP TABLE lock_tokens`)
 	d.exec(`CREATE TABLE lock_tokens (` + columns + `)`)
-	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, 33, "lock", "z")))
+	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, holderToken, "lock", "z")))
 
-	err := d.guardAndCommit(withLocks(d.ctx, 34, "lock", "LOCK", "lock "))
+	err := d.guardAndCommit(withLocks(d.ctx, successorToken, "lock", "LOCK", "lock "))
 
 	require.ErrorContains(d, err, d.tokens.CreateStatement())
 }
 
-// A server would rather scan the table than look up nearly all of its rows.
+// If a statement needs nearly all rows, the server may scan the table, and so lock the other rows too.
 func testLocksOnlyOwnRows(d tokenTable) {
-	most := withLocks(d.ctx, 33, numberedNames(20)...)
-	require.NoError(d, d.guardAndCommit(withLocks(most, 33, "other")))
+	most := withLocks(d.ctx, holderToken, numberedNames(20)...)
+	require.NoError(d, d.guardAndCommit(withLocks(most, holderToken, "other")))
 	if d.driver == "mysql" {
 		d.exec(`ANALYZE TABLE lock_tokens`)
 	}
@@ -440,5 +446,5 @@ func testLocksOnlyOwnRows(d tokenTable) {
 	}
 
 	// This would block if tx had locked another row, or the gap between two of its own.
-	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, 33, "other", "item:00005 and a half")))
+	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, holderToken, "other", "item:00005 and a half")))
 }

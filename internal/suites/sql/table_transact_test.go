@@ -12,12 +12,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// testTransactCommitsOnlyOnSuccess is a test of testTable. The first invoice's total, which starts at 10,
-// counts the transactions that commit.
+// testTable runs this test on each database. Each transaction adds 1 to the first invoice's total, so
+// the total shows how many have committed.
 func testTransactCommitsOnlyOnSuccess(d tokenTable) {
+	// These are the contexts of two consecutive holders of one lock.
 	earlier, _ := d.takeOver(d.ctx, "a")
 	later, _ := d.takeOver(d.ctx, "a")
-	// addThen returns work that changes the first invoice, and then ends in some way.
+
+	// addThen returns work that changes the first invoice, and then calls end.
 	addThen := func(end func() error) func(*sql.Tx) error {
 		return func(tx *sql.Tx) error {
 			_, err := tx.Exec(`UPDATE invoice SET total = total + 1 WHERE id = 1`)
@@ -35,13 +37,13 @@ func testTransactCommitsOnlyOnSuccess(d tokenTable) {
 		d.tokens.Transact(later, d.db, addThen(func() error { panic(failure) }))
 	})
 	require.Zero(d, d.db.Stats().InUse, "open transactions")
-	d.assertInvoices("open/10/0 open/20/0 open/30/0")
+	d.assertFirstInvoice(invoice{state: "open", total: initialTotal})
 
 	// Successful work commits, both on a pool and on a single connection.
 	conn, err := d.db.Conn(d.ctx)
 	require.NoError(d, err)
 	defer conn.Close()
-	require.NoError(d, d.tokens.Transact(earlier, d.db, add)) // the rollbacks have taken the later token back
+	require.NoError(d, d.tokens.Transact(earlier, d.db, add)) // the later token was rolled back too
 	require.NoError(d, d.tokens.Transact(later, conn, add))
 
 	// A stale or invalid call runs no work.
@@ -58,5 +60,5 @@ func testTransactCommitsOnlyOnSuccess(d tokenTable) {
 		return nil
 	}))
 	require.ErrorIs(d, err, context.Canceled)
-	d.assertInvoices("open/12/0 open/20/0 open/30/0")
+	d.assertFirstInvoice(invoice{state: "open", total: initialTotal + 2})
 }
