@@ -58,7 +58,7 @@ func commitOf(t *testing.T, folder string) string {
 	return commit
 }
 
-// buildReleases builds the releases from the history. They get today's dependencies, so that the
+// buildReleases builds the releases from the history. They get the current dependencies, so that the
 // test needs no network.
 func buildReleases(t *testing.T) (all []version) {
 	for _, folder := range releases(t) {

@@ -19,62 +19,77 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// The scenarios are subtests of one test, because building all releases is slow.
+// During a rolling upgrade, clients of an earlier release share their masters and locks with clients of
+// the current version. The scenarios are subtests of one test, because building all releases is slow.
 func TestMixedFleet(t *testing.T) {
 	masterstest.Need(t, masters.Process)
-	old := buildReleases(t)
+	earlier := buildReleases(t)
 	current := buildVersion(t, "current", root)
 
-	t.Run("keeps the rules", func(t *testing.T) {
-		testUpgradeUnderFaults(t, startMasters(t, masters.AOFAlways), old, current)
+	t.Run("all releases upgrade under faults", func(t *testing.T) {
+		testUpgradeUnderFaults(t, startMasters(t, masters.AOFAlways), earlier, current)
 	})
-	for _, v := range old {
-		t.Run(v.name+" wakes current", func(t *testing.T) { testReleaseWakesWaiter(t, v, current) })
-		t.Run("current wakes "+v.name, func(t *testing.T) { testReleaseWakesWaiter(t, current, v) })
-		t.Run(v.name+" waits for readers", func(t *testing.T) { testWriterWaitsForReaders(t, v) })
-		t.Run("finds "+v.name+" on one master", func(t *testing.T) { testDetectsOtherMasterList(t, v) })
-		t.Run("revokes "+v.name, func(t *testing.T) { testRevokeOldHolder(t, v) })
-		if v.name == "0.1" {
-			t.Run("current gets turns beside 0.1", func(t *testing.T) { testNoStarvation(t, current, v) })
-			t.Run("0.1 gets turns beside current", func(t *testing.T) { testNoStarvation(t, v, current, current, current) })
-		}
-		if v.name == "0.3" { // the only release whose readers cannot skip
-			t.Run("skips tokens beside 0.3", func(t *testing.T) { testTokenSkipWithOldReaders(t, v, current) })
-		}
-		if v.hasKinds {
-			t.Run("shares slots with "+v.name, func(t *testing.T) { testHoldLockTogether(t, v, current, "-two-slots") })
-			t.Run("reads with "+v.name, func(t *testing.T) { testHoldLockTogether(t, v, current, "-shared") })
-			t.Run("revokes a slot of "+v.name, func(t *testing.T) { testRevokeOldHolder(t, v, "-two-slots") })
-			t.Run("revokes a reader of "+v.name, func(t *testing.T) { testRevokeOldHolder(t, v, "-shared") })
-			t.Run("waits in one list with "+v.name, func(t *testing.T) { testWaitersShareOneQueue(t, v, current, v, current) })
-		}
-		if v.hasOperator {
-			t.Run(v.name+" revokes current", func(t *testing.T) { testRevokeByOldOperator(t, v, current) })
-			t.Run(v.name+" revokes a reader of current", func(t *testing.T) { testRevokeByOldOperator(t, v, current, "-shared") })
-			t.Run("waits for a shared entry of "+v.name, func(t *testing.T) { testWriterWaitsForSharedEntry(t, v, current) })
-			t.Run(v.name+" waits for a shared entry", func(t *testing.T) { testWriterWaitsForSharedEntry(t, current, v) })
-			t.Run("takes a file from "+v.name, func(t *testing.T) { testFileRefusesStaleHolder(t, v, current) })
-			t.Run(v.name+" takes a file", func(t *testing.T) { testFileRefusesStaleHolder(t, current, v) })
-		}
-		if v.hasStrict {
-			t.Run("keeps the rules in strict mode with "+v.name, func(t *testing.T) {
-				testUpgradeInStrictMode(t, v, current)
-			})
-		}
+	for _, old := range earlier {
+		t.Run(old.name, func(t *testing.T) { testRelease(t, old, current) })
 	}
 }
 
-// testReleaseWakesWaiter checks that a release by one version wakes a waiter of another, which would otherwise
-// sleep for an hour.
-func testReleaseWakesWaiter(t *testing.T, from, to version) {
-	all := startMasters(t, masters.NoPersistence)
-	holder, waiter := from.start(t), to.start(t, "-retry=1h")
-	first := holder.mustDo(t, "acquire")
+// testRelease runs each scenario that an earlier release has the features for.
+func testRelease(t *testing.T, old, current version) {
+	t.Run("old holder wakes new waiter", func(t *testing.T) { testReleaseWakesWaiter(t, old, current) })
+	t.Run("new holder wakes old waiter", func(t *testing.T) { testReleaseWakesWaiter(t, current, old) })
+	t.Run("old writer waits for new readers", func(t *testing.T) { testWriterWaitsForReaders(t, old) })
+	t.Run("old holder on one master is detected", func(t *testing.T) { testDetectsOtherMasterList(t, old) })
+	t.Run("old holder is revoked", func(t *testing.T) { testRevokeOldHolder(t, old) })
 
-	var second atomic.Int64
+	if old.name == "0.1" { // its clients do not take turns
+		t.Run("new waiter is not starved", func(t *testing.T) { testNoStarvation(t, current, old) })
+		t.Run("old waiter is not starved", func(t *testing.T) {
+			threeBusyClients := []version{current, current, current}
+			testNoStarvation(t, old, threeBusyClients...)
+		})
+	}
+
+	if old.name == "0.3" { // the only release whose readers cannot skip tokens
+		t.Run("new reader skips tokens", func(t *testing.T) { testTokenSkipWithOldReaders(t, old, current) })
+	}
+
+	if old.hasKinds {
+		t.Run("both hold a slot", func(t *testing.T) { testHoldLockTogether(t, old, current, "-two-slots") })
+		t.Run("both hold a read lock", func(t *testing.T) { testHoldLockTogether(t, old, current, "-shared") })
+		t.Run("old slot holder is revoked", func(t *testing.T) { testRevokeOldHolder(t, old, "-two-slots") })
+		t.Run("old reader is revoked", func(t *testing.T) { testRevokeOldHolder(t, old, "-shared") })
+		t.Run("both wait in one queue", func(t *testing.T) {
+			waiters := []version{current, old, current}
+			testWaitersShareOneQueue(t, old, waiters...)
+		})
+	}
+
+	if old.hasOperator {
+		t.Run("new holder is revoked", func(t *testing.T) { testRevokeByOldOperator(t, old, current) })
+		t.Run("new reader is revoked", func(t *testing.T) { testRevokeByOldOperator(t, old, current, "-shared") })
+		t.Run("old readers share an entry", func(t *testing.T) { testWriterWaitsForSharedEntry(t, old, current) })
+		t.Run("new readers share an entry", func(t *testing.T) { testWriterWaitsForSharedEntry(t, current, old) })
+		t.Run("file refuses stale old holder", func(t *testing.T) { testFileRefusesStaleHolder(t, old, current) })
+		t.Run("file refuses stale new holder", func(t *testing.T) { testFileRefusesStaleHolder(t, current, old) })
+	}
+
+	if old.hasStrict {
+		t.Run("upgrade in strict mode", func(t *testing.T) { testUpgradeInStrictMode(t, old, current) })
+	}
+}
+
+// testReleaseWakesWaiter checks that a release by one version wakes a waiter of another, which would
+// otherwise sleep for an hour.
+func testReleaseWakesWaiter(t *testing.T, releasing, waiting version) {
+	all := startMasters(t, masters.NoPersistence)
+	holder, waiter := releasing.start(t), waiting.start(t, "-retry=1h")
+	holderToken := holder.mustDo(t, "acquire")
+
+	var waiterToken atomic.Int64
 	go func() {
 		token, _ := waiter.do("acquire")
-		second.Store(token)
+		waiterToken.Store(token)
 	}()
 	for _, m := range all {
 		testenv.Eventually(t, "the waiter subscribes", func() bool {
@@ -87,11 +102,11 @@ func testReleaseWakesWaiter(t *testing.T, from, to version) {
 
 	holder.mustDo(t, "release")
 
-	testenv.Eventually(t, "the waiter gets a larger token", func() bool { return second.Load() > first })
+	testenv.Eventually(t, "the waiter gets a larger token", func() bool { return waiterToken.Load() > holderToken })
 }
 
-// testDetectsOtherMasterList lets an earlier release use only the first master, so that it holds the lock
-// beside today's client.
+// testDetectsOtherMasterList misconfigures an old client with only the first master, so that it holds
+// the lock at the same time as a current client. The current client must report that.
 func testDetectsOtherMasterList(t *testing.T, old version) {
 	startMasters(t, masters.NoPersistence)
 	ctx, urls := testenv.Bounded(t), masterURLs()
@@ -102,7 +117,7 @@ func testDetectsOtherMasterList(t *testing.T, old version) {
 	var reported atomic.Bool
 	trace := &redlock.Trace{OtherList: func(string, error) { reported.Store(true) }}
 	locks := connect(t, urls, redlock.WithTrace(trace))
-	_, err := locks.Acquire(ctx, "job")
+	_, err := locks.Acquire(ctx, lockName)
 	require.NoError(t, err)
 
 	testenv.Eventually(t, "the second holder reports the first", func() bool {
@@ -111,12 +126,13 @@ func testDetectsOtherMasterList(t *testing.T, old version) {
 	})
 }
 
-// testWriterWaitsForReaders checks that a writer of an earlier release and today's readers exclude each other.
+// testWriterWaitsForReaders checks that a writer of an earlier release and the current readers exclude
+// each other.
 func testWriterWaitsForReaders(t *testing.T, old version) {
 	startMasters(t, masters.NoPersistence)
 	ctx := testenv.Bounded(t)
 	readers := connect(t, masterURLs(), redlock.WithShared())
-	l, err := readers.Acquire(ctx, "job")
+	l, err := readers.Acquire(ctx, lockName)
 	require.NoError(t, err)
 
 	writer := old.start(t)
@@ -131,23 +147,26 @@ func testWriterWaitsForReaders(t *testing.T, old version) {
 	require.ErrorIs(t, err, redlock.ErrHeld)
 }
 
-// testUpgradeInStrictMode checks that today's version honors the markers with which an earlier release has
-// initialized the masters for strict mode.
+// testUpgradeInStrictMode checks that the current version honors the markers with which an earlier
+// release has initialized the masters for strict mode.
 func testUpgradeInStrictMode(t *testing.T, old, current version) {
 	all := startMasters(t, masters.AOFAlways)
 	old.start(t, "-strict").mustDo(t, "initialize")
 
-	// With a floor that is ahead of the clocks, only the counters can keep tokens in order.
+	// A marker ends with a lower bound for tokens. Move it ahead of the clocks, so that only the
+	// counters can keep tokens in order.
 	const setFloor = `return redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]):match('^%x+ ') .. ARGV[1])`
+	const numKeys = 1
 	for _, m := range all {
-		masterstest.Do(t, m.Client(), "EVAL", setFloor, 1, "quorumlock:marker", time.Now().Add(time.Hour).UnixMicro())
+		floor := time.Now().Add(time.Hour).UnixMicro()
+		masterstest.Do(t, m.Client(), "EVAL", setFloor, numKeys, "quorumlock:marker", floor)
 	}
 
 	testUpgradeUnderFaults(t, all, []version{old}, current, "-strict")
 
 	// A majority of the masters loses its data while the lock is held.
 	old.start(t, "-strict").mustDo(t, "acquire")
-	for _, m := range all[:3] {
+	for _, m := range all[:masterCount/2+1] {
 		masterstest.Do(t, m.Client(), "FLUSHALL")
 	}
 
@@ -155,12 +174,14 @@ func testUpgradeInStrictMode(t *testing.T, old, current version) {
 	require.ErrorContains(t, err, "marker")
 }
 
-// testUpgradeUnderFaults runs all versions together with these flags, and then only today's version without them.
+// testUpgradeUnderFaults checks mutual exclusion and token order during a rolling upgrade, in which
+// holders and masters crash. The flags apply until the upgrade is complete.
 func testUpgradeUnderFaults(t *testing.T, all []*masters.Master, old []version, current version, flags ...string) {
-	const ttl = "-ttl=500ms"
+	const ttl = "-ttl=500ms" // short, because the test waits for each crashed holder's lease
 	flags = append(flags, ttl)
 	versions := append(slices.Clone(old), current)
 
+	// All versions compete for the lock.
 	var f fleet
 	defer f.stop()
 	for _, v := range versions {
@@ -179,13 +200,14 @@ func testUpgradeUnderFaults(t *testing.T, all []*masters.Master, old []version, 
 		f.awaitGrants(t)
 	}
 
+	// The upgrade is complete, and only the current version remains.
 	f.stop()
 	f.add(current.start(t, ttl))
 	f.add(current.start(t, ttl))
 	f.awaitGrants(t)
 	f.stop()
 
-	f.check(t)
+	f.requireSafe(t)
 }
 
 // A fleet has clients that compete for one lock.
@@ -249,27 +271,32 @@ func (f *fleet) hold(c *client) error {
 	return nil
 }
 
-// awaitGrants waits until every client has had the lock five more times.
+// grantsPerPhase is how often each client must get the lock before a test moves on.
+const grantsPerPhase = 5
+
+// awaitGrants waits until every client has had the lock another grantsPerPhase times.
 func (f *fleet) awaitGrants(t *testing.T) {
 	t.Helper()
 	start := time.Now()
 	for _, c := range f.clients {
-		testenv.Eventually(t, c.name+" gets the lock", func() bool {
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			n := 0
-			for _, g := range f.grants {
-				if g.client == c && g.from.After(start) {
-					n++
-				}
-			}
-			return n >= 5
-		})
+		testenv.Eventually(t, c.name+" gets the lock", func() bool { return f.grantsSince(start, c) >= grantsPerPhase })
 	}
 }
 
-// check checks mutual exclusion and token order for each pair of grants. The fleet must be stopped.
-func (f *fleet) check(t *testing.T) {
+// grantsSince returns how often c has acquired the lock since start.
+func (f *fleet) grantsSince(start time.Time, c *client) (n int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, g := range f.grants {
+		if g.client == c && g.from.After(start) {
+			n++
+		}
+	}
+	return n
+}
+
+// requireSafe checks mutual exclusion and token order for each pair of grants. The fleet must be stopped.
+func (f *fleet) requireSafe(t *testing.T) {
 	slices.SortFunc(f.grants, func(a, b grant) int { return a.from.Compare(b.from) })
 	for i, later := range f.grants {
 		for _, earlier := range f.grants[:i] {

@@ -20,7 +20,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-const root = "../../.."
+const (
+	root        = "../../.."
+	lockName    = "job" // the only lock that testdata/client.go uses
+	masterCount = 5
+)
 
 // releases returns the folder of each release.
 func releases(t *testing.T) []string {
@@ -76,10 +80,11 @@ func build(t *testing.T, dir string, sources ...string) string {
 	return bin
 }
 
-// startMasters starts five servers, and names them in REDLOCK_NODES.
+// startMasters starts the servers, and names them in REDLOCK_NODES.
 func startMasters(t *testing.T, persistence masters.Persistence) []*masters.Master {
 	logging.Disable()
-	all := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 5, Persistence: persistence, Dir: t.TempDir()})
+	config := masters.Config{Kind: masters.Process, N: masterCount, Persistence: persistence, Dir: t.TempDir()}
+	all := masterstest.Start(t, config)
 
 	var urls []string
 	for _, m := range all {
@@ -93,7 +98,8 @@ func startMasters(t *testing.T, persistence masters.Persistence) []*masters.Mast
 // masterURLs returns the URLs of the servers that startMasters has started.
 func masterURLs() []string { return strings.Split(os.Getenv("REDLOCK_NODES"), ",") }
 
-// connect returns today's client in the test's own process, with timeouts that a busy machine does not hit.
+// connect returns the current client in the test's own process, with timeouts that a busy machine does
+// not hit.
 func connect(t *testing.T, urls []string, opts ...redlock.Option) *redlock.Client {
 	t.Helper()
 	opts = append(opts, redlock.WithTTL(time.Hour), redlock.WithMasterTimeout(time.Minute))

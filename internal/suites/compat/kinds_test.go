@@ -14,12 +14,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// testHoldLockTogether lets both versions hold a lock of this kind together. Then they compete with ordinary
-// holders while a master restarts.
+// testHoldLockTogether lets both versions hold a lock of this kind together. Then they compete with
+// ordinary holders while a master restarts.
 func testHoldLockTogether(t *testing.T, old, current version, kind string) {
 	all := startMasters(t, masters.AOFAlways)
 	both := []*client{old.start(t, kind), current.start(t, kind)}
 
+	// Neither version waits for the other.
 	for _, c := range both {
 		c.mustDo(t, "acquire")
 	}
@@ -28,6 +29,7 @@ func testHoldLockTogether(t *testing.T, old, current version, kind string) {
 		c.mustDo(t, "release")
 	}
 
+	// Each version runs two clients of this kind, and an exclusive one.
 	const ttl = "-ttl=1s"
 	var f fleet
 	defer f.stop()
@@ -44,10 +46,11 @@ func testHoldLockTogether(t *testing.T, old, current version, kind string) {
 	f.awaitGrants(t)
 
 	f.stop()
-	f.check(t)
+	f.requireSafe(t)
 }
 
-// testWaitersShareOneQueue lets clients queue up behind a holder. They must enter one list, and each must get the lock.
+// testWaitersShareOneQueue lets clients queue up behind a holder. They must enter one queue, and each
+// must get the lock.
 func testWaitersShareOneQueue(t *testing.T, first version, waiters ...version) {
 	all := startMasters(t, masters.NoPersistence)
 	holder, granted := first.start(t), make(chan *client, len(waiters))
@@ -60,13 +63,14 @@ func testWaitersShareOneQueue(t *testing.T, first version, waiters ...version) {
 			granted <- c
 		}()
 		for _, m := range all {
-			testenv.Eventually(t, v.name+" enters the list", func() bool {
-				tickets := m.Client().Get(t.Context(), transport.WaitersKey("job")).Val()
+			testenv.Eventually(t, v.name+" enters the queue", func() bool {
+				tickets := m.Client().Get(t.Context(), transport.WaitersKey(lockName)).Val()
 				return strings.Count(tickets, " ") == i+1 // each ticket ends in a space
 			})
 		}
 	}
 
+	// The waiters retry only once an hour, so each release must wake one of them.
 	for range waiters {
 		holder.mustDo(t, "release")
 		testenv.Eventually(t, "a waiter gets the lock", func() bool { return len(granted) > 0 })
@@ -78,8 +82,8 @@ func testWaitersShareOneQueue(t *testing.T, first version, waiters ...version) {
 	}
 }
 
-// testWriterWaitsForSharedEntry lets two readers of one client share an entry. A writer of the other version must
-// wait for the last of them.
+// testWriterWaitsForSharedEntry lets two readers of one client share an entry. A writer of the other
+// version must wait for the last of them.
 func testWriterWaitsForSharedEntry(t *testing.T, reading, writing version) {
 	startMasters(t, masters.NoPersistence)
 	readers, writer := reading.start(t, "-shared"), writing.start(t)

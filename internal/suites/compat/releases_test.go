@@ -129,7 +129,7 @@ func TestLoadTranslatesOldResultFiles(t *testing.T) {
 	})
 }
 
-// checkCell checks that a stored cell has been translated to today's names.
+// checkCell checks that a stored cell has been translated to the current names.
 func checkCell(t *testing.T, c report.Cell) {
 	scheme, _ := schemes.ByName(c.Scheme)
 	assert.Equal(t, scheme.Name, c.Scheme, "scheme of %v", c.Key())

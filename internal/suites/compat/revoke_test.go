@@ -26,8 +26,8 @@ func testRevokeOldHolder(t *testing.T, old version, flags ...string) {
 	var status redlock.Status
 	var err error
 	testenv.Eventually(t, "all masters have granted", func() bool {
-		status, err = operator.Status(ctx, "job")
-		return err == nil && len(status.Holders) == 1 && status.Holders[0].Masters == 5
+		status, err = operator.Status(ctx, lockName)
+		return err == nil && len(status.Holders) == 1 && status.Holders[0].Masters == masterCount
 	})
 	assert.Equal(t, token, status.Holders[0].Token, "token of %v", status.Holders[0])
 
@@ -41,21 +41,21 @@ func testRevokeOldHolder(t *testing.T, old version, flags ...string) {
 
 	if old.hasOperator {
 		testenv.Eventually(t, "the release frees the lock", func() bool {
-			status, err = operator.Status(ctx, "job")
+			status, err = operator.Status(ctx, lockName)
 			return err == nil && status.State == redlock.StateFree
 		})
 		return
 	}
 
-	// The key must stay for the rest of the lease.
-	status, err = operator.Status(ctx, "job")
+	// The key must stay for the rest of the 10-minute lease.
+	status, err = operator.Status(ctx, lockName)
 	require.NoError(t, err)
 	require.Len(t, status.Holders, 1, "status: %v", status)
 	assert.True(t, status.Holders[0].Revoked, "status: %v", status)
 	assert.GreaterOrEqual(t, status.Holders[0].Left, 5*time.Minute, "status: %v", status)
 }
 
-// testRevokeByOldOperator lets an earlier release revoke a lock that today's version holds.
+// testRevokeByOldOperator lets an earlier release revoke a lock that the current version holds.
 func testRevokeByOldOperator(t *testing.T, old, current version, flags ...string) {
 	startMasters(t, masters.NoPersistence)
 	holder, operator := current.start(t, flags...), old.start(t)

@@ -4,6 +4,7 @@ package compat
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -13,20 +14,23 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// testTokenSkipWithOldReaders gives one master a counter above the readers' token, so that it admits no new readers.
-// Today's reader reopens such a master by skipping tokens, which old readers do not understand. So it
-// must not skip while an old reader holds the lock, and old clients must wait once it has skipped.
+// testTokenSkipWithOldReaders gives one master a counter above the readers' token, so that it admits no
+// new readers. The current reader reopens such a master by skipping tokens, which old readers do not
+// understand. So it must not skip while an old reader holds the lock, and old clients must wait once it
+// has skipped.
 func testTokenSkipWithOldReaders(t *testing.T, old, current version) {
 	all := startMasters(t, masters.NoPersistence)
-	ctx, counter := t.Context(), transport.CounterKey("job")
+	ctx, counter := t.Context(), transport.CounterKey(lockName)
 	const token int64 = 1000 // old enough for a skip
-	for i, m := range all {
-		// A list whose only entry has expired, so that the readers take this token.
-		require.NoError(t, m.Client().MSet(ctx, "job", "shared\n1000 0\ngone\t1", counter, token).Err())
-		if i == 0 {
-			require.NoError(t, m.Client().Incr(ctx, counter).Err())
-		}
+
+	// Each master has a reader list whose only entry has expired, so that new readers take its token.
+	expired := transport.Reader{Value: "gone", End: time.UnixMilli(1)}
+	initial := transport.Readers{Token: token, Gate: time.UnixMilli(0), Entries: []transport.Reader{expired}}
+	for _, m := range all {
+		require.NoError(t, m.Client().MSet(ctx, lockName, initial.String(), counter, token).Err())
 	}
+	require.NoError(t, all[0].Client().Incr(ctx, counter).Err()) // closes this master to new readers
+
 	oldReader, secondOldReader, oldWriter := old.start(t, "-shared"), old.start(t, "-shared"), old.start(t)
 	reader := current.start(t, "-shared")
 
@@ -40,7 +44,7 @@ func testTokenSkipWithOldReaders(t *testing.T, old, current version) {
 		for _, m := range all {
 			testenv.Eventually(t, what, func() bool {
 				holder.mustDo(t, "extend")
-				list, _ := transport.ParseReaders(m.Client().Get(ctx, "job").Val())
+				list, _ := transport.ParseReaders(m.Client().Get(ctx, lockName).Val())
 				return list.Token == token && holds(list)
 			})
 		}
@@ -49,7 +53,7 @@ func testTokenSkipWithOldReaders(t *testing.T, old, current version) {
 	// While the old reader stays, other old readers can join.
 	mustJoin(oldReader)
 	extendUntil(oldReader, "the old reader is listed", func(l transport.Readers) bool {
-		return l.Entries[0].Value != "gone"
+		return l.Entries[0].Value != expired.Value
 	})
 	mustJoin(reader)
 	extendUntil(reader, "both readers are listed", func(l transport.Readers) bool { return len(l.Entries) == 2 })
@@ -57,7 +61,7 @@ func testTokenSkipWithOldReaders(t *testing.T, old, current version) {
 	secondOldReader.mustDo(t, "release")
 	oldReader.mustDo(t, "release")
 
-	// Once it is alone, today's reader skips.
+	// Once it is alone, the current reader skips.
 	extendUntil(reader, "the master is open", func(l transport.Readers) bool { return l.Entries[0].Marked })
 	for _, c := range []*client{secondOldReader, oldWriter} {
 		_, err := c.do("try")

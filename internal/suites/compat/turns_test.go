@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
-// testNoStarvation lets busy clients reacquire the lock without a pause. They must not starve a waiter of
-// another version.
+// testNoStarvation starts a client of each busy version, which releases and reacquires the lock without
+// a pause. A waiter of another version must still get its turns.
 func testNoStarvation(t *testing.T, waiter version, busy ...version) {
 	const (
 		hold            = 50 * time.Millisecond
@@ -34,13 +34,14 @@ func testNoStarvation(t *testing.T, waiter version, busy ...version) {
 			defer c.do("release")
 			for grants.Add(1) < maxGrants {
 				time.Sleep(hold)
-				if _, err := c.do("again"); err != nil {
+				if _, err := c.do("again"); err != nil { // release and reacquire
 					return
 				}
 			}
 		})
 	}
 
+	// The waiter retries only once an hour, so it cannot get the lock by polling.
 	c := waiter.start(t, "-retry=1h")
 	for range turns {
 		before := grants.Load()
