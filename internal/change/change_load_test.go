@@ -16,7 +16,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// setups lists the configurations that the fleet goes through.
+// setups lists the configurations that the fleet goes through: the masters, one letter each, and
+// the quorum.
 var setups = []Setup{
 	newSetup("A", 1),
 	newSetup("ABCDE", 3),  // grow to five masters
@@ -24,6 +25,9 @@ var setups = []Setup{
 	newSetup("BCDEFG", 4), // replace one
 	newSetup("H", 1),      // move to a single new one
 }
+
+// masterCount is the number of masters in all setups together: A to H.
+const masterCount = 8
 
 // firstAhead is how far the clock of master A is ahead. That master is also the slowest to answer.
 const firstAhead = 8 * time.Second
@@ -34,17 +38,17 @@ func runChanges(t *testing.T, plan func(from, to Setup) []Setup, wait time.Durat
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		masters := []*fake.Master{fake.New(0, &mu, func() time.Time { return time.Now().Add(firstAhead) })}
-		for i := 1; i < 8; i++ {
+		for i := 1; i < masterCount; i++ {
 			masters = append(masters, fake.New(i, &mu, time.Now))
 		}
 
 		clients := 0
-		f = &fleet{work: 100 * time.Millisecond, connect: func(s Setup) *redlock.Client {
+		f = newFleet(100*time.Millisecond, func(s Setup) *redlock.Client {
 			clients++
 			var links []transport.Master
 			for _, name := range s.Masters {
 				i := int(name[0] - 'A')
-				// Each client has other delays, so that the clients win different quorums.
+				// Each client has different delays of 1 to 5 ms, so that the clients win different quorums.
 				delay := time.Duration(1+(i+clients)%5) * time.Millisecond
 				if i == 0 {
 					delay = 10 * time.Millisecond
@@ -62,7 +66,7 @@ func runChanges(t *testing.T, plan func(from, to Setup) []Setup, wait time.Durat
 			client, err := redlock.NewOver(links, redlock.WithQuorum(s.Quorum), redlock.WithClock(clock.Runtime()))
 			require.NoError(t, err)
 			return client
-		}}
+		})
 
 		f.deploy(setups[0])
 		for i, to := range setups[1:] {
@@ -77,6 +81,9 @@ func runChanges(t *testing.T, plan func(from, to Setup) []Setup, wait time.Durat
 	return f
 }
 
+// noWait deploys the next step at once.
+const noWait = 0
+
 // stepWait is how long an operator is told to wait after each step.
 var stepWait = Times{Lease: fleetTTL, MinHold: minHold, Fastest: firstAhead}.Wait()
 
@@ -85,19 +92,21 @@ func TestPlannedStepsKeepAllLocksUnderLoad(t *testing.T) {
 
 	assert.Empty(t, f.violations)
 	assert.Empty(t, f.starved(), "starved locks")
-	t.Logf("grants: %v", f.grants)
+	t.Logf("grants: %v", f.grantCounts)
 }
 
+// This test and the next show that the fleet detects violations, and that both the intermediate steps
+// and the waits are necessary.
 func TestSkippingStepsAllowsTwoHoldersUnderLoad(t *testing.T) {
 	direct := func(_, to Setup) []Setup { return []Setup{to} }
 
-	f := runChanges(t, direct, 0)
+	f := runChanges(t, direct, noWait)
 
 	assert.Regexp(t, `(?m)^two holders of plain`, strings.Join(f.violations, "\n"))
 }
 
 func TestSkippingWaitsBreaksTokenOrderUnderLoad(t *testing.T) {
-	f := runChanges(t, Plan, 0)
+	f := runChanges(t, Plan, noWait)
 
 	assert.Regexp(t, `(?m)^a token out of order for idle`, strings.Join(f.violations, "\n"))
 }

@@ -51,9 +51,10 @@ func eachPair(visit func(from, to Setup)) {
 	for n := 1; n <= 7; n++ {
 		for m := 1; m <= 7; m++ {
 			for shared := range min(n, m) + 1 {
-				for q := n/2 + 1; q <= n; q++ {
-					for r := m/2 + 1; r <= m; r++ {
-						visit(newSetup(letters[:n], q), newSetup(letters[n-shared:n-shared+m], r))
+				from, to := letters[:n], letters[n-shared:n-shared+m]
+				for fromQuorum := n/2 + 1; fromQuorum <= n; fromQuorum++ {
+					for toQuorum := m/2 + 1; toQuorum <= m; toQuorum++ {
+						visit(newSetup(from, fromQuorum), newSetup(to, toQuorum))
 					}
 				}
 			}
@@ -97,13 +98,17 @@ func TestPlanKeepsQuorumsOverlappingForEachPairOfSetups(t *testing.T) {
 // That makes 5 s if nothing else counts.
 func TestWaitCoversLocksClocksAndCounters(t *testing.T) {
 	const s = time.Second
-	for times, want := range map[Times]time.Duration{
-		{}:                                 5 * s,
-		{Lease: 10 * s}:                    15 * s,
-		{Lease: 10 * s, MinHold: 20*s + 1}: 21 * s,
-		{Slowest: -20 * s, Fastest: 7 * s}: 32 * s,
-		{Counter: time.Hour}:               time.Hour + 3*s,
+	for name, test := range map[string]struct {
+		times Times
+		want  time.Duration
+	}{
+		"nothing else counts":   {want: 5 * s},
+		"a lease":               {times: Times{Lease: 10 * s}, want: (10 + 5) * s},
+		"a longer minimum hold": {times: Times{Lease: 10 * s, MinHold: 20*s + time.Nanosecond}, want: 21 * s},
+		"skewed clocks":         {times: Times{Slowest: -20 * s, Fastest: 7 * s}, want: (20 + 7 + 5) * s},
+		// A counter is exact, so the 2 s apply in only one direction.
+		"a counter that is ahead": {times: Times{Counter: time.Hour}, want: time.Hour + 3*s},
 	} {
-		assert.Equal(t, want, times.Wait(), "%+v", times)
+		assert.Equal(t, test.want, test.times.Wait(), name)
 	}
 }

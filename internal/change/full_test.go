@@ -30,7 +30,7 @@ var printedStep = regexp.MustCompile(
 // The operator knows only what doctor prints. The clock of the first master is ahead.
 func TestFullDoctorStepsKeepAllLocksOnRealServers(t *testing.T) {
 	masterstest.NeedClock(t, masters.Process)
-	servers := masterstest.Take(t, masters.Process, 8, masters.NoPersistence)
+	servers := masterstest.Take(t, masters.Process, masterCount, masters.NoPersistence)
 	_, err := servers[0].StepClock(testenv.Bounded(t), 3*time.Second)
 	require.NoError(t, err)
 	urls := func(s Setup) (urls []string) {
@@ -46,16 +46,17 @@ func TestFullDoctorStepsKeepAllLocksOnRealServers(t *testing.T) {
 	trace := &redlock.Trace{OtherList: func(_ string, err error) {
 		assert.Fail(t, "false alarm about another list of masters", "%v", err)
 	}}
-	f := &fleet{work: 50 * time.Millisecond, connect: func(s Setup) (client *redlock.Client) {
+	f := newFleet(50*time.Millisecond, func(s Setup) (client *redlock.Client) {
 		testenv.Eventually(t, "the masters answer", func() bool {
 			client, err = redlock.Connect(t.Context(), s.Masters, redlock.WithQuorum(s.Quorum), redlock.WithTrace(trace))
 			return err == nil
 		})
 		return client
-	}}
+	})
 
 	f.deploy(Setup{Masters: urls(setups[0]), Quorum: setups[0].Quorum})
 	for i, to := range setups[1:] {
+		// Ask doctor how to reach the next setup, and follow its steps.
 		out, _ := exec.Command(command, "doctor", "--ttl", fleetTTL.String(), "--min-hold", minHold.String(),
 			"--masters", strings.Join(urls(setups[i]), ","), "--to", strings.Join(urls(to), ",")).CombinedOutput()
 		t.Logf("%s", out)
@@ -73,5 +74,5 @@ func TestFullDoctorStepsKeepAllLocksOnRealServers(t *testing.T) {
 
 	assert.Empty(t, f.violations)
 	assert.Empty(t, f.starved(), "starved locks")
-	t.Logf("grants: %v", f.grants)
+	t.Logf("grants: %v", f.grantCounts)
 }
