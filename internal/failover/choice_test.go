@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/url"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -29,7 +28,8 @@ func idleWatch(n int) *watch {
 }
 
 // recordAnswers records one character for each Sentinel: a letter is the master that it names, "-"
-// is an error, and "." is no new answer.
+// is an error, and "." is no new answer. So in "-.b", the first Sentinel fails, the second keeps its
+// vote, and the third names master b.
 func recordAnswers(w *watch, answers string) {
 	for i, c := range answers {
 		switch c {
@@ -42,43 +42,45 @@ func recordAnswers(w *watch, answers string) {
 	}
 }
 
+// A master's term is a context that is canceled when another master is chosen, which closes the
+// connections to the old one.
 func TestWatchFollowsTheMasterThatMostSentinelsNameNow(t *testing.T) {
-	for name, test := range map[string]struct {
-		rounds  string // one word for each call of recordAnswers
-		masters string // the chosen master after each round
-	}{
-		"one Sentinel":                    {rounds: "a b - a", masters: "abba"},
-		"a minority":                      {rounds: "aaa b.. a.b", masters: "aaa"},
-		"a stale first Sentinel":          {rounds: "abb", masters: "b"},
-		"a majority":                      {rounds: "aaa .b. ..b", masters: "aab"},
-		"a majority of five":              {rounds: "aaaaa bb... ....b", masters: "aab"},
-		"a tie":                           {rounds: "aaa -.b .-.", masters: "aab"},
-		"a tie with the first Sentinel":   {rounds: "aaa b.-", masters: "aa"},
-		"three masters":                   {rounds: "aaa bc. ..c", masters: "aac"},
-		"no answers":                      {rounds: "aaa --- a..", masters: "aaa"},
-		"Sentinels die with their master": {rounds: "aaa --. ..b", masters: "aab"},
-		"a Sentinel comes back stale":     {rounds: "aaa -bb a..", masters: "abb"},
-		"a failover back":                 {rounds: "aaa bbb aaa", masters: "aba"},
+	type round struct {
+		answers    string // see recordAnswers
+		wantMaster string
+	}
+	for name, rounds := range map[string][]round{
+		"one Sentinel":                    {{"a", "a"}, {"b", "b"}, {"-", "b"}, {"a", "a"}},
+		"a minority":                      {{"aaa", "a"}, {"b..", "a"}, {"a.b", "a"}},
+		"a stale first Sentinel":          {{"abb", "b"}},
+		"a majority":                      {{"aaa", "a"}, {".b.", "a"}, {"..b", "b"}},
+		"a majority of five":              {{"aaaaa", "a"}, {"bb...", "a"}, {"....b", "b"}},
+		"a tie":                           {{"aaa", "a"}, {"-.b", "a"}, {".-.", "b"}},
+		"a tie with the first Sentinel":   {{"aaa", "a"}, {"b.-", "a"}},
+		"three masters":                   {{"aaa", "a"}, {"bc.", "a"}, {"..c", "c"}},
+		"no answers":                      {{"aaa", "a"}, {"---", "a"}, {"a..", "a"}},
+		"Sentinels die with their master": {{"aaa", "a"}, {"--.", "a"}, {"..b", "b"}},
+		"a Sentinel comes back stale":     {{"aaa", "a"}, {"-bb", "b"}, {"a..", "b"}},
+		"a failover back":                 {{"aaa", "a"}, {"bbb", "b"}, {"aaa", "a"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			rounds := strings.Fields(test.rounds)
-			w := idleWatch(len(rounds[0]))
+			w := idleWatch(len(rounds[0].answers))
 			var last string
 			var lastTerm context.Context
 
 			for i, round := range rounds {
-				recordAnswers(w, round)
-				want := test.masters[i : i+1]
+				recordAnswers(w, round.answers)
+				want := round.wantMaster
 				if i > 0 {
 					// A change of master ends the term, even if no client dials.
 					termEnded := lastTerm.Err() != nil
-					assert.Equal(t, want != last, termEnded, "whether the term of %s has ended after %s", last, round)
+					assert.Equal(t, want != last, termEnded, "end of %s's term after %s", last, round.answers)
 				}
 
 				addr, term, err := w.master(testenv.Bounded(t))
-				require.NoError(t, err, "after %s", round)
-				require.Equal(t, want, addr, "after %s", round)
-				require.NoError(t, term.Err(), "the current term after %s", round)
+				require.NoError(t, err, "after %s", round.answers)
+				require.Equal(t, want, addr, "after %s", round.answers)
+				require.NoError(t, term.Err(), "the current term after %s", round.answers)
 				last, lastTerm = addr, term
 			}
 		})
@@ -95,7 +97,7 @@ func TestFirstChoiceWaitsBrieflyForAMajority(t *testing.T) {
 		first, second string        // see recordAnswers
 		delay         time.Duration // of the second answers
 		want          string        // the master, or "" for an error
-		after         time.Duration
+		after         time.Duration // when the call returns
 	}{
 		"a majority":                   {first: "aa.", second: "..b", delay: soon, want: "a", after: 0},
 		"the fastest is stale":         {first: "a..", second: ".bb", delay: soon, want: "b", after: soon},
@@ -184,6 +186,7 @@ func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
 		{name: "password required", reply: "-NOAUTH\r\n"},
 		{name: "no reply", hangs: true},
 	} {
+		// Each bad reply follows good ones, whose address it must not reuse.
 		requireVote("1")
 		requireVote("2")
 		reply.Store(test.reply)
@@ -228,6 +231,8 @@ func splitURL(t *testing.T, text string) (*Group, *url.URL, error) {
 	return Split(u)
 }
 
+// The URL names Sentinels b and c twice, in different spellings. su:sp are the Sentinels' credentials,
+// and u:p are the master's.
 func TestSplitGivesEachSentinelOneVoteAndKeepsTheDatabase(t *testing.T) {
 	g, master, err := splitURL(t, "redis://su:sp@B/3?addr=c:1&master_name=m%2B&addr=b:6379&addr=a:1&addr=C:1"+
 		"&username=u&password=p&db=4&replica_only=false")
