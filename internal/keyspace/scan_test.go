@@ -22,12 +22,13 @@ func (m *pagedMaster) ScanType(_ context.Context, cursor uint64, _ string, _ int
 }
 
 func TestScanContinuesAfterAnEmptyPageAndAnError(t *testing.T) {
+	const start, second, third, end = 0, 7, 3, 0 // cursors are opaque, except for 0
 	failure := errors.New("no answer")
 	master := &pagedMaster{replies: []*redis.ScanCmd{
-		redis.NewScanCmdResult([]string{"a"}, 7, nil),
-		redis.NewScanCmdResult(nil, 3, nil),
+		redis.NewScanCmdResult([]string{"a"}, second, nil),
+		redis.NewScanCmdResult(nil, third, nil),
 		redis.NewScanCmdResult(nil, 0, failure),
-		redis.NewScanCmdResult([]string{"b"}, 0, nil),
+		redis.NewScanCmdResult([]string{"b"}, end, nil),
 	}}
 
 	var keys []string
@@ -39,6 +40,6 @@ func TestScanContinuesAfterAnEmptyPageAndAnError(t *testing.T) {
 	}
 
 	assert.Equal(t, []string{"a", "b"}, keys)
-	assert.Equal(t, []uint64{0, 7, 3, 3}, master.cursors, "the failed request should be repeated")
+	assert.Equal(t, []uint64{start, second, third, third}, master.cursors, "the failed request should be repeated")
 	assert.ErrorIs(t, errs, failure)
 }

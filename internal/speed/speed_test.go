@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
+// A pair is one acquisition and its release.
 func TestRunTimesOnlyPairsThatSucceed(t *testing.T) {
 	const acquire, release = 3 * time.Nanosecond, time.Nanosecond
 	failForSecondCaller := func(caller int, held func()) error {

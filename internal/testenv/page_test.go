@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
+// samplePage has two traps: a line in a code block that looks like a heading, and inline code that spans
+// two lines.
 const samplePage = "# Title\n`run first`\n" +
 	"## Setup\n```ini\n# comment\n```\n" +
 	"### Details\n`run\n  second`\n" +

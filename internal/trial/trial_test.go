@@ -31,6 +31,7 @@ func (e engine) Prepare(ctx context.Context, dir string, p masters.Persistence) 
 	return e.Kind.Prepare(ctx, dir, p)
 }
 
+// A container engine in a virtual machine can mount only the folders that the host shares with it.
 func TestKindFindsTheFolderThatAnEngineSharesAndLeavesNothing(t *testing.T) {
 	home, temporary := t.TempDir(), t.TempDir()
 	t.Setenv("HOME", home)
@@ -47,10 +48,12 @@ func TestKindFindsTheFolderThatAnEngineSharesAndLeavesNothing(t *testing.T) {
 		assert.Equal(t, test.wantParent, choice.Parent, name)
 	}
 
+	// If no folder works, Kind reports the engine's error.
 	_, lack := Kind(testenv.Bounded(t), engine{Kind: embedded.Kind, shares: "nothing"})
 	require.NotNil(t, lack, "nothing is shared")
 	assert.Equal(t, "Docker cannot start a master: mounts denied", lack.Cause)
 
+	// None of these calls leaves a file behind.
 	for _, folder := range []string{home, temporary} {
 		left, err := os.ReadDir(folder)
 		assert.NoError(t, err)
