@@ -34,6 +34,9 @@ func TestMain(m *testing.M) {
 	os.Exit(masterstest.Main(m))
 }
 
+// noStorage is the inner storage in tests that only lock.
+var noStorage certmagic.Storage
+
 // issuer is a certificate authority that counts its certificates.
 type issuer struct{ issued atomic.Int32 }
 
@@ -92,8 +95,8 @@ func TestMachinesObtainOneCertificate(t *testing.T) {
 func TestRenewLockLeaseAcquiresALostLockAgain(t *testing.T) {
 	ctx := testenv.Bounded(t)
 	locks := redlocktest.New(t)
-	holder := certmagiclock.New(nil, locks.NewClient())
-	rival := certmagiclock.New(nil, locks.NewClient()).(certmagic.TryLocker)
+	holder := certmagiclock.New(noStorage, locks.NewClient())
+	rival := certmagiclock.New(noStorage, locks.NewClient()).(certmagic.TryLocker)
 	require.NoError(t, holder.Lock(ctx, "name"))
 	locks.Expire("name")
 
@@ -109,15 +112,17 @@ func TestRenewLockLeaseAcquiresALostLockAgain(t *testing.T) {
 	require.NoError(t, rival.Unlock(ctx, "name"))
 }
 
+// testenv.Reused overwrites the name's bytes after each call, as some web frameworks do.
 func TestStorageCopiesTheNamesThatItKeeps(t *testing.T) {
 	ctx, locks := testenv.Bounded(t), redlocktest.New(t)
-	storage := certmagiclock.New(nil, locks.Client)
+	storage := certmagiclock.New(noStorage, locks.Client)
 	lock := func(name string) { require.NoError(t, storage.Lock(ctx, name)) }
 
 	testenv.Reused("name", lock)
 	locks.Expire("name")
 	testenv.Reused("name", lock)
 
+	// Unlock still finds both locks: first the lost one, then the valid one.
 	testenv.Reused("name", func(name string) { require.ErrorIs(t, storage.Unlock(ctx, name), redlock.ErrLost) })
 	require.NoError(t, storage.Unlock(ctx, "name"))
 }
@@ -129,7 +134,7 @@ func TestRenewLockLeaseWaitsOnlyForTheOtherCaller(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		locks := redlocktest.New(t)
-		s := certmagiclock.New(nil, locks.Client)
+		s := certmagiclock.New(noStorage, locks.Client)
 		renew := func(ctx context.Context) error {
 			return s.(certmagic.LockLeaseRenewer).RenewLockLease(ctx, "name", time.Minute)
 		}
@@ -179,9 +184,9 @@ func ExampleNew() {
 func TestLockAdmitsNoSecondHolder(t *testing.T) {
 	ctx := testenv.Bounded(t)
 	locks := redlocktest.New(t, redlock.WithTTL(time.Hour), redlock.WithSlots(2)) // the storage must ignore the slots
-	require.NoError(t, certmagiclock.New(nil, locks.Client).Lock(ctx, "k"))
+	require.NoError(t, certmagiclock.New(noStorage, locks.Client).Lock(ctx, "k"))
 
-	err := certmagiclock.New(nil, locks.NewClient(), redlock.WithMaxWait(0)).Lock(ctx, "k")
+	err := certmagiclock.New(noStorage, locks.NewClient(), redlock.WithMaxWait(0)).Lock(ctx, "k")
 
 	assert.ErrorIs(t, err, redlock.ErrHeld)
 }

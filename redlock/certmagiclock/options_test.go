@@ -63,7 +63,8 @@ func TestMachinesTakeTurnsWithEachOption(t *testing.T) {
 	obtainAsync := func(ctx context.Context, c *certmagic.Config) error { return c.ObtainCertAsync(ctx, name) }
 	manage := func(ctx context.Context, c *certmagic.Config) error { return c.ManageSync(ctx, []string{name}) }
 	obtainAndRenew := func(ctx context.Context, c *certmagic.Config) error {
-		return errors.Join(obtain(ctx, c), c.RenewCertAsync(ctx, name, true))
+		const force = true
+		return errors.Join(obtain(ctx, c), c.RenewCertAsync(ctx, name, force))
 	}
 	obtainAndClean := func(ctx context.Context, c *certmagic.Config) error {
 		options := certmagic.CleanStorageOptions{Logger: c.Logger, Interval: time.Hour, ExpiredCerts: true}
@@ -73,7 +74,7 @@ func TestMachinesTakeTurnsWithEachOption(t *testing.T) {
 	for option, test := range map[string]struct {
 		configure  func(*testing.T, *certmagic.Config)
 		call       func(context.Context, *certmagic.Config) error // made by three machines at once
-		refusals   int32
+		refusals   int32                                          // requests that the issuer refuses at first
 		wantIssued int32
 	}{
 		"DisableStorageCheck": {

@@ -77,6 +77,8 @@ func appearance(t *testing.T, s certmagic.Storage) string {
 	return out.String()
 }
 
+// A storage may hide its credentials when it is printed or logged. The wrapper must not reveal them, and
+// must keep the storage's optional interfaces.
 func TestNewLooksLikeTheInnerStorage(t *testing.T) {
 	b := bucket{Password: "example-password"}
 	for _, inner := range []certmagic.Storage{
