@@ -29,6 +29,8 @@ func TestElectorReplacesALeaderWhoseContextIsCanceled(t *testing.T) {
 	ctx, stop := context.WithCancel(testenv.Bounded(t))
 	defer stop()
 	locks := redlocktest.New(t)
+
+	// Two schedulers have the same job.
 	for i := range 2 {
 		leading, cancel := context.WithCancel(ctx)
 		resign = append(resign, cancel)
@@ -46,20 +48,21 @@ func TestElectorReplacesALeaderWhoseContextIsCanceled(t *testing.T) {
 		s.Start()
 	}
 
-	first := <-ran
-	assert.ErrorIs(t, electors[1-first].IsLeader(ctx), gocronlock.ErrNotLeader, "the standby")
+	leader := <-ran
+	standby := 1 - leader
+	assert.ErrorIs(t, electors[standby].IsLeader(ctx), gocronlock.ErrNotLeader, "the standby")
 
-	resign[first]()
-	for <-ran == first {
+	resign[leader]()
+	for <-ran == leader {
 		// Skip the runs that had already started, until the other scheduler runs the job.
 	}
-	assert.ErrorIs(t, electors[first].IsLeader(ctx), gocronlock.ErrNotLeader, "the former leader")
+	assert.ErrorIs(t, electors[leader].IsLeader(ctx), gocronlock.ErrNotLeader, "the former leader")
 }
 
 func TestElectorCloseWaitsForTheRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
-		for i := range 20 {
+		for i := range 20 { // repeated, because a Close that did not wait could still win the race
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			client := locks.NewClient()
@@ -80,7 +83,8 @@ func TestElectorCloseWaitsForTheRelease(t *testing.T) {
 	})
 }
 
-func TestElectorAndLockerCopyTheirNames(t *testing.T) {
+// testenv.Reused overwrites the name's bytes after the call, as some web frameworks do.
+func TestElectorCopiesItsName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, locks := t.Context(), redlocktest.New(t)
 
@@ -89,17 +93,25 @@ func TestElectorAndLockerCopyTheirNames(t *testing.T) {
 		locks.Expire("leader")
 		time.Sleep(time.Second)
 		assert.True(t, locks.Held("leader"), "the next term must use the same name")
+	})
+}
 
+func TestLockerCopiesTheJobName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, locks := t.Context(), redlocktest.New(t)
 		locker := gocronlock.NewLocker(locks.Client, time.Minute)
-		for range 2 { // unnamed jobs of one function share their lock
+
+		// Unnamed jobs of one function share their lock, so the second Lock succeeds only if it
+		// finds the first one under its original name.
+		for range 2 {
 			testenv.Reused("main.report", func(job string) {
-				ofJob, cancel := context.WithCancel(ctx)
+				jobCtx, cancel := context.WithCancel(ctx)
 				t.Cleanup(cancel)
-				_, err := locker.Lock(ofJob, job)
+				_, err := locker.Lock(jobCtx, job)
 				require.NoError(t, err)
 			})
 		}
-		time.Sleep(time.Minute / 8) // until no job can join the shared lock
+		time.Sleep(time.Minute / 8) // jobs can join the lock for an eighth of the interval
 	})
 }
 
@@ -121,6 +133,8 @@ func TestElectorAndLockerAdmitNoSecondHolder(t *testing.T) {
 	})
 }
 
+// The master refuses all requests for 30 s. Both adapters must log that, and the elector must become the
+// leader afterward.
 func TestElectorAndLockerReportAFaultAndOutlastIt(t *testing.T) {
 	var log bytes.Buffer
 	defer slog.SetDefault(slog.Default())

@@ -23,6 +23,12 @@ const (
 	work = 300 * time.Millisecond // how long a job runs
 )
 
+// These are the second argument of gocron.CronJob.
+const (
+	withSeconds    = true
+	withoutSeconds = false
+)
+
 func TestMain(m *testing.M) {
 	testproc.Main(schedulerProcess.run)
 	os.Exit(masterstest.Main(m))
@@ -42,12 +48,13 @@ func (s skewedClock) Until(t time.Time) time.Duration { return t.Sub(s.Now()) }
 // seconds, to started.
 func startScheduler(locks *redlock.Client, offset time.Duration, started func(tick int)) (gocron.Scheduler, error) {
 	skewed := skewedClock{clockwork.NewRealClock(), offset}
-	s, err := gocron.NewScheduler(gocron.WithClock(skewed), gocron.WithDistributedLocker(gocronlock.NewLocker(locks, tick)))
+	locker := gocronlock.NewLocker(locks, tick)
+	s, err := gocron.NewScheduler(gocron.WithClock(skewed), gocron.WithDistributedLocker(locker))
 	if err != nil {
 		return nil, err
 	}
 
-	_, err = s.NewJob(gocron.CronJob("* * * * * *", true), gocron.NewTask(func() {
+	_, err = s.NewJob(gocron.CronJob("* * * * * *", withSeconds), gocron.NewTask(func() {
 		started(int(skewed.Now().Round(tick).Unix()))
 		time.Sleep(work)
 	}), gocron.WithName("report"))
@@ -60,7 +67,8 @@ func startScheduler(locks *redlock.Client, offset time.Duration, started func(ti
 func TestLockerStartsOneJobPerTick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ticks = 30
-		locks, starts := redlocktest.New(t), make(chan int, 4*ticks)
+		locks, starts := redlocktest.New(t), make(chan int, 4*ticks) // has room for repeated jobs
+
 		time.Sleep(tick / 2) // so that all clocks agree on the first tick
 		first := int(time.Now().Unix()) + 1
 		for _, offset := range []time.Duration{-100 * time.Millisecond, 0, 100 * time.Millisecond} {

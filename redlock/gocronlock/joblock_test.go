@@ -38,14 +38,15 @@ func TestJobLockReturnsTheLockOfItsOwnJob(t *testing.T) {
 	})
 }
 
-// startJob starts a scheduler whose job has a limit of two minutes.
-func startJob(t *testing.T, locks *redlocktest.Locks, schedule gocron.JobDefinition, task func(context.Context)) {
+// startJob starts a scheduler that runs task every minute. A run's lock is extended for at most two
+// minutes.
+func startJob(t *testing.T, locks *redlocktest.Locks, task func(context.Context)) {
 	locker := gocronlock.NewLocker(locks.NewClient(), time.Minute, redlock.WithAutoExtend(2*time.Minute))
 	s, err := gocron.NewScheduler(gocron.WithDistributedLocker(locker))
 	require.NoError(t, err)
 	t.Cleanup(func() { s.Shutdown() })
 
-	_, err = s.NewJob(schedule, gocron.NewTask(task), gocron.WithName("report"))
+	_, err = s.NewJob(gocron.DurationJob(time.Minute), gocron.NewTask(task), gocron.WithName("report"))
 	require.NoError(t, err)
 	s.Start()
 }
@@ -53,9 +54,10 @@ func startJob(t *testing.T, locks *redlocktest.Locks, schedule gocron.JobDefinit
 // The first run hangs until the ninth wakes it. While both are active, only a run's own goroutine can find its lock.
 func TestJobLockGivesEachRunItsOwnLockWhileAnotherHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var first, runs atomic.Int64
+		const hangingRun, wakingRun = 1, 9
+		var firstToken, runs atomic.Int64
 		wakeUp, checked, worked := make(chan struct{}), make(chan struct{}), make(chan time.Time, 100)
-		startJob(t, redlocktest.New(t), gocron.DurationJob(time.Minute), func(ctx context.Context) {
+		startJob(t, redlocktest.New(t), func(ctx context.Context) {
 			l, err := gocronlock.JobLock(ctx)
 			if !assert.NoError(t, err) {
 				return
@@ -63,15 +65,15 @@ func TestJobLockGivesEachRunItsOwnLockWhileAnotherHangs(t *testing.T) {
 			assert.NoError(t, l.Err())
 
 			switch runs.Add(1) {
-			case 1:
-				first.Store(l.Token())
+			case hangingRun:
+				firstToken.Store(l.Token())
 				<-wakeUp
 				again, err := gocronlock.JobLock(ctx)
 				if assert.NoError(t, err) {
-					assert.Equal(t, first.Load(), again.Token(), "the run that hung must get its own lock again")
+					assert.Equal(t, firstToken.Load(), again.Token(), "the run that hung must get its own lock again")
 				}
 				close(checked)
-			case 9:
+			case wakingRun:
 				assert.ErrorIs(t, jobLockOnOtherGoroutine(ctx), redlock.ErrInvalid, "with two active runs")
 				close(wakeUp)
 				<-checked
@@ -82,9 +84,9 @@ func TestJobLockGivesEachRunItsOwnLockWhileAnotherHangs(t *testing.T) {
 		})
 
 		time.Sleep(3*time.Minute + 30*time.Second) // until the first run has exceeded its limit
-		assert.Equal(t, 5, runsDuring(5*time.Minute, worked))
+		assert.Equal(t, 5, runsDuring(5*time.Minute, worked), "one run per minute beside the hung one")
 
-		time.Sleep(5 * time.Minute)
+		time.Sleep(5 * time.Minute) // past wakingRun
 		<-checked
 	})
 }
@@ -104,10 +106,10 @@ func TestLockerHandsAJobThatHangsToAnotherScheduler(t *testing.T) {
 		t.Run(offset.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks, worked := redlocktest.New(t), make(chan time.Time, 100)
-				startJob(t, locks, gocron.DurationJob(time.Minute), func(ctx context.Context) { <-ctx.Done() })
+				startJob(t, locks, func(ctx context.Context) { <-ctx.Done() })
 				time.Sleep(time.Minute + offset)
 
-				startJob(t, locks, gocron.DurationJob(time.Minute), func(ctx context.Context) {
+				startJob(t, locks, func(ctx context.Context) {
 					if l, err := gocronlock.JobLock(ctx); err == nil && l.Err() == nil {
 						worked <- time.Now()
 					}
@@ -130,10 +132,12 @@ func TestJobLockNeverReturnsTheLockOfALaterRun(t *testing.T) {
 		second, err := locker.Lock(ctx, "report")
 		require.NoError(t, err)
 
+		// Until the first run unlocks, JobLock returns its expired lock.
 		l, err := gocronlock.JobLock(ctx)
 		require.NoError(t, err)
 		require.ErrorIs(t, l.Err(), redlock.ErrExpired)
 
+		// Only then does it return the second run's lock.
 		require.ErrorIs(t, first.Unlock(ctx), redlock.ErrLost)
 		l, err = gocronlock.JobLock(ctx)
 		require.NoError(t, err)

@@ -23,7 +23,7 @@ type fleet struct {
 	work      time.Duration // of the first job; all others are short
 	scheduler []gocron.SchedulerOption
 	job       []gocron.JobOption
-	elector   bool
+	elector   bool // use an elector instead of a locker
 }
 
 const (
@@ -77,18 +77,18 @@ func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
 	return starts
 }
 
-// schedules returns each type of job with one tick in each period, from the second period on. synctest begins on
-// 2000-01-01.
+// schedules returns each type of job with one tick in each period, from the second period on. synctest
+// begins at midnight on Saturday, 2000-01-01.
 func schedules() map[string]gocron.JobDefinition {
 	var dates []time.Time
 	var clock []gocron.AtTime
-	for n := range uint(periods) {
-		dates = append(dates, time.Date(2000, 1, 1, 0, int(n+1), 0, 0, time.UTC))
-		clock = append(clock, gocron.NewAtTime(0, n+1, 0))
+	for minute := uint(1); minute <= periods; minute++ {
+		dates = append(dates, time.Date(2000, time.January, 1, 0, int(minute), 0, 0, time.UTC))
+		clock = append(clock, gocron.NewAtTime(0, minute, 0))
 	}
 	at := gocron.NewAtTimes(clock[0], clock[1:]...)
 	return map[string]gocron.JobDefinition{
-		"cron":     gocron.CronJob("* * * * *", false),
+		"cron":     gocron.CronJob("* * * * *", withoutSeconds),
 		"duration": gocron.DurationJob(period),
 		"daily":    gocron.DailyJob(1, at),
 		"weekly":   gocron.WeeklyJob(1, gocron.NewWeekdays(time.Saturday), at),
@@ -113,7 +113,7 @@ func TestLockerStartsOneRunPerTickWithEachOption(t *testing.T) {
 	singleton := func(mode gocron.LimitMode) []gocron.JobOption {
 		return []gocron.JobOption{gocron.WithSingletonMode(mode)}
 	}
-	const long = 3 * period / 4 // longer than the hold
+	const long = 3 * period / 4 // longer than the locker's minimum hold of 5/8 of a period
 
 	for option, f := range map[string]fleet{
 		"none":                    {jobs: 2, work: long},

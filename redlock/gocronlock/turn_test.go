@@ -14,6 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// A turn is a second lock, such as "report:turn" for the job "report", that pins a job to one scheduler.
+
 // A machine is a scheduler with one job.
 type machine struct {
 	gocron.Scheduler
@@ -51,33 +53,49 @@ func drain(buffered <-chan string) (names []string) {
 	return names
 }
 
-func TestLockerReportsAStuckLockButNotAnOldTurn(t *testing.T) {
-	for held, blocksJob := range map[string]bool{"report": true, "report:turn": true, "another job": false} {
-		t.Run(held+" is held", func(t *testing.T) {
+// newLocksWithStuckHolder returns masters on which one lock is held with the longest possible TTL, and
+// a channel for the names that clients report as stuck.
+func newLocksWithStuckHolder(t *testing.T, held string) (*redlocktest.Locks, <-chan string) {
+	const maxAge, defaultMaxLeft = 45 * time.Second, 0
+	reported := make(chan string, 100)
+	trace := &redlock.Trace{Stuck: func(name string, _ error) { reported <- name }}
+	locks := redlocktest.New(t, redlock.WithTrace(trace), redlock.WithStuckAfter(maxAge, defaultMaxLeft))
+
+	_, err := locks.Acquire(t.Context(), held, redlock.WithTTL(redlock.MaxTTL))
+	require.NoError(t, err)
+	return locks, reported
+}
+
+func TestLockerReportsAStuckLockThatBlocksItsJob(t *testing.T) {
+	for _, held := range []string{"report", "report:turn"} {
+		t.Run(held, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				reported := make(chan string, 100)
-				trace := &redlock.Trace{Stuck: func(name string, _ error) { reported <- name }}
-				locks := redlocktest.New(t, redlock.WithTrace(trace), redlock.WithStuckAfter(45*time.Second, 0))
-				_, err := locks.Acquire(t.Context(), held, redlock.WithTTL(redlock.MaxTTL))
-				require.NoError(t, err)
+				locks, reported := newLocksWithStuckHolder(t, held)
 				runs := make(chan time.Time, 100)
 
 				startMachine(t, locks, time.Minute, gocron.DurationJob(time.Minute), runs)
 				time.Sleep(90 * time.Second) // past the first tick
 
-				if blocksJob {
-					assert.Equal(t, []string{held}, drain(reported))
-					return
-				}
-				assert.Empty(t, drain(reported))
-
-				// The first machine keeps its turn for longer than the bound, which is normal.
-				startMachine(t, locks, time.Minute, gocron.DurationJob(time.Minute), runs)
-				time.Sleep(5 * time.Minute)
-				assert.Empty(t, drain(reported))
+				assert.Equal(t, []string{held}, drain(reported))
 			})
 		})
 	}
+}
+
+func TestLockerReportsNeitherAnotherLockNorALongTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks, reported := newLocksWithStuckHolder(t, "another job")
+		runs := make(chan time.Time, 100)
+
+		startMachine(t, locks, time.Minute, gocron.DurationJob(time.Minute), runs)
+		time.Sleep(90 * time.Second) // past the first tick
+		assert.Empty(t, drain(reported))
+
+		// A second machine sees the first one keep its turn for minutes, which is normal.
+		startMachine(t, locks, time.Minute, gocron.DurationJob(time.Minute), runs)
+		time.Sleep(5 * time.Minute)
+		assert.Empty(t, drain(reported))
+	})
 }
 
 func TestLockerRunsADurationJobOncePerInterval(t *testing.T) {
@@ -117,12 +135,13 @@ func TestLockerRunsADurationJobOncePerInterval(t *testing.T) {
 func TestLockerLosesNoRunToAnotherSchedulersTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks, runs := redlocktest.New(t), make(chan time.Time, 1000)
-		schedule := gocron.CronJob("*/5 * * * *", false)
+		schedule := gocron.CronJob("*/5 * * * *", withoutSeconds)
 		first := startMachine(t, locks, time.Minute, schedule, runs)
 		time.Sleep(11 * time.Minute)
 		second := startMachine(t, locks, time.Minute, schedule, runs)
 		time.Sleep(2 * time.Minute)
 
+		// At minute 13, the scheduler without the turn starts a run by hand.
 		require.NoError(t, second.job.RunNow())
 		time.Sleep(time.Minute)
 		assert.Len(t, runs, 3, "the ticks at minutes 5 and 10, and RunNow")
