@@ -12,4 +12,5 @@ func ShortenPoolTimeout(t *testing.T) {
 	t.Cleanup(func() { poolTimeout = usual })
 }
 
+// Key returns the number that stands for a lock name in the objid column of pg_locks.
 var Key = key

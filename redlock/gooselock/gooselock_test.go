@@ -19,6 +19,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+const lockName = "k"
+
 // startPostgres returns the URL of an empty database. It ends the test if PostgreSQL is not installed.
 func startPostgres(t *testing.T) string {
 	t.Helper()
@@ -41,10 +43,11 @@ func openDB(t *testing.T, url string) *sql.DB {
 }
 
 // migrate runs one migration, as a process of its own would.
-func migrate(t *testing.T, locks *redlocktest.Locks, db *sql.DB, step func(ctx context.Context, tx *sql.Tx) error) error {
+func migrate(t *testing.T, locks *redlocktest.Locks, db *sql.DB, step func(context.Context, *sql.Tx) error) error {
 	p, err := goose.NewProvider(goose.DialectPostgres, db, nil,
-		goose.WithSessionLocker(gooselock.New(locks.NewClient(), t.Name(), db)), goose.WithDisableGlobalRegistry(true),
-		goose.WithGoMigrations(goose.NewGoMigration(1, &goose.GoFunc{RunTx: step}, nil)))
+		goose.WithSessionLocker(gooselock.New(locks.NewClient(), t.Name(), db)),
+		goose.WithDisableGlobalRegistry(true),
+		goose.WithGoMigrations(inTx(step)))
 	if err != nil {
 		return err
 	}
@@ -69,6 +72,7 @@ func TestSessionLockLetsOneProcessMigrate(t *testing.T) {
 	assert.Equal(t, int32(1), runs.Load(), "runs of the migration")
 }
 
+// testenv.Reused overwrites the name's bytes after the call, as some web frameworks do.
 func TestNewCopiesTheName(t *testing.T) {
 	db, locks := openDB(t, startPostgres(t)), redlocktest.New(t)
 	conn, err := db.Conn(t.Context())
@@ -89,11 +93,11 @@ func TestSessionLockAdmitsNoReader(t *testing.T) {
 	conn, err := db.Conn(t.Context())
 	require.NoError(t, err)
 	defer conn.Close()
-	locker := gooselock.New(locks.Client, "k", db)
+	locker := gooselock.New(locks.Client, lockName, db)
 
 	require.NoError(t, locker.SessionLock(t.Context(), conn))
 
-	_, err = locks.TryAcquire(t.Context(), "k")
+	_, err = locks.TryAcquire(t.Context(), lockName)
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	require.NoError(t, locker.SessionUnlock(t.Context(), conn))
 }

@@ -25,7 +25,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// A minimalConnector hides all methods of a driver's connections that are not required, as the plainest tracing library would.
+// A minimalConnector hides all methods of a driver's connections that are not required, as the plainest
+// tracing library would.
 type minimalConnector struct{ driver.Connector }
 
 func (w minimalConnector) Connect(ctx context.Context) (driver.Conn, error) {
@@ -48,7 +49,8 @@ func newPgxPool(t *testing.T, url string, size int) *pgxpool.Pool {
 
 // drivers returns each kind of connector that may be behind a *sql.DB.
 func drivers(t *testing.T, url string) map[string]driver.Connector {
-	pool := newPgxPool(t, url, 30)
+	const ampleSize = 30
+	pool := newPgxPool(t, url, ampleSize)
 	libpq, err := pq.NewConnector(url)
 	require.NoError(t, err)
 	return map[string]driver.Connector{
@@ -58,8 +60,8 @@ func drivers(t *testing.T, url string) map[string]driver.Connector {
 	}
 }
 
-// A lossCase is a migration that loses the connection with the advisory lock, and then tries to write to the
-// table "written".
+// A lossCase is a migration that loses the connection with the advisory lock, and then tries to write to
+// the table "written".
 type lossCase struct {
 	name    string
 	inTx    func(ctx context.Context, tx *sql.Tx, lose func()) error
@@ -68,7 +70,8 @@ type lossCase struct {
 
 const write = "INSERT INTO written VALUES (1);\n"
 
-// loseLockBetween returns a Go migration that calls lose between two lists of statements, one per line. It ignores all errors.
+// loseLockBetween returns a Go migration that calls lose between two lists of statements, one per line.
+// It ignores all errors.
 func loseLockBetween(before, after string) func(context.Context, *sql.Tx, func()) error {
 	return func(ctx context.Context, tx *sql.Tx, lose func()) error {
 		for statement := range strings.Lines(before) {
@@ -83,14 +86,20 @@ func loseLockBetween(before, after string) func(context.Context, *sql.Tx, func()
 }
 
 var lossCases = []lossCase{
-	{name: "Go", inTx: loseLockBetween(write, write)},
+	{name: "writes before and after the loss", inTx: loseLockBetween(write, write)},
 	{
-		name:    "WithDisableVersioning",
+		name:    "WithDisableVersioning", // so goose sends no statement of its own before COMMIT
 		inTx:    loseLockBetween(write, ""),
 		options: []goose.ProviderOption{goose.WithDisableVersioning(true)},
 	},
-	{name: "a savepoint", inTx: loseLockBetween(write+"SAVEPOINT s\nSELECT 1/0", "ROLLBACK TO s")},
-	{name: "another role and its own COMMIT", inTx: loseLockBetween("SET LOCAL ROLE pg_monitor", "COMMIT\n"+write)},
+	{
+		name: "a failed transaction that recovers through a savepoint",
+		inTx: loseLockBetween(write+"SAVEPOINT s\nSELECT 1/0", "ROLLBACK TO s"),
+	},
+	{
+		name: "another role and its own COMMIT",
+		inTx: loseLockBetween("SET LOCAL ROLE pg_monitor", "COMMIT\n"+write),
+	},
 	{name: "open rows", inTx: func(ctx context.Context, tx *sql.Tx, lose func()) error {
 		if _, err := tx.ExecContext(ctx, write); err != nil {
 			return err
@@ -108,13 +117,16 @@ var lossCases = []lossCase{
 	}},
 }
 
+// Behind a pooler, the locker holds the advisory lock on a second connection. If that connection is
+// lost, another process can start to migrate, so this one must not commit anything more.
 func TestSessionLockLetsNothingCommitAfterTheSecondConnectionIsLost(t *testing.T) {
 	url := startPostgres(t)
 	admin := openDB(t, url)
 	_, err := admin.Exec("CREATE TABLE written (n int)")
 	require.NoError(t, err)
 	all := drivers(t, startPooler(t, url))
-	all["wrapped pq"], all["wrapped pgxpool"] = minimalConnector{all["pq"]}, minimalConnector{all["pgxpool"]}
+	all["wrapped pq"] = minimalConnector{all["pq"]}
+	all["wrapped pgxpool"] = minimalConnector{all["pgxpool"]}
 
 	for name, connector := range all {
 		for _, l := range lossCases {
@@ -136,7 +148,7 @@ func terminateLockHolder(t *testing.T, admin *sql.DB) {
 func (l lossCase) test(t *testing.T, admin, db *sql.DB) {
 	defer db.Close()
 	db.SetMaxIdleConns(0) // as stdlib.OpenDBFromPool does
-	locker := &spyLocker{SessionLocker: gooselock.New(redlocktest.New(t).Client, "k", db, redlock.WithTTL(time.Hour))}
+	locker := &spyLocker{SessionLocker: gooselock.New(redlocktest.New(t).Client, lockName, db, redlock.WithTTL(time.Hour))}
 	lose := func() {
 		terminateLockHolder(t, admin)
 		testenv.Eventually(t, "the session has ended", locker.ended)
@@ -194,18 +206,18 @@ func TestSessionLockRefusesAnotherDatabase(t *testing.T) {
 	require.NoError(t, err)
 	defer conn.Close()
 
-	err = gooselock.New(locks.Client, "k", db).SessionLock(t.Context(), conn)
+	err = gooselock.New(locks.Client, lockName, db).SessionLock(t.Context(), conn)
 
 	require.ErrorIs(t, err, errSyntax)
 	require.ErrorContains(t, err, "PostgreSQL")
-	testenv.Eventually(t, "the lock is free", func() bool { return !locks.Held("k") })
+	testenv.Eventually(t, "the lock is free", func() bool { return !locks.Held(lockName) })
 }
 
 // goose gives a Go migration without a transaction the whole *sql.DB, so only its context can stop it.
 func TestDoStopsAGoMigrationWithoutATransaction(t *testing.T) {
 	locks, db := redlocktest.New(t), openDB(t, startPostgres(t))
 	step := &goose.GoFunc{RunDB: func(ctx context.Context, _ *sql.DB) error {
-		locks.Expire("k")
+		locks.Expire(lockName)
 		<-ctx.Done()
 		return nil
 	}}
@@ -213,7 +225,7 @@ func TestDoStopsAGoMigrationWithoutATransaction(t *testing.T) {
 		goose.WithDisableGlobalRegistry(true), goose.WithGoMigrations(goose.NewGoMigration(1, step, nil)))
 	require.NoError(t, err)
 
-	err = locks.Do(testenv.Bounded(t), "k", func(ctx context.Context, _ *redlock.Lock) error {
+	err = locks.Do(testenv.Bounded(t), lockName, func(ctx context.Context, _ *redlock.Lock) error {
 		_, err := p.Up(ctx)
 		return err
 	})

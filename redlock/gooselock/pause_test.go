@@ -31,6 +31,9 @@ func TestMain(m *testing.M) {
 	os.Exit(masterstest.Main(m))
 }
 
+// The locker takes two locks: a lease on the masters, and then an advisory lock in the database. These
+// tests pause a migrating process until its lease expires, so that only the advisory lock protects it.
+
 // A migrator can be paused at these points.
 const (
 	waiting             = "waiting" // has the lease, and waits for the lock in the database
@@ -51,7 +54,7 @@ type migrator struct {
 	Masters           []string
 	Driver, URL, Name string
 	TTL               time.Duration
-	StopAt            string
+	StopAt            string // the point at which the process waits for the test
 }
 
 // run is the main function of the process.
@@ -75,7 +78,8 @@ func (m migrator) run() error {
 	slog.SetDefault(slog.New(onWarning(sync.OnceFunc(func() { testproc.Reach(waiting) }))))
 
 	err = m.migrate(ctx, locks, db)
-	if errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost) { // ErrLost while the successor has the lease
+	// The error is ErrLost if the successor has the lease by now.
+	if errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost) {
 		return errLeaseEnded
 	}
 	return err
@@ -103,8 +107,12 @@ func (m migrator) migrate(ctx context.Context, locks *redlock.Client, db *sql.DB
 	if err != nil {
 		return err
 	}
-	p, err := goose.NewProvider("", db, files, goose.WithSessionLocker(gooselock.New(locks, m.Name, db)),
-		goose.WithStore(versions), goose.WithVerbose(true), goose.WithLogger(m), goose.WithDisableGlobalRegistry(true),
+	p, err := goose.NewProvider("", db, files,
+		goose.WithSessionLocker(gooselock.New(locks, m.Name, db)),
+		goose.WithStore(versions),
+		goose.WithVerbose(true),
+		goose.WithLogger(m),
+		goose.WithDisableGlobalRegistry(true),
 		goose.WithGoMigrations(goose.NewGoMigration(1, first, nil), goose.NewGoMigration(4, last, nil)))
 	if err != nil {
 		return err

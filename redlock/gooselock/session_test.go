@@ -76,7 +76,8 @@ ignore_startup_parameters = extra_float_digits
 	return url
 }
 
-// withAndWithoutPooler runs a test on a new database, directly and behind PgBouncer. admin is always direct.
+// withAndWithoutPooler runs a test on a new database, directly and behind PgBouncer. admin is always
+// direct.
 func withAndWithoutPooler(t *testing.T, test func(t *testing.T, url string, admin *sql.DB)) {
 	t.Run("direct", func(t *testing.T) {
 		url := startPostgres(t)
@@ -95,7 +96,11 @@ func countRows(t *testing.T, db *sql.DB, rows string) (n int) {
 	return n
 }
 
+// advisoryLocks selects the server's advisory locks, for countRows.
 const advisoryLocks = "pg_locks WHERE locktype = 'advisory'"
+
+// noFiles is the argument of up if all migrations are written in Go.
+var noFiles fstest.MapFS
 
 // up runs the migrations of files and steps, and records their versions in a new table.
 func up(ctx context.Context, locks *redlock.Client, db *sql.DB, files fstest.MapFS, steps ...*goose.Migration) error {
@@ -104,7 +109,7 @@ func up(ctx context.Context, locks *redlock.Client, db *sql.DB, files fstest.Map
 		return err
 	}
 	p, err := goose.NewProvider("", db, files, goose.WithStore(versions),
-		goose.WithSessionLocker(gooselock.New(locks, "k", db, redlock.WithTTL(time.Hour))),
+		goose.WithSessionLocker(gooselock.New(locks, lockName, db, redlock.WithTTL(time.Hour))),
 		goose.WithDisableGlobalRegistry(true), goose.WithGoMigrations(steps...))
 	if err == nil {
 		_, err = p.Up(ctx)
@@ -117,17 +122,19 @@ func inTx(step func(context.Context, *sql.Tx) error) *goose.Migration {
 	return goose.NewGoMigration(1, &goose.GoFunc{RunTx: step}, nil)
 }
 
+// The pool has only as many connections as the migration itself needs. The locker must still take the
+// advisory lock, and must leave the pool as it found it.
 func TestSessionLockProtectsASmallPool(t *testing.T) {
 	withAndWithoutPooler(t, func(t *testing.T, url string, admin *sql.DB) {
-		check := func() error {
+		checkLocked := func() error {
 			if n := countRows(t, admin, advisoryLocks); n != 1 {
 				return fmt.Errorf("the migration runs under %d advisory locks", n)
 			}
 			return nil
 		}
-		withTx := inTx(func(context.Context, *sql.Tx) error { return check() })
+		withTx := inTx(func(context.Context, *sql.Tx) error { return checkLocked() })
 		withDB := goose.NewGoMigration(1, &goose.GoFunc{RunDB: func(ctx context.Context, db *sql.DB) error {
-			return errors.Join(db.PingContext(ctx), check())
+			return errors.Join(db.PingContext(ctx), checkLocked())
 		}}, nil)
 		locks := redlocktest.New(t)
 
@@ -138,7 +145,7 @@ func TestSessionLockProtectsASmallPool(t *testing.T) {
 				db.SetMaxOpenConns(size)
 				label := fmt.Sprintf("%s with %d connections", name, size)
 
-				err := up(testenv.Bounded(t), locks.Client, db, nil, step)
+				err := up(testenv.Bounded(t), locks.Client, db, noFiles, step)
 
 				assert.NoError(t, err, label)
 				stats := db.Stats()
@@ -163,7 +170,7 @@ func TestSessionLockNeedsNoSecondDirectConnection(t *testing.T) {
 			return nil
 		})
 
-		require.NoError(t, up(testenv.Bounded(t), locks.Client, db, nil, step), name)
+		require.NoError(t, up(testenv.Bounded(t), locks.Client, db, noFiles, step), name)
 	}
 }
 
@@ -173,9 +180,9 @@ func TestSessionLockRefusesAPoolThatWouldHang(t *testing.T) {
 	requireRefusal := func(db *sql.DB, remedy string) {
 		t.Helper()
 		defer db.Close()
-		require.ErrorContains(t, up(testenv.Bounded(t), locks.Client, db, nil, inTx(nil)), remedy)
+		require.ErrorContains(t, up(testenv.Bounded(t), locks.Client, db, noFiles, inTx(nil)), remedy)
 		testenv.Eventually(t, "both locks are free", func() bool {
-			return !locks.Held("k") && countRows(t, admin, advisoryLocks) == 0
+			return !locks.Held(lockName) && countRows(t, admin, advisoryLocks) == 0
 		})
 	}
 	gooselock.ShortenPoolTimeout(t)
@@ -199,6 +206,7 @@ func TestSessionLockRefusesAPoolThatWouldHang(t *testing.T) {
 	requireRefusal(db, "set its pool size to 2 or more")
 }
 
+// CREATE INDEX CONCURRENTLY waits for every older snapshot, so it would hang if the locker kept one.
 func TestSessionLockLetsAnIndexBeCreatedConcurrently(t *testing.T) {
 	withAndWithoutPooler(t, func(t *testing.T, url string, admin *sql.DB) {
 		_, err := admin.Exec("CREATE TABLE items (n int)")
@@ -234,7 +242,7 @@ func TestSessionUnlockFreesTheDatabaseAfterACancellation(t *testing.T) {
 			return ctx.Err()
 		})
 
-		err := up(ctx, redlocktest.New(t).Client, db, nil, cancelingStep)
+		err := up(ctx, redlocktest.New(t).Client, db, noFiles, cancelingStep)
 
 		require.ErrorIs(t, err, context.Canceled, name)
 		testenv.Eventually(t, name+" has freed the advisory lock", func() bool {
@@ -249,18 +257,18 @@ func TestSessionLockWaitsForTheDatabaseUntilItsContextIsDone(t *testing.T) {
 
 		// The first migration loses its lease, but keeps the advisory lock. A second one gets the lease, and is
 		// canceled when it logs that it is waiting for the database.
-		err := up(testenv.Bounded(t), locks.Client, db, nil, inTx(func(ctx context.Context, _ *sql.Tx) error {
-			locks.Expire("k")
+		err := up(testenv.Bounded(t), locks.Client, db, noFiles, inTx(func(ctx context.Context, _ *sql.Tx) error {
+			locks.Expire(lockName)
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			defer slog.SetDefault(slog.Default())
 			slog.SetDefault(slog.New(onWarning(cancel)))
-			require.ErrorIs(t, up(ctx, locks.NewClient(), db, nil, inTx(nil)), context.Canceled)
+			require.ErrorIs(t, up(ctx, locks.NewClient(), db, noFiles, inTx(nil)), context.Canceled)
 			return nil
 		}))
 
 		require.ErrorIs(t, err, redlock.ErrExpired)
-		testenv.Eventually(t, "the lock is free", func() bool { return !locks.Held("k") })
+		testenv.Eventually(t, "the lock is free", func() bool { return !locks.Held(lockName) })
 	})
 }
 
@@ -280,7 +288,7 @@ func TestSessionLockNeverCancelsAStatement(t *testing.T) {
 	conn, err := db.Conn(t.Context())
 	require.NoError(t, err)
 	defer conn.Close()
-	locker := gooselock.New(redlocktest.New(t).Client, "k", db)
+	locker := gooselock.New(redlocktest.New(t).Client, lockName, db)
 
 	require.ErrorIs(t, locker.SessionLock(ctx, conn), context.Canceled)
 	require.NoError(t, locker.SessionLock(t.Context(), conn))
