@@ -20,6 +20,7 @@ func TestTraceCountsEachOfSeveralHolders(t *testing.T) {
 
 			f.locks.Expire("a")
 
+			// Each key is "name unit {attributes}", and each value counts measurements.
 			f.assertMeasured(t, map[string]int{
 				"redlock.acquire.duration s {}":            2,
 				"redlock.lost {lock} {error.type=expired}": 2,

@@ -91,6 +91,7 @@ func replySeries(master int, op, outcome string) string {
 	return fmt.Sprintf(format, master, op, outcome)
 }
 
+// Metrics are cumulative, so each phase adds to want.
 func TestTraceRecordsMetrics(t *testing.T) {
 	f := newFixture(t)
 	ctx := t.Context()
@@ -125,15 +126,25 @@ func TestTraceRecordsMetrics(t *testing.T) {
 	f.assertMeasured(t, want)
 
 	// An attempt finds no quorum.
-	f.locks.Stop(0, 1, 2)
+	stopped := []int{0, 1, 2}
+	f.locks.Stop(stopped...)
 	_, err = f.locks.TryAcquire(ctx, "invoice:3")
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	want["redlock.acquire.duration s {error.type=no_quorum}"] = 1
 	want["redlock.attempt.failures {attempt} {error.type=no_quorum}"] = 1
 	f.assertMeasured(t, want)
 
-	// Each master's replies to all these calls were recorded.
 	got := f.measured(t)
+	assertRepliesRecorded(t, got, stopped)
+	for series := range got {
+		assert.NotContains(t, series, "invoice", "a lock name must not be an attribute")
+	}
+}
+
+// assertRepliesRecorded checks that got has a grant from each master, one failed acquisition from each
+// stopped master, and the refusals of an attempt on a held lock.
+func assertRepliesRecorded(t *testing.T, got map[string]int, stopped []int) {
+	t.Helper()
 	for master := range redlocktest.Masters {
 		granted := 0
 		for _, op := range []string{"acquire", "confirm", "extend", "repair", "release"} {
@@ -141,7 +152,7 @@ func TestTraceRecordsMetrics(t *testing.T) {
 		}
 		assert.NotZero(t, granted, "grants of master %d in %v", master, got)
 	}
-	for master := range 3 {
+	for _, master := range stopped {
 		assert.Equal(t, 1, got[replySeries(master, "acquire", "failed")], "failures of the stopped master %d", master)
 	}
 
@@ -150,34 +161,39 @@ func TestTraceRecordsMetrics(t *testing.T) {
 		if strings.HasSuffix(key, "redlock.operation=acquire,redlock.outcome=refused}") {
 			refused += n
 		}
-		assert.NotContains(t, key, "invoice", "a lock name must not be an attribute")
 	}
 	assert.GreaterOrEqual(t, refused, 2, "refusals in %v", got)
 }
 
-func TestCountersStartAtZero(t *testing.T) {
-	assertZeros := func(f *fixture, class string) {
-		got := f.measured(t)
-		for _, format := range []string{
-			"redlock.lost {lock} {error.type=expired%s}",
-			"redlock.lost {lock} {error.type=lost%s}",
-			"redlock.attempt.failures {attempt} {error.type=no_quorum%s}",
-			"redlock.extend.failures {extension} {error.type=no_quorum%s}",
-		} {
-			series := fmt.Sprintf(format, class)
-			assert.Contains(t, got, series)
-			assert.Zero(t, got[series], series)
-		}
+// assertCountersAreZero checks that the failure counters exist, and are zero. class is appended to each
+// counter's attributes.
+func (f *fixture) assertCountersAreZero(t *testing.T, class string) {
+	t.Helper()
+	got := f.measured(t)
+	for _, format := range []string{
+		"redlock.lost {lock} {error.type=expired%s}",
+		"redlock.lost {lock} {error.type=lost%s}",
+		"redlock.attempt.failures {attempt} {error.type=no_quorum%s}",
+		"redlock.extend.failures {extension} {error.type=no_quorum%s}",
+	} {
+		series := fmt.Sprintf(format, class)
+		assert.Contains(t, got, series)
+		assert.Zero(t, got[series], series)
 	}
+}
 
-	assertZeros(newFixture(t), "")
+// A monitoring system sees the first failure as an increase only if the counter was exported before it.
+func TestCountersStartAtZero(t *testing.T) {
+	const noClass = ""
+	newFixture(t).assertCountersAreZero(t, noClass)
+}
 
-	// The counters of a class appear with its first lock.
+func TestCountersOfAClassStartAtZeroWithItsFirstLock(t *testing.T) {
 	f := newFixture(t, otelredlock.WithClass(strings.ToUpper))
 	for _, name := range []string{"a", "b"} {
 		_, err := f.locks.Acquire(t.Context(), name)
 		require.NoError(t, err)
-		assertZeros(f, ",redlock.class="+strings.ToUpper(name))
+		f.assertCountersAreZero(t, ",redlock.class="+strings.ToUpper(name))
 	}
 	testenv.Eventually(t, "the counter of stragglers is 0", func() bool {
 		n, ok := f.measured(t)["redlock.stragglers {key} {redlock.class=B,redlock.node=2}"]
@@ -224,9 +240,12 @@ func TestTraceRecordsASpanForEachAcquisition(t *testing.T) {
 	f := newFixture(t)
 	ctx, caller := f.tracers.Tracer("test").Start(t.Context(), "caller")
 
-	// One acquisition succeeds. Another is refused, and is canceled at least 10 ms later.
+	// One acquisition succeeds.
 	l, err := f.locks.Acquire(ctx, "lock")
 	require.NoError(t, err)
+
+	// Another is refused, and keeps waiting until it is canceled.
+	const minWait = 10 * time.Millisecond
 	f.locks.Steal("held")
 	waiting, cancel := context.WithCancel(ctx)
 	began := time.Now()
@@ -238,7 +257,7 @@ func TestTraceRecordsASpanForEachAcquisition(t *testing.T) {
 	testenv.Eventually(t, "an attempt is refused", func() bool {
 		return f.measured(t)["redlock.attempt.failures {attempt} {error.type=held}"] > 0
 	})
-	time.Sleep(10 * time.Millisecond)
+	time.Sleep(minWait)
 	cancel()
 	require.Error(t, <-acquired)
 	require.NoError(t, l.Release(ctx))
@@ -267,8 +286,10 @@ func TestTraceRecordsASpanForEachAcquisition(t *testing.T) {
 		}
 	}
 	assert.GreaterOrEqual(t, refused, 2, "refusals in %v", failed.Events())
+
+	// The span covers the whole wait.
 	took := failed.EndTime().Sub(failed.StartTime())
-	assert.GreaterOrEqual(t, took, 10*time.Millisecond)
+	assert.GreaterOrEqual(t, took, minWait)
 	assert.LessOrEqual(t, took, time.Since(began))
 }
 
