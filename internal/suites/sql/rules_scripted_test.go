@@ -18,7 +18,7 @@ import (
 )
 
 // This file has the variants for rules_test.go that run with one fixed timing, because Explore cannot
-// expose their bugs. Each returns an error if the bug shows, and fails the test only if its setup fails.
+// expose their bugs. Each returns an error if its bug occurs.
 
 // These are the arguments for the methods that implement both the wrong and the right code for a rule.
 const (

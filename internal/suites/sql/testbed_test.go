@@ -42,8 +42,8 @@ func postgresTestbed(t *testing.T) testbed {
 }
 
 // mariaTestbed starts a MariaDB server. Snapshot isolation is off, because it would protect some code
-// that is unsafe on MySQL. The usual wait for a row lock is 600 s, which even a busy machine does not
-// reach.
+// that is unsafe on MySQL. A wait for a row lock times out after 600 s, which even a busy machine does
+// not reach.
 func mariaTestbed(t *testing.T) testbed {
 	return testbed{
 		driver:      "mysql",
