@@ -23,7 +23,7 @@ const (
 	work = 300 * time.Millisecond // how long a job runs
 )
 
-// These are the second argument of gocron.CronJob.
+// These tell gocron.CronJob whether its expression has a field for seconds.
 const (
 	withSeconds    = true
 	withoutSeconds = false
