@@ -195,7 +195,7 @@ func (c *comparison) judge(r run, limit int) error {
 	c.current = difference{}
 	c.earlier = append(c.earlier, d)
 	seen := count(c.earlier, func(other difference) bool { return other == d })
-	if d.text != "" && seen >= limit && !r.wasSpoiled() {
+	if d.text != "" && seen >= limit && !r.stalled() {
 		return &failure{violated: scriptAgrees, run: r}
 	}
 	return nil
@@ -210,9 +210,9 @@ func (c *comparison) runOf(result live.Result) run {
 	}
 }
 
-// shortenOnServers shrinks a failure that the simulation does not show. That takes real time, so it
+// shrinkOnServers shrinks a failure that the simulation does not show. That takes real time, so it
 // gives up after a minute, or at once if the failure is intermittent.
-func shortenOnServers(t *testing.T, failed run, violated rule) run {
+func shrinkOnServers(t *testing.T, failed run, violated rule) run {
 	if wasSimulated := failed.where == ""; wasSimulated {
 		return failed
 	}

@@ -43,7 +43,7 @@ func mustFind[Case, Run any](t *testing.T, cases *rapid.Generator[Case], execute
 	t.Helper()
 	smallest, found := find(t, cases, execute, breaks)
 	if !found {
-		t.Fatalf("rapid found no counterexample in %d cases.\nTo reproduce: %s", checks(), repeatCommand())
+		t.Fatalf("rapid found no counterexample in %d cases.\nTo reproduce: %s", checks(), reproduceCommand())
 	}
 	return smallest
 }

@@ -45,7 +45,7 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 			addReaders(t, &plan, masters)
 		}
 		if rapid.IntRange(1, 3).Draw(t, "aimed if 3") == 3 {
-			aimAtEqualTokens(t, &plan, allowed)
+			biasTowardRepeatedTokens(t, &plan, allowed)
 			return plan
 		}
 
@@ -74,11 +74,11 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 // workTime is the time between a client's read and its write.
 const workTime = sim.TTL / 2
 
-// aimAtEqualTokens adds the sequence of faults that can repeat a token, which independent faults
+// biasTowardRepeatedTokens adds the sequence of faults that can repeat a token, which independent faults
 // produce in fewer than one plan in a thousand. Client 1 holds the lock while a clock is ahead,
 // which can push the counter ahead too. A master then loses client 2's grant before client 2
 // writes.
-func aimAtEqualTokens(t *rapid.T, plan *sim.Plan, allowed masterFaults) {
+func biasTowardRepeatedTokens(t *rapid.T, plan *sim.Plan, allowed masterFaults) {
 	add := func(fault ...sim.Injection) { plan.Faults = append(plan.Faults, fault...) }
 	master := "A"
 	if plan.Scheme != oneRedis {
@@ -307,9 +307,9 @@ var toleratedFaults = rapid.Custom(func(t *rapid.T) sim.Injection {
 	return fault
 })
 
-// plansWithRightClocks generates plans in which clients repeatedly acquire the lock and extend it
+// plansWithCorrectClocks generates plans in which clients repeatedly acquire the lock and extend it
 // for up to four seconds. Masters hang and reboot, and clients stall, but all clocks are correct.
-var plansWithRightClocks = rapid.Custom(func(t *rapid.T) sim.Plan {
+var plansWithCorrectClocks = rapid.Custom(func(t *rapid.T) sim.Plan {
 	plan := sim.Plan{
 		Scheme: rapid.SampledFrom([]string{withReaders, withReaders, "redlock-slots", fiveMasters, oneRedis}).Draw(t, "scheme"),
 		Waits:  true, Fault: "any", Guard: chaos.NoGuard, Workload: chaos.Counter,
@@ -320,7 +320,7 @@ var plansWithRightClocks = rapid.Custom(func(t *rapid.T) sim.Plan {
 		Faults:  rapid.SliceOfN(stalls, 0, 3).Draw(t, "stalls"),
 	}
 	if rapid.Bool().Draw(t, "aimed") {
-		aimAtASkip(t, &plan)
+		biasTowardSkippedTokens(t, &plan)
 	}
 	return plan
 })
@@ -337,10 +337,10 @@ var stalls = rapid.Custom(func(t *rapid.T) sim.Injection {
 	return fault
 })
 
-// aimAtASkip makes client 3 acquire the lock while master A is down. After A recovers, an attempt
+// biasTowardSkippedTokens makes client 3 acquire the lock while master A is down. After A recovers, an attempt
 // by client 1 raises A's counter. If client 3 is a reader, it must then skip tokens so that other
 // readers can join it on A.
-func aimAtASkip(t *rapid.T, plan *sim.Plan) {
+func biasTowardSkippedTokens(t *rapid.T, plan *sim.Plan) {
 	// The clients start after the setup.
 	const setup, outage = time.Millisecond, 20 * time.Millisecond
 	plan.Work = between(2*time.Second, 4*time.Second).Draw(t, "long work")

@@ -30,7 +30,7 @@ func reportLeases(t *testing.T, runs []run) {
 	t.Helper()
 	note("Simulated: true in all %d cases. The simulation is enough here, because these checks are in the client's code.",
 		len(runs))
-	requireAFifth(t, count(runs, run.refusesLock), len(runs), "refuse a client the lock")
+	requireEnoughRelevant(t, count(runs, run.refusesLock), len(runs), "refuse a client the lock")
 
 	summary.add(evidence{
 		property:  "A valid lease is exclusive",
@@ -44,7 +44,7 @@ func reportFencing(t *testing.T, runs []run) {
 	t.Helper()
 	relevant := countNeedingFencing(runs, fiveMasters)
 	note("Simulated: true in all %d cases, of which %d lose an update without fencing.", len(runs), relevant)
-	requireAFifth(t, relevant, len(runs), "need fencing")
+	requireEnoughRelevant(t, relevant, len(runs), "need fencing")
 
 	summary.add(evidence{
 		property:  "With fencing, tokens grow and no update is lost",
@@ -57,7 +57,7 @@ func reportFencing(t *testing.T, runs []run) {
 func reportFencingOnServers(runs []run) {
 	relevant := countNeedingFencing(runs, fiveMasters)
 	note("On %s: true in all %d cases, %d of them chosen because they lose an update without fencing.",
-		placesOf(runs...), len(runs), relevant)
+		serverKindsOf(runs...), len(runs), relevant)
 	summary.confirm(fmt.Sprintf("%s; %d chosen because they need fencing", allOf(len(runs)), relevant))
 }
 
@@ -66,7 +66,7 @@ func reportFaultyMaster(t *testing.T, simulated, confirmed []run) {
 	t.Helper()
 	relevant := countNeedingFencing(simulated, oneRedis)
 	note("Simulated: of %d cases without fencing, one Redis lost an update in %d, and Redlock in none.", len(simulated), relevant)
-	requireAFifth(t, relevant, len(simulated), "break one Redis")
+	requireEnoughRelevant(t, relevant, len(simulated), "break one Redis")
 
 	summary.add(evidence{
 		property:  "A lock held on all five masters survives a fault on one",
@@ -74,14 +74,14 @@ func reportFaultyMaster(t *testing.T, simulated, confirmed []run) {
 		simulated: fmt.Sprintf("%s; one Redis lost an update in %d", allOf(len(simulated)), relevant),
 	})
 	if len(confirmed) > 0 {
-		note("On %s: confirmed for one crash and one clock jump.", placesOf(confirmed...))
+		note("On %s: confirmed for one crash and one clock jump.", serverKindsOf(confirmed...))
 		summary.confirm("one case for each fault")
 	}
 }
 
 // reportAgreement prints the evidence for property 4.
 func reportAgreement(runs []run) {
-	note("On %s: true in all %d runs, which are the cases of property 2 with and without fencing.", placesOf(runs...), len(runs))
+	note("On %s: true in all %d runs, which are the cases of property 2 with and without fencing.", serverKindsOf(runs...), len(runs))
 	compared := fmt.Sprintf("all %d runs", len(runs))
 	if racy := count(runs, func(r run) bool { return r.simulated.racy }); racy > 0 {
 		compared += fmt.Sprintf("; %d only until two clients could race", racy)
@@ -126,27 +126,27 @@ func reportAllFaultsLoseUpdates() {
 	})
 }
 
-// summaryOf counts the runs that were repeated or inconclusive. It returns "" if there are none.
-func summaryOf(runs []run) (text string) {
+// retrySummary counts the runs that were repeated or inconclusive. It returns "" if there are none.
+func retrySummary(runs []run) (text string) {
 	repeated := count(runs, func(r run) bool { return len(r.retried) > 0 })
 	unexplained := count(runs, func(r run) bool { return count(r.retried, isStall) < len(r.retried) })
 	if repeated > 0 {
 		text = fmt.Sprintf("REPEATED: %d of %d runs on servers, %d after a measured stall and %d without one.\n",
 			repeated, len(runs), repeated-unexplained, unexplained)
 	}
-	if spoiled := count(runs, run.wasSpoiled); spoiled > 0 {
-		text += fmt.Sprintf("INCONCLUSIVE: the machine was too busy for %d of the runs above.\n", spoiled)
+	if stalled := count(runs, run.stalled); stalled > 0 {
+		text += fmt.Sprintf("INCONCLUSIVE: the machine was too busy for %d of the runs above.\n", stalled)
 	}
 	return text
 }
 
-// requireAFifth fails the test if fewer than a fifth of the cases were relevant, so that a weak
+// requireEnoughRelevant fails the test if fewer than a fifth of the cases were relevant, so that a weak
 // generator cannot make a property pass vacuously.
-func requireAFifth(t *testing.T, relevant, cases int, what string) {
+func requireEnoughRelevant(t *testing.T, relevant, cases int, what string) {
 	t.Helper()
 	if 5*relevant < cases {
 		t.Fatalf("only %d of %d cases %s, so the result is not meaningful.\nTo reproduce: %s",
-			relevant, cases, what, repeatCommand())
+			relevant, cases, what, reproduceCommand())
 	}
 }
 

@@ -21,10 +21,10 @@ func bothClientsAcquire() script {
 	return script{steps: []step{{action: work, client: 0}, {action: work, client: 1}}}
 }
 
-// skipIfSpoiled skips the test if the machine stalled in every attempt.
-func skipIfSpoiled(t *testing.T, r run) {
+// skipIfStalled skips the test if the machine stalled in every attempt.
+func skipIfStalled(t *testing.T, r run) {
 	t.Helper()
-	if r.wasSpoiled() {
+	if r.stalled() {
 		testenv.Missing(t, "the machine is too busy for a conclusive run")
 	}
 }
@@ -63,7 +63,7 @@ func TestComparisonRetriesOnlyWhatAStallCanExplain(t *testing.T) {
 
 			got, err := c.runWithRetries(t.Context(), r)
 
-			skipIfSpoiled(t, got)
+			skipIfStalled(t, got)
 			var f *failure
 			require.ErrorAs(t, err, &f)
 			assert.Equal(t, tt.wantRule, f.violated)
@@ -94,7 +94,7 @@ func TestComparisonFailsAtOnceIfAMasterDoesNotKeepAKey(t *testing.T) {
 
 			got, err := c.runWithRetries(t.Context(), r)
 
-			skipIfSpoiled(t, got)
+			skipIfStalled(t, got)
 			var f *failure
 			require.ErrorAs(t, err, &f)
 			assert.Equal(t, keysStay, f.violated)
@@ -112,7 +112,7 @@ func TestComparisonReportsAnUnsafeSimulatedRun(t *testing.T) {
 
 	var f *failure
 	require.ErrorAs(t, err, &f)
-	reported := shortenOnServers(t, f.run, f.violated)
+	reported := shrinkOnServers(t, f.run, f.violated)
 	assert.Equal(t, tokensGrow, reported.violation())
 }
 
@@ -149,5 +149,5 @@ func TestSummaryBlamesTheMachineOnlyAfterAStall(t *testing.T) {
 		{retried: []error{live.ErrBusy, differs}},
 	}
 
-	assert.Equal(t, "REPEATED: 3 of 4 runs on servers, 1 after a measured stall and 2 without one.\n", summaryOf(runs))
+	assert.Equal(t, "REPEATED: 3 of 4 runs on servers, 1 after a measured stall and 2 without one.\n", retrySummary(runs))
 }

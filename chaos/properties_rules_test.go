@@ -80,7 +80,7 @@ func requireHolds(t *testing.T, runs ...run) {
 	t.Helper()
 	for _, r := range runs {
 		if violated := r.violation(); violated != none {
-			fail(t, violated, shortenOnServers(t, r, violated))
+			fail(t, violated, shrinkOnServers(t, r, violated))
 		}
 	}
 }
@@ -114,7 +114,7 @@ func fail(t *testing.T, violated rule, runs ...run) {
 			t.Logf("all events:\n%v", r.History)
 		}
 	}
-	t.Fatalf("VIOLATED: %s\n%sTo reproduce: %s", violated, &text, repeatCommand())
+	t.Fatalf("VIOLATED: %s\n%sTo reproduce: %s", violated, &text, reproduceCommand())
 }
 
 // untilBadToken truncates the history after the first repeated or decreasing token.

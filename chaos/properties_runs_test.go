@@ -51,8 +51,8 @@ func simulateWith(lock string, guard chaos.Guard) func(script) run {
 	return func(s script) run { return simulate(s, lock, guard) }
 }
 
-// wasSpoiled reports whether the run is inconclusive because the machine stalled.
-func (r run) wasSpoiled() bool { return isStall(r.Err) }
+// stalled reports whether the run is inconclusive because the machine stalled.
+func (r run) stalled() bool { return isStall(r.Err) }
 
 func isStall(err error) bool { return errors.Is(err, live.ErrBusy) }
 

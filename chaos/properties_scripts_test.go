@@ -67,9 +67,9 @@ func longScripts(lock string) *rapid.Generator[script] {
 	)
 }
 
-// scriptsWithoutCuts generates long scripts without partitions. Only master A fails, so they work
+// scriptsWithoutPartitions generates long scripts without partitions. Only master A fails, so they work
 // with any number of masters.
-func scriptsWithoutCuts(fault action) *rapid.Generator[script] {
+func scriptsWithoutPartitions(fault action) *rapid.Generator[script] {
 	return scriptsOfAtLeast(manySteps, oneRedis, fault)
 }
 

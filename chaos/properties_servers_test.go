@@ -56,7 +56,7 @@ func TestMain(m *testing.M) {
 
 	status := m.Run()
 
-	fmt.Print(summaryOf(serverRuns))
+	fmt.Print(retrySummary(serverRuns))
 	if err := saveSummary(); err != nil {
 		fmt.Println("cannot save the summary:", err)
 		status = 1
@@ -76,9 +76,9 @@ func underMakeProperties() bool { return *realScripts > 0 }
 func checks() int  { return flag.Lookup("rapid.checks").Value.(flag.Getter).Get().(int) }
 func seed() uint64 { return flag.Lookup("rapid.seed").Value.(flag.Getter).Get().(uint64) }
 
-// repeatCommand returns a command that generates the same scripts. SEED is one less than rapid's
+// reproduceCommand returns a command that generates the same scripts. SEED is one less than rapid's
 // seed, because rapid treats 0 as a request for a random seed.
-func repeatCommand() string {
+func reproduceCommand() string {
 	command := fmt.Sprintf("make properties SEED=%d", seed()-1)
 	if *nodesFlag != "" {
 		command += " " + cmdline.Setting("NODES", *nodesFlag)
@@ -132,37 +132,37 @@ func runAllOnServers(t *testing.T, scripts []script, lock string, guard chaos.Gu
 		return nil
 	})
 	if f, failed := errors.AsType[*failure](err); failed {
-		fail(t, f.violated, shortenOnServers(t, f.run, f.violated))
+		fail(t, f.violated, shrinkOnServers(t, f.run, f.violated))
 	}
 	testenv.NoError(t, err)
 
 	serverRuns = append(serverRuns, runs...)
 	for _, r := range runs {
-		if r.wasSpoiled() {
+		if r.stalled() {
 			fmt.Println("   INCONCLUSIVE: one run does not count:", r.Err)
 		} else if r.Err != nil {
 			fail(t, r.violation(), r)
 		}
 	}
 
-	runs = slices.DeleteFunc(runs, run.wasSpoiled)
+	runs = slices.DeleteFunc(runs, run.stalled)
 	if len(runs) == 0 {
-		fmt.Println("   NOT TESTED: the rest of this property. Rerun it on a quieter machine:", repeatCommand())
+		fmt.Println("   NOT TESTED: the rest of this property. Rerun it on a quieter machine:", reproduceCommand())
 		testenv.Missing(t, "the machine is too busy for a conclusive run of a property")
 	}
 	return runs
 }
 
-// placesOf names the kinds of servers that the runs used. There are two if the chosen kind does not
+// serverKindsOf names the kinds of servers that the runs used. There are two if the chosen kind does not
 // support clock jumps.
-func placesOf(runs ...run) string {
-	var places []string
+func serverKindsOf(runs ...run) string {
+	var kinds []string
 	for _, r := range runs {
-		if !slices.Contains(places, r.where) {
-			places = append(places, r.where)
+		if !slices.Contains(kinds, r.where) {
+			kinds = append(kinds, r.where)
 		}
 	}
-	return strings.Join(places, " and ")
+	return strings.Join(kinds, " and ")
 }
 
 // sample generates the scripts for real servers. A small random sample might be entirely harmless,

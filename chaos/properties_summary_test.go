@@ -53,12 +53,12 @@ func (s *runSummary) addStory(where, steps, outcome string) {
 // mention any run that was repeated or inconclusive.
 func (s *runSummary) markdown(runs []run) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "| property | faults | in the simulation | on %s |\n", cmp.Or(placesOf(runs...), "servers"))
+	fmt.Fprintf(&text, "| property | faults | in the simulation | on %s |\n", cmp.Or(serverKindsOf(runs...), "servers"))
 	text.WriteString("| --- | --- | --- | --- |\n")
 	for _, e := range s.rows {
 		fmt.Fprintf(&text, "| %s | %s | %s | %s |\n", e.property, e.faults, e.simulated, cmp.Or(e.onServers, "–"))
 	}
-	for _, paragraph := range []string{summaryOf(runs), s.story} {
+	for _, paragraph := range []string{retrySummary(runs), s.story} {
 		if paragraph != "" {
 			text.WriteString("\n" + paragraph)
 		}

@@ -75,7 +75,7 @@ func TestExclusionHoldsWithFencingUnderFaultsInsideCalls(t *testing.T) {
 func TestTokensAreNotAheadOfRightClocks(t *testing.T) {
 	const margin = time.Millisecond
 	checked, afterLongReaders := 0, 0
-	checkPlans(t, plansWithRightClocks, runPlanWithFullHistory, func(r planRun) rule {
+	checkPlans(t, plansWithCorrectClocks, runPlanWithFullHistory, func(r planRun) rule {
 		hadLongReader, hadWriterNext := false, false
 		for _, grant := range r.grants() {
 			if grant.Reader {

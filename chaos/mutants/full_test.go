@@ -22,7 +22,7 @@ func TestFullHuntFindsNothingInTheClient(t *testing.T) {
 // Each subtest runs simtest's search with one mutant, and with only the checker that must catch it.
 func TestFullEachJudgeCatchesItsMutant(t *testing.T) {
 	overlay := overlayForJudges(t)
-	overlay[simtest+"/mutant_test.go"] = switchOn("simtest")
+	overlay[simtest+"/mutant_test.go"] = activationFile("simtest")
 	binary, err := overlay.BuildTest(t.Context(), simtest, t.TempDir())
 	require.NoError(t, err)
 

@@ -14,8 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/mutants"
 )
 
-// switchOn returns the source of an extra test file that activates the mutant named by $MUTANT.
-func switchOn(pkg string) string {
+// activationFile returns the source of an extra test file that activates the mutant named by $MUTANT.
+func activationFile(pkg string) string {
 	return "package " + pkg + `
 
 import (
@@ -152,7 +152,7 @@ func buildProperties(t *testing.T) string {
 	overlay, err := mutants.ApplySwitched(root, append(mutants.All(), twoVotes, intermittent)...)
 	require.NoError(t, err)
 	overlay[root+"/redlock/sometimes.go"] = sometimes
-	overlay[harness+"/mutant_test.go"] = switchOn("chaos_test")
+	overlay[harness+"/mutant_test.go"] = activationFile("chaos_test")
 
 	binary, err := overlay.BuildTest(t.Context(), harness, t.TempDir())
 	require.NoError(t, err)

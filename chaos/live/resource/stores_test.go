@@ -38,9 +38,9 @@ func needPostgres(t *testing.T) {
 
 func TestStoresGuardTheirValuesOnEachKind(t *testing.T) {
 	test := func(t *testing.T, stores resource.Stores) {
-		t.Run("like the store in memory", func(t *testing.T) { behavesLikeMemory(t, stores) })
-		t.Run("without losing concurrent updates", func(t *testing.T) { keepsConcurrentUpdates(t, stores) })
-		t.Run("and refuse an unknown guard", func(t *testing.T) { refusesAnUnknownGuard(t, stores) })
+		t.Run("like the store in memory", func(t *testing.T) { checkBehavesLikeMemory(t, stores) })
+		t.Run("without losing concurrent updates", func(t *testing.T) { checkKeepsConcurrentUpdates(t, stores) })
+		t.Run("and refuse an unknown guard", func(t *testing.T) { checkRefusesAnUnknownGuard(t, stores) })
 	}
 
 	t.Run("redis", func(t *testing.T) {
@@ -72,9 +72,9 @@ func TestStoresGuardTheirValuesOnEachKind(t *testing.T) {
 	})
 }
 
-// behavesLikeMemory applies random operations to a store and to its model, the in-memory store that
+// checkBehavesLikeMemory applies random operations to a store and to its model, the in-memory store that
 // package chaos tests. Both must return the same values and errors.
-func behavesLikeMemory(t *testing.T, stores resource.Stores) {
+func checkBehavesLikeMemory(t *testing.T, stores resource.Stores) {
 	for _, guard := range chaos.AllGuards() {
 		refused := 0
 		rapid.Check(t, func(rt *rapid.T) {
@@ -113,9 +113,9 @@ func behavesLikeMemory(t *testing.T, stores resource.Stores) {
 	}
 }
 
-// keepsConcurrentUpdates checks that no acknowledged increment is lost, with the two guards that
+// checkKeepsConcurrentUpdates checks that no acknowledged increment is lost, with the two guards that
 // refuse a write based on a stale read.
-func keepsConcurrentUpdates(t *testing.T, stores resource.Stores) {
+func checkKeepsConcurrentUpdates(t *testing.T, stores resource.Stores) {
 	const clients, rounds = 8, 25
 	for _, guard := range []chaos.Guard{chaos.GuardReadsWrites, chaos.GuardCAS} {
 		store, err := stores.New(testenv.Bounded(t), guard, 0)
@@ -148,7 +148,7 @@ func keepsConcurrentUpdates(t *testing.T, stores resource.Stores) {
 	}
 }
 
-func refusesAnUnknownGuard(t *testing.T, stores resource.Stores) {
+func checkRefusesAnUnknownGuard(t *testing.T, stores resource.Stores) {
 	_, err := stores.New(testenv.Bounded(t), "hope", 0)
 
 	assert.ErrorContains(t, err, "hope")
