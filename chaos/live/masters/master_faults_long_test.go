@@ -20,7 +20,7 @@ func TestPowerLossKeepsWhatWasOnDiskOnEachKind(t *testing.T) {
 	tests := []struct {
 		name        string
 		persistence masters.Persistence
-		wantKeys    string
+		wantKeys    string // how many of the two keys survive
 	}{
 		{name: "none", persistence: masters.NoPersistence, wantKeys: "0"},
 		{name: "always", persistence: masters.AOFAlways, wantKeys: "2"},
@@ -51,7 +51,7 @@ func TestPowerLossLosesWritesSinceTheLastFsyncOnEachKind(t *testing.T) {
 		do(t, m, "SET", "old", "1")
 		if c.Kind == embedded.Kind {
 			require.ErrorIs(t, errorOf(m.PowerLoss(ctx)), masters.ErrUnsupported)
-			do(t, m, "PING")
+			do(t, m, "PING") // the refused fault has left the master running
 			return
 		}
 
@@ -66,7 +66,8 @@ func TestPowerLossLosesWritesSinceTheLastFsyncOnEachKind(t *testing.T) {
 
 		require.NoError(t, err)
 		t.Log(proof)
-		assertReply(t, m, "1", "EXISTS", "old", "new")
+		assertReply(t, m, "1", "EXISTS", "old")
+		assertReply(t, m, "0", "EXISTS", "new")
 		assertEmulated(t, true, proof)
 	})
 }
@@ -102,7 +103,7 @@ func TestEvictRemovesKeysAsThePolicyDoesOnEachKind(t *testing.T) {
 				assertEmulated(t, c.Kind == embedded.Kind, proof)
 				assertReply(t, m, "0", "EXISTS", "lock")
 				if policy == "volatile-lru" {
-					assertReply(t, m, "1", "DBSIZE")
+					assertReply(t, m, "1", "DBSIZE") // this policy spares the key without a TTL
 				}
 				do(t, m, "SET", "lock", strings.Repeat("x", masters.Headroom/2)) // there is room again
 			})
