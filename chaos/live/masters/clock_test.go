@@ -3,6 +3,7 @@
 package masters
 
 import (
+	"cmp"
 	"context"
 	"testing"
 	"time"
@@ -56,47 +57,75 @@ func TestProveStepWaitsForAClockThatChangesLate(t *testing.T) {
 	require.NoError(t, err)
 }
 
+// A clockSample describes one TIME request to a master.
+type clockSample struct {
+	sentAt time.Duration // since the start of the test
+	offset time.Duration // how far the master's clock is ahead
+}
+
+// reading returns the request's result, if the master reads its clock halfway through the round trip.
+func (c clockSample) reading(start time.Time, roundTrip time.Duration) reading {
+	sent := start.Add(c.sentAt)
+	return reading{wall: sent.Add(roundTrip/2 + c.offset), sent: sent, received: sent.Add(roundTrip)}
+}
+
+// checkStep must tell a clock jump from the time that passed between two readings. It cannot detect
+// a jump that is shorter than a round trip.
 func TestCheckStepIgnoresTheTimeThatPassed(t *testing.T) {
 	const ms, s = time.Millisecond, time.Second
-	start := time.Now()
-	// read returns a reading, requested at the given time, of a clock that is wrong by offset.
-	read := func(at, offset, roundTrip time.Duration) reading {
-		sent := start.Add(at)
-		return reading{wall: sent.Add(roundTrip/2 + offset), sent: sent, received: sent.Add(roundTrip)}
-	}
-	fast, slow := read(0, 0, ms), read(0, 0, 2*s) // first readings of a correct clock
-
 	tests := []struct {
-		name          string
-		before, after reading
-		step          time.Duration
-		proved        bool
+		name      string
+		step      time.Duration
+		before    clockSample // by default, a correct clock at the start
+		after     clockSample
+		roundTrip time.Duration // by default, 1 ms
+		wantErr   error
 	}{
-		{name: "forward", before: fast, after: read(2*ms, 60*s, ms), step: 60 * s, proved: true},
-		{name: "back", before: fast, after: read(2*ms, -60*s, ms), step: -60 * s, proved: true},
-		{name: "already wrong", before: read(0, 9*s, ms), after: read(2*ms, 10*s, ms), step: s, proved: true},
-		{name: "small step", before: fast, after: read(2*ms, 500*ms, ms), step: 500 * ms, proved: true},
-		{name: "small step, read late", before: fast, after: read(40*s, 500*ms, ms), step: 500 * ms, proved: true},
+		{name: "forward", step: 60 * s, after: clockSample{sentAt: 2 * ms, offset: 60 * s}},
+		{name: "back", step: -60 * s, after: clockSample{sentAt: 2 * ms, offset: -60 * s}},
+		{name: "small step", step: 500 * ms, after: clockSample{sentAt: 2 * ms, offset: 500 * ms}},
+		{name: "small step, read late", step: 500 * ms, after: clockSample{sentAt: 40 * s, offset: 500 * ms}},
+		{
+			name:   "already wrong",
+			step:   s,
+			before: clockSample{offset: 9 * s},
+			after:  clockSample{sentAt: 2 * ms, offset: 10 * s},
+		},
 
-		{name: "no change", before: fast, after: read(2*ms, 0, ms), step: 500 * ms},
-		{name: "only time has passed", before: fast, after: read(500*ms, 0, ms), step: 500 * ms},
-		{name: "wrong direction", before: fast, after: read(2*ms, 60*s, ms), step: -60 * s},
-		{name: "not far enough", before: fast, after: read(2*ms, 50*s, ms), step: 60 * s},
-		{name: "too far", before: fast, after: read(2*ms, 70*s, ms), step: 60 * s},
+		{name: "no change", step: 500 * ms, after: clockSample{sentAt: 2 * ms}, wantErr: ErrNoEffect},
+		{name: "only time has passed", step: 500 * ms, after: clockSample{sentAt: 500 * ms}, wantErr: ErrNoEffect},
+		{name: "wrong way", step: -60 * s, after: clockSample{sentAt: 2 * ms, offset: 60 * s}, wantErr: ErrNoEffect},
+		{name: "too short", step: 60 * s, after: clockSample{sentAt: 2 * ms, offset: 50 * s}, wantErr: ErrNoEffect},
+		{name: "too far", step: 60 * s, after: clockSample{sentAt: 2 * ms, offset: 70 * s}, wantErr: ErrNoEffect},
 
-		{name: "slow replies, small step", before: slow, after: read(2*s, 500*ms, 2*s), step: 500 * ms},
-		{name: "slow replies, no change", before: slow, after: read(2*s, 0, 2*s), step: 500 * ms},
-		{name: "slow replies, large step", before: slow, after: read(2*s, 60*s, 2*s), step: 60 * s, proved: true},
+		{
+			name:      "slow replies, small step",
+			step:      500 * ms,
+			after:     clockSample{sentAt: 2 * s, offset: 500 * ms},
+			roundTrip: 2 * s,
+			wantErr:   ErrNoEffect,
+		},
+		{
+			name:      "slow replies, no change",
+			step:      500 * ms,
+			after:     clockSample{sentAt: 2 * s},
+			roundTrip: 2 * s,
+			wantErr:   ErrNoEffect,
+		},
+		{
+			name:      "slow replies, large step",
+			step:      60 * s,
+			after:     clockSample{sentAt: 2 * s, offset: 60 * s},
+			roundTrip: 2 * s,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			proof, err := checkStep(tt.before, tt.after, tt.step)
+			start, roundTrip := time.Now(), cmp.Or(tt.roundTrip, ms)
 
-			if tt.proved {
-				assert.NoError(t, err)
-			} else {
-				assert.ErrorIs(t, err, ErrNoEffect, "proof: %v", proof)
-			}
+			proof, err := checkStep(tt.before.reading(start, roundTrip), tt.after.reading(start, roundTrip), tt.step)
+
+			assert.ErrorIs(t, err, tt.wantErr, "proof: %v", proof)
 		})
 	}
 }

@@ -17,14 +17,19 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// The probe prints the offset in seconds of every clock that a program can read, and so does its
-// forked child.
-func TestClockLibraryChangesEveryWallClockAndNoOther(t *testing.T) {
-	cc := testenv.Compiler(t)
-	dir := t.TempDir()
-	probe := filepath.Join(dir, "probe")
-	out, err := exec.Command(cc, "-o", probe, filepath.Join("testdata", "probe.c")).CombinedOutput()
+// buildProbe compiles a program that prints the offset in seconds of every clock that it can read.
+// Its forked child prints the same.
+func buildProbe(t *testing.T) (path string) {
+	t.Helper()
+	path = filepath.Join(t.TempDir(), "probe")
+	out, err := exec.Command(testenv.Compiler(t), "-o", path, filepath.Join("testdata", "probe.c")).CombinedOutput()
 	require.NoError(t, err, "%s", out)
+	return path
+}
+
+func TestClockLibraryChangesEveryWallClockAndNoOther(t *testing.T) {
+	probe := buildProbe(t)
+	dir := t.TempDir()
 	lib, err := clockLibrary(testenv.Bounded(t), dir)
 	require.NoError(t, err)
 	clock := ClockFile(filepath.Join(dir, "clock"))
@@ -44,6 +49,7 @@ func TestClockLibraryChangesEveryWallClockAndNoOther(t *testing.T) {
 	require.NoError(t, clock.Create())
 	assertOffset("at the start", clock, 0)
 
+	// Steps add up, including their fractions of a second.
 	require.NoError(t, clock.Step(time.Hour+700*time.Millisecond))
 	require.NoError(t, clock.Step(-700*time.Millisecond))
 	assertOffset("an hour ahead", clock, 3600)

@@ -46,7 +46,8 @@ func startIn(t *testing.T, e foreignEngine) *Master {
 		testenv.Missing(t, err.Error())
 	}
 
-	start, err := PrepareServers(testenv.Bounded(t), t.TempDir(), NoPersistence, e, false)
+	const fixedClock = false
+	start, err := PrepareServers(testenv.Bounded(t), t.TempDir(), NoPersistence, e, fixedClock)
 	require.NoError(t, err)
 	m, err := start(t.Context(), "A")
 	require.NoError(t, err)
@@ -54,6 +55,8 @@ func startIn(t *testing.T, e foreignEngine) *Master {
 	return m
 }
 
+// An engine starts only a few containers at a time. The fake engine refuses any start that has a
+// deadline, whether of a new master, a restarted one or a Sentinel.
 func TestStartWaitsForItsTurnWithoutATimeout(t *testing.T) {
 	m := startIn(t, foreignEngine{hasQueue: true})
 
@@ -79,7 +82,7 @@ func TestStartReplicaUsesTheGatewayThatWorks(t *testing.T) {
 
 	keys, err := r.client.Keys(testenv.Bounded(t), "*").Result()
 	require.NoError(t, err)
-	assert.Empty(t, keys)
+	assert.Empty(t, keys, "StartReplica must leave no key behind")
 }
 
 func TestStartReplicaSuggestsProcessesIfNoGatewayWorks(t *testing.T) {
@@ -99,6 +102,7 @@ func TestStepClockIsUnsupportedIfTheImageIgnoresTheLibrary(t *testing.T) {
 	require.ErrorIs(t, err, ErrUnsupported)
 }
 
+// The clock of an engine's virtual machine can differ from the host's.
 func TestResetAcceptsAClockThatDiffersFromThisMachine(t *testing.T) {
 	m := startIn(t, foreignEngine{})
 	s := m.backend.(*redisServer)

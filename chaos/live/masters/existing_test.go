@@ -23,6 +23,7 @@ func TestAvailableRefusesMoreExistingMastersThanARunCanHave(t *testing.T) {
 	assert.Regexp(t, fmt.Sprintf("supports 1 to %d$", chaos.MaxMasters), err.Error())
 }
 
+// Existing masters belong to the user, so the harness must never disturb them.
 func TestExistingMastersRefuseAllFaults(t *testing.T) {
 	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
 	ctx := testenv.Bounded(t)
@@ -39,16 +40,19 @@ func TestExistingMastersRefuseAllFaults(t *testing.T) {
 		"a replica": errorOf(m.StartReplica(ctx)),
 	} {
 		assert.ErrorIs(t, err, masters.ErrUnsupported, op)
-		assert.ErrorContains(t, err, op)
+		assert.ErrorContains(t, err, op, "the error must name the fault")
 	}
 }
 
 func TestReturnDeletesOnlyHarnessKeys(t *testing.T) {
 	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
 	p := masterstest.NewPool(t, masters.Existing(urls))
+
+	// The warning tells the user which keys the harness will write.
 	assert.Contains(t, p.Warning(), p.Lock())
 	assert.NotContains(t, p.Warning(), masterstest.Password)
 
+	// The owner has a key with a name like those of the harness.
 	all := mustTake(t, p, 1, masters.NoPersistence)
 	owner, err := masters.NewClient(urls[0])
 	require.NoError(t, err)
@@ -62,6 +66,7 @@ func TestReturnDeletesOnlyHarnessKeys(t *testing.T) {
 	require.ErrorContains(t, byURL.FlushAll(testenv.Bounded(t)).Err(), "NOPERM")
 	require.ErrorContains(t, all[0].Client().FlushAll(testenv.Bounded(t)).Err(), "NOPERM")
 
+	// Return deletes the run's key, and keeps the owner's.
 	do(t, all[0], "SET", p.Lock()+":fence", "1")
 	require.NoError(t, p.Return(all))
 

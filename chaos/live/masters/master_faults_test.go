@@ -28,12 +28,14 @@ func TestPauseDelaysRequestsUntilResumeOnEachKind(t *testing.T) {
 		require.NoError(t, err)
 		assertEmulated(t, c.Kind == embedded.Kind, proof)
 
+		// A paused master accepts no further pause or clock jump, and does not reply.
 		require.ErrorContains(t, errorOf(m.Pause(ctx)), "is paused")
 		require.ErrorContains(t, errorOf(m.StepClock(ctx, time.Minute)), "is paused")
 		short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		defer cancel()
 		assert.Error(t, m.Client().Ping(short).Err(), "a paused master must not reply")
 
+		// A request that arrives during the pause is answered after Resume.
 		conn, err := net.Dial("tcp", m.Addr())
 		require.NoError(t, err)
 		defer conn.Close()
@@ -47,6 +49,7 @@ func TestPauseDelaysRequestsUntilResumeOnEachKind(t *testing.T) {
 	})
 }
 
+// Pause verifies its effect with a PING. If it cannot, it must not leave the master paused.
 func TestPauseResumesAMasterIfTheProofFailsOnEachKind(t *testing.T) {
 	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		canceled, cancel := context.WithCancel(testenv.Bounded(t))
@@ -55,7 +58,7 @@ func TestPauseResumesAMasterIfTheProofFailsOnEachKind(t *testing.T) {
 		_, err := m.Pause(canceled)
 
 		require.Error(t, err, "a PING that was never sent cannot prove a pause")
-		do(t, m, "PING")
+		assertReply(t, m, "PONG", "PING")
 	})
 }
 
@@ -66,7 +69,7 @@ func TestKillAndCloseStopAPausedMasterOnEachKind(t *testing.T) {
 
 		require.NoError(t, m.Kill(ctx))
 		require.NoError(t, m.Restart(ctx))
-		do(t, m, "PING")
+		assertReply(t, m, "PONG", "PING")
 
 		mustInject(t, m.Pause)
 		require.NoError(t, m.Close())
@@ -79,12 +82,13 @@ func TestFailWritesGivesAnErrorThatClientsDoNotRetryOnEachKind(t *testing.T) {
 	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		ctx := testenv.Bounded(t)
 
-		for range 2 {
-			_, err := m.FailWrites(ctx, true)
+		const fail, accept = true, false
+		for range 2 { // the fault can be injected again
+			_, err := m.FailWrites(ctx, fail)
 			require.NoError(t, err)
 			require.ErrorContains(t, m.Client().Eval(ctx, "return redis.call('SET', 'k', 1)", nil).Err(), "MISCONF")
 
-			_, err = m.FailWrites(ctx, false)
+			_, err = m.FailWrites(ctx, accept)
 			require.NoError(t, err)
 			require.NoError(t, m.Client().Set(ctx, "k", 1, 0).Err())
 		}

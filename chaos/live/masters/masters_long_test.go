@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// StepClock verifies a step by reading the master's clock, which is too imprecise for steps below 20 ms.
 func TestStepClockProvesSmallStepsAndRefusesSmallerOnEachKind(t *testing.T) {
 	onEachClock(t, func(t *testing.T, m *masters.Master) {
 		for _, d := range []time.Duration{500 * time.Millisecond, -500 * time.Millisecond} {

@@ -60,7 +60,7 @@ func TestRestartWithAOFKeepsKeysAndLosesScriptsOnEachKind(t *testing.T) {
 
 		for round := range 3 {
 			do(t, m, "INCR", "counter")
-			do(t, m, "SET", "lease", "1", "PX", "600000")
+			do(t, m, "SET", "lease", "1", "PX", (10 * time.Minute).Milliseconds())
 			// Redis 6.2 would persist SCRIPT LOAD, so use EVAL with a script that returns its own hash.
 			const script = "return redis.sha1hex(ARGV[1])"
 			sha := do(t, m, "EVAL", script, 0, script)
@@ -71,7 +71,7 @@ func TestRestartWithAOFKeepsKeysAndLosesScriptsOnEachKind(t *testing.T) {
 
 			assertReply(t, m, fmt.Sprint(round+1), "GET", "counter")
 			assertReply(t, m, "0", "SCRIPT", "EXISTS", sha)
-			assertTTL(t, m, "lease", 600*time.Second)
+			assertTTL(t, m, "lease", 10*time.Minute)
 		}
 	})
 }
@@ -85,7 +85,7 @@ func TestKeysExpireWhileTheMasterIsUpAndWhileItIsDownOnEachKind(t *testing.T) {
 		do(t, m, "SET", "lock", "1", "PX", "50")
 		testenv.Eventually(t, "the key expires", func() bool { return do(t, m, "EXISTS", "lock") == "0" })
 
-		do(t, m, "SET", "long", "1", "PX", "600000")
+		do(t, m, "SET", "long", "1", "PX", (10 * time.Minute).Milliseconds())
 		do(t, m, "SET", "short", "1", "PX", "200")
 		require.NoError(t, m.Kill(ctx))
 		time.Sleep(200 * time.Millisecond) // the TTL of "short"
@@ -100,9 +100,9 @@ func TestStepClockForwardExpiresKeysOnEachKind(t *testing.T) {
 		masterstest.NeedClock(t, c.Kind)
 		c.N = 2
 		all := masterstest.Start(t, c)
-		m := all[0]
-		do(t, m, "SET", "lock", "1", "PX", "30000")
-		do(t, m, "SET", "longer", "1", "PX", "3600000")
+		m, untouched := all[0], all[1]
+		do(t, m, "SET", "lock", "1", "PX", (30 * time.Second).Milliseconds())
+		do(t, m, "SET", "longer", "1", "PX", time.Hour.Milliseconds())
 
 		step, err := m.StepClock(testenv.Bounded(t), time.Minute)
 
@@ -113,19 +113,19 @@ func TestStepClockForwardExpiresKeysOnEachKind(t *testing.T) {
 		const tolerance = 10 * time.Millisecond
 		assert.GreaterOrEqual(t, step.After.Sub(step.Before), time.Minute-tolerance, "how far TIME moved")
 		assertClockOffset(t, m, time.Minute)
-		assertClockOffset(t, all[1], 0)
+		assertClockOffset(t, untouched, 0)
 	})
 }
 
 func TestStepClockBackMakesKeysLiveLongerOnEachKind(t *testing.T) {
 	onEachClock(t, func(t *testing.T, m *masters.Master) {
-		do(t, m, "SET", "lock", "1", "PX", "500000") // 500 s
+		do(t, m, "SET", "lock", "1", "PX", (500 * time.Second).Milliseconds())
 
 		require.NoError(t, errorOf(m.StepClock(testenv.Bounded(t), -300*time.Second)))
-		assertTTL(t, m, "lock", 800*time.Second)
+		assertTTL(t, m, "lock", (500+300)*time.Second)
 
 		require.NoError(t, errorOf(m.StepClock(testenv.Bounded(t), 600*time.Second)))
-		assertTTL(t, m, "lock", 200*time.Second)
+		assertTTL(t, m, "lock", (500+300-600)*time.Second)
 	})
 }
 
@@ -158,7 +158,7 @@ func TestRestartKeepsTheClockAndResetsTheUptimeOnEachKind(t *testing.T) {
 		assert.Less(t, uptime, time.Hour, "uptime after the restart")
 
 		// A new key's TTL counts from the stepped clock, so the key does not expire at once.
-		do(t, m, "SET", "lock", "1", "PX", "600000")
+		do(t, m, "SET", "lock", "1", "PX", (10 * time.Minute).Milliseconds())
 		assertReply(t, m, "1", "EXISTS", "lock")
 	})
 }

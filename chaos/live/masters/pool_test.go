@@ -33,6 +33,9 @@ func TestReturnMakesMastersAsGoodAsNewOnEachKind(t *testing.T) {
 		p := masterstest.NewPool(t, c.Kind)
 		ctx := testenv.Bounded(t)
 		all := mustTake(t, p, 3, masters.AOFAlways)
+
+		// Leave keys, a script and a different fault on each master. The clock jump is a subtest so
+		// that a machine that cannot inject it skips only that step.
 		t.Run("with a stepped clock", func(t *testing.T) {
 			masterstest.NeedClock(t, c.Kind)
 			require.NoError(t, errorOf(all[0].StepClock(ctx, time.Hour)))
@@ -48,10 +51,10 @@ func TestReturnMakesMastersAsGoodAsNewOnEachKind(t *testing.T) {
 		require.NoError(t, p.Return(all))
 		again := mustTake(t, p, 5, masters.AOFAlways)
 
-		for i, m := range again {
-			if i < len(all) {
-				assert.Same(t, all[i], m, "master %s must be reused", m.Name())
-			}
+		for i, m := range all {
+			assert.Same(t, m, again[i], "master %s must be reused", m.Name())
+		}
+		for _, m := range again { // the three reused masters, and two new ones
 			assertReply(t, m, "0", "DBSIZE")
 			assertClockOffset(t, m, 0)
 		}
@@ -80,7 +83,7 @@ func TestReturnDiscardsAMasterWhoseClockStaysWrong(t *testing.T) {
 	p := masterstest.NewPool(t, masters.Process)
 	all := mustTake(t, p, 1, masters.NoPersistence)
 	require.NoError(t, errorOf(all[0].StepClock(testenv.Bounded(t), time.Hour)))
-	require.NoError(t, all[0].ReplaceClockFile())
+	require.NoError(t, all[0].ReplaceClockFile()) // so that Return cannot reset the clock
 
 	require.NoError(t, p.Return(all))
 
@@ -100,6 +103,7 @@ func TestTakeReturnsNoMasterTwice(t *testing.T) {
 	}
 }
 
+// Return must sync its deletions to disk, or a power loss would bring back the previous run's keys.
 func TestPowerLossAfterReturnKeepsOldKeysDeletedOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		if c.Kind == embedded.Kind {
@@ -153,6 +157,7 @@ func TestClosingAPoolClosesAllMastersOnEachKind(t *testing.T) {
 			assert.False(t, entry.IsDir(), "the folder %s is left behind", entry.Name())
 		}
 
+		// A closed pool still takes masters back, but hands out no more.
 		require.NoError(t, p.Return(inUse))
 		require.ErrorContains(t, errorOf(p.Take(testenv.Bounded(t), 1, masters.NoPersistence)), "the pool is closed")
 	})

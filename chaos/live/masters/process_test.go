@@ -70,6 +70,7 @@ func TestMastersExitWhenTheirParentIsKilled(t *testing.T) {
 	}
 	testenv.RedisServer(t)
 
+	// Run this test binary as the parent, and read the addresses of its three masters.
 	self, err := os.Executable()
 	require.NoError(t, err)
 	parent := exec.CommandContext(testenv.Bounded(t), self, "-test.run=^TestParentOfMasters$")
@@ -96,7 +97,11 @@ func TestMastersExitWhenTheirParentIsKilled(t *testing.T) {
 
 func TestStartReportsTheServerLogOnFailure(t *testing.T) {
 	bin := t.TempDir()
-	script := "#!/bin/sh\n[ \"$1\" = --version ] && echo v=7.0.0 && exit\necho no such setting\nexit 1\n"
+	const script = `#!/bin/sh
+[ "$1" = --version ] && echo v=7.0.0 && exit
+echo no such setting
+exit 1
+`
 	require.NoError(t, os.WriteFile(filepath.Join(bin, "redis-server"), []byte(script), 0o700))
 	t.Setenv(testenv.ServerVar, filepath.Join(bin, "redis-server"))
 	testenv.LeavesNoGoroutine(t)
@@ -111,7 +116,7 @@ func TestProcessUsesTheProgramThatTheEnvironmentNames(t *testing.T) {
 	t.Setenv(testenv.ServerVar, "./my server")
 
 	_, err := masters.Process.Available(testenv.Bounded(t))
-	require.ErrorContains(t, err, testenv.ServerVar)
+	require.ErrorContains(t, err, testenv.ServerVar, "the program does not exist yet")
 
 	require.NoError(t, os.WriteFile("my server", []byte("#!/bin/sh\necho Valkey server v=9.1.2\n"), 0o700))
 	version, err := masters.Process.Available(testenv.Bounded(t))

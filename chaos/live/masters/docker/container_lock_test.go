@@ -40,6 +40,18 @@ func startRedisContainer(t *testing.T, pool *dockertest.Pool) (id, url string) {
 	return r.Container.ID, "redis://127.0.0.1:" + port
 }
 
+// awaitClient retries until it can connect a client with the given quorum, and closes the client
+// after the test.
+func awaitClient(t *testing.T, pool *dockertest.Pool, urls []string, quorum int) (client *redlock.Client) {
+	t.Helper()
+	require.NoError(t, pool.Retry(func() (err error) {
+		client, err = redlock.Connect(t.Context(), urls, redlock.WithQuorum(quorum))
+		return err
+	}))
+	t.Cleanup(func() { client.Close() })
+	return client
+}
+
 // Of five masters in containers, one hangs and one is killed. Then a third one hangs.
 func TestAcquireNeedsThreeOfFiveContainers(t *testing.T) {
 	masterstest.Need(t, Kind) // dockertest would pull a missing image
@@ -57,14 +69,9 @@ func TestAcquireNeedsThreeOfFiveContainers(t *testing.T) {
 	}
 
 	// Docker accepts connections before the server does, so first wait for all five masters.
-	var client *redlock.Client
-	for _, quorum := range []int{5, 3} {
-		require.NoError(t, pool.Retry(func() (err error) {
-			client, err = redlock.Connect(t.Context(), urls, redlock.WithQuorum(quorum))
-			return err
-		}))
-		defer client.Close()
-	}
+	const all, majority = 5, 3
+	awaitClient(t, pool, urls, all)
+	client := awaitClient(t, pool, urls, majority)
 
 	var last redlock.Token
 	mustAcquireAndRelease := func() {
@@ -77,16 +84,20 @@ func TestAcquireNeedsThreeOfFiveContainers(t *testing.T) {
 	}
 	mustAcquireAndRelease()
 
+	// Four masters are left.
 	require.NoError(t, pool.Client.PauseContainer(containers[0]))
 	mustAcquireAndRelease()
 
+	// Three masters are still a majority.
 	require.NoError(t, pool.Client.KillContainer(docker.KillContainerOptions{ID: containers[1], Signal: docker.SIGKILL}))
 	mustAcquireAndRelease()
 
+	// Two are not.
 	require.NoError(t, pool.Client.PauseContainer(containers[2]))
 	_, err = client.TryAcquire(testenv.Bounded(t), "lock")
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 
+	// The lock is available again once the hung masters resume.
 	require.NoError(t, pool.Client.UnpauseContainer(containers[0]))
 	require.NoError(t, pool.Client.UnpauseContainer(containers[2]))
 	mustAcquireAndRelease()

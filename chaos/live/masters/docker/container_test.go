@@ -20,17 +20,19 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// The server must run as the container user that the engine maps to the owner of the mounted folder.
 func TestUserForOwnsTheMountedFolder(t *testing.T) {
 	own := fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid())
+	const root = "0:0"
 	tests := []struct {
 		name                   string
 		system, kernel, option string
 		wantUser, wantMode     string
 	}{
 		{name: "ordinary engine", system: "linux", kernel: "6.1.0", option: "name=seccomp", wantUser: own},
-		{name: "rootless", system: "linux", kernel: "6.1.0", option: "name=rootless", wantUser: "0:0"},
+		{name: "rootless", system: "linux", kernel: "6.1.0", option: "name=rootless", wantUser: root},
 		{name: "remapped", system: "linux", kernel: "6.1.0", option: "name=userns", wantUser: own, wantMode: "host"},
-		{name: "Docker Desktop on Linux", system: "linux", kernel: "6.10.14-linuxkit", wantUser: "0:0"},
+		{name: "Docker Desktop on Linux", system: "linux", kernel: "6.10.14-linuxkit", wantUser: root},
 		{name: "Docker Desktop on macOS", system: "darwin", kernel: "6.10.14-linuxkit", wantUser: own},
 	}
 	for _, tt := range tests {
@@ -115,7 +117,7 @@ func TestStartSuggestsARemedyIfTheEngineCannotRunAServer(t *testing.T) {
 			require.ErrorIs(t, err, masters.ErrUnsupported)
 			assert.ErrorContains(t, err, tt.cause)
 			assert.ErrorContains(t, err, tt.remedy)
-			assert.NotContains(t, err.Error(), "\n")
+			assert.NotContains(t, err.Error(), "\n", "the error must fit on one line")
 			assert.Error(t, container.Err(), "the container must be removed")
 		})
 	}

@@ -24,7 +24,8 @@ import (
 
 // An engine can hang while it removes one container, and still remove the others.
 func TestRemoveAbandonedNamesAContainerThatItCannotRemove(t *testing.T) {
-	const stuck, others = "c0", 9
+	const stuck = "c0" // the ID of the container whose removal hangs
+	const others = 9   // abandoned containers that can be removed
 	running := map[string]string{ownerLabel: child.Owner()}
 	abandoned := map[string]string{ownerLabel: exitedOwner(t)}
 	left := []docker.APIContainers{{ID: "running", Labels: running}, {ID: stuck, Labels: abandoned}}
@@ -32,6 +33,7 @@ func TestRemoveAbandonedNamesAContainerThatItCannotRemove(t *testing.T) {
 		left = append(left, docker.APIContainers{ID: fmt.Sprintf("c%d", i+1), Labels: abandoned})
 	}
 
+	// The caller gives up once only the stuck removal is left.
 	ctx, giveUp := context.WithCancel(testenv.Bounded(t))
 	var removed atomic.Int32
 	engine := http.NewServeMux()

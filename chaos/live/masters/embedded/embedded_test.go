@@ -34,10 +34,11 @@ return {now[1], redis.call('PTTL', KEYS[1]) > 0 and 'held' or 'free'}`
 	got := strings.Fields(masterstest.Do(t, m.Client(), "EVAL", script, "1", "lock"))
 
 	require.Len(t, got, 2)
-	seconds, err := strconv.ParseInt(got[0], 10, 64)
+	unixTime, keyState := got[0], got[1]
+	seconds, err := strconv.ParseInt(unixTime, 10, 64)
 	require.NoError(t, err)
 	assert.GreaterOrEqual(t, time.Until(time.Unix(seconds, 0)), 59*time.Minute, "how far the script's clock is ahead")
-	assert.Equal(t, "held", got[1], "a key set after the step must not expire at once")
+	assert.Equal(t, "held", keyState, "a key set after the step must not expire at once")
 }
 
 func TestKeysDoNotExpireEarlyUnderLoad(t *testing.T) {
@@ -47,10 +48,11 @@ func TestKeysDoNotExpireEarlyUnderLoad(t *testing.T) {
 	begun := time.Now()
 	masterstest.Do(t, m.Client(), "SET", "lock", "1", "PX", ttl.Milliseconds())
 
+	const readers, readsEach = 8, 50
 	var clients sync.WaitGroup
-	for range 8 {
+	for range readers {
 		clients.Go(func() {
-			for range 50 {
+			for range readsEach {
 				err := m.Client().Eval(testenv.Bounded(t), readTTL, []string{"lock"}).Err()
 				if !assert.NoError(t, err) {
 					return
@@ -73,7 +75,7 @@ func TestRunIDChangesWithARestart(t *testing.T) {
 	}
 	before := runID()
 	assert.NotEmpty(t, before)
-	assert.Equal(t, before, runID("server"))
+	assert.Equal(t, before, runID("server"), "INFO and INFO server must agree")
 
 	require.NoError(t, m.Kill(t.Context()))
 	require.NoError(t, m.Restart(t.Context()))

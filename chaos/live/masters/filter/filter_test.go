@@ -50,9 +50,9 @@ func openFilter(t *testing.T) (f *filter.Filter, client, owner *redis.Client) {
 
 // prefixes are the ways to send a command: directly, or as the arguments of a script that runs it.
 var prefixes = [][]any{
-	nil,
-	{"EVAL", "return redis.call(unpack(ARGV))", 0},
-	{"EVAL", "return server.pcall(unpack(ARGV))", 0},
+	nil, // directly
+	{"EVAL", "return redis.call(unpack(ARGV))", 0},   // the script declares no keys
+	{"EVAL", "return server.pcall(unpack(ARGV))", 0}, // Valkey's name for the same API
 }
 
 func TestFilterRefusesCommandsThatReachBeyondItsLock(t *testing.T) {
@@ -83,7 +83,9 @@ func TestKeysFindsWhatCommandsAndScriptsHaveWritten(t *testing.T) {
 	for i, prefix := range prefixes {
 		name := fmt.Sprint("ours", i) // a name that the filter has not seen yet
 		for _, command := range []string{
+			// These commands leave three keys.
 			"SET ours theirs", "MSET {ours}:a 1 lock:ours 2", "RENAME ours ours:b",
+			// These create none.
 			"GET ours:b", "DEL ours:c", "PUBLISH ours:free x", "TIME",
 		} {
 			words := masterstest.Words(strings.ReplaceAll(command, "ours", name))
@@ -98,6 +100,8 @@ func TestKeysFindsWhatCommandsAndScriptsHaveWritten(t *testing.T) {
 	}
 }
 
+// The filter prepends its own checks to each script. A script that was loaded directly lacks them,
+// and could touch any key.
 func TestFilterRunsOnlyScriptsThatItHasGuarded(t *testing.T) {
 	_, client, owner := openFilter(t)
 
@@ -105,6 +109,7 @@ func TestFilterRunsOnlyScriptsThatItHasGuarded(t *testing.T) {
 	err := client.EvalSha(t.Context(), theirs, nil).Err()
 	assert.True(t, redis.HasErrorPrefix(err, "NOSCRIPT"), "the owner's script: got %v, want NOSCRIPT", err)
 
+	// A script loaded through the filter keeps its key and its two arguments, under either hash.
 	const script = "return {KEYS[1], #ARGV}"
 	returnedHash := do(t, client, "SCRIPT", "LOAD", script)
 	computedHash := redis.NewScript(script).Hash()
@@ -131,7 +136,12 @@ func TestFilterKeepsRepliesInOrderAndClosesAMalformedStream(t *testing.T) {
 	)
 
 	replies := bufio.NewReader(conn)
-	for _, want := range []string{`^\+OK`, `^-NOPERM`, `^-ERR`, `^:3`} {
+	for _, want := range []string{
+		`^\+OK`,    // SET
+		`^-NOPERM`, // FLUSHALL
+		`^-ERR`,    // EVAL
+		`^:3`,      // STRLEN of "a b"
+	} {
 		got, err := replies.ReadString('\n')
 		require.NoError(t, err)
 		assert.Regexp(t, want, got)

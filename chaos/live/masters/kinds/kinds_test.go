@@ -70,7 +70,7 @@ func TestChooseRefusesOldServers(t *testing.T) {
 	_, _, err := kinds.Choose(t.Context(), "process")
 	require.ErrorIs(t, err, masters.ErrUnsupported)
 	require.ErrorContains(t, err, "is too old; the minimum is 6.2")
-	assert.NotContains(t, err.Error(), "\n")
+	assert.NotContains(t, err.Error(), "\n", "the error must fit on one line")
 }
 
 func TestChooseAcceptsSupportedServerVersions(t *testing.T) {
@@ -119,11 +119,13 @@ func TestChooseValidatesURLsWithoutShowingPasswords(t *testing.T) {
 	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
 	list := strings.Join(urls, ",")
 
-	quotedList := `"` + strings.Join(urls, `", "`) + `",`
-	kind, reason, err := kinds.Choose(testenv.Bounded(t), quotedList)
-	require.NoError(t, err)
-	assert.Equal(t, "existing", kind.String())
-	assert.NotContains(t, reason, masterstest.Password)
+	t.Run("a valid list with quotes and a trailing comma", func(t *testing.T) {
+		quotedList := `"` + strings.Join(urls, `", "`) + `",`
+		kind, reason, err := kinds.Choose(testenv.Bounded(t), quotedList)
+		require.NoError(t, err)
+		assert.Equal(t, "existing", kind.String())
+		assert.NotContains(t, reason, masterstest.Password)
+	})
 
 	for name, flag := range map[string]string{
 		"too many masters": list + "," + list,

@@ -25,8 +25,8 @@ func sends(command string) use {
 	return func(t *testing.T, m *masters.Master) { Do(t, m.Client(), Words(command)...) }
 }
 
-// lend runs do in a subtest, and returns the master that the subtest borrowed, or nil if it was
-// skipped.
+// lend runs do in a subtest, because a master returns to the pool when its test ends. It returns the
+// master that the subtest borrowed, or nil if the subtest was skipped.
 func lend(t *testing.T, name string, do use) (used *masters.Master) {
 	t.Run(name, func(t *testing.T) {
 		m := Take(t, masters.Process, 1, masters.NoPersistence)[0]
@@ -49,9 +49,10 @@ func TestTakeReusesAMasterWithoutItsKeys(t *testing.T) {
 	})
 }
 
+// Tests share their masters, so a change that outlives one test could break an unrelated one.
 func TestTakeNeverReusesAChangedMaster(t *testing.T) {
 	Need(t, masters.Process)
-	afterAll := t.Cleanup
+	afterAll := t.Cleanup // outlives the subtests, unlike their own t.Cleanup
 
 	for name, change := range map[string]use{
 		"a setting":     sends("CONFIG SET maxclients 100"),
@@ -73,7 +74,7 @@ func TestTakeNeverReusesAChangedMaster(t *testing.T) {
 			_, err := m.StepClock(t.Context(), time.Hour)
 			require.NoError(t, err)
 		},
-		"a client that stays": func(t *testing.T, m *masters.Master) {
+		"an open connection": func(t *testing.T, m *masters.Master) {
 			conn, err := net.Dial("tcp", m.Addr())
 			require.NoError(t, err)
 			afterAll(func() { conn.Close() })
