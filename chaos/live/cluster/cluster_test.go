@@ -14,11 +14,12 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// The servers are shell scripts, built from these parts. $1 is the server's folder, and $3 is its
-// index.
+// The fake servers are shell scripts, built from these parts. $1 is the server's folder, and $3 is
+// its index.
 const (
-	ready   = `echo "{\"ready\":true}"; `
-	replies = `while read request; do echo "$reply"; done`
+	ready        = `echo "{\"ready\":true}"; `
+	claimsLeader = `echo "{\"leader\":true}"; `
+	keepsRunning = `while read request; do echo "$reply"; done`
 )
 
 // newPool returns a pool of servers that run script. The test fails if it leaves a process or a
@@ -47,7 +48,8 @@ func mustTake(t *testing.T, p *Pool) *Cluster {
 }
 
 func TestTakeReportsStderrIfAServerExits(t *testing.T) {
-	p := newPool(t, 3, `if [ $3 = 1 ]; then echo the reason >&2; exit 1; fi; exec sleep 600`)
+	const secondServerExits = `if [ $3 = 1 ]; then echo the reason >&2; exit 1; fi; exec sleep 600`
+	p := newPool(t, 3, secondServerExits)
 
 	_, err := p.Take(testenv.Bounded(t))
 
@@ -74,13 +76,15 @@ func TestStartReportsStderrIfAServerIsNeverReady(t *testing.T) {
 }
 
 func TestTakeWaitsWhileTooManyClustersAreInUse(t *testing.T) {
-	p := newPool(t, 1, ready+replies)
+	p := newPool(t, 1, ready+keepsRunning)
 	var inUse []*Cluster
 	for range maxClusters {
 		inUse = append(inUse, mustTake(t, p))
 	}
+
+	// Starting a cluster creates the pool's folder if it is missing, so hide it to detect a start.
 	folder := p.folder
-	p.folder = nil // a start would create one
+	p.folder = nil
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 
@@ -90,6 +94,7 @@ func TestTakeWaitsWhileTooManyClustersAreInUse(t *testing.T) {
 	}
 	assert.Nil(t, p.folder, "Take must not start another cluster")
 
+	// Returning the clusters makes room again.
 	p.folder = folder
 	for _, c := range inUse {
 		require.NoError(t, p.Return(c))
@@ -98,13 +103,13 @@ func TestTakeWaitsWhileTooManyClustersAreInUse(t *testing.T) {
 }
 
 func TestTakeStartsAClusterAfterClose(t *testing.T) {
-	p := newPool(t, 1, ready+replies)
+	p := newPool(t, 1, ready+keepsRunning)
 
 	for range 2 {
 		c := mustTake(t, p)
 		if library := p.folder.ClockLibrary; library != "" {
 			_, err := os.Stat(library)
-			assert.NoError(t, err)
+			assert.NoError(t, err, "the clock library must exist, even after an earlier Close")
 		}
 
 		require.NoError(t, p.Return(c))
@@ -120,11 +125,11 @@ func TestReturnKeepsOnlyClustersWithoutFaults(t *testing.T) {
 	p := newPool(t, 2, exitsOnRequest)
 	ctx := t.Context()
 	tests := []struct {
-		name  string
-		fault func(*Server) error
-		kept  bool
+		name       string
+		fault      func(*Server) error
+		wantReused bool
 	}{
-		{name: "no fault", fault: func(*Server) error { return nil }, kept: true},
+		{name: "no fault", fault: func(*Server) error { return nil }, wantReused: true},
 		{name: "kill", fault: func(s *Server) error { return s.Kill(ctx) }},
 		{name: "pause", fault: func(s *Server) error { return s.Pause(ctx) }},
 		{name: "restart", fault: func(s *Server) error { return errors.Join(s.Kill(ctx), s.Restart(ctx)) }},
@@ -142,7 +147,7 @@ func TestReturnKeepsOnlyClustersWithoutFaults(t *testing.T) {
 			require.NoError(t, p.Return(used))
 			next := mustTake(t, p)
 
-			if tt.kept {
+			if tt.wantReused {
 				assert.Same(t, used, next)
 				assert.NotEqual(t, usedLock, next.Lock, "a reused cluster needs a new lock name")
 			} else {
@@ -153,8 +158,9 @@ func TestReturnKeepsOnlyClustersWithoutFaults(t *testing.T) {
 	}
 }
 
+// Every server claims to be the leader, so Leader must return the first one that is running.
 func TestLeaderIgnoresPausedAndKilledServers(t *testing.T) {
-	p := newPool(t, 3, `echo "{\"leader\":true}"; `+ready+replies) // each server claims to be the leader
+	p := newPool(t, 3, claimsLeader+ready+keepsRunning)
 	c := mustTake(t, p)
 	defer func() { require.NoError(t, p.Return(c)) }()
 	a, b := c.Servers[0], c.Servers[1]
