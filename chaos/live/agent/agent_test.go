@@ -20,6 +20,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+// noResource is the resource address for a client that never reads or writes.
+const noResource = ""
+
+// noServers is the server list for the scheme "no-lock", which needs none.
+var noServers []Server
+
+// The harness kills clients on purpose, but a panic is a bug that must not go unnoticed.
 func TestCloseReportsAPanicButNotAKill(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -32,7 +39,7 @@ func TestCloseReportsAPanicButNotAKill(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			config := Config{Name: "1", Scheme: "no-lock", TTL: time.Second}
-			client, err := Start[Server](testenv.Bounded(t), config, nil, "")
+			client, err := Start(testenv.Bounded(t), config, noServers, noResource)
 			require.NoError(t, err)
 
 			require.NoError(t, client.process.Signal(tt.signal))

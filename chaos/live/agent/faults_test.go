@@ -19,7 +19,8 @@ import (
 // startClient starts a client process that needs no masters, and closes it after the test.
 func startClient(t *testing.T) *Client {
 	t.Helper()
-	c, err := Start[Server](testenv.Bounded(t), Config{Name: "1", Scheme: "no-lock", TTL: time.Minute}, nil, "")
+	config := Config{Name: "1", Scheme: "no-lock", TTL: time.Minute}
+	c, err := Start(testenv.Bounded(t), config, noServers, noResource)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close()) })
 	return c
@@ -50,17 +51,18 @@ func TestDieKillsTheClient(t *testing.T) {
 	_, err := c.Die()
 	require.NoError(t, err)
 
-	_, err = c.Acquire(0, "")
+	const noWait, noBreakpoint = 0, ""
+	_, err = c.Acquire(noWait, noBreakpoint)
 	assert.Error(t, err, "a killed client cannot reply")
 
 	_, err = c.Die()
-	require.ErrorIs(t, err, masters.ErrNoEffect)
+	require.ErrorIs(t, err, masters.ErrNoEffect, "the client is already dead")
 }
 
 func TestStepClockMovesTheClientsWallClock(t *testing.T) {
 	c := startClient(t)
 
-	for _, wantHours := range []float64{1, 2} {
+	for _, wantHours := range []float64{1, 2} { // the steps add up
 		proof, err := c.StepClock(time.Hour)
 		require.NoError(t, err)
 
@@ -91,25 +93,33 @@ func startGreeter(t *testing.T) string {
 	return server.Addr().String()
 }
 
+// readGreeting connects to addr, and returns everything that the server sends.
+func readGreeting(t *testing.T, addr string) string {
+	t.Helper()
+	conn, err := net.Dial("tcp", addr)
+	require.NoError(t, err)
+	defer conn.Close()
+
+	greeting, err := io.ReadAll(conn)
+	require.NoError(t, err)
+	return string(greeting)
+}
+
+// A server other than Redis has no PING, so Partition verifies the fault with a connection that hangs.
 func TestPartitionHangsConnectionsToServersWithoutPing(t *testing.T) {
 	link, err := proxy.New(startGreeter(t))
 	require.NoError(t, err)
 	defer link.Close()
 	c := Client{Config: Config{NoPing: true}, ctx: testenv.Bounded(t), links: map[string]*proxy.Proxy{"A": link}}
 
-	for n := range 2 {
+	for partitions := 1; partitions <= 2; partitions++ {
 		_, err = c.Partition("A")
 		require.NoError(t, err)
-		assert.Equal(t, n+1, link.Stats().Hung, "each partition proves its effect with one connection")
+		assert.Equal(t, partitions, link.Stats().Hung, "each partition proves its effect with one connection")
 
 		_, err = c.Heal("A")
 		require.NoError(t, err)
-		conn, err := net.Dial("tcp", link.Addr())
-		require.NoError(t, err)
-		greeting, err := io.ReadAll(conn)
-		assert.NoError(t, err)
-		assert.Equal(t, "hello", string(greeting))
-		conn.Close()
+		assert.Equal(t, "hello", readGreeting(t, link.Addr()), "after Heal")
 	}
 
 	_, err = c.Partition("B")

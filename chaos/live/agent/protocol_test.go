@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
 )
 
+// A client process sends its errors to the harness as JSON, and errors.Is must still recognize them.
 func TestReplyPreservesTheErrorKind(t *testing.T) {
 	tests := []struct {
 		name string

@@ -16,6 +16,9 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// Do selects a master by its index. In these tests, only master A exists.
+const masterA, masterB = 0, 1
+
 // connectTo returns a rawRedis whose only master is at addr.
 func connectTo(t *testing.T, addr string) rawRedis {
 	t.Helper()
@@ -34,6 +37,7 @@ func TestDoReturnsRepliesAsTextOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		r := connectTo(t, masterstest.Start(t, c)[0].Addr())
 
+		// Each step sees the key that the previous steps have left.
 		for _, step := range []struct {
 			command []string
 			want    string
@@ -51,7 +55,7 @@ func TestDoReturnsRepliesAsTextOnEachKind(t *testing.T) {
 			{command: []string{"SETNX", "a", ""}, want: "1", wantOK: true},
 			{command: []string{"GET", "a"}, want: "", wantOK: true},
 		} {
-			text, ok, err := r.Do(testenv.Bounded(t), 0, step.command...)
+			text, ok, err := r.Do(testenv.Bounded(t), masterA, step.command...)
 
 			assert.NoError(t, err, "%q", step.command)
 			assert.Equal(t, step.want, text, "%q", step.command)
@@ -63,13 +67,13 @@ func TestDoReturnsRepliesAsTextOnEachKind(t *testing.T) {
 func TestDoNamesTheCommandAndTheMasterInErrors(t *testing.T) {
 	r := connectTo(t, startEmbedded(t).Addr())
 
-	_, _, err := r.Do(testenv.Bounded(t), 0, "PEXPIRE", "a", "soon")
+	_, _, err := r.Do(testenv.Bounded(t), masterA, "PEXPIRE", "a", "soon") // not a number
 	require.ErrorContains(t, err, "PEXPIRE to master A")
 
-	_, _, err = r.Do(testenv.Bounded(t), 1, "GET", "a")
+	_, _, err = r.Do(testenv.Bounded(t), masterB, "GET", "a")
 	require.ErrorContains(t, err, "master 2 of 1")
 
-	_, _, err = r.Do(testenv.Bounded(t), 0)
+	_, _, err = r.Do(testenv.Bounded(t), masterA) // no command
 	require.ErrorContains(t, err, "invalid command")
 }
 
@@ -78,14 +82,14 @@ func TestDoReturnsWhenItsContextIsDone(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(func() { p.Close() })
 	r := connectTo(t, p.Addr())
-	_, _, err = r.Do(testenv.Bounded(t), 0, "GET", "a")
+	_, _, err = r.Do(testenv.Bounded(t), masterA, "GET", "a")
 	require.NoError(t, err)
 
 	p.Cut()
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	start := time.Now()
-	_, _, err = r.Do(ctx, 0, "GET", "a")
+	_, _, err = r.Do(ctx, masterA, "GET", "a")
 
 	const goRedisTimeout = 5 * time.Second
 	assert.Error(t, err, "no reply can cross the partition")
