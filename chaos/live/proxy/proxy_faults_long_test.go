@@ -33,7 +33,11 @@ func TestDropNeverMixesUpRepliesOnEachKind(t *testing.T) {
 		p := startProxy(t, m.Addr())
 		ctx := testenv.Bounded(t)
 		db := redis.NewClient(&redis.Options{
-			Addr: p.Addr(), Protocol: 2, MaxRetries: -1, ReadTimeout: 50 * time.Millisecond, PoolSize: 1,
+			Addr:            p.Addr(),
+			Protocol:        2,
+			MaxRetries:      -1, // no retries
+			ReadTimeout:     50 * time.Millisecond,
+			PoolSize:        1, // so that the next command would use the same connection
 			DisableIdentity: true,
 		})
 		defer db.Close()
@@ -74,7 +78,7 @@ func TestDelayKeepsTheOrder(t *testing.T) {
 func TestHoldStopsReadingWhenTheProxyIsFull(t *testing.T) {
 	p, client, server := startConnection(t)
 	p.Hold(proxy.Requests)
-	all := make([]byte, 32*maxHeld)
+	all := make([]byte, 32*maxHeld) // far more than the proxy can hold
 	rand.NewChaCha8([32]byte{}).Read(all)
 
 	sent := make(chan error, 1)
@@ -109,7 +113,7 @@ func TestFaultsNeverReorderBytes(t *testing.T) {
 			for ctx.Err() == nil {
 				p.Delay(dir, time.Duration(rand.IntN(300))*time.Microsecond)
 				p.Hold(dir)
-				p.Stats()
+				p.Stats() // for the race detector
 				p.Release(dir)
 				time.Sleep(100 * time.Microsecond)
 			}

@@ -86,6 +86,7 @@ func TestDropDiscardsHeldAndLaterBytesInOneDirection(t *testing.T) {
 		awaitLost("held" + "lost")
 		mustPass(t, to, from, "the other direction is open")
 
+		// A TCP stream cannot continue after a gap, so both ends are reset.
 		p.Release(dir)
 		mustBeReset(t, from)
 		mustBeReset(t, to)
@@ -97,6 +98,7 @@ func TestHealResetsOnlyConnectionsThatLostBytes(t *testing.T) {
 	idle, idleServer := dialThrough(t, p, l)
 	busy, busyServer := dialThrough(t, p, l)
 
+	// During the partition, one connection stays idle, one loses bytes, and a new one hangs.
 	p.Cut()
 	send(t, busy, "lost")
 	send(t, busyServer, "lost too")
@@ -115,6 +117,7 @@ func TestHealResetsOnlyConnectionsThatLostBytes(t *testing.T) {
 		mustBeSilent(t, conn)
 	}
 
+	// Only the idle connection survives.
 	p.Heal()
 	mustPass(t, idle, idleServer, "ask")
 	mustPass(t, idleServer, idle, "answer")
@@ -122,6 +125,7 @@ func TestHealResetsOnlyConnectionsThatLostBytes(t *testing.T) {
 	mustBeReset(t, busyServer)
 	mustBeReset(t, hung)
 
+	// New connections work again.
 	again, againServer := dialThrough(t, p, l)
 	mustPass(t, again, againServer, "ask")
 }
@@ -153,6 +157,7 @@ func TestCutLetsAClientCloseItsConnection(t *testing.T) {
 	awaitStats(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
 }
 
+// LoseReply is meant for the reply to a lock command, so a subscriber's traffic must not trigger it.
 func TestLoseReplyPassesHandshakesAndMessages(t *testing.T) {
 	p, l := startServer(t)
 	p.LoseReply()
@@ -171,7 +176,8 @@ func TestLoseReplyPassesHandshakesAndMessages(t *testing.T) {
 	mustBeReset(t, client)
 }
 
-// Otherwise a request that has already arrived could be mistaken for proof that the next one is held.
+// If the counters lagged, a request that has already arrived would still count as held, and could be
+// mistaken for the next one.
 func TestStatsCountBytesBeforeTheReceiverHasThem(t *testing.T) {
 	inEachDirection(t, func(t *testing.T, p *proxy.Proxy, dir proxy.Direction, from, to net.Conn) {
 		for sent := int64(1); sent <= 1000; sent++ {

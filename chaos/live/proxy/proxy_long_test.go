@@ -30,15 +30,16 @@ func TestProxyResetsConnectionsToAnUnreachableServer(t *testing.T) {
 
 // keepBusy exchanges data with an echo server until conn fails. It calls busy after a few round trips.
 func keepBusy(conn net.Conn, busy func()) {
+	const warmUpTrips = 4
 	buf := make([]byte, 4<<10)
-	for i := 0; ; i++ {
+	for trips := 1; ; trips++ {
 		if _, err := conn.Write(buf); err != nil {
 			return
 		}
 		if _, err := io.ReadFull(conn, buf); err != nil {
 			return
 		}
-		if i == 3 {
+		if trips == warmUpTrips {
 			busy()
 		}
 	}
@@ -54,6 +55,8 @@ func TestCloseTerminatesBusyConnections(t *testing.T) {
 		connections.Go(func() { keepBusy(client, warmingUp.Done) })
 	}
 	warmingUp.Wait()
+
+	// Close must not wait for bytes that are stuck in either direction.
 	p.Delay(proxy.Requests, time.Hour)
 	p.Hold(proxy.Replies)
 
