@@ -72,8 +72,8 @@ func TestStoresGuardTheirValuesOnEachKind(t *testing.T) {
 	})
 }
 
-// checkBehavesLikeMemory applies random operations to a store and to its model, the in-memory store that
-// package chaos tests. Both must return the same values and errors.
+// checkBehavesLikeMemory applies random operations to a store and to its model, the in-memory store
+// that package chaos tests. Both must return the same values and errors.
 func checkBehavesLikeMemory(t *testing.T, stores resource.Stores) {
 	for _, guard := range chaos.AllGuards() {
 		refused := 0
@@ -121,37 +121,42 @@ func checkKeepsConcurrentUpdates(t *testing.T, stores resource.Stores) {
 		store, err := stores.New(testenv.Bounded(t), guard, 0)
 		require.NoError(t, err)
 
-		var last, accepted atomic.Int64
+		var lastToken, accepted atomic.Int64
 		var all sync.WaitGroup
 		for range clients {
 			all.Go(func() {
 				for range rounds {
-					token := last.Add(1)
-					found, err := store.Read(token)
-					if err == nil {
-						err = store.Write(token, found, found.Value+1)
-					}
-					if err == nil {
-						accepted.Add(1)
-					} else {
+					if err := increment(store, lastToken.Add(1)); err != nil {
 						assert.ErrorIs(t, err, chaos.ErrStale)
+						continue
 					}
+					accepted.Add(1)
 				}
 			})
 		}
 		all.Wait()
 
-		found, err := store.Read(last.Add(1))
+		found, err := store.Read(lastToken.Add(1))
 		require.NoError(t, err)
 		assert.Equal(t, accepted.Load(), int64(found.Value), "guard %s", guard)
 		assert.Positive(t, found.Value, "guard %s", guard)
 	}
 }
 
-func checkRefusesAnUnknownGuard(t *testing.T, stores resource.Stores) {
-	_, err := stores.New(testenv.Bounded(t), "hope", 0)
+// increment reads the store's value, and writes the next number with the same token.
+func increment(store chaos.Store, token int64) error {
+	found, err := store.Read(token)
+	if err != nil {
+		return err
+	}
+	return store.Write(token, found, found.Value+1)
+}
 
-	assert.ErrorContains(t, err, "hope")
+// checkRefusesAnUnknownGuard checks that New returns an error that names the guard.
+func checkRefusesAnUnknownGuard(t *testing.T, stores resource.Stores) {
+	_, err := stores.New(testenv.Bounded(t), "no-such-guard", 0)
+
+	assert.ErrorContains(t, err, "no-such-guard")
 }
 
 func TestOpenPostgresAcceptsOptionalTLS(t *testing.T) {
@@ -173,10 +178,12 @@ func TestOnlyAnExistingDatabaseFollowsPGSERVICE(t *testing.T) {
 	t.Setenv("PGSERVICEFILE", services)
 	t.Setenv("PGSERVICE", "mine")
 
+	// The harness's own database ignores the service.
 	own, err := resource.StartPostgres(testenv.Bounded(t))
 	require.NoError(t, err)
 	require.NoError(t, own.Close())
 
+	// A URL without a database name takes the name from the service.
 	server, err := postgres.Start(testenv.Bounded(t))
 	require.NoError(t, err)
 	defer server.Close()
@@ -200,6 +207,9 @@ func TestOpenPostgresHidesThePassword(t *testing.T) {
 	}
 }
 
+// anyToken is the token for an unguarded store, which ignores it.
+const anyToken = 1
+
 // newRedisStore returns an unguarded store with the value 0 on the given server.
 func newRedisStore(t *testing.T, url string) chaos.Store {
 	t.Helper()
@@ -217,14 +227,14 @@ func TestWriteIsNotRepeatedWhenItsReplyIsLost(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(func() { p.Close() })
 	store := newRedisStore(t, m.URL(p.Addr()))
-	require.NoError(t, store.Write(1, chaos.Snapshot{}, 7)) // Redis has the script from now on
+	require.NoError(t, store.Write(anyToken, chaos.Snapshot{}, 7)) // Redis has the script from now on
 
 	p.LoseReply()
-	err = store.Write(1, chaos.Snapshot{}, 8)
+	err = store.Write(anyToken, chaos.Snapshot{}, 8)
 
 	assert.Error(t, err)
 	assert.NotErrorIs(t, err, chaos.ErrStale)
-	found, err := store.Read(1)
+	found, err := store.Read(anyToken)
 	require.NoError(t, err)
 	assert.Equal(t, chaos.Snapshot{Value: 8, Version: 2}, found, "each of the two writes must be applied once")
 }
@@ -234,8 +244,8 @@ func TestOperationsFailWhenTheValueWasDeleted(t *testing.T) {
 	store := newRedisStore(t, m.URL(m.Addr()))
 	masterstest.Do(t, m.Client(), "FLUSHALL")
 
-	writeErr := store.Write(1, chaos.Snapshot{}, 1)
-	_, readErr := store.Read(1)
+	writeErr := store.Write(anyToken, chaos.Snapshot{}, 1)
+	_, readErr := store.Read(anyToken)
 
 	assert.Error(t, writeErr)
 	assert.NotErrorIs(t, writeErr, chaos.ErrStale)
