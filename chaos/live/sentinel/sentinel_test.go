@@ -33,6 +33,7 @@ func TestClientFollowsAFailoverOnEachKind(t *testing.T) {
 		require.NoError(t, err)
 		defer func() { require.NoError(t, g.Close()) }()
 
+		// The first write reaches the old master and its replicas.
 		before := g.NewClient()
 		defer before.Close()
 		require.NoError(t, before.Incr(ctx, "writes").Err())
@@ -44,6 +45,7 @@ func TestClientFollowsAFailoverOnEachKind(t *testing.T) {
 		promoted, err := g.AwaitFailover(ctx)
 		require.NoError(t, err)
 
+		// The second write must go to the promoted replica.
 		after := g.NewClient()
 		defer after.Close()
 		require.NoError(t, after.Incr(ctx, "writes").Err())
