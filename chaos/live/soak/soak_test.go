@@ -60,21 +60,31 @@ func testConfig(t *testing.T, kind masters.Kind, guard chaos.Guard) Config {
 	require.NoError(t, err)
 	const ttl = 300 * time.Millisecond << doublings
 	c := Config{
-		Pool: masters.NewPool(kind, t.TempDir()), Scheme: scheme, Guard: guard, Clients: 4,
-		Length: 24 * time.Hour, TTL: ttl, Phase: 10 * ttl, Folder: t.TempDir(), doublings: doublings,
+		Pool:      masters.NewPool(kind, t.TempDir()),
+		Scheme:    scheme,
+		Guard:     guard,
+		Clients:   4,
+		Length:    24 * time.Hour, // the tests stop the soak themselves
+		TTL:       ttl,
+		Phase:     10 * ttl,
+		Folder:    t.TempDir(),
+		doublings: doublings,
 	}
 
-	for ; ; c.Seed++ {
-		soon := 0
-		for _, f := range c.plan(0) {
-			if f.At < c.Phase/3 && f.Point == chaos.BeforeWrite {
-				soon++
-			}
-		}
-		if soon == 2 {
-			return c
+	for countEarlyPauses(c) != 2 {
+		c.Seed++
+	}
+	return c
+}
+
+// countEarlyPauses counts the pauses before a write in the first third of the first phase.
+func countEarlyPauses(c Config) (n int) {
+	for _, f := range c.plan(0) {
+		if f.At < c.Phase/3 && f.Point == chaos.BeforeWrite {
+			n++
 		}
 	}
+	return n
 }
 
 // onTwoKinds runs a test on embedded masters and on processes, in parallel. Without redis-server it
@@ -150,7 +160,7 @@ func TestPlanDependsOnTheSeedAlone(t *testing.T) {
 	assert.NotEqual(t, first, other)
 }
 
-// Tokens do not survive this pair of faults.
+// Together, these two faults can repeat a token, so the soak would blame a correct lock.
 func TestPlanNeverCombinesDataLossAndClientClocks(t *testing.T) {
 	planned := map[string]int{}
 	for seed := range uint64(20) {
@@ -180,7 +190,7 @@ func requireOneFaultyMasterAtATime(t *testing.T, faults []Fault) {
 	t.Helper()
 	var previousEnd time.Duration
 	for _, f := range faults {
-		if f.Client > 0 {
+		if targetsClient := f.Client > 0; targetsClient {
 			continue
 		}
 		require.Len(t, f.Masters, 1, "%v", f)
@@ -205,23 +215,27 @@ func TestPlanKeepsClientClocks(t *testing.T) {
 	}
 }
 
+// oneFaultOfEachKind plans a short fault of each kind, and spreads the client faults over the clients.
+func oneFaultOfEachKind(c Config) (clientFaults, masterFaults []Fault) {
+	for i, k := range kinds() {
+		f := Fault{Kind: k.name}
+		random := rand.New(rand.NewPCG(1, uint64(i)))
+		k.plan(planner{Rand: random, layout: layoutOf(c.Scheme.Masters), ttl: c.TTL}, &f)
+		f.For = min(f.For, c.TTL*6/5) // just long enough to outlast a lease
+		if k.targetsMaster {
+			masterFaults = append(masterFaults, f)
+			continue
+		}
+		f.Client = 1 + i%c.Clients
+		clientFaults = append(clientFaults, f)
+	}
+	return clientFaults, masterFaults
+}
+
 func TestEveryKindOfFaultTakesEffect(t *testing.T) {
 	onTwoKinds(t, func(t *testing.T, kind masters.Kind) {
 		r := startRunner(t, kind)
-		c := r.config
-		var clientFaults, masterFaults []Fault
-		for i, k := range kinds() {
-			f := Fault{Kind: k.name}
-			random := rand.New(rand.NewPCG(1, uint64(i)))
-			k.plan(planner{Rand: random, layout: layoutOf(c.Scheme.Masters), ttl: c.TTL}, &f)
-			f.For = min(f.For, c.TTL*6/5) // just long enough to outlast a lease
-			if k.targetsMaster {
-				masterFaults = append(masterFaults, f)
-				continue
-			}
-			f.Client = 1 + i%c.Clients
-			clientFaults = append(clientFaults, f)
-		}
+		clientFaults, masterFaults := oneFaultOfEachKind(r.config)
 
 		r.injectAll(clientFaults)
 		r.injectAll(masterFaults) // later, because a PING to a paused master proves nothing about the network
@@ -257,6 +271,7 @@ func TestInjectRecordsTheWholeOutageOfARestartedMaster(t *testing.T) {
 	}
 }
 
+// A durable master keeps its data in a restart, so this fault has no effect.
 func TestInjectDoesNotCountADataLossThatTheMasterSurvived(t *testing.T) {
 	r := startRunner(t, embedded.Kind)
 	f := Fault{Kind: masterRestartedEmpty.name, Masters: layoutOf(5).durable[:1]}
@@ -284,8 +299,9 @@ func startRunner(t *testing.T, kind masters.Kind) *runner {
 	c := testConfig(t, kind, chaos.GuardReadsWrites)
 	r := newRunner(testenv.Bounded(t), c, io.Discard)
 	t.Cleanup(func() {
-		require.NoError(t, errors.Join(r.close(false), c.Pool.Close()))
-		r.fail(nil)
+		const keepLogs = false
+		require.NoError(t, errors.Join(r.close(keepLogs), c.Pool.Close()))
+		r.fail(nil) // cancels the runner's context
 	})
 	require.NoError(t, r.start())
 	return r
@@ -323,24 +339,26 @@ func TestAwaitRecoveryLeavesNoTokenAheadOfTheClock(t *testing.T) {
 	assert.LessOrEqual(t, r.tokensAhead(), time.Duration(0))
 }
 
+// From this baseline, each count may grow by 50, and the heap to twice its size plus 20 MiB.
 func TestGrowthReportsWhatExceedsItsLimit(t *testing.T) {
-	before := Footprint{Goroutines: 100, Files: 100, Heap: 10 << 20}
+	const mib = 1 << 20
+	before := Footprint{Goroutines: 100, Files: 100, Heap: 10 * mib}
 	tests := []struct {
-		name  string
-		after Footprint
-		grown bool
+		name       string
+		after      Footprint
+		wantReport bool
 	}{
 		{name: "unchanged", after: before},
-		{name: "exactly at every limit", after: Footprint{Goroutines: 150, Files: 150, Heap: 40 << 20}},
-		{name: "too many goroutines", after: Footprint{Goroutines: 151, Files: 100}, grown: true},
-		{name: "too many files", after: Footprint{Goroutines: 100, Files: 151}, grown: true},
-		{name: "too much heap", after: Footprint{Goroutines: 100, Files: 100, Heap: 41 << 20}, grown: true},
+		{name: "exactly at every limit", after: Footprint{Goroutines: 150, Files: 150, Heap: 40 * mib}},
+		{name: "too many goroutines", after: Footprint{Goroutines: 151, Files: 100}, wantReport: true},
+		{name: "too many files", after: Footprint{Goroutines: 100, Files: 151}, wantReport: true},
+		{name: "too much heap", after: Footprint{Goroutines: 100, Files: 100, Heap: 41 * mib}, wantReport: true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			growth := tt.after.Growth(before)
 
-			assert.Equal(t, tt.grown, growth != "", "growth: %q", growth)
+			assert.Equal(t, tt.wantReport, growth != "", "growth: %q", growth)
 		})
 	}
 }
