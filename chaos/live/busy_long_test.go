@@ -16,12 +16,14 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// The first attempt times out, so the run succeeds only if a retry has a longer master timeout.
 func TestPlayUntilReachedWaitsLongerForSlowMasters(t *testing.T) {
 	scheme, err := schemes.ByName("redlock-one")
 	require.NoError(t, err)
-	slow := chaos.Scenario{TTL: time.Minute, Play: func(s *chaos.Script) {
-		oneWay := schemes.MasterTimeout(time.Minute, 0) * 11 / 20 // a round trip exceeds the timeout by 10%
-		s.Client(1).SetDistance(oneWay, "A")
+	const ttl, noRetries = time.Minute, 0
+	roundTrip := schemes.MasterTimeout(ttl, noRetries) * 11 / 10 // 10% beyond the first timeout
+	slow := chaos.Scenario{TTL: ttl, Play: func(s *chaos.Script) {
+		s.Client(1).SetDistance(roundTrip/2, "A")
 		s.Client(1).TryAcquire()
 		s.ExpectHolders(1)
 		s.Client(1).Leave()
@@ -35,10 +37,12 @@ func TestPlayUntilReachedWaitsLongerForSlowMasters(t *testing.T) {
 	assert.NoError(t, result.Err)
 }
 
-// The program grants only a lease above 1 ms. With a lease of 1 ms, even the timers of an idle
-// machine are late enough to count as a stall.
+// After a scenario, Play checks that the lock is still available. With a lease of 1 ms, even the
+// timers of an idle machine are late enough to count as a stall, so Play must repeat a failed check
+// with a longer lease.
 func TestPlayChecksAvailabilityAgainAfterAStall(t *testing.T) {
 	t.Parallel()
+	// This lock program refuses the lock if it was opened with a TTL of 1 ms, and otherwise grants it.
 	const program = `sh -c 'granted=true; while read request; do
 		case $request in *ttl_ms\":1,*) granted=false; esac
 		echo "{\"granted\":$granted}"

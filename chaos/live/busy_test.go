@@ -10,11 +10,17 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check"
 )
 
+// A stall excuses an outcome by making the run inconclusive, so that the run is retried.
 func TestStallExcusesOnlyWhatItCanCause(t *testing.T) {
-	const long, medium, short = 150 * time.Millisecond, 50 * time.Millisecond, time.Millisecond
+	const (
+		short  = time.Millisecond
+		medium = 50 * time.Millisecond
+		long   = 150 * time.Millisecond
+	)
 	held := check.Verdict{Outcome: chaos.Holds}
 	corrupt := check.Verdict{Outcome: chaos.Breaks, Corruptions: 1}
 
+	// A built-in lock tolerates a stall of 50 ms, a quarter of its master timeout.
 	builtIn := Run{
 		Scheme: chaos.Scheme{Name: "lock"},
 		Guard:  chaos.NoGuard,
@@ -25,33 +31,39 @@ func TestStallExcusesOnlyWhatItCanCause(t *testing.T) {
 	}
 	guarded := builtIn
 	guarded.Guard = chaos.GuardReadsWrites
-	program := builtIn // a lock program has no expected outcome
+	retriedTwice := builtIn.doubled().doubled() // tolerates 200 ms
+
+	// An external lock program has no expected outcome. It tolerates 100 ms, a quarter of its lease.
+	program := builtIn
 	program.Scheme = chaos.Scheme{Name: "mine", Program: "mine"}
-	rule := program // in a rule, a single timeout can hide a bug
+
+	// A rule is a scenario that every correct lock passes. It tolerates only 25 ms, a sixteenth of
+	// the lease, because a single timeout can hide a bug.
+	rule := program
 	rule.Scenario.Rule = true
 
 	tests := []struct {
-		name    string
-		run     Run
-		verdict check.Verdict
-		stall   time.Duration
-		excused bool
+		name        string
+		run         Run
+		verdict     check.Verdict
+		stall       time.Duration
+		wantExcused bool
 	}{
 		{name: "expected outcome", run: builtIn, verdict: held, stall: long},
-		{name: "unexpected outcome", run: builtIn, verdict: corrupt, stall: long, excused: true},
+		{name: "unexpected outcome", run: builtIn, verdict: corrupt, stall: long, wantExcused: true},
 		{name: "short stall", run: builtIn, verdict: corrupt, stall: short},
-		{name: "long timeouts", run: builtIn.doubled().doubled(), verdict: corrupt, stall: long},
+		{name: "long timeouts", run: retriedTwice, verdict: corrupt, stall: long},
 		{name: "corruption despite a guard", run: guarded, verdict: corrupt, stall: long},
-		{name: "no expectation", run: program, verdict: held, stall: long, excused: true},
+		{name: "no expectation", run: program, verdict: held, stall: long, wantExcused: true},
 		{name: "stall far below the lease", run: program, verdict: held, stall: medium},
-		{name: "stall may hide a bug", run: rule, verdict: held, stall: medium, excused: true},
+		{name: "stall may hide a bug", run: rule, verdict: held, stall: medium, wantExcused: true},
 		{name: "rule holds", run: rule, verdict: held, stall: short},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			got := tt.run.discountIfStalled(Result{Verdict: tt.verdict, Stall: tt.stall})
 
-			if tt.excused {
+			if tt.wantExcused {
 				assert.ErrorIs(t, got.Err, ErrBusy)
 				assert.Equal(t, chaos.Inconclusive, got.Verdict.Outcome)
 			} else {

@@ -37,6 +37,7 @@ func TestMeasureDiskUsesMastersWithAndWithoutFsync(t *testing.T) {
 
 	require.NoError(t, err)
 	assert.Equal(t, []masters.Persistence{masters.NoPersistence, masters.AOFAlways}, kind.prepared)
-	assert.Positive(t, costs[0].Memory.Median, "throughput of one caller without persistence")
-	assert.Positive(t, costs[1].Fsync.Median, "throughput of many callers with fsync")
+	oneCaller, manyCallers := costs[0], costs[1]
+	assert.Positive(t, oneCaller.Memory.Median, "throughput without persistence")
+	assert.Positive(t, manyCallers.Fsync.Median, "throughput with fsync")
 }

@@ -23,6 +23,7 @@ func onEveryKind(t *testing.T, test func(t *testing.T, c masters.Config)) {
 	}
 }
 
+// This test runs every scenario with every scheme for which the scenario has an expected outcome.
 func TestFullPlayEndsAsExpected(t *testing.T) {
 	onEveryKind(t, func(t *testing.T, c masters.Config) {
 		pool := masterstest.NewPool(t, c.Kind)

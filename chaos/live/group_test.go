@@ -25,14 +25,22 @@ import (
 // simulatedFailover simulates what MeasureSentinel does, with 20 seeds. It returns the shortest and
 // the longest time for which the lock was unavailable.
 func simulatedFailover(t *testing.T, scheme chaos.Scheme, settings chaos.Sentinel) (shortest, longest time.Duration) {
+	killAtStart := sim.Injection{Client: "1", At: time.Nanosecond, Fault: "kill", Master: "A", Amount: time.Hour}
 	var times []time.Duration
 	for seed := range uint64(20) {
 		plan := sim.Plan{
-			Guard: chaos.NoGuard, Workload: chaos.Counter, Clients: 1,
-			Rounds: 1, Seed: seed, Waits: scheme.Waits, Sentinel: &settings,
-			Faults: []sim.Injection{{Client: "1", At: 1, Fault: "kill", Master: "A", Amount: time.Hour}},
+			Guard:    chaos.NoGuard,
+			Workload: chaos.Counter,
+			Clients:  1,
+			Rounds:   1,
+			Seed:     seed,
+			Waits:    scheme.Waits,
+			Sentinel: &settings,
+			Faults:   []sim.Injection{killAtStart},
 		}
-		times = append(times, requireEvent(t, sim.Run(scheme, plan, nil).History, "1", chaos.Acquired).At)
+		history := sim.Run(scheme, plan, nil).History
+		firstGrant := requireEvent(t, history, "1", chaos.Acquired)
+		times = append(times, firstGrant.At)
 	}
 	return slices.Min(times), slices.Max(times)
 }
@@ -52,8 +60,8 @@ func checkFailoverTime(t *testing.T, pool *masters.Pool, name string, settings c
 		took := time.Duration(f.MS * float64(time.Millisecond))
 		t.Logf("%v: %v; simulated: %v to %v", used, took, shortest, longest)
 
-		require.GreaterOrEqual(t, took, shortest-tolerance, "%+v", f)
-		require.GreaterOrEqual(t, used.DownAfter, settings.Detection(), "%+v", f)
+		require.GreaterOrEqual(t, took, shortest-tolerance, "the failover is too fast: %+v", f)
+		require.GreaterOrEqual(t, used.DownAfter, settings.Detection(), "the detection time is too short: %+v", f)
 		require.NotEmpty(t, f.Redis, "the server version")
 		if took <= longest+tolerance {
 			return
@@ -107,17 +115,19 @@ func TestHealthyGroupReportsNoFailoverOrRefusal(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, g.Close()) }()
 
+	// A write through the Sentinels reaches the original master.
 	client := g.NewClient()
 	defer client.Close()
 	require.NoError(t, client.Set(t.Context(), "key", 1, 0).Err())
 	require.NoError(t, g.Master.Client().Get(t.Context(), "key").Err())
 
-	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	const watchFor = 200 * time.Millisecond
+	ctx, cancel := context.WithTimeout(t.Context(), watchFor)
 	defer cancel()
 	_, err = g.AwaitFailover(ctx)
 	assert.Error(t, err, "a healthy group promotes no replica")
 
-	ctx, cancel = context.WithTimeout(t.Context(), 200*time.Millisecond)
+	ctx, cancel = context.WithTimeout(t.Context(), watchFor)
 	defer cancel()
 	reply, err := g.AwaitRefusal(ctx)
 	assert.Error(t, err, "a healthy master refuses no write, but it replied %q", reply)

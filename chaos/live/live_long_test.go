@@ -100,9 +100,11 @@ func checkOutcome(t *testing.T, pool *masters.Pool, scenario chaos.Scenario, sch
 		assert.True(t, result.Available, details)
 	}
 
+	// If an unguarded run breaks without getting stuck, the cause must be two holders at once.
 	breaksUnguarded := want == chaos.Breaks && guard == chaos.NoGuard
 	stuck := verdict.Deadlocks+verdict.Orphans > 0
-	if breaksUnguarded && !stuck && scenario.Items == 0 {
+	sellsStock := scenario.Items != 0
+	if breaksUnguarded && !stuck && !sellsStock {
 		assert.Positive(t, verdict.Overlaps, details)
 		lock, err := schemes.ByName(scheme)
 		require.NoError(t, err)
@@ -114,7 +116,8 @@ func checkOutcome(t *testing.T, pool *masters.Pool, scenario chaos.Scenario, sch
 
 // In consul #18271 the holder learns of the loss seconds after another client has the lock.
 func TestHolderSeesItsLossBeforeAnotherClientIsGrantedOnEachKind(t *testing.T) {
-	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) { checkLossIsSeenInTime(t, c, 1) })
+	const runs = 1
+	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) { checkLossIsSeenInTime(t, c, runs) })
 }
 
 // checkLossIsSeenInTime checks, in several runs, that a partitioned holder stops working before the
@@ -135,7 +138,8 @@ func checkLossIsSeenInTime(t *testing.T, c masters.Config, runs int) {
 	runInParallel(t, tests)
 }
 
-// Redis documentation, "Why failover-based implementations are not enough". Tokens do not help either.
+// This is the race in "Why failover-based implementations are not enough" in the Redis documentation.
+// Fencing does not help, because the replica lacks the last increment of the token counter too.
 func TestFailoverGrantsTheSameTokenTwiceOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		if c.Kind == embedded.Kind {
@@ -201,7 +205,8 @@ func TestPlayLeavesNothingWhenItIsInterruptedOnEachKind(t *testing.T) {
 
 		assert.ErrorIs(t, err, errInterrupted)
 		require.NoError(t, pool.Close())
-		pid, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil)
+		const anyChild = -1
+		pid, err := syscall.Wait4(anyChild, nil, syscall.WNOHANG, nil)
 		assert.ErrorIs(t, err, syscall.ECHILD, "a child process is left; Wait4 returned %d", pid)
 	})
 }
@@ -289,9 +294,10 @@ func checkGuardProtects(t *testing.T, stores resource.Stores) {
 // The lock program asks its masters one at a time. The harness holds the first request for 10 ms
 // while it waits for the others, and with such a short lease, that request may time out.
 func TestInterruptIsInconclusiveIfARequestMayHaveTimedOut(t *testing.T) {
+	const afterRoundTrips = 1
 	scenario := chaos.Scenario{
 		TTL:  150 * time.Millisecond,
-		Play: func(s *chaos.Script) { s.Client(1).Interrupt(chaos.CallAcquire, 1) },
+		Play: func(s *chaos.Script) { s.Client(1).Interrupt(chaos.CallAcquire, afterRoundTrips) },
 	}
 	scheme := chaos.Scheme{Name: "mine", Program: testlock.Command(3, "in-turn"), Masters: 3}
 	run := live.Run{

@@ -121,10 +121,17 @@ func TestPlayReportsALockThatIsGrantedTwice(t *testing.T) {
 	}
 }
 
+// These runs have no pool, so they could not start a master.
 func TestPlayStartsNothingIfTheLockCannotReachTheState(t *testing.T) {
 	for name, runWithoutPool := range map[string]live.Run{
-		"no lease":        {Scenario: chaos.Scenario{EndsLease: true}, Scheme: chaos.Scheme{Masters: 5, NoLease: true}},
-		"too few servers": {Scenario: chaos.Scenario{MinServers: 3}, Scheme: chaos.Scheme{Masters: 1}},
+		"no lease": {
+			Scenario: chaos.Scenario{EndsLease: true},
+			Scheme:   chaos.Scheme{Masters: 5, NoLease: true},
+		},
+		"too few servers": {
+			Scenario: chaos.Scenario{MinServers: 3},
+			Scheme:   chaos.Scheme{Masters: 1},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			result, attempts, err := live.PlayUntilReached(testenv.Bounded(t), runWithoutPool, nil)
@@ -137,6 +144,7 @@ func TestPlayStartsNothingIfTheLockCannotReachTheState(t *testing.T) {
 	}
 }
 
+// A write that is still delayed in the network when the script ends can yet overwrite an update.
 func TestPlayDeliversAHeldWriteBeforeItsVerdict(t *testing.T) {
 	scheme, err := schemes.ByName("single")
 	require.NoError(t, err)

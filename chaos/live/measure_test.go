@@ -20,11 +20,16 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// MeasureDown makes five attempts to acquire the lock for each number of masters that are down.
+var (
+	available   = figures.Availability{Granted: 5, Tried: 5}
+	unavailable = figures.Availability{Granted: 0, Tried: 5}
+)
+
 func TestMeasureFindsHowManyMastersASchemeCanLoseAndForHowLongOnEachKind(t *testing.T) {
-	all, none := figures.Availability{Granted: 5, Tried: 5}, figures.Availability{Tried: 5}
 	wantByScheme := map[string][]figures.Availability{ // indexed by the number of masters that are down
-		"redlock": {all, all, all, none},
-		"single":  {all, none},
+		"redlock": {0: available, 1: available, 2: available, 3: unavailable},
+		"single":  {0: available, 1: unavailable},
 	}
 
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
@@ -36,9 +41,11 @@ func TestMeasureFindsHowManyMastersASchemeCanLoseAndForHowLongOnEachKind(t *test
 				run := live.Run{Pool: pool, Scheme: scheme}
 				var got figures.Measures
 
+				// How many masters can be down?
 				assert.NoError(t, live.MeasureDown(testenv.Bounded(t), run, &got))
 				assert.Equal(t, want, got.Down)
 
+				// How long is the lock unavailable after a master fails?
 				err = live.MeasureFailover(testenv.Bounded(t), run, &got)
 				if name == "single" && c.Kind == embedded.Kind {
 					assert.ErrorIs(t, err, masters.ErrKind, "embedded masters have no replicas")
@@ -60,11 +67,12 @@ func TestMeasureDownDoesNotCountASlowMasterAsDown(t *testing.T) {
 	scheme, err := schemes.ByName("redlock-one")
 	require.NoError(t, err)
 	pool := masterstest.NewPool(t, masters.Existing([]string{master.URL(link.Addr())}))
-	link.Delay(proxy.Replies, schemes.MasterTimeout(time.Second, 0)*11/10) // 10% beyond the first timeout
+	const ttl, noRetries = time.Second, 0
+	link.Delay(proxy.Replies, schemes.MasterTimeout(ttl, noRetries)*11/10) // 10% beyond the first timeout
 
 	var got figures.Measures
 	err = live.MeasureDown(testenv.Bounded(t), live.Run{Pool: pool, Scheme: scheme}, &got)
 
 	require.ErrorIs(t, err, masters.ErrUnsupported, "an existing master cannot be killed")
-	assert.Equal(t, []figures.Availability{{Granted: 5, Tried: 5}}, got.Down)
+	assert.Equal(t, []figures.Availability{available}, got.Down, "the result with no master down")
 }
