@@ -12,6 +12,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// These are replies of a lock program. A program may send emptyError for an exception without a
+// message, so that reply must not count as a success.
 const (
 	opened     = `{"error":null}`
 	granted    = `{"granted":true}`
@@ -21,6 +23,7 @@ const (
 // startReplying starts a lock program that answers each request with the next of the given replies.
 // Start itself sends the first request.
 func startReplying(t *testing.T, replies ...string) (chaos.Locker, error) {
+	// The script prints one of its arguments per request. The last read keeps it running afterward.
 	command := `sh -c 'for reply; do read request; echo "$reply"; done; read request' sh`
 	for _, reply := range replies {
 		command += " '" + reply + "'"
