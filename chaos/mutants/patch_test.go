@@ -12,7 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A patch replaces its "-" lines with its "+" lines, like a diff.
+// A patch replaces its "-" lines with its "+" lines, like a diff. Its unexported names are wildcards,
+// a "..." line skips code, and an "&" line binds names from another function. See the package comment.
 const maxToMin = "- max(s.ttl, ttl)\n+ min(ttl, s.ttl)"
 
 // applyToBody patches a function with the given body, and returns the patched file.

@@ -45,16 +45,20 @@ func Sometimes(wrong, right int) int {
 `
 
 // A guard can mask a bug in the lock, so the properties must catch exclusion bugs without a guard,
-// and token bugs with one.
+// and token bugs with one. A failing property must name the violated rule. If it prints its
+// counterexample as a story in English, shrinking must have made that story short.
 func TestPropertiesFailForAWrongLock(t *testing.T) {
 	const (
+		// The properties, which are tests in package chaos.
 		leases       = "TestExclusionHoldsWhileALeaseIsValid"
 		withFencing  = "TestExclusionHoldsWithFencing"
 		withoutGuard = "TestExclusionHoldsWithinRedlocksAssumptions"
 
+		// Parts of their failure messages.
 		oneHolder     = "Only one client"
 		tokensGrow    = "larger token"
 		overlongLease = "No client may rely on a lease"
+		followedBy    = "(?s:.*)" // any text, even across lines
 
 		unshrunk = 24 // sentences for two partitions, 20 steps and two final writes
 	)
@@ -75,7 +79,12 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		{mutant: "token-from-the-clock", property: withFencing, rule: tokensGrow, maxSentences: 5},
 		{mutant: "no-proposal", property: withFencing, rule: tokensGrow, maxSentences: 7},
 		{mutant: "no-second-confirmation", property: withFencing, rule: tokensGrow, maxSentences: 7},
-		{mutant: "blind-del", property: withFencing, rule: "must keep it(?s:.*)LOST ITS KEY", maxSentences: 4},
+		{
+			mutant:       "blind-del",
+			property:     withFencing,
+			rule:         "must keep it" + followedBy + "LOST ITS KEY",
+			maxSentences: 4,
+		},
 		{mutant: "guard-backwards", property: withFencing, rule: "may refuse", maxSentences: 2},
 		{
 			mutant:       "set-without-nx",
@@ -96,16 +105,20 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		{
 			mutant:       intermittent.Name,
 			property:     leases,
-			rule:         "majority(?s:.*)lease is still valid",
+			rule:         "majority" + followedBy + "lease is still valid",
 			maxSentences: unshrunk,
 		},
 		{
 			mutant:       intermittent.Name,
 			property:     withFencing,
-			rule:         oneHolder + "(?s:.*)lease is still valid",
+			rule:         oneHolder + followedBy + "lease is still valid",
 			maxSentences: unshrunk,
 		},
-		{mutant: intermittent.Name, property: withoutGuard, rule: overlongLease + "(?s:.*)the lease has already expired"},
+		{
+			mutant:   intermittent.Name,
+			property: withoutGuard,
+			rule:     overlongLease + followedBy + "the lease has already expired",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.mutant+" in "+tt.property, func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	_ "github.com/quorumlock/quorumlock/chaos/sim" // so that a change of what is mutated runs the test again
 )
 
+// root is the repository's root folder.
 const root = "../.."
 
 // The program in ./hunt searches random schedules for a violated property. It must catch each mutant
@@ -38,7 +39,8 @@ func TestHuntFindsEveryMutantAndNothingElse(t *testing.T) {
 		t.Run(m.Name, func(t *testing.T) {
 			t.Parallel()
 
-			found := hunt(t, binary, "-mutant", m.Name, "-property", m.Caught, "-schedules", "4000", "-search", m.Search)
+			found := hunt(t, binary, "-mutant", m.Name, "-property", m.Caught,
+				"-schedules", "4000", "-search", m.Search)
 			require.NotNil(t, found, "the property %s did not catch the mutant: %s", m.Caught, m.About)
 			t.Logf("%s: seed %s, plan %s: %s", m.About, found.seed, found.plan, found.what)
 			mu.Lock()
@@ -94,7 +96,14 @@ func buildHunt(t *testing.T) (binary string) {
 }
 
 // A finding is the tab-separated line that hunt prints.
-type finding struct{ property, schedules, search, seed, plan, what string }
+type finding struct {
+	property  string // the violated property
+	schedules string // how many schedules it took to find
+	search    string // the search that generated the schedule
+	seed      string // reproduces the schedule in that search
+	plan      string
+	what      string // describes the violation
+}
 
 // hunt runs the compiled program, and returns its finding, or nil if there is none.
 func hunt(t *testing.T, binary string, args ...string) *finding {
@@ -107,7 +116,8 @@ func hunt(t *testing.T, binary string, args ...string) *finding {
 	}
 
 	fields := strings.Split(strings.TrimSpace(string(out)), "\t")
-	require.Equal(t, 1, cmd.ProcessState.ExitCode(), "%v: %v\n%s", cmd, err, out)
+	const statusFound = 1
+	require.Equal(t, statusFound, cmd.ProcessState.ExitCode(), "%v: %v\n%s", cmd, err, out)
 	require.Len(t, fields, 6, "output of %v", cmd)
 	return &finding{
 		property:  fields[0],
