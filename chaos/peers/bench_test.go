@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -34,14 +35,19 @@ func TestBenchPrintsEveryMeasurement(t *testing.T) {
 		latency = `(` + name + `\| +` + trips + ` / ` + trips + ` \| +` + trips + ` \|\n)`
 	)
 
+	// rows matches n rows of a table, and the blank line that ends it.
+	rows := func(n int, row string) string { return strings.Repeat(row, n) + `\n` }
+
+	// Five masters have six peers, of which only five run on loopback. One Redis has four. A latency
+	// table has one more row, for quorumlock.
 	assertOutputMatches(t, []string{"bench", "--rounds=1", "--interval=1ms", "--redlock", redlock},
 		`128 callers.*four callers.*one caller.*32 clients`,
-		`Five masters: throughput, 1 to 2 ms`+header+ours+peer+`{6}\n`,
-		`Five masters: throughput, loopback`+header+ours+peer+`{5}\n`,
-		`Five masters: latency`+header+latency+`{7}\n`,
-		`One Redis: throughput, 1 to 2 ms`+header+ours+peer+`{4}\n`,
-		`One Redis: throughput, loopback`+header+ours+peer+`{4}\n`,
-		`One Redis: latency`+header+latency+`{5}\n`,
+		`Five masters: throughput, 1 to 2 ms`+header+ours+rows(6, peer),
+		`Five masters: throughput, loopback`+header+ours+rows(5, peer),
+		`Five masters: latency`+header+rows(7, latency),
+		`One Redis: throughput, 1 to 2 ms`+header+ours+rows(4, peer),
+		`One Redis: throughput, loopback`+header+ours+rows(4, peer),
+		`One Redis: latency`+header+rows(5, latency),
 		`AcquireAll.* `+trips+` round trips`,
 		`silent master.*\d ms`,
 		`slots.* [1-9]\d+ / [1-9]\d+ bytes`)

@@ -27,7 +27,7 @@ func TestLockProgramRecoversFromServerFaults(t *testing.T) {
 		t.Run(kind.Name, func(t *testing.T) {
 			t.Parallel()
 			needServers(t, kind)
-			c := startCluster(t, kind)
+			c := startCluster(t, kind) // shared by the subtests, each of which heals its fault
 
 			t.Run("clock", func(t *testing.T) { testClock(t, c, kind) })
 			t.Run("pause", func(t *testing.T) {
@@ -57,6 +57,7 @@ func testClock(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
 				require.NoError(t, err)
 				continue
 			}
+			// The library that shifts a server's clock has no effect on a Go program.
 			require.ErrorIs(t, err, masters.ErrUnsupported)
 			require.ErrorContains(t, err, "Go program")
 		}
@@ -66,7 +67,7 @@ func testClock(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
 	granted := two.do("acquire").Granted
 	assert.Equal(t, kind.Name == "postgres-row", granted, "whether the clock jump frees the lock")
 
-	step(-time.Hour)
+	step(-time.Hour) // restores the clocks for the next subtest
 }
 
 // A serverAction injects or heals a fault.
@@ -87,6 +88,8 @@ func testLeaderFault(t *testing.T, c *cluster.Cluster, kind locks.Kind, inject, 
 	}
 
 	require.NoError(t, inject(leader, t.Context()))
+
+	// Each request must get a reply, which may be an error.
 	for _, request := range []string{"remaining", "extend", "acquire", "release", "acquire", "release"} {
 		for i, client := range clients {
 			sent := time.Now()
@@ -128,6 +131,7 @@ func grantEach(clients []*program) {
 // testRestart kills each server, a majority, and all servers. They must come back with their data.
 func testRestart(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
 	var last int64
+	// grant checks that a new client gets the lock, with a larger token if the lock has tokens.
 	grant := func(when string) {
 		t.Helper()
 		client := startPeers(t, "lock", kind.Name)
@@ -146,6 +150,7 @@ func testRestart(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
 	}
 	grant("at the start")
 
+	// Kill and restart the current leader, once for each server.
 	if len(c.Servers) > 1 {
 		for range c.Servers {
 			leader := awaitLeader(t, c)
@@ -155,6 +160,7 @@ func testRestart(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
 		}
 	}
 
+	// Kill a majority or more, and restart those servers together.
 	majority := len(c.Servers)/2 + 1
 	for n := majority; n <= len(c.Servers); n++ {
 		for _, s := range c.Servers[:n] {

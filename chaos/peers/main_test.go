@@ -55,7 +55,8 @@ func TestLockProgramExcludesOtherClients(t *testing.T) {
 		out, err := exec.Command("go", "build", "-o", example, "./example").CombinedOutput()
 		require.NoError(t, err, "%s", out)
 
-		testLock(t, false, addrs, func() *program { return startCommand(t, exec.Command(example)) })
+		const hasTokens = false
+		testLock(t, hasTokens, addrs, func() *program { return startCommand(t, exec.Command(example)) })
 	})
 }
 
@@ -63,6 +64,7 @@ func TestLockProgramExcludesOtherClients(t *testing.T) {
 func testLock(t *testing.T, hasTokens bool, addrs []string, startClient func() *program) {
 	one, two := startClient(), startClient()
 
+	// The holder excludes the other client.
 	one.open(t.Name()+"-released", time.Minute, addrs)
 	two.open(t.Name()+"-released", time.Minute, addrs)
 	first := one.awaitLock()
@@ -74,6 +76,7 @@ func testLock(t *testing.T, hasTokens bool, addrs []string, startClient func() *
 		assert.Positive(t, *remaining, "the lease after an extension")
 	}
 
+	// A release lets the other client in.
 	one.do("release")
 	second := two.awaitLock()
 	assert.Equal(t, hasTokens, first.Token > 0, "whether the grant has a token: %+v", first)
@@ -82,6 +85,7 @@ func testLock(t *testing.T, hasTokens bool, addrs []string, startClient func() *
 	}
 	two.do("release")
 
+	// So does the holder's death. This lease is short, because the other client may have to wait for it.
 	one.open(t.Name()+"-lost", time.Second, addrs)
 	two.open(t.Name()+"-lost", time.Second, addrs)
 	one.awaitLock()

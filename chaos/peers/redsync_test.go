@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// This test runs redsync's own mutex tests against our client, through an adapter with redsync's API.
 func TestClientPassesTheRedsyncTestSuite(t *testing.T) {
 	t.Parallel()
 	testenv.RedisServer(t)
@@ -26,7 +27,9 @@ func TestClientPassesTheRedsyncTestSuite(t *testing.T) {
 	out, err := cmd.CombinedOutput()
 
 	require.NoError(t, err, "%s", out)
-	assert.Equal(t, 9, strings.Count(string(out), "\n--- PASS: "), "number of tests that passed:\n%s", out)
+	const supportedTests = 9 // go test would also succeed if the overlay had added none
+	passed := strings.Count(string(out), "\n--- PASS: ")
+	assert.Equal(t, supportedTests, passed, "number of tests that passed:\n%s", out)
 }
 
 // writeOverlay writes a build overlay that adds redsync's own mutex_test.go to our adapter in

@@ -14,12 +14,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// The table shows the median of each round's ratio, so that a slow round does not skew the comparison.
 func TestTableDividesWithinARound(t *testing.T) {
 	s := section{ratios: true, conditions: []condition{{format: formatThroughput}}}
 	// The machine is slow in the second round, and etcd alone in the third.
 	samples := results{onFive: {100, 10, 100}, onEtcd: {50, 5, 4}}
 
-	got := s.table(groups[0], []results{samples})[1:]
+	fiveMasters := groups[0]
+	got := s.table(fiveMasters, []results{samples})[1:] // without the header
 
 	want := table{{onFive.name, "100"}, {onEtcd.name, "5 (2.00:1)"}} // the median of the ratios 2, 2 and 25
 	assert.Equal(t, want, got)
@@ -28,6 +30,7 @@ func TestTableDividesWithinARound(t *testing.T) {
 func TestFormatPercentilesCountsQuorumRoundTrips(t *testing.T) {
 	latenciesMS := []float64{30, 60, 45} // across regions, a round trip to the quorum takes 30 ms
 
+	// The median is 45 ms, and the 99th percentile is 60 ms.
 	assert.Equal(t, "1.50 / 2.00", formatPercentiles(regions, latenciesMS))
 }
 
@@ -51,8 +54,11 @@ func TestTightLoopGivesEachClientItsOwnCallers(t *testing.T) {
 	}
 }
 
+// If arrivals waited for earlier callers, a slow lock would get less load, which would hide its delays.
 func TestArriveDoesNotWaitForEarlierCallers(t *testing.T) {
-	const perSecond, window = 800, 50 * time.Millisecond // about 40 callers
+	const perSecond, window = 800, 50 * time.Millisecond
+	const wantCallers, tolerance = 40, 15 // 800/s for 50 ms, at random times
+	const seed = 0
 	allArrived := make(chan struct{})
 	blockUntilAllArrived := func(_ int, held func()) error {
 		<-allArrived
@@ -69,10 +75,10 @@ func TestArriveDoesNotWaitForEarlierCallers(t *testing.T) {
 		return true
 	}
 
-	waits, err := arrive(blockUntilAllArrived, perSecond, 0, withinWindow)
+	waits, err := arrive(blockUntilAllArrived, perSecond, seed, withinWindow)
 
 	require.NoError(t, err)
-	assert.InDelta(t, 40, len(plan), 15, "number of callers")
+	assert.InDelta(t, wantCallers, len(plan), tolerance, "number of callers")
 	assert.Len(t, waits, len(plan))
 	lastArrival := milliseconds(slices.Max(plan))
 	assert.GreaterOrEqual(t, slices.Max(waits), lastArrival, "the first caller must wait for the last one")
@@ -108,5 +114,5 @@ func TestLinkDelaysTheHandshakeAndTheReply(t *testing.T) {
 	require.NoError(t, err)
 
 	assert.Equal(t, "reply", string(reply))
-	assert.GreaterOrEqual(t, time.Since(start), 2*roundTrip)
+	assert.GreaterOrEqual(t, time.Since(start), 2*roundTrip, "one round trip for the handshake, and one for the reply")
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// A library whose releases fail quickly must not look fast in the benchmark.
 func TestFailedReleaseOnRedisDoesNotCount(t *testing.T) {
 	testenv.RedisServer(t)
 	servers, err := newClosers(t).startFleet(t.Context(), masters.NoPersistence)
@@ -37,7 +38,7 @@ func TestFailedReleaseOnRedisDoesNotCount(t *testing.T) {
 		}
 		for name, command := range faults {
 			t.Run(c.name+"/"+name, func(t *testing.T) {
-				require.NoError(t, sendToAll("ACL", "SETUSER", "default", "+@all"))
+				require.NoError(t, sendToAll("ACL", "SETUSER", "default", "+@all")) // undoes "scripts refused"
 				client, err := c.connect(newClosers(t), endpoints{masters: servers.addrs()})
 				require.NoError(t, err)
 
@@ -97,13 +98,15 @@ func neverReleases(context.Context, string) (func() error, error) {
 func assertPairNotCounted(t *testing.T, client locker, fault func() error) {
 	t.Helper()
 	ctx := testenv.Bounded(t)
-	require.NoError(t, warmUp(ctx, []locker{client}, 1))
+	const clients, callers = 1, 1
+	require.NoError(t, warmUp(ctx, []locker{client}, callers))
 	release, err := client(ctx, newName())
 	require.NoError(t, err)
 	require.NoError(t, fault())
-	holder := func(context.Context, string) (func() error, error) { return release, nil }
 
-	perSecond, err := tightLoop(1, 1).run(ctx, []locker{holder}, 0)
+	// The loop gets the lock that is already held. With a duration of 0, it releases it exactly once.
+	holder := func(context.Context, string) (func() error, error) { return release, nil }
+	perSecond, err := tightLoop(clients, callers).run(ctx, []locker{holder}, 0)
 
 	assert.Error(t, err, "the release must fail")
 	assert.Zero(t, perSecond[0], "pairs per second")

@@ -28,6 +28,7 @@ func startBrokenServer(t *testing.T) string {
 	return listener.Addr().String()
 }
 
+// A nil pointer inside the returned interface would make a lock that failed to open look usable.
 func TestOpenReturnsNoLockWithAnError(t *testing.T) {
 	broken := startBrokenServer(t)
 	for _, test := range []struct {
@@ -59,7 +60,7 @@ func TestFailedOpenDiscardsThePreviousLock(t *testing.T) {
 	_, err := s.handle(t.Context(), request{Do: "open", Lock: "first", TTL: 1000, Servers: servers})
 	require.NoError(t, err)
 
-	_, openErr := s.handle(t.Context(), request{Do: "open", Lock: "second", TTL: 1000})
+	_, openErr := s.handle(t.Context(), request{Do: "open", Lock: "second", TTL: 1000, Servers: nil})
 	_, acquireErr := s.handle(t.Context(), request{Do: "acquire"})
 
 	require.ErrorContains(t, openErr, "0 servers")

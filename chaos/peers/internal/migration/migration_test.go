@@ -19,6 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// A handler does work under an item's lock. before uses redsync, and after uses quorumlock.
 type handler func(ctx context.Context, rdb *redis.Client, item string, work func(context.Context) error) error
 
 func before(ctx context.Context, rdb *redis.Client, item string, work func(context.Context) error) error {
@@ -138,11 +139,13 @@ func TestCallsReturnTheDocumentedErrors(t *testing.T) {
 		return l
 	}
 
+	// A held lock can be extended, and excludes another client.
 	released := acquire("item:released")
 	testenv.NoError(t, released.Extend(ctx))
 	_, err := newClient(t, rdb).Acquire(ctx, "item:released", redlock.WithMaxWait(10*time.Millisecond))
 	testenv.ErrorIs(t, err, redlock.ErrHeld)
 
+	// A lock can be released only once, and leaves its token counter behind.
 	testenv.NoError(t, released.Release(ctx))
 	testenv.ErrorIs(t, released.Release(ctx), redlock.ErrReleased)
 	left := rdb.PTTL(ctx, "{item:released}:fence").Val()
