@@ -7,12 +7,13 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// checkBackend has one client, which gets the lock. Its Check returns the remaining time.
+// checkBackend has one client, which gets the lock. Its clock stands still at 1 s.
 type checkBackend struct {
 	Backend
 	BackendClient
-	until, remaining time.Duration
-	released         bool
+	until     time.Duration // when the granted lease expires
+	remaining time.Duration // what Check returns
+	released  bool
 }
 
 func (b *checkBackend) Now() time.Duration                { return time.Second }
@@ -76,6 +77,8 @@ func (b *refusingBackend) Extend(Point) (*Grant, error) {
 	return &Grant{Why: "refused"}, nil
 }
 
+// Extend tries twice. It blames the lock for the failure only if the lease is at least longLease, and
+// both tries together took less than shortestTimeout. Otherwise a correct lock may have timed out.
 func TestExtendBlamesOnlyAFailureThatNoTimeoutExplains(t *testing.T) {
 	tests := []struct {
 		name              string
@@ -90,13 +93,13 @@ func TestExtendBlamesOnlyAFailureThatNoTimeoutExplains(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			backend := &refusingBackend{checkBackend: checkBackend{until: time.Minute}, perExtension: tt.perExtension}
 			script := NewScript(backend, NewRecorder(backend.Now, nil), Scenario{TTL: tt.ttl}, Scheme{}, NoGuard)
-			script.extends = true
+			script.extends = true // the lock is known to support extensions
 			client := script.Client(1)
 			client.Acquire()
 
 			client.Extend()
 
-			assert.Equal(t, tt.wantBlame, script.aborted)
+			assert.Equal(t, tt.wantBlame, script.aborted, "whether the script reported a bug")
 			if tt.wantBlame {
 				assert.NoError(t, script.Err())
 			} else {

@@ -12,18 +12,20 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
+// The harness must exercise the guard that users get, so the store cannot track tokens by itself.
 func TestFencedStoreLetsPackageFenceDecide(t *testing.T) {
 	const staleToken, currentToken = 33, 34
+	const staleValue, currentValue = 8, 7
 	value := fence.NewValue(0)
 	store := NewFenced(GuardReadsWrites, value)
-	require.NoError(t, value.Write(currentToken, 7)) // bypasses the store
+	require.NoError(t, value.Write(currentToken, currentValue)) // bypasses the store
 
-	err := store.Write(staleToken, Snapshot{}, 8)
+	err := store.Write(staleToken, Snapshot{}, staleValue)
 	assert.ErrorIs(t, err, ErrStale)
 
 	found, err := store.Read(currentToken)
 	require.NoError(t, err)
-	assert.Equal(t, 7, found.Value)
+	assert.Equal(t, currentValue, found.Value)
 }
 
 // Other locks can issue any int64, including tokens that are not positive or too large for a float64.

@@ -12,6 +12,7 @@ func TestHistoryIsOrderedByTime(t *testing.T) {
 	now := time.Second
 	r := NewRecorder(func() time.Duration { return now }, nil)
 
+	// An event without a time gets the current time.
 	r.Record(Event{Kind: Asked, Actor: "2"})
 	now = 3 * time.Second
 	r.Record(Event{Kind: Acquired, Actor: "2"})
@@ -64,6 +65,7 @@ func TestGuardByNameAcceptsOldAndCurrentNames(t *testing.T) {
 	}
 }
 
+// A scheme and a fault were both once called "none".
 func TestCurrentNameTranslatesAnOldNameByItsKind(t *testing.T) {
 	assert.Equal(t, "no-lock", CurrentName("scheme", "none"))
 	assert.Equal(t, "no-fault", CurrentName("fault", "none"))

@@ -7,7 +7,9 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// Client 1 acquires the lock at 1 s and client 2 at 3 s, but the grants are reported in reverse order.
+// In a scenario marked as a Rule, clients never work past their leases, so a grant ends the critical
+// section of a holder whose lease has expired. That must also work if the grants are reported out of
+// order: here client 1 acquires the lock at 1 s and client 2 at 3 s, but client 2 reports first.
 func TestRulesJudgeGrantsByTheirTimes(t *testing.T) {
 	tests := []struct {
 		name          string
@@ -19,16 +21,18 @@ func TestRulesJudgeGrantsByTheirTimes(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			s := NewScript(nil, NewRecorder(nil, nil), Scenario{Rule: true}, Scheme{}, NoGuard)
+			var noBackend Backend             // the test reports the grants itself
+			recorder := NewRecorder(nil, nil) // needs no clock, because each grant has its time
+			s := NewScript(noBackend, recorder, Scenario{Rule: true}, Scheme{}, NoGuard)
 			one, two := &Client{script: s}, &Client{script: s}
 			s.clients[1], s.clients[2] = one, two
 
 			two.recordResult(&Grant{Granted: true, At: 3 * time.Second, Until: 5 * time.Second})
 			one.recordResult(&Grant{Granted: true, At: time.Second, Until: tt.firstLeaseEnd})
 
-			history := s.recorder.History()
-			assert.Equal(t, tt.wantOverlap, one.Inside(), "history:\n%v", history)
-			assert.True(t, two.Inside(), "history:\n%v", history)
+			history := recorder.History()
+			assert.Equal(t, tt.wantOverlap, one.Inside(), "whether client 1 is still a holder:\n%v", history)
+			assert.True(t, two.Inside(), "client 2 must be a holder:\n%v", history)
 		})
 	}
 }

@@ -22,8 +22,9 @@ import (
 // A state is the part of the system that must match the simulation after each step. Tokens are left
 // out because they depend on the clocks.
 type state struct {
-	holds          [2]bool
-	keys, counters masterSet
+	holds    [2]bool   // whether each client holds the lock
+	keys     masterSet // the masters that have the lock's key
+	counters masterSet // the masters that have a token counter
 }
 
 // state reads the current state from the clients and the masters.
@@ -38,7 +39,7 @@ func (x *execution) state() state {
 			s.counters |= 1 << i
 		}
 	}
-	s.keys &^= x.contested()
+	s.keys &^= x.contested() // timing decides whether these masters have the key
 	return s
 }
 
@@ -85,7 +86,8 @@ func (c *client) outlastsKeys() bool {
 			lasting++
 		}
 	}
-	return 2*lasting <= len(c.world.Masters())
+	majorityLasts := 2*lasting > len(c.world.Masters())
+	return !majorityLasts
 }
 
 // checkKeysWillStay stops the run if one of the holder's keys will expire during its lease. No step
@@ -122,8 +124,8 @@ type comparison struct {
 	simulated run
 	on        *servers
 
-	current difference
-	earlier []difference
+	current difference   // of the attempt in progress
+	earlier []difference // one for each finished attempt
 }
 
 // checkStep stops the run if the masters' state is unsafe or differs from the simulation.

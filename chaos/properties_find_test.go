@@ -13,7 +13,7 @@ import (
 )
 
 // findViolation searches for a run that violates a rule. It prefers safety violations, because an
-// unsafe lock often derails some cases too, and those do not point to the bug.
+// unsafe lock often leaves some runs unfinished too, and those do not point to the bug.
 func findViolation[Case, Run any](
 	t *testing.T, cases *rapid.Generator[Case], execute func(Case) Run, violation func(Run) rule,
 ) (smallest Run, found bool) {
@@ -39,7 +39,9 @@ func findViolation[Case, Run any](
 }
 
 // mustFind is like find, but fails the test if there is no counterexample.
-func mustFind[Case, Run any](t *testing.T, cases *rapid.Generator[Case], execute func(Case) Run, breaks func(Run) bool) Run {
+func mustFind[Case, Run any](
+	t *testing.T, cases *rapid.Generator[Case], execute func(Case) Run, breaks func(Run) bool,
+) Run {
 	t.Helper()
 	smallest, found := find(t, cases, execute, breaks)
 	if !found {

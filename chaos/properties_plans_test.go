@@ -15,6 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
+var allMasters = []string{"A", "B", "C", "D", "E"}
+
 // masterFaults controls whether a plan may combine wrong master clocks with data loss.
 type masterFaults int
 
@@ -35,16 +37,21 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 
 	return rapid.Custom(func(t *rapid.T) sim.Plan {
 		plan := sim.Plan{
-			Scheme: scheme, Waits: true, Fault: "any", Guard: guard, Workload: chaos.Counter, Work: workTime,
-			Clients: rapid.IntRange(2, 3).Draw(t, "clients"),
-			Rounds:  rapid.IntRange(1, 3).Draw(t, "rounds"),
-			Seed:    rapid.Uint64Max(1000).Draw(t, "network"),
-			Faults:  rapid.SliceOfN(delays(masters), 0, 5).Draw(t, "delays"),
+			Scheme:   scheme,
+			Waits:    true,
+			Fault:    "any",
+			Guard:    guard,
+			Workload: chaos.Counter,
+			Work:     workTime,
+			Clients:  rapid.IntRange(2, 3).Draw(t, "clients"),
+			Rounds:   rapid.IntRange(1, 3).Draw(t, "rounds"),
+			Seed:     rapid.Uint64Max(1000).Draw(t, "network"),
+			Faults:   rapid.SliceOfN(delays(masters), 0, 5).Draw(t, "delays"),
 		}
 		if scheme == withReaders {
 			addReaders(t, &plan, masters)
 		}
-		if rapid.IntRange(1, 3).Draw(t, "aimed if 3") == 3 {
+		if oneInThree(t, "biased") {
 			biasTowardRepeatedTokens(t, &plan, allowed)
 			return plan
 		}
@@ -74,9 +81,9 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 // workTime is the time between a client's read and its write.
 const workTime = sim.TTL / 2
 
-// biasTowardRepeatedTokens adds the sequence of faults that can repeat a token, which independent faults
-// produce in fewer than one plan in a thousand. Client 1 holds the lock while a clock is ahead,
-// which can push the counter ahead too. A master then loses client 2's grant before client 2
+// biasTowardRepeatedTokens adds the sequence of faults that can repeat a token, which independent
+// faults produce in fewer than one plan in a thousand. Client 1 holds the lock while a clock is
+// ahead, which can push the counter ahead too. A master then loses client 2's grant before client 2
 // writes.
 func biasTowardRepeatedTokens(t *rapid.T, plan *sim.Plan, allowed masterFaults) {
 	add := func(fault ...sim.Injection) { plan.Faults = append(plan.Faults, fault...) }
@@ -109,7 +116,10 @@ func biasTowardRepeatedTokens(t *rapid.T, plan *sim.Plan, allowed masterFaults) 
 // because it has not called Start.
 func smallOffset(t *rapid.T) []sim.Injection {
 	ahead := between(200*time.Millisecond, 900*time.Millisecond).Draw(t, "offset")
-	return []sim.Injection{{Client: "1", At: beforeFirstRequest, Fault: "clock", Master: "A", Amount: ahead}, withoutStart("1")}
+	return []sim.Injection{
+		{Client: "1", At: beforeFirstRequest, Fault: "clock", Master: "A", Amount: ahead},
+		withoutStart("1"),
+	}
 }
 
 // withoutStart makes a client behave as if it came straight from redlock.New. The simulation skips
@@ -134,7 +144,7 @@ var amounts = rapid.OneOf(between(sim.TTL/2, 4*sim.TTL), between(time.Millisecon
 func atAnyStep(t *rapid.T, fault sim.Injection) sim.Injection {
 	fault.Client = rapid.SampledFrom([]string{"1", "2"}).Draw(t, "client")
 	fault.Step = rapid.IntRange(0, 40).Draw(t, "step")
-	fault.BeforeWrite = fault.Step == 0
+	fault.BeforeWrite = fault.Step == 0 // steps are numbered from 1
 	return fault
 }
 
@@ -161,7 +171,7 @@ var wrongClientClocks = rapid.Custom(func(t *rapid.T) []sim.Injection {
 		{Fault: "client-clock", Amount: -amount},
 		{Fault: "slow", Amount: min(amount, 4*sim.TTL)},
 	}).Draw(t, "kind"))
-	if later := rapid.IntRange(1, 3).Draw(t, "later if 3") == 3; !later {
+	if !oneInThree(t, "later") {
 		fault.At, fault.Step, fault.BeforeWrite = beforeFirstRequest, 0, false
 	}
 	return []sim.Injection{fault}
@@ -203,9 +213,10 @@ func losses(masters *rapid.Generator[string]) *rapid.Generator[[]sim.Injection] 
 // onlyCInCommon partitions the network so that clients 1 and 4 reach masters A, B and C, while the
 // other clients reach C, D and E.
 func onlyCInCommon(clients int) (cuts []sim.Injection) {
-	for i, masters := range []string{"DE", "AB", "AB", "DE"}[:clients] {
+	unreachable := [][]string{{"D", "E"}, {"A", "B"}, {"A", "B"}, {"D", "E"}} // for clients 1 to 4
+	for i, masters := range unreachable[:clients] {
 		for _, master := range masters {
-			cuts = append(cuts, sim.Injection{Client: strconv.Itoa(i + 1), Step: 1, Fault: "cut", Master: string(master)})
+			cuts = append(cuts, sim.Injection{Client: strconv.Itoa(i + 1), Step: 1, Fault: "cut", Master: master})
 		}
 	}
 	return cuts
@@ -214,7 +225,7 @@ func onlyCInCommon(clients int) (cuts []sim.Injection) {
 // partitions separates clients 1 and 2 from different masters, leaving each with a large majority,
 // a bare majority or a minority.
 var partitions = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
-	masters := rapid.Permutation([]string{"A", "B", "C", "D", "E"}).Draw(t, "masters")
+	masters := rapid.Permutation(allMasters).Draw(t, "masters")
 	at := rapid.OneOf(rapid.Just(beforeFirstRequest), between(time.Millisecond, sim.TTL)).Draw(t, "moment")
 	amount := between(sim.TTL/2, 4*sim.TTL).Draw(t, "amount")
 
@@ -233,15 +244,20 @@ var partitions = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
 // offsets and network faults in the lock's traffic are unrestricted. With redlock-watchdog, clients
 // extend their leases while they work.
 var plansWithinAssumptions = rapid.Custom(func(t *rapid.T) sim.Plan {
+	workTimes := []time.Duration{sim.TTL / 10, sim.TTL / 2, endsInTheMargin, 2 * sim.TTL}
 	plan := sim.Plan{
-		Scheme: rapid.SampledFrom([]string{fiveMasters, "redlock-watchdog", oneRedis}).Draw(t, "scheme"),
-		Waits:  true, Fault: "any", Guard: chaos.NoGuard, Workload: chaos.Counter,
-		Clients: 3, Rounds: rapid.IntRange(1, 2).Draw(t, "rounds"),
-		Work:   rapid.SampledFrom([]time.Duration{sim.TTL / 10, sim.TTL / 2, endsInTheMargin, 2 * sim.TTL}).Draw(t, "work"),
-		Seed:   rapid.Uint64Max(1000).Draw(t, "network"),
-		Faults: rapid.SliceOfN(toleratedFaults, 0, 12).Draw(t, "faults"),
+		Scheme:   rapid.SampledFrom([]string{fiveMasters, "redlock-watchdog", oneRedis}).Draw(t, "scheme"),
+		Waits:    true,
+		Fault:    "any",
+		Guard:    chaos.NoGuard,
+		Workload: chaos.Counter,
+		Clients:  3,
+		Rounds:   rapid.IntRange(1, 2).Draw(t, "rounds"),
+		Work:     rapid.SampledFrom(workTimes).Draw(t, "work"),
+		Seed:     rapid.Uint64Max(1000).Draw(t, "network"),
+		Faults:   rapid.SliceOfN(toleratedFaults, 0, 12).Draw(t, "faults"),
 	}
-	if hasOutage := rapid.IntRange(1, 3).Draw(t, "outage if 3") == 3; hasOutage {
+	if oneInThree(t, "outage") {
 		plan.Scheme, plan.Work = "redlock-watchdog", 2*sim.TTL
 		plan.Faults = append(plan.Faults, outages.Draw(t, "outage")...)
 	}
@@ -261,7 +277,7 @@ var outages = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
 			all = append(all, sim.Injection{Client: client, Fault: fault, Master: master, At: at, Amount: amount})
 		}
 	}
-	masters := rapid.Permutation([]string{"A", "B", "C", "D", "E"}).Draw(t, "masters")
+	masters := rapid.Permutation(allMasters).Draw(t, "masters")
 	majority := func() []string { return masters[:rapid.IntRange(3, 5).Draw(t, "majority")] }
 	moment := between(sim.TTL/2, sim.TTL).Draw(t, "moment")
 
@@ -289,7 +305,7 @@ const beforeFirstRequest = time.Nanosecond
 
 // toleratedFaults generates a fault that Redlock must survive without a guard.
 var toleratedFaults = rapid.Custom(func(t *rapid.T) sim.Injection {
-	master := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}).Draw(t, "master")
+	master := rapid.SampledFrom(allMasters).Draw(t, "master")
 	amount := between(sim.TTL/2, 4*sim.TTL).Draw(t, "amount")
 	step := rapid.IntRange(1, 30).Draw(t, "step")
 	fault := rapid.SampledFrom([]sim.Injection{
@@ -310,16 +326,21 @@ var toleratedFaults = rapid.Custom(func(t *rapid.T) sim.Injection {
 // plansWithCorrectClocks generates plans in which clients repeatedly acquire the lock and extend it
 // for up to four seconds. Masters hang and reboot, and clients stall, but all clocks are correct.
 var plansWithCorrectClocks = rapid.Custom(func(t *rapid.T) sim.Plan {
+	locks := []string{withReaders, withReaders, "redlock-slots", fiveMasters, oneRedis} // favors readers
 	plan := sim.Plan{
-		Scheme: rapid.SampledFrom([]string{withReaders, withReaders, "redlock-slots", fiveMasters, oneRedis}).Draw(t, "scheme"),
-		Waits:  true, Fault: "any", Guard: chaos.NoGuard, Workload: chaos.Counter,
-		Clients: rapid.IntRange(3, 4).Draw(t, "clients"), Rounds: 1,
-		Work:    between(time.Second/2, 4*time.Second).Draw(t, "work"),
-		Seed:    rapid.Uint64Max(1000).Draw(t, "network"),
-		Service: sim.Service{For: 6 * time.Second, Lease: time.Second},
-		Faults:  rapid.SliceOfN(stalls, 0, 3).Draw(t, "stalls"),
+		Scheme:   rapid.SampledFrom(locks).Draw(t, "scheme"),
+		Waits:    true,
+		Fault:    "any",
+		Guard:    chaos.NoGuard,
+		Workload: chaos.Counter,
+		Clients:  rapid.IntRange(3, 4).Draw(t, "clients"),
+		Rounds:   1,
+		Work:     between(time.Second/2, 4*time.Second).Draw(t, "work"),
+		Seed:     rapid.Uint64Max(1000).Draw(t, "network"),
+		Service:  sim.Service{For: 6 * time.Second, Lease: time.Second},
+		Faults:   rapid.SliceOfN(stalls, 0, 3).Draw(t, "stalls"),
 	}
-	if rapid.Bool().Draw(t, "aimed") {
+	if rapid.Bool().Draw(t, "biased") {
 		biasTowardSkippedTokens(t, &plan)
 	}
 	return plan
@@ -327,7 +348,7 @@ var plansWithCorrectClocks = rapid.Custom(func(t *rapid.T) sim.Plan {
 
 // stalls generates a fault that stops a client or a master for up to two seconds.
 var stalls = rapid.Custom(func(t *rapid.T) sim.Injection {
-	master := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}).Draw(t, "master")
+	master := rapid.SampledFrom(allMasters).Draw(t, "master")
 	fault := rapid.SampledFrom([]sim.Injection{
 		{Fault: "pause"}, {Fault: "stall"}, {Fault: "hang", Master: master}, {Fault: "reboot", Master: master},
 	}).Draw(t, "kind")
@@ -337,9 +358,9 @@ var stalls = rapid.Custom(func(t *rapid.T) sim.Injection {
 	return fault
 })
 
-// biasTowardSkippedTokens makes client 3 acquire the lock while master A is down. After A recovers, an attempt
-// by client 1 raises A's counter. If client 3 is a reader, it must then skip tokens so that other
-// readers can join it on A.
+// biasTowardSkippedTokens makes client 3 acquire the lock while master A is down. After A recovers,
+// an attempt by client 1 raises A's counter. If client 3 is a reader, it must then skip tokens so
+// that other readers can join it on A.
 func biasTowardSkippedTokens(t *rapid.T, plan *sim.Plan) {
 	// The clients start after the setup.
 	const setup, outage = time.Millisecond, 20 * time.Millisecond
@@ -349,6 +370,11 @@ func biasTowardSkippedTokens(t *rapid.T, plan *sim.Plan) {
 		sim.Injection{Client: "1", At: setup, Fault: "absent", Amount: outage + setup},
 		sim.Injection{Client: "2", At: setup, Fault: "absent", Amount: time.Second},
 	)
+}
+
+// oneInThree draws one of three values, and reports whether it is the last. It shrinks to false.
+func oneInThree(t *rapid.T, label string) bool {
+	return rapid.IntRange(1, 3).Draw(t, label+" if 3") == 3
 }
 
 // between generates a duration in the given range, in whole milliseconds.

@@ -25,7 +25,7 @@ func claim(property string, limits ...string) {
 // note prints a line below the current claim.
 func note(format string, args ...any) { fmt.Println("  ", fmt.Sprintf(format, args...)) }
 
-// reportLeases prints the evidence for property 0.
+// reportLeases prints the evidence that a valid lease is exclusive (property 0).
 func reportLeases(t *testing.T, runs []run) {
 	t.Helper()
 	note("Simulated: true in all %d cases. The simulation is enough here, because these checks are in the client's code.",
@@ -39,7 +39,7 @@ func reportLeases(t *testing.T, runs []run) {
 	})
 }
 
-// reportFencing prints the simulation's evidence for property 2.
+// reportFencing prints the simulation's evidence that fencing loses no update (property 2).
 func reportFencing(t *testing.T, runs []run) {
 	t.Helper()
 	relevant := countNeedingFencing(runs, fiveMasters)
@@ -53,7 +53,7 @@ func reportFencing(t *testing.T, runs []run) {
 	})
 }
 
-// reportFencingOnServers prints the servers' evidence for property 2.
+// reportFencingOnServers prints the servers' evidence that fencing loses no update (property 2).
 func reportFencingOnServers(runs []run) {
 	relevant := countNeedingFencing(runs, fiveMasters)
 	note("On %s: true in all %d cases, %d of them chosen because they lose an update without fencing.",
@@ -61,11 +61,12 @@ func reportFencingOnServers(runs []run) {
 	summary.confirm(fmt.Sprintf("%s; %d chosen because they need fencing", allOf(len(runs)), relevant))
 }
 
-// reportFaultyMaster prints the evidence for property 3.
+// reportFaultyMaster prints the evidence that a lock survives one faulty master (property 3).
 func reportFaultyMaster(t *testing.T, simulated, confirmed []run) {
 	t.Helper()
 	relevant := countNeedingFencing(simulated, oneRedis)
-	note("Simulated: of %d cases without fencing, one Redis lost an update in %d, and Redlock in none.", len(simulated), relevant)
+	note("Simulated: of %d cases without fencing, one Redis lost an update in %d, and Redlock in none.",
+		len(simulated), relevant)
 	requireEnoughRelevant(t, relevant, len(simulated), "break one Redis")
 
 	summary.add(evidence{
@@ -79,9 +80,10 @@ func reportFaultyMaster(t *testing.T, simulated, confirmed []run) {
 	}
 }
 
-// reportAgreement prints the evidence for property 4.
+// reportAgreement prints the evidence that the simulation matches real servers (property 4).
 func reportAgreement(runs []run) {
-	note("On %s: true in all %d runs, which are the cases of property 2 with and without fencing.", serverKindsOf(runs...), len(runs))
+	note("On %s: true in all %d runs, which are the cases of property 2 with and without fencing.",
+		serverKindsOf(runs...), len(runs))
 	compared := fmt.Sprintf("all %d runs", len(runs))
 	if racy := count(runs, func(r run) bool { return r.simulated.racy }); racy > 0 {
 		compared += fmt.Sprintf("; %d only until two clients could race", racy)
@@ -104,10 +106,13 @@ func reportLostUpdate(fault action, alone, fenced run) {
 		jump:       "A clock jump",
 		delayWrite: "A delayed write",
 	}
-	lost := alone.History[slices.IndexFunc(alone.History, func(e chaos.Event) bool { return e.Lost })]
+	isLostUpdate := func(e chaos.Event) bool { return e.Lost }
+	lost := alone.History[slices.IndexFunc(alone.History, isLostUpdate)]
 	refused := fenced.History[slices.IndexFunc(fenced.History, isRefusedWrite)]
+
 	// Releases are irrelevant to these stories.
-	alone.History = slices.DeleteFunc(slices.Clone(alone.History), func(e chaos.Event) bool { return e.Kind == chaos.Left })
+	isRelease := func(e chaos.Event) bool { return e.Kind == chaos.Left }
+	alone.History = slices.DeleteFunc(slices.Clone(alone.History), isRelease)
 
 	fmt.Printf("   %s, confirmed on %s:\n%s", titles[fault], alone.where, alone.story())
 	without := fmt.Sprintf("Without fencing, client %s's write causes a LOST UPDATE.", lost.Actor)
@@ -140,8 +145,8 @@ func retrySummary(runs []run) (text string) {
 	return text
 }
 
-// requireEnoughRelevant fails the test if fewer than a fifth of the cases were relevant, so that a weak
-// generator cannot make a property pass vacuously.
+// requireEnoughRelevant fails the test if fewer than a fifth of the cases were relevant, so that
+// a weak generator cannot make a property pass vacuously.
 func requireEnoughRelevant(t *testing.T, relevant, cases int, what string) {
 	t.Helper()
 	if 5*relevant < cases {
@@ -150,6 +155,7 @@ func requireEnoughRelevant(t *testing.T, relevant, cases int, what string) {
 	}
 }
 
+// rowFormat lays out the columns of the table of results: property, faults, evidence and bias.
 const rowFormat = "   %-43s  %-37s  %-14s  %s\n"
 
 // printHeader prints the table's header before its first row.
@@ -168,6 +174,11 @@ func printRow(claim, faults, result, bias string) {
 	summary.add(evidence{property: claim, faults: faults, simulated: result})
 }
 
-const exampleFound, notBiased = "example found", "(not biased)"
+// These phrases fill the table's columns for evidence and bias.
+const (
+	exampleFound = "example found"
+	notBiased    = "(not biased)"
+)
 
+// allOf describes the evidence for a property that held in every case.
 func allOf(cases int) string { return fmt.Sprintf("all %d cases", cases) }

@@ -87,7 +87,7 @@ func TestComparisonFailsAtOnceIfAMasterDoesNotKeepAKey(t *testing.T) {
 			r.Scenario.StepsMasterClock = true
 			r.Scenario.Play = s.scenario(func(x *execution) {
 				c.checkStep(x)
-				if x.observed == 0 {
+				if isFirstStep := x.observed == 0; isFirstStep {
 					bug(x.world)
 				}
 			}).Play
@@ -102,11 +102,12 @@ func TestComparisonFailsAtOnceIfAMasterDoesNotKeepAKey(t *testing.T) {
 	}
 }
 
+// If only the simulation shows a bug, the report must name that bug, and not blame the servers for differing.
 func TestComparisonReportsAnUnsafeSimulatedRun(t *testing.T) {
 	require.NoError(t, openServers())
 	s := script{steps: []step{{action: work, client: 0}}}
 	c := &comparison{simulated: simulate(s, fiveMasters, fencing), on: chosen}
-	c.simulated.Verdict.TokenFaults = 1
+	c.simulated.Verdict.TokenFaults = 1 // as if a token had repeated
 
 	_, err := c.runWithRetries(t.Context(), c.liveRun())
 
@@ -116,6 +117,7 @@ func TestComparisonReportsAnUnsafeSimulatedRun(t *testing.T) {
 	assert.Equal(t, tokensGrow, reported.violation())
 }
 
+// rapid runs a failing case again to shrink it. A bug that does not recur must still be reported.
 func TestFindViolationReturnsARunThatFailedOnlyOnce(t *testing.T) {
 	for name, want := range map[string]rule{"safety": oneHolder, "liveness": clientsFinish} {
 		t.Run(name, func(t *testing.T) {

@@ -54,9 +54,12 @@ func scripts(lock string, faults ...action) *rapid.Generator[script] {
 	return scriptsOfAtLeast(0, lock, faults...)
 }
 
-// manySteps is the minimum script length for a property that must hold. rapid favors short slices,
-// in which the clients rarely contend.
-const manySteps, maxSteps = 12, 20
+const (
+	// manySteps is the minimum script length for a property that must hold. rapid favors short
+	// slices, in which the clients rarely contend.
+	manySteps = 12
+	maxSteps  = 20
+)
 
 // longScripts generates scripts with pauses, delayed writes, and either crashes or clock jumps.
 // Combining the last two can repeat a token, as properties_virtual_test.go shows.
@@ -76,10 +79,12 @@ func scriptsWithoutPartitions(fault action) *rapid.Generator[script] {
 // scriptsOfAtLeast is like scripts, but with a minimum number of steps.
 func scriptsOfAtLeast(minSteps int, lock string, faults ...action) *rapid.Generator[script] {
 	scheme := schemeOf(lock)
-	masters := rapid.SampledFrom([]string{"A", "B", "C", "D", "E"}[:scheme.Masters])
+	masters := rapid.SampledFrom(allMasters[:scheme.Masters])
 	// Compute the minority size here, to avoid relying on the quorum code under test.
 	minorities := rapid.SliceOfNDistinct(masters, 0, (scheme.Masters-1)/2, rapid.ID)
-	actions := rapid.SampledFrom(append(slices.Repeat([]action{work}, max(len(faults), 2)), faults...))
+	// At least half of the choices are work, so that the clients make progress between faults.
+	workChoices := slices.Repeat([]action{work}, max(len(faults), 2))
+	actions := rapid.SampledFrom(append(workChoices, faults...))
 	steps := rapid.Custom(func(t *rapid.T) step {
 		return step{action: actions.Draw(t, "action"), client: rapid.IntRange(0, 1).Draw(t, "client")}
 	})
@@ -230,7 +235,7 @@ type client struct {
 	*chaos.Client
 	world   *chaos.Script
 	rival   *client
-	reaches []string
+	reaches []string // the masters from which it is not partitioned
 
 	holds      bool // it has acquired the lock and not released it
 	needsLease bool // it holds the lock, and no scripted fault has outlasted its lease
@@ -271,7 +276,8 @@ func (c *client) work(racy bool) {
 
 	// An attempt can wait a quarter of a lease for partitioned masters, so further attempts would
 	// outlast the rival's lease.
-	hasGivenUp := c.refusals == 2 && c.rival.needsLease
+	const maxRefusals = 2
+	hasGivenUp := c.refusals == maxRefusals && c.rival.needsLease
 	switch {
 	case c.holds:
 		c.writeAndUnlock()
@@ -365,6 +371,7 @@ const (
 	plainLock   = "single"         // SET NX on one master, with a token from INCR
 )
 
+// schemeOf returns the scheme of one of the locks under test.
 func schemeOf(lock string) chaos.Scheme {
 	scheme, err := schemes.ByName(lock)
 	if err != nil {

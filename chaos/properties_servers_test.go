@@ -173,7 +173,7 @@ func sample() (picked []script) {
 	count := map[bool]int{} // picked scripts, by whether they need fencing
 
 	for i := 0; i < checks() && len(picked) < 2*half; i++ {
-		s := generator.Example(int(seed())*checks() + i)
+		s := generator.Example(int(seed())*checks() + i) // each seed has its own range of examples
 		if needs := needsFencing(s, fiveMasters); count[needs] < half {
 			count[needs]++
 			picked = append(picked, s)
@@ -189,7 +189,7 @@ type servers struct {
 }
 
 var (
-	chosen    *servers
+	chosen    *servers // the kind that -nodes selects
 	withClock *servers // chosen, or a fallback if chosen does not support clock jumps
 )
 
@@ -212,6 +212,7 @@ var openServers = sync.OnceValue(func() (err error) {
 		return err
 	}
 
+	// Fall back to the next kind of master until one supports clock jumps.
 	for withClock = chosen; len(withClock.Next) > 0; {
 		lack := trial.Clock(context.Background(), withClock.Pool)
 		if lack == nil {
@@ -256,6 +257,7 @@ func open(want string, candidates []masters.Kind) (*servers, error) {
 	return &servers{Masters: m, about: about}, err
 }
 
+// closeServers stops all masters that open has returned.
 func closeServers() error {
 	opened.Lock()
 	defer opened.Unlock()

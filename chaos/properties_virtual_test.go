@@ -40,15 +40,16 @@ func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 		checked++
 		grants += len(r.grants())
 		wrote := slices.ContainsFunc(r.History, func(e chaos.Event) bool { return e.Kind == chaos.Wrote })
-		if wrote && r.plan.Work > sim.TTL {
+		if wrote && r.plan.Work > sim.TTL { // the work outlasted the first lease
 			extended++
 		}
 		return none
 	})
 
-	printRow("Redlock alone has one holder at a time", "network faults, restarts with data", allOf(checked), "failed extensions")
-	enoughGrants := grants >= 2*checked
-	enoughExtensions := extended >= checked/20
+	printRow("Redlock alone has one holder at a time", "network faults, restarts with data",
+		allOf(checked), "failed extensions")
+	enoughGrants := grants >= 2*checked        // two per plan, on average
+	enoughExtensions := extended >= checked/20 // in 5% of the plans
 	if !enoughGrants || !enoughExtensions {
 		t.Error("too few clients got the lock or extended it, so the result is not meaningful")
 	}
@@ -137,7 +138,9 @@ func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...st
 			}
 
 			checked++
-			refused += min(v.Refusals, 1)
+			if v.Refusals > 0 {
+				refused++
+			}
 			return none
 		})
 
@@ -151,7 +154,9 @@ func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...st
 
 // checkPlans fails the test with the smallest plan that violates a rule. Shrinking keeps the safety
 // rule that was violated first.
-func checkPlans(t *testing.T, plans *rapid.Generator[sim.Plan], execute func(sim.Plan) planRun, violation func(planRun) rule) {
+func checkPlans(
+	t *testing.T, plans *rapid.Generator[sim.Plan], execute func(sim.Plan) planRun, violation func(planRun) rule,
+) {
 	t.Helper()
 	first := none
 	sameViolation := func(r planRun) rule {
@@ -191,6 +196,7 @@ func runPlanWithFullHistory(plan sim.Plan) planRun {
 	return planRun{plan: plan, Outcome: outcome}
 }
 
+// grants returns the run's successful acquisitions, in order.
 func (r planRun) grants() (all []chaos.Event) {
 	for _, e := range r.History {
 		if e.Kind == chaos.Acquired {

@@ -172,12 +172,14 @@ var errBroken = errors.New("the disk is full")
 func (brokenStore) Read(redlock.Token) (Snapshot, error)     { return Snapshot{}, errBroken }
 func (brokenStore) Write(redlock.Token, Snapshot, int) error { return errBroken }
 
+// A failure of the store must not be mistaken for a refusal by the guard.
 func TestRegisterReturnsErrorsOfItsStore(t *testing.T) {
 	var events History
 	register := NewRegister(brokenStore{}, func(e Event) { events = append(events, e) })
 
-	_, readErr := register.Read("1", 1)
-	_, writeErr := register.Write("1", 1, Snapshot{}, 1)
+	const client, token, value = "1", 1, 1
+	_, readErr := register.Read(client, token)
+	_, writeErr := register.Write(client, token, Snapshot{}, value)
 
 	assert.ErrorIs(t, readErr, errBroken)
 	assert.NotErrorIs(t, readErr, ErrStale)

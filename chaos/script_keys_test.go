@@ -62,6 +62,7 @@ func scriptWithKeys(keys []keyState) *Script {
 	return NewScript(backend, NewRecorder(backend.Now, nil), scenario, scheme, NoGuard)
 }
 
+// An orphan is a key that stays on a master although no client holds or requests the lock.
 func TestOrphansFindsAKeyOnEachMaster(t *testing.T) {
 	tests := []struct {
 		name string
@@ -82,7 +83,8 @@ func TestOrphansFindsAKeyOnEachMaster(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			s := scriptWithKeys(tt.keys)
 
-			s.Orphans(0)
+			const sinceTheStart = 0
+			s.Orphans(sinceTheStart)
 
 			require.NoError(t, s.Err())
 			var masters []string
@@ -120,6 +122,8 @@ func TestExpectNoQuorumBlamesABuiltInLockWhileAMajorityIsDown(t *testing.T) {
 	assert.Equal(t, &grantsWithoutMajority, s.recorder.History().Mistake())
 }
 
+// A grant promises that no other client gets the lock during the lease. The promise is broken if a
+// majority of the masters will be without the key before the lease expires.
 func TestJudgePromisesBlamesALockThatAQuorumWouldGrantTooSoon(t *testing.T) {
 	tests := []struct {
 		name string
