@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/peers/locks"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 func TestListIncludesLibraryVersions(t *testing.T) {
@@ -33,31 +31,41 @@ func TestListIncludesLibraryVersions(t *testing.T) {
 }
 
 func TestLockProgramExcludesOtherClients(t *testing.T) {
-	systems := map[string]func() (addrs []string){} // by name; the locks of a system share its servers
+	kindsBySystem := map[string][]locks.Kind{}
 	for _, kind := range locks.All() {
-		if systems[kind.Servers] == nil {
-			systems[kind.Servers] = sync.OnceValue(func() []string { return startServers(t, kind) })
-		}
-		t.Run(kind.Name, func(t *testing.T) {
-			t.Parallel()
-			needServers(t, kind)
-			addrs := systems[kind.Servers]()
-
-			testLock(t, kind.Token, addrs, func() *program { return startPeers(t, "lock", kind.Name) })
-		})
+		kindsBySystem[kind.Servers] = append(kindsBySystem[kind.Servers], kind)
 	}
 
-	t.Run("example", func(t *testing.T) {
-		t.Parallel()
-		testenv.RedisServer(t)
-		addrs := systems["redis"]()
-		example := filepath.Join(t.TempDir(), "example")
-		out, err := exec.Command("go", "build", "-o", example, "./example").CombinedOutput()
-		require.NoError(t, err, "%s", out)
+	for system, kinds := range kindsBySystem {
+		t.Run(system, func(t *testing.T) {
+			t.Parallel()
+			needServers(t, kinds[0])
+			addrs := startServers(t, kinds[0]) // the locks of a system share its servers
 
-		const hasTokens = false
-		testLock(t, hasTokens, addrs, func() *program { return startCommand(t, exec.Command(example)) })
-	})
+			for _, kind := range kinds {
+				t.Run(kind.Name, func(t *testing.T) {
+					t.Parallel()
+					testLock(t, kind.Token, addrs, func() *program { return startPeers(t, "lock", kind.Name) })
+				})
+			}
+			if system == "redis" {
+				t.Run("example", func(t *testing.T) {
+					t.Parallel()
+					testExampleLock(t, addrs)
+				})
+			}
+		})
+	}
+}
+
+// testExampleLock builds the lock program in ./example, and tests it on the given Redis masters.
+func testExampleLock(t *testing.T, addrs []string) {
+	example := filepath.Join(t.TempDir(), "example")
+	out, err := exec.Command("go", "build", "-o", example, "./example").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	const hasTokens = false
+	testLock(t, hasTokens, addrs, func() *program { return startCommand(t, exec.Command(example)) })
 }
 
 // testLock checks that a lock excludes a second client until its holder releases it or is killed.
