@@ -9,6 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
+// The register marks lost updates itself, whereas Judge finds repeated values by comparing writes.
+// Each count therefore checks the other.
 func TestJudgeFindsARepeatedValueExactlyWhenAnUpdateIsLost(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		history, _ := drawHistory(t)
@@ -26,7 +28,7 @@ func TestJudgeFindsARepeatedValueExactlyWhenAnUpdateIsLost(t *testing.T) {
 // drawHistory generates the history of three clients that read and write an unguarded register in
 // random order. It also returns the register's initial value.
 func drawHistory(t *rapid.T) (history chaos.History, initial int) {
-	const itemsInStock = 5
+	const itemsInStock, noToken = 5, 0
 	workload := rapid.SampledFrom(chaos.Workloads()).Draw(t, "workload")
 	initial = workload.Initial(itemsInStock)
 	record := func(e chaos.Event) { history = append(history, e) }
@@ -37,9 +39,9 @@ func drawHistory(t *rapid.T) (history chaos.History, initial int) {
 		client := rapid.SampledFrom([]string{"1", "2", "3"}).Draw(t, "client")
 		base, hasRead := lastSeen[client]
 		if !hasRead || rapid.Bool().Draw(t, "read") {
-			lastSeen[client], _ = register.Read(client, 0)
+			lastSeen[client], _ = register.Read(client, noToken)
 		} else if next, more := workload.Next(base.Value); more {
-			lastSeen[client], _ = register.Write(client, 0, base, next)
+			lastSeen[client], _ = register.Write(client, noToken, base, next)
 		}
 	}
 	return history, initial

@@ -2,12 +2,15 @@ package check
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
+// An overlap of two holders breaks a run only if the resource has no guard. With a guard, what
+// matters is whether the data stayed correct.
 func TestJudgeCountsFindingsAndDecidesTheOutcome(t *testing.T) {
 	enter := func(client string) chaos.Event { return chaos.Event{Actor: client, Kind: chaos.Acquired} }
 	leave := func(client string) chaos.Event { return chaos.Event{Actor: client, Kind: chaos.Left} }
@@ -78,7 +81,7 @@ func TestJudgeCountsFindingsAndDecidesTheOutcome(t *testing.T) {
 			want:    Verdict{Orphans: 1, Outcome: chaos.Breaks},
 		},
 		{
-			name:    "marks have no order",
+			name:    "a stale write under a guard that does not order tokens",
 			history: chaos.History{enter("1"), {Actor: "1", Kind: chaos.Wrote, Stale: true}, leave("1")},
 			guard:   chaos.GuardMark,
 			want:    Verdict{StaleWrites: 1, Outcome: chaos.Holds},
@@ -116,9 +119,9 @@ func TestJudgeCountsFindingsAndDecidesTheOutcome(t *testing.T) {
 		{
 			name: "a repeated token under a guard that relies on tokens",
 			history: chaos.History{
-				at(0, "1", chaos.Acquired, 3),
-				at(1, "1", chaos.Acquired, 3),
-				at(2, "1", chaos.Acquired, 4),
+				{At: 0, Actor: "1", Kind: chaos.Acquired, Token: 3},
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Acquired, Token: 3},
+				{At: 2 * time.Second, Actor: "1", Kind: chaos.Acquired, Token: 4},
 			},
 			guard: chaos.GuardWrites,
 			want:  Verdict{TokenFaults: 1, Outcome: chaos.Breaks},

@@ -13,24 +13,24 @@ import (
 func TestJudgeKnowsWhichGrantsMayShareALock(t *testing.T) {
 	writer := func(token int64) chaos.Event { return chaos.Event{Token: token} }
 	reader := func(token int64) chaos.Event { return chaos.Event{Token: token, Share: chaos.Share{Reader: true}} }
-	slot := func(slot int16, token int64) chaos.Event {
-		return chaos.Event{Token: token, Share: chaos.Share{Limit: 2, Slot: slot}}
-	}
-	counted := slot(chaos.NoSlot, 0) // from a semaphore that only counts its holders
+	// These are grants of a semaphore for two holders.
+	inSlot0 := func(token int64) chaos.Event { return chaos.Event{Token: token, Share: chaos.Share{Limit: 2, Slot: 0}} }
+	inSlot1 := func(token int64) chaos.Event { return chaos.Event{Token: token, Share: chaos.Share{Limit: 2, Slot: 1}} }
+	withoutSlot := chaos.Event{Share: chaos.Share{Limit: 2, Slot: chaos.NoSlot}}
 
 	tests := []struct {
 		name            string
 		grants          chaos.History // each to another client, and never released
-		wantOverlaps    int
+		wantOverlaps    int           // pairs of conflicting grants, or grants beyond the limit
 		wantTokenFaults int
 	}{
-		{name: "a full semaphore", grants: chaos.History{counted, counted}},
-		{name: "one holder too many", grants: chaos.History{counted, counted, counted}, wantOverlaps: 1},
-		{name: "two slots", grants: chaos.History{slot(0, 5), slot(1, 4)}},
-		{name: "two slots with one token", grants: chaos.History{slot(0, 5), slot(1, 5)}},
+		{name: "a full semaphore", grants: chaos.History{withoutSlot, withoutSlot}},
+		{name: "one holder too many", grants: chaos.History{withoutSlot, withoutSlot, withoutSlot}, wantOverlaps: 1},
+		{name: "two slots", grants: chaos.History{inSlot0(5), inSlot1(4)}},
+		{name: "two slots with one token", grants: chaos.History{inSlot0(5), inSlot1(5)}},
 		{
 			name:            "one slot, a smaller token",
-			grants:          chaos.History{slot(1, 5), slot(1, 4)},
+			grants:          chaos.History{inSlot1(5), inSlot1(4)},
 			wantOverlaps:    1,
 			wantTokenFaults: 1,
 		},
@@ -38,13 +38,13 @@ func TestJudgeKnowsWhichGrantsMayShareALock(t *testing.T) {
 		{name: "readers", grants: chaos.History{reader(5), reader(5)}},
 		{name: "readers with two tokens", grants: chaos.History{reader(5), reader(6)}, wantOverlaps: 1},
 		{
-			name:            "a reader repeats the writer",
+			name:            "a reader gets the writer's token",
 			grants:          chaos.History{writer(5), reader(5)},
 			wantOverlaps:    1,
 			wantTokenFaults: 1,
 		},
 		{
-			name:            "a writer repeats the reader",
+			name:            "a writer gets the reader's token",
 			grants:          chaos.History{reader(5), writer(5)},
 			wantOverlaps:    1,
 			wantTokenFaults: 1,

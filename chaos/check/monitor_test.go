@@ -12,11 +12,16 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-const ms = time.Millisecond
+const (
+	ms = time.Millisecond
+
+	validity  = 100 * ms // of every lease in this file
+	replyTime = ms       // how far the clock advances before each reply
+)
 
 // These are a master's possible replies.
 var (
-	yes     = transport.Reply{}
+	done    = transport.Reply{}
 	held    = transport.Reply{Status: transport.Held}
 	gone    = transport.Reply{Status: transport.Gone}
 	timeout = transport.Reply{Err: os.ErrDeadlineExceeded}
@@ -31,24 +36,25 @@ func extension(value string) *transport.Request {
 	return &transport.Request{Op: transport.OpExtend, Value: value}
 }
 
-// newMonitor returns a monitor on a virtual clock, for leases that are valid for 100 ms.
+// newMonitor returns a monitor on a virtual clock.
 func newMonitor(quorum int) *LeaseMonitor {
-	return &LeaseMonitor{Quorum: quorum, Clock: clock.NewVirtual(time.Now()), Validity: 100 * ms}
+	return &LeaseMonitor{Quorum: quorum, Clock: clock.NewVirtual(time.Now()), Validity: validity}
 }
 
-// observeRound shows the monitor a request to several masters, and then their replies. Each reply
-// takes 1 ms, so a lease has 100 ms left, minus 1 ms for every reply since its request.
+// observeRound shows the monitor a request to several masters, and then their replies. The replies
+// arrive one after the other, so each of them uses up one replyTime of the lease.
 func observeRound(monitor *LeaseMonitor, request *transport.Request, replies ...transport.Reply) {
 	for range replies {
 		monitor.Sent(request)
 	}
 	for _, reply := range replies {
-		monitor.Clock.(*clock.Virtual).Advance(ms)
+		monitor.Clock.(*clock.Virtual).Advance(replyTime)
 		monitor.Replied(request, reply)
 	}
 }
 
 func TestLeaseMonitorCountsMajorities(t *testing.T) {
+	const ignoredReplies = 3 // to an earlier attempt, between the acquisition and the extension
 	type replies = []transport.Reply
 	tests := []struct {
 		name     string
@@ -58,52 +64,53 @@ func TestLeaseMonitorCountsMajorities(t *testing.T) {
 	}{
 		{
 			name:     "a grant counts from its request",
-			acquire:  replies{yes, yes, yes},
-			wantLeft: 94 * ms,
+			acquire:  replies{done, done, done},
+			wantLeft: validity - (3+ignoredReplies)*replyTime,
 		},
 		{
 			name:     "no majority",
-			acquire:  replies{yes, yes, timeout, gone},
+			acquire:  replies{done, done, timeout, gone},
 			wantLeft: 0,
 		},
 		{
 			name:     "an extension counts from its own request",
-			acquire:  replies{yes, yes, yes},
-			extend:   replies{yes, yes, yes},
-			wantLeft: 97 * ms,
+			acquire:  replies{done, done, done},
+			extend:   replies{done, done, done},
+			wantLeft: validity - 3*replyTime,
 		},
 		{
 			name:     "an extension by a minority does not count",
-			acquire:  replies{yes, yes, yes},
-			extend:   replies{yes, timeout, timeout, yes},
-			wantLeft: 90 * ms,
+			acquire:  replies{done, done, done},
+			extend:   replies{done, timeout, timeout, done},
+			wantLeft: validity - (3+ignoredReplies+4)*replyTime,
 		},
 		{
 			name:     "a majority without the key revokes the lease",
-			acquire:  replies{yes, yes, yes},
+			acquire:  replies{done, done, done},
 			extend:   replies{gone, gone, gone},
 			wantLeft: 0,
 		},
 		{
 			name:     "a minority without the key does not revoke it",
-			acquire:  replies{yes, yes, yes},
+			acquire:  replies{done, done, done},
 			extend:   replies{gone, gone, timeout},
-			wantLeft: 91 * ms,
+			wantLeft: validity - (3+ignoredReplies+3)*replyTime,
 		},
 		{
 			name:     "a revoked lease stays revoked",
-			acquire:  replies{yes, yes, yes},
-			extend:   replies{gone, gone, gone, gone, yes},
+			acquire:  replies{done, done, done},
+			extend:   replies{gone, gone, gone, gone, done},
 			wantLeft: 0,
 		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			monitor := newMonitor(3)
-			observeRound(monitor, acquisition("earlier"), yes, yes, yes, yes, yes)
+			const quorum = 3
+			monitor := newMonitor(quorum)
+			observeRound(monitor, acquisition("earlier"), done, done, done, done, done)
 
 			observeRound(monitor, acquisition("current"), tt.acquire...)
-			observeRound(monitor, extension("earlier"), yes, yes, yes) // takes 3 ms, and must be ignored
+			observeRound(monitor, extension("earlier"), done, done, done) // must be ignored
 			observeRound(monitor, extension("current"), tt.extend...)
 
 			assert.Equal(t, tt.wantLeft, max(monitor.Left(), 0))
@@ -113,33 +120,36 @@ func TestLeaseMonitorCountsMajorities(t *testing.T) {
 
 // A request can reach a slow master long after the client has made its next attempt.
 func TestLeaseMonitorIgnoresLateRequestsOfOldAttempts(t *testing.T) {
-	monitor := newMonitor(2)
+	const quorum = 2
+	monitor := newMonitor(quorum)
 	earlier := acquisition("earlier")
 	observeRound(monitor, earlier, held)
-	observeRound(monitor, acquisition("current"), yes, yes)
+	observeRound(monitor, acquisition("current"), done, done)
 
-	observeRound(monitor, earlier, yes)
+	observeRound(monitor, earlier, done)
 
-	assert.Equal(t, 97*ms, monitor.Left())
+	assert.Equal(t, validity-3*replyTime, monitor.Left())
 }
 
 func TestLeaseMonitorRemembersALimitedNumberOfAttempts(t *testing.T) {
 	const last = 3 * maxPrevious
-	monitor := newMonitor(1)
+	const quorum = 1
+	monitor := newMonitor(quorum)
 	attempt := func(n int) *transport.Request { return acquisition(strconv.Itoa(n)) }
 	for n := range last + 1 {
-		observeRound(monitor, attempt(n), yes)
+		observeRound(monitor, attempt(n), done)
 	}
 
 	monitor.Sent(attempt(last - maxPrevious))
-	assert.Equal(t, 99*ms, monitor.Left(), "a late request of a recent attempt must be ignored")
+	assert.Equal(t, validity-replyTime, monitor.Left(), "a late request of a recent attempt must be ignored")
 
 	monitor.Sent(attempt(0))
 	assert.LessOrEqual(t, monitor.Left(), time.Duration(0), "the oldest value must count as a new attempt")
 }
 
 func TestLeaseMonitorCountsEachRoundFromItsFirstRequest(t *testing.T) {
-	monitor := newMonitor(2)
+	const quorum = 2
+	monitor := newMonitor(quorum)
 	acquire := acquisition("own")
 	slow, fast, foreign := extension("own"), extension("own"), extension("foreign")
 	steps := []struct {
@@ -148,17 +158,17 @@ func TestLeaseMonitorCountsEachRoundFromItsFirstRequest(t *testing.T) {
 		wantLeft time.Duration
 	}{
 		{name: "the acquisition begins", request: acquire, wantLeft: 0},
-		{name: "the acquisition reaches a quorum", request: acquire, wantLeft: 98 * ms},
-		{name: "a slow extension begins", request: slow, wantLeft: 97 * ms},
-		{name: "a fast extension begins", request: fast, wantLeft: 96 * ms},
-		{name: "the fast extension reaches a quorum", request: fast, wantLeft: 98 * ms},
-		{name: "the slow extension does not shorten the lease", request: slow, wantLeft: 97 * ms},
-		{name: "another attempt's extension begins", request: foreign, wantLeft: 96 * ms},
-		{name: "that extension reaches a quorum", request: foreign, wantLeft: 95 * ms},
+		{name: "the acquisition reaches a quorum", request: acquire, wantLeft: validity - 2*replyTime},
+		{name: "a slow extension begins", request: slow, wantLeft: validity - 3*replyTime},
+		{name: "a fast extension begins", request: fast, wantLeft: validity - 4*replyTime},
+		{name: "the fast extension reaches a quorum", request: fast, wantLeft: validity - 2*replyTime},
+		{name: "the slow extension does not shorten the lease", request: slow, wantLeft: validity - 3*replyTime},
+		{name: "another attempt's extension begins", request: foreign, wantLeft: validity - 4*replyTime},
+		{name: "that extension reaches a quorum", request: foreign, wantLeft: validity - 5*replyTime},
 	}
 
 	for _, step := range steps {
-		observeRound(monitor, step.request, yes)
+		observeRound(monitor, step.request, done)
 
 		assert.Equal(t, step.wantLeft, max(monitor.Left(), 0), step.name)
 	}
@@ -180,7 +190,7 @@ func TestRoundChangesTheBoundAccordingToItsOperation(t *testing.T) {
 			op:     transport.OpAcquire,
 			status: transport.Done,
 			before: LeaseBound{},
-			want:   LeaseBound{Granted: 2 * ms, Until: 100 * ms},
+			want:   LeaseBound{Granted: quorum * replyTime, Until: validity},
 		},
 		{name: "a refusal", op: transport.OpAcquire, status: transport.Held, before: LeaseBound{}, want: LeaseBound{}},
 		{
@@ -188,7 +198,7 @@ func TestRoundChangesTheBoundAccordingToItsOperation(t *testing.T) {
 			op:     transport.OpExtend,
 			status: transport.Done,
 			before: granted,
-			want:   LeaseBound{Granted: ms, Until: 100 * ms},
+			want:   LeaseBound{Granted: ms, Until: validity},
 		},
 		{name: "a release", op: transport.OpRelease, status: transport.Done, before: granted, want: granted},
 	}
@@ -197,9 +207,9 @@ func TestRoundChangesTheBoundAccordingToItsOperation(t *testing.T) {
 			virtual := clock.NewVirtual(time.Now())
 			bound := tt.before
 
-			round := bound.Ask(tt.op, quorum, virtual, 100*ms)
+			round := bound.Ask(tt.op, quorum, virtual, validity)
 			for range masters {
-				virtual.Advance(ms)
+				virtual.Advance(replyTime)
 				round.Count(transport.Reply{Status: tt.status})
 			}
 

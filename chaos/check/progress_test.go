@@ -1,6 +1,8 @@
 package check
 
 import (
+	"cmp"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -11,22 +13,35 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// parseEvents parses comma-separated events of the form "DELAY ACTOR VERB [SHARE]", such as
-// "2s 1 asks reader". DELAY is the time since the previous event. Clients are named by numbers, and
-// masters by letters.
+// eventPattern captures an event's optional delay, its actor, its verb, and its optional share.
+var eventPattern = regexp.MustCompile(`^(?:after (\S+) )?(?:client|master) (\w) (gives up|\w+) ?(.*)$`)
+
+// parseEvents parses a history such as "client 1 acquires, after 2s client 2 asks as a reader". An
+// event without a delay happens at the same time as the previous one.
 func parseEvents(t *testing.T, text string) (history chaos.History) {
 	t.Helper()
 	kinds := map[string]chaos.Kind{
-		"asks": chaos.Asked, "gets": chaos.Acquired, "leaves": chaos.Left, "quits": chaos.GaveUp,
-		"dies": chaos.Died, "stops": chaos.Began, "resumes": chaos.Ended,
+		"asks":     chaos.Asked,
+		"acquires": chaos.Acquired,
+		"releases": chaos.Left,
+		"gives up": chaos.GaveUp,
+		"dies":     chaos.Died,
+		"pauses":   chaos.Began,
+		"resumes":  chaos.Ended,
 	}
-	shares := map[string]chaos.Share{"": {}, "reader": {Reader: true}, "slot0": {Limit: 2}, "slot1": {Limit: 2, Slot: 1}}
+	shares := map[string]chaos.Share{
+		"":            {}, // exclusive
+		"as a reader": {Reader: true},
+		"in slot 0":   {Limit: 2, Slot: 0},
+		"in slot 1":   {Limit: 2, Slot: 1},
+	}
 
 	var now time.Duration
-	for event := range strings.SplitSeq(text, ",") {
-		words := append(strings.Fields(event), "") // SHARE is optional
-		actor, verb, share := words[1], words[2], words[3]
-		delay, err := time.ParseDuration(words[0])
+	for event := range strings.SplitSeq(text, ", ") {
+		match := eventPattern.FindStringSubmatch(event)
+		require.NotNil(t, match, "invalid event %q", event)
+		after, actor, verb, share := match[1], match[2], match[3], match[4]
+		delay, err := time.ParseDuration(cmp.Or(after, "0s"))
 		require.NoError(t, err)
 		require.Contains(t, kinds, verb)
 		require.Contains(t, shares, share)
@@ -44,14 +59,17 @@ type progressCase struct {
 }
 
 const (
+	ttl   = 3 * time.Second
+	slack = time.Second // how long a waiter may take to notice a free lock
+
 	never     = -1
-	contended = "0 1 gets, 0 2 asks" // client 2 waits for client 1
+	contended = "client 1 acquires, client 2 asks" // client 2 waits for client 1
 )
 
-// runProgressCases checks when each history fails with the given kind of failure. The TTL is 3 s,
-// and the quorum survives the loss of one master.
+// runProgressCases checks when each history fails with the given kind of failure. The quorum
+// survives the loss of one master.
 func runProgressCases(t *testing.T, kind chaos.Kind, tests []progressCase) {
-	progress := Progress{TTL: 3 * time.Second, RoundTrip: ms, Spare: 1, Leaders: kind == chaos.Leaderless}
+	progress := Progress{TTL: ttl, RoundTrip: ms, Spare: 1, Leaders: kind == chaos.Leaderless}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			history := parseEvents(t, tt.events)
@@ -72,44 +90,120 @@ func runProgressCases(t *testing.T, kind chaos.Kind, tests []progressCase) {
 
 // A waiter must acquire a free lock within 1 s. A client fault or a lost quorum adds one TTL.
 func TestProgressReportsAnIdleLock(t *testing.T) {
-	const slotsFull = "0 1 gets slot0, 0 3 gets slot1, 0 2 asks slot0"
+	const slotsFull = "client 1 acquires in slot 0, client 3 acquires in slot 1, client 2 asks in slot 0"
 	runProgressCases(t, chaos.Idle, []progressCase{
-		{name: "lock stays held", events: contended, failsAt: never},
-		{name: "holder releases", events: contended + ", 5s 1 leaves", failsAt: 6 * time.Second},
-		{name: "acquired just in time", events: contended + ", 5s 1 leaves, 1s 2 gets", failsAt: never},
-		{name: "acquired just too late", events: "0 2 asks, 1s1ns 2 gets", failsAt: time.Second},
-		{name: "earliest waiter is reported", events: "5s 2 asks, 500ms 3 asks", failsAt: 6 * time.Second},
-		{name: "no client is waiting", events: "0 2 asks, 0 2 gets, 0 2 leaves", failsAt: never},
-		{name: "waiter gives up", events: "0 2 asks, 0 2 quits", failsAt: never},
+		{
+			name:    "lock stays held",
+			events:  contended,
+			failsAt: never,
+		},
+		{
+			name:    "holder releases",
+			events:  contended + ", after 5s client 1 releases",
+			failsAt: 5*time.Second + slack,
+		},
+		{
+			name:    "acquired just in time",
+			events:  contended + ", after 5s client 1 releases, after 1s client 2 acquires",
+			failsAt: never,
+		},
+		{
+			name:    "acquired just too late",
+			events:  "client 2 asks, after 1s1ns client 2 acquires",
+			failsAt: slack,
+		},
+		{
+			name:    "earliest waiter is reported",
+			events:  "after 5s client 2 asks, after 500ms client 3 asks",
+			failsAt: 5*time.Second + slack,
+		},
+		{
+			name:    "no client is waiting",
+			events:  "client 2 asks, client 2 acquires, client 2 releases",
+			failsAt: never,
+		},
+		{
+			name:    "waiter gives up",
+			events:  "client 2 asks, client 2 gives up",
+			failsAt: never,
+		},
 
-		{name: "holder dies", events: contended + ", 5s 1 dies", failsAt: 9 * time.Second},
-		{name: "holder pauses", events: contended + ", 5s 1 stops", failsAt: 9 * time.Second},
-		{name: "waiter dies", events: contended + ", 0 2 dies, 5s 1 leaves", failsAt: never},
-		{name: "waiter resumes", events: "0 2 asks, 0 2 stops, 9s 2 resumes", failsAt: 13 * time.Second},
+		{
+			name:    "holder dies",
+			events:  contended + ", after 5s client 1 dies",
+			failsAt: 5*time.Second + ttl + slack,
+		},
+		{
+			name:    "holder pauses",
+			events:  contended + ", after 5s client 1 pauses",
+			failsAt: 5*time.Second + ttl + slack,
+		},
+		{
+			name:    "waiter dies",
+			events:  contended + ", client 2 dies, after 5s client 1 releases",
+			failsAt: never,
+		},
+		{
+			name:    "waiter resumes",
+			events:  "client 2 asks, client 2 pauses, after 9s client 2 resumes",
+			failsAt: 9*time.Second + ttl + slack,
+		},
 		{
 			name:    "waiter recovers from one of two faults",
-			events:  "0 2 asks, 0 2 stops, 0 2 stops, 9s 2 resumes",
+			events:  "client 2 asks, client 2 pauses, client 2 pauses, after 9s client 2 resumes",
 			failsAt: never,
 		},
-		{name: "bystander pauses", events: "0 2 asks, 500ms 3 stops", failsAt: 4500 * ms},
-		{name: "earlier waiter pauses", events: "0 3 asks, 0 2 asks, 0 3 stops", failsAt: 4 * time.Second},
+		{
+			name:    "bystander pauses",
+			events:  "client 2 asks, after 500ms client 3 pauses",
+			failsAt: 500*ms + ttl + slack,
+		},
+		{
+			name:    "earlier waiter pauses",
+			events:  "client 3 asks, client 2 asks, client 3 pauses",
+			failsAt: ttl + slack,
+		},
 
-		{name: "one master is down", events: "0 2 asks, 0 A stops", failsAt: time.Second},
-		{name: "one master goes down later", events: "0 2 asks, 500ms A stops", failsAt: time.Second},
-		{name: "one master has two faults", events: "0 2 asks, 0 A stops, 0 A stops", failsAt: time.Second},
-		{name: "quorum is restored", events: "0 2 asks, 0 A stops, 0 B stops, 9s B resumes", failsAt: 13 * time.Second},
+		{
+			name:    "one master is down",
+			events:  "client 2 asks, master A pauses",
+			failsAt: slack,
+		},
+		{
+			name:    "one master goes down later",
+			events:  "client 2 asks, after 500ms master A pauses",
+			failsAt: slack,
+		},
+		{
+			name:    "one master has two faults",
+			events:  "client 2 asks, master A pauses, master A pauses",
+			failsAt: slack,
+		},
+		{
+			name:    "quorum is restored",
+			events:  "client 2 asks, master A pauses, master B pauses, after 9s master B resumes",
+			failsAt: 9*time.Second + ttl + slack,
+		},
 		{
 			name:    "master recovers from one of two faults",
-			events:  "0 2 asks, 0 A stops, 0 A stops, 0 B stops, 9s A resumes",
+			events:  "client 2 asks, master A pauses, master A pauses, master B pauses, after 9s master A resumes",
 			failsAt: never,
 		},
 
-		{name: "all slots are held", events: slotsFull, failsAt: never},
-		{name: "one slot is free", events: "0 1 gets slot0, 0 2 asks slot0", failsAt: time.Second},
+		{
+			name:    "all slots are held",
+			events:  slotsFull,
+			failsAt: never,
+		},
+		{
+			name:    "one slot is free",
+			events:  "client 1 acquires in slot 0, client 2 asks in slot 0",
+			failsAt: slack,
+		},
 		{
 			name:    "first freed slot counts",
-			events:  slotsFull + ", 5s 3 leaves slot1, 500ms 1 leaves slot0",
-			failsAt: 6 * time.Second,
+			events:  slotsFull + ", after 5s client 3 releases in slot 1, after 500ms client 1 releases in slot 0",
+			failsAt: 5*time.Second + slack,
 		},
 	})
 }
@@ -119,85 +213,160 @@ func TestProgressReportsAnIdleLock(t *testing.T) {
 func TestProgressReportsAStarvedWaiter(t *testing.T) {
 	// overtake makes client 1 release and reacquire the lock n times, at the given interval.
 	overtake := func(n int, interval string) string {
-		return strings.Repeat(", "+interval+" 1 leaves, 0 1 asks, 0 1 gets", n)
+		return strings.Repeat(", after "+interval+" client 1 releases, client 1 asks, client 1 acquires", n)
 	}
-	sixFrom1s := overtake(1, "1s") + overtake(5, "2s") // the first may be too early to count
+	// The first of these requests comes too early to count, unless client 2 has already waited.
+	sixTimesFrom1s := overtake(1, "1s") + overtake(5, "2s")
 
 	runProgressCases(t, chaos.PassedOver, []progressCase{
-		{name: "overtaken five times", events: contended + overtake(5, "2s"), failsAt: never},
-		{name: "overtaken six times", events: contended + overtake(6, "2s"), failsAt: 12 * time.Second},
-		{name: "writer overtaken by readers", events: contended + sixReads, failsAt: 12 * time.Second},
+		{
+			name:    "overtaken five times",
+			events:  contended + overtake(5, "2s"),
+			failsAt: never,
+		},
+		{
+			name:    "overtaken six times",
+			events:  contended + overtake(6, "2s"),
+			failsAt: 12 * time.Second,
+		},
+		{
+			name:    "writer overtaken by readers",
+			events:  contended + sixReads,
+			failsAt: 12 * time.Second,
+		},
 		{
 			name:    "reader overtaken by writers",
-			events:  "0 1 gets, 0 2 asks reader" + overtake(6, "2s"),
+			events:  "client 1 acquires, client 2 asks as a reader" + overtake(6, "2s"),
 			failsAt: 12 * time.Second,
 		},
 
-		{name: "burst of grants", events: contended + overtake(1, "2s") + overtake(20, "1ms"), failsAt: never},
+		{
+			name:    "burst of grants",
+			events:  contended + overtake(1, "2s") + overtake(20, "1ms"),
+			failsAt: never,
+		},
 		{
 			name:    "grants just under 25ms apart",
 			events:  contended + overtake(5, "2s") + overtake(1, "24.999ms"),
 			failsAt: never,
 		},
-		{name: "grants 25ms apart", events: contended + overtake(1, "2s") + overtake(5, "25ms"), failsAt: 2125 * ms},
+		{
+			name:    "grants 25ms apart",
+			events:  contended + overtake(1, "2s") + overtake(5, "25ms"),
+			failsAt: 2*time.Second + 5*25*ms,
+		},
 
 		{
-			name:    "rival asked at the same time",
-			events:  contended + ", 0 3 asks" + overtake(5, "2s") + ", 2s 1 leaves, 0 3 gets",
+			name: "rival asked at the same time",
+			events: contended + ", client 3 asks" + overtake(5, "2s") +
+				", after 2s client 1 releases, client 3 acquires",
 			failsAt: never,
 		},
-		{name: "rival asked 1s later", events: contended + sixFrom1s, failsAt: never},
+		{
+			name:    "rival asked 1s later",
+			events:  contended + sixTimesFrom1s,
+			failsAt: never,
+		},
 		{
 			name:    "rival asked just over 1s later",
 			events:  contended + overtake(1, "1s1ns") + overtake(5, "2s"),
-			failsAt: 11*time.Second + 1,
+			failsAt: 11*time.Second + time.Nanosecond,
 		},
 
-		{name: "waiter is paused", events: contended + ", 0 2 stops" + overtake(6, "2s"), failsAt: never},
 		{
-			name:    "waiter resumes afterward",
-			events:  contended + ", 0 2 stops" + overtake(6, "2s") + ", 0 2 resumes",
+			name:    "waiter is paused",
+			events:  contended + ", client 2 pauses" + overtake(6, "2s"),
 			failsAt: never,
 		},
-		{name: "resuming restarts the wait", events: contended + ", 0 2 stops, 5s 2 resumes" + sixFrom1s, failsAt: never},
+		{
+			name:    "waiter resumes afterward",
+			events:  contended + ", client 2 pauses" + overtake(6, "2s") + ", client 2 resumes",
+			failsAt: never,
+		},
+		{
+			name:    "resuming restarts the wait",
+			events:  contended + ", client 2 pauses, after 5s client 2 resumes" + sixTimesFrom1s,
+			failsAt: never,
+		},
 		{
 			name:    "restored quorum restarts the wait",
-			events:  contended + ", 0 A stops, 0 B stops, 5s B resumes" + sixFrom1s,
+			events:  contended + ", master A pauses, master B pauses, after 5s master B resumes" + sixTimesFrom1s,
 			failsAt: never,
 		},
 		{
 			name:    "one failed master does not restart the wait",
-			events:  contended + ", 5s A stops" + sixFrom1s,
-			failsAt: 16 * time.Second,
+			events:  contended + ", after 5s master A pauses" + sixTimesFrom1s,
+			failsAt: (5 + 1 + 5*2) * time.Second,
 		},
 	})
 }
 
 // sixReads makes client 1 release the lock and reacquire it as a reader, six times.
-var sixReads = strings.Repeat(", 2s 1 leaves, 0 1 asks reader, 0 1 gets reader", 6)
+var sixReads = strings.Repeat(
+	", after 2s client 1 releases, client 1 asks as a reader, client 1 acquires as a reader", 6)
 
 // A reader must join other readers within one TTL plus 1 s, unless a writer is waiting or a master
 // is down.
 func TestProgressReportsABlockedReader(t *testing.T) {
-	const readers = "0 1 gets reader, 0 2 asks reader"
+	const readers = "client 1 acquires as a reader, client 2 asks as a reader"
 	runProgressCases(t, chaos.KeptOut, []progressCase{
-		{name: "reader holds the lock", events: readers, failsAt: 4 * time.Second},
-		{name: "reader acquires it later", events: "0 2 asks reader, 500ms 1 gets reader", failsAt: 4500 * ms},
-		{name: "reader keeps reacquiring it", events: readers + sixReads, failsAt: 16 * time.Second},
-		{name: "third reader is waiting", events: readers + ", 2s 3 asks reader", failsAt: 4 * time.Second},
-		{name: "writer holds the lock", events: "0 1 gets, 0 2 asks reader", failsAt: never},
-		{name: "writer is waiting", events: readers + ", 0 3 asks", failsAt: never},
-		{name: "waiting writer dies", events: readers + ", 0 3 asks, 5s 3 dies", failsAt: 12 * time.Second},
-		{name: "master recovers", events: readers + ", 0 A stops, 9s A resumes", failsAt: 13 * time.Second},
+		{
+			name:    "reader holds the lock",
+			events:  readers,
+			failsAt: ttl + slack,
+		},
+		{
+			name:    "reader acquires it later",
+			events:  "client 2 asks as a reader, after 500ms client 1 acquires as a reader",
+			failsAt: 500*ms + ttl + slack,
+		},
+		{
+			name:    "reader keeps reacquiring it",
+			events:  readers + sixReads,
+			failsAt: 6*2*time.Second + ttl + slack,
+		},
+		{
+			name:    "third reader is waiting",
+			events:  readers + ", after 2s client 3 asks as a reader",
+			failsAt: ttl + slack,
+		},
+		{
+			name:    "writer holds the lock",
+			events:  "client 1 acquires, client 2 asks as a reader",
+			failsAt: never,
+		},
+		{
+			name:    "writer is waiting",
+			events:  readers + ", client 3 asks",
+			failsAt: never,
+		},
+		{
+			name:    "waiting writer dies",
+			events:  readers + ", client 3 asks, after 5s client 3 dies",
+			failsAt: 5*time.Second + 2*ttl + slack, // a client fault adds one TTL
+		},
+		{
+			name:    "master recovers",
+			events:  readers + ", master A pauses, after 9s master A resumes",
+			failsAt: 9*time.Second + ttl + slack,
+		},
 	})
 }
 
-// Once a dead leader's lease expires, a standby has 260 ms to take over, or 1 s if another standby
-// has also failed.
+// Once a dead leader's lease expires, a standby has 260 ms to take over, which is the maximum
+// backoff plus 10 round trips. It has 1 s if another standby has also failed.
 func TestProgressReportsAMissingLeader(t *testing.T) {
 	runProgressCases(t, chaos.Leaderless, []progressCase{
-		{name: "leader dies", events: contended + ", 5s 1 dies", failsAt: 8260 * ms},
-		{name: "leader and standby die", events: contended + ", 0 3 asks, 5s 1 dies, 0 3 dies", failsAt: 9 * time.Second},
+		{
+			name:    "leader dies",
+			events:  contended + ", after 5s client 1 dies",
+			failsAt: 5*time.Second + ttl + 260*ms,
+		},
+		{
+			name:    "leader and standby die",
+			events:  contended + ", client 3 asks, after 5s client 1 dies, client 3 dies",
+			failsAt: 5*time.Second + ttl + slack,
+		},
 	})
 }
 
@@ -211,26 +380,26 @@ func TestProgressDerivesItsBoundsFromTheSettings(t *testing.T) {
 		{
 			name:     "free lock on a slow network",
 			progress: Progress{RoundTrip: 100 * ms},
-			events:   "0 2 asks",
-			failsAt:  2 * time.Second,
+			events:   "client 2 asks",
+			failsAt:  2 * time.Second, // 20 round trips
 		},
 		{
 			name:     "leader on a slow network",
 			progress: Progress{RoundTrip: 100 * ms, Leaders: true},
-			events:   "0 2 asks",
-			failsAt:  1250 * ms,
+			events:   "client 2 asks",
+			failsAt:  1250 * ms, // the maximum backoff of 250 ms plus 10 round trips
 		},
 		{
 			name:     "reader with a short lease",
 			progress: Progress{TTL: 100 * ms},
-			events:   "0 1 gets reader, 0 2 asks reader",
-			failsAt:  3 * time.Second,
+			events:   "client 1 acquires as a reader, client 2 asks as a reader",
+			failsAt:  2*time.Second + slack, // a dead writer can block readers for 2 s
 		},
 		{
 			name:     "two spare masters",
 			progress: Progress{Spare: 2},
-			events:   "0 2 asks, 0 A stops, 0 B stops",
-			failsAt:  time.Second,
+			events:   "client 2 asks, master A pauses, master B pauses",
+			failsAt:  slack,
 		},
 	}
 	for _, tt := range tests {
@@ -243,7 +412,7 @@ func TestProgressDerivesItsBoundsFromTheSettings(t *testing.T) {
 }
 
 func TestUntilFailureTruncatesWithoutModifyingItsInput(t *testing.T) {
-	const events = "0 2 asks, 5s 2 gets" // the lock may stay idle for only 1 s
+	const events = "client 2 asks, after 5s client 2 acquires" // the lock may stay idle for only 1 s
 	history := parseEvents(t, events)
 	var progress Progress
 

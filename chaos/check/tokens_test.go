@@ -7,15 +7,10 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// at returns a client's event at the given second. A token of 0 means that the event has none.
-func at(second int, client string, kind chaos.Kind, token redlock.Token) chaos.Event {
-	return chaos.Event{At: time.Duration(second) * time.Second, Actor: client, Kind: kind, Token: token}
-}
-
-// Tokens must be unique. They must also grow, unless a client asked before the other's grant.
+// Tokens must be unique. A token must also be larger than every token that was granted before its
+// client asked for the lock.
 func TestJudgeCountsTokenFaults(t *testing.T) {
 	tests := []struct {
 		name    string
@@ -25,105 +20,111 @@ func TestJudgeCountsTokenFaults(t *testing.T) {
 		{
 			name: "one after the other",
 			history: chaos.History{
-				at(0, "1", chaos.Asked, 0),
-				at(1, "1", chaos.Acquired, 3),
-				at(2, "2", chaos.Asked, 0),
-				at(3, "2", chaos.Acquired, 4),
+				{At: 0, Actor: "1", Kind: chaos.Asked},
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Acquired, Token: 3},
+				{At: 2 * time.Second, Actor: "2", Kind: chaos.Asked},
+				{At: 3 * time.Second, Actor: "2", Kind: chaos.Acquired, Token: 4},
 			},
 			want: 0,
 		},
 		{
 			name: "equal tokens of overlapping grants",
 			history: chaos.History{
-				at(0, "1", chaos.Asked, 0),
-				at(0, "2", chaos.Asked, 0),
-				at(1, "1", chaos.Acquired, 3),
-				at(2, "2", chaos.Acquired, 3),
+				{At: 0, Actor: "1", Kind: chaos.Asked},
+				{At: 0, Actor: "2", Kind: chaos.Asked},
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Acquired, Token: 3},
+				{At: 2 * time.Second, Actor: "2", Kind: chaos.Acquired, Token: 3},
 			},
 			want: 1,
 		},
 		{
 			name: "smaller than an earlier token",
 			history: chaos.History{
-				at(0, "1", chaos.Asked, 0),
-				at(1, "1", chaos.Acquired, 3),
-				at(2, "2", chaos.Asked, 0),
-				at(3, "2", chaos.Acquired, 2),
+				{At: 0, Actor: "1", Kind: chaos.Asked},
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Acquired, Token: 3},
+				{At: 2 * time.Second, Actor: "2", Kind: chaos.Asked},
+				{At: 3 * time.Second, Actor: "2", Kind: chaos.Acquired, Token: 2},
 			},
 			want: 1,
 		},
 		{
 			name: "smaller than the token of an overlapping grant",
 			history: chaos.History{
-				at(0, "1", chaos.Asked, 0),
-				at(0, "2", chaos.Asked, 0),
-				at(1, "1", chaos.Acquired, 3),
-				at(2, "2", chaos.Acquired, 2),
+				{At: 0, Actor: "1", Kind: chaos.Asked},
+				{At: 0, Actor: "2", Kind: chaos.Asked},
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Acquired, Token: 3},
+				{At: 2 * time.Second, Actor: "2", Kind: chaos.Acquired, Token: 2},
 			},
 			want: 0,
 		},
 		{
 			name: "smaller than a token from between two requests of the client",
 			history: chaos.History{
-				at(0, "2", chaos.Asked, 0),
-				at(1, "2", chaos.Denied, 0),
-				at(2, "1", chaos.Asked, 0),
-				at(3, "1", chaos.Acquired, 3),
-				at(4, "2", chaos.Asked, 0),
-				at(5, "2", chaos.Acquired, 2),
+				{At: 0, Actor: "2", Kind: chaos.Asked},
+				{At: 1 * time.Second, Actor: "2", Kind: chaos.Denied},
+				{At: 2 * time.Second, Actor: "1", Kind: chaos.Asked},
+				{At: 3 * time.Second, Actor: "1", Kind: chaos.Acquired, Token: 3},
+				{At: 4 * time.Second, Actor: "2", Kind: chaos.Asked},
+				{At: 5 * time.Second, Actor: "2", Kind: chaos.Acquired, Token: 2},
 			},
 			want: 1,
 		},
 		{
 			name: "smaller than the client's own earlier token",
 			history: chaos.History{
-				at(0, "0", chaos.Asked, 0),
-				at(0, "1", chaos.Asked, 0),
-				at(1, "1", chaos.Acquired, 3),
-				at(2, "1", chaos.Left, 0),
-				at(3, "1", chaos.Asked, 0),
-				at(4, "1", chaos.Acquired, 2),
+				{At: 0, Actor: "0", Kind: chaos.Asked},
+				{At: 0, Actor: "1", Kind: chaos.Asked},
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Acquired, Token: 3},
+				{At: 2 * time.Second, Actor: "1", Kind: chaos.Left},
+				{At: 3 * time.Second, Actor: "1", Kind: chaos.Asked},
+				{At: 4 * time.Second, Actor: "1", Kind: chaos.Acquired, Token: 2},
 			},
 			want: 1,
 		},
 		{
 			name: "smaller than a token that overlaps the client's second request",
 			history: chaos.History{
-				at(0, "2", chaos.Asked, 0),
-				at(1, "2", chaos.Denied, 0),
-				at(2, "1", chaos.Asked, 0),
-				at(3, "2", chaos.Asked, 0),
-				at(4, "1", chaos.Acquired, 3),
-				at(5, "2", chaos.Acquired, 2),
+				{At: 0, Actor: "2", Kind: chaos.Asked},
+				{At: 1 * time.Second, Actor: "2", Kind: chaos.Denied},
+				{At: 2 * time.Second, Actor: "1", Kind: chaos.Asked},
+				{At: 3 * time.Second, Actor: "2", Kind: chaos.Asked},
+				{At: 4 * time.Second, Actor: "1", Kind: chaos.Acquired, Token: 3},
+				{At: 5 * time.Second, Actor: "2", Kind: chaos.Acquired, Token: 2},
 			},
 			want: 0,
 		},
 		{
 			name: "equal to a token before the last one",
 			history: chaos.History{
-				at(0, "1", chaos.Acquired, 3),
-				at(1, "2", chaos.Acquired, 4),
-				at(2, "3", chaos.Acquired, 3),
+				{At: 0, Actor: "1", Kind: chaos.Acquired, Token: 3},
+				{At: 1 * time.Second, Actor: "2", Kind: chaos.Acquired, Token: 4},
+				{At: 2 * time.Second, Actor: "3", Kind: chaos.Acquired, Token: 3},
 			},
 			want: 1,
 		},
 		{
-			name:    "smaller, but no request was recorded",
-			history: chaos.History{at(0, "1", chaos.Acquired, 3), at(1, "2", chaos.Acquired, 2)},
-			want:    0,
+			name: "smaller, but no request was recorded",
+			history: chaos.History{
+				{At: 0, Actor: "1", Kind: chaos.Acquired, Token: 3},
+				{At: 1 * time.Second, Actor: "2", Kind: chaos.Acquired, Token: 2},
+			},
+			want: 0,
 		},
 		{
-			name:    "a holder uses its token",
-			history: chaos.History{at(0, "1", chaos.Acquired, 3), at(1, "1", chaos.Read, 3)},
-			want:    0,
+			name: "a holder uses its token",
+			history: chaos.History{
+				{At: 0, Actor: "1", Kind: chaos.Acquired, Token: 3},
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Read, Token: 3},
+			},
+			want: 0,
 		},
 		{
 			name: "a scheme without tokens",
 			history: chaos.History{
-				at(0, "1", chaos.Asked, 0),
-				at(1, "1", chaos.Acquired, 0),
-				at(2, "2", chaos.Asked, 0),
-				at(3, "2", chaos.Acquired, 0),
+				{At: 0, Actor: "1", Kind: chaos.Asked},
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Acquired},
+				{At: 2 * time.Second, Actor: "2", Kind: chaos.Asked},
+				{At: 3 * time.Second, Actor: "2", Kind: chaos.Acquired},
 			},
 			want: 0,
 		},
@@ -145,34 +146,52 @@ func TestFalseRejectionsCountsRefusedTokensThatWereNotStale(t *testing.T) {
 		want    int
 	}{
 		{
-			name:    "superseded by a write",
-			history: chaos.History{at(0, "2", chaos.Wrote, 2), at(1, "1", chaos.Refused, 1)},
-			want:    0,
+			name: "superseded by a write",
+			history: chaos.History{
+				{At: 0, Actor: "2", Kind: chaos.Wrote, Token: 2},
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Refused, Token: 1},
+			},
+			want: 0,
 		},
 		{
-			name:    "superseded by a read",
-			history: chaos.History{at(0, "2", chaos.Read, 2), at(1, "1", chaos.Refused, 1)},
-			want:    0,
+			name: "superseded by a read",
+			history: chaos.History{
+				{At: 0, Actor: "2", Kind: chaos.Read, Token: 2},
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Refused, Token: 1},
+			},
+			want: 0,
 		},
 		{
-			name:    "superseded before a late read",
-			history: chaos.History{at(0, "2", chaos.Wrote, 2), at(1, "1", chaos.Read, 1), at(2, "1", chaos.Refused, 1)},
-			want:    0,
+			name: "superseded before a late read",
+			history: chaos.History{
+				{At: 0, Actor: "2", Kind: chaos.Wrote, Token: 2},
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Read, Token: 1},
+				{At: 2 * time.Second, Actor: "1", Kind: chaos.Refused, Token: 1},
+			},
+			want: 0,
 		},
 		{
-			name:    "the largest token",
-			history: chaos.History{at(0, "1", chaos.Read, 1), at(1, "1", chaos.Refused, 1)},
-			want:    1,
+			name: "the largest token",
+			history: chaos.History{
+				{At: 0, Actor: "1", Kind: chaos.Read, Token: 1},
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Refused, Token: 1},
+			},
+			want: 1,
 		},
 		{
-			name:    "the first operation",
-			history: chaos.History{at(1, "1", chaos.Refused, 1)},
-			want:    1,
+			name: "the first operation",
+			history: chaos.History{
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Refused, Token: 1},
+			},
+			want: 1,
 		},
 		{
-			name:    "a larger token was refused, too",
-			history: chaos.History{at(0, "2", chaos.Refused, 2), at(1, "1", chaos.Refused, 1)},
-			want:    2,
+			name: "a larger token was refused, too",
+			history: chaos.History{
+				{At: 0, Actor: "2", Kind: chaos.Refused, Token: 2},
+				{At: 1 * time.Second, Actor: "1", Kind: chaos.Refused, Token: 1},
+			},
+			want: 2,
 		},
 	}
 	for _, tt := range tests {
@@ -184,7 +203,7 @@ func TestFalseRejectionsCountsRefusedTokensThatWereNotStale(t *testing.T) {
 
 func TestJudgeComparesTokensOnlyWithinASlotAndLetsReadersShareOne(t *testing.T) {
 	// All of these grants have the same token.
-	writer := at(1, "1", chaos.Acquired, 3)
+	writer := chaos.Event{At: 1 * time.Second, Actor: "1", Kind: chaos.Acquired, Token: 3}
 	reader := writer
 	reader.Reader = true
 	inOtherSlot := writer
