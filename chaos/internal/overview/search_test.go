@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/check"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
@@ -23,7 +24,7 @@ import (
 // A search lists the simulated faults that a reader would consider equivalent to a scenario.
 type search struct {
 	faults []string
-	counts func(sim.Plan, chaos.History) bool // nil if every run counts
+	filter func(sim.Plan, chaos.History) bool // selects the relevant runs; nil selects all
 
 	onlyLostUpdates bool // a wrong token is not enough
 }
@@ -33,7 +34,7 @@ var searches = map[string]search{
 	"gc-pause":                   {faults: []string{"client-pause"}},
 	"gc-pause-before-write-of-2": {faults: []string{"client-pause"}},
 	"delayed-write":              {faults: []string{"late-write"}},
-	"pause-in-acquire":           {faults: []string{"client-pause", "late-packets"}, counts: noHolderPauses},
+	"pause-in-acquire":           {faults: []string{"client-pause", "late-packets"}, filter: noHolderPauses},
 	"clock-jump":                 {faults: []string{"master-clock-forward", "master-clock-back"}},
 	"crash-no-persistence":       {faults: []string{"master-amnesia", "master-power-loss", "failover", "eviction"}},
 	"failover-after-wrong-clock": {faults: []string{"lost-memory-and-clock"}},
@@ -59,6 +60,15 @@ func noPartition(p sim.Plan, _ chaos.History) bool {
 	return !slices.ContainsFunc(p.Faults, func(i sim.Injection) bool { return i.Fault == "cut" })
 }
 
+// isCorruption reports whether a run's verdict is what the search is looking for.
+func (s search) isCorruption(v check.Verdict, guard chaos.Guard) bool {
+	if s.onlyLostUpdates {
+		return v.LostUpdates > 0
+	}
+	wrongToken := guard.UsesTokens() && v.TokenFaults > 0
+	return v.LostUpdates > 0 || v.Corruptions > 0 || wrongToken
+}
+
 // findCorruption returns the first plan that corrupts the data or gives the guard a wrong token.
 // It returns "" if it finds none within the given number of seeds.
 func (s search) findCorruption(t *testing.T, lock string, guard chaos.Guard, seeds uint64) string {
@@ -67,27 +77,25 @@ func (s search) findCorruption(t *testing.T, lock string, guard chaos.Guard, see
 	var runner sim.Runner
 	defer runner.Close()
 
-	reached := uint64(0)
+	conclusive := uint64(0)
 	for _, name := range s.faults {
 		fault, err := sim.FaultByName(name)
 		require.NoError(t, err)
 		for seed := range seeds {
 			plan := sim.Cell{Scheme: scheme, Fault: fault, Guard: guard}.Draw(seed)
 			run := runner.Run(scheme, plan, nil)
-			if run.Verdict.Outcome == chaos.Inconclusive || s.counts != nil && !s.counts(plan, run.History) {
+			relevant := s.filter == nil || s.filter(plan, run.History)
+			if !relevant || run.Verdict.Outcome == chaos.Inconclusive {
 				continue
 			}
-
-			v := run.Verdict
-			unsafe := v.Corruptions > 0 || guard.UsesTokens() && v.TokenFaults > 0
-			if v.LostUpdates > 0 || unsafe && !s.onlyLostUpdates {
+			if s.isCorruption(run.Verdict, guard) {
 				return plan.String()
 			}
-			reached++
+			conclusive++
 		}
 	}
 
-	require.GreaterOrEqual(t, reached, seeds/10, "too few conclusive runs of the faults %q", s.faults)
+	require.GreaterOrEqual(t, conclusive, seeds/10, "too few conclusive runs of the faults %q", s.faults)
 	return ""
 }
 
@@ -105,8 +113,8 @@ func scriptCorrupts(t *testing.T, name, lock string, guard chaos.Guard) bool {
 
 // These are numbers of seeds per fault.
 const (
-	safeSeeds  = 1000  // to confirm that a cell is safe
-	untilFound = 20000 // to find corruption; cheap, because the search stops at the first case
+	seedsToConfirm = 1000  // to confirm that a cell is safe
+	seedsToRefute  = 20000 // to find corruption; cheap, because the search stops at the first case
 )
 
 // These plans cannot ensure that a lock is held on all masters. That case is covered by
@@ -130,12 +138,12 @@ func assertSearchAgrees(t *testing.T, scenario, lock string, guard chaos.Guard) 
 	search := searches[scenario]
 	if scriptCorrupts(t, scenario, lock, guard) {
 		search.onlyLostUpdates = true
-		plan := search.findCorruption(t, lock, guard, untilFound)
+		plan := search.findCorruption(t, lock, guard, seedsToRefute)
 		assert.NotEmpty(t, plan, "the script loses an update, but the search loses none")
 		return
 	}
 
-	seeds := uint64(safeSeeds)
+	seeds := uint64(seedsToConfirm)
 	if guard == chaos.GuardCAS {
 		seeds /= 10 // optimistic locking does not depend on the lock, and has its own property
 	}
@@ -146,9 +154,9 @@ func assertSearchAgrees(t *testing.T, scenario, lock string, guard chaos.Guard) 
 // In crash-alone, the holder locks all five masters. A row with that script would wrongly suggest
 // that a restart without data is harmless.
 func TestSearchRefutesAScriptWithAHarmlessTiming(t *testing.T) {
-	race := search{faults: []string{"master-amnesia"}, counts: noPartition}
+	race := search{faults: []string{"master-amnesia"}, filter: noPartition}
 
-	plan := race.findCorruption(t, "redlock", chaos.NoGuard, untilFound)
+	plan := race.findCorruption(t, "redlock", chaos.NoGuard, seedsToRefute)
 
 	assert.NotEmpty(t, plan, "the search must corrupt the data without a partition")
 	assert.False(t, scriptCorrupts(t, "crash-alone", "redlock", chaos.NoGuard), "the script must be harmless")
@@ -160,8 +168,8 @@ func TestFailoverLosesLocksButARestartWithFsyncDoesNot(t *testing.T) {
 
 	for _, lock := range []string{"redlock-one", "redlock"} {
 		t.Run(lock, func(t *testing.T) {
-			assert.NotEmpty(t, failover.findCorruption(t, lock, chaos.NoGuard, safeSeeds), "after a failover")
-			assert.Empty(t, restart.findCorruption(t, lock, chaos.NoGuard, safeSeeds), "after a restart")
+			assert.NotEmpty(t, failover.findCorruption(t, lock, chaos.NoGuard, seedsToConfirm), "after a failover")
+			assert.Empty(t, restart.findCorruption(t, lock, chaos.NoGuard, seedsToConfirm), "after a restart")
 		})
 	}
 }
