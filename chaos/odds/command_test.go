@@ -11,51 +11,51 @@ import (
 func TestCommandFromCronWaitsOutAFailoverOrWarnsThatItCannot(t *testing.T) {
 	tests := []struct {
 		name        string
-		address     string
+		settings    string
 		wantFlags   string
 		wantWarning bool
 	}{
 		{
 			name:      "no failover",
-			address:   "go-on=no",
+			settings:  "go-on=no",
 			wantFlags: "--ttl 30s --min-hold 30s --skip-if-held --wait 15s",
 		},
 		{
 			name:      "a long job",
-			address:   "go-on=failover",
+			settings:  "go-on=failover",
 			wantFlags: "--ttl 96s --min-hold 96s --skip-if-held --wait 48s",
 		},
 		{
 			name:      "a short job",
-			address:   "go-on=failover,work=2s",
+			settings:  "go-on=failover,work=2s",
 			wantFlags: "--ttl 30s --min-hold 48s --skip-if-held --wait 38s",
 		},
 		{
 			name:      "every two minutes",
-			address:   "go-on=failover,work=2s,rate=30/h",
+			settings:  "go-on=failover,work=2s,rate=30/h",
 			wantFlags: "--min-hold 48s --skip-if-held --wait 38s",
 		},
 		{
 			name:      "every minute with a fast failover",
-			address:   "go-on=failover,work=2s,rate=1/min,down-after=5s",
+			settings:  "go-on=failover,work=2s,rate=1/min,down-after=5s",
 			wantFlags: "--min-hold 30s --skip-if-held --wait 15s",
 		},
 		{
 			name:        "every minute",
-			address:     "go-on=failover,work=2s,rate=1/min",
+			settings:    "go-on=failover,work=2s,rate=1/min",
 			wantFlags:   "--min-hold 30s --skip-if-held --wait 20s",
 			wantWarning: true,
 		},
 		{
 			name:        "every ten seconds",
-			address:     "go-on=failover,work=2s,rate=6/min",
+			settings:    "go-on=failover,work=2s,rate=6/min",
 			wantFlags:   "--min-hold 5s --skip-if-held --wait 2500ms",
 			wantWarning: true,
 		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			advice := commandAdvice(t, "preset=cron,"+tt.address)
+			advice := commandAdvice(t, "preset=cron,"+tt.settings)
 
 			assert.Contains(t, advice.Command, tt.wantFlags)
 			assertContainsIff(t, tt.wantWarning, advice.Take, "too often to wait")
@@ -83,8 +83,8 @@ func TestCommandNeverRunsAJobWithoutTheLock(t *testing.T) {
 }
 
 // commandAdvice returns the last part of the advice, which has the command line.
-func commandAdvice(t *testing.T, address string) Advice {
+func commandAdvice(t *testing.T, settings string) Advice {
 	t.Helper()
-	advice := Table{Numbers: mustParse(t, address)}.Advice()
+	advice := Table{Numbers: mustParse(t, settings)}.Advice()
 	return advice[len(advice)-1]
 }

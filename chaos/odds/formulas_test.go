@@ -13,6 +13,15 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
+// The formulas predict double runs, which are jobs during which a second client acquires the lock.
+// These tests compare them with simulated runs of the real client.
+
+// The setups that several tests share.
+var (
+	oneMaster    = MastersRow(1)
+	threeMasters = MastersRow(3)
+)
+
 // shapes lists the kinds of workload that the formulas distinguish.
 var shapes = []string{
 	"shape=random",
@@ -29,15 +38,16 @@ var shapes = []string{
 func randomNumbers(t *testing.T, seed int) Numbers {
 	shape := shapes[seed%len(shapes)]
 	r := rand.New(rand.NewPCG(uint64(seed), mix(len(shape))))
+	// draw is log-uniform, so that every order of magnitude is equally likely.
 	draw := func(least, most float64) float64 { return least * math.Pow(most/least, r.Float64()) }
 	duration := func(s float64) time.Duration { return seconds(s).Round(time.Microsecond) }
 
 	// These times are in seconds.
 	lease := draw(1, 40)
 	work := lease * draw(0.01, 10)
-	roundTrip := draw(0.0003, min(0.07, lease/50))
+	roundTrip := draw(0.0003, min(0.07, lease/50)) // much shorter than the lease
 	downAfter := draw(1, 30)
-	utilization := draw(0.01, 0.85)
+	utilization := draw(0.01, 0.85) // the fraction of time for which jobs occupy the lock
 
 	return mustParse(t, strings.Join([]string{
 		shape,
@@ -55,31 +65,30 @@ func randomNumbers(t *testing.T, seed int) Numbers {
 	}, ","))
 }
 
-// checkEachFormula compares each formula with the simulation, for the given number of random
-// settings. No formula may be too low, and only a few may be ten times too high.
-func checkEachFormula(t *testing.T, sets int, size size) {
-	one, three, sentinel := MastersRow(1), MastersRow(3), SentinelRow()
+// checkEachFormula compares each formula with the simulation, using random settings for each seed.
+// No prediction may be too low, and only about 1 % may be more than ten times too high.
+func checkEachFormula(t *testing.T, seeds int, budget size) {
 	formulas := []Check{
-		{Row: one, Fault: Restart},
-		{Row: one, Fault: PowerLoss},
-		{Row: one, Fault: ClockJump},
-		{Row: one, Fault: Pause},
-		{Row: sentinel, Fault: Cut},
+		{Row: oneMaster, Fault: Restart},
+		{Row: oneMaster, Fault: PowerLoss},
+		{Row: oneMaster, Fault: ClockJump},
+		{Row: oneMaster, Fault: Pause},
+		{Row: SentinelRow(), Fault: Cut},
 		{Row: minReplicasSentinel(), Fault: Cut},
-		{Row: sentinel, Fault: Death},
-		{Row: sentinel, Fault: Restart},
-		{Row: three, Fault: Partition},
-		{Row: three, Fault: ClockJump},
-		{Row: three, Fault: AllClocksJump},
-		{Row: three, Fault: RollingRestart},
+		{Row: SentinelRow(), Fault: Death},
+		{Row: SentinelRow(), Fault: Restart},
+		{Row: threeMasters, Fault: Partition},
+		{Row: threeMasters, Fault: ClockJump},
+		{Row: threeMasters, Fault: AllClocksJump},
+		{Row: threeMasters, Fault: RollingRestart},
 		{Row: MastersRow(5), Fault: RollingRestart},
 	}
 
 	var compared, withDoubleRuns, tooHigh int
-	for seed := range sets {
+	for seed := range seeds {
 		n := randomNumbers(t, seed)
 		for _, formula := range formulas {
-			c := mustSimulate(t, n, formula.Row, formula.Fault, size)
+			c := mustSimulate(t, n, formula.Row, formula.Fault, budget)
 
 			details := fmt.Sprintf("%s, for seed %d: %s", describeCheck(c), seed, n.Address())
 			assert.True(t, c.Agrees, "too low: %s", details)
@@ -94,216 +103,307 @@ func checkEachFormula(t *testing.T, sets int, size size) {
 		}
 	}
 
-	t.Logf("of %d figures, %d had a double run, and %d were ten times too high", compared, withDoubleRuns, tooHigh)
+	t.Logf("of %d predictions, %d had a double run, and %d were ten times too high", compared, withDoubleRuns, tooHigh)
 	assert.GreaterOrEqual(t, withDoubleRuns, compared/3, "too few double runs for a meaningful comparison")
-	assert.LessOrEqual(t, tooHigh, 1+compared/100, "too many figures are ten times too high")
+	assert.LessOrEqual(t, tooHigh, 1+compared/100, "too many predictions are ten times too high")
 }
 
 func TestRiskAgreesWithTheRealClientForEachShape(t *testing.T) {
 	checkEachFormula(t, len(shapes), size{runs: 60, events: 5000})
 }
 
-// checkGuarantees simulates each kind of setup for which Risk says "never". As a control, the most
-// similar setup without that guarantee must have double runs.
-func checkGuarantees(t *testing.T, size size) {
-	rejoining := func(masters int) Row {
-		r := MastersRow(masters)
-		r.rejoin = true
-		return r
+// checkGuarantees simulates each kind of setup in which Risk rules out double runs. As a control, the
+// most similar setup without that guarantee must have double runs.
+func checkGuarantees(t *testing.T, budget size) {
+	// The outage is long enough for a failover, and replicas and disks lag by more than a lease.
+	const risky = "lease=3s,outage=8s,down-after=500ms,lag=4s,fsync=4s,clients=2"
+
+	t.Run("leader", func(t *testing.T) {
+		checkGuaranteesFor(t, mustParse(t, "shape=leader,"+risky), budget)
+	})
+	t.Run("frequent jobs", func(t *testing.T) {
+		checkGuaranteesFor(t, mustParse(t, "work=3s,rate=15/min,"+risky), budget)
+	})
+}
+
+// checkGuaranteesFor runs the cases of checkGuarantees for one workload.
+func checkGuaranteesFor(t *testing.T, base Numbers, budget size) {
+	fsyncAlways := base
+	fsyncAlways.Fsync = 0
+	longLease := base
+	longLease.Lease = 10 * time.Second // otherwise waiters miss a clock jump; see waitersMissClockJumps
+
+	type setup struct {
+		name    string
+		numbers Numbers
+		row     Row
+		fault   Fault
 	}
-	assertSafe := func(n Numbers, row Row, fault Fault) {
-		t.Helper()
-		c := mustSimulate(t, n, row, fault, size)
-		assert.Equal(t, Guarantee, c.Risk.Basis, "%s, for %s", describeCheck(c), n.Address())
-		assert.Zero(t, c.DoubleRuns.Events, "%s, for %s", describeCheck(c), n.Address())
+	guaranteed := []setup{
+		{name: "the only master is partitioned", numbers: base, row: oneMaster, fault: Cut},
+		{name: "one of three masters is partitioned", numbers: base, row: threeMasters, fault: Cut},
+		{name: "one of three masters dies", numbers: base, row: threeMasters, fault: Death},
+		{name: "one of six masters restarts in a partition", numbers: base, row: MastersRow(6), fault: Partition},
+		{name: "clock jump on one of four masters", numbers: longLease, row: MastersRow(4), fault: ClockJump},
+		{name: "restart with a rejoin delay", numbers: base, row: withRejoinDelay(oneMaster), fault: Restart},
+		{
+			name:    "rolling restart with a rejoin delay",
+			numbers: base,
+			row:     withRejoinDelay(threeMasters),
+			fault:   RollingRestart,
+		},
+		{name: "power loss with fsync always", numbers: fsyncAlways, row: oneMaster, fault: PowerLoss},
 	}
-	assertUnsafe := func(n Numbers, row Row, fault Fault) {
-		t.Helper()
-		c := mustSimulate(t, n, row, fault, size)
-		assert.NotEqual(t, Guarantee, c.Risk.Basis, "%s, for %s", describeCheck(c), n.Address())
-		assert.Positive(t, c.DoubleRuns.Events, "%s, for %s", describeCheck(c), n.Address())
+	controls := []setup{
+		{name: "Sentinel replaces a partitioned master", numbers: base, row: SentinelRow(), fault: Cut},
+		{name: "Sentinel replaces a dead master", numbers: base, row: SentinelRow(), fault: Death},
+		{name: "the only master restarts in a partition", numbers: base, row: oneMaster, fault: Partition},
+		{name: "clock jump on the only master", numbers: longLease, row: oneMaster, fault: ClockJump},
+		{name: "restart without a rejoin delay", numbers: base, row: oneMaster, fault: Restart},
+		{name: "rolling restart without a rejoin delay", numbers: base, row: threeMasters, fault: RollingRestart},
+		{name: "power loss with a periodic fsync", numbers: base, row: oneMaster, fault: PowerLoss},
 	}
 
-	for _, shape := range []string{"shape=leader", "work=3s,rate=15/min"} {
-		n := mustParse(t, shape+",lease=3s,outage=8s,down-after=500ms,lag=4s,fsync=4s,clients=2")
+	for _, tt := range guaranteed {
+		t.Run(tt.name, func(t *testing.T) {
+			c := mustSimulate(t, tt.numbers, tt.row, tt.fault, budget)
 
-		assertSafe(n, MastersRow(1), Cut)
-		assertSafe(n, MastersRow(3), Cut)
-		assertUnsafe(n, SentinelRow(), Cut)
-
-		assertSafe(n, MastersRow(3), Death)
-		assertUnsafe(n, SentinelRow(), Death)
-
-		assertSafe(n, MastersRow(6), Partition)
-		assertUnsafe(n, MastersRow(1), Partition)
-
-		// With a short lease, a waiter retries only when the lease that it saw would expire. That is
-		// just after an extension, so it almost never notices that a clock jump has expired the key.
-		// With a longer lease, it also retries in between.
-		longLease := n
-		longLease.Lease = 10 * time.Second
-		assertSafe(longLease, MastersRow(4), ClockJump)
-		assertUnsafe(longLease, MastersRow(1), ClockJump)
-
-		assertSafe(n, rejoining(1), Restart)
-		assertUnsafe(n, MastersRow(1), Restart)
-
-		assertSafe(n, rejoining(3), RollingRestart)
-		assertUnsafe(n, MastersRow(3), RollingRestart)
-
-		fsyncAlways := n
-		fsyncAlways.Fsync = 0
-		assertSafe(fsyncAlways, MastersRow(1), PowerLoss)
-		assertUnsafe(n, MastersRow(1), PowerLoss)
+			details := describeCheck(c) + ", for " + tt.numbers.Address()
+			assert.Equal(t, Guarantee, c.Risk.Basis, details)
+			assert.Zero(t, c.DoubleRuns.Events, details)
+		})
 	}
+	for _, tt := range controls {
+		t.Run(tt.name, func(t *testing.T) {
+			c := mustSimulate(t, tt.numbers, tt.row, tt.fault, budget)
+
+			details := describeCheck(c) + ", for " + tt.numbers.Address()
+			assert.NotEqual(t, Guarantee, c.Risk.Basis, details)
+			assert.Positive(t, c.DoubleRuns.Events, details)
+		})
+	}
+}
+
+// withRejoinDelay returns the same setup with clients that use redlock.WithRejoinDelay.
+func withRejoinDelay(r Row) Row {
+	r.rejoin = true
+	return r
 }
 
 func TestRiskSaysNeverOnlyWhereNoRunBreaks(t *testing.T) {
 	checkGuarantees(t, size{runs: 40, events: 15_000})
 }
 
-func TestRiskOfAClockJumpIsABoundIfWaitersRetryJustAfterExtensions(t *testing.T) {
-	tests := []struct {
-		address string
-		want    Basis
-	}{
-		{address: "preset=leader,lease=3s", want: Bound},
-		{address: "preset=leader,lease=6s", want: Bound},
-		{address: "shape=cron,lease=3s,work=1min,rate=6/h", want: Bound},
-		{address: "preset=leader,lease=7s", want: Formula},
-	}
-	for _, tt := range tests {
-		t.Run(tt.address, func(t *testing.T) {
-			n := mustParse(t, tt.address+",clock-jumps-per-year=1")
+// With a lease of up to 6 s, a waiter retries only just after the holder's extensions, so it rarely
+// notices that a clock jump has expired the key. The formula is then just an upper bound.
+var shortLeases = []string{
+	"preset=leader,lease=3s",
+	"preset=leader,lease=6s",
+	"shape=cron,lease=3s,work=1min,rate=6/h",
+}
 
-			c := mustSimulate(t, n, MastersRow(1), ClockJump, size{runs: 100, events: 30_000})
-			perYear := n.perYear(n.columns()[0])
+// With this lease, a waiter also retries between extensions.
+const longerLease = "preset=leader,lease=7s"
 
-			assert.Equal(t, tt.want, c.Risk.Basis)
+var clockJumpBudget = size{runs: 100, events: 30_000}
+
+// yearlyRiskOfOneMaster returns the summary's text for one Redis. An upper bound starts with "<".
+func yearlyRiskOfOneMaster(n Numbers) string { return n.perYear(n.columns()[0]) }
+
+func TestRiskOfAClockJumpIsAnUpperBoundWithAShortLease(t *testing.T) {
+	for _, settings := range shortLeases {
+		t.Run(settings, func(t *testing.T) {
+			n := mustParse(t, settings+",clock-jumps-per-year=1")
+
+			c := mustSimulate(t, n, oneMaster, ClockJump, clockJumpBudget)
+
+			assert.Equal(t, Bound, c.Risk.Basis)
 			assert.True(t, c.Agrees, describeCheck(c))
-			if tt.want == Bound {
-				assert.Greater(t, c.Risk.DoubleRuns, 10*c.DoubleRuns.Value)
-				assert.Regexp(t, "^<", perYear)
-			} else {
-				assert.LessOrEqual(t, c.Risk.DoubleRuns, 10*c.DoubleRuns.Value)
-				assert.NotRegexp(t, "^<", perYear)
-			}
+			assert.Greater(t, c.Risk.DoubleRuns, 10*c.DoubleRuns.Value, "the formula must be far too high")
+			assert.Regexp(t, "^<", yearlyRiskOfOneMaster(n))
+		})
+	}
+}
 
+func TestRiskOfAClockJumpIsAnEstimateWithALongerLease(t *testing.T) {
+	n := mustParse(t, longerLease+",clock-jumps-per-year=1")
+
+	c := mustSimulate(t, n, oneMaster, ClockJump, clockJumpBudget)
+
+	assert.Equal(t, Formula, c.Risk.Basis)
+	assert.True(t, c.Agrees, describeCheck(c))
+	assert.LessOrEqual(t, c.Risk.DoubleRuns, 10*c.DoubleRuns.Value, "the formula must not be far too high")
+	assert.NotRegexp(t, "^<", yearlyRiskOfOneMaster(n))
+}
+
+func TestYearlyRiskIsAnEstimateIfPausesOutweighClockJumps(t *testing.T) {
+	for _, settings := range append([]string{longerLease}, shortLeases...) {
+		t.Run(settings, func(t *testing.T) {
+			n := mustParse(t, settings+",clock-jumps-per-year=1")
 			n.PerYear[Pause] = 100
-			assert.NotRegexp(t, "^<", n.perYear(n.columns()[0]), "a small bound must not hide the figure for pauses")
+
+			assert.NotRegexp(t, "^<", yearlyRiskOfOneMaster(n))
 		})
 	}
 }
 
 func TestRiskSaysNeverOnlyWithinTheGuarantees(t *testing.T) {
-	for seed := range 2 * len(shapes) {
-		n := randomNumbers(t, seed)
-		for _, row := range append(n.rows(), MastersRow(4), MastersRow(7)) {
-			for fault := range faultCount {
-				keepsKeys := fault == Death || fault == Cut
-				hitsOneMaster := fault < Pause
-				quorumsShareTwo := row.Masters%2 == 0
-				wantGuarantee := !row.Sentinel && (keepsKeys || hitsOneMaster && quorumsShareTwo)
-
-				risk := n.Risk(row, fault)
-
-				details := fmt.Sprintf("%s, %v: %+v for %s", row.Name, fault, risk, n.Address())
-				assert.Equal(t, wantGuarantee, risk.Basis == Guarantee, details)
-				assert.GreaterOrEqual(t, risk.Chance, 0.0, details)
-				assert.LessOrEqual(t, risk.Chance, 1.0, details)
-			}
-		}
-	}
-}
-
-// With one job a year, a double run needs exactly two jobs. Its probability is the square of the
-// rate, times the area of the pairs of arrival times that cause it, times the fraction of pairs
-// that go to different clients.
-func TestRiskOfRareJobsIsTheAreaOfTwoArrivals(t *testing.T) {
-	const (
-		rate  = 1.0 / (365 * 86400) // jobs per second
-		other = 3.0 / 4             // the chance that the second job goes to another of the four clients
-		work  = 2.0                 // seconds by default; pauses and outages last 60 s
-	)
-
+	// Independent masters tolerate any fault that preserves their keys. With an even number, any two
+	// quorums share two masters, so one master may also lose its keys.
+	keysSurvive := []Fault{Death, Cut}
+	anyFaultOfOneMaster := []Fault{Death, Cut, Restart, PowerLoss, ClockJump, Partition}
 	tests := []struct {
-		name    string
-		address string
-		row     Row
-		fault   Fault
-		area    float64
+		row           Row
+		wantTolerated []Fault
 	}{
-		{
-			name:    "a restart wakes the waiter, so any rival gets in",
-			address: "restart=1ms",
-			row:     MastersRow(1),
-			fault:   Restart,
-			area:    other * work * work,
-		},
-		{
-			name:  "after a clock jump, only a later rival gets in",
-			row:   MastersRow(1),
-			fault: ClockJump,
-			area:  other * work * work / 2,
-		},
-		{
-			name:    "a quiet master loses a grant only during an fsync",
-			address: "restart=1ms",
-			row:     MastersRow(1),
-			fault:   PowerLoss,
-			area:    other * 0.007 * work, // an fsync of 5 ms plus a round trip of 2 ms
-		},
-		{
-			name:    "a job of many leases is no exception",
-			address: "work=10min",
-			row:     MastersRow(1),
-			fault:   Restart,
-			area:    other * 600 * 600 / 2,
-		},
-		{
-			name:  "a pause of the holder lets in any rival",
-			row:   MastersRow(5),
-			fault: Pause,
-			area:  other * work / 4 * (60 + work/2),
-		},
-		{
-			name:  "with two masters, jobs on different sides meet",
-			row:   SentinelRow(),
-			fault: Cut,
-			area:  0.5 * 0.5 * 2 * work * 60,
-		},
+		{row: SentinelRow(), wantTolerated: nil},
+		{row: MastersRow(1), wantTolerated: keysSurvive},
+		{row: MastersRow(3), wantTolerated: keysSurvive},
+		{row: MastersRow(4), wantTolerated: anyFaultOfOneMaster},
+		{row: MastersRow(5), wantTolerated: keysSurvive},
+		{row: MastersRow(6), wantTolerated: anyFaultOfOneMaster},
+		{row: MastersRow(7), wantTolerated: keysSurvive},
 	}
 	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			risk := mustParse(t, "rate=1/year,"+tt.address).Risk(tt.row, tt.fault)
+		t.Run(tt.row.Name, func(t *testing.T) {
+			for seed := range 2 * len(shapes) {
+				n := randomNumbers(t, seed)
 
-			assert.InEpsilon(t, rate*rate*tt.area, risk.DoubleRuns, 0.1)
+				var tolerated []Fault
+				for fault := range faultCount {
+					risk := n.Risk(tt.row, fault)
+					assert.GreaterOrEqual(t, risk.Chance, 0.0, "%v, for %s", fault, n.Address())
+					assert.LessOrEqual(t, risk.Chance, 1.0, "%v, for %s", fault, n.Address())
+					if risk.Basis == Guarantee {
+						tolerated = append(tolerated, fault)
+					}
+				}
+
+				assert.ElementsMatch(t, tt.wantTolerated, tolerated, "for %s", n.Address())
+			}
 		})
 	}
 }
 
+// For rare jobs, the risk can be derived by hand, because a double run involves exactly two jobs.
+// Plot the holder's arrival time against the rival's. The pairs that cause a double run form a
+// region, and the risk is rate² × the region's area × the chance that the right clients get the jobs.
+func TestRiskOfRareJobsIsTheAreaOfTwoArrivals(t *testing.T) {
+	const (
+		rate      = 1.0 / (365 * 86400) // one job a year, per second
+		tolerance = 0.1
+
+		// These are the defaults, with times in seconds.
+		clients   = 4.0
+		work      = 2.0
+		pause     = 60.0
+		outage    = 60.0
+		fsync     = 0.005
+		roundTrip = 0.002
+
+		differentClients = (clients - 1) / clients
+	)
+
+	tests := []struct {
+		name     string
+		settings string
+		row      Row
+		fault    Fault
+		area     float64 // in seconds²
+		chance   float64
+	}{
+		{
+			name:     "a restart wakes the waiter, so any rival gets in",
+			settings: "restart=1ms",
+			row:      oneMaster,
+			fault:    Restart,
+			area:     work * work, // both the fault and the rival's arrival fall within the job
+			chance:   differentClients,
+		},
+		{
+			name:   "after a clock jump, only a later rival gets in",
+			row:    oneMaster,
+			fault:  ClockJump,
+			area:   work * work / 2, // half of the rivals arrive after the fault
+			chance: differentClients,
+		},
+		{
+			name:     "an idle master loses a grant only during an fsync",
+			settings: "restart=1ms",
+			row:      oneMaster,
+			fault:    PowerLoss,
+			area:     (fsync + roundTrip) * work,
+			chance:   differentClients,
+		},
+		{
+			name:     "a job that lasts for many leases",
+			settings: "work=10min",
+			row:      oneMaster,
+			fault:    Restart,
+			area:     600 * 600 / 2, // of 600 s of work; the rival is already waiting at the restart
+			chance:   differentClients,
+		},
+		{
+			name:   "a pause of the holder lets in any rival",
+			row:    MastersRow(5),
+			fault:  Pause,
+			area:   work * (work/2 + pause),    // the rival arrives before or during the pause
+			chance: differentClients / clients, // the pause must also hit the holder
+		},
+		{
+			name:   "the old and the new master both grant the lock",
+			row:    SentinelRow(),
+			fault:  Cut,
+			area:   outage * 2 * work, // either job may start first
+			chance: 0.5 * 0.5,         // one job on each side of the partition
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			risk := mustParse(t, "rate=1/year,"+tt.settings).Risk(tt.row, tt.fault)
+
+			assert.InEpsilon(t, rate*rate*tt.area*tt.chance, risk.DoubleRuns, tolerance)
+		})
+	}
+}
+
+// A Wait predicts the time from a fault until the next grant.
 func TestWaitsAgreeWithTheRealClient(t *testing.T) {
 	var runner sim.Runner
 	defer runner.Close()
 	n := Defaults()
 
 	for _, row := range n.rows() {
-		estimates := map[sim.LoadFaultKind]Wait{
-			sim.MasterDown: n.afterMasterDies(row),
-			sim.HolderDies: n.afterHolderDies(),
+		tests := []struct {
+			name       string
+			fault      sim.LoadFaultKind
+			afterGrant time.Duration
+			want       Wait
+		}{
+			{
+				name:       "a master dies while the lock is free",
+				fault:      sim.MasterDown,
+				afterGrant: n.Work/2 + n.Lease,
+				want:       n.afterMasterDies(row),
+			},
+			{
+				name:       "the holder dies halfway through its job",
+				fault:      sim.HolderDies,
+				afterGrant: n.Work / 2,
+				want:       n.afterHolderDies(),
+			},
 		}
-		for fault, want := range estimates {
-			load := n.newLoad(row, Death, rand.New(rand.NewPCG(1, 2)))
-			load.Fault.Kind = fault
-			load.At = sim.Moment{From: sim.Grant, Offset: n.Work / 2}
-			if fault == sim.MasterDown {
-				load.At.Offset += n.Lease // the lock is free by then
-			}
+		for _, tt := range tests {
+			t.Run(row.Name+"/"+tt.name, func(t *testing.T) {
+				load := n.newLoad(row, Death, rand.New(rand.NewPCG(1, 2)))
+				load.Fault.Kind = tt.fault
+				load.At = sim.Moment{From: sim.Grant, Offset: tt.afterGrant}
 
-			waited := runner.WaitAfter(load).Wait
+				waited := runner.WaitAfter(load).Wait
 
-			assert.GreaterOrEqual(t, waited, want.Median*4/5, "%s, fault %d", row.Name, fault)
-			assert.LessOrEqual(t, waited, want.Longest, "%s, fault %d", row.Name, fault)
+				assert.GreaterOrEqual(t, waited, tt.want.Median*4/5, "one run may be 20 percent below the median")
+				assert.LessOrEqual(t, waited, tt.want.Longest)
+			})
 		}
 	}
 }

@@ -9,8 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// These tests compare the formulas and the sampling with more simulated runs than make test has time for.
+
 func TestFullRiskAgreesWithTheRealClientOnRandomNumbers(t *testing.T) {
-	checkEachFormula(t, 12*len(shapes), size{runs: 300, events: 25_000})
+	const seedsPerShape = 12
+	checkEachFormula(t, seedsPerShape*len(shapes), size{runs: 300, events: 25_000})
 }
 
 func TestFullRiskSaysNeverOnlyWhereNoRunBreaks(t *testing.T) {
@@ -32,51 +35,51 @@ func TestFullSimulateAgreesWithEachPreset(t *testing.T) {
 
 func TestFullStrataMatchRunsAtRandomMoments(t *testing.T) {
 	tests := []struct {
-		name    string
-		address string
-		row     Row
-		fault   Fault
-		runs    int // enough for the number of events that checkStrata requires
+		name     string
+		settings string
+		row      Row
+		fault    Fault
+		runs     int // enough to see two holders as often as checkStrata requires
 	}{
 		{
-			name:    "a long queue",
-			address: "lease=1s,work=300ms,rate=2.5/s,restart=10ms",
-			row:     MastersRow(1),
-			fault:   Restart,
-			runs:    600,
+			name:     "a long queue",
+			settings: "lease=1s,work=300ms,rate=2.5/s,restart=10ms",
+			row:      MastersRow(1),
+			fault:    Restart,
+			runs:     600,
 		},
 		{
-			name:    "a slow network",
-			address: "lease=1s,work=100ms,rate=2/s,round-trip=40ms",
-			row:     MastersRow(1),
-			fault:   ClockJump,
-			runs:    4000,
+			name:     "a slow network",
+			settings: "lease=1s,work=100ms,rate=2/s,round-trip=40ms",
+			row:      MastersRow(1),
+			fault:    ClockJump,
+			runs:     4000,
 		},
 		{
-			name:    "shortened jobs",
-			address: "lease=2s,work=20s,rate=1/min",
-			row:     MastersRow(1),
-			fault:   Restart,
-			runs:    1500,
+			name:     "shortened jobs",
+			settings: "lease=2s,work=20s,rate=1/min",
+			row:      MastersRow(1),
+			fault:    Restart,
+			runs:     1500,
 		},
 		{
-			name:    "no queue",
-			address: "lease=2s,work=1s,rate=30/min,losers=skip",
-			row:     MastersRow(1),
-			fault:   Restart,
-			runs:    2000,
+			name:     "no queue",
+			settings: "lease=2s,work=1s,rate=30/min,losers=skip",
+			row:      MastersRow(1),
+			fault:    Restart,
+			runs:     2000,
 		},
 		{
-			name:    "at least two jobs",
-			address: "lease=4s,work=1s,rate=10/min,outage=6s,down-after=2s,clients=3",
-			row:     SentinelRow(),
-			fault:   Cut,
-			runs:    1000,
+			name:     "at least two jobs",
+			settings: "lease=4s,work=1s,rate=10/min,outage=6s,down-after=2s,clients=3",
+			row:      SentinelRow(),
+			fault:    Cut,
+			runs:     1000,
 		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			checkStrata(t, mustParse(t, tt.address), tt.row, tt.fault, tt.runs)
+			checkStrata(t, mustParse(t, tt.settings), tt.row, tt.fault, tt.runs)
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// The chance of two holders is per lock name, whereas double runs are summed over all lock names.
 func TestComputeCountsDoubleRunsOverAllNamesAndChancesForOne(t *testing.T) {
 	oneName := Compute(mustParse(t, "preset=records,names=1")).Rows[0].Cells[Restart]
 	manyNames := Compute(mustParse(t, "preset=records")).Rows[0].Cells[Restart]
@@ -20,6 +21,7 @@ func TestComputeCountsDoubleRunsOverAllNamesAndChancesForOne(t *testing.T) {
 	assert.LessOrEqual(t, manyNames.DoubleRuns, 8.0)
 }
 
+// If all masters restart empty in quick succession, having more of them barely helps.
 func TestComputeRatesARollingRestartLikeARestartOfOneRedis(t *testing.T) {
 	rows := Compute(Defaults()).Rows
 
@@ -42,19 +44,27 @@ func TestComputeIgnoresTheSeed(t *testing.T) {
 func TestComputeAddsUpTheFaultsOfAYear(t *testing.T) {
 	const (
 		clients, masters = 4, 5
-		rowOfFiveMasters = 4
+		rowOfFiveMasters = 4 // after one, two and three masters, and Sentinel
+
+		// These are numbers of faults per year.
+		pausesPerClient   = 3
+		restartsPerMaster = 2
+		rollingRestarts   = 12
 	)
-	n := mustParse(t, "masters=2,names=10,pauses-per-year=3,partition-restarts-per-year=2,rolling-restarts-per-year=12")
+	n := mustParse(t, fmt.Sprintf(
+		"masters=2,names=10,pauses-per-year=%d,partition-restarts-per-year=%d,rolling-restarts-per-year=%d",
+		pausesPerClient, restartsPerMaster, rollingRestarts))
 
 	table := Compute(n)
 
 	row := table.Rows[rowOfFiveMasters]
 	require.Equal(t, masters, row.Masters)
-	want := 3*clients*row.Cells[Pause].DoubleRuns +
-		2*masters*row.Cells[Partition].DoubleRuns +
-		12*row.Cells[RollingRestart].DoubleRuns
+	want := pausesPerClient*clients*row.Cells[Pause].DoubleRuns +
+		restartsPerMaster*masters*row.Cells[Partition].DoubleRuns +
+		rollingRestarts*row.Cells[RollingRestart].DoubleRuns
 	assert.InDelta(t, want, row.PerYear.Unguarded.Value, 1e-9)
 
+	// The series repeats that sum for 1/10, 1/3, 1, 3 and 10 times the given lease.
 	byLease := table.Series[rowOfFiveMasters].Points
 	require.Len(t, byLease, 5)
 	givenLease, longestLease := byLease[2], byLease[4]

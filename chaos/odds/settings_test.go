@@ -33,15 +33,33 @@ func TestAdvicePrintsGoThatCompiles(t *testing.T) {
 	forEachAdvice(t, func(_ Numbers, _ []Advice, text string) {
 		for _, found := range code.FindAllString(text, -1) {
 			if !strings.HasPrefix(found, "client.") {
-				found = "_ = " + found
+				found = "_ = " + found // turns the value into a statement
 			}
 			statements[found] = true
 		}
 	})
-	source := `package p; import ("context"; "time"; "github.com/quorumlock/quorumlock/redlock")
-		func f(ctx context.Context, client *redlock.Client, name string, work func(context.Context, *redlock.Lock) error) {
-		` + strings.Join(slices.Sorted(maps.Keys(statements)), "\n") + "\n}"
+	body := strings.Join(slices.Sorted(maps.Keys(statements)), "\n")
 
+	assertCompiles(t, fmt.Sprintf(adviceProgram, body))
+}
+
+// adviceProgram declares the variables that the advice's code refers to.
+const adviceProgram = `package p
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+func f(ctx context.Context, client *redlock.Client, name string, work func(context.Context, *redlock.Lock) error) {
+	%s
+}`
+
+// assertCompiles parses and type-checks a Go file.
+func assertCompiles(t *testing.T, source string) {
+	t.Helper()
 	files := token.NewFileSet()
 	file, err := parser.ParseFile(files, "advice.go", source, 0)
 	require.NoError(t, err, source)
@@ -49,6 +67,15 @@ func TestAdvicePrintsGoThatCompiles(t *testing.T) {
 	config := types.Config{Importer: importer.ForCompiler(files, "gc", exportData)}
 	_, err = config.Check("p", files, []*ast.File{file}, nil)
 	assert.NoError(t, err, source)
+}
+
+// exportData opens the compiler's type information for a package.
+func exportData(path string) (io.ReadCloser, error) {
+	file, err := exec.Command("go", "list", "-export", "-f", "{{.Export}}", path).Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list %s: %w", path, err)
+	}
+	return os.Open(strings.TrimSpace(string(file)))
 }
 
 // The advice to keep working without the lock relies on these errors.
@@ -92,15 +119,6 @@ func startBrokenServer(t *testing.T) string {
 	return listener.Addr().String()
 }
 
-// exportData opens the compiler's type information for a package.
-func exportData(path string) (io.ReadCloser, error) {
-	file, err := exec.Command("go", "list", "-export", "-f", "{{.Export}}", path).Output()
-	if err != nil {
-		return nil, fmt.Errorf("go list %s: %w", path, err)
-	}
-	return os.Open(strings.TrimSpace(string(file)))
-}
-
 func TestAdvicePrintsOptionsThatTheClientAcceptsTogether(t *testing.T) {
 	functions := map[string]func(time.Duration) redlock.Option{
 		"WithTTL":           redlock.WithTTL,
@@ -110,9 +128,10 @@ func TestAdvicePrintsOptionsThatTheClientAcceptsTogether(t *testing.T) {
 		"WithMaxWait":       redlock.WithMaxWait,
 		"WithRejoinDelay":   redlock.WithRejoinDelay,
 	}
+	// This matches an option such as redlock.WithTTL(30*time.Second).
 	printed := regexp.MustCompile(`redlock\.(\w+)\((\d+)\*time\.(\w+)\)`)
 	locks := redlocktest.New(t)
-	tried := map[string]bool{}
+	tried := map[string]bool{} // many answers lead to the same options
 
 	forEachAdvice(t, func(_ Numbers, _ []Advice, text string) {
 		found := printed.FindAllStringSubmatch(text, -1)

@@ -9,9 +9,9 @@ import (
 )
 
 // mustSimulate compares the formula for one row and fault with simulated runs of the real client.
-func mustSimulate(t *testing.T, n Numbers, r Row, f Fault, size size) Check {
+func mustSimulate(t *testing.T, n Numbers, r Row, f Fault, budget size) Check {
 	t.Helper()
-	c, err := n.simulate(t.Context(), r, f, size)
+	c, err := n.simulate(t.Context(), r, f, budget)
 	require.NoError(t, err)
 	return c
 }
@@ -31,6 +31,7 @@ func TestSimulateExposesAFormulaThatIsTooLow(t *testing.T) {
 	assert.False(t, tooLow.Allows(c.DoubleRuns.Estimate), describeCheck(c))
 	assert.False(t, never.Allows(c.DoubleRuns.Estimate), describeCheck(c))
 
+	// The printed comparison must flag a disagreement.
 	c.Agrees = false
 	assert.Contains(t, Defaults().Compare([]Check{c}).String(), "TOO LOW")
 }
@@ -48,22 +49,23 @@ func TestSimulateCountsEachDoubleRunDuringAPartition(t *testing.T) {
 
 func TestSimulateRefusesWorkloadsThatAreTooLarge(t *testing.T) {
 	tests := []struct {
-		name    string
-		address string
-		wantKey string // the setting that the error blames
+		name     string
+		settings string
+		wantKey  string // the setting that the error blames
 	}{
 		{
-			name:    "too many jobs during a fault",
-			address: "clients=200,rate=450/s,work=1ms,round-trip=0.5ms,lease=1s,outage=1h,pause=1h,restart=1h,down-after=10min",
+			name: "too many jobs during a fault",
+			settings: "clients=200,rate=450/s,work=1ms,round-trip=0.5ms,lease=1s," +
+				"outage=1h,pause=1h,restart=1h,down-after=10min",
 			wantKey: "rate",
 		},
-		{name: "too many extensions", address: "work=1h,lease=1s,rate=1/day", wantKey: "work"},
-		{name: "too many clients", address: "clients=5000", wantKey: "clients"},
-		{name: "too many skipped jobs", address: "losers=skip,rate=1e5/s", wantKey: "rate"},
+		{name: "too many extensions", settings: "work=1h,lease=1s,rate=1/day", wantKey: "work"},
+		{name: "too many clients", settings: "clients=5000", wantKey: "clients"},
+		{name: "too many skipped jobs", settings: "losers=skip,rate=1e5/s", wantKey: "rate"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := Simulate(t.Context(), mustParse(t, tt.address))
+			_, err := Simulate(t.Context(), mustParse(t, tt.settings))
 
 			var fieldErr *FieldError
 			require.ErrorAs(t, err, &fieldErr)

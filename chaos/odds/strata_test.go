@@ -11,8 +11,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// checkStrata checks that the simulation's stratified sampling is unbiased. Its estimate must match
-// that of plain runs, in which jobs arrive at random and the fault occurs after a long warm-up.
+// checkStrata checks that the simulation's stratified sampling is unbiased. It samples only the risky
+// moments, and weights them by their probability. The result must match that of plain runs, in
+// which jobs arrive at random and the fault occurs after a long warm-up.
 func checkStrata(t *testing.T, n Numbers, row Row, fault Fault, runs int) {
 	var runner sim.Runner
 	defer runner.Close()
@@ -20,20 +21,23 @@ func checkStrata(t *testing.T, n Numbers, row Row, fault Fault, runs int) {
 	// The busier the lock, the longer its queue takes to reach a steady state.
 	warmUp := time.Duration(4 * float64(n.jobTime()) / math.Pow(1-n.load(), 2))
 
-	events := 0
+	withTwoHolders := 0
 	for range runs {
 		load := n.newLoad(row, fault, random)
 		load.Jobs = n.Jobs(random)
 		load.At.Offset = warmUp
 		outcome := runner.RunLoad(load)
 		if outcome.TwoHolders {
-			events++
+			withTwoHolders++
 		}
 	}
-	plain := sumOf(rareMiss, tally{weight: 1, events: events, runs: runs})
-	stratified := mustSimulate(t, n, row, fault, size{runs: runs, events: 1000 * runs}).TwoHolders
+	plain := sumOf(rareMiss, tally{weight: 1, events: withTwoHolders, runs: runs}) // a 99.99 % interval
 
-	assert.GreaterOrEqual(t, events, 20, "too few runs had two holders for a meaningful comparison")
+	const simulationEventsPerRun = 1000
+	budget := size{runs: runs, events: simulationEventsPerRun * runs}
+	stratified := mustSimulate(t, n, row, fault, budget).TwoHolders
+
+	assert.GreaterOrEqual(t, withTwoHolders, 20, "too few runs had two holders for a meaningful comparison")
 	assert.True(t, stratified.Overlaps(plain.Estimate),
 		"the intervals must overlap: stratified %v, plain %v", stratified, plain)
 }
