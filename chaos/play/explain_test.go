@@ -15,7 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 )
 
-// forEachCell runs each cell of the overview, and passes the run to a subtest.
+// forEachCell runs each cell of the README's table, and passes the run to a subtest. A cell is a
+// combination of a scenario, a lock and a guard.
 func forEachCell(t *testing.T, test func(*testing.T, overview.Row, *Run)) {
 	for _, row := range overview.Rows() {
 		for _, column := range overview.Columns() {
@@ -47,8 +48,18 @@ func (r *Run) repeatedAToken() bool {
 	return len(slices.Compact(slices.Clone(tokens))) < len(tokens)
 }
 
-// A run on real masters fails unless its cell has the expected outcome, so the playground agrees
-// with every run that passes.
+// assertContainsIff checks that text contains the phrase if and only if the condition is true.
+func assertContainsIff(t *testing.T, condition bool, text, phrase string, msgAndArgs ...any) {
+	t.Helper()
+	if condition {
+		assert.Contains(t, text, phrase, msgAndArgs...)
+	} else {
+		assert.NotContains(t, text, phrase, msgAndArgs...)
+	}
+}
+
+// Runs on real masters are checked against the same expected outcomes, so this test keeps the
+// playground consistent with them.
 func TestStoriesHaveTheVerdictOfTheirCells(t *testing.T) {
 	forEachCell(t, func(t *testing.T, row overview.Row, r *Run) {
 		scenario, err := scenarios.ByName(row.Scenario)
@@ -59,11 +70,13 @@ func TestStoriesHaveTheVerdictOfTheirCells(t *testing.T) {
 
 		assert.Equal(t, want, r.Outcome, r.Story)
 		assert.Equal(t, breaks, r.lostAnUpdate(), r.Story)
-		assert.Equal(t, breaks, strings.Contains(r.Verdict, "an update was lost"), r.Verdict)
+		assertContainsIff(t, breaks, r.Verdict, "an update was lost")
 		assert.Equal(t, onlyMasterIsDown, r.Stops, r.Story)
 	})
 }
 
+// Two valid leases require a faulty master that is the only one in both quorums. Fencing loses an
+// update only after both a wrong clock and data loss.
 func TestStoriesKeepTheGuarantees(t *testing.T) {
 	forEachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
 		faultyMaster := r.hasFault(chaos.FaultClock) || r.hasFault(chaos.FaultKill)
@@ -103,7 +116,7 @@ func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
 		refusedClient1 := r.has(func(e Event) bool { return e.Kind == chaos.Refused && e.Actor == "1" })
 
 		// The explanation may match each pattern only if the event happened.
-		optional := map[string]bool{
+		happenedByPattern := map[string]bool{
 			"is paused":                      r.hasFault(chaos.FaultPause),
 			"network delivers":               r.hasFault(chaos.FaultPacket),
 			"clock|expires early":            r.hasFault(chaos.FaultClock),
@@ -119,24 +132,16 @@ func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
 			"do not help":                    r.hadTwoHolders(),
 			"refuses client 1":               refusedClient1,
 		}
-		for pattern, happened := range optional {
+		for pattern, happened := range happenedByPattern {
 			if !happened {
 				assert.NotRegexp(t, pattern, r.Why, r.Story)
 			}
 		}
 
 		// It must also mention what the guard did.
-		required := map[string]bool{
-			"refuses":      r.hasKind(chaos.Refused),
-			"accepts both": r.Plan.Guard != chaos.NoGuard && r.lostAnUpdate(),
-		}
-		for phrase, happened := range required {
-			if happened {
-				assert.Contains(t, r.Why, phrase, r.Story)
-			} else {
-				assert.NotContains(t, r.Why, phrase, r.Story)
-			}
-		}
+		guardFailed := r.Plan.Guard != chaos.NoGuard && r.lostAnUpdate()
+		assertContainsIff(t, r.hasKind(chaos.Refused), r.Why, "refuses", r.Story)
+		assertContainsIff(t, guardFailed, r.Why, "accepts both", r.Story)
 	})
 }
 
@@ -160,7 +165,8 @@ func TestStoriesThatHoldWarnIfTheSearchFindsCorruption(t *testing.T) {
 		if r.Outcome != chaos.Holds || strings.Contains(r.Why, "no guarantee") {
 			return
 		}
-		plan := fmt.Sprintf("%s %s %s counter 2x1 0", r.Plan.Scheme, faultOfScenario[r.Scenario], r.Plan.Guard)
+		const workload = "counter 2x1 0" // two clients increment a counter once each, with seed 0
+		plan := fmt.Sprintf("%s %s %s %s", r.Plan.Scheme, faultOfScenario[r.Scenario], r.Plan.Guard, workload)
 
 		found, err := Search(plan, firstSeed, schedules)
 
@@ -176,13 +182,17 @@ func TestStoriesHaveASentenceForEachStep(t *testing.T) {
 	forEachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
 		for _, e := range r.Events {
 			assert.Regexp(t, sentence, e.Sentence, "event: %v", e.Event)
-			assert.Equal(t, e.Lost, strings.Contains(e.Sentence, "update is lost"), e.Sentence)
-			assert.Equal(t, e.Kind == chaos.Refused, strings.Contains(e.Sentence, "database refuses"), e.Sentence)
+			assertContainsIff(t, e.Lost, e.Sentence, "update is lost")
+			assertContainsIff(t, e.Kind == chaos.Refused, e.Sentence, "database refuses")
 		}
 	})
 }
 
 func TestOpenNamesTheFaultsThatALockIsNotExposedTo(t *testing.T) {
+	const (
+		cRestartsEmpty = "1@40ms:amnesia,C"
+		crashesTwice   = "1@1:crash 1@write:crash" // at its first step, and before its write
+	)
 	tests := []struct {
 		name     string
 		address  string
@@ -192,15 +202,15 @@ func TestOpenNamesTheFaultsThatALockIsNotExposedTo(t *testing.T) {
 		{name: "a clock jump on one master", address: "#play=clock-jump-alone,redlock-one,no-guard"},
 		{name: "a partition of one master", address: "#play=clock-jump,redlock-one,no-guard", wantNote: "no partition"},
 		{name: "a minority of one master", address: "#play=minority-down,single,no-guard", wantNote: "No fault happened"},
-		{name: "a master that the lock uses", address: PlanAddress("redlock" + twoClients + "1@40ms:amnesia,C")},
+		{name: "a master that the lock uses", address: PlanAddress("redlock" + twoClients + cRestartsEmpty)},
 		{
 			name:     "a master that the lock does not use",
-			address:  PlanAddress("single" + twoClients + "1@40ms:amnesia,C"),
+			address:  PlanAddress("single" + twoClients + cRestartsEmpty),
 			wantNote: "does not use master C",
 		},
 		{
 			name:     "a fault of a dead client",
-			address:  PlanAddress("redlock" + twoClients + "1@1:crash 1@write:crash"),
+			address:  PlanAddress("redlock" + twoClients + crashesTwice),
 			wantNote: "did not happen",
 		},
 	}

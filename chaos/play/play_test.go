@@ -27,6 +27,7 @@ func mustOpen(t *testing.T, address string) *Run {
 	return r
 }
 
+// Each of the playground's examples starts out safe, with a hint on how to break the lock.
 func TestExamplesHoldUntilTheReaderFollowsTheHint(t *testing.T) {
 	followHint := strings.NewReplacer(
 		",180ms", ",600ms", // a longer pause or delay
@@ -59,6 +60,8 @@ func TestOpenRunsEachScenarioAsExpected(t *testing.T) {
 	}
 }
 
+// The clients in oversell record no grants, so its history cannot show that no two of them held the
+// lock at once.
 func TestVerdictClaimsNothingAboutGrantsThatWereNotRecorded(t *testing.T) {
 	recorded := mustOpen(t, "#play=crash-alone,redlock,no-guard")
 	unrecorded := mustOpen(t, "#play=oversell,redlock,no-guard")
@@ -81,7 +84,12 @@ func TestTraceDoesNotChangeTheRun(t *testing.T) {
 }
 
 func TestTraceEndsAKeyWhenItExpiresOrIsLost(t *testing.T) {
-	const faults = "1@50ms:crash 1@60ms:amnesia,B 1@70ms:clock,C,100ms"
+	const (
+		holderCrashes  = "1@50ms:crash"
+		bRestartsEmpty = " 1@60ms:amnesia,B"
+		clockOfCJumps  = " 1@70ms:clock,C,100ms"
+		faults         = holderCrashes + bRestartsEmpty + clockOfCJumps
+	)
 	want := map[string]time.Duration{
 		"A": 420 * time.Millisecond, // the dead client's key expires
 		"B": 60 * time.Millisecond,  // the master restarts empty
@@ -100,7 +108,9 @@ func TestTraceEndsAKeyWhenItExpiresOrIsLost(t *testing.T) {
 }
 
 func TestDropLosesPacketsOnlyWhileItLasts(t *testing.T) {
-	r := mustOpen(t, PlanAddress("redlock/1"+twoClients+"1@1ms:drop,A,500ms"))
+	const dropFor500ms = "1@1ms:drop,A,500ms" // between client 1 and the only master
+
+	r := mustOpen(t, PlanAddress("redlock/1"+twoClients+dropFor500ms))
 
 	grant := slices.IndexFunc(r.Events, func(e Event) bool { return e.Kind == chaos.Acquired && e.Actor == "1" })
 	require.NotEqual(t, -1, grant, "client 1 never acquires the lock:\n%s", r.Story)
