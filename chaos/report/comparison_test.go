@@ -8,6 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
+// In comparisonRun, a pause breaks all ten locks that have a lease. The cases vary etcd's results.
 func TestComparisonConcludesOnlyWhatTheRunSupports(t *testing.T) {
 	const (
 		broke       = "A holder that paused past its lease broke "
@@ -16,7 +17,7 @@ func TestComparisonConcludesOnlyWhatTheRunSupports(t *testing.T) {
 		advisory    = "postgres-advisory did not run that scenario."
 	)
 
-	for _, test := range []struct {
+	tests := []struct {
 		name    string
 		etcd    chaos.Outcome // verdict of every run with etcd
 		partial string
@@ -43,19 +44,20 @@ func TestComparisonConcludesOnlyWhatTheRunSupports(t *testing.T) {
 			partial: "the run was limited",
 			want:    "",
 		},
-	} {
-		t.Run(test.name, func(t *testing.T) {
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			r := comparisonRun()
-			r.Meta.Partial = test.partial
+			r.Meta.Partial = tt.partial
 			for i, c := range r.Cells {
 				if c.Scheme == "etcd" {
-					r.Cells[i].Verdict = test.etcd
+					r.Cells[i].Verdict = tt.etcd
 				}
 			}
 
 			got := r.comparisonConclusion()
 
-			assert.Equal(t, test.want, got)
+			assert.Equal(t, tt.want, got)
 		})
 	}
 }

@@ -8,14 +8,20 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
+// Names and messages can come from a lock program, a server or a results file.
 func TestOutputsEscapeUntrustedText(t *testing.T) {
 	// HTML, Markdown, terminal control codes and a right-to-left override.
-	const outside = "<img src=x> [a](b) **bold** `tick` http://x\n# title \x1b[2J\u009b\u202e"
-	plain, _ := madeUpRun(1, 1)
+	const untrusted = "<img src=x> [a](b) **bold** `tick` http://x\n# title \x1b[2J\u009b\u202e"
+	appendUntrusted := func(text string) string {
+		if text == Live || text == Sim {
+			return text // these names select a section
+		}
+		return text + untrusted
+	}
+	plain, _ := madeUpRun(runSize{searchedFaults: 1})
 
 	for _, r := range []Results{plain, comparisonRun()} {
-		// Append it to every text in the results, except the names that select a section.
-		r = r.escaped(func(text string) string { return text + textIf(text != Live && text != Sim, outside) })
+		r = r.escaped(appendUntrusted) // applies the function to every text in the results
 
 		markdown := render(t, r.Markdown) + render(t, r.Tables) + render(t, r.Claims)
 		terminal := render(t, r.Terminal) + render(t, r.escaped(oneLine).printMatrices)
@@ -31,7 +37,7 @@ func TestOutputsEscapeUntrustedText(t *testing.T) {
 			assertAbsent(t, terminal, code)
 		}
 		assertAbsent(t, page, "<img src=x")
-		assert.Contains(t, r.Cells[0].Scheme, outside, "rendering must not modify the results")
+		assert.Contains(t, r.Cells[0].Scheme, untrusted, "rendering must not modify the results")
 	}
 }
 

@@ -17,23 +17,27 @@ import (
 // other example shows.
 type example struct {
 	name    string
-	reports string // file names, separated by spaces
+	reports []string // file names
 	run     func() (Results, []Story)
 }
 
 var examples = []example{
-	{name: "complete", reports: "terminal.txt odds.txt results.md tables.md page.txt timeline.svg", run: completeRun},
-	{name: "answered", reports: "terminal.txt results.md", run: answeredRun},
-	{name: "claims", reports: "claims.md", run: claimsRun},
-	{name: "comparison", reports: "terminal.txt results.md", run: annotatedComparisonRun},
-	{name: "one-scenario", reports: "terminal.txt", run: oneScenarioRun},
-	{name: "search", reports: "terminal.txt results.md", run: runWithCells(
+	{
+		name:    "complete",
+		reports: []string{"terminal.txt", "odds.txt", "results.md", "tables.md", "page.txt", "timeline.svg"},
+		run:     completeRun,
+	},
+	{name: "answered", reports: []string{"terminal.txt", "results.md"}, run: answeredRun},
+	{name: "claims", reports: []string{"claims.md"}, run: claimsRun},
+	{name: "comparison", reports: []string{"terminal.txt", "results.md"}, run: annotatedComparisonRun},
+	{name: "one-scenario", reports: []string{"terminal.txt"}, run: oneScenarioRun},
+	{name: "search", reports: []string{"terminal.txt", "results.md"}, run: runWithCells(
 		Cell{
 			World: Sim, Fault: "client-pause", Scheme: fiveMasters,
 			Guard: chaos.GuardWrites, Verdict: chaos.Holds, Expected: chaos.Holds,
 		},
 	)},
-	{name: "matrix", reports: "matrix.md", run: runWithCells(
+	{name: "matrix", reports: []string{"matrix.md"}, run: runWithCells(
 		Cell{
 			World: Sim, Fault: "client-pause", Scheme: fiveMasters,
 			Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Breaks,
@@ -51,8 +55,12 @@ var examples = []example{
 			Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Breaks,
 		},
 	)},
-	{name: "unexpected", reports: "terminal.txt tables.md", run: runWithCells(newCell(chaos.Holds, chaos.Breaks))},
-	{name: "other-resource", reports: "terminal.txt tables.md", run: runWithCells(
+	{
+		name:    "unexpected",
+		reports: []string{"terminal.txt", "tables.md"},
+		run:     runWithCells(newCell(chaos.Holds, chaos.Breaks)),
+	},
+	{name: "other-resource", reports: []string{"terminal.txt", "tables.md"}, run: runWithCells(
 		Cell{
 			World: Live, Fault: "gc-pause/redis", Resource: "redis", Scheme: fiveMasters,
 			Guard: chaos.NoGuard, Verdict: chaos.Breaks, Expected: chaos.Breaks,
@@ -62,25 +70,37 @@ var examples = []example{
 			Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Holds,
 		},
 	)},
-	{name: "unguarded", reports: "terminal.txt results.md tables.md", run: runWithCells(
-		Cell{World: Live, Fault: "gc-pause", Scheme: plainLock, Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks},
-		Cell{World: Live, Fault: "gc-pause", Scheme: plainLock, Guard: chaos.GuardCAS, Verdict: chaos.Holds},
+	{name: "unguarded", reports: []string{"terminal.txt", "results.md", "tables.md"}, run: runWithCells(
+		Cell{
+			World: Live, Fault: "gc-pause", Scheme: plainLock,
+			Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks,
+		},
+		Cell{
+			World: Live, Fault: "gc-pause", Scheme: plainLock,
+			Guard: chaos.GuardCAS, Verdict: chaos.Holds,
+		},
 		Cell{
 			World: Live, Fault: "late-extend", Scheme: "blind-del",
 			Guard: chaos.NoGuard, Verdict: chaos.Breaks, Overlaps: 1,
 		},
-		Cell{World: Live, Fault: "mail-twice", Scheme: "redlock-watchdog", Guard: chaos.GuardCAS, Verdict: chaos.Breaks},
+		Cell{
+			World: Live, Fault: "mail-twice", Scheme: "redlock-watchdog",
+			Guard: chaos.GuardCAS, Verdict: chaos.Breaks,
+		},
 		Cell{
 			World: Live, Fault: "setnx-crash", Scheme: "setnx", Guard: chaos.NoGuard,
 			Verdict: chaos.Breaks, Others: "1 client never got the lock",
 		},
-		Cell{World: Sim, Fault: "eviction", Scheme: "redlock-shared", Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks},
+		Cell{
+			World: Sim, Fault: "eviction", Scheme: "redlock-shared",
+			Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks,
+		},
 	)},
 }
 
 // completeRun returns a run with scenarios, a search and measurements, for two locks.
 func completeRun() (Results, []Story) {
-	r, stories := madeUpRun(3, 1)
+	r, stories := madeUpRun(runSize{searchedFaults: 1})
 	r.Pauses = []Pauses{{Watched: time.Minute, Longest: 3 * ms}, {Watched: time.Minute, Longest: 250 * ms, Workers: 2}}
 	r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Scheme != plainLock && c.Scheme != fiveMasters })
 	return r, stories
@@ -104,7 +124,7 @@ func annotatedComparisonRun() (Results, []Story) {
 
 // oneScenarioRun returns a run that was limited to gc-pause.
 func oneScenarioRun() (Results, []Story) {
-	r, stories := madeUpRun(1, 0)
+	r, stories := smallestRun()
 	r.Meta.Partial = "the run was limited to the scenario gc-pause"
 	r.Table, r.Measures = nil, nil
 	r.Cells = r.Cells[:2*len(fixtureGuards)] // the first scenario has two locks
@@ -119,6 +139,7 @@ func runWithCells(all ...Cell) func() (Results, []Story) {
 	return func() (Results, []Story) { return Results{Cells: all}, nil }
 }
 
+// The files are in testdata/golden. To rewrite them, run go test ./chaos/report -run Golden -update.
 func TestReportsMatchTheirGoldenFiles(t *testing.T) {
 	texts := map[string]string{}
 	for _, e := range examples {
@@ -136,7 +157,7 @@ func TestReportsMatchTheirGoldenFiles(t *testing.T) {
 				return err
 			},
 		}
-		for name := range strings.FieldsSeq(e.reports) {
+		for _, name := range e.reports {
 			texts[e.name+"/"+name] = render(t, reports[name])
 		}
 	}

@@ -21,10 +21,10 @@ import (
 
 const ms = time.Millisecond
 
-// gcPause returns a history of the scenario gc-pause. Client 1's stale write loses an update,
-// unless the resource is guarded.
-func gcPause(guarded bool) chaos.History {
-	h := chaos.History{
+// unfencedPause returns a history of the scenario gc-pause, in which client 1's stale write loses
+// an update.
+func unfencedPause() chaos.History {
+	return chaos.History{
 		{At: 2 * ms, Actor: "1", Kind: chaos.Asked},
 		{At: 4 * ms, Actor: "1", Kind: chaos.Acquired, Token: 33, Until: 398 * ms},
 		{At: 5 * ms, Actor: "1", Kind: chaos.Read, Token: 33},
@@ -42,12 +42,15 @@ func gcPause(guarded bool) chaos.History {
 		{At: 414 * ms, Actor: "2", Kind: chaos.Left},
 		{At: 415 * ms, Actor: "1", Kind: chaos.Left},
 	}
-	if guarded {
-		staleWrite := slices.IndexFunc(h, func(e chaos.Event) bool { return e.Stale })
-		h[staleWrite] = chaos.Event{
-			At: 412 * ms, Actor: "1", Kind: chaos.Refused, Op: chaos.Wrote,
-			Token: 33, Value: 1, Text: "stale fencing token: 33 is smaller than 34",
-		}
+}
+
+// fencedPause is like unfencedPause, but the resource refuses the stale write.
+func fencedPause() chaos.History {
+	h := unfencedPause()
+	staleWrite := slices.IndexFunc(h, func(e chaos.Event) bool { return e.Stale })
+	h[staleWrite] = chaos.Event{
+		At: 412 * ms, Actor: "1", Kind: chaos.Refused, Op: chaos.Wrote,
+		Token: 33, Value: 1, Text: "stale fencing token: 33 is smaller than 34",
 	}
 	return h
 }
@@ -88,12 +91,13 @@ func longHistory() chaos.History {
 	h := chaos.History{
 		{At: 1 * ms, Actor: "4", Kind: chaos.Began, Fault: "pause", Text: "is stopped for 913ms, before its read"},
 	}
-	for i := range 200 {
-		at, who := time.Duration(2+4*i)*ms, fmt.Sprint(1+i%3)
+	const writes, lostWrite = 200, 120
+	for i := range writes {
+		at, client := time.Duration(2+4*i)*ms, fmt.Sprint(1+i%3)
 		h = append(h,
-			chaos.Event{At: at, Actor: who, Kind: chaos.Acquired, Token: 1},
-			chaos.Event{At: at + ms, Actor: who, Kind: chaos.Wrote, Value: 200 - i, Lost: i == 120},
-			chaos.Event{At: at + 2*ms, Actor: who, Kind: chaos.Left})
+			chaos.Event{At: at, Actor: client, Kind: chaos.Acquired, Token: 1},
+			chaos.Event{At: at + ms, Actor: client, Kind: chaos.Wrote, Value: writes - i, Lost: i == lostWrite},
+			chaos.Event{At: at + 2*ms, Actor: client, Kind: chaos.Left})
 	}
 	return h
 }
@@ -110,12 +114,23 @@ var (
 // fixtureTable returns the odds for the default settings.
 func fixtureTable() *odds.Table { return new(odds.Compute(odds.Defaults())) }
 
-// largestRun returns a made-up run of the largest realistic size.
-func largestRun() (Results, []Story) { return madeUpRun(33, 20) }
+// A runSize says what a made-up run has in addition to its four basic scenarios.
+type runSize struct {
+	extraScenarios int
+	searchedFaults int
+}
 
-// madeUpRun returns a run with measurements, the given number of scenarios on real servers (but at
-// least four), and a search of the given number of faults.
-func madeUpRun(scenarioCount, faultCount int) (Results, []Story) {
+// smallestRun returns a made-up run with four scenarios and no search.
+func smallestRun() (Results, []Story) { return madeUpRun(runSize{}) }
+
+// largestRun returns a made-up run of the largest realistic size.
+func largestRun() (Results, []Story) {
+	return madeUpRun(runSize{extraScenarios: 29, searchedFaults: 20})
+}
+
+// madeUpRun returns a run with measurements, scenarios on real servers, and optionally a search.
+func madeUpRun(size runSize) (Results, []Story) {
+	allGranted, noneGranted := Availability{Granted: 20, Tried: 20}, Availability{Tried: 20}
 	r := Results{
 		Meta: Meta{
 			Commit: "0123456789ab", Go: "go1.26.8", Redis: "redis-server 7.0.15", Nodes: "process",
@@ -129,34 +144,41 @@ func madeUpRun(scenarioCount, faultCount int) (Results, []Story) {
 				AcquireP50MS: .11,
 				AcquireP99MS: .42,
 				AcquireN:     200,
-				Down:         grantedOf(20, 20, 0),
+				Down:         []Availability{allGranted, noneGranted},
 				FailoverMS:   812,
 				Latency: []Latency{
-					{RoundTripMS: 0, AcquireMS: sample(.11, .01)},
-					{RoundTripMS: 10, AcquireMS: sample(10.12, .1)},
+					{RoundTripMS: 0, AcquireMS: Sample{Median: .11, Noise: .01}},
+					{RoundTripMS: 10, AcquireMS: Sample{Median: 10.12, Noise: .1}},
 				},
-				PairsPerS: sample(5000, 500),
+				PairsPerS: Sample{Median: 5000, Noise: 500},
 			},
-			{Scheme: "redlock", AcquireP50MS: .34, AcquireP99MS: 1.2, AcquireN: 200, Down: grantedOf(20, 20, 20, 20, 0)},
+			{
+				Scheme:       "redlock",
+				AcquireP50MS: .34,
+				AcquireP99MS: 1.2,
+				AcquireN:     200,
+				Down:         []Availability{allGranted, allGranted, allGranted, noneGranted},
+			},
 		},
 	}
-	liveCells, liveStories := madeUpScenarios(scenarioCount)
-	simCells, simStories := madeUpSearch(faultCount)
+	liveCells, liveStories := madeUpScenarios(size.extraScenarios)
+	simCells, simStories := madeUpSearch(size.searchedFaults)
 	r.Cells = slices.Concat(liveCells, simCells)
 	return r, slices.Concat(liveStories, simStories)
 }
 
 // madeUpScenarios returns cells of runs on real servers, each with a story. For variety, the
 // scenarios cycle through two to five locks, and through the guard that they need.
-func madeUpScenarios(scenarioCount int) (cells []Cell, stories []Story) {
+func madeUpScenarios(extra int) (cells []Cell, stories []Story) {
 	scenarios := []string{"gc-pause", "gc-pause-before-write-of-2", "clock-jump", "oversell"}
-	for i := len(scenarios); i < scenarioCount; i++ {
-		scenarios = append(scenarios, fmt.Sprintf("scenario-number-%d", i+1))
+	for range extra {
+		scenarios = append(scenarios, fmt.Sprintf("scenario-number-%d", len(scenarios)+1))
 	}
 	schemes := []string{"single", "redlock", "redlock-naive", "setnx", "no-lock"}
 
 	for i, scenario := range scenarios {
-		for _, scheme := range schemes[:2+i%4] {
+		lockCount, neededStrength := 2+i%4, 1+i%3
+		for _, scheme := range schemes[:lockCount] {
 			for strength, guard := range fixtureGuards {
 				c := Cell{
 					World: Live, Scheme: scheme, Fault: scenario, Guard: guard,
@@ -164,7 +186,7 @@ func madeUpScenarios(scenarioCount int) (cells []Cell, stories []Story) {
 				}
 				c.Replay = fmt.Sprintf("make chaos NODES=process SCENARIO=%s SCHEME=%s GUARD=%s",
 					scenario, scheme, guard)
-				protected := strength > i%3
+				protected := strength >= neededStrength
 				if protected {
 					c.Verdict, c.Refusals = chaos.Holds, 1
 				} else {
@@ -196,9 +218,11 @@ func madeUpHistory(scenario string, guarded bool) chaos.History {
 		return clockJump()
 	case "oversell":
 		return longHistory()
-	default:
-		return gcPause(guarded)
 	}
+	if guarded {
+		return fencedPause()
+	}
+	return unfencedPause()
 }
 
 // madeUpSearch returns cells of a search, and a story for each one that breaks. The guard that a
@@ -222,7 +246,7 @@ func madeUpSearch(faultCount int) (cells []Cell, stories []Story) {
 					stories = append(stories, Story{
 						Key:    c.Key(),
 						About:  "a client, or two, stop for longer than the lease",
-						Events: gcPause(false),
+						Events: unfencedPause(),
 					})
 				}
 				cells = append(cells, c)
@@ -238,7 +262,7 @@ const oldHolderFirst = "gc-pause-before-write-of-2"
 // comparisonRun returns a made-up run that compares our locks with those of other libraries and
 // systems.
 func comparisonRun() Results {
-	r, _ := madeUpRun(0, 0)
+	r, _ := smallestRun()
 	r.Cells, r.Table = nil, nil
 	r.Locks = []Lock{
 		{Name: "redsync", Like: []string{fiveMasters}, System: "redis", Servers: 5},
@@ -269,8 +293,8 @@ func madeUpMeasures(l Lock) Measures {
 		AcquireP50MS: acquire[l.Name],
 		FailoverMS:   failover[l.Name],
 		Latency: []Latency{
-			{RoundTripMS: 0, AcquireMS: sample(acquire[l.Name], .1)},
-			{RoundTripMS: 10, AcquireMS: sample(acquire[l.Name]+20, .2)},
+			{RoundTripMS: 0, AcquireMS: Sample{Median: acquire[l.Name], Noise: .1}},
+			{RoundTripMS: 10, AcquireMS: Sample{Median: acquire[l.Name] + 20, Noise: .2}},
 		},
 	}
 	for down := range l.Servers + 1 {
@@ -282,56 +306,95 @@ func madeUpMeasures(l Lock) Measures {
 	return m
 }
 
-// comparisonCells returns the cells of comparisonRun.
-func comparisonCells(schemes []string) (cells []Cell) {
-	const (
-		none   = chaos.NoGuard
-		token  = chaos.GuardReadsWrites
-		cas    = chaos.GuardCAS
-		skip   = ""           // the lock did not run the scenario
-		cannot = "impossible" // the lock cannot run the scenario
-	)
-	afterExpiry := []chaos.Guard{skip, token, token, token, cas, cas, cas, cas, token, token, token, cannot}
-	rows := []struct {
-		fault string
-		needs []chaos.Guard // for each scheme in order, the weakest guard with which it holds
-		why   string        // why some locks cannot run the scenario
-	}{
+// cannotRun takes the place of a guard if a lock cannot run a scenario.
+const cannotRun chaos.Guard = "impossible"
+
+// A comparisonRow is the made-up result of one scenario.
+type comparisonRow struct {
+	fault string
+	needs locksByGuard
+	why   string // why the scenario is impossible for some locks
+}
+
+// locksByGuard lists each lock under the weakest guard with which it holds. A lock that is not
+// listed did not run.
+type locksByGuard map[chaos.Guard][]string
+
+func (l locksByGuard) guardOf(lock string) (guard chaos.Guard, ran bool) {
+	for guard, locks := range l {
+		if slices.Contains(locks, lock) {
+			return guard, true
+		}
+	}
+	return "", false
+}
+
+// comparisonRows returns the results of comparisonRun.
+func comparisonRows() []comparisonRow {
+	ours := []string{plainLock, oneMaster, fiveMasters}
+	redisLibraries := []string{"redsync", "redislock", "rueidislock", "redisson"}
+	withTokens := slices.Concat(ours, []string{"etcd", "zookeeper", "postgres-row"})
+	withoutLease := []string{"postgres-advisory"}
+	afterExpiry := locksByGuard{
+		chaos.GuardReadsWrites: withTokens,
+		chaos.GuardCAS:         redisLibraries,
+		cannotRun:              withoutLease,
+	}
+
+	return []comparisonRow{
 		{fault: "gc-pause", needs: afterExpiry, why: "the lock has no lease"},
 		{fault: "delayed-write", needs: afterExpiry, why: "the lock has no lease"},
 		{fault: oldHolderFirst, needs: afterExpiry, why: "the lock has no lease"},
-		{fault: "clock-jump", needs: []chaos.Guard{skip, token, token, token, cas, cas, none, none}},
-		{fault: "eviction", needs: []chaos.Guard{skip, token, token, token, cas, cas, cas, cas}},
-		{fault: "oversell", needs: []chaos.Guard{cas, token, token, token, cas, cas, cas, cas, token, token, token, none}},
-		{
-			fault: "server-clock-jump",
-			needs: []chaos.Guard{skip, token, token, token, cas, cas, cas, cas, cannot, none, token, none},
-			why:   "a Go program has no clock that can jump",
-		},
-		{
-			fault: "minority-down",
-			needs: []chaos.Guard{skip, cannot, cannot, none, cas, cannot, cannot, cannot, none, none, cannot, cannot},
-			why:   "a single server has no minority",
-		},
-		{
-			fault: "majority-down",
-			needs: []chaos.Guard{skip, none, none, none, none, none, none, none, none, none, none, none},
-		},
+		{fault: "clock-jump", needs: locksByGuard{
+			chaos.NoGuard:          {"rueidislock", "redisson"},
+			chaos.GuardReadsWrites: ours,
+			chaos.GuardCAS:         {"redsync", "redislock"},
+		}},
+		{fault: "eviction", needs: locksByGuard{
+			chaos.GuardReadsWrites: ours,
+			chaos.GuardCAS:         redisLibraries,
+		}},
+		{fault: "oversell", needs: locksByGuard{
+			chaos.NoGuard:          withoutLease,
+			chaos.GuardReadsWrites: withTokens,
+			chaos.GuardCAS:         append([]string{noLock}, redisLibraries...),
+		}},
+		{fault: "server-clock-jump", why: "a Go program has no clock that can jump", needs: locksByGuard{
+			chaos.NoGuard:          {"zookeeper", "postgres-advisory"},
+			chaos.GuardReadsWrites: append([]string{"postgres-row"}, ours...),
+			chaos.GuardCAS:         redisLibraries,
+			cannotRun:              {"etcd"},
+		}},
+		{fault: "minority-down", why: "a single server has no minority", needs: locksByGuard{
+			chaos.NoGuard:  {fiveMasters, "etcd", "zookeeper"},
+			chaos.GuardCAS: {"redsync"},
+			cannotRun: {
+				plainLock, oneMaster, "redislock", "rueidislock", "redisson", "postgres-row", "postgres-advisory",
+			},
+		}},
+		{fault: "majority-down", needs: locksByGuard{
+			chaos.NoGuard: slices.Concat(withTokens, redisLibraries, withoutLease),
+		}},
 	}
+}
+
+// comparisonCells expands comparisonRows into a cell for each lock and guard.
+func comparisonCells(schemes []string) (cells []Cell) {
 	withoutTokens := []string{"redsync", "redislock", "rueidislock", "redisson", "postgres-advisory"}
 
-	for _, row := range rows {
-		for i, needed := range row.needs {
+	for _, row := range comparisonRows() {
+		for _, scheme := range schemes {
+			needed, ran := row.needs.guardOf(scheme)
 			for strength, guard := range fixtureGuards {
-				lacksTokens := guard.UsesTokens() && slices.Contains(withoutTokens, schemes[i])
-				if needed == skip || lacksTokens {
+				lacksTokens := guard.UsesTokens() && slices.Contains(withoutTokens, scheme)
+				if !ran || lacksTokens {
 					continue
 				}
 				c := Cell{
-					World: Live, Scheme: schemes[i], Fault: row.fault, Guard: guard,
+					World: Live, Scheme: scheme, Fault: row.fault, Guard: guard,
 					Workload: "counter", Runs: 1, Verdict: chaos.Breaks, Overlaps: 1,
 				}
-				if needed == cannot {
+				if needed == cannotRun {
 					c.Verdict, c.Expected, c.Why = chaos.Inconclusive, chaos.Inconclusive, row.why
 				} else if strength >= slices.Index(fixtureGuards, needed) {
 					c.Verdict = chaos.Holds

@@ -28,15 +28,19 @@ func makeResults(t *testing.T, r Results, properties string) (read func(page str
 	}
 
 	folder := t.TempDir()
-	for name, text := range map[string]string{
+	files := map[string]string{
+		// These stand in for the programs and results that the script needs.
 		".ci/properties":              "#!/bin/sh\n" + properties,
 		"out/chaos":                   "#!/bin/sh\ncat out/report.md",
 		"out/report.md":               render(t, r.Markdown),
 		"out/comparison/results.json": `[{"scheme": "etcd"}, {"scheme": "zookeeper"}]`,
-		"docs/results/properties.md":  "old",
-		"RESULTS.md":                  "old",
-		"README.md":                   readmeTop + "old\n" + readmeBottom,
-	} {
+
+		// The script rewrites these pages.
+		"docs/results/properties.md": "old",
+		"RESULTS.md":                 "old",
+		"README.md":                  readmeTop + "old\n" + readmeBottom,
+	}
+	for name, text := range files {
 		path := filepath.Join(folder, name)
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o755))
@@ -57,6 +61,7 @@ func makeResults(t *testing.T, r Results, properties string) (read func(page str
 const passingProperties = `echo "| the table |" >"$2"; echo "every story"; echo PASS`
 
 func TestMakeResultsCopiesTheWholeOverviewIntoTheREADME(t *testing.T) {
+	// A run without our own locks supports no conclusion, so its overview starts differently.
 	withoutConclusion := overviewRun()
 	for i := range withoutConclusion.Cells {
 		withoutConclusion.Cells[i].Scheme = plainLock

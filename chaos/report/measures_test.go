@@ -8,7 +8,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check/figures"
 )
 
+// A failover time that omits the time to detect the failure would make one Redis look too good.
 func TestTimeWithoutLockShowsWhetherItIncludesDetection(t *testing.T) {
+	// Measures.Down has an entry for each number of stopped masters, starting with none.
+	allGranted, noneGranted := Availability{Granted: 5, Tried: 5}, Availability{Tried: 5}
 	sentinel := []figures.Failover{{MS: 31900, DownAfterMS: 30000}, {MS: 2300, DownAfterMS: 1000, Missed: 1}}
 	tests := []struct {
 		name     string
@@ -17,7 +20,7 @@ func TestTimeWithoutLockShowsWhetherItIncludesDetection(t *testing.T) {
 	}{
 		{
 			name:     "quorum survives",
-			measures: Measures{FailoverMS: 17, Down: grantedOf(5, 5, 5, 5, 0)},
+			measures: Measures{FailoverMS: 17, Down: []Availability{allGranted, allGranted, allGranted, noneGranted}},
 			want:     "17 ms",
 		},
 		{
@@ -27,7 +30,7 @@ func TestTimeWithoutLockShowsWhetherItIncludesDetection(t *testing.T) {
 		},
 		{
 			name:     "one master, stored by an earlier release",
-			measures: Measures{FailoverMS: 52, Down: grantedOf(5, 5, 0)},
+			measures: Measures{FailoverMS: 52, Down: []Availability{allGranted, noneGranted}},
 			want:     "detection + 52 ms",
 		},
 		{
@@ -45,13 +48,16 @@ func TestTimeWithoutLockShowsWhetherItIncludesDetection(t *testing.T) {
 }
 
 func TestAvailabilityTableNamesTheServersOfEachLock(t *testing.T) {
-	for scheme, want := range map[string]string{fiveMasters: "5 Redis", "etcd": "3 etcd", "unknown": "Redis"} {
+	const serversColumn = 1
+	wantByScheme := map[string]string{fiveMasters: "5 Redis", "etcd": "3 etcd", "unknown": "Redis"}
+
+	for scheme, want := range wantByScheme {
 		r := comparisonRun()
 		r.Measures = []Measures{{Scheme: scheme}}
 
 		row := r.availabilityTable()[1] // below the header
 
-		assert.Equal(t, want, row[1], "servers of %s", scheme)
+		assert.Equal(t, want, row[serversColumn], "servers of %s", scheme)
 	}
 }
 
@@ -64,15 +70,4 @@ func TestClusterSizeNoteNamesOnlyMeasuredSystems(t *testing.T) {
 	for _, output := range outputs {
 		assertContainsAll(t, output, "etcd ran with three members", "Five members tolerate two failures")
 	}
-}
-
-func sample(median, noise float64) Sample { return Sample{Median: median, Noise: noise} }
-
-// grantedOf returns an availability for each number of masters that are down, starting with none.
-// Each has the same number of attempts.
-func grantedOf(tried int, granted ...int) (all []Availability) {
-	for _, n := range granted {
-		all = append(all, Availability{Granted: n, Tried: tried})
-	}
-	return all
 }

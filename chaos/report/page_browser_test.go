@@ -40,14 +40,14 @@ var browser struct {
 	once sync.Once
 	ctx  context.Context
 	err  error
-	end  func() error
+	stop func() error
 }
 
 func TestMain(m *testing.M) {
 	status := m.Run()
-	if browser.end != nil {
-		if err := browser.end(); err != nil {
-			fmt.Fprintln(os.Stderr, "end the browser:", err)
+	if browser.stop != nil {
+		if err := browser.stop(); err != nil {
+			fmt.Fprintln(os.Stderr, "stop the browser:", err)
 			status = 1
 		}
 	}
@@ -56,15 +56,15 @@ func TestMain(m *testing.M) {
 
 // startBrowser starts the shared browser from the given executable.
 func startBrowser(path string) {
-	// Chromium calls its maker's services even with chromedp's defaults. The rule blocks every
-	// host, numeric ones too.
+	// Chromium contacts Google's services even with chromedp's defaults. The rule blocks every
+	// host, including IP addresses.
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox,
 		chromedp.Flag("host-resolver-rules", "MAP * ^NOTFOUND"), chromedp.Flag("no-proxy-server", true),
 		chromedp.Flag("disable-component-update", true))
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	browser.ctx, _ = chromedp.NewContext(allocator)
 	browser.err = chromedp.Run(browser.ctx)
-	browser.end = func() error {
+	browser.stop = func() error {
 		defer stop()
 		return chromedp.Cancel(browser.ctx)
 	}
@@ -127,7 +127,7 @@ func evaluate[T any](t *testing.T, tab *tab, expression string) (value T) {
 // smallPage saves a page with only a few stories, because a browser is slow to load hundreds.
 func smallPage(t *testing.T) (path string) {
 	t.Helper()
-	r, stories := madeUpRun(8, 3)
+	r, stories := madeUpRun(runSize{extraScenarios: 4, searchedFaults: 3})
 	return savePage(t, r, stories)
 }
 
@@ -198,17 +198,21 @@ func TestPageHasTheTableOnItsFirstScreen(t *testing.T) {
 	r, stories := answeredRun()
 	path := savePage(t, r, stories)
 
-	for width, height := range map[int64]int64{360: 740, phoneWidth: windowHeight, 1366: 768} {
-		tab := open(path, width, height)
-		last := ".overview"
-		if width > height { // the sentences stand beside the table
-			last = ".overview, .opening ol"
-		}
+	screens := []struct {
+		width, height int64
+		mustFit       string // a CSS selector
+	}{
+		{width: 360, height: 740, mustFit: ".overview"},
+		{width: phoneWidth, height: windowHeight, mustFit: ".overview"},
+		{width: 1366, height: 768, mustFit: ".overview, .opening ol"}, // a laptop shows the advice beside the table
+	}
+	for _, screen := range screens {
+		tab := open(path, screen.width, screen.height)
 
 		bottoms := evaluate[[]float64](t, tab,
-			`[...document.querySelectorAll('`+last+`')].map(e => e.getBoundingClientRect().bottom)`)
-		require.NotEmpty(t, bottoms, "the page lacks %s", last)
-		assert.LessOrEqual(t, slices.Max(bottoms), float64(height), "bottom of %s at %dx%d", last, width, height)
+			`[...document.querySelectorAll('`+screen.mustFit+`')].map(e => e.getBoundingClientRect().bottom)`)
+		require.NotEmpty(t, bottoms, "the page lacks %s", screen.mustFit)
+		assert.LessOrEqual(t, slices.Max(bottoms), float64(screen.height), "bottom edge on %+v", screen)
 		tab.assertFits(t)
 	}
 }

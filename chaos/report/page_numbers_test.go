@@ -34,7 +34,7 @@ func (p player) enter(field, text string) {
 }
 
 func TestPageShowsOnlyTheQuestionsAndTheVerdictBelowThePlayground(t *testing.T) {
-	r, stories := madeUpRun(2, 0)
+	r, stories := smallestRun()
 	p := openPlayground(t, desktopWidth, func(path string, e *play.Engine) error {
 		return SaveHTML(path, r, stories, e)
 	})
@@ -96,7 +96,7 @@ func TestPageAndCommandGiveTheSameAdviceForEachPreset(t *testing.T) {
 }
 
 func TestPageTakesTheNumbersFromItsAddress(t *testing.T) {
-	r, _ := madeUpRun(2, 0)
+	r, _ := smallestRun()
 	p := openPlayground(t, phoneWidth, func(path string, e *play.Engine) error { return SaveHTML(path, r, nil, e) })
 	p.awaitVisible("#n-sheet", r.Table.Settings())
 	p.click("#n-sheet summary")
@@ -113,7 +113,7 @@ func TestPageTakesTheNumbersFromItsAddress(t *testing.T) {
 }
 
 func TestPageShowsTheRecordedTableWithoutScriptsOrEngine(t *testing.T) {
-	r, _ := madeUpRun(2, 0)
+	r, _ := smallestRun()
 	for _, withEngine := range []bool{true, false} {
 		p := openPlayground(t, phoneWidth, func(path string, e *play.Engine) error {
 			if !withEngine {

@@ -17,7 +17,9 @@ func TestHTMLOverviewLinksEachCellToItsRecord(t *testing.T) {
 
 	body := pageBody(t, r, stories)
 
-	links := regexp.MustCompile(`<td[^>]*><a href="#([^"]+)">([^<]+)</a>`).FindAllStringSubmatch(body, -1)
+	// Each match is a link in a table cell, with its target and text. They follow the order of the cells.
+	cellLink := regexp.MustCompile(`<td[^>]*><a href="#([^"]+)">([^<]+)</a>`)
+	links := cellLink.FindAllStringSubmatch(body, -1)
 	for _, row := range allRows(r) {
 		for _, c := range row.Cells {
 			require.NotEmpty(t, links, "%v has no link", c.Key)

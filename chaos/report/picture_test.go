@@ -18,16 +18,14 @@ var pictured = Key{World: Live, Scheme: fiveMasters, Fault: "gc-pause", Guard: c
 func TestPictureIsWellFormed(t *testing.T) {
 	var svg bytes.Buffer
 
-	err := Picture(&svg, []Story{{Key: pictured, Events: gcPause(false)}})
+	err := Picture(&svg, []Story{{Key: pictured, Events: unfencedPause()}})
 
 	require.NoError(t, err)
 	assert.NoError(t, xml.Unmarshal(svg.Bytes(), new(struct{})))
 }
 
 func TestPictureRefusesARunWithoutALostUpdate(t *testing.T) {
-	const guarded = true
-
-	err := Picture(io.Discard, []Story{{Key: pictured, Events: gcPause(guarded)}})
+	err := Picture(io.Discard, []Story{{Key: pictured, Events: fencedPause()}})
 
 	assert.Error(t, err, "the picture would claim a lost update")
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
+// A progress defect, such as a starved waiter, corrupts no data. Each report mentions it once.
 func TestOutputsShowProgressApartFromTheAdvice(t *testing.T) {
-	r, _ := madeUpRun(3, 3)
+	r, _ := madeUpRun(runSize{searchedFaults: 3})
 	advice := r.advice()
 	r.Cells = append(r.Cells, Cell{
 		World: Progress, Fault: "network-stall", Scheme: fiveMasters, Guard: chaos.NoGuard,

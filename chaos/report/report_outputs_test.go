@@ -24,7 +24,9 @@ func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 	for _, nodes := range []string{"", embeddedKind} { // on macOS, the clock scenarios run on miniredis
 		r := overviewRun()
 		for i, c := range r.Cells {
-			r.Cells[i].Nodes = textIf(strings.Contains(c.Fault, "clock"), nodes)
+			if strings.Contains(c.Fault, "clock") {
+				r.Cells[i].Nodes = nodes
+			}
 		}
 
 		text := render(t, r.Terminal)
@@ -73,17 +75,18 @@ func TestTerminalReportsWhetherAllOutcomesWereExpected(t *testing.T) {
 }
 
 func TestMarkdownHasTheFullTablesIfItCannotNameALock(t *testing.T) {
-	earlier, _ := madeUpRun(2, 2)
-	earlier.Table = nil
+	withoutAdvice, _ := madeUpRun(runSize{searchedFaults: 2})
+	withoutAdvice.Table = nil
 
-	assert.Contains(t, render(t, earlier.Markdown), earlier.overviewMarkdown())
-	for _, r := range []Results{earlier, earlier.In(Sim)} {
+	assert.Contains(t, render(t, withoutAdvice.Markdown), withoutAdvice.overviewMarkdown())
+	for _, r := range []Results{withoutAdvice, withoutAdvice.In(Sim)} {
 		_, tables, _ := strings.Cut(render(t, r.Tables), "\n## ")
 		assertContainsAll(t, render(t, r.Markdown), "## "+searchTitle, tables)
 	}
 }
 
 func TestTerminalNamesEachFaultOfAPartialRun(t *testing.T) {
+	const maxLines, maxLineLength = 25, 120
 	all, _ := largestRun()
 	for _, world := range []string{Live, Sim} {
 		t.Run(world, func(t *testing.T) {
@@ -93,9 +96,9 @@ func TestTerminalNamesEachFaultOfAPartialRun(t *testing.T) {
 			text := render(t, r.Terminal)
 
 			lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
-			assert.LessOrEqual(t, len(lines), 25, "number of lines in:\n%s", text)
+			assert.LessOrEqual(t, len(lines), maxLines, "number of lines in:\n%s", text)
 			for _, line := range lines {
-				assert.LessOrEqual(t, len(line), 120, "length of the line %q", line)
+				assert.LessOrEqual(t, len(line), maxLineLength, "length of the line %q", line)
 			}
 			for _, c := range r.Cells {
 				assert.Contains(t, text, c.Fault)
@@ -105,26 +108,34 @@ func TestTerminalNamesEachFaultOfAPartialRun(t *testing.T) {
 }
 
 func TestNeedsReturnsTheWeakestSufficientGuard(t *testing.T) {
-	const holds, breaks, unreached = chaos.Holds, chaos.Breaks, chaos.Inconclusive
-	for want, verdicts := range map[string][]chaos.Outcome{ // one verdict per guard, weakest first
-		"nothing":      {holds, holds, holds, holds},
-		"writes":       {breaks, holds, holds, holds},
-		"reads+writes": {breaks, breaks, holds, holds},
-		"cas":          {breaks, breaks, breaks, holds},
-		"breaks alone": {breaks},
-		"mixed":        {holds, holds, breaks, holds}, // a token that repeats is worse than none
-		"breaks":       {breaks, breaks, breaks, breaks},
-		"?":            {breaks, unreached, holds, holds},
-		"":             nil,
-	} {
-		var r Results
-		for i, verdict := range verdicts {
-			c := newCell(verdict, verdict)
-			c.Guard = chaos.Guards()[i]
-			r.Cells = append(r.Cells, c)
-		}
+	const holds, breaks, inconclusive = chaos.Holds, chaos.Breaks, chaos.Inconclusive
+	type outcomes = []chaos.Outcome
+	tests := []struct {
+		name     string
+		verdicts outcomes // for no-guard, writes, reads+writes and cas
+		want     string
+	}{
+		{name: "the lock is enough", verdicts: outcomes{holds, holds, holds, holds}, want: "nothing"},
+		{name: "fenced writes help", verdicts: outcomes{breaks, holds, holds, holds}, want: "writes"},
+		{name: "reads need fencing too", verdicts: outcomes{breaks, breaks, holds, holds}, want: "reads+writes"},
+		{name: "only optimistic locking helps", verdicts: outcomes{breaks, breaks, breaks, holds}, want: "cas"},
+		{name: "no guard was tried", verdicts: outcomes{breaks}, want: "breaks alone"},
+		{name: "a repeated token is worse than none", verdicts: outcomes{holds, holds, breaks, holds}, want: "mixed"},
+		{name: "no guard helps", verdicts: outcomes{breaks, breaks, breaks, breaks}, want: "breaks"},
+		{name: "an inconclusive run", verdicts: outcomes{breaks, inconclusive, holds, holds}, want: "?"},
+		{name: "no run", verdicts: nil, want: ""},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			var r Results
+			for i, verdict := range tt.verdicts {
+				c := newCell(verdict, verdict)
+				c.Guard = chaos.Guards()[i]
+				r.Cells = append(r.Cells, c)
+			}
 
-		assert.Equal(t, want, r.grid(Live).needs("gc-pause", "redlock"), "verdicts %v", verdicts)
+			assert.Equal(t, tt.want, r.grid(Live).needs("gc-pause", "redlock"))
+		})
 	}
 }
 
@@ -147,8 +158,8 @@ func TestStoryFaultsIncludeTheirProof(t *testing.T) {
 }
 
 func TestOutputsPrintNoFigureThatIsTooNoisy(t *testing.T) {
-	noisy, quiet := sample(7.77, 7.4), sample(3, .1)
-	r, _ := madeUpRun(2, 0)
+	noisy, quiet := Sample{Median: 7.77, Noise: 7.4}, Sample{Median: 3, Noise: .1}
+	r, _ := smallestRun()
 	r.Disk = []DiskCost{
 		{Masters: 1, Callers: 1, Memory: quiet, Fsync: noisy},
 		{Masters: 5, Callers: 1, Memory: noisy, Fsync: quiet},
@@ -169,7 +180,7 @@ func TestOutputsPrintNoFigureThatIsTooNoisy(t *testing.T) {
 	} {
 		assert.Contains(t, text, "too noisy")
 		assert.NotContains(t, text, "± 7", "the noisy sample")
-		assert.NotRegexp(t, `\b(2\.6|0\.4)\b`, text, "a ratio of the noisy and the quiet sample")
+		assert.NotRegexp(t, `\b(2\.6|0\.4)\b`, text, "the ratio 7.77/3 or 3/7.77")
 		assert.NotRegexp(t, `\b0\.0\b`, text, "the slope between two noisy samples")
 	}
 }
@@ -198,11 +209,12 @@ func runOfEverything() Results {
 }
 
 func TestMarkdownIsShortAndLeavesTheNamesToTheTables(t *testing.T) {
+	const maxLines = 55
 	r := runOfEverything()
 
 	short, tables := render(t, r.Markdown), strings.ToLower(render(t, r.Tables))
 
-	assert.LessOrEqual(t, strings.Count(short, "\n"), 55, "number of lines in:\n%s", short)
+	assert.LessOrEqual(t, strings.Count(short, "\n"), maxLines, "number of lines in:\n%s", short)
 	assertContainsAll(t, short, "timeline.svg", "tables.md", "make odds", "make properties")
 	for _, c := range r.Cells {
 		about, _ := grid{world: c.World}.describe(c.Fault)
@@ -216,13 +228,14 @@ func TestMarkdownIsShortAndLeavesTheNamesToTheTables(t *testing.T) {
 	}
 }
 
+// Links to a published report must keep working.
 func TestPageKeepsTheAnchorOfEachRun(t *testing.T) {
-	r, stories := madeUpRun(4, 2)
+	r, stories := madeUpRun(runSize{searchedFaults: 2})
 
 	page, err := os.ReadFile(savePage(t, r, stories))
 	require.NoError(t, err)
 
-	anchors := strings.Fields("try claims five advice cost live sim locks run")
+	anchors := []string{"try", "claims", "five", "advice", "cost", "live", "sim", "locks", "run"}
 	for _, c := range r.Cells {
 		row := c.World + "-" + c.Fault
 		anchors = append(anchors, row, row+"-"+c.Scheme+"-"+strings.ReplaceAll(string(c.Guard), "+", "-"))
@@ -249,7 +262,7 @@ func TestHTMLAcceptsEmptyResults(t *testing.T) {
 }
 
 func TestMatrixRefusesResultsWithoutASearch(t *testing.T) {
-	r, _ := madeUpRun(2, 2)
+	r, _ := madeUpRun(runSize{searchedFaults: 2})
 
 	err := r.In(Live).Matrix(io.Discard)
 

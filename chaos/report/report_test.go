@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+)
+
+// These are the exit statuses of the harness.
+const (
+	exitOK           = 0
+	exitUnexpected   = 1
+	exitInconclusive = 2
 )
 
 // newCell returns a cell of redlock in gc-pause, without a guard.
@@ -36,12 +42,12 @@ func TestExitReturnsTheWorstStatus(t *testing.T) {
 		cells []Cell
 		want  int
 	}{
-		{name: "as expected", cells: []Cell{asExpected}, want: 0},
-		{name: "unexpected break", cells: []Cell{asExpected, unexpectedBreak}, want: 1},
-		{name: "missing break", cells: []Cell{asExpected, missingBreak}, want: 1},
-		{name: "inconclusive", cells: []Cell{inconclusive, asExpected}, want: 2},
-		{name: "break after an inconclusive run", cells: []Cell{inconclusive, unexpectedBreak}, want: 1},
-		{name: "break before an inconclusive run", cells: []Cell{unexpectedBreak, inconclusive}, want: 1},
+		{name: "as expected", cells: []Cell{asExpected}, want: exitOK},
+		{name: "unexpected break", cells: []Cell{asExpected, unexpectedBreak}, want: exitUnexpected},
+		{name: "missing break", cells: []Cell{asExpected, missingBreak}, want: exitUnexpected},
+		{name: "inconclusive", cells: []Cell{inconclusive, asExpected}, want: exitInconclusive},
+		{name: "break after an inconclusive run", cells: []Cell{inconclusive, unexpectedBreak}, want: exitUnexpected},
+		{name: "break before an inconclusive run", cells: []Cell{unexpectedBreak, inconclusive}, want: exitUnexpected},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -68,7 +74,7 @@ func TestSaveWritesTheDocumentedFields(t *testing.T) {
 	}
 	require.NoError(t, json.Unmarshal(data, &got))
 
-	for _, name := range strings.Fields("commit go redis nodes cpus started duration_s") {
+	for _, name := range []string{"commit", "go", "redis", "nodes", "cpus", "started", "duration_s"} {
 		assert.Contains(t, got.Meta, name)
 	}
 	cellFields := []string{

@@ -10,14 +10,15 @@ import (
 )
 
 func TestTerminalSummarizesASingleScenarioByGuard(t *testing.T) {
+	const inMemory = "" // the default resource
 	run := func(resource, scheme string, guard chaos.Guard, verdict chaos.Outcome) Cell {
 		fault := strings.TrimSuffix("gc-pause/"+resource, "/")
 		return Cell{World: Live, Fault: fault, Resource: resource, Scheme: scheme, Guard: guard, Verdict: verdict}
 	}
 	r := Results{Cells: []Cell{
-		run("", fiveMasters, chaos.NoGuard, chaos.Breaks),
-		run("", fiveMasters, chaos.GuardWrites, chaos.Holds),
-		run("", "redlock-six", chaos.NoGuard, chaos.Breaks),
+		run(inMemory, fiveMasters, chaos.NoGuard, chaos.Breaks),
+		run(inMemory, fiveMasters, chaos.GuardWrites, chaos.Holds),
+		run(inMemory, "redlock-six", chaos.NoGuard, chaos.Breaks),
 		run("file", fiveMasters, chaos.GuardWrites, chaos.Inconclusive),
 	}}
 
@@ -37,7 +38,7 @@ func TestTerminalSummarizesASingleScenarioByGuard(t *testing.T) {
 
 func TestTerminalReportsWhetherLockingStoppedInAnOutage(t *testing.T) {
 	const stopped = "stayed safe, but locking stopped while the server was down."
-	for _, test := range []struct{ scenario, scheme, want string }{
+	tests := []struct{ scenario, scheme, want string }{
 		{scenario: "server-down", scheme: "redlock", want: "stayed safe and available."},
 		{scenario: "server-down", scheme: "redlock-one", want: stopped},
 		{scenario: "server-down", scheme: "redlock/2", want: stopped},
@@ -45,15 +46,16 @@ func TestTerminalReportsWhetherLockingStoppedInAnOutage(t *testing.T) {
 		{scenario: "minority-down", scheme: "redlock", want: "stayed safe and available."},
 		{scenario: "majority-down", scheme: "redlock", want: "stayed safe, but locking stopped during the outage."},
 		{scenario: "majority-hangs", scheme: "redlock", want: "stayed safe, but locking stopped during the outage."},
-	} {
-		t.Run(test.scenario+"/"+test.scheme, func(t *testing.T) {
+	}
+	for _, tt := range tests {
+		t.Run(tt.scenario+"/"+tt.scheme, func(t *testing.T) {
 			cell := Cell{
-				World: Live, Fault: test.scenario, Scheme: test.scheme, Guard: chaos.NoGuard, Verdict: chaos.Holds,
+				World: Live, Fault: tt.scenario, Scheme: tt.scheme, Guard: chaos.NoGuard, Verdict: chaos.Holds,
 			}
 
 			got := sentences(render(t, Results{Cells: []Cell{cell}}.Terminal))
 
-			assert.Contains(t, got, test.scheme+" "+test.want)
+			assert.Contains(t, got, tt.scheme+" "+tt.want)
 		})
 	}
 }

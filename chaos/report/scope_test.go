@@ -13,25 +13,28 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
+// A run can be limited or interrupted. These tests generate such runs, and check that the reports
+// claim nothing that the remaining cells do not support.
+
 // randomRun returns a random part of a run, with random verdicts.
 func randomRun(seed uint64) (r Results) {
 	random := rand.New(rand.NewPCG(seed, 0))
-	// some returns a random subset that is never empty, and is complete at least a third of the time.
-	some := func(all ...string) []string {
+	// subset returns a random subset that is never empty, and is complete at least a third of the time.
+	subset := func(all ...string) []string {
 		share := 1.5 * random.Float64()
 		keep := all[random.IntN(len(all))]
 		return slices.DeleteFunc(all, func(name string) bool { return name != keep && random.Float64() > share })
 	}
 
-	locks := some(noLock, "setnx", plainLock, oneMaster, fiveMasters, "redlock-slots", "mine")
-	guards := some("no-guard", "writes", "reads+writes", "cas")
-	verdicts := some("holds", "holds", "breaks", "breaks", "inconclusive")
+	locks := subset(noLock, "setnx", plainLock, oneMaster, fiveMasters, "redlock-slots", "mine")
+	guards := subset("no-guard", "writes", "reads+writes", "cas")
+	verdicts := subset("holds", "holds", "breaks", "breaks", "inconclusive")
 	faults := map[string][]string{
-		Live: some("gc-pause", "gc-pause/redis", "oversell", "setnx-crash", "fourth-holder", "late-writer"),
-		Sim:  some("no-fault", "client-pause", "lost-memory-and-clock"),
+		Live: subset("gc-pause", "gc-pause/redis", "oversell", "setnx-crash", "fourth-holder", "late-writer"),
+		Sim:  subset("no-fault", "client-pause", "lost-memory-and-clock"),
 	}
 
-	for _, world := range some(Live, Sim) {
+	for _, world := range subset(Live, Sim) {
 		for _, fault := range faults[world] {
 			_, resource, _ := strings.Cut(fault, "/")
 			for _, lock := range locks {
@@ -56,48 +59,60 @@ func randomRun(seed uint64) (r Results) {
 	if slices.Contains(locks, "mine") && random.IntN(2) == 0 {
 		r.Locks = []Lock{{Name: "mine", Like: []string{fiveMasters}, Servers: 5}}
 	}
-	r.Meta.Partial = some("limited", "")[0] // the stored results of a search do not say that they are partial
+	r.Meta.Partial = subset("limited", "")[0] // stored results may not say that they are partial
 	return r
 }
 
-// hasCell reports whether r has a cell that matches a pattern of the form "FAULT SCHEME GUARD
-// VERDICT". In a pattern, * matches anything, and !WORD matches anything but WORD.
-func hasCell(r Results, pattern string) bool {
-	matches := func(word, field string) bool {
-		if excluded, negated := strings.CutPrefix(word, "!"); negated {
-			return field != excluded
-		}
-		return word == "*" || word == field
-	}
-	words := strings.Fields(pattern)
+// A cellPattern matches cells. Fields that are not set match anything.
+type cellPattern struct {
+	fault, scheme string
+	guard         chaos.Guard
+	guarded       bool // has any guard
+	verdict       chaos.Outcome
+	notVerdict    chaos.Outcome
+}
+
+// hasCell reports whether r has a cell that matches p.
+func hasCell(r Results, p cellPattern) bool {
 	return slices.ContainsFunc(r.Cells, func(c Cell) bool {
-		return slices.EqualFunc(words, []string{c.Fault, c.Scheme, string(c.Guard), string(c.Verdict)}, matches)
+		return (p.fault == "" || c.Fault == p.fault) &&
+			(p.scheme == "" || c.Scheme == p.scheme) &&
+			(p.guard == "" || c.Guard == p.guard) &&
+			(!p.guarded || c.Guard != chaos.NoGuard) &&
+			(p.verdict == "" || c.Verdict == p.verdict) &&
+			(p.notVerdict == "" || c.Verdict != p.notVerdict)
 	})
 }
 
 // justifies reports whether r's cells justify the word that the matrix shows for c's fault and scheme.
 func justifies(r Results, c Cell, word string) bool {
-	has := func(guardAndVerdict string) bool { return hasCell(r, c.Fault+" "+c.Scheme+" "+guardAndVerdict) }
+	has := func(p cellPattern) bool {
+		p.fault, p.scheme = c.Fault, c.Scheme
+		return hasCell(r, p)
+	}
+	all := func(verdict chaos.Outcome) bool { return !has(cellPattern{notVerdict: verdict}) }
+
 	switch word {
 	case "nothing":
-		return has("no-guard holds") && !has("* !holds")
+		return has(cellPattern{guard: chaos.NoGuard, verdict: chaos.Holds}) && all(chaos.Holds)
 	case "holds":
-		return !has("no-guard *") && !has("* !holds")
+		return !has(cellPattern{guard: chaos.NoGuard}) && all(chaos.Holds)
 	case "breaks alone":
-		return has("no-guard breaks") && !has("!no-guard *")
+		return has(cellPattern{guard: chaos.NoGuard, verdict: chaos.Breaks}) && !has(cellPattern{guarded: true})
 	case "breaks":
-		return has("!no-guard breaks") && !has("* !breaks")
+		return has(cellPattern{guarded: true, verdict: chaos.Breaks}) && all(chaos.Breaks)
 	case "mixed":
-		return has("* holds") && has("!no-guard breaks")
+		return has(cellPattern{verdict: chaos.Holds}) && has(cellPattern{guarded: true, verdict: chaos.Breaks})
 	case "?":
-		return has("* inconclusive")
+		return has(cellPattern{verdict: chaos.Inconclusive})
 	}
 
 	// The word names a guard. Every weaker guard must have broken, and every other one must have held.
-	if !has(word+" holds") || !has("* breaks") {
+	needed := chaos.Guard(word)
+	if !has(cellPattern{guard: needed, verdict: chaos.Holds}) || !has(cellPattern{verdict: chaos.Breaks}) {
 		return false
 	}
-	if slices.Index(chaos.Guards(), c.Guard) < slices.Index(chaos.Guards(), chaos.Guard(word)) {
+	if slices.Index(chaos.Guards(), c.Guard) < slices.Index(chaos.Guards(), needed) {
 		return c.broke()
 	}
 	return c.held()
@@ -114,29 +129,58 @@ func TestMatrixClaimsOnlyWhatRan(t *testing.T) {
 			require.True(t, justifies(r, c, word), "seed %d: %q for %+v", seed, word, g.at(c.Fault, c.Scheme))
 		}
 
+		// The same goes for the summary of a user's own lock.
 		count, needed := grids[Live].worst("mine")
 		if strings.HasPrefix(needed, "nothing") {
 			require.Zero(t, count.broke, "seed %d: a lock that broke needs a guard", seed)
-			require.True(t, hasCell(r, "* mine no-guard holds"), "seed %d: the lock never held without a guard", seed)
+			heldAlone := cellPattern{scheme: "mine", guard: chaos.NoGuard, verdict: chaos.Holds}
+			require.True(t, hasCell(r, heldAlone), "seed %d: the lock never held without a guard", seed)
 		}
 	}
 }
 
 func TestOutputsClaimOnlyWhatRan(t *testing.T) {
-	support := map[string][]string{ // the cells that a phrase needs, as patterns for hasCell
-		"the lock was enough":                      {"* * no-guard holds"},
-		"passed without a guard":                   {"* * no-guard holds"},
-		"broke with every guard":                   {"* * !no-guard breaks"},
-		"passed with fenced writes":                {"* * no-guard breaks", "* * writes holds"},
-		"the lock alone broke":                     {"* * no-guard breaks"},
-		"broke with each check":                    {"* * !no-guard breaks"},
-		"no tested check helped":                   {"* mine !no-guard breaks"},
-		"Every tested lock broke":                  {"* mine no-guard breaks"},
-		"tokens did not protect":                   {"* * reads+writes breaks"},
-		"broke even with the token":                {"* redlock-slots reads+writes breaks"},
-		"With redlock-slots,":                      {"fourth-holder redlock-slots * !inconclusive"},
-		"With guard writes, the resource accepted": {"late-writer * writes breaks"},
-		"gc-pause/redis":                           {"gc-pause/redis * * *"},
+	evidenceByPhrase := map[string][]cellPattern{
+		"the lock was enough": {
+			{guard: chaos.NoGuard, verdict: chaos.Holds},
+		},
+		"passed without a guard": {
+			{guard: chaos.NoGuard, verdict: chaos.Holds},
+		},
+		"broke with every guard": {
+			{guarded: true, verdict: chaos.Breaks},
+		},
+		"passed with fenced writes": {
+			{guard: chaos.NoGuard, verdict: chaos.Breaks},
+			{guard: chaos.GuardWrites, verdict: chaos.Holds},
+		},
+		"the lock alone broke": {
+			{guard: chaos.NoGuard, verdict: chaos.Breaks},
+		},
+		"broke with each check": {
+			{guarded: true, verdict: chaos.Breaks},
+		},
+		"no tested check helped": {
+			{scheme: "mine", guarded: true, verdict: chaos.Breaks},
+		},
+		"Every tested lock broke": {
+			{scheme: "mine", guard: chaos.NoGuard, verdict: chaos.Breaks},
+		},
+		"tokens did not protect": {
+			{guard: chaos.GuardReadsWrites, verdict: chaos.Breaks},
+		},
+		"broke even with the token": {
+			{scheme: "redlock-slots", guard: chaos.GuardReadsWrites, verdict: chaos.Breaks},
+		},
+		"With redlock-slots,": {
+			{fault: "fourth-holder", scheme: "redlock-slots", notVerdict: chaos.Inconclusive},
+		},
+		"With guard writes, the resource accepted": {
+			{fault: "late-writer", guard: chaos.GuardWrites, verdict: chaos.Breaks},
+		},
+		"gc-pause/redis": {
+			{fault: "gc-pause/redis"},
+		},
 	}
 
 	seen := map[string]bool{}
@@ -145,20 +189,20 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 		text := sentences(sentences(r.answer()...), fmt.Sprint(r.advice()),
 			render(t, r.Terminal), render(t, r.Markdown), render(t, r.Tables), pageBody(t, r, nil))
 
-		for phrase, patterns := range support {
+		for phrase, patterns := range evidenceByPhrase {
 			if !strings.Contains(text, phrase) {
 				continue
 			}
 			seen[phrase] = true
 			for _, pattern := range patterns {
-				require.True(t, hasCell(r, pattern), "seed %d: %q appears without a cell %q", seed, phrase, pattern)
+				require.True(t, hasCell(r, pattern), "seed %d: %q appears without a cell %+v", seed, phrase, pattern)
 			}
 		}
 		require.NotContains(t, text, "0 of 0", "seed %d: nothing was measured", seed)
 		require.NotContains(t, text, "restarted empty broke", "seed %d: nothing was measured", seed)
 	}
 
-	for phrase := range support {
+	for phrase := range evidenceByPhrase {
 		assert.Contains(t, seen, phrase, "no seed tests this phrase")
 	}
 }

@@ -11,6 +11,7 @@ import (
 )
 
 func TestOutputsNameOnlyTheSemaphoresThatRan(t *testing.T) {
+	// In fourth-holder, only one of the two semaphores has a result. The scenario late-writer did not run.
 	r := Results{Meta: Meta{Partial: "limited"}, Cells: []Cell{
 		{World: Live, Fault: "gc-pause", Scheme: "redlock", Guard: chaos.NoGuard, Verdict: chaos.Breaks},
 		{
@@ -32,14 +33,16 @@ func TestOutputsNameOnlyTheSemaphoresThatRan(t *testing.T) {
 	assert.Len(t, sections[0].Rows, 1, "only gc-pause belongs in the first section")
 }
 
+// A cell's counts do not say whether a token was wrong, so the report must replay the cell's plan.
 func TestOutputsBlameATokenOnlyIfThePlanShowsIt(t *testing.T) {
+	// Four clients use a shared lock twice each, with fencing and seed 6. See sim.ParsePlan.
 	const withoutFaults = "redlock-shared master-amnesia reads+writes stock 4x2 6"
 	tests := []struct {
-		name   string
-		plan   string
-		blamed bool
+		name       string
+		plan       string
+		wantBlamed bool
 	}{
-		{name: "master D loses its data", plan: withoutFaults + " 4@1:amnesia,D", blamed: true},
+		{name: "master D loses its data", plan: withoutFaults + " 4@1:amnesia,D", wantBlamed: true},
 		{name: "no fault", plan: withoutFaults},
 		{name: "no plan"},
 	}
@@ -53,8 +56,8 @@ func TestOutputsBlameATokenOnlyIfThePlanShowsIt(t *testing.T) {
 			_, safety := c.safety()
 			limits := Results{Cells: []Cell{c}}.multiHolderLimits()
 
-			assertContainsIff(t, tt.blamed, safety, badToken)
-			assertContainsIff(t, tt.blamed, limits[0], badToken)
+			assertContainsIff(t, tt.wantBlamed, safety, badToken)
+			assertContainsIff(t, tt.wantBlamed, limits[0], badToken)
 		})
 	}
 }

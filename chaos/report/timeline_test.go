@@ -12,40 +12,51 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// describeColumn describes the bars or bands of a timeline's column, with one word per row. A
-// segment appears as its kind, such as "lease", or as "lease:begins" if it has an edge in that row.
-// Segments that share a row are joined by "+", and an empty row is "-".
-func describeColumn(l timeline, name string, segmentsOf func(timelineCell) []segment) string {
+// describeColumn describes the bars or bands in each row of a timeline's column, such as "lease",
+// "lease begins", or "" for an empty row.
+func describeColumn(l timeline, name string, segmentsOf func(timelineCell) []segment) (rows []string) {
 	column := slices.IndexFunc(l.Columns, func(c column) bool { return c.Name == name })
-	var words []string
 	for _, row := range l.Rows {
 		var segments []string
 		for _, s := range segmentsOf(row.Cells[column]) {
-			text := s.Kind
-			if s.Edge != "" {
-				text += ":" + s.Edge
-			}
-			segments = append(segments, text)
+			segments = append(segments, strings.TrimSpace(s.Kind+" "+s.Edge))
 		}
-		if len(segments) == 0 {
-			segments = []string{"-"}
-		}
-		words = append(words, strings.Join(segments, "+"))
+		rows = append(rows, strings.Join(segments, ", "))
 	}
-	return strings.Join(words, " ")
+	return rows
 }
 
 // Bars show the time in the critical section, and bands show faults.
 func barsOf(c timelineCell) []segment  { return c.Bars }
 func bandsOf(c timelineCell) []segment { return c.Bands }
 
+// A bar changes from "lease" to "past" if its client keeps working after the lease has expired.
 func TestTimelineShowsAHolderThatOutlastsItsLease(t *testing.T) {
-	picture := newTimeline(gcPause(false))
+	want := []struct{ event, client1, client2 string }{
+		{event: "1 asks"},
+		{event: "1 acquires", client1: "lease begins"},
+		{event: "1 reads", client1: "lease"},
+		{event: "1 pauses", client1: "lease"},
+		{event: "1's lease expires", client1: "lease ends, past begins"},
+		{event: "the script notes the expiry", client1: "past"},
+		{event: "2 asks", client1: "past"},
+		{event: "2 acquires", client1: "past", client2: "lease begins"},
+		{event: "2 reads", client1: "past", client2: "lease"},
+		{event: "2 writes", client1: "past", client2: "lease"},
+		{event: "1 resumes", client1: "past", client2: "lease"},
+		{event: "1 writes", client1: "past", client2: "lease"},
+		{event: "2 leaves", client1: "past", client2: "lease ends"},
+		{event: "1 leaves", client1: "past ends"},
+	}
 
-	const first = "- lease:begins lease lease lease:ends+past:begins past past past past past past past past past:ends"
-	assert.Equal(t, first, describeColumn(picture, "1", barsOf))
-	const second = "- - - - - - - lease:begins lease lease lease lease lease:ends -"
-	assert.Equal(t, second, describeColumn(picture, "2", barsOf))
+	picture := newTimeline(unfencedPause())
+
+	require.Len(t, picture.Rows, len(want))
+	client1, client2 := describeColumn(picture, "1", barsOf), describeColumn(picture, "2", barsOf)
+	for i, row := range want {
+		assert.Equal(t, row.client1, client1[i], "client 1's bar when %s", row.event)
+		assert.Equal(t, row.client2, client2[i], "client 2's bar when %s", row.event)
+	}
 }
 
 func TestTimelineEndsTheBarWhenTheHolderLeaves(t *testing.T) {
@@ -55,7 +66,7 @@ func TestTimelineEndsTheBarWhenTheHolderLeaves(t *testing.T) {
 		{At: 90 * ms, Actor: "2", Kind: chaos.Asked},
 	}
 
-	assert.Equal(t, "lease:begins lease:ends -", describeColumn(newTimeline(h), "1", barsOf))
+	assert.Equal(t, []string{"lease begins", "lease ends", ""}, describeColumn(newTimeline(h), "1", barsOf))
 }
 
 func TestTimelineShowsHowLongFaultsLast(t *testing.T) {
@@ -69,49 +80,49 @@ func TestTimelineShowsHowLongFaultsLast(t *testing.T) {
 		name    string
 		history chaos.History
 		column  string
-		want    string
+		want    []string // for each event
 	}{
 		{
 			name:    "recorded end",
 			history: chaos.History{paused, resumed, oneAsks},
 			column:  "1",
-			want:    "pause:begins pause:ends -",
+			want:    []string{"pause begins", "pause ends", ""},
 		},
 		{
 			name:    "another fault's end",
 			history: chaos.History{event("1", chaos.Began, "clock"), paused, resumed},
 			column:  "1",
-			want:    "clock:begins clock+pause:begins clock+pause:ends",
+			want:    []string{"clock begins", "clock, pause begins", "clock, pause ends"},
 		},
 		{
 			name:    "a pause ends when the client acts",
 			history: chaos.History{paused, twoAsks, oneAsks, event("1", chaos.Denied, "")},
 			column:  "1",
-			want:    "pause:begins pause pause:ends -",
+			want:    []string{"pause begins", "pause", "pause ends", ""},
 		},
 		{
 			name:    "data loss is instantaneous",
 			history: chaos.History{event("C", chaos.Began, "memory"), oneAsks},
 			column:  "C",
-			want:    "memory:once -",
+			want:    []string{"memory once", ""},
 		},
 		{
 			name:    "a clock stays wrong",
 			history: chaos.History{event("C", chaos.Began, "clock"), oneAsks},
 			column:  "C",
-			want:    "clock:begins clock",
+			want:    []string{"clock begins", "clock"},
 		},
 		{
 			name:    "a killed client stays dead",
 			history: chaos.History{twoAsks, event("1", chaos.Died, "kill"), twoAsks},
 			column:  "1",
-			want:    "- kill:begins kill",
+			want:    []string{"", "kill begins", "kill"},
 		},
 		{
 			name:    "fault without a kind",
 			history: chaos.History{event("1", chaos.Began, ""), oneAsks},
 			column:  "1",
-			want:    "other:once -",
+			want:    []string{"other once", ""},
 		},
 	}
 	for _, tt := range tests {
@@ -136,8 +147,8 @@ func TestTimelineMarksFailures(t *testing.T) {
 		history chaos.History
 		want    []string
 	}{
-		{name: "without a guard", history: gcPause(false), want: []string{"two holders", "lost update", "stale write"}},
-		{name: "with a guard", history: gcPause(true), want: []string{"two holders", "refused"}},
+		{name: "without a guard", history: unfencedPause(), want: []string{"two holders", "lost update", "stale write"}},
+		{name: "with a guard", history: fencedPause(), want: []string{"two holders", "refused"}},
 		{name: "one living holder at a time", history: oneAtATime, want: nil},
 	}
 	for _, tt := range tests {
@@ -168,7 +179,7 @@ func countRows(l timeline, part string) (n int) {
 func TestTimelineKeepsALostUpdateWhenItOmitsEvents(t *testing.T) {
 	picture := newTimeline(longHistory())
 
-	assert.LessOrEqual(t, len(picture.Rows), maxRows+maxRows/4)
+	assert.LessOrEqual(t, len(picture.Rows), maxRows+maxRows/4, "the limit, plus the final rows that always stay")
 	assert.Positive(t, countRows(picture, "events omitted"))
 	var badges []badge
 	for _, row := range picture.Rows {
@@ -216,10 +227,11 @@ func TestTimelineShowsALeaseExpiryOnce(t *testing.T) {
 	assert.Equal(t, 1, countRows(deadHolder, "its lease"))
 }
 
+// A search cell's counts are totals over all schedules, but its story shows only one of them.
 func TestSearchStoryCountsOnlyItsOwnSchedule(t *testing.T) {
 	c := Cell{World: Sim, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Runs: 512, Overlaps: 22, Corruptions: 9}
 
-	view := newCellView(c, &Story{Events: gcPause(false)})
+	view := newCellView(c, &Story{Events: unfencedPause()})
 
 	assert.Equal(t, "breaks (1 overlap, 1 corrupted)", view.Summary)
 }
