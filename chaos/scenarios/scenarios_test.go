@@ -93,6 +93,7 @@ func TestGCPauseRefusesOnlyTheLateClient(t *testing.T) {
 	assert.Equal(t, 1, verdict.Refusals, "history:\n%v", history)
 }
 
+// Fencing protects only the resource that checks the token. It cannot take back an email.
 func TestMailIsSentTwiceAfterAPauseDespiteFencing(t *testing.T) {
 	history, verdict := mustRun(t, "mail-twice", "redlock-watchdog", chaos.GuardReadsWrites)
 
@@ -168,6 +169,7 @@ func TestFourthHolderNeedsNoFault(t *testing.T) {
 	}
 }
 
+// Client 1 is the late writer, and clients 3 and 4 are readers.
 func TestLateWriterIsRefusedWhileAllReadersPass(t *testing.T) {
 	history, verdict := mustRun(t, "late-writer", "redlock-shared", chaos.GuardReadsWrites)
 
@@ -278,15 +280,18 @@ func TestUnguardedBreaksHaveAnOverlapAndALostUpdate(t *testing.T) {
 	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
 		history, verdict, _ := sim.Play(scenario, scheme, guard, nil)
 
-		switch {
-		case guard != chaos.NoGuard, verdict.Outcome != chaos.Breaks:
-		case verdict.Deadlocks+verdict.Orphans > 0: // these failures corrupt no data
-		case scenario.Items > 0: // clients that sell a stock record no grants
-		case scheme.SeveralHolders: // these scenarios have no second writer
-		default:
-			assert.Positive(t, verdict.Overlaps, "history:\n%v", history)
-			assert.Positive(t, verdict.LostUpdates, "history:\n%v", history)
+		if guard != chaos.NoGuard || verdict.Outcome != chaos.Breaks {
+			return
 		}
+		livenessFailure := verdict.Deadlocks+verdict.Orphans > 0 // corrupts no data
+		recordsNoGrants := scenario.Items > 0
+		hasNoSecondWriter := scheme.SeveralHolders
+		if livenessFailure || recordsNoGrants || hasNoSecondWriter {
+			return
+		}
+
+		assert.Positive(t, verdict.Overlaps, "history:\n%v", history)
+		assert.Positive(t, verdict.LostUpdates, "history:\n%v", history)
 	})
 }
 
@@ -310,6 +315,7 @@ func TestFaultsHaveAKind(t *testing.T) {
 	})
 }
 
+// If a step does not have its intended effect, the run says nothing about the lock.
 func TestFailedStepMakesARunInconclusive(t *testing.T) {
 	tests := []struct {
 		name  string

@@ -59,23 +59,25 @@ func TestRunCountsOnlyAcknowledgedWrites(t *testing.T) {
 
 func TestRunGivesUpAfterMaxWaitLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const rounds = 1
 		client := newClient(&fake{acquireErr: redlock.ErrHeld})
 		start := time.Now()
 
-		_, err := client.Run(t.Context(), chaos.Counter, 1)
+		_, err := client.Run(t.Context(), chaos.Counter, rounds)
 
 		assert.ErrorIs(t, err, ErrGaveUp)
-		assert.Equal(t, chaos.MaxWait*time.Second, time.Since(start).Truncate(time.Second))
+		assert.Equal(t, chaos.MaxWait*client.TTL, time.Since(start).Truncate(time.Second))
 	})
 }
 
-// heldLock is never free. Its wait ends a moment before the caller's timeout, as it can if
-// the client has another clock.
+// heldLock is never free. Its Wait returns slightly early, as it can if the lock uses another clock,
+// so that the client has only a microsecond left after its retry delay.
 type heldLock struct{ *fake }
 
 func (l heldLock) Wait(ctx context.Context, _ string, maxWait time.Duration) (chaos.Hold, error) {
-	if maxWait < 100*time.Microsecond {
-		l.clock.Sleep(ctx, maxWait) // even this takes time
+	const shortestValidWait = 100 * time.Microsecond
+	if maxWait < shortestValidWait {
+		l.clock.Sleep(ctx, maxWait) // uses up the rest of the timeout
 		return nil, redlock.ErrInvalid
 	}
 	l.clock.Sleep(ctx, maxWait-RetryDelay-time.Microsecond)
