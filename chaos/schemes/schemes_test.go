@@ -17,6 +17,9 @@ import (
 
 const year = 365 * 24 * time.Hour
 
+// onlyMaster is the index of the master of a lock on one Redis.
+const onlyMaster = 0
+
 var errLost = errors.New("lost in the network")
 
 // forEachExclusiveLock runs a subtest for every scheme that is an exclusive lock.
@@ -44,6 +47,7 @@ func TestSchemesAcquireAndRelease(t *testing.T) {
 	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
 		one, two := s.newClient(), s.newClient()
 
+		// While client 1 holds the lock, further attempts fail.
 		first := s.mustAcquire(one)
 		if expires(s.scheme) {
 			assert.Positive(t, first.Remaining())
@@ -56,6 +60,7 @@ func TestSchemesAcquireAndRelease(t *testing.T) {
 			s.assertAcquireFails(two, redlock.ErrHeld)
 		}
 
+		// After the release, client 2 gets the lock.
 		s.assertReleases(first)
 		second := s.mustAcquire(two)
 		if hasTokens(s.scheme) {
@@ -64,6 +69,7 @@ func TestSchemesAcquireAndRelease(t *testing.T) {
 			assert.Zero(t, second.Token())
 		}
 
+		// The last release leaves no key behind.
 		s.assertReleases(second)
 		assert.Error(t, second.Release(t.Context()), "a second release must fail")
 		for master := range s.masters.fakes {
@@ -167,7 +173,7 @@ func TestSetnxStaysLockedAfterADeath(t *testing.T) {
 
 func TestSetnxStaysLockedAfterALostReply(t *testing.T) {
 	s := newSetup(t, setnx)
-	s.masters.after = onFirst(0, "SETNX", func() error { return errLost })
+	s.masters.after = onFirst(onlyMaster, "SETNX", func() error { return errLost })
 	s.assertAcquireFails(s.newClient(), errLost)
 
 	s.clock.Advance(year)
@@ -177,7 +183,7 @@ func TestSetnxStaysLockedAfterALostReply(t *testing.T) {
 
 func TestSetnxExpireStaysLockedWithoutAnExpiry(t *testing.T) {
 	s := newSetup(t, setnxExpire)
-	s.masters.before = onFirst(0, "PEXPIRE", func() error { return errLost })
+	s.masters.before = onFirst(onlyMaster, "PEXPIRE", func() error { return errLost })
 	s.assertAcquireFails(s.newClient(), errLost)
 
 	s.clock.Advance(year)
@@ -208,7 +214,8 @@ func TestBlindDelDeletesAnotherClientsLock(t *testing.T) {
 func TestGetThenDelDeletesAnotherClientsLockAfterAPause(t *testing.T) {
 	s := newSetup(t, getThenDel)
 	one := s.mustAcquire(s.newClient())
-	s.masters.before = onFirst(0, "DEL", func() error {
+	s.masters.before = onFirst(onlyMaster, "DEL", func() error {
+		// Client 1 pauses after its GET, and client 2 takes over.
 		s.clock.Advance(expiry)
 		s.mustAcquire(s.newClient())
 		return nil
@@ -222,7 +229,8 @@ func TestGetThenDelDeletesAnotherClientsLockAfterAPause(t *testing.T) {
 func TestGetThenDelExtendsAnotherClientsLockAfterAPause(t *testing.T) {
 	s := newSetup(t, getThenDel)
 	one := s.mustAcquire(s.newClient())
-	s.masters.before = onFirst(0, "PEXPIRE", func() error {
+	s.masters.before = onFirst(onlyMaster, "PEXPIRE", func() error {
+		// Client 1 pauses after its GET, and client 2 takes over.
 		s.clock.Advance(expiry)
 		s.mustAcquire(s.newClient())
 		return nil
@@ -254,7 +262,8 @@ func TestGetThenDelDoesNotExtendAnExpiredLock(t *testing.T) {
 }
 
 func TestReleaseByScriptKeepsAnotherClientsLock(t *testing.T) {
-	for _, scheme := range []chaos.Scheme{single, singleWatchdog, singleFailover, redlockNaive, redlockFive, redlockWatchdog} {
+	withScript := []chaos.Scheme{single, singleWatchdog, singleFailover, redlockNaive, redlockFive, redlockWatchdog}
+	for _, scheme := range withScript {
 		t.Run(scheme.Name, func(t *testing.T) {
 			s := newSetup(t, scheme)
 
@@ -271,7 +280,7 @@ func TestFailoverRepeatsATokenOfSingle(t *testing.T) {
 	s := newSetup(t, singleFailover)
 	one := s.mustAcquire(s.newClient())
 
-	s.masters.fakes[0].Clear() // the replica has no copy of the lock
+	s.masters.fakes[onlyMaster].Clear() // the replica has no copy of the lock
 	two := s.mustAcquire(s.newClient())
 
 	assert.Positive(t, one.Remaining(), "client 1 must still consider its lock valid")

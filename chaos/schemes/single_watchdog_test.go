@@ -54,7 +54,8 @@ func TestWatchdogExtendsUntilRelease(t *testing.T) {
 
 func TestWatchdogRetriesAtTheNextTick(t *testing.T) {
 	s := newSetup(t, singleWatchdog)
-	extensions := s.countExtensions(func(n int) bool { return n%2 == 1 })
+	failEveryOther := func(n int) bool { return n%2 == 1 }
+	extensions := s.countExtensions(failEveryOther)
 	s.mustAcquire(s.newClient())
 
 	s.clock.Advance(10 * ttl)
@@ -90,7 +91,7 @@ func TestReleaseDuringAnExtensionStopsTheWatchdog(t *testing.T) {
 	timers := &timerCounter{Clock: s.clock}
 	hold := s.mustAcquire(s.newClientWithClock(timers))
 	released := make(chan struct{})
-	s.masters.before = onFirst(0, transport.OpExtend.String(), func() error {
+	s.masters.before = onFirst(onlyMaster, transport.OpExtend.String(), func() error {
 		go func() {
 			defer close(released)
 			s.assertReleases(hold)
@@ -105,7 +106,7 @@ func TestReleaseDuringAnExtensionStopsTheWatchdog(t *testing.T) {
 	<-released
 
 	assert.Zero(t, timers.pending, "a tick is still scheduled")
-	assert.Empty(t, s.masters.value(0))
+	assert.Empty(t, s.masters.value(onlyMaster))
 }
 
 // timerCounter is a clock that counts pending timers.
@@ -129,6 +130,8 @@ func (c *timerCounter) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	}
 }
 
+// With the runtime's clock, the watchdog runs on its own goroutine, so the race detector can check it
+// against the holder's calls.
 func TestWatchdogRunsConcurrently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSetup(t, singleWatchdog)
@@ -146,7 +149,7 @@ func TestWatchdogRunsConcurrently(t *testing.T) {
 		for tick := range ticks {
 			time.Sleep(ttl / ticksPerLease) // wakes together with the watchdog
 			assert.GreaterOrEqual(t, hold.Remaining(), ttl/2, "at tick %d", tick)
-			assert.NotEmpty(t, s.masters.value(0), "at tick %d", tick)
+			assert.NotEmpty(t, s.masters.value(onlyMaster), "at tick %d", tick)
 		}
 
 		synctest.Wait()
@@ -154,6 +157,6 @@ func TestWatchdogRunsConcurrently(t *testing.T) {
 		time.Sleep(ttl)
 
 		assert.Equal(t, int32(ticks), extensions.Load())
-		assert.Empty(t, s.masters.value(0))
+		assert.Empty(t, s.masters.value(onlyMaster))
 	})
 }
