@@ -10,12 +10,15 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// Client 1 works for 10 s while client 2 waits. The master loses power shortly after the grant, and
+const ms = time.Millisecond
+
+// One client works for 10 s while another waits. The master loses power shortly after the grant, and
 // if it loses the grant too, both clients hold the lock.
 func TestPowerLossKeepsTheGrantOfAQuietMaster(t *testing.T) {
-	const ms = time.Millisecond
 	var r Runner
 	defer r.Close()
+	quiet := LoadFault{Fsync: time.Second} // has no other writes, so it syncs the grant at once
+	busy := LoadFault{Loses: 500 * ms}     // last synced 500 ms before the power loss
 
 	tests := []struct {
 		name           string
@@ -23,14 +26,9 @@ func TestPowerLossKeepsTheGrantOfAQuietMaster(t *testing.T) {
 		afterGrant     time.Duration
 		wantTwoHolders bool
 	}{
-		{name: "quiet, during the fsync", fault: LoadFault{Fsync: time.Second}, afterGrant: ms, wantTwoHolders: true},
-		{
-			name:           "quiet, after the fsync",
-			fault:          LoadFault{Fsync: time.Second},
-			afterGrant:     20 * ms,
-			wantTwoHolders: false,
-		},
-		{name: "busy", fault: LoadFault{Loses: 500 * ms}, afterGrant: 20 * ms, wantTwoHolders: true},
+		{name: "quiet, during the fsync", fault: quiet, afterGrant: ms, wantTwoHolders: true},
+		{name: "quiet, after the fsync", fault: quiet, afterGrant: 20 * ms, wantTwoHolders: false},
+		{name: "busy", fault: busy, afterGrant: 20 * ms, wantTwoHolders: true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -41,7 +39,7 @@ func TestPowerLossKeepsTheGrantOfAQuietMaster(t *testing.T) {
 			}
 			powerLoss := tt.fault
 			powerLoss.Kind = MasterDown
-			powerLoss.Amount = 100 * ms
+			powerLoss.Amount = 100 * ms // the downtime
 
 			outcome := r.RunLoad(Load{
 				Masters:   1,
@@ -62,23 +60,25 @@ func TestPowerLossKeepsTheGrantOfAQuietMaster(t *testing.T) {
 
 // The disk syncs a write at once, unless it has already synced within the last second.
 func TestWriteWaitsOnlyIfTheLastFsyncIsRecent(t *testing.T) {
-	const ms = time.Millisecond
+	// If every write is synced, unsyncedSince returns a time just after now.
+	allSyncedAt := func(now time.Duration) time.Duration { return now + time.Nanosecond }
+
 	tests := []struct {
 		name   string
 		writes []time.Duration
 		now    time.Duration
-		want   time.Duration // the time of the oldest unsynced write, or now+1 if there is none
+		want   time.Duration // the time of the oldest unsynced write
 	}{
 		{
 			name: "no writes",
 			now:  7 * ms,
-			want: 7*ms + 1,
+			want: allSyncedAt(7 * ms),
 		},
 		{
 			name:   "the first write is synced at once",
 			writes: []time.Duration{0},
 			now:    100 * ms,
-			want:   100*ms + 1,
+			want:   allSyncedAt(100 * ms),
 		},
 		{
 			name:   "an fsync is in progress",
@@ -96,7 +96,7 @@ func TestWriteWaitsOnlyIfTheLastFsyncIsRecent(t *testing.T) {
 			name:   "the next fsync covers them",
 			writes: []time.Duration{0, 300 * ms, 600 * ms},
 			now:    1100 * ms,
-			want:   1100*ms + 1,
+			want:   allSyncedAt(1100 * ms),
 		},
 		{
 			name:   "a write after that fsync waits again",
@@ -108,7 +108,7 @@ func TestWriteWaitsOnlyIfTheLastFsyncIsRecent(t *testing.T) {
 			name:   "a write after a quiet second is synced at once",
 			writes: []time.Duration{0, 1200 * ms},
 			now:    1300 * ms,
-			want:   1300*ms + 1,
+			want:   allSyncedAt(1300 * ms),
 		},
 	}
 	for _, tt := range tests {

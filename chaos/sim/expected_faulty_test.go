@@ -40,7 +40,7 @@ func TestSixthMasterSurvivesTheFaultsThatBreakFive(t *testing.T) {
 				six := Cell{Scheme: schemeNamed(t, lock+"/6"), Fault: tt.fault, Guard: tt.guard}
 
 				fiveBreak := breaksWithin(five, schedules)
-				onSix := six.Search(0, 1, schedules)
+				onSix := searchFirstSeeds(six, schedules)
 
 				assert.True(t, fiveBreak, "the fault must break five masters")
 				assert.Equal(t, chaos.Holds, onSix.Outcome(), "plan: %v", onSix.Worst)

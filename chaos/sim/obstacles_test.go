@@ -9,8 +9,13 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// runText runs a plan in the format that mustParsePlan describes, and returns its outcome and story.
-func runText(t *testing.T, text string) (Outcome, string) {
+// runAndDescribe runs a plan, and returns its outcome and a description for failure messages. In the plan
+//
+//	redlock any no-guard counter 2x1x200ms 138 1@write:pause,5s 2@1:hang,A,1s
+//
+// two clients each increment an unguarded counter once, working for 200 ms, and the seed is 138.
+// Client 1 pauses for 5 s before its write, and master A hangs for 1 s at client 2's first step.
+func runAndDescribe(t *testing.T, text string) (Outcome, string) {
 	t.Helper()
 	plan := mustParsePlan(t, text)
 	s := schemeNamed(t, plan.Scheme)
@@ -23,6 +28,7 @@ func TestRunJudgesAFaultOfAnyLength(t *testing.T) {
 		name            string
 		scheme          string
 		faults          string // LONG stands for each of several durations
+		want            chaos.Outcome
 		wantLostUpdates int
 		wantDeadlocks   int
 	}{
@@ -30,41 +36,117 @@ func TestRunJudgesAFaultOfAnyLength(t *testing.T) {
 			name:            "late write despite a watchdog",
 			scheme:          "redlock-watchdog",
 			faults:          "1@write:late-write,LONG",
+			want:            chaos.Breaks,
 			wantLostUpdates: 1,
 		},
-		{name: "late write without a lease", scheme: "setnx", faults: "1@write:late-write,LONG", wantLostUpdates: 1},
+		{
+			name:            "late write without a lease",
+			scheme:          "setnx",
+			faults:          "1@write:late-write,LONG",
+			want:            chaos.Breaks,
+			wantLostUpdates: 1,
+		},
 		{
 			name:            "late write of a dead client",
 			scheme:          "redlock",
 			faults:          "1@write:late-write,LONG 1@1s:crash",
+			want:            chaos.Breaks,
 			wantLostUpdates: 1,
 		},
-		{name: "pause before the write", scheme: "redlock", faults: "1@write:pause,LONG", wantLostUpdates: 1},
-		{name: "pause before acquiring", scheme: "redlock", faults: "1@1:pause,LONG"},
-		{name: "client clock jump", scheme: "redlock", faults: "2@150ms:client-clock,LONG"},
-		{name: "a majority hangs", scheme: "redlock", faults: "1@1:hang,A,LONG 1@1:hang,B,LONG 1@1:hang,C,LONG"},
-		{name: "a majority is unreachable", scheme: "redlock", faults: "1@1:cut,A 1@1:drop,B,LONG 1@1:hang,C,LONG"},
-		{name: "slow network", scheme: "redlock-one", faults: "1@1:far,LONG"},
-		{name: "stalled network", scheme: "redlock-one", faults: "1@1:stall,LONG"},
-		{name: "the only master reboots", scheme: "redlock-one", faults: "1@1:reboot,A,LONG"},
-		{name: "the only master hangs", scheme: "redlock-one", faults: "1@1:hang,A,LONG"},
-		{name: "a clock jump prolongs a key", scheme: "single", faults: "1@write:clock,A,-LONG 1@write:crash"},
-		{name: "pause without a lease", scheme: "setnx", faults: "1@write:pause,LONG"},
-		{name: "late release", scheme: "setnx", faults: "1@write:late-request,A,LONG"},
+		{
+			name:            "pause before the write",
+			scheme:          "redlock",
+			faults:          "1@write:pause,LONG",
+			want:            chaos.Breaks,
+			wantLostUpdates: 1,
+		},
+		{
+			name:   "pause before acquiring",
+			scheme: "redlock",
+			faults: "1@1:pause,LONG",
+			want:   chaos.Holds,
+		},
+		{
+			name:   "client clock jump",
+			scheme: "redlock",
+			faults: "2@150ms:client-clock,LONG",
+			want:   chaos.Holds,
+		},
+		{
+			name:   "a majority hangs",
+			scheme: "redlock",
+			faults: "1@1:hang,A,LONG 1@1:hang,B,LONG 1@1:hang,C,LONG",
+			want:   chaos.Holds,
+		},
+		{
+			name:   "a majority is unreachable",
+			scheme: "redlock",
+			faults: "1@1:cut,A 1@1:drop,B,LONG 1@1:hang,C,LONG",
+			want:   chaos.Holds,
+		},
+		{
+			name:   "slow network",
+			scheme: "redlock-one",
+			faults: "1@1:far,LONG",
+			want:   chaos.Holds,
+		},
+		{
+			name:   "stalled network",
+			scheme: "redlock-one",
+			faults: "1@1:stall,LONG",
+			want:   chaos.Holds,
+		},
+		{
+			name:   "the only master reboots",
+			scheme: "redlock-one",
+			faults: "1@1:reboot,A,LONG",
+			want:   chaos.Holds,
+		},
+		{
+			name:   "the only master hangs",
+			scheme: "redlock-one",
+			faults: "1@1:hang,A,LONG",
+			want:   chaos.Holds,
+		},
+		{
+			name:   "a clock jump prolongs a key",
+			scheme: "single",
+			faults: "1@write:clock,A,-LONG 1@write:crash",
+			want:   chaos.Holds,
+		},
+		{
+			name:   "pause without a lease",
+			scheme: "setnx",
+			faults: "1@write:pause,LONG",
+			want:   chaos.Holds,
+		},
+		{
+			name:   "late release",
+			scheme: "setnx",
+			faults: "1@write:late-request,A,LONG",
+			want:   chaos.Holds,
+		},
 		// The master executes the request after its client has given up, and the key never expires.
-		{name: "abandoned request", scheme: "setnx", faults: "1@1:hang,A,LONG", wantDeadlocks: 2},
+		{
+			name:          "abandoned request",
+			scheme:        "setnx",
+			faults:        "1@1:hang,A,LONG",
+			want:          chaos.Breaks,
+			wantDeadlocks: 2,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			wantHolds := tt.wantLostUpdates == 0 && tt.wantDeadlocks == 0
 			for _, duration := range []string{"19.9s", "90s", "72h"} {
 				faults := strings.ReplaceAll(tt.faults, "LONG", duration)
-				for _, waits := range []string{"", "waits "} {
-					run, story := runText(t, tt.scheme+" any no-guard counter 2x1x200ms 138 "+waits+faults)
+				for _, waits := range []string{"", "waits "} { // clients poll, or use the lock's own waiting
+					plan := tt.scheme + " any no-guard counter 2x1x200ms 138 " + waits + faults
+
+					run, story := runAndDescribe(t, plan)
 
 					assert.Equal(t, tt.wantLostUpdates, run.Verdict.LostUpdates, story)
 					assert.Equal(t, tt.wantDeadlocks, run.Verdict.Deadlocks, story)
-					assert.Equal(t, wantHolds, run.Verdict.Outcome == chaos.Holds, story)
+					assert.Equal(t, tt.want, run.Verdict.Outcome, story)
 				}
 			}
 		})
@@ -105,16 +187,16 @@ func TestRunHoldsOnlyIfItFinishes(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			run, story := runText(t, tt.plan)
+			run, story := runAndDescribe(t, tt.plan)
 
 			assert.Equal(t, tt.want, run.Verdict.Outcome, story)
 		})
 	}
 }
 
-// The scheme uses only the first of its five masters.
+// This lock uses only master A of its five, so both clients give up although a majority is healthy.
 func TestRunBlamesALockThatWaitsForAMinority(t *testing.T) {
-	run, story := runText(t, "single/5 any no-guard counter 2x1 138 1@1:hang,A,10m")
+	run, story := runAndDescribe(t, "single/5 any no-guard counter 2x1 138 1@1:hang,A,10m")
 
 	assert.Equal(t, 2, run.Verdict.Deadlocks, story)
 }

@@ -24,16 +24,16 @@ func TestPlayReportsNoWrongOutcomeBecauseAClientIsSlow(t *testing.T) {
 	for _, scenario := range scenarios.All() {
 		timeout := schemes.MasterTimeout(scenario.TTL, 0)
 		slowdowns := []slowdown{
-			{delay: scenario.TTL * 9 / 10},
-			{delay: scenario.TTL * 3 / 2},
+			{delay: scenario.TTL * 9 / 10}, // just within the lease
+			{delay: scenario.TTL * 3 / 2},  // past the lease
 			{roundTrip: timeout / 4},
 			{roundTrip: timeout * 3 / 4},
 		}
 		for name := range scenario.Expect {
 			for _, guard := range scenario.Guards(name) {
 				t.Run(fmt.Sprintf("%s/%s/%s", scenario.Name, name, guard), func(t *testing.T) {
-					for _, by := range slowdowns {
-						slowDownEachCall(t, &r, scenario, schemeNamed(t, name), guard, by)
+					for _, slow := range slowdowns {
+						slowDownEachCall(t, &r, scenario, schemeNamed(t, name), guard, slow)
 					}
 				})
 			}
@@ -48,10 +48,13 @@ type slowdown struct {
 }
 
 // slowDownEachCall runs a scenario once for each call of its clients, with the slowdown at that call.
-func slowDownEachCall(t *testing.T, r *Runner, scenario chaos.Scenario, lock chaos.Scheme, guard chaos.Guard, by slowdown) {
+// Each run must have the expected outcome or be inconclusive.
+func slowDownEachCall(
+	t *testing.T, r *Runner, scenario chaos.Scenario, lock chaos.Scheme, guard chaos.Guard, slow slowdown,
+) {
 	want := scenario.Expect[lock.Name][guard]
 	for call := 1; ; call++ {
-		b := &slowClients{backend: r.newBackend(scenario, lock, guard), t: t, by: by, slowCall: call}
+		b := &slowClientBackend{backend: r.newBackend(scenario, lock, guard), t: t, slow: slow, slowCall: call}
 
 		history, verdict, err := b.play(b, nil)
 
@@ -60,40 +63,40 @@ func slowDownEachCall(t *testing.T, r *Runner, scenario chaos.Scenario, lock cha
 			return
 		}
 		assert.Contains(t, []chaos.Outcome{want, chaos.Inconclusive}, verdict.Outcome,
-			"call %d, delay %v, round trip %v:\n%v", call, by.delay, by.roundTrip, history)
+			"call %d, delay %v, round trip %v:\n%v", call, slow.delay, slow.roundTrip, history)
 	}
 }
 
-// slowClients is a backend that slows down one client at one of its calls.
-type slowClients struct {
+// slowClientBackend is a backend that slows down one client at one of its calls.
+type slowClientBackend struct {
 	*backend
 	t        *testing.T
-	by       slowdown
+	slow     slowdown
 	slowCall int // counted over all clients
 	calls    int
 }
 
 // beginCall counts a client's call, and applies the slowdown if it is the chosen one.
-func (b *slowClients) beginCall(c chaos.BackendClient) {
+func (b *slowClientBackend) beginCall(c chaos.BackendClient) {
 	b.calls++
 	if b.calls != b.slowCall {
 		return
 	}
 
-	b.Wait(b.by.delay)
-	if b.by.roundTrip > 0 {
+	b.Wait(b.slow.delay)
+	if b.slow.roundTrip > 0 {
 		masters := strings.Split("ABCDEF", "")[:b.world.scheme.Masters]
-		_, err := c.Delay(b.by.roundTrip/2, masters...)
+		_, err := c.Delay(b.slow.roundTrip/2, masters...)
 		assert.NoError(b.t, err)
 	}
 }
 
-func (b *slowClients) Client(number int) (chaos.BackendClient, error) {
+func (b *slowClientBackend) Client(number int) (chaos.BackendClient, error) {
 	c, err := b.backend.Client(number)
-	return slowClient{c, b}, err
+	return slowClient{BackendClient: c, backend: b}, err
 }
 
-func (b *slowClients) Group() (chaos.BackendGroup, error) {
+func (b *slowClientBackend) Group() (chaos.BackendGroup, error) {
 	g, err := b.backend.Group()
 	return unwrappingGroup{g}, err
 }
@@ -112,7 +115,7 @@ func (g unwrappingGroup) Isolate(clients []chaos.BackendClient) (string, error) 
 // A slowClient reports each of its calls to the backend, which may slow it down.
 type slowClient struct {
 	chaos.BackendClient
-	backend *slowClients
+	backend *slowClientBackend
 }
 
 func (c slowClient) Acquire(timeout time.Duration, at chaos.Point) (*chaos.Grant, error) {

@@ -15,10 +15,11 @@ import (
 )
 
 func TestSearchFindsThatEveryLockMakesProgress(t *testing.T) {
-	cells := Cells(schemes.All(), ProgressFaults(), chaos.Guards(), "")
+	cells := Cells(schemes.All(), ProgressFaults(), chaos.Guards(), randomWorkloads)
 
 	for cell, found := range SearchAll(t.Context(), cells, Budget{Schedules: 25}, new(Progress)) {
-		assert.Equal(t, chaos.Holds, found.Outcome(), "%s after %d schedules: %v", cellName(cell), found.Runs, found.Worst)
+		assert.Equal(t, chaos.Holds, found.Outcome(),
+			"%s after %d schedules: %v", cellName(cell), found.Runs, found.Worst)
 	}
 }
 
@@ -29,14 +30,15 @@ func TestSearchFindsNoStallOnEvenNumbersOfMasters(t *testing.T) {
 		schemeNamed(t, "redlock-shared/4"),
 		schemeNamed(t, "redlock-shared/6"),
 	}
-	cells := Cells(locks, ProgressFaults(), chaos.Guards(), "")
+	cells := Cells(locks, ProgressFaults(), chaos.Guards(), randomWorkloads)
 
 	for cell, found := range SearchAll(t.Context(), cells, Budget{Schedules: 10}, new(Progress)) {
 		assert.NotEqual(t, chaos.Breaks, found.Outcome(), "%s: %v", cellName(cell), found.Worst)
 	}
 }
 
-// Each of these plans stalls version 0.3. The search can need hundreds of schedules to generate one like it.
+// Each of these plans stalls version 0.3. They are stored because the search can need hundreds of
+// schedules to generate a similar one.
 func TestRunMakesProgressInHardPlans(t *testing.T) {
 	plans, err := os.ReadFile("testdata/progress.txt")
 	require.NoError(t, err)
@@ -50,7 +52,9 @@ func TestRunMakesProgressInHardPlans(t *testing.T) {
 	}
 }
 
+// In a service plan, the clients keep requesting the lock for the duration given by "for=".
 func TestParsePlanRefusesInvalidServiceSettings(t *testing.T) {
+	const validPlan = "redlock any no-guard counter 2x1 5"
 	tests := []struct {
 		name     string
 		settings string
@@ -66,13 +70,15 @@ func TestParsePlanRefusesInvalidServiceSettings(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := ParsePlan("redlock any no-guard counter 2x1 5 " + tt.settings)
+			_, err := ParsePlan(validPlan + " " + tt.settings)
 
 			assert.Error(t, err)
 		})
 	}
 }
 
+// Client 4 holds a shared lock while masters B, C and E reboot in turn, and both writers stay away.
+// Client 3 must still be able to join it as a reader. See mustParsePlan for the format.
 func TestReaderJoinsAnotherAfterThreeMastersHaveRebooted(t *testing.T) {
 	const (
 		service          = "redlock-shared rolling-restart no-guard counter 4x1x174ms 0 waits for=20s lease=2s"

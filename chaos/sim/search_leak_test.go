@@ -23,7 +23,7 @@ func TestSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) {
 func assertSchedulesLeakNothing(t *testing.T, schedules int) {
 	t.Helper()
 	goroutinesBefore := runtime.NumGoroutine()
-	cells := Cells(schemes.All(), Faults(), []chaos.Guard{chaos.GuardReadsWrites}, "")
+	cells := Cells(schemes.All(), Faults(), []chaos.Guard{chaos.GuardReadsWrites}, randomWorkloads)
 	workers := runtime.GOMAXPROCS(0)
 	runners := make([]Runner, workers)
 	runSchedules := func(from, to int) {

@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 )
 
-// A failed test prints its plan, so it needs no file.
+// A failed test prints the command that replays it, so rapid need not save the case to a file.
 func init() { flag.Set("rapid.nofailfile", "true") }
 
 // plans generates plans with a stale write and any combination of other faults. In contrast, a
@@ -25,8 +25,15 @@ func init() { flag.Set("rapid.nofailfile", "true") }
 func plans(s chaos.Scheme, guard chaos.Guard) *rapid.Generator[Plan] {
 	return rapid.Custom(func(t *rapid.T) Plan {
 		p := Plan{
-			Scheme: s.Name, Fault: "any", Guard: guard, Waits: s.Waits, Work: TTL / 2,
-			Faults:   []Injection{{Client: "1", BeforeWrite: true, Fault: pauses.name, Amount: TTL * 3 / 4}},
+			Scheme: s.Name,
+			Fault:  "any",
+			Guard:  guard,
+			Waits:  s.Waits,
+
+			// Together, the work and the pause outlast client 1's lease.
+			Work:   TTL / 2,
+			Faults: []Injection{{Client: "1", BeforeWrite: true, Fault: pauses.name, Amount: TTL * 3 / 4}},
+
 			Workload: rapid.SampledFrom(chaos.Workloads()).Draw(t, "workload"),
 			Clients:  rapid.IntRange(2, 3).Draw(t, "clients"),
 			Rounds:   rapid.IntRange(1, 2).Draw(t, "rounds"),
@@ -71,19 +78,20 @@ func TestReadWriteGuardHoldsUnderAnyFaults(t *testing.T) {
 	})
 }
 
-// Only the full test shrinks each break, because that takes most of the time.
+// The search must confirm the table of expected outcomes. Shrinking a failing plan takes most of
+// the time, so only TestFullSearchConfirmsWhatIsExpected does that.
 func TestSearchConfirmsWhatIsExpected(t *testing.T) {
 	const schedulesToBreak, schedulesToHold = 4000, 12
 
-	var others []Cell
+	var notBreaking []Cell
 	for _, cell := range boundaryCells() {
 		if cell.Expected == chaos.Breaks {
 			assert.True(t, breaksWithin(cell, schedulesToBreak), "%s must break", cellName(cell))
 		} else {
-			others = append(others, cell)
+			notBreaking = append(notBreaking, cell)
 		}
 	}
-	assertExpectedOutcomes(t, others, schedulesToHold)
+	assertExpectedOutcomes(t, notBreaking, schedulesToHold)
 }
 
 // breaksWithin reports whether one of the first schedules of a cell breaks.
@@ -117,7 +125,8 @@ func cellName(c Cell) string {
 // boundaryCells returns up to two cells for each scheme and fault: the one with the strongest guard
 // that breaks, and the one with the weakest guard that holds.
 func boundaryCells() (cells []Cell) {
-	all := Cells(schemes.All(), Faults(), chaos.Guards(), "")
+	all := Cells(schemes.All(), Faults(), chaos.Guards(), randomWorkloads)
+	// The cells of one scheme and fault are adjacent, ordered from the weakest guard to the strongest.
 	hasWeakestGuard := func(i int) bool { return all[i].Guard == chaos.Guards()[0] }
 	hasStrongestGuard := func(i int) bool { return i+1 == len(all) || hasWeakestGuard(i+1) }
 	breaks := func(i int) bool { return all[i].Expected == chaos.Breaks }

@@ -14,6 +14,15 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// randomWorkloads makes Cells choose a workload for each schedule.
+const randomWorkloads chaos.Workload = ""
+
+// searchFirstSeeds searches the schedules with the seeds 0 to n-1 for one that breaks the lock.
+func searchFirstSeeds(c Cell, n int) Finding {
+	const first, stride = 0, 1
+	return c.Search(first, stride, n)
+}
+
 func schemeNamed(t testing.TB, name string) chaos.Scheme {
 	t.Helper()
 	s, err := schemes.ByName(name)
@@ -52,6 +61,7 @@ func forEachPlan(guard chaos.Guard, seeds uint64, visit func(chaos.Scheme, Plan)
 	}
 }
 
+// A printed plan must replay exactly, however Go schedules the simulation's goroutines.
 func TestRunDependsOnlyOnItsPlan(t *testing.T) {
 	const seeds = 5
 	originalProcs := runtime.GOMAXPROCS(1)
@@ -142,14 +152,14 @@ func TestParsePlanRefusesInvalidPlans(t *testing.T) {
 
 func TestSearchAllLeavesNoGoroutine(t *testing.T) {
 	before := runtime.NumGoroutine()
-	cells := Cells(schemes.All(), Faults()[:4], []chaos.Guard{chaos.GuardReadsWrites}, "")
+	cells := Cells(schemes.All(), Faults()[:4], []chaos.Guard{chaos.GuardReadsWrites}, randomWorkloads)
 
 	searched := 0
 	for range SearchAll(t.Context(), cells, Budget{Schedules: 5}, new(Progress)) {
 		searched++
 	}
 
-	assert.Len(t, cells, searched, "every cell must be searched")
+	assert.Equal(t, len(cells), searched, "every cell must be searched")
 	testenv.NoMoreGoroutines(t, before)
 }
 
@@ -195,7 +205,7 @@ func TestSearchFindsKleppmannsCounterexamples(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			cell := Cell{Scheme: schemeNamed(t, tt.scheme), Fault: faultNamed(t, tt.fault), Guard: chaos.NoGuard}
 
-			found := cell.Search(0, 1, 10_000)
+			found := searchFirstSeeds(cell, 10_000)
 
 			require.NotNil(t, found.Worst, "no break in %d schedules", found.Runs)
 			story := Story(Run(cell.Scheme, *found.Worst, nil).History)

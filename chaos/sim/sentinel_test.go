@@ -12,7 +12,12 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// runPlan runs a plan in the format that mustParsePlan describes, but with the given seed.
+// defaultDownAfter is how long a master must be down before the Sentinels replace it.
+const defaultDownAfter = 30 * time.Second
+
+// runPlan runs a plan in the format that mustParsePlan describes, but with the given seed. For
+// example, "2x1" means that two clients acquire the lock once each, and "1@1ns:kill,A,1h" kills
+// master A at the start of the run, for an hour.
 func runPlan(t *testing.T, text string, seed uint64) Outcome {
 	t.Helper()
 	plan := mustParsePlan(t, text)
@@ -39,7 +44,7 @@ func hasKey(m *master, key string) bool {
 func TestSentinelsReplaceAMasterAfterDownAfter(t *testing.T) {
 	const backoff = 300 * time.Millisecond // until the client's next attempt
 	downAfterBySetting := map[string]time.Duration{
-		"sentinel":      30 * time.Second, // the default
+		"sentinel":      defaultDownAfter,
 		"down-after=2s": 2 * time.Second,
 	}
 
@@ -68,12 +73,18 @@ func newSentinelWorld(t *testing.T, settings chaos.Sentinel) *World {
 	return r.world(schemeNamed(t, "single"), Plan{Sentinel: &settings}, nil)
 }
 
+// scheduleAfter calls do after d of simulated time.
+func scheduleAfter(w *World, d time.Duration, do func()) { w.kernel.after(d, nil, do) }
+
+// injectOnMaster injects a fault that lasts for d and involves no client.
+func injectOnMaster(w *World, fault injection, m *master, d time.Duration) { fault.apply(w, nil, m, d) }
+
 func TestFailoverLosesOnlyTheWritesWithinTheReplicationLag(t *testing.T) {
 	w := newSentinelWorld(t, chaos.Sentinel{Lag: 10 * time.Millisecond})
 	m := w.masters[0]
-	w.kernel.after(89*time.Millisecond, nil, func() { m.do([]string{"SET", "early", "1"}) })
-	w.kernel.after(91*time.Millisecond, nil, func() { m.do([]string{"SET", "late", "1"}) })
-	w.kernel.after(100*time.Millisecond, nil, m.kill)
+	scheduleAfter(w, 89*time.Millisecond, func() { m.do([]string{"SET", "early", "1"}) })
+	scheduleAfter(w, 91*time.Millisecond, func() { m.do([]string{"SET", "late", "1"}) })
+	scheduleAfter(w, 100*time.Millisecond, m.kill)
 
 	w.kernel.run(time.Hour, func() bool { return w.masters[0] != m })
 
@@ -83,35 +94,31 @@ func TestFailoverLosesOnlyTheWritesWithinTheReplicationLag(t *testing.T) {
 	assert.False(t, hasKey(promoted, "late"), "a write 9 ms before the crash must be lost")
 }
 
-// By default, the Sentinels replace a master that has been down for 30 s.
+// restartEmptyAfter stores "key" on a master, kills the master, and restarts it empty after the
+// downtime. It returns the group's master from before and after that.
+func restartEmptyAfter(t *testing.T, downtime time.Duration) (before, after *master) {
+	w := newSentinelWorld(t, chaos.Sentinel{})
+	before = w.masters[0]
+	before.do([]string{"SET", "key", "1"})
+
+	scheduleAfter(w, time.Second, func() { injectOnMaster(w, kills, before, downtime) })
+	killed := func() bool { return w.kernel.now > 0 }
+	w.kernel.run(time.Hour, killed) // also runs the events that are pending by then
+	return before, w.masters[0]
+}
+
 func TestSentinelsKeepAMasterThatRestartsEmptyInTime(t *testing.T) {
-	tests := []struct {
-		name     string
-		downtime time.Duration
-		wantKept bool
-	}{
-		{name: "back in time", downtime: 29 * time.Second, wantKept: true},
-		{name: "back too late", downtime: 30100 * time.Millisecond, wantKept: false},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			w := newSentinelWorld(t, chaos.Sentinel{})
-			m := w.masters[0]
-			m.do([]string{"SET", "key", "1"})
+	before, after := restartEmptyAfter(t, defaultDownAfter-time.Second)
 
-			w.kernel.after(time.Second, nil, func() { kills.apply(w, nil, m, tt.downtime) })
-			w.kernel.run(time.Hour, func() bool { return w.kernel.now > 0 })
+	assert.Same(t, before, after)
+	assert.False(t, hasKey(after, "key"), "the restarted master must be empty")
+}
 
-			current := w.masters[0]
-			if tt.wantKept {
-				assert.Same(t, m, current)
-				assert.False(t, hasKey(current, "key"), "the restarted master must be empty")
-			} else {
-				assert.NotSame(t, m, current)
-				assert.True(t, hasKey(current, "key"), "the promoted replica must have the key")
-			}
-		})
-	}
+func TestSentinelsReplaceAMasterThatRestartsTooLate(t *testing.T) {
+	before, after := restartEmptyAfter(t, defaultDownAfter+100*time.Millisecond)
+
+	assert.NotSame(t, before, after)
+	assert.True(t, hasKey(after, "key"), "the promoted replica must have the key")
 }
 
 // The lease is shorter than the failover, so two clients can overlap only if the old master keeps
@@ -143,7 +150,9 @@ func TestIsolatedMasterGrantsUnlessItNeedsAReplica(t *testing.T) {
 
 // Client 1 is isolated together with master A for 5 s.
 func TestIsolateStopsOnlyTheClientsWithoutAMajority(t *testing.T) {
-	history := runPlan(t, "redlock any no-guard counter 2x1 0 1@1ns:isolate,A,5s", 1).History
+	const seed = 1
+
+	history := runPlan(t, "redlock any no-guard counter 2x1 0 1@1ns:isolate,A,5s", seed).History
 
 	assert.Greater(t, firstGrant(t, history, "1"), 5*time.Second, "history:\n%v", history)
 	assert.LessOrEqual(t, firstGrant(t, history, "2"), 5*time.Second, "history:\n%v", history)
@@ -192,13 +201,13 @@ func TestRestartedMasterRefusesWritesUntilItsReplicasHaveACopy(t *testing.T) {
 		name    string
 		restart func(*World, *master)
 	}{
-		{name: "restarts empty", restart: func(w *World, m *master) { kills.apply(w, nil, m, time.Millisecond) }},
+		{name: "restarts empty", restart: func(w *World, m *master) { injectOnMaster(w, kills, m, time.Millisecond) }},
 		{name: "restarts with its data", restart: func(_ *World, m *master) { m.restart() }},
 		{
 			name: "restarts and hangs",
 			restart: func(w *World, m *master) {
 				m.restart()
-				hangs.apply(w, nil, m, time.Second)
+				injectOnMaster(w, hangs, m, time.Second)
 			},
 		},
 	}
@@ -210,7 +219,7 @@ func TestRestartedMasterRefusesWritesUntilItsReplicasHaveACopy(t *testing.T) {
 			tt.restart(w, m)
 			refused := map[time.Duration]bool{}
 			for at := range wantRefusal {
-				w.kernel.after(at, nil, func() { refused[at] = m.refusesWrites() })
+				scheduleAfter(w, at, func() { refused[at] = m.refusesWrites() })
 			}
 			w.kernel.run(time.Hour, func() bool { return w.kernel.now > 7*time.Second })
 
