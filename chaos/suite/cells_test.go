@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// Only no-lock lets the second client in, so only no-lock needs another run with a guard.
 func TestRunGuardsWhereNeededAddsGuardsOnlyWhereALockBroke(t *testing.T) {
 	pool := newPool(t, embedded.Kind)
 	scenario := chaos.Scenario{Name: "held", TTL: time.Minute, Play: func(s *chaos.Script) {

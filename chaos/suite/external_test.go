@@ -58,6 +58,8 @@ func TestParseLocksAcceptsAProgramNamedLikeAnAlias(t *testing.T) {
 	require.NoError(t, err)
 }
 
+// join adds an external lock to a scenario. A lock without tokens cannot use the fencing guards, and
+// a lock on another system, such as etcd, cannot run the scenarios that depend on Redis.
 func TestJoinAddsOnlyGuardsThatALockCanUse(t *testing.T) {
 	onRedis := externalLock{like: onFiveMasters}
 	onOtherSystem := externalLock{like: onFiveMasters, clusters: new(cluster.Pool)}
@@ -116,7 +118,12 @@ func TestJoinAddsOnlyGuardsThatALockCanUse(t *testing.T) {
 func TestJoinAddsOtherSystemsToTheScenarioThatDefeatsWriteOnlyFencing(t *testing.T) {
 	s, err := scenarios.ByName("gc-pause-before-write-of-2")
 	require.NoError(t, err)
-	etcd := externalLock{Scheme: chaos.Scheme{Name: "etcd"}, like: onFiveMasters, clusters: new(cluster.Pool), tokens: true}
+	etcd := externalLock{
+		Scheme:   chaos.Scheme{Name: "etcd"},
+		like:     onFiveMasters,
+		clusters: new(cluster.Pool),
+		tokens:   true,
+	}
 
 	joined := etcd.join(s)
 

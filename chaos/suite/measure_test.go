@@ -18,28 +18,41 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// oneAtATime is the number of measurements that may run in parallel.
+const oneAtATime = 1
+
 func TestMeasureReturnsAllMeasurements(t *testing.T) {
 	testenv.RedisServer(t)
+	ctx := t.Context()
 	pool := newPool(t, masters.Process)
 
-	for _, name := range []string{"single", "redlock"} {
-		scheme := schemeNamed(t, name)
-		runs := []live.Run{{Pool: pool, Scheme: scheme}}
-		down, wait := startMeasureDown(t.Context(), runs)
-		wait()
+	tests := []struct {
+		scheme      string
+		wantOutages int // one for each number of stopped masters, from none to a majority
+	}{
+		{scheme: "single", wantOutages: 2},
+		{scheme: "redlock", wantOutages: 4},
+	}
+	for _, tt := range tests {
+		t.Run(tt.scheme, func(t *testing.T) {
+			scheme := schemeNamed(t, tt.scheme)
+			runs := []live.Run{{Pool: pool, Scheme: scheme}}
+			down, wait := startMeasureDown(ctx, runs)
+			wait()
 
-		all, err := measure(t.Context(), io.Discard, runs, 1, down, live.MeasureFailover)
+			all, err := measure(ctx, io.Discard, runs, oneAtATime, down, live.MeasureFailover)
 
-		require.NoError(t, err, name)
-		m := all[0]
-		assert.Positive(t, m.AcquireN, name)
-		assert.Positive(t, m.AcquireP50MS, name)
-		assert.GreaterOrEqual(t, m.AcquireP99MS, m.AcquireP50MS, name)
-		assert.Positive(t, m.PairsPerS.Median, name)
-		assert.Positive(t, m.FailoverMS, name)
-		assert.Len(t, m.Down, min(scheme.Masters+1, 4), "%s: from no master down to at most three", name)
-		require.Len(t, m.Latency, 3, name)
-		assert.GreaterOrEqual(t, m.Latency[2].AcquireMS.Median, 10.0, "%s: with the longest added round trip", name)
+			require.NoError(t, err)
+			m := all[0]
+			assert.Positive(t, m.AcquireN)
+			assert.Positive(t, m.AcquireP50MS)
+			assert.GreaterOrEqual(t, m.AcquireP99MS, m.AcquireP50MS)
+			assert.Positive(t, m.PairsPerS.Median)
+			assert.Positive(t, m.FailoverMS)
+			assert.Len(t, m.Down, tt.wantOutages)
+			require.Len(t, m.Latency, 3, "want added round trips of 0, 1 and 10 ms")
+			assert.GreaterOrEqual(t, m.Latency[2].AcquireMS.Median, 10.0, "acquiring takes at least one round trip")
+		})
 	}
 }
 
@@ -48,12 +61,13 @@ func TestMeasuredSelectsSevenBuiltInLocks(t *testing.T) {
 	assert.Len(t, measured(schemes.All()), 7)
 }
 
+// A user's lock program must not cost the other locks their measurements. This one is false(1).
 func TestMeasureContinuesIfALockProgramFails(t *testing.T) {
 	pool := newPool(t, embedded.Kind)
 	broken := live.Run{Pool: pool, Scheme: chaos.Scheme{Name: "mine", Program: "false", Masters: 1}}
 	var out strings.Builder
 
-	all, err := measure(t.Context(), &out, []live.Run{broken}, 1, live.MeasureDown, live.MeasureFailover)
+	all, err := measure(t.Context(), &out, []live.Run{broken}, oneAtATime, live.MeasureDown, live.MeasureFailover)
 
 	require.NoError(t, err, out.String())
 	assert.Len(t, all, 1)
@@ -64,7 +78,7 @@ func TestMeasureFailsIfABuiltInLockFails(t *testing.T) {
 	pool := newPool(t, embedded.Kind)
 	broken := live.Run{Pool: pool, Scheme: chaos.Scheme{Name: "no-such-lock", Masters: 1}}
 
-	_, err := measure(t.Context(), io.Discard, []live.Run{broken}, 1, live.MeasureDown, live.MeasureFailover)
+	_, err := measure(t.Context(), io.Discard, []live.Run{broken}, oneAtATime, live.MeasureDown, live.MeasureFailover)
 
 	assert.Error(t, err)
 }

@@ -26,7 +26,7 @@ func TestOnlyACompleteRunShowsTheTableFirst(t *testing.T) {
 			tt.options.ShowTable = func(Record) error { return errors.New("ShowTable must not be called") }
 			s, err := Choose(t.Context(), io.Discard, tt.options)
 			require.NoError(t, err)
-			s.runs = nil
+			s.runs = nil // so that the test needs no servers
 
 			err = s.runOverview(t.Context(), io.Discard, Record{})
 
@@ -35,6 +35,7 @@ func TestOnlyACompleteRunShowsTheTableFirst(t *testing.T) {
 	}
 }
 
+// The opening is the narrated run of Kleppmann's pause scenario with which the suite starts.
 func TestOpeningRunsOnlyIfItsCellsAreSelected(t *testing.T) {
 	tests := []struct {
 		name            string

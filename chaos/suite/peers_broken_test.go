@@ -14,8 +14,11 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// Peers are the third-party locks in a comparison. With "all", a peer whose server cannot start is
+// skipped with a note, but a peer that the user asked for by name is never dropped.
 func TestOmitBrokenPeersOmitsOnlyThoseThatWereNotNamed(t *testing.T) {
-	broken := cluster.NewPool(cluster.System{Name: "zookeeper", Command: "sh -c 'echo no heap >&2; exit 1'", Servers: 1})
+	const failsToStart = "sh -c 'echo no heap >&2; exit 1'"
+	broken := cluster.NewPool(cluster.System{Name: "zookeeper", Command: failsToStart, Servers: 1})
 	tests := []struct {
 		name        string
 		selected    string

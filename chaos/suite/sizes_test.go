@@ -15,6 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live"
 )
 
+// On the user's own masters, the suite resizes Redlock to use all of them, and skips any lock that
+// needs more.
 func TestCellsFitAnyNumberOfExistingMasters(t *testing.T) {
 	for given := 1; given <= chaos.MaxMasters; given++ {
 		t.Run(fmt.Sprintf("%d masters", given), func(t *testing.T) {
