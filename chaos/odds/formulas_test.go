@@ -247,41 +247,32 @@ func TestYearlyRiskIsAnEstimateIfPausesOutweighClockJumps(t *testing.T) {
 	}
 }
 
-func TestRiskSaysNeverOnlyWithinTheGuarantees(t *testing.T) {
-	// Independent masters tolerate any fault that preserves their keys. With an even number, any two
-	// quorums share two masters, so one master may also lose its keys.
-	keysSurvive := []Fault{Death, Cut}
-	anyFaultOfOneMaster := []Fault{Death, Cut, Restart, PowerLoss, ClockJump, Partition}
-	tests := []struct {
-		row           Row
-		wantTolerated []Fault
-	}{
-		{row: SentinelRow(), wantTolerated: nil},
-		{row: MastersRow(1), wantTolerated: keysSurvive},
-		{row: MastersRow(3), wantTolerated: keysSurvive},
-		{row: MastersRow(4), wantTolerated: anyFaultOfOneMaster},
-		{row: MastersRow(5), wantTolerated: keysSurvive},
-		{row: MastersRow(6), wantTolerated: anyFaultOfOneMaster},
-		{row: MastersRow(7), wantTolerated: keysSurvive},
+// tolerates reports whether the documented guarantees cover a fault. Independent masters tolerate
+// outages, which preserve their keys. With an even number of masters, any two quorums share two, so
+// one master may also lose its keys.
+func tolerates(row Row, fault Fault) bool {
+	if row.Sentinel {
+		return false
 	}
-	for _, tt := range tests {
-		t.Run(tt.row.Name, func(t *testing.T) {
-			for seed := range 2 * len(shapes) {
-				n := randomNumbers(t, seed)
+	isOutage := fault == Death || fault == Cut
+	hitsOneMaster := fault < Pause // see the order of the constants
+	quorumsShareTwo := row.Masters%2 == 0
+	return isOutage || (hitsOneMaster && quorumsShareTwo)
+}
 
-				var tolerated []Fault
-				for fault := range faultCount {
-					risk := n.Risk(tt.row, fault)
-					assert.GreaterOrEqual(t, risk.Chance, 0.0, "%v, for %s", fault, n.Address())
-					assert.LessOrEqual(t, risk.Chance, 1.0, "%v, for %s", fault, n.Address())
-					if risk.Basis == Guarantee {
-						tolerated = append(tolerated, fault)
-					}
-				}
+func TestRiskSaysNeverOnlyWithinTheGuarantees(t *testing.T) {
+	for seed := range 2 * len(shapes) {
+		n := randomNumbers(t, seed)
+		for _, row := range append(n.rows(), MastersRow(4), MastersRow(7)) {
+			for fault := range faultCount {
+				risk := n.Risk(row, fault)
 
-				assert.ElementsMatch(t, tt.wantTolerated, tolerated, "for %s", n.Address())
+				details := fmt.Sprintf("%s, %v: %+v for %s", row.Name, fault, risk, n.Address())
+				assert.Equal(t, tolerates(row, fault), risk.Basis == Guarantee, details)
+				assert.GreaterOrEqual(t, risk.Chance, 0.0, details)
+				assert.LessOrEqual(t, risk.Chance, 1.0, details)
 			}
-		})
+		}
 	}
 }
 

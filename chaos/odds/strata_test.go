@@ -11,8 +11,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// checkStrata checks that the simulation's stratified sampling is unbiased. It samples only the risky
-// moments, and weights them by their probability. The result must match that of plain runs, in
+// checkStrata checks that stratified sampling is unbiased. The simulation samples only the risky
+// moments, and weights them by their probability. Its estimate must match that of plain runs, in
 // which jobs arrive at random and the fault occurs after a long warm-up.
 func checkStrata(t *testing.T, n Numbers, row Row, fault Fault, runs int) {
 	var runner sim.Runner
