@@ -93,6 +93,8 @@ func justifies(r Results, c Cell, word string) bool {
 	all := func(verdict chaos.Outcome) bool { return !has(cellPattern{notVerdict: verdict}) }
 
 	switch word {
+	case "":
+		return false // c ran, so the matrix must show a result
 	case "nothing":
 		return has(cellPattern{guard: chaos.NoGuard, verdict: chaos.Holds}) && all(chaos.Holds)
 	case "holds":

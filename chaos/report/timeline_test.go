@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
@@ -19,7 +20,8 @@ func describeColumn(l timeline, name string, segmentsOf func(timelineCell) []seg
 	for _, row := range l.Rows {
 		var segments []string
 		for _, s := range segmentsOf(row.Cells[column]) {
-			segments = append(segments, strings.TrimSpace(s.Kind+" "+s.Edge))
+			kind := cmp.Or(s.Kind, "unnamed") // must not look like an empty row
+			segments = append(segments, strings.TrimSpace(kind+" "+s.Edge))
 		}
 		rows = append(rows, strings.Join(segments, ", "))
 	}
