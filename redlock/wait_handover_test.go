@@ -186,32 +186,48 @@ func TestReleaseWakesAWaiterAfterARestartOfAllMasters(t *testing.T) {
 	mustRelease(t, awaitGrant(t, next))
 }
 
-func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
+func TestReleaseWakesAWaiterWithAnUnknownTypeOfClient(t *testing.T) {
 	c := startMasters(t, 5)
-	tests := map[string]struct {
-		wrapped       bool // the go-redis clients are hidden inside an unknown type
-		deniedCommand string
-	}{
-		"unknown type of client":     {wrapped: true},
-		"no permission to publish":   {deniedCommand: "publish"},
-		"no permission to subscribe": {deniedCommand: "subscribe"},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			c := c.forTest(t)
-			clients := c.clients()
-			if test.wrapped {
-				clients = resending(clients)
-			}
-			if test.deniedCommand != "" {
-				testenv.RedisServer(t)
-				c.run("ACL SETUSER default -" + test.deniedCommand)
-				defer c.run("ACL SETUSER default +@all")
-			}
+	l := mustAcquire(t, c.client(), "lock")
+	waiter := newClient(t, resending(c.clients()), neverPolls)
+	next := acquireAsync(bounded(t), waiter.Acquire, "lock")
+	c.awaitWaiters("lock", 1)
 
-			l := mustAcquire(t, c.client(), "lock")
-			next := acquireAsync(bounded(t), newClient(t, clients).Acquire, "lock")
+	mustRelease(t, l)
+
+	mustRelease(t, awaitGrant(t, next))
+}
+
+// awaitPolls waits until the first master has been polled at least n times. It counts the polls by
+// deleting the list of waiters, which each poll restores.
+func (c *cluster) awaitPolls(name string, n int) {
+	c.t.Helper()
+	ctx, polls := bounded(c.t), 0
+	eventually(c.t, fmt.Sprintf("the waiter polls %d times", n), func() bool {
+		deleted, err := c.direct[0].Del(ctx, transport.WaitersKey(name)).Result()
+		require.NoError(c.t, err)
+		polls += int(deleted)
+		return polls >= n
+	})
+}
+
+func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
+	c := startServers(t, 5)
+	// Any waiter polls after its first refusal, and whenever a master confirms its subscription.
+	initialPolls := 1 + len(c.masters)
+	for _, command := range []string{"publish", "subscribe"} {
+		t.Run("no permission to "+command, func(t *testing.T) {
+			c := c.forTest(t)
+			c.run("ACL SETUSER default -" + command)
+			defer c.withoutSettling().run("ACL SETUSER default +@all")
+			name := t.Name()
+			l := mustAcquire(t, c.client(), name)
+			waiter := c.client(redlock.WithRetry(time.Millisecond, time.Millisecond))
+			next := acquireAsync(bounded(t), waiter.Acquire, name)
+			c.awaitPolls(name, initialPolls+1)
+
 			mustRelease(t, l)
+
 			mustRelease(t, awaitGrant(t, next))
 		})
 	}
