@@ -20,7 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/suite"
 )
 
-// onePlannedRun tells conclude that a record with one cell is complete.
+// onePlannedRun is the total that conclude prints if the harness stops early.
 const onePlannedRun = 1
 
 // recordOf returns the record of a partial run with these cells.

@@ -122,9 +122,9 @@ func addLockExamples(t *testing.T, reports map[string]printer) {
 	acquire("web-2:104", "slots", redlock.WithSlots(2))
 	locks.Stop(4) // the last of five masters
 
-	const allSlots, firstSlot = 0, 0
+	const firstSlot = 0
 	status := func(name string) printer {
-		all, err := readStatus(t.Context(), locks.Client, name, allSlots)
+		all, err := readStatus(t.Context(), locks.Client, name, firstSlot)
 		require.NoError(t, err)
 		for _, slot := range all.Slots {
 			for i, h := range slot.Holders {

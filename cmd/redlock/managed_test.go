@@ -189,7 +189,8 @@ func TestLeaderKeepsItsLockWithARenewedTokenAndSkipVerify(t *testing.T) {
 	c.do("ACL SETUSER locks resetpass >second")
 	c.do("CLIENT KILL USER locks")
 
-	c.awaitExtension("k", primary)
+	const onlyMaster = 0
+	c.awaitExtension("k", onlyMaster)
 	leader.signal(syscall.SIGTERM)
 	leader.wait().assertExit(t, 0)
 }

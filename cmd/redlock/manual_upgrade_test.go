@@ -251,7 +251,8 @@ func (s *documentedServer) enter(commands []string) {
 	}
 }
 
-// restartSentinel restarts a Sentinel with the file that it has saved, followed by these lines.
+// restartSentinel restarts a Sentinel with the file that it has saved, followed by these lines. Each must end
+// with a newline.
 func (s *documentedServer) restartSentinel(extraLines ...string) {
 	s.stop()
 	saved, err := os.ReadFile(filepath.Join(s.folder, "server.conf"))

@@ -94,8 +94,8 @@ type contention struct {
 	running, maxRunning int // the current and the largest number of running jobs
 }
 
-// runContention lets processes compete for a lock while it kills some of them, and pauses two of five masters at a time.
-// It checks that no slot has conflicting holders, and that each slot's tokens are in order.
+// runContention lets processes compete for a lock while it kills some of them, and pauses two of five masters at a
+// time. It checks that no slot has conflicting holders, and that each slot's tokens are in order.
 func runContention(t *testing.T, config contentionConfig) {
 	c := startMasters(t, 5)
 	ctx, cancel := context.WithCancel(bounded(t))

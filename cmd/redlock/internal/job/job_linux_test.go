@@ -20,8 +20,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// A job involves four processes. The owner, here the test, starts a keeper. The keeper starts the command, here a
-// shell script, and the script starts a worker or becomes one.
+// A job involves up to four processes. The owner, here the test, starts a keeper. The keeper starts the command,
+// here a shell script, and the script starts a worker or becomes one.
 //
 // These tests must not run in parallel, because the owner of a job reaps all its children.
 
@@ -255,7 +255,7 @@ func TestKeeperSocketIsNotInherited(t *testing.T) {
 
 	assert.NotContains(t, keeperSockets, ownersEnd)
 
-	keeperOnly := slices.DeleteFunc(keeperSockets, func(name string) bool { return slices.Contains(ownerSockets, name) })
+	keeperOnly := slices.DeleteFunc(keeperSockets, func(s string) bool { return slices.Contains(ownerSockets, s) })
 	require.Len(t, keeperOnly, 1)
 	assert.NotContains(t, workerSockets, keeperOnly[0])
 }
