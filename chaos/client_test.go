@@ -29,6 +29,8 @@ func (b *checkBackend) Release(Point) error {
 	return nil
 }
 
+// A client with no time remaining has lost its lock, and must leave the critical section. If the
+// lease has simply expired, the machine was too slow for the scenario, so the step fails instead.
 func TestCheckMakesAClientLeaveIfItHasLostItsLock(t *testing.T) {
 	tests := []struct {
 		name      string
@@ -38,9 +40,9 @@ func TestCheckMakesAClientLeaveIfItHasLostItsLock(t *testing.T) {
 		wantErr   bool
 	}{
 		{name: "a valid lock", until: time.Minute, remaining: time.Second},
-		{name: "a lost lock", until: time.Minute, wantLeave: true},
-		{name: "a lost lock without a lease", wantLeave: true},
-		{name: "a lease that expired before the check", until: time.Second, wantErr: true},
+		{name: "a lost lock", until: time.Minute, remaining: 0, wantLeave: true},
+		{name: "a lost lock without a lease", until: 0, remaining: 0, wantLeave: true},
+		{name: "a lease that expired before the check", until: time.Second, remaining: 0, wantErr: true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -77,8 +79,9 @@ func (b *refusingBackend) Extend(Point) (*Grant, error) {
 	return &Grant{Why: "refused"}, nil
 }
 
-// Extend tries twice. It blames the lock for the failure only if the lease is at least longLease, and
-// both tries together took less than shortestTimeout. Otherwise a correct lock may have timed out.
+// Extend tries twice. It blames the lock, that is, reports a bug in it, only if the lease is at
+// least longLease (2 s) and both tries together took less than shortestTimeout (50 ms). Otherwise a
+// correct lock may have timed out.
 func TestExtendBlamesOnlyAFailureThatNoTimeoutExplains(t *testing.T) {
 	tests := []struct {
 		name              string

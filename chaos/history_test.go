@@ -17,7 +17,7 @@ func TestHistoryIsOrderedByTime(t *testing.T) {
 	now = 3 * time.Second
 	r.Record(Event{Kind: Acquired, Actor: "2"})
 	r.Record(Event{Kind: Left, Actor: "1", At: 2 * time.Second}) // reported late
-	r.Record(Event{Kind: Said})
+	r.Record(Event{Kind: Said})                                  // also at 3 s, so it stays after Acquired
 
 	var kinds []Kind
 	for _, e := range r.History() {
@@ -26,6 +26,7 @@ func TestHistoryIsOrderedByTime(t *testing.T) {
 	assert.Equal(t, []Kind{Asked, Left, Acquired, Said}, kinds)
 }
 
+// Guards omits GuardMark because only one scenario tests it.
 func TestGuardMarkIsAvailableOnlyByName(t *testing.T) {
 	guard, err := GuardByName("mark")
 
@@ -42,7 +43,7 @@ func TestScenarioGuardsListsThoseWithAnExpectedOutcome(t *testing.T) {
 
 	assert.Equal(t, []Guard{NoGuard, GuardMark}, s.Guards("single"))
 	assert.Equal(t, Guards(), s.Guards("no-lock"))
-	assert.Empty(t, s.Guards("setnx"))
+	assert.Empty(t, s.Guards("setnx"), "a scheme without any expected outcome")
 }
 
 func TestGuardByNameAcceptsOldAndCurrentNames(t *testing.T) {
@@ -50,8 +51,10 @@ func TestGuardByNameAcceptsOldAndCurrentNames(t *testing.T) {
 		name string
 		want Guard
 	}{
+		// These are the old names.
 		{name: "none", want: NoGuard},
 		{name: "all", want: GuardReadsWrites},
+		// These are the current names.
 		{name: "no-guard", want: NoGuard},
 		{name: "reads+writes", want: GuardReadsWrites},
 	}

@@ -3,6 +3,10 @@
 package chaos_test
 
 // This file compares a run on real servers with the simulation, and decides when to retry it.
+//
+// Each script is simulated first. The servers must then be in the same state after every step. A
+// stall, in which a busy machine delays a client or a master, can cause a difference too, so a run
+// that differs is retried with a longer lease. A run that violates a safety rule fails at once.
 
 import (
 	"cmp"
@@ -33,7 +37,7 @@ func (x *execution) state() state {
 	for i, master := range x.world.Masters() {
 		key := x.world.KeyOn(master)
 		if key.Held {
-			s.keys |= 1 << i
+			s.keys |= 1 << i // a masterSet has one bit per master
 		}
 		if key.Counter > 0 {
 			s.counters |= 1 << i
@@ -82,7 +86,9 @@ func (x *execution) earlyExpiry() string {
 func (c *client) outlastsKeys() bool {
 	lasting := 0
 	for _, master := range c.world.Masters() {
-		if ttl := c.world.KeyTTL(master); master == c.lostKeyOn || c.world.Now()+ttl >= c.Until() {
+		ttl := c.world.KeyTTL(master)
+		keyLasts := c.world.Now()+ttl >= c.Until()
+		if keyLasts || master == c.lostKeyOn {
 			lasting++
 		}
 	}
@@ -137,13 +143,15 @@ func (c *comparison) checkStep(x *execution) {
 		}
 	}
 
+	// The simulation stops recording states once two clients could race for a master, because either
+	// may win. Later steps cannot be compared.
 	if x.observed >= len(c.simulated.states) {
 		return
 	}
 	text := cmp.Or(x.state().differenceFrom(c.simulated.states[x.observed]), x.earlyExpiry())
 	if text != "" && x.world.Running() {
 		c.current = difference{step: x.observed, text: text}
-		x.world.Require(false, text)
+		x.world.Require(false, text) // makes this attempt inconclusive
 	}
 }
 
@@ -166,14 +174,15 @@ func (c *comparison) runWithRetries(ctx context.Context, r live.Run) (run, error
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var retried []error
-	result, _, err := live.PlayUntilReached(ctx, r, func(missed live.Result) {
+	cancelIfLockIsAtFault := func(missed live.Result) { // called before each retry
 		if err := c.judge(c.runOf(missed), confirmations); err != nil {
 			cancel(err)
 			return
 		}
 		retried = append(retried, missed.Err)
 		fmt.Fprintln(os.Stderr, "   ... repeating a case with twice the lease:", missed.Err)
-	})
+	}
+	result, _, err := live.PlayUntilReached(ctx, r, cancelIfLockIsAtFault)
 	if err := cmp.Or(context.Cause(ctx), err); err != nil {
 		return run{}, err
 	}
@@ -223,7 +232,9 @@ func shrinkOnServers(t *testing.T, failed run, violated rule) run {
 	defer cancel()
 
 	shortest := failed
-	failsAgain := func(s script) bool {
+	// keepIfItFails runs s on servers, and reports whether it fails in the same way. If so, that run
+	// becomes the shortest.
+	keepIfItFails := func(s script) bool {
 		c := &comparison{simulated: simulate(s, failed.lock, failed.guard), on: serversFor(failed.script)}
 		result, err := live.Play(ctx, c.liveRun())
 		r := c.runOf(result)
@@ -235,13 +246,17 @@ func shrinkOnServers(t *testing.T, failed run, violated rule) run {
 		return fails
 	}
 
-	if !failsAgain(failed.script) {
+	if !keepIfItFails(failed.script) {
 		fmt.Fprintln(os.Stderr, "   ... the failure is intermittent, so the case is not shrunk")
 		return failed
 	}
 	failed.script.prune(func(s script) bool {
-		onlyIdleStepsAreGone := simulate(s, failed.lock, failed.guard).story() == shortest.simulated.story()
-		return onlyIdleStepsAreGone || ctx.Err() == nil && failsAgain(s)
+		// If the simulation reports the same events, the removed parts had no effect, so the slow run
+		// on servers is unnecessary.
+		if simulate(s, failed.lock, failed.guard).story() == shortest.simulated.story() {
+			return true
+		}
+		return ctx.Err() == nil && keepIfItFails(s)
 	})
 	return shortest
 }

@@ -3,6 +3,9 @@
 package chaos_test
 
 // This file has the helpers that find and shrink counterexamples.
+//
+// A case is a generated input, such as a script, and a run is the result of executing it. rapid
+// shrinks a failing case first. Pruning then removes the steps of a script that rapid could not.
 
 import (
 	"fmt"
@@ -18,6 +21,8 @@ func findViolation[Case, Run any](
 	t *testing.T, cases *rapid.Generator[Case], execute func(Case) Run, violation func(Run) rule,
 ) (smallest Run, found bool) {
 	t.Helper()
+
+	// The first search ignores unfinished runs, but remembers the last one.
 	var unfinished *Run
 	smallest, found = find(t, cases, execute, func(r Run) bool {
 		violated := violation(r)
@@ -64,21 +69,26 @@ func (q *quietTest) Failed() bool                      { return false }
 // shortestPruned prunes a counterexample both as rapid shrank it and as rapid found it, and returns
 // the shorter result. rapid may have replaced a partition with extra steps that shift the timing.
 func shortestPruned(execute func(script) run, breaks func(run) bool, shrunk, original run) run {
-	for _, failed := range []*run{&shrunk, &original} {
-		failed.script.prune(func(s script) bool {
-			r := execute(s)
-			if !breaks(r) {
-				return false
-			}
-			*failed = r
-			return true
-		})
-	}
-
+	shrunk = prunedRun(execute, breaks, shrunk)
+	original = prunedRun(execute, breaks, original)
 	if len(original.script.steps) < len(shrunk.script.steps) {
 		return original
 	}
 	return shrunk
+}
+
+// prunedRun prunes the script of a failed run, and returns the shortest run that still fails.
+func prunedRun(execute func(script) run, breaks func(run) bool, failed run) run {
+	shortest := failed
+	failed.script.prune(func(s script) bool {
+		r := execute(s)
+		if !breaks(r) {
+			return false
+		}
+		shortest = r
+		return true
+	})
+	return shortest
 }
 
 // prune removes steps and partitions while the script still breaks the property, so the last script

@@ -2,8 +2,9 @@
 
 package chaos_test
 
-// This file generates and checks the scripts for property 0. The clients only acquire and release
-// the lock, and no master fails, so two valid leases always indicate a bug.
+// This file generates and checks the scripts for TestExclusionHoldsWhileALeaseIsValid. The clients
+// only acquire and release the lock, and no master fails, so two valid leases always indicate a
+// bug.
 
 import (
 	"fmt"
@@ -18,7 +19,7 @@ import (
 
 const (
 	leaseTTL = 10 * time.Second
-	slowRate = 0.991 // the client allows for a drift of 1 %
+	slowRate = 0.991 // 0.9 % slow, just within the drift of 1 % that the client allows for
 
 	// lastMoment is the lease time left after longWork, enough for one attempt by the other client.
 	lastMoment = 20 * time.Millisecond
@@ -52,13 +53,21 @@ func (c *client) doWithLease(a action) {
 	case a == work && c.Inside():
 		c.Leave()
 		c.awaitReleases()
-	case c.Inside(): // the remaining actions do not apply to a holder
+	case !c.Inside():
+		c.doOutsideCriticalSection(a)
+	}
+}
+
+// doOutsideCriticalSection performs an action of a client that does not hold the lock.
+func (c *client) doOutsideCriticalSection(a action) {
+	switch {
 	case a == work:
 		c.TryAcquire()
 	case a == slowClock:
 		c.SetClockRate(slowRate)
 		c.Narrate("has a clock that runs 0.9 % slow")
-	case slices.ContainsFunc(c.reaches, c.world.HasKey): // the pauses need a free lock, because a grant triggers them
+	case slices.ContainsFunc(c.reaches, c.world.HasKey):
+	// The lock is taken. Skip the two pauses below, because only a grant can trigger them.
 	case a == shortPauseInAcquire:
 		c.acquireWithPause(leaseTTL / 2)
 	case a == longPauseInAcquire:
@@ -75,8 +84,9 @@ func (c *client) acquireWithPause(pause time.Duration) {
 	c.Continue()
 }
 
-// leaseViolation returns the rule violated by the first incorrect grant, or none. It uses the
-// observer's clock.
+// leaseViolation returns the rule violated by the first incorrect grant, or none. A grant is
+// incorrect if it has already expired, or if another client's lease is still valid. All times are
+// on the simulation's clock, not on a client's.
 func (r run) leaseViolation() rule {
 	type lease struct{ requested, until time.Duration }
 	leases := map[string]lease{} // by client
@@ -109,7 +119,7 @@ func (r run) leaseViolation() rule {
 // lease. Both times are measured from the first client's request.
 func causeOfOverlap(secondGrant, firstEnd time.Duration) rule {
 	keysHadNotExpired := secondGrant < leaseTTL
-	slowClockExplainsIt := firstEnd < leaseTTL+leaseTTL/100
+	slowClockExplainsIt := firstEnd < leaseTTL+leaseTTL/100 // the lease is less than 1 % too long
 	switch {
 	case keysHadNotExpired:
 		return needsMajority

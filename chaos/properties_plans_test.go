@@ -3,6 +3,21 @@
 package chaos_test
 
 // This file has the plan generators for properties_virtual_test.go.
+//
+// A plan describes one simulated run. Clients are numbered from 1, masters are named A to E, and
+// a lease lasts sim.TTL (400 ms) by default. A fault is injected at a fixed time (At), before one
+// of a client's steps, such as a request or a reply (Step), or before its first write
+// (BeforeWrite). Amount is the fault's duration, or the size of a clock jump. The less obvious
+// fault names are:
+//
+//	absent  the client does not request the lock for a while
+//	clock   a master's clock jumps
+//	cut     a permanent partition between a client and a master
+//	drop    a temporary partition between a client and a master
+//	forget  a master fails over to a replica that lags by Amount
+//	reboot  a master is down for a while
+//	slow    the client's clocks run slow
+//	stall   all of the client's connections are delayed
 
 import (
 	"slices"
@@ -31,7 +46,8 @@ const (
 func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Generator[sim.Plan] {
 	masters := rapid.Just("A")
 	if scheme != oneRedis {
-		// Favor master C; see onlyCInCommon.
+		// C is listed three times to favor it. Under the partition onlyCInCommon, it is the only
+		// master that keeps two clients from both getting a majority.
 		masters = rapid.SampledFrom([]string{"C", "C", "C", "A", "B", "D", "E"})
 	}
 
@@ -53,29 +69,34 @@ func plans(scheme string, guard chaos.Guard, allowed masterFaults) *rapid.Genera
 		}
 		if oneInThree(t, "biased") {
 			biasTowardRepeatedTokens(t, &plan, allowed)
-			return plan
-		}
-
-		// add appends a limited number of fault groups, and reports whether it appended any.
-		add := func(label string, most int, faults *rapid.Generator[[]sim.Injection]) bool {
-			groups := rapid.SliceOfN(faults, 0, most).Draw(t, label)
-			plan.Faults = append(plan.Faults, slices.Concat(groups...)...)
-			return len(groups) > 0
-		}
-		if scheme != oneRedis {
-			add("partition", 1, rapid.OneOf(rapid.Just(onlyCInCommon(plan.Clients)), partitions))
-		}
-		losesData := add("losses", 2, losses(masters))
-		if allowed == smallOffsetAndLostData {
-			plan.Faults = append(plan.Faults, smallOffset(t)...)
-			return plan
-		}
-		add("clocks of clients", 3, wrongClientClocks)
-		if !losesData || allowed == wrongClockAndLostData {
-			add("clocks of masters", 2, wrongMasterClocks(masters))
+		} else {
+			addIndependentFaults(t, &plan, masters, allowed)
 		}
 		return plan
 	})
+}
+
+// addIndependentFaults adds random partitions, data loss and wrong clocks, as far as allowed.
+func addIndependentFaults(t *rapid.T, plan *sim.Plan, masters *rapid.Generator[string], allowed masterFaults) {
+	// addUpTo appends a limited number of fault groups, and reports whether it appended any.
+	addUpTo := func(most int, label string, faults *rapid.Generator[[]sim.Injection]) bool {
+		groups := rapid.SliceOfN(faults, 0, most).Draw(t, label)
+		plan.Faults = append(plan.Faults, slices.Concat(groups...)...)
+		return len(groups) > 0
+	}
+
+	if plan.Scheme != oneRedis {
+		addUpTo(1, "partition", rapid.OneOf(rapid.Just(onlyCInCommon(plan.Clients)), partitions))
+	}
+	losesData := addUpTo(2, "losses", losses(masters))
+	if allowed == smallOffsetAndLostData {
+		plan.Faults = append(plan.Faults, smallOffset(t)...)
+		return
+	}
+	addUpTo(3, "clocks of clients", wrongClientClocks)
+	if !losesData || allowed == wrongClockAndLostData {
+		addUpTo(2, "clocks of masters", wrongMasterClocks(masters))
+	}
 }
 
 // workTime is the time between a client's read and its write.
@@ -95,17 +116,20 @@ func biasTowardRepeatedTokens(t *rapid.T, plan *sim.Plan, allowed masterFaults) 
 	plan.Rounds++
 
 	ahead := between(1500*time.Millisecond, 5*time.Second).Draw(t, "ahead")
+	clientClockAhead := sim.Injection{Client: "1", At: beforeFirstRequest, Fault: "client-clock", Amount: ahead}
 	switch allowed {
 	case smallOffsetAndLostData:
 		add(smallOffset(t)...)
 	case wrongClockAndLostData:
 		add(sim.Injection{Client: "1", At: beforeFirstRequest, Fault: "clock", Master: master, Amount: ahead})
 		add(sim.Injection{Client: "1", BeforeWrite: true, Fault: "clock", Master: master, Amount: -ahead})
-		fallthrough
+		add(clientClockAhead)
 	case wrongClockOrLostData:
-		add(sim.Injection{Client: "1", At: beforeFirstRequest, Fault: "client-clock", Amount: ahead})
+		add(clientClockAhead)
 	}
 
+	// The replica lags by more than client 2 has worked, so that it lacks the grant. The pause gives
+	// another client time to acquire the lock.
 	lag := between(workTime+workTime/20, 2*workTime).Draw(t, "lag")
 	pauseTime := between(workTime, 2*sim.TTL).Draw(t, "pause")
 	add(sim.Injection{Client: "2", BeforeWrite: true, Fault: "forget", Master: master, Amount: lag})
@@ -144,7 +168,7 @@ var amounts = rapid.OneOf(between(sim.TTL/2, 4*sim.TTL), between(time.Millisecon
 func atAnyStep(t *rapid.T, fault sim.Injection) sim.Injection {
 	fault.Client = rapid.SampledFrom([]string{"1", "2"}).Draw(t, "client")
 	fault.Step = rapid.IntRange(0, 40).Draw(t, "step")
-	fault.BeforeWrite = fault.Step == 0 // steps are numbered from 1
+	fault.BeforeWrite = fault.Step == 0 // steps are numbered from 1, so 0 can stand for the write
 	return fault
 }
 
@@ -171,7 +195,7 @@ var wrongClientClocks = rapid.Custom(func(t *rapid.T) []sim.Injection {
 		{Fault: "client-clock", Amount: -amount},
 		{Fault: "slow", Amount: min(amount, 4*sim.TTL)},
 	}).Draw(t, "kind"))
-	if !oneInThree(t, "later") {
+	if fromTheStart := !oneInThree(t, "later"); fromTheStart {
 		fault.At, fault.Step, fault.BeforeWrite = beforeFirstRequest, 0, false
 	}
 	return []sim.Injection{fault}
@@ -278,25 +302,26 @@ var outages = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
 		}
 	}
 	masters := rapid.Permutation(allMasters).Draw(t, "masters")
-	majority := func() []string { return masters[:rapid.IntRange(3, 5).Draw(t, "majority")] }
+	firstTwo, lastTwo := masters[:2], masters[3:]
+	drawMajority := func() []string { return masters[:rapid.IntRange(3, 5).Draw(t, "majority")] }
 	moment := between(sim.TTL/2, sim.TTL).Draw(t, "moment")
 
 	// At first, client 1 can lock only three masters. The other two are free or have another
 	// client's key.
-	add("1", "drop", masters[3:], beforeFirstRequest, moment)
-	add("2", "drop", majority(), beforeFirstRequest, moment)
-	add("3", "drop", majority(), beforeFirstRequest, moment)
+	add("1", "drop", lastTwo, beforeFirstRequest, moment)
+	add("2", "drop", drawMajority(), beforeFirstRequest, moment)
+	add("3", "drop", drawMajority(), beforeFirstRequest, moment)
 
 	// The next extension either gets slow replies or reaches only three masters, two of which
 	// refuse it.
 	if rapid.Bool().Draw(t, "slow") {
 		add("1", "late-reply", masters, moment, between(sim.TTL/20, sim.TTL/2).Draw(t, "delay"))
 	} else {
-		add("1", "drop", masters[:2], moment, 4*sim.TTL)
+		add("1", "drop", firstTwo, moment, 4*sim.TTL)
 	}
 
 	// Extensions are a third of a lease apart, so this partition blocks the following one.
-	add("1", "drop", majority(), moment+sim.TTL/3, 4*sim.TTL)
+	add("1", "drop", drawMajority(), moment+sim.TTL/3, 4*sim.TTL)
 	return all
 })
 
@@ -307,11 +332,12 @@ const beforeFirstRequest = time.Nanosecond
 var toleratedFaults = rapid.Custom(func(t *rapid.T) sim.Injection {
 	master := rapid.SampledFrom(allMasters).Draw(t, "master")
 	amount := between(sim.TTL/2, 4*sim.TTL).Draw(t, "amount")
+	clockOffset := 1000 * amount // 200 to 1600 s, but set before the first lease
 	step := rapid.IntRange(1, 30).Draw(t, "step")
 	fault := rapid.SampledFrom([]sim.Injection{
 		{Fault: "drop", Master: master, Amount: amount, At: beforeFirstRequest}, // a partition
-		{Fault: "clock", Master: master, Amount: 1000 * amount, At: beforeFirstRequest},
-		{Fault: "client-clock", Amount: 1000 * amount, At: beforeFirstRequest},
+		{Fault: "clock", Master: master, Amount: clockOffset, At: beforeFirstRequest},
+		{Fault: "client-clock", Amount: clockOffset, At: beforeFirstRequest},
 		{Fault: "drop", Master: master, Amount: amount, Step: step},
 		{Fault: "late-request", Master: master, Amount: amount, Step: step},
 		{Fault: "late-reply", Master: master, Amount: amount, Step: step},
@@ -326,7 +352,7 @@ var toleratedFaults = rapid.Custom(func(t *rapid.T) sim.Injection {
 // plansWithCorrectClocks generates plans in which clients repeatedly acquire the lock and extend it
 // for up to four seconds. Masters hang and reboot, and clients stall, but all clocks are correct.
 var plansWithCorrectClocks = rapid.Custom(func(t *rapid.T) sim.Plan {
-	locks := []string{withReaders, withReaders, "redlock-slots", fiveMasters, oneRedis} // favors readers
+	locks := []string{withReaders, withReaders, "redlock-slots", fiveMasters, oneRedis} // withReaders has double weight
 	plan := sim.Plan{
 		Scheme:   rapid.SampledFrom(locks).Draw(t, "scheme"),
 		Waits:    true,

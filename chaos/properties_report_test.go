@@ -4,6 +4,9 @@ package chaos_test
 
 // This file prints the claims and their evidence. A report that takes a *testing.T also fails the
 // test if too few cases were relevant to the claim.
+//
+// The property numbers are those that properties_test.go prints. Each report also adds its evidence
+// to summary, from which "make results" takes its table.
 
 import (
 	"fmt"
@@ -99,7 +102,7 @@ func reportAgreement(runs []run) {
 }
 
 // reportLostUpdate prints a counterexample and its outcomes without and with fencing.
-func reportLostUpdate(fault action, alone, fenced run) {
+func reportLostUpdate(fault action, unfenced, fenced run) {
 	titles := map[action]string{
 		pause:      "A GC pause",
 		kill:       "A crashed master",
@@ -107,18 +110,18 @@ func reportLostUpdate(fault action, alone, fenced run) {
 		delayWrite: "A delayed write",
 	}
 	isLostUpdate := func(e chaos.Event) bool { return e.Lost }
-	lost := alone.History[slices.IndexFunc(alone.History, isLostUpdate)]
+	lost := unfenced.History[slices.IndexFunc(unfenced.History, isLostUpdate)]
 	refused := fenced.History[slices.IndexFunc(fenced.History, isRefusedWrite)]
 
 	// Releases are irrelevant to these stories.
 	isRelease := func(e chaos.Event) bool { return e.Kind == chaos.Left }
-	alone.History = slices.DeleteFunc(slices.Clone(alone.History), isRelease)
+	unfenced.History = slices.DeleteFunc(slices.Clone(unfenced.History), isRelease)
 
-	fmt.Printf("   %s, confirmed on %s:\n%s", titles[fault], alone.where, alone.story())
+	fmt.Printf("   %s, confirmed on %s:\n%s", titles[fault], unfenced.where, unfenced.story())
 	without := fmt.Sprintf("Without fencing, client %s's write causes a LOST UPDATE.", lost.Actor)
 	with := fmt.Sprintf("With fencing, client %s's write is REFUSED.", refused.Actor)
 	fmt.Printf("%s=> %s\n%s=> %s\n", indent, without, indent, with)
-	summary.addStory(alone.where, alone.story(), without+" "+with)
+	summary.addStory(unfenced.where, unfenced.story(), without+" "+with)
 }
 
 // reportAllFaultsLoseUpdates adds property 1 to the summary.
@@ -134,7 +137,7 @@ func reportAllFaultsLoseUpdates() {
 // retrySummary counts the runs that were repeated or inconclusive. It returns "" if there are none.
 func retrySummary(runs []run) (text string) {
 	repeated := count(runs, func(r run) bool { return len(r.retried) > 0 })
-	unexplained := count(runs, func(r run) bool { return count(r.retried, isStall) < len(r.retried) })
+	unexplained := count(runs, run.retriedWithoutStall)
 	if repeated > 0 {
 		text = fmt.Sprintf("REPEATED: %d of %d runs on servers, %d after a measured stall and %d without one.\n",
 			repeated, len(runs), repeated-unexplained, unexplained)
@@ -144,6 +147,9 @@ func retrySummary(runs []run) (text string) {
 	}
 	return text
 }
+
+// retriedWithoutStall reports whether any attempt was discarded although no stall was measured.
+func (r run) retriedWithoutStall() bool { return count(r.retried, isStall) < len(r.retried) }
 
 // requireEnoughRelevant fails the test if fewer than a fifth of the cases were relevant, so that
 // a weak generator cannot make a property pass vacuously.

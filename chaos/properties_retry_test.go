@@ -3,6 +3,9 @@
 package chaos_test
 
 // This file tests which failures are retried, and that running a case again never hides a failure.
+//
+// A comparison runs a script on five real masters, and checks after each step that they match the
+// simulation. A stall of the machine can cause a mismatch, so it retries before it reports one.
 
 import (
 	"errors"
@@ -29,7 +32,8 @@ func skipIfStalled(t *testing.T, r run) {
 	}
 }
 
-// The masters delete the holder's key, as a bug in the Lua script would.
+// The masters delete the holder's key, as a bug in the Lua script would. Every attempt has the same
+// bug, so a total of one safety violation proves that the unsafe run was not retried.
 func TestComparisonRetriesOnlyWhatAStallCanExplain(t *testing.T) {
 	require.NoError(t, openServers())
 	tests := []struct {
@@ -39,9 +43,28 @@ func TestComparisonRetriesOnlyWhatAStallCanExplain(t *testing.T) {
 		wantRule       rule
 		wantViolations int // of safety, over all attempts
 	}{
-		{name: "two holders", afterCheck: []string{"A", "B", "C"}, wantRule: oneHolder, wantViolations: 1},
-		{name: "a lost majority", beforeCheck: []string{"A", "B", "C"}, wantRule: keysOutlastLease, wantViolations: 1},
-		{name: "one missing key", beforeCheck: []string{"A"}, wantRule: scriptAgrees, wantViolations: 0},
+		{
+			// Client 1's keys pass the check and then vanish, so client 2 gets the lock too.
+			name:           "two holders",
+			afterCheck:     []string{"A", "B", "C"},
+			wantRule:       oneHolder,
+			wantViolations: 1,
+		},
+		{
+			// The first check finds client 1's key on only two masters.
+			name:           "a lost majority",
+			beforeCheck:    []string{"A", "B", "C"},
+			wantRule:       keysOutlastLease,
+			wantViolations: 1,
+		},
+		{
+			// Four keys are safe, and a stall could have delayed the fifth. The run fails only because
+			// the retries differ from the simulation in the same way.
+			name:           "one missing key",
+			beforeCheck:    []string{"A"},
+			wantRule:       scriptAgrees,
+			wantViolations: 0,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -49,11 +72,12 @@ func TestComparisonRetriesOnlyWhatAStallCanExplain(t *testing.T) {
 			s := bothClientsAcquire()
 			c := &comparison{simulated: simulate(s, fiveMasters, fencing), on: chosen}
 			r := c.liveRun()
-			r.Scenario.Play = s.scenario(func(x *execution) {
+			afterEachStep := func(x *execution) {
 				x.world.DropKey(tt.beforeCheck...)
 				c.checkStep(x)
 				x.world.DropKey(tt.afterCheck...)
-			}).Play
+			}
+			r.Scenario.Play = s.scenario(afterEachStep).Play
 			violations := 0
 			r.Each = func(e chaos.Event) {
 				if e.Kind == chaos.Blamed {
@@ -72,25 +96,32 @@ func TestComparisonRetriesOnlyWhatAStallCanExplain(t *testing.T) {
 	}
 }
 
-// The bug affects one master only, so the holder keeps its majority.
+// The bug affects one master only, so the holder keeps its majority. But the first check has seen
+// the key there, and a stall cannot remove a key during its lease. So the run violates keysStay, a
+// safety rule, and is not retried.
 func TestComparisonFailsAtOnceIfAMasterDoesNotKeepAKey(t *testing.T) {
 	require.NoError(t, openServers())
-	for name, bug := range map[string]func(*chaos.Script){
-		"deleted":       func(world *chaos.Script) { world.DropKey("A") },
-		"expires early": func(world *chaos.Script) { world.StepClock("A", world.TTL/4) },
-	} {
-		t.Run(name, func(t *testing.T) {
+	tests := []struct {
+		name      string
+		injectBug func(*chaos.Script)
+	}{
+		{name: "deleted", injectBug: func(world *chaos.Script) { world.DropKey("A") }},
+		{name: "expires early", injectBug: func(world *chaos.Script) { world.StepClock("A", world.TTL/4) }},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			s := bothClientsAcquire()
 			c := &comparison{simulated: simulate(s, fiveMasters, fencing), on: withClock}
 			r := c.liveRun()
 			r.Scenario.StepsMasterClock = true
-			r.Scenario.Play = s.scenario(func(x *execution) {
+			afterEachStep := func(x *execution) {
 				c.checkStep(x)
 				if isFirstStep := x.observed == 0; isFirstStep {
-					bug(x.world)
+					tt.injectBug(x.world)
 				}
-			}).Play
+			}
+			r.Scenario.Play = s.scenario(afterEachStep).Play
 
 			got, err := c.runWithRetries(t.Context(), r)
 
@@ -119,25 +150,34 @@ func TestComparisonReportsAnUnsafeSimulatedRun(t *testing.T) {
 
 // rapid runs a failing case again to shrink it. A bug that does not recur must still be reported.
 func TestFindViolationReturnsARunThatFailedOnlyOnce(t *testing.T) {
-	for name, want := range map[string]rule{"safety": oneHolder, "liveness": clientsFinish} {
-		t.Run(name, func(t *testing.T) {
-			bug := errors.New("a bug that appears only once")
-			execute := func(s script) run {
-				r := run{script: s, Err: bug}
-				bug = nil
-				return r
+	tests := []struct {
+		name     string
+		violated rule
+	}{
+		{name: "safety", violated: oneHolder},
+		{name: "liveness", violated: clientsFinish},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			calls := 0
+			failOnlyOnce := func(s script) run {
+				calls++
+				if calls == 1 {
+					return run{script: s, Err: errors.New("a bug that appears only once")}
+				}
+				return run{script: s}
 			}
 			violation := func(r run) rule {
 				if r.Err != nil {
-					return want
+					return tt.violated
 				}
 				return none
 			}
 
-			r, found := findViolation(t, longScripts(fiveMasters), execute, violation)
+			r, found := findViolation(t, longScripts(fiveMasters), failOnlyOnce, violation)
 
 			require.True(t, found)
-			assert.Equal(t, want, violation(r))
+			assert.Equal(t, tt.violated, violation(r))
 		})
 	}
 }
@@ -146,9 +186,9 @@ func TestSummaryBlamesTheMachineOnlyAfterAStall(t *testing.T) {
 	differs := errors.New("the keys differ")
 	runs := []run{
 		{retried: nil},
-		{retried: []error{live.ErrBusy}},
+		{retried: []error{live.ErrBusy}}, // a measured stall
 		{retried: []error{differs}},
-		{retried: []error{live.ErrBusy, differs}},
+		{retried: []error{live.ErrBusy, differs}}, // counts as "without one", because of its second retry
 	}
 
 	assert.Equal(t, "REPEATED: 3 of 4 runs on servers, 1 after a measured stall and 2 without one.\n", retrySummary(runs))

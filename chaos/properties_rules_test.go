@@ -3,6 +3,8 @@
 package chaos_test
 
 // This file defines the rules that the properties check, and reports their violations.
+//
+// A stall is a delay caused by a busy machine. A run's story is its history in plain English.
 
 import (
 	"fmt"
@@ -19,12 +21,14 @@ type rule string
 const (
 	none rule = ""
 
+	// These rules concern how a client computes its lease.
 	needsMajority        rule = "A valid lease is exclusive, so a holder must have its key on a majority of the masters."
 	subtractsElapsedTime rule = "A valid lease is exclusive, so it must last at most the TTL minus the elapsed time since its request."
 	allowsForDrift       rule = "A valid lease is exclusive, so the client must shorten it by the allowed clock drift."
 	noExpiredGrant       rule = "An expired lease must not be granted, so the client must refuse replies that come too late."
 	noOverlongLease      rule = "No client may rely on a lease for longer than the TTL minus the drift, counted from its request."
 
+	// These rules concern the clients, the masters and the guard together.
 	oneHolder          rule = "Only one client may hold the lock at a time."
 	keysOutlastLease   rule = "A valid lease is exclusive, so a majority of the masters must keep the holder's key until it expires."
 	keysStay           rule = "While a lease is valid, a master that has the holder's key must keep it, unless a fault hits that master."
@@ -43,9 +47,10 @@ func (r rule) violatedIf(world *chaos.Script, seen bool) {
 
 // safetyViolation returns a violated rule that no stall can explain, even if the run is incomplete.
 func (r run) safetyViolation() rule {
-	switch v, m := r.Verdict, r.History.Mistake(); {
-	case m != nil && !m.Liveness:
-		return rule(m.What)
+	v, mistake := r.Verdict, r.History.Mistake()
+	switch {
+	case mistake != nil && !mistake.Liveness:
+		return rule(mistake.What) // violatedIf stores the rule here
 	case v.TokenFaults > 0:
 		return tokensGrow
 	case r.guard == fencing && v.Corruptions+v.Repeated > 0:

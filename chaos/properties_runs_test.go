@@ -17,7 +17,7 @@ import (
 // A run is one execution of a script, in the simulation or on real servers.
 type run struct {
 	script script
-	lock   string
+	lock   string // the name of a scheme, such as fiveMasters
 	guard  chaos.Guard
 	where  string // the kind of servers; "" for the simulation
 
@@ -30,7 +30,7 @@ type run struct {
 
 	// These fields are set only for simulated runs.
 	states []state // one per step, until the run becomes racy
-	racy   bool
+	racy   bool    // timing could decide which client locks a master, so real servers may differ
 }
 
 // simulate runs a script in virtual time, and records the states that a run on servers must match.

@@ -4,6 +4,13 @@ package chaos_test
 
 // This file generates and executes the scripts for properties_test.go. The generators are not
 // biased toward any failure.
+//
+// A script is plain data, an execution performs its steps, and a client tracks the state of one of
+// the two clients. A step can stop the run in two ways: violatedIf reports a bug in the lock, while
+// world.Require only makes the run inconclusive, because a busy machine may be the cause.
+//
+// A holder "backfills" when it later sets its key on a master that was taken at the time of its
+// grant.
 
 import (
 	"slices"
@@ -45,8 +52,8 @@ const (
 	longPauseInAcquire  // the same, but pause for more than a lease
 )
 
-// maxJumpsBack limits the backward jumps to 12 s in total. Masters retain a counter for ten
-// minutes, and a jump of that size could repeat a token.
+// maxJumpsBack limits the backward jumps, of two 2 s leases each, to 12 s in total. Masters retain
+// a counter for ten minutes, and a jump of ten minutes could repeat a token.
 const maxJumpsBack = 3
 
 // scripts generates scripts with the given faults. Each client can reach a majority of the masters.
@@ -73,6 +80,7 @@ func longScripts(lock string) *rapid.Generator[script] {
 // scriptsWithoutPartitions generates long scripts without partitions. Only master A fails, so they work
 // with any number of masters.
 func scriptsWithoutPartitions(fault action) *rapid.Generator[script] {
+	// A single master has no minority from which a client could be partitioned.
 	return scriptsOfAtLeast(manySteps, oneRedis, fault)
 }
 
@@ -98,11 +106,10 @@ func scriptsOfAtLeast(minSteps int, lock string, faults ...action) *rapid.Genera
 	})
 }
 
-// renumbered swaps the clients if necessary, so that every story begins with client 1.
+// renumbered swaps the clients if necessary, so that client 1 (index 0) is always the first to act.
 func (s script) renumbered() script {
-	first := slices.IndexFunc(s.steps, func(st step) bool {
-		return st.action != kill && st.action != jump && st.action != jumpBack
-	})
+	isClientStep := func(st step) bool { return st.action != kill && st.action != jump && st.action != jumpBack }
+	first := slices.IndexFunc(s.steps, isClientStep)
 	if first >= 0 && s.steps[first].client == 1 {
 		s.cuts[0], s.cuts[1] = s.cuts[1], s.cuts[0]
 		for i := range s.steps {
@@ -289,23 +296,25 @@ func (c *client) work(racy bool) {
 // lockAndRead makes one attempt to acquire the lock. If it succeeds, the client reads the counter
 // and checks its lease.
 func (c *client) lockAndRead(racy bool) {
-	taken := slices.DeleteFunc(slices.Clone(c.reaches), func(master string) bool { return !c.world.HasKey(master) })
+	var taken []string // the reachable masters that already have a key
+	for _, master := range c.reaches {
+		if c.world.HasKey(master) {
+			taken = append(taken, master)
+		}
+	}
+
 	began := c.world.Now()
 	c.TryAcquire()
 	if !c.Granted() {
-		// Without a partition, an attempt reaches the master timeout (a tenth of the lease) only on
-		// a busy machine.
-		hasCuts := len(c.reaches) < len(c.world.Masters())
-		timedOut := c.world.Now()-began >= c.world.TTL/10
-		c.world.Require(hasCuts || !timedOut, "an attempt timed out")
-		c.world.Require(c.rival.needsLease, "a client did not get a free lock")
+		c.requireRivalExplainsRefusal(began)
 		c.refusals++
 		c.awaitReleases()
 		return
 	}
 
 	// A second valid lease is a bug, unless a fault has freed a majority of the masters.
-	majorityWasFree := 2*(len(c.reaches)-len(taken)) > len(c.world.Masters())
+	free := len(c.reaches) - len(taken)
+	majorityWasFree := 2*free > len(c.world.Masters())
 	faultExplainsIt := c.rival.lostKeyOn != "" && (majorityWasFree || racy)
 	oneHolder.violatedIf(c.world, c.GrantedDuringLease() && !faultExplainsIt)
 
@@ -317,6 +326,17 @@ func (c *client) lockAndRead(racy bool) {
 	c.world.AwaitKey(c.reaches...)
 	c.Read()
 	c.Check()
+}
+
+// requireRivalExplainsRefusal makes the run inconclusive if the attempt that started at began timed
+// out or was refused a free lock.
+func (c *client) requireRivalExplainsRefusal(began time.Duration) {
+	// Without a partition, an attempt reaches the master timeout (a tenth of the lease) only on
+	// a busy machine.
+	isPartitioned := len(c.reaches) < len(c.world.Masters())
+	timedOut := c.world.Now()-began >= c.world.TTL/10
+	c.world.Require(isPartitioned || !timedOut, "an attempt timed out")
+	c.world.Require(c.rival.needsLease, "a client did not get a free lock")
 }
 
 // writeAndUnlock completes the client's write, and releases the lock.

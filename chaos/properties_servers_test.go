@@ -38,9 +38,10 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	agent.RunClientIfChild()
+	agent.RunClientIfChild() // the clients are child processes of this test binary
 	logging.Disable()
 
+	// These are only defaults, because flag.Parse overrides them.
 	flag.Set("rapid.seed", "1")
 	flag.Set("rapid.checks", "2000")
 	// With the default limit, a busy machine would leave needless steps in a script.
@@ -99,7 +100,7 @@ var serverRuns []run
 // samples caches the results of runSampleOnServers, which two properties share.
 var samples = map[chaos.Guard][]run{}
 
-// runSampleOnServers runs a sample of property 2's scripts on real servers.
+// runSampleOnServers runs a sample of the scripts of TestExclusionHoldsWithFencing on real servers.
 func runSampleOnServers(t *testing.T, guard chaos.Guard) []run {
 	t.Helper()
 	if samples[guard] == nil {
@@ -137,6 +138,13 @@ func runAllOnServers(t *testing.T, scripts []script, lock string, guard chaos.Gu
 	testenv.NoError(t, err)
 
 	serverRuns = append(serverRuns, runs...)
+	return requireConclusiveRuns(t, runs)
+}
+
+// requireConclusiveRuns returns the runs that no stall has spoiled, and skips the test if there are
+// none. It fails the test if a run stopped early for any other reason.
+func requireConclusiveRuns(t *testing.T, runs []run) []run {
+	t.Helper()
 	for _, r := range runs {
 		if r.stalled() {
 			fmt.Println("   INCONCLUSIVE: one run does not count:", r.Err)
@@ -170,12 +178,16 @@ func serverKindsOf(runs ...run) string {
 func sample() (picked []script) {
 	generator := longScripts(fiveMasters)
 	half := (*realScripts + 1) / 2
-	count := map[bool]int{} // picked scripts, by whether they need fencing
+	needingFencing, harmless := 0, 0
 
 	for i := 0; i < checks() && len(picked) < 2*half; i++ {
 		s := generator.Example(int(seed())*checks() + i) // each seed has its own range of examples
-		if needs := needsFencing(s, fiveMasters); count[needs] < half {
-			count[needs]++
+		switch needs := needsFencing(s, fiveMasters); {
+		case needs && needingFencing < half:
+			needingFencing++
+			picked = append(picked, s)
+		case !needs && harmless < half:
+			harmless++
 			picked = append(picked, s)
 		}
 	}
@@ -185,7 +197,7 @@ func sample() (picked []script) {
 // servers is a pool of masters of one kind.
 type servers struct {
 	*nodes.Masters
-	about string
+	about string // the name that reports use, such as "miniredis"
 }
 
 var (
@@ -213,14 +225,15 @@ var openServers = sync.OnceValue(func() (err error) {
 	}
 
 	// Fall back to the next kind of master until one supports clock jumps.
-	for withClock = chosen; len(withClock.Next) > 0; {
-		lack := trial.Clock(context.Background(), withClock.Pool)
-		if lack == nil {
+	withClock = chosen
+	for len(withClock.Next) > 0 {
+		unsupported := trial.Clock(context.Background(), withClock.Pool)
+		if unsupported == nil {
 			break
 		}
-		fmt.Fprintln(os.Stderr, "WARNING: the clock jump cases need a different kind of master:", lack)
+		fmt.Fprintln(os.Stderr, "WARNING: the clock jump cases need a different kind of master:", unsupported)
 		next := withClock.Next
-		if lack.OfMachine { // containers need the same compiler as processes
+		if unsupported.OfMachine { // containers need the same compiler as processes
 			next = []masters.Kind{embedded.Kind}
 		}
 		if withClock, err = open("auto", next); err != nil {

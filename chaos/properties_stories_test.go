@@ -2,7 +2,10 @@
 
 package chaos_test
 
-// This file turns a run's history into a short story in English.
+// This file turns a run's history into a short story in English, with lines such as:
+//
+//	Client 1 gets the lock, reads 0, checks its lease, and is paused past its lease.
+//	Master C crashes and restarts empty.
 
 import (
 	"fmt"
@@ -76,12 +79,13 @@ func (n *narrator) endSentence() {
 	n.phrases = nil
 }
 
-// describe returns the phrase for an event, or "" if the story omits the event.
+// describe returns the phrase for an event, or "" if the story omits the event. It also records the
+// tokens, leases and delayed writes on which later phrases depend.
 func (n *narrator) describe(e chaos.Event) string {
 	switch e.Kind {
-	case chaos.Said:
+	case chaos.Said: // a phrase that the script passed to Narrate
 		return e.Text
-	case chaos.Began:
+	case chaos.Began: // a fault was injected
 		n.delayed[e.Actor] = e.Fault == chaos.FaultPacket
 	case chaos.Acquired:
 		phrase := "gets the lock" + n.flawOf(e)

@@ -8,6 +8,10 @@ package chaos_test
 // state.
 //
 // go test runs files in name order, so this file must sort after properties_test.go.
+//
+// Each property returns the rule that a run violates, or none. A property that must hold also
+// counts the runs that reached the state it is about, and fails if there are too few, so that it
+// cannot pass vacuously.
 
 import (
 	"fmt"
@@ -71,26 +75,24 @@ func TestExclusionHoldsWithFencingUnderFaultsInsideCalls(t *testing.T) {
 		allOf(checked), "repeated tokens")
 }
 
-// When a counter is ahead of the clocks, a grant only increments it, and the token repeats if a
-// master loses that increment. Few plans get that far, so this property tests for the precondition.
+// A token is normally a time in microseconds. When a counter is ahead of the clocks, a grant only
+// increments it, and the token repeats if a master loses that increment. Few plans get that far, so
+// this property checks that no writer's token gets ahead in the first place. Readers can skip
+// tokens, so the plans that matter most are those in which a writer follows a long read lock.
 func TestTokensAreNotAheadOfRightClocks(t *testing.T) {
 	const margin = time.Millisecond
 	checked, afterLongReaders := 0, 0
 	checkPlans(t, plansWithCorrectClocks, runPlanWithFullHistory, func(r planRun) rule {
-		hadLongReader, hadWriterNext := false, false
 		for _, grant := range r.grants() {
-			if grant.Reader {
-				hadLongReader = r.plan.Work >= 2*time.Second
-				continue
-			}
-			if lead := time.UnixMicro(grant.Token).Sub(timeOf(grant)); lead > margin {
+			lead := time.UnixMicro(grant.Token).Sub(timeOf(grant))
+			if !grant.Reader && lead > margin {
 				return tokensFollowClocks
 			}
-			hadWriterNext = hadWriterNext || hadLongReader
 		}
 
 		checked++
-		if hadWriterNext {
+		locksAreLong := r.plan.Work >= 2*time.Second
+		if locksAreLong && r.hasWriterAfterReader() {
 			afterLongReaders++
 		}
 		return none
@@ -152,8 +154,8 @@ func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...st
 	return total
 }
 
-// checkPlans fails the test with the smallest plan that violates a rule. Shrinking keeps the safety
-// rule that was violated first.
+// checkPlans fails the test with the smallest plan that violates a rule. Once a safety rule has
+// been violated, it ignores the other rules, so that shrinking cannot drift to a different bug.
 func checkPlans(
 	t *testing.T, plans *rapid.Generator[sim.Plan], execute func(sim.Plan) planRun, violation func(planRun) rule,
 ) {
@@ -164,7 +166,7 @@ func checkPlans(
 		if first != none && violated != first {
 			return none
 		}
-		if violated != clientsFinish {
+		if violated != clientsFinish { // an unfinished run must not hide a later safety violation
 			first = violated
 		}
 		return violated
@@ -204,6 +206,19 @@ func (r planRun) grants() (all []chaos.Event) {
 		}
 	}
 	return all
+}
+
+// hasWriterAfterReader reports whether any writer acquired the lock later than a reader.
+func (r planRun) hasWriterAfterReader() bool {
+	sawReader := false
+	for _, grant := range r.grants() {
+		if grant.Reader {
+			sawReader = true
+		} else if sawReader {
+			return true
+		}
+	}
+	return false
 }
 
 // timeOf returns the true wall time of an event. Every simulated run starts on 2026-01-01.

@@ -19,6 +19,29 @@ type op struct {
 	wantLost    bool // the write overwrites a value that the client has not read
 }
 
+// An opRunner applies ops to a register.
+type opRunner struct {
+	register    *Register
+	lastRead    map[string]Snapshot // by client
+	lastWritten int                 // the value of the last accepted write
+}
+
+func (r *opRunner) apply(o op) (err error) {
+	if o.kind == Read {
+		r.lastRead[o.client], err = r.register.Read(o.client, o.token)
+		return err
+	}
+	base := r.lastRead[o.client]
+	written, err := r.register.Write(o.client, o.token, base, base.Value+1)
+	if err == nil {
+		r.lastWritten = written.Value
+	}
+	return err
+}
+
+// Two clients increment a register that starts at 0. GuardWrites and GuardReadsWrites refuse a token
+// that is smaller than an earlier one. GuardCAS compares versions instead. Under GuardMark, each
+// read marks the register with its token, and only that token may write.
 func TestRegisterAppliesEachGuard(t *testing.T) {
 	tests := []struct {
 		name      string
@@ -131,23 +154,10 @@ func TestRegisterAppliesEachGuard(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var events History
 			register := NewRegister(NewMemory(tt.guard, 0), func(e Event) { events = append(events, e) })
-			lastRead := map[string]Snapshot{} // by client
-			value := 0
-			apply := func(o op) (err error) {
-				if o.kind == Read {
-					lastRead[o.client], err = register.Read(o.client, o.token)
-					return err
-				}
-				base := lastRead[o.client]
-				written, err := register.Write(o.client, o.token, base, base.Value+1)
-				if err == nil {
-					value = written.Value
-				}
-				return err
-			}
+			runner := opRunner{register: register, lastRead: map[string]Snapshot{}}
 
 			for i, o := range tt.ops {
-				err := apply(o)
+				err := runner.apply(o)
 
 				require.Len(t, events, i+1, "each operation must record one event")
 				if o.wantRefused {
@@ -159,7 +169,7 @@ func TestRegisterAppliesEachGuard(t *testing.T) {
 				}
 				assert.Equal(t, o.wantLost, events[i].Lost, "operation %d", i)
 			}
-			assert.Equal(t, tt.wantValue, value)
+			assert.Equal(t, tt.wantValue, runner.lastWritten)
 		})
 	}
 }
@@ -188,6 +198,8 @@ func TestRegisterReturnsErrorsOfItsStore(t *testing.T) {
 	assert.Empty(t, events)
 }
 
+// Each workload is asked for five writes. A stock sells one item per write, so it stops after
+// three.
 func TestWorkloadsChangeTheValueAndOnlyAStockRunsOut(t *testing.T) {
 	const items, maxWrites = 3, 5
 	wantWrites := map[Workload]int{Counter: maxWrites, Stock: items, Append: maxWrites}

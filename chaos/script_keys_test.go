@@ -11,6 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// A script "blames" a lock by recording a bug, a Mistake, in the history. In the tables, keys lists
+// the state of the lock's key on masters A, B, C and so on.
+
 // A keyState describes the lock's key on a fake master.
 type keyState int
 
@@ -48,13 +51,18 @@ type keyMaster struct {
 func (m keyMaster) Key() (Key, error) { return Key{Held: m.key != noKey}, nil }
 
 func (m keyMaster) KeyTTL() (time.Duration, error) {
-	if m.key == noReply {
+	switch m.key {
+	case longKey:
+		return time.Minute, nil
+	case shortKey:
+		return time.Second, nil
+	case noReply:
 		return 0, errors.New("no reply")
 	}
-	return map[keyState]time.Duration{longKey: time.Minute, shortKey: time.Second}[m.key], nil
+	return 0, nil
 }
 
-// scriptWithKeys returns a script that checks a lock program on a keysBackend.
+// scriptWithKeys returns a script that checks an external lock program on a keysBackend.
 func scriptWithKeys(keys []keyState) *Script {
 	backend := keysBackend{keys: keys}
 	scenario := Scenario{TTL: time.Minute, Rule: true}
@@ -98,6 +106,8 @@ func TestOrphansFindsAKeyOnEachMaster(t *testing.T) {
 	}
 }
 
+// ExpectNoQuorum makes an attempt that must be refused, but keysBackend grants every attempt. In an
+// external lock program, that is always a bug.
 func TestExpectNoQuorumBlamesAGrantOnAnyNumberOfMasters(t *testing.T) {
 	for _, masters := range []int{1, 2, 5} {
 		t.Run(fmt.Sprintf("%d masters", masters), func(t *testing.T) {
@@ -110,10 +120,11 @@ func TestExpectNoQuorumBlamesAGrantOnAnyNumberOfMasters(t *testing.T) {
 	}
 }
 
-// If the grant only failed the step, the run would be retried, and the retry could pass.
+// With three of five masters down, no grant can be correct, so a built-in lock is blamed too. If
+// the grant only failed the step, the run would be retried, and the retry could pass.
 func TestExpectNoQuorumBlamesABuiltInLockWhileAMajorityIsDown(t *testing.T) {
 	s := scriptWithKeys(slices.Repeat([]keyState{noKey}, 5))
-	s.program = false
+	s.program = false // a built-in lock
 	s.down = map[string]bool{"A": true, "B": true, "C": true}
 
 	s.Client(1).ExpectNoQuorum()
@@ -144,6 +155,7 @@ func TestJudgePromisesBlamesALockThatAQuorumWouldGrantTooSoon(t *testing.T) {
 			want: &BreaksPromise,
 		},
 		{name: "a majority has no key", keys: []keyState{longKey, longKey, noKey, noKey, noKey}, want: &BreaksPromise},
+		// Another client would need four of the six masters.
 		{name: "three of six expire early", keys: []keyState{longKey, longKey, longKey, shortKey, shortKey, shortKey}},
 		{
 			name: "four of six expire early",
@@ -151,7 +163,7 @@ func TestJudgePromisesBlamesALockThatAQuorumWouldGrantTooSoon(t *testing.T) {
 			want: &BreaksPromise,
 		},
 		{name: "a silent master may keep its key", keys: []keyState{longKey, longKey, shortKey, shortKey, noReply}},
-		// The lock may use keys that never expire.
+		// If no master reports a TTL, the lock may use keys that never expire, so it is not blamed.
 		{name: "no key has a TTL", keys: []keyState{noKey, noKey, noKey, noKey, noKey}},
 	}
 	for _, tt := range tests {
