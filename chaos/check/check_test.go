@@ -11,12 +11,17 @@ import (
 
 // An overlap of two holders breaks a run only if the resource has no guard. With a guard, what
 // matters is whether the data stayed correct.
+//
+// Each history is judged twice, because a run that has not reached the state that its scenario
+// tests is inconclusive, whatever its findings.
 func TestJudgeCountsFindingsAndDecidesTheOutcome(t *testing.T) {
 	enter := func(client string) chaos.Event { return chaos.Event{Actor: client, Kind: chaos.Acquired} }
 	leave := func(client string) chaos.Event { return chaos.Event{Actor: client, Kind: chaos.Left} }
 	mail := func(number int) chaos.Event { return chaos.Event{Kind: chaos.Mailed, Value: number} }
 	refused := chaos.Event{Actor: "1", Kind: chaos.Refused}
 	wrote := chaos.Event{Actor: "1", Kind: chaos.Wrote, Value: 1}
+	// A write is Lost if it overwrites a value that its client has not read, and Stale if the
+	// resource has already seen a larger token.
 	lost := chaos.Event{Actor: "1", Kind: chaos.Wrote, Lost: true}
 	lostAndStale := chaos.Event{Actor: "1", Kind: chaos.Wrote, Lost: true, Stale: true}
 
@@ -45,12 +50,14 @@ func TestJudgeCountsFindingsAndDecidesTheOutcome(t *testing.T) {
 			want:    Verdict{Overlaps: 1, Refusals: 1, Outcome: chaos.Holds},
 		},
 		{
+			// Client 1 overlaps with client 2, and then with client 3.
 			name:    "a client that never leaves",
 			history: chaos.History{enter("1"), enter("2"), leave("2"), enter("3")},
 			guard:   chaos.NoGuard,
 			want:    Verdict{Overlaps: 2, Outcome: chaos.Breaks},
 		},
 		{
+			// Client 1's second grant replaces its first, so only client 2 causes an overlap.
 			name:    "a second grant of one client",
 			history: chaos.History{enter("1"), enter("1"), enter("2")},
 			guard:   chaos.NoGuard,
@@ -99,6 +106,7 @@ func TestJudgeCountsFindingsAndDecidesTheOutcome(t *testing.T) {
 			want:    Verdict{StaleWrites: 1, Corruptions: 1, Outcome: chaos.Breaks},
 		},
 		{
+			// Each slot of a semaphore protects its own value.
 			name:    "one value in two slots",
 			history: chaos.History{wrote, {Kind: chaos.Wrote, Value: 1, Share: chaos.Share{Slot: 1}}},
 			guard:   chaos.NoGuard,
@@ -111,6 +119,7 @@ func TestJudgeCountsFindingsAndDecidesTheOutcome(t *testing.T) {
 			want:    Verdict{Outcome: chaos.Holds},
 		},
 		{
+			// An email is a side effect outside the resource, so the guard cannot prevent it.
 			name:    "a mail sent twice",
 			history: chaos.History{mail(1), mail(2), mail(1), mail(3)},
 			guard:   chaos.GuardReadsWrites,
@@ -130,7 +139,7 @@ func TestJudgeCountsFindingsAndDecidesTheOutcome(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			reached := Judge(tt.history, Criteria{Guard: tt.guard, Reached: true})
-			notReached := Judge(tt.history, Criteria{Guard: tt.guard})
+			notReached := Judge(tt.history, Criteria{Guard: tt.guard, Reached: false})
 
 			assert.Equal(t, tt.want, reached)
 			assert.Equal(t, chaos.Inconclusive, notReached.Outcome, "a run that missed the state under test")
@@ -155,11 +164,15 @@ func TestJudgeBreaksOnASingleFailureUnderEveryGuard(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(string(tt.failure), func(t *testing.T) {
+			// Said is a harmless note, which must not erase the failure before it.
 			history := chaos.History{{Actor: "1", Kind: tt.failure}, {Kind: chaos.Said}}
-			tt.want.Outcome = chaos.Breaks
+			want := tt.want
+			want.Outcome = chaos.Breaks
 
 			for _, guard := range chaos.Guards() {
-				assert.Equal(t, tt.want, Judge(history, Criteria{Guard: guard, Reached: true}), "guard %s", guard)
+				got := Judge(history, Criteria{Guard: guard, Reached: true})
+
+				assert.Equal(t, want, got, "guard %s", guard)
 			}
 		})
 	}

@@ -22,10 +22,11 @@ func TestJudgeKnowsWhichGrantsMayShareALock(t *testing.T) {
 		name            string
 		grants          chaos.History // each to another client, and never released
 		wantOverlaps    int           // pairs of conflicting grants, or grants beyond the limit
-		wantTokenFaults int
+		wantTokenFaults int           // repeated or decreasing tokens
 	}{
 		{name: "a full semaphore", grants: chaos.History{withoutSlot, withoutSlot}},
 		{name: "one holder too many", grants: chaos.History{withoutSlot, withoutSlot, withoutSlot}, wantOverlaps: 1},
+		// Each slot has its own sequence of tokens.
 		{name: "two slots", grants: chaos.History{inSlot0(5), inSlot1(4)}},
 		{name: "two slots with one token", grants: chaos.History{inSlot0(5), inSlot1(5)}},
 		{
@@ -36,6 +37,7 @@ func TestJudgeKnowsWhichGrantsMayShareALock(t *testing.T) {
 		},
 		{name: "three writers", grants: chaos.History{writer(1), writer(2), writer(3)}, wantOverlaps: 3},
 		{name: "readers", grants: chaos.History{reader(5), reader(5)}},
+		// Concurrent readers must share a token, or a guard would refuse one of them.
 		{name: "readers with two tokens", grants: chaos.History{reader(5), reader(6)}, wantOverlaps: 1},
 		{
 			name:            "a reader gets the writer's token",
@@ -71,7 +73,7 @@ func TestMostHoldersReturnsThePeak(t *testing.T) {
 		{Actor: "1", Kind: chaos.Acquired},
 		{Actor: "1", Kind: chaos.Began}, // a paused client is still in the critical section
 		{Actor: "1", Kind: chaos.Expired},
-		{Actor: "2", Kind: chaos.Acquired},
+		{Actor: "2", Kind: chaos.Acquired}, // the peak: clients 1 and 2
 		{Actor: "1", Kind: chaos.Died},
 		{Actor: "2", Kind: chaos.Left},
 		{Actor: "3", Kind: chaos.Acquired},

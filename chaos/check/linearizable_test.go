@@ -87,6 +87,8 @@ func TestLinearizableAcceptsOnlyHistoriesWithASerialOrder(t *testing.T) {
 	}
 }
 
+// The two checkers must agree on random reads and writes of an unguarded register: a history is
+// linearizable if and only if it loses no update.
 func TestLinearizableAgreesWithLostUpdates(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		history, initial := drawHistory(t)

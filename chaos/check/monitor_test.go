@@ -12,6 +12,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A LeaseMonitor watches a client's requests and replies, and computes how long the client may
+// still rely on its lock. A round is one request that is sent to several masters. If a quorum
+// grants it, the lease counts from the start of that round.
+//
+// Only replies advance the clock in these tests. So "validity - 3*replyTime" means that three
+// replies have arrived since the start of the round that the lease counts from.
+
 const (
 	ms = time.Millisecond
 
@@ -21,9 +28,9 @@ const (
 
 // These are a master's possible replies.
 var (
-	done    = transport.Reply{}
-	held    = transport.Reply{Status: transport.Held}
-	gone    = transport.Reply{Status: transport.Gone}
+	done    = transport.Reply{}                       // granted or extended
+	held    = transport.Reply{Status: transport.Held} // another client has the key
+	gone    = transport.Reply{Status: transport.Gone} // the client's key no longer exists
 	timeout = transport.Reply{Err: os.ErrDeadlineExceeded}
 )
 
@@ -53,8 +60,10 @@ func observeRound(monitor *LeaseMonitor, request *transport.Request, replies ...
 	}
 }
 
+// Each case acquires a lock with a quorum of three, and may then extend it. In between, three
+// masters extend an earlier attempt. The monitor must ignore those replies, but they take time.
 func TestLeaseMonitorCountsMajorities(t *testing.T) {
-	const ignoredReplies = 3 // to an earlier attempt, between the acquisition and the extension
+	const ignoredReplies = 3
 	type replies = []transport.Reply
 	tests := []struct {
 		name     string
@@ -128,11 +137,13 @@ func TestLeaseMonitorIgnoresLateRequestsOfOldAttempts(t *testing.T) {
 
 	observeRound(monitor, earlier, done)
 
-	assert.Equal(t, validity-3*replyTime, monitor.Left())
+	assert.Equal(t, validity-3*replyTime, monitor.Left(), "the lease must still count from the current attempt")
 }
 
+// The monitor ignores a request of an earlier attempt that it remembers. A forgotten attempt looks
+// like a new one, which has no lease yet, so Left reveals which attempts the monitor remembers.
 func TestLeaseMonitorRemembersALimitedNumberOfAttempts(t *testing.T) {
-	const last = 3 * maxPrevious
+	const last = 3 * maxPrevious // far more attempts than the monitor tracks
 	const quorum = 1
 	monitor := newMonitor(quorum)
 	attempt := func(n int) *transport.Request { return acquisition(strconv.Itoa(n)) }
@@ -147,6 +158,8 @@ func TestLeaseMonitorRemembersALimitedNumberOfAttempts(t *testing.T) {
 	assert.LessOrEqual(t, monitor.Left(), time.Duration(0), "the oldest value must count as a new attempt")
 }
 
+// The steps build on each other, and each adds one reply, so a request reaches its quorum the
+// second time it appears. The slow extension starts before the fast one, but finishes after it.
 func TestLeaseMonitorCountsEachRoundFromItsFirstRequest(t *testing.T) {
 	const quorum = 2
 	monitor := newMonitor(quorum)
@@ -164,7 +177,7 @@ func TestLeaseMonitorCountsEachRoundFromItsFirstRequest(t *testing.T) {
 		{name: "the fast extension reaches a quorum", request: fast, wantLeft: validity - 2*replyTime},
 		{name: "the slow extension does not shorten the lease", request: slow, wantLeft: validity - 3*replyTime},
 		{name: "another attempt's extension begins", request: foreign, wantLeft: validity - 4*replyTime},
-		{name: "that extension reaches a quorum", request: foreign, wantLeft: validity - 5*replyTime},
+		{name: "that extension reaches a quorum, but is ignored", request: foreign, wantLeft: validity - 5*replyTime},
 	}
 
 	for _, step := range steps {
@@ -174,6 +187,8 @@ func TestLeaseMonitorCountsEachRoundFromItsFirstRequest(t *testing.T) {
 	}
 }
 
+// A LeaseBound records when a quorum first granted the lock, and until when it is valid. Each round
+// starts at time 0, so a successful acquisition or extension is valid until validity.
 func TestRoundChangesTheBoundAccordingToItsOperation(t *testing.T) {
 	const masters, quorum = 3, 2
 	granted := LeaseBound{Granted: ms, Until: 50 * ms}

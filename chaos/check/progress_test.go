@@ -13,6 +13,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
+// Progress.UntilFailure looks for a client that has waited too long for the lock. It truncates the
+// history there, and appends the failure as the last event. In these tests, that client is always
+// client 2. The histories are written in English, as parseEvents describes.
+
 // eventPattern captures an event's optional delay, its actor, its verb, and its optional share.
 var eventPattern = regexp.MustCompile(`^(?:after (\S+) )?(?:client|master) (\w) (gives up|\w+) ?(.*)$`)
 
@@ -59,11 +63,12 @@ type progressCase struct {
 }
 
 const (
-	ttl   = 3 * time.Second
-	slack = time.Second // how long a waiter may take to notice a free lock
+	ttl      = 3 * time.Second
+	slack    = time.Second // how long a waiter may take to notice a free lock
+	endOfRun = time.Minute // later than every event and limit
 
-	never     = -1
-	contended = "client 1 acquires, client 2 asks" // client 2 waits for client 1
+	never        = -1
+	client2Waits = "client 1 acquires, client 2 asks"
 )
 
 // runProgressCases checks when each history fails with the given kind of failure. The quorum
@@ -74,7 +79,7 @@ func runProgressCases(t *testing.T, kind chaos.Kind, tests []progressCase) {
 		t.Run(tt.name, func(t *testing.T) {
 			history := parseEvents(t, tt.events)
 
-			got := progress.UntilFailure(history, time.Minute)
+			got := progress.UntilFailure(history, endOfRun)
 
 			if tt.failsAt == never {
 				assert.Equal(t, history, got)
@@ -88,23 +93,25 @@ func runProgressCases(t *testing.T, kind chaos.Kind, tests []progressCase) {
 	}
 }
 
-// A waiter must acquire a free lock within 1 s. A client fault or a lost quorum adds one TTL.
+// A waiter must acquire a free lock within 1 s. A fault of any client, or a lost quorum, adds one
+// TTL, because it may have left keys behind. No limit applies while the waiter itself has a fault,
+// or while two masters are down, which leaves no quorum.
 func TestProgressReportsAnIdleLock(t *testing.T) {
 	const slotsFull = "client 1 acquires in slot 0, client 3 acquires in slot 1, client 2 asks in slot 0"
 	runProgressCases(t, chaos.Idle, []progressCase{
 		{
 			name:    "lock stays held",
-			events:  contended,
+			events:  client2Waits,
 			failsAt: never,
 		},
 		{
 			name:    "holder releases",
-			events:  contended + ", after 5s client 1 releases",
+			events:  client2Waits + ", after 5s client 1 releases",
 			failsAt: 5*time.Second + slack,
 		},
 		{
 			name:    "acquired just in time",
-			events:  contended + ", after 5s client 1 releases, after 1s client 2 acquires",
+			events:  client2Waits + ", after 5s client 1 releases, after 1s client 2 acquires",
 			failsAt: never,
 		},
 		{
@@ -130,17 +137,17 @@ func TestProgressReportsAnIdleLock(t *testing.T) {
 
 		{
 			name:    "holder dies",
-			events:  contended + ", after 5s client 1 dies",
+			events:  client2Waits + ", after 5s client 1 dies",
 			failsAt: 5*time.Second + ttl + slack,
 		},
 		{
 			name:    "holder pauses",
-			events:  contended + ", after 5s client 1 pauses",
+			events:  client2Waits + ", after 5s client 1 pauses",
 			failsAt: 5*time.Second + ttl + slack,
 		},
 		{
 			name:    "waiter dies",
-			events:  contended + ", client 2 dies, after 5s client 1 releases",
+			events:  client2Waits + ", client 2 dies, after 5s client 1 releases",
 			failsAt: never,
 		},
 		{
@@ -185,6 +192,7 @@ func TestProgressReportsAnIdleLock(t *testing.T) {
 			failsAt: 9*time.Second + ttl + slack,
 		},
 		{
+			// A still has one fault and B is down, so the quorum is never restored.
 			name:    "master recovers from one of two faults",
 			events:  "client 2 asks, master A pauses, master A pauses, master B pauses, after 9s master A resumes",
 			failsAt: never,
@@ -215,87 +223,89 @@ func TestProgressReportsAStarvedWaiter(t *testing.T) {
 	overtake := func(n int, interval string) string {
 		return strings.Repeat(", after "+interval+" client 1 releases, client 1 asks, client 1 acquires", n)
 	}
-	// The first of these requests comes too early to count, unless client 2 has already waited.
-	sixTimesFrom1s := overtake(1, "1s") + overtake(5, "2s")
+	// The first of these six comes after exactly 1 s. If client 2's wait has just started or
+	// restarted, that is too early to count, and the other five are allowed.
+	sixOvertakesFrom1s := overtake(1, "1s") + overtake(5, "2s")
 
 	runProgressCases(t, chaos.PassedOver, []progressCase{
 		{
 			name:    "overtaken five times",
-			events:  contended + overtake(5, "2s"),
+			events:  client2Waits + overtake(5, "2s"),
 			failsAt: never,
 		},
 		{
 			name:    "overtaken six times",
-			events:  contended + overtake(6, "2s"),
-			failsAt: 12 * time.Second,
+			events:  client2Waits + overtake(6, "2s"),
+			failsAt: 6 * 2 * time.Second,
 		},
 		{
 			name:    "writer overtaken by readers",
-			events:  contended + sixReads,
-			failsAt: 12 * time.Second,
+			events:  client2Waits + sixReads,
+			failsAt: 6 * 2 * time.Second,
 		},
 		{
 			name:    "reader overtaken by writers",
 			events:  "client 1 acquires, client 2 asks as a reader" + overtake(6, "2s"),
-			failsAt: 12 * time.Second,
+			failsAt: 6 * 2 * time.Second,
 		},
 
 		{
 			name:    "burst of grants",
-			events:  contended + overtake(1, "2s") + overtake(20, "1ms"),
+			events:  client2Waits + overtake(1, "2s") + overtake(20, "1ms"),
 			failsAt: never,
 		},
 		{
 			name:    "grants just under 25ms apart",
-			events:  contended + overtake(5, "2s") + overtake(1, "24.999ms"),
+			events:  client2Waits + overtake(5, "2s") + overtake(1, "24.999ms"),
 			failsAt: never,
 		},
 		{
 			name:    "grants 25ms apart",
-			events:  contended + overtake(1, "2s") + overtake(5, "25ms"),
+			events:  client2Waits + overtake(1, "2s") + overtake(5, "25ms"),
 			failsAt: 2*time.Second + 5*25*ms,
 		},
 
 		{
+			// The sixth grant goes to client 3, which did not ask later, and so overtakes no waiter.
 			name: "rival asked at the same time",
-			events: contended + ", client 3 asks" + overtake(5, "2s") +
+			events: client2Waits + ", client 3 asks" + overtake(5, "2s") +
 				", after 2s client 1 releases, client 3 acquires",
 			failsAt: never,
 		},
 		{
 			name:    "rival asked 1s later",
-			events:  contended + sixTimesFrom1s,
+			events:  client2Waits + sixOvertakesFrom1s,
 			failsAt: never,
 		},
 		{
 			name:    "rival asked just over 1s later",
-			events:  contended + overtake(1, "1s1ns") + overtake(5, "2s"),
-			failsAt: 11*time.Second + time.Nanosecond,
+			events:  client2Waits + overtake(1, "1s1ns") + overtake(5, "2s"),
+			failsAt: (1+5*2)*time.Second + time.Nanosecond,
 		},
 
 		{
 			name:    "waiter is paused",
-			events:  contended + ", client 2 pauses" + overtake(6, "2s"),
+			events:  client2Waits + ", client 2 pauses" + overtake(6, "2s"),
 			failsAt: never,
 		},
 		{
 			name:    "waiter resumes afterward",
-			events:  contended + ", client 2 pauses" + overtake(6, "2s") + ", client 2 resumes",
+			events:  client2Waits + ", client 2 pauses" + overtake(6, "2s") + ", client 2 resumes",
 			failsAt: never,
 		},
 		{
 			name:    "resuming restarts the wait",
-			events:  contended + ", client 2 pauses, after 5s client 2 resumes" + sixTimesFrom1s,
+			events:  client2Waits + ", client 2 pauses, after 5s client 2 resumes" + sixOvertakesFrom1s,
 			failsAt: never,
 		},
 		{
 			name:    "restored quorum restarts the wait",
-			events:  contended + ", master A pauses, master B pauses, after 5s master B resumes" + sixTimesFrom1s,
+			events:  client2Waits + ", master A pauses, master B pauses, after 5s master B resumes" + sixOvertakesFrom1s,
 			failsAt: never,
 		},
 		{
 			name:    "one failed master does not restart the wait",
-			events:  contended + ", after 5s master A pauses" + sixTimesFrom1s,
+			events:  client2Waits + ", after 5s master A pauses" + sixOvertakesFrom1s,
 			failsAt: (5 + 1 + 5*2) * time.Second,
 		},
 	})
@@ -321,6 +331,7 @@ func TestProgressReportsABlockedReader(t *testing.T) {
 			failsAt: 500*ms + ttl + slack,
 		},
 		{
+			// Each release leaves no reader to join, so the limit counts from the last grant.
 			name:    "reader keeps reacquiring it",
 			events:  readers + sixReads,
 			failsAt: 6*2*time.Second + ttl + slack,
@@ -356,15 +367,16 @@ func TestProgressReportsABlockedReader(t *testing.T) {
 // Once a dead leader's lease expires, a standby has 260 ms to take over, which is the maximum
 // backoff plus 10 round trips. It has 1 s if another standby has also failed.
 func TestProgressReportsAMissingLeader(t *testing.T) {
+	const maxBackoff, roundTrip = 250 * ms, ms
 	runProgressCases(t, chaos.Leaderless, []progressCase{
 		{
 			name:    "leader dies",
-			events:  contended + ", after 5s client 1 dies",
-			failsAt: 5*time.Second + ttl + 260*ms,
+			events:  client2Waits + ", after 5s client 1 dies",
+			failsAt: 5*time.Second + ttl + maxBackoff + 10*roundTrip,
 		},
 		{
 			name:    "leader and standby die",
-			events:  contended + ", client 3 asks, after 5s client 1 dies, client 3 dies",
+			events:  client2Waits + ", client 3 asks, after 5s client 1 dies, client 3 dies",
 			failsAt: 5*time.Second + ttl + slack,
 		},
 	})
@@ -404,9 +416,12 @@ func TestProgressDerivesItsBoundsFromTheSettings(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got := tt.progress.UntilFailure(parseEvents(t, tt.events), time.Minute)
+			history := parseEvents(t, tt.events)
 
-			assert.Equal(t, tt.failsAt, got[len(got)-1].At, "history:\n%v", got)
+			got := tt.progress.UntilFailure(history, endOfRun)
+
+			failure := got[len(got)-1]
+			assert.Equal(t, tt.failsAt, failure.At, "history:\n%v", got)
 		})
 	}
 }
@@ -416,9 +431,11 @@ func TestUntilFailureTruncatesWithoutModifyingItsInput(t *testing.T) {
 	history := parseEvents(t, events)
 	var progress Progress
 
+	// A run that ends at exactly 1 s has no failure, and has not reached the grant.
 	atBound := progress.UntilFailure(history, time.Second)
 	assert.Equal(t, history[:1], atBound)
 
+	// A moment later, the failure takes the place of the grant, but only in the result.
 	pastBound := progress.UntilFailure(history, time.Second+time.Nanosecond)
 	require.Len(t, pastBound, 2)
 	assert.Equal(t, chaos.Idle, pastBound[1].Kind)

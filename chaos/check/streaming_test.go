@@ -11,6 +11,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// A StreamingVerdict counts failures event by event, while Judge needs the whole history. Its
+// Damage is the total of corrupting writes, tokens that two grants shared, and clients that gave
+// up.
+
 func TestStreamingVerdictAgreesWithJudge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		guard := rapid.SampledFrom(chaos.Guards()).Draw(t, "guard")
@@ -21,7 +25,7 @@ func TestStreamingVerdictAgreesWithJudge(t *testing.T) {
 
 		got.Outcome = want.Outcome // a streaming verdict has no outcome
 		require.Equal(t, want, got.Verdict, "history:\n%v", history)
-		require.Zero(t, got.Shared, "history:\n%v", history)
+		require.Zero(t, got.Shared, "every read has its own token; history:\n%v", history)
 		if want.Outcome == chaos.Breaks {
 			require.Positive(t, got.Damage(), "history:\n%v", history)
 		} else {
@@ -51,7 +55,7 @@ func drawIncrements(t *rapid.T, guard chaos.Guard) (history chaos.History) {
 	for i := range rapid.IntRange(1, 30).Draw(t, "operations") {
 		client := rapid.SampledFrom([]string{"1", "2", "3"}).Draw(t, "client")
 		if inc, hasRead := pending[client]; hasRead {
-			register.Write(client, inc.token, inc.base, inc.base.Value+1)
+			register.Write(client, inc.token, inc.base, inc.base.Value+1) // the history records any refusal
 			delete(pending, client)
 			continue
 		}
@@ -89,6 +93,7 @@ func TestStreamingVerdictCountsDamage(t *testing.T) {
 		want    int
 	}{
 		{
+			// This guard may accept a delayed read with a stale token, so reads are not compared.
 			name:    "a shared token, reads not guarded",
 			history: chaos.History{read(7), read(7)},
 			guard:   chaos.GuardWrites,
@@ -97,7 +102,12 @@ func TestStreamingVerdictCountsDamage(t *testing.T) {
 		{name: "reads without tokens", history: chaos.History{read(0), read(0)}, guard: chaos.GuardReadsWrites, want: 0},
 		{name: "a lost update", history: chaos.History{lost}, guard: chaos.NoGuard, want: 1},
 		{name: "a repeated value", history: chaos.History{wrote, wrote}, guard: chaos.NoGuard, want: 1},
-		{name: "a write that is both", history: chaos.History{wrote, lost}, guard: chaos.NoGuard, want: 1},
+		{
+			name:    "a write that is both repeated and lost counts once",
+			history: chaos.History{wrote, lost},
+			guard:   chaos.NoGuard,
+			want:    1,
+		},
 		{name: "a client gives up", history: chaos.History{{Kind: chaos.GaveUp}}, guard: chaos.NoGuard, want: 1},
 	}
 	for _, tt := range tests {

@@ -48,6 +48,7 @@ func TestJudgeCountsTokenFaults(t *testing.T) {
 			want: 1,
 		},
 		{
+			// Client 2 asked before client 1 got its token, so the tokens may be in either order.
 			name: "smaller than the token of an overlapping grant",
 			history: chaos.History{
 				{At: 0, Actor: "1", Kind: chaos.Asked},
@@ -58,6 +59,7 @@ func TestJudgeCountsTokenFaults(t *testing.T) {
 			want: 0,
 		},
 		{
+			// Only client 2's latest request counts, and it follows the grant of token 3.
 			name: "smaller than a token from between two requests of the client",
 			history: chaos.History{
 				{At: 0, Actor: "2", Kind: chaos.Asked},
@@ -70,6 +72,7 @@ func TestJudgeCountsTokenFaults(t *testing.T) {
 			want: 1,
 		},
 		{
+			// Client 0's pending request must not excuse client 1's token.
 			name: "smaller than the client's own earlier token",
 			history: chaos.History{
 				{At: 0, Actor: "0", Kind: chaos.Asked},
@@ -103,6 +106,7 @@ func TestJudgeCountsTokenFaults(t *testing.T) {
 			want: 1,
 		},
 		{
+			// Without a request, nothing shows that client 2 asked after the first grant.
 			name: "smaller, but no request was recorded",
 			history: chaos.History{
 				{At: 0, Actor: "1", Kind: chaos.Acquired, Token: 3},
@@ -139,6 +143,8 @@ func TestJudgeCountsTokenFaults(t *testing.T) {
 	}
 }
 
+// A token is stale, or superseded, once the resource has accepted a larger one. A refusal of any
+// other token is a false rejection.
 func TestFalseRejectionsCountsRefusedTokensThatWereNotStale(t *testing.T) {
 	tests := []struct {
 		name    string
@@ -223,9 +229,12 @@ func TestJudgeComparesTokensOnlyWithinASlotAndLetsReadersShareOne(t *testing.T) 
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			tt.second.Actor = "2"
+			second := tt.second
+			second.Actor = "2"
 
-			assert.Equal(t, tt.wantFaults, tokenFaults(chaos.History{tt.first, tt.second}))
+			faults := tokenFaults(chaos.History{tt.first, second})
+
+			assert.Equal(t, tt.wantFaults, faults)
 		})
 	}
 }

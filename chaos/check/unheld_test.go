@@ -9,6 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
+// A wait counts only while no client holds the lock, and only if it ends with a grant or with a
+// client giving up. A wait that ends in a denial is discarded.
 func TestLongestUnheldMeasuresTheLongestWaitForAFreeLock(t *testing.T) {
 	tests := []struct {
 		name    string
@@ -24,7 +26,7 @@ func TestLongestUnheldMeasuresTheLongestWaitForAFreeLock(t *testing.T) {
 				{At: 9 * time.Second, Actor: "1", Kind: chaos.Left},
 				{At: 10 * time.Second, Actor: "2", Kind: chaos.Acquired},
 			},
-			want: time.Second,
+			want: time.Second, // from 0 to 1 s, and again from 9 to 10 s
 		},
 		{
 			name: "no client waits",
@@ -35,7 +37,7 @@ func TestLongestUnheldMeasuresTheLongestWaitForAFreeLock(t *testing.T) {
 				{At: 9 * time.Second, Actor: "2", Kind: chaos.Asked},
 				{At: 9 * time.Second, Actor: "2", Kind: chaos.Acquired},
 			},
-			want: time.Second,
+			want: time.Second, // from 0 to 1 s; the lock is free from 2 to 9 s, but has no waiter
 		},
 		{
 			name: "no client gets the lock",
@@ -56,7 +58,7 @@ func TestLongestUnheldMeasuresTheLongestWaitForAFreeLock(t *testing.T) {
 				{At: 8 * time.Second, Actor: "2", Kind: chaos.Left},
 				{At: 9 * time.Second, Actor: "3", Kind: chaos.Acquired},
 			},
-			want: time.Second,
+			want: time.Second, // from 8 to 9 s
 		},
 		{
 			name: "a client asks again after a refusal",
@@ -66,7 +68,7 @@ func TestLongestUnheldMeasuresTheLongestWaitForAFreeLock(t *testing.T) {
 				{At: 5 * time.Second, Actor: "1", Kind: chaos.Asked},
 				{At: 9 * time.Second, Actor: "1", Kind: chaos.Acquired},
 			},
-			want: 4 * time.Second,
+			want: 4 * time.Second, // from 5 to 9 s
 		},
 		{
 			name: "a denied attempt",
@@ -76,7 +78,7 @@ func TestLongestUnheldMeasuresTheLongestWaitForAFreeLock(t *testing.T) {
 				{At: 8 * time.Second, Actor: "2", Kind: chaos.Asked},
 				{At: 9 * time.Second, Actor: "2", Kind: chaos.Acquired},
 			},
-			want: time.Second,
+			want: time.Second, // from 8 to 9 s
 		},
 	}
 	for _, tt := range tests {
@@ -86,6 +88,8 @@ func TestLongestUnheldMeasuresTheLongestWaitForAFreeLock(t *testing.T) {
 	}
 }
 
+// A dead holder's lock "lingers" if clients then wait for more than one lease, here 3 s, while no
+// living client holds the lock. Each delay in a history counts from the previous event.
 func TestJudgeCountsLocksOfDeadClientsThatOutlastTheLease(t *testing.T) {
 	const (
 		lease      = 3 * time.Second
@@ -117,18 +121,21 @@ func TestJudgeCountsLocksOfDeadClientsThatOutlastTheLease(t *testing.T) {
 			wantOutcome:   chaos.Breaks,
 		},
 		{
+			// Client 2 waits for 4 s in total, because client 3's death does not restart its wait.
 			name:          "a waiter dies after the holder",
 			events:        holderDies + ", client 3 asks, after 2s client 3 dies, after 2s client 2 acquires",
 			wantLingering: 1,
 			wantOutcome:   chaos.Breaks,
 		},
 		{
+			// Client 3 waits for only 2 s, but client 2 has waited for 4 s by then.
 			name:          "a second waiter arrives",
 			events:        holderDies + ", after 2s client 3 asks, after 2s client 3 acquires",
 			wantLingering: 1,
 			wantOutcome:   chaos.Breaks,
 		},
 		{
+			// No client is waiting during the 9 s, and client 3 then waits for only 1 s.
 			name:          "the only waiter dies",
 			events:        holderDies + ", after 1s client 2 dies, after 9s client 3 asks, after 1s client 3 acquires",
 			wantLingering: 0,
@@ -142,6 +149,7 @@ func TestJudgeCountsLocksOfDeadClientsThatOutlastTheLease(t *testing.T) {
 			wantOutcome:   chaos.Breaks,
 		},
 		{
+			// Client 3 waits for 4 s, but after a release and not after a death.
 			name: "the next holder releases",
 			events: holderDies + ", after 1s client 2 acquires, client 3 asks, client 2 releases, " +
 				"after 4s client 3 acquires",
