@@ -23,11 +23,14 @@ func TestSampleOfNoValuesIsZero(t *testing.T) {
 
 // A sample is too noisy if its noise exceeds a third of its median.
 func TestTextHidesMissingAndNoisySamples(t *testing.T) {
-	assert.Equal(t, Unmeasured, Sample{}.Text(1, " ms"))
-	assert.Equal(t, "9.0 ± 3.0 ms", Sample{Median: 9, Noise: 3}.Text(1, " ms"))
-	assert.Equal(t, TooNoisy, Sample{Median: 9, Noise: 3.1}.Text(1, " ms"))
+	const decimals = 1
+
+	assert.Equal(t, Unmeasured, Sample{}.Text(decimals, " ms"))
+	assert.Equal(t, "9.0 ± 3.0 ms", Sample{Median: 9, Noise: 3}.Text(decimals, " ms"))
+	assert.Equal(t, TooNoisy, Sample{Median: 9, Noise: 3.1}.Text(decimals, " ms"))
 }
 
+// Over divides one median by another. It returns 0 if either sample is missing or too noisy.
 func TestOverNeedsTwoReliableSamples(t *testing.T) {
 	steady, noisy := Sample{Median: 4, Noise: 1}, Sample{Median: 4, Noise: 2}
 
@@ -52,10 +55,11 @@ func TestOverNeedsTwoReliableSamples(t *testing.T) {
 
 // The estimate is the added latency divided by the added round-trip time, such as (45-25) / (20-10).
 func TestRoundTripsComparesTheTwoLongestDelays(t *testing.T) {
-	latency := func(roundTrip, median, noise float64) Latency {
-		return Latency{RoundTripMS: roundTrip, AcquireMS: Sample{Median: median, Noise: noise}}
-	}
-	at10ms := latency(10, 25, 4)
+	at1ms := Latency{RoundTripMS: 1, AcquireMS: Sample{Median: 9, Noise: 0}}
+	at10ms := Latency{RoundTripMS: 10, AcquireMS: Sample{Median: 25, Noise: 4}}
+	at20ms := Latency{RoundTripMS: 20, AcquireMS: Sample{Median: 45, Noise: 1}}
+	slowAt20ms := Latency{RoundTripMS: 20, AcquireMS: Sample{Median: 55, Noise: 1}}
+	noisyAt20ms := Latency{RoundTripMS: 20, AcquireMS: Sample{Median: 45, Noise: 4}}
 
 	tests := []struct {
 		name      string
@@ -63,9 +67,10 @@ func TestRoundTripsComparesTheTwoLongestDelays(t *testing.T) {
 		want      string
 	}{
 		{name: "one delay", latencies: []Latency{at10ms}, want: Unmeasured},
-		{name: "two delays", latencies: []Latency{at10ms, latency(20, 45, 1)}, want: "2.0"},
-		{name: "three delays", latencies: []Latency{latency(1, 9, 0), at10ms, latency(20, 55, 1)}, want: "3.0"},
-		{name: "the noise adds up", latencies: []Latency{at10ms, latency(20, 45, 4)}, want: TooNoisy},
+		{name: "two delays", latencies: []Latency{at10ms, at20ms}, want: "2.0"},
+		{name: "three delays", latencies: []Latency{at1ms, at10ms, slowAt20ms}, want: "3.0"},
+		// A noise of 4+4 ms exceeds a third of the added 20 ms.
+		{name: "the noise adds up", latencies: []Latency{at10ms, noisyAt20ms}, want: TooNoisy},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -74,6 +79,7 @@ func TestRoundTripsComparesTheTwoLongestDelays(t *testing.T) {
 	}
 }
 
+// WithDown(n) returns how many attempts succeeded while n masters were down.
 func TestWithDownDistinguishesUnavailableFromUnmeasured(t *testing.T) {
 	measures := Measures{Down: []Availability{{Granted: 4, Tried: 5}, {Granted: 0, Tried: 5}}}
 
@@ -82,6 +88,8 @@ func TestWithDownDistinguishesUnavailableFromUnmeasured(t *testing.T) {
 	assert.Equal(t, Unmeasured, measures.WithDown(2).String())
 }
 
+// A failover time may omit the time needed to detect the dead master. Current results mark this
+// with NoDetection. In results of earlier releases, the only sign is that there is a single master.
 func TestOmitsDetectionRecognizesUnmarkedResultsOfOneMaster(t *testing.T) {
 	// Down has an entry for each number of stopped masters, from none to a majority.
 	oneMaster, fiveMasters := make([]Availability, 2), make([]Availability, 4)
