@@ -43,7 +43,7 @@ func TestStartTreatsAnEmptyErrorAsAFailure(t *testing.T) {
 
 func TestLockCallsTreatAnEmptyErrorAsAFailure(t *testing.T) {
 	lock, err := startReplying(t,
-		opened,
+		opened,     // Start
 		emptyError, // Acquire
 		granted,    // Acquire
 		emptyError, // Remaining
@@ -55,10 +55,10 @@ func TestLockCallsTreatAnEmptyErrorAsAFailure(t *testing.T) {
 	_, err = lock.Acquire(t.Context(), "")
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 
-	hold, err := lock.Acquire(t.Context(), "")
+	held, err := lock.Acquire(t.Context(), "")
 	require.NoError(t, err)
 
-	assert.Zero(t, hold.Remaining())
-	assert.ErrorContains(t, hold.Extend(t.Context()), `empty "error" field`)
-	assert.ErrorContains(t, hold.Release(t.Context()), `empty "error" field`)
+	assert.Zero(t, held.Remaining(), "Remaining cannot return an error, so it must report no time left")
+	assert.ErrorContains(t, held.Extend(t.Context()), `empty "error" field`)
+	assert.ErrorContains(t, held.Release(t.Context()), `empty "error" field`)
 }
