@@ -17,6 +17,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
+// The overview is the table that compares one Redis with Redlock. Each cell says whether a scenario
+// corrupts the data with a given lock and guard.
+//
 // A scenario's script runs only one timing, but readers apply its result to all timings. So these
 // tests compare each cell of the overview with a random search, in which two or three clients race
 // and the fault can occur at any moment.
@@ -46,8 +49,10 @@ func noHolderPauses(_ sim.Plan, h chaos.History) bool {
 	holds := map[string]bool{}
 	for _, e := range h {
 		switch {
-		case e.Kind == chaos.Acquired || e.Kind == chaos.Left:
-			holds[e.Actor] = e.Kind == chaos.Acquired
+		case e.Kind == chaos.Acquired:
+			holds[e.Actor] = true
+		case e.Kind == chaos.Left:
+			holds[e.Actor] = false
 		case e.Kind == chaos.Began && e.Fault == chaos.FaultPause && holds[e.Actor]:
 			return false
 		}
@@ -69,8 +74,9 @@ func (s search) isCorruption(v check.Verdict, guard chaos.Guard) bool {
 	return v.LostUpdates > 0 || v.Corruptions > 0 || wrongToken
 }
 
-// findCorruption returns the first plan that corrupts the data or gives the guard a wrong token.
-// It returns "" if it finds none within the given number of seeds.
+// findCorruption simulates one random plan per fault and seed, and returns the first that corrupts
+// the data or gives the guard a wrong token. If there is none, it returns "", but fails the test if
+// too few runs were conclusive for that to mean anything.
 func (s search) findCorruption(t *testing.T, lock string, guard chaos.Guard, seeds uint64) string {
 	scheme, err := schemes.ByName(lock)
 	require.NoError(t, err)
@@ -135,10 +141,10 @@ func TestSearchAgreesWithEveryCell(t *testing.T) {
 
 // assertSearchAgrees checks that the search corrupts the data if and only if the scenario does.
 func assertSearchAgrees(t *testing.T, scenario, lock string, guard chaos.Guard) {
-	search := searches[scenario]
+	s := searches[scenario]
 	if scriptCorrupts(t, scenario, lock, guard) {
-		search.onlyLostUpdates = true
-		plan := search.findCorruption(t, lock, guard, seedsToRefute)
+		s.onlyLostUpdates = true
+		plan := s.findCorruption(t, lock, guard, seedsToRefute)
 		assert.NotEmpty(t, plan, "the script loses an update, but the search loses none")
 		return
 	}
@@ -147,12 +153,13 @@ func assertSearchAgrees(t *testing.T, scenario, lock string, guard chaos.Guard) 
 	if guard == chaos.GuardCAS {
 		seeds /= 10 // optimistic locking does not depend on the lock, and has its own property
 	}
-	plan := search.findCorruption(t, lock, guard, seeds)
+	plan := s.findCorruption(t, lock, guard, seeds)
 	assert.Empty(t, plan, "the cell says safe, but this corrupts the data: make replay PLAN='%s'", plan)
 }
 
-// In crash-alone, the holder locks all five masters. A row with that script would wrongly suggest
-// that a restart without data is harmless.
+// This test shows that the search can expose a misleading cell. In the scenario crash-alone, the
+// holder locks all five masters, so one that restarts without its data does no harm. But racing
+// clients can leave a holder with a bare majority, and then the same fault corrupts the data.
 func TestSearchRefutesAScriptWithAHarmlessTiming(t *testing.T) {
 	race := search{faults: []string{"master-amnesia"}, filter: noPartition}
 
@@ -168,8 +175,11 @@ func TestFailoverLosesLocksButARestartWithFsyncDoesNot(t *testing.T) {
 
 	for _, lock := range []string{"redlock-one", "redlock"} {
 		t.Run(lock, func(t *testing.T) {
-			assert.NotEmpty(t, failover.findCorruption(t, lock, chaos.NoGuard, seedsToConfirm), "after a failover")
-			assert.Empty(t, restart.findCorruption(t, lock, chaos.NoGuard, seedsToConfirm), "after a restart")
+			afterFailover := failover.findCorruption(t, lock, chaos.NoGuard, seedsToConfirm)
+			afterRestart := restart.findCorruption(t, lock, chaos.NoGuard, seedsToConfirm)
+
+			assert.NotEmpty(t, afterFailover, "some failover must corrupt the data")
+			assert.Empty(t, afterRestart, "no restart may corrupt the data")
 		})
 	}
 }
