@@ -23,9 +23,9 @@ func TestPlayUntilReachedWaitsLongerForSlowMasters(t *testing.T) {
 	const ttl, noRetries = time.Minute, 0
 	roundTrip := schemes.MasterTimeout(ttl, noRetries) * 11 / 10 // 10% beyond the first timeout
 	slow := chaos.Scenario{TTL: ttl, Play: func(s *chaos.Script) {
-		s.Client(1).SetDistance(roundTrip/2, "A")
+		s.Client(1).SetDistance(roundTrip/2, "A") // the latency in each direction
 		s.Client(1).TryAcquire()
-		s.ExpectHolders(1)
+		s.ExpectHolders(1) // sets result.Err if the attempt timed out
 		s.Client(1).Leave()
 	}}
 	slow.Expect = map[string]chaos.Expectation{scheme.Name: {chaos.NoGuard: chaos.Holds}}

@@ -10,7 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check"
 )
 
-// A stall excuses an outcome by making the run inconclusive, so that the run is retried.
+// A stall is a time in which the harness had to wait for a CPU. It excuses an outcome by making the
+// run inconclusive, so that the run is retried. That happens only if the outcome is not the
+// expected one, and the stall is longer than the run tolerates.
 func TestStallExcusesOnlyWhatItCanCause(t *testing.T) {
 	const (
 		short  = time.Millisecond
@@ -20,7 +22,7 @@ func TestStallExcusesOnlyWhatItCanCause(t *testing.T) {
 	held := check.Verdict{Outcome: chaos.Holds}
 	corrupt := check.Verdict{Outcome: chaos.Breaks, Corruptions: 1}
 
-	// A built-in lock tolerates a stall of 50 ms, a quarter of its master timeout.
+	// A built-in lock tolerates a stall of 50 ms, a quarter of its master timeout of 200 ms.
 	builtIn := Run{
 		Scheme: chaos.Scheme{Name: "lock"},
 		Guard:  chaos.NoGuard,
@@ -53,6 +55,7 @@ func TestStallExcusesOnlyWhatItCanCause(t *testing.T) {
 		{name: "unexpected outcome", run: builtIn, verdict: corrupt, stall: long, wantExcused: true},
 		{name: "short stall", run: builtIn, verdict: corrupt, stall: short},
 		{name: "long timeouts", run: retriedTwice, verdict: corrupt, stall: long},
+		// A guard must protect the data however long a client stalls.
 		{name: "corruption despite a guard", run: guarded, verdict: corrupt, stall: long},
 		{name: "no expectation", run: program, verdict: held, stall: long, wantExcused: true},
 		{name: "stall far below the lease", run: program, verdict: held, stall: medium},

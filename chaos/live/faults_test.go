@@ -20,28 +20,41 @@ func TestFaultLeavesOnlyItsMasterWithoutTheKey(t *testing.T) {
 	require.NoError(t, err)
 	others := []string{"A", "B", "D", "E"}
 
-	for name, acquireWithFault := range map[string]func(*chaos.Script){
-		"kill": func(s *chaos.Script) {
-			s.Client(1).Acquire()
-			s.AwaitKey(s.Masters()...)
-			s.Kill("C")
-			s.Start("C")
+	tests := []struct {
+		name             string
+		acquireWithFault func(*chaos.Script)
+	}{
+		{
+			name: "kill",
+			acquireWithFault: func(s *chaos.Script) {
+				s.Client(1).Acquire()
+				s.AwaitKey(s.Masters()...)
+				s.Kill("C")
+				s.Start("C")
+			},
 		},
-		"clock jump": func(s *chaos.Script) {
-			s.Client(1).Acquire()
-			s.AwaitKey(s.Masters()...)
-			s.StepClock("C", 2*s.TTL)
+		{
+			name: "clock jump",
+			acquireWithFault: func(s *chaos.Script) {
+				s.Client(1).Acquire()
+				s.AwaitKey(s.Masters()...)
+				s.StepClock("C", 2*s.TTL)
+			},
 		},
-		"partition": func(s *chaos.Script) {
-			s.Client(1).Partition("C")
-			s.Client(1).Acquire()
-			s.AwaitKey(others...)
+		{
+			name: "partition",
+			acquireWithFault: func(s *chaos.Script) {
+				s.Client(1).Partition("C")
+				s.Client(1).Acquire()
+				s.AwaitKey(others...)
+			},
 		},
-	} {
-		t.Run(name, func(t *testing.T) {
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			var withKey []string
 			scenario := chaos.Scenario{TTL: time.Minute, Play: func(s *chaos.Script) {
-				acquireWithFault(s)
+				tt.acquireWithFault(s)
 				withKey = s.MastersWithKey()
 				s.Client(1).Leave()
 			}}

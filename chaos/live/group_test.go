@@ -22,9 +22,13 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// A group is a replicated master and the Sentinels that watch it. The scheme "single" is a plain
+// SET NX lock.
+
 // simulatedFailover simulates what MeasureSentinel does, with 20 seeds. It returns the shortest and
 // the longest time for which the lock was unavailable.
 func simulatedFailover(t *testing.T, scheme chaos.Scheme, settings chaos.Sentinel) (shortest, longest time.Duration) {
+	// The master dies at once and stays down, so the time of the first grant is the failover time.
 	killAtStart := sim.Injection{Client: "1", At: time.Nanosecond, Fault: "kill", Master: "A", Amount: time.Hour}
 	var times []time.Duration
 	for seed := range uint64(20) {
@@ -77,26 +81,31 @@ func TestSentinelsFailOverAsSimulated(t *testing.T) {
 	checkFailoverTime(t, masterstest.NewPool(t, masters.Process), "single", chaos.Sentinel{DownAfter: time.Second})
 }
 
-// The verdict alone proves too little, because the run would also hold if the client could not
-// reach the old master.
+// A master that is partitioned from its replicas must refuse the lock, because of either WAIT or
+// min-replicas-to-write. The test checks the reason, because the verdict would be the same if the
+// client simply could not reach that master.
 func TestOldMasterRefusesTheLockForTheRightReason(t *testing.T) {
 	t.Parallel()
 	masterstest.Need(t, masters.Process)
 	pool := masterstest.NewPool(t, masters.Process)
-	tests := map[string]func(*testing.T){}
-	for scenario, reason := range map[string]string{
-		"sentinel-cut-off-wait": "WAIT: no replica",
-		"sentinel-min-replicas": "NOREPLICAS",
-	} {
-		tests[scenario] = func(t *testing.T) {
-			result := runScenario(t, pool, scenario, "single", chaos.NoGuard)
+	tests := []struct {
+		scenario   string
+		wantReason string
+	}{
+		{scenario: "sentinel-cut-off-wait", wantReason: "WAIT: no replica"},
+		{scenario: "sentinel-min-replicas", wantReason: "NOREPLICAS"},
+	}
+	subtests := map[string]func(*testing.T){}
+	for _, tt := range tests {
+		subtests[tt.scenario] = func(t *testing.T) {
+			result := runScenario(t, pool, tt.scenario, "single", chaos.NoGuard)
 
 			denial := requireEvent(t, result.History, "1", chaos.Denied)
-			assert.Contains(t, denial.Text, reason, "history:\n%s", result.History)
+			assert.Contains(t, denial.Text, tt.wantReason, "history:\n%s", result.History)
 		}
 	}
 
-	runInParallel(t, tests)
+	runInParallel(t, subtests)
 }
 
 func TestPlayReportsThatEmbeddedMastersHaveNoSentinels(t *testing.T) {
@@ -111,6 +120,7 @@ func TestHealthyGroupReportsNoFailoverOrRefusal(t *testing.T) {
 	t.Parallel()
 	masterstest.Need(t, masters.Process)
 	pool := masterstest.NewPool(t, masters.Process)
+	// MaxLag turns on min-replicas-to-write, with a limit that no healthy replica exceeds.
 	g, err := sentinel.Start(testenv.Bounded(t), pool, chaos.Sentinel{MaxLag: time.Hour})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, g.Close()) }()
@@ -121,6 +131,7 @@ func TestHealthyGroupReportsNoFailoverOrRefusal(t *testing.T) {
 	require.NoError(t, client.Set(t.Context(), "key", 1, 0).Err())
 	require.NoError(t, g.Master.Client().Get(t.Context(), "key").Err())
 
+	// Both calls wait for an event that must not happen, so they must run into their deadlines.
 	const watchFor = 200 * time.Millisecond
 	ctx, cancel := context.WithTimeout(t.Context(), watchFor)
 	defer cancel()

@@ -32,6 +32,10 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// These tests run scenarios on live masters. A scheme is a lock implementation, and a guard is the
+// check that the protected resource makes. Embedded masters run inside the test process, and cannot
+// simulate every fault. After each run, Play sets Available if a client can still get the lock.
+
 // differingGuards returns one guard for each expected outcome, and always full fencing. "make
 // chaos" runs all guards.
 func differingGuards(s chaos.Scenario, scheme string) (guards []chaos.Guard) {
@@ -69,9 +73,9 @@ func TestPlayEndsAsExpected(t *testing.T) {
 	for _, scenario := range scenarios.All() {
 		scheme := "redlock"
 		if _, ok := scenario.Expect[scheme]; !ok {
-			scheme = slices.Min(slices.Collect(maps.Keys(scenario.Expect)))
+			scheme = slices.Min(slices.Collect(maps.Keys(scenario.Expect))) // the first by name
 		}
-		guard := differingGuards(scenario, scheme)[0]
+		guard := differingGuards(scenario, scheme)[0] // the weakest
 		tests[fmt.Sprintf("%s/%s/%s", scenario.Name, scheme, guard)] = func(t *testing.T) {
 			checkOutcome(t, pool, scenario, scheme, guard)
 		}
@@ -87,6 +91,7 @@ func checkOutcome(t *testing.T, pool *masters.Pool, scenario chaos.Scenario, sch
 	result := runScenario(t, pool, scenario.Name, scheme, guard)
 
 	verdict, details := result.Verdict, describe(result)
+	// The run has no outcome to check if these masters, or this machine, cannot inject its fault.
 	if errors.Is(result.Err, masters.ErrKind) {
 		assert.Equal(t, embedded.Kind.String(), pool.String(), "only embedded masters may lack a fault: %v", result.Err)
 		assert.Equal(t, chaos.Inconclusive, verdict.Outcome, details)
@@ -95,6 +100,7 @@ func checkOutcome(t *testing.T, pool *masters.Pool, scenario chaos.Scenario, sch
 	if errors.Is(result.Err, masters.ErrUnsupported) {
 		testenv.Compiler(t) // a missing compiler is the only reason to skip
 	}
+
 	assertOutcome(t, want, result)
 	if verdict.Deadlocks == 0 {
 		assert.True(t, result.Available, details)
@@ -170,7 +176,8 @@ func TestPlayReportsAFaultThatTheMachineCannotInject(t *testing.T) {
 }
 
 func TestPlayReportsALockProgramThatFailsAfterTheRun(t *testing.T) {
-	// The program serves only its first client, because mkdir fails from then on.
+	// The program serves only its first client, because mkdir fails from then on. So the scenario
+	// succeeds, but the new client that checks the lock's availability afterward fails.
 	const script = `sh -c 'mkdir "$0" || exit 1; while read request; do echo "{\"granted\":true}"; done' `
 	program := script + filepath.Join(t.TempDir(), "served")
 
@@ -205,12 +212,15 @@ func TestPlayLeavesNothingWhenItIsInterruptedOnEachKind(t *testing.T) {
 
 		assert.ErrorIs(t, err, errInterrupted)
 		require.NoError(t, pool.Close())
+		// Wait4 fails with ECHILD only if this process has no children at all, running or exited.
 		const anyChild = -1
 		pid, err := syscall.Wait4(anyChild, nil, syscall.WNOHANG, nil)
 		assert.ErrorIs(t, err, syscall.ECHILD, "a child process is left; Wait4 returned %d", pid)
 	})
 }
 
+// After each of two runs, the test borrows master A from the pool, and must get the same one, even
+// though the scenario crashes a master.
 func TestRunsOnOnePoolReuseItsMastersOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		p := masterstest.NewPool(t, c.Kind)
@@ -237,14 +247,16 @@ func TestPlayOnExistingMastersDeletesOnlyItsOwnKeys(t *testing.T) {
 	owner, err := masters.NewClient(urls[0])
 	require.NoError(t, err)
 	defer owner.Close()
-	masterstest.Do(t, owner, "SET", "quorumlock-chaos", "of another user")
+	// This key has the harness's default lock name. After each run, it must be the only key left.
+	const ownersKey = "quorumlock-chaos"
+	masterstest.Do(t, owner, "SET", ownersKey, "of another user")
 
 	for _, scheme := range []string{"single", "redlock"} {
 		result := runScenario(t, p, "gc-pause", scheme, chaos.GuardReadsWrites)
 
 		assertOutcome(t, chaos.Holds, result)
 		assert.True(t, result.Available, describe(result))
-		assert.Equal(t, "quorumlock-chaos", masterstest.Do(t, owner, "KEYS", "*"), "keys after a run of %s", scheme)
+		assert.Equal(t, ownersKey, masterstest.Do(t, owner, "KEYS", "*"), "keys after a run of %s", scheme)
 	}
 
 	// The harness must not touch the clocks of these masters either.
@@ -292,14 +304,15 @@ func checkGuardProtects(t *testing.T, stores resource.Stores) {
 }
 
 // The lock program asks its masters one at a time. The harness holds the first request for 10 ms
-// while it waits for the others, and with such a short lease, that request may time out.
+// while it waits for the others. That is more than a sixteenth of the 150 ms lease, so the harness
+// must assume that the request may have timed out.
 func TestInterruptIsInconclusiveIfARequestMayHaveTimedOut(t *testing.T) {
-	const afterRoundTrips = 1
+	const masterCount, afterRoundTrips = 3, 1
 	scenario := chaos.Scenario{
 		TTL:  150 * time.Millisecond,
 		Play: func(s *chaos.Script) { s.Client(1).Interrupt(chaos.CallAcquire, afterRoundTrips) },
 	}
-	scheme := chaos.Scheme{Name: "mine", Program: testlock.Command(3, "in-turn"), Masters: 3}
+	scheme := chaos.Scheme{Name: "mine", Program: testlock.Command(masterCount, "in-turn"), Masters: masterCount}
 	run := live.Run{
 		Pool:     masterstest.NewPool(t, embedded.Kind),
 		Scenario: scenario,
