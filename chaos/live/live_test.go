@@ -83,6 +83,8 @@ func requireEvent(t *testing.T, h chaos.History, actor string, kind chaos.Kind) 
 	return h[i]
 }
 
+// In the scenario gc-pause, client 1 is paused until its lease has expired and client 2 has acquired
+// the lock. The two holders therefore overlap, and the guard must refuse the late write of client 1.
 func TestGuardRefusesAPausedHoldersWriteOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		result := runScenario(t, masterstest.NewPool(t, c.Kind), "gc-pause", "redlock", chaos.GuardReadsWrites)
@@ -93,6 +95,8 @@ func TestGuardRefusesAPausedHoldersWriteOnEachKind(t *testing.T) {
 	})
 }
 
+// The script expects the lock to refuse client 2. If the lock is granted instead, Play must report a
+// broken lock, and not an error in the script.
 func TestPlayReportsALockThatIsGrantedTwice(t *testing.T) {
 	broken, err := schemes.ByName("no-lock") // it grants every attempt
 	require.NoError(t, err)
@@ -121,20 +125,25 @@ func TestPlayReportsALockThatIsGrantedTwice(t *testing.T) {
 	}
 }
 
-// These runs have no pool, so they could not start a master.
+// Each scenario needs something that its scheme lacks, so a retry would be pointless. The runs have no
+// pool, so any attempt to start a master would fail the test.
 func TestPlayStartsNothingIfTheLockCannotReachTheState(t *testing.T) {
-	for name, runWithoutPool := range map[string]live.Run{
-		"no lease": {
+	tests := []struct {
+		name           string
+		runWithoutPool live.Run
+	}{
+		{name: "no lease", runWithoutPool: live.Run{
 			Scenario: chaos.Scenario{EndsLease: true},
 			Scheme:   chaos.Scheme{Masters: 5, NoLease: true},
-		},
-		"too few servers": {
+		}},
+		{name: "too few servers", runWithoutPool: live.Run{
 			Scenario: chaos.Scenario{MinServers: 3},
 			Scheme:   chaos.Scheme{Masters: 1},
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			result, attempts, err := live.PlayUntilReached(testenv.Bounded(t), runWithoutPool, nil)
+		}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			result, attempts, err := live.PlayUntilReached(testenv.Bounded(t), tt.runWithoutPool, nil)
 
 			require.NoError(t, err)
 			assert.Equal(t, 1, attempts)
@@ -144,7 +153,8 @@ func TestPlayStartsNothingIfTheLockCannotReachTheState(t *testing.T) {
 	}
 }
 
-// A write that is still delayed in the network when the script ends can yet overwrite an update.
+// Both clients read the same value, but the write of client 1 is still delayed in the network when the
+// script ends. The update of client 2 is lost only if Play then delivers that write.
 func TestPlayDeliversAHeldWriteBeforeItsVerdict(t *testing.T) {
 	scheme, err := schemes.ByName("single")
 	require.NoError(t, err)
@@ -153,7 +163,7 @@ func TestPlayDeliversAHeldWriteBeforeItsVerdict(t *testing.T) {
 		one.Acquire()
 		one.Read()
 		one.SendWrite() // the script never delivers it
-		one.Leave()
+		one.Leave()     // releases the lock
 		one.Die()
 		two.Acquire()
 		two.Read()

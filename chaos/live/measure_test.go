@@ -27,27 +27,31 @@ var (
 )
 
 func TestMeasureFindsHowManyMastersASchemeCanLoseAndForHowLongOnEachKind(t *testing.T) {
-	wantByScheme := map[string][]figures.Availability{ // indexed by the number of masters that are down
-		"redlock": {0: available, 1: available, 2: available, 3: unavailable},
-		"single":  {0: available, 1: unavailable},
+	tests := []struct {
+		scheme string
+		want   []figures.Availability // indexed by the number of masters that are down
+	}{
+		// Redlock needs three of its five masters.
+		{scheme: "redlock", want: []figures.Availability{0: available, 1: available, 2: available, 3: unavailable}},
+		{scheme: "single", want: []figures.Availability{0: available, 1: unavailable}},
 	}
 
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		pool := masterstest.NewPool(t, c.Kind)
-		for name, want := range wantByScheme {
-			t.Run(name, func(t *testing.T) {
-				scheme, err := schemes.ByName(name)
+		for _, tt := range tests {
+			t.Run(tt.scheme, func(t *testing.T) {
+				scheme, err := schemes.ByName(tt.scheme)
 				require.NoError(t, err)
 				run := live.Run{Pool: pool, Scheme: scheme}
 				var got figures.Measures
 
 				// How many masters can be down?
 				assert.NoError(t, live.MeasureDown(testenv.Bounded(t), run, &got))
-				assert.Equal(t, want, got.Down)
+				assert.Equal(t, tt.want, got.Down)
 
 				// How long is the lock unavailable after a master fails?
 				err = live.MeasureFailover(testenv.Bounded(t), run, &got)
-				if name == "single" && c.Kind == embedded.Kind {
+				if tt.scheme == "single" && c.Kind == embedded.Kind {
 					assert.ErrorIs(t, err, masters.ErrKind, "embedded masters have no replicas")
 					return
 				}
@@ -58,6 +62,9 @@ func TestMeasureFindsHowManyMastersASchemeCanLoseAndForHowLongOnEachKind(t *test
 	})
 }
 
+// The only master replies too late for the first timeout, yet every attempt must count as granted in
+// the end. To put a proxy in front of the master, the test passes it as an existing one. MeasureDown
+// cannot kill such a master, so it stops with an error after its first result.
 func TestMeasureDownDoesNotCountASlowMasterAsDown(t *testing.T) {
 	master := masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1})[0]
 	link, err := proxy.New(master.Addr())

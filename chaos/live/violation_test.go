@@ -17,6 +17,7 @@ import (
 // A run on a stalled machine normally counts as inconclusive, and is retried. A violation that no
 // stall can cause must stand, or a lock that fails intermittently would pass on the retry.
 func TestStallDoesNotExcuseAProvenViolation(t *testing.T) {
+	// Every grant has the same token, which is a violation only if the guard uses tokens.
 	const lease, repeatedToken = time.Second, 1
 	grant := func(client string, at time.Duration) chaos.Event {
 		return chaos.Event{Kind: chaos.Acquired, Actor: client, At: at, Until: at + lease, Token: repeatedToken}
@@ -24,6 +25,8 @@ func TestStallDoesNotExcuseAProvenViolation(t *testing.T) {
 	firstGrant := grant("1", 0)
 	grantDuringLease := grant("2", lease/2)
 	grantAfterLease := grant("2", lease)
+
+	// A crash can destroy a key or a counter, so it excuses the grants after it, but not those before it.
 	masterCrash := chaos.Event{Kind: chaos.Began, Actor: "A", Fault: chaos.FaultKill}
 
 	// These events are the bugs that a scenario reports by itself.
