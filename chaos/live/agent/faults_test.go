@@ -31,6 +31,7 @@ func TestStopPausesTheClientUntilContinue(t *testing.T) {
 	_, err := c.Stop()
 	require.NoError(t, err)
 
+	// Acquire would block until the reply arrives, so send the request and receive its reply separately.
 	acquire := request{Do: doAcquire}
 	require.NoError(t, c.process.Requests.Encode(acquire))
 	select {
@@ -66,6 +67,7 @@ func TestStepClockMovesTheClientsWallClock(t *testing.T) {
 		proof, err := c.StepClock(time.Hour)
 		require.NoError(t, err)
 
+		// The proof is a sentence that states the offset of the clock.
 		var seconds float64
 		_, err = fmt.Sscanf(proof, "it is %f s ahead", &seconds)
 		require.NoError(t, err, "proof: %s", proof)

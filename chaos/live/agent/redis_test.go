@@ -38,7 +38,7 @@ func TestDoReturnsRepliesAsTextOnEachKind(t *testing.T) {
 		r := connectTo(t, masterstest.Start(t, c)[0].Addr())
 
 		// Each step sees the key that the previous steps have left.
-		for _, step := range []struct {
+		steps := []struct {
 			command []string
 			want    string
 			wantOK  bool // false for a nil reply
@@ -54,7 +54,8 @@ func TestDoReturnsRepliesAsTextOnEachKind(t *testing.T) {
 			{command: []string{"DEL", "a"}, want: "0", wantOK: true},
 			{command: []string{"SETNX", "a", ""}, want: "1", wantOK: true},
 			{command: []string{"GET", "a"}, want: "", wantOK: true},
-		} {
+		}
+		for _, step := range steps {
 			text, ok, err := r.Do(testenv.Bounded(t), masterA, step.command...)
 
 			assert.NoError(t, err, "%q", step.command)
