@@ -19,11 +19,11 @@ import (
 const (
 	ready        = `echo "{\"ready\":true}"; `
 	claimsLeader = `echo "{\"leader\":true}"; `
-	keepsRunning = `while read request; do echo "$reply"; done`
+	keepsRunning = `while read request; do echo "$reply"; done` // replies with empty lines
 )
 
-// newPool returns a pool of servers that run script. The test fails if it leaves a process or a
-// file behind.
+// newPool returns a pool of clusters. Each cluster has the given number of servers, which are named A,
+// B and so on, and run script. The test fails if it leaves a process or a file behind.
 func newPool(t *testing.T, servers int, script string) *Pool {
 	testenv.LeavesNoGoroutine(t) // a goroutine waits for each process
 	dir := t.TempDir()
@@ -59,6 +59,7 @@ func TestTakeReportsStderrIfAServerExits(t *testing.T) {
 func TestStartReportsStderrIfAServerIsNeverReady(t *testing.T) {
 	testenv.LeavesNoGoroutine(t)
 	s := Server{Server: &masters.Server{Dir: t.TempDir()}}
+	// The server never reports that it is ready. The file "started" shows that it has written to stderr.
 	s.system.Command = `sh -c 'echo the reason >&2; touch "$1/started"; exec sleep 600'`
 	ctx, cancel := context.WithCancel(testenv.Bounded(t))
 	result := make(chan error)
@@ -75,6 +76,7 @@ func TestStartReportsStderrIfAServerIsNeverReady(t *testing.T) {
 	require.ErrorContains(t, err, "the reason")
 }
 
+// Take is called with a canceled context, so where it would wait, it returns the context's error.
 func TestTakeWaitsWhileTooManyClustersAreInUse(t *testing.T) {
 	p := newPool(t, 1, ready+keepsRunning)
 	var inUse []*Cluster
@@ -99,9 +101,12 @@ func TestTakeWaitsWhileTooManyClustersAreInUse(t *testing.T) {
 	for _, c := range inUse {
 		require.NoError(t, p.Return(c))
 	}
-	require.NoError(t, p.Return(mustTake(t, p)))
+	another := mustTake(t, p)
+	require.NoError(t, p.Return(another))
 }
 
+// Close deletes the pool's folder, which contains the library that shifts the servers' clocks. The
+// Take in the second iteration must therefore create both again.
 func TestTakeStartsAClusterAfterClose(t *testing.T) {
 	p := newPool(t, 1, ready+keepsRunning)
 
@@ -166,7 +171,7 @@ func TestLeaderIgnoresPausedAndKilledServers(t *testing.T) {
 	a, b := c.Servers[0], c.Servers[1]
 	ctx := testenv.Bounded(t)
 
-	for _, step := range []struct {
+	steps := []struct {
 		name       string
 		do         func(context.Context) error
 		wantLeader string
@@ -177,7 +182,8 @@ func TestLeaderIgnoresPausedAndKilledServers(t *testing.T) {
 		{name: "restarting A", do: a.Restart, wantLeader: "A"},
 		{name: "pausing A again", do: a.Pause, wantLeader: "C"},
 		{name: "resuming A", do: a.Resume, wantLeader: "A"},
-	} {
+	}
+	for _, step := range steps {
 		require.NoError(t, step.do(ctx), step.name)
 
 		leader, err := c.Leader(ctx)
