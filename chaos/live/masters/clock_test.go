@@ -29,6 +29,11 @@ type lateClock struct {
 	shown  [3]time.Duration // the offsets at the last three readings, oldest first
 }
 
+func (c *lateClock) step(d time.Duration) error {
+	c.offset += d
+	return nil
+}
+
 func (*lateClock) DialHook(next redis.DialHook) redis.DialHook { return next }
 
 func (*lateClock) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
@@ -43,16 +48,15 @@ func (c *lateClock) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
+// proveStep steps a clock, and then reads it to verify the step. Here the first two readings after the
+// step still show the old time, so proveStep succeeds only if it keeps reading.
 func TestProveStepWaitsForAClockThatChangesLate(t *testing.T) {
 	var clock lateClock
 	client := redis.NewClient(&redis.Options{Network: "unix", Addr: t.TempDir()}) // never dialed
 	defer client.Close()
 	client.AddHook(&clock)
 
-	_, err := proveStep(testenv.Bounded(t), client, time.Hour, func(d time.Duration) error {
-		clock.offset += d
-		return nil
-	})
+	_, err := proveStep(testenv.Bounded(t), client, time.Hour, clock.step)
 
 	require.NoError(t, err)
 }
@@ -75,12 +79,13 @@ func TestCheckStepIgnoresTheTimeThatPassed(t *testing.T) {
 	const ms, s = time.Millisecond, time.Second
 	tests := []struct {
 		name      string
-		step      time.Duration
-		before    clockSample // by default, a correct clock at the start
+		step      time.Duration // the jump that was requested
+		before    clockSample   // by default, a correct clock at the start
 		after     clockSample
 		roundTrip time.Duration // by default, 1 ms
 		wantErr   error
 	}{
+		// The offset changes by the requested step.
 		{name: "forward", step: 60 * s, after: clockSample{sentAt: 2 * ms, offset: 60 * s}},
 		{name: "back", step: -60 * s, after: clockSample{sentAt: 2 * ms, offset: -60 * s}},
 		{name: "small step", step: 500 * ms, after: clockSample{sentAt: 2 * ms, offset: 500 * ms}},
@@ -92,12 +97,14 @@ func TestCheckStepIgnoresTheTimeThatPassed(t *testing.T) {
 			after:  clockSample{sentAt: 2 * ms, offset: 10 * s},
 		},
 
+		// The offset stays the same, or changes by another amount.
 		{name: "no change", step: 500 * ms, after: clockSample{sentAt: 2 * ms}, wantErr: ErrNoEffect},
 		{name: "only time has passed", step: 500 * ms, after: clockSample{sentAt: 500 * ms}, wantErr: ErrNoEffect},
 		{name: "wrong way", step: -60 * s, after: clockSample{sentAt: 2 * ms, offset: 60 * s}, wantErr: ErrNoEffect},
 		{name: "too short", step: 60 * s, after: clockSample{sentAt: 2 * ms, offset: 50 * s}, wantErr: ErrNoEffect},
 		{name: "too far", step: 60 * s, after: clockSample{sentAt: 2 * ms, offset: 70 * s}, wantErr: ErrNoEffect},
 
+		// With a round trip of 2 s, a step of 500 ms cannot be verified even if it happened.
 		{
 			name:      "slow replies, small step",
 			step:      500 * ms,
@@ -122,8 +129,10 @@ func TestCheckStepIgnoresTheTimeThatPassed(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			start, roundTrip := time.Now(), cmp.Or(tt.roundTrip, ms)
+			before := tt.before.reading(start, roundTrip)
+			after := tt.after.reading(start, roundTrip)
 
-			proof, err := checkStep(tt.before.reading(start, roundTrip), tt.after.reading(start, roundTrip), tt.step)
+			proof, err := checkStep(before, after, tt.step)
 
 			assert.ErrorIs(t, err, tt.wantErr, "proof: %v", proof)
 		})

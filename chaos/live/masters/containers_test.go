@@ -70,7 +70,7 @@ func TestStartWaitsForItsTurnWithoutATimeout(t *testing.T) {
 }
 
 func TestStartReplicaUsesTheGatewayThatWorks(t *testing.T) {
-	const loopback = "127.1" // another spelling of 127.0.0.1
+	const loopback = "127.1" // means 127.0.0.1, but this spelling can only come from the list of gateways
 	m := startIn(t, foreignEngine{gateways: []string{unusableGateway, loopback}})
 
 	r, err := m.StartReplica(testenv.Bounded(t))
@@ -102,7 +102,8 @@ func TestStepClockIsUnsupportedIfTheImageIgnoresTheLibrary(t *testing.T) {
 	require.ErrorIs(t, err, ErrUnsupported)
 }
 
-// The clock of an engine's virtual machine can differ from the host's.
+// The clock of an engine's virtual machine can differ from the host's. reset must verify only that the
+// steps of StepClock are undone, so it must accept an offset that StepClock did not cause.
 func TestResetAcceptsAClockThatDiffersFromThisMachine(t *testing.T) {
 	m := startIn(t, foreignEngine{})
 	s := m.backend.(*redisServer)
@@ -110,8 +111,8 @@ func TestResetAcceptsAClockThatDiffersFromThisMachine(t *testing.T) {
 		testenv.Missing(t, s.clockErr.Error())
 	}
 
-	// The server keeps reading the old file, so its clock stays an hour ahead whatever the harness
-	// does.
+	// s.Clock is the path of the file from which the server reads its clock offset. Write an hour into
+	// that file, and then point the harness at another one, so that reset cannot undo the offset.
 	require.NoError(t, s.Clock.Step(time.Hour))
 	s.Clock += "-unread"
 	require.NoError(t, s.Clock.Create())

@@ -29,18 +29,22 @@ func TestExistingMastersRefuseAllFaults(t *testing.T) {
 	ctx := testenv.Bounded(t)
 	m := mustTake(t, masterstest.NewPool(t, masters.Existing(urls)), 1, masters.NoPersistence)[0]
 
-	for op, err := range map[string]error{
-		"kill":      m.Kill(ctx),
-		"restart":   m.Restart(ctx),
-		"power":     errorOf(m.PowerLoss(ctx)),
-		"pause":     errorOf(m.Pause(ctx)),
-		"resume":    m.Resume(ctx),
-		"step":      errorOf(m.StepClock(ctx, time.Minute)),
-		"evict":     errorOf(m.Evict(ctx, "allkeys-lru", "lock")),
-		"a replica": errorOf(m.StartReplica(ctx)),
-	} {
-		assert.ErrorIs(t, err, masters.ErrUnsupported, op)
-		assert.ErrorContains(t, err, op, "the error must name the fault")
+	tests := []struct {
+		name string // the word that the error uses for the fault
+		err  error
+	}{
+		{name: "kill", err: m.Kill(ctx)},
+		{name: "restart", err: m.Restart(ctx)},
+		{name: "power", err: errorOf(m.PowerLoss(ctx))},
+		{name: "pause", err: errorOf(m.Pause(ctx))},
+		{name: "resume", err: m.Resume(ctx)},
+		{name: "step", err: errorOf(m.StepClock(ctx, time.Minute))},
+		{name: "evict", err: errorOf(m.Evict(ctx, "allkeys-lru", "lock"))},
+		{name: "a replica", err: errorOf(m.StartReplica(ctx))},
+	}
+	for _, tt := range tests {
+		assert.ErrorIs(t, tt.err, masters.ErrUnsupported, tt.name)
+		assert.ErrorContains(t, tt.err, tt.name, "the error must name the fault")
 	}
 }
 
@@ -60,10 +64,10 @@ func TestReturnDeletesOnlyHarnessKeys(t *testing.T) {
 	masterstest.Do(t, owner, "SET", "quorumlock-chaos", "of another user")
 
 	// Neither a client of the run nor the harness itself can delete the owner's key.
-	byURL, err := masters.NewClient(all[0].URL(all[0].Addr()))
+	runClient, err := masters.NewClient(all[0].URL(all[0].Addr()))
 	require.NoError(t, err)
-	defer byURL.Close()
-	require.ErrorContains(t, byURL.FlushAll(testenv.Bounded(t)).Err(), "NOPERM")
+	defer runClient.Close()
+	require.ErrorContains(t, runClient.FlushAll(testenv.Bounded(t)).Err(), "NOPERM")
 	require.ErrorContains(t, all[0].Client().FlushAll(testenv.Bounded(t)).Err(), "NOPERM")
 
 	// Return deletes the run's key, and keeps the owner's.

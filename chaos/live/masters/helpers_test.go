@@ -65,6 +65,13 @@ func mustInject(t *testing.T, fault func(context.Context) (proof string, err err
 	t.Log(proof)
 }
 
+// mustStepClock moves a master's wall clock by d.
+func mustStepClock(t *testing.T, m *masters.Master, d time.Duration) {
+	t.Helper()
+	_, err := m.StepClock(testenv.Bounded(t), d)
+	require.NoError(t, err)
+}
+
 // assertEmulated checks whether a fault's proof marks it as emulated.
 func assertEmulated(t *testing.T, want bool, proof string) {
 	t.Helper()

@@ -43,6 +43,7 @@ func TestPowerLossKeepsWhatWasOnDiskOnEachKind(t *testing.T) {
 	}
 }
 
+// Both keys reach the append-only file, but the test syncs only "old" to disk.
 func TestPowerLossLosesWritesSinceTheLastFsyncOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		c.Persistence = masters.AOFEverysec
@@ -94,7 +95,7 @@ func TestEvictRemovesKeysAsThePolicyDoesOnEachKind(t *testing.T) {
 			kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 				m := masterstest.Start(t, c)[0]
 				do(t, m, "SET", "lock", "1", "PX", "600000")
-				do(t, m, "SET", "stays", "1")
+				do(t, m, "SET", "without-ttl", "1")
 
 				proof, err := m.Evict(testenv.Bounded(t), policy, "lock")
 
@@ -105,7 +106,9 @@ func TestEvictRemovesKeysAsThePolicyDoesOnEachKind(t *testing.T) {
 				if policy == "volatile-lru" {
 					assertReply(t, m, "1", "DBSIZE") // this policy spares the key without a TTL
 				}
-				do(t, m, "SET", "lock", strings.Repeat("x", masters.Headroom/2)) // there is room again
+
+				// Evict fills the memory to force the eviction. A large write shows that there is room again.
+				do(t, m, "SET", "lock", strings.Repeat("x", masters.Headroom/2))
 			})
 		})
 	}

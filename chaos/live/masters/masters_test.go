@@ -25,8 +25,10 @@ func TestStartNamesMastersAndKeepsThemApartOnEachKind(t *testing.T) {
 
 		all := masterstest.Start(t, c)
 
+		// If two masters shared their data, the later SET would overwrite the earlier one.
+		wantNames := []string{"A", "B", "C", "D", "E"}
 		for i, m := range all {
-			assert.Equal(t, string(rune('A'+i)), m.Name())
+			assert.Equal(t, wantNames[i], m.Name())
 			do(t, m, "SET", "name", m.Name())
 		}
 		for _, m := range all {
@@ -58,7 +60,7 @@ func TestRestartWithAOFKeepsKeysAndLosesScriptsOnEachKind(t *testing.T) {
 		m := masterstest.Start(t, c)[0]
 		ctx := testenv.Bounded(t)
 
-		for round := range 3 {
+		for restarts := 1; restarts <= 3; restarts++ {
 			do(t, m, "INCR", "counter")
 			do(t, m, "SET", "lease", "1", "PX", (10 * time.Minute).Milliseconds())
 			// Redis 6.2 would persist SCRIPT LOAD, so use EVAL with a script that returns its own hash.
@@ -69,7 +71,7 @@ func TestRestartWithAOFKeepsKeysAndLosesScriptsOnEachKind(t *testing.T) {
 			require.NoError(t, m.Kill(ctx))
 			require.NoError(t, m.Restart(ctx))
 
-			assertReply(t, m, fmt.Sprint(round+1), "GET", "counter")
+			assertReply(t, m, fmt.Sprint(restarts), "GET", "counter")
 			assertReply(t, m, "0", "SCRIPT", "EXISTS", sha)
 			assertTTL(t, m, "lease", 10*time.Minute)
 		}
@@ -82,9 +84,11 @@ func TestKeysExpireWhileTheMasterIsUpAndWhileItIsDownOnEachKind(t *testing.T) {
 		m := masterstest.Start(t, c)[0]
 		ctx := testenv.Bounded(t)
 
+		// One key expires while the master is up.
 		do(t, m, "SET", "lock", "1", "PX", "50")
 		testenv.Eventually(t, "the key expires", func() bool { return do(t, m, "EXISTS", "lock") == "0" })
 
+		// Another expires while it is down. The key "long" shows that the restart itself loses nothing.
 		do(t, m, "SET", "long", "1", "PX", (10 * time.Minute).Milliseconds())
 		do(t, m, "SET", "short", "1", "PX", "200")
 		require.NoError(t, m.Kill(ctx))
@@ -121,14 +125,15 @@ func TestStepClockBackMakesKeysLiveLongerOnEachKind(t *testing.T) {
 	onEachClock(t, func(t *testing.T, m *masters.Master) {
 		do(t, m, "SET", "lock", "1", "PX", (500 * time.Second).Milliseconds())
 
-		require.NoError(t, errorOf(m.StepClock(testenv.Bounded(t), -300*time.Second)))
+		mustStepClock(t, m, -300*time.Second)
 		assertTTL(t, m, "lock", (500+300)*time.Second)
 
-		require.NoError(t, errorOf(m.StepClock(testenv.Bounded(t), 600*time.Second)))
+		mustStepClock(t, m, 600*time.Second)
 		assertTTL(t, m, "lock", (500+300-600)*time.Second)
 	})
 }
 
+// StepClock reads the clock before it steps it. The canceled context makes that read fail.
 func TestStepClockHasNoEffectWithoutAReplyOnEachKind(t *testing.T) {
 	onEachClock(t, func(t *testing.T, m *masters.Master) {
 		canceled, cancel := context.WithCancel(testenv.Bounded(t))
@@ -141,10 +146,11 @@ func TestStepClockHasNoEffectWithoutAReplyOnEachKind(t *testing.T) {
 	})
 }
 
+// Redis computes its uptime from the wall clock, so a step of an hour also adds an hour of uptime.
 func TestRestartKeepsTheClockAndResetsTheUptimeOnEachKind(t *testing.T) {
 	onEachClock(t, func(t *testing.T, m *masters.Master) {
 		ctx := testenv.Bounded(t)
-		require.NoError(t, errorOf(m.StepClock(ctx, time.Hour)))
+		mustStepClock(t, m, time.Hour)
 		uptime, err := m.Uptime(ctx)
 		require.NoError(t, err)
 		assert.GreaterOrEqual(t, uptime, time.Hour, "uptime after the step")
@@ -208,23 +214,29 @@ func TestStartReturnsAllMastersOrNoneOnEachKind(t *testing.T) {
 }
 
 func TestStartRefusesInvalidConfigs(t *testing.T) {
-	for name, config := range map[string]masters.Config{
-		"empty":                     {},
-		"no masters":                {Kind: embedded.Kind},
-		"negative count":            {Kind: embedded.Kind, N: -1},
-		"more masters than letters": {Kind: embedded.Kind, N: 27},
-		"unknown persistence":       {Kind: embedded.Kind, N: 1, Persistence: 99},
-		"no kind":                   {N: 1},
-		"process without a folder":  {Kind: masters.Process, N: 1},
-	} {
-		t.Run(name, func(t *testing.T) {
-			_, err := masters.Start(testenv.Bounded(t), config)
+	tests := []struct {
+		name   string
+		config masters.Config
+	}{
+		{name: "empty", config: masters.Config{}},
+		{name: "no masters", config: masters.Config{Kind: embedded.Kind}},
+		{name: "negative count", config: masters.Config{Kind: embedded.Kind, N: -1}},
+		{name: "more masters than letters", config: masters.Config{Kind: embedded.Kind, N: 27}},
+		{name: "unknown persistence", config: masters.Config{Kind: embedded.Kind, N: 1, Persistence: 99}},
+		{name: "no kind", config: masters.Config{N: 1}},
+		{name: "process without a folder", config: masters.Config{Kind: masters.Process, N: 1}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			_, err := masters.Start(testenv.Bounded(t), tt.config)
 
 			assert.Error(t, err)
 		})
 	}
 }
 
+// The failed step is "kill A". Reason omits it only for an error from Unsupported, whose message is
+// complete without it.
 func TestReasonOmitsTheStepThatIsUnsupported(t *testing.T) {
 	tests := []struct {
 		name string
@@ -237,7 +249,9 @@ func TestReasonOmitsTheStepThatIsUnsupported(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			assert.Equal(t, tt.want, masters.Reason(fmt.Errorf("kill A: %w", tt.err)))
+			got := masters.Reason(fmt.Errorf("kill A: %w", tt.err))
+
+			assert.Equal(t, tt.want, got)
 		})
 	}
 }

@@ -28,6 +28,12 @@ func mustTake(t *testing.T, p *masters.Pool, n int, persistence masters.Persiste
 	return all
 }
 
+// requireMasterClosed checks that m has been closed for good, so that it cannot be restarted.
+func requireMasterClosed(t *testing.T, m *masters.Master) {
+	t.Helper()
+	require.ErrorContains(t, m.Restart(testenv.Bounded(t)), "is closed")
+}
+
 func TestReturnMakesMastersAsGoodAsNewOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		p := masterstest.NewPool(t, c.Kind)
@@ -38,7 +44,7 @@ func TestReturnMakesMastersAsGoodAsNewOnEachKind(t *testing.T) {
 		// that a machine that cannot inject it skips only that step.
 		t.Run("with a stepped clock", func(t *testing.T) {
 			masterstest.NeedClock(t, c.Kind)
-			require.NoError(t, errorOf(all[0].StepClock(ctx, time.Hour)))
+			mustStepClock(t, all[0], time.Hour)
 		})
 		for _, m := range all {
 			do(t, m, "SET", "lock", "1")
@@ -74,7 +80,7 @@ func TestReturnDiscardsAMasterThatIsDownOnEachKind(t *testing.T) {
 		assert.NotSame(t, all[0], again[0], "the killed master")
 		assert.Same(t, all[1], again[1], "the healthy master")
 		do(t, again[0], "PING")
-		require.ErrorContains(t, all[0].Restart(testenv.Bounded(t)), "is closed")
+		requireMasterClosed(t, all[0])
 	})
 }
 
@@ -82,20 +88,23 @@ func TestReturnDiscardsAMasterWhoseClockStaysWrong(t *testing.T) {
 	masterstest.NeedClock(t, masters.Process)
 	p := masterstest.NewPool(t, masters.Process)
 	all := mustTake(t, p, 1, masters.NoPersistence)
-	require.NoError(t, errorOf(all[0].StepClock(testenv.Bounded(t), time.Hour)))
+	mustStepClock(t, all[0], time.Hour)
 	require.NoError(t, all[0].ReplaceClockFile()) // so that Return cannot reset the clock
 
 	require.NoError(t, p.Return(all))
 
-	require.ErrorContains(t, all[0].Restart(testenv.Bounded(t)), "is closed")
-	assertClockOffset(t, mustTake(t, p, 1, masters.NoPersistence)[0], 0)
+	requireMasterClosed(t, all[0])
+	replacement := mustTake(t, p, 1, masters.NoPersistence)[0]
+	assertClockOffset(t, replacement, 0)
 }
 
 func TestTakeReturnsNoMasterTwice(t *testing.T) {
 	p := masterstest.NewPool(t, embedded.Kind)
 	var inUse []string
 
-	for _, persistence := range []masters.Persistence{masters.NoPersistence, masters.NoPersistence, masters.AOFAlways} {
+	// The second request asks for the same masters as the first, which are still in use.
+	requests := []masters.Persistence{masters.NoPersistence, masters.NoPersistence, masters.AOFAlways}
+	for _, persistence := range requests {
 		for _, m := range mustTake(t, p, 2, persistence) {
 			assert.NotContains(t, inUse, m.Addr(), "master %s", m.Name())
 			inUse = append(inUse, m.Addr())
@@ -111,10 +120,10 @@ func TestPowerLossAfterReturnKeepsOldKeysDeletedOnEachKind(t *testing.T) {
 		}
 		p := masterstest.NewPool(t, c.Kind)
 		all := mustTake(t, p, 1, masters.AOFEverysec)
-		do(t, all[0], "SET", "former", "1")
+		do(t, all[0], "SET", "of-the-previous-run", "1")
 		require.NoError(t, p.Return(all))
 		m := mustTake(t, p, 1, masters.AOFEverysec)[0]
-		do(t, m, "SET", "lock", "1")
+		do(t, m, "SET", "lock", "1") // PowerLoss fails unless there is an unsynced write to lose
 
 		mustInject(t, m.PowerLoss)
 
@@ -136,14 +145,16 @@ func TestReturnClosesConnectionsOnEachKind(t *testing.T) {
 
 		require.NoError(t, p.Return(all))
 
-		io.Copy(io.Discard, conn) // hangs unless the connection is closed
+		// The check is that Copy returns. If the connection stays open, the test hangs.
+		io.Copy(io.Discard, conn)
 	})
 }
 
 func TestClosingAPoolClosesAllMastersOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		p := masters.NewPool(c.Kind, c.Dir)
-		idle, inUse := mustTake(t, p, 2, masters.NoPersistence), mustTake(t, p, 2, masters.AOFAlways)
+		idle := mustTake(t, p, 2, masters.NoPersistence)
+		inUse := mustTake(t, p, 2, masters.AOFAlways)
 		require.NoError(t, p.Return(idle))
 
 		require.NoError(t, p.Close())
@@ -159,10 +170,12 @@ func TestClosingAPoolClosesAllMastersOnEachKind(t *testing.T) {
 
 		// A closed pool still takes masters back, but hands out no more.
 		require.NoError(t, p.Return(inUse))
-		require.ErrorContains(t, errorOf(p.Take(testenv.Bounded(t), 1, masters.NoPersistence)), "the pool is closed")
+		_, err = p.Take(testenv.Bounded(t), 1, masters.NoPersistence)
+		require.ErrorContains(t, err, "the pool is closed")
 	})
 }
 
+// Both masters have only just started, so TakeAged has to wait until the older one is old enough.
 func TestTakeAgedPrefersTheOldestAndWaits(t *testing.T) {
 	p := masterstest.NewPool(t, embedded.Kind)
 	older := mustTake(t, p, 1, masters.NoPersistence)
@@ -183,6 +196,7 @@ func TestTakeAgedPrefersTheOldestAndWaits(t *testing.T) {
 	assert.Same(t, younger[0], next[0], "the pool must not start a third master")
 }
 
+// Runs do not share masters, so the pool needs one master A for each of the two runs.
 func TestStartEarlyPutsTheMastersIntoThePool(t *testing.T) {
 	p := masterstest.NewPool(t, embedded.Kind)
 	runs := [][]masters.Persistence{
@@ -214,11 +228,13 @@ func TestWithPolicyRestoresThePolicyAfterAnInterrupt(t *testing.T) {
 	m := mustTake(t, masterstest.NewPool(t, masters.Process), 1, masters.NoPersistence)[0]
 	ctx, interrupt := context.WithCancel(testenv.Bounded(t))
 
-	_, err := m.WithPolicy(ctx, "volatile-ttl", func() (string, error) {
+	checkPolicyAndInterrupt := func() (string, error) {
 		assertReply(t, m, "maxmemory-policy volatile-ttl", "CONFIG", "GET", "maxmemory-policy")
 		interrupt()
 		return "", ctx.Err()
-	})
+	}
+
+	_, err := m.WithPolicy(ctx, "volatile-ttl", checkPolicyAndInterrupt)
 
 	require.ErrorIs(t, err, context.Canceled)
 	assertReply(t, m, "maxmemory-policy noeviction", "CONFIG", "GET", "maxmemory-policy")

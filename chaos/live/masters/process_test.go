@@ -5,6 +5,7 @@ package masters_test
 import (
 	"bufio"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -64,6 +65,17 @@ func TestParentOfMasters(t *testing.T) {
 	select {}
 }
 
+// readMasterAddrs returns the addresses that TestParentOfMasters prints before it is ready.
+func readMasterAddrs(output io.Reader) (addrs []string) {
+	lines := bufio.NewScanner(output)
+	for lines.Scan() && lines.Text() != "ready" {
+		if addr, ok := strings.CutPrefix(lines.Text(), "master "); ok {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
+}
+
 func TestMastersExitWhenTheirParentIsKilled(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		testenv.Missing(t, "only Linux ends a child with its parent")
@@ -78,25 +90,21 @@ func TestMastersExitWhenTheirParentIsKilled(t *testing.T) {
 	out, err := parent.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, parent.Start())
-
-	var addrs []string
-	for lines := bufio.NewScanner(out); lines.Scan() && lines.Text() != "ready"; {
-		if addr, ok := strings.CutPrefix(lines.Text(), "master "); ok {
-			addrs = append(addrs, addr)
-		}
-	}
+	addrs := readMasterAddrs(out)
 
 	require.NoError(t, parent.Process.Kill())
 	parent.Wait()
 
 	require.Len(t, addrs, 3)
 	for _, addr := range addrs {
-		testenv.Eventually(t, "the server at "+addr+" has exited", func() bool { return masters.ProbePort(addr) == nil })
+		portIsFree := func() bool { return masters.ProbePort(addr) == nil }
+		testenv.Eventually(t, "the server at "+addr+" has exited", portIsFree)
 	}
 }
 
 func TestStartReportsTheServerLogOnFailure(t *testing.T) {
 	bin := t.TempDir()
+	// This fake redis-server passes the version check, but then fails to start.
 	const script = `#!/bin/sh
 [ "$1" = --version ] && echo v=7.0.0 && exit
 echo no such setting
@@ -127,7 +135,7 @@ func TestProcessUsesTheProgramThatTheEnvironmentNames(t *testing.T) {
 func TestStartReportsATakenPort(t *testing.T) {
 	m := startProcess(t)
 
-	err := m.StartRival(testenv.Bounded(t), "B")
+	err := m.StartRival(testenv.Bounded(t), "B") // starts a second server on the port of m
 
 	assert.ErrorIs(t, err, masters.ErrPortTaken)
 }
@@ -141,6 +149,8 @@ func TestKillReportsAServerThatHasAlreadyExited(t *testing.T) {
 	require.NoError(t, m.Restart(testenv.Bounded(t)))
 }
 
+// The clock library is compiled into the masters' folder, and preloaded into each server to shift its
+// clock. The folder's name has a space and a colon, because both separate paths in LD_PRELOAD.
 func TestMastersInOneFolderShareTheClockLibrary(t *testing.T) {
 	masterstest.NeedClock(t, masters.Process)
 	dir := filepath.Join(t.TempDir(), "with space: and colon")
@@ -148,7 +158,7 @@ func TestMastersInOneFolderShareTheClockLibrary(t *testing.T) {
 
 	for range 2 {
 		m := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: dir})[0]
-		require.NoError(t, errorOf(m.StepClock(testenv.Bounded(t), time.Minute)))
+		mustStepClock(t, m, time.Minute)
 	}
 
 	libs, err := filepath.Glob(filepath.Join(dir, "clock-*"))
@@ -156,10 +166,12 @@ func TestMastersInOneFolderShareTheClockLibrary(t *testing.T) {
 	assert.Len(t, libs, 1)
 }
 
+// BGSAVE forks the server, and the child inherits the clock library. This test checks that the child
+// can still save. TestClockLibraryChangesEveryWallClockAndNoOther checks the time that a child sees.
 func TestStepClockAppliesToForkedServers(t *testing.T) {
 	masterstest.NeedClock(t, masters.Process)
 	m := startProcess(t)
-	require.NoError(t, errorOf(m.StepClock(testenv.Bounded(t), time.Hour)))
+	mustStepClock(t, m, time.Hour)
 	do(t, m, "SET", "lock", "1", "PX", "600000")
 
 	do(t, m, "BGSAVE")
@@ -186,6 +198,7 @@ func TestStepClockWithoutACompilerIsUnsupported(t *testing.T) {
 	require.ErrorContains(t, err, "no C compiler")
 }
 
+// The server restarts without the clock library, so it ignores every step. StepClock must notice that.
 func TestStepClockReportsThatTheClockDidNotChange(t *testing.T) {
 	masterstest.NeedClock(t, masters.Process)
 	m := startProcess(t)
