@@ -25,9 +25,12 @@ func TestUserForOwnsTheMountedFolder(t *testing.T) {
 	own := fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid())
 	const root = "0:0"
 	tests := []struct {
-		name                   string
-		system, kernel, option string
-		wantUser, wantMode     string
+		name     string
+		system   string // the host's operating system
+		kernel   string // the engine's kernel version
+		option   string // the engine's security option
+		wantUser string
+		wantMode string // the container's user namespace mode
 	}{
 		{name: "ordinary engine", system: "linux", kernel: "6.1.0", option: "name=seccomp", wantUser: own},
 		{name: "rootless", system: "linux", kernel: "6.1.0", option: "name=rootless", wantUser: root},
@@ -54,10 +57,10 @@ type brokenEngine struct {
 	log          string // the container's standard error
 }
 
-// serve replaces this machine's engine with e. The returned context is canceled when the container
-// is removed.
-func (e brokenEngine) serve(t *testing.T) (container context.Context) {
-	container, remove := context.WithCancel(t.Context())
+// serve replaces this machine's engine with e. It returns a function that reports whether the
+// container has been removed.
+func (e brokenEngine) serve(t *testing.T) (isRemoved func() bool) {
+	container, remove := context.WithCancel(t.Context()) // done once the container is removed
 	serveEngine(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch action := path.Base(r.URL.Path); {
 		case r.Method == http.MethodDelete:
@@ -75,50 +78,53 @@ func (e brokenEngine) serve(t *testing.T) (container context.Context) {
 		}
 		fmt.Fprint(w, `{"ApiVersion": "1.41", "Id": "c0", "StatusCode": 1}`) // suits every other request
 	}))
-	return container
+	return func() bool { return container.Err() != nil }
 }
 
 func TestStartSuggestsARemedyIfTheEngineCannotRunAServer(t *testing.T) {
-	defer func(usual time.Duration) { publishTimeout = usual }(publishTimeout)
+	original := publishTimeout
+	defer func() { publishTimeout = original }()
+
 	tests := []struct {
 		name           string
 		engine         brokenEngine
-		publishTimeout time.Duration
-		cause, remedy  string
+		publishTimeout time.Duration // how long Start waits for the port
+		wantCause      string
+		wantRemedy     string
 	}{
 		{
 			name:           "folder not shared",
 			engine:         brokenEngine{refusesStart: true},
 			publishTimeout: time.Minute,
-			cause:          "mounts denied",
-			remedy:         "TMPDIR",
+			wantCause:      "mounts denied",
+			wantRemedy:     "TMPDIR",
 		},
 		{
-			name:           "other processor",
+			name:           "image for another processor",
 			engine:         brokenEngine{exits: true, log: "exec format error"},
 			publishTimeout: time.Minute,
-			cause:          "exec format error",
-			remedy:         imageVar,
+			wantCause:      "exec format error",
+			wantRemedy:     imageVar,
 		},
 		{
 			name:           "port not published",
 			publishTimeout: time.Millisecond,
-			cause:          "are not reachable",
-			remedy:         "install redis-server",
+			wantCause:      "are not reachable",
+			wantRemedy:     "install redis-server",
 		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			publishTimeout = tt.publishTimeout
-			container := tt.engine.serve(t)
+			isRemoved := tt.engine.serve(t)
 
 			_, err := masters.Start(testenv.Bounded(t), masters.Config{Kind: Kind, N: 1, Dir: t.TempDir()})
 
 			require.ErrorIs(t, err, masters.ErrUnsupported)
-			assert.ErrorContains(t, err, tt.cause)
-			assert.ErrorContains(t, err, tt.remedy)
+			assert.ErrorContains(t, err, tt.wantCause)
+			assert.ErrorContains(t, err, tt.wantRemedy)
 			assert.NotContains(t, err.Error(), "\n", "the error must fit on one line")
-			assert.Error(t, container.Err(), "the container must be removed")
+			assert.True(t, isRemoved(), "the container must be removed")
 		})
 	}
 }

@@ -22,15 +22,16 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// An engine can hang while it removes one container, and still remove the others.
+// A container is abandoned if the process in its owner label has exited. An engine can hang while it
+// removes one such container, and still remove the others.
 func TestRemoveAbandonedNamesAContainerThatItCannotRemove(t *testing.T) {
 	const stuck = "c0" // the ID of the container whose removal hangs
 	const others = 9   // abandoned containers that can be removed
 	running := map[string]string{ownerLabel: child.Owner()}
 	abandoned := map[string]string{ownerLabel: exitedOwner(t)}
-	left := []docker.APIContainers{{ID: "running", Labels: running}, {ID: stuck, Labels: abandoned}}
+	containers := []docker.APIContainers{{ID: "running", Labels: running}, {ID: stuck, Labels: abandoned}}
 	for i := range others {
-		left = append(left, docker.APIContainers{ID: fmt.Sprintf("c%d", i+1), Labels: abandoned})
+		containers = append(containers, docker.APIContainers{ID: fmt.Sprintf("c%d", i+1), Labels: abandoned})
 	}
 
 	// The caller gives up once only the stuck removal is left.
@@ -38,7 +39,7 @@ func TestRemoveAbandonedNamesAContainerThatItCannotRemove(t *testing.T) {
 	var removed atomic.Int32
 	engine := http.NewServeMux()
 	engine.HandleFunc("GET /containers/json", func(w http.ResponseWriter, _ *http.Request) {
-		json.NewEncoder(w).Encode(left)
+		json.NewEncoder(w).Encode(containers)
 	})
 	engine.HandleFunc("DELETE /containers/{id}", func(_ http.ResponseWriter, r *http.Request) {
 		switch r.PathValue("id") {
