@@ -55,20 +55,42 @@ var prefixes = [][]any{
 	{"EVAL", "return server.pcall(unpack(ARGV))", 0}, // Valkey's name for the same API
 }
 
+// A filter is a proxy that protects a shared server. It allows only keys and channels whose names
+// contain the lock name, which is "ours" in these tests.
 func TestFilterRefusesCommandsThatReachBeyondItsLock(t *testing.T) {
 	_, client, _ := openFilter(t)
 
-	for _, command := range []string{
+	forbidden := []string{
 		// Commands that the filter does not allow at all.
-		"CONFIG SET maxmemory-policy volatile-ttl", "CONFIG", "FLUSHALL", "flushdb", "SCRIPT FLUSH",
-		"CLIENT KILL TYPE normal", "REPLICAOF NO ONE", "SCAN 0 MATCH ours", "KEYS ours", "RANDOMKEY",
-		"SELECT 1", "MOVE ours 1", "NEW-COMMAND ours",
+		"CONFIG SET maxmemory-policy volatile-ttl",
+		"CONFIG",
+		"FLUSHALL",
+		"flushdb",
+		"SCRIPT FLUSH",
+		"CLIENT KILL TYPE normal",
+		"REPLICAOF NO ONE",
+		"SCAN 0 MATCH ours",
+		"KEYS ours",
+		"RANDOMKEY",
+		"SELECT 1",
+		"MOVE ours 1",
+		"NEW-COMMAND ours",
+
 		// Another user's keys.
-		"GET theirs", "SET theirs ours", "DEL ours theirs", "RENAME ours theirs", "MSET ours 1 theirs 2",
-		"BLPOP ours theirs 1", "EVAL return 1 theirs",
+		"GET theirs",
+		"SET theirs ours",
+		"DEL ours theirs",
+		"RENAME ours theirs",
+		"MSET ours 1 theirs 2",
+		"BLPOP ours theirs 1",
+		"EVAL return 1 theirs", // the script "return" declares one key
+
 		// Another user's channels.
-		"PUBLISH theirs ours", "SUBSCRIBE ours theirs", "PSUBSCRIBE *",
-	} {
+		"PUBLISH theirs ours",
+		"SUBSCRIBE ours theirs",
+		"PSUBSCRIBE *",
+	}
+	for _, command := range forbidden {
 		for _, prefix := range prefixes {
 			request := slices.Concat(prefix, masterstest.Words(command))
 			err := client.Do(t.Context(), request...).Err()
@@ -82,12 +104,18 @@ func TestKeysFindsWhatCommandsAndScriptsHaveWritten(t *testing.T) {
 
 	for i, prefix := range prefixes {
 		name := fmt.Sprint("ours", i) // a name that the filter has not seen yet
-		for _, command := range []string{
+		commands := []string{
 			// These commands leave three keys.
-			"SET ours theirs", "MSET {ours}:a 1 lock:ours 2", "RENAME ours ours:b",
+			"SET ours theirs", // here "theirs" is only a value
+			"MSET {ours}:a 1 lock:ours 2",
+			"RENAME ours ours:b",
 			// These create none.
-			"GET ours:b", "DEL ours:c", "PUBLISH ours:free x", "TIME",
-		} {
+			"GET ours:b",
+			"DEL ours:c",
+			"PUBLISH ours:free x",
+			"TIME",
+		}
+		for _, command := range commands {
 			words := masterstest.Words(strings.ReplaceAll(command, "ours", name))
 			do(t, client, slices.Concat(prefix, words)...)
 		}
@@ -109,7 +137,8 @@ func TestFilterRunsOnlyScriptsThatItHasGuarded(t *testing.T) {
 	err := client.EvalSha(t.Context(), theirs, nil).Err()
 	assert.True(t, redis.HasErrorPrefix(err, "NOSCRIPT"), "the owner's script: got %v, want NOSCRIPT", err)
 
-	// A script loaded through the filter keeps its key and its two arguments, under either hash.
+	// A script loaded through the filter runs under the hash that SCRIPT LOAD returns, and under the hash
+	// that a client computes from the original text. It returns its key and its number of arguments.
 	const script = "return {KEYS[1], #ARGV}"
 	returnedHash := do(t, client, "SCRIPT", "LOAD", script)
 	computedHash := redis.NewScript(script).Hash()
@@ -129,19 +158,20 @@ func TestFilterKeepsRepliesInOrderAndClosesAMalformedStream(t *testing.T) {
 		"SET ours \"a b\"\r\n",
 		"\r\n",                 // gets no reply
 		"FLUSHALL\n",           // is forbidden
-		"EVAL return 9 ours\n", // has too few keys
+		"EVAL return 9 ours\n", // declares nine keys, but has only one
 		"STRLEN 'ours'\n",
 		"*1\r\n$-5\r\n", // breaks the stream with a negative length
 		"PING\r\n",
 	)
 
 	replies := bufio.NewReader(conn)
-	for _, want := range []string{
+	wantReplies := []string{
 		`^\+OK`,    // SET
 		`^-NOPERM`, // FLUSHALL
 		`^-ERR`,    // EVAL
 		`^:3`,      // STRLEN of "a b"
-	} {
+	}
+	for _, want := range wantReplies {
 		got, err := replies.ReadString('\n')
 		require.NoError(t, err)
 		assert.Regexp(t, want, got)
