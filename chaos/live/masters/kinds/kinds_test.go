@@ -18,8 +18,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// withServer replaces PATH with a fake redis-server that prints the given text, and hides Docker.
-func withServer(t *testing.T, prints string) {
+// withFakeServer replaces PATH with a fake redis-server that prints the given text, and hides Docker.
+func withFakeServer(t *testing.T, prints string) {
 	t.Helper()
 	bin := t.TempDir()
 	script := "#!/bin/sh\necho '" + prints + "'\n"
@@ -63,10 +63,12 @@ func TestChooseAutoReportsWhatIsMissing(t *testing.T) {
 }
 
 func TestChooseRefusesOldServers(t *testing.T) {
-	withServer(t, "Redis server v=6.0.16 sha=00000000:0 malloc=jemalloc-5.2.1 bits=64 build=a3fdef44459b3ad6")
+	withFakeServer(t, "Redis server v=6.0.16 sha=00000000:0 malloc=jemalloc-5.2.1 bits=64 build=a3fdef44459b3ad6")
 
+	// The automatic choice falls back to embedded masters, and names the old server in its reason.
 	assertChoice(t, "auto", embedded.Kind, "; redis-server 6.0.16 at ")
 
+	// An explicit request for processes fails.
 	_, _, err := kinds.Choose(t.Context(), "process")
 	require.ErrorIs(t, err, masters.ErrUnsupported)
 	require.ErrorContains(t, err, "is too old; the minimum is 6.2")
@@ -74,14 +76,15 @@ func TestChooseRefusesOldServers(t *testing.T) {
 }
 
 func TestChooseAcceptsSupportedServerVersions(t *testing.T) {
-	for _, version := range []string{
-		"Redis server v=6.2.0 sha=0",
-		"Redis server v=10.0.1 sha=0",
+	versions := []string{
+		"Redis server v=6.2.0 sha=0",  // the minimum
+		"Redis server v=10.0.1 sha=0", // sorts before 6.2 as text
 		"Valkey server v=8.0.1 sha=0",
 		"Redis server v=7.9-rc1 sha=0",
-	} {
+	}
+	for _, version := range versions {
 		t.Run(version, func(t *testing.T) {
-			withServer(t, version)
+			withFakeServer(t, version)
 
 			assertChoice(t, "process", masters.Process, "-server ")
 		})
@@ -89,7 +92,7 @@ func TestChooseAcceptsSupportedServerVersions(t *testing.T) {
 }
 
 func TestChooseRefusesAServerWithoutAVersion(t *testing.T) {
-	withServer(t, "hello")
+	withFakeServer(t, "hello")
 
 	_, _, err := kinds.Choose(t.Context(), "process")
 
@@ -127,17 +130,21 @@ func TestChooseValidatesURLsWithoutShowingPasswords(t *testing.T) {
 		assert.NotContains(t, reason, masterstest.Password)
 	})
 
-	for name, flag := range map[string]string{
-		"too many masters": list + "," + list,
-		"invalid database": list[:len(list)-1] + "x",
-		"one master twice": strings.Join(urls[:4], ",") + "," + urls[0],
-		"TLS":              strings.Replace(list, "redis:", "rediss:", 1),
-		"wrong password":   strings.Replace(list, masterstest.Password, masterstest.Password+"2", 1),
-		"invalid port":     strings.Replace(list, "127.0.0.1:", "127.0.0.1:x", 1),
-		"not a Redis URL":  list + ",http://:" + masterstest.Password + "@localhost",
-	} {
-		t.Run(name, func(t *testing.T) {
-			_, _, err := kinds.Choose(testenv.Bounded(t), flag)
+	tests := []struct {
+		name string
+		flag string
+	}{
+		{name: "too many masters", flag: list + "," + list},        // ten URLs
+		{name: "invalid database", flag: list[:len(list)-1] + "x"}, // replaces the last digit of the last URL
+		{name: "one master twice", flag: strings.Join(urls[:4], ",") + "," + urls[0]},
+		{name: "TLS", flag: strings.Replace(list, "redis:", "rediss:", 1)},
+		{name: "wrong password", flag: strings.Replace(list, masterstest.Password, masterstest.Password+"2", 1)},
+		{name: "invalid port", flag: strings.Replace(list, "127.0.0.1:", "127.0.0.1:x", 1)},
+		{name: "not a Redis URL", flag: list + ",http://:" + masterstest.Password + "@localhost"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			_, _, err := kinds.Choose(testenv.Bounded(t), tt.flag)
 
 			require.Error(t, err)
 			assert.NotContains(t, err.Error(), masterstest.Password)
