@@ -38,13 +38,14 @@ func lend(t *testing.T, name string, do use) (used *masters.Master) {
 
 func TestTakeReusesAMasterWithoutItsKeys(t *testing.T) {
 	Need(t, masters.Process)
-	isEmpty := func(t *testing.T, m *masters.Master) {
+	assertEmpty := func(t *testing.T, m *masters.Master) {
 		assert.Empty(t, Do(t, m.Client(), "KEYS", "*"))
 	}
 
+	// The pool replaces a master that replies too slowly, so a busy machine may need several tries.
 	testenv.Eventually(t, "a master is reused", func() bool {
 		first := lend(t, "first", sends("SET k v"))
-		next := lend(t, "next", isEmpty)
+		next := lend(t, "next", assertEmpty)
 		return first == next
 	})
 }
@@ -54,35 +55,39 @@ func TestTakeNeverReusesAChangedMaster(t *testing.T) {
 	Need(t, masters.Process)
 	afterAll := t.Cleanup // outlives the subtests, unlike their own t.Cleanup
 
-	for name, change := range map[string]use{
-		"a setting":     sends("CONFIG SET maxclients 100"),
-		"a password":    sends("CONFIG SET requirepass secret"),
-		"a user":        sends("ACL SETUSER other on"),
-		"a replica":     sends("REPLICAOF 127.0.0.1 0"),
-		"paused writes": sends("CLIENT PAUSE 100000000 WRITE"),
-		"a restart": func(t *testing.T, m *masters.Master) {
+	tests := []struct {
+		name   string
+		change use
+	}{
+		{name: "a setting", change: sends("CONFIG SET maxclients 100")},
+		{name: "a password", change: sends("CONFIG SET requirepass secret")},
+		{name: "a user", change: sends("ACL SETUSER other on")},
+		{name: "a replica", change: sends("REPLICAOF 127.0.0.1 0")},
+		{name: "paused writes", change: sends("CLIENT PAUSE 100000000 WRITE")},
+		{name: "a restart", change: func(t *testing.T, m *masters.Master) {
 			require.NoError(t, m.Kill(t.Context()))
 			require.NoError(t, m.Restart(t.Context()))
-		},
-		"a pause": func(t *testing.T, m *masters.Master) {
+		}},
+		{name: "a pause", change: func(t *testing.T, m *masters.Master) {
 			_, err := m.Pause(t.Context())
 			require.NoError(t, err)
 			require.NoError(t, m.Resume(t.Context()))
-		},
-		"a stepped clock": func(t *testing.T, m *masters.Master) {
+		}},
+		{name: "a stepped clock", change: func(t *testing.T, m *masters.Master) {
 			NeedClock(t, masters.Process)
 			_, err := m.StepClock(t.Context(), time.Hour)
 			require.NoError(t, err)
-		},
-		"an open connection": func(t *testing.T, m *masters.Master) {
+		}},
+		{name: "an open connection", change: func(t *testing.T, m *masters.Master) {
 			conn, err := net.Dial("tcp", m.Addr())
 			require.NoError(t, err)
 			afterAll(func() { conn.Close() })
-		},
-	} {
-		changed := lend(t, name, change)
+		}},
+	}
+	for _, tt := range tests {
+		changed := lend(t, tt.name, tt.change)
 		next := lend(t, "next", sends("SET k v"))
 
-		assert.NotSame(t, changed, next, "after %s", name)
+		assert.NotSame(t, changed, next, "after %s", tt.name)
 	}
 }
