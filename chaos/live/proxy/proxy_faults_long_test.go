@@ -47,18 +47,27 @@ func TestDropNeverMixesUpRepliesOnEachKind(t *testing.T) {
 			require.Error(t, db.Set(ctx, "key", i, 0).Err(), "the reply must be dropped")
 			p.Release(proxy.Replies)
 
-			// The first attempt may use the connection that is reset.
+			// If the replies were mixed up, ECHO would receive the "OK" that was meant for SET.
 			want := fmt.Sprint("echo ", i)
-			got, err := db.Echo(ctx, want).Result()
-			for err != nil && ctx.Err() == nil {
-				got, err = db.Echo(ctx, want).Result()
-			}
+			got, err := echoWithRetries(ctx, db, want)
 			require.NoError(t, err)
 			require.Equal(t, want, got)
 		}
 	})
 }
 
+// echoWithRetries sends ECHO until it succeeds or ctx is done, because the first attempt may use a
+// connection that the proxy has reset.
+func echoWithRetries(ctx context.Context, db *redis.Client, text string) (string, error) {
+	for {
+		reply, err := db.Echo(ctx, text).Result()
+		if err == nil || ctx.Err() != nil {
+			return reply, err
+		}
+	}
+}
+
+// Bytes that are sent after a delay is lifted must not overtake those that are still delayed.
 func TestDelayKeepsTheOrder(t *testing.T) {
 	p, client, server := startConnection(t)
 	const delay = 50 * time.Millisecond
@@ -86,12 +95,15 @@ func TestHoldStopsReadingWhenTheProxyIsFull(t *testing.T) {
 		_, err := client.Write(all)
 		sent <- err
 	}()
+
+	// Wait until the proxy is nearly full, and record the most that it was seen to hold.
 	var peak int64
 	awaitStats(t, p, func(s proxy.Stats) bool {
 		peak = max(peak, s.Requests.Held)
 		return s.Requests.Held > maxHeld*9/10
 	})
 
+	// The bytes that did not fit must have waited at the sender, so all of them still arrive.
 	p.Release(proxy.Requests)
 	got := make([]byte, len(all))
 	_, err := io.ReadFull(server, got)
@@ -109,15 +121,7 @@ func TestFaultsNeverReorderBytes(t *testing.T) {
 	// Keep delaying, holding and releasing both directions while four connections stream data.
 	var faults sync.WaitGroup
 	for _, dir := range []proxy.Direction{proxy.Requests, proxy.Replies} {
-		faults.Go(func() {
-			for ctx.Err() == nil {
-				p.Delay(dir, time.Duration(rand.IntN(300))*time.Microsecond)
-				p.Hold(dir)
-				p.Stats() // for the race detector
-				p.Release(dir)
-				time.Sleep(100 * time.Microsecond)
-			}
-		})
+		faults.Go(func() { keepTogglingFaults(ctx, p, dir) })
 	}
 	defer faults.Wait()
 	defer cancel()
@@ -132,6 +136,17 @@ func TestFaultsNeverReorderBytes(t *testing.T) {
 		})
 	}
 	connections.Wait()
+}
+
+// keepTogglingFaults delays, holds and releases one direction in quick succession until ctx is done.
+func keepTogglingFaults(ctx context.Context, p *proxy.Proxy, dir proxy.Direction) {
+	for ctx.Err() == nil {
+		p.Delay(dir, time.Duration(rand.IntN(300))*time.Microsecond)
+		p.Hold(dir)
+		p.Stats() // for the race detector
+		p.Release(dir)
+		time.Sleep(100 * time.Microsecond)
+	}
 }
 
 // echo sends back everything that it receives, and then closes conn.

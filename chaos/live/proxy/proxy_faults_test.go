@@ -16,6 +16,10 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// Hold buffers the bytes of one direction and Drop discards them, both until Release. Cut is a network
+// partition in both directions, which lasts until Heal. Stats counts discarded bytes as Swallowed, and
+// connections that were opened during a partition as Hung.
+
 // inEachDirection runs test once for requests and once for replies, on a new connection each time.
 func inEachDirection(t *testing.T, test func(t *testing.T, p *proxy.Proxy, dir proxy.Direction, from, to net.Conn)) {
 	for _, dir := range []proxy.Direction{proxy.Requests, proxy.Replies} {
@@ -60,6 +64,7 @@ func TestReleaseDeliversARequestWhoseClientHasClosed(t *testing.T) {
 	send(t, client, "late")
 	awaitHeld(t, p, proxy.Requests, "late")
 
+	// The server must not see the connection close before it has received the request.
 	client.Close()
 	mustBeSilent(t, server)
 
@@ -130,6 +135,7 @@ func TestHealResetsOnlyConnectionsThatLostBytes(t *testing.T) {
 	mustPass(t, again, againServer, "ask")
 }
 
+// A crash closes the connection, but a partitioned client must not notice that until Heal.
 func TestCutHidesAServerCrashOnEachKind(t *testing.T) {
 	kindstest.OnEachMaster(t, func(t *testing.T, m *masters.Master) {
 		p := startProxy(t, m.Addr())
@@ -157,16 +163,17 @@ func TestCutLetsAClientCloseItsConnection(t *testing.T) {
 	awaitStats(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
 }
 
-// LoseReply is meant for the reply to a lock command, so a subscriber's traffic must not trigger it.
+// LoseReply discards the next reply, and resets its connection. It is meant for the reply to a lock
+// command, so a subscriber's traffic must not trigger it.
 func TestLoseReplyPassesHandshakesAndMessages(t *testing.T) {
 	p, l := startServer(t)
 	p.LoseReply()
 
-	waiter, publisher := dialThrough(t, p, l)
+	subscriber, subscriberServer := dialThrough(t, p, l)
 	for _, command := range []string{"hello", "SUBSCRIBE", "ping"} {
-		mustPass(t, waiter, publisher, masterstest.Encode(command, "3"))
-		mustPass(t, publisher, waiter, "+reply")
-		mustPass(t, publisher, waiter, ">message")
+		mustPass(t, subscriber, subscriberServer, masterstest.Encode(command, "3")) // the argument does not matter
+		mustPass(t, subscriberServer, subscriber, "+reply")
+		mustPass(t, subscriberServer, subscriber, ">message")
 	}
 
 	// The fault is still armed for the first ordinary command.
