@@ -37,7 +37,7 @@ func needPostgres(t *testing.T) {
 }
 
 func TestStoresGuardTheirValuesOnEachKind(t *testing.T) {
-	test := func(t *testing.T, stores resource.Stores) {
+	checkStores := func(t *testing.T, stores resource.Stores) {
 		t.Run("like the store in memory", func(t *testing.T) { checkBehavesLikeMemory(t, stores) })
 		t.Run("without losing concurrent updates", func(t *testing.T) { checkKeepsConcurrentUpdates(t, stores) })
 		t.Run("and refuse an unknown guard", func(t *testing.T) { checkRefusesAnUnknownGuard(t, stores) })
@@ -49,7 +49,7 @@ func TestStoresGuardTheirValuesOnEachKind(t *testing.T) {
 			stores, err := resource.Redis(m.URL(m.Addr()), "test")
 			require.NoError(t, err)
 
-			test(t, stores)
+			checkStores(t, stores)
 
 			require.NoError(t, stores.Close())
 			assert.Equal(t, "0", masterstest.Do(t, m.Client(), "DBSIZE"), "keys left after Close")
@@ -60,7 +60,7 @@ func TestStoresGuardTheirValuesOnEachKind(t *testing.T) {
 		stores, err := resource.Files()
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, stores.Close()) })
-		test(t, stores)
+		checkStores(t, stores)
 	})
 
 	t.Run("postgres", func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestStoresGuardTheirValuesOnEachKind(t *testing.T) {
 		stores, err := resource.StartPostgres(testenv.Bounded(t))
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, stores.Close()) })
-		test(t, stores)
+		checkStores(t, stores)
 	})
 }
 
@@ -83,25 +83,10 @@ func checkBehavesLikeMemory(t *testing.T, stores resource.Stores) {
 			store, err := stores.New(testenv.Bounded(t), guard, start)
 			require.NoError(rt, err)
 
-			// Small tokens, and the largest that a Lua number can represent.
-			tokens := rapid.OneOf(rapid.Int64Range(0, 4), rapid.Int64Range(1<<53-4, 1<<53-1))
-			version := rapid.IntRange(0, 4)
-			for range rapid.IntRange(1, 12).Draw(rt, "operations") {
-				token := tokens.Draw(rt, "token")
-				var wantErr, gotErr error
-				if rapid.Bool().Draw(rt, "write") {
-					base := chaos.Snapshot{Version: version.Draw(rt, "version")}
-					value := rapid.IntRange(0, 1<<40).Draw(rt, "value")
-					wantErr = model.Write(token, base, value)
-					gotErr = store.Write(token, base, value)
-				} else {
-					var want, got chaos.Snapshot
-					want, wantErr = model.Read(token)
-					got, gotErr = store.Read(token)
-					require.Equal(rt, want, got)
-				}
-				require.Equal(rt, fmt.Sprint(wantErr), fmt.Sprint(gotErr))
-				if errors.Is(gotErr, chaos.ErrStale) {
+			operations := rapid.IntRange(1, 12).Draw(rt, "operations")
+			for range operations {
+				err := compareRandomOperation(rt, model, store)
+				if errors.Is(err, chaos.ErrStale) {
 					refused++
 				}
 			}
@@ -111,6 +96,30 @@ func checkBehavesLikeMemory(t *testing.T, stores resource.Stores) {
 			assert.Positive(t, refused, "guard %s refused nothing, so no refusals were compared", guard)
 		}
 	}
+}
+
+// compareRandomOperation applies the same read or write to model and store, and requires the same
+// result from both. It returns the store's error.
+func compareRandomOperation(rt *rapid.T, model, store chaos.Store) error {
+	// The ranges are narrow, so that tokens and versions are often equal.
+	smallTokens := rapid.Int64Range(0, 4)
+	largeTokens := rapid.Int64Range(1<<53-4, 1<<53-1) // Lua's numbers are exact only up to 2^53
+	token := rapid.OneOf(smallTokens, largeTokens).Draw(rt, "token")
+
+	var wantErr, gotErr error
+	if rapid.Bool().Draw(rt, "write") {
+		base := chaos.Snapshot{Version: rapid.IntRange(0, 4).Draw(rt, "version")}
+		value := rapid.IntRange(0, 1<<40).Draw(rt, "value")
+		wantErr = model.Write(token, base, value)
+		gotErr = store.Write(token, base, value)
+	} else {
+		var want, got chaos.Snapshot
+		want, wantErr = model.Read(token)
+		got, gotErr = store.Read(token)
+		require.Equal(rt, want, got)
+	}
+	require.Equal(rt, fmt.Sprint(wantErr), fmt.Sprint(gotErr))
+	return gotErr
 }
 
 // checkKeepsConcurrentUpdates checks that no acknowledged increment is lost, with the two guards that
@@ -178,7 +187,7 @@ func TestOnlyAnExistingDatabaseFollowsPGSERVICE(t *testing.T) {
 	t.Setenv("PGSERVICEFILE", services)
 	t.Setenv("PGSERVICE", "mine")
 
-	// The harness's own database ignores the service.
+	// The service names a database that does not exist, so StartPostgres succeeds only if it ignores it.
 	own, err := resource.StartPostgres(testenv.Bounded(t))
 	require.NoError(t, err)
 	require.NoError(t, own.Close())
@@ -193,13 +202,17 @@ func TestOnlyAnExistingDatabaseFollowsPGSERVICE(t *testing.T) {
 }
 
 func TestOpenPostgresHidesThePassword(t *testing.T) {
-	for name, url := range map[string]string{
-		"unreachable server": "postgres://user:secret@" + testnet.UnusedAddr(t) + "/db?connect_timeout=1",
-		"invalid URL":        "postgres://user:secret@127.0.0.1:port/db",
-		"invalid keywords":   "user=u password=secret bogus",
-	} {
-		t.Run(name, func(t *testing.T) {
-			_, err := resource.OpenPostgres(testenv.Bounded(t), url)
+	tests := []struct {
+		name string
+		url  string
+	}{
+		{name: "unreachable server", url: "postgres://user:secret@" + testnet.UnusedAddr(t) + "/db?connect_timeout=1"},
+		{name: "invalid URL", url: "postgres://user:secret@127.0.0.1:port/db"},
+		{name: "invalid keywords", url: "user=u password=secret bogus"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			_, err := resource.OpenPostgres(testenv.Bounded(t), tt.url)
 
 			require.Error(t, err)
 			assert.NotContains(t, err.Error(), "secret")
@@ -221,13 +234,14 @@ func newRedisStore(t *testing.T, url string) chaos.Store {
 	return store
 }
 
+// The version counts the writes, so a retry of the second write would raise it to 3.
 func TestWriteIsNotRepeatedWhenItsReplyIsLost(t *testing.T) {
 	m := masterstest.Start(t, masters.Config{Kind: embedded.Kind, N: 1})[0]
 	p, err := proxy.New(m.Addr())
 	require.NoError(t, err)
 	t.Cleanup(func() { p.Close() })
 	store := newRedisStore(t, m.URL(p.Addr()))
-	require.NoError(t, store.Write(anyToken, chaos.Snapshot{}, 7)) // Redis has the script from now on
+	require.NoError(t, store.Write(anyToken, chaos.Snapshot{}, 7)) // loads the script, so the next write is one request
 
 	p.LoseReply()
 	err = store.Write(anyToken, chaos.Snapshot{}, 8)
