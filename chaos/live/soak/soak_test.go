@@ -28,6 +28,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A soak runs client processes that increment a counter under the lock, while it injects random
+// faults. It is divided into phases. Config.plan returns the faults of one phase, and awaitRecovery
+// waits between two phases. In a restart, a durable master keeps its data, and a volatile master loses
+// it.
+
 // TestMain lets this test binary double as the client processes.
 func TestMain(m *testing.M) {
 	logging.Disable()
@@ -52,13 +57,14 @@ func runUntil(t *testing.T, kind masters.Kind, guard chaos.Guard, enough func(Co
 	return c, result
 }
 
-// testConfig configures a soak. It searches for a seed that pauses two holders before their writes,
-// for longer than their leases, early in the first phase.
+// testConfig configures a soak on five masters. So that the tests soon see a stale holder, it searches
+// for a seed that pauses two holders before their writes, for longer than their leases, early in the
+// first phase.
 func testConfig(t *testing.T, kind masters.Kind, guard chaos.Guard) Config {
 	t.Helper()
 	scheme, err := schemes.ByName("redlock")
 	require.NoError(t, err)
-	const ttl = 300 * time.Millisecond << doublings
+	const ttl = 300 * time.Millisecond << doublings // longer with the race detector
 	c := Config{
 		Pool:      masters.NewPool(kind, t.TempDir()),
 		Scheme:    scheme,
@@ -106,14 +112,18 @@ func planConfig(seed uint64) Config {
 	return Config{Scheme: chaos.Scheme{Masters: 5}, Clients: 8, TTL: time.Second, Phase: time.Minute, Seed: seed}
 }
 
+// guardWasTested reports whether the guard has either failed, or had the chance to fail because a
+// holder outlived its lease.
+func guardWasTested(c Counts) bool {
+	holderWasStale := c.Refusals+c.Expiries > 0
+	couldHaveFailed := holderWasStale && c.Writes > 0 && c.TotalFaults() > 0
+	return couldHaveFailed || c.Corruptions > 0
+}
+
 func TestRunWithAGuardFindsNoCorruptionAndLeaksNothing(t *testing.T) {
 	testenv.LeavesNoGoroutine(t) // a goroutine waits for each process
 	onTwoKinds(t, func(t *testing.T, kind masters.Kind) {
-		_, r := runUntil(t, kind, chaos.GuardReadsWrites, func(c Counts) bool {
-			holderWasStale := c.Refusals+c.Expiries > 0
-			conclusive := holderWasStale && c.Writes > 0 && c.TotalFaults() > 0
-			return conclusive || c.Corruptions > 0
-		})
+		_, r := runUntil(t, kind, chaos.GuardReadsWrites, guardWasTested)
 
 		assert.Zero(t, r.Corruptions, "%+v\n%v", r.Counts, r.FirstDamage)
 	})
@@ -126,6 +136,7 @@ func TestRunWithoutAGuardFindsCorruption(t *testing.T) {
 		assert.Equal(t, chaos.Breaks, r.Outcome, "%+v", r.Counts)
 		assert.NotEmpty(t, r.FirstDamage, "%+v", r.Counts)
 
+		// The folder must have the evidence: the lost update, the planned faults and the servers' logs.
 		events, err := os.ReadFile(filepath.Join(c.Folder, EventsFile))
 		require.NoError(t, err)
 		assert.Contains(t, string(events), `"lost":true`)
@@ -140,7 +151,7 @@ func TestRunStopsAfterItsConfiguredLength(t *testing.T) {
 	t.Parallel()
 	c := testConfig(t, embedded.Kind, chaos.GuardReadsWrites)
 	c.Clients = 2
-	c.Length = c.Phase * 2 / 3
+	c.Length = c.Phase * 2 / 3 // so that the soak must cut its first phase short
 	c.Report = func(Counts) {}
 
 	r, err := Run(testenv.Bounded(t), c)
@@ -154,7 +165,10 @@ func TestRunStopsAfterItsConfiguredLength(t *testing.T) {
 func TestPlanDependsOnTheSeedAlone(t *testing.T) {
 	twoPhases := func(c Config) string { return fmt.Sprint(c.plan(0), c.plan(1)) }
 
-	first, again, other := twoPhases(planConfig(1)), twoPhases(planConfig(1)), twoPhases(planConfig(2))
+	const seed, otherSeed = 1, 2
+	first := twoPhases(planConfig(seed))
+	again := twoPhases(planConfig(seed))
+	other := twoPhases(planConfig(otherSeed))
 
 	assert.Equal(t, first, again)
 	assert.NotEqual(t, first, other)
@@ -180,6 +194,7 @@ func TestPlanNeverCombinesDataLossAndClientClocks(t *testing.T) {
 		}
 	}
 
+	// The checks above would prove nothing about a kind of fault that is never planned.
 	for _, k := range kinds() {
 		assert.Positive(t, planned[k.name], "no seed plans the fault %q", k.name)
 	}
@@ -199,6 +214,7 @@ func requireOneFaultyMasterAtATime(t *testing.T, faults []Fault) {
 	}
 }
 
+// KeepClientClocks must remove the clock faults from the plan, and no other kind.
 func TestPlanKeepsClientClocks(t *testing.T) {
 	c := planConfig(0)
 	c.KeepClientClocks = true
@@ -211,7 +227,8 @@ func TestPlanKeepsClientClocks(t *testing.T) {
 	}
 
 	for _, k := range kinds() {
-		assert.Equal(t, k.fault != chaos.FaultClock, planned[k.name], "whether %q is planned", k.name)
+		wantPlanned := k.fault != chaos.FaultClock
+		assert.Equal(t, wantPlanned, planned[k.name], "whether %q is planned", k.name)
 	}
 }
 
@@ -243,7 +260,7 @@ func TestEveryKindOfFaultTakesEffect(t *testing.T) {
 
 		counts := r.journal.counts()
 		for _, k := range kinds() {
-			if counts.Excluded[k.name] == "" {
+			if supported := counts.Excluded[k.name] == ""; supported {
 				assert.Positive(t, counts.Faults[k.name], "%q had no effect: %+v", k.name, counts)
 			}
 		}
@@ -254,10 +271,11 @@ func TestEveryKindOfFaultTakesEffect(t *testing.T) {
 
 func TestInjectRecordsTheWholeOutageOfARestartedMaster(t *testing.T) {
 	const outage = 200 * time.Millisecond
-	for _, f := range []Fault{
+	restarts := []Fault{
 		{Kind: masterRestarted.name, Masters: layoutOf(5).durable[:1], For: outage},
 		{Kind: masterRestartedEmpty.name, Masters: layoutOf(5).volatile[:1], For: outage},
-	} {
+	}
+	for _, f := range restarts {
 		t.Run(f.Kind, func(t *testing.T) {
 			r := startRunner(t, embedded.Kind)
 			require.NoError(t, r.endWorkloads()) // so that the fault's events are the last ones
@@ -307,27 +325,38 @@ func startRunner(t *testing.T, kind masters.Kind) *runner {
 	return r
 }
 
+// awaitRecovery reads every master's token counter. It must keep trying if a master is down, and
+// succeed once that master is back.
 func TestAwaitRecoveryRetriesAMasterThatIsDown(t *testing.T) {
 	r := startRunner(t, embedded.Kind)
 	testenv.Eventually(t, "a client has a token", func() bool { return r.journal.counts().Reads > 0 })
 	m := r.masters[0]
 	require.NoError(t, m.Kill(r.ctx))
+	// Each request to the killed master needs a new connection, so a second dial shows a retry.
 	dials := func() uint32 { return m.Client().PoolStats().Misses }
 	before := dials()
 
 	recovered := make(chan error, 1)
 	go func() { recovered <- r.awaitRecovery() }()
-	testenv.Eventually(t, "the master is asked twice", func() bool { return dials() > before+1 || len(recovered) > 0 })
+	testenv.Eventually(t, "the master is asked twice", func() bool {
+		retried := dials() >= before+2
+		returnedEarly := len(recovered) > 0 // its error is reported below
+		return retried || returnedEarly
+	})
 	require.NoError(t, m.Restart(r.ctx))
 
 	require.NoError(t, <-recovered)
 }
 
+// Tokens can be read as timestamps in microseconds, and after data loss they rely on the clock. A
+// token from the future could then be repeated, so awaitRecovery must wait until the clock has passed
+// it.
 func TestAwaitRecoveryLeavesNoTokenAheadOfTheClock(t *testing.T) {
 	r := startRunner(t, embedded.Kind)
 	counterKey := transport.CounterKey(r.config.Pool.Lock())
+	// Keep setting the masters' counters to a future time until a client has used such a token.
 	testenv.Eventually(t, "a token is ahead of the clock", func() bool {
-		ahead := time.Now().Add(10 * r.config.TTL) // longer than the quiet time
+		ahead := time.Now().Add(10 * r.config.TTL) // longer than awaitRecovery waits in any case
 		for _, m := range r.masters {
 			require.NoError(t, m.Client().Set(r.ctx, counterKey, ahead.UnixMicro(), 0).Err())
 		}
@@ -363,6 +392,8 @@ func TestGrowthReportsWhatExceedsItsLimit(t *testing.T) {
 	}
 }
 
+// The fault writeHeld delays a write in the network. That write could still corrupt the resource, so
+// undoing the fault must deliver it even if the soak has been interrupted.
 func TestInterruptDeliversAHeldWriteBeforeTheVerdict(t *testing.T) {
 	r := startRunner(t, embedded.Kind)
 	f := Fault{Client: 1}
@@ -373,10 +404,11 @@ func TestInterruptDeliversAHeldWriteBeforeTheVerdict(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	r.fail(context.Canceled)
+	r.fail(context.Canceled) // the interrupt
 	released := r.stopwatch.Elapsed()
 	require.NoError(t, writeHeld.undo(r, f))
 
+	// Client 1 is dead, so any new event in its name must be the held write.
 	r.journal.mu.Lock()
 	defer r.journal.mu.Unlock()
 	isHeldWrite := func(e chaos.Event) bool { return e.Actor == "1" && e.At >= released }
@@ -384,6 +416,8 @@ func TestInterruptDeliversAHeldWriteBeforeTheVerdict(t *testing.T) {
 		"the resource must see the write: %v", r.journal.last)
 }
 
+// An expired lease without corruption would normally prove that the guard holds, but the write in
+// flight could still corrupt the resource.
 func TestOutcomeIsInconclusiveWithAWriteInFlight(t *testing.T) {
 	counts := Counts{Expiries: 1, InFlight: 1}
 
