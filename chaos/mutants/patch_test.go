@@ -36,7 +36,7 @@ func TestApplyMatchesCodeRegardlessOfNamesAndLayout(t *testing.T) {
 		{name: "dots skip code", code: "a++; g(); b--", patch: "x++\n...\n- y--\n+ y = x", want: "g(); b = a"},
 		{
 			name:  "an & line finds a name in another function",
-			code:  "a.b++ }\nfunc g() { c.d--",
+			code:  "a.b++ }\nfunc g() { c.d--", // closes f, and starts a second function
 			patch: "- x.y++\n+ x.z++\n& x.z--",
 			want:  "a.d++",
 		},
@@ -57,7 +57,7 @@ func TestApplyExplainsWhyAPatchDoesNotMatch(t *testing.T) {
 		name, code, patch, want string
 	}{
 		{name: "other code", code: "min(s.ttl, ttl)", patch: maxToMin, want: "mutant m does not apply to .: " + noMatch},
-		{name: "two names for one", code: "a = b", patch: "- x = x", want: noMatch},
+		{name: "one wildcard for two different names", code: "a = b", patch: "- x = x", want: noMatch},
 		{name: "another exported name", code: "a.Lock()", patch: "- a.Unlock()", want: noMatch},
 		{name: "two matches", code: "a++\nb++", patch: "- a++", want: "add a line that makes the match unique"},
 		{name: "an unknown name", code: "a++", patch: "- a++\n+ a.b++", want: "a.b appears only in a + line"},
@@ -76,7 +76,7 @@ func TestApplyExplainsWhyAPatchDoesNotMatch(t *testing.T) {
 func TestApplySurvivesARewriteOfEveryPackage(t *testing.T) {
 	const root = "../.."
 	all := All()
-	before, err := locate(root, all)
+	originalEdits, err := locate(root, all) // one edit per mutant
 	require.NoError(t, err)
 
 	rewrittenRoot := t.TempDir()
@@ -88,13 +88,14 @@ func TestApplySurvivesARewriteOfEveryPackage(t *testing.T) {
 		}
 	}
 
-	after, err := locate(rewrittenRoot, all)
+	rewrittenEdits, err := locate(rewrittenRoot, all)
 
 	require.NoError(t, err)
 	withoutSpace := func(text string) string { return strings.Join(strings.Fields(text), "") }
 	for i, m := range all {
-		want := rewriteCode(before[i].body() + "}")
-		got := after[i].body() + "}"
+		// Patching and then rewriting must give the same code as rewriting and then patching.
+		want := rewriteCode(originalEdits[i].body() + "}")
+		got := rewrittenEdits[i].body() + "}" // body omits the closing brace
 		assert.Equal(t, withoutSpace(want), withoutSpace(got), "mutant %s:\n%s\nwant:\n%s", m.Name, got, want)
 	}
 }
@@ -107,7 +108,8 @@ func rewritePackage(t *testing.T, from, to string) {
 
 	text := "package p\n"
 	for _, f := range functions {
-		text += rewriteCode(f.source[f.words[0].from:f.end+1]) + "\n"
+		declaration := f.source[f.words[0].from : f.end+1]
+		text += rewriteCode(declaration) + "\n"
 	}
 
 	require.NoError(t, os.MkdirAll(to, 0o755))

@@ -28,9 +28,9 @@ func init() { active.Mutant = os.Getenv("MUTANT") }
 `
 }
 
-// sometimes is the source of an extra file in package redlock, for a bug that may not repeat when a
+// sometimesSource is the source of an extra file in package redlock, for a bug that may not repeat when a
 // case is run again. The seed is fixed so that the test has the same result every time.
-const sometimes = `package redlock
+const sometimesSource = `package redlock
 
 import "math/rand/v2"
 
@@ -44,14 +44,19 @@ func Sometimes(wrong, right int) int {
 }
 `
 
-// A guard can mask a bug in the lock, so the properties must catch exclusion bugs without a guard,
-// and token bugs with one. A failing property must name the violated rule. If it prints its
-// counterexample as a story in English, shrinking must have made that story short.
+// Each case activates one mutant, which is a deliberate bug, and runs one property test of package
+// chaos in a child process. The property must fail, and name the violated rule. Most properties print
+// their counterexample as a story, which is a list of English sentences. Shrinking must have made that
+// story short.
+//
+// A guard can mask a bug in the lock, so the properties must catch exclusion bugs without a guard, and
+// token bugs with one.
 func TestPropertiesFailForAWrongLock(t *testing.T) {
 	const (
 		// The properties, which are tests in package chaos.
 		leases       = "TestExclusionHoldsWhileALeaseIsValid"
 		withFencing  = "TestExclusionHoldsWithFencing"
+		oneFaulty    = "TestExclusionSurvivesOneFaultyMasterOfFive"
 		withoutGuard = "TestExclusionHoldsWithinRedlocksAssumptions"
 
 		// Parts of their failure messages.
@@ -86,12 +91,9 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 			maxSentences: 4,
 		},
 		{mutant: "guard-backwards", property: withFencing, rule: "may refuse", maxSentences: 2},
-		{
-			mutant:       "set-without-nx",
-			property:     "TestExclusionSurvivesOneFaultyMasterOfFive",
-			rule:         oneHolder,
-			maxSentences: 3,
-		},
+		{mutant: "set-without-nx", property: oneFaulty, rule: oneHolder, maxSentences: 3},
+
+		// This property prints a history, so there is no story to measure.
 		{mutant: "half-a-quorum", property: withoutGuard, rule: oneHolder},
 		{mutant: "doubled-lease", property: withoutGuard, rule: oneHolder},
 		{mutant: "no-drift", property: withoutGuard, rule: overlongLease},
@@ -102,6 +104,9 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		{mutant: "extension-adds-up", property: withoutGuard, rule: oneHolder},
 		{mutant: "extension-from-the-answer", property: withoutGuard, rule: overlongLease},
 		{mutant: "refusal-counts", property: withoutGuard, rule: oneHolder},
+
+		// An intermittent bug may not repeat, so shrinking may fail. The output must still show the run that
+		// violated the rule.
 		{
 			mutant:       intermittent.Name,
 			property:     leases,
@@ -124,8 +129,8 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		t.Run(tt.mutant+" in "+tt.property, func(t *testing.T) {
 			t.Parallel()
 			cmd := exec.CommandContext(t.Context(), binary, "-test.run", "^"+tt.property+"$")
-			// Scripts shrink as they do for a user, because that can change the rule and the story.
-			// Shrinking a plan is slow, and never changes the rule.
+			// For this property, shrinking is slow and never changes the rule, so turn it off. The others shrink
+			// as they do for a user, because that can change the rule and the story.
 			if tt.property == withoutGuard {
 				cmd.Args = append(cmd.Args, "-rapid.shrinktime", "0")
 			}
@@ -164,7 +169,7 @@ func buildProperties(t *testing.T) string {
 	const harness = root + "/chaos"
 	overlay, err := mutants.ApplySwitched(root, append(mutants.All(), twoVotes, intermittent)...)
 	require.NoError(t, err)
-	overlay[root+"/redlock/sometimes.go"] = sometimes
+	overlay[root+"/redlock/sometimes.go"] = sometimesSource
 	overlay[harness+"/mutant_test.go"] = activationFile("chaos_test")
 
 	binary, err := overlay.BuildTest(t.Context(), harness, t.TempDir())

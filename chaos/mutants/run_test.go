@@ -21,8 +21,9 @@ import (
 // root is the repository's root folder.
 const root = "../.."
 
-// The program in ./hunt searches random schedules for a violated property. It must catch each mutant
-// with the property that the mutant names, and the seed that it reports must reproduce the finding.
+// A mutant is a deliberate bug. The program in ./hunt simulates random schedules of clients and faults
+// until a property is violated, and a search is one of its ways to generate them. It must catch each
+// mutant with the property in Mutant.Caught, and the seed that it reports must reproduce the finding.
 func TestHuntFindsEveryMutantAndNothingElse(t *testing.T) {
 	binary := buildHunt(t)
 
@@ -32,6 +33,7 @@ func TestHuntFindsEveryMutantAndNothingElse(t *testing.T) {
 		assertHuntFindsNothing(t, binary, schedules)
 	})
 
+	// The findings are collected only for a summary, which is logged after the parallel subtests.
 	var mu sync.Mutex
 	caught := map[string]*finding{}
 	t.Cleanup(func() { t.Log("\n" + formatFindings(caught)) })
@@ -39,14 +41,16 @@ func TestHuntFindsEveryMutantAndNothingElse(t *testing.T) {
 		t.Run(m.Name, func(t *testing.T) {
 			t.Parallel()
 
+			const maxSchedules = "4000" // the hunt stops at its first finding
 			found := hunt(t, binary, "-mutant", m.Name, "-property", m.Caught,
-				"-schedules", "4000", "-search", m.Search)
+				"-schedules", maxSchedules, "-search", m.Search)
 			require.NotNil(t, found, "the property %s did not catch the mutant: %s", m.Caught, m.About)
 			t.Logf("%s: seed %s, plan %s: %s", m.About, found.seed, found.plan, found.what)
 			mu.Lock()
 			caught[m.Name] = found
 			mu.Unlock()
 
+			// With the reported seed, the very first schedule must fail in the same way.
 			replayed := hunt(t, binary, "-mutant", m.Name, "-property", m.Caught,
 				"-schedules", "1", "-search", found.search, "-seed", found.seed)
 			require.NotNil(t, replayed, "seed %s of the search %s does not fail again", found.seed, found.search)
