@@ -6,8 +6,10 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// By default, a failover takes 32 s. The command's wait must be shorter than its minimum hold,
-// which in turn must end before the job's next run.
+// The command's wait must be shorter than its minimum hold, or a second machine would repeat the job.
+// Usually the hold equals the TTL, and the wait is half as long. With go-on=failover, the wait should
+// also outlast the slowest failover, which requires 38 s by default, and a hold of 10 s more. However,
+// the hold is capped at half of the job's period, so a frequent job gets a warning instead.
 func TestCommandFromCronWaitsOutAFailoverOrWarnsThatItCannot(t *testing.T) {
 	tests := []struct {
 		name        string
@@ -21,7 +23,7 @@ func TestCommandFromCronWaitsOutAFailoverOrWarnsThatItCannot(t *testing.T) {
 			wantFlags: "--ttl 30s --min-hold 30s --skip-if-held --wait 15s",
 		},
 		{
-			name:      "a long job",
+			name:      "a long job, whose TTL is raised to three failovers of 32 s",
 			settings:  "go-on=failover",
 			wantFlags: "--ttl 96s --min-hold 96s --skip-if-held --wait 48s",
 		},
@@ -63,6 +65,8 @@ func TestCommandFromCronWaitsOutAFailoverOrWarnsThatItCannot(t *testing.T) {
 	}
 }
 
+// With data=no, two holders are harmless, so a Go client could work without the lock during an outage.
+// The command cannot, so the advice must give it enough masters to stay available.
 func TestCommandNeverRunsAJobWithoutTheLock(t *testing.T) {
 	tests := []struct {
 		name string

@@ -14,7 +14,12 @@ import (
 )
 
 // The formulas predict double runs, which are jobs during which a second client acquires the lock.
-// These tests compare them with simulated runs of the real client.
+// These tests compare them with simulated runs of the real client. Numbers are the user's settings,
+// and a Row is a setup of servers. A prediction's Basis says whether it is an estimate (Formula), an
+// upper bound (Bound), or a promise that there are no double runs (Guarantee).
+//
+// Two faults are easy to confuse: Cut partitions one master from half of the clients, whereas
+// Partition restarts a master empty while half of the clients reach only a bare quorum.
 
 // The setups that several tests share.
 var (
@@ -66,7 +71,9 @@ func randomNumbers(t *testing.T, seed int) Numbers {
 }
 
 // checkEachFormula compares each formula with the simulation, using random settings for each seed.
-// No prediction may be too low, and only about 1 % may be more than ten times too high.
+// No prediction may be too low by more than the factor Tolerance, and only about 1 % may be more than
+// ten times too high. At least a third of the simulations must have a double run, because a
+// simulation without one agrees with any formula.
 func checkEachFormula(t *testing.T, seeds int, budget size) {
 	formulas := []Check{
 		{Row: oneMaster, Fault: Restart},
@@ -109,7 +116,8 @@ func checkEachFormula(t *testing.T, seeds int, budget size) {
 }
 
 func TestRiskAgreesWithTheRealClientForEachShape(t *testing.T) {
-	checkEachFormula(t, len(shapes), size{runs: 60, events: 5000})
+	seeds := len(shapes) // one for each shape
+	checkEachFormula(t, seeds, size{runs: 60, events: 5000})
 }
 
 // checkGuarantees simulates each kind of setup in which Risk rules out double runs. As a control, the
@@ -205,6 +213,7 @@ var shortLeases = []string{
 // With this lease, a waiter also retries between extensions.
 const longerLease = "preset=leader,lease=7s"
 
+// clockJumpBudget limits the simulation's work in the tests of clock jumps.
 var clockJumpBudget = size{runs: 100, events: 30_000}
 
 // yearlyRiskOfOneMaster returns the summary's text for one Redis. An upper bound starts with "<".
@@ -236,8 +245,11 @@ func TestRiskOfAClockJumpIsAnEstimateWithALongerLease(t *testing.T) {
 	assert.NotRegexp(t, "^<", yearlyRiskOfOneMaster(n))
 }
 
+// The yearly risk is a sum over all faults. With 100 pauses for each clock jump, the summary must not
+// present that sum as an upper bound, even if the clock jump's share is one.
 func TestYearlyRiskIsAnEstimateIfPausesOutweighClockJumps(t *testing.T) {
-	for _, settings := range append([]string{longerLease}, shortLeases...) {
+	allLeases := append([]string{longerLease}, shortLeases...)
+	for _, settings := range allLeases {
 		t.Run(settings, func(t *testing.T) {
 			n := mustParse(t, settings+",clock-jumps-per-year=1")
 			n.PerYear[Pause] = 100
@@ -255,15 +267,17 @@ func tolerates(row Row, fault Fault) bool {
 		return false
 	}
 	isOutage := fault == Death || fault == Cut
-	hitsOneMaster := fault < Pause // see the order of the constants
+	hitsOneMaster := fault < Pause // the faults of a single master are declared before Pause
 	quorumsShareTwo := row.Masters%2 == 0
 	return isOutage || (hitsOneMaster && quorumsShareTwo)
 }
 
 func TestRiskSaysNeverOnlyWithinTheGuarantees(t *testing.T) {
-	for seed := range 2 * len(shapes) {
+	const seedsPerShape = 2
+	for seed := range seedsPerShape * len(shapes) {
 		n := randomNumbers(t, seed)
-		for _, row := range append(n.rows(), MastersRow(4), MastersRow(7)) {
+		rows := append(n.rows(), MastersRow(4), MastersRow(7)) // the default rows lack these sizes
+		for _, row := range rows {
 			for fault := range faultCount {
 				risk := n.Risk(row, fault)
 
@@ -301,7 +315,7 @@ func TestRiskOfRareJobsIsTheAreaOfTwoArrivals(t *testing.T) {
 		row      Row
 		fault    Fault
 		area     float64 // in seconds²
-		chance   float64
+		chance   float64 // that the right clients get the two jobs
 	}{
 		{
 			name:     "a restart wakes the waiter, so any rival gets in",
@@ -353,7 +367,8 @@ func TestRiskOfRareJobsIsTheAreaOfTwoArrivals(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			risk := mustParse(t, "rate=1/year,"+tt.settings).Risk(tt.row, tt.fault)
 
-			assert.InEpsilon(t, rate*rate*tt.area*tt.chance, risk.DoubleRuns, tolerance)
+			want := rate * rate * tt.area * tt.chance
+			assert.InEpsilon(t, want, risk.DoubleRuns, tolerance)
 		})
 	}
 }
@@ -368,7 +383,7 @@ func TestWaitsAgreeWithTheRealClient(t *testing.T) {
 		tests := []struct {
 			name       string
 			fault      sim.LoadFaultKind
-			afterGrant time.Duration
+			afterGrant time.Duration // when the fault occurs
 			want       Wait
 		}{
 			{
@@ -386,6 +401,7 @@ func TestWaitsAgreeWithTheRealClient(t *testing.T) {
 		}
 		for _, tt := range tests {
 			t.Run(row.Name+"/"+tt.name, func(t *testing.T) {
+				// Start from the workload for a master's death, and replace its fault and timing.
 				load := n.newLoad(row, Death, rand.New(rand.NewPCG(1, 2)))
 				load.Fault.Kind = tt.fault
 				load.At = sim.Moment{From: sim.Grant, Offset: tt.afterGrant}

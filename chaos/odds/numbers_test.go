@@ -18,11 +18,14 @@ func mustParse(t testing.TB, address string) Numbers {
 	return n
 }
 
+// Some settings are invalid only together with the defaults. For example, a job takes 2 s by default,
+// so one lock cannot handle rate=1/s.
 func TestParseAddressExplainsEachInvalidSetting(t *testing.T) {
 	tests := []struct {
 		address string
 		wantErr string
 	}{
+		// Durations
 		{address: "lease=30", wantErr: `lease: "30" has no unit: write 30ms, 30s`},
 		{address: "lease=-1s", wantErr: "negative"},
 		{address: "lease=-2min", wantErr: "negative"},
@@ -35,40 +38,50 @@ func TestParseAddressExplainsEachInvalidSetting(t *testing.T) {
 		{address: "lease=1m s", wantErr: "is not a duration"},
 		{address: "lease=1h 30", wantErr: "is not a duration"},
 		{address: "lease=1min -5s", wantErr: "is not a duration"},
+		{address: "lease=1e9ms", wantErr: "longer than the maximum of 1 day"},
+		{address: "lease=9999999999h", wantErr: "longer than the maximum of 1 day"},
+		{address: "round-trip=1min", wantErr: "longer than the maximum of 10 s"},
+		{address: "down-after=100.5ms", wantErr: "whole milliseconds"},
+
+		// Rates
 		{address: "rate=6/1 5s", wantErr: "does not end in"},
 		{address: "rate=1 5/s", wantErr: "not a number"},
 		{address: "losers=skip,rate=1e308/ms", wantErr: "is more than"},
-		{address: "preset=hot,round-trip=2ms", wantErr: "Use a conditional update"},
-		{address: "preset=warm", wantErr: "not one of jobs"},
-		{address: "shape=round", wantErr: "not one of random"},
-		{address: "data=maybe", wantErr: "database (yes, and all"},
-		{address: "cost=much", wantErr: "not a number"},
-		{address: "names=0", wantErr: "not between 1 and"},
-		{address: "duplicates=10", wantErr: "0.1 or 10%"},
 		{address: "rate=5", wantErr: "no unit: write 5/s"},
 		{address: "rate=often", wantErr: "is not a rate"},
 		{address: "rate=NaN/s", wantErr: "not a number"},
 		{address: "rate=Inf/s", wantErr: "not a number"},
 		{address: "rate=-1/s", wantErr: "negative"},
+		{address: "rate=0", wantErr: "minimum of one job a year"},
 		{address: "rate=0/s", wantErr: "minimum of one job a year"},
 		{address: "rate=1/0s", wantErr: "does not end in"},
 		{address: "rate=1/", wantErr: "does not end in"},
-		{address: "rate=1/s", wantErr: "more work than one lock can handle"},
-		{address: "rate=1e308/ms", wantErr: "more work than one lock can handle"},
-		{address: "rate=1000/s,work=100us", wantErr: "two round trips of 2 ms, so the limit is 232 per second"},
+
+		// Choices
+		{address: "preset=warm", wantErr: "not one of jobs"},
+		{address: "shape=round", wantErr: "not one of random"},
+		{address: "data=maybe", wantErr: "database (yes, and all"},
+
+		// Plain numbers
+		{address: "cost=much", wantErr: "not a number"},
+		{address: "names=0", wantErr: "not between 1 and"},
+		{address: "duplicates=10", wantErr: "0.1 or 10%"},
 		{address: "clients=1", wantErr: "not between 2 and"},
 		{address: "clients=2.5", wantErr: "not a whole number"},
 		{address: "masters=8", wantErr: "not between 1 and 7"},
-		{address: "round-trip=1min", wantErr: "longer than the maximum of 10 s"},
-		{address: "round-trip=2s,lease=1s", wantErr: "round-trip: 2 s is too long for a lease of 1 s"},
-		{address: "down-after=100.5ms", wantErr: "whole milliseconds"},
 		{address: "pauses-per-year=-1", wantErr: "negative"},
 		{address: "pauses-per-year=1e9", wantErr: "faults would overlap"},
 		{address: "pauses-per-year=1/month", wantErr: "the number per year"},
-		{address: "lease=1e9ms", wantErr: "longer than the maximum of 1 day"},
-		{address: "lease=9999999999h", wantErr: "longer than the maximum of 1 day"},
-		{address: "rate=0", wantErr: "minimum of one job a year"},
 		{address: "seed=-1", wantErr: "not a non-negative integer"},
+
+		// Settings that conflict with others
+		{address: "preset=hot,round-trip=2ms", wantErr: "Use a conditional update"},
+		{address: "rate=1/s", wantErr: "more work than one lock can handle"},
+		{address: "rate=1e308/ms", wantErr: "more work than one lock can handle"},
+		{address: "rate=1000/s,work=100us", wantErr: "two round trips of 2 ms, so the limit is 232 per second"},
+		{address: "round-trip=2s,lease=1s", wantErr: "round-trip: 2 s is too long for a lease of 1 s"},
+
+		// The syntax of the address
 		{address: "leese=1s", wantErr: "unknown setting; choose from preset, data"},
 		{address: "lease", wantErr: "not NAME=VALUE"},
 		{address: "lease=1s,lease=2s", wantErr: "given twice"},
@@ -138,8 +151,13 @@ func TestNumbersSurviveJSONAndNeedNoEscapingInAURL(t *testing.T) {
 }
 
 func TestParseAddsThePartsOfATime(t *testing.T) {
-	for _, text := range []string{"1h 30min", "1h30m", "1 hour 30 minutes", "1.5h", "1h 29min 60s"} {
-		assert.Equal(t, 90*time.Minute, mustParse(t, "lease="+text).Lease, text)
+	spellings := []string{"1h 30min", "1h30m", "1 hour 30 minutes", "1.5h", "1h 29min 60s"}
+	for _, spelling := range spellings {
+		t.Run(spelling, func(t *testing.T) {
+			n := mustParse(t, "lease="+spelling)
+
+			assert.Equal(t, 90*time.Minute, n.Lease)
+		})
 	}
 }
 

@@ -10,10 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// Compute returns a row for each setup of servers, from the smallest to the largest, with a cell for
+// each fault. A double run is a job during which a second client acquires the lock.
+const rowOfOneRedis = 0
+
 // The chance of two holders is per lock name, whereas double runs are summed over all lock names.
 func TestComputeCountsDoubleRunsOverAllNamesAndChancesForOne(t *testing.T) {
-	oneName := Compute(mustParse(t, "preset=records,names=1")).Rows[0].Cells[Restart]
-	manyNames := Compute(mustParse(t, "preset=records")).Rows[0].Cells[Restart]
+	oneName := Compute(mustParse(t, "preset=records,names=1")).Rows[rowOfOneRedis].Cells[Restart]
+	manyNames := Compute(mustParse(t, "preset=records")).Rows[rowOfOneRedis].Cells[Restart]
 
 	assert.Equal(t, oneName.TwoHolders, manyNames.TwoHolders)
 	// With the preset's 100,000 names, a real server has 5 to 8 double runs per restart.
@@ -25,7 +29,7 @@ func TestComputeCountsDoubleRunsOverAllNamesAndChancesForOne(t *testing.T) {
 func TestComputeRatesARollingRestartLikeARestartOfOneRedis(t *testing.T) {
 	rows := Compute(Defaults()).Rows
 
-	oneRedis := rows[0].Cells[Restart].DoubleRuns
+	oneRedis := rows[rowOfOneRedis].Cells[Restart].DoubleRuns
 	for _, row := range rows {
 		rolling := row.Cells[RollingRestart].DoubleRuns
 		assert.GreaterOrEqual(t, rolling, oneRedis/2, row.Name)
@@ -43,8 +47,9 @@ func TestComputeIgnoresTheSeed(t *testing.T) {
 
 func TestComputeAddsUpTheFaultsOfAYear(t *testing.T) {
 	const (
-		clients, masters = 4, 5
-		rowOfFiveMasters = 4 // after one, two and three masters, and Sentinel
+		clients          = 4 // the default
+		masters          = 5
+		rowOfFiveMasters = 4 // after one master, the two that masters=2 adds, Sentinel and three masters
 
 		// These are numbers of faults per year.
 		pausesPerClient   = 3

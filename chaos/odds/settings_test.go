@@ -26,6 +26,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// Readers paste the advice's Go snippets into their programs. This test collects the distinct snippets
+// for all answers, and type-checks them together against the real redlock package.
 func TestAdvicePrintsGoThatCompiles(t *testing.T) {
 	// This matches calls on the client, options and error variables.
 	code := regexp.MustCompile(`client\.\w+\(.*?\)\)|\b(redlock\.)?(With|Err)[A-Z]\w+(\(.*?\))?`)
@@ -78,19 +80,23 @@ func exportData(path string) (io.ReadCloser, error) {
 	return os.Open(strings.TrimSpace(string(file)))
 }
 
-// The advice to keep working without the lock relies on these errors.
+// The advice tells some users to create their client with New, and to work without the lock on
+// ErrNoQuorum. This test checks that the client behaves as that advice assumes.
 func TestOnlyAClientFromNewStartsWhileRedisIsDown(t *testing.T) {
 	addr := startBrokenServer(t)
 
+	// Connect fails during the outage.
 	_, err := redlock.Connect(t.Context(), []string{"redis://" + addr})
 	assert.ErrorIs(t, err, redlock.ErrNoQuorum)
 
+	// New succeeds.
 	master := redis.NewClient(&redis.Options{Addr: addr})
 	defer master.Close()
 	client, err := redlock.New([]redis.UniversalClient{master})
 	require.NoError(t, err)
 	defer client.Close()
 
+	// Its calls report an outage, which the caller can tell from a held lock.
 	_, err = client.TryAcquire(t.Context(), "job")
 	assert.ErrorIs(t, err, redlock.ErrNoQuorum)
 	assert.NotErrorIs(t, err, redlock.ErrHeld)
@@ -119,7 +125,29 @@ func startBrokenServer(t *testing.T) string {
 	return listener.Addr().String()
 }
 
+// advisedOption matches an option such as redlock.WithTTL(30*time.Second).
+var advisedOption = regexp.MustCompile(`redlock\.(\w+)\((\d+)\*time\.(\w+)\)`)
+
 func TestAdvicePrintsOptionsThatTheClientAcceptsTogether(t *testing.T) {
+	locks := redlocktest.New(t)
+	tried := map[string]bool{} // many answers lead to the same options
+
+	forEachAdvice(t, func(_ Numbers, _ []Advice, text string) {
+		printed := strings.Join(advisedOption.FindAllString(text, -1), ", ")
+		if tried[printed] {
+			return
+		}
+		tried[printed] = true
+		options := parseAdvisedOptions(t, printed)
+
+		// NewClient is the check: it fails the test if the client refuses the options.
+		locks.NewClient(options...)
+	})
+}
+
+// parseAdvisedOptions turns each match of advisedOption in text into the real option.
+func parseAdvisedOptions(t *testing.T, text string) []redlock.Option {
+	t.Helper()
 	functions := map[string]func(time.Duration) redlock.Option{
 		"WithTTL":           redlock.WithTTL,
 		"WithAutoExtend":    redlock.WithAutoExtend,
@@ -128,29 +156,16 @@ func TestAdvicePrintsOptionsThatTheClientAcceptsTogether(t *testing.T) {
 		"WithMaxWait":       redlock.WithMaxWait,
 		"WithRejoinDelay":   redlock.WithRejoinDelay,
 	}
-	// This matches an option such as redlock.WithTTL(30*time.Second).
-	printed := regexp.MustCompile(`redlock\.(\w+)\((\d+)\*time\.(\w+)\)`)
-	locks := redlocktest.New(t)
-	tried := map[string]bool{} // many answers lead to the same options
 
-	forEachAdvice(t, func(_ Numbers, _ []Advice, text string) {
-		found := printed.FindAllStringSubmatch(text, -1)
-		if tried[fmt.Sprint(found)] {
-			return
-		}
-		tried[fmt.Sprint(found)] = true
-
-		var options []redlock.Option
-		for _, match := range found {
-			name, amount, unit := match[1], match[2], match[3]
-			require.Contains(t, functions, name)
-			duration, err := parseTime(amount + unit)
-			require.NoError(t, err, match[0])
-			options = append(options, functions[name](duration))
-		}
-
-		locks.NewClient(options...) // fails the test if the client refuses them
-	})
+	var options []redlock.Option
+	for _, match := range advisedOption.FindAllStringSubmatch(text, -1) {
+		name, amount, unit := match[1], match[2], match[3]
+		require.Contains(t, functions, name)
+		duration, err := parseTime(amount + unit)
+		require.NoError(t, err, match[0])
+		options = append(options, functions[name](duration))
+	}
+	return options
 }
 
 func TestAdviceForAScheduledJobWaitsAsLongInGoAsInTheCommand(t *testing.T) {
@@ -160,7 +175,7 @@ func TestAdviceForAScheduledJobWaitsAsLongInGoAsInTheCommand(t *testing.T) {
 	forEachAdvice(t, func(_ Numbers, _ []Advice, text string) {
 		found := flags.FindStringSubmatch(text)
 		if found == nil {
-			return
+			return // this advice has no minimum hold
 		}
 		compared++
 		hold, err := time.ParseDuration(found[1])
