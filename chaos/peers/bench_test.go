@@ -15,6 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// One round of 1 ms gives meaningless figures, so this test checks only that each table has all its
+// rows, with a number in every cell.
 func TestBenchPrintsEveryMeasurement(t *testing.T) {
 	testenv.RedisServer(t)
 	redlock := filepath.Join(t.TempDir(), "redlock")
@@ -58,6 +60,7 @@ func TestContendCountsAttemptsForBothLibraries(t *testing.T) {
 	// For example: | 90 / 45 | 2.00 | 1.5 / 3.0 |
 	const cells = ` +\| +\d+ / \d+ \| +[\d.]+ \| +[1-9][\d.]+ / [1-9][\d.]+ \|`
 
+	// A row starts with the number of processes, and the time for which each holds the lock.
 	assertOutputMatches(t, []string{"contend", "--rounds=1", "--interval=500ms", "--processes=3"},
 		"3, 1ms"+cells,
 		"3, 20ms"+cells)

@@ -34,7 +34,8 @@ func TestExtendWhileOneMasterHangs(t *testing.T) {
 	// at once, but the new lease has expired by the time Extend returns.
 	t.Run("redsync loses the lock with the defaults", func(t *testing.T) {
 		t.Parallel()
-		mutex := startFive(t, redis.Options{}).lockRedsyncAndHang(t)
+		five := startFive(t, redis.Options{})
+		mutex := five.lockRedsyncAndHang(t)
 
 		_, err := mutex.Extend()
 
@@ -45,7 +46,8 @@ func TestExtendWhileOneMasterHangs(t *testing.T) {
 
 	t.Run("redsync keeps the lock with WithFailFast", func(t *testing.T) {
 		t.Parallel()
-		mutex := startFive(t, redis.Options{}).lockRedsyncAndHang(t, redsync.WithFailFast(true))
+		five := startFive(t, redis.Options{})
+		mutex := five.lockRedsyncAndHang(t, redsync.WithFailFast(true))
 
 		mustExtend(t, mutex.Until, func() error {
 			_, err := mutex.Extend()
@@ -55,7 +57,8 @@ func TestExtendWhileOneMasterHangs(t *testing.T) {
 
 	t.Run("redsync keeps the lock with a deadline", func(t *testing.T) {
 		t.Parallel()
-		mutex := startFive(t, redis.Options{ContextTimeoutEnabled: true}).lockRedsyncAndHang(t)
+		five := startFive(t, redis.Options{ContextTimeoutEnabled: true})
+		mutex := five.lockRedsyncAndHang(t)
 
 		mustExtend(t, mutex.Until, func() error {
 			// Half of the lease leaves a busy machine the most time before and after the deadline.
@@ -119,8 +122,11 @@ func startFive(t *testing.T, options redis.Options) fiveMasters {
 func (f fiveMasters) lockAndHang(t *testing.T, acquire func(name string) error) {
 	testenv.Eventually(t, "all five masters have the key", func() bool {
 		name := rand.Text()
+		if err := acquire(name); err != nil {
+			return false
+		}
 		lacksKey := func(c redis.UniversalClient) bool { return c.Exists(t.Context(), name).Val() == 0 }
-		return acquire(name) == nil && !slices.ContainsFunc(f.clients, lacksKey)
+		return !slices.ContainsFunc(f.clients, lacksKey)
 	})
 	_, err := f.masters[0].Pause(t.Context())
 	require.NoError(t, err)

@@ -18,6 +18,9 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// A lock program ("peers lock") is a child process that acts as one client of another system's lock.
+// The harness injects faults into that system's servers, so the program must keep replying during a
+// fault, and must get the lock again afterward.
 func TestLockProgramRecoversFromServerFaults(t *testing.T) {
 	t.Parallel()
 	for _, kind := range locks.All() {
@@ -41,33 +44,39 @@ func TestLockProgramRecoversFromServerFaults(t *testing.T) {
 	}
 }
 
-// testClock steps the servers' clocks. Only the postgres-row lease depends on them.
+// testClock moves the servers' clocks an hour ahead during a lease of ten minutes. That frees only the
+// postgres-row lock, because no other lease depends on those clocks.
 func testClock(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
-	testenv.Compiler(t)
-	one, two := startPeers(t, "lock", kind.Name), startPeers(t, "lock", kind.Name)
-	one.open(t.Name(), 10*time.Minute, addrsOf(c))
-	two.open(t.Name(), 10*time.Minute, addrsOf(c))
-	one.awaitLock()
-	assert.False(t, two.do("acquire").Granted, "the lock is held")
+	testenv.Compiler(t) // for the library that shifts a server's clock
+	holder, rival := startPeers(t, "lock", kind.Name), startPeers(t, "lock", kind.Name)
+	holder.open(t.Name(), 10*time.Minute, addrsOf(c))
+	rival.open(t.Name(), 10*time.Minute, addrsOf(c))
+	holder.awaitLock()
+	beforeJump := rival.do("acquire")
+	assert.False(t, beforeJump.Granted, "the lock is held")
 
-	step := func(d time.Duration) {
-		for _, s := range c.Servers {
-			_, err := s.StepClock(t.Context(), d)
-			if kind.Servers != "etcd" {
-				require.NoError(t, err)
-				continue
-			}
-			// The library that shifts a server's clock has no effect on a Go program.
+	mustStepServerClocks(t, c, kind, time.Hour)
+
+	afterJump := rival.do("acquire")
+	leaseUsesServerClock := kind.Name == "postgres-row"
+	assert.Equal(t, leaseUsesServerClock, afterJump.Granted, "whether the clock jump frees the lock")
+
+	mustStepServerClocks(t, c, kind, -time.Hour) // restores the clocks for the next subtest
+}
+
+// mustStepServerClocks moves each server's clock by d. For etcd it requires a refusal instead, because
+// the library that shifts a clock has no effect on a Go program.
+func mustStepServerClocks(t *testing.T, c *cluster.Cluster, kind locks.Kind, d time.Duration) {
+	t.Helper()
+	for _, s := range c.Servers {
+		_, err := s.StepClock(t.Context(), d)
+		if kind.Servers == "etcd" {
 			require.ErrorIs(t, err, masters.ErrUnsupported)
 			require.ErrorContains(t, err, "Go program")
+		} else {
+			require.NoError(t, err)
 		}
 	}
-
-	step(time.Hour)
-	granted := two.do("acquire").Granted
-	assert.Equal(t, kind.Name == "postgres-row", granted, "whether the clock jump frees the lock")
-
-	step(-time.Hour) // restores the clocks for the next subtest
 }
 
 // A serverAction injects or heals a fault.
@@ -89,8 +98,9 @@ func testLeaderFault(t *testing.T, c *cluster.Cluster, kind locks.Kind, inject, 
 
 	require.NoError(t, inject(leader, t.Context()))
 
-	// Each request must get a reply, which may be an error.
-	for _, request := range []string{"remaining", "extend", "acquire", "release", "acquire", "release"} {
+	// ask requires a reply to each request, but that reply may be an error.
+	requests := []string{"remaining", "extend", "acquire", "release", "acquire", "release"}
+	for _, request := range requests {
 		for i, client := range clients {
 			sent := time.Now()
 			client.ask(map[string]any{"do": request})
@@ -104,11 +114,11 @@ func testLeaderFault(t *testing.T, c *cluster.Cluster, kind locks.Kind, inject, 
 		late := startPeers(t, "lock", kind.Name)
 		late.open(t.Name(), time.Second, addrsOf(c))
 		clients = append(clients, late)
-		grantEach(clients)
+		requireEachGetsTheLock(clients)
 	}
 
 	require.NoError(t, heal(leader, t.Context()))
-	grantEach(clients)
+	requireEachGetsTheLock(clients)
 }
 
 // awaitLeader waits until the cluster has a leader, and returns it.
@@ -119,8 +129,8 @@ func awaitLeader(t *testing.T, c *cluster.Cluster) *cluster.Server {
 	return leader
 }
 
-// grantEach waits until each client has had the lock.
-func grantEach(clients []*program) {
+// requireEachGetsTheLock waits until each client has had the lock.
+func requireEachGetsTheLock(clients []*program) {
 	for _, client := range clients {
 		client.awaitLock()
 		// The release fails if it goes to a paused member, but then the lease expires.
@@ -128,34 +138,37 @@ func grantEach(clients []*program) {
 	}
 }
 
-// testRestart kills each server, a majority, and all servers. They must come back with their data.
-func testRestart(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
-	var last int64
-	// grant checks that a new client gets the lock, with a larger token if the lock has tokens.
-	grant := func(when string) {
-		t.Helper()
-		client := startPeers(t, "lock", kind.Name)
-		begin := time.Now()
-		client.open(t.Name(), time.Second, addrsOf(c))
-		opened := time.Now()
-		token := client.awaitLock().Token
-		t.Logf("%s: opened after %v, granted after %v", when,
-			opened.Sub(begin).Round(time.Millisecond), time.Since(opened).Round(time.Millisecond))
+// requireGrantToNewClient checks that a new client gets the lock, and returns its token. If the lock
+// has tokens, that token must be larger than the previous one.
+func requireGrantToNewClient(t *testing.T, c *cluster.Cluster, kind locks.Kind, previous int64, when string) int64 {
+	t.Helper()
+	client := startPeers(t, "lock", kind.Name)
+	begin := time.Now()
+	client.open(t.Name(), time.Second, addrsOf(c))
+	opened := time.Now()
+	token := client.awaitLock().Token
+	t.Logf("%s: opened after %v, granted after %v", when,
+		opened.Sub(begin).Round(time.Millisecond), time.Since(opened).Round(time.Millisecond))
 
-		if kind.Token {
-			assert.Greater(t, token, last, when)
-		}
-		last = token
-		client.ask(map[string]any{"do": "release"})
+	if kind.Token {
+		assert.Greater(t, token, previous, when)
 	}
-	grant("at the start")
+	client.ask(map[string]any{"do": "release"})
+	return token
+}
+
+// testRestart kills the leader, a majority, and all servers. Tokens that keep growing show that the
+// servers came back with their data.
+func testRestart(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
+	const noToken = 0
+	token := requireGrantToNewClient(t, c, kind, noToken, "at the start")
 
 	// Kill and restart the current leader, once for each server.
 	if len(c.Servers) > 1 {
 		for range c.Servers {
 			leader := awaitLeader(t, c)
 			require.NoError(t, leader.Kill(t.Context()))
-			grant("without the leader")
+			token = requireGrantToNewClient(t, c, kind, token, "without the leader")
 			require.NoError(t, leader.Restart(t.Context())) // after the next kill, the lock needs this server
 		}
 	}
@@ -171,6 +184,7 @@ func testRestart(t *testing.T, c *cluster.Cluster, kind locks.Kind) {
 			restarts.Go(func() error { return s.Restart(t.Context()) })
 		}
 		require.NoError(t, restarts.Wait())
-		grant(fmt.Sprintf("after %d of %d were killed", n, len(c.Servers)))
+		when := fmt.Sprintf("after %d of %d were killed", n, len(c.Servers))
+		token = requireGrantToNewClient(t, c, kind, token, when)
 	}
 }

@@ -21,7 +21,9 @@ func TestListIncludesLibraryVersions(t *testing.T) {
 	out, err := exec.Command("go", "run", ".", "list").Output() // a test binary does not know the versions
 	require.NoError(t, err)
 
-	for lines := json.NewDecoder(bytes.NewReader(out)); lines.More(); {
+	// The output has a JSON line for each lock. If it names a Go module, it must give the version too.
+	lines := json.NewDecoder(bytes.NewReader(out))
+	for lines.More() {
 		var kind locks.Kind
 		require.NoError(t, lines.Decode(&kind))
 		if namesModule := strings.Contains(kind.About, "/"); namesModule {
@@ -30,6 +32,8 @@ func TestListIncludesLibraryVersions(t *testing.T) {
 	}
 }
 
+// A lock program ("peers lock") is a child process that acts as one client of a lock. The locks are
+// grouped by their system, such as Redis or etcd, so that each system's servers start only once.
 func TestLockProgramExcludesOtherClients(t *testing.T) {
 	kindsBySystem := map[string][]locks.Kind{}
 	for _, kind := range locks.All() {
@@ -76,8 +80,10 @@ func testLock(t *testing.T, hasTokens bool, addrs []string, startClient func() *
 	one.open(t.Name()+"-released", time.Minute, addrs)
 	two.open(t.Name()+"-released", time.Minute, addrs)
 	first := one.awaitLock()
-	assert.False(t, two.do("acquire").Granted, "the lock is held")
+	whileHeld := two.do("acquire")
+	assert.False(t, whileHeld.Granted, "the lock is held")
 
+	// The holder can extend its lease.
 	one.do("extend")
 	remaining := one.do("remaining").Remaining
 	if remaining != nil { // not every lock reports it

@@ -28,11 +28,13 @@ func TestPausedHolderBreaksEveryLockWithALease(t *testing.T) {
 
 			result := runScenario(t, r, "gc-pause", chaos.NoGuard)
 			if r.Scheme.NoLease {
+				// There is no lease for the pause to outlast, so the harness must refuse the scenario.
 				require.ErrorIs(t, result.Err, masters.ErrUnsupported)
 				return
 			}
 			assertOutcome(t, result, chaos.Breaks)
 
+			// The same pause is harmless with fencing, or with optimistic locking if there are no tokens.
 			guard := chaos.GuardCAS
 			if kind.Token {
 				guard = chaos.GuardReadsWrites

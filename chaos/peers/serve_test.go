@@ -22,6 +22,10 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// "peers serve" runs one server of etcd, PostgreSQL or ZooKeeper for the harness. If that server stops
+// by itself, the program must fail, so that the harness notices. Server.Ended returns nil while the
+// program is running.
+
 // startClusterOf starts the servers of the named lock.
 func startClusterOf(t *testing.T, lock string) *cluster.Cluster {
 	t.Helper()
@@ -34,6 +38,7 @@ func startClusterOf(t *testing.T, lock string) *cluster.Cluster {
 func TestServeFailsIfItsEtcdMemberIsRemoved(t *testing.T) {
 	t.Parallel()
 	c := startClusterOf(t, "etcd")
+	// The client asks the first of the three members to remove the last one.
 	member := c.Servers[2]
 	client, err := clientv3.New(clientv3.Config{Endpoints: addrsOf(c)[:1]})
 	require.NoError(t, err)
@@ -62,6 +67,7 @@ func TestServeFailsIfPostgreSQLExits(t *testing.T) {
 	_, err = fmt.Sscan(string(pidFile), &pid)
 	require.NoError(t, err)
 
+	// SIGQUIT makes PostgreSQL shut down immediately.
 	require.NoError(t, syscall.Kill(pid, syscall.SIGQUIT))
 	testenv.Eventually(t, "the program exits when a client connects", func() bool {
 		if conn, err := net.Dial("tcp", server.Addr()); err == nil {
@@ -73,6 +79,8 @@ func TestServeFailsIfPostgreSQLExits(t *testing.T) {
 	require.ErrorContains(t, server.Ended(), "exit status 1")
 }
 
+// Two fakes stand in for ZooKeeper: a script is its process, and a mock server answers on its port so
+// that Run considers it ready.
 func TestRunFailsIfZooKeeperExitsWithStatusZero(t *testing.T) {
 	// The script replaces the JVM, and exits when the file java.running is removed.
 	const script = "#!/bin/sh\nwhile [ -e \"$0.running\" ]; do sleep 0.1; done\n"
@@ -85,12 +93,13 @@ func TestRunFailsIfZooKeeperExitsWithStatusZero(t *testing.T) {
 	kind, err := servers.ByName("zookeeper")
 	require.NoError(t, err)
 	config := servers.Config{Dir: dir, Client: startMockZooKeeper(t)}
-
-	err = kind.Run(testenv.Bounded(t), config, func(e servers.Event) {
+	stopJavaOnceReady := func(e servers.Event) {
 		if e["ready"] {
 			require.NoError(t, os.Remove(java+".running"))
 		}
-	})
+	}
+
+	err = kind.Run(testenv.Bounded(t), config, stopJavaOnceReady)
 
 	require.ErrorContains(t, err, "ZooKeeper exited: exit status 0")
 }
@@ -108,7 +117,7 @@ func startMockZooKeeper(t *testing.T) string {
 			if err != nil {
 				return
 			}
-			io.CopyN(io.Discard, conn, int64(len("mntr")))
+			io.CopyN(io.Discard, conn, int64(len("mntr"))) // ZooKeeper's status command
 			io.WriteString(conn, "zk_server_state\tleader\n")
 			conn.Close()
 		}

@@ -14,16 +14,22 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The table shows the median of each round's ratio, so that a slow round does not skew the comparison.
+// The benchmark measures every library once per round. The table divides the throughputs within each
+// round and shows the median ratio, so that a slow spell of the machine does not skew the comparison.
 func TestTableDividesWithinARound(t *testing.T) {
 	s := section{ratios: true, conditions: []condition{{format: formatThroughput}}}
 	// The machine is slow in the second round, and etcd alone in the third.
 	samples := results{onFive: {100, 10, 100}, onEtcd: {50, 5, 4}}
-
+	// This group compares quorumlock with etcd and redsync. redsync has no samples, so it gets no row.
 	fiveMasters := groups[0]
+
 	got := s.table(fiveMasters, []results{samples})[1:] // without the header
 
-	want := table{{onFive.name, "100"}, {onEtcd.name, "5 (2.00:1)"}} // the median of the ratios 2, 2 and 25
+	// The ratios are 2, 2 and 25. Dividing the median throughputs would give 100/5 = 20 instead.
+	want := table{
+		{onFive.name, "100"},
+		{onEtcd.name, "5 (2.00:1)"},
+	}
 	assert.Equal(t, want, got)
 }
 
@@ -55,35 +61,50 @@ func TestTightLoopGivesEachClientItsOwnCallers(t *testing.T) {
 }
 
 // If arrivals waited for earlier callers, a slow lock would get less load, which would hide its delays.
+// Here no caller gets its lock until the last one has arrived, so the main check is that arrive returns
+// at all: if it waited for a caller, the test would hang.
 func TestArriveDoesNotWaitForEarlierCallers(t *testing.T) {
 	const perSecond, window = 800, 50 * time.Millisecond
 	const wantCallers, tolerance = 40, 15 // 800/s for 50 ms, at random times
 	const seed = 0
-	allArrived := make(chan struct{})
-	blockUntilAllArrived := func(_ int, held func()) error {
-		<-allArrived
-		held()
-		return nil
-	}
-	var plan []time.Duration
-	withinWindow := func(planned time.Duration) bool {
-		if planned > window {
-			close(allArrived)
-			return false
-		}
-		plan = append(plan, planned)
-		return true
-	}
+	gate := &arrivalGate{window: window, opened: make(chan struct{})}
 
-	waits, err := arrive(blockUntilAllArrived, perSecond, seed, withinWindow)
+	waits, err := arrive(gate.acquire, perSecond, seed, gate.recordArrivalOrOpen)
 
 	require.NoError(t, err)
-	assert.InDelta(t, wantCallers, len(plan), tolerance, "number of callers")
-	assert.Len(t, waits, len(plan))
-	lastArrival := milliseconds(slices.Max(plan))
+	assert.InDelta(t, wantCallers, len(gate.arrivals), tolerance, "number of callers")
+	assert.Len(t, waits, len(gate.arrivals))
+	lastArrival := milliseconds(slices.Max(gate.arrivals))
 	assert.GreaterOrEqual(t, slices.Max(waits), lastArrival, "the first caller must wait for the last one")
 }
 
+// An arrivalGate is a fake lock that blocks all callers until the window for arrivals is over.
+type arrivalGate struct {
+	window   time.Duration
+	arrivals []time.Duration // since the start
+	opened   chan struct{}
+}
+
+// acquire waits until the gate opens, and then calls held.
+func (g *arrivalGate) acquire(_ int, held func()) error {
+	<-g.opened
+	held()
+	return nil
+}
+
+// recordArrivalOrOpen records an arrival within the window. For a later one, it opens the gate and
+// returns false, which ends the arrivals.
+func (g *arrivalGate) recordArrivalOrOpen(at time.Duration) bool {
+	if at > g.window {
+		close(g.opened)
+		return false
+	}
+	g.arrivals = append(g.arrivals, at)
+	return true
+}
+
+// handOver measures the gap between a holder's release and a waiter's grant. A lock that lets the
+// waiter in before the release would have a negative gap, and look faster than any real lock.
 func TestHandOverRefusesALockThatDoesNotExclude(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		noLock := func(context.Context, string) (func() error, error) { return func() error { return nil }, nil }
@@ -94,22 +115,25 @@ func TestHandOverRefusesALockThatDoesNotExclude(t *testing.T) {
 	})
 }
 
+// A link simulates network latency. The test plays both the client and the server:
+//
+//	client <-pipe-> relayed (the link) <-TCP-> server
 func TestLinkDelaysTheHandshakeAndTheReply(t *testing.T) {
 	const roundTrip = 10 * time.Millisecond
-	server, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	defer server.Close()
-	l := &link{target: server.Addr().String()}
+	defer listener.Close()
+	l := &link{target: listener.Addr().String()}
 	l.roundTrip.Store(int64(roundTrip))
 	client, relayed := net.Pipe()
 
 	start := time.Now()
 	go l.serve(relayed)
-	conn, err := server.Accept()
+	server, err := listener.Accept()
 	require.NoError(t, err)
-	_, err = io.WriteString(conn, "reply")
+	_, err = io.WriteString(server, "reply")
 	require.NoError(t, err)
-	require.NoError(t, conn.Close())
+	require.NoError(t, server.Close())
 	reply, err := io.ReadAll(client)
 	require.NoError(t, err)
 

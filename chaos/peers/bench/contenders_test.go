@@ -17,7 +17,9 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// A library whose releases fail quickly must not look fast in the benchmark.
+// The benchmark counts pairs of an acquisition and a release for each contender, which is a lock
+// library with its settings. A contender whose releases fail quickly must not look fast.
+
 func TestFailedReleaseOnRedisDoesNotCount(t *testing.T) {
 	testenv.RedisServer(t)
 	servers, err := newClosers(t).startFleet(t.Context(), masters.NoPersistence)
@@ -27,22 +29,25 @@ func TestFailedReleaseOnRedisDoesNotCount(t *testing.T) {
 			return m.Client().Do(t.Context(), command...).Err()
 		})
 	}
-	faults := map[string][]any{
-		"key lost":        {"FLUSHALL"},
-		"scripts refused": {"ACL", "SETUSER", "default", "-@scripting"},
+	faults := []struct {
+		name    string
+		command []any // makes the next release fail
+	}{
+		{name: "key lost", command: []any{"FLUSHALL"}},
+		{name: "scripts refused", command: []any{"ACL", "SETUSER", "default", "-@scripting"}},
 	}
 
 	for _, c := range contenders() {
 		if c == onEtcd {
 			continue // see TestFailedReleaseOnEtcdDoesNotCount
 		}
-		for name, command := range faults {
-			t.Run(c.name+"/"+name, func(t *testing.T) {
+		for _, fault := range faults {
+			t.Run(c.name+"/"+fault.name, func(t *testing.T) {
 				require.NoError(t, sendToAll("ACL", "SETUSER", "default", "+@all")) // undoes "scripts refused"
 				client, err := c.connect(newClosers(t), endpoints{masters: servers.addrs()})
 				require.NoError(t, err)
 
-				assertPairNotCounted(t, client, func() error { return sendToAll(command...) })
+				assertPairNotCounted(t, client, func() error { return sendToAll(fault.command...) })
 			})
 		}
 	}
@@ -62,9 +67,11 @@ func TestFailedReleaseOnEtcdDoesNotCount(t *testing.T) {
 	client, err := onEtcd.connect(&connection, endpoints{etcd: server.Clients[0].Addr().String()})
 	require.NoError(t, err)
 
+	// Closing the client's connection makes its release fail.
 	assertPairNotCounted(t, client, connection.close)
 }
 
+// Each section is a table of the benchmark, and each condition is a column with its own workload.
 func TestFailedReleaseFailsEveryLoad(t *testing.T) {
 	for _, s := range sections {
 		for _, c := range s.conditions {
@@ -77,8 +84,9 @@ func TestFailedReleaseFailsEveryLoad(t *testing.T) {
 	}
 }
 
+// A job is the loop that each process of "peers contend" runs.
 func TestFailedReleaseDoesNotCountInContend(t *testing.T) {
-	j := job{End: time.Now().Add(time.Minute)}
+	j := job{End: time.Now().Add(time.Minute)} // the first release fails long before then
 
 	got, err := j.run(t.Context(), neverReleases)
 

@@ -31,7 +31,7 @@ func startBrokenServer(t *testing.T) string {
 // A nil pointer inside the returned interface would make a lock that failed to open look usable.
 func TestOpenReturnsNoLockWithAnError(t *testing.T) {
 	broken := startBrokenServer(t)
-	for _, test := range []struct {
+	tests := []struct {
 		kind    Kind
 		servers []string
 	}{
@@ -39,12 +39,13 @@ func TestOpenReturnsNoLockWithAnError(t *testing.T) {
 		{kind: postgresRowKind, servers: []string{broken}},
 		{kind: zooKeeperKind, servers: []string{broken}},
 		{kind: etcdKind, servers: nil}, // its client would not notice a broken server yet
-	} {
-		t.Run(test.kind.Name, func(t *testing.T) {
+	}
+	for _, tt := range tests {
+		t.Run(tt.kind.Name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // ends the retries
 			defer cancel()
 
-			lock, err := test.kind.open(ctx, Config{Name: "lock", TTL: time.Second, Servers: test.servers})
+			lock, err := tt.kind.open(ctx, Config{Name: "lock", TTL: time.Second, Servers: tt.servers})
 
 			require.Error(t, err)
 			if lock != nil { // assert.Nil would accept a nil pointer inside the interface

@@ -95,37 +95,58 @@ func checkHeld(t *testing.T, rdb *redis.Client, name string) {
 	}
 }
 
+// A migration must not change how the handler behaves, so both versions have to pass the same checks.
 func TestHandlerKeepsItsBoundsAndExcludesAllLibraries(t *testing.T) {
-	for name, handle := range map[string]handler{"before": before, "after": after} {
-		t.Run(name, func(t *testing.T) {
+	tests := []struct {
+		name   string
+		handle handler
+	}{
+		{name: "before", handle: before},
+		{name: "after", handle: after},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			rdb, ctx := startServer(t), testenv.Bounded(t)
-			request, endRequest := context.WithTimeout(ctx, time.Hour)
-			defer endRequest()
+			rdb := startServer(t)
 
-			// The work runs under the lock, and is canceled along with its request.
-			err := handle(request, rdb, "mug", func(work context.Context) error {
-				checkHeld(t, rdb, "item:mug")
-				if _, ok := work.Deadline(); !ok {
-					t.Error("the work has no deadline")
-				}
-				endRequest()
-				<-work.Done()
-				return context.Cause(work)
-			})
-			testenv.ErrorIs(t, err, context.Canceled)
-
-			// The handler does not wait forever for a held lock.
-			_, err = redislock.Obtain(ctx, rdb, "item:box", time.Hour, nil)
-			testenv.NoError(t, err)
-			err = handle(ctx, rdb, "box", func(context.Context) error { return nil })
-			if err == nil {
-				t.Error("got no error for a held lock, want one")
-			}
-			if ctx.Err() != nil {
-				t.Error("the handler waited until the test timed out, want it to give up by itself")
-			}
+			checkWorkIsLockedAndCancelable(t, rdb, tt.handle)
+			checkGivesUpOnAHeldLock(t, rdb, tt.handle)
 		})
+	}
+}
+
+// checkWorkIsLockedAndCancelable checks that the work runs under the lock, has a deadline, and is
+// canceled along with its request.
+func checkWorkIsLockedAndCancelable(t *testing.T, rdb *redis.Client, handle handler) {
+	ctx := testenv.Bounded(t)
+	request, endRequest := context.WithTimeout(ctx, time.Hour)
+	defer endRequest()
+
+	err := handle(request, rdb, "mug", func(work context.Context) error {
+		checkHeld(t, rdb, "item:mug")
+		if _, ok := work.Deadline(); !ok {
+			t.Error("the work has no deadline")
+		}
+		endRequest()
+		<-work.Done()
+		return context.Cause(work)
+	})
+	testenv.ErrorIs(t, err, context.Canceled)
+}
+
+// checkGivesUpOnAHeldLock checks that the handler does not wait forever for another library's lock.
+func checkGivesUpOnAHeldLock(t *testing.T, rdb *redis.Client, handle handler) {
+	ctx := testenv.Bounded(t)
+	_, err := redislock.Obtain(ctx, rdb, "item:box", time.Hour, nil)
+	testenv.NoError(t, err)
+
+	err = handle(ctx, rdb, "box", func(context.Context) error { return nil })
+
+	if err == nil {
+		t.Error("got no error for a held lock, want one")
+	}
+	if ctx.Err() != nil {
+		t.Error("the handler waited until the test timed out, want it to give up by itself")
 	}
 }
 
@@ -153,7 +174,8 @@ func TestCallsReturnTheDocumentedErrors(t *testing.T) {
 		t.Errorf("the counter's TTL: got %v, want about ten minutes", left)
 	}
 
-	// Both locks lose their keys, and another library then acquires one of them.
+	// Both locks lose their keys, and another library then acquires one of them. A key that is
+	// merely gone gives ErrExpired, whereas another holder's key gives ErrLost.
 	expired, lost := acquire("item:expired"), acquire("item:lost")
 	testenv.NoError(t, rdb.Del(ctx, "item:expired", "item:lost").Err())
 	_, err = redislock.Obtain(ctx, rdb, "item:lost", time.Minute, nil)
@@ -162,6 +184,8 @@ func TestCallsReturnTheDocumentedErrors(t *testing.T) {
 	testenv.ErrorIs(t, lost.Release(ctx), redlock.ErrLost)
 }
 
+// The client from startServer is limited to the page's ACL permissions, so each of these calls would
+// fail if the page omitted a command that it needs.
 func TestDocumentedPermissionsAllowStartStatusAndRevoke(t *testing.T) {
 	t.Parallel()
 	rdb, ctx := startServer(t), testenv.Bounded(t)
@@ -179,7 +203,7 @@ func TestDocumentedPermissionsAllowStartStatusAndRevoke(t *testing.T) {
 		t.Fatalf("the holder's token: got %d, want %d", got, want)
 	}
 
-	status.Holders[0].Finished = true
+	status.Holders[0].Finished = true // so that Revoke frees the lock before its lease expires
 	testenv.NoError(t, other.Revoke(ctx, status.Holders))
 	_, err = other.TryAcquire(ctx, "item:mug")
 	testenv.NoError(t, err)
