@@ -15,6 +15,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 )
 
+// The playground simulates a scenario and tells the reader its story: a Sentence for each event, a
+// one-line Verdict, and an explanation (Why). These tests check that those texts match the events.
+// Run.Story lists the events, and serves as the failure message.
+
 // forEachCell runs each cell of the README's table, and passes the run to a subtest. A cell is a
 // combination of a scenario, a lock and a guard.
 func forEachCell(t *testing.T, test func(*testing.T, overview.Row, *Run)) {
@@ -71,6 +75,7 @@ func TestStoriesHaveTheVerdictOfTheirCells(t *testing.T) {
 		assert.Equal(t, want, r.Outcome, r.Story)
 		assert.Equal(t, breaks, r.lostAnUpdate(), r.Story)
 		assertContainsIff(t, breaks, r.Verdict, "an update was lost")
+		// Stops marks a run that is safe only because no client could get the lock.
 		assert.Equal(t, onlyMasterIsDown, r.Stops, r.Story)
 	})
 }
@@ -81,12 +86,14 @@ func TestStoriesKeepTheGuarantees(t *testing.T) {
 	forEachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
 		faultyMaster := r.hasFault(chaos.FaultClock) || r.hasFault(chaos.FaultKill)
 		sharedOneMaster := r.Plan.Masters == 1 || r.hasFault(chaos.FaultPartition)
-		if r.hadTwoHolders() && !r.hasKind(chaos.Expired) {
+		twoValidLeases := r.hadTwoHolders() && !r.hasKind(chaos.Expired)
+		if twoValidLeases {
 			assert.True(t, faultyMaster, "two valid leases without a faulty master:\n%s", r.Story)
 			assert.True(t, sharedOneMaster, "two valid leases although the clients share several masters:\n%s", r.Story)
 		}
 
-		if r.Plan.Guard == chaos.GuardReadsWrites && r.lostAnUpdate() {
+		fencingFailed := r.Plan.Guard == chaos.GuardReadsWrites && r.lostAnUpdate()
+		if fencingFailed {
 			assert.True(t, r.hasFault(chaos.FaultClock), "fencing lost an update without a wrong clock:\n%s", r.Story)
 			assert.True(t, r.hasFault(chaos.FaultKill), "fencing lost an update without data loss:\n%s", r.Story)
 		}
@@ -115,26 +122,29 @@ func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
 	forEachExplainedRun(t, func(t *testing.T, r *Run) {
 		refusedClient1 := r.has(func(e Event) bool { return e.Kind == chaos.Refused && e.Actor == "1" })
 
-		// The explanation may match each pattern only if the event happened.
-		happenedByPattern := map[string]bool{
-			"is paused":                      r.hasFault(chaos.FaultPause),
-			"network delivers":               r.hasFault(chaos.FaultPacket),
-			"clock|expires early":            r.hasFault(chaos.FaultClock),
-			"restarts|is back":               r.hasFault(chaos.FaultKill),
-			"partition":                      r.hasFault(chaos.FaultPartition),
-			"lease expires":                  r.hasKind(chaos.Expired),
-			"only (key|server)":              r.Plan.Masters == 1,
-			"master|majority":                r.Plan.Masters == 5,
-			"same token":                     r.repeatedAToken(),
-			"in order|larger token":          !r.repeatedAToken(),
-			"gets? a majority|2 gets the":    r.hadTwoHolders(),
-			"falls short|not take|No client": r.hasKind(chaos.Denied) && !r.hadTwoHolders(),
-			"do not help":                    r.hadTwoHolders(),
-			"refuses client 1":               refusedClient1,
+		// The explanation need not make any of these statements, but must not make a false one.
+		statements := []struct {
+			pattern string
+			isTrue  bool
+		}{
+			{pattern: "is paused", isTrue: r.hasFault(chaos.FaultPause)},
+			{pattern: "network delivers", isTrue: r.hasFault(chaos.FaultPacket)},
+			{pattern: "clock|expires early", isTrue: r.hasFault(chaos.FaultClock)},
+			{pattern: "restarts|is back", isTrue: r.hasFault(chaos.FaultKill)},
+			{pattern: "partition", isTrue: r.hasFault(chaos.FaultPartition)},
+			{pattern: "lease expires", isTrue: r.hasKind(chaos.Expired)},
+			{pattern: "only (key|server)", isTrue: r.Plan.Masters == 1},
+			{pattern: "master|majority", isTrue: r.Plan.Masters == 5},
+			{pattern: "same token", isTrue: r.repeatedAToken()},
+			{pattern: "in order|larger token", isTrue: !r.repeatedAToken()},
+			{pattern: "gets? a majority|2 gets the", isTrue: r.hadTwoHolders()},
+			{pattern: "falls short|not take|No client", isTrue: r.hasKind(chaos.Denied) && !r.hadTwoHolders()},
+			{pattern: "do not help", isTrue: r.hadTwoHolders()},
+			{pattern: "refuses client 1", isTrue: refusedClient1},
 		}
-		for pattern, happened := range happenedByPattern {
-			if !happened {
-				assert.NotRegexp(t, pattern, r.Why, r.Story)
+		for _, statement := range statements {
+			if !statement.isTrue {
+				assert.NotRegexp(t, statement.pattern, r.Why, r.Story)
 			}
 		}
 
@@ -145,7 +155,9 @@ func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
 	})
 }
 
-// A script runs only one timing, but readers apply its result to all timings.
+// A scenario runs only one timing, but readers apply its result to all timings. So a story in which the
+// lock holds must either warn that this is "no guarantee", or survive a search of random timings with
+// the same kind of fault.
 func TestStoriesThatHoldWarnIfTheSearchFindsCorruption(t *testing.T) {
 	const firstSeed, schedules = 0, 200
 	faultOfScenario := map[string]string{
@@ -162,7 +174,8 @@ func TestStoriesThatHoldWarnIfTheSearchFindsCorruption(t *testing.T) {
 	}
 
 	forEachExplainedRun(t, func(t *testing.T, r *Run) {
-		if r.Outcome != chaos.Holds || strings.Contains(r.Why, "no guarantee") {
+		claimsSafety := r.Outcome == chaos.Holds && !strings.Contains(r.Why, "no guarantee")
+		if !claimsSafety {
 			return
 		}
 		const workload = "counter 2x1 0" // two clients increment a counter once each, with seed 0
@@ -188,6 +201,9 @@ func TestStoriesHaveASentenceForEachStep(t *testing.T) {
 	})
 }
 
+// The reader can combine any fault with any lock, and a lock must not seem to survive a fault that never
+// hit it. For example, clock-jump also partitions the masters, which is impossible with the one master
+// of "redlock-one" or "single". The scenario clock-jump-alone has no partition.
 func TestOpenNamesTheFaultsThatALockIsNotExposedTo(t *testing.T) {
 	const (
 		cRestartsEmpty = "1@40ms:amnesia,C"
@@ -220,7 +236,7 @@ func TestOpenNamesTheFaultsThatALockIsNotExposedTo(t *testing.T) {
 
 			notes := strings.Join(r.Missing, " ")
 			if r.Outcome == chaos.Inconclusive {
-				notes += r.Verdict
+				notes += r.Verdict // the verdict says why the run shows nothing
 			}
 			if tt.wantNote == "" {
 				assert.Empty(t, notes)

@@ -70,10 +70,12 @@ func TestVerdictClaimsNothingAboutGrantsThatWereNotRecorded(t *testing.T) {
 	assert.NotContains(t, unrecorded.Verdict, "No two")
 }
 
+// The playground traces its runs, which must still match the harness's untraced runs of the same plans.
 func TestTraceDoesNotChangeTheRun(t *testing.T) {
 	for _, scheme := range schemes.All() {
-		for seed, fault := range sim.Faults() {
-			plan := sim.Cell{Scheme: scheme, Fault: fault, Guard: chaos.NoGuard}.Draw(uint64(seed))
+		for i, fault := range sim.Faults() {
+			seed := uint64(i)
+			plan := sim.Cell{Scheme: scheme, Fault: fault, Guard: chaos.NoGuard}.Draw(seed)
 
 			plain := sim.Run(scheme, plan, nil)
 			traced := new(sim.Trace).Run(scheme, plan)
@@ -83,6 +85,8 @@ func TestTraceDoesNotChangeTheRun(t *testing.T) {
 	}
 }
 
+// The trace records how long each master stores each key. Client 1 crashes while it holds the lock with
+// the simulation's lease of 400 ms, so it never deletes its keys, and each of them ends differently.
 func TestTraceEndsAKeyWhenItExpiresOrIsLost(t *testing.T) {
 	const (
 		holderCrashes  = "1@50ms:crash"
@@ -91,7 +95,7 @@ func TestTraceEndsAKeyWhenItExpiresOrIsLost(t *testing.T) {
 		faults         = holderCrashes + bRestartsEmpty + clockOfCJumps
 	)
 	want := map[string]time.Duration{
-		"A": 420 * time.Millisecond, // the dead client's key expires
+		"A": 420 * time.Millisecond, // the key expires 400 ms after it was set
 		"B": 60 * time.Millisecond,  // the master restarts empty
 		"C": 320 * time.Millisecond, // the clock jump expires the key 100 ms early
 	}
@@ -112,6 +116,7 @@ func TestDropLosesPacketsOnlyWhileItLasts(t *testing.T) {
 
 	r := mustOpen(t, PlanAddress("redlock/1"+twoClients+dropFor500ms))
 
+	// Client 1 gets the lock, but only after the 500 ms.
 	grant := slices.IndexFunc(r.Events, func(e Event) bool { return e.Kind == chaos.Acquired && e.Actor == "1" })
 	require.NotEqual(t, -1, grant, "client 1 never acquires the lock:\n%s", r.Story)
 	assert.GreaterOrEqual(t, r.Events[grant].At, 500*time.Millisecond, r.Story)
