@@ -13,10 +13,11 @@ import (
 // StallMS records how long the machine stalled. A stall deserves a warning only if it made a cell
 // inconclusive or distorted a measurement.
 func TestOutputsWarnOnceAboutABusyMachine(t *testing.T) {
-	held := newCell(chaos.Holds, chaos.Holds)
+	const expected = chaos.Holds
+	held := newCell(expected, chaos.Holds)
 	held.StallMS = 300
 
-	stalled := newCell(chaos.Holds, chaos.Inconclusive)
+	stalled := newCell(expected, chaos.Inconclusive)
 	stalled.Busy, stalled.StallMS = true, 900
 
 	slowMeasurements := comparisonRun()

@@ -59,6 +59,8 @@ func TestEscapeMarkdownKeepsTheText(t *testing.T) {
 	}
 }
 
+// The command has two backticks in a row, so its code span needs three. Its newline and its | would
+// otherwise end the table's row and cell.
 func TestMarkdownKeepsACommandInItsCodeSpan(t *testing.T) {
 	r := Results{Run: &Run{Command: "chaos `` <b>\n| `"}}
 

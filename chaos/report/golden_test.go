@@ -31,12 +31,17 @@ var examples = []example{
 	{name: "claims", reports: []string{"claims.md"}, run: claimsRun},
 	{name: "comparison", reports: []string{"terminal.txt", "results.md"}, run: annotatedComparisonRun},
 	{name: "one-scenario", reports: []string{"terminal.txt"}, run: oneScenarioRun},
+
+	// Only the simulation ran, with one guard, so the reports must say what was not tried.
 	{name: "search", reports: []string{"terminal.txt", "results.md"}, run: runWithCells(
 		Cell{
 			World: Sim, Fault: "client-pause", Scheme: fiveMasters,
 			Guard: chaos.GuardWrites, Verdict: chaos.Holds, Expected: chaos.Holds,
 		},
 	)},
+
+	// The matrix shows the weakest guard that was enough. It omits setnx, which is not one of the main
+	// locks, and marks the last cell as unexpected.
 	{name: "matrix", reports: []string{"matrix.md"}, run: runWithCells(
 		Cell{
 			World: Sim, Fault: "client-pause", Scheme: fiveMasters,
@@ -55,11 +60,11 @@ var examples = []example{
 			Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Breaks,
 		},
 	)},
-	{
-		name:    "unexpected",
-		reports: []string{"terminal.txt", "tables.md"},
-		run:     runWithCells(newCell(chaos.Holds, chaos.Breaks)),
-	},
+
+	{name: "unexpected", reports: []string{"terminal.txt", "tables.md"}, run: unexpectedBreakRun},
+
+	// A run of gc-pause with its data in Redis must not fill the overview's row for gc-pause. The second
+	// scenario's name contains Markdown's column separator.
 	{name: "other-resource", reports: []string{"terminal.txt", "tables.md"}, run: runWithCells(
 		Cell{
 			World: Live, Fault: "gc-pause/redis", Resource: "redis", Scheme: fiveMasters,
@@ -70,6 +75,10 @@ var examples = []example{
 			Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Holds,
 		},
 	)},
+
+	// The reports may say that no check helped only if a lock broke despite a strong guard, or in a way
+	// that no guard can detect. That is true of the last three cells. In gc-pause another guard helped,
+	// and in late-extend none was tried.
 	{name: "unguarded", reports: []string{"terminal.txt", "results.md", "tables.md"}, run: runWithCells(
 		Cell{
 			World: Live, Fault: "gc-pause", Scheme: plainLock,
@@ -96,6 +105,12 @@ var examples = []example{
 			Guard: chaos.GuardReadsWrites, Verdict: chaos.Breaks,
 		},
 	)},
+}
+
+// unexpectedBreakRun returns a run in which a lock broke although it was expected to hold.
+func unexpectedBreakRun() (Results, []Story) {
+	const expected, actual = chaos.Holds, chaos.Breaks
+	return Results{Cells: []Cell{newCell(expected, actual)}}, nil
 }
 
 // completeRun returns a run with scenarios, a search and measurements, for two locks.
@@ -127,9 +142,10 @@ func oneScenarioRun() (Results, []Story) {
 	r, stories := smallestRun()
 	r.Meta.Partial = "the run was limited to the scenario gc-pause"
 	r.Table, r.Measures = nil, nil
-	r.Cells = r.Cells[:2*len(fixtureGuards)] // the first scenario has two locks
+	r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Fault != "gc-pause" })
+	const realisticToken = 1796042077114000 // a Unix time in microseconds
 	for i := range stories {
-		stories[i].Events = chaos.History{{Actor: "1", Kind: chaos.Acquired, Token: 1796042077114000}}
+		stories[i].Events = chaos.History{{Actor: "1", Kind: chaos.Acquired, Token: realisticToken}}
 	}
 	return r, stories
 }

@@ -19,6 +19,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
+// This file builds made-up results for the reports to render. A run consists of cells. Each Cell is the
+// result for one lock (Scheme), one scenario or simulated fault (Fault), and one check at the resource
+// (Guard). A Story is the history of events behind a cell. The figures are arbitrary, but many of them
+// appear in the golden files.
+
 const ms = time.Millisecond
 
 // unfencedPause returns a history of the scenario gc-pause, in which client 1's stale write loses
@@ -93,7 +98,9 @@ func longHistory() chaos.History {
 	}
 	const writes, lostWrite = 200, 120
 	for i := range writes {
-		at, client := time.Duration(2+4*i)*ms, fmt.Sprint(1+i%3)
+		// Three clients take turns, one every 4 ms.
+		at := time.Duration(2+4*i) * ms
+		client := fmt.Sprint(1 + i%3)
 		h = append(h,
 			chaos.Event{At: at, Actor: client, Kind: chaos.Acquired, Token: 1},
 			chaos.Event{At: at + ms, Actor: client, Kind: chaos.Wrote, Value: writes - i, Lost: i == lostWrite},
@@ -177,7 +184,9 @@ func madeUpScenarios(extra int) (cells []Cell, stories []Story) {
 	schemes := []string{"single", "redlock", "redlock-naive", "setnx", "no-lock"}
 
 	for i, scenario := range scenarios {
-		lockCount, neededStrength := 2+i%4, 1+i%3
+		// A guard's strength is its index in fixtureGuards.
+		neededStrength := 1 + i%3
+		lockCount := 2 + i%4
 		for _, scheme := range schemes[:lockCount] {
 			for strength, guard := range fixtureGuards {
 				c := Cell{
@@ -298,10 +307,11 @@ func madeUpMeasures(l Lock) Measures {
 		},
 	}
 	for down := range l.Servers + 1 {
-		m.Down = append(m.Down, Availability{Granted: 5, Tried: 5})
-		if 2*down > l.Servers || down == l.Servers {
-			m.Down[down].Granted = 0
+		availability := Availability{Granted: 5, Tried: 5}
+		if majorityIsDown := 2*down > l.Servers; majorityIsDown {
+			availability.Granted = 0
 		}
+		m.Down = append(m.Down, availability)
 	}
 	return m
 }

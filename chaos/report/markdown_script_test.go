@@ -67,12 +67,21 @@ func TestMakeResultsCopiesTheWholeOverviewIntoTheREADME(t *testing.T) {
 		withoutConclusion.Cells[i].Scheme = plainLock
 	}
 
-	for _, r := range []Results{overviewRun(), withoutConclusion} {
-		read, err := makeResults(t, r, passingProperties)
-		require.NoError(t, err)
+	tests := []struct {
+		name string
+		run  Results
+	}{
+		{name: "with a conclusion", run: overviewRun()},
+		{name: "without a conclusion", run: withoutConclusion},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			read, err := makeResults(t, tt.run, passingProperties)
+			require.NoError(t, err)
 
-		want := readmeTop + "\n" + r.overviewMarkdown() + "\n" + readmeBottom
-		assert.Equal(t, want, read("README.md"))
+			want := readmeTop + "\n" + tt.run.overviewMarkdown() + "\n" + readmeBottom
+			assert.Equal(t, want, read("README.md"))
+		})
 	}
 }
 

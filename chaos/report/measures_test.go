@@ -49,18 +49,27 @@ func TestTimeWithoutLockShowsWhetherItIncludesDetection(t *testing.T) {
 
 func TestAvailabilityTableNamesTheServersOfEachLock(t *testing.T) {
 	const serversColumn = 1
-	wantByScheme := map[string]string{fiveMasters: "5 Redis", "etcd": "3 etcd", "unknown": "Redis"}
+	tests := []struct {
+		scheme string
+		want   string
+	}{
+		{scheme: fiveMasters, want: "5 Redis"},
+		{scheme: "etcd", want: "3 etcd"},
+		{scheme: "unknown", want: "Redis"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.scheme, func(t *testing.T) {
+			r := comparisonRun()
+			r.Measures = []Measures{{Scheme: tt.scheme}}
 
-	for scheme, want := range wantByScheme {
-		r := comparisonRun()
-		r.Measures = []Measures{{Scheme: scheme}}
+			row := r.availabilityTable()[1] // below the header
 
-		row := r.availabilityTable()[1] // below the header
-
-		assert.Equal(t, want, row[serversColumn], "servers of %s", scheme)
+			assert.Equal(t, tt.want, row[serversColumn])
+		})
 	}
 }
 
+// ZooKeeper also has three members in comparisonRun, but is not measured here, so the note names only etcd.
 func TestClusterSizeNoteNamesOnlyMeasuredSystems(t *testing.T) {
 	r := comparisonRun()
 	r.Measures = []Measures{r.measuresOf("etcd"), r.measuresOf("redsync")}

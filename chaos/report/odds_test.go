@@ -14,6 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
+// The output asks a question by naming the variable that answers it. These settings answer DATA, but
+// leave GO_ON open. The advice discusses COST only if the user gives one.
 func TestTerminalOddsFitsTheScreenAndAsksOnlyOpenQuestions(t *testing.T) {
 	for _, preset := range odds.Presets() {
 		t.Run(preset.Word, func(t *testing.T) {
@@ -30,7 +32,8 @@ func TestTerminalOddsFitsTheScreenAndAsksOnlyOpenQuestions(t *testing.T) {
 	}
 }
 
-// allAnswers returns an address for every combination of a preset and the reader's answers.
+// allAnswers returns an address for every combination of a preset and the reader's answers. An
+// address is a comma-separated list of settings, in which an empty value leaves a question open.
 func allAnswers() (addresses []string) {
 	for _, preset := range odds.Presets() {
 		for _, data := range []string{"", "no", "database", "yes", "unguarded"} {
@@ -53,6 +56,18 @@ func lastScreen(text string) string {
 	return sentences(strings.ReplaceAll(visible, "\\\n", "")) // rejoins continued commands
 }
 
+// advisedSettingsText joins the parts of the advice that are neither its verdict nor a question.
+func advisedSettingsText(advice []odds.Advice) (text string) {
+	for _, a := range advice[1:] {
+		if !isQuestion(a) {
+			text = sentences(text, a.Case+":", a.Take, a.Command)
+		}
+	}
+	return text
+}
+
+// The start of a long output scrolls away, so the last screen must also show the verdict, followed by
+// the settings to copy.
 func TestTerminalOddsBeginsWithTheVerdictAndEndsWithItsSettings(t *testing.T) {
 	for _, address := range allAnswers() {
 		t.Run(address, func(t *testing.T) {
@@ -61,12 +76,7 @@ func TestTerminalOddsBeginsWithTheVerdictAndEndsWithItsSettings(t *testing.T) {
 			table := &odds.Table{Numbers: n}
 			advice := table.Advice()
 			verdict := advice[0].Take
-			var settings string
-			for _, a := range advice[1:] {
-				if !isQuestion(a) {
-					settings = sentences(settings, a.Case+":", a.Take, a.Command)
-				}
-			}
+			settings := advisedSettingsText(advice)
 
 			text := render(t, Results{Table: table}.TerminalOdds)
 
@@ -122,6 +132,7 @@ func TestLoadAcceptsAnOddsTableFromAnEarlierRelease(t *testing.T) {
 	}
 }
 
+// As the key grows, it pushes each later flag across the edge of the screen, where the line must wrap.
 func TestCommandLinesKeepAFlagWithItsValue(t *testing.T) {
 	for length := 1; length < screenWidth; length++ {
 		key := "--key " + strings.Repeat("k", length)

@@ -173,19 +173,22 @@ const smallestFontSize = `(root => {
 func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
 	open := needBrowser(t)
 	path := smallPage(t)
+	// These CSS selectors sample the page from its opening down to the details of a timeline.
+	parts := []string{
+		".project code", ".opening li", ".n-table td + td", "#cost", "#sim .words", "#sim a.lock", ".run",
+		"table.timeline", "table.timeline .bar.lease",
+		"table.timeline .bands i.pause", "table.timeline .chip.damage",
+	}
 
 	for _, width := range []int64{desktopWidth, phoneWidth} {
+		// The address opens one run's timeline, and the script unfolds the other sections.
 		tab := open(path+"#live-gc-pause-single-no-guard", width, windowHeight)
 		const unfold = `document.querySelectorAll('.world, .part, #n-sheet details').forEach(e => e.open = true)`
 		tab.do(t, chromedp.Evaluate(unfold, nil))
 		tab.await(t, `!!document.querySelector('#sim a.lock')`)
 
 		tab.assertFits(t)
-		for _, part := range []string{
-			".project code", ".opening li", ".n-table td + td", "#cost", "#sim .words", "#sim a.lock", ".run",
-			"table.timeline", "table.timeline .bar.lease",
-			"table.timeline .bands i.pause", "table.timeline .chip.damage",
-		} {
+		for _, part := range parts {
 			legible := evaluate[bool](t, tab, isLegible+`(document.querySelector('`+part+`'))`)
 			assert.True(t, legible, "%s must be visible at %d px", part, width)
 		}
@@ -221,14 +224,20 @@ func TestPageUnfoldsRunsAndClaimsOnlyForTheirAddress(t *testing.T) {
 	open := needBrowser(t)
 	path := smallPage(t)
 
+	// Without an anchor in the address, the runs and claims are not even in the document.
 	folded := open(path, phoneWidth, windowHeight)
 	count := evaluate[int](t, folded, `document.querySelectorAll('a.lock, .run, .counts, .claim').length`)
 	assert.Zero(t, count, "elements of runs and claims on the folded page")
 
-	for _, id := range []string{
-		"live", "sim", "locks", "cost", "run", "five", "live-gc-pause",
-		"live-clock-jump-redlock-no-guard", "K3", "does-the-lock-alone-protect-data",
-	} {
+	// With an anchor, the page must unfold its target and scroll to it.
+	anchors := []string{
+		"live", "sim", "locks", "cost", "run", "five", // sections
+		"live-gc-pause",                    // a scenario
+		"live-clock-jump-redlock-no-guard", // a run
+		"K3",                               // a claim
+		"does-the-lock-alone-protect-data", // a question
+	}
+	for _, id := range anchors {
 		tab := open(path+"#"+id, phoneWidth, windowHeight)
 
 		shown := evaluate[bool](t, tab, startsOnScreen+`(document.querySelector(':target'))`)
@@ -303,7 +312,7 @@ func (tab *tab) assertNoErrorsOrRequests(t *testing.T) {
 	}
 }
 
-// The keyboard is enough, and JavaScript is not needed.
+// A reader must be able to open a cell's run with the keyboard alone, even if JavaScript is disabled.
 func TestPageCellOpensItsRun(t *testing.T) {
 	open := needBrowser(t)
 	path := smallPage(t)
@@ -316,6 +325,7 @@ func TestPageCellOpensItsRun(t *testing.T) {
 		visible := evaluate[bool](t, tab, `!!`+story+`?.checkVisibility()`)
 		require.False(t, visible, "the story must be folded at first")
 
+		// Press Enter to unfold the scenarios, and then again on the cell's link.
 		tab.do(t, chromedp.Focus(`.world:has(#live) > summary`, chromedp.ByQuery), chromedp.KeyEvent("\r"))
 		tab.do(t, chromedp.Focus(`a.lock[href="#live-clock-jump-redlock-no-guard"]`, chromedp.ByQuery),
 			chromedp.KeyEvent("\r"))
@@ -327,7 +337,8 @@ func TestPageCellOpensItsRun(t *testing.T) {
 	}
 }
 
-// Scenario names and server replies end up in the page.
+// Scenario names and server replies end up in the page. If one were not escaped, it would add an
+// image and a script, which would send a request and log an error.
 func TestPageEscapesHostileNames(t *testing.T) {
 	open := needBrowser(t)
 	const hostile = `"><img src="http://127.0.0.1:1/x"><script>console.error(1)</script>'{{"` +
