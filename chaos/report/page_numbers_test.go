@@ -17,6 +17,10 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// Below the playground, the page has a form (#n-form) for the reader's own numbers, such as the lease,
+// and a sheet (#n-sheet) with the resulting advice. A click on the summary element of either one
+// unfolds its details.
+
 // awaitVisible waits until an element is visible, and its value or text contains the given text.
 func (p player) awaitVisible(selector, text string) {
 	p.Helper()
@@ -39,13 +43,15 @@ func TestPageShowsOnlyTheQuestionsAndTheVerdictBelowThePlayground(t *testing.T) 
 		return SaveHTML(path, r, stories, e)
 	})
 
+	// Collect the text after the playground (#try). Of a menu, the reader sees only the selected option.
 	text := p.value(`(() => {
 		document.querySelectorAll('option:not(:checked)').forEach(e => e.remove());
 		return [...document.querySelectorAll('#try ~ :not(script, style)')].map(e => e.innerText).join(' ');
 	})()`)
 
 	assertContainsAll(t, text, odds.ProtectsData, r.Table.Advice()[0].Take)
-	assert.LessOrEqual(t, len(strings.Fields(text)), 120, "words below the playground:\n%s", text)
+	const maxWords = 120
+	assert.LessOrEqual(t, len(strings.Fields(text)), maxWords, "words below the playground:\n%s", text)
 }
 
 func TestPageAnswersAsTheReaderTypes(t *testing.T) {
@@ -64,12 +70,15 @@ func TestPageAnswersAsTheReaderTypes(t *testing.T) {
 
 	// An invalid number is explained, and does not replace the last answer.
 	p.enter("clients", "1")
-	p.awaitVisible("fieldset:has([name=clients][aria-invalid=true]) + #n-error", play.ReadAddress("clients=1").Problem)
+	const errorBelowClients = "fieldset:has([name=clients][aria-invalid=true]) + #n-error"
+	p.awaitVisible(errorBelowClients, play.ReadAddress("clients=1").Problem)
 	p.awaitVisible("#n-status", "previous numbers")
 }
 
+// The expected advice comes from package odds, which the command also uses.
 func TestPageAndCommandGiveTheSameAdviceForEachPreset(t *testing.T) {
 	p := openPlayground(t, phoneWidth, SavePlayground)
+	// Answer the question "go-on" first. Choosing a preset must keep that answer.
 	p.run(`(e => {
 		e.value = 'yes';
 		e.dispatchEvent(new Event('input', {bubbles: true}));
@@ -107,6 +116,7 @@ func TestPageTakesTheNumbersFromItsAddress(t *testing.T) {
 	p.awaitVisible("#n-sheet", "Two holders per year, by lease")
 	p.assertFits(t)
 
+	// HTML in the address must appear as plain text.
 	p.goTo("#numbers=outage=<img src=x>")
 	p.awaitVisible("#n-error", "<img src=x>")
 	p.awaitVisible("[name=outage][aria-invalid=true]", "<img src=x>") // the page must unfold this field
@@ -114,20 +124,29 @@ func TestPageTakesTheNumbersFromItsAddress(t *testing.T) {
 
 func TestPageShowsTheRecordedTableWithoutScriptsOrEngine(t *testing.T) {
 	r, _ := smallestRun()
-	for _, withEngine := range []bool{true, false} {
-		p := openPlayground(t, phoneWidth, func(path string, e *play.Engine) error {
-			if !withEngine {
-				e = nil
-			}
-			return SaveHTML(path, r, nil, e)
+	tests := []struct {
+		name       string
+		withEngine bool
+	}{
+		{name: "saved with the engine", withEngine: true},
+		{name: "saved without the engine", withEngine: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			p := openPlayground(t, phoneWidth, func(path string, e *play.Engine) error {
+				if !tt.withEngine {
+					e = nil
+				}
+				return SaveHTML(path, r, nil, e)
+			})
+
+			p.do(t, &emulation.SetScriptExecutionDisabledParams{Value: true})
+			p.do(t, chromedp.Reload())
+			p.click("#n-sheet summary")
+
+			text := p.value(`document.querySelector('#numbers').innerText`)
+			assertContainsAll(t, text, "3 or 5 masters", r.Table.Advice()[0].Take)
+			assert.NotContains(t, text, "Your numbers", "the form cannot work, so it must be hidden")
 		})
-
-		p.do(t, &emulation.SetScriptExecutionDisabledParams{Value: true})
-		p.do(t, chromedp.Reload())
-		p.click("#n-sheet summary")
-
-		text := p.value(`document.querySelector('#numbers').innerText`)
-		assertContainsAll(t, text, "3 or 5 masters", r.Table.Advice()[0].Take)
-		assert.NotContains(t, text, "Your numbers", "the form cannot work, so it must be hidden")
 	}
 }

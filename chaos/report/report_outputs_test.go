@@ -21,24 +21,30 @@ import (
 func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 	const height = 28 // leaves room for the command's last lines and the shell's prompt
 
-	for _, nodes := range []string{"", embeddedKind} { // on macOS, the clock scenarios run on miniredis
-		r := overviewRun()
-		for i, c := range r.Cells {
-			if strings.Contains(c.Fault, "clock") {
-				r.Cells[i].Nodes = nodes
+	tests := []struct{ name, clockScenariosOn string }{
+		{name: "one kind of masters"},
+		{name: "clock scenarios on miniredis, as on macOS", clockScenariosOn: embeddedKind},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			r := overviewRun()
+			for i, c := range r.Cells {
+				if strings.Contains(c.Fault, "clock") {
+					r.Cells[i].Nodes = tt.clockScenariosOn
+				}
 			}
-		}
 
-		text := render(t, r.Terminal)
+			text := render(t, r.Terminal)
 
-		assertMaxWidth(t, text, 80)
-		lines := slices.Collect(strings.Lines(text))
-		screen := sentences(lines[max(len(lines)-height, 0):]...)
-		assertContainsAll(t, screen, r.overview().Title, adviceTitle)
-		for _, a := range r.recommendations() {
-			assert.Contains(t, screen, cmp.Or(a.brief, a.String()))
-		}
-		assert.Contains(t, sentences(text), "all as expected")
+			assertMaxWidth(t, text, 80)
+			lines := slices.Collect(strings.Lines(text))
+			lastScreen := sentences(lines[max(len(lines)-height, 0):]...)
+			assertContainsAll(t, lastScreen, r.overview().Title, adviceTitle)
+			for _, a := range r.recommendations() {
+				assert.Contains(t, lastScreen, cmp.Or(a.brief, a.String()))
+			}
+			assert.Contains(t, sentences(text), "all as expected")
+		})
 	}
 }
 
@@ -69,18 +75,21 @@ func TestTerminalReportsWhetherAllOutcomesWereExpected(t *testing.T) {
 			r := overviewRun()
 			r.Cells = append(r.Cells, tt.extra)
 
-			assert.Contains(t, sentences(render(t, r.Terminal)), tt.want)
+			text := render(t, r.Terminal)
+
+			assert.Contains(t, sentences(text), tt.want)
 		})
 	}
 }
 
 func TestMarkdownHasTheFullTablesIfItCannotNameALock(t *testing.T) {
 	withoutAdvice, _ := madeUpRun(runSize{searchedFaults: 2})
-	withoutAdvice.Table = nil
+	withoutAdvice.Table = nil // the odds, without which the report recommends no lock
+	searchOnly := withoutAdvice.In(Sim)
 
 	assert.Contains(t, render(t, withoutAdvice.Markdown), withoutAdvice.overviewMarkdown())
-	for _, r := range []Results{withoutAdvice, withoutAdvice.In(Sim)} {
-		_, tables, _ := strings.Cut(render(t, r.Tables), "\n## ")
+	for _, r := range []Results{withoutAdvice, searchOnly} {
+		_, tables, _ := strings.Cut(render(t, r.Tables), "\n## ") // skips the title and introduction
 		assertContainsAll(t, render(t, r.Markdown), "## "+searchTitle, tables)
 	}
 }
@@ -134,7 +143,9 @@ func TestNeedsReturnsTheWeakestSufficientGuard(t *testing.T) {
 				r.Cells = append(r.Cells, c)
 			}
 
-			assert.Equal(t, tt.want, r.grid(Live).needs("gc-pause", "redlock"))
+			got := r.grid(Live).needs("gc-pause", "redlock") // the fault and lock of every newCell
+
+			assert.Equal(t, tt.want, got)
 		})
 	}
 }
@@ -153,10 +164,12 @@ func TestLoadStoriesReturnsSavedStories(t *testing.T) {
 func TestStoryFaultsIncludeTheirProof(t *testing.T) {
 	faults := Story{Events: clockJump()}.Faults()
 
-	require.Len(t, faults, 3)
+	require.Len(t, faults, 3, "want two partitions, and then the clock jump")
 	assert.Equal(t, "master C: its clock is stepped by +5s: TIME was 1796042077.114, and is 1796042082.115", faults[2])
 }
 
+// If the noise is almost as large as the median, neither the sample nor any figure derived from it
+// means anything.
 func TestOutputsPrintNoFigureThatIsTooNoisy(t *testing.T) {
 	noisy, quiet := Sample{Median: 7.77, Noise: 7.4}, Sample{Median: 3, Noise: .1}
 	r, _ := smallestRun()
@@ -172,16 +185,19 @@ func TestOutputsPrintNoFigureThatIsTooNoisy(t *testing.T) {
 	compared := r
 	compared.Locks = comparisonRun().Locks
 
-	for _, text := range []string{
-		render(t, r.Tables),
-		render(t, r.Claims),
-		render(t, compared.Markdown),
-		pageBody(t, r, nil),
-	} {
-		assert.Contains(t, text, "too noisy")
-		assert.NotContains(t, text, "± 7", "the noisy sample")
-		assert.NotRegexp(t, `\b(2\.6|0\.4)\b`, text, "the ratio 7.77/3 or 3/7.77")
-		assert.NotRegexp(t, `\b0\.0\b`, text, "the slope between two noisy samples")
+	tests := []struct{ name, output string }{
+		{name: "tables", output: render(t, r.Tables)},
+		{name: "claims", output: render(t, r.Claims)},
+		{name: "comparison", output: render(t, compared.Markdown)},
+		{name: "page", output: pageBody(t, r, nil)},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Contains(t, tt.output, "too noisy")
+			assert.NotContains(t, tt.output, "± 7", "the noisy sample")
+			assert.NotRegexp(t, `\b(2\.6|0\.4)\b`, tt.output, "the ratio 7.77/3 or 3/7.77")
+			assert.NotRegexp(t, `\b0\.0\b`, tt.output, "the slope between two noisy samples")
+		})
 	}
 }
 
@@ -216,15 +232,19 @@ func TestMarkdownIsShortAndLeavesTheNamesToTheTables(t *testing.T) {
 
 	assert.LessOrEqual(t, strings.Count(short, "\n"), maxLines, "number of lines in:\n%s", short)
 	assertContainsAll(t, short, "timeline.svg", "tables.md", "make odds", "make properties")
-	for _, c := range r.Cells {
-		about, _ := grid{world: c.World}.describe(c.Fault)
-		for name, about := range map[string]string{c.Fault: about, c.Scheme: r.about(c.Scheme)} {
-			require.NotEmpty(t, about, "the description of %s", name)
-			require.Contains(t, tables, strings.ToLower(about), "the tables must explain %s", name)
-			if strings.Contains(name, "-") { // other names can be ordinary words
-				require.NotContains(t, short, name)
-			}
+
+	requireOnlyInTables := func(name, description string) {
+		t.Helper()
+		require.NotEmpty(t, description, "the description of %s", name)
+		require.Contains(t, tables, strings.ToLower(description), "the tables must explain %s", name)
+		if strings.Contains(name, "-") { // other names can be ordinary words
+			require.NotContains(t, short, name)
 		}
+	}
+	for _, c := range r.Cells {
+		aboutFault, _ := grid{world: c.World}.describe(c.Fault)
+		requireOnlyInTables(c.Fault, aboutFault)
+		requireOnlyInTables(c.Scheme, r.about(c.Scheme))
 	}
 }
 
@@ -238,7 +258,8 @@ func TestPageKeepsTheAnchorOfEachRun(t *testing.T) {
 	anchors := []string{"try", "claims", "five", "advice", "cost", "live", "sim", "locks", "run"}
 	for _, c := range r.Cells {
 		row := c.World + "-" + c.Fault
-		anchors = append(anchors, row, row+"-"+c.Scheme+"-"+strings.ReplaceAll(string(c.Guard), "+", "-"))
+		cell := row + "-" + c.Scheme + "-" + strings.ReplaceAll(string(c.Guard), "+", "-")
+		anchors = append(anchors, row, cell)
 	}
 	for _, anchor := range anchors {
 		assert.Equal(t, 1, strings.Count(string(page), ` id="`+anchor+`"`), "elements with the ID %s", anchor)
@@ -247,13 +268,17 @@ func TestPageKeepsTheAnchorOfEachRun(t *testing.T) {
 
 func TestHTMLAcceptsEmptyResults(t *testing.T) {
 	full, _ := largestRun()
-	for name, r := range map[string]Results{
-		"nothing":           {},
-		"only cells":        {Cells: full.Cells},
-		"only measurements": {Measures: full.Measures},
-	} {
-		t.Run(name, func(t *testing.T) {
-			page := savedHTML(t, r)
+	tests := []struct {
+		name    string
+		results Results
+	}{
+		{name: "nothing"},
+		{name: "only cells", results: Results{Cells: full.Cells}},
+		{name: "only measurements", results: Results{Measures: full.Measures}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			page := savedHTML(t, tt.results)
 
 			assert.Contains(t, page, "<h1>")
 			assert.True(t, strings.HasSuffix(page, "</html>\n"), "the page must be complete")

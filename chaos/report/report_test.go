@@ -32,10 +32,10 @@ func newCell(expected, verdict chaos.Outcome) Cell {
 }
 
 func TestExitReturnsTheWorstStatus(t *testing.T) {
-	asExpected := newCell(chaos.Breaks, chaos.Breaks)
-	unexpectedBreak := newCell(chaos.Holds, chaos.Breaks)
-	missingBreak := newCell(chaos.Breaks, chaos.Holds)
-	inconclusive := newCell(chaos.Breaks, chaos.Inconclusive)
+	asExpected := Cell{Expected: chaos.Breaks, Verdict: chaos.Breaks}
+	unexpectedBreak := Cell{Expected: chaos.Holds, Verdict: chaos.Breaks}
+	missingBreak := Cell{Expected: chaos.Breaks, Verdict: chaos.Holds}
+	inconclusive := Cell{Expected: chaos.Breaks, Verdict: chaos.Inconclusive}
 
 	tests := []struct {
 		name  string
@@ -110,48 +110,58 @@ func TestLoadReportsAMissingFile(t *testing.T) {
 
 func TestSummaryListsFailures(t *testing.T) {
 	tests := []struct {
+		name string
 		cell Cell
 		want string
 	}{
 		{
+			name: "corruptions hide repeated values",
 			cell: Cell{Verdict: chaos.Breaks, Overlaps: 1, Corruptions: 2, Repeated: 2},
 			want: "breaks (1 overlap, 2 corrupted)",
 		},
 		{
+			name: "repeated values in a stock",
 			cell: Cell{Verdict: chaos.Breaks, Workload: string(chaos.Stock), Repeated: 2},
 			want: "breaks (items sold twice)",
 		},
 		{
+			name: "repeated values in a counter",
 			cell: Cell{Verdict: chaos.Breaks, Workload: string(chaos.Counter), Repeated: 2},
 			want: "breaks (2 written twice)",
 		},
 		{
+			name: "refusals and other failures",
 			cell: Cell{Verdict: chaos.Breaks, Refusals: 1, Others: "1 gave up waiting"},
 			want: "breaks (1 refused, 1 gave up waiting)",
 		},
 		{
+			name: "no failures",
 			cell: Cell{Verdict: chaos.Holds},
 			want: "holds",
 		},
 	}
 	for _, tt := range tests {
-		t.Run(tt.want, func(t *testing.T) {
-			tt.cell.Expected = tt.cell.Verdict
+		t.Run(tt.name, func(t *testing.T) {
+			cell := tt.cell
+			cell.Expected = cell.Verdict // otherwise the summary also names the expected outcome
 
-			assert.Equal(t, tt.want, tt.cell.summary())
+			assert.Equal(t, tt.want, cell.summary())
 		})
 	}
 }
 
+// Each shard of a search has its own result for the same cell, and Add merges them into one.
 func TestAddKeepsTheBreakWithTheFewestFaults(t *testing.T) {
-	held := newCell(chaos.Breaks, chaos.Holds)
-	three := newCell(chaos.Breaks, chaos.Breaks)
-	three.Faults, three.Replay = 3, "three"
-	one := newCell(chaos.Breaks, chaos.Breaks)
-	one.Faults, one.Replay = 1, "one"
+	const expected = chaos.Breaks
+	held := newCell(expected, chaos.Holds)
+	threeFaults := newCell(expected, chaos.Breaks)
+	threeFaults.Faults, threeFaults.Replay = 3, "three"
+	oneFault := newCell(expected, chaos.Breaks)
+	oneFault.Faults, oneFault.Replay = 1, "one"
+	shards := []Cell{held, threeFaults, oneFault, threeFaults} // the best break is neither first nor last
 
 	var merged Results
-	for _, c := range []Cell{held, three, one, three} {
+	for _, c := range shards {
 		merged.Add(Results{Cells: []Cell{c}})
 	}
 

@@ -36,13 +36,15 @@ func TestTerminalSummarizesASingleScenarioByGuard(t *testing.T) {
 	assert.Equal(t, want, ending, "full output:\n%s", got)
 }
 
+// An outage scenario also holds if the lock is rightly refused, so the verdict alone would hide that
+// locking stopped.
 func TestTerminalReportsWhetherLockingStoppedInAnOutage(t *testing.T) {
 	const stopped = "stayed safe, but locking stopped while the server was down."
 	tests := []struct{ scenario, scheme, want string }{
 		{scenario: "server-down", scheme: "redlock", want: "stayed safe and available."},
 		{scenario: "server-down", scheme: "redlock-one", want: stopped},
-		{scenario: "server-down", scheme: "redlock/2", want: stopped},
-		{scenario: "server-down", scheme: "mine", want: "stayed safe."},
+		{scenario: "server-down", scheme: "redlock/2", want: stopped},   // a quorum needs both masters
+		{scenario: "server-down", scheme: "mine", want: "stayed safe."}, // its number of masters is unknown
 		{scenario: "minority-down", scheme: "redlock", want: "stayed safe and available."},
 		{scenario: "majority-down", scheme: "redlock", want: "stayed safe, but locking stopped during the outage."},
 		{scenario: "majority-hangs", scheme: "redlock", want: "stayed safe, but locking stopped during the outage."},

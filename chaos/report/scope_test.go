@@ -16,18 +16,24 @@ import (
 // A run can be limited or interrupted. These tests generate such runs, and check that the reports
 // claim nothing that the remaining cells do not support.
 
-// randomRun returns a random part of a run, with random verdicts.
+// randomNonEmptySubset returns some of the names, and all of them at least a third of the time.
+func randomNonEmptySubset(random *rand.Rand, names []string) []string {
+	chanceToStay := 1.5 * random.Float64()
+	alwaysStays := names[random.IntN(len(names))]
+	return slices.DeleteFunc(names, func(name string) bool {
+		return name != alwaysStays && random.Float64() > chanceToStay
+	})
+}
+
+// randomRun returns a random part of a run, with random verdicts. The lock "mine" stands for a
+// user's own lock.
 func randomRun(seed uint64) (r Results) {
 	random := rand.New(rand.NewPCG(seed, 0))
-	// subset returns a random subset that is never empty, and is complete at least a third of the time.
-	subset := func(all ...string) []string {
-		share := 1.5 * random.Float64()
-		keep := all[random.IntN(len(all))]
-		return slices.DeleteFunc(all, func(name string) bool { return name != keep && random.Float64() > share })
-	}
+	subset := func(all ...string) []string { return randomNonEmptySubset(random, all) }
 
 	locks := subset(noLock, "setnx", plainLock, oneMaster, fiveMasters, "redlock-slots", "mine")
 	guards := subset("no-guard", "writes", "reads+writes", "cas")
+	// The conclusive verdicts are listed twice, which makes each twice as likely as "inconclusive".
 	verdicts := subset("holds", "holds", "breaks", "breaks", "inconclusive")
 	faults := map[string][]string{
 		Live: subset("gc-pause", "gc-pause/redis", "oversell", "setnx-crash", "fourth-holder", "late-writer"),
@@ -85,6 +91,7 @@ func hasCell(r Results, p cellPattern) bool {
 }
 
 // justifies reports whether r's cells justify the word that the matrix shows for c's fault and scheme.
+// The word answers the question "Which guard does this lock need?", so "nothing" is the best result.
 func justifies(r Results, c Cell, word string) bool {
 	has := func(p cellPattern) bool {
 		p.fault, p.scheme = c.Fault, c.Scheme
@@ -131,17 +138,31 @@ func TestMatrixClaimsOnlyWhatRan(t *testing.T) {
 			require.True(t, justifies(r, c, word), "seed %d: %q for %+v", seed, word, g.at(c.Fault, c.Scheme))
 		}
 
-		// The same goes for the summary of a user's own lock.
-		count, needed := grids[Live].worst("mine")
+		// The summary of a user's own lock may say that it needs nothing only if it held without a guard.
+		unguarded, needed := grids[Live].worst("mine")
 		if strings.HasPrefix(needed, "nothing") {
-			require.Zero(t, count.broke, "seed %d: a lock that broke needs a guard", seed)
+			require.Zero(t, unguarded.broke, "seed %d: a lock that broke needs a guard", seed)
 			heldAlone := cellPattern{scheme: "mine", guard: chaos.NoGuard, verdict: chaos.Holds}
 			require.True(t, hasCell(r, heldAlone), "seed %d: the lock never held without a guard", seed)
 		}
 	}
 }
 
+// textOfEveryOutput joins r's answer, its advice, and its report in each format.
+func textOfEveryOutput(t *testing.T, r Results) string {
+	t.Helper()
+	return sentences(
+		sentences(r.answer()...),
+		fmt.Sprint(r.advice()),
+		render(t, r.Terminal),
+		render(t, r.Markdown),
+		render(t, r.Tables),
+		pageBody(t, r, nil),
+	)
+}
+
 func TestOutputsClaimOnlyWhatRan(t *testing.T) {
+	// A report may use one of these phrases only if the run has a cell for each of its patterns.
 	evidenceByPhrase := map[string][]cellPattern{
 		"the lock was enough": {
 			{guard: chaos.NoGuard, verdict: chaos.Holds},
@@ -188,8 +209,7 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range uint64(150) {
 		r := randomRun(seed)
-		text := sentences(sentences(r.answer()...), fmt.Sprint(r.advice()),
-			render(t, r.Terminal), render(t, r.Markdown), render(t, r.Tables), pageBody(t, r, nil))
+		text := textOfEveryOutput(t, r)
 
 		for phrase, patterns := range evidenceByPhrase {
 			if !strings.Contains(text, phrase) {

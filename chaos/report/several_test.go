@@ -43,8 +43,8 @@ func TestOutputsBlameATokenOnlyIfThePlanShowsIt(t *testing.T) {
 		wantBlamed bool
 	}{
 		{name: "master D loses its data", plan: withoutFaults + " 4@1:amnesia,D", wantBlamed: true},
-		{name: "no fault", plan: withoutFaults},
-		{name: "no plan"},
+		{name: "no fault", plan: withoutFaults, wantBlamed: false},
+		{name: "no plan", wantBlamed: false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -13,6 +13,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
+// A timeline has a row for each event, and columns for the clients (1, 2, ...) and masters (A, B,
+// ...). In the fixture unfencedPause, client 1 pauses past its lease, and then overwrites client 2's
+// update. In fencedPause, a guard refuses that write.
+
 // describeColumn describes the bars or bands in each row of a timeline's column, such as "lease",
 // "lease begins", or "" for an empty row.
 func describeColumn(l timeline, name string, segmentsOf func(timelineCell) []segment) (rows []string) {
@@ -68,7 +72,9 @@ func TestTimelineEndsTheBarWhenTheHolderLeaves(t *testing.T) {
 		{At: 90 * ms, Actor: "2", Kind: chaos.Asked},
 	}
 
-	assert.Equal(t, []string{"lease begins", "lease ends", ""}, describeColumn(newTimeline(h), "1", barsOf))
+	picture := newTimeline(h)
+
+	assert.Equal(t, []string{"lease begins", "lease ends", ""}, describeColumn(picture, "1", barsOf))
 }
 
 func TestTimelineShowsHowLongFaultsLast(t *testing.T) {
@@ -129,7 +135,9 @@ func TestTimelineShowsHowLongFaultsLast(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			assert.Equal(t, tt.want, describeColumn(newTimeline(tt.history), tt.column, bandsOf))
+			picture := newTimeline(tt.history)
+
+			assert.Equal(t, tt.want, describeColumn(picture, tt.column, bandsOf))
 		})
 	}
 }
@@ -139,7 +147,7 @@ func TestTimelineMarksFailures(t *testing.T) {
 		{Actor: "1", Kind: chaos.Acquired},
 		{Actor: "1", Kind: chaos.Died},
 		{Actor: "2", Kind: chaos.Acquired},
-		{Actor: "2", Kind: chaos.Acquired},
+		{Actor: "2", Kind: chaos.Acquired}, // a client does not overlap with itself
 		{Actor: "2", Kind: chaos.Left},
 		{Actor: "3", Kind: chaos.Acquired},
 	}
@@ -178,6 +186,7 @@ func countRows(l timeline, part string) (n int) {
 	return n
 }
 
+// A long timeline omits its middle, which is where longHistory has its only lost update.
 func TestTimelineKeepsALostUpdateWhenItOmitsEvents(t *testing.T) {
 	picture := newTimeline(longHistory())
 
@@ -190,7 +199,8 @@ func TestTimelineKeepsALostUpdateWhenItOmitsEvents(t *testing.T) {
 	assert.Contains(t, badges, badge{Class: "damage", Text: "lost update"})
 }
 
-// Stories are loaded from files, which another version of the harness may have written.
+// Stories are loaded from files, which another version of the harness may have written. No sequence of
+// three malformed events may cause a panic or lose a row.
 func TestTimelineAcceptsAnyHistory(t *testing.T) {
 	strange := []chaos.Event{
 		{},
@@ -204,10 +214,10 @@ func TestTimelineAcceptsAnyHistory(t *testing.T) {
 		{Actor: "\xff", Kind: chaos.Began},
 	}
 
-	for i := range strange {
-		for j := range strange {
-			for k := range strange {
-				h := chaos.History{strange[i], strange[j], strange[k]}
+	for _, first := range strange {
+		for _, second := range strange {
+			for _, third := range strange {
+				h := chaos.History{first, second, third}
 				require.GreaterOrEqual(t, len(newTimeline(h).Rows), len(h), "rows for the history:\n%v", h)
 			}
 		}
@@ -216,6 +226,8 @@ func TestTimelineAcceptsAnyHistory(t *testing.T) {
 	assert.Empty(t, newTimeline(nil).Rows)
 }
 
+// The timeline adds a row of its own when a lease expires, but must not if the history already has
+// one.
 func TestTimelineShowsALeaseExpiryOnce(t *testing.T) {
 	granted := chaos.Event{At: 1 * ms, Actor: "1", Kind: chaos.Acquired, Until: 50 * ms}
 	died := chaos.Event{At: 9 * ms, Actor: "1", Kind: chaos.Died}
