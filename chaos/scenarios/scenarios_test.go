@@ -19,6 +19,10 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// A scenario is a script of client steps and faults. It runs with a scheme, which is a lock
+// implementation, and a guard, which is the check that the protected resource makes. Each combination
+// of the three is a cell. Clients are numbered from 1, and masters are named from A.
+
 // forEachCell runs a subtest for every scenario, with each of its schemes and guards.
 func forEachCell(t *testing.T, test func(*testing.T, chaos.Scenario, chaos.Scheme, chaos.Guard)) {
 	for _, scenario := range scenarios.All() {
@@ -84,6 +88,7 @@ func TestScenariosDescribeEachBreak(t *testing.T) {
 	})
 }
 
+// Client 1 pauses past its lease, and tries to write after client 2 has taken over.
 func TestGCPauseRefusesOnlyTheLateClient(t *testing.T) {
 	history, verdict := mustRun(t, "gc-pause", "redlock", chaos.GuardReadsWrites)
 
@@ -120,6 +125,7 @@ func TestMailIsSentOnceWithoutAPause(t *testing.T) {
 	assert.Equal(t, 2, firstEvent(t, history, "2", chaos.Mailed).Value, "client 2 must send the next email")
 }
 
+// Client 1 pauses in the middle of its release, and resumes after client 2 has acquired the lock.
 func TestSplitReleaseReportsWhatHappensToTheOtherClientsKey(t *testing.T) {
 	const deleted, intact = "DELETES CLIENT 2'S KEY", "client 2's key intact"
 	tests := []struct {
@@ -140,6 +146,8 @@ func TestSplitReleaseReportsWhatHappensToTheOtherClientsKey(t *testing.T) {
 	}
 }
 
+// In cas-token, GuardMark refuses client 2 although it holds the lock. Without a guard, nothing is
+// refused.
 func TestCASTokenReportsARefusedHolderOnlyIfThereIsOne(t *testing.T) {
 	guarded, _ := mustRun(t, "cas-token", "redlock", chaos.GuardMark)
 	unguarded, _ := mustRun(t, "cas-token", "redlock", chaos.NoGuard)
@@ -148,7 +156,8 @@ func TestCASTokenReportsARefusedHolderOnlyIfThereIsOne(t *testing.T) {
 	assert.NotContains(t, unguarded.String(), "REFUSED THE RIGHTFUL HOLDER")
 }
 
-// Both semaphores are meant to admit three holders.
+// Both semaphores are meant to admit three holders. Five clients race, each close to a different
+// majority. If every master simply admits its first three clients, all five get a majority.
 func TestFourthHolderNeedsNoFault(t *testing.T) {
 	tests := []struct {
 		scheme      string
@@ -202,7 +211,7 @@ func TestGuardMarkMayRefuseTheHolder(t *testing.T) {
 			assert.Zero(t, verdict.LostUpdates, "history:\n%v", history)
 			write := firstEvent(t, history, "2", chaos.Wrote)
 			refusal := firstEvent(t, history, "2", chaos.Refused)
-			assert.GreaterOrEqual(t, refusal.At, write.At, "history:\n%v", history)
+			assert.GreaterOrEqual(t, refusal.At, write.At, "the holder must write before it is displaced:\n%v", history)
 		})
 	}
 }
@@ -219,6 +228,8 @@ func TestLockOfADeadClientIsFreeAfterItsLease(t *testing.T) {
 	assert.LessOrEqual(t, nextGrant.At-death.At, lease+retryMargin, "history:\n%v", history)
 }
 
+// Client 1 is partitioned from all masters. It leaves the critical section when its lock signals the
+// loss, so the event Left gives the time of the signal.
 func TestWatchdogSignalsTheLossBeforeAnotherClientAcquires(t *testing.T) {
 	history, _ := mustRun(t, "watchdog-cut", "redlock-watchdog", chaos.NoGuard)
 
@@ -227,6 +238,8 @@ func TestWatchdogSignalsTheLossBeforeAnotherClientAcquires(t *testing.T) {
 	assert.Less(t, left.At, nextGrant.At, "history:\n%v", history)
 }
 
+// A paused client cannot notice the loss, but must do so within a millisecond of resuming. The event
+// Left gives the time of the signal.
 func TestWatchdogSignalsTheLossAfterAPause(t *testing.T) {
 	tests := []struct {
 		scenario string
@@ -239,7 +252,7 @@ func TestWatchdogSignalsTheLossAfterAPause(t *testing.T) {
 		t.Run(tt.scenario, func(t *testing.T) {
 			history, _ := mustRun(t, tt.scenario, tt.scheme, chaos.NoGuard)
 
-			resumed := firstEvent(t, history, "1", chaos.Ended)
+			resumed := firstEvent(t, history, "1", chaos.Ended) // the end of the pause
 			left := firstEvent(t, history, "1", chaos.Left)
 			assert.GreaterOrEqual(t, left.At, resumed.At, "history:\n%v", history)
 			assert.LessOrEqual(t, left.At, resumed.At+time.Millisecond, "history:\n%v", history)
@@ -247,6 +260,8 @@ func TestWatchdogSignalsTheLossAfterAPause(t *testing.T) {
 	}
 }
 
+// Four clients sell from one stock, and one of them pauses past its lease. Verdict.Repeated counts the
+// items that are sold twice.
 func TestOversellIsReducedByALockAndPreventedByAGuard(t *testing.T) {
 	scenario := scenarioNamed(t, "oversell")
 	distributedLocks := []string{"single", "redlock-one", "redlock"}
@@ -262,7 +277,7 @@ func TestOversellIsReducedByALockAndPreventedByAGuard(t *testing.T) {
 				oversoldUnguarded[scheme] = verdict.Repeated
 			case guard == chaos.GuardCAS, slices.Contains(distributedLocks, scheme):
 				assert.Zero(t, verdict.Repeated, "%s, guard %s", scheme, guard)
-			default: // fencing does not help without tokens
+			default: // no-lock and local-mutex have no tokens, so fencing does not help
 				assert.Positive(t, verdict.Repeated, "%s, guard %s", scheme, guard)
 			}
 		}
@@ -295,6 +310,7 @@ func TestUnguardedBreaksHaveAnOverlapAndALostUpdate(t *testing.T) {
 	})
 }
 
+// Only three events describe a fault: its beginning, its end, and the death of a client.
 func TestFaultsHaveAKind(t *testing.T) {
 	kinds := []chaos.FaultKind{
 		chaos.FaultKill, chaos.FaultPause, chaos.FaultPartition,
@@ -394,8 +410,9 @@ func TestFailedStepMakesARunInconclusive(t *testing.T) {
 	}
 }
 
-// The holder reaches a quorum without master A, as it can on a busy machine. The clock jumps then
-// prolong only two keys, so client 2 may get the lock.
+// The scenario sets back the clocks of masters A, B and C, and expects their keys to outlast the
+// lease. Here the holder reaches a quorum without A, as it can on a busy machine. The jumps would
+// prolong only two keys, so a grant to client 2 would not be the lock's fault.
 func TestClockBackBlamesNoLockWhoseKeyIsLate(t *testing.T) {
 	scenario := scenarioNamed(t, "clock-back")
 	original := scenario.Play
@@ -413,21 +430,22 @@ func TestClockBackBlamesNoLockWhoseKeyIsLate(t *testing.T) {
 // If a script expects a refusal, a grant is a break under every guard, and not just a failed step.
 func TestGrantOfAHeldLockBreaksARun(t *testing.T) {
 	grantsAll := schemeNamed(t, "no-lock")
-	grantsAll.Masters = 5
+	grantsAll.Masters = 5 // for the scripts to inject faults into
 	scripts := map[string]func(*chaos.Script){
 		"held": func(s *chaos.Script) {
 			s.Client(1).Acquire()
 			s.Client(2).ExpectHeld()
-			s.Client(2).Acquire()
+			s.Client(2).Acquire() // must be skipped
 		},
 		"no quorum": func(s *chaos.Script) {
 			s.Client(1).Acquire()
 			s.Client(2).Partition(s.Majority()...)
 			s.Client(2).ExpectNoQuorum()
-			s.Client(2).Acquire()
+			s.Client(2).Acquire() // must be skipped
 		},
 	}
-	for _, name := range []string{"minority-down", "partition-asymmetric", "commit-before-release", "crash-rejoin"} {
+	expectARefusal := []string{"minority-down", "partition-asymmetric", "commit-before-release", "crash-rejoin"}
+	for _, name := range expectARefusal {
 		scripts[name] = scenarioNamed(t, name).Play
 	}
 

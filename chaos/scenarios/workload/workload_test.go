@@ -14,7 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// fake is a host, a lock without rivals, and a resource that refuses the first write.
+// fake is everything that a Client depends on: a host, a lock, and a resource. The lock is granted
+// unless acquireErr is set, and the resource refuses only the first write.
 type fake struct {
 	chaos.Hold
 	clock      clock.Clock
@@ -66,7 +67,8 @@ func TestRunGivesUpAfterMaxWaitLeases(t *testing.T) {
 		_, err := client.Run(t.Context(), chaos.Counter, rounds)
 
 		assert.ErrorIs(t, err, ErrGaveUp)
-		assert.Equal(t, chaos.MaxWait*client.TTL, time.Since(start).Truncate(time.Second))
+		leasesWaited := int(time.Since(start) / client.TTL)
+		assert.Equal(t, chaos.MaxWait, leasesWaited)
 	})
 }
 
