@@ -102,7 +102,8 @@ func (m *masters) value(master int) string {
 	return value
 }
 
-// A setup is a scheme with its masters. Time passes only when the test advances the clock.
+// A setup is a scheme, which is a lock implementation, with its masters. Time passes only when the
+// test advances the clock.
 type setup struct {
 	t       *testing.T
 	scheme  chaos.Scheme
@@ -129,6 +130,10 @@ func (s *setup) newClient() chaos.Locker { return s.newClientWithClock(s.clock) 
 func (s *setup) newClientWithClock(c clock.Clock) chaos.Locker {
 	return s.newClientWithEnv(func(env *chaos.Env) { env.Clock = c })
 }
+
+// newPausedClient returns a client whose clock never advances, so that it neither extends its lease
+// in the background nor notices that it has expired.
+func (s *setup) newPausedClient() chaos.Locker { return s.newClientWithClock(newClock()) }
 
 // newClientWithEnv returns a client whose environment is modified by change.
 func (s *setup) newClientWithEnv(change func(*chaos.Env)) chaos.Locker {
@@ -178,4 +183,20 @@ func onFirst(master int, command string, do func() error) func(int, string) erro
 		done = true
 		return do()
 	}
+}
+
+// loseFirstRequest drops the first such command before it reaches the master.
+func (m *masters) loseFirstRequest(master int, command string) {
+	m.before = onFirst(master, command, func() error { return errLost })
+}
+
+// loseFirstReply lets the master execute the first such command, but drops its reply.
+func (m *masters) loseFirstReply(master int, command string) {
+	m.after = onFirst(master, command, func() error { return errLost })
+}
+
+// loseAllRequests makes every master unreachable until heal is called.
+func (m *masters) loseAllRequests() (heal func()) {
+	m.before = func(int, string) error { return errLost }
+	return func() { m.before = nil }
 }

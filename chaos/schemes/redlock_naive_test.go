@@ -12,6 +12,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// The naive Redlock client makes common mistakes on purpose, and these tests check that it keeps
+// making them. It has five masters, numbered 0 to 4, so a quorum is three.
+
 func TestNaiveRedlockAsksMastersInTurn(t *testing.T) {
 	s := newSetup(t, redlockNaive)
 	var asked []int
@@ -62,8 +65,9 @@ func TestNaiveRedlockLeavesKeysAfterLostReplies(t *testing.T) {
 		_, _, err := s.masters.Do(t.Context(), master, "SET", lock, "rival")
 		require.NoError(t, err)
 	}
-	s.masters.after = onFirst(2, "SET", func() error { return errLost })
+	s.masters.loseFirstReply(2, "SET")
 
+	// The client sees only the grants of masters 3 and 4, so it fails and releases those two.
 	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
 
 	assert.Equal(t, "rival", s.masters.value(0))
@@ -79,7 +83,7 @@ func TestNaiveRedlockLeavesKeysAfterLostReplies(t *testing.T) {
 func TestNaiveRedlockReportsAMissingQuorum(t *testing.T) {
 	s := newSetup(t, redlockNaive)
 	s.masters.before = func(master int, _ string) error {
-		if master > 1 {
+		if master > 1 { // leaves only masters 0 and 1 reachable
 			return errLost
 		}
 		return nil
@@ -100,11 +104,11 @@ func TestNaiveRedlockSkipsASilentMaster(t *testing.T) {
 
 	s.mustAcquire(c)
 
-	assert.Less(t, s.clock.Now().Since(start), ttl/2)
+	assert.Less(t, s.clock.Now().Since(start), replyTimeout, "the client must give up before the connection does")
 }
 
 // silentFirst wraps the masters so that the first one never replies. A command to that master
-// advances the clock until the client gives up.
+// advances the clock until the client gives up, or the connection times out after replyTimeout.
 type silentFirst struct{ *setup }
 
 func (p silentFirst) Do(ctx context.Context, master int, command ...string) (string, bool, error) {

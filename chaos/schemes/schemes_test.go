@@ -15,6 +15,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// Many schemes are flawed on purpose, so that the harness can show how they fail. The tests of those
+// schemes assert that the flaw is present.
+
 const year = 365 * 24 * time.Hour
 
 // onlyMaster is the index of the master of a lock on one Redis.
@@ -40,7 +43,8 @@ func expires(s chaos.Scheme) bool { return isDistributed(s) && s.Name != setnx.N
 
 // hasTokens reports whether the lock issues fencing tokens.
 func hasTokens(s chaos.Scheme) bool {
-	return strings.HasPrefix(s.Name, "single") || s.Validity != nil
+	usesPackageRedlock := s.Validity != nil
+	return usesPackageRedlock || strings.HasPrefix(s.Name, "single")
 }
 
 func TestSchemesAcquireAndRelease(t *testing.T) {
@@ -97,42 +101,44 @@ func TestExtendKeepsTheLock(t *testing.T) {
 
 func TestAcquireSucceedsOneLeaseAfterADeath(t *testing.T) {
 	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
-		s.mustAcquire(s.newClientWithClock(newClock())) // its clock never advances, as if it had died
+		s.mustAcquire(s.newPausedClient()) // never resumes, as if it had died
 		if !expires(s.scheme) {
-			return
+			return // the rest applies only to locks with a lease
 		}
 
 		s.clock.Advance(expiry)
 
-		s.assertReleases(s.mustAcquire(s.newClient()))
+		next := s.mustAcquire(s.newClient())
+		s.assertReleases(next)
 	})
 }
 
 func TestLostReleaseLetsTheLockExpire(t *testing.T) {
 	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
 		hold := s.mustAcquire(s.newClient())
-		s.masters.before = func(int, string) error { return errLost }
+		heal := s.masters.loseAllRequests()
 
 		err := hold.Release(t.Context())
-		s.masters.before = nil
+		heal()
 
 		if isDistributed(s.scheme) {
 			assert.Error(t, err, "the release reached no master")
 		}
 		if !expires(s.scheme) {
-			return
+			return // the rest applies only to locks with a lease
 		}
 
 		s.clock.Advance(expiry)
 
-		s.assertReleases(s.mustAcquire(s.newClient()))
+		next := s.mustAcquire(s.newClient())
+		s.assertReleases(next)
 	})
 }
 
 func TestAcquireNeedsRandomBytes(t *testing.T) {
 	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
 		if !isDistributed(s.scheme) {
-			return
+			return // a local mutex needs no random value to identify its holder
 		}
 		client := s.newClientWithEnv(func(env *chaos.Env) { env.Random = iotest.ErrReader(errLost) })
 
@@ -173,7 +179,7 @@ func TestSetnxStaysLockedAfterADeath(t *testing.T) {
 
 func TestSetnxStaysLockedAfterALostReply(t *testing.T) {
 	s := newSetup(t, setnx)
-	s.masters.after = onFirst(onlyMaster, "SETNX", func() error { return errLost })
+	s.masters.loseFirstReply(onlyMaster, "SETNX")
 	s.assertAcquireFails(s.newClient(), errLost)
 
 	s.clock.Advance(year)
@@ -183,7 +189,7 @@ func TestSetnxStaysLockedAfterALostReply(t *testing.T) {
 
 func TestSetnxExpireStaysLockedWithoutAnExpiry(t *testing.T) {
 	s := newSetup(t, setnxExpire)
-	s.masters.before = onFirst(onlyMaster, "PEXPIRE", func() error { return errLost })
+	s.masters.loseFirstRequest(onlyMaster, "PEXPIRE")
 	s.assertAcquireFails(s.newClient(), errLost)
 
 	s.clock.Advance(year)
@@ -195,7 +201,7 @@ func TestSetnxExpireStaysLockedWithoutAnExpiry(t *testing.T) {
 // result of client 1's release.
 func releaseAfterTakeover(s *setup) error {
 	s.t.Helper()
-	one := s.mustAcquire(s.newClientWithClock(newClock()))
+	one := s.mustAcquire(s.newPausedClient())
 	s.clock.Advance(expiry)
 	s.mustAcquire(s.newClient())
 	return one.Release(s.t.Context())
@@ -211,15 +217,20 @@ func TestBlindDelDeletesAnotherClientsLock(t *testing.T) {
 	s.mustAcquire(s.newClient()) // client 3 also gets the lock
 }
 
-func TestGetThenDelDeletesAnotherClientsLockAfterAPause(t *testing.T) {
-	s := newSetup(t, getThenDel)
-	one := s.mustAcquire(s.newClient())
-	s.masters.before = onFirst(onlyMaster, "DEL", func() error {
-		// Client 1 pauses after its GET, and client 2 takes over.
+// takeOverBefore pauses client 1 between its GET, which checks the owner, and the given command.
+// During the pause, its lease expires and client 2 acquires the lock.
+func takeOverBefore(s *setup, command string) {
+	s.masters.before = onFirst(onlyMaster, command, func() error {
 		s.clock.Advance(expiry)
 		s.mustAcquire(s.newClient())
 		return nil
 	})
+}
+
+func TestGetThenDelDeletesAnotherClientsLockAfterAPause(t *testing.T) {
+	s := newSetup(t, getThenDel)
+	one := s.mustAcquire(s.newClient())
+	takeOverBefore(s, "DEL")
 
 	s.assertReleases(one)
 
@@ -229,17 +240,12 @@ func TestGetThenDelDeletesAnotherClientsLockAfterAPause(t *testing.T) {
 func TestGetThenDelExtendsAnotherClientsLockAfterAPause(t *testing.T) {
 	s := newSetup(t, getThenDel)
 	one := s.mustAcquire(s.newClient())
-	s.masters.before = onFirst(onlyMaster, "PEXPIRE", func() error {
-		// Client 1 pauses after its GET, and client 2 takes over.
-		s.clock.Advance(expiry)
-		s.mustAcquire(s.newClient())
-		return nil
-	})
+	takeOverBefore(s, "PEXPIRE")
 
 	err := one.Extend(t.Context())
 
 	assert.NoError(t, err)
-	assert.Equal(t, ttl, one.Remaining())
+	assert.Equal(t, ttl, one.Remaining(), "client 1 must mistake client 2's lease for its own")
 }
 
 func TestGetThenDelChecksTheOwnerBeforeItReleases(t *testing.T) {
@@ -289,7 +295,7 @@ func TestFailoverRepeatsATokenOfSingle(t *testing.T) {
 
 func TestAcquireFailsIfTheMasterIsSilent(t *testing.T) {
 	s := newSetup(t, single)
-	s.masters.before = func(int, string) error { return errLost }
+	s.masters.loseAllRequests()
 
 	_, err := s.newClient().Acquire(t.Context(), lock)
 
@@ -300,7 +306,7 @@ func TestRemainingUsesTheClientsClock(t *testing.T) {
 	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
 		extendsItself := s.scheme.Name == singleWatchdog.Name || s.scheme.Name == redlockWatchdog.Name
 		if !expires(s.scheme) || extendsItself {
-			return
+			return // this lock never runs out of time
 		}
 		slowClock := clock.NewSkewed(s.clock)
 		require.NoError(t, slowClock.SetRate(0.5))
@@ -309,7 +315,7 @@ func TestRemainingUsesTheClientsClock(t *testing.T) {
 		s.clock.Advance(ttl)
 		assert.Positive(t, hold.Remaining(), "a client with a slow clock must overestimate its lease")
 
-		s.clock.Advance(2 * ttl)
+		s.clock.Advance(2 * ttl) // 1.5 leases in total on the slow clock
 		assert.Zero(t, hold.Remaining())
 	})
 }

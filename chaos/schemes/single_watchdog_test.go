@@ -17,34 +17,39 @@ import (
 // ticksPerLease is how often the watchdog extends the lock.
 const ticksPerLease = 3
 
-// countExtensions returns a counter of the extensions sent from now on. The nth extension is
-// dropped if fail(n) is true.
-func (s *setup) countExtensions(fail func(n int) bool) *int {
-	n := new(int)
-	s.masters.before = func(_ int, command string) error {
-		if command != transport.OpExtend.String() {
-			return nil
-		}
-		*n++
-		if fail(*n) {
-			return errLost
-		}
-		return nil
-	}
-	return n
+// An extensionCounter counts the extensions that clients send, including any that it drops.
+type extensionCounter struct {
+	sent           int
+	dropEveryOther bool // starting with the first
 }
 
-func neverFail(int) bool { return false }
+func (c *extensionCounter) beforeRequest(_ int, command string) error {
+	if command != transport.OpExtend.String() {
+		return nil
+	}
+	c.sent++
+	if c.dropEveryOther && c.sent%2 == 1 {
+		return errLost
+	}
+	return nil
+}
+
+// countExtensions counts the extensions sent from now on.
+func (s *setup) countExtensions() *extensionCounter {
+	c := new(extensionCounter)
+	s.masters.before = c.beforeRequest
+	return c
+}
 
 func TestWatchdogExtendsUntilRelease(t *testing.T) {
 	s := newSetup(t, singleWatchdog)
-	extensions := s.countExtensions(neverFail)
+	extensions := s.countExtensions()
 	timers := &timerCounter{Clock: s.clock}
 	hold := s.mustAcquire(s.newClientWithClock(timers))
 
 	s.clock.Advance(10 * ttl)
 
-	assert.Equal(t, 10*ticksPerLease, *extensions)
+	assert.Equal(t, 10*ticksPerLease, extensions.sent)
 	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
 
 	s.assertReleases(hold)
@@ -52,15 +57,17 @@ func TestWatchdogExtendsUntilRelease(t *testing.T) {
 	assert.Zero(t, timers.pending, "a tick is still scheduled")
 }
 
+// If every other extension is lost, one still arrives every two thirds of a lease, which keeps the
+// lock.
 func TestWatchdogRetriesAtTheNextTick(t *testing.T) {
 	s := newSetup(t, singleWatchdog)
-	failEveryOther := func(n int) bool { return n%2 == 1 }
-	extensions := s.countExtensions(failEveryOther)
+	extensions := s.countExtensions()
+	extensions.dropEveryOther = true
 	s.mustAcquire(s.newClient())
 
 	s.clock.Advance(10 * ttl)
 
-	assert.Equal(t, 10*ticksPerLease, *extensions)
+	assert.Equal(t, 10*ticksPerLease, extensions.sent)
 	s.assertAcquireFails(s.newClient(), redlock.ErrHeld)
 }
 
@@ -72,37 +79,41 @@ func TestSingleWatchdogSignalsNoLoss(t *testing.T) {
 	one := s.mustAcquire(s.newClientWithClock(clientClock))
 	s.clock.Advance(expiry) // client 1 is paused
 	two := s.mustAcquire(s.newClient())
-	extensions := s.countExtensions(neverFail)
+	extensions := s.countExtensions()
 
-	clientClock.Advance(2 * ttl / ticksPerLease) // client 1 and its watchdog resume
-	assert.Equal(t, 2, *extensions)
+	clientClock.Advance(2 * ttl / ticksPerLease) // client 1 and its watchdog resume for two ticks
+	assert.Equal(t, 2, extensions.sent)
 	assert.Positive(t, one.Remaining(), "client 1 must still consider its lock valid")
 	assert.Positive(t, two.Remaining())
 
 	clientClock.Advance(10 * ttl)
-	assert.Equal(t, 2+10*ticksPerLease, *extensions, "the watchdog must keep trying")
+	assert.Equal(t, 2+10*ticksPerLease, extensions.sent, "the watchdog must keep trying")
 
 	assert.ErrorIs(t, one.Release(t.Context()), redlock.ErrHeld)
 	s.assertReleases(two)
 }
 
+// A tick schedules the next one after its extension returns. It must not do so if Release was called
+// in the meantime.
 func TestReleaseDuringAnExtensionStopsTheWatchdog(t *testing.T) {
 	s := newSetup(t, singleWatchdog)
 	timers := &timerCounter{Clock: s.clock}
 	hold := s.mustAcquire(s.newClientWithClock(timers))
 	released := make(chan struct{})
-	s.masters.before = onFirst(onlyMaster, transport.OpExtend.String(), func() error {
+	startRelease := func() error {
 		go func() {
 			defer close(released)
 			s.assertReleases(hold)
 		}()
-		for s.clock.Waiters() == 0 { // the release waits behind the extension
+		// Hold back the extension until Release is waiting for it, which it does by sleeping on the clock.
+		for s.clock.Waiters() == 0 {
 			runtime.Gosched()
 		}
 		return nil
-	})
+	}
+	s.masters.before = onFirst(onlyMaster, transport.OpExtend.String(), startRelease)
 
-	s.clock.Advance(ttl / ticksPerLease)
+	s.clock.Advance(ttl / ticksPerLease) // runs the first tick
 	<-released
 
 	assert.Zero(t, timers.pending, "a tick is still scheduled")
@@ -148,6 +159,7 @@ func TestWatchdogRunsConcurrently(t *testing.T) {
 		const ticks = 6
 		for tick := range ticks {
 			time.Sleep(ttl / ticksPerLease) // wakes together with the watchdog
+			// Even if the test runs first, about two thirds of the lease remain.
 			assert.GreaterOrEqual(t, hold.Remaining(), ttl/2, "at tick %d", tick)
 			assert.NotEmpty(t, s.masters.value(onlyMaster), "at tick %d", tick)
 		}
@@ -156,7 +168,7 @@ func TestWatchdogRunsConcurrently(t *testing.T) {
 		s.assertReleases(hold)
 		time.Sleep(ttl)
 
-		assert.Equal(t, int32(ticks), extensions.Load())
+		assert.Equal(t, int32(ticks), extensions.Load(), "no extension may follow the release")
 		assert.Empty(t, s.masters.value(onlyMaster))
 	})
 }
