@@ -30,6 +30,7 @@ func TestSleepTakesLongerOnASlowClock(t *testing.T) {
 	}
 }
 
+// An overflow would put the end of the sleep in the past, so the sleep would end at once.
 func TestSleepOfAHugeDurationDoesNotOverflow(t *testing.T) {
 	tests := []struct {
 		name  string

@@ -12,8 +12,18 @@ import (
 
 const ms = time.Millisecond
 
+// jobsInOrder returns a source for Load.Jobs that yields the jobs, and then one that never starts.
+func jobsInOrder(jobs ...Job) func() Job {
+	jobs = append(jobs, Job{At: clock.Forever})
+	return func() Job {
+		next := jobs[0]
+		jobs = jobs[1:]
+		return next
+	}
+}
+
 // One client works for 10 s while another waits. The master loses power shortly after the grant, and
-// if it loses the grant too, both clients hold the lock.
+// if it loses the grant too, both clients hold the lock. An fsync takes 5 ms (FsyncTime).
 func TestPowerLossKeepsTheGrantOfAQuietMaster(t *testing.T) {
 	var r Runner
 	defer r.Close()
@@ -32,11 +42,6 @@ func TestPowerLossKeepsTheGrantOfAQuietMaster(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			jobs := []Job{{At: 0, Client: 0}, {At: time.Second, Client: 1}, {At: clock.Forever}}
-			nextJob := func() (next Job) {
-				next, jobs = jobs[0], jobs[1:]
-				return next
-			}
 			powerLoss := tt.fault
 			powerLoss.Kind = MasterDown
 			powerLoss.Amount = 100 * ms // the downtime
@@ -48,7 +53,7 @@ func TestPowerLossKeepsTheGrantOfAQuietMaster(t *testing.T) {
 				Work:      10 * time.Second,
 				RoundTrip: ms,
 				Watch:     time.Minute,
-				Jobs:      nextJob,
+				Jobs:      jobsInOrder(Job{At: 0, Client: 0}, Job{At: time.Second, Client: 1}),
 				Fault:     powerLoss,
 				At:        Moment{From: Grant, Offset: tt.afterGrant},
 			})

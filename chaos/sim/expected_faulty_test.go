@@ -22,8 +22,9 @@ func TestOneFaultStillBreaksFiveMasters(t *testing.T) {
 	assert.Positive(t, run.Verdict.Overlaps, "history:\n%v", run.History)
 }
 
-// This test covers semaphores and shared locks. The table of expected outcomes covers the exclusive
-// lock, as redlock-six.
+// Two quorums of five masters may share only one master, but two quorums of six share at least two, so
+// one faulty master does no harm. This test covers semaphores and shared locks. The table of expected
+// outcomes covers the exclusive lock, as redlock-six.
 func TestSixthMasterSurvivesTheFaultsThatBreakFive(t *testing.T) {
 	const schedules = 200
 	tests := []struct {

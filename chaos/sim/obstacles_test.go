@@ -132,12 +132,14 @@ func TestRunJudgesAFaultOfAnyLength(t *testing.T) {
 			scheme:        "setnx",
 			faults:        "1@1:hang,A,LONG",
 			want:          chaos.Breaks,
-			wantDeadlocks: 2,
+			wantDeadlocks: 2, // both clients give up
 		},
 	}
+	// A client waits 20 s (maxWait) for the lock, so the faults end just before that, or long after it.
+	durations := []string{"19.9s", "90s", "72h"}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			for _, duration := range []string{"19.9s", "90s", "72h"} {
+			for _, duration := range durations {
 				faults := strings.ReplaceAll(tt.faults, "LONG", duration)
 				for _, waits := range []string{"", "waits "} { // clients poll, or use the lock's own waiting
 					plan := tt.scheme + " any no-guard counter 2x1x200ms 138 " + waits + faults
@@ -153,6 +155,8 @@ func TestRunJudgesAFaultOfAnyLength(t *testing.T) {
 	}
 }
 
+// The simulation limits the length of a run. If it stops a run early, a failure might still have
+// followed, so the run is inconclusive unless it has already broken.
 func TestRunHoldsOnlyIfItFinishes(t *testing.T) {
 	tests := []struct {
 		name string
@@ -167,7 +171,7 @@ func TestRunHoldsOnlyIfItFinishes(t *testing.T) {
 		{
 			name: "a permanent partition",
 			plan: "single any no-guard counter 2x1 138 1@1:cut,A",
-			want: chaos.Holds,
+			want: chaos.Holds, // a client that cannot reach a quorum stops trying, so the run finishes
 		},
 		{
 			name: "work that outlasts the run",
@@ -206,7 +210,7 @@ func TestPlayIsInconclusiveIfTheScriptLeavesAWriteInFlight(t *testing.T) {
 		one := s.Client(1)
 		one.Acquire()
 		one.Read()
-		one.SendWrite()
+		one.SendWrite() // never delivered, so its effect is unknown
 	}}
 
 	history, verdict, err := Play(scenario, schemeNamed(t, "redlock"), chaos.NoGuard, nil)

@@ -26,14 +26,14 @@ func TestPlayReportsNoWrongOutcomeBecauseAClientIsSlow(t *testing.T) {
 		slowdowns := []slowdown{
 			{delay: scenario.TTL * 9 / 10}, // just within the lease
 			{delay: scenario.TTL * 3 / 2},  // past the lease
-			{roundTrip: timeout / 4},
-			{roundTrip: timeout * 3 / 4},
+			{roundTrip: timeout / 4},       // well within the master timeout
+			{roundTrip: timeout * 3 / 4},   // close to the master timeout
 		}
 		for name := range scenario.Expect {
 			for _, guard := range scenario.Guards(name) {
 				t.Run(fmt.Sprintf("%s/%s/%s", scenario.Name, name, guard), func(t *testing.T) {
 					for _, slow := range slowdowns {
-						slowDownEachCall(t, &r, scenario, schemeNamed(t, name), guard, slow)
+						assertNoSlowCallMisleads(t, &r, scenario, schemeNamed(t, name), guard, slow)
 					}
 				})
 			}
@@ -47,9 +47,9 @@ type slowdown struct {
 	roundTrip time.Duration // to the masters, from that call on
 }
 
-// slowDownEachCall runs a scenario once for each call of its clients, with the slowdown at that call.
-// Each run must have the expected outcome or be inconclusive.
-func slowDownEachCall(
+// assertNoSlowCallMisleads runs a scenario once for each call of its clients, with the slowdown at
+// that call. Each run must have the expected outcome or be inconclusive.
+func assertNoSlowCallMisleads(
 	t *testing.T, r *Runner, scenario chaos.Scenario, lock chaos.Scheme, guard chaos.Guard, slow slowdown,
 ) {
 	want := scenario.Expect[lock.Name][guard]
@@ -58,7 +58,8 @@ func slowDownEachCall(
 
 		history, verdict, err := b.play(b, nil)
 
-		if pastLastCall := b.calls < call; pastLastCall {
+		if b.calls < call {
+			// Every call has had its turn, so nothing was slow in this final run.
 			require.Equal(t, want, verdict.Outcome, "without a slowdown: %v\n%v", err, history)
 			return
 		}
@@ -72,8 +73,8 @@ type slowClientBackend struct {
 	*backend
 	t        *testing.T
 	slow     slowdown
-	slowCall int // counted over all clients
-	calls    int
+	slowCall int // the number of the call to slow down, starting at 1
+	calls    int // made so far by all clients
 }
 
 // beginCall counts a client's call, and applies the slowdown if it is the chosen one.
@@ -86,7 +87,8 @@ func (b *slowClientBackend) beginCall(c chaos.BackendClient) {
 	b.Wait(b.slow.delay)
 	if b.slow.roundTrip > 0 {
 		masters := strings.Split("ABCDEF", "")[:b.world.scheme.Masters]
-		_, err := c.Delay(b.slow.roundTrip/2, masters...)
+		oneWay := b.slow.roundTrip / 2
+		_, err := c.Delay(oneWay, masters...)
 		assert.NoError(b.t, err)
 	}
 }

@@ -29,17 +29,24 @@ func TestPlayReportsNoBreakBecauseAFaultIsSlow(t *testing.T) {
 	defer r.Close()
 
 	for _, scenario := range scenarios.All() {
+		delays := []time.Duration{
+			scenario.TTL / 3,      // three steps use up the lease
+			scenario.TTL * 9 / 10, // one step almost does
+			scenario.TTL * 3 / 2,  // one step outlasts it
+		}
 		for name, expected := range scenario.Expect {
 			if expected[chaos.NoGuard] != chaos.Holds {
-				continue
+				continue // only a lock that should hold can be blamed wrongly
 			}
-			for _, delay := range []time.Duration{scenario.TTL / 3, scenario.TTL * 9 / 10, scenario.TTL * 3 / 2} {
+			for _, delay := range delays {
 				t.Run(fmt.Sprintf("%s/%s/%v", scenario.Name, name, delay), func(t *testing.T) {
 					b := r.newBackend(scenario, schemeNamed(t, name), chaos.NoGuard)
 
 					history, verdict, _ := b.play(slowBackend{backend: b, delay: delay}, nil)
 
 					assert.NotEqual(t, chaos.Breaks, verdict.Outcome, "history:\n%v", history)
+
+					// leader-killed tests nothing unless the leader dies while client 1 holds the lock.
 					faultMissesTheLease := scenario.Name == "leader-killed" && delay > scenario.TTL
 					if faultMissesTheLease {
 						assert.Equal(t, chaos.Inconclusive, verdict.Outcome, "history:\n%v", history)

@@ -26,6 +26,7 @@ func assertSchedulesLeakNothing(t *testing.T, schedules int) {
 	cells := Cells(schemes.All(), Faults(), []chaos.Guard{chaos.GuardReadsWrites}, randomWorkloads)
 	workers := runtime.GOMAXPROCS(0)
 	runners := make([]Runner, workers)
+	// runSchedules runs the seeds in [from, to), which it deals out to the runners in turn.
 	runSchedules := func(from, to int) {
 		var group sync.WaitGroup
 		for w := range runners {
@@ -39,13 +40,13 @@ func assertSchedulesLeakNothing(t *testing.T, schedules int) {
 		group.Wait()
 	}
 
-	runSchedules(0, schedules/10)
+	runSchedules(0, schedules/10) // warms up the runners
 	early := liveHeapBytes()
 	runSchedules(schedules/10, schedules)
 	late := liveHeapBytes()
 
 	// A queue or pool that grew with each schedule would be many times as large by now.
-	const slack = 1 << 20
+	const slack = 1 << 20 // 1 MiB
 	t.Logf("heap: %d kB after a tenth of the schedules, and %d kB at the end", early>>10, late>>10)
 	assert.LessOrEqual(t, late, 2*early+slack, "the heap keeps growing")
 

@@ -40,6 +40,7 @@ func plans(s chaos.Scheme, guard chaos.Guard) *rapid.Generator[Plan] {
 			Seed:     rapid.Uint64Range(0, 1000).Draw(t, "seed"),
 		}
 
+		// Add up to four random faults, each at a random step of a random client.
 		for i := range rapid.IntRange(0, 4).Draw(t, "faults") {
 			kind := rapid.SampledFrom(injections).Draw(t, fmt.Sprintf("fault %d", i))
 			f := Injection{
@@ -59,8 +60,9 @@ func plans(s chaos.Scheme, guard chaos.Guard) *rapid.Generator[Plan] {
 	})
 }
 
-// The generated amounts are all positive, so no clock jumps back. Together with data loss, that
-// could repeat a token: see lostMemoryAndClock.
+// Fencing of reads and writes must protect the data, whichever faults are combined. The one exception
+// is a clock that jumps back, which together with data loss could repeat a token (see
+// lostMemoryAndClock). The generated amounts are all positive, so that does not happen here.
 func TestReadWriteGuardHoldsUnderAnyFaults(t *testing.T) {
 	s := schemeNamed(t, "redlock")
 	var r Runner
@@ -81,6 +83,8 @@ func TestReadWriteGuardHoldsUnderAnyFaults(t *testing.T) {
 // The search must confirm the table of expected outcomes. Shrinking a failing plan takes most of
 // the time, so only TestFullSearchConfirmsWhatIsExpected does that.
 func TestSearchConfirmsWhatIsExpected(t *testing.T) {
+	// A search for a break stops at the first one, so its limit can be generous. A cell that holds always
+	// uses up its limit.
 	const schedulesToBreak, schedulesToHold = 4000, 12
 
 	var notBreaking []Cell

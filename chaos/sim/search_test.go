@@ -14,6 +14,9 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// A cell combines a lock (its scheme), a fault and a guard. From a cell and a seed, Draw generates a
+// plan, which fully determines one simulated run, or schedule. A search tries many seeds.
+
 // randomWorkloads makes Cells choose a workload for each schedule.
 const randomWorkloads chaos.Workload = ""
 
@@ -111,6 +114,7 @@ func TestParsePlanRoundTripsGeneratedPlans(t *testing.T) {
 }
 
 func TestParsePlanRefusesInvalidPlans(t *testing.T) {
+	// The valid plan has two clients, one round each, and seed 5. See mustParsePlan for the format.
 	const valid = "redlock client-pause none counter 2x1 5 "
 	tests := []struct {
 		name string
@@ -152,7 +156,8 @@ func TestParsePlanRefusesInvalidPlans(t *testing.T) {
 
 func TestSearchAllLeavesNoGoroutine(t *testing.T) {
 	before := runtime.NumGoroutine()
-	cells := Cells(schemes.All(), Faults()[:4], []chaos.Guard{chaos.GuardReadsWrites}, randomWorkloads)
+	aFewFaults := Faults()[:4]
+	cells := Cells(schemes.All(), aFewFaults, []chaos.Guard{chaos.GuardReadsWrites}, randomWorkloads)
 
 	searched := 0
 	for range SearchAll(t.Context(), cells, Budget{Schedules: 5}, new(Progress)) {
@@ -163,7 +168,9 @@ func TestSearchAllLeavesNoGoroutine(t *testing.T) {
 	testenv.NoMoreGoroutines(t, before)
 }
 
-// These cells are expected to break because of the readers' tokens, which must not hide other failures.
+// If a master loses data, a reader can get a smaller token than an earlier writer. The search
+// therefore expects these cells to break, and would not notice a worse failure. This test checks that
+// the wrong token does no other harm.
 func TestReadWriteGuardProtectsASharedLockIfMastersLoseData(t *testing.T) {
 	var runner Runner
 	defer runner.Close()
@@ -225,6 +232,8 @@ func describeRun(c Cell, plan Plan) string {
 	return b.String()
 }
 
+// Run always gets the five-master scheme here, so it must take the number of masters from the plan. A
+// restart keeps the master's data, so the lock must stay safe at every size.
 func TestRunSupportsOneToSevenMasters(t *testing.T) {
 	five := schemeNamed(t, "redlock")
 	for n := 1; n <= chaos.MaxMasters; n++ {

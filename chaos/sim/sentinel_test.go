@@ -41,24 +41,32 @@ func hasKey(m *master, key string) bool {
 	return found
 }
 
+// The only master fails at the start, so client 2's first grant shows when a replica took over. Client
+// 1 would not show that, because "isolate" leaves it connected to the old master.
 func TestSentinelsReplaceAMasterAfterDownAfter(t *testing.T) {
 	const backoff = 300 * time.Millisecond // until the client's next attempt
-	downAfterBySetting := map[string]time.Duration{
-		"sentinel":      defaultDownAfter,
-		"down-after=2s": 2 * time.Second,
+	locks := []string{"single", "redlock-one"}
+	faults := []string{"kill", "hang", "reboot", "isolate"}
+	tests := []struct {
+		setting   string
+		downAfter time.Duration
+	}{
+		{setting: "sentinel", downAfter: defaultDownAfter},
+		{setting: "down-after=2s", downAfter: 2 * time.Second},
 	}
-
-	for _, lock := range []string{"single", "redlock-one"} {
-		for _, fault := range []string{"kill", "hang", "reboot", "isolate"} {
-			for setting, downAfter := range downAfterBySetting {
-				t.Run(lock+"/"+fault+"/"+setting, func(t *testing.T) {
-					plan := fmt.Sprintf("%s any no-guard counter 2x1 0 waits %s 1@1ns:%s,A,1h", lock, setting, fault)
+	for _, tt := range tests {
+		earliest := tt.downAfter + MinElection
+		latest := tt.downAfter + MaxElection + backoff
+		for _, lock := range locks {
+			for _, fault := range faults {
+				t.Run(lock+"/"+fault+"/"+tt.setting, func(t *testing.T) {
+					plan := fmt.Sprintf("%s any no-guard counter 2x1 0 waits %s 1@1ns:%s,A,1h", lock, tt.setting, fault)
 					for seed := range uint64(5) {
 						history := runPlan(t, plan, seed).History
 
 						granted := firstGrant(t, history, "2")
-						require.GreaterOrEqual(t, granted, downAfter+MinElection, "history:\n%v", history)
-						require.LessOrEqual(t, granted, downAfter+MaxElection+backoff, "history:\n%v", history)
+						require.GreaterOrEqual(t, granted, earliest, "history:\n%v", history)
+						require.LessOrEqual(t, granted, latest, "history:\n%v", history)
 					}
 				})
 			}
@@ -86,7 +94,8 @@ func TestFailoverLosesOnlyTheWritesWithinTheReplicationLag(t *testing.T) {
 	scheduleAfter(w, 91*time.Millisecond, func() { m.do([]string{"SET", "late", "1"}) })
 	scheduleAfter(w, 100*time.Millisecond, m.kill)
 
-	w.kernel.run(time.Hour, func() bool { return w.masters[0] != m })
+	failedOver := func() bool { return w.masters[0] != m }
+	w.kernel.run(time.Hour, failedOver)
 
 	promoted := w.masters[0]
 	require.NotSame(t, m, promoted)
@@ -102,8 +111,10 @@ func restartEmptyAfter(t *testing.T, downtime time.Duration) (before, after *mas
 	before.do([]string{"SET", "key", "1"})
 
 	scheduleAfter(w, time.Second, func() { injectOnMaster(w, kills, before, downtime) })
+	// The kill is the first event. After it, run still processes the events that are pending, such as the
+	// restart.
 	killed := func() bool { return w.kernel.now > 0 }
-	w.kernel.run(time.Hour, killed) // also runs the events that are pending by then
+	w.kernel.run(time.Hour, killed)
 	return before, w.masters[0]
 }
 
@@ -121,8 +132,9 @@ func TestSentinelsReplaceAMasterThatRestartsTooLate(t *testing.T) {
 	assert.True(t, hasKey(after, "key"), "the promoted replica must have the key")
 }
 
-// The lease is shorter than the failover, so two clients can overlap only if the old master keeps
-// granting the lock.
+// Client 1 is isolated with the old master, and client 2 moves to the promoted replica. The lease is
+// shorter than the failover, so the two can overlap only if the old master keeps granting the lock.
+// Nine rounds of 350 ms keep client 1 busy beyond the failover.
 func TestIsolatedMasterGrantsUnlessItNeedsAReplica(t *testing.T) {
 	tests := []struct {
 		name        string
@@ -138,14 +150,22 @@ func TestIsolatedMasterGrantsUnlessItNeedsAReplica(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			plan := "single any no-guard counter 2x9x350ms 0 down-after=1s " + tt.settings + " 1@1ns:isolate,A,10s"
 
-			overlapped := false
-			for seed := uint64(0); seed < 10 && !overlapped; seed++ {
-				overlapped = runPlan(t, plan, seed).Verdict.Overlaps > 0
-			}
+			overlapped := overlapsWithAnyOfTenSeeds(t, plan)
 
 			assert.Equal(t, tt.wantOverlap, overlapped)
 		})
 	}
+}
+
+// overlapsWithAnyOfTenSeeds reports whether two clients hold the lock at once in any of ten runs.
+func overlapsWithAnyOfTenSeeds(t *testing.T, plan string) bool {
+	t.Helper()
+	for seed := range uint64(10) {
+		if runPlan(t, plan, seed).Verdict.Overlaps > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // Client 1 is isolated together with master A for 5 s.
@@ -180,6 +200,7 @@ func TestPlanWithInvalidSentinelSettingsIsRefused(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.lock+"/"+tt.setting, func(t *testing.T) {
+			// ParsePlan checks the setting itself, and Fits checks it against the lock.
 			plan, err := ParsePlan(tt.lock + " any no-guard counter 2x1 5 " + tt.setting)
 			if err == nil {
 				err = plan.Fits(schemeNamed(t, plan.Scheme))
@@ -190,7 +211,8 @@ func TestPlanWithInvalidSentinelSettingsIsRefused(t *testing.T) {
 	}
 }
 
-// Redis 7.0 with its default settings refuses writes for 5 to 7 s.
+// With min-replicas-to-write, Redis 7.0 refuses writes for 5 to 7 s after a restart. The test probes
+// the simulated master twice before that range, and once just after it.
 func TestRestartedMasterRefusesWritesUntilItsReplicasHaveACopy(t *testing.T) {
 	wantRefusal := map[time.Duration]bool{ // by time since the restart
 		2 * time.Second:         true,
@@ -213,7 +235,7 @@ func TestRestartedMasterRefusesWritesUntilItsReplicasHaveACopy(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			w := newSentinelWorld(t, chaos.Sentinel{MaxLag: 10 * time.Second})
+			w := newSentinelWorld(t, chaos.Sentinel{MaxLag: 10 * time.Second}) // turns on min-replicas-to-write
 			m := w.masters[0]
 
 			tt.restart(w, m)

@@ -38,14 +38,23 @@ func TestFaultsAffectSubscriptions(t *testing.T) {
 		wantSubscribed bool // as the master sees it when the fault begins
 		wantEvents     []string
 	}{
+		// A clock jump has no effect.
 		{fault: stepsMasterClock, wantSubscribed: true, wantEvents: []string{connected, first, halfway, second}},
+
+		// These faults delay the first message until they end.
 		{fault: pauses, wantSubscribed: true, wantEvents: []string{connected, halfway, first, second}},
 		{fault: stalls, wantSubscribed: true, wantEvents: []string{connected, halfway, first, second}},
 		{fault: delaysReply, wantSubscribed: true, wantEvents: []string{connected, halfway, first, second}},
+
+		// These lose the first message, but keep the connection.
 		{fault: losesReply, wantSubscribed: true, wantEvents: []string{connected, halfway, second}},
 		{fault: drops, wantSubscribed: true, wantEvents: []string{connected, halfway, second}},
+
+		// A dead client receives nothing. If it vanishes, its connection stays open on the master.
 		{fault: crashes, wantSubscribed: false, wantEvents: []string{connected, halfway}},
 		{fault: vanishes, wantSubscribed: true, wantEvents: []string{connected, halfway}},
+
+		// These close the connection. The client reconnects early, unless the master stays down to reboot.
 		{fault: restarts, wantSubscribed: false, wantEvents: []string{connected, connected, halfway, second}},
 		{fault: failsOver, wantSubscribed: false, wantEvents: []string{connected, connected, halfway, second}},
 		{fault: reboots, wantSubscribed: false, wantEvents: []string{connected, halfway, connected, second}},
@@ -59,7 +68,7 @@ func TestFaultsAffectSubscriptions(t *testing.T) {
 				client, m := w.newHost(1), w.masters[0]
 				sleep := func(d time.Duration) { w.kernel.sleep(t.Context(), d, nil) }
 				client.links[0].Subscribe(t.Context(), "channel", func(message string) {
-					events = append(events, cmp.Or(message, connected))
+					events = append(events, cmp.Or(message, connected)) // "" signals a new connection
 				})
 				sleep(time.Second)
 
@@ -68,7 +77,7 @@ func TestFaultsAffectSubscriptions(t *testing.T) {
 				sleep(time.Second)
 				events = append(events, halfway)
 
-				sleep(2*time.Second + maxSubscribePause)
+				sleep(2*time.Second + maxSubscribePause) // the fault ends, and the client can reconnect
 				m.publish("channel", second)
 			})
 
