@@ -62,10 +62,13 @@ func TestRunAllGivesAStoryTheCommandThatRepeatsIt(t *testing.T) {
 	assert.Equal(t, stories[0].Replay, cells[0].Replay)
 }
 
+// Runs of one CPU-bound scenario would stall each other, so startOrder takes every 20th run in turn.
+// It returns the indexes of the runs.
 func TestStartOrderMixesAllRunsUnlessTheirEventsArePrinted(t *testing.T) {
-	const n = 47 // more than two of startOrder's strides, and not a multiple of one
+	const n = 47 // two strides of 20, and a partial one
+	const withoutLease = n - 1
 	runs := make([]live.Run, n)
-	runs[n-1].Scheme.NoLease = true
+	runs[withoutLease].Scheme.NoLease = true
 	var inOrder []int
 	for i := range n {
 		inOrder = append(inOrder, i)
@@ -77,5 +80,5 @@ func TestStartOrderMixesAllRunsUnlessTheirEventsArePrinted(t *testing.T) {
 	assert.Equal(t, inOrder, verbose)
 	require.ElementsMatch(t, inOrder, quiet)
 	assert.NotEqual(t, inOrder, quiet)
-	assert.Equal(t, n-1, quiet[0], "a lock without a lease takes longest, so it must start first")
+	assert.Equal(t, withoutLease, quiet[0], "a lock without a lease takes longest, so it must start first")
 }

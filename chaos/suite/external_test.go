@@ -48,6 +48,7 @@ func TestParseLocksExplainsTheNameOfABuiltInLock(t *testing.T) {
 	}
 }
 
+// one-redis is an alias of a built-in lock, but a program of that name on the PATH takes precedence.
 func TestParseLocksAcceptsAProgramNamedLikeAnAlias(t *testing.T) {
 	folder := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(folder, "one-redis"), nil, 0o755))
@@ -58,11 +59,12 @@ func TestParseLocksAcceptsAProgramNamedLikeAnAlias(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// join adds an external lock to a scenario. A lock without tokens cannot use the fencing guards, and
-// a lock on another system, such as etcd, cannot run the scenarios that depend on Redis.
+// join adds an external lock to a scenario, with the guards of the built-in lock that it is like, here
+// Redlock. A lock without tokens cannot use the fencing guards, and a lock on another system, such as
+// etcd, cannot run the scenarios that depend on Redis.
 func TestJoinAddsOnlyGuardsThatALockCanUse(t *testing.T) {
 	onRedis := externalLock{like: onFiveMasters}
-	onOtherSystem := externalLock{like: onFiveMasters, clusters: new(cluster.Pool)}
+	onOtherSystem := externalLock{like: onFiveMasters, clusters: new(cluster.Pool)} // has its own servers
 	withTokens := onOtherSystem
 	withTokens.tokens = true
 
@@ -102,9 +104,10 @@ func TestJoinAddsOnlyGuardsThatALockCanUse(t *testing.T) {
 			if tt.hasRedlock {
 				scenario.Expect["redlock"] = chaos.GuardsHold()
 			}
-			tt.lock.Name = "mine"
+			lock := tt.lock
+			lock.Name = "mine"
 
-			guards := tt.lock.join(scenario).Guards("mine")
+			guards := lock.join(scenario).Guards("mine")
 
 			if tt.want == nil {
 				assert.Empty(t, guards)
@@ -128,5 +131,5 @@ func TestJoinAddsOtherSystemsToTheScenarioThatDefeatsWriteOnlyFencing(t *testing
 	joined := etcd.join(s)
 
 	assert.Equal(t, chaos.Guards(), joined.Guards("etcd"))
-	assert.True(t, joined.EndsLease)
+	assert.True(t, joined.EndsLease, "the scenario must declare that it needs a lease to expire")
 }

@@ -37,10 +37,10 @@ func TestMeasureReturnsAllMeasurements(t *testing.T) {
 		t.Run(tt.scheme, func(t *testing.T) {
 			scheme := schemeNamed(t, tt.scheme)
 			runs := []live.Run{{Pool: pool, Scheme: scheme}}
-			down, wait := startMeasureDown(ctx, runs)
-			wait()
+			outages, waitForOutages := startMeasureDown(ctx, runs)
+			waitForOutages()
 
-			all, err := measure(ctx, io.Discard, runs, oneAtATime, down, live.MeasureFailover)
+			all, err := measure(ctx, io.Discard, runs, oneAtATime, outages, live.MeasureFailover)
 
 			require.NoError(t, err)
 			m := all[0]
@@ -51,7 +51,8 @@ func TestMeasureReturnsAllMeasurements(t *testing.T) {
 			assert.Positive(t, m.FailoverMS)
 			assert.Len(t, m.Down, tt.wantOutages)
 			require.Len(t, m.Latency, 3, "want added round trips of 0, 1 and 10 ms")
-			assert.GreaterOrEqual(t, m.Latency[2].AcquireMS.Median, 10.0, "acquiring takes at least one round trip")
+			at10ms := m.Latency[2]
+			assert.GreaterOrEqual(t, at10ms.AcquireMS.Median, 10.0, "acquiring takes at least one round trip")
 		})
 	}
 }

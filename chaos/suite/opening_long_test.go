@@ -54,6 +54,8 @@ The other locks and faults follow.
 
 `
 
+// Prepare narrates two runs, without and with fencing. Both are also cells of the suite, which must
+// reuse their results instead of running them again.
 func TestPrepareRunsKleppmannsPauseOnce(t *testing.T) {
 	ctx := testenv.Bounded(t)
 	pool := newPool(t, embedded.Kind)
@@ -88,17 +90,21 @@ func TestPrepareRunsKleppmannsPauseOnce(t *testing.T) {
 	assert.Len(t, record.Logs, 2)
 }
 
+// Play runs the cells of the overview table ahead of the others, so that the user sees the table
+// early. That must neither reorder the final results nor run a cell twice.
 func TestPlayShowsTheTableFirstAndKeepsTheOrderOfTheCells(t *testing.T) {
 	ctx := testenv.Bounded(t)
 	pool := newPool(t, embedded.Kind)
 	var shown Record
-	errShown := errors.New("the table cannot be shown")
-	s, err := Choose(ctx, io.Discard, Options{Schedules: 1, Jobs: 5, ShowTable: func(r Record) error {
+	errCannotShow := errors.New("the table cannot be shown")
+	saveTableAndFail := func(r Record) error {
 		shown = r
-		return errShown
-	}})
+		return errCannotShow
+	}
+	s, err := Choose(ctx, io.Discard, Options{Schedules: 1, Jobs: 5, ShowTable: saveTableAndFail})
 	require.NoError(t, err)
 	s.pool = pool
+	// To save time, keep only the pause scenario without a guard. Two of its locks are in the table.
 	s.runs = slices.DeleteFunc(s.runs, func(r live.Run) bool {
 		return r.Scenario.Name != opening.Scenario || r.Guard != chaos.NoGuard
 	})
@@ -107,7 +113,7 @@ func TestPlayShowsTheTableFirstAndKeepsTheOrderOfTheCells(t *testing.T) {
 	var record Record
 	err = s.Play(ctx, io.Discard, &record)
 
-	require.ErrorIs(t, err, errShown)
+	require.ErrorIs(t, err, errCannotShow)
 	require.Len(t, shown.Cells, 2, "want one Redis and Redlock")
 	require.Equal(t, shown.Cells, record.Cells)
 	require.Len(t, record.Stories, 2)
@@ -121,6 +127,8 @@ func TestPlayShowsTheTableFirstAndKeepsTheOrderOfTheCells(t *testing.T) {
 	for i, run := range s.runs {
 		assert.Equal(t, run.Scheme.Name, cells[i].Scheme, "cell %d", i)
 	}
+
+	// A second run would have replaced the cell's log.
 	for _, cell := range shown.Cells {
 		result := s.sel.completed[runKey{cell.Fault, cell.Scheme, cell.Guard}]
 		assert.Equal(t, record.Logs[cell.Key()], result.log, "%v ran again", cell.Key())

@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// Each of these options rules out the early table. runOverview returns the error of ShowTable, so its
+// success proves that ShowTable was not called.
 func TestOnlyACompleteRunShowsTheTableFirst(t *testing.T) {
 	tests := []struct {
 		name    string
@@ -23,8 +25,9 @@ func TestOnlyACompleteRunShowsTheTableFirst(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			tt.options.ShowTable = func(Record) error { return errors.New("ShowTable must not be called") }
-			s, err := Choose(t.Context(), io.Discard, tt.options)
+			options := tt.options
+			options.ShowTable = func(Record) error { return errors.New("ShowTable must not be called") }
+			s, err := Choose(t.Context(), io.Discard, options)
 			require.NoError(t, err)
 			s.runs = nil // so that the test needs no servers
 
@@ -49,7 +52,7 @@ func TestOpeningRunsOnlyIfItsCellsAreSelected(t *testing.T) {
 		{name: "Redlock on seven masters", options: Options{Scheme: "redlock/7"}, wantLock: "redlock/7"},
 		{name: "the default resource", options: Options{Resource: "memory"}, wantLock: "redlock"},
 		{name: "another lock", options: Options{Scheme: "single"}},
-		{name: "one scenario", options: Options{Scenario: "gc-pause"}},
+		{name: "one scenario, whose events are printed anyway", options: Options{Scenario: "gc-pause"}},
 		{name: "another guard", options: Options{Guard: "cas"}},
 		{name: "another resource", options: Options{Resource: "file"}},
 		{name: "a lock program", options: Options{Locks: []string{"mine=true"}}},

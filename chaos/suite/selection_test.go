@@ -11,6 +11,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
+// If a lock is expected to hold under every guard, the suite runs it only without a guard and with
+// full fencing, unless the user asks for that scenario or another guard.
 func TestCellsLeaveOutGuardsThatHaveNothingToShow(t *testing.T) {
 	tests := []struct {
 		name     string

@@ -49,6 +49,6 @@ func TestSentinelTimesAreOmittedWithoutReplicas(t *testing.T) {
 
 	times.addTo(&out, measures)
 
-	assert.Empty(t, out.String())
+	assert.Empty(t, out.String(), "the omission is not an error to report")
 	assert.Empty(t, measures[0].Sentinel)
 }
