@@ -10,37 +10,75 @@ import (
 	"pgregory.net/rapid"
 )
 
-// These tests replace bootClock.bootTime, the system call, with a function in virtual time. Where it
-// adds an hour, that is the machine's uptime at the start of the test.
+// Reading the boot time takes a system call, so a bootClock measures it only now and then, and
+// extrapolates with Go's monotonic clock in between. It accepts an error of 1 ms (tolerance), and
+// measures again after 100 ms (checkInterval).
 
-// The process is paused both before and after the system call that reads the boot time. Each pause
-// is within the tolerance, but their sum may exceed it.
+// A fakeBootCall replaces the system call, and can pause the process before and after it.
+type fakeBootCall struct {
+	began     time.Time
+	lead      time.Duration        // how far the boot time is ahead of the time since began
+	nextPause func() time.Duration // called before and after each system call; nil for no pauses
+
+	calls      int
+	lastResult time.Duration
+}
+
+func (f *fakeBootCall) newClock() *bootClock {
+	return &bootClock{start: f.began, bootTime: f.read}
+}
+
+func (f *fakeBootCall) read() (time.Duration, bool) {
+	f.pause()
+	f.calls++
+	f.lastResult = f.lead + time.Since(f.began)
+	f.pause()
+	return f.lastResult, true
+}
+
+func (f *fakeBootCall) pause() {
+	if f.nextPause != nil {
+		time.Sleep(f.nextPause())
+	}
+}
+
+// cycleOfPauses returns a function that cycles through the given pauses.
+func cycleOfPauses(nanoseconds []int64) func() time.Duration {
+	i := 0
+	return func() time.Duration {
+		i = (i + 1) % len(nanoseconds)
+		return time.Duration(nanoseconds[i])
+	}
+}
+
+// initialUptime is the boot time at the start of a test.
+const initialUptime = time.Hour
+
+// Boot should lead the monotonic clock, which drives the timers, by the total time that the machine
+// was suspended. A pause makes the measured lead too small, and if the lead ever shrank, a timer
+// would appear to fire early. Each pause is within the tolerance, but two together may exceed it.
 func TestBootKeepsUpWithTheTimersInSpiteOfPauses(t *testing.T) {
+	// Zero is listed twice, so that most readings do not follow a suspend.
+	suspendLength := rapid.SampledFrom([]time.Duration{0, 0, time.Hour})
+
 	rapid.Check(t, func(rt *rapid.T) {
 		pauses := rapid.SliceOfN(rapid.Int64Range(0, int64(tolerance)), 1, 50).Draw(rt, "pauses")
-		suspends := rapid.SliceOfN(rapid.SampledFrom([]time.Duration{0, 0, time.Hour}), 2, 20).Draw(rt, "suspends")
+		suspends := rapid.SliceOfN(suspendLength, 2, 20).Draw(rt, "suspends")
 
-		// Boot should lead the monotonic clock by the total time that the machine was suspended.
 		var leads, wantLeads []time.Duration
 		synctest.Test(t, func(*testing.T) {
-			began, calls := time.Now(), 0
-			var suspended time.Duration
-			pause := func() {
-				calls++
-				time.Sleep(time.Duration(pauses[calls%len(pauses)]))
-			}
-			c := &bootClock{start: began, bootTime: func() (time.Duration, bool) {
-				pause()
-				defer pause()
-				return time.Since(began) + suspended, true
-			}}
+			fake := &fakeBootCall{began: time.Now(), nextPause: cycleOfPauses(pauses)}
+			c := fake.newClock()
 
 			for _, suspend := range suspends {
-				suspended += suspend
-				time.Sleep(2 * checkInterval)
+				fake.lead += suspend
+				time.Sleep(2 * checkInterval) // forces a new measurement
+
 				now := c.now()
-				leads = append(leads, now.Boot-now.Wall.Sub(began))
-				wantLeads = append(wantLeads, suspended)
+
+				monotonic := now.Wall.Sub(fake.began) // the two clocks agree under synctest
+				leads = append(leads, now.Boot-monotonic)
+				wantLeads = append(wantLeads, fake.lead)
 			}
 		})
 
@@ -52,22 +90,24 @@ func TestBootKeepsUpWithTheTimersInSpiteOfPauses(t *testing.T) {
 	})
 }
 
-// Each call of System returns a new clock, and different processes compare their readings.
+// Each call of System returns a new clock, and different processes compare their readings. So the
+// first reading must be exactly what the system call returned.
 func TestFirstReadingOfAClockIsExactInSpiteOfPauses(t *testing.T) {
-	for _, pause := range []time.Duration{time.Microsecond, tolerance / 3, time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
-			var exact time.Duration
-			c := &bootClock{start: began, bootTime: func() (time.Duration, bool) {
-				time.Sleep(pause)
-				defer time.Sleep(pause)
-				exact = time.Hour + time.Since(began)
-				return exact, true
-			}}
+	tests := map[string]struct{ pause time.Duration }{
+		"tiny pauses":                     {pause: time.Microsecond},
+		"both pauses fit the tolerance":   {pause: tolerance / 3},
+		"pauses far beyond the tolerance": {pause: time.Second},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fake := &fakeBootCall{began: time.Now(), lead: initialUptime}
+				fake.nextPause = func() time.Duration { return test.pause }
 
-			got := c.now().Boot
+				got := fake.newClock().now().Boot
 
-			assert.Equal(t, exact, got, "with pauses of %v", pause)
+				assert.Equal(t, fake.lastResult, got)
+			})
 		})
 	}
 }
@@ -88,45 +128,51 @@ func TestBootMeasuresAgainAfterTheIntervalOrASuspend(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				began, calls := time.Now(), 0
-				boot := &bootClock{start: began, bootTime: func() (time.Duration, bool) {
-					calls++
-					return time.Hour + time.Since(began), true
-				}}
+				fake := &fakeBootCall{began: time.Now(), lead: initialUptime}
+				c := fake.newClock()
 
+				// The interval must count from the first reading, so take it long after the clock's start.
 				time.Sleep(time.Minute)
-				boot.now()
-				assert.Equal(t, 1, calls, "system calls for the first reading")
+				c.now()
+				assert.Equal(t, 1, fake.calls, "system calls for the first reading")
 
 				time.Sleep(test.passed)
-				boot.last.Load().wallOffset -= test.wallJump
-				got := boot.now().Boot
+				c.last.Load().wallOffset -= test.wallJump
+				got := c.now().Boot
 
-				assert.Equal(t, time.Hour+time.Since(began), got)
+				assert.Equal(t, initialUptime+time.Since(fake.began), got)
 				if test.wantSystemCall {
-					assert.Greater(t, calls, 1, "system calls")
+					assert.Greater(t, fake.calls, 1, "system calls")
 				} else {
-					assert.Equal(t, 1, calls, "system calls")
+					assert.Equal(t, 1, fake.calls, "system calls")
 				}
 			})
 		})
 	}
 }
 
+// The first system call returns initialUptime, which the pause then makes stale. Only a second call
+// can return a boot time that includes the pause.
 func TestBootMeasuresAgainAfterAPauseDuringTheSystemCall(t *testing.T) {
-	for _, pause := range []time.Duration{tolerance, time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			began, nextPause := time.Now(), pause
-			c := &bootClock{start: began, bootTime: func() (time.Duration, bool) {
-				boot := time.Hour + time.Since(began)
-				time.Sleep(nextPause)
-				nextPause = 0 // only the first call is paused
-				return boot, true
-			}}
+	tests := map[string]struct{ pause time.Duration }{
+		"exactly the tolerance":    {pause: tolerance},
+		"far beyond the tolerance": {pause: time.Second},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fake := &fakeBootCall{began: time.Now(), lead: initialUptime}
+				fake.nextPause = func() time.Duration {
+					if fake.calls == 1 && time.Since(fake.began) == 0 { // right after the first call
+						return test.pause
+					}
+					return 0
+				}
 
-			got := c.now().Boot
+				got := fake.newClock().now().Boot
 
-			assert.Equal(t, time.Hour+pause, got, "after a pause of %v", pause)
+				assert.Equal(t, initialUptime+test.pause, got)
+			})
 		})
 	}
 }

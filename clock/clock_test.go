@@ -20,6 +20,8 @@ import (
 // noon is the wall time at which the virtual clocks start.
 var noon = time.Date(2016, 2, 8, 12, 0, 0, 0, time.UTC)
 
+// A Reading has two times. Wall is the time of day, which can be set forward or back (a step), and
+// Boot is the time since the machine started.
 func TestSinceReturnsTheLargerDifference(t *testing.T) {
 	began := clock.Reading{Wall: noon, Boot: time.Hour}
 	tests := map[string]struct {
@@ -51,7 +53,8 @@ func TestSinceIgnoresBackwardSteps(t *testing.T) {
 		now := began.Add(passed)
 		now.Wall = now.Wall.Add(step)
 
-		require.Equal(t, passed+max(step, 0), now.Since(began))
+		forwardStep := max(step, 0)
+		require.Equal(t, passed+forwardStep, now.Since(began))
 	})
 }
 
@@ -80,6 +83,8 @@ func forEachClock(t *testing.T, test func(t *testing.T, c clock.Clock)) {
 	t.Run("Skewed Virtual", func(t *testing.T) { test(t, clock.NewSkewed(clock.NewVirtual(noon))) })
 }
 
+// If two times have a monotonic part, package time subtracts those parts, which would hide a step of
+// the wall clock.
 func TestNowReturnsAWallTimeWithoutAMonotonicPart(t *testing.T) {
 	forEachClock(t, func(t *testing.T, c clock.Clock) {
 		wall := c.Now().Wall
@@ -160,6 +165,7 @@ func TestSleepIsNeverTooShort(t *testing.T) {
 	}
 }
 
+// Under synctest, the time of package time is fake and exact, so three hours pass at once.
 func TestRuntimeFollowsPackageTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clock.Runtime()
@@ -189,16 +195,19 @@ func forEachMovableClock(t *testing.T, test func(t *testing.T, c clock.Clock, ad
 				c, move := clock.Runtime(), time.Sleep
 				if kind.virtual {
 					v := clock.NewVirtual(noon)
+					// Advance runs due functions itself, and some tests block in them, so it gets its own goroutine.
 					c, move = v, func(d time.Duration) { go v.Advance(d) }
 				}
 				if kind.skewed {
 					c = clock.NewSkewed(c)
 				}
-				test(t, c, func(d time.Duration) {
+				advance := func(d time.Duration) {
 					synctest.Wait()
 					move(d)
 					synctest.Wait()
-				})
+				}
+
+				test(t, c, advance)
 			})
 		})
 	}
@@ -211,6 +220,8 @@ var shortAndLong = []time.Duration{time.Millisecond, time.Second}
 func TestWaitsEndOnceAndOnTimeUnlessStopped(t *testing.T) {
 	forEachMovableClock(t, func(t *testing.T, c clock.Clock, advance func(time.Duration)) {
 		for _, d := range shortAndLong {
+			// Three waits have the same length. One timer is stopped in time, which leaves two waits that must
+			// end: the other timer and the sleeper.
 			var ended atomic.Int64
 			c.AfterFunc(d, func() { ended.Add(1) })
 			stop := c.AfterFunc(d, func() { assert.Fail(t, "a stopped function ran", "AfterFunc(%v)", d) })

@@ -68,14 +68,15 @@ func TestSignalWaitEndsWithTheFirstOfSetTimeoutAndContext(t *testing.T) {
 					signal, began := clock.NewSignal(newClock()), time.Now()
 					ctx, cancel := context.WithTimeout(t.Context(), test.cancelAfter)
 					defer cancel()
-					defer time.AfterFunc(test.setAfter, signal.Set).Stop()
-					synctest.Wait()
+					setter := time.AfterFunc(test.setAfter, signal.Set)
+					defer setter.Stop()
+					synctest.Wait() // if setAfter is 0, the signal is now set
 
 					set := signal.Wait(ctx, test.limit)
 
 					assert.Equal(t, test.wantSet, set)
 					assert.Equal(t, test.wantWait, time.Since(began))
-					assert.False(t, signal.Wait(ctx, 0), "the signal is still set after Wait")
+					assert.False(t, signal.Wait(ctx, 0), "the first Wait must leave the signal unset")
 				})
 			})
 		}
@@ -124,10 +125,11 @@ func TestNewSignalIsNotSetEvenIfAFreedOneWas(t *testing.T) {
 	})
 }
 
-// A countingWaker runs a function in place of each sleep, as a simulation runs other goroutines.
+// A countingWaker is a clock.Waker, a clock that a Signal can sleep on and wake directly. It records
+// its calls, and runs duringSleep instead of sleeping.
 type countingWaker struct {
 	clock.Clock
-	meanwhile     func()
+	duringSleep   func()
 	sleeps, wakes int
 
 	// The arguments of the latest calls.
@@ -144,11 +146,11 @@ func (w *countingWaker) Wake(s *clock.Signal) {
 func (w *countingWaker) SleepFor(s *clock.Signal, ctx context.Context, d time.Duration) {
 	w.sleeper, w.ctx, w.limit = s, ctx, d
 	w.sleeps++
-	w.meanwhile()
+	w.duringSleep()
 }
 
 func TestSignalSleepsOnAWakerOnlyIfItMustWait(t *testing.T) {
-	waker := &countingWaker{meanwhile: func() {}}
+	waker := &countingWaker{duringSleep: func() {}}
 	signal := clock.NewSignal(waker)
 
 	// A zero limit needs no sleep.
@@ -156,19 +158,19 @@ func TestSignalSleepsOnAWakerOnlyIfItMustWait(t *testing.T) {
 	assert.Zero(t, waker.sleeps)
 	assert.Zero(t, waker.wakes)
 
-	// Neither does a signal that is already set.
+	// Neither does a signal that is already set. Set calls Wake even though no goroutine is sleeping.
 	signal.Set()
 	assert.True(t, signal.Wait(t.Context(), time.Second))
 	assert.Zero(t, waker.sleeps)
 	assert.Equal(t, 1, waker.wakes)
 
-	// This wait sleeps until its limit.
+	// The last wait has unset the signal, so this one sleeps, and times out.
 	assert.False(t, signal.Wait(t.Context(), time.Second))
 	assert.Equal(t, 1, waker.sleeps)
 	assert.Equal(t, 1, waker.wakes)
 
 	// This wait sleeps until Set wakes it.
-	waker.meanwhile = signal.Set
+	waker.duringSleep = signal.Set
 	assert.True(t, signal.Wait(t.Context(), time.Second))
 	assert.Equal(t, 2, waker.sleeps)
 	assert.Equal(t, 2, waker.wakes)

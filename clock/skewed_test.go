@@ -17,6 +17,10 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
+// A Skewed clock (s) follows a base clock, which is usually virtual (v). A wait is a pending Sleep or
+// AfterFunc. It ends as soon as its duration has passed on either the wall clock or the boot clock.
+// Step and Freeze affect only the wall clock.
+
 func TestNewSkewedShowsTheTimeOfItsBase(t *testing.T) {
 	v := clock.NewVirtual(noon)
 	s := clock.NewSkewed(v)
@@ -63,16 +67,25 @@ func TestThawContinuesFromTheFrozenTime(t *testing.T) {
 }
 
 func TestSetRateChangesBothClocks(t *testing.T) {
-	for rate, passed := range map[float64]time.Duration{0.8: 8 * time.Second, 2: 20 * time.Second} {
-		v := clock.NewVirtual(noon)
-		s := clock.NewSkewed(v)
-		want := s.Now().Add(passed)
+	tests := map[string]struct {
+		rate       float64
+		wantPassed time.Duration
+	}{
+		"slower": {rate: 0.8, wantPassed: 8 * time.Second},
+		"faster": {rate: 2, wantPassed: 20 * time.Second},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			v := clock.NewVirtual(noon)
+			s := clock.NewSkewed(v)
+			began := s.Now()
 
-		require.NoError(t, s.SetRate(rate))
-		assert.Error(t, s.SetRate(-1)) // must leave the rate unchanged
-		v.Advance(10 * time.Second)
+			require.NoError(t, s.SetRate(test.rate))
+			assert.Error(t, s.SetRate(-1)) // must leave the rate unchanged
+			v.Advance(10 * time.Second)
 
-		assert.Equal(t, want, s.Now(), "at rate %v", rate)
+			assert.Equal(t, began.Add(test.wantPassed), s.Now())
+		})
 	}
 }
 
@@ -133,6 +146,9 @@ func TestSkewedAppliesAChangeToEveryPendingWait(t *testing.T) {
 
 // A frozen wall clock can stay a nanosecond short of a deadline forever. A wait that always set its
 // timer to the remaining time would then wake up every nanosecond.
+//
+// The inner clock knows that it is frozen, so it waits for the boot clock. The outer clock does not
+// know, so it must back off, up to 100 ms per timer.
 func TestFreezeCausesNoBusyLoop(t *testing.T) {
 	v := clock.NewVirtual(noon)
 	c := &countingClock{Clock: v}
@@ -159,6 +175,7 @@ func TestSetRateRefusesInvalidRates(t *testing.T) {
 	for _, rate := range []float64{0, -1, math.NaN(), math.Inf(1), math.Inf(-1)} {
 		assert.Error(t, s.SetRate(rate), "rate %v", rate)
 	}
+	// Any positive, finite rate is valid, however extreme.
 	for _, rate := range []float64{math.SmallestNonzeroFloat64, math.MaxFloat64} {
 		assert.NoError(t, s.SetRate(rate), "rate %v", rate)
 	}
@@ -168,13 +185,42 @@ func TestSetRateCausesNoOverflow(t *testing.T) {
 	v := clock.NewVirtual(noon)
 	s := clock.NewSkewed(v)
 
+	// At the highest rate, the reading stops at the largest duration.
 	require.NoError(t, s.SetRate(math.MaxFloat64))
 	v.Advance(time.Hour)
 	assert.Equal(t, clock.Forever, s.Now().Boot)
 
+	// At the lowest rate, a second takes longer than the largest duration. An overflow would make it due
+	// at once.
 	require.NoError(t, s.SetRate(math.SmallestNonzeroFloat64))
 	s.AfterFunc(time.Second, func() { assert.Fail(t, "a second has passed on the slowest possible clock") })
 	v.Advance(time.Hour)
+}
+
+// A checkedWait is a call of AfterFunc that fails the test if it ends early or twice.
+type checkedWait struct {
+	clock clock.Clock
+	began clock.Reading
+	d     time.Duration
+	over  bool // fired or stopped
+	stop  func() bool
+}
+
+func startCheckedWait(t *rapid.T, c clock.Clock, d time.Duration) *checkedWait {
+	w := &checkedWait{clock: c, began: c.Now(), d: d}
+	w.stop = c.AfterFunc(d, func() {
+		require.False(t, w.over, "a wait of %v ended twice", d)
+		w.over = true
+		require.GreaterOrEqual(t, c.Now().Since(w.began), d, "a wait ended early")
+	})
+	return w
+}
+
+func (w *checkedWait) requireNotOverdue(t *rapid.T) {
+	const slack = time.Microsecond // readings are rounded down to nanoseconds
+	if !w.over {
+		require.LessOrEqual(t, w.clock.Now().Since(w.began), w.d+slack, "a wait is overdue")
+	}
 }
 
 // Under random changes, a skewed clock's time jumps only when it should, and each wait ends when
@@ -189,25 +235,15 @@ func TestSkewedWaitsMatchItsReadings(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		v := clock.NewVirtual(noon)
 		s := clock.NewSkewed(v)
-		type wait struct {
-			began clock.Reading
-			d     time.Duration
-			over  bool // fired or stopped
-			stop  func() bool
-		}
-		var waits []*wait
-		checkWaits := func() {
-			v.Advance(1) // runs what a change has made due
-			for _, w := range waits {
-				// Readings are rounded down to nanoseconds, hence the microsecond.
-				if !w.over {
-					require.LessOrEqual(t, s.Now().Since(w.began), w.d+time.Microsecond, "a wait is overdue")
-				}
-			}
-		}
+		var waits []*checkedWait
 
 		t.Repeat(map[string]func(*rapid.T){
-			"": func(*rapid.T) { checkWaits() }, // rapid runs this after every action
+			"": func(t *rapid.T) { // rapid runs this after every action
+				v.Advance(1) // runs what the action has made due
+				for _, w := range waits {
+					w.requireNotOverdue(t)
+				}
+			},
 			"advance": func(t *rapid.T) {
 				v.Advance(span(10*time.Second).Draw(t, "by"))
 			},
@@ -231,20 +267,17 @@ func TestSkewedWaitsMatchItsReadings(t *testing.T) {
 				require.Equal(t, clock.Reading{Wall: at, Boot: before.Boot}, s.Now())
 			},
 			"wait": func(t *rapid.T) {
-				w := &wait{began: s.Now(), d: span(20*time.Second).Draw(t, "d")}
-				w.stop = s.AfterFunc(w.d, func() {
-					require.False(t, w.over, "a wait of %v ended twice", w.d)
-					w.over = true
-					require.GreaterOrEqual(t, s.Now().Since(w.began), w.d, "a wait ended early")
-				})
-				waits = append(waits, w)
+				d := span(20*time.Second).Draw(t, "d")
+				waits = append(waits, startCheckedWait(t, s, d))
 			},
 			"stop": func(t *rapid.T) {
 				if len(waits) == 0 {
 					return
 				}
 				w := waits[rapid.IntRange(0, len(waits)-1).Draw(t, "which")]
-				require.Equal(t, !w.over, w.stop(), "stop must report whether the wait was pending")
+				wasPending := !w.over
+				stopped := w.stop()
+				require.Equal(t, wasPending, stopped, "stop must report whether the wait was pending")
 				w.over = true
 			},
 		})
@@ -269,7 +302,7 @@ func TestStopFreesTheTimerOfTheBaseClock(t *testing.T) {
 	s := clock.NewSkewed(c)
 
 	stop := s.AfterFunc(time.Hour, func() {})
-	s.Step(time.Minute)
+	s.Step(time.Minute) // replaces the base timer with a shorter one
 	assert.Equal(t, int64(1), c.pending.Load(), "timers before stop")
 
 	stop()
@@ -302,6 +335,8 @@ func (c *lateStopClock) AfterFunc(_ time.Duration, f func()) func() bool {
 	return func() bool { return false }
 }
 
+// The base timer has fired, but the skewed clock has not yet called the function. If stop returns true
+// at that moment, the function must never run.
 func TestStopWinsAfterTheBaseClockHasFired(t *testing.T) {
 	c := &lateStopClock{Clock: clock.NewVirtual(noon)}
 	s := clock.NewSkewed(c)
@@ -348,6 +383,7 @@ func checkConcurrentTimers(t *testing.T, c clock.Clock) {
 		callers.Go(func() {
 			// Assertions lock t, which would serialize the goroutines, so the check comes last.
 			readings := []time.Duration{c.Now().Boot}
+			// The timers are so short that stop, which is called on every second one, races with them.
 			for i := range timersEach {
 				running.Add(1)
 				stop := c.AfterFunc(time.Duration(i%50)*time.Microsecond, func() {

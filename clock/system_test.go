@@ -12,6 +12,10 @@ import (
 	"pgregory.net/rapid"
 )
 
+// A wait is a pending Sleep or AfterFunc. The timers of package time ignore suspends and steps of the
+// wall clock, so the system clock also looks for overdue waits every 100 ms (checkInterval). These
+// tests call that a check.
+
 // A fakeMachine has clocks that a test can step or suspend. As on a real machine, this does not
 // move the timers of package time.
 type fakeMachine struct {
@@ -44,7 +48,7 @@ func (m *fakeMachine) suspend(d time.Duration) { m.suspended.Add(d.Nanoseconds()
 // assertIdle checks that the clock does nothing without pending waits.
 func (m *fakeMachine) assertIdle(t *testing.T, advance func(time.Duration)) {
 	t.Helper()
-	advance(checkInterval)
+	advance(checkInterval) // one last check may still be scheduled
 	reads := m.reads.Load()
 	advance(time.Hour)
 	assert.Equal(t, reads, m.reads.Load(), "the clocks were read with no wait pending")
@@ -63,20 +67,23 @@ func withFakeMachine(t *testing.T, test func(t *testing.T, m *fakeMachine, advan
 
 // A timer and a sleeper wait for 10 s. The clocks change after one second.
 func TestWaitsFollowTheClockThatHasAdvancedFurther(t *testing.T) {
-	tests := map[string]struct{ step, suspend, earliest, latest time.Duration }{
-		"a forward step": {
+	tests := map[string]struct {
+		step, suspend    time.Duration
+		earliest, latest time.Duration // when the waits may end, as measured by package time
+	}{
+		"a forward step": { // skips 8 of the 10 s
 			step: 8 * time.Second, earliest: 2 * time.Second, latest: 2*time.Second + checkInterval,
 		},
 		"a step beyond the end": {
 			step: time.Hour, earliest: time.Second, latest: time.Second + checkInterval,
 		},
-		"a suspend hidden by a backward step": {
+		"a suspend hidden by a backward step": { // only the boot clock is ahead
 			step:     -2 * time.Hour,
 			suspend:  time.Hour,
 			earliest: time.Second,
 			latest:   time.Second + checkInterval,
 		},
-		"a backward step": {
+		"a backward step": { // does not affect the boot clock
 			step: -time.Hour, earliest: 10 * time.Second, latest: 10 * time.Second,
 		},
 	}
@@ -108,7 +115,8 @@ func TestSuspendEndsEveryWaitWithin100ms(t *testing.T) {
 	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
 		const limit = 100 * time.Millisecond
 		var started atomic.Int64
-		for _, d := range []time.Duration{limit, limit + 1, time.Second, time.Minute} {
+		waits := []time.Duration{limit, limit + 1, time.Second, time.Minute}
+		for _, d := range waits {
 			m.AfterFunc(d, func() {
 				started.Add(1)
 				<-t.Context().Done()
@@ -118,7 +126,7 @@ func TestSuspendEndsEveryWaitWithin100ms(t *testing.T) {
 		m.suspend(time.Hour)
 		advance(limit)
 
-		assert.Equal(t, int64(4), started.Load())
+		assert.Equal(t, int64(len(waits)), started.Load())
 	})
 }
 
@@ -188,6 +196,8 @@ func TestCheckEndsAWaitWhoseTimeHasJustPassed(t *testing.T) {
 		m.AfterFunc(time.Second, func() { due.Store(true) })
 		m.AfterFunc(time.Second+1, func() { early.Store(true) })
 
+		// At the first check, the clocks have advanced by exactly one second. The timers have seen only 100
+		// ms, so only the check can end a wait.
 		m.suspend(time.Second - checkInterval)
 		advance(checkInterval)
 
@@ -198,9 +208,10 @@ func TestCheckEndsAWaitWhoseTimeHasJustPassed(t *testing.T) {
 
 func TestWaitEndsWithinOneCheckOfItsTime(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		steps := rapid.SliceOfN(rapid.Int64Range(-int64(time.Minute), int64(time.Minute)), 0, 8).Draw(rt, "wall steps")
-		suspends := rapid.SliceOfN(rapid.Int64Range(0, int64(20*time.Second)), 0, 8).Draw(rt, "suspends")
-		gaps := rapid.SliceOfN(rapid.Int64Range(0, int64(5*time.Second)), 16, 16).Draw(rt, "gaps")
+		const maxEach = 8 // the most steps, and the most suspends
+		steps := rapid.SliceOfN(rapid.Int64Range(-int64(time.Minute), int64(time.Minute)), 0, maxEach).Draw(rt, "wall steps")
+		suspends := rapid.SliceOfN(rapid.Int64Range(0, int64(20*time.Second)), 0, maxEach).Draw(rt, "suspends")
+		gaps := rapid.SliceOfN(rapid.Int64Range(0, int64(5*time.Second)), 2*maxEach, 2*maxEach).Draw(rt, "gaps")
 		d := time.Duration(rapid.Int64Range(1, int64(30*time.Second)).Draw(rt, "d"))
 
 		// rapid cannot fail from inside the bubble, so the checks come after it.
@@ -214,23 +225,30 @@ func TestWaitEndsWithinOneCheckOfItsTime(t *testing.T) {
 				}
 			})
 
-			// Steps and suspends take turns, separated by the gaps.
-			for i, gap := range gaps {
-				if i%2 == 0 && i/2 < len(steps) {
-					m.stepWall(time.Duration(steps[i/2]))
-				}
-				if i%2 == 1 && i/2 < len(suspends) {
-					m.suspend(time.Duration(suspends[i/2]))
-				}
+			recordIfOverdue := func() {
 				due := m.read().Since(began) >= d
 				advance(checkInterval)
 				if due && !fired.Load() {
 					overdue.Store(true)
 				}
-				advance(time.Duration(gap))
 			}
 
-			advance(d)
+			// Steps and suspends take turns, and each is followed by a gap.
+			for i := range maxEach {
+				if i < len(steps) {
+					m.stepWall(time.Duration(steps[i]))
+				}
+				recordIfOverdue()
+				advance(time.Duration(gaps[2*i]))
+
+				if i < len(suspends) {
+					m.suspend(time.Duration(suspends[i]))
+				}
+				recordIfOverdue()
+				advance(time.Duration(gaps[2*i+1]))
+			}
+
+			advance(d) // long enough to end the wait in any case
 		})
 
 		require.True(rt, fired.Load(), "the wait never ended")
@@ -239,21 +257,25 @@ func TestWaitEndsWithinOneCheckOfItsTime(t *testing.T) {
 	})
 }
 
+// The stops come at the same instants as the checks, so they race. Each wait must count exactly once,
+// as either run or stopped.
 func TestStopAndChecksNeverBothEndAWait(t *testing.T) {
 	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
 		const n = 500
 		var ran, stopped atomic.Int64
 		for i := range n {
-			stop := m.AfterFunc(time.Second+time.Duration(i%3)*checkInterval, func() { ran.Add(1) })
-			// The waits last from 1 s to 1.2 s. The stops come at each check from 0 to 1.2 s, so that
-			// they race with both the timers and the checks.
-			time.AfterFunc(time.Duration(i%13)*checkInterval, func() {
+			length := time.Second + time.Duration(i%3)*checkInterval // from 1 s to 1.2 s
+			stopAt := time.Duration(i%13) * checkInterval            // from 0 to 1.2 s
+
+			stop := m.AfterFunc(length, func() { ran.Add(1) })
+			time.AfterFunc(stopAt, func() {
 				if stop() {
 					stopped.Add(1)
 				}
 			})
 		}
 
+		// The step makes the waits due before their timers fire, so that the checks end them.
 		advance(500 * time.Millisecond)
 		m.stepWall(500 * time.Millisecond)
 		advance(time.Minute)
@@ -266,7 +288,7 @@ func TestStopAndChecksNeverBothEndAWait(t *testing.T) {
 }
 
 // NewSignal may reuse a freed Signal, but a channel or timer from one synctest bubble must never be
-// used in another.
+// used in another. The real check is that the runtime does not abort the test for such a use.
 func TestSignalWorksInOneBubbleAfterAnother(t *testing.T) {
 	for range 3 {
 		synctest.Test(t, func(t *testing.T) {

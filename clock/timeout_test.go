@@ -57,24 +57,32 @@ func assertIdenticalError(t *testing.T, want, got error) {
 	assert.True(t, identical, "got error %#v, want %#v", got, want)
 }
 
+// The test never waits, so both the context and a derived one must be done by the time end returns.
 func TestWithTimeoutIsCanceledSynchronously(t *testing.T) {
 	lost := errors.New("lost")
+
+	// triggers holds the three things that can end the context.
+	type triggers struct {
+		clock        *clock.Virtual
+		cancelParent context.CancelCauseFunc
+		cancel       context.CancelFunc
+	}
 	tests := map[string]struct {
-		end                func(v *clock.Virtual, parent context.CancelCauseFunc, own context.CancelFunc)
+		end                func(triggers)
 		wantErr, wantCause error
 	}{
 		"its clock": {
-			end:       func(v *clock.Virtual, _ context.CancelCauseFunc, _ context.CancelFunc) { v.Advance(time.Hour) },
+			end:       func(tr triggers) { tr.clock.Advance(time.Hour) },
 			wantErr:   context.DeadlineExceeded,
 			wantCause: context.DeadlineExceeded,
 		},
 		"its parent": {
-			end:       func(_ *clock.Virtual, parent context.CancelCauseFunc, _ context.CancelFunc) { parent(lost) },
+			end:       func(tr triggers) { tr.cancelParent(lost) },
 			wantErr:   context.Canceled,
 			wantCause: lost,
 		},
 		"its cancel": {
-			end:       func(_ *clock.Virtual, _ context.CancelCauseFunc, own context.CancelFunc) { own() },
+			end:       func(tr triggers) { tr.cancel() },
 			wantErr:   context.Canceled,
 			wantCause: context.Canceled,
 		},
@@ -89,11 +97,11 @@ func TestWithTimeoutIsCanceledSynchronously(t *testing.T) {
 			derived, cancelDerived := context.WithCancel(ctx)
 			defer cancelDerived()
 
-			test.end(v, cancelParent, cancel)
+			test.end(triggers{clock: v, cancelParent: cancelParent, cancel: cancel})
 
 			assertIdenticalError(t, test.wantErr, ctx.Err())
 			assertIdenticalError(t, test.wantCause, context.Cause(ctx))
-			assert.Error(t, derived.Err())
+			assert.Error(t, derived.Err()) // a derived context shows a timeout only in its cause
 			assertIdenticalError(t, test.wantCause, context.Cause(derived))
 
 			v.Advance(time.Hour) // a later timeout changes nothing
@@ -167,6 +175,9 @@ func TestWithTimeoutLeavesNoTimerIfItsParentIsAlreadyCanceled(t *testing.T) {
 	assert.Zero(t, c.pending.Load())
 }
 
+// Callers compare a deadline with time.Now, so it must be in real time. Each case has a timeout of one
+// minute, which takes two minutes on a clock at half speed. On a virtual clock it takes an unknown
+// time, so only the parent's deadline applies.
 func TestWithTimeoutReturnsADeadlineInPackageTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()

@@ -35,6 +35,8 @@ func TestVirtualStandsStillUntilItIsMoved(t *testing.T) {
 	assert.Equal(t, clock.Reading{Wall: noon.Add(59 * time.Second), Boot: time.Minute}, v.Now())
 }
 
+// Functions run in the order of their due times, and ties run in the order of creation. There are only
+// nine possible due times, so ties are common.
 func TestAdvanceRunsFunctionsInOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		type timer struct {
@@ -54,7 +56,8 @@ func TestAdvanceRunsFunctionsInOrder(t *testing.T) {
 		slices.SortStableFunc(want, func(a, b timer) int { return cmp.Compare(a.due, b.due) })
 
 		for v.Now().Boot < 9*time.Millisecond {
-			v.Advance(time.Duration(rapid.IntRange(1, 5).Draw(t, "advance in ms")) * time.Millisecond)
+			ms := rapid.IntRange(1, 5).Draw(t, "advance in ms")
+			v.Advance(time.Duration(ms) * time.Millisecond)
 		}
 
 		require.Equal(t, want, got)
@@ -80,20 +83,20 @@ func TestAdvanceRunsFunctionsThatAreAddedMeanwhile(t *testing.T) {
 func TestStepWallRunsFunctionsThatBecomeDue(t *testing.T) {
 	v := clock.NewVirtual(noon)
 	var ran []string
-	v.AfterFunc(20*time.Second, func() { ran = append(ran, "20 s from the start") })
-	v.Advance(5 * time.Second)
-	v.AfterFunc(10*time.Second, func() { ran = append(ran, "10 s from second 5") })
-	v.StepWall(-time.Hour)
-	v.AfterFunc(10*time.Second, func() { ran = append(ran, "10 s from the step") })
+	v.AfterFunc(20*time.Second, func() { ran = append(ran, "due at 12:00:20") })
+	v.Advance(5 * time.Second) // to 12:00:05
+	v.AfterFunc(10*time.Second, func() { ran = append(ran, "due at 12:00:15") })
+	v.StepWall(-time.Hour) // to 11:00:05
+	v.AfterFunc(10*time.Second, func() { ran = append(ran, "due at 11:00:15") })
 
-	v.StepWall(10*time.Second - 1)
+	v.StepWall(10*time.Second - time.Nanosecond)
 	assert.Empty(t, ran)
 
-	v.StepWall(1)
-	assert.Equal(t, []string{"10 s from the step"}, ran)
+	v.StepWall(time.Nanosecond) // to 11:00:15
+	assert.Equal(t, []string{"due at 11:00:15"}, ran)
 
-	v.StepWall(time.Hour + 5*time.Second)
-	assert.Equal(t, []string{"10 s from the step", "10 s from second 5", "20 s from the start"}, ran)
+	v.StepWall(time.Hour + 5*time.Second) // to 12:00:20
+	assert.Equal(t, []string{"due at 11:00:15", "due at 12:00:15", "due at 12:00:20"}, ran)
 	assert.Equal(t, 5*time.Second, v.Now().Boot, "steps must not move Boot")
 }
 
@@ -157,6 +160,8 @@ func TestVirtualIsSafeForConcurrentUse(t *testing.T) {
 	mover.Wait()
 }
 
+// A function ends its goroutine if it calls t.Fatal, for example. Advance then stops at that
+// function's due time, and the clock must remain usable.
 func TestAdvanceSurvivesAFunctionThatEndsItsGoroutine(t *testing.T) {
 	v := clock.NewVirtual(noon)
 	v.AfterFunc(time.Second, runtime.Goexit)
