@@ -38,8 +38,18 @@ const (
 )
 
 func TestHelpShowsNothingDeprecated(t *testing.T) {
-	deprecated := regexp.MustCompile(`(?i)deprecated|--tell|\bstrict\b|\bnone\b|guard[ =]all\b|` +
-		`guard:.*\ball\b|(version|release) v?0\.\d|earlier (version|release)`)
+	patterns := []string{
+		`deprecated`,
+		`--tell`, // now --verbose
+		`\bstrict\b`,
+		`\bnone\b`,        // now no-lock, no-fault or no-guard
+		`guard[ =]all\b`,  // now reads+writes
+		`guard:.*\ball\b`, // the same name in a list of guards
+		`(version|release) v?0\.\d`,
+		`earlier (version|release)`,
+	}
+	deprecated := regexp.MustCompile(`(?i)` + strings.Join(patterns, "|"))
+
 	helps := map[string]string{"chaos": helpOf(t)}
 	for _, cmd := range rootCommand().Commands() {
 		helps[cmd.Name()] = helpOf(t, cmd.Name())
@@ -102,8 +112,9 @@ func TestHelpBeginsWithTheUsualNames(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			names := namesIn(helpOf(t, strings.Fields(tt.subcommand)...), tt.row)
+			help := helpOf(t, strings.Fields(tt.subcommand)...)
 
+			names := namesIn(help, tt.row)
 			require.GreaterOrEqual(t, len(names), len(tt.wantFirst), "names: %q", names)
 			assert.Equal(t, tt.wantFirst, names[:len(tt.wantFirst)])
 		})

@@ -21,8 +21,132 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/report"
 )
 
-// object has the fields that docs/harness/kubernetes uses. Any other field is an error.
-type object struct {
+// These tests check the manifests in docs/harness/kubernetes without a cluster, by parsing them and running
+// their commands as local processes.
+
+// readJobs returns the jobs of a file in docs/harness/kubernetes by their names.
+func readJobs(t *testing.T, file string) map[string]jobSpec {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join("..", "..", "docs", "harness", "kubernetes", file))
+	require.NoError(t, err)
+	decoder := yaml.NewDecoder(bytes.NewReader(data))
+	decoder.KnownFields(true)
+
+	all := map[string]jobSpec{}
+	for {
+		var o kubernetesObject
+		err := decoder.Decode(&o)
+		if err == io.EOF {
+			return all
+		}
+		require.NoError(t, err, file)
+		switch o.Kind {
+		case "Job":
+			all[o.Metadata.Name] = o.Spec.Job
+		case "CronJob":
+			all[o.Metadata.Name] = o.Spec.Template.Spec
+		}
+	}
+}
+
+// containerCommand returns a local process that runs the command of a job's container, with a folder as its volume.
+// Like Kubernetes, it replaces $(NAME) in the arguments with the variable's value.
+func containerCommand(t *testing.T, job jobSpec, volume string, variables map[string]string, more ...string) *exec.Cmd {
+	c := job.Template.Spec.Containers[0]
+	cmd := exec.CommandContext(t.Context(), os.Args[0])
+	cmd.Env = append(os.Environ(), programVar+"=1")
+
+	replace := []string{c.VolumeMounts[0].Path + "/", volume + "/"}
+	for name, value := range variables {
+		cmd.Env = append(cmd.Env, name+"="+value)
+		replace = append(replace, "$("+name+")", value)
+	}
+	for _, arg := range slices.Concat(c.Args, more) {
+		cmd.Args = append(cmd.Args, strings.NewReplacer(replace...).Replace(arg))
+	}
+	return cmd
+}
+
+func TestKubernetesJobsMergeTheShardsOfASearch(t *testing.T) {
+	all := readJobs(t, "search.yaml")
+	search, merge := all["quorumlock-search"], all["quorumlock-merge"]
+	require.Equal(t, "Indexed", search.CompletionMode)
+	require.GreaterOrEqual(t, search.Completions, 2, "number of shards")
+
+	// These flags override the manifest, so that each shard briefly searches a single combination.
+	const schedules = 20
+	smallSearch := []string{
+		"--scheme=redlock", "--fault=client-pause", "--guard=reads+writes", "--schedules=" + strconv.Itoa(schedules),
+	}
+	volume := t.TempDir()
+	var running sync.WaitGroup
+
+	startExpectingSuccess := func(cmd *exec.Cmd) {
+		running.Go(func() {
+			out, err := cmd.CombinedOutput()
+
+			assert.NoError(t, err, "%v\n%s", cmd.Args[1:], out)
+		})
+	}
+
+	// Both jobs start at the same time, so the merge must wait for the shards.
+	startExpectingSuccess(containerCommand(t, merge, volume, nil))
+	for index := range search.Completions {
+		variables := map[string]string{"JOB_COMPLETION_INDEX": strconv.Itoa(index)}
+		startExpectingSuccess(containerCommand(t, search, volume, variables, smallSearch...))
+	}
+	running.Wait()
+
+	merged, err := report.Load(filepath.Join(volume, "merged.json"))
+	require.NoError(t, err)
+	require.Len(t, merged.Cells, 1)
+	assert.Equal(t, schedules*search.Completions, merged.Cells[0].Runs)
+}
+
+// finalStatuses returns the exit statuses after which Kubernetes does not retry the job.
+func (job jobSpec) finalStatuses() (statuses []int) {
+	for _, rule := range job.PodFailurePolicy.Rules {
+		fails := rule.Action == "FailIndex" || rule.Action == "FailJob"
+		if fails && rule.OnExitCodes.Operator == "In" {
+			statuses = append(statuses, rule.OnExitCodes.Values...)
+		}
+	}
+	return statuses
+}
+
+// The exit statuses unexpected and inconclusive are findings about the lock, which a retry could hide. The
+// status failed means that the harness itself failed, which is worth a retry.
+func TestKubernetesJobsRetryFailuresButNoFindings(t *testing.T) {
+	for _, file := range []string{"search.yaml", "soak.yaml"} {
+		for name, job := range readJobs(t, file) {
+			t.Run(name, func(t *testing.T) {
+				final := job.finalStatuses()
+
+				assert.Contains(t, final, unexpected)
+				assert.Contains(t, final, inconclusive)
+				assert.NotContains(t, final, failed)
+				assert.NotZero(t, job.BackoffLimit+job.BackoffLimitPerIndex, "number of retries")
+				assert.Equal(t, "Never", job.Template.Spec.RestartPolicy,
+					"the kubelet would restart the container after a finding")
+			})
+		}
+	}
+}
+
+func TestKubernetesSoakHasValidFlags(t *testing.T) {
+	args := readJobs(t, "soak.yaml")["quorumlock-soak"].Template.Spec.Containers[0].Args
+	soak := soakCommand()
+
+	err := soak.ParseFlags(args[1:])
+
+	assert.NoError(t, err)
+	assert.Equal(t, soak.Name(), args[0])
+	assert.Empty(t, soak.Flags().Args())
+}
+
+// A kubernetesObject lists every field that the manifests use, including those that no test reads, so that
+// readJobs can refuse a misspelled field.
+type kubernetesObject struct {
 	APIVersion string `yaml:"apiVersion"`
 	Kind       string
 	Metadata   struct{ Name string }
@@ -87,117 +211,4 @@ type container struct {
 
 type resources struct {
 	Requests, Limits struct{ CPU, Memory, Storage string }
-}
-
-// readJobs returns the jobs of a file in docs/harness/kubernetes by their names.
-func readJobs(t *testing.T, file string) map[string]jobSpec {
-	t.Helper()
-	data, err := os.ReadFile(filepath.Join("..", "..", "docs", "harness", "kubernetes", file))
-	require.NoError(t, err)
-	decoder := yaml.NewDecoder(bytes.NewReader(data))
-	decoder.KnownFields(true)
-
-	all := map[string]jobSpec{}
-	for {
-		var o object
-		err := decoder.Decode(&o)
-		if err == io.EOF {
-			return all
-		}
-		require.NoError(t, err, file)
-		switch o.Kind {
-		case "Job":
-			all[o.Metadata.Name] = o.Spec.Job
-		case "CronJob":
-			all[o.Metadata.Name] = o.Spec.Template.Spec
-		}
-	}
-}
-
-// containerCommand returns a local process that runs the command of a job's container, with a folder as its volume.
-// Like Kubernetes, it replaces $(NAME) in the arguments with the variable's value.
-func containerCommand(t *testing.T, job jobSpec, volume string, variables map[string]string, more ...string) *exec.Cmd {
-	c := job.Template.Spec.Containers[0]
-	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env = append(os.Environ(), programVar+"=1")
-
-	replace := []string{c.VolumeMounts[0].Path + "/", volume + "/"}
-	for name, value := range variables {
-		cmd.Env = append(cmd.Env, name+"="+value)
-		replace = append(replace, "$("+name+")", value)
-	}
-	for _, arg := range slices.Concat(c.Args, more) {
-		cmd.Args = append(cmd.Args, strings.NewReplacer(replace...).Replace(arg))
-	}
-	return cmd
-}
-
-func TestKubernetesJobsMergeTheShardsOfASearch(t *testing.T) {
-	all := readJobs(t, "search.yaml")
-	search, merge := all["quorumlock-search"], all["quorumlock-merge"]
-	require.Equal(t, "Indexed", search.CompletionMode)
-	require.GreaterOrEqual(t, search.Completions, 2, "number of shards")
-
-	const schedules = 20
-	volume := t.TempDir()
-	var running sync.WaitGroup
-
-	run := func(cmd *exec.Cmd) {
-		running.Go(func() {
-			out, err := cmd.CombinedOutput()
-
-			assert.NoError(t, err, "%v\n%s", cmd.Args[1:], out)
-		})
-	}
-
-	run(containerCommand(t, merge, volume, nil)) // both jobs start at the same time
-	for index := range search.Completions {
-		run(containerCommand(t, search, volume, map[string]string{"JOB_COMPLETION_INDEX": strconv.Itoa(index)},
-			"--scheme=redlock", "--fault=client-pause", "--guard=reads+writes", "--schedules="+strconv.Itoa(schedules)))
-	}
-	running.Wait()
-
-	merged, err := report.Load(filepath.Join(volume, "merged.json"))
-	require.NoError(t, err)
-	require.Len(t, merged.Cells, 1)
-	assert.Equal(t, schedules*search.Completions, merged.Cells[0].Runs)
-}
-
-// finalStatuses returns the exit statuses after which Kubernetes does not retry the job.
-func (job jobSpec) finalStatuses() (statuses []int) {
-	for _, rule := range job.PodFailurePolicy.Rules {
-		fails := rule.Action == "FailIndex" || rule.Action == "FailJob"
-		if fails && rule.OnExitCodes.Operator == "In" {
-			statuses = append(statuses, rule.OnExitCodes.Values...)
-		}
-	}
-	return statuses
-}
-
-func TestKubernetesJobsRetryFailuresButNoFindings(t *testing.T) {
-	for _, file := range []string{"search.yaml", "soak.yaml"} {
-		for name, job := range readJobs(t, file) {
-			t.Run(name, func(t *testing.T) {
-				final := job.finalStatuses()
-
-				assert.Contains(t, final, unexpected)
-				assert.Contains(t, final, inconclusive)
-				assert.NotContains(t, final, failed)
-				assert.NotZero(t, job.BackoffLimit+job.BackoffLimitPerIndex, "number of retries")
-				assert.Equal(t, "Never", job.Template.Spec.RestartPolicy,
-					"the kubelet would restart the container after a finding")
-			})
-		}
-	}
-}
-
-func TestKubernetesSoakHasValidFlags(t *testing.T) {
-	args := readJobs(t, "soak.yaml")["quorumlock-soak"].Template.Spec.Containers[0].Args
-	soak := soakCommand()
-
-	err := soak.ParseFlags(args[1:])
-
-	assert.NoError(t, err)
-	assert.Equal(t, soak.Name(), args[0])
-	assert.Empty(t, soak.Flags().Args())
 }

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"regexp"
 	"strings"
 	"testing"
 
@@ -32,11 +31,9 @@ func TestListShowsTheMainScenariosFirst(t *testing.T) {
 
 	require.NoError(t, cmd.RunE(cmd, nil))
 
-	section, _, _ := strings.Cut(printed.String(), "\nLocks\n")
-	var names []string
-	for _, match := range regexp.MustCompile(`(?m)^  (\S+)$`).FindAllStringSubmatch(section, -1) {
-		names = append(names, match[1])
-	}
+	const scenarioRow = `(?m)^  (\S+)$` // an indented name on a line of its own
+	scenarioSection, _, _ := strings.Cut(printed.String(), "\nLocks\n")
+	names := namesIn(scenarioSection, scenarioRow)
 	require.Len(t, names, len(scenarios.WithRules()))
 	assert.Equal(t, firstScenarios, names[:len(firstScenarios)])
 }

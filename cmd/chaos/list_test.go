@@ -14,7 +14,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/report"
 )
 
-// The claim needs runs of three locks. Each saved run reduces the number that are missing.
+// The claim that a pause is a problem for every lock, "not just Redlock", needs runs of Redlock, etcd and
+// ZooKeeper. The etcd run is saved only in the comparison folder, so the number of missing runs drops to one
+// only if report reads that folder too.
 func TestReportTakesClaimsAboutOtherSystemsFromTheComparison(t *testing.T) {
 	folder := t.TempDir()
 	const missing = "not just Redlock.<br>\n**Result: not tried.** Runs that are missing or inconclusive: "

@@ -27,6 +27,10 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// A cell is the result for one combination of a fault, a lock (scheme) and a guard, and its story is the saved
+// list of events. A plan is a line of text from which replay repeats a simulated run. The exit statuses 0 to 3
+// are named asExpected, unexpected, inconclusive and failed.
+
 // TestMain lets this binary also act as a lock program, as a client process, and as chaos itself.
 func TestMain(m *testing.M) {
 	logging.Disable()
@@ -42,41 +46,55 @@ func TestMain(m *testing.M) {
 
 func TestRunReturnsStatusThreeForWrongArguments(t *testing.T) {
 	t.Chdir(t.TempDir()) // some commands create the default folder for results before they fail
-	file := filepath.Join(t.TempDir(), "file")
-	require.NoError(t, os.WriteFile(file, nil, 0o644))
+	emptyFile := filepath.Join(t.TempDir(), "file")
+	require.NoError(t, os.WriteFile(emptyFile, nil, 0o644))
 
-	commands := [][]string{
-		{"run", "--scenario", "no-such-thing"},
-		{"run", "--scheme", "no-such-thing"},
-		{"run", "--guard", "no-such-thing"},
-		{"run", "--nodes", "no-such-thing"},
-		{"run", "--scenario", "same-lock-two-grants", "--scheme", "single"},
-		{"run", "--out", file},
-		{"run", "--no-such-flag"},
-		{"run", "argument"},
-		{"report", file},
-		{"report", file + "-that-is-not-there"},
-		{"search", "--schedules", "0"},
-		{"search", "--shard", "2/2"},
-		{"search", "--shard", "x"},
-		{"search", "--fault", "no-such-thing"},
-		{"replay", "no such plan"},
-		{"play", "no such plan"},
-		{"replay"},
-		{"replay", "--scheme", "redlock"},
-		{"replay", "--scheme", "redlock", "--fault", "none", "--guard", "all", "--from", file},
-		{"replay", "--scheme", "redlock", "redlock client-pause none counter 2x1 4 1@7:pause,913ms"},
-		{"search", "--workload", "no-such-thing"},
-		{"soak", "--guard", "no-such-thing"},
-		{"soak", "--scheme", "single"}, // one master
-		{"soak", "--minutes", "0.01"},  // too short
-		{"soak", "--clients", "1"},
-		{"soak", "--nodes", "no-such-thing"},
-		{"merge"},
-		{"no-such-command"},
+	tests := []struct {
+		name string
+		args []string
+	}{
+		{name: "unknown scenario", args: []string{"run", "--scenario", "no-such-thing"}},
+		{name: "unknown scheme", args: []string{"run", "--scheme", "no-such-thing"}},
+		{name: "unknown guard", args: []string{"run", "--guard", "no-such-thing"}},
+		{name: "unknown kind of masters", args: []string{"run", "--nodes", "no-such-thing"}},
+		{
+			name: "scenario does not apply to the scheme",
+			args: []string{"run", "--scenario", "same-lock-two-grants", "--scheme", "single"},
+		},
+		{name: "output folder is a file", args: []string{"run", "--out", emptyFile}},
+		{name: "unknown flag", args: []string{"run", "--no-such-flag"}},
+		{name: "extra argument", args: []string{"run", "argument"}},
+		{name: "empty file", args: []string{"report", emptyFile}},
+		{name: "missing file", args: []string{"report", emptyFile + "-that-is-not-there"}},
+		{name: "no schedules", args: []string{"search", "--schedules", "0"}},
+		{name: "shard out of range", args: []string{"search", "--shard", "2/2"}},
+		{name: "malformed shard", args: []string{"search", "--shard", "x"}},
+		{name: "unknown fault", args: []string{"search", "--fault", "no-such-thing"}},
+		{name: "malformed plan", args: []string{"replay", "no such plan"}},
+		{name: "malformed plan", args: []string{"play", "no such plan"}},
+		{name: "no arguments", args: []string{"replay"}},
+		{name: "only a scheme", args: []string{"replay", "--scheme", "redlock"}},
+		{
+			name: "empty results file",
+			args: []string{"replay", "--scheme", "redlock", "--fault", "none", "--guard", "all", "--from", emptyFile},
+		},
+		{
+			name: "both flags and a plan",
+			args: []string{"replay", "--scheme", "redlock", "redlock client-pause none counter 2x1 4 1@7:pause,913ms"},
+		},
+		{name: "unknown workload", args: []string{"search", "--workload", "no-such-thing"}},
+		{name: "unknown guard", args: []string{"soak", "--guard", "no-such-thing"}},
+		{name: "only one master", args: []string{"soak", "--scheme", "single"}},
+		{name: "too short", args: []string{"soak", "--minutes", "0.01"}},
+		{name: "only one client", args: []string{"soak", "--clients", "1"}},
+		{name: "unknown kind of masters", args: []string{"soak", "--nodes", "no-such-thing"}},
+		{name: "no files", args: []string{"merge"}},
+		{name: "unknown command", args: []string{"no-such-command"}},
 	}
-	for _, args := range commands {
-		assertExit(t, failed, args...)
+	for _, tt := range tests {
+		t.Run(tt.args[0]+"/"+tt.name, func(t *testing.T) {
+			assertExit(t, failed, tt.args...)
+		})
 	}
 }
 
@@ -84,7 +102,7 @@ func TestSearchKeepsOldResultsAfterWrongArguments(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "search.json")
 	require.NoError(t, os.WriteFile(storiesPath(out), []byte("found"), 0o644))
 
-	run([]string{"search", "--shard", "2/2", "--out", out})
+	run([]string{"search", "--shard", "2/2", "--out", out}) // the only valid shards are 0/2 and 1/2
 
 	assert.Equal(t, "found", readFile(t, storiesPath(out)))
 }
@@ -130,6 +148,8 @@ func TestHelpAndListSucceed(t *testing.T) {
 	}
 }
 
+// Without a guard, a paused client is expected to lose an update. The search finds such a run, and saves its
+// plan.
 func TestReplayPrintsARunFromItsPlanOrResults(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "search.json")
 	cell := []string{"--scheme", "redlock", "--fault", "client-pause", "--guard", "none"}
@@ -196,6 +216,7 @@ func assertContainsAll(t *testing.T, text string, parts ...string) {
 	}
 }
 
+// A run of only one scenario is partial, so its files go to a subfolder.
 func TestRunPrintsEventsAndWritesResults(t *testing.T) {
 	out := t.TempDir()
 	file := func(name string) string { return filepath.Join(out, partialFolder, name) }
@@ -252,7 +273,7 @@ func TestInterruptedRunKeepsItsResults(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	var printed bytes.Buffer
 
-	w := writerFunc(func(p []byte) (int, error) {
+	interruptAtSecondRun := writerFunc(func(p []byte) (int, error) {
 		if bytes.Contains(p, []byte("[2/")) { // the heading of the second run
 			interrupt()
 		}
@@ -262,16 +283,17 @@ func TestInterruptedRunKeepsItsResults(t *testing.T) {
 	out := t.TempDir()
 	options := suite.Options{Scenario: "gc-pause", Scheme: "redlock", Resource: "memory"}
 
-	err := runSuite(ctx, w, runFlags{nodes: "embedded", out: out, Options: options})
+	err := runSuite(ctx, interruptAtSecondRun, runFlags{nodes: "embedded", out: out, Options: options})
 
 	assert.ErrorIs(t, err, context.Canceled)
-	assert.NotErrorAs(t, err, new(status))
+	assert.NotErrorAs(t, err, new(status), "an interrupt is not a verdict on the lock")
 
 	results, err := report.Load(filepath.Join(out, partialFolder, "results.json"))
 	require.NoError(t, err)
 	assert.NotEmpty(t, results.Cells)
 
-	// The count varies, because later runs can overtake a first run that stalls.
+	// One run was planned for each of the four guards. The number of finished runs varies, because later runs can
+	// overtake a first run that stalls.
 	assert.Contains(t, printed.String(), fmt.Sprintf("the harness stopped after %d of 4 runs", len(results.Cells)))
 }
 

@@ -22,18 +22,27 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// This file has the fixture for tests that run chaos on a user's existing masters. It watches each master with
+// MONITOR, which prints a line such as this for each command:
+//
+//	+1700000000.000000 [0 127.0.0.1:50000] "GET" "key"
+
 // These patterns match arguments in MONITOR's output. They do not come from package filter, because they test it.
 const (
 	anyWords = `( .*)?`
-	runKey   = ` "[^"]*quorumlock-chaos-[0-9a-f]{16}[^"]*"`
+	runKey   = ` "[^"]*quorumlock-chaos-[0-9a-f]{16}[^"]*"` // a key that belongs to a run of chaos
 )
 
 // harmless matches the commands that chaos may run on another user's master. MONITOR also shows the commands inside
 // a script.
 var harmless = regexp.MustCompile(`(?i)^(` + strings.Join([]string{
+	// Connection setup, server information and scripts may have any arguments.
 	`"(hello|auth|select|ping|time|info|dbsize|eval|evalsha|script" "load|client" "setinfo)"` + anyWords,
+	// A command on one key must use one of the run's keys.
 	`"(get|set|setnx|incr|pexpire|pttl|hget|hmget|hset|hincrby)"` + runKey + anyWords,
+	// A command on several keys must use only the run's keys.
 	`"(del|exists|mget)"(` + runKey + `)+`,
+	// A channel must belong to quorumlock or to the run.
 	`"(publish|subscribe)"( "quorumlock::?\w*"|` + runKey + `)` + anyWords,
 }, "|") + `)$`)
 
@@ -104,6 +113,7 @@ func (o *owner) monitor(t *testing.T, client *redis.Client) {
 	go func() { ended <- o.checkCommands(lines) }()
 	t.Cleanup(func() {
 		defer conn.Close()
+		// MONITOR keeps the order of commands, so all earlier ones have been checked when this marker arrives.
 		masterstest.Do(t, client, "ECHO", "end")
 		require.NoError(t, <-ended)
 	})

@@ -18,7 +18,11 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// tenSchedules starts a command line that searches one combination, in which the lock holds.
+// A search runs one random schedule per seed, and --shard i/n gives it every n-th seed, starting at i. The
+// default is shard 0/1, the whole search. The merge command adds up the shards' result files.
+
+// tenSchedules starts a command line that searches one combination, in which the lock holds. A flag that is
+// appended to it overrides the same flag here.
 const tenSchedules = "search --scheme redlock --fault client-pause --guard reads+writes --schedules 10 "
 
 // runLine runs a command line, and writes both of its output streams to w.
@@ -93,9 +97,9 @@ func (f onWaiting) Write(p []byte) (int, error) {
 func TestMergeWaitsForTheRerunOfAnInterruptedShard(t *testing.T) {
 	t.Chdir(t.TempDir())
 	interruptSearch(t, "--out a.json")
-	rerun := onWaiting(func() { mustRunLine(t, tenSchedules+"--out a.json") })
+	rerunOnceMergeWaits := onWaiting(func() { mustRunLine(t, tenSchedules+"--out a.json") })
 
-	err := runLine(testenv.Bounded(t), rerun, "merge --wait 1h a.json")
+	err := runLine(testenv.Bounded(t), rerunOnceMergeWaits, "merge --wait 1h a.json")
 
 	require.NoError(t, err)
 	assertMergedRuns(t, 10)
@@ -125,6 +129,7 @@ func TestMergeCountsADuplicateOnce(t *testing.T) {
 	assertMergedRuns(t, 10)
 }
 
+// Older files do not record their shards, so merge can recognize only copies.
 func TestMergeDetectsDuplicatesInTheOlderFormat(t *testing.T) {
 	t.Chdir(t.TempDir())
 	mustRunLine(t, tenSchedules+"--out a.json")
@@ -138,39 +143,51 @@ func TestMergeDetectsDuplicatesInTheOlderFormat(t *testing.T) {
 
 	mustRunLine(t, "merge a.json copy.json b.json")
 
-	assertMergedRuns(t, 20)
+	assertMergedRuns(t, 20) // ten each from a.json and b.json
 }
 
-// The ten schedules of shard 0/4 have the seeds 0, 4, ..., 36. So --seed 36 overlaps them, and --seed 37 does not.
+// The ten schedules of shard 0/4 have the seeds 0, 4, ..., 36. Each case repeats at least one of them.
 func TestMergeWarnsOfOverlappingShards(t *testing.T) {
 	t.Chdir(t.TempDir())
 	mustRunLine(t, tenSchedules+"--shard 0/4 --out a.json")
 	mustRunLine(t, "merge a.json --out merged.json")
-	for _, flags := range []string{"--shard 0/2", "--shard 1/3", "--seed 36", "--guard fencing", "--guard="} {
-		t.Run(flags, func(t *testing.T) {
-			mustRunLine(t, tenSchedules+"--out b.json "+flags)
+
+	tests := []struct{ name, flags string }{
+		{name: "even seeds", flags: "--shard 0/2"},
+		{name: "seeds 1, 4, 7 and so on", flags: "--shard 1/3"},
+		{name: "starts at the last seed", flags: "--seed 36"},
+		{name: "another name for the same guard", flags: "--guard fencing"},
+		{name: "all guards", flags: "--guard="},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			mustRunLine(t, tenSchedules+"--out b.json "+tt.flags)
 
 			for _, files := range []string{"a.json b.json", "b.json a.json", "merged.json b.json"} {
-				assert.Contains(t, mustRunLine(t, "merge "+files), "share schedules")
+				output := mustRunLine(t, "merge "+files)
+
+				assert.Contains(t, output, "share schedules", "merge %s", files)
 			}
 		})
 	}
 }
 
+// Each case either avoids the seeds of shard 0/4, which are 0, 4, ..., 36, or searches something else with them.
 func TestMergeSumsDisjointShards(t *testing.T) {
 	t.Chdir(t.TempDir())
 	mustRunLine(t, tenSchedules+"--shard 0/4 --out a.json")
-	disjoint := []string{
-		"--shard 2/4",
-		"--shard 1/2",
-		"--seed 37",
-		"--guard cas",
-		"--fault no-fault",
-		"--workload stock",
+
+	tests := []struct{ name, flags string }{
+		{name: "seeds 2, 6, 10 and so on", flags: "--shard 2/4"},
+		{name: "odd seeds", flags: "--shard 1/2"},
+		{name: "starts after the last seed", flags: "--seed 37"},
+		{name: "another guard", flags: "--guard cas"},
+		{name: "another fault", flags: "--fault no-fault"},
+		{name: "another workload", flags: "--workload stock"},
 	}
-	for _, flags := range disjoint {
-		t.Run(flags, func(t *testing.T) {
-			mustRunLine(t, tenSchedules+"--out b.json "+flags)
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			mustRunLine(t, tenSchedules+"--out b.json "+tt.flags)
 
 			output := mustRunLine(t, "merge a.json b.json")
 
@@ -182,9 +199,16 @@ func TestMergeSumsDisjointShards(t *testing.T) {
 
 func TestMergeRefusesUnrelatedJSON(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, text := range []string{`null`, `{"name": "app"}`, `{"cells": [{"id": 1}]}`, `{"shards": [{"id": 1}]}`} {
-		t.Run(text, func(t *testing.T) {
-			require.NoError(t, os.WriteFile("a.json", []byte(text), 0o644))
+
+	tests := []struct{ name, json string }{
+		{name: "null", json: `null`},
+		{name: "unknown field", json: `{"name": "app"}`},
+		{name: "another program's cells", json: `{"cells": [{"id": 1}]}`},
+		{name: "another program's shards", json: `{"shards": [{"id": 1}]}`},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			require.NoError(t, os.WriteFile("a.json", []byte(tt.json), 0o644))
 
 			err := runLine(t.Context(), io.Discard, "merge a.json")
 

@@ -39,6 +39,7 @@ func dryRunMake(t *testing.T, env []string, args ...string) string {
 	return string(out)
 }
 
+// TTL counts only as an argument of make. It overrides a LEASE in the environment, but not a LEASE argument.
 func TestMakeAcceptsTTLAsAnAliasForLease(t *testing.T) {
 	testenv.Program(t, "make")
 
@@ -57,9 +58,14 @@ func TestMakeAcceptsTTLAsAnAliasForLease(t *testing.T) {
 
 func TestMakePassesOddsVariablesFromArgumentsButNotFromTheEnvironment(t *testing.T) {
 	testenv.Program(t, "make")
-	variables := []string{"PRESET=7"} // make does not validate the value
-	for _, f := range odds.Fields() {
-		variables = append(variables, strings.ToUpper(strings.ReplaceAll(f.Key, "-", "_"))+"=7")
+
+	// Each flag has a variable, such as ROUND_TRIP for --round-trip. The value 7 is arbitrary.
+	variables := []string{"PRESET=7"}
+	wantFlags := []string{"--" + odds.PresetKey + " '7'"}
+	for _, field := range odds.Fields() {
+		name := strings.ToUpper(strings.ReplaceAll(field.Key, "-", "_"))
+		variables = append(variables, name+"=7")
+		wantFlags = append(wantFlags, "--"+field.Key+" '7'")
 	}
 
 	for _, target := range []string{"odds", "chaos"} {
@@ -67,9 +73,7 @@ func TestMakePassesOddsVariablesFromArgumentsButNotFromTheEnvironment(t *testing
 			fromArguments := dryRunMake(t, nil, append(variables, target)...)
 			fromEnvironment := dryRunMake(t, variables, target)
 
-			for _, f := range append(odds.Fields(), odds.Field{Key: odds.PresetKey}) {
-				flag := "--" + f.Key + " '7'"
-
+			for _, flag := range wantFlags {
 				assert.Contains(t, fromArguments, flag)
 				assert.NotContains(t, fromEnvironment, flag)
 			}
@@ -81,15 +85,15 @@ func TestOddsExplainsAPausePastTheLeaseThatCausesNoDoubleRun(t *testing.T) {
 	const explanation = "The paused holder does lose its lease."
 
 	tests := []struct {
-		args     string
-		explains bool
+		name, args string
+		explains   bool
 	}{
-		{args: "--preset cron", explains: true},
-		{args: "--preset cron --pause 1s", explains: false},
-		{args: "--preset leader", explains: false},
+		{name: "pause past the lease, no double run", args: "--preset cron", explains: true},
+		{name: "pause within the lease", args: "--preset cron --pause 1s", explains: false},
+		{name: "leader election", args: "--preset leader", explains: false},
 	}
 	for _, tt := range tests {
-		t.Run(tt.args, func(t *testing.T) {
+		t.Run(tt.name, func(t *testing.T) {
 			out, err := runOdds(t, tt.args)
 
 			require.NoError(t, err)
@@ -113,6 +117,8 @@ func runOdds(t *testing.T, args string) (string, error) {
 	return strings.Join(strings.Fields(out.String()), " "), err
 }
 
+// The number of clients comes from its flag. The lease and the round trip must come from the preset, and not
+// from the defaults of their flags.
 func TestOddsLetsOnlyGivenFlagsChangeAPreset(t *testing.T) {
 	out, err := runOdds(t, "--preset leader --clients 9 --go-on two")
 
@@ -122,18 +128,20 @@ func TestOddsLetsOnlyGivenFlagsChangeAPreset(t *testing.T) {
 }
 
 func TestOddsBeginsWithItsVerdict(t *testing.T) {
-	tests := []struct{ args, want string }{
+	tests := []struct{ name, args, want string }{
 		{
+			name: "data in a database",
 			args: "--data database",
 			want: `^VERDICT: No Redis: use optimistic locking, or the database's own lock\.`,
 		},
 		{
+			name: "no data at stake",
 			args: "--data no --go-on no --restarts-per-year 2",
 			want: `^VERDICT: One Redis\. .* by lease .* Set on the servers: .* -- \./job$`,
 		},
 	}
 	for _, tt := range tests {
-		t.Run(tt.args, func(t *testing.T) {
+		t.Run(tt.name, func(t *testing.T) {
 			out, err := runOdds(t, tt.args)
 
 			require.NoError(t, err)

@@ -20,6 +20,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/suite"
 )
 
+// conclude ends a run of chaos: it prints the results, saves them, and writes the HTML report (the page). Its
+// last argument is the error that stopped the run early, if any.
+
 // onePlannedRun is the total that conclude prints if the harness stops early.
 const onePlannedRun = 1
 
@@ -48,6 +51,7 @@ var heldCell = report.Cell{
 	Expected: chaos.Holds,
 }
 
+// Compiling the page's playground can take a minute, so the user must be able to open the page before that.
 func TestConcludeNamesThePageBeforeItCompilesThePlayground(t *testing.T) {
 	out, tools := t.TempDir(), t.TempDir()
 	page := filepath.Join(out, partialFolder, pageFile)
@@ -61,21 +65,25 @@ func TestConcludeNamesThePageBeforeItCompilesThePlayground(t *testing.T) {
 	t.Setenv("OUTPUT", output)
 	t.Setenv("PAGE", page)
 	t.Setenv("SEEN", seen)
-	t.Setenv(playgroundVar, "")
+	t.Setenv(playgroundVar, "") // enables the playground, which TestMain has turned off
 	w, err := os.Create(output)
 	require.NoError(t, err)
 	defer w.Close()
 
-	require.NoError(t, conclude(t.Context(), w, recordOf(heldCell), onePlannedRun, runFlags{out: out}, nil))
+	err = conclude(t.Context(), w, recordOf(heldCell), onePlannedRun, runFlags{out: out}, nil)
 
-	assertContainsAll(t, readFile(t, seen), "You can open "+page, "Compiling its playground", "reload this page",
-		"gc-pause/file")
+	require.NoError(t, err)
+	beforeCompiling := readFile(t, seen)
+	assertContainsAll(t, beforeCompiling, "You can open "+page, "Compiling its playground", "reload this page")
+	assert.Contains(t, beforeCompiling, heldCell.Fault)
 	assert.Contains(t, readFile(t, page), "make play") // after the build has failed
 }
 
+// The table of results must be on the last screen, below the messages about the playground. The formulas appear
+// only if the user gave a number, such as --lease.
 func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
-	t.Setenv(playgroundVar, "")
-	t.Setenv("PATH", "") // the compilation begins, and fails
+	t.Setenv(playgroundVar, "") // enables the playground, which TestMain has turned off
+	t.Setenv("PATH", "")        // the compilation begins, and fails
 	other := heldCell
 	other.Fault = "delayed-write"
 	record := recordOf(heldCell, other)
@@ -85,13 +93,21 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 	require.NoError(t, record.Terminal(&table))
 	const screenLines = 30
 
-	for name, gaveNumbers := range map[string]bool{"default numbers": false, "given numbers": true} {
-		t.Run(name, func(t *testing.T) {
-			flags := runFlags{out: t.TempDir(), gaveNumbers: gaveNumbers}
+	tests := []struct {
+		name                      string
+		gaveNumbers, wantFormulas bool
+	}{
+		{name: "default numbers", gaveNumbers: false, wantFormulas: false},
+		{name: "given numbers", gaveNumbers: true, wantFormulas: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			flags := runFlags{out: t.TempDir(), gaveNumbers: tt.gaveNumbers}
 			var printed strings.Builder
 
-			require.NoError(t, conclude(t.Context(), &printed, record, len(record.Cells), flags, nil))
+			err := conclude(t.Context(), &printed, record, len(record.Cells), flags, nil)
 
+			require.NoError(t, err)
 			_, after, _ := strings.Cut(printed.String(), "Compiling its playground")
 			lines := strings.Split(after, "\n")
 			lastScreen := strings.Join(lines[max(len(lines)-screenLines, 0):], "\n")
@@ -100,7 +116,7 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 			assert.Equal(t, 1, strings.Count(printed.String(), table.String()), "copies of the table in:\n%s", &printed)
 
 			for _, text := range []string{"FORMULAS", record.Table.Grid().Title} {
-				if gaveNumbers {
+				if tt.wantFormulas {
 					assert.Contains(t, printed.String(), text)
 				} else {
 					assert.NotContains(t, printed.String(), text)
@@ -138,15 +154,20 @@ func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {
 	record.Logs = map[report.Key]string{broke.Key(): "the runs that broke", busy.Key(): "the runs that stalled"}
 	record.Stories = []report.Story{{Key: searched.Key(), Events: chaos.History{{Actor: "1", Kind: chaos.Asked}}}}
 
-	for name, stopped := range map[string]error{"complete": nil, "interrupted": context.Canceled} {
-		t.Run(name, func(t *testing.T) {
+	tests := []struct {
+		name             string
+		stopErr, wantErr error
+	}{
+		{name: "complete", stopErr: nil, wantErr: status(unexpected)},
+		{name: "interrupted", stopErr: context.Canceled, wantErr: context.Canceled},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			out := t.TempDir()
 			var printed strings.Builder
 
-			err := conclude(t.Context(), &printed, record, plannedRuns, runFlags{out: out}, stopped)
-			if stopped == nil {
-				assert.ErrorIs(t, err, status(unexpected))
-			}
+			err := conclude(t.Context(), &printed, record, plannedRuns, runFlags{out: out}, tt.stopErr)
+			assert.ErrorIs(t, err, tt.wantErr)
 
 			// A later run without unexpected results uses the same folder.
 			err = conclude(t.Context(), io.Discard, recordOf(heldCell), onePlannedRun, runFlags{out: out}, nil)
@@ -155,6 +176,8 @@ func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {
 			logs, err := filepath.Glob(filepath.Join(out, unexpectedFolder, "*", "*"))
 			require.NoError(t, err)
 			require.Len(t, logs, 3)
+
+			// Glob sorts by name: live_..._reads+writes.log, live_..._writes.log, and then the search.
 			brokeLog, busyLog, searchLog := logs[0], logs[1], logs[2]
 			assert.Contains(t, printed.String(), filepath.Dir(brokeLog))
 			assertContainsAll(t, readFile(t, brokeLog), "the runs that broke", broke.Replay, "its commit")

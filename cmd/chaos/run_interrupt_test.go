@@ -55,6 +55,7 @@ func TestInterruptedRunLeavesNoTemporaryFiles(t *testing.T) {
 			} else {
 				require.NoError(t, output.Close())
 			}
+			// Drain the output, so that chaos cannot block on it while exiting.
 			io.Copy(io.Discard, output)
 			cmd.Wait()
 

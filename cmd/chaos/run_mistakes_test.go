@@ -30,6 +30,7 @@ const oneMaster = 1
 // allScenarios takes the place of a scenario name to run all of them.
 const allScenarios = ""
 
+// All scenarios are requested, but the first one already reveals the bug, so chaos runs no others.
 func TestRunStopsALockThatBreaksABasicRule(t *testing.T) {
 	t.Parallel()
 	lock := testlock.Command(oneMaster, "no-nx") // overwrites another holder's key
@@ -37,6 +38,7 @@ func TestRunStopsALockThatBreaksABasicRule(t *testing.T) {
 	assertVerdict(t, lock, allScenarios, unexpected, "1 combination run")
 }
 
+// chaos must not stop before it can give the advice that fits this bug.
 func TestRunContinuesUntilARuleExplainsAnEarlyExpiry(t *testing.T) {
 	t.Parallel()
 	lock := testlock.Command(oneMaster, "half-lease") // its key expires too early

@@ -56,16 +56,22 @@ func TestReplayAcceptsNamesInAnySpelling(t *testing.T) {
 	assert.Equal(t, want, got)
 }
 
+// The table of results has friendlier headings than the flags' values, such as "one Redis" for redlock-one. A
+// user may type either.
 func TestRunAcceptsTableHeadingsAsNames(t *testing.T) {
-	for heading, guard := range map[string]string{"lock-alone": "no-guard", "fencing": "reads+writes"} {
-		t.Run(heading, func(t *testing.T) {
-			options := suite.Options{Scenario: "gc-pause", Scheme: "one-redis", Guard: heading}
+	tests := []struct{ heading, wantGuard string }{
+		{heading: "lock-alone", wantGuard: "no-guard"},
+		{heading: "fencing", wantGuard: "reads+writes"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.heading, func(t *testing.T) {
+			options := suite.Options{Scenario: "gc-pause", Scheme: "one-redis", Guard: tt.heading}
 
 			printed, results := mustRunSuite(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: options})
 
 			require.Len(t, results.Cells, 1, printed)
 			assert.Equal(t, "redlock-one", results.Cells[0].Scheme)
-			assert.Equal(t, guard, string(results.Cells[0].Guard))
+			assert.Equal(t, tt.wantGuard, string(results.Cells[0].Guard))
 		})
 	}
 }

@@ -19,6 +19,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// A complete run starts with the scenarios of its summary table. It prints that table, and writes an interim
+// HTML page for the user to read while the other scenarios run.
 func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 	out := t.TempDir()
 	earlier := []string{
@@ -36,7 +38,7 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 	var firstScreen string
 	filesAtInterrupt := map[string]string{}
 
-	w := writerFunc(func(p []byte) (int, error) {
+	snapshotAndInterrupt := writerFunc(func(p []byte) (int, error) {
 		if strings.Contains(string(p), interimPageFile) {
 			firstScreen = printed.String()
 			for _, name := range append(earlier, interimPageFile) {
@@ -49,7 +51,8 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 		return printed.Write(p)
 	})
 
-	err := runSuite(ctx, w, runFlags{nodes: "embedded", out: out, Options: suite.Options{Schedules: 1, Jobs: 5}})
+	flags := runFlags{nodes: "embedded", out: out, Options: suite.Options{Schedules: 1, Jobs: 5}}
+	err := runSuite(ctx, snapshotAndInterrupt, flags)
 	require.ErrorIs(t, err, context.Canceled)
 
 	t.Run("earlier results are untouched during the run", func(t *testing.T) {
@@ -71,7 +74,7 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 		kept, err := report.Load(filepath.Join(out, partialFolder, resultsFile))
 		require.NoError(t, err)
 		kept = kept.In(report.Live)
-		kept.Meta.Partial = ""
+		kept.Meta.Partial = "" // only complete results are printed as the summary table
 		var table strings.Builder
 		require.NoError(t, kept.Terminal(&table))
 

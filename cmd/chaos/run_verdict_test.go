@@ -18,20 +18,23 @@ import (
 // emptyLockFlag is the value of --lock that make passes if the user has not given a lock.
 const emptyLockFlag = ""
 
+// A run is required if a correct lock is expected to hold in it. Even a correct lock may break in gc-pause, so
+// that run counts neither for nor against the lock.
 func TestEndWithVerdictPassesOnlyALockWhoseRequiredRunsHeld(t *testing.T) {
-	cell := func(scenario string, expected, verdict chaos.Outcome) report.Cell {
-		return report.Cell{Scheme: "mine", Fault: scenario, Guard: chaos.NoGuard, Expected: expected, Verdict: verdict}
-	}
-
-	run := func(cells ...report.Cell) report.Results {
+	// resultsOf returns the results of a run that compares etcd with the user's lock, "mine".
+	resultsOf := func(cells ...report.Cell) report.Results {
 		return report.Results{Locks: []report.Lock{{Name: "etcd"}, {Name: "mine"}}, Cells: cells}
 	}
+	mine := func(c report.Cell) report.Cell {
+		c.Scheme, c.Guard = "mine", chaos.NoGuard
+		return c
+	}
 
-	held := cell("take-turns", chaos.Holds, chaos.Holds)
-	broke := cell("cleanup", chaos.Holds, chaos.Breaks)
-	paused := cell("gc-pause", chaos.Unknown, chaos.Breaks) // even a correct lock may break here
-	crashed := cell("lease-end", chaos.Holds, chaos.Inconclusive)
-	impossible := cell("extend-race", chaos.Inconclusive, chaos.Inconclusive)
+	held := mine(report.Cell{Fault: "take-turns", Expected: chaos.Holds, Verdict: chaos.Holds})
+	broke := mine(report.Cell{Fault: "cleanup", Expected: chaos.Holds, Verdict: chaos.Breaks})
+	paused := mine(report.Cell{Fault: "gc-pause", Expected: chaos.Unknown, Verdict: chaos.Breaks})
+	crashed := mine(report.Cell{Fault: "lease-end", Expected: chaos.Holds, Verdict: chaos.Inconclusive})
+	impossible := mine(report.Cell{Fault: "extend-race", Expected: chaos.Inconclusive, Verdict: chaos.Inconclusive})
 	busy := crashed
 	busy.Busy = true
 	otherLockBroke := broke
@@ -40,70 +43,70 @@ func TestEndWithVerdictPassesOnlyALockWhoseRequiredRunsHeld(t *testing.T) {
 	tests := []struct {
 		name    string
 		results report.Results
-		err     error
+		runErr  error // what the run returned, which endWithVerdict must pass on
 		want    string
 	}{
 		{
 			name:    "only an excusable break",
-			results: run(held, held, held, paused),
+			results: resultsOf(held, held, held, paused),
 			want:    "PASSED: lock mine showed no bugs in 3 scenarios.",
 		},
 		{
 			name:    "impossible scenario",
-			results: run(held, impossible),
+			results: resultsOf(held, impossible),
 			want:    "PASSED: lock mine showed no bugs in take-turns. It could not run extend-race.",
 		},
 		{
 			name:    "another lock breaks",
-			results: run(held, otherLockBroke),
-			err:     status(unexpected),
+			results: resultsOf(held, otherLockBroke),
+			runErr:  status(unexpected),
 			want:    "PASSED: lock mine showed no bugs in take-turns.",
 		},
 		{
 			name:    "bug outranks an inconclusive run",
-			results: run(held, broke, crashed),
-			err:     status(unexpected),
+			results: resultsOf(held, broke, crashed),
+			runErr:  status(unexpected),
 			want:    "FAILED: lock mine showed a bug in cleanup.",
 		},
 		{
 			name:    "bug before an interrupt",
-			results: run(broke),
-			err:     context.Canceled,
+			results: resultsOf(broke),
+			runErr:  context.Canceled,
 			want:    "FAILED: lock mine showed a bug in cleanup.",
 		},
 		{
 			name:    "bug before any scenario",
 			results: report.Results{},
-			err:     status(unexpected),
+			runErr:  status(unexpected),
 			want:    "FAILED: your lock showed a bug before the first scenario.",
 		},
 		{
 			name:    "inconclusive run",
-			results: run(held, crashed),
-			err:     status(inconclusive),
+			results: resultsOf(held, crashed),
+			runErr:  status(inconclusive),
 			want:    "NO VERDICT: lock mine was inconclusive in lease-end.",
 		},
 		{
 			name:    "busy machine",
-			results: run(held, busy),
-			err:     status(inconclusive),
+			results: resultsOf(held, busy),
+			runErr:  status(inconclusive),
 			want:    "NO VERDICT: lock mine was inconclusive in lease-end.",
 		},
 		{
 			name:    "no revealing scenario",
-			results: run(paused),
+			results: resultsOf(paused),
 			want:    "NO VERDICT: lock mine was not tested in any scenario that could reveal a bug.",
 		},
 		{
 			name:    "interrupted",
-			results: run(held),
-			err:     context.Canceled,
+			results: resultsOf(held),
+			runErr:  context.Canceled,
 			want:    "NO VERDICT: the run stopped before lock mine was fully tested.",
 		},
 		{
 			name:    "interrupted at the start",
 			results: report.Results{},
-			err:     context.Canceled,
+			runErr:  context.Canceled,
 			want:    "NO VERDICT: the run stopped before your lock was tested.",
 		},
 	}
@@ -111,13 +114,13 @@ func TestEndWithVerdictPassesOnlyALockWhoseRequiredRunsHeld(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var out strings.Builder
 
-			err := endWithVerdict(&out, []string{emptyLockFlag, "mine=./lock"}, tt.results, tt.err)
+			err := endWithVerdict(&out, []string{emptyLockFlag, "mine=./lock"}, tt.results, tt.runErr)
 			if errors.Is(err, context.Canceled) { // main prints such an error
 				out.WriteString(err.Error())
 			}
 
 			assert.Equal(t, tt.want, lastLineOf(out.String()))
-			assert.ErrorIs(t, err, tt.err)
+			assert.ErrorIs(t, err, tt.runErr)
 		})
 	}
 }

@@ -21,6 +21,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// A soak is a long run under random faults. It must corrupt the data without a guard, and must not with one, so
+// a soak that holds without a guard is unexpected too.
 func TestConcludeSoakMapsEachVerdictToAnExitStatus(t *testing.T) {
 	corrupted := soak.Counts{
 		StreamingVerdict: check.StreamingVerdict{Verdict: check.Verdict{Corruptions: 1, LostUpdates: 1}},
@@ -89,7 +91,7 @@ func TestConcludeSoakMapsEachVerdictToAnExitStatus(t *testing.T) {
 				Counts:         tt.counts,
 				Outcome:        tt.outcome,
 				Growth:         tt.growth,
-				FinalFootprint: soak.Footprint{Goroutines: 1},
+				FinalFootprint: soak.Footprint{Goroutines: 1}, // a zero value would mean that growth was not measured
 			}
 
 			err := concludeSoak(&out, s, r)
@@ -128,7 +130,7 @@ func TestSoakWithoutCorruptionLeavesNoFiles(t *testing.T) {
 func soakUntilALeaseIsOutlived(t *testing.T, nodes string, await func()) (folder string) {
 	const seed = 202398 // this seed pauses both clients past their leases in the first second
 	flags := soakFlags{
-		minutes: 60,
+		minutes: 60, // the interrupt comes long before
 		nodes:   nodes,
 		yes:     true,
 		scheme:  "redlock",
@@ -147,12 +149,17 @@ func soakUntilALeaseIsOutlived(t *testing.T, nodes string, await func()) (folder
 	}()
 
 	testenv.Eventually(t, "a holder outlives its lease", func() bool {
-		files, _ := filepath.Glob(filepath.Join(flags.out, "soak", "*", soak.EventsFile))
-		return slices.ContainsFunc(files, func(file string) bool {
-			events, _ := os.ReadFile(file)
-			return bytes.Contains(events, []byte("past its lease: cleared"))
-		})
+		return soakHasLogged(flags.out, "past its lease: cleared")
 	})
 	await()
 	return flags.out
+}
+
+// soakHasLogged reports whether the events of a soak in this folder contain text yet.
+func soakHasLogged(folder, text string) bool {
+	files, _ := filepath.Glob(filepath.Join(folder, "soak", "*", soak.EventsFile))
+	return slices.ContainsFunc(files, func(file string) bool {
+		events, _ := os.ReadFile(file)
+		return bytes.Contains(events, []byte(text))
+	})
 }
