@@ -11,6 +11,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// bench measures pairs of one acquisition and one release. Each of its phases stops after --count pairs or after
+// --duration, so a test that needs an exact count passes a generous duration.
+
 func TestBenchDeletesItsKeys(t *testing.T) {
 	c := startMasters(t, 3)
 	c.do("SET other data")
@@ -60,6 +63,7 @@ func TestBenchExitsWith70IfItLosesLocks(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			c := startMasters(t, 1)
+			// Deleting the key right after a grant makes the release fail, and with it one of the four pairs.
 			grants := 0
 			addLeaseOptions(t, onGrant(func(name string) {
 				grants++
@@ -75,6 +79,7 @@ func TestBenchExitsWith70IfItLosesLocks(t *testing.T) {
 	}
 }
 
+// The only master passes bench's initial check, and dies between the first grant and its release.
 func TestBenchExitsWith69IfTheMastersFailAfterItsCheck(t *testing.T) {
 	c := startMasters(t, 1)
 	kill := sync.OnceFunc(func() { c.masters[0].Kill(bounded(t)) })

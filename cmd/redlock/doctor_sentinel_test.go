@@ -104,6 +104,7 @@ func (g *healthyGroup) testMinReplicas(t *testing.T) {
 	execute(envWith(g.url), "doctor").assertExit(t, exitWarning, "min-replicas-to-write is off")
 
 	sendTo(t, "CONFIG SET min-replicas-to-write 1", g.servers...)
+	// With the setting turned on, doctor reports the default lag, and recommends a lag of 2.
 	execute(envWith(g.url), "doctor").
 		assertExit(t, exitWarning, "min-replicas-max-lag is 10", "min-replicas-max-lag 2"+onEveryServer)
 }
@@ -125,6 +126,7 @@ func (g *healthyGroup) testUserOnReplicas(t *testing.T) {
 	execute(envWith(g.appURL), "doctor").assertExit(t, exitWarning, "cannot run EVALSHA", "set it up like the master")
 }
 
+// Any replica may become the master, so doctor must report a problem that only one replica has.
 func (g *healthyGroup) testDifferentReplica(t *testing.T) {
 	env := g.addAppUser(t)
 	replica := g.Replicas[0]
@@ -171,6 +173,7 @@ func (g *healthyGroup) testDifferentReplica(t *testing.T) {
 		})
 	}
 
+	// With all changes undone, the warnings are gone.
 	executeDoctor(env, "--key=report").assertExit(t, exitHealthy)
 }
 
@@ -190,15 +193,18 @@ func (g *healthyGroup) testHiddenSettings(t *testing.T) {
 	execute(env, "doctor").assertExit(t, exitWarning, "a new master would refuse all locks")
 }
 
+// The credentials before the @ in the URL are for the Sentinels, and not for the master.
 func (g *healthyGroup) testSentinelUser(t *testing.T) {
 	defer sendTo(t, "ACL DELUSER locks", g.Sentinels...)
 	env := envWith(strings.Replace(g.url, "//", "//locks:pw@", 1))
 
+	// A user without any permissions cannot even ask for the master's address.
 	sendTo(t, "ACL SETUSER locks on >pw", g.Sentinels...)
 	got := execute(env, "doctor")
 	got.assertExit(t, exitCritical, "this Sentinel needs", "+sentinel|get-master-addr-by-name")
 	assert.NotContains(t, got.stdout, "+eval", "doctor must not blame the master")
 
+	// That one permission is enough for locking, although doctor cannot inspect the group.
 	sendTo(t, "ACL SETUSER locks on >pw +sentinel|get-master-addr-by-name", g.Sentinels...)
 	execute(env, "doctor").
 		assertExit(t, exitHealthy, "no details available", "see the notes for what could not be checked")
@@ -212,6 +218,7 @@ func sendTo[S interface{ Client() *redis.Client }](t *testing.T, command string,
 	}
 }
 
+// The URL has the master's password before the @, where it applies only to the Sentinel.
 func TestCommandsExplainWhereASentinelURLTakesTheMasterPassword(t *testing.T) {
 	t.Parallel()
 	master, s := startSentinel(t)
@@ -223,6 +230,8 @@ func TestCommandsExplainWhereASentinelURLTakesTheMasterPassword(t *testing.T) {
 	execute(env, "run", "--key", "job", "true").assertExit(t, exitNoQuorum, "username and password parameters")
 }
 
+// With min-replicas-to-write on, losing the only replica would block all locks. So with fewer than two replicas,
+// the missing setting is only a note, and not a warning.
 func TestDoctorAsksForMinReplicasOnlyWithSeveralReplicas(t *testing.T) {
 	const isOnlyMaster = true
 

@@ -25,33 +25,40 @@ import (
 
 // Scripts depend on the numbers, and the other tests use only the constants.
 func TestExitStatusesKeepTheirNumbers(t *testing.T) {
-	statuses := map[int]int{
-		0:   exitHealthy,
-		1:   exitWarning,
-		2:   exitCritical,
-		64:  exitUsage,
-		65:  exitForeign,
-		66:  exitNoFile,
-		69:  exitNoQuorum,
-		70:  exitInternal,
-		74:  exitFileError,
-		75:  exitNotGranted,
-		78:  exitUnfit,
-		79:  exitLockLost,
-		80:  exitStale,
-		126: exitNotExecutable,
-		127: exitNotFound,
-		128: exitSignal,
-	}
-	for want, got := range statuses {
-		assert.Equal(t, want, got)
-	}
+	assert.Equal(t, 0, exitHealthy)
+	assert.Equal(t, 1, exitWarning)
+	assert.Equal(t, 2, exitCritical)
+	assert.Equal(t, 64, exitUsage)
+	assert.Equal(t, 65, exitForeign)
+	assert.Equal(t, 66, exitNoFile)
+	assert.Equal(t, 69, exitNoQuorum)
+	assert.Equal(t, 70, exitInternal)
+	assert.Equal(t, 74, exitFileError)
+	assert.Equal(t, 75, exitNotGranted)
+	assert.Equal(t, 78, exitUnfit)
+	assert.Equal(t, 79, exitLockLost)
+	assert.Equal(t, 80, exitStale)
+	assert.Equal(t, 126, exitNotExecutable)
+	assert.Equal(t, 127, exitNotFound)
+	assert.Equal(t, 128, exitSignal)
 }
 
+// onFakeHost runs a subtest in virtual time, with fake masters and a fake job. Its runExpecting method runs
+// redlock, and checks both the exit status and what happened to the job.
+
+// A grant that arrives after its lease has expired is useless. No other client holds the lock, so --skip-if-held
+// must not turn this failure into a success.
 func TestRunExitsWith75AfterALateGrant(t *testing.T) {
-	for name, skip := range map[string]bool{"by default": false, "with --skip-if-held": true} {
-		onFakeHost(t, name, func(t *testing.T, h *fakeHost) {
-			h.skipIfHeld = skip
+	tests := []struct {
+		name       string
+		skipIfHeld bool
+	}{
+		{name: "by default", skipIfHeld: false},
+		{name: "with --skip-if-held", skipIfHeld: true},
+	}
+	for _, tt := range tests {
+		onFakeHost(t, tt.name, func(t *testing.T, h *fakeHost) {
+			h.skipIfHeld = tt.skipIfHeld
 
 			// The client pauses for a whole lease at the start of each round.
 			pause := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { time.Sleep(h.ttl) }})
@@ -64,27 +71,39 @@ func TestRunExitsWith75AfterALateGrant(t *testing.T) {
 }
 
 func TestRunKeepsTheStatusOfItsJobIfTheReleaseFails(t *testing.T) {
-	for name, status := range map[string]int{"success": 0, "failure": 7} {
-		onFakeHost(t, name, func(t *testing.T, h *fakeHost) {
-			h.command = fakeCommand{work: 2 * time.Second, status: status}
+	tests := []struct {
+		name      string
+		jobStatus int
+	}{
+		{name: "success", jobStatus: 0},
+		{name: "failure", jobStatus: 7},
+	}
+	for _, tt := range tests {
+		onFakeHost(t, tt.name, func(t *testing.T, h *fakeHost) {
+			h.command = fakeCommand{work: 2 * time.Second, status: tt.jobStatus}
 			h.at(time.Second, h.stopMasters)
 
-			h.runExpecting(status, jobEvents{started, exited})
+			h.runExpecting(tt.jobStatus, jobEvents{started, exited})
 			assert.Contains(t, h.stderr.String(), "too few masters confirmed the release")
 		})
 	}
 }
 
+// When the lock is lost, run sends SIGTERM to the job. This job obeys (it is polite), and exits with the status
+// for a stale token, which run must pass on.
 func TestRunReportsAStaleTokenRatherThanALostLock(t *testing.T) {
-	causes := map[string]func(*fakeHost){
-		"limit":      func(h *fakeHost) { h.limit = h.ttl },
-		"outage":     func(h *fakeHost) { h.at(time.Second, h.stopMasters) },
-		"revocation": func(h *fakeHost) { h.at(time.Second, h.revoke) },
+	tests := []struct {
+		name     string
+		loseLock func(*fakeHost)
+	}{
+		{name: "limit", loseLock: func(h *fakeHost) { h.limit = h.ttl }},
+		{name: "outage", loseLock: func(h *fakeHost) { h.at(time.Second, h.stopMasters) }},
+		{name: "revocation", loseLock: func(h *fakeHost) { h.at(time.Second, h.revoke) }},
 	}
-	for name, cause := range causes {
-		onFakeHost(t, name, func(t *testing.T, h *fakeHost) {
+	for _, tt := range tests {
+		onFakeHost(t, tt.name, func(t *testing.T, h *fakeHost) {
 			h.command = fakeCommand{polite: true, status: exitStale}
-			cause(h)
+			tt.loseLock(h)
 
 			h.runExpecting(exitStale, jobEvents{started, gotSIGTERM, exited})
 		})
@@ -92,22 +111,25 @@ func TestRunReportsAStaleTokenRatherThanALostLock(t *testing.T) {
 }
 
 func TestRunAndLeadExitWithTheSignalThatInterruptsTheirWait(t *testing.T) {
-	statuses := map[syscall.Signal]int{
-		syscall.SIGHUP:  129,
-		syscall.SIGINT:  130,
-		syscall.SIGQUIT: 131,
-		syscall.SIGTERM: 143,
+	tests := []struct {
+		signal     syscall.Signal
+		wantStatus int // 128 plus the signal's number
+	}{
+		{signal: syscall.SIGHUP, wantStatus: 129},
+		{signal: syscall.SIGINT, wantStatus: 130},
+		{signal: syscall.SIGQUIT, wantStatus: 131},
+		{signal: syscall.SIGTERM, wantStatus: 143},
 	}
-	for name, leads := range map[string]bool{"run": false, "lead": true} {
-		for s, status := range statuses {
-			onFakeHost(t, name+"/"+s.String(), func(t *testing.T, h *fakeHost) {
-				h.leads = leads
-				h.skipIfHeld = !leads // an interrupted run must not count as skipped
+	for _, command := range []string{"run", "lead"} {
+		for _, tt := range tests {
+			onFakeHost(t, command+"/"+tt.signal.String(), func(t *testing.T, h *fakeHost) {
+				h.leads = command == "lead"
+				h.skipIfHeld = command == "run" // an interrupted run must not count as skipped
 				h.wait = forever
-				h.steal()
-				h.at(time.Second, h.sendSignal(s))
+				h.steal() // another client holds the lock
+				h.at(time.Second, h.sendSignal(tt.signal))
 
-				h.runExpecting(status, neverStarted)
+				h.runExpecting(tt.wantStatus, neverStarted)
 			})
 		}
 	}
@@ -119,6 +141,7 @@ var commandsWithMasters = []string{
 }
 
 func TestCommandsHaveAStatusForAServerThatTheyCannotUse(t *testing.T) {
+	// One fake server replies like a Sentinel, and the other like a master that requires a password.
 	const noAuth = "-NOAUTH Authentication required."
 	sentinel := masterstest.Answering(t, map[string]string{"TIME": "-ERR unknown command 'time'", "SENTINEL": noAuth})
 	protected := masterstest.Answering(t, map[string]string{
@@ -173,7 +196,7 @@ func TestCommandsExitWithTheSignalThatInterruptsARequest(t *testing.T) {
 			defer stalled()
 			addr := testnet.Serve(t, func(conn net.Conn) { relay(stallingConn{Conn: conn, stalled: stalled}) })
 			p := startRedlock(t, envWith(addr), strings.Fields(command)...)
-			<-waiting.Done()
+			<-waiting.Done() // the command now waits for a reply that will never come
 
 			p.signal(syscall.SIGTERM)
 
@@ -207,12 +230,12 @@ func TestReportsExitWith70IfTheirOutputFails(t *testing.T) {
 
 func TestReadAndWriteExitWith74IfTheirStreamFails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
+	env := withToken("33")                       // any token will do
+	execute(env, "write", path).assertExit(t, 0) // execute supplies "input\n" as the standard input
 
-	execute(withToken("33"), "write", path).assertExit(t, 0)
-
-	executeWithBrokenStreams(withToken("33"), "read", path).assertExit(t, exitFileError, "no space left")
-	executeWithBrokenStreams(withToken("33"), "write", path).assertExit(t, exitFileError, "unexpected EOF")
-	assertFile(t, path, "input\n")
+	executeWithBrokenStreams(env, "read", path).assertExit(t, exitFileError, "no space left")
+	executeWithBrokenStreams(env, "write", path).assertExit(t, exitFileError, "unexpected EOF")
+	assertFile(t, path, "input\n") // the failed write has changed nothing
 }
 
 func TestStatusTakesItsExitStatusOnlyFromSlotZero(t *testing.T) {
@@ -223,20 +246,24 @@ func TestStatusTakesItsExitStatusOnlyFromSlotZero(t *testing.T) {
 	c.killMaster(2) // slot 1 is now held on one master, free on one, and unknown on the third
 
 	execute(c.env(), "status", "{k}:slot:1").assertExit(t, exitNoQuorum, "unknown")
+
+	// The whole lock also shows slot 1 as unknown, but slot 0 is still held on a quorum.
 	execute(c.env(), "status", "k").assertExit(t, 0, "unknown")
 }
 
 func TestDescribeUsesTheOperationsVerb(t *testing.T) {
-	wantByOperation := map[string]string{
-		"acquire": "2 of 5 masters granted it",
-		"extend":  "2 of 5 masters extended it",
-		"release": "2 of 5 masters released it",
-		"status":  "2 of 5 masters answered",
+	tests := []struct{ op, want string }{
+		{op: "acquire", want: "2 of 5 masters granted it"},
+		{op: "extend", want: "2 of 5 masters extended it"},
+		{op: "release", want: "2 of 5 masters released it"},
+		{op: "status", want: "2 of 5 masters answered"},
 	}
-	for op, want := range wantByOperation {
-		got := describe(&redlock.QuorumError{Op: op, Name: "k", Won: 2, Unknown: 3, Need: 3})
+	for _, tt := range tests {
+		t.Run(tt.op, func(t *testing.T) {
+			got := describe(&redlock.QuorumError{Op: tt.op, Name: "k", Won: 2, Unknown: 3, Need: 3})
 
-		assert.Contains(t, got, want)
+			assert.Contains(t, got, tt.want)
+		})
 	}
 }
 
@@ -251,6 +278,8 @@ func TestDescribeDoesNotBlameTheGrantForALateRelease(t *testing.T) {
 	assert.Contains(t, got, `release "k": lease expired`)
 }
 
+// Go's error reads "dial tcp ADDRESS: connect: ...". The output already names the master, so the address must be
+// missing between "tcp" and "connect".
 func TestCommandsDoNotRepeatAnAddressInItsDialError(t *testing.T) {
 	addr := testnet.UnusedAddr(t)
 

@@ -10,6 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
+// These tests imitate a managed Redis service with two servers, a primary and a standby that replicates it.
+// Clients connect to one endpoint, which forwards to either server's address in m.fronts.
+
 // promote makes the replica the master, and moves the endpoint to it.
 func (m *managedRedis) promote() {
 	m.onMaster(standby).do("REPLICAOF NO ONE")
@@ -35,6 +38,8 @@ func TestCommandsWaitOutAFailoverAtStartup(t *testing.T) {
 				fault(m)
 				args := append(strings.Fields(command), "--key=k", longTTL, "echo", "started")
 
+				// The failover completes only after the command has run into the fault. skipTo fails the test
+				// if the output ends without its text.
 				p := startRedlockWith(t, mergeOutput, m.env(), args...)
 				p.skipTo("retrying")
 				m.promote()
@@ -77,12 +82,14 @@ func TestLeaderKeepsItsLockThroughAFailover(t *testing.T) {
 			// The servers swap roles, but the endpoint moves only after an extension has failed.
 			m.onMaster(standby).do("REPLICAOF NO ONE")
 			m.replicate(primary, standby)
+			// After this reset, an error in the statistics comes from the leader's next extension.
 			m.onMaster(primary).do("CONFIG RESETSTAT")
 			eventually(t, "the former master has refused an extension", func() bool {
 				return strings.Contains(m.masters[primary].Client().Info(bounded(t), "errorstats").Val(), "errorstat_")
 			})
 			m.promote()
 
+			// An extension on the new master shows that the leader still holds the lock.
 			m.awaitExtension("k", standby)
 			leader.signal(syscall.SIGTERM)
 
