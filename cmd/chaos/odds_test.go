@@ -117,8 +117,8 @@ func runOdds(t *testing.T, args string) (string, error) {
 	return strings.Join(strings.Fields(out.String()), " "), err
 }
 
-// The number of clients comes from its flag. The lease and the round trip must come from the preset, and not
-// from the defaults of their flags.
+// The preset has three clients and a lease of 15 s. --clients overrides the former, but the default of --lease
+// must not override the latter.
 func TestOddsLetsOnlyGivenFlagsChangeAPreset(t *testing.T) {
 	out, err := runOdds(t, "--preset leader --clients 9 --go-on two")
 
