@@ -15,6 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// Tokens are timestamps in microseconds, so a master whose clock is ahead issues a token from the future. The
+// manual's remedy is a script that raises the lock's counter to that token.
 func TestDocumentedRemedyRecoversFromATokenFromTheFuture(t *testing.T) {
 	page := readPage(t, "docs/operate/stuck.md")
 	script := page.Find(`--askpass EVAL "(.*)" 1 '.*' LARGER_TOKEN`)
@@ -42,7 +44,8 @@ func TestDocumentedRemedyRecoversFromATokenFromTheFuture(t *testing.T) {
 			read(nextToken()).assertExit(t, exitStale,
 				fmt.Sprint("is below ", future), "clock was ahead", "stuck.md#the-guard-refuses-every-holder")
 
-			// The remedy raises the counters. Applying it a second time must not lower them again.
+			// After the remedy, the file accepts a new token and refuses the previous one. If the second application
+			// lowered the counters, the same token would be issued again, and the file would not refuse it.
 			previous := future
 			for range 2 {
 				c.evalOnEachMaster(script, key, future)

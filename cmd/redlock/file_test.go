@@ -15,6 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// Without a command, redlock write stores its standard input. That input is "input\n" under execute, and empty by
+// default under startRedlock.
+
 // withToken returns an environment that contains only this fencing token. In these tests, 33 is usually a stale
 // holder's token, and 34 its successor's.
 func withToken(token string) []string { return []string{tokenVar + "=" + token} }
@@ -35,8 +38,9 @@ func TestReadAndWriteHaveAStatusForEachOutcome(t *testing.T) {
 	execute(withToken("34"), "read", path).assertExit(t, exitNoFile, "no such file")
 	execute(withToken("33"), "write", path).assertExit(t, exitStale, "33 is below 34")
 	execute(withToken("34"), "write", path).assertExit(t, 0)
-	execute(withToken("35"), "read", path).assertExit(t, 0, "input\n")
 
+	// The next holder reads what was written, which makes token 34 stale in turn.
+	execute(withToken("35"), "read", path).assertExit(t, 0, "input\n")
 	staleRead := execute(withToken("34"), "read", path)
 	staleRead.assertExit(t, exitStale)
 	assert.Empty(t, staleRead.stdout)
@@ -47,12 +51,18 @@ func TestReadAndWriteKeepTheFileAfterAnInvalidCall(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
 	execute(withToken("35"), "write", path).assertExit(t, 0)
 
+	folder, inMissingFolder := filepath.Dir(path), path+".d/report"
 	for _, command := range []string{"read", "write"} {
-		execute(nil, command, path).assertExit(t, exitUsage, tokenVar, "redlock run")
-		execute(withToken("0"), command, path).assertExit(t, exitUsage, "not a fencing token")
-		execute(withToken("35"), command).assertExit(t, exitUsage)
-		execute(withToken("35"), command, filepath.Dir(path)).assertExit(t, exitUsage, "not a regular file")
-		execute(withToken("35"), command, path+".d/report").assertExit(t, exitFileError, "no such file")
+		t.Run(command+" without a valid token", func(t *testing.T) {
+			execute(nil, command, path).assertExit(t, exitUsage, tokenVar, "redlock run")
+			execute(withToken("0"), command, path).assertExit(t, exitUsage, "not a fencing token")
+		})
+
+		t.Run(command+" without a valid file", func(t *testing.T) {
+			execute(withToken("35"), command).assertExit(t, exitUsage)
+			execute(withToken("35"), command, folder).assertExit(t, exitUsage, "not a regular file")
+			execute(withToken("35"), command, inMissingFolder).assertExit(t, exitFileError, "no such file")
+		})
 	}
 
 	assertFile(t, path, "input\n")
@@ -61,15 +71,18 @@ func TestReadAndWriteKeepTheFileAfterAnInvalidCall(t *testing.T) {
 func TestWriteThatIsStoppedNeitherBlocksNorOverwrites(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
 	var input io.WriteCloser
-	p := startRedlockWith(t, func(cmd *exec.Cmd) { input, _ = cmd.StdinPipe() }, withToken("33"), "write", path)
+	pipeInput := func(cmd *exec.Cmd) { input, _ = cmd.StdinPipe() }
+	p := startRedlockWith(t, pipeInput, withToken("33"), "write", path)
 
 	// 2 MiB is more than a pipe holds, so this returns only after the file has accepted token 33.
-	_, err := io.WriteString(input, strings.Repeat("late", 1<<19))
+	_, err := io.WriteString(input, strings.Repeat("late", (2<<20)/len("late")))
 	require.NoError(t, err)
 
+	// The successor would hang here if the stopped process kept the file locked.
 	p.signal(syscall.SIGSTOP)
 	execute(withToken("34"), "write", path).assertExit(t, 0)
 
+	// The first write resumes, and must not replace the successor's data.
 	require.NoError(t, input.Close())
 	p.signal(syscall.SIGCONT)
 
@@ -77,13 +90,21 @@ func TestWriteThatIsStoppedNeitherBlocksNorOverwrites(t *testing.T) {
 	assertFile(t, path, "input\n")
 }
 
+// Run usually reports a lost lock with exitLockLost, but exitStale from its job takes precedence.
 func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
 	// In the script, $0 is redlock and $1 is the file. The last write blocks until the test closes its input.
 	const script = `"$0" write "$1" -- echo first; "$0" read "$1"; "$0" write "$1"`
-	const largestToken = "9007199254740991" // 2^53 - 1
+	const largestToken = "9007199254740991" // 2^53 - 1, which exceeds whatever token the job gets
 
-	for name, lost := range map[string]bool{"lock is held": false, "lock is lost": true} {
-		t.Run(name, func(t *testing.T) {
+	tests := []struct {
+		name string
+		lost bool
+	}{
+		{name: "lock is held", lost: false},
+		{name: "lock is lost", lost: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			c := startMasters(t, 1)
 			path := filepath.Join(t.TempDir(), "report")
 			var input io.WriteCloser
@@ -93,7 +114,7 @@ func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
 			p.requireLine("first")
 
 			// A later holder reads the file, which makes the job's token stale.
-			if lost {
+			if tt.lost {
 				c.do("DEL report")
 			}
 			execute(withToken(largestToken), "read", path).assertExit(t, 0, "first")
@@ -102,7 +123,7 @@ func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
 			got := p.wait()
 
 			got.assertExit(t, exitStale, "a holder with a larger token")
-			assertContainsIf(t, lost, got.stderr, "was lost before the command exited")
+			assertContainsIf(t, tt.lost, got.stderr, "was lost before the command exited")
 			assertFile(t, path, "first\n")
 		})
 	}
@@ -118,21 +139,30 @@ func TestWritePublishesOnlyAfterStatusZero(t *testing.T) {
 	// The file gets all output, including that of a background process.
 	write("sh", "-c", "cat; (echo late) & echo $REDLOCK_TOKEN >&2").assertExit(t, 0, "34")
 
-	// None of these failures replaces the file.
+	// The command fails after it has printed a part of its output.
 	write("sh", "-c", "echo half; exit 5").assertExit(t, 5, "not replaced")
-	write("sh", "-c", "echo half; kill -KILL $$").assertExit(t, exitSignal+int(syscall.SIGKILL))
+	write("sh", "-c", "echo half; kill -KILL $$").assertExit(t, exitSIGKILL)
+
+	// The command cannot start.
 	write("./missing").assertExit(t, exitNotFound)
 	write("./report").assertExit(t, exitNotExecutable)
+
+	// The command line lacks the command, or the -- before it.
 	write().assertExit(t, exitUsage)
 	execute(withToken("34"), "write", "report", "true").assertExit(t, exitUsage)
+
+	// The token is stale.
 	execute(withToken("33"), "write", "report", "--", "touch", "started").assertExit(t, exitStale)
 	assert.NoFileExists(t, "started", "a stale token must not start the command")
+
+	// None of these failures has replaced the output of the first command.
 	assertFile(t, "report", "input\nlate\n")
 }
 
 func TestWriteAcceptsAFileNameThatStartsWithADash(t *testing.T) {
 	t.Chdir(t.TempDir())
 
+	// The first -- ends the flags, the second precedes the command, and the third is an argument of echo.
 	got := execute(withToken("34"), "write", "--", "-f", "--", "echo", "--")
 
 	got.assertExit(t, 0)
@@ -165,17 +195,25 @@ func TestWriteWarnsIfItsInputEmptiesAFile(t *testing.T) {
 	startRedlock(t, withToken("33"), "write", path).wait().assertSilentExit(t, 0)
 }
 
+// Readers share a token, so the file cannot keep them from overwriting each other's data.
 func TestWriteWarnsOnlyUnderASharedLock(t *testing.T) {
 	env := append(startMasters(t, 1).env(), sharedVar+"=1") // as if inherited from an outer run
 	path := filepath.Join(t.TempDir(), "report")
 
-	for flag, warns := range map[string]bool{"--shared": true, "--shared=false": false} {
-		t.Run(flag, func(t *testing.T) {
+	tests := []struct {
+		name, flag  string
+		wantWarning bool
+	}{
+		{name: "shared lock", flag: "--shared", wantWarning: true},
+		{name: "exclusive lock", flag: "--shared=false", wantWarning: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			r := startRedlock(t, env,
-				"run", "--key", "report", longTTL, flag, "--", testBinary(t), "write", path).wait()
+				"run", "--key", "report", longTTL, tt.flag, "--", testBinary(t), "write", path).wait()
 
 			r.assertExit(t, 0)
-			assertContainsIf(t, warns, r.stderr, "do not use --shared")
+			assertContainsIf(t, tt.wantWarning, r.stderr, "do not use --shared")
 		})
 	}
 }

@@ -24,6 +24,8 @@ type printer interface {
 	print(w io.Writer, asJSON bool) error
 }
 
+// The golden files record what doctor, status and list print, so that any change to the text or the JSON shows up in
+// a diff. A file's extension selects the format. Run the test with -update to rewrite the files.
 func TestReportsMatchTheirGoldenFiles(t *testing.T) {
 	reports := map[string]printer{}
 	addDoctorExamples(reports)
@@ -60,7 +62,7 @@ func addDoctorExamples(reports map[string]printer) {
 	}
 
 	const quorum = 2
-	add := func(name string, err error) { reports["doctor/"+name] = new(newReport(health, err, quorum)) }
+	addReport := func(name string, err error) { reports["doctor/"+name] = new(newReport(health, err, quorum)) }
 	addFinding := func(master int, code redlock.FindingCode, text string) {
 		health.Masters[master].Add(redlock.Finding{Code: code, Err: errors.New(text)})
 	}
@@ -70,21 +72,25 @@ func addDoctorExamples(reports map[string]printer) {
 		addFinding(master, redlock.FindingRefused, "connection refused")
 	}
 
-	add("fine.txt", nil)
+	// All three masters are healthy.
+	addReport("fine.txt", nil)
 	addSentinelExamples(reports, health.Masters[0])
 
+	// One master may evict locks and another is down, but two still form a quorum.
 	health.Masters[0].MaxmemoryPolicy = "allkeys-lru"
 	addFinding(0, redlock.FindingEviction, "maxmemory-policy allkeys-lru may evict locks")
 	stop(1)
-	add("warnings.txt", nil)
-	add("warnings.json", nil)
+	addReport("warnings.txt", nil)
+	addReport("warnings.json", nil)
 
+	// The third master becomes a replica, which leaves only one that can grant locks.
 	health.Masters[2].Role = "slave"
 	addFinding(2, redlock.FindingReplica, "is a replica")
-	add("unfit.txt", redlock.ErrUnfit)
+	addReport("unfit.txt", redlock.ErrUnfit)
 
+	// The third master goes down too, so only one answers.
 	stop(2)
-	add("no-quorum.txt", redlock.ErrNoQuorum)
+	addReport("no-quorum.txt", redlock.ErrNoQuorum)
 }
 
 // addSentinelExamples adds doctor's reports for a healthy master, after turning it into a Sentinel group.
@@ -112,9 +118,10 @@ func addLockExamples(t *testing.T, reports map[string]printer) {
 	acquire := func(owner, name string, opts ...redlock.Option) {
 		_, err := locks.NewClient(redlock.WithOwner(owner)).TryAcquire(t.Context(), name, opts...)
 		require.NoError(t, err)
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // gives each holder a different age
 	}
 
+	// Each lock is named for what its report shows. One master is down, so that the status reports include an error.
 	acquire("web-1:100", "held")
 	acquire("web-1:101", "readers", redlock.WithShared())
 	acquire("web-2:102", "readers", redlock.WithShared())
@@ -122,25 +129,12 @@ func addLockExamples(t *testing.T, reports map[string]printer) {
 	acquire("web-2:104", "slots", redlock.WithSlots(2))
 	locks.Stop(4) // the last of five masters
 
-	const firstSlot = 0
-	status := func(name string) printer {
-		all, err := readStatus(t.Context(), locks.Client, name, firstSlot)
-		require.NoError(t, err)
-		for _, slot := range all.Slots {
-			for i, h := range slot.Holders {
-				slot.Holders[i].Since = h.Since.UTC() // independent of this machine's time zone
-			}
-		}
-		s := newSlotStatus(all, firstSlot)
-		s.addSlots(all)
-		return &s
-	}
-
 	for _, name := range []string{"free", "held", "readers", "slots"} {
-		reports["status/"+name+".txt"] = status(name)
+		reports["status/"+name+".txt"] = exampleStatusReport(t, locks.Client, name)
 	}
-	reports["status/held.json"] = status("held")
+	reports["status/held.json"] = exampleStatusReport(t, locks.Client, "held")
 
+	// The list shows an exclusive lock and a shared one, as if a complete scan had found them.
 	list := &lockList{
 		Locks:   readStatuses(t.Context(), locks.Client, []string{"held", "readers"}),
 		Masters: []masterScan{{Master: "master 1", Complete: true}},
@@ -150,5 +144,22 @@ func addLockExamples(t *testing.T, reports map[string]printer) {
 	reports["list/locks.txt"] = list
 
 	locks.Stop(2, 3) // the remaining two masters are not a quorum
-	reports["status/unknown.txt"] = status("held")
+	reports["status/unknown.txt"] = exampleStatusReport(t, locks.Client, "held")
+}
+
+// exampleStatusReport returns the report of redlock status for a lock, with its times in UTC so that it does not
+// depend on this machine's time zone.
+func exampleStatusReport(t *testing.T, locks *redlock.Client, name string) printer {
+	const firstSlot = 0
+	all, err := readStatus(t.Context(), locks, name, firstSlot)
+	require.NoError(t, err)
+	for _, slot := range all.Slots {
+		for i, h := range slot.Holders {
+			slot.Holders[i].Since = h.Since.UTC()
+		}
+	}
+
+	status := newSlotStatus(all, firstSlot)
+	status.addSlots(all)
+	return &status
 }

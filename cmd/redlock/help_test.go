@@ -41,6 +41,8 @@ func TestHelpShowsNothingDeprecated(t *testing.T) {
 	for _, name := range namesIn(helps["redlock"], subcommandRow) {
 		helps[name] = helpOf(t, name)
 	}
+
+	// The test would check almost nothing if the pattern missed the subcommands.
 	require.Contains(t, helps, "run")
 	require.Contains(t, helps, "write")
 
@@ -49,9 +51,12 @@ func TestHelpShowsNothingDeprecated(t *testing.T) {
 	}
 }
 
+// The help omits these deprecated names, but existing scripts may still use them. With --help, redlock parses the
+// flags without needing any masters.
 func TestHiddenNamesAreAcceptedWithoutAWarning(t *testing.T) {
 	lines := []string{"init --longest-ttl=1s --first --node=a --nodes-file=b"}
-	for _, name := range strings.Fields("run lead status list revoke doctor bench") {
+	subcommands := []string{"run", "lead", "status", "list", "revoke", "doctor", "bench"}
+	for _, name := range subcommands {
 		lines = append(lines, name+" --strict --node=a --nodes-file=b")
 	}
 
@@ -99,8 +104,9 @@ func TestHelpBeginsWithTheUsualNames(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			names := namesIn(helpOf(t, strings.Fields(tt.subcommand)...), tt.row)
+			help := helpOf(t, strings.Fields(tt.subcommand)...)
 
+			names := namesIn(help, tt.row)
 			require.GreaterOrEqual(t, len(names), len(tt.wantFirst), "names: %q", names)
 			assert.Equal(t, tt.wantFirst, names[:len(tt.wantFirst)])
 		})

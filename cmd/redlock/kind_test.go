@@ -14,6 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A lock is of one of three kinds: exclusive, with slots for several holders, or shared among readers.
+
 // status returns what redlock status --json reports for a lock.
 func (c *cluster) status(name string) lockStatus {
 	c.t.Helper()
@@ -42,35 +44,39 @@ func TestCommandsRefuseAWrongKindBeforeTheyNeedMasters(t *testing.T) {
 
 func TestCommandsUseAndShowSlots(t *testing.T) {
 	c := startMasters(t, 1)
-	var held [3]*redlock.Lock
-	for range held {
+
+	// The test takes all three slots, so a job gets none.
+	var lockBySlot [3]*redlock.Lock
+	for range 3 {
 		l := c.acquire("k", redlock.WithSlots(3), redlock.WithOwner("web"))
-		held[l.Slot()] = l
+		lockBySlot[l.Slot()] = l
 	}
 
 	execute(c.env(), "run", longTTL, "--key=k", "--slots=3", "--wait=0", "true").assertExit(t, exitNotGranted)
 
 	// A job gets the only free slot, whatever slot it has inherited.
-	require.NoError(t, held[1].Release(bounded(t)))
+	require.NoError(t, lockBySlot[1].Release(bounded(t)))
 	for _, command := range []string{"run", "lead"} {
-		execute(append(c.env(), slotVar+"=7"), command, longTTL, "--key=k", "--slots=3",
-			"sh", "-c", "echo slot $REDLOCK_SLOT").
-			assertExit(t, 0, "slot 1\n")
+		env := append(c.env(), slotVar+"=7")
+
+		got := execute(env, command, longTTL, "--key=k", "--slots=3", "sh", "-c", "echo slot $REDLOCK_SLOT")
+
+		got.assertExit(t, 0, "slot 1\n")
 	}
 
 	// Only slot 2 remains held.
-	require.NoError(t, held[0].Release(bounded(t)))
+	require.NoError(t, lockBySlot[0].Release(bounded(t)))
 	execute(c.env(), "status", "k").
-		assertExit(t, 0, "2     held   web", fmt.Sprint(held[2].Token()), "k: held slots: 1; slot 0 is free")
+		assertExit(t, 0, "2     held   web", fmt.Sprint(lockBySlot[2].Token()), "k: held slots: 1; slot 0 is free")
 
 	s := c.status("k")
-	assert.Equal(t, redlock.StateFree, s.State)
+	assert.Equal(t, redlock.StateFree, s.State, "the top-level state is that of slot 0")
 	require.Len(t, s.Slots, 3)
-	assert.Equal(t, held[2].Token(), s.Slots[2].Token)
+	assert.Equal(t, lockBySlot[2].Token(), s.Slots[2].Token)
 	assert.Equal(t, 2, s.Slots[2].Slot)
 	execute(c.env(), "list", "k").assertExit(t, 0, "k (slot 2)  held   web", "locks: 1\n")
 
-	// Status finds even the highest slot.
+	// Status is not told the number of slots, but finds even the highest possible one, 255, in addition to slot 2.
 	c.acquire(transport.SlotKey("k", redlock.MaxSlots-1))
 	execute(c.env(), "status", "k").assertExit(t, 0, "255   held", "held slots: 2")
 }
@@ -83,6 +89,8 @@ func TestCommandsUseAndShowReaders(t *testing.T) {
 
 	// A new reader shares the token of the current ones.
 	execute(c.env(), "run", longTTL, "--key=k", "--shared", "sh", "-c", "echo $REDLOCK_TOKEN").assertExit(t, 0, token)
+
+	// That reader has exited, so status shows only a and b.
 	execute(c.env(), "status", "k").
 		assertExit(t, 0,
 			"READER", token, "k: held by readers on", "readers: 2 (a client's readers", "reader b (with all readers")
@@ -100,12 +108,13 @@ func TestCommandsUseAndShowReaders(t *testing.T) {
 
 	// A writer waits until both readers have released the lock.
 	writer := startRedlock(t, c.env(), "run", longTTL, "--key=k", "--wait=forever", "true")
-	eventually(t, "the writer has priority", func() bool { return c.status("k").GateClosed })
+	eventually(t, "the writer has closed the gate to new readers", func() bool { return c.status("k").GateClosed })
 	require.NoError(t, a.Release(bounded(t)))
 	require.NoError(t, b.Release(bounded(t)))
 	writer.wait().assertExit(t, 0)
 }
 
+// The user may access only the keys of the exclusive lock "k". Slots and readers need further keys.
 func TestDoctorNamesThePermissionsForSlotsAndReaders(t *testing.T) {
 	c := startServers(t, 1)
 	c.do("ACL SETUSER locks on >secret ~k ~{k}:fence ~{k}:wait ~quorumlock:check:fence &* +@all")

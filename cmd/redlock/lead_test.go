@@ -14,9 +14,10 @@ import (
 
 // A writer is a leader's job that runs runWriter.
 type writer struct {
-	leader      *process
-	term        int64
-	pid, keeper int
+	leader *process
+	term   int64 // the leader's fencing token
+	pid    int
+	keeper int // the process ID of the job's parent, which redlock starts to supervise the job
 }
 
 // awaitWriter waits until p becomes the leader, and returns its job.
@@ -50,6 +51,7 @@ func TestLeadReplacesALeaderThatIsStopped(t *testing.T) {
 			"lead", "--key", "k", ttl, "--", testBinary(t), writerJob, c.masters[0].Addr())
 	}
 
+	// Process a leads first. Its job writes to a guarded value, which refuses the tokens of earlier terms.
 	a := lead(shortTTL)
 	first := awaitWriter(a)
 	first.requireWrite(writeAccepted)
@@ -102,6 +104,7 @@ func TestLeadStartsTheCommandAgainWhenTheMastersAreBack(t *testing.T) {
 	p.wait().assertExit(t, exitChildInterrupted, "connection refused", "waiting to become the leader again")
 }
 
+// Lead stands by again after losing its lock, but not if its command merely exits with the status for a lost lock.
 func TestLeadExitsWithItsCommand(t *testing.T) {
 	c := startMasters(t, 3)
 
@@ -114,6 +117,8 @@ func TestLeadExitsWithItsCommand(t *testing.T) {
 	c.waitUntilFree("k")
 }
 
+// No extension of the long lease is due, so only the release finds the loss. Lead would usually stand by again, but
+// the signal has asked it to exit.
 func TestLeadExitsOnASignalAfterLosingItsLock(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
@@ -126,6 +131,7 @@ func TestLeadExitsOnASignalAfterLosingItsLock(t *testing.T) {
 	p.wait().assertExit(t, exitLockLost, `lock "k" was lost before the command exited`)
 }
 
+// The stubborn job survives SIGTERM, which leaves the test up to 6 s of grace to send its own signal.
 func TestLeadExitsOnASignalDuringTheGracePeriod(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
@@ -142,36 +148,48 @@ func TestLeadExitsOnASignalDuringTheGracePeriod(t *testing.T) {
 
 func TestLeadOutlastsWrongPermissionsAndFollowsARenewedPassword(t *testing.T) {
 	t.Parallel()
-	tests := map[string]struct{ fault, password, reason string }{
-		"permission": {fault: "-@scripting", password: "old", reason: "a permission required for locking"},
-		"password":   {fault: "resetpass >new", password: "new", reason: "password"},
+	tests := []struct {
+		name          string
+		aclRules      string // these lock the leader out
+		validPassword string // after the rules have been applied
+		wantMessage   string
+	}{
+		{
+			name:          "permission",
+			aclRules:      "-@scripting",
+			validPassword: "old",
+			wantMessage:   "a permission required for locking",
+		},
+		{name: "password", aclRules: "resetpass >new", validPassword: "new", wantMessage: "password"},
 	}
-	for name, tt := range tests {
-		t.Run(name, func(t *testing.T) {
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			c := startServers(t, 1)
 			c.do("ACL SETUSER leader on >old ~* &* +@all")
-			password := fileWith(t, "old")
+			passwordFile := fileWith(t, "old")
 			p := startRedlock(t, envWith(c.urlsAs("leader")...),
-				"lead", "--key=k", shortTTL, "--password-file", password, testBinary(t), politeJob)
+				"lead", "--key=k", shortTTL, "--password-file", passwordFile, testBinary(t), politeJob)
 			p.requireLine("started")
 
 			// The leader loses its access, and therefore its lock.
-			c.do("ACL SETUSER leader " + tt.fault)
+			c.do("ACL SETUSER leader " + tt.aclRules)
 			c.do("CLIENT KILL USER leader")
 			p.requireLine("received terminated")
 
-			// It keeps trying, and leads again once its access is restored.
+			// It keeps trying, as a new entry in the log of refusals shows.
 			c.do("ACL LOG RESET")
 			eventually(t, "the master has refused another attempt", func() bool {
 				return len(c.masters[0].Client().ACLLog(bounded(t), 1).Val()) > 0
 			})
+
+			// It leads again once it has both its permissions and the valid password.
 			c.do("ACL SETUSER leader +@all")
-			require.NoError(t, os.WriteFile(password, []byte(tt.password), 0o600))
+			require.NoError(t, os.WriteFile(passwordFile, []byte(tt.validPassword), 0o600))
 			p.requireLine("started")
 
 			p.signal(syscall.SIGINT)
-			p.wait().assertExit(t, exitChildInterrupted, tt.reason)
+			p.wait().assertExit(t, exitChildInterrupted, tt.wantMessage)
 		})
 	}
 }

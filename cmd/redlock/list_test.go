@@ -42,7 +42,8 @@ func (list lockList) requireLocks(t *testing.T, names ...string) {
 	require.True(t, list.Complete, "the list is incomplete: %+v", list)
 }
 
-// startMastersWithSixLocks returns three masters that have six locks among data that resembles locks.
+// startMastersWithSixLocks returns three masters that have six locks among data that resembles locks. A value without
+// an owner counts as a lock only if it expires and has a token counter, which is the key {NAME}:fence.
 func startMastersWithSixLocks(t *testing.T) *cluster {
 	c := startMasters(t, 3)
 
@@ -59,6 +60,7 @@ func startMastersWithSixLocks(t *testing.T) *cluster {
 		c.do("SET " + key + " " + lockValue + " EX 600")
 	}
 
+	// The other five locks are acquired as usual. Some names have characters that are special in keys or patterns.
 	for _, name := range []string{"a", "b\n*", "c{d}e", "f}", "{g}"} {
 		c.acquire(name)
 	}
@@ -109,6 +111,8 @@ func TestListNeedsAQuorum(t *testing.T) {
 
 func TestListAndStatusFindKeysThatHaveOutlivedTheirCounters(t *testing.T) {
 	c := startServers(t, 1)
+
+	// Neither key has a counter, but the owner in the value identifies each as a lock.
 	for _, key := range []string{"report", "{export}:slot:2"} {
 		require.NoError(t, c.masters[0].Client().Set(bounded(t), key, lockValue+" web", noExpiry).Err())
 	}
@@ -116,6 +120,7 @@ func TestListAndStatusFindKeysThatHaveOutlivedTheirCounters(t *testing.T) {
 		c.do("SET " + key + " " + lockValue)
 	}
 
+	// Locks are sorted by name, so the slot of "export" comes first.
 	c.list("--limit=2").requireLocks(t, "{export}:slot:2", "report")
 
 	// Status finds the slot too, even for a user who may only run GET.
@@ -128,15 +133,16 @@ func TestListAndStatusFindKeysThatHaveOutlivedTheirCounters(t *testing.T) {
 	}
 }
 
+// List scans about 1,000 keys at a time, so 2,500 locks and their counters take several calls of SCAN.
 func TestListIsBounded(t *testing.T) {
 	c := startServers(t, 1)
-	const fill = `
+	const create2500Locks = `
 		for i = 1, 2500 do
 			redis.call('SET', i, ARGV[1], 'EX', 600)
 			redis.call('SET', '{' .. i .. '}:fence', 1)
 		end
 		return 1`
-	require.NoError(t, c.masters[0].Client().Eval(bounded(t), fill, nil, lockValue).Err())
+	require.NoError(t, c.masters[0].Client().Eval(bounded(t), create2500Locks, nil, lockValue).Err())
 
 	execute(c.env(), "list", "--limit=2500").assertExit(t, 0, "locks: 2500\n")
 	execute(c.env(), "list").assertExit(t, 0, "locks: 1000; incomplete") // the default limit
@@ -161,6 +167,7 @@ func TestListRefusesABoundOfZero(t *testing.T) {
 func TestListFindsLocksOfStrictMode(t *testing.T) {
 	c := startMasters(t, 3)
 
+	// The minimum hold keeps the lock "k" after its job has exited.
 	execute(c.env(), "init", "--first", "--longest-ttl=10ms").assertExit(t, 0)
 	execute(c.env(), "run", "--strict", "--key=k", longTTL, "--min-hold=5m", "true").assertExit(t, 0)
 
@@ -172,6 +179,7 @@ func TestListFindsLocksOfStrictMode(t *testing.T) {
 	execute(c.env(), "list").assertExit(t, 0, "only with --strict")
 }
 
+// SCAN covers only one shard of a Redis Cluster, so a list is complete only if CLUSTER INFO reports a single shard.
 func TestListIsIncompleteIfAClusterMayHaveOtherShards(t *testing.T) {
 	tests := []struct {
 		name, clusterInfo, want string
@@ -182,24 +190,30 @@ func TestListIsIncompleteIfAClusterMayHaveOtherShards(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			node, err := server.NewServer("127.0.0.1:0")
-			require.NoError(t, err)
-			t.Cleanup(node.Close)
+			addr := serveEmptyClusterNode(t, tt.clusterInfo)
 
-			replies := map[string]string{ // of an empty cluster node
-				"HELLO":   "%1\r\n+mode\r\n+cluster\r\n",
-				"SCAN":    "*2\r\n$1\r\n0\r\n*0\r\n",
-				"CLUSTER": fmt.Sprintf("$%d\r\n%s\r\n", len(tt.clusterInfo), tt.clusterInfo),
-			}
-			for command, reply := range replies {
-				require.NoError(t, node.Register(command, func(p *server.Peer, _ string, _ []string) {
-					p.WriteRaw(reply)
-				}))
-			}
-
-			got := execute(envWith(node.Addr().String()), "list")
+			got := execute(envWith(addr), "list")
 
 			got.assertExit(t, 0, tt.want)
 		})
 	}
+}
+
+// serveEmptyClusterNode starts a fake cluster node with this reply to CLUSTER INFO, and returns its address.
+func serveEmptyClusterNode(t *testing.T, clusterInfo string) string {
+	node, err := server.NewServer("127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(node.Close)
+
+	replies := map[string]string{
+		"HELLO":   "%1\r\n+mode\r\n+cluster\r\n", // {mode: cluster}
+		"SCAN":    "*2\r\n$1\r\n0\r\n*0\r\n",     // the last page, with no keys
+		"CLUSTER": fmt.Sprintf("$%d\r\n%s\r\n", len(clusterInfo), clusterInfo),
+	}
+	for command, reply := range replies {
+		require.NoError(t, node.Register(command, func(p *server.Peer, _ string, _ []string) {
+			p.WriteRaw(reply)
+		}))
+	}
+	return node.Addr().String()
 }

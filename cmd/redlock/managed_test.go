@@ -67,29 +67,34 @@ func (m *managedRedis) replicate(replica, master int) {
 // hidingRelay relays connections to a server. It corrupts the names of commands and fields, and keeps
 // their lengths, so that it need not parse the protocol.
 func hidingRelay(addr string, fields []string) func(net.Conn) {
-	copyLines := func(to, from net.Conn, hides func(line string) bool) {
-		defer to.Close()
-		for in := bufio.NewReader(from); ; {
-			line, err := in.ReadString('\n')
-			if hides(line) {
-				line = "_" + line[1:]
-			}
-			io.WriteString(to, line)
-			if err != nil {
-				return
-			}
-		}
+	isHiddenCommand := func(line string) bool { return line == "config\r\n" || line == "acl\r\n" }
+	isHiddenField := func(line string) bool {
+		name, _, _ := strings.Cut(line, ":")
+		return slices.Contains(fields, name)
 	}
 	return func(client net.Conn) {
 		server, err := net.Dial("tcp", addr)
 		if err != nil {
 			return
 		}
-		go copyLines(server, client, func(line string) bool { return line == "config\r\n" || line == "acl\r\n" })
-		copyLines(client, server, func(line string) bool {
-			name, _, _ := strings.Cut(line, ":")
-			return slices.Contains(fields, name)
-		})
+		go copyHidingLines(server, client, isHiddenCommand)
+		copyHidingLines(client, server, isHiddenField)
+	}
+}
+
+// copyHidingLines copies lines until a read fails. It replaces the first byte of each hidden line with an underscore.
+func copyHidingLines(to, from net.Conn, isHidden func(line string) bool) {
+	defer to.Close()
+	in := bufio.NewReader(from)
+	for {
+		line, err := in.ReadString('\n')
+		if isHidden(line) {
+			line = "_" + line[1:]
+		}
+		io.WriteString(to, line)
+		if err != nil {
+			return
+		}
 	}
 }
 
@@ -147,17 +152,21 @@ func TestDoctorAcceptsAManagedRedisAndNamesWhatIsUnknown(t *testing.T) {
 
 func TestDoctorAdvisesOnlyWhatAManagedRedisAllows(t *testing.T) {
 	m := startManaged(t)
+
+	// The master has no replica and no persistence, and may evict locks. The usual remedies are commands that a
+	// provider does not allow.
 	m.onMaster(standby).do("REPLICAOF NO ONE")
 	m.do("CONFIG SET appendonly no")
 	m.do("CONFIG SET maxmemory-policy volatile-lru")
-	impossible := regexp.MustCompile(`CONFIG SET|ACL SETUSER|ACL SAVE|REPLICAOF`)
+	forbiddenCommands := regexp.MustCompile(`CONFIG SET|ACL SETUSER|ACL SAVE|REPLICAOF`)
 
-	for _, denied := range []string{"-mget", "-info", "-time", "-publish", "resetkeys ~other"} {
+	restrictions := []string{"-mget", "-info", "-time", "-publish", "resetkeys ~other"}
+	for _, denied := range restrictions {
 		m.do("ACL SETUSER locks reset on >secret ~* &* +@all " + denied)
 
 		got := execute(envWith("redis://locks:secret@"+m.endpoint.Addr()), "doctor", "--key=k")
 
-		assert.NotRegexp(t, impossible, got.stdout, "with %s", denied)
+		assert.NotRegexp(t, forbiddenCommands, got.stdout, "with %s", denied)
 		assert.Contains(t, got.stdout, "provider's console", "with %s", denied)
 	}
 
@@ -178,6 +187,7 @@ func TestLeaderKeepsItsLockWithARenewedTokenAndSkipVerify(t *testing.T) {
 	url := "rediss://locks@" + l.Addr().String() + "?dial_timeout=1m"
 	token := fileWith(t, "first")
 
+	// Without skip_verify, the certificate is rejected.
 	execute(envWith(url), "doctor", "--password-file", token).assertExit(t, exitCritical, "certificate")
 
 	leader := startRedlock(t, envWith(url+"&skip_verify=true"),
@@ -189,13 +199,14 @@ func TestLeaderKeepsItsLockWithARenewedTokenAndSkipVerify(t *testing.T) {
 	c.do("ACL SETUSER locks resetpass >second")
 	c.do("CLIENT KILL USER locks")
 
+	// An extension proves that the leader has authenticated with the new token.
 	const onlyMaster = 0
 	c.awaitExtension("k", onlyMaster)
 	leader.signal(syscall.SIGTERM)
 	leader.wait().assertExit(t, 0)
 }
 
-// awaitExtension returns when the holder of a lock has extended it on this master.
+// awaitExtension waits until a lock's remaining time on this master grows, which means that it has been extended.
 func (c *cluster) awaitExtension(name string, master int) {
 	c.t.Helper()
 	left := func() time.Duration { return c.masters[master].Client().PTTL(bounded(c.t), name).Val() }
@@ -207,11 +218,13 @@ func (c *cluster) awaitExtension(name string, master int) {
 	})
 }
 
+// Redlock cannot see why its key is gone, so it mentions eviction whenever the policy allows it. That includes a key
+// that a rival has taken, because an eviction may have let the rival in.
 func TestRunNamesEvictionAsACauseOfALostLock(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		name, policy, loss, ttl string
-		stopJob                 bool // needed if no extension is due
+		stopJob                 bool // with longTTL, no extension is due, so the release has to find the loss
 		wantEviction            bool
 	}{
 		{

@@ -22,6 +22,7 @@ func sentinelSection(t *testing.T) testenv.Page {
 }
 
 func TestDocumentedPermissionsCoverBenchLocks(t *testing.T) {
+	// The user gets only the manual's key patterns for bench, in place of all keys (~*).
 	keys := readPage(t, "docs/operate/masters.md").Section("Permissions").Code("~redlock-bench:")
 	c := startServers(t, 1)
 	c.do(unquote(strings.Replace(documentedUser(t), "~*", keys, 1)))
@@ -34,11 +35,15 @@ func TestDocumentedPermissionsCoverBenchLocks(t *testing.T) {
 func TestDocumentedSentinelURLAuthenticatesAsTheDocumentedUser(t *testing.T) {
 	url := sentinelSection(t).Find(`REDLOCK_MASTERS='(.*?)'\s+redlock doctor --password-file`)
 	master, s := startSentinel(t)
+
+	// The master's default user gets another password, so the run can succeed only as the documented user.
 	sendTo(t, unquote(documentedUser(t)), master)
 	sendTo(t, "ACL SETUSER default resetpass >ADMIN_PASSWORD", master)
 	user := sentinelSection(t).Find(`user (locks on \S+ \S+)`) // with only its first permission
 	sendTo(t, "ACL SETUSER "+user, s)
 	file := fileWith(t, "PASSWORD\n")
+
+	// The test's single Sentinel stands in for all three in the manual's URL.
 	toTestServers := strings.NewReplacer(
 		"s1:26379", s.Addr(), "s2:26379", s.Addr(), "s3:26379", s.Addr(), "mymaster", "main",
 	)
@@ -61,28 +66,31 @@ func TestDocumentedLimitWorksWithTheDocumentedMinimumHold(t *testing.T) {
 	}
 }
 
-// The guide's job dumps into backup.gz, and then notifies. Its line runs twice here, and the second run is skipped.
-// Without sh -c, the outer shell still overwrites the backup and notifies.
+// The guide's job is sh -c 'dump | gzip > backup.gz && notify'. Its line runs twice here, and the second run is
+// skipped because of the minimum hold. Without sh -c, redlock skips only dump, so the outer shell still empties the
+// backup and notifies again.
 func TestSkippedCronLineKeepsTheBackupOnlyInsideAShell(t *testing.T) {
 	cron := readPage(t, "docs/guide/command.md").Section("cron")
 	quoted := strings.TrimPrefix(cron.Code("-- sh -c "), "-- ")
 	bare := strings.Trim(strings.TrimPrefix(quoted, "sh -c "), "'")
 
 	tests := []struct {
-		name, job string
-		want      string // the notifications, followed by the backup
+		name, job                     string
+		wantNotifications, wantBackup string
 	}{
-		{name: "inside sh -c", job: quoted, want: "notify\ndump\n"},
-		{name: "without sh -c", job: bare, want: "notify\nnotify\n"},
+		{name: "inside sh -c", job: quoted, wantNotifications: "notify\n", wantBackup: "dump\n"},
+		{name: "without sh -c", job: bare, wantNotifications: "notify\nnotify\n", wantBackup: ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
+			// The programs dump and notify only print their own names.
 			dir := t.TempDir()
 			require.NoError(t, os.Symlink(testBinary(t), filepath.Join(dir, "redlock")))
 			for _, name := range []string{"dump", "notify"} {
 				require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\necho "+name+"\n"), 0o700))
 			}
 
+			// The shell runs the line twice, and then prints the backup.
 			line := "redlock run --key backup --ttl 10m --min-hold 1h --skip-if-held -- " + tt.job + "\n"
 			shell := exec.CommandContext(bounded(t), "sh", "-ec", line+line+"gzip -dc backup.gz")
 			shell.Dir = dir
@@ -93,11 +101,12 @@ func TestSkippedCronLineKeepsTheBackupOnlyInsideAShell(t *testing.T) {
 			out, err := shell.Output()
 
 			assert.NoError(t, err, "stderr: %s", &stderr)
-			assert.Equal(t, tt.want, string(out), "stderr: %s", &stderr)
+			assert.Equal(t, tt.wantNotifications+tt.wantBackup, string(out), "stderr: %s", &stderr)
 		})
 	}
 }
 
+// Init leaves a marker key on each master for strict mode. Without --strict, doctor only notes that key.
 func TestDoctorAcceptsTheMarkerAfterStrictMode(t *testing.T) {
 	c := startServers(t, 3)
 	awaitHealthy(t, c.env())

@@ -28,7 +28,7 @@ func TestSentinelUserIsTheSameOnBothPages(t *testing.T) {
 
 	got := readPage(t, "docs/operate/upgrading.md").FindAll(sentinelUserLine.String())
 
-	assert.Equal(t, []string{want, want}, got)
+	assert.Equal(t, []string{want, want}, got, "upgrading.md shows the user in the steps for two versions")
 }
 
 func TestSentinelUserLetsEachClientFollowAFailover(t *testing.T) {
@@ -36,11 +36,15 @@ func TestSentinelUserLetsEachClientFollowAFailover(t *testing.T) {
 	g := startGroupWithUser(t, sentinelSection(t).Find(sentinelUserLine.String()))
 
 	g.sentinels[0].requireFailoverChannelsOnly()
-	g.requireFailoverFollowed(g.connectEachKind())
+
+	clients := g.connectEachKind()
+	g.failOverAndRequireClientsFollow(clients)
 }
 
 func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
 	t.Parallel()
+
+	// The user of version 0.12 may query the Sentinel, but may not subscribe to its announcements of a failover.
 	g := startGroupWithUser(t, "locks on >PASSWORD +sentinel|get-master-addr-by-name "+
 		"+sentinel|master +sentinel|replicas +sentinel|sentinels +sentinel|myid")
 	s := g.sentinels[0]
@@ -51,7 +55,8 @@ func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
 
 	// Locking stays available after each command, which the page indents by six spaces.
 	section := readPage(t, "docs/operate/upgrading.md").Section("From 0.12 or earlier")
-	for _, command := range section.FindAll(`(?m)^ {6}[A-Z]+ .+`) {
+	upgradeCommands := section.FindAll(`(?m)^ {6}[A-Z]+ .+`)
+	for _, command := range upgradeCommands {
 		s.do(command)
 
 		for _, locks := range running {
@@ -59,7 +64,7 @@ func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
 		}
 	}
 
-	g.requireFailoverFollowed(running)
+	g.failOverAndRequireClientsFollow(running)
 
 	// The new permissions survive a restart.
 	s.restartSentinel()
@@ -74,7 +79,8 @@ func startGroupWithUser(t *testing.T, user string) *documentedGroup {
 	return &documentedGroup{t: t, master: master, sentinels: []*documentedServer{s}, credentials: "locks:PASSWORD@"}
 }
 
-// connectEachKind returns one client of each kind that supports Sentinel, by its constructor's name.
+// connectEachKind returns one client of each kind that supports Sentinel, by its constructor's name. It checks
+// that each client can acquire a lock.
 func (g *documentedGroup) connectEachKind() map[string]*redlock.Client {
 	options := &redis.UniversalOptions{
 		MasterName: "mymaster", Addrs: []string{g.sentinels[0].addr},
@@ -99,12 +105,13 @@ func (g *documentedGroup) connectEachKind() map[string]*redlock.Client {
 	return clients
 }
 
-// requireFailoverFollowed promotes a replica, and checks that each client finds a lock that is held
+// failOverAndRequireClientsFollow promotes a replica, and checks that each client finds a lock that is held
 // there. The old master stays writable, so the clients can learn of the failover only from Sentinel.
-func (g *documentedGroup) requireFailoverFollowed(clients map[string]*redlock.Client) {
+func (g *documentedGroup) failOverAndRequireClientsFollow(clients map[string]*redlock.Client) {
 	t, s := g.t, g.sentinels[0]
 	eventually(t, "all clients except Connect's have subscribed", func() bool {
-		return strings.Count(s.do("CLIENT LIST"), " sub=2 ") == len(clients)-1 // two channels each
+		subscribers := strings.Count(s.do("CLIENT LIST"), " sub=2 ") // go-redis subscribes to two channels
+		return subscribers == len(clients)-1
 	})
 
 	// Keep the old master writable, and prevent the Sentinel from demoting it.
@@ -120,19 +127,26 @@ func (g *documentedGroup) requireFailoverFollowed(clients map[string]*redlock.Cl
 	eventually(t, "the new master grants locks", func() bool { return g.run(s).status == 0 })
 
 	// Hold the lock on the new master. A client that still uses the old one would acquire it too.
-	require.NoError(t, g.connect().Do(bounded(t), "job", func(context.Context, *redlock.Lock) error {
+	err := g.connect().Do(bounded(t), "job", func(context.Context, *redlock.Lock) error {
 		for kind, locks := range clients {
 			eventually(t, kind+" finds the lock held", func() bool {
-				l, err := locks.TryAcquire(bounded(t), "job")
-				if err == nil {
-					l.Release(bounded(t))
-				}
-				g.master.do("DEL job") // the release may have gone to the new master
-				return errors.Is(err, redlock.ErrHeld)
+				return errors.Is(g.tryAcquireAndUndo(locks, "job"), redlock.ErrHeld)
 			})
 		}
 		return nil
-	}))
+	})
+	require.NoError(t, err)
+}
+
+// tryAcquireAndUndo returns the error of one attempt to acquire a lock. It leaves no key on the old master, because
+// such a key would make the next attempt find the lock held even if the client had missed the failover.
+func (g *documentedGroup) tryAcquireAndUndo(locks *redlock.Client, name string) error {
+	l, err := locks.TryAcquire(bounded(g.t), name)
+	if err == nil {
+		l.Release(bounded(g.t))
+	}
+	g.master.do("DEL " + name) // the release may have gone to the new master
+	return err
 }
 
 // requireFailoverChannelsOnly checks that the user may do what go-redis's subscription does, but may

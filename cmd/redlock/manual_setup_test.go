@@ -70,7 +70,8 @@ func (s *documentedServer) start(config string, flags ...string) {
 	eventually(s.t, "the server is ready", func() bool {
 		text, _ := os.ReadFile(log)
 		require.False(s.t, process.Ended(), "the server exited; configuration:\n%s\nlog:\n%s", config, text)
-		return strings.Contains(string(text), "Ready to accept") || strings.Contains(string(text), "+monitor")
+		const serverReady, sentinelReady = "Ready to accept", "+monitor"
+		return strings.Contains(string(text), serverReady) || strings.Contains(string(text), sentinelReady)
 	})
 }
 
@@ -85,7 +86,8 @@ func (s *documentedServer) do(command string) string {
 	return masterstest.Do(s.t, s.admin, masterstest.Words(command)...)
 }
 
-// The server is writing a snapshot, so Redis only schedules the append-only file.
+// While Redis writes a snapshot, it postpones creating the append-only file, and a restart at that point would lose
+// the data. The advice must therefore name the fields of INFO that show when the file is complete.
 func TestEnablingPersistenceAsAdvisedKeepsTheData(t *testing.T) {
 	t.Parallel()
 	t.Run("page", func(t *testing.T) {
@@ -115,13 +117,19 @@ func followAdviceOnPersistence(t *testing.T, advice testenv.Page) {
 	fields := advice.FindAll(`aof_\w+:\w+`)
 	eventually(t, "INFO shows the fields of the advice", func() bool {
 		info := s.do("INFO persistence")
-		return !slices.ContainsFunc(fields, func(field string) bool { return !strings.Contains(info, field) })
+		for _, field := range fields {
+			if !strings.Contains(info, field) {
+				return false
+			}
+		}
+		return true
 	})
 	s.stop()
 	s.start(configInPage(t, "masters.md", "bind"))
 
 	assert.Equal(t, "1 2", s.do("MGET a b"), "data after the restart")
 
+	// The manual's configuration also satisfies doctor, and lets its user acquire a lock.
 	env := envWith("redis://locks:PASSWORD@" + s.addr)
 	awaitHealthy(t, env)
 	execute(env, "run", "--key=report", longTTL, "true").assertExit(t, 0)
@@ -152,6 +160,7 @@ func TestDocumentedSentinelGroupGrantsLocksAfterItsMasterDies(t *testing.T) {
 	url := sentinelSection(t).Find(`REDLOCK_MASTERS='(.*?)'`)
 	password := fileWith(t, "PASSWORD\n")
 
+	// Start the manual's three Sentinels, and put their real addresses into its URL.
 	for _, name := range []string{"s1", "s2", "s3"} {
 		s := newDocumentedServer(t)
 		s.start(sentinelConfig, "--sentinel")
@@ -164,22 +173,31 @@ func TestDocumentedSentinelGroupGrantsLocksAfterItsMasterDies(t *testing.T) {
 		return got.status == exitHealthy && strings.Count(got.stdout, healthySentinel) == 3
 	})
 
+	// With the master dead, the run can succeed only if the Sentinels promote a replica during its wait.
 	require.NoError(t, master.process.Kill(bounded(t)))
-	url = strings.Replace(url, "locks@", "locks:PASSWORD@", 1) + "&password=PASSWORD" // the form that Go clients use
+	fullURL := strings.Replace(url, "locks@", "locks:PASSWORD@", 1) + "&password=PASSWORD" // needs no password file
 
-	execute(envWith(url), "run", "--key=report", "--wait=100s", longTTL, "true").assertExit(t, 0)
+	execute(envWith(fullURL), "run", "--key=report", "--wait=100s", longTTL, "true").assertExit(t, 0)
 }
 
 // requireFailoverRefused checks that neither an anonymous client nor the lock user may force a failover.
 func (s *documentedServer) requireFailoverRefused() {
 	t := s.t
 	t.Helper()
-	for credentials, refusal := range map[string]string{"": "NOAUTH", "locks:PASSWORD@": "NOPERM"} {
-		o, err := redis.ParseURL("redis://" + credentials + s.addr)
+	tests := []struct {
+		name, credentials, wantError string
+	}{
+		{name: "anonymous client", credentials: "", wantError: "NOAUTH"},
+		{name: "lock user", credentials: "locks:PASSWORD@", wantError: "NOPERM"},
+	}
+	for _, tt := range tests {
+		o, err := redis.ParseURL("redis://" + tt.credentials + s.addr)
 		require.NoError(t, err)
 		client := redis.NewClient(o)
 		defer client.Close()
 
-		require.ErrorContains(t, client.Do(bounded(t), "SENTINEL", "FAILOVER", "mymaster").Err(), refusal)
+		err = client.Do(bounded(t), "SENTINEL", "FAILOVER", "mymaster").Err()
+
+		require.ErrorContains(t, err, tt.wantError, tt.name)
 	}
 }

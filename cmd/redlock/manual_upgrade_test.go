@@ -21,7 +21,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// These tests add authentication to three running Sentinels, with the steps of upgrading.md.
+// These tests add authentication to three running Sentinels, with the steps of upgrading.md:
+//
+//  1. Add the lock user to each Sentinel, and set sentinel-pass, the password that it sends to the other Sentinels.
+//  2. Restart the clients with that user's credentials.
+//  3. Require a password for each Sentinel's default user.
+//
+// A Sentinel is called open if it requires no authentication.
 
 func TestSentinelUpgradeKeepsLockingAvailable(t *testing.T) {
 	t.Parallel()
@@ -49,17 +55,16 @@ func TestSentinelUpgradeKeepsLockingAvailable(t *testing.T) {
 		}
 	}
 
-	// The Sentinels now require authentication, and can still fail over.
+	// The Sentinels now require authentication.
 	for _, s := range g.sentinels {
 		err := s.anonymous().Do(bounded(t), "SENTINEL", "FAILOVER", "mymaster").Err()
 
 		require.ErrorContains(t, err, "NOAUTH")
 	}
 
+	// They can still fail over, or no client would get a lock after the master dies.
 	eventually(t, "doctor accepts the group", g.isHealthy)
-
 	require.NoError(t, g.master.process.Kill(bounded(t)))
-
 	g.assertLockingWorks(running)
 }
 
@@ -94,12 +99,15 @@ func TestSentinelUpgradeLosesTheQuorumWithoutSentinelPass(t *testing.T) {
 	g := startOpenGroup(t)
 	eventually(t, "the Sentinels know the whole group", g.isHealthy)
 
+	// Follow all steps, but leave out the command that sets sentinel-pass.
 	for _, step := range upgradeSteps(t) {
 		step.commands = slices.DeleteFunc(step.commands, func(c string) bool {
 			return strings.Contains(c, "sentinel-pass")
 		})
 		g.apply(step)
 	}
+
+	// After a restart, a Sentinel has to open new connections to the others, and has no password for them.
 	s := g.sentinels[0]
 	s.restartSentinel()
 
@@ -108,15 +116,17 @@ func TestSentinelUpgradeLosesTheQuorumWithoutSentinelPass(t *testing.T) {
 	})
 }
 
+// Adding requirepass looks like a shortcut for the steps. It has no effect, because the Sentinel has saved a "user
+// default" line without a password in its file.
 func TestSentinelUpgradeByRequirepassLeavesTheSentinelOpen(t *testing.T) {
 	t.Parallel()
-	sentinelSection(t).Code("user default") // the page must warn about this line
+	sentinelSection(t).Code("user default") // fails the test unless the page mentions this line
 	s := startOpenGroup(t).sentinels[0]
 
 	s.restartSentinel("requirepass ADMIN_PASSWORD\n")
+	err := s.anonymous().Do(bounded(t), "SENTINEL", "FLUSHCONFIG").Err()
 
-	assert.NoError(t, s.anonymous().Do(bounded(t), "SENTINEL", "FLUSHCONFIG").Err(),
-		"an anonymous client is still an administrator")
+	assert.NoError(t, err, "an anonymous client is still an administrator")
 }
 
 // An upgradeStep has either commands for each Sentinel, or credentials for the clients' URL.
@@ -128,7 +138,9 @@ type upgradeStep struct {
 // upgradeSteps returns the numbered steps in page order. The page indents their commands by nine spaces.
 func upgradeSteps(t *testing.T) (steps []upgradeStep) {
 	section := readPage(t, "docs/operate/upgrading.md").Section("From 0.10 or earlier")
-	for _, text := range regexp.MustCompile(`\n +\d\. `).Split(section.Text, -1)[1:] {
+	stepNumber := regexp.MustCompile(`\n +\d\. `)
+	stepTexts := stepNumber.Split(section.Text, -1)[1:] // without the introduction
+	for _, text := range stepTexts {
 		step := upgradeStep{
 			commands:    regexp.MustCompile(`(?m)^ {9}.+`).FindAllString(text, -1),
 			credentials: regexp.MustCompile(`\w+:\w+@`).FindString(text),
@@ -205,9 +217,9 @@ func (g *documentedGroup) run(sentinels ...*documentedServer) result {
 // that knows all Sentinels would hide that one of them refuses it.
 func (g *documentedGroup) assertLockingWorks(running *redlock.Client) {
 	g.t.Helper()
-	require.NoError(g.t, running.Do(bounded(g.t), rand.Text(), func(context.Context, *redlock.Lock) error {
-		return nil
-	}))
+	err := running.Do(bounded(g.t), rand.Text(), func(context.Context, *redlock.Lock) error { return nil })
+	require.NoError(g.t, err)
+
 	for _, s := range g.sentinels {
 		g.run(s).assertExit(g.t, 0)
 	}
@@ -225,15 +237,22 @@ func (g *documentedGroup) awaitPings() {
 	for _, s := range g.sentinels {
 		eventually(g.t, "the Sentinels authenticate to each other", func() bool {
 			elapsed := time.Since(began)
-			peers := redis.NewMapStringStringSliceCmd(g.t.Context(), "SENTINEL", "SENTINELS", "mymaster")
-			require.NoError(g.t, s.admin.Process(bounded(g.t), peers))
-			return len(peers.Val()) == 2 && !slices.ContainsFunc(peers.Val(), func(peer map[string]string) bool {
-				age, err := time.ParseDuration(peer["last-ok-ping-reply"] + "ms")
-				require.NoError(g.t, err)
-				return age+time.Millisecond > elapsed // the age is rounded
-			})
+			ages := s.pingReplyAges()
+			return len(ages) == 2 && slices.Max(ages)+time.Millisecond <= elapsed // the ages are rounded
 		})
 	}
+}
+
+// pingReplyAges returns how long ago each of the other Sentinels last accepted a PING from this one.
+func (s *documentedServer) pingReplyAges() (ages []time.Duration) {
+	peers := redis.NewMapStringStringSliceCmd(s.t.Context(), "SENTINEL", "SENTINELS", "mymaster")
+	require.NoError(s.t, s.admin.Process(bounded(s.t), peers))
+	for _, peer := range peers.Val() {
+		age, err := time.ParseDuration(peer["last-ok-ping-reply"] + "ms")
+		require.NoError(s.t, err)
+		ages = append(ages, age)
+	}
+	return ages
 }
 
 // anonymous returns a client with one connection and no credentials, like the prompt of redis-cli.

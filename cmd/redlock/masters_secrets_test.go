@@ -35,6 +35,7 @@ func runPrintingJob(flags ...string) []string {
 	return slices.Concat([]string{"run", "--key", "k", longTTL, "--wait", "0"}, flags, job)
 }
 
+// The main check is in executeWithoutLeak. The exit statuses confirm that each command took the intended path.
 func TestOutputContainsNoPassword(t *testing.T) {
 	c := startMasters(t, 3)
 	masterstest.RequireLogin(t, c.masters, "locker", secret)
@@ -71,7 +72,8 @@ func TestOutputContainsNoPassword(t *testing.T) {
 
 	t.Run("URL in the wrong place", func(t *testing.T) {
 		// Each prefix could make a parser end the password early.
-		for _, prefix := range []string{"", "1#", "1/", "1?", "1@", "1 ", `1"`, "1\\", "1\t", "1%", "é"} {
+		prefixes := []string{"", "1#", "1/", "1?", "1@", "1 ", `1"`, "1\\", "1\t", "1%", "é"}
+		for _, prefix := range prefixes {
 			url := c.urlsAs("locker:" + prefix + secret)[0]
 
 			executeWithoutLeak(t, nil, url).assertExit(t, exitUsage)
@@ -119,8 +121,10 @@ func TestOutputOmitsThePasswordOfAMalformedURL(t *testing.T) {
 		"unix:///path?db=s3cr3t",
 	}
 	for _, url := range urls {
-		executeWithoutLeak(t, envWith("redis://127.0.0.1:1", url), runPrintingJob()...).assertExit(t, exitUsage)
-		executeWithoutLeak(t, nil, runPrintingJob("--masters", url)...).assertExit(t, exitUsage)
+		t.Run(url, func(t *testing.T) {
+			executeWithoutLeak(t, envWith("redis://127.0.0.1:1", url), runPrintingJob()...).assertExit(t, exitUsage)
+			executeWithoutLeak(t, nil, runPrintingJob("--masters", url)...).assertExit(t, exitUsage)
+		})
 	}
 
 	// In the variable, a comma separates URLs.
@@ -141,9 +145,11 @@ func TestOutputOmitsAPasswordThatAServerRepeats(t *testing.T) {
 		"bench",
 	}
 	for _, args := range lines {
-		got := executeWithoutLeak(t, env, strings.Fields(args)...)
+		t.Run(args, func(t *testing.T) {
+			got := executeWithoutLeak(t, env, strings.Fields(args)...)
 
-		assert.Contains(t, got.output(), "unknown command `auth`", args)
+			assert.Contains(t, got.output(), "unknown command `auth`")
+		})
 	}
 }
 
@@ -159,6 +165,7 @@ func TestCommandsConnectWithTLS(t *testing.T) {
 	tlsFlags := []string{"--tls-ca", cert, "--tls-cert", cert, "--tls-key", key}
 	args := slices.Concat([]string{"run", "--key", "k", longTTL, "--wait", "0"}, tlsFlags, []string{"echo", "started"})
 
+	// One certificate serves as the authority, and identifies both the server and the client.
 	execute(env, args...).assertExit(t, 0, "started")
 	execute(env, append([]string{"status", "k"}, tlsFlags...)...).assertExit(t, 0, "free on 3 of 3")
 
@@ -189,6 +196,8 @@ func startTLSProxy(t *testing.T, addr, cert, key string) string {
 	return l.Addr().String()
 }
 
+// The client connects through a TLS proxy, which accepts only the new certificate, and then through link, which lets
+// the test close its connections. The master accepts only the new password.
 func TestNewConnectionReadsRenewedFiles(t *testing.T) {
 	c := startMasters(t, 1)
 	masterstest.RequireLogin(t, c.masters, "locker", "new")
@@ -206,13 +215,13 @@ func TestNewConnectionReadsRenewedFiles(t *testing.T) {
 	require.Error(t, clients[0].Ping(bounded(t)).Err(), "the old files must be rejected")
 
 	// The same client connects once the files are renewed.
-	require.NoError(t, os.Rename(cert, oldCert))
-	require.NoError(t, os.Rename(key, oldKey))
+	require.NoError(t, os.Rename(cert, flags.cert))
+	require.NoError(t, os.Rename(key, flags.key))
 	require.NoError(t, os.WriteFile(flags.file, []byte("rediss://locker:new@"+addr), 0o600))
 	require.NoError(t, clients[0].Ping(bounded(t)).Err())
 
 	// If the files become unusable, it keeps their last valid contents.
-	require.NoError(t, os.Remove(oldKey))
+	require.NoError(t, os.Remove(flags.key))
 	require.NoError(t, os.WriteFile(flags.file, nil, 0o600))
 	link.Redirect(c.masters[0].Addr()) // closes the open connections
 	eventually(t, "the client reconnects", func() bool { return clients[0].Ping(bounded(t)).Err() == nil })

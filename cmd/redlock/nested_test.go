@@ -17,6 +17,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// A run is nested if the job of an outer run starts it. It must not wait for the outer run's lock, which is released
+// only after the job exits. These tests stand in for the outer run: they acquire the lock themselves, and pass the
+// nested run the environment that a job would inherit.
+
 // jobEnv returns the environment that a run with this owner gives its job.
 func jobEnv(env []string, owner string, l *redlock.Lock) []string {
 	return (&runner{key: l.Name(), owner: owner, masters: masterFlags{env: env}}).environment(l)
@@ -25,30 +29,46 @@ func jobEnv(env []string, owner string, l *redlock.Lock) []string {
 // The lock name and the owner contain separators, which a job's environment has to escape.
 const nestedKey, nestedOwner = "a:b,c", "web 1"
 
-// executeNested runs redlock on nestedKey, as a job with this environment would.
+// executeNested runs redlock on nestedKey, as a job with this environment would. Its command prints "the work".
 func (c *cluster) executeNested(env []string, args ...string) result {
 	return execute(env, append(args, "--masters", c.urls()[0], "--key", nestedKey, longTTL, "echo", "the work")...)
+}
+
+// assertNestedWorkSkipped checks that executeNested succeeded without running its command, which would have printed.
+func assertNestedWorkSkipped(t *testing.T, got result) {
+	t.Helper()
+	got.assertSilentExit(t, 0)
 }
 
 func TestRunRefusesToWaitForItsOwnLock(t *testing.T) {
 	c := startMasters(t, 1)
 	outer := c.acquire(nestedKey, redlock.WithOwner(nestedOwner))
 	direct := jobEnv(nil, nestedOwner, outer)
+	indirect := jobEnv(direct, nestedOwner, c.acquire("between"))
+	onlyKeyAndToken := []string{keyVar + "=" + nestedKey, fmt.Sprint(tokenVar, "=", outer.Token())}
+	commands := []string{"run --skip-if-held", "run --wait=forever", "run --shared", "lead"}
 
-	envs := map[string][]string{
-		"directly nested":          direct,
-		"another lock in between":  jobEnv(direct, nestedOwner, c.acquire("between")),
-		"under an earlier release": {keyVar + "=" + nestedKey, fmt.Sprint(tokenVar, "=", outer.Token())},
+	tests := []struct {
+		name string
+		env  []string
+	}{
+		{name: "directly nested", env: direct},
+		{name: "another lock in between", env: indirect},
+		{name: "under an older version of redlock", env: onlyKeyAndToken},
 	}
-	for name, env := range envs {
-		t.Run(name, func(t *testing.T) {
-			for _, line := range []string{"run --skip-if-held", "run --wait=forever", "run --shared", "lead"} {
-				c.executeNested(env, strings.Fields(line)...).assertExit(t, exitNotGranted, "would wait for itself")
-			}
-		})
+	for _, tt := range tests {
+		for _, command := range commands {
+			t.Run(tt.name+"/"+command, func(t *testing.T) {
+				got := c.executeNested(tt.env, strings.Fields(command)...)
+
+				got.assertExit(t, exitNotGranted, "would wait for itself")
+			})
+		}
 	}
 }
 
+// The same owner acquires the lock again, so only the token shows that the outer run no longer holds it. The nested
+// run must skip its work as it would for any other holder, instead of reporting that it would wait for itself.
 func TestRunDoesNotMistakeALaterGrantForItsOwn(t *testing.T) {
 	c := startMasters(t, 1)
 	outer := c.acquire(nestedKey, redlock.WithOwner(nestedOwner))
@@ -58,7 +78,7 @@ func TestRunDoesNotMistakeALaterGrantForItsOwn(t *testing.T) {
 
 	got := c.executeNested(env, "run", "--skip-if-held")
 
-	got.assertSilentExit(t, 0)
+	assertNestedWorkSkipped(t, got)
 }
 
 func TestRunUnderASharedLockCanReadButNotWrite(t *testing.T) {
@@ -67,38 +87,47 @@ func TestRunUnderASharedLockCanReadButNotWrite(t *testing.T) {
 	c.acquire(nestedKey, redlock.WithOwner("other"), redlock.WithShared())
 	env := jobEnv(nil, nestedOwner, reader)
 
+	// A nested reader joins the outer one, but a nested writer would have to wait for it.
 	c.executeNested(env, "run", "--shared").assertExit(t, 0, "the work")
 	c.executeNested(env, "run", "--wait=forever").assertExit(t, exitNotGranted, "would wait for itself")
 
-	// The other reader has the same token, but is not the job's own grant.
+	// Now only the other reader remains. It has the same token but another owner, so it is an ordinary holder.
 	require.NoError(t, reader.Release(bounded(t)))
-	c.executeNested(env, "run", "--skip-if-held").assertSilentExit(t, 0)
+	got := c.executeNested(env, "run", "--skip-if-held")
+	assertNestedWorkSkipped(t, got)
 }
 
+// A run that starts during an outage cannot tell whether the outer run still holds its slot, so it begins to wait. It
+// must check again when the masters are back. Both slots are taken and the wait has no limit, so only that second
+// check can make it give up with exitNotGranted.
 func TestRunFindsItsOwnSlotOnceTheMastersAnswer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		locks := redlocktest.New(t, redlock.WithTTL(time.Hour), redlock.WithSlots(2))
-		var envs [][]string
-		for range 2 {
-			l, err := locks.NewClient(redlock.WithOwner("web")).Acquire(t.Context(), "k")
-			require.NoError(t, err)
-			envs = append(envs, jobEnv(nil, "web", l))
-		}
+	const slots, outageLength = 2, 5 * time.Second
+	allMasters := []int{0, 1, 2, 3, 4}
 
-		for _, env := range envs {
-			locks.Stop(0, 1, 2, 3, 4)
-			time.AfterFunc(5*time.Second, func() { locks.Start(0, 1, 2, 3, 4) })
-			r := &runner{
-				key:     "k",
-				wait:    forever,
-				started: true,
-				masters: masterFlags{env: env},
-				cobra:   new(cobra.Command),
-			}
+	for outerSlot := range slots {
+		t.Run(fmt.Sprint("the outer run holds slot ", outerSlot), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				locks := redlocktest.New(t, redlock.WithTTL(time.Hour), redlock.WithSlots(slots))
+				var lockBySlot [slots]*redlock.Lock
+				for range slots {
+					l, err := locks.NewClient(redlock.WithOwner("web")).Acquire(t.Context(), "k")
+					require.NoError(t, err)
+					lockBySlot[l.Slot()] = l
+				}
+				nested := &runner{
+					key:     "k",
+					wait:    forever,
+					started: true, // skips the startup check of the masters
+					masters: masterFlags{env: jobEnv(nil, "web", lockBySlot[outerSlot])},
+					cobra:   new(cobra.Command),
+				}
+				locks.Stop(allMasters...)
+				time.AfterFunc(outageLength, func() { locks.Start(allMasters...) })
 
-			_, err := r.acquire(locks.Client, nil)
+				_, err := nested.acquire(locks.Client, nil)
 
-			assert.Equal(t, exitNotGranted, exitStatus(err), "error: %v", err)
-		}
-	})
+				assert.Equal(t, exitNotGranted, exitStatus(err), "error: %v", err)
+			})
+		})
+	}
 }

@@ -20,6 +20,8 @@ import (
 	chaosreport "github.com/quorumlock/quorumlock/chaos/report"
 )
 
+// "make odds" takes answers to questions about a workload, and advises a redlock command line for it.
+
 // printedCommand returns the command as make odds prints it for these answers.
 func printedCommand(t *testing.T, answers map[string]string) string {
 	t.Helper()
@@ -58,15 +60,22 @@ func assertRunsJob(t *testing.T, command string) {
 func TestAdvisedCommandsRunAsPrinted(t *testing.T) {
 	c := startServers(t, 5)
 	_, s := startSentinel(t)
-	addresses := []string{"s1:26379", s.Addr(), "s2:26379", s.Addr(), "s3:26379", s.Addr(), "mymaster", "main"}
+
+	// Each pair is a name in the advice, followed by its replacement.
+	addresses := []string{
+		"s1:26379", s.Addr(),
+		"s2:26379", s.Addr(),
+		"s3:26379", s.Addr(),
+		"mymaster", "main",
+	}
 	for i, m := range c.masters {
 		addresses = append(addresses, fmt.Sprintf("redis%d:6379", i+1), m.Addr())
 	}
 	toTestServers := strings.NewReplacer(addresses...)
 
-	for i, command := range advisedCommands(t) {
+	for i, advised := range advisedCommands(t) {
 		// Each command gets its own lock, because an earlier one may have a minimum hold.
-		command = strings.Replace(command, " job ", fmt.Sprintf(" job%d ", i), 1)
+		command := strings.Replace(advised, " job ", fmt.Sprintf(" job%d ", i), 1)
 
 		assertRunsJob(t, withLongDial(toTestServers.Replace(command)))
 	}

@@ -16,17 +16,22 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// Revoking marks a holder, which notices at its next extension but blocks the lock until it releases it or its lease
+// expires. A revoke with --wait=0 therefore exits with exitNotGranted even though it has marked the holder.
+
 // The revoked job is slow to exit. Its release then frees the lock before the lease expires.
 func TestRevokeTerminatesAJobBeforeTheNextOneStarts(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
+
+	// On SIGTERM, the job prints "term", and then keeps running until the test creates the file mayExit.
 	mayExit := t.TempDir() + "/go"
 	script := fmt.Sprintf(`trap 'echo term; until [ -e %s ]; do sleep 0.2; done; exit' TERM; `, mayExit) +
 		`echo started; while :; do sleep 0.2; done`
 	job := startRedlock(t, c.env(), "run", "--key=k", "--ttl=20s", "--grace=10s", "--owner=web", "sh", "-c", script)
 	job.requireLine("started")
 	c.waitUntilHeld("k")
-	c.killMaster(4)
+	c.killMaster(4) // revoking needs only a quorum
 
 	// Revoke spares a holder that does not match its flags.
 	execute(c.env(), "revoke", "k", "--finished").assertExit(t, exitNotGranted, "web has not finished")
@@ -38,6 +43,7 @@ func TestRevokeTerminatesAJobBeforeTheNextOneStarts(t *testing.T) {
 	execute(c.env(), "run", "--key=k", "--wait=0", "true").assertExit(t, exitNotGranted, "(revoked)")
 	job.requireLine("term")
 
+	// Once the job has exited, the next one gets the lock without waiting.
 	require.NoError(t, os.WriteFile(mayExit, nil, 0o600))
 	job.wait().assertExit(t, exitLockLost, "revoked by an operator", "exited within its lease")
 	execute(c.env(), "run", "--key=k", longTTL, "--wait=0", "true").assertExit(t, 0)
@@ -54,6 +60,8 @@ func TestRunReportsNoOverlapIfOnlyItsReleaseFindsARevocation(t *testing.T) {
 	assert.NotContains(t, got.stderr, "another command")
 }
 
+// Each command fails even though it has the flag that is the usual remedy: no flag shortens a reader's lease, both
+// slots have the same owner, and the key "lasting" never expires.
 func TestMessagesDoNotAdviseAFlagThatWasGiven(t *testing.T) {
 	c := startMasters(t, 1)
 	for range 2 {
@@ -100,16 +108,20 @@ func TestRevokeChoosesAmongSeveralHolders(t *testing.T) {
 			a := c.acquire("k", kind, redlock.WithOwner("a"))
 			b := c.acquire("k", kind, redlock.WithOwner("b"))
 
+			// Without a flag, revoke refuses to choose.
 			execute(c.env(), "revoke", "k").assertExit(t, exitUsage, "has 2 holders", "--all")
 
+			// Selecting by owner revokes only a.
 			execute(c.env(), "revoke", "k", "--owner=a", "--wait=0").assertExit(t, exitNotGranted)
 			require.ErrorIs(t, a.Extend(bounded(t)), redlock.ErrLost)
 			require.NoError(t, b.Extend(bounded(t)), "b is not revoked yet")
 
+			// Selecting by slot revokes b. Readers are all in the same slot, so they need --all too.
 			execute(c.env(), "revoke", "k", "--all", "--slot="+fmt.Sprint(b.Slot()), "--wait=0").
 				assertExit(t, exitNotGranted)
 			require.ErrorIs(t, b.Extend(bounded(t)), redlock.ErrLost)
 
+			// The releases report the loss, but still free the lock.
 			require.ErrorIs(t, a.Release(bounded(t)), redlock.ErrLost)
 			require.ErrorIs(t, b.Release(bounded(t)), redlock.ErrLost)
 			execute(c.env(), "revoke", "k").assertExit(t, 0, "nothing to revoke")
@@ -117,9 +129,12 @@ func TestRevokeChoosesAmongSeveralHolders(t *testing.T) {
 	}
 }
 
+// A lock is split if several clients have keys, but none has a quorum. These owners never release their keys, so only
+// --dead-at-my-risk removes them.
 func TestRevokeSucceedsOnASplitOnlyWhenTheKeysAreGone(t *testing.T) {
 	c := startMasters(t, 5)
-	for i, owner := range []string{"a", "a", "b", "b", "c"} {
+	ownerByMaster := []string{"a", "a", "b", "b", "c"}
+	for i, owner := range ownerByMaster {
 		value := strings.Repeat(owner, 40) + " " + owner // 40 hex digits, followed by the owner
 		require.NoError(t, c.masters[i].Client().Set(bounded(t), "k", value, time.Hour).Err())
 	}
@@ -164,15 +179,23 @@ func TestRevokeFailsOnASharedKeyWithoutAReader(t *testing.T) {
 func TestRevokeChangesNoOtherData(t *testing.T) {
 	c := startMasters(t, 3)
 
-	for _, command := range []string{"SET k theirs EX 600", "SET k " + lockValue + " EX 600", "HSET k a 1"} {
+	tests := []struct {
+		name, command string
+	}{
+		{name: "another library's lock", command: "SET k theirs EX 600"},
+		{name: "hex digits without an owner", command: "SET k " + lockValue + " EX 600"},
+		{name: "a hash", command: "HSET k a 1"},
+	}
+	for _, tt := range tests {
 		c.do("DEL k")
-		c.do(command)
+		c.do(tt.command)
 		before := c.masters[0].Client().Dump(bounded(t), "k").Val()
 
 		got := execute(c.env(), "revoke", "k")
 
 		got.assertExit(t, exitForeign, "stop that program")
-		assert.Equal(t, before, c.masters[0].Client().Dump(bounded(t), "k").Val(), "the key after %s", command)
+		after := c.masters[0].Client().Dump(bounded(t), "k").Val()
+		assert.Equal(t, before, after, "revoke must not change %s", tt.name)
 	}
 }
 
@@ -213,7 +236,8 @@ func TestRevokeWorksOnFullMastersAndWithFewPermissions(t *testing.T) {
 	}
 }
 
-// runCronJob runs a typical cron job: it has a minimum hold, and is skipped if its lock is held.
+// runCronJob runs a typical cron job: it has a minimum hold, and is skipped if the lock "k" is held. The job itself
+// would fail, so a silent exit with status 0 means that it was skipped.
 func (c *cluster) runCronJob(flags ...string) result {
 	return c.runUnlessHeld(append(flags, "--min-hold=30s")...)
 }
@@ -222,16 +246,20 @@ func (c *cluster) runCronJob(flags ...string) result {
 func TestRunReportsAStuckLockInsteadOfSkipping(t *testing.T) {
 	c := startMasters(t, 3)
 
+	// The key will expire, so the job is skipped as usual.
 	c.do("SET k theirs EX 600")
 	c.runCronJob().assertSilentExit(t, 0)
 
+	// It will still expire on two of three masters.
 	c.onMaster(0).do("PERSIST k")
 	c.runCronJob().assertSilentExit(t, 0)
 
+	// It will never expire, which is reported even if --stuck-after=0 turns off the time limit.
 	c.do("PERSIST k")
 	c.runCronJob().assertExit(t, exitNotGranted, `lock "k" is stuck`, "has no expiry on 3 of 3", "another library")
 	c.runCronJob("--stuck-after=0").assertExit(t, exitNotGranted, "has no expiry")
 
+	// A distant expiry is reported only while there is a time limit, which is 24 hours by default.
 	c.do("PEXPIRE k 999999999999999") // about 30,000 years
 	c.runCronJob().assertExit(t, exitNotGranted, "will not expire for")
 	c.runCronJob("--stuck-after=0").assertSilentExit(t, 0)
@@ -253,9 +281,11 @@ func TestRunReportsALockThatIsHeldForTooLongInsteadOfSkipping(t *testing.T) {
 	c.acquire("k", redlock.WithOwner("web"))
 	c.runCronJob().assertSilentExit(t, 0)
 
-	// The counter dates the grant three days back.
+	// The counter dates the grant 72 hours back, which exceeds the default threshold of 24 hours.
 	c.do(setCounter("k", time.Now().Add(-72*time.Hour)))
 	c.runCronJob().assertExit(t, exitNotGranted, "has been held for about 72h", "currently by web")
+
+	// Either flag raises the threshold above that age. With --limit, it is twice the limit, or 96 hours.
 	c.runCronJob("--stuck-after=100h").assertSilentExit(t, 0)
 	c.runCronJob("--limit=48h").assertSilentExit(t, 0)
 
@@ -283,6 +313,7 @@ func TestCommandsPrintNamesAsText(t *testing.T) {
 	}
 	unprintable := func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }
 
+	// The restricted user may not access the lock, so that error messages are checked too.
 	for _, env := range [][]string{c.env(), envWith(c.urlsAs("locks:secret")...)} {
 		for _, args := range commands {
 			got := execute(env, args...)

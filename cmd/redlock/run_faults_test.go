@@ -25,6 +25,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// In these tests, real processes compete for one lock while some of them are killed and masters are paused. Two
+// checks find a violation: a job fails if it overlaps with a conflicting one (runHolder), and the tokens that the
+// jobs record must be in order (assertTokenOrder). Seven processes are one full cycle of fateOf.
+
 // These flags make a process a reader or a writer.
 const asReader, asWriter = "--shared", "--shared=false"
 
@@ -33,7 +37,8 @@ func TestRunRespectsItsSlotsUnderFaults(t *testing.T) {
 }
 
 func TestRunKeepsWritersAloneUnderFaults(t *testing.T) {
-	runContention(t, contentionConfig{processes: 7, slots: 1, flags: []string{asReader, asReader, asWriter}})
+	twoReadersPerWriter := []string{asReader, asReader, asWriter}
+	runContention(t, contentionConfig{processes: 7, slots: 1, flags: twoReadersPerWriter})
 }
 
 // runHolder is the job of each process. It locks its slot's file with flock, so that the kernel detects a second
@@ -91,7 +96,7 @@ type contention struct {
 	queued chan struct{} // closed when all processes wait
 
 	mu                  sync.Mutex
-	running, maxRunning int // the current and the largest number of running jobs
+	running, maxRunning int // the current and the largest number of running jobs, only for the log
 }
 
 // runContention lets processes compete for a lock while it kills some of them, and pauses two of five masters at a
@@ -108,14 +113,18 @@ func runContention(t *testing.T, config contentionConfig) {
 		blockers = append(blockers, c.acquire("k", redlock.WithSlots(config.slots)))
 	}
 
+	// Each process is driven by its own concurrent subtest.
 	var processes sync.WaitGroup
 	defer processes.Wait()
 	defer cancel()
 	fates := map[fate]int{}
 	for i := range config.processes {
-		f, flag := fateOf(i), config.flags[i%len(config.flags)]
+		f := fateOf(i)
+		flag := config.flags[i%len(config.flags)]
 		fates[f]++
-		processes.Go(func() { t.Run(strconv.Itoa(i), func(t *testing.T) { group.run(t, flag, f) }) })
+		processes.Go(func() {
+			t.Run(strconv.Itoa(i), func(t *testing.T) { group.run(t, flag, f) })
+		})
 	}
 
 	eventually(t, "all processes wait", func() bool {
@@ -163,6 +172,8 @@ func (group *contention) run(t *testing.T, flag string, f fate) {
 	case <-group.ctx.Done():
 		return
 	}
+
+	// Wait for the job to start. If it overlaps with a conflicting job, it prints an error instead of "started".
 	if f != killedWaiter {
 		if line, ok := p.nextLine(); ok {
 			assert.Equal(t, "started", line)
@@ -177,7 +188,7 @@ func (group *contention) run(t *testing.T, flag string, f fate) {
 		p.wait()
 		return
 	}
-	input.Close()
+	input.Close() // lets the job exit
 	p.wait().assertExit(t, 0)
 }
 

@@ -19,14 +19,18 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
+// Many of these tests run politeJob or stubbornJob. Both print "started", and then each signal that they receive,
+// such as "received terminated" for SIGTERM. The polite job exits on SIGTERM or SIGINT; the stubborn one must be
+// killed.
+
 func TestRunReturnsTheCommandsExitStatus(t *testing.T) {
 	c := startMasters(t, 5)
 
 	statuses := map[string]int{
 		"exit 0":        0,
 		"exit 7":        7,
-		"exit 64":       64,
-		"exit 75":       75,
+		"exit 64":       64, // also redlock's own exitUsage
+		"exit 75":       75, // also redlock's own exitNotGranted
 		"kill -KILL $$": exitSIGKILL,
 		"kill -TERM $$": exitSIGTERM,
 	}
@@ -91,6 +95,7 @@ func TestRunStartsNothingWhileTheLockIsHeld(t *testing.T) {
 		got.assertExit(t, exitNotGranted, `lock "k"`)
 	}
 
+	// The same job does start once the lock is released.
 	p := startRedlock(t, c.env(), "run", "--key", "k", "--wait", "forever", longTTL, "--", "echo", "started")
 	require.NoError(t, l.Release(bounded(t)))
 	p.requireLine("started")
@@ -112,10 +117,12 @@ func TestRunKeepsTheLockForItsMinimumHold(t *testing.T) {
 func TestRunStartsNothingWithoutAQuorum(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
-	c.killMasters(0, 1)
 
+	// Three of five masters are still a quorum.
+	c.killMasters(0, 1)
 	execute(c.env(), "run", "--key", "k", longTTL, "--", "echo", "started").assertExit(t, 0, "started")
 
+	// Two are not.
 	c.killMaster(2)
 
 	withoutWait := execute(c.env(), "run", "--key", "k", "--wait", "0", longTTL, "--", "echo", "started")
@@ -177,19 +184,21 @@ func TestRunRefusesAServerGivenTwice(t *testing.T) {
 
 func TestRunWarnsOfAMasterThatTurnsOutUnfit(t *testing.T) {
 	c := startMasters(t, 2)
-	held, answer := context.WithCancel(t.Context())
-	defer answer()
+	mayAnswer, letAliasAnswer := context.WithCancel(t.Context())
+	defer letAliasAnswer()
 
 	// The alias leads to master 0, but answers only after the job has started.
 	alias := testnet.Serve(t, func(conn net.Conn) {
-		<-held.Done()
+		<-mayAnswer.Done()
 		testnet.RelayTo(c.masters[0].Addr())(conn)
 	})
 	p := startRedlockWith(t, mergeOutput, envWith(append(c.urls(), alias)...),
 		"run", "--key", "k", "--ttl=1m", "--", testBinary(t), politeJob)
 	p.requireLine("started")
 
-	answer()
+	letAliasAnswer()
+
+	// Messages number the masters from 1.
 	p.requireLine("redlock: warning: " + alias + ": is the same server as " + c.masters[0].Addr() + " (master 1)")
 
 	p.signal(syscall.SIGTERM)
@@ -232,7 +241,8 @@ func TestRunReportsACommandThatCannotStart(t *testing.T) {
 			got := execute(c.env(), "run", "--key", "k", longTTL, "--", tt.command)
 
 			got.assertExit(t, tt.status, "redlock: "+tt.command)
-			assert.Equal(t, tt.acquires, slices.Contains(c.keys(), "{k}:fence"), "whether a grant has left a counter")
+			acquired := slices.Contains(c.keys(), "{k}:fence") // a grant leaves its token counter behind
+			assert.Equal(t, tt.acquires, acquired, "whether redlock acquired the lock")
 			c.waitUntilFree("k")
 		})
 	}
@@ -249,19 +259,19 @@ func TestCommandLineErrorsExitWith64(t *testing.T) {
 		"run true",
 		"run --key k --no-such-flag true",
 		"run --key k --ttl x true",
-		"run --key k --ttl 1ms true",
+		"run --key k --ttl 1ms true", // the minimum is 10 ms
 		"run --key k --wait x true",
 		"run --key k --wait -1s true",
-		"run --key k --grace 6s true",
+		"run --key k --grace 6s true", // more than half of the default lease of 10 s
 		"run --key k --grace -1s true",
 		"run --key k --min-hold -1s true",
 		"lead",
 		"lead --key k",
-		"lead --key k --limit 1h true",
-		"run --key k --limit 1s true",
+		"lead --key k --limit 1h true", // only run has this flag
+		"run --key k --limit 1s true",  // shorter than the lease
 		"run --key k --limit -1s true",
-		"run --key k --quorum 2 true",
-		"run --key k:fence true",
+		"run --key k --quorum 2 true", // there is only one master
+		"run --key k:fence true",      // the suffix is reserved for counters
 		"run --key= true",
 		"run --key k --masters-file /no/such/file true",
 		"run --key k --masters-file " + empty + " true",
@@ -289,10 +299,10 @@ func TestCommandLineErrorsExitWith64(t *testing.T) {
 		"bench --ttl 1ms",
 		"revoke",
 		"revoke k --slot -1",
-		"revoke k --slot 256",
+		"revoke k --slot 256", // the highest slot is 255
 		"revoke k --token 0",
 		"revoke k --owner=",
-		"revoke {k}:slot:1",
+		"revoke {k}:slot:1", // a slot's key instead of a lock name
 		"run --key k --stuck-after -1s true",
 		"doctor --min-hold 1m",
 		"list a b",
@@ -353,53 +363,59 @@ func takeOver(c *cluster) { c.onMasters(majority...).do("SET k other") }
 func TestRunTerminatesTheCommandWhenTheLockIsLost(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
-		child  string
-		lose   func(*cluster)
-		reason string
-		ending string
+		name, job     string
+		loseLock      func(*cluster)
+		wantReason    string
+		wantJobStatus int
 	}{
 		{
-			child:  politeJob,
-			lose:   loseQuorum,
-			reason: "connection refused",
-			ending: "the command exited with status 0",
+			name:          "polite job without a quorum",
+			job:           politeJob,
+			loseLock:      loseQuorum,
+			wantReason:    "connection refused",
+			wantJobStatus: 0,
 		},
 		{
-			child:  stubbornJob,
-			lose:   loseQuorum,
-			reason: "connection refused",
-			ending: "the command exited with status 137",
+			name:          "stubborn job without a quorum",
+			job:           stubbornJob,
+			loseLock:      loseQuorum,
+			wantReason:    "connection refused",
+			wantJobStatus: exitSIGKILL,
 		},
 		{
-			child:  politeJob,
-			lose:   takeOver,
-			reason: "lock lost to another client",
-			ending: "the command exited with status 0",
+			name:          "polite job after a takeover",
+			job:           politeJob,
+			loseLock:      takeOver,
+			wantReason:    "lock lost to another client",
+			wantJobStatus: 0,
 		},
 		{
-			child:  stubbornJob,
-			lose:   takeOver,
-			reason: "lock lost to another client",
-			ending: "the command exited with status 137",
+			name:          "stubborn job after a takeover",
+			job:           stubbornJob,
+			loseLock:      takeOver,
+			wantReason:    "lock lost to another client",
+			wantJobStatus: exitSIGKILL,
 		},
 	}
 	for _, tt := range tests {
-		t.Run(tt.child+" "+tt.reason, func(t *testing.T) {
+		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			c := startMasters(t, 5)
-			p := startRedlock(t, c.env(), "run", "--key", "k", shortTTL, "--", testBinary(t), tt.child)
+			p := startRedlock(t, c.env(), "run", "--key", "k", shortTTL, "--", testBinary(t), tt.job)
 			p.requireLine("started")
 
-			tt.lose(c)
+			tt.loseLock(c)
 
 			p.requireLine("received terminated")
 			p.waitForOutputEnd()
 			p.wait().assertExit(t, exitLockLost,
-				`lock "k"`, "terminating the command; it will be killed in ", tt.reason, tt.ending)
+				`lock "k"`, "terminating the command; it will be killed in ", tt.wantReason,
+				fmt.Sprint("the command exited with status ", tt.wantJobStatus))
 		})
 	}
 }
 
+// The shell's child survives SIGTERM and keeps the output open, so the output ends only if redlock kills that child.
 func TestRunTerminatesChildProcessesWhenTheLockIsLost(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
@@ -422,9 +438,11 @@ func TestRunTerminatesTheCommandAtItsLimit(t *testing.T) {
 
 	p.requireLine("received terminated")
 	p.waitForOutputEnd()
-	p.wait().assertExit(t, exitLockLost, `lock "k" reached --limit 8s`, "status 137")
+	p.wait().assertExit(t, exitLockLost, `lock "k" reached --limit 8s`, fmt.Sprint("status ", exitSIGKILL))
 }
 
+// The job would outlast --limit, so it gets SIGTERM and exits at once with status 143. Its lease is still valid then,
+// so redlock must not suggest that another command may have run at the same time.
 func TestRunReportsNoOverlapIfItsCommandExitsWithinTheLease(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
@@ -437,6 +455,7 @@ func TestRunReportsNoOverlapIfItsCommandExitsWithinTheLease(t *testing.T) {
 	assert.NotContains(t, r.stderr, "another command")
 }
 
+// No extension of the long lease is due during the test, so redlock cannot notice the loss before the job exits.
 func TestRunReportsALossThatTheReleaseFinds(t *testing.T) {
 	c := startMasters(t, 3)
 
@@ -513,6 +532,7 @@ func TestRunReadsMastersFromAFileOrFlags(t *testing.T) {
 	execute(unused, slices.Concat(args, []string{"true"})...).assertExit(t, 0)
 	execute(unused, slices.Concat(args, []string{"--quorum", "3", "true"})...).assertExit(t, 0)
 
+	// A quorum of all three fails without one master, which shows that --quorum has taken effect.
 	c.killMaster(0)
 	execute(unused, slices.Concat(args, []string{"--quorum", "3", "--wait", "0", "true"})...).
 		assertExit(t, exitNoQuorum, "needs 3")
@@ -526,12 +546,14 @@ func TestRunAcceptsALockNameThatLooksLikeAQueueKey(t *testing.T) {
 	got.assertExit(t, 0, "started")
 }
 
+// These programs fail to start only after redlock has acquired the lock. It must then drop the minimum hold, which
+// would otherwise block the job for 22 hours.
 func TestRunHoldsNothingForACommandThatNeverRan(t *testing.T) {
 	c := startMasters(t, 1)
 
 	statusByProgram := map[string]int{
-		"#!/no/such/shell\n": exitNotFound,
-		"\x7fELF\x02\x01":    exitNotExecutable,
+		"#!/no/such/shell\n": exitNotFound,      // a missing interpreter
+		"\x7fELF\x02\x01":    exitNotExecutable, // a truncated binary
 	}
 	for text, status := range statusByProgram {
 		command := programWith(t, text)

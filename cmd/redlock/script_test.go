@@ -19,6 +19,7 @@ func programWith(t *testing.T, text string) string {
 	return path
 }
 
+// The kernel refuses a script that does not begin with a valid #! line, so redlock has to pass it to a shell.
 func TestCommandsRunAScriptWithoutAnInterpreterLine(t *testing.T) {
 	c := startMasters(t, 1)
 
@@ -55,6 +56,7 @@ func TestCommandsRunAScriptWithoutAnInterpreterLine(t *testing.T) {
 	}
 }
 
+// Each file is a broken binary followed by a line of shell code, which would print if a shell were given the file.
 func TestCommandsNeverRunABinaryAsAShellScript(t *testing.T) {
 	c := startMasters(t, 1)
 

@@ -14,6 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// Operators paste advised commands into a shell. The test does the same with a printf command that prints each of its
+// arguments followed by a NUL, and must get the original names back.
 func TestPrintedLinesReachAShellUnchanged(t *testing.T) {
 	names := []string{
 		"", "a b", `it's "so"`, // quoting
@@ -26,7 +28,8 @@ func TestPrintedLinesReachAShellUnchanged(t *testing.T) {
 	var printed strings.Builder
 
 	printMessage(&printed, shellLine(append([]string{"printf", `%s\0`}, names...)...))
-	out, err := exec.Command("sh", "-c", strings.TrimPrefix(printed.String(), "redlock: ")).Output()
+	pasted := strings.TrimPrefix(printed.String(), "redlock: ")
+	out, err := exec.Command("sh", "-c", pasted).Output()
 	require.NoError(t, err)
 
 	got := strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00")

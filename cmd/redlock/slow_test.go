@@ -14,6 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// Redlock explains what it is waiting for once a step has taken longer than slowAfter. Setting slowAfterVar to 0
+// makes a process do so at once.
+
 func TestExplainIfSlowIsSilentAboutAFastStep(t *testing.T) {
 	tests := []struct {
 		name     string
@@ -75,6 +78,7 @@ func TestListAnnouncesItsScanWhileAMasterIsStalled(t *testing.T) {
 	p.requireLine("redlock: scanning all keys on the masters (--timeout 1m0s)")
 }
 
+// Under cron, any output would be sent as mail.
 func TestRunWaitsSilentlyWithoutATerminal(t *testing.T) {
 	c := startMasters(t, 1)
 	l := c.acquire("k")
@@ -86,6 +90,7 @@ func TestRunWaitsSilentlyWithoutATerminal(t *testing.T) {
 	p.wait().assertSilentExit(t, 0)
 }
 
+// The holder's lease of ten minutes outlasts revoke's default wait of one minute.
 func TestRevokeGivesAdviceBeforeItWaitsForALongLease(t *testing.T) {
 	c := startMasters(t, 1)
 	c.acquire("k")

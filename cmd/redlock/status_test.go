@@ -15,7 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// assertStatus runs status for the lock "k" on five masters, as text and as JSON, and returns the JSON report.
+// assertStatus runs status for the lock "k" on five masters, as text and as JSON. It checks the exit status of both,
+// the texts in the first, and the state in the second. It returns the JSON report.
 func (c *cluster) assertStatus(exit int, state redlock.State, texts ...string) lockStatus {
 	t := c.t
 	t.Helper()
@@ -42,7 +43,7 @@ func TestStatusShowsTheHolderButNotItsRandomValue(t *testing.T) {
 	host, err := os.Hostname()
 	require.NoError(t, err)
 	owner := fmt.Sprintf("%s:%d", host, os.Getpid())
-	random := c.masters[0].Client().Get(bounded(t), "k").Val()[:8]
+	random := c.masters[0].Client().Get(bounded(t), "k").Val()[:8] // the key's value begins with its random part
 
 	status := c.assertStatus(0, redlock.StateHeld, "k: held by "+owner+" on 5 of 5 masters (quorum 3), for another ")
 
@@ -65,11 +66,11 @@ func TestStatusShowsTheStateThatAQuorumAgreesOn(t *testing.T) {
 	c.onMasters(3, 4).do("DEL k")
 	c.assertStatus(0, redlock.StateHeld, "on 3 of 5")
 
-	// The holder keeps only two.
+	// The holder keeps only two, so the three free masters are a quorum.
 	c.onMaster(2).do("DEL k")
 	c.assertStatus(0, redlock.StateFree, "free on 3 of 5 masters", "a pending or failed attempt")
 
-	// Two clients have two masters each.
+	// Two clients have two masters each. The other client's keys name no owner, and never expire.
 	c.onMasters(2, 3).do("SET k other")
 	c.assertStatus(0, redlock.StateSplit, "split: ", "held by an unknown client on 2", "free on 1", "never")
 
@@ -102,6 +103,8 @@ func TestStatusAnswersDespiteAStalledMaster(t *testing.T) {
 	require.NoError(t, c.masters[0].Resume(bounded(t)))
 }
 
+// A lock can be reserved for a waiting client. The test writes such a value by hand; the ticket's details are
+// arbitrary.
 func TestStatusShowsAReservation(t *testing.T) {
 	c := startMasters(t, 1)
 	const waitingSince, channel = 1, "quorumlock:a"
@@ -114,41 +117,52 @@ func TestStatusShowsAReservation(t *testing.T) {
 
 func TestStatusAndDoctorNameAKeyThatBlocksTheLock(t *testing.T) {
 	tests := []struct {
-		command, wantDoctor, wantStatus string
-		exit                            int
+		name, command          string
+		wantDoctor, wantStatus string // texts in the output of each subcommand
+		wantStatusExit         int
 	}{
 		{
-			command:    "SET {k}:fence wood",
-			wantDoctor: `other than a counter under the key "{k}:fence"`,
-			wantStatus: "the lock's counter key",
-			exit:       exitNoQuorum,
+			name:           "counter is not a number",
+			command:        "SET {k}:fence wood",
+			wantDoctor:     `other than a counter under the key "{k}:fence"`,
+			wantStatus:     "the lock's counter key",
+			wantStatusExit: exitNoQuorum,
 		},
 		{
-			command:    "HSET {k}:fence a 1",
-			wantDoctor: `other than a counter under the key "{k}:fence"`,
-			wantStatus: "unrelated data",
-			exit:       exitNoQuorum,
+			name:           "counter is a hash",
+			command:        "HSET {k}:fence a 1",
+			wantDoctor:     `other than a counter under the key "{k}:fence"`,
+			wantStatus:     "unrelated data",
+			wantStatusExit: exitNoQuorum,
 		},
 		{
-			command:    "HSET k a 1",
-			wantDoctor: `another type under the key "k"`,
-			wantStatus: "another type",
-			exit:       exitNoQuorum,
+			name:           "lock is a hash",
+			command:        "HSET k a 1",
+			wantDoctor:     `another type under the key "k"`,
+			wantStatus:     "another type",
+			wantStatusExit: exitNoQuorum,
 		},
-		{command: "SET k theirs", wantDoctor: `no expiry on the key "k"`, wantStatus: "without an expiry", exit: 0},
+		{
+			name:           "lock never expires",
+			command:        "SET k theirs",
+			wantDoctor:     `no expiry on the key "k"`,
+			wantStatus:     "without an expiry",
+			wantStatusExit: 0, // the masters agree that the lock is held
+		},
 	}
 	for _, tt := range tests {
-		t.Run(tt.command, func(t *testing.T) {
+		t.Run(tt.name, func(t *testing.T) {
 			c := startMasters(t, 3)
 
 			// On one master, the key is only a warning.
 			c.onMaster(0).do(tt.command)
 			execute(c.env(), "doctor", "--key=k").assertExit(t, exitWarning, tt.wantDoctor)
 
+			// On all three, it blocks the lock.
 			c.onMasters(1, 2).do(tt.command)
 			execute(c.env(), "doctor", "--key=k").
 				assertExit(t, exitCritical, tt.wantDoctor, "a lock named by --key cannot be acquired")
-			execute(c.env(), "status", "k").assertExit(t, tt.exit, tt.wantStatus)
+			execute(c.env(), "status", "k").assertExit(t, tt.wantStatusExit, tt.wantStatus)
 		})
 	}
 }

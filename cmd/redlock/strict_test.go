@@ -8,6 +8,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// In strict mode, a master counts toward a quorum only if it has the marker key that redlock init writes. A master
+// that loses its data loses the marker too.
+
 // shortInit keeps init's wait for older leases short.
 const shortInit = "--longest-ttl=10ms"
 

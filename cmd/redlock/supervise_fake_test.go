@@ -24,6 +24,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// This file lets tests drive a real runner in virtual time, with in-memory masters and with timers in place of
+// processes.
+
 // jobEvents lists what has happened to a host's jobs, in order. A signal is recorded by its name.
 type jobEvents []string
 
@@ -74,7 +77,7 @@ func newFakeHost(t *testing.T, locks *redlocktest.Locks) *fakeHost {
 		grace:      15 * time.Second,
 		kind:       kindFlags{slots: 1},
 		args:       []string{"work"},
-		started:    true,
+		started:    true, // skips the startup check of the masters
 		stuckAfter: redlock.DefaultStuckAfter,
 		cobra:      new(cobra.Command),
 		clock:      clock.Runtime(),
@@ -111,35 +114,11 @@ func (h *fakeHost) startFake(spec job.Spec) (*job.Job, error) {
 		Unkillable: make(chan struct{}, 1),
 	}
 
-	// end returns a function that finishes the job with this result, unless it has already finished.
-	ended := false
-	end := func(event string, result job.Result) func() {
-		return func() {
-			h.mu.Lock()
-			defer h.mu.Unlock()
-			survives := result.Killed && h.command.unkillable
-			if !ended && !survives {
-				ended = true
-				h.record(event)
-				j.Done <- result
-			}
-		}
-	}
-
-	exit := end(exited, job.Result{Status: h.command.status})
-	time.AfterFunc(cmp.Or(h.command.work, 5*time.Minute), exit)
-	deadline := time.AfterFunc(spec.KillAfter, end(killed, job.Result{Status: exitSIGKILL, Killed: true}))
+	p := &fakeJobProcess{host: h, done: j.Done, status: h.command.status}
+	time.AfterFunc(cmp.Or(h.command.work, 5*time.Minute), p.exit)
+	deadline := time.AfterFunc(spec.KillAfter, p.kill)
 	j.KillAfter = func(d time.Duration) { deadline.Reset(d) }
-	j.Signal = func(s os.Signal) {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		if !ended {
-			h.record(s.String())
-		}
-		if s == syscall.SIGTERM && h.command.polite {
-			time.AfterFunc(time.Second, exit)
-		}
-	}
+	j.Signal = p.signal
 
 	h.mu.Lock()
 	h.record(started)
@@ -148,6 +127,42 @@ func (h *fakeHost) startFake(spec job.Spec) (*job.Job, error) {
 	h.mu.Unlock()
 	time.Sleep(h.command.pause)
 	return j, nil
+}
+
+// A fakeJobProcess stands in for the process of one job, and records its events on the host.
+type fakeJobProcess struct {
+	host   *fakeHost
+	done   chan<- job.Result
+	status int  // if it exits by itself
+	ended  bool // guarded by host.mu
+}
+
+func (p *fakeJobProcess) exit() { p.end(exited, job.Result{Status: p.status}) }
+func (p *fakeJobProcess) kill() { p.end(killed, job.Result{Status: exitSIGKILL, Killed: true}) }
+
+// end reports the result to the runner, unless the process has already ended or survives being killed.
+func (p *fakeJobProcess) end(event string, result job.Result) {
+	p.host.mu.Lock()
+	defer p.host.mu.Unlock()
+	survives := result.Killed && p.host.command.unkillable
+	if p.ended || survives {
+		return
+	}
+	p.ended = true
+	p.host.record(event)
+	p.done <- result
+}
+
+// signal records a signal. A polite process exits one second after SIGTERM.
+func (p *fakeJobProcess) signal(s os.Signal) {
+	p.host.mu.Lock()
+	defer p.host.mu.Unlock()
+	if !p.ended {
+		p.host.record(s.String())
+	}
+	if s == syscall.SIGTERM && p.host.command.polite {
+		time.AfterFunc(time.Second, p.exit)
+	}
 }
 
 // job returns the job that started last.
@@ -189,10 +204,13 @@ func (h *fakeHost) client(more ...redlock.Option) *redlock.Client {
 // runExpecting runs or leads, checks the exit status and the jobs' events, and returns the runner's error.
 func (h *fakeHost) runExpecting(status int, events jobEvents, opts ...redlock.Option) error {
 	h.t.Helper()
-	defer time.AfterFunc(time.Hour, func() { panic(h.t.Name() + ": the runner does not end") }).Stop()
+	watchdog := time.AfterFunc(time.Hour, func() { panic(h.t.Name() + ": the runner does not end") })
+	defer watchdog.Stop()
+
 	action := h.run
 	if h.leads {
-		action, h.wait = h.lead, forever
+		action = h.lead
+		h.wait = forever
 	}
 
 	err := action(h.client(opts...), h.signals)
