@@ -23,8 +23,10 @@ import (
 )
 
 // These tests run real jobs. Between redlock and each job is a keeper process, which kills the job at its deadline.
+// The lease is either longTTL, which outlasts any test, or shortTTL, which is 8 s. To make redlock lose its lock, a
+// test overwrites or deletes the key k.
 
-// shapes are the ways in which a script can start its work, which is in $0.
+// shapes are the ways in which a script can start its worker process, whose code is in $0.
 var shapes = map[string]string{
 	"script":     `sh -c "$0"; true`,
 	"pipeline":   `true | sh -c "$0"`,
@@ -54,6 +56,13 @@ func forEachJobShape(t *testing.T, flags string, test func(t *testing.T, c *clus
 	running.Wait()
 }
 
+// letWorkerExit tells a worker of forEachJobShape to exit, and checks that it was still alive to answer.
+func (p *process) letWorkerExit(worker int) {
+	p.t.Helper()
+	require.NoError(p.t, syscall.Kill(worker, syscall.SIGUSR1))
+	p.requireLine("clean")
+}
+
 // nextNumber reads a line that contains only a number, such as a process ID.
 func (p *process) nextNumber() int {
 	line, _ := p.nextLine()
@@ -73,19 +82,20 @@ func awaitExit(t *testing.T, pid int) {
 
 func TestRunKeepsTheLockUntilTheLastProcessExits(t *testing.T) {
 	forEachJobShape(t, longTTL, func(t *testing.T, c *cluster, p *process, worker int) {
+		// The worker survives SIGTERM, so a second run must not get the lock.
 		p.signal(syscall.SIGTERM)
 		p.requireLine("cleaning up")
 		got := execute(c.env(), "run", "--key", "k", "--wait", "300ms", "true")
 		got.assertExit(t, exitNotGranted)
 
-		require.NoError(t, syscall.Kill(worker, syscall.SIGUSR1))
-		p.requireLine("clean")
+		p.letWorkerExit(worker)
 
 		p.wait()
 		c.waitUntilFree("k")
 	})
 }
 
+// When the lock is lost, even a stopped worker must be resumed, receive SIGTERM, and have time to exit by itself.
 func TestRunGivesEachProcessTheGracePeriod(t *testing.T) {
 	forEachJobShape(t, "--ttl 12s --grace 6s", func(t *testing.T, c *cluster, p *process, worker int) {
 		require.NoError(t, syscall.Kill(worker, syscall.SIGSTOP))
@@ -93,8 +103,7 @@ func TestRunGivesEachProcessTheGracePeriod(t *testing.T) {
 		c.do("SET k other")
 		p.requireLine("cleaning up")
 
-		require.NoError(t, syscall.Kill(worker, syscall.SIGUSR1))
-		p.requireLine("clean")
+		p.letWorkerExit(worker)
 		p.wait().assertExit(t, exitLockLost)
 	})
 }
@@ -106,6 +115,7 @@ func TestKillingRedlockKillsEachProcess(t *testing.T) {
 	})
 }
 
+// A stopped redlock cannot extend the lease, so the keeper must kill the worker when the lease expires.
 func TestStoppingRedlockKillsEachProcessWithTheLease(t *testing.T) {
 	forEachJobShape(t, shortTTL, func(t *testing.T, c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGSTOP)
@@ -150,6 +160,8 @@ func TestRunTerminatesADaemonEvenIfTheKeeperIsKilledOrStopped(t *testing.T) {
 	})
 }
 
+// Without --mount-proc, /proc shows the process IDs of the outer namespace. redlock waits for the daemon, which
+// sleeps for 1000 s, so it exits in time only if it finds and terminates the daemon.
 func TestRunFindsADaemonInTheProcOfAnOuterNamespace(t *testing.T) {
 	t.Parallel()
 	container := []string{"unshare", "--pid", "--fork", "--kill-child"}
@@ -170,6 +182,7 @@ func TestRunNamesADaemonThatKeepsTheLock(t *testing.T) {
 
 	jobs := [][]string{
 		{"sh", "-c", "setsid sleep 1000 2>&- & echo $!"},
+		// Without setsid, the process stays in the command's group, so --leave-daemons does not apply to it.
 		{"--leave-daemons", "sh", "-c", "sleep 1000 2>&- & echo $!"},
 	}
 	for _, args := range jobs {
@@ -230,6 +243,8 @@ func TestLeadSurvivesAnErrorPipeThatIsClosedOrFull(t *testing.T) {
 	}
 }
 
+// The job prints the signals that it ignores to descriptor 3, so the line arrives only if it inherits that
+// descriptor.
 func TestRunPassesOnDescriptorsAndIgnoresNoSignal(t *testing.T) {
 	c := startMasters(t, 1)
 	asDescriptor3 := func(cmd *exec.Cmd) { cmd.ExtraFiles = []*os.File{cmd.Stdout.(*os.File)} }
@@ -268,42 +283,61 @@ func TestRunHoldsTheLockForAnUnkillableProcess(t *testing.T) {
 	t.Parallel()
 	needRoot(t, slices.Concat(withoutCapKill, asOtherUser)...)
 
-	rivalByKind := map[string]string{
-		"--slots=1": "--slots=1",
-		"--slots=2": "--slots=2",
-		"--shared":  "--slots=1",
+	tests := []struct {
+		name            string
+		kind, rivalKind string
+		// addSecondHolder, if set, checks that the lock still admits another holder of the same kind.
+		addSecondHolder func(*testing.T, *cluster)
+	}{
+		{name: "exclusive lock", kind: "--slots=1", rivalKind: "--slots=1"},
+		{
+			name:      "two slots",
+			kind:      "--slots=2",
+			rivalKind: "--slots=2",
+			addSecondHolder: func(_ *testing.T, c *cluster) {
+				c.acquire("k", redlock.WithSlots(2)) // never released, so the rival needs the worker's slot
+			},
+		},
+		{
+			name:      "read lock",
+			kind:      "--shared",
+			rivalKind: "--slots=1", // a writer
+			addSecondHolder: func(t *testing.T, c *cluster) {
+				execute(c.env(), "run", "--key=k", longTTL, "--shared", "true").assertExit(t, 0)
+			},
+		},
 	}
-	for kind, rival := range rivalByKind {
-		t.Run(kind, func(t *testing.T) {
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			c := startMasters(t, 1)
-			run := []string{"run", "--key", "k", shortTTL, "--limit", "8s", kind}
+			run := []string{"run", "--key", "k", shortTTL, "--limit", "8s", tt.kind}
 			job := []string{"sh", "-c", "echo $$; exec sleep 100"}
 			p := startRedlockWith(t, under(withoutCapKill...), c.env(), slices.Concat(run, asOtherUser, job)...)
 			worker := p.nextNumber()
 
+			// redlock loses the lock, whichever slot it has, and fails to terminate the worker.
 			c.do("DEL k {k}:slot:1")
 			eventually(t, "redlock has the lock again", func() bool {
 				return c.isHeld() || slices.Contains(c.keys(), "{k}:slot:1")
 			})
-			switch kind { // the process leaves room for another holder
-			case "--slots=2":
-				c.acquire("k", redlock.WithSlots(2))
-			case "--shared":
-				execute(c.env(), "run", "--key=k", longTTL, kind, "true").assertExit(t, 0)
+			if tt.addSecondHolder != nil {
+				tt.addSecondHolder(t, c)
 			}
 
 			// The rival waits for longer than both the lease and the limit.
-			execute(c.env(), "run", "--key=k", rival, "--wait=9s", "true").assertExit(t, exitNotGranted)
+			execute(c.env(), "run", "--key=k", tt.rivalKind, "--wait=9s", "true").assertExit(t, exitNotGranted)
 
+			// Once the worker is gone, the rival gets the lock.
 			require.NoError(t, syscall.Kill(worker, syscall.SIGKILL))
 			p.wait().assertExit(t, exitLockLost, "cannot terminate the command", "sudo redlock")
-			execute(c.env(), "run", "--key=k", longTTL, rival, "true").assertExit(t, 0)
+			execute(c.env(), "run", "--key=k", longTTL, tt.rivalKind, "true").assertExit(t, 0)
 		})
 	}
 }
 
-// Like sudo, the shell gets the signal, and makes the other user's process exit.
+// redlock cannot signal cat, which runs as another user. But the shell that feeds cat exits 2 s after SIGTERM, and
+// cat exits with it, much as if sudo had relayed the signal.
 func TestRunDoesNotWarnIfTheSignalIsRelayed(t *testing.T) {
 	t.Parallel()
 	needRoot(t, slices.Concat(withoutCapKill, asOtherUser)...)
@@ -320,6 +354,7 @@ func TestRunDoesNotWarnIfTheSignalIsRelayed(t *testing.T) {
 	assert.NotContains(t, got.stderr, "cannot terminate")
 }
 
+// As process 1 of a container, redlock must reap orphans, or they stay in /proc as zombies.
 // One orphan comes from the command, and one is redlock's own child from before its start.
 func TestRunCollectsOrphansAsTheFirstProcess(t *testing.T) {
 	container := []string{"unshare", "--pid", "--fork", "--kill-child", "--mount-proc"}
@@ -328,9 +363,11 @@ func TestRunCollectsOrphansAsTheFirstProcess(t *testing.T) {
 	// The job kills both orphans, and exits only after they have been reaped.
 	const script = `orphan=$(sleep 100 >&- & echo $!); kill $orphan $OTHER; ` +
 		`while [ -e /proc/$orphan -o -e /proc/$OTHER ]; do sleep 0.01; done; exit 7`
-	first := under(append(container, "sh", "-c", `sleep 100 & OTHER=$! exec "$@"`, "sh")...)
+	asFirstProcess := under(append(container, "sh", "-c", `sleep 100 & OTHER=$! exec "$@"`, "sh")...)
 
-	startRedlockWith(t, first, c.env(), "run", "--key", "k", longTTL, "sh", "-c", script).wait().assertExit(t, 7)
+	p := startRedlockWith(t, asFirstProcess, c.env(), "run", "--key", "k", longTTL, "sh", "-c", script)
+
+	p.wait().assertExit(t, 7)
 }
 
 var ticks = flag.Int("ticks", 5, "number of cron ticks in TestCronLineRunsOncePerTickAndIsSilent")
@@ -362,7 +399,7 @@ func runCronLine(t *testing.T, ticks int) {
 		assertFile(t, runs, "run\n")
 	}
 
-	// Neither the job's own status 75 nor an outage counts as a skip.
+	// A skip exits with 0. A job that exits with 75, redlock's status for a held lock, is not a skip, nor is an outage.
 	execute(c.env(), "run", "--key", "k", "--skip-if-held", "sh", "-c", "exit 75").assertExit(t, 75)
 
 	c.killMasters(0, 1, 2)

@@ -12,6 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// Each test runs a shell script in a pseudo-terminal, with redlock as $0, and plays the user. A process shows that it
+// has the terminal by reading a typed line and printing it back. "set -m" turns on job control, as in a login shell.
+
 const ctrlC, ctrlZ = "\x03", "\x1a"
 
 // openTerminal opens a pseudo-terminal (see ptmx(4)). Bytes written to keyboard arrive as input on terminal.
@@ -74,14 +77,21 @@ func TestRunResumesAChildProcessStoppedByTheTerminal(t *testing.T) {
 	})
 }
 
-// The job stops redlock, which is its keeper's parent. Once the lease has expired and the keeper is a zombie, the
-// shell must be able to read from the terminal.
+// redlock starts a keeper process, which starts the job. Here the job stops redlock, so the keeper kills the job
+// when the lease expires, and exits. Once the keeper is a zombie (state Z), the shell must be able to read from the
+// terminal.
 func TestStoppingRedlockLeavesTheTerminalToTheShell(t *testing.T) {
 	script := `set -m; export f="` + t.TempDir() + `/pids"
-		"$0" run --key k --ttl 8s sh -c 'read pid name state owner rest </proc/$PPID/stat; echo $PPID $owner >"$f"
-			kill -STOP $owner; exec sleep 100'
-		read keeper owner <"$f"; until [ "$(sleep 0.5; cut -d' ' -f3 /proc/$keeper/stat)" = Z ]; do :; done
-		echo ready; read x; echo "got $x"; kill -KILL $owner`
+		"$0" run --key k --ttl 8s sh -c '
+			keeper=$PPID
+			read pid name state redlock rest </proc/$keeper/stat # the fourth field is the parent
+			echo $keeper $redlock >"$f"
+			kill -STOP $redlock
+			exec sleep 100'
+		read keeper redlock <"$f"
+		until [ "$(sleep 0.5; cut -d' ' -f3 /proc/$keeper/stat)" = Z ]; do :; done
+		echo ready; read x; echo "got $x"
+		kill -KILL $redlock`
 
 	runInTerminal(t, script, []step{
 		{await: "ready", typed: "one\n"},

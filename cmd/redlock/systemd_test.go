@@ -39,6 +39,7 @@ func TestDocumentedTimerRunsTheCronLineOnTime(t *testing.T) {
 	assert.Contains(t, timer, "\nAccuracySec=1s\n", "a less accurate timer may fire after the minimum hold")
 }
 
+// The test installs the guide's units under an empty root folder, and runs systemd-analyze verify on them.
 func TestSystemdAcceptsTheDocumentedUnits(t *testing.T) {
 	analyze, root := testenv.Program(t, "systemd-analyze"), t.TempDir()
 	install := func(path, text string, mode os.FileMode) {
@@ -62,15 +63,15 @@ func TestSystemdAcceptsTheDocumentedUnits(t *testing.T) {
 			continue
 		}
 
-		// systemd checks only that the program exists, so let redlock check the flags.
 		command := regexp.MustCompile(`\nExecStart=(\S+) (.*)`).FindStringSubmatch(unit)
 		require.NotNil(t, command, "%s has no command:\n%s", name, unit)
 		require.Contains(t, unit, "\nKillMode=mixed\n", name)
 
-		install(command[1], "#!/bin/sh\n", 0o755)
-		args := strings.Fields(command[2])
+		program, args := command[1], strings.Fields(command[2])
+		install(program, "#!/bin/sh\n", 0o755)
 
-		// An unknown flag still fails.
+		// systemd checks only that the program exists, so let redlock check the flags. With --help, it runs nothing,
+		// but still refuses an unknown flag.
 		got := execute(nil, append([]string{args[0], "--help"}, args[1:]...)...)
 
 		got.assertExit(t, 0)

@@ -17,6 +17,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// A minimum hold keeps a lock on the masters after its release. If redlock may have left long-lived keys for a job
+// that never started, it waits up to 10 s (redlock.DefaultTTL) for their removal. After that, it prints a command
+// with which the operator can remove them, usually a "redlock revoke" line.
+
 // dailyRunner returns the runner of a daily job, with a minimum hold of 22 hours, and its standard error. The flags
 // select the masters.
 func dailyRunner(t *testing.T, key string, flags ...string) (*runner, *strings.Builder) {
@@ -56,6 +60,7 @@ func TestRunNamesOnlyAHoldThatItCannotDrop(t *testing.T) {
 				locks.Stop(0, 1, 2) // three of five masters
 				defer time.AfterFunc(tt.outage, func() { locks.Start(0, 1, 2) }).Stop()
 
+				// The runner takes these steps when it cannot start its job.
 				l.CancelMinHold()
 				l.Release(t.Context())
 				r.dropUnusedHold(locks.Client, nil)
@@ -105,9 +110,12 @@ func TestRevokeLineCancelsOnlyItsOwnHold(t *testing.T) {
 	c := startMasters(t, 3)
 	r, _ := dailyRunner(t, "k", "--masters", strings.Join(c.urls(), ","))
 	dead := c.acquire("k", redlock.WithMinHold(r.minHold))
-	line := strings.Fields(r.revokeLine(dead.Token()))[1:]
+	line := strings.Fields(r.revokeLine(dead.Token()))[1:] // without the leading "redlock"
 
+	// The line has --dead-at-my-risk, which conflicts with --finished.
 	execute(nil, append(line, "--finished")...).assertExit(t, exitUsage, "cannot be used with --finished")
+
+	// As printed, the line removes the hold.
 	execute(nil, line...).assertExit(t, 0, "gone")
 
 	// Running the same line again does not affect the next holder.
@@ -116,6 +124,8 @@ func TestRevokeLineCancelsOnlyItsOwnHold(t *testing.T) {
 	require.NoError(t, next.Extend(bounded(t)))
 }
 
+// A master that does not reply may still have set the key. That needs no warning if the master returns, or the key
+// expires, within the 10 s.
 func TestRunNamesWhatAFailedAttemptMayHaveLeft(t *testing.T) {
 	tests := map[string]struct {
 		ttl, outage time.Duration
@@ -138,7 +148,7 @@ func TestRunNamesWhatAFailedAttemptMayHaveLeft(t *testing.T) {
 			ttl:    time.Hour,
 			outage: time.Minute,
 			kind:   kindFlags{slots: 1, shared: true},
-			want:   "redis-cli DEL k",
+			want:   "redis-cli DEL k", // a revocation cannot shorten a reader's lease
 		},
 		"a short outage": {ttl: time.Hour, outage: 8 * time.Second, kind: kindFlags{slots: 1}, want: ""},
 		"a short lease":  {ttl: redlock.DefaultTTL, outage: time.Minute, kind: kindFlags{slots: 1}, want: ""},
@@ -151,7 +161,7 @@ func TestRunNamesWhatAFailedAttemptMayHaveLeft(t *testing.T) {
 				r.minHold = 0
 				r.kind = tt.kind
 				r.owner = "web"
-				r.started = true
+				r.started = true // skips the startup check of the masters
 				r.masters.env = envWith("redis://a")
 				opts, err := r.options()
 				require.NoError(t, err)
