@@ -21,7 +21,8 @@ import (
 )
 
 // A job involves up to four processes. The owner, here the test, starts a keeper. The keeper starts the command,
-// here a shell script, and the script starts a worker or becomes one.
+// here a shell script, and the script starts a worker or becomes one. In a Job, process is the keeper's process, and
+// keeper is the owner's socket to it. A daemon is a process that has left the command's process group with setsid.
 //
 // These tests must not run in parallel, because the owner of a job reaps all its children.
 
@@ -98,44 +99,56 @@ func isRunning(pid int) bool {
 	return len(state) > 0 && state[0] != "Z"
 }
 
+// stopWorker sends SIGSTOP to a worker, and waits until it has stopped.
+func stopWorker(t *testing.T, worker int) {
+	require.NoError(t, syscall.Kill(worker, syscall.SIGSTOP))
+	testenv.Eventually(t, "the worker has stopped", func() bool {
+		return slices.ContainsFunc(descendants(), func(p process) bool { return p.pid == worker && p.stopped })
+	})
+}
+
+// simulateOwnerDeath closes the owner's socket for writing. The keeper concludes that its owner has died, and moves
+// the deadline to now. The test can still read the result.
+func simulateOwnerDeath(t *testing.T, j *Job) {
+	socket, err := j.keeper.SyscallConn()
+	require.NoError(t, err)
+	require.NoError(t, socket.Control(func(fd uintptr) { syscall.Shutdown(int(fd), syscall.SHUT_WR) }))
+}
+
 func TestJobIsDoneOnlyAfterEveryProcessExits(t *testing.T) {
 	tests := map[string]struct {
-		end    func(t *testing.T, j *Job, worker int)
-		killed bool
+		end        func(t *testing.T, j *Job, worker int)
+		wantKilled bool // Result.Killed means that the job reached its deadline, not just that a signal ended it
 	}{
-		"deadline": {end: func(_ *testing.T, j *Job, _ int) { j.KillAfter(0) }, killed: true},
-		"signal":   {end: func(_ *testing.T, j *Job, _ int) { j.Signal(syscall.SIGTERM) }, killed: false},
+		"deadline": {
+			end:        func(_ *testing.T, j *Job, _ int) { j.KillAfter(0) },
+			wantKilled: true,
+		},
+		"signal": {
+			end:        func(_ *testing.T, j *Job, _ int) { j.Signal(syscall.SIGTERM) },
+			wantKilled: false,
+		},
 		"stopped worker": {
 			end: func(t *testing.T, j *Job, worker int) {
-				require.NoError(t, syscall.Kill(worker, syscall.SIGSTOP))
-				testenv.Eventually(t, "the worker has stopped", func() bool {
-					return slices.ContainsFunc(descendants(), func(p process) bool {
-						return p.pid == worker && p.stopped
-					})
-				})
+				stopWorker(t, worker)
 				j.Signal(syscall.SIGTERM)
 			},
-			killed: false,
+			wantKilled: false,
 		},
 		"stopped keeper": {
 			end: func(t *testing.T, j *Job, _ int) {
 				require.NoError(t, j.process.Signal(syscall.SIGSTOP))
 				j.KillAfter(0)
 			},
-			killed: true,
+			wantKilled: true,
 		},
 		"killed keeper": {
-			end:    func(t *testing.T, j *Job, _ int) { require.NoError(t, j.process.Kill()) },
-			killed: false,
+			end:        func(t *testing.T, j *Job, _ int) { require.NoError(t, j.process.Kill()) },
+			wantKilled: false,
 		},
 		"dead owner": {
-			end: func(t *testing.T, j *Job, _ int) {
-				// To the keeper, a closed socket means that its owner has died.
-				socket, err := j.keeper.SyscallConn()
-				require.NoError(t, err)
-				require.NoError(t, socket.Control(func(fd uintptr) { syscall.Shutdown(int(fd), syscall.SHUT_WR) }))
-			},
-			killed: true,
+			end:        func(t *testing.T, j *Job, _ int) { simulateOwnerDeath(t, j) },
+			wantKilled: true,
 		},
 	}
 	for name, tt := range tests {
@@ -146,7 +159,7 @@ func TestJobIsDoneOnlyAfterEveryProcessExits(t *testing.T) {
 				tt.end(t, j, worker)
 				got := receive(t, j.Done)
 
-				assert.Equal(t, tt.killed, got.Killed, "Killed")
+				assert.Equal(t, tt.wantKilled, got.Killed, "Killed")
 				assert.False(t, isRunning(worker), "the worker is still running")
 				if shape == "command" { // only then is the job's status that of the worker
 					assert.NotZero(t, got.Status)
@@ -179,6 +192,8 @@ func TestJobOutlastsItsCommand(t *testing.T) {
 	}
 }
 
+// SIGUSR1 kills any of these processes that receives it. So the status shows that the command got the signal, and
+// the leftover worker shows that the worker did not.
 func TestSignalToReloadReachesOnlyTheCommand(t *testing.T) {
 	j, worker := startScript(t, `sh -c "$0" & wait`, superviseDaemons)
 
@@ -190,24 +205,30 @@ func TestSignalToReloadReachesOnlyTheCommand(t *testing.T) {
 }
 
 func TestLeaveDaemonsKillsOnlyTheCommandsProcessGroup(t *testing.T) {
-	endings := map[string]func(*Job){
-		"deadline":      func(j *Job) { j.KillAfter(0) },
-		"killed keeper": func(j *Job) { j.process.Kill() },
+	reachDeadline := func(j *Job) { j.KillAfter(0) }
+	killKeeper := func(j *Job) { j.process.Kill() }
+	tests := []struct {
+		name, shape string
+		end         func(*Job)
+		survives    bool
+	}{
+		{name: "child at the deadline", shape: "child", end: reachDeadline, survives: false},
+		{name: "child after the keeper is killed", shape: "child", end: killKeeper, survives: false},
+		{name: "daemon at the deadline", shape: "session", end: reachDeadline, survives: true},
+		{name: "daemon after the keeper is killed", shape: "session", end: killKeeper, survives: true},
 	}
-	for name, end := range endings {
-		for shape, survives := range map[string]bool{"child": false, "session": true} {
-			t.Run(name+"/"+shape, func(t *testing.T) {
-				j, worker := startScript(t, shapes[shape], ignoreDaemons)
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			j, worker := startScript(t, shapes[tt.shape], ignoreDaemons)
 
-				end(j)
-				receive(t, j.Done)
+			tt.end(j)
+			receive(t, j.Done)
 
-				testenv.Eventually(t, "only a daemon runs", func() bool { return isRunning(worker) == survives })
-				if survives {
-					require.NoError(t, syscall.Kill(worker, syscall.SIGKILL))
-				}
-			})
-		}
+			testenv.Eventually(t, "only a daemon runs", func() bool { return isRunning(worker) == tt.survives })
+			if tt.survives {
+				require.NoError(t, syscall.Kill(worker, syscall.SIGKILL))
+			}
+		})
 	}
 }
 
@@ -255,6 +276,7 @@ func TestKeeperSocketIsNotInherited(t *testing.T) {
 
 	assert.NotContains(t, keeperSockets, ownersEnd)
 
+	// The keeper's end is the one socket that it does not share with the owner.
 	keeperOnly := slices.DeleteFunc(keeperSockets, func(s string) bool { return slices.Contains(ownerSockets, s) })
 	require.Len(t, keeperOnly, 1)
 	assert.NotContains(t, workerSockets, keeperOnly[0])
@@ -290,6 +312,7 @@ func TestCommandDiesWithItsKeeper(t *testing.T) {
 	require.NoError(t, json.NewEncoder(ours).Encode(order{KillAfter: time.Hour}))
 
 	cmd, awaitWorker := scriptCommand(t, shapes["command"])
+	// Start the keeper by hand: this binary becomes one when it runs under keeperName.
 	cmd.Args = append([]string{keeperName, "3", cmd.Path}, cmd.Args...) // ExtraFiles start at descriptor 3
 	cmd.Path = thisProgram()
 	cmd.ExtraFiles = []*os.File{theirs}
@@ -303,6 +326,27 @@ func TestCommandDiesWithItsKeeper(t *testing.T) {
 	testenv.Eventually(t, "the command has exited", func() bool { return !isRunning(worker) })
 }
 
+// slowToDie simulates a process that hangs in the kernel. It ignores all signals until a little more than killTime
+// after its first SIGKILL, which is long enough for the keeper to report it as unkillable.
+type slowToDie struct {
+	began       time.Time
+	killedAfter time.Duration // from began to the first SIGKILL
+}
+
+// kill replaces syscall.Kill.
+func (p *slowToDie) kill(target int, s syscall.Signal) error {
+	if s != syscall.SIGKILL {
+		return nil
+	}
+	if p.killedAfter == 0 {
+		p.killedAfter = time.Since(p.began)
+	}
+	if time.Since(p.began) < p.killedAfter+killTime+5*pollInterval {
+		return nil
+	}
+	return syscall.Kill(target, s)
+}
+
 func TestWatchKillsAtTheLatestDeadlineAndReportsASurvivor(t *testing.T) {
 	cmd, awaitWorker := scriptCommand(t, shapes["command"])
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -314,24 +358,10 @@ func TestWatchKillsAtTheLatestDeadlineAndReportsASurvivor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reports bytes.Buffer
 		k := &keeper{reports: json.NewEncoder(&reports), terminal: noTerminal(), pid: cmd.Process.Pid}
-		began := time.Now()
-		var killedAfter time.Duration
+		victim := &slowToDie{began: time.Now()}
+		kill = victim.kill
 
-		// Record the time of the first SIGKILL, and let the process survive it for longer than killTime.
-		kill = func(target int, s syscall.Signal) error {
-			if s != syscall.SIGKILL {
-				return nil
-			}
-			if killedAfter == 0 {
-				killedAfter = time.Since(began)
-			}
-			if time.Since(began) < killedAfter+killTime+5*pollInterval { // the process hangs in the kernel
-				return nil
-			}
-			return syscall.Kill(target, s)
-		}
-
-		// After one minute, the owner moves the deadline from minute 2 to minute 10.
+		// After one minute, the owner moves the deadline from minute 2 to minute 10. The signal must not move it again.
 		orders := make(chan order, 3)
 		orders <- order{KillAfter: 2 * time.Minute}
 		time.AfterFunc(time.Minute, func() {
@@ -341,11 +371,12 @@ func TestWatchKillsAtTheLatestDeadlineAndReportsASurvivor(t *testing.T) {
 
 		k.watch(orders, nil)
 
-		// The keeper's clock also counts real time, so it may be ahead.
-		assert.GreaterOrEqual(t, killedAfter, 5*time.Minute)
-		assert.LessOrEqual(t, killedAfter, 10*time.Minute)
+		// The keeper's clock also counts real time, so the kill may come before minute 10, but far from minute 2.
+		assert.GreaterOrEqual(t, victim.killedAfter, 5*time.Minute)
+		assert.LessOrEqual(t, victim.killedAfter, 10*time.Minute)
 		assert.Equal(t, killedResult, k.result)
 
+		// The keeper first warns that a signal had no effect, and then that the process is unkillable.
 		var foreign, unkillable report
 		decoder := json.NewDecoder(&reports)
 		require.NoError(t, decoder.Decode(&foreign))
@@ -356,7 +387,8 @@ func TestWatchKillsAtTheLatestDeadlineAndReportsASurvivor(t *testing.T) {
 	})
 }
 
-// The system reports success for a group if it has signaled any of its processes.
+// The system reports success for a group if it has signaled any of its processes. So the keeper must probe each
+// process, and here the probe is denied for the worker.
 func TestSignalWarnsOfOneProcessOfAnotherUserInTheGroup(t *testing.T) {
 	cmd, awaitWorker := scriptCommand(t, shapes["child"])
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -374,8 +406,16 @@ func TestSignalWarnsOfOneProcessOfAnotherUserInTheGroup(t *testing.T) {
 		return nil
 	}
 
-	for s, warns := range map[syscall.Signal]bool{syscall.SIGTERM: true, syscall.SIGKILL: true, syscall.SIGHUP: false} {
-		t.Run(s.String(), func(t *testing.T) {
+	tests := []struct {
+		signal syscall.Signal
+		warns  bool
+	}{
+		{signal: syscall.SIGTERM, warns: true},
+		{signal: syscall.SIGKILL, warns: true},
+		{signal: syscall.SIGHUP, warns: false}, // asks the job to reload, not to exit
+	}
+	for _, tt := range tests {
+		t.Run(tt.signal.String(), func(t *testing.T) {
 			var reports bytes.Buffer
 			k := &keeper{
 				reports:  json.NewEncoder(&reports),
@@ -384,9 +424,9 @@ func TestSignalWarnsOfOneProcessOfAnotherUserInTheGroup(t *testing.T) {
 				exited:   true,
 			}
 
-			k.signal(s)
+			k.signal(tt.signal)
 
-			assert.Equal(t, warns, reports.Len() > 0, "reports: %q", &reports)
+			assert.Equal(t, tt.warns, reports.Len() > 0, "reports: %q", &reports)
 		})
 	}
 }
@@ -405,6 +445,8 @@ func TestJobDoesNotMistakeAnOrphanForItsCommand(t *testing.T) {
 		"want the command's SIGTERM, not the orphan's SIGKILL")
 }
 
+// The keeper sends its reports as JSON, and the result last. An empty report means that it could not signal a
+// process.
 func TestAwaitPassesOnEachReport(t *testing.T) {
 	const noGroup = 1 << 30 // larger than any process ID
 
