@@ -29,6 +29,7 @@ func TestMessagesGiveTheAddressOfAnExistingPage(t *testing.T) {
 		code, err := parser.ParseFile(token.NewFileSet(), file, readFile(t, file), parser.SkipObjectResolution)
 		require.NoError(t, err)
 
+		// The argument of each manual.URL call must exist, and no other string literal may name a page.
 		ast.Inspect(code, func(node ast.Node) bool {
 			if call, ok := node.(*ast.CallExpr); ok && isManualURL(call.Fun) {
 				addresses++
@@ -63,7 +64,7 @@ func literalValue(node ast.Node) (text string) {
 
 // The programs and reports of these releases cannot change, so the pages must keep these addresses.
 func TestAddressesThatReleasesPrintStillExist(t *testing.T) {
-	for _, address := range []string{
+	addresses := []string{
 		"RESULTS.md",
 		"docs/design/measuring.md#the-odds",
 		"docs/design/proofs/exclusion.md",
@@ -85,7 +86,8 @@ func TestAddressesThatReleasesPrintStillExist(t *testing.T) {
 		"docs/results/comparison.md#what-does-a-lock-cost",
 		"docs/results/comparison.md#who-gets-a-lock-while-servers-are-down",
 		"docs/results/tables.md",
-	} {
+	}
+	for _, address := range addresses {
 		assertResolves(t, "a version from 0.5 to 0.7", address)
 	}
 }

@@ -17,8 +17,8 @@ var (
 	checkout = os.DirFS("..")
 
 	codeBlock   = regexp.MustCompile("(?s)```.*?```")
-	localLink   = regexp.MustCompile(`\]\(([^):]+)\)`)
-	mention     = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
+	localLink   = regexp.MustCompile(`\]\(([^):]+)\)`)               // [text](target), unless the target has a URL's colon
+	mention     = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`) // the path of a page, with an optional anchor
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)`)
 	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
 )
@@ -36,7 +36,8 @@ func TestLinksInPagesResolve(t *testing.T) {
 }
 
 func TestMentionsOfPagesInCodeResolve(t *testing.T) {
-	for _, file := range append(filesEndingIn(t, ".go", ".lua", ".py", ".js", ".tmpl", ".yml", ".yaml"), "Makefile") {
+	files := append(filesEndingIn(t, ".go", ".lua", ".py", ".js", ".tmpl", ".yml", ".yaml"), "Makefile")
+	for _, file := range files {
 		for line := range strings.Lines(readFile(t, file)) {
 			if !strings.Contains(line, "docs/") {
 				continue // much faster than the expression
