@@ -10,6 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// Explore runs the sales A and B under many schedules and faults. It fails the test unless the final stock is one
+// that running them serially could produce.
 func TestSellLosesNoUpdate(t *testing.T) {
 	db, dsn := newDatabase(t)
 	sell := func(n int) func(context.Context, *redlocktest.Process) error {
