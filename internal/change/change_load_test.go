@@ -32,45 +32,67 @@ const masterCount = 8
 // firstAhead is how far the clock of master A is ahead. That master is also the slowest to answer.
 const firstAhead = 8 * time.Second
 
-// runChanges takes a fleet through all setups in virtual time, and returns the stopped fleet. It
-// deploys the steps that plan returns, and waits after each of them.
+// A fakeCluster has the masters A to H, in memory.
+type fakeCluster struct {
+	t       *testing.T
+	mu      sync.Mutex // guards the masters' data
+	masters []*fake.Master
+	clients int // how many have connected
+}
+
+func newFakeCluster(t *testing.T) *fakeCluster {
+	c := &fakeCluster{t: t}
+	clockAhead := func() time.Time { return time.Now().Add(firstAhead) }
+	c.masters = []*fake.Master{fake.New(0, &c.mu, clockAhead)}
+	for i := 1; i < masterCount; i++ {
+		c.masters = append(c.masters, fake.New(i, &c.mu, time.Now))
+	}
+	return c
+}
+
+// connect returns a new client with the masters and the quorum of s.
+func (c *fakeCluster) connect(s Setup) *redlock.Client {
+	c.clients++
+	var links []transport.Master
+	for _, name := range s.Masters {
+		i := int(name[0] - 'A')
+		// Each client has different delays of 1 to 5 ms, so that the clients win different quorums.
+		delay := time.Duration(1+(i+c.clients)%5) * time.Millisecond
+		if name == "A" {
+			delay = 10 * time.Millisecond
+		}
+		links = append(links, c.link(c.masters[i], delay))
+	}
+
+	client, err := redlock.NewOver(links, redlock.WithQuorum(s.Quorum), redlock.WithClock(clock.Runtime()))
+	require.NoError(c.t, err)
+	return client
+}
+
+// link returns a connection to m with this delay in each direction.
+func (c *fakeCluster) link(m *fake.Master, delay time.Duration) *fake.Link {
+	return &fake.Link{
+		Master: m,
+		Clock:  clock.Runtime(),
+		Route:  func(time.Duration) fake.Trip { return fake.Trip{There: delay, Back: delay} },
+		Run: func(r *transport.Request) transport.Reply {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			return m.Run(r)
+		},
+	}
+}
+
+// runChanges takes a fleet, a simulated service whose processes compete for locks, through all setups in
+// virtual time. It deploys the steps that plan returns, waits after each of them, and returns the stopped fleet.
 func runChanges(t *testing.T, plan func(from, to Setup) []Setup, wait time.Duration) (f *fleet) {
 	synctest.Test(t, func(t *testing.T) {
-		var mu sync.Mutex
-		masters := []*fake.Master{fake.New(0, &mu, func() time.Time { return time.Now().Add(firstAhead) })}
-		for i := 1; i < masterCount; i++ {
-			masters = append(masters, fake.New(i, &mu, time.Now))
-		}
-
-		clients := 0
-		f = newFleet(100*time.Millisecond, func(s Setup) *redlock.Client {
-			clients++
-			var links []transport.Master
-			for _, name := range s.Masters {
-				i := int(name[0] - 'A')
-				// Each client has different delays of 1 to 5 ms, so that the clients win different quorums.
-				delay := time.Duration(1+(i+clients)%5) * time.Millisecond
-				if i == 0 {
-					delay = 10 * time.Millisecond
-				}
-				links = append(links, &fake.Link{
-					Master: masters[i], Clock: clock.Runtime(),
-					Route: func(time.Duration) fake.Trip { return fake.Trip{There: delay, Back: delay} },
-					Run: func(r *transport.Request) transport.Reply {
-						mu.Lock()
-						defer mu.Unlock()
-						return masters[i].Run(r)
-					},
-				})
-			}
-			client, err := redlock.NewOver(links, redlock.WithQuorum(s.Quorum), redlock.WithClock(clock.Runtime()))
-			require.NoError(t, err)
-			return client
-		})
+		const workTime = 100 * time.Millisecond
+		f = newFleet(workTime, newFakeCluster(t).connect)
 
 		f.deploy(setups[0])
-		for i, to := range setups[1:] {
-			for _, step := range plan(setups[i], to) {
+		for i := 1; i < len(setups); i++ {
+			for _, step := range plan(setups[i-1], setups[i]) {
 				f.deploy(step)
 				time.Sleep(wait)
 			}
@@ -96,7 +118,8 @@ func TestPlannedStepsKeepAllLocksUnderLoad(t *testing.T) {
 }
 
 // This test and the next show that the fleet detects violations, and that both the intermediate steps
-// and the waits are necessary.
+// and the waits are necessary. Without the steps, an old and a new process can win the lock named
+// "plain" on quorums that share no master.
 func TestSkippingStepsAllowsTwoHoldersUnderLoad(t *testing.T) {
 	direct := func(_, to Setup) []Setup { return []Setup{to} }
 
@@ -105,6 +128,8 @@ func TestSkippingStepsAllowsTwoHoldersUnderLoad(t *testing.T) {
 	assert.Regexp(t, `(?m)^two holders of plain`, strings.Join(f.violations, "\n"))
 }
 
+// No client uses an idle lock during a change, so its counter does not reach the new masters. Without the wait,
+// their clocks are still behind the token that master A's clock gave it.
 func TestSkippingWaitsBreaksTokenOrderUnderLoad(t *testing.T) {
 	f := runChanges(t, Plan, noWait)
 

@@ -51,6 +51,7 @@ func eachPair(visit func(from, to Setup)) {
 	for n := 1; n <= 7; n++ {
 		for m := 1; m <= 7; m++ {
 			for shared := range min(n, m) + 1 {
+				// The last shared letters of from are the first letters of to, as in ABC and BCDE.
 				from, to := letters[:n], letters[n-shared:n-shared+m]
 				for fromQuorum := n/2 + 1; fromQuorum <= n; fromQuorum++ {
 					for toQuorum := m/2 + 1; toQuorum <= m; toQuorum++ {
@@ -62,6 +63,8 @@ func eachPair(visit func(from, to Setup)) {
 	}
 }
 
+// During a deployment, clients of two consecutive steps run side by side, and exclude each other only if their
+// quorums share masters. They must share as many as two quorums do in the weaker of the first and the last setup.
 func TestPlanKeepsQuorumsOverlappingForEachPairOfSetups(t *testing.T) {
 	pairs := 0
 	eachPair(func(from, to Setup) {
@@ -98,17 +101,21 @@ func TestPlanKeepsQuorumsOverlappingForEachPairOfSetups(t *testing.T) {
 // That makes 5 s if nothing else counts.
 func TestWaitCoversLocksClocksAndCounters(t *testing.T) {
 	const s = time.Second
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		times Times
 		want  time.Duration
 	}{
-		"nothing else counts":   {want: 5 * s},
-		"a lease":               {times: Times{Lease: 10 * s}, want: (10 + 5) * s},
+		"nothing else counts": {want: 5 * s},
+		"a lease":             {times: Times{Lease: 10 * s}, want: (10 + 5) * s},
+		// The hold outlasts those 15 s, and is only rounded up.
 		"a longer minimum hold": {times: Times{Lease: 10 * s, MinHold: 20*s + time.Nanosecond}, want: 21 * s},
 		"skewed clocks":         {times: Times{Slowest: -20 * s, Fastest: 7 * s}, want: (20 + 7 + 5) * s},
 		// A counter is exact, so the 2 s apply in only one direction.
 		"a counter that is ahead": {times: Times{Counter: time.Hour}, want: time.Hour + 3*s},
-	} {
-		assert.Equal(t, test.want, test.times.Wait(), name)
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			assert.Equal(t, test.want, test.times.Wait())
+		})
 	}
 }

@@ -105,14 +105,15 @@ func (f *fleet) startProcess(index int, s Setup) *process {
 	}
 
 	random := rand.New(rand.NewPCG(uint64(index), uint64(p.deployment)))
-	for _, j := range []job{
+	jobs := []job{
 		{lock: plainLock, duration: f.workTime},
 		{lock: slotsLock, duration: f.workTime, options: []redlock.Option{redlock.WithSlots(2)}},
 		{lock: sharedLock, duration: f.workTime},
 		{lock: cronLock, minHold: minHold},
 		// A leader keeps its lock until its process stops.
 		{lock: leaderLock, duration: time.Hour, options: []redlock.Option{redlock.WithAutoExtend(redlock.NoLimit)}},
-	} {
+	}
+	for _, j := range jobs {
 		p.workers.Go(func() {
 			for ctx.Err() == nil {
 				if j.lock == sharedLock {
