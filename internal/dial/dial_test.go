@@ -53,42 +53,53 @@ func (c connection) Close() error {
 // try all addresses within the timeout of 1 s.
 func TestFirstReachesAnyAddressThatAnswersInTime(t *testing.T) {
 	const ms = time.Millisecond
-	for addrs, want := range map[string]struct {
-		addr string
-		err  error
-		took time.Duration
+	tests := []struct {
+		name     string
+		addrs    string // separated by spaces
+		wantAddr string
+		wantErr  error
+		wantTook time.Duration
 	}{
-		"near distant":                      {addr: "near"},
-		"refusing near":                     {addr: "near"},
-		"silent near":                       {addr: "near", took: 250 * ms},
-		"silent refusing near":              {addr: "near", took: 250 * ms},
-		"distant distant":                   {addr: "distant", took: 400 * ms},
-		strings.Repeat("silent ", 9) + "up": {addr: "up", took: 900 * ms},
-		"refusing refusing":                 {err: syscall.ECONNREFUSED},
-		"silent late":                       {err: context.DeadlineExceeded, took: time.Second},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), dial.DefaultTimeout)
-			defer cancel()
-			var n network
-			began := time.Now()
+		{name: "the first answers", addrs: "near distant", wantAddr: "near"},
+		{name: "the first refuses", addrs: "refusing near", wantAddr: "near"},
+		{name: "the first hangs", addrs: "silent near", wantAddr: "near", wantTook: 250 * ms},
+		{name: "a refusal adds no delay", addrs: "silent refusing near", wantAddr: "near", wantTook: 250 * ms},
+		{name: "a slow dial is not abandoned", addrs: "distant distant", wantAddr: "distant", wantTook: 400 * ms},
+		{
+			name:     "ten addresses start 100 ms apart",
+			addrs:    strings.Repeat("silent ", 9) + "up",
+			wantAddr: "up",
+			wantTook: 900 * ms,
+		},
+		{name: "all refuse", addrs: "refusing refusing", wantErr: syscall.ECONNREFUSED},
+		{name: "none answers in time", addrs: "silent late", wantErr: context.DeadlineExceeded, wantTook: time.Second},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), dial.DefaultTimeout)
+				defer cancel()
+				var n network
+				began := time.Now()
 
-			conn, err := dial.First(ctx, n.connect, "tcp", strings.Fields(addrs)...)
+				conn, err := dial.First(ctx, n.connect, "tcp", strings.Fields(tt.addrs)...)
 
-			got, _ := conn.(connection)
-			assert.Equal(t, want.addr, got.addr, addrs)
-			assert.ErrorIs(t, err, want.err, addrs)
-			assert.Equal(t, want.took, time.Since(began), addrs)
+				got, _ := conn.(connection)
+				assert.Equal(t, tt.wantAddr, got.addr)
+				assert.ErrorIs(t, err, tt.wantErr)
+				assert.Equal(t, tt.wantTook, time.Since(began))
 
-			if err == nil {
-				conn.Close()
-			}
-			time.Sleep(time.Hour) // let the slower dials finish
-			assert.Zero(t, n.open.Load(), "connections left open after dialing %s", addrs)
+				if err == nil {
+					conn.Close()
+				}
+				time.Sleep(time.Hour) // let the slower dials finish
+				assert.Zero(t, n.open.Load(), "connections left open")
+			})
 		})
 	}
 }
 
+// NoteEmptyHost and Apply both leave a note in the NodeAddress field, so the second must not overwrite the first.
 func TestApplyKeepsTheEmptyHostNote(t *testing.T) {
 	o := new(redis.Options)
 	dial.NoteEmptyHost(o)
