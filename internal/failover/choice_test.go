@@ -49,7 +49,9 @@ func TestWatchFollowsTheMasterThatMostSentinelsNameNow(t *testing.T) {
 		answers    string // see recordAnswers
 		wantMaster string
 	}
-	for name, rounds := range map[string][]round{
+	// Each pair has the Sentinels' new answers and the master that must then be chosen. The watch switches only to
+	// a master with strictly more votes, and a Sentinel that fails loses its vote.
+	tests := map[string][]round{
 		"one Sentinel":                    {{"a", "a"}, {"b", "b"}, {"-", "b"}, {"a", "a"}},
 		"a minority":                      {{"aaa", "a"}, {"b..", "a"}, {"a.b", "a"}},
 		"a stale first Sentinel":          {{"abb", "b"}},
@@ -62,7 +64,8 @@ func TestWatchFollowsTheMasterThatMostSentinelsNameNow(t *testing.T) {
 		"Sentinels die with their master": {{"aaa", "a"}, {"--.", "a"}, {"..b", "b"}},
 		"a Sentinel comes back stale":     {{"aaa", "a"}, {"-bb", "b"}, {"a..", "b"}},
 		"a failover back":                 {{"aaa", "a"}, {"bbb", "b"}, {"aaa", "a"}},
-	} {
+	}
+	for name, rounds := range tests {
 		t.Run(name, func(t *testing.T) {
 			w := idleWatch(len(rounds[0].answers))
 			var last string
@@ -74,7 +77,8 @@ func TestWatchFollowsTheMasterThatMostSentinelsNameNow(t *testing.T) {
 				if i > 0 {
 					// A change of master ends the term, even if no client dials.
 					termEnded := lastTerm.Err() != nil
-					assert.Equal(t, want != last, termEnded, "end of %s's term after %s", last, round.answers)
+					masterChanged := want != last
+					assert.Equal(t, masterChanged, termEnded, "end of %s's term after %s", last, round.answers)
 				}
 
 				addr, term, err := w.master(testenv.Bounded(t))
@@ -87,13 +91,15 @@ func TestWatchFollowsTheMasterThatMostSentinelsNameNow(t *testing.T) {
 	}
 }
 
+// The first choice is made as soon as a majority agrees or all Sentinels have answered. Otherwise, it is made
+// stragglerWait after the first vote, with the votes that have arrived by then.
 func TestFirstChoiceWaitsBrieflyForAMajority(t *testing.T) {
 	const (
 		soon  = stragglerWait - time.Millisecond
 		late  = 10 * stragglerWait
 		limit = time.Minute
 	)
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		first, second string        // see recordAnswers
 		delay         time.Duration // of the second answers
 		want          string        // the master, or "" for an error
@@ -109,7 +115,8 @@ func TestFirstChoiceWaitsBrieflyForAMajority(t *testing.T) {
 		"errors do not start the wait": {first: "--.", second: "..a", delay: late, want: "a", after: late},
 		"all are down":                 {first: "---", second: "aaa", delay: soon, want: "", after: 0},
 		"all hang":                     {first: "...", second: "...", delay: soon, want: "", after: limit},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), limit)
@@ -136,10 +143,14 @@ func TestFirstChoiceWaitsBrieflyForAMajority(t *testing.T) {
 
 // The timeout also limits how long a hung Sentinel keeps its vote.
 func TestGroupUsesItsDialersTimeoutOrTheDefault(t *testing.T) {
-	assert.Equal(t, time.Hour, newGroup().timeout())
+	withTimeout := newGroup()
+	withTimeout.Dialer.Timeout = time.Hour
+
+	assert.Equal(t, time.Hour, withTimeout.timeout())
 	assert.Equal(t, dial.DefaultTimeout, new(Group).timeout())
 }
 
+// A chosen master wins ties, so choosing at the first answer would favor the Sentinel that gave it.
 func TestFirstChoiceDoesNotPreferTheFastestSentinel(t *testing.T) {
 	w := idleWatch(3)
 
@@ -148,11 +159,14 @@ func TestFirstChoiceDoesNotPreferTheFastestSentinel(t *testing.T) {
 	assert.Empty(t, w.chosen, "no client has asked for the master yet")
 }
 
-func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
+// startRawSentinel starts a Sentinel that answers the question for the master "main" with the string in reply,
+// which is in the Redis wire format.
+func startRawSentinel(t *testing.T) (addr string, reply *atomic.Value) {
 	srv, err := server.NewServer("127.0.0.1:0")
 	require.NoError(t, err)
-	defer srv.Close()
-	var reply atomic.Value
+	t.Cleanup(srv.Close)
+
+	reply = new(atomic.Value)
 	require.NoError(t, srv.Register("SENTINEL", func(p *server.Peer, _ string, args []string) {
 		if !slices.Equal(args, []string{"get-master-addr-by-name", "main"}) {
 			p.WriteError("ERR another question")
@@ -160,20 +174,26 @@ func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
 		}
 		p.WriteRaw(reply.Load().(string))
 	}))
-	g := newGroup(srv.Addr().String())
+	return srv.Addr().String(), reply
+}
+
+// The cases share one client, because it must also recover from each bad reply.
+func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
+	addr, reply := startRawSentinel(t)
+	g := newGroup(addr)
 	s := &sentinel{group: g, addr: g.Sentinels[0]}
 	defer s.disconnect()
 
 	// requireVote makes the Sentinel name a master at the given port, and checks that ask returns it.
 	requireVote := func(port string) {
 		t.Helper()
-		reply.Store("*2\r\n+::1\r\n+" + port + "\r\n")
+		reply.Store("*2\r\n+::1\r\n+" + port + "\r\n") // an array of the host and the port
 		got := s.ask(testenv.Bounded(t))
 		require.NoError(t, got.err)
 		require.Equal(t, "[::1]:"+port, got.addr)
 	}
 
-	for _, test := range []struct {
+	tests := []struct {
 		name, reply string
 		hangs       bool
 	}{
@@ -185,7 +205,8 @@ func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
 		{name: "not a Sentinel", reply: "-ERR unknown command\r\n"},
 		{name: "password required", reply: "-NOAUTH\r\n"},
 		{name: "no reply", hangs: true},
-	} {
+	}
+	for _, test := range tests {
 		// Each bad reply follows good ones, whose address it must not reuse.
 		requireVote("1")
 		requireVote("2")
@@ -215,6 +236,7 @@ func TestEachOpenConnectionKeepsFollowingTheSentinels(t *testing.T) {
 
 	setMaster(promoted)
 
+	// The former master never sends anything, so each read blocks until the watch closes the connection.
 	deadline, _ := testenv.Bounded(t).Deadline()
 	for _, conn := range []net.Conn{first, last} {
 		conn.SetReadDeadline(deadline)
@@ -250,15 +272,25 @@ func TestSplitGivesEachSentinelOneVoteAndKeepsTheDatabase(t *testing.T) {
 }
 
 func TestSplitRefusesURLsThatCouldLeadToAnotherServer(t *testing.T) {
-	for _, query := range []string{
+	queries := []string{
 		// The master's name is missing or ambiguous, or the query is malformed.
-		"addr=b:1", "master_name=", "master_name=m,n", "master_name=m&password=%zz",
+		"addr=b:1",
+		"master_name=",
+		"master_name=m,n",
+		"master_name=m&password=%zz",
 		// A Sentinel's address is invalid.
-		"master_name=m&addr=b", "master_name=m&addr=b:0", "master_name=m&addr=b:65536", "master_name=m&addr=$B:1",
+		"master_name=m&addr=b",
+		"master_name=m&addr=b:0",
+		"master_name=m&addr=b:65536",
+		"master_name=m&addr=$B:1",
 		// Requests could go to a replica.
-		"master_name=m&replica_only=true", "master_name=m&replica_only=maybe", "master_name=m&route_by_latency=true",
-		"master_name=m&route_randomly=true", "master_name=m&use_disconnected_replicas=true",
-	} {
+		"master_name=m&replica_only=true",
+		"master_name=m&replica_only=maybe",
+		"master_name=m&route_by_latency=true",
+		"master_name=m&route_randomly=true",
+		"master_name=m&use_disconnected_replicas=true",
+	}
+	for _, query := range queries {
 		_, _, err := splitURL(t, "redis://a:1?"+query)
 
 		assert.Error(t, err, query)

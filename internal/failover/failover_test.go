@@ -95,6 +95,7 @@ func TestConnectionClosesWhenMostSentinelsNameAnotherMaster(t *testing.T) {
 	setSecond(promoted)
 	setThird(promoted)
 
+	// The former master never sends anything, so the read blocks until the group closes the connection.
 	deadline, _ := testenv.Bounded(t).Deadline()
 	conn.SetReadDeadline(deadline)
 	_, err := conn.Read(make([]byte, 1))
@@ -102,6 +103,7 @@ func TestConnectionClosesWhenMostSentinelsNameAnotherMaster(t *testing.T) {
 	mustReach(t, g, promoted)
 }
 
+// Both addresses lead to the same server, but its certificate covers only 127.0.0.1, and not localhost.
 func TestConnectAcceptsOnlyCertificatesForTheServerOrASentinel(t *testing.T) {
 	pair, err := tls.LoadX509KeyPair(testnet.Certificate(t)) // for 127.0.0.1
 	require.NoError(t, err)
@@ -113,14 +115,15 @@ func TestConnectAcceptsOnlyCertificatesForTheServerOrASentinel(t *testing.T) {
 	byIP := l.Addr().String()
 	byName := strings.Replace(byIP, "127.0.0.1", "localhost", 1)
 
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		addr, sentinel string // connect does not dial the Sentinel
 		accepted       bool
 	}{
 		"certificate for the server": {addr: byIP, sentinel: byName, accepted: true},
 		"certificate for a Sentinel": {addr: byName, sentinel: byIP, accepted: true},
 		"certificate for neither":    {addr: byName, sentinel: byName, accepted: false},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			g := newGroup(test.sentinel)
 			g.Dialer.TLS = func() *tls.Config { return &tls.Config{RootCAs: roots} }
@@ -138,15 +141,21 @@ func TestConnectAcceptsOnlyCertificatesForTheServerOrASentinel(t *testing.T) {
 }
 
 func TestGroupOfReadsEmptyHosts(t *testing.T) {
-	for url, want := range map[string][]string{
-		"redis://:1?master_name=m":          {"localhost:1"},
-		"redis://a:1?master_name=m&addr=":   {"a:1"},
-		"redis://a:1?master_name=m&addr=:2": {"a:1", "localhost:2"},
-	} {
-		g := GroupOf(url)
+	tests := map[string]struct {
+		url           string
+		wantSentinels []string
+	}{
+		"only a port":         {url: "redis://:1?master_name=m", wantSentinels: []string{"localhost:1"}},
+		"an empty addr":       {url: "redis://a:1?master_name=m&addr=", wantSentinels: []string{"a:1"}},
+		"only a port in addr": {url: "redis://a:1?master_name=m&addr=:2", wantSentinels: []string{"a:1", "localhost:2"}},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			g := GroupOf(test.url)
 
-		assert.True(t, g.EmptyHost, url)
-		assert.Equal(t, want, g.Sentinels, url)
+			assert.True(t, g.EmptyHost)
+			assert.Equal(t, test.wantSentinels, g.Sentinels)
+		})
 	}
 }
 
@@ -161,6 +170,8 @@ func TestApplyMarksOptionsAsBelongingToAGroup(t *testing.T) {
 	assert.False(t, IsGroup(&redis.Options{Dialer: g.Dialer.Dial}), "options that Apply has not marked")
 }
 
+// GroupBehind calls the options' dialer with a probe address, which a group recognizes instead of dialing it. That
+// must work even if the application has wrapped the dialer.
 func TestGroupBehindLooksThroughAWrappedDialer(t *testing.T) {
 	g, o := newGroup("127.0.0.1:1"), new(redis.Options)
 	g.Apply(o)
@@ -173,6 +184,7 @@ func TestGroupBehindLooksThroughAWrappedDialer(t *testing.T) {
 	assert.Same(t, g, GroupBehind(t.Context(), o))
 }
 
+// A probe looks like a failed dial, so GroupBehind cancels the context as soon as it has found the group.
 func TestGroupBehindStopsAWrapperThatRetries(t *testing.T) {
 	g, o := newGroup("127.0.0.1:1"), new(redis.Options)
 	g.Apply(o)
@@ -190,6 +202,7 @@ func TestGroupBehindStopsAWrapperThatRetries(t *testing.T) {
 	assert.Equal(t, 1, dials)
 }
 
+// If the application has replaced the group's dialer, the probe may open a connection, which must not leak.
 func TestGroupBehindClosesAnotherDialersConnection(t *testing.T) {
 	o := new(redis.Options)
 	newGroup("127.0.0.1:1").Apply(o)
@@ -200,5 +213,5 @@ func TestGroupBehindClosesAnotherDialersConnection(t *testing.T) {
 	found := GroupBehind(t.Context(), o)
 
 	assert.Nil(t, found)
-	require.ErrorIs(t, conn.SetDeadline(time.Time{}), io.ErrClosedPipe)
+	require.ErrorIs(t, conn.SetDeadline(time.Time{}), io.ErrClosedPipe, "the connection must be closed")
 }

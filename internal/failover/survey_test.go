@@ -22,23 +22,24 @@ func TestReadCountsOnlyReplicasThatCouldTakeOver(t *testing.T) {
 	// The master has six replicas, of which the Sentinel announces only five.
 	master := map[string]string{"runid": "m", "flags": "s_down,master", "quorum": "2", "num-slaves": "6"}
 	replicas := []map[string]string{
-		replica("slave", "100", "ok"),
-		replica("slave", "0", "ok"), // works, but is never promoted
-		replica("slave", "100", "err"),
-		replica("s_down,slave", "100", "ok"),
-		replica("slave,disconnected", "100", "ok"),
+		replica("slave", "100", "ok"),              // healthy
+		replica("slave", "0", "ok"),                // works, but priority 0 is never promoted
+		replica("slave", "100", "err"),             // has lost its link to the master
+		replica("s_down,slave", "100", "ok"),       // the Sentinel considers it down
+		replica("slave,disconnected", "100", "ok"), // the Sentinel has no connection to it
 	}
 	peers := []map[string]string{
 		{"ip": "::1", "port": "2", "runid": "b", "flags": "sentinel"},
 		{"ip": "c", "port": "3", "runid": "c", "flags": "sentinel,disconnected"},
 	}
 
+	const sentinelID = "a"
 	var got View
-	got.read("a", master, peers, replicas)
+	got.read(sentinelID, master, peers, replicas)
 
 	want := View{
 		Quorum:     2,
-		ID:         "a",
+		ID:         sentinelID,
 		MasterID:   "m",
 		MasterDown: true,
 		Peers:      []Peer{{Addr: "[::1]:2", ID: "b"}, {Addr: "c:3", ID: "c", Down: true}},
