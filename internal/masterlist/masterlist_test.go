@@ -11,9 +11,12 @@ import (
 // assertAllParsersReturn checks that text gives the same URLs as a file, a line and a value.
 func assertAllParsersReturn(t *testing.T, want []string, text string) {
 	t.Helper()
-	for name, parse := range map[string]func(string) ([]string, error){
-		"ParseFile": ParseFile, "ParseLine": ParseLine, "ParseValue": ParseValue,
-	} {
+	parsers := map[string]func(string) ([]string, error){
+		"ParseFile":  ParseFile,
+		"ParseLine":  ParseLine,
+		"ParseValue": ParseValue,
+	}
+	for name, parse := range parsers {
 		got, err := parse(text)
 
 		assert.NoError(t, err, "%s(%q)", name, text)
@@ -24,17 +27,37 @@ func assertAllParsersReturn(t *testing.T, want []string, text string) {
 // In each form, A and B stand for the addresses of two masters.
 func TestParseAcceptsListsAsPeopleWriteThem(t *testing.T) {
 	want := []string{"redis://a:1", "redis://[::1]:2"}
-	for _, form := range []string{
+	forms := []string{
 		// Separators and invisible characters.
-		"A\nB", "A\r\nB\r\n", "A\rB", "A,B", "A, B,", "A,\nB", "A;B", "A B", "\tA\tB ", "\ufeffA\u00a0B\u200b",
+		"A\nB",
+		"A\r\nB\r\n",
+		"A\rB",
+		"A,B",
+		"A, B,",
+		"A,\nB",
+		"A;B",
+		"A B",
+		"\tA\tB ",
+		"\ufeffA\u00a0B\u200b",
 		// Quotes, JSON and YAML.
-		`"A","B"`, `"A,B"`, "'A'\n“B”", `["A", "B"]`, "[A, B]", "[A B]", "[\n \"A\",\n \"B\"\n]", "- A\n- B",
-		"---\n- A\n- B", "--- # masters\r\n- A\r\n- B\r\n...\r\n",
+		`"A","B"`,
+		`"A,B"`,
+		"'A'\n“B”",
+		`["A", "B"]`,
+		"[A, B]",
+		"[A B]",
+		"[\n \"A\",\n \"B\"\n]",
+		"- A\n- B",
+		"---\n- A\n- B",
+		"--- # masters\r\n- A\r\n- B\r\n...\r\n",
 		// Environment variables.
-		`export REDLOCK_MASTERS="A,B"`, "REDLOCK_NODES=A,B",
+		`export REDLOCK_MASTERS="A,B"`,
+		"REDLOCK_NODES=A,B",
 		// Comments.
-		"# masters, c:3\n\nA # ask ops@example.com, not c:3\n#redis://:x@c\nB, #last", "A // first\nB",
-	} {
+		"# masters, c:3\n\nA # ask ops@example.com, not c:3\n#redis://:x@c\nB, #last",
+		"A // first\nB",
+	}
+	for _, form := range forms {
 		for _, scheme := range []string{"", "redis://"} {
 			// The first pair protects the A in REDLOCK_MASTERS.
 			text := strings.NewReplacer("MASTERS", "MASTERS", "A", scheme+"a:1", "B", scheme+"[::1]:2").Replace(form)
@@ -45,14 +68,15 @@ func TestParseAcceptsListsAsPeopleWriteThem(t *testing.T) {
 }
 
 func TestParseFileKeepsPunctuationInAURL(t *testing.T) {
-	for _, url := range []string{
+	urls := []string{
 		"redis://u:a,b;c'd@h:1",
 		"redis://:1,a:2@h",
 		"redis://:1,a:2;b@h",
 		"redis://[::1]",
 		"unix:///my sockets/a,b",
 		"redis://h?client_name=a,b",
-	} {
+	}
+	for _, url := range urls {
 		got, err := ParseFile(url)
 
 		assert.NoError(t, err, url)
@@ -60,11 +84,14 @@ func TestParseFileKeepsPunctuationInAURL(t *testing.T) {
 	}
 }
 
+// Each invalid line is the third of its file. The error must never repeat s3cr3t, which may be a password.
 func TestParseFileNamesTheLineAndTheCause(t *testing.T) {
-	for line, cause := range map[string]string{
-		"s3cr3t":                           "# before a title",
-		"Our masters:":                     "# before a title",
-		"[masters]":                        "# before a title",
+	causeByLine := map[string]string{
+		// A line without an address may be a title, so the error suggests making it a comment.
+		"s3cr3t":       "# before a title",
+		"Our masters:": "# before a title",
+		"[masters]":    "# before a title",
+
 		"a:1, b:70000":                     "entry 2 of 2: the URL has a port",
 		"a:1 rack A":                       "neither a URL nor host:port",
 		"user:s3cr3t@h:1":                  "does not begin with redis://",
@@ -74,7 +101,8 @@ func TestParseFileNamesTheLineAndTheCause(t *testing.T) {
 		"redis:// a:1":                     "a space",
 		"redis://:s3cr3t@ a:1":             "a space",
 		"redis://a,b":                      "invalid host",
-	} {
+	}
+	for line, cause := range causeByLine {
 		t.Run(line, func(t *testing.T) {
 			_, err := ParseFile("# first\r\n\r\n" + line + "\r\nz:1")
 
