@@ -14,18 +14,23 @@ import (
 )
 
 func TestPreferProcessesUnlessAnImageIsNamed(t *testing.T) {
-	for image, want := range map[string]string{
-		"":        "[process docker embedded]",
-		"redis:8": "[docker process embedded]",
-	} {
-		t.Setenv("REDLOCK_REDIS_IMAGE", image)
+	tests := map[string]struct{ image, wantOrder string }{
+		"no image": {image: "", wantOrder: "[process docker embedded]"},
+		"an image": {image: "redis:8", wantOrder: "[docker process embedded]"},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("REDLOCK_REDIS_IMAGE", test.image)
 
-		assert.Equal(t, want, fmt.Sprint(PreferProcesses()), "with the image %q", image)
+			kinds := PreferProcesses()
+
+			assert.Equal(t, test.wantOrder, fmt.Sprint(kinds))
+		})
 	}
 }
 
 func TestConfirmNeedsAYes(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		answer    string
 		confirmed bool
 	}{
@@ -35,7 +40,8 @@ func TestConfirmNeedsAYes(t *testing.T) {
 		"empty line":   {answer: "\n"},
 		"end of input": {answer: ""},
 		"another word": {answer: "maybe\n"},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			var prompt bytes.Buffer
 
