@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A project has the declarations of each folder. "@" stands for the prefix of its import paths.
+// A project maps each folder to its Go source. The package clause is optional, so "" is an empty package.
+// In an import path, "@" stands for the prefix of the project's module.
 type project map[string]string
 
 // write creates the project's source files, and returns their root folder.
@@ -40,8 +41,8 @@ func TestCompareFindsEachKindOfBreak(t *testing.T) {
 		alias  = `import "@internal/x"; type T = x.T`
 		result = `import "@internal/x"; func F() *x.T`
 	)
-	for _, c := range []struct {
-		want          string
+	tests := []struct {
+		want          string // the only break that must be reported, which also names the case
 		before, after project
 	}{
 		{
@@ -70,6 +71,7 @@ func TestCompareFindsEachKindOfBreak(t *testing.T) {
 			after:  project{"internal/a": ""},
 		},
 		{
+			// A command cannot be imported.
 			want:   "package b: removed",
 			before: project{"b": ""},
 			after:  project{"b": "package main"},
@@ -80,11 +82,13 @@ func TestCompareFindsEachKindOfBreak(t *testing.T) {
 			after:  project{"a": "package b"},
 		},
 		{
+			// With a pointer receiver, M leaves the method set of T.
 			want:   "a.T.M: removed",
 			before: project{"a": "type T int; func (T) M()"},
 			after:  project{"a": "type T int; func (*T) M()"},
 		},
 		{
+			// An importer's own types no longer implement I.
 			want:   "a.I.M: added",
 			before: project{"a": "type I interface{}"},
 			after:  project{"a": "type I interface{ M() }"},
@@ -125,26 +129,29 @@ func TestCompareFindsEachKindOfBreak(t *testing.T) {
 			after:  project{"a": `import "lib"; var G lib.Seq[bool]`},
 		},
 		{
+			// The old type is "invalid" because its library is no longer among the dependencies.
 			want:   "a.W: changed from invalid type to int",
 			before: project{"a": `import "example.com/dropped"; var W dropped.T`},
 			after:  project{"a": "var W int"},
 		},
-	} {
-		t.Run(c.want, func(t *testing.T) {
-			found, err := compare(t, c.before, c.after)
+	}
+	for _, tt := range tests {
+		t.Run(tt.want, func(t *testing.T) {
+			found, err := compare(t, tt.before, tt.after)
 
 			require.NoError(t, err)
-			assert.Equal(t, []string{c.want}, found)
+			assert.Equal(t, []string{tt.want}, found)
 		})
 	}
 }
 
 func TestCompareAllowsChangesThatKeepProgramsWorking(t *testing.T) {
-	for name, c := range map[string]struct{ before, after project }{
+	tests := map[string]struct{ before, after project }{
 		"new names and packages": {
 			before: project{"a": "type T int"},
 			after:  project{"a": "type T int; func (T) M(); func F()", "b": ""},
 		},
+		// The structs under chaos may grow, even though that breaks literals without keys (see mayGrow).
 		"a field in the harness": {
 			before: project{"chaos": "type T struct{ A int }"},
 			after:  project{"chaos": "type T struct{ A, B int }"},
@@ -172,9 +179,10 @@ func TestCompareAllowsChangesThatKeepProgramsWorking(t *testing.T) {
 				"internal/x": "type T struct{ A int }; func (T) M()",
 			},
 		},
-	} {
+	}
+	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			found, err := compare(t, c.before, c.after)
+			found, err := compare(t, tt.before, tt.after)
 
 			require.NoError(t, err)
 			assert.Empty(t, found)
@@ -183,9 +191,15 @@ func TestCompareAllowsChangesThatKeepProgramsWorking(t *testing.T) {
 }
 
 func TestCompareFailsIfTodaysDeclarationsHaveAnError(t *testing.T) {
-	for name, text := range map[string]string{"type error": "var v unknown", "syntax error": "func ("} {
-		_, err := compare(t, project{"a": ""}, project{"a": text})
+	tests := map[string]struct{ after project }{
+		"type error":   {after: project{"a": "var v unknown"}},
+		"syntax error": {after: project{"a": "func ("}},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			_, err := compare(t, project{"a": ""}, tt.after)
 
-		assert.Error(t, err, name)
+			assert.Error(t, err)
+		})
 	}
 }

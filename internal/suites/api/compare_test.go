@@ -34,6 +34,7 @@ func findBreaks(oldRoot, newRoot string, dependencies map[string]source) ([]stri
 		return nil, err
 	}
 
+	// First find what apidiff does not report: removed or renamed packages, and broken struct literals.
 	var found []string
 	for path, old := range before.packages {
 		folder := strings.TrimPrefix(path, importPrefix)
@@ -78,6 +79,7 @@ func merge(project *loader) *types.Package {
 				name = exportMark + name
 			}
 
+			// go/types cannot rename an object or change its package, so create it again.
 			switch o := object.(type) {
 			case *types.TypeName:
 				*o = *types.NewTypeName(o.Pos(), merged, name, o.Type()) // in place, because its type points to it
@@ -103,7 +105,8 @@ func isGenericType(object types.Object) bool {
 // that grow with every release.
 var mayGrow = regexp.MustCompile(`^(chaos[./].*|redlock\.(Trace|MasterHealth)|redlock/diagnosis\.(Config|MasterHealth))$`)
 
-// brokenLiterals returns the structs whose literals without keys no longer fit, which apidiff allows.
+// brokenLiterals returns the structs for which a literal without keys, such as T{1, 2}, no longer fits the
+// fields. apidiff considers such a change compatible.
 func brokenLiterals(folder string, before, after *types.Package) (found []string) {
 	for _, name := range before.Scope().Names() {
 		old, ok := before.Scope().Lookup(name).(*types.TypeName)

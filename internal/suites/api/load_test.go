@@ -19,6 +19,8 @@ import (
 	"strings"
 )
 
+// This file loads the declarations of a checkout with go/types, so that findBreaks can compare two versions.
+
 const importPrefix = "github.com/quorumlock/quorumlock/"
 
 // A source names the files of a package. The fields are those of go list.
@@ -36,7 +38,7 @@ type loader struct {
 	errs     []error                   // the type errors of the project's packages
 }
 
-// listDependencies returns all that the modules in these folders import from outside the project.
+// listDependencies returns the packages that the modules in these folders import from outside the project.
 // A release is loaded with today's dependencies too, so that it needs no download.
 func listDependencies(modules ...string) (map[string]source, error) {
 	sources := map[string]source{}
@@ -67,6 +69,7 @@ func loadProject(root string, dependencies map[string]source) (*loader, error) {
 	l := &loader{files: token.NewFileSet(), sources: map[string]source{}, packages: map[string]*types.Package{}}
 	maps.Copy(l.sources, dependencies)
 
+	// Find the source files of all packages, including internal ones, which the API may import.
 	err := fs.WalkDir(os.DirFS(root), ".", func(folder string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.IsDir() || folder == "." {
 			return err
@@ -82,6 +85,7 @@ func loadProject(root string, dependencies map[string]source) (*loader, error) {
 		return err
 	})
 
+	// Type-check the public packages. Each loads its imports on demand.
 	for path := range l.sources {
 		if isAPI(path) {
 			_, loadErr := l.load(path)
@@ -137,7 +141,7 @@ func (l *loader) load(path string) (*types.Package, error) {
 // An importer resolves the imports of one package.
 type importer struct {
 	loader   *loader
-	vendored map[string]string
+	vendored map[string]string // from the path in the source to the path of the vendored copy
 }
 
 func (i importer) Import(path string) (*types.Package, error) {

@@ -53,6 +53,7 @@ func lastRelease(t *testing.T) (name, commit string) {
 	files, _ := filepath.Glob(root + "/internal/suites/compat/testdata/*/commit")
 	require.NotEmpty(t, files, "releases in internal/suites/compat/testdata")
 
+	// Each folder is named after its release. With the prefix "go", go/version sorts 0.10 after 0.9.
 	nameOf := func(file string) string { return filepath.Base(filepath.Dir(file)) }
 	last := slices.MaxFunc(files, func(a, b string) int { return version.Compare("go"+nameOf(a), "go"+nameOf(b)) })
 	data, err := os.ReadFile(last)
@@ -68,10 +69,11 @@ func checkOut(t *testing.T, commit string) string {
 
 	dir := t.TempDir()
 	archive := filepath.Join(dir, "source.tar")
-	for _, command := range [][]string{
+	commands := [][]string{
 		{"git", "-C", root, "archive", "-o", archive, commit},
 		{"tar", "-C", dir, "-xf", archive},
-	} {
+	}
+	for _, command := range commands {
 		out, err := exec.Command(command[0], command[1:]...).CombinedOutput()
 		require.NoError(t, err, "%s:\n%s", command, out)
 	}
