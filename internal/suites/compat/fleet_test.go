@@ -21,6 +21,9 @@ import (
 
 // During a rolling upgrade, clients of an earlier release share their masters and locks with clients of
 // the current version. The scenarios are subtests of one test, because building all releases is slow.
+//
+// Each client is a process that runs testdata/client.go, and takes commands such as "acquire", "try" (acquire
+// without waiting) and "check" (fail unless the lock is valid). All use one lock on five masters.
 func TestMixedFleet(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	earlier := buildReleases(t)
@@ -114,6 +117,7 @@ func testDetectsOtherMasterList(t *testing.T, old version) {
 	holder := old.start(t)
 	holder.mustDo(t, "acquire")
 
+	// The current client wins the other four masters.
 	var reported atomic.Bool
 	trace := &redlock.Trace{OtherList: func(string, error) { reported.Store(true) }}
 	locks := connect(t, urls, redlock.WithTrace(trace))
@@ -135,10 +139,12 @@ func testWriterWaitsForReaders(t *testing.T, old version) {
 	l, err := readers.Acquire(ctx, lockName)
 	require.NoError(t, err)
 
+	// The reader excludes the old writer.
 	writer := old.start(t)
 	_, err = writer.do("try")
 	require.ErrorContains(t, err, "held")
 
+	// Once the old writer has the lock, it excludes readers.
 	require.NoError(t, l.Release(ctx))
 	writerToken := writer.mustDo(t, "acquire")
 	assert.Greater(t, writerToken, l.Token())
@@ -164,7 +170,8 @@ func testUpgradeInStrictMode(t *testing.T, old, current version) {
 
 	testUpgradeUnderFaults(t, all, []version{old}, current, "-strict")
 
-	// A majority of the masters loses its data while the lock is held.
+	// A majority of the masters loses its data while the lock is held. The current client must notice that
+	// their markers are gone, instead of becoming a second holder.
 	old.start(t, "-strict").mustDo(t, "acquire")
 	for _, m := range all[:masterCount/2+1] {
 		masterstest.Do(t, m.Client(), "FLUSHALL")
@@ -194,7 +201,7 @@ func testUpgradeUnderFaults(t *testing.T, all []*masters.Master, old []version, 
 		master := all[i%len(all)]
 		require.NoError(t, master.Kill(t.Context()))
 		holder := v.start(t, flags...)
-		testenv.Eventually(t, v.name+" holds the lock", func() bool { return f.hold(holder) == nil })
+		testenv.Eventually(t, v.name+" holds the lock", func() bool { return f.acquireAndRecord(holder) == nil })
 		holder.kill()
 		require.NoError(t, master.Restart(t.Context()))
 		f.awaitGrants(t)
@@ -230,7 +237,7 @@ type grant struct {
 func (f *fleet) add(c *client) {
 	f.clients = append(f.clients, c)
 	f.running.Go(func() {
-		for f.hold(c) != io.EOF {
+		for f.acquireAndRecord(c) != io.EOF {
 			c.do("release")                  // the faults may make it fail
 			time.Sleep(5 * time.Millisecond) // other work, because 0.1 does not take turns
 		}
@@ -246,8 +253,9 @@ func (f *fleet) stop() {
 	f.clients = nil
 }
 
-// hold acquires and extends the lock. It records the grant if the lock is valid after that.
-func (f *fleet) hold(c *client) error {
+// acquireAndRecord acquires and extends the lock, and records the grant. The recorded interval starts after
+// "acquire" and ends before a successful "check", so the client considered the lock valid throughout.
+func (f *fleet) acquireAndRecord(c *client) error {
 	token, err := c.do("acquire")
 	if err != nil {
 		return err

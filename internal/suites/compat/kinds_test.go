@@ -14,8 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// testHoldLockTogether lets both versions hold a lock of this kind together. Then they compete with
-// ordinary holders while a master restarts.
+// testHoldLockTogether lets both versions hold a lock together. kind is the client flag that allows two
+// holders: -two-slots or -shared. Then they compete with exclusive holders while a master restarts.
 func testHoldLockTogether(t *testing.T, old, current version, kind string) {
 	all := startMasters(t, masters.AOFAlways)
 	both := []*client{old.start(t, kind), current.start(t, kind)}
@@ -56,6 +56,7 @@ func testWaitersShareOneQueue(t *testing.T, first version, waiters ...version) {
 	holder, granted := first.start(t), make(chan *client, len(waiters))
 	last := holder.mustDo(t, "acquire")
 
+	// Start the waiters one by one. Each must add its ticket to the same key, on every master.
 	for i, v := range waiters {
 		c := v.start(t, "-retry=1h")
 		go func() {
@@ -82,8 +83,8 @@ func testWaitersShareOneQueue(t *testing.T, first version, waiters ...version) {
 	}
 }
 
-// testWriterWaitsForSharedEntry lets two readers of one client share an entry. A writer of the other
-// version must wait for the last of them.
+// testWriterWaitsForSharedEntry lets two readers of one client share an entry in the masters' list of
+// readers. A writer of the other version must wait for the last of them.
 func testWriterWaitsForSharedEntry(t *testing.T, reading, writing version) {
 	startMasters(t, masters.NoPersistence)
 	readers, writer := reading.start(t, "-shared"), writing.start(t)

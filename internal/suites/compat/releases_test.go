@@ -23,6 +23,10 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// Each release has a folder in testdata, with programs, scripts and data from its time (see doc.go). These tests
+// run them against the current code. The programs and scripts make their own checks, so a test only needs them to
+// exit with status 0.
+
 func TestProgramsOfEachReleaseRunOnItsStoredKeys(t *testing.T) {
 	onEachRelease(t, func(t *testing.T, folder string) {
 		bin := build(t, root, folder+"/program.go")
@@ -54,14 +58,19 @@ func TestSQLProgramsKeepTheirTransactionsGuarded(t *testing.T) {
 func TestCommandsKeepTheirFlagsAndExitStatuses(t *testing.T) {
 	t.Setenv("PATH", build(t, root, "./cmd/...")+":"+os.Getenv("PATH"))
 	onEachRelease(t, func(t *testing.T, folder string) {
+		// A dry run fails if a make target no longer exists.
 		mustRun(t, root, append([]string{"make", "-n"}, readLines(t, folder+"/targets.txt")...)...)
 
+		// Each line is a command with all its flags. With --help, it does nothing, but still refuses an unknown
+		// flag.
 		for _, line := range readLines(t, folder+"/flags.txt") {
-			mustRun(t, t.TempDir(), append(strings.Fields(line), "--help")...) // the flags are parsed first
+			mustRun(t, t.TempDir(), append(strings.Fields(line), "--help")...)
 		}
 
+		// The script runs the commands, and checks their exit statuses.
 		masterstest.Need(t, masters.Process)
-		startSentinel(t, startMastersWithKeys(t, folder)[0])
+		all := startMastersWithKeys(t, folder)
+		startSentinel(t, all[0])
 		mustRun(t, copyFiles(t, folder), "sh", "-ex", folder+"/commands.sh", folder)
 	})
 }
@@ -104,6 +113,8 @@ func startSentinel(t *testing.T, master *masters.Master) {
 	t.Setenv("SENTINEL", s.Addr())
 }
 
+// The harness writes two files. NAME.json has cells, each the result of one lock scheme under one fault and guard.
+// NAME-stories.json has stories, each the events of a run in one cell.
 func TestLoadTranslatesOldResultFiles(t *testing.T) {
 	onEachRelease(t, func(t *testing.T, folder string) {
 		for _, file := range mustGlob(t, folder+"/*-stories.json") {
@@ -111,7 +122,7 @@ func TestLoadTranslatesOldResultFiles(t *testing.T) {
 			require.NoError(t, err)
 			var keys []report.Key
 			for _, c := range results.Cells {
-				checkCell(t, c)
+				assertCellIsTranslated(t, c)
 				keys = append(keys, c.Key())
 			}
 
@@ -129,8 +140,9 @@ func TestLoadTranslatesOldResultFiles(t *testing.T) {
 	})
 }
 
-// checkCell checks that a stored cell has been translated to the current names.
-func checkCell(t *testing.T, c report.Cell) {
+// assertCellIsTranslated checks that a stored cell has been translated to the current names.
+func assertCellIsTranslated(t *testing.T, c report.Cell) {
+	// A scheme that had kept an old name would not match the result of this lookup.
 	scheme, _ := schemes.ByName(c.Scheme)
 	assert.Equal(t, scheme.Name, c.Scheme, "scheme of %v", c.Key())
 	assert.Contains(t, chaos.Guards(), c.Guard, "guard of %v", c.Key())
@@ -138,6 +150,7 @@ func checkCell(t *testing.T, c report.Cell) {
 	faultNamesRedis, resourceIsRedis := strings.Contains(c.Fault, "redis"), c.Resource == "redis"
 	assert.Equal(t, faultNamesRedis, resourceIsRedis, "%v has the resource %q", c.Key(), c.Resource)
 
+	// A failure in the simulator has a plan that replays it, which must use the same names as its cell.
 	if c.World == report.Sim && c.Verdict == chaos.Breaks {
 		plan, err := sim.ParsePlan(c.Plan)
 		about := fmt.Sprintf("%v has the plan %q: %v", c.Key(), c.Plan, err)

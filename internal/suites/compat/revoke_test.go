@@ -39,6 +39,7 @@ func testRevokeOldHolder(t *testing.T, old version, flags ...string) {
 		assert.Error(t, err, "%s after the revocation", command)
 	}
 
+	// A version that knows revocations has deleted its key, even though "release" returned an error.
 	if old.hasOperator {
 		testenv.Eventually(t, "the release frees the lock", func() bool {
 			status, err = operator.Status(ctx, lockName)
@@ -47,7 +48,8 @@ func testRevokeOldHolder(t *testing.T, old version, flags ...string) {
 		return
 	}
 
-	// The key must stay for the rest of the 10-minute lease.
+	// An older holder cannot delete a revoked key, so it stays for the rest of the 10-minute lease. The bound of
+	// 5 minutes leaves room for a slow machine.
 	status, err = operator.Status(ctx, lockName)
 	require.NoError(t, err)
 	require.Len(t, status.Holders, 1, "status: %v", status)
@@ -61,6 +63,7 @@ func testRevokeByOldOperator(t *testing.T, old, current version, flags ...string
 	holder, operator := current.start(t, flags...), old.start(t)
 	token := holder.mustDo(t, "acquire")
 
+	// The revocation takes effect, but returns an error because it does not wait for the holder's lease to expire.
 	_, err := operator.do("revoke")
 	require.ErrorContains(t, err, "is revoked")
 

@@ -34,6 +34,7 @@ func testTokenSkipWithOldReaders(t *testing.T, old, current version) {
 	oldReader, secondOldReader, oldWriter := old.start(t, "-shared"), old.start(t, "-shared"), old.start(t)
 	reader := current.start(t, "-shared")
 
+	// mustJoin checks that c gets a read lock at once, with the token that the readers share.
 	mustJoin := func(c *client) {
 		t.Helper()
 		got := c.mustDo(t, "try")
@@ -61,7 +62,8 @@ func testTokenSkipWithOldReaders(t *testing.T, old, current version) {
 	secondOldReader.mustDo(t, "release")
 	oldReader.mustDo(t, "release")
 
-	// Once it is alone, the current reader skips.
+	// Once it is alone, the current reader skips. It marks its entry, which keeps the list open despite the larger
+	// counter. From then on, old clients of both kinds find the lock held.
 	extendUntil(reader, "the master is open", func(l transport.Readers) bool { return l.Entries[0].Marked })
 	for _, c := range []*client{secondOldReader, oldWriter} {
 		_, err := c.do("try")

@@ -17,7 +17,7 @@ import (
 // a pause. A waiter of another version must still get its turns.
 func testNoStarvation(t *testing.T, waiter version, busy ...version) {
 	const (
-		hold            = 50 * time.Millisecond
+		workTime        = 50 * time.Millisecond
 		turns           = 4   // how often the waiter needs the lock
 		maxGrants int64 = 100 // the busy clients stop after this many, so that a starved waiter finishes
 	)
@@ -33,7 +33,7 @@ func testNoStarvation(t *testing.T, waiter version, busy ...version) {
 		loops.Go(func() {
 			defer c.do("release")
 			for grants.Add(1) < maxGrants {
-				time.Sleep(hold)
+				time.Sleep(workTime)
 				if _, err := c.do("again"); err != nil { // release and reacquire
 					return
 				}
@@ -47,10 +47,11 @@ func testNoStarvation(t *testing.T, waiter version, busy ...version) {
 		before := grants.Load()
 		c.mustDo(t, "acquire")
 		t.Logf("after %d other grants", grants.Load()-before)
-		time.Sleep(hold)
+		time.Sleep(workTime)
 		c.mustDo(t, "release")
-		time.Sleep(hold / 2)
+		time.Sleep(workTime / 2)
 	}
 
+	// A starved waiter would have finished only after the busy clients had stopped at maxGrants.
 	assert.Less(t, grants.Load(), maxGrants, "grants to other clients while %s took %d turns", waiter.name, turns)
 }
