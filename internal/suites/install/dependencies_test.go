@@ -24,7 +24,7 @@ func TestImportersGetNeitherDockerNorRunc(t *testing.T) {
 	packages := listDependencies(t, ".",
 		"-test", "-tags", "full,checkmutex", "./redlock/...", "./quorum/...", "./clock/...")
 
-	require.Contains(t, packages, "/redlock.test\n")
+	require.Contains(t, packages, "/redlock.test\n", "the list must include the tests")
 	containerTools := regexp.MustCompile(`(?m)^github\.com/(docker|moby|opencontainers|containerd|ory)/.*`)
 	assert.Empty(t, containerTools.FindAllString(packages, -1), "imported by a package for importers, or by its tests")
 }
@@ -43,7 +43,7 @@ func TestOnlyTestsDependOnTestify(t *testing.T) {
 
 			packages := listDependencies(t, module, "./...")
 
-			require.Contains(t, packages, "quorumlock/redlock\n")
+			require.Contains(t, packages, "quorumlock/redlock\n", "the list must include the lock")
 			assert.Empty(t, testify.FindAllString(packages, -1), "imported by a file that is not a test")
 		})
 	}

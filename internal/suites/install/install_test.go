@@ -15,6 +15,9 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
+// These tests run go get and go install as a user would, against a local copy of the repository (see publish).
+// A nested module's pin is the version of the root module that its go.mod requires.
+
 const module = "github.com/quorumlock/quorumlock"
 
 func TestGetBuildsTheReadmeProgram(t *testing.T) {
@@ -24,15 +27,16 @@ func TestGetBuildsTheReadmeProgram(t *testing.T) {
 	mustRun(t, folder, "go get "+module+"/redlock@main github.com/lib/pq && go build")
 }
 
-// Our go.mod raises the modules that a service shares with the harness, although the lock imports
-// none of them.
+// go get upgrades a service's dependencies to the versions in our go.mod, even those that only the harness imports.
+// A service that uses these older libraries must still build afterward.
 func TestGetKeepsAServiceBuilding(t *testing.T) {
 	publish(t)
-	for path, version := range map[string]string{
+	versionByDependency := map[string]string{
 		"github.com/testcontainers/testcontainers-go": "v0.38.0",
 		// This one does not compile with a later version of its API.
 		"go.opentelemetry.io/otel/sdk/metric": "v1.24.0",
-	} {
+	}
+	for path, version := range versionByDependency {
 		t.Run(path, func(t *testing.T) {
 			program := fmt.Sprintf("package main\nimport (_ %q; _ %q)\nfunc main() {}\n", path, module+"/redlock")
 			folder := newProject(t, program)
@@ -80,6 +84,7 @@ func TestInstallGivesProgramsThatRunInAnEmptyFolder(t *testing.T) {
 		assert.Contains(t, out, "redlock v")
 	})
 
+	// The remaining subtests share one installation of chaos.
 	mustRun(t, t.TempDir(), "go install "+module+"/cmd/chaos@main")
 	t.Run("run", func(t *testing.T) {
 		runAndReplay(t, "chaos run --nodes embedded --scenario gc-pause --scheme redlock --resource memory",
@@ -125,6 +130,8 @@ func publish(t *testing.T) {
 	require.NoError(t, err)
 	t.Setenv("SOURCE", source)
 
+	// A shallow clone may lack the pinned commit, so publish a new history that pins its own first commit. The
+	// skipped subtest makes that visible in the output.
 	if mustRun(t, source, "git rev-parse --is-shallow-repository") == "true" {
 		t.Run("the committed pin", func(t *testing.T) {
 			t.Skip("NOT TESTED: the clone is shallow, so the test pins the last commit")
@@ -138,6 +145,8 @@ func publish(t *testing.T) {
 	}
 
 	mustRun(t, folder, `git init --bare -b main && git fetch --tags "$SOURCE" HEAD:refs/heads/main`)
+
+	// Make go fetch the module with git instead of a proxy, and make git read the folder instead of the network.
 	t.Setenv("GOPRIVATE", module)
 	t.Setenv("GIT_CONFIG_COUNT", "1")
 	t.Setenv("GIT_CONFIG_KEY_0", "url."+folder+".insteadOf")

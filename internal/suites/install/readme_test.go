@@ -24,11 +24,13 @@ import (
 func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 
 func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
+	// Build the README's code as a program that sells one item.
 	program := filepath.Join(t.TempDir(), "sell")
 	require.NoError(t, os.WriteFile(program+".go", []byte(readmeProgram(t)), 0o644))
 	t.Setenv("PROGRAM", program)
 	mustRun(t, checkout, `go build -ldflags '-s -w' -o "$PROGRAM" "$PROGRAM.go"`)
 
+	// Give it a database with a stock of 10, and five masters.
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
 	}
@@ -53,6 +55,7 @@ func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 		return stock
 	}
 
+	// The first sale succeeds, and stores its token.
 	out, err := exec.CommandContext(t.Context(), program).CombinedOutput()
 	assert.NoError(t, err, "the first sale:\n%s", out)
 	assert.Equal(t, 9, readStock(), "stock after the first sale:\n%s", out)
