@@ -25,8 +25,8 @@ func TestGORMUpdatesSellsTheLastItemOnlyWithAMap(t *testing.T) {
 	const mugsLeft = 1
 	require.NoError(t, items.Set(t.Context(), db, "mug", successorToken, mugsLeft))
 
-	// The steps run in this order, on the same row.
-	for _, step := range []struct {
+	// The steps run in this order, on the same row. The row has successorToken, so the smaller holderToken is stale.
+	steps := []struct {
 		name      string
 		token     redlock.Token
 		values    any
@@ -54,7 +54,8 @@ func TestGORMUpdatesSellsTheLastItemOnlyWithAMap(t *testing.T) {
 			wantRows:  1,
 			wantStock: 0,
 		},
-	} {
+	}
+	for _, step := range steps {
 		row := itemModel{Name: "mug"}
 
 		result := orm.Model(&row).Where("token <= ?", step.token).Updates(step.values)
@@ -71,7 +72,7 @@ func TestGORMUpdatesSellsTheLastItemOnlyWithAMap(t *testing.T) {
 func TestResultOfAnExternalCallIsStoredOnlyWithoutCancel(t *testing.T) {
 	db, _ := newRecipeSchema(t, postgresDSN(t), "external")
 	store := func(ctx context.Context) error {
-		return changeOneRow(ctx, db, `UPDATE account SET total = 101 WHERE total = 100`)
+		return changeOneRow(ctx, db, `UPDATE account SET total = 101 WHERE total = 100`) // it starts at 100
 	}
 	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
 
@@ -81,6 +82,7 @@ func TestResultOfAnExternalCallIsStoredOnlyWithoutCancel(t *testing.T) {
 		return store(context.WithoutCancel(ctx))
 	})
 
+	// This error means that the function returned nil after the lock was lost, so the second store succeeded.
 	require.ErrorIs(t, err, redlock.ErrFinishedLate)
 }
 
@@ -93,9 +95,13 @@ func TestGuardWaitsForAnotherReadersTransaction(t *testing.T) {
 	require.NoError(t, tokens.Guard(reader, first))
 	mustExec(t, second, `SET LOCAL lock_timeout = '1ms'`)
 
-	require.ErrorContains(t, tokens.Guard(reader, second), "canceling statement")
+	err := tokens.Guard(reader, second)
+
+	// PostgreSQL cancels the statement at the lock timeout, which shows that it was waiting for the first transaction.
+	require.ErrorContains(t, err, "canceling statement")
 }
 
+// The manual's ALTER ROLE statement sets the idle timeout of the role app to the default lease of 10 s.
 func TestDocumentedRoleSettingReachesANewSession(t *testing.T) {
 	page := testenv.ReadPage(t, "../../../docs/operate/token-table.md")
 	dsn := postgresDSN(t)
@@ -109,6 +115,8 @@ func TestDocumentedRoleSettingReachesANewSession(t *testing.T) {
 	assert.Equal(t, redlock.DefaultTTL.String(), timeout)
 }
 
+// The idle timeout also aborts healthy transactions that use no guard. The manual's remedy is a SET LOCAL statement
+// that raises the timeout to a minute.
 func TestIdleTimeoutAbortsAnUnguardedTransactionUnlessRaised(t *testing.T) {
 	page := testenv.ReadPage(t, "../../../docs/operate/token-table.md")
 	raise := page.Section("End the transactions of paused holders").Find("SET LOCAL [^`]*")
@@ -122,7 +130,8 @@ func TestIdleTimeoutAbortsAnUnguardedTransactionUnlessRaised(t *testing.T) {
 	}
 
 	const update = `UPDATE account SET total = total + 1`
-	raised, plain := begin(raise), begin(update)
+	raised := begin(raise) // begins first, so it is idle for longer than plain
+	plain := begin(update)
 	_, err := db.ExecContext(ctx, update) // blocks until the server ends the plain transaction
 	require.NoError(t, err)
 
@@ -143,6 +152,7 @@ func TestGuardNeedsExactlyTheDocumentedPrivileges(t *testing.T) {
 		return tokens.Guard(withLocks(t.Context(), holderToken, "item:mug"), tx)
 	}
 
+	// The manual's GRANT statement is sufficient, and each privilege in it is necessary.
 	for privilege := range strings.SplitSeq(privileges, ", ") {
 		mustExec(t, admin, grant)
 		require.NoError(t, guard(), "with all privileges")
@@ -151,6 +161,7 @@ func TestGuardNeedsExactlyTheDocumentedPrivileges(t *testing.T) {
 		require.ErrorContains(t, guard(), "permission denied", "without %s", privilege)
 	}
 
+	// The role cannot run the statement that creates the table, which needs a privilege on the schema.
 	_, err := app.Exec(tokens.CreateStatement())
 	require.ErrorContains(t, err, "permission denied for schema")
 }
