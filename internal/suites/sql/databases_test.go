@@ -23,6 +23,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// This file starts the databases, runs the row guard tests of guards_test.go on each, and has their helpers.
+
 // A guard is a row guard: fence.SQL or fence.MySQL.
 type guard interface {
 	Get(ctx context.Context, db fence.Queryer, key any, token redlock.Token, dest ...any) error
@@ -30,6 +32,7 @@ type guard interface {
 	Set(ctx context.Context, db fence.Queryer, key any, token redlock.Token, values ...any) error
 }
 
+// invoices guards the invoice table. It stores the latest token of each row in the column "token".
 var invoices = fence.SQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"state", "total"}}
 
 // A setup is a database with the settings of its connections.
@@ -40,10 +43,10 @@ type setup struct {
 }
 
 func TestRowGuardOnPostgreSQL(t *testing.T) {
-	level := postgresDSN(t) + " default_transaction_isolation="
+	atIsolation := postgresDSN(t) + " default_transaction_isolation="
 	testRowGuard(t, invoices,
-		setup{name: "read committed", driver: "postgres", dsn: level + "'read committed'"},
-		setup{name: "repeatable read", driver: "postgres", dsn: level + "'repeatable read'", snapshots: true})
+		setup{name: "read committed", driver: "postgres", dsn: atIsolation + "'read committed'"},
+		setup{name: "repeatable read", driver: "postgres", dsn: atIsolation + "'repeatable read'", snapshots: true})
 }
 
 // foundRowsAsText makes MySQL's driver count matched rows instead of changed ones, and send
@@ -52,13 +55,14 @@ const foundRowsAsText = "clientFoundRows=true&interpolateParams=true"
 
 func TestRowGuardOnMariaDB(t *testing.T) {
 	dsn := mariaDSN(t)
-	level := dsn + "?tx_isolation="
+	atIsolation := dsn + "?tx_isolation="
 	testRowGuard(t, fence.MySQL(invoices),
-		setup{name: "read committed", driver: "mysql", dsn: level + "'READ-COMMITTED'"},
-		setup{name: "repeatable read", driver: "mysql", dsn: level + "'REPEATABLE-READ'", snapshots: true},
+		setup{name: "read committed", driver: "mysql", dsn: atIsolation + "'READ-COMMITTED'"},
+		setup{name: "repeatable read", driver: "mysql", dsn: atIsolation + "'REPEATABLE-READ'", snapshots: true},
 		setup{name: "lax sql_mode", driver: "mysql", dsn: dsn + "?sql_mode=''", snapshots: true},
 		setup{name: "found rows as text", driver: "mysql", dsn: dsn + "?" + foundRowsAsText, snapshots: true})
 
+	// A user who forgets to convert the guard to fence.MySQL must get errors, and the row must not change.
 	t.Run("the statements of fence.SQL fail", func(t *testing.T) {
 		d := openDatabase(t, setup{driver: "mysql", dsn: dsn, guard: invoices})
 
@@ -129,8 +133,8 @@ func mustExec(t testing.TB, on fence.Queryer, statements ...string) {
 func testRowGuard(t *testing.T, g guard, setups ...setup) {
 	for _, s := range setups {
 		s.guard = g
-		for _, c := range rowGuardTests {
-			t.Run(s.name+"/"+c.name, func(t *testing.T) { c.test(openDatabase(t, s)) })
+		for _, tc := range rowGuardTests {
+			t.Run(s.name+"/"+tc.name, func(t *testing.T) { tc.test(openDatabase(t, s)) })
 		}
 	}
 }
@@ -272,7 +276,8 @@ func (d database) assertInvoices(want ...invoice) {
 	assert.Equal(d, want, got)
 }
 
-// assertFirstRowLocked checks that a transaction has locked the first row.
+// assertFirstRowLocked checks that a transaction has locked the first row, by trying to lock it from another
+// connection without waiting. SQLite has no row locks, so there it tries to lock the whole database.
 func (d database) assertFirstRowLocked() {
 	d.Helper()
 	statement := `SELECT id FROM invoice WHERE id = 1 FOR UPDATE NOWAIT`
@@ -296,7 +301,7 @@ func isConflict(err error) bool {
 		return e.Code == "40001" // serialization_failure
 	}
 	if e, ok := errors.AsType[*mysql.MySQLError](err); ok {
-		return e.Number == 1020 // with innodb_snapshot_isolation
+		return e.Number == 1020 // "Record has changed since last read", with innodb_snapshot_isolation
 	}
 	// The type of SQLite's errors exists only with cgo.
 	return strings.Contains(fmt.Sprint(err), "database is locked")

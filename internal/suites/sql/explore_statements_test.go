@@ -12,6 +12,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// These tests give redlocktest.Explore unusual statements. Explore runs s.A in two processes, A and B, with
+// pauses and delayed requests, and fails if no serial order of the two calls explains the final state.
+// wantReport is a regular expression for its report.
+
 // lineScenario creates an empty table "line" on PostgreSQL, and returns a scenario whose state is the
 // number of its rows. The caller adds the code under test.
 func lineScenario(t *testing.T, dsn string) redlocktest.Scenario {
@@ -33,57 +37,65 @@ func lineScenario(t *testing.T, dsn string) redlocktest.Scenario {
 	}
 }
 
+// With lib/pq, a COPY takes one Exec for each row, but the report must show it as a single step.
 func TestExploreWorksWithLibPqCopy(t *testing.T) {
 	dsn := postgresDSN(t)
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		guarded    bool
 		wantReport string
 	}{
 		"guarded":   {guarded: true, wantReport: noFailure},
 		"unguarded": {wantReport: `A COPY line \(n\) FROM STDIN -> 500 rows`},
-	} {
-		// load fills the table if it is empty.
-		load := func(ctx context.Context, tx *sql.Tx, token redlock.Token) error {
-			if test.guarded {
-				if err := stock.GetForUpdate(ctx, tx, stockRow, token, new(int)); err != nil {
-					return err
-				}
-			}
-			var lines int
-			if err := tx.QueryRowContext(ctx, `SELECT count(*) FROM line`).Scan(&lines); err != nil || lines > 0 {
-				return err
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := lineScenario(t, dsn)
+			s.A = func(ctx context.Context, p *redlocktest.Process) error {
+				db := p.OpenDB("postgres", dsn)
+				return p.Client.Do(ctx, "line", func(ctx context.Context, l *redlock.Lock) error {
+					return inPlainTransaction(ctx, db, func(tx *sql.Tx) error {
+						return copyLinesIfEmpty(ctx, tx, l.Token(), test.guarded)
+					})
+				})
 			}
 
-			rows, err := tx.PrepareContext(ctx, `COPY line (n) FROM STDIN`)
-			if err != nil {
-				return err
-			}
-			defer rows.Close()
-			for n := range 500 {
-				if _, err := rows.ExecContext(ctx, n); err != nil {
-					return err
-				}
-			}
-			_, err = rows.ExecContext(ctx) // ends the COPY
-			return err
-		}
-
-		s := lineScenario(t, dsn)
-		s.A = func(ctx context.Context, p *redlocktest.Process) error {
-			db := p.OpenDB("postgres", dsn)
-			return p.Client.Do(ctx, "line", func(ctx context.Context, l *redlock.Lock) error {
-				return inPlainTransaction(ctx, db, func(tx *sql.Tx) error { return load(ctx, tx, l.Token()) })
-			})
-		}
-
-		t.Run(name, func(t *testing.T) { assertVerdict(t, s, test.wantReport) })
+			assertVerdict(t, s, test.wantReport)
+		})
 	}
 }
 
-// The job inserts the first line. If its lock is taken, it runs another statement in a transaction.
+// copyLinesIfEmpty copies 500 rows into the table if it is empty. Without the guard, two holders can both
+// find it empty.
+func copyLinesIfEmpty(ctx context.Context, tx *sql.Tx, token redlock.Token, guarded bool) error {
+	if guarded {
+		if err := stock.GetForUpdate(ctx, tx, stockRow, token, new(int)); err != nil {
+			return err
+		}
+	}
+	var lines int
+	if err := tx.QueryRowContext(ctx, `SELECT count(*) FROM line`).Scan(&lines); err != nil || lines > 0 {
+		return err
+	}
+
+	rows, err := tx.PrepareContext(ctx, `COPY line (n) FROM STDIN`)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	for n := range 500 {
+		if _, err := rows.ExecContext(ctx, n); err != nil {
+			return err
+		}
+	}
+	_, err = rows.ExecContext(ctx) // ends the COPY
+	return err
+}
+
+// A call that finds the lock held may skip its job and return nil, provided that it changes nothing. Explore
+// must decide that from the state, which is the number of lines, and not from a statement's keyword.
 func TestExploreJudgesASkippedJobByWhatItChanges(t *testing.T) {
 	dsn := postgresDSN(t)
-	for name, test := range map[string]struct{ statement, wantReport string }{
+	tests := map[string]struct{ statement, wantReport string }{
 		"an UPDATE that leaves the state unchanged": {
 			statement:  "SET LOCAL lock_timeout = 0; SAVEPOINT a; UPDATE stock SET token = 1 WHERE id = 2",
 			wantReport: noFailure,
@@ -92,33 +104,44 @@ func TestExploreJudgesASkippedJobByWhatItChanges(t *testing.T) {
 			statement:  "SELECT add_line() WHERE NOT EXISTS (SELECT FROM line)",
 			wantReport: `SELECT add_line\(\)`,
 		},
-	} {
-		s := lineScenario(t, dsn)
-		s.A = func(ctx context.Context, p *redlocktest.Process) error {
-			db := p.OpenDB("postgres", dsn)
-			err := p.Client.Do(ctx, "line", func(ctx context.Context, l *redlock.Lock) error {
-				return inPlainTransaction(ctx, db, func(tx *sql.Tx) error {
-					if err := stock.GetForUpdate(ctx, tx, stockRow, l.Token(), new(int)); err != nil {
-						return err
-					}
-					_, err := tx.ExecContext(ctx, `INSERT INTO line SELECT 1 WHERE NOT EXISTS (SELECT FROM line)`)
-					return err
-				})
-			}, redlock.WithMaxWait(0))
-			if !errors.Is(err, redlock.ErrHeld) {
-				return err
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := lineScenario(t, dsn)
+			s.A = func(ctx context.Context, p *redlocktest.Process) error {
+				return insertFirstLineOrSkip(ctx, p, dsn, test.statement)
 			}
-			return inPlainTransaction(ctx, db, func(tx *sql.Tx) error {
-				_, err := tx.ExecContext(ctx, test.statement)
-				return err
-			})
-		}
 
-		t.Run(name, func(t *testing.T) { assertVerdict(t, s, test.wantReport) })
+			assertVerdict(t, s, test.wantReport)
+		})
 	}
 }
 
+// insertFirstLineOrSkip inserts the first line in a guarded transaction. If the lock is held, it skips that
+// job, and runs statement without the lock.
+func insertFirstLineOrSkip(ctx context.Context, p *redlocktest.Process, dsn, statement string) error {
+	db := p.OpenDB("postgres", dsn)
+	err := p.Client.Do(ctx, "line", func(ctx context.Context, l *redlock.Lock) error {
+		return inPlainTransaction(ctx, db, func(tx *sql.Tx) error {
+			if err := stock.GetForUpdate(ctx, tx, stockRow, l.Token(), new(int)); err != nil {
+				return err
+			}
+			_, err := tx.ExecContext(ctx, `INSERT INTO line SELECT 1 WHERE NOT EXISTS (SELECT FROM line)`)
+			return err
+		})
+	}, redlock.WithMaxWait(0))
+	if !errors.Is(err, redlock.ErrHeld) {
+		return err
+	}
+	return inPlainTransaction(ctx, db, func(tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, statement)
+		return err
+	})
+}
+
 // After a timeout, the call checks whether its write has arrived, and repeats the write if it has not.
+// That is a bug, because the first write can still arrive after the check. Explore finds the bug only if it
+// delays the SELECT like any other write.
 func TestExploreDelaysASelectThatWrites(t *testing.T) {
 	dsn := postgresDSN(t)
 	s := lineScenario(t, dsn)

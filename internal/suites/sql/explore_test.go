@@ -17,6 +17,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// redlocktest.Explore runs a call in two processes, A and B, with pauses and delayed requests, and fails if
+// no serial order of the two explains the final state. These tests give it correct and buggy critical
+// sections on real databases, and check that it tells them apart.
+
 // initialStock is the stock after a scenario's Reset.
 const initialStock = 100
 
@@ -96,6 +100,7 @@ var sections = []section{
 	{name: "a guard", run: func(ctx context.Context, s service, token redlock.Token) error {
 		return s.addGuarded(ctx, s.db, token)
 	}},
+	// The guard locks otherRow until the commit, which also protects the plain statements on stockRow.
 	{name: "a guard for a transaction", run: func(ctx context.Context, s service, token redlock.Token) error {
 		return s.inTransaction(ctx, func(tx *sql.Tx) error {
 			var n int
@@ -105,6 +110,7 @@ var sections = []section{
 			return s.addPlain(ctx, tx)
 		})
 	}},
+	// A single UPDATE is atomic, so this section and the next need no guard.
 	{name: "one prepared statement", run: func(ctx context.Context, s service, _ redlock.Token) error {
 		add, err := s.db.PrepareContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`))
 		if err != nil {
@@ -124,6 +130,7 @@ var sections = []section{
 		}
 		return tx.Commit()
 	}},
+	// Each statement checks the token itself, and the two may arrive in either order.
 	{name: "goroutines", run: func(ctx context.Context, s service, token redlock.Token) error {
 		errs := make(chan error)
 		const newStock = 7
@@ -141,6 +148,7 @@ var sections = []section{
 	{name: "no guard", brokenOn: allDrivers, run: func(ctx context.Context, s service, token redlock.Token) error {
 		return s.addPlain(ctx, s.db)
 	}},
+	// The read stores no token, so the previous holder can still write after it.
 	{name: "a plain read", brokenOn: allDrivers, run: func(ctx context.Context, s service, token redlock.Token) error {
 		n, err := s.read(ctx, s.db)
 		if err != nil {
@@ -155,6 +163,7 @@ var sections = []section{
 			return s.inTransaction(ctx, func(tx *sql.Tx) error { return s.addPlain(ctx, tx) })
 		},
 	},
+	// A COMMIT that timed out can still take effect, and then the retry adds the amount again.
 	{name: "a retry of COMMIT", brokenOn: allDrivers, run: func(ctx context.Context, s service, _ redlock.Token) error {
 		add := func(tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, s.sql(`UPDATE stock SET n = n + $1 WHERE id = 1`), s.amount)
@@ -166,6 +175,7 @@ var sections = []section{
 		return s.inTransaction(ctx, add)
 	}},
 	{
+		// Readers hold the lock together and share a token, so the guard refuses neither write.
 		name:     "readers that write",
 		brokenOn: allDrivers,
 		options:  []redlock.Option{redlock.WithShared()},
@@ -232,19 +242,20 @@ func assertVerdict(t *testing.T, s redlocktest.Scenario, wantReport string) {
 
 // exploreAll checks that Explore fails for exactly the sections that are broken on this driver.
 func exploreAll(t *testing.T, driver, dsn string, g guard) {
-	for _, c := range sections {
-		t.Run(c.name, func(t *testing.T) {
+	for _, test := range sections {
+		t.Run(test.name, func(t *testing.T) {
 			s := stockScenario(t, driver, dsn)
 			s.A = func(ctx context.Context, p *redlocktest.Process) error {
 				db := p.OpenDB(driver, dsn)
 				svc := service{locks: p.Client, db: db, guard: g, mysql: driver == "mysql", amount: 1}
 				return svc.locks.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) error {
-					return c.run(ctx, svc, l.Token())
-				}, c.options...)
+					return test.run(ctx, svc, l.Token())
+				}, test.options...)
 			}
 
 			wantReport := noFailure
-			if slices.Contains(c.brokenOn, driver) {
+			if slices.Contains(test.brokenOn, driver) {
+				// The report must show A's write, with its row count and its place in this file.
 				wantReport = `A UPDATE stock SET .* -> \d rows? +\(explore_test.go:\d+`
 			}
 			assertVerdict(t, s, wantReport)

@@ -15,6 +15,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
+// A row guard stores the latest token in the row that it protects, and refuses smaller tokens. Each test
+// starts with three invoices, whose state is "open", whose totals are 10, 20 and 30, and whose tokens are 0.
+// The helpers get, getForUpdate, set and assertState all go through the guard, so even assertState stores
+// its token. predecessorToken, holderToken and successorToken are consecutive.
+
 // readers is the number of concurrent readers in the tests of read locks.
 const readers = 8
 
@@ -91,13 +96,15 @@ func testMissingRow(d database) {
 // A pausingQueryer calls meanwhile just before the statement with the given number, counted from 1.
 type pausingQueryer struct {
 	fence.Queryer
-	statement int
-	meanwhile func()
+	beforeStatement int
+	meanwhile       func()
+
+	statements int // how many have been started
 }
 
 func (p *pausingQueryer) pause() {
-	p.statement--
-	if p.statement == 0 {
+	p.statements++
+	if p.statements == p.beforeStatement {
 		p.meanwhile()
 	}
 }
@@ -112,12 +119,13 @@ func (p *pausingQueryer) QueryRowContext(ctx context.Context, query string, args
 	return p.Queryer.QueryRowContext(ctx, query, args...)
 }
 
+// The row appears after Set's first statement has missed it, and already has the holder's token.
 // Set may succeed or report the missing row, but it must not report success without having written.
 func testRowInsertedDuringSet(d database) {
 	insertRow := func() {
 		d.exec(fmt.Sprintf(`INSERT INTO invoice VALUES (%d, 'open', 40, %d)`, missingInvoice, holderToken))
 	}
-	db := &pausingQueryer{Queryer: d.db, statement: 2, meanwhile: insertRow}
+	db := &pausingQueryer{Queryer: d.db, beforeStatement: 2, meanwhile: insertRow}
 
 	err := d.set(db, missingInvoice, holderToken, "sent")
 
@@ -136,6 +144,8 @@ func testNullToken(d database) {
 	require.ErrorContains(d, d.set(d.db, invoice1, holderToken, "sent"), "NULL")
 }
 
+// Invoices 1 and 2 have two rows each, with and without the holder's token. The guard must refuse both and
+// change neither, but still accept invoice 3, whose key is unique.
 func testDuplicateKey(d database) {
 	d.exec(`DROP TABLE invoice`)
 	d.exec(`CREATE TABLE invoice (id BIGINT, state TEXT, total BIGINT, token BIGINT)`)
@@ -161,37 +171,44 @@ func testDuplicateKey(d database) {
 	)
 }
 
+// A column that rounds or truncates tokens would make two consecutive ones look equal. The guard must
+// either work as usual, if the type is wide enough on this database, or fail without writing.
 func testNarrowColumn(d database) {
 	const token = 1796131690326815 // a realistic token: a time in microseconds
-	// narrow maps the column types that cannot hold the token to a part of the expected error.
-	narrow := map[string]map[string]string{
-		"postgres": {
-			"INT": "out of range", "REAL": "must be a BIGINT", "DECIMAL(10)": "overflow", "VARCHAR(10)": "too long",
-		},
-		"mysql": {"INT": "column", "FLOAT": "must be a BIGINT", "DECIMAL(10)": "column", "VARCHAR(10)": "column"},
-	}[d.driver]
-
-	for _, kind := range []string{"INT", "REAL", "FLOAT", "DOUBLE PRECISION", "DECIMAL(10)", "VARCHAR(10)"} {
-		cause, isNarrow := narrow[kind]
+	// wantErr has a part of the error for each driver on which the type cannot hold the token.
+	type byDriver map[string]string
+	tests := []struct {
+		columnType string
+		wantErr    byDriver
+	}{
+		{columnType: "INT", wantErr: byDriver{"postgres": "out of range", "mysql": "column"}},
+		{columnType: "REAL", wantErr: byDriver{"postgres": "must be a BIGINT"}},
+		{columnType: "FLOAT", wantErr: byDriver{"mysql": "must be a BIGINT"}},
+		{columnType: "DOUBLE PRECISION"},
+		{columnType: "DECIMAL(10)", wantErr: byDriver{"postgres": "overflow", "mysql": "column"}},
+		{columnType: "VARCHAR(10)", wantErr: byDriver{"postgres": "too long", "mysql": "column"}},
+	}
+	for _, test := range tests {
+		cause, isNarrow := test.wantErr[d.driver]
 		d.exec(`DROP TABLE invoice`)
-		d.exec(`CREATE TABLE invoice (id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token ` + kind + `)`)
+		d.exec(`CREATE TABLE invoice (id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token ` + test.columnType + `)`)
 		d.exec(`INSERT INTO invoice VALUES (1, 'open', 10, '0')`)
 
 		laterErr := d.set(d.db, invoice1, token+1, "sent")
 		staleErr := d.set(d.db, invoice1, token, "paid")
 
 		if !isNarrow {
-			require.NoError(d, laterErr, kind)
+			require.NoError(d, laterErr, test.columnType)
 			d.requireStale(staleErr, token, token+1)
 			d.assertState(d.db, invoice1, token+1, "sent")
 			continue
 		}
 		_, getErr := d.get(d.db, invoice1, token+1)
-		require.ErrorContains(d, laterErr, cause, kind)
-		require.ErrorContains(d, staleErr, cause, kind)
-		require.ErrorContains(d, getErr, cause, kind)
+		require.ErrorContains(d, laterErr, cause, test.columnType)
+		require.ErrorContains(d, staleErr, cause, test.columnType)
+		require.ErrorContains(d, getErr, cause, test.columnType)
 		openInvoice := d.db.QueryRowContext(d.ctx, `SELECT id FROM invoice WHERE state = 'open'`)
-		require.NoError(d, openInvoice.Scan(new(int)), "%s: the invoice should be unchanged", kind)
+		require.NoError(d, openInvoice.Scan(new(int)), "%s: the invoice should be unchanged", test.columnType)
 	}
 }
 
@@ -205,6 +222,7 @@ func testTextColumn(d database) {
 	d.requireStale(d.getForUpdate(d.db, invoice1, 9), 9, 10)
 	require.NoError(d, d.set(d.db, invoice1, 11, "sent"))
 
+	// In the opposite case, a valid token 10 looks stale. The guard must blame the column instead of the holder.
 	err := d.set(d.db, invoice2, 10, "sent")
 	if d.driver == "mysql" { // MySQL converts the text to a number before it compares
 		require.NoError(d, err)
@@ -217,6 +235,7 @@ func testTextColumn(d database) {
 	}
 }
 
+// Column names ignore case, so writing the value 0 to "TOKEN" would reset the stored token.
 func testTokenColumnAsValue(d database) {
 	table := fence.SQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"TOKEN"}}
 	set := table.Set
@@ -237,6 +256,7 @@ func testReadersInTransactions(d database) {
 
 	var all []*sql.Tx
 	for i := range readers {
+		// A reader first stores its token outside the transaction, which then has nothing to write.
 		d.assertState(d.db, invoice1, token, "open")
 		d.assertState(d.db, invoice2, token, "open")
 		// Only PostgreSQL needs READ ONLY, so elsewhere half of the readers omit it.
@@ -244,10 +264,11 @@ func testReadersInTransactions(d database) {
 		all = append(all, d.begin(isReadOnly))
 	}
 
-	ids := []int{invoice1, invoice2}
-	for step := range ids {
+	orders := [][]int{{invoice1, invoice2}, {invoice2, invoice1}}
+	for step := range 2 {
 		for i, tx := range all {
-			d.assertState(tx, ids[(i+step)%len(ids)], token, "open")
+			order := orders[i%2]
+			d.assertState(tx, order[step], token, "open")
 		}
 	}
 
@@ -257,6 +278,8 @@ func testReadersInTransactions(d database) {
 	}
 }
 
+// Readers that share a new token race to store it. Only one of them changes the row, and the others must
+// not mistake that for a refusal. The race is repeated for each token.
 func testFirstReaders(d database) {
 	const lastToken = 20
 	for token := redlock.Token(1); token <= lastToken; token++ {
@@ -269,7 +292,7 @@ func testFirstReaders(d database) {
 		}
 
 		for range readers {
-			db := &pausingQueryer{Queryer: d.db, statement: 2, meanwhile: awaitOthers}
+			db := &pausingQueryer{Queryer: d.db, beforeStatement: 2, meanwhile: awaitOthers}
 			all.Go(func() { d.assertState(db, invoice1, token, "open") })
 		}
 		all.Wait()
@@ -278,47 +301,51 @@ func testFirstReaders(d database) {
 	d.requireStale(d.set(d.db, invoice1, lastToken-1, "sent"), lastToken-1, lastToken)
 }
 
+// After a later holder has written, a reader either still sees its old snapshot or is refused.
 func testStaleReader(d database) {
 	var token redlock.Token
 	d.ctx, token = d.sharedLock()
 	d.assertState(d.db, invoice1, token, "open")
-	tx, late := d.begin(readOnly), d.begin(readOnly)
-	d.assertState(tx, invoice1, token, "open")
+	hasRead, hasNotRead := d.begin(readOnly), d.begin(readOnly)
+	d.assertState(hasRead, invoice1, token, "open")
 
 	require.NoError(d, d.set(d.db, invoice1, token+1, "sent"))
-	if d.snapshots {
-		d.assertState(tx, invoice1, token, "open")
-		tx = late // has no snapshot yet
+	seesTheWrite := hasRead
+	if d.snapshots { // a transaction takes its snapshot at its first read
+		d.assertState(hasRead, invoice1, token, "open")
+		seesTheWrite = hasNotRead
 	}
 
-	state, err := d.get(tx, invoice1, token)
+	state, err := d.get(seesTheWrite, invoice1, token)
 	d.requireStale(err, token, token+1)
 	assert.Empty(d, state, "a refused Get should return no data")
 }
 
 // A later holder writes before each of Get's statements in turn, until Get has no more statements.
 func testOvertakenRead(d database) {
-	for statement, overtaken := 1, true; overtaken; statement++ {
+	for statement := 1; ; statement++ {
 		d.exec(`UPDATE invoice SET state = 'open', token = 0`)
-		overtaken = false
+		overtaken := false
 		overtake := func() {
 			overtaken = true
 			require.NoError(d, d.set(d.db, invoice1, successorToken, "sent"))
 		}
-		db := &pausingQueryer{Queryer: d.db, statement: statement, meanwhile: overtake}
+		db := &pausingQueryer{Queryer: d.db, beforeStatement: statement, meanwhile: overtake}
 
 		state, err := d.get(db, invoice1, holderToken)
 
-		if overtaken {
-			d.requireStale(err, holderToken, successorToken)
-		}
 		assert.NotEqual(d, "sent", state, "Get was overtaken before statement %d", statement)
+		if !overtaken {
+			return // Get has fewer statements
+		}
+		d.requireStale(err, holderToken, successorToken)
 	}
 }
 
-// The snapshot has the token of the operation, or a smaller one. The row has a larger one.
+// The holder's transaction takes a snapshot in which its token is still valid, and then a successor stores
+// a larger token. The guard must not trust the snapshot: either it or the database must refuse the holder.
 func testOldSnapshot(d database) {
-	for _, c := range []struct {
+	tests := []struct {
 		name      string
 		seen      int // the token in the snapshot
 		operation func(*sql.Tx) error
@@ -333,15 +360,16 @@ func testOldSnapshot(d database) {
 			_, err := d.get(tx, invoice1, holderToken)
 			return err
 		}},
-	} {
-		d.exec(fmt.Sprintf(`UPDATE invoice SET token = %d WHERE id = 1`, c.seen))
+	}
+	for _, test := range tests {
+		d.exec(fmt.Sprintf(`UPDATE invoice SET token = %d WHERE id = 1`, test.seen))
 		tx := d.begin(readWrite)
 		require.NoError(d, tx.QueryRowContext(d.ctx, `SELECT token FROM invoice WHERE id = 1`).Scan(new(int)))
 		d.assertState(d.db, invoice1, successorToken, "open")
 
-		err := c.operation(tx)
+		err := test.operation(tx)
 
-		assert.True(d, isStaleOrConflict(err), "%s returned %v, want a refusal", c.name, err)
+		assert.True(d, isStaleOrConflict(err), "%s returned %v, want a refusal", test.name, err)
 		require.NoError(d, tx.Rollback())
 		d.assertFirstInvoice(invoice{state: "open", total: initialTotal, token: successorToken})
 	}
@@ -353,6 +381,7 @@ func testGetForUpdateBlocks(d database) {
 	require.NoError(d, d.getForUpdate(tx, invoice1, holderToken))
 	d.assertFirstRowLocked()
 
+	// The successor must wait for the commit, and so read "sent" instead of "open".
 	var later sync.WaitGroup
 	later.Go(func() { d.assertState(d.db, invoice1, successorToken, "sent") })
 	require.NoError(d, d.set(tx, invoice1, holderToken, "sent"))

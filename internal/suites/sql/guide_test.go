@@ -19,7 +19,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// A recipeCall is the call of a process. n is 1 in the first process, and 2 in the second.
+// These tests run the manual's recipes, which are in recipes_test.go, under redlocktest.Explore. Explore
+// runs a call in two processes, with pauses and delayed requests, and fails if no serial order of the two
+// explains the final rows.
+
+// A recipeCall is what each of the two processes runs. n is 1 in the first process and 2 in the second.
+// Recipes use n as an amount or as a guest, so that the final rows show whose change took effect.
 type recipeCall func(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error
 
 // underLock returns a call that does the work under one lock.
@@ -68,13 +73,16 @@ func depositAfterGuardedRead(ctx context.Context, db *sql.DB, l *redlock.Lock, n
 	return deposit(ctx, db, l.Token(), n)
 }
 
+// depositAfterPlainRead is wrong, because its read stores no token, so the previous holder can still write
+// after the read.
 func depositAfterPlainRead(ctx context.Context, db *sql.DB, l *redlock.Lock, n int) error {
 	var total int
 	if err := db.QueryRowContext(ctx, `SELECT total FROM account WHERE id = 1`).Scan(&total); err != nil {
 		return err
 	}
 	const write = `UPDATE account SET token = $1, total = $2 WHERE id = $3 AND token <= $1`
-	return changeOneRow(ctx, db, write, l.Token(), total+n, 1)
+	const accountID = 1
+	return changeOneRow(ctx, db, write, l.Token(), total+n, accountID)
 }
 
 func moveCupsToMugs(ctx context.Context, p *redlocktest.Process, db *sql.DB, n int) error {
@@ -122,7 +130,7 @@ func inPlainTransaction(ctx context.Context, db *sql.DB, work func(*sql.Tx) erro
 	return tx.Commit()
 }
 
-// book gives a seat to a guest, if it is free.
+// book gives a seat to a guest, if it is free. Without a guard, two guests can both find it free.
 func book(ctx context.Context, tx *sql.Tx, guest int) error {
 	_, err := tx.ExecContext(ctx,
 		`INSERT INTO booking SELECT 'window', $1 WHERE NOT EXISTS (SELECT 1 FROM booking WHERE seat = 'window')`,
@@ -131,6 +139,7 @@ func book(ctx context.Context, tx *sql.Tx, guest int) error {
 }
 
 // cancelUnlessLast deletes the booking of a guest, if another one remains.
+// Without a guard, each of the two guests can see the other's booking, and both are deleted.
 func cancelUnlessLast(ctx context.Context, tx *sql.Tx, guest int) error {
 	_, err := tx.ExecContext(ctx,
 		`DELETE FROM booking WHERE guest = $1 AND (SELECT count(*) FROM booking) > 1`, fmt.Sprint(guest))
@@ -174,6 +183,7 @@ func sellAndStore(store func(guard *gorm.DB, mug *itemModel) *gorm.DB) gormWork 
 
 func storeWithUpdates(guard *gorm.DB, mug *itemModel) *gorm.DB { return guard.Select("*").Updates(mug) }
 
+// storeWithSave is wrong, because Save falls back to an upsert when the token condition matches no row.
 func storeWithSave(guard *gorm.DB, mug *itemModel) *gorm.DB { return guard.Save(mug) }
 
 func TestDocumentedRecipesPassExplore(t *testing.T) {
@@ -196,7 +206,8 @@ func TestDocumentedRecipesPassExplore(t *testing.T) {
 
 			report := &recipeReport{TB: t}
 			redlocktest.Explore(report, redlocktest.Scenario{
-				A: call(1), B: call(2),
+				A: call(1),
+				B: call(2),
 				Reset: func() error {
 					_, err := db.Exec(resetRecipes)
 					return err
@@ -229,7 +240,8 @@ func TestRecipeForMySQLPassesExplore(t *testing.T) {
 	}
 
 	redlocktest.Explore(t, redlocktest.Scenario{
-		A: sell(1), B: sell(2),
+		A: sell(1),
+		B: sell(2),
 		Reset: func() error {
 			_, err := db.Exec(`UPDATE item SET stock = 10`)
 			return err
@@ -293,6 +305,8 @@ func newRecipeSQLite(t *testing.T) (db *sql.DB, dsn string) {
 	return db, dsn
 }
 
+// This test shows why the manual warns against Save. The stale holder's condition matches no row, and yet
+// its write succeeds.
 func TestGORMSaveTurnsARefusedUpdateIntoAnUpsert(t *testing.T) {
 	const successorStock = 8
 	db, _ := newRecipeSchema(t, postgresDSN(t), "save")
@@ -321,7 +335,7 @@ func TestPausedTransactionBlocksSuccessorsUntilTheServerAbortsIt(t *testing.T) {
 		return db, fence.MySQL(items)
 	}
 
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		open                   func(t *testing.T) (*sql.DB, guard)
 		lockTimeout, idleLimit string
 	}{
@@ -340,7 +354,8 @@ func TestPausedTransactionBlocksSuccessorsUntilTheServerAbortsIt(t *testing.T) {
 			lockTimeout: `SET innodb_lock_wait_timeout = 0`,
 			idleLimit:   `SET wait_timeout = 1`,
 		},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			db, table := test.open(t)
@@ -359,7 +374,8 @@ func TestPausedTransactionBlocksSuccessorsUntilTheServerAbortsIt(t *testing.T) {
 			for _, token := range []redlock.Token{successorToken, successorToken + 1} {
 				successor := begin()
 				mustExec(t, successor, test.lockTimeout)
-				require.ErrorContains(t, table.GetForUpdate(ctx, successor, "mug", token, new(int)), "timeout")
+				err := table.GetForUpdate(ctx, successor, "mug", token, new(int))
+				require.ErrorContains(t, err, "timeout")
 				require.NoError(t, successor.Rollback())
 			}
 

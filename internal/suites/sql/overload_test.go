@@ -18,7 +18,7 @@ import (
 
 // An overload has more requests for one lock than the lock can serve.
 type overload struct {
-	pause    time.Duration // between two requests
+	interval time.Duration // between two requests
 	work     time.Duration // how long a request holds the lock
 	deadline time.Duration // of each request
 }
@@ -44,10 +44,12 @@ func (o overload) usefulShare(t *testing.T, handle handler) (share float64) {
 			}
 		}
 
+		// The first requests find a short queue and succeed with any handler, so they are not measured.
 		warmUp, measured := 4*o.deadline, 4*o.deadline
 		var succeeded atomic.Int64
 		var requests sync.WaitGroup
-		for i, start := 0, time.Now(); time.Since(start) < warmUp+measured; i++ {
+		start := time.Now()
+		for i := 0; time.Since(start) < warmUp+measured; i++ {
 			requests.Go(func() {
 				ctx, cancel := context.WithTimeout(t.Context(), o.deadline)
 				defer cancel()
@@ -59,7 +61,7 @@ func (o overload) usefulShare(t *testing.T, handle handler) (share float64) {
 					succeeded.Add(1)
 				}
 			})
-			time.Sleep(o.pause)
+			time.Sleep(o.interval)
 		}
 		requests.Wait()
 
@@ -77,6 +79,8 @@ func useSQLiteTokens(t *testing.T) {
 	t.Cleanup(func() { tokens = onPostgres })
 }
 
+// The guide's withItem waits for at most half of a request's remaining time, so a request that gets the
+// lock can still finish. The unbounded handler is the control, which shows that the load is high enough.
 func TestWithItemKeepsAnOverloadedLockProductive(t *testing.T) {
 	useSQLiteTokens(t)
 	// Without a bound on the wait, a request gets the lock when it has no time left for its work.
@@ -87,14 +91,16 @@ func TestWithItemKeepsAnOverloadedLockProductive(t *testing.T) {
 	}
 
 	const ms = time.Millisecond
-	for name, o := range map[string]overload{
-		"1.5 times the capacity": {pause: 33 * ms, work: 50 * ms, deadline: time.Second},
-		"7 times the capacity":   {pause: 7 * ms, work: 50 * ms, deadline: 200 * ms},
-		"slow work":              {pause: 310 * ms, work: time.Second, deadline: 3 * time.Second},
-	} {
+	// The load, as a multiple of the capacity, is work / interval.
+	tests := map[string]overload{
+		"1.5 times the capacity": {interval: 33 * ms, work: 50 * ms, deadline: time.Second},
+		"7 times the capacity":   {interval: 7 * ms, work: 50 * ms, deadline: 200 * ms},
+		"slow work":              {interval: 310 * ms, work: time.Second, deadline: 3 * time.Second},
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			bounded := o.usefulShare(t, withItem)
-			unbounded := o.usefulShare(t, waitsUntilTheDeadline)
+			bounded := test.usefulShare(t, withItem)
+			unbounded := test.usefulShare(t, waitsUntilTheDeadline)
 
 			assert.GreaterOrEqual(t, bounded, 0.8, "share of useful work with withItem")
 			assert.LessOrEqual(t, unbounded, 0.2, "share of useful work without a bound on the wait")

@@ -22,6 +22,7 @@ func TestWithItemsReportsWhyItsLockEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, _ := newRecipeSQLite(t)
 		locks := redlocktest.New(t)
+		// transfer runs a transaction under two locks, and calls during in the middle of it.
 		transfer := func(during func()) error {
 			work := func(ctx context.Context, _ *sql.Tx) error {
 				during()
@@ -35,6 +36,7 @@ func TestWithItemsReportsWhyItsLockEnded(t *testing.T) {
 		outlastLease := func() { time.Sleep(redlock.DefaultTTL) }
 		loseOneLock := func() { locks.Steal("lock:item:mug") }
 
+		// withItems does not extend its leases, so they expire after the default TTL.
 		require.NoError(t, transfer(finishInTime))
 		require.ErrorIs(t, transfer(outlastLease), redlock.ErrExpired)
 		require.ErrorIs(t, transfer(loseOneLock), redlock.ErrLost)
@@ -45,16 +47,18 @@ func TestWithItemsReportsWhyItsLockEnded(t *testing.T) {
 // that needs only the cup.
 func TestWithItemsFreesItsLocksSoonWhileWithItemHoldsAnother(t *testing.T) {
 	useSQLiteTokens(t)
+	// withItems waits for half of the remaining time, but for no more than a second.
+	tests := []struct{ deadline, wantWait time.Duration }{
+		{deadline: time.Minute, wantWait: time.Second},
+		{deadline: time.Second, wantWait: time.Second / 2},
+	}
+
 	synctest.Test(t, func(t *testing.T) {
 		db, _ := newRecipeSQLite(t)
 		locks := redlocktest.New(t)
 
-		whileMugIsHeld := func(context.Context, *sql.Tx) error {
-			// withItems waits for half of the remaining time, but for no more than a second.
-			for _, test := range []struct{ deadline, wantWait time.Duration }{
-				{deadline: time.Minute, wantWait: time.Second},
-				{deadline: time.Second, wantWait: time.Second / 2},
-			} {
+		assertWithItemsGivesUp := func(context.Context, *sql.Tx) error {
+			for _, test := range tests {
 				ctx, cancel := context.WithTimeout(t.Context(), test.deadline)
 				start := time.Now()
 
@@ -69,6 +73,7 @@ func TestWithItemsFreesItsLocksSoonWhileWithItemHoldsAnother(t *testing.T) {
 			return nil
 		}
 
-		require.NoError(t, withItem(t.Context(), locks.NewClient(), db, "mug", whileMugIsHeld))
+		// Another client holds the mug's lock for as long as the checks run.
+		require.NoError(t, withItem(t.Context(), locks.NewClient(), db, "mug", assertWithItemsGivesUp))
 	})
 }

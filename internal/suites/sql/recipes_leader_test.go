@@ -27,25 +27,36 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// leadWorkers, the manual's recipe in recipes_test.go, becomes the leader and calls a function. Each such
+// call is a term. If a term fails, leadWorkers waits for a second and rejoins the election.
+
 func TestLeadWorkersLeadsAgainASecondAfterAnError(t *testing.T) {
-	for _, failure := range []error{
-		driver.ErrBadConn, fence.ErrStale, redlock.ErrNoQuorum, context.Canceled, context.DeadlineExceeded,
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			start, terms := time.Now(), 0
-			failOnce := func(context.Context) error {
-				terms++
-				if terms == 1 {
-					return failure
+	tests := map[string]error{
+		"a broken connection": driver.ErrBadConn,
+		"a stale token":       fence.ErrStale,
+		"no quorum":           redlock.ErrNoQuorum,
+		// These are not a shutdown, because the caller's own context is not done.
+		"a canceled worker":  context.Canceled,
+		"a worker's timeout": context.DeadlineExceeded,
+	}
+	for name, failure := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				start, terms := time.Now(), 0
+				failOnce := func(context.Context) error {
+					terms++
+					if terms == 1 {
+						return failure
+					}
+					return nil
 				}
-				return nil
-			}
 
-			err := leadWorkers(t.Context(), redlocktest.New(t).Client, failOnce)
+				err := leadWorkers(t.Context(), redlocktest.New(t).Client, failOnce)
 
-			assert.NoError(t, err, "after %q", failure)
-			assert.Equal(t, 2, terms, "terms after %q", failure)
-			assert.Equal(t, time.Second, time.Since(start), "delay after %q", failure)
+				assert.NoError(t, err)
+				assert.Equal(t, 2, terms, "terms")
+				assert.Equal(t, time.Second, time.Since(start), "delay")
+			})
 		})
 	}
 }
@@ -60,15 +71,18 @@ func TestLeadWorkersReturnsOnShutdown(t *testing.T) {
 
 		// It returns as soon as its context is done.
 		start := time.Now()
-		require.ErrorIs(t, leadWorkers(ctx, locks.Client, fail), context.DeadlineExceeded)
+		err := leadWorkers(ctx, locks.Client, fail)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
 		assert.Equal(t, timeout, time.Since(start))
 
 		// It also returns if the client is closed.
 		time.AfterFunc(timeout, func() { locks.Close() })
-		require.ErrorIs(t, leadWorkers(testenv.Bounded(t), locks.Client, fail), redlock.ErrClosed)
+		err = leadWorkers(testenv.Bounded(t), locks.Client, fail)
+		require.ErrorIs(t, err, redlock.ErrClosed)
 	})
 }
 
+// leadWorkers is called only once, so commits can resume after an outage only if it retries by itself.
 func TestLeadWorkersResumesAfterPostgreSQLAndRedisRestart(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	config := masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir(), Persistence: masters.AOFAlways}

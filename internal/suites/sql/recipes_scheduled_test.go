@@ -20,10 +20,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// Two instances start the same job. runScheduled waits for up to 15 s, holds the lock for at least
-// 30 s, and cancels a job after an hour.
+// These tests cover two recipes of the manual, which are in recipes_test.go. runScheduled keeps its lock for
+// at least 30 s (the minimum hold), even after a short job. Another instance waits up to 15 s for the lock,
+// and then skips the job and returns nil. runIdempotent also stores an ID for each run in the database.
+
+// Two instances start the same job. The guarantee has one limit, which the table includes: if they start
+// more than 15 s apart, the job runs twice.
 func TestRunScheduledRunsOnceOrReportsAnError(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		spread   time.Duration // how much later the second instance starts
 		outage   time.Duration // how long the masters are down at first
 		work     time.Duration
@@ -31,13 +35,14 @@ func TestRunScheduledRunsOnceOrReportsAnError(t *testing.T) {
 		wantErr  error
 	}{
 		"a short job":                {wantRuns: 1},
-		"a late instance":            {spread: 14 * time.Second, wantRuns: 1},
-		"a wait beyond the hold":     {spread: 16 * time.Second, wantRuns: 2},
+		"a late instance":            {spread: 14 * time.Second, wantRuns: 1}, // gives up at 29 s
+		"a wait beyond the hold":     {spread: 16 * time.Second, wantRuns: 2}, // still waits at 30 s
 		"a job longer than the hold": {work: 50 * time.Minute, wantRuns: 1},
-		"a hung job":                 {work: 2 * time.Hour, wantErr: redlock.ErrExpired},
-		"a short outage":             {outage: 10 * time.Second, wantRuns: 1},
+		"a hung job":                 {work: 2 * time.Hour, wantErr: redlock.ErrExpired}, // the limit is an hour
+		"a short outage":             {outage: 10 * time.Second, wantRuns: 1},            // ends within the wait
 		"a long outage":              {outage: time.Minute, wantErr: redlock.ErrNoQuorum},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks := redlocktest.New(t)
@@ -93,12 +98,13 @@ func TestRunScheduledReportsErrHeldFromInsideTheJob(t *testing.T) {
 // The second instance waits 15 s for each job that the first has run. In a loop, these waits add up to
 // more than the minimum hold of 30 s, so it finds the later locks free and runs their jobs again.
 func TestRunScheduledRepeatsJobsUnlessEachHasItsOwnGoroutine(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		ownGoroutine, wantRepeat bool
 	}{
 		"in a loop":     {wantRepeat: true},
 		"in goroutines": {ownGoroutine: true},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const jobs = 4 // enough to outlast the hold
@@ -116,7 +122,7 @@ func TestRunScheduledRepeatsJobsUnlessEachHasItsOwnGoroutine(t *testing.T) {
 							assert.NoError(t, runScheduled(t.Context(), instance, fmt.Sprint("lock:report:", i), job))
 						})
 						if !test.ownGoroutine {
-							started.Wait()
+							started.Wait() // finish this job before the next starts, as a plain loop does
 						}
 					}
 					started.Wait()
@@ -187,16 +193,20 @@ func (c pausingClock) postpone(d time.Duration) time.Duration {
 	return max(d, time.Until(c.until))
 }
 
+// The waiter starts 2 s after the first instance, and would give up at 17 s. But it is paused from 10 s to
+// 60 s, so it wakes after the minimum hold and finds the lock free. Only an ID that is the same in both
+// instances then keeps it from repeating the job.
 func TestPausedWaiterRepeatsAJobUnlessItsIDHasTheScheduledTime(t *testing.T) {
 	server := postgresTestbed(t)
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		run      func(jobService, context.Context) error
 		wantRuns int
 	}{
 		"no ID":              {run: jobService.runWithoutID, wantRuns: 2},
 		"the current time":   {run: jobService.runWithCurrentTime, wantRuns: 2},
 		"the scheduled time": {run: jobService.runWithScheduledTime, wantRuns: 1},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks := redlocktest.New(t)
@@ -220,6 +230,7 @@ func TestPausedWaiterRepeatsAJobUnlessItsIDHasTheScheduledTime(t *testing.T) {
 	}
 }
 
+// A run's ID must include both the job's name and its time, or some of these runs would be skipped as repeats.
 func TestRunIdempotentRunsBothJobsOfEveryTick(t *testing.T) {
 	server := postgresTestbed(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -239,6 +250,7 @@ func TestRunIdempotentRunsBothJobsOfEveryTick(t *testing.T) {
 	})
 }
 
+// Both runs have the same ID, so the second would be skipped if the first had stored it.
 func TestRunIdempotentDoesNotRecordAFailedRun(t *testing.T) {
 	server := postgresTestbed(t)
 	synctest.Test(t, func(t *testing.T) {

@@ -14,11 +14,15 @@ import (
 // This file has the variants for rules_test.go whose timing Explore chooses. Two services run the same
 // method at once. The method is wrong if a pause or a delayed request can make it lose or repeat an
 // update of the stock.
+//
+// The stock is one number in the database, and its lock is "lock:item:mug". The guide's helper withItem
+// acquires "lock:item:" + item, and calls Transact. Transact begins a transaction with the guard, which
+// stores the tokens of the context's locks, and refuses them if a later holder has committed.
 
 // add reads and writes the stock. It relies on its caller to guard the transaction.
 func (s service) add(ctx context.Context, tx *sql.Tx) error { return s.addPlain(ctx, tx) }
 
-// order returns a name that the other service does not use.
+// order returns the name of an order that only this service locks, because the services' amounts differ.
 func (s service) order() string { return fmt.Sprint("order:", s.amount) }
 
 // locked returns a call that runs under the lock of the stock.
@@ -35,7 +39,7 @@ func (s service) addInWithItem(ctx context.Context) error {
 	return withItem(ctx, s.locks, s.db, "mug", s.add)
 }
 
-// addInWithItems names the items in a different order in each service.
+// addInWithItems names the items in a different order in each service, which must not cause a deadlock.
 func (s service) addInWithItems(ctx context.Context) error {
 	items := []string{"cup", "mug"}
 	if s.amount == amountOfA {
@@ -65,7 +69,14 @@ func (s service) lockAroundTransaction(ctx context.Context) error {
 	})
 }
 
-// bindLocks returns a call that acquires two locks, and binds its context to the first n.
+// These are the arguments of bindLocks.
+const (
+	orderLockOnly = 1
+	bothLocks     = 2
+)
+
+// bindLocks returns a call that acquires the order's lock and then the stock's, and binds its context to
+// the first n of them. The guard checks only bound locks, so orderLockOnly leaves the stock unprotected.
 func bindLocks(n int) serviceCall {
 	return func(s service, ctx context.Context) error {
 		bound := ctx
@@ -97,9 +108,9 @@ func (s service) writeThroughDB(ctx context.Context) error {
 	})
 }
 
-// addTo writes the new stock in a guarded transaction of its own.
-func (s service) addTo(ctx context.Context, n int) error {
-	return s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error { return s.write(ctx, tx, n+s.amount) })
+// writeGuarded writes the new stock in a guarded transaction of its own.
+func (s service) writeGuarded(ctx context.Context, n int) error {
+	return s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error { return s.write(ctx, tx, n) })
 }
 
 // readBeforeTransact is wrong, because an earlier holder can still commit after the read.
@@ -108,7 +119,7 @@ func (s service) readBeforeTransact(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.addTo(ctx, n)
+	return s.writeGuarded(ctx, n+s.amount)
 }
 
 // readInPlainTransaction has the same bug as readBeforeTransact.
@@ -121,7 +132,7 @@ func (s service) readInPlainTransaction(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.addTo(ctx, n)
+	return s.writeGuarded(ctx, n+s.amount)
 }
 
 // inTwoTransactions guards both the read and the write. No row is locked in between, so only the
@@ -135,7 +146,7 @@ func (s service) inTwoTransactions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.addTo(ctx, n)
+	return s.writeGuarded(ctx, n+s.amount)
 }
 
 // findRefill returns sql.ErrNoRows unless a service has raised the stock above its initial 100. Its
@@ -228,12 +239,13 @@ func isNotRunOrStale(err error) bool {
 
 // addIdempotently records a request ID along with the change, so that a retry adds nothing.
 func (s service) addIdempotently(ctx context.Context) error {
+	requestID := s.amount // differs between the services, but not between a call and its retry
 	return withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
-		err := tx.QueryRowContext(ctx, s.sql(`SELECT id FROM request WHERE id = $1`), s.amount).Scan(new(int))
+		err := tx.QueryRowContext(ctx, s.sql(`SELECT id FROM request WHERE id = $1`), requestID).Scan(new(int))
 		if !errors.Is(err, sql.ErrNoRows) {
-			return err
+			return err // nil if the request has already committed
 		}
-		if _, err := tx.ExecContext(ctx, s.sql(`INSERT INTO request VALUES ($1)`), s.amount); err != nil {
+		if _, err := tx.ExecContext(ctx, s.sql(`INSERT INTO request VALUES ($1)`), requestID); err != nil {
 			return err
 		}
 		return s.add(ctx, tx)

@@ -19,6 +19,10 @@ import (
 
 // This file has the variants for rules_test.go that run with one fixed timing, because Explore cannot
 // expose their bugs. Each returns an error if its bug occurs.
+//
+// To fix the timing without goroutines, a variant calls the rival from inside the first holder's callback,
+// which pauses that holder until the rival returns. The guide's helper withItem acquires
+// "lock:item:" + item and runs a guarded transaction; addInWithItem uses it to add 1 to the stock of "mug".
 
 // These are the arguments for the methods that implement both the wrong and the right code for a rule.
 const (
@@ -63,6 +67,9 @@ func (b testbed) checkNoUpdateLost(results ...error) error {
 
 // moveWhileLocking moves the stock to another shelf, and so to another lock, just after a caller
 // has read the shelf. Row 2 has the shelf.
+//
+// The caller then holds the old shelf's lock and a rival holds the new one's, so neither waits for the
+// other. Unless the caller checks the shelf again, it overwrites the rival's update.
 func (b testbed) moveWhileLocking(checkAgain bool) error {
 	const newShelf = "7"
 	const readShelf = `SELECT n FROM stock WHERE id = 2`
@@ -76,23 +83,24 @@ func (b testbed) moveWhileLocking(checkAgain bool) error {
 	})
 	require.NoError(b, err, "moving the stock to the new shelf")
 
-	var rival error
+	var rivalErr error
 	err = withItem(ctx, s.locks, s.db, shelf, func(locked context.Context, tx *sql.Tx) error {
 		var current string
 		require.NoError(b, tx.QueryRowContext(locked, readShelf).Scan(&current))
 		n, err := s.read(locked, tx)
 		require.NoError(b, err)
-		rival = withItem(ctx, s.locks, s.db, newShelf, s.add)
+		rivalErr = withItem(ctx, s.locks, s.db, newShelf, s.add)
 		if checkAgain && current != shelf {
 			return errors.New("the stock has moved")
 		}
 		return s.write(locked, tx, n+1)
 	})
 
-	return b.checkNoUpdateLost(err, rival)
+	return b.checkNoUpdateLost(err, rivalErr)
 }
 
 // addWithTwoSpellings runs a request for row "01" between the read and the write of one for row "1".
+// Both IDs select the same row, but unless they are normalized, they give different lock names.
 func (b testbed) addWithTwoSpellings(normalize bool) error {
 	ctx, s, _ := b.start(defaultSettings)
 	add := func(id string, afterRead func()) error {
@@ -111,13 +119,14 @@ func (b testbed) addWithTwoSpellings(normalize bool) error {
 		}, redlock.WithMaxWait(0))
 	}
 
-	var rival error
-	err := add("1", func() { rival = add("01", func() {}) })
+	var rivalErr error
+	err := add("1", func() { rivalErr = add("01", func() {}) })
 
-	return b.checkNoUpdateLost(err, rival)
+	return b.checkNoUpdateLost(err, rivalErr)
 }
 
-// nestWithItem starts a transaction that waits for a row that the enclosing transaction has locked.
+// nestWithItem calls withItem inside withItem. The inner context still carries the cup's lock, so the
+// inner guard times out waiting for the cup's token row, which the outer transaction has locked.
 func (b testbed) nestWithItem() error {
 	ctx, s, _ := b.start(b.lockTimeout)
 	return withItem(ctx, s.locks, s.db, "cup", func(ctx context.Context, _ *sql.Tx) error {
@@ -125,7 +134,8 @@ func (b testbed) nestWithItem() error {
 	})
 }
 
-// readFromReplica uses an old snapshot as a replica that lags.
+// readFromReplica uses an old snapshot as a replica that lags. The second call does not see the first
+// call's write there, and overwrites it.
 func (b testbed) readFromReplica() error {
 	ctx, s, _ := b.start(defaultSettings)
 	replica, err := s.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
@@ -138,10 +148,15 @@ func (b testbed) readFromReplica() error {
 		return s.write(ctx, tx, n+1)
 	}
 
-	return b.checkNoUpdateLost(withItem(ctx, s.locks, s.db, "mug", add), withItem(ctx, s.locks, s.db, "mug", add))
+	firstErr := withItem(ctx, s.locks, s.db, "mug", add)
+	secondErr := withItem(ctx, s.locks, s.db, "mug", add)
+
+	return b.checkNoUpdateLost(firstErr, secondErr)
 }
 
 // workAfterRequest runs the background work of a request after the next request has used the same lock.
+// A context from WithoutCancel still carries the mug's lock, whose token is stale by then, so the guard
+// refuses even work on another item.
 func (b testbed) workAfterRequest(useBackground bool) error {
 	ctx, s, _ := b.start(defaultSettings)
 	background := context.Background()
@@ -173,43 +188,46 @@ func (b testbed) pauseInTransaction(holderParameter, nextParameter string) error
 	l, err := locks.NewClient().Acquire(ctx, "lock:item:mug")
 	require.NoError(b, err)
 
-	var result error
+	var nextErr error
 	frozen := context.WithoutCancel(l.Context()) // a paused process does not react to its context
-	paused := b.tokens.Transact(frozen, b.openWith(holderParameter), func(*sql.Tx) error {
+	pausedErr := b.tokens.Transact(frozen, b.openWith(holderParameter), func(*sql.Tx) error {
 		locks.Expire("lock:item:mug")
-		result = next.addInWithItem(ctx)
+		nextErr = next.addInWithItem(ctx)
 		return nil
 	})
 
-	return errors.Join(result, b.checkNoUpdateLost(paused, result))
+	return errors.Join(nextErr, b.checkNoUpdateLost(pausedErr, nextErr))
 }
 
 // expireAfter runs step between a holder's read and its write. After the step, the lease expires,
 // and the next holder tries to add to the stock.
+//
+// If the transaction is still open, the next holder times out on the token's row, and nothing is lost. If
+// the step has ended the transaction, the next holder commits, and the late write overwrites its update.
 func (b testbed) expireAfter(step func(*sql.Tx) error) error {
 	ctx, s, locks := b.start(b.lockTimeout)
 	l, err := locks.NewClient().Acquire(ctx, "lock:item:mug")
 	require.NoError(b, err)
 
-	var next error
+	var nextErr error
 	frozen := context.WithoutCancel(l.Context()) // a paused process does not react to its context
-	paused := b.tokens.Transact(frozen, b.open(), func(tx *sql.Tx) error {
+	pausedErr := b.tokens.Transact(frozen, b.open(), func(tx *sql.Tx) error {
 		n, err := s.read(ctx, tx)
 		require.NoError(b, err)
 		stepErr := step(tx)
 		locks.Expire("lock:item:mug")
-		next = s.addInWithItem(ctx)
+		nextErr = s.addInWithItem(ctx)
 		if stepErr != nil {
 			return stepErr
 		}
 		return s.write(ctx, tx, n+1)
 	})
 
-	return b.checkNoUpdateLost(paused, next)
+	return b.checkNoUpdateLost(pausedErr, nextErr)
 }
 
-// expireAfterStatements returns a variant that runs the statements as the step of expireAfter.
-func expireAfterStatements(statements ...string) variant {
+// expireAfterStatements returns a function that runs the statements as the step of expireAfter.
+func expireAfterStatements(statements ...string) func(testbed) error {
 	return func(b testbed) error {
 		return b.expireAfter(func(tx *sql.Tx) error {
 			mustExec(b, tx, statements...)
@@ -232,6 +250,7 @@ func (b testbed) deadlock(tx *sql.Tx) error {
 		require.NoError(b, err)
 	}
 
+	// The rival waits for tx's job, while tx waits for a request that the rival has inserted.
 	rivalResult := make(chan error)
 	go func() {
 		_, err := rival.Exec(lockJob)
@@ -261,6 +280,7 @@ func leadWithLeaderCtx(ctx context.Context, locks *redlock.Client, runWorkers fu
 }
 
 // overlapWorkers runs one worker while another, for a different item, has its transaction open.
+// If their context carries the leader's lock, both guards need that lock's row, and the second times out.
 func (b testbed) overlapWorkers(lead leadFunc) error {
 	ctx, s, _ := b.start(b.lockTimeout)
 	return lead(ctx, s.locks, func(ctx context.Context) error {
@@ -272,12 +292,15 @@ func (b testbed) overlapWorkers(lead leadFunc) error {
 
 // deposeLeader lets a new leader add to the stock between the old leader's read and its write. It
 // also requires that the old leader's workers are canceled.
+//
+// The old leader acquires the mug's lock again for its write, so that token is current. The guard can
+// refuse the write only if the context also carries the leader's lock.
 func (b testbed) deposeLeader(lead leadFunc) error {
 	ctx, s, locks := b.start(defaultSettings)
 	oneTerm, stop := context.WithCancel(ctx)
 	defer stop()
 
-	var deposed, successor error
+	var deposedErr, successorErr error
 	err := lead(oneTerm, locks.NewClient(), func(work context.Context) error {
 		defer stop()
 		var n int
@@ -291,28 +314,30 @@ func (b testbed) deposeLeader(lead leadFunc) error {
 		<-work.Done()
 		require.NoError(b, ctx.Err(), "losing the lock should cancel the workers before the test times out")
 
-		successor = lead(ctx, s.locks, s.addInWithItem)
+		successorErr = lead(ctx, s.locks, s.addInWithItem)
 		unaware := context.WithoutCancel(work) // as a leader that has not noticed its loss
-		deposed = withItem(unaware, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
+		deposedErr = withItem(unaware, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
 			return s.write(ctx, tx, n+1)
 		})
 		return nil
 	})
 
 	require.ErrorIs(b, err, context.Canceled)
-	return b.checkNoUpdateLost(deposed, successor)
+	return b.checkNoUpdateLost(deposedErr, successorErr)
 }
 
 // deposeLeaderUnnoticed deletes the leader's key, and lets a successor commit before the leader's
 // own transaction.
+//
+// Lead returns the guard's ErrStale, so the process never leads again unless it calls Lead once more.
 func (b testbed) deposeLeaderUnnoticed(leadAgain bool) error {
 	ctx, master := testenv.Bounded(b), miniredis.RunT(b)
 	s := b.newService(b.connect(ctx, master), b.open())
 
-	var successor error
+	var successorErr error
 	err := leadWithLeaderCtx(ctx, s.locks, func(leaderCtx context.Context) error {
 		master.Del("lock:scheduler")
-		successor = leadWithLeaderCtx(ctx, b.connect(ctx, master), s.addInWithItem)
+		successorErr = leadWithLeaderCtx(ctx, b.connect(ctx, master), s.addInWithItem)
 		return s.addInWithItem(leaderCtx)
 	})
 
@@ -322,11 +347,12 @@ func (b testbed) deposeLeaderUnnoticed(leadAgain bool) error {
 	if err != nil {
 		return fmt.Errorf("the process has left the election: %w", err)
 	}
-	return b.checkNoUpdateLost(successor, err)
+	return b.checkNoUpdateLost(successorErr, err)
 }
 
 // assignJobTwice lets a deposed leader and its successor each give the same job to a worker. The
-// workers use the guide's statement.
+// workers claim the job with the guide's UPDATE, which changes no row if the job is done. A worker that
+// ignores the row count runs the job again.
 func (b testbed) assignJobTwice(checkRows bool) error {
 	const jobID = 1
 	claim := readGuide(b.T).Code("UPDATE job ")
@@ -365,6 +391,7 @@ func (b testbed) assignJobTwice(checkRows bool) error {
 }
 
 // invalidateCache deletes a key on the lock's Redis in the middle of the work.
+// If that key is the lock name, the lock becomes free, and a second client acquires it.
 func (b testbed) invalidateCache(key string) error {
 	ctx, cache := testenv.Bounded(b), miniredis.RunT(b)
 

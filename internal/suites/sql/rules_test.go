@@ -10,15 +10,61 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 // A rule is a bold sentence of docs/guide/go.md, with code that ignores it and code that follows it.
 type rule struct {
 	sentence     string
-	wrong, right string // keys of variants
+	wrong, right variant
 	wantErr      string // a regular expression for what the wrong variant reports
 }
+
+// A variant is code that either follows a rule or breaks it. Most variants let two callers add to a
+// number in the database, the stock.
+type variant struct {
+	name string              // must be unique, because results are cached by name
+	run  func(testbed) error // returns what went wrong, such as a lost update, or nil
+}
+
+// scripted returns a variant that arranges its own timing; see rules_scripted_test.go.
+func scripted(name string, run func(testbed) error) variant {
+	return variant{name: name, run: run}
+}
+
+// explored returns a variant that runs call in two processes, A and B, under every schedule of
+// redlocktest.Explore. The calls are in rules_explored_test.go.
+func explored(name string, call serviceCall) variant {
+	return variant{name: name, run: func(b testbed) error { return b.explore(call) }}
+}
+
+// replayed is like explored, but saves time by starting with a schedule that is known to fail. If that
+// schedule no longer fails, Explore tries the others.
+func replayed(name string, call serviceCall, first brokenSchedule) variant {
+	return variant{name: name, run: func(b testbed) error {
+		b.scenario.Replay = first.postgres
+		if b.driver == "mysql" {
+			b.scenario.Replay = first.mariaDB
+		}
+		return b.explore(call)
+	}}
+}
+
+// A brokenSchedule names a failing schedule for each database, as copied from Explore's report. For
+// example, in "pause-A7-B5", A's 7th step is held back while B takes 5 steps. The first word is the fault:
+//
+//   - overlap: there is no fault.
+//   - pause: A is suspended until its leases expire.
+//   - late: A gets a timeout, but its request still arrives.
+//   - unnoticed: the masters lose A's keys, and A does not notice.
+type brokenSchedule struct{ postgres, mariaDB string }
+
+// These variants appear in several rows.
+var (
+	usesWithItem          = explored("withItem", service.addInWithItem)
+	usesTwoLocksForOneRow = replayed("two locks for one row", service.addUnderOwnLock,
+		brokenSchedule{postgres: "overlap-A2-B4", mariaDB: "overlap-A2-B5"})
+	usesDelete = scripted("DELETE", expireAfterStatements(`DELETE FROM job`))
+)
 
 // These match the most common errors of wrong code.
 const (
@@ -30,286 +76,243 @@ const (
 var rules = []rule{
 	{
 		sentence: "Always protect the same data with the same lock",
-		wrong:    "two locks for one row",
-		right:    "withItem",
+		wrong:    usesTwoLocksForOneRow,
+		right:    usesWithItem,
 		wantErr:  notSerializable,
 	},
 	{
 		sentence: "Acquire every lock before `Transact`.",
-		wrong:    "Do inside withItem",
-		right:    "withItem inside Do",
-		wantErr:  notSerializable,
+		wrong: replayed("Do inside withItem", service.lockInsideTransaction,
+			brokenSchedule{postgres: "overlap-A2-B6", mariaDB: "overlap-A2-B7"}),
+		right:   explored("withItem inside Do", service.lockAroundTransaction),
+		wantErr: notSerializable,
 	},
 	{
 		sentence: "If a lock name comes from the database, read it first, and check it again inside the transaction.",
-		wrong:    "a name that is read once",
-		right:    "a name that is checked again",
-		wantErr:  oneUpdateLost,
+		wrong:    scripted("a name that is read once", func(b testbed) error { return b.moveWhileLocking(breakRule) }),
+		right: scripted("a name that is checked again", func(b testbed) error {
+			return b.moveWhileLocking(followRule)
+		}),
+		wantErr: oneUpdateLost,
 	},
 	{
 		sentence: "Do not nest `Transact` or `withItem`.",
-		wrong:    "withItem inside withItem",
-		right:    "withItems",
+		wrong:    scripted("withItem inside withItem", testbed.nestWithItem),
+		right:    explored("withItems", service.addInWithItems),
 		wantErr:  lockTimeout,
 	},
 	{
 		sentence: "Pass `Transact` a context that carries all your locks",
-		wrong:    "one of two locks bound",
-		right:    "both locks bound",
-		wantErr:  notSerializable,
+		wrong: replayed("one of two locks bound", bindLocks(orderLockOnly),
+			brokenSchedule{postgres: "pause-A7-B5", mariaDB: "pause-A8-B6"}),
+		right:   explored("both locks bound", bindLocks(bothLocks)),
+		wantErr: notSerializable,
 	},
 	{
 		sentence: "Send every statement through `tx`.",
-		wrong:    "a write through db",
-		right:    "withItem",
-		wantErr:  notSerializable,
+		wrong: replayed("a write through db", service.writeThroughDB,
+			brokenSchedule{postgres: "late-A5-B5", mariaDB: "late-A6-B6"}),
+		right:   usesWithItem,
+		wantErr: notSerializable,
 	},
 	{
 		sentence: "Read from the primary.",
-		wrong:    "a read from a replica",
-		right:    "withItem",
+		wrong:    scripted("a read from a replica", testbed.readFromReplica),
+		right:    usesWithItem,
 		wantErr:  oneUpdateLost,
 	},
 	{
 		sentence: "Read inside `Transact`.",
-		wrong:    "a read before Transact",
-		right:    "withItem",
-		wantErr:  notSerializable,
+		wrong: replayed("a read before Transact", locked(service.readBeforeTransact),
+			brokenSchedule{postgres: "unnoticed-A2-B2", mariaDB: "unnoticed-A2-B2"}),
+		right:   usesWithItem,
+		wantErr: notSerializable,
 	},
 	{
 		sentence: "If the work has several transactions, run each through `Transact`, even one that only reads.",
-		wrong:    "a plain transaction that reads",
-		right:    "two calls of Transact",
-		wantErr:  notSerializable,
+		wrong: replayed("a plain transaction that reads", locked(service.readInPlainTransaction),
+			brokenSchedule{postgres: "unnoticed-A2-B3", mariaDB: "unnoticed-A2-B3"}),
+		right:   explored("two calls of Transact", locked(service.inTwoTransactions)),
+		wantErr: notSerializable,
 	},
 	{
 		sentence: "Return nil from a transaction if you act on what it has read.",
-		wrong:    "ErrNoRows returned",
-		right:    "ErrNoRows in a variable",
-		wantErr:  notSerializable,
+		wrong: replayed("ErrNoRows returned", locked(service.lookAndReturnErrNoRows),
+			brokenSchedule{postgres: "unnoticed-A2-B4", mariaDB: "unnoticed-A2-B5"}),
+		right:   explored("ErrNoRows in a variable", locked(service.lookAndReturnNil)),
+		wantErr: notSerializable,
 	},
 	{
 		sentence: "Start background work from `context.Background()`",
-		wrong:    "work under WithoutCancel",
-		right:    "work under Background",
+		wrong:    scripted("work under WithoutCancel", func(b testbed) error { return b.workAfterRequest(breakRule) }),
+		right:    scripted("work under Background", func(b testbed) error { return b.workAfterRequest(followRule) }),
 		wantErr:  "which was released",
 	},
 	{
 		sentence: "Let the database end a transaction that stays idle.",
-		wrong:    "no idle timeout",
-		right:    "an idle timeout",
+		wrong:    scripted("no idle timeout", testbed.pauseWithoutIdleTimeout),
+		right:    scripted("an idle timeout", testbed.pauseWithIdleTimeout),
 		wantErr:  lockTimeout,
 	},
 	{
 		sentence: "For an ORM, another isolation level or TiDB, begin the transaction yourself, " +
 			"and call `Guard` before any other statement.",
-		wrong:   "a read before Guard",
-		right:   "Guard first",
+		wrong: replayed("a read before Guard", locked(service.readBeforeGuard),
+			brokenSchedule{postgres: "unnoticed-A2-B3", mariaDB: "unnoticed-A2-B3"}),
+		right:   explored("Guard first", locked(service.inOneTransaction)),
 		wantErr: notSerializable,
 	},
 	{
 		sentence: "Give parallel workers a context without the leader's lock",
-		wrong:    "workers under leaderCtx",
-		right:    "workers under workerCtx",
-		wantErr:  lockTimeout,
+		wrong: scripted("workers under leaderCtx", func(b testbed) error {
+			return b.overlapWorkers(leadWithLeaderCtx)
+		}),
+		right:   scripted("workers under workerCtx", func(b testbed) error { return b.overlapWorkers(leadWorkers) }),
+		wantErr: lockTimeout,
 	},
 	{
 		sentence: "each worker must claim its job inside its transaction",
-		wrong:    "a job that is only marked",
-		right:    "a job that is claimed",
+		wrong:    scripted("a job that is only marked", func(b testbed) error { return b.assignJobTwice(breakRule) }),
+		right:    scripted("a job that is claimed", func(b testbed) error { return b.assignJobTwice(followRule) }),
 		wantErr:  "ran 2 times",
 	},
 	{
 		sentence: "Use `leaderCtx` for data that only the leader's lock protects.",
-		wrong:    "a deposed workerCtx",
-		right:    "a deposed leaderCtx",
+		wrong:    scripted("a deposed workerCtx", func(b testbed) error { return b.deposeLeader(leadWorkers) }),
+		right:    scripted("a deposed leaderCtx", func(b testbed) error { return b.deposeLeader(leadWithLeaderCtx) }),
 		wantErr:  oneUpdateLost,
 	},
 	{
 		sentence: "call `Lead` again after an error",
-		wrong:    "Lead called once",
-		right:    "Lead called again",
+		wrong:    scripted("Lead called once", func(b testbed) error { return b.deposeLeaderUnnoticed(breakRule) }),
+		right:    scripted("Lead called again", func(b testbed) error { return b.deposeLeaderUnnoticed(followRule) }),
 		wantErr:  "left the election.*stale fencing token",
 	},
 
 	{
 		sentence: "`ErrExpired` and `context.Canceled` do not mean a rollback.",
-		wrong:    "a retry after ErrExpired",
-		right:    "a retry after ErrStale",
-		wantErr:  notSerializable,
+		wrong: replayed("a retry after ErrExpired", retried(service.addInWithItem, isExpiredOrCanceled),
+			brokenSchedule{postgres: "pause-A6-B1", mariaDB: "pause-A7-B1"}),
+		right:   explored("a retry after ErrStale", retried(service.addInWithItem, isNotRunOrStale)),
+		wantErr: notSerializable,
 	},
 	{
 		sentence: "`ErrExpired` and `context.Canceled` do not mean a rollback.",
-		wrong:    "a retry after a timeout",
-		right:    "a retry with a request ID",
-		wantErr:  notSerializable,
+		wrong: replayed("a retry after a timeout", retried(service.addInWithItem, isUnfinished),
+			brokenSchedule{postgres: "late-A6-B1", mariaDB: "late-A7-B1"}),
+		right:   explored("a retry with a request ID", retried(service.addIdempotently, isUnfinished)),
+		wantErr: notSerializable,
 	},
 	{
 		sentence: "The lock name is a Redis key, so store nothing else under it.",
-		wrong:    "a cache under the name",
-		right:    "a cache under another key",
-		wantErr:  "two holders",
+		wrong: scripted("a cache under the name", func(b testbed) error {
+			return b.invalidateCache("lock:item:mug")
+		}),
+		right: scripted("a cache under another key", func(b testbed) error {
+			return b.invalidateCache("item:mug")
+		}),
+		wantErr: "two holders",
 	},
 	{
 		sentence: "Do not rename the locks of a running fleet",
-		wrong:    "two locks for one row",
-		right:    "withItem",
+		wrong:    usesTwoLocksForOneRow,
+		right:    usesWithItem,
 		wantErr:  notSerializable,
 	},
 	{
 		sentence: "Normalize an ID before you put it in a lock name.",
-		wrong:    "an ID as it was sent",
-		right:    "a normalized ID",
+		wrong:    scripted("an ID as it was sent", func(b testbed) error { return b.addWithTwoSpellings(breakRule) }),
+		right:    scripted("a normalized ID", func(b testbed) error { return b.addWithTwoSpellings(followRule) }),
 		wantErr:  oneUpdateLost,
 	},
 }
 
 const noImplicitCommit = "On MySQL and MariaDB, run no statement that commits implicitly"
 
-// mysqlRules apply only to MySQL and MariaDB.
+// mysqlRules apply only to MySQL and MariaDB. Each wrong variant continues after its transaction has ended.
+// By then the token's row is unlocked, so the next holder can commit between the read and the write.
 var mysqlRules = []rule{
-	{sentence: noImplicitCommit, wrong: "TRUNCATE", right: "DELETE", wantErr: oneUpdateLost},
-	{sentence: noImplicitCommit, wrong: "CREATE TABLE", right: "DELETE", wantErr: oneUpdateLost},
-	{sentence: noImplicitCommit, wrong: "ANALYZE TABLE", right: "DELETE", wantErr: oneUpdateLost},
-	{sentence: noImplicitCommit, wrong: "LOCK TABLES", right: "FOR UPDATE", wantErr: oneUpdateLost},
-	{sentence: noImplicitCommit, wrong: "BEGIN", right: "SAVEPOINT", wantErr: oneUpdateLost},
+	{
+		sentence: noImplicitCommit,
+		wrong:    scripted("TRUNCATE", expireAfterStatements(`TRUNCATE job`)),
+		right:    usesDelete,
+		wantErr:  oneUpdateLost,
+	},
+	{
+		sentence: noImplicitCommit,
+		wrong:    scripted("CREATE TABLE", expireAfterStatements(`CREATE TABLE IF NOT EXISTS job (id INT)`)),
+		right:    usesDelete,
+		wantErr:  oneUpdateLost,
+	},
+	{
+		sentence: noImplicitCommit,
+		wrong:    scripted("ANALYZE TABLE", expireAfterStatements(`ANALYZE TABLE job`)),
+		right:    usesDelete,
+		wantErr:  oneUpdateLost,
+	},
+	{
+		sentence: noImplicitCommit,
+		wrong:    scripted("LOCK TABLES", expireAfterStatements(`LOCK TABLES job WRITE`, `UNLOCK TABLES`)),
+		right:    scripted("FOR UPDATE", expireAfterStatements(`SELECT id FROM job FOR UPDATE`)),
+		wantErr:  oneUpdateLost,
+	},
+	{
+		sentence: noImplicitCommit,
+		wrong:    scripted("BEGIN", expireAfterStatements(`BEGIN`)),
+		right:    scripted("SAVEPOINT", expireAfterStatements(`SAVEPOINT step`, `ROLLBACK TO step`)),
+		wantErr:  oneUpdateLost,
+	},
 	{
 		sentence: "return a deadlock error instead of retrying the statement",
-		wrong:    "a deadlock ignored",
-		right:    "a deadlock returned",
+		wrong:    scripted("a deadlock ignored", func(b testbed) error { return b.expireAfter(b.ignoreDeadlock) }),
+		right:    scripted("a deadlock returned", func(b testbed) error { return b.expireAfter(b.deadlock) }),
 		wantErr:  oneUpdateLost,
 	},
 }
 
-// A variant runs code that either follows a rule or breaks it. It returns an error that describes what
-// went wrong, such as a lost update, or nil.
-type variant func(testbed) error
-
-// explored returns a variant that runs call under all of Explore's schedules.
-func explored(call serviceCall) variant {
-	return func(b testbed) error { return b.explore(call) }
+func TestGuideRulesSeparateWrongCodeFromRightCode(t *testing.T) {
+	t.Run("PostgreSQL", func(t *testing.T) { testGuideRules(t, postgresTestbed(t), rules) })
+	t.Run("MariaDB", func(t *testing.T) { testGuideRules(t, mariaTestbed(t), slices.Concat(rules, mysqlRules)) })
 }
 
-// A brokenSchedule names a failing schedule for each database, as copied from Explore's report.
-type brokenSchedule struct{ postgres, mariaDB string }
+// testGuideRules checks that each rule's wrong code fails in the expected way, and that its right code passes.
+func testGuideRules(t *testing.T, server testbed, applicable []rule) {
+	// The guide's code uses the global variable tokens, so this test cannot run in parallel with others.
+	original := tokens
+	tokens = server.tokens
+	defer func() { tokens = original }()
+	runner := variantRunner{server: server, results: map[string]error{}}
 
-// replayed is like explored, but saves time by starting with a schedule that is known to fail.
-func replayed(call serviceCall, first brokenSchedule) variant {
-	return func(b testbed) error {
-		b.scenario.Replay = first.postgres
-		if b.driver == "mysql" {
-			b.scenario.Replay = first.mariaDB
-		}
-		return b.explore(call)
+	for _, r := range applicable {
+		t.Run(r.wrong.name, func(t *testing.T) {
+			wrongErr := runner.runOnce(t, r.wrong)
+			rightErr := runner.runOnce(t, r.right)
+
+			assert.Regexp(t, r.wantErr, fmt.Sprint(wrongErr), "the wrong variant: %s", r.wrong.name)
+			assert.NoError(t, rightErr, "the right variant: %s", r.right.name)
+		})
 	}
 }
 
-// variants holds the wrong and the right code for the rules.
-var variants = map[string]variant{
-	// Correct code, for which Explore tries all schedules.
-	"withItem":                  explored(service.addInWithItem),
-	"withItems":                 explored(service.addInWithItems),
-	"withItem inside Do":        explored(service.lockAroundTransaction),
-	"both locks bound":          explored(bindLocks(2)),
-	"two calls of Transact":     explored(locked(service.inTwoTransactions)),
-	"ErrNoRows in a variable":   explored(locked(service.lookAndReturnNil)),
-	"Guard first":               explored(locked(service.inOneTransaction)),
-	"a retry after ErrStale":    explored(retried(service.addInWithItem, isNotRunOrStale)),
-	"a retry with a request ID": explored(retried(service.addIdempotently, isUnfinished)),
-
-	// Wrong code, with the schedules that Explore has reported for it on PostgreSQL and on MariaDB.
-	"two locks for one row": replayed(service.addUnderOwnLock,
-		brokenSchedule{postgres: "overlap-A2-B4", mariaDB: "overlap-A2-B5"}),
-	"Do inside withItem": replayed(service.lockInsideTransaction,
-		brokenSchedule{postgres: "overlap-A2-B6", mariaDB: "overlap-A2-B7"}),
-	"one of two locks bound": replayed(bindLocks(1),
-		brokenSchedule{postgres: "pause-A7-B5", mariaDB: "pause-A8-B6"}),
-	"a write through db": replayed(service.writeThroughDB,
-		brokenSchedule{postgres: "late-A5-B5", mariaDB: "late-A6-B6"}),
-	"a read before Transact": replayed(locked(service.readBeforeTransact),
-		brokenSchedule{postgres: "unnoticed-A2-B2", mariaDB: "unnoticed-A2-B2"}),
-	"ErrNoRows returned": replayed(locked(service.lookAndReturnErrNoRows),
-		brokenSchedule{postgres: "unnoticed-A2-B4", mariaDB: "unnoticed-A2-B5"}),
-	"a read before Guard": replayed(locked(service.readBeforeGuard),
-		brokenSchedule{postgres: "unnoticed-A2-B3", mariaDB: "unnoticed-A2-B3"}),
-	"a retry after a timeout": replayed(retried(service.addInWithItem, isUnfinished),
-		brokenSchedule{postgres: "late-A6-B1", mariaDB: "late-A7-B1"}),
-	"a retry after ErrExpired": replayed(retried(service.addInWithItem, isExpiredOrCanceled),
-		brokenSchedule{postgres: "pause-A6-B1", mariaDB: "pause-A7-B1"}),
-	"a plain transaction that reads": replayed(locked(service.readInPlainTransaction),
-		brokenSchedule{postgres: "unnoticed-A2-B3", mariaDB: "unnoticed-A2-B3"}),
-
-	// Code that runs with one fixed timing.
-	"a name that is read once":     func(b testbed) error { return b.moveWhileLocking(breakRule) },
-	"a name that is checked again": func(b testbed) error { return b.moveWhileLocking(followRule) },
-	"an ID as it was sent":         func(b testbed) error { return b.addWithTwoSpellings(breakRule) },
-	"a normalized ID":              func(b testbed) error { return b.addWithTwoSpellings(followRule) },
-	"withItem inside withItem":     testbed.nestWithItem,
-	"a read from a replica":        testbed.readFromReplica,
-	"work under WithoutCancel":     func(b testbed) error { return b.workAfterRequest(breakRule) },
-	"work under Background":        func(b testbed) error { return b.workAfterRequest(followRule) },
-	"no idle timeout":              testbed.pauseWithoutIdleTimeout,
-	"an idle timeout":              testbed.pauseWithIdleTimeout,
-	"workers under leaderCtx":      func(b testbed) error { return b.overlapWorkers(leadWithLeaderCtx) },
-	"workers under workerCtx":      func(b testbed) error { return b.overlapWorkers(leadWorkers) },
-	"a job that is only marked":    func(b testbed) error { return b.assignJobTwice(breakRule) },
-	"a job that is claimed":        func(b testbed) error { return b.assignJobTwice(followRule) },
-	"a deposed workerCtx":          func(b testbed) error { return b.deposeLeader(leadWorkers) },
-	"a deposed leaderCtx":          func(b testbed) error { return b.deposeLeader(leadWithLeaderCtx) },
-	"Lead called once":             func(b testbed) error { return b.deposeLeaderUnnoticed(breakRule) },
-	"Lead called again":            func(b testbed) error { return b.deposeLeaderUnnoticed(followRule) },
-	"a cache under the name":       func(b testbed) error { return b.invalidateCache("lock:item:mug") },
-	"a cache under another key":    func(b testbed) error { return b.invalidateCache("item:mug") },
-
-	// Steps that may end a transaction early on MySQL and MariaDB.
-	"TRUNCATE":            expireAfterStatements(`TRUNCATE job`),
-	"CREATE TABLE":        expireAfterStatements(`CREATE TABLE IF NOT EXISTS job (id INT)`),
-	"ANALYZE TABLE":       expireAfterStatements(`ANALYZE TABLE job`),
-	"DELETE":              expireAfterStatements(`DELETE FROM job`),
-	"LOCK TABLES":         expireAfterStatements(`LOCK TABLES job WRITE`, `UNLOCK TABLES`),
-	"FOR UPDATE":          expireAfterStatements(`SELECT id FROM job FOR UPDATE`),
-	"BEGIN":               expireAfterStatements(`BEGIN`),
-	"SAVEPOINT":           expireAfterStatements(`SAVEPOINT step`, `ROLLBACK TO step`),
-	"a deadlock ignored":  func(b testbed) error { return b.expireAfter(b.ignoreDeadlock) },
-	"a deadlock returned": func(b testbed) error { return b.expireAfter(b.deadlock) },
+// A variantRunner caches the results on one server, because variants are slow and rules share them.
+type variantRunner struct {
+	server  testbed
+	results map[string]error
 }
 
-func TestGuideRulesSeparateWrongCodeFromRightCode(t *testing.T) {
+// runOnce runs v on new tables, or returns its earlier result.
+func (r variantRunner) runOnce(t *testing.T, v variant) error {
+	if _, done := r.results[v.name]; !done {
+		r.results[v.name] = v.run(r.server.withNewTables(t))
+	}
+	return r.results[v.name]
+}
+
+func TestRulesAllQuoteABoldSentenceOfTheGuide(t *testing.T) {
 	sentences := boldSentences(readGuide(t))
-	for name, start := range map[string]func(*testing.T) testbed{
-		"PostgreSQL": postgresTestbed,
-		"MariaDB":    mariaTestbed,
-	} {
-		t.Run(name, func(t *testing.T) {
-			server := start(t)
-			// The guide's code uses this variable, so this test cannot run in parallel with others.
-			defer func(old fence.Table) { tokens = old }(tokens)
-			tokens = server.tokens
 
-			results := map[string]error{} // several rules share a variant
-			run := func(t *testing.T, name string) error {
-				if _, done := results[name]; !done {
-					results[name] = variants[name](server.withNewTables(t))
-				}
-				return results[name]
-			}
-
-			applicable := rules
-			if server.driver == "mysql" {
-				applicable = slices.Concat(rules, mysqlRules)
-			}
-			for _, r := range applicable {
-				t.Run(r.wrong, func(t *testing.T) {
-					assert.Contains(t, sentences, r.sentence, "if you reworded go.md, update the row in rules")
-
-					wrongErr := run(t, r.wrong)
-					rightErr := run(t, r.right)
-
-					assert.Regexp(t, r.wantErr, fmt.Sprint(wrongErr), "the wrong variant: %s", r.wrong)
-					assert.NoError(t, rightErr, "the right variant: %s", r.right)
-				})
-			}
-		})
+	for _, r := range slices.Concat(rules, mysqlRules) {
+		assert.Contains(t, sentences, r.sentence, "if you reworded go.md, update the row in rules")
 	}
 }
 

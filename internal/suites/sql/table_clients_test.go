@@ -148,15 +148,16 @@ func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
 	defer engine.Close()
 
 	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
-	// acquire takes the lock over. Its context is never canceled, as if the holder were paused.
-	acquire := func() context.Context {
+	// takeOver expires the lock and acquires it with a larger token. The context that it returns is never
+	// canceled, as if the holder were paused, so only the guard can stop a stale holder.
+	takeOver := func() context.Context {
 		locks.Expire("lock:item:mug")
 		l, err := locks.Acquire(t.Context(), "lock:item:mug")
 		require.NoError(t, err)
 		return context.WithoutCancel(l.Context())
 	}
 
-	for name, sell := range map[string]func(context.Context) error{
+	tests := map[string]func(context.Context) error{
 		"sqlx":           func(ctx context.Context) error { return sellWithSQLX(ctx, sqlx.NewDb(db, "postgres")) },
 		"sqlc":           func(ctx context.Context) error { return sellWithSQLC(ctx, db, &sqlcQueries{db}) },
 		"GORM":           func(ctx context.Context) error { return sellInGORMTransaction(ctx, orm) },
@@ -164,11 +165,13 @@ func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
 		"bun":            func(ctx context.Context) error { return sellWithBun(ctx, bun.NewDB(db, pgdialect.New())) },
 		"xorm":           func(ctx context.Context) error { return sellWithXORM(ctx, engine) },
 		"pgx":            func(ctx context.Context) error { return sellWithPgx(ctx, pool) },
-	} {
+	}
+	for name, sell := range tests {
 		t.Run(name, func(t *testing.T) {
 			mustExec(t, db, resetRecipes)
-			earlier, later := acquire(), acquire()
+			earlier, later := takeOver(), takeOver()
 
+			// The guard accepts the earlier holder until the later one has committed.
 			require.NoError(t, sell(earlier))
 			require.NoError(t, sell(later))
 			require.ErrorIs(t, sell(earlier), fence.ErrStale)
@@ -180,8 +183,9 @@ func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
 		})
 	}
 
+	// Outside a transaction, the token's row would not stay locked, so the guard would protect nothing.
 	t.Run("their pools are refused", func(t *testing.T) {
-		ctx := acquire()
+		ctx := takeOver()
 
 		require.ErrorIs(t, tokens.Guard(ctx, sqlx.NewDb(db, "postgres")), redlock.ErrInvalid)
 		require.ErrorIs(t, tokens.Guard(ctx, orm.Statement.ConnPool), redlock.ErrInvalid)
@@ -189,11 +193,11 @@ func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
 		require.ErrorIs(t, fence.GuardPgx(ctx, tokens, pool), redlock.ErrInvalid)
 	})
 
-	// A team may have both in use while it deploys the new guard.
+	// A team may use both guards while it migrates from fence.SQL to fence.Table.
 	t.Run("a row guard on the same table shares its tokens", func(t *testing.T) {
 		const staleToken = 1
 		rows := fence.SQL{Table: "lock_tokens", Key: "name", Mark: "token", Columns: []string{"name"}}
-		ctx := acquire()
+		ctx := takeOver()
 		require.NoError(t, sellWithPgx(ctx, pool))
 
 		require.ErrorIs(t, rows.Get(ctx, db, "lock:item:mug", staleToken, new(string)), fence.ErrStale)

@@ -17,20 +17,26 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// In these tests, takeOver expires a lock and acquires it with a larger token. The context that it returns
+// carries that lock and those of its parent, and is never canceled, so only the guard can stop a stale
+// holder. withItem acquires "lock:item:" + item, and runs a guarded transaction.
+
 // The guard checks every lock that its context carries, however the lock got there.
 func TestTableUsesTheRightLocks(t *testing.T) {
 	s := setup{driver: "postgres", dsn: postgresDSN(t)}
-	for name, test := range map[string]func(tokenTable){
+	tests := map[string]func(tokenTable){
 		"a lock acquired around withItem":    testGuardsOuterLock,
 		"a released lock in background work": testGuardsBackgroundWork,
 		"two locks bound to one context":     testGuardsLocksSideBySide,
 		"a token from an HTTP header":        testGuardsBehindRequire,
 		"the error names the stale lock":     testNamesStaleLock,
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) { test(openTokenTable(t, s, tokens)) })
 	}
 }
 
+// The two calls lock different items, so the refusal can come only from the customer's lock.
 func testGuardsOuterLock(d tokenTable) {
 	earlier, earlierToken := d.takeOver(d.ctx, "customer")
 	later, laterToken := d.takeOver(d.ctx, "customer")
@@ -42,30 +48,33 @@ func testGuardsOuterLock(d tokenTable) {
 }
 
 func testGuardsBackgroundWork(d tokenTable) {
-	var background context.Context
 	sell := func(ctx context.Context, item string) error {
-		return withItem(ctx, d.locks.Client, d.db, item, func(ctx context.Context, _ *sql.Tx) error {
-			background = context.WithoutCancel(ctx)
-			return nil
-		})
+		return withItem(ctx, d.locks.Client, d.db, item, noStatements)
 	}
-	require.NoError(d, sell(d.ctx, "mug"))
-	afterMug := background
+
+	// Background work keeps the context of a sale. The next sale makes the mug's token in it stale.
+	var background context.Context
+	keepContext := func(ctx context.Context, _ *sql.Tx) error {
+		background = context.WithoutCancel(ctx)
+		return nil
+	}
+	require.NoError(d, withItem(d.ctx, d.locks.Client, d.db, "mug", keepContext))
 	require.NoError(d, sell(d.ctx, "mug"))
 
 	// The guard cannot know that the work does not rely on the released lock.
-	err := sell(afterMug, "box")
+	err := sell(background, "box")
 	require.ErrorIs(d, err, fence.ErrStale)
 	require.ErrorContains(d, err, `lock "lock:item:mug", which was released`)
 	require.ErrorContains(d, err, "context.Background()")
 	require.ErrorContains(d, err, "Guard(ctx, tx, name1, name2)")
 
-	// Both remedies that the error suggests work.
+	// Both remedies that the error suggests work: a new context, and naming the locks to check.
 	require.NoError(d, sell(context.Background(), "box"))
-	box, _ := d.takeOver(afterMug, "lock:item:box")
+	box, _ := d.takeOver(background, "lock:item:box")
 	require.NoError(d, tokens.Guard(box, d.begin(readWrite), "lock:item:box"))
 }
 
+// Binding the card's lock must not hide the customer's lock, which was bound first.
 func testGuardsLocksSideBySide(d tokenTable) {
 	customer, err := d.locks.Acquire(d.ctx, "customer")
 	require.NoError(d, err)
@@ -87,6 +96,8 @@ func testGuardsLocksSideBySide(d tokenTable) {
 	d.requireStale(tokens.Guard(unaware, d.begin(readWrite)), customer.Token(), laterToken)
 }
 
+// A token that arrives in a header is stored in the same row as that of a local holder. So after the later
+// token has arrived over HTTP, the earlier one is refused both over HTTP and locally.
 func testGuardsBehindRequire(d tokenTable) {
 	handler := fence.Require(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		token, _ := fence.TokenFrom(req.Context())
@@ -109,6 +120,7 @@ func testGuardsBehindRequire(d tokenTable) {
 	d.requireStale(d.guardAndCommit(earlier), earlierToken, laterToken)
 }
 
+// Each refused context carries the valid lock "a" and one stale lock. The error must name the stale one.
 func testNamesStaleLock(d tokenTable) {
 	const validSlot, staleSlot = 1, 2
 	valid, _ := d.takeOver(d.ctx, "a")
@@ -123,7 +135,7 @@ func testNamesStaleLock(d tokenTable) {
 
 	err = d.guardAndCommit(fence.WithLock(valid, "export", staleSlot, holderToken))
 	require.Error(d, err)
-	assert.Regexp(d, `33 is below 34 for slot 2 of lock "export"$`, err.Error())
+	assert.Regexp(d, `33 is below 34 for slot 2 of lock "export"$`, err.Error()) // holderToken, successorToken
 }
 
 func TestBoundContextIsCanceledByItsParentOrALostLock(t *testing.T) {

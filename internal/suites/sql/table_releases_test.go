@@ -17,12 +17,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
+// These tests check that an upgrade can keep its token table, and that old and new versions can share the
+// table during a rollout. testTable runs them on each database.
+
 // storedNames are the locks that have a row in the tables of each release. The lock "seats" has two
-// more rows, one for each of its slots. All rows have storedToken, which is far ahead of every clock.
+// more rows, one for each of its slots. The names are awkward on purpose, to reveal a change in their encoding.
 var storedNames = []string{
 	"item:mug", "Item:Mug ", `it's "größer"`, strings.Repeat("x", 256), "not text \xff", "sha256:0",
 }
 
+// storedToken is the token in all of those rows. Tokens are times in microseconds, and this one is in the
+// 23rd century, so it is larger than any that the test acquires.
 const storedToken redlock.Token = 8_000_000_000_000_000
 
 // Each lock must find the row that an earlier release has stored for it, instead of adding a new one.
@@ -32,16 +37,16 @@ func testTablesOfEarlierReleases(d tokenTable) {
 	require.NotEmpty(d, dumps, "releases that have %s", file)
 
 	var holders []*redlock.Lock
-	hold := func(name string, opts ...redlock.Option) {
+	addHolder := func(name string, opts ...redlock.Option) {
 		l, err := d.locks.Acquire(d.ctx, name, opts...)
 		require.NoError(d, err)
 		holders = append(holders, l)
 	}
 	for _, name := range storedNames {
-		hold(name)
+		addHolder(name)
 	}
-	hold("seats", redlock.WithSlots(2))
-	hold("seats", redlock.WithSlots(2))
+	addHolder("seats", redlock.WithSlots(2))
+	addHolder("seats", redlock.WithSlots(2))
 	wantRows := len(holders)
 
 	for _, dump := range dumps {
@@ -64,6 +69,7 @@ func testTablesOfEarlierReleases(d tokenTable) {
 		}
 
 		var rows, raised int
+		// The second count skips the rows whose token is still 1.
 		counts := d.db.QueryRow(`SELECT COUNT(*), COUNT(NULLIF(token, 1)) FROM lock_tokens`)
 		require.NoError(d, counts.Scan(&rows, &raised))
 		assert.Equal(d, wantRows, rows, "%s should have one row for each holder", dump)
@@ -107,48 +113,18 @@ func (d tokenTable) guardAsVersion06(tx *sql.Tx, token redlock.Token, rows ...st
 	return nil
 }
 
-// Old and new guards take overlapping sets of rows, whose names each collation sorts differently. All
-// sets have the lock "b", and only its row protects the total.
+// Old and new guards lock overlapping sets of rows. If they locked them in different orders, they would
+// deadlock. If they used different rows for the same lock, they could lose updates of the total.
 func testSharesRowsWithVersion06(d tokenTable) {
 	const processes, rounds = 4, 20
-	pool := []string{"a", "A", "B", "a ", "ä", "z", "_", "😀", "10", "9"}
-	add := func(old bool) error {
-		names := []string{"b"}
-		for _, i := range rand.Perm(len(pool))[:len(pool)/2] {
-			names = append(names, pool[i])
-		}
-
-		tx, err := d.db.BeginTx(d.ctx, nil)
-		if err != nil {
-			return err
-		}
-		defer tx.Rollback()
-		if old {
-			err = d.guardAsVersion06(tx, holderToken, names...)
-		} else {
-			err = d.tokens.Guard(withLocks(d.ctx, holderToken, names...), tx)
-		}
-		if err != nil {
-			return err
-		}
-
-		var total int
-		if err := tx.QueryRow(`SELECT total FROM invoice WHERE id = 1`).Scan(&total); err != nil {
-			return err
-		}
-		if _, err := tx.Exec(fmt.Sprintf(`UPDATE invoice SET total = %d WHERE id = 1`, total+1)); err != nil {
-			return err
-		}
-		return tx.Commit()
-	}
 
 	var running sync.WaitGroup
 	for process := range processes {
 		usesOldGuard := process%2 == 0
 		running.Go(func() {
 			for done := 0; done < rounds; {
-				err := add(usesOldGuard)
-				if d.snapshots && isConflict(err) { // a deadlock is not such a conflict
+				err := d.incrementUnderRandomLocks(usesOldGuard)
+				if d.snapshots && isConflict(err) { // retry after a serialization failure, but not after a deadlock
 					continue
 				}
 				if !assert.NoError(d, err) {
@@ -161,6 +137,39 @@ func testSharesRowsWithVersion06(d tokenTable) {
 	running.Wait()
 
 	d.assertFirstInvoice(invoice{state: "open", total: initialTotal + processes*rounds})
+}
+
+// incrementUnderRandomLocks adds 1 to the first invoice's total. It guards the transaction with the lock "b"
+// and a random half of some other names, which each collation sorts differently.
+func (d tokenTable) incrementUnderRandomLocks(usesOldGuard bool) error {
+	pool := []string{"a", "A", "B", "a ", "ä", "z", "_", "😀", "10", "9"}
+	names := []string{"b"}
+	for _, i := range rand.Perm(len(pool))[:len(pool)/2] {
+		names = append(names, pool[i])
+	}
+
+	tx, err := d.db.BeginTx(d.ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if usesOldGuard {
+		err = d.guardAsVersion06(tx, holderToken, names...)
+	} else {
+		err = d.tokens.Guard(withLocks(d.ctx, holderToken, names...), tx)
+	}
+	if err != nil {
+		return err
+	}
+
+	var total int
+	if err := tx.QueryRow(`SELECT total FROM invoice WHERE id = 1`).Scan(&total); err != nil {
+		return err
+	}
+	if _, err := tx.Exec(fmt.Sprintf(`UPDATE invoice SET total = %d WHERE id = 1`, total+1)); err != nil {
+		return err
+	}
+	return tx.Commit()
 }
 
 // A user may have created the token table by hand. Any safe schema must keep working, with the tokens
@@ -193,6 +202,6 @@ func testOtherSafeSchemas(d tokenTable) {
 
 		d.requireStale(d.guardAndCommit(withLocks(d.ctx, holderToken, "a", "größe")), holderToken, successorToken)
 		require.NoError(d, d.guardAndCommit(withLocks(d.ctx, successorToken+1, "a", "größe")))
-		d.assertRowCount(2)
+		d.assertRowCount(2) // "a" is new, and "größe" has kept the row of version 0.6
 	}
 }

@@ -22,6 +22,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// A fence.Table has one row for each lock, with the latest token. Its Guard method locks the rows of all locks
+// that the context carries until the transaction ends, and refuses a token that is smaller than the stored one.
+
 func TestTableOnPostgreSQL(t *testing.T) {
 	level := postgresDSN(t) + " default_transaction_isolation="
 	testTable(t, fence.PostgresTable("lock_tokens"),
@@ -48,6 +51,8 @@ func TestTableOnMariaDB(t *testing.T) {
 		d := openTokenTable(t, s, fence.MySQLTable("lock_tokens"))
 		earlier, _ := d.takeOver(d.ctx, "a")
 		require.NoError(t, d.guardAndCommit(earlier))
+
+		// The SELECT takes a snapshot, and then the earlier holder changes the lock's row again.
 		tx := d.begin(readWrite)
 		require.NoError(t, tx.QueryRow(`SELECT total FROM invoice WHERE id = 1`).Scan(new(int)))
 		require.NoError(t, d.guardAndCommit(earlier))
@@ -117,25 +122,26 @@ type tokenTable struct {
 
 // testTable runs all tests of a token table in each setup.
 func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
+	tests := map[string]func(tokenTable){
+		"refuses a holder after a later one":           testRefusesAfterLaterHolder,
+		"commits only work that has succeeded":         testTransactCommitsOnlyOnSuccess,
+		"refuses a set with one stale lock":            testRefusesSetWithStaleLock,
+		"keeps similar names apart":                    testKeepsNamesApart,
+		"orders readers and writers":                   testOrdersReadersAndWriters,
+		"shows a successor all that it has waited for": testShowsSuccessorAllWrites,
+		"loses no update with equal tokens":            testLosesNoUpdateWithEqualTokens,
+		"says what to run for a wrong table":           testExplainsWrongTable,
+		"uses the tables of earlier releases":          testTablesOfEarlierReleases,
+		"uses other tables that are safe":              testOtherSafeSchemas,
+		"shares its rows with version 0.6":             testSharesRowsWithVersion06,
+		"takes thousands of locks":                     testTakesThousandsOfLocks,
+		"refuses two names with one row":               testRefusesCollidingNames,
+		"locks only its own rows":                      testLocksOnlyOwnRows,
+		"is created by three processes at once":        testConcurrentCreation,
+		"is cleaned up without blocking a holder":      testCleanupBlocksNoHolder,
+	}
 	for _, s := range setups {
-		for name, test := range map[string]func(tokenTable){
-			"refuses a holder after a later one":           testRefusesAfterLaterHolder,
-			"commits only work that has succeeded":         testTransactCommitsOnlyOnSuccess,
-			"refuses a set with one stale lock":            testRefusesSetWithStaleLock,
-			"keeps similar names apart":                    testKeepsNamesApart,
-			"orders readers and writers":                   testOrdersReadersAndWriters,
-			"shows a successor all that it has waited for": testShowsSuccessorAllWrites,
-			"loses no update with equal tokens":            testLosesNoUpdateWithEqualTokens,
-			"says what to run for a wrong table":           testExplainsWrongTable,
-			"uses the tables of earlier releases":          testTablesOfEarlierReleases,
-			"uses other tables that are safe":              testOtherSafeSchemas,
-			"shares its rows with version 0.6":             testSharesRowsWithVersion06,
-			"takes thousands of locks":                     testTakesThousandsOfLocks,
-			"refuses two names with one row":               testRefusesCollidingNames,
-			"locks only its own rows":                      testLocksOnlyOwnRows,
-			"is created by three processes at once":        testConcurrentCreation,
-			"is cleaned up without blocking a holder":      testCleanupBlocksNoHolder,
-		} {
+		for name, test := range tests {
 			t.Run(s.name+"/"+name, func(t *testing.T) { test(openTokenTable(t, s, tokens)) })
 		}
 	}
@@ -216,6 +222,7 @@ func testRefusesSetWithStaleLock(d tokenTable) {
 	d.requireStale(d.guardAndCommit(set), all.Lock("b").Token(), laterToken)
 }
 
+// Each name must get its own row. If two locks shared one, the holder of one could make the other's stale.
 func testKeepsNamesApart(d tokenTable) {
 	long := strings.Repeat("x", 500)
 	names := []string{
@@ -234,6 +241,8 @@ func testKeepsNamesApart(d tokenTable) {
 	d.assertRowCount(len(names))
 }
 
+// Readers that hold the lock together do not make each other stale, whichever commits first. But they make
+// the previous writer stale, and the next writer makes them stale.
 func testOrdersReadersAndWriters(d tokenTable) {
 	writer, writerToken := d.takeOver(d.ctx, "a")
 	reader, readerToken := d.takeOver(d.ctx, "a", redlock.WithShared())
@@ -249,11 +258,11 @@ func testOrdersReadersAndWriters(d tokenTable) {
 	d.requireStale(d.guardAndCommit(reader), readerToken, nextToken)
 }
 
-// Two holders with one token each add 1 in a single transaction. The first time, the lock has no row. The
-// second time, its row has the token already.
+// Two transactions have the same token, so neither is stale, and only the row lock keeps them apart. The
+// second must wait for the first, and then either see its write or fail with a conflict.
 func testLosesNoUpdateWithEqualTokens(d tokenTable) {
 	ctx := withLocks(d.ctx, holderToken, "a")
-	read := func(tx *sql.Tx) (total int, err error) {
+	guardAndRead := func(tx *sql.Tx) (total int, err error) {
 		if err := d.tokens.Guard(ctx, tx); err != nil {
 			return 0, err
 		}
@@ -261,15 +270,16 @@ func testLosesNoUpdateWithEqualTokens(d tokenTable) {
 		return total, err
 	}
 
+	// The first time, the lock has no row. The second time, its row already has the token.
 	for range 2 {
 		first, second := d.begin(readWrite), d.begin(readWrite)
-		before, err := read(first)
+		before, err := guardAndRead(first)
 		require.NoError(d, err)
 
 		var after int
-		var refusal error
+		var secondErr error
 		var reading sync.WaitGroup
-		reading.Go(func() { after, refusal = read(second) })
+		reading.Go(func() { after, secondErr = guardAndRead(second) })
 		d.awaitWaitingTransaction()
 		_, err = first.ExecContext(ctx, fmt.Sprintf(`UPDATE invoice SET total = %d WHERE id = 1`, before+1))
 		require.NoError(d, err)
@@ -277,15 +287,17 @@ func testLosesNoUpdateWithEqualTokens(d tokenTable) {
 		reading.Wait()
 
 		if d.snapshots {
-			assert.True(d, isConflict(refusal), "the second holder has read %d, %v; want a conflict", after, refusal)
+			assert.True(d, isConflict(secondErr), "the second holder has read %d, %v; want a conflict", after, secondErr)
 		} else {
-			assert.NoError(d, refusal)
+			assert.NoError(d, secondErr)
 			assert.Equal(d, before+1, after, "the total that the second holder reads")
 		}
 		require.NoError(d, second.Rollback())
 	}
 }
 
+// A successor that has waited for a paused holder must not read from a snapshot taken before the wait.
+//
 // The paused holder's token is in the row before its transaction begins, so that its guard has nothing to
 // change. The successor has a second lock, whose row it takes before it waits.
 func testShowsSuccessorAllWrites(d tokenTable) {
@@ -300,10 +312,11 @@ func testShowsSuccessorAllWrites(d tokenTable) {
 	later, _ := d.takeOver(outer, "b")
 	successor := d.begin(readWrite)
 	var total int
+	var successorErr error
 	var reading sync.WaitGroup
 	reading.Go(func() {
-		if err = d.tokens.Guard(later, successor); err == nil {
-			err = successor.QueryRowContext(d.ctx, `SELECT total FROM invoice WHERE id = 1`).Scan(&total)
+		if successorErr = d.tokens.Guard(later, successor); successorErr == nil {
+			successorErr = successor.QueryRowContext(d.ctx, `SELECT total FROM invoice WHERE id = 1`).Scan(&total)
 		}
 	})
 	d.awaitWaitingTransaction()
@@ -311,10 +324,10 @@ func testShowsSuccessorAllWrites(d tokenTable) {
 	reading.Wait()
 
 	if d.snapshots {
-		require.True(d, isConflict(err), "the successor has read %d, %v; want a conflict", total, err)
-		assert.NotContains(d, err.Error(), "CREATE TABLE", "the error should not blame the table")
+		require.True(d, isConflict(successorErr), "the successor has read %d, %v; want a conflict", total, successorErr)
+		assert.NotContains(d, successorErr.Error(), "CREATE TABLE", "the error should not blame the table")
 	} else {
-		assert.NoError(d, err)
+		assert.NoError(d, successorErr)
 		assert.Equal(d, 11, total, "the total that the successor reads")
 	}
 }
@@ -369,6 +382,8 @@ func wrongTables(driver string) map[string]string {
 	return wrong
 }
 
+// Whatever is wrong with the table, the error must end with the correct CREATE statement, and must not look
+// like a stale token.
 func testExplainsWrongTable(d tokenTable) {
 	d.db.SetMaxIdleConns(0) // pgx keeps the statements that a connection has prepared for an earlier table
 	lower, _ := d.takeOver(d.ctx, "lock")
@@ -391,7 +406,8 @@ func testExplainsWrongTable(d tokenTable) {
 	}
 }
 
-// The locks need more arguments than SQLite allows in one statement.
+// With a name and a token each, 17,000 locks need more than the 32,766 arguments that SQLite allows in one
+// statement by default.
 func testTakesThousandsOfLocks(d tokenTable) {
 	names := numberedNames(17000)
 	last := names[len(names)-1]
@@ -400,6 +416,7 @@ func testTakesThousandsOfLocks(d tokenTable) {
 	require.NoError(d, d.guardAndCommit(all))
 	d.assertRowCount(len(names))
 
+	// A single stale lock is found even at the end of a long list.
 	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, successorToken, last)))
 	lastThousand := withLocks(d.ctx, holderToken, names[len(names)-1000:]...)
 	d.requireStale(d.guardAndCommit(lastThousand), holderToken, successorToken)

@@ -39,11 +39,12 @@ func testTransactCommitsOnlyOnSuccess(d tokenTable) {
 	require.Zero(d, d.db.Stats().InUse, "open transactions")
 	d.assertFirstInvoice(invoice{state: "open", total: initialTotal})
 
-	// Successful work commits, both on a pool and on a single connection.
+	// Successful work commits, both on a pool and on a single connection. The earlier holder is not
+	// stale yet, because the rollbacks above have also undone the later holder's token.
 	conn, err := d.db.Conn(d.ctx)
 	require.NoError(d, err)
 	defer conn.Close()
-	require.NoError(d, d.tokens.Transact(earlier, d.db, add)) // the later token was rolled back too
+	require.NoError(d, d.tokens.Transact(earlier, d.db, add))
 	require.NoError(d, d.tokens.Transact(later, conn, add))
 
 	// A stale or invalid call runs no work.
@@ -60,5 +61,5 @@ func testTransactCommitsOnlyOnSuccess(d tokenTable) {
 		return nil
 	}))
 	require.ErrorIs(d, err, context.Canceled)
-	d.assertFirstInvoice(invoice{state: "open", total: initialTotal + 2})
+	d.assertFirstInvoice(invoice{state: "open", total: initialTotal + 2}) // the two successful calls
 }
