@@ -39,7 +39,7 @@ func (r *fatalRecorder) Fatalf(format string, args ...any) {
 }
 
 func TestPageReportsWhatItLookedFor(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		search func(Page)
 		want   string
 	}{
@@ -51,15 +51,20 @@ func TestPageReportsWhatItLookedFor(t *testing.T) {
 			search: func(p Page) { p.Section("Setup").Find("stop") }, // is in the next section
 			want:   `"Setup" of page.md has no match for stop`,
 		},
+		// These two report the regular expression that they have built from their argument.
 		"Code":   {search: func(p Page) { p.Code("restart") }, want: "`(restart"},
 		"Blocks": {search: func(p Page) { p.Blocks("sql") }, want: "```sql"},
-	} {
-		recorder := &fatalRecorder{TB: t}
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			recorder := &fatalRecorder{TB: t}
 
-		var wg sync.WaitGroup
-		wg.Go(func() { test.search(NewPage(recorder, "page.md", samplePage)) })
-		wg.Wait()
+			// The search needs its own goroutine, because Fatalf ends it.
+			var wg sync.WaitGroup
+			wg.Go(func() { test.search(NewPage(recorder, "page.md", samplePage)) })
+			wg.Wait()
 
-		assert.Contains(t, recorder.message, test.want, name)
+			assert.Contains(t, recorder.message, test.want)
+		})
 	}
 }

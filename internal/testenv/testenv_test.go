@@ -95,6 +95,7 @@ func TestMissingProgramSkipsUnlessRequired(t *testing.T) {
 		assert.Contains(t, required.output, name)
 	}
 
+	// Each skip, but no failure, appends its reason to the file that skipsVar names.
 	reasons, err := os.ReadFile(skips)
 	require.NoError(t, err)
 	assert.Equal(t, len(finders), strings.Count(string(reasons), "\n"), "want one line for each skip:\n%s", reasons)
@@ -139,6 +140,7 @@ func TestRedisServerAcceptsValkey(t *testing.T) {
 	assert.Equal(t, filepath.Join(bin, "valkey-server"), path, r.output)
 }
 
+// Skipping is allowed here, but the user has asked for a specific server, so its absence is a failure.
 func TestRedisServerFailsIfTheNamedProgramIsMissing(t *testing.T) {
 	t.Setenv(RequireVar, "")
 	t.Setenv(ServerVar, "no-such-server")
@@ -149,6 +151,8 @@ func TestRedisServerFailsIfTheNamedProgramIsMissing(t *testing.T) {
 	assert.Contains(t, r.output, "no-such-server")
 }
 
+// A cached result would keep a test skipped even after the user has installed the missing program. The
+// inner test calls Missing and passes, so go test would normally answer the second run from its cache.
 func TestMissingKeepsTheResultOutOfTheCache(t *testing.T) {
 	for range 2 {
 		goTest := exec.Command("go", "test", "-vet=off", "-run", "TestMissingProgramSkipsUnlessRequired", ".")
@@ -161,6 +165,7 @@ func TestMissingKeepsTheResultOutOfTheCache(t *testing.T) {
 }
 
 // The test runs itself in a child process, where it hangs and then fails.
+// The child must print the blocked stacks, and start no further test, which -test.count 2 would reveal.
 func TestBoundedReportsWhereATestWasBlocked(t *testing.T) {
 	const hangVar = "QUORUMLOCK_HANG"
 	if os.Getenv(hangVar) != "" {
