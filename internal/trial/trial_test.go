@@ -32,26 +32,30 @@ func (e engine) Prepare(ctx context.Context, dir string, p masters.Persistence) 
 }
 
 // A container engine in a virtual machine can mount only the folders that the host shares with it.
+// Kind must find such a folder for the masters' files, and prefer TMPDIR to HOME.
 func TestKindFindsTheFolderThatAnEngineSharesAndLeavesNothing(t *testing.T) {
 	home, temporary := t.TempDir(), t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("TMPDIR", temporary)
 
-	for name, test := range map[string]struct{ shares, wantParent string }{
+	tests := map[string]struct{ shares, wantParent string }{
 		"everything is shared":  {shares: "/", wantParent: ""}, // "" stands for TMPDIR
 		"only TMPDIR is shared": {shares: temporary, wantParent: ""},
 		"only HOME is shared":   {shares: home, wantParent: home},
-	} {
-		choice, lack := Kind(testenv.Bounded(t), engine{Kind: embedded.Kind, shares: test.shares})
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			choice, problem := Kind(testenv.Bounded(t), engine{Kind: embedded.Kind, shares: test.shares})
 
-		assert.Nil(t, lack, name)
-		assert.Equal(t, test.wantParent, choice.Parent, name)
+			assert.Nil(t, problem)
+			assert.Equal(t, test.wantParent, choice.Parent)
+		})
 	}
 
 	// If no folder works, Kind reports the engine's error.
-	_, lack := Kind(testenv.Bounded(t), engine{Kind: embedded.Kind, shares: "nothing"})
-	require.NotNil(t, lack, "nothing is shared")
-	assert.Equal(t, "Docker cannot start a master: mounts denied", lack.Cause)
+	_, problem := Kind(testenv.Bounded(t), engine{Kind: embedded.Kind, shares: "nothing"})
+	require.NotNil(t, problem, "nothing is shared")
+	assert.Equal(t, "Docker cannot start a master: mounts denied", problem.Cause)
 
 	// None of these calls leaves a file behind.
 	for _, folder := range []string{home, temporary} {
