@@ -15,6 +15,42 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
+// orderedVoters are fake voters that answer one at a time, in a given order.
+type orderedVoters struct {
+	order        []int  // all voters, in the order in which they answer
+	earlyAnswers int    // how many answer before Ask has finished sending its requests
+	answersTwice []bool // indexed by voter
+
+	asked     []int
+	callbacks []func(string) // indexed by voter
+	answered  int
+}
+
+// ask records a request. During the last request, it also delivers the early answers.
+func (v *orderedVoters) ask(voter int, answer func(string)) {
+	v.asked = append(v.asked, voter)
+	v.callbacks = append(v.callbacks, answer)
+	if len(v.asked) == len(v.order) {
+		for range max(v.earlyAnswers, 1) { // the test's loop needs one answer to get started
+			v.answerNext()
+		}
+	}
+}
+
+// answerNext lets the next voter answer, if one is left.
+func (v *orderedVoters) answerNext() {
+	if v.answered == len(v.order) {
+		return
+	}
+	voter := v.order[v.answered]
+	v.answered++
+
+	v.callbacks[voter](fmt.Sprint("first of ", voter))
+	if v.answersTwice[voter] {
+		v.callbacks[voter](fmt.Sprint("second of ", voter))
+	}
+}
+
 // Voters answer in a random order, and some answer twice. The first answers arrive while Ask is still
 // sending its requests, and one more arrives in each iteration of the loop.
 func TestAskYieldsEachAnswerOnceInOrderOfArrival(t *testing.T) {
@@ -29,39 +65,16 @@ func TestAskYieldsEachAnswerOnceInOrderOfArrival(t *testing.T) {
 		answersTwice := rapid.SliceOfN(rapid.Bool(), n, n).Draw(t, "answers twice")
 		breakAfter := rapid.IntRange(-1, n).Draw(t, "break after") // below 1, the loop never breaks
 
-		// answerNext lets the next voter in order answer, if one is left.
-		var answers []func(string)
-		pending := order
-		answerNext := func() {
-			if len(pending) == 0 {
-				return
-			}
-			voter := pending[0]
-			pending = pending[1:]
-			answers[voter](fmt.Sprint("first of ", voter))
-			if answersTwice[voter] {
-				answers[voter](fmt.Sprint("second of ", voter))
-			}
-		}
-		asked := []int{}
-		ask := func(voter int, answer func(string)) {
-			asked = append(asked, voter)
-			answers = append(answers, answer)
-			if len(asked) == n {
-				for range max(earlyAnswers, 1) { // the loop needs one answer to get started
-					answerNext()
-				}
-			}
-		}
+		fake := &orderedVoters{order: order, earlyAnswers: earlyAnswers, answersTwice: answersTwice, asked: []int{}}
 
 		var got []int
-		for voter, value := range quorum.Ask(context.Background(), n, ask) {
+		for voter, value := range quorum.Ask(context.Background(), n, fake.ask) {
 			require.Equal(t, fmt.Sprint("first of ", voter), value)
 			got = append(got, voter)
 			if len(got) == breakAfter {
 				break
 			}
-			answerNext()
+			fake.answerNext()
 		}
 
 		want := order
@@ -69,10 +82,10 @@ func TestAskYieldsEachAnswerOnceInOrderOfArrival(t *testing.T) {
 			want = order[:min(breakAfter, n)]
 		}
 		require.Equal(t, want, got, "voters yielded")
-		require.Equal(t, voters, asked, "voters asked")
+		require.Equal(t, voters, fake.asked, "voters asked")
 
 		// Answers that arrive after the loop must not block.
-		for _, answer := range answers {
+		for _, answer := range fake.callbacks {
 			answer("late")
 			answer("late again")
 		}
@@ -108,6 +121,7 @@ func TestAskYieldsConcurrentAnswersOnce(t *testing.T) {
 	})
 }
 
+// Four of the five voters stay silent, so only the cancellation can end the loop.
 func TestAskStopsWhenItsContextIsCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -188,6 +202,7 @@ func failIfAsked(t *testing.T) func(int, func(int)) {
 	return func(voter int, _ func(int)) { assert.Fail(t, "unexpected request", "voter %d", voter) }
 }
 
+// Each voter answers with the number of the round, so answers left over from the first range would show.
 func TestAskStartsANewRoundForEachRange(t *testing.T) {
 	rounds := 0
 	sequence := quorum.Ask(context.Background(), 3, func(voter int, answer func(int)) {
