@@ -59,6 +59,7 @@ func TestTallyMatchesASimpleModel(t *testing.T) {
 		n := rapid.OneOf(rapid.IntRange(-1, 9), rapid.IntRange(60, 70), rapid.IntRange(120, 300)).Draw(t, "voters")
 		need := rapid.IntRange(-1, n+2).Draw(t, "need")
 		tally := quorum.NewTally(n, need)
+		// NewTally treats a negative number of voters as none, and always needs at least one vote.
 		model := tallyModel{voters: max(n, 0), need: max(need, 1), votes: map[int]bool{}}
 		model.requireMatch(t, &tally)
 
@@ -93,10 +94,17 @@ func TestTallyOfFiveDoesNotAllocate(t *testing.T) {
 
 func ExampleTally() {
 	tally := quorum.NewTally(5, 3)
-	for _, vote := range []struct {
+	votes := []struct {
 		voter int
 		yes   bool
-	}{{4, true}, {0, false}, {4, true}, {2, true}, {1, true}} {
+	}{
+		{voter: 4, yes: true},
+		{voter: 0, yes: false},
+		{voter: 4, yes: true}, // a repeated vote does not count
+		{voter: 2, yes: true},
+		{voter: 1, yes: true},
+	}
+	for _, vote := range votes {
 		counted := tally.Add(vote.voter, vote.yes)
 		fmt.Println(vote.voter, counted, tally.Outcome())
 	}
