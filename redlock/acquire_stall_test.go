@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// If no master can be spared, a lock with a short TTL waits as long for a reply as one with the
-// default TTL does, 500 ms, unless that would use up most of its lease.
+// The default master timeout is TTL/20, which is 100 ms for a TTL of 2 s. If the quorum needs every
+// master, giving up early gains nothing, so the timeout is TTL/2 instead, up to 500 ms.
 func TestShortTTLOutlastsAStallIfTheQuorumNeedsAllMasters(t *testing.T) {
 	const ms = time.Millisecond
 	type options = []redlock.Option
@@ -45,7 +45,7 @@ func TestShortTTLOutlastsAStallIfTheQuorumNeedsAllMasters(t *testing.T) {
 		"stall just over the timeout": {
 			masters: 1, ttl: 2000 * ms, stall: 510 * ms, want: redlock.ErrNoQuorum,
 		},
-		"stall for most of the lease": {
+		"stall for most of the lease": { // the timeout is 200 ms
 			masters: 1, ttl: 400 * ms, stall: 300 * ms, want: redlock.ErrNoQuorum,
 		},
 		"explicit master timeout": {
@@ -55,7 +55,7 @@ func TestShortTTLOutlastsAStallIfTheQuorumNeedsAllMasters(t *testing.T) {
 			opts:    options{redlock.WithMasterTimeout(100 * ms)},
 			want:    redlock.ErrNoQuorum,
 		},
-		"quorum of two out of three": {
+		"quorum of two out of three": { // a master can be spared, so the timeout is 100 ms
 			masters: 3, ttl: 2000 * ms, stall: 300 * ms, want: redlock.ErrNoQuorum,
 		},
 	}
@@ -66,7 +66,7 @@ func TestShortTTLOutlastsAStallIfTheQuorumNeedsAllMasters(t *testing.T) {
 			client := m.client(t)
 			ctx := t.Context()
 
-			_, err := m.measure(t, 5*ms, func() error {
+			err := m.advanceDuringCall(t, 5*ms, func() error {
 				l, err := client.TryAcquire(ctx, "lock", append(test.opts, redlock.WithTTL(test.ttl))...)
 				if err != nil {
 					return err

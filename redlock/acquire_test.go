@@ -52,6 +52,8 @@ func resending(clients []redis.UniversalClient) (wrapped []redis.UniversalClient
 	return wrapped
 }
 
+// A resent request finds the key that its first copy has set. The master must grant it again without
+// raising its token counter a second time.
 func TestAcquireIsGrantedWhenGoRedisSendsItAgain(t *testing.T) {
 	c := startMasters(t, 5)
 	proxies, clients := c.proxied()
@@ -74,28 +76,39 @@ func TestAcquireIsGrantedWhenGoRedisSendsItAgain(t *testing.T) {
 	}
 }
 
+// Masters 0 to 2 reply at once, but the leftover keys keep them from forming a quorum. The client
+// must therefore wait for masters 3 and 4, which reply within the master timeout of 500 ms.
 func TestTryAcquireGetsAFreeLockThoughAFastMasterHasALeftoverKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, slow := range []time.Duration{30 * time.Millisecond, 450 * time.Millisecond} {
-			for _, leftovers := range [][]int{{0}, {0, 1}} {
-				m := newMemoryMasters(5)
-				m.delays = []time.Duration{3: slow, 4: slow}
-				client := m.client(t)
-				// By the second lock, the client has learned how slow the masters are.
-				for _, name := range []string{"first", "second"} {
-					m.put(name, "leftover", leftovers...)
+	tests := map[string]struct {
+		leftoverOn []int
+		delay      time.Duration
+	}{
+		"one key, short delay":  {leftoverOn: []int{0}, delay: 30 * time.Millisecond},
+		"two keys, short delay": {leftoverOn: []int{0, 1}, delay: 30 * time.Millisecond},
+		"one key, long delay":   {leftoverOn: []int{0}, delay: 450 * time.Millisecond},
+		"two keys, long delay":  {leftoverOn: []int{0, 1}, delay: 450 * time.Millisecond},
+	}
+	for name, test := range tests {
+		t.Run(name, inBubble(func(t *testing.T) {
+			m := newMemoryMasters(5)
+			m.delays = []time.Duration{3: test.delay, 4: test.delay}
+			client := m.client(t)
+			// By the second lock, the client has learned how slow the masters are.
+			for _, lock := range []string{"first", "second"} {
+				m.put(lock, "leftover", test.leftoverOn...)
 
-					acquired := acquireAsync(bounded(t), client.TryAcquire, name)
-					m.advanceUntil(t, "TryAcquire returns", 5*time.Millisecond, func() bool { return len(acquired) > 0 })
+				acquired := acquireAsync(bounded(t), client.TryAcquire, lock)
+				m.advanceUntil(t, "TryAcquire returns", 5*time.Millisecond, func() bool { return len(acquired) > 0 })
 
-					assert.NoError(t, (<-acquired).err, "%s lock, delay %v, leftover keys on %v", name, slow, leftovers)
-				}
+				assert.NoError(t, (<-acquired).err, "%s lock", lock)
 			}
-		}
-	})
+		}))
+	}
 }
 
-// A rival has two masters, and the fifth is silent.
+// A rival has masters 0 and 1, and the client gets 2 and 3. Master 4 sets the client's key too, but
+// never replies, so neither side sees a quorum. The client must give up its two masters long before
+// the master timeout of 500 ms.
 func TestTryAcquireSoonReleasesTheMastersThatARivalNeeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
@@ -109,6 +122,7 @@ func TestTryAcquireSoonReleasesTheMastersThatARivalNeeds(t *testing.T) {
 		m.advanceUntil(t, "the attempt rolls back", time.Millisecond, func() bool { return m.held("lock") <= 3 })
 		assert.LessOrEqual(t, m.clock.Now().Boot, 100*time.Millisecond, "time until the rollback")
 
+		// The call has not failed yet, and gets the lock once the rival withdraws.
 		m.deleteKey("lock", 0, 1)
 		m.advanceUntil(t, "TryAcquire returns", 5*time.Millisecond, func() bool { return len(acquired) > 0 })
 		awaitGrant(t, acquired)
@@ -116,7 +130,8 @@ func TestTryAcquireSoonReleasesTheMastersThatARivalNeeds(t *testing.T) {
 }
 
 // Each client may get two of the four masters that reply. A client that then waited for the fifth
-// would block the other client.
+// would block the other client for the master timeout, which is an hour here. The test passes if both
+// get the lock, in either order.
 func TestAcquireDoesNotBlockAnotherClientWhileAMasterIsStopped(t *testing.T) {
 	c := startMasters(t, 5)
 	one, other := newClient(t, c.warm(c.clients())), newClient(t, c.warm(c.clients()))
@@ -213,7 +228,7 @@ func TestCanceledAcquireLeavesNoKeyOnASlowNetwork(t *testing.T) {
 			for _, p := range proxies[:3] {
 				p.Release(fault.direction)
 			}
-			c.awaitAcquire(name)
+			c.awaitAcquire(name) // every master has set the key, so only the rollback can free it
 			c.awaitFree()
 		})
 	}
@@ -224,10 +239,10 @@ func TestAcquireAcceptsAQuorumPerLock(t *testing.T) {
 	m.fault = failOn(errRequestLost, 0)
 	client := m.client(t)
 
-	_, err := client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(5))
+	_, err := client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(5)) // includes the silent master
 	requireOnlyError(t, err, redlock.ErrNoQuorum)
 
-	_, err = client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(2))
+	_, err = client.TryAcquire(t.Context(), "lock", redlock.WithQuorum(2)) // less than a majority
 	requireOnlyError(t, err, redlock.ErrInvalid)
 
 	mustAcquire(t, client, "lock", redlock.WithQuorum(4))
@@ -244,7 +259,7 @@ func TestAcquireServesEveryWaiterOfEveryClient(t *testing.T) {
 		for range waitersPerClient {
 			waiters.Go(func() {
 				err := client.Do(bounded(t), "lock", func(_ context.Context, l *redlock.Lock) error {
-					section.enter(t, l)
+					section.enter(t, l) // fails on a second holder, or on a token that does not increase
 					return nil
 				})
 				assert.NoError(t, err)
@@ -276,7 +291,7 @@ func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 	busy, stop := context.WithTimeout(t.Context(), duration)
 	defer stop()
 	var running sync.WaitGroup
-	var releasing sync.RWMutex
+	var releasing sync.RWMutex // read-locked during each release; see failUntil
 	running.Go(func() { assert.NoError(t, c.failUntil(busy, &releasing)) })
 	var sections [names]criticalSection
 	var gaveUp atomic.Int32
@@ -392,6 +407,7 @@ func countGoroutinesOfWaiters(t *testing.T, waiters int) {
 		})
 	}
 
+	// Queued does not count the caller at the front of the queue.
 	eventually(t, "all callers are waiting", func() bool { return client.Queued("lock") == waiters-1 })
 	// The limits allow for a sender and a subscription per master, and for go-redis itself.
 	assert.LessOrEqual(t, testenv.ClientGoroutines()-before-waiters, 100, "goroutines besides the waiters")
@@ -405,7 +421,8 @@ func countGoroutinesOfWaiters(t *testing.T, waiters int) {
 	testenv.NoMoreClientGoroutines(t, before)
 }
 
-// A waiter may give up just as its turn comes.
+// A waiter may give up just as its turn comes. If it did not pass the turn on, the callers behind it
+// would never finish. Half of the calls race with their own cancellation, and a tenth do not wait.
 func TestAcquireServesWaitersWhileOthersGiveUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t)

@@ -20,6 +20,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// Each master keeps a lock's latest token in a counter, under the key "{name}:fence". A client
+// proposes its estimate of the masters' time, in microseconds, as the next token. If the masters do
+// not agree on a token, the client needs a second round to confirm one.
+
 // Each acquisition uses a new client whose clock is an hour behind the previous client's. The
 // counters are ahead of all clocks, so only the counters can make the tokens increase.
 func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
@@ -30,8 +34,9 @@ func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
 	var section criticalSection
 	behind := clock.NewSkewed(clock.System())
 
-	// acquireNext acquires the lock with a new client, and checks that the token has increased.
-	acquireNext := func() {
+	// acquireWithHigherToken replaces client and l with a new client and its lock. Entering the
+	// section fails the test unless the token has increased.
+	acquireWithHigherToken := func() {
 		t.Helper()
 		behind.Step(-time.Hour)
 		client = unstartedClient(t, clients, redlock.WithClock(behind))
@@ -51,7 +56,7 @@ func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
 	}
 
 	c.set("{lock}:fence", highCounter) // above the masters' clocks
-	acquireNext()
+	acquireWithHigherToken()
 
 	// The events happen in this order, each to the lock that was acquired after the previous one.
 	events := []struct {
@@ -107,11 +112,12 @@ func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
 	for _, event := range events {
 		t.Log("event:", event.name)
 		event.happen()
-		acquireNext()
+		acquireWithHigherToken()
 		require.NoError(t, client.Close())
 	}
 }
 
+// Without a counter, the next token comes from the masters' clocks, which have moved on.
 func TestTokensIncreaseAfterAllCountersAreLost(t *testing.T) {
 	m, client := clientInMemory(t)
 	first := mustAcquire(t, client, "lock")
@@ -179,6 +185,7 @@ func TestAcquireIsRefusedAfterTheLargestToken(t *testing.T) {
 	mustRelease(t, l)
 	c.awaitFree()
 
+	// No larger token exists, so every further attempt must fail and leave the counters unchanged.
 	for range 2 {
 		mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 	}
@@ -203,6 +210,7 @@ func TestAcquireNeedsOneRoundTripWithAWrongClock(t *testing.T) {
 
 		l := mustAcquire(t, client, "lock")
 
+		// No confirmation follows the acquire request, because it proposed the masters' exact time.
 		sent := m.requests(transport.OpAcquire, transport.OpConfirm)
 		last := sent[len(sent)-1]
 		assert.Equal(t, transport.OpAcquire, last.Op, "last request after a step of %v", step)
@@ -316,6 +324,8 @@ func TestConnectLearnsTheTimeOfTheMasters(t *testing.T) {
 	assert.LessOrEqual(t, l.Token(), time.Now().UnixMicro(), "the token is in the future")
 }
 
+// The test cannot choose which masters reply first, so it acquires new locks until one of them
+// involves the master whose clock is ahead.
 func TestTokenIgnoresOneMasterClockThatIsAhead(t *testing.T) {
 	c := startCluster(t, embedded.Kind, 5, masters.NoPersistence)
 	_, err := c.masters[0].StepClock(bounded(t), 1000*time.Hour)
@@ -352,6 +362,8 @@ func TestAcquireKeepsOtherDataInTheCounterKey(t *testing.T) {
 	})
 }
 
+// By default, a counter is kept for twice the TTL or twice the minimum hold, if that exceeds 10
+// minutes.
 func TestDefaultRetentionFollowsTheLease(t *testing.T) {
 	const lifetime = 1000 * time.Hour
 	options := map[string]redlock.Option{
@@ -382,21 +394,31 @@ func TestCounterLivesForItsRetentionWhateverTheClientClockShows(t *testing.T) {
 		time.UnixMicro(2e16), // beyond the largest token
 		time.UnixMicro(1),
 	}
+	// The clients below use the default retention. They must not add an expiry to the two counters
+	// above, because the longest retention applies.
+	locks := []struct {
+		name        string
+		wantForever bool
+	}{
+		{name: "forever", wantForever: true},
+		{name: "forever in 0.1", wantForever: true},
+		{name: "default", wantForever: false},
+	}
 	for _, wall := range wallTimes {
 		wrong := clock.NewSkewed(clock.System())
 		wrong.Freeze(wall)
-		for name, forever := range map[string]bool{"forever": true, "forever in 0.1": true, "default": false} {
+		for _, lock := range locks {
 			client := unstartedClient(t, c.clients(),
 				redlock.WithClock(wrong), redlock.WithTTL(2*time.Minute), redlock.WithMasterTimeout(time.Minute))
 
-			mustRelease(t, mustAcquire(t, client, name))
+			mustRelease(t, mustAcquire(t, client, lock.name))
 
-			left := c.direct[0].PTTL(bounded(t), transport.CounterKey(name)).Val()
-			if forever {
-				assert.Equal(t, pttlWithoutExpiry, left, "counter %q at %v", name, wall)
+			left := c.direct[0].PTTL(bounded(t), transport.CounterKey(lock.name)).Val()
+			if lock.wantForever {
+				assert.Equal(t, pttlWithoutExpiry, left, "counter %q at %v", lock.name, wall)
 			} else {
-				assert.NotEqual(t, pttlWithoutExpiry, left, "counter %q at %v", name, wall)
-				assert.LessOrEqual(t, left, 10*time.Minute, "counter %q at %v", name, wall)
+				assert.NotEqual(t, pttlWithoutExpiry, left, "counter %q at %v", lock.name, wall)
+				assert.LessOrEqual(t, left, 10*time.Minute, "counter %q at %v", lock.name, wall)
 			}
 		}
 	}

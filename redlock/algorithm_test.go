@@ -98,8 +98,9 @@ func TestEveryCallNeedsAQuorum(t *testing.T) {
 
 func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 	tests := map[string]struct {
-		op       transport.Op  // the slow round
-		took     time.Duration // a negative duration sets the wall clock back
+		op       transport.Op // the request whose reply is delayed
+		took     time.Duration
+		wallStep time.Duration // how far the client's wall clock jumps meanwhile
 		granted  bool
 		counter  string // the first master's counter; a high one forces a confirmation round
 		confirms int    // expected number of such rounds
@@ -111,7 +112,7 @@ func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 			op: transport.OpAcquire, took: defaultLease, granted: false, counter: highCounter,
 		},
 		"far too late":   {op: transport.OpAcquire, took: time.Hour, granted: false},
-		"clock set back": {op: transport.OpAcquire, took: -time.Hour, granted: true},
+		"clock set back": {op: transport.OpAcquire, wallStep: -time.Hour, granted: true},
 		"confirmed in time": {
 			op: transport.OpConfirm, took: defaultLease - time.Nanosecond, granted: true,
 			counter: highCounter, confirms: 1,
@@ -127,7 +128,7 @@ func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 			m.after = func(r request) {
 				if r.Op == test.op {
 					m.clock.Advance(test.took)
-					m.clock.StepWall(min(test.took, 0))
+					m.clock.StepWall(test.wallStep)
 				}
 			}
 
@@ -136,10 +137,12 @@ func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 			assert.Len(t, m.requests(transport.OpConfirm), test.confirms)
 			if test.granted {
 				require.NoError(t, err)
-				assert.Equal(t, defaultLease-max(test.took, 0), l.Remaining())
+				assert.Equal(t, defaultLease-test.took, l.Remaining())
 				return
 			}
 			require.ErrorIs(t, err, redlock.ErrExpired)
+
+			// The failed attempt rolls back on all five masters.
 			releases := m.requests(transport.OpRelease)
 			require.Len(t, releases, 1)
 			assert.Len(t, releases[0].Masters, 5)
@@ -182,9 +185,20 @@ func TestLeaseIsTheTTLMinusElapsedTimeAndDrift(t *testing.T) {
 		option        redlock.Option
 		elapsed, want time.Duration
 	}{
-		"drift only":             {option: redlock.WithTTL(10 * time.Second), want: 9898 * ms},
-		"drift and elapsed time": {option: redlock.WithTTL(time.Second), elapsed: 30 * ms, want: 958 * ms},
-		"custom drift factor":    {option: redlock.WithDriftFactor(0.25), elapsed: 30 * ms, want: 7468 * ms},
+		"drift only": {
+			option: redlock.WithTTL(10 * time.Second),
+			want:   (10_000 - 102) * ms,
+		},
+		"drift and elapsed time": {
+			option:  redlock.WithTTL(time.Second),
+			elapsed: 30 * ms,
+			want:    (1000 - 30 - 12) * ms,
+		},
+		"custom drift factor": {
+			option:  redlock.WithDriftFactor(0.25),
+			elapsed: 30 * ms,
+			want:    (10_000 - 30 - 2502) * ms,
+		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -205,17 +219,26 @@ func TestLeaseIsTheTTLMinusElapsedTimeAndDrift(t *testing.T) {
 // In the worst case, chrony slows the client's clock by 1/12 and speeds up the masters' clocks by
 // the same amount. If the factor is too small, two clients consider the lock valid.
 func TestDriftFactorMustCoverTheSlewOfBothClocks(t *testing.T) {
-	for factor, enough := range map[float64]bool{0.08: false, 0.15: false, 0.16: true} {
-		t.Run(fmt.Sprint(factor), func(t *testing.T) {
+	tests := map[string]struct {
+		factor float64
+		enough bool
+	}{
+		"about one clock's slew": {factor: 0.08, enough: false},
+		"just too small":         {factor: 0.15, enough: false},
+		"just large enough":      {factor: 0.16, enough: true},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			m := newMemoryMasters(5)
 			slow := clock.NewSkewed(m.clock)
 			require.NoError(t, slow.SetRate(11.0/13)) // 15.4 % slower than the masters
-			l := mustAcquire(t, m.client(t, redlock.WithClock(slow), redlock.WithDriftFactor(factor)), "lock")
+			l := mustAcquire(t, m.client(t, redlock.WithClock(slow), redlock.WithDriftFactor(test.factor)), "lock")
 
+			// The keys expire on the masters, and a second client takes the lock.
 			m.clock.Advance(redlock.DefaultTTL + time.Millisecond)
 			mustTryAcquire(t, t.Context(), m.client(t), "lock")
 
-			if enough {
+			if test.enough {
 				assert.Error(t, l.Err(), "the first lease must expire before the next grant")
 			} else {
 				assert.NoError(t, l.Err(), "the first lease should overlap the next grant")
@@ -269,7 +292,7 @@ func TestReleaseKeepsAnotherClientsKey(t *testing.T) {
 
 			err := l.Release(t.Context())
 
-			if rivals >= 3 {
+			if rivals >= 3 { // the rival has a quorum
 				require.ErrorIs(t, err, redlock.ErrLost)
 			} else {
 				require.NoError(t, err)
@@ -289,6 +312,7 @@ func TestLateReleaseKeepsTheNextHoldersKey(t *testing.T) {
 	next := mustAcquire(t, m.client(t), "lock")
 
 	mustRelease(t, l) // succeeds, because the first release did free the lock
+	// A duplicate of the first release reaches every master.
 	m.deliver(m.requests(transport.OpRelease)[0], 0, 1, 2, 3, 4)
 
 	m.assertKeyCount(t, "lock", 5)

@@ -19,6 +19,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// These tests cover Locks, the set of locks that AcquireAll returns. clientInMemory has five masters,
+// so masters 0, 1 and 2 are a quorum.
+
 // A timerlessClock counts its readings. Its timers never run, as in a process that has just woken
 // from a pause.
 type timerlessClock struct {
@@ -70,26 +73,28 @@ func TestLocksExpireWithTheFirstLeaseEvenIfItsTimerIsLate(t *testing.T) {
 		"pause":   (*clock.Virtual).Advance,
 		"suspend": (*clock.Virtual).StepWall,
 	}
-	for what, pass := range interruptions {
-		for _, order := range []string{"abc", "bca", "cab"} { // the order in which the locks are extended
-			t.Run(what+" "+order, func(t *testing.T) {
+	// The locks are extended a second apart, so the one that is extended first expires first.
+	extensionOrders := [][]string{{"a", "b", "c"}, {"b", "c", "a"}, {"c", "a", "b"}}
+	for interruption, passTime := range interruptions {
+		for _, order := range extensionOrders {
+			t.Run(fmt.Sprint(interruption, " ", order), func(t *testing.T) {
 				m := newMemoryMasters(1)
 				client := m.client(t, redlock.WithClock(&timerlessClock{Virtual: m.clock}))
 				ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
 				for _, name := range order {
 					m.clock.Advance(time.Second)
-					require.NoError(t, ls.Lock(string(name)).Extend(t.Context()))
+					require.NoError(t, ls.Lock(name).Extend(t.Context()))
 				}
 
-				pass(m.clock, defaultLease-2*time.Second-time.Nanosecond) // the first extension was 2 s ago
+				passTime(m.clock, defaultLease-2*time.Second-time.Nanosecond) // the first extension was 2 s ago
 				require.NoError(t, ls.Context().Err())
 				assert.Equal(t, time.Nanosecond, ls.Remaining())
 
-				pass(m.clock, time.Nanosecond)
+				passTime(m.clock, time.Nanosecond)
 
 				require.ErrorIs(t, ls.Context().Err(), context.Canceled)
 				cause := context.Cause(ls.Context())
-				assert.Same(t, ls.Lock(order[:1]).Err(), cause)
+				assert.Same(t, ls.Lock(order[0]).Err(), cause)
 			})
 		}
 	}
@@ -109,9 +114,12 @@ func TestLocksRemainAsLongAsTheFirstLeaseOnEitherClock(t *testing.T) {
 	assert.Equal(t, defaultLease-2*time.Second, ls.Remaining(), "limited by lock b")
 }
 
+// A context carries a lock if calls under that context count as calls of the lock's holder. Each
+// lock of a set also carries the earlier ones, as if they had been acquired by nested calls.
 func TestLocksCarryTheirLocksAndThoseOfTheCaller(t *testing.T) {
 	_, client := clientInMemory(t)
 	outer := mustAcquire(t, client, "outer")
+
 	ls, err := client.AcquireAll(outer.Context(), []string{"a", "b", "c"}, redlock.WithShared())
 	require.NoError(t, err)
 
@@ -152,14 +160,18 @@ func TestLocksAreReleasedInReverseOrderOfTheirNames(t *testing.T) {
 }
 
 func TestLocksBecomeInvalidWhenAnyLockDoes(t *testing.T) {
-	endings := map[error]func(*memoryMasters, *redlock.Lock){
-		redlock.ErrExpired:  loseLockWith[redlock.ErrExpired],
-		redlock.ErrLost:     loseLockWith[redlock.ErrLost],
-		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock) { l.Release(context.Background()) },
+	release := func(_ *memoryMasters, l *redlock.Lock) { l.Release(context.Background()) }
+	tests := map[string]struct {
+		invalidate func(*memoryMasters, *redlock.Lock)
+		want       error
+	}{
+		"expires":     {invalidate: loseLockWith[redlock.ErrExpired], want: redlock.ErrExpired},
+		"is lost":     {invalidate: loseLockWith[redlock.ErrLost], want: redlock.ErrLost},
+		"is released": {invalidate: release, want: redlock.ErrReleased},
 	}
-	for want, end := range endings {
+	for event, test := range tests {
 		for _, name := range []string{"a", "b", "c"} {
-			t.Run(fmt.Sprint(name, " ", want), func(t *testing.T) {
+			t.Run(name+" "+event, func(t *testing.T) {
 				m, client := clientInMemory(t)
 				ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
 				boundBefore, _ := ls.Bind(t.Context())
@@ -173,20 +185,26 @@ func TestLocksBecomeInvalidWhenAnyLockDoes(t *testing.T) {
 				}
 				assert.Equal(t, defaultLease-time.Second, ls.Remaining(), "the shortest lease")
 
-				end(m, ls.Lock(name))
+				test.invalidate(m, ls.Lock(name))
 
+				// The contexts that were derived earlier are canceled.
 				for _, ctx := range derived {
 					require.ErrorIs(t, ctx.Err(), context.Canceled)
-					requireOnlyError(t, context.Cause(ctx), want)
+					requireOnlyError(t, context.Cause(ctx), test.want)
 				}
 
+				// Later calls name the invalid lock.
 				boundAfter, _ := ls.Bind(t.Context())
-				for _, err := range []error{context.Cause(boundAfter), ls.Err(), ls.Extend(t.Context())} {
-					requireOnlyError(t, err, want)
+				bindErr := context.Cause(boundAfter)
+				setErr := ls.Err()
+				extendErr := ls.Extend(t.Context())
+				for _, err := range []error{bindErr, setErr, extendErr} {
+					requireOnlyError(t, err, test.want)
 					require.ErrorContains(t, err, fmt.Sprintf("%q", name))
 				}
 				assert.Zero(t, ls.Remaining(), "time left")
 
+				// The other locks are still valid, and the failed Extend has renewed their leases.
 				for _, l := range others {
 					require.NoError(t, l.Context().Err())
 					assert.Equal(t, defaultLease, l.Remaining(), "the lease of "+l.Name())
@@ -222,6 +240,7 @@ func TestLocksContinueAfterFailuresAndJoinTheErrors(t *testing.T) {
 			ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c", "d", "e")
 			requireInvalid(t, test.call(ls, nil), "context is nil")
 
+			// Each of the three middle locks fails in a different way.
 			m.clock.Advance(time.Second)
 			m.put("b", "rival", 0, 1, 2)
 			m.deleteOnAll("c")
@@ -245,11 +264,11 @@ func TestLocksReportAnExtensionThatTimesOut(t *testing.T) {
 		m.clock.Advance(time.Second)
 		m.delayAll(time.Second)
 
-		_, err := m.measure(t, 10*time.Millisecond, func() error { return ls.Extend(t.Context()) })
+		err := m.advanceDuringCall(t, 10*time.Millisecond, func() error { return ls.Extend(t.Context()) })
 
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, `extend "b"`)
-		require.NoError(t, ls.Err())
+		require.NoError(t, ls.Err(), "a timeout must not invalidate the current leases")
 	})
 }
 
@@ -261,7 +280,7 @@ func TestLocksReleaseWaitsUnderTheContextOfAnyLock(t *testing.T) {
 			ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
 			m.delayAll(time.Millisecond)
 
-			_, err := m.measure(t, time.Millisecond, func() error { return ls.Release(ls.Lock(name).Context()) })
+			err := m.advanceDuringCall(t, time.Millisecond, func() error { return ls.Release(ls.Lock(name).Context()) })
 
 			require.NoError(t, err)
 		}))
@@ -276,7 +295,7 @@ func TestLocksReleaseWaitsUnderAContextBoundToALaterLock(t *testing.T) {
 		defer cancel()
 		m.delayAll(time.Millisecond)
 
-		_, err := m.measure(t, time.Millisecond, func() error { return ls.Release(bound) })
+		err := m.advanceDuringCall(t, time.Millisecond, func() error { return ls.Release(bound) })
 
 		require.NoError(t, err)
 	})
@@ -290,26 +309,31 @@ func truncated(err error) error {
 	return fmt.Errorf("%.300v", err)
 }
 
-// The set has more locks than the client extends at once, and more than it usually queues releases for.
 func TestLocksSurviveTheOutageThatOneLockSurvives(t *testing.T) {
+	// This is more locks than the client extends at once, and more than the 1024 releases that it
+	// usually queues for a retry.
+	const locks = 1500
+	const outage = 5 * defaultMasterTimeout // 2.5 s
 	var names []string
-	for i := range 1500 {
+	for i := range locks {
 		names = append(names, fmt.Sprint(i))
 	}
 	synctest.Test(t, func(t *testing.T) {
 		m := newStallingMasters()
 		set := mustAcquireAll(t, t.Context(), m.stalledClient(t), names...)
-		time.Sleep(5 * time.Second)
+		time.Sleep(redlock.DefaultTTL / 2)
 
-		m.loseFor(2500 * time.Millisecond)
+		// Extend outlasts an outage, because it may use the rest of the lease.
+		m.loseFor(outage)
 		require.NoError(t, truncated(set.Extend(t.Context())))
 
+		// Release gives up during a second outage, but the client retries in the background.
 		start := time.Now()
-		m.loseFor(2500 * time.Millisecond)
+		m.loseFor(outage)
 		require.ErrorIs(t, set.Release(t.Context()), redlock.ErrNoQuorum)
-		assert.LessOrEqual(t, time.Since(start), time.Second, "the release may take two master timeouts")
+		assert.LessOrEqual(t, time.Since(start), 2*defaultMasterTimeout, "duration of Release")
 
-		time.Sleep(4 * time.Second)
+		time.Sleep(4 * time.Second) // longer than the outage, but too short for the keys to expire
 		_, err := m.healthyClient(t).AcquireAll(t.Context(), names, redlock.WithMaxWait(0))
 		assert.NoError(t, truncated(err), "the repeated releases must have freed every lock")
 	})

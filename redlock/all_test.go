@@ -17,6 +17,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// Most of these tests use five in-memory masters, so a rival's key or a fault on masters 0, 1 and 2
+// denies the client its quorum. Unless a test sets another TTL, it is 10 s.
+
 // mustAcquireAll acquires several locks.
 func mustAcquireAll(t testing.TB, ctx context.Context, client *redlock.Client, names ...string) *redlock.Locks {
 	t.Helper()
@@ -25,7 +28,16 @@ func mustAcquireAll(t testing.TB, ctx context.Context, client *redlock.Client, n
 	return ls
 }
 
-// assertSent checks for which locks an operation was sent, and in which order.
+// advanceDuringCall advances the masters' clock in steps until call returns, and returns its
+// error. It works only inside synctest.Test.
+func (m *memoryMasters) advanceDuringCall(t testing.TB, step time.Duration, call func() error) error {
+	t.Helper()
+	_, err := m.measure(t, step, call)
+	return err
+}
+
+// assertSent checks for which locks an operation has been sent since the test began, and in which
+// order.
 func assertSent(t *testing.T, m *memoryMasters, op transport.Op, want ...string) {
 	t.Helper()
 	var names []string
@@ -67,67 +79,75 @@ func acquireAllAndRecover(ctx context.Context, client *redlock.Client, names ...
 }
 
 func TestAcquireAllKeepsNoLockIfItFails(t *testing.T) {
+	panicOnGrant := func(string, redlock.Token, time.Duration) { panic(errCaller) }
+	panicOnLastLock := func(op redlock.Op, name string) {
+		if op == transport.OpAcquire && name == "c" {
+			panic(errCaller)
+		}
+	}
 	tests := map[string]struct {
-		prepare func(m *memoryMasters, cancel context.CancelFunc) *redlock.Trace
-		want    error
+		rivalOn         []int // the masters on which a rival holds "c", the last lock
+		silentOn        []int // the masters that never receive a request for "c"
+		cancelOnRefusal bool
+		trace           redlock.Trace
+		want            error
 	}{
 		"another client has the last lock, and the call is canceled": {
-			prepare: func(m *memoryMasters, cancel context.CancelFunc) *redlock.Trace {
-				m.put("c", "rival", 0, 1, 2)
-				return &redlock.Trace{Refused: func(string, error) { cancel() }}
-			},
-			want: context.Canceled,
+			rivalOn:         []int{0, 1, 2},
+			cancelOnRefusal: true,
+			want:            context.Canceled,
 		},
 		"no quorum answers for the last lock, and the call is canceled": {
-			prepare: func(m *memoryMasters, cancel context.CancelFunc) *redlock.Trace {
-				m.fault = forLock("c", failOn(errRequestLost, 0, 1, 2))
-				return &redlock.Trace{Refused: func(string, error) { cancel() }}
-			},
-			want: context.Canceled,
+			silentOn:        []int{0, 1, 2},
+			cancelOnRefusal: true,
+			want:            context.Canceled,
 		},
 		"a callback panics for each grant": {
-			prepare: func(*memoryMasters, context.CancelFunc) *redlock.Trace {
-				return &redlock.Trace{Granted: func(string, redlock.Token, time.Duration) { panic(errCaller) }}
-			},
-			want: errCaller,
+			trace: redlock.Trace{Granted: panicOnGrant},
+			want:  errCaller,
 		},
 		"a callback panics for the last lock": {
-			prepare: func(*memoryMasters, context.CancelFunc) *redlock.Trace {
-				return &redlock.Trace{RoundStarted: func(op redlock.Op, name string) {
-					if op == transport.OpAcquire && name == "c" {
-						panic(errCaller)
-					}
-				}}
-			},
-			want: errCaller,
+			trace: redlock.Trace{RoundStarted: panicOnLastLock},
+			want:  errCaller,
 		},
 	}
-	for what, test := range tests {
-		t.Run(what, func(t *testing.T) {
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			m := newMemoryMasters(3)
+			m.put("c", "rival", test.rivalOn...)
+			m.fault = forLock("c", failOn(errRequestLost, test.silentOn...))
 			ctx, cancel := context.WithCancel(bounded(t))
-			client := m.client(t, redlock.WithTrace(test.prepare(m, cancel)))
+			defer cancel()
+			trace := test.trace
+			if test.cancelOnRefusal {
+				trace.Refused = func(string, error) { cancel() }
+			}
+			client := m.client(t, redlock.WithTrace(&trace))
 
 			ls, err := acquireAllAndRecover(ctx, client, "a", "b", "c")
 
 			require.ErrorIs(t, err, test.want)
 			assert.Nil(t, ls)
-			// The canceled caller does not wait for its releases.
-			eventually(t, "no key or queue is left", func() bool {
+			// A canceled call does not wait for its releases, so the test must. It leaves out "c", whose keys
+			// may be the rival's.
+			eventually(t, "a and b are free, and the client has no queue", func() bool {
 				return m.held("a") == 0 && m.held("b") == 0 && client.Queues() == 0
 			})
 		})
 	}
 }
 
+// The client knows that another of its callers holds "b". AcquireAll therefore sends no request for
+// "b", or for "c", which sorts after it.
 func TestAcquireAllSendsNothingBehindAnotherCallerOfItsClient(t *testing.T) {
 	m, client := clientInMemory(t)
 	mustAcquire(t, client, "b")
+	assertSent(t, m, transport.OpAcquire, "b")
 
 	_, err := client.AcquireAll(t.Context(), []string{"a", "b", "c"}, redlock.WithMaxWait(0))
 
 	require.ErrorIs(t, err, redlock.ErrHeld)
-	assertSent(t, m, transport.OpAcquire, "b", "a")
+	assertSent(t, m, transport.OpAcquire, "b", "a") // AcquireAll has added only "a"
 }
 
 // The callers list overlapping names in opposite orders, which would deadlock unless AcquireAll sorted
@@ -136,17 +156,24 @@ func TestAcquireAllNeverDeadlocks(t *testing.T) {
 	c := startMasters(t, 3)
 	clients := []*redlock.Client{c.client(), c.client()}
 	sections := map[string]*criticalSection{"a": {}, "b": {}, "c": {}}
+	namesByCaller := [][]string{
+		{"a", "b", "c"},
+		{"c", "b", "a"},
+		{"b", "c"},
+		{"c", "a"},
+	}
 
 	var callers sync.WaitGroup
-	for i, names := range [][]string{{"a", "b", "c"}, {"c", "b", "a"}, {"b", "c"}, {"c", "a"}} {
+	for caller, names := range namesByCaller {
+		client := clients[caller%len(clients)]
 		callers.Go(func() {
 			for range 8 {
-				ls, err := clients[i%2].AcquireAll(bounded(t), names)
+				ls, err := client.AcquireAll(bounded(t), names)
 				if !assert.NoError(t, err) {
 					return
 				}
 				for _, l := range ls.Locks() {
-					sections[l.Name()].enter(t, l)
+					sections[l.Name()].enter(t, l) // fails if the lock has a second holder
 				}
 				assert.NoError(t, ls.Extend(bounded(t)))
 				assert.NoError(t, ls.Release(bounded(t)))
@@ -158,30 +185,56 @@ func TestAcquireAllNeverDeadlocks(t *testing.T) {
 	c.awaitFree()
 }
 
-func TestAcquireAllCancelsItsContextWhenAnyLockIsLost(t *testing.T) {
+func TestAcquireAllKeepsTheCallersValuesButIgnoresALaterCancellation(t *testing.T) {
 	type key struct{}
 	m := newMemoryMasters(5)
 	ctx, cancel := context.WithCancel(context.WithValue(t.Context(), key{}, "value"))
 	ls := mustAcquireAll(t, ctx, m.client(t), "a", "b", "c")
 
-	// The context keeps the caller's values, but ignores the caller's cancellation.
 	cancel()
+
 	require.NoError(t, ls.Context().Err())
-	assert.Equal(t, "value", ls.Context().Value(key{}), "the context's value")
+	assert.Equal(t, "value", ls.Context().Value(key{}))
+}
+
+// acquireAllAndLoseB acquires "a", "b" and "c". A second later a rival takes "b", which the client
+// discovers when it extends the locks.
+func acquireAllAndLoseB(t *testing.T) (*memoryMasters, *redlock.Locks) {
+	t.Helper()
+	m, client := clientInMemory(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	ls := mustAcquireAll(t, ctx, client, "a", "b", "c")
+	cancel() // must not affect the locks
 
 	m.clock.Advance(time.Second)
 	m.put("b", "rival", 0, 1, 2)
 	require.ErrorIs(t, ls.Extend(t.Context()), redlock.ErrLost)
+	return m, ls
+}
+
+func TestLocksExtendTheOtherLocksWhenOneIsLost(t *testing.T) {
+	_, ls := acquireAllAndLoseB(t)
+
 	assert.Equal(t, defaultLease, ls.Lock("a").Remaining())
-	assert.Zero(t, ls.Remaining())
 	assert.Equal(t, defaultLease, ls.Lock("c").Remaining())
+	assert.Zero(t, ls.Remaining(), "the set as a whole is no longer valid")
+}
+
+func TestAcquireAllCancelsItsContextWhenAnyLockIsLost(t *testing.T) {
+	_, ls := acquireAllAndLoseB(t)
 
 	<-ls.Context().Done()
 	lost := ls.Lock("b").Err()
 	assert.Same(t, lost, context.Cause(ls.Context()))
 	assert.Same(t, lost, ls.Err())
+}
 
-	require.ErrorIs(t, ls.Release(t.Context()), redlock.ErrLost)
+func TestLocksReleaseTheOtherLocksWhenOneIsLost(t *testing.T) {
+	m, ls := acquireAllAndLoseB(t)
+
+	err := ls.Release(t.Context())
+
+	require.ErrorIs(t, err, redlock.ErrLost)
 	m.assertKeyCount(t, "a", 0)
 	m.assertKeyCount(t, "c", 0)
 }
@@ -192,7 +245,8 @@ func TestAcquireAllFailsWhenALeaseExpires(t *testing.T) {
 		m.put("b", "rival", 0, 1, 2)
 		client := m.client(t)
 
-		_, err := m.measure(t, redlock.DefaultRetryMax, func() error {
+		// The rival never releases "b", so the call waits until the lease of "a" expires.
+		err := m.advanceDuringCall(t, redlock.DefaultRetryMax, func() error {
 			return errorOf(client.AcquireAll(context.Background(), []string{"a", "b"}))
 		})
 
@@ -224,18 +278,19 @@ func TestAcquireAllExtendsTheFirstLocksWhileItWaits(t *testing.T) {
 			acquired <- ls
 		}()
 
-		// pass advances the clock until ok returns true, checking the first lock at every step.
-		pass := func(what string, ok func() bool) {
+		// requireExtendedUntil advances the clock until done returns true. At every step, "a" must have
+		// more than half of its TTL left.
+		requireExtendedUntil := func(what string, done func() bool) {
 			t.Helper()
 			m.advanceUntil(t, what, redlock.DefaultRetryMax/10, func() bool {
 				require.Greater(t, m.timeLeft(0, "a"), redlock.DefaultTTL/2, "TTL of the first lock")
-				return ok()
+				return done()
 			})
 		}
 
-		pass("three leases have passed", func() bool { return m.clock.Now().Boot > 3*redlock.DefaultTTL })
-		m.deleteKey("b", 0, 1, 2)
-		pass("AcquireAll returns", func() bool { return len(acquired) > 0 })
+		requireExtendedUntil("three TTLs have passed", func() bool { return m.clock.Now().Boot > 3*redlock.DefaultTTL })
+		m.deleteKey("b", 0, 1, 2) // the rival releases its lock
+		requireExtendedUntil("AcquireAll returns", func() bool { return len(acquired) > 0 })
 
 		ls := <-acquired
 		require.NotNil(t, ls)
@@ -247,11 +302,13 @@ func TestAcquireAllReentersTheLocksOfItsContext(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithReentrant())
 	outer := mustAcquireAll(t, t.Context(), client, "b", "a")
 
+	// The nested calls reenter "b" and "a", so the masters are asked only once for each lock.
 	inner := mustAcquireAll(t, outer.Context(), client, "c", "b")
 	assert.Equal(t, outer.Lock("b").Token(), inner.Lock("b").Token())
 	mustRelease(t, mustTryAcquire(t, inner.Context(), client, "a"))
 	assertSent(t, m, transport.OpAcquire, "a", "b", "c")
 
+	// Releasing the inner set frees only "c", because the outer set still holds "b".
 	require.NoError(t, inner.Release(t.Context()))
 	assertSent(t, m, transport.OpRelease, "c")
 	require.NoError(t, outer.Err())
@@ -262,33 +319,51 @@ func TestAcquireAllReentersTheLocksOfItsContext(t *testing.T) {
 }
 
 func TestAcquireAllRefusesInvalidArguments(t *testing.T) {
+	tests := map[string]struct {
+		names       []string
+		opts        []redlock.Option
+		wantMessage string
+	}{
+		"no names":        {names: nil, wantMessage: "no lock names"},
+		"empty name":      {names: []string{"a", ""}, wantMessage: "is empty"},
+		"duplicate name":  {names: []string{"a", "b", "a"}, wantMessage: "twice"},
+		"name too long":   {names: []string{"a", strings.Repeat("x", 513)}, wantMessage: "513 bytes"},
+		"reserved suffix": {names: []string{"a", "z:fence"}, wantMessage: `":fence"`},
+		"invalid option":  {names: []string{"a"}, opts: []redlock.Option{redlock.WithTTL(0)}, wantMessage: "TTL 0s"},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			m, client := clientInMemory(t)
+
+			_, err := client.AcquireAll(t.Context(), test.names, test.opts...)
+
+			requireInvalid(t, err, test.wantMessage)
+			assertNothingSent(t, m)
+		})
+	}
+}
+
+func TestAcquireAllRefusesANilContext(t *testing.T) {
 	m, client := clientInMemory(t)
 
-	namesByMessage := map[string][]string{
-		"no lock names": nil,
-		"is empty":      {"a", ""},
-		"twice":         {"a", "b", "a"},
-		"513 bytes":     {"a", strings.Repeat("x", 513)},
-		`":fence"`:      {"a", "z:fence"},
-	}
-	for message, names := range namesByMessage {
-		_, err := client.AcquireAll(t.Context(), names)
-		requireInvalid(t, err, message)
-	}
-
 	_, err := client.AcquireAll(nil, []string{"a"}) //lint:ignore SA1012 the nil context is under test
+
 	requireInvalid(t, err, "context is nil")
-
-	_, err = client.AcquireAll(t.Context(), []string{"a"}, redlock.WithTTL(0))
-	requireInvalid(t, err, "TTL 0s")
-
-	require.NoError(t, client.Close())
-	_, err = client.AcquireAll(t.Context(), []string{"a"})
-	require.ErrorIs(t, err, redlock.ErrClosed)
-
 	assertNothingSent(t, m)
 }
 
+func TestAcquireAllFailsOnAClosedClient(t *testing.T) {
+	m, client := clientInMemory(t)
+	require.NoError(t, client.Close())
+
+	_, err := client.AcquireAll(t.Context(), []string{"a"})
+
+	require.ErrorIs(t, err, redlock.ErrClosed)
+	assertNothingSent(t, m)
+}
+
+// AcquireAll tries all five names at once, but must give back "d" and "e" before it waits for "c".
+// Otherwise it would deadlock with a holder of "c" that needs them next.
 func TestAcquireAllHoldsOnlyEarlierNamesWhileItWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithMaxWait(2*time.Second))
@@ -298,19 +373,23 @@ func TestAcquireAllHoldsOnlyEarlierNamesWhileItWaits(t *testing.T) {
 			begun.add("%s", name)
 			return func(_ redlock.Token, err error) { done.add("%s granted=%t", name, err == nil) }
 		}}
-		m.clock.AfterFunc(time.Second, func() { // halfway through the wait for "c"
-			for name, want := range map[string]int{"a": 5, "b": 5, "d": 0, "e": 0} {
-				m.assertKeyCount(t, name, want)
-			}
-		})
+		assertOnlyEarlierNamesHeld := func() {
+			m.assertKeyCount(t, "a", 5)
+			m.assertKeyCount(t, "b", 5)
+			m.assertKeyCount(t, "d", 0)
+			m.assertKeyCount(t, "e", 0)
+		}
+		m.clock.AfterFunc(time.Second, assertOnlyEarlierNamesHeld) // halfway through the wait for "c"
 
-		_, err := m.measure(t, 100*time.Millisecond, func() error {
+		err := m.advanceDuringCall(t, 100*time.Millisecond, func() error {
 			return errorOf(client.AcquireAll(t.Context(), []string{"e", "d", "c", "b", "a"}, redlock.WithTrace(trace)))
 		})
 
 		requireOnlyError(t, err, redlock.ErrHeld)
 		m.assertKeyCount(t, "a", 0)
 		m.assertKeyCount(t, "b", 0)
+
+		// The trace sees each name once. A lock that was given back does not count as granted.
 		begun.assertNewLines(t, "a", "b", "c", "d", "e")
 		done.assertNewLines(t,
 			"a granted=true", "b granted=true", "c granted=false", "d granted=false", "e granted=false")
@@ -334,7 +413,7 @@ func TestAcquireAllStopsWaitingWhenItLosesAnyLock(t *testing.T) {
 	for _, name := range []string{"a", "b", "c"} {
 		t.Run(name, inBubble(func(t *testing.T) {
 			locks, start := redlocktest.New(t), time.Now()
-			locks.Steal("d")
+			locks.Steal("d") // the call has to wait for its last lock
 			time.AfterFunc(time.Second, func() { locks.Expire(name) })
 
 			_, err := locks.AcquireAll(t.Context(), []string{"a", "b", "c", "d"})
@@ -349,12 +428,15 @@ func TestAcquireAllStopsWaitingWhenItLosesAnyLock(t *testing.T) {
 	}
 }
 
+// A minimum hold keeps a lock's keys even after its release. AcquireAll places the holds last, by
+// extending each key, so losing the extensions of "b" makes that hold fail. The other locks must then
+// be freed at once, and not after an hour.
 func TestAcquireAllKeepsNoHoldIfALaterHoldFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithMinHold(time.Hour))
 		m.fault = forLock("b", onlyForOp(transport.OpExtend, failOn(errRequestLost, 0, 1, 2)))
 
-		_, err := m.measure(t, 250*time.Millisecond, func() error {
+		err := m.advanceDuringCall(t, 250*time.Millisecond, func() error {
 			return errorOf(client.AcquireAll(t.Context(), []string{"a", "b", "c"}))
 		})
 

@@ -13,6 +13,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// Two clients can hold the same lock if their lists of masters differ so much that their quorums need
+// not overlap. These tests cover how a client detects such an incompatible list. They write a list
+// with one letter per master, such as "ABC".
+
 // A listedClient uses a subset of a cluster's masters, and collects its Trace.OtherList reports.
 type listedClient struct {
 	*redlock.Client
@@ -100,12 +104,17 @@ func TestCheckReportsOnlyIncompatibleMasterLists(t *testing.T) {
 		holderQuorum, otherQuorum int
 		compatible                bool
 	}{
+		// The masters are the same, in another order or at other addresses.
 		{holder: "ABCDE", other: "EDCBA", holderQuorum: 3, otherQuorum: 3, compatible: true},
 		{holder: "ABCDE", other: "abcde", holderQuorum: 3, otherQuorum: 3, compatible: true},
+
+		// The two quorums add up to more than the number of distinct masters, so they must overlap.
 		{holder: "A", other: "ABCDE", holderQuorum: 1, otherQuorum: 5, compatible: true},
 		{holder: "ABCDE", other: "A", holderQuorum: 5, otherQuorum: 1, compatible: true},
 		{holder: "ABC", other: "abCDE", holderQuorum: 2, otherQuorum: 4, compatible: true},
 		{holder: "ABCDEF", other: "ABCDF", holderQuorum: 4, otherQuorum: 3, compatible: true},
+
+		// There are enough masters for two separate quorums, such as AB and CDE.
 		{holder: "ABCDE", other: "A", holderQuorum: 3, otherQuorum: 1, compatible: false},
 		{holder: "ABC", other: "ABCDE", holderQuorum: 2, otherQuorum: 3, compatible: false},
 		{holder: "ABCDE", other: "ABCDF", holderQuorum: 3, otherQuorum: 3, compatible: false},
@@ -140,11 +149,13 @@ func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {
 	c.run("SET lock "+value+" PX 600000", 0)
 	client := c.connectToList("ABC", 2)
 
+	// This key on master 0 just expires, so the client reports nothing.
 	leftOver := mustAcquire(t, client.Client, "left-over")
 	assert.False(t, client.seesOtherList(t, "left-over"), "a key that is left over")
 	assert.Empty(t, client.reports, "reports")
 	mustRelease(t, leftOver)
 
+	// The test keeps extending the other key, as its holder would.
 	l := mustAcquire(t, client.Client, "lock")
 	eventually(t, "the trace gets a report", func() bool {
 		c.run("PEXPIRE lock 600000", 0)
@@ -154,7 +165,9 @@ func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {
 	mustRelease(t, l)
 }
 
-// While masters are being added, the operator's settings may be one or two steps ahead of the holder's.
+// While masters are being added, the operator's settings may be one or two steps ahead of the
+// holder's. The holder then has too few keys for the operator's quorum, but must still count as a
+// holder.
 func TestStatusAndRevokeCountAHolderByItsOwnQuorum(t *testing.T) {
 	c := startMasters(t, 5)
 	tests := map[string]struct {
@@ -180,7 +193,9 @@ func TestStatusAndRevokeCountAHolderByItsOwnQuorum(t *testing.T) {
 				require.Equal(t, l.Token(), status.Holders[0].Token)
 				assert.Contains(t, status.String(), "different masters or a different quorum")
 
-				requireOnlyError(t, operator.Revoke(bounded(t), status.Holders, redlock.WithMaxWait(0)), redlock.ErrHeld)
+				// The revoked holder blocks the lock until it releases it, and only then does Revoke succeed.
+				err = operator.Revoke(bounded(t), status.Holders, redlock.WithMaxWait(0))
+				requireOnlyError(t, err, redlock.ErrHeld)
 				requireOnlyError(t, l.Release(bounded(t)), redlock.ErrLost)
 				require.NoError(t, operator.Revoke(bounded(t), status.Holders))
 			}

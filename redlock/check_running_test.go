@@ -13,6 +13,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// wasInspectedSinceReset reports whether a client has inspected the master since CONFIG RESETSTAT.
+// An inspection runs CONFIG GET. Before Redis 7, the statistics only count all CONFIG calls
+// together.
+func wasInspectedSinceReset(t *testing.T, master redis.Cmdable) bool {
+	stats := master.Info(bounded(t), "commandstats").Val()
+	return strings.Contains(stats, "config|get:") || strings.Contains(stats, "config:calls=3")
+}
+
+// A master is unfit if its configuration keeps it from voting. Every case locks the name
+// onFirstShard, which server 0 serves. Server 1 is needed only as the second shard of a Redis
+// Cluster.
 func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
 	t.Parallel()
 	testenv.RedisServer(t)
@@ -59,10 +70,7 @@ func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
 			c.run("CONFIG RESETSTAT", 0)
 			eventually(t, "the master is inspected", func() bool {
 				acquireExtendRelease(t, client, onFirstShard)
-				// An inspection runs CONFIG GET. Before Redis 7, the statistics do not list
-				// subcommands.
-				stats := c.masters[0].Client().Info(bounded(t), "commandstats").Val()
-				return strings.Contains(stats, "config|get:") || strings.Contains(stats, "config:calls=3")
+				return wasInspectedSinceReset(t, c.masters[0].Client())
 			})
 			assert.Empty(t, reports, "further reports")
 
@@ -96,7 +104,8 @@ func TestRunningClientReportsAnAddressThatLeadsToAnotherMasterNow(t *testing.T) 
 	assertFindingCode(t, <-reports, redlock.FindingSameServer)
 }
 
-// When credentials are rotated, pooled connections stay authenticated as the old user.
+// When credentials are rotated from "blue" to "green", pooled connections stay authenticated as
+// "blue". That user has lost permissions, so the last call of each subtest needs a new connection.
 func TestClientReplacesTheConnectionsOfARetiredUser(t *testing.T) {
 	testenv.RedisServer(t)
 	// setUp returns a client whose new connections authenticate as user, initially "blue".

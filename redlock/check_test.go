@@ -81,6 +81,7 @@ func TestCheckReportsTheStateOfEachMaster(t *testing.T) {
 			assert.LessOrEqual(t, m.ClockOffset.Abs(), m.RoundTrip, "the master shares this machine's clock")
 			assert.LessOrEqual(t, m.Uptime, long)
 			assert.Empty(t, m.Errors)
+			// The test's servers have only just started, which looks like a restart.
 			assert.Equal(t, []redlock.FindingCode{redlock.FindingRestarted}, findingCodes(m.Findings))
 		})
 	}
@@ -90,13 +91,15 @@ func TestCheckReportsTheStateOfEachMaster(t *testing.T) {
 func TestCheckRefusesTheSameServerTwice(t *testing.T) {
 	c := startMasters(t, 4)
 	proxies, _ := c.proxied()
+	secondAddr := proxies[1].Addr() // leads to master 1
+	client := newClient(t, clientsOf(t, append(c.addrs(), secondAddr)...))
 
-	health, err := newClient(t, clientsOf(t, append(c.addrs(), proxies[1].Addr())...)).Check(bounded(t))
+	health, err := client.Check(bounded(t))
 	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSameServer)
 	assert.Empty(t, health.Masters[1].Errors, "the server's first address")
 	assert.Len(t, health.Masters[4].Errors, 1, "the server's second address")
 
-	_, err = connect(t, append(c.urls(""), "redis://"+proxies[1].Addr()))
+	_, err = connect(t, append(c.urls(""), "redis://"+secondAddr))
 	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSameServer)
 }
 
@@ -118,11 +121,15 @@ func TestCheckRefusesAReplica(t *testing.T) {
 	assert.Zero(t, votes.Unknown)
 }
 
+// The masters have been up for less than the rejoin delay, so none may vote yet. Check reports that as
+// an error, but Connect succeeds, because the problem goes away by itself.
 func TestConnectAcceptsMastersThatWillRejoin(t *testing.T) {
 	c := startServers(t, 3) // Check ignores the uptime of a master that reports no version
 	const delay = 2 * long
 
-	health, err := c.connect(redlock.WithRejoinDelay(delay)).Check(bounded(t))
+	client := c.connect(redlock.WithRejoinDelay(delay)) // requires that Connect succeeds
+
+	health, err := client.Check(bounded(t))
 	requireFinding(t, err, redlock.ErrNoQuorum, redlock.FindingRejoining)
 	var rejoin *redlock.RejoinError
 	require.ErrorAs(t, err, &rejoin, "health: %+v", health)
@@ -223,6 +230,7 @@ func TestCheckFindsMastersThatRefuseWrites(t *testing.T) {
 		t.Run(string(test.want), func(t *testing.T) {
 			c := c.forTest(t)
 			defer c.run(test.end)
+			// One more master refuses writes in each iteration.
 			for refusing := range c.masters {
 				c.run(test.begin, refusing)
 
@@ -322,6 +330,7 @@ func TestConnectSucceedsWithoutAMasterThatCannotVote(t *testing.T) {
 			client, err := connect(t, append(c.urls("")[:2], test.url), trace)
 			require.NoError(t, err)
 
+			// Masters 0 and 1 are a quorum, so locks work. The trace and Check report the third master.
 			acquireExtendRelease(t, client, "lock")
 			require.Len(t, reports, 1)
 			assertFindingCode(t, <-reports, test.code)
@@ -337,6 +346,7 @@ func TestConnectSucceedsWithoutAMasterThatCannotVote(t *testing.T) {
 		})
 	}
 
+	// Master 3 could have set a key, but not deleted it. Without a counter, it has granted no lock.
 	assert.Zero(t, c.counters("lock")[3], "the counter of the master that lacks a permission")
 }
 
@@ -385,7 +395,8 @@ func TestConnectRefusesSeveralServersBehindOneAddress(t *testing.T) {
 	_, err = newClient(t, clientsOf(t, addr)).Check(bounded(t))
 	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
 
-	c.run(becomeReplica, 3) // as after a failover
+	// A master and a replica behind one address, as after a failover, do not count as several servers.
+	c.run(becomeReplica, 3)
 	health, _ := newClient(t, clientsOf(t, addr)).Check(bounded(t))
 	assert.NotContains(t, findingCodes(health.Masters[0].Findings), redlock.FindingSeveralServers)
 }
@@ -421,26 +432,42 @@ func TestCheckWaitsTwoMasterTimeoutsForAnAnswer(t *testing.T) {
 	plain := redis.Options{
 		Addr: parsed.Addr, ReadTimeout: long, MaintNotificationsConfig: parsed.MaintNotificationsConfig,
 	}
-	for _, o := range []redis.Options{*parsed, plain} {
-		o.Dialer = func(context.Context, string, string) (net.Conn, error) {
-			conn, silent := net.Pipe()
-			go io.Copy(io.Discard, silent)
-			return conn, nil
-		}
-		optionsByWait := map[time.Duration][]redlock.Option{
-			200 * time.Millisecond: {redlock.WithMasterTimeout(100 * time.Millisecond)},
-			20 * time.Second:       {redlock.WithMasterTimeout(10 * time.Second)},
-			2 * time.Second:        nil,
-		}
-		for want, opts := range optionsByWait {
-			runStartAndCheck(t, o, opts, func(t *testing.T, took time.Duration, err error) {
-				requireFinding(t, err, redlock.ErrNoQuorum, redlock.FindingNoAnswer)
-				assert.Equal(t, want, took, "the wait")
+	dialSilentServer := func(context.Context, string, string) (net.Conn, error) {
+		conn, silent := net.Pipe()
+		go io.Copy(io.Discard, silent)
+		return conn, nil
+	}
+	parsed.Dialer, plain.Dialer = dialSilentServer, dialSilentServer
+	redisOptions := map[string]redis.Options{"ParseURL": *parsed, "plain go-redis": plain}
+
+	tests := map[string]struct {
+		opts     []redlock.Option
+		wantWait time.Duration
+	}{
+		"short timeout": {
+			opts:     []redlock.Option{redlock.WithMasterTimeout(100 * time.Millisecond)},
+			wantWait: 200 * time.Millisecond,
+		},
+		"long timeout": {
+			opts:     []redlock.Option{redlock.WithMasterTimeout(10 * time.Second)},
+			wantWait: 20 * time.Second,
+		},
+		"the check's own default": {wantWait: 2 * time.Second},
+	}
+	for source, o := range redisOptions {
+		for name, test := range tests {
+			t.Run(source+"/"+name, func(t *testing.T) {
+				runStartAndCheck(t, o, test.opts, func(t *testing.T, took time.Duration, err error) {
+					requireFinding(t, err, redlock.ErrNoQuorum, redlock.FindingNoAnswer)
+					assert.Equal(t, test.wantWait, took, "the wait")
+				})
 			})
 		}
 	}
 }
 
+// In each case, the name lookup fits in the dial timeout, which is 1 s by default, and each round trip
+// fits in the master timeout.
 func TestCheckWaitsForAConnectionAsLongAsTheUserAllows(t *testing.T) {
 	url := startMasters(t, 1).urls("")[0]
 	tests := map[string]struct {
@@ -462,7 +489,7 @@ func TestCheckWaitsForAConnectionAsLongAsTheUserAllows(t *testing.T) {
 			opts:   []redlock.Option{redlock.WithMasterTimeout(100 * time.Millisecond)},
 		},
 		"slow handshake": {
-			parameters: "/3",
+			parameters: "/3", // selecting a database adds a round trip
 			trip:       9 * time.Second,
 			opts:       []redlock.Option{redlock.WithMasterTimeout(10 * time.Second)},
 		},
@@ -488,18 +515,25 @@ func TestCheckWaitsForAConnectionAsLongAsTheUserAllows(t *testing.T) {
 
 func TestConnectDialsForAsLongAsTheMasterTimeout(t *testing.T) {
 	url := startMasters(t, 1).urls("")[0]
-	tests := map[string]time.Duration{
-		"":                 long / 2, // the master timeout that connect sets
-		"?dial_timeout=1m": time.Minute,
+	tests := map[string]struct {
+		parameters string
+		want       time.Duration
+	}{
+		"by default":                    {want: long / 2}, // the master timeout that connect sets
+		"unless the URL sets a timeout": {parameters: "?dial_timeout=1m", want: time.Minute},
 	}
-	for parameters, want := range tests {
-		client, err := connect(t, []string{url + parameters})
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			client, err := connect(t, []string{url + test.parameters})
 
-		require.NoError(t, err)
-		assert.Equal(t, want, client.DialTimeout(), "URL parameters %q", parameters)
+			require.NoError(t, err)
+			assert.Equal(t, test.want, client.DialTimeout())
+		})
 	}
 }
 
+// Another application's data blocks four locks. Three of the keys never expire, so the check fails.
+// The fourth expires by itself, so the check only reports it.
 func TestCheckLocksFindsABadKeyOfAnyName(t *testing.T) {
 	c := startCluster(t, embedded.Kind, 1, masters.NoPersistence)
 	client := c.client()

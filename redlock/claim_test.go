@@ -22,6 +22,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// These tests cover how a client maintains a lock's keys in the background. It retries a release that
+// a master has missed, repairs a master by setting the holder's key where it is missing, and rolls a
+// failed attempt back by deleting its keys. By default, the TTL is 10 s and the master timeout 500 ms.
+
 // A serverError is an error that a Redis server replies with.
 type serverError string
 
@@ -54,12 +58,15 @@ func TestReleaseAsksASilentMasterForOneLockAtATime(t *testing.T) {
 			mustRelease(t, mustAcquire(t, client, fmt.Sprint("lock ", i)))
 		}
 
+		// The master has missed one release per lock. If the client retried them all together, the next
+		// five requests would come at once.
 		began := m.clock.Now()
 		m.advanceUntil(t, "the silent master is asked again", 10*time.Millisecond, func() bool {
 			return m.releasesOn(silentMaster, anyLock) >= locks+5
 		})
 		assert.GreaterOrEqual(t, m.clock.Now().Since(began), 2*time.Second, "time for five retries, 500 ms apart")
 
+		// Once the master replies, the client sends the whole backlog.
 		m.setFault(nil)
 		before := m.releasesOn(silentMaster, anyLock)
 		m.advanceUntil(t, "all releases are retried", 10*time.Millisecond, func() bool {
@@ -83,10 +90,11 @@ func TestReleaseIsRetriedForABoundedNumberOfLocks(t *testing.T) {
 
 	m.setFault(nil)
 	before := len(m.requests(transport.OpRelease))
-	m.clock.Advance(defaultMasterTimeout)
-	m.awaitSleepers(t, 1)
+	m.clock.Advance(defaultMasterTimeout) // the first retry is due
+	m.awaitSleepers(t, 1)                 // the client has sent its backlog, and sleeps again
 
-	assert.Equal(t, releaseRetryLimit, len(m.requests(transport.OpRelease))-before, "retried releases")
+	retried := len(m.requests(transport.OpRelease)) - before
+	assert.Equal(t, releaseRetryLimit, retried, "retried releases")
 }
 
 // Releases may exceed the limit while the quorum is down. Once it has confirmed them, they must not
@@ -111,12 +119,13 @@ func TestReleaseRetriesAreBoundedOnceAQuorumHasConfirmed(t *testing.T) {
 		time.Sleep(10 * time.Second)
 
 		retried := map[string]bool{}
-		m.setFault(func(master int, r request) error {
+		recordRetriesAndFailNothing := func(master int, r request) error {
 			if master == 2 && r.Op == transport.OpRelease {
 				retried[r.Name] = true
 			}
 			return nil
-		})
+		}
+		m.setFault(recordRetriesAndFailNothing)
 		time.Sleep(10 * time.Second)
 		require.NoError(t, client.Close())
 
@@ -124,6 +133,8 @@ func TestReleaseRetriesAreBoundedOnceAQuorumHasConfirmed(t *testing.T) {
 	})
 }
 
+// One master refuses the lock "refused" with a permanent error, and never answers for the lock "lost".
+// The retries for "lost" show that the client has had time to retry "refused" too.
 func TestReleaseIsNotRetriedIfOnlyAnOperatorCanHelp(t *testing.T) {
 	const faultyMaster = 4
 	refusals := map[string]serverError{
@@ -210,7 +221,10 @@ func TestReleaseIsRetriedAfterARequestThatArrivesLate(t *testing.T) {
 			}
 			eventually(t, "the client waits to retry the release", func() bool { return m.clock.Waiters() > 0 })
 
-			m.deliver(m.requests(test.op)[0], test.delayedOn...)
+			// The request that seemed lost now sets the key. If the key is gone within half a TTL, it cannot
+			// have expired, so a retry has deleted it.
+			lateRequest := m.requests(test.op)[0]
+			m.deliver(lateRequest, test.delayedOn...)
 
 			m.advanceUntil(t, "the key is deleted", 10*time.Millisecond, func() bool { return m.held("lock") == 0 })
 			assert.LessOrEqual(t, m.clock.Now().Boot, redlock.DefaultTTL/2, "time until the key is deleted")
@@ -218,6 +232,8 @@ func TestReleaseIsRetriedAfterARequestThatArrivesLate(t *testing.T) {
 	}
 }
 
+// The lock is acquired, extended, repaired and released. An hour later, when no release is retried
+// anymore, the network delivers a duplicate of each of the first three requests.
 func TestLateRequestLeavesAKeyForAtMostOneTTL(t *testing.T) {
 	m, l := lockInMemory(t)
 	m.clock.Advance(time.Second)
@@ -323,7 +339,7 @@ func TestRepairIsRetriedWhereARivalHadTheKey(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.put("lock", "rival", 0, 1)
 	mustAcquire(t, m.client(t), "lock")
-	m.clock.Advance(time.Second)
+	m.clock.Advance(time.Second) // the rival's keys block the first repairs
 
 	m.deleteKey("lock", 0, 1)
 	m.clock.Advance(time.Second)
@@ -332,7 +348,8 @@ func TestRepairIsRetriedWhereARivalHadTheKey(t *testing.T) {
 }
 
 // The release finds an expired extension in a stalled master's queue. Dropping it completes the
-// extension's round, which then asks for a repair of master 0.
+// extension's round, which then asks for a repair of master 0. That must neither deadlock the release
+// nor bring the key back.
 func TestReleaseReturnsIfItCompletesAnExtensionRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
@@ -340,6 +357,8 @@ func TestReleaseReturnsIfItCompletesAnExtensionRound(t *testing.T) {
 		client := m.client(t)
 		l := mustAcquire(t, client, "lock", redlock.WithMasterTimeout(30*time.Millisecond))
 		m.deleteKey("lock", 0)
+
+		// The extension times out in master 4's queue, behind a request that is never answered.
 		m.delays[4] = clock.Forever
 		mustAcquire(t, client, "keeps the master busy")
 		m.clock.Advance(time.Millisecond)
@@ -377,9 +396,10 @@ func TestRollbackDeletesAKeyThatArrivesAfterARivalsRelease(t *testing.T) {
 			m.fault = onlyForOp(transport.OpAcquire, failOn(errRequestLost, 0, 1, 2))
 			_, err := m.client(t).TryAcquire(t.Context(), "lock")
 			require.ErrorIs(t, err, redlock.ErrNoQuorum)
-			// pass advances the clock by d. After each master timeout, it lets the client retry its
-			// rollback on the three silent masters.
-			pass := func(d time.Duration) {
+
+			// advanceWithRetries advances the clock by d. After each master timeout, it lets the client retry
+			// its rollback on the three silent masters.
+			advanceWithRetries := func(d time.Duration) {
 				end := m.clock.Now().Boot + d
 				for m.clock.Now().Boot < end {
 					m.clock.Advance(defaultMasterTimeout)
@@ -387,10 +407,11 @@ func TestRollbackDeletesAKeyThatArrivesAfterARivalsRelease(t *testing.T) {
 				}
 			}
 
-			pass(lateness)
-			m.deleteOnAll("lock")
-			m.deliver(m.requests(transport.OpAcquire)[0], 0, 1, 2)
-			pass(2 * time.Second)
+			advanceWithRetries(lateness)
+			m.deleteOnAll("lock") // the rival releases its lock
+			lateRequest := m.requests(transport.OpAcquire)[0]
+			m.deliver(lateRequest, 0, 1, 2)
+			advanceWithRetries(2 * time.Second) // too short for the late keys to expire
 
 			m.assertKeyCount(t, "lock", 0)
 		})
@@ -399,14 +420,14 @@ func TestRollbackDeletesAKeyThatArrivesAfterARivalsRelease(t *testing.T) {
 
 func TestLockThatIsNeverReleasedFreesItsMemory(t *testing.T) {
 	m, client := clientInMemory(t)
-	mustAcquire(t, client, "used").Context()
+	mustAcquire(t, client, "used").Context() // a lock whose context was used must leave no queue either
 	locks := map[string]weak.Pointer[redlock.Lock]{
 		"acquired": weak.Make(mustAcquire(t, client, "acquired")),
 		"tried":    weak.Make(mustTryAcquire(t, t.Context(), client, "tried")),
 		"extended": weak.Make(mustAcquire(t, client, "extended", redlock.WithAutoExtend(time.Minute))),
 	}
 
-	m.clock.Advance(2 * time.Minute)
+	m.clock.Advance(2 * time.Minute) // every lease expires, even the extended one
 	assertNoQueues(t, client)
 	clear(m.records) // the test's own pointers to the requests
 	runtime.GC()
@@ -416,6 +437,7 @@ func TestLockThatIsNeverReleasedFreesItsMemory(t *testing.T) {
 	}
 }
 
+// The context descends from that of "lock", so each call would wait for its own caller.
 func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
 	client := newMemoryMasters(5).client(t)
 	outer := mustAcquire(t, client, "lock")
@@ -440,6 +462,7 @@ func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
 	require.NoError(t, client.Do(ctx, "lock", doNothing))
 }
 
+// Acquire returns without the reply of master 4, which takes a millisecond. Every Close waits for it.
 func TestConcurrentCloseCallsReturnOnceRequestsFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)

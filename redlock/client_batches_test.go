@@ -15,6 +15,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// A client sends concurrent requests to a master in batches, with one script call each. If the round
+// trip is long, it sends the next batch before the last one is answered, so the batches overlap.
+
 // An overlapHook counts the calls that begin while two others are in flight.
 type overlapHook struct {
 	idleHook
@@ -60,9 +63,10 @@ func overlapBatches(t *testing.T, addrs []string, try func(client *redlock.Clien
 		assert.GreaterOrEqual(t, hook.overlaps.Load(), wantOverlaps, "overlapping batches")
 
 		require.NoError(t, client.Close())
-		time.Sleep(time.Minute)
-		// Each lane carries one batch at a time. It may lose the race for an idle connection, and
-		// open another.
+		time.Sleep(time.Minute) // virtual time, in which the lanes return their connections
+
+		// The client has up to eight lanes to a master, each of which carries one batch at a time. A lane
+		// may lose the race for an idle connection, and open a second one.
 		const lanes = 8
 		pool := clients[0].PoolStats()
 		assert.LessOrEqual(t, int(pool.TotalConns), 2*lanes, "connections in the pool")
@@ -81,6 +85,8 @@ func TestDoOverlapsBatchesToDistantMastersOnFewConnections(t *testing.T) {
 	c.awaitFree()
 }
 
+// The same server is listed twice, so an attempt could reach the quorum of two only by counting it
+// twice.
 func TestTryAcquireCountsOneVoteForAServerWhileBatchesOverlap(t *testing.T) {
 	addr := startMasters(t, 1).addrs()[0]
 

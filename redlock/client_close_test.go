@@ -35,6 +35,8 @@ func TestReleaseAfterCloseDeletesTheKeyAndReturnsItsConnection(t *testing.T) {
 	})
 }
 
+// Close must not hang, even though one caller is waiting for a lock, and three paused masters have not
+// answered the requests of another.
 func TestCloseReturnsWhileMastersAreStopped(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
@@ -122,14 +124,16 @@ func callOnce(client *redlock.Client, random *rand.Rand) {
 func TestCloseWaitsForCallsThatAcquire(t *testing.T) {
 	m, client := clientInMemory(t)
 	closed := make(chan error, 1)
-	closeMeanwhile := func(context.Context, string) func(redlock.Token, error) {
+	// TryAcquire calls this function as it begins, so the call is in progress while Close runs.
+	startCloseAndAssertItWaits := func(context.Context, string) func(redlock.Token, error) {
 		go func() { closed <- client.Close() }()
 		eventually(t, "Close waits or returns", func() bool { return m.clock.Waiters() > 0 || len(closed) > 0 })
 		assert.Empty(t, closed, "Close returned before TryAcquire")
 		return nil
 	}
+	trace := &redlock.Trace{Acquiring: startCloseAndAssertItWaits}
 
-	_, err := client.TryAcquire(bounded(t), "lock", redlock.WithTrace(&redlock.Trace{Acquiring: closeMeanwhile}))
+	_, err := client.TryAcquire(bounded(t), "lock", redlock.WithTrace(trace))
 
 	require.ErrorIs(t, err, redlock.ErrClosed)
 	require.NoError(t, <-closed)
@@ -139,11 +143,15 @@ func TestCloseWaitsForCallsThatAcquire(t *testing.T) {
 // Two rivals share three masters, so no client has a quorum. The call yields to rivals with smaller
 // values, and waits for rivals with larger values to yield. A value starts with 40 hex digits.
 func TestCloseInterruptsTheBackoffAfterASplitVote(t *testing.T) {
-	for name, digit := range map[string]string{"smaller rivals": "0", "larger rivals": "f"} {
+	tests := map[string]struct{ rivalValue string }{
+		"smaller rivals": {rivalValue: strings.Repeat("0", 40)},
+		"larger rivals":  {rivalValue: strings.Repeat("f", 40)},
+	}
+	for name, test := range tests {
 		t.Run(name, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
-			m.put("lock", strings.Repeat(digit, 40)+" rival-1", 0, 1)
-			m.put("lock", strings.Repeat(digit, 40)+" rival-2", 2)
+			m.put("lock", test.rivalValue+" rival-1", 0, 1)
+			m.put("lock", test.rivalValue+" rival-2", 2)
 
 			call := acquireAsync(t.Context(), client.TryAcquire, "lock")
 
@@ -153,6 +161,8 @@ func TestCloseInterruptsTheBackoffAfterASplitVote(t *testing.T) {
 	}
 }
 
+// TryAcquire places a minimum hold by extending the keys after the grant. Three of the five masters
+// refuse that extension, so the call backs off before it tries again.
 func TestCloseInterruptsTheBackoffBetweenHoldRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t)
@@ -179,7 +189,9 @@ func requireInterruptedByClose(t *testing.T, client *redlock.Client, call <-chan
 	require.ErrorIs(t, (<-call).err, redlock.ErrClosed)
 }
 
-// A repaired key would block that master for other clients until the lease expires.
+// The last of five masters misses the acquisition, so the client plans to set its key there 500 ms
+// later. After Close, such a repair would only block that master for other clients until the lease
+// expires.
 func TestCloseCancelsAScheduledRepair(t *testing.T) {
 	m, client := clientInMemory(t)
 	m.fault = onlyForOp(transport.OpAcquire, failOn(errRequestLost, 4))

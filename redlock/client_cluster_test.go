@@ -22,6 +22,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// This file defines cluster, the fixture for tests on real masters. The tests at its end are about
+// Redis Cluster, where several shards together act as one master.
+
 // becomeReplica makes a master the replica of a port on which no server can listen.
 const becomeReplica = "REPLICAOF 127.0.0.1 0"
 
@@ -251,7 +254,7 @@ func (c *cluster) held(key string) int {
 func (c *cluster) counters(name string) (counters []redlock.Token) {
 	c.t.Helper()
 	for _, text := range c.get(transport.CounterKey(name)) {
-		n, err := strconv.ParseInt("0"+text, 10, 64)
+		n, err := strconv.ParseInt("0"+text, 10, 64) // a missing key becomes 0
 		require.NoError(c.t, err)
 		counters = append(counters, n)
 	}
@@ -379,22 +382,29 @@ func TestLockFollowsTheFailoverOfASilentShard(t *testing.T) {
 
 	c.pause(0)
 	defer c.resume(0)
-	first.Store(1)
+	first.Store(1) // master 1 takes over the first shard
 
 	mustAcquire(t, client, onFirstShard+"after")
 }
 
 // Each shard fails in turn, because only one of them has the key that Start uses for its check.
 func TestNewClientStartsWhileAShardIsDown(t *testing.T) {
-	for down, onHealthyShard := range []string{0: onSecondShard, 1: onFirstShard} {
-		t.Run(fmt.Sprintf("shard %d is down", down), func(t *testing.T) {
+	tests := map[string]struct {
+		down        int
+		healthyLock string
+	}{
+		"first shard is down":  {down: 0, healthyLock: onSecondShard},
+		"second shard is down": {down: 1, healthyLock: onFirstShard},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			c := startMasters(t, 2)
-			c.kill(down)
+			c.kill(test.down)
 			client := newClient(t, c.twoShards(c.masters[0].Addr))
 
 			require.NoError(t, client.Start(bounded(t)))
 
-			acquireExtendRelease(t, client, onHealthyShard)
+			acquireExtendRelease(t, client, test.healthyLock)
 		})
 	}
 }

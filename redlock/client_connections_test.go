@@ -105,18 +105,24 @@ func TestClientLeavesADemotedMaster(t *testing.T) {
 		subscribed := func(i int) bool { return len(c.direct[i].PubSubChannels(bounded(t), "quorumlock:*").Val()) > 0 }
 		o, move := movingAddress(c)
 		client := newClient(t, list(open(o)))
+
+		// A caller that waits for a held lock makes the client subscribe to releases.
 		c.set("held", "rival")
 		acquireAsync(bounded(t), client.Acquire, "held")
 		eventually(t, "the client subscribes", func() bool { return subscribed(0) })
 
+		// Master 0 becomes a replica of master 1. It refuses writes, so only master 1 can grant a lock.
 		move()
-		c.withoutSettling().run("REPLICAOF "+strings.Replace(c.addrs()[1], ":", " ", 1), 0)
+		hostAndPort := strings.Replace(c.addrs()[1], ":", " ", 1)
+		c.withoutSettling().run("REPLICAOF "+hostAndPort, 0)
 
 		mustAcquire(t, client, "lock")
 		eventually(t, "the subscription moves", func() bool { return subscribed(1) && !subscribed(0) })
 	})
 }
 
+// The client has only one master, so each call can succeed only if it resends the request whose reply
+// the proxy has lost.
 func TestClientSendsABatchAgainIfItsConnectionBreaks(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		proxies, _ := c.proxied()
@@ -153,6 +159,7 @@ func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
 		close(finishHandshake)
 		mustAcquire(t, client, "lock")
 
+		// The request would have created a token counter, which outlasts any rollback.
 		assert.Zero(t, c.counters("late")[0], "the acquisition was sent after its deadline")
 	})
 }

@@ -76,7 +76,10 @@ func TestClientFollowsTheFailoverOfAShard(t *testing.T) {
 			acquirer := newClient(t, list(shard.client(t)))
 			acquireExtendRelease(t, acquirer, "before")
 			held := mustAcquire(t, newClient(t, list(shard.client(t))), "held")
-			require.NoError(t, c.direct[1].Set(bounded(t), "held", c.get("held")[0], long).Err()) // as replication would
+
+			// Copy the holder's key to master 1, as replication would.
+			value := c.get("held")[0]
+			require.NoError(t, c.direct[1].Set(bounded(t), "held", value, long).Err())
 
 			fault(c)
 			shard.master.Store(1)
@@ -91,7 +94,9 @@ func TestClientFollowsTheFailoverOfAShard(t *testing.T) {
 func TestSubscribeFollowsTheFailoverOfAKilledShard(t *testing.T) {
 	shard := &slotMap{servers: startMasters(t, 2)}
 	var subscriptions atomic.Int32
-	transport.NewRedis(shard.client(t), 1).Subscribe(t.Context(), "channel", func(string) { subscriptions.Add(1) })
+	master := transport.NewRedis(shard.client(t), 1)
+	// Subscribe calls back whenever it has connected. Nothing is published, so there are no other calls.
+	master.Subscribe(t.Context(), "channel", func(string) { subscriptions.Add(1) })
 	eventually(t, "the client subscribes", func() bool { return subscriptions.Load() > 0 })
 
 	shard.servers.kill(0)
@@ -104,6 +109,8 @@ func TestTryAcquireLimitsSlotMapReloadsWhileAShardIsDown(t *testing.T) {
 	shard := &slotMap{servers: startMasters(t, 2)}
 	client := newClient(t, list(shard.client(t)))
 	acquireExtendRelease(t, client, "before")
+
+	// The shard's master fails, and no other server takes over yet.
 	shard.servers.kill(0)
 	shard.failed.Store(true)
 	attempt := func(name string) error {

@@ -39,6 +39,8 @@ func (h *blockingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
+// The hook blocks the first script call until the test ends. Acquire can succeed only if the client
+// gives up on that call and sends another to the same master.
 func TestHooksRunAndCannotBlockAMaster(t *testing.T) {
 	t.Parallel()
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
@@ -117,6 +119,7 @@ func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
 			mustRelease(t, l)
 		}
 
+		// Every key that is left has the prefix exactly once.
 		for _, key := range c.direct[0].Keys(bounded(t), "*").Val() {
 			assert.Regexp(t, `^shop:\{lock\}`, key)
 		}
@@ -133,6 +136,7 @@ func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
 	})
 }
 
+// The ACL allows only keys with the prefix, so the server refuses any key that bypasses the hook.
 func TestHooksMayPrefixTheKeysOfChecksRevocationsAndStrictMode(t *testing.T) {
 	testenv.RedisServer(t)
 	for _, strict := range []bool{false, true} {
@@ -152,6 +156,7 @@ func TestHooksMayPrefixTheKeysOfChecksRevocationsAndStrictMode(t *testing.T) {
 			_, err := client.Check(bounded(t))
 			require.NoError(t, err)
 
+			// The minimum hold keeps the key after the release, so that there is a holder to revoke.
 			mustRelease(t, mustAcquire(t, client, "lock", redlock.WithMinHold(time.Hour)))
 			status, err := client.Status(bounded(t), "lock")
 			require.NoError(t, err)
@@ -225,17 +230,21 @@ func TestCheckLocksUsesThePrefixOfAHookWithEachKindOfClient(t *testing.T) {
 			master.AddHook(newPrefixHook())
 			client := newClient(t, list(master))
 
+			// The ACL allows this lock only under its prefixed name.
 			health, err := client.CheckLocks(bounded(t), "{lock}")
 			require.NoError(t, err)
 			found := health.Masters[0].Findings
 			assert.NotContains(t, findingCodes(found), redlock.FindingUntriedRights, "findings: %v", found)
 
+			// The ACL denies this lock, and the error names the key as the server sees it.
 			_, err = client.CheckLocks(bounded(t), "{other}")
 			require.ErrorContains(t, err, `["shop:{other}"`)
 		})
 	}
 }
 
+// In strict mode, Check needs the marker key that Initialize has written, and which the hook has
+// prefixed.
 func TestCheckFindsTheMarkerBehindAHookWithEachKindOfClient(t *testing.T) {
 	for kind, open := range goredis.Kinds {
 		t.Run(kind, func(t *testing.T) {
@@ -253,6 +262,8 @@ func TestCheckFindsTheMarkerBehindAHookWithEachKindOfClient(t *testing.T) {
 	}
 }
 
+// Behind Sentinel, CheckLocks also checks the replicas' ACLs. If it left out the prefix there, it
+// would warn about replicas that allow exactly the right keys.
 func TestCheckLocksUsesThePrefixOfAHookOnReplicas(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	pool := masters.NewPool(masters.Process, t.TempDir())

@@ -75,6 +75,8 @@ func TestIdleClientFollowsAHostNameThereAndBack(t *testing.T) {
 	})
 }
 
+// The client's only master is its quorum. Even a busy client must follow the name to the second
+// server, where the key does not exist, so that the lock appears to have expired.
 func TestHolderLosesItsLockIfTheNamesOfAQuorumMove(t *testing.T) {
 	withMovableHostName(t, plainClient, func(t testing.TB, client *redlock.Client, pointTo func(int32)) {
 		l := mustAcquire(t, client, "lock")
@@ -102,6 +104,7 @@ func TestHolderKeepsItsLockWhileLookUpsFail(t *testing.T) {
 	})
 }
 
+// A wrapped go-redis client stays connected to the first server, so Check must warn about the move.
 func TestCheckReportsAMoveThatTheClientDoesNotFollow(t *testing.T) {
 	withMovableHostName(t, wrappedClient, func(t testing.TB, client *redlock.Client, pointTo func(int32)) {
 		pointTo(secondServer)

@@ -19,6 +19,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// In these tests, the application and the lock client share a connection pool to a host name. When the
+// name moves, pooled connections still lead to the former server, and locks must not use them. The
+// client tells servers apart by the run_id in INFO. A restart changes the run_id too, but must not be
+// mistaken for a move.
+
 // justLookedUp is a time after Start at which the client has just resolved its host name again, as
 // it does every 10 s.
 const justLookedUp = 10*time.Second + 100*time.Millisecond
@@ -105,8 +110,11 @@ func (m *namedMaster) pointToSecondServer() { m.target.Store(1) }
 // restart breaks all connections, and gives the server a new run_id. The server keeps its data.
 func (m *namedMaster) restart() {
 	m.restarts.Add(1)
-	m.resets.Add(1)
+	m.breakConnections()
 }
+
+// breakConnections makes every write to an existing connection fail.
+func (m *namedMaster) breakConnections() { m.resets.Add(1) }
 
 // fillPool uses eight connections at once, and leaves them idle in the application's pool.
 func (m *namedMaster) fillPool() {
@@ -116,7 +124,7 @@ func (m *namedMaster) fillPool() {
 			conn.Close()
 			continue
 		}
-		defer conn.Close()
+		defer conn.Close() // stays in use for now, so that the next iteration gets another connection
 		working++
 	}
 	time.Sleep(time.Millisecond) // until the pool has dialed its spare connections
@@ -192,6 +200,8 @@ func TestReleaseSucceedsAfterRestartsThatTheApplicationNoticesFirst(t *testing.T
 	})
 }
 
+// The client cannot dial to see where the name leads, so the release has to use a pooled connection
+// with the new run_id.
 func TestReleaseSucceedsAfterARestartWhileLookUpsFail(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
 		l := mustAcquire(t, m.startedClient(), t.Name())
@@ -205,6 +215,8 @@ func TestReleaseSucceedsAfterARestartWhileLookUpsFail(t *testing.T) {
 	})
 }
 
+// The client is never started, so it first sees the second server during Check. That server then
+// restarts while the client holds a lock on it.
 func TestReleaseSucceedsAfterARestartOfAServerThatOnlyCheckHasFollowed(t *testing.T) {
 	withEachPool(t, func(t testing.TB, m *namedMaster) {
 		client := m.client()
@@ -266,7 +278,7 @@ func TestAcquireSucceedsAfterAllConnectionsWereReset(t *testing.T) {
 		client := m.startedClient()
 		m.fillPool()
 
-		m.resets.Add(1)
+		m.breakConnections()
 
 		mustTryAcquire(t, t.Context(), client, t.Name())
 	})
