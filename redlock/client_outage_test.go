@@ -21,6 +21,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// Unless a test says otherwise, the TTL on real masters is two hours (the constant long), and the
+// master timeout is one hour. So a key that is gone must have been deleted, and a call that waits
+// for a silent master hangs.
+
 func TestClientUsesANewConnectionIfAServerHasClosedTheOldOne(t *testing.T) {
 	c := startMasters(t, 5)
 	var relays []*relay
@@ -53,6 +57,8 @@ func TestClientUsesANewConnectionIfAServerHasClosedTheOldOne(t *testing.T) {
 	c.awaitFree()
 }
 
+// Replicas refuse writes, so the release fails at first. The client retries it in the background,
+// which frees the lock once the servers are masters again.
 func TestReleaseReachesMastersThatWereReplicas(t *testing.T) {
 	t.Parallel()
 	c := startServers(t, 5)
@@ -81,6 +87,7 @@ func TestExtendAndReleaseNeedNoMemoryOnTheMasters(t *testing.T) {
 	mustRelease(t, l)
 	c.awaitFree()
 
+	// A new lock does need memory, which shows that the limit is in force.
 	mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 	c.awaitFree()
 }
@@ -97,6 +104,7 @@ func TestExtendAndReleaseKeepAKeyOfAnotherType(t *testing.T) {
 	requireOnlyError(t, l.Release(t.Context()), redlock.ErrNoQuorum)
 
 	for i := range m.masters {
+		// LPUSH returns the new length, which is 2 only if the first element has survived.
 		length, _, err := m.masters[i].Store("lock").Do(m.now(), "LPUSH", "lock", "more")
 		assert.NoError(t, err, "master %d", i)
 		assert.Equal(t, "2", length, "length of the list on master %d", i)
@@ -128,13 +136,15 @@ func TestClientFailsIfTheRedisClientsAreClosed(t *testing.T) {
 	}
 }
 
+// A release that is sent again after a lost reply finds no key, and its first copy might have
+// deleted that key. Here the lease had already expired, so Release must not report success.
 func TestReleaseReportsAnExpiredLeaseThoughItIsSentTwice(t *testing.T) {
 	c := startMasters(t, 1)
 	proxies, clients := c.proxied()
 	clientClock := clock.NewSkewed(clock.System())
 	l := mustAcquire(t, newClient(t, clients, redlock.WithClock(clientClock)), "lock")
-	clientClock.Step(long)
-	c.run("DEL lock")
+	clientClock.Step(long) // the lease expires on the client
+	c.run("DEL lock")      // and on the master
 	proxies[0].LoseReply()
 
 	requireOnlyError(t, l.Release(bounded(t)), redlock.ErrExpired)
@@ -166,44 +176,16 @@ func TestNoCallWaitsForAStoppedMaster(t *testing.T) {
 	c.awaitFree()
 }
 
+// Each fault lasts until the calls have returned, so a call that waited for a slow master would
+// hang.
 func TestNoCallWaitsForASlowMinority(t *testing.T) {
 	c := startServers(t, 5)
 	faults := map[string]func(c *cluster, clients []redis.UniversalClient) (end func()){
-		"a master is busy with a script": func(c *cluster, clients []redis.UniversalClient) func() {
-			c.run("CONFIG SET lua-time-limit 1", 4)
-			go clients[4].Eval(context.Background(), "while true do end", nil)
-			busy := func() bool { return redis.HasErrorPrefix(c.direct[4].Ping(bounded(c.t)).Err(), "BUSY") }
-			eventually(c.t, "the master is busy", busy)
-			return func() {
-				require.NoError(c.t, c.direct[4].ScriptKill(bounded(c.t)).Err())
-				eventually(c.t, "the script ends", func() bool { return !busy() })
-			}
-		},
-		"a master has paused its clients": func(c *cluster, _ []redis.UniversalClient) func() {
-			c.run("CLIENT PAUSE 100000000 WRITE", 0)
-			return func() { c.withoutSettling().run("CLIENT UNPAUSE", 0) }
-		},
-		"two masters accept no more connections": func(c *cluster, _ []redis.UniversalClient) func() {
-			c.run("CONFIG SET maxclients 1", 0, 1)
-			return func() { c.withoutSettling().run("CONFIG SET maxclients 100", 0, 1) }
-		},
-		"two connection pools are exhausted": func(c *cluster, clients []redis.UniversalClient) func() {
-			for _, i := range []int{0, 4} {
-				client := open(c.t, redis.Options{Addr: c.masters[i].Addr(), PoolSize: 1})
-				go client.BLPop(context.Background(), 0, "queue")
-				eventually(c.t, "the pool's only connection is in use", func() bool {
-					return client.PoolStats().TotalConns == 1 && client.PoolStats().IdleConns == 0
-				})
-				clients[i] = client
-			}
-			return func() { c.withoutSettling().run("RPUSH queue value", 0, 4) }
-		},
-		"a server accepts connections and is silent": func(c *cluster, clients []redis.UniversalClient) func() {
-			silent, err := net.Listen("tcp", "127.0.0.1:0") // its backlog accepts them
-			require.NoError(c.t, err)
-			clients[4] = clientsOf(c.t, silent.Addr().String())[0]
-			return func() { silent.Close() }
-		},
+		"a master is busy with a script":             runEndlessScript,
+		"a master has paused its clients":            pauseClientWrites,
+		"two masters accept no more connections":     refuseNewConnections,
+		"two connection pools are exhausted":         exhaustTwoPools,
+		"a server accepts connections and is silent": useSilentServer,
 	}
 	for name, begin := range faults {
 		t.Run(name, func(t *testing.T) {
@@ -217,6 +199,51 @@ func TestNoCallWaitsForASlowMinority(t *testing.T) {
 			c.awaitFree()
 		})
 	}
+}
+
+// runEndlessScript keeps the last master busy with a script.
+func runEndlessScript(c *cluster, clients []redis.UniversalClient) (end func()) {
+	c.run("CONFIG SET lua-time-limit 1", 4)
+	go clients[4].Eval(context.Background(), "while true do end", nil)
+	busy := func() bool { return redis.HasErrorPrefix(c.direct[4].Ping(bounded(c.t)).Err(), "BUSY") }
+	eventually(c.t, "the master is busy", busy)
+	return func() {
+		require.NoError(c.t, c.direct[4].ScriptKill(bounded(c.t)).Err())
+		eventually(c.t, "the script ends", func() bool { return !busy() })
+	}
+}
+
+// pauseClientWrites makes the first master hold back all writes.
+func pauseClientWrites(c *cluster, _ []redis.UniversalClient) (end func()) {
+	c.run("CLIENT PAUSE 100000000 WRITE", 0)
+	return func() { c.withoutSettling().run("CLIENT UNPAUSE", 0) }
+}
+
+// refuseNewConnections puts two masters at their connection limit.
+func refuseNewConnections(c *cluster, _ []redis.UniversalClient) (end func()) {
+	c.run("CONFIG SET maxclients 1", 0, 1)
+	return func() { c.withoutSettling().run("CONFIG SET maxclients 100", 0, 1) }
+}
+
+// exhaustTwoPools replaces two clients with ones whose only connection is blocked in BLPOP.
+func exhaustTwoPools(c *cluster, clients []redis.UniversalClient) (end func()) {
+	for _, i := range []int{0, 4} {
+		client := open(c.t, redis.Options{Addr: c.masters[i].Addr(), PoolSize: 1})
+		go client.BLPop(context.Background(), 0, "queue")
+		eventually(c.t, "the pool's only connection is in use", func() bool {
+			return client.PoolStats().TotalConns == 1 && client.PoolStats().IdleConns == 0
+		})
+		clients[i] = client
+	}
+	return func() { c.withoutSettling().run("RPUSH queue value", 0, 4) }
+}
+
+// useSilentServer replaces the last client with one whose server never replies.
+func useSilentServer(c *cluster, clients []redis.UniversalClient) (end func()) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // its backlog accepts them
+	require.NoError(c.t, err)
+	clients[4] = clientsOf(c.t, silent.Addr().String())[0]
+	return func() { silent.Close() }
 }
 
 // The go-redis timeouts outlast the test, so only the master timeout can make the calls return.
@@ -259,11 +286,12 @@ func askFirstMaster(t *testing.T, c *cluster, r transport.Request) transport.Rep
 }
 
 // Requests may arrive late, twice or out of order. A master must keep each key for the longest time
-// that any of them asked for.
+// that any of them asked for. A request has two times: a TTL for the lock key, and a retention for
+// the token counter, "{lock}:fence".
 func TestLateRequestNeverShortensATTL(t *testing.T) {
 	const forever = 0
 	c := startMasters(t, 1)
-	send := func(t *testing.T, op transport.Op, ttl, retention time.Duration) {
+	assertAccepted := func(t *testing.T, op transport.Op, ttl, retention time.Duration) {
 		t.Helper()
 		r := transport.Request{Op: op, Name: "lock", Value: "ours", TTL: ttl, Retention: retention}
 		if op != transport.OpAcquire {
@@ -285,19 +313,19 @@ func TestLateRequestNeverShortensATTL(t *testing.T) {
 			c.forTest(t).run("FLUSHALL")
 
 			// A late request with shorter times changes nothing.
-			send(t, transport.OpAcquire, long, 4*time.Hour)
-			send(t, late, long/2, 2*time.Hour)
+			assertAccepted(t, transport.OpAcquire, long, 4*time.Hour)
+			assertAccepted(t, late, long/2, 2*time.Hour)
 			assertTTL(t, "lock", long)
 			assertTTL(t, "{lock}:fence", 4*time.Hour)
 
 			// Longer times take effect.
-			send(t, transport.OpExtend, 2*long, 8*time.Hour)
+			assertAccepted(t, transport.OpExtend, 2*long, 8*time.Hour)
 			assertTTL(t, "lock", 2*long)
 			assertTTL(t, "{lock}:fence", 8*time.Hour)
 
 			// A counter that is kept forever never gets an expiry again.
-			send(t, transport.OpExtend, long, forever)
-			send(t, late, long, 2*time.Hour)
+			assertAccepted(t, transport.OpExtend, long, forever)
+			assertAccepted(t, late, long, 2*time.Hour)
 			assertTTL(t, "lock", 2*long)
 			assertTTL(t, "{lock}:fence", forever)
 		})
@@ -309,13 +337,16 @@ func TestLateRequestNeverShortensATTL(t *testing.T) {
 		c.set("lock", "ours")
 		c.setCounters("lock", 1)
 
-		send(t, transport.OpExtend, long, time.Hour)
+		assertAccepted(t, transport.OpExtend, long, time.Hour)
 
 		assertTTL(t, "lock", long)
 	})
 }
 
-func TestClientWorksWhileScriptsAreFlushed(t *testing.T) { lockWhileScriptsAreFlushed(t, 12) }
+func TestClientWorksWhileScriptsAreFlushed(t *testing.T) {
+	const rounds = 12
+	lockWhileScriptsAreFlushed(t, rounds)
+}
 
 // lockWhileScriptsAreFlushed lets 16 callers use a lock each while every master's script cache is
 // flushed continuously. A third of the acquisitions are canceled.
@@ -345,7 +376,7 @@ func lockWhileScriptsAreFlushed(t *testing.T, rounds int) {
 				l, err := client.Acquire(ctx, fmt.Sprint("lock ", caller))
 				switch {
 				case err == nil:
-					section.enter(t, l)
+					section.enter(t, l) // checks that the token has increased
 					assert.NoError(t, l.Extend(context.Background()))
 					assert.NoError(t, l.Release(context.Background()))
 				case canceled:
@@ -426,7 +457,7 @@ func TestAcquireIsRefusedIfTheCounterIsInvalid(t *testing.T) {
 
 	values := []string{
 		"a list", "a hash", "many", "", "-1", "1.5", "1e300", "inf", "nan", "12 monkeys", "\x00\xff",
-		"1000000 monkeys!", // has the length of the next counter, and sorts before it
+		"1000000 monkeys!", // has 16 characters, like a real token, and sorts before one
 
 		// These numbers are too large to increment.
 		fmt.Sprint(largestToken), "9007199254740992", "18446744073709551616",

@@ -18,6 +18,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// The script is assembled from several Lua files, so the line number in a Redis error means nothing
+// to a reader. Each case makes one line fail, and expects the error to name its place in the file.
 func TestScriptErrorNamesItsFileAndLine(t *testing.T) {
 	masterstest.Need(t, masters.Process)
 	addr := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0].Addr()
@@ -47,6 +49,7 @@ func TestScriptErrorNamesItsFileAndLine(t *testing.T) {
 			}
 			queues := transport.NewMasters([]transport.Master{transport.NewRedis(client, 1)}, clock.System())
 			defer queues.Close()
+			// This request serves only to run the script.
 			leave := transport.Request{Op: transport.OpLeave, Name: "lock", Timeout: time.Minute}
 
 			err = queues.Ask(t.Context(), 0, leave).Err

@@ -16,6 +16,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// In these tests, the only master is a Redis Cluster with two shards, one of which has failed. The
+// lock names onFirstShard and onSecondShard are hash tags that belong to those shards.
+
 // A degradedMap is a hook that answers CLUSTER SHARDS with two shards, one of which has failed.
 type degradedMap struct {
 	idleHook
@@ -106,6 +109,7 @@ func TestAcquireReachesTheHealthyShardOfAPrefixedKey(t *testing.T) {
 			master.AddHook(hook)
 			client := newClient(t, list(master))
 			if rejectsFirst {
+				// The first call fails before the hook has renamed its keys.
 				hook.rejects.Store(true)
 				mustFailToAcquire(t, client, onFirstShard+"rejected", redlock.ErrNoQuorum)
 				eventually(t, "the client is idle", client.Settled)
@@ -117,6 +121,8 @@ func TestAcquireReachesTheHealthyShardOfAPrefixedKey(t *testing.T) {
 	}
 }
 
+// The hook swaps the two hash tags. So the name onSecondShard leads to the failed first shard, and
+// onFirstShard to the healthy one. A failure of the former must not affect the latter.
 func TestAcquireReachesAHealthyShardIfAHookRewritesHashTags(t *testing.T) {
 	swap := strings.NewReplacer(onFirstShard, onSecondShard, onSecondShard, onFirstShard)
 	master := degradedCluster(t, firstShard)
@@ -132,13 +138,20 @@ func TestAcquireReachesAHealthyShardIfAHookRewritesHashTags(t *testing.T) {
 
 // Each shard fails in turn, because only one of them has the key that Start uses for its check.
 func TestStartSucceedsWhileTheSlotMapMarksAShardAsFailed(t *testing.T) {
-	for failed, onHealthyShard := range []string{firstShard: onSecondShard, secondShard: onFirstShard} {
-		t.Run(fmt.Sprintf("shard %d has failed", failed), func(t *testing.T) {
-			client := newClient(t, list(degradedCluster(t, failed)))
+	tests := map[string]struct {
+		failedShard int
+		healthyLock string
+	}{
+		"the first shard has failed":  {failedShard: firstShard, healthyLock: onSecondShard},
+		"the second shard has failed": {failedShard: secondShard, healthyLock: onFirstShard},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			client := newClient(t, list(degradedCluster(t, test.failedShard)))
 
 			require.NoError(t, client.Start(bounded(t)))
 
-			acquireExtendRelease(t, client, onHealthyShard)
+			acquireExtendRelease(t, client, test.healthyLock)
 		})
 	}
 }

@@ -16,11 +16,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// Besides its cause, an error from Do may have an outcome, which tells the caller what became of its
+// function: ErrNotRun if it was never called, or ErrFinishedLate if it succeeded after the lock was
+// lost.
+
 // loseLockWith maps each error for a lost lock to a function that causes it.
 var loseLockWith = map[error]func(m *memoryMasters, l *redlock.Lock){
 	redlock.ErrExpired: func(m *memoryMasters, l *redlock.Lock) { m.clock.Advance(l.Remaining()) },
 	redlock.ErrLost: func(m *memoryMasters, l *redlock.Lock) {
-		m.clock.Advance(time.Second)
+		m.clock.Advance(time.Second) // Extend sends nothing while the lease is still full
 		m.put(l.Name(), "rival", 0, 1, 2)
 		l.Extend(context.Background())
 	},
@@ -76,30 +80,30 @@ func TestDoReleasesTheLockIfTheFunctionDoesNotReturn(t *testing.T) {
 
 func TestDoReturnsAnErrorIfTheLockWasLost(t *testing.T) {
 	releases := map[string][]redlock.Option{"foreground": nil, "background": {redlock.WithBackgroundRelease()}}
-	results := []struct{ returned, wantOutcome error }{
-		{returned: nil, wantOutcome: redlock.ErrFinishedLate},
-		{returned: errCaller, wantOutcome: nil},
+	tests := map[string]struct{ loss, returned, wantOutcome error }{
+		"expired, and the function succeeds": {loss: redlock.ErrExpired, wantOutcome: redlock.ErrFinishedLate},
+		"lost, and the function succeeds":    {loss: redlock.ErrLost, wantOutcome: redlock.ErrFinishedLate},
+		"expired, and the function fails":    {loss: redlock.ErrExpired, returned: errCaller},
+		"lost, and the function fails":       {loss: redlock.ErrLost, returned: errCaller},
 	}
-	for want, lose := range loseLockWith {
-		for _, work := range results {
-			for release, opts := range releases {
-				t.Run(fmt.Sprintf("%v/function returns %v/%s release", want, work.returned, release), func(t *testing.T) {
-					m, client := clientInMemory(t, opts...)
+	for name, test := range tests {
+		for release, opts := range releases {
+			t.Run(fmt.Sprintf("%s/%s release", name, release), func(t *testing.T) {
+				m, client := clientInMemory(t, opts...)
 
-					err := client.Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error {
-						lose(m, l)
-						<-ctx.Done()
-						require.ErrorIs(t, context.Cause(ctx), want)
-						return work.returned
-					})
-
-					require.ErrorIs(t, err, want)
-					if work.returned != nil {
-						require.ErrorIs(t, err, work.returned)
-					}
-					assertOutcome(t, err, work.wantOutcome)
+				err := client.Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error {
+					loseLockWith[test.loss](m, l)
+					<-ctx.Done()
+					require.ErrorIs(t, context.Cause(ctx), test.loss)
+					return test.returned
 				})
-			}
+
+				require.ErrorIs(t, err, test.loss)
+				if test.returned != nil {
+					require.ErrorIs(t, err, test.returned)
+				}
+				assertOutcome(t, err, test.wantOutcome)
+			})
 		}
 	}
 }
@@ -138,7 +142,7 @@ func TestDoRunsNothingWithoutTheLock(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.put("lock", "rival", 0, 1, 2)
 	ctx, cancel := context.WithCancel(t.Context())
-	m.before = func(request) { cancel() }
+	m.before = func(request) { cancel() } // the caller gives up during its first attempt
 
 	err := m.client(t).Do(ctx, "lock", failIfCalled(t))
 
@@ -176,7 +180,7 @@ func TestDoReturnsBeforeABackgroundReleaseIsConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
 		client := m.client(t, redlock.WithBackgroundRelease())
-		m.delays = make([]time.Duration, 5)
+		m.delays = make([]time.Duration, 5) // no delays yet, so that the lock is granted
 
 		err := client.Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
 			for i := range m.delays {
@@ -190,21 +194,24 @@ func TestDoReturnsBeforeABackgroundReleaseIsConfirmed(t *testing.T) {
 	})
 }
 
-// The next request follows the background release on the same connections.
+// The next request follows the background release on the same connections, so it cannot overtake
+// that release. No attempt may therefore be refused, however the previous function ended.
 func TestDoIsGrantedAtOnceAfterABackgroundRelease(t *testing.T) {
 	c := startMasters(t, 5)
-	trace := &redlock.Trace{Refused: func(_ string, err error) { assert.Fail(t, "an attempt was refused", "%v", err) }}
-	client := newClient(t, c.warm(c.clients()), redlock.WithBackgroundRelease(), redlock.WithTrace(trace))
+	failOnRefusal := redlock.WithTrace(&redlock.Trace{
+		Refused: func(_ string, err error) { assert.Fail(t, "an attempt was refused", "%v", err) },
+	})
+	client := newClient(t, c.warm(c.clients()), redlock.WithBackgroundRelease(), failOnRefusal)
 	var section criticalSection
 	do := func(work func(context.Context, *redlock.Lock) error) error {
 		return client.Do(bounded(t), "lock", func(ctx context.Context, l *redlock.Lock) error {
-			section.enter(t, l)
+			section.enter(t, l) // checks that the token has increased
 			return work(ctx, l)
 		})
 	}
 
 	for range 100 {
-		require.NoError(t, do(func(context.Context, *redlock.Lock) error { return nil }))
+		require.NoError(t, do(doNothing))
 		require.NoError(t, do(func(ctx context.Context, l *redlock.Lock) error { return l.Extend(ctx) }))
 		require.NoError(t, do(func(ctx context.Context, l *redlock.Lock) error { return l.Release(ctx) }))
 		require.PanicsWithValue(t, errCaller, func() {
@@ -230,37 +237,51 @@ func assertOutcome(t *testing.T, err, want error) {
 }
 
 func TestDoReturnsErrNotRunIfItCannotAcquireTheLock(t *testing.T) {
-	failures := map[error]func(*memoryMasters, *redlock.Client, context.CancelFunc){
-		redlock.ErrHeld: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) {
-			m.put("lock", "rival", 0, 1, 2)
+	type fixture struct {
+		masters *memoryMasters
+		client  *redlock.Client
+		cancel  context.CancelFunc
+	}
+	tests := map[string]struct {
+		prepare func(f fixture)
+		want    error
+	}{
+		"a rival has the lock": {
+			prepare: func(f fixture) { f.masters.put("lock", "rival", 0, 1, 2) },
+			want:    redlock.ErrHeld,
 		},
-		redlock.ErrNoQuorum: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) {
-			m.fault = failOn(errRequestLost, 0, 1, 2)
+		"a majority is unreachable": {
+			prepare: func(f fixture) { f.masters.fault = failOn(errRequestLost, 0, 1, 2) },
+			want:    redlock.ErrNoQuorum,
 		},
-		redlock.ErrClosed: func(_ *memoryMasters, c *redlock.Client, _ context.CancelFunc) { c.Close() },
-		context.Canceled:  func(_ *memoryMasters, _ *redlock.Client, cancel context.CancelFunc) { cancel() },
-		redlock.ErrExpired: func(m *memoryMasters, _ *redlock.Client, _ context.CancelFunc) {
-			// The drift factor leaves a lease of only 98 ms.
-			m.before = func(request) { m.clock.Advance(100 * time.Millisecond) }
+		"the client is closed":    {prepare: func(f fixture) { f.client.Close() }, want: redlock.ErrClosed},
+		"the context is canceled": {prepare: func(f fixture) { f.cancel() }, want: context.Canceled},
+		"the attempt outlasts the lease": {
+			prepare: func(f fixture) {
+				// The drift factor below leaves a lease of only 98 ms.
+				f.masters.before = func(request) { f.masters.clock.Advance(100 * time.Millisecond) }
+			},
+			want: redlock.ErrExpired,
 		},
 	}
-	for reason, prepare := range failures {
-		t.Run(reason.Error(), func(t *testing.T) {
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			m := newMemoryMasters(5)
 			client := m.client(t, redlock.WithMaxWait(0), redlock.WithDriftFactor(0.99))
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			prepare(m, client, cancel)
+			test.prepare(fixture{masters: m, client: client, cancel: cancel})
 
 			err := client.Do(ctx, "lock", failIfCalled(t))
 
-			require.ErrorIs(t, err, reason)
+			require.ErrorIs(t, err, test.want)
 			assertOutcome(t, err, redlock.ErrNotRun)
 		})
 	}
 }
 
-// The outer function may have done part of its work, whatever happened to the inner one.
+// An outer call may get the error of an inner Do. It must keep that error's cause but report its own
+// outcome, because its function may have done part of its work, whatever happened to the inner one.
 func TestDoDoesNotInheritTheOutcomeOfAnotherCall(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t, redlock.WithMaxWait(0))
@@ -279,8 +300,9 @@ func TestDoDoesNotInheritTheOutcomeOfAnotherCall(t *testing.T) {
 		"finished late": {inner: finishedLate, reason: redlock.ErrExpired},
 	}
 	type runFunc = func(context.Context, string, func(context.Context, *redlock.Lock) error, ...redlock.Option) error
+	methods := map[string]runFunc{"Do": client.Do, "Lead": client.Lead}
 	for name, test := range tests {
-		for method, call := range map[string]runFunc{"Do": client.Do, "Lead": client.Lead} {
+		for method, call := range methods {
 			t.Run(method+"/"+name+"/as the function's error", func(t *testing.T) {
 				err := call(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
 					return errors.Join(errCaller, test.inner)
@@ -302,7 +324,7 @@ func TestDoDoesNotInheritTheOutcomeOfAnotherCall(t *testing.T) {
 
 				require.ErrorIs(t, err, context.Canceled)
 				require.ErrorIs(t, err, test.reason)
-				assertOutcome(t, err, redlock.ErrNotRun)
+				assertOutcome(t, err, redlock.ErrNotRun) // the outer function has not run
 			})
 		}
 	}

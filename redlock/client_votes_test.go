@@ -15,12 +15,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// The second address moves to another server, but its pooled connection still leads to the first.
+// The client has two addresses, and needs two votes. The second address moves from server A to B,
+// but its pooled connection still leads to A. Both votes therefore come from A, and count as one.
 func TestAcquireCountsTheServerOfTheConnectionThatVoted(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		o, move := movingAddress(c)
 		moved := open(o)
-		require.NoError(t, transport.Unwrap(moved).Ping(bounded(t)).Err())
+		require.NoError(t, transport.Unwrap(moved).Ping(bounded(t)).Err()) // opens the connection to A
 
 		move()
 
@@ -69,6 +70,8 @@ func TestAcquireCountsOneVoteForAServerBehindTwoAddresses(t *testing.T) {
 	mustRelease(t, l)
 }
 
+// Without INFO, the client cannot tell the servers apart. The quorum of three shows that it still
+// counts each of them.
 func TestAcquireCountsServersThatDoNotReportTheirIdentity(t *testing.T) {
 	c := startServers(t, 3)
 	c.run("ACL SETUSER default -info")
@@ -89,25 +92,35 @@ func TestAcquireSeldomAsksForTheIdentityOfAMaster(t *testing.T) {
 		fmt.Sscanf(stats, "calls=%d", &n)
 		return n
 	}
-	before, start := infoCalls()+1, time.Now() // infoCalls itself sends INFO
+	before := infoCalls() + 1 // infoCalls itself sends INFO
+	start := time.Now()
 
 	for range 200 {
 		mustRelease(t, mustAcquire(t, client, "lock"))
 	}
 
-	const initially, perSecond = 9, 4
+	const initially = 9     // an allowance for starting up and for the first second
+	const perSecond = 2 * 2 // two commands, twice a second
 	calls := max(wire.count("info"), infoCalls()-before)
+	limit := initially + perSecond*int(time.Since(start).Seconds())
 	assert.Positive(t, calls)
-	assert.LessOrEqual(t, calls, initially+perSecond*int(time.Since(start).Seconds()), "INFO calls for 200 locks")
+	assert.LessOrEqual(t, calls, limit, "INFO calls for 200 locks")
 }
 
+// Server 0 is a replica that accepts writes, and it is the client's only master.
 func TestAcquireIgnoresAWritableReplicasVote(t *testing.T) {
 	c := startServers(t, 2)
 	c.run("CONFIG SET replica-read-only no", 0)
 	c.run("REPLICAOF "+strings.Replace(c.masters[1].Addr(), ":", " ", 1), 0)
 
-	for _, clients := range [][]redis.UniversalClient{c.clients(), resending(c.clients())} {
-		mustFailToAcquire(t, newClient(t, clients[:1]), "lock", redlock.ErrNoQuorum)
+	tests := map[string]redis.UniversalClient{
+		"redis.Client":    c.clients()[0],
+		"an unknown type": resendingClient{c.clients()[0]},
+	}
+	for name, replica := range tests {
+		t.Run(name, func(t *testing.T) {
+			mustFailToAcquire(t, newClient(t, list(replica)), "lock", redlock.ErrNoQuorum)
+		})
 	}
 }
 

@@ -62,13 +62,15 @@ func tlsRequiringServerName(t *testing.T) *tls.Config {
 	}}
 }
 
+// If one host name leads to several servers, two clients could each get its vote from a different
+// one.
 func TestConnectRefusesANameWithTheAddressesOfSeveralMasters(t *testing.T) {
 	c := startServers(t, 2)
 	a, b := c.addrs()[0], c.addrs()[1]
 	records := []record{
 		{ip: "127.0.0.2", master: a},
 		{ip: "127.0.0.3", master: a},
-		{ip: "127.0.0.4"},
+		{ip: "127.0.0.4"}, // nothing listens here
 		{ip: "127.0.0.5", master: a},
 		{ip: "127.0.0.6", master: b}, // only the last address reveals the second server
 	}
@@ -78,6 +80,7 @@ func TestConnectRefusesANameWithTheAddressesOfSeveralMasters(t *testing.T) {
 	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
 	require.ErrorContains(t, err, "127.0.0.6")
 
+	// Check finds the same problem if the caller has created the go-redis client.
 	encrypted := serveName(t, tlsRequiringServerName(t), records...)
 	tests := map[string]redis.Options{
 		"go-redis":                 {Addr: plain, Network: "tcp4"},
@@ -116,6 +119,8 @@ func TestConnectAcceptsANameWhoseAddressesLeadToOneMaster(t *testing.T) {
 	}
 }
 
+// The relay shows its untrusted certificate only to a client that sends the host name. So both the
+// certificate error and the success prove that the name was sent.
 func TestConnectUsesTLSForAHostName(t *testing.T) {
 	master := startMasters(t, 1).addrs()[0]
 	url := "rediss://" + serveName(t, tlsRequiringServerName(t), record{ip: "127.0.0.1", master: master})
@@ -139,22 +144,27 @@ func TestCheckWarnsIfItCannotAskEachAddressOfAName(t *testing.T) {
 		return new(net.Dialer).DialContext(ctx, network, addr)
 	}
 
-	// The check can neither dial an IP address, nor resolve a name that only the dialer knows.
-	addrsByCause := map[string]string{
-		"127.0.0.3":                addr,
-		"known-to-the-dialer.test": "known-to-the-dialer.test:" + port,
+	tests := map[string]struct{ addr, wantInWarning string }{
+		"the dialer refuses IP addresses": {addr: addr, wantInWarning: "127.0.0.3"},
+		"only the dialer can resolve the name": {
+			addr:          "known-to-the-dialer.test:" + port,
+			wantInWarning: "known-to-the-dialer.test",
+		},
 	}
-	for cause, addr := range addrsByCause {
-		t.Run(cause, func(t *testing.T) {
-			health, err := newClient(t, list(open(t, redis.Options{Addr: addr, Dialer: byNameOnly}))).Check(bounded(t))
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			client := newClient(t, list(open(t, redis.Options{Addr: test.addr, Dialer: byNameOnly})))
+
+			health, err := client.Check(bounded(t))
 
 			require.NoError(t, err)
 			assertHasFinding(t, health.Masters[0], redlock.FindingUntriedAddress)
-			assert.Contains(t, fmt.Sprint(health.Masters[0].Warnings), cause)
+			assert.Contains(t, fmt.Sprint(health.Masters[0].Warnings), test.wantInWarning)
 		})
 	}
 }
 
+// Check opens connections outside the pool, to see whether an address leads to several servers.
 func TestCheckWarnsIfItsOwnConnectionsCannotLogIn(t *testing.T) {
 	o := redis.Options{
 		Addr:       startServers(t, 1).addrs()[0],
@@ -170,6 +180,8 @@ func TestCheckWarnsIfItsOwnConnectionsCannotLogIn(t *testing.T) {
 	assertHasFinding(t, health.Masters[0], redlock.FindingUntriedAddress)
 }
 
+// The default user needs a password, so the connections that look for a second server succeed only
+// if they authenticate as "locks".
 func TestConnectFindsSeveralServersAsAUserWithoutAPassword(t *testing.T) {
 	c := startServers(t, 2)
 	c.run("ACL SETUSER locks on nopass ~* &* +@all")

@@ -11,6 +11,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// In a Sentinel URL, the credentials before the @ are the Sentinels', and those in the parameters
+// are the master's. Both URLs describe the same group, so they must yield the same name.
 func TestParseURLGivesASentinelGroupOneNameAndItsMastersCredentials(t *testing.T) {
 	urls := map[string]string{
 		"separate Sentinel credentials": "redis://watcher:other@a:1/2?master_name=main&addr=b:1" +
@@ -32,7 +34,7 @@ func TestParseURLGivesASentinelGroupOneNameAndItsMastersCredentials(t *testing.T
 }
 
 func TestParseURLRefusesAWrongSentinelURLWithoutQuotingIt(t *testing.T) {
-	messages := map[string]string{
+	messageByParameters := map[string]string{
 		"master_name=m&replica_only=true":              "to replicas",
 		"master_name=m&route_randomly=true":            "to replicas",
 		"master_name=m&route_by_latency=true":          "to replicas",
@@ -46,7 +48,7 @@ func TestParseURLRefusesAWrongSentinelURLWithoutQuotingIt(t *testing.T) {
 		"master_name=m&password=a@s3cr3t":              "percent-encoded",
 		"password=s3cr3t":                              "needs master_name",
 	}
-	for parameters, want := range messages {
+	for parameters, want := range messageByParameters {
 		t.Run(parameters, func(t *testing.T) {
 			_, err := redlock.ParseURL("redis://a:1?" + parameters)
 
@@ -77,6 +79,8 @@ func TestParseURLSuggestsItsOwnSyntaxForForeignSentinelURLs(t *testing.T) {
 	}
 }
 
+// The word "sentinel" in a user, password, host or parameter must not be mistaken for the syntax of
+// another library.
 func TestParseURLAcceptsTheWordSentinelInItsOwnForm(t *testing.T) {
 	const url = "redis://sentinel:a&sentinel=b@sentinel:1?master_name=sentinel&sentinel_auth_empty_password=false"
 

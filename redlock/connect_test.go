@@ -33,7 +33,7 @@ func TestConnectReachesMastersThroughTLSAndUnixSockets(t *testing.T) {
 	pair, err := tls.LoadX509KeyPair(testnet.Certificate(t))
 	require.NoError(t, err)
 	for i, addr := range c.addrs() {
-		if i%2 == 0 {
+		if usesTLS := i%2 == 0; usesTLS {
 			l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
 			require.NoError(t, err)
 			testnet.ServeOn(t, l, testnet.RelayTo(addr))
@@ -61,7 +61,7 @@ func TestNewAcceptsEveryKindOfClientForOneServer(t *testing.T) {
 	t.Cleanup(func() { universal.Close() })
 	clients := list(
 		universal,
-		struct{ redis.UniversalClient }{open(t, redis.Options{Addr: addrs[1]})},
+		struct{ redis.UniversalClient }{open(t, redis.Options{Addr: addrs[1]})}, // an unknown type
 		open(t, redis.Options{Addr: addrs[2], PoolSize: 1, MaxActiveConns: 1}),
 		open(t, redis.Options{Addr: addrs[3], Protocol: 2}),
 		open(t, redis.Options{Addr: addrs[4], PoolSize: 1, DB: 7}),
@@ -71,6 +71,7 @@ func TestNewAcceptsEveryKindOfClientForOneServer(t *testing.T) {
 	_, err := client.Check(bounded(t))
 	require.NoError(t, err)
 
+	// Twenty callers compete for two locks, which even the pools of one connection must support.
 	var callers sync.WaitGroup
 	for i := range 20 {
 		callers.Go(func() {
@@ -188,6 +189,7 @@ func documentedCommands(t *testing.T) (rules string) {
 func TestLockNeedsOnlyThePermissionsInTheManual(t *testing.T) {
 	c := startServers(t, 5)
 	c.run("ACL SETUSER locks reset resetchannels on >secret ~order* ~{order}* &quorumlock:*" + documentedCommands(t))
+	// The waiter does not poll, so it relies on the permission to subscribe to releases.
 	holder, waiter := c.connectAs("locks:secret", neverPolls), c.connectAs("locks:secret", neverPolls)
 
 	l := mustAcquire(t, holder, "order")
@@ -203,10 +205,13 @@ func TestLockNeedsOnlyThePermissionsInTheManual(t *testing.T) {
 
 func TestConnectNamesTheMissingPermissions(t *testing.T) {
 	c := startServers(t, 3)
+	// Without EVAL, the check cannot try the commands inside the script, so it suggests all of them.
 	const all = "+eval +evalsha +get +mget +set +del +pexpire +pttl +time"
 	tests := []struct {
-		rules, command, advice string
-		opts                   []redlock.Option
+		rules   string // ACL rules that take permissions away
+		command string // what the error must report as denied
+		advice  string // the ACL rules that the error must suggest
+		opts    []redlock.Option
 	}{
 		{rules: "-eval", command: "EVAL", advice: all},
 		{rules: "-evalsha", command: "EVALSHA", advice: "+evalsha"},
@@ -247,7 +252,9 @@ func TestEveryCallReportsAMissingPermission(t *testing.T) {
 	c := startServers(t, 3)
 	c.run("ACL SETUSER locks reset on >secret ~*" + documentedCommands(t))
 	client := c.connectAs("locks:secret")
-	for _, command := range []string{"time", "pexpire", "set", "del", "evalsha"} {
+
+	commands := []string{"time", "pexpire", "set", "del", "evalsha"}
+	for _, command := range commands {
 		t.Run(command, func(t *testing.T) {
 			c := c.forTest(t)
 			l := mustAcquire(t, client, "lock")
@@ -258,7 +265,7 @@ func TestEveryCallReportsAMissingPermission(t *testing.T) {
 			extendErr := l.Extend(bounded(t))
 			releaseErr := l.Release(bounded(t))
 
-			assert.Error(t, errors.Join(acquireErr, extendErr, releaseErr), "no call needs the permission")
+			assert.Error(t, errors.Join(acquireErr, extendErr, releaseErr), "at least one call must fail")
 			for _, err := range []error{acquireErr, extendErr, releaseErr} {
 				if err != nil { // not every call needs every command
 					require.ErrorContains(t, err, "denies this user a permission")
@@ -273,24 +280,25 @@ func TestEveryCallReportsAMissingPermission(t *testing.T) {
 	}
 }
 
+// Acquire usually retries until its context is done, but retrying cannot fix a password.
 func TestAcquireReturnsIfTheMastersRefuseThePassword(t *testing.T) {
 	c := startMasters(t, 3)
 	masterstest.RequireLogin(t, c.masters, "default", "secret")
-	adviceByPassword := map[string]string{
-		"":      "this client has none; set one",
-		"wrong": "username or password; correct them",
+	tests := map[string]struct{ password, wantAdvice string }{
+		"no password":    {password: "", wantAdvice: "this client has none; set one"},
+		"wrong password": {password: "wrong", wantAdvice: "username or password; correct them"},
 	}
-	for password, advice := range adviceByPassword {
-		t.Run("password="+password, func(t *testing.T) {
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			var clients []redis.UniversalClient
 			for _, addr := range c.addrs() {
-				clients = append(clients, open(t, redis.Options{Addr: addr, Password: password}))
+				clients = append(clients, open(t, redis.Options{Addr: addr, Password: test.password}))
 			}
 
 			_, err := newClient(t, clients).Acquire(bounded(t), "lock")
 
 			requireOnlyError(t, err, redlock.ErrNoQuorum)
-			require.ErrorContains(t, err, advice)
+			require.ErrorContains(t, err, test.wantAdvice)
 		})
 	}
 }
@@ -403,7 +411,9 @@ func TestConnectRefusesURLsThatMayShowAPassword(t *testing.T) {
 			requireOnlyError(t, err, redlock.ErrInvalid)
 			assertHidesSecrets(t, err)
 
-			for _, urls := range [][]string{{url}, {"redis://127.0.0.1:1", url, "redis://127.0.0.1:1"}} {
+			alone := []string{url}
+			amongValid := []string{"redis://127.0.0.1:1", url, "redis://127.0.0.1:1"}
+			for _, urls := range [][]string{alone, amongValid} {
 				_, err := redlock.Connect(bounded(t), urls)
 				requireOnlyError(t, err, redlock.ErrInvalid)
 				assertHidesSecrets(t, err)
@@ -412,6 +422,8 @@ func TestConnectRefusesURLsThatMayShowAPassword(t *testing.T) {
 	}
 }
 
+// The passwords are not escaped. Every URL fails, because it is malformed, leads to no server, or
+// has wrong credentials. Whatever the reason, the error must not quote the password.
 func TestConnectHidesPasswordsWithSpecialCharacters(t *testing.T) {
 	c, unused := startMasters(t, 1), testnet.UnusedAddr(t)
 	forms := []string{
@@ -504,7 +516,7 @@ func TestLogTraceHidesPasswordsInErrors(t *testing.T) {
 }
 
 func TestParseURLNamesTheCause(t *testing.T) {
-	urlsByCause := map[string][]string{
+	urlsByMessage := map[string][]string{
 		"does not begin with": {"", "h:1", "10.0.0.1:1", "reds://:s3cr3t@h", "redis:/h:1", "redis//h:1"},
 		"from 1 to 65535": {
 			"redis://h:65536", "redis://h:0", "redis://h:-1", "redis://user:s3cr3t",
@@ -526,14 +538,14 @@ func TestParseURLNamesTheCause(t *testing.T) {
 		"needs rediss://":    {"redis://h?skip_verify=true"},
 		"not separated by &": {"redis://h?db=1;protocol=2"},
 	}
-	for cause, urls := range urlsByCause {
+	for wantMessage, urls := range urlsByMessage {
 		for _, url := range urls {
 			t.Run(url, func(t *testing.T) {
 				_, err := redlock.ParseURL(url)
 
 				requireOnlyError(t, err, redlock.ErrInvalid)
 				assertHidesSecrets(t, err)
-				require.ErrorContains(t, err, cause)
+				require.ErrorContains(t, err, wantMessage)
 			})
 		}
 	}

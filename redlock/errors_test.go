@@ -48,7 +48,7 @@ var masterConditions = map[string]masterCondition{
 	"WRONGTYPE": conditionByCommands("RPUSH lock 1", "DEL lock", "WRONGTYPE"),
 	"MISCONF":   {begin: (*cluster).breakSnapshots, end: (*cluster).disableSnapshots, code: "MISCONF"},
 	"hung":      {}, // the network loses its replies
-	"refused": {
+	"down": {
 		begin: func(c *cluster, master int) { c.kill(master) },
 		end:   func(c *cluster, master int) { c.restart(master) },
 	},
@@ -97,6 +97,8 @@ func requireQuorumError(t *testing.T, err error, op, name string) *redlock.Quoru
 	return e
 }
 
+// Three free masters out of five grant the lock. Otherwise the error is ErrHeld if at least three
+// masters voted, that is, were free or held, and ErrNoQuorum if fewer did.
 func TestTryAcquireReportsTheFailureKindAndEachMastersCause(t *testing.T) {
 	c := startServers(t, 5)
 	tests := []struct {
@@ -107,26 +109,26 @@ func TestTryAcquireReportsTheFailureKindAndEachMastersCause(t *testing.T) {
 		{masters: "held held held free free", want: redlock.ErrHeld},
 		{masters: "held held held held held", want: redlock.ErrHeld},
 		{masters: "held held held hung hung", want: redlock.ErrHeld},
-		{masters: "held held held refused refused", want: redlock.ErrHeld},
-		{masters: "held refused refused free free", want: redlock.ErrHeld},
+		{masters: "held held held down down", want: redlock.ErrHeld},
+		{masters: "held down down free free", want: redlock.ErrHeld},
 		{masters: "held NOPERM OOM free free", want: redlock.ErrHeld},
-		{masters: "held held refused free free", want: redlock.ErrHeld},
+		{masters: "held held down free free", want: redlock.ErrHeld},
 		// The first timeout already rules out a grant, but only the last one shows the outage.
 		{masters: "held held hung hung hung", want: redlock.ErrNoQuorum},
-		{masters: "held free refused refused hung", want: redlock.ErrNoQuorum},
+		{masters: "held free down down hung", want: redlock.ErrNoQuorum},
 		{masters: "held NOPERM OOM READONLY free", want: redlock.ErrNoQuorum},
 		{masters: "hung hung hung free free", want: redlock.ErrNoQuorum},
 		{masters: "hung hung hung hung hung", want: redlock.ErrNoQuorum},
-		{masters: "refused refused refused free free", want: redlock.ErrNoQuorum},
+		{masters: "down down down free free", want: redlock.ErrNoQuorum},
 		{masters: "NOPERM NOPERM NOPERM free free", want: redlock.ErrNoQuorum},
 		{masters: "MISCONF MISCONF MISCONF free free", want: redlock.ErrNoQuorum},
 		{masters: "OOM OOM OOM free free", want: redlock.ErrNoQuorum},
 		{masters: "READONLY READONLY READONLY free free", want: redlock.ErrNoQuorum},
 		{masters: "WRONGTYPE WRONGTYPE WRONGTYPE free free", want: redlock.ErrNoQuorum},
 		{masters: "NOPERM OOM READONLY free free", want: redlock.ErrNoQuorum},
-		{masters: "MISCONF refused hung free free", want: redlock.ErrNoQuorum},
+		{masters: "MISCONF down hung free free", want: redlock.ErrNoQuorum},
 		{masters: "NOPERM OOM free free free", want: nil},
-		{masters: "hung refused free free free", want: nil},
+		{masters: "hung down free free free", want: nil},
 	}
 	for _, test := range tests {
 		t.Run(test.masters, func(t *testing.T) {
@@ -134,6 +136,7 @@ func TestTryAcquireReportsTheFailureKindAndEachMastersCause(t *testing.T) {
 			conditions := strings.Fields(test.masters)
 			hung := c.beginConditions(conditions)
 
+			// Virtual time lets the hung masters time out without a real wait.
 			var err error
 			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
 				n.stall(hung...)
@@ -150,10 +153,12 @@ func TestTryAcquireReportsTheFailureKindAndEachMastersCause(t *testing.T) {
 				return
 			}
 			requireOnlyError(t, err, test.want)
-			for _, reason := range requireQuorumError(t, err, "acquire", "lock").Errors.WrappedErrors() {
+			failure := requireQuorumError(t, err, "acquire", "lock")
+			for _, reason := range failure.Errors.WrappedErrors() {
 				e, _ := errors.AsType[*redlock.MasterError](reason)
 				require.Contains(t, c.addrs(), e.Node)
-				assertErrorFitsCondition(t, e, conditions[slices.Index(c.addrs(), e.Node)])
+				master := slices.Index(c.addrs(), e.Node)
+				assertErrorFitsCondition(t, e, conditions[master])
 			}
 		})
 	}
@@ -190,29 +195,43 @@ func assertErrorFitsCondition(t *testing.T, e *redlock.MasterError, condition st
 }
 
 func TestAcquireReturnsWhyItsLastAttemptFailed(t *testing.T) {
-	tests := map[error]func(m *memoryMasters){
-		redlock.ErrHeld:     func(m *memoryMasters) { m.put("lock", "rival", 0, 1, 2) },
-		redlock.ErrNoQuorum: func(m *memoryMasters) { m.fault = failOn(errRequestLost, 0, 1, 2) },
-		redlock.ErrExpired:  func(m *memoryMasters) { m.after = func(request) { m.clock.Advance(time.Hour) } },
+	tests := map[string]struct {
+		prepare func(m *memoryMasters)
+		want    error
+	}{
+		"a rival has the lock": {
+			prepare: func(m *memoryMasters) { m.put("lock", "rival", 0, 1, 2) },
+			want:    redlock.ErrHeld,
+		},
+		"a majority is unreachable": {
+			prepare: func(m *memoryMasters) { m.fault = failOn(errRequestLost, 0, 1, 2) },
+			want:    redlock.ErrNoQuorum,
+		},
+		"the attempt outlasts the lease": {
+			prepare: func(m *memoryMasters) { m.after = func(request) { m.clock.Advance(time.Hour) } },
+			want:    redlock.ErrExpired,
+		},
 	}
-	for want, begin := range tests {
-		t.Run(want.Error(), inBubble(func(t *testing.T) {
+	for name, test := range tests {
+		t.Run(name, inBubble(func(t *testing.T) {
 			m := newMemoryMasters(5)
-			begin(m)
+			test.prepare(m)
 			client := m.client(t)
 
+			// The wait ends at a deadline.
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 			defer cancel()
 			_, err := client.Acquire(ctx, "lock") // the client's clock is stopped, so it makes one attempt
 			require.ErrorIs(t, err, context.DeadlineExceeded)
-			require.ErrorIs(t, err, want)
+			require.ErrorIs(t, err, test.want)
 			requireQuorumError(t, err, "acquire", "lock")
 
+			// The wait is canceled.
 			ctx, cancel = context.WithCancel(t.Context())
 			cancelOnRefusal := redlock.WithTrace(&redlock.Trace{Refused: func(string, error) { cancel() }})
 			_, err = client.Acquire(ctx, "lock", cancelOnRefusal)
 			require.ErrorIs(t, err, context.Canceled)
-			require.ErrorIs(t, err, want)
+			require.ErrorIs(t, err, test.want)
 		}))
 	}
 }
@@ -275,7 +294,8 @@ func TestReleaseReportsAConnectionTimeoutAsAMissingReply(t *testing.T) {
 
 func TestQuorumErrorDescribesEachMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		// Of nine masters, one grants, five refuse, two fail, and the last one is slow.
+		// Of nine masters, one grants, five refuse, two fail, and the last one is slow. The
+		// setup counts the masters from 0, but their names count from 1.
 		m := newMemoryMasters(9)
 		m.put("lock", goneHolder, 1, 2, 3, 4, 5)
 		m.fault = failOn(errCaller, 6, 7)
@@ -291,7 +311,7 @@ func TestQuorumErrorDescribesEachMaster(t *testing.T) {
 		assert.Equal(t, 1, e.Won)
 		assert.Equal(t, 5, e.Lost)
 		assert.Equal(t, 3, e.Unknown)
-		assert.Equal(t, "web-3:4242", e.Owner)
+		assert.Equal(t, "web-3:4242", e.Owner, "the owner that goneHolder names")
 		assert.Equal(t, []string{"master 7, master 8: " + errCaller.Error()}, e.Reasons())
 
 		var names, refused, pending []string
@@ -304,7 +324,7 @@ func TestQuorumErrorDescribesEachMaster(t *testing.T) {
 				pending = append(pending, master.Master())
 			}
 		}
-		wantRefused := []string{"master 2", "master 3", "master 4", "master 5", "master 6"} // numbered from 1
+		wantRefused := []string{"master 2", "master 3", "master 4", "master 5", "master 6"}
 		assert.Equal(t, wantRefused, refused)
 		assert.Equal(t, []string{"master 9"}, pending)
 		assert.Equal(t, append(wantRefused, "master 7", "master 8", "master 9"), names, "masters that did not grant")
@@ -319,12 +339,13 @@ func TestQuorumErrorCountsAMissingKeyAsARefusal(t *testing.T) {
 	for op, call := range calls {
 		t.Run(op, func(t *testing.T) {
 			m, l := lockInMemory(t)
-			m.clock.Advance(time.Second)
+			m.clock.Advance(time.Second) // Extend sends nothing while the lease is still full
 			m.deleteOnAll("lock")
 
 			err := call(l, t.Context())
 
-			for _, master := range requireQuorumError(t, err, op, "lock").Masters() {
+			failure := requireQuorumError(t, err, op, "lock")
+			for _, master := range failure.Masters() {
 				assert.True(t, master.Refused(), "not a refusal: %v", master)
 			}
 		})
@@ -346,13 +367,14 @@ func TestSentinelsMatchOnlyTheirDocumentedParents(t *testing.T) {
 func TestRejoinErrorReportsWhenTheMasterVotesAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t, redlock.WithRejoinDelay(time.Minute))
-		locks.Stop(2, 3, 4)
+		locks.Stop(2, 3, 4) // three of the five masters restart
 		locks.Start()
 		time.Sleep(20 * time.Second)
 
 		_, err := locks.TryAcquire(t.Context(), "lock")
 
-		assert.Equal(t, 3, requireQuorumError(t, err, "acquire", "lock").Unknown, "masters without a vote")
+		failure := requireQuorumError(t, err, "acquire", "lock")
+		assert.Equal(t, 3, failure.Unknown, "masters without a vote")
 		var e *redlock.RejoinError
 		require.ErrorAs(t, err, &e)
 		require.GreaterOrEqual(t, e.Left, 40*time.Second, "20 s of the delay have passed")
@@ -373,7 +395,7 @@ func TestOperatorCallsReportACanceledContextAndAClosedClient(t *testing.T) {
 		require.ErrorIs(t, errorOf(client.Status(ctx, "lock")), want)
 		require.ErrorIs(t, client.CheckStuck(ctx, "lock"), want)
 		require.ErrorIs(t, client.Revoke(ctx, holders, redlock.WithMaxWait(0)), want)
-		assert.Len(t, m.requests(), sent, "requests")
+		assert.Len(t, m.requests(), sent, "the calls must send nothing")
 	}
 
 	var nilContext context.Context

@@ -17,14 +17,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// Every connection that carries a packet during the outage stays silent for good. So a pool of two
-// connections can afford to lose the extension, but not also an early retry.
+// Every connection that carries a packet during the outage stays silent for good. The first
+// extension uses up one connection. If the client retried before the outage was over, a pool of two
+// would have none left, and the lease would expire. So a client with a small pool must delay its
+// retry.
 func TestAutoExtendOutlastsAnOutageWithASmallPool(t *testing.T) {
 	const ms = time.Millisecond
 	masterTimeouts := []time.Duration{500 * ms, 1500 * ms, 2000 * ms, 3000 * ms, 5000 * ms, 9000 * ms}
+	poolSizes := []int{2, 3, 4} // a pool of fewer than four connections counts as small
 	defer dropPooledTimers()
 	for kind := range goredis.Kinds {
-		for _, poolSize := range []int{2, 3, 4} {
+		for _, poolSize := range poolSizes {
 			for _, timeout := range masterTimeouts {
 				dropPooledTimers()
 				name := fmt.Sprintf("%s/pool of %d/timeout of %v", kind, poolSize, timeout)
@@ -54,7 +57,8 @@ func holdThroughOutage(t *testing.T, kind string, poolSize int, timeout time.Dur
 	l, err := client.Acquire(t.Context(), "lock", redlock.WithAutoExtend(redlock.NoLimit))
 	require.NoError(t, err)
 
-	const firstExtension, outage = redlock.DefaultTTL / 3, redlock.DefaultTTL / 5
+	const firstExtension = redlock.DefaultTTL / 3
+	const outage = redlock.DefaultTTL / 5 // the length that extender.interval is designed to outlast
 	time.Sleep(firstExtension - 50*time.Millisecond)
 	heal := link.Break(simredis.Fault{HoldsRequests: true, Accepts: true})
 	time.Sleep(outage)

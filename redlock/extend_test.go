@@ -20,6 +20,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// Unless a test says otherwise, there are five masters, the TTL is 10 s, and the master timeout is
+// 500 ms. Many tests first let a second pass, because Extend sends nothing while the lease is still
+// full.
+//
+// A repair is a background request that restores the key on a master that has lost it. A slow round
+// is a copy of an unanswered extension, which may wait for the rest of the lease instead of one
+// master timeout.
+
 func TestExtendProlongsTheLeaseFromNow(t *testing.T) {
 	m, l := lockInMemory(t)
 	token, until := l.Token(), l.Until()
@@ -208,12 +216,15 @@ func TestAutoExtendKeepsTheLockUntilItsLimit(t *testing.T) {
 	for _, limit := range limits {
 		t.Run(limit.String(), func(t *testing.T) {
 			m, l := lockInMemory(t, redlock.WithAutoExtend(limit))
-			latest := l.Until().Add(limit - defaultLease)
+			acquiredAt := l.Until().Add(-defaultLease)
+			latest := acquiredAt.Add(limit)
 
-			for until := l.Until(); l.Context().Err() == nil; until = l.Until() {
+			// The expiry must never move backward, nor beyond the limit.
+			for l.Context().Err() == nil {
+				previous := l.Until()
 				requireHeld(t, m, l)
 				m.clock.Advance(100 * time.Millisecond)
-				require.WithinRange(t, l.Until(), until, latest)
+				require.WithinRange(t, l.Until(), previous, latest)
 			}
 
 			require.ErrorIs(t, context.Cause(l.Context()), redlock.ErrExpired)
@@ -276,7 +287,7 @@ func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
 		"lost": {
 			end: func(_ *testing.T, m *memoryMasters, _ *redlock.Client, l *redlock.Lock) {
 				m.put("lock", "rival", 0, 1, 2)
-				m.clock.Advance(5 * time.Second)
+				m.clock.Advance(5 * time.Second) // the next extension finds the rival
 				m.deleteKey("lock", 0, 1, 2)
 			},
 			want:       redlock.ErrLost,
@@ -297,8 +308,8 @@ func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
 			wantLosses: 1,
 		},
 	}
-	for what, test := range tests {
-		t.Run(what, func(t *testing.T) {
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			m, client := clientInMemory(t)
 			var lost atomic.Int32
 			l := mustAcquire(t, client, "lock", redlock.WithAutoExtend(time.Hour),
@@ -333,8 +344,12 @@ func observedClient(
 	return client
 }
 
-// Automatic extensions, the caller's extensions and their repairs are in flight when the release begins.
-func TestReleaseIsSentAfterEveryRepair(t *testing.T) { releaseDuringRepairs(t, 90) }
+// A repair that followed the release would bring the key back. Automatic extensions, the caller's
+// extensions and their repairs are in flight when the release begins.
+func TestReleaseIsSentAfterEveryRepair(t *testing.T) {
+	const rounds = 90
+	releaseDuringRepairs(t, rounds)
+}
 
 // releaseDuringRepairs races a release against a repair in each round, and checks that no key is left.
 func releaseDuringRepairs(t *testing.T, rounds int) {
@@ -346,7 +361,7 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 	}
 	var released sync.Map // of key
 	var confirmed, repairs atomic.Int32
-	onSend := func(master int, call *transport.Call) {
+	assertNoRepairAfterRelease := func(master int, call *transport.Call) {
 		switch call.Op {
 		case transport.OpRelease:
 			released.Store(key{master, call.Name}, true)
@@ -356,12 +371,12 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 			assert.False(t, tooLate, "master %d gets a repair of %q after the release", master, call.Name)
 		}
 	}
-	onReply := func(_ int, call *transport.Call) {
+	countReleaseReplies := func(_ int, call *transport.Call) {
 		if call.Op == transport.OpRelease {
 			confirmed.Add(1)
 		}
 	}
-	client := observedClient(t, c.warm(c.clients()), onSend, onReply,
+	client := observedClient(t, c.warm(c.clients()), assertNoRepairAfterRelease, countReleaseReplies,
 		redlock.WithClock(clientClock), redlock.WithAutoExtend(12*long))
 
 	for round := range rounds {
@@ -397,8 +412,9 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 	c.assertNoLockKeys()
 }
 
-// clientWithDelay returns a client in a synctest bubble, and its masters' reply delay, which the test may set.
-func clientWithDelay(t *testing.T, n int, opts ...redlock.Option) (*redlock.Client, *atomic.Int64) {
+// clientWithDelay returns a client of n masters in a synctest bubble, and a function that delays
+// their replies. A delay of clock.Forever loses the replies.
+func clientWithDelay(t *testing.T, n int, opts ...redlock.Option) (*redlock.Client, func(time.Duration)) {
 	var mu sync.Mutex
 	var all []transport.Master
 	delay := new(atomic.Int64)
@@ -417,7 +433,7 @@ func clientWithDelay(t *testing.T, n int, opts ...redlock.Option) (*redlock.Clie
 	client, err := redlock.NewOver(all, append(opts, redlock.WithClock(clock.Runtime()))...)
 	require.NoError(t, err)
 	t.Cleanup(func() { client.Close() })
-	return client, delay
+	return client, func(d time.Duration) { delay.Store(int64(d)) }
 }
 
 func TestExtendSucceedsIfSlowMastersReplyWithinTheLease(t *testing.T) {
@@ -426,11 +442,12 @@ func TestExtendSucceedsIfSlowMastersReplyWithinTheLease(t *testing.T) {
 		"slots":     redlock.WithSlots(3),
 		"shared":    redlock.WithShared(),
 	}
+	// Only the first round trip is within the master timeout.
+	roundTrips := []time.Duration{400 * time.Millisecond, 600 * time.Millisecond, 3 * time.Second}
 	for name, kind := range tests {
-		// The default master timeout is 500 ms.
-		for _, roundTrip := range []time.Duration{400 * time.Millisecond, 600 * time.Millisecond, 3 * time.Second} {
+		for _, roundTrip := range roundTrips {
 			t.Run(fmt.Sprint(name, "/", roundTrip), inBubble(func(t *testing.T) {
-				client, delay := clientWithDelay(t, 3, kind)
+				client, delayReplies := clientWithDelay(t, 3, kind)
 				var names []string
 				for i := range 30 {
 					names = append(names, fmt.Sprint(i))
@@ -439,7 +456,8 @@ func TestExtendSucceedsIfSlowMastersReplyWithinTheLease(t *testing.T) {
 				require.NoError(t, err)
 				set := mustAcquireAll(t, t.Context(), client, names...)
 
-				delay.Store(int64(roundTrip))
+				// Both the set and the automatically extended lock must survive for more than two TTLs.
+				delayReplies(roundTrip)
 				for start := time.Now(); time.Since(start) < 25*time.Second; time.Sleep(time.Second / 2) {
 					require.NoError(t, truncated(set.Extend(t.Context())), "after %v", time.Since(start))
 				}
@@ -452,14 +470,14 @@ func TestExtendSucceedsIfSlowMastersReplyWithinTheLease(t *testing.T) {
 
 func TestAutoExtendKeepsManyLocksIfMastersAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, delay := clientWithDelay(t, 1, redlock.WithShared(), redlock.WithAutoExtend(redlock.NoLimit))
+		client, delayReplies := clientWithDelay(t, 1, redlock.WithShared(), redlock.WithAutoExtend(redlock.NoLimit))
 		var locks []*redlock.Lock
 		for i := range 1000 { // 20 script calls
 			locks = append(locks, mustTryAcquire(t, t.Context(), client, fmt.Sprint(i)))
 		}
 
-		delay.Store(int64(3 * time.Second))
-		time.Sleep(15 * time.Second)
+		delayReplies(3 * time.Second)
+		time.Sleep(15 * time.Second) // beyond the first lease
 
 		for _, l := range locks {
 			require.NoError(t, l.Err())
@@ -469,27 +487,31 @@ func TestAutoExtendKeepsManyLocksIfMastersAreSlow(t *testing.T) {
 
 func TestExtendWaitsForSilentMastersUntilTheLeaseExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, delay := clientWithDelay(t, 3)
+		client, delayReplies := clientWithDelay(t, 3)
 		l, start := mustTryAcquire(t, t.Context(), client, "lock"), time.Now()
-		delay.Store(int64(clock.Forever))
+		delayReplies(clock.Forever)
 		time.Sleep(time.Second)
 
+		// A deadline ends the wait early.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := l.Extend(ctx)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 
+		// Without one, Extend waits for the rest of the lease.
 		require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrExpired)
 		assert.Equal(t, defaultLease, time.Since(start), "the end of the wait")
 	})
 }
 
+// Extend gives up after its timeout of 1 s, but leaves a slow round behind, which succeeds 2 s
+// later.
 func TestExtendContinuesInTheBackgroundAfterAnExplicitTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, delay := clientWithDelay(t, 3, redlock.WithMasterTimeout(time.Second))
+		client, delayReplies := clientWithDelay(t, 3, redlock.WithMasterTimeout(time.Second))
 		l := mustTryAcquire(t, t.Context(), client, "lock")
-		delay.Store(int64(2 * time.Second))
+		delayReplies(2 * time.Second)
 		time.Sleep(time.Second)
 
 		requireOnlyError(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
@@ -499,17 +521,17 @@ func TestExtendContinuesInTheBackgroundAfterAnExplicitTimeout(t *testing.T) {
 	})
 }
 
-// When an extension times out after 500 ms, the client sends a "slow round", which may wait for the
-// rest of the lease. The next retry is due another 500 ms later.
+// The extension is sent at 0 ms and its slow round at 500 ms, and both replies are lost. The network
+// recovers at 600 ms. Although the slow round is still waiting, the retry at 1 s must succeed.
 func TestLostSlowRoundDelaysNeitherTheRetryNorOtherLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, delay := clientWithDelay(t, 1)
+		client, delayReplies := clientWithDelay(t, 1)
 		l := mustTryAcquire(t, t.Context(), client, "lock")
 		time.Sleep(time.Second)
-		delay.Store(int64(clock.Forever))
+		delayReplies(clock.Forever)
 		start := time.Now()
-		time.AfterFunc(600*time.Millisecond, func() { // the first round and the slow one are lost
-			delay.Store(0)
+		time.AfterFunc(600*time.Millisecond, func() {
+			delayReplies(0)
 			_, err := client.TryAcquire(t.Context(), "another lock")
 			assert.NoError(t, err)
 			assert.Equal(t, 600*time.Millisecond, time.Since(start), "another lock must be granted without delay")
@@ -521,7 +543,8 @@ func TestLostSlowRoundDelaysNeitherTheRetryNorOtherLocks(t *testing.T) {
 	})
 }
 
-// The pause is longer than the master timeout and the read timeout that follows from it.
+// The pause is longer than the master timeout and the read timeout that follows from it. Extend
+// fails and is not called again, so only its slow round can have extended the lease.
 func TestSlowRoundOutlastsTheConnectionTimeouts(t *testing.T) {
 	c := startMasters(t, 1)
 	const timeout = 20 * time.Millisecond
@@ -560,6 +583,7 @@ func TestAutoExtendRunsEveryThirdOfTheTTLUntilClose(t *testing.T) {
 	requireOnlyError(t, l.Err(), redlock.ErrExpired)
 }
 
+// The lease would last an hour, but the timeout of a slow round is capped at a minute.
 func TestExtendWaitsAboutAMinuteForSilentMasters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, l := lockInMemory(t, redlock.WithTTL(time.Hour))
@@ -575,8 +599,12 @@ func TestExtendWaitsAboutAMinuteForSilentMasters(t *testing.T) {
 }
 
 func TestExtendStopsWaitingWhenItsContextIsDone(t *testing.T) {
-	for _, after := range []time.Duration{100 * time.Millisecond, time.Second} { // before and after the master timeout
-		t.Run(after.String(), inBubble(func(t *testing.T) {
+	tests := map[string]time.Duration{
+		"before the master timeout": 100 * time.Millisecond,
+		"after the master timeout":  time.Second,
+	}
+	for name, cancelAfter := range tests {
+		t.Run(name, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
 			ls := mustAcquireAll(t, t.Context(), client, "a", "b")
 			m.clock.Advance(time.Second)
@@ -584,12 +612,12 @@ func TestExtendStopsWaitingWhenItsContextIsDone(t *testing.T) {
 
 			for _, extend := range []func(context.Context) error{ls.Extend, ls.Lock("b").Extend} {
 				ctx, cancel := context.WithCancel(t.Context())
-				m.clock.AfterFunc(after, cancel)
+				m.clock.AfterFunc(cancelAfter, cancel)
 
 				took, err := m.measure(t, 100*time.Millisecond, func() error { return extend(ctx) })
 
 				require.ErrorIs(t, err, context.Canceled)
-				assert.Equal(t, after, took, "the wait")
+				assert.Equal(t, cancelAfter, took, "the wait")
 				require.NoError(t, ls.Err())
 			}
 		}))

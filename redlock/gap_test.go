@@ -20,7 +20,8 @@ import (
 )
 
 // A busy lock passes directly from one of our clients to the next, so another library's clients
-// would never find it free. To give them a chance, some releases leave a gap; see gap.go.
+// would never find it free. To give them a chance, some releases leave a gap, which is a short
+// time in which our clients do not take the lock; see gap.go.
 
 // A mixedFleet is a set of our clients that share one busy lock with the clients of another library.
 type mixedFleet struct {
@@ -29,8 +30,6 @@ type mixedFleet struct {
 	pollers int           // clients of the other library, which retry after 50 to 250 ms, as redsync does
 	work    time.Duration // with the lock
 	rest    time.Duration // between two calls
-
-	pollersStartAfter time.Duration
 }
 
 // poll acts as one client of the other library until ctx is done, and returns its number of grants.
@@ -45,7 +44,6 @@ func (f mixedFleet) poll(ctx context.Context, id int, master *fake.Master, mu *s
 		return master.Run(r).Status == transport.Done
 	}
 
-	time.Sleep(f.pollersStartAfter)
 	for ctx.Err() == nil {
 		if !send(transport.OpAcquire) {
 			time.Sleep(minPause + time.Duration(random.Int64N(int64(maxJitter))))
@@ -59,19 +57,25 @@ func (f mixedFleet) poll(ctx context.Context, id int, master *fake.Master, mu *s
 	return grants
 }
 
-// run runs the fleet for 15 s, and returns how often each library was granted the lock.
-func (f mixedFleet) run(t *testing.T, opts ...redlock.Option) (ours, theirs int32) {
+// fleetSeconds is how long a fleet runs, in virtual time.
+const fleetSeconds = 15
+
+// run runs the fleet, and returns how often each library was granted the lock.
+func (f mixedFleet) run(t *testing.T, pollersStartAfter time.Duration, opts ...redlock.Option) (ours, theirs int32) {
 	var granted, polled atomic.Int32
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		master := fake.New(1, &mu, time.Now)
 		opts := append(opts, redlock.WithClock(clock.Runtime()))
-		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), fleetSeconds*time.Second)
 		defer cancel()
 
 		var workers sync.WaitGroup
 		for i := range f.pollers {
-			workers.Go(func() { polled.Add(f.poll(ctx, i, master, &mu)) })
+			workers.Go(func() {
+				time.Sleep(pollersStartAfter)
+				polled.Add(f.poll(ctx, i, master, &mu))
+			})
 		}
 
 		time.Sleep(time.Millisecond) // so that pollers without a delay get the lock first
@@ -109,6 +113,7 @@ func TestAcquireLeavesAnotherLibraryItsShare(t *testing.T) {
 		opts              []redlock.Option
 		pollersStartAfter time.Duration
 	}{
+		// The pollers get the lock first, so our clients learn of them from their key.
 		"default": {},
 		// With this option, the pollers get their share even if the lock is busy before they start.
 		"WithOtherLibraries": {opts: []redlock.Option{redlock.WithOtherLibraries()}, pollersStartAfter: time.Second},
@@ -116,11 +121,9 @@ func TestAcquireLeavesAnotherLibraryItsShare(t *testing.T) {
 	for fleetName, fleet := range fleets {
 		for modeName, mode := range modes {
 			t.Run(fleetName+"/"+modeName, func(t *testing.T) {
-				fleet.pollersStartAfter = mode.pollersStartAfter
+				ours, theirs := fleet.run(t, mode.pollersStartAfter, mode.opts...)
 
-				ours, theirs := fleet.run(t, mode.opts...)
-
-				const onePerSecond int32 = 15
+				const onePerSecond int32 = fleetSeconds
 				assert.GreaterOrEqual(t, ours, onePerSecond, "grants to our clients")
 				assert.GreaterOrEqual(t, theirs, onePerSecond, "grants to the other library")
 			})
@@ -129,11 +132,12 @@ func TestAcquireLeavesAnotherLibraryItsShare(t *testing.T) {
 }
 
 func TestAcquireLeavesNoGapsWithoutAnotherLibrary(t *testing.T) {
+	const noDelay = 0
 	fleet := mixedFleet{clients: 3, callers: 1, work: 100 * time.Millisecond}
 
-	grants, _ := fleet.run(t)
+	grants, _ := fleet.run(t, noDelay)
 
-	assert.GreaterOrEqual(t, grants, int32(145), "there is time for 150 grants")
+	assert.GreaterOrEqual(t, grants, int32(145), "15 s are enough for 150 grants of 100 ms")
 }
 
 // A gap lasts 300 ms, which is longer than most of these timeouts. A caller must stop waiting for the
@@ -148,6 +152,7 @@ func TestAcquireLeavesAGapInTimeForItsDeadline(t *testing.T) {
 		master.Run(&transport.Request{Op: transport.OpAcquire, Name: "lock", Value: "poller", TTL: time.Second})
 		timeouts := []time.Duration{2 * time.Second, 150 * time.Millisecond, 20 * time.Millisecond, time.Millisecond}
 
+		// Only the first call has to wait for the foreign key. Every third call acquires a set of locks.
 		for call := range 100 {
 			ctx, cancel := context.WithTimeout(t.Context(), timeouts[call%len(timeouts)])
 			var release func(context.Context) error
@@ -184,18 +189,24 @@ func TestWaiterDoesNotOverwriteALockNamedLikeTheWaiterList(t *testing.T) {
 // retries in both cases.
 func TestAcquireWaitsUntilOtherDataIsGone(t *testing.T) {
 	c := startMasters(t, 1)
-	expiryByRefusal := map[error]string{
-		redlock.ErrHeld:     "EXPIRE lock 10000",
-		redlock.ErrNoQuorum: "PERSIST lock",
+	tests := map[string]struct {
+		setExpiry   string
+		wantRefusal error
+	}{
+		"the key expires":       {setExpiry: "EXPIRE lock 10000", wantRefusal: redlock.ErrHeld},
+		"the key never expires": {setExpiry: "PERSIST lock", wantRefusal: redlock.ErrNoQuorum},
 	}
-	for want, expiry := range expiryByRefusal {
-		c.run("HSET lock theirs 1")
-		c.run(expiry)
-		deleteOnRefusal := redlock.WithTrace(&redlock.Trace{Refused: func(_ string, err error) {
-			requireOnlyError(t, err, want)
-			c.withoutSettling().run("DEL lock")
-		}})
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			c := c.forTest(t)
+			c.run("HSET lock theirs 1")
+			c.run(test.setExpiry)
+			checkRefusalAndDeleteKey := redlock.WithTrace(&redlock.Trace{Refused: func(_ string, err error) {
+				requireOnlyError(t, err, test.wantRefusal)
+				c.withoutSettling().run("DEL lock")
+			}})
 
-		mustRelease(t, mustAcquire(t, c.client(), "lock", deleteOnRefusal))
+			mustRelease(t, mustAcquire(t, c.client(), "lock", checkRefusalAndDeleteKey))
+		})
 	}
 }

@@ -18,6 +18,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A hold (see WithMinHold) keeps a lock taken for a minimum time after its grant, even if the holder
+// releases it or crashes. An attempt asks only for an ordinary lease, 10 s by default. If the hold
+// is longer, the client then "places" it: it sends an extension (OpExtend) that covers the hold,
+// before the call returns.
+
 // longHold is a minimum hold that is much longer than the default TTL.
 const longHold = 5 * time.Minute
 
@@ -86,7 +91,7 @@ func (m *stallingMasters) client(t *testing.T, stalls bool, opts ...redlock.Opti
 	return client
 }
 
-// afterAll calls f when each master has run one request with this operation.
+// afterAll calls f once, when each master has run one request with this operation.
 func (m *stallingMasters) afterAll(op transport.Op, f func()) {
 	seen := 0
 	m.after = func(r *transport.Request) {
@@ -148,6 +153,9 @@ func TestAttemptWithoutAnswersHoldsOnlyALease(t *testing.T) {
 	}
 }
 
+// The call is canceled while the replies to its grant (OpAcquire) or to its hold (OpExtend) are on
+// their way. The lock is free long before the lease could expire, so the client must have released
+// it.
 func TestCallThatIsCanceledAfterItsGrantHoldsNothing(t *testing.T) {
 	for name, call := range callsWithHold {
 		for _, op := range []transport.Op{transport.OpAcquire, transport.OpExtend} {
@@ -158,8 +166,9 @@ func TestCallThatIsCanceledAfterItsGrantHoldsNothing(t *testing.T) {
 				defer cancel()
 				m.afterAll(op, cancel)
 
-				require.ErrorIs(t, call(ctx, m.stalledClient(t, redlock.WithMinHold(longHold))), context.Canceled)
+				err := call(ctx, m.stalledClient(t, redlock.WithMinHold(longHold)))
 
+				require.ErrorIs(t, err, context.Canceled)
 				time.Sleep(time.Second)
 				m.assertHolderCount(t, "job", 0)
 			}))
@@ -167,6 +176,8 @@ func TestCallThatIsCanceledAfterItsGrantHoldsNothing(t *testing.T) {
 	}
 }
 
+// Requests are lost for half of the first lease, so the client must retry the extension. It is
+// closed afterward, so only the hold can keep the lock taken.
 func TestCallPlacesItsHoldDespiteAStall(t *testing.T) {
 	for name, call := range callsWithHold {
 		t.Run(name, inBubble(func(t *testing.T) {
@@ -203,6 +214,8 @@ func TestUnconfirmedHoldIsReleasedWhenTheMastersReturn(t *testing.T) {
 
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, "minimum hold")
+
+		// The call gave up at about 10 s, when its lease expired. The outage ends at 62 s.
 		time.Sleep(30 * time.Second)
 		m.assertHolderCount(t, "job", 1)
 		time.Sleep(30 * time.Second)
@@ -233,6 +246,7 @@ func TestAcquireAllPlacesNoHoldWhileItWaits(t *testing.T) {
 		m, _, result := setUp(t)
 
 		m.loseRequests()
+		// "job" is free after one TTL, so its keys cannot have covered the hold.
 		time.Sleep(redlock.DefaultTTL + time.Second)
 
 		m.assertHolderCount(t, "job", 0)
@@ -245,7 +259,7 @@ func TestAcquireAllPlacesNoHoldWhileItWaits(t *testing.T) {
 		mustRelease(t, rival)
 
 		require.NoError(t, <-result)
-		time.Sleep(longHold - 2*time.Minute)
+		time.Sleep(longHold - 2*time.Minute) // four minutes after "job" was granted
 		m.assertHolderCount(t, "job", 1)
 	}))
 }
@@ -255,12 +269,14 @@ func TestLeaseThatIsNotExtendedLastsAsLongAsTheHold(t *testing.T) {
 
 	m.clock.Advance(59 * time.Minute)
 	require.NoError(t, l.Context().Err())
-	assert.Len(t, m.requests(transport.OpExtend), 1, "extensions")
+	assert.Len(t, m.requests(transport.OpExtend), 1, "only the extension that placed the hold")
 
 	m.clock.Advance(time.Minute)
 	require.ErrorIs(t, l.Err(), redlock.ErrExpired)
 }
 
+// Such a caller relies on the long lease that the hold gave it, so each extension must last an hour
+// too.
 func TestExtendAddsTheHoldIfTheCallerExtendsLessOftenThanItsTTL(t *testing.T) {
 	m, l := lockInMemory(t, redlock.WithTTL(time.Second), redlock.WithMinHold(time.Hour))
 
@@ -280,7 +296,7 @@ func TestExtendAddsTheHoldIfTheCallerExtendsLessOftenThanItsTTL(t *testing.T) {
 func TestExtendAddsOnlyTheTTLIfTheCallerExtendsInTime(t *testing.T) {
 	m, l := lockInMemory(t, redlock.WithTTL(time.Minute), redlock.WithMinHold(5*time.Minute))
 
-	for range 12 {
+	for range 12 { // six minutes, so that the hold is over
 		m.clock.Advance(time.Minute / 2)
 		require.NoError(t, l.Extend(t.Context()))
 	}
@@ -289,6 +305,8 @@ func TestExtendAddsOnlyTheTTLIfTheCallerExtendsInTime(t *testing.T) {
 	require.ErrorIs(t, l.Err(), redlock.ErrExpired)
 }
 
+// The grant and the hold need a round trip of 80 ms each, which together exceed the TTL. The attempt
+// must therefore ask for a longer first lease.
 func TestHoldIsPlacedEvenIfTheTTLIsShorterThanTheRoundTrips(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newStallingMasters()
@@ -321,7 +339,7 @@ func requireFreeAfter(t *testing.T, m *memoryMasters, name string, d time.Durati
 
 func TestReleaseKeepsTheLockForItsMinimumHold(t *testing.T) {
 	const hold = 3 * time.Second
-	job := func(m *memoryMasters) func(context.Context, *redlock.Lock) error {
+	workOneSecond := func(m *memoryMasters) func(context.Context, *redlock.Lock) error {
 		return func(context.Context, *redlock.Lock) error {
 			m.clock.Advance(time.Second)
 			return nil
@@ -337,10 +355,10 @@ func TestReleaseKeepsTheLockForItsMinimumHold(t *testing.T) {
 			require.ErrorIs(t, l.Release(t.Context()), redlock.ErrReleased)
 		},
 		"Do": func(t *testing.T, m *memoryMasters, client *redlock.Client) {
-			require.NoError(t, client.Do(t.Context(), "lock", job(m)))
+			require.NoError(t, client.Do(t.Context(), "lock", workOneSecond(m)))
 		},
 		"Do with a background release": func(t *testing.T, m *memoryMasters, client *redlock.Client) {
-			require.NoError(t, client.Do(t.Context(), "lock", job(m), redlock.WithBackgroundRelease()))
+			require.NoError(t, client.Do(t.Context(), "lock", workOneSecond(m), redlock.WithBackgroundRelease()))
 		},
 		"AcquireAll": func(t *testing.T, m *memoryMasters, client *redlock.Client) {
 			ls := mustAcquireAll(t, t.Context(), client, "lock", "another lock")
@@ -362,8 +380,8 @@ func TestReleaseKeepsTheLockForItsMinimumHold(t *testing.T) {
 			mustRelease(t, l)
 		},
 	}
-	for what, use := range tests {
-		t.Run(what, func(t *testing.T) {
+	for name, use := range tests {
+		t.Run(name, func(t *testing.T) {
 			m := newMemoryMasters(5)
 
 			use(t, m, m.client(t, redlock.WithMinHold(hold)))
@@ -408,24 +426,27 @@ func TestLateRequestDoesNotChangeTheMinimumHold(t *testing.T) {
 
 	sent := m.requests(transport.OpAcquire, transport.OpExtend, transport.OpRepair, transport.OpRelease)
 	assert.Len(t, sent, 4, "one request of each kind was late")
-	requireFreeAfter(t, m, "lock", time.Second)
+	requireFreeAfter(t, m, "lock", time.Second) // two of the three seconds have passed
 }
 
 func TestMinimumHoldReachesAMasterThatMissedTheRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const hold = 4 * time.Second
+		const lastMaster = 2
 		m := newMemoryMasters(3)
-		client := m.client(t, redlock.WithMinHold(4*time.Second))
+		client := m.client(t, redlock.WithMinHold(hold))
 		l := mustAcquire(t, client, "lock")
 
-		m.setFault(failOn(errRequestLost, 2))
+		m.setFault(failOn(errRequestLost, lastMaster))
 		mustRelease(t, l)
 		m.setFault(nil)
 
 		m.advanceUntil(t, "the release is repeated", 10*time.Millisecond, func() bool {
-			return m.releasesOn(2, "lock") == 2
+			return m.releasesOn(lastMaster, "lock") == 2
 		})
-		requireFreeAfter(t, m, "lock", 4*time.Second-m.clock.Now().Boot)
-		m.assertKeyCount(t, "lock", 0)
+		elapsed := m.clock.Now().Boot
+		requireFreeAfter(t, m, "lock", hold-elapsed)
+		m.assertKeyCount(t, "lock", 0) // without the retry, the last master would keep its key for 10 s
 	})
 }
 
@@ -467,6 +488,8 @@ func TestErrorNamesTheOwnerOfAMinimumHold(t *testing.T) {
 	assert.Equal(t, "web-3 (minimum hold)", q.Owner, "error: %v", err)
 }
 
+// Only three masters granted the lock. The release leaves the key in place for the rest of the hold,
+// and also sets it on the two masters that have become free.
 func TestMinimumHoldReachesTheMastersThatARivalHad(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.put("lock", "rival", 0, 1)
@@ -493,11 +516,18 @@ func TestMinimumHoldLengthensNeitherLeaseNorLimit(t *testing.T) {
 
 func TestLockOfACrashedHolderIsFreeAfterItsHoldAndItsLastLease(t *testing.T) {
 	const ttl, hold = 5 * time.Second, 22 * time.Second
-	for _, crash := range []time.Duration{0, 9 * time.Second, 21 * time.Second, 30 * time.Second} {
-		t.Run(fmt.Sprint("crash after ", crash), func(t *testing.T) {
+	tests := map[string]struct{ crashAt, wantLeft time.Duration }{
+		"right after the grant":     {crashAt: 0, wantLeft: hold},
+		"early in the hold":         {crashAt: 9 * time.Second, wantLeft: hold - 9*time.Second},
+		"just before the hold ends": {crashAt: 21 * time.Second, wantLeft: ttl},
+		"after the hold":            {crashAt: 30 * time.Second, wantLeft: ttl},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			m, l := lockInMemory(t, redlock.WithTTL(ttl), redlock.WithMinHold(hold))
 
-			for m.clock.Now().Boot < crash {
+			// The holder extends its lock every 3 s until it crashes.
+			for m.clock.Now().Boot < test.crashAt {
 				// Each master loses the key in turn, so that repairs must restore the hold too.
 				elapsedSeconds := int(m.clock.Now().Boot / time.Second)
 				m.deleteKey("lock", elapsedSeconds%5)
@@ -506,11 +536,10 @@ func TestLockOfACrashedHolderIsFreeAfterItsHoldAndItsLastLease(t *testing.T) {
 				m.assertKeyCount(t, "lock", 5)
 			}
 
-			rest := max(hold-crash, ttl)
 			for master := range m.masters {
-				assert.Equal(t, rest, m.timeLeft(master, "lock"), "the key's TTL on master %d", master)
+				assert.Equal(t, test.wantLeft, m.timeLeft(master, "lock"), "the key's TTL on master %d", master)
 			}
-			requireFreeAfter(t, m, "lock", rest)
+			requireFreeAfter(t, m, "lock", test.wantLeft)
 		})
 	}
 }
@@ -532,31 +561,32 @@ func TestReleaseFreesALockWhoseHoldIsCanceled(t *testing.T) {
 	m.assertKeyCount(t, "lock", 0)
 }
 
+// Each reentrant acquisition returns another handle, a *Lock, for the same grant.
 func TestCancelMinHoldWorksOnlyOnTheLastHandle(t *testing.T) {
 	tests := map[string]struct {
-		run  func(t *testing.T, outer, inner *redlock.Lock)
-		left time.Duration
+		run      func(t *testing.T, outer, inner *redlock.Lock)
+		wantLeft time.Duration
 	}{
 		"one of two handles": {
 			run: func(t *testing.T, _, inner *redlock.Lock) {
 				inner.CancelMinHold()
 				mustRelease(t, inner)
 			},
-			left: time.Hour,
+			wantLeft: time.Hour,
 		},
 		"a released handle": {
 			run: func(t *testing.T, _, inner *redlock.Lock) {
 				mustRelease(t, inner)
 				inner.CancelMinHold()
 			},
-			left: time.Hour,
+			wantLeft: time.Hour,
 		},
 		"the last handle": {
 			run: func(t *testing.T, outer, inner *redlock.Lock) {
 				mustRelease(t, inner)
 				outer.CancelMinHold()
 			},
-			left: 0,
+			wantLeft: 0,
 		},
 	}
 	for name, test := range tests {
@@ -570,7 +600,7 @@ func TestCancelMinHoldWorksOnlyOnTheLastHandle(t *testing.T) {
 			assert.Len(t, m.requests(), sent, "nothing is sent before the last release")
 
 			mustRelease(t, outer)
-			assert.Equal(t, test.left, m.timeLeft(0, "lock"), "the remaining hold")
+			assert.Equal(t, test.wantLeft, m.timeLeft(0, "lock"), "the remaining hold")
 		})
 	}
 }

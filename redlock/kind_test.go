@@ -19,6 +19,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// There are three kinds of lock. An exclusive lock has one holder, a lock with slots has one holder
+// per slot, and a shared lock has many holders, called readers. These tests cover the last two.
+
 // multiHolderKinds has the options with which a lock admits two holders.
 var multiHolderKinds = map[string]redlock.Option{"slots": redlock.WithSlots(2), "shared": redlock.WithShared()}
 
@@ -37,6 +40,7 @@ func mustTryAcquireWith(t *testing.T, client *redlock.Client, name string, opts 
 	return l
 }
 
+// Both holders use the same client, but only the one inside Do is extended automatically.
 func TestDoDoesNotExtendAnotherHoldersLease(t *testing.T) {
 	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		other := mustTryAcquireWith(t, locks.Client, "a", kind)
@@ -78,6 +82,7 @@ func TestReentryNeedsTheSameKind(t *testing.T) {
 		assert.Equal(t, outer.Token(), inner.Token())
 		require.NoError(t, inner.Release(t.Context()))
 
+		// The outer lock's context marks a call as nested, so the call is refused unless it can reenter.
 		invalid := map[string][]redlock.Option{
 			"no options":                   nil,
 			"the same kind, not reentrant": {kind},
@@ -97,6 +102,7 @@ func TestMinHoldKeepsEachSlot(t *testing.T) {
 		locks := redlocktest.New(t, redlock.WithSlots(2), redlock.WithMinHold(time.Minute))
 
 		for range 2 { // the second pass shows that both holds have expired
+			// The first slot stays taken after its release, so the second call takes the other one.
 			require.NoError(t, mustTryAcquire(t, t.Context(), locks.Client, "a").Release(t.Context()))
 			require.NoError(t, mustTryAcquire(t, t.Context(), locks.Client, "a").Release(t.Context()))
 
@@ -109,8 +115,10 @@ func TestMinHoldKeepsEachSlot(t *testing.T) {
 
 func TestLeadElectsOneLeaderForEachSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks, terms := redlocktest.New(t, redlock.WithSlots(2)), make(chan int, 10)
-		for range 3 {
+		locks := redlocktest.New(t, redlock.WithSlots(2))
+		terms := make(chan int, 10) // receives the slot of each new leader
+		const candidates = 3
+		for range candidates {
 			go locks.NewClient().Lead(t.Context(), "a", func(ctx context.Context, l *redlock.Lock) error {
 				terms <- l.Slot()
 				<-ctx.Done()
@@ -145,8 +153,10 @@ func TestCallsRefuseInvalidUsesOfSlotsAndSharedLocks(t *testing.T) {
 		})
 	}
 
+	// A shared lock would make every caller a leader.
 	requireOnlyError(t, locks.Lead(ctx, "a", doNothing, shared), redlock.ErrInvalid)
 
+	// Names and strict mode support only exclusive locks.
 	for _, kind := range multiHolderKinds {
 		requireOnlyError(t, errorOf(locks.Names(kind).Lock(ctx, "a")), redlock.ErrInvalid)
 		_, err := redlock.New(startMasters(t, 1).clients(), kind, redlock.WithStrict())
@@ -156,7 +166,7 @@ func TestCallsRefuseInvalidUsesOfSlotsAndSharedLocks(t *testing.T) {
 
 func TestAcquireNeedsOneRoundBesideAnotherHolder(t *testing.T) {
 	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
-		for range 2 {
+		for range 2 { // the second client finds the first one holding the lock
 			answers := 0
 			mustTryAcquireWith(t, locks.NewClient(), "a", kind, redlock.WithTrace(&redlock.Trace{
 				MasterAnswered: func(redlock.Op, string, int, time.Duration, error) { answers++ },
@@ -170,19 +180,27 @@ func TestAcquireNeedsOneRoundBesideAnotherHolder(t *testing.T) {
 }
 
 func TestAcquireAdmitsSeveralHoldersOnEachServer(t *testing.T) {
-	use := func(t *testing.T, c *cluster, user string) {
+	checkBothKinds := func(t *testing.T, c *cluster, user string) {
 		a, b := c.connectAs(user), c.connectAs(user)
 		handOverSlot(t, c, a, b)
 		readThenWrite(t, c, a, b)
 	}
 
-	t.Run("embedded", func(t *testing.T) { use(t, startCluster(t, embedded.Kind, 3, masters.NoPersistence), "") })
-	for name, rules := range map[string]string{"documented permissions": "", "without MGET and PTTL": " -mget -pttl"} {
+	t.Run("embedded", func(t *testing.T) {
+		const noLogin = ""
+		checkBothKinds(t, startCluster(t, embedded.Kind, 3, masters.NoPersistence), noLogin)
+	})
+
+	extraRules := map[string]string{
+		"documented permissions": "",
+		"without MGET and PTTL":  " -mget -pttl",
+	}
+	for name, rules := range extraRules {
 		t.Run(name, func(t *testing.T) {
 			c := startServers(t, 3)
 			const user = "locks reset resetchannels on >secret ~order:* ~{order:* ~quorumlock:check:fence &quorumlock:*"
 			c.run("ACL SETUSER " + user + documentedCommands(t) + rules)
-			use(t, c, "locks:secret")
+			checkBothKinds(t, c, "locks:secret")
 		})
 	}
 }
@@ -194,10 +212,10 @@ func handOverSlot(t *testing.T, c *cluster, a, b *redlock.Client) {
 	one, two := mustAcquire(t, a, name, slots), mustAcquire(t, a, name, slots)
 	assert.ElementsMatch(t, []int{0, 1}, []int{one.Slot(), two.Slot()})
 	requireOnlyError(t, errorOf(b.TryAcquire(bounded(t), name, slots)), redlock.ErrHeld)
-	mustFailToAcquire(t, b, name, redlock.ErrHeld)
+	mustFailToAcquire(t, b, name, redlock.ErrHeld) // an exclusive lock is refused too
 
 	waiter := acquireAsync(bounded(t), b.Acquire, name, slots)
-	c.awaitHeld(transport.WaitersKey(name))
+	c.awaitHeld(transport.WaitersKey(name)) // until b is on the wait list
 	require.NoError(t, two.Extend(bounded(t)))
 	mustRelease(t, two)
 	next := awaitGrant(t, waiter)
@@ -206,6 +224,8 @@ func handOverSlot(t *testing.T, c *cluster, a, b *redlock.Client) {
 
 	mustRelease(t, one)
 	mustRelease(t, next)
+
+	// The largest number of slots works on this server too.
 	mustRelease(t, mustAcquire(t, a, name, redlock.WithSlots(redlock.MaxSlots)))
 }
 
@@ -213,18 +233,22 @@ func handOverSlot(t *testing.T, c *cluster, a, b *redlock.Client) {
 func readThenWrite(t *testing.T, c *cluster, a, b *redlock.Client) {
 	const name = "order:shared"
 	shared := redlock.WithShared()
+
+	// One remaining reader is enough to keep a writer out.
 	one, two := mustAcquire(t, a, name, shared), mustAcquire(t, a, name, shared)
 	assert.Equal(t, one.Token(), two.Token())
 	require.NoError(t, one.Extend(bounded(t)))
 	mustRelease(t, one)
 	mustFailToAcquire(t, b, name, redlock.ErrHeld)
 
+	// The writer follows the last reader, and keeps new readers out.
 	waiter := acquireAsync(bounded(t), b.Acquire, name)
-	c.awaitHeld(transport.WaitersKey(name))
+	c.awaitHeld(transport.WaitersKey(name)) // until b is on the wait list
 	mustRelease(t, two)
 	writer := awaitGrant(t, waiter)
 	requireOnlyError(t, errorOf(a.TryAcquire(bounded(t), name, shared)), redlock.ErrHeld)
 
+	// A reader follows the writer.
 	waiter = acquireAsync(bounded(t), a.Acquire, name, shared)
 	mustRelease(t, writer)
 	reader := awaitGrant(t, waiter)
@@ -239,7 +263,7 @@ func TestExtendAndReleaseOfSeveralHoldersNeedNoFreeMemory(t *testing.T) {
 		client := c.client(kind)
 		held := []*redlock.Lock{mustAcquire(t, client, name), mustAcquire(t, client, name)}
 		c.run("CONFIG SET maxmemory 1")
-		mustFailToAcquire(t, client, "another", redlock.ErrNoQuorum)
+		mustFailToAcquire(t, client, "another", redlock.ErrNoQuorum) // the limit is in force
 
 		for _, l := range held {
 			require.NoError(t, l.Extend(bounded(t)))
@@ -258,6 +282,7 @@ func TestExtendAndReleaseOfSeveralHoldersNeedNoFreeMemory(t *testing.T) {
 func TestSkipNeedsNoFreeMemory(t *testing.T) {
 	c := startServers(t, 3)
 	const oldToken = 1000 // a reader sends a skip only if its token is old
+	// The lock starts out as shared under the old token, which the new reader adopts.
 	c.set("a", transport.Readers{Token: oldToken, Gate: time.UnixMilli(0)}.String())
 	c.setCounters("a", oldToken, oldToken, oldToken)
 	l := mustAcquire(t, c.client(redlock.WithShared()), "a")
@@ -278,6 +303,8 @@ func TestSkipNeedsNoFreeMemory(t *testing.T) {
 	eventually(t, "the empty master is open again", extendAndCheckOpen)
 }
 
+// A read also shows its token to the guard, which then refuses the earlier writer. The readers share
+// one token, so the first can still read after the second.
 func TestGuardRefusesALateWriterAfterAReader(t *testing.T) {
 	c, ctx := startMasters(t, 1), bounded(t)
 	value := fence.NewRedis(c.direct[0], "value")

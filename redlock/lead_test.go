@@ -19,6 +19,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A term is one call of the function that Lead runs. Lead extends the lock every third of its TTL,
+// so the leader notices a rival's keys within half a TTL.
+
 func TestLeadRunsTheFunctionAgainAfterEachLoss(t *testing.T) {
 	m := newMemoryMasters(5)
 	expireInOutage := func(l *redlock.Lock) {
@@ -46,7 +49,7 @@ func TestLeadRunsTheFunctionAgainAfterEachLoss(t *testing.T) {
 		term := len(tokens)
 		tokens = append(tokens, l.Token())
 		if term >= len(lostTerms) {
-			return nil
+			return nil // this term is not lost, so Lead returns
 		}
 		lostTerms[term].lose(l)
 		<-ctx.Done()
@@ -76,6 +79,7 @@ func TestLeadRefusesANilFunction(t *testing.T) {
 	requireInvalid(t, client.Lead(t.Context(), "lock", nil), "function")
 }
 
+// Lead does not inherit the client's limit of one minute.
 func TestLeadKeepsTheLockWithoutALimit(t *testing.T) {
 	m := newMemoryMasters(3)
 	client := m.client(t, redlock.WithAutoExtend(time.Minute))
@@ -131,19 +135,21 @@ func TestLeadReturnsWhenItsContextIsCanceled(t *testing.T) {
 	require.ErrorIs(t, err, redlock.ErrNotRun)
 }
 
+// The leader loses the lock to a rival, and Lead fails to get it back. That failure must not claim
+// that the function never ran.
 func TestLeadDoesNotReturnErrNotRunAfterATerm(t *testing.T) {
-	for _, own := range []error{nil, errCaller} {
-		t.Run(fmt.Sprint("the leader returns ", own), func(t *testing.T) {
+	for _, result := range []error{nil, errCaller} {
+		t.Run(fmt.Sprint("the leader returns ", result), func(t *testing.T) {
 			m := newMemoryMasters(1)
 
 			err := m.client(t).Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
 				m.put("lock", "rival", 0)
 				m.clock.Advance(redlock.DefaultTTL / 2)
-				return own
+				return result
 			}, redlock.WithMaxWait(0))
 
 			require.ErrorIs(t, err, redlock.ErrHeld)
-			assertOutcome(t, err, nil)
+			assertOutcome(t, err, nil) // neither ErrNotRun nor ErrFinishedLate
 		})
 	}
 }
@@ -166,9 +172,12 @@ func TestLeadReportsTheErrorOfALeaderThatLostItsLock(t *testing.T) {
 	require.ErrorIs(t, traced, errCaller)
 }
 
+// Lead keeps retrying through errors that only an operator can fix. It must back off, and log the
+// fault once rather than for every attempt.
 func TestLeadReportsAFaultAndOutlastsIt(t *testing.T) {
 	defer slog.SetDefault(slog.Default())
-	for _, code := range []string{"NOPERM", "WRONGPASS", "NOAUTH", "WRONGTYPE", "READONLY", "OOM"} {
+	codes := []string{"NOPERM", "WRONGPASS", "NOAUTH", "WRONGTYPE", "READONLY", "OOM"}
+	for _, code := range codes {
 		t.Run(code, inBubble(func(t *testing.T) {
 			var log bytes.Buffer
 			slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
@@ -190,6 +199,8 @@ func TestLeadReportsAFaultAndOutlastsIt(t *testing.T) {
 	}
 }
 
+// If the client's maximum wait applied, Lead would return ErrHeld after 1 s, before the client is
+// closed.
 func TestLeadIgnoresTheClientsMaximumWaitAndReturnsOnClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t, redlock.WithMaxWait(time.Second))
@@ -227,14 +238,15 @@ func TestLeadTracesOnlyTheErrorsOfLostTerms(t *testing.T) {
 		}))
 		// The first three terms are lost, and end with these results. The fourth is not lost.
 		results := []error{errors.New("first"), nil, errors.New("third")}
+		term := 0
 
-		err := locks.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) (err error) {
-			if len(results) == 0 {
+		err := locks.Lead(t.Context(), "lock", func(context.Context, *redlock.Lock) error {
+			term++
+			if term > len(results) {
 				return errCaller
 			}
 			locks.Expire("lock")
-			err, results = results[0], results[1:]
-			return err
+			return results[term-1]
 		})
 
 		assert.Same(t, errCaller, err)
@@ -242,14 +254,16 @@ func TestLeadTracesOnlyTheErrorsOfLostTerms(t *testing.T) {
 	})
 }
 
+// Lead logs an outage only if the caller has no Refused callback to learn of it. Waiting for another
+// leader is normal, and is never logged.
 func TestLeadLogsAnUntracedOutageOnceAMinute(t *testing.T) {
 	defer slog.SetDefault(slog.Default())
 	tests := map[string]struct {
-		trace    redlock.Trace
-		down     []int
-		warnings int
+		trace        redlock.Trace
+		down         []int
+		wantWarnings int
 	}{
-		"outage":         {down: []int{0, 1, 2}, warnings: 3},
+		"outage":         {down: []int{0, 1, 2}, wantWarnings: 3},
 		"traced outage":  {down: []int{0, 1, 2}, trace: redlock.Trace{Refused: func(string, error) {}}},
 		"another leader": {},
 	}
@@ -264,7 +278,7 @@ func TestLeadLogsAnUntracedOutageOnceAMinute(t *testing.T) {
 			go client.Lead(t.Context(), "lock", failIfCalled(t))
 			m.advanceInSteps(t, 150*time.Second) // into the third minute
 
-			assert.Len(t, log.next(), test.warnings, "warnings")
+			assert.Len(t, log.next(), test.wantWarnings, "warnings")
 		}))
 	}
 }

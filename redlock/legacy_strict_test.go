@@ -85,7 +85,7 @@ func TestStrictModeGivesNoVoteToACopiedMarker(t *testing.T) {
 	_, err := connect(t, c.urls(""), redlock.WithStrict())
 	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingCopiedMarker)
 
-	// Without master 2, the original and the copy are not a quorum.
+	// Without master 2, only the original and the copy are left, and both have lost their vote.
 	c.run("FLUSHALL", 2)
 	errs := []error{
 		c.initialize(afterDataLoss),
@@ -102,36 +102,40 @@ func TestTokensIncreaseBeforeDuringAndAfterStrictMode(t *testing.T) {
 	c := startServers(t, 3)
 	// The last token is a day ahead, so tokens that came from a clock would be too small.
 	section := criticalSection{last: time.Now().Add(24 * time.Hour).UnixMicro()}
-	enter := func(opts ...redlock.Option) {
+	assertNextTokenIsLarger := func(opts ...redlock.Option) {
 		l := mustAcquire(t, c.client(append(opts, redlock.WithQuorum(3))...), "lock")
 		section.enter(t, l)
 		mustRelease(t, l)
 	}
-	c.set(transport.CounterKey("lock"), fmt.Sprint(section.last), 2)
-	c.run("LPUSH garden:fence post") // foreign data that is named like a counter
+	c.set(transport.CounterKey("lock"), fmt.Sprint(section.last), 2) // only one master knows it
+	c.run("LPUSH garden:fence post")                                 // foreign data that is named like a counter
 
 	// Strict mode begins.
 	require.NoError(t, c.initialize(firstTime))
-	enter(redlock.WithStrict())
+	assertNextTokenIsLarger(redlock.WithStrict())
 
 	// Each master loses its data in turn.
 	for master := range 3 {
 		c.run("FLUSHALL", master)
 		require.NoError(t, c.initialize(afterDataLoss))
 	}
-	enter(redlock.WithStrict())
+	assertNextTokenIsLarger(redlock.WithStrict())
 
 	// A client without strict mode follows.
-	enter()
+	assertNextTokenIsLarger()
 	health, err := c.client().Check(bounded(t))
 	require.NoError(t, err)
 	assert.Contains(t, findingCodes(health.Masters[0].Findings), redlock.FindingNotStrict, "health: %+v", health)
 }
 
+// Initialize writes an incomplete marker, calls Tell, waits, and then completes the marker. Each
+// phase below uses Tell to disturb the wait, so master 0 must never get a complete marker.
 func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {
-	testenv.RedisServer(t)
+	testenv.RedisServer(t) // the ACL commands need a real server
 	c := startMarkedMasters(t)
 	before := c.get(redlock.MarkerKey)
+
+	// There is nothing to wait for until a master loses its marker.
 	err := c.initialize(firstTime, func() { assert.Fail(t, "Initialize must not wait for marked masters") })
 	require.NoError(t, err)
 	c.run("FLUSHALL", 0)
@@ -155,21 +159,24 @@ func TestInitializeMarksOnlyAfterAnUndisturbedWait(t *testing.T) {
 	err = c.initialize(afterDataLoss, func() { c.run("FLUSHALL", 0) })
 	require.ErrorIs(t, err, redlock.ErrUnmarked)
 
-	// A later call of Initialize replaces the marker.
-	err = c.initialize(afterDataLoss, func() { c.set(redlock.MarkerKey, "abc", 0) })
+	// Another call of Initialize writes its own incomplete marker.
+	const otherMarker = "abc"
+	err = c.initialize(afterDataLoss, func() { c.set(redlock.MarkerKey, otherMarker, 0) })
 	require.ErrorIs(t, err, redlock.ErrUnmarked)
 
-	// The user loses an ACL permission.
+	// The user loses the permission to scan for counters.
 	err = c.initialize(firstTime, func() { c.run("ACL SETUSER default -scan") })
 	require.ErrorContains(t, err, "NOPERM")
 	c.run("ACL SETUSER default +scan")
+
+	// One of the marked masters stops running scripts.
 	for _, first := range []bool{afterDataLoss, firstTime} {
 		err := c.initialize(first, func() { c.run("ACL SETUSER default -eval", 1) })
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		c.run("ACL SETUSER default +eval")
 	}
 
-	assert.Equal(t, []string{"abc", before[1], before[2]}, c.get(redlock.MarkerKey), "no call has marked a master")
+	assert.Equal(t, []string{otherMarker, before[1], before[2]}, c.get(redlock.MarkerKey), "no call has marked a master")
 }
 
 func TestInitializeRefusesBadInput(t *testing.T) {
@@ -179,8 +186,8 @@ func TestInitializeRefusesBadInput(t *testing.T) {
 	var nilContext context.Context
 
 	requireOnlyError(t, client.Initialize(nilContext, valid), redlock.ErrInvalid)
-	requireOnlyError(t, client.Initialize(bounded(t), redlock.Initialization{}), redlock.ErrInvalid)
-	requireOnlyError(t, c.client().Initialize(bounded(t), valid), redlock.ErrInvalid) // not in strict mode
+	requireOnlyError(t, client.Initialize(bounded(t), redlock.Initialization{}), redlock.ErrInvalid) // no LongestTTL
+	requireOnlyError(t, c.client().Initialize(bounded(t), valid), redlock.ErrInvalid)                // not in strict mode
 	require.NoError(t, client.Initialize(bounded(t), valid))
 
 	require.NoError(t, client.Close())
