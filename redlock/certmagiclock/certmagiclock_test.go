@@ -127,8 +127,8 @@ func TestStorageCopiesTheNamesThatItKeeps(t *testing.T) {
 	require.NoError(t, storage.Unlock(ctx, "name"))
 }
 
-// Two callers of one process have locked a name, because the first has lost its lock. The storage cannot tell them
-// apart.
+// Two callers of one process have locked a name, because the first has lost its lock. The storage cannot tell
+// which of them asks for a renewal, so an immediate success might let both work at once.
 func TestRenewLockLeaseWaitsOnlyForTheOtherCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -181,9 +181,11 @@ func ExampleNew() {
 	// Output: <nil>
 }
 
+// The clients are configured with two slots, which would admit two holders. CertMagic needs an exclusive lock, so
+// the storage must override that option.
 func TestLockAdmitsNoSecondHolder(t *testing.T) {
 	ctx := testenv.Bounded(t)
-	locks := redlocktest.New(t, redlock.WithTTL(time.Hour), redlock.WithSlots(2)) // the storage must ignore the slots
+	locks := redlocktest.New(t, redlock.WithTTL(time.Hour), redlock.WithSlots(2))
 	require.NoError(t, certmagiclock.New(noStorage, locks.Client).Lock(ctx, "k"))
 
 	err := certmagiclock.New(noStorage, locks.NewClient(), redlock.WithMaxWait(0)).Lock(ctx, "k")
@@ -191,7 +193,8 @@ func TestLockAdmitsNoSecondHolder(t *testing.T) {
 	assert.ErrorIs(t, err, redlock.ErrHeld)
 }
 
-// CertMagic skips its work if TryLock returns false without an error.
+// CertMagic skips its work if TryLock returns false without an error. So during an outage, even a caller that only
+// queued behind another must get the error, instead of being told that the lock is held.
 func TestTryLockReportsAnOutageToEveryCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
@@ -199,7 +202,7 @@ func TestTryLockReportsAnOutageToEveryCaller(t *testing.T) {
 			RoundStarted: func(redlock.Op, string) { time.Sleep(time.Millisecond) },
 		})
 		storage := certmagiclock.New(&certmagic.FileStorage{Path: t.TempDir()}, locks.NewClient(slow))
-		locks.Stop()
+		locks.Stop() // all masters
 
 		var callers sync.WaitGroup
 		for range 3 {

@@ -22,8 +22,9 @@ import (
 // A slowIssuer takes longer than a lease, and refuses its first requests.
 type slowIssuer struct {
 	issuer
-	refusals, active atomic.Int32
-	overlapped       atomic.Bool
+	refusals   atomic.Int32 // requests that are still to be refused
+	active     atomic.Int32 // requests in progress
+	overlapped atomic.Bool  // whether two requests were ever in progress at once
 }
 
 func (i *slowIssuer) Issue(ctx context.Context, csr *x509.CertificateRequest) (*certmagic.IssuedCertificate, error) {
@@ -57,21 +58,24 @@ func newOfflineMachine(t *testing.T, locks *redlock.Client, folder string, ca ce
 	return config
 }
 
+// Three machines that share a folder ask for the same certificate at once. Issuing takes a minute, and the lock's
+// TTL is 10 s, so the lock must be extended meanwhile. However CertMagic is configured or called, the issuer must
+// see one request at a time, and the later machines must find the stored certificate instead of obtaining another.
 func TestMachinesTakeTurnsWithEachOption(t *testing.T) {
-	const name = "example.com"
-	obtain := func(ctx context.Context, c *certmagic.Config) error { return c.ObtainCertSync(ctx, name) }
-	obtainAsync := func(ctx context.Context, c *certmagic.Config) error { return c.ObtainCertAsync(ctx, name) }
-	manage := func(ctx context.Context, c *certmagic.Config) error { return c.ManageSync(ctx, []string{name}) }
+	const domain = "example.com"
+	obtain := func(ctx context.Context, c *certmagic.Config) error { return c.ObtainCertSync(ctx, domain) }
+	obtainAsync := func(ctx context.Context, c *certmagic.Config) error { return c.ObtainCertAsync(ctx, domain) }
+	manage := func(ctx context.Context, c *certmagic.Config) error { return c.ManageSync(ctx, []string{domain}) }
 	obtainAndRenew := func(ctx context.Context, c *certmagic.Config) error {
 		const force = true
-		return errors.Join(obtain(ctx, c), c.RenewCertAsync(ctx, name, force))
+		return errors.Join(obtain(ctx, c), c.RenewCertAsync(ctx, domain, force))
 	}
 	obtainAndClean := func(ctx context.Context, c *certmagic.Config) error {
 		options := certmagic.CleanStorageOptions{Logger: c.Logger, Interval: time.Hour, ExpiredCerts: true}
 		return errors.Join(obtain(ctx, c), certmagic.CleanStorage(ctx, c.Storage, options))
 	}
 
-	for option, test := range map[string]struct {
+	tests := map[string]struct {
 		configure  func(*testing.T, *certmagic.Config)
 		call       func(context.Context, *certmagic.Config) error // made by three machines at once
 		refusals   int32                                          // requests that the issuer refuses at first
@@ -104,8 +108,9 @@ func TestMachinesTakeTurnsWithEachOption(t *testing.T) {
 		"ManageSync":                {call: manage, wantIssued: 1},
 		"forced renewals":           {call: obtainAndRenew, wantIssued: 1 + 3}, // each machine renews
 		"CleanStorage":              {call: obtainAndClean, wantIssued: 1},
-	} {
-		t.Run(option, func(t *testing.T) {
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks, folder, ca := redlocktest.New(t), t.TempDir(), new(slowIssuer)
 				ca.refusals.Store(test.refusals)
@@ -122,8 +127,10 @@ func TestMachinesTakeTurnsWithEachOption(t *testing.T) {
 
 				assert.Equal(t, test.wantIssued, ca.issued.Load(), "issued certificates")
 				assert.False(t, ca.overlapped.Load(), "the issuer had two requests at once")
+
+				// CertMagic chooses these lock names.
 				synctest.Wait()
-				assert.False(t, locks.Held("issue_cert_"+name), "the certificate's lock is still held")
+				assert.False(t, locks.Held("issue_cert_"+domain), "the certificate's lock is still held")
 				assert.False(t, locks.Held("storage_clean"), "the cleanup's lock is still held")
 			})
 		})

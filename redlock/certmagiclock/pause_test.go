@@ -43,14 +43,15 @@ func (i *waitingIssuer) Issue(ctx context.Context, csr *x509.CertificateRequest)
 	return i.issuer.Issue(ctx, csr)
 }
 
-// A storage checks no token, so the paused machine replaces the certificate. Its Unlock must not free the lock of
-// another machine.
+// This test documents a limit. CertMagic's storage checks no fencing token, so a machine that resumes after its
+// lease has expired overwrites its successor's certificate. The stored key must still match the certificate, and
+// the late Unlock must not free a lock that another client holds by then.
 func TestPausedMachineStoresASecondCertificate(t *testing.T) {
 	ctx := testenv.Bounded(t)
 	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways)
 	m := machine{Masters: masterstest.URLs(all, ""), Folder: t.TempDir(), TTL: 2 * time.Second}
-	// finish lets a machine run to its end, and returns the hash of the stored certificate.
-	finish := func(p *testproc.Process) (certificate string) {
+	// finishAndVerify lets a machine run to its end, and returns the hash of the stored certificate.
+	finishAndVerify := func(p *testproc.Process) (certificate string) {
 		p.Resume()
 		require.Empty(t, p.Await(testproc.Finished), "the machine's error")
 		reader := newMachine(redlocktest.New(t).Client, m.Folder, new(issuer))
@@ -76,11 +77,11 @@ func TestPausedMachineStoresASecondCertificate(t *testing.T) {
 	require.ErrorIs(t, err, redlock.ErrHeld) // so this is the name that CertMagic locks
 
 	// The successor finishes, and the test holds the lock while the first machine resumes.
-	first := finish(successor)
+	successorsCertificate := finishAndVerify(successor)
 	l, err := locks.Acquire(ctx, name)
 	require.NoError(t, err)
-	second := finish(paused)
+	finalCertificate := finishAndVerify(paused)
 
-	assert.NotEqual(t, first, second, "the paused machine replaces the certificate")
+	assert.NotEqual(t, successorsCertificate, finalCertificate, "the paused machine replaces the certificate")
 	assert.NoError(t, l.Release(ctx), "the paused machine must leave the test's lock alone")
 }

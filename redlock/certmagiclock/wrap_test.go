@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"strings"
 	"testing"
 
 	"github.com/caddyserver/certmagic"
@@ -18,12 +17,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/certmagiclock"
 )
 
-// A bucket is a storage with a password. Each of the types below hides the password in one way.
+// A bucket is a storage with a password.
 type bucket struct {
 	certmagic.Storage `json:"-"`
 	Password          string
 }
 
+// Each "by" type hides the password through one formatting or logging interface. closable adds only io.Closer, and
+// byAll has all four optional interfaces that appearance looks for.
 type (
 	byString   struct{ bucket }
 	byGoString struct{ bucket }
@@ -73,7 +74,10 @@ func appearance(t *testing.T, s certmagic.Storage) string {
 	core := zapcore.NewCore(zapcore.NewJSONEncoder(zapcore.EncoderConfig{}), zapcore.AddSync(&out), zap.InfoLevel)
 	zap.New(core).Info("", zap.Any("storage", s), zap.Reflect("fields", s))
 
-	fmt.Fprintln(&out, is[fmt.Stringer](s), is[zapcore.ObjectMarshaler](s), is[zapcore.ArrayMarshaler](s), is[io.Closer](s))
+	fmt.Fprintln(&out, "fmt.Stringer:", is[fmt.Stringer](s))
+	fmt.Fprintln(&out, "zapcore.ObjectMarshaler:", is[zapcore.ObjectMarshaler](s))
+	fmt.Fprintln(&out, "zapcore.ArrayMarshaler:", is[zapcore.ArrayMarshaler](s))
+	fmt.Fprintln(&out, "io.Closer:", is[io.Closer](s))
 	return out.String()
 }
 
@@ -81,23 +85,24 @@ func appearance(t *testing.T, s certmagic.Storage) string {
 // must keep the storage's optional interfaces.
 func TestNewLooksLikeTheInnerStorage(t *testing.T) {
 	b := bucket{Password: "example-password"}
-	for _, inner := range []certmagic.Storage{
-		b,
-		&b,
-		&byString{b},
-		byGoString{b},
-		byFormat{b},
-		byLogValue{b},
-		byJSON{b},
-		byText{b},
-		byObject{b},
-		byArray{b},
-		closable{b},
-		byAll{byString{b}},
-		&certmagic.FileStorage{Path: "certificates"},
-	} {
-		t.Run(strings.TrimPrefix(fmt.Sprintf("%T", inner), "certmagiclock_test."), func(t *testing.T) {
-			wrapped := certmagiclock.New(inner, nil)
+	tests := map[string]certmagic.Storage{
+		"plain value":             b,
+		"plain pointer":           &b,
+		"fmt.Stringer":            &byString{b},
+		"fmt.GoStringer":          byGoString{b},
+		"fmt.Formatter":           byFormat{b},
+		"slog.LogValuer":          byLogValue{b},
+		"json.Marshaler":          byJSON{b},
+		"encoding.TextMarshaler":  byText{b},
+		"zapcore.ObjectMarshaler": byObject{b},
+		"zapcore.ArrayMarshaler":  byArray{b},
+		"io.Closer":               closable{b},
+		"all optional interfaces": byAll{byString{b}},
+		"CertMagic's FileStorage": &certmagic.FileStorage{Path: "certificates"},
+	}
+	for name, inner := range tests {
+		t.Run(name, func(t *testing.T) {
+			wrapped := certmagiclock.New(inner, nil) // nothing is locked, so it needs no client
 
 			assert.Equal(t, appearance(t, inner), appearance(t, wrapped))
 			assert.Implements(t, (*certmagic.TryLocker)(nil), wrapped)
