@@ -51,11 +51,13 @@ func TestExamineRetriesIfTheServerIsAtItsConnectionLimit(t *testing.T) {
 	const refused = 4*3 + 2
 	master := startServer(t)
 
-	for name, refusal := range map[string]string{
-		"with an error reply":          "-ERR max number of clients reached\r\n",
-		"without a reply, as with TLS": "",
-	} {
+	tests := map[string]struct{ refusal string }{
+		"with an error reply":          {refusal: "-ERR max number of clients reached\r\n"},
+		"without a reply, as with TLS": {refusal: ""},
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
+			// This address refuses the first connections, and relays all later ones to the master.
 			var connections atomic.Int32
 			addr := testnet.Serve(t, func(conn net.Conn) {
 				if connections.Add(1) > refused {
@@ -63,7 +65,7 @@ func TestExamineRetriesIfTheServerIsAtItsConnectionLimit(t *testing.T) {
 					return
 				}
 				conn.Read(make([]byte, 1024)) // waits for the first command
-				io.WriteString(conn, refusal)
+				io.WriteString(conn, test.refusal)
 			})
 
 			health := examine(t, addr)
@@ -73,6 +75,8 @@ func TestExamineRetriesIfTheServerIsAtItsConnectionLimit(t *testing.T) {
 	}
 }
 
+// The probe for a load balancer opens twelve connections in all, which fit a limit of ten only if they are not
+// open at the same time.
 func TestExamineStaysWithinALowConnectionLimit(t *testing.T) {
 	master := startServer(t, "CONFIG SET maxclients 10")
 
