@@ -73,7 +73,7 @@ func TestReleaseLetsNoCallerOvertakeAWaiterInTheGapsForVersion01(t *testing.T) {
 					}
 				})
 			}
-			time.Sleep(time.Second / 2)
+			time.Sleep(time.Second / 2) // the other client arrives halfway through the first grant
 
 			_, err := connect().Acquire(ctx, "lock")
 
@@ -105,14 +105,18 @@ func (c *cluster) awaitOldSubscriber(name string) {
 	})
 }
 
+// The ACL of version 0.1 allows neither MGET nor PTTL. A user with that ACL must still be able to acquire, extend
+// and release, including the steps that depend on the expiry of a key.
 func TestLockNeedsNeitherMGETNorPTTL(t *testing.T) {
 	c := startServers(t, 1)
 	client := c.clientWithLegacyACL()
 	left := func(key string) time.Duration { return c.direct[0].PTTL(bounded(t), key).Val() }
 
 	acquireExtendRelease(t, client, "lock")
+	// A retention of 0 removes the expiry from the lock's token counter.
 	mustRelease(t, mustAcquire(t, client, "lock", redlock.WithFenceRetention(0)))
 
+	// An extension restores the lock's TTL, which is long (two hours), and adds no expiry to the counter.
 	const minHold = long / 4
 	l := mustAcquire(t, client, "lock", redlock.WithMinHold(minHold))
 	c.run("EXPIRE lock 1000") // much less than the TTL, so that the extension shows
@@ -120,7 +124,7 @@ func TestLockNeedsNeitherMGETNorPTTL(t *testing.T) {
 	assert.GreaterOrEqual(t, left("lock"), long/2, "the extended lease")
 	assert.Equal(t, pttlWithoutExpiry, left("{lock}:fence"), "the counter must still have no expiry")
 
-	// The release shortens the TTL to what is left of the hold.
+	// The release shortens the TTL to what is left of the minimum hold.
 	mustRelease(t, l)
 	hold := left("lock")
 	assert.GreaterOrEqual(t, hold, minHold/2)
@@ -145,6 +149,7 @@ func TestReleaseOfVersion01WakesAWaiter(t *testing.T) {
 	next := acquireAsync(bounded(t), c.client(neverPolls).Acquire, "lock")
 	c.awaitOldSubscriber("lock")
 
+	// These two commands release the lock as version 0.1 does.
 	c.withoutSettling().run("DEL lock")
 	c.withoutSettling().run("PUBLISH {lock}:free 1")
 
@@ -152,22 +157,29 @@ func TestReleaseOfVersion01WakesAWaiter(t *testing.T) {
 	mustRelease(t, awaitGrant(t, next))
 }
 
+// Version 0.1's strict mode keeps its token counters under other keys, and a marker key gives a floor for all of
+// them. After an upgrade, a lock's first token must exceed both its old counter and that floor.
 func TestFirstTokenIsAboveTheCountersOfStrictMode(t *testing.T) {
-	c := startServers(t, 1) // the Lua of an embedded master has no bit operations
-	const floor = 1 << 52   // far above any token that comes from a clock
-	c.set(transport.MarkerKey, fmt.Sprint("abc ", floor))
+	c := startServers(t, 1)                               // the Lua of an embedded master has no bit operations
+	const floor = 1 << 52                                 // far above any token that comes from a clock
+	c.set(transport.MarkerKey, fmt.Sprint("abc ", floor)) // the master's ID and the floor
 	client := c.client()
 
-	tests := map[string]struct{ counter, want redlock.Token }{
-		"lock":            {counter: floor + 100, want: floor + 101},
-		"\xff{é}\x00":     {counter: floor + 200, want: floor + 201},
-		"below the floor": {counter: 1, want: floor + 1},
+	tests := map[string]struct {
+		lock          string
+		counter, want redlock.Token
+	}{
+		"counter above the floor": {lock: "lock", counter: floor + 100, want: floor + 101},
+		"binary lock name":        {lock: "\xff{é}\x00", counter: floor + 200, want: floor + 201},
+		"counter below the floor": {lock: "below the floor", counter: 1, want: floor + 1},
 	}
 	for name, test := range tests {
-		c.set(transport.SharedCounterKey(name), fmt.Sprint(test.counter))
+		t.Run(name, func(t *testing.T) {
+			c.forTest(t).set(transport.SharedCounterKey(test.lock), fmt.Sprint(test.counter))
 
-		l := mustAcquire(t, client, name)
+			l := mustAcquire(t, client, test.lock)
 
-		assert.Equal(t, test.want, l.Token(), "the token of %q", name)
+			assert.Equal(t, test.want, l.Token())
+		})
 	}
 }

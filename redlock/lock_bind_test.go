@@ -16,13 +16,18 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/carried"
 )
 
+// Bind derives a context from the caller's context that is also canceled when the lock is lost or released. The
+// context carries the lock, so that a guard (the token check in front of a resource) can find it. A handle is the
+// additional Lock that a reentrant Acquire returns.
+
 // A binder is a lock or a set of locks.
 type binder interface {
 	Bind(context.Context) (context.Context, context.CancelFunc)
 	Release(context.Context) error
 }
 
-// onLockAndSet runs a test with the lock b, alone and in a set.
+// onLockAndSet runs a test twice on five masters: once holding the lock "b", and once holding the set of "a" and
+// "b".
 func onLockAndSet(t *testing.T, test func(*testing.T, *memoryMasters, *redlock.Client, binder)) {
 	t.Run("lock", inBubble(func(t *testing.T) {
 		m, client := clientInMemory(t)
@@ -42,10 +47,12 @@ func TestBindPropagatesTheCallersOrTheLocksCancellationCause(t *testing.T) {
 		first, _ := held.Bind(request)
 		second, _ := held.Bind(t.Context())
 
+		// The caller's cancellation, with an arbitrary cause, affects only that caller's context.
 		end(io.EOF)
 		require.ErrorIs(t, context.Cause(first), io.EOF)
 		require.NoError(t, second.Err())
 
+		// An expired lease cancels the others, even one that is bound afterward.
 		m.clock.Advance(redlock.DefaultTTL)
 		late, _ := held.Bind(t.Context())
 		require.ErrorIs(t, context.Cause(second), redlock.ErrExpired)
@@ -55,17 +62,22 @@ func TestBindPropagatesTheCallersOrTheLocksCancellationCause(t *testing.T) {
 
 func TestBindCarriesItsOwnAndTheCallersLocks(t *testing.T) {
 	onLockAndSet(t, func(t *testing.T, _ *memoryMasters, client *redlock.Client, held binder) {
-		ctx, _ := held.Bind(mustAcquire(t, client, "outer").Context())
+		outer := mustAcquire(t, client, "outer")
+
+		ctx, _ := held.Bind(outer.Context())
 
 		var guarded []string
 		for _, l := range carried.Locks(ctx) {
 			guarded = append(guarded, l.Name)
 		}
 		for _, name := range []string{"outer", "b"} {
-			require.ErrorIs(t, errorOf(client.Acquire(ctx, name)), redlock.ErrInvalid)
+			// Acquire refuses to wait for a lock that its context already carries, because that would deadlock.
+			_, err := client.Acquire(ctx, name)
+			require.ErrorIs(t, err, redlock.ErrInvalid)
 			assert.Contains(t, guarded, name, "the locks that a guard checks")
 		}
 
+		// Releasing the bound lock cancels the context, although the outer lock is still held.
 		derived, cancel := context.WithCancel(ctx)
 		defer cancel()
 		require.NoError(t, held.Release(ctx))
@@ -95,10 +107,18 @@ func TestBindShowsEachKindOfLockToTheGuards(t *testing.T) {
 			set, err := client.AcquireAll(t.Context(), []string{"in a set"})
 			require.NoError(t, err)
 
-			carriedLocks := map[binder]*redlock.Lock{alone: alone, handle: alone, set: set.Lock("in a set")}
-			for held, l := range carriedLocks {
-				ctx, _ := held.Bind(t.Context())
+			bindings := []struct {
+				held     binder
+				wantLock *redlock.Lock
+			}{
+				{held: alone, wantLock: alone},
+				{held: handle, wantLock: alone},
+				{held: set, wantLock: set.Lock("in a set")},
+			}
+			for _, binding := range bindings {
+				ctx, _ := binding.held.Bind(t.Context())
 
+				l := binding.wantLock
 				want := []carried.Lock{{Name: l.Name(), Slot: l.Slot(), Token: l.Token()}}
 				assert.Equal(t, want, carried.Locks(ctx))
 				isReader := ctx.Value(carried.SharedToken(l.Token())) != nil
@@ -108,6 +128,7 @@ func TestBindShowsEachKindOfLockToTheGuards(t *testing.T) {
 	}
 }
 
+// A long-lived lock may be bound to many requests, so it must let the garbage collector free each finished one.
 func TestBindDoesNotRetainAFinishedRequest(t *testing.T) {
 	onLockAndSet(t, func(t *testing.T, m *memoryMasters, _ *redlock.Client, held binder) {
 		type key struct{}
@@ -154,25 +175,29 @@ func TestBindInheritsFromTheCallerAndCancelKeepsTheLock(t *testing.T) {
 		type key struct{}
 		request, end := context.WithTimeout(context.WithValue(t.Context(), key{}, "value"), time.Second)
 		defer end()
-		running, _ := held.Bind(t.Context())
-		running = childContext(t, running)
+		other, _ := held.Bind(t.Context())
+		other = childContext(t, other)
 
+		// The bound context has the caller's deadline and values.
 		ctx, cancel := held.Bind(request)
 		deadline, _ := ctx.Deadline()
 		assert.Equal(t, time.Second, time.Until(deadline), "the time until the deadline")
 		assert.Equal(t, "value", ctx.Value(key{}), "the caller's value")
 
+		// Canceling it affects neither the lock nor another bound context.
 		cancel()
 		synctest.Wait()
 		requireOnlyError(t, context.Cause(ctx), context.Canceled)
 		m.assertKeyCount(t, "b", 5)
-		require.NoError(t, running.Err())
+		require.NoError(t, other.Err())
 
+		// The other context is still canceled when the lease expires.
 		m.clock.Advance(defaultLease)
-		require.ErrorIs(t, running.Err(), context.Canceled)
+		require.ErrorIs(t, other.Err(), context.Canceled)
 	})
 }
 
+// The timers of this client never run, so only a check of the lease inside Err can cancel the context.
 func TestBindNoticesAnExpiredLeaseBeforeTimersRun(t *testing.T) {
 	tests := map[string]func(*redlock.Locks) binder{
 		"lock": func(ls *redlock.Locks) binder { return ls.Lock("b") },
@@ -185,6 +210,7 @@ func TestBindNoticesAnExpiredLeaseBeforeTimersRun(t *testing.T) {
 			ls := mustAcquireAll(t, t.Context(), client, "a", "b")
 			ctx, _ := pick(ls).Bind(t.Context())
 
+			// Only "a" is extended, so "b" expires. One expired lock is enough to cancel the context of a set.
 			m.clock.Advance(defaultLease - time.Nanosecond)
 			require.NoError(t, ls.Lock("a").Extend(ctx))
 			m.clock.Advance(time.Nanosecond)
@@ -195,6 +221,8 @@ func TestBindNoticesAnExpiredLeaseBeforeTimersRun(t *testing.T) {
 	}
 }
 
+// Release itself cancels every bound context. It must ignore that cancellation, and wait for the masters until the
+// caller's own deadline, so the error is DeadlineExceeded and not Canceled.
 func TestReleaseUnderABoundContextWaitsUntilItsDeadline(t *testing.T) {
 	onLockAndSet(t, func(t *testing.T, m *memoryMasters, _ *redlock.Client, held binder) {
 		request, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -18,6 +18,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// Unless a test says otherwise, there are five masters, so three are a quorum. defaultLease is the default TTL of
+// 10 s minus the allowance for clock drift. A handle is one of the Locks that reentrant calls return for the same
+// grant.
+
 // childContext returns a child context. Unlike a lock's own context, it does not check the lease when it is read, so it
 // shows whether the parent has been canceled.
 func childContext(t *testing.T, parent context.Context) context.Context {
@@ -45,18 +49,25 @@ func TestContextIsCanceledWhenTheLeaseExpires(t *testing.T) {
 	assert.Empty(t, m.requests(transport.OpExtend))
 }
 
+// The time that the Granted callback takes is part of the lease, so it must not postpone the cancellation.
 func TestContextIsCanceledOnTimeDespiteASlowCallback(t *testing.T) {
-	for _, takes := range []time.Duration{time.Second, defaultLease - time.Nanosecond, defaultLease, time.Hour} {
-		t.Run(takes.String(), func(t *testing.T) {
+	tests := map[string]struct{ callbackTakes, wantLeft time.Duration }{
+		"part of the lease":      {callbackTakes: time.Second, wantLeft: defaultLease - time.Second},
+		"almost the whole lease": {callbackTakes: defaultLease - time.Nanosecond, wantLeft: time.Nanosecond},
+		"the whole lease":        {callbackTakes: defaultLease, wantLeft: 0},
+		"longer than the lease":  {callbackTakes: time.Hour, wantLeft: 0},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			m := newMemoryMasters(5)
 			l := mustAcquire(t, m.client(t), "lock", redlock.WithTrace(&redlock.Trace{
-				Granted: func(string, redlock.Token, time.Duration) { m.clock.Advance(takes) },
+				Granted: func(string, redlock.Token, time.Duration) { m.clock.Advance(test.callbackTakes) },
 			}))
 			ctx := childContext(t, l.Context())
 
-			if takes < defaultLease {
+			if test.wantLeft > 0 {
 				require.NoError(t, ctx.Err())
-				m.clock.Advance(defaultLease - takes)
+				m.clock.Advance(test.wantLeft)
 			}
 			require.ErrorIs(t, context.Cause(ctx), redlock.ErrExpired)
 		})
@@ -66,13 +77,13 @@ func TestContextIsCanceledOnTimeDespiteASlowCallback(t *testing.T) {
 // A pausingClock simulates a process pause just before the next timer is set.
 type pausingClock struct {
 	*clock.Virtual
-	pause *time.Duration
+	pause time.Duration // reset to zero once the pause has happened
 }
 
-func (c pausingClock) AfterFunc(d time.Duration, f func()) func() bool {
+func (c *pausingClock) AfterFunc(d time.Duration, f func()) func() bool {
 	if d > 0 {
-		pause := *c.pause
-		*c.pause = 0
+		pause := c.pause
+		c.pause = 0
 		c.Advance(pause)
 	}
 	return c.Virtual.AfterFunc(d, f)
@@ -80,12 +91,13 @@ func (c pausingClock) AfterFunc(d time.Duration, f func()) func() bool {
 
 func TestContextIsCanceledOnTimeAfterAPauseBeforeItsTimerIsSet(t *testing.T) {
 	m := newMemoryMasters(5)
-	pause := 5 * time.Second
-	l := mustAcquire(t, m.client(t, redlock.WithClock(pausingClock{m.clock, &pause})), "lock")
+	const pause = 5 * time.Second
+	pausing := &pausingClock{Virtual: m.clock, pause: pause}
+	l := mustAcquire(t, m.client(t, redlock.WithClock(pausing)), "lock")
 	ctx := childContext(t, l.Context())
-	require.Zero(t, pause, "the client must have set a timer")
+	require.Zero(t, pausing.pause, "the client must have set a timer")
 
-	m.clock.Advance(defaultLease - 5*time.Second - time.Nanosecond)
+	m.clock.Advance(defaultLease - pause - time.Nanosecond)
 	require.NoError(t, ctx.Err())
 
 	m.clock.Advance(time.Nanosecond)
@@ -120,6 +132,8 @@ func (c *stalledClock) fire() {
 	}
 }
 
+// No timer runs in this test, so a context must check the lease whenever it is read. Three contexts depend on the
+// same lease. Whichever of them is read first, and by whichever method, all must report the expiry.
 func TestContextIsDoneAfterAPauseEvenBeforeTimersRun(t *testing.T) {
 	tests := map[string]func(ctx context.Context) error{
 		"Err":   func(ctx context.Context) error { return ctx.Err() },
@@ -133,9 +147,10 @@ func TestContextIsDoneAfterAPauseEvenBeforeTimersRun(t *testing.T) {
 			}
 		},
 	}
-	for what, ask := range tests {
-		for first, owner := range []string{"lock", "reentrant handle", "set"} { // whose context is read first
-			t.Run(what+"/"+owner, func(t *testing.T) {
+	owners := []string{"lock", "reentrant handle", "set"} // in the order of contexts below
+	for method, read := range tests {
+		for readFirst, owner := range owners {
+			t.Run(method+"/"+owner, func(t *testing.T) {
 				m := newMemoryMasters(5)
 				client := m.client(t, redlock.WithClock(&stalledClock{Virtual: m.clock}), redlock.WithReentrant())
 				l := mustAcquire(t, client, "lock")
@@ -144,15 +159,15 @@ func TestContextIsDoneAfterAPauseEvenBeforeTimersRun(t *testing.T) {
 					mustTryAcquire(t, l.Context(), client, "lock").Context(),
 					mustAcquireAll(t, l.Context(), client, "lock", "other").Context(),
 				}
-				derived := childContext(t, contexts[first])
+				derived := childContext(t, contexts[readFirst])
 
 				m.clock.Advance(defaultLease - time.Nanosecond)
 				for _, ctx := range contexts {
-					require.NoError(t, ask(ctx))
+					require.NoError(t, read(ctx))
 				}
 
 				m.clock.Advance(time.Nanosecond)
-				assert.Error(t, ask(contexts[first]))
+				assert.Error(t, read(contexts[readFirst]))
 				for _, ctx := range append(contexts, derived) {
 					require.ErrorIs(t, context.Cause(ctx), redlock.ErrExpired)
 				}
@@ -161,7 +176,8 @@ func TestContextIsDoneAfterAPauseEvenBeforeTimersRun(t *testing.T) {
 	}
 }
 
-// A caller may hold a mutex that its callbacks need too.
+// A caller may hold a mutex that its callbacks need too. So even if Err is the first to notice the expiry, it must
+// leave the Lost callback to the timer.
 func TestErrRunsNoCallback(t *testing.T) {
 	m := newMemoryMasters(5)
 	late := &stalledClock{Virtual: m.clock}
@@ -201,28 +217,33 @@ func TestContextIsCanceledBeforeACallbackSeesTheLoss(t *testing.T) {
 // Another client may get the lock as soon as the release arrives, so the work must be canceled first.
 func TestReleaseCancelsAllContextsBeforeItIsSent(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithReentrant())
+	// Releasing the outer handle cancels its context but sends nothing, because the inner handle still holds "a".
 	outer := mustAcquire(t, client, "a")
 	inner := mustTryAcquire(t, outer.Context(), client, "a")
 	mustRelease(t, outer)
 	require.ErrorIs(t, context.Cause(childContext(t, outer.Context())), redlock.ErrReleased)
 
+	// The set reenters "a" and acquires "b".
 	both := mustAcquireAll(t, inner.Context(), client, "a", "b")
-	contexts := map[string][]context.Context{
+	innerWork := childContext(t, inner.Context())
+	contextsByLock := map[string][]context.Context{
 		"a": {
-			childContext(t, inner.Context()),
+			innerWork,
 			childContext(t, both.Context()),
 			childContext(t, both.Lock("a").Context()),
 		},
 		"b": {childContext(t, both.Context()), childContext(t, both.Lock("b").Context())},
 	}
-	m.before = func(r request) {
-		for i, ctx := range contexts[r.Name] {
+	assertContextsAreCanceled := func(r request) {
+		for i, ctx := range contextsByLock[r.Name] {
 			assert.Error(t, ctx.Err(), "%v of %s is sent while context %d is valid", r.Op, r.Name, i)
 		}
 	}
+	m.before = assertContextsAreCanceled // runs just before a request reaches the masters
 
+	// The set sends only the release of "b". That of "a" follows with its last handle.
 	require.NoError(t, both.Release(t.Context()))
-	require.NoError(t, contexts["a"][0].Err())
+	require.NoError(t, innerWork.Err())
 
 	mustRelease(t, inner)
 	assertSent(t, m, transport.OpRelease, "b", "a")
@@ -255,9 +276,9 @@ func TestReleaseDeletesOnlyItsOwnKey(t *testing.T) {
 	eventually(t, "the key is deleted", func() bool { return c.held("lock") == 0 })
 	assert.Equal(t, 5, c.held("another lock"), "masters with the other lock")
 	assert.Zero(t, l.Remaining())
-	for _, err := range []error{l.Err(), context.Cause(l.Context()), l.Release(bounded(t))} {
-		requireOnlyError(t, err, redlock.ErrReleased)
-	}
+	requireOnlyError(t, l.Err(), redlock.ErrReleased)
+	requireOnlyError(t, context.Cause(l.Context()), redlock.ErrReleased)
+	requireOnlyError(t, l.Release(bounded(t)), redlock.ErrReleased)
 
 	mustRelease(t, other)
 	c.awaitFree()
@@ -268,8 +289,8 @@ func TestReleaseReturnsAnErrorIfTheLeaseHasExpired(t *testing.T) {
 		"by the client's clock": func(m *memoryMasters) { m.clock.Advance(redlock.DefaultTTL + time.Millisecond) },
 		"on the masters":        func(m *memoryMasters) { m.deleteOnAll("lock") },
 	}
-	for what, end := range tests {
-		t.Run(what, func(t *testing.T) {
+	for name, end := range tests {
+		t.Run(name, func(t *testing.T) {
 			m, l := lockInMemory(t)
 			end(m)
 
@@ -288,8 +309,9 @@ func TestReleaseInTheBackgroundReturnsAnErrorIfTheLeaseHasExpired(t *testing.T) 
 	require.ErrorIs(t, l.Release(t.Context()), redlock.ErrExpired)
 }
 
+// A release that finds no quorum invalidates the lock, but the caller may repeat it until it has succeeded once.
 func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
-	releaseDuringAndAfterFault := func(t *testing.T, l *redlock.Lock, beginFault, endFault func()) {
+	requireReleaseFailsThenSucceeds := func(t *testing.T, l *redlock.Lock, beginFault, endFault func()) {
 		beginFault()
 		requireOnlyError(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
 		require.ErrorIs(t, l.Err(), redlock.ErrReleased)
@@ -310,7 +332,7 @@ func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 
-			releaseDuringAndAfterFault(t, l, stallQuorum, endStall)
+			requireReleaseFailsThenSucceeds(t, l, stallQuorum, endStall)
 		})
 		c.assertNoLockKeys()
 	})
@@ -320,7 +342,7 @@ func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
 		l := mustAcquire(t, c.connect(), "lock")
 		c.settle()
 
-		releaseDuringAndAfterFault(t, l, func() { c.kill(0, 1, 2) }, func() { c.restart(0, 1, 2) })
+		requireReleaseFailsThenSucceeds(t, l, func() { c.kill(0, 1, 2) }, func() { c.restart(0, 1, 2) })
 		c.awaitFree()
 	})
 }
@@ -337,7 +359,7 @@ func TestReleaseReachesMastersThatWereStopped(t *testing.T) {
 		"lock":    {stopped: addrs[3:], wantGrant: true},
 		"attempt": {stopped: addrs[:3], wantGrant: false},
 	}
-	for what, test := range tests {
+	for name, test := range tests {
 		inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
 			var missed atomic.Int32
 			countMissed := func(_ int, call *transport.Call) {
@@ -345,7 +367,8 @@ func TestReleaseReachesMastersThatWereStopped(t *testing.T) {
 					missed.Add(1)
 				}
 			}
-			client := observedClient(t, n.clients(addrs...), func(int, *transport.Call) {}, countMissed,
+			ignoreCall := func(int, *transport.Call) {}
+			client := observedClient(t, n.clients(addrs...), ignoreCall, countMissed,
 				redlock.WithMasterTimeout(300*time.Millisecond), redlock.WithClock(clock.Runtime()))
 			acquireExtendRelease(t, client, "warm")
 			synctest.Wait()
@@ -353,18 +376,19 @@ func TestReleaseReachesMastersThatWereStopped(t *testing.T) {
 			// The acquire arrives, but its timeout closes the connection, and no new one gets through its handshake.
 			n.stall(test.stopped...)
 			if test.wantGrant {
-				mustRelease(t, mustAcquire(t, client, what))
+				mustRelease(t, mustAcquire(t, client, name))
 			} else {
-				mustFailToAcquire(t, client, what, redlock.ErrNoQuorum)
+				mustFailToAcquire(t, client, name, redlock.ErrNoQuorum)
 			}
-			time.Sleep(3 * time.Second)
-			assert.GreaterOrEqual(t, int(missed.Load()), len(test.stopped), "missed releases of the %s", what)
+			time.Sleep(3 * time.Second) // ten master timeouts
+			assert.GreaterOrEqual(t, int(missed.Load()), len(test.stopped), "missed releases of the %s", name)
 
 			n.endStall()
 			time.Sleep(10 * time.Second) // the client retries the releases
 		})
 
-		c.awaitAcquire(what)
+		// Every master has run the acquire, and the TTL is hours, so only a release can have deleted the keys.
+		c.awaitAcquire(name)
 		c.assertNoLockKeys()
 	}
 }
@@ -403,6 +427,7 @@ func TestReleaseInterruptsAPendingExtend(t *testing.T) {
 		p.Hold(proxy.Replies)
 	}
 
+	// The proxies withhold all replies, so Extend can return only because Release interrupts it.
 	extended, released := make(chan error), make(chan error)
 	go func() { extended <- l.Extend(context.Background()) }()
 	<-sent
@@ -465,6 +490,8 @@ func TestReleaseDeletesAReentrantLockWithItsLastHandle(t *testing.T) {
 	m.assertKeyCount(t, "lock", 0)
 }
 
+// Four nested calls of Do acquire and release the lock only once. After an inner call has returned, the lock must
+// still be valid for the call around it.
 func TestDoSharesTheLockOfItsContext(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithReentrant())
 	depth := 0
@@ -491,9 +518,12 @@ func TestAcquireReentersOnlyItsOwnLock(t *testing.T) {
 	client, reentrant := m.client(t), m.client(t, redlock.WithReentrant())
 	l := mustAcquire(t, client, "lock")
 
-	require.ErrorIs(t, errorOf(client.TryAcquire(l.Context(), "lock")), redlock.ErrHeld, "without WithReentrant")
-	require.ErrorIs(t, errorOf(reentrant.TryAcquire(t.Context(), "lock")), redlock.ErrHeld, "an unrelated context")
-	require.ErrorIs(t, errorOf(reentrant.TryAcquire(l.Context(), "lock")), redlock.ErrHeld, "another client's lock")
+	_, err := client.TryAcquire(l.Context(), "lock")
+	require.ErrorIs(t, err, redlock.ErrHeld, "without WithReentrant")
+	_, err = reentrant.TryAcquire(t.Context(), "lock")
+	require.ErrorIs(t, err, redlock.ErrHeld, "an unrelated context")
+	_, err = reentrant.TryAcquire(l.Context(), "lock")
+	require.ErrorIs(t, err, redlock.ErrHeld, "another client's lock")
 
 	// Another name is a new lock, whose context still carries the first one.
 	other, err := client.TryAcquire(l.Context(), "another lock", redlock.WithReentrant())
@@ -501,6 +531,7 @@ func TestAcquireReentersOnlyItsOwnLock(t *testing.T) {
 	inner, err := client.TryAcquire(other.Context(), "lock", redlock.WithReentrant())
 	require.NoError(t, err)
 
+	// The three handles cause only two releases, because inner has reentered l.
 	for _, l := range []*redlock.Lock{inner, other, l} {
 		mustRelease(t, l)
 	}
@@ -508,21 +539,30 @@ func TestAcquireReentersOnlyItsOwnLock(t *testing.T) {
 }
 
 func TestAcquireDoesNotReenterALockThatIsNoLongerHeld(t *testing.T) {
-	tests := map[error]func(m *memoryMasters, l *redlock.Lock){
-		redlock.ErrReleased: func(_ *memoryMasters, l *redlock.Lock) { mustRelease(t, l) },
-		redlock.ErrExpired:  loseLockWith[redlock.ErrExpired],
-		redlock.ErrLost:     loseLockWith[redlock.ErrLost],
+	release := func(_ *memoryMasters, l *redlock.Lock) { assert.NoError(t, l.Release(bounded(t))) }
+	tests := map[string]struct {
+		end  func(*memoryMasters, *redlock.Lock)
+		want error
+	}{
+		"released": {end: release, want: redlock.ErrReleased},
+		"expired":  {end: loseLockWith[redlock.ErrExpired], want: redlock.ErrExpired},
+		"lost":     {end: loseLockWith[redlock.ErrLost], want: redlock.ErrLost},
 	}
-	for want, end := range tests {
-		m, client := clientInMemory(t, redlock.WithReentrant())
-		l := mustAcquire(t, client, "lock")
-		end(m, l)
-		sent := len(m.requests())
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			m, client := clientInMemory(t, redlock.WithReentrant())
+			l := mustAcquire(t, client, "lock")
+			test.end(m, l)
+			sent := len(m.requests())
+			ctx := context.WithoutCancel(l.Context()) // still carries the lock
 
-		for _, err := range acquisitionErrors(t, client, context.WithoutCancel(l.Context()), "lock") {
-			require.ErrorIs(t, err, want)
-		}
-		assert.Empty(t, m.requests()[sent:], "requests after %q", want)
+			errs := acquisitionErrors(t, client, ctx, "lock")
+
+			for _, err := range errs {
+				require.ErrorIs(t, err, test.want)
+			}
+			assert.Empty(t, m.requests()[sent:], "new requests")
+		})
 	}
 }
 
@@ -543,6 +583,7 @@ func TestReleaseFreesTheMemoryOfAHandle(t *testing.T) {
 		require.NoError(t, mustTryAcquire(t, outer.Context(), client, "lock").Release(t.Context()))
 	}
 
+	// Leaked handles would add at least one object each.
 	assert.LessOrEqual(t, objects(), before+handles, "heap objects, of which there were %d before", before)
 }
 
@@ -557,7 +598,7 @@ func TestContextInheritsValuesAlwaysButCancellationOnlyInDoAndLead(t *testing.T)
 
 			err := call(ctx, client, func(l *redlock.Lock) {
 				assert.Equal(t, "value", l.Context().Value(key{}), "the caller's value")
-				time.Sleep(2 * time.Second)
+				time.Sleep(2 * time.Second) // past the caller's deadline
 				assert.Equal(t, inheritsCancellation, l.Context().Err() != nil, "the context is done")
 				require.NoError(t, l.Err())
 			})
@@ -575,9 +616,9 @@ func TestReentrantLockKeepsTheOptionsOfTheFirstCall(t *testing.T) {
 
 	m.clock.Advance(time.Second)
 	require.NoError(t, inner.Extend(t.Context()))
-	assert.Equal(t, defaultLease, outer.Remaining())
+	assert.Equal(t, defaultLease, outer.Remaining(), "the inner TTL must be ignored")
 
 	mustRelease(t, outer)
 	mustRelease(t, inner)
-	m.assertKeyCount(t, "lock", 0)
+	m.assertKeyCount(t, "lock", 0) // the inner minimum hold would have kept the keys
 }

@@ -36,6 +36,7 @@ func loseByName(t testing.TB, m *memoryMasters, names *redlock.Names, name strin
 }
 
 // Unlock gets only a name, so it cannot tell the current holder from the three callers whose leases have expired.
+// It therefore releases the oldest lock first: three calls report a lost lock, and only the fourth frees the key.
 func TestUnlockKeepsTheLockUntilTheLastCallerUnlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
@@ -61,6 +62,7 @@ func TestUnlockKeepsTheLockUntilTheLastCallerUnlocks(t *testing.T) {
 	})
 }
 
+// Unlock returns ErrReleased if its Names has no such lock, whether it never had one or has already released it.
 func TestUnlockReleasesOnlyLocksOfItsOwnNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t)
@@ -89,7 +91,7 @@ func TestNamesExcludeCallersOfOneProcess(t *testing.T) {
 				if !assert.NoError(t, err) {
 					return
 				}
-				section.enter(t, l)
+				section.enter(t, l) // fails the test if another caller is inside
 				if !assert.NoError(t, names.Unlock(t.Context(), "lock")) {
 					return
 				}
@@ -99,6 +101,8 @@ func TestNamesExcludeCallersOfOneProcess(t *testing.T) {
 	callers.Wait()
 }
 
+// Names pairs each Unlock with one Lock. Only one Lock of "b" succeeds here, so exactly one Unlock of "b" may
+// reach the masters, and the next must return ErrReleased.
 func TestNamesCountsOnlySuccessfulLocksAndEveryUnlock(t *testing.T) {
 	m, client := clientInMemory(t)
 	opts := []redlock.Option{redlock.WithMaxWait(0)}
@@ -119,7 +123,8 @@ func TestNamesCountsOnlySuccessfulLocksAndEveryUnlock(t *testing.T) {
 	require.NoError(t, names.Unlock(t.Context(), "a"))
 }
 
-// The first caller is paused after its grant, so the second caller's Lock returns first.
+// The first caller is paused after its grant, so the second caller's Lock returns first. Unlock must go by the
+// order of the grants, and pick the first caller's expired lock instead of the current one.
 func TestUnlockReleasesTheOldestGrantFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var grants atomic.Int32
@@ -137,7 +142,7 @@ func TestUnlockReleasesTheOldestGrantFirst(t *testing.T) {
 		time.Sleep(12 * time.Second) // the first lease expires after 10 s
 		current, err := names.Lock(t.Context(), "lock")
 		require.NoError(t, err)
-		time.Sleep(4 * time.Second) // the first caller resumes
+		time.Sleep(4 * time.Second) // the first caller resumes at 15 s
 
 		require.ErrorIs(t, names.Unlock(t.Context(), "lock"), redlock.ErrLost)
 		require.NoError(t, current.Err())

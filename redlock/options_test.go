@@ -82,7 +82,7 @@ var lockingCalls = map[string]lockingCall{
 	"Names":                   adaptReturning(acquireByNames),
 }
 
-// An optionTrial is one call on five new masters.
+// An optionTrial tests one option with one of the lockingCalls, on five new masters.
 type optionTrial struct {
 	*memoryMasters
 	client *redlock.Client
@@ -90,12 +90,12 @@ type optionTrial struct {
 	call   lockingCall
 }
 
-// hold makes the call with an option, and runs f while the lock is held. It requires a grant, and returns the
+// whileHeld makes the call with an option, and runs f while the lock is held. It requires a grant, and returns the
 // call's error, which may come from the release.
-func (x *optionTrial) hold(t *testing.T, option redlock.Option, f func(*redlock.Lock)) error {
+func (trial *optionTrial) whileHeld(t *testing.T, option redlock.Option, f func(*redlock.Lock)) error {
 	t.Helper()
 	granted := false
-	err := x.call(x.ctx, x.client, func(l *redlock.Lock) {
+	err := trial.call(trial.ctx, trial.client, func(l *redlock.Lock) {
 		granted = true
 		f(l)
 	}, option)
@@ -104,10 +104,10 @@ func (x *optionTrial) hold(t *testing.T, option redlock.Option, f func(*redlock.
 }
 
 // checkRequests makes the call with an option, and passes each of its acquire requests to check.
-func (x *optionTrial) checkRequests(t *testing.T, option redlock.Option, check func(request)) {
+func (trial *optionTrial) checkRequests(t *testing.T, option redlock.Option, check func(request)) {
 	t.Helper()
-	x.hold(t, option, ignoreLock)
-	for _, r := range x.requests(transport.OpAcquire) {
+	trial.whileHeld(t, option, ignoreLock)
+	for _, r := range trial.requests(transport.OpAcquire) {
 		check(r)
 	}
 }
@@ -115,100 +115,116 @@ func (x *optionTrial) checkRequests(t *testing.T, option redlock.Option, check f
 func ignoreLock(*redlock.Lock) {}
 
 // optionEffects has a check of each option's effect.
-var optionEffects = map[string]func(t *testing.T, x *optionTrial){
-	"WithTTL": func(t *testing.T, x *optionTrial) {
-		x.checkRequests(t, redlock.WithTTL(time.Hour), func(r request) { assert.Equal(t, time.Hour, r.TTL) })
+var optionEffects = map[string]func(t *testing.T, trial *optionTrial){
+	"WithTTL": func(t *testing.T, trial *optionTrial) {
+		trial.checkRequests(t, redlock.WithTTL(time.Hour), func(r request) {
+			assert.Equal(t, time.Hour, r.TTL)
+		})
 	},
-	"WithMasterTimeout": func(t *testing.T, x *optionTrial) {
-		x.checkRequests(t, redlock.WithMasterTimeout(time.Second), func(r request) {
+	"WithMasterTimeout": func(t *testing.T, trial *optionTrial) {
+		trial.checkRequests(t, redlock.WithMasterTimeout(time.Second), func(r request) {
 			assert.Equal(t, time.Second, r.Timeout)
 		})
 	},
-	"WithFenceRetention": func(t *testing.T, x *optionTrial) {
-		x.checkRequests(t, redlock.WithFenceRetention(time.Hour), func(r request) {
+	"WithFenceRetention": func(t *testing.T, trial *optionTrial) {
+		trial.checkRequests(t, redlock.WithFenceRetention(time.Hour), func(r request) {
 			assert.Equal(t, time.Hour, r.Retention)
 		})
 	},
-	"WithRejoinDelay": func(t *testing.T, x *optionTrial) {
-		x.checkRequests(t, redlock.WithRejoinDelay(time.Hour), func(r request) { assert.True(t, r.Uptime) })
+	"WithRejoinDelay": func(t *testing.T, trial *optionTrial) {
+		trial.checkRequests(t, redlock.WithRejoinDelay(time.Hour), func(r request) {
+			assert.True(t, r.Uptime, "the request must ask for the master's uptime")
+		})
 	},
-	"WithOwner": func(t *testing.T, x *optionTrial) {
-		x.checkRequests(t, redlock.WithOwner("web-3"), func(r request) {
+	"WithOwner": func(t *testing.T, trial *optionTrial) {
+		trial.checkRequests(t, redlock.WithOwner("web-3"), func(r request) {
 			assert.Equal(t, "web-3", redlock.OwnerOf(r.Value))
 		})
 	},
-	"WithRandom": func(t *testing.T, x *optionTrial) {
+	"WithRandom": func(t *testing.T, trial *optionTrial) {
 		zeros := bytes.NewReader(make([]byte, 99)) // enough for the values of two locks
-		x.checkRequests(t, redlock.WithRandom(zeros), func(r request) { assert.Regexp(t, "^0{10}", r.Value) })
+		trial.checkRequests(t, redlock.WithRandom(zeros), func(r request) {
+			assert.Regexp(t, "^0{10}", r.Value)
+		})
 	},
-	"WithSlots": func(t *testing.T, x *optionTrial) {
-		x.checkRequests(t, redlock.WithSlots(3), func(r request) { assert.Equal(t, int16(3), r.Slots) })
+	"WithSlots": func(t *testing.T, trial *optionTrial) {
+		trial.checkRequests(t, redlock.WithSlots(3), func(r request) {
+			assert.Equal(t, int16(3), r.Slots)
+		})
 	},
-	"WithShared": func(t *testing.T, x *optionTrial) {
-		x.checkRequests(t, redlock.WithShared(), func(r request) { assert.True(t, r.Shared) })
+	"WithShared": func(t *testing.T, trial *optionTrial) {
+		trial.checkRequests(t, redlock.WithShared(), func(r request) {
+			assert.True(t, r.Shared)
+		})
 	},
-	"WithExclusive": func(t *testing.T, x *optionTrial) {
-		err := x.call(x.ctx, x.client, ignoreLock, redlock.WithSlots(3), redlock.WithShared(), redlock.WithExclusive())
+	"WithExclusive": func(t *testing.T, trial *optionTrial) {
+		err := trial.call(trial.ctx, trial.client, ignoreLock,
+			redlock.WithSlots(3), redlock.WithShared(), redlock.WithExclusive())
 
 		require.NoError(t, err)
-		assert.Equal(t, transport.Kind{}, x.requests(transport.OpAcquire)[0].Kind)
+		// WithExclusive overrides the two options before it, so the request is for neither a slot nor a reader.
+		assert.Equal(t, transport.Kind{}, trial.requests(transport.OpAcquire)[0].Kind)
 	},
-	"WithDriftFactor": func(t *testing.T, x *optionTrial) {
-		x.hold(t, redlock.WithDriftFactor(0.5), func(l *redlock.Lock) {
+	"WithDriftFactor": func(t *testing.T, trial *optionTrial) {
+		trial.whileHeld(t, redlock.WithDriftFactor(0.5), func(l *redlock.Lock) {
 			assert.Less(t, l.Remaining(), redlock.DefaultTTL/2)
 		})
 	},
-	"WithMinHold": func(t *testing.T, x *optionTrial) {
-		x.hold(t, redlock.WithMinHold(time.Hour), ignoreLock)
+	"WithMinHold": func(t *testing.T, trial *optionTrial) {
+		trial.whileHeld(t, redlock.WithMinHold(time.Hour), ignoreLock)
 
-		assert.Equal(t, time.Hour, x.timeLeft(0, "lock"))
+		// The lock has been released, but its key stays.
+		assert.Equal(t, time.Hour, trial.timeLeft(0, "lock"))
 	},
-	"WithAutoExtend": func(t *testing.T, x *optionTrial) {
-		x.hold(t, redlock.WithAutoExtend(time.Minute), func(l *redlock.Lock) {
-			x.clock.Advance(50 * time.Second)
+	"WithAutoExtend": func(t *testing.T, trial *optionTrial) {
+		trial.whileHeld(t, redlock.WithAutoExtend(time.Minute), func(l *redlock.Lock) {
+			trial.clock.Advance(50 * time.Second)
 			assert.NoError(t, l.Err(), "before the limit")
 
-			x.clock.Advance(10 * time.Second)
+			trial.clock.Advance(10 * time.Second)
 			assert.Error(t, l.Err(), "at the limit")
 		})
 	},
-	"WithMaxWait": func(t *testing.T, x *optionTrial) {
-		x.putOnAll("lock", "rival")
+	"WithMaxWait": func(t *testing.T, trial *optionTrial) {
+		trial.putOnAll("lock", "rival")
 
-		err := x.call(x.ctx, x.client, func(*redlock.Lock) {
+		err := trial.call(trial.ctx, trial.client, func(*redlock.Lock) {
 			assert.Fail(t, "a held lock was granted")
 		}, redlock.WithMaxWait(0))
 
 		assert.ErrorIs(t, err, redlock.ErrHeld)
-		assert.NoError(t, x.ctx.Err(), "the call must not wait for its context")
+		assert.NoError(t, trial.ctx.Err(), "the call must not wait for its context")
 	},
-	"WithQuorum": func(t *testing.T, x *optionTrial) {
-		x.hold(t, redlock.WithQuorum(5), func(l *redlock.Lock) {
-			x.clock.Advance(time.Second)
-			x.setFault(onlyForOp(transport.OpExtend, failOn(errRequestLost, 4)))
+	"WithQuorum": func(t *testing.T, trial *optionTrial) {
+		trial.whileHeld(t, redlock.WithQuorum(5), func(l *redlock.Lock) {
+			trial.clock.Advance(time.Second)
+			// The default quorum of three would tolerate this one failed master.
+			trial.setFault(onlyForOp(transport.OpExtend, failOn(errRequestLost, 4)))
 
-			assert.ErrorIs(t, l.Extend(x.ctx), redlock.ErrNoQuorum)
+			assert.ErrorIs(t, l.Extend(trial.ctx), redlock.ErrNoQuorum)
 		})
 	},
-	"WithTrace": func(t *testing.T, x *optionTrial) {
+	"WithTrace": func(t *testing.T, trial *optionTrial) {
 		traced := false
 		trace := &redlock.Trace{Granted: func(string, redlock.Token, time.Duration) { traced = true }}
 
-		x.hold(t, redlock.WithTrace(trace), ignoreLock)
+		trial.whileHeld(t, redlock.WithTrace(trace), ignoreLock)
 
 		assert.True(t, traced, "the grant was not traced")
 	},
-	"WithReentrant": func(t *testing.T, x *optionTrial) {
-		outer, err := x.client.Acquire(x.ctx, "lock")
+	"WithReentrant": func(t *testing.T, trial *optionTrial) {
+		outer, err := trial.client.Acquire(trial.ctx, "lock")
 		require.NoError(t, err)
-		x.ctx = outer.Context()
+		trial.ctx = outer.Context()
 
-		x.hold(t, redlock.WithReentrant(), func(l *redlock.Lock) { assert.Equal(t, outer.Token(), l.Token()) })
+		trial.whileHeld(t, redlock.WithReentrant(), func(l *redlock.Lock) {
+			assert.Equal(t, outer.Token(), l.Token())
+		})
 	},
-	"WithBackgroundRelease": func(t *testing.T, x *optionTrial) {
-		err := x.hold(t, redlock.WithBackgroundRelease(), func(*redlock.Lock) {
+	"WithBackgroundRelease": func(t *testing.T, trial *optionTrial) {
+		err := trial.whileHeld(t, redlock.WithBackgroundRelease(), func(*redlock.Lock) {
 			// The clock is stopped, so three masters never reply to the release.
-			x.delays = []time.Duration{time.Millisecond, time.Millisecond, time.Millisecond, 0, 0}
+			trial.delays = []time.Duration{time.Millisecond, time.Millisecond, time.Millisecond, 0, 0}
 		})
 
 		assert.NoError(t, err)
@@ -216,6 +232,7 @@ var optionEffects = map[string]func(t *testing.T, x *optionTrial){
 }
 
 func TestEachOptionHasItsEffectOnEachCall(t *testing.T) {
+	// These combinations are invalid, so the call must refuse them instead.
 	refused := map[string]redlock.Option{
 		"Lead WithShared":  redlock.WithShared(),
 		"Names WithShared": redlock.WithShared(),
@@ -237,7 +254,8 @@ func TestEachOptionHasItsEffectOnEachCall(t *testing.T) {
 }
 
 func TestOptionEffectsCoversEveryOption(t *testing.T) {
-	// A call refuses WithClock. The others affect only long waits, and all calls share the code for those.
+	// These are tested elsewhere. A call refuses WithClock.
+	// The others affect only long waits, and all calls share the code for those.
 	elsewhere := []string{"WithClock", "WithRetry", "WithOtherLibraries", "WithStuckAfter"}
 
 	declarations := regexp.MustCompile(`(?m)^func (With\w+)`).FindAllStringSubmatch(readFile(t, "options.go"), -1)
@@ -279,65 +297,77 @@ func acquisitionErrors(
 	return []error{acquired, tried, client.Do(ctx, name, failIfCalled(t), opts...)}
 }
 
-// The keys of the table are the texts that the errors must contain.
+// Every constructor and every call must refuse these options. The limits follow from the five masters and the
+// default TTL of 10 s.
 func TestAcquireRefusesInvalidOptions(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t)
-	options := map[string]redlock.Option{
-		"Option":                   {},
-		"TTL 0s":                   redlock.WithTTL(0),
-		"TTL -1s":                  redlock.WithTTL(-time.Second),
-		"TTL 500µs is below":       redlock.WithTTL(500 * time.Microsecond),
-		"TTL 9ms":                  redlock.WithTTL(9 * time.Millisecond),
-		"TTL 17520h":               redlock.WithTTL(2 * redlock.MaxTTL),
-		"TTL 2562047h":             redlock.WithTTL(math.MaxInt64),
-		"master timeout 0s":        redlock.WithMasterTimeout(0),
-		"master timeout -1s":       redlock.WithMasterTimeout(-time.Second),
-		"master timeout 10s":       redlock.WithMasterTimeout(redlock.DefaultTTL),
-		"master timeout 11s":       redlock.WithMasterTimeout(11 * time.Second),
-		"drift factor NaN":         redlock.WithDriftFactor(math.NaN()),
-		"drift factor -0.1":        redlock.WithDriftFactor(-0.1),
-		"drift factor 1":           redlock.WithDriftFactor(1),
-		"drift factor +Inf":        redlock.WithDriftFactor(math.Inf(1)),
-		"drift of":                 redlock.WithDriftFactor(0.9999),
-		"retry between 0s":         redlock.WithRetry(0, time.Second),
-		"retry between -1ns":       redlock.WithRetry(-1, time.Second),
-		"retry between 2s and 1s":  redlock.WithRetry(2*time.Second, time.Second),
-		"auto-extend limit 9s":     redlock.WithAutoExtend(9 * time.Second),
-		"auto-extend limit 0s":     redlock.WithAutoExtend(0),
-		"minimum hold 60ns":        redlock.WithMinHold(60),
-		"maximum wait 30µs":        redlock.WithMaxWait(30_000),
-		"master timeout 50ns":      redlock.WithMasterTimeout(50),
-		"retry 250ns":              redlock.WithRetry(10, 250),
-		"TTL 30ns":                 redlock.WithTTL(30),
-		"quorum of 0":              redlock.WithQuorum(0),
-		"quorum of -1":             redlock.WithQuorum(-1),
-		"quorum of 2 out of":       redlock.WithQuorum(2),
-		"quorum of 6 out of":       redlock.WithQuorum(6),
-		"fence retention 19s":      redlock.WithFenceRetention(19 * time.Second),
-		"fence retention 500µs":    redlock.WithFenceRetention(500 * time.Microsecond),
-		"fence retention -1h":      redlock.WithFenceRetention(-time.Hour),
-		"fence retention -1ns":     redlock.WithFenceRetention(-1),
-		"minimum hold -1s":         redlock.WithMinHold(-time.Second),
-		"minimum hold 2562047h":    redlock.WithMinHold(redlock.NoLimit),
-		"maximum wait -1s":         redlock.WithMaxWait(-time.Second),
-		"trace is nil":             redlock.WithTrace(nil),
-		"owner \"\"":               redlock.WithOwner(""),
-		"1 to 128 bytes":           redlock.WithOwner(strings.Repeat("x", 129)),
-		"printable text":           redlock.WithOwner("web\n3"),
-		"257":                      redlock.WithSlots(257),
-		"stuck-lock threshold -1s": redlock.WithStuckAfter(0, -time.Second),
+	tests := map[string]struct {
+		opt  redlock.Option
+		want string // a part of the error message
+	}{
+		"zero Option":             {opt: redlock.Option{}, want: "Option"},
+		"zero TTL":                {opt: redlock.WithTTL(0), want: "TTL 0s"},
+		"negative TTL":            {opt: redlock.WithTTL(-time.Second), want: "TTL -1s"},
+		"TTL below 1 ms":          {opt: redlock.WithTTL(500 * time.Microsecond), want: "TTL 500µs is below"},
+		"TTL below 10 ms":         {opt: redlock.WithTTL(9 * time.Millisecond), want: "TTL 9ms"},
+		"TTL above the maximum":   {opt: redlock.WithTTL(2 * redlock.MaxTTL), want: "TTL 17520h"},
+		"largest duration as TTL": {opt: redlock.WithTTL(math.MaxInt64), want: "TTL 2562047h"},
+
+		"zero timeout":           {opt: redlock.WithMasterTimeout(0), want: "master timeout 0s"},
+		"negative timeout":       {opt: redlock.WithMasterTimeout(-time.Second), want: "master timeout -1s"},
+		"timeout equals the TTL": {opt: redlock.WithMasterTimeout(redlock.DefaultTTL), want: "master timeout 10s"},
+		"timeout above the TTL":  {opt: redlock.WithMasterTimeout(11 * time.Second), want: "master timeout 11s"},
+
+		"drift is not a number":  {opt: redlock.WithDriftFactor(math.NaN()), want: "drift factor NaN"},
+		"negative drift":         {opt: redlock.WithDriftFactor(-0.1), want: "drift factor -0.1"},
+		"drift of the whole TTL": {opt: redlock.WithDriftFactor(1), want: "drift factor 1"},
+		"infinite drift":         {opt: redlock.WithDriftFactor(math.Inf(1)), want: "drift factor +Inf"},
+		"drift leaves no lease":  {opt: redlock.WithDriftFactor(0.9999), want: "drift of"},
+
+		"zero backoff":     {opt: redlock.WithRetry(0, time.Second), want: "retry between 0s"},
+		"negative backoff": {opt: redlock.WithRetry(-1, time.Second), want: "retry between -1ns"},
+		"swapped backoffs": {opt: redlock.WithRetry(2*time.Second, time.Second), want: "retry between 2s and 1s"},
+
+		"limit below the TTL": {opt: redlock.WithAutoExtend(9 * time.Second), want: "auto-extend limit 9s"},
+		"zero limit":          {opt: redlock.WithAutoExtend(0), want: "auto-extend limit 0s"},
+
+		"hold without a unit":    {opt: redlock.WithMinHold(60), want: "minimum hold 60ns"},
+		"wait without a unit":    {opt: redlock.WithMaxWait(30_000), want: "maximum wait 30µs"},
+		"timeout without a unit": {opt: redlock.WithMasterTimeout(50), want: "master timeout 50ns"},
+		"backoff without a unit": {opt: redlock.WithRetry(10, 250), want: "retry 250ns"},
+		"TTL without a unit":     {opt: redlock.WithTTL(30), want: "TTL 30ns"},
+
+		"zero quorum":              {opt: redlock.WithQuorum(0), want: "quorum of 0"},
+		"negative quorum":          {opt: redlock.WithQuorum(-1), want: "quorum of -1"},
+		"quorum is a minority":     {opt: redlock.WithQuorum(2), want: "quorum of 2 out of"},
+		"quorum above all masters": {opt: redlock.WithQuorum(6), want: "quorum of 6 out of"},
+
+		"retention below 2 TTLs": {opt: redlock.WithFenceRetention(19 * time.Second), want: "fence retention 19s"},
+		"retention below 1 ms":   {opt: redlock.WithFenceRetention(500 * time.Microsecond), want: "fence retention 500µs"},
+		"negative retention":     {opt: redlock.WithFenceRetention(-time.Hour), want: "fence retention -1h"},
+		"retention of -1":        {opt: redlock.WithFenceRetention(-1), want: "fence retention -1ns"},
+
+		"negative hold":        {opt: redlock.WithMinHold(-time.Second), want: "minimum hold -1s"},
+		"endless hold":         {opt: redlock.WithMinHold(redlock.NoLimit), want: "minimum hold 2562047h"},
+		"negative wait":        {opt: redlock.WithMaxWait(-time.Second), want: "maximum wait -1s"},
+		"nil trace":            {opt: redlock.WithTrace(nil), want: "trace is nil"},
+		"empty owner":          {opt: redlock.WithOwner(""), want: "owner \"\""},
+		"owner too long":       {opt: redlock.WithOwner(strings.Repeat("x", 129)), want: "1 to 128 bytes"},
+		"owner with a newline": {opt: redlock.WithOwner("web\n3"), want: "printable text"},
+		"too many slots":       {opt: redlock.WithSlots(257), want: "257"},
+		"negative threshold":   {opt: redlock.WithStuckAfter(0, -time.Second), want: "stuck-lock threshold -1s"},
 	}
-	for message, opt := range options {
-		t.Run(message, func(t *testing.T) {
-			_, err := redlock.NewOver(m.all(), opt)
-			requireInvalid(t, err, message)
-			_, err = redlock.New(clientsOf(t, testnet.UnusedAddr(t)), opt)
-			requireInvalid(t, err, message)
-			_, err = redlock.Connect(t.Context(), []string{"redis://" + testnet.UnusedAddr(t)}, opt)
-			requireInvalid(t, err, message)
-			for _, err := range acquisitionErrors(t, client, t.Context(), "lock", opt) {
-				requireInvalid(t, err, message)
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			_, err := redlock.NewOver(m.all(), test.opt)
+			requireInvalid(t, err, test.want)
+			_, err = redlock.New(clientsOf(t, testnet.UnusedAddr(t)), test.opt)
+			requireInvalid(t, err, test.want)
+			_, err = redlock.Connect(t.Context(), []string{"redis://" + testnet.UnusedAddr(t)}, test.opt)
+			requireInvalid(t, err, test.want)
+			for _, err := range acquisitionErrors(t, client, t.Context(), "lock", test.opt) {
+				requireInvalid(t, err, test.want)
 			}
 		})
 	}
@@ -391,18 +421,22 @@ func TestAcquireRefusesInvalidNames(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t)
 
-	tests := map[string]string{
-		"":                       "empty",
-		strings.Repeat("x", 513): "513 bytes",
-		strings.Repeat("ä", 257): "514 bytes",
-		"lock:fence":             `"lock:fence"`,
-		"{lock}:fence":           `"{lock}:fence"`,
-		":fence":                 `":fence"`,
+	tests := map[string]struct{ lock, want string }{
+		"empty":                     {lock: "", want: "empty"},
+		"one byte too long":         {lock: strings.Repeat("x", 513), want: "513 bytes"},
+		"too long only in bytes":    {lock: strings.Repeat("ä", 257), want: "514 bytes"},
+		"ends like a token counter": {lock: "lock:fence", want: `"lock:fence"`},
+		"another lock's counter":    {lock: "{lock}:fence", want: `"{lock}:fence"`},
+		"only a counter's suffix":   {lock: ":fence", want: `":fence"`},
 	}
-	for name, message := range tests {
-		for _, err := range acquisitionErrors(t, client, t.Context(), name, redlock.WithReentrant()) {
-			requireInvalid(t, err, message)
-		}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			errs := acquisitionErrors(t, client, t.Context(), test.lock, redlock.WithReentrant())
+
+			for _, err := range errs {
+				requireInvalid(t, err, test.want)
+			}
+		})
 	}
 
 	assertNothingSent(t, m)
@@ -410,22 +444,28 @@ func TestAcquireRefusesInvalidNames(t *testing.T) {
 
 func TestNewRefusesMissingMasters(t *testing.T) {
 	good := clientsOf(t, testnet.UnusedAddr(t))[0]
-	tests := []struct {
-		masters []redis.UniversalClient
-		message string
+	type clients = []redis.UniversalClient
+	tests := map[string]struct {
+		masters clients
+		want    string
 	}{
-		{masters: nil, message: "no masters"},
-		{masters: []redis.UniversalClient{}, message: "no masters"},
-		{masters: []redis.UniversalClient{good, nil, good}, message: "master 2 of 3 is nil"},
-		{masters: []redis.UniversalClient{(*redis.Client)(nil)}, message: "master 1 of 1 is nil"},
-		{masters: []redis.UniversalClient{good, (*redis.ClusterClient)(nil)}, message: "master 2 of 2 is nil"},
-		{masters: []redis.UniversalClient{good, good, (*redis.Ring)(nil)}, message: "master 3 of 3 is nil"},
+		"nil list":          {masters: nil, want: "no masters"},
+		"empty list":        {masters: clients{}, want: "no masters"},
+		"nil interface":     {masters: clients{good, nil, good}, want: "master 2 of 3 is nil"},
+		"nil Client":        {masters: clients{(*redis.Client)(nil)}, want: "master 1 of 1 is nil"},
+		"nil ClusterClient": {masters: clients{good, (*redis.ClusterClient)(nil)}, want: "master 2 of 2 is nil"},
+		"nil Ring":          {masters: clients{good, good, (*redis.Ring)(nil)}, want: "master 3 of 3 is nil"},
 	}
-	for _, test := range tests {
-		_, err := redlock.New(test.masters)
-		requireInvalid(t, err, test.message)
-	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			_, err := redlock.New(test.masters)
 
+			requireInvalid(t, err, test.want)
+		})
+	}
+}
+
+func TestNewOverAndConnectRefuseMissingMasters(t *testing.T) {
 	_, err := redlock.NewOver(nil)
 	requireInvalid(t, err, "no masters")
 	_, err = redlock.NewOver([]transport.Master{nil})

@@ -21,22 +21,23 @@ import (
 
 // The default timeout is a twentieth of the TTL, but between 5 ms and 500 ms.
 func TestMasterTimeoutFollowsTheTTLWithinItsBounds(t *testing.T) {
-	tests := map[time.Duration]time.Duration{
-		10 * time.Millisecond:  5 * time.Millisecond,
-		100 * time.Millisecond: 5 * time.Millisecond,
-		time.Second:            50 * time.Millisecond,
-		10 * time.Second:       500 * time.Millisecond,
-		10 * time.Hour:         500 * time.Millisecond,
-		redlock.MaxTTL:         500 * time.Millisecond,
+	tests := map[string]struct{ ttl, want time.Duration }{
+		"below the lower bound": {ttl: 10 * time.Millisecond, want: 5 * time.Millisecond},
+		"at the lower bound":    {ttl: 100 * time.Millisecond, want: 5 * time.Millisecond},
+		"between the bounds":    {ttl: time.Second, want: 50 * time.Millisecond},
+		"at the upper bound":    {ttl: 10 * time.Second, want: 500 * time.Millisecond},
+		"above the upper bound": {ttl: 10 * time.Hour, want: 500 * time.Millisecond},
+		"longest TTL":           {ttl: redlock.MaxTTL, want: 500 * time.Millisecond},
 	}
-	for ttl, want := range tests {
-		t.Run(ttl.String(), func(t *testing.T) {
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			m := newMemoryMasters(5)
 
-			mustRelease(t, mustAcquire(t, m.client(t), "lock", redlock.WithTTL(ttl), redlock.WithFenceRetention(0)))
+			l := mustAcquire(t, m.client(t), "lock", redlock.WithTTL(test.ttl), redlock.WithFenceRetention(0))
+			mustRelease(t, l)
 
 			for _, r := range m.requests() {
-				assert.Equal(t, want, r.Timeout, "the timeout of %v", r.Op)
+				assert.Equal(t, test.want, r.Timeout, "the timeout of %v", r.Op)
 			}
 		})
 	}
@@ -79,11 +80,19 @@ func TestAcquireFailsWithoutRandomNumbers(t *testing.T) {
 
 // unusualNames are valid lock names that could be mistaken for syntax, for one of our own keys, or for a hash tag.
 var unusualNames = []string{
-	" ", "a lock with spaces ", "line\nbreak\r\n", "\x00", "zero\x00inside", "schloß", "锁", "🔒", "\xff\xfe",
-	"half \xe2\x82", "%s %d", "*", "?[a-z]", "'\"`$(rm)", "-1", "0", "nil", "EVAL", "a:fence:b", ":fenc", "lock:FENCE",
-	"lock:wait", ":wait", "{}:wait",
+	// White space and control characters.
+	" ", "a lock with spaces ", "line\nbreak\r\n", "\x00", "zero\x00inside",
+	// Valid and invalid UTF-8.
+	"schloß", "锁", "🔒", "\xff\xfe", "half \xe2\x82",
+	// The syntax of formats, patterns, shells, Lua and Redis.
+	"%s %d", "*", "?[a-z]", "'\"`$(rm)", "-1", "0", "nil", "EVAL",
+	// Names that resemble the key of a token counter or a waiter list.
+	"a:fence:b", ":fenc", "lock:FENCE", "lock:wait", ":wait", "{}:wait",
+	// Complete and incomplete hash tags.
 	"{", "}", "{}", "}{", "{{", "}}", "{}{", "{a}", "{a", "a}", "a{b}c", "a{}b", "a{}{b}", "{{a}}", "{a}{b}", "a{b}c}d",
-	strings.Repeat("x", redlock.MaxNameLen), strings.Repeat("{", redlock.MaxNameLen),
+	// The longest names.
+	strings.Repeat("x", redlock.MaxNameLen),
+	strings.Repeat("{", redlock.MaxNameLen),
 	strings.Repeat("\x00", redlock.MaxNameLen),
 }
 
@@ -108,11 +117,13 @@ func TestAcquireAcceptsUnusualNames(t *testing.T) {
 	}
 }
 
+// The locks "a" and "{a}" both take their tokens from the counter {a}:fence. They can still be held at the same
+// time, and the tokens of each must increase, which criticalSection.enter checks.
 func TestAcquireKeepsLocksApartThatShareACounter(t *testing.T) {
 	_, client := clientInMemory(t)
 	var a, tagged criticalSection
 
-	for range 5 { // both locks use the counter {a}:fence
+	for range 5 {
 		first, second := mustAcquire(t, client, "a"), mustAcquire(t, client, "{a}")
 		a.enter(t, first)
 		tagged.enter(t, second)
@@ -205,10 +216,23 @@ func TestRejoinDelayAndRetentionMustCoverTheMinimumHold(t *testing.T) {
 }
 
 func TestDefaultQuorumIsMoreThanHalf(t *testing.T) {
-	for n, want := range map[int]int{1: 1, 2: 2, 3: 2, 4: 3, 5: 3, 6: 4, 7: 4} {
-		status := statusOf(t, newMemoryMasters(n).client(t), "lock")
+	tests := []struct{ masters, want int }{
+		{masters: 1, want: 1},
+		{masters: 2, want: 2},
+		{masters: 3, want: 2},
+		{masters: 4, want: 3},
+		{masters: 5, want: 3},
+		{masters: 6, want: 4},
+		{masters: 7, want: 4},
+	}
+	for _, test := range tests {
+		t.Run(fmt.Sprint(test.masters, " masters"), func(t *testing.T) {
+			client := newMemoryMasters(test.masters).client(t)
 
-		assert.Equal(t, want, status.Quorum, "the quorum of %d masters", n)
+			status := statusOf(t, client, "lock")
+
+			assert.Equal(t, test.want, status.Quorum)
+		})
 	}
 }
 
@@ -222,6 +246,8 @@ func TestDefaultOwnerIsHostAndPID(t *testing.T) {
 	assert.Empty(t, redlock.OwnerOf("some other value"), "the owner of a foreign value")
 }
 
+// Each pause is random, up to a limit that doubles from min to max. So the test checks that no pause exceeds its
+// limit, and that among 60 attempts at least one pause is in the upper half of the range.
 func TestRetryBackoffDoublesFromMinToMax(t *testing.T) {
 	const ms = time.Millisecond
 	tests := map[string]struct {
@@ -253,24 +279,26 @@ func TestRetryBackoffDoublesFromMinToMax(t *testing.T) {
 	}
 }
 
+// If WithBackgroundRelease is set on the client, Do and Lead return without waiting for the release, but all other
+// calls still wait. Only the release takes time here, so the duration of a call shows whether it has waited.
 func TestOnlyDoAndLeadUseTheClientsBackgroundRelease(t *testing.T) {
 	const roundTrip = time.Millisecond
 	tests := map[string]struct {
-		opts     []redlock.Option
-		wantWait map[string]time.Duration // for the calls that do not wait one round trip
+		opts       []redlock.Option
+		wantNoWait []string // the calls that return before the masters reply
 	}{
 		"foreground": {},
 		"background": {
-			opts:     []redlock.Option{redlock.WithBackgroundRelease()},
-			wantWait: map[string]time.Duration{"Do": 0, "Lead": 0},
+			opts:       []redlock.Option{redlock.WithBackgroundRelease()},
+			wantNoWait: []string{"Do", "Lead"},
 		},
 	}
 	for name, call := range lockingCalls {
 		for mode, test := range tests {
 			t.Run(name+"/"+mode, inBubble(func(t *testing.T) {
-				want, listed := test.wantWait[name]
-				if !listed {
-					want = roundTrip
+				want := roundTrip
+				if slices.Contains(test.wantNoWait, name) {
+					want = 0
 				}
 				var traced journal
 				trace := redlock.WithTrace(&redlock.Trace{Released: traced.trace().Released})
@@ -278,6 +306,7 @@ func TestOnlyDoAndLeadUseTheClientsBackgroundRelease(t *testing.T) {
 				delayRelease := func(*redlock.Lock) { m.delayAll(roundTrip) }
 
 				took, err := m.measure(t, roundTrip, func() error {
+					// An unrelated option must not make the client's option count as one of the call's.
 					return call(t.Context(), client, delayRelease, redlock.WithOwner("me"))
 				})
 

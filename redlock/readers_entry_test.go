@@ -32,6 +32,8 @@ func TestReadersShareAnEntryOnlyWithTheSameOwnerAndTTL(t *testing.T) {
 	assert.Equal(t, 3, m.entries(), "entries with other options")
 }
 
+// Three readers share one entry. One releases in time, one lets its lease expire, and the last keeps extending.
+// The expired reader must get ErrExpired even though the entry is still on the masters.
 func TestReleaseReportsEachReadersOwnLease(t *testing.T) {
 	traced := 0
 	trace := &redlock.Trace{Released: func(string, time.Duration, error) { traced++ }}
@@ -79,6 +81,8 @@ func TestAbandonedReaderEntryExpiresWithItsTTL(t *testing.T) {
 	}
 }
 
+// Once an entry has vanished from the masters, a writer may have held the lock. If the next reader recreated the
+// same entry, the first reader's Extend would succeed and hide that.
 func TestAcquireDoesNotRestoreTheLostEntryOfAnotherReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithShared())
@@ -95,18 +99,20 @@ func TestAcquireDoesNotRestoreTheLostEntryOfAnotherReader(t *testing.T) {
 	})
 }
 
-// The request of the first reader may arrive after the release, which the second one sends.
+// The first reader's acquire request is delayed until the last reader has released their entry, so it recreates
+// the entry on master 0. The client must repeat the release there.
 func TestReleaseOfAnEntryIsRepeatedForItsEarlierReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithShared())
 		var late *request // the first request to master 0
-		m.fault = func(master int, r request) error {
+		withholdFirstRequest := func(master int, r request) error {
 			if master == 0 && late == nil {
 				late = &r
 				return errRequestLost
 			}
 			return nil
 		}
+		m.fault = withholdFirstRequest
 		first, last := mustAcquire(t, client, "lock"), mustAcquire(t, client, "lock")
 		mustRelease(t, first)
 		mustRelease(t, last)

@@ -16,30 +16,33 @@ import (
 // but the errors for the two locks must differ.
 func TestAcquireReportsAnOutageOnlyForLocksOnTheDeadShard(t *testing.T) {
 	const concurrentCallers = 8
-	c := startMasters(t, 2)
-	mustAcquire(t, newClient(t, c.twoShards(c.masters[0].Addr)), onSecondShard)
+	c := startMasters(t, 2) // the servers of the two shards
+	rival := newClient(t, c.twoShards(c.masters[0].Addr))
+	mustAcquire(t, rival, onSecondShard)
 	client := newClient(t, c.twoShards(c.masters[0].Addr))
 	acquireExtendRelease(t, client, onFirstShard)
 	c.kill(0)
 
 	tests := []struct {
-		name          string
+		name, lock    string
 		want, wantNot error
 	}{
-		{name: onFirstShard, want: redlock.ErrNoQuorum, wantNot: redlock.ErrHeld},
-		{name: onSecondShard, want: redlock.ErrHeld, wantNot: redlock.ErrNoQuorum},
+		{name: "dead shard", lock: onFirstShard, want: redlock.ErrNoQuorum, wantNot: redlock.ErrHeld},
+		{name: "live shard", lock: onSecondShard, want: redlock.ErrHeld, wantNot: redlock.ErrNoQuorum},
 	}
 	for _, test := range tests {
-		var callers sync.WaitGroup
-		for range concurrentCallers {
-			callers.Go(func() {
-				_, err := client.Acquire(bounded(t), test.name, redlock.WithMaxWait(0))
+		t.Run(test.name, func(t *testing.T) {
+			var callers sync.WaitGroup
+			for range concurrentCallers {
+				callers.Go(func() {
+					_, err := client.Acquire(bounded(t), test.lock, redlock.WithMaxWait(0))
 
-				assert.ErrorIs(t, err, test.want, "lock %q", test.name)
-				assert.NotErrorIs(t, err, test.wantNot, "lock %q", test.name)
-			})
-		}
-		callers.Wait()
+					assert.ErrorIs(t, err, test.want)
+					assert.NotErrorIs(t, err, test.wantNot)
+				})
+			}
+			callers.Wait()
+		})
 	}
 }
 
@@ -48,7 +51,7 @@ func TestAcquireReportsAnOutageOnlyForLocksOnTheDeadShard(t *testing.T) {
 func TestAcquireReportsAHeldLockIfTheUserMayNotPoll(t *testing.T) {
 	c := startServers(t, 3)
 	mustAcquire(t, c.client(), "lock")
-	client := c.clientWithLegacyACL()
+	client := c.clientWithLegacyACL() // authenticates as the user "old"
 
 	// All three masters deny polls.
 	requireWaitersGetErrHeld(t, client)
@@ -68,7 +71,9 @@ func requireWaitersGetErrHeld(t *testing.T, client *redlock.Client) {
 	ctx, cancel := context.WithCancel(bounded(t))
 	defer cancel()
 	attempt := 0
-	callBehindWaiter := func(redlock.Op, string) {
+	// This runs at the start of each of the waiter's attempts, when the waiter is sure to be first in the queue.
+	// At the last attempt, it also cancels the wait.
+	requireNewCallerGetsErrHeld := func(redlock.Op, string) {
 		attempt++
 		if attempt == 1 {
 			return // the waiter polls between attempts, so no poll has been denied yet
@@ -82,7 +87,7 @@ func requireWaitersGetErrHeld(t *testing.T, client *redlock.Client) {
 
 	_, err := client.Acquire(ctx, "lock",
 		redlock.WithRetry(time.Millisecond, 10*time.Millisecond),
-		redlock.WithTrace(&redlock.Trace{RoundStarted: callBehindWaiter}))
+		redlock.WithTrace(&redlock.Trace{RoundStarted: requireNewCallerGetsErrHeld}))
 
 	require.ErrorIs(t, err, context.Canceled)
 	require.ErrorIs(t, err, redlock.ErrHeld)

@@ -14,7 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// These tests pass names through testenv.Reused, which overwrites a string's memory after the call.
+// These tests pass names through testenv.Reused, which overwrites a string's memory after the call,
+// as some web frameworks do. If the client keeps "item" without copying it, the name turns into "####".
 
 func TestCallsCopyTheLockName(t *testing.T) {
 	ctx := context.Background()
@@ -43,6 +44,8 @@ func TestCallsCopyTheLockName(t *testing.T) {
 	}
 }
 
+// After a release that wakes a waiter, the client checks the handover in the background. By then Do has returned
+// and the name is overwritten, but the client must still find and delete its queue for that name.
 func TestHandoverOutlivesTheCallersName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
@@ -75,6 +78,8 @@ func TestNamesCopiesTheNamesOfLockAndUnlock(t *testing.T) {
 		var lost error
 		testenv.Reused("item", func(name string) { lost = names.Unlock(t.Context(), name) })
 
+		// Both locks are still found under their name: first the expired one, whose error quotes it, then the
+		// valid one.
 		require.ErrorContains(t, lost, `unlock "item"`)
 		require.NoError(t, names.Unlock(t.Context(), "item"))
 	})

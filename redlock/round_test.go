@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A call must recognize that its round has timed out, even if a clock jump hides some of the elapsed time.
 func TestRoundTimesOutEvenIfTheClockGoesBack(t *testing.T) {
 	t.Run("acquire", inBubble(func(t *testing.T) {
 		m, client := clientInMemory(t)
@@ -34,7 +35,9 @@ func TestRoundTimesOutEvenIfTheClockGoesBack(t *testing.T) {
 		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 	}))
 
-	t.Run("an extension continues with a slow round", inBubble(func(t *testing.T) {
+	// Extend reacts to a timeout by retrying with a longer one, whereas it would return any other failure. So here
+	// it is success that shows that the timeout was recognized.
+	t.Run("extend retries after the timeout", inBubble(func(t *testing.T) {
 		m, l := lockInMemory(t)
 		m.clock.Advance(time.Second)
 
@@ -44,12 +47,12 @@ func TestRoundTimesOutEvenIfTheClockGoesBack(t *testing.T) {
 	}))
 }
 
-// callDuringClockJump makes a call whose masters miss their timeout. The wall clock steps forward after the
-// round has begun, which shortens the wait. During the wait, it steps back. So at the end of the wait, neither
-// clock shows the whole timeout.
+// callDuringClockJump makes a call whose masters miss their timeout of 500 ms. The wall clock steps forward by 300
+// ms after the round has begun, so the client waits only for the other 200 ms. During that wait, the clock steps
+// back. So when the wait ends, the client's clock shows that only 200 ms have passed.
 func (m *memoryMasters) callDuringClockJump(t *testing.T, op transport.Op, call func() error) error {
 	const step = 300 * time.Millisecond
-	m.delayAll(time.Second)
+	m.delayAll(2 * defaultMasterTimeout)
 	m.before = beforeOp(op, func() { m.clock.StepWall(step) })
 
 	ended := make(chan error, 1)

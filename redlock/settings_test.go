@@ -84,13 +84,15 @@ func takeOfferedSlots(t *testing.T, client *Client, offers *offerCounter) {
 	}
 	callers.Wait()
 
+	// Without such a request, the case would not have reached the code that changes the settings.
 	offers.mu.Lock()
 	defer offers.mu.Unlock()
 	assert.NotZero(t, offers.requests, "requests for an offered slot")
 }
 
 // revokeHolderWithSmallQuorum revokes a holder that needs only two of the five masters. The revocation
-// then needs four, which is more than the client's quorum.
+// then needs four, so that only one is left for the holder. That is more
+// than the client's quorum.
 func revokeHolderWithSmallQuorum(t *testing.T, client *Client, _ *offerCounter) {
 	_, err := client.Acquire(t.Context(), "lock")
 	require.NoError(t, err)

@@ -3,7 +3,6 @@ package redlock_test
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -19,6 +18,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
+
+// A token is normally the time of its grant in microseconds, which is how Status knows the age of a holder. Status
+// reports an ordinary lock as a single slot, Slots[0]. clientInMemory has five masters, so three are a quorum.
 
 // statusOf returns a lock's status, and requires that Status succeeds.
 func statusOf(t *testing.T, client *redlock.Client, name string, opts ...redlock.Option) redlock.Status {
@@ -37,7 +39,8 @@ func onlyHolder(t *testing.T, client *redlock.Client, name string) redlock.Holde
 	return status.Holders[0]
 }
 
-// Each master loses the key in turn, and a rival's attempt raises its counter before the holder repairs it.
+// Each master loses the key in turn, and its counter is raised as if by a rival's attempt. The holder's next
+// extension then restores (repairs) the key. Status must report the original token, and not a raised counter.
 func TestStatusKeepsTheTokenAndTheAgeOfARepairedHolder(t *testing.T) {
 	c := startMasters(t, 3)
 	client := c.client()
@@ -62,7 +65,7 @@ func TestStatusKeepsTheTokenAndTheAgeOfARepairedHolder(t *testing.T) {
 	assert.Equal(t, next.Token(), onlyHolder(t, client, "job").Token, "the token of the next holder")
 }
 
-// Earlier releases do not record the token. If the counters differ, the smallest one dates the grant.
+// Earlier versions do not record the token. If the counters differ, the smallest one dates the grant.
 func TestStatusEstimatesTheAgeOfAHolderWithAnUnknownToken(t *testing.T) {
 	c := startMasters(t, 3)
 	client := c.client()
@@ -122,6 +125,7 @@ func TestAcquireDoesNotWaitForStatus(t *testing.T) {
 	go func() { returned <- errorOf(client.Status(t.Context(), "job")) }()
 	<-stalled
 
+	// These calls would hang if they were queued behind the stalled Status.
 	acquireExtendRelease(t, client, "job")
 
 	close(hook.resume)
@@ -131,7 +135,8 @@ func TestAcquireDoesNotWaitForStatus(t *testing.T) {
 func TestStatusCombinesTheMastersStates(t *testing.T) {
 	// A master is either free, down, or held by the named owner.
 	const free, down = "free", "down"
-	// The values sort in the opposite order of their owners, by which Status must sort the holders.
+	// A key's value is 40 hex digits and its owner. These values sort in the opposite order of their owners, so
+	// the test notices if Status sorts the holders by value instead of by owner.
 	values := map[string]string{"a": fmt.Sprintf("%040x a", 25), "b": fmt.Sprintf("%040x b", 24)}
 	wantSummaries := map[string]masterSummary{
 		free: {state: redlock.StateFree},
@@ -144,47 +149,70 @@ func TestStatusCombinesTheMastersStates(t *testing.T) {
 		masters int
 	}
 	tests := []struct {
+		name        string
 		masters     []string
 		wantState   redlock.State
 		wantHolders []holder
 	}{
-		{masters: []string{free, free, free, free, free}, wantState: redlock.StateFree},
-		{masters: []string{"a", down, free, free, free}, wantState: redlock.StateFree},
-		{masters: []string{"a", "a", free, free, free}, wantState: redlock.StateFree},
 		{
+			name:      "all masters are free",
+			masters:   []string{free, free, free, free, free},
+			wantState: redlock.StateFree,
+		},
+		{
+			name:      "a free quorum outweighs a key and a failure",
+			masters:   []string{"a", down, free, free, free},
+			wantState: redlock.StateFree,
+		},
+		{
+			name:      "a free quorum outweighs two keys",
+			masters:   []string{"a", "a", free, free, free},
+			wantState: redlock.StateFree,
+		},
+		{
+			name:        "one owner has a quorum",
 			masters:     []string{free, free, "a", "a", "a"},
 			wantState:   redlock.StateHeld,
 			wantHolders: []holder{{owner: "a", masters: 3}},
 		},
 		{
+			name:        "a quorum hides the owner of a stray key",
 			masters:     []string{"b", down, "a", "a", "a"},
 			wantState:   redlock.StateHeld,
 			wantHolders: []holder{{owner: "a", masters: 3}},
 		},
 		{
+			name:        "neither owner has a quorum",
 			masters:     []string{"b", "b", free, "a", "a"},
 			wantState:   redlock.StateSplit,
 			wantHolders: []holder{{owner: "a", masters: 2}, {owner: "b", masters: 2}},
 		},
 		{
+			name:        "the failed master decides between free and held",
 			masters:     []string{free, free, down, "a", "a"},
 			wantState:   redlock.StateUnknown,
 			wantHolders: []holder{{owner: "a", masters: 2}},
 		},
 		{
+			name:        "the failed master decides between two owners",
 			masters:     []string{"b", "b", down, "a", "a"},
 			wantState:   redlock.StateUnknown,
 			wantHolders: []holder{{owner: "a", masters: 2}, {owner: "b", masters: 2}},
 		},
 		{
+			name:        "the failed master decides between free and split",
 			masters:     []string{free, free, down, "a", "b"},
 			wantState:   redlock.StateUnknown,
 			wantHolders: []holder{{owner: "a", masters: 1}, {owner: "b", masters: 1}},
 		},
-		{masters: []string{free, free, down, down, down}, wantState: redlock.StateUnknown},
+		{
+			name:      "a quorum is down",
+			masters:   []string{free, free, down, down, down},
+			wantState: redlock.StateUnknown,
+		},
 	}
 	for _, test := range tests {
-		t.Run(strings.Join(test.masters, " "), func(t *testing.T) {
+		t.Run(test.name, func(t *testing.T) {
 			m, client := clientInMemory(t)
 			for i, master := range test.masters {
 				if master == down {
@@ -206,7 +234,7 @@ func TestStatusCombinesTheMastersStates(t *testing.T) {
 			var holders []holder
 			for _, h := range status.Holders {
 				holders = append(holders, holder{owner: h.Owner, masters: h.Masters})
-				assert.Equal(t, redlock.NoLimit, h.Left)
+				assert.Equal(t, redlock.NoLimit, h.Left, "the keys have no expiry")
 			}
 			assert.Equal(t, test.wantHolders, holders)
 
@@ -240,10 +268,11 @@ func TestStatusReportsWhenTheHolderLosesItsQuorum(t *testing.T) {
 	client := m.client(t, redlock.WithQuorum(4), redlock.WithOwner("web"))
 	l := mustAcquire(t, client, "lock")
 	m.clock.Advance(time.Second)
-	m.clock.StepWall(time.Hour) // only on the client
+	m.clock.StepWall(time.Hour) // only on the client, whose clock Status must ignore
 	value := m.get("lock")[0]
 	// The quorum of four is lost when the second key expires, in 2 s.
-	for i, ms := range []string{"5000", "1000", "4000", "2000", "3000"} {
+	millisecondsLeft := []string{"5000", "1000", "4000", "2000", "3000"}
+	for i, ms := range millisecondsLeft {
 		m.masters[i].Store("lock").Do(m.now(), "SET", "lock", value, "PX", ms)
 	}
 
@@ -257,7 +286,7 @@ func TestStatusReportsWhenTheHolderLosesItsQuorum(t *testing.T) {
 	assert.Equal(t, l.Token(), slot.Token)
 	assert.Equal(t, 2*time.Second, slot.Left)
 	assert.Equal(t, 2*time.Second, holder.Left)
-	assert.Equal(t, epoch, holder.Since.UTC())
+	assert.Equal(t, epoch, holder.Since.UTC(), "the lock was granted when the clock started")
 	assert.Equal(t, redlock.MasterStatus{
 		Master: "master 5", State: redlock.StateHeld, Holder: "web", Left: 3 * time.Second, Counter: l.Token(),
 	}, slot.Masters[4], "the last master")
@@ -271,6 +300,7 @@ func TestStatusReportsWhenTheHolderLosesItsQuorum(t *testing.T) {
 
 func TestStatusNamesEachKindOfHolder(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithOwner("web"))
+	// Each case below reads the lock that has its name.
 	mustAcquire(t, client, "writer")
 	mustAcquire(t, client, "reader", redlock.WithShared())
 	mustRelease(t, mustAcquire(t, client, "finished", redlock.WithMinHold(time.Hour)))
@@ -317,7 +347,7 @@ func TestStatusSearchesForSlotsUnlessTheCallGivesTheirNumber(t *testing.T) {
 		slots[l.Slot()] = l
 	}
 	mustRelease(t, slots[0])
-	mustRelease(t, slots[3])
+	mustRelease(t, slots[3]) // slots 1 and 2 are still held
 
 	status := statusOf(t, client, "lock")
 
@@ -329,10 +359,13 @@ func TestStatusSearchesForSlotsUnlessTheCallGivesTheirNumber(t *testing.T) {
 		assert.Equal(t, slots[i+1].Token(), h.Token)
 	}
 
+	// With WithSlots(1), Status reads only slot 0. That slot is free, as the TryAcquire confirms.
 	assert.Equal(t, redlock.StateFree, statusOf(t, client, "lock", redlock.WithSlots(1)).State, "the state of slot 0")
 	assert.Zero(t, mustTryAcquire(t, t.Context(), client, "lock").Slot(), "the slot of an ordinary caller")
 }
 
+// A reader holds the lock while writers wait. GateClosed means that the writers have priority, so new readers must
+// wait too.
 func TestStatusCountsWaitingClientsAndShowsWriterPriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
@@ -347,7 +380,7 @@ func TestStatusCountsWaitingClientsAndShowsWriterPriority(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Second)
-		locks.Stop(0, 4)
+		locks.Stop(0, 4) // the other three masters must be enough
 
 		status := statusOf(t, locks.Client, "lock")
 
@@ -360,7 +393,7 @@ func TestStatusCountsWaitingClientsAndShowsWriterPriority(t *testing.T) {
 func TestStatusWaitsOneMasterTimeoutForASilentMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t)
-		m.delays = []time.Duration{4: clock.Forever}
+		m.delays = []time.Duration{0, 0, 0, 0, clock.Forever}
 
 		took, err := m.measure(t, 100*time.Millisecond, func() error {
 			return errorOf(client.Status(t.Context(), "lock", redlock.WithMasterTimeout(2*time.Second)))
@@ -375,12 +408,14 @@ func TestStatusReportsOtherData(t *testing.T) {
 	c := startMasters(t, 1)
 	client := c.client()
 
+	// A list under the lock's name appears as a holder that cannot be revoked.
 	c.run("RPUSH list theirs")
 	c.run("EXPIRE list 3600")
 	h := onlyHolder(t, client, "list")
 	assert.Equal(t, redlock.HolderOtherType, h.Kind)
 	assert.False(t, h.Revocable())
 
+	// A token counter that is not a number makes the only master unusable for that lock.
 	c.set("{lock}:fence", "text")
 	requireOnlyError(t, errorOf(client.Status(bounded(t), "lock")), redlock.ErrNoQuorum)
 }
@@ -397,7 +432,8 @@ func TestStatusOmitsAReaderWhoseLeaseHasExpired(t *testing.T) {
 
 func TestStatusIgnoresTheClocksOfAMinority(t *testing.T) {
 	m := newMemoryMasters(5)
-	for i, skew := range map[int]time.Duration{0: time.Hour, 2: -time.Hour} {
+	skewByMaster := map[int]time.Duration{0: time.Hour, 2: -time.Hour}
+	for i, skew := range skewByMaster {
 		m.masters[i] = fake.New(i+1, &m.mu, func() time.Time { return m.now().Add(skew) })
 	}
 
@@ -410,6 +446,8 @@ func TestStatusShowsAReservationUntilTheWaiterTakesTheLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
 		l := mustAcquire(t, locks.Client, "lock")
+		// The waiter sleeps before each round, so that Status runs between the release and the waiter's next
+		// attempt.
 		slow := &redlock.Trace{RoundStarted: func(redlock.Op, string) { time.Sleep(time.Millisecond) }}
 		acquired := acquireAsync(t.Context(), locks.NewClient().Acquire, "lock", redlock.WithTrace(slow))
 		time.Sleep(time.Second)

@@ -103,6 +103,7 @@ func kindOf(err error) error {
 	return err
 }
 
+// The test follows a lock on three masters through its life, and checks the events after each step.
 func TestTraceIsCalledForEachEvent(t *testing.T) {
 	m := newMemoryMasters(3)
 	m.before = func(request) { m.clock.Advance(time.Second) } // each round takes 1 s
@@ -137,6 +138,7 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 		"lock extended until :01", // the round began at :02, and the lease is a minute minus 0.602 s of drift
 	)
 
+	// An extension without a quorum fails, but the lock is not lost.
 	m.fault = failOn(errRequestLost, 0, 2)
 	require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
 	j.assertNewLines(t,
@@ -148,6 +150,7 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 	)
 	m.fault = nil
 
+	// The lock is lost once a rival has a quorum.
 	m.put("lock", "rival", 0, 1)
 	require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrLost)
 	j.assertNewLines(t,
@@ -165,15 +168,18 @@ func TestTraceIsCalledForEachEvent(t *testing.T) {
 		"release lock: master 0, ok: false, after 1s",
 		"release lock: master 1, ok: false, after 1s",
 		"release lock: master 2, ok: true, after 1s",
-		"lock released after 6s: lock lost to another client",
+		"lock released after 6s: lock lost to another client", // six rounds so far
 	)
 
+	// An expiry is traced without any call on the lock.
 	mustAcquire(t, client, "another lock")
-	j.next()
+	j.next() // discards the events of the acquisition
 	m.clock.Advance(time.Minute)
 	j.assertNewLines(t, "another lock lost: lease expired")
 }
 
+// Masters 1 and 2 set the key, but their replies are lost, so the attempt fails and the client keeps repeating its
+// rollback. They then recover one at a time, and each must be traced when it does.
 func TestTraceIsCalledWhenAMasterIsCleanedUpLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(3)
@@ -186,14 +192,16 @@ func TestTraceIsCalledWhenAMasterIsCleanedUpLate(t *testing.T) {
 			m.advanceUntil(t, want, 100*time.Millisecond, func() bool { return slices.Equal(j.next(), []string{want}) })
 		}
 
-		m.setFault(failOn(errReplyLost, 2))
+		m.setFault(failOn(errReplyLost, 2)) // master 1 recovers
 		awaitCleanup(1)
 
-		m.setFault(nil)
+		m.setFault(nil) // master 2 recovers
 		awaitCleanup(2)
 	})
 }
 
+// Acquiring is called with the caller's context when an acquisition begins, and the function that it returns is
+// called with the result.
 func TestTraceIsCalledForEachAcquisitionUnderItsContext(t *testing.T) {
 	type key struct{}
 	m := newMemoryMasters(3)
@@ -213,6 +221,7 @@ func TestTraceIsCalledForEachAcquisitionUnderItsContext(t *testing.T) {
 	}))
 	ctx := context.WithValue(t.Context(), key{}, "me")
 
+	// Each lock of a set is an acquisition of its own, in the order of the names.
 	ls := mustAcquireAll(t, ctx, client, "b", "a")
 	j.assertNewLines(t,
 		"a begins for me",
@@ -259,6 +268,7 @@ func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
 			return func(redlock.Token, error) { order.add("%s ends", text) }
 		}}
 	}
+	// The nil and empty traces in between must be skipped.
 	joined := redlock.JoinTraces(
 		first.trace(),
 		nil,
@@ -274,6 +284,7 @@ func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
 	l := mustAcquire(t, client, "lock")
 	order.assertNewLines(t, "one begins", "two begins", "three begins", "one ends", "three ends")
 
+	// After a refusal, a loss and a release, the two complete traces must have recorded the same events.
 	mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
 	m.put("lock", "rival", 0, 1)
 	m.clock.Advance(time.Second)
@@ -315,10 +326,12 @@ func TestJoinTracesJoinsEachCallback(t *testing.T) {
 	}
 }
 
+// Granted and Acquiring must both receive the lock's token. NodeAnswered is the deprecated name of MasterAnswered,
+// and both must receive the same replies.
 func TestTraceReceivesTheTokenAndBothFormsOfEachReply(t *testing.T) {
 	for name, call := range lockingCalls {
 		t.Run(name, inBubble(func(t *testing.T) {
-			var current, former journal
+			var masterAnswered, nodeAnswered journal
 			tokens := map[string][]redlock.Token{}
 			m, client := clientInMemory(t, redlock.WithTrace(&redlock.Trace{
 				Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
@@ -327,8 +340,8 @@ func TestTraceReceivesTheTokenAndBothFormsOfEachReply(t *testing.T) {
 				Granted: func(name string, token redlock.Token, _ time.Duration) {
 					tokens[name] = append(tokens[name], token)
 				},
-				MasterAnswered: current.trace().NodeAnswered,
-				NodeAnswered:   former.trace().NodeAnswered,
+				MasterAnswered: masterAnswered.trace().NodeAnswered,
+				NodeAnswered:   nodeAnswered.trace().NodeAnswered,
 			}))
 			m.putOnAll("{lock}:fence", highCounter) // so that the locks of a set have different tokens
 
@@ -337,7 +350,7 @@ func TestTraceReceivesTheTokenAndBothFormsOfEachReply(t *testing.T) {
 			})
 
 			require.NoError(t, err)
-			current.assertNewLines(t, former.next()...)
+			masterAnswered.assertNewLines(t, nodeAnswered.next()...)
 		}))
 	}
 }
@@ -349,6 +362,8 @@ func TestTraceReportsNeitherARollbackAsAReleaseNorAReleaseAsALoss(t *testing.T) 
 	m, client := clientInMemory(t, redlock.WithTrace(trace))
 	m.put("taken", "rival", 2, 3, 4)
 
+	// The first attempt wins only masters 0 and 1, and rolls them back. The second lock is released, and then the
+	// clock passes the time at which it would have expired.
 	mustFailToAcquire(t, client, "taken", redlock.ErrHeld)
 	mustRelease(t, mustAcquire(t, client, "lock"))
 	m.clock.Advance(time.Minute)
@@ -389,7 +404,7 @@ func TestLogTraceLogsRoutineEventsAsDebugOrInfo(t *testing.T) {
 			`held by another client, me (0 of 1 masters granted, need 1; 1 refused)"`,
 		`level=DEBUG msg="redlock: round started" name=lock op=extend`,
 		`level=DEBUG msg="redlock: node answered" name=lock op=extend node=0 took=0s`,
-		`level=DEBUG msg="redlock: extended" name=lock until=2030-01-01T00:00:10.898Z`,
+		`level=DEBUG msg="redlock: extended" name=lock until=2030-01-01T00:00:10.898Z`, // 1 s + defaultLease
 		`level=DEBUG msg="redlock: round started" name=lock op=release`,
 		`level=DEBUG msg="redlock: node answered" name=lock op=release node=0 took=0s`,
 		`level=INFO msg="redlock: released" name=lock held=1s`,
@@ -450,6 +465,7 @@ func TestLogTraceWarnsOfLateKeysOnceAMinutePerMaster(t *testing.T) {
 	})
 }
 
+// redisLog is the manual's adapter from go-redis's logger to slog; see example_log_test.go.
 func TestRedisLogGetsEachFailedConnection(t *testing.T) {
 	var j journal
 	redis.SetLogger(redisLog{j.logger(slog.LevelWarn)})

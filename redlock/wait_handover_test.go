@@ -23,8 +23,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// neverPolls makes a waiter wait until it is woken, or for 50 s. Package simtest checks in virtual time how soon a
-// waiter gets the lock.
+// A waiting client adds a ticket to a list on each master. The ticket says when the client began to wait, and on
+// which channel a release can wake it. A reserving ticket also asks the master to keep the lock for that client
+// for a while. A waiter polls too, in case it misses the message.
+
+// neverPolls turns off polling, so that a prompt grant shows that the waiter was woken. The waiter still renews
+// its ticket every 50 s. Package simtest checks in virtual time how soon a waiter gets the lock.
 var neverPolls = redlock.WithRetry(redlock.MaxTTL, redlock.MaxTTL)
 
 // waiters returns how many clients wait for a lock on each master, and can be woken.
@@ -57,7 +61,8 @@ func (c *cluster) awaitWaiters(name string, n int64) {
 func TestReleaseWakesAnotherClient(t *testing.T) {
 	c := startMasters(t, 5)
 	holder, waiter := c.client(), c.client(neverPolls)
-	for _, name := range []string{"lock", "{order}:4711", "a}b", "with\nnewline"} {
+	lockNames := []string{"lock", "{order}:4711", "a}b", "with\nnewline"}
+	for _, name := range lockNames {
 		l := mustAcquire(t, holder, name)
 		next := acquireAsync(bounded(t), waiter.Acquire, name)
 		c.awaitWaiters(name, 1)
@@ -70,14 +75,14 @@ func TestReleaseWakesAnotherClient(t *testing.T) {
 }
 
 func TestReleaseWakesTheClientThatHasWaitedLongest(t *testing.T) {
-	for _, kind := range []masters.Kind{masters.Process, embedded.Kind} {
-		if kind == embedded.Kind || masterstest.HasServer(t) {
-			t.Run(kind.String(), func(t *testing.T) { checkWakeUpOrder(t, kind) })
-		}
+	if masterstest.HasServer(t) {
+		t.Run(masters.Process.String(), func(t *testing.T) { checkWakeUpOrder(t, masters.Process) })
 	}
+	t.Run(embedded.Kind.String(), func(t *testing.T) { checkWakeUpOrder(t, embedded.Kind) })
 }
 
-// checkWakeUpOrder lists three waiters out of order, and checks which of them each release wakes.
+// checkWakeUpOrder adds tickets to the list out of order, and checks which waiter each release wakes. The test
+// itself acts as the waiters, each of which is named after its channel.
 func checkWakeUpOrder(t *testing.T, kind masters.Kind) {
 	c := startCluster(t, kind, 1, masters.NoPersistence)
 	l := mustAcquire(t, c.client(), "lock")
@@ -130,7 +135,9 @@ func checkWakeUpOrder(t *testing.T, kind masters.Kind) {
 	assert.Empty(t, c.get(transport.WaitersKey("lock"))[0], "the list of waiters")
 }
 
-// A stopped client keeps its connections, and so its place in the lists.
+// A stopped process keeps its connections, and so its place in the lists. The test imitates one with a
+// subscription that never reacts, and the oldest ticket. The real waiter must get the lock once that reservation
+// has expired.
 func TestReleaseWakesTheWaiterBehindAStoppedClient(t *testing.T) {
 	c := startMasters(t, 5)
 	c.each(func(ctx context.Context, master *redis.Client) error {
@@ -150,7 +157,8 @@ func TestReleaseWakesTheWaiterBehindAStoppedClient(t *testing.T) {
 	mustRelease(t, awaitGrant(t, next))
 }
 
-// The release comes before the waiter has subscribed, while it does, or after.
+// Two clients pass the lock back and forth. The release races with the waiter, so it may come before the waiter
+// has subscribed, while it does, or after.
 func TestReleaseAlwaysWakesTheWaiter(t *testing.T) {
 	c := startMasters(t, 5)
 	holder, waiter := c.client(neverPolls), c.client(neverPolls)
@@ -176,11 +184,13 @@ func TestReleaseWakesAWaiterAfterARestartOfAllMasters(t *testing.T) {
 	c.restart(0, 1, 2, 3, 4)
 	mustRelease(t, awaitGrant(t, next)) // the waiter retries after resubscribing
 
+	// The new subscriptions must also deliver an ordinary release.
 	l := mustAcquire(t, holder, "another lock")
 	next = acquireAsync(bounded(t), waiter.Acquire, "another lock")
 	// A request may fail on a connection from before the restart.
 	eventually(t, "a quorum can wake the waiter", func() bool {
-		return len(slices.DeleteFunc(c.waiters("another lock"), func(n int64) bool { return n == 0 })) >= 3
+		mastersWithWaiter := slices.DeleteFunc(c.waiters("another lock"), func(n int64) bool { return n == 0 })
+		return len(mastersWithWaiter) >= 3
 	})
 	mustRelease(t, l)
 	mustRelease(t, awaitGrant(t, next))
@@ -189,7 +199,8 @@ func TestReleaseWakesAWaiterAfterARestartOfAllMasters(t *testing.T) {
 func TestReleaseWakesAWaiterWithAnUnknownTypeOfClient(t *testing.T) {
 	c := startMasters(t, 5)
 	l := mustAcquire(t, c.client(), "lock")
-	waiter := newClient(t, resending(c.clients()), neverPolls)
+	wrapped := resending(c.clients()) // the wrapper hides the concrete go-redis type
+	waiter := newClient(t, wrapped, neverPolls)
 	next := acquireAsync(bounded(t), waiter.Acquire, "lock")
 	c.awaitWaiters("lock", 1)
 
@@ -233,7 +244,9 @@ func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
 	}
 }
 
-// If a holder has a bare quorum, two waiters would otherwise wake each other until it releases the lock.
+// The rival has only masters 0 to 2, so the attempt sets its key on masters 3 and 4 and then rolls it back. That
+// rollback must not wake the waiter on master 4, or two waiters would keep waking each other until the rival's
+// release.
 func TestFailedTryAcquireWakesNoWaiter(t *testing.T) {
 	c := startMasters(t, 5)
 	c.set("lock", "rival", 0, 1, 2)
@@ -294,24 +307,31 @@ func TestCloseStopsSubscriptions(t *testing.T) {
 
 func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
 	c := startMasters(t, 5)
-	const beforeSubscribing, afterSubscribing = "before the waiter subscribes", "after it has subscribed"
-	for _, when := range []string{beforeSubscribing, afterSubscribing} {
-		t.Run(when, func(t *testing.T) {
+	tests := []struct {
+		name            string
+		subscribesFirst bool
+	}{
+		{name: "before the waiter subscribes", subscribesFirst: false},
+		{name: "after it has subscribed", subscribesFirst: true},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			lockName := test.name // the cases share the masters
 			c := c.forTest(t)
 			holder := newClient(t, c.warm(c.clients()))
 			waiter := newClient(t, c.warm(c.clients()), neverPolls)
-			l := mustAcquire(t, holder, when)
-			c.awaitAcquire(when)
+			l := mustAcquire(t, holder, lockName)
+			c.awaitAcquire(lockName)
 
-			if when == beforeSubscribing {
+			if !test.subscribesFirst {
 				c.pause(0, 1)
 			}
-			next := acquireAsync(bounded(t), waiter.Acquire, when)
+			next := acquireAsync(bounded(t), waiter.Acquire, lockName)
 			eventually(t, "the client waits", func() bool {
-				return c.direct[4].Exists(bounded(t), transport.WaitersKey(when)).Val() == 1
+				return c.direct[4].Exists(bounded(t), transport.WaitersKey(lockName)).Val() == 1
 			})
-			if when == afterSubscribing {
-				c.awaitWaiters(when, 1)
+			if test.subscribesFirst {
+				c.awaitWaiters(lockName, 1)
 				c.pause(0, 1)
 			}
 
@@ -322,7 +342,9 @@ func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
 	}
 }
 
-// A monitoring tool's subscription must not make a dead waiter look alive.
+// A monitoring tool's subscription must not make a dead waiter look alive, nor may its pattern count as a version
+// 0.1 waiter, to which a release would yield. So the release must skip the older ticket, whose own channel has no
+// subscriber, and reserve the lock for the live waiter.
 func TestUnrelatedSubscriberDoesNotChangeTheHandover(t *testing.T) {
 	tests := []struct {
 		subscribe func(*redis.PubSub, context.Context, ...string) error
@@ -359,12 +381,15 @@ func TestUnrelatedSubscriberDoesNotChangeTheHandover(t *testing.T) {
 	}
 }
 
+// Redis logs each command that an ACL denies, even if the client tolerates the error. So an empty log after a
+// handover shows that the permissions in the manual are enough.
 func TestDocumentedPermissionsLeaveNothingInTheACLLog(t *testing.T) {
 	page := testenv.ReadPage(t, "../docs/operate/masters-reference.md")
 	channels := page.Section("What each permission is for").Code("&*:")
 	c := startServers(t, 1)
 	c.run("ACL SETUSER locks reset " + documentedACL(t))
 	version := c.direct[0].InfoMap(bounded(t), "server").Item("Server", "redis_version")
+	// The manual lists additional channel permissions for Redis 6.
 	if strings.HasPrefix(version, "6.") {
 		c.run("ACL SETUSER locks " + channels)
 	}
@@ -381,23 +406,25 @@ func TestDocumentedPermissionsLeaveNothingInTheACLLog(t *testing.T) {
 	assert.Empty(t, entries)
 }
 
-// What a master writes to its append-only file depends on the elapsed time, and not on the number of polls.
+// A poll by a waiter that is already listed must not rewrite the list. What a master writes to its append-only
+// file may grow a little with the elapsed time, but not with the number of polls or the length of the list.
 func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 	testenv.RedisServer(t)
 	const waiters = 1200
 	tests := map[string]struct {
-		option redlock.Option
-		slots  int16
+		option  redlock.Option
+		holders int // enough to block a waiter
+		slots   int16
 	}{
-		"ordinary": {option: redlock.WithSlots(1)},
-		"slots":    {option: redlock.WithSlots(2), slots: 2},
-		"readers":  {option: redlock.WithShared()},
+		"ordinary": {option: redlock.WithSlots(1), holders: 1},
+		"slots":    {option: redlock.WithSlots(2), holders: 2, slots: 2},
+		"readers":  {option: redlock.WithShared(), holders: 1},
 	}
-	for name, holders := range tests {
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			c := startCluster(t, masters.Process, 1, masters.AOFAlways)
-			for range max(holders.slots, 1) {
-				mustAcquire(t, c.client(), "lock", holders.option)
+			for range test.holders {
+				mustAcquire(t, c.client(), "lock", test.option)
 			}
 			var tickets []string
 			for i := range waiters {
@@ -415,10 +442,11 @@ func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 			}
 			master := transport.NewMasters([]transport.Master{transport.NewRedis(c.clients()[0], 1)}, clock.System())
 
+			// Every tenth waiter polls once.
 			before, began := aofSize(), time.Now()
 			for i := 0; i < waiters; i += 10 {
-				r := transport.WaitRequest(transport.Kind{Slots: holders.slots}, "lock", tickets[i])
-				r.Timeout, r.AnySlot = long, holders.slots > 0
+				r := transport.WaitRequest(transport.Kind{Slots: test.slots}, "lock", tickets[i])
+				r.Timeout, r.AnySlot = long, test.slots > 0
 				require.NoError(t, master.Ask(bounded(t), 0, r).Err)
 			}
 

@@ -36,8 +36,9 @@ func assertNoQueues(t testing.TB, client *redlock.Client) {
 	assert.Zero(t, client.Queues(), "queues")
 }
 
-// In the following tests the clock stands still, unless a test moves it. So a caller that waited for a backoff
-// would wait forever.
+// The callers of one client queue for a lock, and only the first in the queue asks the masters. Unless a test says
+// otherwise, there are five masters, and their clock stands still. So a caller that gets a grant was woken: if it
+// had waited for a backoff, it would have waited forever.
 
 func TestAcquireServesWaitersInOrderOfArrival(t *testing.T) {
 	m, client := clientInMemory(t)
@@ -69,6 +70,7 @@ func TestAcquireAsksTheMastersOnlyForTheFirstWaiter(t *testing.T) {
 	mustRelease(t, mustAcquire(t, client, "another lock")) // has a queue of its own
 	m.awaitSleepers(t, 2)
 
+	// Two callers wait for "lock", but there was only one attempt to acquire it.
 	assertSent(t, m, transport.OpAcquire, "lock", "another lock")
 
 	cancel()
@@ -76,80 +78,91 @@ func TestAcquireAsksTheMastersOnlyForTheFirstWaiter(t *testing.T) {
 	require.ErrorIs(t, (<-second).err, context.Canceled)
 }
 
+// Each case queues the next waiter behind another caller, and then makes that caller leave in a different way.
 func TestAcquireLetsTheNextWaiterTryAtOnce(t *testing.T) {
-	// Each case queues the next waiter behind another caller, makes that caller leave, and returns the waiter.
-	tests := map[string]func(*testing.T, *memoryMasters, *redlock.Client) <-chan result{
-		"when a waiter gives up": func(t *testing.T, _ *memoryMasters, client *redlock.Client) <-chan result {
-			l := mustAcquire(t, client, "lock")
-			ctx, cancel := context.WithCancelCause(bounded(t))
-			gone := enqueueCaller(ctx, t, client, "lock")
-			next := enqueueCaller(bounded(t), t, client, "lock")
+	t.Run("when a waiter gives up", func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithReentrant())
+		l := mustAcquire(t, client, "lock")
+		ctx, cancel := context.WithCancelCause(bounded(t))
+		gone := enqueueCaller(ctx, t, client, "lock")
+		next := enqueueCaller(bounded(t), t, client, "lock")
 
-			cancel(errCaller)
-			err := (<-gone).err
-			require.ErrorIs(t, err, context.Canceled)
-			require.ErrorIs(t, err, errCaller)
-			require.ErrorIs(t, err, redlock.ErrHeld)
-			mustRelease(t, l)
-			return next
-		},
-		"when the first waiter gives up": func(t *testing.T, m *memoryMasters, client *redlock.Client) <-chan result {
-			m.putOnAll("lock", "rival")
-			ctx, cancel := context.WithCancel(bounded(t))
-			first := acquireAsync(ctx, client.Acquire, "lock")
-			m.awaitSleepers(t, 1)
-			next := enqueueCaller(bounded(t), t, client, "lock")
+		cancel(errCaller)
+		err := (<-gone).err
+		require.ErrorIs(t, err, context.Canceled)
+		require.ErrorIs(t, err, errCaller)
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		mustRelease(t, l)
 
-			m.deleteOnAll("lock")
-			cancel()
-			err := (<-first).err
-			require.ErrorIs(t, err, context.Canceled)
-			require.ErrorIs(t, err, redlock.ErrHeld)
-			return next
-		},
-		"after a release without a quorum": func(t *testing.T, m *memoryMasters, client *redlock.Client) <-chan result {
-			l := mustAcquire(t, client, "lock")
-			next := enqueueCaller(bounded(t), t, client, "lock")
+		requireLastWaiterIsServed(t, m, client, next)
+	})
 
-			m.fault = onlyForOp(transport.OpRelease, failOn(errReplyLost, 0, 1, 2, 3, 4))
-			require.ErrorIs(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
-			return next
-		},
-		"after a TryAcquire": func(t *testing.T, _ *memoryMasters, client *redlock.Client) <-chan result {
-			l := mustTryAcquire(t, t.Context(), client, "lock")
-			next := enqueueCaller(bounded(t), t, client, "lock")
+	t.Run("when the first waiter gives up", func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithReentrant())
+		m.putOnAll("lock", "rival")
+		ctx, cancel := context.WithCancel(bounded(t))
+		first := acquireAsync(ctx, client.Acquire, "lock")
+		m.awaitSleepers(t, 1)
+		next := enqueueCaller(bounded(t), t, client, "lock")
 
-			_, err := client.TryAcquire(bounded(t), "lock")
-			require.ErrorIs(t, err, redlock.ErrHeld)
-			mustRelease(t, l)
-			return next
-		},
-		"after a reentrant lock": func(t *testing.T, _ *memoryMasters, client *redlock.Client) <-chan result {
-			l := mustAcquire(t, client, "lock")
-			next := enqueueCaller(bounded(t), t, client, "lock")
+		m.deleteOnAll("lock")
+		cancel()
+		err := (<-first).err
+		require.ErrorIs(t, err, context.Canceled)
+		require.ErrorIs(t, err, redlock.ErrHeld)
 
-			inner, err := client.Acquire(l.Context(), "lock")
-			require.NoError(t, err)
-			mustRelease(t, inner)
-			assert.Equal(t, 1, client.Queued("lock"), "waiters after the inner release")
-			mustRelease(t, l)
-			return next
-		},
-	}
-	for what, leave := range tests {
-		t.Run(what, func(t *testing.T) {
-			m, client := clientInMemory(t, redlock.WithReentrant())
+		requireLastWaiterIsServed(t, m, client, next)
+	})
 
-			next := leave(t, m, client)
+	t.Run("after a release without a quorum", func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithReentrant())
+		l := mustAcquire(t, client, "lock")
+		next := enqueueCaller(bounded(t), t, client, "lock")
 
-			l := awaitGrant(t, next)
-			m.setFault(nil)
-			mustRelease(t, l)
-			assertNoQueues(t, client)
-		})
-	}
+		// Only the replies are lost, so the release fails although the masters have deleted the key.
+		m.fault = onlyForOp(transport.OpRelease, failOn(errReplyLost, 0, 1, 2, 3, 4))
+		require.ErrorIs(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
+
+		requireLastWaiterIsServed(t, m, client, next)
+	})
+
+	t.Run("after a TryAcquire", func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithReentrant())
+		l := mustTryAcquire(t, t.Context(), client, "lock")
+		next := enqueueCaller(bounded(t), t, client, "lock")
+
+		_, err := client.TryAcquire(bounded(t), "lock")
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		mustRelease(t, l)
+
+		requireLastWaiterIsServed(t, m, client, next)
+	})
+
+	t.Run("after a reentrant lock", func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithReentrant())
+		l := mustAcquire(t, client, "lock")
+		next := enqueueCaller(bounded(t), t, client, "lock")
+
+		inner, err := client.Acquire(l.Context(), "lock")
+		require.NoError(t, err)
+		mustRelease(t, inner)
+		assert.Equal(t, 1, client.Queued("lock"), "waiters after the inner release")
+		mustRelease(t, l)
+
+		requireLastWaiterIsServed(t, m, client, next)
+	})
 }
 
+// requireLastWaiterIsServed checks that a waiter gets the lock, and that its release leaves no queue behind.
+func requireLastWaiterIsServed(t *testing.T, m *memoryMasters, client *redlock.Client, waiter <-chan result) {
+	t.Helper()
+	l := awaitGrant(t, waiter)
+	m.setFault(nil) // so that the release succeeds
+	mustRelease(t, l)
+	assertNoQueues(t, client)
+}
+
+// The second waiter never asks the masters, so its ErrNoQuorum can only come from the attempt of the first.
 func TestAcquireReportsTheFirstWaitersFailureToTheNext(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.fault = failOn(errRequestLost, 0, 1, 2)
@@ -262,6 +275,7 @@ func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
 
 		mustRelease(t, l)
 		synctest.Wait()
+		// The client's own waiter has not taken the free lock.
 		assert.Zero(t, m.held("lock"), "masters with the key")
 
 		m.clock.Advance(time.Microsecond) // the rival's backoff
@@ -300,9 +314,12 @@ func TestAcquireIsGrantedAfterAnExpiredLockOfTheSameClient(t *testing.T) {
 	}
 }
 
+// The client recycles its queues, and a queue remembers the last failure for callers that give up without an
+// attempt of their own. A recycled queue must not report the failure of its previous lock.
 func TestAcquireDoesNotReportAnotherLocksFailure(t *testing.T) {
 	m := newMemoryMasters(1)
 	client := m.client(t)
+	// A caller fails to acquire "theirs", and leaves.
 	m.put("theirs", "rival", 0)
 	ctx, cancel := context.WithCancel(bounded(t))
 	refused := acquireAsync(ctx, client.Acquire, "theirs")
@@ -310,7 +327,8 @@ func TestAcquireDoesNotReportAnotherLocksFailure(t *testing.T) {
 	cancel()
 	<-refused
 
-	l := mustTryAcquire(t, t.Context(), client, "lock") // it reuses the queue
+	// "lock" reuses that queue, and its next caller gives up before it has made an attempt.
+	l := mustTryAcquire(t, t.Context(), client, "lock")
 	ctx, cancel = context.WithCancel(bounded(t))
 	next := enqueueCaller(ctx, t, client, "lock")
 	m.clock.Advance(time.Second) // so the next caller pauses for other processes
@@ -361,9 +379,9 @@ func TestAcquireReturnsTheReasonAfterTheMaximumWait(t *testing.T) {
 			want:    redlock.ErrNoQuorum,
 		},
 	}
-	for what, test := range tests {
+	for name, test := range tests {
 		for _, wait := range []time.Duration{0, time.Second} {
-			t.Run(fmt.Sprint(what, "/", wait), inBubble(func(t *testing.T) {
+			t.Run(fmt.Sprint(name, "/", wait), inBubble(func(t *testing.T) {
 				m := newMemoryMasters(5)
 				test.prepare(m)
 
@@ -389,11 +407,12 @@ func TestMaximumWaitAppliesToAQueuedCaller(t *testing.T) {
 		require.NoError(t, l.Err())
 		mustRelease(t, l)
 		assertNoQueues(t, client)
-		assertSent(t, m, transport.OpAcquire, "lock")
+		assertSent(t, m, transport.OpAcquire, "lock") // only the holder's attempt
 	})
 }
 
-// The backoff is longer than the wait.
+// The backoff is longer than the maximum wait, and nothing wakes the waiter. So only a final attempt at the end of
+// the wait can get the lock.
 func TestAcquireTriesAgainAtTheEndOfTheMaximumWait(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.put("lock", "rival", 0, 1, 2)
@@ -416,7 +435,8 @@ func (l subscribingLink) Subscribe(ctx context.Context, channel string, notify f
 	l.subscriber.Subscribe(ctx, channel, notify)
 }
 
-// A waiter tolerates a key of the wrong type for one TTL, however long the lock was held before.
+// If the masters reply with WRONGTYPE, a waiter retries for one TTL before it gives up. That TTL must start at the
+// first error, even if the waiter has already spent two TTLs behind an ordinary holder.
 func TestAcquireDoesNotCountItsTimeInLineAsAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const step = 100 * time.Millisecond
@@ -428,6 +448,7 @@ func TestAcquireDoesNotCountItsTimeInLineAsAFailure(t *testing.T) {
 		client, err := redlock.NewOver(links, redlock.WithClock(m.clock))
 		require.NoError(t, err)
 		defer m.close(t, client)
+
 		holder := mustAcquire(t, m.client(t), "lock", redlock.WithTTL(long))
 		acquired := acquireAsync(t.Context(), client.Acquire, "lock")
 		m.advanceUntil(t, "the waiter has been in line for two TTLs", step, func() bool {
@@ -454,10 +475,12 @@ func TestMaximumWaitDoesNotCancelTheWork(t *testing.T) {
 	assert.NoError(t, err)
 }
 
-// Only one master answers, and it has another client's key. The deadline passes during the first attempt, or
-// during a later one.
+// Only one of five masters answers, and it has another client's key. That does not show that the lock is held, so
+// the error must be ErrNoQuorum. An attempt times out after 500 ms, so the shortest deadline passes during the
+// first attempt, and the others during a later one.
 func TestAcquireBlamesTheSilentMastersIfItTimesOutDuringARound(t *testing.T) {
-	for _, wait := range []time.Duration{100 * time.Millisecond, 3 * time.Second, 3200 * time.Millisecond} {
+	waits := []time.Duration{100 * time.Millisecond, 3 * time.Second, 3200 * time.Millisecond}
+	for _, wait := range waits {
 		t.Run(wait.String(), inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t)
 			m.put("lock", "another client", 0)

@@ -20,6 +20,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// This file has no tests. It has three helpers that sit between a client and its servers: a relay counts and
+// closes connections, a recorder counts commands, and a virtualNetwork delays or drops replies in virtual time.
+
 // A relay passes connections on to a master. It counts and closes them, which an embedded master cannot.
 type relay struct {
 	addr string
@@ -113,7 +116,7 @@ type virtualNetwork struct {
 // inVirtualTime runs a test in a synctest bubble. The test prepares its masters before, and reads them afterward.
 func inVirtualTime(t *testing.T, test func(*testing.T, *virtualNetwork)) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(10 * long) }) // until all connections have ended
+		t.Cleanup(func() { time.Sleep(10 * long) }) // outlasts every timeout, so that all connections end
 		test(t, &virtualNetwork{t: t})
 	})
 }
@@ -158,7 +161,7 @@ func (n *virtualNetwork) dial(_ context.Context, network, addr string) (net.Conn
 		return nil, err
 	}
 
-	silent, _ := net.Pipe()
+	silent, _ := net.Pipe() // nothing writes to the other end, so a read blocks until its deadline
 	stalled := func() bool {
 		_, ok := n.stalled.Load(addr)
 		return ok
