@@ -14,15 +14,16 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
-// examineVersions examines a fake Redis and a fake Valkey server of each version, and passes the
-// results to check.
+// examineVersions examines a fake Redis and a fake Valkey server of each version. It checks that the
+// result reports that version, and then passes the result to check.
 func examineVersions(t *testing.T, versions []string, check func(*testing.T, diagnosis.MasterHealth)) {
 	for _, version := range versions {
-		for product, info := range map[string]string{
+		infoByProduct := map[string]string{
 			"Redis": "redis_version:" + version,
 			// Valkey also claims to be Redis 7.2.4.
 			"Valkey": "redis_version:7.2.4\r\nserver_name:valkey\r\nvalkey_version:" + version,
-		} {
+		}
+		for product, info := range infoByProduct {
 			t.Run(product+" "+version, func(t *testing.T) {
 				health := examine(t, masterstest.WithInfo(t, info))
 
@@ -33,6 +34,8 @@ func examineVersions(t *testing.T, versions []string, check func(*testing.T, dia
 	}
 }
 
+// The oldest supported version is 6.2. Version 10 would sort before it if versions were compared as
+// text.
 func TestExamineAcceptsASupportedVersion(t *testing.T) {
 	versions := []string{"6.2.0", "6.2", "7.0.15", "10.0.1", "8"}
 
@@ -51,6 +54,7 @@ func TestExamineRefusesAnOldVersion(t *testing.T) {
 }
 
 func TestExamineAcceptsAMasterWithoutInfoAndConfig(t *testing.T) {
+	// This fake server answers scripts with an empty array, and refuses every other command.
 	addr := masterstest.Answering(t, map[string]string{"EVAL": "", "EVALSHA": "", "TIME": "-ERR unknown command `TIME`"})
 
 	health := examine(t, addr)

@@ -11,6 +11,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A client writes a summary of its list of masters and its quorum, called a stamp, into each lock value.
+// Fits reports that another client's stamp is compatible with our list, and Misfit that it cannot be.
+
 // listOf returns a list with one master for each letter. Nothing connects to them.
 func listOf(t *testing.T, letters string) *diagnosis.List {
 	var servers []*transport.Redis
@@ -33,16 +36,16 @@ func TestFitsAcceptsOnlyListsWhoseQuorumsIntersectOurs(t *testing.T) {
 	const ourQuorum = 3
 	ours := listOf(t, "abcde")
 	tests := []struct {
-		name         string
-		masters      string // the other client's list, with one letter per master
-		quorum       int
-		fits, misfit bool // both are false if the stamp alone cannot tell
+		name                 string
+		masters              string // the other client's list, with one letter per master
+		quorum               int
+		wantFits, wantMisfit bool // both are false if the stamp alone cannot tell
 	}{
-		{name: "another order", masters: "edcba", quorum: 3, fits: true},
-		{name: "four of our masters", masters: "abcd", quorum: 3, fits: true},
-		{name: "three of our masters", masters: "abc", quorum: 3, fits: true},
+		{name: "another order", masters: "edcba", quorum: 3, wantFits: true},
+		{name: "four of our masters", masters: "abcd", quorum: 3, wantFits: true},
+		{name: "three of our masters", masters: "abc", quorum: 3, wantFits: true},
 		// The other client may hold a and b, while we hold c, d and e.
-		{name: "disjoint quorums", masters: "abc", quorum: 2, misfit: true},
+		{name: "disjoint quorums", masters: "abc", quorum: 2, wantMisfit: true},
 		{name: "one unknown master", masters: "abcdf", quorum: 3},
 	}
 	for _, tt := range tests {
@@ -52,8 +55,8 @@ func TestFitsAcceptsOnlyListsWhoseQuorumsIntersectOurs(t *testing.T) {
 			fits := ours.Fits(ourQuorum, value)
 			finding := ours.Misfit(ourQuorum, "lock", value)
 
-			assert.Equal(t, tt.fits, fits)
-			assert.Equal(t, tt.misfit, finding != nil, "whether Misfit has a finding: %v", finding)
+			assert.Equal(t, tt.wantFits, fits)
+			assert.Equal(t, tt.wantMisfit, finding != nil, "whether Misfit has a finding: %v", finding)
 		})
 	}
 }

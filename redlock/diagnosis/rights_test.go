@@ -20,7 +20,7 @@ func TestExamineNamesTheSettingOrPermissionToChange(t *testing.T) {
 		wantCode diagnosis.FindingCode
 	}{
 		{
-			name:     "no fsync during a rewrite",
+			name:     "no fsync during a rewrite", // the server was started with this setting
 			wantText: "no-appendfsync-on-rewrite",
 			wantCode: diagnosis.FindingNoRewriteSync,
 		},
