@@ -64,11 +64,13 @@ func assertGuardsFind(t *testing.T, ctx context.Context, l *redlock.Lock, shared
 	marked := req.Header.Get("Fencing-Token-Shared") != ""
 	assert.Equal(t, shared, marked, "whether the request is marked as a reader's")
 
-	// On SQLite, only the context tells SQL.Get whether it can skip the UPDATE.
+	// On SQLite, only the context tells SQL.Get whether the lock is shared, in which case a SELECT
+	// replaces the UPDATE that locks the row.
 	statement := lockStock(l.Token())
 	if shared {
 		statement = selectStock("token, n", l.Token())
 	}
 	get := func(tx *sql.Tx) error { return sqlStock.Get(ctx, tx, "k", l.Token(), new(string)) }
+	// runScript fails the test if Get sends any other statement.
 	require.NoError(t, runScript(t, get, readOnlyUnknown, statement))
 }

@@ -14,27 +14,10 @@ import (
 func TestDepositPassesExploreWithEachGuard(t *testing.T) {
 	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
 		var account watchedResource
-		deposit := func(n int) func(context.Context, *redlocktest.Process) error {
-			return func(ctx context.Context, p *redlocktest.Process) error {
-				return p.Client.Do(ctx, "account", func(ctx context.Context, l *redlock.Lock) error {
-					var total int
-					read := account.step(l.Token(), func(r resource) (err error) {
-						total, err = r.read(l.Token())
-						return err
-					})
-					write := account.step(l.Token(), func(r resource) error { return r.write(l.Token(), total+n) })
-
-					if err := p.Step(ctx, "read", read); err != nil {
-						return err
-					}
-					return p.Step(ctx, "write", write)
-				})
-			}
-		}
 
 		redlocktest.Explore(t, redlocktest.Scenario{
-			A: deposit(1),
-			B: deposit(2),
+			A: account.deposit(1),
+			B: account.deposit(2),
 			Reset: func() error {
 				account.reset(newResource(t))
 				return nil
@@ -49,6 +32,25 @@ type watchedResource struct {
 	mu       sync.Mutex
 	resource resource
 	seen     redlock.Token
+}
+
+// deposit returns a job that acquires the lock and adds n to the value, in a read step and a write step.
+func (w *watchedResource) deposit(n int) func(context.Context, *redlocktest.Process) error {
+	return func(ctx context.Context, p *redlocktest.Process) error {
+		return p.Client.Do(ctx, "account", func(ctx context.Context, l *redlock.Lock) error {
+			var total int
+			read := w.step(l.Token(), func(r resource) (err error) {
+				total, err = r.read(l.Token())
+				return err
+			})
+			if err := p.Step(ctx, "read", read); err != nil {
+				return err
+			}
+
+			write := w.step(l.Token(), func(r resource) error { return r.write(l.Token(), total+n) })
+			return p.Step(ctx, "write", write)
+		})
+	}
 }
 
 // reset replaces the resource with an unused one.

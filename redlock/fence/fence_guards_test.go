@@ -38,6 +38,175 @@ func eachGuard(t *testing.T, test func(t *testing.T, newResource func(testing.TB
 	t.Run("file", func(t *testing.T) { test(t, newFile) })
 }
 
+// An operation is a read or a write, with the result that it must have.
+type operation struct {
+	op        string // read or write
+	token     redlock.Token
+	value     int           // the value to write, or the value that an accepted read returns
+	refusedBy redlock.Token // the larger token that the guard has seen, or 0 if it must accept this one
+}
+
+const (
+	read  = "read"
+	write = "write"
+
+	maxToken = 1<<53 - 1 // the largest valid token
+)
+
+func TestGuardsAcceptAndRefuseTokens(t *testing.T) {
+	tests := []struct {
+		name  string
+		steps []operation
+	}{
+		{name: "a new value is zero", steps: []operation{
+			{op: read, token: 1, value: 0},
+		}},
+		{name: "a token can be used again", steps: []operation{
+			{op: read, token: 33, value: 0},
+			{op: write, token: 33, value: 7},
+			{op: read, token: 33, value: 7},
+			{op: write, token: 33, value: 8},
+			{op: write, token: 33, value: 8},
+			{op: read, token: 33, value: 8},
+		}},
+		{name: "after a write, smaller tokens are refused", steps: []operation{
+			{op: write, token: 34, value: 7},
+			{op: write, token: 33, value: 8, refusedBy: 34},
+			{op: read, token: 33, refusedBy: 34},
+			{op: read, token: 34, value: 7},
+		}},
+		{name: "after a read, smaller tokens are refused", steps: []operation{
+			{op: read, token: 34, value: 0},
+			{op: write, token: 33, value: 8, refusedBy: 34},
+			{op: read, token: 33, refusedBy: 34},
+			{op: read, token: 34, value: 0},
+		}},
+		{name: "a paused holder cannot overwrite the value after a later holder has read it", steps: []operation{
+			{op: read, token: 33, value: 0},
+			{op: read, token: 34, value: 0},
+			{op: write, token: 33, value: 1, refusedBy: 34},
+			{op: write, token: 34, value: 2},
+			{op: read, token: 35, value: 2},
+		}},
+		{name: "a refused operation does not change the largest token", steps: []operation{
+			{op: write, token: 34, value: 7},
+			{op: write, token: 1, value: 8, refusedBy: 34},
+			{op: write, token: 34, value: 9},
+			{op: read, token: 33, refusedBy: 34},
+			{op: read, token: 34, value: 9},
+		}},
+		{name: "tokens may have gaps", steps: []operation{
+			{op: write, token: 1, value: 7},
+			{op: write, token: maxToken, value: 8},
+			{op: write, token: 1, value: 9, refusedBy: maxToken},
+			{op: read, token: maxToken, value: 8},
+		}},
+		{name: "large tokens are compared exactly", steps: []operation{
+			{op: write, token: maxToken - 1, value: 7},
+			{op: write, token: maxToken - 2, value: 8, refusedBy: maxToken - 1},
+			{op: write, token: maxToken, value: 9},
+			{op: read, token: maxToken - 1, refusedBy: maxToken},
+			{op: read, token: maxToken, value: 9},
+		}},
+		{name: "tokens are compared as numbers, not as text", steps: []operation{
+			{op: write, token: 9, value: 7},
+			{op: write, token: 10, value: 8},
+			{op: read, token: 9, refusedBy: 10},
+		}},
+	}
+	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
+		for _, tt := range tests {
+			t.Run(tt.name, func(t *testing.T) {
+				r := newResource(t)
+
+				for _, step := range tt.steps {
+					performAndCheck(t, r, step)
+				}
+			})
+		}
+	})
+}
+
+func TestGuardsRefuseInvalidTokens(t *testing.T) {
+	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
+		r := newResource(t)
+		performAndCheck(t, r, operation{op: write, token: 2, value: 7})
+
+		for _, token := range []redlock.Token{0, -1, maxToken + 1, maxToken + 2, math.MaxInt64} {
+			_, err := r.read(token)
+			require.ErrorIs(t, err, redlock.ErrInvalid, "read with token %d", token)
+			require.ErrorIs(t, r.write(token, 8), redlock.ErrInvalid, "write with token %d", token)
+		}
+
+		performAndCheck(t, r, operation{op: read, token: 2, value: 7}) // the guard has recorded none of them
+	})
+}
+
+// A model is the specification of a guard: it refuses any token below the largest that it has seen.
+type model struct {
+	largestToken redlock.Token
+	value        int
+}
+
+// next applies an operation to the model, and returns it with its expected result.
+func (m *model) next(op string, token redlock.Token, value int) operation {
+	if token < m.largestToken {
+		return operation{op: op, token: token, value: value, refusedBy: m.largestToken}
+	}
+	m.largestToken = token
+	if op == write {
+		m.value = value
+	}
+	return operation{op: op, token: token, value: m.value}
+}
+
+func TestGuardsBehaveLikeTheModel(t *testing.T) {
+	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
+		rapid.Check(t, func(rt *rapid.T) {
+			r, m := newResource(t), model{}
+			// The two narrow ranges make equal and adjacent tokens likely.
+			tokens := rapid.OneOf(
+				rapid.Uint64Range(1, 5),
+				rapid.Uint64Range(maxToken-2, maxToken),
+				rapid.Uint64Range(1, maxToken),
+			)
+
+			for i := range rapid.IntRange(1, 12).Draw(rt, "steps") {
+				op := rapid.SampledFrom([]string{read, write}).Draw(rt, "op")
+				token := redlock.Token(tokens.Draw(rt, "token"))
+				uniqueValue := i + 1
+
+				performAndCheck(rt, r, m.next(op, token, uniqueValue))
+			}
+		})
+	})
+}
+
+// performAndCheck carries out one operation and checks its result.
+func performAndCheck(t rapid.TB, r resource, step operation) {
+	t.Helper()
+
+	var found int
+	var err error
+	if step.op == read {
+		found, err = r.read(step.token)
+	} else {
+		err = r.write(step.token, step.value)
+	}
+
+	if step.refusedBy != 0 {
+		require.ErrorIs(t, err, fence.ErrStale, "%s with token %d", step.op, step.token)
+		requireStale(t, err, fence.StaleError{Token: step.token, Seen: step.refusedBy})
+		return
+	}
+	require.NoError(t, err, "%s with token %d", step.op, step.token)
+	if step.op == read {
+		require.Equal(t, step.value, found, "read with token %d", step.token)
+	}
+}
+
+// The rest of this file adapts each guard to the resource interface.
+
 func newMemory(testing.TB) resource { return inMemory{new(fence.Value[int])} }
 
 // inMemory is a resource that fence.Value guards.
@@ -137,26 +306,31 @@ type overHTTP struct {
 	url    string
 }
 
-// openHTTP serves numbers in memory, which only the handler protects. Each has its own path.
+// storedBodiesHandler stores the body of a PUT to a path such as /7, and returns it to a GET. It has no
+// mutex, so only the guard around it keeps requests apart.
+func storedBodiesHandler(t testing.TB) http.HandlerFunc {
+	const maxResources = 1 << 16
+	stored := make([][]byte, maxResources)
+	return func(w http.ResponseWriter, req *http.Request) {
+		id := parseNumber(t, strings.TrimPrefix(req.URL.Path, "/"))
+		switch req.Method {
+		case http.MethodGet:
+			w.Write(stored[id])
+		case http.MethodPut:
+			body, err := io.ReadAll(req.Body)
+			if err != nil {
+				http.Error(w, err.Error(), http.StatusBadRequest)
+				return
+			}
+			stored[id] = body
+		}
+	}
+}
+
+// openHTTP starts a server, and returns a function that creates resources on it, each with its own path.
 func openHTTP(t testing.TB) func(testing.TB) resource {
 	var n atomic.Int64
-	stored := make([][]byte, 1<<16) // by the number in the path
-	path := func(req *http.Request) string { return req.URL.Path }
-	server := httptest.NewServer(fence.Handler(new(fence.Guards), path, http.HandlerFunc(
-		func(w http.ResponseWriter, req *http.Request) {
-			at := &stored[parseNumber(t, strings.TrimPrefix(req.URL.Path, "/"))]
-			switch req.Method {
-			case http.MethodGet:
-				w.Write(*at)
-			case http.MethodPut:
-				body, err := io.ReadAll(req.Body)
-				if err != nil {
-					http.Error(w, err.Error(), http.StatusBadRequest)
-					return
-				}
-				*at = body
-			}
-		})))
+	server := httptest.NewServer(guardByPath(storedBodiesHandler(t)))
 	t.Cleanup(server.Close)
 
 	client := &http.Client{Transport: &fence.Transport{Base: server.Client().Transport}}
@@ -198,171 +372,4 @@ func (h overHTTP) do(method string, token redlock.Token, body string) (string, e
 		err = fmt.Errorf("%s: %s", resp.Status, text)
 	}
 	return string(text), err
-}
-
-// An operation is a read or a write, with the result that it must have.
-type operation struct {
-	op        string // read or write
-	token     redlock.Token
-	value     int           // the value to write, or the value that an accepted read returns
-	refusedBy redlock.Token // the larger token that the guard has seen, or 0 if it must accept this one
-}
-
-const (
-	read  = "read"
-	write = "write"
-
-	maxToken = 1<<53 - 1 // the largest valid token
-)
-
-func TestGuardsAcceptAndRefuseTokens(t *testing.T) {
-	tests := []struct {
-		name  string
-		steps []operation
-	}{
-		{name: "a new value is zero", steps: []operation{
-			{op: read, token: 1, value: 0},
-		}},
-		{name: "a token can be used again", steps: []operation{
-			{op: read, token: 33, value: 0},
-			{op: write, token: 33, value: 7},
-			{op: read, token: 33, value: 7},
-			{op: write, token: 33, value: 8},
-			{op: write, token: 33, value: 8},
-			{op: read, token: 33, value: 8},
-		}},
-		{name: "after a write, smaller tokens are refused", steps: []operation{
-			{op: write, token: 34, value: 7},
-			{op: write, token: 33, value: 8, refusedBy: 34},
-			{op: read, token: 33, refusedBy: 34},
-			{op: read, token: 34, value: 7},
-		}},
-		{name: "after a read, smaller tokens are refused", steps: []operation{
-			{op: read, token: 34, value: 0},
-			{op: write, token: 33, value: 8, refusedBy: 34},
-			{op: read, token: 33, refusedBy: 34},
-			{op: read, token: 34, value: 0},
-		}},
-		{name: "a paused holder cannot overwrite the value after a later holder has read it", steps: []operation{
-			{op: read, token: 33, value: 0},
-			{op: read, token: 34, value: 0},
-			{op: write, token: 33, value: 1, refusedBy: 34},
-			{op: write, token: 34, value: 2},
-			{op: read, token: 35, value: 2},
-		}},
-		{name: "a refused operation does not change the largest token", steps: []operation{
-			{op: write, token: 34, value: 7},
-			{op: write, token: 1, value: 8, refusedBy: 34},
-			{op: write, token: 34, value: 9},
-			{op: read, token: 33, refusedBy: 34},
-			{op: read, token: 34, value: 9},
-		}},
-		{name: "tokens may have gaps", steps: []operation{
-			{op: write, token: 1, value: 7},
-			{op: write, token: maxToken, value: 8},
-			{op: write, token: 1, value: 9, refusedBy: maxToken},
-			{op: read, token: maxToken, value: 8},
-		}},
-		{name: "large tokens are compared exactly", steps: []operation{
-			{op: write, token: maxToken - 1, value: 7},
-			{op: write, token: maxToken - 2, value: 8, refusedBy: maxToken - 1},
-			{op: write, token: maxToken, value: 9},
-			{op: read, token: maxToken - 1, refusedBy: maxToken},
-			{op: read, token: maxToken, value: 9},
-		}},
-		{name: "tokens are compared as numbers, not as text", steps: []operation{
-			{op: write, token: 9, value: 7},
-			{op: write, token: 10, value: 8},
-			{op: read, token: 9, refusedBy: 10},
-		}},
-	}
-	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
-		for _, tt := range tests {
-			t.Run(tt.name, func(t *testing.T) {
-				r := newResource(t)
-
-				for _, step := range tt.steps {
-					perform(t, r, step)
-				}
-			})
-		}
-	})
-}
-
-func TestGuardsRefuseInvalidTokens(t *testing.T) {
-	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
-		r := newResource(t)
-		perform(t, r, operation{op: write, token: 2, value: 7})
-
-		for _, token := range []redlock.Token{0, -1, maxToken + 1, maxToken + 2, math.MaxInt64} {
-			_, err := r.read(token)
-			require.ErrorIs(t, err, redlock.ErrInvalid, "read with token %d", token)
-			require.ErrorIs(t, r.write(token, 8), redlock.ErrInvalid, "write with token %d", token)
-		}
-
-		perform(t, r, operation{op: read, token: 2, value: 7}) // the guard has recorded none of them
-	})
-}
-
-// A model is the specification of a guard: it refuses any token below the largest that it has seen.
-type model struct {
-	largestToken redlock.Token
-	value        int
-}
-
-// next applies an operation to the model, and returns it with its expected result.
-func (m *model) next(op string, token redlock.Token, value int) operation {
-	if token < m.largestToken {
-		return operation{op: op, token: token, value: value, refusedBy: m.largestToken}
-	}
-	m.largestToken = token
-	if op == write {
-		m.value = value
-	}
-	return operation{op: op, token: token, value: m.value}
-}
-
-func TestGuardsBehaveLikeTheModel(t *testing.T) {
-	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
-		rapid.Check(t, func(rt *rapid.T) {
-			r, m := newResource(t), model{}
-			// The two narrow ranges make equal and adjacent tokens likely.
-			tokens := rapid.OneOf(
-				rapid.Uint64Range(1, 5),
-				rapid.Uint64Range(maxToken-2, maxToken),
-				rapid.Uint64Range(1, maxToken),
-			)
-
-			for i := range rapid.IntRange(1, 12).Draw(rt, "steps") {
-				op := rapid.SampledFrom([]string{read, write}).Draw(rt, "op")
-				token := redlock.Token(tokens.Draw(rt, "token"))
-				uniqueValue := i + 1
-
-				perform(rt, r, m.next(op, token, uniqueValue))
-			}
-		})
-	})
-}
-
-// perform carries out one operation and checks its result.
-func perform(t rapid.TB, r resource, step operation) {
-	t.Helper()
-
-	var found int
-	var err error
-	if step.op == read {
-		found, err = r.read(step.token)
-	} else {
-		err = r.write(step.token, step.value)
-	}
-
-	if step.refusedBy != 0 {
-		require.ErrorIs(t, err, fence.ErrStale, "%s with token %d", step.op, step.token)
-		requireStale(t, err, fence.StaleError{Token: step.token, Seen: step.refusedBy})
-		return
-	}
-	require.NoError(t, err, "%s with token %d", step.op, step.token)
-	if step.op == read {
-		require.Equal(t, step.value, found, "read with token %d", step.token)
-	}
 }

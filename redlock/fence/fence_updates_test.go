@@ -18,9 +18,9 @@ import (
 
 // A holder adds 1 to a resource, by a read and a later write.
 type holder struct {
-	token   redlock.Token
-	hasRead bool // it has read, and will write next
-	read    int
+	token     redlock.Token
+	hasRead   bool // it has read, and will write next
+	valueRead int
 }
 
 // A run is the result of a schedule of reads and writes.
@@ -31,19 +31,25 @@ type run struct {
 	final        int // the resource's value at the end
 }
 
+// lost returns the number of lost updates. The value starts at 0, and each accepted write should add 1.
 func (r *run) lost() int { return r.acknowledged - r.final }
 
 // interleave lets holders with random tokens run their operations in a random order. A holder that
 // is refused starts again with the same token.
 func interleave(t *rapid.T, on resource) *run {
-	tokens := rapid.SliceOfNDistinct(rapid.Uint64Range(1, 9), 2, 4, rapid.ID).Draw(t, "tokens")
+	const minHolders, maxHolders = 2, 4
+	const minSteps, maxSteps = 2, 16
+
+	tokens := rapid.SliceOfNDistinct(rapid.Uint64Range(1, 9), minHolders, maxHolders, rapid.ID).Draw(t, "tokens")
 	var holders []*holder
 	for _, token := range tokens {
 		holders = append(holders, &holder{token: redlock.Token(token)})
 	}
 
+	// The schedule says which holder takes each step.
+	schedule := rapid.SliceOfN(rapid.IntRange(0, len(holders)-1), minSteps, maxSteps).Draw(t, "schedule")
 	r := new(run)
-	for _, i := range rapid.SliceOfN(rapid.IntRange(0, len(holders)-1), 2, 16).Draw(t, "schedule") {
+	for _, i := range schedule {
 		r.step(t, on, holders[i])
 	}
 
@@ -57,15 +63,15 @@ func interleave(t *rapid.T, on resource) *run {
 func (r *run) step(t *rapid.T, on resource, h *holder) {
 	var err error
 	if h.hasRead {
-		err = on.write(h.token, h.read+1)
-		r.log = append(r.log, fmt.Sprintf("%d writes %d: %v", h.token, h.read+1, err))
+		err = on.write(h.token, h.valueRead+1)
+		r.log = append(r.log, fmt.Sprintf("%d writes %d: %v", h.token, h.valueRead+1, err))
 		if err == nil {
 			r.acknowledged++
 		}
 		h.hasRead = false
 	} else {
-		h.read, err = on.read(h.token)
-		r.log = append(r.log, fmt.Sprintf("%d reads %d: %v", h.token, h.read, err))
+		h.valueRead, err = on.read(h.token)
+		r.log = append(r.log, fmt.Sprintf("%d reads %d: %v", h.token, h.valueRead, err))
 		h.hasRead = err == nil
 	}
 
@@ -126,26 +132,15 @@ func TestGuardingOnlyWritesLosesAnUpdate(t *testing.T) {
 
 func TestConcurrentHoldersLoseNoUpdate(t *testing.T) {
 	const holders, rounds = 8, 5
+	const largestToken = holders // the tokens start at 1
 	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
 		r := newResource(t)
 
 		var all sync.WaitGroup
 		acknowledged := make([]int, holders)
 		for i := range holders {
-			all.Go(func() {
-				token := redlock.Token(i + 1)
-				for range rounds {
-					value, err := r.read(token)
-					if err == nil {
-						err = r.write(token, value+1)
-					}
-					if err != nil {
-						assert.ErrorIs(t, err, fence.ErrStale)
-						return
-					}
-					acknowledged[i]++
-				}
-			})
+			token := redlock.Token(i + 1)
+			all.Go(func() { acknowledged[i] = incrementUntilStale(t, r, token, rounds) })
 		}
 		all.Wait()
 
@@ -153,9 +148,26 @@ func TestConcurrentHoldersLoseNoUpdate(t *testing.T) {
 		for _, n := range acknowledged {
 			want += n
 		}
-		assert.Equal(t, rounds, acknowledged[holders-1], "accepted updates of the holder with the largest token")
-		got, err := r.read(holders)
+		assert.Equal(t, rounds, acknowledged[holders-1], "the holder with the largest token must never be refused")
+		got, err := r.read(largestToken)
 		require.NoError(t, err)
 		assert.Equal(t, want, got, "the value must count every accepted update")
 	})
+}
+
+// incrementUntilStale adds 1 to r up to limit times, and returns the number of accepted writes. Any error
+// other than ErrStale fails the test.
+func incrementUntilStale(t *testing.T, r resource, token redlock.Token, limit int) (accepted int) {
+	for range limit {
+		value, err := r.read(token)
+		if err == nil {
+			err = r.write(token, value+1)
+		}
+		if err != nil {
+			assert.ErrorIs(t, err, fence.ErrStale)
+			break
+		}
+		accepted++
+	}
+	return accepted
 }

@@ -99,24 +99,28 @@ func readACL(path string) []byte {
 	return data[:max(size, 0)]
 }
 
+// A write replaces the file with a temporary one. The result must have the old file's ACL, or none if
+// the old file had none, rather than the folder's default ACL.
 func TestWriteKeepsTheAccessControlList(t *testing.T) {
 	t.Chdir(t.TempDir())
-	require.NoError(t, os.WriteFile("with", nil, 0o600))
-	require.NoError(t, os.WriteFile("without", nil, 0o640))
-	setACL(t, "with", accessACL, alice, permRW)
+	require.NoError(t, os.WriteFile("with-acl", nil, 0o600))
+	require.NoError(t, os.WriteFile("without-acl", nil, 0o640))
+	setACL(t, "with-acl", accessACL, alice, permRW)
 	setACL(t, ".", accessACL, alice, permRWX)
 	setACL(t, ".", defaultACL, bob, permRWX) // the guard's temporary files inherit it
 
-	for _, path := range []string{"with", "without"} {
+	for _, path := range []string{"with-acl", "without-acl"} {
 		before := readACL(path)
 
 		require.NoError(t, fence.NewFile(path).Write(33, []byte("new")))
 
 		assert.Equal(t, before, readACL(path), "ACL of the file %q", path)
 	}
-	assert.Equal(t, readACL("."), readACL(".with.fence/token"), "the record must have the folder's ACL")
+	assert.Equal(t, readACL("."), readACL(".with-acl.fence/token"), "the record must have the folder's ACL")
 }
 
+// Bob's write replaces Alice's file with one that he owns. Both must still be able to use it in turn,
+// and Carol, who is not in the ACL, must never gain access.
 func TestWriteByAUserInTheACLKeepsTheOwnersAccess(t *testing.T) {
 	file := sharedFolder(t, 0o777)
 	require.NoError(t, asUser(t, alice, func() error { return os.WriteFile("report", nil, 0o600) }))
@@ -135,27 +139,28 @@ func TestWriteByAUserInTheACLKeepsTheOwnersAccess(t *testing.T) {
 func TestEachUserRenewsTheRecord(t *testing.T) {
 	file := sharedFolder(t, 0o777)
 	require.NoError(t, asUser(t, alice, writing(file, 33)))
-	old := time.Now().AddDate(-1, 0, 0)
-	require.NoError(t, os.Chtimes(".report.fence/token/33", old, old))
+	aYearAgo := time.Now().AddDate(-1, 0, 0)
+	sixMonthsAgo := aYearAgo.AddDate(0, 6, 0)
+	require.NoError(t, os.Chtimes(".report.fence/token/33", aYearAgo, aYearAgo))
 
 	require.NoError(t, asUser(t, bob, reading(file, 34)))
 
 	info, err := os.Stat(".report.fence/token/34")
 	require.NoError(t, err)
-	assert.GreaterOrEqual(t, info.ModTime(), old.AddDate(0, 6, 0), "modification time of the token")
+	assert.GreaterOrEqual(t, info.ModTime(), sixMonthsAgo, "modification time of the token")
 }
 
 // In a sticky folder such as /tmp, users cannot rename each other's files. Alice owns the report, and
 // must still be able to write it after root has read it.
 func TestReadInAStickyFolderDoesNotLockTheOwnerOut(t *testing.T) {
-	create := func(t *testing.T) {
+	createAsAlice := func(t *testing.T) {
 		require.NoError(t, asUser(t, alice, func() error { return os.WriteFile("report", nil, 0o644) }))
 	}
 
-	for name, before := range map[string]func(*testing.T, *fence.File){
-		"root is the first to read": func(t *testing.T, _ *fence.File) { create(t) },
+	setups := map[string]func(*testing.T, *fence.File){
+		"root is the first to read": func(t *testing.T, _ *fence.File) { createAsAlice(t) },
 		"another user has tried to read": func(t *testing.T, file *fence.File) {
-			create(t)
+			createAsAlice(t)
 			require.ErrorContains(t, asUser(t, bob, reading(file, 31)), "sticky")
 		},
 		"the file is missing": func(t *testing.T, file *fence.File) {
@@ -163,17 +168,19 @@ func TestReadInAStickyFolderDoesNotLockTheOwnerOut(t *testing.T) {
 			require.NoError(t, asUser(t, alice, writing(file, 32)))
 		},
 		"an earlier release has left a record owned by root": func(t *testing.T, _ *fence.File) {
-			create(t)
+			createAsAlice(t)
 			require.NoError(t, os.MkdirAll(".report.fence/token", 0o755))
 			require.NoError(t, os.WriteFile(".report.fence/token/31", nil, 0o644))
 		},
-	} {
+	}
+	for name, setup := range setups {
 		t.Run(name, func(t *testing.T) {
 			file := sharedFolder(t, 0o777|fs.ModeSticky)
-			before(t, file)
+			setup(t, file)
 
 			require.NoError(t, reading(file, 33)(), "read by root")
 
+			// Root's token was recorded, and Alice can raise it, but Bob cannot.
 			requireStale(t, asUser(t, alice, writing(file, 32)), fence.StaleError{Token: 32, Seen: 33})
 			require.NoError(t, asUser(t, alice, writing(file, 34)))
 			require.ErrorIs(t, asUser(t, bob, reading(file, 35)), fs.ErrPermission)

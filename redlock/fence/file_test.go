@@ -22,7 +22,8 @@ import (
 )
 
 // The guard of the file "report" keeps its state in the folder .report.fence, called its record. The
-// record holds the largest token as a file name, and a draft for each unfinished write.
+// record holds the largest token as a file name, and a temporary file, called a draft, for each
+// unfinished write.
 
 // newReport changes into a new folder, and writes "old" to the guarded file "report" with token 33.
 func newReport(t *testing.T) *fence.File {
@@ -76,7 +77,7 @@ func TestWriteKeepsTheFileIfItsInputFails(t *testing.T) {
 	for _, path := range []string{"report", "missing"} {
 		file := fence.NewFileWithoutSync(path)
 		for _, failure := range assortedErrors {
-			for _, start := range []string{"", "ha"} { // the input fails at once, or halfway
+			for _, start := range []string{"", "partial"} { // the input fails at once, or halfway
 				input := io.MultiReader(strings.NewReader(start), iotest.ErrReader(failure))
 				require.ErrorIs(t, file.WriteFrom(34, input), failure)
 			}
@@ -126,20 +127,22 @@ func TestWriteDoesNotHoldItsContentsInMemory(t *testing.T) {
 func TestFileHasOneTokenForAllItsNames(t *testing.T) {
 	file := newReport(t)
 	require.NoError(t, os.MkdirAll("a/b", 0o755))
-	for link, target := range map[string]string{
+	symlinks := map[string]string{
 		"link":   "report",
 		"a/up":   "../link",
 		"deep":   "a/b",
-		"around": "deep/../up",
-	} {
+		"around": "deep/../up", // deep/.. is the folder a
+	}
+	for link, target := range symlinks {
 		require.NoError(t, os.Symlink(target, link))
 	}
 	absolute, err := filepath.Abs("report")
 	require.NoError(t, err)
 
-	token := redlock.Token(33)
-	for _, name := range []string{"link", "a/up", "deep/../up", "around", absolute} {
-		token++
+	// Each name leads to "report", so a write through it makes the previous token stale there.
+	names := []string{"link", "a/up", "deep/../up", "around", absolute}
+	for i, name := range names {
+		token := redlock.Token(34 + i)
 		require.NoError(t, fence.NewFile(name).Write(token, []byte(name)))
 		requireStale(t, file.Write(token-1, nil), fence.StaleError{Token: token - 1, Seen: token})
 		assertContents(t, "report", name)
@@ -182,11 +185,13 @@ func TestWriteKeepsPermissionsAndOwner(t *testing.T) {
 
 	require.NoError(t, fence.NewFile("report").Write(33, []byte("new")))
 
-	for path, want := range map[string]fs.FileMode{
+	wantModes := map[string]fs.FileMode{
 		"report":              0o660,
 		".report.fence":       0o770,
 		".report.fence/token": 0o770,
-	} {
+	}
+	// The file keeps its own mode, and the record gets the mode of the enclosing folder.
+	for path, want := range wantModes {
 		info, err := os.Stat(path)
 		require.NoError(t, err)
 		stat := info.Sys().(*syscall.Stat_t)
@@ -205,7 +210,7 @@ func TestFileRefusesEveryTokenIfItsRecordIsCorrupt(t *testing.T) {
 		{name: "not a number", tokenFiles: []string{"x"}},
 		{name: "leading zero", tokenFiles: []string{"033"}},
 		{name: "negative", tokenFiles: []string{"-1"}},
-		{name: "too large", tokenFiles: []string{"9007199254740992"}},
+		{name: "too large", tokenFiles: []string{"9007199254740992"}}, // 2^53
 		{name: "two tokens", tokenFiles: []string{"30", "33"}},
 	}
 	for _, tt := range tests {
@@ -230,26 +235,34 @@ func TestFileRefusesEveryTokenIfItsRecordIsCorrupt(t *testing.T) {
 func TestRecordInUseLooksNeitherOldNorEmpty(t *testing.T) {
 	file := newReport(t)
 	require.NoError(t, os.Truncate(".report.fence/token/33", 0)) // as earlier releases leave it
-	old := time.Now().AddDate(-1, 0, 0)
-	walkRecord := func(visit func(path string, info fs.FileInfo)) {
-		err := filepath.Walk(".report.fence", func(path string, info fs.FileInfo, err error) error {
-			visit(path, info)
-			return err
-		})
-		require.NoError(t, err)
-	}
+	aYearAgo := time.Now().AddDate(-1, 0, 0)
+	sixMonthsAgo := aYearAgo.AddDate(0, 6, 0)
 
-	for _, token := range []redlock.Token{33, 34} {
-		walkRecord(func(path string, _ fs.FileInfo) { require.NoError(t, os.Chtimes(path, old, old)) })
+	for _, token := range []redlock.Token{33, 34} { // the stored token, and then a new one
+		for path := range statReportRecord(t) {
+			require.NoError(t, os.Chtimes(path, aYearAgo, aYearAgo))
+		}
 
 		_, err := file.Read(token)
 
 		require.NoError(t, err)
-		walkRecord(func(path string, info fs.FileInfo) {
-			assert.GreaterOrEqual(t, info.ModTime(), old.AddDate(0, 6, 0), "time of %s after token %d", path, token)
+		for path, info := range statReportRecord(t) {
+			assert.GreaterOrEqual(t, info.ModTime(), sixMonthsAgo, "time of %s after token %d", path, token)
 			if !info.IsDir() {
 				assert.NotZero(t, info.Size(), "size of %s after token %d", path, token)
 			}
-		})
+		}
 	}
+}
+
+// statReportRecord describes the record's folder and everything in it, by path.
+func statReportRecord(t *testing.T) map[string]fs.FileInfo {
+	t.Helper()
+	infos := map[string]fs.FileInfo{}
+	err := filepath.Walk(".report.fence", func(path string, info fs.FileInfo, err error) error {
+		infos[path] = info
+		return err
+	})
+	require.NoError(t, err)
+	return infos
 }

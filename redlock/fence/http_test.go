@@ -58,19 +58,34 @@ func TestHandlersRefuseAMissingToken(t *testing.T) {
 }
 
 func TestHandlersRefuseAnInvalidToken(t *testing.T) {
-	invalid := [][]string{
-		{""}, {" "}, {"x"}, // not a number
-		{"+1"}, {"01"}, {"1.0"}, {"1e3"}, {"0x10"}, {"1_0"}, {"１"}, // not in canonical form
-		{"-1"}, {"0"}, {"9007199254740992"}, {"18446744073709551616"}, // out of range
-		{"1, 2"}, {"33", "34"}, {"33", "33"}, // more than one
+	tests := map[string][]string{ // the values of the token header
+		"empty":            {""},
+		"blank":            {" "},
+		"not a number":     {"x"},
+		"plus sign":        {"+1"},
+		"leading zero":     {"01"},
+		"decimal point":    {"1.0"},
+		"exponent":         {"1e3"},
+		"hexadecimal":      {"0x10"},
+		"underscore":       {"1_0"},
+		"full-width digit": {"１"},
+		"negative":         {"-1"},
+		"zero":             {"0"},
+		"2^53":             {"9007199254740992"},
+		"2^64":             {"18446744073709551616"},
+		"list":             {"1, 2"},
+		"two headers":      {"33", "34"},
+		"repeated header":  {"33", "33"},
 	}
-	eachHandler(t, notReached(t), func(t *testing.T, h http.Handler) {
-		for _, tokens := range invalid {
-			resp := serve(h, newRequest(tokens...))
+	for name, tokens := range tests {
+		t.Run(name, func(t *testing.T) {
+			eachHandler(t, notReached(t), func(t *testing.T, h http.Handler) {
+				resp := serve(h, newRequest(tokens...))
 
-			assert.Equal(t, http.StatusBadRequest, resp.StatusCode, "tokens %q", tokens)
-		}
-	})
+				assert.Equal(t, http.StatusBadRequest, resp.StatusCode)
+			})
+		})
+	}
 }
 
 // notReached returns a handler that fails the test if it is called.
@@ -111,7 +126,13 @@ func TestHandlerAnswers412WithBothTokens(t *testing.T) {
 func TestHandlersForbidCaching(t *testing.T) {
 	next := func(w http.ResponseWriter, _ *http.Request) { w.Write(nil) }
 	eachHandler(t, next, func(t *testing.T, h http.Handler) {
-		for _, req := range []*http.Request{newRequest("34"), newRequest("33"), newRequest("x"), newRequest()} {
+		requests := []*http.Request{
+			newRequest("34"), // accepted
+			newRequest("33"), // stale, if the handler records tokens
+			newRequest("x"),  // invalid
+			newRequest(),     // no token
+		}
+		for _, req := range requests {
 			resp := serve(h, req)
 
 			assert.Equal(t, "no-store", resp.Header.Get("Cache-Control"), "response %s", resp.Status)
@@ -170,7 +191,8 @@ type roundTrip func(*http.Request) (*http.Response, error)
 
 func (f roundTrip) RoundTrip(req *http.Request) (*http.Response, error) { return f(req) }
 
-// sentTokens returns the tokens that a Transport sends for a request.
+// sentTokens returns the tokens that a Transport sends for a request. It also checks that the Transport
+// leaves the caller's headers unchanged.
 func sentTokens(t *testing.T, req *http.Request) (tokens []string, err error) {
 	t.Helper()
 	before := req.Header.Clone()
@@ -211,12 +233,13 @@ func (c *closeRecorder) Close() error {
 }
 
 func TestTransportRefusesARequestWithoutAToken(t *testing.T) {
-	for name, req := range map[string]*http.Request{
+	tests := map[string]*http.Request{
 		"no token":            newRequest(),
 		"not a number":        newRequest("x"),
 		"two tokens":          newRequest("33", "34"),
 		"zero in the context": newRequest().WithContext(fence.WithToken(t.Context(), 0)),
-	} {
+	}
+	for name, req := range tests {
 		t.Run(name, func(t *testing.T) {
 			body := &closeRecorder{Reader: req.Body}
 			req.Body = body
@@ -230,6 +253,8 @@ func TestTransportRefusesARequestWithoutAToken(t *testing.T) {
 	}
 }
 
+// A refusal has status 412, the problem content type, and a body whose token is below the one seen. Each
+// case lacks at least one of these, and its body must remain readable in full.
 func TestRefusedIgnoresOtherResponses(t *testing.T) {
 	const (
 		problem = "application/problem+json"
@@ -272,8 +297,9 @@ func TestRefusedKeepsTheBodyReadable(t *testing.T) {
 	const text = `{"token":33,"seen":34}`
 	body := &closeRecorder{Reader: strings.NewReader(text)}
 	resp := &http.Response{
-		StatusCode: http.StatusPreconditionFailed, Body: body,
-		Header: http.Header{"Content-Type": {"application/problem+json; charset=utf-8"}},
+		StatusCode: http.StatusPreconditionFailed,
+		Body:       body,
+		Header:     http.Header{"Content-Type": {"application/problem+json; charset=utf-8"}},
 	}
 
 	requireStale(t, fence.Refused(resp), fence.StaleError{Token: 33, Seen: 34})
@@ -283,27 +309,30 @@ func TestRefusedKeepsTheBodyReadable(t *testing.T) {
 	assert.True(t, body.closed, "Close must reach the original body")
 }
 
+// Each case sends its headers in a different way, and the guard must correct them before they go out.
 func TestHandlersOverrideTheWrappedHandlersCacheHeaders(t *testing.T) {
-	allow := func(w http.ResponseWriter) {
+	allowCaching := func(w http.ResponseWriter) {
 		w.Header().Set("Cache-Control", "max-age=60")
 		w.Header().Set("CDN-Cache-Control", "max-age=60")
 	}
-	for name, next := range map[string]http.HandlerFunc{
+	tests := map[string]http.HandlerFunc{
+		// FileServer deletes Cache-Control from an error response.
 		"missing file": http.FileServer(http.Dir(t.TempDir())).ServeHTTP,
-		"no write":     func(w http.ResponseWriter, _ *http.Request) { allow(w) },
+		"no write":     func(w http.ResponseWriter, _ *http.Request) { allowCaching(w) },
 		"write": func(w http.ResponseWriter, _ *http.Request) {
-			allow(w)
+			allowCaching(w)
 			io.WriteString(w, "paid")
 		},
 		"copy": func(w http.ResponseWriter, req *http.Request) {
-			allow(w)
-			io.CopyN(w, req.Body, 4)
+			allowCaching(w)
+			io.CopyN(w, req.Body, int64(len("paid")))
 		},
 		"flush": func(w http.ResponseWriter, _ *http.Request) {
-			allow(w)
+			allowCaching(w)
 			w.(http.Flusher).Flush()
 		},
-	} {
+	}
+	for name, next := range tests {
 		t.Run(name, func(t *testing.T) {
 			eachHandler(t, next, func(t *testing.T, h http.Handler) {
 				resp := serve(h, newRequest("33"))
@@ -315,6 +344,8 @@ func TestHandlersOverrideTheWrappedHandlersCacheHeaders(t *testing.T) {
 	}
 }
 
+// Require wraps the ResponseWriter, which must not hide its support for deadlines and hijacking. The 204
+// can reach the client only through the hijacked connection.
 func TestWrappedHandlerCanControlItsConnection(t *testing.T) {
 	server := httptest.NewServer(fence.Require(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		assert.NoError(t, http.NewResponseController(w).SetWriteDeadline(time.Time{}))
@@ -367,8 +398,9 @@ func TestTransportReturnsAnErrorWithoutARetry(t *testing.T) {
 func TestRefusedReportsABodyThatItCannotRead(t *testing.T) {
 	for _, failure := range assortedErrors {
 		resp := &http.Response{
-			StatusCode: http.StatusPreconditionFailed, Body: io.NopCloser(iotest.ErrReader(failure)),
-			Header: http.Header{"Content-Type": {"application/problem+json"}},
+			StatusCode: http.StatusPreconditionFailed,
+			Body:       io.NopCloser(iotest.ErrReader(failure)),
+			Header:     http.Header{"Content-Type": {"application/problem+json"}},
 		}
 
 		assert.ErrorIs(t, fence.Refused(resp), failure)

@@ -14,6 +14,8 @@ import (
 )
 
 func TestDoRecordsTheTokenEvenIfTheOperationFails(t *testing.T) {
+	// requireRecorded checks that g has recorded token 34 and is still usable: it refuses a smaller token
+	// and an invalid one, and accepts 34 again.
 	requireRecorded := func(t *testing.T, g *fence.Guard) {
 		t.Helper()
 		notRun := func() error {
@@ -61,7 +63,7 @@ func TestDoRunsOneOperationAtATime(t *testing.T) {
 		concurrent := running.Add(1)
 		defer running.Add(-1)
 		assert.Equal(t, int32(1), concurrent, "operations running at once")
-		runtime.Gosched()
+		runtime.Gosched() // gives another operation a chance to overlap
 		return nil
 	}
 
@@ -89,10 +91,11 @@ func TestGuardsSeparateResources(t *testing.T) {
 }
 
 func TestGuardsReturnTheOperationsErrorAndKeepItsToken(t *testing.T) {
-	for name, call := range map[string]func(*fence.Guards, string, redlock.Token, func() error) error{
+	methods := map[string]func(*fence.Guards, string, redlock.Token, func() error) error{
 		"Do":   (*fence.Guards).Do,
 		"Read": (*fence.Guards).Read,
-	} {
+	}
+	for name, call := range methods {
 		t.Run(name, func(t *testing.T) {
 			for _, failure := range assortedErrors {
 				var g fence.Guards

@@ -2,11 +2,9 @@ package fence_test
 
 import (
 	"database/sql"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -40,22 +38,11 @@ var raiseMySQLToken = step{
 	args:      values{int64(33), "k", int64(33)},
 }
 
-// requireTokenRecheck checks that the guard follows steps with a locking read, and that it fails if
-// that read finds a later token or if any statement fails.
-func requireTokenRecheck(t *testing.T, guard func(*sql.Tx) error, columns string, steps ...step) {
+// requireRefusedBy34 checks that the guard sends these statements, and then reports that 33 is below 34.
+func requireRefusedBy34(t *testing.T, guard func(*sql.Tx) error, steps ...step) {
 	t.Helper()
-	finding := func(token redlock.Token) []step {
-		return append(slices.Clip(steps), selectMySQLStock(columns, forUpdate, token))
-	}
-
-	requireStale(t, runScript(t, guard, finding(34)...), fence.StaleError{Token: 33, Seen: 34})
-	requireFailureAtEachStep(t, guard, finding(33)...)
-
-	// If the token is still smaller after it was raised, the column cannot hold it.
-	justRaised := len(steps) > 0 && steps[len(steps)-1].statement == raiseMySQLToken.statement
-	if justRaised {
-		require.ErrorContains(t, runScript(t, guard, finding(32)...), "must be a BIGINT")
-	}
+	err := runScript(t, guard, steps...)
+	requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
 }
 
 func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
@@ -70,8 +57,12 @@ func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
 	})
 
 	t.Run("Get refuses a stale token", func(t *testing.T) {
-		requireStale(t, runScript(t, get, plainRead(34)), fence.StaleError{Token: 33, Seen: 34})
-		requireTokenRecheck(t, get, "token, n", plainRead(32))
+		requireRefusedBy34(t, get, plainRead(34))
+		requireRefusedBy34(t, get, plainRead(32), lockingRead(34))
+	})
+
+	t.Run("Get returns the error of each statement", func(t *testing.T) {
+		requireFailureAtEachStep(t, get, plainRead(32), lockingRead(33))
 	})
 
 	t.Run("GetForUpdate always locks the row", func(t *testing.T) {
@@ -79,8 +70,20 @@ func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
 	})
 
 	t.Run("GetForUpdate refuses a stale token", func(t *testing.T) {
-		requireTokenRecheck(t, getForUpdate, "token, n")
-		requireTokenRecheck(t, getForUpdate, "token, n", lockingRead(32), raiseMySQLToken)
+		requireRefusedBy34(t, getForUpdate, lockingRead(34))
+		requireRefusedBy34(t, getForUpdate, lockingRead(32), raiseMySQLToken, lockingRead(34))
+	})
+
+	t.Run("GetForUpdate returns the error of each statement", func(t *testing.T) {
+		requireFailureAtEachStep(t, getForUpdate, lockingRead(33))
+		requireFailureAtEachStep(t, getForUpdate, lockingRead(32), raiseMySQLToken, lockingRead(33))
+	})
+
+	t.Run("the column cannot hold the token", func(t *testing.T) {
+		// The row still has a smaller token after the guard has raised it.
+		err := runScript(t, getForUpdate, lockingRead(32), raiseMySQLToken, lockingRead(32))
+
+		assert.ErrorContains(t, err, "must be a BIGINT")
 	})
 
 	t.Run("two rows have the key", func(t *testing.T) {
@@ -101,21 +104,35 @@ func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
 func TestMySQLWritesOnlyARowThatHasItsToken(t *testing.T) {
 	set := func(tx *sql.Tx) error { return mysqlStock.Set(t.Context(), tx, "k", 33, "8") }
 	lockingRead := func(token redlock.Token) step { return selectMySQLStock("token", forUpdate, token) }
-	unchanged := step{statement: "UPDATE stock SET n = ? WHERE id = ? AND token = ?", args: values{"8", "k", int64(33)}}
-	changed := unchanged
-	changed.rows = []values{{}} // one row affected
+	updateNoRow := step{statement: "UPDATE stock SET n = ? WHERE id = ? AND token = ?", args: values{"8", "k", int64(33)}}
+	updateOneRow := updateNoRow
+	updateOneRow.rows = []values{{}} // one row affected
 
 	t.Run("raises the token before it writes", func(t *testing.T) {
-		assert.NoError(t, runScript(t, set, lockingRead(32), raiseMySQLToken, lockingRead(33), changed))
+		assert.NoError(t, runScript(t, set, lockingRead(32), raiseMySQLToken, lockingRead(33), updateOneRow))
 	})
 
+	t.Run("the column cannot hold the token", func(t *testing.T) {
+		// The row still has a smaller token after the guard has raised it.
+		err := runScript(t, set, lockingRead(32), raiseMySQLToken, lockingRead(32))
+
+		assert.ErrorContains(t, err, "must be a BIGINT")
+	})
+
+	// MySQL also reports no affected row if the row already had these values, which is a success.
 	t.Run("checks the token again if no row changed", func(t *testing.T) {
-		assert.NoError(t, runScript(t, set, lockingRead(33), unchanged, lockingRead(33)))
+		assert.NoError(t, runScript(t, set, lockingRead(33), updateNoRow, lockingRead(33)))
 	})
 
 	t.Run("refuses a stale token at each read", func(t *testing.T) {
-		requireTokenRecheck(t, set, "token")
-		requireTokenRecheck(t, set, "token", lockingRead(32), raiseMySQLToken)
-		requireTokenRecheck(t, set, "token", lockingRead(33), unchanged)
+		requireRefusedBy34(t, set, lockingRead(34))
+		requireRefusedBy34(t, set, lockingRead(32), raiseMySQLToken, lockingRead(34))
+		requireRefusedBy34(t, set, lockingRead(33), updateNoRow, lockingRead(34))
+	})
+
+	t.Run("returns the error of each statement", func(t *testing.T) {
+		requireFailureAtEachStep(t, set, lockingRead(33))
+		requireFailureAtEachStep(t, set, lockingRead(32), raiseMySQLToken, lockingRead(33))
+		requireFailureAtEachStep(t, set, lockingRead(33), updateNoRow, lockingRead(33))
 	})
 }

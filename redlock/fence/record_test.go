@@ -21,8 +21,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// These tests stop or fail a File at each of its file system calls. A write first creates a draft,
-// which is a temporary file, and a later holder deletes earlier drafts; see [record].
+// These tests stop or fail a File at each of its file system calls. The guard of the file "data" keeps
+// its state in the folder .data.fence, called its [record]. A write creates a temporary file there,
+// called a draft, and commits by renaming it. A later holder deletes earlier drafts, so that their
+// renames fail.
 
 // A watchedDisk calls a hook before each operation, and fails the operation if the hook fails.
 type watchedDisk struct {
@@ -72,7 +74,8 @@ func watchedFile(d disk, path string, before func(call, path string) error) *Fil
 	return &File{path: path, disk: watchedDisk{disk: d, before: before}}
 }
 
-// A process runs one operation, and is stopped before each call that another process can notice.
+// A process simulates an OS process with a coroutine. It runs one operation, and stops before each file
+// system call that another process can notice. A step takes it from one stop to the next.
 type process struct {
 	next  func() (string, bool)
 	ended bool
@@ -88,7 +91,7 @@ func startProcess(d disk, path string, operation func(*File) (string, error)) *p
 			info, err := os.Stat(path)
 			opensFolder := call == "open" && err == nil && info.IsDir()
 			if call != "sync" && !opensFolder {
-				yield(call)
+				yield(call) // stops here until run asks for another step
 			}
 			return nil
 		})
@@ -172,8 +175,12 @@ func continueBoth(file *File, early, later *process, race takeover) error {
 
 	final, _ := os.ReadFile(file.path)
 	left, _ := filepath.Glob(filepath.Join(filepath.Dir(file.path), ".data.fence", "*"))
-	_, stale := reads(33)(file)
-	switch err = errors.Join(err, later.err); {
+	_, staleReadErr := reads(33)(file)
+	err = errors.Join(err, later.err)
+	earlyWriteSucceeded := early.err == nil
+	earlyWriteWasSeen := found == "written by 33"
+
+	switch {
 	case err != nil:
 		return fmt.Errorf("the later holder fails: %w", err)
 	case early.err != nil && !errors.Is(early.err, ErrStale):
@@ -182,10 +189,10 @@ func continueBoth(file *File, early, later *process, race takeover) error {
 		return fmt.Errorf("the later holder has left %q, and the file has %q", want, final)
 	case early.text == "new":
 		return errors.New("the earlier holder has read a later write")
-	case race.earlyWrites && (early.err == nil) != (found == "written by 33"):
+	case race.earlyWrites && earlyWriteSucceeded != earlyWriteWasSeen:
 		return fmt.Errorf("the earlier write returns %v, and the later holder has read %q", early.err, found)
-	case !errors.Is(stale, ErrStale):
-		return fmt.Errorf("the token went back: %v", stale)
+	case !errors.Is(staleReadErr, ErrStale):
+		return fmt.Errorf("the token went back: %v", staleReadErr)
 	case len(left) != 1: // only the token folder may remain
 		return fmt.Errorf("the record has %q", left)
 	}
@@ -193,20 +200,24 @@ func continueBoth(file *File, early, later *process, race takeover) error {
 }
 
 func TestFileIsSafeWhereverProcessesAreStopped(t *testing.T) {
-	for name, race := range map[string]takeover{
+	tests := map[string]takeover{
 		"new file, write against read":   {earlyWrites: true},
 		"new file, write against write":  {earlyWrites: true, laterWrites: true},
 		"new file, read against write":   {laterWrites: true},
 		"used file, write against read":  {used: true, earlyWrites: true},
 		"used file, write against write": {used: true, earlyWrites: true, laterWrites: true},
 		"used file, read against write":  {used: true, laterWrites: true},
-	} {
+	}
+	for name, race := range tests {
 		t.Run(name, func(t *testing.T) {
 			assert.NoError(t, tryEveryInterleaving(t, unsynced{}, race))
 		})
 	}
 }
 
+// Three writers with token 33 stop at the same step, so there can be three drafts. One read with token
+// 34 must keep all of them from replacing the file. Each pass stops them one step later, until they
+// finish.
 func TestFileRefusesEachOfSeveralStoppedWriters(t *testing.T) {
 	for steps, finished := 1, false; !finished; steps++ {
 		file := NewFileWithoutSync(filepath.Join(t.TempDir(), "data"))
@@ -221,6 +232,7 @@ func TestFileRefusesEachOfSeveralStoppedWriters(t *testing.T) {
 
 		_, err := file.Read(34)
 		require.NoError(t, err)
+		// This write bypasses the guard, so that only the read can have deleted the drafts.
 		require.NoError(t, os.WriteFile(file.path, []byte("new"), 0o644))
 
 		for i, writer := range writers {
@@ -292,16 +304,24 @@ func TestWriteSyncsEachStepBeforeTheNext(t *testing.T) {
 
 	want := []string{
 		// Create the record.
-		"sync .data.fence/0.draft/0", "sync .data.fence/0.draft",
-		"rename .data.fence/token", "sync .data.fence", "sync .",
+		"sync .data.fence/0.draft/0",
+		"sync .data.fence/0.draft",
+		"rename .data.fence/token",
+		"sync .data.fence",
+		"sync .",
 		// Raise the token.
-		"rename .data.fence/token/33", "sync .data.fence/token",
+		"rename .data.fence/token/33",
+		"sync .data.fence/token",
 		// Replace the file.
-		"sync .data.fence/33.draft", "rename data", "sync .",
+		"sync .data.fence/33.draft",
+		"rename data",
+		"sync .",
 	}
 	assert.Equal(t, want, calls)
 }
 
+// The first pass fails the first disk call, the next pass the second, and so on. The write must report
+// the error, and the next holder must find either the old or the new contents in full.
 func TestWriteSurvivesADiskErrorAtEachStep(t *testing.T) {
 	for failingCall := 1; ; failingCall++ {
 		file := NewFileWithoutSync(filepath.Join(t.TempDir(), "data"))
@@ -332,10 +352,10 @@ func TestWriteSurvivesADiskErrorAtEachStep(t *testing.T) {
 
 // One of the steps deletes the draft of an earlier holder, which could otherwise still replace the file.
 func TestFileReturnsADiskErrorAtEachStepOfATakeover(t *testing.T) {
-	for name, operation := range map[string]func(*File) (string, error){"read": reads(34), "write": writes(34)} {
-		for _, failure := range []error{syscall.EIO, syscall.ENOSPC, syscall.EACCES} {
-			t.Run(name+"/"+failure.Error(), func(t *testing.T) { failEachCallOfTakeover(t, operation, failure) })
-		}
+	failures := []error{syscall.EIO, syscall.ENOSPC, syscall.EACCES}
+	for _, failure := range failures {
+		t.Run("read/"+failure.Error(), func(t *testing.T) { failEachCallOfTakeover(t, reads(34), failure) })
+		t.Run("write/"+failure.Error(), func(t *testing.T) { failEachCallOfTakeover(t, writes(34), failure) })
 	}
 }
 
@@ -360,7 +380,7 @@ func failEachCallOfTakeover(t *testing.T, operation func(*File) (string, error),
 				return failure
 			}
 			if call == "rename" && filepath.Base(path) == "data" && calls < failingCall {
-				want = "written by 34"
+				want = "written by 34" // the write commits before the failure
 			}
 			return nil
 		})

@@ -66,8 +66,9 @@ func TestRedisRefusesAClientThatMovesKeys(t *testing.T) {
 	})
 	require.NoError(t, err)
 	defer multi.Close()
+	wrappedRing := struct{ *redis.Ring }{ring}
 
-	for _, client := range []redis.Scripter{ring, multi, struct{ *redis.Ring }{ring}} {
+	for _, client := range []redis.Scripter{ring, multi, wrappedRing} {
 		v := fence.NewRedis(client, "guarded")
 
 		setErr := v.Set(testenv.Bounded(t), 33, "7")
@@ -104,21 +105,24 @@ func TestSetSucceedsWhenItsReplyIsLost(t *testing.T) {
 	v := fence.NewRedis(connect(t, p.Addr()), "guarded")
 	require.NoError(t, v.Set(testenv.Bounded(t), 33, "7"))
 
-	p.LoseReply()
+	p.LoseReply() // go-redis then sends the command again
 	require.NoError(t, v.Set(testenv.Bounded(t), 33, "8"))
 
 	assertValue(t, v, 33, "8")
 }
 
+// The first try of Set stores "7", and a later holder appends to it before the retry. The retry must be
+// refused, even though the first try took effect, or it would erase the later write.
 func TestSetFailsIfALaterHolderWritesBeforeItsRetry(t *testing.T) {
 	addr := startRedis(t)
 	later := fence.NewRedis(connect(t, addr), "guarded")
 	require.NoError(t, later.Set(testenv.Bounded(t), 32, "6"))
-	client := connectWithRepetition(t, addr, func() {
+	appendAsLaterHolder := func() {
 		found, _, err := later.Get(testenv.Bounded(t), 34)
 		require.NoError(t, err)
 		require.NoError(t, later.Set(testenv.Bounded(t), 34, found+" and 8"))
-	})
+	}
+	client := connectWithRepetition(t, addr, appendAsLaterHolder)
 
 	err := fence.NewRedis(client, "guarded").Set(testenv.Bounded(t), 33, "7")
 
@@ -144,7 +148,13 @@ func TestRedisKeepsValueAndTokenInOneKey(t *testing.T) {
 func TestSetStoresAnyText(t *testing.T) {
 	v := fence.NewRedis(connect(t, startRedis(t)), "guarded")
 
-	for _, text := range []string{"", "\x00\xff\r\n", strings.Repeat("x", 1<<16), "stale"} {
+	texts := []string{
+		"",
+		"\x00\xff\r\n",
+		strings.Repeat("x", 1<<16),
+		"stale", // the word with which the script reports a refusal
+	}
+	for _, text := range texts {
 		require.NoError(t, v.Set(testenv.Bounded(t), 1, text))
 		assertValue(t, v, 1, text)
 	}
@@ -169,7 +179,10 @@ func TestRedisRefusesAKeyWithOtherData(t *testing.T) {
 		assertRefused(t)
 	})
 
-	for _, mark := range []string{"", "x", "-1", " 1", "0x10", "1e3", "1.5", "9007199254740992"} {
+	// The guard stores a hash, whose field "mark" has the largest token.
+	const tooLarge = "9007199254740992" // 2^53
+	invalidMarks := []string{"", "x", "-1", " 1", "0x10", "1e3", "1.5", tooLarge}
+	for _, mark := range invalidMarks {
 		t.Run("invalid stored token "+mark, func(t *testing.T) {
 			require.NoError(t, client.Del(testenv.Bounded(t), "guarded").Err())
 			stored := map[string]string{"mark": mark, "value": "6"}
@@ -192,6 +205,8 @@ func TestRedisLoadsAMissingScriptAgain(t *testing.T) {
 	assertValue(t, v, 33, "7")
 }
 
+// WATCH detects any write to the key, even one that stores the same value: the transaction that follows
+// the Get would then fail.
 func TestRedisGetWritesNothingIfTheTokenIsAlreadyStored(t *testing.T) {
 	client := connect(t, startRedis(t))
 	value := fence.NewRedis(client, "catalog")
@@ -220,18 +235,20 @@ func (r fixedReply) EvalSha(ctx context.Context, _ string, _ []string, _ ...any)
 	return redis.NewCmdResult(r.reply, cmp.Or(ctx.Err(), r.err))
 }
 
-// getAndSet returns the errors of both operations.
-func (r fixedReply) getAndSet(ctx context.Context) []error {
+// getAndSet calls Get and Set on a guard that uses this client.
+func (r fixedReply) getAndSet(ctx context.Context) (getErr, setErr error) {
 	v := fence.NewRedis(r, "guarded")
-	_, _, err := v.Get(ctx, 33)
-	return []error{err, v.Set(ctx, 33, "7")}
+	_, _, getErr = v.Get(ctx, 33)
+	return getErr, v.Set(ctx, 33, "7")
 }
 
 func TestRedisReturnsClientErrors(t *testing.T) {
-	for _, failure := range append([]error{redis.Nil, redis.ErrClosed}, assortedErrors...) {
-		for _, err := range (fixedReply{err: failure}).getAndSet(t.Context()) {
-			require.ErrorIs(t, err, failure)
-		}
+	failures := append([]error{redis.Nil, redis.ErrClosed}, assortedErrors...)
+	for _, failure := range failures {
+		getErr, setErr := fixedReply{err: failure}.getAndSet(t.Context())
+
+		assert.ErrorIs(t, getErr, failure)
+		assert.ErrorIs(t, setErr, failure)
 	}
 }
 
@@ -239,15 +256,25 @@ func TestRedisPassesItsContextToItsClient(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 
-	for _, err := range (fixedReply{}).getAndSet(ctx) {
-		require.ErrorIs(t, err, context.Canceled)
-	}
+	getErr, setErr := fixedReply{}.getAndSet(ctx)
+
+	assert.ErrorIs(t, getErr, context.Canceled)
+	assert.ErrorIs(t, setErr, context.Canceled)
 }
 
 func TestRedisFailsAfterAnUnexpectedReply(t *testing.T) {
-	for _, reply := range [][]any{{}, {"done"}, {"stale", "x"}, {"other", "33", "7"}} {
-		for _, err := range (fixedReply{reply: reply}).getAndSet(t.Context()) {
-			require.ErrorContains(t, err, "unexpected reply")
-		}
+	tests := map[string][]any{
+		"empty":                         {},
+		"success that is too short":     {"done"},
+		"refusal with an invalid token": {"stale", "x"},
+		"unknown status":                {"other", "33", "7"},
+	}
+	for name, reply := range tests {
+		t.Run(name, func(t *testing.T) {
+			getErr, setErr := fixedReply{reply: reply}.getAndSet(t.Context())
+
+			assert.ErrorContains(t, getErr, "unexpected reply")
+			assert.ErrorContains(t, setErr, "unexpected reply")
+		})
 	}
 }

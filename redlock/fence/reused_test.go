@@ -45,7 +45,7 @@ func TestConstructorsCopyTheirNames(t *testing.T) {
 	t.Run("NewFile", func(t *testing.T) {
 		var file *fence.File
 		path := filepath.Join(t.TempDir(), "report")
-		t.Chdir(t.TempDir())
+		t.Chdir(t.TempDir()) // an overwritten path must not create files in the source tree
 		testenv.Reused(path, func(path string) { file = fence.NewFile(path) })
 
 		require.NoError(t, file.Write(33, nil))
@@ -60,7 +60,7 @@ func TestConstructorsCopyTheirNames(t *testing.T) {
 
 		require.NoError(t, value.Set(testenv.Bounded(t), 33, "sold"))
 
-		require.NoError(t, client.HGet(testenv.Bounded(t), "item", "value").Err())
+		require.NoError(t, client.HGet(testenv.Bounded(t), "item", "value").Err(), "the original key must have the value")
 	})
 }
 

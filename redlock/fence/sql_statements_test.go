@@ -17,7 +17,8 @@ import (
 
 // These tests need no database: runScript checks that a guard sends exactly the listed statements.
 // The holder of the token 33 uses the row with the key "k".
-var sqlStock = fence.SQL(mysqlStock)
+// A stored token of 32 is therefore from an earlier holder, and one of 34 from a later holder.
+var sqlStock = fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"n"}}
 
 // A stateError is a PostgreSQL error with this SQLSTATE.
 type stateError string
@@ -85,7 +86,7 @@ func TestSQLFailsWheneverItsUpdateFindsNoRow(t *testing.T) {
 	tests := []struct {
 		name   string
 		guard  func(*sql.Tx) error
-		before []step
+		before []step // the statements that precede the UPDATE
 		update step
 	}{
 		{
@@ -111,25 +112,35 @@ func TestSQLFailsWheneverItsUpdateFindsNoRow(t *testing.T) {
 			missed := findingNoRow(tt.update)
 
 			// The UPDATE succeeds or fails, so no further statement is needed.
-			assert.NoError(t, run(tt.update))
-			assert.ErrorIs(t, run(failingWith(tt.update, errBroken)), errBroken)
+			err := run(tt.update)
+			assert.NoError(t, err)
+			err = run(failingWith(tt.update, errBroken))
+			assert.ErrorIs(t, err, errBroken)
 
 			// The row has a later token, in any type that a driver may return.
 			for _, later := range []any{int64(34), 34.0, "34"} {
-				requireStale(t, run(missed, selectStock("token", later)), fence.StaleError{Token: 33, Seen: 34})
+				err = run(missed, selectStock("token", later))
+				requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
 			}
 
 			// The row's token cannot be read.
-			assert.ErrorIs(t, run(missed, findingNoRow(selectStock("token", nil))), sql.ErrNoRows)
-			assert.ErrorIs(t, run(missed, failingWith(selectStock("token", nil), errBroken)), errBroken)
-			assert.ErrorContains(t, run(missed, selectStock("token", "text")), "must be a BIGINT")
+			readToken := selectStock("token", nil)
+			err = run(missed, findingNoRow(readToken))
+			assert.ErrorIs(t, err, sql.ErrNoRows)
+			err = run(missed, failingWith(readToken, errBroken))
+			assert.ErrorIs(t, err, errBroken)
+			err = run(missed, selectStock("token", "text"))
+			assert.ErrorContains(t, err, "must be a BIGINT")
 
 			// The UPDATE should have matched, so either the row is new or the column has the wrong type.
 			for _, token := range []int64{32, 33} {
 				found := selectStock("token", token)
-				assert.ErrorIs(t, run(missed, found, columnFits(true)), sql.ErrNoRows)
-				assert.ErrorIs(t, run(missed, found, failingWith(columnFits(true), errBroken)), errBroken)
-				assert.ErrorContains(t, run(missed, found, columnFits(false)), "must be a BIGINT")
+				err = run(missed, found, columnFits(true))
+				assert.ErrorIs(t, err, sql.ErrNoRows, "the row was inserted after the UPDATE")
+				err = run(missed, found, failingWith(columnFits(true), errBroken))
+				assert.ErrorIs(t, err, errBroken)
+				err = run(missed, found, columnFits(false))
+				assert.ErrorContains(t, err, "must be a BIGINT")
 			}
 		})
 	}
@@ -173,6 +184,8 @@ func TestGetRecognizesAReaderByItsContextOnSQLite(t *testing.T) {
 	require.NoError(t, err, "a writer must lock the row")
 }
 
+// At a strict isolation level, only one of the readers that race to store a token succeeds. The others
+// get a serialization failure, and must read the row again to learn which token it has now.
 func TestGetChecksTheTokenAgainAfterAConflict(t *testing.T) {
 	get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, new(string)) }
 	conflict := failingWith(lockStock(33), serializationFailure)
@@ -198,13 +211,18 @@ func TestRowGuardsSendNothingThatCouldLowerTheToken(t *testing.T) {
 	// The token column is also a data column, so Set could overwrite it.
 	badTable := fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"TOKEN"}}
 
-	for name, guard := range map[string]func(*sql.Tx) error{
+	tests := map[string]func(*sql.Tx) error{
 		"SQL, token column":   func(tx *sql.Tx) error { return badTable.Set(t.Context(), tx, "k", 33, 1) },
 		"MySQL, token column": func(tx *sql.Tx) error { return fence.MySQL(badTable).Set(t.Context(), tx, "k", 33, 1) },
 		"SQL, zero token":     func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 0, "8") },
 		"MySQL, zero token":   func(tx *sql.Tx) error { return mysqlStock.Set(t.Context(), tx, "k", 0, "8") },
-	} {
-		assert.ErrorIs(t, runScript(t, guard), redlock.ErrInvalid, name)
+	}
+	for name, guard := range tests {
+		t.Run(name, func(t *testing.T) {
+			err := runScript(t, guard) // expects no statement
+
+			assert.ErrorIs(t, err, redlock.ErrInvalid)
+		})
 	}
 }
 
@@ -220,7 +238,7 @@ func TestSQLReadsALargeTokenFromAColumnOfDoubles(t *testing.T) {
 // A pgxReply is both a pgx transaction and the single row that its query returns.
 type pgxReply struct {
 	echoedRows
-	queryErr, scanErr, lateErr error
+	queryErr, scanErr, lateErr error // returned by Query, Scan and Err
 	open                       bool
 }
 
@@ -235,6 +253,8 @@ func (r *pgxReply) Query(context.Context, string, ...any) (*pgxReply, error) {
 }
 
 func TestGuardPgxReturnsEachRefusalAndEachError(t *testing.T) {
+	// guard calls GuardPgx with token 33 on a database that returns the stored token, and checks that the
+	// rows are closed afterward.
 	guard := func(stored redlock.Token, reply pgxReply) error {
 		reply.values = []any{"a", stored}
 		err := fence.GuardPgx(fence.WithLock(t.Context(), "a", firstSlot, 33), lockTokens, &reply)
@@ -244,10 +264,12 @@ func TestGuardPgxReturnsEachRefusalAndEachError(t *testing.T) {
 
 	require.NoError(t, guard(33, pgxReply{}))
 	requireStale(t, guard(34, pgxReply{}), fence.StaleError{Token: 33, Seen: 34})
+	// The statement raises the token, so a smaller one means that the table cannot hold it.
 	requireWrongTable(t, lockTokens, guard(32, pgxReply{}))
-	for _, reply := range []pgxReply{{queryErr: errBroken}, {scanErr: errBroken}, {lateErr: errBroken}} {
-		require.ErrorIs(t, guard(33, reply), errBroken)
-	}
+
+	require.ErrorIs(t, guard(33, pgxReply{queryErr: errBroken}), errBroken)
+	require.ErrorIs(t, guard(33, pgxReply{scanErr: errBroken}), errBroken)
+	require.ErrorIs(t, guard(33, pgxReply{lateErr: errBroken}), errBroken)
 }
 
 func TestGetReturnsNoColumnToAStaleReader(t *testing.T) {
@@ -286,11 +308,20 @@ func TestGuardsSendNoStatementAfterCancel(t *testing.T) {
 	err := runScript(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) })
 	assert.ErrorIs(t, err, context.Canceled)
 
-	for _, operation := range []func(context.Context, fence.Queryer, any, redlock.Token, ...any) error{
-		sqlStock.Get, sqlStock.GetForUpdate, sqlStock.Set, mysqlStock.Get, mysqlStock.GetForUpdate, mysqlStock.Set,
-	} {
-		err := runScript(t, func(tx *sql.Tx) error { return operation(ctx, tx, "k", 33, new(string)) })
-		assert.ErrorIs(t, err, context.Canceled)
+	tests := map[string]func(context.Context, fence.Queryer, any, redlock.Token, ...any) error{
+		"SQL.Get":            sqlStock.Get,
+		"SQL.GetForUpdate":   sqlStock.GetForUpdate,
+		"SQL.Set":            sqlStock.Set,
+		"MySQL.Get":          mysqlStock.Get,
+		"MySQL.GetForUpdate": mysqlStock.GetForUpdate,
+		"MySQL.Set":          mysqlStock.Set,
+	}
+	for name, operation := range tests {
+		t.Run(name, func(t *testing.T) {
+			err := runScript(t, func(tx *sql.Tx) error { return operation(ctx, tx, "k", 33, new(string)) })
+
+			assert.ErrorIs(t, err, context.Canceled)
+		})
 	}
 }
 

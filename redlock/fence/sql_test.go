@@ -14,15 +14,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
+// invoiceID is the key of the row that openInvoices inserts. The holders have the tokens 32, 33 and 34.
+const invoiceID = 1
+
 var invoices = fence.SQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"state", "total"}}
 
+// SQLite numbers placeholders by their first appearance, so the CASE exists only to put $1 before $2.
 func TestStatementsTakeTheKeyThenTheTokenThenTheValues(t *testing.T) {
 	const (
 		update = "UPDATE invoice SET token = CASE WHEN id = $1 THEN $2 ELSE token END"
 		where  = " WHERE id = $1 AND token <= $2" +
-			" AND CAST(token AS BIGINT) <= CAST($2 AS BIGINT)" +
-			" AND (SELECT count(*) FROM invoice WHERE id = $1) = 1" +
-			" AND CAST(COALESCE('16777217', token) AS BIGINT) = 16777217"
+			" AND CAST(token AS BIGINT) <= CAST($2 AS BIGINT)" + // as numbers, even in a text column
+			" AND (SELECT count(*) FROM invoice WHERE id = $1) = 1" + // the key is unique
+			" AND CAST(COALESCE('16777217', token) AS BIGINT) = 16777217" // a REAL would round 2^24 + 1
 	)
 
 	assert.Equal(t, update+where+" RETURNING state, total", invoices.ReadStatement())
@@ -33,17 +37,18 @@ func TestSQLRefusesIncompleteSettings(t *testing.T) {
 	var nowhere fence.Queryer // nil, so that a statement would panic
 	var text string
 
-	for name, s := range map[string]fence.SQL{
+	tests := map[string]fence.SQL{
 		"zero value":                {},
 		"no table":                  {Key: "id", Mark: "token", Columns: []string{"state"}},
 		"no key":                    {Table: "invoice", Mark: "token", Columns: []string{"state"}},
 		"no mark":                   {Table: "invoice", Key: "id", Columns: []string{"state"}},
 		"no columns":                {Table: "invoice", Key: "id", Mark: "token"},
 		"two columns for one value": invoices,
-	} {
+	}
+	for name, s := range tests {
 		t.Run(name, func(t *testing.T) {
-			assert.ErrorIs(t, s.Get(testenv.Bounded(t), nowhere, 1, 33, &text), redlock.ErrInvalid)
-			assert.ErrorIs(t, s.Set(testenv.Bounded(t), nowhere, 1, 33, text), redlock.ErrInvalid)
+			assert.ErrorIs(t, s.Get(testenv.Bounded(t), nowhere, invoiceID, 33, &text), redlock.ErrInvalid)
+			assert.ErrorIs(t, s.Set(testenv.Bounded(t), nowhere, invoiceID, 33, text), redlock.ErrInvalid)
 		})
 	}
 }
@@ -71,19 +76,21 @@ type invoice struct {
 
 // getInvoice reads invoice 1 through the guard.
 func getInvoice(t testing.TB, db fence.Queryer, token redlock.Token) (row invoice, err error) {
-	err = invoices.Get(testenv.Bounded(t), db, 1, token, &row.state, &row.total)
+	err = invoices.Get(testenv.Bounded(t), db, invoiceID, token, &row.state, &row.total)
 	return row, err
 }
 
 func TestSQLGuardsAllColumnsOfARow(t *testing.T) {
 	db := openInvoices(t)
 
-	require.NoError(t, invoices.Set(testenv.Bounded(t), db, 1, 33, "sent", 20))
+	require.NoError(t, invoices.Set(testenv.Bounded(t), db, invoiceID, 33, "sent", 20))
 
 	got, err := getInvoice(t, db, 33)
 	require.NoError(t, err)
 	assert.Equal(t, invoice{state: "sent", total: 20}, got)
-	requireStale(t, invoices.Set(testenv.Bounded(t), db, 1, 32, "open", 10), fence.StaleError{Token: 32, Seen: 33})
+
+	err = invoices.Set(testenv.Bounded(t), db, invoiceID, 32, "open", 10)
+	requireStale(t, err, fence.StaleError{Token: 32, Seen: 33})
 }
 
 func TestSQLReportsAMissingRow(t *testing.T) {
@@ -91,7 +98,7 @@ func TestSQLReportsAMissingRow(t *testing.T) {
 	mustExec(t, db, `DELETE FROM invoice`)
 
 	_, getErr := getInvoice(t, db, 33)
-	setErr := invoices.Set(testenv.Bounded(t), db, 1, 33, "sent", 20)
+	setErr := invoices.Set(testenv.Bounded(t), db, invoiceID, 33, "sent", 20)
 
 	assert.ErrorIs(t, getErr, sql.ErrNoRows)
 	assert.NotErrorIs(t, getErr, fence.ErrStale)
@@ -110,12 +117,14 @@ func (l hookedDB) ExecContext(ctx context.Context, query string, args ...any) (s
 	return l.Queryer.ExecContext(ctx, query, args...)
 }
 
+// The row appears after the UPDATE has missed it, but before the guard looks for the reason. Nothing was
+// written, so Set must still fail.
 func TestSetReportsARowThatWasInsertedTooLate(t *testing.T) {
 	db := openInvoices(t)
 	mustExec(t, db, `DELETE FROM invoice`)
 	insert := func() { mustExec(t, db, `INSERT INTO invoice VALUES (1, 'open', 10)`) }
 
-	err := invoices.Set(testenv.Bounded(t), hookedDB{Queryer: db, afterExec: insert}, 1, 33, "sent", 20)
+	err := invoices.Set(testenv.Bounded(t), hookedDB{Queryer: db, afterExec: insert}, invoiceID, 33, "sent", 20)
 
 	assert.ErrorIs(t, err, sql.ErrNoRows)
 }
@@ -125,7 +134,7 @@ func TestSQLRefusesEveryTokenIfTheMarkIsNull(t *testing.T) {
 	mustExec(t, db, `UPDATE invoice SET token = NULL`)
 
 	_, getErr := getInvoice(t, db, 33)
-	setErr := invoices.Set(testenv.Bounded(t), db, 1, 33, "sent", 20)
+	setErr := invoices.Set(testenv.Bounded(t), db, invoiceID, 33, "sent", 20)
 
 	assert.Error(t, getErr)
 	assert.Error(t, setErr)
@@ -142,11 +151,12 @@ func mustBegin(t testing.TB, db *sql.DB, level sql.IsolationLevel) *sql.Tx {
 
 func TestRefusalKeepsTheTransactionUsable(t *testing.T) {
 	db := openInvoices(t)
-	require.NoError(t, invoices.Set(testenv.Bounded(t), db, 1, 34, "open", 10))
+	require.NoError(t, invoices.Set(testenv.Bounded(t), db, invoiceID, 34, "open", 10))
 	tx := mustBegin(t, db, sql.LevelDefault)
 	mustExec(t, tx, `INSERT INTO invoice VALUES (2, 'open', 10)`)
 
-	requireStale(t, invoices.Set(testenv.Bounded(t), tx, 1, 33, "sent", 20), fence.StaleError{Token: 33, Seen: 34})
+	err := invoices.Set(testenv.Bounded(t), tx, invoiceID, 33, "sent", 20)
+	requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
 	require.NoError(t, tx.Commit())
 
 	var n int
@@ -162,7 +172,8 @@ func TestRollbackRemovesTheToken(t *testing.T) {
 
 	require.NoError(t, tx.Rollback())
 
-	require.NoError(t, invoices.Set(testenv.Bounded(t), db, 1, 33, "sent", 20))
+	err = invoices.Set(testenv.Bounded(t), db, invoiceID, 33, "sent", 20)
+	assert.NoError(t, err, "token 33 must be accepted after 34 was rolled back")
 }
 
 // The statement starts before the later holder has committed its token, and waits for the row. It
@@ -175,12 +186,12 @@ func TestSetFailsAfterWaitingForALaterHolder(t *testing.T) {
 
 	refused := make(chan error)
 	ctx := testenv.Bounded(t)
-	go func() { refused <- invoices.Set(ctx, db, 1, 33, "sent", 20) }()
+	go func() { refused <- invoices.Set(ctx, db, invoiceID, 33, "sent", 20) }()
 	testenv.Eventually(t, "the statement waits for the row", func() (waits bool) {
 		require.NoError(t, db.QueryRowContext(ctx, `SELECT count(*) > 0 FROM pg_locks WHERE NOT granted`).Scan(&waits))
 		return waits
 	})
-	require.NoError(t, invoices.Set(testenv.Bounded(t), tx, 1, 34, "paid", 30))
+	require.NoError(t, invoices.Set(testenv.Bounded(t), tx, invoiceID, 34, "paid", 30))
 	require.NoError(t, tx.Commit())
 
 	requireStale(t, <-refused, fence.StaleError{Token: 33, Seen: 34})
@@ -189,6 +200,8 @@ func TestSetFailsAfterWaitingForALaterHolder(t *testing.T) {
 	assert.Equal(t, invoice{state: "paid", total: 30}, got)
 }
 
+// Token 33 still looks valid in the transaction's snapshot, so it is PostgreSQL that must refuse the
+// write.
 func TestSetFailsOnAnOldSnapshot(t *testing.T) {
 	db := openInvoices(t)
 	for _, level := range []sql.IsolationLevel{sql.LevelRepeatableRead, sql.LevelSerializable} {
@@ -199,7 +212,7 @@ func TestSetFailsOnAnOldSnapshot(t *testing.T) {
 			_, err := getInvoice(t, db, 34)
 			require.NoError(t, err)
 
-			err = invoices.Set(testenv.Bounded(t), tx, 1, 33, "sent", 20)
+			err = invoices.Set(testenv.Bounded(t), tx, invoiceID, 33, "sent", 20)
 
 			var pqErr *pq.Error
 			require.ErrorAs(t, err, &pqErr)
@@ -208,6 +221,7 @@ func TestSetFailsOnAnOldSnapshot(t *testing.T) {
 	}
 }
 
+// An UPDATE would fail in the read-only transaction, so a Get that succeeds there has sent none.
 // internal/suites/sql has more tests of readers, for each database.
 func TestGetOnlyReadsIfTheRowHasTheToken(t *testing.T) {
 	db := openInvoices(t)
@@ -230,5 +244,5 @@ func TestSetFailsIfItsContextIsCanceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 
-	require.ErrorIs(t, invoices.Set(ctx, db, 1, 33, "sent", 20), context.Canceled)
+	require.ErrorIs(t, invoices.Set(ctx, db, invoiceID, 33, "sent", 20), context.Canceled)
 }

@@ -17,8 +17,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// These tests guard the locks "a" and "b" on a fake database; see runScript. The row of "a" is always
-// correct, and the cases vary what the database returns for "b".
+// These tests guard the locks "a" and "b" on a fake database. runScript checks that the guard sends
+// exactly the listed statements, and gives it their replies. The guard raises the token in each lock's
+// row and reads it back. The row of "a" is always correct, and the cases vary what the database returns
+// for "b".
 
 const (
 	tokenA, tokenB redlock.Token = 33, 44
@@ -45,7 +47,8 @@ func guardAB(table fence.Table) func(*sql.Tx) error {
 	return func(tx *sql.Tx) error { return table.Guard(ctx, tx) }
 }
 
-// showCreateTable returns the first step on MySQL, for a table whose definition has these replacements.
+// showCreateTable returns the first step on MySQL. Its reply is the correct definition, edited by
+// oldNew, which lists pairs of old and new text as for strings.NewReplacer.
 func showCreateTable(table string, oldNew ...string) step {
 	return step{
 		statement: "/*M!100102 SET STATEMENT sql_mode = 0 FOR */ SHOW CREATE TABLE " + table,
@@ -104,6 +107,8 @@ func selectAB(rowsOfB ...values) step {
 	}
 }
 
+// tableScripts has a script for each database, and for each nonstandard MySQL table that the guard
+// detects.
 var tableScripts = map[string]tableScript{
 	"PostgreSQL": oneStatement(fence.PostgresTable("t"), "INSERT INTO t AS t (name, token) VALUES ($1, $2), ($3, $4)"+
 		" ON CONFLICT (name) DO UPDATE SET token = GREATEST(t.token, excluded.token) RETURNING name, token"),
@@ -184,55 +189,80 @@ func requireWrongTable(t *testing.T, table fence.Table, err error) {
 func TestGuardRefusesAnEngineThatLocksNothing(t *testing.T) {
 	table := fence.MySQLTable("t")
 
-	requireWrongTable(t, table, runScript(t, guardAB(table), showCreateTable("t", "InnoDB", "MyISAM")))
-	requireWrongTable(t, table, runScript(t, guardAB(table), findingNoRow(showCreateTable("t"))))
+	t.Run("MyISAM", func(t *testing.T) {
+		err := runScript(t, guardAB(table), showCreateTable("t", "InnoDB", "MyISAM"))
+
+		requireWrongTable(t, table, err)
+	})
+
+	t.Run("no definition", func(t *testing.T) {
+		err := runScript(t, guardAB(table), findingNoRow(showCreateTable("t")))
+
+		requireWrongTable(t, table, err)
+	})
 }
 
+// Some values of sql_mode hide the engine from SHOW CREATE TABLE, so the guard asks information_schema.
 func TestGuardLooksUpAnEngineThatTheDefinitionOmits(t *testing.T) {
-	for name, lookUp := range map[string]step{
-		"t":       {statement: findEngine + "DATABASE()", args: values{"t"}},
-		"s.t":     {statement: findEngine + "?", args: values{"t", "s"}},
-		"`s.1`.t": {statement: findEngine + "?", args: values{"t", "s.1"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			stepsFinding := func(engines ...values) []step {
-				lookUp.rows = engines
-				return []step{showCreateTable(name, " ENGINE=InnoDB", ""), insertAB(name, rowA, rowB), lookUp}
+	tests := []struct {
+		name      string
+		table     string
+		wantQuery string
+		wantArgs  values
+	}{
+		{name: "no schema", table: "t", wantQuery: findEngine + "DATABASE()", wantArgs: values{"t"}},
+		{name: "schema", table: "s.t", wantQuery: findEngine + "?", wantArgs: values{"t", "s"}},
+		{name: "quoted schema", table: "`s.1`.t", wantQuery: findEngine + "?", wantArgs: values{"t", "s.1"}},
+	}
+	innoDB := values{"t", "InnoDB"}
+	refusedReplies := map[string][]values{
+		"no table":                  {},
+		"no row locks":              {{"t", "MyISAM"}},
+		"two tables match the name": {innoDB, {"T", "MyISAM"}},
+	}
+	for _, tt := range tests {
+		table := fence.MySQLTable(tt.table)
+		stepsFinding := func(engines ...values) []step {
+			return []step{
+				showCreateTable(tt.table, " ENGINE=InnoDB", ""),
+				insertAB(tt.table, rowA, rowB),
+				{statement: tt.wantQuery, args: tt.wantArgs, rows: engines},
 			}
-			table, innoDB := fence.MySQLTable(name), values{"t", "InnoDB"}
+		}
 
-			require.NoError(t, runScript(t, guardAB(table), stepsFinding(innoDB)...))
-			requireFailureAtEachStep(t, guardAB(table), stepsFinding(innoDB)...)
-			for _, engines := range [][]values{
-				{},                        // no table
-				{{"t", "MyISAM"}},         // no row locks
-				{innoDB, {"T", "MyISAM"}}, // two tables match the name
-			} {
-				requireWrongTable(t, table, runScript(t, guardAB(table), stepsFinding(engines...)...))
-			}
+		t.Run(tt.name+"/InnoDB", func(t *testing.T) {
+			steps := stepsFinding(innoDB)
+
+			require.NoError(t, runScript(t, guardAB(table), steps...))
+			requireFailureAtEachStep(t, guardAB(table), steps...)
 		})
+		for name, engines := range refusedReplies {
+			t.Run(tt.name+"/"+name, func(t *testing.T) {
+				err := runScript(t, guardAB(table), stepsFinding(engines...)...)
+
+				requireWrongTable(t, table, err)
+			})
+		}
 	}
 }
 
 func TestCreateStatementGivesEachNameOneRowWithAnExactToken(t *testing.T) {
 	const withText = "CREATE TABLE IF NOT EXISTS t (name TEXT PRIMARY KEY, token BIGINT NOT NULL)"
-	for table, want := range map[fence.Table]string{
-		fence.PostgresTable("t"): withText,
-		fence.SQLiteTable("t"):   withText,
-		fence.MySQLTable("t"): "t (name VARBINARY(255) PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL)" +
-			" ENGINE=InnoDB",
-	} {
-		assert.Contains(t, table.CreateStatement(), want)
-	}
+	const withBinary = "t (name VARBINARY(255) PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL) ENGINE=InnoDB"
+
+	assert.Contains(t, fence.PostgresTable("t").CreateStatement(), withText)
+	assert.Contains(t, fence.SQLiteTable("t").CreateStatement(), withText)
+	assert.Contains(t, fence.MySQLTable("t").CreateStatement(), withBinary)
 }
 
-// statementsFor guards a number of locks, and returns the text of each statement sent. The database
-// finds no rows, so that the guard sends its fallback statements too.
+// statementsFor guards a number of locks, checks that each token is sent as an argument, and returns the
+// text of each statement. The database finds no rows, so the guard sends its fallback statements too,
+// and then blames the table.
 func statementsFor(t *testing.T, table fence.Table, namePrefix string, locks int) (statements []string) {
 	t.Helper()
 	ctx, unsent := t.Context(), map[any]bool{}
 	for i := range locks {
-		token := redlock.Token(locks*locks + i) // differs from call to call
+		token := redlock.Token(locks*locks + i) // another number of locks gets other tokens
 		ctx = fence.WithLock(ctx, fmt.Sprint(namePrefix, i), firstSlot, token)
 		unsent[token] = true
 	}
@@ -268,24 +298,41 @@ func TestGuardUsesABoundedSetOfStatements(t *testing.T) {
 }
 
 func TestGuardSuggestsCreatingTheTableOnlyIfItIsMissing(t *testing.T) {
-	for table, missing := range map[fence.Table]error{
-		fence.PostgresTable("t"): undefinedTable,
-		fence.MySQLTable("t"):    errors.New("Error 1146 (42S02): Table 'shop.t' doesn't exist"),
-		fence.SQLiteTable("t"):   errors.New("no such table: t"),
-	} {
-		guardFailingWith := func(failure error) error {
-			err := inFakeTx(t, guardAB(table), func(string, values) ([]values, error) { return nil, failure })
-			require.ErrorIs(t, err, failure)
-			assert.NotErrorIs(t, err, fence.ErrStale)
-			assert.NotErrorIs(t, err, redlock.ErrInvalid)
-			return err
-		}
-
-		assert.ErrorContains(t, guardFailingWith(missing), table.CreateStatement())
-		for _, other := range assortedErrors {
-			assert.NotContains(t, guardFailingWith(other).Error(), table.CreateStatement())
-		}
+	tests := []struct {
+		name    string
+		table   fence.Table
+		missing error // how this database reports a missing table
+	}{
+		{name: "PostgreSQL", table: fence.PostgresTable("t"), missing: undefinedTable},
+		{name: "SQLite", table: fence.SQLiteTable("t"), missing: errors.New("no such table: t")},
+		{
+			name:    "MySQL",
+			table:   fence.MySQLTable("t"),
+			missing: errors.New("Error 1146 (42S02): Table 'shop.t' doesn't exist"),
+		},
 	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			err := requireGuardPassesOn(t, tt.table, tt.missing)
+			assert.ErrorContains(t, err, tt.table.CreateStatement())
+
+			for _, other := range assortedErrors {
+				err := requireGuardPassesOn(t, tt.table, other)
+				assert.NotContains(t, err.Error(), tt.table.CreateStatement())
+			}
+		})
+	}
+}
+
+// requireGuardPassesOn returns the guard's error on a database that fails every statement. It checks that
+// the error matches that failure, and blames neither the token nor the arguments.
+func requireGuardPassesOn(t *testing.T, table fence.Table, failure error) error {
+	t.Helper()
+	err := inFakeTx(t, guardAB(table), func(string, values) ([]values, error) { return nil, failure })
+	require.ErrorIs(t, err, failure)
+	assert.NotErrorIs(t, err, fence.ErrStale)
+	assert.NotErrorIs(t, err, redlock.ErrInvalid)
+	return err
 }
 
 func TestGuardReportsTheRefusedLockAndWhetherItWasReleased(t *testing.T) {

@@ -16,7 +16,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// The tests on real databases are in internal/suites/sql.
+// A Table stores the largest token of each lock in a row, and finds the locks in its context. These
+// tests check which rows it uses. The tests on real databases are in internal/suites/sql.
 
 var lockTokens = fence.PostgresTable("lock_tokens")
 
@@ -32,7 +33,7 @@ type fakePgxTx struct {
 func (tx *fakePgxTx) Commit(context.Context) error { return nil }
 
 func (tx *fakePgxTx) Query(_ context.Context, _ string, args ...any) (*echoedRows, error) {
-	for row := range slices.Chunk(args, 2) {
+	for row := range slices.Chunk(args, 2) { // a name and a token
 		name := row[0].(string)
 		tx.rows = append(tx.rows, name)
 		tx.tokens[name] = row[1].(redlock.Token)
@@ -84,6 +85,7 @@ func mustAcquire(
 // Transactions that locked their rows in different orders could deadlock.
 func TestTableGuardsAllEnclosingLocksInSortedOrder(t *testing.T) {
 	locks := redlocktest.New(t)
+	// Each lock is acquired in the context of the previous one: m, then z and a, then b, then a again.
 	outer := mustAcquire(t, t.Context(), locks.NewClient(), "m")
 	all, err := locks.AcquireAll(outer.Context(), []string{"z", "a"}, redlock.WithTTL(redlock.MaxTTL))
 	require.NoError(t, err)
@@ -120,7 +122,7 @@ var exportRows = []string{"export", "{export}:slot:1"}
 func TestTableHasARowForEachSlot(t *testing.T) {
 	locks := redlocktest.New(t)
 
-	for range 2 {
+	for range 2 { // the first lock stays held, so the second gets the other slot
 		l := mustAcquire(t, t.Context(), locks.Client, "export", redlock.WithSlots(2))
 
 		tx := mustGuard(t, l.Context(), "export")
@@ -131,24 +133,47 @@ func TestTableHasARowForEachSlot(t *testing.T) {
 
 // Users have stored these names, so the expectations must never change.
 func TestTableRowNamesAreStable(t *testing.T) {
-	locks := redlocktest.New(t)
+	tests := []struct {
+		name    string
+		lock    string
+		wantRow string
+	}{
+		{name: "text is kept exactly", lock: "Größe 1 ", wantRow: "Größe 1 "},
+		{name: "the longest name that fits", lock: strings.Repeat("a", 255), wantRow: strings.Repeat("a", 255)},
+		{
+			name:    "one byte too long",
+			lock:    strings.Repeat("a", 256),
+			wantRow: "sha256:02d7160d77e18c6447be80c2e355c7ed4388545271702c50253b0914c65ce5fe",
+		},
+		{
+			name:    "NUL byte",
+			lock:    "a\x00",
+			wantRow: "sha256:ffe9aaeaa2a2d5048174df0b80599ef0197ec024c4b051bc9860cff58ef7f9f3",
+		},
+		{
+			name:    "invalid UTF-8",
+			lock:    "a\xff",
+			wantRow: "sha256:8dd06b5ab6b594257e41b7d8dd440a4062eddc67fdab5c13b4dc300176896f6e",
+		},
+		{
+			name:    "looks like a hash",
+			lock:    "sha256:",
+			wantRow: "sha256:9fd714ce6f63c3b320c944b70e80a5d105fd2f3e2d30ae2fa81370e223f50d07",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			l := mustAcquire(t, t.Context(), redlocktest.New(t).Client, tt.lock)
 
-	for name, row := range map[string]string{
-		"Größe 1 ":               "Größe 1 ",
-		strings.Repeat("a", 255): strings.Repeat("a", 255),
-		strings.Repeat("a", 256): "sha256:02d7160d77e18c6447be80c2e355c7ed4388545271702c50253b0914c65ce5fe",
-		"a\x00":                  "sha256:ffe9aaeaa2a2d5048174df0b80599ef0197ec024c4b051bc9860cff58ef7f9f3",
-		"a\xff":                  "sha256:8dd06b5ab6b594257e41b7d8dd440a4062eddc67fdab5c13b4dc300176896f6e",
-		"sha256:":                "sha256:9fd714ce6f63c3b320c944b70e80a5d105fd2f3e2d30ae2fa81370e223f50d07",
-	} {
-		assertGuardedRows(t, mustAcquire(t, t.Context(), locks.Client, name).Context(), row)
+			assertGuardedRows(t, l.Context(), tt.wantRow)
+		})
 	}
 }
 
 func TestTableRefusesInvalidArgumentsBeforeSendingAStatement(t *testing.T) {
 	locked := mustAcquire(t, t.Context(), redlocktest.New(t).Client, "a").Context()
-	var tx *sql.Tx // nil, so that a statement would panic
-	type pgxPool struct{ fence.PgxTx[*echoedRows] }
+	var tx *sql.Tx                                  // nil, so that a statement would panic
+	type pgxPool struct{ fence.PgxTx[*echoedRows] } // like a pool, it has no Commit method
 	guardWith := func(name string, slot int, token redlock.Token, names ...string) error {
 		return lockTokens.Guard(fence.WithLock(locked, name, slot, token), tx, names...)
 	}
@@ -195,7 +220,7 @@ func TestWithLockUsesTheSameRowAsTheAcquiredLock(t *testing.T) {
 	locks := redlocktest.New(t)
 	outer := mustAcquire(t, t.Context(), locks.Client, "m")
 
-	for range 2 {
+	for range 2 { // the first lock stays held, so the second gets the other slot
 		l := mustAcquire(t, t.Context(), locks.Client, "export", redlock.WithSlots(2))
 		ctx := fence.WithLock(outer.Context(), l.Name(), l.Slot(), l.Token())
 

@@ -17,7 +17,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// A recordingDB records the calls of a transaction: begin, guard, work, commit and rollback.
+// A recordingDB records the calls of a transaction: begin, guard, work, commit and rollback. The guard
+// is the statement that stores the token, and the work is the function that the caller passes to
+// Transact.
 type recordingDB struct {
 	fakeDB
 	t      *testing.T
@@ -78,7 +80,7 @@ func (db *recordingDB) expireDuring(call string, err error) {
 	db.t.Cleanup(cancel)
 	db.ctx = ctx
 	db.during[call] = func() error {
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // well past the deadline
 		return err
 	}
 }
@@ -95,13 +97,15 @@ func (db *recordingDB) cancelDuring(call string, err error) {
 
 func TestTransactCommitsAfterTheGuardAndTheWork(t *testing.T) {
 	onRecordingDB(t, "success", func(t *testing.T, db *recordingDB) {
-		assert.NoError(t, db.transactExpecting("begin guard work commit"))
+		err := db.transactExpecting("begin guard work commit")
+
+		assert.NoError(t, err)
 	})
 }
 
 func TestTransactSkipsTheWorkIfTheGuardFails(t *testing.T) {
 	onRecordingDB(t, "a stale token", func(t *testing.T, db *recordingDB) {
-		db.stored = tokenB
+		db.stored = tokenB // larger than tokenA
 
 		err := db.transactExpecting("begin guard rollback")
 
@@ -112,32 +116,43 @@ func TestTransactSkipsTheWorkIfTheGuardFails(t *testing.T) {
 	onRecordingDB(t, "no lock", func(t *testing.T, db *recordingDB) {
 		db.ctx = t.Context()
 
-		require.ErrorIs(t, db.transactExpecting("begin rollback"), fence.ErrNoLock)
+		err := db.transactExpecting("begin rollback")
+
+		require.ErrorIs(t, err, fence.ErrNoLock)
 	})
 
 	for _, failure := range assortedErrors {
 		onRecordingDB(t, failure.Error(), func(t *testing.T, db *recordingDB) {
 			db.during["guard"] = func() error { return failure }
 
-			require.ErrorIs(t, db.transactExpecting("begin guard rollback"), failure)
+			err := db.transactExpecting("begin guard rollback")
+
+			require.ErrorIs(t, err, failure)
 		})
 	}
 }
 
 func TestTransactStopsAtAnErrorAndReturnsItUnchanged(t *testing.T) {
-	for call, calls := range map[string]string{ // the call that fails, and all calls that are made
-		"begin":  "begin",
-		"work":   "begin guard work rollback",
-		"commit": "begin guard work commit",
-	} {
-		for _, failure := range append([]error{driver.ErrBadConn, fence.ErrStale}, assortedErrors...) {
-			if call == "begin" && failure == driver.ErrBadConn { // package sql tries other connections
+	tests := []struct {
+		failingCall string
+		wantCalls   string
+	}{
+		{failingCall: "begin", wantCalls: "begin"},
+		{failingCall: "work", wantCalls: "begin guard work rollback"},
+		{failingCall: "commit", wantCalls: "begin guard work commit"},
+	}
+	failures := append([]error{driver.ErrBadConn, fence.ErrStale}, assortedErrors...)
+	for _, tt := range tests {
+		for _, failure := range failures {
+			if tt.failingCall == "begin" && failure == driver.ErrBadConn { // package sql tries other connections
 				continue
 			}
-			onRecordingDB(t, call+"/"+failure.Error(), func(t *testing.T, db *recordingDB) {
-				db.during[call] = func() error { return failure }
+			onRecordingDB(t, tt.failingCall+"/"+failure.Error(), func(t *testing.T, db *recordingDB) {
+				db.during[tt.failingCall] = func() error { return failure }
 
-				assertSameError(t, failure, db.transactExpecting(calls))
+				err := db.transactExpecting(tt.wantCalls)
+
+				assertSameError(t, failure, err)
 			})
 		}
 	}
@@ -157,34 +172,44 @@ func TestTransactRollsBackIfItsContextIsCanceledDuringTheWork(t *testing.T) {
 	onRecordingDB(t, "the work returns at once", func(t *testing.T, db *recordingDB) {
 		db.cancelDuring("work", nil)
 
-		assertSameError(t, context.Canceled, db.transactExpecting(calls))
+		err := db.transactExpecting(calls)
+
+		assertSameError(t, context.Canceled, err)
 	})
 
 	onRecordingDB(t, "the work returns after the rollback", func(t *testing.T, db *recordingDB) {
 		db.expireDuring("work", nil)
 
-		assertSameError(t, context.DeadlineExceeded, db.transactExpecting(calls))
+		err := db.transactExpecting(calls)
+
+		assertSameError(t, context.DeadlineExceeded, err)
 	})
 
+	// The work's own error takes precedence over the context's.
 	for _, failure := range assortedErrors {
 		onRecordingDB(t, failure.Error(), func(t *testing.T, db *recordingDB) {
 			db.cancelDuring("work", failure)
 
-			assertSameError(t, failure, db.transactExpecting(calls))
+			err := db.transactExpecting(calls)
+
+			assertSameError(t, failure, err)
 		})
 	}
 }
 
 func TestTransactReturnsTheResultOfACommitThatOutlastsItsContext(t *testing.T) {
-	for name, result := range map[string]error{
+	tests := map[string]error{
 		"committed":               nil,
 		"broken":                  errBroken,
 		"abandoned by the driver": context.Canceled,
-	} {
+	}
+	for name, result := range tests {
 		onRecordingDB(t, name, func(t *testing.T, db *recordingDB) {
 			db.cancelDuring("commit", result)
 
-			assertSameError(t, result, db.transactExpecting("begin guard work commit"))
+			err := db.transactExpecting("begin guard work commit")
+
+			assertSameError(t, result, err)
 		})
 	}
 }

@@ -24,8 +24,8 @@ type queuedRequest struct {
 	exclusive bool // from the holder of an exclusive lock, rather than a shared one
 	canceled  bool // after 1 s
 
-	wantEnd    time.Duration
-	wantStatus int // 200 if zero
+	wantEnd    time.Duration // when the response is complete, counted from the arrival
+	wantStatus int           // 200 if zero
 }
 
 // build returns the HTTP request, and schedules its cancellation.
@@ -87,12 +87,14 @@ func TestHandlerGivesRequestsTheirTurns(t *testing.T) {
 			{method: "PUT", token: "34", wantEnd: 20 * time.Second},
 			{method: "GET", token: "33", wantEnd: 0, wantStatus: http.StatusPreconditionFailed},
 		}},
+		// The arrival of token 34 makes the two waiting requests stale, so they are refused at once.
 		{name: "a larger token passes the queue", requests: []queuedRequest{
 			{method: "GET", token: "33", wantEnd: 10 * time.Second},
 			{method: "PUT", token: "33", wantEnd: 0, wantStatus: http.StatusPreconditionFailed},
 			{method: "GET", token: "33", wantEnd: 0, wantStatus: http.StatusPreconditionFailed},
 			{method: "PUT", token: "34", wantEnd: 20 * time.Second},
 		}},
+		// Once the PUT has left at 1 s, the second GET starts beside the first.
 		{name: "a canceled request leaves the queue", requests: []queuedRequest{
 			{method: "GET", token: "33", wantEnd: 10 * time.Second},
 			{method: "PUT", token: "33", canceled: true, wantEnd: time.Second, wantStatus: http.StatusServiceUnavailable},
@@ -114,7 +116,7 @@ func TestHandlerGivesRequestsTheirTurns(t *testing.T) {
 						assert.Equal(t, r.wantEnd, time.Since(start), "end of request %d", i)
 						assert.Equal(t, cmp.Or(r.wantStatus, http.StatusOK), resp.StatusCode, "status of request %d", i)
 					})
-					synctest.Wait()
+					synctest.Wait() // keeps the order of arrival
 				}
 				all.Wait()
 			})
@@ -134,6 +136,8 @@ func (c canceledAtItsTurn) Done() <-chan struct{} {
 	return c.Context.Done()
 }
 
+// A request that gets its turn and is canceled at the same moment may be served or not. Either way, it
+// must pass the turn on, or the next request would time out.
 func TestRequestCanceledAtItsTurnLeavesTheResourceFree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := guardByPath(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Second) })
@@ -144,7 +148,9 @@ func TestRequestCanceledAtItsTurnLeavesTheResourceFree(t *testing.T) {
 			var other sync.WaitGroup
 			other.Go(func() { serve(h, newRequest("33")) })
 			synctest.Wait()
-			serve(h, newRequest("33").WithContext(canceledAtItsTurn{Context: canceled, finishOther: other.Wait}))
+
+			racing := canceledAtItsTurn{Context: canceled, finishOther: other.Wait}
+			serve(h, newRequest("33").WithContext(racing))
 
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			resp := serve(h, newRequest("33").WithContext(ctx))
@@ -165,9 +171,10 @@ func TestReadRunsConcurrentlyWithAnotherRead(t *testing.T) {
 	})
 }
 
+// This test uses a real server, which sends no body in response to HEAD.
 func TestRefusedFindsARefusalOfEachMethod(t *testing.T) {
 	h := guardByPath(func(http.ResponseWriter, *http.Request) {})
-	serve(h, newRequest("34"))
+	serve(h, newRequest("34")) // records token 34 for /invoice/4711
 	server := httptest.NewServer(h)
 	defer server.Close()
 
@@ -187,6 +194,7 @@ func TestRefusedFindsARefusalOfEachMethod(t *testing.T) {
 func TestHandlerKeepsTheTokenAndFreesTheResourceAfterAPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // fails if a request waits
 		h := guardByPath(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+		// Reads and writes exclude each other, so each request shows that the one before it has left.
 		for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodGet} {
 			req := newRequest("34")
 			req.Method = method
