@@ -38,7 +38,7 @@ func TestElectorReplacesALeaderWhoseContextIsCanceled(t *testing.T) {
 		s, err := gocron.NewScheduler(gocron.WithDistributedElector(electors[i]))
 		require.NoError(t, err)
 		t.Cleanup(func() { s.Shutdown() })
-		_, err = s.NewJob(gocron.DurationJob(tick/20), gocron.NewTask(func() {
+		_, err = s.NewJob(gocron.DurationJob(50*time.Millisecond), gocron.NewTask(func() {
 			select {
 			case ran <- i:
 			case <-ctx.Done():
@@ -69,14 +69,17 @@ func TestElectorCloseWaitsForTheRelease(t *testing.T) {
 			leader := gocronlock.StartElector(ctx, client, "leader")
 			synctest.Wait()
 			require.NoError(t, leader.IsLeader(ctx))
-			require.NoError(t, gocronlock.StartElector(ctx, locks.Client, "other").Close()) // before its first term
+
+			// Close must not hang on an elector that has only just started.
+			justStarted := gocronlock.StartElector(ctx, locks.Client, "other")
+			require.NoError(t, justStarted.Close())
 
 			if i%2 == 0 { // Close must also wait for a release that the context has started
 				cancel()
 				require.ErrorIs(t, leader.IsLeader(ctx), gocronlock.ErrNotLeader)
 			}
 			require.NoError(t, leader.Close())
-			require.NoError(t, client.Close())
+			require.NoError(t, client.Close()) // as a process does before it exits
 
 			require.False(t, locks.Held("leader"), "the lock is still held after Close")
 		}
@@ -91,7 +94,8 @@ func TestElectorCopiesItsName(t *testing.T) {
 		testenv.Reused("leader", func(name string) { gocronlock.NewElector(ctx, locks.Client, name) })
 		synctest.Wait()
 		locks.Expire("leader")
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // lets the elector acquire the lock again
+
 		assert.True(t, locks.Held("leader"), "the next term must use the same name")
 	})
 }
@@ -101,17 +105,19 @@ func TestLockerCopiesTheJobName(t *testing.T) {
 		ctx, locks := t.Context(), redlocktest.New(t)
 		locker := gocronlock.NewLocker(locks.Client, time.Minute)
 
-		// Unnamed jobs of one function share their lock, so the second Lock succeeds only if it
-		// finds the first one under its original name.
+		// gocron names an unnamed job after its function, as in "main.report". Such jobs share their lock, so
+		// the second Lock succeeds only if it finds the first one under its original name.
 		for range 2 {
 			testenv.Reused("main.report", func(job string) {
-				jobCtx, cancel := context.WithCancel(ctx)
+				jobCtx, cancel := context.WithCancel(ctx) // each job has its own context
 				t.Cleanup(cancel)
 				_, err := locker.Lock(jobCtx, job)
 				require.NoError(t, err)
 			})
 		}
-		time.Sleep(time.Minute / 8) // jobs can join the lock for an eighth of the interval
+
+		// Let the locker's timer finish, which keeps the lock open to other jobs for 1/8 of the interval.
+		time.Sleep(time.Minute / 8)
 	})
 }
 
@@ -124,7 +130,7 @@ func TestElectorAndLockerAdmitNoSecondHolder(t *testing.T) {
 		for _, kind := range []redlock.Option{shared, shared, slots, slots} {
 			client := locks.NewClient(kind)
 			gocronlock.NewElector(ctx, client, "leader")
-			gocronlock.NewLocker(client, time.Minute).Lock(ctx, "job")
+			gocronlock.NewLocker(client, time.Minute).Lock(ctx, "job") // only the first call should succeed
 		}
 		synctest.Wait()
 
@@ -141,23 +147,13 @@ func TestElectorAndLockerReportAFaultAndOutlastIt(t *testing.T) {
 	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
 
 	synctest.Test(t, func(t *testing.T) {
-		var mu sync.Mutex
-		master := fake.New(1, &mu, time.Now)
-		fixedAt := time.Now().Add(30 * time.Second)
-		link := &fake.Link{Master: master, Run: func(r *transport.Request) transport.Reply {
-			if time.Now().Before(fixedAt) {
-				return transport.Reply{Err: permissionError{}}
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			return master.Run(r)
-		}}
+		link := masterRefusingFor(30 * time.Second)
 		locks, err := redlock.NewOver([]transport.Master{link}, redlock.WithClock(clock.Runtime()))
 		require.NoError(t, err)
 		defer locks.Close()
 
 		elector := gocronlock.NewElector(t.Context(), locks, "leader")
-		gocronlock.NewLocker(locks, time.Minute).Lock(t.Context(), "job")
+		gocronlock.NewLocker(locks, time.Minute).Lock(t.Context(), "job") // fails, and logs the error
 		time.Sleep(time.Minute)
 
 		require.NoError(t, elector.IsLeader(t.Context()))
@@ -165,6 +161,21 @@ func TestElectorAndLockerReportAFaultAndOutlastIt(t *testing.T) {
 
 	assert.Contains(t, log.String(), `acquire \"leader`)
 	assert.Contains(t, log.String(), `acquire \"job`)
+}
+
+// masterRefusingFor returns a master that answers with a permission error for d, and then works normally.
+func masterRefusingFor(d time.Duration) *fake.Link {
+	var mu sync.Mutex
+	master := fake.New(1, &mu, time.Now)
+	fixedAt := time.Now().Add(d)
+	return &fake.Link{Master: master, Run: func(r *transport.Request) transport.Reply {
+		if time.Now().Before(fixedAt) {
+			return transport.Reply{Err: permissionError{}}
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		return master.Run(r)
+	}}
 }
 
 // permissionError is a server's reply to a user that lacks an ACL permission.

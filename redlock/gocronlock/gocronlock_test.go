@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	tick = time.Second
+	tick = time.Second            // how often a job is due
 	work = 300 * time.Millisecond // how long a job runs
 )
 
@@ -67,11 +67,13 @@ func startScheduler(locks *redlock.Client, offset time.Duration, started func(ti
 func TestLockerStartsOneJobPerTick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ticks = 30
-		locks, starts := redlocktest.New(t), make(chan int, 4*ticks) // has room for repeated jobs
+		locks := redlocktest.New(t)
+		starts := make(chan int, 4*ticks) // has room for repeated jobs
 
 		time.Sleep(tick / 2) // so that all clocks agree on the first tick
 		first := int(time.Now().Unix()) + 1
-		for _, offset := range []time.Duration{-100 * time.Millisecond, 0, 100 * time.Millisecond} {
+		offsets := []time.Duration{-100 * time.Millisecond, 0, 100 * time.Millisecond}
+		for _, offset := range offsets {
 			s, err := startScheduler(locks.NewClient(), offset, func(tick int) { starts <- tick })
 			require.NoError(t, err)
 			defer s.Shutdown()

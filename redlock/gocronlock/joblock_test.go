@@ -34,7 +34,9 @@ func TestJobLockReturnsTheLockOfItsOwnJob(t *testing.T) {
 			assert.Equal(t, name, l.Name())
 		}
 
-		time.Sleep(time.Minute) // until no job can join the unnamed one
+		// "main.unnamed" looks like the name that gocron gives to an unnamed job. The locker keeps such a lock
+		// open to other jobs for a while, so let its timer finish.
+		time.Sleep(time.Minute)
 	})
 }
 
@@ -51,43 +53,54 @@ func startJob(t *testing.T, locks *redlocktest.Locks, task func(context.Context)
 	s.Start()
 }
 
-// The first run hangs until the ninth wakes it. While both are active, only a run's own goroutine can find its lock.
+// gocron gives all runs of a job the same context, so JobLock tells overlapping runs apart by their
+// goroutines. The first run hangs and loses its lock, later runs go on beside it, and the ninth wakes it.
 func TestJobLockGivesEachRunItsOwnLockWhileAnotherHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const hangingRun, wakingRun = 1, 9
-		var firstToken, runs atomic.Int64
-		wakeUp, checked, worked := make(chan struct{}), make(chan struct{}), make(chan time.Time, 100)
+		const hangingRun, wakingRun = 1, 9 // the ninth run comes after the five that are counted below
+		wakeUp := make(chan struct{})
+		hungRunChecked := make(chan struct{})
+
+		hangThenCheckOwnLock := func(ctx context.Context, ownToken redlock.Token) {
+			<-wakeUp
+			l, err := gocronlock.JobLock(ctx)
+			if assert.NoError(t, err) {
+				assert.Equal(t, ownToken, l.Token(), "the run that hung must get its own lock again")
+			}
+			close(hungRunChecked)
+		}
+		wakeAndCheckOtherGoroutines := func(ctx context.Context) {
+			assert.ErrorIs(t, jobLockOnOtherGoroutine(ctx), redlock.ErrInvalid, "with two active runs")
+			close(wakeUp)
+			<-hungRunChecked
+			time.Sleep(time.Second) // lets the hung run return
+			assert.NoError(t, jobLockOnOtherGoroutine(ctx), "with one active run")
+		}
+
+		var runs atomic.Int64
+		worked := make(chan time.Time, 100)
 		startJob(t, redlocktest.New(t), func(ctx context.Context) {
 			l, err := gocronlock.JobLock(ctx)
 			if !assert.NoError(t, err) {
 				return
 			}
-			assert.NoError(t, l.Err())
+			assert.NoError(t, l.Err(), "each run must start with a valid lock")
 
 			switch runs.Add(1) {
 			case hangingRun:
-				firstToken.Store(l.Token())
-				<-wakeUp
-				again, err := gocronlock.JobLock(ctx)
-				if assert.NoError(t, err) {
-					assert.Equal(t, firstToken.Load(), again.Token(), "the run that hung must get its own lock again")
-				}
-				close(checked)
+				hangThenCheckOwnLock(ctx, l.Token())
 			case wakingRun:
-				assert.ErrorIs(t, jobLockOnOtherGoroutine(ctx), redlock.ErrInvalid, "with two active runs")
-				close(wakeUp)
-				<-checked
-				time.Sleep(time.Second)
-				assert.NoError(t, jobLockOnOtherGoroutine(ctx), "with one active run")
+				wakeAndCheckOtherGoroutines(ctx)
 			}
 			worked <- time.Now()
 		})
 
-		time.Sleep(3*time.Minute + 30*time.Second) // until the first run has exceeded its limit
+		// The first run starts at minute 1, and its lock is extended until minute 3.
+		time.Sleep(3*time.Minute + 30*time.Second)
 		assert.Equal(t, 5, runsDuring(5*time.Minute, worked), "one run per minute beside the hung one")
 
 		time.Sleep(5 * time.Minute) // past wakingRun
-		<-checked
+		<-hungRunChecked
 	})
 }
 
@@ -99,7 +112,8 @@ func jobLockOnOtherGoroutine(ctx context.Context) (err error) {
 	return err
 }
 
-// All runs of the first scheduler hang. The ticks of the second one come later by the offset.
+// All runs of the first scheduler hang, so it must give the job up. The second scheduler must then run
+// the job every minute, no matter how many seconds after the first one its runs are due.
 func TestLockerHandsAJobThatHangsToAnotherScheduler(t *testing.T) {
 	for _, seconds := range []int{0, 1, 20, 30, 50, 59} {
 		offset := time.Duration(seconds) * time.Second
@@ -122,6 +136,8 @@ func TestLockerHandsAJobThatHangsToAnotherScheduler(t *testing.T) {
 	}
 }
 
+// With a later run's token, a run that has lost its lock would pass a guard. Both runs start on the
+// test's goroutine, so JobLock cannot tell which one is asking.
 func TestJobLockNeverReturnsTheLockOfALaterRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, locks := t.Context(), redlocktest.New(t)

@@ -16,22 +16,22 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// A fleet is three schedulers with the same jobs and options. They start a third of a period apart.
+// A fleet is three schedulers with the same jobs and options. They start about a third of a period apart.
 type fleet struct {
-	schedule  gocron.JobDefinition
-	jobs      int
-	work      time.Duration // of the first job; all others are short
-	scheduler []gocron.SchedulerOption
-	job       []gocron.JobOption
-	elector   bool // use an elector instead of a locker
+	schedule      gocron.JobDefinition
+	jobs          int
+	work          time.Duration // of the first job; all others are short
+	schedulerOpts []gocron.SchedulerOption
+	jobOpts       []gocron.JobOption
+	elector       bool // use an elector instead of a locker
 }
 
 const (
-	period  = time.Minute // between two ticks
+	period  = time.Minute // between two ticks, which are the times at which a job is due
 	periods = 12          // how many ticks a fleet runs for
 )
 
-// run returns the times at which each job has started.
+// run runs the fleet in virtual time. It returns each job's start times, on whichever scheduler.
 func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
 	var mu sync.Mutex
 	locks, begin := redlocktest.New(t), time.Now()
@@ -47,7 +47,7 @@ func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
 			synctest.Wait()
 			distributed = gocron.WithDistributedElector(elector)
 		}
-		options := append(f.scheduler, distributed, gocron.WithLocation(time.UTC), gocron.WithStopTimeout(time.Hour))
+		options := append(f.schedulerOpts, distributed, gocron.WithLocation(time.UTC), gocron.WithStopTimeout(time.Hour))
 		s, err := gocron.NewScheduler(options...)
 		require.NoError(t, err)
 
@@ -59,7 +59,7 @@ func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
 				if job == 0 {
 					time.Sleep(f.work)
 				}
-			}), append(f.job, gocron.WithName(fmt.Sprint("job:", job)))...)
+			}), append(f.jobOpts, gocron.WithName(fmt.Sprint("job:", job)))...)
 			require.NoError(t, err)
 		}
 		s.Start()
@@ -115,40 +115,53 @@ func TestLockerStartsOneRunPerTickWithEachOption(t *testing.T) {
 	}
 	const long = 3 * period / 4 // longer than the locker's minimum hold of 5/8 of a period
 
-	for option, f := range map[string]fleet{
+	// In reschedule mode, gocron drops runs above the limit, so those cases have no more jobs than the
+	// limit.
+	tests := map[string]fleet{
 		"none":                    {jobs: 2, work: long},
-		"limit 1, wait":           {jobs: 8, scheduler: limit(1, gocron.LimitModeWait)},
-		"limit 1, wait, long job": {jobs: 8, work: long, scheduler: limit(1, gocron.LimitModeWait)},
-		"limit 2, wait, long job": {jobs: 8, work: long, scheduler: limit(2, gocron.LimitModeWait)},
-		"limit 1, reschedule":     {jobs: 1, work: long, scheduler: limit(1, gocron.LimitModeReschedule)},
-		"limit 3, reschedule":     {jobs: 3, work: long, scheduler: limit(3, gocron.LimitModeReschedule)},
-		"singleton, wait":         {jobs: 2, work: long, job: singleton(gocron.LimitModeWait)},
-		"singleton, reschedule":   {jobs: 2, work: long, job: singleton(gocron.LimitModeReschedule)},
+		"limit 1, wait":           {jobs: 8, schedulerOpts: limit(1, gocron.LimitModeWait)},
+		"limit 1, wait, long job": {jobs: 8, work: long, schedulerOpts: limit(1, gocron.LimitModeWait)},
+		"limit 2, wait, long job": {jobs: 8, work: long, schedulerOpts: limit(2, gocron.LimitModeWait)},
+		"limit 1, reschedule":     {jobs: 1, work: long, schedulerOpts: limit(1, gocron.LimitModeReschedule)},
+		"limit 3, reschedule":     {jobs: 3, work: long, schedulerOpts: limit(3, gocron.LimitModeReschedule)},
+		"singleton, wait":         {jobs: 2, work: long, jobOpts: singleton(gocron.LimitModeWait)},
+		"singleton, reschedule":   {jobs: 2, work: long, jobOpts: singleton(gocron.LimitModeReschedule)},
 		"singleton, limit 1, wait": {
-			jobs:      4,
-			work:      long,
-			job:       singleton(gocron.LimitModeWait),
-			scheduler: limit(1, gocron.LimitModeWait),
+			jobs:          4,
+			work:          long,
+			jobOpts:       singleton(gocron.LimitModeWait),
+			schedulerOpts: limit(1, gocron.LimitModeWait),
 		},
-	} {
-		f.scheduler = append(f.scheduler, gocron.WithClock(lateTimers{clockwork.NewRealClock()}))
+	}
+	for name, tt := range tests {
 		for kind, schedule := range schedules() {
-			t.Run(option+"/"+kind, func(t *testing.T) {
+			t.Run(name+"/"+kind, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
+					f := tt
 					f.schedule = schedule
+					f.schedulerOpts = append(f.schedulerOpts, gocron.WithClock(lateTimers{clockwork.NewRealClock()}))
 
-					for job, starts := range f.run(t) {
-						assert.Len(t, starts, periods, "starts of job %d", job)
-						for n, start := range starts {
-							assert.Equal(t, n+1, int(start/period), "the period of a run of job %d, in %v", job, starts)
-						}
-					}
+					startsByJob := f.run(t)
+
+					assertOneStartPerPeriod(t, startsByJob)
 				})
 			})
 		}
 	}
 }
 
+// assertOneStartPerPeriod checks that each job has started exactly once in each period after the first.
+func assertOneStartPerPeriod(t *testing.T, startsByJob [][]time.Duration) {
+	t.Helper()
+	for job, starts := range startsByJob {
+		assert.Len(t, starts, periods, "starts of job %d", job)
+		for n, start := range starts {
+			assert.Equal(t, n+1, int(start/period), "the period of a run of job %d, in %v", job, starts)
+		}
+	}
+}
+
+// With WithIntervalFromCompletion, a run is due one period after the previous run has finished.
 func TestLockerKeepsTheIntervalFromCompletion(t *testing.T) {
 	limits := map[string][]gocron.SchedulerOption{
 		"no limit": nil,
@@ -158,8 +171,8 @@ func TestLockerKeepsTheIntervalFromCompletion(t *testing.T) {
 		for name, limit := range limits {
 			t.Run(fmt.Sprintf("job of %v/%s", work, name), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					f := fleet{schedule: gocron.DurationJob(period), jobs: 1, work: work, scheduler: limit}
-					f.job = []gocron.JobOption{gocron.WithIntervalFromCompletion()}
+					f := fleet{schedule: gocron.DurationJob(period), jobs: 1, work: work, schedulerOpts: limit}
+					f.jobOpts = []gocron.JobOption{gocron.WithIntervalFromCompletion()}
 
 					starts := f.run(t)[0]
 
@@ -176,8 +189,8 @@ func TestLockerKeepsTheIntervalFromCompletion(t *testing.T) {
 
 // These are the cases for which NewLocker's documentation recommends an elector.
 func TestElectorRunsWhatALockerCannot(t *testing.T) {
-	for option, test := range map[string]struct {
-		fleet
+	tests := map[string]struct {
+		fleet            fleet
 		minRuns, maxRuns int
 	}{
 		"random intervals": {
@@ -186,7 +199,7 @@ func TestElectorRunsWhatALockerCannot(t *testing.T) {
 			maxRuns: periods,
 		},
 		"limited runs": {
-			fleet:   fleet{schedule: gocron.DurationJob(period), job: []gocron.JobOption{gocron.WithLimitedRuns(2)}},
+			fleet:   fleet{schedule: gocron.DurationJob(period), jobOpts: []gocron.JobOption{gocron.WithLimitedRuns(2)}},
 			minRuns: 2,
 			maxRuns: 2,
 		},
@@ -195,15 +208,18 @@ func TestElectorRunsWhatALockerCannot(t *testing.T) {
 			minRuns: 1,
 			maxRuns: 1,
 		},
-	} {
-		t.Run(option, func(t *testing.T) {
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				test.jobs, test.elector = 1, true
+				f := tt.fleet
+				f.jobs = 1
+				f.elector = true
 
-				starts := test.run(t)[0]
+				starts := f.run(t)[0]
 
-				assert.GreaterOrEqual(t, len(starts), test.minRuns, "starts: %v", starts)
-				assert.LessOrEqual(t, len(starts), test.maxRuns, "starts: %v", starts)
+				assert.GreaterOrEqual(t, len(starts), tt.minRuns, "starts: %v", starts)
+				assert.LessOrEqual(t, len(starts), tt.maxRuns, "starts: %v", starts)
 			})
 		})
 	}

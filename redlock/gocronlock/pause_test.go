@@ -62,7 +62,7 @@ func countRun(ctx context.Context, db *sql.DB) error {
 	if err != nil {
 		return err
 	}
-	testproc.Reach("running")
+	testproc.Reach("running") // blocks until the test calls Resume
 
 	ctx = context.WithoutCancel(l.Context()) // like a request that has passed every check of its context
 	tx, err := db.BeginTx(ctx, nil)
@@ -79,6 +79,8 @@ func countRun(ctx context.Context, db *sql.DB) error {
 	return tx.Commit()
 }
 
+// A scheduler's process is suspended in the middle of its job, and a second scheduler takes over and
+// commits. When the first one continues, the guard must refuse its stale token.
 func TestGuardRefusesAJobThatWasPaused(t *testing.T) {
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
@@ -93,15 +95,17 @@ func TestGuardRefusesAJobThatWasPaused(t *testing.T) {
 		_, err = db.Exec(statement)
 		require.NoError(t, err)
 	}
-	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways)
-	c := schedulerProcess{Masters: masterstest.URLs(all, ""), Database: server.URL()}
 
-	paused := testproc.Start(t, c)
+	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways)
+	scheduler := schedulerProcess{Masters: masterstest.URLs(all, ""), Database: server.URL()}
+
+	paused := testproc.Start(t, scheduler)
 	paused.Await("running")
-	paused.Pause()
-	successor := testproc.Start(t, c)
+	paused.Pause() // SIGSTOP, so it cannot extend its lease
+
+	successor := testproc.Start(t, scheduler)
 	successor.Await("running") // once the paused job's lease has expired
-	successor.Resume()
+	successor.Resume()         // lets it continue past "running"
 	require.Empty(t, successor.Await(testproc.Finished), "the successor's error")
 
 	paused.Resume()

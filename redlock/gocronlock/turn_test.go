@@ -15,6 +15,7 @@ import (
 )
 
 // A turn is a second lock, such as "report:turn" for the job "report", that pins a job to one scheduler.
+// A tick is a time at which a scheduler wants to run the job.
 
 // A machine is a scheduler with one job.
 type machine struct {
@@ -23,7 +24,8 @@ type machine struct {
 	job    gocron.Job
 }
 
-// startMachine starts a machine that sends the time of each run.
+// startMachine starts a machine whose job "report" sends the time of each run to runs. Its locker
+// expects an interval of at least every.
 func startMachine(
 	t *testing.T, locks *redlocktest.Locks, every time.Duration, schedule gocron.JobDefinition, runs chan time.Time,
 ) machine {
@@ -98,8 +100,10 @@ func TestLockerReportsNeitherAnotherLockNorALongTurn(t *testing.T) {
 	})
 }
 
+// A DurationJob counts from its scheduler's start. The machines start evenly spread over one interval,
+// so their ticks never coincide, and only the turn keeps them from each running the job.
 func TestLockerRunsADurationJobOncePerInterval(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		every    time.Duration // as passed to NewLocker
 		interval time.Duration // of the job
 		machines int
@@ -108,25 +112,27 @@ func TestLockerRunsADurationJobOncePerInterval(t *testing.T) {
 		"many machines":                     {every: time.Minute, interval: time.Minute, machines: 7},
 		"long interval":                     {every: 10 * time.Minute, interval: 10 * time.Minute, machines: 2},
 		"job rarer than the locker expects": {every: time.Minute, interval: 10 * time.Minute, machines: 3},
-	} {
+	}
+	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks, runs := redlocktest.New(t), make(chan time.Time, 1000)
 				var machines []machine
-				for range test.machines {
-					machines = append(machines, startMachine(t, locks, test.every, gocron.DurationJob(test.interval), runs))
-					time.Sleep(test.interval / time.Duration(test.machines))
+				for range tt.machines {
+					machines = append(machines, startMachine(t, locks, tt.every, gocron.DurationJob(tt.interval), runs))
+					time.Sleep(tt.interval / time.Duration(tt.machines))
 				}
-				time.Sleep(test.interval / 100) // so that no count begins exactly at a tick
-				if test.every != test.interval {
-					time.Sleep(test.interval) // the first tick of each machine
+				time.Sleep(tt.interval / 100) // so that no count begins exactly at a tick
+				if tt.every != tt.interval {
+					time.Sleep(tt.interval) // lets each locker learn the job's interval from its first tick
 				}
 
-				assert.Equal(t, 8, runsDuring(8*test.interval, runs))
+				assert.Equal(t, 8, runsDuring(8*tt.interval, runs), "one run per interval")
 
+				// The first machine has the turn. Another one must take over within an interval.
 				require.NoError(t, machines[0].Shutdown())
-				time.Sleep(test.interval)
-				assert.Equal(t, 4, runsDuring(4*test.interval, runs), "after a shutdown")
+				time.Sleep(tt.interval)
+				assert.Equal(t, 4, runsDuring(4*tt.interval, runs), "after a shutdown")
 			})
 		})
 	}
@@ -136,6 +142,8 @@ func TestLockerLosesNoRunToAnotherSchedulersTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks, runs := redlocktest.New(t), make(chan time.Time, 1000)
 		schedule := gocron.CronJob("*/5 * * * *", withoutSeconds)
+
+		// The first scheduler runs the job alone at minutes 5 and 10, so it has the turn.
 		first := startMachine(t, locks, time.Minute, schedule, runs)
 		time.Sleep(11 * time.Minute)
 		second := startMachine(t, locks, time.Minute, schedule, runs)
