@@ -17,12 +17,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// gocron names an unnamed job after its function, so the three jobs here share one lock. The scheduler
+// that gets the lock must run all three, and the other scheduler none.
 func TestLockerRunsEachUnnamedJobOfOneFunctionOnce(t *testing.T) {
 	locks := redlocktest.New(t).Client
 	const schedulers, jobs = 2, 3
 	var runs [jobs]atomic.Int32
 	var decided atomic.Int32 // jobs that have run or were refused
-	refused := gocron.WithEventListeners(gocron.AfterLockError(func(uuid.UUID, string, error) { decided.Add(1) }))
+	countRefusals := gocron.WithEventListeners(gocron.AfterLockError(func(uuid.UUID, string, error) { decided.Add(1) }))
 
 	for range schedulers {
 		locker := gocronlock.NewLocker(locks, time.Minute, redlock.WithMaxWait(0))
@@ -34,7 +36,7 @@ func TestLockerRunsEachUnnamedJobOfOneFunctionOnce(t *testing.T) {
 				runs[i].Add(1)
 				decided.Add(1)
 			})
-			_, err := s.NewJob(gocron.OneTimeJob(gocron.OneTimeJobStartImmediately()), task, refused)
+			_, err := s.NewJob(gocron.OneTimeJob(gocron.OneTimeJobStartImmediately()), task, countRefusals)
 			require.NoError(t, err)
 		}
 		s.Start()
