@@ -87,8 +87,10 @@ func TestNewCopiesTheName(t *testing.T) {
 	require.NoError(t, locker.SessionUnlock(t.Context(), conn))
 }
 
+// This client takes read locks by default, so its TryAcquire would succeed if the locker had followed
+// that default instead of taking an exclusive lock.
 func TestSessionLockAdmitsNoReader(t *testing.T) {
-	locks := redlocktest.New(t, redlock.WithShared()) // which the locker must ignore
+	locks := redlocktest.New(t, redlock.WithShared())
 	db := openDB(t, startPostgres(t))
 	conn, err := db.Conn(t.Context())
 	require.NoError(t, err)

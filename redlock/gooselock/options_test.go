@@ -68,7 +68,8 @@ type lossCase struct {
 	options []goose.ProviderOption
 }
 
-const write = "INSERT INTO written VALUES (1);\n"
+// insertRow is the write that must never be committed.
+const insertRow = "INSERT INTO written VALUES (1);\n"
 
 // loseLockBetween returns a Go migration that calls lose between two lists of statements, one per line.
 // It ignores all errors.
@@ -85,36 +86,42 @@ func loseLockBetween(before, after string) func(context.Context, *sql.Tx, func()
 	}
 }
 
+// In each case, the migration leaves its session in a different state, and the locker must still be
+// able to terminate that session.
 var lossCases = []lossCase{
-	{name: "writes before and after the loss", inTx: loseLockBetween(write, write)},
+	{name: "writes before and after the loss", inTx: loseLockBetween(insertRow, insertRow)},
 	{
 		name:    "WithDisableVersioning", // so goose sends no statement of its own before COMMIT
-		inTx:    loseLockBetween(write, ""),
+		inTx:    loseLockBetween(insertRow, ""),
 		options: []goose.ProviderOption{goose.WithDisableVersioning(true)},
 	},
 	{
 		name: "a failed transaction that recovers through a savepoint",
-		inTx: loseLockBetween(write+"SAVEPOINT s\nSELECT 1/0", "ROLLBACK TO s"),
+		inTx: loseLockBetween(insertRow+"SAVEPOINT s\nSELECT 1/0", "ROLLBACK TO s"),
 	},
 	{
 		name: "another role and its own COMMIT",
-		inTx: loseLockBetween("SET LOCAL ROLE pg_monitor", "COMMIT\n"+write),
+		inTx: loseLockBetween("SET LOCAL ROLE pg_monitor", "COMMIT\n"+insertRow),
 	},
-	{name: "open rows", inTx: func(ctx context.Context, tx *sql.Tx, lose func()) error {
-		if _, err := tx.ExecContext(ctx, write); err != nil {
-			return err
-		}
-		rows, err := tx.QueryContext(ctx, "SELECT generate_series(1, 10)")
-		if err != nil {
-			return err
-		}
-		defer rows.Close()
-		lose()
-		for rows.Next() {
-			// Read the rows that were open during the loss.
-		}
-		return nil
-	}},
+	{name: "open rows", inTx: loseLockWhileReading},
+}
+
+// loseLockWhileReading is a Go migration that writes, and then calls lose while a query keeps its
+// connection busy.
+func loseLockWhileReading(ctx context.Context, tx *sql.Tx, lose func()) error {
+	if _, err := tx.ExecContext(ctx, insertRow); err != nil {
+		return err
+	}
+	rows, err := tx.QueryContext(ctx, "SELECT generate_series(1, 10)")
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	lose()
+	for rows.Next() {
+		// Read the rows that were open during the loss.
+	}
+	return nil
 }
 
 // Behind a pooler, the locker holds the advisory lock on a second connection. If that connection is
@@ -124,13 +131,15 @@ func TestSessionLockLetsNothingCommitAfterTheSecondConnectionIsLost(t *testing.T
 	admin := openDB(t, url)
 	_, err := admin.Exec("CREATE TABLE written (n int)")
 	require.NoError(t, err)
-	all := drivers(t, startPooler(t, url))
-	all["wrapped pq"] = minimalConnector{all["pq"]}
-	all["wrapped pgxpool"] = minimalConnector{all["pgxpool"]}
+	connectors := drivers(t, startPooler(t, url))
+	connectors["wrapped pq"] = minimalConnector{connectors["pq"]}
+	connectors["wrapped pgxpool"] = minimalConnector{connectors["pgxpool"]}
 
-	for name, connector := range all {
-		for _, l := range lossCases {
-			t.Run(name+"/"+l.name, func(t *testing.T) { l.test(t, admin, sql.OpenDB(connector)) })
+	for name, connector := range connectors {
+		for _, tt := range lossCases {
+			t.Run(name+"/"+tt.name, func(t *testing.T) {
+				tt.checkNothingCommits(t, admin, sql.OpenDB(connector))
+			})
 		}
 	}
 }
@@ -144,17 +153,20 @@ func terminateLockHolder(t *testing.T, admin *sql.DB) {
 	})
 }
 
-// test runs the migration and a second one on db, and checks through admin that neither has committed.
-func (l lossCase) test(t *testing.T, admin, db *sql.DB) {
+// checkNothingCommits runs the case's migration on db, followed by an SQL migration that also writes.
+// It checks through admin that neither has committed.
+func (l lossCase) checkNothingCommits(t *testing.T, admin, db *sql.DB) {
 	defer db.Close()
 	db.SetMaxIdleConns(0) // as stdlib.OpenDBFromPool does
+	// The lease outlasts the test, so only the advisory lock is lost.
 	locker := &spyLocker{SessionLocker: gooselock.New(redlocktest.New(t).Client, lockName, db, redlock.WithTTL(time.Hour))}
 	lose := func() {
 		terminateLockHolder(t, admin)
 		testenv.Eventually(t, "the session has ended", locker.ended)
 	}
+
 	step := &goose.GoFunc{RunTx: func(ctx context.Context, tx *sql.Tx) error { return l.inTx(ctx, tx, lose) }}
-	files := fstest.MapFS{"2_next.sql": {Data: []byte("-- +goose Up\n" + write)}}
+	files := fstest.MapFS{"2_next.sql": {Data: []byte("-- +goose Up\n" + insertRow)}}
 	options := []goose.ProviderOption{
 		goose.WithSessionLocker(locker),
 		goose.WithDisableGlobalRegistry(true),
@@ -184,7 +196,7 @@ func (s *spyLocker) SessionLock(ctx context.Context, conn *sql.Conn) error {
 	return s.SessionLocker.SessionLock(ctx, conn)
 }
 
-// ended reports whether the locker has ended the session.
+// ended reports whether the locker has ended the session. Raw fails once the connection is closed.
 func (s *spyLocker) ended() bool { return s.conn.Raw(func(any) error { return nil }) != nil }
 
 // otherDatabase is a driver for a database that does not understand PostgreSQL's statements.

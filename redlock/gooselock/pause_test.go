@@ -33,8 +33,12 @@ func TestMain(m *testing.M) {
 
 // The locker takes two locks: a lease on the masters, and then an advisory lock in the database. These
 // tests pause a migrating process until its lease expires, so that only the advisory lock protects it.
+//
+// A process blocks at each checkpoint that it reaches, until the test calls Resume. Its lease is still
+// extended meanwhile, unless the test also calls Pause, which sends SIGSTOP. Every process that has to
+// wait for the advisory lock blocks at the checkpoint "waiting", so a successor needs Resume too.
 
-// A migrator can be paused at these points.
+// A migrator can be paused at these checkpoints.
 const (
 	waiting             = "waiting" // has the lease, and waits for the lock in the database
 	inTransaction       = "in_transaction"
@@ -48,6 +52,9 @@ var errLeaseEnded = errors.New("the lease has ended")
 
 // shortTTL is the TTL of a process that is paused. The test waits until that lease expires.
 const shortTTL = 2 * time.Second
+
+// successorTTL is the TTL of all other processes, whose leases must not expire.
+const successorTTL = time.Minute
 
 // A migrator is a process that applies four migrations. Each adds a row to the table Name.
 type migrator struct {
@@ -74,8 +81,10 @@ func (m migrator) run() error {
 		return err
 	}
 	defer db.Close()
-	db.SetMaxOpenConns(2)
-	slog.SetDefault(slog.New(onWarning(sync.OnceFunc(func() { testproc.Reach(waiting) }))))
+	db.SetMaxOpenConns(2) // goose's session, and one for the Go migration without a transaction
+
+	reachWaiting := sync.OnceFunc(func() { testproc.Reach(waiting) })
+	slog.SetDefault(slog.New(onWarning(reachWaiting)))
 
 	err = m.migrate(ctx, locks, db)
 	// The error is ErrLost if the successor has the lease by now.
@@ -111,7 +120,7 @@ func (m migrator) migrate(ctx context.Context, locks *redlock.Client, db *sql.DB
 		goose.WithSessionLocker(gooselock.New(locks, m.Name, db)),
 		goose.WithStore(versions),
 		goose.WithVerbose(true),
-		goose.WithLogger(m),
+		goose.WithLogger(m), // for the checkpoints in Printf
 		goose.WithDisableGlobalRegistry(true),
 		goose.WithGoMigrations(goose.NewGoMigration(1, first, nil), goose.NewGoMigration(4, last, nil)))
 	if err != nil {
@@ -132,7 +141,8 @@ func (m migrator) reach(point string) {
 	}
 }
 
-// Printf receives goose's log, and uses it to stop between two steps.
+// Printf receives goose's log. An SQL migration cannot call reach, so the lines that goose logs about
+// it serve as its checkpoints.
 func (m migrator) Printf(format string, args ...any) {
 	switch line := fmt.Sprintf(format, args...); {
 	case strings.Contains(line, "2_plain.sql"):
@@ -179,8 +189,9 @@ func assertLosesLease(t *testing.T, p *testproc.Process) {
 	assert.Equal(t, errLeaseEnded.Error(), p.Await(testproc.Finished), "the paused process's error")
 }
 
-// pauseHolder pauses a process that has both locks, until its successor has the lease.
-func (m migrator) pauseHolder(t *testing.T, point string) {
+// checkPausedHolder pauses a process that has both locks, until its successor has the lease. The
+// successor must wait for the advisory lock, and the paused process must report its lost lease.
+func (m migrator) checkPausedHolder(t *testing.T, point string) {
 	paused := m.pauseAt(t, point)
 	successor := testproc.Start(t, m)
 	successor.Await(waiting)
@@ -192,8 +203,10 @@ func (m migrator) pauseHolder(t *testing.T, point string) {
 	assertSucceeds(t, successor)
 }
 
-// pauseWaiter pauses a process that has only the lease, until another one has migrated.
-func (m migrator) pauseWaiter(t *testing.T, admin *sql.DB) {
+// checkPausedWaiter pauses a process that has only the lease, until another one has migrated. The
+// paused process must then report its lost lease.
+func (m migrator) checkPausedWaiter(t *testing.T, admin *sql.DB) {
+	// The holder only serves to make the second process wait for the advisory lock.
 	holder := m.pauseAt(t, inTransaction)
 	paused := m.pauseAt(t, waiting)
 
@@ -201,7 +214,8 @@ func (m migrator) pauseWaiter(t *testing.T, admin *sql.DB) {
 	testenv.Eventually(t, "the server has freed the dead holder's lock", func() bool {
 		return countRows(t, admin, fmt.Sprintf("%s AND objid = %d", advisoryLocks, gooselock.Key(m.Name))) == 0
 	})
-	assertSucceeds(t, testproc.Start(t, m))
+	successor := testproc.Start(t, m)
+	assertSucceeds(t, successor)
 
 	paused.Resume()
 	assertLosesLease(t, paused)
@@ -219,28 +233,32 @@ func TestSessionLockAppliesEachMigrationOnceAfterAPause(t *testing.T) {
 		var cases sync.WaitGroup // t.Parallel would let only a few cases wait for their leases together
 		for _, driver := range []string{"postgres", "pgx"} {
 			for _, point := range []string{waiting, inTransaction, betweenTransactions, noTransaction, runDB} {
-				m := migrator{Masters: urls, Driver: driver, URL: url, Name: driver + "_" + point, TTL: time.Minute}
-				cases.Go(func() { t.Run(m.Name, func(t *testing.T) { m.test(t, admin, point) }) })
+				m := migrator{Masters: urls, Driver: driver, URL: url, Name: driver + "_" + point, TTL: successorTTL}
+				cases.Go(func() {
+					t.Run(m.Name, func(t *testing.T) { m.checkPauseAt(t, admin, point) })
+				})
 			}
 		}
 		cases.Wait()
 	})
 }
 
-// test pauses a process at a point, and checks that each migration is still applied once.
-func (m migrator) test(t *testing.T, admin *sql.DB, point string) {
+// checkPauseAt pauses a process at a point, and checks that each migration is still applied once.
+func (m migrator) checkPauseAt(t *testing.T, admin *sql.DB, point string) {
 	m.createTable(t, admin)
 
 	if point == waiting {
-		m.pauseWaiter(t, admin)
+		m.checkPausedWaiter(t, admin)
 	} else {
-		m.pauseHolder(t, point)
+		m.checkPausedHolder(t, point)
 	}
 
 	m.checkAppliedOnce(t, admin)
 }
 
-// The server's timeout must not end the transaction that has the lock, and that transaction must not keep a snapshot.
+// Behind a pooler, an open transaction holds the advisory lock. The locker must override both of the
+// defaults below: the 1 s timeout would abort that transaction before the paused process's 2 s lease
+// expires, and under repeatable read it would keep a snapshot.
 func TestSessionLockOverridesUnsafeServerDefaults(t *testing.T) {
 	url := startPostgres(t)
 	admin := openDB(t, url)
@@ -248,7 +266,7 @@ func TestSessionLockOverridesUnsafeServerDefaults(t *testing.T) {
 		ALTER DATABASE postgres SET default_transaction_isolation = 'repeatable read'`)
 	require.NoError(t, err)
 	urls := startMasters(t)
-	m := migrator{Masters: urls, Driver: "pgx", URL: startPooler(t, url), Name: "items", TTL: time.Minute}
+	m := migrator{Masters: urls, Driver: "pgx", URL: startPooler(t, url), Name: "items", TTL: successorTTL}
 	m.createTable(t, admin)
 
 	paused := m.pauseAt(t, betweenTransactions)
@@ -256,7 +274,7 @@ func TestSessionLockOverridesUnsafeServerDefaults(t *testing.T) {
 	successor.Await(waiting)
 	successor.Resume()
 
-	// This statement waits for every open snapshot.
+	// This statement waits for every open snapshot, so it would hang if either locker kept one.
 	_, err = admin.ExecContext(testenv.Bounded(t), "CREATE INDEX CONCURRENTLY ON items (version)")
 	require.NoError(t, err)
 	paused.Resume()
@@ -267,16 +285,19 @@ func TestSessionLockOverridesUnsafeServerDefaults(t *testing.T) {
 }
 
 // On a direct connection, the advisory lock can only be lost together with the session.
+// The paused process's open transaction is therefore rolled back, and only the successor's rows
+// remain.
 func TestSessionLockLetsNothingCommitAfterAPausedProcessLosesTheDatabasesLock(t *testing.T) {
 	url := startPostgres(t)
 	admin := openDB(t, url)
 	urls := startMasters(t)
-	m := migrator{Masters: urls, Driver: "postgres", URL: url, Name: "items", TTL: time.Minute}
+	m := migrator{Masters: urls, Driver: "postgres", URL: url, Name: "items", TTL: successorTTL}
 	m.createTable(t, admin)
 
 	paused := m.pauseAt(t, inTransaction)
 	terminateLockHolder(t, admin)
-	assertSucceeds(t, testproc.Start(t, m))
+	successor := testproc.Start(t, m)
+	assertSucceeds(t, successor)
 	paused.Resume()
 
 	assertLosesLease(t, paused)

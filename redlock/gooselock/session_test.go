@@ -122,6 +122,9 @@ func inTx(step func(context.Context, *sql.Tx) error) *goose.Migration {
 	return goose.NewGoMigration(1, &goose.GoFunc{RunTx: step}, nil)
 }
 
+// unreachableMigration returns a migration for a run that must fail before it starts to migrate.
+func unreachableMigration() *goose.Migration { return inTx(nil) }
+
 // The pool has only as many connections as the migration itself needs. The locker must still take the
 // advisory lock, and must leave the pool as it found it.
 func TestSessionLockProtectsASmallPool(t *testing.T) {
@@ -136,20 +139,28 @@ func TestSessionLockProtectsASmallPool(t *testing.T) {
 		withDB := goose.NewGoMigration(1, &goose.GoFunc{RunDB: func(ctx context.Context, db *sql.DB) error {
 			return errors.Join(db.PingContext(ctx), checkLocked())
 		}}, nil)
+		tests := []struct {
+			name     string
+			step     *goose.Migration
+			poolSize int
+		}{
+			{name: "in a transaction", step: withTx, poolSize: 1},
+			{name: "without a transaction", step: withDB, poolSize: 2}, // goose's session and the ping
+		}
 		locks := redlocktest.New(t)
 
 		for name, connector := range drivers(t, url) {
-			for size, step := range map[int]*goose.Migration{1: withTx, 2: withDB} {
+			for _, tt := range tests {
 				db := sql.OpenDB(connector)
 				defer db.Close()
-				db.SetMaxOpenConns(size)
-				label := fmt.Sprintf("%s with %d connections", name, size)
+				db.SetMaxOpenConns(tt.poolSize)
+				label := name + ", " + tt.name
 
-				err := up(testenv.Bounded(t), locks.Client, db, noFiles, step)
+				err := up(testenv.Bounded(t), locks.Client, db, noFiles, tt.step)
 
 				assert.NoError(t, err, label)
 				stats := db.Stats()
-				assert.Equal(t, size, stats.MaxOpenConnections, "%s: the pool's limit", label)
+				assert.Equal(t, tt.poolSize, stats.MaxOpenConnections, "%s: the pool's limit", label)
 				assert.Zero(t, stats.InUse, "%s: connections in use", label)
 				assert.Zero(t, countRows(t, admin, advisoryLocks), "%s: advisory locks", label)
 			}
@@ -157,30 +168,38 @@ func TestSessionLockProtectsASmallPool(t *testing.T) {
 	})
 }
 
+// Without a pooler, goose's own session holds the advisory lock.
 func TestSessionLockNeedsNoSecondDirectConnection(t *testing.T) {
 	url, locks := startPostgres(t), redlocktest.New(t)
-	for name, db := range map[string]*sql.DB{
+	tests := map[string]*sql.DB{
 		"pq":         openDB(t, url),
 		"pgxpool":    stdlib.OpenDBFromPool(newPgxPool(t, url, 1)),
 		"wrapped pq": sql.OpenDB(minimalConnector{drivers(t, url)["pq"]}),
-	} {
+	}
+	for name, db := range tests {
 		defer db.Close()
-		step := inTx(func(context.Context, *sql.Tx) error {
+		assertOneConnection := inTx(func(context.Context, *sql.Tx) error {
 			assert.Equal(t, 1, db.Stats().InUse, "%s: connections in use", name)
 			return nil
 		})
 
-		require.NoError(t, up(testenv.Bounded(t), locks.Client, db, noFiles, step), name)
+		err := up(testenv.Bounded(t), locks.Client, db, noFiles, assertOneConnection)
+
+		require.NoError(t, err, name)
 	}
 }
 
+// Behind a pooler, the client needs three connections: for goose's session, for the advisory lock, and
+// for a Go migration without a transaction. The pooler needs two, because the advisory lock's open
+// transaction occupies one.
 func TestSessionLockRefusesAPoolThatWouldHang(t *testing.T) {
 	url, locks := startPostgres(t), redlocktest.New(t)
 	admin, pooler := openDB(t, url), startPooler(t, url)
 	requireRefusal := func(db *sql.DB, remedy string) {
 		t.Helper()
 		defer db.Close()
-		require.ErrorContains(t, up(testenv.Bounded(t), locks.Client, db, noFiles, inTx(nil)), remedy)
+		err := up(testenv.Bounded(t), locks.Client, db, noFiles, unreachableMigration())
+		require.ErrorContains(t, err, remedy)
 		testenv.Eventually(t, "both locks are free", func() bool {
 			return !locks.Held(lockName) && countRows(t, admin, advisoryLocks) == 0
 		})
@@ -191,11 +210,19 @@ func TestSessionLockRefusesAPoolThatWouldHang(t *testing.T) {
 	requireRefusal(stdlib.OpenDBFromPool(newPgxPool(t, pooler, 1)), "must allow 3 connections")
 	requireRefusal(stdlib.OpenDBFromPool(newPgxPool(t, pooler, 2)), "must allow 3 connections")
 
-	// PgBouncer's pool is too small.
+	// PgBouncer's pool is too small. The client connects in advance, so that only the wait for a
+	// server connection can exceed the shortened timeout.
 	db := openDB(t, startPooler(t, url, "default_pool_size = 1"))
-	db.SetMaxIdleConns(3)
+	openIdleConnections(t, db, 3)
+	requireRefusal(db, "set its pool size to 2 or more")
+}
+
+// openIdleConnections fills db's pool with n idle connections.
+func openIdleConnections(t *testing.T, db *sql.DB, n int) {
+	t.Helper()
+	db.SetMaxIdleConns(n)
 	var conns []*sql.Conn
-	for range 3 { // so that only the wait for the server can take too long
+	for range n {
 		conn, err := db.Conn(t.Context())
 		require.NoError(t, err)
 		conns = append(conns, conn)
@@ -203,7 +230,6 @@ func TestSessionLockRefusesAPoolThatWouldHang(t *testing.T) {
 	for _, conn := range conns {
 		require.NoError(t, conn.Close())
 	}
-	requireRefusal(db, "set its pool size to 2 or more")
 }
 
 // CREATE INDEX CONCURRENTLY waits for every older snapshot, so it would hang if the locker kept one.
@@ -251,38 +277,49 @@ func TestSessionUnlockFreesTheDatabaseAfterACancellation(t *testing.T) {
 	}
 }
 
+// The holder loses its lease during a migration, but keeps the advisory lock. A second client
+// therefore gets the lease, and then has to wait for the database.
 func TestSessionLockWaitsForTheDatabaseUntilItsContextIsDone(t *testing.T) {
 	withAndWithoutPooler(t, func(t *testing.T, url string, _ *sql.DB) {
 		locks, db := redlocktest.New(t), openDB(t, url)
-
-		// The first migration loses its lease, but keeps the advisory lock. A second one gets the lease, and is
-		// canceled when it logs that it is waiting for the database.
-		err := up(testenv.Bounded(t), locks.Client, db, noFiles, inTx(func(ctx context.Context, _ *sql.Tx) error {
+		var waiterErr error
+		loseLeaseAndRunWaiter := inTx(func(ctx context.Context, _ *sql.Tx) error {
 			locks.Expire(lockName)
-			ctx, cancel := context.WithCancel(ctx)
-			defer cancel()
-			defer slog.SetDefault(slog.Default())
-			slog.SetDefault(slog.New(onWarning(cancel)))
-			require.ErrorIs(t, up(ctx, locks.NewClient(), db, noFiles, inTx(nil)), context.Canceled)
+			waiterErr = upAndCancelOnceWaiting(ctx, locks.NewClient(), db)
 			return nil
-		}))
+		})
 
-		require.ErrorIs(t, err, redlock.ErrExpired)
+		holderErr := up(testenv.Bounded(t), locks.Client, db, noFiles, loseLeaseAndRunWaiter)
+
+		require.ErrorIs(t, waiterErr, context.Canceled)
+		require.ErrorIs(t, holderErr, redlock.ErrExpired)
 		testenv.Eventually(t, "the lock is free", func() bool { return !locks.Held(lockName) })
 	})
 }
 
+// upAndCancelOnceWaiting calls up, and cancels it when the locker logs that it is waiting for the
+// advisory lock.
+func upAndCancelOnceWaiting(ctx context.Context, locks *redlock.Client, db *sql.DB) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(onWarning(cancel)))
+	return up(ctx, locks, db, noFiles, unreachableMigration())
+}
+
 // A driver cancels a statement if its context is done, which can crash PgBouncer.
+// The main check is in the tracer, which cancels the caller's context as each statement starts.
 func TestSessionLockNeverCancelsAStatement(t *testing.T) {
 	url := startPostgres(t)
 	ctx, cancel := context.WithCancel(testenv.Bounded(t))
 	defer cancel()
 	config, err := pgx.ParseConfig(forPgx(startPooler(t, url)))
 	require.NoError(t, err)
-	config.Tracer = beforeStatement(func(statement context.Context) {
+	cancelAndCheckStatement := func(statement context.Context) {
 		cancel()
 		assert.NoError(t, statement.Err(), "the caller's cancellation must not reach a statement")
-	})
+	}
+	config.Tracer = beforeStatement(cancelAndCheckStatement)
 	db := stdlib.OpenDB(*config)
 	defer db.Close()
 	conn, err := db.Conn(t.Context())
@@ -290,7 +327,10 @@ func TestSessionLockNeverCancelsAStatement(t *testing.T) {
 	defer conn.Close()
 	locker := gooselock.New(redlocktest.New(t).Client, lockName, db)
 
+	// The first statement of this call cancels ctx.
 	require.ErrorIs(t, locker.SessionLock(ctx, conn), context.Canceled)
+
+	// Lock with another context, so that SessionUnlock can be tried with the canceled one.
 	require.NoError(t, locker.SessionLock(t.Context(), conn))
 	require.NoError(t, locker.SessionUnlock(ctx, conn))
 }
