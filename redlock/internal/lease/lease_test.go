@@ -17,6 +17,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/lease"
 )
 
+// A lease reads two clocks, the boot-time clock and the wall clock, and trusts the one on which more
+// time has passed. In these tests, Advance moves both clocks and runs the timers that are due, while
+// StepWall moves only the wall clock.
+
 const (
 	ttl      = 10 * time.Second
 	validity = 9898 * time.Millisecond // the TTL minus 1 % of drift and 2 ms
@@ -33,6 +37,8 @@ type holder struct {
 	losses []error // the reasons that Terms.Lost has received
 }
 
+// newHolder begins a lease named "job" with the TTL ttl, on a virtual clock. The expiry timer does not
+// run until the test calls Watch or attach.
 func newHolder(t *testing.T) *holder {
 	h := &holder{t: t, clock: clock.NewVirtual(time.Date(2020, 1, 1, 12, 0, 0, 0, time.UTC))}
 	lost := func(_ string, reason error) { h.losses = append(h.losses, reason) }
@@ -64,7 +70,7 @@ func (h *holder) requireLosses(want ...error) {
 func cause(ctx *lease.Context) error { return context.Cause(ctx.Context) }
 
 func TestValiditySubtractsTheDrift(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		factor    float64
 		ttl, want time.Duration
 	}{
@@ -72,11 +78,12 @@ func TestValiditySubtractsTheDrift(t *testing.T) {
 		"usual drift":                     {factor: 0.01, ttl: ttl, want: validity},
 		"large drift":                     {factor: 0.25, ttl: time.Second, want: 748 * time.Millisecond},
 		"TTL below the margin":            {factor: 0, ttl: time.Millisecond, want: -time.Millisecond},
-	} {
+	}
+	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			terms := lease.Terms{DriftFactor: test.factor}
+			terms := lease.Terms{DriftFactor: tt.factor}
 
-			assert.Equal(t, test.want, terms.Validity(test.ttl))
+			assert.Equal(t, tt.want, terms.Validity(tt.ttl))
 		})
 	}
 }
@@ -105,18 +112,19 @@ func TestErrReportsExpiryExactlyOnTime(t *testing.T) {
 }
 
 func TestLeftFollowsTheClockThatHasAdvancedFurther(t *testing.T) {
-	for name, test := range map[string]struct{ step, want time.Duration }{
+	tests := map[string]struct{ step, want time.Duration }{
 		"the wall clock steps back":            {step: -time.Hour, want: validity - time.Second},
 		"the wall clock steps forward":         {step: time.Second, want: validity - 2*time.Second},
 		"the wall clock steps past the expiry": {step: time.Hour, want: 0},
-	} {
+	}
+	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			h := newHolder(t)
 
 			h.clock.Advance(time.Second)
-			h.clock.StepWall(test.step)
+			h.clock.StepWall(tt.step)
 
-			h.requireLeft(test.want)
+			h.requireLeft(tt.want)
 		})
 	}
 }
@@ -132,51 +140,55 @@ func TestLeaseStaysEndedIfTheWallClockStepsBack(t *testing.T) {
 	h.requireLeft(0)
 }
 
+// An extension is accepted only if it is answered before both the old lease and the new one expire.
+// The later of the two expiries then applies.
 func TestProlongCountsFromTheRequestAndNeverShortens(t *testing.T) {
 	const shortValidity = 988 * time.Millisecond // for a TTL of one second
-	for name, test := range map[string]struct {
-		sent, answered, ttl time.Duration
-		accepted            bool
-		left                time.Duration
+	tests := map[string]struct {
+		sent, answered time.Duration // the times of the extension, from the start of the lease
+		ttl            time.Duration // the extension's TTL
+		wantAccepted   bool
+		wantLeft       time.Duration // at the time of the answer
 	}{
 		"in time": {
 			sent: 2 * time.Second, answered: 3 * time.Second, ttl: ttl,
-			accepted: true, left: validity - time.Second,
+			wantAccepted: true, wantLeft: validity - time.Second,
 		},
 		"just before the old lease expires": {
 			sent: 2 * time.Second, answered: validity - time.Nanosecond, ttl: ttl,
-			accepted: true, left: 2*time.Second + time.Nanosecond,
+			wantAccepted: true, wantLeft: 2*time.Second + time.Nanosecond,
 		},
 		"when the old lease expires": {
 			sent: 2 * time.Second, answered: validity, ttl: ttl,
-			accepted: false, left: 0,
+			wantAccepted: false, wantLeft: 0,
 		},
 		"a short TTL that expires earlier": {
 			sent: 2 * time.Second, answered: 2 * time.Second, ttl: time.Second,
-			accepted: true, left: validity - 2*time.Second,
+			wantAccepted: true, wantLeft: validity - 2*time.Second,
 		},
 		"a short TTL that expires later": {
 			sent: 9 * time.Second, answered: 9 * time.Second, ttl: time.Second,
-			accepted: true, left: shortValidity,
+			wantAccepted: true, wantLeft: shortValidity,
 		},
 		"just before the new lease expires": {
 			sent: 0, answered: shortValidity - time.Nanosecond, ttl: time.Second,
-			accepted: true, left: validity - shortValidity + time.Nanosecond,
+			wantAccepted: true, wantLeft: validity - shortValidity + time.Nanosecond,
 		},
 		"when the new lease expires": {
 			sent: 0, answered: shortValidity, ttl: time.Second,
-			accepted: false, left: validity - shortValidity,
+			wantAccepted: false, wantLeft: validity - shortValidity,
 		},
-	} {
+	}
+	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			h := newHolder(t)
-			sent := h.clock.Now().Add(test.sent)
-			h.clock.Advance(test.answered)
+			sent := h.clock.Now().Add(tt.sent)
+			h.clock.Advance(tt.answered)
 
-			accepted := h.Prolong(sent, test.ttl)
+			accepted := h.Prolong(sent, tt.ttl)
 
-			assert.Equal(t, test.accepted, accepted)
-			h.requireLeft(test.left)
+			assert.Equal(t, tt.wantAccepted, accepted)
+			h.requireLeft(tt.wantLeft)
 		})
 	}
 }
@@ -207,10 +219,11 @@ func TestProlongDoesNotReviveAnEndedLease(t *testing.T) {
 	}
 }
 
+// A shortening is an extension that moves the expiry to an earlier time on one of the two clocks.
 // Callers that cache the expiry recompute it when the number of shortenings changes.
 func TestProlongCountsAShorteningOnlyIfOneClockShowsAnEarlierEnd(t *testing.T) {
 	// The extension gains one second, so only a larger step back makes the lease end earlier.
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		step time.Duration
 		want int64
 	}{
@@ -218,21 +231,23 @@ func TestProlongCountsAShorteningOnlyIfOneClockShowsAnEarlierEnd(t *testing.T) {
 		"a step forward":          {step: time.Second, want: 0},
 		"a step back by the gain": {step: -time.Second, want: 0},
 		"a larger step back":      {step: -time.Second - time.Nanosecond, want: 1},
-	} {
+	}
+	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			h := newHolder(t)
 			ctx := h.attach()
 			h.clock.Advance(time.Second)
-			h.clock.StepWall(test.step)
+			h.clock.StepWall(tt.step)
 
 			h.Prolong(h.clock.Now(), ttl)
 
 			h.requireLeft(validity)
-			assert.Equal(t, test.want, ctx.Shortenings())
+			assert.Equal(t, tt.want, ctx.Shortenings())
 		})
 	}
 }
 
+// LastFailure returns its argument if no failure is recorded.
 func TestProlongClearsTheLastFailure(t *testing.T) {
 	h := newHolder(t)
 	failure, fallback := errors.New("no quorum"), errors.New("fallback")
@@ -261,56 +276,89 @@ func TestEndKeepsTheFirstReason(t *testing.T) {
 	}
 }
 
+// A release needs the error only as the cause for its contexts, so End does not build it otherwise.
 func TestEndBuildsNoErrorForAReleaseWithoutContexts(t *testing.T) {
-	require.NoError(t, newHolder(t).End(lease.ErrReleased))
+	h := newHolder(t)
+
+	err := h.End(lease.ErrReleased)
+
+	require.NoError(t, err)
 }
 
 func TestEndExplainsTheReason(t *testing.T) {
 	failure := errors.New("no quorum")
-	for _, c := range []struct {
-		reason, extension error
-		want              string
+	tests := map[string]struct {
+		reason       error
+		extensionErr error
+		want         string
 	}{
-		{reason: lease.ErrExpired, want: "lease expired: it was not extended for 9.898s"},
-		{reason: lease.ErrExpired, extension: failure, want: "lease expired: last extension: no quorum"},
-		{reason: lease.ErrLost, want: "lock lost to another client"},
-		{reason: lease.ErrLost, extension: failure, want: "lock lost to another client: last extension: no quorum"},
-		{reason: lease.ErrLost, extension: lease.ErrRevoked, want: "revoked by an operator"},
-		{reason: lease.ErrReleased, extension: failure, want: "lock already released"},
-	} {
-		t.Run(c.want, func(t *testing.T) {
+		"expired": {
+			reason: lease.ErrExpired,
+			want:   "lease expired: it was not extended for 9.898s",
+		},
+		"expired after a failed extension": {
+			reason:       lease.ErrExpired,
+			extensionErr: failure,
+			want:         "lease expired: last extension: no quorum",
+		},
+		"lost": {
+			reason: lease.ErrLost,
+			want:   "lock lost to another client",
+		},
+		"lost after a failed extension": {
+			reason:       lease.ErrLost,
+			extensionErr: failure,
+			want:         "lock lost to another client: last extension: no quorum",
+		},
+		"revoked": {
+			reason:       lease.ErrLost,
+			extensionErr: lease.ErrRevoked,
+			want:         "revoked by an operator",
+		},
+		"released after a failed extension": {
+			reason:       lease.ErrReleased,
+			extensionErr: failure,
+			want:         "lock already released",
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
 			h := newHolder(t)
-			h.NoteFailedExtension(c.extension)
+			h.NoteFailedExtension(tt.extensionErr)
 
-			h.End(c.reason)
+			h.End(tt.reason)
 
-			require.ErrorIs(t, h.Err(), c.reason)
-			assert.EqualError(t, h.Err(), `redlock: lock "job": `+c.want)
+			require.ErrorIs(t, h.Err(), tt.reason)
+			assert.EqualError(t, h.Err(), `redlock: lock "job": `+tt.want)
 		})
 	}
 }
 
 func TestAnnounceReportsALossOnceAndNoRelease(t *testing.T) {
-	for reason, want := range map[error][]error{
-		lease.ErrExpired:  {lease.ErrExpired},
-		lease.ErrLost:     {lease.ErrLost},
-		lease.ErrReleased: nil,
-	} {
-		t.Run(reason.Error(), func(t *testing.T) {
+	tests := map[string]struct {
+		reason     error
+		wantLosses []error
+	}{
+		"expired":  {reason: lease.ErrExpired, wantLosses: []error{lease.ErrExpired}},
+		"lost":     {reason: lease.ErrLost, wantLosses: []error{lease.ErrLost}},
+		"released": {reason: lease.ErrReleased, wantLosses: nil},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
 			h := newHolder(t)
 			h.Watch()
 
 			h.Announce()
 			assert.Empty(t, h.losses) // the lease is still valid
 
-			h.End(reason)
+			h.End(tt.reason)
 			h.Announce()
-			h.requireLosses(want...)
+			h.requireLosses(tt.wantLosses...)
 
 			// Neither another call nor the timer reports the loss again.
 			h.Announce()
 			h.clock.Advance(ttl)
-			h.requireLosses(want...)
+			h.requireLosses(tt.wantLosses...)
 		})
 	}
 }
@@ -320,7 +368,7 @@ func TestAnnounceNeedsNoCallback(t *testing.T) {
 	h.Terms.Lost = nil
 	h.End(lease.ErrLost)
 
-	h.Announce()
+	assert.NotPanics(t, h.Announce)
 
 	assert.Empty(t, h.losses)
 }
@@ -336,12 +384,13 @@ func TestTimerAnnouncesALossThatEndDidNotAnnounce(t *testing.T) {
 }
 
 func TestTimerExpiresTheLeaseExactlyOnTime(t *testing.T) {
-	for name, meanwhile := range map[string]func(*holder){
+	tests := map[string]func(*holder){
 		"nothing":         func(*holder) {},
 		"an extension":    func(h *holder) { h.Prolong(h.clock.Now(), ttl) },
 		"a forward step":  func(h *holder) { h.clock.StepWall(time.Second) },
 		"a backward step": func(h *holder) { h.clock.StepWall(-time.Hour) },
-	} {
+	}
+	for name, meanwhile := range tests {
 		t.Run(name, func(t *testing.T) {
 			h := newHolder(t)
 			ctx := h.attach()
@@ -378,12 +427,15 @@ func (c *pausingClock) AfterFunc(d time.Duration, f func()) func() bool {
 	}
 }
 
+// A pause between reading the clock and setting the timer would make the timer late by the length of
+// the pause. Only Watch and its timer report a loss here, so a late timer would leave the list empty.
 func TestTimerIsNotLateAfterAProcessPause(t *testing.T) {
-	for name, pauses := range map[string][]time.Duration{
+	tests := map[string][]time.Duration{
 		"a short pause":              {time.Millisecond},
 		"two pauses in a row":        {time.Second, time.Second},
 		"a pause of the whole lease": {validity},
-	} {
+	}
+	for name, pauses := range tests {
 		t.Run(name, func(t *testing.T) {
 			h := newHolder(t)
 			h.Terms.Clock = &pausingClock{Virtual: h.clock, pauses: pauses}
@@ -416,7 +468,9 @@ func TestAttachCancelsTheContextIfTheLeaseIsOver(t *testing.T) {
 			h.Watch()
 			h.End(reason)
 
-			require.ErrorIs(t, cause(h.attach()), reason)
+			ctx := h.attach()
+
+			require.ErrorIs(t, cause(ctx), reason)
 		})
 	}
 }
@@ -433,11 +487,13 @@ func TestEndDropsTheContexts(t *testing.T) {
 	runtime.KeepAlive(h)
 }
 
+// Done and Err normally check the lease, through the function that is passed to NewContext.
 func TestCanceledContextChecksNoLease(t *testing.T) {
-	ctx := lease.NewContext(t.Context(), func() error {
+	failIfCalled := func() error {
 		assert.Fail(t, "the canceled context has checked its leases")
 		return nil
-	})
+	}
+	ctx := lease.NewContext(t.Context(), failIfCalled)
 	ctx.Cancel()
 
 	<-ctx.Done()
@@ -462,6 +518,7 @@ func TestDetachedContextSeesNoShortening(t *testing.T) {
 	ctx := h.attach()
 	h.Detach(ctx)
 
+	// An attached context would count this extension, which ends earlier on the wall clock.
 	h.clock.Advance(time.Second)
 	h.clock.StepWall(-time.Hour)
 	h.Prolong(h.clock.Now(), ttl)
@@ -475,18 +532,20 @@ type lateClock struct{ *clock.Virtual }
 func (lateClock) AfterFunc(time.Duration, func()) func() bool { return func() bool { return true } }
 
 func TestContextIsCanceledEvenIfTheTimerIsLate(t *testing.T) {
-	for method, call := range map[string]func(*lease.Context){
+	tests := map[string]func(*lease.Context){
 		"Err":  func(ctx *lease.Context) { ctx.Err() },
 		"Done": func(ctx *lease.Context) { ctx.Done() },
-	} {
+	}
+	for method, call := range tests {
 		t.Run(method, func(t *testing.T) {
 			h := newHolder(t)
 			h.Terms.Clock = lateClock{h.clock}
 			ctx := h.attach()
 			h.clock.Advance(validity)
-			require.NoError(t, cause(ctx))
+			require.NoError(t, cause(ctx), "nothing has noticed the expiry yet")
 
 			call(ctx)
+
 			require.ErrorIs(t, cause(ctx), lease.ErrExpired)
 		})
 	}
