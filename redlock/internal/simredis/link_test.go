@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	trip   = 8 * time.Millisecond
+	trip   = 8 * time.Millisecond                        // the link's longest round trip
 	setKey = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n" // SET k v
 )
 
@@ -54,14 +54,14 @@ func outcome(err error) string {
 	return err.Error()
 }
 
-// A view is what became of a setKey request, and of a new dial.
-type view struct {
+// An observation is what became of a setKey request, and of a new dial.
+type observation struct {
 	ran         bool   // whether the server has run the request
 	reply, dial string // see outcome
 }
 
 // observe dials again, waits for one second, and then looks for the effect of setKey and its reply.
-func observe(t *testing.T, l *Link, c net.Conn) view {
+func observe(t *testing.T, l *Link, c net.Conn) observation {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	_, dialErr := l.Dial(ctx, "", "")
@@ -70,60 +70,64 @@ func observe(t *testing.T, l *Link, c net.Conn) view {
 	c.SetReadDeadline(time.Now())
 	_, readErr := io.ReadFull(c, make([]byte, len("+OK\r\n")))
 	value, _ := l.server.Get("k")
-	return view{ran: value != "", reply: outcome(readErr), dial: outcome(dialErr)}
+	return observation{ran: value != "", reply: outcome(readErr), dial: outcome(dialErr)}
 }
 
+// Each case sends one request during a fault, and observes the link before and after the fault is
+// healed. As with TCP, a packet that was only held up arrives in the end.
 func TestFaultsHoldUpOrLosePackets(t *testing.T) {
 	breaks := func(f Fault) func(*Link) func() { return func(l *Link) func() { return l.Break(f) } }
 	var (
-		arrived    = view{ran: true, reply: works, dial: works}
-		notArrived = view{ran: false, reply: silent, dial: works}
-		refused    = view{ran: false, reply: fails, dial: fails}
-		reset      = view{ran: false, reply: fails, dial: works}
+		arrived    = observation{ran: true, reply: works, dial: works}
+		notArrived = observation{ran: false, reply: silent, dial: works}
+		refused    = observation{ran: false, reply: fails, dial: fails}
+		reset      = observation{ran: false, reply: fails, dial: works}
 	)
-	const delay = 1500 * time.Millisecond // ends between the first observation and the second
+	const delay = 1500 * time.Millisecond // ends between the observations, at 1 s and 2 s
 
-	for name, test := range map[string]struct {
-		begin         func(*Link) (end func())
-		during, after view
+	tests := map[string]struct {
+		inject        func(*Link) (heal func())
+		during, after observation
 	}{
 		"HoldsRequests": {
-			begin:  breaks(Fault{HoldsRequests: true}),
-			during: view{ran: false, reply: silent, dial: silent},
+			inject: breaks(Fault{HoldsRequests: true}),
+			during: observation{ran: false, reply: silent, dial: silent},
 			after:  arrived,
 		},
 		"HoldsReplies": {
-			begin:  breaks(Fault{HoldsReplies: true}),
-			during: view{ran: true, reply: silent, dial: silent},
+			inject: breaks(Fault{HoldsReplies: true}),
+			during: observation{ran: true, reply: silent, dial: silent},
 			after:  arrived,
 		},
 		"ReplyDelay": {
-			begin:  breaks(Fault{ReplyDelay: delay}),
-			during: view{ran: true, reply: silent, dial: works},
+			inject: breaks(Fault{ReplyDelay: delay}),
+			during: observation{ran: true, reply: silent, dial: works},
 			after:  arrived,
 		},
+		// Drop silences the open connection for good, but does not affect new ones.
 		"Drop": {
-			begin: func(l *Link) func() {
+			inject: func(l *Link) func() {
 				l.Drop()
 				return func() {}
 			},
 			during: notArrived,
 			after:  notArrived,
 		},
-		"Accepts":      {begin: breaks(Fault{HoldsRequests: true, Accepts: true}), during: notArrived, after: arrived},
-		"RequestDelay": {begin: breaks(Fault{RequestDelay: delay}), during: notArrived, after: arrived},
-		"Refuses":      {begin: breaks(Fault{Refuses: true}), during: refused, after: reset},
-		"Stall":        {begin: func(l *Link) func() { return l.server.Stall() }, during: notArrived, after: arrived},
-		"Stop":         {begin: func(l *Link) func() { return l.server.Stop() }, during: refused, after: reset},
-	} {
+		"Accepts":      {inject: breaks(Fault{HoldsRequests: true, Accepts: true}), during: notArrived, after: arrived},
+		"RequestDelay": {inject: breaks(Fault{RequestDelay: delay}), during: notArrived, after: arrived},
+		"Refuses":      {inject: breaks(Fault{Refuses: true}), during: refused, after: reset},
+		"Stall":        {inject: func(l *Link) func() { return l.server.Stall() }, during: notArrived, after: arrived},
+		"Stop":         {inject: func(l *Link) func() { return l.server.Stop() }, during: refused, after: reset},
+	}
+	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			onLink(t, func(t *testing.T, l *Link, c net.Conn) {
-				end := test.begin(l)
+				heal := tt.inject(l)
 				io.WriteString(c, setKey)
-				assert.Equal(t, test.during, observe(t, l, c), "during the fault")
+				assert.Equal(t, tt.during, observe(t, l, c), "during the fault")
 
-				end()
-				assert.Equal(t, test.after, observe(t, l, c), "after the fault")
+				heal()
+				assert.Equal(t, tt.after, observe(t, l, c), "after the fault")
 			})
 		})
 	}
@@ -134,7 +138,7 @@ func TestHeldRequestArrivesAfterItsConnectionIsClosed(t *testing.T) {
 		heal := l.Break(Fault{HoldsRequests: true})
 		io.WriteString(c, setKey)
 		c.Close()
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // any time far beyond the round trip will do
 
 		heal()
 		synctest.Wait()
@@ -146,8 +150,8 @@ func TestHeldRequestArrivesAfterItsConnectionIsClosed(t *testing.T) {
 
 func TestRoundTripTakes75To100PercentOfTheConfiguredTime(t *testing.T) {
 	onLink(t, func(t *testing.T, l *Link, c net.Conn) {
-		for _, trip := range []time.Duration{trip, time.Second} {
-			l.SetTrip(trip)
+		for _, configured := range []time.Duration{trip, time.Second} {
+			l.SetTrip(configured)
 			for range 100 {
 				began := time.Now()
 				io.WriteString(c, setKey)
@@ -155,8 +159,8 @@ func TestRoundTripTakes75To100PercentOfTheConfiguredTime(t *testing.T) {
 				took := time.Since(began)
 
 				require.NoError(t, err)
-				require.GreaterOrEqual(t, took, trip*3/4)
-				require.LessOrEqual(t, took, trip)
+				require.GreaterOrEqual(t, took, configured*3/4)
+				require.LessOrEqual(t, took, configured)
 			}
 		}
 	})
@@ -165,11 +169,12 @@ func TestRoundTripTakes75To100PercentOfTheConfiguredTime(t *testing.T) {
 func TestResetLosesTheReplyOnItsWay(t *testing.T) {
 	onLink(t, func(t *testing.T, l *Link, c net.Conn) {
 		io.WriteString(c, setKey)
-		time.Sleep(trip * 5 / 8) // the request has arrived, but the reply has not
+		// The request arrives by 4/8 of the round trip, and the reply no sooner than 6/8.
+		time.Sleep(trip * 5 / 8)
 
 		l.Reset()
 
-		assert.Equal(t, view{ran: true, reply: fails, dial: works}, observe(t, l, c))
+		assert.Equal(t, observation{ran: true, reply: fails, dial: works}, observe(t, l, c))
 	})
 }
 
@@ -177,9 +182,9 @@ func TestBreakDelaysARequestSentAtTheSameInstant(t *testing.T) {
 	onLink(t, func(t *testing.T, l *Link, c net.Conn) {
 		io.WriteString(c, setKey)
 
-		l.Break(Fault{RequestDelay: time.Minute})
+		l.Break(Fault{RequestDelay: time.Minute}) // longer than observe waits
 
-		assert.Equal(t, view{ran: false, reply: silent, dial: works}, observe(t, l, c))
+		assert.Equal(t, observation{ran: false, reply: silent, dial: works}, observe(t, l, c))
 	})
 }
 

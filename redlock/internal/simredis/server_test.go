@@ -32,7 +32,8 @@ var hoursLeft = []any{"EVAL", "return math.ceil(redis.call('PTTL', KEYS[1]) / 36
 // TTLs in milliseconds.
 const oneHour, twoHours = "3600000", "7200000"
 
-// commands run in this order, on the simulated server and on a real one.
+// commands run in this order, on the simulated server and on a real one. The list has no expected
+// replies, because the real server supplies them.
 var commands = [][]any{
 	// A missing key.
 	{"PING"},
@@ -70,7 +71,7 @@ var commands = [][]any{
 	{"SCAN", "0", "MATCH", "x*", "COUNT", "1000"},
 
 	// Three ways to delete a key.
-	{"SET", "k", "f", "PXAT", "1"},
+	{"SET", "k", "f", "PXAT", "1"}, // expires in 1970
 	{"GET", "k"},
 	{"SET", "k", "g"},
 	{"PEXPIRE", "k", "0"},
@@ -93,7 +94,7 @@ var commands = [][]any{
 // Tests on simulated masters are only meaningful if those masters reply as real ones do.
 func TestServerRepliesAsRedisDoes(t *testing.T) {
 	const seed, roundTrip = 1, 0
-	testenv.RedisServer(t)
+	testenv.RedisServer(t) // ends the test if Redis is not installed
 	addr := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0].Addr()
 
 	for _, protocol := range []int{2, 3} {
@@ -133,14 +134,15 @@ func collectReplies(t *testing.T, o *redis.Options) (lines []string) {
 	channel := fmt.Sprint("news", o.Protocol)
 	subscription := client.Subscribe(ctx, channel)
 	defer subscription.Close()
-	receive := func() {
+	recordNextMessage := func() {
 		message, err := subscription.Receive(ctx)
 		lines = append(lines, fmt.Sprint(message, err))
 	}
-	receive() // the confirmation
+	recordNextMessage() // the confirmation
 	lines = append(lines, client.Publish(ctx, channel, "text").String())
-	receive() // the message
+	recordNextMessage() // the message
 
+	// The next subtest uses the same real server.
 	require.NoError(t, client.Del(ctx, "k").Err())
 	return lines
 }
