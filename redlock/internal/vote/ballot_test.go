@@ -12,9 +12,19 @@ import (
 )
 
 // These ballots have five masters and a quorum of three. A master without a reply is still pending.
+// In grant(n) and rejoining(n), n is the master's counter, which does not matter here. In heldBy(n)
+// and reservedFor(n), it identifies another client. A reservation is a key with which a master saves a
+// released lock for the next waiter.
 
 func TestBallotClassifiesTheReplies(t *testing.T) {
-	type result struct{ quorate, unreachable, explained, contested, free, taken bool }
+	type result struct {
+		quorate     bool // a quorum has cast valid votes, whether grants or refusals
+		unreachable bool // too many masters have failed for a quorum to answer
+		explained   bool // the ballot is won, or lost for a known reason
+		contested   bool // it is quorate, and a rival has at least one master
+		free        bool // a quorum has no rival's key
+		taken       bool // one rival has a quorum, if reservations count as its keys
+	}
 	tests := map[string]struct {
 		replies  []Reply
 		timedOut bool
@@ -91,7 +101,7 @@ func TestBallotCountsAnUnknownStatusAsAFailure(t *testing.T) {
 
 	NoChoice{}.Count(b, Reply{Master: 2, Reply: transport.Reply{Status: unknownStatus}})
 
-	assert.False(t, b.Won())
+	assert.False(t, b.Won(), "the third reply must not complete the quorum")
 	assert.Equal(t, Failed, b.Votes[2].Answer)
 	assert.Error(t, b.Votes[2].Err)
 }
@@ -101,7 +111,7 @@ func TestBallotKeepsTheSecondsUntilAMasterRejoins(t *testing.T) {
 
 	NoChoice{}.Count(b, Reply{Master: 2, RejoinsIn: time.Minute})
 
-	assert.False(t, b.Won())
+	assert.False(t, b.Won(), "the third reply must not complete the quorum")
 	assert.Equal(t, int32(60), b.Votes[2].RejoinSeconds)
 }
 
@@ -140,32 +150,36 @@ func TestBallotRecordsWhetherAReleaseWokeAWaiter(t *testing.T) {
 func TestVotedAsFindsAServerThatHasAlreadyVoted(t *testing.T) {
 	first, second, failed := unique.Make("first"), unique.Make("second"), unique.Make("failed")
 	b := plainBallot(transport.OpAcquire)
-	for master, r := range []transport.Reply{
+	replies := []transport.Reply{
 		{Server: first},
 		{Server: second, Status: transport.Held},
 		{Server: failed, Err: errors.New("down")},
 		{}, // a server that does not identify itself
-	} {
+	}
+	for master, r := range replies {
 		NoChoice{}.Count(b, Reply{Master: master, Reply: r})
 	}
 
-	for name, c := range map[string]struct {
-		server transport.Server
-		voted  bool
-		master int
+	tests := map[string]struct {
+		server     transport.Server
+		wantVoted  bool
+		wantMaster int
 	}{
-		"a grant":           {server: first, voted: true, master: 0},
-		"a refusal":         {server: second, voted: true, master: 1},
-		"a failure":         {server: failed},
-		"a new server":      {server: unique.Make("new")},
-		"an unknown server": {},
-	} {
-		master, voted := b.VotedAs(c.server)
+		"a grant":                      {server: first, wantVoted: true, wantMaster: 0},
+		"a refusal":                    {server: second, wantVoted: true, wantMaster: 1},
+		"a failure":                    {server: failed},
+		"a new server":                 {server: unique.Make("new")},
+		"a server without an identity": {},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			master, voted := b.VotedAs(tt.server)
 
-		assert.Equal(t, c.voted, voted, name)
-		if c.voted {
-			assert.Equal(t, c.master, master, name)
-		}
+			assert.Equal(t, tt.wantVoted, voted)
+			if tt.wantVoted {
+				assert.Equal(t, tt.wantMaster, master)
+			}
+		})
 	}
 }
 
@@ -204,6 +218,8 @@ func TestHolderIsTheClientWithMostMasters(t *testing.T) {
 	}
 }
 
+// QuietFor is how long a waiter may sleep without polling. A release would wake the waiter, but an
+// expiry would not.
 func TestQuietForEndsWhenTheHoldersFirstKeyExpires(t *testing.T) {
 	const limit = 8 * time.Second
 

@@ -9,6 +9,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A lock with slots admits one holder per slot. In reply to a request for any slot, each master offers
+// at most one, and sends a survey that lists the holders of all slots. A slot is taken if one rival
+// holds it on a quorum, which is three of the five masters here.
+
 // A slotStates is what one master reports about slots 0, 1 and 2.
 type slotStates [3]int
 
@@ -79,6 +83,7 @@ func TestSlotChoicePicksTheSlotThatIsClosestToAQuorum(t *testing.T) {
 			},
 			want: pick{slot: 2, grants: 1},
 		},
+		// Client 1 has taken slot 0. Slots 1 and 2 are split among rivals, and slot 1 wins the tie.
 		"a contested slot beats a taken one with more grants": {
 			replies: []slotStates{
 				{offered, client2, client3},
@@ -145,6 +150,7 @@ func TestSlotChoiceCountsAWaitersTurnForEachFreeSlot(t *testing.T) {
 	}
 }
 
+// The list leaves out the slot that the masters have granted.
 func TestOthersFreeListsTheSlotsThatAQuorumShowsAsFree(t *testing.T) {
 	tests := map[string]struct {
 		replies []slotStates
@@ -211,8 +217,10 @@ func TestNextSlotMoveFinishesAfterASurveyOnlyIfNoSlotIsFree(t *testing.T) {
 	assert.Equal(t, Finish, NextSlotMove(allHeld, standing))
 }
 
+// These rounds ask for one slot only, so another may still be free. MakeWay releases the grants for a
+// new attempt, Lead keeps them and retries, and Finish gives up.
 func TestNextSlotMoveStartsOverIfTheChosenSlotIsTaken(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		replies []Reply
 		rounds  int
 		want    Move
@@ -232,15 +240,19 @@ func TestNextSlotMoveStartsOverIfTheChosenSlotIsTaken(t *testing.T) {
 			rounds:  1,
 			want:    Finish,
 		},
+		// We are client 5, and the client with the smallest number leads.
 		"vote is split": {
 			replies: []Reply{grant(5), grant(5), heldBy(6), heldBy(6), heldBy(7)},
 			rounds:  1,
 			want:    Lead,
 		},
-	} {
-		b := plainBallot(transport.OpAcquire, test.replies...)
-		standing := Standing{Value: ourValue, ContestRounds: test.rounds, Rivals: noRivalStays}
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := plainBallot(transport.OpAcquire, tt.replies...)
+			standing := Standing{Value: ourValue, ContestRounds: tt.rounds, Rivals: noRivalStays}
 
-		assert.Equal(t, test.want, NextSlotMove(b, standing), name)
+			assert.Equal(t, tt.want, NextSlotMove(b, standing))
+		})
 	}
 }

@@ -8,6 +8,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// These ballots have five masters and a quorum of three. A master without a reply is still pending.
+// The client proposes the token 5, unless a test builds its own request.
+//
+// grant(n) reports the counter n. grantOwnTime(n) also reports n as the master's time, as a master
+// does that has replaced the proposal with its own clock. A step has Hurry set if some masters are
+// likely to refuse the confirmation, so that the client should not wait long for the last replies.
+
 func TestChooseTokenAcceptsOnlyEqualCounters(t *testing.T) {
 	tests := map[string]struct {
 		replies []Reply
@@ -33,6 +40,7 @@ func TestChooseTokenAcceptsOnlyEqualCounters(t *testing.T) {
 			replies: []Reply{grant(0), grant(0), grant(0)},
 			want:    Step{Action: Confirm, Token: 1},
 		},
+		// The clocks are only 2 microseconds apart, so neither is treated as faulty.
 		"all masters use their own time, and differ": {
 			replies: []Reply{grantOwnTime(7), grantOwnTime(9), grantOwnTime(9)},
 			want:    Step{Action: Confirm, Token: 9},
@@ -76,7 +84,7 @@ func TestChooseTokenForANewClientAvoidsAClockThatIsFarAhead(t *testing.T) {
 // data could count to the same number again, so the client confirms that master's time instead.
 func TestChooseTokenComparesACounterWithItsOwnMastersTime(t *testing.T) {
 	const proposal = 100
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		replies []transport.Reply
 		want    transport.Token
 	}{
@@ -92,17 +100,21 @@ func TestChooseTokenComparesACounterWithItsOwnMastersTime(t *testing.T) {
 			replies: []transport.Reply{{Token: 201, Time: 300}, {Token: 201, Time: 310}, {Token: 100, Time: 110}},
 			want:    300,
 		},
+		// Of the replies with the largest counter, the earliest decides, and 201 is ahead of its 150.
 		"the counter is ahead of its master": {
 			replies: []transport.Reply{{Token: 100, Time: 300}, {Token: 201, Time: 150}, {Token: 201, Time: 310}},
 			want:    201,
 		},
-	} {
-		b := newBallotOfFive(transport.Request{Token: proposal})
-		for master, reply := range test.replies {
-			NoChoice{}.Count(b, Reply{Master: master, Reply: reply})
-		}
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := newBallotOfFive(transport.Request{Token: proposal})
+			for master, reply := range tt.replies {
+				NoChoice{}.Count(b, Reply{Master: master, Reply: reply})
+			}
 
-		assert.Equal(t, Step{Action: Confirm, Token: test.want}, ChooseToken(b), name)
+			assert.Equal(t, Step{Action: Confirm, Token: tt.want}, ChooseToken(b))
+		})
 	}
 }
 
@@ -137,6 +149,8 @@ func TestAfterConfirmNeedsAQuorum(t *testing.T) {
 	}
 }
 
+// A reader needs the same token from a quorum. Otherwise it confirms the largest token, but leaves out
+// those from a faulty clock as long as three grants remain.
 func TestTokenChoiceConfirmsDifferentTokens(t *testing.T) {
 	const limit = 8 // tokens from here on come from a faulty clock
 	tests := map[string]struct {
@@ -182,20 +196,25 @@ func TestTokenChoiceConfirmsDifferentTokens(t *testing.T) {
 	}
 }
 
+// The choice settles on token 5, which only master 0 has granted. Later grants of token 6 do not
+// count, but they leave stray keys that the client must release.
 func TestTokenChoiceKeepsItsTokenOnceSettled(t *testing.T) {
-	var c TokenChoice
-	b := countReplies(transport.Request{}, &c, grant(5), withCounter(noKey, 5))
+	var choice TokenChoice
+	b := countReplies(transport.Request{}, &choice, grant(5), withCounter(noKey, 5))
 
-	c.Settle()
+	choice.Settle()
 	for master := 2; master < 5; master++ { // a quorum grants another token, but too late
-		c.Count(b, Reply{Master: master, Reply: transport.Reply{Token: 6}})
+		choice.Count(b, Reply{Master: master, Reply: transport.Reply{Token: 6}})
 	}
 
 	assert.Equal(t, 1, b.Yes(), "grants among %+v", b.Votes)
-	assert.Equal(t, Elsewhere, b.Votes[1].Answer)
-	assert.Equal(t, []int{2, 3, 4}, b.Masters(func(v Vote) bool { return v.Stray }), "masters with stray keys")
+	assert.Equal(t, Elsewhere, b.Votes[1].Answer, "master 1 is free, but has not granted token 5")
+	strays := b.Masters(func(v Vote) bool { return v.Stray })
+	assert.Equal(t, []int{2, 3, 4}, strays, "masters with stray keys")
 }
 
+// After a failed confirmation, a new attempt can only do better if a missing vote may arrive next
+// time.
 func TestWorthRetryNeedsAMinorityWithoutAVote(t *testing.T) {
 	tests := map[string]struct {
 		replies []Reply

@@ -2,7 +2,6 @@ package vote
 
 import (
 	"errors"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -12,6 +11,10 @@ import (
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
+
+// Unless a test says otherwise, a ballot has five masters and a quorum of three, and a master without
+// a reply is still pending. A rival is another client that has the key on some master. A contest is
+// the series of attempts that a client makes while the masters are split between it and its rivals.
 
 // ourValue belongs to the client under test, which is client 5.
 var ourValue = clientValue(5)
@@ -92,6 +95,7 @@ func plainBallot(op transport.Op, replies ...Reply) *Ballot {
 	return countReplies(transport.Request{Op: op, Value: ourValue, Token: 5}, NoChoice{}, replies...)
 }
 
+// Only the grants of the selected slot count, but a grant of any slot leaves a key on its master.
 func TestSlotChoiceCountsOneSlot(t *testing.T) {
 	request := transport.Request{AnySlot: true, Kind: transport.Kind{Slots: 3}}
 	grantSlot := func(slot int16) Reply {
@@ -117,6 +121,7 @@ func TestSlotChoiceCountsOneSlot(t *testing.T) {
 			wantGrants: 2,
 			wantKeys:   3,
 		},
+		// A reply without a survey of the slots counts as a failure.
 		"the masters do not support slots": {
 			replies: []Reply{grant(1), grant(1), grant(1)},
 		},
@@ -178,6 +183,8 @@ func TestExtensionEndsTheLeaseIfAQuorumLacksTheKey(t *testing.T) {
 }
 
 // The first release may have deleted a key even though its reply was lost.
+// A release also succeeds if a minority without a reply could complete the quorum, because the client
+// retries on those masters.
 func TestReleaseCountsMissingKeysOnlyIfRepeated(t *testing.T) {
 	tests := map[string]struct {
 		replies                 []Reply
@@ -241,9 +248,10 @@ func TestReleaseCountsMissingKeysOnlyIfRepeated(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := plainBallot(transport.OpRelease, tt.replies...)
 			b.TimedOut = tt.timedOut
+			const first, repeated = false, true
 
-			assert.Equal(t, tt.wantFirst, Release(b, false), "first release")
-			assert.Equal(t, tt.wantRepeated, Release(b, true), "repeated release")
+			assert.Equal(t, tt.wantFirst, Release(b, first), "first release")
+			assert.Equal(t, tt.wantRepeated, Release(b, repeated), "repeated release")
 		})
 	}
 }
@@ -308,6 +316,10 @@ const noRivalStays stayingRival = ""
 
 func (s stayingRival) Stays(value string) bool { return value == string(s) }
 
+// After a split vote, the client with the smallest value keeps its grants and retries (Lead), while
+// the others release theirs and try again later (MakeWay). A client gives up (Finish) if it could not
+// win even after its rivals have backed off. Other libraries and minimum holds do not compete, which
+// means that they never back off for a rival.
 func TestNextMoveLetsTheSmallestValueLead(t *testing.T) {
 	// We are client 5, and client 9 never backs off.
 	standing := Standing{Value: ourValue, Rivals: stayingRival(clientValue(9))}
@@ -367,6 +379,9 @@ func TestNextMoveLetsTheSmallestValueLead(t *testing.T) {
 			replies: []Reply{grant(5), grant(5), heldBy(5), heldBy(6), heldBy(6)},
 			want:    Lead,
 		},
+
+		// Readers may mistake a writer that has more masters for the holder, and give up. Such a
+		// writer must try again, or neither would get the lock.
 		"we outnumber the readers": {
 			replies: []Reply{grant(5), grant(5), heldByReaders, otherLibrary(1), failure},
 			want:    MakeWay,
@@ -393,23 +408,56 @@ func TestNextMoveLetsTheSmallestValueLead(t *testing.T) {
 	}
 }
 
+// We have the smallest value in this split vote, so we lead until a limit is reached. Slow means that
+// the attempt has used up too much of its lease, and Overdue that the caller's maximum wait has
+// elapsed.
 func TestNextMoveBoundsTheRounds(t *testing.T) {
-	for standing, want := range map[Standing]Move{
-		{AttemptRounds: maxLeadRounds - 1}:                  Lead,
-		{AttemptRounds: maxLeadRounds}:                      MakeWay,
-		{Slow: true}:                                        MakeWay,
-		{ContestRounds: MaxContestRounds - 1}:               Lead,
-		{ContestRounds: MaxContestRounds}:                   Finish,
-		{Overdue: true, ContestRounds: 2 * maxLeadRounds}:   Lead,
-		{Overdue: true, ContestRounds: 2*maxLeadRounds + 1}: Finish,
-	} {
-		standing.Value, standing.Rivals = ourValue, noRivalStays
-		splitVote := plainBallot(transport.OpAcquire, grant(5), grant(5), heldBy(6), heldBy(6), heldBy(7))
+	tests := map[string]struct {
+		standing Standing
+		want     Move
+	}{
+		"the attempt has a round left": {
+			standing: Standing{AttemptRounds: maxLeadRounds - 1},
+			want:     Lead,
+		},
+		"the attempt has no round left": {
+			standing: Standing{AttemptRounds: maxLeadRounds},
+			want:     MakeWay,
+		},
+		"the attempt is slow": {
+			standing: Standing{Slow: true},
+			want:     MakeWay,
+		},
+		"the contest has a round left": {
+			standing: Standing{ContestRounds: MaxContestRounds - 1},
+			want:     Lead,
+		},
+		"the contest has no round left": {
+			standing: Standing{ContestRounds: MaxContestRounds},
+			want:     Finish,
+		},
+		"an overdue contest has a round left": {
+			standing: Standing{Overdue: true, ContestRounds: 2 * maxLeadRounds},
+			want:     Lead,
+		},
+		"an overdue contest has no round left": {
+			standing: Standing{Overdue: true, ContestRounds: 2*maxLeadRounds + 1},
+			want:     Finish,
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			standing := tt.standing
+			standing.Value, standing.Rivals = ourValue, noRivalStays
+			splitVote := plainBallot(transport.OpAcquire, grant(5), grant(5), heldBy(6), heldBy(6), heldBy(7))
 
-		assert.Equal(t, want, NextMove(splitVote, standing), "%+v", standing)
+			assert.Equal(t, tt.want, NextMove(splitVote, standing))
+		})
 	}
 }
 
+// The grants have different tokens, so neither ballot is won. With three free masters, however, the
+// reader has no writer left to compete with, and only needs to confirm a token.
 func TestNextReaderMoveEndsTheContestOnceAQuorumIsFree(t *testing.T) {
 	standing := Standing{Value: ourValue, Rivals: noRivalStays}
 	threeFree := countReplies(transport.Request{}, new(TokenChoice), grant(5), grant(6), grant(7), heldBy(6), heldBy(6))
@@ -462,49 +510,93 @@ func TestRollbackWakesUnlessAnotherClientWillDoSo(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := plainBallot(transport.OpAcquire, tt.replies...)
 			b.TimedOut = tt.timedOut
+			const notCanceled, canceled = false, true
 
-			assert.Equal(t, tt.wantNormally, RollbackWakes(b, false), "not canceled")
-			assert.Equal(t, tt.wantIfCanceled, RollbackWakes(b, true), "canceled")
+			assert.Equal(t, tt.wantNormally, RollbackWakes(b, notCanceled), "not canceled")
+			assert.Equal(t, tt.wantIfCanceled, RollbackWakes(b, canceled), "canceled")
 		})
 	}
 }
 
+// A stray key is one that the master has set for a slot or token other than the selected one. Only a
+// refusal without a stray key rules out that the master has our key.
 func TestVoteReportsWhetherTheMasterMayHaveOurKey(t *testing.T) {
 	type result struct{ refused, lacks, hasKey, mayHaveKey bool }
-	for v, want := range map[Vote]result{
-		{Answer: Pending}:                {mayHaveKey: true},
-		{Answer: Failed}:                 {mayHaveKey: true},
-		{Answer: Granted}:                {hasKey: true, mayHaveKey: true},
-		{Answer: Held}:                   {refused: true},
-		{Answer: Held, Stray: true}:      {refused: true, hasKey: true, mayHaveKey: true},
-		{Answer: Gone}:                   {lacks: true, mayHaveKey: true},
-		{Answer: Ahead}:                  {lacks: true, mayHaveKey: true},
-		{Answer: Elsewhere, Stray: true}: {lacks: true, hasKey: true, mayHaveKey: true},
-	} {
-		got := result{refused: v.Refused(), lacks: v.Lacks(), hasKey: v.HasKey(), mayHaveKey: v.MayHaveKey()}
+	tests := map[string]struct {
+		vote Vote
+		want result
+	}{
+		"no reply yet": {
+			vote: Vote{Answer: Pending},
+			want: result{mayHaveKey: true},
+		},
+		"a failure": {
+			vote: Vote{Answer: Failed},
+			want: result{mayHaveKey: true},
+		},
+		"a grant": {
+			vote: Vote{Answer: Granted},
+			want: result{hasKey: true, mayHaveKey: true},
+		},
+		"a refusal": {
+			vote: Vote{Answer: Held},
+			want: result{refused: true},
+		},
+		"a refusal with a stray key": {
+			vote: Vote{Answer: Held, Stray: true},
+			want: result{refused: true, hasKey: true, mayHaveKey: true},
+		},
+		"no key": {
+			vote: Vote{Answer: Gone},
+			want: result{lacks: true, mayHaveKey: true},
+		},
+		"the counter is ahead": {
+			vote: Vote{Answer: Ahead},
+			want: result{lacks: true, mayHaveKey: true},
+		},
+		"only a stray key": {
+			vote: Vote{Answer: Elsewhere, Stray: true},
+			want: result{lacks: true, hasKey: true, mayHaveKey: true},
+		},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			v := tt.vote
 
-		assert.Equal(t, want, got, "%+v", v)
+			got := result{refused: v.Refused(), lacks: v.Lacks(), hasKey: v.HasKey(), mayHaveKey: v.MayHaveKey()}
+
+			assert.Equal(t, tt.want, got)
+		})
 	}
 }
 
 func TestBacksLeaseNamesTheOperationsThatNeedAQuorum(t *testing.T) {
 	want := []transport.Op{transport.OpAcquire, transport.OpConfirm, transport.OpExtend, transport.OpSkip}
 	const lastOp = transport.OpLook
+
+	var got []transport.Op
 	for op := range lastOp + 1 {
-		assert.Equal(t, slices.Contains(want, op), BacksLease(op), "operation %v", op)
+		if BacksLease(op) {
+			got = append(got, op)
+		}
 	}
+
+	assert.ElementsMatch(t, want, got)
 }
 
 // Redis reports its uptime in whole seconds, and may overstate it by up to a second.
 func TestRejoinsInRoundsTheDelayUpAndAddsASecond(t *testing.T) {
 	const second = time.Second
-	for _, c := range []struct{ delay, uptime, want time.Duration }{
-		{delay: 10 * second, uptime: 0, want: 11 * second},
-		{delay: 10 * second, uptime: 10 * second, want: second},
-		{delay: 10 * second, uptime: 11 * second, want: 0},
-		{delay: 10 * second, uptime: time.Hour, want: 0},
-		{delay: 10*second + time.Nanosecond, uptime: 11 * second, want: second},
-	} {
-		assert.Equal(t, c.want, RejoinsIn(c.delay, c.uptime), "delay %v, uptime %v", c.delay, c.uptime)
+	tests := map[string]struct{ delay, uptime, want time.Duration }{
+		"just restarted":       {delay: 10 * second, uptime: 0, want: 11 * second},
+		"up for the delay":     {delay: 10 * second, uptime: 10 * second, want: second},
+		"up for a second more": {delay: 10 * second, uptime: 11 * second, want: 0},
+		"up for a long time":   {delay: 10 * second, uptime: time.Hour, want: 0},
+		"a fractional delay":   {delay: 10*second + time.Nanosecond, uptime: 11 * second, want: second},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			assert.Equal(t, tt.want, RejoinsIn(tt.delay, tt.uptime))
+		})
 	}
 }
