@@ -12,6 +12,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// An operator replaces the masters by rolling out a series of setups, each a list of masters with a
+// quorum, and waits after each rollout. This model checks that the lock has one holder and ordered
+// tokens throughout. Tokens follow the masters' clocks, so a token can be ahead of true time.
+
 // changes lists the changes to check. Each letter is a master.
 var changes = []struct{ from, to string }{
 	{from: "A", to: "ABC"},
@@ -21,7 +25,8 @@ var changes = []struct{ from, to string }{
 	{from: "ABC", to: "DEF"},
 }
 
-// In each of these deployments, a different time determines the wait.
+// In each of these deployments, a different time determines the wait. Slowest and Fastest are the
+// offsets of the masters' clocks from true time, and Counter is that of the largest counter.
 var (
 	longHold     = change.Times{Lease: time.Second, MinHold: 7 * time.Second}
 	longLease    = change.Times{Lease: 3 * time.Second}
@@ -45,7 +50,7 @@ func TestPlannedStepsKeepOneHolderAndOrderedTokens(t *testing.T) {
 			setups := plannedSetups(majorityOf(c.from), majorityOf(c.to))
 
 			for _, times := range []change.Times{longHold, longLease, otherClocks, counterAhead} {
-				requireSafe(t, newChanging(procedure{setups: setups, real: times, wait: times.Wait()}))
+				requireSafe(t, newChanging(procedure{setups: setups, actual: times, wait: times.Wait()}))
 			}
 		})
 	}
@@ -53,23 +58,27 @@ func TestPlannedStepsKeepOneHolderAndOrderedTokens(t *testing.T) {
 
 // The search finds a violation as soon as the operator deviates from the procedure.
 func TestChangingMastersNeedsEachRule(t *testing.T) {
-	shortest := change.Times{Lease: time.Second}.Wait()
+	// This wait suffices for a 1 s lease with no minimum hold, exact clocks and no counter ahead.
+	basicWait := change.Times{Lease: time.Second}.Wait()
 	for _, c := range changes {
 		t.Run(c.from+" to "+c.to, func(t *testing.T) {
 			from, to := majorityOf(c.from), majorityOf(c.to)
 			setups := plannedSetups(from, to)
 			direct := []change.Setup{from, to}
-			smallQuorum := []change.Setup{from, {Masters: setups[1].Masters, Quorum: setups[1].Quorum - 1}, to}
+			firstStep := setups[1]
+			smallQuorum := []change.Setup{from, {Masters: firstStep.Masters, Quorum: firstStep.Quorum - 1}, to}
 			mistakes := map[string]procedure{
-				"a step is left out":    {setups: direct, real: longHold, wait: longHold.Wait()},
-				"the quorum is smaller": {setups: smallQuorum, real: longHold, wait: longHold.Wait()},
-				"a holder stays":        {setups: setups, real: longHold, wait: longHold.Wait(), keepsOldHolder: true},
+				"a step is left out":    {setups: direct, actual: longHold, wait: longHold.Wait()},
+				"the quorum is smaller": {setups: smallQuorum, actual: longHold, wait: longHold.Wait()},
+				"a holder stays":        {setups: setups, actual: longHold, wait: longHold.Wait(), keepsOldHolder: true},
 
-				"the wait ignores the hold":   {setups: setups, real: longHold, wait: shortest},
-				"the wait ignores the clocks": {setups: setups, real: otherClocks, wait: shortest},
-				"the wait ignores a counter":  {setups: setups, real: counterAhead, wait: shortest},
-				"the wait is only a lease":    {setups: setups, real: longLease, wait: longLease.Lease},
-				"the wait ignores readers":    {setups: setups, real: longLease, wait: change.Times{}.Wait()},
+				"the wait ignores the hold":   {setups: setups, actual: longHold, wait: basicWait},
+				"the wait ignores the clocks": {setups: setups, actual: otherClocks, wait: basicWait},
+				"the wait ignores a counter":  {setups: setups, actual: counterAhead, wait: basicWait},
+				"the wait is only a lease":    {setups: setups, actual: longLease, wait: longLease.Lease},
+
+				// A dead reader keeps a low token in use for one more lease, which this wait leaves out.
+				"the wait ignores readers": {setups: setups, actual: longLease, wait: change.Times{}.Wait()},
 			}
 
 			for name, wrong := range mistakes {
@@ -100,7 +109,7 @@ type changing struct {
 // A procedure is the plan that the operator follows.
 type procedure struct {
 	setups         []change.Setup // starting with the old setup
-	real           change.Times   // may differ from the times that wait was computed from
+	actual         change.Times   // may differ from the times that wait was computed from
 	wait           time.Duration  // the pause between two steps
 	keepsOldHolder bool           // the operator continues while a holder of an earlier setup still extends
 }
@@ -124,12 +133,14 @@ func quorumsOf(s change.Setup) (all []uint8) {
 }
 
 // newChanging returns the model of an operator who follows p while clients use the lock.
+// Each step changes a copy of the state and reports whether it was possible. The search discards the
+// copy if it was not, so a step may check its precondition last.
 func newChanging(p procedure) *machine[changing] {
 	// lowest and highest bound how far a new token can be ahead of true time.
-	lowest, highest := ticks(p.real.Slowest-transport.Tolerance), ticks(p.real.Fastest+transport.Tolerance)
-	hold, wait := ticks(max(p.real.Lease, p.real.MinHold)), ticks(p.wait)
+	lowest, highest := ticks(p.actual.Slowest-transport.Tolerance), ticks(p.actual.Fastest+transport.Tolerance)
+	hold, wait := ticks(max(p.actual.Lease, p.actual.MinHold)), ticks(p.wait)
 	m := &machine[changing]{
-		start:     changing{waited: wait, masters: quorumsOf(p.setups[0])[0], lead: ticks(p.real.Counter)},
+		start:     changing{waited: wait, masters: quorumsOf(p.setups[0])[0], lead: ticks(p.actual.Counter)},
 		violation: func(s changing) string { return s.broken },
 		canonical: func(s changing) changing { return s },
 	}
@@ -169,7 +180,7 @@ func newChanging(p procedure) *machine[changing] {
 		return s.life == 0 && s.lowList == 0 && s.lead < lowest
 	}, "the counters expire")
 	m.add(func(s *changing) bool {
-		s.lowList = ticks(p.real.Lease)
+		s.lowList = ticks(p.actual.Lease)
 		return lowest <= s.lead
 	}, "a reader begins a list on other masters, and dies")
 
@@ -188,15 +199,15 @@ func newChanging(p procedure) *machine[changing] {
 // grant gives the lock to a client of a setup, and records whether that breaks a guarantee.
 func (s *changing) grant(setup, quorum uint8, proposal, hold int8) bool {
 	inUse := s.oldest <= setup && setup <= s.deployed
-	meets := s.masters&quorum != 0 // the quorum shares a master with the latest grant
+	overlaps := s.masters&quorum != 0 // the quorum shares a master with the latest grant
 	switch {
-	case !inUse, meets && s.life > 0:
+	case !inUse, overlaps && s.life > 0:
 		return false
 	case s.life > 0:
 		s.broken = "two holders"
-	case !meets && proposal <= s.lead:
+	case !overlaps && proposal <= s.lead:
 		s.broken = "the token is out of order"
-	case !meets && s.lowList > 0:
+	case !overlaps && s.lowList > 0:
 		s.broken = "a reader joins the list, and its token is out of order"
 	}
 

@@ -33,6 +33,8 @@ func cached[K comparable, V any](f func(K) V) func(K) V {
 type offers [masterCount][]transport.Reply
 
 // anyArrival reports whether accepts is true for any sequence of replies that starts with before.
+// It recursively appends each possible reply of each master that has not replied yet, so it covers
+// every order, including sequences in which some masters never reply.
 func (o *offers) anyArrival(accepts func([]vote.Reply) bool, before ...vote.Reply) bool {
 	for master, offered := range o {
 		if slices.ContainsFunc(before, func(r vote.Reply) bool { return r.Master == master }) {
@@ -75,6 +77,7 @@ type masterSet uint32
 // mayWin returns a function that reports whether a client may win a round that only these masters
 // have granted.
 func mayWin(op transport.Op, wins func(*vote.Ballot) bool) func(masterSet) bool {
+	// The result is computed in advance for every set of masters. All grants have the same token.
 	var table [1 << masterCount]bool
 	for granted := range table {
 		var o offers
@@ -99,6 +102,7 @@ var (
 		return vote.AfterConfirm(b).Action == vote.Accept
 	})
 	mayReopen = mayWin(transport.OpSkip, func(b *vote.Ballot) bool {
+		// Reopens returns the closed masters only if the skip has won, so any one master will do.
 		return vote.Skip{Closed: []int{0}}.Reopens(b) != nil
 	})
 	mayExtend = mayWin(transport.OpExtend, func(b *vote.Ballot) bool {
@@ -114,7 +118,7 @@ type counterPair struct {
 	wrongClock bool  // the first counter is the time of its master
 }
 
-// tokenStep returns what package vote decides after the replies of two masters.
+// tokenStep returns what package vote decides after the replies of two masters, which are a quorum.
 var tokenStep = cached(func(p counterPair) vote.Step {
 	replies := make([]vote.Reply, len(p.counters))
 	for i, n := range p.counters {

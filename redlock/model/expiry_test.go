@@ -11,7 +11,13 @@ import (
 // to one client, the reply whose counter becomes that client's token, it gives another client only
 // larger counters. This model checks that fact for counters that expire. Clients may propose,
 // confirm and repair any number at any time, so neither their clocks nor other masters' matter.
+//
+// Each step changes a copy of the state and reports whether it was possible. The search discards the
+// copy if it was not, so a step may check its precondition last.
 
+// A counter may be one tolerance ahead of the clock, and a later proposal one tolerance behind a clock
+// that has also stepped back. The counter must outlast that whole distance, so that every proposal
+// after its expiry is larger.
 func TestTokensStayOrderedIfCountersExpire(t *testing.T) {
 	for tolerance := range int8(3) {
 		for back := range int8(3) {
@@ -27,17 +33,19 @@ func TestTokensStayOrderedIfCountersExpire(t *testing.T) {
 	}
 }
 
+// The search finds tokens out of order as soon as one rule is missing.
 func TestExpiringCountersNeedEachRule(t *testing.T) {
-	for name, change := range map[string]func(*expiryRules){
+	tests := map[string]func(*expiryRules){
 		"the retention is one tick shorter":                       func(r *expiryRules) { r.retention-- },
 		"a proposal may be far behind the clock":                  func(r *expiryRules) { r.noFloor = true },
-		"it may be far behind if the lock has a counter":          func(r *expiryRules) { r.floorOnlyAtFirst = true },
+		"a proposal may be far behind if the lock has a counter":  func(r *expiryRules) { r.floorOnlyAtFirst = true },
 		"a counter that is ahead of the clock lives no longer":    func(r *expiryRules) { r.fixedLife = true },
 		"the key outlives the counter, because its TTL is longer": func(r *expiryRules) { r.longTTL = true },
-	} {
+	}
+	for name, breakRule := range tests {
 		t.Run(name, func(t *testing.T) {
 			rules := expiryRules{tolerance: 1, back: 1, retention: 4} // safe until changed: 2*1 + 1 + 1
-			change(&rules)
+			breakRule(&rules)
 
 			requireCounterexample(t, newExpiry(rules))
 		})
@@ -60,20 +68,20 @@ type expiryRules struct {
 
 // An expiry is one state of the shared master. A gets its decisive answer first, and then B.
 type expiry struct {
-	clock    int8
-	latest   int8 // the latest time that the clock has shown
-	counter  int8 // 0 if there is no counter
-	until    int8 // when the counter expires
-	acquired bool // the key has the value of the client that has no decisive answer yet
-	a, b     int8 // the decisive answers to A and B, or 0
+	clock          int8
+	latest         int8 // the latest time that the clock has shown
+	counter        int8 // 0 if there is no counter
+	until          int8 // when the counter expires
+	acquired       bool // the key has the value of the client that has no decisive answer yet
+	tokenA, tokenB int8 // the decisive answers to A and B, or 0
 }
 
 // newExpiry returns the model of the shared master under the given rules.
 func newExpiry(r expiryRules) *machine[expiry] {
 	m := &machine[expiry]{start: expiry{clock: 1, latest: 1}, canonical: func(s expiry) expiry { return s }}
 	m.violation = func(s expiry) string {
-		if s.b != 0 && s.b <= s.a {
-			return fmt.Sprintf("A has token %d, and B has token %d", s.a, s.b)
+		if s.tokenB != 0 && s.tokenB <= s.tokenA {
+			return fmt.Sprintf("A has token %d, and B has token %d", s.tokenA, s.tokenB)
 		}
 		return ""
 	}
@@ -87,11 +95,11 @@ func newExpiry(r expiryRules) *machine[expiry] {
 
 	for n := int8(1); n <= lastTick; n++ {
 		m.add(func(s *expiry) bool { return s.acquire(r, n) }, "an acquire proposes %d", n)
-		m.add(func(s *expiry) bool { return s.acquired && s.counter <= n && s.count(r, n) },
+		m.add(func(s *expiry) bool { return s.acquired && s.counter <= n && s.setCounter(r, n) },
 			"the client confirms %d", n)
 		m.add(func(s *expiry) bool {
 			s.acquired = false
-			return s.count(r, max(s.counter, n))
+			return s.setCounter(r, max(s.counter, n))
 		}, "an earlier holder repairs with %d", n)
 	}
 	return m
@@ -119,28 +127,28 @@ func (s *expiry) acquire(r expiryRules, proposal int8) bool {
 	}
 
 	s.acquired = true
-	return s.count(r, max(s.counter+1, proposal))
+	return s.setCounter(r, max(s.counter+1, proposal))
 }
 
-// count sets the counter to n and prolongs it. It returns false beyond the model's bounds, or once
+// setCounter sets the counter to n and prolongs it. It returns false beyond the model's bounds, or once
 // B has its answer.
-func (s *expiry) count(r expiryRules, n int8) bool {
+func (s *expiry) setCounter(r expiryRules, n int8) bool {
 	s.counter = n
 	s.until = max(s.until, s.clock+r.retention)
 	if !r.fixedLife {
 		s.until = max(s.until, n-r.tolerance+r.retention)
 	}
-	return n <= lastTick && s.b == 0
+	return n <= lastTick && s.tokenB == 0
 }
 
 // decide makes the counter the decisive answer to the current client.
 func (s *expiry) decide() bool {
 	answered := s.acquired && s.counter != 0
 	s.acquired = false
-	if s.a == 0 {
-		s.a = s.counter
+	if s.tokenA == 0 {
+		s.tokenA = s.counter
 	} else {
-		s.b = s.counter
+		s.tokenB = s.counter
 	}
 	return answered
 }

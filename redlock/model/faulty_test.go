@@ -25,6 +25,7 @@ func (c cluster) String() string {
 }
 
 // With n masters and a quorum of q, the guarantees survive 2q - n - 1 faulty masters, but not one more.
+// Two quorums share at least 2q - n masters, and one of those must be correct.
 var (
 	tolerated = []cluster{
 		{masters: 2, quorum: 2, faulty: 1},
@@ -70,8 +71,8 @@ func TestOneMoreFaultyMasterBreaksBothGuarantees(t *testing.T) {
 // masters send each reply in correct at most once, or else reply that they have no key. A faulty
 // master sends any reply in arbitrary.
 func (c cluster) anyBallot(request transport.Request, correct, arbitrary []transport.Reply, visit func(*vote.Ballot)) {
-	var extend func(replies, correct []transport.Reply, faulty int)
-	extend = func(replies, correct []transport.Reply, faulty int) {
+	var explore func(replies, correct []transport.Reply, faultyLeft int)
+	explore = func(replies, correct []transport.Reply, faultyLeft int) {
 		// Visit the ballot after these replies, and again after all other masters have replied Gone.
 		b := vote.NewBallot(&request, c.quorum, make([]vote.Vote, c.masters))
 		for master := range c.masters {
@@ -85,26 +86,27 @@ func (c cluster) anyBallot(request transport.Request, correct, arbitrary []trans
 		}
 		visit(&b)
 
+		// The next reply comes from a correct master, which uses that reply up, or from a faulty one.
 		for i, r := range correct {
 			if slices.Index(correct, r) == i { // equal replies lead to the same sequences
-				extend(append(replies, r), slices.Delete(slices.Clone(correct), i, i+1), faulty)
+				explore(append(replies, r), slices.Delete(slices.Clone(correct), i, i+1), faultyLeft)
 			}
 		}
-		if faulty > 0 {
+		if faultyLeft > 0 {
 			for _, r := range arbitrary {
-				extend(append(replies, r), correct, faulty-1)
+				explore(append(replies, r), correct, faultyLeft-1)
 			}
 		}
 	}
-	extend(nil, correct, c.faulty)
+	explore(nil, correct, c.faulty)
 }
 
 // faultyLease is one state of the mutual exclusion model. It has no clock: a correct master keeps a
 // key while a lease or an open round relies on it, as lease_test.go shows.
 type faultyLease struct {
 	masters [maxCorrect]correctMaster
-	phases  [2]tokenPhase
-	ended   [2]bool
+	phases  [2]tokenPhase // for each client: granted while it considers the lock valid, or else waiting
+	ended   [2]bool       // the client's only lease is over
 }
 
 // A correctMaster is the state of a master that follows the protocol.
@@ -121,6 +123,7 @@ type tally struct {
 }
 
 // mayWin reports whether a client may win a round with the help of the faulty masters.
+// A faulty master helps most by granting, so that is the only arbitrary reply to try.
 func (c cluster) mayWin(round tally) (won bool) {
 	grant := []transport.Reply{{Token: 1}}
 	c.anyBallot(transport.Request{Op: round.op}, slices.Repeat(grant, round.grants), grant, func(b *vote.Ballot) {
@@ -135,6 +138,8 @@ func (c cluster) mayWin(round tally) (won bool) {
 }
 
 // newFaultyLease returns the model of two clients that compete for the lock on cluster c.
+// Each step changes a copy of the state and reports whether it was possible. The search discards the
+// copy if it was not, so a step may check its precondition last.
 func newFaultyLease(c cluster) *machine[faultyLease] {
 	wins := cached(c.mayWin)
 	m := &machine[faultyLease]{violation: faultyLease.violation, canonical: faultyLease.canonical}

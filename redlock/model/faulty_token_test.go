@@ -9,7 +9,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// The tests of this model are in faulty_test.go.
+// This model checks that two clients get different tokens, and the later client the larger one, even
+// if some masters report arbitrary counters. Its tests are in faulty_test.go. In the methods, c is the
+// index of a client and i that of a correct master.
+//
+// Each step changes a copy of the state and reports whether it was possible. The search discards the
+// copy if it was not, so a step may check its precondition last.
 
 // faultyTokens is the model of token_test.go for a [cluster]. A key vanishes right before the next
 // request sets one, which saves states.
@@ -27,7 +32,7 @@ type roundReplies struct {
 // newFaultyTokens returns a model in which a correct master counts up to bound. A faulty master
 // reports any counter from 0 to bound+1.
 func newFaultyTokens(c cluster, bound uint8) *machine[faultyTokens] {
-	steps := cached(func(r roundReplies) []vote.Step { return c.tokenSteps(r, bound+1) })
+	possibleDecisions := cached(func(r roundReplies) []vote.Step { return c.tokenSteps(r, bound+1) })
 	m := &machine[faultyTokens]{violation: faultyTokens.violation, canonical: faultyTokens.canonical}
 
 	for client := range 2 {
@@ -35,7 +40,7 @@ func newFaultyTokens(c cluster, bound uint8) *machine[faultyTokens] {
 		m.add(func(s *faultyTokens) bool { return s.ask(client) }, "%s sends an acquire", name)
 
 		for i := range c.correct() {
-			m.add(func(s *faultyTokens) bool { return s.count(client, i) && s.masters[i].counter <= bound },
+			m.add(func(s *faultyTokens) bool { return s.acquire(client, i) && s.masters[i].counter <= bound },
 				"%s's acquire finds master %d free", name, i+1)
 			m.add(func(s *faultyTokens) bool { return s.reply(client, i, c.quorum-c.faulty) },
 				"master %d answers %s's round", i+1, name)
@@ -48,10 +53,11 @@ func newFaultyTokens(c cluster, bound uint8) *machine[faultyTokens] {
 		}
 
 		for n := uint8(1); n <= bound+1; n++ {
+			// The client may act on token n only if package vote can reach that decision.
 			decide := func(action vote.Action) func(*faultyTokens) bool {
 				step := vote.Step{Action: action, Token: transport.Token(n)}
 				return func(s *faultyTokens) bool {
-					return slices.Contains(steps(s.replies(client)), step) && s.take(client, step)
+					return slices.Contains(possibleDecisions(s.replies(client)), step) && s.take(client, step)
 				}
 			}
 			m.add(decide(vote.Accept), "%s accepts token %d, with the faulty masters", name, n)
@@ -81,6 +87,7 @@ func (c cluster) tokenSteps(r roundReplies, largest uint8) (steps []vote.Step) {
 			correct = append(correct, reply(n))
 		}
 	}
+	// A faulty master may report any counter, and may also claim that the counter is its own time.
 	for n := range largest + 1 {
 		wrongClock := reply(n)
 		wrongClock.Time = wrongClock.Token
@@ -97,7 +104,7 @@ func (c cluster) tokenSteps(r roundReplies, largest uint8) (steps []vote.Step) {
 	return steps
 }
 
-// ask makes client c send its acquire.
+// ask makes client c send its acquire, by borrowing that step from the model of token_test.go.
 func (s *faultyTokens) ask(c int) bool {
 	const proposal = 1
 	t := tokens{clients: s.clients}
@@ -106,8 +113,8 @@ func (s *faultyTokens) ask(c int) bool {
 	return asked
 }
 
-// count runs client c's acquire on master i, where it finds no key.
-func (s *faultyTokens) count(c, i int) bool {
+// acquire runs client c's acquire on master i, where it finds no key.
+func (s *faultyTokens) acquire(c, i int) bool {
 	s.masters[i].set(c)
 	s.masters[i].counter++
 	return s.clients[c].phase != waiting
@@ -140,6 +147,7 @@ func (s *faultyTokens) reply(c, i, enough int) bool {
 	if m.replies[c] > 0 {
 		return false // only a master's first reply counts
 	}
+	// The counters are sorted, with the zeros of the missing replies last.
 	hasEnough := s.replies(c).counters[enough-1] > 0
 	if hasEnough {
 		return false

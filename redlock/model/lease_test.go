@@ -7,6 +7,13 @@ import (
 	"testing"
 )
 
+// This model has three masters and a few clients that compete for one lock, and the tests search all
+// of its states. A round is one request to all masters, whose grants the client counts. A repair is
+// the request with which a holder sets its key on a master that lacks it.
+//
+// In the methods, c is the index of a client and i that of a master. A method that is a step of the
+// model reports whether that step is possible.
+
 // At most one client considers the lock valid at any time, while all clocks run at the same rate
 // and no master loses a key.
 func TestLeaseHasOneHolder(t *testing.T) {
@@ -120,6 +127,8 @@ const (
 )
 
 // A request is the sum of an operation and a TTL in ticks, such as extend + 2.
+// The operations are multiples of maxTTL + 1, so that every request is a distinct number below 16, and
+// a set of requests fits in a uint16.
 type request uint8
 
 const (
@@ -153,12 +162,12 @@ func newLease(b leaseBounds, defect leaseDefect) *machine[lease] {
 
 	for c := range b.clients {
 		name := clientName(c)
-		first := acquire + request(b.ttl)
-		m.add(func(s *lease) bool { return s.acquire(c, first) }, "%s sends an %v", name, first)
+		acquisition := acquire + request(b.ttl)
+		m.add(func(s *lease) bool { return s.acquire(c, acquisition) }, "%s sends an %v", name, acquisition)
 		m.add(func(s *lease) bool { return s.win(c, defect) }, "%s has a majority, and considers the lock valid", name)
 		m.add(func(s *lease) bool { return s.release(c) }, "%s gives up the lock, and sends a release", name)
 
-		possible := []request{first, release}
+		possible := []request{acquisition, release}
 		for ttl := request(1); ttl <= request(b.ttl); ttl++ {
 			m.add(func(s *lease) bool { return s.extend(c, extend+ttl) }, "%s sends an %v", name, extend+ttl)
 			possible = append(possible, extend+ttl, repair+ttl)
@@ -181,6 +190,7 @@ func (s *lease) deliver(c int, r request, i int, defect leaseDefect) bool {
 		return false
 	}
 	done := master.run(uint8(c+1), r, defect)
+	// A grant counts only for the open round, and not during a rejoin delay (see rejoin_test.go).
 	if done && r == client.round && s.counts(c, i, defect) {
 		master.yes |= 1 << c
 	}
@@ -254,7 +264,9 @@ func (s *lease) win(c int, defect leaseDefect) bool {
 	if defect == leaseFromReply {
 		client.valid = client.round.ttl()
 	}
-	for ttl := range request(client.valid) { // the client may repair at any time, for the rest of the lease
+	// The client may repair at any time, for the rest of the lease, so all repairs with a TTL from 1
+	// to client.valid count as sent.
+	for ttl := range request(client.valid) {
 		client.sent.add(repair + 1 + ttl)
 	}
 	s.endRound(c)
@@ -329,7 +341,7 @@ func (s lease) violation() string {
 	holder := ""
 	for c, client := range s.clients {
 		switch {
-		case client.valid == 0:
+		case client.valid == 0: // not a holder
 		case holder == "":
 			holder = clientName(c)
 		default:

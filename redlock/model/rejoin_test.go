@@ -10,11 +10,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A master is young from its restart until it has been up for the rejoin delay, and old after that.
+// All times are in ticks.
+
 // At most one client considers the lock valid, although any master may lose all its data at any
 // time, any number of times. The votes of a master do not count until it has been up for the rejoin
 // delay.
 func TestRejoinDelayKeepsOneHolder(t *testing.T) {
-	const ttl, delay = 2, 2
+	const ttl, delay = 2, 2 // the shortest safe delay is one lease
 	requireSafe(t, newRejoin(leaseBounds{clients: 2, ttl: ttl}, delay, noLeaseDefect))
 }
 
@@ -39,8 +42,7 @@ func TestRejoinDelayNeedsEachRule(t *testing.T) {
 	}
 }
 
-// newRejoin returns the model of the lease, with masters that lose their data. A master is young
-// until it has been up for the delay, in ticks.
+// newRejoin returns the model of the lease, with masters that lose their data.
 func newRejoin(b leaseBounds, delay uint8, defect leaseDefect) *machine[lease] {
 	m := newLease(b, defect)
 	for i := range masterCount {
@@ -81,8 +83,9 @@ func (s *lease) counts(c, i int, defect leaseDefect) bool {
 		op = transport.OpExtend
 	}
 
-	// Only the rest of the delay matters, so any delay will do. A tick is a second, and the master
-	// reports one too many.
+	// The state records only how much of the delay is left, so the uptime for package vote is derived
+	// from an arbitrary delay. A tick is a second, and the master overstates its uptime by one second,
+	// as Redis may.
 	const delay = time.Minute
 	uptime := delay - time.Duration(s.masters[i].young)*time.Second + time.Second
 	old := !vote.BacksLease(op) || vote.RejoinsIn(delay, uptime) == 0

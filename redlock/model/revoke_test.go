@@ -7,6 +7,13 @@ import (
 	"testing"
 )
 
+// A revocation marks the holder's key so that it can no longer be extended. It must not delete the
+// key, because the holder may keep working until its lease expires. The exception is a key that only
+// remains for a minimum hold, after its holder has released the lock.
+//
+// Each step changes a copy of the state and reports whether it was possible. The search discards the
+// copy if it was not, so a step may check its precondition last.
+
 // An operator may revoke client A at any time, on any masters, and repeatedly. Each letter of
 // clients is one client, starting with A: R is a reader, and W is a writer or the holder of a slot.
 func TestRevocationKeepsOneHolder(t *testing.T) {
@@ -15,6 +22,7 @@ func TestRevocationKeepsOneHolder(t *testing.T) {
 	}
 }
 
+// Each defect lets two conflicting clients work at once, or revokes the wrong client.
 func TestRevocationNeedsEachRule(t *testing.T) {
 	defects := []revokeDefect{revokeDeletes, revokeShortens, revokeHitsAnyone, revokeGuessesEnd, refusalDeletes}
 	for _, defect := range defects {
@@ -55,9 +63,9 @@ const clientA, clientB = 0, 1
 
 // revoking is one state. Any request of a client may arrive at any time, even after its release.
 type revoking struct {
-	masters  [masterCount]revokingMaster
-	released bool // A has stopped its work, and has sent its release
-	sawKept  bool // the operator has seen A's minimum hold on a master
+	masters    [masterCount]revokingMaster
+	released   bool // A has stopped its work, and has sent its release
+	sawMinHold bool // the operator has seen A's minimum hold on a master
 }
 
 // A revokingMaster has the entry of each client. A writer's entry is the key itself.
@@ -102,17 +110,20 @@ func newRevoking(clients string, defect revokeDefect) *machine[revoking] {
 		}
 
 		m.add(func(s *revoking) bool { return s.released && s.masters[i].release() }, "A's release reaches %s", at)
-		m.add(func(s *revoking) bool { return s.released && clients[clientA] == writerRole && s.masters[i].keep() },
-			"A's release with a minimum hold reaches %s", at)
-
 		m.add(func(s *revoking) bool {
-			s.sawKept = true
+			return s.released && clients[clientA] == writerRole && s.masters[i].releaseWithMinHold()
+		}, "A's release with a minimum hold reaches %s", at)
+
+		// A minimum hold on one master proves that A has finished. Only after seeing one may the
+		// operator delete A's key on any master.
+		m.add(func(s *revoking) bool {
+			s.sawMinHold = true
 			return s.masters[i][clientA].suffix == keptValue
 		}, "Status sees the minimum hold on %s", at)
 		m.add(func(s *revoking) bool { return s.masters[i].revoke(defect) }, "the revocation of A reaches %s", at)
 		m.add(func(s *revoking) bool {
 			s.masters[i].remove(clientA)
-			return s.sawKept || defect == revokeGuessesEnd
+			return s.sawMinHold || defect == revokeGuessesEnd
 		}, "the revocation of a finished A reaches %s", at)
 	}
 	return m
@@ -181,8 +192,8 @@ func (m *revokingMaster) release() bool {
 	return true
 }
 
-// keep runs A's release with a minimum hold. A revoked holder gets no hold.
-func (m *revokingMaster) keep() bool {
+// releaseWithMinHold runs A's release with a minimum hold. A revoked holder gets no hold.
+func (m *revokingMaster) releaseWithMinHold() bool {
 	if m[clientA].left == 0 || m[clientA].suffix != plainValue {
 		return m.release()
 	}
@@ -226,6 +237,7 @@ func (s *revoking) works(c int) bool {
 	return votes >= majority && !stopped
 }
 
+// violation reports a suffix on a client other than A, or two conflicting clients that both work.
 func (s revoking) violation(clients string) string {
 	for b := 1; b < len(clients); b++ {
 		for _, m := range s.masters {

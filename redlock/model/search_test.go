@@ -40,7 +40,7 @@ func (m *machine[S]) add(do func(*S) bool, name string, args ...any) {
 // or nil if there is none.
 func (m *machine[S]) search() (states int, counterexample []string) {
 	seen := map[S]struct{}{m.canonical(m.start): {}}
-	visits := []visit{{}}
+	visits := []visit{{}} // visit 0 is the initial state
 	queue := []S{m.start} // the states of the visits from i on
 	var next S            // outside of the loop, so that it is allocated once
 
@@ -51,7 +51,7 @@ func (m *machine[S]) search() (states int, counterexample []string) {
 			return len(visits), append(m.path(visits, i), broken)
 		}
 
-		for by, step := range m.steps {
+		for stepIndex, step := range m.steps {
 			next = state
 			possible := step.do(&next)
 			if !possible || next == state {
@@ -60,7 +60,7 @@ func (m *machine[S]) search() (states int, counterexample []string) {
 			key := m.canonical(next)
 			if _, known := seen[key]; !known {
 				seen[key] = struct{}{}
-				visits = append(visits, visit{from: int32(i), by: int32(by)})
+				visits = append(visits, visit{from: int32(i), by: int32(stepIndex)})
 				queue = append(queue, next)
 			}
 		}

@@ -7,6 +7,15 @@ import (
 	"testing"
 )
 
+// On each master, the lock key holds either one writer or a list of readers that share a token. A list
+// is open, which means that new readers may join it, while its token equals the master's counter. A
+// reader that enters an open list marks its entry, and the mark keeps the list open even if the
+// counter rises. A repair is the request with which a holder sets its key on a master that lacks it.
+//
+// Each step changes a copy of the state and reports whether it was possible. The search discards the
+// copy if it was not, so a step may check its precondition last. Throughout, c is the index of a
+// client. Branches that test r.defect are the deliberate bugs, and can be skipped on a first reading.
+
 // A list of clients has one letter per client, so "RW" is a reader and a writer.
 const (
 	readerRole    = 'R'
@@ -36,15 +45,18 @@ func TestSharedTokensAreOrdered(t *testing.T) {
 	}
 }
 
+// The search finds a violation as soon as one rule is missing. The cases with leases use the model of
+// the first test above, and the others that of the second.
 func TestSharedLockNeedsEachRule(t *testing.T) {
-	for _, rules := range []sharingRules{
+	tests := []sharingRules{
 		{defect: releaseDeletesList, clients: "RR", maxCounter: 2, leases: true},
 		{defect: everyReaderCounts, clients: "RR", maxCounter: 2, leases: true},
 		{defect: confirmIgnoresReaders, clients: "RR", maxCounter: 2, leases: true},
 		{defect: extendIgnoresToken, clients: "RR", maxCounter: 2, leases: true},
 		{defect: firstReaderDoesNotCount, clients: "RW", maxCounter: 2},
 		{defect: joinIgnoresCounter, clients: "RRW", maxCounter: 2},
-	} {
+	}
+	for _, rules := range tests {
 		t.Run(string(rules.defect), func(t *testing.T) { requireCounterexample(t, newSharing(rules)) })
 	}
 }
@@ -65,8 +77,11 @@ const (
 type sharingRules struct {
 	clients    string // the role of each client
 	maxCounter uint8  // the search leaves out states in which a master counts beyond this
-	leases     bool   // a client stops counting an answer before its entry expires, as lease_test.go shows
 	defect     sharingDefect
+
+	// If leases is set, a client stops counting a master's grant before its entry there expires, as
+	// lease_test.go shows. Otherwise entries vanish at any time, and only the tokens are checked.
+	leases bool
 }
 
 // sharing is one state. Each master may run each request that was ever sent, at any time and any
@@ -176,6 +191,7 @@ func (r sharingRules) mayAccept(s *sharing, c int, n uint8) bool {
 		agreeing |= masterSet(m.done[c]>>n&1) << i
 	}
 
+	// A client that is still asking has a token only if it has sent a confirmation.
 	switch confirms := s.clients[c].token; {
 	case confirms != 0:
 		return confirms == n && mayConfirm(agreeing)
@@ -322,6 +338,8 @@ func (r sharingRules) vanish(m *sharingMaster, c int) bool {
 	return true
 }
 
+// violation checks each pair of clients that have had the lock. Only readers with the same token may
+// overlap, a writer shares its token with no other client, and a later client has no smaller token.
 func (r sharingRules) violation(s sharing) string {
 	for b, second := range s.clients {
 		for a, first := range s.clients {
@@ -329,13 +347,13 @@ func (r sharingRules) violation(s sharing) string {
 				continue
 			}
 
-			writes := conflict(r.clients, a, b)
+			eitherWrites := conflict(r.clients, a, b)
 			bothValid := s.hasMajority(a, first.token) && s.hasMajority(b, second.token)
 			var how string
 			switch {
-			case bothValid && (writes || first.token != second.token):
+			case bothValid && (eitherWrites || first.token != second.token):
 				how = "both consider the lock valid"
-			case writes && first.token == second.token:
+			case eitherWrites && first.token == second.token:
 				how = "one of them writes"
 			case hasBit(second.before, a) && first.token > second.token:
 				how = clientName(b) + " asked later"

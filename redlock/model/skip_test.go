@@ -12,20 +12,30 @@ import (
 // range. The model begins when reader A has its token from a bare quorum.
 //
 // In a list of clients, R is a reader, W is a writer, and O is a reader of version 0.3.
+//
+// A master is open if new readers may join its list of readers, and closed otherwise. It is open while
+// its counter equals the list's token, or while a reader's entry has a mark.
+//
+// Each step changes a copy of the state and reports whether it was possible. The search discards the
+// copy if it was not, so a step may check its precondition last.
 
+// This quick search runs without leases, so it checks that tokens stay ordered and that the writer's
+// is unique.
 func TestSkipKeepsBothGuarantees(t *testing.T) {
 	requireSafe(t, newSkipping(sharingRules{clients: "RW", maxCounter: skipBound}))
 }
 
+// The search finds a violation as soon as one rule is missing.
 func TestSkipNeedsEachRule(t *testing.T) {
-	for _, rules := range []sharingRules{
+	tests := []sharingRules{
 		{defect: skipNeedsNoQuorum, clients: "RW", maxCounter: skipBound},
 		{defect: skipKeepsCounter, clients: "RW", maxCounter: skipBound},
 		{defect: closedListSkips, clients: "RW", maxCounter: skipBound},
 		{defect: boundIncluded, clients: "RO", maxCounter: skipBound, leases: true},
 		{defect: repairTakesAnyList, clients: "RR", maxCounter: 2, leases: true},
 		{defect: marksStay, clients: "RR", maxCounter: skipBound},
-	} {
+	}
+	for _, rules := range tests {
 		t.Run(string(rules.defect), func(t *testing.T) { requireCounterexample(t, newSkipping(rules)) })
 	}
 }
@@ -57,7 +67,7 @@ func newSkipping(r sharingRules) *machine[sharing] {
 			m.start.masters[i].done[readerA] = 1 << tokenOfA
 		}
 	}
-	m.violation = func(s sharing) string { return r.violation(s) + r.wrongNewcomer(&s) }
+	m.violation = func(s sharing) string { return r.violation(s) + r.newReaderViolation(&s) }
 
 	onMasters := r.onMasters(m)
 	onMasters(r.skip, "A skips on %s")
@@ -110,9 +120,9 @@ func (r sharingRules) reopen(s *sharing, m *sharingMaster) bool {
 	return s.skipped
 }
 
-// wrongNewcomer checks the token that a further reader would get at once from open lists. That
+// newReaderViolation checks the token that a further reader would get at once from open lists. That
 // saves the states of a third client.
-func (r sharingRules) wrongNewcomer(s *sharing) string {
+func (r sharingRules) newReaderViolation(s *sharing) string {
 	var p pick
 	for i, m := range s.masters {
 		if m.writer == 0 && m.open() {
@@ -124,10 +134,11 @@ func (r sharingRules) wrongNewcomer(s *sharing) string {
 		if earlier.phase != granted {
 			continue
 		}
+		// Try each token that the new reader might accept.
 		for p.n = 1; p.n <= r.maxCounter; p.n++ {
 			tooLow := p.n < earlier.token || (p.n == earlier.token && r.clients[c] == writerRole)
-			differs := p.n != earlier.token && s.hasMajority(c, earlier.token)
-			if (tooLow || differs) && mayRead(p) {
+			differsFromHolder := p.n != earlier.token && s.hasMajority(c, earlier.token)
+			if (tooLow || differsFromHolder) && mayRead(p) {
 				return fmt.Sprintf("%s has token %d, and a new reader gets %d", clientName(c), earlier.token, p.n)
 			}
 		}
