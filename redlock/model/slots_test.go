@@ -7,11 +7,17 @@ import (
 	"testing"
 )
 
+// This file models a lock with two slots on three masters. The search tries the steps of newSlots in
+// every order, and calls violation on each state. A method that is a step changes the state, and
+// reports whether the step is possible.
+
 // Three clients want one of two slots. No two of them consider the same slot theirs.
 func TestSlotsHaveOneHolderEach(t *testing.T) { requireSafe(t, newSlots(noSlotDefect)) }
 
+// Each defect removes one rule of the protocol, and the search must then find too many holders.
 func TestSlotsNeedEachRule(t *testing.T) {
-	for _, defect := range []slotDefect{anySlotCounts, acquireMovesKey, choiceChanges} {
+	defects := []slotDefect{anySlotCounts, acquireMovesKey, choiceChanges}
+	for _, defect := range defects {
 		t.Run(string(defect), func(t *testing.T) { requireCounterexample(t, newSlots(defect)) })
 	}
 }
@@ -109,18 +115,23 @@ func (s *slots) hasMajority(c int) bool {
 	return votes >= majority
 }
 
-// mayTake reports whether the grants that a client counts may give it a slot.
+// mayTake reports whether the grants that a client counts may give it a slot. The real
+// package vote makes that decision.
 func (s *slots) mayTake(c, slot int) bool {
 	p := pick{n: uint8(slot)}
 	for i, m := range s.masters {
 		for n, clients := range m.counted {
-			p.granted[i] |= (clients >> c & 1) << n
+			if hasBit(clients, c) {
+				p.granted[i] |= 1 << n
+			}
 		}
 	}
 	return mayTakeSlot(p)
 }
 
+// violation describes how the state has too many holders, or returns "" if it is safe.
 func (s slots) violation(defect slotDefect) string {
+	// With this defect, no client has a particular slot, so the violation is a third holder.
 	if defect == anySlotCounts && s.hasMajority(0) && s.hasMajority(1) && s.hasMajority(2) {
 		return "A, B and C are all in"
 	}
@@ -128,7 +139,8 @@ func (s slots) violation(defect slotDefect) string {
 	for slot := range slotCount {
 		holds := func(c int) bool { return hasBit(s.chosen[c], slot) && s.mayTake(c, slot) }
 		for a := range maxClients {
-			if b := (a + 1) % maxClients; holds(a) && holds(b) {
+			b := (a + 1) % maxClients // with three clients, this covers every pair
+			if holds(a) && holds(b) {
 				return fmt.Sprintf("%s and %s both have slot %d", clientName(a), clientName(b), slot)
 			}
 		}
@@ -136,6 +148,7 @@ func (s slots) violation(defect slotDefect) string {
 	return ""
 }
 
+// canonical sorts the masters, so that the search skips states that differ only in their order.
 func (s slots) canonical() slots {
 	s.masters = sorted(s.masters, func(m slotMaster) uint64 {
 		return packed(m.holder[0], m.holder[1], m.counted[0], m.counted[1])

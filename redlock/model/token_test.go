@@ -9,9 +9,17 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
 
+// This file models how clients get fencing tokens from three masters. A master that grants the lock
+// increments its counter and replies with it. From the replies of a majority, the client either
+// accepts a token at once, or first confirms it, by asking the masters to raise their counters to it.
+//
+// The search tries the steps of newTokens in every order, and calls violation on each state. A method
+// that is a step changes the state, and reports whether the step is possible. Throughout, c is a
+// client, and i and j are masters.
+
 // Two grants have different tokens, and if one was returned before the other was requested, its
-// token is smaller. This holds although keys vanish at any time, and without any clock. Counters do
-// not fall.
+// token is smaller. This holds although keys vanish at any time, and without any clock. The model
+// assumes that no master loses its counter.
 func TestTokensAreUniqueAndOrdered(t *testing.T) {
 	requireSafe(t, newTokens(tokenBounds{clients: 2, maxCounter: 3}, noTokenDefect))
 }
@@ -24,7 +32,7 @@ func TestTokensNeedEachRule(t *testing.T) {
 	}{
 		{name: "a confirmation does not check that the key has the client's value", defect: confirmIgnoresValue},
 		{name: "a confirmation lowers a counter that is above the token", defect: confirmLowersCounter},
-		{name: "an acquire does not count", defect: acquireDoesNotCount},
+		{name: "an acquire does not increment the counter", defect: acquireDoesNotCount},
 		{name: "the largest counter is the token, without a confirmation", defect: noConfirmation},
 		{name: "a client repairs before it has its token", defect: repairBeforeToken},
 	}
@@ -71,7 +79,7 @@ type tokenMaster struct {
 // A tokenClient is one client, with the requests that it has sent.
 type tokenClient struct {
 	phase     tokenPhase
-	proposal  uint8
+	proposal  uint8 // its acquire raises a counter to at least this value
 	token     uint8 // granted, or to be confirmed
 	confirmed uint8 // bit n: the client has sent a confirmation of n
 	before    uint8 // bit c: client c had its lock before this client asked
@@ -111,15 +119,15 @@ func newTokens(b tokenBounds, defect tokenDefect) *machine[tokens] {
 // addTokenRequests adds the steps in which a request of client c reaches master i.
 func addTokenRequests(m *machine[tokens], c, i int, maxCounter uint8, defect tokenDefect) {
 	name, at := clientName(c), masterName(i)
-	for _, lost := range []bool{false, true} {
+	for _, replyLost := range []bool{false, true} {
 		fate := ""
-		if lost {
+		if replyLost {
 			fate = ", but the reply is lost"
 		}
-		m.add(func(s *tokens) bool { return s.acquire(c, i, lost, defect) && s.masters[i].counter <= maxCounter },
+		m.add(func(s *tokens) bool { return s.acquire(c, i, replyLost, defect) && s.masters[i].counter <= maxCounter },
 			"%s's acquire reaches %s%s", name, at, fate)
 		for n := uint8(1); n <= maxCounter; n++ {
-			m.add(func(s *tokens) bool { return s.confirm(c, i, n, lost, defect) },
+			m.add(func(s *tokens) bool { return s.confirm(c, i, n, replyLost, defect) },
 				"%s's confirmation of %d reaches %s%s", name, n, at, fate)
 		}
 	}
@@ -127,7 +135,7 @@ func addTokenRequests(m *machine[tokens], c, i int, maxCounter uint8, defect tok
 }
 
 // addTokenDecisions adds the steps in which client c acts on the replies of master i and the next
-// master.
+// master. With three masters, these pairs are all the bare majorities.
 func addTokenDecisions(m *machine[tokens], c, i int, defect tokenDefect) {
 	const rightClock, wrongClock = false, true
 	name := clientName(c)
@@ -170,7 +178,7 @@ func (s *tokens) ask(c int, proposal uint8) bool {
 }
 
 // acquire runs the client's acquire on a master.
-func (s *tokens) acquire(c, i int, lost bool, defect tokenDefect) bool {
+func (s *tokens) acquire(c, i int, replyLost bool, defect tokenDefect) bool {
 	client, m := &s.clients[c], &s.masters[i]
 	if client.phase == waiting || m.refuses(c) {
 		return false
@@ -183,11 +191,11 @@ func (s *tokens) acquire(c, i int, lost bool, defect tokenDefect) bool {
 		}
 		m.counter = max(m.counter, client.proposal)
 	}
-	return m.reply(c, client.phase == asking, lost)
+	return m.reply(c, client.phase == asking, replyLost)
 }
 
 // confirm runs the client's confirmation of n on a master.
-func (s *tokens) confirm(c, i int, n uint8, lost bool, defect tokenDefect) bool {
+func (s *tokens) confirm(c, i int, n uint8, replyLost bool, defect tokenDefect) bool {
 	client, m := &s.clients[c], &s.masters[i]
 	sent := hasBit(client.confirmed, n)
 	accepted := m.has(c) || defect == confirmIgnoresValue
@@ -198,7 +206,7 @@ func (s *tokens) confirm(c, i int, n uint8, lost bool, defect tokenDefect) bool 
 	if m.counter <= n || defect == confirmLowersCounter {
 		m.counter = n
 	}
-	return m.reply(c, client.phase == confirming && client.token == n, lost)
+	return m.reply(c, client.phase == confirming && client.token == n, replyLost)
 }
 
 // repair runs a repair by a client that has its token. On a master that has the client's key it
@@ -219,10 +227,11 @@ func (s *tokens) repair(c, i int, defect tokenDefect) bool {
 func (s *tokens) choose(c int, pair [2]int, wrongClock bool, defect tokenDefect) bool {
 	client := &s.clients[c]
 	a, b := s.masters[pair[0]].replies[c], s.masters[pair[1]].replies[c]
-	if a == 0 || b == 0 {
+	if a == 0 || b == 0 { // a reply is still missing
 		return false
 	}
 
+	// The real package vote makes the decision.
 	step := tokenStep(counterPair{counters: [2]uint8{a, b}, confirms: client.token, wrongClock: wrongClock})
 	if defect == noConfirmation {
 		step = vote.Step{Action: vote.Accept, Token: int64(max(a, b))}
@@ -271,14 +280,15 @@ func (m *tokenMaster) set(c int)          { m.holder = uint8(1 + c) }
 
 // reply sends the counter to the client, which counts the first reply of each master to its current
 // round. A lost reply is a step of its own only where the client would have counted it.
-func (m *tokenMaster) reply(c int, currentRound, lost bool) bool {
+func (m *tokenMaster) reply(c int, currentRound, replyLost bool) bool {
 	counts := currentRound && m.replies[c] == 0
-	if counts && !lost {
+	if counts && !replyLost {
 		m.replies[c] = m.counter
 	}
-	return counts || !lost
+	return counts || !replyLost
 }
 
+// violation describes two tokens that are equal or out of order, or returns "" if there are none.
 func (s tokens) violation() string {
 	for b, second := range s.clients {
 		for a, first := range s.clients {
@@ -297,6 +307,7 @@ func (s tokens) violation() string {
 	return ""
 }
 
+// canonical sorts the masters, so that the search skips states that differ only in their order.
 func (s tokens) canonical() tokens {
 	s.masters = sorted(s.masters, func(m tokenMaster) uint64 {
 		key := uint64(m.holder)<<8 | uint64(m.counter)
