@@ -43,7 +43,8 @@ func newFixture(t *testing.T, opts ...otelredlock.Option) *fixture {
 	return f
 }
 
-// measured returns the number of measurements by "name unit {attributes}".
+// measured returns the number of measurements by "name unit {attributes}". It also checks that
+// durations are in seconds: no series of these tests adds up to more than a minute.
 func (f *fixture) measured(t *testing.T) map[string]int {
 	t.Helper()
 	var all metricdata.ResourceMetrics
@@ -126,7 +127,7 @@ func TestTraceRecordsMetrics(t *testing.T) {
 	f.assertMeasured(t, want)
 
 	// An attempt finds no quorum.
-	stopped := []int{0, 1, 2}
+	stopped := []int{0, 1, 2} // three of the five masters
 	f.locks.Stop(stopped...)
 	_, err = f.locks.TryAcquire(ctx, "invoice:3")
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
@@ -134,6 +135,7 @@ func TestTraceRecordsMetrics(t *testing.T) {
 	want["redlock.attempt.failures {attempt} {error.type=no_quorum}"] = 1
 	f.assertMeasured(t, want)
 
+	// The phases above have also recorded the replies of each master, but no lock name.
 	got := f.measured(t)
 	assertRepliesRecorded(t, got, stopped)
 	for series := range got {
@@ -170,12 +172,13 @@ func assertRepliesRecorded(t *testing.T, got map[string]int, stopped []int) {
 func (f *fixture) assertCountersAreZero(t *testing.T, class string) {
 	t.Helper()
 	got := f.measured(t)
-	for _, format := range []string{
+	formats := []string{
 		"redlock.lost {lock} {error.type=expired%s}",
 		"redlock.lost {lock} {error.type=lost%s}",
 		"redlock.attempt.failures {attempt} {error.type=no_quorum%s}",
 		"redlock.extend.failures {extension} {error.type=no_quorum%s}",
-	} {
+	}
+	for _, format := range formats {
 		series := fmt.Sprintf(format, class)
 		assert.Contains(t, got, series)
 		assert.Zero(t, got[series], series)
@@ -189,18 +192,23 @@ func TestCountersStartAtZero(t *testing.T) {
 }
 
 func TestCountersOfAClassStartAtZeroWithItsFirstLock(t *testing.T) {
-	f := newFixture(t, otelredlock.WithClass(strings.ToUpper))
+	f := newFixture(t, otelredlock.WithClass(strings.ToUpper)) // the lock "a" has the class "A"
 	for _, name := range []string{"a", "b"} {
 		_, err := f.locks.Acquire(t.Context(), name)
 		require.NoError(t, err)
 		f.assertCountersAreZero(t, ",redlock.class="+strings.ToUpper(name))
 	}
+
+	// The counter of keys that were deleted late exists per master, from its first reply on. That reply
+	// may arrive after Acquire has returned. Master 2 is an arbitrary choice.
 	testenv.Eventually(t, "the counter of stragglers is 0", func() bool {
 		n, ok := f.measured(t)["redlock.stragglers {key} {redlock.class=B,redlock.node=2}"]
 		return ok && n == 0
 	})
 }
 
+// A lock counts as stuck if its key has more than a day to live, and MaxTTL is a year. A waiter first
+// checks after 5 s and reports at most once a minute, so a wait of 30 s yields one report.
 func TestTraceCountsAStuckLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const series = "redlock.stuck {report} {}"
@@ -246,7 +254,7 @@ func TestTraceRecordsASpanForEachAcquisition(t *testing.T) {
 
 	// Another is refused, and keeps waiting until it is canceled.
 	const minWait = 10 * time.Millisecond
-	f.locks.Steal("held")
+	f.locks.Steal("held") // gives the lock to another process
 	waiting, cancel := context.WithCancel(ctx)
 	began := time.Now()
 	acquired := make(chan error)
@@ -263,6 +271,7 @@ func TestTraceRecordsASpanForEachAcquisition(t *testing.T) {
 	require.NoError(t, l.Release(ctx))
 	caller.End()
 
+	// The spans are listed in the order in which they ended.
 	ended := f.spans.Ended()
 	require.Len(t, ended, 3, "two acquisitions and their caller")
 	for i, span := range ended[:2] {
@@ -276,6 +285,7 @@ func TestTraceRecordsASpanForEachAcquisition(t *testing.T) {
 	assert.Equal(t, codes.Unset, granted.Status().Code)
 	assert.Empty(t, granted.Events())
 
+	// The failed acquisition's span has the masters' refusals as events.
 	failed := ended[1]
 	assert.Contains(t, failed.Attributes(), attribute.String("error.type", "held"))
 	assert.Equal(t, codes.Error, failed.Status().Code)
