@@ -28,7 +28,7 @@ func TestBriefKeepsTheTableAndTheRows(t *testing.T) {
 			want:      "SELECT ... FROM stock WHERE id = $1 [7]",
 		},
 		{
-			name:      "many statements",
+			name:      "statements that differ only in numbers are shown once",
 			statement: "INSERT 1; " + strings.Repeat("INSERT 2; ", 20) + "DELETE",
 			want:      "INSERT 1; DELETE; ... (22 statements)",
 		},
@@ -61,11 +61,13 @@ func TestBriefKeepsTheTableAndTheRows(t *testing.T) {
 func TestBriefBoundsTheLengthButKeepsTheLastArgument(t *testing.T) {
 	statement := "UPDATE stock SET " + columns + "WHERE id = $1 [" + columns + "7]"
 
+	// brief keeps about 160 characters of a statement, and 200 of its arguments.
 	plain := brief(statement, "")
 	assert.LessOrEqual(t, len(plain), 400, plain)
 	assert.Contains(t, plain, "WHERE id = $1")
 	assert.Regexp(t, `7\]$`, plain)
 
+	// Of a guard's statement, it keeps only the verb, the table and about 60 characters of the arguments.
 	guarded := brief(statement, "fence.F")
 	assert.LessOrEqual(t, len(guarded), 100, guarded)
 	assert.Regexp(t, `7\]$`, guarded)

@@ -23,6 +23,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
+// Process.OpenDB wraps a SQL driver, so that each statement becomes a step that Explore can schedule.
+// These tests check that the wrapper hides nothing that the driver can do.
+
 // An oldDriver has no method with a context, except Ping. Its database is one number, which Exec sets
 // and Query returns.
 type oldDriver struct{}
@@ -93,8 +96,10 @@ func onOldDriver(f func(context.Context, *sql.DB) error) redlocktest.Scenario {
 	}
 }
 
+// The fake driver has three optional features: Ping, an extra method on its rows, and a converter for
+// arguments. The call under test uses all three, and checks them as it goes.
 func TestOpenDBKeepsTheDriversOptionalFeatures(t *testing.T) {
-	increment := func(_ context.Context, db *sql.DB) error {
+	incrementAndCheckFeatures := func(_ context.Context, db *sql.DB) error {
 		assert.ErrorIs(t, db.Ping(), errPinged, "Ping must reach the driver")
 
 		tx, err := db.Begin()
@@ -110,15 +115,17 @@ func TestOpenDBKeepsTheDriversOptionalFeatures(t *testing.T) {
 		}
 		assert.True(t, unwrapped, "package sql must get the driver's own rows, because a copy would lack FutureMethod")
 
+		// This fails unless the driver's converter gets to turn the amount into a number.
 		if _, err := tx.Exec("UPDATE n", amount{n + 1}); err != nil {
 			return err
 		}
 		return tx.Commit()
 	}
 
-	report := explore(t, onOldDriver(increment))
+	report := explore(t, onOldDriver(incrementAndCheckFeatures))
 
-	// The increment has no guard, so Explore finds a lost update.
+	// The increment has no guard, so Explore finds a lost update: both calls write 100 + 1. That
+	// shows that the statements were still turned into steps.
 	assert.Regexp(t, `A UPDATE n \[101\]`, report.String())
 	assert.Regexp(t, `B UPDATE n \[101\]`, report.String())
 	assert.Contains(t, report.String(), "The state is 101")
@@ -130,6 +137,7 @@ func TestExploreExplainsWhyRawFails(t *testing.T) {
 		if err != nil {
 			return err
 		}
+		// The type assertion panics, because c is the wrapper.
 		return conn.Raw(func(c any) error { return c.(oldDriver).Commit() })
 	}
 

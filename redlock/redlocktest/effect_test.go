@@ -12,6 +12,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// These tests check how Explore decides whether a step changes the state. A skipped job is a call that
+// finds its lock taken and returns nil, which Explore allows only if the call changes nothing. A step
+// is a request that Explore can see; s.store.do by itself changes the store unseen. The value x starts
+// at 100, and a schedule named "overlap..." runs both calls at once without a fault.
+
 // ifHeld returns a guarded job that calls f instead if another client holds its lock.
 func ifHeld(f section) section {
 	return func(ctx context.Context, s service) error {
@@ -41,6 +46,7 @@ func TestExploreLetsASkippedJobTakeStepsThatChangeNothing(t *testing.T) {
 	assertPasses(t, report)
 }
 
+// The step looks like a read, but Explore compares the state before and after it, and fails the job.
 func TestExploreCountsASkippedJobWhoseSelectWrites(t *testing.T) {
 	job := ifHeld(func(ctx context.Context, s service) error {
 		return s.Step(ctx, "SELECT add_one()", func(context.Context) error {
@@ -122,6 +128,8 @@ func TestExploreFindsAnUnwrappedReadBeforeTheLock(t *testing.T) {
 	assert.Contains(t, report.Errors, `Replay: "overlap`)
 }
 
+// If State is too slow, Explore judges a step by its text, and so takes this harmless INSERT for a
+// write. The schedule looks broken, but passes when Explore replays it and State answers in time.
 func TestExploreDoesNotFailASkippedJobBecauseStateWasSlowOnce(t *testing.T) {
 	var skipped atomic.Bool
 	job := ifHeld(func(ctx context.Context, s service) error {
@@ -133,7 +141,7 @@ func TestExploreDoesNotFailASkippedJobBecauseStateWasSlowOnce(t *testing.T) {
 	var wasSlow atomic.Bool
 	s.State = func() (any, error) {
 		if skipped.Load() && !wasSlow.Swap(true) { // only the first call after a skipped job
-			time.Sleep(time.Minute)
+			time.Sleep(time.Minute) // in virtual time; Explore waits only 2 s for State
 		}
 		return state()
 	}

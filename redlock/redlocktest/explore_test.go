@@ -19,6 +19,14 @@ import (
 
 // In these scenarios, the values x and y start at 100. Call A adds 1 and call B adds 2, which is each
 // call's s.n. The fixtures are in helpers_test.go.
+//
+// A section is the body of a call, and a step is one of its requests or acquisitions. s.add takes two
+// steps, a read and a write, and has a token argument for each. A step is guarded if it carries a
+// token, so that the store can refuse a stale holder. guarded() is the correct section: it locks x,
+// and adds to it with both steps guarded.
+//
+// A schedule is one interleaving of the two calls with at most one fault. It is broken if its outcome
+// is wrong. The report holds what Explore has passed to its test's Log, Error and Fatal methods.
 
 // setConcurrently sets x and y to the same value, in two goroutines. The write of x is always guarded.
 func setConcurrently(guardY bool) section {
@@ -41,82 +49,119 @@ func perSlot(guard bool) section {
 }
 
 func TestExplorePassesCorrectCode(t *testing.T) {
-	for name, call := range map[string]section{
-		"a guard on the read and the write": guarded(),
-		"a minimum hold":                    guarded(redlock.WithMinHold(time.Hour)),
-		"a maximum wait":                    guarded(redlock.WithMaxWait(time.Hour)),
-		"a release in the background":       guarded(redlock.WithBackgroundRelease(), redlock.WithAutoExtend(time.Minute)),
-		"goroutines":                        setConcurrently(withGuard),
-		"work that outlasts its TTL": func(ctx context.Context, s service) error {
-			return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
-				time.Sleep(redlock.MinTTL)
-				return s.add(ctx, "x", l.Token(), l.Token())
-			}, redlock.WithTTL(redlock.MinTTL))
+	tests := []struct {
+		name string
+		call section
+	}{
+		{name: "a guard on the read and the write", call: guarded()},
+		{name: "a minimum hold", call: guarded(redlock.WithMinHold(time.Hour))},
+		{name: "a maximum wait", call: guarded(redlock.WithMaxWait(time.Hour))},
+		{
+			name: "a release in the background",
+			call: guarded(redlock.WithBackgroundRelease(), redlock.WithAutoExtend(time.Minute)),
 		},
-		"slots with their own data": perSlot(withGuard),
-		"a retry after a refusal": func(ctx context.Context, s service) error {
-			for {
-				if err := guarded()(ctx, s); !errors.Is(err, fence.ErrStale) {
-					return err
+		{name: "goroutines", call: setConcurrently(withGuard)},
+		{
+			name: "work that outlasts its TTL",
+			call: func(ctx context.Context, s service) error {
+				return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
+					time.Sleep(redlock.MinTTL)
+					return s.add(ctx, "x", l.Token(), l.Token())
+				}, redlock.WithTTL(redlock.MinTTL))
+			},
+		},
+		{name: "slots with their own data", call: perSlot(withGuard)},
+		{
+			name: "a retry after a refusal",
+			call: func(ctx context.Context, s service) error {
+				for {
+					if err := guarded()(ctx, s); !errors.Is(err, fence.ErrStale) {
+						return err
+					}
 				}
-			}
+			},
 		},
-		"retries until the lease expires": locked(func(ctx context.Context, s service, token redlock.Token) error {
-			for {
-				if err := s.add(ctx, "x", token, token); !errors.Is(err, fence.ErrStale) {
-					return err
+		{
+			name: "retries until the lease expires",
+			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
+				for {
+					if err := s.add(ctx, "x", token, token); !errors.Is(err, fence.ErrStale) {
+						return err
+					}
 				}
-			}
-		}),
-		"a wait for the end of the lease": locked(func(ctx context.Context, s service, token redlock.Token) error {
-			err := s.add(ctx, "x", token, token)
-			if errors.Is(err, fence.ErrStale) {
-				<-ctx.Done()
-			}
-			return err
-		}),
-		"a nested call": locked(func(ctx context.Context, s service, _ redlock.Token) error {
-			return guarded(redlock.WithReentrant())(ctx, s)
-		}),
-		"a job that skips a taken lock and never releases": func(ctx context.Context, s service) error {
-			l, err := s.Client.TryAcquire(ctx, "x")
-			if errors.Is(err, redlock.ErrHeld) {
-				return nil
-			}
-			return s.add(l.Context(), "x", l.Token(), l.Token())
+			}),
 		},
-		"a job that only reads if the lock is taken": func(ctx context.Context, s service) error {
-			err := guarded(redlock.WithMaxWait(0))(ctx, s)
-			if errors.Is(err, redlock.ErrHeld) {
-				_, err = s.get(ctx, "x", noToken)
-			}
-			return err
-		},
-		"polling for the lock": func(ctx context.Context, s service) error {
-			for {
-				if l, err := s.Client.TryAcquire(ctx, "x"); err == nil {
-					defer l.Release(ctx)
-					return s.add(l.Context(), "x", l.Token(), l.Token())
+		{
+			name: "a wait for the end of the lease",
+			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
+				err := s.add(ctx, "x", token, token)
+				if errors.Is(err, fence.ErrStale) {
+					<-ctx.Done()
 				}
-			}
-		},
-		"AcquireAll": func(ctx context.Context, s service) error {
-			all, err := s.Client.AcquireAll(ctx, []string{"x", fmt.Sprint(s.n)})
-			if err != nil {
 				return err
-			}
-			defer all.Release(ctx)
-			return s.add(all.Context(), "x", all.Lock("x").Token(), all.Lock("x").Token())
+			}),
 		},
-		"a call that fails after the other": locked(func(ctx context.Context, s service, token redlock.Token) error {
-			if value, err := s.get(ctx, "x", token); err != nil || value != 100 {
-				return errors.Join(err, errors.New("sold out"))
-			}
-			return s.set(ctx, "x", token, s.n)
-		}),
-	} {
-		t.Run(name, func(t *testing.T) {
-			report := explore(t, newScenario(call, call))
+		{
+			name: "a nested call",
+			call: locked(func(ctx context.Context, s service, _ redlock.Token) error {
+				return guarded(redlock.WithReentrant())(ctx, s)
+			}),
+		},
+		{
+			name: "a job that skips a taken lock and never releases",
+			call: func(ctx context.Context, s service) error {
+				l, err := s.Client.TryAcquire(ctx, "x")
+				if errors.Is(err, redlock.ErrHeld) {
+					return nil
+				}
+				return s.add(l.Context(), "x", l.Token(), l.Token())
+			},
+		},
+		{
+			name: "a job that only reads if the lock is taken",
+			call: func(ctx context.Context, s service) error {
+				err := guarded(redlock.WithMaxWait(0))(ctx, s)
+				if errors.Is(err, redlock.ErrHeld) {
+					_, err = s.get(ctx, "x", noToken)
+				}
+				return err
+			},
+		},
+		{
+			name: "polling for the lock",
+			call: func(ctx context.Context, s service) error {
+				for {
+					if l, err := s.Client.TryAcquire(ctx, "x"); err == nil {
+						defer l.Release(ctx)
+						return s.add(l.Context(), "x", l.Token(), l.Token())
+					}
+				}
+			},
+		},
+		{
+			name: "AcquireAll",
+			call: func(ctx context.Context, s service) error {
+				all, err := s.Client.AcquireAll(ctx, []string{"x", fmt.Sprint(s.n)})
+				if err != nil {
+					return err
+				}
+				defer all.Release(ctx)
+				return s.add(all.Context(), "x", all.Lock("x").Token(), all.Lock("x").Token())
+			},
+		},
+		{
+			name: "a call that fails after the other",
+			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
+				if value, err := s.get(ctx, "x", token); err != nil || value != 100 {
+					return errors.Join(err, errors.New("sold out"))
+				}
+				return s.set(ctx, "x", token, s.n)
+			}),
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			report := explore(t, newScenario(tt.call, tt.call))
 
 			assertPasses(t, report)
 		})
@@ -191,7 +236,8 @@ func TestExploreFindsEachBug(t *testing.T) {
 					return err
 				}
 				defer all.Release(ctx)
-				return s.add(all.Context(), "x", all.Locks()[0].Token(), all.Locks()[0].Token())
+				wrongToken := all.Locks()[0].Token() // of the lock "1" or "2", which sorts before "x"
+				return s.add(all.Context(), "x", wrongToken, wrongToken)
 			},
 		},
 		{name: "a goroutine without the token", fault: "pause", call: setConcurrently(withoutGuard)},
@@ -253,11 +299,13 @@ A returns an error: redlock: lock "x": lease expired`
 	lines := regexp.MustCompile(`helpers_test.go:\d+( < helpers_test.go:\d+)*`)
 	maskLines := func(text string) string { return lines.ReplaceAllString(text, "lines") }
 
+	// A full search finds the lost update, and names its schedule.
 	found := explore(t, s)
 	assert.Contains(t, maskLines(found.Errors), trace)
 	assert.Contains(t, found.Errors, "The state is map[x:101 y:100]")
 	assert.Contains(t, found.Errors, `"pause-A3-B3"`)
 
+	// With that name, a single run reproduces the trace.
 	s.Replay = "pause-A3-B3"
 	replayed := explore(t, s)
 	assert.Contains(t, maskLines(replayed.Errors), trace)
@@ -298,7 +346,7 @@ func TestExploreChecksWhatACallObserves(t *testing.T) {
 	assertPasses(t, rechecked)
 
 	unchecked := explore(t, newScenario(move, sum(withoutRecheck)))
-	assert.Contains(t, unchecked.Errors, "B observes [201]")
+	assert.Contains(t, unchecked.Errors, "B observes [201]", "x = 100 from before the move, and y = 101 from after it")
 }
 
 func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
@@ -314,11 +362,11 @@ func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
 	assert.Contains(t, explore(t, s).Errors, "must not be half done")
 
 	// A Check replaces that rule. This one only requires that y includes each successful call.
-	clear(data.marks) // each Explore has its own masters
+	clear(data.marks) // forget the old tokens, because each Explore has new masters
 	s.Check = func(a, b error) error {
 		y := data.values["y"]
-		lostA := a == nil && y%2 == 0 // A adds 1
-		lostB := b == nil && y < 102  // B adds 2
+		lostA := a == nil && y%2 == 0 // only A's 1 can make y odd
+		lostB := b == nil && y < 102  // B's 2 brings y to at least 102
 		if lostA || lostB {
 			return fmt.Errorf("y is %d", y)
 		}
@@ -326,49 +374,90 @@ func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
 	}
 	assertPasses(t, explore(t, s))
 
-	// An error from Check fails the test.
+	// An error from Check fails the test. This Check returns one whenever a fault makes A fail.
 	clear(data.marks)
 	s.Check = func(a, _ error) error { return a }
 	assert.Contains(t, explore(t, s).Errors, "Check fails: ")
 }
 
 func TestExploreRefusesATestThatCannotFail(t *testing.T) {
-	for want, call := range map[string]section{
-		"no call took a lock": func(ctx context.Context, s service) error { return s.add(ctx, "x", noToken, noToken) },
-		"A took no step": locked(func(_ context.Context, s service, _ redlock.Token) error {
-			return s.store.do("x", noToken, func() { s.store.values["x"]++ })
-		}),
-		"no call took a step after acquiring its lock": func(ctx context.Context, s service) error {
-			addErr := s.add(ctx, "x", noToken, noToken)
-			onlyLock := locked(func(context.Context, service, redlock.Token) error { return nil })
-			return errors.Join(addErr, onlyLock(ctx, s))
+	tests := []struct {
+		name       string
+		call       section
+		wantReason string
+	}{
+		{
+			name:       "no lock",
+			call:       func(ctx context.Context, s service) error { return s.add(ctx, "x", noToken, noToken) },
+			wantReason: "no call took a lock",
 		},
-		"the calls change nothing": locked(func(ctx context.Context, s service, token redlock.Token) error {
-			return s.set(ctx, "x", token, 100)
-		}),
-		"no step changes the state": locked(func(ctx context.Context, s service, token redlock.Token) error {
-			if _, err := s.get(ctx, "x", token); err != nil {
-				return err
-			}
-			return s.store.do("x", noToken, func() { s.store.values["x"] += s.n })
-		}),
-		"the state is not repeatable": locked(func(ctx context.Context, s service, token redlock.Token) error {
-			return s.set(ctx, "x", token, int(token%1e9))
-		}),
-		"A fails without a fault: no table": func(context.Context, service) error { return errors.New("no table") },
-		"A panics: no table":                func(context.Context, service) error { panic("no table") },
-		"a call never stops taking steps": func(ctx context.Context, s service) error {
-			for {
-				if _, err := s.get(ctx, "x", noToken); err != nil {
+		{
+			name: "no wrapped request",
+			call: locked(func(_ context.Context, s service, _ redlock.Token) error {
+				return s.store.do("x", noToken, func() { s.store.values["x"]++ })
+			}),
+			wantReason: "A took no step",
+		},
+		{
+			name: "all work before the lock",
+			call: func(ctx context.Context, s service) error {
+				addErr := s.add(ctx, "x", noToken, noToken)
+				onlyLock := locked(func(context.Context, service, redlock.Token) error { return nil })
+				return errors.Join(addErr, onlyLock(ctx, s))
+			},
+			wantReason: "no call took a step after acquiring its lock",
+		},
+		{
+			name: "a write of the initial value",
+			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
+				return s.set(ctx, "x", token, 100)
+			}),
+			wantReason: "the calls change nothing",
+		},
+		{
+			name: "a wrapped read and an unwrapped write",
+			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
+				if _, err := s.get(ctx, "x", token); err != nil {
 					return err
 				}
-			}
+				return s.store.do("x", noToken, func() { s.store.values["x"] += s.n })
+			}),
+			wantReason: "no step changes the state",
 		},
-	} {
-		t.Run(want, func(t *testing.T) {
-			report := explore(t, newScenario(call, call))
+		{
+			name: "a token in the state",
+			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
+				return s.set(ctx, "x", token, int(token%1e9))
+			}),
+			wantReason: "the state is not repeatable",
+		},
+		{
+			name:       "a call that always fails",
+			call:       func(context.Context, service) error { return errors.New("no table") },
+			wantReason: "A fails without a fault: no table",
+		},
+		{
+			name:       "a call that panics",
+			call:       func(context.Context, service) error { panic("no table") },
+			wantReason: "A panics: no table",
+		},
+		{
+			name: "an endless loop",
+			call: func(ctx context.Context, s service) error {
+				for {
+					if _, err := s.get(ctx, "x", noToken); err != nil {
+						return err
+					}
+				}
+			},
+			wantReason: "a call never stops taking steps",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			report := explore(t, newScenario(tt.call, tt.call))
 
-			assert.Contains(t, report.Fatal, "nothing was tested: "+want)
+			assert.Contains(t, report.Fatal, "nothing was tested: "+tt.wantReason)
 		})
 	}
 }
@@ -398,12 +487,18 @@ func TestExploreWarnsOfLocksInOppositeOrders(t *testing.T) {
 func TestExploreCountsItsSchedules(t *testing.T) {
 	report := explore(t, againstItself(guarded()))
 
-	// A has two requests, and B has three steps. Each request is tried with 3 pauses, 3 unnoticed
-	// losses, 4 delays and 1 overlap, so 2 * 11 schedules run. The overlap locks B out at its first
-	// step, so 2 * 2 are skipped.
+	// A fault can hit either of A's two requests, GET and SET. Meanwhile B takes up to three steps:
+	// acquire, GET and SET. For each request, that makes 11 schedules:
+	//
+	//   - 3 pauses and 3 unnoticed losses, during which B takes 1, 2 or 3 steps
+	//   - 4 late requests, during which B takes 0 to 3 steps
+	//   - 1 overlap; the other 2 are skipped, because B is locked out at its first step
 	assert.Contains(t, report.Log, "22 run, 4 skipped")
 }
 
+// Explore runs one call at a time. Here a call can block on a row lock that the paused call holds, as
+// in a database. Explore must then resume the paused call, or both would hang. The row lock makes the
+// code correct without a token.
 func TestExplorePassesTheTurnIfAStepWaitsForTheOtherCall(t *testing.T) {
 	var row chan struct{} // is full while a transaction has locked the row
 	call := locked(func(ctx context.Context, s service, _ redlock.Token) error {
@@ -443,6 +538,9 @@ func TestExploreSkipsNothingForASlowResource(t *testing.T) {
 	assert.Contains(t, unguardedRead.Errors, "broken schedules: 4 (44 run")
 }
 
+// Each poll is a step, and Explore gives up on a call that never stops taking steps. It must not do so
+// if the call polls only because the other call is slow. The flag busy is the mutex that they poll
+// for.
 func TestExploreLetsACallPollForASlowOne(t *testing.T) {
 	const manyPolls int64 = 4000 // at one per millisecond, they fit into one stall of 6 s
 	var busy atomic.Bool
@@ -466,7 +564,7 @@ func TestExploreLetsACallPollForASlowOne(t *testing.T) {
 	report := explore(t, againstItself(call))
 
 	assertPasses(t, report)
-	assert.GreaterOrEqual(t, polls.Load(), manyPolls)
+	assert.GreaterOrEqual(t, polls.Load(), manyPolls, "the stall must have caused many polls")
 }
 
 func TestExploreFailsCallsThatHang(t *testing.T) {

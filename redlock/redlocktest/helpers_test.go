@@ -61,6 +61,7 @@ type service struct {
 // A section is the body of one call in a scenario.
 type section func(ctx context.Context, s service) error
 
+// get reads key in one step.
 func (s service) get(ctx context.Context, key string, token redlock.Token) (int, error) {
 	var value int
 	err := s.Step(ctx, "GET "+key, func(context.Context) error {
@@ -72,6 +73,7 @@ func (s service) get(ctx context.Context, key string, token redlock.Token) (int,
 	return value, nil
 }
 
+// set writes key in one step.
 func (s service) set(ctx context.Context, key string, token redlock.Token, value int) error {
 	return s.Step(ctx, fmt.Sprint("SET ", key, " ", value), func(context.Context) error {
 		return s.store.do(key, token, func() { s.store.values[key] = value })

@@ -89,6 +89,8 @@ func TestTransportTurnsEachRequestIntoAStep(t *testing.T) {
 	t.Run("unguarded read", func(t *testing.T) {
 		report := exploreInRealTime(t, sellOverHTTP(t, "/plain", "/guarded"))
 
+		// B's read bypasses the guard, which therefore still accepts A's write with the older token. Both
+		// calls sell an item, but the stock falls only from 100 to 99.
 		assert.Regexp(t, `B GET /plain with token2 .*-> 200 OK 100 +\(http_test.go`, report.Errors)
 		assert.Regexp(t, `A PUT /guarded with token1 \[99\] .*-> 200 OK`, report.Errors)
 		assert.Contains(t, report.Errors, "The state is 99")

@@ -16,7 +16,9 @@ import (
 )
 
 // A long critical section has too many schedules to run them all quickly. These tests check that
-// Explore tries the most promising ones first.
+// Explore tries the most promising ones first. A schedule is one interleaving of the calls A and B.
+// Its name, such as "unnoticed-A14-B13", gives the fault, the step of A that it hits, and the number
+// of steps that B takes meanwhile.
 
 // A longSection adds to x halfway through many unrelated reads.
 type longSection struct {
@@ -65,11 +67,13 @@ func withRunLimit(call section, maxRuns int) redlocktest.Scenario {
 
 func TestExploreStopsEarlyAndShortensTheTraceOfALongSection(t *testing.T) {
 	const maxRuns = 100
-	s := withRunLimit(longSection{reads: 100}.section(), maxRuns)
+	s := withRunLimit(longSection{reads: 100, guardRead: false, guardWrite: false}.section(), maxRuns)
 
 	report := explore(t, s)
 
 	assert.Contains(t, report.String(), "the others not tried")
+
+	// The trace keeps the lost update, but replaces each long series of unrelated reads with a count.
 	assert.Regexp(t, `(?s)A GET x .*LOSES.*B SET x 101.*A SET x 101.*A returns nil`, report.String())
 	assert.Contains(t, report.String(), "steps that only read, guard or repeat: 50")
 	assert.LessOrEqual(t, strings.Count(report.Errors, "\n"), 40, "lines in the report:\n%v", report)
@@ -77,7 +81,7 @@ func TestExploreStopsEarlyAndShortensTheTraceOfALongSection(t *testing.T) {
 
 func TestExploreQuicklyFindsAnUnguardedReadInALongSection(t *testing.T) {
 	const maxRuns = 300
-	s := withRunLimit(longSection{reads: 20, guardWrite: true}.section(), maxRuns)
+	s := withRunLimit(longSection{reads: 20, guardRead: false, guardWrite: true}.section(), maxRuns)
 
 	report := explore(t, s)
 
@@ -116,12 +120,15 @@ func TestExploreReportsItsCoverageBeforeTheDeadline(t *testing.T) {
 
 	report, left := exploreUnderTimePressure(t, call)
 
-	// There are 4 kinds of fault for each of 32 requests. Explore may use half of the ten minutes.
+	// There are 4 kinds of fault for each of 32 requests: 30 reads, and the two steps on x.
+	// Explore may use half of the ten minutes.
 	assert.Regexp(t, `warning: Explore stopped early.* \d+ of 128 possible faults`, report.Log)
 	assert.Regexp(t, `no schedule is broken: \d+ run.*the others not tried`, report.Log)
 	assert.GreaterOrEqual(t, left, 4*time.Minute, "time left for other tests")
 }
 
+// Half of the ten minutes is enough for only 30 runs. The bug is in the last steps, so Explore would
+// run out of time if it began with the faults at the five harmless reads.
 func TestExploreTriesTheWriteOfAShortSectionFirstIfTimeIsShort(t *testing.T) {
 	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
 		for range 5 {

@@ -23,7 +23,8 @@ func requireHolders(t *testing.T, locks *redlocktest.Locks, want int) {
 	require.Equal(t, want > 0, locks.Held("a"), "whether the lock is held")
 }
 
-// acquireThreeTimes acquires the lock "a" twice with one client, and once with another.
+// acquireThreeTimes acquires the lock "a" twice with one client, and once with another. It
+// checks that each acquisition adds a holder.
 func acquireThreeTimes(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) (all []*redlock.Lock) {
 	t.Helper()
 	for _, c := range []*redlock.Client{locks.Client, locks.Client, locks.NewClient()} {
@@ -71,23 +72,24 @@ func TestExpireAdmitsSeveralWaitersToAStolenLock(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks := redlocktest.New(t)
 				locks.Steal("a") // the masters do not know the number of slots yet
-				granted := make(chan error, 3)
-				for range cap(granted) {
+				const waiters = 3
+				returned := make(chan error, waiters)
+				for range waiters {
 					client := locks.NewClient()
 					go func() {
 						_, err := client.Acquire(t.Context(), "a", kind)
-						granted <- err
+						returned <- err
 					}()
 				}
 				time.Sleep(time.Second)
-				if len(granted) > 0 {
-					require.FailNow(t, "a waiter returned while the lock was stolen", "error: %v", <-granted)
+				if len(returned) > 0 {
+					require.FailNow(t, "a waiter returned while the lock was stolen", "error: %v", <-returned)
 				}
 
 				locks.Expire("a")
 				synctest.Wait()
 
-				requireHolders(t, locks, 3)
+				requireHolders(t, locks, waiters)
 			})
 		})
 	}

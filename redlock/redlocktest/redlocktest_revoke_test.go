@@ -14,13 +14,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// onEachKind runs a test in virtual time, with the option for each kind of holder.
+// onEachKind runs a test in virtual time, with the option for each kind of holder. There are
+// five masters, and the owner of all locks is "web".
 func onEachKind(t *testing.T, test func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option)) {
-	for name, kind := range map[string]redlock.Option{
+	holderKinds := map[string]redlock.Option{
 		"ordinary": redlock.WithExclusive(),
 		"slot":     redlock.WithSlots(200),
 		"reader":   redlock.WithShared(),
-	} {
+	}
+	for name, kind := range holderKinds {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { test(t, redlocktest.New(t, redlock.WithOwner("web")), kind) })
 		})
@@ -41,6 +43,8 @@ func holdersOf(t *testing.T, locks *redlocktest.Locks) []redlock.Holder {
 	return status.Holders
 }
 
+// The masters keep a list of readers, in which several readers of one client can share an entry.
+// Status shows such an entry as one holder.
 func TestRevokeAffectsExactlyTheReadersThatShareAnEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t, redlock.WithOwner("web"))
@@ -60,12 +64,15 @@ func TestRevokeAffectsExactlyTheReadersThatShareAnEntry(t *testing.T) {
 		}
 		require.NoError(t, first.Release(t.Context()))
 
+		// The entry outlives the first reader, so revoking it hits a reader that Status never saw.
 		require.NoError(t, locks.Revoke(t.Context(), shown))
 		require.ErrorIs(t, joined.Err(), redlock.ErrLost)
 
 		// Revoking the same entry again does not affect a later reader.
 		others = append(others, read())
 		require.NoError(t, locks.Revoke(t.Context(), shown))
+
+		// A revoked reader could not extend its lock.
 		for _, l := range others {
 			require.NoError(t, l.Extend(t.Context()))
 		}
@@ -77,7 +84,8 @@ func TestStatusShowsAHolderWhileMastersAreDown(t *testing.T) {
 		// Virtual time starts in 2000, but only tokens from 2020 on are interpreted as times.
 		const year = 365 * 24 * time.Hour
 		time.Sleep(24 * year)
-		l, granted := mustHoldJob(t, locks, kind), time.Now()
+		l := mustHoldJob(t, locks, kind)
+		granted := time.Now()
 		time.Sleep(3 * time.Second)
 
 		// With a quorum, Status knows every detail.
@@ -150,7 +158,7 @@ func TestRevokeLeavesTheSuccessorAlone(t *testing.T) {
 
 		require.NoError(t, locks.Revoke(t.Context(), seen, redlock.WithMaxWait(0)))
 
-		require.NoError(t, second.Extend(t.Context()))
+		require.NoError(t, second.Extend(t.Context()), "the successor must still hold the lock")
 	})
 }
 
@@ -171,7 +179,8 @@ func TestRevokeOnOneMasterFailsTheNextExtension(t *testing.T) {
 
 func TestRevokeCancelsAMinimumHoldOnlyIfTheJobHasFinished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks, atOnce := redlocktest.New(t), redlock.WithMaxWait(0)
+		locks := redlocktest.New(t)
+		atOnce := redlock.WithMaxWait(0)
 
 		// A job that is still running keeps the lock until it releases it.
 		running := mustHoldJob(t, locks, redlock.WithMinHold(time.Hour))
@@ -186,7 +195,7 @@ func TestRevokeCancelsAMinimumHoldOnlyIfTheJobHasFinished(t *testing.T) {
 		require.ErrorIs(t, finished.Release(t.Context()), redlock.ErrNoQuorum)
 		locks.Start()
 		require.NoError(t, locks.Revoke(t.Context(), holdersOf(t, locks), atOnce))
-		mustHoldJob(t, locks)
+		mustHoldJob(t, locks) // the lock is free again
 	})
 }
 
@@ -209,24 +218,28 @@ func TestStatusAndRevokeRefuseBadInput(t *testing.T) {
 // Masters record a holder's state in a suffix such as "(revoked)". An owner name that ends in such a
 // suffix gets brackets instead.
 func TestRevokeDoesNotMistakeAnOwnerNameForAState(t *testing.T) {
-	for owner, shown := range map[string]string{
-		"web (minimum hold)": "web [minimum hold]",
-		"(minimum hold)":     "[minimum hold]",
-		"web (a) (revoked)":  "web (a) [revoked]",
-		"web (a)":            "web (a)",
-	} {
-		t.Run(owner, func(t *testing.T) {
+	tests := []struct{ name, owner, wantShown string }{
+		{name: "a state at the end", owner: "web (minimum hold)", wantShown: "web [minimum hold]"},
+		{name: "only a state", owner: "(minimum hold)", wantShown: "[minimum hold]"},
+		{name: "a state after other parentheses", owner: "web (a) (revoked)", wantShown: "web (a) [revoked]"},
+		{name: "parentheses without a state", owner: "web (a)", wantShown: "web (a)"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks := redlocktest.New(t)
-				mustAcquire(t, locks.Client, "job", redlock.WithOwner(owner))
+				mustAcquire(t, locks.Client, "job", redlock.WithOwner(tt.owner))
 
 				holders := holdersOf(t, locks)
 
 				require.Len(t, holders, 1)
-				assert.Equal(t, shown, holders[0].Owner)
+				assert.Equal(t, tt.wantShown, holders[0].Owner)
 				assert.False(t, holders[0].Finished)
 				assert.False(t, holders[0].Revoked)
-				assert.ErrorIs(t, locks.Revoke(t.Context(), holders, redlock.WithMaxWait(0)), redlock.ErrHeld)
+
+				// If Revoke took the holder for a finished job, it would free the lock at once.
+				err := locks.Revoke(t.Context(), holders, redlock.WithMaxWait(0))
+				assert.ErrorIs(t, err, redlock.ErrHeld)
 			})
 		})
 	}

@@ -44,10 +44,10 @@ func inRealAndVirtualTime(t *testing.T, test func(*testing.T, *redlocktest.Locks
 func TestExpireCancelsOnlyTheNamedLockBeforeReturning(t *testing.T) {
 	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
 		var traced error
+		var heldWhenTraced bool
 		trace := &redlock.Trace{Lost: func(name string, cause error) {
-			if !locks.Held(name) { // the lock must already be free when the trace runs
-				traced = cause
-			}
+			traced = cause
+			heldWhenTraced = locks.Held(name)
 		}}
 		locks.Expire("a") // has no effect on a free lock
 		a := mustAcquire(t, locks.NewClient(), "a", redlock.WithAutoExtend(2*time.Hour), redlock.WithTrace(trace))
@@ -59,8 +59,9 @@ func TestExpireCancelsOnlyTheNamedLockBeforeReturning(t *testing.T) {
 
 		require.ErrorIs(t, context.Cause(derived), redlock.ErrExpired)
 		require.ErrorIs(t, traced, redlock.ErrExpired)
+		require.False(t, heldWhenTraced, "the lock must already be free when the trace runs")
 		require.ErrorIs(t, a.Release(t.Context()), redlock.ErrExpired)
-		require.NoError(t, b.Extend(t.Context()))
+		require.NoError(t, b.Extend(t.Context()), "the other lock must be unaffected")
 		mustAcquire(t, locks.Client, "a")
 	})
 }
@@ -99,7 +100,7 @@ func TestStopOfAMajorityFailsRequestsUntilStart(t *testing.T) {
 	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
 		locks.Stop(0, 4) // three of the five masters remain
 		a := mustAcquire(t, locks.Client, "a")
-		time.Sleep(time.Millisecond) // a full lease needs no extension
+		time.Sleep(time.Millisecond) // use up some of the lease, so that Extend has to ask the masters
 
 		locks.Stop(2) // two remain
 		requireAcquireFails(t, locks.Client, "b", redlock.ErrNoQuorum)
@@ -109,7 +110,7 @@ func TestStopOfAMajorityFailsRequestsUntilStart(t *testing.T) {
 		require.NoError(t, a.Extend(t.Context()))
 		mustAcquire(t, locks.Client, "b")
 
-		locks.Stop()
+		locks.Stop() // all masters
 		require.ErrorIs(t, a.Release(t.Context()), redlock.ErrNoQuorum)
 	})
 }
@@ -122,6 +123,7 @@ func TestStartBeginsTheRejoinDelay(t *testing.T) {
 		locks.Stop()
 		locks.Start()
 
+		// The restarted masters do not vote yet, so one attempt fails, but Acquire waits out the delay.
 		requireAcquireFails(t, locks.Client, "b", redlock.ErrNoQuorum)
 		_, err := locks.Acquire(t.Context(), "b")
 		require.NoError(t, err)
@@ -143,10 +145,12 @@ func TestExpireWakesAWaiterAtOnce(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks := redlocktest.New(t)
 				mustAcquire(t, locks.Client, "a")
-				waiter, done := locks.Client, make(chan error, 1)
+
+				waiter := locks.Client
 				if !tt.sameClient {
 					waiter = locks.NewClient()
 				}
+				done := make(chan error, 1)
 				go func() {
 					_, err := waiter.Acquire(t.Context(), "a")
 					done <- err
@@ -154,7 +158,7 @@ func TestExpireWakesAWaiterAtOnce(t *testing.T) {
 				synctest.Wait()
 				if tt.stolen {
 					locks.Steal("a")
-					time.Sleep(time.Minute)
+					time.Sleep(time.Minute) // a stolen lock must outlast the default TTL of 10 s
 				}
 				require.Empty(t, done, "Acquire must wait until Expire")
 
@@ -194,6 +198,9 @@ func TestLeasesFollowTheTestClock(t *testing.T) {
 	})
 }
 
+// Each caller increments a counter, and yields between its read and its write, so two holders at once
+// would lose an update. Every other caller then expires its own lease, so that the lock changes hands
+// both by expiry and by release.
 func TestDoExcludesOtherClientsWhileLeasesExpire(t *testing.T) {
 	inRealAndVirtualTime(t, func(t *testing.T, locks *redlocktest.Locks) {
 		const callers, rounds = 6, 20
@@ -230,14 +237,33 @@ func TestDoExcludesOtherClientsWhileLeasesExpire(t *testing.T) {
 }
 
 func TestWrongArgumentsFailTheTest(t *testing.T) {
-	for want, use := range map[string]func(testing.TB){
-		"TTL":       func(t testing.TB) { redlocktest.New(t, redlock.WithTTL(time.Nanosecond)) },
-		"master 5":  func(t testing.TB) { redlocktest.New(t).Stop(5) },
-		"master -1": func(t testing.TB) { redlocktest.New(t).Start(-1) },
-	} {
-		report := verdict.Of(t, use)
+	tests := []struct {
+		name      string
+		misuse    func(testing.TB)
+		wantFatal string
+	}{
+		{
+			name:      "TTL too short",
+			misuse:    func(t testing.TB) { redlocktest.New(t, redlock.WithTTL(time.Nanosecond)) },
+			wantFatal: "TTL",
+		},
+		{
+			name:      "index after the last master",
+			misuse:    func(t testing.TB) { redlocktest.New(t).Stop(5) },
+			wantFatal: "master 5",
+		},
+		{
+			name:      "negative index",
+			misuse:    func(t testing.TB) { redlocktest.New(t).Start(-1) },
+			wantFatal: "master -1",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			report := verdict.Of(t, tt.misuse)
 
-		assert.Contains(t, report.Fatal, want)
-		assert.Empty(t, report.Errors)
+			assert.Contains(t, report.Fatal, tt.wantFatal)
+			assert.Empty(t, report.Errors)
+		})
 	}
 }

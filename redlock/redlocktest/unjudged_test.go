@@ -18,6 +18,10 @@ import (
 
 // These tests cover schedules whose first run is inconclusive, for example because the code under test
 // is flaky or changes the state outside its steps. The fixtures are in helpers_test.go.
+//
+// Explore first runs the calls one after the other, and these serial runs tell it the valid outcomes.
+// Then it runs the schedules, each an interleaving with at most one fault, and replays those that look
+// broken. The values x and y start at 100. Call A adds 1 and call B adds 2, which is each call's s.n.
 
 // assertPassesWithWarning checks that Explore has passed, and has logged a matching warning.
 func assertPassesWithWarning(t *testing.T, r verdict.Report, warning string) {
@@ -86,9 +90,11 @@ func TestExploreFailsIfTheReplaysOfABrokenScheduleMissItsFault(t *testing.T) {
 		return guarded()(ctx, s)
 	}
 	s := newScenario(call, call)
-	s.Check = func(a, b error) error {
-		cached.Store(cached.Load() || a != nil)
-		return a
+	s.Check = func(errA, _ error) error {
+		if errA != nil { // a fault has made A fail
+			cached.Store(true)
+		}
+		return errA
 	}
 
 	report := explore(t, s)
@@ -97,9 +103,11 @@ func TestExploreFailsIfTheReplaysOfABrokenScheduleMissItsFault(t *testing.T) {
 	assert.Contains(t, report.Errors, "Make Reset restore")
 }
 
+// B locks "b" and then "x". A locks "x", and asks for "b" only after a write has timed out. The calls
+// then deadlock until a lease expires. Check fails only after such a deadlock, so its error in the
+// report proves that Explore has checked that schedule instead of discarding it.
 func TestExploreChecksAScheduleInWhichASecondLeaseMustExpire(t *testing.T) {
-	// After a timeout, A keeps its lock and asks for that of B. Only then can the calls deadlock.
-	nested := func(ctx context.Context, s service, name string) error {
+	writeUnderLock := func(ctx context.Context, s service, name string) error {
 		return s.Client.Do(ctx, name, func(ctx context.Context, _ *redlock.Lock) error {
 			return s.set(ctx, "y", noToken, 1)
 		})
@@ -112,12 +120,14 @@ func TestExploreChecksAScheduleInWhichASecondLeaseMustExpire(t *testing.T) {
 		for range 20 { // outlasts its turn, so that B can take its lock
 			s.get(ctx, "y", noToken)
 		}
-		err := nested(ctx, s, "b")
-		deadlocked.Store(ctx.Err() != nil)
+		err := writeUnderLock(ctx, s, "b")
+		deadlocked.Store(ctx.Err() != nil) // A has lost "x" while it waited
 		return err
 	})
 	b := func(ctx context.Context, s service) error {
-		return s.Client.Do(ctx, "b", func(ctx context.Context, _ *redlock.Lock) error { return nested(ctx, s, "x") })
+		return s.Client.Do(ctx, "b", func(ctx context.Context, _ *redlock.Lock) error {
+			return writeUnderLock(ctx, s, "x")
+		})
 	}
 	s := newScenario(a, b)
 	s.Check = func(_, _ error) error {
@@ -133,6 +143,8 @@ func TestExploreChecksAScheduleInWhichASecondLeaseMustExpire(t *testing.T) {
 	assert.Contains(t, report.Errors, "wait for each other until a lease expires")
 }
 
+// A call that fails before its first step never reaches the schedule's fault, so that run tests
+// nothing. TestExploreCountsItsSchedules derives the number of schedules.
 func TestExploreTriesAgainIfACallMissesItsFault(t *testing.T) {
 	var runs *atomic.Int64
 	call := func(ctx context.Context, s service) error {
@@ -152,7 +164,7 @@ func TestExploreTriesAgainIfACallMissesItsFault(t *testing.T) {
 
 func TestExploreFailsAChangeOutsideTheSteps(t *testing.T) {
 	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
-		s.store.do("y", noToken, func() { s.store.values["y"] = 1 })
+		s.store.do("y", noToken, func() { s.store.values["y"] = 1 }) // not wrapped in a step
 		return s.add(ctx, "x", token, token)
 	})
 
@@ -162,15 +174,17 @@ func TestExploreFailsAChangeOutsideTheSteps(t *testing.T) {
 	assert.Contains(t, report.Fatal, "Process.Step")
 }
 
+// One goroutine reads at 0 s and at 20 s, and the state changes in between. The cause is the write of
+// another goroutine, which takes effect at 10 s, although its step returns only at 30 s.
 func TestExploreDoesNotMistakeASlowStepForAChangeOutsideTheSteps(t *testing.T) {
-	// The write takes effect between two reads of another goroutine, and its reply comes after both.
 	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
 		var g errgroup.Group
 		g.Go(func() error {
 			return s.Step(ctx, "SET x", func(context.Context) error {
 				time.Sleep(10 * time.Second)
-				defer time.Sleep(20 * time.Second)
-				return s.store.do("x", token, func() { s.store.values["x"] = s.n })
+				err := s.store.do("x", token, func() { s.store.values["x"] = s.n })
+				time.Sleep(20 * time.Second)
+				return err
 			})
 		})
 		g.Go(func() error {
@@ -187,32 +201,35 @@ func TestExploreDoesNotMistakeASlowStepForAChangeOutsideTheSteps(t *testing.T) {
 	assertPasses(t, report)
 }
 
-func TestExploreFailsAWriteLongAfterItsCall(t *testing.T) {
-	// Each call leaves a request behind, which is sent when the next run begins.
-	exploreWithLate := func(request string) verdict.Report {
-		waiting := make(chan func(), 2)
-		call := func(ctx context.Context, s service) error {
-			waiting <- func() { s.Step(context.Background(), request, func(context.Context) error { return nil }) }
-			return guarded()(ctx, s)
-		}
-		s := newScenario(call, call)
-		beforeEachRun(&s, func() {
-			for len(waiting) > 0 {
-				send := <-waiting
-				send()
-			}
-		})
-		return explore(t, s)
+// exploreWithLateRequest explores two correct calls that each leave a request behind, which is sent
+// only when the next run begins.
+func exploreWithLateRequest(t *testing.T, request string) verdict.Report {
+	waiting := make(chan func(), 2)
+	call := func(ctx context.Context, s service) error {
+		waiting <- func() { s.Step(context.Background(), request, func(context.Context) error { return nil }) }
+		return guarded()(ctx, s)
 	}
+	s := newScenario(call, call)
+	beforeEachRun(&s, func() {
+		for len(waiting) > 0 {
+			send := <-waiting
+			send()
+		}
+	})
+	return explore(t, s)
+}
 
-	lateWrite := exploreWithLate("SET y 1")
+func TestExploreFailsAWriteLongAfterItsCall(t *testing.T) {
+	lateWrite := exploreWithLateRequest(t, "SET y 1")
 	assert.Contains(t, lateWrite.Fatal, "a write was not tested: a goroutine sent a request long after")
 	assert.Contains(t, lateWrite.Fatal, "Make the call wait")
 
-	lateRead := exploreWithLate("GET y")
+	// A late read cannot change the state, so it only causes a warning.
+	lateRead := exploreWithLateRequest(t, "GET y")
 	assertPassesWithWarning(t, lateRead, "a goroutine sent a request long after")
 }
 
+// Only the very first serial run reaches the unguarded update, so every schedule would pass.
 func TestExploreFailsCallsThatDoTheirWorkOnlyOnce(t *testing.T) {
 	var done atomic.Bool // Reset does not restore it
 	call := locked(func(ctx context.Context, s service, _ redlock.Token) error {
@@ -230,6 +247,8 @@ func TestExploreFailsCallsThatDoTheirWorkOnlyOnce(t *testing.T) {
 	assert.Regexp(t, "nothing was tested: .* not in any schedule. Make Reset restore", report.Fatal)
 }
 
+// Calls that share no lock never compete, so running them against each other would miss a bug in
+// either.
 func TestExploreRunsCallsThatShareNoLockAgainstThemselves(t *testing.T) {
 	// underOwnLock locks and updates the key "1" in call A, and "2" in call B.
 	underOwnLock := func(guard bool) section {
