@@ -13,6 +13,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
+// This file starts faults at chosen requests. awaitStep registers a trigger and waits for it.
+// Meanwhile tapCommand sees every command on the simulated network, requestsIn parses it, stepOf
+// classifies each request, and fireTriggers wakes the faults that were waiting for that step.
+
 // An aim delays a fault until a client reaches a certain step of a call. Some client code runs only
 // after a fault during one particular round trip, which a fault at a random time hardly ever hits.
 type aim struct {
@@ -36,7 +40,7 @@ type step string
 const (
 	acquiring        step = "acquire"
 	confirming       step = "confirm"
-	placingHold      step = "hold" // an extension beyond the first lease
+	placingHold      step = "hold" // an extension beyond the first lease, for a minimum hold
 	extending        step = "extend"
 	repairing        step = "repair"
 	releasing        step = "release"
@@ -125,17 +129,18 @@ func (r *run) tapCommand(master int, from *simredis.Link, words []string, ran bo
 
 // fireTriggers counts an occurrence of a step, and fires and removes the triggers that waited for it.
 func (r *run) fireTriggers(at tap, s step) {
-	r.triggers = slices.DeleteFunc(r.triggers, func(t *trigger) bool {
-		if t.Client != at.client || t.Step != s || t.Ran != at.ran {
-			return false
+	var waiting []*trigger
+	for _, t := range r.triggers {
+		if t.Client == at.client && t.Step == s && t.Ran == at.ran {
+			t.seen[at.master]++
+			if t.seen[at.master] > t.Skip {
+				close(t.fired)
+				continue
+			}
 		}
-		t.seen[at.master]++
-		fires := t.seen[at.master] > t.Skip
-		if fires {
-			close(t.fired)
-		}
-		return fires
-	})
+		waiting = append(waiting, t)
+	}
+	r.triggers = waiting
 }
 
 // stepOf returns the step of a request. Earlier requests distinguish the steps that share an operation.
@@ -154,7 +159,9 @@ func (r *run) stepOf(at tap, request wireRequest) step {
 		s = repeatingRelease
 	case s == releasing:
 		history.released = true
-		if c, known := r.owners.Load(ownerOf(request.value)); known && c.(*call).grants[request.key] == nil {
+		owner, known := r.owners.Load(ownerOf(request.value))
+		neverGranted := known && owner.(*call).grants[request.key] == nil
+		if neverGranted {
 			s = rollingBack
 		}
 	}
@@ -187,7 +194,8 @@ func requestsIn(words []string) (requests []wireRequest) {
 		args, commonLease = args[:n-3], args[n-3]
 	}
 
-	// Each request has two keys and two arguments.
+	// Each request has two keys and two arguments. The first key is the lock. The arguments are the
+	// lock's value, and the operation with optional fields such as "lease=1000".
 	for i := 0; i+1 < min(len(args), len(keys)); i += 2 {
 		op, fields, _ := strings.Cut(args[i+1], " ")
 		if strings.ContainsFunc(op, unicode.IsDigit) { // a bare token means acquire

@@ -18,6 +18,12 @@ import (
 
 // Operators alert on ErrNoQuorum in a trace. It must therefore appear if masters fail, but not if a
 // caller merely gives up before healthy masters can reply.
+//
+// The caller's own error is a different matter. A call whose deadline passes before a quorum has
+// replied returns ErrNoQuorum in both cases, so only the trace tells them apart.
+//
+// A situation is a simulated cluster in virtual time, and also serves as the test's t. Its master
+// timeout is usualTimeout.
 
 // waysToLock covers each kind of lock, and a set of locks. Each call is limited by a deadline.
 var waysToLock = map[string]boundedWait{
@@ -27,11 +33,17 @@ var waysToLock = map[string]boundedWait{
 	"set":    {kind: writer, all: true, deadline: true},
 }
 
+// givingUpAfter returns a copy of wait that gives up after limit.
+func givingUpAfter(wait boundedWait, limit time.Duration) boundedWait {
+	wait.limit = limit
+	return wait
+}
+
 // waitForLateTraces waits for the trace callbacks of attempts that outlive their callers.
 func waitForLateTraces() { time.Sleep(2 * usualTimeout) }
 
-// forbidOutages returns a trace that fails the test if an attempt or a call is traced as an outage.
-func (s *situation) forbidOutages() redlock.Option {
+// failOnTracedOutage returns an option whose trace fails the test if it receives ErrNoQuorum.
+func (s *situation) failOnTracedOutage() redlock.Option {
 	check := func(what string, err error) {
 		assert.NotErrorIs(s, err, redlock.ErrNoQuorum, "%s was traced as an outage", what)
 	}
@@ -45,12 +57,13 @@ func (s *situation) forbidOutages() redlock.Option {
 
 func TestTraceReportsNoOutageIfCallersLeaveHealthyMastersEarly(t *testing.T) {
 	const trip = 10 * ms
-	for name, wait := range waysToLock {
-		wait.limit = trip / 2 // before any reply arrives
+	for name, way := range waysToLock {
 		t.Run(name, func(t *testing.T) {
+			wait := givingUpAfter(way, trip/2) // before any reply arrives
 			onFiveMasters(t, seeds(1), func(s *situation) {
-				c := s.clientAt(trip, s.forbidOutages())
+				c := s.clientAt(trip, s.failOnTracedOutage())
 
+				// Each caller must get ErrNoQuorum, while the trace must never see it.
 				s.keepCalling(c, wait, second, s.wantReason(redlock.ErrNoQuorum))
 				waitForLateTraces()
 			})
@@ -58,18 +71,19 @@ func TestTraceReportsNoOutageIfCallersLeaveHealthyMastersEarly(t *testing.T) {
 	}
 }
 
+// Four clients compete for a lock, with random deadlines that interrupt their attempts at different
+// points. The only check is in the trace.
 func TestTraceReportsNoOutageIfClientsCompeteOnHealthyMasters(t *testing.T) {
 	const trip = 10 * ms
 	ignoreResult := func(error) {} // only the trace matters
-	for name, wait := range waysToLock {
+	for name, way := range waysToLock {
 		t.Run(name, func(t *testing.T) {
 			onFiveMasters(t, seeds(4), func(s *situation) {
-				clients := s.clientsWithin(4, trip, s.forbidOutages())
+				clients := s.clientsWithin(4, trip, s.failOnTracedOutage())
 
 				var callers sync.WaitGroup
 				for _, c := range clients {
-					wait := wait
-					wait.limit = s.upTo(4 * trip)
+					wait := givingUpAfter(way, s.upTo(4*trip))
 					callers.Go(func() { s.keepCalling(c, wait, second, ignoreResult) })
 				}
 				callers.Wait()
@@ -79,10 +93,11 @@ func TestTraceReportsNoOutageIfClientsCompeteOnHealthyMasters(t *testing.T) {
 	}
 }
 
+// An attempt outlives its caller, so the client still learns that the masters have timed out.
 func TestTraceReportsHangingMastersEvenIfEveryCallerLeavesEarly(t *testing.T) {
-	for name, wait := range waysToLock {
-		wait.limit = usualTimeout / 10 // long before a master times out
+	for name, way := range waysToLock {
 		t.Run(name, func(t *testing.T) {
+			wait := givingUpAfter(way, usualTimeout/10) // long before a master times out
 			onFiveMasters(t, seeds(1), func(s *situation) {
 				var outages atomic.Int64
 				countOutages := func(_ string, err error) {
@@ -114,14 +129,14 @@ func TestTraceGetsTheVotesOfACanceledAttemptButLogsNoWarning(t *testing.T) {
 			&redlock.Trace{Refused: func(_ string, err error) { refusals = append(refusals, err) }})
 		c := s.clientAt(trip)
 		ctx, cancel := context.WithCancel(s.ctx)
-		time.AfterFunc(trip/2, cancel)
+		time.AfterFunc(trip/2, cancel) // while the requests are in flight
 
 		c.Acquire(ctx, "lock", redlock.WithTrace(trace))
 		waitForLateTraces()
 
 		require.Len(s, refusals, 1)
 		assert.ErrorIs(s, refusals[0], context.Canceled)
-		assert.ErrorAs(s, refusals[0], new(*redlock.QuorumError))
+		assert.ErrorAs(s, refusals[0], new(*redlock.QuorumError), "a QuorumError carries the votes")
 		assert.Empty(s, log.String())
 	})
 }

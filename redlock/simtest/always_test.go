@@ -14,16 +14,24 @@ import (
 )
 
 // The checkers in this file cover time bounds and cleanup, which must hold even without a quorum.
+//
+// A run calls them while it executes a generated plan. Each one ends in r.check(guarantee, condition,
+// lock, message...), which records a violation if the condition is false, so the message describes the
+// failure. Times are measured from the start of the run. A process is a running client, a grant is one
+// acquired lock, and slack(d) allows for clock drift and rounding during a wait of d.
 
 // checkContext checks that an operation that has just returned did not outlast its deadline (0 for
 // none), its client's Close, or a cancelation.
 func (r *run) checkContext(c *call, op string, began, deadline time.Duration) {
+	// Time is virtual, so the operation must return at the very moment of its deadline.
 	if took := r.now() - began; deadline > 0 && took >= deadline {
 		r.check(waitsEndWithContext, took == deadline, c.names[0],
 			"%s of %v returns %v after its deadline", op, c, took-deadline)
 	}
 
-	if p := c.process; began <= p.ended && p.ended <= r.now() {
+	p := c.process
+	closedMeanwhile := began <= p.ended && p.ended <= r.now()
+	if closedMeanwhile {
 		late := r.now() - p.ended
 		r.check(goroutinesEnd, late <= fewTimeouts*p.longestTimeout, c.names[0],
 			"%s of %v returns %v after Close", op, c, late)
@@ -44,10 +52,11 @@ const rounding = time.Millisecond
 // checkTimeouts checks that an operation that has just returned waited for at most two timeouts
 // after its first request, or after the masters' last reply.
 func (r *run) checkTimeouts(p *process, op string, began, timeout time.Duration) {
+	silentSince := began
 	for _, l := range p.links {
-		began = max(began, l.Traffic().LastReply.Sub(r.start))
+		silentSince = max(silentSince, l.Traffic().LastReply.Sub(r.start))
 	}
-	if took := r.now() - began; took > 0 {
+	if took := r.now() - silentSince; took > 0 {
 		r.check(callsTimeOut, took <= 2*timeout+slack(took), allLocks,
 			"%s of %v waits %v for silent masters; the timeout is %v", op, p, took, timeout)
 	}
@@ -78,8 +87,8 @@ func (r *run) checkAcquisition(c *call) {
 		timeout += c.timeout
 	}
 	if c.MinHold > c.ttl && c.timesGranted(c.names...) > 0 {
-		// The extension that places the hold may take the whole first lease. checkTimeouts allows two
-		// timeouts, so each gets half of the lease.
+		// The extension that places the minimum hold may take the whole first lease. checkTimeouts
+		// allows two timeouts, so each gets half of the lease.
 		timeout += c.firstLease() / 2
 	}
 
@@ -131,12 +140,12 @@ func (r *run) checkLoss(g *grant) {
 
 // wasShown reports whether an operator has seen a grant in a status, and has chosen to revoke it.
 func (r *run) wasShown(g *grant) bool {
-	shown, named := r.revoked[g.call.owner]
-	if named && g.call.OneEntry {
+	shownAt, chosen := r.revoked[g.call.owner]
+	if chosen && g.call.OneEntry {
 		// An entry is a single holder, which includes the readers that join it after Status.
-		shown = r.endOfEntry(g, shown)
+		shownAt = r.endOfEntry(g, shownAt)
 	}
-	return named && g.began <= shown
+	return chosen && g.began <= shownAt
 }
 
 // endOfEntry returns the last moment at which readers with g's owner could join the entry that
@@ -209,14 +218,17 @@ func (r *run) cleanUpTime(c *call, master int) (due time.Duration, answersInTime
 	for _, f := range r.plan.Faults {
 		if f.hits(c.process.number, master) && f.healed(&r.plan) > c.start {
 			first, last = min(first, max(f.At, c.start)), max(last, f.end())
-			if f.Kind != "stall" && f.Kind != "late" {
+			onlyDelaysRequests := f.Kind == "stall" || f.Kind == "late"
+			if !onlyDelaysRequests { // allow for one more repetition
 				wait += longestPause + c.timeout
 			}
 		}
 	}
 
 	answer := c.timeout + handshakeTrips*trip // the rest of a batch, a handshake and the request
-	return max(r.now(), last) + wait, last-first+answer < c.ttl
+	due = max(r.now(), last) + wait
+	answersInTime = last-first+answer < c.ttl
+	return due, answersInTime
 }
 
 // checkCleanUp checks that a master no longer has any key of a call. It was scheduled at the time
@@ -310,7 +322,11 @@ const (
 )
 
 // gracePeriods limits how long each kind of goroutine may keep running after Close.
-type gracePeriods struct{ ordinary, check, slowExtension time.Duration }
+type gracePeriods struct {
+	ordinary      time.Duration
+	check         time.Duration // for a check of the masters, such as Client.Check
+	slowExtension time.Duration // for the retry of a failed extension, which waits longer for replies
+}
 
 // gracePeriodsOf returns the grace periods for a client's goroutines.
 func (r *run) gracePeriodsOf(p *process) gracePeriods {
@@ -360,7 +376,7 @@ func (r *run) checkAfterClose() {
 		r.checkGoroutines(allowedGoroutines{})
 	}
 
-	time.Sleep(3 * longestTTL)
+	time.Sleep(3 * longestTTL) // gives any leaked timer the time to fire
 	r.checkLastWrites()
 }
 

@@ -15,6 +15,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// This file plays the application: it makes the calls that a generated plan lists, and passes their
+// results to the checkers. r.begin and r.finish record the start and the result of an acquisition.
+// r.check records a violation of the named guarantee if its condition is false.
+//
+// use(f) returns f, and records that a plan has covered that part of the API. So use(p.Do)(...) is
+// simply a call of p.Do. Besides enabling traces, c.Traced selects between variants of some calls.
+
 // calls maps each value of callerPlan.Call to the function that makes the call.
 var calls = map[string]func(*run, *call){
 	"acquire": func(r *run, c *call) { r.acquire(c, use(c.process.Acquire)) },
@@ -32,7 +39,7 @@ var calls = map[string]func(*run, *call){
 	"other-library": (*run).lockWithOtherLibrary,
 }
 
-// start starts the goroutines of a caller.
+// start starts the goroutines of a caller: one for each lock, or a single one for AcquireAll.
 func (p *process) start(caller *callerPlan) {
 	perCall := 1
 	if caller.Call == "all" {
@@ -129,7 +136,8 @@ func (r *run) do(c *call) {
 	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
 
-	ran, worked := false, never
+	ran := false
+	workEnded := never
 	var lost error
 	r.begin(c)
 	err := use(c.process.Do)(ctx, c.names[0], func(ctx context.Context, l *redlock.Lock) error {
@@ -137,13 +145,13 @@ func (r *run) do(c *call) {
 		h := heldLock(l, r.finish(c, nil, l))
 		h.ctx = ctx
 		r.work(c, h)
-		worked, lost = r.now(), l.Err()
+		workEnded, lost = r.now(), l.Err()
 		return nil
 	}, r.options(c)...)
 
 	finishedLate := errors.Is(err, redlock.ErrFinishedLate)
 	if ran {
-		r.checkRelease(c, worked)
+		r.checkRelease(c, workEnded)
 		r.check(lossIsSignaled, lost == nil || finishedLate, c.names[0], "%v returns %v after: %v", c, err, lost)
 	}
 	notRunIsRight := errors.Is(err, redlock.ErrNotRun) == !ran
@@ -155,7 +163,8 @@ func (r *run) do(c *call) {
 
 // lead runs a job with Lead, and checks that the leader competes again after it has lost the lock.
 func (r *run) lead(c *call) {
-	ctx, waiting := c.process.callContext(), true
+	ctx := c.process.callContext()
+	waiting := true // until it is elected, and again after each loss
 	r.begin(c)
 	err := use(c.process.Lead)(ctx, c.names[0], func(_ context.Context, l *redlock.Lock) error {
 		r.work(c, heldLock(l, r.finish(c, nil, l)))
@@ -254,7 +263,7 @@ func (r *run) extend(c *call, h held) error {
 	}
 
 	r.mu.Lock()
-	began, prompt := r.now(), r.promptBound(h.grants)
+	began, timeLimit := r.now(), r.promptBound(h.grants)
 	r.noteExtendCall(h.grants)
 	r.mu.Unlock()
 	err := h.extend(ctx)
@@ -264,7 +273,7 @@ func (r *run) extend(c *call, h held) error {
 	c.process.lastCall = r.now()
 	r.checkContext(c, "Extend", began, c.Deadline)
 	r.checkExtension(h.grants, began)
-	r.checkPromptness(c, "Extend", began, prompt, err)
+	r.checkPromptness(c, "Extend", began, timeLimit, err)
 	return err
 }
 
@@ -280,13 +289,14 @@ func (r *run) workAndRelease(c *call, h held) {
 
 	parent, deadline := c.process.callContext(), c.Deadline
 	if c.End == releasesSoon {
+		// The deadline passes long before the farthest master can reply.
 		parent, deadline = h.ctx, c.process.trip()/4+time.Microsecond
 	}
 	ctx, cancel := withDeadline(parent, deadline)
 	defer cancel()
 
 	r.mu.Lock()
-	began, prompt := r.now(), r.promptBound(h.grants)
+	began, timeLimit := r.now(), r.promptBound(h.grants)
 	r.mu.Unlock()
 	err := h.release(ctx)
 
@@ -294,7 +304,7 @@ func (r *run) workAndRelease(c *call, h held) {
 	defer r.mu.Unlock()
 	c.process.lastCall = r.now()
 	r.checkContext(c, "Release", began, deadline)
-	r.checkPromptness(c, "Release", began, prompt, err)
+	r.checkPromptness(c, "Release", began, timeLimit, err)
 	r.checkRelease(c, began)
 	r.expectCleanUp(c)
 }
@@ -313,6 +323,27 @@ func (r *run) checkRelease(c *call, began time.Duration) {
 
 // revoke acts as an operator who revokes one holder or all, possibly long after Status showed them.
 func (r *run) revoke(c *call) {
+	status, readAt := r.readStatusAsOperator(c)
+	holders := r.chooseHoldersToRevoke(status)
+
+	p := c.process
+	r.mu.Lock()
+	shown := r.now()
+	p.lastCall = shown
+	r.checkTimeouts(p, "Status", readAt, p.timeout(p.TTL))
+	for _, h := range holders {
+		r.revoked[h.Owner] = shown
+	}
+	r.mu.Unlock()
+
+	// The status may become stale during this pause.
+	if len(holders) > 0 && sleep(p.running, c.Hold) {
+		r.revokeAndCheck(c, holders, readAt, shown)
+	}
+}
+
+// readStatusAsOperator returns the status of the call's lock, and the time at which it was requested.
+func (r *run) readStatusAsOperator(c *call) (redlock.Status, time.Duration) {
 	p, name, readAt := c.process, c.names[0], r.now()
 	var slots optionList // without this option, Status discovers the slots
 	if !c.Traced {
@@ -324,32 +355,28 @@ func (r *run) revoke(c *call) {
 
 	status, _ := use(p.Status)(r.ctx, name, slots...)
 	r.note(name, "%v: the status is %v", c, status)
+	return status, readAt
+}
 
-	// Choose the holders to revoke.
+// chooseHoldersToRevoke returns either all revocable holders, or those of one random owner.
+func (r *run) chooseHoldersToRevoke(status redlock.Status) []redlock.Holder {
 	holders := slices.DeleteFunc(status.Holders, func(h redlock.Holder) bool { return !use(h.Revocable)() })
 	if len(holders) > 1 && r.percent(50) {
 		chosen := oneOf(r, holders...).Owner
 		holders = slices.DeleteFunc(holders, func(h redlock.Holder) bool { return h.Owner != chosen })
 	}
+	return holders
+}
 
-	r.mu.Lock()
-	shown := r.now()
-	p.lastCall = shown
-	r.checkTimeouts(p, "Status", readAt, p.timeout(p.TTL))
-	for _, h := range holders {
-		r.revoked[h.Owner] = shown
-	}
-	r.mu.Unlock()
-
-	// Revoke them after a pause, during which the status may become stale.
-	if len(holders) == 0 || !sleep(p.running, c.Hold) {
-		return
-	}
+// revokeAndCheck calls Revoke, and checks its duration and result. The holders come from a call of
+// Status that began at readAt and returned at shown.
+func (r *run) revokeAndCheck(c *call, holders []redlock.Holder, readAt, shown time.Duration) {
+	p, name := c.process, c.names[0]
 	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
 	began, wait := r.now(), redlock.NoLimit
 	if c.MaxWait != 0 {
-		wait = max(c.MaxWait, 0)
+		wait = max(c.MaxWait, 0) // noWait is negative
 	}
 
 	r.mu.Lock()
@@ -417,6 +444,8 @@ func (r *run) passBadInput(c *call) {
 	option := oneOf(r, redlock.WithTTL(0), redlock.WithSlots(0), redlock.WithQuorum(len(p.links)+1),
 		redlock.WithMinHold(-1), redlock.WithOwner(""))
 
+	// A name is invalid if it ends in ":fence" or is too long, and a set must not repeat a name. Status
+	// does not take WithShared, Do needs a function, and Revoke needs holders that came from Status.
 	_, optionErr := p.TryAcquire(r.ctx, badName, option)
 	_, nameErr := p.Acquire(r.ctx, badName+oneOf(r, ":fence", strings.Repeat("x", redlock.MaxNameLen)))
 	_, setErr := p.AcquireAll(r.ctx, []string{badName, badName + " 2", oneOf(r, badName, badName+" 3:fence")})
@@ -439,29 +468,9 @@ func (r *run) lockWithOtherLibrary(c *call) {
 	leave := r.enterOtherLibrary(name)
 	defer leave()
 
-	// onAll sends a command to all masters, and counts those on which it succeeds in time.
-	onAll := func(command func(context.Context, redis.UniversalClient) bool) (succeeded int) {
-		results := make(chan bool, len(p.connections))
-		ctx, cancel := context.WithTimeout(p.running, c.timeout)
-		defer cancel()
-		for _, master := range p.connections {
-			go func() { results <- command(ctx, master) }()
-		}
-		for range p.connections {
-			select {
-			case ok := <-results:
-				if ok {
-					succeeded++
-				}
-			case <-ctx.Done():
-			}
-		}
-		return succeeded
-	}
-
 	for range tries {
 		value := fmt.Sprintf("other%d=", r.intn(1<<40))
-		votes := onAll(func(ctx context.Context, master redis.UniversalClient) bool {
+		votes := c.sendToAllMasters(func(ctx context.Context, master redis.UniversalClient) bool {
 			return master.Do(ctx, "SET", name, value, "NX", "PX", c.ttl.Milliseconds()).Err() == nil
 		})
 		granted := votes >= p.quorum()
@@ -470,11 +479,32 @@ func (r *run) lockWithOtherLibrary(c *call) {
 			sleep(p.running, min(c.Hold, c.ttl/2))
 		}
 
-		onAll(func(ctx context.Context, master redis.UniversalClient) bool {
+		c.sendToAllMasters(func(ctx context.Context, master redis.UniversalClient) bool {
 			return master.Eval(ctx, release, []string{name}, value).Err() == nil
 		})
 		if granted || !sleep(p.running, 50*time.Millisecond+r.upTo(200*time.Millisecond)) {
 			return
 		}
 	}
+}
+
+// sendToAllMasters sends a command to all masters, and counts those on which it succeeds in time.
+func (c *call) sendToAllMasters(command func(context.Context, redis.UniversalClient) bool) (succeeded int) {
+	p := c.process
+	results := make(chan bool, len(p.connections))
+	ctx, cancel := context.WithTimeout(p.running, c.timeout)
+	defer cancel()
+	for _, master := range p.connections {
+		go func() { results <- command(ctx, master) }()
+	}
+	for range p.connections {
+		select {
+		case ok := <-results:
+			if ok {
+				succeeded++
+			}
+		case <-ctx.Done():
+		}
+	}
+	return succeeded
 }

@@ -49,6 +49,8 @@ func (c *client) holdFor(w *world, lock string, d time.Duration) {
 	assert.NoError(w, err)
 }
 
+// Calls arrive at random, on average 20 ms apart, so a few of them overlap by chance. That must not
+// make the client open a second connection.
 func TestSparseTrafficKeepsOneConnectionToANearMaster(t *testing.T) {
 	const callsPerSecond = 50
 	const acquireRequests = 1000 // to all masters together
@@ -65,31 +67,41 @@ func TestSparseTrafficKeepsOneConnectionToANearMaster(t *testing.T) {
 	for _, masters := range []int{1, 5} {
 		for _, trip := range []time.Duration{ms / 5, ms, 3 * ms, 4500 * time.Microsecond} {
 			t.Run(fmt.Sprintf("%d masters, round trip %v", masters, trip), func(t *testing.T) {
-				assert.Equal(t, 1, mostConnections(t, masters, trip, poissonArrivals))
+				connections := mostConnections(t, masters, trip, poissonArrivals)
+
+				assert.Equal(t, 1, connections)
 			})
 		}
 	}
 }
 
+// lockInTightLoops returns a load in which each caller takes one free lock after another, with random
+// pauses of up to maxPause.
+func lockInTightLoops(callers int, maxPause time.Duration) func(*world, *client) {
+	const callsEach = 100
+	return func(w *world, c *client) {
+		var loops sync.WaitGroup
+		for caller := range callers {
+			loops.Go(func() {
+				for i := range callsEach {
+					time.Sleep(w.upTo(maxPause))
+					c.holdFor(w, fmt.Sprint(caller, " ", i), 0)
+				}
+			})
+		}
+		loops.Wait()
+	}
+}
+
+// Each caller locks and unlocks in a tight loop, so with a single connection the callers would keep
+// waiting for one another. At a round trip of 0.2 ms that wait is so short that the client need not
+// open another.
 func TestBusyCallersGetUpToOneConnectionEach(t *testing.T) {
-	const masters, callsEach = 1, 100
+	const masters = 1
 	for _, trip := range []time.Duration{ms / 5, ms, 2 * ms, 30 * ms} {
 		for _, callers := range []int{1, 2, 3, 4, 6} {
 			t.Run(fmt.Sprintf("%d callers, round trip %v", callers, trip), func(t *testing.T) {
-				tightLoops := func(w *world, c *client) {
-					var loops sync.WaitGroup
-					for caller := range callers {
-						loops.Go(func() {
-							for i := range callsEach {
-								time.Sleep(w.upTo(trip / 4))
-								c.holdFor(w, fmt.Sprint(caller, " ", i), 0)
-							}
-						})
-					}
-					loops.Wait()
-				}
-
-				connections := mostConnections(t, masters, trip, tightLoops)
+				connections := mostConnections(t, masters, trip, lockInTightLoops(callers, trip/4))
 
 				assert.LessOrEqual(t, connections, callers)
 				overlapPaysOff := callers > 1 && trip >= ms
@@ -124,7 +136,9 @@ func TestRareBurstsKeepOneConnectionToANearMaster(t *testing.T) {
 					}
 				}
 
-				assert.Equal(t, 1, mostConnections(t, masters, trip, rareBursts))
+				connections := mostConnections(t, masters, trip, rareBursts)
+
+				assert.Equal(t, 1, connections)
 			})
 		}
 	}

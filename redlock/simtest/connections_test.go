@@ -23,7 +23,11 @@ import (
 // A firewall may silently drop all idle connections at once. Trying them one after the other would
 // cost the client a timeout for each.
 func TestClientTriesOnlyOneOfItsDeadConnections(t *testing.T) {
-	const seed, masters, idle = 1, 1, 8
+	const (
+		seed    = 1
+		masters = 1
+		idle    = 8 // connections in the pool when the firewall drops them
+	)
 	for kind, open := range goredis.Kinds {
 		t.Run(kind, func(t *testing.T) {
 			inWorld(t, seed, masters, func(w *world) {
@@ -47,6 +51,7 @@ func TestClientTriesOnlyOneOfItsDeadConnections(t *testing.T) {
 				users.Wait()
 				require.GreaterOrEqual(w, int(wall.dials.Load()), idle, "open connections")
 
+				// The first batch is lost on a dead connection. The next one must use a new connection.
 				wall.dropAll()
 				_, err = client.Acquire(w.Context(), "after")
 
@@ -85,7 +90,7 @@ type watchedConn struct {
 
 func (c watchedConn) Write(p []byte) (int, error) {
 	dead := c.number <= c.firewall.dropped.Load()
-	if dead && bytes.Contains(p, []byte("eval")) {
+	if dead && bytes.Contains(p, []byte("eval")) { // a batch of lock requests is one script call
 		c.firewall.lost.Add(1)
 	}
 	return c.Conn.Write(p)

@@ -6,12 +6,25 @@ import (
 	"time"
 )
 
+// This file generates plans whose faults are aimed: they begin when a client sends a certain kind of
+// request, called a step, rather than at a fixed time. A plan lists the clients, callers and faults of
+// one simulated run. It has no expectations of its own, because the same checkers watch every run.
+//
+// A repeated value in a call of oneOf is more likely to be chosen. A caller belongs to client 0 and
+// takes the lock "a", unless it says otherwise. Its Hold is how long it works under the lock, and it
+// is steady if no random option cuts its call or its lock short. g.kinds lists the kinds of lock that
+// new callers choose from, and g.extras is the chance, in percent, of each unusual option.
+
 // Most plans in this file have three phases. In each phase, a few calls lead one client, the
 // target, to a step, and a fault hits that step. The same clients take part in all phases.
 const phases = 3
 
 // The numbers of the clients.
-const target, rival, latecomer = 0, 1, 2
+const (
+	target    = 0 // the faults are aimed at its requests
+	rival     = 1 // competes for the same lock
+	latecomer = 2 // sometimes asks for the lock after both
+)
 
 // A phase has callers and faults. Their times count from its start.
 type phase struct {
@@ -61,7 +74,7 @@ func (g *planGenerator) outagesDuringOneHold() {
 	ttl := g.Clients[target].TTL
 
 	f := g.outageAt(extending, oneOf(g, "drop", "drop", "swallow", "reset", "refuse", "restart", "stall", "cut"))
-	f.Aim = nil
+	f.Aim = nil // these outages begin at fixed times instead
 	f.For = min(f.For, ttl/6)
 	f.Clients = oneOf(g, []int{target}, []int{rival}, g.allClients(), g.allClients())
 	fills := g.percent(60)
@@ -103,6 +116,7 @@ func (g *planGenerator) overtakenRequests() {
 	g.Clients[0].Cold = false
 	timeout := g.Clients[0].timeout(g.ttl)
 
+	// Each kind of lock gets two calls: first with a late acquire, and then with a late repair.
 	kinds := []kind{writer, reader, mostSlots}
 	for i, k := range slices.Repeat(kinds, 2) {
 		g.kinds = []kind{k}
@@ -182,9 +196,9 @@ func (g *planGenerator) drawPhase(s step, last bool) (p phase) {
 	const begin = 500 * ms // when the target calls; another client may hold the lock by then
 	ttl := g.Clients[target].TTL
 	timeout := g.Clients[target].timeout(ttl)
-	own := callerPlan{Client: target, Call: g.anyCall(), Start: begin, Hold: oneOf(g, 20*ms, ttl/4)}
-	other := callerPlan{Client: rival, Call: g.waitingCall(), Start: begin + 10*ms, Hold: 20 * ms}
-	third := callerPlan{Client: latecomer, Call: "acquire", Start: begin + 100*ms, Hold: 20 * ms}
+	targetCall := callerPlan{Client: target, Call: g.anyCall(), Start: begin, Hold: oneOf(g, 20*ms, ttl/4)}
+	rivalCall := callerPlan{Client: rival, Call: g.waitingCall(), Start: begin + 10*ms, Hold: 20 * ms}
+	lateCall := callerPlan{Client: latecomer, Call: "acquire", Start: begin + 100*ms, Hold: 20 * ms}
 	hit := g.aimAt(s, last)
 	missOneMaster := fault{
 		Kind:    "refuse",
@@ -198,74 +212,74 @@ func (g *planGenerator) drawPhase(s step, last bool) (p phase) {
 	switch s {
 	case acquiring:
 		if g.percent(50) { // after a wait
-			own.Call = g.waitingCall()
-			other.Start = 0
-			other.Hold = second
+			targetCall.Call = g.waitingCall()
+			rivalCall.Start = 0
+			rivalCall.Hold = second
 			hit.Aim.Skip = 1
 		}
 	case confirming: // a counter that is ahead of the others needs a confirmation
 		g.Masters[g.firstWrongClock()].Ahead = 3 * second
 		p.callers = []callerPlan{{Client: rival, Call: "try", Start: 100 * ms}}
-	case placingHold:
-		own.MinHold = 3 * ttl
-		own.Hold = oneOf(g, 20*ms, ttl/4, 2*ttl)
-		own.AutoExtend = oneOf(g, 0, 0, noLimit)
-		own.End = oneOf(g, "", "", cancelsHold)
-		own.Extends = own.AutoExtend == 0 && own.Hold > ttl
-	case extending:
-		own.Hold = 2 * ttl
-		own.Extends = g.percent(40)
-		if !own.Extends {
-			own.AutoExtend = noLimit
+	case placingHold: // a minimum hold beyond the TTL needs an extension of its own
+		targetCall.MinHold = 3 * ttl
+		targetCall.Hold = oneOf(g, 20*ms, ttl/4, 2*ttl)
+		targetCall.AutoExtend = oneOf(g, 0, 0, noLimit)
+		targetCall.End = oneOf(g, "", "", cancelsHold)
+		targetCall.Extends = targetCall.AutoExtend == 0 && targetCall.Hold > ttl
+	case extending: // the work outlasts the TTL
+		targetCall.Hold = 2 * ttl
+		targetCall.Extends = g.percent(40)
+		if !targetCall.Extends {
+			targetCall.AutoExtend = noLimit
 		}
 		hit.Aim.Skip = g.intn(2)
-	case repairing:
+	case repairing: // one master misses the acquire, so the target sets the key there later
 		p.faults = []fault{missOneMaster}
-		own.Hold = oneOf(g, timeout*3/2, ttl)
-		own.AutoExtend = noLimit
+		targetCall.Hold = oneOf(g, timeout*3/2, ttl)
+		targetCall.AutoExtend = noLimit
 	case releasing:
-		own.MinHold = oneOf(g, 0, 0, ttl, 3*ttl)
-	case repeatingRelease:
+		targetCall.MinHold = oneOf(g, 0, 0, ttl, 3*ttl)
+	case repeatingRelease: // an earlier outage hits the first release
 		first := g.outageAt(releasing, oneOf(g, "cut", "no-replies", "late", "swallow", "swallow", "refuse", "refuse"))
 		first.For = g.between(min(timeout, ttl/10), ttl/4)
 		p.faults = []fault{first}
-		own.MinHold = oneOf(g, 0, ttl, 3*ttl)
+		targetCall.MinHold = oneOf(g, 0, ttl, 3*ttl)
 		if hit.Masters != nil {
 			hit.Masters = first.Masters
 		}
-	case rollingBack:
+	case rollingBack: // the attempt fails, because a majority replies too late
 		first := g.outageAt(acquiring, "no-replies")
 		first.For = timeout * 3 / 2
 		first.Masters = g.some(len(g.Masters)/2+1, g.allMasters())
 		p.faults = []fault{first}
-		own.Call = oneOf(g, "try", own.Call)
-	case polling, subscribing, leaving:
-		own.Call = g.waitingCall()
-		other.Start = 0
-		other.Hold = oneOf(g, second, ttl, 2*ttl)
-		other.AutoExtend = noLimit
+		targetCall.Call = oneOf(g, "try", targetCall.Call)
+	case polling, subscribing, leaving: // the rival takes the lock first, so the target must wait
+		targetCall.Call = g.waitingCall()
+		rivalCall.Start = 0
+		rivalCall.Hold = oneOf(g, second, ttl, 2*ttl)
+		rivalCall.AutoExtend = noLimit
 		if s == polling {
 			hit.Aim.Skip = g.intn(3)
 		}
 		if s == leaving {
-			own.MaxWait = other.Hold - begin - oneOf(g, 0, ms, 200*ms)
+			targetCall.MaxWait = rivalCall.Hold - begin - oneOf(g, 0, ms, 200*ms)
 		}
-	case revoking:
-		other.Start = 0
-		other.Hold = 2 * ttl
-		other.AutoExtend = noLimit
-		own = callerPlan{Client: target, Call: "revoke", Start: begin, Slots: int(g.kinds[len(g.kinds)-1])}
+	case revoking: // the target is an operator who revokes the rival's lock
+		rivalCall.Start = 0
+		rivalCall.Hold = 2 * ttl
+		rivalCall.AutoExtend = noLimit
+		targetCall = callerPlan{Client: target, Call: "revoke", Start: begin, Slots: g.slotsOfLastKind()}
 	}
 
 	g.addAimedFault(&p, hit, last)
 
-	p.callers = append(p.callers, g.complete(own))
-	needsRival := other.Start < begin || own.MinHold > 0
+	p.callers = append(p.callers, g.complete(targetCall))
+	needsRival := rivalCall.Start < begin || targetCall.MinHold > 0
 	if needsRival || g.percent(60) {
-		p.callers = append(p.callers, g.complete(other))
+		p.callers = append(p.callers, g.complete(rivalCall))
 	}
 	if g.percent(40) {
-		p.callers = append(p.callers, g.complete(third))
+		p.callers = append(p.callers, g.complete(lateCall))
 	}
 	return p
 }
@@ -311,10 +325,11 @@ func (g *planGenerator) complete(c callerPlan) callerPlan {
 		return c
 	}
 
+	// Let addSteadyCaller choose the options, and then take the caller back out of the plan.
 	g.addSteadyCaller(c)
 	last := len(g.Callers) - 1
 	c, g.Callers = g.Callers[last], g.Callers[:last]
-	if c.MinHold > 0 {
+	if c.MinHold > 0 { // a reader cannot have a minimum hold
 		c.Shared, c.OneEntry = false, false
 	}
 	return c

@@ -8,7 +8,18 @@ import (
 	"github.com/quorumlock/quorumlock/internal/change"
 )
 
-// progressShapes lists the shapes that test the limits of the progress guarantees.
+// This file generates plans that make it hard for a client to get or keep a lock in time. A plan lists
+// the clients, callers and faults of one simulated run. It has no expectations of its own, because the
+// same checkers watch every run. A ticket is a waiter's place in the masters' queue, and a reservation
+// keeps a free lock for the next waiter.
+//
+// A repeated value in a call of oneOf is more likely to be chosen. A caller belongs to client 0 and
+// takes the lock "a", unless it says otherwise. Its Hold is how long it works under the lock, and it
+// is steady if no random option cuts its call or its lock short. g.kinds lists the kinds of lock that
+// new callers choose from, and g.extras is the chance, in percent, of each unusual option.
+
+// progressShapes lists this file's families of plans. wrongClock is the chance, in percent, that one
+// master's clock is wrong.
 var progressShapes = []shape{
 	{generate: (*planGenerator).idleAfterOtherLibrary, wrongClock: 20},
 	{generate: (*planGenerator).longTimeout, wrongClock: 20},
@@ -74,7 +85,8 @@ func (g *planGenerator) slowestMasters() {
 	g.extras = 30
 	g.addNearClients(1)
 
-	client, answer := &g.Clients[0], g.ttl/4
+	client := &g.Clients[0]
+	answer := g.ttl / 4 // how long a reply takes on a new connection, including the handshake
 	hasOutage := g.percent(75)
 	if hasOutage {
 		answer = g.ttl / 10
@@ -138,7 +150,8 @@ func (g *planGenerator) shortLeases() {
 		g.addSteadyCaller(callerPlan{Client: client, Call: "acquire", Start: time.Duration(client) * 50 * ms})
 	}
 
-	g.Faults = append(g.Faults, fault{Kind: "vanish", At: vanishAt, Clients: clients[1 : len(clients)-1]})
+	doomed := clients[1 : len(clients)-1] // all but the holder and the last waiter
+	g.Faults = append(g.Faults, fault{Kind: "vanish", At: vanishAt, Clients: doomed})
 	g.Length = vanishAt + 4*second
 }
 
@@ -147,15 +160,16 @@ func (g *planGenerator) shortLeases() {
 func (g *planGenerator) shortLeaseBehindVanished() {
 	g.ttl = 10 * second
 	g.extras = 0
-	doomed := g.addNearClients(2 + g.intn(3))[1:]
+	clients := g.addNearClients(2 + g.intn(3))
+	doomed := clients[1:] // client 0 is the holder
 	for client := range g.Clients {
 		for master := range g.Clients[client].Trips {
 			g.Clients[client].Trips[master] = ms
 		}
 	}
-	last := g.Clients[0]
-	last.TTL = oneOf(g, 100*ms, 150*ms, 300*ms, 600*ms, second, 2*second)
-	g.Clients = append(g.Clients, last)
+	survivor := g.Clients[0] // a copy, with a shorter TTL
+	survivor.TTL = oneOf(g, 100*ms, 150*ms, 300*ms, 600*ms, second, 2*second)
+	g.Clients = append(g.Clients, survivor)
 
 	vanishAt := g.between(3*second, 9*second)
 	g.addSteadyCaller(callerPlan{Call: "acquire", AutoExtend: noLimit, Hold: vanishAt + second/2})
@@ -167,13 +181,13 @@ func (g *planGenerator) shortLeaseBehindVanished() {
 	}
 	g.addSteadyCaller(callerPlan{Client: len(g.Clients) - 1, Call: "acquire", Start: 2 * second})
 
-	// Slow replies make the waiters ask for long reservations.
+	// Replies just below the master timeout of 500 ms make the waiters ask for long reservations.
 	g.Faults = []fault{
 		{Kind: "slow", At: second, For: 200 * ms, Amount: 450 * ms, Clients: doomed, Masters: g.allMasters()},
 		{Kind: "vanish", At: vanishAt, Clients: doomed},
 	}
 	readerStays := g.percent(50)
-	if readerStays {
+	if readerStays { // only the vanished writers stand between the survivor and a shared lock
 		for i := range g.Callers {
 			c := &g.Callers[i]
 			c.Slots = 0
@@ -229,7 +243,8 @@ func (g *planGenerator) standbysVanishWithTheHolder() {
 	g.extras = 0
 	g.kinds = []kind{writer}
 	clients := g.addNearClients(oneOf(g, 3, 5, 6, 6))
-	gone := clients[:len(clients)-1]
+	survivor := len(clients) - 1
+	gone := clients[:survivor]
 	call := oneOf(g, "lead", "lead", "acquire")
 	for _, client := range gone {
 		g.Clients[client].Cold = false
@@ -242,9 +257,9 @@ func (g *planGenerator) standbysVanishWithTheHolder() {
 	for _, client := range gone[1:] {
 		g.addSteadyCaller(callerPlan{Client: client, Call: call, Start: second + time.Duration(client)*10*ms})
 	}
-	g.addSteadyCaller(callerPlan{Client: len(gone), Call: call, Start: 2 * second})
+	g.addSteadyCaller(callerPlan{Client: survivor, Call: call, Start: 2 * second})
 
-	// Slow replies make the waiters ask for long reservations.
+	// Replies just below the master timeout of 500 ms make the waiters ask for long reservations.
 	vanishAt := g.between(3*second, 9*second)
 	g.Faults = []fault{
 		{Kind: "slow", At: second, For: 200 * ms, Amount: 450 * ms, Clients: gone[1:], Masters: g.allMasters()},
@@ -268,6 +283,8 @@ func (g *planGenerator) waiterWithALaterTime() {
 		g.Clients[client].Cold = true
 	}
 
+	// Client 0, the waiter, makes an early call before master 2 goes down for good. The other clients
+	// start without connections, and so never see that master.
 	g.addSteadyCaller(callerPlan{Call: "try", Locks: []string{"early"}})
 	for _, client := range []int{1, 2} {
 		g.addSteadyCaller(callerPlan{

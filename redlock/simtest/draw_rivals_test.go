@@ -8,8 +8,14 @@ import (
 	"github.com/quorumlock/quorumlock/internal/change"
 )
 
-// This file generates plans in which calls, deadlines and revocations race. A value that is repeated
-// in a call of oneOf is more likely to be chosen.
+// This file generates plans in which calls, deadlines and revocations race. A plan lists the clients,
+// callers and faults of one simulated run. It has no expectations of its own, because the same
+// checkers watch every run.
+//
+// A repeated value in a call of oneOf is more likely to be chosen. A caller belongs to client 0 and
+// takes the lock "a", unless it says otherwise. Its Hold is how long it works under the lock, and it
+// is steady if no random option cuts its call or its lock short. g.kinds lists the kinds of lock that
+// new callers choose from, and g.extras is the chance, in percent, of each unusual option.
 
 // atMostThreeMasters drops all further masters, so that the plan runs faster.
 func (g *planGenerator) atMostThreeMasters() {
@@ -20,7 +26,7 @@ func (g *planGenerator) atMostThreeMasters() {
 }
 
 // scramble generates rivals whose work and whose deadlines last only a few round trips. So a
-// release or a cancelation comes at every point of a contest, and before the client has repaired or
+// release or a cancelation comes at every point of an attempt, and before the client has repaired or
 // rolled back anything.
 func (g *planGenerator) scramble() {
 	const trip = 10 * ms
@@ -49,7 +55,8 @@ func (g *planGenerator) scramble() {
 			}
 			g.addSteadyCaller(c)
 			if c.Call == "all" { // it competes only for its first lock
-				g.Callers[len(g.Callers)-1].Locks = []string{name, name + " of " + strconv.Itoa(len(g.Callers))}
+				ownLock := name + " of " + strconv.Itoa(len(g.Callers))
+				g.Callers[len(g.Callers)-1].Locks = []string{name, ownLock}
 			}
 		}
 	}
@@ -86,7 +93,8 @@ func (g *planGenerator) changingQuorums() {
 }
 
 // longOutage partitions a waiter for so long that each of its backoffs reaches its limit, and its
-// ticket may expire. The holder releases the lock as soon as the waiter must have recovered.
+// place in the queue may expire. The holder releases the lock as soon as the waiter must have
+// recovered.
 func (g *planGenerator) longOutage() {
 	const waiter = 1 // client 0 is the holder
 	g.ttl = 30 * second
@@ -119,7 +127,8 @@ func (g *planGenerator) longOutage() {
 			Hold:       recovered + time.Duration(i)*1300*ms,
 		})
 		otherSlots := slices.Repeat(g.Callers[first:], g.Callers[first].slots()-1)
-		g.Callers = append(g.Callers, otherSlots...)
+		g.Callers = append(g.Callers, otherSlots...) // copies of the holder, so that no slot is free
+
 		call := oneOf(g, "acquire", "do", "lead")
 		g.addSteadyCaller(callerPlan{Client: waiter, Call: call, Locks: lock, Start: second})
 	}
@@ -134,7 +143,7 @@ func (g *planGenerator) lateRevocations() {
 	g.addNearClients(3)
 
 	work := g.ttl / 8
-	for client := 1; client <= 2; client++ {
+	for client := 1; client <= 2; client++ { // client 0 is the operator
 		g.addSteadyCaller(callerPlan{
 			Client: client,
 			Call:   oneOf(g, "acquire", "do"),
@@ -151,7 +160,7 @@ func (g *planGenerator) lateRevocations() {
 		g.Callers = append(g.Callers, callerPlan{
 			Call:  "revoke",
 			Locks: []string{"a"},
-			Slots: int(g.kinds[len(g.kinds)-1]),
+			Slots: g.slotsOfLastKind(),
 			Start: g.between(work/2, 2*g.ttl),
 			Hold:  g.between(work, 2*g.ttl),
 		})
@@ -168,7 +177,8 @@ func (g *planGenerator) unbrokenStream() {
 	g.addNearClients(3)
 
 	kinds := oneOf(g, []kind{reader, writer}, []kind{reader, writer}, []kind{reader, writer}, []kind{writer, reader})
-	g.kinds = kinds[:1]
+	streamKind, latecomerKind := kinds[0], kinds[1]
+	g.kinds = []kind{streamKind}
 	for client := range 2 {
 		g.addSteadyCaller(callerPlan{
 			Client: client,
@@ -179,7 +189,7 @@ func (g *planGenerator) unbrokenStream() {
 		})
 	}
 
-	g.kinds = kinds[1:]
+	g.kinds = []kind{latecomerKind}
 	g.addSteadyCaller(callerPlan{Client: 2, Call: g.waitingCall(), Start: g.between(2*second, 3*second)})
 	g.Length = turns * hold
 }
@@ -191,7 +201,8 @@ func (g *planGenerator) holdersStopExtending() {
 	g.atMostThreeMasters()
 	g.addNearClients(2)
 
-	for i, k := range []kind{writer, writer, reader} {
+	holderKinds := []kind{writer, writer, reader} // each on a lock of its own
+	for i, k := range holderKinds {
 		lock := []string{strconv.Itoa(i)}
 		holder := callerPlan{
 			Call:    oneOf(g, "acquire", "try"),
@@ -225,11 +236,11 @@ func (g *planGenerator) deadlinesDuringOutage() {
 	g.kinds = []kind{writer, writer, reader, twoSlots}
 	g.atMostThreeMasters()
 	near := g.percent(50)
-	g.addClients(1, near)
+	g.addClients(1, near) // the target of the outage
 
 	ttl := g.Clients[target].TTL
 	s := oneOf(g, acquiring, confirming, placingHold, placingHold, extending, releasing)
-	if s == confirming {
+	if s == confirming { // a token needs a confirmation if one master is ahead
 		g.Masters[g.firstWrongClock()].Ahead = 3 * second
 	}
 

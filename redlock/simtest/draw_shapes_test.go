@@ -8,8 +8,14 @@ import (
 	"github.com/quorumlock/quorumlock/internal/change"
 )
 
-// This file has the general shapes of plans. A value that is repeated in a call of oneOf is more
-// likely to be chosen, and a caller without a Client belongs to client 0.
+// This file has the general shapes, or families, of random plans. A plan lists the clients, callers
+// and faults of one simulated run. It has no expectations of its own, because the same checkers watch
+// every run.
+//
+// A repeated value in a call of oneOf is more likely to be chosen. A caller belongs to client 0 and
+// takes the lock "a", unless it says otherwise. Its Hold is how long it works under the lock, and it
+// is steady if no random option cuts its call or its lock short. g.kinds lists the kinds of lock that
+// new callers choose from, and g.extras is the chance, in percent, of each unusual option.
 
 // mixed generates a little of everything.
 func (g *planGenerator) mixed() {
@@ -50,11 +56,12 @@ func (g *planGenerator) busy() {
 	const turns = 16
 	clients := g.addNearClients(2 + g.intn(2))
 	hold := oneOf(g, 12*ms, 40*ms, 500*ms, 500*ms)
-	again := max(turns, int(turns*30*ms/hold))
+	again := max(turns, int(turns*30*ms/hold)) // work below 30 ms gets more turns
 
-	for i, client := range append(clients, g.some(g.intn(2), clients)...) {
+	withSecondCaller := g.some(g.intn(2), clients) // one client or none
+	for i, client := range slices.Concat(clients, withSecondCaller) {
 		c := callerPlan{Client: client, Call: g.waitingCall(), Start: g.between(0, hold), Again: again, Hold: hold}
-		if i > 0 && g.percent(60) {
+		if i > 0 && g.percent(60) { // an occasional caller, which joins the busy ones later
 			c.Start = g.between(2*hold, 4*hold)
 			c.Again = 2
 			c.Rest = 2 * hold
@@ -104,6 +111,7 @@ func (g *planGenerator) splitTime() {
 	for i := range g.Callers {
 		g.Callers[i].Start += later
 	}
+	// The other clients make an early call, while all three masters are still up.
 	for _, client := range g.allClients()[1:] {
 		g.Callers = append(g.Callers, callerPlan{Client: client, Call: "try", Locks: []string{"early"}})
 	}
@@ -116,6 +124,7 @@ func (g *planGenerator) standbys() {
 	clients := g.addNearClients(3 + g.intn(5))
 	call := oneOf(g, "lead", "lead", "acquire", "do")
 	at := g.between(9*second, 12*second)
+	// Client 0 is the holder. The waiters before firstSurvivor vanish: none, some, or all but the last.
 	firstSurvivor := oneOf(g, 1, 1, 1+g.intn(len(clients)-1), len(clients)-1, len(clients)-1)
 	doomed := slices.Clone(clients[1:firstSurvivor])
 
@@ -202,6 +211,7 @@ func (g *planGenerator) races() {
 		master := g.intn(len(g.Masters))
 		for _, client := range clients {
 			trip := g.Clients[client].Trips[master]
+			// A request takes half a round trip, so it reaches this master just after the full second.
 			start := time.Duration(race+1)*second - trip/2 + g.upTo(trip/10+1)
 			g.addSteadyCaller(callerPlan{
 				Client: client,
@@ -242,7 +252,8 @@ func (g *planGenerator) alone() {
 		Traced: g.percent(50),
 	})
 
-	g.addFault(at, length, oneOf(g, g.allMasters(), g.allMasters(), g.some(1, g.allMasters())), outages...)
+	allOrOne := oneOf(g, g.allMasters(), g.allMasters(), g.some(1, g.allMasters()))
+	g.addFault(at, length, allOrOne, outages...)
 	g.Length = oneOf(g, at+length/2, at+length+3*g.ttl, at+length+3*g.ttl)
 }
 
@@ -263,7 +274,7 @@ func (g *planGenerator) besideAMinority() {
 		g.addCaller(c, steady)
 	}
 
-	g.maybeLoseMinority(100)
+	g.maybeLoseMinority(100) // percent, so always
 	g.Length = oneOf(g, g.ttl/2, 2*g.ttl)
 }
 
@@ -329,7 +340,7 @@ func (g *planGenerator) revocations() {
 		Client:  clients[0],
 		Call:    "revoke",
 		Locks:   []string{"a"},
-		Slots:   int(g.kinds[len(g.kinds)-1]),
+		Slots:   g.slotsOfLastKind(),
 		Start:   g.ttl / 8,
 		Again:   6,
 		Rest:    g.ttl / 8,
@@ -341,13 +352,17 @@ func (g *planGenerator) revocations() {
 	g.Length = 6 * g.ttl
 }
 
+// slotsOfLastKind returns the number of slots that an operator passes to Status: that of the last of
+// the plan's kinds of lock, or 0 if that is a reader.
+func (g *planGenerator) slotsOfLastKind() int { return int(g.kinds[len(g.kinds)-1]) }
+
 // crowd generates one client with many locks, and a fault that each of them must survive.
 func (g *planGenerator) crowd() {
 	g.ttl = 10 * second
 	g.extras = 0
 	g.setups = []change.Setup{majoritySetup(0, min(len(g.Masters), 3))}
 	many := oneOf(g, 30, 30, 30, 100, 100, 800, 800, 2000)
-	if many > 100 {
+	if many > 100 { // a single master keeps the plan cheap
 		g.setups[0] = majoritySetup(0, 1)
 	}
 	g.Masters = make([]clockPlan, len(g.setups[0].Masters))
@@ -386,7 +401,8 @@ func (g *planGenerator) smallPool() {
 	g.extras = 0
 	g.addNearClients(1)
 	g.Clients[0].GoRedis = oneOf(g, "small-pool", "small-pool-one-dial", "small-pool-one-dial")
-	for i := range oneOf(g, 1, 6, 6, 6) {
+	locks := oneOf(g, 1, 6, 6, 6)
+	for i := range locks {
 		g.addSteadyCaller(callerPlan{
 			Call:       "acquire",
 			Locks:      []string{strconv.Itoa(i)},
