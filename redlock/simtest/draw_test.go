@@ -10,6 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/internal/change"
 )
 
+// This file turns a seed into a plan: the masters, clients, callers and faults of one simulated
+// run. Wherever a list of choices repeats a value, the purpose is to make that value more likely.
+
 const (
 	ms     = time.Millisecond
 	second = time.Second
@@ -194,7 +197,7 @@ func (g *planGenerator) drawMasters(shape shape) {
 
 // drawCommonSettings chooses the settings that all clients must agree on.
 func (g *planGenerator) drawCommonSettings() {
-	var keyLife time.Duration
+	var keyLife time.Duration // the longest time for which any key is set
 	exclusive := true
 	for _, c := range g.Callers {
 		keyLife = max(keyLife, c.TTL, c.MinHold)
@@ -318,6 +321,7 @@ func (g *planGenerator) addCaller(c callerPlan, steady bool) {
 	c.Traced = g.extra()
 	c.Background = g.extra()
 	c.Reenters = g.extra()
+	// About half of the leaders return an error after losing their lock.
 	c.Fails = c.Call == "lead" && len(g.Callers)%2 == 0
 	if !steady {
 		g.drawLimits(&c, client)
@@ -399,6 +403,7 @@ func (g *planGenerator) addFault(at, length time.Duration, masters []int, kinds 
 	timeout := g.Clients[f.Clients[0]].timeout(g.ttl)
 	switch f.Kind {
 	case "slow", "late":
+		// The delay is below the master timeout, just above it, or up to a TTL above it.
 		f.Amount = oneOf(g, timeout*6/10, timeout*6/10, timeout*12/10, g.between(timeout, timeout+g.ttl))
 	case "clock-ahead", "clock-back":
 		f.Amount = oneOf(g, 100*ms, 3*second)

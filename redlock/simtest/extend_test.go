@@ -19,6 +19,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A holder must keep its lock through an outage of a fifth of the TTL. With a long master timeout,
+// it therefore has to repeat an unanswered extension before that timeout has passed.
+//
+// Each test runs in a situation, a simulated cluster in virtual time. By default, its clients have
+// a TTL of 10 s (usualTTL) and a master timeout of 100 ms (usualTimeout).
+
 // longTimeouts lists master timeouts that users choose when their masters are slow.
 var longTimeouts = []time.Duration{usualTTL / 8, usualTTL / 5, usualTTL * 2 / 5, longestTimeout}
 
@@ -29,19 +35,21 @@ const longestTimeout = usualTTL * 9 / 10
 const extendInterval = usualTTL / 3
 
 func TestAutoExtendSurvivesAnOutageWithALongMasterTimeout(t *testing.T) {
+	const outageLength = usualTTL / 5
+	faults := map[string]simredis.Fault{"refusal": refusal, "partition": partition}
 	for _, timeout := range longTimeouts {
-		for name, outage := range map[string]simredis.Fault{"refusal": refusal, "partition": partition} {
+		for name, fault := range faults {
 			t.Run(fmt.Sprint(timeout, " ", name), func(t *testing.T) {
 				onThreeMasters(t, seeds(4), func(s *situation) {
 					c := s.clientAt(mediumTrip, redlock.WithMasterTimeout(timeout))
 					l := s.mustAcquire(c, writer, redlock.WithAutoExtend(redlock.NoLimit))
 
 					// The outage begins shortly before the first extension is due.
-					time.Sleep(extendInterval - s.upTo(usualTTL/5))
-					heal := c.breakLinks(outage)
-					time.Sleep(usualTTL / 5)
+					time.Sleep(extendInterval - s.upTo(outageLength))
+					heal := c.breakLinks(fault)
+					time.Sleep(outageLength)
 					heal()
-					time.Sleep(2 * usualTTL)
+					time.Sleep(2 * usualTTL) // only an extended lease lasts this long
 
 					assert.NoError(s, l.Err())
 				})
@@ -67,6 +75,8 @@ func TestAutoExtendKeepsALockOnMastersThatUseMostOfALongTimeout(t *testing.T) {
 	}
 }
 
+// During a minimum hold, the lease is long, so the client can wait longer before it repeats an
+// extension. After the hold, it must again repeat a lost request within the ordinary lease.
 func TestExtendSurvivesAnOutageAfterAMinimumHold(t *testing.T) {
 	const hold = 8 * usualTTL
 	onThreeMasters(t, seeds(1), func(s *situation) {
@@ -78,18 +88,20 @@ func TestExtendSurvivesAnOutageAfterAMinimumHold(t *testing.T) {
 		}
 
 		time.Sleep(extendInterval)
-		c.dropConnections()
+		c.dropConnections() // the next request is silently lost
 
 		assert.NoError(s, l.Extend(s.ctx))
 	})
 }
 
+// The client repeats a slow extension on new connections, which these masters reject. That failure
+// must not end the call while the first request may still succeed.
 func TestExtendWaitsForSlowMastersThatAcceptNoFurtherConnection(t *testing.T) {
 	onThreeMasters(t, seeds(1), func(s *situation) {
-		var full atomic.Bool
+		var atClientLimit atomic.Bool
 		s.goRedis = func(o *redis.Options) {
 			o.OnConnect = func(context.Context, *redis.Conn) error {
-				if full.Load() {
+				if atClientLimit.Load() {
 					return errors.New("no further connection")
 				}
 				return nil
@@ -99,7 +111,7 @@ func TestExtendWaitsForSlowMastersThatAcceptNoFurtherConnection(t *testing.T) {
 		l := s.mustAcquire(c, writer)
 
 		// Only the first round can succeed, and its replies are slow.
-		full.Store(true)
+		atClientLimit.Store(true)
 		c.setTrips(usualTTL * 3 / 10)
 		time.AfterFunc(usualTTL/10, func() { c.setTrips(mediumTrip) }) // by then, the first round is in flight
 
@@ -126,12 +138,13 @@ func TestExtensionNeverDialsPastADialHook(t *testing.T) {
 
 		err := l.Extend(s.ctx)
 
-		assert.ErrorIs(s, err, redlock.ErrNoQuorum)
-		assert.NoError(s, l.Err())
+		assert.ErrorIs(s, err, redlock.ErrNoQuorum, "every dial must go through the broken tunnel")
+		assert.NoError(s, l.Err(), "a failed extension must leave the current lease valid")
 	})
 }
 
-// A brokenTunnel is a hook whose dials fail.
+// A brokenTunnel is a hook whose dials fail. It embeds scriptCounter only for the other methods of
+// redis.Hook.
 type brokenTunnel struct{ scriptCounter }
 
 func (*brokenTunnel) DialHook(redis.DialHook) redis.DialHook {
@@ -153,8 +166,8 @@ func TestEachKindOfSetSurvivesLostRequestsWithALongMasterTimeout(t *testing.T) {
 					set := s.mustAcquireAll(c, numberedNames(20), options...)
 
 					time.Sleep(usualTTL / 4)
-					c.dropConnections()
-					for range 4 { // longer than the TTL
+					c.dropConnections() // the first extension is silently lost
+					for range 4 {       // longer than the TTL
 						if !automatic {
 							require.NoError(s, set.Extend(s.ctx))
 						}
@@ -168,7 +181,9 @@ func TestEachKindOfSetSurvivesLostRequestsWithALongMasterTimeout(t *testing.T) {
 	}
 }
 
-// The masters refuse each request at once, so the extension that places the hold fails many times.
+// TryAcquire first gets an ordinary lease, and then extends it to place a minimum hold that is
+// longer than the TTL. The outage begins between these two steps. The masters refuse each request
+// at once, so the extension fails many times before it succeeds.
 func TestTryAcquireRetriesItsMinimumHoldWhileTheFirstLeaseLasts(t *testing.T) {
 	const hold, outage = 3 * usualTTL, usualTTL / 2
 	onThreeMasters(t, seeds(1), func(s *situation) {
@@ -177,13 +192,13 @@ func TestTryAcquireRetriesItsMinimumHoldWhileTheFirstLeaseLasts(t *testing.T) {
 			heal := c.breakLinks(refusal)
 			time.AfterFunc(outage, heal)
 		})
-		failFirstExtension := onRound(func(op redlock.Op) {
+		beginOutageAtFirstExtension := onRound(func(op redlock.Op) {
 			if op == transport.OpExtend {
 				beginOutage()
 			}
 		})
 
-		l, err := c.TryAcquire(s.ctx, "lock", redlock.WithMinHold(hold), failFirstExtension)
+		l, err := c.TryAcquire(s.ctx, "lock", redlock.WithMinHold(hold), beginOutageAtFirstExtension)
 
 		require.NoError(s, err)
 		assert.GreaterOrEqual(s, s.now(), outage, "the call must outlast the outage")

@@ -17,6 +17,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// These tests cover masters that restart, lose data or become unreachable.
+//
+// Each test runs in a situation, a simulated cluster in virtual time. By default, its clients have
+// a TTL of 10 s (usualTTL) and a master timeout of 100 ms (usualTimeout). oneOf picks a value at
+// random, and a repeated value is more likely.
+
 // restartMasters restarts every master, which resets its uptime.
 func (s *situation) restartMasters() {
 	for _, master := range s.masters {
@@ -25,6 +31,7 @@ func (s *situation) restartMasters() {
 	}
 }
 
+// A restarted master does not count toward a quorum until it has been up for the rejoin delay.
 func TestRejoinDelayCanBeSetPerCall(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		s.restartMasters()
@@ -36,27 +43,30 @@ func TestRejoinDelayCanBeSetPerCall(t *testing.T) {
 	})
 }
 
+// All masters are within their rejoin delay, so the attempt fails.
 func TestReaderLeavesNoKeysOnARejoiningMaster(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		s.restartMasters()
 		c := s.nearClient()
-		s.masters[0].Flush()
+		s.masters[0].Flush() // so that any key found below comes from the attempt
 
 		_, err := c.TryAcquire(s.ctx, "lock", redlock.WithShared(), redlock.WithRejoinDelay(2*usualTTL))
 
 		assert.Error(s, err)
-		keys := s.masters[0].Do("SCAN", "0").([]any)[1].([]any) // the reply is a cursor and the keys
+		cursorAndKeys := s.masters[0].Do("SCAN", "0").([]any)
+		keys := cursorAndKeys[1].([]any)
 		assert.Empty(s, keys, "after: %v", err)
 	})
 }
 
 // Two quorums of six masters share two masters, so one of them may lose its data. Two quorums of
-// five may share only one.
+// five may share only one, so the run on five masters shows that the same fault can break a hold.
 func TestMinimumHoldSurvivesAFaultyMasterOfSix(t *testing.T) {
 	onMasters(t, []int{6, 5}, seeds(2), func(s *situation) {
 		first, next := s.nearClient(), s.nearClient()
 		first.breakLinks(partition, 0, 1)
-		require.NoError(s, s.mustAcquire(first, writer, redlock.WithMinHold(usualTTL/2)).Release(s.ctx))
+		l := s.mustAcquire(first, writer, redlock.WithMinHold(usualTTL/2))
+		require.NoError(s, l.Release(s.ctx)) // the keys stay until the minimum hold ends
 
 		// Masters 0 to 2 now lack the key. They are a quorum of five, but not of six.
 		s.masters[2].Flush()
@@ -122,10 +132,11 @@ func (s *situation) breakAtRandom(ctx context.Context) {
 		late := simredis.Fault{RequestDelay: usualTimeout + s.upTo(longestDelay-usualTimeout)}
 		c := oneOf(s, s.clients...)
 		f := oneOf(s, refusal, partition, noReplies, late, none, none, none)
+		// Replace the faults of up to two of the client's links.
 		for range 2 {
 			master := s.intn(len(s.masters))
-			if earlier := heal[c.links[master]]; earlier != nil {
-				earlier()
+			if healEarlier := heal[c.links[master]]; healEarlier != nil {
+				healEarlier()
 			}
 			heal[c.links[master]] = c.breakLinks(f, master)
 			s.note(allLocks, "%v, master %d: %+v", c, master, f)
@@ -142,25 +153,33 @@ func (s *situation) breakAtRandom(ctx context.Context) {
 func TestRandomFaultsLeaveNoHungCallsOrKeys(t *testing.T) {
 	onThreeToSixMasters(t, seeds(3), func(s *situation) {
 		names := []string{"a", "b"}
-		kinds := oneOf(s, []kind{writer}, []kind{writer}, []kind{twoSlots}, []kind{threeSlots},
-			[]kind{reader, reader, writer}, []kind{reader, writer, twoSlots, threeSlots})
+		kinds := oneOf(s,
+			[]kind{writer},
+			[]kind{writer},
+			[]kind{twoSlots},
+			[]kind{threeSlots},
+			[]kind{reader, reader, writer},
+			[]kind{reader, writer, twoSlots, threeSlots},
+		)
+		// The empty callbacks make the clients run their tracing code too.
 		trace := &redlock.Trace{
 			MasterAnswered: func(redlock.Op, string, int, time.Duration, error) {},
 			Lost:           func(string, error) {},
 		}
-		for range 2 + s.intn(3) {
+		clientCount := oneOf(s, 2, 3, 4)
+		for range clientCount {
 			s.clientWithin(oneOf(s, 2*ms, 20*ms), redlock.WithTTL(time.Minute), redlock.WithTrace(trace))
 		}
 
 		// Each client has two callers, which make random calls while the faults last, and then wait
 		// for a lock once more.
-		faulty, cancel := context.WithTimeout(s.ctx, second)
+		faultPeriod, cancel := context.WithTimeout(s.ctx, second)
 		defer cancel()
 		var callers sync.WaitGroup
 		for _, c := range slices.Repeat(s.clients, 2) {
 			callers.Go(func() {
-				for faulty.Err() == nil {
-					s.callAtRandom(c, oneOf(s, kinds...), oneOf(s, names...))
+				for faultPeriod.Err() == nil {
+					s.assertRandomCallsReturn(c, oneOf(s, kinds...), oneOf(s, names...))
 					time.Sleep(s.upTo(oneOf(s, 0, usualTimeout)))
 				}
 
@@ -173,8 +192,10 @@ func TestRandomFaultsLeaveNoHungCallsOrKeys(t *testing.T) {
 			})
 		}
 
-		s.breakAtRandom(faulty)
+		s.breakAtRandom(faultPeriod)
 
+		// A key that was left to expire would block the callers for a minute, far beyond this
+		// bound.
 		s.assertWithin(12*second, "the last waiter", callers.Wait)
 
 		time.Sleep(longestDelay + 2*second) // for delayed requests, and the releases that follow them
@@ -195,10 +216,11 @@ func (s *situation) assertNoKeys(names []string) {
 	}
 }
 
-// callAtRandom acquires, extends and releases a lock with random deadlines. Each call must return
-// by its deadline, and pending extensions must return as soon as the lock is released.
-func (s *situation) callAtRandom(c *client, k kind, name string) {
-	call := func(what string, f func(context.Context) error) (err error) {
+// assertRandomCallsReturn acquires, extends and releases a lock with random deadlines. The calls
+// may fail, but each must return by its deadline, and pending extensions must return as soon as the
+// lock is released.
+func (s *situation) assertRandomCallsReturn(c *client, k kind, name string) {
+	assertMeetsDeadline := func(what string, f func(context.Context) error) (err error) {
 		timeout := s.upTo(oneOf(s, 5*ms, 5*usualTimeout))
 		ctx, cancel := context.WithTimeout(s.ctx, timeout)
 		defer cancel()
@@ -208,7 +230,7 @@ func (s *situation) callAtRandom(c *client, k kind, name string) {
 	}
 
 	var l *redlock.Lock
-	err := call("Acquire", func(ctx context.Context) (err error) {
+	err := assertMeetsDeadline("Acquire", func(ctx context.Context) (err error) {
 		acquire := oneOf(s, c.Acquire, c.TryAcquire)
 		timeout := oneOf(s, usualTimeout/3, usualTimeout)
 		l, err = acquire(ctx, name, k.option(), redlock.WithMasterTimeout(timeout))
@@ -221,16 +243,16 @@ func (s *situation) callAtRandom(c *client, k kind, name string) {
 
 	var extensions sync.WaitGroup
 	for range s.intn(3) {
-		extensions.Go(func() { call("Extend", l.Extend) })
+		extensions.Go(func() { assertMeetsDeadline("Extend", l.Extend) })
 		time.Sleep(s.upTo(usualTimeout))
 	}
 
-	call("Release", l.Release)
+	assertMeetsDeadline("Release", l.Release)
 	s.assertWithin(0, "Extend of a released lock", extensions.Wait)
 }
 
-// The jobs keep working after they have lost the lock, until they release it or their last lease
-// expires. Revoke may fail only with ErrHeld or ErrNoQuorum.
+// A revoked job may keep working until it releases its lock or its last lease expires, so no other
+// job may start before then. Each job checks this when it gets the lock, in assertJobRunsAlone.
 func TestRevokeNeverAllowsTwoHoldersUnderRandomFaults(t *testing.T) {
 	const lease, revocations = 6 * usualTimeout, 10
 	onThreeToSixMasters(t, seeds(2), func(s *situation) {
@@ -249,7 +271,7 @@ func TestRevokeNeverAllowsTwoHoldersUnderRandomFaults(t *testing.T) {
 		for _, c := range workers {
 			running.Go(func() {
 				for ctx.Err() == nil {
-					s.workBeyondLoss(ctx, c, oneOf(s, kinds...), lease, &working)
+					s.assertJobRunsAlone(ctx, c, oneOf(s, kinds...), lease, &working)
 				}
 			})
 		}
@@ -265,6 +287,8 @@ func TestRevokeNeverAllowsTwoHoldersUnderRandomFaults(t *testing.T) {
 
 			maxWait := oneOf(s, 0, redlock.NoLimit, redlock.NoLimit)
 			err := operator.Revoke(ctx, status.Holders, redlock.WithMaxWait(maxWait))
+
+			// Revoke may fail under the faults, but only with one of these two errors.
 			if err != nil && !errors.Is(err, redlock.ErrHeld) {
 				require.ErrorIs(s, err, redlock.ErrNoQuorum)
 			}
@@ -272,9 +296,9 @@ func TestRevokeNeverAllowsTwoHoldersUnderRandomFaults(t *testing.T) {
 	})
 }
 
-// workBeyondLoss runs one job that may continue after it has lost its lock. It asserts that no
+// assertJobRunsAlone runs one job that may continue after it has lost its lock. It asserts that no
 // conflicting job in working is still within its lease.
-func (s *situation) workBeyondLoss(ctx context.Context, c *client, k kind, lease time.Duration, working *sync.Map) {
+func (s *situation) assertJobRunsAlone(ctx context.Context, c *client, k kind, lease time.Duration, working *sync.Map) {
 	opts := []redlock.Option{k.option(), redlock.WithAutoExtend(oneOf(s, lease, redlock.NoLimit, redlock.NoLimit))}
 	if k != reader {
 		opts = append(opts, redlock.WithMinHold(oneOf(s, 0, 0, lease)))

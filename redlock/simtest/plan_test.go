@@ -119,7 +119,8 @@ func (c *clientPlan) retry() time.Duration { return cmp.Or(c.Retry, redlock.Defa
 // timeout returns the master timeout of a lock, as the documentation describes it.
 func (c *clientPlan) timeout(ttl time.Duration) time.Duration {
 	share := ttl / 20
-	if c.quorum() == len(c.Trips) {
+	needsEveryMaster := c.quorum() == len(c.Trips)
+	if needsEveryMaster {
 		share = ttl / 2
 	}
 	return cmp.Or(c.Timeout, min(max(share, 5*time.Millisecond), 500*time.Millisecond))
@@ -142,7 +143,8 @@ func (c *clientPlan) trip() (longest time.Duration) {
 	return longest
 }
 
-// optionList collects the options whose values are not zero.
+// optionList collects the options whose values are not zero. Each option passes through use, so
+// that the search can report the options that no plan has used.
 type optionList []redlock.Option
 
 // add appends option(value) to the list, unless value is zero.

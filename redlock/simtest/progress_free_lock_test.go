@@ -11,6 +11,9 @@ import (
 
 // The checkers in this file cover calls that ask for a free lock: one of them must get it, without
 // waiting for the slower masters.
+//
+// A master is responsive if no fault affects new calls to it. r.check(guarantee, condition, ...)
+// reports a violation of the guarantee if the condition is false.
 
 // An episode is a period during which at least one call is always asking for a lock.
 type episode struct {

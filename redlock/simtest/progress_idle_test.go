@@ -12,6 +12,10 @@ import (
 )
 
 // The checkers in this file bound how long a lock stays free while clients wait for it.
+//
+// Each waiting client has a ticket in the masters' wait lists, and a release reserves the lock for
+// the next ticket. A waiter that has vanished leaves its ticket behind, so the bound is then
+// longer.
 
 // noteDeath marks the locks for which a dying process may still have a ticket.
 func (r *run) noteDeath(p *process) {
@@ -141,8 +145,9 @@ func (r *run) checkIdleTime(l *lock, waiters []*call) {
 		}
 	}
 
+	const samplingError = 2 * tick // one tick at each end of the idle time
 	idle := r.now() - max(since, l.watch.idleSince)
-	r.check(guarantee, idle <= allowed+2*tick, l.name,
+	r.check(guarantee, idle <= allowed+samplingError, l.name,
 		"the lock has been free for %v, and %v still waits; allowed: %v", idle, waiters, allowed)
 }
 

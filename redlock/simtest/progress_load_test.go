@@ -19,12 +19,15 @@ func (r *run) checkLoad(l *lock, waiters []*call) {
 	const burst = 8
 
 	w := &l.watch
-	contest := 3 * waiters[0].process.longestTimeout // a new call first competes with what may be a rival
+
+	// A new call first retries, in case the holder is only a rival that will give way. A window
+	// counts only if it began after those retries.
+	startup := 3 * waiters[0].process.longestTimeout
 	if waiters[0].Shared {
 		// A reader first asks a few times, with backoffs, whether the current readers admit it.
-		contest += time.Second
+		startup += time.Second
 	}
-	counting := w.requests != nil && w.windowStart > w.lastChange+contest
+	counting := w.requests != nil && w.windowStart > w.lastChange+startup
 	if counting && r.now()-w.windowStart < window {
 		return
 	}
@@ -83,12 +86,12 @@ func (r *run) allowedRate(l *lock, c *call, waiters []*call) float64 {
 	heldByOtherLibrary := ownerOf(l.watch.blocker) == ""
 	getsNoMessage := c.process.NoMessages || heldByOtherLibrary || !seesHolder
 	if getsNoMessage {
-		const backoffsPerLongest = 3 // two on average, because a backoff is random
-		rate += backoffsPerLongest / c.process.retry().Seconds()
+		const retriesPerMaxBackoff = 3 // two on average, because a backoff is random
+		rate += retriesPerMaxBackoff / c.process.retry().Seconds()
 		if c.process.NoMessages {
 			// Such a client makes attempts instead of polling, and then releases the lock on the
 			// masters that have not answered yet.
-			rate += backoffsPerLongest / c.process.retry().Seconds()
+			rate += retriesPerMaxBackoff / c.process.retry().Seconds()
 		}
 	}
 	return rate

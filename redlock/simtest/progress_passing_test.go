@@ -9,6 +9,10 @@ import (
 )
 
 // The checker in this file verifies that no waiter is passed over forever.
+//
+// Each waiting client has a ticket in the masters' wait lists. In a handover, a release reserves
+// the lock for the next ticket, which keeps later callers out. A pass is a grant to a later caller
+// despite that order.
 
 // checkOvertaking counts a new grant against each waiter that it overtakes, and checks that count.
 func (r *run) checkOvertaking(l *lock, g *grant) {
@@ -72,6 +76,8 @@ func (r *run) allowedPasses(l *lock, c *call) int {
 		// The waiter has its ticket at once, so only a caller that finds the lock free gets it first.
 		return all
 	}
+	// The waiter may be behind all of its client's callers. For each of those, allow two turns of
+	// every caller, and add a margin of two.
 	return 2*all*own + 2
 }
 

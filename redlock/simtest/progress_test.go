@@ -8,6 +8,10 @@ import (
 // This file contains what the checkers of the progress guarantees in docs/design/guarantees.md have
 // in common. Such a checker may exempt a corner case that no user would notice, if a comment
 // explains why.
+//
+// A master is responsive once its faults no longer affect new calls, and healthy once they no
+// longer affect waiters either. A ticket is a waiter's entry in a master's wait list. A gap is a
+// pause in which a client leaves a lock to clients that have no tickets.
 
 // Measurement tolerances. The last three are numbers of round trips.
 const (

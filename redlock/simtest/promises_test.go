@@ -139,6 +139,7 @@ func (r *run) checkKeys() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
+	// Check each grant, and forget it once both its lease and its minimum hold are over.
 	r.lasting = slices.DeleteFunc(r.lasting, func(g *grant) bool {
 		lease, hold := r.leaseLeft(g), r.holdLeft(g)
 		r.checkBacking(oneHolder, g, lease)
@@ -157,8 +158,8 @@ func (r *run) leaseLeft(g *grant) time.Duration {
 // holdLeft returns for how long the minimum hold of a grant must still keep other clients out, apart
 // from the drift. A revocation ends a hold, and so does CancelMinHold.
 func (r *run) holdLeft(g *grant) time.Duration {
-	shown, named := r.lock(g.Name()).revocations[g.call.owner]
-	revoked := named && g.began <= shown
+	shownAt, passedToRevoke := r.lock(g.Name()).revocations[g.call.owner]
+	revoked := passedToRevoke && g.began <= shownAt
 	if revoked || !g.keepHold {
 		return 0
 	}
@@ -174,11 +175,12 @@ func (r *run) checkCounters(g *grant) {
 		return
 	}
 
-	key, counted := transport.CounterKey(g.key()), 0
+	key := transport.CounterKey(g.key())
 	if r.plan.Strict {
 		key = transport.SharedCounterKey(g.key())
 	}
 
+	counted := 0
 	for master := range g.call.process.links {
 		text, _ := r.masters[master].Get(key)
 		if counter, _ := strconv.ParseInt(text, 10, 64); counter >= g.Token() {

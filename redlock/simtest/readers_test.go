@@ -18,6 +18,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// Readers that hold a lock together share one token, and a new reader needs a quorum of masters
+// that agree on it. A waiting writer has priority, which means that the masters admit no new
+// readers.
+//
+// Each test runs in a situation, a simulated cluster in virtual time. By default, its clients have
+// a TTL of 10 s (usualTTL) and a master timeout of 100 ms (usualTimeout). assertServed starts a
+// caller that acquires the lock in a loop, and fails the test if any call waits longer than
+// maxWait.
+
 // mustTryRead acquires "lock" as a reader without waiting, and checks the grant.
 func (s *situation) mustTryRead(c *client, opts ...redlock.Option) *redlock.Lock {
 	s.Helper()
@@ -27,10 +36,10 @@ func (s *situation) mustTryRead(c *client, opts ...redlock.Option) *redlock.Lock
 	return l
 }
 
-// advanceTwoCounters moves the counters of the first two masters ahead of the others, as a failed
-// attempt does.
+// advanceTwoCounters moves the token counters of masters 0 and 1 ahead of the others, as a failed
+// attempt does. These two masters then disagree with the others on the readers' token.
 func (s *situation) advanceTwoCounters() {
-	const lead = 9 // microseconds
+	const lead = 9 // tokens are times in microseconds
 	for master := range 2 {
 		s.setCounter(master, "lock", time.Now().UnixMicro()+lead)
 	}
@@ -41,8 +50,9 @@ func (s *situation) advanceTwoCounters() {
 func TestWaitersTakeTurnsToReadAndWrite(t *testing.T) {
 	onFourToSixMasters(t, seeds(1), func(s *situation) {
 		w := workload{situation: s}
-		clients := s.clientsOfAQuorum(oneOf(s, 1, 3, 13), ms)
-		readers, writers := oneOf(s, 1, 10), s.intn(4)
+		clientCount := oneOf(s, 1, 3, 13) // with 13, each caller has its own client
+		clients := s.clientsOfAQuorum(clientCount, ms)
+		readers, writers := oneOf(s, 1, 10), oneOf(s, 0, 1, 2, 3)
 
 		for i := range readers + writers {
 			k := reader
@@ -89,6 +99,8 @@ func TestWaiterWakesIfAllReadersThatItSawHaveFailed(t *testing.T) {
 			})
 		}
 
+		// Each caller holds the lock for only 1 ms, so the bound is generous unless a waiter
+		// oversleeps.
 		s.assertWithin(500*ms, "the last call", calls.Wait)
 	})
 }
@@ -119,6 +131,8 @@ func (s *situation) breakSubscriptions() {
 	}
 }
 
+// No master can wake the writer. Its wait ends at 1.1 s and the readers keep coming until 1.2 s, so
+// it cannot simply outlast them.
 func TestReadersDoNotStarveAWriterWithoutSubscriptions(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		s.breakSubscriptions()
@@ -135,14 +149,14 @@ func TestReadersDoNotStarveAWriterWithoutSubscriptions(t *testing.T) {
 
 // The readers never wait, so their attempts keep overlapping while the writer has priority.
 func TestOverlappingReadersOfOneClientDoNotStarveAWriter(t *testing.T) {
-	const hold = 20 * ms
+	const callers, hold = 8, 20 * ms
 	onFiveMasters(t, seeds(2), func(s *situation) {
 		readers, c := s.clientWithin(4*ms), s.nearClient()
 		reading, stop := context.WithTimeout(s.ctx, second)
 		var calls sync.WaitGroup
 		defer calls.Wait()
 		defer stop()
-		for range 8 {
+		for range callers {
 			calls.Go(func() {
 				for reading.Err() == nil {
 					if l, err := readers.TryAcquire(s.ctx, "lock", redlock.WithShared()); err == nil {
@@ -155,6 +169,7 @@ func TestOverlappingReadersOfOneClientDoNotStarveAWriter(t *testing.T) {
 		}
 		time.Sleep(2 * hold)
 
+		// The readers would go on for a second, but the writer waits only for the current ones.
 		s.assertWithin(hold+usualTimeout, "Acquire", func() { s.mustAcquire(c, writer) })
 	})
 }
@@ -162,8 +177,10 @@ func TestOverlappingReadersOfOneClientDoNotStarveAWriter(t *testing.T) {
 // pastDeadWriter is how soon a reader must get in after the writer ahead of it has died.
 const pastDeadWriter = 2100 * ms
 
+// The first reader never releases the lock, so the writer never gets it. The late reader could
+// share the lock at once, but must stay behind the writer until the writer leaves.
 func TestWriterHasPriorityOnlyWhileItWaits(t *testing.T) {
-	const writerLeaves = time.Minute
+	const writerLeaves = 6 * usualTTL // so the priority must last for many leases
 	onThreeToSixMasters(t, seeds(2), func(s *situation) {
 		clients := s.clientsOfAQuorum(3, nearTrip, redlock.WithAutoExtend(redlock.NoLimit))
 		firstReader, waitingWriter, lateReader := clients[0], clients[1], clients[2]
@@ -180,7 +197,7 @@ func TestWriterHasPriorityOnlyWhileItWaits(t *testing.T) {
 		}
 		time.AfterFunc(writerLeaves-s.now(), leave)
 
-		time.Sleep(second)
+		time.Sleep(second) // for the writer to join the queue
 		s.mustAcquire(lateReader, reader, redlock.WithMaxWait(2*writerLeaves))
 
 		assert.GreaterOrEqual(s, s.now(), writerLeaves, "the reader overtook the waiting writer")
@@ -188,6 +205,7 @@ func TestWriterHasPriorityOnlyWhileItWaits(t *testing.T) {
 	})
 }
 
+// A reader holds the lock throughout, and five waiters join the queue in the order of the table.
 func TestReaderPassesADeadWriterButNotTheNextOne(t *testing.T) {
 	const death = 5 * second
 	queue := []struct {
@@ -196,9 +214,9 @@ func TestReaderPassesADeadWriterButNotTheNextOne(t *testing.T) {
 	}{
 		{kind: writer, dies: true},
 		{kind: writer, dies: true},
-		{kind: reader, getsIn: true},
-		{kind: writer},
-		{kind: reader},
+		{kind: reader, getsIn: true}, // only dead writers are ahead of it
+		{kind: writer},               // the holder keeps it out
+		{kind: reader},               // the live writer keeps it out
 	}
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		holder, clients := s.nearClient(), s.clientsWithin(len(queue), nearTrip)
@@ -210,7 +228,9 @@ func TestReaderPassesADeadWriterButNotTheNextOne(t *testing.T) {
 				time.AfterFunc(death-s.now(), func() { clients[place].breakLinks(partition) })
 			}
 			calls.Go(func() {
-				maxWait := time.Duration(15-place) * second // the last waiter gives up first
+				// Later waiters give up sooner. Otherwise the last reader would get in when the
+				// live writer gave up.
+				maxWait := time.Duration(15-place) * second
 				_, err := clients[place].Acquire(s.ctx, "lock", waiter.kind.option(), redlock.WithMaxWait(maxWait))
 
 				if !waiter.getsIn {
@@ -227,8 +247,9 @@ func TestReaderPassesADeadWriterButNotTheNextOne(t *testing.T) {
 	})
 }
 
-// Two masters have larger counters, and one reader cannot reach a third. The other readers never
-// leave the lock free by themselves.
+// Only masters 2 to 4 agree on the readers' token, and c cannot reach master 4, so it cannot join
+// them. The other readers overlap for longer than c may wait. It gets in only if it keeps new
+// readers out, as a writer would, until the lock is free.
 func TestReaderWithoutAnAgreeingQuorumTakesPriority(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		w := workload{situation: s}
@@ -245,6 +266,8 @@ func TestReaderWithoutAnAgreeingQuorumTakesPriority(t *testing.T) {
 	})
 }
 
+// The holder never leaves, so the locked-out reader's priority only keeps other readers out. It
+// must give the priority up after one TTL, which lets the newcomer in before its wait ends.
 func TestReaderGivesUpItsPriorityIfAnotherStaysForever(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		clients := s.clientsWithin(3, nearTrip, redlock.WithAutoExtend(redlock.NoLimit))
@@ -261,7 +284,8 @@ func TestReaderGivesUpItsPriorityIfAnotherStaysForever(t *testing.T) {
 	})
 }
 
-// The readers come at once or one by one, to a free lock or behind a writer.
+// A lock's key lists its readers, and the readers of one client share an entry to keep that list
+// short. They come at once or one by one, to a free lock or behind a writer.
 func TestReadersOfOneClientHaveOneEntry(t *testing.T) {
 	const readers = 100
 	onThreeToSixMasters(t, seeds(3), func(s *situation) {
@@ -273,11 +297,12 @@ func TestReadersOfOneClientHaveOneEntry(t *testing.T) {
 		}
 
 		var rounds atomic.Int64
+		countRounds := onRound(func(redlock.Op) { rounds.Add(1) })
 		var calls sync.WaitGroup
 		for range readers {
 			calls.Go(func() {
 				time.Sleep(s.upTo(spread))
-				s.assertAcquires(c, reader, onRound(func(redlock.Op) { rounds.Add(1) }))
+				s.assertAcquires(c, reader, countRounds)
 			})
 		}
 		calls.Wait()
@@ -294,14 +319,16 @@ func TestReadersOfOneClientHaveOneEntry(t *testing.T) {
 	})
 }
 
+// Each master is down for so long that its key expires. Unless the readers restore the key after
+// each restart, too few masters will have it to admit the next reader.
 func TestReadersThatNeverExtendOutlastARollingRestart(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		clients := s.clientsWithin(2, nearTrip, redlock.WithTTL(2*second))
 		held := s.mustTryRead(clients[1])
 
-		// overlap passes the lock between the two clients for longer than a TTL, without ever
-		// leaving it free.
-		overlap := func() {
+		// mustKeepReading passes the lock between the two clients for 3 s, which is longer than the
+		// TTL, without ever leaving it free. Each new reader must get in without waiting.
+		mustKeepReading := func() {
 			for i := range 6 {
 				next := s.mustTryRead(clients[i%2])
 				require.NoError(s, held.Release(s.ctx))
@@ -312,13 +339,15 @@ func TestReadersThatNeverExtendOutlastARollingRestart(t *testing.T) {
 
 		for _, master := range s.masters {
 			start := master.Stop()
-			overlap()
+			mustKeepReading()
 			start()
-			overlap()
+			mustKeepReading()
 		}
 	})
 }
 
+// A master whose counter has passed the readers' token admits no new readers. The holder must
+// reopen such masters in the background, even if it sends no extension.
 func TestReaderThatNeverExtendsOpensTheMastersThatItMissed(t *testing.T) {
 	onFiveMasters(t, seeds(2), func(s *situation) {
 		clients := s.clientsWithin(2, nearTrip, redlock.WithTTL(time.Minute))
@@ -344,19 +373,23 @@ func TestReaderThatNeverExtendsOpensTheMastersThatItMissed(t *testing.T) {
 // A master whose counter has passed the readers' token is closed to new readers, until a reader
 // skips the tokens in between. The counter of a closed master follows its clock if that is more
 // than 2 s ahead of the readers' token.
+//
+// The skip also raises the counters of the other masters. It may move them ahead of their own
+// clocks by as much as the closed masters' clock error, but never by more than a second.
 func TestSkipOpensMastersAndLeadsOnlyAsFarAsTheirClocks(t *testing.T) {
 	tests := []struct {
+		name    string
 		ahead   time.Duration // the clock error of the closed masters
 		maxLead time.Duration // how far another master's counter may get ahead of its correct clock
 	}{
-		{ahead: -2500 * ms, maxLead: 0},
-		{ahead: 0, maxLead: 0},
-		{ahead: 200 * ms, maxLead: 200 * ms},
-		{ahead: 1990 * ms, maxLead: second}, // a skip never leads by more than a second
-		{ahead: 2500 * ms, maxLead: second},
+		{name: "clocks behind", ahead: -2500 * ms, maxLead: 0},
+		{name: "correct clocks", ahead: 0, maxLead: 0},
+		{name: "slightly ahead", ahead: 200 * ms, maxLead: 200 * ms},
+		{name: "just under 2s ahead", ahead: 1990 * ms, maxLead: second},
+		{name: "over 2s ahead", ahead: 2500 * ms, maxLead: second},
 	}
 	for _, tt := range tests {
-		t.Run(tt.ahead.String(), func(t *testing.T) {
+		t.Run(tt.name, func(t *testing.T) {
 			onFiveMasters(t, seeds(2), func(s *situation) {
 				clients := s.clientsWithin(2, nearTrip, redlock.WithTTL(time.Minute))
 				holder, newcomer := clients[0], clients[1]

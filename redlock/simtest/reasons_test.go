@@ -17,6 +17,13 @@ import (
 // A call that gives up reports why it had to wait: ErrHeld for a holder, or ErrNoQuorum for an
 // outage. These tests check that the reason is up to date, even if the call only waited behind
 // other callers of its client. A local holder is one in the caller's own client.
+//
+// A client queues its callers of a lock, and those behind the first report the result of the
+// client's latest attempt. TryAcquire always asks the masters, so the tests use it to show an
+// outage to the client.
+//
+// Each test runs in a situation, a simulated cluster in virtual time. By default, its clients have
+// a TTL of 10 s (usualTTL) and a master timeout of 100 ms (usualTimeout).
 
 // A boundedWait is one way to wait for "lock" for a limited time.
 type boundedWait struct {
@@ -127,7 +134,7 @@ func TestWaitOfAnIdleClientDoesNotReportAPastOutage(t *testing.T) {
 		s.keepCalling(c, w, usualTimeout, s.wantReason(redlock.ErrNoQuorum))
 
 		heal()
-		time.Sleep(2 * usualTimeout)
+		time.Sleep(2 * usualTimeout) // the client is idle, and its last attempt met the outage
 		s.keepCalling(c, w, usualTimeout, s.wantReason(redlock.ErrHeld))
 	})
 }
@@ -154,6 +161,8 @@ func TestWaitOfABusyClientFollowsAnOutageAndTheRecovery(t *testing.T) {
 	})
 }
 
+// The first waiter last saw a holder, and is asleep when the outage begins. A call that queues
+// behind it must report the newer result of TryAcquire.
 func TestWaitBehindASleepingWaiterReportsWhatAnotherCallerSaw(t *testing.T) {
 	forEachWait(t, func(s *situation, w boundedWait) {
 		holder, c := s.nearClient(), s.nearClient()
@@ -164,14 +173,18 @@ func TestWaitBehindASleepingWaiterReportsWhatAnotherCallerSaw(t *testing.T) {
 		heal := c.breakLinks(partition, majorityOfFive...)
 		_, err := c.TryAcquire(s.ctx, "lock")
 		s.assertReason(redlock.ErrNoQuorum, err)
-		s.assertReason(redlock.ErrNoQuorum, w.call(s.ctx, c))
+		err = w.call(s.ctx, c)
+		s.assertReason(redlock.ErrNoQuorum, err)
 
 		heal()
-		time.Sleep(redlock.DefaultRetryMax + 2*usualTimeout)
-		s.assertReason(redlock.ErrHeld, w.call(s.ctx, c))
+		time.Sleep(redlock.DefaultRetryMax + 2*usualTimeout) // for the waiter to ask again
+		err = w.call(s.ctx, c)
+		s.assertReason(redlock.ErrHeld, err)
 	})
 }
 
+// The call first finds the lock held. It asks again when that lease expires after 1 s, and meets
+// the outage, so ErrHeld is out of date by the time it gives up.
 func TestAcquireAllDropsAnEarlyRefusalAfterAnOutage(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		holder, c := s.nearClient(), s.nearClient()
@@ -179,10 +192,12 @@ func TestAcquireAllDropsAnEarlyRefusalAfterAnOutage(t *testing.T) {
 		time.AfterFunc(second/2, func() { c.breakLinks(partition, majorityOfFive...) })
 
 		w := boundedWait{kind: writer, all: true, deadline: true, limit: 3 * second}
-		s.assertReason(redlock.ErrNoQuorum, w.call(s.ctx, c))
+		err := w.call(s.ctx, c)
+		s.assertReason(redlock.ErrNoQuorum, err)
 	})
 }
 
+// The client has seen the outage, but needs no master to know that its own caller holds the lock.
 func TestWaitBehindALocalHolderReportsTheHolderDuringAnOutage(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		c := s.nearClient()
@@ -193,25 +208,31 @@ func TestWaitBehindALocalHolderReportsTheHolderDuringAnOutage(t *testing.T) {
 		s.assertReason(redlock.ErrNoQuorum, err)
 
 		s.assertWithin(0, "a call that may not wait", func() {
-			s.assertReason(redlock.ErrHeld, withoutWaiting.call(s.ctx, c))
+			err := withoutWaiting.call(s.ctx, c)
+			s.assertReason(redlock.ErrHeld, err)
 		})
 	})
 }
 
+// The next caller's attempt has not timed out yet, so the client knows of the outage only from the
+// holder's failed extensions.
 func TestWaitReportsTheOutageInWhichALocalLeaseExpired(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		c := s.nearClient()
 		l := s.mustAcquire(c, writer, redlock.WithTTL(second), redlock.WithAutoExtend(redlock.NoLimit))
 
 		c.breakLinks(partition, majorityOfFive...)
-		go c.Acquire(s.ctx, "lock")
+		go c.Acquire(s.ctx, "lock") // the next caller, which queues behind the holder
 		<-l.Context().Done()
 		time.Sleep(usualTimeout / 2)
 
-		s.assertReason(redlock.ErrNoQuorum, withoutWaiting.call(s.ctx, c))
+		err := withoutWaiting.call(s.ctx, c)
+		s.assertReason(redlock.ErrNoQuorum, err)
 	})
 }
 
+// The client's last attempt met an outage, but that was 5 s before the release. The last call fails
+// only because the next caller is about to get the lock.
 func TestWaitDoesNotReportAnOutageThatALocalHolderOutlasted(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		c := s.clientAt(4 * ms)
@@ -222,20 +243,22 @@ func TestWaitDoesNotReportAnOutageThatALocalHolderOutlasted(t *testing.T) {
 		s.assertReason(redlock.ErrNoQuorum, err)
 
 		heal()
-		go c.Acquire(s.ctx, "lock")
+		go c.Acquire(s.ctx, "lock") // the next caller, which queues behind the holder
 		time.Sleep(usualTTL / 2)
 
 		go l.Release(s.ctx)
 		time.Sleep(ms) // the next caller's attempt is in flight
-		s.assertReason(redlock.ErrHeld, withoutWaiting.call(s.ctx, c))
+		err = withoutWaiting.call(s.ctx, c)
+		s.assertReason(redlock.ErrHeld, err)
 	})
 }
 
+// Unlike in the previous test, the client has seen the outage just before the release.
 func TestWaitReportsTheOutageInWhichALocalHolderReleased(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		c := s.nearClient()
 		l := s.mustAcquire(c, writer)
-		go c.Acquire(s.ctx, "lock")
+		go c.Acquire(s.ctx, "lock") // the next caller, which queues behind the holder
 
 		c.breakLinks(partition, majorityOfFive...)
 		_, err := c.TryAcquire(s.ctx, "lock")
@@ -243,10 +266,13 @@ func TestWaitReportsTheOutageInWhichALocalHolderReleased(t *testing.T) {
 
 		go l.Release(s.ctx)
 		time.Sleep(ms) // the next caller's attempt is in flight
-		s.assertReason(redlock.ErrNoQuorum, withoutWaiting.call(s.ctx, c))
+		err = withoutWaiting.call(s.ctx, c)
+		s.assertReason(redlock.ErrNoQuorum, err)
 	})
 }
 
+// Each attempt takes a whole master timeout. If the queued callers made their attempts one after
+// another, the last would return only after four timeouts.
 func TestWaitInAnOutageOutlastsItsLimitByAtMostOneTry(t *testing.T) {
 	const limit, callers = usualTimeout / 5, 4
 	onFiveMasters(t, seeds(20), func(s *situation) {

@@ -16,6 +16,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// This file records the calls and grants of a running plan, and passes each event to the checkers.
+// Times are measured from the start of the run. use(f) returns f, and notes for the coverage check
+// that a plan has used that part of the API.
+
 // A lock is what the checkers know about one lock name.
 type lock struct {
 	name    string
@@ -303,6 +307,13 @@ func (r *run) stopWork(grants []*grant) {
 
 // options returns the options of a call, including the trace that the checkers need.
 func (r *run) options(c *call) []redlock.Option {
+	trace := r.checkingTrace(c)
+	options := c.callerPlan.options(c.process.clientPlan)
+	return append(options, use(redlock.WithOwner)(c.owner), use(redlock.WithTrace)(trace))
+}
+
+// checkingTrace returns a trace that updates a call's record, and checks its extensions and losses.
+func (r *run) checkingTrace(c *call) *redlock.Trace {
 	locked := func(f func()) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -343,9 +354,7 @@ func (r *run) options(c *call) []redlock.Option {
 		logging := use(redlock.LogTrace)(slog.New(slog.DiscardHandler))
 		trace = use(redlock.JoinTraces)(trace, &redlock.Trace{Lost: lost}, logging)
 	}
-
-	options := c.callerPlan.options(c.process.clientPlan)
-	return append(options, use(redlock.WithOwner)(c.owner), use(redlock.WithTrace)(trace))
+	return trace
 }
 
 // noteKept records that AcquireAll has a lock, and now waits for the next one.

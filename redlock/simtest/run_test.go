@@ -74,7 +74,7 @@ type process struct {
 	ended            time.Duration   // when it was closed; never until then
 	died             bool            // its last packets were lost
 	lastCall         time.Duration   // when its latest call returned
-	failedExtensions []time.Duration // when extensions failed; each may have started a slow round
+	failedExtensions []time.Duration // when extensions failed; a retry may still await slow masters
 	checks           bool            // it has checked its masters
 }
 
@@ -260,9 +260,9 @@ func (p *process) close() {
 	began := r.now()
 	use(p.Close)()
 
-	const forWorkers = 50 * time.Millisecond
+	const workerExitTime = 50 * time.Millisecond
 	took := r.now() - began
-	allowed := 3*p.longestTimeout + forWorkers + slack(took)
+	allowed := 3*p.longestTimeout + workerExitTime + slack(took)
 	r.check(goroutinesEnd, took <= allowed, allLocks, "Close of %v takes %v", p, took)
 }
 

@@ -17,6 +17,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A set is the locks of one AcquireAll call. The call asks for many names at once. If one is taken,
+// it keeps the names that sort earlier, releases the later ones, and waits.
+//
+// Each test runs in a situation, a simulated cluster in virtual time. By default, its clients have
+// a TTL of 10 s (usualTTL) and a master timeout of 100 ms (usualTimeout). oneOf picks a value at
+// random, and a repeated value is more likely.
+
 // mediumTrip is a round trip that is long enough to dominate the duration of a call.
 const mediumTrip = 10 * ms
 
@@ -42,6 +49,8 @@ func (s *situation) assertSetCycle(c *client, names []string, bound time.Duratio
 	var all *redlock.Locks
 	s.assertWithin(bound, "AcquireAll", func() { all = s.mustAcquireAll(c, names, opts...) })
 	s.assertWithin(bound, "Extend", func() { require.NoError(s, all.Extend(all.Context())) })
+
+	// Releasing the first lock cancels its context, which must not interrupt the call.
 	s.assertWithin(bound, "Release", func() { require.NoError(s, all.Release(all.Locks()[0].Context())) })
 }
 
@@ -72,6 +81,8 @@ func testSharedRoundTrips(t *testing.T, locks int) {
 	}
 }
 
+// If the client sent too many requests at once, some would time out while they waited behind the
+// others. The check is that every step succeeds, so the time bound is loose.
 func TestAcquireAllSendsNoMoreThanSlowMastersAnswerInTime(t *testing.T) {
 	onOneMaster(t, seeds(1), func(s *situation) {
 		verySlow := s.clientAt(usualTimeout * 3 / 4)
@@ -82,6 +93,7 @@ func TestAcquireAllSendsNoMoreThanSlowMastersAnswerInTime(t *testing.T) {
 	})
 }
 
+// A large set must not need one goroutine per lock, and must still take only a few round trips.
 func TestAcquireAllBoundsItsGoroutines(t *testing.T) {
 	const locks = 600
 	onOneMaster(t, seeds(1), func(s *situation) {
@@ -102,18 +114,13 @@ func TestAcquireAllBoundsItsGoroutines(t *testing.T) {
 // A set that held a later name while it waited for an earlier one could deadlock with another set.
 func TestAcquireAllHoldsNoLaterLockWhileItWaits(t *testing.T) {
 	onThreeMasters(t, seeds(1), func(s *situation) {
-		names, taken := numberedNames(100), oneOf(s, 0, 1, 50, 98)
+		names := numberedNames(100)
+		taken := oneOf(s, 0, 1, 50, 98) // the index of the rival's name; at least one name follows it
 		rival, c := s.clientAt(mediumTrip), s.clientAt(mediumTrip)
 		held := s.mustAcquireAll(rival, names[taken:taken+1])
 
-		// The trace adds up each name's tokens, so that a token reported twice is noticed.
-		var traced sync.Map
-		trace := &redlock.Trace{Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
-			sum := new(atomic.Int64)
-			_, again := traced.LoadOrStore(name, sum)
-			assert.False(s, again, "%q was traced twice", name)
-			return func(token redlock.Token, _ error) { sum.Add(token) }
-		}}
+		traced := tracedTokens{t: s}
+		trace := &redlock.Trace{Acquiring: traced.assertFirstAndRecord}
 
 		var set *redlock.Locks
 		var err error
@@ -121,7 +128,7 @@ func TestAcquireAllHoldsNoLaterLockWhileItWaits(t *testing.T) {
 		call.Go(func() {
 			set, err = c.AcquireAll(s.ctx, names, redlock.WithMinHold(usualTTL), redlock.WithTrace(trace))
 		})
-		time.Sleep(20 * mediumTrip)
+		time.Sleep(20 * mediumTrip) // for the call to be refused, and to release the later names
 
 		// While the call waits for the taken name, all later names are free.
 		later := s.mustAcquireAll(rival, names[taken+1:], redlock.WithMaxWait(0))
@@ -133,13 +140,34 @@ func TestAcquireAllHoldsNoLaterLockWhileItWaits(t *testing.T) {
 
 		require.NoError(s, err)
 		for _, l := range set.Locks() {
-			sum, ok := traced.Load(l.Name())
-			require.True(s, ok, "%q was not traced", l.Name())
-			assert.Equal(s, l.Token(), sum.(*atomic.Int64).Load(), "traced token of %q", l.Name())
+			traced.assertReportedOnce(l)
 		}
 	})
 }
 
+// tracedTokens records the tokens that Trace.Acquiring reports.
+type tracedTokens struct {
+	t    require.TestingT
+	sums sync.Map // each name's tokens are added up, so that a token reported twice is noticed
+}
+
+// assertFirstAndRecord implements Trace.Acquiring, which must be called only once for each name.
+func (tr *tracedTokens) assertFirstAndRecord(_ context.Context, name string) func(redlock.Token, error) {
+	sum := new(atomic.Int64)
+	_, again := tr.sums.LoadOrStore(name, sum)
+	assert.False(tr.t, again, "%q was traced twice", name)
+	return func(token redlock.Token, _ error) { sum.Add(token) }
+}
+
+// assertReportedOnce asserts that the trace has reported l's token, and no other for its name.
+func (tr *tracedTokens) assertReportedOnce(l *redlock.Lock) {
+	sum, ok := tr.sums.Load(l.Name())
+	require.True(tr.t, ok, "%q was not traced", l.Name())
+	assert.Equal(tr.t, l.Token(), sum.(*atomic.Int64).Load(), "traced token of %q", l.Name())
+}
+
+// If the call asked for all remaining names after each of its 60 waits, it would make about 30
+// attempts per name.
 func TestAcquireAllMakesFewAttemptsIfItWaitsForEachName(t *testing.T) {
 	onThreeMasters(t, seeds(1), func(s *situation) {
 		names := numberedNames(60)
@@ -151,11 +179,12 @@ func TestAcquireAllMakesFewAttemptsIfItWaitsForEachName(t *testing.T) {
 		}
 
 		var attempts atomic.Int64
-		s.mustAcquireAll(c, names, onRound(func(op redlock.Op) {
+		countAttempts := onRound(func(op redlock.Op) {
 			if op == transport.OpAcquire {
 				attempts.Add(1)
 			}
-		}))
+		})
+		s.mustAcquireAll(c, names, countAttempts)
 
 		assert.LessOrEqual(s, int(attempts.Load()), 6*len(names), "at most six attempts per name")
 	})
@@ -164,9 +193,13 @@ func TestAcquireAllMakesFewAttemptsIfItWaitsForEachName(t *testing.T) {
 func TestAcquireAllDoesNotOvertakeAWaiter(t *testing.T) {
 	onFiveMasters(t, seeds(4), func(s *situation) {
 		names, c := numberedNames(5), s.clientAt(mediumTrip)
+
+		// The waiter and the next caller each use either the holder's client or their own.
 		waiter := oneOf(s, c, s.clientAt(3*mediumTrip))
 		next := oneOf(s, c, s.clientAt(mediumTrip))
-		if waiter == c { // it has no ticket, so the masters cannot keep another client out
+		if waiter == c {
+			// This waiter queues only within its client, so the masters cannot keep another client
+			// out.
 			next = c
 		}
 		held := s.mustAcquireAll(c, names)
@@ -185,17 +218,18 @@ func TestAcquireAllDoesNotOvertakeAWaiter(t *testing.T) {
 
 		// The whole set is requested again right after its release.
 		require.NoError(s, held.Release(s.ctx))
-		held = s.mustAcquireAll(next, names)
+		heldAgain := s.mustAcquireAll(next, names)
 
 		assert.True(s, served.Load(), "the waiter was passed over")
-		require.NoError(s, held.Release(s.ctx))
+		require.NoError(s, heldAgain.Release(s.ctx))
 		call.Wait()
 	})
 }
 
 func TestAcquireAllHasAWinnerAmongCallersThatDoNotWait(t *testing.T) {
 	onFiveMasters(t, seeds(4), func(s *situation) {
-		clients := s.clientsWithin(2+s.intn(3), mediumTrip, redlock.WithMaxWait(0))
+		clientCount := oneOf(s, 2, 3, 4)
+		clients := s.clientsWithin(clientCount, mediumTrip, redlock.WithMaxWait(0))
 
 		var winners atomic.Int64
 		var calls sync.WaitGroup
@@ -216,6 +250,8 @@ func TestAcquireAllHasAWinnerAmongCallersThatDoNotWait(t *testing.T) {
 	})
 }
 
+// The rival cannot get "a", so it holds "b" only until its release arrives. That brief hold must
+// not fail another set that needs "b", even one that may not wait.
 func TestAcquireAllOutlastsARivalThatGivesItsLocksBack(t *testing.T) {
 	onFiveMasters(t, seeds(4), func(s *situation) {
 		holder, rival, c := s.clientAt(mediumTrip), s.clientAt(4*mediumTrip), s.clientAt(mediumTrip)
@@ -230,7 +266,7 @@ func TestAcquireAllOutlastsARivalThatGivesItsLocksBack(t *testing.T) {
 }
 
 // Some callers acquire one name at a time, as earlier versions do. A deadlock would last until a
-// lease expires.
+// lease expires, so each caller must finish within half a TTL.
 func TestAcquireAllServesOverlappingSets(t *testing.T) {
 	const locks, callers, setsEach = 12, 6, 3
 	onFiveMasters(t, seeds(1), func(s *situation) {
@@ -248,13 +284,18 @@ func TestAcquireAllServesOverlappingSets(t *testing.T) {
 			perCall := oneOf(s, 1, locks, locks)
 			calls.Go(func() {
 				for range setsEach {
-					names := slices.DeleteFunc(numberedNames(locks), func(string) bool { return s.percent(50) })
+					names := s.randomHalfOf(numberedNames(locks))
 					s.assertWithin(usualTTL/2, "a caller", func() { s.holdInParts(c, k, names, perCall) })
 				}
 			})
 		}
 		calls.Wait()
 	})
+}
+
+// randomHalfOf deletes each name with a chance of 50%, and returns the rest.
+func (s *situation) randomHalfOf(names []string) []string {
+	return slices.DeleteFunc(names, func(string) bool { return s.percent(50) })
 }
 
 // holdInParts acquires the names in sets of perCall, and briefly holds all of them.
@@ -272,14 +313,17 @@ func (s *situation) holdInParts(c *client, k kind, names []string, perCall int) 
 	time.Sleep(s.upTo(mediumTrip))
 }
 
+// The set reenters a lock that its caller already holds, and ends up with the last handle of that
+// lock. When the set fails and releases its locks, it must not cancel the caller's minimum hold.
 func TestAcquireAllKeepsTheMinimumHoldOfAnOuterLock(t *testing.T) {
-	for _, taken := range []string{"a-taken", "z-taken"} { // before and after the outer lock
+	takenNames := []string{"a-taken", "z-taken"} // these sort before and after the outer lock, "lock"
+	for _, taken := range takenNames {
 		t.Run(taken, func(t *testing.T) {
 			onThreeMasters(t, seeds(1), func(s *situation) {
 				c, rival := s.nearClient(), s.nearClient()
 				s.mustAcquireAll(rival, []string{taken})
 				outer := s.mustAcquire(c, writer, redlock.WithMinHold(time.Hour))
-				ctx := context.WithoutCancel(outer.Context())
+				ctx := context.WithoutCancel(outer.Context()) // carries the lock, but outlives its release
 				time.AfterFunc(second, func() { outer.Release(s.ctx) })
 
 				// The set includes the outer lock, and fails only after that lock has been released.
@@ -310,7 +354,9 @@ func TestCancelMinHoldOfAReleasedHandleDoesNothing(t *testing.T) {
 	})
 }
 
-// The wrong clock makes each name ask for a confirmation, which two masters answer differently.
+// Because of the wrong clock, the two reachable masters disagree on each token, so the client must
+// confirm it in another round. Waiting even once for the silent master would take 8 s, far beyond
+// the bound of 200 ms.
 func TestAcquireAllDoesNotWaitForASilentMasterBesideAWrongClock(t *testing.T) {
 	for _, k := range []kind{writer, reader, threeSlots} {
 		t.Run(k.String(), func(t *testing.T) {

@@ -13,6 +13,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// A lock with n slots admits n holders at once. These tests check that waiters take free slots
+// promptly and fairly.
+//
+// Each test runs in a situation, a simulated cluster in virtual time. By default, its clients have
+// a TTL of 10 s (usualTTL) and a master timeout of 100 ms (usualTimeout). assertServed starts a
+// caller that acquires the lock in a loop, and fails the test if any call waits longer than
+// maxWait.
+
 // jobTime is how long a job holds its slot.
 const jobTime = 200 * ms
 
@@ -23,7 +31,8 @@ func TestWaitersTakeSlotsInTurn(t *testing.T) {
 	})
 }
 
-// The remaining masters sometimes reserve different slots for a waiter.
+// With two of five masters down, a grant needs all of the other three, but they sometimes reserve
+// different slots for the same waiter.
 func TestWaitersKeepSlotsBusyOnABareQuorum(t *testing.T) {
 	const callers = 5
 	onFiveMasters(t, seeds(6), func(s *situation) {
@@ -32,21 +41,26 @@ func TestWaitersKeepSlotsBusyOnABareQuorum(t *testing.T) {
 			c.breakLinks(partition, 0, 1)
 		}
 
-		s.shareSlotsAmong(clients, callers, second)
+		s.assertSlotsAreShared(clients, callers, second)
 	})
 }
 
-// shareSlots runs shareSlotsAmong on new clients, with more callers than slots.
+// shareSlots runs assertSlotsAreShared on new clients, with more callers than slots.
 func (s *situation) shareSlots(clientCount int, length time.Duration) {
 	clients := s.clientsOfAQuorum(clientCount, ms)
 	callers := max(clientCount, oneOf(s, 5, 8))
-	s.shareSlotsAmong(clients, callers, length)
+	s.assertSlotsAreShared(clients, callers, length)
 }
 
-// shareSlotsAmong makes callers compete for three slots. It asserts that no caller waits much
+// assertSlotsAreShared makes callers compete for three slots. It asserts that no caller waits much
 // longer than two turns of all callers, that few attempts fail, and that the slots are seldom idle.
-func (s *situation) shareSlotsAmong(clients []*client, callers int, length time.Duration) {
-	const slots, hold = 3, 20 * ms
+func (s *situation) assertSlotsAreShared(clients []*client, callers int, length time.Duration) {
+	const (
+		slots               = 3
+		hold                = 20 * ms
+		maxAttemptsPerGrant = 2.5
+		minBusySlots        = 0.8 * slots
+	)
 	maxWait := time.Duration(callers)*2*hold/slots + 2*usualTimeout
 
 	w := workload{situation: s}
@@ -59,8 +73,8 @@ func (s *situation) shareSlotsAmong(clients []*client, callers int, length time.
 	attempts := float64(w.attempts.Load()) / float64(w.grants.Load())
 	busy := float64(w.held.Load()) / float64(s.now())
 	s.Logf("%d callers in %d clients: %.2f attempts per grant, %.2f slots busy", callers, len(clients), attempts, busy)
-	assert.LessOrEqual(s, attempts, 2.5, "attempts per grant")
-	assert.GreaterOrEqual(s, busy, 2.4, "average number of busy slots")
+	assert.LessOrEqual(s, attempts, maxAttemptsPerGrant, "attempts per grant")
+	assert.GreaterOrEqual(s, busy, minBusySlots, "average number of busy slots")
 }
 
 func TestJobsUseAllSlots(t *testing.T) {
@@ -95,7 +109,8 @@ func (s *situation) runJobs(b jobBatch) {
 	if b.clients > 1 { // clients compete for the free slots, so a slot may get one job more than the average
 		idle, mostJobs = 12*b.trip, b.jobsPerSlot+1
 	}
-	s.assertWithin(time.Duration(mostJobs)*(jobTime+idle+5*ms), "the last job", jobs.Wait)
+	timePerJob := jobTime + idle + 5*ms
+	s.assertWithin(time.Duration(mostJobs)*timePerJob, "the last job", jobs.Wait)
 	s.Logf("%d jobs of %d clients on %d slots, round trips of up to %v: %v",
 		b.slots*b.jobsPerSlot, b.clients, b.slots, b.trip, s.now())
 }
@@ -108,42 +123,48 @@ func TestCallersTakeSlotsThatBecomeFreeTogether(t *testing.T) {
 // freeSlotsTogether frees all slots at the same moment, by release or by expiry. It asserts that
 // the waiters make no attempts until then, and take all slots within a few round trips.
 func (s *situation) freeSlotsTogether(slots int) {
-	const trip = 10 * ms
+	const (
+		trip       = 10 * ms
+		freeAt     = usualTTL   // when all slots become free
+		quietFrom  = freeAt / 4 // the waiters have made their first attempts by then
+		quietUntil = freeAt - trip/2
+	)
 	waiters := s.clientsWithin(oneOf(s, 1, 2, 5), trip)
 	holders := s.clientsOfAQuorum(oneOf(s, 1, 3), trip)
 
-	// Fill all slots until the time usualTTL.
+	// Fill all slots until freeAt.
 	expires := s.percent(50)
 	for i := range slots {
 		holder := holders[i%len(holders)]
 		if expires {
-			s.mustAcquire(holder, withSlots(slots), redlock.WithTTL((usualTTL - s.now()).Truncate(ms)))
+			s.mustAcquire(holder, withSlots(slots), redlock.WithTTL((freeAt - s.now()).Truncate(ms)))
 		} else {
 			l := s.mustAcquire(holder, withSlots(slots), redlock.WithTTL(2*usualTTL))
-			time.AfterFunc(usualTTL-s.now(), func() { l.Release(s.ctx) })
+			time.AfterFunc(freeAt-s.now(), func() { l.Release(s.ctx) })
 		}
 	}
 
-	// Start one waiter per slot, and count the rounds between their first attempts and that time.
+	// Start one waiter per slot, and count the rounds that they send while they should be quiet.
 	var idleRounds atomic.Int64
-	count := onRound(func(redlock.Op) {
-		if s.now() > usualTTL/4 && s.now() < usualTTL-trip/2 {
+	countIdleRounds := onRound(func(redlock.Op) {
+		if s.now() > quietFrom && s.now() < quietUntil {
 			idleRounds.Add(1)
 		}
 	})
 	var calls sync.WaitGroup
 	for i := range slots {
-		calls.Go(func() { s.assertAcquires(waiters[i%len(waiters)], withSlots(slots), count) })
+		calls.Go(func() { s.assertAcquires(waiters[i%len(waiters)], withSlots(slots), countIdleRounds) })
 	}
 	calls.Wait()
 
 	allowed := time.Duration(4+4*len(waiters)) * trip // four round trips, and four more per client
-	assert.LessOrEqual(s, s.now()-usualTTL, allowed, "delay of %d clients (expiry: %t)", len(waiters), expires)
+	assert.LessOrEqual(s, s.now()-freeAt, allowed, "delay of %d clients (expiry: %t)", len(waiters), expires)
 	assert.Zero(s, idleRounds.Load(), "attempts while no slot was free (expiry: %t)", expires)
 }
 
-// A client near the masters always has callers that wait. With a minimum hold, its slots become
-// free by expiry.
+// The busy client has three callers per slot, so it could pass the slots among them indefinitely.
+// The other client must still get one within the time of two jobs. With a minimum hold, the slots
+// become free by expiry instead of by release.
 func TestBusyClientLeavesASlotToAnother(t *testing.T) {
 	const slots = 8
 	onThreeToSixMasters(t, seeds(1), func(s *situation) {
@@ -165,8 +186,9 @@ func TestBusyClientLeavesASlotToAnother(t *testing.T) {
 	})
 }
 
-// The second caller is at the front of the queue when it asks for the slot that the first one has
-// offered.
+// Only the first caller in a client's queue waits on the masters. When it gets a slot, it offers
+// the other free slots to the callers behind it. Here the second caller, by then at the front,
+// gives up while it asks for such a slot.
 func TestCallerThatGivesUpAnOfferedSlotLeavesTheQueue(t *testing.T) {
 	onThreeMasters(t, seeds(1), func(s *situation) {
 		c, holder := s.clientAt(10*ms), s.clientAt(ms)
@@ -179,12 +201,14 @@ func TestCallerThatGivesUpAnOfferedSlotLeavesTheQueue(t *testing.T) {
 		// The second caller gives up as soon as it asks the masters.
 		ctx, giveUp := context.WithCancel(s.ctx)
 		defer giveUp()
+		giveUpAtFirstRound := onRound(func(redlock.Op) { giveUp() })
 		calls.Go(func() {
-			_, err := c.Acquire(ctx, "lock", twoSlots.option(), onRound(func(redlock.Op) { giveUp() }))
+			_, err := c.Acquire(ctx, "lock", twoSlots.option(), giveUpAtFirstRound)
 			assert.ErrorIs(s, err, context.Canceled)
 		})
 		time.Sleep(second)
 
+		// The first caller takes one of the freed slots, and offers the other to the second.
 		for _, l := range held {
 			require.NoError(s, l.Release(s.ctx))
 		}

@@ -8,6 +8,8 @@ import (
 )
 
 // The checker in this file verifies that a lock that is extended in time survives short outages.
+// It works backward: whenever such a lock is lost, the plan's faults must explain the loss. A
+// grant's keepers are the masters whose key covers its latest lease.
 
 // extendsInTime reports whether the caller of a new grant will extend it every third of its TTL.
 func (r *run) extendsInTime(g *grant) bool {
@@ -60,7 +62,8 @@ func (r *run) checkSurvival(g *grant) {
 	const noOutage = -1
 	quorumStays := r.hadQuorum(g, c.ttl/4, noOutage)
 	outageIsShort := r.hadQuorum(g, min(c.ttl/10, c.timeout), c.ttl/5)
-	r.check(locksSurvive, !quorumStays && !outageIsShort, g.Name(), "%v is lost, although it was extended", g)
+	shouldHaveSurvived := quorumStays || outageIsShort
+	r.check(locksSurvive, !shouldHaveSurvived, g.Name(), "%v is lost, although it was extended", g)
 }
 
 // leaseStart returns when the latest lease of a grant began.
@@ -91,7 +94,7 @@ func (r *run) hadQuorum(g *grant, limit, outage time.Duration) bool {
 type absence struct{ from, to time.Duration }
 
 var (
-	noAbsence    = absence{from: never, to: -never}
+	noAbsence    = absence{from: never, to: -never} // reversed, so that min and max can widen it
 	wholeAbsence = absence{from: -never, to: never}
 )
 
