@@ -25,7 +25,7 @@ func TestModelKeepsAKeyInTheMillisecondOfItsExpiry(t *testing.T) {
 	}
 	acquire, release := script(transport.OpAcquire), script(transport.OpRelease)
 	confirm, extend, repair := script(transport.OpConfirm), script(transport.OpExtend), script(transport.OpRepair)
-	hold := plain("SET", lock, "1") // without an expiry
+	setOwnKey := plain("SET", lock, "1") // without an expiry
 
 	tests := []struct {
 		name  string
@@ -38,32 +38,35 @@ func TestModelKeepsAKeyInTheMillisecondOfItsExpiry(t *testing.T) {
 		{name: "SET PX, INCR", key: lock, steps: []step{plain("SET", lock, "1", "PX", "1000"), plain("INCR", lock)}},
 		{name: "acquire", key: lock, steps: []step{acquire}},
 		{name: "repeated acquire", key: lock, steps: []step{acquire, acquire}},
-		{name: "extend", key: lock, steps: []step{hold, extend}},
+		{name: "extend", key: lock, steps: []step{setOwnKey, extend}},
 		{name: "repair", key: lock, steps: []step{repair}},
 
 		{name: "counter after acquire", key: counter, steps: []step{acquire}},
-		{name: "counter after confirm", key: counter, steps: []step{hold, confirm}},
-		{name: "counter after extend", key: counter, steps: []step{hold, extend}},
+		{name: "counter after confirm", key: counter, steps: []step{setOwnKey, confirm}},
+		{name: "counter after extend", key: counter, steps: []step{setOwnKey, extend}},
 		{name: "counter after repair", key: counter, steps: []step{repair}},
 		{name: "counter after release", key: counter, steps: []step{acquire, release}},
 	}
-	existsAfter := map[time.Duration]bool{
-		-time.Hour:                 true,
-		0:                          true,
-		ttl - time.Millisecond:     true,
-		ttl:                        true,
-		ttl + time.Millisecond - 1: true,
-		ttl + time.Millisecond:     false,
+	checks := []struct {
+		elapsed    time.Duration
+		wantExists bool
+	}{
+		{elapsed: -time.Hour, wantExists: true}, // the clock has jumped back
+		{elapsed: 0, wantExists: true},
+		{elapsed: ttl - time.Millisecond, wantExists: true},
+		{elapsed: ttl, wantExists: true},
+		{elapsed: ttl + time.Millisecond - time.Nanosecond, wantExists: true},
+		{elapsed: ttl + time.Millisecond, wantExists: false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			for elapsed, want := range existsAfter {
+			for _, check := range checks {
 				store := storeAfter(tt.steps)
 
-				_, exists, err := store.Do(epoch.Add(elapsed), "GET", tt.key)
+				_, exists, err := store.Do(epoch.Add(check.elapsed), "GET", tt.key)
 
 				require.NoError(t, err)
-				assert.Equal(t, want, exists, "whether the key exists after %v", elapsed)
+				assert.Equal(t, check.wantExists, exists, "whether the key exists after %v", check.elapsed)
 			}
 		})
 	}

@@ -56,11 +56,12 @@ type comparison struct {
 	ctx      context.Context
 	server   server
 	batcher  *batcher
-	script   *transport.Masters
+	script   *transport.Masters // sends requests to the real script, through batcher
 	messages *redis.PubSub
-	reached  states
+	reached  states // what the stories have covered
 
-	t     rapid.TB // of the current story
+	// The remaining fields belong to the current story.
+	t     rapid.TB
 	now   time.Time
 	model *memory.Store
 	keys  map[string]bool // all that the server has had in this story
@@ -79,7 +80,7 @@ func newComparison(t *testing.T, s server) *comparison {
 
 	c.messages = s.Subscribe(c.ctx, append([]string{endChannel}, subscribed...)...)
 	t.Cleanup(func() { c.messages.Close() })
-	for range 1 + len(subscribed) {
+	for range 1 + len(subscribed) { // the server confirms each channel
 		_, err := c.messages.Receive(c.ctx)
 		require.NoError(t, err)
 	}
@@ -92,6 +93,8 @@ func (c *comparison) runRandom(t *testing.T, in inputs, stories int) {
 		require.NoError(t, flag.Set("test.short", "false"))
 		defer flag.Set("test.short", "true")
 	}
+
+	// rapid takes its settings from flags, so set those that still have their defaults.
 	settings := map[string]string{"rapid.seed": "1", "rapid.checks": fmt.Sprint(stories), "rapid.nofailfile": "true"}
 	for name, value := range settings {
 		if f := flag.Lookup(name); f.Value.String() == f.DefValue {
@@ -132,14 +135,17 @@ func (c *comparison) begin(t rapid.TB) {
 	c.keys = map[string]bool{}
 	require.NoError(c.t, c.server.FlushDB(c.ctx).Err())
 	c.server.setClock(c.now)
-	c.model = &memory.Store{Started: started, Publish: func(channel, message string) bool {
-		arrives := slices.Contains(subscribed, channel)
-		if arrives {
-			c.sent = append(c.sent, formatMessage(channel, message))
-			c.reached.noteMessage(message)
-		}
-		return arrives
-	}}
+	c.model = &memory.Store{Started: started, Publish: c.recordModelMessage}
+}
+
+// recordModelMessage is the model's PUBLISH. It records a message if the channel has a subscriber.
+func (c *comparison) recordModelMessage(channel, message string) (delivered bool) {
+	if !slices.Contains(subscribed, channel) {
+		return false
+	}
+	c.sent = append(c.sent, formatMessage(channel, message))
+	c.reached.noteMessage(message)
+	return true
 }
 
 // A transcript has what the server and the model have done.
@@ -204,7 +210,7 @@ func (b *batcher) flush() {
 func (c *comparison) runBatch(log *transcript, batch []transport.Request) {
 	look := slices.IndexFunc(batch, func(r transport.Request) bool { return r.Op == transport.OpLook })
 	if look >= 0 && len(batch) > 1 { // looks have their own queue, so each is sent alone
-		split := max(look, 1)
+		split := max(look, 1) // before the look, or after it if it comes first
 		c.runBatch(log, batch[:split])
 		c.runBatch(log, batch[split:])
 		return
@@ -219,7 +225,8 @@ func (c *comparison) runBatch(log *transcript, batch []transport.Request) {
 	})
 
 	for i, reply := range replies {
-		log.add(formatReply(reply), formatReply(c.model.Run(&batch[i], c.now)))
+		modelReply := c.model.Run(&batch[i], c.now)
+		log.add(formatReply(reply), formatReply(modelReply))
 	}
 	c.reached.noteBatch(batch, replies)
 }
@@ -273,7 +280,7 @@ func (c *comparison) readKeys(log *transcript) {
 		c.reached.noteKey(values[i].Val(), ttls[i].Val())
 		var serverTTL time.Duration
 		if values[i].Err() == nil {
-			serverTTL = max(ttls[i].Val(), 0)
+			serverTTL = max(ttls[i].Val(), 0) // PTTL is negative for a key without an expiry
 		}
 		_, modelTTL, _ := c.model.Get(key, c.now)
 		serverValue := formatServerResult(values[i].Result())

@@ -13,8 +13,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// states counts how often the stories have reached each state. Agreement between the model and the
-// script proves nothing about a state that never occurs.
+// states measures the coverage of TestModelRepliesLikeTheScript. It counts how often the generated
+// steps have reached each notable state, because agreement between the model and the script proves
+// nothing about a state that never occurs.
 type states map[string]int
 
 // expect adds a state to those that assertAllReached checks.
@@ -34,7 +35,8 @@ func (s states) note(state string, reached bool) {
 
 // noteBatch counts each request's result, such as "reader acquire done", and notable combinations.
 func (s states) noteBatch(batch []transport.Request, replies []transport.Reply) {
-	released, failed := map[string]bool{}, 0
+	released := map[string]bool{} // by lock name
+	failed := 0
 	for i, r := range batch {
 		reply := replies[i]
 		done := reply.Err == nil && reply.Status == transport.Done
@@ -45,7 +47,7 @@ func (s states) noteBatch(batch []transport.Request, replies []transport.Reply) 
 		}
 
 		s.note(kindOf(r)+" error", reply.Err != nil)
-		if r.TTL > 0 && r.Op != transport.OpWait {
+		if hasLease := r.TTL > 0 && r.Op != transport.OpWait; hasLease {
 			s.note(r.Op.String()+" error", reply.Err != nil)
 		}
 		s.note("a key of another type", transport.CauseOf(reply.Err) == transport.CauseWrongType)
@@ -93,6 +95,7 @@ func (s states) noteKey(value string, ttl time.Duration) {
 
 // assertAllReached checks that each expected state was reached at least three times.
 func (s states) assertAllReached(t *testing.T) {
+	// Each result is an operation and the status of its reply, as noteBatch joins them.
 	holding := []string{
 		"acquire done", "acquire held",
 		"confirm done", "confirm held", "confirm gone", "confirm ahead",
@@ -105,10 +108,13 @@ func (s states) assertAllReached(t *testing.T) {
 		"leave done",
 		"revoke held", "revoke gone",
 	})
-	for kind, results := range map[string][]string{"ordinary": all, "slot": all, "reader": all, "strict": holding} {
-		for _, result := range results {
-			s.expect(kind + " " + result)
-		}
+	for _, result := range all {
+		s.expect("ordinary " + result)
+		s.expect("slot " + result)
+		s.expect("reader " + result)
+	}
+	for _, result := range holding { // only requests with a token can be strict
+		s.expect("strict " + result)
 	}
 	s.expect("a handover")
 

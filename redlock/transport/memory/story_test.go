@@ -17,6 +17,9 @@ import (
 
 // This file generates the stories for TestModelRepliesLikeTheScript. A story is a sequence of steps
 // that both the script and the model run. Most are random, and the rest enumerate rare cases.
+//
+// No story states an expected result, because the test only compares the two. In the lists that
+// stories draw from, a value is repeated to make it more likely.
 
 // A step is a batch of requests, a command of another program, or a change of the clock.
 type step struct {
@@ -95,6 +98,9 @@ var subscribed = []string{"client0", "client1", "client2", "client3", transport.
 
 // values has the value of each client.
 var values = []string{"mine", "yours", "theirs", "\x00\xff\r"}
+
+// binaryClient is the client whose value is not text.
+const binaryClient = 3
 
 // A story is a generated sequence of steps. Its steps draw from only a few names, clients and
 // operations, so that their requests interact.
@@ -180,11 +186,12 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 		r.Slot = pick[int16](t, 0, 1, 2) % r.Slots
 		r.AnySlot = r.Op == transport.OpWait || r.Op == transport.OpAcquire && !oneIn(t, 3)
 		r.OnlySlot = !r.AnySlot && r.Op != transport.OpLeave && oneIn(t, 2)
-	} else if !r.Shared && client == 3 {
+	} else if !r.Shared && client == binaryClient {
 		r.Value += "\n" // the separator of the script's replies
 	}
 
-	switch ticket := drawTicket(t, client, r.Shared); r.Op {
+	ticket := drawTicket(t, client, r.Shared)
+	switch r.Op {
 	case transport.OpWait, transport.OpLeave:
 		r.Value = ticket
 		r.Wake = r.Op == transport.OpLeave && !oneIn(t, 2)
@@ -238,7 +245,7 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 func (s story) varyReader(t *rapid.T, r *transport.Request) {
 	if r.Op == transport.OpAcquire {
 		if r.Uptime {
-			r.MinUptime = pick(t, 0, 100*365*day)
+			r.MinUptime = pick(t, 0, 100*365*day) // always met, or never
 		}
 		return
 	}
@@ -315,8 +322,7 @@ func (s story) command(t *rapid.T) []string {
 // around the token and the bound.
 func everyReaderList(yield func([]step) bool) {
 	token, end := epoch.UnixMicro(), epoch.Add(time.Second)
-	var requests []transport.Request
-	for _, r := range []transport.Request{
+	operations := []transport.Request{
 		{Op: transport.OpAcquire},
 		{Op: transport.OpConfirm},
 		{Op: transport.OpExtend},
@@ -324,22 +330,25 @@ func everyReaderList(yield func([]step) bool) {
 		{Op: transport.OpRepair, Bound: token + 2},
 		{Op: transport.OpSkip, Bound: token + 2},
 		{Op: transport.OpSkip, Bound: token + transport.Tolerance.Microseconds() + 1},
-	} {
+	}
+	var requests []transport.Request
+	for _, r := range operations {
 		r.Name, r.Value = "a", "mine"
 		r.Shared, r.Token = true, token
 		r.TTL, r.Retention = time.Minute, time.Hour
 		requests = append(requests, r)
 	}
 
-	for _, state := range []struct{ token, counter transport.Token }{
+	storedStates := []struct{ token, counter transport.Token }{
 		{token: token - 1, counter: token - 1},
 		{token: token, counter: token},
 		{token: token, counter: token + 1},
 		{token: token, counter: token + 2},
 		{token: token + 1, counter: token + 2},
 		{token: token + 2, counter: token + 2},
-		{token: token, counter: -1},
-	} {
+		{token: token, counter: -1}, // a corrupt counter
+	}
+	for _, state := range storedStates {
 		for _, marked := range []string{"neither", "mine", "yours"} {
 			readers := transport.Readers{Token: state.token, Gate: end, Entries: []transport.Reader{
 				{Value: "mine", End: end, Marked: marked == "mine"},
@@ -368,19 +377,23 @@ var leaseOps = []transport.Op{transport.OpAcquire, transport.OpConfirm, transpor
 // everyRevocation yields, for each kind of lock, each request of a holder that is revoked while
 // another client waits.
 func everyRevocation(yield func([]step) bool) {
-	for _, kind := range []transport.Kind{{}, {Shared: true}, {Slots: 2, Slot: 1, OnlySlot: true}} {
-		own := transport.Request{
-			Kind: kind, Name: "a", Value: "mine", Token: epoch.UnixMicro(), TTL: time.Minute, Retention: time.Hour,
+	writer, reader := transport.Kind{}, transport.Kind{Shared: true}
+	secondSlot := transport.Kind{Slots: 2, Slot: 1, OnlySlot: true}
+
+	for _, kind := range []transport.Kind{writer, reader, secondSlot} {
+		acquire := transport.Request{
+			Op: transport.OpAcquire, Kind: kind, Name: "a", Value: "mine",
+			Token: epoch.UnixMicro(), TTL: time.Minute, Retention: time.Hour,
 		}
 		revoke := transport.RevokeRequest(kind, "a", "mine", stillRunning)
-		withMinHold := own.Release(wakeWaiter)
+		withMinHold := acquire.Release(wakeWaiter)
 		if !kind.Shared {
 			withMinHold.Keep = time.Second
 		}
 		revokeFinished := transport.RevokeRequest(kind, "a", "mine", hasFinished)
-		requests := []transport.Request{revoke, revokeFinished, own.Release(noWake), own.Release(wakeWaiter), withMinHold}
+		requests := []transport.Request{revoke, revokeFinished, acquire.Release(noWake), acquire.Release(wakeWaiter), withMinHold}
 		for _, op := range leaseOps {
-			r := own
+			r := acquire
 			r.Op = op
 			requests = append(requests, r)
 		}
@@ -388,8 +401,13 @@ func everyRevocation(yield func([]step) bool) {
 		ticket := transport.ReservingTicket(epoch.UnixMicro(), 200*ms, subscribed[1])
 		wait := transport.WaitRequest(transport.Kind{}, "a", ticket)
 		for _, r := range requests {
-			for _, batch := range [][]transport.Request{{revoke, r}, {wait, revoke, r}, {wait, r, revoke}} {
-				if !yield([]step{{batch: []transport.Request{own}}, {elapses: 77 * ms}, {batch: batch}}) {
+			orders := [][]transport.Request{
+				{revoke, r},       // without a waiter
+				{wait, revoke, r}, // the request arrives after the revocation
+				{wait, r, revoke}, // the request arrives before it
+			}
+			for _, batch := range orders {
+				if !yield([]step{{batch: []transport.Request{acquire}}, {elapses: 77 * ms}, {batch: batch}}) {
 					return
 				}
 			}
@@ -399,13 +417,17 @@ func everyRevocation(yield func([]step) bool) {
 
 // silentWriter is a story in which a reader waits between two writers, and only the later one comes back.
 func silentWriter() []step {
-	since, reader := epoch.UnixMicro(), transport.Kind{Shared: true}
-	later := transport.WaitRequest(transport.Kind{}, "a", transport.ReservingTicket(since+2, 200*ms, subscribed[2]))
-	steps := []step{{batch: []transport.Request{
-		{Kind: reader, Name: "a", Value: "mine", Token: since, TTL: time.Minute, Retention: time.Hour},
-		transport.WaitRequest(transport.Kind{}, "a", transport.ReservingTicket(since, 200*ms, subscribed[0])),
-		transport.WaitRequest(reader, "a", transport.ReadingTicket(since+1, 200*ms, subscribed[1])),
-	}}}
+	since := epoch.UnixMicro()
+	writer, reader := transport.Kind{}, transport.Kind{Shared: true}
+	holder := transport.Request{
+		Op: transport.OpAcquire, Kind: reader, Name: "a", Value: "mine",
+		Token: since, TTL: time.Minute, Retention: time.Hour,
+	}
+	silent := transport.WaitRequest(writer, "a", transport.ReservingTicket(since, 200*ms, subscribed[0]))
+	between := transport.WaitRequest(reader, "a", transport.ReadingTicket(since+1, 200*ms, subscribed[1]))
+	later := transport.WaitRequest(writer, "a", transport.ReservingTicket(since+2, 200*ms, subscribed[2]))
+
+	steps := []step{{batch: []transport.Request{holder, silent, between}}}
 	for range 10 {
 		steps = append(steps, step{elapses: 250 * ms}, step{batch: []transport.Request{later}})
 	}
