@@ -54,7 +54,7 @@ func TestScriptCommandHasTheKeysAndFieldsOfARequest(t *testing.T) {
 			name:     "acquire",
 			request:  Request{Op: OpAcquire, Token: 7, TTL: time.Second, Retention: time.Minute},
 			wantKeys: lockAndCounter,
-			wantArgs: []string{"v", "7", "1000", "60000", "time"},
+			wantArgs: []string{"v", "7", "1000", "60000", "time"}, // a plain acquire's action is just its token
 		},
 		{
 			name:     "acquire with a ticket",
@@ -211,11 +211,13 @@ func TestScriptCommandHasTheKeysAndFieldsOfARequest(t *testing.T) {
 }
 
 func TestScriptCommandGivesEachRequestItsOwnLifetimes(t *testing.T) {
-	extension := func(ttl, retention time.Duration) Request {
-		return Request{Op: OpExtend, Token: 7, TTL: ttl * time.Millisecond, Retention: retention * time.Millisecond}
-	}
-
-	got := inputFor(Request{Op: OpRelease}, extension(1, 5), extension(2, 5), extension(2, 6), extension(1, 5))
+	got := inputFor(
+		Request{Op: OpRelease},
+		Request{Op: OpExtend, Token: 7, TTL: 1 * time.Millisecond, Retention: 5 * time.Millisecond},
+		Request{Op: OpExtend, Token: 7, TTL: 2 * time.Millisecond, Retention: 5 * time.Millisecond},
+		Request{Op: OpExtend, Token: 7, TTL: 2 * time.Millisecond, Retention: 6 * time.Millisecond},
+		Request{Op: OpExtend, Token: 7, TTL: 1 * time.Millisecond, Retention: 5 * time.Millisecond},
+	)
 
 	// The first extension's lifetimes are the batch's default, so only those that differ are spelled out.
 	want := []string{
@@ -252,16 +254,29 @@ func TestScriptCommandGivesTheIndexOfEachRequestsExtraKeys(t *testing.T) {
 }
 
 func TestRequestNamesTheKeysThatTheScriptGets(t *testing.T) {
-	for counter, r := range map[string]Request{
-		"{a}:fence":            {Op: OpRelease},
-		"{a}:slot:1:fence":     {Op: OpAcquire, Kind: Kind{Slots: 2, Slot: 1, OnlySlot: true}},
-		"quorumlock:243:fence": {Op: OpExtend, Strict: true},
-	} {
-		r.Name = "a"
+	tests := []struct {
+		name        string
+		request     Request
+		wantCounter string
+	}{
+		{name: "ordinary lock", request: Request{Op: OpRelease, Name: "a"}, wantCounter: "{a}:fence"},
+		{
+			name:        "a slot has its own counter",
+			request:     Request{Op: OpAcquire, Name: "a", Kind: Kind{Slots: 2, Slot: 1, OnlySlot: true}},
+			wantCounter: "{a}:slot:1:fence",
+		},
+		{
+			name:        "strict mode chooses a counter by the name's hash",
+			request:     Request{Op: OpExtend, Name: "a", Strict: true},
+			wantCounter: "quorumlock:243:fence",
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			new(Masters).prepare(&tt.request)
 
-		new(Masters).prepare(&r)
-
-		assert.Equal(t, counter, r.Counter(), "%v", r.Op)
-		assert.Equal(t, "{a}:wait", r.Waiters(), "%v", r.Op)
+			assert.Equal(t, tt.wantCounter, tt.request.Counter())
+			assert.Equal(t, "{a}:wait", tt.request.Waiters())
+		})
 	}
 }

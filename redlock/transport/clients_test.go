@@ -74,9 +74,23 @@ func TestCheckClientGivesAClusterOneVote(t *testing.T) {
 	}
 	tunneled := closeOnCleanup(t, redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{a}, Dialer: neverDial}))
 
-	assert.ErrorContains(t, CheckClient(cluster(a, b), cluster(c), cluster(b)), "same cluster as master 2")
-	assert.ErrorContains(t, CheckClient(tunneled, tunneled), "same cluster as master 1")
-	assert.NoError(t, CheckClient(cluster(a), cluster(b), tunneled), "a custom dialer may lead anywhere")
+	t.Run("a shared address is refused", func(t *testing.T) {
+		master1, master2 := cluster(c), cluster(b)
+
+		err := CheckClient(cluster(a, b), master1, master2)
+
+		assert.ErrorContains(t, err, "same cluster as master 2")
+	})
+	t.Run("the same client is refused even with a custom dialer", func(t *testing.T) {
+		err := CheckClient(tunneled, tunneled)
+
+		assert.ErrorContains(t, err, "same cluster as master 1")
+	})
+	t.Run("a shared address is accepted with a custom dialer", func(t *testing.T) {
+		err := CheckClient(cluster(a), cluster(b), tunneled)
+
+		assert.NoError(t, err, "a custom dialer may lead anywhere")
+	})
 }
 
 func TestShardsOfNeedsACluster(t *testing.T) {
@@ -95,21 +109,34 @@ func TestRoomIsHalfThePoolMinusConnectionsInUse(t *testing.T) {
 	assert.Equal(t, 5, got, "10 connections, less 4 in use and 1 requested")
 }
 
-// Lanes may use half of the pool, so a second lane needs a pool of four connections.
+// A lane carries one batch at a time over its own connection, and slow lanes are for extensions with
+// long timeouts. Lanes may use half of the pool, so a second lane needs a pool of four connections.
 func TestNewMastersNotesAPoolWithOnlyOneSlowLane(t *testing.T) {
-	for size, want := range map[int]bool{1: true, 3: true, 4: false} {
-		client := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial, PoolSize: size}))
+	tests := []struct {
+		name      string
+		poolSize  int
+		wantSmall bool
+	}{
+		{name: "one connection", poolSize: 1, wantSmall: true},
+		{name: "just too few for two lanes", poolSize: 3, wantSmall: true},
+		{name: "enough for two lanes", poolSize: 4, wantSmall: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			client := closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial, PoolSize: tt.poolSize}))
 
-		masters := NewMasters([]Master{NewRedis(client, 1)}, clock.Runtime())
+			masters := NewMasters([]Master{NewRedis(client, 1)}, clock.Runtime())
 
-		assert.Equal(t, want, masters.HasSmallPool(), "pool of %d", size)
+			assert.Equal(t, tt.wantSmall, masters.HasSmallPool())
+		})
 	}
 }
 
 func TestNotePrefixFindsWhatAHookHasPutBeforeAKey(t *testing.T) {
+	const beforeHooks, afterHooks = "lock", "app:lock"
 	var e endpoint
 
-	e.notePrefix("lock", "app:lock")
+	e.notePrefix(beforeHooks, afterHooks)
 
 	assert.Equal(t, "app:", e.keyPrefix.Load())
 }
@@ -123,7 +150,7 @@ func TestLanesLeaveHalfOfThePoolToTheApplication(t *testing.T) {
 		{name: "large pool", size: 100, wantLanes: maxLanes, wantSlowLanes: maxLanes},
 		{name: "small pool", size: 6, wantLanes: 3, wantSlowLanes: 3},
 		{name: "few active connections", size: 100, maxActive: 4, wantLanes: 2, wantSlowLanes: 2},
-		{name: "few idle connections", size: 100, maxIdle: 3, wantLanes: 3, wantSlowLanes: maxLanes},
+		{name: "an idle limit spares slow lanes", size: 100, maxIdle: 3, wantLanes: 3, wantSlowLanes: maxLanes},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

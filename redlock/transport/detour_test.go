@@ -19,6 +19,8 @@ import (
 )
 
 // A detour is a connection outside the pool, which the client uses while go-redis refuses to dial.
+// go-redis still dials for a subscription, so withNewConnection starts one on a copy of the client. It
+// runs its commands in the OnConnect callback, and then fails that callback to close the connection.
 //
 // detour.go relies on behavior that go-redis does not document. Each test in this file checks a part
 // of that behavior, and names the assumption if a new version of go-redis breaks it.
@@ -51,7 +53,7 @@ func (f *fixture) recordCommands() func() []string {
 		}
 	})
 	return func() []string {
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // in virtual time, so that any late command arrives
 		f.server.Tap(nil)
 		return names
 	}
@@ -60,6 +62,7 @@ func (f *fixture) recordCommands() func() []string {
 // A countingHook is an application's hook. It counts dials, closed connections and GET commands.
 type countingHook struct{ dials, closes, gets atomic.Int32 }
 
+// A countedConn counts the calls of its Close method.
 type countedConn struct {
 	net.Conn
 	closes *atomic.Int32
@@ -167,7 +170,13 @@ func TestGoRedisPreparesADetourAsAnyOtherConnection(t *testing.T) {
 		assert.True(f, authenticated.Load(), assumes("a subscription authenticates"))
 		got := commands()
 		f.Log("the server ran", got)
-		assert.Equal(f, []string{"hello", "client", "time", "get"}, got[:min(4, len(got))],
+		wantFirst := []string{
+			"hello",  // authenticates
+			"client", // sets the client's name
+			"time",   // the application's OnConnect
+			"get",    // the detour's own command
+		}
+		assert.Equal(f, wantFirst, got[:min(len(wantFirst), len(got))],
 			assumes("OnConnect follows authentication and the pipeline that names the client and selects the database"))
 	})
 }
@@ -205,7 +214,7 @@ func TestGoRedisAppliesTheCopiedClientsTimeoutToADetour(t *testing.T) {
 		var err error
 		var took time.Duration
 		f.onDetour(func(conn *redis.Conn) {
-			f.link.Drop()
+			f.link.Drop() // the GET will never be answered
 			start := time.Now()
 			err = conn.Get(f.Context(), "key").Err()
 			took = time.Since(start)

@@ -19,6 +19,7 @@ import (
 
 // A reply that reached the wrong call would count as a vote that the master never cast. Each test in
 // this file covers one way in which a batch is split or retried, with calls whose replies differ.
+// A test adds calls together with their expected replies, and sendAndCheck then makes the assertions.
 
 // A fixture is a simulated server with a go-redis client, in virtual time.
 type fixture struct {
@@ -72,7 +73,8 @@ func withPlainAndWrappedClient(t *testing.T, test func(*fixture)) {
 	})
 }
 
-// pausePool makes as many dials fail as the pool has connections. Afterwards the server is reachable.
+// pausePool makes as many dials fail as the pool has connections. go-redis then stops dialing for a
+// while, although the server is reachable again.
 func (f *fixture) pausePool() {
 	heal := f.link.Break(simredis.Fault{Refuses: true})
 	defer heal()
@@ -146,7 +148,8 @@ func (f *fixture) sendAndCheck() {
 	f.batch, f.want = nil, nil
 }
 
-// summary describes a reply in a few words, such as "done TOKEN" or "held by VALUE".
+// summary describes a reply in a few words: "done TOKEN" for a success (a release shows 0), "held by
+// VALUE" for a refusal, "gone" for a missing key, and "has VALUE" for a key that OpLook has read.
 func summary(r Reply) string {
 	switch {
 	case failedIn("dial", r.Err):
@@ -252,6 +255,7 @@ func TestDetourGivesEachExtensionItsOwnReply(t *testing.T) {
 	})
 }
 
+// One script call takes at most maxBatch requests, so a larger batch is split.
 func TestBatchOfSeveralScriptCallsGivesEachCallItsOwnReply(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
 		for range 2 { // the server lacks the script only the first time
@@ -264,6 +268,7 @@ func TestBatchOfSeveralScriptCallsGivesEachCallItsOwnReply(t *testing.T) {
 	})
 }
 
+// The server reports a missing script partway through the batch, so the client resends the rest.
 func TestScriptThatVanishesInABatchLeavesEachCallItsOwnReply(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.refuse("unlucky", "NOSCRIPT No matching script", once)
@@ -293,6 +298,8 @@ func TestRefusedKeyFailsOnlyItsOwnCall(t *testing.T) {
 	})
 }
 
+// An ACL that was written for version 0.1 denies access to a lock's wait list, so the client retries
+// the release without that key.
 func TestReleaseWithLegacyPermissionsGetsItsOwnReply(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.refuse(WaitersKey("old"), deniedKey, always)
@@ -330,15 +337,20 @@ func TestCallThatWaitsForAMovingSlotGetsItsOwnReply(t *testing.T) {
 // not apply to any other call in the batch.
 func TestBatchThatIsSentAgainGivesEachCallItsOwnReply(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
-		f.addMixedCalls() // a wrapped client has another pool for pipelines
+		// Open the connection that will break. This takes several calls, because a wrapped client has a
+		// separate pool for pipelines.
+		f.addMixedCalls()
 		f.sendAndCheck()
+
+		// The release of an expired lease gets no credit, because its key may have been gone already.
 		f.addMixedCalls()
 		f.add(testCall{request: Request{Op: OpRelease, Name: "lapsed", Lapsed: true}, want: "gone"})
 		f.addMixedCalls()
 
+		// The server runs the batch, but the connection is reset before the replies arrive.
 		heal := f.link.Break(simredis.Fault{HoldsReplies: true})
 		time.AfterFunc(10*time.Millisecond, func() {
-			value, _ := f.server.Get("released0")
+			value, _ := f.server.Get("released0") // the first lock that addMixedCalls releases
 			assert.Empty(f, value, "the server must run the batch before the connection breaks")
 			f.link.Reset()
 			heal()
@@ -348,6 +360,8 @@ func TestBatchThatIsSentAgainGivesEachCallItsOwnReply(t *testing.T) {
 	})
 }
 
+// Both slots of each lock are taken. The request is for the second, so the reply must name that slot's
+// holder, and not one of another slot or lock.
 func TestBatchWithExtraKeysGivesEachCallItsOwnSlots(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
 		for _, name := range []string{"a", "b"} {
@@ -365,7 +379,7 @@ func TestLookGivesEachCallItsOwnReply(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.server.Do("SET", SlotKey("slots", 2), "holder")
 		f.add(testCall{request: LookRequest("a", "a"), holder: "holder of a", want: "has holder of a"})
-		f.add(testCall{request: LastSlotRequest("slots", 4), want: "done 2"})
+		f.add(testCall{request: LastSlotRequest("slots", 4), want: "done 2"}) // the last slot in use, of 4
 		f.add(testCall{request: LookRequest("free", "free"), want: "gone"})
 		f.add(testCall{request: LookRequest("b", "b"), holder: "holder of b", want: "has holder of b"})
 
@@ -373,6 +387,8 @@ func TestLookGivesEachCallItsOwnReply(t *testing.T) {
 	})
 }
 
+// The batch is being retried on another server. The middle call has already succeeded on the former
+// one, so the retry must not replace its reply.
 func TestReadKeepsTheServerOfAnEarlierSuccess(t *testing.T) {
 	former, current := serverOf("1"), serverOf("2")
 	part := unsentBatch(Request{Op: OpExtend}, Request{Op: OpExtend}, Request{Op: OpExtend})
@@ -392,6 +408,8 @@ func TestGatherGivesEachRequestItsOwnReplyFromAllQueues(t *testing.T) {
 	withFixture(t, func(o *redis.Options) { o.PoolSize = 40 }, func(f *fixture) {
 		masters := NewMasters([]Master{f.master}, clock.Runtime())
 		defer masters.Close()
+
+		// Pretend that the server is a cluster of three shards.
 		masters.routers[0].shards = &shards{
 			addressFor: func(name string) (string, error) { return strconv.Itoa(len(name) % 3), nil },
 			pending:    map[string]*pendingLock{},
@@ -402,7 +420,7 @@ func TestGatherGivesEachRequestItsOwnReplyFromAllQueues(t *testing.T) {
 			f.addMixedCalls()
 			f.addExtension(fmt.Sprint("slow", i))
 			f.batch[len(f.batch)-1].Slow = true
-			name := strings.Repeat("x", i+1)
+			name := strings.Repeat("x", i+1) // the length selects the shard
 			f.add(testCall{request: LookRequest(name, name), holder: name, want: "has " + name})
 		}
 

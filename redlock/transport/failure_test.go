@@ -17,54 +17,85 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// errNoKeyAccess is a server's reply if its ACL denies access to a key.
 var errNoKeyAccess = scriptError("NOPERM No permissions to access a key")
 
 func TestErrorsAreClassifiedByConnectionState(t *testing.T) {
-	type result struct{ noConnection, broken, replyLost, unfit bool }
-	for err, want := range map[error]result{
-		io.EOF: {noConnection: true, broken: true, replyLost: true},
-		&net.OpError{Op: "read", Err: syscall.ECONNRESET}:   {noConnection: true, broken: true, replyLost: true},
-		&net.OpError{Op: "write", Err: syscall.EPIPE}:       {noConnection: true, broken: true},
-		&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}: {noConnection: true},
+	tests := []struct {
+		name string
+		err  error
 
-		scriptError("LOADING the data"):  {noConnection: true},
-		scriptError("WRONGPASS invalid"): {noConnection: true},
-		scriptError("OOM no memory"):     {},
-		scriptError("READONLY replica"):  {unfit: true},
-		scriptError("ERR unknown"):       {unfit: true},
-		errNoKeyAccess:                   {unfit: true},
-	} {
-		assert.Equal(t, want.noConnection, noConnection(err), "noConnection(%q)", err)
-		assert.Equal(t, want.broken, isBroken(err), "isBroken(%q)", err)
-		assert.Equal(t, want.replyLost, replyLost(err), "replyLost(%q)", err)
-		assert.Equal(t, want.unfit, suggestsUnfit(err), "suggestsUnfit(%q)", err)
+		noConnection bool // the connection failed, or the server refuses all commands
+		broken       bool // an established connection failed
+		replyLost    bool // the server may have run the command
+		unfit        bool // the server may be unsuitable as a master
+	}{
+		{name: "closed by the server", err: io.EOF, noConnection: true, broken: true, replyLost: true},
+		{
+			name:         "failed read",
+			err:          &net.OpError{Op: "read", Err: syscall.ECONNRESET},
+			noConnection: true,
+			broken:       true,
+			replyLost:    true,
+		},
+		{name: "failed write", err: &net.OpError{Op: "write", Err: syscall.EPIPE}, noConnection: true, broken: true},
+		{name: "failed dial", err: &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, noConnection: true},
+		{name: "server is loading", err: scriptError("LOADING the data"), noConnection: true},
+		{name: "wrong password", err: scriptError("WRONGPASS invalid"), noConnection: true},
+		{name: "out of memory", err: scriptError("OOM no memory")},
+		{name: "replica", err: scriptError("READONLY replica"), unfit: true},
+		{name: "unknown error", err: scriptError("ERR unknown"), unfit: true},
+		{name: "denied key", err: errNoKeyAccess, unfit: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.noConnection, noConnection(tt.err), "noConnection")
+			assert.Equal(t, tt.broken, isBroken(tt.err), "isBroken")
+			assert.Equal(t, tt.replyLost, replyLost(tt.err), "replyLost")
+			assert.Equal(t, tt.unfit, suggestsUnfit(tt.err), "suggestsUnfit")
+		})
 	}
 }
 
+// A server at its connection limit turns a client away: it accepts the connection, and then closes it.
 func TestTurnedAwayTellsAClosedConnectionFromATimeout(t *testing.T) {
-	for err, want := range map[error]bool{
-		io.EOF:        true,
-		errMaxClients: true,
-
-		&net.OpError{Op: "read", Err: syscall.ECONNRESET}:      true,
-		&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}:  false,
-		&net.OpError{Op: "write", Err: os.ErrDeadlineExceeded}: false,
-		&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}:    false,
-	} {
-		assert.Equal(t, want, TurnedAway(err), "TurnedAway(%q)", err)
+	tests := []struct {
+		name string
+		err  error
+		want bool
+	}{
+		{name: "closed", err: io.EOF, want: true},
+		{name: "too many clients", err: errMaxClients, want: true},
+		{name: "reset", err: &net.OpError{Op: "read", Err: syscall.ECONNRESET}, want: true},
+		{name: "read timeout", err: &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, want: false},
+		{name: "write timeout", err: &net.OpError{Op: "write", Err: os.ErrDeadlineExceeded}, want: false},
+		{name: "never accepted", err: &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, want: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.want, TurnedAway(tt.err))
+		})
 	}
 }
 
 func TestIsTransientCountsARedirectOnlyForAClientThatFollowsIt(t *testing.T) {
-	cluster, single := endpoint{}, endpoint{single: new(redis.Client)}
+	cluster := endpoint{} // without a single server's client, it follows redirects
+	single := endpoint{single: new(redis.Client)}
 
-	for err, want := range map[scriptError]struct{ cluster, single bool }{
-		"TRYAGAIN later":      {cluster: true, single: true},
-		"MOVED 1 127.0.0.1:1": {cluster: true},
-		"OOM no memory":       {},
-	} {
-		assert.Equal(t, want.cluster, cluster.isTransient(err), "%q on a cluster", err)
-		assert.Equal(t, want.single, single.isTransient(err), "%q on a single server", err)
+	tests := []struct {
+		name                        string
+		err                         scriptError
+		wantOnCluster, wantOnSingle bool
+	}{
+		{name: "migrating slot", err: "TRYAGAIN later", wantOnCluster: true, wantOnSingle: true},
+		{name: "redirect", err: "MOVED 1 127.0.0.1:1", wantOnCluster: true, wantOnSingle: false},
+		{name: "out of memory", err: "OOM no memory", wantOnCluster: false, wantOnSingle: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.wantOnCluster, cluster.isTransient(tt.err), "on a cluster")
+			assert.Equal(t, tt.wantOnSingle, single.isTransient(tt.err), "on a single server")
+		})
 	}
 }
 
@@ -103,12 +134,26 @@ func TestExplainAddsAdviceToAPoolTimeout(t *testing.T) {
 	require.ErrorContains(t, explain(redis.ErrPoolTimeout, time.Second), poolAdvice)
 }
 
+// The script is a concatenation of files that begins with batch.lua and keys.lua. A server knows only
+// the line numbers of the whole script.
 func TestExplainMapsAScriptLineToItsSourceFile(t *testing.T) {
-	last := strings.Count(join("batch.lua"), "\n")
-	for line, want := range map[int]string{last: "batch.lua:" + strconv.Itoa(last), last + 1: "keys.lua:1"} {
-		got := explain(scriptError("ERR user_script:"+strconv.Itoa(line)), time.Second)
+	batchLines := strings.Count(join("batch.lua"), "\n")
+	tests := []struct {
+		name string
+		line int
+		want string
+	}{
+		{name: "end of the first file", line: batchLines, want: "ERR batch.lua:" + strconv.Itoa(batchLines)},
+		{name: "start of the second file", line: batchLines + 1, want: "ERR keys.lua:1"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			fromServer := scriptError("ERR user_script:" + strconv.Itoa(tt.line))
 
-		assert.EqualError(t, got, "ERR "+want, "line %d", line)
+			got := explain(fromServer, time.Second)
+
+			assert.EqualError(t, got, tt.want)
+		})
 	}
 }
 
@@ -117,11 +162,30 @@ func TestRedactErrorReplacesOnlyAnErrorWithASecret(t *testing.T) {
 	assert.ErrorIs(t, RedactError(io.EOF), io.EOF)
 }
 
+// A rule has the form '~PATTERN', in which a question mark matches any one byte.
 func TestKeyRulesEscapesPatternsAndUnprintableBytes(t *testing.T) {
-	assert.Equal(t, `'~a\*b?c' '~é??'`, KeyRules("a*b c", "é\n\xff"))
+	tests := []struct {
+		name string
+		keys []string
+		want string
+	}{
+		{name: "an asterisk is escaped", keys: []string{"a*b"}, want: `'~a\*b'`},
+		{name: "a space becomes a wildcard", keys: []string{"b c"}, want: `'~b?c'`},
+		{name: "an accented letter is kept", keys: []string{"é"}, want: `'~é'`},
+		{name: "a newline becomes a wildcard", keys: []string{"\n"}, want: `'~?'`},
+		{name: "invalid UTF-8 becomes a wildcard", keys: []string{"\xff"}, want: `'~?'`},
+		{name: "all of these in two keys", keys: []string{"a*b c", "é\n\xff"}, want: `'~a\*b?c' '~é??'`},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.want, KeyRules(tt.keys...))
+		})
+	}
 }
 
-// If a call of the batch has run, a second release would find the lock lost.
+// After credentials are rotated, an old connection may still be authenticated as the former user, who
+// has lost all permissions. The client then retries the batch on another connection. It must not do so
+// if any call has run, because a repeated release would report the lock as lost.
 func TestSuggestsFormerUserOnlyIfNoCallHasRun(t *testing.T) {
 	call := func(op Op, err error) Call { return Call{Request: &Request{Op: op}, Reply: Reply{Err: err}} }
 	denied := func(op Op) Call { return call(op, errNoKeyAccess) }
@@ -134,6 +198,7 @@ func TestSuggestsFormerUserOnlyIfNoCallHasRun(t *testing.T) {
 		{name: "all are denied", batch: []Call{denied(OpAcquire), denied(OpWait)}, want: true},
 		{name: "one has run", batch: []Call{denied(OpAcquire), call(OpRelease, nil)}, want: false},
 		{name: "one may have run", batch: []Call{denied(OpAcquire), call(OpRelease, io.EOF)}, want: false},
+		// These operations use keys that even the current user may not be allowed to access.
 		{name: "only extra keys are denied", batch: []Call{denied(OpWait), denied(OpLeave), denied(OpLook)}, want: false},
 		{name: "a command is denied", batch: []Call{call(OpWait, scriptError("NOPERM no evalsha"))}, want: true},
 	}

@@ -17,6 +17,8 @@ import (
 
 // A lane carries one batch at a time over its own connection. Batches overlap if several lanes are in
 // use at once, which helps with a distant master, but harms an overloaded one; see pacer.go.
+// A master has up to maxLanes (8) lanes, and its pacer decides when the next batch may start. The
+// pacer takes long, steady round trips for distance, and erratic ones for overload.
 
 const ms = time.Millisecond
 
@@ -64,6 +66,8 @@ func newSimulatedPath(t *testing.T, masters int, roundTrip time.Duration) *simul
 	return path
 }
 
+// These methods let the path stand in for a master and its connection pool.
+
 func (path *simulatedPath) Name() string    { return "master" }
 func (path *simulatedPath) connected() bool { return path.poolFilled && !path.fails() }
 func (path *simulatedPath) fillPool(n, _ int, _ time.Duration) {
@@ -106,7 +110,8 @@ func (path *simulatedPath) requireInOrder(last map[string]Token, r *Request) {
 	last[r.Name] = r.Token
 }
 
-// send numbers a request by its token. It calls then with the reply.
+// send numbers a request by its token, and sends it. When the reply arrives, send checks that it is in
+// order and not a duplicate, records its latency, and calls then.
 func (path *simulatedPath) send(r Request, then func()) {
 	path.sent++
 	r.Token = path.sent
@@ -138,6 +143,8 @@ func jitter(random *rand.Rand, base, spread time.Duration) func() time.Duration 
 	return func() time.Duration { return base + time.Duration(random.Int64N(int64(spread))) }
 }
 
+// The path itself checks the order, in carry and send. The last assertion makes sure that enough
+// batches overlapped for reordering to be possible.
 func TestLanesKeepTheOrderOfEachLockAndAnswerEachRequest(t *testing.T) {
 	const seeds = 200
 	overlapped := 0
@@ -215,13 +222,16 @@ func TestLanesOpenNoConnectionForACallThatMustWaitForItsLock(t *testing.T) {
 		path.clock.Advance(roundTrip)
 	}
 
-	for _, lock := range []string{"a", "a", "a", "b"} {
-		send(lock)
-	}
+	send("a") // takes the only connection
+	send("a") // these two must wait for its reply, to stay in order
+	send("a")
+	send("b") // lacks only a connection
 
 	assert.Equal(t, 1, path.connsRequested, "extra connections, when only the call for b can be sent")
 }
 
+// With a single lane, a request could wait a whole round trip before it is sent. With overlapping
+// batches, its latency is only slightly more than one round trip.
 func TestLanesOverlapIfTheRoundTripOutweighsTheExtraBatches(t *testing.T) {
 	const requests, warmUp = 3000, 2850
 	tests := []struct {
@@ -258,8 +268,10 @@ func TestLanesDoNotOverlapWithoutBenefitOrInStrictMode(t *testing.T) {
 		roundTrip, period time.Duration
 		strict            bool
 	}{
+		// The extra batches cost five times as much as for one master, which does overlap at 2 ms.
 		{name: "masters nearby", roundTrip: 2 * ms, period: ms / 7},
 		{name: "rare requests", roundTrip: 30 * ms, period: time.Second},
+		// Strict locks share counters, so even the requests of different locks must stay in order.
 		{name: "strict mode", roundTrip: 30 * ms, period: 3 * ms, strict: true},
 	}
 	for _, tt := range tests {
@@ -302,26 +314,47 @@ func steadyLatencies(t *testing.T, masters, callers int, roundTrip time.Duration
 	return slices.Collect(maps.Values(path.latency))
 }
 
+// A caller that never waits for another batch completes nearly one call per round trip.
 func TestLanesSeldomMakeAFewCallersWaitOnAShortRoundTrip(t *testing.T) {
-	const roundTrip = 3 * time.Millisecond
-	for masters, maxCallers := range map[int]int{oneMaster: maxLanes, fiveMasters: 4} {
-		for callers := 2; callers <= maxCallers; callers++ {
-			latencies := steadyLatencies(t, masters, callers, roundTrip)
+	const roundTrip = 3 * ms
+	tests := []struct {
+		name                string
+		masters, maxCallers int
+	}{
+		{name: "one master", masters: 1, maxCallers: maxLanes},
+		{name: "five masters", masters: 5, maxCallers: 4},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			for callers := 2; callers <= tt.maxCallers; callers++ {
+				latencies := steadyLatencies(t, tt.masters, callers, roundTrip)
 
-			callsEach := len(latencies) / callers
-			assert.GreaterOrEqual(t, callsEach, 90, "calls in 100 round trips, %d callers on %d masters", callers, masters)
-		}
+				callsEach := len(latencies) / callers
+				assert.GreaterOrEqual(t, callsEach, 90, "calls in 100 round trips, with %d callers", callers)
+			}
+		})
 	}
 }
 
+// If the round trip exceeds shortWait, the pacer opens a connection for each waiting call. Even the
+// slowest call is then within 1% of a round trip.
 func TestLanesNeverMakeAFewCallersWaitOnALongRoundTrip(t *testing.T) {
-	const roundTrip = shortWait + time.Millisecond
-	for masters, maxCallers := range map[int]int{oneMaster: maxLanes, fiveMasters: 4} {
-		for callers := 2; callers <= maxCallers; callers++ {
-			latencies := steadyLatencies(t, masters, callers, roundTrip)
+	const roundTrip = shortWait + ms
+	tests := []struct {
+		name                string
+		masters, maxCallers int
+	}{
+		{name: "one master", masters: 1, maxCallers: maxLanes},
+		{name: "five masters", masters: 5, maxCallers: 4},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			for callers := 2; callers <= tt.maxCallers; callers++ {
+				latencies := steadyLatencies(t, tt.masters, callers, roundTrip)
 
-			assert.LessOrEqual(t, slices.Max(latencies), roundTrip*101/100, "%d callers on %d masters", callers, masters)
-		}
+				assert.LessOrEqual(t, slices.Max(latencies), roundTrip*101/100, "with %d callers", callers)
+			}
+		})
 	}
 }
 
@@ -330,21 +363,38 @@ const pacerNow time.Duration = 0
 
 // Two calls get a batch each in any case, so overlapping them costs nothing.
 func TestPacerOverlapsOnLoopbackOnlyForTwoCalls(t *testing.T) {
-	for calls, want := range map[int]time.Duration{2: 0, 3: clock.Forever, 16: clock.Forever} {
-		p := busyPacer(calls, 50*time.Microsecond)
+	const loopbackTrip = 50 * time.Microsecond
+	const atOnce, afterTheReply = 0, clock.Forever
+	tests := []struct {
+		name  string
+		calls int
+		want  time.Duration // when the second batch may start
+	}{
+		{name: "two calls", calls: 2, want: atOnce},
+		{name: "three calls", calls: 3, want: afterTheReply},
+		{name: "many calls", calls: 16, want: afterTheReply},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			p := busyPacer(tt.calls, loopbackTrip)
+			waiting := tt.calls - 1 // the first call is in flight
 
-		assert.Equal(t, want, p.untilNext(calls-1, pacerNow), "delay of the second batch with %d calls", calls)
+			got := p.untilNext(waiting, pacerNow)
+
+			assert.Equal(t, tt.want, got)
+		})
 	}
 }
 
 func TestPacerNeedsNewWaitsBeforeEachAdditionalConnection(t *testing.T) {
+	const waitingCalls = 1
 	p := pacer{distance: time.Millisecond, waitHistory: math.MaxUint64} // calls waited in every round trip
 
-	first := p.connectionsFor(1, pacerNow)
-	second := p.connectionsFor(1, pacerNow)
+	first := p.connectionsFor(waitingCalls, pacerNow)
+	second := p.connectionsFor(waitingCalls, pacerNow)
 
-	assert.Equal(t, 1, first)
-	assert.Zero(t, second)
+	assert.Equal(t, 1, first, "connections to open")
+	assert.Zero(t, second, "the same waits must not justify another connection")
 }
 
 func TestPacerStartsABatchThatHasItsShare(t *testing.T) {
@@ -370,17 +420,21 @@ func busyPacer(calls int, roundTrip time.Duration) *pacer {
 func TestLanesStopOverlappingIfTheMasterFailsOrIsOverloaded(t *testing.T) {
 	const callers = 4
 	random := seededRand(1)
-	for name, startFault := range map[string]func(*simulatedPath){
-		"failing":    func(path *simulatedPath) { path.fails = func() bool { return true } },
-		"overloaded": func(path *simulatedPath) { path.delay = jitter(random, 3*ms, 20*ms) },
-	} {
-		t.Run(name, func(t *testing.T) {
+	tests := []struct {
+		name       string
+		startFault func(*simulatedPath)
+	}{
+		{name: "failing", startFault: func(path *simulatedPath) { path.fails = func() bool { return true } }},
+		{name: "overloaded", startFault: func(path *simulatedPath) { path.delay = jitter(random, 3*ms, 20*ms) }},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			path := newSimulatedPath(t, oneMaster, 2*ms)
 			path.startCallers(callers)
 			path.clock.Advance(200 * ms)
 			require.Equal(t, callers, path.maxInFlight, "before the fault")
 
-			startFault(path)
+			tt.startFault(path)
 			path.clock.Advance(100 * ms) // lets the pacer notice
 			path.maxInFlight = 0
 			path.clock.Advance(time.Second)
@@ -390,6 +444,8 @@ func TestLanesStopOverlappingIfTheMasterFailsOrIsOverloaded(t *testing.T) {
 	}
 }
 
+// Round trips take 2 to 4 ms. That is a factor of two, but within the 2 ms (minSpread) by which the
+// pacer lets them vary.
 func TestLanesOverlapAlthoughFsyncMakesShortRoundTripsVary(t *testing.T) {
 	path := newSimulatedPath(t, oneMaster, variableRoundTrip)
 	path.delay = jitter(seededRand(1), ms, ms)
@@ -481,6 +537,8 @@ func TestLanesTakeNoIdleConnectionForRareConcurrentCalls(t *testing.T) {
 	assert.Equal(t, 1, path.maxInFlight)
 }
 
+// Each batch in flight adds 5 ms in each direction, so using all eight lanes would make a round trip
+// take 80 ms. A much lower latency shows that the pacer has backed off.
 func TestLanesStopOverlappingIfThatLengthensTheRoundTrip(t *testing.T) {
 	path := newSimulatedPath(t, fiveMasters, variableRoundTrip)
 	path.delay = func() time.Duration { return time.Duration(path.inFlight) * 5 * ms }

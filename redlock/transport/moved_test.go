@@ -17,6 +17,9 @@ import (
 
 // A DNS change can move a master's host name to another server, while pooled connections still lead
 // to the former one. These tests check how the client detects that.
+//
+// Follow records the target, which is the server that the name now leads to. If an old connection
+// reports another server, the client dials the name again to see which is right. That is a lookup.
 
 // runIDOf returns a server's run_id, which changes at each restart.
 func runIDOf(server *simredis.Server) string {
@@ -24,22 +27,31 @@ func runIDOf(server *simredis.Server) string {
 }
 
 func TestCanFollowNeedsAHostNameAndAPlainClient(t *testing.T) {
-	for addr, want := range map[string]bool{
-		"master.test:6379": true,
-		"127.0.0.1:6379":   false,
-		"/redis.sock":      false,
-		failoverAddr:       false,
-	} {
-		client := closeOnCleanup(t, redis.NewClient(&redis.Options{Addr: addr, Dialer: neverDial}))
-		wrapped := struct{ redis.UniversalClient }{client}
+	tests := []struct {
+		name string
+		addr string
+		want bool
+	}{
+		{name: "host name", addr: "master.test:6379", want: true},
+		{name: "IP address", addr: "127.0.0.1:6379", want: false},
+		{name: "Unix socket", addr: "/redis.sock", want: false},
+		{name: "Sentinel", addr: failoverAddr, want: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			client := closeOnCleanup(t, redis.NewClient(&redis.Options{Addr: tt.addr, Dialer: neverDial}))
+			wrapped := struct{ redis.UniversalClient }{client}
 
-		assert.Equal(t, want, NewRedis(client, 1).CanFollow(), "plain client of %s", addr)
-		assert.False(t, NewRedis(wrapped, 1).CanFollow(), "wrapped client of %s", addr)
+			assert.Equal(t, tt.want, NewRedis(client, 1).CanFollow(), "plain client")
+			assert.False(t, NewRedis(wrapped, 1).CanFollow(), "wrapped client")
+		})
 	}
 }
 
+// The lock is free on the former server, and a rival holds it on the current one. A reply that names
+// the rival therefore shows that the client did not settle for its pooled connection.
 func TestReplyFromAHostNamesFormerServerDoesNotCount(t *testing.T) {
-	var route atomic.Pointer[simredis.Link]
+	var route atomic.Pointer[simredis.Link] // where the host name leads
 	dialRoute := func(o *redis.Options) {
 		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			return route.Load().Dial(ctx, network, addr)
@@ -70,13 +82,13 @@ func TestHostMovedTrustsOnlyANewConnectionALookUpOrARestart(t *testing.T) {
 	tests := []struct {
 		name          string
 		runID, uptime string // the run_id and the uptime in seconds that the connection reports
-		isNew         bool
+		isNew         bool   // whether the connection has just been dialed
 		lookUpFinds   string // empty if the lookup fails
-		wantMoved     bool
+		wantMoved     bool   // whether the name has moved away from the connection's server
 		wantTarget    string
 	}{
 		{name: "the same server", runID: "known", wantTarget: "known"},
-		{name: "an unknown server", runID: "", wantTarget: "known"},
+		{name: "a server without a run_id", runID: "", wantTarget: "known"},
 		{name: "a new connection", runID: "other", isNew: true, wantTarget: "other"},
 		{name: "the lookup finds the same server", runID: "other", lookUpFinds: "other", wantTarget: "other"},
 		{
@@ -116,6 +128,8 @@ func TestHostMovedTrustsOnlyANewConnectionALookUpOrARestart(t *testing.T) {
 	}
 }
 
+// go-redis does not say whether it has just dialed a connection. isNew infers that from the handshake,
+// and from the pool's statistics before and after the worker took the connection.
 func TestIsNewOnlyIfThePoolHasDialedForTheWorker(t *testing.T) {
 	tests := []struct {
 		name      string
@@ -148,6 +162,8 @@ func TestIsNewOnlyIfThePoolHasDialedForTheWorker(t *testing.T) {
 	}
 }
 
+// The lookup hangs. The server started 5 s ago, well after the name last led to "known", so the client
+// can recognize the restart without the lookup.
 func TestHostMovedWaitsOnlyBrieflyForALookUpAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &Redis{endpoint: new(endpoint)}

@@ -19,7 +19,7 @@ import (
 type manualMaster struct {
 	*Masters
 	clock   *clock.Virtual
-	ready   []Queue
+	ready   []Queue          // one entry for each call of Serve, which means that a batch may start
 	replies map[string]Reply // by lock
 }
 
@@ -51,7 +51,7 @@ func TestTakeLeavesOutCallsThatHaveTimedOut(t *testing.T) {
 	m := newManualMaster()
 	m.send(Request{Name: "long", Timeout: 3 * time.Second})
 	m.send(Request{Name: "expired", Timeout: time.Second})
-	m.send(Request{Name: "short", Timeout: time.Second + 1})
+	m.send(Request{Name: "short", Timeout: time.Second + time.Nanosecond})
 	m.clock.Advance(time.Second)
 
 	batch, timeout := m.ready[0].Take()
@@ -99,6 +99,15 @@ func firstBatch(n int, r Request) []Call {
 	return batch
 }
 
+// assertSplitByCost splits a batch into script calls. It checks the size of the first, and that no
+// request is lost or reordered.
+func assertSplitByCost(t *testing.T, batch []Call, wantFirst int) {
+	t.Helper()
+	parts := splitByCost(batch)
+	assert.Len(t, parts[0], wantFirst, "requests in the first script call")
+	assert.Equal(t, namesIn(batch), namesIn(slices.Concat(parts...)), "requests in all script calls")
+}
+
 // A batch is full once its cost reaches 256. A reader costs 5, and any other request costs 1, plus 1
 // for every four slots that the script reads.
 func TestBatchAndScriptCallAreBoundedByTheirCost(t *testing.T) {
@@ -122,11 +131,8 @@ func TestBatchAndScriptCallAreBoundedByTheirCost(t *testing.T) {
 			assert.Equal(t, tt.perBatch, tt.kind.PerBatch())
 			assert.Len(t, ordinary, tt.perBatch)
 			assert.Len(t, slow, calls, "a slow batch takes every call")
-			for name, batch := range map[string][]Call{"ordinary": ordinary, "slow": slow} {
-				parts := splitByCost(batch)
-				assert.Len(t, parts[0], tt.perBatch, "first script call of the %s batch", name)
-				assert.Equal(t, namesIn(batch), namesIn(slices.Concat(parts...)), "all calls of the %s batch", name)
-			}
+			assertSplitByCost(t, ordinary, tt.perBatch)
+			assertSplitByCost(t, slow, tt.perBatch)
 		})
 	}
 }
@@ -136,6 +142,7 @@ func TestSettleRecordsTheMastersLatencyAndTime(t *testing.T) {
 	const shown int64 = 5_000_000_000 // the master's clock, in microseconds
 	m := newManualMaster()
 
+	// A batch succeeds. Only the reply to its acquire has the master's time.
 	m.send(Request{Name: "a", Op: OpRelease, Timeout: time.Second})
 	m.send(Request{Name: "b", Op: OpAcquire, Timeout: time.Second})
 	batch, _ := m.ready[0].Take()
@@ -146,6 +153,7 @@ func TestSettleRecordsTheMastersLatencyAndTime(t *testing.T) {
 	assert.Equal(t, roundTrip, m.Latency(0))
 	assert.Equal(t, shown, m.Time(m.clock.Now()))
 
+	// The next batch fails.
 	m.send(Request{Name: "c", Timeout: time.Second})
 	batch, _ = m.ready[0].Take()
 	batch[0].Reply.Err = errNotSent
@@ -155,6 +163,8 @@ func TestSettleRecordsTheMastersLatencyAndTime(t *testing.T) {
 	assert.Zero(t, m.Latency(0), "latency after a failure")
 }
 
+// Slow requests (extensions with long timeouts) and looks (read-only queries) each have their own
+// queue, so an ordinary request is never behind one of them.
 func TestSlowRequestsAndLooksDoNotDelayOthers(t *testing.T) {
 	m := newManualMaster()
 
@@ -172,6 +182,8 @@ func TestSlowRequestsAndLooksDoNotDelayOthers(t *testing.T) {
 }
 
 // A slow extension must not wait for the reply to an earlier one, or its lease could expire meanwhile.
+// Up to maxLanes batches can be in flight, so one starts every timeout/maxLanes. No batch is answered
+// here, so the last iteration finds all lanes in use.
 func TestSlowBatchesAreSpreadOverTheShortestTimeout(t *testing.T) {
 	const gap = time.Second
 	m := newManualMaster()

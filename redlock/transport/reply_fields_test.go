@@ -20,6 +20,7 @@ import (
 //	U                              the master has no marker
 //
 // The footer, such as "5 6 7", has the server's time in seconds and microseconds, and its uptime.
+// A reply takes from the footer only what its request needs.
 func TestParseReadsEachFieldOfAReply(t *testing.T) {
 	anySlot := Request{Kind: Kind{Slots: 2}, AnySlot: true}
 	strict := Request{Op: OpExtend, Strict: true}
@@ -101,9 +102,11 @@ func TestHandedOverIsTrueUnlessTheCounterIsZero(t *testing.T) {
 }
 
 func TestStringNamesKnownAndUnknownValues(t *testing.T) {
+	const lastOp, lastStatus = OpLook, Ahead
+
 	assert.Equal(t, "look", OpLook.String())
-	assert.Equal(t, "Op(10)", (OpLook + 1).String())
+	assert.Equal(t, "Op(10)", (lastOp + 1).String())
 
 	assert.Equal(t, "ahead", Ahead.String())
-	assert.Equal(t, "Status(4)", (Ahead + 1).String())
+	assert.Equal(t, "Status(4)", (lastStatus + 1).String())
 }

@@ -15,10 +15,17 @@ import (
 // fullServer is a Lua stub for a server that is out of memory. The test holds the key "own", and a
 // rival holds "taken". The global TEXT appears in the rival's value and in the error of each write.
 const fullServer = `redis = {pcall = function(command, ...)
+  local stored = {own = 'value', taken = 'rival' .. TEXT}
   local values = {}
-  for i, key in ipairs({...}) do values[i] = key == 'taken' and 'rival' .. TEXT or key == 'own' and 'value' end
+  for i, key in ipairs({...}) do
+    values[i] = stored[key] or false -- Redis passes a missing value as false
+  end
+
   if command == 'GET' then return values[1] end
-  return ({MGET = values, TIME = {'1', '0'}, PTTL = 1})[command] or {err = '-OOM ' .. TEXT}
+  if command == 'MGET' then return values end
+  if command == 'TIME' then return {'1', '0'} end
+  if command == 'PTTL' then return 1 end
+  return {err = '-OOM ' .. TEXT}
 end}`
 
 // evalOnFullServer runs the script on fullServer with text as TEXT, and returns its reply.
@@ -97,46 +104,48 @@ const mixedReply = "17\n" + // granted with token 17
 	"H0 rival\n" + // held by a rival
 	"5 6 0" // the footer: seconds, microseconds and uptime
 
+type malformedReply struct{ name, text string }
+
 // malformedReplies returns copies of mixedReply with one defect each.
-func malformedReplies() []string {
+func malformedReplies() []malformedReply {
 	replace := func(from, to string) string { return strings.Replace(mixedReply, from, to, 1) }
-	return []string{
+	return []malformedReply{
 		// The wrong number of lines.
-		"",
-		replace("17\n", ""),
-		replace("17", "EOOM\r\n"),
-		replace("17", "17\n17"),
+		{name: "empty reply", text: ""},
+		{name: "missing line", text: replace("17\n", "")},
+		{name: "newline in an error", text: replace("17", "EOOM\r\n")},
+		{name: "extra line", text: replace("17", "17\n17")},
 
 		// An invalid token.
-		replace("17", ""),
-		replace("17", "-17"),
-		replace("17", "+17"),
-		replace("17", "17 "),
-		replace("17", "9007199254740992"),
-		replace("A18", "A"),
+		{name: "empty token", text: replace("17", "")},
+		{name: "negative token", text: replace("17", "-17")},
+		{name: "token with a plus sign", text: replace("17", "+17")},
+		{name: "space after the token", text: replace("17", "17 ")},
+		{name: "token of 2^53", text: replace("17", "9007199254740992")},
+		{name: "ahead without a counter", text: replace("A18", "A")},
 
 		// An answer that does not fit the request.
-		replace("17", "A17"),
-		replace("17", "Gone"),
-		replace("17", "S0\t\t17"),
+		{name: "ahead for an acquire", text: replace("17", "A17")},
+		{name: "text after G", text: replace("17", "Gone")},
+		{name: "unrequested survey", text: replace("17", "S0\t\t17")},
 
 		// An invalid survey of slots.
-		replace("S1", "S2"),
-		replace("S1", "S-2"),
-		replace("S1", "S1\t"),
-		replace("\t\t", "\t"),
-		replace("S1\trival\t\t", ""),
-		replace("\t19", "\tS1"),
+		{name: "slot too high", text: replace("S1", "S2")},
+		{name: "slot too low", text: replace("S1", "S-2")},
+		{name: "too many holders", text: replace("S1", "S1\t")},
+		{name: "too few holders", text: replace("\t\t", "\t")},
+		{name: "missing survey", text: replace("S1\trival\t\t", "")},
+		{name: "nested survey", text: replace("\t19", "\tS1")},
 
 		// An invalid refusal.
-		replace("H0 rival", "H0"),
-		replace("H0", "Hx"),
+		{name: "no holder", text: replace("H0 rival", "H0")},
+		{name: "TTL is not a number", text: replace("H0", "Hx")},
 
 		// An invalid footer.
-		replace("\n5 6 0", ""),
-		replace("5 6 0", "5"),
-		replace("5 6 0", "5 x 0 "),
-		replace("5 6 0", "5 6 0\n"),
+		{name: "missing footer", text: replace("\n5 6 0", "")},
+		{name: "short footer", text: replace("5 6 0", "5")},
+		{name: "text in the footer", text: replace("5 6 0", "5 x 0 ")},
+		{name: "newline after the footer", text: replace("5 6 0", "5 6 0\n")},
 	}
 }
 
@@ -155,23 +164,27 @@ func TestParseFailsTheWholeBatchIfTheReplyIsMalformed(t *testing.T) {
 	parse(mixedReply, batch)
 	require.Zero(t, countMalformed(batch), "the valid reply gives %+v", batch)
 
-	for _, text := range malformedReplies() {
-		batch := mixedBatch()
+	for _, tt := range malformedReplies() {
+		t.Run(tt.name, func(t *testing.T) {
+			batch := mixedBatch()
 
-		parse(text, batch)
+			parse(tt.text, batch)
 
-		for i, call := range batch {
-			assert.ErrorIs(t, call.Reply.Err, errMalformed, "call %d, reply %q", i, text)
-		}
+			for i, call := range batch {
+				assert.ErrorIs(t, call.Reply.Err, errMalformed, "call %d, reply %q", i, tt.text)
+			}
+		})
 	}
 }
 
 // Whatever the reply, parse either fails the whole batch, or takes each token from the last field of
 // the request's own line.
 func FuzzParseGrantsOnlyByTheRequestsOwnLine(f *testing.F) {
-	for _, text := range append(malformedReplies(), mixedReply) {
-		f.Add(text)
+	for _, reply := range malformedReplies() {
+		f.Add(reply.text)
 	}
+	f.Add(mixedReply)
+
 	f.Fuzz(func(t *testing.T, text string) {
 		batch, lines := mixedBatch(), strings.Split(text, "\n")
 
@@ -183,9 +196,10 @@ func FuzzParseGrantsOnlyByTheRequestsOwnLine(f *testing.F) {
 		require.Zero(t, countMalformed(batch), "only some calls have failed: %+v", batch)
 		require.Len(t, lines, len(batch)+1, "one line per call, and the footer")
 		for i, call := range batch {
-			answer := lines[i][strings.LastIndexByte(lines[i], '\t')+1:]
+			fields := strings.Split(lines[i], "\t")
+			answer := fields[len(fields)-1]
 			if call.succeeded() {
-				paddedToken := fmt.Sprintf("%0*d", len(answer), call.Reply.Token)
+				paddedToken := fmt.Sprintf("%0*d", len(answer), call.Reply.Token) // the line may have leading zeros
 				assert.Equal(t, answer, paddedToken, "token from the line %q", lines[i])
 			}
 		}

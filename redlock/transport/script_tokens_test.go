@@ -21,12 +21,16 @@ import (
 // These tests run random histories of the real client and the real script, under the assumptions of
 // docs/design/proofs/tokens.md. Client clocks may show any time, counters expire, and any old request
 // may arrive again.
+//
+// An acquire proposes the current time, in microseconds, as its token. A master accepts a proposal
+// only within Tolerance of its own clock, and keeps the last token in a counter until its retention
+// ends.
 
 const (
 	day  = 24 * time.Hour
 	year = 365 * day
 
-	// maxStepBack is just below what the default retention allows.
+	// maxStepBack is how far a master's clock may jump back: just less than the default retention allows.
 	maxStepBack = redlock.DefaultFenceRetention - 2*transport.Tolerance - time.Millisecond
 
 	// If counters are lost, the masters' clocks stay within this of each other.
@@ -122,8 +126,8 @@ type history struct {
 	elapsed       time.Duration // true time since epoch
 	wallError     time.Duration // the error of the client's wall clock
 	bootError     time.Duration // the error of the client's boot-time clock
-	losesCounters bool
-	hidesTime     bool // from the client, so that it cannot make up for a wrong script
+	losesCounters bool          // whether masters may lose their data
+	hidesTime     bool          // whether replies omit the time, so that the client cannot mask a script's bug
 }
 
 func (h *history) Now() clock.Reading {
@@ -149,34 +153,41 @@ func (h *history) oneOf(times ...time.Duration) time.Duration { return times[h.I
 
 // injectFault injects one random fault.
 func (h *history) injectFault() {
-	switch m := h.masters[h.IntN(len(h.masters))]; h.IntN(7) {
+	m := h.masters[h.IntN(len(h.masters))]
+	switch h.IntN(7) {
 	case 0: // time passes, perhaps until counters expire
 		h.elapsed += h.oneOf(time.Second, time.Minute, redlock.DefaultFenceRetention+time.Millisecond, 2*day)
-	case 1, 2: // an old request arrives again
+	case 1, 2: // an old request arrives again, twice as often as each other fault
 		if len(m.requests) > 0 {
 			m.run(m.requests[h.IntN(len(m.requests))])
 		}
 	case 3: // a master's clock jumps
-		if h.losesCounters {
-			m.offset = h.oneOf(0, time.Second, maxSpread)
-			return
-		}
-		if m.now().After(m.latest) {
-			m.latest = m.now()
-		}
-		jump := h.oneOf(-maxStepBack, -time.Second, time.Second, time.Hour, year)
-		furthestBack := m.latest.Sub(m.now()) - maxStepBack
-		m.offset += max(jump, furthestBack)
+		h.jumpClock(m)
 	case 4: // a master loses its data
 		if h.losesCounters {
 			m.Master.Clear()
-			h.elapsed += 2*transport.Tolerance + maxSpread
+			h.elapsed += 2*transport.Tolerance + maxSpread // until the clocks have passed the lost tokens
 		}
 	case 5: // the client restarts
 		h.client = nil
 	case 6: // the client's boot-time clock jumps ahead
 		h.bootError += h.oneOf(time.Second, day)
 	}
+}
+
+// jumpClock moves a master's clock. If masters may lose data, it stays within maxSpread of true time.
+// Otherwise it may go far ahead, but never more than maxStepBack behind the latest time it has shown.
+func (h *history) jumpClock(m *luaMaster) {
+	if h.losesCounters {
+		m.offset = h.oneOf(0, time.Second, maxSpread)
+		return
+	}
+	if m.now().After(m.latest) {
+		m.latest = m.now()
+	}
+	jump := h.oneOf(-maxStepBack, -time.Second, time.Second, time.Hour, year)
+	furthestBack := m.latest.Sub(m.now()) - maxStepBack
+	m.offset += max(jump, furthestBack)
 }
 
 // useLock acquires, extends and releases the lock. During each call, one master may be partitioned.
@@ -211,7 +222,9 @@ func (h *history) useLock(t *testing.T) (token redlock.Token, granted bool) {
 	return l.Token(), true
 }
 
-// A later writer's counter may have expired before the repair arrives.
+// A reader's repair arrives an hour late, and restores the list of readers with its old token. A
+// writer may have had a larger token meanwhile, and the master cannot tell, because the counter has
+// expired. A new reader must therefore not join that list and share its token.
 func TestLateRepairGivesNoReaderAStaleToken(t *testing.T) {
 	m := newLuaMaster(&history{interpreter: newInterpreter(t, transport.Script)})
 	run := func(op transport.Op, value string, token transport.Token) transport.Reply {
@@ -221,7 +234,7 @@ func TestLateRepairGivesNoReaderAStaleToken(t *testing.T) {
 		})
 	}
 	old := run(transport.OpAcquire, "old", transport.OwnTime).Token
-	m.elapsed += time.Hour
+	m.elapsed += time.Hour // the lease and the counter expire
 
 	run(transport.OpRepair, "old", old)
 	reply := run(transport.OpAcquire, "new", transport.OwnTime)

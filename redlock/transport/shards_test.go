@@ -12,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// Each shard has its own queue. If a lock changed queues while a call is pending, a later call could
+// overtake that one.
 func TestRouteKeepsALockOnItsShardWhileCallsArePending(t *testing.T) {
 	address := "old"
 	s := &shards{addressFor: func(string) (string, error) { return address, nil }, pending: map[string]*pendingLock{}}
@@ -41,6 +43,7 @@ func TestRouteKeepsALockOnItsShardWhileCallsArePending(t *testing.T) {
 	assert.Empty(t, s.pending)
 }
 
+// find must not block, so it returns a hash of the lock name while it loads the map in the background.
 func TestFindGuessesAShardUntilTheClusterMapIsLoaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failure := errors.New("no map")
@@ -65,6 +68,8 @@ func TestFindGuessesAShardUntilTheClusterMapIsLoaded(t *testing.T) {
 	})
 }
 
+// The lock "b" hashes to slot 3300, on the first shard. An application's hook rewrites its key to
+// "{a}:b", which hashes to slot 15495, on the second.
 func TestShardLookupsUseAHooksKeyPrefix(t *testing.T) {
 	const first, second = "127.0.0.1:1", "127.0.0.1:2"
 	slots := func(context.Context) ([]redis.ClusterSlot, error) {
@@ -75,7 +80,7 @@ func TestShardLookupsUseAHooksKeyPrefix(t *testing.T) {
 	}
 	options := &redis.ClusterOptions{Dialer: neverDial, ClusterSlots: slots}
 	r := NewRedis(closeOnCleanup(t, redis.NewClusterClient(options)), 1)
-	r.notePrefix("b", "{a}:b") // hash slots 3300 and 15495
+	r.notePrefix("b", "{a}:b")
 
 	address, err := shardsOf(r).addressFor("b")
 

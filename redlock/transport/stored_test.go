@@ -12,7 +12,9 @@ import (
 
 // These tests read the texts that masters store. Other versions of the client read them too.
 
-// A ticket has 16 digits for the time at which the wait began, a 0 if the waiter is a reader, any
+// A ticket is a waiter's entry in a lock's wait list.
+//
+// It has 16 digits for the time at which the wait began, a 0 if the waiter is a reader, any
 // reservation in milliseconds, and then a dash and the channel.
 func TestTicketKeepsItsFields(t *testing.T) {
 	const since, ms = 1_700_000_000_000_000, time.Millisecond
@@ -70,13 +72,25 @@ func TestParseReadersReadsWhatStringWrites(t *testing.T) {
 }
 
 func TestParseReadersRefusesOtherValues(t *testing.T) {
-	for _, other := range []string{"a writer", "shared", "shared\nx 1000", "shared\n7 1000\nfirst"} {
-		_, ok := transport.ParseReaders(other)
+	tests := []struct {
+		name  string
+		value string
+	}{
+		{name: "a writer's value", value: "a writer"},
+		{name: "no token", value: "shared"},
+		{name: "token is not a number", value: "shared\nx 1000"},
+		{name: "reader without an expiry", value: "shared\n7 1000\nfirst"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			_, ok := transport.ParseReaders(tt.value)
 
-		assert.False(t, ok, "%q counts as a list of readers", other)
+			assert.False(t, ok)
+		})
 	}
 }
 
+// The stored text is a token, a space, and the value of the holder that the token belongs to.
 func TestNotedTokenCountsOnlyForItsHolder(t *testing.T) {
 	const holder = "our value"
 
@@ -86,6 +100,7 @@ func TestNotedTokenCountsOnlyForItsHolder(t *testing.T) {
 	assert.Zero(t, transport.NotedToken("", holder))
 }
 
+// Lua's numbers are floats, so the script accepts only whole numbers from 0 to 2^53 - 1.
 func TestParseCounterAcceptsOnlyWhatTheScriptAccepts(t *testing.T) {
 	largest, err := transport.ParseCounter("9007199254740991")
 	require.NoError(t, err)

@@ -17,11 +17,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// Any reply to a ping, even an error, shows that the connection is alive.
 func TestSubscribePingsSeldomAndReplacesASilentConnection(t *testing.T) {
-	for name, pong := range map[string]string{"PING allowed": "+PONG\r\n", "PING denied": "-NOPERM no ping\r\n"} {
-		t.Run(name, func(t *testing.T) {
+	tests := []struct {
+		name string
+		pong string
+	}{
+		{name: "PING allowed", pong: "+PONG\r\n"},
+		{name: "PING denied", pong: "-NOPERM no ping\r\n"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				server := &pingServer{pong: pong}
+				server := &pingServer{pong: tt.pong}
 				client := server.newClient()
 				defer client.Close()
 				var subscriptions atomic.Int32 // Subscribe notifies after each (re)connection

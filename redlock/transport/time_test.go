@@ -9,6 +9,10 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
+// The client estimates the masters' time, and proposes it as a token, in microseconds. For each master
+// it keeps an offset, which is the master's clock minus the client's boot time. An estimate counts as
+// old after trustTime (1 s), and may then lead the masters' clocks by at most maxLead (10 ms).
+
 func TestTimeIsTheMedianOfTheMastersThatHaveAnswered(t *testing.T) {
 	c := clock.NewVirtual(time.Unix(1000, 0))
 	masters := NewMasters(make([]Master, 5), c)
@@ -17,14 +21,15 @@ func TestTimeIsTheMedianOfTheMastersThatHaveAnswered(t *testing.T) {
 	c.Advance(time.Second)
 	assert.Equal(t, int64(1001), seconds(), "before the first reply, the client's clock counts")
 
-	// With an even number of masters, the earlier of the two middle clocks counts.
-	for master, step := range []struct{ reported, median int64 }{
+	// The masters answer one by one. With an even number, the earlier of the two middle clocks counts.
+	steps := []struct{ reported, median int64 }{
 		{reported: 5000, median: 5000},
 		{reported: 9000, median: 5000},
 		{reported: 7000, median: 7000},
 		{reported: 2000, median: 5000},
 		{reported: 8000, median: 7000},
-	} {
+	}
+	for master, step := range steps {
 		masters.SetTime(master, time.Unix(step.reported, 0))
 		assert.Equal(t, step.median, seconds(), "with %d masters", master+1)
 	}
@@ -47,7 +52,8 @@ func newEstimate(reported int64) *masterTime {
 }
 
 // The offset is 1000 µs. The request leaves at 100 µs and its reply arrives at 200 µs, so a master
-// with that offset reports a time from 1100 to 1200 µs.
+// with that offset reports a time from 1100 to 1200 µs. For any other time, the client assumes that
+// the master read its clock at 200 µs, so that the estimate is never ahead of the master.
 func TestLearnKeepsAConsistentOffsetOrTakesTheSmallestPossible(t *testing.T) {
 	const offset = 1000
 	const sent, received = 100 * time.Microsecond, 200 * time.Microsecond
@@ -89,8 +95,9 @@ func TestBoundOnAnOldEstimateAllowsForClockSkew(t *testing.T) {
 	assert.Equal(t, proposal-510_000, old, "500 ms of skew, and 10 ms for maxLead")
 }
 
-// The client's clock has gained a second, and the replies to its first request arrive during
-// further calls.
+// The client's clock has gained a second, so its proposal is a second ahead. Replies then refresh the
+// estimate, and a fresh estimate normally needs no bound. But this proposal came from the old
+// estimate, so it must keep its bound however many masters have replied.
 func TestBoundHoldsWhileRepliesCorrectAnOldEstimate(t *testing.T) {
 	c := clock.NewVirtual(time.Unix(1000, 0))
 	masters := NewMasters(make([]Master, 5), c)

@@ -11,24 +11,30 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// A lock name that has a hash tag is used as it is. Any other name is wrapped in braces.
 func TestCounterKeyKeepsTheLocksHashTag(t *testing.T) {
-	for name, want := range map[string]string{
-		"lock":     "{lock}:fence",
-		"a:b":      "{a:b}:fence",
-		" ":        "{ }:fence",
-		"{a}":      "{a}:fence",
-		"a{b}c":    "a{b}c:fence",
-		"a{b}{c}":  "a{b}{c}:fence",
-		"{{a}}":    "{{a}}:fence",
-		"{":        "{{}:fence",
-		"{a":       "{{a}:fence",
-		"{}":       "{{}}:fence",       // no tag: there is nothing between the braces
-		"a{}b{c}d": "{a{}b{c}d}:fence", // no tag: Redis looks at the first opening brace alone
-	} {
-		wantWaiters := strings.TrimSuffix(want, "fence") + "wait"
-
-		assert.Equal(t, want, transport.CounterKey(name), "lock %q", name)
-		assert.Equal(t, wantWaiters, transport.WaitersKey(name), "lock %q", name)
+	tests := []struct {
+		name       string
+		lock       string
+		wantPrefix string
+	}{
+		{name: "plain name", lock: "lock", wantPrefix: "{lock}"},
+		{name: "colon", lock: "a:b", wantPrefix: "{a:b}"},
+		{name: "space", lock: " ", wantPrefix: "{ }"},
+		{name: "only a tag", lock: "{a}", wantPrefix: "{a}"},
+		{name: "tag in the middle", lock: "a{b}c", wantPrefix: "a{b}c"},
+		{name: "two tags", lock: "a{b}{c}", wantPrefix: "a{b}{c}"},
+		{name: "nested braces", lock: "{{a}}", wantPrefix: "{{a}}"},
+		{name: "only an opening brace", lock: "{", wantPrefix: "{{}"},
+		{name: "unclosed brace", lock: "{a", wantPrefix: "{{a}"},
+		{name: "empty braces are not a tag", lock: "{}", wantPrefix: "{{}}"},
+		{name: "only the first brace can open a tag", lock: "a{}b{c}d", wantPrefix: "{a{}b{c}d}"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Equal(t, tt.wantPrefix+":fence", transport.CounterKey(tt.lock))
+			assert.Equal(t, tt.wantPrefix+":wait", transport.WaitersKey(tt.lock))
+		})
 	}
 }
 

@@ -20,6 +20,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
 )
 
+// A worker is the goroutine that sends batches to a master. If a batch times out, its worker is
+// abandoned. These tests use a simulated server in virtual time (see fixture), so sleeps cost nothing.
+//
+// Many tests need just any request, and extend a lock that does not exist. That changes nothing on the
+// server, and the reply is Gone, without an error.
+
 // ask sends one request for "lock" with the value "ours", and waits until the master settles it.
 // The timeout is a second, unless the request has a longer one.
 func (f *fixture) ask(r Request) Reply {
@@ -46,14 +52,14 @@ func (f *fixture) restartServer() {
 func (f *fixture) fillIdle(n int) {
 	for range n {
 		conn := f.client.Conn()
-		defer conn.Close()
+		defer conn.Close() // only at the end, so that each iteration needs a new connection
 		require.NoError(f, conn.Ping(f.Context()).Err())
 	}
 }
 
 func TestReplyNamesTheServerThatHasAnswered(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
-		for range 2 {
+		for range 2 { // before and after a restart
 			runID := runIDOf(f.server)
 
 			reply := f.ask(Request{Op: OpExtend})
@@ -81,7 +87,7 @@ func TestDistantServerGetsOverlappingBatches(t *testing.T) {
 	withFixture(t, func(o *redis.Options) { o.PoolSize = 100 }, func(f *fixture) {
 		f.link.SetTrip(trip)
 		masters := NewMasters([]Master{f.master}, clock.Runtime())
-		var gone atomic.Int32
+		var gone atomic.Int32 // none of the locks exists, so each release must be answered with Gone
 		countGone := receiverFunc(func(r Reply) {
 			if r.Status == Gone {
 				gone.Add(1)
@@ -124,7 +130,7 @@ func TestStalledServerFailsABatchAtItsTimeout(t *testing.T) {
 
 		assert.ErrorIs(f, reply.Err, os.ErrDeadlineExceeded)
 		assert.GreaterOrEqual(f, took, timeout)
-		assert.LessOrEqual(f, took, timeout+maxProbeStart)
+		assert.LessOrEqual(f, took, timeout+maxProbeStart, "the timeout, and the time to start probing the pool")
 
 		resume()
 		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
@@ -139,7 +145,7 @@ func TestStalledServerFailsABatchAtItsTimeout(t *testing.T) {
 func TestAcquireIsNotSentIfItTimesOutDuringTheHandshake(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
 		require.NoError(f, f.ask(Request{Op: OpExtend}).Err) // loads the script
-		f.link.Reset()
+		f.link.Reset()                                       // the acquire will need a new connection
 		resume := f.server.Stall()
 		time.AfterFunc(1500*time.Millisecond, resume) // after the request's timeout of 1 s
 
@@ -174,7 +180,7 @@ func TestBatchGetsPastAPoolFullOfBrokenConnections(t *testing.T) {
 
 func TestBatchGetsPastBrokenConnectionsThatThePoolHasDialedAhead(t *testing.T) {
 	withFixture(t, func(o *redis.Options) { o.MinIdleConns = 2 }, func(f *fixture) {
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // the pool dials its idle connections
 		f.link.Reset()
 
 		require.NoError(f, f.ask(Request{Op: OpAcquire}).Err)
@@ -205,6 +211,7 @@ func TestAbandonedWorkerExitsEvenIfTheServerStaysStalled(t *testing.T) {
 	})
 }
 
+// The server denies only the first try, so the acquire succeeds exactly if the worker retries it.
 func TestDeniedBatchIsRetriedOnlyIfCredentialsMayHaveRotated(t *testing.T) {
 	askDeniedOnce := func(f *fixture) error {
 		f.fillIdle(1)
@@ -223,6 +230,7 @@ func TestDeniedBatchIsRetriedOnlyIfCredentialsMayHaveRotated(t *testing.T) {
 	})
 }
 
+// The first try names the wait list, and is denied. The worker then retries without that key.
 func TestRevocationNeedsNoAccessToTheWaitersKey(t *testing.T) {
 	withFixture(t, defaultOptions, func(f *fixture) {
 		f.refuse(WaitersKey("lock"), errNoKeyAccess.Error(), once)
@@ -232,6 +240,8 @@ func TestRevocationNeedsNoAccessToTheWaitersKey(t *testing.T) {
 	})
 }
 
+// Only the acquire names the counter, so only it is refused, and the release at first finds no key.
+// The release can succeed only if the worker sends it again after the acquire.
 func TestReleaseFollowsAnAcquireThatWaitsForAMovingSlot(t *testing.T) {
 	withFixture(t, defaultOptions, func(f *fixture) {
 		f.refuse(CounterKey("lock"), "TRYAGAIN later", 2) // the whole batch, and then the acquire alone
@@ -242,6 +252,8 @@ func TestReleaseFollowsAnAcquireThatWaitsForAMovingSlot(t *testing.T) {
 	})
 }
 
+// All idle connections die silently, as behind a firewall. After the first timeout, the client probes
+// the others, so that the second request does not get a dead one too.
 func TestDroppedConnectionsCostOnlyOneTimeout(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.fillIdle(fixturePoolSize - 1)
@@ -252,7 +264,8 @@ func TestDroppedConnectionsCostOnlyOneTimeout(t *testing.T) {
 	})
 }
 
-// The server runs a release, and the connection breaks before the reply. The second release finds no key.
+// The server runs a release, and the connection breaks before the reply, so the retry finds no key.
+// The same server has probably deleted it on the first try, but a restarted server may have lost it.
 func TestRepeatedReleaseCountsOnlyOnTheSameServer(t *testing.T) {
 	tests := []struct {
 		name     string
@@ -289,28 +302,40 @@ type closedConn struct{ net.Conn }
 
 func (closedConn) Read([]byte) (int, error) { return 0, io.EOF }
 
-// The pool lends a connection that it has dialed ahead, and that fails in its handshake. So the
-// server gets the release only once.
-func TestReleaseThatWasNotSentBeforeCountsOnlyIfItFindsItsKey(t *testing.T) {
-	closeEarlyConnections := func(o *redis.Options) {
-		dial, began := o.Dialer, time.Now()
-		o.MinIdleConns = 1
-		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := dial(ctx, network, addr)
-			if time.Since(began) < time.Second {
-				conn = closedConn{conn}
-			}
-			return conn, err
+// dialAheadAClosedConn makes the pool dial a connection in advance. Every connection that is dialed in
+// the first second behaves as if the server had closed it.
+func dialAheadAClosedConn(o *redis.Options) {
+	dial, began := o.Dialer, time.Now()
+	o.MinIdleConns = 1
+	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if time.Since(began) < time.Second {
+			conn = closedConn{conn}
 		}
+		return conn, err
 	}
+}
 
-	for holder, want := range map[string]string{"ours": "done 0", "rival": "held by rival", "": "gone"} {
-		withFixture(t, closeEarlyConnections, func(f *fixture) {
-			time.Sleep(time.Second)
-			f.master.noteServer(serverOf(runIDOf(f.server))) // as after an acquire
-			f.add(testCall{request: Request{Op: OpRelease, Name: "lock"}, holder: holder, want: want})
+// The pool lends a connection that it has dialed ahead, and that fails in its handshake. So the
+// server gets the release only once, and a missing key cannot be credited to an earlier try.
+func TestReleaseThatWasNotSentBeforeCountsOnlyIfItFindsItsKey(t *testing.T) {
+	tests := []struct {
+		name         string
+		holder, want string
+	}{
+		{name: "our key", holder: "ours", want: "done 0"},
+		{name: "a rival's key", holder: "rival", want: "held by rival"},
+		{name: "no key", holder: "", want: "gone"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			withFixture(t, dialAheadAClosedConn, func(f *fixture) {
+				time.Sleep(time.Second)                          // from now on, new connections work
+				f.master.noteServer(serverOf(runIDOf(f.server))) // as after an acquire
+				f.add(testCall{request: Request{Op: OpRelease, Name: "lock"}, holder: tt.holder, want: tt.want})
 
-			f.sendAndCheck()
+				f.sendAndCheck()
+			})
 		})
 	}
 }
@@ -339,13 +364,17 @@ func (h infoHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proc
 }
 
 func TestGrantCountsIfInfoShowsAMasterOrIsDenied(t *testing.T) {
-	for name, info := range map[string]infoHook{
-		"a master":       {text: "\nrole:master"},
-		"INFO is denied": {err: scriptError("NOPERM no info")},
-	} {
-		t.Run(name, func(t *testing.T) {
+	tests := []struct {
+		name string
+		info infoHook
+	}{
+		{name: "a master", info: infoHook{text: "\nrole:master"}},
+		{name: "INFO is denied", info: infoHook{err: scriptError("NOPERM no info")}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			withFixture(t, defaultOptions, func(f *fixture) {
-				f.client.AddHook(info)
+				f.client.AddHook(tt.info)
 
 				reply := f.ask(Request{Op: OpAcquire})
 
@@ -379,6 +408,7 @@ func TestGrantFailsIfInfoShowsAReplicaOrFailsTemporarily(t *testing.T) {
 	}
 }
 
+// The admission function runs before each batch, and can veto it.
 func TestAdmissionKeepsABatchFromTheServer(t *testing.T) {
 	withFixture(t, defaultOptions, func(f *fixture) {
 		unfit := errors.New("unfit")
@@ -391,6 +421,7 @@ func TestAdmissionKeepsABatchFromTheServer(t *testing.T) {
 	})
 }
 
+// The witness is a callback that tells the setup checks which server has answered a batch.
 func TestWitnessGetsEachAnswerOfTheServer(t *testing.T) {
 	withFixture(t, defaultOptions, func(f *fixture) {
 		var answers []Answer
@@ -403,7 +434,11 @@ func TestWitnessGetsEachAnswerOfTheServer(t *testing.T) {
 		f.server.Stop()
 		f.ask(Request{Op: OpExtend}) // not answered
 
-		assert.Equal(f, []Answer{{Name: "lock", Suspect: true}, {Name: "lock", Server: server}}, answers)
+		want := []Answer{
+			{Name: "lock", Suspect: true},  // the refused request
+			{Name: "lock", Server: server}, // the answered request
+		}
+		assert.Equal(f, want, answers)
 	})
 }
 
@@ -455,10 +490,18 @@ func TestSubscriptionsConnectAgainOnlyForAnotherServer(t *testing.T) {
 		return r.moved != before
 	}
 
-	for name, single := range map[string]bool{"single server": true, "cluster": false} {
-		t.Run(name, func(t *testing.T) {
+	tests := []struct {
+		name         string
+		single       bool
+		wantOnReturn bool // whether a return to an earlier server counts as a move
+	}{
+		{name: "single server", single: true, wantOnReturn: true},
+		{name: "cluster, whose servers answer in turn", single: false, wantOnReturn: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			r := &Redis{endpoint: &endpoint{moved: make(chan struct{})}}
-			if single {
+			if tt.single {
 				r.single = closeOnCleanup(t, redis.NewClient(&redis.Options{Dialer: neverDial}))
 			}
 
@@ -466,7 +509,7 @@ func TestSubscriptionsConnectAgainOnlyForAnotherServer(t *testing.T) {
 			assert.False(t, reconnects(r, "a"), "first server again")
 			assert.True(t, reconnects(r, "b"), "second server")
 			assert.False(t, reconnects(r, "b"), "second server again")
-			assert.Equal(t, single, reconnects(r, "a"), "back to the first server, which is normal in a cluster")
+			assert.Equal(t, tt.wantOnReturn, reconnects(r, "a"), "back to the first server")
 			assert.True(t, reconnects(r, "c"), "third server")
 		})
 	}
