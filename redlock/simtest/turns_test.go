@@ -15,6 +15,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
+// These tests check how the lock passes from one waiting client to the next. Each runs in a situation,
+// which is a set of simulated masters in virtual time with seeded random choices. A value that is
+// repeated in oneOf is more likely to be chosen.
+//
+// A release reserves the lock for the first waiter, and wakes it. That client then has a turn, in
+// which its own callers may reuse the lock. A client vanishes if its links break while it holds or
+// waits. Clients from clientsOfAQuorum may be unable to reach a minority of the masters.
+
 // Each client acquires the lock repeatedly. Whatever its wall clock shows, it never waits for more
 // than two cycles, where a cycle is one turn of every client.
 func TestWaitersTakeTurns(t *testing.T) {
@@ -22,19 +30,21 @@ func TestWaitersTakeTurns(t *testing.T) {
 	const turn = 25 * ms // maxTenure in package queue
 	onThreeToSixMasters(t, seeds(2), func(s *situation) {
 		var attempts, grants atomic.Int64
-		count := onRound(func(op redlock.Op) {
+		// Attempts count only after the first grant, because all clients race for that one.
+		countAttempts := onRound(func(op redlock.Op) {
 			if op == transport.OpAcquire && grants.Load() > 0 {
 				attempts.Add(1)
 			}
 		})
-		hold, rest := oneOf(s, 2*ms, 20*ms), oneOf(s, 0, 0, 10*ms)
+		hold := oneOf(s, 2*ms, 20*ms) // how long each call keeps the lock
+		rest := oneOf(s, 0, 0, 10*ms) // the longest pause between calls
 		clients := s.clientsOfAQuorum(oneOf(s, 2, 3, 10), trip)
 		cycle := time.Duration(len(clients)) * (turn + hold + 4*trip)
 
 		var loops sync.WaitGroup
 		for _, c := range clients {
 			c.clock.Step(oneOf(s, 0, 24*time.Hour, -24*time.Hour))
-			work := func(_ context.Context, l *redlock.Lock) error {
+			checkAndHold := func(_ context.Context, l *redlock.Lock) error {
 				s.checkGrant(c, writer, l)
 				grants.Add(1)
 				time.Sleep(hold)
@@ -42,7 +52,10 @@ func TestWaitersTakeTurns(t *testing.T) {
 			}
 			loops.Go(func() {
 				for s.now() < max(3*cycle, second/2) && !s.Failed() {
-					s.assertWithin(2*cycle, "Do", func() { assert.NoError(s, c.Do(s.ctx, "lock", work, count)) })
+					s.assertWithin(2*cycle, "Do", func() {
+						err := c.Do(s.ctx, "lock", checkAndHold, countAttempts)
+						assert.NoError(s, err)
+					})
 					time.Sleep(s.upTo(rest))
 				}
 			})
@@ -110,6 +123,7 @@ func TestWaiterIsQuietWhileTheLockIsHeld(t *testing.T) {
 }
 
 // During its turn, a client releases the lock without waking the waiters, and then never asks again.
+// Its turn must still end, whether or not it is closed, so that all clients finish within a second.
 func TestTurnEndsIfNoCallerComesBack(t *testing.T) {
 	onFiveMasters(t, seeds(3), func(s *situation) {
 		var loops sync.WaitGroup
@@ -129,8 +143,9 @@ func TestTurnEndsIfNoCallerComesBack(t *testing.T) {
 	})
 }
 
-// The callers of one client need a few round trips together, not one each. Readers first wait for a
-// writer.
+// The callers of one client need a few round trips together, not one each. Readers wait a second for a
+// writer, and then all 30 must enter within six round trips of 10 ms. With 40 slots, the writer
+// occupies only the first, so the callers must succeed without waiting.
 func TestCallersOfOneClientEnterTogether(t *testing.T) {
 	const callers = 30
 	for _, k := range []kind{reader, withSlots(40)} {
@@ -157,7 +172,7 @@ func TestCallersOfOneClientEnterTogether(t *testing.T) {
 func TestAcquireReportsAContextThatEndsDuringARefusal(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		c, holder := s.nearClient(), s.nearClient()
-		s.mustAcquire(holder, writer)
+		s.mustAcquire(holder, writer)   // blocks readers, and occupies the first slot
 		s.mustAcquire(holder, twoSlots) // takes the second slot
 
 		for _, k := range []kind{reader, twoSlots} {
@@ -195,7 +210,8 @@ func TestWaitersOutlastClientsThatStop(t *testing.T) {
 }
 
 func TestVanishedWaitersAreSkipped(t *testing.T) {
-	onFiveMasters(t, seeds(3), func(s *situation) { s.skipVanished(8) })
+	const vanishedWaiters = 8
+	onFiveMasters(t, seeds(3), func(s *situation) { s.skipVanished(vanishedWaiters) })
 }
 
 // skipVanished queues waiters, all but three of which then vanish. The holder releases the lock, or
@@ -217,7 +233,11 @@ func (s *situation) skipVanished(vanished int) {
 	var free time.Duration // when the lock becomes free; guarded by s.mu
 	var doomed []*client
 	var calls sync.WaitGroup
-	survivorPlaces := []int{oneOf(s, 0, vanished+1), 1 + s.intn(vanished), vanished + 2}
+	survivorPlaces := []int{
+		oneOf(s, 0, vanished+1), // first, or second to last
+		1 + s.intn(vanished),    // somewhere in the middle
+		vanished + 2,            // last
+	}
 	s.note("lock", "kinds %v, survivors at %v, round trips of up to %v", kinds, survivorPlaces, trip)
 	for place, c := range clients[1:] {
 		k := oneOf(s, kinds...)
@@ -228,7 +248,7 @@ func (s *situation) skipVanished(vanished int) {
 				defer s.mu.Unlock()
 				assert.NoError(s, err, "waiter %d", place)
 				assert.LessOrEqual(s, s.now()-free, second, "delay of waiter %d", place)
-				free = max(free, s.now())
+				free = max(free, s.now()) // the next survivor's second starts now
 			})
 		} else {
 			doomed = append(doomed, c)
@@ -254,7 +274,7 @@ func (s *situation) skipVanished(vanished int) {
 		defer s.mu.Unlock()
 		free = s.now() + d
 	}
-	freeIn(lease)
+	freeIn(lease) // at the latest
 	end := oneOf(s, "vanishes", "releases", "exits")
 	s.note("lock", "%d waiters vanish (%+v), and the holder %s", vanished, fault, end)
 	switch end {
@@ -281,8 +301,9 @@ func (s *situation) waitAndVanish(clients []*client, after time.Duration) {
 	}
 }
 
-// A second reader has prolonged the client's entry, so the client releases the entry when the first
-// reader's lease expires.
+// Two readers of one client share an entry on the masters. The second prolongs the entry and leaves,
+// and the first never releases. When the first reader's lease expires, the client releases the entry.
+// The writer must then get past four vanished waiters within a second.
 func TestVanishedWaitersAreSkippedBehindAnExpiredReader(t *testing.T) {
 	const lease = 2 * second
 	onFiveMasters(t, seeds(2), func(s *situation) {
@@ -296,14 +317,17 @@ func TestVanishedWaitersAreSkippedBehindAnExpiredReader(t *testing.T) {
 		s.waitAndVanish(doomed, 50*ms)
 		time.Sleep(s.upTo(lease / 3))
 
-		s.assertWithin(lease+second-s.now(), "Acquire", func() { s.mustAcquire(c, writer) })
+		const deadline = lease + second // since the start of the test
+		s.assertWithin(deadline-s.now(), "Acquire", func() { s.mustAcquire(c, writer) })
 	})
 }
 
 // The reservation of a distant waiter is so long that it is overdue only after the first check.
+// The holder releases after a second, which leaves one more second to skip three such waiters.
 func TestVanishedWaitersWithLongRoundTripsAreSkipped(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
-		doomed := s.addClients(3, func() time.Duration { return 120 * ms }, redlock.WithMasterTimeout(2*usualTimeout))
+		longTrip := func() time.Duration { return 120 * ms } // exceeds usualTimeout, which is 100 ms
+		doomed := s.addClients(3, longTrip, redlock.WithMasterTimeout(2*usualTimeout))
 		holder, c := s.nearClient(), s.nearClient()
 		l := s.mustAcquire(holder, writer)
 		s.waitAndVanish(doomed, second)
@@ -313,7 +337,8 @@ func TestVanishedWaitersWithLongRoundTripsAreSkipped(t *testing.T) {
 	})
 }
 
-// The outage does not affect the waiter, which would sleep for another 3 s without a handover.
+// Release fails while the holder's links are down, and the client repeats it in the background. That
+// repeated release must wake the waiter, which would otherwise sleep for another 3 s.
 func TestRepeatedReleaseHandsTheLockOver(t *testing.T) {
 	onThreeMasters(t, seeds(1), func(s *situation) {
 		holder, c := s.nearClient(), s.nearClient()
@@ -329,7 +354,8 @@ func TestRepeatedReleaseHandsTheLockOver(t *testing.T) {
 	})
 }
 
-// However long an outage has lasted, the subscriptions are back 5 s after it.
+// However long an outage has lasted, the subscriptions are back 5 s after it. The waiter retries only
+// once a second, so a grant within 20 ms of the release shows that a message woke it.
 func TestWaiterIsWokenAgainAfterALongOutage(t *testing.T) {
 	const outage = 2 * time.Minute
 	onThreeMasters(t, seeds(2), func(s *situation) {

@@ -74,8 +74,8 @@ func inWorld(t *testing.T, seed uint64, masters int, f func(w *world)) {
 	})
 }
 
-// end closes the clients and the network. A goroutine that is still running an hour later fails the
-// test.
+// end closes the clients and the network, and gives their goroutines an hour of virtual time to exit.
+// synctest fails the test if any remains.
 func (w *world) end() {
 	for _, c := range w.clients {
 		c.Close()
@@ -87,7 +87,7 @@ func (w *world) end() {
 	time.Sleep(time.Hour)
 }
 
-// now returns the virtual time since the start of the plan or situation.
+// now returns the virtual time since the start of the test run.
 func (w *world) now() time.Duration { return time.Since(w.start) }
 
 // note appends an event to the log.
@@ -106,7 +106,8 @@ type client struct {
 	connections []redis.UniversalClient
 }
 
-// connect returns a client of the masters listed in trips. configure may change the go-redis options.
+// connect returns a new client. trips maps the index of each of its masters to the round-trip time,
+// and configure may change the go-redis options.
 func (w *world) connect(trips map[int]time.Duration, configure func(*redis.Options), opts ...redlock.Option) *client {
 	return w.connectWith(use(redlock.New), trips, configure, opts...)
 }
@@ -114,7 +115,8 @@ func (w *world) connect(trips map[int]time.Duration, configure func(*redis.Optio
 // A constructor is redlock.New, or newWithoutMessages.
 type constructor func([]redis.UniversalClient, ...redlock.Option) (*redlock.Client, error)
 
-// newWithoutMessages returns a client whose masters are not a [transport.Subscriber].
+// newWithoutMessages returns a client that cannot subscribe to messages, because a wrapper hides the
+// [transport.Subscriber] methods of its masters.
 func newWithoutMessages(connections []redis.UniversalClient, opts ...redlock.Option) (*redlock.Client, error) {
 	var masters []transport.Master
 	for i, connection := range connections {
@@ -137,6 +139,7 @@ func (w *world) connectWith(
 		}
 	}
 
+	// use returns its argument, and records that the tests cover that part of the API.
 	defaults := []redlock.Option{
 		use(redlock.WithClock)(c.clock),
 		use(redlock.WithRandom)(w.rng),
