@@ -67,7 +67,7 @@ func (c *client) doOutsideCriticalSection(a action) {
 		c.SetClockRate(slowRate)
 		c.Narrate("has a clock that runs 0.9 % slow")
 	case slices.ContainsFunc(c.reaches, c.world.HasKey):
-	// The lock is taken. Skip the two pauses below, because only a grant can trigger them.
+		// The lock is taken. Skip the two pauses below, because only a grant can trigger them.
 	case a == shortPauseInAcquire:
 		c.acquireWithPause(leaseTTL / 2)
 	case a == longPauseInAcquire:
