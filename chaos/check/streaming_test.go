@@ -11,9 +11,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A StreamingVerdict counts failures event by event, while Judge needs the whole history. Its
-// Damage is the total of corrupting writes, tokens that two grants shared, and clients that gave
-// up.
+// A StreamingVerdict counts failures event by event, while Judge needs the whole history.
+// StreamingVerdict.Damage is the total of corrupting writes, tokens that two grants shared, and
+// clients that gave up.
 
 func TestStreamingVerdictAgreesWithJudge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
