@@ -168,7 +168,7 @@ func TestMastersInOneFolderShareTheClockLibrary(t *testing.T) {
 
 // BGSAVE forks the server, and the child inherits the clock library. This test checks that the child
 // can still save. TestClockLibraryChangesEveryWallClockAndNoOther checks the time that a child sees.
-func TestStepClockAppliesToForkedServers(t *testing.T) {
+func TestBackgroundSaveSucceedsAfterStepClock(t *testing.T) {
 	masterstest.NeedClock(t, masters.Process)
 	m := startProcess(t)
 	mustStepClock(t, m, time.Hour)
