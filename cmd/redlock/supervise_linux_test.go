@@ -23,7 +23,7 @@ import (
 )
 
 // These tests run real jobs. Between redlock and each job is a keeper process, which kills the job at its deadline.
-// The lease is either longTTL, which outlasts any test, or shortTTL, which is 8 s. To make redlock lose its lock, a
+// The lease is usually longTTL, which outlasts any test, or shortTTL, which is 8 s. To make redlock lose its lock, a
 // test overwrites or deletes the key k.
 
 // shapes are the ways in which a script can start its worker process, whose code is in $0.
