@@ -51,7 +51,7 @@ func eachPair(visit func(from, to Setup)) {
 	for n := 1; n <= 7; n++ {
 		for m := 1; m <= 7; m++ {
 			for shared := range min(n, m) + 1 {
-				// The last shared letters of from are the first letters of to, as in ABC and BCDE.
+				// The shared masters end one list and begin the other, as B and C do in ABC and BCDE.
 				from, to := letters[:n], letters[n-shared:n-shared+m]
 				for fromQuorum := n/2 + 1; fromQuorum <= n; fromQuorum++ {
 					for toQuorum := m/2 + 1; toQuorum <= m; toQuorum++ {
