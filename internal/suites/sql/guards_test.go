@@ -144,8 +144,8 @@ func testNullToken(d database) {
 	require.ErrorContains(d, d.set(d.db, invoice1, holderToken, "sent"), "NULL")
 }
 
-// Invoices 1 and 2 have two rows each, with and without the holder's token. The guard must refuse both and
-// change neither, but still accept invoice 3, whose key is unique.
+// Invoices 1 and 2 have two rows each, and only those of invoice 1 have the holder's token. The guard must
+// refuse both invoices and change neither, but still accept invoice 3, whose key is unique.
 func testDuplicateKey(d database) {
 	d.exec(`DROP TABLE invoice`)
 	d.exec(`CREATE TABLE invoice (id BIGINT, state TEXT, total BIGINT, token BIGINT)`)

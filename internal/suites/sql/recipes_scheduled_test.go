@@ -24,8 +24,8 @@ import (
 // at least 30 s (the minimum hold), even after a short job. Another instance waits up to 15 s for the lock,
 // and then skips the job and returns nil. runIdempotent also stores an ID for each run in the database.
 
-// Two instances start the same job. The guarantee has one limit, which the table includes: if they start
-// more than 15 s apart, the job runs twice.
+// Two instances start the same job. The table includes a limit of the guarantee: if they start more than
+// 15 s apart, a short job runs twice.
 func TestRunScheduledRunsOnceOrReportsAnError(t *testing.T) {
 	tests := map[string]struct {
 		spread   time.Duration // how much later the second instance starts
