@@ -160,9 +160,10 @@ func TestReleaseOfVersion01WakesAWaiter(t *testing.T) {
 // Version 0.1's strict mode keeps its token counters under other keys, and a marker key gives a floor for all of
 // them. After an upgrade, a lock's first token must exceed both its old counter and that floor.
 func TestFirstTokenIsAboveTheCountersOfStrictMode(t *testing.T) {
-	c := startServers(t, 1)                               // the Lua of an embedded master has no bit operations
-	const floor = 1 << 52                                 // far above any token that comes from a clock
-	c.set(transport.MarkerKey, fmt.Sprint("abc ", floor)) // the master's ID and the floor
+	c := startServers(t, 1) // the Lua of an embedded master has no bit operations
+	const floor = 1 << 52   // far above any token that comes from a clock
+	// The marker has the master's ID and the floor.
+	c.set(transport.MarkerKey, fmt.Sprint("abc ", floor))
 	client := c.client()
 
 	tests := map[string]struct {

@@ -47,8 +47,8 @@ func TestRoundTimesOutEvenIfTheClockGoesBack(t *testing.T) {
 	}))
 }
 
-// callDuringClockJump makes a call whose masters miss their timeout of 500 ms. The wall clock steps forward by 300
-// ms after the round has begun, so the client waits only for the other 200 ms. During that wait, the clock steps
+// callDuringClockJump makes a call whose masters miss their timeout of 500 ms. The wall clock steps forward by
+// 300 ms after the round has begun, so the client waits only for the other 200 ms. During that wait, the clock steps
 // back. So when the wait ends, the client's clock shows that only 200 ms have passed.
 func (m *memoryMasters) callDuringClockJump(t *testing.T, op transport.Op, call func() error) error {
 	const step = 300 * time.Millisecond

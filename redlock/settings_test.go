@@ -91,8 +91,7 @@ func takeOfferedSlots(t *testing.T, client *Client, offers *offerCounter) {
 }
 
 // revokeHolderWithSmallQuorum revokes a holder that needs only two of the five masters. The revocation
-// then needs four, so that only one is left for the holder. That is more
-// than the client's quorum.
+// then needs four, so that only one is left for the holder. That is more than the client's quorum.
 func revokeHolderWithSmallQuorum(t *testing.T, client *Client, _ *offerCounter) {
 	_, err := client.Acquire(t.Context(), "lock")
 	require.NoError(t, err)
