@@ -66,7 +66,7 @@ func TestFullModelsFindBugsInVote(t *testing.T) {
 		},
 		{
 			name:  "a minority skips",
-			test:  "TestSkipKeepsBothGuarantees",
+			test:  "TestSkipKeepsTokensOrdered",
 			file:  "skip.go",
 			right: "!b.Won()",
 			wrong: "b.Yes() == 0",

@@ -20,8 +20,8 @@ import (
 // copy if it was not, so a step may check its precondition last.
 
 // This quick search runs without leases, so it checks that tokens stay ordered and that the writer's
-// is unique.
-func TestSkipKeepsBothGuarantees(t *testing.T) {
+// is unique. TestFullSkipKeepsBothGuarantees also checks mutual exclusion.
+func TestSkipKeepsTokensOrdered(t *testing.T) {
 	requireSafe(t, newSkipping(sharingRules{clients: "RW", maxCounter: skipBound}))
 }
 
