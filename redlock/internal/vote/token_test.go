@@ -11,8 +11,8 @@ import (
 // These ballots have five masters and a quorum of three. A master without a reply is still pending.
 // The client proposes the token 5, unless a test builds its own request.
 //
-// grant(n) reports the counter n. grantOwnTime(n) also reports n as the master's time, as a master
-// does that has replaced the proposal with its own clock. A step has Hurry set if some masters are
+// grant(n) reports the counter n. grantOwnTime(n) also reports n as the master's time, like a master
+// that has replaced the proposal with its own clock. A step has Hurry set if some masters are
 // likely to refuse the confirmation, so that the client should not wait long for the last replies.
 
 func TestChooseTokenAcceptsOnlyEqualCounters(t *testing.T) {
