@@ -167,7 +167,8 @@ func TestEachKindOfSetSurvivesLostRequestsWithALongMasterTimeout(t *testing.T) {
 
 					time.Sleep(usualTTL / 4)
 					c.dropConnections() // the first extension is silently lost
-					for range 4 {       // longer than the TTL
+
+					for range 4 { // longer than the TTL
 						if !automatic {
 							require.NoError(s, set.Extend(s.ctx))
 						}
