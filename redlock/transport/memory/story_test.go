@@ -391,7 +391,10 @@ func everyRevocation(yield func([]step) bool) {
 			withMinHold.Keep = time.Second
 		}
 		revokeFinished := transport.RevokeRequest(kind, "a", "mine", hasFinished)
-		requests := []transport.Request{revoke, revokeFinished, acquire.Release(noWake), acquire.Release(wakeWaiter), withMinHold}
+		requests := []transport.Request{
+			revoke, revokeFinished,
+			acquire.Release(noWake), acquire.Release(wakeWaiter), withMinHold,
+		}
 		for _, op := range leaseOps {
 			r := acquire
 			r.Op = op
