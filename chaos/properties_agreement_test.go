@@ -23,90 +23,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 )
 
-// A state is the part of the system that must match the simulation after each step. Tokens are left
-// out because they depend on the clocks.
-type state struct {
-	holds    [2]bool   // whether each client holds the lock
-	keys     masterSet // the masters that have the lock's key
-	counters masterSet // the masters that have a token counter
-}
-
-// state reads the current state from the clients and the masters.
-func (x *execution) state() state {
-	s := state{holds: [2]bool{x.clients[0].holds, x.clients[1].holds}}
-	for i, master := range x.world.Masters() {
-		key := x.world.KeyOn(master)
-		if key.Held {
-			s.keys |= 1 << i // a masterSet has one bit per master
-		}
-		if key.Counter > 0 {
-			s.counters |= 1 << i
-		}
-	}
-	s.keys &^= x.contested() // timing decides whether these masters have the key
-	return s
-}
-
-// differenceFrom describes how a state on servers differs from the simulated one, or returns "".
-func (s state) differenceFrom(simulated state) string {
-	switch {
-	case s.holds != simulated.holds:
-		return "the last acquisition attempt has the opposite result in the simulation"
-	case s.keys != simulated.keys:
-		return fmt.Sprintf("the lock's key is on %v, but in the simulation it is on %v", s.keys, simulated.keys)
-	case s.counters != simulated.counters:
-		return fmt.Sprintf("the token counter is on %v, but in the simulation it is on %v", s.counters, simulated.counters)
-	}
-	return ""
-}
-
-// earlyExpiry returns a description if any key will expire before the earliest lease, or "". It
-// reads the time after the key's TTL, so a stall can only overestimate the key's lifetime.
-func (x *execution) earlyExpiry() string {
-	var leaseEnds []time.Duration
-	for _, c := range x.clients {
-		if c.needsLease {
-			leaseEnds = append(leaseEnds, c.Until())
-		}
-	}
-	if len(leaseEnds) == 0 {
-		return ""
-	}
-
-	for _, master := range x.world.Masters() {
-		if ttl := x.world.KeyTTL(master); ttl > 0 && x.world.Now()+ttl < slices.Min(leaseEnds) {
-			return "the lock's key will expire before the holder's lease, which it never does in the simulation"
-		}
-	}
-	return ""
-}
-
-// outlastsKeys reports whether the client's lease outlasts its majority of keys. A key that an
-// injected fault has destroyed still counts. Like earlyExpiry, it reads the time after the TTL.
-func (c *client) outlastsKeys() bool {
-	lasting := 0
-	for _, master := range c.world.Masters() {
-		ttl := c.world.KeyTTL(master)
-		keyLasts := c.world.Now()+ttl >= c.Until()
-		if keyLasts || master == c.lostKeyOn {
-			lasting++
-		}
-	}
-	majorityLasts := 2*lasting > len(c.world.Masters())
-	return !majorityLasts
-}
-
-// checkKeysWillStay stops the run if one of the holder's keys will expire during its lease. No step
-// would see that loss, because a script either releases the lock soon or waits for the whole lease.
-func (c *client) checkKeysWillStay() {
-	for _, master := range c.keysSeen {
-		if ttl := c.world.KeyTTL(master); ttl > 0 && c.leaseOutlasts(ttl) {
-			c.Narrate("has a key on master " + master + " that will EXPIRE during its lease")
-			keysStay.violatedIf(c.world, true)
-		}
-	}
-}
-
 // A difference is the first deviation of a run from the simulation. The zero value means none.
 type difference struct {
 	step int
@@ -192,7 +108,8 @@ func (c *comparison) runWithRetries(ctx context.Context, r live.Run) (run, error
 
 	last := c.runOf(result)
 	last.retried = retried
-	return last, c.judge(last, 1) // no retry is left to confirm a difference
+	const once = 1 // no retry is left to confirm a difference
+	return last, c.judge(last, once)
 }
 
 // judge returns a *failure if the current run is unsafe, or if its difference has appeared limit
@@ -202,11 +119,13 @@ func (c *comparison) judge(r run, limit int) error {
 		return &failure{violated: violated, run: r}
 	}
 
-	d := c.current
+	latest := c.current
 	c.current = difference{}
-	c.earlier = append(c.earlier, d)
-	seen := count(c.earlier, func(other difference) bool { return other == d })
-	if d.text != "" && seen >= limit && !r.stalled() {
+	c.earlier = append(c.earlier, latest)
+
+	timesSeen := count(c.earlier, func(d difference) bool { return d == latest })
+	confirmed := latest.text != "" && timesSeen >= limit
+	if confirmed && !r.stalled() {
 		return &failure{violated: scriptAgrees, run: r}
 	}
 	return nil
@@ -214,10 +133,16 @@ func (c *comparison) judge(r run, limit int) error {
 
 // runOf converts the result of one attempt on servers to a run.
 func (c *comparison) runOf(result live.Result) run {
-	s := c.simulated
+	simulated := c.simulated
 	return run{
-		script: s.script, lock: s.lock, guard: s.guard, where: c.on.about, simulated: &s,
-		History: result.History, Verdict: result.Verdict, Err: result.Err,
+		script:    simulated.script,
+		lock:      simulated.lock,
+		guard:     simulated.guard,
+		where:     c.on.about,
+		simulated: &simulated,
+		History:   result.History,
+		Verdict:   result.Verdict,
+		Err:       result.Err,
 	}
 }
 
@@ -231,22 +156,8 @@ func shrinkOnServers(t *testing.T, failed run, violated rule) run {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 
-	shortest := failed
-	// keepIfItFails runs s on servers, and reports whether it fails in the same way. If so, that run
-	// becomes the shortest.
-	keepIfItFails := func(s script) bool {
-		c := &comparison{simulated: simulate(s, failed.lock, failed.guard), on: serversFor(failed.script)}
-		result, err := live.Play(ctx, c.liveRun())
-		r := c.runOf(result)
-		stillDiffers := violated == scriptAgrees && c.current.text != ""
-		fails := err == nil && (stillDiffers || r.violation() == violated)
-		if fails {
-			shortest = r
-		}
-		return fails
-	}
-
-	if !keepIfItFails(failed.script) {
+	shortest, fails := failsAgainOnServers(ctx, failed.script, failed, violated)
+	if !fails {
 		fmt.Fprintln(os.Stderr, "   ... the failure is intermittent, so the case is not shrunk")
 		return failed
 	}
@@ -256,7 +167,111 @@ func shrinkOnServers(t *testing.T, failed run, violated rule) run {
 		if simulate(s, failed.lock, failed.guard).story() == shortest.simulated.story() {
 			return true
 		}
-		return ctx.Err() == nil && keepIfItFails(s)
+		if ctx.Err() != nil {
+			return false
+		}
+		shorter, stillFails := failsAgainOnServers(ctx, s, failed, violated)
+		if stillFails {
+			shortest = shorter
+		}
+		return stillFails
 	})
 	return shortest
+}
+
+// failsAgainOnServers runs s once with the lock, guard and servers of a failed run, and reports
+// whether it violates the same rule.
+func failsAgainOnServers(ctx context.Context, s script, failed run, violated rule) (run, bool) {
+	c := &comparison{simulated: simulate(s, failed.lock, failed.guard), on: serversFor(failed.script)}
+	result, err := live.Play(ctx, c.liveRun())
+	if err != nil {
+		return run{}, false
+	}
+	r := c.runOf(result)
+	stillDiffers := violated == scriptAgrees && c.current.text != ""
+	return r, stillDiffers || r.violation() == violated
+}
+
+// A state is the part of the system that must match the simulation after each step. Tokens are left
+// out because they depend on the clocks.
+type state struct {
+	holds    [2]bool   // whether each client holds the lock
+	keys     masterSet // the masters that have the lock's key
+	counters masterSet // the masters that have a token counter
+}
+
+// state reads the current state from the clients and the masters.
+func (x *execution) state() state {
+	s := state{holds: [2]bool{x.clients[0].holds, x.clients[1].holds}}
+	for i, master := range x.world.Masters() {
+		key := x.world.KeyOn(master)
+		if key.Held {
+			s.keys |= 1 << i // a masterSet has one bit per master
+		}
+		if key.Counter > 0 {
+			s.counters |= 1 << i
+		}
+	}
+	s.keys &^= x.contested() // timing decides whether these masters have the key
+	return s
+}
+
+// differenceFrom describes how a state on servers differs from the simulated one, or returns "".
+func (s state) differenceFrom(simulated state) string {
+	switch {
+	case s.holds != simulated.holds:
+		return "the last acquisition attempt has the opposite result in the simulation"
+	case s.keys != simulated.keys:
+		return fmt.Sprintf("the lock's key is on %v, but in the simulation it is on %v", s.keys, simulated.keys)
+	case s.counters != simulated.counters:
+		return fmt.Sprintf("the token counter is on %v, but in the simulation it is on %v", s.counters, simulated.counters)
+	}
+	return ""
+}
+
+// earlyExpiry returns a description if any key will expire before the earliest lease, or "". It
+// reads the time after the key's TTL, so a stall can only overestimate the key's lifetime.
+func (x *execution) earlyExpiry() string {
+	var leaseEnds []time.Duration
+	for _, c := range x.clients {
+		if c.needsLease {
+			leaseEnds = append(leaseEnds, c.Until())
+		}
+	}
+	if len(leaseEnds) == 0 {
+		return ""
+	}
+
+	for _, master := range x.world.Masters() {
+		if ttl := x.world.KeyTTL(master); ttl > 0 && x.world.Now()+ttl < slices.Min(leaseEnds) {
+			return "the lock's key will expire before the holder's lease, which it never does in the simulation"
+		}
+	}
+	return ""
+}
+
+// outlastsKeys reports whether the client's lease outlasts its majority of keys. A key that an
+// injected fault has destroyed still counts. Like earlyExpiry, it reads the time after the TTL.
+func (c *client) outlastsKeys() bool {
+	lasting := 0
+	for _, master := range c.world.Masters() {
+		ttl := c.world.KeyTTL(master)
+		keyLasts := c.world.Now()+ttl >= c.Until()
+		if keyLasts || master == c.lostKeyOn {
+			lasting++
+		}
+	}
+	majority := len(c.world.Masters())/2 + 1
+	return lasting < majority
+}
+
+// checkKeysWillStay stops the run if one of the holder's keys will expire during its lease. No step
+// would see that loss, because a script either releases the lock soon or waits for the whole lease.
+func (c *client) checkKeysWillStay() {
+	for _, master := range c.keysSeen {
+		if ttl := c.world.KeyTTL(master); ttl > 0 && c.leaseOutlasts(ttl) {
+			c.Narrate("has a key on master " + master + " that will EXPIRE during its lease")
+			keysStay.violatedIf(c.world, true)
+		}
+	}
 }

@@ -2,7 +2,7 @@
 
 package chaos_test
 
-// This file has the helpers that find and shrink counterexamples.
+// This file has the helpers around find, in properties_test.go, which searches for a counterexample.
 //
 // A case is a generated input, such as a script, and a run is the result of executing it. rapid
 // shrinks a failing case first. Pruning then removes the steps of a script that rapid could not.
@@ -65,6 +65,21 @@ type quietTest struct {
 func (q *quietTest) Errorf(format string, args ...any) { q.failure = fmt.Sprintf(format, args...) }
 func (q *quietTest) Logf(string, ...any)               {}
 func (q *quietTest) Failed() bool                      { return false }
+
+// prunedIfScript calls shortestPruned if the cases are scripts. A plan cannot be pruned, so its run
+// is returned as rapid shrank it.
+func prunedIfScript[Case, Run any](execute func(Case) Run, breaks func(Run) bool, shrunk, original Run) Run {
+	shrunkRun, hasScript := any(shrunk).(run)
+	if !hasScript {
+		return shrunk
+	}
+
+	// Here Case is script and Run is run, which the compiler cannot know.
+	executeScript := any(execute).(func(script) run)
+	runBreaks := any(breaks).(func(run) bool)
+	originalRun := any(original).(run)
+	return any(shortestPruned(executeScript, runBreaks, shrunkRun, originalRun)).(Run)
+}
 
 // shortestPruned prunes a counterexample both as rapid shrank it and as rapid found it, and returns
 // the shorter result. rapid may have replaced a partition with extra steps that shift the timing.

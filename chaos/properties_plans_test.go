@@ -32,6 +32,14 @@ import (
 
 var allMasters = []string{"A", "B", "C", "D", "E"}
 
+const (
+	// beforeFirstRequest is the time of a fault that is in effect from the start.
+	beforeFirstRequest = time.Nanosecond
+
+	// workTime is the time between a client's read and its write.
+	workTime = sim.TTL / 2
+)
+
 // masterFaults controls whether a plan may combine wrong master clocks with data loss.
 type masterFaults int
 
@@ -98,9 +106,6 @@ func addIndependentFaults(t *rapid.T, plan *sim.Plan, masters *rapid.Generator[s
 		addUpTo(2, "clocks of masters", wrongMasterClocks(masters))
 	}
 }
-
-// workTime is the time between a client's read and its write.
-const workTime = sim.TTL / 2
 
 // biasTowardRepeatedTokens adds the sequence of faults that can repeat a token, which independent
 // faults produce in fewer than one plan in a thousand. Client 1 holds the lock while a clock is
@@ -237,10 +242,10 @@ func losses(masters *rapid.Generator[string]) *rapid.Generator[[]sim.Injection] 
 // onlyCInCommon partitions the network so that clients 1 and 4 reach masters A, B and C, while the
 // other clients reach C, D and E.
 func onlyCInCommon(clients int) (cuts []sim.Injection) {
-	unreachable := [][]string{{"D", "E"}, {"A", "B"}, {"A", "B"}, {"D", "E"}} // for clients 1 to 4
-	for i, masters := range unreachable[:clients] {
-		for _, master := range masters {
-			cuts = append(cuts, sim.Injection{Client: strconv.Itoa(i + 1), Step: 1, Fault: "cut", Master: master})
+	unreachable := map[int][]string{1: {"D", "E"}, 2: {"A", "B"}, 3: {"A", "B"}, 4: {"D", "E"}}
+	for client := 1; client <= clients; client++ {
+		for _, master := range unreachable[client] {
+			cuts = append(cuts, sim.Injection{Client: strconv.Itoa(client), Step: 1, Fault: "cut", Master: master})
 		}
 	}
 	return cuts
@@ -296,9 +301,10 @@ const endsInTheMargin = sim.TTL - 8*time.Millisecond
 // admits a second holder only if the next extension fails, which independent faults almost never
 // cause.
 var outages = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
-	add := func(client, fault string, masters []string, at, amount time.Duration) {
-		for _, master := range masters {
-			all = append(all, sim.Injection{Client: client, Fault: fault, Master: master, At: at, Amount: amount})
+	addOn := func(targets []string, fault sim.Injection) {
+		for _, master := range targets {
+			fault.Master = master
+			all = append(all, fault)
 		}
 	}
 	masters := rapid.Permutation(allMasters).Draw(t, "masters")
@@ -308,25 +314,23 @@ var outages = rapid.Custom(func(t *rapid.T) (all []sim.Injection) {
 
 	// At first, client 1 can lock only three masters. The other two are free or have another
 	// client's key.
-	add("1", "drop", lastTwo, beforeFirstRequest, moment)
-	add("2", "drop", drawMajority(), beforeFirstRequest, moment)
-	add("3", "drop", drawMajority(), beforeFirstRequest, moment)
+	addOn(lastTwo, sim.Injection{Client: "1", Fault: "drop", At: beforeFirstRequest, Amount: moment})
+	addOn(drawMajority(), sim.Injection{Client: "2", Fault: "drop", At: beforeFirstRequest, Amount: moment})
+	addOn(drawMajority(), sim.Injection{Client: "3", Fault: "drop", At: beforeFirstRequest, Amount: moment})
 
 	// The next extension either gets slow replies or reaches only three masters, two of which
 	// refuse it.
 	if rapid.Bool().Draw(t, "slow") {
-		add("1", "late-reply", masters, moment, between(sim.TTL/20, sim.TTL/2).Draw(t, "delay"))
+		delay := between(sim.TTL/20, sim.TTL/2).Draw(t, "delay")
+		addOn(masters, sim.Injection{Client: "1", Fault: "late-reply", At: moment, Amount: delay})
 	} else {
-		add("1", "drop", firstTwo, moment, 4*sim.TTL)
+		addOn(firstTwo, sim.Injection{Client: "1", Fault: "drop", At: moment, Amount: 4 * sim.TTL})
 	}
 
 	// Extensions are a third of a lease apart, so this partition blocks the following one.
-	add("1", "drop", drawMajority(), moment+sim.TTL/3, 4*sim.TTL)
+	addOn(drawMajority(), sim.Injection{Client: "1", Fault: "drop", At: moment + sim.TTL/3, Amount: 4 * sim.TTL})
 	return all
 })
-
-// beforeFirstRequest is the time of a fault that is in effect from the start.
-const beforeFirstRequest = time.Nanosecond
 
 // toleratedFaults generates a fault that Redlock must survive without a guard.
 var toleratedFaults = rapid.Custom(func(t *rapid.T) sim.Injection {

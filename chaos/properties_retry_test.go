@@ -24,6 +24,13 @@ func bothClientsAcquire() script {
 	return script{steps: []step{{action: work, client: 0}, {action: work, client: 1}}}
 }
 
+// liveRunWithStepHook is like liveRun, but calls hook instead of checkStep after each step.
+func (c *comparison) liveRunWithStepHook(hook func(*execution)) live.Run {
+	r := c.liveRun()
+	r.Scenario.Play = c.simulated.script.scenario(hook).Play
+	return r
+}
+
 // skipIfStalled skips the test if the machine stalled in every attempt.
 func skipIfStalled(t *testing.T, r run) {
 	t.Helper()
@@ -69,15 +76,12 @@ func TestComparisonRetriesOnlyWhatAStallCanExplain(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			s := bothClientsAcquire()
-			c := &comparison{simulated: simulate(s, fiveMasters, fencing), on: chosen}
-			r := c.liveRun()
-			afterEachStep := func(x *execution) {
+			c := &comparison{simulated: simulate(bothClientsAcquire(), fiveMasters, fencing), on: chosen}
+			r := c.liveRunWithStepHook(func(x *execution) {
 				x.world.DropKey(tt.beforeCheck...)
 				c.checkStep(x)
 				x.world.DropKey(tt.afterCheck...)
-			}
-			r.Scenario.Play = s.scenario(afterEachStep).Play
+			})
 			violations := 0
 			r.Each = func(e chaos.Event) {
 				if e.Kind == chaos.Blamed {
@@ -111,17 +115,14 @@ func TestComparisonFailsAtOnceIfAMasterDoesNotKeepAKey(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			s := bothClientsAcquire()
-			c := &comparison{simulated: simulate(s, fiveMasters, fencing), on: withClock}
-			r := c.liveRun()
-			r.Scenario.StepsMasterClock = true
-			afterEachStep := func(x *execution) {
+			c := &comparison{simulated: simulate(bothClientsAcquire(), fiveMasters, fencing), on: withClock}
+			r := c.liveRunWithStepHook(func(x *execution) {
 				c.checkStep(x)
 				if isFirstStep := x.observed == 0; isFirstStep {
 					tt.injectBug(x.world)
 				}
-			}
-			r.Scenario.Play = s.scenario(afterEachStep).Play
+			})
+			r.Scenario.StepsMasterClock = true
 
 			got, err := c.runWithRetries(t.Context(), r)
 

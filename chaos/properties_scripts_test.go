@@ -22,6 +22,14 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 )
 
+// These are the locks under test, as package schemes names them.
+const (
+	fiveMasters = "redlock"
+	oneRedis    = "redlock-one"    // the same client on one master
+	withReaders = "redlock-shared" // the same on five masters, with readers and writers
+	plainLock   = "single"         // SET NX on one master, with a token from INCR
+)
+
 // A script is a test case: a sequence of steps and faults for two clients that share a lock.
 type script struct {
 	cuts   [2][]string // the masters that each client cannot reach
@@ -134,8 +142,8 @@ func (s script) scenario(observe func(*execution)) chaos.Scenario {
 		for _, st := range s.steps {
 			x.do(st)
 		}
-		for _, i := range []int{1, 0} { // let the remaining holders finish
-			if x.clients[i].holds {
+		for i, c := range slices.Backward(x.clients[:]) { // let the remaining holders finish
+			if c.holds {
 				x.do(step{action: work, client: i})
 			}
 		}
@@ -160,40 +168,56 @@ type execution struct {
 
 // do performs a step, or skips it if it does not apply in the current state.
 func (x *execution) do(st step) {
+	if !x.stepApplies(st) {
+		return
+	}
+
 	world, c := x.world, x.clients[st.client]
-	isFree := !c.needsLease && !c.rival.needsLease
-	switch {
-	case st.action == work:
+	switch st.action {
+	case work:
 		c.work(x.racy)
-	case st.action == pause && c.needsLease:
+	case pause:
 		c.Stop()
 		c.paused = true
 		c.Narrate("is paused past its lease")
 		x.outlastLeases()
-	case st.action == delayWrite && c.needsLease:
+	case delayWrite:
 		c.SendWrite()
 		c.delayed = true
 		c.Narrate("sends a write that the network delays past its lease")
 		x.outlastLeases()
-	case st.action == kill:
+	case kill:
 		x.noteKeyLoss()
 		world.Restart(x.faulty)
 		world.Note("Master %s crashes and restarts empty.", x.faulty)
-	case st.action == jump:
+	case jump:
 		x.noteKeyLoss()
 		world.StepClock(x.faulty, 2*world.TTL)
 		world.Note("Master %s's clock jumps ahead, so a lock on it expires early.", x.faulty)
-	// The lock must be free, because a jump back would prolong a holder's keys.
-	case st.action == jumpBack && isFree && x.jumpsBack < maxJumpsBack:
+	case jumpBack:
 		x.jumpsBack++
 		for _, master := range world.Masters() {
 			world.StepClock(master, -2*world.TTL)
 		}
 		world.Note("All masters' clocks jump back.")
-	default:
-		return
 	}
 	x.endStep()
+}
+
+// stepApplies reports whether a step can be performed in the current state.
+func (x *execution) stepApplies(st step) bool {
+	c := x.clients[st.client]
+	switch st.action {
+	case work, kill, jump:
+		return true
+	case pause, delayWrite:
+		return c.needsLease
+	case jumpBack:
+		isFree := !c.needsLease && !c.rival.needsLease // a jump back would prolong a holder's keys
+		return isFree && x.jumpsBack < maxJumpsBack
+	default:
+		return false
+	}
 }
 
 // noteKeyLoss records that the faulty master is about to lose the lock's key.
@@ -224,7 +248,9 @@ func (x *execution) endStep() {
 // outlastLeases waits until all keys have expired.
 func (x *execution) outlastLeases() {
 	x.world.Wait(x.world.TTL + x.world.TTL/10)
-	x.clients[0].needsLease, x.clients[1].needsLease = false, false
+	for _, c := range x.clients {
+		c.needsLease = false
+	}
 }
 
 // contested returns the masters on which a holder may backfill its key at any moment.
@@ -382,14 +408,6 @@ func (c *client) leaseOutlasts(d time.Duration) bool {
 // awaitReleases waits for requests still in flight, because a call returns as soon as a majority
 // has replied. The wait exceeds any stall that live.PlayUntilReached considers harmless.
 func (c *client) awaitReleases() { c.world.Wait(c.world.TTL / 32) }
-
-// These are the locks under test, as package schemes names them.
-const (
-	fiveMasters = "redlock"
-	oneRedis    = "redlock-one"    // the same client on one master
-	withReaders = "redlock-shared" // the same on five masters, with readers and writers
-	plainLock   = "single"         // SET NX on one master, with a token from INCR
-)
 
 // schemeOf returns the scheme of one of the locks under test.
 func schemeOf(lock string) chaos.Scheme {

@@ -2,7 +2,7 @@
 
 package chaos_test
 
-// This file defines the flags, and runs scripts on real servers.
+// This file defines the flags, starts and stops the real servers, and runs scripts on them.
 
 import (
 	"context"
@@ -41,12 +41,7 @@ func TestMain(m *testing.M) {
 	agent.RunClientIfChild() // the clients are child processes of this test binary
 	logging.Disable()
 
-	// These are only defaults, because flag.Parse overrides them.
-	flag.Set("rapid.seed", "1")
-	flag.Set("rapid.checks", "2000")
-	// With the default limit, a busy machine would leave needless steps in a script.
-	flag.Set("rapid.shrinktime", "10m")
-	flag.Set("rapid.nofailfile", "true")
+	setRapidDefaults()
 	flag.Parse()
 	if underMakeProperties() { // name the masters before the first property
 		if err := openServers(); err != nil {
@@ -67,6 +62,19 @@ func TestMain(m *testing.M) {
 		status = 1
 	}
 	os.Exit(status)
+}
+
+// setRapidDefaults sets rapid's flags, which the command line can still override.
+func setRapidDefaults() {
+	err := errors.Join(
+		flag.Set("rapid.seed", "1"),
+		flag.Set("rapid.checks", "2000"),
+		flag.Set("rapid.shrinktime", "10m"), // otherwise a busy machine leaves needless steps in a script
+		flag.Set("rapid.nofailfile", "true"),
+	)
+	if err != nil {
+		panic(err)
+	}
 }
 
 // underMakeProperties reports whether real servers also run random scripts. Under plain go test,
@@ -96,18 +104,6 @@ func runOnServers(t *testing.T, s script, lock string, guard chaos.Guard) run {
 
 // serverRuns collects all runs on real servers for the summary.
 var serverRuns []run
-
-// samples caches the results of runSampleOnServers, which two properties share.
-var samples = map[chaos.Guard][]run{}
-
-// runSampleOnServers runs a sample of the scripts of TestExclusionHoldsWithFencing on real servers.
-func runSampleOnServers(t *testing.T, guard chaos.Guard) []run {
-	t.Helper()
-	if samples[guard] == nil {
-		samples[guard] = runAllOnServers(t, sample(), fiveMasters, guard)
-	}
-	return samples[guard]
-}
 
 // runAllOnServers is like runOnServers, but runs several scripts concurrently. Inconclusive runs
 // are reported and left out of the result.
@@ -173,6 +169,18 @@ func serverKindsOf(runs ...run) string {
 	return strings.Join(kinds, " and ")
 }
 
+// samples caches the results of runSampleOnServers, which two properties share.
+var samples = map[chaos.Guard][]run{}
+
+// runSampleOnServers runs a sample of the scripts of TestExclusionHoldsWithFencing on real servers.
+func runSampleOnServers(t *testing.T, guard chaos.Guard) []run {
+	t.Helper()
+	if samples[guard] == nil {
+		samples[guard] = runAllOnServers(t, sample(), fiveMasters, guard)
+	}
+	return samples[guard]
+}
+
 // sample generates the scripts for real servers. A small random sample might be entirely harmless,
 // so half of the scripts are selected because they need fencing.
 func sample() (picked []script) {
@@ -223,25 +231,30 @@ var openServers = sync.OnceValue(func() (err error) {
 	if chosen, err = open(*nodesFlag, candidates); err != nil {
 		return err
 	}
+	withClock, err = fallBackUntilClockJumps(chosen)
+	return err
+})
 
-	// Fall back to the next kind of master until one supports clock jumps.
-	withClock = chosen
-	for len(withClock.Next) > 0 {
-		unsupported := trial.Clock(context.Background(), withClock.Pool)
+// fallBackUntilClockJumps returns s if it supports clock jumps. Otherwise it opens the next kinds of
+// master until one does, or none is left.
+func fallBackUntilClockJumps(s *servers) (*servers, error) {
+	for len(s.Next) > 0 {
+		unsupported := trial.Clock(context.Background(), s.Pool)
 		if unsupported == nil {
 			break
 		}
 		fmt.Fprintln(os.Stderr, "WARNING: the clock jump cases need a different kind of master:", unsupported)
-		next := withClock.Next
+		next := s.Next
 		if unsupported.OfMachine { // containers need the same compiler as processes
 			next = []masters.Kind{embedded.Kind}
 		}
-		if withClock, err = open("auto", next); err != nil {
-			return err
+		var err error
+		if s, err = open("auto", next); err != nil {
+			return nil, err
 		}
 	}
-	return nil
-})
+	return s, nil
+}
 
 // opened tracks the masters that closeServers must stop.
 var opened struct {

@@ -30,21 +30,13 @@ import (
 func TestExclusionHoldsWithinRedlocksAssumptions(t *testing.T) {
 	checked, grants, extended := 0, 0, 0
 	checkPlans(t, plansWithinAssumptions, runPlan, func(r planRun) rule {
-		switch v := r.Verdict; {
-		case v.Overlaps > 0:
-			return oneHolder
-		case v.TokenFaults > 0:
-			return tokensGrow
-		case v.Overdue > 0:
-			return noOverlongLease
-		case v.Unfinished:
-			return clientsFinish
+		if violated := r.lockViolation(); violated != none {
+			return violated
 		}
 
 		checked++
 		grants += len(r.grants())
-		wrote := slices.ContainsFunc(r.History, func(e chaos.Event) bool { return e.Kind == chaos.Wrote })
-		if wrote && r.plan.Work > sim.TTL { // the work outlasted the first lease
+		if r.wroteAfterFirstLease() {
 			extended++
 		}
 		return none
@@ -126,21 +118,16 @@ func TestExclusionHoldsWithAVersionCheck(t *testing.T) {
 // mustHold checks that no generated plan corrupts the data with any of the locks. It returns the
 // total number of plans checked.
 func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...string) (total int) {
+	t.Helper()
 	for _, lock := range locks {
 		checked, refused := 0, 0
 		checkPlans(t, plans(lock, guard, allowed), runPlan, func(r planRun) rule {
-			v := r.Verdict
-			switch {
-			case v.Corruptions > 0:
-				return noLostUpdate
-			case v.Overdue > 0:
-				return noOverlongLease
-			case v.Unfinished:
-				return clientsFinish
+			if violated := r.dataViolation(); violated != none {
+				return violated
 			}
 
 			checked++
-			if v.Refusals > 0 {
+			if r.Verdict.Refusals > 0 {
 				refused++
 			}
 			return none
@@ -157,7 +144,7 @@ func mustHold(t *testing.T, guard chaos.Guard, allowed masterFaults, locks ...st
 // checkPlans fails the test with the smallest plan that violates a rule. Once a safety rule has
 // been violated, it ignores the other rules, so that shrinking cannot drift to a different bug.
 func checkPlans(
-	t *testing.T, plans *rapid.Generator[sim.Plan], execute func(sim.Plan) planRun, violation func(planRun) rule,
+	t *testing.T, cases *rapid.Generator[sim.Plan], execute func(sim.Plan) planRun, violation func(planRun) rule,
 ) {
 	t.Helper()
 	first := none
@@ -172,7 +159,7 @@ func checkPlans(
 		return violated
 	}
 
-	r, found := findViolation(t, plans, execute, sameViolation)
+	r, found := findViolation(t, cases, execute, sameViolation)
 	if found {
 		t.Fatalf("VIOLATED: %s\nIn the simulation:\n%vTo reproduce: %s", violation(r), r.History, r.plan.Replay())
 	}
@@ -196,6 +183,40 @@ func runPlanWithFullHistory(plan sim.Plan) planRun {
 	outcome := sim.Run(schemeOf(plan.Scheme), plan, func(e chaos.Event) { all = append(all, e) })
 	outcome.History = all
 	return planRun{plan: plan, Outcome: outcome}
+}
+
+// lockViolation returns the rule that a run without a guard violates, or none.
+func (r planRun) lockViolation() rule {
+	switch v := r.Verdict; {
+	case v.Overlaps > 0:
+		return oneHolder
+	case v.TokenFaults > 0:
+		return tokensGrow
+	case v.Overdue > 0:
+		return noOverlongLease
+	case v.Unfinished:
+		return clientsFinish
+	}
+	return none
+}
+
+// dataViolation returns the rule that a run with a guard violates, or none. Its holders may overlap.
+func (r planRun) dataViolation() rule {
+	switch v := r.Verdict; {
+	case v.Corruptions > 0:
+		return noLostUpdate
+	case v.Overdue > 0:
+		return noOverlongLease
+	case v.Unfinished:
+		return clientsFinish
+	}
+	return none
+}
+
+// wroteAfterFirstLease reports whether a client finished work that needs a lease extension.
+func (r planRun) wroteAfterFirstLease() bool {
+	wrote := slices.ContainsFunc(r.History, func(e chaos.Event) bool { return e.Kind == chaos.Wrote })
+	return wrote && r.plan.Work > sim.TTL
 }
 
 // grants returns the run's successful acquisitions, in order.
