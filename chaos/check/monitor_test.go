@@ -63,7 +63,10 @@ func observeRound(monitor *LeaseMonitor, request *transport.Request, replies ...
 // Each case acquires a lock with a quorum of three, and may then extend it. In between, three
 // masters extend an earlier attempt. The monitor must ignore those replies, but they take time.
 func TestLeaseMonitorCountsMajorities(t *testing.T) {
-	const ignoredReplies = 3
+	const (
+		afterQuorum     = validity - 3*replyTime    // left when the third master has replied
+		beforeExtension = afterQuorum - 3*replyTime // left after the three ignored replies
+	)
 	type replies = []transport.Reply
 	tests := []struct {
 		name     string
@@ -74,7 +77,7 @@ func TestLeaseMonitorCountsMajorities(t *testing.T) {
 		{
 			name:     "a grant counts from its request",
 			acquire:  replies{done, done, done},
-			wantLeft: validity - (3+ignoredReplies)*replyTime,
+			wantLeft: beforeExtension,
 		},
 		{
 			name:     "no majority",
@@ -85,13 +88,13 @@ func TestLeaseMonitorCountsMajorities(t *testing.T) {
 			name:     "an extension counts from its own request",
 			acquire:  replies{done, done, done},
 			extend:   replies{done, done, done},
-			wantLeft: validity - 3*replyTime,
+			wantLeft: afterQuorum,
 		},
 		{
 			name:     "an extension by a minority does not count",
 			acquire:  replies{done, done, done},
 			extend:   replies{done, timeout, timeout, done},
-			wantLeft: validity - (3+ignoredReplies+4)*replyTime,
+			wantLeft: beforeExtension - 4*replyTime,
 		},
 		{
 			name:     "a majority without the key revokes the lease",
@@ -103,7 +106,7 @@ func TestLeaseMonitorCountsMajorities(t *testing.T) {
 			name:     "a minority without the key does not revoke it",
 			acquire:  replies{done, done, done},
 			extend:   replies{gone, gone, timeout},
-			wantLeft: validity - (3+ignoredReplies+3)*replyTime,
+			wantLeft: beforeExtension - 3*replyTime,
 		},
 		{
 			name:     "a revoked lease stays revoked",
