@@ -44,79 +44,6 @@ var searches = map[string]search{
 	overview.ServerDown:          {faults: []string{"master-hang", "master-restart"}},
 }
 
-// noHolderPauses selects the runs in which no client pauses while it holds the lock.
-func noHolderPauses(_ sim.Plan, h chaos.History) bool {
-	holds := map[string]bool{}
-	for _, e := range h {
-		switch {
-		case e.Kind == chaos.Acquired:
-			holds[e.Actor] = true
-		case e.Kind == chaos.Left:
-			holds[e.Actor] = false
-		case e.Kind == chaos.Began && e.Fault == chaos.FaultPause && holds[e.Actor]:
-			return false
-		}
-	}
-	return true
-}
-
-// noPartition selects the runs in which every client can reach every master.
-func noPartition(p sim.Plan, _ chaos.History) bool {
-	return !slices.ContainsFunc(p.Faults, func(i sim.Injection) bool { return i.Fault == "cut" })
-}
-
-// isCorruption reports whether a run's verdict is what the search is looking for.
-func (s search) isCorruption(v check.Verdict, guard chaos.Guard) bool {
-	if s.onlyLostUpdates {
-		return v.LostUpdates > 0
-	}
-	wrongToken := guard.UsesTokens() && v.TokenFaults > 0
-	return v.LostUpdates > 0 || v.Corruptions > 0 || wrongToken
-}
-
-// findCorruption simulates one random plan per fault and seed, and returns the first that corrupts
-// the data or gives the guard a wrong token. If there is none, it returns "", but fails the test if
-// too few runs were conclusive for that to mean anything.
-func (s search) findCorruption(t *testing.T, lock string, guard chaos.Guard, seeds uint64) string {
-	scheme, err := schemes.ByName(lock)
-	require.NoError(t, err)
-	var runner sim.Runner
-	defer runner.Close()
-
-	conclusive := uint64(0)
-	for _, name := range s.faults {
-		fault, err := sim.FaultByName(name)
-		require.NoError(t, err)
-		for seed := range seeds {
-			plan := sim.Cell{Scheme: scheme, Fault: fault, Guard: guard}.Draw(seed)
-			run := runner.Run(scheme, plan, nil)
-			relevant := s.filter == nil || s.filter(plan, run.History)
-			if !relevant || run.Verdict.Outcome == chaos.Inconclusive {
-				continue
-			}
-			if s.isCorruption(run.Verdict, guard) {
-				return plan.String()
-			}
-			conclusive++
-		}
-	}
-
-	require.GreaterOrEqual(t, conclusive, seeds/10, "too few conclusive runs of the faults %q", s.faults)
-	return ""
-}
-
-// scriptCorrupts reports whether the named scenario corrupts the data in the simulation.
-func scriptCorrupts(t *testing.T, name, lock string, guard chaos.Guard) bool {
-	scenario, err := scenarios.ByName(name)
-	require.NoError(t, err)
-	scheme, err := schemes.ByName(lock)
-	require.NoError(t, err)
-
-	_, verdict, err := sim.Play(scenario, scheme, guard, nil)
-	require.NoError(t, err)
-	return verdict.Corruptions > 0
-}
-
 // These are numbers of seeds per fault.
 const (
 	seedsToConfirm = 1000  // to confirm that a cell is safe
@@ -129,11 +56,12 @@ func TestSearchAgreesWithEveryCell(t *testing.T) {
 	for _, row := range overview.Rows() {
 		for _, lock := range []string{"redlock-one", "redlock"} {
 			for _, guard := range chaos.Guards() {
-				if overview.Has(row.Scenario, lock, guard) {
-					t.Run(row.Scenario+"/"+lock+"/"+string(guard), func(t *testing.T) {
-						assertSearchAgrees(t, row.Scenario, lock, guard)
-					})
+				if !overview.Has(row.Scenario, lock, guard) {
+					continue
 				}
+				t.Run(row.Scenario+"/"+lock+"/"+string(guard), func(t *testing.T) {
+					assertSearchAgrees(t, row.Scenario, lock, guard)
+				})
 			}
 		}
 	}
@@ -141,6 +69,7 @@ func TestSearchAgreesWithEveryCell(t *testing.T) {
 
 // assertSearchAgrees checks that the search corrupts the data if and only if the scenario does.
 func assertSearchAgrees(t *testing.T, scenario, lock string, guard chaos.Guard) {
+	t.Helper()
 	s := searches[scenario]
 	if scriptCorrupts(t, scenario, lock, guard) {
 		s.onlyLostUpdates = true
@@ -182,4 +111,79 @@ func TestFailoverLosesLocksButARestartWithFsyncDoesNot(t *testing.T) {
 			assert.Empty(t, afterRestart, "no restart may corrupt the data")
 		})
 	}
+}
+
+// scriptCorrupts reports whether the named scenario corrupts the data in the simulation.
+func scriptCorrupts(t *testing.T, name, lock string, guard chaos.Guard) bool {
+	t.Helper()
+	scenario, err := scenarios.ByName(name)
+	require.NoError(t, err)
+	scheme, err := schemes.ByName(lock)
+	require.NoError(t, err)
+
+	_, verdict, err := sim.Play(scenario, scheme, guard, nil)
+	require.NoError(t, err)
+	return verdict.Corruptions > 0
+}
+
+// findCorruption simulates one random plan per fault and seed, and returns the first that corrupts
+// the data or gives the guard a wrong token. If there is none, it returns "", but fails the test if
+// too few runs were conclusive for that to mean anything.
+func (s search) findCorruption(t *testing.T, lock string, guard chaos.Guard, seeds uint64) string {
+	t.Helper()
+	scheme, err := schemes.ByName(lock)
+	require.NoError(t, err)
+	var runner sim.Runner
+	defer runner.Close()
+
+	conclusive := uint64(0)
+	for _, name := range s.faults {
+		fault, err := sim.FaultByName(name)
+		require.NoError(t, err)
+		for seed := range seeds {
+			plan := sim.Cell{Scheme: scheme, Fault: fault, Guard: guard}.Draw(seed)
+			run := runner.Run(scheme, plan, nil)
+			relevant := s.filter == nil || s.filter(plan, run.History)
+			if !relevant || run.Verdict.Outcome == chaos.Inconclusive {
+				continue
+			}
+			if s.isCorruption(run.Verdict, guard) {
+				return plan.String()
+			}
+			conclusive++
+		}
+	}
+
+	require.GreaterOrEqual(t, conclusive, seeds/10, "too few conclusive runs of the faults %q", s.faults)
+	return ""
+}
+
+// isCorruption reports whether a run's verdict is what the search is looking for.
+func (s search) isCorruption(v check.Verdict, guard chaos.Guard) bool {
+	if s.onlyLostUpdates {
+		return v.LostUpdates > 0
+	}
+	wrongToken := guard.UsesTokens() && v.TokenFaults > 0
+	return v.LostUpdates > 0 || v.Corruptions > 0 || wrongToken
+}
+
+// noHolderPauses selects the runs in which no client pauses while it holds the lock.
+func noHolderPauses(_ sim.Plan, h chaos.History) bool {
+	holds := map[string]bool{}
+	for _, e := range h {
+		switch {
+		case e.Kind == chaos.Acquired:
+			holds[e.Actor] = true
+		case e.Kind == chaos.Left:
+			holds[e.Actor] = false
+		case e.Kind == chaos.Began && e.Fault == chaos.FaultPause && holds[e.Actor]:
+			return false
+		}
+	}
+	return true
+}
+
+// noPartition selects the runs in which every client can reach every master.
+func noPartition(p sim.Plan, _ chaos.History) bool {
+	return !slices.ContainsFunc(p.Faults, func(i sim.Injection) bool { return i.Fault == "cut" })
 }
