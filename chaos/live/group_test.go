@@ -25,9 +25,44 @@ import (
 // A group is a replicated master and the Sentinels that watch it. The scheme "single" is a plain
 // SET NX lock.
 
+func TestSentinelsFailOverAsSimulated(t *testing.T) {
+	t.Parallel()
+	masterstest.Need(t, masters.Process)
+
+	checkFailoverTime(t, masterstest.NewPool(t, masters.Process), "single", chaos.Sentinel{DownAfter: time.Second})
+}
+
+// checkFailoverTime checks that a real failover takes as long as a simulated one. A busy machine
+// can only make the real one slower, so no try may be too fast, and one try must not be too slow.
+func checkFailoverTime(t *testing.T, pool *masters.Pool, schemeName string, settings chaos.Sentinel) {
+	t.Helper()
+	const tries, tolerance = 8, 500 * time.Millisecond
+	scheme, err := schemes.ByName(schemeName)
+	require.NoError(t, err)
+
+	for range tries {
+		measured, err := live.MeasureSentinel(t.Context(), live.Run{Pool: pool, Scheme: scheme}, settings)
+		require.NoError(t, err)
+		downAfter := time.Duration(measured.DownAfterMS) * time.Millisecond // a retry doubles it
+		used := chaos.Sentinel{DownAfter: downAfter}
+		shortest, longest := simulatedFailover(t, scheme, used)
+		took := time.Duration(measured.MS * float64(time.Millisecond))
+		t.Logf("%v: %v; simulated: %v to %v", used, took, shortest, longest)
+
+		require.GreaterOrEqual(t, took, shortest-tolerance, "the failover is too fast: %+v", measured)
+		require.GreaterOrEqual(t, downAfter, settings.Detection(), "the detection time is too short: %+v", measured)
+		require.NotEmpty(t, measured.Redis, "the server version")
+		if took <= longest+tolerance {
+			return
+		}
+	}
+	t.Error("real Sentinels always took longer than the simulated ones")
+}
+
 // simulatedFailover simulates what MeasureSentinel does, with 20 seeds. It returns the shortest and
 // the longest time for which the lock was unavailable.
 func simulatedFailover(t *testing.T, scheme chaos.Scheme, settings chaos.Sentinel) (shortest, longest time.Duration) {
+	t.Helper()
 	// The master dies at once and stays down, so the time of the first grant is the failover time.
 	killAtStart := sim.Injection{Client: "1", At: time.Nanosecond, Fault: "kill", Master: "A", Amount: time.Hour}
 	var times []time.Duration
@@ -47,38 +82,6 @@ func simulatedFailover(t *testing.T, scheme chaos.Scheme, settings chaos.Sentine
 		times = append(times, firstGrant.At)
 	}
 	return slices.Min(times), slices.Max(times)
-}
-
-// checkFailoverTime checks that a real failover takes as long as a simulated one. A busy machine
-// can only make the real one slower, so no try may be too fast, and one try must not be too slow.
-func checkFailoverTime(t *testing.T, pool *masters.Pool, name string, settings chaos.Sentinel) {
-	const tries, tolerance = 8, 500 * time.Millisecond
-	scheme, err := schemes.ByName(name)
-	require.NoError(t, err)
-
-	for range tries {
-		f, err := live.MeasureSentinel(t.Context(), live.Run{Pool: pool, Scheme: scheme}, settings)
-		require.NoError(t, err)
-		used := chaos.Sentinel{DownAfter: time.Duration(f.DownAfterMS) * time.Millisecond} // a retry doubles it
-		shortest, longest := simulatedFailover(t, scheme, used)
-		took := time.Duration(f.MS * float64(time.Millisecond))
-		t.Logf("%v: %v; simulated: %v to %v", used, took, shortest, longest)
-
-		require.GreaterOrEqual(t, took, shortest-tolerance, "the failover is too fast: %+v", f)
-		require.GreaterOrEqual(t, used.DownAfter, settings.Detection(), "the detection time is too short: %+v", f)
-		require.NotEmpty(t, f.Redis, "the server version")
-		if took <= longest+tolerance {
-			return
-		}
-	}
-	t.Error("real Sentinels always took longer than the simulated ones")
-}
-
-func TestSentinelsFailOverAsSimulated(t *testing.T) {
-	t.Parallel()
-	masterstest.Need(t, masters.Process)
-
-	checkFailoverTime(t, masterstest.NewPool(t, masters.Process), "single", chaos.Sentinel{DownAfter: time.Second})
 }
 
 // A master that is partitioned from its replicas must refuse the lock, because of either WAIT or

@@ -36,35 +36,6 @@ import (
 // check that the protected resource makes. Embedded masters run inside the test process, and cannot
 // simulate every fault. After each run, Play sets Available if a client can still get the lock.
 
-// differingGuards returns one guard for each expected outcome, and always full fencing. "make
-// chaos" runs all guards.
-func differingGuards(s chaos.Scenario, scheme string) (guards []chaos.Guard) {
-	seen := map[chaos.Outcome]bool{}
-	for _, guard := range s.Guards(scheme) {
-		if outcome := s.Expect[scheme][guard]; !seen[outcome] || guard == chaos.GuardReadsWrites {
-			guards = append(guards, guard)
-			seen[outcome] = true
-		}
-	}
-	return guards
-}
-
-// runInParallel runs more subtests at once than there are CPUs, because they mostly wait for leases
-// to expire.
-func runInParallel(t *testing.T, tests map[string]func(*testing.T)) {
-	const maxRuns = 20 // the limits on processes and ports do not grow with the CPUs
-	free := make(chan struct{}, min(3*runtime.GOMAXPROCS(0), maxRuns))
-	var all sync.WaitGroup
-	for name, test := range tests {
-		free <- struct{}{}
-		all.Go(func() {
-			defer func() { <-free }()
-			t.Run(name, test)
-		})
-	}
-	all.Wait()
-}
-
 // This test runs each scenario once, with redlock if possible. The simulation and
 // TestFullPlayEndsAsExpected cover the other schemes and guards.
 func TestPlayEndsAsExpected(t *testing.T) {
@@ -86,6 +57,7 @@ func TestPlayEndsAsExpected(t *testing.T) {
 
 // checkOutcome runs a scenario, and checks that it has the expected outcome for the expected reason.
 func checkOutcome(t *testing.T, pool *masters.Pool, scenario chaos.Scenario, scheme string, guard chaos.Guard) {
+	t.Helper()
 	want := scenario.Expect[scheme][guard]
 
 	result := runScenario(t, pool, scenario.Name, scheme, guard)
@@ -111,12 +83,18 @@ func checkOutcome(t *testing.T, pool *masters.Pool, scenario chaos.Scenario, sch
 	stuck := verdict.Deadlocks+verdict.Orphans > 0
 	sellsStock := scenario.Items != 0
 	if breaksUnguarded && !stuck && !sellsStock {
-		assert.Positive(t, verdict.Overlaps, details)
-		lock, err := schemes.ByName(scheme)
-		require.NoError(t, err)
-		if !lock.SeveralHolders { // scenarios with several holders have no second writer
-			assert.Positive(t, verdict.LostUpdates, details)
-		}
+		assertBrokenByTwoHolders(t, scheme, result)
+	}
+}
+
+// assertBrokenByTwoHolders checks that two holders overlapped, and lost an update if both could write.
+func assertBrokenByTwoHolders(t *testing.T, schemeName string, result live.Result) {
+	t.Helper()
+	assert.Positive(t, result.Verdict.Overlaps, describe(result))
+	scheme, err := schemes.ByName(schemeName)
+	require.NoError(t, err)
+	if !scheme.SeveralHolders { // scenarios with several holders have no second writer
+		assert.Positive(t, result.Verdict.LostUpdates, describe(result))
 	}
 }
 
@@ -129,6 +107,7 @@ func TestHolderSeesItsLossBeforeAnotherClientIsGrantedOnEachKind(t *testing.T) {
 // checkLossIsSeenInTime checks, in several runs, that a partitioned holder stops working before the
 // next client acquires the lock.
 func checkLossIsSeenInTime(t *testing.T, c masters.Config, runs int) {
+	t.Helper()
 	pool := masterstest.NewPool(t, c.Kind)
 	tests := map[string]func(*testing.T){}
 	for n := range runs {
@@ -178,8 +157,14 @@ func TestPlayReportsAFaultThatTheMachineCannotInject(t *testing.T) {
 func TestPlayReportsALockProgramThatFailsAfterTheRun(t *testing.T) {
 	// The program serves only its first client, because mkdir fails from then on. So the scenario
 	// succeeds, but the new client that checks the lock's availability afterward fails.
-	const script = `sh -c 'mkdir "$0" || exit 1; while read request; do echo "{\"granted\":true}"; done' `
-	program := script + filepath.Join(t.TempDir(), "served")
+	const servesOneClient = `
+		marker=$1
+		mkdir "$marker" || exit 1
+		while read request; do
+			echo "{\"granted\":true}"
+		done`
+	marker := filepath.Join(t.TempDir(), "served")
+	program := fmt.Sprintf("sh -c '%s' sh %s", servesOneClient, marker)
 
 	result, err := live.Play(testenv.Bounded(t), live.Run{
 		Pool:     masterstest.NewPool(t, embedded.Kind),
@@ -219,31 +204,32 @@ func TestPlayLeavesNothingWhenItIsInterruptedOnEachKind(t *testing.T) {
 	})
 }
 
-// After each of two runs, the test borrows master A from the pool, and must get the same one, even
-// though the scenario crashes a master.
+// The masters must be reused even though the scenario crashes one of them.
 func TestRunsOnOnePoolReuseItsMastersOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
-		p := masterstest.NewPool(t, c.Kind)
-		var used [2]*masters.Master
+		pool := masterstest.NewPool(t, c.Kind)
+		assertOutcome(t, chaos.Holds, runScenario(t, pool, "crash-aof", "redlock", chaos.NoGuard))
+		afterFirstRun := peekDurableMasterA(t, pool)
 
-		for i := range used {
-			result := runScenario(t, p, "crash-aof", "redlock", chaos.NoGuard)
-			require.NoError(t, result.Err, describe(result))
-			require.Equal(t, chaos.Holds, result.Verdict.Outcome, describe(result))
+		assertOutcome(t, chaos.Holds, runScenario(t, pool, "crash-aof", "redlock", chaos.NoGuard))
 
-			all, err := p.Take(testenv.Bounded(t), 1, masters.AOFAlways)
-			require.NoError(t, err)
-			used[i] = all[0]
-			require.NoError(t, p.Return(all))
-		}
-
-		assert.Same(t, used[0], used[1])
+		assert.Same(t, afterFirstRun, peekDurableMasterA(t, pool))
 	})
+}
+
+// peekDurableMasterA returns the pool's master A with an append-only file, and leaves it in the pool.
+func peekDurableMasterA(t *testing.T, pool *masters.Pool) *masters.Master {
+	t.Helper()
+	taken, err := pool.Take(testenv.Bounded(t), 1, masters.AOFAlways)
+	require.NoError(t, err)
+	a := taken[0]
+	require.NoError(t, pool.Return(taken))
+	return a
 }
 
 func TestPlayOnExistingMastersDeletesOnlyItsOwnKeys(t *testing.T) {
 	urls := masterstest.StartExistingOf(t, masterstest.ProcessOrEmbedded(t), 5)
-	p := masterstest.NewPool(t, masters.Existing(urls))
+	pool := masterstest.NewPool(t, masters.Existing(urls))
 	owner, err := masters.NewClient(urls[0])
 	require.NoError(t, err)
 	defer owner.Close()
@@ -252,17 +238,21 @@ func TestPlayOnExistingMastersDeletesOnlyItsOwnKeys(t *testing.T) {
 	masterstest.Do(t, owner, "SET", ownersKey, "of another user")
 
 	for _, scheme := range []string{"single", "redlock"} {
-		result := runScenario(t, p, "gc-pause", scheme, chaos.GuardReadsWrites)
+		t.Run("deletes the keys of "+scheme, func(t *testing.T) {
+			result := runScenario(t, pool, "gc-pause", scheme, chaos.GuardReadsWrites)
 
-		assertOutcome(t, chaos.Holds, result)
-		assert.True(t, result.Available, describe(result))
-		assert.Equal(t, ownersKey, masterstest.Do(t, owner, "KEYS", "*"), "keys after a run of %s", scheme)
+			assertOutcome(t, chaos.Holds, result)
+			assert.True(t, result.Available, describe(result))
+			assert.Equal(t, ownersKey, masterstest.Do(t, owner, "KEYS", "*"))
+		})
 	}
 
-	// The harness must not touch the clocks of these masters either.
-	result := runScenario(t, p, "clock-jump", "redlock", chaos.NoGuard)
-	require.ErrorIs(t, result.Err, masters.ErrUnsupported)
-	assert.Equal(t, chaos.Inconclusive, result.Verdict.Outcome)
+	t.Run("refuses a clock jump", func(t *testing.T) {
+		result := runScenario(t, pool, "clock-jump", "redlock", chaos.NoGuard)
+
+		require.ErrorIs(t, result.Err, masters.ErrUnsupported)
+		assert.Equal(t, chaos.Inconclusive, result.Verdict.Outcome)
+	})
 }
 
 func TestPlayUsesRealResources(t *testing.T) {
@@ -292,6 +282,7 @@ func TestPlayUsesRealResources(t *testing.T) {
 // checkGuardProtects checks that a paused holder corrupts a store only without a guard. It closes
 // stores.
 func checkGuardProtects(t *testing.T, stores resource.Stores) {
+	t.Helper()
 	pool := masterstest.NewPool(t, embedded.Kind)
 
 	unguarded := runScenarioOn(t, stores, pool, "gc-pause", "redlock", chaos.NoGuard)
@@ -325,4 +316,33 @@ func TestInterruptIsInconclusiveIfARequestMayHaveTimedOut(t *testing.T) {
 	require.NoError(t, err)
 	require.ErrorIs(t, result.Err, live.ErrBusy)
 	assert.Equal(t, chaos.Inconclusive, result.Verdict.Outcome)
+}
+
+// differingGuards returns one guard for each expected outcome, and always full fencing. "make
+// chaos" runs all guards.
+func differingGuards(s chaos.Scenario, scheme string) (guards []chaos.Guard) {
+	seen := map[chaos.Outcome]bool{}
+	for _, guard := range s.Guards(scheme) {
+		if outcome := s.Expect[scheme][guard]; !seen[outcome] || guard == chaos.GuardReadsWrites {
+			guards = append(guards, guard)
+			seen[outcome] = true
+		}
+	}
+	return guards
+}
+
+// runInParallel runs more subtests at once than there are CPUs, because they mostly wait for leases
+// to expire.
+func runInParallel(t *testing.T, tests map[string]func(*testing.T)) {
+	const maxRuns = 20 // the limits on processes and ports do not grow with the CPUs
+	free := make(chan struct{}, min(3*runtime.GOMAXPROCS(0), maxRuns))
+	var all sync.WaitGroup
+	for name, test := range tests {
+		free <- struct{}{}
+		all.Go(func() {
+			defer func() { <-free }()
+			t.Run(name, test)
+		})
+	}
+	all.Wait()
 }

@@ -116,7 +116,10 @@ func TestStallDoesNotExcuseAProvenViolation(t *testing.T) {
 // A failed step normally causes a retry, which would discard the evidence of the two holders.
 func TestPlayUntilReachedKeepsAViolationBeforeAFailedStep(t *testing.T) {
 	// This lock program grants every request for the whole TTL of ten minutes.
-	const alwaysGrants = `sh -c 'while read request; do echo "{\"granted\":true,\"remaining_ms\":600000}"; done'`
+	const alwaysGrants = `sh -c '
+		while read request; do
+			echo "{\"granted\":true,\"remaining_ms\":600000}"
+		done'`
 
 	run := Run{
 		Pool:   masterstest.NewPool(t, embedded.Kind),
