@@ -17,14 +17,27 @@ import (
 // The fake servers are shell scripts, built from these parts. $1 is the server's folder, and $3 is
 // its index.
 const (
-	ready        = `echo "{\"ready\":true}"; `
-	claimsLeader = `echo "{\"leader\":true}"; `
-	keepsRunning = `while read request; do echo "$reply"; done` // replies with empty lines
+	ready = `
+		echo "{\"ready\":true}"
+	`
+	claimsLeader = `
+		echo "{\"leader\":true}"
+	`
+	keepsRunning = `
+		while read request; do
+			echo # an empty reply
+		done
+	`
+	exitsOnRequest = `
+		read request
+		exit 1
+	`
 )
 
 // newPool returns a pool of clusters. Each cluster has the given number of servers, which are named A,
 // B and so on, and run script. The test fails if it leaves a process or a file behind.
 func newPool(t *testing.T, servers int, script string) *Pool {
+	t.Helper()
 	testenv.LeavesNoGoroutine(t) // a goroutine waits for each process
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
@@ -48,7 +61,13 @@ func mustTake(t *testing.T, p *Pool) *Cluster {
 }
 
 func TestTakeReportsStderrIfAServerExits(t *testing.T) {
-	const secondServerExits = `if [ $3 = 1 ]; then echo the reason >&2; exit 1; fi; exec sleep 600`
+	const secondServerExits = `
+		index=$3
+		if [ $index = 1 ]; then
+			echo the reason >&2
+			exit 1
+		fi
+		exec sleep 600`
 	p := newPool(t, 3, secondServerExits)
 
 	_, err := p.Take(testenv.Bounded(t))
@@ -60,7 +79,11 @@ func TestStartReportsStderrIfAServerIsNeverReady(t *testing.T) {
 	testenv.LeavesNoGoroutine(t)
 	s := Server{Server: &masters.Server{Dir: t.TempDir()}}
 	// The server never reports that it is ready. The file "started" shows that it has written to stderr.
-	s.system.Command = `sh -c 'echo the reason >&2; touch "$1/started"; exec sleep 600'`
+	s.system.Command = `sh -c '
+		folder=$1
+		echo the reason >&2
+		touch "$folder/started"
+		exec sleep 600'`
 	ctx, cancel := context.WithCancel(testenv.Bounded(t))
 	result := make(chan error)
 	go func() { result <- s.start(ctx) }()
@@ -123,11 +146,8 @@ func TestTakeStartsAClusterAfterClose(t *testing.T) {
 	}
 }
 
-// exitsOnRequest is a server that runs until it receives its first request.
-const exitsOnRequest = ready + `read request; exit 1`
-
 func TestReturnKeepsOnlyClustersWithoutFaults(t *testing.T) {
-	p := newPool(t, 2, exitsOnRequest)
+	p := newPool(t, 2, ready+exitsOnRequest)
 	ctx := t.Context()
 	tests := []struct {
 		name       string
