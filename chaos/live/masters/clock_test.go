@@ -22,14 +22,29 @@ func TestClockStepPrintsOnOneLine(t *testing.T) {
 	assert.Equal(t, "TIME 03:04:05.678 -> 03:05:05.679 (moved +60.000 s)", s.String())
 }
 
+// proveStep steps a clock, and then reads it to verify the step. Here the first two readings after the
+// step still show the old time, so proveStep succeeds only if it keeps reading.
+func TestProveStepWaitsForAClockThatChangesLate(t *testing.T) {
+	var clock lateClock
+	client := redis.NewClient(&redis.Options{Network: "unix", Addr: t.TempDir()}) // never dialed
+	defer client.Close()
+	client.AddHook(&clock)
+
+	_, err := proveStep(testenv.Bounded(t), client, time.Hour, clock.step)
+
+	require.NoError(t, err)
+}
+
 // lateClock is a go-redis hook that replies to TIME in place of a server. A change of its offset
 // shows only at the third reading.
 type lateClock struct {
-	offset time.Duration
-	shown  [3]time.Duration // the offsets at the last three readings, oldest first
+	offset        time.Duration
+	previous      time.Duration // the offset before the last step
+	staleReadings int           // how many more readings show the previous offset
 }
 
 func (c *lateClock) step(d time.Duration) error {
+	c.previous, c.staleReadings = c.offset, 2
 	c.offset += d
 	return nil
 }
@@ -42,23 +57,14 @@ func (*lateClock) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proc
 
 func (c *lateClock) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 	return func(_ context.Context, cmd redis.Cmder) error {
-		c.shown = [3]time.Duration{c.shown[1], c.shown[2], c.offset}
-		cmd.(*redis.TimeCmd).SetVal(time.Now().Add(c.shown[0]))
+		shown := c.offset
+		if c.staleReadings > 0 {
+			c.staleReadings--
+			shown = c.previous
+		}
+		cmd.(*redis.TimeCmd).SetVal(time.Now().Add(shown))
 		return nil
 	}
-}
-
-// proveStep steps a clock, and then reads it to verify the step. Here the first two readings after the
-// step still show the old time, so proveStep succeeds only if it keeps reading.
-func TestProveStepWaitsForAClockThatChangesLate(t *testing.T) {
-	var clock lateClock
-	client := redis.NewClient(&redis.Options{Network: "unix", Addr: t.TempDir()}) // never dialed
-	defer client.Close()
-	client.AddHook(&clock)
-
-	_, err := proveStep(testenv.Bounded(t), client, time.Hour, clock.step)
-
-	require.NoError(t, err)
 }
 
 // A clockSample describes one TIME request to a master.

@@ -39,20 +39,21 @@ func TestReturnMakesMastersAsGoodAsNewOnEachKind(t *testing.T) {
 		p := masterstest.NewPool(t, c.Kind)
 		ctx := testenv.Bounded(t)
 		all := mustTake(t, p, 3, masters.AOFAlways)
+		stepped, paused, restarted := all[0], all[1], all[2]
 
 		// Leave keys, a script and a different fault on each master. The clock jump is a subtest so
 		// that a machine that cannot inject it skips only that step.
 		t.Run("with a stepped clock", func(t *testing.T) {
 			masterstest.NeedClock(t, c.Kind)
-			mustStepClock(t, all[0], time.Hour)
+			mustStepClock(t, stepped, time.Hour)
 		})
 		for _, m := range all {
 			do(t, m, "SET", "lock", "1")
 		}
-		sha := do(t, all[0], "SCRIPT", "LOAD", "return 1")
-		mustInject(t, all[1].Pause)
-		require.NoError(t, all[2].Kill(ctx))
-		require.NoError(t, all[2].Restart(ctx))
+		sha := do(t, stepped, "SCRIPT", "LOAD", "return 1")
+		mustInject(t, paused.Pause)
+		require.NoError(t, restarted.Kill(ctx))
+		require.NoError(t, restarted.Restart(ctx))
 
 		require.NoError(t, p.Return(all))
 		again := mustTake(t, p, 5, masters.AOFAlways)
@@ -64,7 +65,7 @@ func TestReturnMakesMastersAsGoodAsNewOnEachKind(t *testing.T) {
 			assertReply(t, m, "0", "DBSIZE")
 			assertClockOffset(t, m, 0)
 		}
-		assertReply(t, again[0], "0", "SCRIPT", "EXISTS", sha)
+		assertReply(t, stepped, "0", "SCRIPT", "EXISTS", sha)
 	})
 }
 
@@ -72,15 +73,17 @@ func TestReturnDiscardsAMasterThatIsDownOnEachKind(t *testing.T) {
 	kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 		p := masterstest.NewPool(t, c.Kind)
 		all := mustTake(t, p, 2, masters.NoPersistence)
-		require.NoError(t, all[0].Kill(testenv.Bounded(t)))
+		killed, healthy := all[0], all[1]
+		require.NoError(t, killed.Kill(testenv.Bounded(t)))
 
 		require.NoError(t, p.Return(all))
 		again := mustTake(t, p, 2, masters.NoPersistence)
 
-		assert.NotSame(t, all[0], again[0], "the killed master")
-		assert.Same(t, all[1], again[1], "the healthy master")
-		do(t, again[0], "PING")
-		requireMasterClosed(t, all[0])
+		replacement, reused := again[0], again[1]
+		assert.NotSame(t, killed, replacement)
+		assert.Same(t, healthy, reused)
+		do(t, replacement, "PING")
+		requireMasterClosed(t, killed)
 	})
 }
 
@@ -88,12 +91,13 @@ func TestReturnDiscardsAMasterWhoseClockStaysWrong(t *testing.T) {
 	masterstest.NeedClock(t, masters.Process)
 	p := masterstest.NewPool(t, masters.Process)
 	all := mustTake(t, p, 1, masters.NoPersistence)
-	mustStepClock(t, all[0], time.Hour)
-	require.NoError(t, all[0].ReplaceClockFile()) // so that Return cannot reset the clock
+	stepped := all[0]
+	mustStepClock(t, stepped, time.Hour)
+	require.NoError(t, stepped.ReplaceClockFile()) // so that Return cannot reset the clock
 
 	require.NoError(t, p.Return(all))
 
-	requireMasterClosed(t, all[0])
+	requireMasterClosed(t, stepped)
 	replacement := mustTake(t, p, 1, masters.NoPersistence)[0]
 	assertClockOffset(t, replacement, 0)
 }
