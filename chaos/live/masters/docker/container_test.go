@@ -4,6 +4,7 @@ package docker
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"net/http"
 	"os"
@@ -48,37 +49,6 @@ func TestUserForOwnsTheMountedFolder(t *testing.T) {
 			assert.Equal(t, tt.wantMode, mode)
 		})
 	}
-}
-
-// A brokenEngine is a Docker engine with one container, whose port it never publishes.
-type brokenEngine struct {
-	refusesStart bool
-	exits        bool   // the container exits at once
-	log          string // the container's standard error
-}
-
-// serve replaces this machine's engine with e. It returns a function that reports whether the
-// container has been removed.
-func (e brokenEngine) serve(t *testing.T) (isRemoved func() bool) {
-	container, remove := context.WithCancel(t.Context()) // done once the container is removed
-	serveEngine(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch action := path.Base(r.URL.Path); {
-		case r.Method == http.MethodDelete:
-			remove()
-			return
-		case action == "start" && e.refusesStart:
-			http.Error(w, "mounts denied:\nthe path is not shared", http.StatusInternalServerError)
-			return
-		case action == "logs":
-			// The frame header has the stream number, 2, and the length.
-			fmt.Fprintf(w, "\x02\x00\x00\x00\x00\x00\x00%c%s", len(e.log), e.log)
-			return
-		case action == "wait" && !e.exits:
-			<-container.Done()
-		}
-		fmt.Fprint(w, `{"ApiVersion": "1.41", "Id": "c0", "StatusCode": 1}`) // suits every other request
-	}))
-	return func() bool { return container.Err() != nil }
 }
 
 func TestStartSuggestsARemedyIfTheEngineCannotRunAServer(t *testing.T) {
@@ -129,11 +99,50 @@ func TestStartSuggestsARemedyIfTheEngineCannotRunAServer(t *testing.T) {
 	}
 }
 
+// A brokenEngine is a Docker engine with one container, whose port it never publishes.
+type brokenEngine struct {
+	refusesStart bool
+	exits        bool   // the container exits at once
+	log          string // the container's standard error
+}
+
+// serve replaces this machine's engine with e. It returns a function that reports whether the
+// container has been removed.
+func (e brokenEngine) serve(t *testing.T) (isRemoved func() bool) {
+	t.Helper()
+	const genericReply = `{"ApiVersion": "1.41", "Id": "c0", "StatusCode": 1}`
+	container, remove := context.WithCancel(t.Context()) // done once the container is removed
+	serveEngine(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch action := path.Base(r.URL.Path); {
+		case r.Method == http.MethodDelete:
+			remove()
+		case action == "start" && e.refusesStart:
+			http.Error(w, "mounts denied:\nthe path is not shared", http.StatusInternalServerError)
+		case action == "logs":
+			fmt.Fprint(w, dockerStderrFrame(e.log))
+		case action == "wait" && !e.exits:
+			<-container.Done()
+			fmt.Fprint(w, genericReply)
+		default:
+			fmt.Fprint(w, genericReply)
+		}
+	}))
+	return func() bool { return container.Err() != nil }
+}
+
+// dockerStderrFrame encodes text as the engine sends a container's standard error.
+func dockerStderrFrame(text string) string {
+	const stderrStream = 2
+	header := binary.BigEndian.AppendUint32([]byte{stderrStream, 0, 0, 0}, uint32(len(text)))
+	return string(header) + text
+}
+
 func TestContainerPublishesOnlyItsPortAndOnlyOnLoopback(t *testing.T) {
 	e := findTestEngine(t)
 	all, err := masters.Start(testenv.Bounded(t), masters.Config{Kind: Kind, N: 1, Dir: t.TempDir()})
 	require.NoError(t, err)
-	defer func() { require.NoError(t, all[0].Close()) }()
+	master := all[0]
+	defer func() { require.NoError(t, master.Close()) }()
 
 	containers, err := e.containers(testenv.Bounded(t))
 	require.NoError(t, err)
@@ -146,5 +155,5 @@ func TestContainerPublishesOnlyItsPortAndOnlyOnLoopback(t *testing.T) {
 		}
 	}
 
-	assert.Equal(t, []string{all[0].Addr()}, published)
+	assert.Equal(t, []string{master.Addr()}, published)
 }
