@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -28,6 +27,7 @@ var do = masterstest.Do
 // connects through the filter, and owner connects directly. After the test, "theirs" must be
 // unchanged, and DeleteKeys must remove all other keys.
 func openFilter(t *testing.T) (f *filter.Filter, client, owner *redis.Client) {
+	t.Helper()
 	m := masterstest.Start(t, masters.Config{Kind: masterstest.ProcessOrEmbedded(t), N: 1, Dir: t.TempDir()})[0]
 	owner = m.Client()
 	do(t, owner, "SET", "theirs", "data")
@@ -48,11 +48,15 @@ func openFilter(t *testing.T) (f *filter.Filter, client, owner *redis.Client) {
 	return f, client, owner
 }
 
-// prefixes are the ways to send a command: directly, or as the arguments of a script that runs it.
-var prefixes = [][]any{
-	nil, // directly
-	{"EVAL", "return redis.call(unpack(ARGV))", 0},   // the script declares no keys
-	{"EVAL", "return server.pcall(unpack(ARGV))", 0}, // Valkey's name for the same API
+// commandRoutes are the ways to send a command: directly, or as the arguments of a script that runs it
+// and declares no keys.
+var commandRoutes = []struct {
+	name   string
+	prefix []any
+}{
+	{name: "directly"},
+	{name: "through redis.call", prefix: []any{"EVAL", "return redis.call(unpack(ARGV))", 0}},
+	{name: "through Valkey's server.pcall", prefix: []any{"EVAL", "return server.pcall(unpack(ARGV))", 0}},
 }
 
 // A filter is a proxy that protects a shared server. It allows only keys and channels whose names
@@ -91,10 +95,14 @@ func TestFilterRefusesCommandsThatReachBeyondItsLock(t *testing.T) {
 		"PSUBSCRIBE *",
 	}
 	for _, command := range forbidden {
-		for _, prefix := range prefixes {
-			request := slices.Concat(prefix, masterstest.Words(command))
-			err := client.Do(t.Context(), request...).Err()
-			assert.ErrorContains(t, err, "NOPERM", "%q", request)
+		for _, route := range commandRoutes {
+			t.Run(command+"/"+route.name, func(t *testing.T) {
+				request := slices.Concat(route.prefix, masterstest.Words(command))
+
+				err := client.Do(t.Context(), request...).Err()
+
+				assert.ErrorContains(t, err, "NOPERM")
+			})
 		}
 	}
 }
@@ -102,29 +110,31 @@ func TestFilterRefusesCommandsThatReachBeyondItsLock(t *testing.T) {
 func TestKeysFindsWhatCommandsAndScriptsHaveWritten(t *testing.T) {
 	f, client, _ := openFilter(t)
 
-	for i, prefix := range prefixes {
-		name := fmt.Sprint("ours", i) // a name that the filter has not seen yet
-		commands := []string{
-			// These commands leave three keys.
-			"SET ours theirs", // here "theirs" is only a value
-			"MSET {ours}:a 1 lock:ours 2",
-			"RENAME ours ours:b",
-			// These create none.
-			"GET ours:b",
-			"DEL ours:c",
-			"PUBLISH ours:free x",
-			"TIME",
-		}
-		for _, command := range commands {
-			words := masterstest.Words(strings.ReplaceAll(command, "ours", name))
-			do(t, client, slices.Concat(prefix, words)...)
-		}
+	for i, route := range commandRoutes {
+		t.Run(route.name, func(t *testing.T) {
+			name := fmt.Sprint("ours", i) // a name that the filter has not seen yet
+			prefixed, renamed, tagged := "lock:"+name, name+":b", "{"+name+"}:a"
+			commands := [][]any{
+				// These commands leave three keys.
+				{"SET", name, "theirs"}, // here "theirs" is only a value
+				{"MSET", tagged, "1", prefixed, "2"},
+				{"RENAME", name, renamed},
+				// These create none.
+				{"GET", renamed},
+				{"DEL", name + ":c"},
+				{"PUBLISH", name + ":free", "x"},
+				{"TIME"},
+			}
+			for _, command := range commands {
+				do(t, client, slices.Concat(route.prefix, command)...)
+			}
 
-		keys, err := f.Keys(t.Context(), client)
+			keys, err := f.Keys(t.Context(), client)
 
-		require.NoError(t, err)
-		assert.Equal(t, []string{"lock:" + name, name + ":b", "{" + name + "}:a"}, keys, "prefix %q", prefix)
-		require.NoError(t, f.DeleteKeys(t.Context(), client))
+			require.NoError(t, err)
+			assert.Equal(t, []string{prefixed, renamed, tagged}, keys)
+			require.NoError(t, f.DeleteKeys(t.Context(), client))
+		})
 	}
 }
 
