@@ -37,12 +37,6 @@ func needPostgres(t *testing.T) {
 }
 
 func TestStoresGuardTheirValuesOnEachKind(t *testing.T) {
-	checkStores := func(t *testing.T, stores resource.Stores) {
-		t.Run("like the store in memory", func(t *testing.T) { checkBehavesLikeMemory(t, stores) })
-		t.Run("without losing concurrent updates", func(t *testing.T) { checkKeepsConcurrentUpdates(t, stores) })
-		t.Run("and refuse an unknown guard", func(t *testing.T) { checkRefusesAnUnknownGuard(t, stores) })
-	}
-
 	t.Run("redis", func(t *testing.T) {
 		kindstest.OnEachKind(t, func(t *testing.T, c masters.Config) {
 			m := masterstest.Start(t, c)[0]
@@ -70,6 +64,13 @@ func TestStoresGuardTheirValuesOnEachKind(t *testing.T) {
 		t.Cleanup(func() { require.NoError(t, stores.Close()) })
 		checkStores(t, stores)
 	})
+}
+
+// checkStores runs the subtests that every kind of store must pass.
+func checkStores(t *testing.T, stores resource.Stores) {
+	t.Run("like the store in memory", func(t *testing.T) { checkBehavesLikeMemory(t, stores) })
+	t.Run("without losing concurrent updates", func(t *testing.T) { checkKeepsConcurrentUpdates(t, stores) })
+	t.Run("and refuse an unknown guard", func(t *testing.T) { checkRefusesAnUnknownGuard(t, stores) })
 }
 
 // checkBehavesLikeMemory applies random operations to a store and to its model, the in-memory store
@@ -125,31 +126,40 @@ func compareRandomOperation(rt *rapid.T, model, store chaos.Store) error {
 // checkKeepsConcurrentUpdates checks that no acknowledged increment is lost, with the two guards that
 // refuse a write based on a stale read.
 func checkKeepsConcurrentUpdates(t *testing.T, stores resource.Stores) {
-	const clients, rounds = 8, 25
 	for _, guard := range []chaos.Guard{chaos.GuardReadsWrites, chaos.GuardCAS} {
-		store, err := stores.New(testenv.Bounded(t), guard, 0)
-		require.NoError(t, err)
+		t.Run(string(guard), func(t *testing.T) {
+			store, err := stores.New(testenv.Bounded(t), guard, 0)
+			require.NoError(t, err)
 
-		var lastToken, accepted atomic.Int64
-		var all sync.WaitGroup
-		for range clients {
-			all.Go(func() {
-				for range rounds {
-					if err := increment(store, lastToken.Add(1)); err != nil {
-						assert.ErrorIs(t, err, chaos.ErrStale)
-						continue
-					}
-					accepted.Add(1)
-				}
-			})
-		}
-		all.Wait()
+			accepted, lastToken := incrementConcurrently(t, store)
 
-		found, err := store.Read(lastToken.Add(1))
-		require.NoError(t, err)
-		assert.Equal(t, accepted.Load(), int64(found.Value), "guard %s", guard)
-		assert.Positive(t, found.Value, "guard %s", guard)
+			found, err := store.Read(lastToken + 1)
+			require.NoError(t, err)
+			assert.Equal(t, accepted, int64(found.Value))
+			assert.Positive(t, found.Value)
+		})
 	}
+}
+
+// incrementConcurrently lets several clients increment the store, with a new token each time.
+func incrementConcurrently(t *testing.T, store chaos.Store) (accepted, lastToken int64) {
+	t.Helper()
+	const clients, rounds = 8, 25
+	var tokens, successes atomic.Int64
+	var all sync.WaitGroup
+	for range clients {
+		all.Go(func() {
+			for range rounds {
+				if err := increment(store, tokens.Add(1)); err != nil {
+					assert.ErrorIs(t, err, chaos.ErrStale)
+					continue
+				}
+				successes.Add(1)
+			}
+		})
+	}
+	all.Wait()
+	return successes.Load(), tokens.Load()
 }
 
 // increment reads the store's value, and writes the next number with the same token.
