@@ -40,101 +40,31 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// runUntil runs a soak until enough returns true.
-func runUntil(t *testing.T, kind masters.Kind, guard chaos.Guard, enough func(Counts) bool) (Config, Result) {
-	t.Helper()
-	ctx, interrupt := context.WithCancel(testenv.Bounded(t))
-	c := testConfig(t, kind, guard)
-	c.Report = func(counts Counts) {
-		if enough(counts) {
-			interrupt()
-		}
-	}
+func TestRunWithAGuardFindsNoCorruptionAndLeaksNothing(t *testing.T) {
+	testenv.LeavesNoGoroutine(t) // a goroutine waits for each process
+	onTwoKinds(t, func(t *testing.T, kind masters.Kind) {
+		_, result := runUntil(t, kind, chaos.GuardReadsWrites, guardWasTested)
 
-	result, err := Run(ctx, c)
-	require.NoError(t, errors.Join(err, c.Pool.Close()))
-	require.True(t, result.Interrupted, "the soak finished by itself: %+v", result)
-	return c, result
-}
-
-// testConfig configures a soak on five masters. So that the tests soon see a stale holder, it searches
-// for a seed that pauses two holders before their writes, for longer than their leases, early in the
-// first phase.
-func testConfig(t *testing.T, kind masters.Kind, guard chaos.Guard) Config {
-	t.Helper()
-	scheme, err := schemes.ByName("redlock")
-	require.NoError(t, err)
-	const ttl = 300 * time.Millisecond << doublings // longer with the race detector
-	c := Config{
-		Pool:      masters.NewPool(kind, t.TempDir()),
-		Scheme:    scheme,
-		Guard:     guard,
-		Clients:   4,
-		Length:    24 * time.Hour, // the tests stop the soak themselves
-		TTL:       ttl,
-		Phase:     10 * ttl,
-		Folder:    t.TempDir(),
-		doublings: doublings,
-	}
-
-	for countEarlyPauses(c) != 2 {
-		c.Seed++
-	}
-	return c
-}
-
-// countEarlyPauses counts the pauses before a write in the first third of the first phase.
-func countEarlyPauses(c Config) (n int) {
-	for _, f := range c.plan(0) {
-		if f.At < c.Phase/3 && f.Point == chaos.BeforeWrite {
-			n++
-		}
-	}
-	return n
-}
-
-// onTwoKinds runs a test on embedded masters and on processes, in parallel. Without redis-server it
-// runs only embedded.
-func onTwoKinds(t *testing.T, test func(t *testing.T, kind masters.Kind)) {
-	for _, kind := range []masters.Kind{embedded.Kind, masters.Process} {
-		if kind == masters.Process && !masterstest.HasServer(t) {
-			continue
-		}
-		t.Run(kind.String(), func(t *testing.T) {
-			t.Parallel()
-			test(t, kind)
-		})
-	}
-}
-
-// planConfig returns a configuration that is complete enough for planning faults.
-func planConfig(seed uint64) Config {
-	return Config{Scheme: chaos.Scheme{Masters: 5}, Clients: 8, TTL: time.Second, Phase: time.Minute, Seed: seed}
+		assert.Zero(t, result.Corruptions, "%+v\n%v", result.Counts, result.FirstDamage)
+	})
 }
 
 // guardWasTested reports whether the guard has either failed, or had the chance to fail because a
 // holder outlived its lease.
-func guardWasTested(c Counts) bool {
-	holderWasStale := c.Refusals+c.Expiries > 0
-	couldHaveFailed := holderWasStale && c.Writes > 0 && c.TotalFaults() > 0
-	return couldHaveFailed || c.Corruptions > 0
-}
-
-func TestRunWithAGuardFindsNoCorruptionAndLeaksNothing(t *testing.T) {
-	testenv.LeavesNoGoroutine(t) // a goroutine waits for each process
-	onTwoKinds(t, func(t *testing.T, kind masters.Kind) {
-		_, r := runUntil(t, kind, chaos.GuardReadsWrites, guardWasTested)
-
-		assert.Zero(t, r.Corruptions, "%+v\n%v", r.Counts, r.FirstDamage)
-	})
+func guardWasTested(counts Counts) bool {
+	holderWasStale := counts.Refusals+counts.Expiries > 0
+	couldHaveFailed := holderWasStale && counts.Writes > 0 && counts.TotalFaults() > 0
+	return couldHaveFailed || counts.Corruptions > 0
 }
 
 func TestRunWithoutAGuardFindsCorruption(t *testing.T) {
 	onTwoKinds(t, func(t *testing.T, kind masters.Kind) {
-		c, r := runUntil(t, kind, chaos.NoGuard, func(c Counts) bool { return c.LostUpdates > 0 })
+		lostAnUpdate := func(counts Counts) bool { return counts.LostUpdates > 0 }
 
-		assert.Equal(t, chaos.Breaks, r.Outcome, "%+v", r.Counts)
-		assert.NotEmpty(t, r.FirstDamage, "%+v", r.Counts)
+		c, result := runUntil(t, kind, chaos.NoGuard, lostAnUpdate)
+
+		assert.Equal(t, chaos.Breaks, result.Outcome, "%+v", result.Counts)
+		assert.NotEmpty(t, result.FirstDamage, "%+v", result.Counts)
 
 		// The folder must have the evidence: the lost update, the planned faults and the servers' logs.
 		events, err := os.ReadFile(filepath.Join(c.Folder, EventsFile))
@@ -154,12 +84,12 @@ func TestRunStopsAfterItsConfiguredLength(t *testing.T) {
 	c.Length = c.Phase * 2 / 3 // so that the soak must cut its first phase short
 	c.Report = func(Counts) {}
 
-	r, err := Run(testenv.Bounded(t), c)
+	result, err := Run(testenv.Bounded(t), c)
 
 	require.NoError(t, errors.Join(err, c.Pool.Close()))
-	assert.False(t, r.Interrupted, "%+v", r)
-	assert.GreaterOrEqual(t, r.Took, c.Length/2, "%+v", r)
-	assert.Zero(t, r.Corruptions, "%+v", r)
+	assert.False(t, result.Interrupted, "%+v", result)
+	assert.GreaterOrEqual(t, result.Took, c.Length/2, "%+v", result)
+	assert.Zero(t, result.Corruptions, "%+v", result)
 }
 
 func TestPlanDependsOnTheSeedAlone(t *testing.T) {
@@ -176,41 +106,43 @@ func TestPlanDependsOnTheSeedAlone(t *testing.T) {
 
 // Together, these two faults can repeat a token, so the soak would blame a correct lock.
 func TestPlanNeverCombinesDataLossAndClientClocks(t *testing.T) {
-	planned := map[string]int{}
-	for seed := range uint64(20) {
-		c := planConfig(seed)
-		for phase := range 4 {
-			faults := c.plan(phase)
-
-			requireOneFaultyMasterAtATime(t, faults)
-			inPhase := map[string]bool{}
-			for _, f := range faults {
-				inPhase[f.Kind] = true
-				planned[f.Kind]++
-			}
-			if inPhase[clientClockStepped.name] {
-				require.NotContains(t, inPhase, masterRestartedEmpty.name, "seed %d, phase %d", seed, phase)
-			}
+	for name, faults := range samplePhases() {
+		planned := map[string]bool{}
+		for _, f := range faults {
+			planned[f.Kind] = true
 		}
-	}
 
-	// The checks above would prove nothing about a kind of fault that is never planned.
-	for _, k := range kinds() {
-		assert.Positive(t, planned[k.name], "no seed plans the fault %q", k.name)
+		if planned[clientClockStepped.name] {
+			require.NotContains(t, planned, masterRestartedEmpty.name, name)
+		}
 	}
 }
 
-// requireOneFaultyMasterAtATime checks that master faults do not overlap.
-func requireOneFaultyMasterAtATime(t *testing.T, faults []Fault) {
-	t.Helper()
-	var previousEnd time.Duration
-	for _, f := range faults {
-		if targetsClient := f.Client > 0; targetsClient {
-			continue
+func TestPlanHasOneFaultyMasterAtATime(t *testing.T) {
+	for name, faults := range samplePhases() {
+		var previousEnd time.Duration
+		for _, f := range faults {
+			if targetsClient := f.Client > 0; targetsClient {
+				continue
+			}
+			require.Len(t, f.Masters, 1, "%s: %v", name, f)
+			require.GreaterOrEqual(t, f.At, previousEnd, "%s: %v overlaps with the previous fault", name, f)
+			previousEnd = f.At + f.For
 		}
-		require.Len(t, f.Masters, 1, "%v", f)
-		require.GreaterOrEqual(t, f.At, previousEnd, "%v overlaps with the previous fault", f)
-		previousEnd = f.At + f.For
+	}
+}
+
+// The two tests above would prove nothing about a kind of fault that is never planned.
+func TestPlanUsesEveryKindOfFault(t *testing.T) {
+	planned := map[string]bool{}
+	for _, faults := range samplePhases() {
+		for _, f := range faults {
+			planned[f.Kind] = true
+		}
+	}
+
+	for _, k := range kinds() {
+		assert.Contains(t, planned, k.name)
 	}
 }
 
@@ -232,21 +164,21 @@ func TestPlanKeepsClientClocks(t *testing.T) {
 	}
 }
 
-// oneFaultOfEachKind plans a short fault of each kind, and spreads the client faults over the clients.
-func oneFaultOfEachKind(c Config) (clientFaults, masterFaults []Fault) {
-	for i, k := range kinds() {
-		f := Fault{Kind: k.name}
-		random := rand.New(rand.NewPCG(1, uint64(i)))
-		k.plan(planner{Rand: random, layout: layoutOf(c.Scheme.Masters), ttl: c.TTL}, &f)
-		f.For = min(f.For, c.TTL*6/5) // just long enough to outlast a lease
-		if k.targetsMaster {
-			masterFaults = append(masterFaults, f)
-			continue
+// planConfig returns a configuration that is complete enough for planning faults.
+func planConfig(seed uint64) Config {
+	return Config{Scheme: chaos.Scheme{Masters: 5}, Clients: 8, TTL: time.Second, Phase: time.Minute, Seed: seed}
+}
+
+// samplePhases returns the faults of the first four phases for 20 seeds, by a name for failure messages.
+func samplePhases() map[string][]Fault {
+	phases := map[string][]Fault{}
+	for seed := range uint64(20) {
+		c := planConfig(seed)
+		for phase := range 4 {
+			phases[fmt.Sprintf("seed %d, phase %d", seed, phase)] = c.plan(phase)
 		}
-		f.Client = 1 + i%c.Clients
-		clientFaults = append(clientFaults, f)
 	}
-	return clientFaults, masterFaults
+	return phases
 }
 
 func TestEveryKindOfFaultTakesEffect(t *testing.T) {
@@ -267,6 +199,23 @@ func TestEveryKindOfFaultTakesEffect(t *testing.T) {
 		assert.Zero(t, counts.Corruptions, "%+v", counts)
 		assert.Zero(t, counts.Shared, "%+v", counts)
 	})
+}
+
+// oneFaultOfEachKind plans a short fault of each kind, and spreads the client faults over the clients.
+func oneFaultOfEachKind(c Config) (clientFaults, masterFaults []Fault) {
+	for i, k := range kinds() {
+		f := Fault{Kind: k.name}
+		random := rand.New(rand.NewPCG(1, uint64(i)))
+		k.plan(planner{Rand: random, layout: layoutOf(c.Scheme.Masters), ttl: c.TTL}, &f)
+		f.For = min(f.For, c.TTL*6/5) // just long enough to outlast a lease
+		if k.targetsMaster {
+			masterFaults = append(masterFaults, f)
+			continue
+		}
+		f.Client = 1 + i%c.Clients
+		clientFaults = append(clientFaults, f)
+	}
+	return clientFaults, masterFaults
 }
 
 func TestInjectRecordsTheWholeOutageOfARestartedMaster(t *testing.T) {
@@ -299,30 +248,6 @@ func TestInjectDoesNotCountADataLossThatTheMasterSurvived(t *testing.T) {
 	counts := r.journal.counts()
 	assert.Zero(t, counts.TotalFaults())
 	assert.Equal(t, 1, counts.Ineffective[f.Kind])
-}
-
-// recentEvent returns the first event of the given kind that the journal still has in memory.
-func recentEvent(t *testing.T, r *runner, kind chaos.Kind) chaos.Event {
-	t.Helper()
-	r.journal.mu.Lock()
-	defer r.journal.mu.Unlock()
-	i := slices.IndexFunc(r.journal.last, func(e chaos.Event) bool { return e.Kind == kind })
-	require.NotEqual(t, -1, i, "no event of kind %q in %v", kind, r.journal.last)
-	return r.journal.last[i]
-}
-
-// startRunner starts a soak without faults, and stops it after the test.
-func startRunner(t *testing.T, kind masters.Kind) *runner {
-	t.Helper()
-	c := testConfig(t, kind, chaos.GuardReadsWrites)
-	r := newRunner(testenv.Bounded(t), c, io.Discard)
-	t.Cleanup(func() {
-		const keepLogs = false
-		require.NoError(t, errors.Join(r.close(keepLogs), c.Pool.Close()))
-		r.fail(nil) // cancels the runner's context
-	})
-	require.NoError(t, r.start())
-	return r
 }
 
 // awaitRecovery reads every master's token counter. It must keep trying if a master is down, and
@@ -368,6 +293,38 @@ func TestAwaitRecoveryLeavesNoTokenAheadOfTheClock(t *testing.T) {
 	assert.LessOrEqual(t, r.tokensAhead(), time.Duration(0))
 }
 
+// The fault writeHeld delays a write in the network. That write could still corrupt the resource, so
+// undoing the fault must deliver it even if the soak has been interrupted.
+func TestInterruptDeliversAHeldWriteBeforeTheVerdict(t *testing.T) {
+	r := startRunner(t, embedded.Kind)
+	f := Fault{Client: 1}
+	_, err := writeHeld.inject(r, f)
+	require.NoError(t, err)
+	for _, client := range r.clients {
+		_, err := client.Die() // so that the held write is among the last events
+		require.NoError(t, err)
+	}
+
+	r.fail(context.Canceled) // the interrupt
+	released := r.stopwatch.Elapsed()
+	require.NoError(t, writeHeld.undo(r, f))
+
+	// Client 1 is dead, so any new event in its name must be the held write.
+	r.journal.mu.Lock()
+	defer r.journal.mu.Unlock()
+	isHeldWrite := func(e chaos.Event) bool { return e.Actor == "1" && e.At >= released }
+	assert.True(t, slices.ContainsFunc(r.journal.last, isHeldWrite),
+		"the resource must see the write: %v", r.journal.last)
+}
+
+// An expired lease without corruption would normally prove that the guard holds, but the write in
+// flight could still corrupt the resource.
+func TestOutcomeIsInconclusiveWithAWriteInFlight(t *testing.T) {
+	counts := Counts{Expiries: 1, InFlight: 1}
+
+	assert.Equal(t, chaos.Inconclusive, counts.outcome())
+}
+
 // From this baseline, each count may grow by 50, and the heap to twice its size plus 20 MiB.
 func TestGrowthReportsWhatExceedsItsLimit(t *testing.T) {
 	const mib = 1 << 20
@@ -392,34 +349,94 @@ func TestGrowthReportsWhatExceedsItsLimit(t *testing.T) {
 	}
 }
 
-// The fault writeHeld delays a write in the network. That write could still corrupt the resource, so
-// undoing the fault must deliver it even if the soak has been interrupted.
-func TestInterruptDeliversAHeldWriteBeforeTheVerdict(t *testing.T) {
-	r := startRunner(t, embedded.Kind)
-	f := Fault{Client: 1}
-	_, err := writeHeld.inject(r, f)
-	require.NoError(t, err)
-	for _, c := range r.clients {
-		_, err := c.Die() // so that the held write is among the last events
-		require.NoError(t, err)
+// onTwoKinds runs a test on embedded masters and on processes, in parallel. Without redis-server it
+// runs only embedded.
+func onTwoKinds(t *testing.T, test func(t *testing.T, kind masters.Kind)) {
+	t.Helper()
+	for _, kind := range []masters.Kind{embedded.Kind, masters.Process} {
+		if kind == masters.Process && !masterstest.HasServer(t) {
+			continue
+		}
+		t.Run(kind.String(), func(t *testing.T) {
+			t.Parallel()
+			test(t, kind)
+		})
 	}
-
-	r.fail(context.Canceled) // the interrupt
-	released := r.stopwatch.Elapsed()
-	require.NoError(t, writeHeld.undo(r, f))
-
-	// Client 1 is dead, so any new event in its name must be the held write.
-	r.journal.mu.Lock()
-	defer r.journal.mu.Unlock()
-	isHeldWrite := func(e chaos.Event) bool { return e.Actor == "1" && e.At >= released }
-	assert.True(t, slices.ContainsFunc(r.journal.last, isHeldWrite),
-		"the resource must see the write: %v", r.journal.last)
 }
 
-// An expired lease without corruption would normally prove that the guard holds, but the write in
-// flight could still corrupt the resource.
-func TestOutcomeIsInconclusiveWithAWriteInFlight(t *testing.T) {
-	counts := Counts{Expiries: 1, InFlight: 1}
+// runUntil runs a soak until enough returns true.
+func runUntil(t *testing.T, kind masters.Kind, guard chaos.Guard, enough func(Counts) bool) (Config, Result) {
+	t.Helper()
+	ctx, interrupt := context.WithCancel(testenv.Bounded(t))
+	c := testConfig(t, kind, guard)
+	c.Report = func(counts Counts) {
+		if enough(counts) {
+			interrupt()
+		}
+	}
 
-	assert.Equal(t, chaos.Inconclusive, counts.outcome())
+	result, err := Run(ctx, c)
+	require.NoError(t, errors.Join(err, c.Pool.Close()))
+	require.True(t, result.Interrupted, "the soak finished by itself: %+v", result)
+	return c, result
+}
+
+// startRunner starts a soak without faults, and stops it after the test.
+func startRunner(t *testing.T, kind masters.Kind) *runner {
+	t.Helper()
+	c := testConfig(t, kind, chaos.GuardReadsWrites)
+	r := newRunner(testenv.Bounded(t), c, io.Discard)
+	t.Cleanup(func() {
+		const keepLogs = false
+		require.NoError(t, errors.Join(r.close(keepLogs), c.Pool.Close()))
+		r.fail(nil) // cancels the runner's context
+	})
+	require.NoError(t, r.start())
+	return r
+}
+
+// testConfig configures a soak on five masters. So that the tests soon see a stale holder, it searches
+// for a seed that pauses two holders before their writes, for longer than their leases, early in the
+// first phase.
+func testConfig(t *testing.T, kind masters.Kind, guard chaos.Guard) Config {
+	t.Helper()
+	scheme, err := schemes.ByName("redlock")
+	require.NoError(t, err)
+	const ttl = 300 * time.Millisecond << doublings // longer with the race detector
+	c := Config{
+		Pool:      masters.NewPool(kind, t.TempDir()),
+		Scheme:    scheme,
+		Guard:     guard,
+		Clients:   4,
+		Length:    24 * time.Hour, // the tests stop the soak themselves
+		TTL:       ttl,
+		Phase:     10 * ttl,
+		Folder:    t.TempDir(),
+		doublings: doublings,
+	}
+
+	for countEarlyPauses(c) != 2 {
+		c.Seed++
+	}
+	return c
+}
+
+// countEarlyPauses counts the pauses before a write in the first third of the first phase.
+func countEarlyPauses(c Config) (n int) {
+	for _, f := range c.plan(0) {
+		if f.At < c.Phase/3 && f.Point == chaos.BeforeWrite {
+			n++
+		}
+	}
+	return n
+}
+
+// recentEvent returns the first event of the given kind that the journal still has in memory.
+func recentEvent(t *testing.T, r *runner, kind chaos.Kind) chaos.Event {
+	t.Helper()
+	r.journal.mu.Lock()
+	defer r.journal.mu.Unlock()
+	i := slices.IndexFunc(r.journal.last, func(e chaos.Event) bool { return e.Kind == kind })
+	require.NotEqual(t, -1, i, "no event of kind %q in %v", kind, r.journal.last)
+	return r.journal.last[i]
 }
