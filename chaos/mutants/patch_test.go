@@ -54,20 +54,25 @@ func TestApplyMatchesCodeRegardlessOfNamesAndLayout(t *testing.T) {
 func TestApplyExplainsWhyAPatchDoesNotMatch(t *testing.T) {
 	const noMatch = "no function contains this code"
 	tests := []struct {
-		name, code, patch, want string
+		name, code, patch, wantErr string
 	}{
-		{name: "other code", code: "min(s.ttl, ttl)", patch: maxToMin, want: "mutant m does not apply to .: " + noMatch},
-		{name: "one wildcard for two different names", code: "a = b", patch: "- x = x", want: noMatch},
-		{name: "another exported name", code: "a.Lock()", patch: "- a.Unlock()", want: noMatch},
-		{name: "two matches", code: "a++\nb++", patch: "- a++", want: "add a line that makes the match unique"},
-		{name: "an unknown name", code: "a++", patch: "- a++\n+ a.b++", want: "a.b appears only in a + line"},
-		{name: "outside the body", code: "", patch: "- func f()", want: "inside the function body"},
+		{
+			name:    "other code",
+			code:    "min(s.ttl, ttl)",
+			patch:   maxToMin,
+			wantErr: "mutant m does not apply to .: " + noMatch,
+		},
+		{name: "one wildcard for two different names", code: "a = b", patch: "- x = x", wantErr: noMatch},
+		{name: "another exported name", code: "a.Lock()", patch: "- a.Unlock()", wantErr: noMatch},
+		{name: "two matches", code: "a++\nb++", patch: "- a++", wantErr: "add a line that makes the match unique"},
+		{name: "an unknown name", code: "a++", patch: "- a++\n+ a.b++", wantErr: "a.b appears only in a + line"},
+		{name: "outside the body", code: "", patch: "- func f()", wantErr: "inside the function body"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := applyToBody(t, tt.code, tt.patch)
 
-			assert.ErrorContains(t, err, tt.want)
+			assert.ErrorContains(t, err, tt.wantErr)
 		})
 	}
 }

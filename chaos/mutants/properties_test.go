@@ -14,36 +14,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/mutants"
 )
 
-// activationFile returns the source of an extra test file that activates the mutant named by $MUTANT.
-func activationFile(pkg string) string {
-	return "package " + pkg + `
-
-import (
-	"os"
-
-	"github.com/quorumlock/quorumlock/chaos/mutants/active"
-)
-
-func init() { active.Mutant = os.Getenv("MUTANT") }
-`
-}
-
-// sometimesSource is the source of an extra file in package redlock, for a bug that may not repeat when a
-// case is run again. The seed is fixed so that the test has the same result every time.
-const sometimesSource = `package redlock
-
-import "math/rand/v2"
-
-var bugChance = rand.New(rand.NewPCG(1, 1))
-
-func Sometimes(wrong, right int) int {
-	if bugChance.IntN(16) == 0 {
-		return wrong
-	}
-	return right
-}
-`
-
 // Each case activates one mutant, which is a deliberate bug, and runs one property test of package
 // chaos in a child process. The property must fail, and name the violated rule. Most properties print
 // their counterexample as a story, which is a list of English sentences. Shrinking must have made that
@@ -72,57 +42,57 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 	tests := []struct {
 		mutant       string
 		property     string
-		rule         string // a regular expression for the violated rule
+		wantRule     string // a regular expression for the violated rule
 		maxSentences int    // in the story, or 0 if the property prints a history instead
 	}{
-		{mutant: "half-a-quorum", property: leases, rule: "majority", maxSentences: 3},
-		{mutant: twoVotes.Name, property: leases, rule: "majority", maxSentences: 3},
-		{mutant: "lease-from-the-answer", property: leases, rule: "elapsed time", maxSentences: 2},
-		{mutant: "no-validity-check", property: leases, rule: "expired lease", maxSentences: 1},
-		{mutant: "no-drift", property: leases, rule: "clock drift", maxSentences: 2},
-		{mutant: "token-from-the-masters-clock", property: withFencing, rule: tokensGrow, maxSentences: 3},
-		{mutant: "token-from-the-clock", property: withFencing, rule: tokensGrow, maxSentences: 5},
-		{mutant: "no-proposal", property: withFencing, rule: tokensGrow, maxSentences: 7},
-		{mutant: "no-second-confirmation", property: withFencing, rule: tokensGrow, maxSentences: 7},
+		{mutant: "half-a-quorum", property: leases, wantRule: "majority", maxSentences: 3},
+		{mutant: twoVotes.Name, property: leases, wantRule: "majority", maxSentences: 3},
+		{mutant: "lease-from-the-answer", property: leases, wantRule: "elapsed time", maxSentences: 2},
+		{mutant: "no-validity-check", property: leases, wantRule: "expired lease", maxSentences: 1},
+		{mutant: "no-drift", property: leases, wantRule: "clock drift", maxSentences: 2},
+		{mutant: "token-from-the-masters-clock", property: withFencing, wantRule: tokensGrow, maxSentences: 3},
+		{mutant: "token-from-the-clock", property: withFencing, wantRule: tokensGrow, maxSentences: 5},
+		{mutant: "no-proposal", property: withFencing, wantRule: tokensGrow, maxSentences: 7},
+		{mutant: "no-second-confirmation", property: withFencing, wantRule: tokensGrow, maxSentences: 7},
 		{
 			mutant:       "blind-del",
 			property:     withFencing,
-			rule:         "must keep it" + followedBy + "LOST ITS KEY",
+			wantRule:     "must keep it" + followedBy + "LOST ITS KEY",
 			maxSentences: 4,
 		},
-		{mutant: "guard-backwards", property: withFencing, rule: "may refuse", maxSentences: 2},
-		{mutant: "set-without-nx", property: oneFaulty, rule: oneHolder, maxSentences: 3},
+		{mutant: "guard-backwards", property: withFencing, wantRule: "may refuse", maxSentences: 2},
+		{mutant: "set-without-nx", property: oneFaulty, wantRule: oneHolder, maxSentences: 3},
 
 		// This property prints a history, so there is no story to measure.
-		{mutant: "half-a-quorum", property: withoutGuard, rule: oneHolder},
-		{mutant: "doubled-lease", property: withoutGuard, rule: oneHolder},
-		{mutant: "no-drift", property: withoutGuard, rule: overlongLease},
-		{mutant: "set-without-nx", property: withoutGuard, rule: oneHolder},
-		{mutant: "fast-path-on-unequal", property: withoutGuard, rule: tokensGrow},
-		{mutant: "extension-of-nothing", property: withoutGuard, rule: oneHolder},
-		{mutant: "failed-extension-counts", property: withoutGuard, rule: oneHolder},
-		{mutant: "extension-adds-up", property: withoutGuard, rule: oneHolder},
-		{mutant: "extension-from-the-answer", property: withoutGuard, rule: overlongLease},
-		{mutant: "refusal-counts", property: withoutGuard, rule: oneHolder},
+		{mutant: "half-a-quorum", property: withoutGuard, wantRule: oneHolder},
+		{mutant: "doubled-lease", property: withoutGuard, wantRule: oneHolder},
+		{mutant: "no-drift", property: withoutGuard, wantRule: overlongLease},
+		{mutant: "set-without-nx", property: withoutGuard, wantRule: oneHolder},
+		{mutant: "fast-path-on-unequal", property: withoutGuard, wantRule: tokensGrow},
+		{mutant: "extension-of-nothing", property: withoutGuard, wantRule: oneHolder},
+		{mutant: "failed-extension-counts", property: withoutGuard, wantRule: oneHolder},
+		{mutant: "extension-adds-up", property: withoutGuard, wantRule: oneHolder},
+		{mutant: "extension-from-the-answer", property: withoutGuard, wantRule: overlongLease},
+		{mutant: "refusal-counts", property: withoutGuard, wantRule: oneHolder},
 
 		// An intermittent bug may not repeat, so shrinking may fail. The output must still show the run that
 		// violated the rule.
 		{
 			mutant:       intermittent.Name,
 			property:     leases,
-			rule:         "majority" + followedBy + "lease is still valid",
+			wantRule:     "majority" + followedBy + "lease is still valid",
 			maxSentences: unshrunk,
 		},
 		{
 			mutant:       intermittent.Name,
 			property:     withFencing,
-			rule:         oneHolder + followedBy + "lease is still valid",
+			wantRule:     oneHolder + followedBy + "lease is still valid",
 			maxSentences: unshrunk,
 		},
 		{
 			mutant:   intermittent.Name,
 			property: withoutGuard,
-			rule:     overlongLease + followedBy + "the lease has already expired",
+			wantRule: overlongLease + followedBy + "the lease has already expired",
 		},
 	}
 	for _, tt := range tests {
@@ -139,7 +109,7 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 			out, err := cmd.CombinedOutput()
 
 			assert.Error(t, err, "the property passed:\n%s", out)
-			assert.Regexp(t, "VIOLATED: .*"+tt.rule, string(out))
+			assert.Regexp(t, "VIOLATED: .*"+tt.wantRule, string(out))
 			sentences := len(sentence.FindAll(out, -1))
 			assert.LessOrEqual(t, sentences, tt.maxSentences, "the story is too long:\n%s", out)
 			if tt.maxSentences > 0 {
@@ -163,6 +133,22 @@ var (
 	}
 )
 
+// sometimesSource is the source of an extra file in package redlock, for a bug that may not repeat when a
+// case is run again. The seed is fixed so that the test has the same result every time.
+const sometimesSource = `package redlock
+
+import "math/rand/v2"
+
+var bugChance = rand.New(rand.NewPCG(1, 1))
+
+func Sometimes(wrong, right int) int {
+	if bugChance.IntN(16) == 0 {
+		return wrong
+	}
+	return right
+}
+`
+
 // buildProperties compiles the tests of package chaos with all mutants, each behind its switch.
 func buildProperties(t *testing.T) string {
 	t.Helper()
@@ -175,6 +161,20 @@ func buildProperties(t *testing.T) string {
 	binary, err := overlay.BuildTest(t.Context(), harness, t.TempDir())
 	require.NoError(t, err)
 	return binary
+}
+
+// activationFile returns the source of an extra test file that activates the mutant named by $MUTANT.
+func activationFile(pkg string) string {
+	return "package " + pkg + `
+
+import (
+	"os"
+
+	"github.com/quorumlock/quorumlock/chaos/mutants/active"
+)
+
+func init() { active.Mutant = os.Getenv("MUTANT") }
+`
 }
 
 // sentence matches the start of each sentence in a story.
