@@ -38,36 +38,9 @@ var shapes = []string{
 	"duplicates=0.5,losers=skip",
 }
 
-// randomNumbers generates settings, cycling through the shapes. The ranges are wide enough to reach
-// both sides of each threshold in the formulas.
-func randomNumbers(t *testing.T, seed int) Numbers {
-	shape := shapes[seed%len(shapes)]
-	r := rand.New(rand.NewPCG(uint64(seed), mix(len(shape))))
-	// draw is log-uniform, so that every order of magnitude is equally likely.
-	draw := func(least, most float64) float64 { return least * math.Pow(most/least, r.Float64()) }
-	duration := func(s float64) time.Duration { return seconds(s).Round(time.Microsecond) }
-
-	// These times are in seconds.
-	lease := draw(1, 40)
-	work := lease * draw(0.01, 10)
-	roundTrip := draw(0.0003, min(0.07, lease/50)) // much shorter than the lease
-	downAfter := draw(1, 30)
-	utilization := draw(0.01, 0.85) // the fraction of time for which jobs occupy the lock
-
-	return mustParse(t, strings.Join([]string{
-		shape,
-		fmt.Sprint("lease=", duration(lease).Round(time.Millisecond)),
-		fmt.Sprint("work=", duration(work)),
-		fmt.Sprintf("rate=%.3g/s", utilization/(work+2*roundTrip)),
-		fmt.Sprint("clients=", 2+r.IntN(5)),
-		fmt.Sprint("round-trip=", duration(roundTrip)),
-		fmt.Sprint("lag=", duration(draw(0.001, 0.5))),
-		fmt.Sprint("pause=", duration(lease*draw(0.5, 4))),
-		fmt.Sprint("clock-step=", duration(lease*draw(0.5, 10))),
-		fmt.Sprint("restart=", duration(draw(0.01, 3))),
-		fmt.Sprint("outage=", duration(downAfter*draw(0.7, 4))),
-		fmt.Sprint("down-after=", duration(downAfter).Round(time.Millisecond)),
-	}, ","))
+func TestRiskAgreesWithTheRealClientForEachShape(t *testing.T) {
+	seeds := len(shapes) // one for each shape
+	checkEachFormula(t, seeds, size{runs: 60, events: 5000})
 }
 
 // checkEachFormula compares each formula with the simulation, using random settings for each seed.
@@ -115,9 +88,41 @@ func checkEachFormula(t *testing.T, seeds int, budget size) {
 	assert.LessOrEqual(t, tooHigh, 1+compared/100, "too many predictions are ten times too high")
 }
 
-func TestRiskAgreesWithTheRealClientForEachShape(t *testing.T) {
-	seeds := len(shapes) // one for each shape
-	checkEachFormula(t, seeds, size{runs: 60, events: 5000})
+// randomNumbers generates settings, cycling through the shapes. The ranges are wide enough to reach
+// both sides of each threshold in the formulas.
+func randomNumbers(t *testing.T, seed int) Numbers {
+	t.Helper()
+	shape := shapes[seed%len(shapes)]
+	r := rand.New(rand.NewPCG(uint64(seed), mix(len(shape))))
+	// draw is log-uniform, so that every order of magnitude is equally likely.
+	draw := func(least, most float64) float64 { return least * math.Pow(most/least, r.Float64()) }
+	duration := func(s float64) time.Duration { return seconds(s).Round(time.Microsecond) }
+
+	// These times are in seconds.
+	lease := draw(1, 40)
+	work := lease * draw(0.01, 10)
+	roundTrip := draw(0.0003, min(0.07, lease/50)) // much shorter than the lease
+	downAfter := draw(1, 30)
+	utilization := draw(0.01, 0.85) // the fraction of time for which jobs occupy the lock
+
+	return mustParse(t, strings.Join([]string{
+		shape,
+		fmt.Sprint("lease=", duration(lease).Round(time.Millisecond)),
+		fmt.Sprint("work=", duration(work)),
+		fmt.Sprintf("rate=%.3g/s", utilization/(work+2*roundTrip)),
+		fmt.Sprint("clients=", 2+r.IntN(5)),
+		fmt.Sprint("round-trip=", duration(roundTrip)),
+		fmt.Sprint("lag=", duration(draw(0.001, 0.5))),
+		fmt.Sprint("pause=", duration(lease*draw(0.5, 4))),
+		fmt.Sprint("clock-step=", duration(lease*draw(0.5, 10))),
+		fmt.Sprint("restart=", duration(draw(0.01, 3))),
+		fmt.Sprint("outage=", duration(downAfter*draw(0.7, 4))),
+		fmt.Sprint("down-after=", duration(downAfter).Round(time.Millisecond)),
+	}, ","))
+}
+
+func TestRiskSaysNeverOnlyWhereNoRunBreaks(t *testing.T) {
+	checkGuarantees(t, size{runs: 40, events: 15_000})
 }
 
 // checkGuarantees simulates each kind of setup in which Risk rules out double runs. As a control, the
@@ -198,10 +203,6 @@ func withRejoinDelay(r Row) Row {
 	return r
 }
 
-func TestRiskSaysNeverOnlyWhereNoRunBreaks(t *testing.T) {
-	checkGuarantees(t, size{runs: 40, events: 15_000})
-}
-
 // With a lease of up to 6 s, a waiter retries only just after the holder's extensions, so it rarely
 // notices that a clock jump has expired the key. The formula is then just an upper bound.
 var shortLeases = []string{
@@ -259,19 +260,6 @@ func TestYearlyRiskIsAnEstimateIfPausesOutweighClockJumps(t *testing.T) {
 	}
 }
 
-// tolerates reports whether the documented guarantees cover a fault. Independent masters tolerate
-// outages, which preserve their keys. With an even number of masters, any two quorums share two, so
-// one master may also lose its keys.
-func tolerates(row Row, fault Fault) bool {
-	if row.Sentinel {
-		return false
-	}
-	isOutage := fault == Death || fault == Cut
-	hitsOneMaster := fault < Pause // the faults of a single master are declared before Pause
-	quorumsShareTwo := row.Masters%2 == 0
-	return isOutage || (hitsOneMaster && quorumsShareTwo)
-}
-
 func TestRiskSaysNeverOnlyWithinTheGuarantees(t *testing.T) {
 	const seedsPerShape = 2
 	for seed := range seedsPerShape * len(shapes) {
@@ -290,13 +278,27 @@ func TestRiskSaysNeverOnlyWithinTheGuarantees(t *testing.T) {
 	}
 }
 
+// tolerates reports whether the documented guarantees cover a fault. Independent masters tolerate
+// outages, which preserve their keys. With an even number of masters, any two quorums share two, so
+// one master may also lose its keys.
+func tolerates(row Row, fault Fault) bool {
+	if row.Sentinel {
+		return false
+	}
+	isOutage := fault == Death || fault == Cut
+	hitsOneMaster := fault < Pause // the faults of a single master are declared before Pause
+	quorumsShareTwo := row.Masters%2 == 0
+	return isOutage || (hitsOneMaster && quorumsShareTwo)
+}
+
 // For rare jobs, the risk can be derived by hand, because a double run involves exactly two jobs.
 // Plot the holder's arrival time against the rival's. The pairs that cause a double run form a
 // region, and the risk is rate² × the region's area × the chance that the right clients get the jobs.
 func TestRiskOfRareJobsIsTheAreaOfTwoArrivals(t *testing.T) {
 	const (
-		rate      = 1.0 / (365 * 86400) // one job a year, per second
-		tolerance = 0.1
+		rate       = 1.0 / (365 * 86400) // one job a year, per second
+		tenMinutes = 600.0
+		tolerance  = 0.1
 
 		// These are the defaults, with times in seconds.
 		clients   = 4.0
@@ -345,7 +347,7 @@ func TestRiskOfRareJobsIsTheAreaOfTwoArrivals(t *testing.T) {
 			settings: "work=10min",
 			row:      oneMaster,
 			fault:    Restart,
-			area:     600 * 600 / 2, // of 600 s of work; the rival is already waiting at the restart
+			area:     tenMinutes * tenMinutes / 2, // the rival is already waiting at the restart
 			chance:   differentClients,
 		},
 		{

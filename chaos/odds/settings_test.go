@@ -29,8 +29,12 @@ import (
 // Readers paste the advice's Go snippets into their programs. This test collects the distinct snippets
 // for all answers, and type-checks them together against the real redlock package.
 func TestAdvicePrintsGoThatCompiles(t *testing.T) {
-	// This matches calls on the client, options and error variables.
-	code := regexp.MustCompile(`client\.\w+\(.*?\)\)|\b(redlock\.)?(With|Err)[A-Z]\w+(\(.*?\))?`)
+	const (
+		clientCall    = `client\.\w+\(.*?\)\)`             // up to the end of its last option
+		optionOrError = `\b(redlock\.)?(With|Err)[A-Z]\w+` // such as redlock.WithTTL or ErrNoQuorum
+		anyArguments  = `(\(.*?\))?`
+	)
+	code := regexp.MustCompile(clientCall + "|" + optionOrError + anyArguments)
 	statements := map[string]bool{}
 	forEachAdvice(t, func(_ Numbers, _ []Advice, text string) {
 		for _, found := range code.FindAllString(text, -1) {
@@ -178,9 +182,10 @@ func TestAdviceForAScheduledJobWaitsAsLongInGoAsInTheCommand(t *testing.T) {
 			return // this advice has no minimum hold
 		}
 		compared++
-		hold, err := time.ParseDuration(found[1])
+		holdFlag, waitFlag := found[1], found[2]
+		hold, err := time.ParseDuration(holdFlag)
 		require.NoError(t, err)
-		wait, err := time.ParseDuration(found[2])
+		wait, err := time.ParseDuration(waitFlag)
 		require.NoError(t, err)
 
 		assert.Contains(t, text, "client.Acquire(")
