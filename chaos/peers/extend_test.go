@@ -48,25 +48,27 @@ func TestExtendWhileOneMasterHangs(t *testing.T) {
 		t.Parallel()
 		five := startFive(t, redis.Options{})
 		mutex := five.lockRedsyncAndHang(t, redsync.WithFailFast(true))
+		oldExpiry := mutex.Until()
 
-		mustExtend(t, mutex.Until, func() error {
-			_, err := mutex.Extend()
-			return err
-		})
+		_, err := mutex.Extend()
+
+		require.NoError(t, err)
+		assert.Greater(t, mutex.Until(), oldExpiry)
 	})
 
 	t.Run("redsync keeps the lock with a deadline", func(t *testing.T) {
 		t.Parallel()
 		five := startFive(t, redis.Options{ContextTimeoutEnabled: true})
 		mutex := five.lockRedsyncAndHang(t)
+		oldExpiry := mutex.Until()
+		// Half of the lease leaves a busy machine the most time before and after the deadline.
+		ctx, cancel := context.WithTimeout(t.Context(), redsyncExpiry/2)
+		defer cancel()
 
-		mustExtend(t, mutex.Until, func() error {
-			// Half of the lease leaves a busy machine the most time before and after the deadline.
-			ctx, cancel := context.WithTimeout(t.Context(), redsyncExpiry/2)
-			defer cancel()
-			_, err := mutex.ExtendContext(ctx)
-			return err
-		})
+		_, err := mutex.ExtendContext(ctx)
+
+		require.NoError(t, err)
+		assert.Greater(t, mutex.Until(), oldExpiry)
 	})
 
 	t.Run("quorumlock keeps the lock", func(t *testing.T) {
@@ -80,17 +82,13 @@ func TestExtendWhileOneMasterHangs(t *testing.T) {
 			lock, err = client.Acquire(testenv.Bounded(t), name)
 			return err
 		})
+		oldExpiry := lock.Until()
 
-		mustExtend(t, lock.Until, func() error { return lock.Extend(t.Context()) })
+		err = lock.Extend(t.Context())
+
+		require.NoError(t, err)
+		assert.Greater(t, lock.Until(), oldExpiry)
 	})
-}
-
-// mustExtend fails the test unless extend succeeds and postpones the lease's expiry.
-func mustExtend(t *testing.T, until func() time.Time, extend func() error) {
-	t.Helper()
-	before := until()
-	require.NoError(t, extend())
-	assert.Greater(t, until(), before, "the lease's expiry")
 }
 
 // fiveMasters holds five redis-server processes, and a go-redis client for each.
@@ -101,6 +99,7 @@ type fiveMasters struct {
 
 // startFive starts five masters, and creates their clients with the given options.
 func startFive(t *testing.T, options redis.Options) fiveMasters {
+	t.Helper()
 	all, err := masters.Start(t.Context(), masters.Config{Kind: masters.Process, N: 5, Dir: t.TempDir()})
 	require.NoError(t, err)
 
@@ -120,6 +119,7 @@ func startFive(t *testing.T, options redis.Options) fiveMasters {
 // only three masters, so lockAndHang tries new names until all five have the key. That check also
 // leaves each client with an open connection, as in a running service.
 func (f fiveMasters) lockAndHang(t *testing.T, acquire func(name string) error) {
+	t.Helper()
 	testenv.Eventually(t, "all five masters have the key", func() bool {
 		name := rand.Text()
 		if err := acquire(name); err != nil {
@@ -134,6 +134,7 @@ func (f fiveMasters) lockAndHang(t *testing.T, acquire func(name string) error) 
 
 // lockRedsyncAndHang calls lockAndHang for a redsync mutex, and returns that mutex.
 func (f fiveMasters) lockRedsyncAndHang(t *testing.T, options ...redsync.Option) (mutex *redsync.Mutex) {
+	t.Helper()
 	var pools []redsyncredis.Pool
 	for _, client := range f.clients {
 		pools = append(pools, goredis.NewPool(client))
