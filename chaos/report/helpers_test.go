@@ -189,24 +189,8 @@ func madeUpScenarios(extra int) (cells []Cell, stories []Story) {
 		lockCount := 2 + i%4
 		for _, scheme := range schemes[:lockCount] {
 			for strength, guard := range fixtureGuards {
-				c := Cell{
-					World: Live, Scheme: scheme, Fault: scenario, Guard: guard,
-					Workload: "counter", Runs: 1, Reached: 1, Available: 1, Overlaps: 1,
-				}
-				c.Replay = fmt.Sprintf("make chaos NODES=process SCENARIO=%s SCHEME=%s GUARD=%s",
-					scenario, scheme, guard)
 				protected := strength >= neededStrength
-				if protected {
-					c.Verdict, c.Refusals = chaos.Holds, 1
-				} else {
-					c.Verdict, c.Corruptions = chaos.Breaks, 1
-				}
-				c.Expected = c.Verdict
-				// A large run also has one inconclusive cell.
-				if scenario == "scenario-number-8" && scheme == "redlock" && guard == chaos.GuardWrites {
-					c.Verdict, c.Reached = chaos.Inconclusive, 0
-				}
-
+				c := madeUpLiveCell(scenario, scheme, guard, protected)
 				cells = append(cells, c)
 				stories = append(stories, Story{
 					Key:    c.Key(),
@@ -220,15 +204,35 @@ func madeUpScenarios(extra int) (cells []Cell, stories []Story) {
 	return cells, stories
 }
 
+// madeUpLiveCell returns a cell that holds if its guard protected the data, and breaks otherwise.
+func madeUpLiveCell(scenario, scheme string, guard chaos.Guard, protected bool) Cell {
+	c := Cell{
+		World: Live, Scheme: scheme, Fault: scenario, Guard: guard,
+		Workload: "counter", Runs: 1, Reached: 1, Available: 1, Overlaps: 1,
+	}
+	c.Replay = fmt.Sprintf("make chaos NODES=process SCENARIO=%s SCHEME=%s GUARD=%s", scenario, scheme, guard)
+	if protected {
+		c.Verdict, c.Refusals = chaos.Holds, 1
+	} else {
+		c.Verdict, c.Corruptions = chaos.Breaks, 1
+	}
+	c.Expected = c.Verdict
+	// A large run also has one inconclusive cell.
+	if scenario == "scenario-number-8" && scheme == "redlock" && guard == chaos.GuardWrites {
+		c.Verdict, c.Reached = chaos.Inconclusive, 0
+	}
+	return c
+}
+
 // madeUpHistory returns the history for a scenario of madeUpScenarios.
-func madeUpHistory(scenario string, guarded bool) chaos.History {
+func madeUpHistory(scenario string, protected bool) chaos.History {
 	switch scenario {
 	case "clock-jump":
 		return clockJump()
 	case "oversell":
 		return longHistory()
 	}
-	if guarded {
+	if protected {
 		return fencedPause()
 	}
 	return unfencedPause()

@@ -14,40 +14,17 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/chaos/play"
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // Below the playground, the page has a form (#n-form) for the reader's own numbers, such as the lease,
 // and a sheet (#n-sheet) with the resulting advice. A click on the summary element of either one
 // unfolds its details.
 
-// awaitVisible waits until an element is visible, and its value or text contains the given text.
-func (p player) awaitVisible(selector, text string) {
-	p.Helper()
-	const visibleContent = `(e => e?.checkVisibility() ? e.value ?? e.textContent : '')(document.querySelector(%q))`
-	testenv.Eventually(p.T, fmt.Sprintf("%s has %q", selector, text), func() bool {
-		return strings.Contains(p.value(fmt.Sprintf(visibleContent, selector)), text)
-	})
-}
-
-// enter replaces the text in a form field.
-func (p player) enter(field, text string) {
-	selector := fmt.Sprintf("#n-form [name=%s]", field)
-	p.run(fmt.Sprintf(`document.querySelector(%q).select()`, selector))
-	p.press(selector, text)
-}
-
 func TestPageShowsOnlyTheQuestionsAndTheVerdictBelowThePlayground(t *testing.T) {
 	r, stories := smallestRun()
-	p := openPlayground(t, desktopWidth, func(path string, e *play.Engine) error {
-		return SaveHTML(path, r, stories, e)
-	})
+	p := openPlayground(t, desktopWidth, reportSaver(r, stories))
 
-	// Collect the text after the playground (#try). Of a menu, the reader sees only the selected option.
-	text := p.value(`(() => {
-		document.querySelectorAll('option:not(:checked)').forEach(e => e.remove());
-		return [...document.querySelectorAll('#try ~ :not(script, style)')].map(e => e.innerText).join(' ');
-	})()`)
+	text := p.textBelowPlayground()
 
 	assertContainsAll(t, text, odds.ProtectsData, r.Table.Advice()[0].Take)
 	const maxWords = 120
@@ -78,11 +55,7 @@ func TestPageAnswersAsTheReaderTypes(t *testing.T) {
 // The expected advice comes from package odds, which the command also uses.
 func TestPageAndCommandGiveTheSameAdviceForEachPreset(t *testing.T) {
 	p := openPlayground(t, phoneWidth, SavePlayground)
-	// Answer the question "go-on" first. Choosing a preset must keep that answer.
-	p.run(`(e => {
-		e.value = 'yes';
-		e.dispatchEvent(new Event('input', {bubbles: true}));
-	})(document.querySelector('[name=go-on]'))`)
+	p.answerQuestion("go-on", "yes") // choosing a preset must keep this answer
 	p.click("#n-sheet summary")
 	p.click("#n-form summary")
 
@@ -96,7 +69,7 @@ func TestPageAndCommandGiveTheSameAdviceForEachPreset(t *testing.T) {
 		p.awaitVisible("#n-sheet", want.Settings())
 		p.awaitVisible("#n-sheet", want.Advice()[0].Take)
 		p.awaitVisible("[name=lease]", n.Values()["lease"])
-		text := p.value(`document.querySelector('#n-sheet').textContent`)
+		text := p.text("#n-sheet")
 		for _, line := range want.Grid().Lines {
 			assert.Contains(t, text, strings.Join(line, ""))
 		}
@@ -106,7 +79,7 @@ func TestPageAndCommandGiveTheSameAdviceForEachPreset(t *testing.T) {
 
 func TestPageTakesTheNumbersFromItsAddress(t *testing.T) {
 	r, _ := smallestRun()
-	p := openPlayground(t, phoneWidth, func(path string, e *play.Engine) error { return SaveHTML(path, r, nil, e) })
+	p := openPlayground(t, phoneWidth, reportSaver(r, nil))
 	p.awaitVisible("#n-sheet", r.Table.Settings())
 	p.click("#n-sheet summary")
 
@@ -125,28 +98,48 @@ func TestPageTakesTheNumbersFromItsAddress(t *testing.T) {
 func TestPageShowsTheRecordedTableWithoutScriptsOrEngine(t *testing.T) {
 	r, _ := smallestRun()
 	tests := []struct {
-		name       string
-		withEngine bool
+		name string
+		save pageSaver
 	}{
-		{name: "saved with the engine", withEngine: true},
-		{name: "saved without the engine", withEngine: false},
+		{name: "saved with the engine", save: reportSaver(r, nil)},
+		{name: "saved without the engine", save: func(path string, _ *play.Engine) error {
+			return SaveHTML(path, r, nil, nil)
+		}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			p := openPlayground(t, phoneWidth, func(path string, e *play.Engine) error {
-				if !tt.withEngine {
-					e = nil
-				}
-				return SaveHTML(path, r, nil, e)
-			})
+			p := openPlayground(t, phoneWidth, tt.save)
 
 			p.do(t, &emulation.SetScriptExecutionDisabledParams{Value: true})
 			p.do(t, chromedp.Reload())
 			p.click("#n-sheet summary")
 
-			text := p.value(`document.querySelector('#numbers').innerText`)
+			text := p.renderedText("#numbers")
 			assertContainsAll(t, text, "3 or 5 masters", r.Table.Advice()[0].Take)
 			assert.NotContains(t, text, "Your numbers", "the form cannot work, so it must be hidden")
 		})
 	}
+}
+
+// enter replaces the text in a form field.
+func (p player) enter(field, text string) {
+	selector := fmt.Sprintf("#n-form [name=%s]", field)
+	p.run(callOn(selector, `e => e.select()`))
+	p.press(selector, text)
+}
+
+// answerQuestion selects an answer in one of the form's menus.
+func (p player) answerQuestion(name, answer string) {
+	const setValue = `e => {
+		e.value = %q;
+		e.dispatchEvent(new Event('input', {bubbles: true}));
+	}`
+	p.run(callOn("[name="+name+"]", fmt.Sprintf(setValue, answer)))
+}
+
+// textBelowPlayground returns the text that the reader sees, which omits a menu's other options.
+func (p player) textBelowPlayground() string {
+	p.forEach(p.T, "option:not(:checked)", `e => e.remove()`)
+	texts := evaluate[[]string](p.T, p.tab, mapOver("#try ~ :not(script, style)", `e => e.innerText`))
+	return strings.Join(texts, " ")
 }

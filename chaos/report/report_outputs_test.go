@@ -88,9 +88,11 @@ func TestMarkdownHasTheFullTablesIfItCannotNameALock(t *testing.T) {
 	searchOnly := withoutAdvice.In(Sim)
 
 	assert.Contains(t, render(t, withoutAdvice.Markdown), withoutAdvice.overviewMarkdown())
-	for _, r := range []Results{withoutAdvice, searchOnly} {
-		_, tables, _ := strings.Cut(render(t, r.Tables), "\n## ") // skips the title and introduction
-		assertContainsAll(t, render(t, r.Markdown), "## "+searchTitle, tables)
+	for name, r := range map[string]Results{"without advice": withoutAdvice, "search only": searchOnly} {
+		t.Run(name, func(t *testing.T) {
+			_, tables, _ := strings.Cut(render(t, r.Tables), "\n## ") // skips the title and introduction
+			assertContainsAll(t, render(t, r.Markdown), "## "+searchTitle, tables)
+		})
 	}
 }
 
@@ -201,29 +203,6 @@ func TestOutputsPrintNoFigureThatIsTooNoisy(t *testing.T) {
 	}
 }
 
-// runOfEverything returns a run of all scenarios, faults and locks.
-func runOfEverything() Results {
-	r := Results{Table: fixtureTable()}
-	for _, scheme := range schemes.All() {
-		c := Cell{
-			World: Live, Scheme: scheme.Name, Guard: chaos.NoGuard,
-			Verdict: chaos.Breaks, Expected: chaos.Breaks, Others: "a client waits",
-		}
-		for _, s := range scenarios.All() {
-			c.Fault = s.Name
-			r.Cells = append(r.Cells, c)
-		}
-		for _, f := range sim.AllFaults() {
-			c.Fault, c.World = f.Name, Sim
-			if f.Progress {
-				c.World = Progress
-			}
-			r.Cells = append(r.Cells, c)
-		}
-	}
-	return r
-}
-
 func TestMarkdownIsShortAndLeavesTheNamesToTheTables(t *testing.T) {
 	const maxLines = 55
 	r := runOfEverything()
@@ -233,18 +212,19 @@ func TestMarkdownIsShortAndLeavesTheNamesToTheTables(t *testing.T) {
 	assert.LessOrEqual(t, strings.Count(short, "\n"), maxLines, "number of lines in:\n%s", short)
 	assertContainsAll(t, short, "timeline.svg", "tables.md", "make odds", "make properties")
 
-	requireOnlyInTables := func(name, description string) {
-		t.Helper()
-		require.NotEmpty(t, description, "the description of %s", name)
-		require.Contains(t, tables, strings.ToLower(description), "the tables must explain %s", name)
-		if strings.Contains(name, "-") { // other names can be ordinary words
-			require.NotContains(t, short, name)
-		}
-	}
 	for _, c := range r.Cells {
 		aboutFault, _ := grid{world: c.World}.describe(c.Fault)
-		requireOnlyInTables(c.Fault, aboutFault)
-		requireOnlyInTables(c.Scheme, r.about(c.Scheme))
+		terms := []struct{ name, description string }{
+			{name: c.Fault, description: aboutFault},
+			{name: c.Scheme, description: r.about(c.Scheme)},
+		}
+		for _, term := range terms {
+			require.NotEmpty(t, term.description, "the description of %s", term.name)
+			require.Contains(t, tables, strings.ToLower(term.description), "the tables must explain %s", term.name)
+			if strings.Contains(term.name, "-") { // other names can be ordinary words
+				require.NotContains(t, short, term.name)
+			}
+		}
 	}
 }
 
@@ -303,4 +283,27 @@ func TestTablesLeaveTheCostsToTheComparison(t *testing.T) {
 	const costs = "| round trips to acquire |"
 	assert.Contains(t, alone, costs)
 	assert.NotContains(t, withComparison, costs)
+}
+
+// runOfEverything returns a run of all scenarios, faults and locks.
+func runOfEverything() Results {
+	r := Results{Table: fixtureTable()}
+	for _, scheme := range schemes.All() {
+		c := Cell{
+			World: Live, Scheme: scheme.Name, Guard: chaos.NoGuard,
+			Verdict: chaos.Breaks, Expected: chaos.Breaks, Others: "a client waits",
+		}
+		for _, s := range scenarios.All() {
+			c.Fault = s.Name
+			r.Cells = append(r.Cells, c)
+		}
+		for _, f := range sim.AllFaults() {
+			c.Fault, c.World = f.Name, Sim
+			if f.Progress {
+				c.World = Progress
+			}
+			r.Cells = append(r.Cells, c)
+		}
+	}
+	return r
 }

@@ -16,78 +16,17 @@ import (
 // A run can be limited or interrupted. These tests generate such runs, and check that the reports
 // claim nothing that the remaining cells do not support.
 
-// randomNonEmptySubset returns some of the names, and all of them at least a third of the time.
-func randomNonEmptySubset(random *rand.Rand, names []string) []string {
-	chanceToStay := 1.5 * random.Float64()
-	alwaysStays := names[random.IntN(len(names))]
-	return slices.DeleteFunc(names, func(name string) bool {
-		return name != alwaysStays && random.Float64() > chanceToStay
-	})
-}
+func TestMatrixClaimsOnlyWhatRan(t *testing.T) {
+	for seed := range uint64(500) {
+		r := randomRun(seed)
+		grids := map[string]grid{Live: r.grid(Live), Sim: r.grid(Sim)}
 
-// randomRun returns a random part of a run, with random verdicts. The lock "mine" stands for a
-// user's own lock.
-func randomRun(seed uint64) (r Results) {
-	random := rand.New(rand.NewPCG(seed, 0))
-	subset := func(all ...string) []string { return randomNonEmptySubset(random, all) }
-
-	locks := subset(noLock, "setnx", plainLock, oneMaster, fiveMasters, "redlock-slots", "mine")
-	guards := subset("no-guard", "writes", "reads+writes", "cas")
-	// The conclusive verdicts are listed twice, which makes each twice as likely as "inconclusive".
-	verdicts := subset("holds", "holds", "breaks", "breaks", "inconclusive")
-	faults := map[string][]string{
-		Live: subset("gc-pause", "gc-pause/redis", "oversell", "setnx-crash", "fourth-holder", "late-writer"),
-		Sim:  subset("no-fault", "client-pause", "lost-memory-and-clock"),
-	}
-
-	for _, world := range subset(Live, Sim) {
-		for _, fault := range faults[world] {
-			_, resource, _ := strings.Cut(fault, "/")
-			for _, lock := range locks {
-				for _, guard := range guards {
-					c := Cell{
-						World: world, Fault: fault, Resource: resource,
-						Scheme: lock, Guard: chaos.Guard(guard), Runs: 1,
-					}
-					c.Verdict = chaos.Outcome(verdicts[random.IntN(len(verdicts))])
-					breaksWithoutCorruption := lock == oneMaster || lock == "redlock-slots"
-					if c.broke() && !breaksWithoutCorruption {
-						c.Corruptions, c.Repeated = 1, 1
-					}
-					if random.IntN(10) > 0 { // otherwise the run was interrupted before this cell
-						r.Cells = append(r.Cells, c)
-					}
-				}
-			}
+		for _, c := range r.Cells {
+			g := grids[c.World]
+			word := strings.TrimSuffix(g.needs(c.Fault, c.Scheme), unexpectedMark)
+			require.True(t, justifies(r, c, word), "seed %d: %q for %+v", seed, word, g.at(c.Fault, c.Scheme))
 		}
 	}
-
-	if slices.Contains(locks, "mine") && random.IntN(2) == 0 {
-		r.Locks = []Lock{{Name: "mine", Like: []string{fiveMasters}, Servers: 5}}
-	}
-	r.Meta.Partial = subset("limited", "")[0] // stored results may not say that they are partial
-	return r
-}
-
-// A cellPattern matches cells. Fields that are not set match anything.
-type cellPattern struct {
-	fault, scheme string
-	guard         chaos.Guard
-	guarded       bool // has any guard
-	verdict       chaos.Outcome
-	notVerdict    chaos.Outcome
-}
-
-// hasCell reports whether r has a cell that matches p.
-func hasCell(r Results, p cellPattern) bool {
-	return slices.ContainsFunc(r.Cells, func(c Cell) bool {
-		return (p.fault == "" || c.Fault == p.fault) &&
-			(p.scheme == "" || c.Scheme == p.scheme) &&
-			(p.guard == "" || c.Guard == p.guard) &&
-			(!p.guarded || c.Guard != chaos.NoGuard) &&
-			(p.verdict == "" || c.Verdict == p.verdict) &&
-			(p.notVerdict == "" || c.Verdict != p.notVerdict)
-	})
 }
 
 // justifies reports whether r's cells justify the word that the matrix shows for c's fault and scheme.
@@ -127,38 +66,18 @@ func justifies(r Results, c Cell, word string) bool {
 	return c.held()
 }
 
-func TestMatrixClaimsOnlyWhatRan(t *testing.T) {
+func TestWorstSaysThatALockNeedsNothingOnlyIfItHeldWithoutAGuard(t *testing.T) {
+	heldAlone := cellPattern{scheme: "mine", guard: chaos.NoGuard, verdict: chaos.Holds}
 	for seed := range uint64(500) {
 		r := randomRun(seed)
-		grids := map[string]grid{Live: r.grid(Live), Sim: r.grid(Sim)}
 
-		for _, c := range r.Cells {
-			g := grids[c.World]
-			word := strings.TrimSuffix(g.needs(c.Fault, c.Scheme), unexpectedMark)
-			require.True(t, justifies(r, c, word), "seed %d: %q for %+v", seed, word, g.at(c.Fault, c.Scheme))
-		}
+		unguarded, needed := r.grid(Live).worst("mine")
 
-		// The summary of a user's own lock may say that it needs nothing only if it held without a guard.
-		unguarded, needed := grids[Live].worst("mine")
 		if strings.HasPrefix(needed, "nothing") {
 			require.Zero(t, unguarded.broke, "seed %d: a lock that broke needs a guard", seed)
-			heldAlone := cellPattern{scheme: "mine", guard: chaos.NoGuard, verdict: chaos.Holds}
 			require.True(t, hasCell(r, heldAlone), "seed %d: the lock never held without a guard", seed)
 		}
 	}
-}
-
-// textOfEveryOutput joins r's answer, its advice, and its report in each format.
-func textOfEveryOutput(t *testing.T, r Results) string {
-	t.Helper()
-	return sentences(
-		sentences(r.answer()...),
-		fmt.Sprint(r.advice()),
-		render(t, r.Terminal),
-		render(t, r.Markdown),
-		render(t, r.Tables),
-		pageBody(t, r, nil),
-	)
 }
 
 func TestOutputsClaimOnlyWhatRan(t *testing.T) {
@@ -239,4 +158,94 @@ func TestConclusionsIgnoreInconclusiveRuns(t *testing.T) {
 
 		require.Equal(t, want, conclusions(r), "seed %d", seed)
 	}
+}
+
+// textOfEveryOutput joins r's answer, its advice, and its report in each format.
+func textOfEveryOutput(t *testing.T, r Results) string {
+	t.Helper()
+	return sentences(
+		sentences(r.answer()...),
+		fmt.Sprint(r.advice()),
+		render(t, r.Terminal),
+		render(t, r.Markdown),
+		render(t, r.Tables),
+		pageBody(t, r, nil),
+	)
+}
+
+// A cellPattern matches cells. Fields that are not set match anything.
+type cellPattern struct {
+	fault, scheme string
+	guard         chaos.Guard
+	guarded       bool // has any guard
+	verdict       chaos.Outcome
+	notVerdict    chaos.Outcome
+}
+
+// hasCell reports whether r has a cell that matches p.
+func hasCell(r Results, p cellPattern) bool {
+	return slices.ContainsFunc(r.Cells, func(c Cell) bool {
+		return (p.fault == "" || c.Fault == p.fault) &&
+			(p.scheme == "" || c.Scheme == p.scheme) &&
+			(p.guard == "" || c.Guard == p.guard) &&
+			(!p.guarded || c.Guard != chaos.NoGuard) &&
+			(p.verdict == "" || c.Verdict == p.verdict) &&
+			(p.notVerdict == "" || c.Verdict != p.notVerdict)
+	})
+}
+
+// randomRun returns a random part of a run, with random verdicts. The lock "mine" stands for a
+// user's own lock.
+func randomRun(seed uint64) (r Results) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	subset := func(all ...string) []string { return randomNonEmptySubset(random, all) }
+
+	locks := subset(noLock, "setnx", plainLock, oneMaster, fiveMasters, "redlock-slots", "mine")
+	guards := subset("no-guard", "writes", "reads+writes", "cas")
+	// The conclusive verdicts are listed twice, which makes each twice as likely as "inconclusive".
+	verdicts := subset("holds", "holds", "breaks", "breaks", "inconclusive")
+	faults := map[string][]string{
+		Live: subset("gc-pause", "gc-pause/redis", "oversell", "setnx-crash", "fourth-holder", "late-writer"),
+		Sim:  subset("no-fault", "client-pause", "lost-memory-and-clock"),
+	}
+
+	for _, world := range subset(Live, Sim) {
+		for _, fault := range faults[world] {
+			for _, lock := range locks {
+				for _, guard := range guards {
+					verdict := chaos.Outcome(verdicts[random.IntN(len(verdicts))])
+					c := singleRunCell(world, fault, lock, chaos.Guard(guard), verdict)
+					if interrupted := random.IntN(10) == 0; !interrupted {
+						r.Cells = append(r.Cells, c)
+					}
+				}
+			}
+		}
+	}
+
+	if slices.Contains(locks, "mine") && random.IntN(2) == 0 {
+		r.Locks = []Lock{{Name: "mine", Like: []string{fiveMasters}, Servers: 5}}
+	}
+	r.Meta.Partial = subset("limited", "")[0] // stored results may not say that they are partial
+	return r
+}
+
+// randomNonEmptySubset returns some of the names, and all of them at least a third of the time.
+func randomNonEmptySubset(random *rand.Rand, names []string) []string {
+	chanceToStay := 1.5 * random.Float64()
+	alwaysStays := names[random.IntN(len(names))]
+	return slices.DeleteFunc(names, func(name string) bool {
+		return name != alwaysStays && random.Float64() > chanceToStay
+	})
+}
+
+// singleRunCell returns the cell of one run. The fault may name a resource after a slash.
+func singleRunCell(world, fault, lock string, guard chaos.Guard, verdict chaos.Outcome) Cell {
+	_, resource, _ := strings.Cut(fault, "/")
+	c := Cell{World: world, Fault: fault, Resource: resource, Scheme: lock, Guard: guard, Runs: 1, Verdict: verdict}
+	breaksWithoutCorruption := lock == oneMaster || lock == "redlock-slots"
+	if c.broke() && !breaksWithoutCorruption {
+		c.Corruptions, c.Repeated = 1, 1
+	}
+	return c
 }
