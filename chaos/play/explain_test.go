@@ -19,49 +19,6 @@ import (
 // one-line Verdict, and an explanation (Why). These tests check that those texts match the events.
 // Run.Story lists the events, and serves as the failure message.
 
-// forEachCell runs each cell of the README's table, and passes the run to a subtest. A cell is a
-// combination of a scenario, a lock and a guard.
-func forEachCell(t *testing.T, test func(*testing.T, overview.Row, *Run)) {
-	for _, row := range overview.Rows() {
-		for _, column := range overview.Columns() {
-			names := fmt.Sprintf("%s,%s,%s", row.Scenario, column.Scheme, column.Guard)
-			t.Run(names, func(t *testing.T) { test(t, row, mustOpen(t, "#play="+names)) })
-		}
-	}
-}
-
-func (r *Run) hasKind(kind chaos.Kind) bool {
-	return r.has(func(e Event) bool { return e.Kind == kind })
-}
-
-func (r *Run) hasFault(fault chaos.FaultKind) bool {
-	return r.has(func(e Event) bool { return e.Fault == fault })
-}
-
-func (r *Run) lostAnUpdate() bool  { return r.has(func(e Event) bool { return e.Lost }) }
-func (r *Run) hadTwoHolders() bool { return r.has(func(e Event) bool { return e.Clash }) }
-
-// repeatedAToken reports whether two consecutive grants had the same token.
-func (r *Run) repeatedAToken() bool {
-	var tokens []int64
-	for _, e := range r.Events {
-		if e.Kind == chaos.Acquired {
-			tokens = append(tokens, e.Token)
-		}
-	}
-	return len(slices.Compact(slices.Clone(tokens))) < len(tokens)
-}
-
-// assertContainsIff checks that text contains the phrase if and only if the condition is true.
-func assertContainsIff(t *testing.T, condition bool, text, phrase string, msgAndArgs ...any) {
-	t.Helper()
-	if condition {
-		assert.Contains(t, text, phrase, msgAndArgs...)
-	} else {
-		assert.NotContains(t, text, phrase, msgAndArgs...)
-	}
-}
-
 // Runs on real masters are checked against the same expected outcomes, so this test keeps the
 // playground consistent with them.
 func TestStoriesHaveTheVerdictOfTheirCells(t *testing.T) {
@@ -100,18 +57,6 @@ func TestStoriesKeepTheGuarantees(t *testing.T) {
 	})
 }
 
-// forEachExplainedRun runs each scenario that has an explanation, with both locks and every guard.
-func forEachExplainedRun(t *testing.T, test func(*testing.T, *Run)) {
-	for scenario := range causes {
-		for _, scheme := range []string{"redlock-one", "redlock"} {
-			for _, guard := range chaos.AllGuards() {
-				names := fmt.Sprintf("%s,%s,%s", scenario, scheme, guard)
-				t.Run(names, func(t *testing.T) { test(t, mustOpen(t, "#play="+names)) })
-			}
-		}
-	}
-}
-
 func TestEachCellHasAnExplanation(t *testing.T) {
 	forEachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
 		assert.NotEmpty(t, r.Why, r.Story)
@@ -147,9 +92,13 @@ func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
 				assert.NotRegexp(t, statement.pattern, r.Why, r.Story)
 			}
 		}
+	})
+}
 
-		// It must also mention what the guard did.
+func TestStoriesExplainWhatTheGuardDid(t *testing.T) {
+	forEachExplainedRun(t, func(t *testing.T, r *Run) {
 		guardFailed := r.Plan.Guard != chaos.NoGuard && r.lostAnUpdate()
+
 		assertContainsIff(t, r.hasKind(chaos.Refused), r.Why, "refuses", r.Story)
 		assertContainsIff(t, guardFailed, r.Why, "accepts both", r.Story)
 	})
@@ -244,5 +193,60 @@ func TestOpenNamesTheFaultsThatALockIsNotExposedTo(t *testing.T) {
 				assert.Contains(t, notes, tt.wantNote)
 			}
 		})
+	}
+}
+
+// forEachCell runs each cell of the README's table, and passes the run to a subtest. A cell is a
+// combination of a scenario, a lock and a guard.
+func forEachCell(t *testing.T, test func(*testing.T, overview.Row, *Run)) {
+	for _, row := range overview.Rows() {
+		for _, column := range overview.Columns() {
+			names := fmt.Sprintf("%s,%s,%s", row.Scenario, column.Scheme, column.Guard)
+			t.Run(names, func(t *testing.T) { test(t, row, mustOpen(t, "#play="+names)) })
+		}
+	}
+}
+
+// forEachExplainedRun runs each scenario that has an explanation, with both locks and every guard.
+func forEachExplainedRun(t *testing.T, test func(*testing.T, *Run)) {
+	for scenario := range causes {
+		for _, scheme := range []string{"redlock-one", "redlock"} {
+			for _, guard := range chaos.AllGuards() {
+				names := fmt.Sprintf("%s,%s,%s", scenario, scheme, guard)
+				t.Run(names, func(t *testing.T) { test(t, mustOpen(t, "#play="+names)) })
+			}
+		}
+	}
+}
+
+func (r *Run) hasKind(kind chaos.Kind) bool {
+	return r.has(func(e Event) bool { return e.Kind == kind })
+}
+
+func (r *Run) hasFault(fault chaos.FaultKind) bool {
+	return r.has(func(e Event) bool { return e.Fault == fault })
+}
+
+func (r *Run) lostAnUpdate() bool  { return r.has(func(e Event) bool { return e.Lost }) }
+func (r *Run) hadTwoHolders() bool { return r.has(func(e Event) bool { return e.Clash }) }
+
+// repeatedAToken reports whether two consecutive grants had the same token.
+func (r *Run) repeatedAToken() bool {
+	var tokens []int64
+	for _, e := range r.Events {
+		if e.Kind == chaos.Acquired {
+			tokens = append(tokens, e.Token)
+		}
+	}
+	return len(slices.Compact(slices.Clone(tokens))) < len(tokens)
+}
+
+// assertContainsIff checks that text contains the phrase if and only if the condition is true.
+func assertContainsIff(t *testing.T, condition bool, text, phrase string, msgAndArgs ...any) {
+	t.Helper()
+	if condition {
+		assert.Contains(t, text, phrase, msgAndArgs...)
+	} else {
+		assert.NotContains(t, text, phrase, msgAndArgs...)
 	}
 }
