@@ -23,53 +23,10 @@ import (
 // implementation, and a guard, which is the check that the protected resource makes. Each combination
 // of the three is a cell. Clients are numbered from 1, and masters are named from A.
 
-// forEachCell runs a subtest for every scenario, with each of its schemes and guards.
-func forEachCell(t *testing.T, test func(*testing.T, chaos.Scenario, chaos.Scheme, chaos.Guard)) {
-	for _, scenario := range scenarios.All() {
-		for name := range scenario.Expect {
-			for _, guard := range scenario.Guards(name) {
-				t.Run(fmt.Sprintf("%s/%s/%s", scenario.Name, name, guard), func(t *testing.T) {
-					test(t, scenario, schemeNamed(t, name), guard)
-				})
-			}
-		}
-	}
-}
-
-func scenarioNamed(t *testing.T, name string) chaos.Scenario {
-	t.Helper()
-	scenario, err := scenarios.ByName(name)
-	require.NoError(t, err)
-	return scenario
-}
-
-func schemeNamed(t *testing.T, name string) chaos.Scheme {
-	t.Helper()
-	scheme, err := schemes.ByName(name)
-	require.NoError(t, err)
-	return scheme
-}
-
-// mustRun simulates a scenario, and stops the test if the run is inconclusive.
-func mustRun(t *testing.T, scenario, scheme string, guard chaos.Guard) (chaos.History, check.Verdict) {
-	t.Helper()
-	history, verdict, err := sim.Play(scenarioNamed(t, scenario), schemeNamed(t, scheme), guard, nil)
-	require.NoError(t, err, "history:\n%v", history)
-	return history, verdict
-}
-
-// firstEvent returns the client's first event of the given kind, which must exist.
-func firstEvent(t *testing.T, history chaos.History, client string, kind chaos.Kind) chaos.Event {
-	t.Helper()
-	i := slices.IndexFunc(history, func(e chaos.Event) bool { return e.Actor == client && e.Kind == kind })
-	require.NotEqual(t, -1, i, "client %s has no event %q:\n%v", client, kind, history)
-	return history[i]
-}
-
 func TestScenariosEndAsExpectedInTheSimulation(t *testing.T) {
 	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
 		history, verdict, err := sim.Play(scenario, scheme, guard, nil)
-		again, _, _ := sim.Play(scenario, scheme, guard, nil)
+		again, _ := mustRun(t, scenario.Name, scheme.Name, guard)
 
 		assert.NoError(t, err, "history:\n%v", history)
 		assert.Equal(t, scenario.Expect[scheme.Name][guard], verdict.Outcome, "%+v\n%v", verdict, history)
@@ -79,7 +36,7 @@ func TestScenariosEndAsExpectedInTheSimulation(t *testing.T) {
 
 func TestScenariosDescribeEachBreak(t *testing.T) {
 	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
-		history, verdict, _ := sim.Play(scenario, scheme, guard, nil)
+		history, verdict := mustRun(t, scenario.Name, scheme.Name, guard)
 
 		if verdict.Outcome == chaos.Breaks {
 			findings := verdict.Overlaps + verdict.Corruptions + verdict.Repeated + len(verdict.LockFailures())
@@ -129,19 +86,19 @@ func TestMailIsSentOnceWithoutAPause(t *testing.T) {
 func TestSplitReleaseReportsWhatHappensToTheOtherClientsKey(t *testing.T) {
 	const deleted, intact = "DELETES CLIENT 2'S KEY", "client 2's key intact"
 	tests := []struct {
-		scheme, want, unwanted string
+		scheme, want, wantAbsent string
 	}{
-		{scheme: "blind-del", want: deleted, unwanted: intact},
-		{scheme: "get-then-del", want: deleted, unwanted: intact},
-		{scheme: "single", want: intact, unwanted: deleted},
-		{scheme: "redlock", want: intact, unwanted: deleted},
+		{scheme: "blind-del", want: deleted, wantAbsent: intact},
+		{scheme: "get-then-del", want: deleted, wantAbsent: intact},
+		{scheme: "single", want: intact, wantAbsent: deleted},
+		{scheme: "redlock", want: intact, wantAbsent: deleted},
 	}
 	for _, tt := range tests {
 		t.Run(tt.scheme, func(t *testing.T) {
 			history, _ := mustRun(t, "split-release", tt.scheme, chaos.NoGuard)
 
 			assert.Contains(t, history.String(), tt.want)
-			assert.NotContains(t, history.String(), tt.unwanted)
+			assert.NotContains(t, history.String(), tt.wantAbsent)
 		})
 	}
 }
@@ -192,7 +149,7 @@ func TestLateWriterIsRefusedWhileAllReadersPass(t *testing.T) {
 // If tokens do not repeat, the guards refuse only clients with a stale token.
 func TestTokenGuardsNeverRefuseTheHolder(t *testing.T) {
 	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
-		history, verdict, _ := sim.Play(scenario, scheme, guard, nil)
+		history, verdict := mustRun(t, scenario.Name, scheme.Name, guard)
 
 		if guard.UsesTokens() && verdict.TokenFaults == 0 {
 			assert.Zero(t, check.FalseRejections(history), "history:\n%v", history)
@@ -262,38 +219,47 @@ func TestWatchdogSignalsTheLossAfterAPause(t *testing.T) {
 
 // Four clients sell from one stock, and one of them pauses past its lease. Verdict.Repeated counts the
 // items that are sold twice.
-func TestOversellIsReducedByALockAndPreventedByAGuard(t *testing.T) {
+func TestOversellIsPreventedByAGuard(t *testing.T) {
 	scenario := scenarioNamed(t, "oversell")
-	distributedLocks := []string{"single", "redlock-one", "redlock"}
+	locksWithTokens := []string{"single", "redlock-one", "redlock"}
 
-	oversoldUnguarded := map[string]int{} // by scheme
 	for scheme := range scenario.Expect {
 		for _, guard := range scenario.Guards(scheme) {
-			_, verdict := mustRun(t, "oversell", scheme, guard)
-			t.Logf("%-12s %-12s %d items sold twice", scheme, guard, verdict.Repeated)
-
-			switch {
-			case guard == chaos.NoGuard:
-				oversoldUnguarded[scheme] = verdict.Repeated
-			case guard == chaos.GuardCAS, slices.Contains(distributedLocks, scheme):
-				assert.Zero(t, verdict.Repeated, "%s, guard %s", scheme, guard)
-			default: // no-lock and local-mutex have no tokens, so fencing does not help
-				assert.Positive(t, verdict.Repeated, "%s, guard %s", scheme, guard)
+			if guard == chaos.NoGuard {
+				continue
 			}
+			t.Run(scheme+"/"+string(guard), func(t *testing.T) {
+				_, verdict := mustRun(t, "oversell", scheme, guard)
+
+				if guard == chaos.GuardCAS || slices.Contains(locksWithTokens, scheme) {
+					assert.Zero(t, verdict.Repeated)
+				} else {
+					assert.Positive(t, verdict.Repeated, "fencing cannot help without tokens")
+				}
+			})
 		}
 	}
+}
 
-	// With a lock, only the paused client's late write oversells. Without one, many writes do.
-	for _, lock := range distributedLocks {
-		assert.Positive(t, oversoldUnguarded[lock], lock)
-		assert.Less(t, oversoldUnguarded[lock], oversoldUnguarded["no-lock"], lock)
-		assert.Less(t, oversoldUnguarded[lock], oversoldUnguarded["local-mutex"], lock)
+// With a lock, only the paused client's late write oversells. Without one, many writes do.
+func TestOversellIsOnlyReducedByALock(t *testing.T) {
+	_, noLock := mustRun(t, "oversell", "no-lock", chaos.NoGuard)
+	_, localMutex := mustRun(t, "oversell", "local-mutex", chaos.NoGuard)
+
+	for _, scheme := range []string{"single", "redlock-one", "redlock"} {
+		t.Run(scheme, func(t *testing.T) {
+			_, locked := mustRun(t, "oversell", scheme, chaos.NoGuard)
+
+			assert.Positive(t, locked.Repeated)
+			assert.Less(t, locked.Repeated, noLock.Repeated)
+			assert.Less(t, locked.Repeated, localMutex.Repeated)
+		})
 	}
 }
 
 func TestUnguardedBreaksHaveAnOverlapAndALostUpdate(t *testing.T) {
 	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
-		history, verdict, _ := sim.Play(scenario, scheme, guard, nil)
+		history, verdict := mustRun(t, scenario.Name, scheme.Name, guard)
 
 		if guard != chaos.NoGuard || verdict.Outcome != chaos.Breaks {
 			return
@@ -318,7 +284,7 @@ func TestFaultsHaveAKind(t *testing.T) {
 	}
 
 	forEachCell(t, func(t *testing.T, scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) {
-		history, _, _ := sim.Play(scenario, scheme, guard, nil)
+		history, _ := mustRun(t, scenario.Name, scheme.Name, guard)
 
 		for _, e := range history {
 			switch e.Kind {
@@ -503,4 +469,47 @@ func TestScenariosReturnAnErrorIfNoClientStarts(t *testing.T) {
 
 		assert.Error(t, script.Err())
 	})
+}
+
+// forEachCell runs a subtest for every scenario, with each of its schemes and guards.
+func forEachCell(t *testing.T, test func(*testing.T, chaos.Scenario, chaos.Scheme, chaos.Guard)) {
+	for _, scenario := range scenarios.All() {
+		for name := range scenario.Expect {
+			for _, guard := range scenario.Guards(name) {
+				t.Run(fmt.Sprintf("%s/%s/%s", scenario.Name, name, guard), func(t *testing.T) {
+					test(t, scenario, schemeNamed(t, name), guard)
+				})
+			}
+		}
+	}
+}
+
+func scenarioNamed(t *testing.T, name string) chaos.Scenario {
+	t.Helper()
+	scenario, err := scenarios.ByName(name)
+	require.NoError(t, err)
+	return scenario
+}
+
+func schemeNamed(t *testing.T, name string) chaos.Scheme {
+	t.Helper()
+	scheme, err := schemes.ByName(name)
+	require.NoError(t, err)
+	return scheme
+}
+
+// mustRun simulates a scenario, and stops the test if the run is inconclusive.
+func mustRun(t *testing.T, scenario, scheme string, guard chaos.Guard) (chaos.History, check.Verdict) {
+	t.Helper()
+	history, verdict, err := sim.Play(scenarioNamed(t, scenario), schemeNamed(t, scheme), guard, nil)
+	require.NoError(t, err, "history:\n%v", history)
+	return history, verdict
+}
+
+// firstEvent returns the client's first event of the given kind, which must exist.
+func firstEvent(t *testing.T, history chaos.History, client string, kind chaos.Kind) chaos.Event {
+	t.Helper()
+	i := slices.IndexFunc(history, func(e chaos.Event) bool { return e.Actor == client && e.Kind == kind })
+	require.NotEqual(t, -1, i, "client %s has no event %q:\n%v", client, kind, history)
+	return history[i]
 }
