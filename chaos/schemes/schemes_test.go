@@ -25,40 +25,12 @@ const onlyMaster = 0
 
 var errLost = errors.New("lost in the network")
 
-// forEachExclusiveLock runs a subtest for every scheme that is an exclusive lock.
-func forEachExclusiveLock(t *testing.T, test func(t *testing.T, s *setup)) {
-	for _, scheme := range All() {
-		if scheme.Name == noLock.Name || scheme.SeveralHolders {
-			continue
-		}
-		t.Run(scheme.Name, func(t *testing.T) { test(t, newSetup(t, scheme)) })
-	}
-}
-
-// isDistributed reports whether the lock excludes clients in other processes.
-func isDistributed(s chaos.Scheme) bool { return s.Name != localMutex.Name }
-
-// expires reports whether the lock has a lease.
-func expires(s chaos.Scheme) bool { return isDistributed(s) && s.Name != setnx.Name }
-
-// hasTokens reports whether the lock issues fencing tokens.
-func hasTokens(s chaos.Scheme) bool {
-	usesPackageRedlock := s.Validity != nil
-	return usesPackageRedlock || strings.HasPrefix(s.Name, "single")
-}
-
 func TestSchemesAcquireAndRelease(t *testing.T) {
 	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
 		one, two := s.newClient(), s.newClient()
 
 		// While client 1 holds the lock, further attempts fail.
 		first := s.mustAcquire(one)
-		if expires(s.scheme) {
-			assert.Positive(t, first.Remaining())
-			assert.LessOrEqual(t, first.Remaining(), ttl)
-		} else {
-			assert.Equal(t, forever, first.Remaining())
-		}
 		s.assertAcquireFails(one, redlock.ErrHeld)
 		if isDistributed(s.scheme) {
 			s.assertAcquireFails(two, redlock.ErrHeld)
@@ -67,17 +39,40 @@ func TestSchemesAcquireAndRelease(t *testing.T) {
 		// After the release, client 2 gets the lock.
 		s.assertReleases(first)
 		second := s.mustAcquire(two)
-		if hasTokens(s.scheme) {
-			assert.Greater(t, second.Token(), first.Token())
-		} else {
-			assert.Zero(t, second.Token())
-		}
 
 		// The last release leaves no key behind.
 		s.assertReleases(second)
 		assert.Error(t, second.Release(t.Context()), "a second release must fail")
 		for master := range s.masters.fakes {
 			assert.Empty(t, s.masters.value(master), "key on master %d", master)
+		}
+	})
+}
+
+func TestRemainingStartsWithinTheLease(t *testing.T) {
+	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
+		hold := s.mustAcquire(s.newClient())
+
+		if expires(s.scheme) {
+			assert.Positive(t, hold.Remaining())
+			assert.LessOrEqual(t, hold.Remaining(), ttl)
+		} else {
+			assert.Equal(t, forever, hold.Remaining())
+		}
+	})
+}
+
+func TestNextHolderGetsALargerTokenOrNone(t *testing.T) {
+	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
+		first := s.mustAcquire(s.newClient())
+		s.assertReleases(first)
+
+		second := s.mustAcquire(s.newClient())
+
+		if hasTokens(s.scheme) {
+			assert.Greater(t, second.Token(), first.Token())
+		} else {
+			assert.Zero(t, second.Token())
 		}
 	})
 }
@@ -100,11 +95,8 @@ func TestExtendKeepsTheLock(t *testing.T) {
 }
 
 func TestAcquireSucceedsOneLeaseAfterADeath(t *testing.T) {
-	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
+	forEachLockThat(t, expires, func(t *testing.T, s *setup) {
 		s.mustAcquire(s.newPausedClient()) // never resumes, as if it had died
-		if !expires(s.scheme) {
-			return // the rest applies only to locks with a lease
-		}
 
 		s.clock.Advance(expiry)
 
@@ -113,20 +105,21 @@ func TestAcquireSucceedsOneLeaseAfterADeath(t *testing.T) {
 	})
 }
 
+func TestLostReleaseReturnsAnError(t *testing.T) {
+	forEachLockThat(t, isDistributed, func(t *testing.T, s *setup) {
+		hold := s.mustAcquire(s.newClient())
+		s.masters.loseAllRequests()
+
+		assert.Error(t, hold.Release(t.Context()))
+	})
+}
+
 func TestLostReleaseLetsTheLockExpire(t *testing.T) {
-	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
+	forEachLockThat(t, expires, func(t *testing.T, s *setup) {
 		hold := s.mustAcquire(s.newClient())
 		heal := s.masters.loseAllRequests()
-
-		err := hold.Release(t.Context())
+		assert.Error(t, hold.Release(t.Context()), "the release reached no master")
 		heal()
-
-		if isDistributed(s.scheme) {
-			assert.Error(t, err, "the release reached no master")
-		}
-		if !expires(s.scheme) {
-			return // the rest applies only to locks with a lease
-		}
 
 		s.clock.Advance(expiry)
 
@@ -136,10 +129,7 @@ func TestLostReleaseLetsTheLockExpire(t *testing.T) {
 }
 
 func TestAcquireNeedsRandomBytes(t *testing.T) {
-	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
-		if !isDistributed(s.scheme) {
-			return // a local mutex needs no random value to identify its holder
-		}
+	forEachLockThat(t, isDistributed, func(t *testing.T, s *setup) {
 		client := s.newClientWithEnv(func(env *chaos.Env) { env.Random = iotest.ErrReader(errLost) })
 
 		s.assertAcquireFails(client, errLost)
@@ -303,11 +293,7 @@ func TestAcquireFailsIfTheMasterIsSilent(t *testing.T) {
 }
 
 func TestRemainingUsesTheClientsClock(t *testing.T) {
-	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
-		extendsItself := s.scheme.Name == singleWatchdog.Name || s.scheme.Name == redlockWatchdog.Name
-		if !expires(s.scheme) || extendsItself {
-			return // this lock never runs out of time
-		}
+	forEachLockThat(t, expiresWhileHeld, func(t *testing.T, s *setup) {
 		slowClock := clock.NewSkewed(s.clock)
 		require.NoError(t, slowClock.SetRate(0.5))
 		hold := s.mustAcquire(s.newClientWithClock(slowClock))
@@ -318,4 +304,37 @@ func TestRemainingUsesTheClientsClock(t *testing.T) {
 		s.clock.Advance(2 * ttl) // 1.5 leases in total on the slow clock
 		assert.Zero(t, hold.Remaining())
 	})
+}
+
+// forEachExclusiveLock runs a subtest for every scheme that is an exclusive lock.
+func forEachExclusiveLock(t *testing.T, test func(t *testing.T, s *setup)) {
+	forEachLockThat(t, isExclusive, test)
+}
+
+// forEachLockThat runs a subtest for every exclusive lock with the given property.
+func forEachLockThat(t *testing.T, has func(chaos.Scheme) bool, test func(t *testing.T, s *setup)) {
+	for _, scheme := range All() {
+		if isExclusive(scheme) && has(scheme) {
+			t.Run(scheme.Name, func(t *testing.T) { test(t, newSetup(t, scheme)) })
+		}
+	}
+}
+
+func isExclusive(s chaos.Scheme) bool { return s.Name != noLock.Name && !s.SeveralHolders }
+
+// isDistributed reports whether the lock excludes clients in other processes.
+func isDistributed(s chaos.Scheme) bool { return s.Name != localMutex.Name }
+
+// expires reports whether the lock has a lease.
+func expires(s chaos.Scheme) bool { return isDistributed(s) && s.Name != setnx.Name }
+
+// expiresWhileHeld reports whether the lock has a lease, but no watchdog that extends it.
+func expiresWhileHeld(s chaos.Scheme) bool {
+	return expires(s) && s.Name != singleWatchdog.Name && s.Name != redlockWatchdog.Name
+}
+
+// hasTokens reports whether the lock issues fencing tokens.
+func hasTokens(s chaos.Scheme) bool {
+	usesPackageRedlock := s.Validity != nil
+	return usesPackageRedlock || strings.HasPrefix(s.Name, "single")
 }
