@@ -20,6 +20,26 @@ import (
 // A failed test prints the command that replays it, so rapid need not save the case to a file.
 func init() { flag.Set("rapid.nofailfile", "true") }
 
+// Fencing of reads and writes must protect the data, whichever faults are combined. The one exception
+// is a clock that jumps back, which together with data loss could repeat a token (see
+// lostMemoryAndClock). The generated amounts are all positive, so that does not happen here.
+func TestReadWriteGuardHoldsUnderAnyFaults(t *testing.T) {
+	s := schemeNamed(t, "redlock")
+	var r Runner
+	defer r.Close()
+
+	rapid.Check(t, func(t *rapid.T) {
+		plan := plans(s, chaos.GuardReadsWrites).Draw(t, "plan")
+
+		run := r.Run(s, plan, nil)
+
+		t.Logf("%s\n%s", plan.Replay(), Story(run.History)) // rapid prints this only after a failure
+		require.Zero(t, run.Verdict.Corruptions, "corrupting writes")
+		require.Zero(t, run.Verdict.Overdue, "grants that had expired by the client's own clock")
+		require.Zero(t, run.Verdict.TokenFaults, "duplicate or out-of-order tokens")
+	})
+}
+
 // plans generates plans with a stale write and any combination of other faults. In contrast, a
 // search combines only the injections of one fault.
 func plans(s chaos.Scheme, guard chaos.Guard) *rapid.Generator[Plan] {
@@ -40,44 +60,28 @@ func plans(s chaos.Scheme, guard chaos.Guard) *rapid.Generator[Plan] {
 			Seed:     rapid.Uint64Range(0, 1000).Draw(t, "seed"),
 		}
 
-		// Add up to four random faults, each at a random step of a random client.
 		for i := range rapid.IntRange(0, 4).Draw(t, "faults") {
 			kind := rapid.SampledFrom(injections).Draw(t, fmt.Sprintf("fault %d", i))
-			f := Injection{
-				Client: strconv.Itoa(rapid.IntRange(1, p.Clients).Draw(t, "client")),
-				Step:   rapid.IntRange(1, 24).Draw(t, "step"),
-				Fault:  kind.name,
-			}
-			if kind.onMaster {
-				f.Master = string(rune('A' + rapid.IntRange(0, s.Masters-1).Draw(t, "master")))
-			}
-			if kind.amount != noAmount {
-				f.Amount = time.Duration(rapid.Int64Range(1, longest.Milliseconds()).Draw(t, "ms")) * time.Millisecond
-			}
-			p.Faults = append(p.Faults, f)
+			p.Faults = append(p.Faults, drawInjectionOfKind(t, kind, p.Clients, s.Masters))
 		}
 		return p
 	})
 }
 
-// Fencing of reads and writes must protect the data, whichever faults are combined. The one exception
-// is a clock that jumps back, which together with data loss could repeat a token (see
-// lostMemoryAndClock). The generated amounts are all positive, so that does not happen here.
-func TestReadWriteGuardHoldsUnderAnyFaults(t *testing.T) {
-	s := schemeNamed(t, "redlock")
-	var r Runner
-	defer r.Close()
-
-	rapid.Check(t, func(t *rapid.T) {
-		plan := plans(s, chaos.GuardReadsWrites).Draw(t, "plan")
-
-		run := r.Run(s, plan, nil)
-
-		t.Logf("%s\n%s", plan.Replay(), Story(run.History)) // rapid prints this only after a failure
-		require.Zero(t, run.Verdict.Corruptions, "corrupting writes")
-		require.Zero(t, run.Verdict.Overdue, "grants that had expired by the client's own clock")
-		require.Zero(t, run.Verdict.TokenFaults, "duplicate or out-of-order tokens")
-	})
+// drawInjectionOfKind places a fault at a random step of a random client.
+func drawInjectionOfKind(t *rapid.T, kind injection, clients, masters int) Injection {
+	f := Injection{
+		Client: strconv.Itoa(rapid.IntRange(1, clients).Draw(t, "client")),
+		Step:   rapid.IntRange(1, 24).Draw(t, "step"),
+		Fault:  kind.name,
+	}
+	if kind.onMaster {
+		f.Master = string(rune('A' + rapid.IntRange(0, masters-1).Draw(t, "master")))
+	}
+	if kind.amount != noAmount {
+		f.Amount = time.Duration(rapid.Int64Range(1, longest.Milliseconds()).Draw(t, "ms")) * time.Millisecond
+	}
+	return f
 }
 
 // The search must confirm the table of expected outcomes. Shrinking a failing plan takes most of

@@ -20,50 +20,6 @@ import (
 // randomWorkloads makes Cells choose a workload for each schedule.
 const randomWorkloads chaos.Workload = ""
 
-// searchFirstSeeds searches the schedules with the seeds 0 to n-1 for one that breaks the lock.
-func searchFirstSeeds(c Cell, n int) Finding {
-	const first, stride = 0, 1
-	return c.Search(first, stride, n)
-}
-
-func schemeNamed(t testing.TB, name string) chaos.Scheme {
-	t.Helper()
-	s, err := schemes.ByName(name)
-	require.NoError(t, err)
-	return s
-}
-
-func faultNamed(t testing.TB, name string) Fault {
-	t.Helper()
-	f, err := FaultByName(name)
-	require.NoError(t, err)
-	return f
-}
-
-// mustParsePlan parses a plan of the form
-//
-//	SCHEME[/MASTERS] FAULT GUARD WORKLOAD CLIENTSxROUNDS[xWORK] SEED [SETTING...] [INJECTION...]
-//
-// An injection is CLIENT@WHEN:FAULT[,MASTER][,DURATION], where WHEN is a step number, a time, or
-// "write". For example, "1@2:hang,A,5s" hangs master A for 5 s before client 1's second step.
-func mustParsePlan(t *testing.T, text string) Plan {
-	t.Helper()
-	plan, err := ParsePlan(text)
-	require.NoError(t, err)
-	return plan
-}
-
-// forEachPlan generates the given number of plans for every scheme and fault, and calls visit with each.
-func forEachPlan(guard chaos.Guard, seeds uint64, visit func(chaos.Scheme, Plan)) {
-	for _, scheme := range schemes.All() {
-		for _, fault := range Faults() {
-			for seed := range seeds {
-				visit(scheme, Cell{Scheme: scheme, Fault: fault, Guard: guard}.Draw(seed))
-			}
-		}
-	}
-}
-
 // A printed plan must replay exactly, however Go schedules the simulation's goroutines.
 func TestRunDependsOnlyOnItsPlan(t *testing.T) {
 	const seeds = 5
@@ -222,16 +178,6 @@ func TestSearchFindsKleppmannsCounterexamples(t *testing.T) {
 	}
 }
 
-// describeRun returns the story of a run, with the command that repeats it.
-func describeRun(c Cell, plan Plan) string {
-	var b strings.Builder
-	fmt.Fprintln(&b, plan.Replay())
-	if err := WriteStory(&b, c.Scheme, plan); err != nil {
-		fmt.Fprintln(&b, err)
-	}
-	return b.String()
-}
-
 // Run always gets the five-master scheme here, so it must take the number of masters from the plan. A
 // restart keeps the master's data, so the lock must stay safe at every size.
 func TestRunSupportsOneToSevenMasters(t *testing.T) {
@@ -272,4 +218,58 @@ func TestFitsRefusesMastersThatALockLacks(t *testing.T) {
 			assert.Error(t, plan.Fits(schemeNamed(t, plan.Scheme)))
 		})
 	}
+}
+
+// searchFirstSeeds searches the schedules with the seeds 0 to n-1 for one that breaks the lock.
+func searchFirstSeeds(c Cell, n int) Finding {
+	const first, stride = 0, 1
+	return c.Search(first, stride, n)
+}
+
+func schemeNamed(t testing.TB, name string) chaos.Scheme {
+	t.Helper()
+	s, err := schemes.ByName(name)
+	require.NoError(t, err)
+	return s
+}
+
+func faultNamed(t testing.TB, name string) Fault {
+	t.Helper()
+	f, err := FaultByName(name)
+	require.NoError(t, err)
+	return f
+}
+
+// mustParsePlan parses a plan of the form
+//
+//	SCHEME[/MASTERS] FAULT GUARD WORKLOAD CLIENTSxROUNDS[xWORK] SEED [SETTING...] [INJECTION...]
+//
+// An injection is CLIENT@WHEN:FAULT[,MASTER][,DURATION], where WHEN is a step number, a time, or
+// "write". For example, "1@2:hang,A,5s" hangs master A for 5 s before client 1's second step.
+func mustParsePlan(t *testing.T, text string) Plan {
+	t.Helper()
+	plan, err := ParsePlan(text)
+	require.NoError(t, err)
+	return plan
+}
+
+// forEachPlan generates the given number of plans for every scheme and fault, and calls visit with each.
+func forEachPlan(guard chaos.Guard, seeds uint64, visit func(chaos.Scheme, Plan)) {
+	for _, scheme := range schemes.All() {
+		for _, fault := range Faults() {
+			for seed := range seeds {
+				visit(scheme, Cell{Scheme: scheme, Fault: fault, Guard: guard}.Draw(seed))
+			}
+		}
+	}
+}
+
+// describeRun returns the story of a run, with the command that repeats it.
+func describeRun(c Cell, plan Plan) string {
+	var b strings.Builder
+	fmt.Fprintln(&b, plan.Replay())
+	if err := WriteStory(&b, c.Scheme, plan); err != nil {
+		fmt.Fprintln(&b, err)
+	}
+	return b.String()
 }

@@ -27,20 +27,6 @@ func runPlan(t *testing.T, text string, seed uint64) Outcome {
 	return Run(s, plan, nil)
 }
 
-// firstGrant returns the time at which the client first acquired the lock.
-func firstGrant(t *testing.T, history chaos.History, client string) time.Duration {
-	t.Helper()
-	i := slices.IndexFunc(history, func(e chaos.Event) bool { return e.Kind == chaos.Acquired && e.Actor == client })
-	require.NotEqual(t, -1, i, "client %s never acquires the lock:\n%v", client, history)
-	return history[i].At
-}
-
-// hasKey reports whether a GET finds the key on the master.
-func hasKey(m *master, key string) bool {
-	_, found, _ := m.do([]string{"GET", key})
-	return found
-}
-
 // The only master fails at the start, so client 2's first grant shows when a replica took over. Client
 // 1 would not show that, because "isolate" leaves it connected to the old master.
 func TestSentinelsReplaceAMasterAfterDownAfter(t *testing.T) {
@@ -74,38 +60,27 @@ func TestSentinelsReplaceAMasterAfterDownAfter(t *testing.T) {
 	}
 }
 
-// newSentinelWorld returns a world with one Sentinel group, whose only client is the test.
-func newSentinelWorld(t *testing.T, settings chaos.Sentinel) *World {
-	r := new(Runner)
-	t.Cleanup(r.Close)
-	return r.world(schemeNamed(t, "single"), Plan{Sentinel: &settings}, nil)
-}
-
-// scheduleAfter calls do after d of simulated time.
-func scheduleAfter(w *World, d time.Duration, do func()) { w.kernel.after(d, nil, do) }
-
-// injectOnMaster injects a fault that lasts for d and involves no client.
-func injectOnMaster(w *World, fault injection, m *master, d time.Duration) { fault.apply(w, nil, m, d) }
-
 func TestFailoverLosesOnlyTheWritesWithinTheReplicationLag(t *testing.T) {
-	w := newSentinelWorld(t, chaos.Sentinel{Lag: 10 * time.Millisecond})
+	const lag, crashAt = 10 * time.Millisecond, 100 * time.Millisecond
+	w := newSentinelWorld(t, chaos.Sentinel{Lag: lag})
 	m := w.masters[0]
-	scheduleAfter(w, 89*time.Millisecond, func() { m.do([]string{"SET", "early", "1"}) })
-	scheduleAfter(w, 91*time.Millisecond, func() { m.do([]string{"SET", "late", "1"}) })
-	scheduleAfter(w, 100*time.Millisecond, m.kill)
+	scheduleAfter(w, crashAt-lag-time.Millisecond, func() { m.do([]string{"SET", "early", "1"}) })
+	scheduleAfter(w, crashAt-lag+time.Millisecond, func() { m.do([]string{"SET", "late", "1"}) })
+	scheduleAfter(w, crashAt, m.kill)
 
 	failedOver := func() bool { return w.masters[0] != m }
 	w.kernel.run(time.Hour, failedOver)
 
 	promoted := w.masters[0]
 	require.NotSame(t, m, promoted)
-	assert.True(t, hasKey(promoted, "early"), "a write 11 ms before the crash must survive")
-	assert.False(t, hasKey(promoted, "late"), "a write 9 ms before the crash must be lost")
+	assert.True(t, hasKey(promoted, "early"), "a write older than the lag must survive")
+	assert.False(t, hasKey(promoted, "late"), "a write within the lag must be lost")
 }
 
 // restartEmptyAfter stores "key" on a master, kills the master, and restarts it empty after the
 // downtime. It returns the group's master from before and after that.
 func restartEmptyAfter(t *testing.T, downtime time.Duration) (before, after *master) {
+	t.Helper()
 	w := newSentinelWorld(t, chaos.Sentinel{})
 	before = w.masters[0]
 	before.do([]string{"SET", "key", "1"})
@@ -211,13 +186,13 @@ func TestPlanWithInvalidSentinelSettingsIsRefused(t *testing.T) {
 	}
 }
 
-// With min-replicas-to-write, Redis 7.0 refuses writes for 5 to 7 s after a restart. The test probes
-// the simulated master twice before that range, and once just after it.
+// With min-replicas-to-write, Redis 7.0 refuses writes for 5 to 7 s after a restart.
 func TestRestartedMasterRefusesWritesUntilItsReplicasHaveACopy(t *testing.T) {
+	const minRefusal, maxRefusal, margin = 5 * time.Second, 7 * time.Second, 100 * time.Millisecond
 	wantRefusal := map[time.Duration]bool{ // by time since the restart
-		2 * time.Second:         true,
-		4900 * time.Millisecond: true,
-		7100 * time.Millisecond: false,
+		2 * time.Second:     true,
+		minRefusal - margin: true,
+		maxRefusal + margin: false,
 	}
 	tests := []struct {
 		name    string
@@ -243,10 +218,38 @@ func TestRestartedMasterRefusesWritesUntilItsReplicasHaveACopy(t *testing.T) {
 			for at := range wantRefusal {
 				scheduleAfter(w, at, func() { refused[at] = m.refusesWrites() })
 			}
-			w.kernel.run(time.Hour, func() bool { return w.kernel.now > 7*time.Second })
+			w.kernel.run(time.Hour, func() bool { return w.kernel.now > maxRefusal })
 
-			require.Greater(t, w.kernel.now, 7*time.Second, "the run ended early")
+			require.Greater(t, w.kernel.now, maxRefusal, "the run ended early")
 			assert.Equal(t, wantRefusal, refused)
 		})
 	}
+}
+
+// firstGrant returns the time at which the client first acquired the lock.
+func firstGrant(t *testing.T, history chaos.History, client string) time.Duration {
+	t.Helper()
+	i := slices.IndexFunc(history, func(e chaos.Event) bool { return e.Kind == chaos.Acquired && e.Actor == client })
+	require.NotEqual(t, -1, i, "client %s never acquires the lock:\n%v", client, history)
+	return history[i].At
+}
+
+// newSentinelWorld returns a world with one Sentinel group, whose only client is the test.
+func newSentinelWorld(t *testing.T, settings chaos.Sentinel) *World {
+	t.Helper()
+	r := new(Runner)
+	t.Cleanup(r.Close)
+	return r.world(schemeNamed(t, "single"), Plan{Sentinel: &settings}, nil)
+}
+
+// scheduleAfter calls do after d of simulated time.
+func scheduleAfter(w *World, d time.Duration, do func()) { w.kernel.after(d, nil, do) }
+
+// injectOnMaster injects a fault that lasts for d and involves no client.
+func injectOnMaster(w *World, fault injection, m *master, d time.Duration) { fault.apply(w, nil, m, d) }
+
+// hasKey reports whether a GET finds the key on the master.
+func hasKey(m *master, key string) bool {
+	_, found, _ := m.do([]string{"GET", key})
+	return found
 }
