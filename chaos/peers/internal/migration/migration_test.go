@@ -50,51 +50,6 @@ func after(ctx context.Context, rdb *redis.Client, item string, work func(contex
 	})
 }
 
-// startServer starts a server, and returns a client with the ACL permissions that the old libraries
-// need, plus those that the page adds.
-func startServer(t *testing.T) *redis.Client {
-	testenv.RedisServer(t)
-	page := testenv.ReadPage(t, "../../../../docs/guide/migrating.md")
-	master := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0]
-	for _, command := range []string{
-		"ACL SETUSER app reset resetchannels on >secret ~item:* " +
-			"+set +setnx +msetnx +get +getrange +del +pexpire +pttl +eval +evalsha",
-		page.Find(`ACL SETUSER app .*`),
-	} {
-		masterstest.Do(t, master.Client(), masterstest.Words(command)...)
-	}
-
-	rdb := redis.NewClient(&redis.Options{Addr: master.Addr(), Username: "app", Password: "secret"})
-	t.Cleanup(func() { rdb.Close() })
-	return rdb
-}
-
-// newClient returns a lock client with timeouts that a busy machine does not reach.
-func newClient(t *testing.T, rdb *redis.Client) *redlock.Client {
-	locks, err := redlock.New([]redis.UniversalClient{rdb},
-		redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(10*time.Second))
-	testenv.NoError(t, err)
-	t.Cleanup(func() { locks.Close() })
-	return locks
-}
-
-// checkHeld checks that each of the three libraries reports the lock as held.
-func checkHeld(t *testing.T, rdb *redis.Client, name string) {
-	t.Helper()
-	ctx := testenv.Bounded(t)
-
-	_, err := newClient(t, rdb).TryAcquire(ctx, name)
-	testenv.ErrorIs(t, err, redlock.ErrHeld)
-
-	_, err = redislock.Obtain(ctx, rdb, name, time.Minute, nil)
-	testenv.ErrorIs(t, err, redislock.ErrNotObtained)
-
-	err = redsync.New(goredis.NewPool(rdb)).NewMutex(name, redsync.WithExpiry(time.Minute)).TryLockContext(ctx)
-	if _, taken := errors.AsType[*redsync.ErrTaken](err); !taken {
-		t.Errorf("redsync: got error %v, want ErrTaken", err)
-	}
-}
-
 // A migration must not change how the handler behaves, so both versions have to pass the same checks.
 func TestHandlerKeepsItsBoundsAndExcludesAllLibraries(t *testing.T) {
 	tests := []struct {
@@ -154,14 +109,9 @@ func TestCallsReturnTheDocumentedErrors(t *testing.T) {
 	t.Parallel()
 	rdb, ctx := startServer(t), testenv.Bounded(t)
 	locks := newClient(t, rdb)
-	acquire := func(name string) *redlock.Lock {
-		l, err := locks.Acquire(ctx, name)
-		testenv.NoError(t, err)
-		return l
-	}
 
 	// A held lock can be extended, and excludes another client.
-	released := acquire("item:released")
+	released := mustAcquire(ctx, t, locks, "item:released")
 	testenv.NoError(t, released.Extend(ctx))
 	_, err := newClient(t, rdb).Acquire(ctx, "item:released", redlock.WithMaxWait(10*time.Millisecond))
 	testenv.ErrorIs(t, err, redlock.ErrHeld)
@@ -176,7 +126,7 @@ func TestCallsReturnTheDocumentedErrors(t *testing.T) {
 
 	// Both locks lose their keys, and another library then acquires one of them. A key that is
 	// merely gone gives ErrExpired, whereas another holder's key gives ErrLost.
-	expired, lost := acquire("item:expired"), acquire("item:lost")
+	expired, lost := mustAcquire(ctx, t, locks, "item:expired"), mustAcquire(ctx, t, locks, "item:lost")
 	testenv.NoError(t, rdb.Del(ctx, "item:expired", "item:lost").Err())
 	_, err = redislock.Obtain(ctx, rdb, "item:lost", time.Minute, nil)
 	testenv.NoError(t, err)
@@ -207,4 +157,58 @@ func TestDocumentedPermissionsAllowStartStatusAndRevoke(t *testing.T) {
 	testenv.NoError(t, other.Revoke(ctx, status.Holders))
 	_, err = other.TryAcquire(ctx, "item:mug")
 	testenv.NoError(t, err)
+}
+
+// startServer starts a server, and returns a client with the ACL permissions that the old libraries
+// need, plus those that the page adds.
+func startServer(t *testing.T) *redis.Client {
+	t.Helper()
+	testenv.RedisServer(t)
+	page := testenv.ReadPage(t, "../../../../docs/guide/migrating.md")
+	master := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir()})[0]
+	for _, command := range []string{
+		"ACL SETUSER app reset resetchannels on >secret ~item:* " +
+			"+set +setnx +msetnx +get +getrange +del +pexpire +pttl +eval +evalsha",
+		page.Find(`ACL SETUSER app .*`),
+	} {
+		masterstest.Do(t, master.Client(), masterstest.Words(command)...)
+	}
+
+	rdb := redis.NewClient(&redis.Options{Addr: master.Addr(), Username: "app", Password: "secret"})
+	t.Cleanup(func() { rdb.Close() })
+	return rdb
+}
+
+// newClient returns a lock client with timeouts that a busy machine does not reach.
+func newClient(t *testing.T, rdb *redis.Client) *redlock.Client {
+	t.Helper()
+	locks, err := redlock.New([]redis.UniversalClient{rdb},
+		redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(10*time.Second))
+	testenv.NoError(t, err)
+	t.Cleanup(func() { locks.Close() })
+	return locks
+}
+
+func mustAcquire(ctx context.Context, t *testing.T, locks *redlock.Client, name string) *redlock.Lock {
+	t.Helper()
+	l, err := locks.Acquire(ctx, name)
+	testenv.NoError(t, err)
+	return l
+}
+
+// checkHeld checks that each of the three libraries reports the lock as held.
+func checkHeld(t *testing.T, rdb *redis.Client, name string) {
+	t.Helper()
+	ctx := testenv.Bounded(t)
+
+	_, err := newClient(t, rdb).TryAcquire(ctx, name)
+	testenv.ErrorIs(t, err, redlock.ErrHeld)
+
+	_, err = redislock.Obtain(ctx, rdb, name, time.Minute, nil)
+	testenv.ErrorIs(t, err, redislock.ErrNotObtained)
+
+	err = redsync.New(goredis.NewPool(rdb)).NewMutex(name, redsync.WithExpiry(time.Minute)).TryLockContext(ctx)
+	if _, taken := errors.AsType[*redsync.ErrTaken](err); !taken {
+		t.Errorf("redsync: got error %v, want ErrTaken", err)
+	}
 }
