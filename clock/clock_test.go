@@ -72,17 +72,6 @@ func TestAddAcceptsANegativeDuration(t *testing.T) {
 	assert.Equal(t, clock.Reading{Wall: noon.Add(-time.Second), Boot: -time.Second}, got)
 }
 
-// forEachClock runs a test with each kind of clock.
-func forEachClock(t *testing.T, test func(t *testing.T, c clock.Clock)) {
-	t.Run("System", func(t *testing.T) { test(t, clock.System()) })
-	t.Run("Runtime", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { test(t, clock.Runtime()) })
-	})
-	t.Run("Virtual", func(t *testing.T) { test(t, clock.NewVirtual(noon)) })
-	t.Run("Skewed System", func(t *testing.T) { test(t, clock.NewSkewed(clock.System())) })
-	t.Run("Skewed Virtual", func(t *testing.T) { test(t, clock.NewSkewed(clock.NewVirtual(noon))) })
-}
-
 // If two times have a monotonic part, package time subtracts those parts, which would hide a step of
 // the wall clock.
 func TestNowReturnsAWallTimeWithoutAMonotonicPart(t *testing.T) {
@@ -157,10 +146,12 @@ func TestSleepIsNeverTooShort(t *testing.T) {
 	for name, c := range clocks {
 		// The system clock has separate code for waits of more than 100 ms.
 		for _, d := range []time.Duration{time.Microsecond, time.Millisecond, 101 * time.Millisecond} {
-			began := c.Now()
-			require.NoError(t, c.Sleep(context.Background(), d))
+			t.Run(name+"/"+d.String(), func(t *testing.T) {
+				began := c.Now()
+				require.NoError(t, c.Sleep(context.Background(), d))
 
-			assert.GreaterOrEqual(t, c.Now().Since(began), d, "%s clock", name)
+				assert.GreaterOrEqual(t, c.Now().Since(began), d)
+			})
 		}
 	}
 }
@@ -178,39 +169,6 @@ func TestRuntimeFollowsPackageTime(t *testing.T) {
 		assert.Equal(t, 3*time.Hour, now.Wall.Sub(began.Wall))
 		assert.Equal(t, 3*time.Hour, time.Since(wall))
 	})
-}
-
-// forEachMovableClock runs a test in a bubble with each clock that can be faked. The function advance
-// lets time pass, and returns when all other goroutines are blocked.
-func forEachMovableClock(t *testing.T, test func(t *testing.T, c clock.Clock, advance func(time.Duration))) {
-	kinds := map[string]struct{ virtual, skewed bool }{
-		"Runtime":        {},
-		"Virtual":        {virtual: true},
-		"Skewed Runtime": {skewed: true},
-		"Skewed Virtual": {virtual: true, skewed: true},
-	}
-	for name, kind := range kinds {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				c, move := clock.Runtime(), time.Sleep
-				if kind.virtual {
-					v := clock.NewVirtual(noon)
-					// Advance runs due functions itself, and some tests block in them, so it gets its own goroutine.
-					c, move = v, func(d time.Duration) { go v.Advance(d) }
-				}
-				if kind.skewed {
-					c = clock.NewSkewed(c)
-				}
-				advance := func(d time.Duration) {
-					synctest.Wait()
-					move(d)
-					synctest.Wait()
-				}
-
-				test(t, c, advance)
-			})
-		})
-	}
 }
 
 // shortAndLong covers both code paths of the system clock, which treats waits of up to 100 ms
@@ -231,11 +189,11 @@ func TestWaitsEndOnceAndOnTimeUnlessStopped(t *testing.T) {
 				}
 			}()
 
-			advance(d - 1)
+			advance(d - time.Nanosecond)
 			assert.True(t, stop(), "stop just before %v", d)
 			assert.Zero(t, ended.Load(), "waits that ended before %v", d)
 
-			advance(1)
+			advance(time.Nanosecond)
 			assert.Equal(t, int64(2), ended.Load(), "waits that ended at %v", d)
 
 			advance(2 * d)
@@ -292,4 +250,48 @@ func TestNewVirtualAndFreezeDropTheMonotonicPart(t *testing.T) {
 
 	assert.Equal(t, now.Round(0), clock.NewVirtual(now).Now().Wall)
 	assert.Equal(t, now.Round(0), frozen.Now().Wall)
+}
+
+// forEachClock runs a test with each kind of clock.
+func forEachClock(t *testing.T, test func(t *testing.T, c clock.Clock)) {
+	t.Run("System", func(t *testing.T) { test(t, clock.System()) })
+	t.Run("Runtime", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { test(t, clock.Runtime()) })
+	})
+	t.Run("Virtual", func(t *testing.T) { test(t, clock.NewVirtual(noon)) })
+	t.Run("Skewed System", func(t *testing.T) { test(t, clock.NewSkewed(clock.System())) })
+	t.Run("Skewed Virtual", func(t *testing.T) { test(t, clock.NewSkewed(clock.NewVirtual(noon))) })
+}
+
+// forEachMovableClock runs a test in a bubble with each clock that can be faked. The function advance
+// lets time pass, and returns when all other goroutines are blocked.
+func forEachMovableClock(t *testing.T, test func(t *testing.T, c clock.Clock, advance func(time.Duration))) {
+	kinds := map[string]struct{ virtual, skewed bool }{
+		"Runtime":        {},
+		"Virtual":        {virtual: true},
+		"Skewed Runtime": {skewed: true},
+		"Skewed Virtual": {virtual: true, skewed: true},
+	}
+	for name, kind := range kinds {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, move := clock.Runtime(), time.Sleep
+				if kind.virtual {
+					v := clock.NewVirtual(noon)
+					// Advance runs due functions itself, and some tests block in them, so it gets its own goroutine.
+					c, move = v, func(d time.Duration) { go v.Advance(d) }
+				}
+				if kind.skewed {
+					c = clock.NewSkewed(c)
+				}
+				advance := func(d time.Duration) {
+					synctest.Wait()
+					move(d)
+					synctest.Wait()
+				}
+
+				test(t, c, advance)
+			})
+		})
+	}
 }

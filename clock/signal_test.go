@@ -103,10 +103,10 @@ func TestSignalWaitMeasuresEachLimitOnItsClock(t *testing.T) {
 			set := make(chan bool, 1)
 			go func() { set <- signal.Wait(t.Context(), d) }()
 
-			advance(d - 1)
+			advance(d - time.Nanosecond)
 			require.Empty(t, set, "Wait(%v) returned early", d)
 
-			advance(1)
+			advance(time.Nanosecond)
 			require.NotEmpty(t, set, "Wait(%v) did not return at its limit", d)
 			require.False(t, <-set, "result of Wait(%v)", d)
 		}
@@ -149,33 +149,41 @@ func (w *countingWaker) SleepFor(s *clock.Signal, ctx context.Context, d time.Du
 	w.duringSleep()
 }
 
-func TestSignalSleepsOnAWakerOnlyIfItMustWait(t *testing.T) {
+func TestSignalDoesNotSleepOnAWakerWithAZeroLimit(t *testing.T) {
 	waker := &countingWaker{duringSleep: func() {}}
 	signal := clock.NewSignal(waker)
 
-	// A zero limit needs no sleep.
-	assert.False(t, signal.Wait(t.Context(), 0))
+	set := signal.Wait(t.Context(), 0)
+
+	assert.False(t, set)
 	assert.Zero(t, waker.sleeps)
 	assert.Zero(t, waker.wakes)
+}
 
-	// Neither does a signal that is already set. Set calls Wake even though no goroutine is sleeping.
+func TestSignalSleepsOnAWakerOnlyIfItIsNotSet(t *testing.T) {
+	waker := &countingWaker{duringSleep: func() {}}
+	signal := clock.NewSignal(waker)
 	signal.Set()
+
 	assert.True(t, signal.Wait(t.Context(), time.Second))
 	assert.Zero(t, waker.sleeps)
-	assert.Equal(t, 1, waker.wakes)
+	assert.Equal(t, 1, waker.wakes, "Set calls Wake even if no goroutine is sleeping")
 
-	// The last wait has unset the signal, so this one sleeps, and times out.
-	assert.False(t, signal.Wait(t.Context(), time.Second))
+	assert.False(t, signal.Wait(t.Context(), time.Second), "the first Wait must unset the signal")
 	assert.Equal(t, 1, waker.sleeps)
 	assert.Equal(t, 1, waker.wakes)
+}
 
-	// This wait sleeps until Set wakes it.
+func TestSetEndsASleepOnAWaker(t *testing.T) {
+	waker := &countingWaker{duringSleep: func() {}}
+	signal := clock.NewSignal(waker)
 	waker.duringSleep = signal.Set
-	assert.True(t, signal.Wait(t.Context(), time.Second))
-	assert.Equal(t, 2, waker.sleeps)
-	assert.Equal(t, 2, waker.wakes)
 
-	// The waker receives the signal and the arguments of Wait.
+	set := signal.Wait(t.Context(), time.Second)
+
+	assert.True(t, set)
+	assert.Equal(t, 1, waker.sleeps)
+	assert.Equal(t, 1, waker.wakes)
 	assert.Same(t, signal, waker.sleeper)
 	assert.Same(t, signal, waker.woken)
 	assert.Same(t, t.Context(), waker.ctx)

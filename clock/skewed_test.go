@@ -89,39 +89,43 @@ func TestSetRateChangesBothClocks(t *testing.T) {
 	}
 }
 
-// Three goroutines sleep for 10 s. The clock changes after 2 s.
 func TestSkewedAppliesAChangeToEveryPendingWait(t *testing.T) {
-	const second = time.Second
+	const (
+		wait      = 10 * time.Second
+		changeAt  = 2 * time.Second
+		remaining = wait - changeAt
+		jump      = 3 * time.Second
+	)
 	tests := map[string]struct {
-		change func(*clock.Skewed)
+		change func(*testing.T, *clock.Skewed)
 		want   time.Duration
 	}{
 		"slower": {
-			change: func(s *clock.Skewed) { s.SetRate(0.8) },
-			want:   12 * second, // 2 s + 8 s / 0.8
+			change: func(t *testing.T, s *clock.Skewed) { assert.NoError(t, s.SetRate(0.8)) },
+			want:   changeAt + remaining*10/8,
 		},
 		"faster": {
-			change: func(s *clock.Skewed) { s.SetRate(2) },
-			want:   6 * second, // 2 s + 8 s / 2
+			change: func(t *testing.T, s *clock.Skewed) { assert.NoError(t, s.SetRate(2)) },
+			want:   changeAt + remaining/2,
 		},
 		"a forward step": {
-			change: func(s *clock.Skewed) { s.Step(3 * second) },
-			want:   7 * second, // the wall clock has skipped 3 s
+			change: func(_ *testing.T, s *clock.Skewed) { s.Step(jump) },
+			want:   wait - jump,
 		},
 		"a backward step": {
-			change: func(s *clock.Skewed) { s.Step(-time.Hour) },
-			want:   10 * second, // by the boot clock
+			change: func(_ *testing.T, s *clock.Skewed) { s.Step(-time.Hour) },
+			want:   wait, // by the boot clock
 		},
 		"frozen ahead": {
-			change: func(s *clock.Skewed) { s.Freeze(time.Now().Add(3 * second)) },
-			want:   10 * second, // by the boot clock
+			change: func(_ *testing.T, s *clock.Skewed) { s.Freeze(time.Now().Add(jump)) },
+			want:   wait, // by the boot clock
 		},
 		"thawed ahead": {
-			change: func(s *clock.Skewed) {
-				s.Freeze(time.Now().Add(3 * second))
+			change: func(_ *testing.T, s *clock.Skewed) {
+				s.Freeze(time.Now().Add(jump))
 				s.Thaw()
 			},
-			want: 7 * second, // the wall clock has skipped 3 s
+			want: wait - jump,
 		},
 	}
 	for name, test := range tests {
@@ -131,13 +135,13 @@ func TestSkewedAppliesAChangeToEveryPendingWait(t *testing.T) {
 				var sleepers sync.WaitGroup
 				for range 3 {
 					sleepers.Go(func() {
-						assert.NoError(t, s.Sleep(t.Context(), 10*second))
+						assert.NoError(t, s.Sleep(t.Context(), wait))
 						assert.Equal(t, test.want, time.Since(began))
 					})
 				}
 
-				time.Sleep(2 * second)
-				test.change(s)
+				time.Sleep(changeAt)
+				test.change(t, s)
 				sleepers.Wait()
 			})
 		})
@@ -148,25 +152,26 @@ func TestSkewedAppliesAChangeToEveryPendingWait(t *testing.T) {
 // timer to the remaining time would then wake up every nanosecond.
 //
 // The inner clock knows that it is frozen, so it waits for the boot clock. The outer clock does not
-// know, so it must back off, up to 100 ms per timer.
+// know, so it must back off.
 func TestFreezeCausesNoBusyLoop(t *testing.T) {
+	const wait, maxBackoff = 10 * time.Second, 100 * time.Millisecond
 	v := clock.NewVirtual(noon)
 	c := &countingClock{Clock: v}
 	inner := clock.NewSkewed(c)
 	outer := clock.NewSkewed(inner)
 	var ended []time.Duration
 	for _, s := range []*clock.Skewed{inner, outer} {
-		s.AfterFunc(10*time.Second, func() { ended = append(ended, v.Now().Boot) })
+		s.AfterFunc(wait, func() { ended = append(ended, v.Now().Boot) })
 	}
 
-	inner.Freeze(noon.Add(10*time.Second - 1))
+	inner.Freeze(noon.Add(wait - time.Nanosecond))
 	outer.Step(0) // restarts the timers with a nanosecond left on the frozen clock
 	v.Advance(time.Minute)
 
 	require.Len(t, ended, 2)
-	assert.Equal(t, 10*time.Second, ended[0], "the first wait ends on time")
-	assert.LessOrEqual(t, ended[1], 10*time.Second+100*time.Millisecond, "the second may be 100 ms late")
-	assert.LessOrEqual(t, c.created.Load(), int64(200), "two waits of 10 s, with one timer per 100 ms each")
+	assert.Equal(t, wait, ended[0], "the first wait ends on time")
+	assert.LessOrEqual(t, ended[1], wait+maxBackoff, "the second may be late")
+	assert.LessOrEqual(t, c.created.Load(), 2*int64(wait/maxBackoff), "timers for the two waits")
 }
 
 func TestSetRateRefusesInvalidRates(t *testing.T) {
@@ -175,7 +180,11 @@ func TestSetRateRefusesInvalidRates(t *testing.T) {
 	for _, rate := range []float64{0, -1, math.NaN(), math.Inf(1), math.Inf(-1)} {
 		assert.Error(t, s.SetRate(rate), "rate %v", rate)
 	}
-	// Any positive, finite rate is valid, however extreme.
+}
+
+func TestSetRateAcceptsExtremeRates(t *testing.T) {
+	s := clock.NewSkewed(clock.NewVirtual(noon))
+
 	for _, rate := range []float64{math.SmallestNonzeroFloat64, math.MaxFloat64} {
 		assert.NoError(t, s.SetRate(rate), "rate %v", rate)
 	}
@@ -195,6 +204,64 @@ func TestSetRateCausesNoOverflow(t *testing.T) {
 	require.NoError(t, s.SetRate(math.SmallestNonzeroFloat64))
 	s.AfterFunc(time.Second, func() { assert.Fail(t, "a second has passed on the slowest possible clock") })
 	v.Advance(time.Hour)
+}
+
+// Under random changes, a skewed clock's time jumps only when it should, and each wait ends when
+// Reading.Since says that its time has passed.
+func TestSkewedWaitsMatchItsReadings(t *testing.T) {
+	// A step goes up to 10 s in either direction.
+	step := rapid.Map(durationsUpTo(20*time.Second), func(d time.Duration) time.Duration { return d - 10*time.Second })
+
+	rapid.Check(t, func(t *rapid.T) {
+		v := clock.NewVirtual(noon)
+		s := clock.NewSkewed(v)
+		var waits []*checkedWait
+
+		t.Repeat(map[string]func(*rapid.T){
+			"": func(t *rapid.T) { // rapid runs this after every action
+				v.Advance(time.Nanosecond) // runs what the action has made due
+				for _, w := range waits {
+					w.requireNotOverdue(t)
+				}
+			},
+			"advance": func(t *rapid.T) {
+				v.Advance(durationsUpTo(10*time.Second).Draw(t, "by"))
+			},
+			"base wall steps": func(t *rapid.T) {
+				v.StepWall(step.Draw(t, "by"))
+			},
+			"wall steps": func(t *rapid.T) {
+				before, by := s.Now(), step.Draw(t, "by")
+				s.Step(by)
+				require.Equal(t, clock.Reading{Wall: before.Wall.Add(by), Boot: before.Boot}, s.Now())
+			},
+			"rate": func(t *rapid.T) {
+				before := s.Now()
+				rate := rapid.SampledFrom([]float64{1, 0.8, 1.08, 0.1, 7}).Draw(t, "rate")
+				require.NoError(t, s.SetRate(rate))
+				require.Equal(t, before, s.Now())
+			},
+			"freeze": func(t *rapid.T) {
+				before, at := s.Now(), noon.Add(step.Draw(t, "at"))
+				s.Freeze(at)
+				require.Equal(t, clock.Reading{Wall: at, Boot: before.Boot}, s.Now())
+			},
+			"wait": func(t *rapid.T) {
+				d := durationsUpTo(20*time.Second).Draw(t, "d")
+				waits = append(waits, startCheckedWait(t, s, d))
+			},
+			"stop": func(t *rapid.T) {
+				if len(waits) == 0 {
+					return
+				}
+				w := waits[rapid.IntRange(0, len(waits)-1).Draw(t, "which")]
+				wasPending := !w.over
+				stopped := w.stop()
+				require.Equal(t, wasPending, stopped, "stop must report whether the wait was pending")
+				w.over = true
+			},
+		})
+	})
 }
 
 // A checkedWait is a call of AfterFunc that fails the test if it ends early or twice.
@@ -223,65 +290,8 @@ func (w *checkedWait) requireNotOverdue(t *rapid.T) {
 	}
 }
 
-// Under random changes, a skewed clock's time jumps only when it should, and each wait ends when
-// Reading.Since says that its time has passed.
-func TestSkewedWaitsMatchItsReadings(t *testing.T) {
-	span := func(longest time.Duration) *rapid.Generator[time.Duration] {
-		return rapid.Map(rapid.Int64Range(1, int64(longest)), func(ns int64) time.Duration { return time.Duration(ns) })
-	}
-	// A step goes up to 10 s in either direction.
-	step := rapid.Map(span(20*time.Second), func(d time.Duration) time.Duration { return d - 10*time.Second })
-
-	rapid.Check(t, func(t *rapid.T) {
-		v := clock.NewVirtual(noon)
-		s := clock.NewSkewed(v)
-		var waits []*checkedWait
-
-		t.Repeat(map[string]func(*rapid.T){
-			"": func(t *rapid.T) { // rapid runs this after every action
-				v.Advance(1) // runs what the action has made due
-				for _, w := range waits {
-					w.requireNotOverdue(t)
-				}
-			},
-			"advance": func(t *rapid.T) {
-				v.Advance(span(10*time.Second).Draw(t, "by"))
-			},
-			"base wall steps": func(t *rapid.T) {
-				v.StepWall(step.Draw(t, "by"))
-			},
-			"wall steps": func(t *rapid.T) {
-				before, by := s.Now(), step.Draw(t, "by")
-				s.Step(by)
-				require.Equal(t, clock.Reading{Wall: before.Wall.Add(by), Boot: before.Boot}, s.Now())
-			},
-			"rate": func(t *rapid.T) {
-				before := s.Now()
-				rate := rapid.SampledFrom([]float64{1, 0.8, 1.08, 0.1, 7}).Draw(t, "rate")
-				require.NoError(t, s.SetRate(rate))
-				require.Equal(t, before, s.Now())
-			},
-			"freeze": func(t *rapid.T) {
-				before, at := s.Now(), noon.Add(step.Draw(t, "at"))
-				s.Freeze(at)
-				require.Equal(t, clock.Reading{Wall: at, Boot: before.Boot}, s.Now())
-			},
-			"wait": func(t *rapid.T) {
-				d := span(20*time.Second).Draw(t, "d")
-				waits = append(waits, startCheckedWait(t, s, d))
-			},
-			"stop": func(t *rapid.T) {
-				if len(waits) == 0 {
-					return
-				}
-				w := waits[rapid.IntRange(0, len(waits)-1).Draw(t, "which")]
-				wasPending := !w.over
-				stopped := w.stop()
-				require.Equal(t, wasPending, stopped, "stop must report whether the wait was pending")
-				w.over = true
-			},
-		})
-	})
+func durationsUpTo(longest time.Duration) *rapid.Generator[time.Duration] {
+	return rapid.Map(rapid.Int64Range(1, int64(longest)), func(ns int64) time.Duration { return time.Duration(ns) })
 }
 
 func TestStepWakesASleeper(t *testing.T) {
@@ -292,7 +302,7 @@ func TestStepWakesASleeper(t *testing.T) {
 	awaitSleepers(v, 1)
 
 	s.Step(time.Hour)
-	v.Advance(1) // runs the timer that the step has made due
+	v.Advance(time.Nanosecond) // runs the timer that the step has made due
 
 	assert.NoError(t, <-slept)
 }
@@ -364,11 +374,31 @@ func TestSkewedWorksOnASkewedClock(t *testing.T) {
 	var fired bool
 	outer.AfterFunc(time.Second, func() { fired = true })
 
-	v.Advance(4*time.Second - 1)
+	v.Advance(4*time.Second - time.Nanosecond)
 	assert.False(t, fired, "just before 4 s")
 
-	v.Advance(1)
+	v.Advance(time.Nanosecond)
 	assert.True(t, fired, "at a quarter of the speed, a second takes 4 s")
+}
+
+func TestSystemIsSafeForConcurrentUse(t *testing.T) { checkConcurrentTimers(t, clock.System()) }
+
+func TestSkewedIsSafeForConcurrentUse(t *testing.T) {
+	s := clock.NewSkewed(clock.System())
+	var changers sync.WaitGroup
+	ctx, cancel := context.WithCancel(t.Context())
+	changers.Go(func() {
+		rates := []float64{0.5, 3, 1}
+		for i := 0; ctx.Err() == nil; i++ {
+			s.Step(time.Duration(i%7-3) * time.Microsecond) // from -3 to 3 µs
+			assert.NoError(t, s.SetRate(rates[i%len(rates)]))
+		}
+	})
+
+	checkConcurrentTimers(t, s)
+
+	cancel()
+	changers.Wait()
 }
 
 // checkConcurrentTimers checks, from several goroutines at once, that a function either runs or is
@@ -404,26 +434,6 @@ func checkConcurrentTimers(t *testing.T, c clock.Clock) {
 
 	assert.Equal(t, int64(goroutines*timersEach), ran.Load()+stopped.Load(),
 		"%d ran and %d were stopped", ran.Load(), stopped.Load())
-}
-
-func TestSystemIsSafeForConcurrentUse(t *testing.T) { checkConcurrentTimers(t, clock.System()) }
-
-func TestSkewedIsSafeForConcurrentUse(t *testing.T) {
-	s := clock.NewSkewed(clock.System())
-	var changers sync.WaitGroup
-	ctx, cancel := context.WithCancel(t.Context())
-	changers.Go(func() {
-		rates := []float64{0.5, 3, 1}
-		for i := 0; ctx.Err() == nil; i++ {
-			s.Step(time.Duration(i%7-3) * time.Microsecond) // from -3 to 3 µs
-			assert.NoError(t, s.SetRate(rates[i%len(rates)]))
-		}
-	})
-
-	checkConcurrentTimers(t, s)
-
-	cancel()
-	changers.Wait()
 }
 
 func ExampleSkewed() {

@@ -39,6 +39,12 @@ func newFakeMachine() *fakeMachine {
 	return m
 }
 
+// advance lets time pass, and returns once all due functions have run.
+func (m *fakeMachine) advance(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
+}
+
 // stepWall moves the wall clock by d.
 func (m *fakeMachine) stepWall(d time.Duration) { m.wall.Add(d.Nanoseconds()) }
 
@@ -46,63 +52,53 @@ func (m *fakeMachine) stepWall(d time.Duration) { m.wall.Add(d.Nanoseconds()) }
 func (m *fakeMachine) suspend(d time.Duration) { m.suspended.Add(d.Nanoseconds()) }
 
 // assertIdle checks that the clock does nothing without pending waits.
-func (m *fakeMachine) assertIdle(t *testing.T, advance func(time.Duration)) {
+func (m *fakeMachine) assertIdle(t *testing.T) {
 	t.Helper()
-	advance(checkInterval) // one last check may still be scheduled
+	m.advance(checkInterval) // one last check may still be scheduled
 	reads := m.reads.Load()
-	advance(time.Hour)
+	m.advance(time.Hour)
 	assert.Equal(t, reads, m.reads.Load(), "the clocks were read with no wait pending")
-}
-
-// withFakeMachine runs a test in a synctest bubble. Its advance function lets time pass, and
-// returns once all due functions have run.
-func withFakeMachine(t *testing.T, test func(t *testing.T, m *fakeMachine, advance func(time.Duration))) {
-	synctest.Test(t, func(t *testing.T) {
-		test(t, newFakeMachine(), func(d time.Duration) {
-			<-time.After(d)
-			synctest.Wait()
-		})
-	})
 }
 
 // A timer and a sleeper wait for 10 s. The clocks change after one second.
 func TestWaitsFollowTheClockThatHasAdvancedFurther(t *testing.T) {
 	tests := map[string]struct {
-		step, suspend    time.Duration
-		earliest, latest time.Duration // when the waits may end, as measured by package time
+		step, suspend            time.Duration
+		wantEarliest, wantLatest time.Duration // when the waits may end, as measured by package time
 	}{
 		"a forward step": { // skips 8 of the 10 s
-			step: 8 * time.Second, earliest: 2 * time.Second, latest: 2*time.Second + checkInterval,
+			step: 8 * time.Second, wantEarliest: 2 * time.Second, wantLatest: 2*time.Second + checkInterval,
 		},
 		"a step beyond the end": {
-			step: time.Hour, earliest: time.Second, latest: time.Second + checkInterval,
+			step: time.Hour, wantEarliest: time.Second, wantLatest: time.Second + checkInterval,
 		},
 		"a suspend hidden by a backward step": { // only the boot clock is ahead
-			step:     -2 * time.Hour,
-			suspend:  time.Hour,
-			earliest: time.Second,
-			latest:   time.Second + checkInterval,
+			step:         -2 * time.Hour,
+			suspend:      time.Hour,
+			wantEarliest: time.Second,
+			wantLatest:   time.Second + checkInterval,
 		},
 		"a backward step": { // does not affect the boot clock
-			step: -time.Hour, earliest: 10 * time.Second, latest: 10 * time.Second,
+			step: -time.Hour, wantEarliest: 10 * time.Second, wantLatest: 10 * time.Second,
 		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
+			synctest.Test(t, func(t *testing.T) {
+				m := newFakeMachine()
 				ended := make(chan error)
 				m.AfterFunc(10*time.Second, func() { ended <- nil })
 				go func() { ended <- m.Sleep(t.Context(), 10*time.Second) }()
 
-				advance(time.Second)
+				m.advance(time.Second)
 				m.stepWall(test.step)
 				m.suspend(test.suspend)
 
 				for range 2 { // the timer and the sleeper
 					assert.NoError(t, <-ended)
 					took := time.Since(m.began)
-					assert.GreaterOrEqual(t, took, test.earliest)
-					assert.LessOrEqual(t, took, test.latest)
+					assert.GreaterOrEqual(t, took, test.wantEarliest)
+					assert.LessOrEqual(t, took, test.wantLatest)
 				}
 			})
 		})
@@ -112,7 +108,8 @@ func TestWaitsFollowTheClockThatHasAdvancedFurther(t *testing.T) {
 // The documentation promises 100 ms, so this test does not use checkInterval. Each function blocks,
 // which must not delay the others.
 func TestSuspendEndsEveryWaitWithin100ms(t *testing.T) {
-	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newFakeMachine()
 		const limit = 100 * time.Millisecond
 		var started atomic.Int64
 		waits := []time.Duration{limit, limit + 1, time.Second, time.Minute}
@@ -124,65 +121,69 @@ func TestSuspendEndsEveryWaitWithin100ms(t *testing.T) {
 		}
 
 		m.suspend(time.Hour)
-		advance(limit)
+		m.advance(limit)
 
 		assert.Equal(t, int64(len(waits)), started.Load())
 	})
 }
 
 func TestStopReturnsFalseAfterAStepEndedTheWait(t *testing.T) {
-	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newFakeMachine()
 		var ran atomic.Int64
 		stop := m.AfterFunc(time.Minute, func() { ran.Add(1) })
 
 		m.stepWall(time.Hour)
-		advance(checkInterval)
+		m.advance(checkInterval)
 		assert.False(t, stop(), "stop after the function has run")
 
-		advance(time.Hour)
+		m.advance(time.Hour)
 		assert.Equal(t, int64(1), ran.Load())
 	})
 }
 
 func TestSystemDoesNothingWithoutWaits(t *testing.T) {
-	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newFakeMachine()
 		stop := m.AfterFunc(time.Hour, func() { assert.Fail(t, "a stopped function ran") })
-		advance(time.Second)
+		m.advance(time.Second)
 		assert.GreaterOrEqual(t, m.reads.Load(), int64(10), "a pending wait must be checked every 100 ms")
 
 		stop()
-		m.assertIdle(t, advance)
+		m.assertIdle(t)
 
 		var fired atomic.Bool
 		m.AfterFunc(time.Minute, func() { fired.Store(true) })
 		m.stepWall(time.Hour)
-		advance(checkInterval)
+		m.advance(checkInterval)
 		assert.True(t, fired.Load(), "the checks must resume for a new wait")
-		m.assertIdle(t, advance)
+		m.assertIdle(t)
 	})
 }
 
 func TestCanceledSleepLeavesNothingBehind(t *testing.T) {
-	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newFakeMachine()
 		ctx, cancel := context.WithCancel(t.Context())
 		slept := make(chan error)
 		go func() { slept <- m.Sleep(ctx, time.Hour) }()
-		advance(time.Second)
+		m.advance(time.Second)
 
 		cancel()
 
 		assert.Same(t, context.Canceled, <-slept)
-		m.assertIdle(t, advance)
+		m.assertIdle(t)
 	})
 }
 
 func TestSleepForeverNeverReadsTheClock(t *testing.T) {
-	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newFakeMachine()
 		ctx, cancel := context.WithCancel(t.Context())
 		slept := make(chan error)
 		go func() { slept <- m.Sleep(ctx, Forever) }()
 
-		advance(1000 * time.Hour)
+		m.advance(1000 * time.Hour)
 		assert.Zero(t, m.reads.Load())
 
 		cancel()
@@ -191,7 +192,8 @@ func TestSleepForeverNeverReadsTheClock(t *testing.T) {
 }
 
 func TestCheckEndsAWaitWhoseTimeHasJustPassed(t *testing.T) {
-	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newFakeMachine()
 		var due, early atomic.Bool
 		m.AfterFunc(time.Second, func() { due.Store(true) })
 		m.AfterFunc(time.Second+1, func() { early.Store(true) })
@@ -199,7 +201,7 @@ func TestCheckEndsAWaitWhoseTimeHasJustPassed(t *testing.T) {
 		// At the first check, the clocks have advanced by exactly one second. The timers have seen only 100
 		// ms, so only the check can end a wait.
 		m.suspend(time.Second - checkInterval)
-		advance(checkInterval)
+		m.advance(checkInterval)
 
 		assert.True(t, due.Load(), "the wait that is due")
 		assert.False(t, early.Load(), "the wait with a nanosecond left")
@@ -209,14 +211,15 @@ func TestCheckEndsAWaitWhoseTimeHasJustPassed(t *testing.T) {
 func TestWaitEndsWithinOneCheckOfItsTime(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		const maxEach = 8 // the most steps, and the most suspends
-		steps := rapid.SliceOfN(rapid.Int64Range(-int64(time.Minute), int64(time.Minute)), 0, maxEach).Draw(rt, "wall steps")
-		suspends := rapid.SliceOfN(rapid.Int64Range(0, int64(20*time.Second)), 0, maxEach).Draw(rt, "suspends")
-		gaps := rapid.SliceOfN(rapid.Int64Range(0, int64(5*time.Second)), 2*maxEach, 2*maxEach).Draw(rt, "gaps")
-		d := time.Duration(rapid.Int64Range(1, int64(30*time.Second)).Draw(rt, "d"))
+		steps := rapid.SliceOfN(durationsBetween(-time.Minute, time.Minute), 0, maxEach).Draw(rt, "wall steps")
+		suspends := rapid.SliceOfN(durationsBetween(0, 20*time.Second), 0, maxEach).Draw(rt, "suspends")
+		gaps := rapid.SliceOfN(durationsBetween(0, 5*time.Second), 2*maxEach, 2*maxEach).Draw(rt, "gaps")
+		d := durationsBetween(time.Nanosecond, 30*time.Second).Draw(rt, "d")
 
 		// rapid cannot fail from inside the bubble, so the checks come after it.
 		var fired, firedEarly, overdue atomic.Bool
-		withFakeMachine(t, func(_ *testing.T, m *fakeMachine, advance func(time.Duration)) {
+		synctest.Test(t, func(*testing.T) {
+			m := newFakeMachine()
 			began := m.read()
 			m.AfterFunc(d, func() {
 				fired.Store(true)
@@ -225,30 +228,26 @@ func TestWaitEndsWithinOneCheckOfItsTime(t *testing.T) {
 				}
 			})
 
-			recordIfOverdue := func() {
+			// Steps and suspends take turns.
+			for turn, gap := range gaps {
+				switch {
+				case turn%2 == 0 && len(steps) > 0:
+					m.stepWall(steps[0])
+					steps = steps[1:]
+				case turn%2 == 1 && len(suspends) > 0:
+					m.suspend(suspends[0])
+					suspends = suspends[1:]
+				}
+
 				due := m.read().Since(began) >= d
-				advance(checkInterval)
+				m.advance(checkInterval)
 				if due && !fired.Load() {
 					overdue.Store(true)
 				}
+				m.advance(gap)
 			}
 
-			// Steps and suspends take turns, and each is followed by a gap.
-			for i := range maxEach {
-				if i < len(steps) {
-					m.stepWall(time.Duration(steps[i]))
-				}
-				recordIfOverdue()
-				advance(time.Duration(gaps[2*i]))
-
-				if i < len(suspends) {
-					m.suspend(time.Duration(suspends[i]))
-				}
-				recordIfOverdue()
-				advance(time.Duration(gaps[2*i+1]))
-			}
-
-			advance(d) // long enough to end the wait in any case
+			m.advance(d) // long enough to end the wait in any case
 		})
 
 		require.True(rt, fired.Load(), "the wait never ended")
@@ -260,7 +259,8 @@ func TestWaitEndsWithinOneCheckOfItsTime(t *testing.T) {
 // The stops come at the same instants as the checks, so they race. Each wait must count exactly once,
 // as either run or stopped.
 func TestStopAndChecksNeverBothEndAWait(t *testing.T) {
-	withFakeMachine(t, func(t *testing.T, m *fakeMachine, advance func(time.Duration)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newFakeMachine()
 		const n = 500
 		var ran, stopped atomic.Int64
 		for i := range n {
@@ -276,14 +276,14 @@ func TestStopAndChecksNeverBothEndAWait(t *testing.T) {
 		}
 
 		// The step makes the waits due before their timers fire, so that the checks end them.
-		advance(500 * time.Millisecond)
+		m.advance(500 * time.Millisecond)
 		m.stepWall(500 * time.Millisecond)
-		advance(time.Minute)
+		m.advance(time.Minute)
 
 		assert.Positive(t, ran.Load(), "the test needs waits that run")
 		assert.Positive(t, stopped.Load(), "the test needs waits that are stopped")
 		assert.Equal(t, int64(n), ran.Load()+stopped.Load())
-		m.assertIdle(t, advance)
+		m.assertIdle(t)
 	})
 }
 
@@ -298,4 +298,9 @@ func TestSignalWorksInOneBubbleAfterAnother(t *testing.T) {
 			assert.False(t, signal.Wait(t.Context(), time.Hour))
 		})
 	}
+}
+
+func durationsBetween(least, most time.Duration) *rapid.Generator[time.Duration] {
+	nanoseconds := rapid.Int64Range(int64(least), int64(most))
+	return rapid.Map(nanoseconds, func(ns int64) time.Duration { return time.Duration(ns) })
 }
