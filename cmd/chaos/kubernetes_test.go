@@ -24,6 +24,71 @@ import (
 // These tests check the manifests in docs/harness/kubernetes without a cluster, by parsing them and running
 // their commands as local processes.
 
+func TestKubernetesJobsMergeTheShardsOfASearch(t *testing.T) {
+	all := readJobs(t, "search.yaml")
+	search, merge := all["quorumlock-search"], all["quorumlock-merge"]
+	require.Equal(t, "Indexed", search.CompletionMode)
+	require.GreaterOrEqual(t, search.Completions, 2, "number of shards")
+
+	// These flags override the manifest, so that each shard briefly searches a single combination.
+	const schedules = 20
+	smallSearch := []string{
+		"--scheme=redlock", "--fault=client-pause", "--guard=reads+writes", "--schedules=" + strconv.Itoa(schedules),
+	}
+	volume := t.TempDir()
+	pods := []*exec.Cmd{containerCommand(t, merge, volume, nil)}
+	for index := range search.Completions {
+		variables := map[string]string{"JOB_COMPLETION_INDEX": strconv.Itoa(index)}
+		pods = append(pods, containerCommand(t, search, volume, variables, smallSearch...))
+	}
+
+	// Both jobs start at the same time, so the merge must wait for the shards.
+	var running sync.WaitGroup
+	for _, pod := range pods {
+		running.Go(func() {
+			out, err := pod.CombinedOutput()
+			assert.NoError(t, err, "%v\n%s", pod.Args[1:], out)
+		})
+	}
+	running.Wait()
+
+	merged, err := report.Load(filepath.Join(volume, "merged.json"))
+	require.NoError(t, err)
+	require.Len(t, merged.Cells, 1)
+	assert.Equal(t, schedules*search.Completions, merged.Cells[0].Runs)
+}
+
+// The exit statuses unexpected and inconclusive are findings about the lock, which a retry could hide. The
+// status failed means that the harness itself failed, which is worth a retry.
+func TestKubernetesJobsRetryFailuresButNoFindings(t *testing.T) {
+	for _, file := range []string{"search.yaml", "soak.yaml"} {
+		for name, job := range readJobs(t, file) {
+			t.Run(name, func(t *testing.T) {
+				final := job.finalStatuses()
+
+				assert.Contains(t, final, unexpected)
+				assert.Contains(t, final, inconclusive)
+				assert.NotContains(t, final, failed)
+				assert.NotZero(t, job.BackoffLimit+job.BackoffLimitPerIndex, "number of retries")
+				assert.Equal(t, "Never", job.Template.Spec.RestartPolicy,
+					"the kubelet would restart the container after a finding")
+			})
+		}
+	}
+}
+
+func TestKubernetesSoakHasValidFlags(t *testing.T) {
+	args := readJobs(t, "soak.yaml")["quorumlock-soak"].Template.Spec.Containers[0].Args
+	command, flags := args[0], args[1:]
+	soak := soakCommand()
+
+	err := soak.ParseFlags(flags)
+
+	assert.NoError(t, err)
+	assert.Equal(t, soak.Name(), command)
+	assert.Empty(t, soak.Flags().Args())
+}
+
 // readJobs returns the jobs of a file in docs/harness/kubernetes by their names.
 func readJobs(t *testing.T, file string) map[string]jobSpec {
 	t.Helper()
@@ -67,42 +132,6 @@ func containerCommand(t *testing.T, job jobSpec, volume string, variables map[st
 	return cmd
 }
 
-func TestKubernetesJobsMergeTheShardsOfASearch(t *testing.T) {
-	all := readJobs(t, "search.yaml")
-	search, merge := all["quorumlock-search"], all["quorumlock-merge"]
-	require.Equal(t, "Indexed", search.CompletionMode)
-	require.GreaterOrEqual(t, search.Completions, 2, "number of shards")
-
-	// These flags override the manifest, so that each shard briefly searches a single combination.
-	const schedules = 20
-	smallSearch := []string{
-		"--scheme=redlock", "--fault=client-pause", "--guard=reads+writes", "--schedules=" + strconv.Itoa(schedules),
-	}
-	volume := t.TempDir()
-	var running sync.WaitGroup
-
-	startExpectingSuccess := func(cmd *exec.Cmd) {
-		running.Go(func() {
-			out, err := cmd.CombinedOutput()
-
-			assert.NoError(t, err, "%v\n%s", cmd.Args[1:], out)
-		})
-	}
-
-	// Both jobs start at the same time, so the merge must wait for the shards.
-	startExpectingSuccess(containerCommand(t, merge, volume, nil))
-	for index := range search.Completions {
-		variables := map[string]string{"JOB_COMPLETION_INDEX": strconv.Itoa(index)}
-		startExpectingSuccess(containerCommand(t, search, volume, variables, smallSearch...))
-	}
-	running.Wait()
-
-	merged, err := report.Load(filepath.Join(volume, "merged.json"))
-	require.NoError(t, err)
-	require.Len(t, merged.Cells, 1)
-	assert.Equal(t, schedules*search.Completions, merged.Cells[0].Runs)
-}
-
 // finalStatuses returns the exit statuses after which Kubernetes does not retry the job.
 func (job jobSpec) finalStatuses() (statuses []int) {
 	for _, rule := range job.PodFailurePolicy.Rules {
@@ -112,36 +141,6 @@ func (job jobSpec) finalStatuses() (statuses []int) {
 		}
 	}
 	return statuses
-}
-
-// The exit statuses unexpected and inconclusive are findings about the lock, which a retry could hide. The
-// status failed means that the harness itself failed, which is worth a retry.
-func TestKubernetesJobsRetryFailuresButNoFindings(t *testing.T) {
-	for _, file := range []string{"search.yaml", "soak.yaml"} {
-		for name, job := range readJobs(t, file) {
-			t.Run(name, func(t *testing.T) {
-				final := job.finalStatuses()
-
-				assert.Contains(t, final, unexpected)
-				assert.Contains(t, final, inconclusive)
-				assert.NotContains(t, final, failed)
-				assert.NotZero(t, job.BackoffLimit+job.BackoffLimitPerIndex, "number of retries")
-				assert.Equal(t, "Never", job.Template.Spec.RestartPolicy,
-					"the kubelet would restart the container after a finding")
-			})
-		}
-	}
-}
-
-func TestKubernetesSoakHasValidFlags(t *testing.T) {
-	args := readJobs(t, "soak.yaml")["quorumlock-soak"].Template.Spec.Containers[0].Args
-	soak := soakCommand()
-
-	err := soak.ParseFlags(args[1:])
-
-	assert.NoError(t, err)
-	assert.Equal(t, soak.Name(), args[0])
-	assert.Empty(t, soak.Flags().Args())
 }
 
 // A kubernetesObject lists every field that the manifests use, including those that no test reads, so that

@@ -144,7 +144,9 @@ func TestReplayExampleChoosesABreakAndPrefersRedlock(t *testing.T) {
 
 func TestHelpAndListSucceed(t *testing.T) {
 	for _, args := range [][]string{{"--help"}, {"run", "--help"}, {"soak", "--help"}, {"list"}} {
-		assertExit(t, asExpected, args...)
+		t.Run(strings.Join(args, " "), func(t *testing.T) {
+			assertExit(t, asExpected, args...)
+		})
 	}
 }
 
@@ -152,14 +154,14 @@ func TestHelpAndListSucceed(t *testing.T) {
 // plan.
 func TestReplayPrintsARunFromItsPlanOrResults(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "search.json")
-	cell := []string{"--scheme", "redlock", "--fault", "client-pause", "--guard", "none"}
-	assertExit(t, asExpected, slices.Concat([]string{"search", "--schedules", "300", "--out", out}, cell)...)
+	cellFlags := []string{"--scheme", "redlock", "--fault", "client-pause", "--guard", "none"}
+	assertExit(t, asExpected, slices.Concat([]string{"search", "--schedules", "300", "--out", out}, cellFlags)...)
 
 	results, err := report.Load(out)
 	require.NoError(t, err)
 
 	fromPlan := replay(t, results.Cells[0].Plan)
-	fromResults := replay(t, slices.Concat([]string{"--from", out}, cell)...)
+	fromResults := replay(t, slices.Concat([]string{"--from", out}, cellFlags)...)
 
 	assertContainsAll(t, fromPlan, "  1 ", "lost update", "=> breaks", "not linearizable")
 	assert.Equal(t, fromPlan, fromResults)
@@ -171,49 +173,12 @@ func TestReplayPrintsARunFromItsPlanOrResults(t *testing.T) {
 }
 
 func TestReplayPrintsTheScheduleOfASeed(t *testing.T) {
-	cell := []string{"--scheme", "redlock", "--fault", "client-pause", "--guard", "none", "--seed", "7"}
+	cellFlags := []string{"--scheme", "redlock", "--fault", "client-pause", "--guard", "none", "--seed", "7"}
 
-	first, second := replay(t, cell...), replay(t, cell...)
+	first, second := replay(t, cellFlags...), replay(t, cellFlags...)
 
 	assert.Contains(t, first, "acquires the lock")
 	assert.Equal(t, first, second)
-}
-
-// replay runs chaos replay, which must succeed, and returns its output.
-func replay(t *testing.T, args ...string) string {
-	t.Helper()
-	var printed bytes.Buffer
-	cmd := replayCommand()
-	cmd.SetArgs(args)
-	cmd.SetOut(&printed)
-	require.NoError(t, cmd.Execute(), "replay %v", args)
-	return printed.String()
-}
-
-// mustRunSuite runs part of the suite, which must succeed, and returns its output and its results.
-func mustRunSuite(t *testing.T, flags runFlags) (string, report.Results) {
-	t.Helper()
-	var printed strings.Builder
-	err := runSuite(testenv.Bounded(t), &printed, flags)
-	require.NoError(t, err, "output:\n%s", &printed)
-
-	results, err := report.Load(filepath.Join(flags.out, partialFolder, "results.json"))
-	require.NoError(t, err)
-	return printed.String(), results
-}
-
-// assertExit runs chaos in this process, and checks its exit status.
-func assertExit(t *testing.T, want int, args ...string) {
-	t.Helper()
-	assert.Equal(t, want, run(args), "exit status of chaos %q", args)
-}
-
-// assertContainsAll checks that text contains each part.
-func assertContainsAll(t *testing.T, text string, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		assert.Contains(t, text, part)
-	}
 }
 
 // A run of only one scenario is partial, so its files go to a subfolder.
@@ -297,11 +262,6 @@ func TestInterruptedRunKeepsItsResults(t *testing.T) {
 	assert.Contains(t, printed.String(), fmt.Sprintf("the harness stopped after %d of 4 runs", len(results.Cells)))
 }
 
-// writerFunc adapts a function to io.Writer.
-type writerFunc func([]byte) (int, error)
-
-func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
-
 func TestExitWithDescribesUnexpectedResults(t *testing.T) {
 	c := report.Cell{
 		Fault:    "gc-pause",
@@ -353,3 +313,45 @@ func TestOutputReplacesControlCharacters(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, progress.InPlace+"a\ufffd[2J\ufffd\n", readFile(t, file.Name()))
 }
+
+// replay runs chaos replay, which must succeed, and returns its output.
+func replay(t *testing.T, args ...string) string {
+	t.Helper()
+	var printed bytes.Buffer
+	cmd := replayCommand()
+	cmd.SetArgs(args)
+	cmd.SetOut(&printed)
+	require.NoError(t, cmd.Execute(), "replay %v", args)
+	return printed.String()
+}
+
+// mustRunSuite runs part of the suite, which must succeed, and returns its output and its results.
+func mustRunSuite(t *testing.T, flags runFlags) (string, report.Results) {
+	t.Helper()
+	var printed strings.Builder
+	err := runSuite(testenv.Bounded(t), &printed, flags)
+	require.NoError(t, err, "output:\n%s", &printed)
+
+	results, err := report.Load(filepath.Join(flags.out, partialFolder, "results.json"))
+	require.NoError(t, err)
+	return printed.String(), results
+}
+
+// assertExit runs chaos in this process, and checks its exit status.
+func assertExit(t *testing.T, want int, args ...string) {
+	t.Helper()
+	assert.Equal(t, want, run(args), "exit status of chaos %q", args)
+}
+
+// assertContainsAll checks that text contains each part.
+func assertContainsAll(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		assert.Contains(t, text, part)
+	}
+}
+
+// writerFunc adapts a function to io.Writer.
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }

@@ -33,18 +33,19 @@ const (
 	runKey   = ` "[^"]*quorumlock-chaos-[0-9a-f]{16}[^"]*"` // a key that belongs to a run of chaos
 )
 
-// harmless matches the commands that chaos may run on another user's master. MONITOR also shows the commands inside
-// a script.
-var harmless = regexp.MustCompile(`(?i)^(` + strings.Join([]string{
-	// Connection setup, server information and scripts may have any arguments.
-	`"(hello|auth|select|ping|time|info|dbsize|eval|evalsha|script" "load|client" "setinfo)"` + anyWords,
-	// A command on one key must use one of the run's keys.
-	`"(get|set|setnx|incr|pexpire|pttl|hget|hmget|hset|hincrby)"` + runKey + anyWords,
-	// A command on several keys must use only the run's keys.
-	`"(del|exists|mget)"(` + runKey + `)+`,
-	// A channel must belong to quorumlock or to the run.
-	`"(publish|subscribe)"( "quorumlock::?\w*"|` + runKey + `)` + anyWords,
-}, "|") + `)$`)
+// These patterns match whole commands.
+const (
+	setupOrScript = `"(hello|auth|select|ping|time|info|dbsize|eval|evalsha|script" "load|client" "setinfo)"` + anyWords
+
+	commandOnRunKey     = `"(get|set|setnx|incr|pexpire|pttl|hget|hmget|hset|hincrby)"` + runKey + anyWords
+	commandOnRunKeys    = `"(del|exists|mget)"(` + runKey + `)+`
+	commandOnOwnChannel = `"(publish|subscribe)"( "quorumlock::?\w*"|` + runKey + `)` + anyWords
+)
+
+// harmless matches the commands that chaos may run on another user's master. Any script is allowed, because
+// MONITOR also shows the commands inside it.
+var harmless = regexp.MustCompile(fmt.Sprintf(`(?i)^(%s|%s|%s|%s)$`,
+	setupOrScript, commandOnRunKey, commandOnRunKeys, commandOnOwnChannel))
 
 // queueCommands matches the commands that clients send while they queue for a lock.
 var queueCommands = map[string]*regexp.Regexp{
@@ -66,6 +67,7 @@ func startOwner(t *testing.T) *owner { return startOwnerOf(t, 5) }
 
 // startOwnerOf starts and watches n masters. Each has a key and a setting that chaos could mistake for its own.
 func startOwnerOf(t *testing.T, n int) *owner {
+	t.Helper()
 	urls := masterstest.StartExisting(t, n)
 	o := &owner{nodes: strings.Join(urls, ",")}
 	for _, url := range urls {
@@ -87,6 +89,7 @@ func startOwnerOf(t *testing.T, n int) *owner {
 // stateOf returns the keys and settings of a master. MONITOR omits CONFIG SET, so the state has the number of its
 // calls.
 func stateOf(t *testing.T, client *redis.Client) string {
+	t.Helper()
 	ctx := testenv.Bounded(t)
 	settings, err := client.ConfigGet(ctx, "*").Result()
 	require.NoError(t, err)
@@ -141,6 +144,7 @@ func (o *owner) checkCommands(lines *bufio.Scanner) error {
 
 // awaitWaiters returns when the masters have seen each of the queueCommands.
 func (o *owner) awaitWaiters(t *testing.T) {
+	t.Helper()
 	for name := range queueCommands {
 		testenv.Eventually(t, "a master sees a "+name, func() bool {
 			_, seen := o.seen.Load(name)
