@@ -33,86 +33,18 @@ const (
 )
 
 // killedResult is the result of a job whose command the keeper has killed with SIGKILL.
-var killedResult = Result{Status: 128 + int(syscall.SIGKILL), Killed: true}
+var killedResult = Result{Status: signalStatus + int(syscall.SIGKILL), Killed: true}
 
-// shapes are the ways in which a script can start its worker, which is in $0.
+// workerScript prints its process ID, and then outlasts the test.
+const workerScript = "echo $$; exec sleep 600"
+
+// shapes are the ways in which a script can start workerScript.
 var shapes = map[string]string{
-	"command":    `exec sh -c "$0"`,
-	"child":      `sh -c "$0"; true`,
-	"background": `sh -c "$0" & exit 7`,
-	"session":    `setsid sh -c "$0"; true`,
-	"daemon":     `(setsid sh -c "$0" &); exit 7`,
-}
-
-// scriptCommand returns a command, and a function that waits until its worker runs. The worker never exits by itself.
-func scriptCommand(t *testing.T, text string) (cmd *exec.Cmd, awaitWorker func() (pid int)) {
-	output, w, err := os.Pipe()
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		output.Close()
-		w.Close()
-	})
-	deadline, _ := testenv.Bounded(t).Deadline()
-	require.NoError(t, output.SetReadDeadline(deadline))
-	cmd = exec.Command("sh", "-c", text, "echo $$; exec sleep 600")
-	cmd.Env, cmd.Stdout = os.Environ(), w
-	return cmd, func() (pid int) {
-		_, err := fmt.Fscanln(bufio.NewReader(output), &pid)
-		require.NoError(t, err)
-		return pid
-	}
-}
-
-// killChildren kills and reaps all descendants, so that the next test inherits none.
-func killChildren(t *testing.T) {
-	testenv.Eventually(t, "all children have exited", func() bool {
-		for _, p := range descendants() {
-			syscall.Kill(p.pid, syscall.SIGKILL)
-		}
-		return !reapChildren()
-	})
-}
-
-// startScript starts a script as a job, and returns the job and the process ID of its running worker.
-func startScript(t *testing.T, text string, leaveDaemons bool) (j *Job, worker int) {
-	cmd, awaitWorker := scriptCommand(t, text)
-	t.Cleanup(func() { killChildren(t) })
-	j, err := Start(Spec{Cmd: cmd, KillAfter: time.Hour, LeaveDaemons: leaveDaemons})
-	require.NoError(t, err)
-	return j, awaitWorker()
-}
-
-// receive returns the next value from c, or fails the test if none arrives.
-func receive[T any](t *testing.T, c <-chan T) (value T) {
-	t.Helper()
-	select {
-	case value = <-c:
-	case <-testenv.Bounded(t).Done():
-		require.FailNowf(t, "timed out", "waiting for a %T", value)
-	}
-	return value
-}
-
-// isRunning reports whether the process exists and is not a zombie.
-func isRunning(pid int) bool {
-	state := readStatus(fmt.Sprint(pid)).field("State")
-	return len(state) > 0 && state[0] != "Z"
-}
-
-// stopWorker sends SIGSTOP to a worker, and waits until it has stopped.
-func stopWorker(t *testing.T, worker int) {
-	require.NoError(t, syscall.Kill(worker, syscall.SIGSTOP))
-	testenv.Eventually(t, "the worker has stopped", func() bool {
-		return slices.ContainsFunc(descendants(), func(p process) bool { return p.pid == worker && p.stopped })
-	})
-}
-
-// simulateOwnerDeath closes the owner's socket for writing. The keeper concludes that its owner has died, and moves
-// the deadline to now. The test can still read the result.
-func simulateOwnerDeath(t *testing.T, j *Job) {
-	socket, err := j.keeper.SyscallConn()
-	require.NoError(t, err)
-	require.NoError(t, socket.Control(func(fd uintptr) { syscall.Shutdown(int(fd), syscall.SHUT_WR) }))
+	"command":    `exec sh -c "$WORKER_SCRIPT"`,
+	"child":      `sh -c "$WORKER_SCRIPT"; true`,
+	"background": `sh -c "$WORKER_SCRIPT" & exit 7`,
+	"session":    `setsid sh -c "$WORKER_SCRIPT"; true`,
+	"daemon":     `(setsid sh -c "$WORKER_SCRIPT" &); exit 7`,
 }
 
 func TestJobIsDoneOnlyAfterEveryProcessExits(t *testing.T) {
@@ -195,7 +127,7 @@ func TestJobOutlastsItsCommand(t *testing.T) {
 // SIGUSR1 kills any of these processes that receives it. So the status shows that the command got the signal, and
 // the leftover worker shows that the worker did not.
 func TestSignalToReloadReachesOnlyTheCommand(t *testing.T) {
-	j, worker := startScript(t, `sh -c "$0" & wait`, superviseDaemons)
+	j, worker := startScript(t, `sh -c "$WORKER_SCRIPT" & wait`, superviseDaemons)
 
 	j.Signal(syscall.SIGUSR1)
 	assert.Equal(t, []int{worker}, receive(t, j.Leftovers))
@@ -210,12 +142,12 @@ func TestLeaveDaemonsKillsOnlyTheCommandsProcessGroup(t *testing.T) {
 	tests := []struct {
 		name, shape string
 		end         func(*Job)
-		survives    bool
+		wantAlive   bool
 	}{
-		{name: "child at the deadline", shape: "child", end: reachDeadline, survives: false},
-		{name: "child after the keeper is killed", shape: "child", end: killKeeper, survives: false},
-		{name: "daemon at the deadline", shape: "session", end: reachDeadline, survives: true},
-		{name: "daemon after the keeper is killed", shape: "session", end: killKeeper, survives: true},
+		{name: "child at the deadline", shape: "child", end: reachDeadline, wantAlive: false},
+		{name: "child after the keeper is killed", shape: "child", end: killKeeper, wantAlive: false},
+		{name: "daemon at the deadline", shape: "session", end: reachDeadline, wantAlive: true},
+		{name: "daemon after the keeper is killed", shape: "session", end: killKeeper, wantAlive: true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -224,8 +156,8 @@ func TestLeaveDaemonsKillsOnlyTheCommandsProcessGroup(t *testing.T) {
 			tt.end(j)
 			receive(t, j.Done)
 
-			testenv.Eventually(t, "only a daemon runs", func() bool { return isRunning(worker) == tt.survives })
-			if tt.survives {
+			testenv.Eventually(t, "only a daemon runs", func() bool { return isRunning(worker) == tt.wantAlive })
+			if tt.wantAlive {
 				require.NoError(t, syscall.Kill(worker, syscall.SIGKILL))
 			}
 		})
@@ -280,25 +212,6 @@ func TestKeeperSocketIsNotInherited(t *testing.T) {
 	keeperOnly := slices.DeleteFunc(keeperSockets, func(s string) bool { return slices.Contains(ownerSockets, s) })
 	require.Len(t, keeperOnly, 1)
 	assert.NotContains(t, workerSockets, keeperOnly[0])
-}
-
-// killJob kills a job, and waits until it is done.
-func killJob(t *testing.T, j *Job) {
-	j.KillAfter(0)
-	receive(t, j.Done)
-}
-
-// openSockets returns the sockets of a process, in the form "socket:[INODE]".
-func openSockets(t *testing.T, pid int) (names []string) {
-	entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
-	require.NoError(t, err)
-	for _, entry := range entries {
-		name, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, entry.Name()))
-		if strings.HasPrefix(name, "socket:") {
-			names = append(names, name)
-		}
-	}
-	return names
 }
 
 // The test is an owner that does nothing, as if it was killed together with the keeper.
@@ -361,19 +274,20 @@ func TestWatchKillsAtTheLatestDeadlineAndReportsASurvivor(t *testing.T) {
 		victim := &slowToDie{began: time.Now()}
 		kill = victim.kill
 
-		// After one minute, the owner moves the deadline from minute 2 to minute 10. The signal must not move it again.
+		// The owner moves the deadline once. The signal must not move it again.
+		const movedAt, firstDeadline, lastDeadline = time.Minute, 2 * time.Minute, 10 * time.Minute
 		orders := make(chan order, 3)
-		orders <- order{KillAfter: 2 * time.Minute}
-		time.AfterFunc(time.Minute, func() {
-			orders <- order{KillAfter: 9 * time.Minute}
+		orders <- order{KillAfter: firstDeadline}
+		time.AfterFunc(movedAt, func() {
+			orders <- order{KillAfter: lastDeadline - movedAt}
 			orders <- order{Signal: syscall.SIGTERM}
 		})
 
 		k.watch(orders, nil)
 
-		// The keeper's clock also counts real time, so the kill may come before minute 10, but far from minute 2.
-		assert.GreaterOrEqual(t, victim.killedAfter, 5*time.Minute)
-		assert.LessOrEqual(t, victim.killedAfter, 10*time.Minute)
+		// The keeper's clock also counts real time, so the kill may come early, but long after firstDeadline.
+		assert.GreaterOrEqual(t, victim.killedAfter, lastDeadline/2)
+		assert.LessOrEqual(t, victim.killedAfter, lastDeadline)
 		assert.Equal(t, killedResult, k.result)
 
 		// The keeper first warns that a signal had no effect, and then that the process is unkillable.
@@ -407,12 +321,12 @@ func TestSignalWarnsOfOneProcessOfAnotherUserInTheGroup(t *testing.T) {
 	}
 
 	tests := []struct {
-		signal syscall.Signal
-		warns  bool
+		signal      syscall.Signal
+		wantWarning bool
 	}{
-		{signal: syscall.SIGTERM, warns: true},
-		{signal: syscall.SIGKILL, warns: true},
-		{signal: syscall.SIGHUP, warns: false}, // asks the job to reload, not to exit
+		{signal: syscall.SIGTERM, wantWarning: true},
+		{signal: syscall.SIGKILL, wantWarning: true},
+		{signal: syscall.SIGHUP, wantWarning: false}, // asks the job to reload, not to exit
 	}
 	for _, tt := range tests {
 		t.Run(tt.signal.String(), func(t *testing.T) {
@@ -426,13 +340,13 @@ func TestSignalWarnsOfOneProcessOfAnotherUserInTheGroup(t *testing.T) {
 
 			k.signal(tt.signal)
 
-			assert.Equal(t, tt.warns, reports.Len() > 0, "reports: %q", &reports)
+			assert.Equal(t, tt.wantWarning, reports.Len() > 0, "reports: %q", &reports)
 		})
 	}
 }
 
 func TestJobDoesNotMistakeAnOrphanForItsCommand(t *testing.T) {
-	j, orphan := startScript(t, `(sh -c "$0" &); exec sleep 600`, superviseDaemons)
+	j, orphan := startScript(t, `(sh -c "$WORKER_SCRIPT" &); exec sleep 600`, superviseDaemons)
 	testenv.Eventually(t, "the keeper has adopted it", func() bool {
 		return readStatus(fmt.Sprint(orphan)).number("PPid", 0) == j.process.Pid
 	})
@@ -441,7 +355,7 @@ func TestJobDoesNotMistakeAnOrphanForItsCommand(t *testing.T) {
 	testenv.Eventually(t, "the keeper has collected it", func() bool { return syscall.Kill(orphan, 0) != nil })
 	j.Signal(syscall.SIGTERM)
 
-	assert.Equal(t, Result{Status: 128 + int(syscall.SIGTERM)}, receive(t, j.Done),
+	assert.Equal(t, Result{Status: signalStatus + int(syscall.SIGTERM)}, receive(t, j.Done),
 		"want the command's SIGTERM, not the orphan's SIGKILL")
 }
 
@@ -451,12 +365,12 @@ func TestAwaitPassesOnEachReport(t *testing.T) {
 	const noGroup = 1 << 30 // larger than any process ID
 
 	tests := []struct {
-		name, report                   string
-		foreign, unkillable, leftovers int // the number of notifications on each channel
+		name, report                               string
+		wantForeign, wantUnkillable, wantLeftovers int // the number of notifications on each channel
 	}{
-		{name: "another user's process", report: `{}`, foreign: 1},
-		{name: "unkillable process", report: `{"Unkillable": true}`, unkillable: 1},
-		{name: "leftover process", report: `{"Outlived": true}`, leftovers: 1},
+		{name: "another user's process", report: `{}`, wantForeign: 1},
+		{name: "unkillable process", report: `{"Unkillable": true}`, wantUnkillable: 1},
+		{name: "leftover process", report: `{"Outlived": true}`, wantLeftovers: 1},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -466,9 +380,107 @@ func TestAwaitPassesOnEachReport(t *testing.T) {
 			result := j.await(reports, noGroup)
 
 			assert.Equal(t, 7, result.Status)
-			assert.Len(t, j.Foreign, tt.foreign)
-			assert.Len(t, j.Unkillable, tt.unkillable)
-			assert.Len(t, j.Leftovers, tt.leftovers)
+			assert.Len(t, j.Foreign, tt.wantForeign)
+			assert.Len(t, j.Unkillable, tt.wantUnkillable)
+			assert.Len(t, j.Leftovers, tt.wantLeftovers)
 		})
 	}
+}
+
+// scriptCommand returns a command, and a function that waits until its worker runs. The worker never exits by itself.
+func scriptCommand(t *testing.T, text string) (cmd *exec.Cmd, awaitWorker func() (pid int)) {
+	t.Helper()
+	output, w, err := os.Pipe()
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		output.Close()
+		w.Close()
+	})
+	deadline, _ := testenv.Bounded(t).Deadline()
+	require.NoError(t, output.SetReadDeadline(deadline))
+	cmd = exec.Command("sh", "-c", text)
+	cmd.Env = append(os.Environ(), "WORKER_SCRIPT="+workerScript)
+	cmd.Stdout = w
+	return cmd, func() (pid int) {
+		_, err := fmt.Fscanln(bufio.NewReader(output), &pid)
+		require.NoError(t, err)
+		return pid
+	}
+}
+
+// killChildren kills and reaps all descendants, so that the next test inherits none.
+func killChildren(t *testing.T) {
+	t.Helper()
+	testenv.Eventually(t, "all children have exited", func() bool {
+		for _, p := range descendants() {
+			syscall.Kill(p.pid, syscall.SIGKILL)
+		}
+		return !reapChildren()
+	})
+}
+
+// startScript starts a script as a job, and returns the job and the process ID of its running worker.
+func startScript(t *testing.T, text string, leaveDaemons bool) (j *Job, worker int) {
+	t.Helper()
+	cmd, awaitWorker := scriptCommand(t, text)
+	t.Cleanup(func() { killChildren(t) })
+	j, err := Start(Spec{Cmd: cmd, KillAfter: time.Hour, LeaveDaemons: leaveDaemons})
+	require.NoError(t, err)
+	return j, awaitWorker()
+}
+
+// receive returns the next value from c, or fails the test if none arrives.
+func receive[T any](t *testing.T, c <-chan T) (value T) {
+	t.Helper()
+	select {
+	case value = <-c:
+	case <-testenv.Bounded(t).Done():
+		require.FailNowf(t, "timed out", "waiting for a %T", value)
+	}
+	return value
+}
+
+// isRunning reports whether the process exists and is not a zombie.
+func isRunning(pid int) bool {
+	state := readStatus(fmt.Sprint(pid)).field("State")
+	return len(state) > 0 && state[0] != "Z"
+}
+
+// stopWorker sends SIGSTOP to a worker, and waits until it has stopped.
+func stopWorker(t *testing.T, worker int) {
+	t.Helper()
+	require.NoError(t, syscall.Kill(worker, syscall.SIGSTOP))
+	testenv.Eventually(t, "the worker has stopped", func() bool {
+		return slices.ContainsFunc(descendants(), func(p process) bool { return p.pid == worker && p.stopped })
+	})
+}
+
+// simulateOwnerDeath closes the owner's socket for writing. The keeper concludes that its owner has died, and moves
+// the deadline to now. The test can still read the result.
+func simulateOwnerDeath(t *testing.T, j *Job) {
+	t.Helper()
+	socket, err := j.keeper.SyscallConn()
+	require.NoError(t, err)
+	require.NoError(t, socket.Control(func(fd uintptr) { syscall.Shutdown(int(fd), syscall.SHUT_WR) }))
+}
+
+// killJob kills a job, and waits until it is done.
+func killJob(t *testing.T, j *Job) {
+	t.Helper()
+	j.KillAfter(0)
+	receive(t, j.Done)
+}
+
+// openSockets returns the sockets of a process, in the form "socket:[INODE]".
+func openSockets(t *testing.T, pid int) (names []string) {
+	t.Helper()
+	entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
+	require.NoError(t, err)
+	for _, entry := range entries {
+		name, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, entry.Name()))
+		if strings.HasPrefix(name, "socket:") {
+			names = append(names, name)
+		}
+	}
+	return names
 }
