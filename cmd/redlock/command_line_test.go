@@ -39,16 +39,16 @@ func TestCommandLineErrorsExitWith64(t *testing.T) {
 		"run --key k:fence true",      // the suffix is reserved for counters
 		"run --key= true",
 		"run --key k --masters-file /no/such/file true",
-		"run --key k --masters-file " + empty + " true",
-		"run --key k --masters-file " + empty + " --masters redis://h true",
+		"run --key k --masters-file EMPTY_FILE true",
+		"run --key k --masters-file EMPTY_FILE --masters redis://h true",
 		"run --key k --masters http://h true",
 		"run --key k --masters redis:h true",
 		"run --key k --masters unix://h/path true",
 		"run --key k --password-file /no/such/file true",
 		"run --key k --password-file /dev/null true",
-		"run --key k --tls-ca " + empty + " true",
-		"run --key k --tls-cert " + empty + " true",
-		"run --key k --tls-cert " + empty + " --tls-key " + empty + " true",
+		"run --key k --tls-ca EMPTY_FILE true",
+		"run --key k --tls-cert EMPTY_FILE true",
+		"run --key k --tls-cert EMPTY_FILE --tls-key EMPTY_FILE true",
 		"status",
 		"status a b",
 		"status k:fence",
@@ -74,11 +74,13 @@ func TestCommandLineErrorsExitWith64(t *testing.T) {
 		"init x --longest-ttl 1m",
 	}
 	for _, args := range lines {
-		got := execute(env, strings.Fields(args)...)
+		t.Run(args, func(t *testing.T) {
+			got := execute(env, strings.Fields(strings.ReplaceAll(args, "EMPTY_FILE", empty))...)
 
-		got.assertExit(t, exitUsage, "redlock: ", "See redlock")
-		assert.NotContains(t, got.stderr, "redlock: redlock", args)
-		assert.Empty(t, got.stdout, args)
+			got.assertExit(t, exitUsage, "redlock: ", "See redlock")
+			assert.NotContains(t, got.stderr, "redlock: redlock")
+			assert.Empty(t, got.stdout)
+		})
 	}
 }
 
@@ -119,13 +121,13 @@ func TestVersionAndCompletionPrintToStandardOutput(t *testing.T) {
 // By default, the grace period is a quarter of the lease, and the wait is 30 s, or zero with --skip-if-held.
 func TestRunDerivesTheGraceAndTheWaitFromOtherFlags(t *testing.T) {
 	tests := []struct {
-		flags, grace, wait string
+		flags, wantGrace, wantWait string
 	}{
-		{flags: "--ttl=1m", grace: "15s", wait: "30s"},
-		{flags: "--ttl=1m --grace=0", grace: "0s", wait: "30s"},
-		{flags: "--ttl=1m --grace=30s", grace: "30s", wait: "30s"},
-		{flags: "--ttl=1m --skip-if-held", grace: "15s", wait: "0s"},
-		{flags: "--ttl=1m --skip-if-held --wait=5s", grace: "15s", wait: "5s"},
+		{flags: "--ttl=1m", wantGrace: "15s", wantWait: "30s"},
+		{flags: "--ttl=1m --grace=0", wantGrace: "0s", wantWait: "30s"},
+		{flags: "--ttl=1m --grace=30s", wantGrace: "30s", wantWait: "30s"},
+		{flags: "--ttl=1m --skip-if-held", wantGrace: "15s", wantWait: "0s"},
+		{flags: "--ttl=1m --skip-if-held --wait=5s", wantGrace: "15s", wantWait: "5s"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.flags, func(t *testing.T) {
@@ -136,8 +138,8 @@ func TestRunDerivesTheGraceAndTheWaitFromOtherFlags(t *testing.T) {
 			err := cmd.RunE(cmd, []string{"/no/such/command"})
 
 			require.Equal(t, exitNotFound, exitStatus(err), "error: %v", err)
-			assert.Equal(t, tt.grace, cmd.Flag("grace").Value.String())
-			assert.Equal(t, tt.wait, cmd.Flag("wait").Value.String())
+			assert.Equal(t, tt.wantGrace, cmd.Flag("grace").Value.String())
+			assert.Equal(t, tt.wantWait, cmd.Flag("wait").Value.String())
 		})
 	}
 }

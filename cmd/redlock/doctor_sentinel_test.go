@@ -57,6 +57,7 @@ type healthyGroup struct {
 
 // startHealthyGroup starts a group, and checks that doctor finds no problem with it.
 func startHealthyGroup(t *testing.T) *healthyGroup {
+	t.Helper()
 	group, err := sentinel.Start(t.Context(), processPool(t), chaos.Sentinel{DownAfter: time.Hour})
 	require.NoError(t, err)
 	t.Cleanup(func() { group.Close() })
@@ -83,6 +84,7 @@ func startHealthyGroup(t *testing.T) *healthyGroup {
 
 // resetMinReplicas gives all servers the recommended min-replicas settings.
 func (g *healthyGroup) resetMinReplicas(t *testing.T) {
+	t.Helper()
 	sendTo(t, "CONFIG SET min-replicas-to-write 1", g.servers...)
 	sendTo(t, "CONFIG SET min-replicas-max-lag 2", g.servers...)
 }
@@ -90,6 +92,7 @@ func (g *healthyGroup) resetMinReplicas(t *testing.T) {
 // addAppUser gives all servers an unrestricted user "app" until the test ends, and returns its environment. The
 // URL selects database 2, so that the user needs SELECT.
 func (g *healthyGroup) addAppUser(t *testing.T) (env []string) {
+	t.Helper()
 	sendTo(t, "ACL SETUSER app reset on >pw ~* allchannels +@all", g.servers...)
 	t.Cleanup(func() { sendTo(t, "ACL DELUSER app", g.servers...) })
 	return envWith(strings.Replace(g.appURL, "?", "/2?", 1))
@@ -132,34 +135,42 @@ func (g *healthyGroup) testDifferentReplica(t *testing.T) {
 	replica := g.Replicas[0]
 
 	tests := []struct {
-		change, finding, undo string
+		change, wantFinding, undo string
 	}{
 		{
-			change:  "ACL SETUSER app resetkeys ~quorumlock:*",
-			finding: `lacks permission to use the keys ["report"`,
-			undo:    "ACL SETUSER app ~*",
-		},
-		{change: "ACL SETUSER app -select", finding: "lacks permission to run SELECT", undo: "ACL SETUSER app +select"},
-		{
-			change:  "ACL SETUSER app -publish",
-			finding: "channels that wake waiters",
-			undo:    "ACL SETUSER app +publish",
-		},
-		{change: "CONFIG SET maxmemory 1", finding: "its maxmemory is 1", undo: "CONFIG SET maxmemory 0"},
-		{
-			change:  "CONFIG SET maxmemory-policy allkeys-lru",
-			finding: "allkeys-lru may evict locks",
-			undo:    "CONFIG SET maxmemory-policy noeviction",
+			change:      "ACL SETUSER app resetkeys ~quorumlock:*",
+			wantFinding: `lacks permission to use the keys ["report"`,
+			undo:        "ACL SETUSER app ~*",
 		},
 		{
-			change:  "CONFIG SET appendfsync no",
-			finding: "appendfsync is no",
-			undo:    "CONFIG SET appendfsync always",
+			change:      "ACL SETUSER app -select",
+			wantFinding: "lacks permission to run SELECT",
+			undo:        "ACL SETUSER app +select",
 		},
 		{
-			change:  "CONFIG SET min-replicas-max-lag 0",
-			finding: "min-replicas-to-write is off",
-			undo:    "CONFIG SET min-replicas-max-lag 2",
+			change:      "ACL SETUSER app -publish",
+			wantFinding: "channels that wake waiters",
+			undo:        "ACL SETUSER app +publish",
+		},
+		{
+			change:      "CONFIG SET maxmemory 1",
+			wantFinding: "its maxmemory is 1",
+			undo:        "CONFIG SET maxmemory 0",
+		},
+		{
+			change:      "CONFIG SET maxmemory-policy allkeys-lru",
+			wantFinding: "allkeys-lru may evict locks",
+			undo:        "CONFIG SET maxmemory-policy noeviction",
+		},
+		{
+			change:      "CONFIG SET appendfsync no",
+			wantFinding: "appendfsync is no",
+			undo:        "CONFIG SET appendfsync always",
+		},
+		{
+			change:      "CONFIG SET min-replicas-max-lag 0",
+			wantFinding: "min-replicas-to-write is off",
+			undo:        "CONFIG SET min-replicas-max-lag 2",
 		},
 	}
 	for _, tt := range tests {
@@ -169,7 +180,7 @@ func (g *healthyGroup) testDifferentReplica(t *testing.T) {
 
 			got := executeDoctor(env, "--key=report")
 
-			got.assertExit(t, exitWarning, "the replica "+replica.Addr(), tt.finding, onEveryServer)
+			got.assertExit(t, exitWarning, "the replica "+replica.Addr(), tt.wantFinding, onEveryServer)
 		})
 	}
 
@@ -210,14 +221,6 @@ func (g *healthyGroup) testSentinelUser(t *testing.T) {
 		assertExit(t, exitHealthy, "no details available", "see the notes for what could not be checked")
 }
 
-// sendTo sends a command to each master, replica or Sentinel. The command must succeed.
-func sendTo[S interface{ Client() *redis.Client }](t *testing.T, command string, servers ...S) {
-	t.Helper()
-	for _, server := range servers {
-		require.NoError(t, server.Client().Do(bounded(t), masterstest.Words(command)...).Err(), command)
-	}
-}
-
 // The URL has the master's password before the @, where it applies only to the Sentinel.
 func TestCommandsExplainWhereASentinelURLTakesTheMasterPassword(t *testing.T) {
 	t.Parallel()
@@ -236,20 +239,28 @@ func TestDoctorAsksForMinReplicasOnlyWithSeveralReplicas(t *testing.T) {
 	const isOnlyMaster = true
 
 	tests := []struct {
-		name      string
-		replicas  int
-		onlyANote bool
+		name     string
+		replicas int
+		wantNote bool
 	}{
-		{name: "no replica", replicas: 0, onlyANote: true},
-		{name: "one replica", replicas: 1, onlyANote: true},
-		{name: "two replicas", replicas: 2, onlyANote: false},
-		{name: "three replicas", replicas: 3, onlyANote: false},
+		{name: "no replica", replicas: 0, wantNote: true},
+		{name: "one replica", replicas: 1, wantNote: true},
+		{name: "two replicas", replicas: 2, wantNote: false},
+		{name: "three replicas", replicas: 3, wantNote: false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			got := isNote(redlock.FindingNoMinReplicas, redlock.MasterHealth{Replicas: tt.replicas}, isOnlyMaster)
 
-			assert.Equal(t, tt.onlyANote, got)
+			assert.Equal(t, tt.wantNote, got)
 		})
+	}
+}
+
+// sendTo sends a command to each master, replica or Sentinel. The command must succeed.
+func sendTo[S interface{ Client() *redis.Client }](t *testing.T, command string, servers ...S) {
+	t.Helper()
+	for _, server := range servers {
+		require.NoError(t, server.Client().Do(bounded(t), masterstest.Words(command)...).Err(), command)
 	}
 }

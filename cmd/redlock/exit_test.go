@@ -222,9 +222,11 @@ func TestReportsExitWith70IfTheirOutputFails(t *testing.T) {
 	env := startMasters(t, 1).env()
 
 	for _, command := range []string{"status k", "status k --json", "list", "list --json", "doctor", "doctor --json"} {
-		got := executeWithBrokenStreams(env, strings.Fields(command)...)
+		t.Run(command, func(t *testing.T) {
+			got := executeWithBrokenStreams(env, strings.Fields(command)...)
 
-		got.assertExit(t, exitInternal, "no space left")
+			got.assertExit(t, exitInternal, "no space left")
+		})
 	}
 }
 
@@ -282,12 +284,15 @@ func TestDescribeDoesNotBlameTheGrantForALateRelease(t *testing.T) {
 // missing between "tcp" and "connect".
 func TestCommandsDoNotRepeatAnAddressInItsDialError(t *testing.T) {
 	addr := testnet.UnusedAddr(t)
+	urls := map[string]string{"master": addr, "Sentinel": addr + "?master_name=main"}
 
 	for _, command := range []string{"run --key=k --wait=0 true", "status k", "list", "doctor"} {
-		for _, url := range []string{addr, addr + "?master_name=main"} {
-			got := execute(envWith(url), strings.Fields(command)...)
+		for kind, url := range urls {
+			t.Run(command+"/"+kind, func(t *testing.T) {
+				got := execute(envWith(url), strings.Fields(command)...)
 
-			assert.Contains(t, got.output(), "dial tcp: connect:", "%s with %s", command, url)
+				assert.Contains(t, got.output(), "dial tcp: connect:")
+			})
 		}
 	}
 }

@@ -5,7 +5,6 @@ package main
 import (
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -70,9 +69,7 @@ func TestReadAndWriteKeepTheFileAfterAnInvalidCall(t *testing.T) {
 
 func TestWriteThatIsStoppedNeitherBlocksNorOverwrites(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
-	var input io.WriteCloser
-	pipeInput := func(cmd *exec.Cmd) { input, _ = cmd.StdinPipe() }
-	p := startRedlockWith(t, pipeInput, withToken("33"), "write", path)
+	p, input := startRedlockWithInputPipe(t, withToken("33"), "write", path)
 
 	// 2 MiB is more than a pipe holds, so this returns only after the file has accepted token 33.
 	_, err := io.WriteString(input, strings.Repeat("late", (2<<20)/len("late")))
@@ -92,8 +89,11 @@ func TestWriteThatIsStoppedNeitherBlocksNorOverwrites(t *testing.T) {
 
 // Run usually reports a lost lock with exitLockLost, but exitStale from its job takes precedence.
 func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
-	// In the script, $0 is redlock and $1 is the file. The last write blocks until the test closes its input.
-	const script = `"$0" write "$1" -- echo first; "$0" read "$1"; "$0" write "$1"`
+	const script = `
+		redlock=$0 file=$1
+		"$redlock" write "$file" -- echo first
+		"$redlock" read "$file"
+		"$redlock" write "$file" # blocks until the test closes its input`
 	const largestToken = "9007199254740991" // 2^53 - 1, which exceeds whatever token the job gets
 
 	tests := []struct {
@@ -107,9 +107,7 @@ func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			c := startMasters(t, 1)
 			path := filepath.Join(t.TempDir(), "report")
-			var input io.WriteCloser
-			pipeInput := func(cmd *exec.Cmd) { input, _ = cmd.StdinPipe() }
-			p := startRedlockWith(t, pipeInput, c.env(), "run", "--key", "report", longTTL, "--",
+			p, input := startRedlockWithInputPipe(t, c.env(), "run", "--key", "report", longTTL, "--",
 				"sh", "-ec", script, testBinary(t), path)
 			p.requireLine("first")
 
@@ -170,7 +168,11 @@ func TestWriteAcceptsAFileNameThatStartsWithADash(t *testing.T) {
 }
 
 // politeProducer is a script that prints half of its output, and exits with 0 on SIGTERM.
-const politeProducer = `trap 'exit 0' TERM; echo half; echo started >&2; while :; do sleep 0.05; done`
+const politeProducer = `
+	trap 'exit 0' TERM
+	echo half
+	echo started >&2
+	while true; do sleep 0.05; done`
 
 func TestWriteKeepsTheFileAfterASignalEvenIfItsCommandSucceeds(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")

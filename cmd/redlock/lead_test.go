@@ -109,9 +109,11 @@ func TestLeadExitsWithItsCommand(t *testing.T) {
 	c := startMasters(t, 3)
 
 	for _, status := range []int{0, 7, exitLockLost} {
-		got := execute(c.env(), "lead", "--key", "k", longTTL, "--", "sh", "-c", fmt.Sprint("exit ", status))
+		t.Run(fmt.Sprint("status ", status), func(t *testing.T) {
+			got := execute(c.env(), "lead", "--key", "k", longTTL, "--", "sh", "-c", fmt.Sprint("exit ", status))
 
-		got.assertExit(t, status)
+			got.assertExit(t, status)
+		})
 	}
 
 	c.waitUntilFree("k")

@@ -148,12 +148,14 @@ func TestListIsBounded(t *testing.T) {
 	execute(c.env(), "list").assertExit(t, 0, "locks: 1000; incomplete") // the default limit
 
 	for _, bound := range []string{"--limit=1", "--timeout=1ns"} {
-		c.do("CONFIG RESETSTAT")
+		t.Run(bound, func(t *testing.T) {
+			c.do("CONFIG RESETSTAT")
 
-		execute(c.env(), "list", bound).assertExit(t, 0, "incomplete")
+			execute(c.env(), "list", bound).assertExit(t, 0, "incomplete")
 
-		stats := c.masters[0].Client().Info(bounded(t), "commandstats").Val()
-		assert.Contains(t, stats, "cmdstat_scan:calls=1,", "%s must stop the search after one SCAN", bound)
+			stats := c.masters[0].Client().Info(bounded(t), "commandstats").Val()
+			assert.Contains(t, stats, "cmdstat_scan:calls=1,", "the search must stop after one SCAN")
+		})
 	}
 }
 

@@ -36,68 +36,6 @@ type managedRedis struct {
 	fronts   []string // for each server, the address of its hidingRelay
 }
 
-// startManaged starts a managedRedis that hides these fields of INFO.
-func startManaged(t *testing.T, hiddenFields ...string) *managedRedis {
-	m := &managedRedis{cluster: startServers(t, 2)}
-	m.do("CONFIG SET repl-diskless-sync-delay 0")
-	m.replicate(standby, primary)
-	eventually(t, "the replica has the data", func() bool {
-		info := m.masters[standby].Client().Info(bounded(t), "replication").Val()
-		return strings.Contains(info, "master_link_status:up")
-	})
-
-	for _, server := range m.masters {
-		m.fronts = append(m.fronts, testnet.Serve(t, hidingRelay(server.Addr(), hiddenFields)))
-	}
-	var err error
-	m.endpoint, err = proxy.New(m.fronts[primary])
-	require.NoError(t, err)
-	t.Cleanup(func() { m.endpoint.Close() })
-	return m
-}
-
-// env returns an environment with the endpoint as the only master.
-func (m *managedRedis) env() []string { return envWith(m.endpoint.Addr()) }
-
-// replicate makes one server a replica of the other.
-func (m *managedRedis) replicate(replica, master int) {
-	m.onMaster(replica).do("REPLICAOF " + hostAndPort(m.masters[master].Addr()))
-}
-
-// hidingRelay relays connections to a server. It corrupts the names of commands and fields, and keeps
-// their lengths, so that it need not parse the protocol.
-func hidingRelay(addr string, fields []string) func(net.Conn) {
-	isHiddenCommand := func(line string) bool { return line == "config\r\n" || line == "acl\r\n" }
-	isHiddenField := func(line string) bool {
-		name, _, _ := strings.Cut(line, ":")
-		return slices.Contains(fields, name)
-	}
-	return func(client net.Conn) {
-		server, err := net.Dial("tcp", addr)
-		if err != nil {
-			return
-		}
-		go copyHidingLines(server, client, isHiddenCommand)
-		copyHidingLines(client, server, isHiddenField)
-	}
-}
-
-// copyHidingLines copies lines until a read fails. It replaces the first byte of each hidden line with an underscore.
-func copyHidingLines(to, from net.Conn, isHidden func(line string) bool) {
-	defer to.Close()
-	in := bufio.NewReader(from)
-	for {
-		line, err := in.ReadString('\n')
-		if isHidden(line) {
-			line = "_" + line[1:]
-		}
-		io.WriteString(to, line)
-		if err != nil {
-			return
-		}
-	}
-}
-
 func TestDoctorAcceptsOneRedis(t *testing.T) {
 	c := startServers(t, 1)
 	awaitHealthy(t, c.env())
@@ -162,12 +100,14 @@ func TestDoctorAdvisesOnlyWhatAManagedRedisAllows(t *testing.T) {
 
 	restrictions := []string{"-mget", "-info", "-time", "-publish", "resetkeys ~other"}
 	for _, denied := range restrictions {
-		m.do("ACL SETUSER locks reset on >secret ~* &* +@all " + denied)
+		t.Run(denied, func(t *testing.T) {
+			m.do("ACL SETUSER locks reset on >secret ~* &* +@all " + denied)
 
-		got := execute(envWith("redis://locks:secret@"+m.endpoint.Addr()), "doctor", "--key=k")
+			got := execute(envWith("redis://locks:secret@"+m.endpoint.Addr()), "doctor", "--key=k")
 
-		assert.NotRegexp(t, forbiddenCommands, got.stdout, "with %s", denied)
-		assert.Contains(t, got.stdout, "provider's console", "with %s", denied)
+			assert.NotRegexp(t, forbiddenCommands, got.stdout)
+			assert.Contains(t, got.stdout, "provider's console")
+		})
 	}
 
 	executeDoctor(m.env()).assertExit(t, exitWarning,
@@ -204,18 +144,6 @@ func TestLeaderKeepsItsLockWithARenewedTokenAndSkipVerify(t *testing.T) {
 	c.awaitExtension("k", onlyMaster)
 	leader.signal(syscall.SIGTERM)
 	leader.wait().assertExit(t, 0)
-}
-
-// awaitExtension waits until a lock's remaining time on this master grows, which means that it has been extended.
-func (c *cluster) awaitExtension(name string, master int) {
-	c.t.Helper()
-	left := func() time.Duration { return c.masters[master].Client().PTTL(bounded(c.t), name).Val() }
-	last := left()
-	eventually(c.t, "the lock is extended", func() bool {
-		before := last
-		last = left()
-		return last > before
-	})
 }
 
 // Redlock cannot see why its key is gone, so it mentions eviction whenever the policy allows it. That includes a key
@@ -263,4 +191,79 @@ func TestRunNamesEvictionAsACauseOfALostLock(t *testing.T) {
 			assertContainsIf(t, tt.wantEviction, got.stderr, "may have evicted the lock")
 		})
 	}
+}
+
+// startManaged starts a managedRedis that hides these fields of INFO.
+func startManaged(t *testing.T, hiddenFields ...string) *managedRedis {
+	t.Helper()
+	m := &managedRedis{cluster: startServers(t, 2)}
+	m.do("CONFIG SET repl-diskless-sync-delay 0")
+	m.replicate(standby, primary)
+	eventually(t, "the replica has the data", func() bool {
+		info := m.masters[standby].Client().Info(bounded(t), "replication").Val()
+		return strings.Contains(info, "master_link_status:up")
+	})
+
+	for _, server := range m.masters {
+		m.fronts = append(m.fronts, testnet.Serve(t, hidingRelay(server.Addr(), hiddenFields)))
+	}
+	var err error
+	m.endpoint, err = proxy.New(m.fronts[primary])
+	require.NoError(t, err)
+	t.Cleanup(func() { m.endpoint.Close() })
+	return m
+}
+
+// env returns an environment with the endpoint as the only master.
+func (m *managedRedis) env() []string { return envWith(m.endpoint.Addr()) }
+
+// replicate makes one server a replica of the other.
+func (m *managedRedis) replicate(replica, master int) {
+	m.onMaster(replica).do("REPLICAOF " + hostAndPort(m.masters[master].Addr()))
+}
+
+// hidingRelay relays connections to a server. It corrupts the names of commands and fields, and keeps
+// their lengths, so that it need not parse the protocol.
+func hidingRelay(addr string, fields []string) func(net.Conn) {
+	isHiddenCommand := func(line string) bool { return line == "config\r\n" || line == "acl\r\n" }
+	isHiddenField := func(line string) bool {
+		name, _, _ := strings.Cut(line, ":")
+		return slices.Contains(fields, name)
+	}
+	return func(client net.Conn) {
+		server, err := net.Dial("tcp", addr)
+		if err != nil {
+			return
+		}
+		go copyHidingLines(server, client, isHiddenCommand)
+		copyHidingLines(client, server, isHiddenField)
+	}
+}
+
+// copyHidingLines copies lines until a read fails. It replaces the first byte of each hidden line with an underscore.
+func copyHidingLines(to, from net.Conn, isHidden func(line string) bool) {
+	defer to.Close()
+	in := bufio.NewReader(from)
+	for {
+		line, err := in.ReadString('\n')
+		if isHidden(line) {
+			line = "_" + line[1:]
+		}
+		io.WriteString(to, line)
+		if err != nil {
+			return
+		}
+	}
+}
+
+// awaitExtension waits until a lock's remaining time on this master grows, which means that it has been extended.
+func (c *cluster) awaitExtension(name string, master int) {
+	c.t.Helper()
+	left := func() time.Duration { return c.masters[master].Client().PTTL(bounded(c.t), name).Val() }
+	last := left()
+	eventually(c.t, "the lock is extended", func() bool {
+		before := last
+		last = left()
+		return last > before
+	})
 }

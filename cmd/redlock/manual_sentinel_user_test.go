@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"errors"
-	"net"
 	"regexp"
 	"strings"
 	"testing"
@@ -21,24 +20,26 @@ import (
 // These tests use the Sentinel user of one-redis.md and upgrading.md with each kind of client.
 
 // sentinelUserLine matches the user's name and ACL rules.
-var sentinelUserLine = regexp.MustCompile(`locks on >.*`)
+const sentinelUserLine = `locks on >.*`
 
 func TestSentinelUserIsTheSameOnBothPages(t *testing.T) {
-	want := sentinelSection(t).Find(sentinelUserLine.String())
+	want := sentinelSection(t).Find(sentinelUserLine)
 
-	got := readPage(t, "docs/operate/upgrading.md").FindAll(sentinelUserLine.String())
+	got := readPage(t, "docs/operate/upgrading.md").FindAll(sentinelUserLine)
 
 	assert.Equal(t, []string{want, want}, got, "upgrading.md shows the user in the steps for two versions")
 }
 
 func TestSentinelUserLetsEachClientFollowAFailover(t *testing.T) {
 	t.Parallel()
-	g := startGroupWithUser(t, sentinelSection(t).Find(sentinelUserLine.String()))
-
+	g := startGroupWithUser(t, sentinelSection(t).Find(sentinelUserLine))
 	g.sentinels[0].requireFailoverChannelsOnly()
-
 	clients := g.connectEachKind()
-	g.failOverAndRequireClientsFollow(clients)
+	g.awaitGoRedisSubscriptions()
+
+	g.failOverLeavingOldMasterWritable()
+
+	g.requireClientsUseNewMaster(clients)
 }
 
 func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
@@ -64,7 +65,11 @@ func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
 		}
 	}
 
-	g.failOverAndRequireClientsFollow(running)
+	g.awaitGoRedisSubscriptions()
+
+	g.failOverLeavingOldMasterWritable()
+
+	g.requireClientsUseNewMaster(running)
 
 	// The new permissions survive a restart.
 	s.restartSentinel()
@@ -73,15 +78,18 @@ func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
 
 // startGroupWithUser starts a group with one Sentinel, which is enough for SENTINEL FAILOVER.
 func startGroupWithUser(t *testing.T, user string) *documentedGroup {
+	t.Helper()
 	master, config := startReplicatedMaster(t)
 	s := newDocumentedServer(t)
-	s.start(sentinelUserLine.ReplaceAllLiteralString(config, user), "--sentinel")
+	config = regexp.MustCompile(sentinelUserLine).ReplaceAllLiteralString(config, user)
+	s.start(config, "--sentinel")
 	return &documentedGroup{t: t, master: master, sentinels: []*documentedServer{s}, credentials: "locks:PASSWORD@"}
 }
 
 // connectEachKind returns one client of each kind that supports Sentinel, by its constructor's name. It checks
 // that each client can acquire a lock.
 func (g *documentedGroup) connectEachKind() map[string]*redlock.Client {
+	g.t.Helper()
 	options := &redis.UniversalOptions{
 		MasterName: "mymaster", Addrs: []string{g.sentinels[0].addr},
 		Username: "locks", Password: "PASSWORD", SentinelUsername: "locks", SentinelPassword: "PASSWORD",
@@ -92,12 +100,12 @@ func (g *documentedGroup) connectEachKind() map[string]*redlock.Client {
 		"NewFailoverClusterClient": redis.NewFailoverClusterClient(options.Failover()),
 		"NewUniversalClient":       redis.NewUniversalClient(options),
 	}
-	for kind, master := range redisClients {
-		locks, err := redlock.New([]redis.UniversalClient{master}, withLongTimeout(time.Minute)...)
+	for kind, redisClient := range redisClients {
+		locks, err := redlock.New([]redis.UniversalClient{redisClient}, withLongTimeout(time.Minute)...)
 		require.NoError(g.t, err)
 		g.t.Cleanup(func() {
 			locks.Close()
-			master.Close()
+			redisClient.Close()
 		})
 		g.assertLockingWorks(locks)
 		clients[kind] = locks
@@ -105,28 +113,41 @@ func (g *documentedGroup) connectEachKind() map[string]*redlock.Client {
 	return clients
 }
 
-// failOverAndRequireClientsFollow promotes a replica, and checks that each client finds a lock that is held
-// there. The old master stays writable, so the clients can learn of the failover only from Sentinel.
-func (g *documentedGroup) failOverAndRequireClientsFollow(clients map[string]*redlock.Client) {
-	t, s := g.t, g.sentinels[0]
-	eventually(t, "all clients except Connect's have subscribed", func() bool {
-		subscribers := strings.Count(s.do("CLIENT LIST"), " sub=2 ") // go-redis subscribes to two channels
-		return subscribers == len(clients)-1
+// awaitGoRedisSubscriptions waits until the go-redis clients of connectEachKind listen for the Sentinel's
+// announcements. Connect's client does not subscribe.
+func (g *documentedGroup) awaitGoRedisSubscriptions() {
+	g.t.Helper()
+	const (
+		goRedisClients          = 3
+		subscribedToTwoChannels = " sub=2 "
+	)
+	eventually(g.t, "all go-redis clients have subscribed", func() bool {
+		return strings.Count(g.sentinels[0].do("CLIENT LIST"), subscribedToTwoChannels) == goRedisClients
 	})
+}
 
-	// Keep the old master writable, and prevent the Sentinel from demoting it.
+// failOverLeavingOldMasterWritable promotes a replica, but prevents the Sentinel from demoting the old master.
+// Clients can therefore learn of the failover only from the Sentinel.
+func (g *documentedGroup) failOverLeavingOldMasterWritable() {
+	t, s := g.t, g.sentinels[0]
+	t.Helper()
 	g.master.do("CONFIG SET min-replicas-to-write 0")
 	g.master.do("ACL SETUSER default -slaveof -replicaof")
+
 	eventually(t, "the Sentinel starts a failover", func() bool {
 		return s.admin.Do(bounded(t), "SENTINEL", "FAILOVER", "mymaster").Err() == nil
 	})
 	eventually(t, "the Sentinel promotes a replica", func() bool {
-		host, port, _ := strings.Cut(s.do("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster"), " ")
-		return net.JoinHostPort(host, port) != g.master.addr
+		return s.do("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster") != hostAndPort(g.master.addr)
 	})
 	eventually(t, "the new master grants locks", func() bool { return g.run(s).status == 0 })
+}
 
-	// Hold the lock on the new master. A client that still uses the old one would acquire it too.
+// requireClientsUseNewMaster holds a lock on the new master, and checks that each client finds it held. A client
+// that still used the old master would acquire it too.
+func (g *documentedGroup) requireClientsUseNewMaster(clients map[string]*redlock.Client) {
+	t := g.t
+	t.Helper()
 	err := g.connect().Do(bounded(t), "job", func(context.Context, *redlock.Lock) error {
 		for kind, locks := range clients {
 			eventually(t, kind+" finds the lock held", func() bool {
@@ -143,7 +164,7 @@ func (g *documentedGroup) failOverAndRequireClientsFollow(clients map[string]*re
 func (g *documentedGroup) tryAcquireAndUndo(locks *redlock.Client, name string) error {
 	l, err := locks.TryAcquire(bounded(g.t), name)
 	if err == nil {
-		l.Release(bounded(g.t))
+		_ = l.Release(bounded(g.t)) // fails if the client has just switched masters
 	}
 	g.master.do("DEL " + name) // the release may have gone to the new master
 	return err
@@ -152,6 +173,7 @@ func (g *documentedGroup) tryAcquireAndUndo(locks *redlock.Client, name string) 
 // requireFailoverChannelsOnly checks that the user may do what go-redis's subscription does, but may
 // not read the messages between Sentinels.
 func (s *documentedServer) requireFailoverChannelsOnly() {
+	s.t.Helper()
 	ctx := bounded(s.t)
 	user := redis.NewSentinelClient(&redis.Options{
 		Addr:        s.addr,

@@ -24,77 +24,17 @@ import (
 
 // These tests start real servers with the files that the pages for operators show.
 
-// configInPage returns the indented block of a page that begins with this word.
-func configInPage(t *testing.T, page, firstWord string) string {
-	t.Helper()
-	return readPage(t, "docs/operate/"+page).Find(`\n\n    ` + firstWord + `.*\n(?:    .*\n|\n)*`)
-}
-
-// A documentedServer is a redis-server or a Sentinel with a configuration from the manual. It listens on a
-// reserved port instead of the address that the manual shows.
-type documentedServer struct {
-	t            *testing.T
-	addr, folder string
-	admin        *redis.Client
-	process      *child.Process
-}
-
-// newDocumentedServer reserves a port and a folder for a server, but does not start it.
-func newDocumentedServer(t *testing.T) *documentedServer {
-	testenv.RedisServer(t)
-	addr, reservation, err := masters.ReservePort()
-	require.NoError(t, err)
-	admin := redis.NewClient(&redis.Options{Addr: addr, Password: "ADMIN_PASSWORD", ReadTimeout: noTimeout})
-	t.Cleanup(func() {
-		admin.Close()
-		reservation.Close()
-	})
-	return &documentedServer{t: t, addr: addr, folder: t.TempDir(), admin: admin}
-}
-
-// start starts the server with a configuration, and waits until it is ready. It watches the log, because a reply
-// on the port could come from another process.
-func (s *documentedServer) start(config string, flags ...string) {
-	file := filepath.Join(s.folder, "server.conf")
-	log := filepath.Join(s.t.TempDir(), "log")
-	require.NoError(s.t, os.WriteFile(file, []byte(strings.ReplaceAll(config, "/var/lib/redis", s.folder)), 0o600))
-	host, port, _ := net.SplitHostPort(s.addr)
-	args := slices.Concat([]string{file}, flags, []string{
-		"--bind", host, "--port", port, "--dir", s.folder, "--logfile", log,
-	})
-
-	process, err := child.Start(exec.Command(testenv.RedisServer(s.t), args...))
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { process.Kill(bounded(s.t)) })
-	s.process = process
-	eventually(s.t, "the server is ready", func() bool {
-		text, _ := os.ReadFile(log)
-		require.False(s.t, process.Ended(), "the server exited; configuration:\n%s\nlog:\n%s", config, text)
-		const serverReady, sentinelReady = "Ready to accept", "+monitor"
-		return strings.Contains(string(text), serverReady) || strings.Contains(string(text), sentinelReady)
-	})
-}
-
-// stop shuts the server down cleanly, and waits until it has exited.
-func (s *documentedServer) stop() {
-	require.NoError(s.t, s.process.Signal(syscall.SIGTERM))
-	<-s.process.Done()
-}
-
-// do sends a command as the administrator, and returns the reply.
-func (s *documentedServer) do(command string) string {
-	return masterstest.Do(s.t, s.admin, masterstest.Words(command)...)
-}
-
 // While Redis writes a snapshot, it postpones creating the append-only file, and a restart at that point would lose
 // the data. The advice must therefore name the fields of INFO that show when the file is complete.
 func TestEnablingPersistenceAsAdvisedKeepsTheData(t *testing.T) {
 	t.Parallel()
 	t.Run("page", func(t *testing.T) {
+		t.Parallel()
 		followAdviceOnPersistence(t, readPage(t, "docs/operate/masters.md").Section("Settings"))
 	})
 
 	t.Run("doctor", func(t *testing.T) {
+		t.Parallel()
 		followAdviceOnPersistence(t, testenv.NewPage(t, "persistenceAdvice", persistenceAdvice))
 	})
 }
@@ -102,7 +42,6 @@ func TestEnablingPersistenceAsAdvisedKeepsTheData(t *testing.T) {
 // followAdviceOnPersistence enables the append-only file as advised, restarts the server with the manual's
 // configuration, and checks that it has kept its data.
 func followAdviceOnPersistence(t *testing.T, advice testenv.Page) {
-	t.Parallel()
 	s := newDocumentedServer(t)
 	s.start("requirepass ADMIN_PASSWORD")
 	s.do("MSET a 1 b 2")
@@ -133,25 +72,6 @@ func followAdviceOnPersistence(t *testing.T, advice testenv.Page) {
 	env := envWith("redis://locks:PASSWORD@" + s.addr)
 	awaitHealthy(t, env)
 	execute(env, "run", "--key=report", longTTL, "true").assertExit(t, 0)
-}
-
-// startReplicatedMaster starts the master and the replicas of one-redis.md. It also returns the page's file for
-// their Sentinels.
-func startReplicatedMaster(t *testing.T) (master *documentedServer, sentinelConfig string) {
-	master = newDocumentedServer(t)
-	onThisMachine := strings.NewReplacer("10.0.0.1 6379", hostAndPort(master.addr)).Replace
-	replicaConfig := configInPage(t, "masters.md", "bind") +
-		onThisMachine(configInPage(t, "one-redis.md", "masterauth"))
-	masterConfig, _, _ := strings.Cut(replicaConfig, "replicaof")
-
-	master.start(masterConfig, "--repl-diskless-sync-delay", "0")
-	for range 2 {
-		newDocumentedServer(t).start(replicaConfig, "--repl-diskless-sync-delay", "0")
-	}
-	eventually(t, "the replicas follow", func() bool {
-		return strings.Count(master.do("INFO replication"), "state=online") == 2
-	})
-	return master, onThisMachine(configInPage(t, "one-redis.md", "port"))
 }
 
 func TestDocumentedSentinelGroupGrantsLocksAfterItsMasterDies(t *testing.T) {
@@ -200,4 +120,92 @@ func (s *documentedServer) requireFailoverRefused() {
 
 		require.ErrorContains(t, err, tt.wantError, tt.name)
 	}
+}
+
+// startReplicatedMaster starts the master and the replicas of one-redis.md. It also returns the page's file for
+// their Sentinels.
+func startReplicatedMaster(t *testing.T) (master *documentedServer, sentinelConfig string) {
+	t.Helper()
+	master = newDocumentedServer(t)
+	onThisMachine := strings.NewReplacer("10.0.0.1 6379", hostAndPort(master.addr)).Replace
+	replicaConfig := configInPage(t, "masters.md", "bind") +
+		onThisMachine(configInPage(t, "one-redis.md", "masterauth"))
+	masterConfig, _, _ := strings.Cut(replicaConfig, "replicaof")
+
+	master.start(masterConfig, "--repl-diskless-sync-delay", "0")
+	for range 2 {
+		newDocumentedServer(t).start(replicaConfig, "--repl-diskless-sync-delay", "0")
+	}
+	eventually(t, "the replicas follow", func() bool {
+		return strings.Count(master.do("INFO replication"), "state=online") == 2
+	})
+	return master, onThisMachine(configInPage(t, "one-redis.md", "port"))
+}
+
+// configInPage returns the indented block of a page that begins with this word.
+func configInPage(t *testing.T, page, firstWord string) string {
+	t.Helper()
+	firstLine := `\n\n    ` + firstWord + `.*\n`
+	const indentedOrBlankLines = `(?:    .*\n|\n)*`
+	return readPage(t, "docs/operate/"+page).Find(firstLine + indentedOrBlankLines)
+}
+
+// A documentedServer is a redis-server or a Sentinel with a configuration from the manual. It listens on a
+// reserved port instead of the address that the manual shows.
+type documentedServer struct {
+	t            *testing.T
+	addr, folder string
+	admin        *redis.Client
+	process      *child.Process
+}
+
+// newDocumentedServer reserves a port and a folder for a server, but does not start it.
+func newDocumentedServer(t *testing.T) *documentedServer {
+	t.Helper()
+	testenv.RedisServer(t)
+	addr, reservation, err := masters.ReservePort()
+	require.NoError(t, err)
+	admin := redis.NewClient(&redis.Options{Addr: addr, Password: "ADMIN_PASSWORD", ReadTimeout: noTimeout})
+	t.Cleanup(func() {
+		admin.Close()
+		reservation.Close()
+	})
+	return &documentedServer{t: t, addr: addr, folder: t.TempDir(), admin: admin}
+}
+
+// start starts the server with a configuration, and waits until it is ready. It watches the log, because a reply
+// on the port could come from another process.
+func (s *documentedServer) start(config string, flags ...string) {
+	s.t.Helper()
+	file := filepath.Join(s.folder, "server.conf")
+	log := filepath.Join(s.t.TempDir(), "log")
+	require.NoError(s.t, os.WriteFile(file, []byte(strings.ReplaceAll(config, "/var/lib/redis", s.folder)), 0o600))
+	host, port, _ := net.SplitHostPort(s.addr)
+	args := slices.Concat([]string{file}, flags, []string{
+		"--bind", host, "--port", port, "--dir", s.folder, "--logfile", log,
+	})
+
+	process, err := child.Start(exec.Command(testenv.RedisServer(s.t), args...))
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { process.Kill(bounded(s.t)) })
+	s.process = process
+	eventually(s.t, "the server is ready", func() bool {
+		text, _ := os.ReadFile(log) // may not exist yet
+		require.False(s.t, process.Ended(), "the server exited; configuration:\n%s\nlog:\n%s", config, text)
+		const serverReady, sentinelReady = "Ready to accept", "+monitor"
+		return strings.Contains(string(text), serverReady) || strings.Contains(string(text), sentinelReady)
+	})
+}
+
+// stop shuts the server down cleanly, and waits until it has exited.
+func (s *documentedServer) stop() {
+	s.t.Helper()
+	require.NoError(s.t, s.process.Signal(syscall.SIGTERM))
+	<-s.process.Done()
+}
+
+// do sends a command as the administrator, and returns the reply.
+func (s *documentedServer) do(command string) string {
+	s.t.Helper()
+	return masterstest.Do(s.t, s.admin, masterstest.Words(command)...)
 }

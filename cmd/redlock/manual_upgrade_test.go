@@ -75,12 +75,12 @@ func TestSentinelUpgradeStopsLockingInAnyOtherOrder(t *testing.T) {
 
 	// Each of the five other orders begins in one of these ways.
 	tests := map[string]struct {
-		steps   []upgradeStep
-		refusal string
+		steps     []upgradeStep
+		wantError string
 	}{
-		"clients first":  {steps: []upgradeStep{updateClients}, refusal: "WRONGPASS"},
-		"password first": {steps: []upgradeStep{requirePassword}, refusal: "NOAUTH"},
-		"clients last":   {steps: []upgradeStep{addUser, requirePassword}, refusal: "NOAUTH"},
+		"clients first":  {steps: []upgradeStep{updateClients}, wantError: "WRONGPASS"},
+		"password first": {steps: []upgradeStep{requirePassword}, wantError: "NOAUTH"},
+		"clients last":   {steps: []upgradeStep{addUser, requirePassword}, wantError: "NOAUTH"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -89,7 +89,7 @@ func TestSentinelUpgradeStopsLockingInAnyOtherOrder(t *testing.T) {
 			g.run(g.sentinels...).assertExit(t, 0)
 
 			g.apply(tt.steps...)
-			g.run(g.sentinels...).assertExit(t, exitNoQuorum, tt.refusal)
+			g.run(g.sentinels...).assertExit(t, exitNoQuorum, tt.wantError)
 		})
 	}
 }
@@ -137,6 +137,7 @@ type upgradeStep struct {
 
 // upgradeSteps returns the numbered steps in page order. The page indents their commands by nine spaces.
 func upgradeSteps(t *testing.T) (steps []upgradeStep) {
+	t.Helper()
 	section := readPage(t, "docs/operate/upgrading.md").Section("From 0.10 or earlier")
 	stepNumber := regexp.MustCompile(`\n +\d\. `)
 	stepTexts := stepNumber.Split(section.Text, -1)[1:] // without the introduction
@@ -164,6 +165,7 @@ type documentedGroup struct {
 
 // startOpenGroup starts a group whose Sentinels require no authentication.
 func startOpenGroup(t *testing.T) *documentedGroup {
+	t.Helper()
 	master, config := startReplicatedMaster(t)
 	config = regexp.MustCompile(`(?m)^ +(requirepass|user) .*`).ReplaceAllString(config, "")
 

@@ -24,11 +24,18 @@ func TestRevokeTerminatesAJobBeforeTheNextOneStarts(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 5)
 
-	// On SIGTERM, the job prints "term", and then keeps running until the test creates the file mayExit.
+	const script = `
+		exit_when_allowed() {
+			echo term
+			until [ -e "$MAY_EXIT" ]; do sleep 0.2; done
+			exit
+		}
+		trap exit_when_allowed TERM
+		echo started
+		while true; do sleep 0.2; done`
 	mayExit := t.TempDir() + "/go"
-	script := fmt.Sprintf(`trap 'echo term; until [ -e %s ]; do sleep 0.2; done; exit' TERM; `, mayExit) +
-		`echo started; while :; do sleep 0.2; done`
-	job := startRedlock(t, c.env(), "run", "--key=k", "--ttl=20s", "--grace=10s", "--owner=web", "sh", "-c", script)
+	job := startRedlock(t, append(c.env(), "MAY_EXIT="+mayExit),
+		"run", "--key=k", "--ttl=20s", "--grace=10s", "--owner=web", "sh", "-c", script)
 	job.requireLine("started")
 	c.waitUntilHeld("k")
 	c.killMaster(4) // revoking needs only a quorum
@@ -72,17 +79,25 @@ func TestMessagesDoNotAdviseAFlagThatWasGiven(t *testing.T) {
 
 	tests := []struct {
 		line, flag string
-		status     int
+		wantStatus int
 	}{
-		{line: "revoke readers --all --wait=0 --dead-at-my-risk", flag: "--dead-at-my-risk", status: exitNotGranted},
-		{line: "revoke slots --owner=web", flag: "--owner", status: exitUsage},
-		{line: "run --key=lasting --skip-if-held --stuck-after=0 true", flag: "--stuck-after", status: exitNotGranted},
+		{
+			line:       "revoke readers --all --wait=0 --dead-at-my-risk",
+			flag:       "--dead-at-my-risk",
+			wantStatus: exitNotGranted,
+		},
+		{line: "revoke slots --owner=web", flag: "--owner", wantStatus: exitUsage},
+		{
+			line:       "run --key=lasting --skip-if-held --stuck-after=0 true",
+			flag:       "--stuck-after",
+			wantStatus: exitNotGranted,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.flag, func(t *testing.T) {
 			got := execute(c.env(), strings.Fields(tt.line)...)
 
-			got.assertExit(t, tt.status)
+			got.assertExit(t, tt.wantStatus)
 			assert.NotContains(t, got.stderr, tt.flag)
 		})
 	}
@@ -187,15 +202,17 @@ func TestRevokeChangesNoOtherData(t *testing.T) {
 		{name: "a hash", command: "HSET k a 1"},
 	}
 	for _, tt := range tests {
-		c.do("DEL k")
-		c.do(tt.command)
-		before := c.masters[0].Client().Dump(bounded(t), "k").Val()
+		t.Run(tt.name, func(t *testing.T) {
+			c.do("DEL k")
+			c.do(tt.command)
+			before := c.masters[0].Client().Dump(bounded(t), "k").Val()
 
-		got := execute(c.env(), "revoke", "k")
+			got := execute(c.env(), "revoke", "k")
 
-		got.assertExit(t, exitForeign, "stop that program")
-		after := c.masters[0].Client().Dump(bounded(t), "k").Val()
-		assert.Equal(t, before, after, "revoke must not change %s", tt.name)
+			got.assertExit(t, exitForeign, "stop that program")
+			after := c.masters[0].Client().Dump(bounded(t), "k").Val()
+			assert.Equal(t, before, after, "revoke must not change the key")
+		})
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -158,14 +157,8 @@ func (group *contention) run(t *testing.T, flag string, f fate) {
 	if f != finished {
 		ttl = "--ttl=4s" // the others wait for this lease to expire
 	}
-	var input io.WriteCloser
-	pipeInput := func(cmd *exec.Cmd) {
-		var err error
-		input, err = cmd.StdinPipe()
-		require.NoError(t, err)
-	}
 
-	p := startRedlockWith(t, pipeInput, slices.Clip(group.env),
+	p, input := startRedlockWithInputPipe(t, slices.Clip(group.env),
 		"run", "--key=k", ttl, "--wait=5m", flag, testBinary(t), holderJob, group.dir, flag)
 	select {
 	case <-group.queued:
@@ -221,6 +214,7 @@ func (c *cluster) pausePairs(ctx context.Context) (pauses int) {
 
 // assertTokenOrder reads a slot's file. Tokens must never decrease, and only readers may share one.
 func assertTokenOrder(t *testing.T, path string) {
+	t.Helper()
 	data, err := os.ReadFile(path)
 	require.NoError(t, err)
 	var last, token redlock.Token

@@ -48,8 +48,12 @@ func TestRunReturnsTheCommandsExitStatus(t *testing.T) {
 
 func TestRunReturnsTheStatusOfACommandThatWasPaused(t *testing.T) {
 	t.Parallel()
-	// The job stops itself, and its background loop resumes it.
-	const script = `(while sleep 0.3; do kill -CONT $$; done) & kill -STOP $$; kill $!; exit 7`
+	const script = `
+		(while sleep 0.3; do kill -CONT $$; done) &
+		resumer=$!
+		kill -STOP $$
+		kill $resumer
+		exit 7`
 
 	got := execute(startMasters(t, 3).env(), "run", "--key", "k", longTTL, "sh", "-c", script)
 
@@ -89,10 +93,12 @@ func TestRunStartsNothingWhileTheLockIsHeld(t *testing.T) {
 	l := c.acquire("k")
 
 	for _, wait := range []string{"0", "200ms"} {
-		got := execute(c.env(), "run", "--key", "k", "--wait", wait, longTTL, "--", "echo", "started")
+		t.Run("--wait "+wait, func(t *testing.T) {
+			got := execute(c.env(), "run", "--key", "k", "--wait", wait, longTTL, "--", "echo", "started")
 
-		assert.NotContains(t, got.stdout, "started", "with --wait %s", wait)
-		got.assertExit(t, exitNotGranted, `lock "k"`)
+			assert.NotContains(t, got.stdout, "started")
+			got.assertExit(t, exitNotGranted, `lock "k"`)
+		})
 	}
 
 	// The same job does start once the lock is released.
@@ -153,11 +159,13 @@ func TestRunAndLeadAnnounceNoRetryAfterAWrongPassword(t *testing.T) {
 	c.do("ACL SETUSER locks on >right ~* &* +@all")
 
 	for _, command := range []string{"run", "lead"} {
-		got := execute(envWith(c.urlsAs("locks:wrong")...), command, "--key", "k", longTTL, "--", "echo", "started")
+		t.Run(command, func(t *testing.T) {
+			got := execute(envWith(c.urlsAs("locks:wrong")...), command, "--key", "k", longTTL, "--", "echo", "started")
 
-		got.assertExit(t, exitNoQuorum, "WRONGPASS")
-		assert.Empty(t, got.stdout, command)
-		assert.NotContains(t, got.stderr, "retrying", command)
+			got.assertExit(t, exitNoQuorum, "WRONGPASS")
+			assert.Empty(t, got.stdout)
+			assert.NotContains(t, got.stderr, "retrying")
+		})
 	}
 }
 
@@ -214,24 +222,24 @@ func TestRunReportsACommandThatCannotStart(t *testing.T) {
 
 	tests := []struct {
 		name, command string
-		status        int
-		acquires      bool // whether redlock finds out only after it has acquired the lock
+		wantStatus    int
+		wantGrant     bool // whether redlock finds out only after it has acquired the lock
 	}{
-		{name: "not on PATH", command: "no-such-command-anywhere", status: exitNotFound, acquires: false},
-		{name: "missing file", command: "/no/such/command", status: exitNotFound, acquires: false},
-		{name: "not executable", command: file("data", "data", 0o600), status: exitNotExecutable, acquires: false},
-		{name: "folder", command: t.TempDir(), status: exitNotExecutable, acquires: false},
+		{name: "not on PATH", command: "no-such-command-anywhere", wantStatus: exitNotFound, wantGrant: false},
+		{name: "missing file", command: "/no/such/command", wantStatus: exitNotFound, wantGrant: false},
+		{name: "not executable", command: file("data", "data", 0o600), wantStatus: exitNotExecutable, wantGrant: false},
+		{name: "folder", command: t.TempDir(), wantStatus: exitNotExecutable, wantGrant: false},
 		{
-			name:     "unknown format",
-			command:  file("nonsense", "\x01\x02\x03", 0o700),
-			status:   exitNotExecutable,
-			acquires: true,
+			name:       "unknown format",
+			command:    file("nonsense", "\x01\x02\x03", 0o700),
+			wantStatus: exitNotExecutable,
+			wantGrant:  true,
 		},
 		{
-			name:     "missing interpreter",
-			command:  file("script", "#!/no/such/interpreter\n", 0o700),
-			status:   exitNotFound,
-			acquires: true,
+			name:       "missing interpreter",
+			command:    file("script", "#!/no/such/interpreter\n", 0o700),
+			wantStatus: exitNotFound,
+			wantGrant:  true,
 		},
 	}
 	for _, tt := range tests {
@@ -240,9 +248,9 @@ func TestRunReportsACommandThatCannotStart(t *testing.T) {
 
 			got := execute(c.env(), "run", "--key", "k", longTTL, "--", tt.command)
 
-			got.assertExit(t, tt.status, "redlock: "+tt.command)
+			got.assertExit(t, tt.wantStatus, "redlock: "+tt.command)
 			acquired := slices.Contains(c.keys(), "{k}:fence") // a grant leaves its token counter behind
-			assert.Equal(t, tt.acquires, acquired, "whether redlock acquired the lock")
+			assert.Equal(t, tt.wantGrant, acquired, "whether redlock acquired the lock")
 			c.waitUntilFree("k")
 		})
 	}
@@ -357,14 +365,16 @@ func TestRunReportsALossThatTheReleaseFinds(t *testing.T) {
 	c := startMasters(t, 3)
 
 	for _, lose := range []string{"SET k other", "DEL k"} {
-		p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "--", testBinary(t), politeJob)
-		p.requireLine("started")
+		t.Run(lose, func(t *testing.T) {
+			p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "--", testBinary(t), politeJob)
+			p.requireLine("started")
 
-		c.do(lose)
-		p.signal(syscall.SIGTERM)
-		p.wait().assertExit(t, exitLockLost, `lock "k" was lost before the command exited with status 0`)
+			c.do(lose)
+			p.signal(syscall.SIGTERM)
+			p.wait().assertExit(t, exitLockLost, `lock "k" was lost before the command exited with status 0`)
 
-		c.do("DEL k")
+			c.do("DEL k")
+		})
 	}
 }
 
@@ -448,16 +458,21 @@ func TestRunAcceptsALockNameThatLooksLikeAQueueKey(t *testing.T) {
 func TestRunHoldsNothingForACommandThatNeverRan(t *testing.T) {
 	c := startMasters(t, 1)
 
-	statusByProgram := map[string]int{
-		"#!/no/such/shell\n": exitNotFound,      // a missing interpreter
-		"\x7fELF\x02\x01":    exitNotExecutable, // a truncated binary
+	tests := []struct {
+		name, program string
+		wantStatus    int
+	}{
+		{name: "missing interpreter", program: "#!/no/such/shell\n", wantStatus: exitNotFound},
+		{name: "truncated binary", program: "\x7fELF\x02\x01", wantStatus: exitNotExecutable},
 	}
-	for text, status := range statusByProgram {
-		command := programWith(t, text)
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			command := programWith(t, tt.program)
 
-		got := execute(c.env(), "run", "--key=k", "--wait=0", longTTL, "--limit=1h", "--min-hold=22h", command)
+			got := execute(c.env(), "run", "--key=k", "--wait=0", longTTL, "--limit=1h", "--min-hold=22h", command)
 
-		got.assertExit(t, status)
-		c.waitUntilFree("k")
+			got.assertExit(t, tt.wantStatus)
+			c.waitUntilFree("k")
+		})
 	}
 }

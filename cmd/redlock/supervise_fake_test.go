@@ -41,9 +41,12 @@ const (
 // neverStarted is the history of a host that has not started a job.
 var neverStarted jobEvents
 
+// defaultFakeWork is how long a fake job usually works: five leases.
+const defaultFakeWork = 5 * time.Minute
+
 // A fakeCommand describes how a fakeHost's job behaves.
 type fakeCommand struct {
-	work       time.Duration // 5 minutes by default
+	work       time.Duration // zero means defaultFakeWork
 	status     int
 	polite     bool // exits one second after SIGTERM
 	unkillable bool
@@ -115,7 +118,7 @@ func (h *fakeHost) startFake(spec job.Spec) (*job.Job, error) {
 	}
 
 	p := &fakeJobProcess{host: h, done: j.Done, status: h.command.status}
-	time.AfterFunc(cmp.Or(h.command.work, 5*time.Minute), p.exit)
+	time.AfterFunc(cmp.Or(h.command.work, defaultFakeWork), p.exit)
 	deadline := time.AfterFunc(spec.KillAfter, p.kill)
 	j.KillAfter = func(d time.Duration) { deadline.Reset(d) }
 	j.Signal = p.signal
@@ -194,6 +197,13 @@ func (h *fakeHost) revoke() {
 	}
 }
 
+// The following methods send the keeper's reports about the last job's processes: one belongs to another user,
+// one has survived SIGKILL, or some have outlived the command.
+
+func (h *fakeHost) reportOtherUsersProcess()    { h.job().Foreign <- struct{}{} }
+func (h *fakeHost) reportUnkillableProcess()    { h.job().Unkillable <- struct{}{} }
+func (h *fakeHost) reportLeftovers(pids ...int) { h.job().Leftovers <- pids }
+
 // client returns a new client with the runner's options and these.
 func (h *fakeHost) client(more ...redlock.Option) *redlock.Client {
 	opts, err := h.options()
@@ -229,6 +239,27 @@ func (h *fakeHost) runExpecting(status int, events jobEvents, opts ...redlock.Op
 func (h *fakeHost) assertTimes(times ...time.Duration) {
 	h.t.Helper()
 	assert.Equal(h.t, times, h.times, "times of %q", h.events)
+}
+
+// timeOfLast returns when an event last happened.
+func (h *fakeHost) timeOfLast(event string) time.Duration {
+	h.t.Helper()
+	for i, e := range slices.Backward(h.events) {
+		if e == event {
+			return h.times[i]
+		}
+	}
+	require.FailNow(h.t, "missing event", "no %q in %q", event, h.events)
+	return 0
+}
+
+// timeOfJobEnd returns when the last job exited or was killed.
+func (h *fakeHost) timeOfJobEnd() time.Duration { return h.times[len(h.times)-1] }
+
+// assertHeld checks that exactly one client holds the lock now.
+func (h *fakeHost) assertHeld() {
+	h.t.Helper()
+	h.assertHolders(1)
 }
 
 // assertHolders checks how many clients hold the lock now.

@@ -26,29 +26,38 @@ import (
 // The lease is usually longTTL, which outlasts any test, or shortTTL, which is 8 s. To make redlock lose its lock, a
 // test overwrites or deletes the key k.
 
-// shapes are the ways in which a script can start its worker process, whose code is in $0.
-var shapes = map[string]string{
-	"script":     `sh -c "$0"; true`,
-	"pipeline":   `true | sh -c "$0"`,
-	"background": `sh -c "$0" &`,
-	"session":    `setsid sh -c "$0"; true`,
-	"daemon":     `(setsid sh -c "$0" &)`,
+// workerScript prints its process ID, survives SIGTERM, and exits on SIGUSR1. It sleeps in long steps, because each
+// step starts a process.
+const workerScript = `
+	trap 'echo cleaning up' TERM
+	trap 'echo clean; exit' USR1
+	steps=$(seq 400)
+	echo $$
+	for step in $steps; do
+		sleep 0.5
+	done 2>/dev/null`
+
+// jobShapes are the ways in which a job can start workerScript. A final "true" keeps the shell from replacing itself
+// with the worker.
+var jobShapes = map[string]string{
+	"script":     `sh -c "$WORKER_SCRIPT"; true`,
+	"pipeline":   `true | sh -c "$WORKER_SCRIPT"`,
+	"background": `sh -c "$WORKER_SCRIPT" &`,
+	"session":    `setsid sh -c "$WORKER_SCRIPT"; true`,
+	"daemon":     `(setsid sh -c "$WORKER_SCRIPT" &)`,
 }
 
-// forEachJobShape starts redlock with each of the shapes, and calls test with the process ID of the worker. The
-// worker prints "cleaning up" on SIGTERM but keeps running. On SIGUSR1, it prints "clean" and exits. It sleeps in
-// long steps, because each step starts a process.
+// forEachJobShape runs a concurrent subtest for each of jobShapes. It starts redlock with these flags, and calls test
+// with the worker's process ID.
 func forEachJobShape(t *testing.T, flags string, test func(t *testing.T, c *cluster, p *process, worker int)) {
-	const work = `trap 'echo cleaning up' TERM; trap 'echo clean; exit' USR1; ` +
-		`n=$(seq 400); echo $$; for i in $n; do sleep 0.5; done 2>/dev/null`
-	t.Parallel()
-
 	var running sync.WaitGroup // they mostly wait, so more of them run than t.Parallel allows
-	for name, script := range shapes {
+	for name, script := range jobShapes {
 		running.Go(func() {
 			t.Run(name, func(t *testing.T) {
 				c := startMasters(t, 1)
-				p := startRedlock(t, c.env(), append(strings.Fields("run --key k "+flags), "sh", "-c", script, work)...)
+				env := append(c.env(), "WORKER_SCRIPT="+workerScript)
+				args := append(strings.Fields("run --key k "+flags), "sh", "-c", script)
+				p := startRedlock(t, env, args...)
 				test(t, c, p, p.nextNumber())
 			})
 		})
@@ -56,31 +65,8 @@ func forEachJobShape(t *testing.T, flags string, test func(t *testing.T, c *clus
 	running.Wait()
 }
 
-// letWorkerExit tells a worker of forEachJobShape to exit, and checks that it was still alive to answer.
-func (p *process) letWorkerExit(worker int) {
-	p.t.Helper()
-	require.NoError(p.t, syscall.Kill(worker, syscall.SIGUSR1))
-	p.requireLine("clean")
-}
-
-// nextNumber reads a line that contains only a number, such as a process ID.
-func (p *process) nextNumber() int {
-	line, _ := p.nextLine()
-	n, err := strconv.Atoi(line)
-	require.NoError(p.t, err)
-	return n
-}
-
-// isHeld reports whether a master has the lock "k".
-func (c *cluster) isHeld() bool { return slices.Contains(c.keys(), "k") }
-
-// awaitExit waits until the process no longer exists.
-func awaitExit(t *testing.T, pid int) {
-	t.Helper()
-	eventually(t, "the process exits", func() bool { return syscall.Kill(pid, 0) == syscall.ESRCH })
-}
-
 func TestRunKeepsTheLockUntilTheLastProcessExits(t *testing.T) {
+	t.Parallel()
 	forEachJobShape(t, longTTL, func(t *testing.T, c *cluster, p *process, worker int) {
 		// The worker survives SIGTERM, so a second run must not get the lock.
 		p.signal(syscall.SIGTERM)
@@ -97,6 +83,7 @@ func TestRunKeepsTheLockUntilTheLastProcessExits(t *testing.T) {
 
 // When the lock is lost, even a stopped worker must be resumed, receive SIGTERM, and have time to exit by itself.
 func TestRunGivesEachProcessTheGracePeriod(t *testing.T) {
+	t.Parallel()
 	forEachJobShape(t, "--ttl 12s --grace 6s", func(t *testing.T, c *cluster, p *process, worker int) {
 		require.NoError(t, syscall.Kill(worker, syscall.SIGSTOP))
 
@@ -109,6 +96,7 @@ func TestRunGivesEachProcessTheGracePeriod(t *testing.T) {
 }
 
 func TestKillingRedlockKillsEachProcess(t *testing.T) {
+	t.Parallel()
 	forEachJobShape(t, longTTL, func(t *testing.T, c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGKILL)
 		awaitExit(t, worker)
@@ -117,6 +105,7 @@ func TestKillingRedlockKillsEachProcess(t *testing.T) {
 
 // A stopped redlock cannot extend the lease, so the keeper must kill the worker when the lease expires.
 func TestStoppingRedlockKillsEachProcessWithTheLease(t *testing.T) {
+	t.Parallel()
 	forEachJobShape(t, shortTTL, func(t *testing.T, c *cluster, p *process, worker int) {
 		p.signal(syscall.SIGSTOP)
 		awaitExit(t, worker)
@@ -129,8 +118,13 @@ func TestStoppingRedlockKillsEachProcessWithTheLease(t *testing.T) {
 
 func TestRunTerminatesADaemonEvenIfTheKeeperIsKilledOrStopped(t *testing.T) {
 	t.Parallel()
-	// The job starts a daemon, which prints its process ID. On SIGUSR1, the job prints the keeper's.
-	const script = `trap 'echo $PPID' USR1; setsid sh -c 'echo $$; exec sleep 1000' & while :; do sleep 0.5; done 2>&-`
+	const script = `
+		keeper=$PPID
+		trap 'echo $keeper' USR1
+		setsid sh -c 'echo $$; exec sleep 1000' & # the daemon
+		while true; do
+			sleep 0.5
+		done 2>&-`
 	c := startMasters(t, 1)
 
 	start := func(t *testing.T) (p *process, daemon, keeper int) {
@@ -180,21 +174,23 @@ func TestRunNamesADaemonThatKeepsTheLock(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 1)
 
-	jobs := [][]string{
-		{"sh", "-c", "setsid sleep 1000 2>&- & echo $!"},
+	jobs := map[string][]string{
+		"daemon": {"sh", "-c", "setsid sleep 1000 2>&- & echo $!"},
 		// Without setsid, the process stays in the command's group, so --leave-daemons does not apply to it.
-		{"--leave-daemons", "sh", "-c", "sleep 1000 2>&- & echo $!"},
+		"background process": {"--leave-daemons", "sh", "-c", "sleep 1000 2>&- & echo $!"},
 	}
-	for _, args := range jobs {
-		p := startRedlockWith(t, mergeOutput, c.env(), append([]string{"run", "--key", "k", longTTL}, args...)...)
+	for name, args := range jobs {
+		t.Run(name, func(t *testing.T) {
+			p := startRedlockWith(t, mergeOutput, c.env(), append([]string{"run", "--key", "k", longTTL}, args...)...)
 
-		daemon := p.nextNumber()
-		const notice = "redlock: the command exited but left a daemon or another process running (PID %d)"
-		p.requireLine(fmt.Sprintf(notice, daemon))
-		p.requireLine(`  redlock will hold lock "k" until the last process exits`)
+			daemon := p.nextNumber()
+			const notice = "redlock: the command exited but left a daemon or another process running (PID %d)"
+			p.requireLine(fmt.Sprintf(notice, daemon))
+			p.requireLine(`  redlock will hold lock "k" until the last process exits`)
 
-		require.NoError(t, syscall.Kill(daemon, syscall.SIGKILL))
-		p.wait().assertExit(t, 0)
+			require.NoError(t, syscall.Kill(daemon, syscall.SIGKILL))
+			p.wait().assertExit(t, 0)
+		})
 	}
 }
 
@@ -211,11 +207,13 @@ func TestRunLeavesDaemonsOnRequest(t *testing.T) {
 
 func TestLeadSurvivesAnErrorPipeThatIsClosedOrFull(t *testing.T) {
 	t.Parallel()
-	faults := map[string]func(r, w *os.File){
-		"closed": func(r, _ *os.File) { r.Close() },
-		"full": func(_, w *os.File) {
-			size, _ := unix.FcntlInt(w.Fd(), unix.F_GETPIPE_SZ, 0)
-			w.Write(make([]byte, size))
+	faults := map[string]func(t *testing.T, r, w *os.File){
+		"closed": func(t *testing.T, r, _ *os.File) { require.NoError(t, r.Close()) },
+		"full": func(t *testing.T, _, w *os.File) {
+			size, err := unix.FcntlInt(w.Fd(), unix.F_GETPIPE_SZ, 0)
+			require.NoError(t, err)
+			_, err = w.Write(make([]byte, size))
+			require.NoError(t, err)
 		},
 	}
 	for name, breakPipe := range faults {
@@ -226,7 +224,7 @@ func TestLeadSurvivesAnErrorPipeThatIsClosedOrFull(t *testing.T) {
 			require.NoError(t, err)
 			defer r.Close()
 			defer w.Close()
-			breakPipe(r, w)
+			breakPipe(t, r, w)
 			p := startRedlockWith(t, func(cmd *exec.Cmd) { cmd.Stderr = w }, c.env(), "lead", "--key", "k", shortTTL,
 				"sh", "-c", "sleep 100 & echo $!; wait")
 			worker := p.nextNumber()
@@ -243,45 +241,38 @@ func TestLeadSurvivesAnErrorPipeThatIsClosedOrFull(t *testing.T) {
 	}
 }
 
-// The job prints the signals that it ignores to descriptor 3, so the line arrives only if it inherits that
-// descriptor.
-func TestRunPassesOnDescriptorsAndIgnoresNoSignal(t *testing.T) {
+func TestRunPassesOnDescriptors(t *testing.T) {
 	c := startMasters(t, 1)
-	asDescriptor3 := func(cmd *exec.Cmd) { cmd.ExtraFiles = []*os.File{cmd.Stdout.(*os.File)} }
+	outputAsDescriptor3 := func(cmd *exec.Cmd) { cmd.ExtraFiles = []*os.File{cmd.Stdout.(*os.File)} }
 
-	p := startRedlockWith(t, asDescriptor3, c.env(), "run", "--key", "k", longTTL,
-		"sh", "-c", "grep SigIgn /proc/self/status | tail -c 7 >&3")
+	p := startRedlockWith(t, outputAsDescriptor3, c.env(), "run", "--key", "k", longTTL, "sh", "-c", "echo hello >&3")
 
-	p.requireLine("000000") // the mask of ignored signals, from 1 to 24
+	p.requireLine("hello")
 	p.wait().assertExit(t, 0)
 }
 
-// These command prefixes need root.
-var (
-	withoutCapKill = []string{"setpriv", "--bounding-set=-kill", "--inh-caps=-kill"}
-	asOtherUser    = []string{"setpriv", "--reuid=65534"}
-)
+func TestRunStartsItsJobWithNoSignalIgnored(t *testing.T) {
+	const signals1To24 = 1<<24 - 1
+	c := startMasters(t, 1)
 
-// needRoot skips the test unless this user may run a command that needs root.
-func needRoot(t *testing.T, command ...string) {
-	err := exec.Command(command[0], append(command[1:], "true")...).Run()
-	if err != nil {
-		testenv.Missing(t, fmt.Sprintf("%s, with root privileges: %v", command[0], err))
-	}
-}
+	p := startRedlock(t, c.env(), "run", "--key", "k", longTTL, "sh", "-c", "grep SigIgn /proc/self/status")
 
-// under makes another program start redlock.
-func under(command ...string) func(*exec.Cmd) {
-	return func(cmd *exec.Cmd) {
-		cmd.Path, _ = exec.LookPath(command[0])
-		cmd.Args = slices.Concat(command, cmd.Args)
-	}
+	var ignored uint64
+	_, err := fmt.Sscanf(p.skipTo("SigIgn"), "SigIgn: %x", &ignored)
+	require.NoError(t, err)
+	assert.Zero(t, ignored&signals1To24, "mask of ignored signals: %#x", ignored)
+	p.wait().assertExit(t, 0)
 }
 
 // Without CAP_KILL, redlock cannot kill another user's process, as if the command used sudo.
 func TestRunHoldsTheLockForAnUnkillableProcess(t *testing.T) {
 	t.Parallel()
 	needRoot(t, slices.Concat(withoutCapKill, asOtherUser)...)
+	const (
+		lease     = 8 * time.Second
+		limit     = lease
+		rivalWait = limit + time.Second
+	)
 
 	tests := []struct {
 		name            string
@@ -311,7 +302,7 @@ func TestRunHoldsTheLockForAnUnkillableProcess(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			c := startMasters(t, 1)
-			run := []string{"run", "--key", "k", shortTTL, "--limit", "8s", tt.kind}
+			run := []string{"run", "--key", "k", "--ttl", lease.String(), "--limit", limit.String(), tt.kind}
 			job := []string{"sh", "-c", "echo $$; exec sleep 100"}
 			p := startRedlockWith(t, under(withoutCapKill...), c.env(), slices.Concat(run, asOtherUser, job)...)
 			worker := p.nextNumber()
@@ -325,8 +316,9 @@ func TestRunHoldsTheLockForAnUnkillableProcess(t *testing.T) {
 				tt.addSecondHolder(t, c)
 			}
 
-			// The rival waits for longer than both the lease and the limit.
-			execute(c.env(), "run", "--key=k", tt.rivalKind, "--wait=9s", "true").assertExit(t, exitNotGranted)
+			// redlock keeps the lock beyond both the lease and the limit.
+			rival := execute(c.env(), "run", "--key=k", tt.rivalKind, "--wait", rivalWait.String(), "true")
+			rival.assertExit(t, exitNotGranted)
 
 			// Once the worker is gone, the rival gets the lock.
 			require.NoError(t, syscall.Kill(worker, syscall.SIGKILL))
@@ -341,8 +333,14 @@ func TestRunHoldsTheLockForAnUnkillableProcess(t *testing.T) {
 func TestRunDoesNotWarnIfTheSignalIsRelayed(t *testing.T) {
 	t.Parallel()
 	needRoot(t, slices.Concat(withoutCapKill, asOtherUser)...)
-	const script = `trap : TERM; { trap : TERM; sh -c 'echo ready; exec sleep 100'; sleep 2; } | ` +
-		`setpriv --reuid=65534 cat; exit 5`
+	const script = `
+		trap true TERM
+		{
+			trap true TERM
+			sh -c 'echo ready; exec sleep 100' # until SIGTERM
+			sleep 2
+		} | setpriv --reuid=65534 cat
+		exit 5`
 	p := startRedlockWith(t, under(withoutCapKill...), startMasters(t, 1).env(), "run", "--key=k", longTTL,
 		"sh", "-c", script)
 	p.requireLine("ready")
@@ -360,24 +358,48 @@ func TestRunCollectsOrphansAsTheFirstProcess(t *testing.T) {
 	container := []string{"unshare", "--pid", "--fork", "--kill-child", "--mount-proc"}
 	c := startMasters(t, 1)
 	needRoot(t, container...)
-	// The job kills both orphans, and exits only after they have been reaped.
-	const script = `orphan=$(sleep 100 >&- & echo $!); kill $orphan $OTHER; ` +
-		`while [ -e /proc/$orphan -o -e /proc/$OTHER ]; do sleep 0.01; done; exit 7`
-	asFirstProcess := under(append(container, "sh", "-c", `sleep 100 & OTHER=$! exec "$@"`, "sh")...)
+	const entrypoint = `
+		sleep 100 &
+		EARLIER_CHILD=$! exec "$@" # becomes redlock`
+	const script = `
+		orphan=$(sleep 100 >&- & echo $!)
+		kill $orphan $EARLIER_CHILD
+		while [ -e /proc/$orphan ] || [ -e /proc/$EARLIER_CHILD ]; do
+			sleep 0.01
+		done
+		exit 7`
+	asFirstProcess := under(append(container, "sh", "-c", entrypoint, "sh")...)
 
 	p := startRedlockWith(t, asFirstProcess, c.env(), "run", "--key", "k", longTTL, "sh", "-c", script)
 
 	p.wait().assertExit(t, 7)
 }
 
-var ticks = flag.Int("ticks", 5, "number of cron ticks in TestCronLineRunsOncePerTickAndIsSilent")
+var cronTicks = flag.Int("ticks", 5, "number of cron ticks in TestCronLineRunsOncePerTickAndIsSilent")
 
-func TestCronLineRunsOncePerTickAndIsSilent(t *testing.T) { runCronLine(t, *ticks) }
+func TestCronLineRunsOncePerTickAndIsSilent(t *testing.T) {
+	c := startMasters(t, 5)
+
+	runCronLine(t, c, *cronTicks)
+
+	t.Run("a job's own status 75 is not a skip", func(t *testing.T) {
+		got := execute(c.env(), "run", "--key", "k", "--skip-if-held", "sh", "-c", "exit 75")
+
+		got.assertExit(t, 75) // also redlock's status for a held lock
+	})
+
+	t.Run("an outage is not a skip", func(t *testing.T) {
+		c.killMasters(0, 1, 2)
+
+		got := execute(c.env(), "run", "--key", "k", "--skip-if-held", "true")
+
+		got.assertExit(t, exitNoQuorum, "needs 3")
+	})
+}
 
 // runCronLine starts the same cron line on three machines at each tick, while a master crashes and restarts. It
 // checks that the job runs once per tick, and that no machine prints anything.
-func runCronLine(t *testing.T, ticks int) {
-	c := startMasters(t, 5)
+func runCronLine(t *testing.T, c *cluster, ticks int) {
 	for tick := range ticks {
 		runs := filepath.Join(t.TempDir(), fmt.Sprint("runs-of-tick-", tick))
 		var machines []*process
@@ -390,18 +412,62 @@ func runCronLine(t *testing.T, ticks int) {
 		// Vary the delay from 0 to 29 ms, so that the master dies at each step of a call. The stride
 		// of 7 spreads even a few ticks over that range.
 		time.Sleep(time.Duration(7*tick%30) * time.Millisecond)
-		c.killMaster(tick % 5)
-		require.NoError(t, c.masters[tick%5].Restart(bounded(t)))
+		victim := tick % len(c.masters)
+		c.killMaster(victim)
+		require.NoError(t, c.masters[victim].Restart(bounded(t)))
 		for _, p := range machines {
 			p.wait().assertSilentExit(t, 0)
 		}
 
 		assertFile(t, runs, "run\n")
 	}
+}
 
-	// A skip exits with 0. A job that exits with 75, redlock's status for a held lock, is not a skip, nor is an outage.
-	execute(c.env(), "run", "--key", "k", "--skip-if-held", "sh", "-c", "exit 75").assertExit(t, 75)
+// letWorkerExit tells a worker of forEachJobShape to exit, and checks that it was still alive to answer.
+func (p *process) letWorkerExit(worker int) {
+	p.t.Helper()
+	require.NoError(p.t, syscall.Kill(worker, syscall.SIGUSR1))
+	p.requireLine("clean")
+}
 
-	c.killMasters(0, 1, 2)
-	execute(c.env(), "run", "--key", "k", "--skip-if-held", "true").assertExit(t, exitNoQuorum, "needs 3")
+// nextNumber reads a line that contains only a number, such as a process ID.
+func (p *process) nextNumber() int {
+	p.t.Helper()
+	line, ok := p.nextLine()
+	require.True(p.t, ok, "the output ended before the number")
+	n, err := strconv.Atoi(line)
+	require.NoError(p.t, err)
+	return n
+}
+
+// isHeld reports whether a master has the lock "k".
+func (c *cluster) isHeld() bool { return slices.Contains(c.keys(), "k") }
+
+// awaitExit waits until the process no longer exists.
+func awaitExit(t *testing.T, pid int) {
+	t.Helper()
+	eventually(t, "the process exits", func() bool { return syscall.Kill(pid, 0) == syscall.ESRCH })
+}
+
+// These command prefixes need root.
+var (
+	withoutCapKill = []string{"setpriv", "--bounding-set=-kill", "--inh-caps=-kill"}
+	asOtherUser    = []string{"setpriv", "--reuid=65534"}
+)
+
+// needRoot skips the test unless this user may run a command that needs root.
+func needRoot(t *testing.T, command ...string) {
+	t.Helper()
+	err := exec.Command(command[0], append(command[1:], "true")...).Run()
+	if err != nil {
+		testenv.Missing(t, fmt.Sprintf("%s, with root privileges: %v", command[0], err))
+	}
+}
+
+// under makes another program start redlock.
+func under(command ...string) func(*exec.Cmd) {
+	return func(cmd *exec.Cmd) {
+		cmd.Path, cmd.Err = exec.LookPath(command[0])
+		cmd.Args = slices.Concat(command, cmd.Args)
+	}
 }

@@ -12,31 +12,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Each test runs a shell script in a pseudo-terminal, with redlock as $0, and plays the user. A process shows that it
-// has the terminal by reading a typed line and printing it back. "set -m" turns on job control, as in a login shell.
+// Each test runs a shell script in a pseudo-terminal, and plays the user. A process shows that it has the terminal
+// by reading a typed line and printing it back. "set -m" turns on job control, as in a login shell.
 
 const ctrlC, ctrlZ = "\x03", "\x1a"
 
-// openTerminal opens a pseudo-terminal (see ptmx(4)). Bytes written to keyboard arrive as input on terminal.
-func openTerminal(t *testing.T) (keyboard, terminal *os.File) {
-	t.Helper()
-	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
-	require.NoError(t, err)
-	t.Cleanup(func() { keyboard.Close() })
-	require.NoError(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
-	number, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
-	require.NoError(t, err)
-	terminal, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|syscall.O_NOCTTY, 0)
-	require.NoError(t, err)
-	return keyboard, terminal
-}
-
 // A script reads from the terminal while redlock runs and afterwards. Ctrl-Z changes nothing.
 func TestRunLendsTheTerminalToTheCommand(t *testing.T) {
-	const script = `"$0" run --key k --ttl 10m -- sh -c 'echo ready; read x; echo "got $x"; read x; echo "got $x"; exit 7'
-		echo "status $?"; read x; echo "then $x"
-		"$0" run --key k --ttl 10m -- sh -c 'echo more; read x'; echo "status $?"
-		echo piped | "$0" run --key k --ttl 10m -- sh -c 'cat; read x </dev/tty; echo "asked $x"'`
+	t.Parallel()
+	const script = `
+		"$REDLOCK" run --key k --ttl 10m -- sh -c '
+			echo ready
+			read x; echo "got $x"
+			read x; echo "got $x"
+			exit 7'
+		echo "status $?"
+		read x; echo "then $x"
+
+		"$REDLOCK" run --key k --ttl 10m -- sh -c 'echo more; read x'
+		echo "status $?"
+
+		echo piped | "$REDLOCK" run --key k --ttl 10m -- sh -c '
+			cat
+			read x </dev/tty; echo "asked $x"'`
 
 	runInTerminal(t, script, []step{
 		// The job reads two lines, and then the shell reads one.
@@ -58,7 +56,13 @@ func TestRunLendsTheTerminalToTheCommand(t *testing.T) {
 
 // Like less, the second command of the pipeline reads its keys from /dev/tty while the job runs.
 func TestRunLeavesTheTerminalToAPager(t *testing.T) {
-	script := `set -m; "$0" run --key k --ttl 10m yes | sh -c 'read x; echo ready; read x </dev/tty; echo "got $x"'`
+	t.Parallel()
+	const script = `
+		set -m
+		"$REDLOCK" run --key k --ttl 10m yes | sh -c '
+			read job_output
+			echo ready
+			read x </dev/tty; echo "got $x"'`
 
 	runInTerminal(t, script, []step{
 		{await: "ready", typed: ctrlZ + "one\n"},
@@ -68,7 +72,12 @@ func TestRunLeavesTheTerminalToAPager(t *testing.T) {
 
 // The job's shell catches the terminal's stop signals, so they stop only its child, sed, which echoes two lines.
 func TestRunResumesAChildProcessStoppedByTheTerminal(t *testing.T) {
-	script := `true | "$0" run --key k --ttl 10m sh -c 'trap : TSTP TTIN; sed -u "s/^/got /;2q" /dev/tty; true'`
+	t.Parallel()
+	const script = `
+		true | "$REDLOCK" run --key k --ttl 10m sh -c '
+			trap true TSTP TTIN
+			sed -u -e "s/^/got /" -e 2q /dev/tty
+			true'`
 
 	runInTerminal(t, script, []step{
 		{typed: "one\n"},
@@ -81,16 +90,20 @@ func TestRunResumesAChildProcessStoppedByTheTerminal(t *testing.T) {
 // when the lease expires, and exits. Once the keeper is a zombie (state Z), the shell must be able to read from the
 // terminal.
 func TestStoppingRedlockLeavesTheTerminalToTheShell(t *testing.T) {
-	script := `set -m; export f="` + t.TempDir() + `/pids"
-		"$0" run --key k --ttl 8s sh -c '
+	t.Parallel()
+	script := `
+		set -m
+		export pid_file="` + t.TempDir() + `/pids"
+		"$REDLOCK" run --key k --ttl 8s sh -c '
 			keeper=$PPID
 			read pid name state redlock rest </proc/$keeper/stat # the fourth field is the parent
-			echo $keeper $redlock >"$f"
+			echo $keeper $redlock >"$pid_file"
 			kill -STOP $redlock
 			exec sleep 100'
-		read keeper redlock <"$f"
+		read keeper redlock <"$pid_file"
 		until [ "$(sleep 0.5; cut -d' ' -f3 /proc/$keeper/stat)" = Z ]; do :; done
-		echo ready; read x; echo "got $x"
+		echo ready
+		read x; echo "got $x"
 		kill -KILL $redlock`
 
 	runInTerminal(t, script, []step{
@@ -102,13 +115,13 @@ func TestStoppingRedlockLeavesTheTerminalToTheShell(t *testing.T) {
 // A step waits until a text appears on the terminal, and then types a reply.
 type step struct{ await, typed string }
 
-// runInTerminal runs a script in a terminal, with redlock as $0, and follows the steps. The script must succeed.
+// runInTerminal runs a script in a terminal, with redlock in $REDLOCK, and follows the steps. The script must succeed.
 func runInTerminal(t *testing.T, script string, steps []step) {
-	t.Parallel()
+	t.Helper()
 	c := startMasters(t, 3)
 	keyboard, terminal := openTerminal(t)
-	cmd := exec.Command("sh", "-c", script, testBinary(t))
-	cmd.Env = append(c.env(), runAsRedlock+"=1")
+	cmd := exec.Command("sh", "-c", script)
+	cmd.Env = append(c.env(), runAsRedlock+"=1", "REDLOCK="+testBinary(t))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = terminal, terminal, terminal
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	require.NoError(t, cmd.Start())
@@ -148,4 +161,18 @@ func readInBackground(keyboard *os.File) <-chan string {
 		}
 	}()
 	return printed
+}
+
+// openTerminal opens a pseudo-terminal (see ptmx(4)). Bytes written to keyboard arrive as input on terminal.
+func openTerminal(t *testing.T) (keyboard, terminal *os.File) {
+	t.Helper()
+	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
+	require.NoError(t, err)
+	t.Cleanup(func() { keyboard.Close() })
+	require.NoError(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
+	require.NoError(t, err)
+	terminal, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|syscall.O_NOCTTY, 0)
+	require.NoError(t, err)
+	return keyboard, terminal
 }

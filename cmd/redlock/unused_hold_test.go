@@ -24,6 +24,7 @@ import (
 // dailyRunner returns the runner of a daily job, with a minimum hold of 22 hours, and its standard error. The flags
 // select the masters.
 func dailyRunner(t *testing.T, key string, flags ...string) (*runner, *strings.Builder) {
+	t.Helper()
 	r := &runner{
 		key:     key,
 		ttl:     redlock.DefaultTTL,
@@ -42,12 +43,12 @@ func dailyRunner(t *testing.T, key string, flags ...string) (*runner, *strings.B
 // hold, and tells the operator how to revoke it if the masters stay down.
 func TestRunNamesOnlyAHoldThatItCannotDrop(t *testing.T) {
 	tests := []struct {
-		name   string
-		outage time.Duration
-		warns  bool
+		name        string
+		outage      time.Duration
+		wantWarning bool
 	}{
-		{name: "short outage", outage: 3 * time.Second, warns: false},
-		{name: "long outage", outage: time.Minute, warns: true},
+		{name: "short outage", outage: 3 * time.Second, wantWarning: false},
+		{name: "long outage", outage: time.Minute, wantWarning: true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -66,8 +67,8 @@ func TestRunNamesOnlyAHoldThatItCannotDrop(t *testing.T) {
 				r.dropUnusedHold(locks.Client, nil)
 
 				advice := fmt.Sprintf("redlock revoke k --token %d --dead-at-my-risk", l.Token())
-				assertContainsIf(t, tt.warns, printed.String(), advice)
-				if !tt.warns {
+				assertContainsIf(t, tt.wantWarning, printed.String(), advice)
+				if !tt.wantWarning {
 					_, err = locks.NewClient().TryAcquire(t.Context(), "k")
 					assert.NoError(t, err, "the hold must be gone")
 				}
