@@ -32,6 +32,59 @@ const masterCount = 8
 // firstAhead is how far the clock of master A is ahead. That master is also the slowest to answer.
 const firstAhead = 8 * time.Second
 
+// noWait deploys the next step at once.
+const noWait = 0
+
+// stepWait is how long an operator is told to wait after each step.
+var stepWait = Times{Lease: fleetTTL, MinHold: minHold, Fastest: firstAhead}.Wait()
+
+func TestPlannedStepsKeepAllLocksUnderLoad(t *testing.T) {
+	f := runChanges(t, Plan, stepWait)
+
+	assert.Empty(t, f.violations)
+	assert.Empty(t, f.starved(), "starved locks")
+	t.Logf("grants: %v", f.grantCounts)
+}
+
+// This test and the next show that the fleet detects violations, and that both the intermediate steps
+// and the waits are necessary. Without the steps, an old and a new process can win the lock named
+// "plain" on quorums that share no master.
+func TestSkippingStepsAllowsTwoHoldersUnderLoad(t *testing.T) {
+	direct := func(_, to Setup) []Setup { return []Setup{to} }
+
+	f := runChanges(t, direct, noWait)
+
+	assert.Regexp(t, `(?m)^two holders of plain`, strings.Join(f.violations, "\n"))
+}
+
+// No client uses an idle lock during a change, so its counter does not reach the new masters. Without the wait,
+// their clocks are still behind the token that master A's clock gave it.
+func TestSkippingWaitsBreaksTokenOrderUnderLoad(t *testing.T) {
+	f := runChanges(t, Plan, noWait)
+
+	assert.Regexp(t, `(?m)^a token out of order for idle`, strings.Join(f.violations, "\n"))
+}
+
+// runChanges takes a fleet, a simulated service whose processes compete for locks, through all setups in
+// virtual time. It deploys the steps that plan returns, waits after each of them, and returns the stopped fleet.
+func runChanges(t *testing.T, plan func(from, to Setup) []Setup, wait time.Duration) (f *fleet) {
+	synctest.Test(t, func(t *testing.T) {
+		const workTime = 100 * time.Millisecond
+		f = newFleet(workTime, newFakeCluster(t).connect)
+
+		f.deploy(setups[0])
+		for i := 1; i < len(setups); i++ {
+			for _, step := range plan(setups[i-1], setups[i]) {
+				f.deploy(step)
+				time.Sleep(wait)
+			}
+		}
+		f.stop()
+		time.Sleep(time.Minute) // until all timers have ended
+	})
+	return f
+}
+
 // A fakeCluster has the masters A to H, in memory.
 type fakeCluster struct {
 	t       *testing.T
@@ -81,57 +134,4 @@ func (c *fakeCluster) link(m *fake.Master, delay time.Duration) *fake.Link {
 			return m.Run(r)
 		},
 	}
-}
-
-// runChanges takes a fleet, a simulated service whose processes compete for locks, through all setups in
-// virtual time. It deploys the steps that plan returns, waits after each of them, and returns the stopped fleet.
-func runChanges(t *testing.T, plan func(from, to Setup) []Setup, wait time.Duration) (f *fleet) {
-	synctest.Test(t, func(t *testing.T) {
-		const workTime = 100 * time.Millisecond
-		f = newFleet(workTime, newFakeCluster(t).connect)
-
-		f.deploy(setups[0])
-		for i := 1; i < len(setups); i++ {
-			for _, step := range plan(setups[i-1], setups[i]) {
-				f.deploy(step)
-				time.Sleep(wait)
-			}
-		}
-		f.stop()
-		time.Sleep(time.Minute) // until all timers have ended
-	})
-	return f
-}
-
-// noWait deploys the next step at once.
-const noWait = 0
-
-// stepWait is how long an operator is told to wait after each step.
-var stepWait = Times{Lease: fleetTTL, MinHold: minHold, Fastest: firstAhead}.Wait()
-
-func TestPlannedStepsKeepAllLocksUnderLoad(t *testing.T) {
-	f := runChanges(t, Plan, stepWait)
-
-	assert.Empty(t, f.violations)
-	assert.Empty(t, f.starved(), "starved locks")
-	t.Logf("grants: %v", f.grantCounts)
-}
-
-// This test and the next show that the fleet detects violations, and that both the intermediate steps
-// and the waits are necessary. Without the steps, an old and a new process can win the lock named
-// "plain" on quorums that share no master.
-func TestSkippingStepsAllowsTwoHoldersUnderLoad(t *testing.T) {
-	direct := func(_, to Setup) []Setup { return []Setup{to} }
-
-	f := runChanges(t, direct, noWait)
-
-	assert.Regexp(t, `(?m)^two holders of plain`, strings.Join(f.violations, "\n"))
-}
-
-// No client uses an idle lock during a change, so its counter does not reach the new masters. Without the wait,
-// their clocks are still behind the token that master A's clock gave it.
-func TestSkippingWaitsBreaksTokenOrderUnderLoad(t *testing.T) {
-	f := runChanges(t, Plan, noWait)
-
-	assert.Regexp(t, `(?m)^a token out of order for idle`, strings.Join(f.violations, "\n"))
 }

@@ -23,56 +23,111 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 
-// printedStep matches a step in doctor's output, and captures its masters, quorum and wait.
-var printedStep = regexp.MustCompile(
-	`(?s)REDLOCK_MASTERS=(?:quorum=\d+,)?(\S+)\s+REDLOCK_QUORUM=(\d+).*?then wait (\w+)`)
-
-// The operator knows only what doctor prints. The clock of the first master is ahead.
+// An operator who knows only what doctor prints takes a fleet, a simulated service whose processes compete for
+// locks, through all setups.
 func TestFullDoctorStepsKeepAllLocksOnRealServers(t *testing.T) {
+	const (
+		clockLead = fleetTTL + time.Second // of master A, so that waiting for one lease is not enough
+		workTime  = 50 * time.Millisecond  // how long a process holds a lock
+	)
 	masterstest.NeedClock(t, masters.Process)
 	servers := masterstest.Take(t, masters.Process, masterCount, masters.NoPersistence)
-	_, err := servers[0].StepClock(testenv.Bounded(t), 3*time.Second)
+	_, err := servers[0].StepClock(testenv.Bounded(t), clockLead)
 	require.NoError(t, err)
-	urls := func(s Setup) (urls []string) {
-		for _, name := range s.Masters {
-			urls = append(urls, masterstest.URLs(servers, "")[name[0]-'A'])
+	program := buildRedlock(t)
+	f := newFleet(workTime, func(s Setup) *redlock.Client { return connectToServers(t, s) })
+
+	from := withServerURLs(setups[0], servers)
+	f.deploy(from)
+	for _, next := range setups[1:] {
+		to := withServerURLs(next, servers)
+		output := runDoctor(t, program, from, to)
+		for _, step := range parseDoctorSteps(t, output) {
+			f.deploy(step.setup)
+			time.Sleep(step.wait)
 		}
-		return urls
-	}
-
-	command := filepath.Join(t.TempDir(), "redlock")
-	require.NoError(t, exec.Command("go", "build", "-buildvcs=false", "-o", command, "../../cmd/redlock").Run())
-
-	trace := &redlock.Trace{OtherList: func(_ string, err error) {
-		assert.Fail(t, "false alarm about another list of masters", "%v", err)
-	}}
-	f := newFleet(50*time.Millisecond, func(s Setup) (client *redlock.Client) {
-		testenv.Eventually(t, "the masters answer", func() bool {
-			client, err = redlock.Connect(t.Context(), s.Masters, redlock.WithQuorum(s.Quorum), redlock.WithTrace(trace))
-			return err == nil
-		})
-		return client
-	})
-
-	f.deploy(Setup{Masters: urls(setups[0]), Quorum: setups[0].Quorum})
-	for i, to := range setups[1:] {
-		// Ask doctor how to reach the next setup, and follow its steps.
-		out, _ := exec.Command(command, "doctor", "--ttl", fleetTTL.String(), "--min-hold", minHold.String(),
-			"--masters", strings.Join(urls(setups[i]), ","), "--to", strings.Join(urls(to), ",")).CombinedOutput()
-		t.Logf("%s", out)
-		steps := printedStep.FindAllStringSubmatch(string(out), -1)
-		assert.NotEmpty(t, steps, "steps in doctor's output")
-
-		for _, step := range steps {
-			quorum, _ := strconv.Atoi(step[2])
-			wait, _ := time.ParseDuration(step[3])
-			f.deploy(Setup{Masters: strings.Split(step[1], ","), Quorum: quorum})
-			time.Sleep(wait)
-		}
+		from = to
 	}
 	f.stop()
 
 	assert.Empty(t, f.violations)
 	assert.Empty(t, f.starved(), "starved locks")
 	t.Logf("grants: %v", f.grantCounts)
+}
+
+// buildRedlock builds the redlock command, and returns its path.
+func buildRedlock(t *testing.T) string {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), "redlock")
+	output, err := exec.Command("go", "build", "-buildvcs=false", "-o", program, "../../cmd/redlock").CombinedOutput()
+	require.NoError(t, err, "%s", output)
+	return program
+}
+
+// withServerURLs replaces master A of s with the first server's URL, B with the second one's, and so on.
+func withServerURLs(s Setup, servers []*masters.Master) Setup {
+	const noCredentials = ""
+	all := masterstest.URLs(servers, noCredentials)
+	var urls []string
+	for _, letter := range s.Masters {
+		urls = append(urls, all[letter[0]-'A'])
+	}
+	return Setup{Masters: urls, Quorum: s.Quorum}
+}
+
+// connectToServers returns a client for s. The test fails if that client ever warns of another list of masters.
+func connectToServers(t *testing.T, s Setup) (client *redlock.Client) {
+	t.Helper()
+	trace := &redlock.Trace{OtherList: func(_ string, err error) {
+		assert.Fail(t, "false alarm about another list of masters", "%v", err)
+	}}
+	testenv.Eventually(t, "the masters answer", func() bool {
+		var err error
+		client, err = redlock.Connect(t.Context(), s.Masters, redlock.WithQuorum(s.Quorum), redlock.WithTrace(trace))
+		return err == nil
+	})
+	return client
+}
+
+// runDoctor asks doctor how to change the masters, and returns its output. The exit status is only logged, because
+// doctor also complains that these servers have no persistence.
+func runDoctor(t *testing.T, program string, from, to Setup) string {
+	t.Helper()
+	output, err := exec.Command(program, "doctor",
+		"--ttl", fleetTTL.String(),
+		"--min-hold", minHold.String(),
+		"--masters", strings.Join(from.Masters, ","),
+		"--to", strings.Join(to.Masters, ","),
+	).CombinedOutput()
+	t.Logf("doctor (error: %v):\n%s", err, output)
+	return string(output)
+}
+
+// A doctorStep tells the operator to deploy a setup, and then to wait.
+type doctorStep struct {
+	setup Setup
+	wait  time.Duration
+}
+
+// printedStep matches a step in doctor's output, such as:
+//
+//	REDLOCK_MASTERS=quorum=2,redis://a,redis://b REDLOCK_QUORUM=2
+//	... then wait 5s
+var printedStep = regexp.MustCompile(`REDLOCK_MASTERS=(?:quorum=\d+,)?(?P<masters>\S+)\s+` +
+	`REDLOCK_QUORUM=(?P<quorum>\d+)` +
+	`(?s:.*?)then wait (?P<wait>\w+)`)
+
+// parseDoctorSteps returns the steps in doctor's output, which must have at least one.
+func parseDoctorSteps(t *testing.T, output string) (steps []doctorStep) {
+	t.Helper()
+	for _, match := range printedStep.FindAllStringSubmatch(output, -1) {
+		urls := strings.Split(match[printedStep.SubexpIndex("masters")], ",")
+		quorum, err := strconv.Atoi(match[printedStep.SubexpIndex("quorum")])
+		require.NoError(t, err)
+		wait, err := time.ParseDuration(match[printedStep.SubexpIndex("wait")])
+		require.NoError(t, err)
+		steps = append(steps, doctorStep{setup: Setup{Masters: urls, Quorum: quorum}, wait: wait})
+	}
+	assert.NotEmpty(t, steps, "steps in doctor's output")
+	return steps
 }
