@@ -2,7 +2,6 @@ package failover
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/url"
 	"slices"
@@ -49,21 +48,66 @@ func TestWatchFollowsTheMasterThatMostSentinelsNameNow(t *testing.T) {
 		answers    string // see recordAnswers
 		wantMaster string
 	}
-	// Each pair has the Sentinels' new answers and the master that must then be chosen. The watch switches only to
-	// a master with strictly more votes, and a Sentinel that fails loses its vote.
+	// The watch switches only to a master with strictly more votes, and a Sentinel that fails loses its vote.
 	tests := map[string][]round{
-		"one Sentinel":                    {{"a", "a"}, {"b", "b"}, {"-", "b"}, {"a", "a"}},
-		"a minority":                      {{"aaa", "a"}, {"b..", "a"}, {"a.b", "a"}},
-		"a stale first Sentinel":          {{"abb", "b"}},
-		"a majority":                      {{"aaa", "a"}, {".b.", "a"}, {"..b", "b"}},
-		"a majority of five":              {{"aaaaa", "a"}, {"bb...", "a"}, {"....b", "b"}},
-		"a tie":                           {{"aaa", "a"}, {"-.b", "a"}, {".-.", "b"}},
-		"a tie with the first Sentinel":   {{"aaa", "a"}, {"b.-", "a"}},
-		"three masters":                   {{"aaa", "a"}, {"bc.", "a"}, {"..c", "c"}},
-		"no answers":                      {{"aaa", "a"}, {"---", "a"}, {"a..", "a"}},
-		"Sentinels die with their master": {{"aaa", "a"}, {"--.", "a"}, {"..b", "b"}},
-		"a Sentinel comes back stale":     {{"aaa", "a"}, {"-bb", "b"}, {"a..", "b"}},
-		"a failover back":                 {{"aaa", "a"}, {"bbb", "b"}, {"aaa", "a"}},
+		"one Sentinel": {
+			{answers: "a", wantMaster: "a"},
+			{answers: "b", wantMaster: "b"},
+			{answers: "-", wantMaster: "b"},
+			{answers: "a", wantMaster: "a"},
+		},
+		"a minority": {
+			{answers: "aaa", wantMaster: "a"},
+			{answers: "b..", wantMaster: "a"},
+			{answers: "a.b", wantMaster: "a"},
+		},
+		"a stale first Sentinel": {
+			{answers: "abb", wantMaster: "b"},
+		},
+		"a majority": {
+			{answers: "aaa", wantMaster: "a"},
+			{answers: ".b.", wantMaster: "a"},
+			{answers: "..b", wantMaster: "b"},
+		},
+		"a majority of five": {
+			{answers: "aaaaa", wantMaster: "a"},
+			{answers: "bb...", wantMaster: "a"},
+			{answers: "....b", wantMaster: "b"},
+		},
+		"a tie": {
+			{answers: "aaa", wantMaster: "a"},
+			{answers: "-.b", wantMaster: "a"},
+			{answers: ".-.", wantMaster: "b"},
+		},
+		"a tie with the first Sentinel": {
+			{answers: "aaa", wantMaster: "a"},
+			{answers: "b.-", wantMaster: "a"},
+		},
+		"three masters": {
+			{answers: "aaa", wantMaster: "a"},
+			{answers: "bc.", wantMaster: "a"},
+			{answers: "..c", wantMaster: "c"},
+		},
+		"no answers": {
+			{answers: "aaa", wantMaster: "a"},
+			{answers: "---", wantMaster: "a"},
+			{answers: "a..", wantMaster: "a"},
+		},
+		"Sentinels die with their master": {
+			{answers: "aaa", wantMaster: "a"},
+			{answers: "--.", wantMaster: "a"},
+			{answers: "..b", wantMaster: "b"},
+		},
+		"a Sentinel comes back stale": {
+			{answers: "aaa", wantMaster: "a"},
+			{answers: "-bb", wantMaster: "b"},
+			{answers: "a..", wantMaster: "b"},
+		},
+		"a failover back": {
+			{answers: "aaa", wantMaster: "a"},
+			{answers: "bbb", wantMaster: "b"},
+			{answers: "aaa", wantMaster: "a"},
+		},
 	}
 	for name, rounds := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -102,39 +146,59 @@ func TestFirstChoiceWaitsBrieflyForAMajority(t *testing.T) {
 	tests := map[string]struct {
 		first, second string        // see recordAnswers
 		delay         time.Duration // of the second answers
-		want          string        // the master, or "" for an error
-		after         time.Duration // when the call returns
+		wantMaster    string        // the master, or "" for an error
+		wantAfter     time.Duration // when the call returns
 	}{
-		"a majority":                   {first: "aa.", second: "..b", delay: soon, want: "a", after: 0},
-		"the fastest is stale":         {first: "a..", second: ".bb", delay: soon, want: "b", after: soon},
-		"two stale Sentinels of five":  {first: "aa...", second: "..bbb", delay: soon, want: "b", after: soon},
-		"half of the Sentinels":        {first: "aa..", second: "..bb", delay: soon, want: "a", after: soon},
-		"errors are not votes":         {first: "a---...", second: "....bb.", delay: soon, want: "b", after: stragglerWait},
-		"the others hang":              {first: "a..", second: ".bb", delay: late, want: "a", after: stragglerWait},
-		"the others are down":          {first: "-a-", second: "...", delay: soon, want: "a", after: 0},
-		"errors do not start the wait": {first: "--.", second: "..a", delay: late, want: "a", after: late},
-		"all are down":                 {first: "---", second: "aaa", delay: soon, want: "", after: 0},
-		"all hang":                     {first: "...", second: "...", delay: soon, want: "", after: limit},
+		"a majority": {
+			first: "aa.", second: "..b", delay: soon, wantMaster: "a", wantAfter: 0,
+		},
+		"the fastest is stale": {
+			first: "a..", second: ".bb", delay: soon, wantMaster: "b", wantAfter: soon,
+		},
+		"two stale Sentinels of five": {
+			first: "aa...", second: "..bbb", delay: soon, wantMaster: "b", wantAfter: soon,
+		},
+		"half of the Sentinels": {
+			first: "aa..", second: "..bb", delay: soon, wantMaster: "a", wantAfter: soon,
+		},
+		"errors are not votes": {
+			first: "a---...", second: "....bb.", delay: soon, wantMaster: "b", wantAfter: stragglerWait,
+		},
+		"the others hang": {
+			first: "a..", second: ".bb", delay: late, wantMaster: "a", wantAfter: stragglerWait,
+		},
+		"the others are down": {
+			first: "-a-", second: "...", delay: soon, wantMaster: "a", wantAfter: 0,
+		},
+		"errors do not start the wait": {
+			first: "--.", second: "..a", delay: late, wantMaster: "a", wantAfter: late,
+		},
+		"all are down": {
+			first: "---", second: "aaa", delay: soon, wantMaster: "", wantAfter: 0,
+		},
+		"all hang": {
+			first: "...", second: "...", delay: soon, wantMaster: "", wantAfter: limit,
+		},
 	}
-	for name, test := range tests {
+	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), limit)
 				defer cancel()
-				w, began := idleWatch(len(test.first)), time.Now()
-				recordAnswers(w, test.first)
-				defer time.AfterFunc(test.delay, func() { recordAnswers(w, test.second) }).Stop()
+				w, began := idleWatch(len(tt.first)), time.Now()
+				recordAnswers(w, tt.first)
+				defer time.AfterFunc(tt.delay, func() { recordAnswers(w, tt.second) }).Stop()
 
 				for range 2 { // the second call does not wait again
 					addr, _, err := w.master(ctx)
 
-					if test.want == "" {
+					if tt.wantMaster == "" {
 						assert.Error(t, err)
 					} else {
 						assert.NoError(t, err)
 					}
-					assert.Equal(t, test.want, addr)
-					assert.Equal(t, test.after, time.Since(began))
+					assert.Equal(t, tt.wantMaster, addr)
+					assert.Equal(t, tt.wantAfter, time.Since(began))
 				}
 			})
 		})
@@ -162,6 +226,7 @@ func TestFirstChoiceDoesNotPreferTheFastestSentinel(t *testing.T) {
 // startRawSentinel starts a Sentinel that answers the question for the master "main" with the string in reply,
 // which is in the Redis wire format.
 func startRawSentinel(t *testing.T) (addr string, reply *atomic.Value) {
+	t.Helper()
 	srv, err := server.NewServer("127.0.0.1:0")
 	require.NoError(t, err)
 	t.Cleanup(srv.Close)
@@ -177,7 +242,8 @@ func startRawSentinel(t *testing.T) (addr string, reply *atomic.Value) {
 	return srv.Addr().String(), reply
 }
 
-// The cases share one client, because it must also recover from each bad reply.
+// Each bad reply follows good ones, whose address it must not reuse. The cases share one client, because it must
+// also recover from each bad reply.
 func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
 	addr, reply := startRawSentinel(t)
 	g := newGroup(addr)
@@ -185,7 +251,7 @@ func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
 	defer s.disconnect()
 
 	// requireVote makes the Sentinel name a master at the given port, and checks that ask returns it.
-	requireVote := func(port string) {
+	requireVote := func(t *testing.T, port string) {
 		t.Helper()
 		reply.Store("*2\r\n+::1\r\n+" + port + "\r\n") // an array of the host and the port
 		got := s.ask(testenv.Bounded(t))
@@ -195,7 +261,6 @@ func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
 
 	tests := []struct {
 		name, reply string
-		hangs       bool
 	}{
 		{name: "null", reply: "*-1\r\n"},
 		{name: "empty array", reply: "*0\r\n"},
@@ -204,25 +269,35 @@ func TestAskGivesAVoteOnlyForAFreshAndCompleteAnswer(t *testing.T) {
 		{name: "error", reply: "-ERR busy\r\n"},
 		{name: "not a Sentinel", reply: "-ERR unknown command\r\n"},
 		{name: "password required", reply: "-NOAUTH\r\n"},
-		{name: "no reply", hangs: true},
 	}
-	for _, test := range tests {
-		// Each bad reply follows good ones, whose address it must not reuse.
-		requireVote("1")
-		requireVote("2")
-		reply.Store(test.reply)
-		if test.hangs {
-			g.Dialer.Timeout = time.Millisecond
-		}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			requireVote(t, "1")
+			requireVote(t, "2")
+			reply.Store(tt.reply)
+
+			got := s.ask(t.Context())
+
+			assert.Error(t, got.err)
+			assert.NotErrorIs(t, got.err, errNoAnswer)
+			assert.Empty(t, got.addr)
+		})
+	}
+
+	t.Run("no reply", func(t *testing.T) {
+		requireVote(t, "1")
+		requireVote(t, "2")
+		reply.Store("")
+		g.Dialer.Timeout = time.Millisecond
+		defer func() { g.Dialer.Timeout = time.Hour }()
 
 		got := s.ask(t.Context())
 
-		assert.Error(t, got.err, test.name)
-		assert.Empty(t, got.addr, test.name)
-		assert.Equal(t, test.hangs, errors.Is(got.err, errNoAnswer), "%s: whether %v is errNoAnswer", test.name, got.err)
-		g.Dialer.Timeout = time.Hour
-	}
-	requireVote("3")
+		assert.ErrorIs(t, got.err, errNoAnswer)
+		assert.Empty(t, got.addr)
+	})
+
+	requireVote(t, "3")
 }
 
 func TestEachOpenConnectionKeepsFollowingTheSentinels(t *testing.T) {
@@ -248,6 +323,7 @@ func TestEachOpenConnectionKeepsFollowingTheSentinels(t *testing.T) {
 
 // splitURL parses a URL and passes it to Split.
 func splitURL(t *testing.T, text string) (*Group, *url.URL, error) {
+	t.Helper()
 	u, err := url.Parse(text)
 	require.NoError(t, err)
 	return Split(u)
@@ -291,8 +367,10 @@ func TestSplitRefusesURLsThatCouldLeadToAnotherServer(t *testing.T) {
 		"master_name=m&use_disconnected_replicas=true",
 	}
 	for _, query := range queries {
-		_, _, err := splitURL(t, "redis://a:1?"+query)
+		t.Run(query, func(t *testing.T) {
+			_, _, err := splitURL(t, "redis://a:1?"+query)
 
-		assert.Error(t, err, query)
+			assert.Error(t, err)
+		})
 	}
 }
