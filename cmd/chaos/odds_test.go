@@ -29,16 +29,6 @@ func TestCommandsNameTheFlagOfAnInvalidNumber(t *testing.T) {
 	}
 }
 
-// dryRunMake returns the commands that make would run with this environment and these arguments.
-func dryRunMake(t *testing.T, env []string, args ...string) string {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "make", append([]string{"-n", "-C", "../.."}, args...)...)
-	cmd.Env = append(append(os.Environ(), "MAKEFLAGS="), env...)
-	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "output:\n%s", out)
-	return string(out)
-}
-
 // TTL counts only as an argument of make. It overrides a LEASE in the environment, but not a LEASE argument.
 func TestMakeAcceptsTTLAsAnAliasForLease(t *testing.T) {
 	testenv.Program(t, "make")
@@ -85,36 +75,25 @@ func TestOddsExplainsAPausePastTheLeaseThatCausesNoDoubleRun(t *testing.T) {
 	const explanation = "The paused holder does lose its lease."
 
 	tests := []struct {
-		name, args string
-		explains   bool
+		name, args      string
+		wantExplanation bool
 	}{
-		{name: "pause past the lease, no double run", args: "--preset cron", explains: true},
-		{name: "pause within the lease", args: "--preset cron --pause 1s", explains: false},
-		{name: "leader election", args: "--preset leader", explains: false},
+		{name: "pause past the lease, no double run", args: "--preset cron", wantExplanation: true},
+		{name: "pause within the lease", args: "--preset cron --pause 1s", wantExplanation: false},
+		{name: "leader election", args: "--preset leader", wantExplanation: false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			out, err := runOdds(t, tt.args)
 
 			require.NoError(t, err)
-			if tt.explains {
+			if tt.wantExplanation {
 				assert.Contains(t, out, explanation)
 			} else {
 				assert.NotContains(t, out, explanation)
 			}
 		})
 	}
-}
-
-// runOdds runs chaos odds, and returns its output on one line, so that line wrapping does not affect the tests.
-func runOdds(t *testing.T, args string) (string, error) {
-	var out strings.Builder
-	cmd := oddsCommand()
-	cmd.SetArgs(strings.Fields(args))
-	cmd.SetOut(&out)
-	cmd.SilenceUsage, cmd.SilenceErrors = true, true
-	err := cmd.ExecuteContext(t.Context())
-	return strings.Join(strings.Fields(out.String()), " "), err
 }
 
 // The preset has three clients and a lease of 15 s. --clients overrides the former, but the default of --lease
@@ -160,4 +139,25 @@ func TestOddsAdvisesForAbsurdSizesAndRefusesToSimulateThem(t *testing.T) {
 
 	_, err = runOdds(t, absurd+" --simulate")
 	assert.ErrorContains(t, err, "too large to simulate")
+}
+
+// runOdds runs chaos odds, and returns its output on one line, so that line wrapping does not affect the tests.
+func runOdds(t *testing.T, args string) (string, error) {
+	var out strings.Builder
+	cmd := oddsCommand()
+	cmd.SetArgs(strings.Fields(args))
+	cmd.SetOut(&out)
+	cmd.SilenceUsage, cmd.SilenceErrors = true, true
+	err := cmd.ExecuteContext(t.Context())
+	return strings.Join(strings.Fields(out.String()), " "), err
+}
+
+// dryRunMake returns the commands that make would run with this environment and these arguments.
+func dryRunMake(t *testing.T, env []string, args ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "make", append([]string{"-n", "-C", "../.."}, args...)...)
+	cmd.Env = append(append(os.Environ(), "MAKEFLAGS="), env...)
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "output:\n%s", out)
+	return string(out)
 }
