@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
@@ -67,6 +68,25 @@ func TestGORMUpdatesSellsTheLastItemOnlyWithAMap(t *testing.T) {
 	}
 }
 
+// This test shows why the manual warns against Save. The stale holder's condition matches no row, and yet
+// its write succeeds.
+func TestGORMSaveTurnsARefusedUpdateIntoAnUpsert(t *testing.T) {
+	const successorStock = 8
+	db, _ := newRecipeSchema(t, postgresDSN(t), "save")
+	require.NoError(t, items.Set(t.Context(), db, "mug", successorToken, successorStock))
+	orm, err := gormOver(db)
+	require.NoError(t, err)
+	stale := itemModel{Name: "mug", Stock: 9, Token: holderToken}
+
+	result := orm.Where("token <= ?", stale.Token).Save(&stale)
+
+	require.NoError(t, result.Error)
+	assert.Equal(t, int64(1), result.RowsAffected)
+	var row itemModel
+	require.NoError(t, orm.First(&row, "name = 'mug'").Error)
+	assert.Equal(t, stale, row, "Save overwrites the later holder's row")
+}
+
 // An external call, such as a payment, cannot be undone, so its result must be stored even if the lease
 // has expired in the meantime.
 func TestResultOfAnExternalCallIsStoredOnlyWithoutCancel(t *testing.T) {
@@ -99,6 +119,71 @@ func TestGuardWaitsForAnotherReadersTransaction(t *testing.T) {
 
 	// PostgreSQL cancels the statement at the lock timeout, which shows that it was waiting for the first transaction.
 	require.ErrorContains(t, err, "canceling statement")
+}
+
+// Each holder pauses in its transaction, after the guard has locked the row.
+func TestPausedTransactionBlocksSuccessorsUntilTheServerAbortsIt(t *testing.T) {
+	openPostgres := func(t *testing.T) (*sql.DB, guard) {
+		db, _ := newRecipeSchema(t, postgresDSN(t), "idle")
+		return db, items
+	}
+	openMariaDB := func(t *testing.T) (*sql.DB, guard) {
+		db, _ := newItemsOnMariaDB(t)
+		return db, fence.MySQL(items)
+	}
+
+	tests := map[string]struct {
+		open                   func(t *testing.T) (*sql.DB, guard)
+		lockTimeout, idleLimit string
+	}{
+		"PostgreSQL": {
+			open:        openPostgres,
+			lockTimeout: `SET LOCAL lock_timeout = '100ms'`,
+			idleLimit:   `SET idle_in_transaction_session_timeout = '100ms'`,
+		},
+		"MariaDB": {
+			open:        openMariaDB,
+			lockTimeout: `SET innodb_lock_wait_timeout = 0`,
+			idleLimit:   `SET idle_transaction_timeout = 1`,
+		},
+		"MariaDB with the setting of MySQL": {
+			open:        openMariaDB,
+			lockTimeout: `SET innodb_lock_wait_timeout = 0`,
+			idleLimit:   `SET wait_timeout = 1`,
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db, table := test.open(t)
+			ctx := testenv.Bounded(t)
+			db.SetMaxIdleConns(0) // so that no setting outlives its transaction
+			begin := func() *sql.Tx {
+				tx, err := db.BeginTx(ctx, nil)
+				require.NoError(t, err)
+				t.Cleanup(func() { tx.Rollback() })
+				return tx
+			}
+
+			// While the transaction is open, each successor times out waiting for the row.
+			paused := begin()
+			require.NoError(t, table.Set(ctx, paused, "mug", holderToken, initialMugs-1))
+			for _, token := range []redlock.Token{successorToken, successorToken + 1} {
+				successor := begin()
+				mustExec(t, successor, test.lockTimeout)
+				err := table.GetForUpdate(ctx, successor, "mug", token, new(int))
+				require.ErrorContains(t, err, "timeout")
+				require.NoError(t, successor.Rollback())
+			}
+
+			// An idle timeout makes the server roll it back, which frees the row.
+			mustExec(t, paused, test.idleLimit)
+			var stock int
+			require.NoError(t, table.GetForUpdate(ctx, db, "mug", successorToken+2, &stock))
+			assert.Equal(t, initialMugs, stock, "the paused holder's write should have been rolled back")
+			assert.Error(t, paused.Commit())
+		})
+	}
 }
 
 // The manual's ALTER ROLE statement sets the idle timeout of the role app to the default lease of 10 s.
@@ -141,11 +226,12 @@ func TestIdleTimeoutAbortsAnUnguardedTransactionUnlessRaised(t *testing.T) {
 
 func TestGuardNeedsExactlyTheDocumentedPrivileges(t *testing.T) {
 	page := testenv.ReadPage(t, "../../../docs/operate/token-table.md")
-	grant, privileges := page.Find("GRANT [^`]* ON [^`]*"), page.Find("GRANT ([^`]*) ON ")
+	grant := page.Find("GRANT [^`]* ON [^`]*")
+	privileges := page.Find("GRANT ([^`]*) ON ")
 	admin, dsn := newRecipeSchema(t, postgresDSN(t), "rights")
 	mustExec(t, admin, "CREATE ROLE app LOGIN; GRANT USAGE ON SCHEMA rights TO app")
 	app := openDB(t, "postgres", dsn+" user=app")
-	guard := func() error {
+	guardAsApp := func() error {
 		tx, err := app.Begin()
 		require.NoError(t, err)
 		defer tx.Commit()
@@ -155,10 +241,10 @@ func TestGuardNeedsExactlyTheDocumentedPrivileges(t *testing.T) {
 	// The manual's GRANT statement is sufficient, and each privilege in it is necessary.
 	for privilege := range strings.SplitSeq(privileges, ", ") {
 		mustExec(t, admin, grant)
-		require.NoError(t, guard(), "with all privileges")
+		require.NoError(t, guardAsApp(), "with all privileges")
 
 		mustExec(t, admin, "REVOKE "+privilege+" ON lock_tokens FROM app")
-		require.ErrorContains(t, guard(), "permission denied", "without %s", privilege)
+		require.ErrorContains(t, guardAsApp(), "permission denied", "without %s", privilege)
 	}
 
 	// The role cannot run the statement that creates the table, which needs a privilege on the schema.

@@ -188,6 +188,14 @@ func openDatabase(t *testing.T, s setup) database {
 	return d
 }
 
+// subtest runs a subtest on the same connections and tables.
+func (d database) subtest(name string, test func(database)) {
+	d.Run(name, func(t *testing.T) {
+		d.T = t
+		test(d)
+	})
+}
+
 // exec runs a statement that must succeed.
 func (d database) exec(statement string) {
 	d.Helper()

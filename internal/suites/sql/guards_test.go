@@ -93,32 +93,6 @@ func testMissingRow(d database) {
 	require.ErrorIs(d, d.set(d.db, missingInvoice, holderToken, "sent"), sql.ErrNoRows)
 }
 
-// A pausingQueryer calls meanwhile just before the statement with the given number, counted from 1.
-type pausingQueryer struct {
-	fence.Queryer
-	beforeStatement int
-	meanwhile       func()
-
-	statements int // how many have been started
-}
-
-func (p *pausingQueryer) pause() {
-	p.statements++
-	if p.statements == p.beforeStatement {
-		p.meanwhile()
-	}
-}
-
-func (p *pausingQueryer) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
-	p.pause()
-	return p.Queryer.ExecContext(ctx, query, args...)
-}
-
-func (p *pausingQueryer) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
-	p.pause()
-	return p.Queryer.QueryRowContext(ctx, query, args...)
-}
-
 // The row appears after Set's first statement has missed it, and already has the holder's token.
 // Set may succeed or report the missing row, but it must not report success without having written.
 func testRowInsertedDuringSet(d database) {
@@ -174,7 +148,8 @@ func testDuplicateKey(d database) {
 // A column that rounds or truncates tokens would make two consecutive ones look equal. The guard must
 // either work as usual, if the type is wide enough on this database, or fail without writing.
 func testNarrowColumn(d database) {
-	const token = 1796131690326815 // a realistic token: a time in microseconds
+	const earlier = 1796131690326815 // a realistic token: a time in microseconds
+	const later = earlier + 1
 	// wantErr has a part of the error for each driver on which the type cannot hold the token.
 	type byDriver map[string]string
 	tests := []struct {
@@ -189,26 +164,29 @@ func testNarrowColumn(d database) {
 		{columnType: "VARCHAR(10)", wantErr: byDriver{"postgres": "too long", "mysql": "column"}},
 	}
 	for _, test := range tests {
-		cause, isNarrow := test.wantErr[d.driver]
-		d.exec(`DROP TABLE invoice`)
-		d.exec(`CREATE TABLE invoice (id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token ` + test.columnType + `)`)
-		d.exec(`INSERT INTO invoice VALUES (1, 'open', 10, '0')`)
+		d.subtest(test.columnType, func(d database) {
+			d.exec(`DROP TABLE invoice`)
+			d.exec(`CREATE TABLE invoice
+				(id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token ` + test.columnType + `)`)
+			d.exec(`INSERT INTO invoice VALUES (1, 'open', 10, '0')`)
 
-		laterErr := d.set(d.db, invoice1, token+1, "sent")
-		staleErr := d.set(d.db, invoice1, token, "paid")
+			laterErr := d.set(d.db, invoice1, later, "sent")
+			earlierErr := d.set(d.db, invoice1, earlier, "paid")
 
-		if !isNarrow {
-			require.NoError(d, laterErr, test.columnType)
-			d.requireStale(staleErr, token, token+1)
-			d.assertState(d.db, invoice1, token+1, "sent")
-			continue
-		}
-		_, getErr := d.get(d.db, invoice1, token+1)
-		require.ErrorContains(d, laterErr, cause, test.columnType)
-		require.ErrorContains(d, staleErr, cause, test.columnType)
-		require.ErrorContains(d, getErr, cause, test.columnType)
-		openInvoice := d.db.QueryRowContext(d.ctx, `SELECT id FROM invoice WHERE state = 'open'`)
-		require.NoError(d, openInvoice.Scan(new(int)), "%s: the invoice should be unchanged", test.columnType)
+			wantErr, isNarrow := test.wantErr[d.driver]
+			if !isNarrow {
+				require.NoError(d, laterErr)
+				d.requireStale(earlierErr, earlier, later)
+				d.assertState(d.db, invoice1, later, "sent")
+				return
+			}
+			require.ErrorContains(d, laterErr, wantErr)
+			require.ErrorContains(d, earlierErr, wantErr)
+			_, getErr := d.get(d.db, invoice1, later)
+			require.ErrorContains(d, getErr, wantErr)
+			openInvoice := d.db.QueryRowContext(d.ctx, `SELECT id FROM invoice WHERE state = 'open'`)
+			require.NoError(d, openInvoice.Scan(new(int)), "the invoice should be unchanged")
+		})
 	}
 }
 
@@ -247,7 +225,6 @@ func testTokenColumnAsValue(d database) {
 }
 
 // One goroutine has all transactions open, so a reader that waited for another would hang.
-// They read in opposite orders.
 func testReadersInTransactions(d database) {
 	ctx, token := d.sharedLock()
 	if d.driver == "sqlite3" {
@@ -264,12 +241,13 @@ func testReadersInTransactions(d database) {
 		all = append(all, d.begin(isReadOnly))
 	}
 
-	orders := [][]int{{invoice1, invoice2}, {invoice2, invoice1}}
-	for step := range 2 {
-		for i, tx := range all {
-			order := orders[i%2]
-			d.assertState(tx, order[step], token, "open")
-		}
+	// Even readers start with invoice 1, and odd readers with invoice 2. Then each reads the other invoice.
+	first, second := []int{invoice1, invoice2}, []int{invoice2, invoice1}
+	for i, tx := range all {
+		d.assertState(tx, first[i%2], token, "open")
+	}
+	for i, tx := range all {
+		d.assertState(tx, second[i%2], token, "open")
 	}
 
 	require.NoError(d, d.set(d.db, invoice1, token+1, "sent")) // nor does the next writer wait
@@ -346,32 +324,34 @@ func testOvertakenRead(d database) {
 // a larger token. The guard must not trust the snapshot: either it or the database must refuse the holder.
 func testOldSnapshot(d database) {
 	tests := []struct {
-		name      string
-		seen      int // the token in the snapshot
-		operation func(*sql.Tx) error
+		name          string
+		snapshotToken int
+		operation     func(*sql.Tx) error
 	}{
-		{name: "Set", seen: holderToken, operation: func(tx *sql.Tx) error {
+		{name: "Set", snapshotToken: holderToken, operation: func(tx *sql.Tx) error {
 			return d.set(tx, invoice1, holderToken, "paid")
 		}},
-		{name: "GetForUpdate", seen: holderToken, operation: func(tx *sql.Tx) error {
+		{name: "GetForUpdate", snapshotToken: holderToken, operation: func(tx *sql.Tx) error {
 			return d.getForUpdate(tx, invoice1, holderToken)
 		}},
-		{name: "Get", seen: predecessorToken, operation: func(tx *sql.Tx) error {
+		{name: "Get", snapshotToken: predecessorToken, operation: func(tx *sql.Tx) error {
 			_, err := d.get(tx, invoice1, holderToken)
 			return err
 		}},
 	}
 	for _, test := range tests {
-		d.exec(fmt.Sprintf(`UPDATE invoice SET token = %d WHERE id = 1`, test.seen))
-		tx := d.begin(readWrite)
-		require.NoError(d, tx.QueryRowContext(d.ctx, `SELECT token FROM invoice WHERE id = 1`).Scan(new(int)))
-		d.assertState(d.db, invoice1, successorToken, "open")
+		d.subtest(test.name, func(d database) {
+			d.exec(fmt.Sprintf(`UPDATE invoice SET token = %d WHERE id = 1`, test.snapshotToken))
+			tx := d.begin(readWrite)
+			require.NoError(d, tx.QueryRowContext(d.ctx, `SELECT token FROM invoice WHERE id = 1`).Scan(new(int)))
+			d.assertState(d.db, invoice1, successorToken, "open")
 
-		err := test.operation(tx)
+			err := test.operation(tx)
 
-		assert.True(d, isStaleOrConflict(err), "%s returned %v, want a refusal", test.name, err)
-		require.NoError(d, tx.Rollback())
-		d.assertFirstInvoice(invoice{state: "open", total: initialTotal, token: successorToken})
+			assert.True(d, isStaleOrConflict(err), "got %v, want a refusal", err)
+			require.NoError(d, tx.Rollback())
+			d.assertFirstInvoice(invoice{state: "open", total: initialTotal, token: successorToken})
+		})
 	}
 }
 
@@ -397,37 +377,43 @@ func testGetLocksTheRow(d database) {
 	if d.driver == "mysql" {
 		read = d.guard.GetForUpdate // MySQL.Get assumes a read-only transaction
 	}
-	assertLocks := func(ctx context.Context, token redlock.Token) {
-		d.assertState(d.db, invoice1, token, "open")
-		tx := d.begin(readWrite)
-		require.NoError(d, read(ctx, tx, invoice1, token, new(string), new(int)))
-		d.assertFirstRowLocked()
-		require.NoError(d, tx.Commit())
+	tests := []struct {
+		name             string
+		ctx              context.Context
+		token            redlock.Token
+		readOnlyOnSQLite bool
+	}{
+		{name: "no lock in the context", ctx: d.ctx, token: token},
+		{name: "a reader's own token", ctx: shared, token: token, readOnlyOnSQLite: true},
+		{name: "a reader with another lock's token", ctx: shared, token: token + 1},
 	}
+	for _, test := range tests {
+		if test.readOnlyOnSQLite && d.driver == "sqlite3" {
+			continue
+		}
+		d.subtest(test.name, func(d database) {
+			d.assertState(d.db, invoice1, test.token, "open")
+			tx := d.begin(readWrite)
 
-	assertLocks(d.ctx, token)
-	if d.driver != "sqlite3" { // on SQLite, this context means that the transaction is read-only
-		assertLocks(shared, token)
+			require.NoError(d, read(test.ctx, tx, invoice1, test.token, new(string), new(int)))
+
+			d.assertFirstRowLocked()
+			require.NoError(d, tx.Commit())
+		})
 	}
-	assertLocks(shared, token+1) // the token of another lock
 }
 
 // The holders use the invoice's state as a counter, which must end at the number of accepted writes.
 func testConcurrentHolders(d database) {
 	d.exec(`UPDATE invoice SET state = '0'`)
 	const holders, attempts = 4, 25
-	var last, accepted atomic.Int64
+	var lastToken, accepted atomic.Int64
 	var all sync.WaitGroup
 
 	for range holders {
 		all.Go(func() {
 			for range attempts {
-				token := last.Add(1)
-				text, err := d.get(d.db, invoice1, token)
-				if err == nil {
-					n, _ := strconv.Atoi(text)
-					err = d.set(d.db, invoice1, token, strconv.Itoa(n+1))
-				}
+				err := d.incrementState(lastToken.Add(1))
 				if err == nil {
 					accepted.Add(1)
 				} else {
@@ -438,6 +424,45 @@ func testConcurrentHolders(d database) {
 	}
 	all.Wait()
 
-	d.assertState(d.db, invoice1, last.Add(1), fmt.Sprint(accepted.Load()))
+	d.assertState(d.db, invoice1, lastToken.Add(1), fmt.Sprint(accepted.Load()))
 	assert.NotZero(d, accepted.Load(), "accepted writes")
+}
+
+// incrementState adds 1 to the number in invoice1's state, with a guarded read and a guarded write.
+func (d database) incrementState(token redlock.Token) error {
+	state, err := d.get(d.db, invoice1, token)
+	if err != nil {
+		return err
+	}
+	count, err := strconv.Atoi(state)
+	if err != nil {
+		return err
+	}
+	return d.set(d.db, invoice1, token, strconv.Itoa(count+1))
+}
+
+// A pausingQueryer calls meanwhile just before the statement with the given number, counted from 1.
+type pausingQueryer struct {
+	fence.Queryer
+	beforeStatement int
+	meanwhile       func()
+
+	statements int // how many have been started
+}
+
+func (p *pausingQueryer) pause() {
+	p.statements++
+	if p.statements == p.beforeStatement {
+		p.meanwhile()
+	}
+}
+
+func (p *pausingQueryer) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	p.pause()
+	return p.Queryer.ExecContext(ctx, query, args...)
+}
+
+func (p *pausingQueryer) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
+	p.pause()
+	return p.Queryer.QueryRowContext(ctx, query, args...)
 }

@@ -20,12 +20,18 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// These tests cover two recipes of the manual, which are in recipes_test.go. runScheduled keeps its lock for
-// at least 30 s (the minimum hold), even after a short job. Another instance waits up to 15 s for the lock,
-// and then skips the job and returns nil. runIdempotent also stores an ID for each run in the database.
+// These tests cover two recipes of the manual, which are in recipes_test.go. runScheduled runs a job on one
+// of several instances, and runIdempotent also stores an ID for each run in the database.
 
-// Two instances start the same job. The table includes a limit of the guarantee: if they start more than
-// 15 s apart, a short job runs twice.
+// These are the settings of runScheduled.
+const (
+	scheduledHold  = 30 * time.Second // the lock stays taken for this long, even after a short job
+	scheduledWait  = 15 * time.Second // another instance waits this long, then skips the job and returns nil
+	scheduledLimit = time.Hour        // a job is canceled after this time
+)
+
+// Two instances start the same job. The table includes a limit of the guarantee: if the second is still
+// waiting when the hold ends, a short job runs twice.
 func TestRunScheduledRunsOnceOrReportsAnError(t *testing.T) {
 	tests := map[string]struct {
 		spread   time.Duration // how much later the second instance starts
@@ -35,18 +41,18 @@ func TestRunScheduledRunsOnceOrReportsAnError(t *testing.T) {
 		wantErr  error
 	}{
 		"a short job":                {wantRuns: 1},
-		"a late instance":            {spread: 14 * time.Second, wantRuns: 1}, // gives up at 29 s
-		"a wait beyond the hold":     {spread: 16 * time.Second, wantRuns: 2}, // still waits at 30 s
-		"a job longer than the hold": {work: 50 * time.Minute, wantRuns: 1},
-		"a hung job":                 {work: 2 * time.Hour, wantErr: redlock.ErrExpired}, // the limit is an hour
-		"a short outage":             {outage: 10 * time.Second, wantRuns: 1},            // ends within the wait
-		"a long outage":              {outage: time.Minute, wantErr: redlock.ErrNoQuorum},
+		"a late instance":            {spread: scheduledHold - scheduledWait - time.Second, wantRuns: 1},
+		"a wait beyond the hold":     {spread: scheduledHold - scheduledWait + time.Second, wantRuns: 2},
+		"a job longer than the hold": {work: scheduledLimit - 10*time.Minute, wantRuns: 1},
+		"a hung job":                 {work: 2 * scheduledLimit, wantErr: redlock.ErrExpired},
+		"a short outage":             {outage: scheduledWait - 5*time.Second, wantRuns: 1},
+		"a long outage":              {outage: 4 * scheduledWait, wantErr: redlock.ErrNoQuorum},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks := redlocktest.New(t)
-				clients := []*redlock.Client{locks.Client, locks.NewClient()}
+				first, second := locks.Client, locks.NewClient()
 				var runs atomic.Int64
 				job := func(ctx context.Context, _ *redlock.Lock) error {
 					select {
@@ -61,20 +67,19 @@ func TestRunScheduledRunsOnceOrReportsAnError(t *testing.T) {
 					locks.Stop()
 				}
 
-				results := make([]error, len(clients))
+				var firstErr, secondErr error
 				var instances sync.WaitGroup
-				for i, client := range clients {
-					instances.Go(func() {
-						time.Sleep(time.Duration(i) * test.spread)
-						results[i] = runScheduled(t.Context(), client, "lock:report", job)
-					})
-				}
+				instances.Go(func() { firstErr = runScheduled(t.Context(), first, "lock:report", job) })
+				instances.Go(func() {
+					time.Sleep(test.spread)
+					secondErr = runScheduled(t.Context(), second, "lock:report", job)
+				})
 				time.Sleep(test.outage)
 				locks.Start()
 				instances.Wait()
 
 				assert.Equal(t, test.wantRuns, runs.Load(), "completed runs")
-				assert.ErrorIs(t, errors.Join(results...), test.wantErr)
+				assert.ErrorIs(t, errors.Join(firstErr, secondErr), test.wantErr)
 			})
 		})
 	}
@@ -95,44 +100,122 @@ func TestRunScheduledReportsErrHeldFromInsideTheJob(t *testing.T) {
 	})
 }
 
-// The second instance waits 15 s for each job that the first has run. In a loop, these waits add up to
-// more than the minimum hold of 30 s, so it finds the later locks free and runs their jobs again.
-func TestRunScheduledRepeatsJobsUnlessEachHasItsOwnGoroutine(t *testing.T) {
+// The second instance waits scheduledWait for each job that the first has run. These waits add up to more
+// than scheduledHold, so it finds the later locks free and runs their jobs again.
+func TestRunScheduledRepeatsJobsThatRunInALoop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const jobs int64 = 4 // enough to outlast the hold in a loop
+		locks := redlocktest.New(t)
+		var runs atomic.Int64
+		job := func(context.Context, *redlock.Lock) error {
+			runs.Add(1)
+			return nil
+		}
+
+		for _, instance := range []*redlock.Client{locks.Client, locks.NewClient()} {
+			for i := range jobs {
+				assert.NoError(t, runScheduled(t.Context(), instance, fmt.Sprint("lock:report:", i), job))
+			}
+		}
+
+		assert.Greater(t, runs.Load(), jobs)
+	})
+}
+
+func TestRunScheduledRepeatsNoJobThatHasItsOwnGoroutine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const jobs int64 = 4 // enough to outlast the hold in a loop
+		locks := redlocktest.New(t)
+		var runs atomic.Int64
+		job := func(context.Context, *redlock.Lock) error {
+			runs.Add(1)
+			return nil
+		}
+
+		for _, instance := range []*redlock.Client{locks.Client, locks.NewClient()} {
+			var running sync.WaitGroup
+			for i := range jobs {
+				running.Go(func() {
+					assert.NoError(t, runScheduled(t.Context(), instance, fmt.Sprint("lock:report:", i), job))
+				})
+			}
+			running.Wait()
+		}
+
+		assert.LessOrEqual(t, runs.Load(), jobs)
+	})
+}
+
+// The waiter is paused before it gives up, wakes after the minimum hold, and finds the lock free. Only an ID
+// that is the same in both instances then keeps it from repeating the job.
+func TestPausedWaiterRepeatsAJobUnlessItsIDHasTheScheduledTime(t *testing.T) {
+	server := postgresTestbed(t)
 	tests := map[string]struct {
-		ownGoroutine, wantRepeat bool
+		run      func(jobService, context.Context) error
+		wantRuns int
 	}{
-		"in a loop":     {wantRepeat: true},
-		"in goroutines": {ownGoroutine: true},
+		"no ID":              {run: jobService.runWithoutID, wantRuns: 2},
+		"the current time":   {run: jobService.runWithCurrentTime, wantRuns: 2},
+		"the scheduled time": {run: jobService.runWithScheduledTime, wantRuns: 1},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				const jobs = 4 // enough to outlast the hold
 				locks := redlocktest.New(t)
-				var runs atomic.Int64
-				job := func(context.Context, *redlock.Lock) error {
-					runs.Add(1)
-					return nil
+				first := newJobService(t, server, locks.Client)
+				pausePastHold := pausingClock{
+					Clock: clock.Runtime(),
+					from:  first.due.Add(scheduledWait - 5*time.Second),
+					until: first.due.Add(2 * scheduledHold),
 				}
+				waiter := first
+				waiter.locks = locks.NewClient(redlock.WithClock(pausePastHold))
+				waiter.due = first.due.In(time.FixedZone("another zone", 90*60)) // must not change the ID
 
-				for _, instance := range []*redlock.Client{locks.Client, locks.NewClient()} {
-					var started sync.WaitGroup
-					for i := range jobs {
-						started.Go(func() {
-							assert.NoError(t, runScheduled(t.Context(), instance, fmt.Sprint("lock:report:", i), job))
-						})
-						if !test.ownGoroutine {
-							started.Wait() // finish this job before the next starts, as a plain loop does
-						}
-					}
-					started.Wait()
-				}
+				require.NoError(t, test.run(first, t.Context()))
+				time.Sleep(2 * time.Second) // so that the current time gives another ID
+				require.NoError(t, test.run(waiter, t.Context()))
 
-				repeated := runs.Load() > jobs
-				assert.Equal(t, test.wantRepeat, repeated, "%d runs of %d jobs", runs.Load(), jobs)
+				first.assertRuns(t, test.wantRuns)
 			})
 		})
 	}
+}
+
+// A run's ID must include both the job's name and its time, or some of these runs would be skipped as repeats.
+func TestRunIdempotentRunsBothJobsOfEveryTick(t *testing.T) {
+	server := postgresTestbed(t)
+	synctest.Test(t, func(t *testing.T) {
+		const ticks = 3
+		names := []string{"lock:report", "lock:invoices"}
+		s := newJobService(t, server, redlocktest.New(t).Client)
+
+		for range ticks {
+			due := time.Now().Round(time.Hour)
+			for _, name := range names {
+				require.NoError(t, runIdempotent(t.Context(), s.locks, s.db, name, due, s.add))
+			}
+			time.Sleep(time.Hour)
+		}
+
+		s.assertRuns(t, ticks*len(names))
+	})
+}
+
+// Both runs have the same ID, so the second would be skipped if the first had stored it.
+func TestRunIdempotentDoesNotRecordAFailedRun(t *testing.T) {
+	server := postgresTestbed(t)
+	synctest.Test(t, func(t *testing.T) {
+		s := newJobService(t, server, redlocktest.New(t).Client)
+		failure := errors.New("the work has failed")
+		fail := func(context.Context, *sql.Tx) error { return failure }
+
+		require.ErrorIs(t, runIdempotent(t.Context(), s.locks, s.db, "lock:report", s.due, fail), failure)
+		time.Sleep(2 * scheduledHold)
+		require.NoError(t, s.runWithScheduledTime(t.Context()))
+
+		s.assertRuns(t, 1)
+	})
 }
 
 // A jobService runs a job that adds 1 to the stock. due is the job's scheduled time.
@@ -191,77 +274,4 @@ func (c pausingClock) postpone(d time.Duration) time.Duration {
 		return d
 	}
 	return max(d, time.Until(c.until))
-}
-
-// The waiter starts 2 s after the first instance, and would give up at 17 s. But it is paused from 10 s to
-// 60 s, so it wakes after the minimum hold and finds the lock free. Only an ID that is the same in both
-// instances then keeps it from repeating the job.
-func TestPausedWaiterRepeatsAJobUnlessItsIDHasTheScheduledTime(t *testing.T) {
-	server := postgresTestbed(t)
-	tests := map[string]struct {
-		run      func(jobService, context.Context) error
-		wantRuns int
-	}{
-		"no ID":              {run: jobService.runWithoutID, wantRuns: 2},
-		"the current time":   {run: jobService.runWithCurrentTime, wantRuns: 2},
-		"the scheduled time": {run: jobService.runWithScheduledTime, wantRuns: 1},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				locks := redlocktest.New(t)
-				first := newJobService(t, server, locks.Client)
-				pausePastHold := pausingClock{
-					Clock: clock.Runtime(),
-					from:  first.due.Add(10 * time.Second),
-					until: first.due.Add(time.Minute),
-				}
-				waiter := first
-				waiter.locks = locks.NewClient(redlock.WithClock(pausePastHold))
-				waiter.due = first.due.In(time.FixedZone("another zone", 90*60)) // must not change the ID
-
-				require.NoError(t, test.run(first, t.Context()))
-				time.Sleep(2 * time.Second)
-				require.NoError(t, test.run(waiter, t.Context()))
-
-				first.assertRuns(t, test.wantRuns)
-			})
-		})
-	}
-}
-
-// A run's ID must include both the job's name and its time, or some of these runs would be skipped as repeats.
-func TestRunIdempotentRunsBothJobsOfEveryTick(t *testing.T) {
-	server := postgresTestbed(t)
-	synctest.Test(t, func(t *testing.T) {
-		const ticks = 3
-		names := []string{"lock:report", "lock:invoices"}
-		s := newJobService(t, server, redlocktest.New(t).Client)
-
-		for range ticks {
-			due := time.Now().Round(time.Hour)
-			for _, name := range names {
-				require.NoError(t, runIdempotent(t.Context(), s.locks, s.db, name, due, s.add))
-			}
-			time.Sleep(time.Hour)
-		}
-
-		s.assertRuns(t, ticks*len(names))
-	})
-}
-
-// Both runs have the same ID, so the second would be skipped if the first had stored it.
-func TestRunIdempotentDoesNotRecordAFailedRun(t *testing.T) {
-	server := postgresTestbed(t)
-	synctest.Test(t, func(t *testing.T) {
-		s := newJobService(t, server, redlocktest.New(t).Client)
-		failure := errors.New("the work has failed")
-		fail := func(context.Context, *sql.Tx) error { return failure }
-
-		require.ErrorIs(t, runIdempotent(t.Context(), s.locks, s.db, "lock:report", s.due, fail), failure)
-		time.Sleep(time.Minute) // past the minimum hold
-		require.NoError(t, s.runWithScheduledTime(t.Context()))
-
-		s.assertRuns(t, 1)
-	})
 }

@@ -69,31 +69,44 @@ func (s service) lockAroundTransaction(ctx context.Context) error {
 	})
 }
 
-// These are the arguments of bindLocks.
-const (
-	orderLockOnly = 1
-	bothLocks     = 2
-)
-
-// bindLocks returns a call that acquires the order's lock and then the stock's, and binds its context to
-// the first n of them. The guard checks only bound locks, so orderLockOnly leaves the stock unprotected.
-func bindLocks(n int) serviceCall {
-	return func(s service, ctx context.Context) error {
-		bound := ctx
-		for i, name := range []string{s.order(), "lock:item:mug"} {
-			l, err := s.locks.Acquire(ctx, name)
-			if err != nil {
-				return err
-			}
-			defer l.Release(context.WithoutCancel(ctx))
-			if i < n {
-				var cancel context.CancelFunc
-				bound, cancel = l.Bind(bound)
-				defer cancel()
-			}
-		}
-		return s.tokens.Transact(bound, s.db, func(tx *sql.Tx) error { return s.add(bound, tx) })
+// bindOnlyOrderLock is wrong, because the guard checks only the locks that are bound to its context.
+func (s service) bindOnlyOrderLock(ctx context.Context) error {
+	orderLock, err := s.locks.Acquire(ctx, s.order())
+	if err != nil {
+		return err
 	}
+	defer orderLock.Release(context.WithoutCancel(ctx))
+	withOrder, cancel := orderLock.Bind(ctx)
+	defer cancel()
+
+	stockLock, err := s.locks.Acquire(ctx, "lock:item:mug")
+	if err != nil {
+		return err
+	}
+	defer stockLock.Release(context.WithoutCancel(ctx))
+
+	return s.tokens.Transact(withOrder, s.db, func(tx *sql.Tx) error { return s.add(withOrder, tx) })
+}
+
+// bindBothLocks also binds the stock's lock.
+func (s service) bindBothLocks(ctx context.Context) error {
+	orderLock, err := s.locks.Acquire(ctx, s.order())
+	if err != nil {
+		return err
+	}
+	defer orderLock.Release(context.WithoutCancel(ctx))
+	withOrder, cancel := orderLock.Bind(ctx)
+	defer cancel()
+
+	stockLock, err := s.locks.Acquire(ctx, "lock:item:mug")
+	if err != nil {
+		return err
+	}
+	defer stockLock.Release(context.WithoutCancel(ctx))
+	withBoth, cancel := stockLock.Bind(withOrder)
+	defer cancel()
+
+	return s.tokens.Transact(withBoth, s.db, func(tx *sql.Tx) error { return s.add(withBoth, tx) })
 }
 
 // writeThroughDB is wrong, because a statement on the pool can arrive after the guarded transaction

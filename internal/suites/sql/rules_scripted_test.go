@@ -74,26 +74,26 @@ func (b testbed) moveWhileLocking(checkAgain bool) error {
 	const newShelf = "7"
 	const readShelf = `SELECT n FROM stock WHERE id = 2`
 	ctx, s, _ := b.start(defaultSettings)
-	var shelf string
-	require.NoError(b, s.db.QueryRowContext(ctx, readShelf).Scan(&shelf))
+	var oldShelf string
+	require.NoError(b, s.db.QueryRowContext(ctx, readShelf).Scan(&oldShelf))
 
-	err := withItems(ctx, s.locks, s.db, []string{shelf, newShelf}, func(ctx context.Context, tx *sql.Tx) error {
+	err := withItems(ctx, s.locks, s.db, []string{oldShelf, newShelf}, func(ctx context.Context, tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE stock SET n = `+newShelf+` WHERE id = 2`)
 		return err
 	})
 	require.NoError(b, err, "moving the stock to the new shelf")
 
 	var rivalErr error
-	err = withItem(ctx, s.locks, s.db, shelf, func(locked context.Context, tx *sql.Tx) error {
+	err = withItem(ctx, s.locks, s.db, oldShelf, func(lockCtx context.Context, tx *sql.Tx) error {
 		var current string
-		require.NoError(b, tx.QueryRowContext(locked, readShelf).Scan(&current))
-		n, err := s.read(locked, tx)
+		require.NoError(b, tx.QueryRowContext(lockCtx, readShelf).Scan(&current))
+		n, err := s.read(lockCtx, tx)
 		require.NoError(b, err)
 		rivalErr = withItem(ctx, s.locks, s.db, newShelf, s.add)
-		if checkAgain && current != shelf {
+		if checkAgain && current != oldShelf {
 			return errors.New("the stock has moved")
 		}
-		return s.write(locked, tx, n+1)
+		return s.write(lockCtx, tx, n+1)
 	})
 
 	return b.checkNoUpdateLost(err, rivalErr)
@@ -301,21 +301,21 @@ func (b testbed) deposeLeader(lead leadFunc) error {
 	defer stop()
 
 	var deposedErr, successorErr error
-	err := lead(oneTerm, locks.NewClient(), func(work context.Context) error {
+	err := lead(oneTerm, locks.NewClient(), func(workerCtx context.Context) error {
 		defer stop()
 		var n int
 		read := func(ctx context.Context, tx *sql.Tx) (err error) {
 			n, err = s.read(ctx, tx)
 			return err
 		}
-		require.NoError(b, withItem(work, s.locks, s.db, "mug", read))
+		require.NoError(b, withItem(workerCtx, s.locks, s.db, "mug", read))
 
 		locks.Expire("lock:scheduler")
-		<-work.Done()
+		<-workerCtx.Done()
 		require.NoError(b, ctx.Err(), "losing the lock should cancel the workers before the test times out")
 
 		successorErr = lead(ctx, s.locks, s.addInWithItem)
-		unaware := context.WithoutCancel(work) // as a leader that has not noticed its loss
+		unaware := context.WithoutCancel(workerCtx) // as a leader that has not noticed its loss
 		deposedErr = withItem(unaware, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
 			return s.write(ctx, tx, n+1)
 		})
@@ -372,12 +372,12 @@ func (b testbed) assignJobTwice(checkRows bool) error {
 
 	oneTerm, stop := context.WithCancel(ctx)
 	defer stop()
-	err := leadWorkers(oneTerm, locks.NewClient(), func(work context.Context) error {
+	err := leadWorkers(oneTerm, locks.NewClient(), func(workerCtx context.Context) error {
 		defer stop()
 		locks.Expire("lock:scheduler")
-		<-work.Done()
+		<-workerCtx.Done()
 		require.NoError(b, leadWorkers(ctx, s.locks, worker))
-		require.NoError(b, worker(context.WithoutCancel(work))) // as a leader that has not noticed its loss
+		require.NoError(b, worker(context.WithoutCancel(workerCtx))) // as a leader that has not noticed its loss
 		return nil
 	})
 

@@ -26,6 +26,79 @@ type variant struct {
 	run  func(testbed) error // returns what went wrong, such as a lost update, or nil
 }
 
+func TestGuideRulesSeparateWrongCodeFromRightCode(t *testing.T) {
+	t.Run("PostgreSQL", func(t *testing.T) { testGuideRules(t, postgresTestbed(t), rules) })
+	t.Run("MariaDB", func(t *testing.T) { testGuideRules(t, mariaTestbed(t), slices.Concat(rules, mysqlRules)) })
+}
+
+// testGuideRules checks that each rule's wrong code fails in the expected way, and that its right code passes.
+func testGuideRules(t *testing.T, server testbed, applicable []rule) {
+	// The guide's code uses the global variable tokens, so this test cannot run in parallel with others.
+	original := tokens
+	tokens = server.tokens
+	defer func() { tokens = original }()
+	runner := variantRunner{server: server, results: map[string]error{}}
+
+	for _, r := range applicable {
+		t.Run(r.wrong.name, func(t *testing.T) {
+			wrongErr := runner.runOnce(t, r.wrong)
+			rightErr := runner.runOnce(t, r.right)
+
+			assert.Regexp(t, r.wantErr, fmt.Sprint(wrongErr), "the wrong variant: %s", r.wrong.name)
+			assert.NoError(t, rightErr, "the right variant: %s", r.right.name)
+		})
+	}
+}
+
+// A variantRunner caches the results on one server, because variants are slow and rules share them.
+type variantRunner struct {
+	server  testbed
+	results map[string]error
+}
+
+// runOnce runs v on new tables, or returns its earlier result.
+func (r variantRunner) runOnce(t *testing.T, v variant) error {
+	if _, done := r.results[v.name]; !done {
+		r.results[v.name] = v.run(r.server.withNewTables(t))
+	}
+	return r.results[v.name]
+}
+
+func TestRulesAllQuoteABoldSentenceOfTheGuide(t *testing.T) {
+	sentences := boldSentences(readGuide(t))
+
+	for _, r := range slices.Concat(rules, mysqlRules) {
+		assert.Contains(t, sentences, r.sentence, "if you reworded go.md, update the row in rules")
+	}
+}
+
+func TestRulesForAGuardedTransactionAllHaveARow(t *testing.T) {
+	section := readGuide(t).Section("Rules for a guarded transaction")
+	var tested []string
+	for _, r := range slices.Concat(rules, mysqlRules) {
+		tested = append(tested, r.sentence)
+	}
+
+	for _, sentence := range boldSentences(section) {
+		assert.Contains(t, tested, sentence, "each bold sentence in this section of go.md needs a row in rules")
+	}
+}
+
+func readGuide(t *testing.T) testenv.Page {
+	t.Helper()
+	return testenv.ReadPage(t, "../../../docs/guide/go.md")
+}
+
+// boldSentences returns each bold text on one line, and without the targets of its links.
+func boldSentences(page testenv.Page) (sentences []string) {
+	link := regexp.MustCompile(`\[([^\[\]]*)\]\([^)]*\)`)
+	for _, bold := range page.FindAll(`(?s)\*\*(.*?)\*\*`) {
+		oneLine := strings.Join(strings.Fields(bold), " ")
+		sentences = append(sentences, link.ReplaceAllString(oneLine, "$1"))
+	}
+	return sentences
+}
+
 // scripted returns a variant that arranges its own timing; see rules_scripted_test.go.
 func scripted(name string, run func(testbed) error) variant {
 	return variant{name: name, run: run}
@@ -103,9 +176,9 @@ var rules = []rule{
 	},
 	{
 		sentence: "Pass `Transact` a context that carries all your locks",
-		wrong: replayed("one of two locks bound", bindLocks(orderLockOnly),
+		wrong: replayed("one of two locks bound", service.bindOnlyOrderLock,
 			brokenSchedule{postgres: "pause-A7-B5", mariaDB: "pause-A8-B6"}),
-		right:   explored("both locks bound", bindLocks(bothLocks)),
+		right:   explored("both locks bound", service.bindBothLocks),
 		wantErr: notSerializable,
 	},
 	{
@@ -268,77 +341,4 @@ var mysqlRules = []rule{
 		right:    scripted("a deadlock returned", func(b testbed) error { return b.expireAfter(b.deadlock) }),
 		wantErr:  oneUpdateLost,
 	},
-}
-
-func TestGuideRulesSeparateWrongCodeFromRightCode(t *testing.T) {
-	t.Run("PostgreSQL", func(t *testing.T) { testGuideRules(t, postgresTestbed(t), rules) })
-	t.Run("MariaDB", func(t *testing.T) { testGuideRules(t, mariaTestbed(t), slices.Concat(rules, mysqlRules)) })
-}
-
-// testGuideRules checks that each rule's wrong code fails in the expected way, and that its right code passes.
-func testGuideRules(t *testing.T, server testbed, applicable []rule) {
-	// The guide's code uses the global variable tokens, so this test cannot run in parallel with others.
-	original := tokens
-	tokens = server.tokens
-	defer func() { tokens = original }()
-	runner := variantRunner{server: server, results: map[string]error{}}
-
-	for _, r := range applicable {
-		t.Run(r.wrong.name, func(t *testing.T) {
-			wrongErr := runner.runOnce(t, r.wrong)
-			rightErr := runner.runOnce(t, r.right)
-
-			assert.Regexp(t, r.wantErr, fmt.Sprint(wrongErr), "the wrong variant: %s", r.wrong.name)
-			assert.NoError(t, rightErr, "the right variant: %s", r.right.name)
-		})
-	}
-}
-
-// A variantRunner caches the results on one server, because variants are slow and rules share them.
-type variantRunner struct {
-	server  testbed
-	results map[string]error
-}
-
-// runOnce runs v on new tables, or returns its earlier result.
-func (r variantRunner) runOnce(t *testing.T, v variant) error {
-	if _, done := r.results[v.name]; !done {
-		r.results[v.name] = v.run(r.server.withNewTables(t))
-	}
-	return r.results[v.name]
-}
-
-func TestRulesAllQuoteABoldSentenceOfTheGuide(t *testing.T) {
-	sentences := boldSentences(readGuide(t))
-
-	for _, r := range slices.Concat(rules, mysqlRules) {
-		assert.Contains(t, sentences, r.sentence, "if you reworded go.md, update the row in rules")
-	}
-}
-
-func TestRulesForAGuardedTransactionAllHaveARow(t *testing.T) {
-	section := readGuide(t).Section("Rules for a guarded transaction")
-	var tested []string
-	for _, r := range slices.Concat(rules, mysqlRules) {
-		tested = append(tested, r.sentence)
-	}
-
-	for _, sentence := range boldSentences(section) {
-		assert.Contains(t, tested, sentence, "each bold sentence in this section of go.md needs a row in rules")
-	}
-}
-
-func readGuide(t *testing.T) testenv.Page {
-	t.Helper()
-	return testenv.ReadPage(t, "../../../docs/guide/go.md")
-}
-
-// boldSentences returns each bold text on one line, and without the targets of its links.
-func boldSentences(page testenv.Page) (sentences []string) {
-	link := regexp.MustCompile(`\[([^\[\]]*)\]\([^)]*\)`)
-	for _, bold := range page.FindAll(`(?s)\*\*(.*?)\*\*`) {
-		oneLine := strings.Join(strings.Fields(bold), " ")
-		sentences = append(sentences, link.ReplaceAllString(oneLine, "$1"))
-	}
-	return sentences
 }

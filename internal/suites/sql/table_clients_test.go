@@ -21,8 +21,77 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// This file shows how each library calls the guard. Each function sells a mug, under the locks of ctx.
+// This file shows how each library calls the guard. Each sell function sells a mug, under the locks of ctx.
 // The example for ent is in testdata/ent.
+
+func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
+	db, dsn := newRecipeSchema(t, postgresDSN(t), "libraries")
+	orm, err := gormOver(db)
+	require.NoError(t, err)
+	prepared := orm.Session(&gorm.Session{PrepareStmt: true})
+	pool, err := pgxpool.New(t.Context(), dsn)
+	require.NoError(t, err)
+	defer pool.Close()
+	engine, err := xorm.NewEngine("postgres", dsn)
+	require.NoError(t, err)
+	defer engine.Close()
+
+	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
+	// takeOver expires the lock and acquires it with a larger token. The context that it returns is never
+	// canceled, as if the holder were paused, so only the guard can stop a stale holder.
+	takeOver := func() context.Context {
+		locks.Expire("lock:item:mug")
+		l, err := locks.Acquire(t.Context(), "lock:item:mug")
+		require.NoError(t, err)
+		return context.WithoutCancel(l.Context())
+	}
+
+	tests := map[string]func(context.Context) error{
+		"sqlx":           func(ctx context.Context) error { return sellWithSQLX(ctx, sqlx.NewDb(db, "postgres")) },
+		"sqlc":           func(ctx context.Context) error { return sellWithSQLC(ctx, db, &sqlcQueries{db}) },
+		"GORM":           func(ctx context.Context) error { return sellInGORMTransaction(ctx, orm) },
+		"GORM, prepared": func(ctx context.Context) error { return sellInGORMTransaction(ctx, prepared) },
+		"bun":            func(ctx context.Context) error { return sellWithBun(ctx, bun.NewDB(db, pgdialect.New())) },
+		"xorm":           func(ctx context.Context) error { return sellWithXORM(ctx, engine) },
+		"pgx":            func(ctx context.Context) error { return sellWithPgx(ctx, pool) },
+	}
+	for name, sell := range tests {
+		t.Run(name, func(t *testing.T) {
+			mustExec(t, db, resetRecipes)
+			earlier, later := takeOver(), takeOver()
+
+			// The guard accepts the earlier holder until the later one has committed.
+			require.NoError(t, sell(earlier))
+			require.NoError(t, sell(later))
+			require.ErrorIs(t, sell(earlier), fence.ErrStale)
+			require.ErrorIs(t, sell(t.Context()), redlock.ErrInvalid, "a context without a lock")
+
+			var stock int
+			require.NoError(t, db.QueryRow(`SELECT stock FROM item WHERE name = 'mug'`).Scan(&stock))
+			assert.Equal(t, initialMugs-2, stock, "only the first two sales should commit")
+		})
+	}
+
+	// Outside a transaction, the token's row would not stay locked, so the guard would protect nothing.
+	t.Run("their pools are refused", func(t *testing.T) {
+		ctx := takeOver()
+
+		require.ErrorIs(t, tokens.Guard(ctx, sqlx.NewDb(db, "postgres")), redlock.ErrInvalid)
+		require.ErrorIs(t, tokens.Guard(ctx, orm.Statement.ConnPool), redlock.ErrInvalid)
+		require.ErrorIs(t, tokens.Guard(ctx, prepared.Statement.ConnPool), redlock.ErrInvalid)
+		require.ErrorIs(t, fence.GuardPgx(ctx, tokens, pool), redlock.ErrInvalid)
+	})
+
+	// A team may use both guards while it migrates from fence.SQL to fence.Table.
+	t.Run("a row guard on the same table shares its tokens", func(t *testing.T) {
+		const staleToken = 1
+		rows := fence.SQL{Table: "lock_tokens", Key: "name", Mark: "token", Columns: []string{"name"}}
+		ctx := takeOver()
+		require.NoError(t, sellWithPgx(ctx, pool))
+
+		require.ErrorIs(t, rows.Get(ctx, db, "lock:item:mug", staleToken, new(string)), fence.ErrStale)
+	})
+}
 
 func sellWithSQLX(ctx context.Context, db *sqlx.DB) error {
 	tx, err := db.BeginTxx(ctx, nil)
@@ -132,74 +201,5 @@ func sellWithPgx(ctx context.Context, pool *pgxpool.Pool) error {
 		}
 		_, err := tx.Exec(ctx, `UPDATE item SET stock = $1 WHERE name = 'mug'`, stock-1)
 		return err
-	})
-}
-
-func TestTableGuardsTheTransactionsOfEachLibrary(t *testing.T) {
-	db, dsn := newRecipeSchema(t, postgresDSN(t), "libraries")
-	orm, err := gormOver(db)
-	require.NoError(t, err)
-	prepared := orm.Session(&gorm.Session{PrepareStmt: true})
-	pool, err := pgxpool.New(t.Context(), dsn)
-	require.NoError(t, err)
-	defer pool.Close()
-	engine, err := xorm.NewEngine("postgres", dsn)
-	require.NoError(t, err)
-	defer engine.Close()
-
-	locks := redlocktest.New(t, redlock.WithTTL(time.Hour))
-	// takeOver expires the lock and acquires it with a larger token. The context that it returns is never
-	// canceled, as if the holder were paused, so only the guard can stop a stale holder.
-	takeOver := func() context.Context {
-		locks.Expire("lock:item:mug")
-		l, err := locks.Acquire(t.Context(), "lock:item:mug")
-		require.NoError(t, err)
-		return context.WithoutCancel(l.Context())
-	}
-
-	tests := map[string]func(context.Context) error{
-		"sqlx":           func(ctx context.Context) error { return sellWithSQLX(ctx, sqlx.NewDb(db, "postgres")) },
-		"sqlc":           func(ctx context.Context) error { return sellWithSQLC(ctx, db, &sqlcQueries{db}) },
-		"GORM":           func(ctx context.Context) error { return sellInGORMTransaction(ctx, orm) },
-		"GORM, prepared": func(ctx context.Context) error { return sellInGORMTransaction(ctx, prepared) },
-		"bun":            func(ctx context.Context) error { return sellWithBun(ctx, bun.NewDB(db, pgdialect.New())) },
-		"xorm":           func(ctx context.Context) error { return sellWithXORM(ctx, engine) },
-		"pgx":            func(ctx context.Context) error { return sellWithPgx(ctx, pool) },
-	}
-	for name, sell := range tests {
-		t.Run(name, func(t *testing.T) {
-			mustExec(t, db, resetRecipes)
-			earlier, later := takeOver(), takeOver()
-
-			// The guard accepts the earlier holder until the later one has committed.
-			require.NoError(t, sell(earlier))
-			require.NoError(t, sell(later))
-			require.ErrorIs(t, sell(earlier), fence.ErrStale)
-			require.ErrorIs(t, sell(t.Context()), redlock.ErrInvalid, "a context without a lock")
-
-			var stock int
-			require.NoError(t, db.QueryRow(`SELECT stock FROM item WHERE name = 'mug'`).Scan(&stock))
-			assert.Equal(t, initialMugs-2, stock, "only the first two sales should commit")
-		})
-	}
-
-	// Outside a transaction, the token's row would not stay locked, so the guard would protect nothing.
-	t.Run("their pools are refused", func(t *testing.T) {
-		ctx := takeOver()
-
-		require.ErrorIs(t, tokens.Guard(ctx, sqlx.NewDb(db, "postgres")), redlock.ErrInvalid)
-		require.ErrorIs(t, tokens.Guard(ctx, orm.Statement.ConnPool), redlock.ErrInvalid)
-		require.ErrorIs(t, tokens.Guard(ctx, prepared.Statement.ConnPool), redlock.ErrInvalid)
-		require.ErrorIs(t, fence.GuardPgx(ctx, tokens, pool), redlock.ErrInvalid)
-	})
-
-	// A team may use both guards while it migrates from fence.SQL to fence.Table.
-	t.Run("a row guard on the same table shares its tokens", func(t *testing.T) {
-		const staleToken = 1
-		rows := fence.SQL{Table: "lock_tokens", Key: "name", Mark: "token", Columns: []string{"name"}}
-		ctx := takeOver()
-		require.NoError(t, sellWithPgx(ctx, pool))
-
-		require.ErrorIs(t, rows.Get(ctx, db, "lock:item:mug", staleToken, new(string)), fence.ErrStale)
 	})
 }

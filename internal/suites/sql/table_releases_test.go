@@ -33,7 +33,8 @@ const storedToken redlock.Token = 8_000_000_000_000_000
 // Each lock must find the row that an earlier release has stored for it, instead of adding a new one.
 func testTablesOfEarlierReleases(d tokenTable) {
 	file := strings.Replace(d.driver, "pgx", "postgres", 1) + ".sql"
-	dumps, _ := filepath.Glob("../compat/testdata/*/tables/" + file)
+	dumps, err := filepath.Glob("../compat/testdata/*/tables/" + file)
+	require.NoError(d, err)
 	require.NotEmpty(d, dumps, "releases that have %s", file)
 
 	var holders []*redlock.Lock
@@ -47,38 +48,38 @@ func testTablesOfEarlierReleases(d tokenTable) {
 	}
 	addHolder("seats", redlock.WithSlots(2))
 	addHolder("seats", redlock.WithSlots(2))
-	wantRows := len(holders)
 
 	for _, dump := range dumps {
-		d.restore(dump)
+		d.subtest(strings.TrimPrefix(dump, "../compat/testdata/"), func(d tokenTable) {
+			d.restore(dump)
 
-		// The stored tokens make every holder stale.
-		for _, l := range holders {
-			err := d.guardAndCommit(l.Context())
+			// The stored tokens make every holder stale.
+			for _, l := range holders {
+				err := d.guardAndCommit(l.Context())
 
-			about := fmt.Sprintf("%s: lock %q, slot %d", dump, l.Name(), l.Slot())
-			stale, ok := err.(*fence.StaleError) // version 0.6 documents that the error is not wrapped
-			require.True(d, ok, "%s: got %v, want a *fence.StaleError", about, err)
-			assert.Equal(d, storedToken, stale.Seen, about)
-		}
+				about := fmt.Sprintf("lock %q, slot %d", l.Name(), l.Slot())
+				stale, ok := err.(*fence.StaleError) // version 0.6 documents that the error is not wrapped
+				require.True(d, ok, "%s: got %v, want a *fence.StaleError", about, err)
+				assert.Equal(d, storedToken, stale.Seen, about)
+			}
 
-		// Once the stored tokens are low, each holder raises the token in its existing row.
-		d.exec(`UPDATE lock_tokens SET token = 1`)
-		for _, l := range holders {
-			require.NoError(d, d.guardAndCommit(l.Context()))
-		}
+			// Once the stored tokens are low, each holder raises the token in its existing row.
+			d.exec(`UPDATE lock_tokens SET token = 1`)
+			for _, l := range holders {
+				require.NoError(d, d.guardAndCommit(l.Context()))
+			}
 
-		var rows, raised int
-		// The second count skips the rows whose token is still 1.
-		counts := d.db.QueryRow(`SELECT COUNT(*), COUNT(NULLIF(token, 1)) FROM lock_tokens`)
-		require.NoError(d, counts.Scan(&rows, &raised))
-		assert.Equal(d, wantRows, rows, "%s should have one row for each holder", dump)
-		assert.Equal(d, rows, raised, "rows of %s with a raised token", dump)
+			d.assertRowCount(len(holders))
+			var raised int
+			require.NoError(d, d.db.QueryRow(`SELECT count(*) FROM lock_tokens WHERE token <> 1`).Scan(&raised))
+			assert.Equal(d, len(holders), raised, "rows with a raised token")
+		})
 	}
 }
 
 // restore replaces the table of tokens with that of a file, which has one statement on each line.
 func (d tokenTable) restore(dump string) {
+	d.Helper()
 	statements, err := os.ReadFile(dump)
 	require.NoError(d, err)
 	d.exec(`DROP TABLE lock_tokens`)
@@ -86,31 +87,6 @@ func (d tokenTable) restore(dump string) {
 		d.exec(statement)
 	}
 	d.exec(d.tokens.CreateStatement()) // as at each start of a program
-}
-
-// guardAsVersion06 locks and raises rows with the statements of version 0.6.
-func (d tokenTable) guardAsVersion06(tx *sql.Tx, token redlock.Token, rows ...string) (err error) {
-	for _, row := range slices.Sorted(slices.Values(rows)) {
-		switch d.driver {
-		case "mysql":
-			_, err = tx.Exec(`INSERT INTO lock_tokens (name, token, uses) VALUES (?, ?, 1)
-				ON DUPLICATE KEY UPDATE token = IF(token < ?, ?, token), uses = uses + 1`, row, token, token, token)
-			if err == nil {
-				_, err = tx.Exec(`SELECT name, token FROM lock_tokens WHERE name = ? FOR UPDATE`, row)
-			}
-		case "sqlite3":
-			err = tx.QueryRow(`INSERT INTO lock_tokens (name, token) VALUES (?, ?)
-				ON CONFLICT (name) DO UPDATE SET token = MAX(token, excluded.token) RETURNING name, token`,
-				row, token).Scan(new(any), new(any))
-		default:
-			_, err = tx.Exec(`INSERT INTO lock_tokens AS t (name, token) VALUES ($1, $2)
-				ON CONFLICT (name) DO UPDATE SET token = GREATEST(t.token, $2) RETURNING name, token`, row, token)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // Old and new guards lock overlapping sets of rows. If they locked them in different orders, they would
@@ -193,15 +169,41 @@ func testOtherSafeSchemas(d tokenTable) {
 	d.db.SetMaxIdleConns(0) // pgx keeps the statements that a connection has prepared for an earlier table
 
 	for _, columns := range tables {
-		d.Log(columns)
-		d.exec(`DROP TABLE lock_tokens`)
-		d.exec(`CREATE TABLE lock_tokens (` + columns + `)`)
-		tx := d.begin(readWrite)
-		require.NoError(d, d.guardAsVersion06(tx, successorToken, "größe"))
-		require.NoError(d, tx.Commit())
+		d.subtest(columns, func(d tokenTable) {
+			d.exec(`DROP TABLE lock_tokens`)
+			d.exec(`CREATE TABLE lock_tokens (` + columns + `)`)
+			tx := d.begin(readWrite)
+			require.NoError(d, d.guardAsVersion06(tx, successorToken, "größe"))
+			require.NoError(d, tx.Commit())
 
-		d.requireStale(d.guardAndCommit(withLocks(d.ctx, holderToken, "a", "größe")), holderToken, successorToken)
-		require.NoError(d, d.guardAndCommit(withLocks(d.ctx, successorToken+1, "a", "größe")))
-		d.assertRowCount(2) // "a" is new, and "größe" has kept the row of version 0.6
+			d.requireStale(d.guardAndCommit(withLocks(d.ctx, holderToken, "a", "größe")), holderToken, successorToken)
+			require.NoError(d, d.guardAndCommit(withLocks(d.ctx, successorToken+1, "a", "größe")))
+			d.assertRowCount(2) // "a" is new, and "größe" has kept the row of version 0.6
+		})
 	}
+}
+
+// guardAsVersion06 locks and raises rows with the statements of version 0.6.
+func (d tokenTable) guardAsVersion06(tx *sql.Tx, token redlock.Token, rows ...string) (err error) {
+	for _, row := range slices.Sorted(slices.Values(rows)) {
+		switch d.driver {
+		case "mysql":
+			_, err = tx.Exec(`INSERT INTO lock_tokens (name, token, uses) VALUES (?, ?, 1)
+				ON DUPLICATE KEY UPDATE token = IF(token < ?, ?, token), uses = uses + 1`, row, token, token, token)
+			if err == nil {
+				_, err = tx.Exec(`SELECT name, token FROM lock_tokens WHERE name = ? FOR UPDATE`, row)
+			}
+		case "sqlite3":
+			err = tx.QueryRow(`INSERT INTO lock_tokens (name, token) VALUES (?, ?)
+				ON CONFLICT (name) DO UPDATE SET token = MAX(token, excluded.token) RETURNING name, token`,
+				row, token).Scan(new(any), new(any))
+		default:
+			_, err = tx.Exec(`INSERT INTO lock_tokens AS t (name, token) VALUES ($1, $2)
+				ON CONFLICT (name) DO UPDATE SET token = GREATEST(t.token, $2) RETURNING name, token`, row, token)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -78,6 +78,10 @@ func TestTableOnMySQL(t *testing.T) {
 	testMySQLSessionSettings(t, dsn)
 }
 
+func TestTableOnSQLite(t *testing.T) {
+	testTable(t, fence.SQLiteTable("lock_tokens"), setup{name: "wal", driver: "sqlite3", dsn: sqliteDSN(t)})
+}
+
 // testMySQLSessionSettings tries settings that change how the server reads a statement or shows a table.
 // The DSN ends where another parameter can follow.
 func testMySQLSessionSettings(t *testing.T, dsn string, more ...string) {
@@ -86,38 +90,32 @@ func testMySQLSessionSettings(t *testing.T, dsn string, more ...string) {
 		t.Run(setting, func(t *testing.T) {
 			d := openTokenTable(t, setup{driver: "mysql", dsn: dsn + setting}, fence.MySQLTable("lock_tokens"))
 			testKeepsNamesApart(d)
-
-			var schema string
-			require.NoError(t, d.db.QueryRow(`SELECT DATABASE()`).Scan(&schema))
-			tables := []string{"lock_tokens", schema + ".lock_tokens", "`" + schema + "`.`lock_tokens`"}
-			if strings.Contains(setting, "ANSI") {
-				tables = append(tables, `"`+schema+`"."lock_tokens"`)
-			}
-
-			// However the table is named, the guard must notice an engine without transactions.
-			for _, table := range tables {
-				d.tokens = fence.MySQLTable(table)
-				d.exec(`ALTER TABLE lock_tokens ENGINE=MyISAM`)
-				err := d.guardAndCommit(withLocks(d.ctx, holderToken, "new"))
-				require.ErrorContains(t, err, "the table uses the storage engine MyISAM", table)
-
-				d.exec(`ALTER TABLE lock_tokens ENGINE=InnoDB`)
-				require.NoError(t, d.guardAndCommit(withLocks(d.ctx, holderToken, "new")))
-			}
+			testNoticesMyISAM(d)
 		})
 	}
 }
 
-func TestTableOnSQLite(t *testing.T) {
-	testTable(t, fence.SQLiteTable("lock_tokens"), setup{name: "wal", driver: "sqlite3", dsn: sqliteDSN(t)})
-}
+// However the table's name is quoted, the guard must notice an engine without transactions.
+func testNoticesMyISAM(d tokenTable) {
+	var schema string
+	require.NoError(d, d.db.QueryRow(`SELECT DATABASE()`).Scan(&schema))
+	spellings := []string{"lock_tokens", schema + ".lock_tokens", fmt.Sprintf("`%s`.`lock_tokens`", schema)}
+	if strings.Contains(d.dsn, "sql_mode='ANSI'") {
+		spellings = append(spellings, fmt.Sprintf(`"%s"."lock_tokens"`, schema))
+	}
 
-// A tokenTable is a database with an empty table of tokens. In its setup, snapshots means that the
-// database refuses a transaction that has waited for a row, because its snapshot is too old.
-type tokenTable struct {
-	database
-	tokens fence.Table
-	locks  *redlocktest.Locks
+	for _, spelling := range spellings {
+		d.subtest(spelling, func(d tokenTable) {
+			d.tokens = fence.MySQLTable(spelling)
+			ctx := withLocks(d.ctx, holderToken, "new")
+
+			d.exec(`ALTER TABLE lock_tokens ENGINE=MyISAM`)
+			require.ErrorContains(d, d.guardAndCommit(ctx), "the table uses the storage engine MyISAM")
+
+			d.exec(`ALTER TABLE lock_tokens ENGINE=InnoDB`)
+			require.NoError(d, d.guardAndCommit(ctx))
+		})
+	}
 }
 
 // testTable runs all tests of a token table in each setup.
@@ -145,57 +143,6 @@ func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 			t.Run(s.name+"/"+name, func(t *testing.T) { test(openTokenTable(t, s, tokens)) })
 		}
 	}
-}
-
-// openTokenTable connects to the database, and recreates the invoice table and the token table.
-func openTokenTable(t *testing.T, s setup, tokens fence.Table) tokenTable {
-	d := tokenTable{database: openDatabase(t, s), tokens: tokens, locks: redlocktest.New(t, redlock.WithTTL(time.Hour))}
-	d.exec(`DROP TABLE IF EXISTS lock_tokens`)
-	for range 2 { // as at each start of a program
-		d.exec(tokens.CreateStatement())
-	}
-	return d
-}
-
-// takeOver takes a lock away from its holder. It returns a context that carries the new grant and is
-// never canceled, as if the new holder did not notice when it loses the lock.
-func (d tokenTable) takeOver(
-	parent context.Context, name string, opts ...redlock.Option,
-) (context.Context, redlock.Token) {
-	d.Helper()
-	d.locks.Expire(name)
-	l, err := d.locks.Acquire(parent, name, opts...)
-	require.NoError(d, err)
-	return context.WithoutCancel(l.Context()), l.Token()
-}
-
-// guardAndCommit runs a transaction that has only the guard.
-func (d tokenTable) guardAndCommit(ctx context.Context) error {
-	tx := d.begin(readWrite)
-	defer tx.Rollback()
-	if err := d.tokens.Guard(ctx, tx); err != nil {
-		return err
-	}
-	return tx.Commit()
-}
-
-// defaultSlot is the slot of a lock that was acquired without WithSlots.
-const defaultSlot = 0
-
-// withLocks returns a context that carries these locks, all with the same token.
-func withLocks(ctx context.Context, token redlock.Token, names ...string) context.Context {
-	for _, name := range names {
-		ctx = fence.WithLock(ctx, name, defaultSlot, token)
-	}
-	return ctx
-}
-
-// numberedNames returns n names, in the order of their rows.
-func numberedNames(n int) (names []string) {
-	for i := range n {
-		names = append(names, fmt.Sprintf("item:%05d", i))
-	}
-	return names
 }
 
 func testRefusesAfterLaterHolder(d tokenTable) {
@@ -262,27 +209,19 @@ func testOrdersReadersAndWriters(d tokenTable) {
 // second must wait for the first, and then either see its write or fail with a conflict.
 func testLosesNoUpdateWithEqualTokens(d tokenTable) {
 	ctx := withLocks(d.ctx, holderToken, "a")
-	guardAndRead := func(tx *sql.Tx) (total int, err error) {
-		if err := d.tokens.Guard(ctx, tx); err != nil {
-			return 0, err
-		}
-		err = tx.QueryRowContext(ctx, `SELECT total FROM invoice WHERE id = 1`).Scan(&total)
-		return total, err
-	}
 
 	// The first time, the lock has no row. The second time, its row already has the token.
 	for range 2 {
 		first, second := d.begin(readWrite), d.begin(readWrite)
-		before, err := guardAndRead(first)
+		before, err := d.guardAndReadTotal(ctx, first)
 		require.NoError(d, err)
 
 		var after int
 		var secondErr error
 		var reading sync.WaitGroup
-		reading.Go(func() { after, secondErr = guardAndRead(second) })
+		reading.Go(func() { after, secondErr = d.guardAndReadTotal(ctx, second) })
 		d.awaitWaitingTransaction()
-		_, err = first.ExecContext(ctx, fmt.Sprintf(`UPDATE invoice SET total = %d WHERE id = 1`, before+1))
-		require.NoError(d, err)
+		d.writeTotal(first, before+1)
 		require.NoError(d, first.Commit())
 		reading.Wait()
 
@@ -305,8 +244,7 @@ func testShowsSuccessorAllWrites(d tokenTable) {
 	require.NoError(d, d.guardAndCommit(earlier))
 	paused := d.begin(readWrite)
 	require.NoError(d, d.tokens.Guard(earlier, paused))
-	_, err := paused.ExecContext(d.ctx, `UPDATE invoice SET total = 11 WHERE id = 1`)
-	require.NoError(d, err)
+	d.writeTotal(paused, initialTotal+1)
 
 	outer, _ := d.takeOver(d.ctx, "a")
 	later, _ := d.takeOver(outer, "b")
@@ -314,11 +252,7 @@ func testShowsSuccessorAllWrites(d tokenTable) {
 	var total int
 	var successorErr error
 	var reading sync.WaitGroup
-	reading.Go(func() {
-		if successorErr = d.tokens.Guard(later, successor); successorErr == nil {
-			successorErr = successor.QueryRowContext(d.ctx, `SELECT total FROM invoice WHERE id = 1`).Scan(&total)
-		}
-	})
+	reading.Go(func() { total, successorErr = d.guardAndReadTotal(later, successor) })
 	d.awaitWaitingTransaction()
 	require.NoError(d, paused.Commit())
 	reading.Wait()
@@ -328,58 +262,8 @@ func testShowsSuccessorAllWrites(d tokenTable) {
 		assert.NotContains(d, successorErr.Error(), "CREATE TABLE", "the error should not blame the table")
 	} else {
 		assert.NoError(d, successorErr)
-		assert.Equal(d, 11, total, "the total that the successor reads")
+		assert.Equal(d, initialTotal+1, total, "the total that the successor reads")
 	}
-}
-
-// awaitWaitingTransaction returns when a transaction waits for a row. SQLite does not show that.
-func (d tokenTable) awaitWaitingTransaction() {
-	count := `SELECT 'waiting', count(*) FROM pg_locks WHERE NOT granted`
-	switch d.driver {
-	case "sqlite3":
-		return
-	case "mysql":
-		count = `SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'`
-	}
-
-	testenv.Eventually(d.T, "a transaction waits", func() bool {
-		var waiting int
-		require.NoError(d, d.db.QueryRowContext(d.ctx, count).Scan(new(string), &waiting))
-		return waiting > 0
-	})
-}
-
-// wrongTables returns definitions of a token table that the guard cannot use, by their mistake.
-func wrongTables(driver string) map[string]string {
-	name, token, uses := "name TEXT PRIMARY KEY", "token BIGINT NOT NULL", ""
-	if driver == "mysql" {
-		name, uses = "name VARBINARY(255) PRIMARY KEY", ", uses BIGINT NOT NULL"
-	}
-	table := func(columns ...string) string { return "(" + strings.Join(columns, ", ") + uses + ")" }
-
-	wrong := map[string]string{
-		"no table":           "",
-		"no name column":     table("id INTEGER", token),
-		"no token column":    table(name, "mark BIGINT"),
-		"name is not unique": table("name VARCHAR(99)", token),
-		"name is a number":   table("name INTEGER PRIMARY KEY", token),
-		"token is rounded":   table(name, "token FLOAT4"),
-	}
-	if driver == "mysql" {
-		wrong["name ignores case"] = table("name VARCHAR(99) PRIMARY KEY", token)
-		wrong["no transactions"] = table(name, token) + " ENGINE=MyISAM"
-		wrong["binary name is not unique"] = table("name VARBINARY(255)", token)
-		wrong["binary name is too short"] = table("name VARBINARY(2) PRIMARY KEY", token)
-		wrong["another primary key"] = table("id SERIAL PRIMARY KEY", "name VARBINARY(255)", token)
-	} else {
-		wrong["token is text"] = table(name, "token TEXT")
-		wrong["another required column"] = table(name, token, "owner TEXT NOT NULL")
-	}
-	if driver != "sqlite3" { // SQLite has no narrow columns
-		wrong["token is too narrow"] = table(name, "token INTEGER")
-		wrong["name is too short"] = table("name VARCHAR(2) PRIMARY KEY", token)
-	}
-	return wrong
 }
 
 // Whatever is wrong with the table, the error must end with the correct CREATE statement, and must not look
@@ -391,19 +275,62 @@ func testExplainsWrongTable(d tokenTable) {
 
 	tables := wrongTables(d.driver)
 	for _, mistake := range slices.Sorted(maps.Keys(tables)) {
-		columns := tables[mistake]
-		d.exec(`DROP TABLE IF EXISTS lock_tokens`)
-		if columns != "" {
-			d.exec(`CREATE TABLE lock_tokens ` + columns)
-		}
+		d.subtest(mistake, func(d tokenTable) {
+			columns := tables[mistake]
+			d.exec(`DROP TABLE IF EXISTS lock_tokens`)
+			if columns != "" {
+				d.exec(`CREATE TABLE lock_tokens ` + columns)
+			}
 
-		// Some mistakes show only once the table has rows.
-		err := cmp.Or(d.guardAndCommit(lower), d.guardAndCommit(upper), d.guardAndCommit(lower))
+			// Some mistakes show only once the table has rows.
+			err := cmp.Or(d.guardAndCommit(lower), d.guardAndCommit(upper), d.guardAndCommit(lower))
 
-		require.Error(d, err, mistake)
-		assert.NotErrorIs(d, err, fence.ErrStale, mistake)
-		assert.Regexp(d, regexp.QuoteMeta(d.tokens.CreateStatement())+"$", err.Error(), mistake)
+			require.Error(d, err)
+			assert.NotErrorIs(d, err, fence.ErrStale)
+			assert.Regexp(d, regexp.QuoteMeta(d.tokens.CreateStatement())+"$", err.Error())
+		})
 	}
+}
+
+// wrongTables returns definitions of a token table that the guard cannot use, by their mistake.
+func wrongTables(driver string) map[string]string {
+	if driver == "mysql" {
+		return map[string]string{
+			"no table":            "",
+			"no name column":      `(id INTEGER, token BIGINT NOT NULL, uses BIGINT NOT NULL)`,
+			"no token column":     `(name VARBINARY(255) PRIMARY KEY, mark BIGINT, uses BIGINT NOT NULL)`,
+			"name is not unique":  `(name VARCHAR(99), token BIGINT NOT NULL, uses BIGINT NOT NULL)`,
+			"name is a number":    `(name INTEGER PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL)`,
+			"name ignores case":   `(name VARCHAR(99) PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL)`,
+			"name is too short":   `(name VARCHAR(2) PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL)`,
+			"token is rounded":    `(name VARBINARY(255) PRIMARY KEY, token FLOAT4, uses BIGINT NOT NULL)`,
+			"token is too narrow": `(name VARBINARY(255) PRIMARY KEY, token INTEGER, uses BIGINT NOT NULL)`,
+
+			"binary name is not unique": `(name VARBINARY(255), token BIGINT NOT NULL, uses BIGINT NOT NULL)`,
+			"binary name is too short":  `(name VARBINARY(2) PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL)`,
+
+			"no transactions": `(name VARBINARY(255) PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL)
+				ENGINE=MyISAM`,
+			"another primary key": `(id SERIAL PRIMARY KEY,
+				name VARBINARY(255), token BIGINT NOT NULL, uses BIGINT NOT NULL)`,
+		}
+	}
+
+	wrong := map[string]string{
+		"no table":                "",
+		"no name column":          `(id INTEGER, token BIGINT NOT NULL)`,
+		"no token column":         `(name TEXT PRIMARY KEY, mark BIGINT)`,
+		"name is not unique":      `(name VARCHAR(99), token BIGINT NOT NULL)`,
+		"name is a number":        `(name INTEGER PRIMARY KEY, token BIGINT NOT NULL)`,
+		"token is rounded":        `(name TEXT PRIMARY KEY, token FLOAT4)`,
+		"token is text":           `(name TEXT PRIMARY KEY, token TEXT)`,
+		"another required column": `(name TEXT PRIMARY KEY, token BIGINT NOT NULL, owner TEXT NOT NULL)`,
+	}
+	if driver != "sqlite3" { // SQLite has no narrow columns
+		wrong["token is too narrow"] = `(name TEXT PRIMARY KEY, token INTEGER)`
+		wrong["name is too short"] = `(name VARCHAR(2) PRIMARY KEY, token BIGINT NOT NULL)`
+	}
+	return wrong
 }
 
 // With a name and a token each, 17,000 locks need more than the 32,766 arguments that SQLite allows in one
@@ -420,14 +347,6 @@ func testTakesThousandsOfLocks(d tokenTable) {
 	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, successorToken, last)))
 	lastThousand := withLocks(d.ctx, holderToken, names[len(names)-1000:]...)
 	d.requireStale(d.guardAndCommit(lastThousand), holderToken, successorToken)
-}
-
-// assertRowCount checks the number of rows in the token table.
-func (d tokenTable) assertRowCount(want int) {
-	d.Helper()
-	var rows int
-	require.NoError(d, d.db.QueryRowContext(d.ctx, `SELECT count(*) FROM lock_tokens`).Scan(&rows))
-	assert.Equal(d, want, rows, "rows in lock_tokens")
 }
 
 // If the name column treats two lock names as equal, the guard must fail and show the correct schema.
@@ -464,4 +383,113 @@ func testLocksOnlyOwnRows(d tokenTable) {
 
 	// This would block if tx had locked another row, or the gap between two of its own.
 	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, holderToken, "other", "item:00005 and a half")))
+}
+
+// A tokenTable is a database with an empty table of tokens. In its setup, snapshots means that the
+// database refuses a transaction that has waited for a row, because its snapshot is too old.
+type tokenTable struct {
+	database
+	tokens fence.Table
+	locks  *redlocktest.Locks
+}
+
+// openTokenTable connects to the database, and recreates the invoice table and the token table.
+func openTokenTable(t *testing.T, s setup, tokens fence.Table) tokenTable {
+	d := tokenTable{database: openDatabase(t, s), tokens: tokens, locks: redlocktest.New(t, redlock.WithTTL(time.Hour))}
+	d.exec(`DROP TABLE IF EXISTS lock_tokens`)
+	for range 2 { // as at each start of a program
+		d.exec(tokens.CreateStatement())
+	}
+	return d
+}
+
+// subtest runs a subtest on the same connections, tables and locks.
+func (d tokenTable) subtest(name string, test func(tokenTable)) {
+	d.Run(name, func(t *testing.T) {
+		d.T = t
+		test(d)
+	})
+}
+
+// takeOver takes a lock away from its holder. It returns a context that carries the new grant and is
+// never canceled, as if the new holder did not notice when it loses the lock.
+func (d tokenTable) takeOver(
+	parent context.Context, name string, opts ...redlock.Option,
+) (context.Context, redlock.Token) {
+	d.Helper()
+	d.locks.Expire(name)
+	l, err := d.locks.Acquire(parent, name, opts...)
+	require.NoError(d, err)
+	return context.WithoutCancel(l.Context()), l.Token()
+}
+
+// guardAndCommit runs a transaction that has only the guard.
+func (d tokenTable) guardAndCommit(ctx context.Context) error {
+	tx := d.begin(readWrite)
+	defer tx.Rollback()
+	if err := d.tokens.Guard(ctx, tx); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// guardAndReadTotal guards tx, and reads invoice1's total in it. Any goroutine may call it.
+func (d tokenTable) guardAndReadTotal(ctx context.Context, tx *sql.Tx) (total int, err error) {
+	if err := d.tokens.Guard(ctx, tx); err != nil {
+		return 0, err
+	}
+	err = tx.QueryRowContext(d.ctx, `SELECT total FROM invoice WHERE id = 1`).Scan(&total)
+	return total, err
+}
+
+// writeTotal sets invoice1's total in tx.
+func (d tokenTable) writeTotal(tx *sql.Tx, total int) {
+	d.Helper()
+	_, err := tx.ExecContext(d.ctx, fmt.Sprintf(`UPDATE invoice SET total = %d WHERE id = 1`, total))
+	require.NoError(d, err)
+}
+
+// defaultSlot is the slot of a lock that was acquired without WithSlots.
+const defaultSlot = 0
+
+// withLocks returns a context that carries these locks, all with the same token.
+func withLocks(ctx context.Context, token redlock.Token, names ...string) context.Context {
+	for _, name := range names {
+		ctx = fence.WithLock(ctx, name, defaultSlot, token)
+	}
+	return ctx
+}
+
+// numberedNames returns n names, in the order of their rows.
+func numberedNames(n int) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprintf("item:%05d", i))
+	}
+	return names
+}
+
+// awaitWaitingTransaction returns when a transaction waits for a row. SQLite does not show that.
+func (d tokenTable) awaitWaitingTransaction() {
+	d.Helper()
+	count := `SELECT 'waiting', count(*) FROM pg_locks WHERE NOT granted`
+	switch d.driver {
+	case "sqlite3":
+		return
+	case "mysql":
+		count = `SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'`
+	}
+
+	testenv.Eventually(d.T, "a transaction waits", func() bool {
+		var waiting int
+		require.NoError(d, d.db.QueryRowContext(d.ctx, count).Scan(new(string), &waiting))
+		return waiting > 0
+	})
+}
+
+// assertRowCount checks the number of rows in the token table.
+func (d tokenTable) assertRowCount(want int) {
+	d.Helper()
+	var rows int
+	require.NoError(d, d.db.QueryRowContext(d.ctx, `SELECT count(*) FROM lock_tokens`).Scan(&rows))
+	assert.Equal(d, want, rows, "rows in lock_tokens")
 }
