@@ -59,7 +59,8 @@ func TestCommandsKeepTheirFlagsAndExitStatuses(t *testing.T) {
 	t.Setenv("PATH", build(t, root, "./cmd/...")+":"+os.Getenv("PATH"))
 	onEachRelease(t, func(t *testing.T, folder string) {
 		// A dry run fails if a make target no longer exists.
-		mustRun(t, root, append([]string{"make", "-n"}, readLines(t, folder+"/targets.txt")...)...)
+		targets := readLines(t, folder+"/targets.txt")
+		mustRun(t, root, append([]string{"make", "-n"}, targets...)...)
 
 		// Each line is a command with all its flags. With --help, it does nothing, but still refuses an unknown
 		// flag.
@@ -75,73 +76,57 @@ func TestCommandsKeepTheirFlagsAndExitStatuses(t *testing.T) {
 	})
 }
 
-// copyFiles returns a new folder with the guarded files of a release, if it has any.
-func copyFiles(t *testing.T, folder string) string {
-	dir := t.TempDir()
-	if _, err := os.Stat(folder + "/files"); err == nil {
-		require.NoError(t, os.CopyFS(dir, os.DirFS(folder+"/files")))
-	}
-	return dir
-}
-
-// startMastersWithKeys starts masters with the keys that a release has stored. Each line of keys.txt
-// is a Redis command, whose words may contain the escapes of a Go string.
-func startMastersWithKeys(t *testing.T, folder string) []*masters.Master {
-	all := startMasters(t, masters.NoPersistence)
-	for _, m := range all {
-		for _, line := range readLines(t, folder+"/keys.txt") {
-			var command []any
-			for word := range strings.FieldsSeq(line) {
-				word, err := strconv.Unquote(`"` + word + `"`)
-				require.NoError(t, err)
-				command = append(command, word)
-			}
-			masterstest.Do(t, m.Client(), command...)
-		}
-	}
-	return all
-}
-
-// startSentinel starts a Sentinel that knows the master as main, and puts its address into SENTINEL.
-func startSentinel(t *testing.T, master *masters.Master) {
-	s, err := master.NewSentinel("sentinel")
-	require.NoError(t, err)
-	t.Cleanup(func() { s.Close() })
-
-	hostAndPort := strings.Replace(master.Addr(), ":", " ", 1)
-	require.NoError(t, s.Start(testenv.Bounded(t), "sentinel monitor main "+hostAndPort+" 2\n"))
-	t.Setenv("SENTINEL", s.Addr())
-}
-
-// The harness writes two files. NAME.json has cells, each the result of one lock scheme under one fault and guard.
-// NAME-stories.json has stories, each the events of a run in one cell.
 func TestLoadTranslatesOldResultFiles(t *testing.T) {
 	onEachRelease(t, func(t *testing.T, folder string) {
-		for _, file := range mustGlob(t, folder+"/*-stories.json") {
-			results, err := report.Load(strings.TrimSuffix(file, "-stories.json") + ".json")
-			require.NoError(t, err)
-			var keys []report.Key
-			for _, c := range results.Cells {
-				assertCellIsTranslated(t, c)
-				keys = append(keys, c.Key())
-			}
+		for _, run := range storedRuns(t, folder) {
+			t.Run(filepath.Base(run.results), func(t *testing.T) {
+				results, err := report.Load(run.results)
+				require.NoError(t, err)
+				stories, err := report.LoadStories(run.stories)
+				require.NoError(t, err)
 
-			stories, err := report.LoadStories(file)
-			require.NoError(t, err)
-			for _, s := range stories {
-				assert.Contains(t, keys, s.Key, "each story needs a cell")
-				for _, e := range s.Events {
-					if e.Kind == chaos.Refused {
-						assert.NotEmpty(t, e.Op, "operation of a refusal in the story of %v", s.Key)
-					}
+				var keys []report.Key
+				for _, c := range results.Cells {
+					assertCellIsTranslated(t, c)
+					keys = append(keys, c.Key())
 				}
-			}
+				for _, s := range stories {
+					assert.Contains(t, keys, s.Key, "each story needs a cell")
+					assertRefusalsHaveAnOperation(t, s)
+				}
+			})
 		}
 	})
 }
 
+// A storedRun has the paths of the two files that a run of the harness writes.
+type storedRun struct {
+	results string // has cells, each the result of one lock scheme under one fault and guard
+	stories string // has stories, each the events in one cell
+}
+
+// storedRuns returns the runs in the folder of a release.
+func storedRuns(t *testing.T, folder string) (runs []storedRun) {
+	t.Helper()
+	for _, stories := range mustGlob(t, folder+"/*-stories.json") {
+		results := strings.TrimSuffix(stories, "-stories.json") + ".json"
+		runs = append(runs, storedRun{results: results, stories: stories})
+	}
+	return runs
+}
+
+func assertRefusalsHaveAnOperation(t *testing.T, s report.Story) {
+	t.Helper()
+	for _, e := range s.Events {
+		if e.Kind == chaos.Refused {
+			assert.NotEmpty(t, e.Op, "operation of a refusal in the story of %v", s.Key)
+		}
+	}
+}
+
 // assertCellIsTranslated checks that a stored cell has been translated to the current names.
 func assertCellIsTranslated(t *testing.T, c report.Cell) {
+	t.Helper()
 	// A scheme that had kept an old name would not match the result of this lookup.
 	scheme, _ := schemes.ByName(c.Scheme)
 	assert.Equal(t, scheme.Name, c.Scheme, "scheme of %v", c.Key())
@@ -163,23 +148,26 @@ func assertCellIsTranslated(t *testing.T, c report.Cell) {
 // apidiff ignores struct tags, so only a stored file shows that a field of the JSON has kept its name.
 func TestSaveKeepsTheFieldsOfStoredResults(t *testing.T) {
 	onEachRelease(t, func(t *testing.T, folder string) {
-		for _, file := range mustGlob(t, folder+"/*-stories.json") {
-			stored, saved := strings.TrimSuffix(file, "-stories.json")+".json", t.TempDir()+"/results.json"
-			results, err := report.Load(stored)
-			require.NoError(t, err)
+		for _, run := range storedRuns(t, folder) {
+			t.Run(filepath.Base(run.results), func(t *testing.T) {
+				results, err := report.Load(run.results)
+				require.NoError(t, err)
+				saved := t.TempDir() + "/results.json"
 
-			require.NoError(t, results.Save(saved))
+				require.NoError(t, results.Save(saved))
 
-			got := jsonFields(t, saved)
-			for field := range jsonFields(t, stored) {
-				assert.Contains(t, got, field, "fields of %s after saving it again", filepath.Base(stored))
-			}
+				savedFields := jsonFields(t, saved)
+				for field := range jsonFields(t, run.results) {
+					assert.Contains(t, savedFields, field)
+				}
+			})
 		}
 	})
 }
 
 // jsonFields returns the path and the type of each value in a file, such as ".cells.runs (float64)".
 func jsonFields(t *testing.T, file string) map[string]bool {
+	t.Helper()
 	data, err := os.ReadFile(file)
 	require.NoError(t, err)
 	var whole any
@@ -203,4 +191,45 @@ func jsonFields(t *testing.T, file string) map[string]bool {
 	}
 	visit("", whole)
 	return fields
+}
+
+// copyFiles returns a new folder with the guarded files of a release, if it has any.
+func copyFiles(t *testing.T, folder string) string {
+	t.Helper()
+	dir := t.TempDir()
+	if _, err := os.Stat(folder + "/files"); err == nil {
+		require.NoError(t, os.CopyFS(dir, os.DirFS(folder+"/files")))
+	}
+	return dir
+}
+
+// startMastersWithKeys starts masters with the keys that a release has stored. Each line of keys.txt
+// is a Redis command, whose words may contain the escapes of a Go string.
+func startMastersWithKeys(t *testing.T, folder string) []*masters.Master {
+	t.Helper()
+	all := startMasters(t, masters.NoPersistence)
+	for _, m := range all {
+		for _, line := range readLines(t, folder+"/keys.txt") {
+			var command []any
+			for word := range strings.FieldsSeq(line) {
+				word, err := strconv.Unquote(`"` + word + `"`)
+				require.NoError(t, err)
+				command = append(command, word)
+			}
+			masterstest.Do(t, m.Client(), command...)
+		}
+	}
+	return all
+}
+
+// startSentinel starts a Sentinel that knows the master as main, and puts its address into SENTINEL.
+func startSentinel(t *testing.T, master *masters.Master) {
+	t.Helper()
+	s, err := master.NewSentinel("sentinel")
+	require.NoError(t, err)
+	t.Cleanup(func() { s.Close() })
+
+	hostAndPort := strings.Replace(master.Addr(), ":", " ", 1)
+	require.NoError(t, s.Start(testenv.Bounded(t), "sentinel monitor main "+hostAndPort+" 2\n"))
+	t.Setenv("SENTINEL", s.Addr())
 }
