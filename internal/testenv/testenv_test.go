@@ -15,41 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A recorder is a testing.TB that records a failure or a skip instead of reporting it.
-type recorder struct {
-	testing.TB
-	output          string
-	failed, skipped bool
-}
-
-func (r *recorder) Helper() {}
-
-func (r *recorder) Logf(format string, args ...any) { r.output += fmt.Sprintf(format, args...) }
-
-func (r *recorder) Fatalf(format string, args ...any) {
-	r.Logf(format, args...)
-	r.failed = true
-	runtime.Goexit()
-}
-
-func (r *recorder) Skipf(format string, args ...any) {
-	r.Logf(format, args...)
-	r.skipped = true
-	runtime.Goexit()
-}
-
-// record calls find with a recorder. It uses a new goroutine, which a failure or a skip ends.
-func record(t *testing.T, find func(testing.TB) string) (path string, r *recorder) {
-	r = &recorder{TB: t}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		path = find(r)
-	}()
-	<-done
-	return path, r
-}
-
 // finders holds the function that looks for each optional program.
 var finders = map[string]func(testing.TB) string{"redis-server": RedisServer, "chromium": Browser}
 
@@ -57,19 +22,6 @@ func init() {
 	if runtime.GOOS == "linux" {
 		finders["gcc"] = Compiler
 	}
-}
-
-// withPrograms makes these scripts the only programs on PATH, and returns their folder.
-func withPrograms(t *testing.T, scripts map[string]string) (bin string) {
-	bin = t.TempDir()
-	t.Setenv("PATH", bin)
-	for _, name := range []string{ServerVar, RequireVar, skipsVar} {
-		t.Setenv(name, "")
-	}
-	for name, script := range scripts {
-		require.NoError(t, os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script), 0o700))
-	}
-	return bin
 }
 
 // workingProgram is a script whose output satisfies all finders.
@@ -82,17 +34,19 @@ func TestMissingProgramSkipsUnlessRequired(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 
 	for name, find := range finders {
-		t.Setenv(RequireVar, "")
-		_, optional := record(t, find)
-		assert.True(t, optional.skipped, name)
-		assert.False(t, optional.failed, name)
-		assert.Contains(t, optional.output, name)
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(RequireVar, "")
+			_, optional := record(t, find)
+			assert.True(t, optional.skipped)
+			assert.False(t, optional.failed)
+			assert.Contains(t, optional.output, name)
 
-		t.Setenv(RequireVar, "1")
-		_, required := record(t, find)
-		assert.False(t, required.skipped, name)
-		assert.True(t, required.failed, name)
-		assert.Contains(t, required.output, name)
+			t.Setenv(RequireVar, "1")
+			_, required := record(t, find)
+			assert.False(t, required.skipped)
+			assert.True(t, required.failed)
+			assert.Contains(t, required.output, name)
+		})
 	}
 
 	// Each skip, but no failure, appends its reason to the file that skipsVar names.
@@ -103,23 +57,27 @@ func TestMissingProgramSkipsUnlessRequired(t *testing.T) {
 
 func TestWorkingProgramIsFound(t *testing.T) {
 	for name, find := range finders {
-		bin := withPrograms(t, map[string]string{name: workingProgram})
+		t.Run(name, func(t *testing.T) {
+			bin := withPrograms(t, map[string]string{name: workingProgram})
 
-		path, r := record(t, find)
+			path, r := record(t, find)
 
-		assert.Equal(t, filepath.Join(bin, name), path)
-		assert.Empty(t, r.output, name)
+			assert.Equal(t, filepath.Join(bin, name), path)
+			assert.Empty(t, r.output)
+		})
 	}
 }
 
 func TestBrokenProgramSkips(t *testing.T) {
 	for name, find := range finders {
-		withPrograms(t, map[string]string{name: "echo a library is missing; exit 1"})
+		t.Run(name, func(t *testing.T) {
+			withPrograms(t, map[string]string{name: "echo a library is missing; exit 1"})
 
-		_, r := record(t, find)
+			_, r := record(t, find)
 
-		assert.True(t, r.skipped, name)
-		assert.Contains(t, r.output, "a library is missing", name)
+			assert.True(t, r.skipped)
+			assert.Contains(t, r.output, "a library is missing")
+		})
 	}
 }
 
@@ -178,8 +136,58 @@ func TestBoundedReportsWhereATestWasBlocked(t *testing.T) {
 	}
 
 	t.Setenv(hangVar, "1")
-	out, _ := exec.Command(os.Args[0], "-test.run", t.Name(), "-test.count", "2").CombinedOutput()
+	out, err := exec.Command(os.Args[0], "-test.run", t.Name(), "-test.count", "2").CombinedOutput()
 
+	assert.Error(t, err, "the child should fail")
 	assert.Contains(t, string(out), "the tests were waiting here")
 	assert.Equal(t, 1, strings.Count(string(out), "--- FAIL"), "the second run should not start:\n%s", out)
+}
+
+// A recorder is a testing.TB that records a failure or a skip instead of reporting it.
+type recorder struct {
+	testing.TB
+	output          string
+	failed, skipped bool
+}
+
+func (r *recorder) Helper() {}
+
+func (r *recorder) Logf(format string, args ...any) { r.output += fmt.Sprintf(format, args...) }
+
+func (r *recorder) Fatalf(format string, args ...any) {
+	r.Logf(format, args...)
+	r.failed = true
+	runtime.Goexit()
+}
+
+func (r *recorder) Skipf(format string, args ...any) {
+	r.Logf(format, args...)
+	r.skipped = true
+	runtime.Goexit()
+}
+
+// record calls find with a recorder. It uses a new goroutine, which a failure or a skip ends.
+func record(t *testing.T, find func(testing.TB) string) (path string, r *recorder) {
+	r = &recorder{TB: t}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		path = find(r)
+	}()
+	<-done
+	return path, r
+}
+
+// withPrograms makes these scripts the only programs on PATH, and returns their folder.
+func withPrograms(t *testing.T, scripts map[string]string) (bin string) {
+	t.Helper()
+	bin = t.TempDir()
+	t.Setenv("PATH", bin)
+	for _, name := range []string{ServerVar, RequireVar, skipsVar} {
+		t.Setenv(name, "")
+	}
+	for name, script := range scripts {
+		require.NoError(t, os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script), 0o700))
+	}
+	return bin
 }
