@@ -28,19 +28,22 @@ func problemsWith(t *testing.T, file, content string) []string {
 }
 
 func TestCheckAcceptsSelectedTestsAndCurrentNames(t *testing.T) {
-	for file, content := range map[string]string{
+	contentByFile := map[string]string{
 		"lock/full_test.go":         "//go:build full\n\npackage lock\nfunc TestFullSearch() {}",
 		"lock/lock_windows_test.go": "package lock\nfunc TestJob() {}",
 		"one.md":                    "See `TestLockExpiresOnTime`.",
 		"group.md":                  "go test -run TestLock",
 		"sample.md":                 "```go\nfunc TestYourOwnCode(t *testing.T) {}\n```",
-	} {
-		assert.Empty(t, problemsWith(t, file, content), file)
+	}
+	for file, content := range contentByFile {
+		t.Run(file, func(t *testing.T) {
+			assert.Empty(t, problemsWith(t, file, content))
+		})
 	}
 }
 
 func TestCheckReportsDroppedTestsAndStaleNames(t *testing.T) {
-	for name, test := range map[string]struct{ file, content, want string }{
+	tests := map[string]struct{ file, content, want string }{
 		"tagged test without the target's prefix": {
 			file:    "lock/full_test.go",
 			content: "//go:build full\n\npackage lock\nfunc TestSearch() {}",
@@ -76,7 +79,8 @@ func TestCheckReportsDroppedTestsAndStaleNames(t *testing.T) {
 			content: "package lock\nconst child = \"TestLockEnds\"",
 			want:    "lock/child_test.go: TestLockEnds does not exist",
 		},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			problems := problemsWith(t, test.file, test.content)
 
