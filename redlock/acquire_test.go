@@ -27,29 +27,18 @@ import (
 // A lock that is stored on more than a bare quorum survives the loss of more masters.
 func TestAcquireReachesTheMastersThatItDoesNotWaitFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const slowMaster, delay = 4, 100 * time.Millisecond
 		m := newMemoryMasters(5)
-		m.delays = []time.Duration{4: 100 * time.Millisecond}
+		m.delays = []time.Duration{slowMaster: delay}
 		client := m.client(t)
 		mustAcquire(t, client, "first") // keeps the slow master busy
 
 		mustAcquire(t, client, "lock")
 		m.assertKeyCount(t, "lock", 4)
 
-		m.clock.Advance(100 * time.Millisecond)
+		m.clock.Advance(delay)
 		m.assertKeyCount(t, "lock", 5)
 	})
-}
-
-// A resendingClient is a go-redis client of a type that package redlock does not know, so its
-// options stay unchanged: it ignores contexts, and resends a command if the reply is lost.
-type resendingClient struct{ redis.UniversalClient }
-
-// resending wraps each client in a resendingClient.
-func resending(clients []redis.UniversalClient) (wrapped []redis.UniversalClient) {
-	for _, client := range clients {
-		wrapped = append(wrapped, resendingClient{client})
-	}
-	return wrapped
 }
 
 // A resent request finds the key that its first copy has set. The master must grant it again without
@@ -76,17 +65,30 @@ func TestAcquireIsGrantedWhenGoRedisSendsItAgain(t *testing.T) {
 	}
 }
 
+// A resendingClient is a go-redis client of a type that package redlock does not know, so its
+// options stay unchanged: it ignores contexts, and resends a command if the reply is lost.
+type resendingClient struct{ redis.UniversalClient }
+
+// resending wraps each client in a resendingClient.
+func resending(clients []redis.UniversalClient) (wrapped []redis.UniversalClient) {
+	for _, client := range clients {
+		wrapped = append(wrapped, resendingClient{client})
+	}
+	return wrapped
+}
+
 // Masters 0 to 2 reply at once, but the leftover keys keep them from forming a quorum. The client
-// must therefore wait for masters 3 and 4, which reply within the master timeout of 500 ms.
+// must therefore wait for masters 3 and 4, which reply within the master timeout.
 func TestTryAcquireGetsAFreeLockThoughAFastMasterHasALeftoverKey(t *testing.T) {
+	const shortDelay, longDelay = 30 * time.Millisecond, defaultMasterTimeout * 9 / 10
 	tests := map[string]struct {
 		leftoverOn []int
 		delay      time.Duration
 	}{
-		"one key, short delay":  {leftoverOn: []int{0}, delay: 30 * time.Millisecond},
-		"two keys, short delay": {leftoverOn: []int{0, 1}, delay: 30 * time.Millisecond},
-		"one key, long delay":   {leftoverOn: []int{0}, delay: 450 * time.Millisecond},
-		"two keys, long delay":  {leftoverOn: []int{0, 1}, delay: 450 * time.Millisecond},
+		"one key, short delay":  {leftoverOn: []int{0}, delay: shortDelay},
+		"two keys, short delay": {leftoverOn: []int{0, 1}, delay: shortDelay},
+		"one key, long delay":   {leftoverOn: []int{0}, delay: longDelay},
+		"two keys, long delay":  {leftoverOn: []int{0, 1}, delay: longDelay},
 	}
 	for name, test := range tests {
 		t.Run(name, inBubble(func(t *testing.T) {
@@ -108,7 +110,7 @@ func TestTryAcquireGetsAFreeLockThoughAFastMasterHasALeftoverKey(t *testing.T) {
 
 // A rival has masters 0 and 1, and the client gets 2 and 3. Master 4 sets the client's key too, but
 // never replies, so neither side sees a quorum. The client must give up its two masters long before
-// the master timeout of 500 ms.
+// the master timeout.
 func TestTryAcquireSoonReleasesTheMastersThatARivalNeeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
@@ -120,7 +122,7 @@ func TestTryAcquireSoonReleasesTheMastersThatARivalNeeds(t *testing.T) {
 			return m.held("lock") == 5 && m.clock.Waiters() > 0
 		})
 		m.advanceUntil(t, "the attempt rolls back", time.Millisecond, func() bool { return m.held("lock") <= 3 })
-		assert.LessOrEqual(t, m.clock.Now().Boot, 100*time.Millisecond, "time until the rollback")
+		assert.LessOrEqual(t, m.clock.Now().Boot, defaultMasterTimeout/5, "time until the rollback")
 
 		// The call has not failed yet, and gets the lock once the rival withdraws.
 		m.deleteKey("lock", 0, 1)
@@ -195,6 +197,7 @@ func TestAcquireLeavesNoKeyWheneverItIsCanceled(t *testing.T) {
 func TestCanceledAcquireLeavesNoKeyOnASlowNetwork(t *testing.T) {
 	c := startMasters(t, 5)
 	proxies, clients := c.proxied()
+	majority := proxies[:3]
 	faults := map[string]struct {
 		begin     func(*proxy.Proxy, proxy.Direction)
 		direction proxy.Direction
@@ -206,14 +209,14 @@ func TestCanceledAcquireLeavesNoKeyOnASlowNetwork(t *testing.T) {
 	for name, fault := range faults {
 		t.Run(name, func(t *testing.T) {
 			c, client := c.forTest(t), newClient(t, clients)
-			for _, p := range proxies[:3] {
+			for _, p := range majority {
 				fault.begin(p, fault.direction)
 			}
 
 			// Start an attempt, and wait until it is stuck on all three masters.
 			ctx, cancel := context.WithCancel(bounded(t))
 			acquired := acquireAsync(ctx, client.TryAcquire, name)
-			for i, p := range proxies[:3] {
+			for i, p := range majority {
 				if fault.direction == proxy.Replies {
 					c.awaitAcquire(name, i)
 					continue
@@ -225,7 +228,7 @@ func TestCanceledAcquireLeavesNoKeyOnASlowNetwork(t *testing.T) {
 			cancel()
 			require.ErrorIs(t, (<-acquired).err, context.Canceled)
 
-			for _, p := range proxies[:3] {
+			for _, p := range majority {
 				p.Release(fault.direction)
 			}
 			c.awaitAcquire(name) // every master has set the key, so only the rollback can free it
@@ -273,13 +276,13 @@ func TestAcquireServesEveryWaiterOfEveryClient(t *testing.T) {
 
 func TestAcquireExcludesOthersWhileMastersFail(t *testing.T) { acquireWhileMastersFail(t, time.Second) }
 
-// acquireWhileMastersFail lets 1000 callers compete for 100 locks. Most calls wait for less than a
-// second. Meanwhile, masters are paused, killed, and restarted with their data.
+// acquireWhileMastersFail lets 1000 callers compete for 100 locks, while masters are paused, killed,
+// and restarted with their data.
 func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 	const names, callers = 100, 1000
 	c := startCluster(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
 	c.locks() // opens the test's own connections before the goroutines are counted
-	before := testenv.ClientGoroutines()
+	goroutinesBefore := testenv.ClientGoroutines()
 	var clients []*redlock.Client
 	for range 4 {
 		// The client does not retry every release that a master has missed, so some keys must expire.
@@ -290,43 +293,21 @@ func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 	// Compete for the locks while the masters fail.
 	busy, stop := context.WithTimeout(t.Context(), duration)
 	defer stop()
+	load := &competingCallers{clients: clients, sections: make([]criticalSection, names)}
 	var running sync.WaitGroup
-	var releasing sync.RWMutex // read-locked during each release; see failUntil
-	running.Go(func() { assert.NoError(t, c.failUntil(busy, &releasing)) })
-	var sections [names]criticalSection
-	var gaveUp atomic.Int32
+	running.Go(func() { assert.NoError(t, c.failUntil(busy, &load.releasing)) })
 	for caller := range callers {
 		running.Go(func() {
 			random := rand.New(rand.NewPCG(uint64(caller), 7))
 			for busy.Err() == nil {
-				wait := time.Duration(random.Int64N(int64(time.Second)))
-				if random.IntN(4) == 0 {
-					wait = time.Minute
-				}
-				number := random.IntN(names)
-				ctx, cancel := context.WithTimeout(context.Background(), wait)
-				l, err := clients[random.IntN(len(clients))].Acquire(ctx, fmt.Sprint("lock ", number))
-
-				if err == nil {
-					sections[number].enter(t, l)
-					releaseUntilConfirmed(t, l, &releasing)
-				} else {
-					gaveUp.Add(1)
-					assert.Error(t, ctx.Err(), "Acquire failed before its deadline: %v", err)
-					assert.ErrorIs(t, err, ctx.Err())
-				}
-				cancel()
+				load.useRandomLock(t, random)
 			}
 		})
 	}
 	running.Wait()
 
-	entered := 0
-	for i := range sections {
-		entered += int(sections[i].entered.Load())
-	}
-	t.Logf("%d locks were granted, %d callers gave up", entered, gaveUp.Load())
-	assert.Positive(t, entered, "granted locks")
+	t.Logf("%d locks were granted, %d callers gave up", load.granted.Load(), load.gaveUp.Load())
+	assert.Positive(t, load.granted.Load(), "granted locks")
 
 	// No key, queue or goroutine may be left.
 	c.awaitFree()
@@ -334,7 +315,40 @@ func acquireWhileMastersFail(t *testing.T, duration time.Duration) {
 		eventually(t, "all queues are deleted", func() bool { return client.Queues() == 0 })
 		require.NoError(t, client.Close())
 	}
-	testenv.NoMoreClientGoroutines(t, before)
+	testenv.NoMoreClientGoroutines(t, goroutinesBefore)
+}
+
+// competingCallers is the state that the callers of acquireWhileMastersFail share.
+type competingCallers struct {
+	clients         []*redlock.Client
+	sections        []criticalSection // one for each lock
+	releasing       sync.RWMutex      // read-locked during each release; see failUntil
+	granted, gaveUp atomic.Int32
+}
+
+// useRandomLock acquires and releases a random lock through a random client. Most calls give up within a
+// second, and no call may fail for another reason.
+func (c *competingCallers) useRandomLock(t *testing.T, random *rand.Rand) {
+	wait := time.Duration(random.Int64N(int64(time.Second)))
+	if random.IntN(4) == 0 {
+		wait = time.Minute
+	}
+	number := random.IntN(len(c.sections))
+	client := c.clients[random.IntN(len(c.clients))]
+	ctx, cancel := context.WithTimeout(context.Background(), wait)
+	defer cancel()
+
+	l, err := client.Acquire(ctx, fmt.Sprint("lock ", number))
+	if err != nil {
+		c.gaveUp.Add(1)
+		assert.Error(t, ctx.Err(), "Acquire failed before its deadline: %v", err)
+		assert.ErrorIs(t, err, ctx.Err())
+		return
+	}
+
+	c.sections[number].enter(t, l)
+	c.granted.Add(1)
+	releaseUntilConfirmed(t, l, &c.releasing)
 }
 
 // releaseUntilConfirmed retries a release until a quorum replies. The quorum may be missing
@@ -393,10 +407,10 @@ func TestAcquireNeedsOnlyOneGoroutinePerWaiter(t *testing.T) { countGoroutinesOf
 func countGoroutinesOfWaiters(t *testing.T, waiters int) {
 	c := startMasters(t, 5)
 	clients := c.warm(c.clients())
-	connections := c.connections()
+	connectionsBefore := c.connections()
 	client := newClient(t, clients)
 	holder := mustAcquire(t, newClient(t, c.warm(c.clients())), "lock")
-	before := testenv.ClientGoroutines()
+	goroutinesBefore := testenv.ClientGoroutines()
 
 	ctx, cancel := context.WithCancel(bounded(t))
 	var running sync.WaitGroup
@@ -410,19 +424,22 @@ func countGoroutinesOfWaiters(t *testing.T, waiters int) {
 	// Queued does not count the caller at the front of the queue.
 	eventually(t, "all callers are waiting", func() bool { return client.Queued("lock") == waiters-1 })
 	// The limits allow for a sender and a subscription per master, and for go-redis itself.
-	assert.LessOrEqual(t, testenv.ClientGoroutines()-before-waiters, 100, "goroutines besides the waiters")
-	assert.LessOrEqual(t, c.withoutSettling().connections()-connections, 6*len(c.masters), "new connections")
+	const maxOtherGoroutines, maxConnectionsPerMaster = 100, 6
+	newGoroutines := testenv.ClientGoroutines() - goroutinesBefore
+	assert.LessOrEqual(t, newGoroutines, waiters+maxOtherGoroutines, "new goroutines")
+	newConnections := c.withoutSettling().connections() - connectionsBefore
+	assert.LessOrEqual(t, newConnections, maxConnectionsPerMaster*len(c.masters), "new connections")
 
 	cancel()
 	running.Wait()
 	mustRelease(t, holder)
 	eventually(t, "all queues are deleted", func() bool { return client.Queues() == 0 })
 	require.NoError(t, client.Close())
-	testenv.NoMoreClientGoroutines(t, before)
+	testenv.NoMoreClientGoroutines(t, goroutinesBefore)
 }
 
 // A waiter may give up just as its turn comes. If it did not pass the turn on, the callers behind it
-// would never finish. Half of the calls race with their own cancellation, and a tenth do not wait.
+// would never finish.
 func TestAcquireServesWaitersWhileOthersGiveUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t)
@@ -433,38 +450,44 @@ func TestAcquireServesWaitersWhileOthersGiveUp(t *testing.T) {
 			random := rand.New(rand.NewPCG(7, uint64(seed)))
 			callers.Go(func() {
 				for range 200 {
-					ctx, cancel := context.WithCancel(bounded(t))
-					if random.IntN(2) == 0 {
-						go cancel()
-					}
-					acquire := client.Acquire
-					if random.IntN(10) == 0 {
-						acquire = client.TryAcquire
-					}
-
-					l, err := acquire(ctx, "lock")
-					if err == nil {
-						section.enter(t, l)
-						l.Release(ctx)
-					} else if !errors.Is(err, context.Canceled) {
-						assert.ErrorIs(t, err, redlock.ErrHeld)
-					}
-					cancel()
+					acquireOrGiveUpAtRandom(t, client, &section, random)
 				}
 			})
 		}
 
-		done := make(chan struct{}, 1)
+		var done atomic.Bool
 		go func() {
 			callers.Wait()
-			done <- struct{}{}
+			done.Store(true)
 		}()
 		// A waiter may back off after colliding with a TryAcquire or missing a release, so time
 		// must pass.
-		m.advanceUntil(t, "all callers are done", time.Millisecond, func() bool { return len(done) > 0 })
+		m.advanceUntil(t, "all callers are done", time.Millisecond, done.Load)
 
 		assertNoQueues(t, client)
 	})
+}
+
+// acquireOrGiveUpAtRandom makes one call for "lock". Half of the calls race with their own cancellation,
+// and a tenth do not wait.
+func acquireOrGiveUpAtRandom(t *testing.T, client *redlock.Client, section *criticalSection, random *rand.Rand) {
+	ctx, cancel := context.WithCancel(bounded(t))
+	defer cancel()
+	if random.IntN(2) == 0 {
+		go cancel()
+	}
+	acquire := client.Acquire
+	if random.IntN(10) == 0 {
+		acquire = client.TryAcquire
+	}
+
+	l, err := acquire(ctx, "lock")
+	if err == nil {
+		section.enter(t, l)
+		_ = l.Release(ctx) // may report the cancellation, but still sends the release
+	} else if !errors.Is(err, context.Canceled) {
+		assert.ErrorIs(t, err, redlock.ErrHeld)
+	}
 }
 
 // Concurrent requests share one script call, but each has its own TTL, retention and outcome. The
@@ -479,16 +502,26 @@ func TestTryAcquireFailsOnlyForTheRefusedNamesOfABatch(t *testing.T) {
 	c.set("{text}:fence", "theirs")
 	client := c.connectAs("locks:secret")
 
-	// The good names cycle through three TTLs and four retentions, one of which is 0 (forever).
-	ttl := func(i int) time.Duration { return long * time.Duration(1+i%3) }
-	retention := func(i int) time.Duration { return 8 * long * time.Duration(i%4) }
-	var callers sync.WaitGroup
+	const forever = 0
+	ttls := []time.Duration{long, 2 * long, 3 * long}
+	retentions := []time.Duration{forever, 8 * long, 16 * long, 24 * long}
+	type goodLock struct {
+		name           string
+		ttl, retention time.Duration
+	}
+	var goodLocks []goodLock
 	for i := range names {
+		goodLocks = append(goodLocks,
+			goodLock{name: fmt.Sprint("good", i), ttl: ttls[i%len(ttls)], retention: retentions[i%len(retentions)]})
+	}
+
+	var callers sync.WaitGroup
+	for _, good := range goodLocks {
 		callers.Go(func() {
 			var section criticalSection
 			for round := range rounds {
-				l, err := client.TryAcquire(bounded(t), fmt.Sprint("good", i),
-					redlock.WithTTL(ttl(i)), redlock.WithFenceRetention(retention(i)))
+				l, err := client.TryAcquire(bounded(t), good.name,
+					redlock.WithTTL(good.ttl), redlock.WithFenceRetention(good.retention))
 				if !assert.NoError(t, err) {
 					return
 				}
@@ -511,10 +544,9 @@ func TestTryAcquireFailsOnlyForTheRefusedNamesOfABatch(t *testing.T) {
 	require.NoError(t, client.Close()) // waits for every master to reply
 
 	c.each(func(ctx context.Context, master *redis.Client) error {
-		for i := range names {
-			name := fmt.Sprint("good", i)
-			assertKeyExpiresIn(t, ctx, master, name, ttl(i))
-			assertKeyExpiresIn(t, ctx, master, transport.CounterKey(name), retention(i))
+		for _, good := range goodLocks {
+			assertKeyExpiresIn(t, ctx, master, good.name, good.ttl)
+			assertKeyExpiresIn(t, ctx, master, transport.CounterKey(good.name), good.retention)
 		}
 		return nil
 	})

@@ -29,92 +29,80 @@ import (
 func TestTokensIncreaseWhateverHappensToTheLock(t *testing.T) {
 	c := startMasters(t, 5)
 	clients := c.clients()
-	var client *redlock.Client
-	var l *redlock.Lock
-	var section criticalSection
 	behind := clock.NewSkewed(clock.System())
-
-	// acquireWithHigherToken replaces client and l with a new client and its lock. Entering the
-	// section fails the test unless the token has increased.
-	acquireWithHigherToken := func() {
+	var section criticalSection
+	acquireAfter := func(event string) *redlock.Lock {
 		t.Helper()
+		t.Log("event:", event)
 		behind.Step(-time.Hour)
-		client = unstartedClient(t, clients, redlock.WithClock(behind))
-		l = mustAcquire(t, client, "lock")
-		section.enter(t, l)
+		client := unstartedClient(t, clients, redlock.WithClock(behind))
+		l := mustAcquire(t, client, "lock")
+		section.enter(t, l)                // checks that the token has increased
+		require.NoError(t, client.Close()) // waits for every master to reply, and leaves the lock usable
+		return l
 	}
 
-	// spreadToken extends the lock until every master has its token. It then closes the client, so
-	// that no request is in flight.
-	spreadToken := func() {
-		t.Helper()
-		eventually(t, "all masters know the token", func() bool {
-			require.NoError(t, l.Extend(bounded(t)))
-			return slices.Min(c.counters("lock")) >= l.Token()
-		})
-		require.NoError(t, client.Close())
-	}
+	c.set("{lock}:fence", highCounter)
+	behind.Step(-time.Hour)
+	l := mustAcquire(t, unstartedClient(t, clients, redlock.WithClock(behind)), "lock")
+	section.enter(t, l)
 
-	c.set("{lock}:fence", highCounter) // above the masters' clocks
-	acquireWithHigherToken()
+	mustRelease(t, l)
+	l = acquireAfter("the lock is released")
 
-	// The events happen in this order, each to the lock that was acquired after the previous one.
-	events := []struct {
-		name   string
-		happen func()
-	}{
-		{name: "released", happen: func() { mustRelease(t, l) }},
-		{name: "deleted", happen: func() {
-			spreadToken()
-			c.run("DEL lock")
-		}},
-		{name: "expired", happen: func() {
-			spreadToken()
-			c.run("PEXPIRE lock 1")
-			c.awaitFree()
-		}},
-		{name: "lost by two masters", happen: func() {
-			spreadToken()
-			c.run("FLUSHALL", 0, 1)
-			mustRelease(t, l)
-		}},
-		{name: "lost by two other masters", happen: func() {
-			spreadToken()
-			c.run("FLUSHALL", 3, 4)
-			mustRelease(t, l)
-		}},
-		{name: "on two masters that are killed", happen: func() {
-			spreadToken()
-			mustRelease(t, l)
-			c.kill(1, 2)
-			c.restart(1, 2)
-		}},
-		{name: "lost by one master to a rival", happen: func() {
-			spreadToken()
-			mustRelease(t, l)
-			c.run("FLUSHALL", 2)
-			c.set("lock", "rival", 2)
-		}},
-		{name: "released by the rival", happen: func() {
-			mustRelease(t, l)
-			c.run("DEL lock", 2)
-		}},
-		{name: "different counters on all masters", happen: func() {
-			spreadToken()
-			mustRelease(t, l)
-			c.setCounters("lock", l.Token(), l.Token()+1, l.Token()+2, l.Token()+3, l.Token()+4)
-		}},
-		{name: "extended", happen: func() {
-			require.NoError(t, l.Extend(bounded(t)))
-			mustRelease(t, l)
-		}},
-	}
-	for _, event := range events {
-		t.Log("event:", event.name)
-		event.happen()
-		acquireWithHigherToken()
-		require.NoError(t, client.Close())
-	}
+	spreadTokenToAllMasters(t, c, l)
+	c.run("DEL lock")
+	l = acquireAfter("its keys are deleted")
+
+	spreadTokenToAllMasters(t, c, l)
+	c.run("PEXPIRE lock 1")
+	c.awaitFree()
+	l = acquireAfter("its keys expire")
+
+	spreadTokenToAllMasters(t, c, l)
+	c.run("FLUSHALL", 0, 1)
+	mustRelease(t, l)
+	l = acquireAfter("two masters lose their data")
+
+	spreadTokenToAllMasters(t, c, l)
+	c.run("FLUSHALL", 3, 4)
+	mustRelease(t, l)
+	l = acquireAfter("two other masters lose their data")
+
+	spreadTokenToAllMasters(t, c, l)
+	mustRelease(t, l)
+	c.kill(1, 2)
+	c.restart(1, 2)
+	l = acquireAfter("two masters are killed")
+
+	spreadTokenToAllMasters(t, c, l)
+	mustRelease(t, l)
+	c.run("FLUSHALL", 2)
+	c.set("lock", "rival", 2)
+	l = acquireAfter("one master loses its data, and grants the lock to a rival")
+
+	mustRelease(t, l)
+	c.run("DEL lock", 2)
+	l = acquireAfter("the rival releases it")
+
+	spreadTokenToAllMasters(t, c, l)
+	mustRelease(t, l)
+	c.setCounters("lock", l.Token(), l.Token()+1, l.Token()+2, l.Token()+3, l.Token()+4)
+	l = acquireAfter("all masters have different counters")
+
+	require.NoError(t, l.Extend(bounded(t)))
+	mustRelease(t, l)
+	acquireAfter("the lock is extended")
+}
+
+// spreadTokenToAllMasters extends a lock until every master has its token. Reading the counters also waits
+// for the requests in flight.
+func spreadTokenToAllMasters(t *testing.T, c *cluster, l *redlock.Lock) {
+	t.Helper()
+	eventually(t, "all masters know the token", func() bool {
+		require.NoError(t, l.Extend(bounded(t)))
+		return slices.Min(c.counters(l.Name())) >= l.Token()
+	})
 }
 
 // Without a counter, the next token comes from the masters' clocks, which have moved on.
@@ -284,6 +272,24 @@ func TestAcquireNeedsOneRoundTripAfterAnIdleDay(t *testing.T) {
 	assert.Empty(t, m.requests(transport.OpConfirm), "confirmations")
 }
 
+func TestStartLearnsTheTimeInAScript(t *testing.T) {
+	const mastersBehind, margin = 1900 * time.Millisecond, 100 * time.Millisecond
+	c := startCluster(t, embedded.Kind, 3, masters.NoPersistence)
+	clients := c.clients()
+	for i, redisClient := range clients {
+		_, err := c.masters[i].StepClock(bounded(t), -mastersBehind)
+		require.NoError(t, err)
+		redisClient.AddHook(withoutTime{})
+	}
+	client := unstartedClient(t, clients)
+
+	require.NoError(t, client.Start(bounded(t)))
+
+	// A token from this machine's clock would look newer.
+	token := mustAcquire(t, client, "lock").Token()
+	assert.GreaterOrEqual(t, time.Since(time.UnixMicro(token)), mastersBehind-margin, "age of the token")
+}
+
 // withoutTime is a hook that simulates a server on which only scripts may run TIME.
 type withoutTime struct{ idleHook }
 
@@ -296,23 +302,6 @@ func (withoutTime) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pro
 		}
 		return next(ctx, cmds)
 	}
-}
-
-func TestStartLearnsTheTimeInAScript(t *testing.T) {
-	c := startCluster(t, embedded.Kind, 3, masters.NoPersistence)
-	clients := c.clients()
-	for i, client := range clients {
-		_, err := c.masters[i].StepClock(bounded(t), -1900*time.Millisecond)
-		require.NoError(t, err)
-		client.AddHook(withoutTime{})
-	}
-	client := unstartedClient(t, clients)
-
-	require.NoError(t, client.Start(bounded(t)))
-
-	// The masters are 1.9 s behind, so a token from this machine's clock would look newer.
-	token := mustAcquire(t, client, "lock").Token()
-	assert.GreaterOrEqual(t, time.Since(time.UnixMicro(token)), 1800*time.Millisecond, "age of the token")
 }
 
 func TestConnectLearnsTheTimeOfTheMasters(t *testing.T) {
@@ -394,34 +383,31 @@ func TestCounterLivesForItsRetentionWhateverTheClientClockShows(t *testing.T) {
 		time.UnixMicro(2e16), // beyond the largest token
 		time.UnixMicro(1),
 	}
-	// The clients below use the default retention. They must not add an expiry to the two counters
-	// above, because the longest retention applies.
-	locks := []struct {
-		name        string
-		wantForever bool
-	}{
-		{name: "forever", wantForever: true},
-		{name: "forever in 0.1", wantForever: true},
-		{name: "default", wantForever: false},
-	}
 	for _, wall := range wallTimes {
 		wrong := clock.NewSkewed(clock.System())
 		wrong.Freeze(wall)
-		for _, lock := range locks {
-			client := unstartedClient(t, c.clients(),
-				redlock.WithClock(wrong), redlock.WithTTL(2*time.Minute), redlock.WithMasterTimeout(time.Minute))
 
-			mustRelease(t, mustAcquire(t, client, lock.name))
+		// The longest retention applies, so the default must not add an expiry to these two counters.
+		assert.Equal(t, pttlWithoutExpiry, counterTTLAfterUse(t, c, wrong, "forever"), "at %v", wall)
+		assert.Equal(t, pttlWithoutExpiry, counterTTLAfterUse(t, c, wrong, "forever in 0.1"), "at %v", wall)
 
-			left := c.direct[0].PTTL(bounded(t), transport.CounterKey(lock.name)).Val()
-			if lock.wantForever {
-				assert.Equal(t, pttlWithoutExpiry, left, "counter %q at %v", lock.name, wall)
-			} else {
-				assert.NotEqual(t, pttlWithoutExpiry, left, "counter %q at %v", lock.name, wall)
-				assert.LessOrEqual(t, left, 10*time.Minute, "counter %q at %v", lock.name, wall)
-			}
-		}
+		ttl := counterTTLAfterUse(t, c, wrong, "default")
+		assert.NotEqual(t, pttlWithoutExpiry, ttl, "at %v", wall)
+		assert.LessOrEqual(t, ttl, 10*time.Minute, "the default retention at %v", wall)
 	}
+}
+
+// counterTTLAfterUse acquires and releases a lock through a new client with the default retention. It returns
+// the TTL of the lock's counter on the first master.
+func counterTTLAfterUse(t *testing.T, c *cluster, clientClock clock.Clock, name string) time.Duration {
+	t.Helper()
+	client := unstartedClient(t, c.clients(),
+		redlock.WithClock(clientClock), redlock.WithTTL(2*time.Minute), redlock.WithMasterTimeout(time.Minute))
+	mustRelease(t, mustAcquire(t, client, name))
+
+	ttl, err := c.direct[0].PTTL(bounded(t), transport.CounterKey(name)).Result()
+	require.NoError(t, err)
+	return ttl
 }
 
 // BenchmarkCounterMemory measures the memory of a counter on a redis-server. It reports what a

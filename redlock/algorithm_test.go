@@ -52,12 +52,14 @@ func TestAcquireUsesANewValueForEachAttempt(t *testing.T) {
 func TestAcquireNeedsOnlyAMajority(t *testing.T) {
 	for a := range 5 {
 		for b := range a {
-			m := newMemoryMasters(5)
-			m.fault = failOn(errRequestLost, a, b)
+			t.Run(fmt.Sprintf("without masters %d and %d", a, b), func(t *testing.T) {
+				m := newMemoryMasters(5)
+				m.fault = failOn(errRequestLost, a, b)
 
-			_, err := m.client(t).TryAcquire(t.Context(), "lock")
+				_, err := m.client(t).TryAcquire(t.Context(), "lock")
 
-			assert.NoError(t, err, "without masters %d and %d", a, b)
+				assert.NoError(t, err)
+			})
 		}
 	}
 }
@@ -96,29 +98,19 @@ func TestEveryCallNeedsAQuorum(t *testing.T) {
 // The elapsed time. A key starts to expire before the client receives the reply, so the client
 // subtracts the duration of the attempt from the lease. If nothing is left, the attempt fails.
 
-func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
+func TestTryAcquireAcceptsGrantsThatCameInTime(t *testing.T) {
 	tests := map[string]struct {
-		op       transport.Op // the request whose reply is delayed
-		took     time.Duration
-		wallStep time.Duration // how far the client's wall clock jumps meanwhile
-		granted  bool
-		counter  string // the first master's counter; a high one forces a confirmation round
-		confirms int    // expected number of such rounds
+		slowOp       transport.Op
+		took         time.Duration
+		wallStep     time.Duration // how far the client's wall clock jumps meanwhile
+		counter      string        // the first master's counter; a high one calls for a confirmation round
+		wantConfirms int
 	}{
-		"immediate":     {op: transport.OpAcquire, took: 0, granted: true},
-		"just in time":  {op: transport.OpAcquire, took: defaultLease - time.Nanosecond, granted: true},
-		"just too late": {op: transport.OpAcquire, took: defaultLease, granted: false},
-		"too late to confirm": {
-			op: transport.OpAcquire, took: defaultLease, granted: false, counter: highCounter,
-		},
-		"far too late":   {op: transport.OpAcquire, took: time.Hour, granted: false},
-		"clock set back": {op: transport.OpAcquire, wallStep: -time.Hour, granted: true},
+		"immediate":      {slowOp: transport.OpAcquire, took: 0},
+		"just in time":   {slowOp: transport.OpAcquire, took: defaultLease - time.Nanosecond},
+		"clock set back": {slowOp: transport.OpAcquire, wallStep: -time.Hour},
 		"confirmed in time": {
-			op: transport.OpConfirm, took: defaultLease - time.Nanosecond, granted: true,
-			counter: highCounter, confirms: 1,
-		},
-		"confirmed too late": {
-			op: transport.OpConfirm, took: defaultLease, granted: false, counter: highCounter, confirms: 1,
+			slowOp: transport.OpConfirm, took: defaultLease - time.Nanosecond, counter: highCounter, wantConfirms: 1,
 		},
 	}
 	for name, test := range tests {
@@ -126,7 +118,7 @@ func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 			m := newMemoryMasters(5)
 			m.put("{lock}:fence", test.counter, 0)
 			m.after = func(r request) {
-				if r.Op == test.op {
+				if r.Op == test.slowOp {
 					m.clock.Advance(test.took)
 					m.clock.StepWall(test.wallStep)
 				}
@@ -134,13 +126,39 @@ func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
 
 			l, err := m.client(t).TryAcquire(t.Context(), "lock")
 
-			assert.Len(t, m.requests(transport.OpConfirm), test.confirms)
-			if test.granted {
-				require.NoError(t, err)
-				assert.Equal(t, defaultLease-test.took, l.Remaining())
-				return
+			require.NoError(t, err)
+			assert.Equal(t, defaultLease-test.took, l.Remaining())
+			assert.Len(t, m.requests(transport.OpConfirm), test.wantConfirms)
+		})
+	}
+}
+
+func TestTryAcquireRefusesGrantsThatCameTooLate(t *testing.T) {
+	tests := map[string]struct {
+		slowOp       transport.Op
+		took         time.Duration
+		counter      string // the first master's counter; a high one calls for a confirmation round
+		wantConfirms int
+	}{
+		"just too late":       {slowOp: transport.OpAcquire, took: defaultLease},
+		"far too late":        {slowOp: transport.OpAcquire, took: time.Hour},
+		"too late to confirm": {slowOp: transport.OpAcquire, took: defaultLease, counter: highCounter, wantConfirms: 0},
+		"confirmed too late":  {slowOp: transport.OpConfirm, took: defaultLease, counter: highCounter, wantConfirms: 1},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			m := newMemoryMasters(5)
+			m.put("{lock}:fence", test.counter, 0)
+			m.after = func(r request) {
+				if r.Op == test.slowOp {
+					m.clock.Advance(test.took)
+				}
 			}
+
+			_, err := m.client(t).TryAcquire(t.Context(), "lock")
+
 			require.ErrorIs(t, err, redlock.ErrExpired)
+			assert.Len(t, m.requests(transport.OpConfirm), test.wantConfirms)
 
 			// The failed attempt rolls back on all five masters.
 			releases := m.requests(transport.OpRelease)
@@ -219,30 +237,27 @@ func TestLeaseIsTheTTLMinusElapsedTimeAndDrift(t *testing.T) {
 // In the worst case, chrony slows the client's clock by 1/12 and speeds up the masters' clocks by
 // the same amount. If the factor is too small, two clients consider the lock valid.
 func TestDriftFactorMustCoverTheSlewOfBothClocks(t *testing.T) {
+	const slew = 1.0 / 12
 	tests := map[string]struct {
-		factor float64
-		enough bool
+		factor  float64
+		wantErr error // of the first lock, once the second has been granted
 	}{
-		"about one clock's slew": {factor: 0.08, enough: false},
-		"just too small":         {factor: 0.15, enough: false},
-		"just large enough":      {factor: 0.16, enough: true},
+		"about one clock's slew": {factor: 0.08, wantErr: nil},
+		"just too small":         {factor: 0.15, wantErr: nil},
+		"just large enough":      {factor: 0.16, wantErr: redlock.ErrExpired},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			m := newMemoryMasters(5)
 			slow := clock.NewSkewed(m.clock)
-			require.NoError(t, slow.SetRate(11.0/13)) // 15.4 % slower than the masters
+			require.NoError(t, slow.SetRate((1-slew)/(1+slew))) // 15.4 % slower than the masters
 			l := mustAcquire(t, m.client(t, redlock.WithClock(slow), redlock.WithDriftFactor(test.factor)), "lock")
 
 			// The keys expire on the masters, and a second client takes the lock.
 			m.clock.Advance(redlock.DefaultTTL + time.Millisecond)
 			mustTryAcquire(t, t.Context(), m.client(t), "lock")
 
-			if test.enough {
-				assert.Error(t, l.Err(), "the first lease must expire before the next grant")
-			} else {
-				assert.NoError(t, l.Err(), "the first lease should overlap the next grant")
-			}
+			assert.ErrorIs(t, l.Err(), test.wantErr)
 		})
 	}
 }
@@ -281,22 +296,28 @@ func TestFailedTryAcquireRollsBackOnMastersThatDidNotReply(t *testing.T) {
 // crashes instead, the key expires.
 
 func TestReleaseKeepsAnotherClientsKey(t *testing.T) {
-	for rivals := 1; rivals <= 5; rivals++ {
-		t.Run(fmt.Sprintf("rival on %d of 5 masters", rivals), func(t *testing.T) {
+	tests := []struct {
+		rivalMasters int
+		wantErr      error
+	}{
+		{rivalMasters: 1},
+		{rivalMasters: 2},
+		{rivalMasters: 3, wantErr: redlock.ErrLost},
+		{rivalMasters: 4, wantErr: redlock.ErrLost},
+		{rivalMasters: 5, wantErr: redlock.ErrLost},
+	}
+	for _, test := range tests {
+		t.Run(fmt.Sprintf("rival on %d of 5 masters", test.rivalMasters), func(t *testing.T) {
 			m, l := lockInMemory(t)
 			want := make([]string, 5)
-			for i := range rivals {
+			for i := range test.rivalMasters {
 				m.put("lock", "rival", i)
 				want[i] = "rival"
 			}
 
 			err := l.Release(t.Context())
 
-			if rivals >= 3 { // the rival has a quorum
-				require.ErrorIs(t, err, redlock.ErrLost)
-			} else {
-				require.NoError(t, err)
-			}
+			require.ErrorIs(t, err, test.wantErr)
 			assert.Equal(t, want, m.get("lock"))
 		})
 	}

@@ -22,22 +22,6 @@ import (
 // These tests cover Locks, the set of locks that AcquireAll returns. clientInMemory has five masters,
 // so masters 0, 1 and 2 are a quorum.
 
-// A timerlessClock counts its readings. Its timers never run, as in a process that has just woken
-// from a pause.
-type timerlessClock struct {
-	*clock.Virtual
-	readings atomic.Int64
-}
-
-func (c *timerlessClock) Now() clock.Reading {
-	c.readings.Add(1)
-	return c.Virtual.Now()
-}
-
-func (c *timerlessClock) AfterFunc(_ time.Duration, f func()) func() bool {
-	return c.Virtual.AfterFunc(24*time.Hour, f)
-}
-
 // A caller may check the set once per row, so a check must not read the clock once per lock.
 func TestLocksAnswerWithoutReadingEachLease(t *testing.T) {
 	const rows = 200
@@ -86,7 +70,8 @@ func TestLocksExpireWithTheFirstLeaseEvenIfItsTimerIsLate(t *testing.T) {
 					require.NoError(t, ls.Lock(name).Extend(t.Context()))
 				}
 
-				passTime(m.clock, defaultLease-2*time.Second-time.Nanosecond) // the first extension was 2 s ago
+				const sinceFirstExtension = 2 * time.Second
+				passTime(m.clock, defaultLease-sinceFirstExtension-time.Nanosecond)
 				require.NoError(t, ls.Context().Err())
 				assert.Equal(t, time.Nanosecond, ls.Remaining())
 
@@ -136,13 +121,20 @@ func TestLocksCarryTheirLocksAndThoseOfTheCaller(t *testing.T) {
 	assert.Equal(t, []string{"outer", "a", "b", "c"}, carriedBy(ls.Context()))
 	assert.Equal(t, []string{"outer", "a"}, carriedBy(ls.Lock("a").Context()))
 	assert.Equal(t, []string{"outer", "a", "b"}, carriedBy(ls.Lock("b").Context()))
+}
 
-	// Only the tokens of readers are marked as shared.
-	for _, l := range ls.Locks() {
-		shared, _ := ls.Context().Value(carried.SharedToken(l.Token())).(bool)
+func TestLocksMarkOnlyTheTokensOfReadersAsShared(t *testing.T) {
+	_, client := clientInMemory(t)
+	outer := mustAcquire(t, client, "outer")
+
+	readers, err := client.AcquireAll(outer.Context(), []string{"a", "b", "c"}, redlock.WithShared())
+	require.NoError(t, err)
+	writer := mustAcquireAll(t, t.Context(), client, "w")
+
+	for _, l := range readers.Locks() {
+		shared, _ := readers.Context().Value(carried.SharedToken(l.Token())).(bool)
 		assert.True(t, shared, "token of %q", l.Name())
 	}
-	writer := mustAcquireAll(t, t.Context(), client, "w")
 	assert.Nil(t, writer.Context().Value(carried.SharedToken(outer.Token())))
 }
 
@@ -163,18 +155,19 @@ func TestLocksBecomeInvalidWhenAnyLockDoes(t *testing.T) {
 	release := func(_ *memoryMasters, l *redlock.Lock) { l.Release(context.Background()) }
 	tests := map[string]struct {
 		invalidate func(*memoryMasters, *redlock.Lock)
-		want       error
+		wantErr    error
 	}{
-		"expires":     {invalidate: loseLockWith[redlock.ErrExpired], want: redlock.ErrExpired},
-		"is lost":     {invalidate: loseLockWith[redlock.ErrLost], want: redlock.ErrLost},
-		"is released": {invalidate: release, want: redlock.ErrReleased},
+		"expires":     {invalidate: loseLockWith[redlock.ErrExpired], wantErr: redlock.ErrExpired},
+		"is lost":     {invalidate: loseLockWith[redlock.ErrLost], wantErr: redlock.ErrLost},
+		"is released": {invalidate: release, wantErr: redlock.ErrReleased},
 	}
 	for event, test := range tests {
 		for _, name := range []string{"a", "b", "c"} {
 			t.Run(name+" "+event, func(t *testing.T) {
 				m, client := clientInMemory(t)
 				ls := mustAcquireAll(t, t.Context(), client, "a", "b", "c")
-				boundBefore, _ := ls.Bind(t.Context())
+				boundBefore, cancel := ls.Bind(t.Context())
+				defer cancel()
 				derived := []context.Context{childContext(t, boundBefore), childContext(t, ls.Context())}
 
 				// Extend the other locks, so that this one expires first.
@@ -190,16 +183,17 @@ func TestLocksBecomeInvalidWhenAnyLockDoes(t *testing.T) {
 				// The contexts that were derived earlier are canceled.
 				for _, ctx := range derived {
 					require.ErrorIs(t, ctx.Err(), context.Canceled)
-					requireOnlyError(t, context.Cause(ctx), test.want)
+					requireOnlyError(t, context.Cause(ctx), test.wantErr)
 				}
 
 				// Later calls name the invalid lock.
-				boundAfter, _ := ls.Bind(t.Context())
+				boundAfter, cancel := ls.Bind(t.Context())
+				defer cancel()
 				bindErr := context.Cause(boundAfter)
 				setErr := ls.Err()
 				extendErr := ls.Extend(t.Context())
 				for _, err := range []error{bindErr, setErr, extendErr} {
-					requireOnlyError(t, err, test.want)
+					requireOnlyError(t, err, test.wantErr)
 					require.ErrorContains(t, err, fmt.Sprintf("%q", name))
 				}
 				assert.Zero(t, ls.Remaining(), "time left")
@@ -301,19 +295,11 @@ func TestLocksReleaseWaitsUnderAContextBoundToALaterLock(t *testing.T) {
 	})
 }
 
-// truncated shortens the error of a large set, which describes every lock that failed.
-func truncated(err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%.300v", err)
-}
-
 func TestLocksSurviveTheOutageThatOneLockSurvives(t *testing.T) {
 	// This is more locks than the client extends at once, and more than the 1024 releases that it
 	// usually queues for a retry.
 	const locks = 1500
-	const outage = 5 * defaultMasterTimeout // 2.5 s
+	const outage = 5 * defaultMasterTimeout
 	var names []string
 	for i := range locks {
 		names = append(names, fmt.Sprint(i))
@@ -333,8 +319,32 @@ func TestLocksSurviveTheOutageThatOneLockSurvives(t *testing.T) {
 		require.ErrorIs(t, set.Release(t.Context()), redlock.ErrNoQuorum)
 		assert.LessOrEqual(t, time.Since(start), 2*defaultMasterTimeout, "duration of Release")
 
-		time.Sleep(4 * time.Second) // longer than the outage, but too short for the keys to expire
+		time.Sleep(outage + 3*defaultMasterTimeout) // too short for the keys to expire
 		_, err := m.healthyClient(t).AcquireAll(t.Context(), names, redlock.WithMaxWait(0))
 		assert.NoError(t, truncated(err), "the repeated releases must have freed every lock")
 	})
+}
+
+// truncated shortens the error of a large set, which describes every lock that failed.
+func truncated(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%.300v", err)
+}
+
+// A timerlessClock counts its readings. Its timers never run, as in a process that has just woken
+// from a pause.
+type timerlessClock struct {
+	*clock.Virtual
+	readings atomic.Int64
+}
+
+func (c *timerlessClock) Now() clock.Reading {
+	c.readings.Add(1)
+	return c.Virtual.Now()
+}
+
+func (c *timerlessClock) AfterFunc(_ time.Duration, f func()) func() bool {
+	return c.Virtual.AfterFunc(24*time.Hour, f)
 }

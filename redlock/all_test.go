@@ -20,33 +20,6 @@ import (
 // Most of these tests use five in-memory masters, so a rival's key or a fault on masters 0, 1 and 2
 // denies the client its quorum. Unless a test sets another TTL, it is 10 s.
 
-// mustAcquireAll acquires several locks.
-func mustAcquireAll(t testing.TB, ctx context.Context, client *redlock.Client, names ...string) *redlock.Locks {
-	t.Helper()
-	ls, err := client.AcquireAll(ctx, names)
-	require.NoError(t, err)
-	return ls
-}
-
-// advanceDuringCall advances the masters' clock in steps until call returns, and returns its
-// error. It works only inside synctest.Test.
-func (m *memoryMasters) advanceDuringCall(t testing.TB, step time.Duration, call func() error) error {
-	t.Helper()
-	_, err := m.measure(t, step, call)
-	return err
-}
-
-// assertSent checks for which locks an operation has been sent since the test began, and in which
-// order.
-func assertSent(t *testing.T, m *memoryMasters, op transport.Op, want ...string) {
-	t.Helper()
-	var names []string
-	for _, r := range m.requests(op) {
-		names = append(names, r.Name)
-	}
-	assert.Equal(t, want, names, "locks in %v requests", op)
-}
-
 func TestAcquireAllTakesLocksInOrderOfTheirNames(t *testing.T) {
 	m := newMemoryMasters(5)
 	given := []string{"c", "a", "b"}
@@ -68,48 +41,13 @@ func TestAcquireAllTakesLocksInOrderOfTheirNames(t *testing.T) {
 	assert.NoError(t, ls.Context().Err())
 }
 
-// acquireAllAndRecover calls AcquireAll. If a callback panics with an error, it returns that error.
-func acquireAllAndRecover(ctx context.Context, client *redlock.Client, names ...string) (ls *redlock.Locks, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = p.(error)
-		}
-	}()
-	return client.AcquireAll(ctx, names)
-}
-
-func TestAcquireAllKeepsNoLockIfItFails(t *testing.T) {
-	panicOnGrant := func(string, redlock.Token, time.Duration) { panic(errCaller) }
-	panicOnLastLock := func(op redlock.Op, name string) {
-		if op == transport.OpAcquire && name == "c" {
-			panic(errCaller)
-		}
-	}
+func TestAcquireAllKeepsNoLockIfItIsCanceled(t *testing.T) {
 	tests := map[string]struct {
-		rivalOn         []int // the masters on which a rival holds "c", the last lock
-		silentOn        []int // the masters that never receive a request for "c"
-		cancelOnRefusal bool
-		trace           redlock.Trace
-		want            error
+		rivalOn  []int // the masters on which a rival holds "c"
+		silentOn []int // the masters that never receive a request for "c"
 	}{
-		"another client has the last lock, and the call is canceled": {
-			rivalOn:         []int{0, 1, 2},
-			cancelOnRefusal: true,
-			want:            context.Canceled,
-		},
-		"no quorum answers for the last lock, and the call is canceled": {
-			silentOn:        []int{0, 1, 2},
-			cancelOnRefusal: true,
-			want:            context.Canceled,
-		},
-		"a callback panics for each grant": {
-			trace: redlock.Trace{Granted: panicOnGrant},
-			want:  errCaller,
-		},
-		"a callback panics for the last lock": {
-			trace: redlock.Trace{RoundStarted: panicOnLastLock},
-			want:  errCaller,
-		},
+		"another client has the last lock":    {rivalOn: []int{0, 1, 2}},
+		"no quorum answers for the last lock": {silentOn: []int{0, 1, 2}},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -118,23 +56,54 @@ func TestAcquireAllKeepsNoLockIfItFails(t *testing.T) {
 			m.fault = forLock("c", failOn(errRequestLost, test.silentOn...))
 			ctx, cancel := context.WithCancel(bounded(t))
 			defer cancel()
-			trace := test.trace
-			if test.cancelOnRefusal {
-				trace.Refused = func(string, error) { cancel() }
-			}
-			client := m.client(t, redlock.WithTrace(&trace))
+			cancelOnRefusal := &redlock.Trace{Refused: func(string, error) { cancel() }}
+			client := m.client(t, redlock.WithTrace(cancelOnRefusal))
 
-			ls, err := acquireAllAndRecover(ctx, client, "a", "b", "c")
+			ls, err := client.AcquireAll(ctx, []string{"a", "b", "c"})
 
-			require.ErrorIs(t, err, test.want)
+			require.ErrorIs(t, err, context.Canceled)
 			assert.Nil(t, ls)
-			// A canceled call does not wait for its releases, so the test must. It leaves out "c", whose keys
-			// may be the rival's.
+			// A canceled call does not wait for its releases, so the test must.
 			eventually(t, "a and b are free, and the client has no queue", func() bool {
 				return m.held("a") == 0 && m.held("b") == 0 && client.Queues() == 0
 			})
 		})
 	}
+}
+
+func TestAcquireAllKeepsNoLockIfACallbackPanics(t *testing.T) {
+	traces := map[string]*redlock.Trace{
+		"for each grant": {Granted: func(string, redlock.Token, time.Duration) { panic(errCaller) }},
+		"for the last lock": {RoundStarted: func(op redlock.Op, name string) {
+			if op == transport.OpAcquire && name == "c" {
+				panic(errCaller)
+			}
+		}},
+	}
+	for name, trace := range traces {
+		t.Run(name, func(t *testing.T) {
+			m := newMemoryMasters(3)
+			client := m.client(t, redlock.WithTrace(trace))
+
+			ls, err := acquireAllAndRecover(bounded(t), client, "a", "b", "c")
+
+			require.ErrorIs(t, err, errCaller)
+			assert.Nil(t, ls)
+			eventually(t, "a and b are free, and the client has no queue", func() bool {
+				return m.held("a") == 0 && m.held("b") == 0 && client.Queues() == 0
+			})
+		})
+	}
+}
+
+// acquireAllAndRecover calls AcquireAll. If a callback panics with an error, it returns that error.
+func acquireAllAndRecover(ctx context.Context, client *redlock.Client, names ...string) (ls *redlock.Locks, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = p.(error)
+		}
+	}()
+	return client.AcquireAll(ctx, names)
 }
 
 // The client knows that another of its callers holds "b". AcquireAll therefore sends no request for
@@ -255,9 +224,10 @@ func TestAcquireAllFailsWhenALeaseExpires(t *testing.T) {
 
 	t.Run("while the last lock is granted", func(t *testing.T) {
 		m := newMemoryMasters(5)
-		// Each grant takes a third of the TTL, so "a" expires before "d" is granted.
-		m.before = beforeOp(transport.OpAcquire, func() { m.clock.Advance(20 * time.Second) })
-		client := m.client(t, redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(time.Minute/2))
+		const ttl = time.Minute
+		const timePerGrant = ttl / 3 // so "a" expires before "d" is granted
+		m.before = beforeOp(transport.OpAcquire, func() { m.clock.Advance(timePerGrant) })
+		client := m.client(t, redlock.WithTTL(ttl), redlock.WithMasterTimeout(ttl/2))
 
 		_, err := client.AcquireAll(t.Context(), []string{"a", "b", "c", "d"})
 
@@ -366,20 +336,20 @@ func TestAcquireAllFailsOnAClosedClient(t *testing.T) {
 // Otherwise it would deadlock with a holder of "c" that needs them next.
 func TestAcquireAllHoldsOnlyEarlierNamesWhileItWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, client := clientInMemory(t, redlock.WithMaxWait(2*time.Second))
+		const maxWait = 2 * time.Second
+		m, client := clientInMemory(t, redlock.WithMaxWait(maxWait))
 		m.put("c", "rival", 0, 1, 2)
 		var begun, done journal
 		trace := &redlock.Trace{Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
 			begun.add("%s", name)
 			return func(_ redlock.Token, err error) { done.add("%s granted=%t", name, err == nil) }
 		}}
-		assertOnlyEarlierNamesHeld := func() {
+		m.clock.AfterFunc(maxWait/2, func() { // while the call waits for "c"
 			m.assertKeyCount(t, "a", 5)
 			m.assertKeyCount(t, "b", 5)
 			m.assertKeyCount(t, "d", 0)
 			m.assertKeyCount(t, "e", 0)
-		}
-		m.clock.AfterFunc(time.Second, assertOnlyEarlierNamesHeld) // halfway through the wait for "c"
+		})
 
 		err := m.advanceDuringCall(t, 100*time.Millisecond, func() error {
 			return errorOf(client.AcquireAll(t.Context(), []string{"e", "d", "c", "b", "a"}, redlock.WithTrace(trace)))
@@ -445,4 +415,31 @@ func TestAcquireAllKeepsNoHoldIfALaterHoldFails(t *testing.T) {
 			m.assertKeyCount(t, name, 0)
 		}
 	})
+}
+
+// mustAcquireAll acquires several locks.
+func mustAcquireAll(t testing.TB, ctx context.Context, client *redlock.Client, names ...string) *redlock.Locks {
+	t.Helper()
+	ls, err := client.AcquireAll(ctx, names)
+	require.NoError(t, err)
+	return ls
+}
+
+// advanceDuringCall advances the masters' clock in steps until call returns, and returns its
+// error. It works only inside synctest.Test.
+func (m *memoryMasters) advanceDuringCall(t testing.TB, step time.Duration, call func() error) error {
+	t.Helper()
+	_, err := m.measure(t, step, call)
+	return err
+}
+
+// assertSent checks for which locks an operation has been sent since the test began, and in which
+// order.
+func assertSent(t *testing.T, m *memoryMasters, op transport.Op, want ...string) {
+	t.Helper()
+	var names []string
+	for _, r := range m.requests(op) {
+		names = append(names, r.Name)
+	}
+	assert.Equal(t, want, names, "locks in %v requests", op)
 }

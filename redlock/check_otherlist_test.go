@@ -15,72 +15,30 @@ import (
 
 // Two clients can hold the same lock if their lists of masters differ so much that their quorums need
 // not overlap. These tests cover how a client detects such an incompatible list. They write a list
-// with one letter per master, such as "ABC".
-
-// A listedClient uses a subset of a cluster's masters, and collects its Trace.OtherList reports.
-type listedClient struct {
-	*redlock.Client
-	reports chan error
-}
-
-// connectToList connects to the masters named by letters: "A" is the first master, "B" the second,
-// and so on. A lowercase letter stands for the same server at a different address.
-func (c *cluster) connectToList(letters string, quorum int, opts ...redlock.Option) listedClient {
-	var urls []string
-	for _, letter := range letters {
-		if letter >= 'a' {
-			urls = append(urls, "redis://"+testnet.Serve(c.t, testnet.RelayTo(c.addrs()[letter-'a'])))
-		} else {
-			urls = append(urls, c.urls("")[letter-'A'])
-		}
-	}
-
-	reports := make(chan error, 100)
-	trace := &redlock.Trace{OtherList: func(_ string, err error) { reports <- err }}
-	client, err := connect(c.t, urls, append(opts, redlock.WithQuorum(quorum), redlock.WithTrace(trace))...)
-	require.NoError(c.t, err)
-	return listedClient{client, reports}
-}
-
-// seesOtherList reports whether CheckLocks finds a client with an incompatible master list.
-func (c listedClient) seesOtherList(t *testing.T, names ...string) bool {
-	t.Helper()
-	health, err := c.CheckLocks(bounded(t), names...)
-	require.NoError(t, err)
-	return slices.Contains(findingCodes(health.Findings), redlock.FindingOtherList)
-}
-
-// requireReport waits for a report of an incompatible master list, which must contain text.
-func (c listedClient) requireReport(t *testing.T, text string) {
-	t.Helper()
-	eventually(t, "the trace gets a report", func() bool { return len(c.reports) > 0 })
-	report := <-c.reports
-	assertFindingCode(t, report, redlock.FindingOtherList)
-	require.ErrorContains(t, report, text)
-}
+// with one letter per master, such as "ABC". A lowercase letter is the same master at another address.
 
 // The second holder needs three of the masters ABCDE, which it gets despite the first holder.
 func TestSecondHolderReportsTheFirstHoldersMasterList(t *testing.T) {
 	c := startMasters(t, 7)
 	exclusive, shared, slots := redlock.WithExclusive(), redlock.WithShared(), redlock.WithSlots(2)
 	tests := map[string]struct {
-		list          string // the first holder's masters
-		quorum        int    // the first holder's quorum
-		first, second redlock.Option
+		list                  string // the first holder's masters
+		quorum                int    // the first holder's quorum
+		firstKind, secondKind redlock.Option
 	}{
-		"one master":    {list: "A", quorum: 1, first: exclusive, second: exclusive},
-		"three masters": {list: "ABF", quorum: 3, first: exclusive, second: exclusive},
-		"four masters":  {list: "ABFG", quorum: 3, first: exclusive, second: exclusive},
-		"reader first":  {list: "A", quorum: 1, first: shared, second: exclusive},
-		"reader second": {list: "A", quorum: 1, first: exclusive, second: shared},
-		"slots":         {list: "A", quorum: 1, first: slots, second: slots},
+		"one master":    {list: "A", quorum: 1, firstKind: exclusive, secondKind: exclusive},
+		"three masters": {list: "ABF", quorum: 3, firstKind: exclusive, secondKind: exclusive},
+		"four masters":  {list: "ABFG", quorum: 3, firstKind: exclusive, secondKind: exclusive},
+		"reader first":  {list: "A", quorum: 1, firstKind: shared, secondKind: exclusive},
+		"reader second": {list: "A", quorum: 1, firstKind: exclusive, secondKind: shared},
+		"slots":         {list: "A", quorum: 1, firstKind: slots, secondKind: slots},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			c := c.forTest(t)
-			first := c.connectToList(test.list, test.quorum, test.first, redlock.WithOwner("first"))
+			first := c.connectToList(test.list, test.quorum, test.firstKind, redlock.WithOwner("first"))
 			firstLock := mustAcquire(t, first.Client, name)
-			second := c.connectToList("ABCDE", 3, test.second)
+			second := c.connectToList("ABCDE", 3, test.secondKind)
 			eventually(t, "CheckLocks finds the other list", func() bool { return second.seesOtherList(t, name) })
 
 			secondLock := mustAcquire(t, second.Client, name)
@@ -102,22 +60,22 @@ func TestCheckReportsOnlyIncompatibleMasterLists(t *testing.T) {
 	tests := []struct {
 		holder, other             string
 		holderQuorum, otherQuorum int
-		compatible                bool
+		wantFinding               bool
 	}{
 		// The masters are the same, in another order or at other addresses.
-		{holder: "ABCDE", other: "EDCBA", holderQuorum: 3, otherQuorum: 3, compatible: true},
-		{holder: "ABCDE", other: "abcde", holderQuorum: 3, otherQuorum: 3, compatible: true},
+		{holder: "ABCDE", other: "EDCBA", holderQuorum: 3, otherQuorum: 3, wantFinding: false},
+		{holder: "ABCDE", other: "abcde", holderQuorum: 3, otherQuorum: 3, wantFinding: false},
 
 		// The two quorums add up to more than the number of distinct masters, so they must overlap.
-		{holder: "A", other: "ABCDE", holderQuorum: 1, otherQuorum: 5, compatible: true},
-		{holder: "ABCDE", other: "A", holderQuorum: 5, otherQuorum: 1, compatible: true},
-		{holder: "ABC", other: "abCDE", holderQuorum: 2, otherQuorum: 4, compatible: true},
-		{holder: "ABCDEF", other: "ABCDF", holderQuorum: 4, otherQuorum: 3, compatible: true},
+		{holder: "A", other: "ABCDE", holderQuorum: 1, otherQuorum: 5, wantFinding: false},
+		{holder: "ABCDE", other: "A", holderQuorum: 5, otherQuorum: 1, wantFinding: false},
+		{holder: "ABC", other: "abCDE", holderQuorum: 2, otherQuorum: 4, wantFinding: false},
+		{holder: "ABCDEF", other: "ABCDF", holderQuorum: 4, otherQuorum: 3, wantFinding: false},
 
 		// There are enough masters for two separate quorums, such as AB and CDE.
-		{holder: "ABCDE", other: "A", holderQuorum: 3, otherQuorum: 1, compatible: false},
-		{holder: "ABC", other: "ABCDE", holderQuorum: 2, otherQuorum: 3, compatible: false},
-		{holder: "ABCDE", other: "ABCDF", holderQuorum: 3, otherQuorum: 3, compatible: false},
+		{holder: "ABCDE", other: "A", holderQuorum: 3, otherQuorum: 1, wantFinding: true},
+		{holder: "ABC", other: "ABCDE", holderQuorum: 2, otherQuorum: 3, wantFinding: true},
+		{holder: "ABCDE", other: "ABCDF", holderQuorum: 3, otherQuorum: 3, wantFinding: true},
 	}
 	for _, test := range tests {
 		t.Run(test.holder+" and "+test.other, func(t *testing.T) {
@@ -129,8 +87,8 @@ func TestCheckReportsOnlyIncompatibleMasterLists(t *testing.T) {
 
 			other := c.connectToList(test.other, test.otherQuorum)
 
-			assert.Equal(t, !test.compatible, other.seesOtherList(t, "lock"), "CheckLocks")
-			assert.Equal(t, !test.compatible && canScan, other.seesOtherList(t), "Check")
+			assert.Equal(t, test.wantFinding, other.seesOtherList(t, "lock"), "CheckLocks")
+			assert.Equal(t, test.wantFinding && canScan, other.seesOtherList(t), "Check")
 			assert.False(t, other.seesOtherList(t, "another"), "CheckLocks of another lock")
 
 			mustRelease(t, l)
@@ -201,4 +159,46 @@ func TestStatusAndRevokeCountAHolderByItsOwnQuorum(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A listedClient uses a subset of a cluster's masters, and collects its Trace.OtherList reports.
+type listedClient struct {
+	*redlock.Client
+	reports chan error
+}
+
+// connectToList connects to the masters named by letters: "A" is the first master, "B" the second,
+// and so on. A lowercase letter stands for the same server at a different address.
+func (c *cluster) connectToList(letters string, quorum int, opts ...redlock.Option) listedClient {
+	var urls []string
+	for _, letter := range letters {
+		if letter >= 'a' {
+			urls = append(urls, "redis://"+testnet.Serve(c.t, testnet.RelayTo(c.addrs()[letter-'a'])))
+		} else {
+			urls = append(urls, c.urls("")[letter-'A'])
+		}
+	}
+
+	reports := make(chan error, 100)
+	trace := &redlock.Trace{OtherList: func(_ string, err error) { reports <- err }}
+	client, err := connect(c.t, urls, append(opts, redlock.WithQuorum(quorum), redlock.WithTrace(trace))...)
+	require.NoError(c.t, err)
+	return listedClient{client, reports}
+}
+
+// seesOtherList reports whether CheckLocks finds a client with an incompatible master list.
+func (c listedClient) seesOtherList(t *testing.T, names ...string) bool {
+	t.Helper()
+	health, err := c.CheckLocks(bounded(t), names...)
+	require.NoError(t, err)
+	return slices.Contains(findingCodes(health.Findings), redlock.FindingOtherList)
+}
+
+// requireReport waits for a report of an incompatible master list, which must contain text.
+func (c listedClient) requireReport(t *testing.T, text string) {
+	t.Helper()
+	eventually(t, "the trace gets a report", func() bool { return len(c.reports) > 0 })
+	report := <-c.reports
+	assertFindingCode(t, report, redlock.FindingOtherList)
+	require.ErrorContains(t, report, text)
 }

@@ -13,6 +13,38 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
+// A master is unfit if its configuration keeps it from voting.
+func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
+	t.Parallel()
+	c := startServers(t, 1)
+	trace, reports := traceUnfitMasters()
+	client := newClient(t, clientsOf(t, c.addrs()[0]), trace)
+	require.NoError(t, client.Start(bounded(t)))
+	acquireExtendRelease(t, client, "lock")
+
+	// The client reports the fault.
+	c.run(becomeReplica)
+	mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
+	eventually(t, "the master is reported", func() bool { return len(reports) > 0 })
+	assertFindingCode(t, <-reports, redlock.FindingReplica)
+
+	// It reports nothing once the master is fixed.
+	c.run("REPLICAOF NO ONE")
+	c.run("CONFIG RESETSTAT")
+	eventually(t, "the master is inspected", func() bool {
+		acquireExtendRelease(t, client, "lock")
+		return wasInspectedSinceReset(t, c.masters[0].Client())
+	})
+	assert.Empty(t, reports, "further reports")
+
+	// It reports the fault again if it returns.
+	c.run(becomeReplica)
+	eventually(t, "the master is reported again", func() bool {
+		mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
+		return len(reports) > 0
+	})
+}
+
 // wasInspectedSinceReset reports whether a client has inspected the master since CONFIG RESETSTAT.
 // An inspection runs CONFIG GET. Before Redis 7, the statistics only count all CONFIG calls
 // together.
@@ -21,30 +53,26 @@ func wasInspectedSinceReset(t *testing.T, master redis.Cmdable) bool {
 	return strings.Contains(stats, "config|get:") || strings.Contains(stats, "config:calls=3")
 }
 
-// A master is unfit if its configuration keeps it from voting. Every case locks the name
-// onFirstShard, which server 0 serves. Server 1 is needed only as the second shard of a Redis
-// Cluster.
-func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
+// Server 0 serves the name onFirstShard. Server 1 is needed only as the second shard of a Redis Cluster.
+func TestRunningClientReportsWhyAMasterHasBecomeUnfit(t *testing.T) {
 	t.Parallel()
 	testenv.RedisServer(t)
+	const denySet, denyScripts = "ACL SETUSER default -set", "ACL SETUSER default -@scripting"
 	tests := map[string]struct {
-		code      redlock.FindingCode
-		fault     string // the command that makes the master unfit
-		fix       string // if set, the test also fixes the master and repeats the fault
-		shards    bool   // the master is a shard of a Redis Cluster
-		skipStart bool
+		fault              string
+		sharded, skipStart bool
+		want               redlock.FindingCode
 	}{
-		"replica":        {code: redlock.FindingReplica, fault: becomeReplica, fix: "REPLICAOF NO ONE"},
-		"without Start":  {code: redlock.FindingReplica, fault: becomeReplica, skipStart: true},
-		"SET denied":     {code: redlock.FindingMissingRights, fault: "ACL SETUSER default -set"},
-		"scripts denied": {code: redlock.FindingMissingRights, fault: "ACL SETUSER default -@scripting"},
-		"on a shard":     {code: redlock.FindingMissingRights, fault: "ACL SETUSER default -@scripting", shards: true},
+		"without Start":  {fault: becomeReplica, skipStart: true, want: redlock.FindingReplica},
+		"SET denied":     {fault: denySet, want: redlock.FindingMissingRights},
+		"scripts denied": {fault: denyScripts, want: redlock.FindingMissingRights},
+		"on a shard":     {fault: denyScripts, sharded: true, want: redlock.FindingMissingRights},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			c := startServers(t, 2)
 			masters := clientsOf(t, c.addrs()[0])
-			if test.shards {
+			if test.sharded {
 				masters = c.twoShards(c.masters[0].Addr)
 			}
 			trace, reports := traceUnfitMasters()
@@ -54,32 +82,12 @@ func TestRunningClientReportsAMasterEachTimeItBecomesUnfit(t *testing.T) {
 			}
 			acquireExtendRelease(t, client, onFirstShard)
 
-			// The client reports the fault.
 			c.run(test.fault, 0)
 			defer c.run("ACL SETUSER default +@all", 0)
+
 			mustFailToAcquire(t, client, onFirstShard, redlock.ErrNoQuorum)
 			eventually(t, "the master is reported", func() bool { return len(reports) > 0 })
-			assertFindingCode(t, <-reports, test.code)
-
-			if test.fix == "" {
-				return
-			}
-
-			// It reports nothing once the master is fixed.
-			c.run(test.fix, 0)
-			c.run("CONFIG RESETSTAT", 0)
-			eventually(t, "the master is inspected", func() bool {
-				acquireExtendRelease(t, client, onFirstShard)
-				return wasInspectedSinceReset(t, c.masters[0].Client())
-			})
-			assert.Empty(t, reports, "further reports")
-
-			// It reports the fault again if it returns.
-			c.run(test.fault, 0)
-			eventually(t, "the master is reported again", func() bool {
-				mustFailToAcquire(t, client, onFirstShard, redlock.ErrNoQuorum)
-				return len(reports) > 0
-			})
+			assertFindingCode(t, <-reports, test.want)
 		})
 	}
 }

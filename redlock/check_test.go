@@ -23,42 +23,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// findingCodes returns the code of each finding.
-func findingCodes(findings []redlock.Finding) (codes []redlock.FindingCode) {
-	for _, f := range findings {
-		codes = append(codes, f.Code)
-	}
-	return codes
-}
-
-// requireFinding checks that err matches kind, and wraps a finding with the given code.
-func requireFinding(t testing.TB, err, kind error, want redlock.FindingCode) {
-	t.Helper()
-	require.ErrorIs(t, err, kind)
-	assertFindingCode(t, err, want)
-}
-
-// assertFindingCode checks that err wraps a finding with the given code.
-func assertFindingCode(t testing.TB, err error, want redlock.FindingCode) {
-	t.Helper()
-	var finding redlock.Finding
-	if assert.ErrorAs(t, err, &finding) {
-		assert.Equal(t, want, finding.Code, "error: %v", err)
-	}
-}
-
-// assertHasFinding checks that one of a master's findings has the given code.
-func assertHasFinding(t testing.TB, m redlock.MasterHealth, want redlock.FindingCode) {
-	t.Helper()
-	assert.Contains(t, findingCodes(m.Findings), want, "findings: %v", m.Findings)
-}
-
-// traceUnfitMasters returns an option that sends each Trace.MasterUnfit report to the channel.
-func traceUnfitMasters() (redlock.Option, <-chan error) {
-	reports := make(chan error, 100) // large enough never to block the client
-	return redlock.WithTrace(&redlock.Trace{MasterUnfit: func(_ int, err error) { reports <- err }}), reports
-}
-
 func TestCheckReportsTheStateOfEachMaster(t *testing.T) {
 	c := startServers(t, 5)
 	c.run("CONFIG SET appendonly yes")
@@ -145,36 +109,51 @@ func TestConnectAcceptsMastersThatWillRejoin(t *testing.T) {
 func TestCheckAcceptsTheLossOfAMinority(t *testing.T) {
 	c := startMasters(t, 5)
 	client := c.client()
-	// checkWithDown returns the error of Check, whose report must show only the first masters as down.
-	checkWithDown := func(down int) error {
-		t.Helper()
-		health, err := client.Check(bounded(t))
-		for _, m := range health.Masters[:down] {
-			assert.False(t, m.Reachable, "with %d down: %+v", down, m)
-			assert.NotEmpty(t, m.Errors, "with %d down: %+v", down, m)
-		}
-		for _, m := range health.Masters[down:] {
-			assert.True(t, m.Reachable, "with %d down: %+v", down, m)
-			assert.Empty(t, m.Errors, "with %d down: %+v", down, m)
-		}
-		return err
-	}
-	require.NoError(t, checkWithDown(0))
+
+	health, err := client.Check(bounded(t))
+	require.NoError(t, err)
+	assertOnlyTheseAreDown(t, health.Masters, nil)
 	require.NoError(t, c.connect().Close())
 
 	// Check and Connect succeed while a minority is down.
-	for _, down := range []int{1, 2} {
-		c.kill(down - 1)
-		require.NoError(t, checkWithDown(down))
+	var down []int
+	for _, master := range []int{0, 1} {
+		c.kill(master)
+		down = append(down, master)
+
+		health, err = client.Check(bounded(t))
+		require.NoError(t, err)
+		assertOnlyTheseAreDown(t, health.Masters, down)
 		require.NoError(t, c.connect().Close())
 	}
 
 	// Both fail once a majority is down.
-	for _, down := range []int{3, 4, 5} {
-		c.kill(down - 1)
-		requireOnlyError(t, checkWithDown(down), redlock.ErrNoQuorum)
+	for _, master := range []int{2, 3, 4} {
+		c.kill(master)
+		down = append(down, master)
+
+		health, err = client.Check(bounded(t))
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
+		assertOnlyTheseAreDown(t, health.Masters, down)
 		requireOnlyError(t, errorOf(connect(t, c.urls(""))), redlock.ErrNoQuorum)
 	}
+}
+
+// assertOnlyTheseAreDown checks which of five masters Check has reported as unreachable, or with errors.
+func assertOnlyTheseAreDown(t *testing.T, all []redlock.MasterHealth, want []int) {
+	t.Helper()
+	require.Len(t, all, 5)
+	var unreachable, withErrors []int
+	for i, m := range all {
+		if !m.Reachable {
+			unreachable = append(unreachable, i)
+		}
+		if len(m.Errors) > 0 {
+			withErrors = append(withErrors, i)
+		}
+	}
+	assert.Equal(t, want, unreachable, "unreachable masters in %+v", all)
+	assert.Equal(t, want, withErrors, "masters with errors in %+v", all)
 }
 
 func TestCheckGivesUpOnSilentMasters(t *testing.T) {
@@ -187,14 +166,17 @@ func TestCheckGivesUpOnSilentMasters(t *testing.T) {
 		n.stall(addrs[:3]...)
 
 		// The masters are silent both on established connections and on new ones.
-		for _, masters := range [][]redis.UniversalClient{connected, n.clients(addrs...)} {
-			health, err := n.client(masters, timeout).Check(t.Context())
+		for _, clients := range [][]redis.UniversalClient{connected, n.clients(addrs...)} {
+			health, err := n.client(clients, timeout).Check(t.Context())
 
 			requireOnlyError(t, err, redlock.ErrNoQuorum)
+			var reachable []int
 			for i, m := range health.Masters {
-				wantReachable := i >= 3
-				assert.Equal(t, wantReachable, m.Reachable, "master %d: %+v", i, m)
+				if m.Reachable {
+					reachable = append(reachable, i)
+				}
 			}
+			assert.Equal(t, []int{3, 4}, reachable, "reachable masters in %+v", health.Masters)
 		}
 	})
 }
@@ -212,27 +194,27 @@ func TestCheckFindsMastersThatRefuseWrites(t *testing.T) {
 	c := startServers(t, 5)
 	client := c.client()
 	tests := []struct {
-		begin, end string
+		fault, fix string
 		want       redlock.FindingCode
 	}{
 		{
-			begin: "CONFIG SET maxmemory 1",
-			end:   "CONFIG SET maxmemory 0",
+			fault: "CONFIG SET maxmemory 1",
+			fix:   "CONFIG SET maxmemory 0",
 			want:  redlock.FindingOutOfMemory,
 		},
 		{
-			begin: "CONFIG SET min-replicas-to-write 1",
-			end:   "CONFIG SET min-replicas-to-write 0",
+			fault: "CONFIG SET min-replicas-to-write 1",
+			fix:   "CONFIG SET min-replicas-to-write 0",
 			want:  redlock.FindingRefusesWrites,
 		},
 	}
 	for _, test := range tests {
 		t.Run(string(test.want), func(t *testing.T) {
 			c := c.forTest(t)
-			defer c.run(test.end)
+			defer c.run(test.fix)
 			// One more master refuses writes in each iteration.
 			for refusing := range c.masters {
-				c.run(test.begin, refusing)
+				c.run(test.fault, refusing)
 
 				health, err := client.Check(bounded(t))
 
@@ -280,74 +262,66 @@ func TestCheckFindsAMissingCommandOfAUserWithFewKeys(t *testing.T) {
 	require.ErrorContains(t, err, "+del")
 }
 
-// fakeClusterNodeURL starts a fake server in cluster mode with the given reply to CLUSTER INFO.
-func fakeClusterNodeURL(t *testing.T, clusterInfo string) string {
-	return "redis://" + masterstest.Answering(t, map[string]string{
-		"INFO":    "# Server\r\nredis_version:7.0.15\r\nrun_id:c1\r\nrole:master\r\ncluster_enabled:1\r\n",
-		"EVAL":    "",
-		"EVALSHA": "",
-		"CLUSTER": clusterInfo,
-	})
-}
-
 func TestConnectSucceedsWithoutAMasterThatCannotVote(t *testing.T) {
 	const moved = "-MOVED 1 127.0.0.1:1"
+	const replica, withoutDel = 2, 3 // masters 0 and 1 are healthy
 	c := startServers(t, 4)
-	c.run(becomeReplica, 2)
-	c.run("ACL SETUSER default -del", 3)
+	c.run(becomeReplica, replica)
+	c.run("ACL SETUSER default -del", withoutDel)
+	urls := c.urls("")
 	tests := map[string]struct {
-		code redlock.FindingCode
 		url  string
+		want redlock.FindingCode
 	}{
 		"replica": {
-			code: redlock.FindingReplica,
-			url:  c.urls("")[2],
+			url:  urls[replica],
+			want: redlock.FindingReplica,
 		},
 		"missing permission": {
-			code: redlock.FindingMissingRights,
-			url:  c.urls("")[3],
+			url:  urls[withoutDel],
+			want: redlock.FindingMissingRights,
 		},
 		"old version": {
-			code: redlock.FindingOldVersion,
 			url:  "redis://" + masterstest.WithInfo(t, "redis_version:6.0.16"),
+			want: redlock.FindingOldVersion,
 		},
 		"no scripts": {
-			code: redlock.FindingNoScripts,
 			url:  "redis://" + masterstest.Answering(t, map[string]string{}),
+			want: redlock.FindingNoScripts,
 		},
 		"cluster node that redirects": {
-			code: redlock.FindingClusterNode,
 			url:  "redis://" + masterstest.Answering(t, map[string]string{"EVAL": moved, "EVALSHA": moved}),
+			want: redlock.FindingClusterNode,
 		},
 		"one of three shards": {
-			code: redlock.FindingClusterNode,
 			url:  fakeClusterNodeURL(t, "a:b\r\ncluster_size:3\r\n"),
+			want: redlock.FindingClusterNode,
 		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			trace, reports := traceUnfitMasters()
-			client, err := connect(t, append(c.urls("")[:2], test.url), trace)
+			client, err := connect(t, []string{urls[0], urls[1], test.url}, trace)
 			require.NoError(t, err)
 
 			// Masters 0 and 1 are a quorum, so locks work. The trace and Check report the third master.
 			acquireExtendRelease(t, client, "lock")
 			require.Len(t, reports, 1)
-			assertFindingCode(t, <-reports, test.code)
+			assertFindingCode(t, <-reports, test.want)
 			_, err = client.Check(bounded(t))
-			requireFinding(t, err, redlock.ErrUnfit, test.code)
+			requireFinding(t, err, redlock.ErrUnfit, test.want)
 			require.NoError(t, client.Close())
 
 			// Connect fails if the other masters are not a quorum.
-			_, err = connect(t, []string{c.urls("")[0], test.url})
-			requireFinding(t, err, redlock.ErrUnfit, test.code)
-			_, err = connect(t, []string{c.urls("")[0], test.url, "redis://" + testnet.UnusedAddr(t)})
+			_, err = connect(t, []string{urls[0], test.url})
+			requireFinding(t, err, redlock.ErrUnfit, test.want)
+			_, err = connect(t, []string{urls[0], test.url, "redis://" + testnet.UnusedAddr(t)})
 			requireOnlyError(t, err, redlock.ErrNoQuorum)
 		})
 	}
 
-	// Master 3 could have set a key, but not deleted it. Without a counter, it has granted no lock.
-	assert.Zero(t, c.counters("lock")[3], "the counter of the master that lacks a permission")
+	// This master could have set a key, but not deleted it. Without a counter, it has granted no lock.
+	assert.Zero(t, c.counters("lock")[withoutDel], "the counter of the master that lacks a permission")
 }
 
 func TestCheckAcceptsAClusterWithOneShard(t *testing.T) {
@@ -373,15 +347,6 @@ func TestCheckAcceptsAClusterWithOneShard(t *testing.T) {
 	}
 }
 
-// startRoundRobin returns an address whose connections go to the servers in turn.
-func startRoundRobin(t *testing.T, addrs ...string) string {
-	var turn atomic.Int32
-	return testnet.Serve(t, func(conn net.Conn) {
-		next := int(turn.Add(1)) % len(addrs)
-		testnet.RelayTo(addrs[next])(conn)
-	})
-}
-
 func TestConnectRefusesSeveralServersBehindOneAddress(t *testing.T) {
 	c := startServers(t, 4)
 	addr := startRoundRobin(t, c.addrs()[2:]...)
@@ -397,33 +362,8 @@ func TestConnectRefusesSeveralServersBehindOneAddress(t *testing.T) {
 
 	// A master and a replica behind one address, as after a failover, do not count as several servers.
 	c.run(becomeReplica, 3)
-	health, _ := newClient(t, clientsOf(t, addr)).Check(bounded(t))
+	health, _ := newClient(t, clientsOf(t, addr)).Check(bounded(t)) // may still fail because of the replica
 	assert.NotContains(t, findingCodes(health.Masters[0].Findings), redlock.FindingSeveralServers)
-}
-
-// runStartAndCheck calls Start and Check in virtual time, each on a new client, and passes each
-// call's duration and error to verify.
-func runStartAndCheck(
-	t *testing.T, o redis.Options, opts []redlock.Option, verify func(t *testing.T, took time.Duration, err error),
-) {
-	opts = append(opts, redlock.WithTTL(long), redlock.WithClock(clock.Runtime()))
-	calls := []func(*redlock.Client, context.Context) error{
-		(*redlock.Client).Start,
-		func(c *redlock.Client, ctx context.Context) error { return errorOf(c.Check(ctx)) },
-	}
-	for _, call := range calls {
-		synctest.Test(t, func(t *testing.T) {
-			client, err := redlock.New(list(open(t, o)), opts...)
-			require.NoError(t, err)
-			defer time.Sleep(long) // lets the slowest connection finish
-			defer client.Close()
-
-			began := time.Now()
-			err = call(client, t.Context())
-
-			verify(t, time.Since(began), err)
-		})
-	}
 }
 
 func TestCheckWaitsTwoMasterTimeoutsForAnAnswer(t *testing.T) {
@@ -543,27 +483,108 @@ func TestCheckLocksFindsABadKeyOfAnyName(t *testing.T) {
 	c.run("RPUSH expiring theirs")
 	c.run("EXPIRE expiring 3600")
 
-	findingsByLock := map[string]redlock.FindingCode{
-		"endless":  redlock.FindingBadKey,
-		"counter":  redlock.FindingBadKey,
-		"list":     redlock.FindingBadKey,
-		"expiring": redlock.FindingOtherType,
-	}
-	for name, want := range findingsByLock {
+	for _, name := range []string{"endless", "counter", "list"} {
 		t.Run(name, func(t *testing.T) {
 			health, err := client.CheckLocks(bounded(t), "free", name)
 
-			assertHasFinding(t, health.Masters[0], want)
-			if want == redlock.FindingBadKey {
-				requireOnlyError(t, err, redlock.ErrNoQuorum)
-			} else {
-				require.NoError(t, err)
-			}
+			requireOnlyError(t, err, redlock.ErrNoQuorum)
+			assertHasFinding(t, health.Masters[0], redlock.FindingBadKey)
 		})
 	}
+	t.Run("expiring", func(t *testing.T) {
+		health, err := client.CheckLocks(bounded(t), "free", "expiring")
+
+		require.NoError(t, err)
+		assertHasFinding(t, health.Masters[0], redlock.FindingOtherType)
+	})
 
 	assert.Equal(t, int64(4), c.direct[0].DBSize(bounded(t)).Val(), "CheckLocks must not add or delete keys")
+}
+
+func TestCheckLocksRefusesAnEmptyName(t *testing.T) {
+	client := newClient(t, clientsOf(t, testnet.UnusedAddr(t)))
 
 	_, err := client.CheckLocks(bounded(t), "free", "")
+
 	requireInvalid(t, err, "empty")
+}
+
+// findingCodes returns the code of each finding.
+func findingCodes(findings []redlock.Finding) (codes []redlock.FindingCode) {
+	for _, f := range findings {
+		codes = append(codes, f.Code)
+	}
+	return codes
+}
+
+// requireFinding checks that err matches kind, and wraps a finding with the given code.
+func requireFinding(t testing.TB, err, kind error, want redlock.FindingCode) {
+	t.Helper()
+	require.ErrorIs(t, err, kind)
+	assertFindingCode(t, err, want)
+}
+
+// assertFindingCode checks that err wraps a finding with the given code.
+func assertFindingCode(t testing.TB, err error, want redlock.FindingCode) {
+	t.Helper()
+	var finding redlock.Finding
+	if assert.ErrorAs(t, err, &finding) {
+		assert.Equal(t, want, finding.Code, "error: %v", err)
+	}
+}
+
+// assertHasFinding checks that one of a master's findings has the given code.
+func assertHasFinding(t testing.TB, m redlock.MasterHealth, want redlock.FindingCode) {
+	t.Helper()
+	assert.Contains(t, findingCodes(m.Findings), want, "findings: %v", m.Findings)
+}
+
+// traceUnfitMasters returns an option that sends each Trace.MasterUnfit report to the channel.
+func traceUnfitMasters() (redlock.Option, <-chan error) {
+	reports := make(chan error, 100) // large enough never to block the client
+	return redlock.WithTrace(&redlock.Trace{MasterUnfit: func(_ int, err error) { reports <- err }}), reports
+}
+
+// fakeClusterNodeURL starts a fake server in cluster mode with the given reply to CLUSTER INFO.
+func fakeClusterNodeURL(t *testing.T, clusterInfo string) string {
+	return "redis://" + masterstest.Answering(t, map[string]string{
+		"INFO":    "# Server\r\nredis_version:7.0.15\r\nrun_id:c1\r\nrole:master\r\ncluster_enabled:1\r\n",
+		"EVAL":    "",
+		"EVALSHA": "",
+		"CLUSTER": clusterInfo,
+	})
+}
+
+// startRoundRobin returns an address whose connections go to the servers in turn.
+func startRoundRobin(t *testing.T, addrs ...string) string {
+	var turn atomic.Int32
+	return testnet.Serve(t, func(conn net.Conn) {
+		next := int(turn.Add(1)) % len(addrs)
+		testnet.RelayTo(addrs[next])(conn)
+	})
+}
+
+// runStartAndCheck calls Start and Check in virtual time, each on a new client, and passes each
+// call's duration and error to verify.
+func runStartAndCheck(
+	t *testing.T, o redis.Options, opts []redlock.Option, verify func(t *testing.T, took time.Duration, err error),
+) {
+	opts = append(opts, redlock.WithTTL(long), redlock.WithClock(clock.Runtime()))
+	calls := []func(*redlock.Client, context.Context) error{
+		(*redlock.Client).Start,
+		func(c *redlock.Client, ctx context.Context) error { return errorOf(c.Check(ctx)) },
+	}
+	for _, call := range calls {
+		synctest.Test(t, func(t *testing.T) {
+			client, err := redlock.New(list(open(t, o)), opts...)
+			require.NoError(t, err)
+			defer time.Sleep(long) // lets the slowest connection finish
+			defer client.Close()
+
+			began := time.Now()
+			err = call(client, t.Context())
+
+			verify(t, time.Since(began), err)
+		})
+	}
 }
