@@ -3,21 +3,19 @@ package redlock_test
 import (
 	"context"
 	"fmt"
-	"io"
-	"net"
 	"runtime"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 	"weak"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -25,16 +23,6 @@ import (
 // These tests cover how a client maintains a lock's keys in the background. It retries a release that
 // a master has missed, repairs a master by setting the holder's key where it is missing, and rolls a
 // failed attempt back by deleting its keys. By default, the TTL is 10 s and the master timeout 500 ms.
-
-// A serverError is an error that a Redis server replies with.
-type serverError string
-
-func (e serverError) Error() string { return string(e) }
-func (serverError) RedisError()     {}
-
-var _ redis.Error = serverError("")
-
-const wrongType = serverError("WRONGTYPE Operation against a key holding the wrong kind of value")
 
 const anyLock = ""
 
@@ -170,28 +158,6 @@ func TestReleaseIsNotRetriedIfOnlyAnOperatorCanHelp(t *testing.T) {
 	}
 }
 
-func TestAcquireReturnsIfOnlyAnOperatorCanHelp(t *testing.T) {
-	m := newMemoryMasters(5)
-	m.fault = failOn(serverError("ERR ACL failure in script: no right"), 0, 1, 2)
-
-	_, err := m.client(t).Acquire(bounded(t), "lock") // the clock stands still, so a retry would hang
-
-	requireOnlyError(t, err, redlock.ErrNoQuorum)
-}
-
-func TestAcquireGivesUpOnOtherDataAfterOneTTL(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := newMemoryMasters(5)
-		m.fault = failOn(wrongType, 0, 1, 2)
-
-		acquired := acquireAsync(bounded(t), m.client(t).Acquire, "lock")
-		m.advanceUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
-
-		requireOnlyError(t, (<-acquired).err, redlock.ErrNoQuorum)
-		assert.GreaterOrEqual(t, m.clock.Now().Boot, redlock.DefaultTTL, "time until Acquire gave up")
-	})
-}
-
 // A request may arrive long after it has timed out, and even after the release that should have
 // deleted its key.
 func TestReleaseIsRetriedAfterARequestThatArrivesLate(t *testing.T) {
@@ -256,85 +222,6 @@ func TestLateRequestLeavesAKeyForAtMostOneTTL(t *testing.T) {
 	}
 }
 
-// rejections holds what a server, or a load balancer in front of a dead server, may send before it
-// closes the connection.
-var rejections = map[string]string{
-	"closes":        "",
-	"password":      "-WRONGPASS invalid username-password pair or user is disabled.\r\n",
-	"no password":   "-NOAUTH Authentication required.\r\n",
-	"no permission": "-NOPERM this user has no permissions to run the 'hello' command\r\n",
-	"loading":       "-LOADING Redis is loading the dataset in memory\r\n",
-	"full":          "-ERR max number of clients reached\r\n",
-	"not a server":  "HTTP/1.1 400 Bad Request\r\n\r\n",
-}
-
-// After an initial burst, the client makes at most ten attempts per second. Requests need more
-// connections than subscriptions do, because go-redis retries each attempt.
-func TestClientBacksOffFromAMasterThatRejectsItsConnections(t *testing.T) {
-	for name, reply := range rejections {
-		addr := testnet.Serve(t, func(conn net.Conn) {
-			if reply != "" {
-				conn.Read(make([]byte, 1024))
-				io.WriteString(conn, reply)
-			}
-		})
-		newMaster := func(t *testing.T, n *virtualNetwork) *transport.Redis {
-			n.trip = 100 * time.Microsecond // so that time passes even if the client never backs off
-			return transport.NewRedis(open(t, redis.Options{
-				Addr:                     addr,
-				Dialer:                   n.dial,
-				PoolSize:                 n.options(addr).PoolSize,
-				MaintNotificationsConfig: n.options(addr).MaintNotificationsConfig,
-			}), 1)
-		}
-
-		t.Run(name+"/requests", func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
-				const burst, perSecond = 50, 50
-				queue := transport.NewMasters([]transport.Master{newMaster(t, n)}, clock.Runtime())
-				defer queue.Close()
-				acquire := transport.Request{Name: "lock", Value: "v", TTL: long, Timeout: long}
-
-				start := time.Now()
-				for time.Since(start) < time.Second/2 {
-					got := queue.Ask(t.Context(), 0, acquire)
-					assert.Error(t, got.Err, "reply: %+v", got)
-				}
-
-				assert.Positive(t, n.dials.Load())
-				assert.LessOrEqual(t, n.dials.Load(), int64(burst+perSecond*time.Since(start).Seconds()))
-			})
-		})
-
-		t.Run(name+"/subscription", func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
-				const burst, perSecond = 30, 10
-
-				newMaster(t, n).Subscribe(t.Context(), "channel", func(string) { assert.Fail(t, "unexpected wake-up") })
-				time.Sleep(time.Second)
-
-				assert.Positive(t, n.dials.Load())
-				assert.LessOrEqual(t, n.dials.Load(), int64(burst+perSecond))
-			})
-		})
-	}
-}
-
-// However often a master could not be reached, the first request after its return is granted.
-func TestTryAcquireUsesAMasterAsSoonAsItIsBack(t *testing.T) {
-	c := startMasters(t, 1)
-	proxies, _ := c.proxied()
-	client := newClient(t, clientsOf(t, proxies[0].Addr()))
-	proxies[0].Redirect(testnet.UnusedAddr(t))
-	for range 10 {
-		mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
-	}
-
-	proxies[0].Redirect(c.masters[0].Addr())
-
-	mustRelease(t, mustTryAcquire(t, bounded(t), client, "lock"))
-}
-
 func TestRepairIsRetriedWhereARivalHadTheKey(t *testing.T) {
 	m := newMemoryMasters(5)
 	m.put("lock", "rival", 0, 1)
@@ -388,6 +275,74 @@ func TestReleaseWithdrawsARepairThatItOvertakes(t *testing.T) {
 	})
 }
 
+// A repair that followed the release would bring the key back. Automatic extensions, the caller's
+// extensions and their repairs are in flight when the release begins.
+func TestReleaseIsSentAfterEveryRepair(t *testing.T) {
+	const rounds = 90
+	releaseDuringRepairs(t, rounds)
+}
+
+// releaseDuringRepairs races a release against a repair in each round, and checks that no key is left.
+func releaseDuringRepairs(t *testing.T, rounds int) {
+	c := startMasters(t, 5)
+	clientClock := clock.NewVirtual(time.Now())
+	type key struct {
+		master int
+		name   string
+	}
+	var released sync.Map // of key
+	var confirmed, repairs atomic.Int32
+	assertNoRepairAfterRelease := func(master int, call *transport.Call) {
+		switch call.Op {
+		case transport.OpRelease:
+			released.Store(key{master, call.Name}, true)
+		case transport.OpRepair:
+			repairs.Add(1)
+			_, tooLate := released.Load(key{master, call.Name})
+			assert.False(t, tooLate, "master %d gets a repair of %q after the release", master, call.Name)
+		}
+	}
+	countReleaseReplies := func(_ int, call *transport.Call) {
+		if call.Op == transport.OpRelease {
+			confirmed.Add(1)
+		}
+	}
+	client := observedClient(t, c.warm(c.clients()), assertNoRepairAfterRelease, countReleaseReplies,
+		redlock.WithClock(clientClock), redlock.WithAutoExtend(12*long))
+
+	for round := range rounds {
+		name := fmt.Sprint("lock-", round)
+		l := mustAcquire(t, client, name)
+		c.awaitAcquire(name, round%5)
+		c.withoutSettling().run("DEL "+name, round%5) // so that the next extension sends a repair
+
+		// Even rounds race an automatic extension, and odd rounds a manual one.
+		var extending sync.WaitGroup
+		if round%2 == 0 {
+			extending.Go(func() { clientClock.Advance(long / 3) }) // starts an automatic extension
+		} else {
+			clientClock.Advance(time.Second)
+			l.Extend(context.Background()) // usually returns before the master without the key has replied
+		}
+		if round == 1 { // in the other rounds, the release may come first
+			eventually(t, "the key is repaired", func() bool { return repairs.Load() > 0 })
+		}
+		if round%3 > 0 { // two rounds in three add a concurrent extension
+			extending.Go(func() { l.Extend(context.Background()) })
+		}
+		mustRelease(t, l)
+		extending.Wait()
+
+		// The next round moves the clock, which must not time out this release.
+		eventually(t, "all masters have replied to the release", func() bool {
+			return confirmed.Load() == 5*int32(round+1)
+		})
+	}
+
+	require.NoError(t, client.Close())
+	c.assertNoLockKeys()
+}
+
 func TestRollbackDeletesAKeyThatArrivesAfterARivalsRelease(t *testing.T) {
 	for _, lateness := range []time.Duration{0, time.Second, 5 * time.Second} {
 		t.Run(lateness.String(), func(t *testing.T) {
@@ -435,49 +390,4 @@ func TestLockThatIsNeverReleasedFreesItsMemory(t *testing.T) {
 	for name, l := range locks {
 		assert.Nil(t, l.Value(), "lock %q is still in memory", name)
 	}
-}
-
-// The context descends from that of "lock", so each call would wait for its own caller.
-func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
-	client := newMemoryMasters(5).client(t)
-	outer := mustAcquire(t, client, "lock")
-	inner := mustTryAcquire(t, outer.Context(), client, "another lock")
-	ctx := context.WithoutCancel(inner.Context())
-
-	errs := map[string]error{
-		"Acquire":    errorOf(client.Acquire(ctx, "lock")),
-		"AcquireAll": errorOf(client.AcquireAll(ctx, []string{"a", "lock"})),
-		"Names.Lock": errorOf(client.Names().Lock(ctx, "lock")),
-		"Do":         client.Do(ctx, "lock", doNothing),
-		"Lead":       client.Lead(ctx, "lock", doNothing),
-	}
-
-	for call, err := range errs {
-		require.ErrorIs(t, err, redlock.ErrInvalid, call)
-		require.ErrorIs(t, err, redlock.ErrHeld, call)
-		require.ErrorContains(t, err, "WithReentrant, which does not exclude the holder's own goroutines", call)
-	}
-
-	mustRelease(t, outer)
-	require.NoError(t, client.Do(ctx, "lock", doNothing))
-}
-
-// Acquire returns without the reply of master 4, which takes a millisecond. Every Close waits for it.
-func TestConcurrentCloseCallsReturnOnceRequestsFinish(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := newMemoryMasters(5)
-		m.delays = []time.Duration{4: time.Millisecond}
-		client := m.client(t)
-		mustAcquire(t, client, "lock")
-
-		const callers = 3
-		closed := make(chan error, callers)
-		for range callers {
-			go func() { closed <- client.Close() }()
-		}
-		m.awaitSleepers(t, callers)
-		m.clock.Advance(time.Millisecond)
-
-		eventually(t, "all calls return", func() bool { return len(closed) == callers })
-	})
 }

@@ -213,3 +213,23 @@ func TestCloseLeavesTheCallersRedisClientsOpen(t *testing.T) {
 	require.NoError(t, clients[0].Ping(bounded(t)).Err())
 	require.ErrorIs(t, client.Start(bounded(t)), redlock.ErrClosed)
 }
+
+// Acquire returns without the reply of master 4, which takes a millisecond. Every Close waits for it.
+func TestConcurrentCloseCallsReturnOnceRequestsFinish(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemoryMasters(5)
+		m.delays = []time.Duration{4: time.Millisecond}
+		client := m.client(t)
+		mustAcquire(t, client, "lock")
+
+		const callers = 3
+		closed := make(chan error, callers)
+		for range callers {
+			go func() { closed <- client.Close() }()
+		}
+		m.awaitSleepers(t, callers)
+		m.clock.Advance(time.Millisecond)
+
+		eventually(t, "all calls return", func() bool { return len(closed) == callers })
+	})
+}

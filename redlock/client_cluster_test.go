@@ -2,11 +2,9 @@ package redlock_test
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,8 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// This file defines cluster, the fixture for tests on real masters. The tests at its end are about
-// Redis Cluster, where several shards together act as one master.
+// This file defines cluster, the fixture for tests on real masters.
 
 // becomeReplica makes a master the replica of a port on which no server can listen.
 const becomeReplica = "REPLICAOF 127.0.0.1 0"
@@ -326,128 +323,4 @@ func (c *cluster) connections() (n int) {
 func (c *cluster) assertNoLockKeys() {
 	c.t.Helper()
 	assert.Empty(c.t, c.locks(), "lock keys left on the masters")
-}
-
-// These hash tags place a lock on one of the shards of twoShards.
-const onFirstShard, onSecondShard = "{b}", "{a}" // hash slots 3300 and 15495
-
-// twoShards returns a Redis Cluster client. Master 1 serves its second shard, and first returns the
-// address of its first shard.
-func (c *cluster) twoShards(first func() string) []redis.UniversalClient {
-	slots := func(context.Context) ([]redis.ClusterSlot, error) {
-		return []redis.ClusterSlot{
-			{Start: 0, End: 8191, Nodes: []redis.ClusterNode{{Addr: first()}}},
-			{Start: 8192, End: 16383, Nodes: []redis.ClusterNode{{Addr: c.masters[1].Addr()}}},
-		}, nil
-	}
-	client := redis.NewClusterClient(&redis.ClusterOptions{ReadTimeout: long, ClusterSlots: slots})
-	c.t.Cleanup(func() { client.Close() })
-	return []redis.UniversalClient{client}
-}
-
-// No timeout expires during the test, so a request that was queued behind the silent shard's
-// requests would hang.
-func TestSilentShardDoesNotBlockLocksOnAnotherShard(t *testing.T) {
-	const locksPerShard = 8
-	c := startMasters(t, 2)
-	client := newClient(t, c.twoShards(c.masters[0].Addr))
-	acquireExtendRelease(t, client, onFirstShard)
-	acquireExtendRelease(t, client, onSecondShard)
-
-	c.pause(0)
-	var sent atomic.Int32
-	counted := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { sent.Add(1) }})
-	var waiting []<-chan result
-	for i := range locksPerShard {
-		waiting = append(waiting, acquireAsync(bounded(t), client.Acquire, fmt.Sprint(onFirstShard, i), counted))
-	}
-	eventually(t, "the requests are sent", func() bool { return sent.Load() >= locksPerShard })
-
-	for i := range locksPerShard {
-		acquireExtendRelease(t, client, fmt.Sprint(onSecondShard, i))
-	}
-
-	c.resume(0)
-	for _, results := range waiting {
-		mustRelease(t, awaitGrant(t, results))
-	}
-}
-
-func TestLockFollowsTheFailoverOfASilentShard(t *testing.T) {
-	c := startMasters(t, 2)
-	var first atomic.Int32
-	shards := c.twoShards(func() string { return c.masters[first.Load()].Addr() })
-	client := newClient(t, shards, redlock.WithMasterTimeout(100*time.Millisecond))
-	mustAcquire(t, client, onFirstShard+"before")
-
-	c.pause(0)
-	defer c.resume(0)
-	first.Store(1) // master 1 takes over the first shard
-
-	mustAcquire(t, client, onFirstShard+"after")
-}
-
-// Each shard fails in turn, because only one of them has the key that Start uses for its check.
-func TestNewClientStartsWhileAShardIsDown(t *testing.T) {
-	tests := map[string]struct {
-		down        int
-		healthyLock string
-	}{
-		"first shard is down":  {down: 0, healthyLock: onSecondShard},
-		"second shard is down": {down: 1, healthyLock: onFirstShard},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			c := startMasters(t, 2)
-			c.kill(test.down)
-			client := newClient(t, c.twoShards(c.masters[0].Addr))
-
-			require.NoError(t, client.Start(bounded(t)))
-
-			acquireExtendRelease(t, client, test.healthyLock)
-		})
-	}
-}
-
-// A slotMigrationHook refuses script calls, as Redis Cluster does while it migrates their slot.
-type slotMigrationHook struct {
-	idleHook
-	refusal serverError
-	left    atomic.Int32 // how many more calls to refuse
-}
-
-func (h *slotMigrationHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error {
-		if cmd.Name() == "evalsha" && h.left.Add(-1) >= 0 {
-			return h.refusal
-		}
-		return next(ctx, cmd)
-	}
-}
-
-func TestRequestsWaitWhileAClusterMovesTheirSlot(t *testing.T) {
-	const refusalsPerCall = 5
-	c := startMasters(t, 2)
-	refusals := []serverError{
-		"TRYAGAIN Multiple keys request during rehashing of slot",
-		"CLUSTERDOWN The cluster is down",
-		"ASK 3300 a:1",
-	}
-	for _, refusal := range refusals {
-		t.Run(string(refusal), func(t *testing.T) {
-			masters, hook := c.twoShards(c.masters[0].Addr), &slotMigrationHook{refusal: refusal}
-			masters[0].AddHook(hook)
-			client := newClient(t, masters)
-
-			hook.left.Store(refusalsPerCall)
-			l, err := client.TryAcquire(bounded(t), onFirstShard)
-			require.NoError(t, err)
-
-			hook.left.Store(refusalsPerCall)
-			require.NoError(t, l.Extend(bounded(t)))
-
-			hook.left.Store(refusalsPerCall)
-			require.NoError(t, l.Release(bounded(t)))
-		})
-	}
 }

@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"io"
 	"net"
 	"os"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testenv/goredis"
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -217,4 +219,83 @@ func TestNewAcceptsClusterClientThatReadsFromReplicas(t *testing.T) {
 
 	require.NoError(t, err)
 	client.Close()
+}
+
+// rejections holds what a server, or a load balancer in front of a dead server, may send before it
+// closes the connection.
+var rejections = map[string]string{
+	"closes":        "",
+	"password":      "-WRONGPASS invalid username-password pair or user is disabled.\r\n",
+	"no password":   "-NOAUTH Authentication required.\r\n",
+	"no permission": "-NOPERM this user has no permissions to run the 'hello' command\r\n",
+	"loading":       "-LOADING Redis is loading the dataset in memory\r\n",
+	"full":          "-ERR max number of clients reached\r\n",
+	"not a server":  "HTTP/1.1 400 Bad Request\r\n\r\n",
+}
+
+// After an initial burst, the client makes at most ten attempts per second. Requests need more
+// connections than subscriptions do, because go-redis retries each attempt.
+func TestClientBacksOffFromAMasterThatRejectsItsConnections(t *testing.T) {
+	for name, reply := range rejections {
+		addr := testnet.Serve(t, func(conn net.Conn) {
+			if reply != "" {
+				conn.Read(make([]byte, 1024))
+				io.WriteString(conn, reply)
+			}
+		})
+		newMaster := func(t *testing.T, n *virtualNetwork) *transport.Redis {
+			n.trip = 100 * time.Microsecond // so that time passes even if the client never backs off
+			return transport.NewRedis(open(t, redis.Options{
+				Addr:                     addr,
+				Dialer:                   n.dial,
+				PoolSize:                 n.options(addr).PoolSize,
+				MaintNotificationsConfig: n.options(addr).MaintNotificationsConfig,
+			}), 1)
+		}
+
+		t.Run(name+"/requests", func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
+				const burst, perSecond = 50, 50
+				queue := transport.NewMasters([]transport.Master{newMaster(t, n)}, clock.Runtime())
+				defer queue.Close()
+				acquire := transport.Request{Name: "lock", Value: "v", TTL: long, Timeout: long}
+
+				start := time.Now()
+				for time.Since(start) < time.Second/2 {
+					got := queue.Ask(t.Context(), 0, acquire)
+					assert.Error(t, got.Err, "reply: %+v", got)
+				}
+
+				assert.Positive(t, n.dials.Load())
+				assert.LessOrEqual(t, n.dials.Load(), int64(burst+perSecond*time.Since(start).Seconds()))
+			})
+		})
+
+		t.Run(name+"/subscription", func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
+				const burst, perSecond = 30, 10
+
+				newMaster(t, n).Subscribe(t.Context(), "channel", func(string) { assert.Fail(t, "unexpected wake-up") })
+				time.Sleep(time.Second)
+
+				assert.Positive(t, n.dials.Load())
+				assert.LessOrEqual(t, n.dials.Load(), int64(burst+perSecond))
+			})
+		})
+	}
+}
+
+// However often a master could not be reached, the first request after its return is granted.
+func TestTryAcquireUsesAMasterAsSoonAsItIsBack(t *testing.T) {
+	c := startMasters(t, 1)
+	proxies, _ := c.proxied()
+	client := newClient(t, clientsOf(t, proxies[0].Addr()))
+	proxies[0].Redirect(testnet.UnusedAddr(t))
+	for range 10 {
+		mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
+	}
+
+	proxies[0].Redirect(c.masters[0].Addr())
+
+	mustRelease(t, mustTryAcquire(t, bounded(t), client, "lock"))
 }

@@ -54,50 +54,6 @@ func TestHooksRunAndCannotBlockAMaster(t *testing.T) {
 	})
 }
 
-// A prefixHook puts "shop:" before each key, and keeps the commands that it has seen.
-type prefixHook struct {
-	idleHook
-	mu   sync.Mutex
-	seen map[redis.Cmder]string // each command's arguments when the hook ran
-}
-
-func newPrefixHook() *prefixHook {
-	return &prefixHook{seen: make(map[redis.Cmder]string)}
-}
-
-// add prefixes the keys of the commands, and records the commands.
-func (h *prefixHook) add(cmds ...redis.Cmder) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, cmd := range cmds {
-		var keys []any
-		switch args := cmd.Args(); args[0] {
-		case "eval", "evalsha": // EVAL script numkeys key...
-			keys = args[3 : 3+args[2].(int)]
-		case "get", "pttl":
-			keys = args[1:]
-		}
-		for i, key := range keys {
-			keys[i] = "shop:" + key.(string)
-		}
-		h.seen[cmd] = fmt.Sprint(cmd.Args())
-	}
-}
-
-func (h *prefixHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error {
-		h.add(cmd)
-		return next(ctx, cmd)
-	}
-}
-
-func (h *prefixHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error {
-		h.add(cmds...)
-		return next(ctx, cmds)
-	}
-}
-
 func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
 		hook := newPrefixHook()
@@ -299,5 +255,49 @@ func TestCheckLocksUsesThePrefixOfAHookOnReplicas(t *testing.T) {
 
 		allow("~other:*", group.Replicas[0])
 		eventually(t, "CheckLocks blames one replica", func() bool { return blamedReplicas() == 1 })
+	}
+}
+
+// A prefixHook puts "shop:" before each key, and keeps the commands that it has seen.
+type prefixHook struct {
+	idleHook
+	mu   sync.Mutex
+	seen map[redis.Cmder]string // each command's arguments when the hook ran
+}
+
+func newPrefixHook() *prefixHook {
+	return &prefixHook{seen: make(map[redis.Cmder]string)}
+}
+
+// add prefixes the keys of the commands, and records the commands.
+func (h *prefixHook) add(cmds ...redis.Cmder) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, cmd := range cmds {
+		var keys []any
+		switch args := cmd.Args(); args[0] {
+		case "eval", "evalsha": // EVAL script numkeys key...
+			keys = args[3 : 3+args[2].(int)]
+		case "get", "pttl":
+			keys = args[1:]
+		}
+		for i, key := range keys {
+			keys[i] = "shop:" + key.(string)
+		}
+		h.seen[cmd] = fmt.Sprint(cmd.Args())
+	}
+}
+
+func (h *prefixHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		h.add(cmd)
+		return next(ctx, cmd)
+	}
+}
+
+func (h *prefixHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		h.add(cmds...)
+		return next(ctx, cmds)
 	}
 }

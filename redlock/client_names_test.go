@@ -28,6 +28,130 @@ import (
 // it does every 10 s.
 const justLookedUp = 10*time.Second + 100*time.Millisecond
 
+// The application reconnects first, so the client finds pooled connections with a run_id that it has
+// never seen. It must not mistake them for connections to a former server.
+func TestReleaseSucceedsAfterRestartsThatTheApplicationNoticesFirst(t *testing.T) {
+	withEachPool(t, func(t testing.TB, m *namedMaster) {
+		client := m.startedClient()
+		locks := []*redlock.Lock{mustAcquire(t, client, t.Name()+" 1"), mustAcquire(t, client, t.Name()+" 2")}
+		time.Sleep(justLookedUp)
+
+		for _, l := range locks { // both restarts happen within one second
+			m.restart()
+			m.fillPool()
+
+			m.mustReleaseAndKeepThePool(l)
+			time.Sleep(time.Millisecond) // until the client has inspected the restarted server
+		}
+	})
+}
+
+// The client cannot dial to see where the name leads, so the release has to use a pooled connection
+// with the new run_id.
+func TestReleaseSucceedsAfterARestartWhileLookUpsFail(t *testing.T) {
+	withEachPool(t, func(t testing.TB, m *namedMaster) {
+		l := mustAcquire(t, m.startedClient(), t.Name())
+		time.Sleep(justLookedUp + 3*time.Second)
+
+		m.restart()
+		m.fillPool()
+		m.noLookUps.Store(true)
+
+		m.mustReleaseAndKeepThePool(l)
+	})
+}
+
+// The client is never started, so it first sees the second server during Check. That server then
+// restarts while the client holds a lock on it.
+func TestReleaseSucceedsAfterARestartOfAServerThatOnlyCheckHasFollowed(t *testing.T) {
+	withEachPool(t, func(t testing.TB, m *namedMaster) {
+		client := m.client()
+		m.fillPool()
+		m.pointToSecondServer()
+		health, err := client.Check(t.Context())
+		require.NoError(t, err)
+		assertHasFinding(t, health.Masters[0], redlock.FindingMoved)
+
+		l := mustAcquire(t, client, t.Name())
+		time.Sleep(2 * time.Second) // until the lock has returned its connection
+
+		m.restart()
+		m.fillPool()
+
+		mustRelease(t, l)
+	})
+}
+
+// The pool still has connections to the first server, where the lock is free. Using one of them would
+// create a second holder.
+func TestClientNeverReturnsToTheFormerServerOfAName(t *testing.T) {
+	withEachPool(t, func(t testing.TB, m *namedMaster) {
+		client := m.startedClient()
+		m.fillPool()
+		m.holdOnSecond(t.Name())
+
+		m.pointToSecondServer()
+		time.Sleep(justLookedUp)
+
+		for range 6 {
+			mustFailToAcquire(t, client, t.Name(), redlock.ErrHeld)
+			time.Sleep(1100 * time.Millisecond) // so that the next call takes another connection
+		}
+	})
+}
+
+// The application opened a connection before the host name moved, and the client started afterward.
+// That connection leads to a server on which the lock is free.
+func TestAcquireRefusesAnUnknownFormerServerWhileLookUpsFail(t *testing.T) {
+	withEachPool(t, func(t testing.TB, m *namedMaster) {
+		old := m.app.Conn()
+		require.NoError(t, old.Ping(t.Context()).Err())
+		m.holdOnSecond(t.Name())
+		m.pointToSecondServer()
+		client := m.startedClient()
+		time.Sleep(justLookedUp)
+		m.noLookUps.Store(true)
+		require.NoError(t, old.Close()) // returns a connection to the former server to the pool
+
+		_, err := client.TryAcquire(t.Context(), t.Name())
+
+		assert.Error(t, err, "two clients hold the lock")
+	})
+}
+
+func TestAcquireSucceedsAfterAllConnectionsWereReset(t *testing.T) {
+	withEachPool(t, func(t testing.TB, m *namedMaster) {
+		client := m.startedClient()
+		m.fillPool()
+
+		m.breakConnections()
+
+		mustTryAcquire(t, t.Context(), client, t.Name())
+	})
+}
+
+// The go-redis dialer spends half of its 5 s timeout on a silent first address.
+func TestCheckGivesGoRedisTimeToDialASecondAddress(t *testing.T) {
+	addr := startMasters(t, 1).addrs()[0]
+	parsed, err := redlock.ParseURL("redis://master.test?dial_timeout=5s")
+	require.NoError(t, err)
+	assert.Nil(t, parsed.Dialer, "ParseURL must leave the dialer to go-redis")
+	defaults := redis.Options{Addr: parsed.Addr, MaintNotificationsConfig: parsed.MaintNotificationsConfig}
+
+	for _, o := range []redis.Options{*parsed, defaults} {
+		o.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
+			time.Sleep(2500 * time.Millisecond)
+			if ctx.Err() != nil {
+				return nil, ctx.Err()
+			}
+			conn, err := net.Dial(network, addr)
+			return &distantConn{Conn: conn}, err
+		}
+
+		runStartAndCheck(t, o, nil, func(t *testing.T, _ time.Duration, err error) { require.NoError(t, err) })
+	}
+}
+
 // poolOptions change which connection go-redis lends, when it dials, or how it logs in.
 var poolOptions = map[string]func(*redis.Options){
 	"defaults": func(*redis.Options) {},
@@ -180,128 +304,4 @@ func (m *namedMaster) mustReleaseAndKeepThePool(l *redlock.Lock) {
 	before := m.app.PoolStats().IdleConns
 	mustRelease(m.t, l)
 	assert.GreaterOrEqual(m.t, m.app.PoolStats().TotalConns, before, "connections in the pool")
-}
-
-// The application reconnects first, so the client finds pooled connections with a run_id that it has
-// never seen. It must not mistake them for connections to a former server.
-func TestReleaseSucceedsAfterRestartsThatTheApplicationNoticesFirst(t *testing.T) {
-	withEachPool(t, func(t testing.TB, m *namedMaster) {
-		client := m.startedClient()
-		locks := []*redlock.Lock{mustAcquire(t, client, t.Name()+" 1"), mustAcquire(t, client, t.Name()+" 2")}
-		time.Sleep(justLookedUp)
-
-		for _, l := range locks { // both restarts happen within one second
-			m.restart()
-			m.fillPool()
-
-			m.mustReleaseAndKeepThePool(l)
-			time.Sleep(time.Millisecond) // until the client has inspected the restarted server
-		}
-	})
-}
-
-// The client cannot dial to see where the name leads, so the release has to use a pooled connection
-// with the new run_id.
-func TestReleaseSucceedsAfterARestartWhileLookUpsFail(t *testing.T) {
-	withEachPool(t, func(t testing.TB, m *namedMaster) {
-		l := mustAcquire(t, m.startedClient(), t.Name())
-		time.Sleep(justLookedUp + 3*time.Second)
-
-		m.restart()
-		m.fillPool()
-		m.noLookUps.Store(true)
-
-		m.mustReleaseAndKeepThePool(l)
-	})
-}
-
-// The client is never started, so it first sees the second server during Check. That server then
-// restarts while the client holds a lock on it.
-func TestReleaseSucceedsAfterARestartOfAServerThatOnlyCheckHasFollowed(t *testing.T) {
-	withEachPool(t, func(t testing.TB, m *namedMaster) {
-		client := m.client()
-		m.fillPool()
-		m.pointToSecondServer()
-		health, err := client.Check(t.Context())
-		require.NoError(t, err)
-		assertHasFinding(t, health.Masters[0], redlock.FindingMoved)
-
-		l := mustAcquire(t, client, t.Name())
-		time.Sleep(2 * time.Second) // until the lock has returned its connection
-
-		m.restart()
-		m.fillPool()
-
-		mustRelease(t, l)
-	})
-}
-
-// The pool still has connections to the first server, where the lock is free. Using one of them would
-// create a second holder.
-func TestClientNeverReturnsToTheFormerServerOfAName(t *testing.T) {
-	withEachPool(t, func(t testing.TB, m *namedMaster) {
-		client := m.startedClient()
-		m.fillPool()
-		m.holdOnSecond(t.Name())
-
-		m.pointToSecondServer()
-		time.Sleep(justLookedUp)
-
-		for range 6 {
-			mustFailToAcquire(t, client, t.Name(), redlock.ErrHeld)
-			time.Sleep(1100 * time.Millisecond) // so that the next call takes another connection
-		}
-	})
-}
-
-// The application opened a connection before the host name moved, and the client started afterward.
-// That connection leads to a server on which the lock is free.
-func TestAcquireRefusesAnUnknownFormerServerWhileLookUpsFail(t *testing.T) {
-	withEachPool(t, func(t testing.TB, m *namedMaster) {
-		old := m.app.Conn()
-		require.NoError(t, old.Ping(t.Context()).Err())
-		m.holdOnSecond(t.Name())
-		m.pointToSecondServer()
-		client := m.startedClient()
-		time.Sleep(justLookedUp)
-		m.noLookUps.Store(true)
-		require.NoError(t, old.Close()) // returns a connection to the former server to the pool
-
-		_, err := client.TryAcquire(t.Context(), t.Name())
-
-		assert.Error(t, err, "two clients hold the lock")
-	})
-}
-
-func TestAcquireSucceedsAfterAllConnectionsWereReset(t *testing.T) {
-	withEachPool(t, func(t testing.TB, m *namedMaster) {
-		client := m.startedClient()
-		m.fillPool()
-
-		m.breakConnections()
-
-		mustTryAcquire(t, t.Context(), client, t.Name())
-	})
-}
-
-// The go-redis dialer spends half of its 5 s timeout on a silent first address.
-func TestCheckGivesGoRedisTimeToDialASecondAddress(t *testing.T) {
-	addr := startMasters(t, 1).addrs()[0]
-	parsed, err := redlock.ParseURL("redis://master.test?dial_timeout=5s")
-	require.NoError(t, err)
-	assert.Nil(t, parsed.Dialer, "ParseURL must leave the dialer to go-redis")
-	defaults := redis.Options{Addr: parsed.Addr, MaintNotificationsConfig: parsed.MaintNotificationsConfig}
-
-	for _, o := range []redis.Options{*parsed, defaults} {
-		o.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
-			time.Sleep(2500 * time.Millisecond)
-			if ctx.Err() != nil {
-				return nil, ctx.Err()
-			}
-			conn, err := net.Dial(network, addr)
-			return &distantConn{Conn: conn}, err
-		}
-
-		runStartAndCheck(t, o, nil, func(t *testing.T, _ time.Duration, err error) { require.NoError(t, err) })
-	}
 }

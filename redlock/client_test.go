@@ -223,19 +223,6 @@ func TestDoIsGrantedAtOnceAfterABackgroundRelease(t *testing.T) {
 	c.assertNoLockKeys()
 }
 
-// assertOutcome checks which of ErrNotRun and ErrFinishedLate err matches. If want is nil, it
-// must match neither.
-func assertOutcome(t *testing.T, err, want error) {
-	t.Helper()
-	for _, outcome := range []error{redlock.ErrNotRun, redlock.ErrFinishedLate} {
-		if outcome == want {
-			assert.ErrorIs(t, err, outcome)
-		} else {
-			assert.NotErrorIs(t, err, outcome)
-		}
-	}
-}
-
 func TestDoReturnsErrNotRunIfItCannotAcquireTheLock(t *testing.T) {
 	type fixture struct {
 		masters *memoryMasters
@@ -326,6 +313,19 @@ func TestDoDoesNotInheritTheOutcomeOfAnotherCall(t *testing.T) {
 				require.ErrorIs(t, err, test.reason)
 				assertOutcome(t, err, redlock.ErrNotRun) // the outer function has not run
 			})
+		}
+	}
+}
+
+// assertOutcome checks which of ErrNotRun and ErrFinishedLate err matches. If want is nil, it
+// must match neither.
+func assertOutcome(t *testing.T, err, want error) {
+	t.Helper()
+	for _, outcome := range []error{redlock.ErrNotRun, redlock.ErrFinishedLate} {
+		if outcome == want {
+			assert.ErrorIs(t, err, outcome)
+		} else {
+			assert.NotErrorIs(t, err, outcome)
 		}
 	}
 }

@@ -54,49 +54,6 @@ var masterConditions = map[string]masterCondition{
 	},
 }
 
-// breakSnapshots makes a master fail to save its data, so that it refuses writes.
-func (c *cluster) breakSnapshots(master int) {
-	require.NoError(c.t, os.Mkdir(c.snapshotPath(master), 0o700)) // the snapshot cannot replace a folder
-	require.NoError(c.t, c.direct[master].ConfigSet(bounded(c.t), "save", "3600 1").Err())
-	c.run("BGSAVE", master)
-	eventually(c.t, "saving fails", func() bool {
-		return strings.Contains(c.direct[master].Info(bounded(c.t), "persistence").Val(), "rdb_last_bgsave_status:err")
-	})
-}
-
-// disableSnapshots undoes breakSnapshots.
-func (c *cluster) disableSnapshots(master int) {
-	require.NoError(c.t, c.direct[master].ConfigSet(bounded(c.t), "save", "").Err())
-	require.NoError(c.t, os.Remove(c.snapshotPath(master)))
-}
-
-// snapshotPath returns where a master saves its data.
-func (c *cluster) snapshotPath(master int) string {
-	c.t.Helper()
-	dir, err := c.direct[master].ConfigGet(bounded(c.t), "dir").Result()
-	require.NoError(c.t, err)
-	return filepath.Join(dir["dir"], "dump.rdb")
-}
-
-// requireQuorumError returns the *QuorumError in err. It checks that the counts add up, and that
-// there is a reason for each of the five masters that did not grant.
-func requireQuorumError(t *testing.T, err error, op, name string) *redlock.QuorumError {
-	t.Helper()
-	var e *redlock.QuorumError
-	require.ErrorAs(t, err, &e)
-
-	assert.Equal(t, op, e.Op)
-	assert.Equal(t, name, e.Name)
-	assert.Equal(t, 3, e.Need)
-	assert.Equal(t, 5, e.Won+e.Lost+e.Unknown, "votes in %v", e)
-	assert.Len(t, e.Masters(), 5-e.Won)
-	for _, reason := range e.Errors.WrappedErrors() {
-		require.ErrorAs(t, reason, new(*redlock.MasterError))
-		require.ErrorIs(t, err, reason)
-	}
-	return e
-}
-
 // Three free masters out of five grant the lock. Otherwise the error is ErrHeld if at least three
 // masters voted, that is, were free or held, and ErrNoQuorum if fewer did.
 func TestTryAcquireReportsTheFailureKindAndEachMastersCause(t *testing.T) {
@@ -162,6 +119,30 @@ func TestTryAcquireReportsTheFailureKindAndEachMastersCause(t *testing.T) {
 			}
 		})
 	}
+}
+
+// breakSnapshots makes a master fail to save its data, so that it refuses writes.
+func (c *cluster) breakSnapshots(master int) {
+	require.NoError(c.t, os.Mkdir(c.snapshotPath(master), 0o700)) // the snapshot cannot replace a folder
+	require.NoError(c.t, c.direct[master].ConfigSet(bounded(c.t), "save", "3600 1").Err())
+	c.run("BGSAVE", master)
+	eventually(c.t, "saving fails", func() bool {
+		return strings.Contains(c.direct[master].Info(bounded(c.t), "persistence").Val(), "rdb_last_bgsave_status:err")
+	})
+}
+
+// disableSnapshots undoes breakSnapshots.
+func (c *cluster) disableSnapshots(master int) {
+	require.NoError(c.t, c.direct[master].ConfigSet(bounded(c.t), "save", "").Err())
+	require.NoError(c.t, os.Remove(c.snapshotPath(master)))
+}
+
+// snapshotPath returns where a master saves its data.
+func (c *cluster) snapshotPath(master int) string {
+	c.t.Helper()
+	dir, err := c.direct[master].ConfigGet(bounded(c.t), "dir").Result()
+	require.NoError(c.t, err)
+	return filepath.Join(dir["dir"], "dump.rdb")
 }
 
 // beginConditions puts each master in the named condition until the test ends. It returns the
@@ -409,4 +390,96 @@ func TestOperatorCallsReportACanceledContextAndAClosedClient(t *testing.T) {
 
 	require.NoError(t, client.Close())
 	requireEachCallFails(t.Context(), redlock.ErrClosed)
+}
+
+func TestAcquireReturnsIfOnlyAnOperatorCanHelp(t *testing.T) {
+	m := newMemoryMasters(5)
+	m.fault = failOn(serverError("ERR ACL failure in script: no right"), 0, 1, 2)
+
+	_, err := m.client(t).Acquire(bounded(t), "lock") // the clock stands still, so a retry would hang
+
+	requireOnlyError(t, err, redlock.ErrNoQuorum)
+}
+
+func TestAcquireGivesUpOnOtherDataAfterOneTTL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemoryMasters(5)
+		m.fault = failOn(wrongType, 0, 1, 2)
+
+		acquired := acquireAsync(bounded(t), m.client(t).Acquire, "lock")
+		m.advanceUntil(t, "Acquire returns", redlock.DefaultRetryMax, func() bool { return len(acquired) > 0 })
+
+		requireOnlyError(t, (<-acquired).err, redlock.ErrNoQuorum)
+		assert.GreaterOrEqual(t, m.clock.Now().Boot, redlock.DefaultTTL, "time until Acquire gave up")
+	})
+}
+
+// The context descends from that of "lock", so each call would wait for its own caller.
+func TestAcquireRefusesToWaitForTheLockOfItsContext(t *testing.T) {
+	client := newMemoryMasters(5).client(t)
+	outer := mustAcquire(t, client, "lock")
+	inner := mustTryAcquire(t, outer.Context(), client, "another lock")
+	ctx := context.WithoutCancel(inner.Context())
+
+	errs := map[string]error{
+		"Acquire":    errorOf(client.Acquire(ctx, "lock")),
+		"AcquireAll": errorOf(client.AcquireAll(ctx, []string{"a", "lock"})),
+		"Names.Lock": errorOf(client.Names().Lock(ctx, "lock")),
+		"Do":         client.Do(ctx, "lock", doNothing),
+		"Lead":       client.Lead(ctx, "lock", doNothing),
+	}
+
+	for call, err := range errs {
+		require.ErrorIs(t, err, redlock.ErrInvalid, call)
+		require.ErrorIs(t, err, redlock.ErrHeld, call)
+		require.ErrorContains(t, err, "WithReentrant, which does not exclude the holder's own goroutines", call)
+	}
+
+	mustRelease(t, outer)
+	require.NoError(t, client.Do(ctx, "lock", doNothing))
+}
+
+// A key of another type counts as a holder if it expires, and as a failure if it does not. Acquire
+// retries in both cases.
+func TestAcquireWaitsUntilOtherDataIsGone(t *testing.T) {
+	c := startMasters(t, 1)
+	tests := map[string]struct {
+		setExpiry   string
+		wantRefusal error
+	}{
+		"the key expires":       {setExpiry: "EXPIRE lock 10000", wantRefusal: redlock.ErrHeld},
+		"the key never expires": {setExpiry: "PERSIST lock", wantRefusal: redlock.ErrNoQuorum},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			c := c.forTest(t)
+			c.run("HSET lock theirs 1")
+			c.run(test.setExpiry)
+			checkRefusalAndDeleteKey := redlock.WithTrace(&redlock.Trace{Refused: func(_ string, err error) {
+				requireOnlyError(t, err, test.wantRefusal)
+				c.withoutSettling().run("DEL lock")
+			}})
+
+			mustRelease(t, mustAcquire(t, c.client(), "lock", checkRefusalAndDeleteKey))
+		})
+	}
+}
+
+// requireQuorumError returns the *QuorumError in err. It checks that the counts add up, and that
+// there is a reason for each of the five masters that did not grant.
+func requireQuorumError(t *testing.T, err error, op, name string) *redlock.QuorumError {
+	t.Helper()
+	var e *redlock.QuorumError
+	require.ErrorAs(t, err, &e)
+
+	assert.Equal(t, op, e.Op)
+	assert.Equal(t, name, e.Name)
+	assert.Equal(t, 3, e.Need)
+	assert.Equal(t, 5, e.Won+e.Lost+e.Unknown, "votes in %v", e)
+	assert.Len(t, e.Masters(), 5-e.Won)
+	for _, reason := range e.Errors.WrappedErrors() {
+		require.ErrorAs(t, reason, new(*redlock.MasterError))
+		require.ErrorIs(t, err, reason)
+	}
+	return e
 }

@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -195,15 +194,6 @@ func TestRepairKeepsAnotherClientsKey(t *testing.T) {
 	assert.Equal(t, "rival", m.get("lock")[4])
 }
 
-// requireHeld requires that the lock is valid, and that a quorum has its key.
-func requireHeld(t *testing.T, m *memoryMasters, l *redlock.Lock) {
-	t.Helper()
-	require.NoError(t, l.Err())
-	require.NoError(t, l.Context().Err(), "cause: %v", context.Cause(l.Context()))
-	require.Positive(t, l.Remaining())
-	require.GreaterOrEqual(t, m.held(l.Name()), 3, "masters with the key")
-}
-
 func TestAutoExtendKeepsTheLockUntilItsLimit(t *testing.T) {
 	// The uneven limits fall between two extensions, and are not whole milliseconds.
 	limits := []time.Duration{
@@ -326,114 +316,6 @@ func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
 			assert.Equal(t, test.wantLosses, lost.Load(), "traced losses")
 		})
 	}
-}
-
-// observedClient returns a client that calls sent for each request to a master, and replied for each reply.
-func observedClient(
-	t *testing.T, clients []redis.UniversalClient, sent, replied func(int, *transport.Call), opts ...redlock.Option,
-) *redlock.Client {
-	t.Helper()
-	var all []transport.Master
-	for i, client := range clients {
-		all = append(all, transport.Observe(transport.NewRedis(client, i+1),
-			func(call *transport.Call) { sent(i, call) }, func(call *transport.Call) { replied(i, call) }))
-	}
-	client, err := redlock.NewOver(all, withDefaults(opts...)...)
-	require.NoError(t, err)
-	closeAtEnd(t, client)
-	return client
-}
-
-// A repair that followed the release would bring the key back. Automatic extensions, the caller's
-// extensions and their repairs are in flight when the release begins.
-func TestReleaseIsSentAfterEveryRepair(t *testing.T) {
-	const rounds = 90
-	releaseDuringRepairs(t, rounds)
-}
-
-// releaseDuringRepairs races a release against a repair in each round, and checks that no key is left.
-func releaseDuringRepairs(t *testing.T, rounds int) {
-	c := startMasters(t, 5)
-	clientClock := clock.NewVirtual(time.Now())
-	type key struct {
-		master int
-		name   string
-	}
-	var released sync.Map // of key
-	var confirmed, repairs atomic.Int32
-	assertNoRepairAfterRelease := func(master int, call *transport.Call) {
-		switch call.Op {
-		case transport.OpRelease:
-			released.Store(key{master, call.Name}, true)
-		case transport.OpRepair:
-			repairs.Add(1)
-			_, tooLate := released.Load(key{master, call.Name})
-			assert.False(t, tooLate, "master %d gets a repair of %q after the release", master, call.Name)
-		}
-	}
-	countReleaseReplies := func(_ int, call *transport.Call) {
-		if call.Op == transport.OpRelease {
-			confirmed.Add(1)
-		}
-	}
-	client := observedClient(t, c.warm(c.clients()), assertNoRepairAfterRelease, countReleaseReplies,
-		redlock.WithClock(clientClock), redlock.WithAutoExtend(12*long))
-
-	for round := range rounds {
-		name := fmt.Sprint("lock-", round)
-		l := mustAcquire(t, client, name)
-		c.awaitAcquire(name, round%5)
-		c.withoutSettling().run("DEL "+name, round%5) // so that the next extension sends a repair
-
-		// Even rounds race an automatic extension, and odd rounds a manual one.
-		var extending sync.WaitGroup
-		if round%2 == 0 {
-			extending.Go(func() { clientClock.Advance(long / 3) }) // starts an automatic extension
-		} else {
-			clientClock.Advance(time.Second)
-			l.Extend(context.Background()) // usually returns before the master without the key has replied
-		}
-		if round == 1 { // in the other rounds, the release may come first
-			eventually(t, "the key is repaired", func() bool { return repairs.Load() > 0 })
-		}
-		if round%3 > 0 { // two rounds in three add a concurrent extension
-			extending.Go(func() { l.Extend(context.Background()) })
-		}
-		mustRelease(t, l)
-		extending.Wait()
-
-		// The next round moves the clock, which must not time out this release.
-		eventually(t, "all masters have replied to the release", func() bool {
-			return confirmed.Load() == 5*int32(round+1)
-		})
-	}
-
-	require.NoError(t, client.Close())
-	c.assertNoLockKeys()
-}
-
-// clientWithDelay returns a client of n masters in a synctest bubble, and a function that delays
-// their replies. A delay of clock.Forever loses the replies.
-func clientWithDelay(t *testing.T, n int, opts ...redlock.Option) (*redlock.Client, func(time.Duration)) {
-	var mu sync.Mutex
-	var all []transport.Master
-	delay := new(atomic.Int64)
-	for i := range n {
-		master := fake.New(i+1, &mu, time.Now)
-		all = append(all, &fake.Link{
-			Master: master, Clock: clock.Runtime(),
-			Route: func(time.Duration) fake.Trip { return fake.Trip{Back: time.Duration(delay.Load())} },
-			Run: func(r *transport.Request) transport.Reply {
-				mu.Lock()
-				defer mu.Unlock()
-				return master.Run(r)
-			},
-		})
-	}
-	client, err := redlock.NewOver(all, append(opts, redlock.WithClock(clock.Runtime()))...)
-	require.NoError(t, err)
-	t.Cleanup(func() { client.Close() })
-	return client, func(d time.Duration) { delay.Store(int64(d)) }
 }
 
 func TestExtendSucceedsIfSlowMastersReplyWithinTheLease(t *testing.T) {
@@ -622,4 +504,37 @@ func TestExtendStopsWaitingWhenItsContextIsDone(t *testing.T) {
 			}
 		}))
 	}
+}
+
+// requireHeld requires that the lock is valid, and that a quorum has its key.
+func requireHeld(t *testing.T, m *memoryMasters, l *redlock.Lock) {
+	t.Helper()
+	require.NoError(t, l.Err())
+	require.NoError(t, l.Context().Err(), "cause: %v", context.Cause(l.Context()))
+	require.Positive(t, l.Remaining())
+	require.GreaterOrEqual(t, m.held(l.Name()), 3, "masters with the key")
+}
+
+// clientWithDelay returns a client of n masters in a synctest bubble, and a function that delays
+// their replies. A delay of clock.Forever loses the replies.
+func clientWithDelay(t *testing.T, n int, opts ...redlock.Option) (*redlock.Client, func(time.Duration)) {
+	var mu sync.Mutex
+	var all []transport.Master
+	delay := new(atomic.Int64)
+	for i := range n {
+		master := fake.New(i+1, &mu, time.Now)
+		all = append(all, &fake.Link{
+			Master: master, Clock: clock.Runtime(),
+			Route: func(time.Duration) fake.Trip { return fake.Trip{Back: time.Duration(delay.Load())} },
+			Run: func(r *transport.Request) transport.Reply {
+				mu.Lock()
+				defer mu.Unlock()
+				return master.Run(r)
+			},
+		})
+	}
+	client, err := redlock.NewOver(all, append(opts, redlock.WithClock(clock.Runtime()))...)
+	require.NoError(t, err)
+	t.Cleanup(func() { client.Close() })
+	return client, func(d time.Duration) { delay.Store(int64(d)) }
 }

@@ -32,75 +32,6 @@ type mixedFleet struct {
 	rest    time.Duration // between two calls
 }
 
-// poll acts as one client of the other library until ctx is done, and returns its number of grants.
-// mu guards the master.
-func (f mixedFleet) poll(ctx context.Context, id int, master *fake.Master, mu *sync.Mutex) (grants int32) {
-	const minPause, maxJitter = 50 * time.Millisecond, 200 * time.Millisecond
-	random := rand.New(rand.NewPCG(uint64(id), 0))
-	send := func(op transport.Op) bool {
-		mu.Lock()
-		defer mu.Unlock()
-		r := &transport.Request{Op: op, Name: "lock", Value: fmt.Sprint("poller ", id), TTL: time.Minute}
-		return master.Run(r).Status == transport.Done
-	}
-
-	for ctx.Err() == nil {
-		if !send(transport.OpAcquire) {
-			time.Sleep(minPause + time.Duration(random.Int64N(int64(maxJitter))))
-			continue
-		}
-		time.Sleep(f.work)
-		send(transport.OpRelease)
-		grants++
-		time.Sleep(minPause)
-	}
-	return grants
-}
-
-// fleetSeconds is how long a fleet runs, in virtual time.
-const fleetSeconds = 15
-
-// run runs the fleet, and returns how often each library was granted the lock.
-func (f mixedFleet) run(t *testing.T, pollersStartAfter time.Duration, opts ...redlock.Option) (ours, theirs int32) {
-	var granted, polled atomic.Int32
-	synctest.Test(t, func(t *testing.T) {
-		var mu sync.Mutex
-		master := fake.New(1, &mu, time.Now)
-		opts := append(opts, redlock.WithClock(clock.Runtime()))
-		ctx, cancel := context.WithTimeout(t.Context(), fleetSeconds*time.Second)
-		defer cancel()
-
-		var workers sync.WaitGroup
-		for i := range f.pollers {
-			workers.Go(func() {
-				time.Sleep(pollersStartAfter)
-				polled.Add(f.poll(ctx, i, master, &mu))
-			})
-		}
-
-		time.Sleep(time.Millisecond) // so that pollers without a delay get the lock first
-		work := func(context.Context, *redlock.Lock) error {
-			time.Sleep(f.work)
-			granted.Add(1)
-			return nil
-		}
-		for range f.clients {
-			client, err := redlock.NewOver([]transport.Master{master}, opts...)
-			require.NoError(t, err)
-			defer client.Close()
-			for range f.callers {
-				workers.Go(func() {
-					for ; ctx.Err() == nil; time.Sleep(f.rest) {
-						client.Do(ctx, "lock", work)
-					}
-				})
-			}
-		}
-		workers.Wait()
-	})
-	return granted.Load(), polled.Load()
-}
-
 func TestAcquireLeavesAnotherLibraryItsShare(t *testing.T) {
 	const ms = time.Millisecond
 	fleets := map[string]mixedFleet{
@@ -172,41 +103,71 @@ func TestAcquireLeavesAGapInTimeForItsDeadline(t *testing.T) {
 	})
 }
 
-func TestWaiterDoesNotOverwriteALockNamedLikeTheWaiterList(t *testing.T) {
-	c := startMasters(t, 1)
-	client := c.client()
-	namedLikeTheList := mustAcquire(t, client, "{lock}:wait")
-	l := mustAcquire(t, client, "lock")
+// poll acts as one client of the other library until ctx is done, and returns its number of grants.
+// mu guards the master.
+func (f mixedFleet) poll(ctx context.Context, id int, master *fake.Master, mu *sync.Mutex) (grants int32) {
+	const minPause, maxJitter = 50 * time.Millisecond, 200 * time.Millisecond
+	random := rand.New(rand.NewPCG(uint64(id), 0))
+	send := func(op transport.Op) bool {
+		mu.Lock()
+		defer mu.Unlock()
+		r := &transport.Request{Op: op, Name: "lock", Value: fmt.Sprint("poller ", id), TTL: time.Minute}
+		return master.Run(r).Status == transport.Done
+	}
 
-	_, err := c.client().Acquire(bounded(t), "lock", redlock.WithMaxWait(100*time.Millisecond))
-
-	require.ErrorIs(t, err, redlock.ErrHeld)
-	mustRelease(t, l)
-	mustRelease(t, namedLikeTheList) // fails if the waiter has changed its key
+	for ctx.Err() == nil {
+		if !send(transport.OpAcquire) {
+			time.Sleep(minPause + time.Duration(random.Int64N(int64(maxJitter))))
+			continue
+		}
+		time.Sleep(f.work)
+		send(transport.OpRelease)
+		grants++
+		time.Sleep(minPause)
+	}
+	return grants
 }
 
-// A key of another type counts as a holder if it expires, and as a failure if it does not. Acquire
-// retries in both cases.
-func TestAcquireWaitsUntilOtherDataIsGone(t *testing.T) {
-	c := startMasters(t, 1)
-	tests := map[string]struct {
-		setExpiry   string
-		wantRefusal error
-	}{
-		"the key expires":       {setExpiry: "EXPIRE lock 10000", wantRefusal: redlock.ErrHeld},
-		"the key never expires": {setExpiry: "PERSIST lock", wantRefusal: redlock.ErrNoQuorum},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			c := c.forTest(t)
-			c.run("HSET lock theirs 1")
-			c.run(test.setExpiry)
-			checkRefusalAndDeleteKey := redlock.WithTrace(&redlock.Trace{Refused: func(_ string, err error) {
-				requireOnlyError(t, err, test.wantRefusal)
-				c.withoutSettling().run("DEL lock")
-			}})
+// fleetSeconds is how long a fleet runs, in virtual time.
+const fleetSeconds = 15
 
-			mustRelease(t, mustAcquire(t, c.client(), "lock", checkRefusalAndDeleteKey))
-		})
-	}
+// run runs the fleet, and returns how often each library was granted the lock.
+func (f mixedFleet) run(t *testing.T, pollersStartAfter time.Duration, opts ...redlock.Option) (ours, theirs int32) {
+	var granted, polled atomic.Int32
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		master := fake.New(1, &mu, time.Now)
+		opts := append(opts, redlock.WithClock(clock.Runtime()))
+		ctx, cancel := context.WithTimeout(t.Context(), fleetSeconds*time.Second)
+		defer cancel()
+
+		var workers sync.WaitGroup
+		for i := range f.pollers {
+			workers.Go(func() {
+				time.Sleep(pollersStartAfter)
+				polled.Add(f.poll(ctx, i, master, &mu))
+			})
+		}
+
+		time.Sleep(time.Millisecond) // so that pollers without a delay get the lock first
+		work := func(context.Context, *redlock.Lock) error {
+			time.Sleep(f.work)
+			granted.Add(1)
+			return nil
+		}
+		for range f.clients {
+			client, err := redlock.NewOver([]transport.Master{master}, opts...)
+			require.NoError(t, err)
+			defer client.Close()
+			for range f.callers {
+				workers.Go(func() {
+					for ; ctx.Err() == nil; time.Sleep(f.rest) {
+						client.Do(ctx, "lock", work)
+					}
+				})
+			}
+		}
+		workers.Wait()
+	})
+	return granted.Load(), polled.Load()
 }

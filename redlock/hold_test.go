@@ -26,85 +26,6 @@ import (
 // longHold is a minimum hold that is much longer than the default TTL.
 const longHold = 5 * time.Minute
 
-// stallingMasters are three masters in a synctest bubble. A test can delay or lose the traffic of one client.
-type stallingMasters struct {
-	mu      sync.Mutex
-	masters []*fake.Master
-	trip    atomic.Pointer[fake.Trip]
-	after   func(*transport.Request) // called when a master has run a request of that client
-}
-
-func newStallingMasters() *stallingMasters {
-	m := &stallingMasters{after: func(*transport.Request) {}}
-	m.setDelays(fake.Trip{})
-	for i := range 3 {
-		m.masters = append(m.masters, fake.New(i+1, &m.mu, time.Now))
-	}
-	return m
-}
-
-// setDelays sets the delays of all later requests and replies. A delay of clock.Forever loses them.
-func (m *stallingMasters) setDelays(trip fake.Trip) { m.trip.Store(&trip) }
-
-func (m *stallingMasters) loseRequests() { m.setDelays(fake.Trip{There: clock.Forever}) }
-func (m *stallingMasters) loseReplies()  { m.setDelays(fake.Trip{Back: clock.Forever}) }
-
-// loseFor loses all requests for a time.
-func (m *stallingMasters) loseFor(d time.Duration) {
-	m.loseRequests()
-	time.AfterFunc(d, func() { m.setDelays(fake.Trip{}) })
-}
-
-// stalledClient returns a client whose traffic the test controls.
-func (m *stallingMasters) stalledClient(t *testing.T, opts ...redlock.Option) *redlock.Client {
-	return m.client(t, true, opts...)
-}
-
-// healthyClient returns a client that always reaches the masters.
-func (m *stallingMasters) healthyClient(t *testing.T) *redlock.Client { return m.client(t, false) }
-
-func (m *stallingMasters) client(t *testing.T, stalls bool, opts ...redlock.Option) *redlock.Client {
-	var all []transport.Master
-	for _, master := range m.masters {
-		all = append(all, &fake.Link{
-			Master: master, Clock: clock.Runtime(),
-			Route: func(time.Duration) (trip fake.Trip) {
-				if stalls {
-					trip = *m.trip.Load()
-				}
-				return trip
-			},
-			Run: func(r *transport.Request) transport.Reply {
-				m.mu.Lock()
-				defer m.mu.Unlock()
-				if stalls {
-					defer m.after(r)
-				}
-				return master.Run(r)
-			},
-		})
-	}
-
-	client, err := redlock.NewOver(all, append(opts, redlock.WithClock(clock.Runtime()))...)
-	require.NoError(t, err)
-	t.Cleanup(func() { client.Close() })
-	return client
-}
-
-// afterAll calls f once, when each master has run one request with this operation.
-func (m *stallingMasters) afterAll(op transport.Op, f func()) {
-	seen := 0
-	m.after = func(r *transport.Request) {
-		if r.Op != op {
-			return
-		}
-		seen++
-		if seen == len(m.masters) {
-			f()
-		}
-	}
-}
-
 // callsWithHold are the ways to get the lock "job". Each returns nil if the work could begin.
 var callsWithHold = map[string]func(context.Context, *redlock.Client) error{
 	"TryAcquire": func(ctx context.Context, c *redlock.Client) error { return errorOf(c.TryAcquire(ctx, "job")) },
@@ -122,14 +43,6 @@ var callsWithHold = map[string]func(context.Context, *redlock.Client) error{
 		quiet := redlock.WithTrace(&redlock.Trace{Refused: func(string, error) {}}) // or Lead logs the outage
 		return c.Lead(ctx, "job", doNothing, quiet)
 	},
-}
-
-// assertHolderCount checks how many holders Status finds in the first two slots of a lock.
-func (m *stallingMasters) assertHolderCount(t *testing.T, name string, want int) {
-	t.Helper()
-	status, err := m.healthyClient(t).Status(t.Context(), name, redlock.WithSlots(2))
-	require.NoError(t, err)
-	assert.Len(t, status.Holders, want, "holders of %q", name)
 }
 
 // The masters set the key, but their replies and the rollback are lost. The failed attempt must block
@@ -323,18 +236,6 @@ func TestHoldWithinTheTTLNeedsOneRoundTrip(t *testing.T) {
 	m, _ := lockInMemory(t, redlock.WithMinHold(redlock.DefaultTTL))
 
 	assert.Len(t, m.requests(), 1)
-}
-
-// requireFreeAfter checks that another client gets the lock when d has passed, and not before.
-func requireFreeAfter(t *testing.T, m *memoryMasters, name string, d time.Duration) {
-	t.Helper()
-	other := m.client(t)
-
-	m.clock.Advance(d)
-	mustFailToAcquire(t, other, name, redlock.ErrHeld)
-
-	m.clock.Advance(time.Millisecond) // Redis keeps a key through its last millisecond
-	mustRelease(t, mustTryAcquire(t, t.Context(), other, name))
 }
 
 func TestReleaseKeepsTheLockForItsMinimumHold(t *testing.T) {
@@ -603,4 +504,103 @@ func TestCancelMinHoldWorksOnlyOnTheLastHandle(t *testing.T) {
 			assert.Equal(t, test.wantLeft, m.timeLeft(0, "lock"), "the remaining hold")
 		})
 	}
+}
+
+// requireFreeAfter checks that another client gets the lock when d has passed, and not before.
+func requireFreeAfter(t *testing.T, m *memoryMasters, name string, d time.Duration) {
+	t.Helper()
+	other := m.client(t)
+
+	m.clock.Advance(d)
+	mustFailToAcquire(t, other, name, redlock.ErrHeld)
+
+	m.clock.Advance(time.Millisecond) // Redis keeps a key through its last millisecond
+	mustRelease(t, mustTryAcquire(t, t.Context(), other, name))
+}
+
+// stallingMasters are three masters in a synctest bubble. A test can delay or lose the traffic of one client.
+type stallingMasters struct {
+	mu      sync.Mutex
+	masters []*fake.Master
+	trip    atomic.Pointer[fake.Trip]
+	after   func(*transport.Request) // called when a master has run a request of that client
+}
+
+func newStallingMasters() *stallingMasters {
+	m := &stallingMasters{after: func(*transport.Request) {}}
+	m.setDelays(fake.Trip{})
+	for i := range 3 {
+		m.masters = append(m.masters, fake.New(i+1, &m.mu, time.Now))
+	}
+	return m
+}
+
+// setDelays sets the delays of all later requests and replies. A delay of clock.Forever loses them.
+func (m *stallingMasters) setDelays(trip fake.Trip) { m.trip.Store(&trip) }
+
+func (m *stallingMasters) loseRequests() { m.setDelays(fake.Trip{There: clock.Forever}) }
+func (m *stallingMasters) loseReplies()  { m.setDelays(fake.Trip{Back: clock.Forever}) }
+
+// loseFor loses all requests for a time.
+func (m *stallingMasters) loseFor(d time.Duration) {
+	m.loseRequests()
+	time.AfterFunc(d, func() { m.setDelays(fake.Trip{}) })
+}
+
+// stalledClient returns a client whose traffic the test controls.
+func (m *stallingMasters) stalledClient(t *testing.T, opts ...redlock.Option) *redlock.Client {
+	return m.client(t, true, opts...)
+}
+
+// healthyClient returns a client that always reaches the masters.
+func (m *stallingMasters) healthyClient(t *testing.T) *redlock.Client { return m.client(t, false) }
+
+func (m *stallingMasters) client(t *testing.T, stalls bool, opts ...redlock.Option) *redlock.Client {
+	var all []transport.Master
+	for _, master := range m.masters {
+		all = append(all, &fake.Link{
+			Master: master, Clock: clock.Runtime(),
+			Route: func(time.Duration) (trip fake.Trip) {
+				if stalls {
+					trip = *m.trip.Load()
+				}
+				return trip
+			},
+			Run: func(r *transport.Request) transport.Reply {
+				m.mu.Lock()
+				defer m.mu.Unlock()
+				if stalls {
+					defer m.after(r)
+				}
+				return master.Run(r)
+			},
+		})
+	}
+
+	client, err := redlock.NewOver(all, append(opts, redlock.WithClock(clock.Runtime()))...)
+	require.NoError(t, err)
+	t.Cleanup(func() { client.Close() })
+	return client
+}
+
+// afterAll calls f once, when each master has run one request with this operation.
+func (m *stallingMasters) afterAll(op transport.Op, f func()) {
+	seen := 0
+	m.after = func(r *transport.Request) {
+		if r.Op != op {
+			return
+		}
+		seen++
+		if seen == len(m.masters) {
+			f()
+		}
+	}
+}
+
+// assertHolderCount checks how many holders Status finds in the first two slots of a lock.
+func (m *stallingMasters) assertHolderCount(t *testing.T, name string, want int) {
+	t.Helper()
+	status, err := m.healthyClient(t).Status(t.Context(), name, redlock.WithSlots(2))
+	require.NoError(t, err)
+	assert.Len(t, status.Holders, want, "holders of %q", name)
 }

@@ -265,6 +265,27 @@ func TestContextNeedsNoGoroutineForDerivedContexts(t *testing.T) {
 	}
 }
 
+func TestContextInheritsValuesAlwaysButCancellationOnlyInDoAndLead(t *testing.T) {
+	type key struct{}
+	for name, call := range lockingCalls {
+		t.Run(name, inBubble(func(t *testing.T) {
+			_, client := clientInMemory(t)
+			ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), key{}, "value"), time.Second)
+			defer cancel()
+			inheritsCancellation := name == "Do" || name == "Lead"
+
+			err := call(ctx, client, func(l *redlock.Lock) {
+				assert.Equal(t, "value", l.Context().Value(key{}), "the caller's value")
+				time.Sleep(2 * time.Second) // past the caller's deadline
+				assert.Equal(t, inheritsCancellation, l.Context().Err() != nil, "the context is done")
+				require.NoError(t, l.Err())
+			})
+
+			assert.NoError(t, err)
+		}))
+	}
+}
+
 func TestReleaseDeletesOnlyItsOwnKey(t *testing.T) {
 	c := startMasters(t, 5)
 	client := c.client()
@@ -461,6 +482,21 @@ func TestReleaseWaitsUnderTheLocksOwnContext(t *testing.T) {
 	require.ErrorIs(t, l.Release(bounded(t)), redlock.ErrReleased)
 }
 
+func TestReentrantLockKeepsTheOptionsOfTheFirstCall(t *testing.T) {
+	m, client := clientInMemory(t, redlock.WithReentrant())
+	outer := mustAcquire(t, client, "lock")
+	inner, err := client.Acquire(outer.Context(), "lock", redlock.WithTTL(time.Hour), redlock.WithMinHold(time.Hour))
+	require.NoError(t, err)
+
+	m.clock.Advance(time.Second)
+	require.NoError(t, inner.Extend(t.Context()))
+	assert.Equal(t, defaultLease, outer.Remaining(), "the inner TTL must be ignored")
+
+	mustRelease(t, outer)
+	mustRelease(t, inner)
+	m.assertKeyCount(t, "lock", 0) // the inner minimum hold would have kept the keys
+}
+
 func TestReleaseDeletesAReentrantLockWithItsLastHandle(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithReentrant())
 	outer := mustAcquire(t, client, "lock")
@@ -585,40 +621,4 @@ func TestReleaseFreesTheMemoryOfAHandle(t *testing.T) {
 
 	// Leaked handles would add at least one object each.
 	assert.LessOrEqual(t, objects(), before+handles, "heap objects, of which there were %d before", before)
-}
-
-func TestContextInheritsValuesAlwaysButCancellationOnlyInDoAndLead(t *testing.T) {
-	type key struct{}
-	for name, call := range lockingCalls {
-		t.Run(name, inBubble(func(t *testing.T) {
-			_, client := clientInMemory(t)
-			ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), key{}, "value"), time.Second)
-			defer cancel()
-			inheritsCancellation := name == "Do" || name == "Lead"
-
-			err := call(ctx, client, func(l *redlock.Lock) {
-				assert.Equal(t, "value", l.Context().Value(key{}), "the caller's value")
-				time.Sleep(2 * time.Second) // past the caller's deadline
-				assert.Equal(t, inheritsCancellation, l.Context().Err() != nil, "the context is done")
-				require.NoError(t, l.Err())
-			})
-
-			assert.NoError(t, err)
-		}))
-	}
-}
-
-func TestReentrantLockKeepsTheOptionsOfTheFirstCall(t *testing.T) {
-	m, client := clientInMemory(t, redlock.WithReentrant())
-	outer := mustAcquire(t, client, "lock")
-	inner, err := client.Acquire(outer.Context(), "lock", redlock.WithTTL(time.Hour), redlock.WithMinHold(time.Hour))
-	require.NoError(t, err)
-
-	m.clock.Advance(time.Second)
-	require.NoError(t, inner.Extend(t.Context()))
-	assert.Equal(t, defaultLease, outer.Remaining(), "the inner TTL must be ignored")
-
-	mustRelease(t, outer)
-	mustRelease(t, inner)
-	m.assertKeyCount(t, "lock", 0) // the inner minimum hold would have kept the keys
 }

@@ -20,99 +20,41 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A lockingCall acquires the lock with the name "lock", calls f, and releases it.
-type lockingCall func(ctx context.Context, c *redlock.Client, f func(*redlock.Lock), opts ...redlock.Option) error
+func TestEachOptionHasItsEffectOnEachCall(t *testing.T) {
+	// These combinations are invalid, so the call must refuse them instead.
+	refused := map[string]redlock.Option{
+		"Lead WithShared":  redlock.WithShared(),
+		"Names WithShared": redlock.WithShared(),
+		"Names WithSlots":  redlock.WithSlots(3),
+	}
+	for option, checkEffect := range optionEffects {
+		for name, call := range lockingCalls {
+			t.Run(name+" "+option, inBubble(func(t *testing.T) {
+				m, client := clientInMemory(t)
 
-// The two forms of Client's locking methods, such as Acquire and Do.
-type (
-	returningMethod = func(*redlock.Client, context.Context, string, ...redlock.Option) (*redlock.Lock, error)
-	callbackMethod  = func(*redlock.Client, context.Context, string, lockedWork, ...redlock.Option) error
-	lockedWork      = func(context.Context, *redlock.Lock) error
-)
-
-// adaptReturning adapts a method that returns a lock.
-func adaptReturning(acquire returningMethod) lockingCall {
-	return func(ctx context.Context, c *redlock.Client, f func(*redlock.Lock), opts ...redlock.Option) error {
-		l, err := acquire(c, ctx, "lock", opts...)
-		if err != nil {
-			return err
+				if opt, ok := refused[name+" "+option]; ok {
+					assert.ErrorIs(t, call(bounded(t), client, ignoreLock, opt), redlock.ErrInvalid)
+					return
+				}
+				checkEffect(t, &optionTrial{memoryMasters: m, client: client, ctx: bounded(t), call: call})
+			}))
 		}
-		f(l)
-		return l.Release(ctx)
 	}
 }
 
-// adaptCallback adapts a method that runs a function under a lock.
-func adaptCallback(run callbackMethod) lockingCall {
-	return func(ctx context.Context, c *redlock.Client, f func(*redlock.Lock), opts ...redlock.Option) error {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		return run(c, ctx, "lock", func(_ context.Context, l *redlock.Lock) error {
-			f(l)
-			cancel()
-			return nil
-		}, opts...)
-	}
-}
+func TestOptionEffectsCoversEveryOption(t *testing.T) {
+	// These are tested elsewhere. A call refuses WithClock.
+	// The others affect only long waits, and all calls share the code for those.
+	elsewhere := []string{"WithClock", "WithRetry", "WithOtherLibraries", "WithStuckAfter"}
 
-// acquireInSet returns a method that acquires a lock with AcquireAll, together with the other locks.
-func acquireInSet(others ...string) returningMethod {
-	return func(c *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) (*redlock.Lock, error) {
-		set, err := c.AcquireAll(ctx, append(slices.Clone(others), name), opts...)
-		if err != nil {
-			return nil, err
+	declarations := regexp.MustCompile(`(?m)^func (With\w+)`).FindAllStringSubmatch(readFile(t, "options.go"), -1)
+
+	for _, match := range declarations {
+		if option := match[1]; !slices.Contains(elsewhere, option) {
+			assert.Contains(t, optionEffects, option)
 		}
-		return set.Lock(name), nil
 	}
 }
-
-// acquireByNames acquires a lock with Names.Lock.
-func acquireByNames(c *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) (*redlock.Lock, error) {
-	return c.Names(opts...).Lock(ctx, name)
-}
-
-// lockingCalls has every way to acquire a lock.
-var lockingCalls = map[string]lockingCall{
-	"Acquire":                 adaptReturning((*redlock.Client).Acquire),
-	"TryAcquire":              adaptReturning((*redlock.Client).TryAcquire),
-	"Do":                      adaptCallback((*redlock.Client).Do),
-	"Lead":                    adaptCallback((*redlock.Client).Lead),
-	"AcquireAll":              adaptReturning(acquireInSet()),
-	"AcquireAll, second lock": adaptReturning(acquireInSet("first")),
-	"Names":                   adaptReturning(acquireByNames),
-}
-
-// An optionTrial tests one option with one of the lockingCalls, on five new masters.
-type optionTrial struct {
-	*memoryMasters
-	client *redlock.Client
-	ctx    context.Context
-	call   lockingCall
-}
-
-// whileHeld makes the call with an option, and runs f while the lock is held. It requires a grant, and returns the
-// call's error, which may come from the release.
-func (trial *optionTrial) whileHeld(t *testing.T, option redlock.Option, f func(*redlock.Lock)) error {
-	t.Helper()
-	granted := false
-	err := trial.call(trial.ctx, trial.client, func(l *redlock.Lock) {
-		granted = true
-		f(l)
-	}, option)
-	require.True(t, granted, "the lock was not granted: %v", err)
-	return err
-}
-
-// checkRequests makes the call with an option, and passes each of its acquire requests to check.
-func (trial *optionTrial) checkRequests(t *testing.T, option redlock.Option, check func(request)) {
-	t.Helper()
-	trial.whileHeld(t, option, ignoreLock)
-	for _, r := range trial.requests(transport.OpAcquire) {
-		check(r)
-	}
-}
-
-func ignoreLock(*redlock.Lock) {}
 
 // optionEffects has a check of each option's effect.
 var optionEffects = map[string]func(t *testing.T, trial *optionTrial){
@@ -231,70 +173,98 @@ var optionEffects = map[string]func(t *testing.T, trial *optionTrial){
 	},
 }
 
-func TestEachOptionHasItsEffectOnEachCall(t *testing.T) {
-	// These combinations are invalid, so the call must refuse them instead.
-	refused := map[string]redlock.Option{
-		"Lead WithShared":  redlock.WithShared(),
-		"Names WithShared": redlock.WithShared(),
-		"Names WithSlots":  redlock.WithSlots(3),
-	}
-	for option, checkEffect := range optionEffects {
-		for name, call := range lockingCalls {
-			t.Run(name+" "+option, inBubble(func(t *testing.T) {
-				m, client := clientInMemory(t)
-
-				if opt, ok := refused[name+" "+option]; ok {
-					assert.ErrorIs(t, call(bounded(t), client, ignoreLock, opt), redlock.ErrInvalid)
-					return
-				}
-				checkEffect(t, &optionTrial{memoryMasters: m, client: client, ctx: bounded(t), call: call})
-			}))
-		}
-	}
+// An optionTrial tests one option with one of the lockingCalls, on five new masters.
+type optionTrial struct {
+	*memoryMasters
+	client *redlock.Client
+	ctx    context.Context
+	call   lockingCall
 }
 
-func TestOptionEffectsCoversEveryOption(t *testing.T) {
-	// These are tested elsewhere. A call refuses WithClock.
-	// The others affect only long waits, and all calls share the code for those.
-	elsewhere := []string{"WithClock", "WithRetry", "WithOtherLibraries", "WithStuckAfter"}
-
-	declarations := regexp.MustCompile(`(?m)^func (With\w+)`).FindAllStringSubmatch(readFile(t, "options.go"), -1)
-
-	for _, match := range declarations {
-		if option := match[1]; !slices.Contains(elsewhere, option) {
-			assert.Contains(t, optionEffects, option)
-		}
-	}
-}
-
-// requireInvalid checks that an error is ErrInvalid, and contains the message.
-func requireInvalid(t *testing.T, err error, message string) {
+// whileHeld makes the call with an option, and runs f while the lock is held. It requires a grant, and returns the
+// call's error, which may come from the release.
+func (trial *optionTrial) whileHeld(t *testing.T, option redlock.Option, f func(*redlock.Lock)) error {
 	t.Helper()
-	requireOnlyError(t, err, redlock.ErrInvalid)
-	assert.ErrorContains(t, err, message)
+	granted := false
+	err := trial.call(trial.ctx, trial.client, func(l *redlock.Lock) {
+		granted = true
+		f(l)
+	}, option)
+	require.True(t, granted, "the lock was not granted: %v", err)
+	return err
 }
 
-// assertNothingSent checks that no master has received a request.
-func assertNothingSent(t *testing.T, m *memoryMasters) {
+// checkRequests makes the call with an option, and passes each of its acquire requests to check.
+func (trial *optionTrial) checkRequests(t *testing.T, option redlock.Option, check func(request)) {
 	t.Helper()
-	assert.Empty(t, m.requests())
-}
-
-// failIfCalled returns a function for Do or Lead that fails the test if it is called.
-func failIfCalled(t *testing.T) func(context.Context, *redlock.Lock) error {
-	return func(context.Context, *redlock.Lock) error {
-		assert.Fail(t, "the function must not run")
-		return nil
+	trial.whileHeld(t, option, ignoreLock)
+	for _, r := range trial.requests(transport.OpAcquire) {
+		check(r)
 	}
 }
 
-// acquisitionErrors returns the errors of all methods that acquire one lock.
-func acquisitionErrors(
-	t *testing.T, client *redlock.Client, ctx context.Context, name string, opts ...redlock.Option,
-) []error {
-	_, acquired := client.Acquire(ctx, name, opts...)
-	_, tried := client.TryAcquire(ctx, name, opts...)
-	return []error{acquired, tried, client.Do(ctx, name, failIfCalled(t), opts...)}
+func ignoreLock(*redlock.Lock) {}
+
+// A lockingCall acquires the lock with the name "lock", calls f, and releases it.
+type lockingCall func(ctx context.Context, c *redlock.Client, f func(*redlock.Lock), opts ...redlock.Option) error
+
+// The two forms of Client's locking methods, such as Acquire and Do.
+type (
+	returningMethod = func(*redlock.Client, context.Context, string, ...redlock.Option) (*redlock.Lock, error)
+	callbackMethod  = func(*redlock.Client, context.Context, string, lockedWork, ...redlock.Option) error
+	lockedWork      = func(context.Context, *redlock.Lock) error
+)
+
+// adaptReturning adapts a method that returns a lock.
+func adaptReturning(acquire returningMethod) lockingCall {
+	return func(ctx context.Context, c *redlock.Client, f func(*redlock.Lock), opts ...redlock.Option) error {
+		l, err := acquire(c, ctx, "lock", opts...)
+		if err != nil {
+			return err
+		}
+		f(l)
+		return l.Release(ctx)
+	}
+}
+
+// adaptCallback adapts a method that runs a function under a lock.
+func adaptCallback(run callbackMethod) lockingCall {
+	return func(ctx context.Context, c *redlock.Client, f func(*redlock.Lock), opts ...redlock.Option) error {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		return run(c, ctx, "lock", func(_ context.Context, l *redlock.Lock) error {
+			f(l)
+			cancel()
+			return nil
+		}, opts...)
+	}
+}
+
+// acquireInSet returns a method that acquires a lock with AcquireAll, together with the other locks.
+func acquireInSet(others ...string) returningMethod {
+	return func(c *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) (*redlock.Lock, error) {
+		set, err := c.AcquireAll(ctx, append(slices.Clone(others), name), opts...)
+		if err != nil {
+			return nil, err
+		}
+		return set.Lock(name), nil
+	}
+}
+
+// acquireByNames acquires a lock with Names.Lock.
+func acquireByNames(c *redlock.Client, ctx context.Context, name string, opts ...redlock.Option) (*redlock.Lock, error) {
+	return c.Names(opts...).Lock(ctx, name)
+}
+
+// lockingCalls has every way to acquire a lock.
+var lockingCalls = map[string]lockingCall{
+	"Acquire":                 adaptReturning((*redlock.Client).Acquire),
+	"TryAcquire":              adaptReturning((*redlock.Client).TryAcquire),
+	"Do":                      adaptCallback((*redlock.Client).Do),
+	"Lead":                    adaptCallback((*redlock.Client).Lead),
+	"AcquireAll":              adaptReturning(acquireInSet()),
+	"AcquireAll, second lock": adaptReturning(acquireInSet("first")),
+	"Names":                   adaptReturning(acquireByNames),
 }
 
 // Every constructor and every call must refuse these options. The limits follow from the five masters and the
@@ -519,4 +489,34 @@ func TestAcquireIsRefusedAfterClose(t *testing.T) {
 
 	require.NoError(t, client.Close())
 	assertNothingSent(t, m)
+}
+
+// requireInvalid checks that an error is ErrInvalid, and contains the message.
+func requireInvalid(t *testing.T, err error, message string) {
+	t.Helper()
+	requireOnlyError(t, err, redlock.ErrInvalid)
+	assert.ErrorContains(t, err, message)
+}
+
+// assertNothingSent checks that no master has received a request.
+func assertNothingSent(t *testing.T, m *memoryMasters) {
+	t.Helper()
+	assert.Empty(t, m.requests())
+}
+
+// failIfCalled returns a function for Do or Lead that fails the test if it is called.
+func failIfCalled(t *testing.T) func(context.Context, *redlock.Lock) error {
+	return func(context.Context, *redlock.Lock) error {
+		assert.Fail(t, "the function must not run")
+		return nil
+	}
+}
+
+// acquisitionErrors returns the errors of all methods that acquire one lock.
+func acquisitionErrors(
+	t *testing.T, client *redlock.Client, ctx context.Context, name string, opts ...redlock.Option,
+) []error {
+	_, acquired := client.Acquire(ctx, name, opts...)
+	_, tried := client.TryAcquire(ctx, name, opts...)
+	return []error{acquired, tried, client.Do(ctx, name, failIfCalled(t), opts...)}
 }

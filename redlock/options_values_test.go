@@ -134,6 +134,19 @@ func TestAcquireKeepsLocksApartThatShareACounter(t *testing.T) {
 	}
 }
 
+func TestWaiterDoesNotOverwriteALockNamedLikeTheWaiterList(t *testing.T) {
+	c := startMasters(t, 1)
+	client := c.client()
+	namedLikeTheList := mustAcquire(t, client, "{lock}:wait")
+	l := mustAcquire(t, client, "lock")
+
+	_, err := c.client().Acquire(bounded(t), "lock", redlock.WithMaxWait(100*time.Millisecond))
+
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	mustRelease(t, l)
+	mustRelease(t, namedLikeTheList) // fails if the waiter has changed its key
+}
+
 // A key lives for the TTL or the minimum hold, whichever is longer. The default timeout is a twentieth
 // of that time (of the TTL, with auto-extend), or half if the quorum needs all masters, but at most
 // 500 ms. The default retention is twice that time, but at least 10 minutes.
