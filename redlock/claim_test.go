@@ -38,7 +38,7 @@ func (m *memoryMasters) releasesOn(master int, name string) (n int) {
 
 func TestReleaseAsksASilentMasterForOneLockAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const locks, silentMaster = 100, 4
+		const locks, retries, silentMaster = 100, 5, 4
 		m := newMemoryMasters(5)
 		m.fault = failOn(errRequestLost, silentMaster)
 		client := m.client(t)
@@ -50,9 +50,9 @@ func TestReleaseAsksASilentMasterForOneLockAtATime(t *testing.T) {
 		// five requests would come at once.
 		began := m.clock.Now()
 		m.advanceUntil(t, "the silent master is asked again", 10*time.Millisecond, func() bool {
-			return m.releasesOn(silentMaster, anyLock) >= locks+5
+			return m.releasesOn(silentMaster, anyLock) >= locks+retries
 		})
-		assert.GreaterOrEqual(t, m.clock.Now().Since(began), 2*time.Second, "time for five retries, 500 ms apart")
+		assert.GreaterOrEqual(t, m.clock.Now().Since(began), (retries-1)*defaultMasterTimeout, "time for the retries")
 
 		// Once the master replies, the client sends the whole backlog.
 		m.setFault(nil)
@@ -161,41 +161,51 @@ func TestReleaseIsNotRetriedIfOnlyAnOperatorCanHelp(t *testing.T) {
 // A request may arrive long after it has timed out, and even after the release that should have
 // deleted its key.
 func TestReleaseIsRetriedAfterARequestThatArrivesLate(t *testing.T) {
-	tests := map[string]struct {
-		op        transport.Op
-		delayedOn []int
-		wantErr   error
-	}{
-		"failed acquisition":  {op: transport.OpAcquire, delayedOn: []int{0, 1, 2}, wantErr: redlock.ErrNoQuorum},
-		"granted acquisition": {op: transport.OpAcquire, delayedOn: []int{3, 4}},
-		"repair":              {op: transport.OpRepair, delayedOn: []int{0, 1}},
-	}
-	for name, test := range tests {
-		t.Run(name, inBubble(func(t *testing.T) {
-			m := newMemoryMasters(5)
-			m.fault = onlyForOp(test.op, failOn(errRequestLost, test.delayedOn...))
-			l, err := m.client(t).TryAcquire(t.Context(), "lock")
-			require.ErrorIs(t, err, test.wantErr)
-			if test.op == transport.OpRepair { // an extension repairs the masters that lack the key
-				m.deleteKey("lock", test.delayedOn...)
-				m.clock.Advance(time.Second)
-				require.NoError(t, l.Extend(t.Context()))
-				eventually(t, "the repair is sent", func() bool { return len(m.requests(test.op)) > 0 })
-			}
-			if test.wantErr == nil {
-				mustRelease(t, l)
-			}
-			eventually(t, "the client waits to retry the release", func() bool { return m.clock.Waiters() > 0 })
+	t.Run("failed acquisition", inBubble(func(t *testing.T) {
+		m, client := clientInMemory(t)
+		m.fault = onlyForOp(transport.OpAcquire, failOn(errRequestLost, 0, 1, 2))
 
-			// The request that seemed lost now sets the key. If the key is gone within half a TTL, it cannot
-			// have expired, so a retry has deleted it.
-			lateRequest := m.requests(test.op)[0]
-			m.deliver(lateRequest, test.delayedOn...)
+		_, err := client.TryAcquire(t.Context(), "lock")
 
-			m.advanceUntil(t, "the key is deleted", 10*time.Millisecond, func() bool { return m.held("lock") == 0 })
-			assert.LessOrEqual(t, m.clock.Now().Boot, redlock.DefaultTTL/2, "time until the key is deleted")
-		}))
-	}
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		assertRetryUndoesLateRequest(t, m, transport.OpAcquire, 0, 1, 2)
+	}))
+
+	t.Run("granted acquisition", inBubble(func(t *testing.T) {
+		m, client := clientInMemory(t)
+		m.fault = onlyForOp(transport.OpAcquire, failOn(errRequestLost, 3, 4))
+		l := mustTryAcquire(t, t.Context(), client, "lock")
+
+		mustRelease(t, l)
+
+		assertRetryUndoesLateRequest(t, m, transport.OpAcquire, 3, 4)
+	}))
+
+	t.Run("repair", inBubble(func(t *testing.T) {
+		m, client := clientInMemory(t)
+		m.fault = onlyForOp(transport.OpRepair, failOn(errRequestLost, 0, 1))
+		l := mustTryAcquire(t, t.Context(), client, "lock")
+		m.deleteKey("lock", 0, 1)
+		m.clock.Advance(time.Second)
+		require.NoError(t, l.Extend(t.Context()))
+		eventually(t, "the repair is sent", func() bool { return len(m.requests(transport.OpRepair)) > 0 })
+
+		mustRelease(t, l)
+
+		assertRetryUndoesLateRequest(t, m, transport.OpRepair, 0, 1)
+	}))
+}
+
+// assertRetryUndoesLateRequest delivers the first request of an operation to the given masters. The
+// key that it sets must be gone before it could have expired.
+func assertRetryUndoesLateRequest(t *testing.T, m *memoryMasters, op transport.Op, masters ...int) {
+	t.Helper()
+	eventually(t, "the client waits to retry the release", func() bool { return m.clock.Waiters() > 0 })
+
+	m.deliver(m.requests(op)[0], masters...)
+
+	m.advanceUntil(t, "the key is deleted", 10*time.Millisecond, func() bool { return m.held("lock") == 0 })
+	assert.LessOrEqual(t, m.clock.Now().Boot, redlock.DefaultTTL/2, "time until the key is deleted")
 }
 
 // The lock is acquired, extended, repaired and released. An hour later, when no release is retried
@@ -286,48 +296,32 @@ func TestReleaseIsSentAfterEveryRepair(t *testing.T) {
 func releaseDuringRepairs(t *testing.T, rounds int) {
 	c := startMasters(t, 5)
 	clientClock := clock.NewVirtual(time.Now())
-	type key struct {
-		master int
-		name   string
-	}
-	var released sync.Map // of key
-	var confirmed, repairs atomic.Int32
-	assertNoRepairAfterRelease := func(master int, call *transport.Call) {
-		switch call.Op {
-		case transport.OpRelease:
-			released.Store(key{master, call.Name}, true)
-		case transport.OpRepair:
-			repairs.Add(1)
-			_, tooLate := released.Load(key{master, call.Name})
-			assert.False(t, tooLate, "master %d gets a repair of %q after the release", master, call.Name)
-		}
-	}
-	countReleaseReplies := func(_ int, call *transport.Call) {
-		if call.Op == transport.OpRelease {
-			confirmed.Add(1)
-		}
-	}
-	client := observedClient(t, c.warm(c.clients()), assertNoRepairAfterRelease, countReleaseReplies,
+	checker := &repairOrderChecker{t: t}
+	client := observedClient(t, c.warm(c.clients()), checker.onSend, checker.onReply,
 		redlock.WithClock(clientClock), redlock.WithAutoExtend(12*long))
 
 	for round := range rounds {
 		name := fmt.Sprint("lock-", round)
-		l := mustAcquire(t, client, name)
-		c.awaitAcquire(name, round%5)
-		c.withoutSettling().run("DEL "+name, round%5) // so that the next extension sends a repair
+		withoutKey := round % len(c.masters)
+		extendsAutomatically := round%2 == 0
+		extendsAgain := round%3 > 0
 
-		// Even rounds race an automatic extension, and odd rounds a manual one.
+		l := mustAcquire(t, client, name)
+		c.awaitAcquire(name, withoutKey)
+		c.withoutSettling().run("DEL "+name, withoutKey) // so that the next extension sends a repair
+
+		// An extension may lose the race with the release, so its error is ignored.
 		var extending sync.WaitGroup
-		if round%2 == 0 {
-			extending.Go(func() { clientClock.Advance(long / 3) }) // starts an automatic extension
+		if extendsAutomatically {
+			extending.Go(func() { clientClock.Advance(long / 3) }) // a third of the TTL
 		} else {
 			clientClock.Advance(time.Second)
 			l.Extend(context.Background()) // usually returns before the master without the key has replied
 		}
 		if round == 1 { // in the other rounds, the release may come first
-			eventually(t, "the key is repaired", func() bool { return repairs.Load() > 0 })
+			eventually(t, "the key is repaired", func() bool { return checker.repairs.Load() > 0 })
 		}
-		if round%3 > 0 { // two rounds in three add a concurrent extension
+		if extendsAgain {
 			extending.Go(func() { l.Extend(context.Background()) })
 		}
 		mustRelease(t, l)
@@ -335,12 +329,37 @@ func releaseDuringRepairs(t *testing.T, rounds int) {
 
 		// The next round moves the clock, which must not time out this release.
 		eventually(t, "all masters have replied to the release", func() bool {
-			return confirmed.Load() == 5*int32(round+1)
+			return int(checker.releaseReplies.Load()) == (round+1)*len(c.masters)
 		})
 	}
 
 	require.NoError(t, client.Close())
 	c.assertNoLockKeys()
+}
+
+// A repairOrderChecker fails the test if a master is sent a lock's repair after its release.
+type repairOrderChecker struct {
+	t                       *testing.T
+	released                sync.Map
+	repairs, releaseReplies atomic.Int32
+}
+
+func (c *repairOrderChecker) onSend(master int, call *transport.Call) {
+	key := fmt.Sprintf("%q on master %d", call.Name, master)
+	switch call.Op {
+	case transport.OpRelease:
+		c.released.Store(key, true)
+	case transport.OpRepair:
+		c.repairs.Add(1)
+		_, tooLate := c.released.Load(key)
+		assert.False(c.t, tooLate, "%s is repaired after its release", key)
+	}
+}
+
+func (c *repairOrderChecker) onReply(_ int, call *transport.Call) {
+	if call.Op == transport.OpRelease {
+		c.releaseReplies.Add(1)
+	}
 }
 
 func TestRollbackDeletesAKeyThatArrivesAfterARivalsRelease(t *testing.T) {

@@ -25,11 +25,12 @@ import (
 // list returns its arguments as the slice that New takes.
 func list(clients ...redis.UniversalClient) []redis.UniversalClient { return clients }
 
+// A redisClientFactory creates one kind of go-redis client.
+type redisClientFactory = func(redis.Options) redis.UniversalClient
+
 // forEachKindOfClient runs a subtest with two new masters for each kind of go-redis client. The
-// subtest calls open to create clients of that kind.
-func forEachKindOfClient(
-	t *testing.T, test func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient),
-) {
+// subtest calls newRedis to create clients of that kind.
+func forEachKindOfClient(t *testing.T, test func(t *testing.T, c *cluster, newRedis redisClientFactory)) {
 	for name, build := range goredis.Kinds {
 		t.Run(name, func(t *testing.T) {
 			c := startMasters(t, 2)
@@ -103,10 +104,10 @@ func TestNewRefusesUnsafeClients(t *testing.T) {
 
 func TestClientLeavesADemotedMaster(t *testing.T) {
 	testenv.RedisServer(t)
-	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, newRedis redisClientFactory) {
 		subscribed := func(i int) bool { return len(c.direct[i].PubSubChannels(bounded(t), "quorumlock:*").Val()) > 0 }
 		o, move := movingAddress(c)
-		client := newClient(t, list(open(o)))
+		client := newClient(t, list(newRedis(o)))
 
 		// A caller that waits for a held lock makes the client subscribe to releases.
 		c.set("held", "rival")
@@ -126,9 +127,9 @@ func TestClientLeavesADemotedMaster(t *testing.T) {
 // The client has only one master, so each call can succeed only if it resends the request whose reply
 // the proxy has lost.
 func TestClientSendsABatchAgainIfItsConnectionBreaks(t *testing.T) {
-	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, newRedis redisClientFactory) {
 		proxies, _ := c.proxied()
-		client := newClient(t, list(open(redis.Options{Addr: proxies[0].Addr()})))
+		client := newClient(t, list(newRedis(redis.Options{Addr: proxies[0].Addr()})))
 		mustRelease(t, mustAcquire(t, client, "lock"))
 
 		proxies[0].LoseReply()
@@ -143,9 +144,9 @@ func TestClientSendsABatchAgainIfItsConnectionBreaks(t *testing.T) {
 // The handshake finishes after the acquisition has timed out. Sending the request then would set a key
 // that has no holder.
 func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
-	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, newRedis redisClientFactory) {
 		finishHandshake := make(chan struct{})
-		master := open(redis.Options{Addr: c.addrs()[0], OnConnect: func(context.Context, *redis.Conn) error {
+		master := newRedis(redis.Options{Addr: c.addrs()[0], OnConnect: func(context.Context, *redis.Conn) error {
 			<-finishHandshake
 			return nil
 		}})
@@ -167,8 +168,8 @@ func TestHandshakeOutlastsItsBatchAndSendsNoLateAcquire(t *testing.T) {
 }
 
 func TestAcquireReturnsIfTheRedisClientIsClosed(t *testing.T) {
-	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
-		master := open(redis.Options{Addr: c.addrs()[0]})
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, newRedis redisClientFactory) {
+		master := newRedis(redis.Options{Addr: c.addrs()[0]})
 		client := newClient(t, list(master))
 		mustRelease(t, mustAcquire(t, client, "lock"))
 		require.NoError(t, transport.Unwrap(master).Close())
@@ -218,7 +219,7 @@ func TestNewAcceptsClusterClientThatReadsFromReplicas(t *testing.T) {
 	client, err := redlock.New([]redis.UniversalClient{master})
 
 	require.NoError(t, err)
-	client.Close()
+	require.NoError(t, client.Close())
 }
 
 // rejections holds what a server, or a load balancer in front of a dead server, may send before it
@@ -243,20 +244,12 @@ func TestClientBacksOffFromAMasterThatRejectsItsConnections(t *testing.T) {
 				io.WriteString(conn, reply)
 			}
 		})
-		newMaster := func(t *testing.T, n *virtualNetwork) *transport.Redis {
-			n.trip = 100 * time.Microsecond // so that time passes even if the client never backs off
-			return transport.NewRedis(open(t, redis.Options{
-				Addr:                     addr,
-				Dialer:                   n.dial,
-				PoolSize:                 n.options(addr).PoolSize,
-				MaintNotificationsConfig: n.options(addr).MaintNotificationsConfig,
-			}), 1)
-		}
 
 		t.Run(name+"/requests", func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
 				const burst, perSecond = 50, 50
-				queue := transport.NewMasters([]transport.Master{newMaster(t, n)}, clock.Runtime())
+				master := masterWithDefaultRetries(t, n, addr)
+				queue := transport.NewMasters([]transport.Master{master}, clock.Runtime())
 				defer queue.Close()
 				acquire := transport.Request{Name: "lock", Value: "v", TTL: long, Timeout: long}
 
@@ -274,8 +267,9 @@ func TestClientBacksOffFromAMasterThatRejectsItsConnections(t *testing.T) {
 		t.Run(name+"/subscription", func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
 				const burst, perSecond = 30, 10
+				master := masterWithDefaultRetries(t, n, addr)
 
-				newMaster(t, n).Subscribe(t.Context(), "channel", func(string) { assert.Fail(t, "unexpected wake-up") })
+				master.Subscribe(t.Context(), "channel", func(string) { assert.Fail(t, "unexpected wake-up") })
 				time.Sleep(time.Second)
 
 				assert.Positive(t, n.dials.Load())
@@ -283,6 +277,20 @@ func TestClientBacksOffFromAMasterThatRejectsItsConnections(t *testing.T) {
 			})
 		})
 	}
+}
+
+// masterWithDefaultRetries returns a master on the virtual network whose go-redis client retries
+// failed commands, as it does by default.
+func masterWithDefaultRetries(t *testing.T, n *virtualNetwork, addr string) *transport.Redis {
+	n.trip = 100 * time.Microsecond // so that time passes even if the client never backs off
+	o := n.options(addr)
+	client := open(t, redis.Options{
+		Addr:                     addr,
+		Dialer:                   n.dial,
+		PoolSize:                 o.PoolSize,
+		MaintNotificationsConfig: o.MaintNotificationsConfig,
+	})
+	return transport.NewRedis(client, 1)
 }
 
 // However often a master could not be reached, the first request after its return is granted.

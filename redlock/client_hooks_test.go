@@ -43,9 +43,9 @@ func (h *blockingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 // gives up on that call and sends another to the same master.
 func TestHooksRunAndCannotBlockAMaster(t *testing.T) {
 	t.Parallel()
-	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, newRedis redisClientFactory) {
 		hook := &blockingHook{end: t.Context().Done()}
-		master := open(redis.Options{Addr: c.addrs()[0]})
+		master := newRedis(redis.Options{Addr: c.addrs()[0]})
 		master.AddHook(hook)
 
 		mustAcquire(t, newClient(t, list(master), redlock.WithMasterTimeout(200*time.Millisecond)), "lock")
@@ -55,16 +55,15 @@ func TestHooksRunAndCannotBlockAMaster(t *testing.T) {
 }
 
 func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
-	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, newRedis redisClientFactory) {
 		hook := newPrefixHook()
-		master := open(redis.Options{Addr: c.addrs()[0]})
+		master := newRedis(redis.Options{Addr: c.addrs()[0]})
 		master.AddHook(hook)
 		client, rival := newClient(t, list(master)), newClient(t, list(master))
 
 		for i, kind := range []redlock.Option{redlock.WithExclusive(), redlock.WithSlots(1), redlock.WithShared()} {
 			name := fmt.Sprint("{lock}", i)
-			l, err := client.Acquire(bounded(t), name, kind)
-			require.NoError(t, err)
+			l := mustAcquire(t, client, name, kind)
 			require.NoError(t, l.Extend(bounded(t)))
 
 			assert.Equal(t, int64(1), c.direct[0].Exists(bounded(t), "shop:"+name).Val(), "the prefixed key must exist")
@@ -80,15 +79,7 @@ func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
 			assert.Regexp(t, `^shop:\{lock\}`, key)
 		}
 
-		// The client must not reuse the memory of a command that a hook may have kept.
-		hook.mu.Lock()
-		defer hook.mu.Unlock()
-		for cmd, args := range hook.seen {
-			assert.Equal(t, args, fmt.Sprint(cmd.Args()))
-			for _, arg := range cmd.Args() {
-				require.IsNotType(t, new(string), arg, "argument of %s", cmd.Name())
-			}
-		}
+		hook.assertCommandsUnchanged(t)
 	})
 }
 
@@ -176,12 +167,12 @@ func TestHooksSeeEachCommandOnceAsAGoRedisType(t *testing.T) {
 func TestCheckLocksUsesThePrefixOfAHookWithEachKindOfClient(t *testing.T) {
 	c := startServers(t, 1)
 	c.run("ACL SETUSER shop on >secret +@all &* ~shop:{lock}* ~shop:quorumlock:*")
-	for kind, open := range goredis.Kinds {
+	for kind, newRedis := range goredis.Kinds {
 		t.Run(kind, func(t *testing.T) {
 			logIn := func(ctx context.Context, conn *redis.Conn) error {
 				return conn.AuthACL(ctx, "shop", "secret").Err()
 			}
-			master := open(redis.Options{Addr: c.addrs()[0], OnConnect: logIn})
+			master := newRedis(redis.Options{Addr: c.addrs()[0], OnConnect: logIn})
 			defer transport.Unwrap(master).Close()
 			master.AddHook(newPrefixHook())
 			client := newClient(t, list(master))
@@ -202,9 +193,9 @@ func TestCheckLocksUsesThePrefixOfAHookWithEachKindOfClient(t *testing.T) {
 // In strict mode, Check needs the marker key that Initialize has written, and which the hook has
 // prefixed.
 func TestCheckFindsTheMarkerBehindAHookWithEachKindOfClient(t *testing.T) {
-	for kind, open := range goredis.Kinds {
+	for kind, newRedis := range goredis.Kinds {
 		t.Run(kind, func(t *testing.T) {
-			master := open(redis.Options{Addr: startServers(t, 1).addrs()[0]})
+			master := newRedis(redis.Options{Addr: startServers(t, 1).addrs()[0]})
 			defer transport.Unwrap(master).Close()
 			master.AddHook(newPrefixHook())
 			client := newClient(t, list(master), redlock.WithStrict())
@@ -276,8 +267,8 @@ func (h *prefixHook) add(cmds ...redis.Cmder) {
 	for _, cmd := range cmds {
 		var keys []any
 		switch args := cmd.Args(); args[0] {
-		case "eval", "evalsha": // EVAL script numkeys key...
-			keys = args[3 : 3+args[2].(int)]
+		case "eval", "evalsha":
+			keys = keysOfScriptCall(cmd)
 		case "get", "pttl":
 			keys = args[1:]
 		}
@@ -285,6 +276,20 @@ func (h *prefixHook) add(cmds ...redis.Cmder) {
 			keys[i] = "shop:" + key.(string)
 		}
 		h.seen[cmd] = fmt.Sprint(cmd.Args())
+	}
+}
+
+// assertCommandsUnchanged checks that the client has not reused the memory of any command that the
+// hook has kept.
+func (h *prefixHook) assertCommandsUnchanged(t *testing.T) {
+	t.Helper()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for cmd, wantArgs := range h.seen {
+		assert.Equal(t, wantArgs, fmt.Sprint(cmd.Args()))
+		for _, arg := range cmd.Args() {
+			require.IsNotType(t, new(string), arg, "argument of %s", cmd.Name())
+		}
 	}
 }
 
@@ -300,4 +305,11 @@ func (h *prefixHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.P
 		h.add(cmds...)
 		return next(ctx, cmds)
 	}
+}
+
+// keysOfScriptCall returns the keys in "EVAL script numkeys key... arg...". Changing them changes cmd.
+func keysOfScriptCall(cmd redis.Cmder) []any {
+	args := cmd.Args()
+	numKeys, keysAndArgs := args[2].(int), args[3:]
+	return keysAndArgs[:numKeys]
 }

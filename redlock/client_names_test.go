@@ -130,25 +130,31 @@ func TestAcquireSucceedsAfterAllConnectionsWereReset(t *testing.T) {
 	})
 }
 
-// The go-redis dialer spends half of its 5 s timeout on a silent first address.
+// The go-redis dialer spends half of its timeout on a silent first address.
 func TestCheckGivesGoRedisTimeToDialASecondAddress(t *testing.T) {
+	const dialTimeout = 5 * time.Second // the default of go-redis
 	addr := startMasters(t, 1).addrs()[0]
-	parsed, err := redlock.ParseURL("redis://master.test?dial_timeout=5s")
+	parsed, err := redlock.ParseURL("redis://master.test?dial_timeout=" + dialTimeout.String())
 	require.NoError(t, err)
 	assert.Nil(t, parsed.Dialer, "ParseURL must leave the dialer to go-redis")
 	defaults := redis.Options{Addr: parsed.Addr, MaintNotificationsConfig: parsed.MaintNotificationsConfig}
 
-	for _, o := range []redis.Options{*parsed, defaults} {
-		o.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
-			time.Sleep(2500 * time.Millisecond)
-			if ctx.Err() != nil {
-				return nil, ctx.Err()
-			}
-			conn, err := net.Dial(network, addr)
-			return &distantConn{Conn: conn}, err
+	dialSlowly := func(ctx context.Context, network, _ string) (net.Conn, error) {
+		time.Sleep(dialTimeout / 2)
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
 		}
+		conn, err := net.Dial(network, addr)
+		return &distantConn{Conn: conn}, err
+	}
 
-		runStartAndCheck(t, o, nil, func(t *testing.T, _ time.Duration, err error) { require.NoError(t, err) })
+	tests := map[string]redis.Options{"ParseURL": *parsed, "go-redis defaults": defaults}
+	for name, o := range tests {
+		t.Run(name, func(t *testing.T) {
+			o.Dialer = dialSlowly
+
+			runStartAndCheck(t, o, nil, func(t *testing.T, _ time.Duration, err error) { require.NoError(t, err) })
+		})
 	}
 }
 

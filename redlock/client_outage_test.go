@@ -34,27 +34,29 @@ func TestClientUsesANewConnectionIfAServerHasClosedTheOldOne(t *testing.T) {
 		relays, addrs = append(relays, r), append(addrs, r.addr)
 	}
 	client := newClient(t, c.warm(clientsOf(t, addrs...)))
-	disconnect := func() {
-		t.Helper()
-		for _, r := range relays {
-			// Retry, because disconnect misses a connection that is still being established.
-			eventually(t, "no client is connected", func() bool {
-				r.disconnect()
-				return r.connections() == 0
-			})
-		}
-	}
 
-	disconnect()
+	disconnectAllRelays(t, relays)
 	l := mustTryAcquire(t, bounded(t), client, "lock")
 	c.awaitAcquire("lock")
 
-	disconnect()
+	disconnectAllRelays(t, relays)
 	require.NoError(t, l.Extend(bounded(t)))
 
-	disconnect()
+	disconnectAllRelays(t, relays)
 	mustRelease(t, l)
 	c.awaitFree()
+}
+
+// disconnectAllRelays closes every connection through the relays.
+func disconnectAllRelays(t *testing.T, relays []*relay) {
+	t.Helper()
+	for _, r := range relays {
+		// Retry, because disconnect misses a connection that is still being established.
+		eventually(t, "no client is connected", func() bool {
+			r.disconnect()
+			return r.connections() == 0
+		})
+	}
 }
 
 // Replicas refuse writes, so the release fails at first. The client retries it in the background,
@@ -168,7 +170,9 @@ func TestNoCallWaitsForAStoppedMaster(t *testing.T) {
 	for _, stopped := range []int{0, 4} {
 		c.pause(stopped)
 		for kind, client := range clients {
-			t.Run(kind, func(t *testing.T) { acquireExtendRelease(t, client, "lock of "+kind) })
+			t.Run(fmt.Sprintf("master %d/%s", stopped, kind), func(t *testing.T) {
+				acquireExtendRelease(t, client, "lock of "+kind)
+			})
 		}
 		c.resume(stopped)
 	}
@@ -260,17 +264,19 @@ func TestEveryCallGivesUpOnAStoppedQuorumAfterTheMasterTimeout(t *testing.T) {
 	c.pause(0, 1, 2)
 
 	for kind, client := range clients {
-		_, acquireErr := client.TryAcquire(bounded(t), "another lock", timeout)
-		extendErr := locks[kind].Extend(bounded(t))
-		releaseErr := locks[kind].Release(bounded(t))
+		t.Run(kind, func(t *testing.T) {
+			_, acquireErr := client.TryAcquire(bounded(t), "another lock", timeout)
+			extendErr := locks[kind].Extend(bounded(t))
+			releaseErr := locks[kind].Release(bounded(t))
 
-		requireQuorumError(t, acquireErr, "acquire", "another lock")
-		requireQuorumError(t, extendErr, "extend", kind)
-		requireQuorumError(t, releaseErr, "release", kind)
-		for _, err := range []error{acquireErr, extendErr, releaseErr} {
-			requireOnlyError(t, err, redlock.ErrNoQuorum)
-			require.ErrorIs(t, err, os.ErrDeadlineExceeded)
-		}
+			requireQuorumError(t, acquireErr, "acquire", "another lock")
+			requireQuorumError(t, extendErr, "extend", kind)
+			requireQuorumError(t, releaseErr, "release", kind)
+			for _, err := range []error{acquireErr, extendErr, releaseErr} {
+				requireOnlyError(t, err, redlock.ErrNoQuorum)
+				require.ErrorIs(t, err, os.ErrDeadlineExceeded)
+			}
+		})
 	}
 
 	c.resume(0, 1, 2)
@@ -289,11 +295,11 @@ func askFirstMaster(t *testing.T, c *cluster, r transport.Request) transport.Rep
 // that any of them asked for. A request has two times: a TTL for the lock key, and a retention for
 // the token counter, "{lock}:fence".
 func TestLateRequestNeverShortensATTL(t *testing.T) {
-	const forever = 0
+	const ttl, retention, forever = long, 4 * time.Hour, 0
 	c := startMasters(t, 1)
-	assertAccepted := func(t *testing.T, op transport.Op, ttl, retention time.Duration) {
+	assertAccepted := func(t *testing.T, op transport.Op, keyTTL, counterTTL time.Duration) {
 		t.Helper()
-		r := transport.Request{Op: op, Name: "lock", Value: "ours", TTL: ttl, Retention: retention}
+		r := transport.Request{Op: op, Name: "lock", Value: "ours", TTL: keyTTL, Retention: counterTTL}
 		if op != transport.OpAcquire {
 			r.Token = 1 // the token that an acquisition without a proposal gets
 		}
@@ -313,20 +319,20 @@ func TestLateRequestNeverShortensATTL(t *testing.T) {
 			c.forTest(t).run("FLUSHALL")
 
 			// A late request with shorter times changes nothing.
-			assertAccepted(t, transport.OpAcquire, long, 4*time.Hour)
-			assertAccepted(t, late, long/2, 2*time.Hour)
-			assertTTL(t, "lock", long)
-			assertTTL(t, "{lock}:fence", 4*time.Hour)
+			assertAccepted(t, transport.OpAcquire, ttl, retention)
+			assertAccepted(t, late, ttl/2, retention/2)
+			assertTTL(t, "lock", ttl)
+			assertTTL(t, "{lock}:fence", retention)
 
 			// Longer times take effect.
-			assertAccepted(t, transport.OpExtend, 2*long, 8*time.Hour)
-			assertTTL(t, "lock", 2*long)
-			assertTTL(t, "{lock}:fence", 8*time.Hour)
+			assertAccepted(t, transport.OpExtend, 2*ttl, 2*retention)
+			assertTTL(t, "lock", 2*ttl)
+			assertTTL(t, "{lock}:fence", 2*retention)
 
 			// A counter that is kept forever never gets an expiry again.
-			assertAccepted(t, transport.OpExtend, long, forever)
-			assertAccepted(t, late, long, 2*time.Hour)
-			assertTTL(t, "lock", 2*long)
+			assertAccepted(t, transport.OpExtend, ttl, forever)
+			assertAccepted(t, late, ttl, retention/2)
+			assertTTL(t, "lock", 2*ttl)
 			assertTTL(t, "{lock}:fence", forever)
 		})
 	}
@@ -337,9 +343,9 @@ func TestLateRequestNeverShortensATTL(t *testing.T) {
 		c.set("lock", "ours")
 		c.setCounters("lock", 1)
 
-		assertAccepted(t, transport.OpExtend, long, time.Hour)
+		assertAccepted(t, transport.OpExtend, ttl, time.Hour)
 
-		assertTTL(t, "lock", long)
+		assertTTL(t, "lock", ttl)
 	})
 }
 
@@ -349,7 +355,7 @@ func TestClientWorksWhileScriptsAreFlushed(t *testing.T) {
 }
 
 // lockWhileScriptsAreFlushed lets 16 callers use a lock each while every master's script cache is
-// flushed continuously. A third of the acquisitions are canceled.
+// flushed continuously.
 func lockWhileScriptsAreFlushed(t *testing.T, rounds int) {
 	c := startMasters(t, 5)
 	client := c.client()
@@ -364,29 +370,7 @@ func lockWhileScriptsAreFlushed(t *testing.T, rounds int) {
 	}
 
 	for caller := range 16 {
-		callers.Go(func() {
-			random := rand.New(rand.NewPCG(1, uint64(caller)))
-			var section criticalSection
-			for range rounds {
-				ctx, cancel := context.WithCancel(bounded(t))
-				canceled := random.IntN(3) == 0
-				if canceled {
-					go cancel()
-				}
-				l, err := client.Acquire(ctx, fmt.Sprint("lock ", caller))
-				switch {
-				case err == nil:
-					section.enter(t, l) // checks that the token has increased
-					assert.NoError(t, l.Extend(context.Background()))
-					assert.NoError(t, l.Release(context.Background()))
-				case canceled:
-					assert.ErrorIs(t, err, context.Canceled)
-				default:
-					assert.NoError(t, err)
-				}
-				cancel()
-			}
-		})
+		callers.Go(func() { lockWithRandomCancellations(t, client, caller, rounds) })
 	}
 	callers.Wait()
 	stop()
@@ -394,6 +378,32 @@ func lockWhileScriptsAreFlushed(t *testing.T, rounds int) {
 
 	require.NoError(t, client.Close())
 	c.assertNoLockKeys()
+}
+
+// lockWithRandomCancellations acquires, extends and releases the caller's own lock in each round. It
+// cancels a third of the acquisitions, and only those may fail.
+func lockWithRandomCancellations(t *testing.T, client *redlock.Client, caller, rounds int) {
+	random := rand.New(rand.NewPCG(1, uint64(caller)))
+	var section criticalSection
+	for range rounds {
+		ctx, cancel := context.WithCancel(bounded(t))
+		canceled := random.IntN(3) == 0
+		if canceled {
+			go cancel()
+		}
+		l, err := client.Acquire(ctx, fmt.Sprint("lock ", caller))
+		switch {
+		case err == nil:
+			section.enter(t, l) // checks that the token has increased
+			assert.NoError(t, l.Extend(context.Background()))
+			assert.NoError(t, l.Release(context.Background()))
+		case canceled:
+			assert.ErrorIs(t, err, context.Canceled)
+		default:
+			assert.NoError(t, err)
+		}
+		cancel()
+	}
 }
 
 func TestAcquireCountsAMasterWithAnInvalidReplyAsFailed(t *testing.T) {
@@ -440,38 +450,45 @@ func TestAcquireCountsAMasterWithAnInvalidReplyAsFailed(t *testing.T) {
 func TestAcquireIsRefusedIfTheCounterIsInvalid(t *testing.T) {
 	c := startMasters(t, 5)
 	client := c.client()
-	// corrupt sets the counter to value. The values "a list" and "a hash" create a key of that type.
-	corrupt := func(c *cluster, name, value string, which ...int) {
-		key := transport.CounterKey(name)
-		c.each(func(ctx context.Context, master *redis.Client) error {
-			master.Del(ctx, key)
-			switch value {
-			case "a list":
-				return master.RPush(ctx, key, 1).Err()
-			case "a hash":
-				return master.HSet(ctx, key, "a", 1).Err()
-			}
-			return master.Set(ctx, key, value, 0).Err()
-		}, which...)
-	}
-
-	values := []string{
-		"a list", "a hash", "many", "", "-1", "1.5", "1e300", "inf", "nan", "12 monkeys", "\x00\xff",
-		"1000000 monkeys!", // has 16 characters, like a real token, and sorts before one
+	tests := map[string]struct {
+		command string
+		args    []any // after the key
+	}{
+		"a list":          {command: "RPUSH", args: []any{1}},
+		"a hash":          {command: "HSET", args: []any{"a", 1}},
+		"a word":          {command: "SET", args: []any{"many"}},
+		"empty":           {command: "SET", args: []any{""}},
+		"negative":        {command: "SET", args: []any{"-1"}},
+		"a fraction":      {command: "SET", args: []any{"1.5"}},
+		"an exponent":     {command: "SET", args: []any{"1e300"}},
+		"infinite":        {command: "SET", args: []any{"inf"}},
+		"not a number":    {command: "SET", args: []any{"nan"}},
+		"digits and text": {command: "SET", args: []any{"12 monkeys"}},
+		"binary":          {command: "SET", args: []any{"\x00\xff"}},
 
 		// These numbers are too large to increment.
-		fmt.Sprint(largestToken), "9007199254740992", "18446744073709551616",
-		"1234567890123456789012345678901234567890",
-	}
-	for i, value := range values {
-		t.Run(value, func(t *testing.T) {
-			c, name := c.forTest(t), fmt.Sprint("lock ", i)
+		"the largest token": {command: "SET", args: []any{fmt.Sprint(largestToken)}},
+		"2^53":              {command: "SET", args: []any{"9007199254740992"}},
+		"2^64":              {command: "SET", args: []any{"18446744073709551616"}},
+		"40 digits":         {command: "SET", args: []any{"1234567890123456789012345678901234567890"}},
 
-			corrupt(c, name, value, 0, 1)
+		// This text has 16 characters, like a real token, and sorts before one.
+		"as long as a token": {command: "SET", args: []any{"1000000 monkeys!"}},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			c := c.forTest(t)
+			key := transport.CounterKey(name)
+			write := append([]any{test.command, key}, test.args...)
+			corrupt := func(ctx context.Context, master *redis.Client) error {
+				return errors.Join(master.Del(ctx, key).Err(), master.Do(ctx, write...).Err())
+			}
+
+			c.each(corrupt, 0, 1)
 			mustRelease(t, mustAcquire(t, client, name)) // a minority does no harm
 			c.awaitFree()
 
-			corrupt(c, name, value, 0, 1, 2)
+			c.each(corrupt, 0, 1, 2)
 			mustFailToAcquire(t, client, name, redlock.ErrNoQuorum)
 			c.awaitFree()
 		})

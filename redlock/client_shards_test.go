@@ -18,7 +18,10 @@ import (
 
 // In these tests, the only master is a Redis Cluster with two shards.
 
-// These hash tags place a lock on one of the shards of twoShards.
+// The indexes of the shards, and of the servers that serve them.
+const firstShard, secondShard = 0, 1
+
+// These hash tags place a lock on one of the shards.
 const onFirstShard, onSecondShard = "{b}", "{a}" // hash slots 3300 and 15495
 
 // twoShards returns a Redis Cluster client. Master 1 serves its second shard, and first returns the
@@ -83,8 +86,8 @@ func TestNewClientStartsWhileAShardIsDown(t *testing.T) {
 		down        int
 		healthyLock string
 	}{
-		"first shard is down":  {down: 0, healthyLock: onSecondShard},
-		"second shard is down": {down: 1, healthyLock: onFirstShard},
+		"first shard is down":  {down: firstShard, healthyLock: onSecondShard},
+		"second shard is down": {down: secondShard, healthyLock: onFirstShard},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -125,9 +128,10 @@ func TestRequestsWaitWhileAClusterMovesTheirSlot(t *testing.T) {
 	}
 	for _, refusal := range refusals {
 		t.Run(string(refusal), func(t *testing.T) {
-			masters, hook := c.twoShards(c.masters[0].Addr), &slotMigrationHook{refusal: refusal}
-			masters[0].AddHook(hook)
-			client := newClient(t, masters)
+			hook := &slotMigrationHook{refusal: refusal}
+			clients := c.twoShards(c.masters[0].Addr)
+			clients[0].AddHook(hook)
+			client := newClient(t, clients)
 
 			hook.left.Store(refusalsPerCall)
 			l, err := client.TryAcquire(bounded(t), onFirstShard)
@@ -144,23 +148,25 @@ func TestRequestsWaitWhileAClusterMovesTheirSlot(t *testing.T) {
 
 // The lock name hashes to the failed shard, but the hook moves its keys to the healthy one.
 func TestAcquireReachesTheHealthyShardOfAPrefixedKey(t *testing.T) {
-	for _, rejectsFirst := range []bool{false, true} {
-		t.Run(fmt.Sprint("first call rejected: ", rejectsFirst), func(t *testing.T) {
-			master := degradedCluster(t, firstShard)
-			hook := &renameHook{rename: toSecondShard}
-			master.AddHook(hook)
-			client := newClient(t, list(master))
-			if rejectsFirst {
-				// The first call fails before the hook has renamed its keys.
-				hook.rejects.Store(true)
-				mustFailToAcquire(t, client, onFirstShard+"rejected", redlock.ErrNoQuorum)
-				eventually(t, "the client is idle", client.Settled)
-				hook.rejects.Store(false)
-			}
+	master := degradedCluster(t, firstShard)
+	master.AddHook(&renameHook{rename: toSecondShard})
 
-			acquireExtendRelease(t, client, onFirstShard)
-		})
-	}
+	acquireExtendRelease(t, newClient(t, list(master)), onFirstShard)
+}
+
+// The first call fails before the hook has renamed its keys.
+func TestAcquireReachesTheHealthyShardOfAPrefixedKeyAfterARejectedCall(t *testing.T) {
+	master := degradedCluster(t, firstShard)
+	hook := &renameHook{rename: toSecondShard}
+	master.AddHook(hook)
+	client := newClient(t, list(master))
+	hook.rejects.Store(true)
+	mustFailToAcquire(t, client, onFirstShard+"rejected", redlock.ErrNoQuorum)
+	eventually(t, "the client is idle", client.Settled)
+
+	hook.rejects.Store(false)
+
+	acquireExtendRelease(t, client, onFirstShard)
 }
 
 // The hook swaps the two hash tags. So the name onSecondShard leads to the failed first shard, and
@@ -214,9 +220,6 @@ func (m degradedMap) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-// The indexes of the shards of degradedCluster.
-const firstShard, secondShard = 0, 1
-
 // degradedCluster returns a client for two shards. The slot map marks one of them as failed.
 func degradedCluster(t *testing.T, failed int) redis.UniversalClient {
 	addrs := startMasters(t, 2).addrs()
@@ -246,12 +249,11 @@ type renameHook struct {
 	rejects atomic.Bool // fail each command before renaming it, like a circuit breaker
 }
 
-// apply renames the keys in commands of the form EVAL script numkeys key...
+// apply renames the keys of the script calls among cmds.
 func (h *renameHook) apply(cmds ...redis.Cmder) {
 	for _, cmd := range cmds {
-		if args := cmd.Args(); strings.HasPrefix(cmd.Name(), "eval") {
-			keyCount := args[2].(int)
-			keys := args[3 : 3+keyCount]
+		if strings.HasPrefix(cmd.Name(), "eval") {
+			keys := keysOfScriptCall(cmd)
 			for i, key := range keys {
 				keys[i] = h.rename(key.(string))
 			}

@@ -45,37 +45,31 @@ func TestDoRunsTheFunctionUnderTheLock(t *testing.T) {
 	m.assertKeyCount(t, "lock", 0)
 }
 
-func TestDoReleasesTheLockIfTheFunctionDoesNotReturn(t *testing.T) {
-	tests := map[string]struct {
-		end       func()
-		wantPanic error
-	}{
-		"panic":  {end: func() { panic(errCaller) }, wantPanic: errCaller},
-		"Goexit": {end: runtime.Goexit},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			m, client := clientInMemory(t)
+func TestDoReleasesTheLockIfTheFunctionPanics(t *testing.T) {
+	m, client := clientInMemory(t)
 
-			returned, recovered := false, make(chan any)
-			go func() {
-				defer func() { recovered <- recover() }()
-				client.Do(context.Background(), "lock", func(context.Context, *redlock.Lock) error {
-					test.end()
-					return nil
-				})
-				returned = true
-			}()
+	assert.PanicsWithValue(t, errCaller, func() {
+		client.Do(context.Background(), "lock", func(context.Context, *redlock.Lock) error { panic(errCaller) })
+	})
 
-			if test.wantPanic != nil {
-				assert.Same(t, test.wantPanic, <-recovered)
-			} else {
-				assert.Nil(t, <-recovered)
-			}
-			assert.False(t, returned, "Do returned normally")
-			m.assertKeyCount(t, "lock", 0)
+	m.assertKeyCount(t, "lock", 0)
+}
+
+func TestDoReleasesTheLockIfTheFunctionCallsGoexit(t *testing.T) {
+	m, client := clientInMemory(t)
+	recovered := make(chan any)
+
+	go func() {
+		defer func() { recovered <- recover() }()
+		err := client.Do(context.Background(), "lock", func(context.Context, *redlock.Lock) error {
+			runtime.Goexit()
+			return nil
 		})
-	}
+		assert.Fail(t, "Do returned normally", "error: %v", err)
+	}()
+
+	assert.Nil(t, <-recovered)
+	m.assertKeyCount(t, "lock", 0)
 }
 
 func TestDoReturnsAnErrorIfTheLockWasLost(t *testing.T) {
@@ -280,11 +274,11 @@ func TestDoDoesNotInheritTheOutcomeOfAnotherCall(t *testing.T) {
 	})
 
 	tests := map[string]struct {
-		inner, reason   error
-		wantQuorumError bool
+		inner, wantCause error
+		wantQuorumError  bool
 	}{
-		"not run":       {inner: notRun, reason: redlock.ErrHeld, wantQuorumError: true},
-		"finished late": {inner: finishedLate, reason: redlock.ErrExpired},
+		"not run":       {inner: notRun, wantCause: redlock.ErrHeld, wantQuorumError: true},
+		"finished late": {inner: finishedLate, wantCause: redlock.ErrExpired},
 	}
 	type runFunc = func(context.Context, string, func(context.Context, *redlock.Lock) error, ...redlock.Option) error
 	methods := map[string]runFunc{"Do": client.Do, "Lead": client.Lead}
@@ -296,7 +290,7 @@ func TestDoDoesNotInheritTheOutcomeOfAnotherCall(t *testing.T) {
 				})
 
 				require.ErrorIs(t, err, errCaller)
-				require.ErrorIs(t, err, test.reason)
+				require.ErrorIs(t, err, test.wantCause)
 				require.ErrorIs(t, err, test.inner)
 				assertOutcome(t, err, nil)
 				_, isQuorumError := errors.AsType[*redlock.QuorumError](err)
@@ -310,7 +304,7 @@ func TestDoDoesNotInheritTheOutcomeOfAnotherCall(t *testing.T) {
 				err := call(group, "lock", failIfCalled(t))
 
 				require.ErrorIs(t, err, context.Canceled)
-				require.ErrorIs(t, err, test.reason)
+				require.ErrorIs(t, err, test.wantCause)
 				assertOutcome(t, err, redlock.ErrNotRun) // the outer function has not run
 			})
 		}

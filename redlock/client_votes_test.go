@@ -18,9 +18,9 @@ import (
 // The client has two addresses, and needs two votes. The second address moves from server A to B,
 // but its pooled connection still leads to A. Both votes therefore come from A, and count as one.
 func TestAcquireCountsTheServerOfTheConnectionThatVoted(t *testing.T) {
-	forEachKindOfClient(t, func(t *testing.T, c *cluster, open func(redis.Options) redis.UniversalClient) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, newRedis redisClientFactory) {
 		o, move := movingAddress(c)
-		moved := open(o)
+		moved := newRedis(o)
 		require.NoError(t, transport.Unwrap(moved).Ping(bounded(t)).Err()) // opens the connection to A
 
 		move()

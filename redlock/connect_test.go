@@ -29,22 +29,15 @@ import (
 
 func TestConnectReachesMastersThroughTLSAndUnixSockets(t *testing.T) {
 	c := startMasters(t, 5)
-	urls := c.urls("")
+	addrs := c.addrs()
 	pair, err := tls.LoadX509KeyPair(testnet.Certificate(t))
 	require.NoError(t, err)
-	for i, addr := range c.addrs() {
-		if usesTLS := i%2 == 0; usesTLS {
-			l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
-			require.NoError(t, err)
-			testnet.ServeOn(t, l, testnet.RelayTo(addr))
-			urls[i] = "rediss://" + l.Addr().String() + "?skip_verify=true"
-		} else {
-			path := testnet.SocketPath(t)
-			l, err := net.Listen("unix", path)
-			require.NoError(t, err)
-			testnet.ServeOn(t, l, testnet.RelayTo(addr))
-			urls[i] = "unix://" + path
-		}
+	urls := []string{
+		urlThroughTLS(t, addrs[0], pair),
+		urlThroughUnixSocket(t, addrs[1]),
+		urlThroughTLS(t, addrs[2], pair),
+		urlThroughUnixSocket(t, addrs[3]),
+		urlThroughTLS(t, addrs[4], pair),
 	}
 
 	client, err := connect(t, urls)
@@ -53,6 +46,25 @@ func TestConnectReachesMastersThroughTLSAndUnixSockets(t *testing.T) {
 	acquireExtendRelease(t, client, "lock")
 	c.awaitFree()
 	require.NoError(t, client.Close())
+}
+
+// urlThroughTLS starts a TLS relay to addr, and returns its URL.
+func urlThroughTLS(t *testing.T, addr string, pair tls.Certificate) string {
+	t.Helper()
+	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
+	require.NoError(t, err)
+	testnet.ServeOn(t, l, testnet.RelayTo(addr))
+	return "rediss://" + l.Addr().String() + "?skip_verify=true"
+}
+
+// urlThroughUnixSocket starts a relay from a Unix socket to addr, and returns its URL.
+func urlThroughUnixSocket(t *testing.T, addr string) string {
+	t.Helper()
+	path := testnet.SocketPath(t)
+	l, err := net.Listen("unix", path)
+	require.NoError(t, err)
+	testnet.ServeOn(t, l, testnet.RelayTo(addr))
+	return "unix://" + path
 }
 
 func TestNewAcceptsEveryKindOfClientForOneServer(t *testing.T) {
@@ -90,7 +102,7 @@ func enableMasterTLS(t *testing.T, c *cluster, master int) string {
 	probe := exec.CommandContext(bounded(t), testenv.RedisServer(t),
 		"--port", "0", "--unixsocket", "socket", "--tls-replication", "yes")
 	probe.Dir = t.TempDir()
-	out, _ := probe.CombinedOutput()
+	out, _ := probe.CombinedOutput() // always fails
 	if bytes.Contains(out, []byte("Bad directive")) || bytes.Contains(out, []byte("Failed finding TLS support")) {
 		testenv.Missing(t, "the server was built without TLS")
 	}
@@ -208,22 +220,22 @@ func TestConnectNamesTheMissingPermissions(t *testing.T) {
 	// Without EVAL, the check cannot try the commands inside the script, so it suggests all of them.
 	const all = "+eval +evalsha +get +mget +set +del +pexpire +pttl +time"
 	tests := []struct {
-		rules   string // ACL rules that take permissions away
-		command string // what the error must report as denied
-		advice  string // the ACL rules that the error must suggest
-		opts    []redlock.Option
+		rules      string // ACL rules that take permissions away
+		wantDenied string // the commands that the error must report as denied
+		wantAdvice string // the ACL rules that the error must suggest
+		opts       []redlock.Option
 	}{
-		{rules: "-eval", command: "EVAL", advice: all},
-		{rules: "-evalsha", command: "EVALSHA", advice: "+evalsha"},
-		{rules: "-@scripting", command: "EVAL, EVALSHA", advice: all},
-		{rules: "-@scripting resetkeys ~order*", command: "EVAL, EVALSHA", advice: all},
-		{rules: "-get", command: "GET", advice: "+get"},
-		{rules: "-set", command: "SET", advice: "+set"},
-		{rules: "-del", command: "DEL", advice: "+del"},
-		{rules: "-pexpire -pttl", command: "PEXPIRE", advice: "+pexpire"},
-		{rules: "-time", command: "TIME", advice: "+time"},
-		{rules: "-time resetkeys ~order*", command: "TIME", advice: "+time"},
-		{rules: "-info", command: "INFO", advice: "+info", opts: []redlock.Option{redlock.WithRejoinDelay(long)}},
+		{rules: "-eval", wantDenied: "EVAL", wantAdvice: all},
+		{rules: "-evalsha", wantDenied: "EVALSHA", wantAdvice: "+evalsha"},
+		{rules: "-@scripting", wantDenied: "EVAL, EVALSHA", wantAdvice: all},
+		{rules: "-@scripting resetkeys ~order*", wantDenied: "EVAL, EVALSHA", wantAdvice: all},
+		{rules: "-get", wantDenied: "GET", wantAdvice: "+get"},
+		{rules: "-set", wantDenied: "SET", wantAdvice: "+set"},
+		{rules: "-del", wantDenied: "DEL", wantAdvice: "+del"},
+		{rules: "-pexpire -pttl", wantDenied: "PEXPIRE", wantAdvice: "+pexpire"},
+		{rules: "-time", wantDenied: "TIME", wantAdvice: "+time"},
+		{rules: "-time resetkeys ~order*", wantDenied: "TIME", wantAdvice: "+time"},
+		{rules: "-info", wantDenied: "INFO", wantAdvice: "+info", opts: []redlock.Option{redlock.WithRejoinDelay(long)}},
 	}
 	for _, test := range tests {
 		t.Run(test.rules, func(t *testing.T) {
@@ -233,11 +245,11 @@ func TestConnectNamesTheMissingPermissions(t *testing.T) {
 			_, err := connect(t, c.urls("locks:secret"), test.opts...)
 
 			requireFinding(t, err, redlock.ErrUnfit, redlock.FindingMissingRights)
-			require.ErrorContains(t, err, "cannot run "+test.command+", which")
-			require.ErrorContains(t, err, `"ACL SETUSER <user> `+test.advice+`"`)
+			require.ErrorContains(t, err, "cannot run "+test.wantDenied+", which")
+			require.ErrorContains(t, err, `"ACL SETUSER <user> `+test.wantAdvice+`"`)
 
 			// Following the advice fixes the problem.
-			c.run("ACL SETUSER locks " + test.advice)
+			c.run("ACL SETUSER locks " + test.wantAdvice)
 			client, err := connect(t, c.urls("locks:secret"))
 			require.NoError(t, err)
 			require.NoError(t, client.Close())
@@ -274,7 +286,7 @@ func TestEveryCallReportsAMissingPermission(t *testing.T) {
 
 			// Clean up for the next subtest.
 			c.run("ACL SETUSER locks +" + command)
-			l.Release(bounded(t))
+			l.Release(bounded(t)) // fails if the first release has succeeded
 			c.run("FLUSHALL")
 		})
 	}
@@ -437,22 +449,19 @@ func TestConnectHidesPasswordsWithSpecialCharacters(t *testing.T) {
 		"", "#", "/", "?", "@", "%", "%zz", ":", "[", "]", " ", "\x00", "\n",
 		`"`, ",", ";", "&", "=", "+", "\\", "é", "//", "?db=1#",
 	}
-	for _, special := range specials {
-		passwords := []string{
-			"14711" + special + "s3cr3t", "s3cr3t" + special + "14711", special + "s3cr3t", "14711" + special,
-		}
-		for _, password := range passwords {
-			for _, form := range forms {
-				url := fmt.Sprintf(form, password)
+	var passwords []string
+	for _, s := range specials {
+		passwords = append(passwords, "14711"+s+"s3cr3t", "s3cr3t"+s+"14711", s+"s3cr3t", "14711"+s)
+	}
 
-				client, err := redlock.Connect(bounded(t), []string{url})
+	for _, password := range passwords {
+		for _, form := range forms {
+			url := fmt.Sprintf(form, password)
 
-				if !assert.Error(t, err, "URL %q", url) {
-					client.Close()
-					continue
-				}
-				assertHidesSecrets(t, err)
-			}
+			_, err := redlock.Connect(bounded(t), []string{url})
+
+			require.Error(t, err, "URL %q", url)
+			assertHidesSecrets(t, err)
 		}
 	}
 }
@@ -577,12 +586,12 @@ func TestParseURLSetsTheOptionsThatALockNeeds(t *testing.T) {
 		"unix:///run/redis.sock":              time.Second,
 		"redis://localhost?master_name=locks": time.Second,
 	}
-	for url, dialTimeout := range dialTimeouts {
+	for url, wantDialTimeout := range dialTimeouts {
 		t.Run(url, func(t *testing.T) {
 			o, err := redlock.ParseURL(url)
 
 			require.NoError(t, err)
-			assert.Equal(t, dialTimeout, o.DialTimeout)
+			assert.Equal(t, wantDialTimeout, o.DialTimeout)
 			assert.Equal(t, 1, o.DialerRetries)
 			assert.Equal(t, -1, o.MaxRetries, "retries must be disabled")
 			assert.True(t, o.ContextTimeoutEnabled)

@@ -112,7 +112,8 @@ func TestTryAcquireReportsTheFailureKindAndEachMastersCause(t *testing.T) {
 			requireOnlyError(t, err, test.want)
 			failure := requireQuorumError(t, err, "acquire", "lock")
 			for _, reason := range failure.Errors.WrappedErrors() {
-				e, _ := errors.AsType[*redlock.MasterError](reason)
+				var e *redlock.MasterError
+				require.ErrorAs(t, reason, &e)
 				require.Contains(t, c.addrs(), e.Node)
 				master := slices.Index(c.addrs(), e.Node)
 				assertErrorFitsCondition(t, e, conditions[master])
@@ -347,10 +348,11 @@ func TestSentinelsMatchOnlyTheirDocumentedParents(t *testing.T) {
 
 func TestRejoinErrorReportsWhenTheMasterVotesAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks := redlocktest.New(t, redlock.WithRejoinDelay(time.Minute))
+		const delay, elapsed, margin = time.Minute, 20 * time.Second, 2 * time.Second
+		locks := redlocktest.New(t, redlock.WithRejoinDelay(delay))
 		locks.Stop(2, 3, 4) // three of the five masters restart
 		locks.Start()
-		time.Sleep(20 * time.Second)
+		time.Sleep(elapsed)
 
 		_, err := locks.TryAcquire(t.Context(), "lock")
 
@@ -358,8 +360,8 @@ func TestRejoinErrorReportsWhenTheMasterVotesAgain(t *testing.T) {
 		assert.Equal(t, 3, failure.Unknown, "masters without a vote")
 		var e *redlock.RejoinError
 		require.ErrorAs(t, err, &e)
-		require.GreaterOrEqual(t, e.Left, 40*time.Second, "20 s of the delay have passed")
-		require.LessOrEqual(t, e.Left, 42*time.Second)
+		require.GreaterOrEqual(t, e.Left, delay-elapsed)
+		require.LessOrEqual(t, e.Left, delay-elapsed+margin)
 
 		time.Sleep(e.Left)
 		mustTryAcquire(t, t.Context(), locks.Client, "lock")

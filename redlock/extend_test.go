@@ -90,12 +90,14 @@ func TestExtendFailsIfTheOldLeaseExpiresBeforeTheReplies(t *testing.T) {
 
 func TestExtendKeepsTheLockIfAnotherClientHasAMinority(t *testing.T) {
 	for _, rivalMasters := range [][]int{{0}, {0, 1}} {
-		m, l := lockInMemory(t)
-		m.clock.Advance(time.Second)
-		m.put("lock", "rival", rivalMasters...)
+		t.Run(fmt.Sprint("rival on ", rivalMasters), func(t *testing.T) {
+			m, l := lockInMemory(t)
+			m.clock.Advance(time.Second)
+			m.put("lock", "rival", rivalMasters...)
 
-		require.NoError(t, l.Extend(t.Context()), "rival on %v", rivalMasters)
-		require.NoError(t, l.Err(), "rival on %v", rivalMasters)
+			require.NoError(t, l.Extend(t.Context()))
+			require.NoError(t, l.Err())
+		})
 	}
 }
 
@@ -143,20 +145,21 @@ func TestExtendWithoutAQuorumKeepsTheOldLease(t *testing.T) {
 }
 
 func TestExtendRepairsMastersThatLostTheirData(t *testing.T) {
+	const roundTakes = 2 * time.Second
 	m := newMemoryMasters(5)
 	l := mustAcquire(t, m.client(t, redlock.WithMasterTimeout(5*time.Second)), "lock")
 	m.clock.Advance(time.Second)
 	for _, key := range []string{"lock", "{lock}:fence"} {
 		m.deleteKey(key, 1, 3)
 	}
-	m.before = beforeOp(transport.OpExtend, func() { m.clock.Advance(2 * time.Second) })
+	m.before = beforeOp(transport.OpExtend, func() { m.clock.Advance(roundTakes) })
 
 	require.NoError(t, l.Extend(t.Context()))
 
 	eventually(t, "all masters have the lock", func() bool { return m.held("lock") == 5 })
 	repairs := m.requests(transport.OpRepair)
 	require.Len(t, repairs, 1)
-	assert.Equal(t, 8*time.Second, repairs[0].TTL, "what is left of the TTL after a round of 2 s")
+	assert.Equal(t, redlock.DefaultTTL-roundTakes, repairs[0].TTL)
 	assert.Equal(t, []int{1, 3}, repairs[0].Masters)
 	for _, key := range []string{"lock", "{lock}:fence"} {
 		assert.Len(t, slices.Compact(m.get(key)), 1, "the masters must agree on %q", key)
@@ -195,6 +198,7 @@ func TestRepairKeepsAnotherClientsKey(t *testing.T) {
 }
 
 func TestAutoExtendKeepsTheLockUntilItsLimit(t *testing.T) {
+	const step = 100 * time.Millisecond
 	// The uneven limits fall between two extensions, and are not whole milliseconds.
 	limits := []time.Duration{
 		redlock.DefaultTTL,
@@ -213,7 +217,7 @@ func TestAutoExtendKeepsTheLockUntilItsLimit(t *testing.T) {
 			for l.Context().Err() == nil {
 				previous := l.Until()
 				requireHeld(t, m, l)
-				m.clock.Advance(100 * time.Millisecond)
+				m.clock.Advance(step)
 				require.WithinRange(t, l.Until(), previous, latest)
 			}
 
@@ -221,7 +225,7 @@ func TestAutoExtendKeepsTheLockUntilItsLimit(t *testing.T) {
 			require.ErrorContains(t, l.Err(), "it reached the WithAutoExtend limit of "+limit.String())
 			elapsed := m.clock.Now().Boot
 			assert.GreaterOrEqual(t, elapsed, limit-time.Second)
-			assert.LessOrEqual(t, elapsed, limit+100*time.Millisecond)
+			assert.LessOrEqual(t, elapsed, limit+step)
 		})
 	}
 }
@@ -277,7 +281,7 @@ func TestAutoExtendStopsWhenTheLockEnds(t *testing.T) {
 		"lost": {
 			end: func(_ *testing.T, m *memoryMasters, _ *redlock.Client, l *redlock.Lock) {
 				m.put("lock", "rival", 0, 1, 2)
-				m.clock.Advance(5 * time.Second) // the next extension finds the rival
+				m.clock.Advance(redlock.DefaultTTL / 2) // the next extension finds the rival
 				m.deleteKey("lock", 0, 1, 2)
 			},
 			want:       redlock.ErrLost,
@@ -340,8 +344,10 @@ func TestExtendSucceedsIfSlowMastersReplyWithinTheLease(t *testing.T) {
 
 				// Both the set and the automatically extended lock must survive for more than two TTLs.
 				delayReplies(roundTrip)
-				for start := time.Now(); time.Since(start) < 25*time.Second; time.Sleep(time.Second / 2) {
+				start := time.Now()
+				for time.Since(start) < redlock.DefaultTTL*5/2 {
 					require.NoError(t, truncated(set.Extend(t.Context())), "after %v", time.Since(start))
+					time.Sleep(time.Second / 2)
 				}
 
 				require.NoError(t, automatic.Err())
@@ -359,7 +365,7 @@ func TestAutoExtendKeepsManyLocksIfMastersAreSlow(t *testing.T) {
 		}
 
 		delayReplies(3 * time.Second)
-		time.Sleep(15 * time.Second) // beyond the first lease
+		time.Sleep(redlock.DefaultTTL * 3 / 2)
 
 		for _, l := range locks {
 			require.NoError(t, l.Err())
@@ -387,41 +393,44 @@ func TestExtendWaitsForSilentMastersUntilTheLeaseExpires(t *testing.T) {
 	})
 }
 
-// Extend gives up after its timeout of 1 s, but leaves a slow round behind, which succeeds 2 s
-// later.
+// Extend gives up after its timeout, but leaves a slow round behind, which succeeds a round trip later.
 func TestExtendContinuesInTheBackgroundAfterAnExplicitTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, delayReplies := clientWithDelay(t, 3, redlock.WithMasterTimeout(time.Second))
+		const timeout = time.Second
+		const roundTrip = 2 * timeout
+		const wait = roundTrip + time.Second
+		client, delayReplies := clientWithDelay(t, 3, redlock.WithMasterTimeout(timeout))
 		l := mustTryAcquire(t, t.Context(), client, "lock")
-		delayReplies(2 * time.Second)
+		delayReplies(roundTrip)
 		time.Sleep(time.Second)
 
 		requireOnlyError(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
-		time.Sleep(3 * time.Second)
+		time.Sleep(wait)
 
-		assert.Equal(t, defaultLease-3*time.Second, l.Remaining(), "the new lease began 3 s ago, with the slow round")
+		assert.Equal(t, defaultLease-wait, l.Remaining(), "the new lease began with the slow round")
 	})
 }
 
-// The extension is sent at 0 ms and its slow round at 500 ms, and both replies are lost. The network
-// recovers at 600 ms. Although the slow round is still waiting, the retry at 1 s must succeed.
+// The replies to the extension and to its slow round, one master timeout later, are both lost. Then
+// the network recovers. Although the slow round is still waiting, the next retry must succeed.
 func TestLostSlowRoundDelaysNeitherTheRetryNorOtherLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const recoversAt = defaultMasterTimeout + 100*time.Millisecond
 		client, delayReplies := clientWithDelay(t, 1)
 		l := mustTryAcquire(t, t.Context(), client, "lock")
 		time.Sleep(time.Second)
 		delayReplies(clock.Forever)
 		start := time.Now()
-		time.AfterFunc(600*time.Millisecond, func() {
+		time.AfterFunc(recoversAt, func() {
 			delayReplies(0)
 			_, err := client.TryAcquire(t.Context(), "another lock")
 			assert.NoError(t, err)
-			assert.Equal(t, 600*time.Millisecond, time.Since(start), "another lock must be granted without delay")
+			assert.Equal(t, recoversAt, time.Since(start), "another lock must be granted without delay")
 		})
 
 		require.NoError(t, l.Extend(t.Context()))
 
-		assert.Equal(t, time.Second, time.Since(start), "the time for two rounds")
+		assert.Equal(t, 2*defaultMasterTimeout, time.Since(start), "the time for two rounds")
 	})
 }
 
@@ -446,12 +455,13 @@ func TestSlowRoundOutlastsTheConnectionTimeouts(t *testing.T) {
 }
 
 func TestAutoExtendRunsEveryThirdOfTheTTLUntilClose(t *testing.T) {
-	m, client := clientInMemory(t, redlock.WithTTL(9*time.Second), redlock.WithAutoExtend(time.Hour))
+	const ttl = 9 * time.Second
+	m, client := clientInMemory(t, redlock.WithTTL(ttl), redlock.WithAutoExtend(time.Hour))
 	l := mustAcquire(t, client, "lock")
 	token := l.Token()
 
 	for n := range 3 {
-		m.clock.Advance(3*time.Second - time.Nanosecond)
+		m.clock.Advance(ttl/3 - time.Nanosecond)
 		assert.Len(t, m.requests(transport.OpExtend), n, "extensions just before one is due")
 		m.clock.Advance(time.Nanosecond)
 		assert.Len(t, m.requests(transport.OpExtend), n+1, "extensions")
@@ -461,7 +471,7 @@ func TestAutoExtendRunsEveryThirdOfTheTTLUntilClose(t *testing.T) {
 	require.NoError(t, client.Close())
 	require.NoError(t, l.Err())
 
-	m.clock.Advance(9 * time.Second)
+	m.clock.Advance(ttl)
 	requireOnlyError(t, l.Err(), redlock.ErrExpired)
 }
 

@@ -78,12 +78,14 @@ func describeOverlap(held []holding) string {
 func holdForRandomTime(ctx context.Context, l *redlock.Lock, start time.Time) (begin, end time.Duration) {
 	begin = time.Since(start)
 	until := begin + rand.N(3*time.Second)
-	for next := begin; l.Err() == nil && next < until; next = time.Since(start) {
-		end = next
+	now := begin // read before Err, so that the lock was still valid at this time
+	for l.Err() == nil && now < until {
+		end = now
 		if rand.N(300) == 0 {
-			l.Extend(ctx)
+			l.Extend(ctx) // may fail while a master restarts
 		}
 		time.Sleep(time.Millisecond)
+		now = time.Since(start)
 	}
 	return begin, end
 }

@@ -32,6 +32,9 @@ type mixedFleet struct {
 	rest    time.Duration // between two calls
 }
 
+// fleetRunTime is how long a fleet runs, in virtual time.
+const fleetRunTime = 15 * time.Second
+
 func TestAcquireLeavesAnotherLibraryItsShare(t *testing.T) {
 	const ms = time.Millisecond
 	fleets := map[string]mixedFleet{
@@ -54,7 +57,7 @@ func TestAcquireLeavesAnotherLibraryItsShare(t *testing.T) {
 			t.Run(fleetName+"/"+modeName, func(t *testing.T) {
 				ours, theirs := fleet.run(t, mode.pollersStartAfter, mode.opts...)
 
-				const onePerSecond int32 = fleetSeconds
+				const onePerSecond = int32(fleetRunTime / time.Second)
 				assert.GreaterOrEqual(t, ours, onePerSecond, "grants to our clients")
 				assert.GreaterOrEqual(t, theirs, onePerSecond, "grants to the other library")
 			})
@@ -68,7 +71,9 @@ func TestAcquireLeavesNoGapsWithoutAnotherLibrary(t *testing.T) {
 
 	grants, _ := fleet.run(t, noDelay)
 
-	assert.GreaterOrEqual(t, grants, int32(145), "15 s are enough for 150 grants of 100 ms")
+	const tolerance = 5
+	wantGrants := int32(fleetRunTime / fleet.work)
+	assert.GreaterOrEqual(t, grants, wantGrants-tolerance)
 }
 
 // A gap lasts 300 ms, which is longer than most of these timeouts. A caller must stop waiting for the
@@ -128,8 +133,19 @@ func (f mixedFleet) poll(ctx context.Context, id int, master *fake.Master, mu *s
 	return grants
 }
 
-// fleetSeconds is how long a fleet runs, in virtual time.
-const fleetSeconds = 15
+// call acts as one of our callers until ctx is done, and returns its number of grants.
+func (f mixedFleet) call(ctx context.Context, client *redlock.Client) (grants int32) {
+	work := func(context.Context, *redlock.Lock) error {
+		time.Sleep(f.work)
+		grants++
+		return nil
+	}
+	for ctx.Err() == nil {
+		client.Do(ctx, "lock", work) // a failure shows as a missing grant
+		time.Sleep(f.rest)
+	}
+	return grants
+}
 
 // run runs the fleet, and returns how often each library was granted the lock.
 func (f mixedFleet) run(t *testing.T, pollersStartAfter time.Duration, opts ...redlock.Option) (ours, theirs int32) {
@@ -138,7 +154,7 @@ func (f mixedFleet) run(t *testing.T, pollersStartAfter time.Duration, opts ...r
 		var mu sync.Mutex
 		master := fake.New(1, &mu, time.Now)
 		opts := append(opts, redlock.WithClock(clock.Runtime()))
-		ctx, cancel := context.WithTimeout(t.Context(), fleetSeconds*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), fleetRunTime)
 		defer cancel()
 
 		var workers sync.WaitGroup
@@ -150,21 +166,12 @@ func (f mixedFleet) run(t *testing.T, pollersStartAfter time.Duration, opts ...r
 		}
 
 		time.Sleep(time.Millisecond) // so that pollers without a delay get the lock first
-		work := func(context.Context, *redlock.Lock) error {
-			time.Sleep(f.work)
-			granted.Add(1)
-			return nil
-		}
 		for range f.clients {
 			client, err := redlock.NewOver([]transport.Master{master}, opts...)
 			require.NoError(t, err)
 			defer client.Close()
 			for range f.callers {
-				workers.Go(func() {
-					for ; ctx.Err() == nil; time.Sleep(f.rest) {
-						client.Do(ctx, "lock", work)
-					}
-				})
+				workers.Go(func() { granted.Add(f.call(ctx, client)) })
 			}
 		}
 		workers.Wait()

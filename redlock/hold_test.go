@@ -52,7 +52,7 @@ func TestAttemptWithoutAnswersHoldsOnlyALease(t *testing.T) {
 		t.Run(name, inBubble(func(t *testing.T) {
 			m := newStallingMasters()
 			m.loseReplies()
-			m.afterAll(transport.OpAcquire, func() { m.loseRequests() })
+			m.afterAll(transport.OpAcquire, m.loseRequests)
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 
@@ -96,7 +96,7 @@ func TestCallPlacesItsHoldDespiteAStall(t *testing.T) {
 		t.Run(name, inBubble(func(t *testing.T) {
 			m := newStallingMasters()
 			m.setDelays(fake.Trip{Back: time.Millisecond})
-			m.afterAll(transport.OpAcquire, func() { m.loseFor(5 * time.Second) })
+			m.afterAll(transport.OpAcquire, func() { m.loseFor(redlock.DefaultTTL / 2) })
 			client := m.stalledClient(t, redlock.WithMinHold(longHold))
 
 			require.NoError(t, call(t.Context(), client))
@@ -111,12 +111,13 @@ func TestCallPlacesItsHoldDespiteAStall(t *testing.T) {
 }
 
 func TestUnconfirmedHoldIsReleasedWhenTheMastersReturn(t *testing.T) {
-	// The masters place the hold, but their replies are lost. Then they are unreachable for a minute.
+	const outage = time.Minute
+	// The masters place the hold, but their replies are lost. Then they become unreachable.
 	setUp := func(t *testing.T) (*stallingMasters, *redlock.Client) {
 		m := newStallingMasters()
 		m.setDelays(fake.Trip{Back: time.Millisecond})
-		m.afterAll(transport.OpAcquire, func() { m.loseReplies() })
-		time.AfterFunc(2*time.Second, func() { m.loseFor(time.Minute) })
+		m.afterAll(transport.OpAcquire, m.loseReplies)
+		time.AfterFunc(2*time.Second, func() { m.loseFor(outage) })
 		return m, m.stalledClient(t, redlock.WithMinHold(longHold))
 	}
 
@@ -128,10 +129,10 @@ func TestUnconfirmedHoldIsReleasedWhenTheMastersReturn(t *testing.T) {
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		require.ErrorContains(t, err, "minimum hold")
 
-		// The call gave up at about 10 s, when its lease expired. The outage ends at 62 s.
-		time.Sleep(30 * time.Second)
+		// The call gave up when its lease expired, early in the outage.
+		time.Sleep(outage / 2)
 		m.assertHolderCount(t, "job", 1)
-		time.Sleep(30 * time.Second)
+		time.Sleep(outage / 2)
 		m.assertHolderCount(t, "job", 0)
 	}))
 
@@ -139,48 +140,49 @@ func TestUnconfirmedHoldIsReleasedWhenTheMastersReturn(t *testing.T) {
 		_, client := setUp(t)
 
 		// The maximum wait is longer than the outage, but shorter than the hold.
-		mustRelease(t, mustAcquire(t, client, "job", redlock.WithMaxWait(2*time.Minute)))
+		mustRelease(t, mustAcquire(t, client, "job", redlock.WithMaxWait(2*outage)))
 	}))
 }
 
 func TestAcquireAllPlacesNoHoldWhileItWaits(t *testing.T) {
 	// setUp starts a call that acquires "job", and lets it wait a minute for the rival's lock "other".
-	setUp := func(t *testing.T) (m *stallingMasters, rival *redlock.Lock, result chan error) {
+	setUp := func(t *testing.T) (m *stallingMasters, rival *redlock.Lock, done chan error) {
 		m = newStallingMasters()
 		rival = mustAcquire(t, m.healthyClient(t), "other", redlock.WithTTL(time.Hour))
-		result = make(chan error, 1)
+		done = make(chan error, 1)
 		client := m.stalledClient(t, redlock.WithMinHold(longHold))
-		go func() { result <- errorOf(client.AcquireAll(t.Context(), []string{"job", "other"})) }()
+		go func() { done <- errorOf(client.AcquireAll(t.Context(), []string{"job", "other"})) }()
 		time.Sleep(time.Minute)
-		return m, rival, result
+		return m, rival, done
 	}
 
 	t.Run("the waiter is partitioned", inBubble(func(t *testing.T) {
-		m, _, result := setUp(t)
+		m, _, done := setUp(t)
 
 		m.loseRequests()
 		// "job" is free after one TTL, so its keys cannot have covered the hold.
 		time.Sleep(redlock.DefaultTTL + time.Second)
 
 		m.assertHolderCount(t, "job", 0)
-		require.ErrorIs(t, <-result, redlock.ErrExpired)
+		require.ErrorIs(t, <-done, redlock.ErrExpired)
 	}))
 
 	t.Run("the rival releases", inBubble(func(t *testing.T) {
-		m, rival, result := setUp(t)
+		m, rival, done := setUp(t)
 
 		mustRelease(t, rival)
 
-		require.NoError(t, <-result)
+		require.NoError(t, <-done)
 		time.Sleep(longHold - 2*time.Minute) // four minutes after "job" was granted
 		m.assertHolderCount(t, "job", 1)
 	}))
 }
 
 func TestLeaseThatIsNotExtendedLastsAsLongAsTheHold(t *testing.T) {
-	m, l := lockInMemory(t, redlock.WithTTL(time.Second), redlock.WithMinHold(time.Hour))
+	const hold = time.Hour
+	m, l := lockInMemory(t, redlock.WithTTL(time.Second), redlock.WithMinHold(hold))
 
-	m.clock.Advance(59 * time.Minute)
+	m.clock.Advance(hold - time.Minute)
 	require.NoError(t, l.Context().Err())
 	assert.Len(t, m.requests(transport.OpExtend), 1, "only the extension that placed the hold")
 
@@ -191,30 +193,32 @@ func TestLeaseThatIsNotExtendedLastsAsLongAsTheHold(t *testing.T) {
 // Such a caller relies on the long lease that the hold gave it, so each extension must last an hour
 // too.
 func TestExtendAddsTheHoldIfTheCallerExtendsLessOftenThanItsTTL(t *testing.T) {
-	m, l := lockInMemory(t, redlock.WithTTL(time.Second), redlock.WithMinHold(time.Hour))
+	const ttl, hold = time.Second, time.Hour
+	m, l := lockInMemory(t, redlock.WithTTL(ttl), redlock.WithMinHold(hold))
 
 	for range 4 {
-		m.clock.Advance(50 * time.Minute)
+		m.clock.Advance(hold - 10*time.Minute)
 		require.NoError(t, l.Extend(t.Context()))
 	}
 
 	// One extension within the TTL does not change that.
-	m.clock.Advance(time.Second / 2)
+	m.clock.Advance(ttl / 2)
 	require.NoError(t, l.Extend(t.Context()))
 
-	m.clock.Advance(59 * time.Minute)
+	m.clock.Advance(hold - time.Minute)
 	require.NoError(t, l.Err())
 }
 
 func TestExtendAddsOnlyTheTTLIfTheCallerExtendsInTime(t *testing.T) {
-	m, l := lockInMemory(t, redlock.WithTTL(time.Minute), redlock.WithMinHold(5*time.Minute))
+	const ttl, hold = time.Minute, 5 * time.Minute
+	m, l := lockInMemory(t, redlock.WithTTL(ttl), redlock.WithMinHold(hold))
 
-	for range 12 { // six minutes, so that the hold is over
-		m.clock.Advance(time.Minute / 2)
+	for m.clock.Now().Boot < hold+ttl {
+		m.clock.Advance(ttl / 2)
 		require.NoError(t, l.Extend(t.Context()))
 	}
 
-	m.clock.Advance(time.Minute)
+	m.clock.Advance(ttl)
 	require.ErrorIs(t, l.Err(), redlock.ErrExpired)
 }
 
@@ -302,32 +306,34 @@ func TestReleaseDeletesTheKeyAfterTheMinimumHold(t *testing.T) {
 }
 
 func TestMinimumHoldOutlastsAHolderThatIsGone(t *testing.T) {
+	const hold = 3 * time.Second
 	m := newMemoryMasters(5)
 
 	// The holder never releases the lock.
-	mustAcquire(t, m.client(t), "lock", redlock.WithTTL(time.Second), redlock.WithMinHold(3*time.Second))
+	mustAcquire(t, m.client(t), "lock", redlock.WithTTL(time.Second), redlock.WithMinHold(hold))
 
-	requireFreeAfter(t, m, "lock", 3*time.Second)
+	requireFreeAfter(t, m, "lock", hold)
 }
 
 // Any request of the holder may reach a master after the release, and more than once.
 func TestLateRequestDoesNotChangeTheMinimumHold(t *testing.T) {
-	m, l := lockInMemory(t, redlock.WithMinHold(3*time.Second))
+	const hold, step = 3 * time.Second, time.Second
+	m, l := lockInMemory(t, redlock.WithMinHold(hold))
 	m.deleteKey("lock", 0) // so that the extension sends a repair
-	m.clock.Advance(time.Second)
+	m.clock.Advance(step)
 	require.NoError(t, l.Extend(t.Context()))
 	eventually(t, "the key is repaired", func() bool { return m.held("lock") == 5 })
 	mustRelease(t, l)
 
 	late := m.requests()
-	m.clock.Advance(time.Second)
+	m.clock.Advance(step)
 	for _, r := range late {
 		m.deliver(r, 0, 1, 2, 3, 4)
 	}
 
 	sent := m.requests(transport.OpAcquire, transport.OpExtend, transport.OpRepair, transport.OpRelease)
 	assert.Len(t, sent, 4, "one request of each kind was late")
-	requireFreeAfter(t, m, "lock", time.Second) // two of the three seconds have passed
+	requireFreeAfter(t, m, "lock", hold-2*step)
 }
 
 func TestMinimumHoldReachesAMasterThatMissedTheRelease(t *testing.T) {
@@ -353,15 +359,16 @@ func TestMinimumHoldReachesAMasterThatMissedTheRelease(t *testing.T) {
 
 // The holder's wall clock may jump while the job runs.
 func TestClockJumpDoesNotChangeTheMinimumHold(t *testing.T) {
+	const hold, work = 3 * time.Second, time.Second
 	for _, step := range []time.Duration{2 * time.Second, -time.Hour} {
 		t.Run(step.String(), func(t *testing.T) {
-			m, l := lockInMemory(t, redlock.WithMinHold(3*time.Second))
-			m.clock.Advance(time.Second)
+			m, l := lockInMemory(t, redlock.WithMinHold(hold))
+			m.clock.Advance(work)
 
 			m.clock.StepWall(step)
 			mustRelease(t, l)
 
-			requireFreeAfter(t, m, "lock", 2*time.Second)
+			requireFreeAfter(t, m, "lock", hold-work)
 		})
 	}
 }
@@ -420,7 +427,7 @@ func TestLockOfACrashedHolderIsFreeAfterItsHoldAndItsLastLease(t *testing.T) {
 	tests := map[string]struct{ crashAt, wantLeft time.Duration }{
 		"right after the grant":     {crashAt: 0, wantLeft: hold},
 		"early in the hold":         {crashAt: 9 * time.Second, wantLeft: hold - 9*time.Second},
-		"just before the hold ends": {crashAt: 21 * time.Second, wantLeft: ttl},
+		"just before the hold ends": {crashAt: hold - time.Second, wantLeft: ttl},
 		"after the hold":            {crashAt: 30 * time.Second, wantLeft: ttl},
 	}
 	for name, test := range tests {
@@ -549,29 +556,32 @@ func (m *stallingMasters) loseFor(d time.Duration) {
 
 // stalledClient returns a client whose traffic the test controls.
 func (m *stallingMasters) stalledClient(t *testing.T, opts ...redlock.Option) *redlock.Client {
-	return m.client(t, true, opts...)
+	route := func(time.Duration) fake.Trip { return *m.trip.Load() }
+	after := func(r *transport.Request) { m.after(r) }
+	return m.client(t, route, after, opts...)
 }
 
 // healthyClient returns a client that always reaches the masters.
-func (m *stallingMasters) healthyClient(t *testing.T) *redlock.Client { return m.client(t, false) }
+func (m *stallingMasters) healthyClient(t *testing.T) *redlock.Client {
+	noDelay := func(time.Duration) fake.Trip { return fake.Trip{} }
+	return m.client(t, noDelay, func(*transport.Request) {})
+}
 
-func (m *stallingMasters) client(t *testing.T, stalls bool, opts ...redlock.Option) *redlock.Client {
+// client returns a client whose delays come from route. It calls after whenever a master has run a request.
+func (m *stallingMasters) client(
+	t *testing.T, route func(time.Duration) fake.Trip, after func(*transport.Request), opts ...redlock.Option,
+) *redlock.Client {
+	t.Helper()
 	var all []transport.Master
 	for _, master := range m.masters {
 		all = append(all, &fake.Link{
-			Master: master, Clock: clock.Runtime(),
-			Route: func(time.Duration) (trip fake.Trip) {
-				if stalls {
-					trip = *m.trip.Load()
-				}
-				return trip
-			},
+			Master: master,
+			Clock:  clock.Runtime(),
+			Route:  route,
 			Run: func(r *transport.Request) transport.Reply {
 				m.mu.Lock()
 				defer m.mu.Unlock()
-				if stalls {
-					defer m.after(r)
-				}
+				defer after(r)
 				return master.Run(r)
 			},
 		})

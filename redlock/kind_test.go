@@ -98,17 +98,18 @@ func TestReentryNeedsTheSameKind(t *testing.T) {
 }
 
 func TestMinHoldKeepsEachSlot(t *testing.T) {
+	const hold = time.Minute
 	synctest.Test(t, func(t *testing.T) {
-		locks := redlocktest.New(t, redlock.WithSlots(2), redlock.WithMinHold(time.Minute))
+		locks := redlocktest.New(t, redlock.WithSlots(2), redlock.WithMinHold(hold))
 
 		for range 2 { // the second pass shows that both holds have expired
 			// The first slot stays taken after its release, so the second call takes the other one.
 			require.NoError(t, mustTryAcquire(t, t.Context(), locks.Client, "a").Release(t.Context()))
 			require.NoError(t, mustTryAcquire(t, t.Context(), locks.Client, "a").Release(t.Context()))
 
-			time.Sleep(59 * time.Second)
+			time.Sleep(hold - time.Second)
 			requireOnlyError(t, errorOf(locks.TryAcquire(t.Context(), "a")), redlock.ErrHeld)
-			time.Sleep(3 * time.Second)
+			time.Sleep(3 * time.Second) // past the end of the hold
 		}
 	})
 }
@@ -135,7 +136,7 @@ func TestLeadElectsOneLeaderForEachSlot(t *testing.T) {
 	})
 }
 
-func TestCallsRefuseInvalidUsesOfSlotsAndSharedLocks(t *testing.T) {
+func TestTryAcquireRefusesInvalidUsesOfSlotsAndSharedLocks(t *testing.T) {
 	ctx, shared := t.Context(), redlock.WithShared()
 	locks := redlocktest.New(t)
 	locks.Stop() // a request would fail with a different error
@@ -152,15 +153,38 @@ func TestCallsRefuseInvalidUsesOfSlotsAndSharedLocks(t *testing.T) {
 			requireOnlyError(t, errorOf(locks.TryAcquire(ctx, "a", opts...)), redlock.ErrInvalid)
 		})
 	}
+}
 
-	// A shared lock would make every caller a leader.
-	requireOnlyError(t, locks.Lead(ctx, "a", doNothing, shared), redlock.ErrInvalid)
+// A shared lock would make every caller a leader.
+func TestLeadRefusesToRunUnderASharedLock(t *testing.T) {
+	locks := redlocktest.New(t)
+	locks.Stop()
 
-	// Names and strict mode support only exclusive locks.
-	for _, kind := range multiHolderKinds {
-		requireOnlyError(t, errorOf(locks.Names(kind).Lock(ctx, "a")), redlock.ErrInvalid)
-		_, err := redlock.New(startMasters(t, 1).clients(), kind, redlock.WithStrict())
-		require.ErrorContains(t, err, "strict mode does not support slots")
+	err := locks.Lead(t.Context(), "a", doNothing, redlock.WithShared())
+
+	requireOnlyError(t, err, redlock.ErrInvalid)
+}
+
+func TestNamesSupportsOnlyExclusiveLocks(t *testing.T) {
+	locks := redlocktest.New(t)
+	locks.Stop()
+	for name, kind := range multiHolderKinds {
+		t.Run(name, func(t *testing.T) {
+			_, err := locks.Names(kind).Lock(t.Context(), "a")
+
+			requireOnlyError(t, err, redlock.ErrInvalid)
+		})
+	}
+}
+
+func TestStrictModeSupportsOnlyExclusiveLocks(t *testing.T) {
+	clients := startMasters(t, 1).clients()
+	for name, kind := range multiHolderKinds {
+		t.Run(name, func(t *testing.T) {
+			_, err := redlock.New(clients, kind, redlock.WithStrict())
+
+			require.ErrorContains(t, err, "strict mode does not support slots")
+		})
 	}
 }
 
@@ -260,19 +284,22 @@ func readThenWrite(t *testing.T, c *cluster, a, b *redlock.Client) {
 func TestExtendAndReleaseOfSeveralHoldersNeedNoFreeMemory(t *testing.T) {
 	c := startServers(t, 1)
 	for name, kind := range multiHolderKinds {
-		client := c.client(kind)
-		held := []*redlock.Lock{mustAcquire(t, client, name), mustAcquire(t, client, name)}
-		c.run("CONFIG SET maxmemory 1")
-		mustFailToAcquire(t, client, "another", redlock.ErrNoQuorum) // the limit is in force
+		t.Run(name, func(t *testing.T) {
+			c := c.forTest(t)
+			client := c.client(kind)
+			held := []*redlock.Lock{mustAcquire(t, client, name), mustAcquire(t, client, name)}
+			c.run("CONFIG SET maxmemory 1")
+			mustFailToAcquire(t, client, "another", redlock.ErrNoQuorum) // the limit is in force
 
-		for _, l := range held {
-			require.NoError(t, l.Extend(bounded(t)))
-			mustRelease(t, l)
-		}
+			for _, l := range held {
+				require.NoError(t, l.Extend(bounded(t)))
+				mustRelease(t, l)
+			}
 
-		c.run("CONFIG SET maxmemory 0")
-		assert.Zero(t, c.held(name), "masters with the key %q", name)
-		assert.Zero(t, c.held(transport.SlotKey(name, 1)), "masters with the second slot of %q", name)
+			c.run("CONFIG SET maxmemory 0")
+			assert.Zero(t, c.held(name), "masters with the key")
+			assert.Zero(t, c.held(transport.SlotKey(name, 1)), "masters with the second slot")
+		})
 	}
 }
 

@@ -97,14 +97,12 @@ func TestLeadReplacesAStoppedLeaderWithinTheBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
 		mustAcquire(t, m.client(t), "lock") // the old leader never extends or releases it
-		client, led := m.client(t), make(chan error, 1)
+		client := m.client(t)
 		const step = 50 * time.Millisecond
 
-		go func() { led <- client.Lead(t.Context(), "lock", doNothing) }()
-		m.advanceUntil(t, "another client has led", step, func() bool { return len(led) > 0 })
+		elapsed, err := m.measure(t, step, func() error { return client.Lead(t.Context(), "lock", doNothing) })
 
-		require.NoError(t, <-led)
-		elapsed := m.clock.Now().Boot
+		require.NoError(t, err)
 		assert.Greater(t, elapsed, redlock.DefaultTTL)
 		assert.LessOrEqual(t, elapsed, redlock.DefaultTTL+redlock.DefaultRetryMax+step)
 	})
@@ -276,7 +274,7 @@ func TestLeadLogsAnUntracedOutageOnceAMinute(t *testing.T) {
 			m.setFault(failOn(errRequestLost, test.down...))
 
 			go client.Lead(t.Context(), "lock", failIfCalled(t))
-			m.advanceInSteps(t, 150*time.Second) // into the third minute
+			m.advanceInSteps(t, 2*time.Minute+30*time.Second)
 
 			assert.Len(t, log.next(), test.wantWarnings, "warnings")
 		}))

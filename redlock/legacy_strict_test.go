@@ -65,15 +65,17 @@ func TestStrictModeGivesNoVoteToAFlushedMaster(t *testing.T) {
 
 	// One marked master is not.
 	c.run("FLUSHALL", 1)
-	errs := []error{
-		c.initialize(afterDataLoss, func() { assert.Fail(t, "Initialize must not wait without a majority") }),
-		errorOf(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "held")),
-		errorOf(connect(t, c.urls(""), redlock.WithStrict())),
-		l.Extend(bounded(t)),
+	errs := map[string]error{
+		"Initialize": c.initialize(afterDataLoss, func() { assert.Fail(t, "must not wait without a majority") }),
+		"TryAcquire": errorOf(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "held")),
+		"Connect":    errorOf(connect(t, c.urls(""), redlock.WithStrict())),
+		"Extend":     l.Extend(bounded(t)),
 	}
-	for _, err := range errs {
-		requireOnlyError(t, err, redlock.ErrNoQuorum)
-		require.ErrorIs(t, err, redlock.ErrUnmarked)
+	for call, err := range errs {
+		t.Run(call, func(t *testing.T) {
+			requireOnlyError(t, err, redlock.ErrNoQuorum)
+			require.ErrorIs(t, err, redlock.ErrUnmarked)
+		})
 	}
 }
 
@@ -87,14 +89,16 @@ func TestStrictModeGivesNoVoteToACopiedMarker(t *testing.T) {
 
 	// Without master 2, only the original and the copy are left, and both have lost their vote.
 	c.run("FLUSHALL", 2)
-	errs := []error{
-		c.initialize(afterDataLoss),
-		c.initialize(firstTime),
-		errorOf(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "lock")),
+	errs := map[string]error{
+		"Initialize again": c.initialize(afterDataLoss),
+		"first Initialize": c.initialize(firstTime),
+		"TryAcquire":       errorOf(c.client(redlock.WithStrict()).TryAcquire(bounded(t), "lock")),
 	}
-	for _, err := range errs {
-		requireOnlyError(t, err, redlock.ErrNoQuorum)
-		require.ErrorContains(t, err, "has another master's marker")
+	for call, err := range errs {
+		t.Run(call, func(t *testing.T) {
+			requireOnlyError(t, err, redlock.ErrNoQuorum)
+			require.ErrorContains(t, err, "has another master's marker")
+		})
 	}
 }
 

@@ -47,19 +47,13 @@ func TestReleaseLetsNoCallerOvertakeAWaiterInTheGapsForVersion01(t *testing.T) {
 			master := fake.New(1, new(sync.Mutex), time.Now)
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			master.Subscribe(ctx, transport.ReleaseChannel("lock"), func(string) {}) // as version 0.1 does
-			connect := func() *redlock.Client {
-				client, err := redlock.NewOver([]transport.Master{master}, redlock.WithClock(clock.Runtime()))
-				require.NoError(t, err)
-				t.Cleanup(func() { client.Close() })
-				return client
-			}
 
 			// The callers of one client acquire the lock again and again, for a second each time.
 			var grants atomic.Int32
 			var workers sync.WaitGroup
 			defer workers.Wait()
 			defer cancel()
-			busy := connect()
+			busy := clientOfFakeMaster(t, master)
 			for range test.callers {
 				workers.Go(func() {
 					for {
@@ -75,12 +69,21 @@ func TestReleaseLetsNoCallerOvertakeAWaiterInTheGapsForVersion01(t *testing.T) {
 			}
 			time.Sleep(time.Second / 2) // the other client arrives halfway through the first grant
 
-			_, err := connect().Acquire(ctx, "lock")
+			_, err := clientOfFakeMaster(t, master).Acquire(ctx, "lock")
 
 			assert.NoError(t, err)
 			assert.LessOrEqual(t, grants.Load(), int32(1), "the waiter must be next after the first grant")
 		}))
 	}
+}
+
+// clientOfFakeMaster returns a client of one master, on the clock of the synctest bubble.
+func clientOfFakeMaster(t *testing.T, master *fake.Master) *redlock.Client {
+	t.Helper()
+	client, err := redlock.NewOver([]transport.Master{master}, redlock.WithClock(clock.Runtime()))
+	require.NoError(t, err)
+	t.Cleanup(func() { client.Close() })
+	return client
 }
 
 // createLegacyUser creates a user with the ACL permissions that version 0.1 documented.

@@ -147,30 +147,31 @@ func TestContextIsDoneAfterAPauseEvenBeforeTimersRun(t *testing.T) {
 			}
 		},
 	}
-	owners := []string{"lock", "reentrant handle", "set"} // in the order of contexts below
+	owners := []string{"lock", "reentrant handle", "set"}
 	for method, read := range tests {
-		for readFirst, owner := range owners {
-			t.Run(method+"/"+owner, func(t *testing.T) {
+		for _, readFirst := range owners {
+			t.Run(method+"/"+readFirst, func(t *testing.T) {
 				m := newMemoryMasters(5)
 				client := m.client(t, redlock.WithClock(&stalledClock{Virtual: m.clock}), redlock.WithReentrant())
 				l := mustAcquire(t, client, "lock")
-				contexts := []context.Context{
-					l.Context(),
-					mustTryAcquire(t, l.Context(), client, "lock").Context(),
-					mustAcquireAll(t, l.Context(), client, "lock", "other").Context(),
+				contexts := map[string]context.Context{
+					"lock":             l.Context(),
+					"reentrant handle": mustTryAcquire(t, l.Context(), client, "lock").Context(),
+					"set":              mustAcquireAll(t, l.Context(), client, "lock", "other").Context(),
 				}
 				derived := childContext(t, contexts[readFirst])
 
 				m.clock.Advance(defaultLease - time.Nanosecond)
-				for _, ctx := range contexts {
-					require.NoError(t, read(ctx))
+				for _, owner := range owners {
+					require.NoError(t, read(contexts[owner]), owner)
 				}
 
 				m.clock.Advance(time.Nanosecond)
 				assert.Error(t, read(contexts[readFirst]))
-				for _, ctx := range append(contexts, derived) {
-					require.ErrorIs(t, context.Cause(ctx), redlock.ErrExpired)
+				for _, owner := range owners {
+					require.ErrorIs(t, context.Cause(contexts[owner]), redlock.ErrExpired, owner)
 				}
+				require.ErrorIs(t, context.Cause(derived), redlock.ErrExpired)
 			})
 		}
 	}
@@ -267,17 +268,17 @@ func TestContextNeedsNoGoroutineForDerivedContexts(t *testing.T) {
 
 func TestContextInheritsValuesAlwaysButCancellationOnlyInDoAndLead(t *testing.T) {
 	type key struct{}
+	wantDone := map[string]bool{"Do": true, "Lead": true}
 	for name, call := range lockingCalls {
 		t.Run(name, inBubble(func(t *testing.T) {
 			_, client := clientInMemory(t)
 			ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), key{}, "value"), time.Second)
 			defer cancel()
-			inheritsCancellation := name == "Do" || name == "Lead"
 
 			err := call(ctx, client, func(l *redlock.Lock) {
 				assert.Equal(t, "value", l.Context().Value(key{}), "the caller's value")
 				time.Sleep(2 * time.Second) // past the caller's deadline
-				assert.Equal(t, inheritsCancellation, l.Context().Err() != nil, "the context is done")
+				assert.Equal(t, wantDone[name], l.Context().Err() != nil, "the context is done")
 				require.NoError(t, l.Err())
 			})
 
@@ -332,28 +333,20 @@ func TestReleaseInTheBackgroundReturnsAnErrorIfTheLeaseHasExpired(t *testing.T) 
 
 // A release that finds no quorum invalidates the lock, but the caller may repeat it until it has succeeded once.
 func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
-	requireReleaseFailsThenSucceeds := func(t *testing.T, l *redlock.Lock, beginFault, endFault func()) {
-		beginFault()
-		requireOnlyError(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
-		require.ErrorIs(t, l.Err(), redlock.ErrReleased)
-
-		endFault()
-		mustRelease(t, l)
-		require.ErrorIs(t, l.Release(bounded(t)), redlock.ErrReleased)
-	}
-
 	t.Run("the replies are lost", func(t *testing.T) {
 		c := startMasters(t, 5)
 		inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
 			l := mustAcquire(t, n.client(n.clients(c.addrs()...), redlock.WithMasterTimeout(time.Second)), "lock")
 			synctest.Wait()
-			stallQuorum := func() { n.stall(c.addrs()[:3]...) }
-			endStall := func() {
-				n.endStall()
-				time.Sleep(time.Millisecond)
-			}
 
-			requireReleaseFailsThenSucceeds(t, l, stallQuorum, endStall)
+			n.stall(c.addrs()[:3]...)
+			requireOnlyError(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
+			require.ErrorIs(t, l.Err(), redlock.ErrReleased)
+
+			n.endStall()
+			time.Sleep(time.Millisecond)
+			mustRelease(t, l)
+			require.ErrorIs(t, l.Release(bounded(t)), redlock.ErrReleased)
 		})
 		c.assertNoLockKeys()
 	})
@@ -363,7 +356,13 @@ func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
 		l := mustAcquire(t, c.connect(), "lock")
 		c.settle()
 
-		requireReleaseFailsThenSucceeds(t, l, func() { c.kill(0, 1, 2) }, func() { c.restart(0, 1, 2) })
+		c.kill(0, 1, 2)
+		requireOnlyError(t, l.Release(bounded(t)), redlock.ErrNoQuorum)
+		require.ErrorIs(t, l.Err(), redlock.ErrReleased)
+
+		c.restart(0, 1, 2)
+		mustRelease(t, l)
+		require.ErrorIs(t, l.Release(bounded(t)), redlock.ErrReleased)
 		c.awaitFree()
 	})
 }
@@ -371,6 +370,7 @@ func TestReleaseMayBeCalledAgainAfterAFailure(t *testing.T) {
 // Some masters stall for so long that they miss the first release. If two stall, the client releases a lock. If
 // three stall, it rolls back a failed attempt.
 func TestReleaseReachesMastersThatWereStopped(t *testing.T) {
+	const timeout = 300 * time.Millisecond
 	c := startMasters(t, 5)
 	addrs := c.addrs()
 	tests := map[string]struct {
@@ -381,49 +381,53 @@ func TestReleaseReachesMastersThatWereStopped(t *testing.T) {
 		"attempt": {stopped: addrs[:3], wantGrant: false},
 	}
 	for name, test := range tests {
-		inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
-			var missed atomic.Int32
-			countMissed := func(_ int, call *transport.Call) {
-				if call.Op == transport.OpRelease && call.Reply.Err != nil {
-					missed.Add(1)
+		t.Run(name, func(t *testing.T) {
+			c := c.forTest(t)
+			inVirtualTime(t, func(t *testing.T, n *virtualNetwork) {
+				var missed atomic.Int32
+				countMissed := func(_ int, call *transport.Call) {
+					if call.Op == transport.OpRelease && call.Reply.Err != nil {
+						missed.Add(1)
+					}
 				}
-			}
-			ignoreCall := func(int, *transport.Call) {}
-			client := observedClient(t, n.clients(addrs...), ignoreCall, countMissed,
-				redlock.WithMasterTimeout(300*time.Millisecond), redlock.WithClock(clock.Runtime()))
-			acquireExtendRelease(t, client, "warm")
-			synctest.Wait()
+				ignoreCall := func(int, *transport.Call) {}
+				client := observedClient(t, n.clients(addrs...), ignoreCall, countMissed,
+					redlock.WithMasterTimeout(timeout), redlock.WithClock(clock.Runtime()))
+				acquireExtendRelease(t, client, "warm")
+				synctest.Wait()
 
-			// The acquire arrives, but its timeout closes the connection, and no new one gets through its handshake.
-			n.stall(test.stopped...)
-			if test.wantGrant {
-				mustRelease(t, mustAcquire(t, client, name))
-			} else {
-				mustFailToAcquire(t, client, name, redlock.ErrNoQuorum)
-			}
-			time.Sleep(3 * time.Second) // ten master timeouts
-			assert.GreaterOrEqual(t, int(missed.Load()), len(test.stopped), "missed releases of the %s", name)
+				// The acquire arrives, but its timeout closes the connection, and new ones stall in the handshake.
+				n.stall(test.stopped...)
+				if test.wantGrant {
+					mustRelease(t, mustAcquire(t, client, name))
+				} else {
+					mustFailToAcquire(t, client, name, redlock.ErrNoQuorum)
+				}
+				time.Sleep(10 * timeout)
+				assert.GreaterOrEqual(t, int(missed.Load()), len(test.stopped), "missed releases")
 
-			n.endStall()
-			time.Sleep(10 * time.Second) // the client retries the releases
+				n.endStall()
+				time.Sleep(10 * time.Second) // the client retries the releases
+			})
+
+			// Every master has run the acquire, and the TTL is hours, so only a release can have deleted the keys.
+			c.awaitAcquire(name)
+			c.assertNoLockKeys()
 		})
-
-		// Every master has run the acquire, and the TTL is hours, so only a release can have deleted the keys.
-		c.awaitAcquire(name)
-		c.assertNoLockKeys()
 	}
 }
 
 func TestReleaseSucceedsOnceAmongConcurrentCalls(t *testing.T) {
+	const callers = 10
 	_, l := lockInMemory(t)
 	errs := make(chan error)
 
-	for range 10 {
+	for range callers {
 		go func() { errs <- l.Release(context.Background()) }()
 	}
 
 	succeeded := 0
-	for range 10 {
+	for range callers {
 		if err := <-errs; err == nil {
 			succeeded++
 		} else {
@@ -568,9 +572,9 @@ func TestAcquireReentersOnlyItsOwnLock(t *testing.T) {
 	require.NoError(t, err)
 
 	// The three handles cause only two releases, because inner has reentered l.
-	for _, l := range []*redlock.Lock{inner, other, l} {
-		mustRelease(t, l)
-	}
+	mustRelease(t, inner)
+	mustRelease(t, other)
+	mustRelease(t, l)
 	assertSent(t, m, transport.OpRelease, "another lock", "lock")
 }
 

@@ -126,12 +126,17 @@ func TestNamesCountsOnlySuccessfulLocksAndEveryUnlock(t *testing.T) {
 // The first caller is paused after its grant, so the second caller's Lock returns first. Unlock must go by the
 // order of the grants, and pick the first caller's expired lock instead of the current one.
 func TestUnlockReleasesTheOldestGrantFirst(t *testing.T) {
+	const (
+		secondLocksAt  = redlock.DefaultTTL + 2*time.Second
+		firstResumesAt = secondLocksAt + 3*time.Second
+		unlockAt       = firstResumesAt + time.Second
+	)
 	synctest.Test(t, func(t *testing.T) {
 		var grants atomic.Int32
 		locks := redlocktest.New(t)
 		pauseFirstCaller := func(redlock.Token, error) {
 			if grants.Add(1) == 1 {
-				time.Sleep(15 * time.Second)
+				time.Sleep(firstResumesAt)
 			}
 		}
 		names := locks.Names(redlock.WithTrace(&redlock.Trace{
@@ -139,10 +144,10 @@ func TestUnlockReleasesTheOldestGrantFirst(t *testing.T) {
 		}))
 
 		go names.Lock(t.Context(), "lock")
-		time.Sleep(12 * time.Second) // the first lease expires after 10 s
+		time.Sleep(secondLocksAt)
 		current, err := names.Lock(t.Context(), "lock")
 		require.NoError(t, err)
-		time.Sleep(4 * time.Second) // the first caller resumes at 15 s
+		time.Sleep(unlockAt - secondLocksAt)
 
 		require.ErrorIs(t, names.Unlock(t.Context(), "lock"), redlock.ErrLost)
 		require.NoError(t, current.Err())

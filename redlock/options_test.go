@@ -120,10 +120,10 @@ var optionEffects = map[string]func(t *testing.T, trial *optionTrial){
 	},
 	"WithAutoExtend": func(t *testing.T, trial *optionTrial) {
 		trial.whileHeld(t, redlock.WithAutoExtend(time.Minute), func(l *redlock.Lock) {
-			trial.clock.Advance(50 * time.Second)
+			trial.clock.Advance(time.Minute - redlock.DefaultTTL)
 			assert.NoError(t, l.Err(), "before the limit")
 
-			trial.clock.Advance(10 * time.Second)
+			trial.clock.Advance(redlock.DefaultTTL)
 			assert.Error(t, l.Err(), "at the limit")
 		})
 	},
@@ -347,39 +347,39 @@ func TestAcquireRefusesInvalidOptions(t *testing.T) {
 
 func TestNewAndAcquireRefuseAnInvalidClockRandomSourceOrRejoinDelay(t *testing.T) {
 	m, client := clientInMemory(t)
-	const onlyForNew, nilRandom = "can only be passed to New", "randomness is nil"
+	const onlyForNew, nilClock, nilRandom = "can only be passed to New", "clock is nil", "randomness is nil"
 	tests := map[string]struct {
-		opt     redlock.Option
-		newErr  string // "" if New accepts the option
-		callErr string
+		opt      redlock.Option
+		wantNew  string // "" if New accepts the option
+		wantCall string
 	}{
-		"valid clock":      {opt: redlock.WithClock(m.clock), callErr: onlyForNew},
-		"nil clock":        {opt: redlock.WithClock(nil), newErr: "clock is nil", callErr: onlyForNew},
-		"typed nil clock":  {opt: redlock.WithClock((*clock.Virtual)(nil)), newErr: "clock is nil", callErr: onlyForNew},
-		"nil reader":       {opt: redlock.WithRandom(nil), newErr: nilRandom, callErr: nilRandom},
-		"typed nil reader": {opt: redlock.WithRandom((*strings.Reader)(nil)), newErr: nilRandom, callErr: nilRandom},
+		"valid clock":      {opt: redlock.WithClock(m.clock), wantCall: onlyForNew},
+		"nil clock":        {opt: redlock.WithClock(nil), wantNew: nilClock, wantCall: onlyForNew},
+		"typed nil clock":  {opt: redlock.WithClock((*clock.Virtual)(nil)), wantNew: nilClock, wantCall: onlyForNew},
+		"nil reader":       {opt: redlock.WithRandom(nil), wantNew: nilRandom, wantCall: nilRandom},
+		"typed nil reader": {opt: redlock.WithRandom((*strings.Reader)(nil)), wantNew: nilRandom, wantCall: nilRandom},
 		"negative delay": {
-			opt:     redlock.WithRejoinDelay(-time.Second),
-			newErr:  "rejoin delay -1s",
-			callErr: "rejoin delay -1s",
+			opt:      redlock.WithRejoinDelay(-time.Second),
+			wantNew:  "rejoin delay -1s",
+			wantCall: "rejoin delay -1s",
 		},
 		"delay below the TTL": {
-			opt:     redlock.WithRejoinDelay(9 * time.Second),
-			newErr:  "rejoin delay 9s",
-			callErr: "rejoin delay 9s",
+			opt:      redlock.WithRejoinDelay(9 * time.Second),
+			wantNew:  "rejoin delay 9s",
+			wantCall: "rejoin delay 9s",
 		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			_, err := redlock.NewOver(m.all(), test.opt)
-			if test.newErr == "" {
+			if test.wantNew == "" {
 				require.NoError(t, err)
 			} else {
-				requireInvalid(t, err, test.newErr)
+				requireInvalid(t, err, test.wantNew)
 			}
 
 			for _, err := range acquisitionErrors(t, client, t.Context(), "lock", test.opt) {
-				requireInvalid(t, err, test.callErr)
+				requireInvalid(t, err, test.wantCall)
 			}
 		})
 	}
@@ -451,10 +451,10 @@ func TestNilArgumentsAreRefused(t *testing.T) {
 	sent := len(m.requests())
 	var nilContext context.Context
 
-	_, connected := redlock.Connect(nilContext, []string{"redis://" + testnet.UnusedAddr(t)})
-	_, checked := newClient(t, clientsOf(t, testnet.UnusedAddr(t))).Check(nilContext)
+	_, connectErr := redlock.Connect(nilContext, []string{"redis://" + testnet.UnusedAddr(t)})
+	_, checkErr := newClient(t, clientsOf(t, testnet.UnusedAddr(t))).Check(nilContext)
 	errs := acquisitionErrors(t, client, nilContext, "another lock")
-	errs = append(errs, l.Extend(nilContext), l.Release(nilContext), connected, checked)
+	errs = append(errs, l.Extend(nilContext), l.Release(nilContext), connectErr, checkErr)
 
 	for _, err := range errs {
 		requireInvalid(t, err, "context is nil")
@@ -516,7 +516,7 @@ func failIfCalled(t *testing.T) func(context.Context, *redlock.Lock) error {
 func acquisitionErrors(
 	t *testing.T, client *redlock.Client, ctx context.Context, name string, opts ...redlock.Option,
 ) []error {
-	_, acquired := client.Acquire(ctx, name, opts...)
-	_, tried := client.TryAcquire(ctx, name, opts...)
-	return []error{acquired, tried, client.Do(ctx, name, failIfCalled(t), opts...)}
+	_, acquireErr := client.Acquire(ctx, name, opts...)
+	_, tryErr := client.TryAcquire(ctx, name, opts...)
+	return []error{acquireErr, tryErr, client.Do(ctx, name, failIfCalled(t), opts...)}
 }

@@ -153,49 +153,44 @@ func TestWaiterDoesNotOverwriteALockNamedLikeTheWaiterList(t *testing.T) {
 func TestOptionsDetermineTheFirstRequest(t *testing.T) {
 	const ms, s, minute, hour = time.Millisecond, time.Second, time.Minute, time.Hour
 	type options = []redlock.Option
+	type times struct{ ttl, timeout, retention time.Duration }
 	tests := map[string]struct {
-		opts                    options
-		ttl, timeout, retention time.Duration
+		opts options
+		want times
 	}{
-		"defaults": {ttl: 10 * s, timeout: 500 * ms, retention: 10 * minute},
-		"long TTL": {opts: options{redlock.WithTTL(hour)}, ttl: hour, timeout: 500 * ms, retention: 2 * hour},
+		"defaults": {want: times{ttl: 10 * s, timeout: 500 * ms, retention: 10 * minute}},
+		"long TTL": {
+			opts: options{redlock.WithTTL(hour)},
+			want: times{ttl: hour, timeout: 500 * ms, retention: 2 * hour},
+		},
 		"quorum of four": {
-			opts:      options{redlock.WithTTL(400 * ms), redlock.WithQuorum(4)},
-			ttl:       400 * ms,
-			timeout:   20 * ms,
-			retention: 10 * minute,
+			opts: options{redlock.WithTTL(400 * ms), redlock.WithQuorum(4)},
+			want: times{ttl: 400 * ms, timeout: 20 * ms, retention: 10 * minute},
 		},
 		"quorum of all": {
-			opts:      options{redlock.WithTTL(400 * ms), redlock.WithQuorum(5)},
-			ttl:       400 * ms,
-			timeout:   200 * ms,
-			retention: 10 * minute,
+			opts: options{redlock.WithTTL(400 * ms), redlock.WithQuorum(5)},
+			want: times{ttl: 400 * ms, timeout: 200 * ms, retention: 10 * minute},
 		},
 		"long hold": {
-			opts:      options{redlock.WithMinHold(hour)},
-			ttl:       10 * s,
-			timeout:   500 * ms,
-			retention: 2 * hour,
+			opts: options{redlock.WithMinHold(hour)},
+			want: times{ttl: 10 * s, timeout: 500 * ms, retention: 2 * hour},
 		},
 		"hold, short TTL": {
-			opts:      options{redlock.WithTTL(100 * ms), redlock.WithMinHold(4 * s)},
-			ttl:       400 * ms, // lengthened to cover two rounds
-			timeout:   200 * ms,
-			retention: 10 * minute,
+			opts: options{redlock.WithTTL(100 * ms), redlock.WithMinHold(4 * s)},
+			want: times{ttl: 400 * ms, timeout: 200 * ms, retention: 10 * minute}, // the TTL covers two rounds
 		},
 		"hold, auto-extend": {
-			opts:      options{redlock.WithTTL(s), redlock.WithMinHold(4 * s), redlock.WithAutoExtend(s)},
-			ttl:       s,
-			timeout:   50 * ms,
-			retention: 10 * minute,
+			opts: options{redlock.WithTTL(s), redlock.WithMinHold(4 * s), redlock.WithAutoExtend(s)},
+			want: times{ttl: s, timeout: 50 * ms, retention: 10 * minute},
 		},
 		"short retention": {
-			opts:      options{redlock.WithTTL(s), redlock.WithFenceRetention(2 * s)},
-			ttl:       s,
-			timeout:   50 * ms,
-			retention: 5 * s, // raised to the minimum
+			opts: options{redlock.WithTTL(s), redlock.WithFenceRetention(2 * s)},
+			want: times{ttl: s, timeout: 50 * ms, retention: 5 * s}, // the minimum retention
 		},
-		"endless retention": {opts: options{redlock.WithFenceRetention(0)}, ttl: 10 * s, timeout: 500 * ms, retention: 0},
+		"endless retention": {
+			opts: options{redlock.WithFenceRetention(0)},
+			want: times{ttl: 10 * s, timeout: 500 * ms, retention: 0},
+		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -206,26 +201,25 @@ func TestOptionsDetermineTheFirstRequest(t *testing.T) {
 
 			assertSent(t, m, transport.OpAcquire, "client options", "call options")
 			for _, r := range m.requests(transport.OpAcquire) {
-				assert.Equal(t, test.ttl, r.TTL, "%s: TTL", r.Name)
-				assert.Equal(t, test.timeout, r.Timeout, "%s: timeout", r.Name)
-				assert.Equal(t, test.retention, r.Retention, "%s: retention", r.Name)
+				assert.Equal(t, test.want.ttl, r.TTL, "%s: TTL", r.Name)
+				assert.Equal(t, test.want.timeout, r.Timeout, "%s: timeout", r.Name)
+				assert.Equal(t, test.want.retention, r.Retention, "%s: retention", r.Name)
 			}
 		})
 	}
 }
 
 func TestRejoinDelayAndRetentionMustCoverTheMinimumHold(t *testing.T) {
-	_, client := clientInMemory(t, redlock.WithTTL(time.Second), redlock.WithMinHold(time.Minute))
+	const hold = time.Minute
+	_, client := clientInMemory(t, redlock.WithTTL(time.Second), redlock.WithMinHold(hold))
 
-	options := []redlock.Option{
-		redlock.WithRejoinDelay(59 * time.Second),     // must be at least the hold
-		redlock.WithFenceRetention(119 * time.Second), // must be at least twice the hold
-	}
-	for _, opt := range options {
-		requireInvalid(t, errorOf(client.TryAcquire(t.Context(), "lock", opt)), "minimum hold 1m0s")
-	}
+	_, err := client.TryAcquire(t.Context(), "lock", redlock.WithRejoinDelay(hold-time.Second))
+	requireInvalid(t, err, "minimum hold 1m0s")
 
-	mustAcquire(t, client, "lock", redlock.WithRejoinDelay(time.Minute), redlock.WithFenceRetention(2*time.Minute))
+	_, err = client.TryAcquire(t.Context(), "lock", redlock.WithFenceRetention(2*hold-time.Second))
+	requireInvalid(t, err, "minimum hold 1m0s")
+
+	mustAcquire(t, client, "lock", redlock.WithRejoinDelay(hold), redlock.WithFenceRetention(2*hold))
 }
 
 func TestDefaultQuorumIsMoreThanHalf(t *testing.T) {
