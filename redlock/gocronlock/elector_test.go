@@ -23,40 +23,50 @@ import (
 )
 
 func TestElectorReplacesALeaderWhoseContextIsCanceled(t *testing.T) {
-	var electors []gocron.Elector
-	var resign []context.CancelFunc
-	ran := make(chan int) // receives the index of each scheduler that runs the job
 	ctx, stop := context.WithCancel(testenv.Bounded(t))
 	defer stop()
-	locks := redlocktest.New(t)
+	locks, ran := redlocktest.New(t), make(chan *electionCandidate)
+	leader := startElectionCandidate(ctx, t, locks, ran)
+	standby := startElectionCandidate(ctx, t, locks, ran)
+	if <-ran == standby { // either may win
+		leader, standby = standby, leader
+	}
+	assert.ErrorIs(t, standby.IsLeader(ctx), gocronlock.ErrNotLeader, "the standby")
 
-	// Two schedulers have the same job.
-	for i := range 2 {
-		leading, cancel := context.WithCancel(ctx)
-		resign = append(resign, cancel)
-		electors = append(electors, gocronlock.NewElector(leading, locks.NewClient(), "leader"))
-		s, err := gocron.NewScheduler(gocron.WithDistributedElector(electors[i]))
-		require.NoError(t, err)
-		t.Cleanup(func() { s.Shutdown() })
-		_, err = s.NewJob(gocron.DurationJob(50*time.Millisecond), gocron.NewTask(func() {
-			select {
-			case ran <- i:
-			case <-ctx.Done():
-			}
-		}))
-		require.NoError(t, err)
-		s.Start()
+	leader.cancel()
+	for <-ran != standby {
+		// Skip the runs that the leader had already started.
 	}
 
-	leader := <-ran
-	standby := 1 - leader
-	assert.ErrorIs(t, electors[standby].IsLeader(ctx), gocronlock.ErrNotLeader, "the standby")
+	assert.ErrorIs(t, leader.IsLeader(ctx), gocronlock.ErrNotLeader, "the former leader")
+}
 
-	resign[leader]()
-	for <-ran == leader {
-		// Skip the runs that had already started, until the other scheduler runs the job.
-	}
-	assert.ErrorIs(t, electors[leader].IsLeader(ctx), gocronlock.ErrNotLeader, "the former leader")
+// An electionCandidate is a scheduler's elector, with the function that cancels its context.
+type electionCandidate struct {
+	gocron.Elector
+	cancel context.CancelFunc
+}
+
+// startElectionCandidate starts a scheduler whose job sends the candidate to ran, until ctx is done.
+func startElectionCandidate(
+	ctx context.Context, t *testing.T, locks *redlocktest.Locks, ran chan<- *electionCandidate,
+) *electionCandidate {
+	t.Helper()
+	leading, cancel := context.WithCancel(ctx)
+	c := &electionCandidate{Elector: gocronlock.NewElector(leading, locks.NewClient(), "leader"), cancel: cancel}
+	s, err := gocron.NewScheduler(gocron.WithDistributedElector(c.Elector))
+	require.NoError(t, err)
+	t.Cleanup(func() { s.Shutdown() })
+
+	_, err = s.NewJob(gocron.DurationJob(50*time.Millisecond), gocron.NewTask(func() {
+		select {
+		case ran <- c:
+		case <-ctx.Done():
+		}
+	}))
+	require.NoError(t, err)
+	s.Start()
+	return c
 }
 
 func TestElectorCloseWaitsForTheRelease(t *testing.T) {

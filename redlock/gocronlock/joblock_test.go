@@ -2,7 +2,6 @@ package gocronlock_test
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -15,6 +14,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gocronlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+const (
+	jobInterval    = time.Minute
+	jobExtendLimit = 2 * jobInterval // for how long the lock of a run is extended
 )
 
 func TestJobLockReturnsTheLockOfItsOwnJob(t *testing.T) {
@@ -40,97 +44,55 @@ func TestJobLockReturnsTheLockOfItsOwnJob(t *testing.T) {
 	})
 }
 
-// startJob starts a scheduler that runs task every minute. A run's lock is extended for at most two
-// minutes.
-func startJob(t *testing.T, locks *redlocktest.Locks, task func(context.Context)) {
-	locker := gocronlock.NewLocker(locks.NewClient(), time.Minute, redlock.WithAutoExtend(2*time.Minute))
-	s, err := gocron.NewScheduler(gocron.WithDistributedLocker(locker))
-	require.NoError(t, err)
-	t.Cleanup(func() { s.Shutdown() })
-
-	_, err = s.NewJob(gocron.DurationJob(time.Minute), gocron.NewTask(task), gocron.WithName("report"))
-	require.NoError(t, err)
-	s.Start()
-}
-
 // gocron gives all runs of a job the same context, so JobLock tells overlapping runs apart by their
-// goroutines. The first run hangs and loses its lock, later runs go on beside it, and the ninth wakes it.
+// goroutines. It answers any other goroutine, such as the test's, only while a single run is active.
 func TestJobLockGivesEachRunItsOwnLockWhileAnotherHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const hangingRun, wakingRun = 1, 9 // the ninth run comes after the five that are counted below
-		wakeUp := make(chan struct{})
-		hungRunChecked := make(chan struct{})
+		job := &hangingJob{t: t, hung: make(chan *hungRun)}
+		startJob(t, redlocktest.New(t), job.run)
 
-		hangThenCheckOwnLock := func(ctx context.Context, ownToken redlock.Token) {
-			<-wakeUp
-			l, err := gocronlock.JobLock(ctx)
-			if assert.NoError(t, err) {
-				assert.Equal(t, ownToken, l.Token(), "the run that hung must get its own lock again")
-			}
-			close(hungRunChecked)
-		}
-		wakeAndCheckOtherGoroutines := func(ctx context.Context) {
-			assert.ErrorIs(t, jobLockOnOtherGoroutine(ctx), redlock.ErrInvalid, "with two active runs")
-			close(wakeUp)
-			<-hungRunChecked
-			time.Sleep(time.Second) // lets the hung run return
-			assert.NoError(t, jobLockOnOtherGoroutine(ctx), "with one active run")
-		}
+		first := job.hangNextRun()
+		time.Sleep(jobExtendLimit + jobInterval/2)
+		assert.Equal(t, 5, runsDuring(5*jobInterval, &job.finished), "runs beside the hung one")
 
-		var runs atomic.Int64
-		worked := make(chan time.Time, 100)
-		startJob(t, redlocktest.New(t), func(ctx context.Context) {
-			l, err := gocronlock.JobLock(ctx)
-			if !assert.NoError(t, err) {
-				return
-			}
-			assert.NoError(t, l.Err(), "each run must start with a valid lock")
+		second := job.hangNextRun()
+		_, err := gocronlock.JobLock(second.ctx)
+		assert.ErrorIs(t, err, redlock.ErrInvalid, "with two active runs")
 
-			switch runs.Add(1) {
-			case hangingRun:
-				hangThenCheckOwnLock(ctx, l.Token())
-			case wakingRun:
-				wakeAndCheckOtherGoroutines(ctx)
-			}
-			worked <- time.Now()
-		})
+		first.finish()
+		assert.Equal(t, first.tokenBefore, first.tokenAfter, "the run that hung must get its own lock again")
+		_, err = gocronlock.JobLock(second.ctx)
+		assert.NoError(t, err, "with one active run")
 
-		// The first run starts at minute 1, and its lock is extended until minute 3.
-		time.Sleep(3*time.Minute + 30*time.Second)
-		assert.Equal(t, 5, runsDuring(5*time.Minute, worked), "one run per minute beside the hung one")
-
-		time.Sleep(5 * time.Minute) // past wakingRun
-		<-hungRunChecked
+		second.finish()
+		time.Sleep(5 * jobInterval) // the later runs check their locks too
 	})
-}
-
-// jobLockOnOtherGoroutine calls JobLock on a new goroutine, and returns its error.
-func jobLockOnOtherGoroutine(ctx context.Context) (err error) {
-	var other sync.WaitGroup
-	other.Go(func() { _, err = gocronlock.JobLock(ctx) })
-	other.Wait()
-	return err
 }
 
 // All runs of the first scheduler hang, so it must give the job up. The second scheduler must then run
 // the job every minute, no matter how many seconds after the first one its runs are due.
 func TestLockerHandsAJobThatHangsToAnotherScheduler(t *testing.T) {
+	// The first scheduler gives up when it starts a run beside a hung one. So two runs block the job, each until
+	// the tick after its last extension.
+	const takeover = 2 * (jobExtendLimit + jobInterval)
+
 	for _, seconds := range []int{0, 1, 20, 30, 50, 59} {
 		offset := time.Duration(seconds) * time.Second
 		t.Run(offset.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				locks, worked := redlocktest.New(t), make(chan time.Time, 100)
+				locks := redlocktest.New(t)
 				startJob(t, locks, func(ctx context.Context) { <-ctx.Done() })
-				time.Sleep(time.Minute + offset)
+				time.Sleep(jobInterval + offset)
 
+				var validRuns atomic.Int64
 				startJob(t, locks, func(ctx context.Context) {
 					if l, err := gocronlock.JobLock(ctx); err == nil && l.Err() == nil {
-						worked <- time.Now()
+						validRuns.Add(1)
 					}
 				})
-				time.Sleep(6*time.Minute + 30*time.Second) // time for the second scheduler to take over
+				time.Sleep(takeover + jobInterval/2)
 
-				assert.Equal(t, 5, runsDuring(5*time.Minute, worked), "runs of the second scheduler")
+				assert.Equal(t, 5, runsDuring(5*jobInterval, &validRuns), "runs of the second scheduler")
 			})
 		})
 	}
@@ -163,4 +125,62 @@ func TestJobLockNeverReturnsTheLockOfALaterRun(t *testing.T) {
 		_, err = gocronlock.JobLock(ctx)
 		require.ErrorIs(t, err, redlock.ErrInvalid)
 	})
+}
+
+// startJob starts a scheduler that runs task once per jobInterval.
+func startJob(t *testing.T, locks *redlocktest.Locks, task func(context.Context)) {
+	t.Helper()
+	locker := gocronlock.NewLocker(locks.NewClient(), jobInterval, redlock.WithAutoExtend(jobExtendLimit))
+	s, err := gocron.NewScheduler(gocron.WithDistributedLocker(locker))
+	require.NoError(t, err)
+	t.Cleanup(func() { s.Shutdown() })
+
+	_, err = s.NewJob(gocron.DurationJob(jobInterval), gocron.NewTask(task), gocron.WithName("report"))
+	require.NoError(t, err)
+	s.Start()
+}
+
+// A hangingJob is a job whose runs return at once, unless the test makes one hang.
+type hangingJob struct {
+	t        *testing.T
+	hung     chan *hungRun
+	finished atomic.Int64
+}
+
+// hangNextRun waits for the next run, which then hangs until the test finishes it.
+func (j *hangingJob) hangNextRun() *hungRun { return <-j.hung }
+
+// run is the job's task. It checks that it starts with a valid lock.
+func (j *hangingJob) run(ctx context.Context) {
+	l, err := gocronlock.JobLock(ctx)
+	if !assert.NoError(j.t, err) {
+		return
+	}
+	assert.NoError(j.t, l.Err(), "each run must start with a valid lock")
+
+	r := &hungRun{ctx: ctx, tokenBefore: l.Token(), resume: make(chan struct{})}
+	select {
+	case j.hung <- r: // the test is waiting in hangNextRun
+		<-r.resume
+		if again, err := gocronlock.JobLock(ctx); assert.NoError(j.t, err) {
+			r.tokenAfter = again.Token()
+		}
+	default:
+	}
+	j.finished.Add(1)
+}
+
+// A hungRun is a run of a hangingJob that waits for the test.
+type hungRun struct {
+	ctx         context.Context
+	tokenBefore redlock.Token // from JobLock, before the run hung
+	tokenAfter  redlock.Token // from JobLock, after the run has resumed
+	resume      chan struct{}
+}
+
+// finish resumes the run, and waits until it has returned.
+func (r *hungRun) finish() {
+	close(r.resume)
+	time.Sleep(time.Second)
+	synctest.Wait()
 }

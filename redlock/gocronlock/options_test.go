@@ -31,81 +31,6 @@ const (
 	periods = 12          // how many ticks a fleet runs for
 )
 
-// run runs the fleet in virtual time. It returns each job's start times, on whichever scheduler.
-func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
-	var mu sync.Mutex
-	locks, begin := redlocktest.New(t), time.Now()
-	starts = make([][]time.Duration, f.jobs)
-	var schedulers []gocron.Scheduler
-	time.Sleep(time.Second)
-
-	for range 3 {
-		distributed := gocron.WithDistributedLocker(gocronlock.NewLocker(locks.NewClient(), period))
-		if f.elector {
-			elector := gocronlock.StartElector(t.Context(), locks.NewClient(), "leader")
-			defer elector.Close()
-			synctest.Wait()
-			distributed = gocron.WithDistributedElector(elector)
-		}
-		options := append(f.schedulerOpts, distributed, gocron.WithLocation(time.UTC), gocron.WithStopTimeout(time.Hour))
-		s, err := gocron.NewScheduler(options...)
-		require.NoError(t, err)
-
-		for job := range f.jobs {
-			_, err := s.NewJob(f.schedule, gocron.NewTask(func() {
-				mu.Lock()
-				starts[job] = append(starts[job], time.Since(begin))
-				mu.Unlock()
-				if job == 0 {
-					time.Sleep(f.work)
-				}
-			}), append(f.jobOpts, gocron.WithName(fmt.Sprint("job:", job)))...)
-			require.NoError(t, err)
-		}
-		s.Start()
-		schedulers = append(schedulers, s)
-		time.Sleep(period/3 - time.Second)
-	}
-
-	// Stop all schedulers at once, just before the last period is over.
-	time.Sleep(time.Until(begin.Add((periods+1)*period - time.Second)))
-	var stopping sync.WaitGroup
-	for _, s := range schedulers {
-		stopping.Go(func() { s.Shutdown() })
-	}
-	stopping.Wait()
-	return starts
-}
-
-// schedules returns each type of job with one tick in each period, from the second period on. synctest
-// begins at midnight on Saturday, 2000-01-01.
-func schedules() map[string]gocron.JobDefinition {
-	var dates []time.Time
-	var clock []gocron.AtTime
-	for minute := uint(1); minute <= periods; minute++ {
-		dates = append(dates, time.Date(2000, time.January, 1, 0, int(minute), 0, 0, time.UTC))
-		clock = append(clock, gocron.NewAtTime(0, minute, 0))
-	}
-	at := gocron.NewAtTimes(clock[0], clock[1:]...)
-	return map[string]gocron.JobDefinition{
-		"cron":     gocron.CronJob("* * * * *", withoutSeconds),
-		"duration": gocron.DurationJob(period),
-		"daily":    gocron.DailyJob(1, at),
-		"weekly":   gocron.WeeklyJob(1, gocron.NewWeekdays(time.Saturday), at),
-		"monthly":  gocron.MonthlyJob(1, gocron.NewDaysOfTheMonth(1), at),
-		"one time": gocron.OneTimeJob(gocron.OneTimeJobStartDateTimes(dates...)),
-	}
-}
-
-// lateTimers is a clock whose timers fire a moment after their time, as real ones do. In virtual time, a timer
-// fires exactly at its tick. In singleton mode, gocron then sometimes mistakes that tick for a future one
-// and repeats it, with or without a locker.
-type lateTimers struct{ clockwork.Clock }
-
-func (c lateTimers) AfterFunc(d time.Duration, f func()) clockwork.Timer {
-	return c.Clock.AfterFunc(d+time.Microsecond, f)
-}
-
 func TestLockerStartsOneRunPerTickWithEachOption(t *testing.T) {
 	limit := func(n uint, mode gocron.LimitMode) []gocron.SchedulerOption {
 		return []gocron.SchedulerOption{gocron.WithLimitConcurrentJobs(n, mode)}
@@ -190,23 +115,26 @@ func TestLockerKeepsTheIntervalFromCompletion(t *testing.T) {
 // These are the cases for which NewLocker's documentation recommends an elector.
 func TestElectorRunsWhatALockerCannot(t *testing.T) {
 	tests := map[string]struct {
-		fleet            fleet
-		minRuns, maxRuns int
+		fleet                    fleet
+		wantMinRuns, wantMaxRuns int
 	}{
 		"random intervals": {
-			fleet:   fleet{schedule: gocron.DurationRandomJob(period, 2*period)},
-			minRuns: periods / 2,
-			maxRuns: periods,
+			fleet:       fleet{schedule: gocron.DurationRandomJob(period, 2*period)},
+			wantMinRuns: periods / 2,
+			wantMaxRuns: periods,
 		},
 		"limited runs": {
-			fleet:   fleet{schedule: gocron.DurationJob(period), jobOpts: []gocron.JobOption{gocron.WithLimitedRuns(2)}},
-			minRuns: 2,
-			maxRuns: 2,
+			fleet: fleet{
+				schedule: gocron.DurationJob(period),
+				jobOpts:  []gocron.JobOption{gocron.WithLimitedRuns(2)},
+			},
+			wantMinRuns: 2,
+			wantMaxRuns: 2,
 		},
 		"a start at once": {
-			fleet:   fleet{schedule: gocron.OneTimeJob(gocron.OneTimeJobStartImmediately())},
-			minRuns: 1,
-			maxRuns: 1,
+			fleet:       fleet{schedule: gocron.OneTimeJob(gocron.OneTimeJobStartImmediately())},
+			wantMinRuns: 1,
+			wantMaxRuns: 1,
 		},
 	}
 	for name, tt := range tests {
@@ -218,9 +146,93 @@ func TestElectorRunsWhatALockerCannot(t *testing.T) {
 
 				starts := f.run(t)[0]
 
-				assert.GreaterOrEqual(t, len(starts), tt.minRuns, "starts: %v", starts)
-				assert.LessOrEqual(t, len(starts), tt.maxRuns, "starts: %v", starts)
+				assert.GreaterOrEqual(t, len(starts), tt.wantMinRuns, "starts: %v", starts)
+				assert.LessOrEqual(t, len(starts), tt.wantMaxRuns, "starts: %v", starts)
 			})
 		})
 	}
+}
+
+// run runs the fleet in virtual time. It returns each job's start times, on whichever scheduler.
+func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
+	t.Helper()
+	var mu sync.Mutex
+	locks, begin := redlocktest.New(t), time.Now()
+	starts = make([][]time.Duration, f.jobs)
+	task := func(job int) {
+		mu.Lock()
+		starts[job] = append(starts[job], time.Since(begin))
+		mu.Unlock()
+		if job == 0 {
+			time.Sleep(f.work)
+		}
+	}
+
+	time.Sleep(time.Second)
+	var schedulers []gocron.Scheduler
+	for range 3 {
+		distributed := gocron.WithDistributedLocker(gocronlock.NewLocker(locks.NewClient(), period))
+		if f.elector {
+			elector := gocronlock.StartElector(t.Context(), locks.NewClient(), "leader")
+			defer elector.Close()
+			synctest.Wait()
+			distributed = gocron.WithDistributedElector(elector)
+		}
+		schedulers = append(schedulers, f.startScheduler(t, distributed, task))
+		time.Sleep(period/3 - time.Second)
+	}
+
+	// Stop all schedulers at once, just before the last period is over.
+	time.Sleep(time.Until(begin.Add((periods+1)*period - time.Second)))
+	var stopping sync.WaitGroup
+	for _, s := range schedulers {
+		stopping.Go(func() { s.Shutdown() })
+	}
+	stopping.Wait()
+	return starts
+}
+
+// startScheduler starts one of the fleet's schedulers. Each of its jobs calls task with its own number.
+func (f fleet) startScheduler(t *testing.T, distributed gocron.SchedulerOption, task func(job int)) gocron.Scheduler {
+	t.Helper()
+	options := append(f.schedulerOpts, distributed, gocron.WithLocation(time.UTC), gocron.WithStopTimeout(time.Hour))
+	s, err := gocron.NewScheduler(options...)
+	require.NoError(t, err)
+
+	for job := range f.jobs {
+		jobOpts := append(f.jobOpts, gocron.WithName(fmt.Sprint("job:", job)))
+		_, err := s.NewJob(f.schedule, gocron.NewTask(func() { task(job) }), jobOpts...)
+		require.NoError(t, err)
+	}
+	s.Start()
+	return s
+}
+
+// schedules returns each type of job with one tick in each period, from the second period on. synctest
+// begins at midnight on Saturday, 2000-01-01.
+func schedules() map[string]gocron.JobDefinition {
+	var dates []time.Time
+	var times []gocron.AtTime
+	for minute := uint(1); minute <= periods; minute++ {
+		dates = append(dates, time.Date(2000, time.January, 1, 0, int(minute), 0, 0, time.UTC))
+		times = append(times, gocron.NewAtTime(0, minute, 0))
+	}
+	at := gocron.NewAtTimes(times[0], times[1:]...)
+	return map[string]gocron.JobDefinition{
+		"cron":     gocron.CronJob("* * * * *", withoutSeconds),
+		"duration": gocron.DurationJob(period),
+		"daily":    gocron.DailyJob(1, at),
+		"weekly":   gocron.WeeklyJob(1, gocron.NewWeekdays(time.Saturday), at),
+		"monthly":  gocron.MonthlyJob(1, gocron.NewDaysOfTheMonth(1), at),
+		"one time": gocron.OneTimeJob(gocron.OneTimeJobStartDateTimes(dates...)),
+	}
+}
+
+// lateTimers is a clock whose timers fire a moment after their time, as real ones do. In virtual time, a timer
+// fires exactly at its tick. In singleton mode, gocron then sometimes mistakes that tick for a future one
+// and repeats it, with or without a locker.
+type lateTimers struct{ clockwork.Clock }
+
+func (c lateTimers) AfterFunc(d time.Duration, f func()) clockwork.Timer {
+	return c.Clock.AfterFunc(d+time.Microsecond, f)
 }

@@ -1,6 +1,7 @@
 package gocronlock_test
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,63 +18,12 @@ import (
 // A turn is a second lock, such as "report:turn" for the job "report", that pins a job to one scheduler.
 // A tick is a time at which a scheduler wants to run the job.
 
-// A machine is a scheduler with one job.
-type machine struct {
-	gocron.Scheduler
-	client *redlock.Client
-	job    gocron.Job
-}
-
-// startMachine starts a machine whose job "report" sends the time of each run to runs. Its locker
-// expects an interval of at least every.
-func startMachine(
-	t *testing.T, locks *redlocktest.Locks, every time.Duration, schedule gocron.JobDefinition, runs chan time.Time,
-) machine {
-	client := locks.NewClient()
-	s, err := gocron.NewScheduler(gocron.WithDistributedLocker(gocronlock.NewLocker(client, every)))
-	require.NoError(t, err)
-	t.Cleanup(func() { s.Shutdown() })
-
-	job, err := s.NewJob(schedule, gocron.NewTask(func() { runs <- time.Now() }), gocron.WithName("report"))
-	require.NoError(t, err)
-	s.Start()
-	return machine{Scheduler: s, client: client, job: job}
-}
-
-// runsDuring sleeps for d, and returns how many runs started meanwhile.
-func runsDuring(d time.Duration, runs chan time.Time) int {
-	before := len(runs)
-	time.Sleep(d)
-	return len(runs) - before
-}
-
-// drain receives and returns the names that are buffered in a channel.
-func drain(buffered <-chan string) (names []string) {
-	for len(buffered) > 0 {
-		names = append(names, <-buffered)
-	}
-	return names
-}
-
-// newLocksWithStuckHolder returns masters on which one lock is held with the longest possible TTL, and
-// a channel for the names that clients report as stuck.
-func newLocksWithStuckHolder(t *testing.T, held string) (*redlocktest.Locks, <-chan string) {
-	const maxAge, defaultMaxLeft = 45 * time.Second, 0
-	reported := make(chan string, 100)
-	trace := &redlock.Trace{Stuck: func(name string, _ error) { reported <- name }}
-	locks := redlocktest.New(t, redlock.WithTrace(trace), redlock.WithStuckAfter(maxAge, defaultMaxLeft))
-
-	_, err := locks.Acquire(t.Context(), held, redlock.WithTTL(redlock.MaxTTL))
-	require.NoError(t, err)
-	return locks, reported
-}
-
 func TestLockerReportsAStuckLockThatBlocksItsJob(t *testing.T) {
 	for _, held := range []string{"report", "report:turn"} {
 		t.Run(held, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks, reported := newLocksWithStuckHolder(t, held)
-				runs := make(chan time.Time, 100)
+				runs := new(atomic.Int64)
 
 				startMachine(t, locks, time.Minute, gocron.DurationJob(time.Minute), runs)
 				time.Sleep(90 * time.Second) // past the first tick
@@ -87,7 +37,7 @@ func TestLockerReportsAStuckLockThatBlocksItsJob(t *testing.T) {
 func TestLockerReportsNeitherAnotherLockNorALongTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks, reported := newLocksWithStuckHolder(t, "another job")
-		runs := make(chan time.Time, 100)
+		runs := new(atomic.Int64)
 
 		startMachine(t, locks, time.Minute, gocron.DurationJob(time.Minute), runs)
 		time.Sleep(90 * time.Second) // past the first tick
@@ -116,7 +66,7 @@ func TestLockerRunsADurationJobOncePerInterval(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				locks, runs := redlocktest.New(t), make(chan time.Time, 1000)
+				locks, runs := redlocktest.New(t), new(atomic.Int64)
 				var machines []machine
 				for range tt.machines {
 					machines = append(machines, startMachine(t, locks, tt.every, gocron.DurationJob(tt.interval), runs))
@@ -140,22 +90,24 @@ func TestLockerRunsADurationJobOncePerInterval(t *testing.T) {
 
 func TestLockerLosesNoRunToAnotherSchedulersTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks, runs := redlocktest.New(t), make(chan time.Time, 1000)
+		locks, runs := redlocktest.New(t), new(atomic.Int64)
 		schedule := gocron.CronJob("*/5 * * * *", withoutSeconds)
+		begin := time.Now()
+		sleepUntil := func(d time.Duration) { time.Sleep(d - time.Since(begin)) }
 
 		// The first scheduler runs the job alone at minutes 5 and 10, so it has the turn.
 		first := startMachine(t, locks, time.Minute, schedule, runs)
-		time.Sleep(11 * time.Minute)
+		sleepUntil(11 * time.Minute)
 		second := startMachine(t, locks, time.Minute, schedule, runs)
-		time.Sleep(2 * time.Minute)
 
-		// At minute 13, the scheduler without the turn starts a run by hand.
+		// The scheduler without the turn starts a run by hand.
+		sleepUntil(13 * time.Minute)
 		require.NoError(t, second.job.RunNow())
-		time.Sleep(time.Minute)
-		assert.Len(t, runs, 3, "the ticks at minutes 5 and 10, and RunNow")
+		sleepUntil(14 * time.Minute)
+		assert.Equal(t, int64(3), runs.Load(), "the ticks at minutes 5 and 10, and RunNow")
 
-		// The first scheduler dies one second before the tick at minute 30.
-		time.Sleep(16*time.Minute - time.Second)
+		// The first scheduler dies just before a tick.
+		sleepUntil(30*time.Minute - time.Second)
 		assert.True(t, locks.Held("report:turn"), "a scheduler must have the turn")
 		require.NoError(t, first.client.Close())
 		assert.Equal(t, 1, runsDuring(time.Minute, runs), "the second scheduler must take over")
@@ -164,4 +116,57 @@ func TestLockerLosesNoRunToAnotherSchedulersTurn(t *testing.T) {
 		synctest.Wait()
 		assert.False(t, locks.Held("report:turn"), "the turn must not outlive its job")
 	})
+}
+
+// A machine is a scheduler with one job.
+type machine struct {
+	gocron.Scheduler
+	client *redlock.Client
+	job    gocron.Job
+}
+
+// startMachine starts a machine whose job "report" counts its runs. Its locker
+// expects an interval of at least every.
+func startMachine(
+	t *testing.T, locks *redlocktest.Locks, every time.Duration, schedule gocron.JobDefinition, runs *atomic.Int64,
+) machine {
+	t.Helper()
+	client := locks.NewClient()
+	s, err := gocron.NewScheduler(gocron.WithDistributedLocker(gocronlock.NewLocker(client, every)))
+	require.NoError(t, err)
+	t.Cleanup(func() { s.Shutdown() })
+
+	job, err := s.NewJob(schedule, gocron.NewTask(func() { runs.Add(1) }), gocron.WithName("report"))
+	require.NoError(t, err)
+	s.Start()
+	return machine{Scheduler: s, client: client, job: job}
+}
+
+// runsDuring sleeps for d, and returns how many runs started meanwhile.
+func runsDuring(d time.Duration, runs *atomic.Int64) int {
+	before := runs.Load()
+	time.Sleep(d)
+	return int(runs.Load() - before)
+}
+
+// drain receives and returns the names that are buffered in a channel.
+func drain(buffered <-chan string) (names []string) {
+	for len(buffered) > 0 {
+		names = append(names, <-buffered)
+	}
+	return names
+}
+
+// newLocksWithStuckHolder returns masters on which one lock is held with the longest possible TTL, and
+// a channel for the names that clients report as stuck.
+func newLocksWithStuckHolder(t *testing.T, held string) (*redlocktest.Locks, <-chan string) {
+	t.Helper()
+	const maxAge, defaultMaxLeft = 45 * time.Second, 0
+	reported := make(chan string, 100)
+	trace := &redlock.Trace{Stuck: func(name string, _ error) { reported <- name }}
+	locks := redlocktest.New(t, redlock.WithTrace(trace), redlock.WithStuckAfter(maxAge, defaultMaxLeft))
+
+	_, err := locks.Acquire(t.Context(), held, redlock.WithTTL(redlock.MaxTTL))
+	require.NoError(t, err)
+	return locks, reported
 }
