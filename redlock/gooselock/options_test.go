@@ -25,41 +25,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// A minimalConnector hides all methods of a driver's connections that are not required, as the plainest
-// tracing library would.
-type minimalConnector struct{ driver.Connector }
-
-func (w minimalConnector) Connect(ctx context.Context) (driver.Conn, error) {
-	conn, err := w.Connector.Connect(ctx)
-	return struct{ driver.Conn }{conn}, err
-}
-
-// forPgx replaces the setting that lib/pq needs behind a pooler with pgx's equivalent.
-func forPgx(url string) string {
-	return strings.Replace(url, "binary_parameters=yes", "default_query_exec_mode=exec", 1)
-}
-
-// newPgxPool returns a pool of at most size connections, and closes it when the test ends.
-func newPgxPool(t *testing.T, url string, size int) *pgxpool.Pool {
-	pool, err := pgxpool.New(context.Background(), fmt.Sprintf("%s pool_max_conns=%d", forPgx(url), size))
-	require.NoError(t, err)
-	t.Cleanup(pool.Close)
-	return pool
-}
-
-// drivers returns each kind of connector that may be behind a *sql.DB.
-func drivers(t *testing.T, url string) map[string]driver.Connector {
-	const ampleSize = 30
-	pool := newPgxPool(t, url, ampleSize)
-	libpq, err := pq.NewConnector(url)
-	require.NoError(t, err)
-	return map[string]driver.Connector{
-		"pq":      libpq,
-		"pgx":     stdlib.GetConnector(*pool.Config().ConnConfig),
-		"pgxpool": stdlib.GetPoolConnector(pool),
-	}
-}
-
 // A lossCase is a migration that loses the connection with the advisory lock, and then tries to write to
 // the table "written".
 type lossCase struct {
@@ -71,39 +36,74 @@ type lossCase struct {
 // insertRow is the write that must never be committed.
 const insertRow = "INSERT INTO written VALUES (1);\n"
 
-// loseLockBetween returns a Go migration that calls lose between two lists of statements, one per line.
-// It ignores all errors.
-func loseLockBetween(before, after string) func(context.Context, *sql.Tx, func()) error {
-	return func(ctx context.Context, tx *sql.Tx, lose func()) error {
-		for statement := range strings.Lines(before) {
-			tx.ExecContext(ctx, statement)
+// loseLockHere stands for the loss of the lock in a list of statements.
+const loseLockHere = "lose the lock"
+
+// Behind a pooler, the locker holds the advisory lock on a second connection. If that connection is
+// lost, another process can start to migrate, so this one must not commit anything more.
+func TestSessionLockLetsNothingCommitAfterTheSecondConnectionIsLost(t *testing.T) {
+	// In each case, the migration leaves its session in a different state, and the locker must still be
+	// able to terminate that session.
+	tests := []lossCase{
+		{name: "writes before and after the loss", inTx: migrationOf(insertRow, loseLockHere, insertRow)},
+		{
+			name:    "WithDisableVersioning", // so goose sends no statement of its own before COMMIT
+			inTx:    migrationOf(insertRow, loseLockHere),
+			options: []goose.ProviderOption{goose.WithDisableVersioning(true)},
+		},
+		{
+			name: "a failed transaction that recovers through a savepoint",
+			inTx: migrationOf(insertRow, "SAVEPOINT s", "SELECT 1/0", loseLockHere, "ROLLBACK TO s"),
+		},
+		{
+			name: "another role and its own COMMIT",
+			inTx: migrationOf("SET LOCAL ROLE pg_monitor", loseLockHere, "COMMIT", insertRow),
+		},
+		{name: "open rows", inTx: loseLockWhileReading},
+	}
+
+	url := startPostgres(t)
+	admin := openDB(t, url)
+	_, err := admin.Exec("CREATE TABLE written (n int)")
+	require.NoError(t, err)
+	connectors := drivers(t, startPooler(t, url))
+	connectors["wrapped pq"] = minimalConnector{connectors["pq"]}
+	connectors["wrapped pgxpool"] = minimalConnector{connectors["pgxpool"]}
+
+	for name, connector := range connectors {
+		for _, tt := range tests {
+			t.Run(name+"/"+tt.name, func(t *testing.T) {
+				db := sql.OpenDB(connector)
+				defer db.Close()
+				db.SetMaxIdleConns(0) // as stdlib.OpenDBFromPool does
+				p := tt.newProvider(t, admin, db)
+
+				_, err := p.Up(testenv.Bounded(t))
+
+				require.ErrorContains(t, err, "the connection holding the advisory lock was lost")
+				assert.Zero(t, countRows(t, admin, "written"), "rows committed without the lock")
+
+				// The next case uses the same database.
+				_, err = admin.Exec("DELETE FROM written; DROP TABLE IF EXISTS goose_db_version")
+				require.NoError(t, err)
+			})
 		}
-		lose()
-		for statement := range strings.Lines(after) {
-			tx.ExecContext(ctx, statement)
-		}
-		return nil
 	}
 }
 
-// In each case, the migration leaves its session in a different state, and the locker must still be
-// able to terminate that session.
-var lossCases = []lossCase{
-	{name: "writes before and after the loss", inTx: loseLockBetween(insertRow, insertRow)},
-	{
-		name:    "WithDisableVersioning", // so goose sends no statement of its own before COMMIT
-		inTx:    loseLockBetween(insertRow, ""),
-		options: []goose.ProviderOption{goose.WithDisableVersioning(true)},
-	},
-	{
-		name: "a failed transaction that recovers through a savepoint",
-		inTx: loseLockBetween(insertRow+"SAVEPOINT s\nSELECT 1/0", "ROLLBACK TO s"),
-	},
-	{
-		name: "another role and its own COMMIT",
-		inTx: loseLockBetween("SET LOCAL ROLE pg_monitor", "COMMIT\n"+insertRow),
-	},
-	{name: "open rows", inTx: loseLockWhileReading},
+// migrationOf returns a Go migration that runs the statements. It ignores their errors, so that only the locker
+// can keep it from committing.
+func migrationOf(statements ...string) func(context.Context, *sql.Tx, func()) error {
+	return func(ctx context.Context, tx *sql.Tx, lose func()) error {
+		for _, statement := range statements {
+			if statement == loseLockHere {
+				lose()
+			} else {
+				tx.ExecContext(ctx, statement)
+			}
+		}
+		return nil
+	}
 }
 
 // loseLockWhileReading is a Go migration that writes, and then calls lose while a query keeps its
@@ -124,28 +124,9 @@ func loseLockWhileReading(ctx context.Context, tx *sql.Tx, lose func()) error {
 	return nil
 }
 
-// Behind a pooler, the locker holds the advisory lock on a second connection. If that connection is
-// lost, another process can start to migrate, so this one must not commit anything more.
-func TestSessionLockLetsNothingCommitAfterTheSecondConnectionIsLost(t *testing.T) {
-	url := startPostgres(t)
-	admin := openDB(t, url)
-	_, err := admin.Exec("CREATE TABLE written (n int)")
-	require.NoError(t, err)
-	connectors := drivers(t, startPooler(t, url))
-	connectors["wrapped pq"] = minimalConnector{connectors["pq"]}
-	connectors["wrapped pgxpool"] = minimalConnector{connectors["pgxpool"]}
-
-	for name, connector := range connectors {
-		for _, tt := range lossCases {
-			t.Run(name+"/"+tt.name, func(t *testing.T) {
-				tt.checkNothingCommits(t, admin, sql.OpenDB(connector))
-			})
-		}
-	}
-}
-
 // terminateLockHolder terminates the backend that holds an advisory lock, and waits until it is free.
 func terminateLockHolder(t *testing.T, admin *sql.DB) {
+	t.Helper()
 	testenv.Eventually(t, "the advisory lock is free", func() (free bool) {
 		const terminate = "SELECT count(pg_terminate_backend(pid)) = 0 FROM " + advisoryLocks
 		require.NoError(t, admin.QueryRow(terminate).Scan(&free))
@@ -153,13 +134,12 @@ func terminateLockHolder(t *testing.T, admin *sql.DB) {
 	})
 }
 
-// checkNothingCommits runs the case's migration on db, followed by an SQL migration that also writes.
-// It checks through admin that neither has committed.
-func (l lossCase) checkNothingCommits(t *testing.T, admin, db *sql.DB) {
-	defer db.Close()
-	db.SetMaxIdleConns(0) // as stdlib.OpenDBFromPool does
+// newProvider returns a provider for db with the case's migration, followed by an SQL migration that also writes.
+func (l lossCase) newProvider(t *testing.T, admin, db *sql.DB) *goose.Provider {
+	t.Helper()
 	// The lease outlasts the test, so only the advisory lock is lost.
-	locker := &spyLocker{SessionLocker: gooselock.New(redlocktest.New(t).Client, lockName, db, redlock.WithTTL(time.Hour))}
+	inner := gooselock.New(redlocktest.New(t).Client, lockName, db, redlock.WithTTL(time.Hour))
+	locker := &spyLocker{SessionLocker: inner}
 	lose := func() {
 		terminateLockHolder(t, admin)
 		testenv.Eventually(t, "the session has ended", locker.ended)
@@ -174,15 +154,7 @@ func (l lossCase) checkNothingCommits(t *testing.T, admin, db *sql.DB) {
 	}
 	p, err := goose.NewProvider(goose.DialectPostgres, db, files, append(options, l.options...)...)
 	require.NoError(t, err)
-
-	_, err = p.Up(testenv.Bounded(t))
-
-	require.ErrorContains(t, err, "the connection holding the advisory lock was lost")
-	assert.Zero(t, countRows(t, admin, "written"), "rows committed without the lock")
-
-	// The next case uses the same database.
-	_, err = admin.Exec("DELETE FROM written; DROP TABLE IF EXISTS goose_db_version")
-	require.NoError(t, err)
+	return p
 }
 
 // A spyLocker is a locker that records the connection that goose has locked.
@@ -246,4 +218,41 @@ func TestDoStopsAGoMigrationWithoutATransaction(t *testing.T) {
 	version, err := p.GetDBVersion(t.Context())
 	require.NoError(t, err)
 	assert.Zero(t, version, "the migration must not be recorded")
+}
+
+// A minimalConnector hides all methods of a driver's connections that are not required, as the plainest
+// tracing library would.
+type minimalConnector struct{ driver.Connector }
+
+func (w minimalConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := w.Connector.Connect(ctx)
+	return struct{ driver.Conn }{conn}, err
+}
+
+// forPgx replaces the setting that lib/pq needs behind a pooler with pgx's equivalent.
+func forPgx(url string) string {
+	return strings.Replace(url, "binary_parameters=yes", "default_query_exec_mode=exec", 1)
+}
+
+// newPgxPool returns a pool of at most size connections, and closes it when the test ends.
+func newPgxPool(t *testing.T, url string, size int) *pgxpool.Pool {
+	t.Helper()
+	pool, err := pgxpool.New(context.Background(), fmt.Sprintf("%s pool_max_conns=%d", forPgx(url), size))
+	require.NoError(t, err)
+	t.Cleanup(pool.Close)
+	return pool
+}
+
+// drivers returns each kind of connector that may be behind a *sql.DB.
+func drivers(t *testing.T, url string) map[string]driver.Connector {
+	t.Helper()
+	const ampleSize = 30
+	pool := newPgxPool(t, url, ampleSize)
+	libpq, err := pq.NewConnector(url)
+	require.NoError(t, err)
+	return map[string]driver.Connector{
+		"pq":      libpq,
+		"pgx":     stdlib.GetConnector(*pool.Config().ConnConfig),
+		"pgxpool": stdlib.GetPoolConnector(pool),
+	}
 }

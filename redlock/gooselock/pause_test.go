@@ -64,6 +64,156 @@ type migrator struct {
 	StopAt            string // the point at which the process waits for the test
 }
 
+func TestSessionLockAppliesEachMigrationOnceAfterAPause(t *testing.T) {
+	withAndWithoutPooler(t, func(t *testing.T, url string, admin *sql.DB) {
+		masterURLs := startMasters(t)
+
+		var cases sync.WaitGroup // t.Parallel would let only a few cases wait for their leases together
+		for _, driver := range []string{"postgres", "pgx"} {
+			m := migrator{Masters: masterURLs, Driver: driver, URL: url, TTL: successorTTL}
+			cases.Go(func() {
+				t.Run(driver+"_"+waiting, func(t *testing.T) { testPausedWaiter(t, admin, m) })
+			})
+			for _, point := range []string{inTransaction, betweenTransactions, noTransaction, runDB} {
+				cases.Go(func() {
+					t.Run(driver+"_"+point, func(t *testing.T) { testPausedHolder(t, admin, m, point) })
+				})
+			}
+		}
+		cases.Wait()
+	})
+}
+
+// testPausedHolder pauses a process that has both locks, until its successor has the lease. The
+// successor must wait for the advisory lock, and the paused process must report its lost lease.
+func testPausedHolder(t *testing.T, admin *sql.DB, m migrator, point string) {
+	m.Name = m.Driver + "_" + point
+	m.createTable(t, admin)
+	paused := m.pauseAt(t, point)
+	successor := testproc.Start(t, m)
+	successor.Await(waiting)
+
+	successor.Resume()
+	paused.Resume()
+
+	assertLosesLease(t, paused)
+	assertSucceeds(t, successor)
+	m.checkAppliedOnce(t, admin)
+}
+
+// testPausedWaiter pauses a process that has only the lease, until another one has migrated. The
+// paused process must then report its lost lease.
+func testPausedWaiter(t *testing.T, admin *sql.DB, m migrator) {
+	m.Name = m.Driver + "_" + waiting
+	m.createTable(t, admin)
+	// The holder only serves to make the second process wait for the advisory lock.
+	holder := m.pauseAt(t, inTransaction)
+	paused := m.pauseAt(t, waiting)
+
+	holder.Kill()
+	testenv.Eventually(t, "the server has freed the dead holder's lock", func() bool {
+		return countRows(t, admin, fmt.Sprintf("%s AND objid = %d", advisoryLocks, gooselock.Key(m.Name))) == 0
+	})
+	successor := testproc.Start(t, m)
+	assertSucceeds(t, successor)
+
+	paused.Resume()
+	assertLosesLease(t, paused)
+	m.checkAppliedOnce(t, admin)
+}
+
+// Behind a pooler, an open transaction holds the advisory lock. The locker must override both of the
+// defaults below: the 1 s timeout would abort that transaction before the paused process's 2 s lease
+// expires, and under repeatable read it would keep a snapshot.
+func TestSessionLockOverridesUnsafeServerDefaults(t *testing.T) {
+	url := startPostgres(t)
+	admin := openDB(t, url)
+	_, err := admin.Exec(`ALTER DATABASE postgres SET idle_in_transaction_session_timeout = '1s';
+		ALTER DATABASE postgres SET default_transaction_isolation = 'repeatable read'`)
+	require.NoError(t, err)
+	masterURLs := startMasters(t)
+	m := migrator{Masters: masterURLs, Driver: "pgx", URL: startPooler(t, url), Name: "items", TTL: successorTTL}
+	m.createTable(t, admin)
+
+	paused := m.pauseAt(t, betweenTransactions)
+	successor := testproc.Start(t, m)
+	successor.Await(waiting)
+	successor.Resume()
+
+	// This statement waits for every open snapshot, so it would hang if either locker kept one.
+	_, err = admin.ExecContext(testenv.Bounded(t), "CREATE INDEX CONCURRENTLY ON items (version)")
+	require.NoError(t, err)
+	paused.Resume()
+
+	assertLosesLease(t, paused)
+	assertSucceeds(t, successor)
+	m.checkAppliedOnce(t, admin)
+}
+
+// On a direct connection, the advisory lock can only be lost together with the session.
+// The paused process's open transaction is therefore rolled back, and only the successor's rows
+// remain.
+func TestSessionLockLetsNothingCommitAfterAPausedProcessLosesTheDatabasesLock(t *testing.T) {
+	url := startPostgres(t)
+	admin := openDB(t, url)
+	masterURLs := startMasters(t)
+	m := migrator{Masters: masterURLs, Driver: "postgres", URL: url, Name: "items", TTL: successorTTL}
+	m.createTable(t, admin)
+
+	paused := m.pauseAt(t, inTransaction)
+	terminateLockHolder(t, admin)
+	successor := testproc.Start(t, m)
+	assertSucceeds(t, successor)
+	paused.Resume()
+
+	assertLosesLease(t, paused)
+	m.checkAppliedOnce(t, admin)
+}
+
+func (m migrator) createTable(t *testing.T, admin *sql.DB) {
+	t.Helper()
+	_, err := admin.Exec("CREATE TABLE " + m.Name + " (version int)")
+	require.NoError(t, err)
+}
+
+func (m migrator) checkAppliedOnce(t *testing.T, admin *sql.DB) {
+	t.Helper()
+	query := "SELECT string_agg(version::text, ' ' ORDER BY version) FROM " + m.Name
+	var applied string
+	require.NoError(t, admin.QueryRow(query).Scan(&applied))
+	assert.Equal(t, "1 2 3 4", applied, "committed migrations")
+}
+
+// pauseAt starts a process, and pauses it at a point.
+func (m migrator) pauseAt(t *testing.T, point string) *testproc.Process {
+	t.Helper()
+	m.TTL, m.StopAt = shortTTL, point
+	p := testproc.Start(t, m)
+	p.Await(point)
+	p.Pause()
+	return p
+}
+
+// assertSucceeds waits for a process to finish without an error.
+func assertSucceeds(t *testing.T, p *testproc.Process) {
+	t.Helper()
+	assert.Empty(t, p.Await(testproc.Finished), "the process's error")
+}
+
+// assertLosesLease waits for a process to finish with errLeaseEnded.
+func assertLosesLease(t *testing.T, p *testproc.Process) {
+	t.Helper()
+	assert.Equal(t, errLeaseEnded.Error(), p.Await(testproc.Finished), "the paused process's error")
+}
+
+// startMasters starts three masters, and returns their URLs.
+func startMasters(t *testing.T) []string {
+	t.Helper()
+	return masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), "")
+}
+
+// The rest of this file implements the migrating process.
+
 // run is the main function of the process.
 func (m migrator) run() error {
 	ctx := context.Background()
@@ -166,153 +316,4 @@ func (f onWarning) Handle(_ context.Context, r slog.Record) error {
 		f()
 	}
 	return nil
-}
-
-// pauseAt starts a process, and pauses it at a point.
-func (m migrator) pauseAt(t *testing.T, point string) *testproc.Process {
-	m.TTL, m.StopAt = shortTTL, point
-	p := testproc.Start(t, m)
-	p.Await(point)
-	p.Pause()
-	return p
-}
-
-// assertSucceeds waits for a process to finish without an error.
-func assertSucceeds(t *testing.T, p *testproc.Process) {
-	t.Helper()
-	assert.Empty(t, p.Await(testproc.Finished), "the process's error")
-}
-
-// assertLosesLease waits for a process to finish with errLeaseEnded.
-func assertLosesLease(t *testing.T, p *testproc.Process) {
-	t.Helper()
-	assert.Equal(t, errLeaseEnded.Error(), p.Await(testproc.Finished), "the paused process's error")
-}
-
-// checkPausedHolder pauses a process that has both locks, until its successor has the lease. The
-// successor must wait for the advisory lock, and the paused process must report its lost lease.
-func (m migrator) checkPausedHolder(t *testing.T, point string) {
-	paused := m.pauseAt(t, point)
-	successor := testproc.Start(t, m)
-	successor.Await(waiting)
-
-	successor.Resume()
-	paused.Resume()
-
-	assertLosesLease(t, paused)
-	assertSucceeds(t, successor)
-}
-
-// checkPausedWaiter pauses a process that has only the lease, until another one has migrated. The
-// paused process must then report its lost lease.
-func (m migrator) checkPausedWaiter(t *testing.T, admin *sql.DB) {
-	// The holder only serves to make the second process wait for the advisory lock.
-	holder := m.pauseAt(t, inTransaction)
-	paused := m.pauseAt(t, waiting)
-
-	holder.Kill()
-	testenv.Eventually(t, "the server has freed the dead holder's lock", func() bool {
-		return countRows(t, admin, fmt.Sprintf("%s AND objid = %d", advisoryLocks, gooselock.Key(m.Name))) == 0
-	})
-	successor := testproc.Start(t, m)
-	assertSucceeds(t, successor)
-
-	paused.Resume()
-	assertLosesLease(t, paused)
-}
-
-// startMasters starts three masters, and returns their URLs.
-func startMasters(t *testing.T) []string {
-	return masterstest.URLs(masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 3, masters.AOFAlways), "")
-}
-
-func TestSessionLockAppliesEachMigrationOnceAfterAPause(t *testing.T) {
-	withAndWithoutPooler(t, func(t *testing.T, url string, admin *sql.DB) {
-		urls := startMasters(t)
-
-		var cases sync.WaitGroup // t.Parallel would let only a few cases wait for their leases together
-		for _, driver := range []string{"postgres", "pgx"} {
-			for _, point := range []string{waiting, inTransaction, betweenTransactions, noTransaction, runDB} {
-				m := migrator{Masters: urls, Driver: driver, URL: url, Name: driver + "_" + point, TTL: successorTTL}
-				cases.Go(func() {
-					t.Run(m.Name, func(t *testing.T) { m.checkPauseAt(t, admin, point) })
-				})
-			}
-		}
-		cases.Wait()
-	})
-}
-
-// checkPauseAt pauses a process at a point, and checks that each migration is still applied once.
-func (m migrator) checkPauseAt(t *testing.T, admin *sql.DB, point string) {
-	m.createTable(t, admin)
-
-	if point == waiting {
-		m.checkPausedWaiter(t, admin)
-	} else {
-		m.checkPausedHolder(t, point)
-	}
-
-	m.checkAppliedOnce(t, admin)
-}
-
-// Behind a pooler, an open transaction holds the advisory lock. The locker must override both of the
-// defaults below: the 1 s timeout would abort that transaction before the paused process's 2 s lease
-// expires, and under repeatable read it would keep a snapshot.
-func TestSessionLockOverridesUnsafeServerDefaults(t *testing.T) {
-	url := startPostgres(t)
-	admin := openDB(t, url)
-	_, err := admin.Exec(`ALTER DATABASE postgres SET idle_in_transaction_session_timeout = '1s';
-		ALTER DATABASE postgres SET default_transaction_isolation = 'repeatable read'`)
-	require.NoError(t, err)
-	urls := startMasters(t)
-	m := migrator{Masters: urls, Driver: "pgx", URL: startPooler(t, url), Name: "items", TTL: successorTTL}
-	m.createTable(t, admin)
-
-	paused := m.pauseAt(t, betweenTransactions)
-	successor := testproc.Start(t, m)
-	successor.Await(waiting)
-	successor.Resume()
-
-	// This statement waits for every open snapshot, so it would hang if either locker kept one.
-	_, err = admin.ExecContext(testenv.Bounded(t), "CREATE INDEX CONCURRENTLY ON items (version)")
-	require.NoError(t, err)
-	paused.Resume()
-
-	assertLosesLease(t, paused)
-	assertSucceeds(t, successor)
-	m.checkAppliedOnce(t, admin)
-}
-
-// On a direct connection, the advisory lock can only be lost together with the session.
-// The paused process's open transaction is therefore rolled back, and only the successor's rows
-// remain.
-func TestSessionLockLetsNothingCommitAfterAPausedProcessLosesTheDatabasesLock(t *testing.T) {
-	url := startPostgres(t)
-	admin := openDB(t, url)
-	urls := startMasters(t)
-	m := migrator{Masters: urls, Driver: "postgres", URL: url, Name: "items", TTL: successorTTL}
-	m.createTable(t, admin)
-
-	paused := m.pauseAt(t, inTransaction)
-	terminateLockHolder(t, admin)
-	successor := testproc.Start(t, m)
-	assertSucceeds(t, successor)
-	paused.Resume()
-
-	assertLosesLease(t, paused)
-	m.checkAppliedOnce(t, admin)
-}
-
-func (m migrator) createTable(t *testing.T, admin *sql.DB) {
-	_, err := admin.Exec("CREATE TABLE " + m.Name + " (version int)")
-	require.NoError(t, err)
-}
-
-func (m migrator) checkAppliedOnce(t *testing.T, admin *sql.DB) {
-	t.Helper()
-	query := "SELECT string_agg(version::text, ' ' ORDER BY version) FROM " + m.Name
-	var applied string
-	require.NoError(t, admin.QueryRow(query).Scan(&applied))
-	assert.Equal(t, "1 2 3 4", applied, "committed migrations")
 }

@@ -32,105 +32,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// startPooler starts PgBouncer in transaction mode, in front of a database. It returns the URL for clients.
-func startPooler(t *testing.T, database string, settings ...string) string {
-	cmd := exec.Command(testenv.Program(t, "pgbouncer", "/usr/sbin/pgbouncer"), "pgbouncer.ini")
-	var host, owner string
-	_, err := fmt.Sscanf(database, "host=%s user=%s", &host, &owner)
-	require.NoError(t, err)
-	cmd.Dir, err = child.TempDir()
-	require.NoError(t, err)
-	t.Cleanup(func() { os.RemoveAll(cmd.Dir) })
-
-	config := fmt.Appendf(nil, `[databases]
-postgres = host=%s user=%s
-[pgbouncer]
-unix_socket_dir = %s
-auth_type = any
-pool_mode = transaction
-ignore_startup_parameters = extra_float_digits
-%s
-`, host, owner, cmd.Dir, strings.Join(settings, "\n"))
-	require.NoError(t, os.WriteFile(filepath.Join(cmd.Dir, "pgbouncer.ini"), config, 0o644))
-
-	if os.Getuid() == 0 { // PgBouncer refuses to run as root
-		u, err := user.Lookup("postgres")
-		require.NoError(t, err)
-		uid, err := strconv.Atoi(u.Uid)
-		require.NoError(t, err)
-		require.NoError(t, os.Chown(cmd.Dir, uid, -1))
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid)}}
-	}
-	var log child.Tail
-	cmd.Stderr = &log
-	process, err := child.Start(cmd)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, process.Kill(context.Background())) })
-
-	url := fmt.Sprintf("host=%s port=6432 user=%s dbname=postgres sslmode=disable binary_parameters=yes", cmd.Dir, owner)
-	db := openDB(t, url)
-	testenv.Eventually(t, "PgBouncer replies", func() bool {
-		require.False(t, process.Ended(), "PgBouncer has exited: %s", &log)
-		return db.Ping() == nil
-	})
-	return url
-}
-
-// withAndWithoutPooler runs a test on a new database, directly and behind PgBouncer. admin is always
-// direct.
-func withAndWithoutPooler(t *testing.T, test func(t *testing.T, url string, admin *sql.DB)) {
-	t.Run("direct", func(t *testing.T) {
-		url := startPostgres(t)
-		test(t, url, openDB(t, url))
-	})
-	t.Run("PgBouncer", func(t *testing.T) {
-		url := startPostgres(t)
-		test(t, startPooler(t, url, "default_pool_size = 60"), openDB(t, url))
-	})
-}
-
-// countRows counts the rows of a table, which may be followed by a WHERE clause.
-func countRows(t *testing.T, db *sql.DB, rows string) (n int) {
-	t.Helper()
-	require.NoError(t, db.QueryRow("SELECT count(*) FROM "+rows).Scan(&n))
-	return n
-}
-
-// advisoryLocks selects the server's advisory locks, for countRows.
-const advisoryLocks = "pg_locks WHERE locktype = 'advisory'"
-
-// noFiles is the argument of up if all migrations are written in Go.
-var noFiles fstest.MapFS
-
-// up runs the migrations of files and steps, and records their versions in a new table.
-func up(ctx context.Context, locks *redlock.Client, db *sql.DB, files fstest.MapFS, steps ...*goose.Migration) error {
-	versions, err := database.NewStore(database.DialectPostgres, "v"+strings.ToLower(rand.Text()))
-	if err != nil {
-		return err
-	}
-	p, err := goose.NewProvider("", db, files, goose.WithStore(versions),
-		goose.WithSessionLocker(gooselock.New(locks, lockName, db, redlock.WithTTL(time.Hour))),
-		goose.WithDisableGlobalRegistry(true), goose.WithGoMigrations(steps...))
-	if err == nil {
-		_, err = p.Up(ctx)
-	}
-	return err
-}
-
-// inTx returns a Go migration that runs step in a transaction.
-func inTx(step func(context.Context, *sql.Tx) error) *goose.Migration {
-	return goose.NewGoMigration(1, &goose.GoFunc{RunTx: step}, nil)
-}
-
-// unreachableMigration returns a migration for a run that must fail before it starts to migrate.
-func unreachableMigration() *goose.Migration { return inTx(nil) }
+// The locker takes a lease on the masters, and then an advisory lock in PostgreSQL. In these tests, [up] runs
+// goose under that locker, and admin is a direct connection that observes the database.
 
 // The pool has only as many connections as the migration itself needs. The locker must still take the
 // advisory lock, and must leave the pool as it found it.
 func TestSessionLockProtectsASmallPool(t *testing.T) {
 	withAndWithoutPooler(t, func(t *testing.T, url string, admin *sql.DB) {
 		checkLocked := func() error {
-			if n := countRows(t, admin, advisoryLocks); n != 1 {
+			var n int
+			if err := admin.QueryRow("SELECT count(*) FROM " + advisoryLocks).Scan(&n); err != nil {
+				return err
+			}
+			if n != 1 {
 				return fmt.Errorf("the migration runs under %d advisory locks", n)
 			}
 			return nil
@@ -151,18 +65,19 @@ func TestSessionLockProtectsASmallPool(t *testing.T) {
 
 		for name, connector := range drivers(t, url) {
 			for _, tt := range tests {
-				db := sql.OpenDB(connector)
-				defer db.Close()
-				db.SetMaxOpenConns(tt.poolSize)
-				label := name + ", " + tt.name
+				t.Run(name+"/"+tt.name, func(t *testing.T) {
+					db := sql.OpenDB(connector)
+					defer db.Close()
+					db.SetMaxOpenConns(tt.poolSize)
 
-				err := up(testenv.Bounded(t), locks.Client, db, noFiles, tt.step)
+					err := up(testenv.Bounded(t), locks.Client, db, noFiles, tt.step)
 
-				assert.NoError(t, err, label)
-				stats := db.Stats()
-				assert.Equal(t, tt.poolSize, stats.MaxOpenConnections, "%s: the pool's limit", label)
-				assert.Zero(t, stats.InUse, "%s: connections in use", label)
-				assert.Zero(t, countRows(t, admin, advisoryLocks), "%s: advisory locks", label)
+					assert.NoError(t, err)
+					stats := db.Stats()
+					assert.Equal(t, tt.poolSize, stats.MaxOpenConnections, "the pool's limit")
+					assert.Zero(t, stats.InUse, "connections in use")
+					assert.Zero(t, countRows(t, admin, advisoryLocks), "advisory locks")
+				})
 			}
 		}
 	})
@@ -177,15 +92,17 @@ func TestSessionLockNeedsNoSecondDirectConnection(t *testing.T) {
 		"wrapped pq": sql.OpenDB(minimalConnector{drivers(t, url)["pq"]}),
 	}
 	for name, db := range tests {
-		defer db.Close()
-		assertOneConnection := inTx(func(context.Context, *sql.Tx) error {
-			assert.Equal(t, 1, db.Stats().InUse, "%s: connections in use", name)
-			return nil
+		t.Run(name, func(t *testing.T) {
+			defer db.Close()
+			assertOneConnection := inTx(func(context.Context, *sql.Tx) error {
+				assert.Equal(t, 1, db.Stats().InUse, "connections in use")
+				return nil
+			})
+
+			err := up(testenv.Bounded(t), locks.Client, db, noFiles, assertOneConnection)
+
+			require.NoError(t, err)
 		})
-
-		err := up(testenv.Bounded(t), locks.Client, db, noFiles, assertOneConnection)
-
-		require.NoError(t, err, name)
 	}
 }
 
@@ -255,24 +172,26 @@ func TestSessionUnlockFreesTheDatabaseAfterACancellation(t *testing.T) {
 	url := startPostgres(t)
 	admin := openDB(t, url)
 	for name, connector := range drivers(t, url) {
-		db := sql.OpenDB(connector)
-		defer db.Close()
-		ctx, cancel := context.WithCancel(testenv.Bounded(t))
-		defer cancel()
-		cancelingStep := inTx(func(ctx context.Context, tx *sql.Tx) error {
-			cancel()
-			testenv.Eventually(t, "database/sql has rolled back", func() bool {
-				_, err := tx.Exec("SELECT 1")
-				return errors.Is(err, sql.ErrTxDone)
+		t.Run(name, func(t *testing.T) {
+			db := sql.OpenDB(connector)
+			defer db.Close()
+			ctx, cancel := context.WithCancel(testenv.Bounded(t))
+			defer cancel()
+			cancelingStep := inTx(func(ctx context.Context, tx *sql.Tx) error {
+				cancel()
+				testenv.Eventually(t, "database/sql has rolled back", func() bool {
+					_, err := tx.Exec("SELECT 1")
+					return errors.Is(err, sql.ErrTxDone)
+				})
+				return ctx.Err()
 			})
-			return ctx.Err()
-		})
 
-		err := up(ctx, redlocktest.New(t).Client, db, noFiles, cancelingStep)
+			err := up(ctx, redlocktest.New(t).Client, db, noFiles, cancelingStep)
 
-		require.ErrorIs(t, err, context.Canceled, name)
-		testenv.Eventually(t, name+" has freed the advisory lock", func() bool {
-			return countRows(t, admin, advisoryLocks) == 0
+			require.ErrorIs(t, err, context.Canceled)
+			testenv.Eventually(t, "the advisory lock is free", func() bool {
+				return countRows(t, admin, advisoryLocks) == 0
+			})
 		})
 	}
 }
@@ -344,3 +263,103 @@ func (f beforeStatement) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx
 }
 
 func (beforeStatement) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+// withAndWithoutPooler runs a test on a new database, directly and behind PgBouncer. admin is always
+// direct.
+func withAndWithoutPooler(t *testing.T, test func(t *testing.T, url string, admin *sql.DB)) {
+	t.Run("direct", func(t *testing.T) {
+		url := startPostgres(t)
+		test(t, url, openDB(t, url))
+	})
+	t.Run("PgBouncer", func(t *testing.T) {
+		url := startPostgres(t)
+		test(t, startPooler(t, url, "default_pool_size = 60"), openDB(t, url))
+	})
+}
+
+// countRows counts the rows of a table, which may be followed by a WHERE clause.
+func countRows(t *testing.T, db *sql.DB, rows string) (n int) {
+	t.Helper()
+	require.NoError(t, db.QueryRow("SELECT count(*) FROM "+rows).Scan(&n))
+	return n
+}
+
+// advisoryLocks selects the server's advisory locks, for countRows.
+const advisoryLocks = "pg_locks WHERE locktype = 'advisory'"
+
+// noFiles is the argument of up if all migrations are written in Go.
+var noFiles fstest.MapFS
+
+// up runs the migrations of files and steps, and records their versions in a new table.
+func up(ctx context.Context, locks *redlock.Client, db *sql.DB, files fstest.MapFS, steps ...*goose.Migration) error {
+	versions, err := database.NewStore(database.DialectPostgres, "v"+strings.ToLower(rand.Text()))
+	if err != nil {
+		return err
+	}
+	p, err := goose.NewProvider("", db, files, goose.WithStore(versions),
+		goose.WithSessionLocker(gooselock.New(locks, lockName, db, redlock.WithTTL(time.Hour))),
+		goose.WithDisableGlobalRegistry(true), goose.WithGoMigrations(steps...))
+	if err == nil {
+		_, err = p.Up(ctx)
+	}
+	return err
+}
+
+// inTx returns a Go migration that runs step in a transaction.
+func inTx(step func(context.Context, *sql.Tx) error) *goose.Migration {
+	return goose.NewGoMigration(1, &goose.GoFunc{RunTx: step}, nil)
+}
+
+// unreachableMigration returns a migration for a run that must fail before it starts to migrate.
+func unreachableMigration() *goose.Migration { return inTx(nil) }
+
+// startPooler starts PgBouncer in transaction mode, in front of a database. It returns the URL for clients.
+func startPooler(t *testing.T, serverURL string, settings ...string) string {
+	t.Helper()
+	cmd := exec.Command(testenv.Program(t, "pgbouncer", "/usr/sbin/pgbouncer"), "pgbouncer.ini")
+	var host, owner string
+	_, err := fmt.Sscanf(serverURL, "host=%s user=%s", &host, &owner)
+	require.NoError(t, err)
+	cmd.Dir, err = child.TempDir()
+	require.NoError(t, err)
+	t.Cleanup(func() { os.RemoveAll(cmd.Dir) })
+
+	config := fmt.Appendf(nil, `[databases]
+postgres = host=%s user=%s
+[pgbouncer]
+unix_socket_dir = %s
+auth_type = any
+pool_mode = transaction
+ignore_startup_parameters = extra_float_digits
+%s
+`, host, owner, cmd.Dir, strings.Join(settings, "\n"))
+	require.NoError(t, os.WriteFile(filepath.Join(cmd.Dir, "pgbouncer.ini"), config, 0o644))
+
+	if os.Getuid() == 0 { // PgBouncer refuses to run as root
+		runAsUserPostgres(t, cmd)
+	}
+	var log child.Tail
+	cmd.Stderr = &log
+	process, err := child.Start(cmd)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, process.Kill(context.Background())) })
+
+	url := fmt.Sprintf("host=%s port=6432 user=%s dbname=postgres sslmode=disable binary_parameters=yes", cmd.Dir, owner)
+	db := openDB(t, url)
+	testenv.Eventually(t, "PgBouncer replies", func() bool {
+		require.False(t, process.Ended(), "PgBouncer has exited: %s", &log)
+		return db.Ping() == nil
+	})
+	return url
+}
+
+// runAsUserPostgres makes cmd run as the user postgres, who also becomes the owner of its folder.
+func runAsUserPostgres(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
+	u, err := user.Lookup("postgres")
+	require.NoError(t, err)
+	uid, err := strconv.Atoi(u.Uid)
+	require.NoError(t, err)
+	require.NoError(t, os.Chown(cmd.Dir, uid, -1))
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid)}}
+}
