@@ -23,82 +23,6 @@ import (
 // The IDs of three unprivileged users.
 const alice, bob, carol = 12345, 12346, 12347
 
-// sharedFolder changes into a new folder with this mode, and returns a guard for the file "report".
-func sharedFolder(t *testing.T, mode fs.FileMode) *fence.File {
-	if os.Geteuid() != 0 {
-		testenv.Missing(t, "only root can act as other users")
-	}
-	t.Chdir(t.TempDir())
-	require.NoError(t, os.Chmod(".", mode))
-	return fence.NewFile("report")
-}
-
-// asUser runs do as the given user, and as the group with the same ID.
-func asUser(t *testing.T, user int, do func() error) error {
-	require.NoError(t, errors.Join(syscall.Setegid(user), syscall.Seteuid(user)))
-	defer func() { require.NoError(t, errors.Join(syscall.Seteuid(0), syscall.Setegid(0))) }()
-	return do()
-}
-
-// reading returns a function that reads file with token.
-func reading(file *fence.File, token redlock.Token) func() error {
-	return func() error {
-		_, err := file.Read(token)
-		return err
-	}
-}
-
-// writing returns a function that writes file with token.
-func writing(file *fence.File, token redlock.Token) func() error {
-	return func() error { return file.Write(token, []byte("new")) }
-}
-
-// The extended attributes in which Linux stores access control lists (ACLs).
-const accessACL, defaultACL = "system.posix_acl_access", "system.posix_acl_default"
-
-// The permissions of an ACL entry.
-const permRW, permRWX = 0o6, 0o7
-
-// setACL sets an ACL that gives perm to the owner and to one more user, and nothing to anyone else.
-func setACL(t *testing.T, path, list string, user, perm uint32) {
-	const (
-		version = 2
-		noID    = 1<<32 - 1
-
-		tagOwner = 1
-		tagUser  = 2
-		tagGroup = 4
-		tagMask  = 16
-		tagOther = 32
-	)
-	// Each entry has a 16-bit tag, 16 bits of permissions and a 32-bit ID.
-	data, err := binary.Append(nil, binary.LittleEndian, []uint32{
-		version,
-		perm<<16 | tagOwner, noID,
-		perm<<16 | tagUser, user,
-		tagGroup, noID,
-		perm<<16 | tagMask, noID,
-		tagOther, noID,
-	})
-	require.NoError(t, err)
-
-	err = syscall.Setxattr(path, list, data, 0)
-	if err == syscall.ENOTSUP {
-		testenv.Missing(t, "the file system has no access control lists")
-	}
-	if errors.Is(err, syscall.EINVAL) && os.Geteuid() != 0 {
-		testenv.Missing(t, "the user namespace has no other users")
-	}
-	require.NoError(t, err)
-}
-
-// readACL returns the encoded ACL of path, which is empty if it has none.
-func readACL(path string) []byte {
-	data := make([]byte, 1024)
-	size, _ := syscall.Getxattr(path, accessACL, data)
-	return data[:max(size, 0)]
-}
-
 // A write replaces the file with a temporary one. The result must have the old file's ACL, or none if
 // the old file had none, rather than the folder's default ACL.
 func TestWriteKeepsTheAccessControlList(t *testing.T) {
@@ -186,4 +110,86 @@ func TestReadInAStickyFolderDoesNotLockTheOwnerOut(t *testing.T) {
 			require.ErrorIs(t, asUser(t, bob, reading(file, 35)), fs.ErrPermission)
 		})
 	}
+}
+
+// sharedFolder changes into a new folder with this mode, and returns a guard for the file "report".
+func sharedFolder(t *testing.T, mode fs.FileMode) *fence.File {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		testenv.Missing(t, "only root can act as other users")
+	}
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.Chmod(".", mode))
+	return fence.NewFile("report")
+}
+
+// asUser runs do as the given user, and as the group with the same ID.
+func asUser(t *testing.T, user int, do func() error) error {
+	t.Helper()
+	require.NoError(t, errors.Join(syscall.Setegid(user), syscall.Seteuid(user)))
+	defer func() { require.NoError(t, errors.Join(syscall.Seteuid(0), syscall.Setegid(0))) }()
+	return do()
+}
+
+// reading returns a function that reads file with token.
+func reading(file *fence.File, token redlock.Token) func() error {
+	return func() error {
+		_, err := file.Read(token)
+		return err
+	}
+}
+
+// writing returns a function that writes file with token.
+func writing(file *fence.File, token redlock.Token) func() error {
+	return func() error { return file.Write(token, []byte("new")) }
+}
+
+// The extended attributes in which Linux stores access control lists (ACLs).
+const accessACL, defaultACL = "system.posix_acl_access", "system.posix_acl_default"
+
+// The permissions of an ACL entry.
+const permRW, permRWX = 0o6, 0o7
+
+// setACL sets an ACL that gives perm to the owner and to one more user, and nothing to anyone else.
+func setACL(t *testing.T, path, list string, user uint32, perm uint16) {
+	t.Helper()
+	const (
+		version = 2
+		noID    = 1<<32 - 1
+
+		tagOwner = 1
+		tagUser  = 2
+		tagGroup = 4
+		tagMask  = 16
+		tagOther = 32
+	)
+	entries := []struct {
+		Tag, Perm uint16
+		ID        uint32
+	}{
+		{Tag: tagOwner, Perm: perm, ID: noID},
+		{Tag: tagUser, Perm: perm, ID: user},
+		{Tag: tagGroup, ID: noID},
+		{Tag: tagMask, Perm: perm, ID: noID},
+		{Tag: tagOther, ID: noID},
+	}
+	header := binary.LittleEndian.AppendUint32(nil, version)
+	data, err := binary.Append(header, binary.LittleEndian, entries)
+	require.NoError(t, err)
+
+	err = syscall.Setxattr(path, list, data, 0)
+	if err == syscall.ENOTSUP {
+		testenv.Missing(t, "the file system has no access control lists")
+	}
+	if errors.Is(err, syscall.EINVAL) && os.Geteuid() != 0 {
+		testenv.Missing(t, "the user namespace has no other users")
+	}
+	require.NoError(t, err)
+}
+
+// readACL returns the encoded ACL of path, which is empty if it has none.
+func readACL(path string) []byte {
+	data := make([]byte, 1024)
+	size, _ := syscall.Getxattr(path, accessACL, data) // fails if there is no ACL
+	return data[:max(size, 0)]
 }

@@ -15,20 +15,12 @@ import (
 // sends exactly the listed statements.
 var mysqlStock = fence.MySQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"n"}}
 
-// The locking clauses of a SELECT.
-const withoutLock, forUpdate = "", " FOR UPDATE"
-
-// selectMySQLStock returns a SELECT that finds one row with this token.
-func selectMySQLStock(columns, lockClause string, token redlock.Token) step {
-	from := "FROM stock WHERE id = ?" + lockClause
-	row := values{int64(1), token} // the number of matching rows comes first
-	if columns != "token" {
-		row = append(row, "7") // the column n
-	}
+// mysqlPlainRead is a SELECT that finds one row with this token.
+func mysqlPlainRead(token redlock.Token) step {
 	return step{
-		statement: "SELECT (SELECT count(*) " + from + "), " + columns + " " + from,
+		statement: "SELECT (SELECT count(*) FROM stock WHERE id = ?), token, n FROM stock WHERE id = ?",
 		args:      values{"k", "k"},
-		rows:      []values{row},
+		rows:      []values{{int64(1), token, "7"}},
 	}
 }
 
@@ -48,21 +40,27 @@ func requireRefusedBy34(t *testing.T, guard func(*sql.Tx) error, steps ...step) 
 func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
 	get := func(tx *sql.Tx) error { return mysqlStock.Get(t.Context(), tx, "k", 33, new(string)) }
 	getForUpdate := func(tx *sql.Tx) error { return mysqlStock.GetForUpdate(t.Context(), tx, "k", 33, new(string)) }
-	plainRead := func(token redlock.Token) step { return selectMySQLStock("token, n", withoutLock, token) }
-	lockingRead := func(token redlock.Token) step { return selectMySQLStock("token, n", forUpdate, token) }
+	lockingRead := func(token redlock.Token) step {
+		return step{
+			statement: "SELECT (SELECT count(*) FROM stock WHERE id = ? FOR UPDATE), token, n" +
+				" FROM stock WHERE id = ? FOR UPDATE",
+			args: values{"k", "k"},
+			rows: []values{{int64(1), token, "7"}},
+		}
+	}
 
 	t.Run("Get locks the row only to raise its token", func(t *testing.T) {
-		assert.NoError(t, runScript(t, get, plainRead(33)))
-		assert.NoError(t, runScript(t, get, plainRead(32), lockingRead(32), raiseMySQLToken, lockingRead(33)))
+		assert.NoError(t, runScript(t, get, mysqlPlainRead(33)))
+		assert.NoError(t, runScript(t, get, mysqlPlainRead(32), lockingRead(32), raiseMySQLToken, lockingRead(33)))
 	})
 
 	t.Run("Get refuses a stale token", func(t *testing.T) {
-		requireRefusedBy34(t, get, plainRead(34))
-		requireRefusedBy34(t, get, plainRead(32), lockingRead(34))
+		requireRefusedBy34(t, get, mysqlPlainRead(34))
+		requireRefusedBy34(t, get, mysqlPlainRead(32), lockingRead(34))
 	})
 
 	t.Run("Get returns the error of each statement", func(t *testing.T) {
-		requireFailureAtEachStep(t, get, plainRead(32), lockingRead(33))
+		requireFailureAtEachStep(t, get, mysqlPlainRead(32), lockingRead(33))
 	})
 
 	t.Run("GetForUpdate always locks the row", func(t *testing.T) {
@@ -103,7 +101,14 @@ func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
 
 func TestMySQLWritesOnlyARowThatHasItsToken(t *testing.T) {
 	set := func(tx *sql.Tx) error { return mysqlStock.Set(t.Context(), tx, "k", 33, "8") }
-	lockingRead := func(token redlock.Token) step { return selectMySQLStock("token", forUpdate, token) }
+	lockingRead := func(token redlock.Token) step {
+		return step{
+			statement: "SELECT (SELECT count(*) FROM stock WHERE id = ? FOR UPDATE), token" +
+				" FROM stock WHERE id = ? FOR UPDATE",
+			args: values{"k", "k"},
+			rows: []values{{int64(1), token}},
+		}
+	}
 	updateNoRow := step{statement: "UPDATE stock SET n = ? WHERE id = ? AND token = ?", args: values{"8", "k", int64(33)}}
 	updateOneRow := updateNoRow
 	updateOneRow.rows = []values{{}} // one row affected

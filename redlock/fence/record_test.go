@@ -24,107 +24,7 @@ import (
 // These tests stop or fail a File at each of its file system calls. The guard of the file "data" keeps
 // its state in the folder .data.fence, called its [record]. A write creates a temporary file there,
 // called a draft, and commits by renaming it. A later holder deletes earlier drafts, so that their
-// renames fail.
-
-// A watchedDisk calls a hook before each operation, and fails the operation if the hook fails.
-type watchedDisk struct {
-	disk
-	before func(call, path string) error
-}
-
-func (d watchedDisk) do(call, path string, f func() error) error {
-	if err := d.before(call, path); err != nil {
-		return err
-	}
-	return f()
-}
-
-func (d watchedDisk) OpenFile(path string, flag int, mode fs.FileMode) (*os.File, error) {
-	if err := d.before("open", path); err != nil {
-		return nil, err
-	}
-	return d.disk.OpenFile(path, flag, mode)
-}
-
-func (d watchedDisk) List(path string) ([]string, error) {
-	if err := d.before("list", path); err != nil {
-		return nil, err
-	}
-	return d.disk.List(path)
-}
-
-func (d watchedDisk) Mkdir(path string) error {
-	return d.do("mkdir", path, func() error { return d.disk.Mkdir(path) })
-}
-
-func (d watchedDisk) Rename(from, to string) error {
-	return d.do("rename", to, func() error { return d.disk.Rename(from, to) })
-}
-
-func (d watchedDisk) RemoveAll(path string) error {
-	return d.do("remove", path, func() error { return d.disk.RemoveAll(path) })
-}
-
-func (d watchedDisk) Sync(file *os.File) error {
-	return d.do("sync", file.Name(), func() error { return d.disk.Sync(file) })
-}
-
-// watchedFile returns a File on a watchedDisk.
-func watchedFile(d disk, path string, before func(call, path string) error) *File {
-	return &File{path: path, disk: watchedDisk{disk: d, before: before}}
-}
-
-// A process simulates an OS process with a coroutine. It runs one operation, and stops before each file
-// system call that another process can notice. A step takes it from one stop to the next.
-type process struct {
-	next  func() (string, bool)
-	ended bool
-	text  string // what the operation has read
-	err   error
-}
-
-// startProcess returns a process that has not taken its first step yet.
-func startProcess(d disk, path string, operation func(*File) (string, error)) *process {
-	p := new(process)
-	p.next, _ = iter.Pull(func(yield func(string) bool) {
-		file := watchedFile(d, path, func(call, path string) error {
-			info, err := os.Stat(path)
-			opensFolder := call == "open" && err == nil && info.IsDir()
-			if call != "sync" && !opensFolder {
-				yield(call) // stops here until run asks for another step
-			}
-			return nil
-		})
-		p.text, p.err = operation(file)
-	})
-	return p
-}
-
-// run lets the process take a number of steps, or all remaining ones if steps is toTheEnd.
-func (p *process) run(steps int) {
-	for ; steps != 0 && !p.ended; steps-- {
-		_, running := p.next()
-		p.ended = !running
-	}
-}
-
-const toTheEnd = -1
-
-// reads returns an operation that reads the file, and treats a missing file as empty.
-func reads(token redlock.Token) func(*File) (string, error) {
-	return func(f *File) (string, error) {
-		text, err := f.Read(token)
-		if errors.Is(err, fs.ErrNotExist) {
-			err = nil
-		}
-		return string(text), err
-	}
-}
-
-// writes returns an operation that writes "written by TOKEN".
-func writes(token redlock.Token) func(*File) (string, error) {
-	return func(f *File) (string, error) { return "", f.Write(token, fmt.Append(nil, "written by ", token)) }
-}
+// renames fail. A step takes a simulated [process] from one file system call to the next.
 
 // A takeover is a race between an earlier holder with token 33 and a later holder with token 34.
 type takeover struct {
@@ -133,9 +33,42 @@ type takeover struct {
 	laterWrites bool // the later holder writes after its read
 }
 
+func TestFileIsSafeWhereverProcessesAreStopped(t *testing.T) {
+	tests := map[string]takeover{
+		"new file, write against read":   {earlyWrites: true},
+		"new file, write against write":  {earlyWrites: true, laterWrites: true},
+		"new file, read against write":   {laterWrites: true},
+		"used file, write against read":  {used: true, earlyWrites: true},
+		"used file, write against write": {used: true, earlyWrites: true, laterWrites: true},
+		"used file, read against write":  {used: true, laterWrites: true},
+	}
+	for name, race := range tests {
+		t.Run(name, func(t *testing.T) {
+			assert.NoError(t, tryEveryInterleaving(t, unsynced{}, race))
+		})
+	}
+}
+
+// keepsDrafts is a disk that hides drafts, so that a later holder cannot delete them. That reduces
+// the guard to a check followed by a rename, which is the usual bug.
+type keepsDrafts struct{ unsynced }
+
+func (d keepsDrafts) List(path string) ([]string, error) {
+	names, err := d.unsynced.List(path)
+	return slices.DeleteFunc(names, func(name string) bool { return strings.Contains(name, draftInfix) }), err
+}
+
+// This shows that tryEveryInterleaving can find a real bug.
+func TestStoppedWriterOverwritesLaterDataIfItsDraftStays(t *testing.T) {
+	err := tryEveryInterleaving(t, keepsDrafts{}, takeover{used: true, earlyWrites: true, laterWrites: true})
+
+	assert.ErrorContains(t, err, `the file has "written by 33"`)
+}
+
 // tryEveryInterleaving stops the earlier holder and a read by the later holder at every combination
 // of their steps, and then calls continueBoth. It returns the first violation.
 func tryEveryInterleaving(t *testing.T, d disk, race takeover) error {
+	t.Helper()
 	for earlySteps, earlyEnded := 1, false; !earlyEnded; earlySteps++ {
 		for laterSteps, laterEnded := 1, false; !laterEnded; laterSteps++ {
 			file := &File{path: filepath.Join(t.TempDir(), "data"), disk: d}
@@ -170,17 +103,19 @@ func continueBoth(file *File, early, later *process, race takeover) error {
 		err = errors.Join(err, file.Write(34, []byte(want)))
 	}
 
-	early.run(toTheEnd)
-	later.run(toTheEnd)
+	early.finish()
+	later.finish()
 
-	final, _ := os.ReadFile(file.path)
-	left, _ := filepath.Glob(filepath.Join(filepath.Dir(file.path), ".data.fence", "*"))
+	final, _ := os.ReadFile(file.path) // a missing file counts as empty
+	left, globErr := filepath.Glob(filepath.Join(filepath.Dir(file.path), ".data.fence", "*"))
 	_, staleReadErr := reads(33)(file)
 	err = errors.Join(err, later.err)
 	earlyWriteSucceeded := early.err == nil
 	earlyWriteWasSeen := found == "written by 33"
 
 	switch {
+	case globErr != nil:
+		return globErr
 	case err != nil:
 		return fmt.Errorf("the later holder fails: %w", err)
 	case early.err != nil && !errors.Is(early.err, ErrStale):
@@ -197,22 +132,6 @@ func continueBoth(file *File, early, later *process, race takeover) error {
 		return fmt.Errorf("the record has %q", left)
 	}
 	return nil
-}
-
-func TestFileIsSafeWhereverProcessesAreStopped(t *testing.T) {
-	tests := map[string]takeover{
-		"new file, write against read":   {earlyWrites: true},
-		"new file, write against write":  {earlyWrites: true, laterWrites: true},
-		"new file, read against write":   {laterWrites: true},
-		"used file, write against read":  {used: true, earlyWrites: true},
-		"used file, write against write": {used: true, earlyWrites: true, laterWrites: true},
-		"used file, read against write":  {used: true, laterWrites: true},
-	}
-	for name, race := range tests {
-		t.Run(name, func(t *testing.T) {
-			assert.NoError(t, tryEveryInterleaving(t, unsynced{}, race))
-		})
-	}
 }
 
 // Three writers with token 33 stop at the same step, so there can be three drafts. One read with token
@@ -236,28 +155,12 @@ func TestFileRefusesEachOfSeveralStoppedWriters(t *testing.T) {
 		require.NoError(t, os.WriteFile(file.path, []byte("new"), 0o644))
 
 		for i, writer := range writers {
-			writer.run(toTheEnd)
+			writer.finish()
 			text, err := os.ReadFile(file.path)
 			require.NoError(t, err)
 			require.Equal(t, "new", string(text), "writer %d, stopped at step %d, returned %v", i, steps, writer.err)
 		}
 	}
-}
-
-// keepsDrafts is a disk that hides drafts, so that a later holder cannot delete them. That reduces
-// the guard to a check followed by a rename, which is the usual bug.
-type keepsDrafts struct{ unsynced }
-
-func (d keepsDrafts) List(path string) ([]string, error) {
-	names, err := d.unsynced.List(path)
-	return slices.DeleteFunc(names, func(name string) bool { return strings.Contains(name, draftInfix) }), err
-}
-
-// This shows that tryEveryInterleaving can find a real bug.
-func TestStoppedWriterOverwritesLaterDataIfItsDraftStays(t *testing.T) {
-	err := tryEveryInterleaving(t, keepsDrafts{}, takeover{used: true, earlyWrites: true, laterWrites: true})
-
-	assert.ErrorContains(t, err, `the file has "written by 33"`)
 }
 
 // A process that never continues runs no deferred call, like one that was killed.
@@ -274,16 +177,22 @@ func TestFileRemovesWhatAKilledWriterHasLeft(t *testing.T) {
 
 		assert.NoError(t, err, "killed at step %d", steps)
 		assert.Contains(t, []string{"old", "written by 33"}, text, "killed at step %d", steps)
-		var left []string
-		require.NoError(t, fs.WalkDir(os.DirFS(folder), ".", func(path string, _ fs.DirEntry, err error) error {
-			left = append(left, path)
-			return err
-		}))
 		want := []string{".", ".data.fence", ".data.fence/token", ".data.fence/token/34", "data"}
-		assert.Equal(t, want, left, "killed at step %d", steps)
+		assert.Equal(t, want, pathsUnder(t, folder), "killed at step %d", steps)
 
-		killed.run(toTheEnd) // lets its goroutine exit
+		killed.finish() // lets its goroutine exit
 	}
+}
+
+// pathsUnder returns the relative paths of a folder and everything in it.
+func pathsUnder(t *testing.T, folder string) (paths []string) {
+	t.Helper()
+	err := fs.WalkDir(os.DirFS(folder), ".", func(path string, _ fs.DirEntry, err error) error {
+		paths = append(paths, path)
+		return err
+	})
+	require.NoError(t, err)
+	return paths
 }
 
 // After a power loss, a name must not lead to missing contents, and no data must be there without
@@ -291,13 +200,15 @@ func TestFileRemovesWhatAKilledWriterHasLeft(t *testing.T) {
 func TestWriteSyncsEachStepBeforeTheNext(t *testing.T) {
 	folder, err := filepath.EvalSymlinks(t.TempDir())
 	require.NoError(t, err)
-	random := regexp.MustCompile(`-[A-Z2-7]{26,}`) // the suffix of a draft's name
+	draftSuffix := regexp.MustCompile(`-[A-Z2-7]{26,}`) // random, in base32
 	var calls []string
 	file := watchedFile(osDisk{}, filepath.Join(folder, "data"), func(call, path string) error {
-		if name, _ := filepath.Rel(folder, path); call == "sync" || call == "rename" {
-			calls = append(calls, call+" "+random.ReplaceAllString(name, ""))
+		if call != "sync" && call != "rename" {
+			return nil
 		}
-		return nil
+		name, err := filepath.Rel(folder, path)
+		calls = append(calls, call+" "+draftSuffix.ReplaceAllString(name, ""))
+		return err
 	})
 
 	require.NoError(t, file.Write(33, []byte("new")))
@@ -363,6 +274,7 @@ func TestFileReturnsADiskErrorAtEachStepOfATakeover(t *testing.T) {
 // time. The operation must return the failure, and the file must keep its old contents unless the
 // draft was already renamed.
 func failEachCallOfTakeover(t *testing.T, operation func(*File) (string, error), failure error) {
+	t.Helper()
 	for failingCall := 1; ; failingCall++ {
 		folder := t.TempDir()
 		file := NewFileWithoutSync(filepath.Join(folder, "data"))
@@ -397,4 +309,115 @@ func failEachCallOfTakeover(t *testing.T, operation func(*File) (string, error),
 		require.NoError(t, err, what)
 		assert.Equal(t, want, string(left), what)
 	}
+}
+
+// A process simulates an OS process with a coroutine. It runs one operation, and stops before each file
+// system call that another process can notice. A step takes it from one stop to the next.
+type process struct {
+	next  func() (string, bool)
+	ended bool
+	text  string // what the operation has read
+	err   error
+}
+
+// startProcess returns a process that has not taken its first step yet.
+func startProcess(d disk, path string, operation func(*File) (string, error)) *process {
+	p := new(process)
+	// Each test finishes its processes, so the coroutine needs no stop function.
+	p.next, _ = iter.Pull(func(yield func(string) bool) {
+		file := watchedFile(d, path, func(call, target string) error {
+			info, err := os.Stat(target)
+			opensFolder := call == "open" && err == nil && info.IsDir()
+			if call != "sync" && !opensFolder {
+				yield(call) // stops here until the next step
+			}
+			return nil
+		})
+		p.text, p.err = operation(file)
+	})
+	return p
+}
+
+// step lets the process run to its next stop. It does nothing if the process has ended.
+func (p *process) step() {
+	_, running := p.next()
+	p.ended = !running
+}
+
+// run lets the process take a number of steps.
+func (p *process) run(steps int) {
+	for range steps {
+		p.step()
+	}
+}
+
+// finish lets the process take all its remaining steps.
+func (p *process) finish() {
+	for !p.ended {
+		p.step()
+	}
+}
+
+// reads returns an operation that reads the file, and treats a missing file as empty.
+func reads(token redlock.Token) func(*File) (string, error) {
+	return func(f *File) (string, error) {
+		text, err := f.Read(token)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = nil
+		}
+		return string(text), err
+	}
+}
+
+// writes returns an operation that writes "written by TOKEN".
+func writes(token redlock.Token) func(*File) (string, error) {
+	return func(f *File) (string, error) { return "", f.Write(token, fmt.Append(nil, "written by ", token)) }
+}
+
+// A watchedDisk calls a hook before each operation, and fails the operation if the hook fails.
+type watchedDisk struct {
+	disk
+	before func(call, path string) error
+}
+
+func (d watchedDisk) do(call, path string, f func() error) error {
+	if err := d.before(call, path); err != nil {
+		return err
+	}
+	return f()
+}
+
+func (d watchedDisk) OpenFile(path string, flag int, mode fs.FileMode) (*os.File, error) {
+	if err := d.before("open", path); err != nil {
+		return nil, err
+	}
+	return d.disk.OpenFile(path, flag, mode)
+}
+
+func (d watchedDisk) List(path string) ([]string, error) {
+	if err := d.before("list", path); err != nil {
+		return nil, err
+	}
+	return d.disk.List(path)
+}
+
+func (d watchedDisk) Mkdir(path string) error {
+	return d.do("mkdir", path, func() error { return d.disk.Mkdir(path) })
+}
+
+func (d watchedDisk) Rename(from, to string) error {
+	return d.do("rename", to, func() error { return d.disk.Rename(from, to) })
+}
+
+func (d watchedDisk) RemoveAll(path string) error {
+	return d.do("remove", path, func() error { return d.disk.RemoveAll(path) })
+}
+
+func (d watchedDisk) Sync(file *os.File) error {
+	return d.do("sync", file.Name(), func() error { return d.disk.Sync(file) })
+}
+
+// watchedFile returns a File on a watchedDisk.
+func watchedFile(d disk, path string, before func(call, path string) error) *File {
+	return &File{path: path, disk: watchedDisk{disk: d, before: before}}
 }

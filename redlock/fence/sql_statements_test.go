@@ -15,135 +15,87 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// These tests need no database: runScript checks that a guard sends exactly the listed statements.
+// These tests need no database. A step is a statement with its reply, and runScript checks that a guard sends
+// exactly the listed steps.
+//
 // The holder of the token 33 uses the row with the key "k".
 // A stored token of 32 is therefore from an earlier holder, and one of 34 from a later holder.
 var sqlStock = fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"n"}}
 
-// A stateError is a PostgreSQL error with this SQLSTATE.
-type stateError string
-
-const (
-	connectionFailure    stateError = "08006"
-	transactionAborted   stateError = "25P02"
-	serializationFailure stateError = "40001"
-	undefinedTable       stateError = "42P01"
-	queryCanceled        stateError = "57014"
-)
-
-func (e stateError) Error() string    { return "SQLSTATE " + string(e) }
-func (e stateError) SQLState() string { return string(e) }
-
-// failingWith returns s with err as its reply.
-func failingWith(s step, err error) step {
-	s.rows, s.err = nil, err
-	return s
+// A stockUpdate is a method of sqlStock that sends an UPDATE.
+type stockUpdate struct {
+	call   func(*sql.Tx) error
+	before []step // the statements that precede the UPDATE
+	update step
 }
 
-// findingNoRow returns s with an empty reply.
-func findingNoRow(s step) step {
-	s.rows = nil
-	return s
+// run calls the method, and checks that it sends these steps after u.before.
+func (u stockUpdate) run(t *testing.T, steps ...step) error {
+	t.Helper()
+	return runScript(t, u.call, slices.Concat(u.before, steps)...)
 }
 
-// readOnlyIs returns the query with which Get learns whether its transaction is read-only.
-func readOnlyIs(setting string) step {
-	return step{statement: "SELECT current_setting('transaction_read_only')", rows: []values{{setting}}}
-}
-
-// readOnlyUnknown is that query on SQLite, which does not support it.
-var readOnlyUnknown = failingWith(readOnlyIs(""), errors.New("no such function"))
-
-// selectStock returns a SELECT that finds one row with this token.
-func selectStock(columns string, token any) step {
-	const from = "FROM stock WHERE id = $1"
-	row := values{int64(1), token} // the number of matching rows comes first
-	if columns != "token" {
-		row = append(row, "7") // the column n
-	}
-	return step{
-		statement: "SELECT (SELECT count(*) " + from + "), " + columns + " " + from,
-		args:      values{"k"},
-		rows:      []values{row},
-	}
-}
-
-// lockStock returns the UPDATE that raises the row's token and returns its columns.
-func lockStock(token redlock.Token) step {
-	return step{statement: sqlStock.ReadStatement(), args: values{"k", token}, rows: []values{{"7"}}}
-}
-
-// An UPDATE that matches no row does not say why, so the guard reads the row to choose its error.
-func TestSQLFailsWheneverItsUpdateFindsNoRow(t *testing.T) {
-	write := step{statement: sqlStock.WriteStatement(), args: values{"k", int64(33), "8"}, rows: []values{{}}}
-	// columnFits asks whether the column stores tokens exactly. A float32 would round
-	// 16777217, which is 2^24 + 1.
-	columnFits := func(fit bool) step {
-		const statement = "SELECT CAST(COALESCE('16777217', token) AS BIGINT) = 16777217" +
-			" AND (token <= $1) = (CAST(token AS BIGINT) <= CAST($1 AS BIGINT)) FROM stock WHERE id = $2"
-		return step{statement: statement, args: values{int64(33), "k"}, rows: []values{{fit}}}
-	}
-	tests := []struct {
-		name   string
-		guard  func(*sql.Tx) error
-		before []step // the statements that precede the UPDATE
-		update step
-	}{
-		{
-			name:   "Set",
-			guard:  func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 33, "8") },
-			update: write,
+// eachStockUpdate runs a subtest for each method that sends an UPDATE.
+func eachStockUpdate(t *testing.T, test func(*testing.T, stockUpdate)) {
+	methods := map[string]stockUpdate{
+		"Set": {
+			call:   func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 33, "8") },
+			update: step{statement: sqlStock.WriteStatement(), args: values{"k", int64(33), "8"}, rows: []values{{}}},
 		},
-		{
-			name:   "GetForUpdate",
-			guard:  func(tx *sql.Tx) error { return sqlStock.GetForUpdate(t.Context(), tx, "k", 33, new(string)) },
+		"GetForUpdate": {
+			call:   func(tx *sql.Tx) error { return sqlStock.GetForUpdate(t.Context(), tx, "k", 33, new(string)) },
 			update: lockStock(33),
 		},
-		{
-			name:   "Get",
-			guard:  func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, new(string)) },
+		"Get": {
+			call:   func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, new(string)) },
 			before: []step{readOnlyIs("off")},
 			update: lockStock(33),
 		},
 	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			run := func(steps ...step) error { return runScript(t, tt.guard, slices.Concat(tt.before, steps)...) }
-			missed := findingNoRow(tt.update)
-
-			// The UPDATE succeeds or fails, so no further statement is needed.
-			err := run(tt.update)
-			assert.NoError(t, err)
-			err = run(failingWith(tt.update, errBroken))
-			assert.ErrorIs(t, err, errBroken)
-
-			// The row has a later token, in any type that a driver may return.
-			for _, later := range []any{int64(34), 34.0, "34"} {
-				err = run(missed, selectStock("token", later))
-				requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
-			}
-
-			// The row's token cannot be read.
-			readToken := selectStock("token", nil)
-			err = run(missed, findingNoRow(readToken))
-			assert.ErrorIs(t, err, sql.ErrNoRows)
-			err = run(missed, failingWith(readToken, errBroken))
-			assert.ErrorIs(t, err, errBroken)
-			err = run(missed, selectStock("token", "text"))
-			assert.ErrorContains(t, err, "must be a BIGINT")
-
-			// The UPDATE should have matched, so either the row is new or the column has the wrong type.
-			for _, token := range []int64{32, 33} {
-				found := selectStock("token", token)
-				err = run(missed, found, columnFits(true))
-				assert.ErrorIs(t, err, sql.ErrNoRows, "the row was inserted after the UPDATE")
-				err = run(missed, found, failingWith(columnFits(true), errBroken))
-				assert.ErrorIs(t, err, errBroken)
-				err = run(missed, found, columnFits(false))
-				assert.ErrorContains(t, err, "must be a BIGINT")
-			}
-		})
+	for name, u := range methods {
+		t.Run(name, func(t *testing.T) { test(t, u) })
 	}
+}
+
+func TestSQLSendsNothingMoreIfItsUpdateSucceedsOrFails(t *testing.T) {
+	eachStockUpdate(t, func(t *testing.T, u stockUpdate) {
+		assert.NoError(t, u.run(t, u.update))
+		assert.ErrorIs(t, u.run(t, failingWith(u.update, errBroken)), errBroken)
+	})
+}
+
+// An UPDATE that matches no row does not say why, so the guard reads the row to choose its error.
+func TestSQLReportsALaterTokenIfItsUpdateFindsNoRow(t *testing.T) {
+	eachStockUpdate(t, func(t *testing.T, u stockUpdate) {
+		for _, later := range []any{int64(34), 34.0, "34"} { // each type that a driver may return
+			err := u.run(t, findingNoRow(u.update), selectStock("token", later))
+
+			requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
+		}
+	})
+}
+
+func TestSQLReportsAnUnreadableTokenIfItsUpdateFindsNoRow(t *testing.T) {
+	eachStockUpdate(t, func(t *testing.T, u stockUpdate) {
+		missed, readToken := findingNoRow(u.update), selectStock("token", nil)
+
+		assert.ErrorIs(t, u.run(t, missed, findingNoRow(readToken)), sql.ErrNoRows)
+		assert.ErrorIs(t, u.run(t, missed, failingWith(readToken, errBroken)), errBroken)
+		assert.ErrorContains(t, u.run(t, missed, selectStock("token", "text")), "must be a BIGINT")
+	})
+}
+
+// Either the row was inserted after the UPDATE, or the column has the wrong type.
+func TestSQLFailsIfItsUpdateMissesARowThatShouldMatch(t *testing.T) {
+	eachStockUpdate(t, func(t *testing.T, u stockUpdate) {
+		for _, token := range []int64{32, 33} {
+			missed, found := findingNoRow(u.update), selectStock("token", token)
+
+			assert.ErrorIs(t, u.run(t, missed, found, stockColumnFits(true)), sql.ErrNoRows)
+			assert.ErrorIs(t, u.run(t, missed, found, failingWith(stockColumnFits(true), errBroken)), errBroken)
+			assert.ErrorContains(t, u.run(t, missed, found, stockColumnFits(false)), "must be a BIGINT")
+		}
+	})
 }
 
 func TestGetSkipsTheUpdateOnlyForAReaderWhoseTokenTheRowHas(t *testing.T) {
@@ -287,7 +239,7 @@ func TestGetReturnsNoColumnToAStaleReader(t *testing.T) {
 		var column string
 		get := func(tx *sql.Tx) error { return mysqlStock.Get(t.Context(), tx, "k", 33, &column) }
 
-		err := runScript(t, get, selectMySQLStock("token, n", withoutLock, 34))
+		err := runScript(t, get, mysqlPlainRead(34))
 
 		assertUnwrappedStale(t, err)
 		assert.Empty(t, column)
@@ -341,4 +293,68 @@ func TestSetReturnsEachDriverError(t *testing.T) {
 
 	setUncounted := func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), uncountedDB{Queryer: tx}, "k", 33, "8") }
 	assert.ErrorIs(t, runScript(t, setUncounted), errBroken)
+}
+
+// A stateError is a PostgreSQL error with this SQLSTATE.
+type stateError string
+
+const (
+	connectionFailure    stateError = "08006"
+	transactionAborted   stateError = "25P02"
+	serializationFailure stateError = "40001"
+	undefinedTable       stateError = "42P01"
+	queryCanceled        stateError = "57014"
+)
+
+func (e stateError) Error() string    { return "SQLSTATE " + string(e) }
+func (e stateError) SQLState() string { return string(e) }
+
+// failingWith returns s with err as its reply.
+func failingWith(s step, err error) step {
+	s.rows, s.err = nil, err
+	return s
+}
+
+// findingNoRow returns s with an empty reply.
+func findingNoRow(s step) step {
+	s.rows = nil
+	return s
+}
+
+// readOnlyIs returns the query with which Get learns whether its transaction is read-only.
+func readOnlyIs(setting string) step {
+	return step{statement: "SELECT current_setting('transaction_read_only')", rows: []values{{setting}}}
+}
+
+// readOnlyUnknown is that query on SQLite, which does not support it.
+var readOnlyUnknown = failingWith(readOnlyIs(""), errors.New("no such function"))
+
+// selectStock returns a SELECT that finds one row with this token.
+func selectStock(columns string, token any) step {
+	const from = "FROM stock WHERE id = $1"
+	row := values{int64(1), token} // the number of matching rows comes first
+	if columns != "token" {
+		row = append(row, "7") // the column n
+	}
+	return step{
+		statement: "SELECT (SELECT count(*) " + from + "), " + columns + " " + from,
+		args:      values{"k"},
+		rows:      []values{row},
+	}
+}
+
+// stockColumnFits returns the query that asks whether the column stores tokens exactly. A float32 would round
+// 16777217, which is 2^24 + 1.
+func stockColumnFits(fits bool) step {
+	return step{
+		statement: "SELECT CAST(COALESCE('16777217', token) AS BIGINT) = 16777217" +
+			" AND (token <= $1) = (CAST(token AS BIGINT) <= CAST($1 AS BIGINT)) FROM stock WHERE id = $2",
+		args: values{int64(33), "k"},
+		rows: []values{{fits}},
+	}
+}
+
+// lockStock returns the UPDATE that raises the row's token and returns its columns.
+func lockStock(token redlock.Token) step {
+	return step{statement: sqlStock.ReadStatement(), args: values{"k", token}, rows: []values{{"7"}}}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// These tests guard the locks "a" and "b" on a fake database. runScript checks that the guard sends
+// Most of these tests guard the locks "a" and "b" on a fake database. runScript checks that the guard sends
 // exactly the listed statements, and gives it their replies. The guard raises the token in each lock's
 // row and reads it back. The row of "a" is always correct, and the cases vary what the database returns
 // for "b".
@@ -47,25 +47,6 @@ func guardAB(table fence.Table) func(*sql.Tx) error {
 	return func(tx *sql.Tx) error { return table.Guard(ctx, tx) }
 }
 
-// showCreateTable returns the first step on MySQL. Its reply is the correct definition, edited by
-// oldNew, which lists pairs of old and new text as for strings.NewReplacer.
-func showCreateTable(table string, oldNew ...string) step {
-	return step{
-		statement: "/*M!100102 SET STATEMENT sql_mode = 0 FOR */ SHOW CREATE TABLE " + table,
-		rows:      []values{{"t", []byte(strings.NewReplacer(oldNew...).Replace(definition))}},
-	}
-}
-
-// insertAB returns MySQL's upsert of both locks, whose names are in hex. Only MariaDB returns rows.
-func insertAB(table string, returned ...values) step {
-	return step{
-		statement: "INSERT INTO " + table + " (name, token, uses) VALUES (UNHEX(?), ?, 1), (UNHEX(?), ?, 1)" + keepLarger +
-			" /*M!100500 RETURNING name, token */",
-		args: values{hexA, tokenA, hexB, tokenB},
-		rows: returned,
-	}
-}
-
 // A tableScript lists the statements that guardAB must send to one kind of database, given the rows
 // that the database returns for the lock "b".
 type tableScript struct {
@@ -73,62 +54,19 @@ type tableScript struct {
 	steps func(rowsOfB ...values) []step
 }
 
-// rowByRow returns the script for a MySQL table whose definition has these replacements, so that the
-// guard must write and read each row separately.
-func rowByRow(oldNew ...string) tableScript {
-	const (
-		insert   = "INSERT INTO t (name, token, uses) VALUES (?, ?, 1)" + keepLarger
-		readBack = "SELECT name, token FROM t WHERE name = ? FOR UPDATE"
-	)
-	return tableScript{table: fence.MySQLTable("t"), steps: func(rowsOfB ...values) []step {
-		return []step{
-			showCreateTable("t", oldNew...),
-			{statement: insert, args: rowA},
-			{statement: readBack, args: values{"a"}, rows: []values{rowA}},
-			{statement: insert, args: rowB},
-			{statement: readBack, args: values{"b"}, rows: rowsOfB},
-		}
-	}}
-}
-
-// oneStatement returns the script for a database that writes and returns both rows in one statement.
-func oneStatement(table fence.Table, statement string) tableScript {
-	return tableScript{table: table, steps: func(rowsOfB ...values) []step {
-		return []step{{statement: statement, args: slices.Concat(rowA, rowB), rows: append(rowsOfB, rowA)}}
-	}}
-}
-
-// selectAB returns MySQL's read of both locks, which finds these rows for the lock "b".
-func selectAB(rowsOfB ...values) step {
-	return step{
-		statement: "SELECT name, token FROM t FORCE INDEX (PRIMARY) WHERE name IN (UNHEX(?), UNHEX(?)) FOR UPDATE",
-		args:      values{hexA, hexB},
-		rows:      append(rowsOfB, rowA),
-	}
-}
-
 // tableScripts has a script for each database, and for each nonstandard MySQL table that the guard
 // detects.
 var tableScripts = map[string]tableScript{
-	"PostgreSQL": oneStatement(fence.PostgresTable("t"), "INSERT INTO t AS t (name, token) VALUES ($1, $2), ($3, $4)"+
-		" ON CONFLICT (name) DO UPDATE SET token = GREATEST(t.token, excluded.token) RETURNING name, token"),
-	"SQLite": oneStatement(fence.SQLiteTable("t"), "INSERT INTO t (name, token) VALUES (?, ?), (?, ?)"+
-		" ON CONFLICT (name) DO UPDATE SET token = MAX(token, excluded.token) RETURNING name, token"),
-	"MariaDB": {table: fence.MySQLTable("t"), steps: func(rowsOfB ...values) []step {
-		steps := []step{showCreateTable("t"), insertAB("t", append(rowsOfB, rowA)...)}
-		if len(rowsOfB) != 1 { // the guard falls back on a SELECT, as on MySQL
-			steps = append(steps, selectAB(rowsOfB...))
-		}
-		return steps
-	}},
-	"MySQL": {table: fence.MySQLTable("t"), steps: func(rowsOfB ...values) []step {
-		return []step{showCreateTable("t"), insertAB("t"), selectAB(rowsOfB...)}
-	}},
-	"MySQL with a VARCHAR name": rowByRow("varbinary", "varchar"),
-	"MySQL with a narrow token": rowByRow("`token` bigint", "`token` int"),
-	"MySQL without a key":       rowByRow("PRIMARY KEY", "KEY"),
-	"MySQL with a longer key":   rowByRow("(`name`)", "(`name`,`token`)"),
-	"MySQL with a partial key":  rowByRow("(`name`)", "(`name`(3))"),
+	"PostgreSQL": {table: fence.PostgresTable("t"), steps: postgresStepsAB},
+	"SQLite":     {table: fence.SQLiteTable("t"), steps: sqliteStepsAB},
+	"MariaDB":    {table: fence.MySQLTable("t"), steps: mariaDBStepsAB},
+	"MySQL":      {table: fence.MySQLTable("t"), steps: mysqlStepsAB},
+
+	"MySQL with a VARCHAR name": rowByRow(definitionReplacing("varbinary", "varchar")),
+	"MySQL with a narrow token": rowByRow(definitionReplacing("`token` bigint", "`token` int")),
+	"MySQL without a key":       rowByRow(definitionReplacing("PRIMARY KEY", "KEY")),
+	"MySQL with a longer key":   rowByRow(definitionReplacing("(`name`)", "(`name`,`token`)")),
+	"MySQL with a partial key":  rowByRow(definitionReplacing("(`name`)", "(`name`(3))")),
 }
 
 func TestGuardAcceptsOnlyTheTokenThatItsRowHas(t *testing.T) {
@@ -190,13 +128,13 @@ func TestGuardRefusesAnEngineThatLocksNothing(t *testing.T) {
 	table := fence.MySQLTable("t")
 
 	t.Run("MyISAM", func(t *testing.T) {
-		err := runScript(t, guardAB(table), showCreateTable("t", "InnoDB", "MyISAM"))
+		err := runScript(t, guardAB(table), showCreateTable("t", definitionReplacing("InnoDB", "MyISAM")))
 
 		requireWrongTable(t, table, err)
 	})
 
 	t.Run("no definition", func(t *testing.T) {
-		err := runScript(t, guardAB(table), findingNoRow(showCreateTable("t")))
+		err := runScript(t, guardAB(table), findingNoRow(showCreateTable("t", definition)))
 
 		requireWrongTable(t, table, err)
 	})
@@ -224,7 +162,7 @@ func TestGuardLooksUpAnEngineThatTheDefinitionOmits(t *testing.T) {
 		table := fence.MySQLTable(tt.table)
 		stepsFinding := func(engines ...values) []step {
 			return []step{
-				showCreateTable(tt.table, " ENGINE=InnoDB", ""),
+				showCreateTable(tt.table, definitionReplacing(" ENGINE=InnoDB", "")),
 				insertAB(tt.table, rowA, rowB),
 				{statement: tt.wantQuery, args: tt.wantArgs, rows: engines},
 			}
@@ -271,7 +209,7 @@ func statementsFor(t *testing.T, table fence.Table, namePrefix string, locks int
 		for _, arg := range args {
 			delete(unsent, arg)
 		}
-		if first := showCreateTable("t"); statement == first.statement {
+		if first := showCreateTable("t", definition); statement == first.statement {
 			return first.rows, nil
 		}
 		return nil, nil
@@ -288,12 +226,15 @@ func statementsFor(t *testing.T, table fence.Table, namePrefix string, locks int
 // the text.
 func TestGuardUsesABoundedSetOfStatements(t *testing.T) {
 	const batch = 400 // the most locks in one statement
-	for _, table := range []fence.Table{fence.PostgresTable("t"), fence.SQLiteTable("t"), fence.MySQLTable("t")} {
-		known := statementsFor(t, table, "a", batch+1) // a full batch, and a batch of one
+	for _, database := range []string{"PostgreSQL", "SQLite", "MySQL"} {
+		t.Run(database, func(t *testing.T) {
+			table := tableScripts[database].table
+			known := statementsFor(t, table, "a", batch+1) // a full batch, and a batch of one
 
-		for _, locks := range []int{1, batch, 3*batch + 1} {
-			assert.Subset(t, known, statementsFor(t, table, "b", locks), "statements for %d other locks", locks)
-		}
+			for _, locks := range []int{1, batch, 3*batch + 1} {
+				assert.Subset(t, known, statementsFor(t, table, "b", locks), "statements for %d other locks", locks)
+			}
+		})
 	}
 }
 
@@ -357,4 +298,78 @@ func TestGuardReportsTheRefusedLockAndWhetherItWasReleased(t *testing.T) {
 
 	require.NoError(t, l.Release(t.Context()))
 	assert.Regexp(t, `for lock "a", which was released$`, refusal(ctx))
+}
+
+// The rest of this file has the statements that guardAB must send to each database.
+
+func postgresStepsAB(rowsOfB ...values) []step {
+	const upsert = "INSERT INTO t AS t (name, token) VALUES ($1, $2), ($3, $4)" +
+		" ON CONFLICT (name) DO UPDATE SET token = GREATEST(t.token, excluded.token) RETURNING name, token"
+	return []step{{statement: upsert, args: slices.Concat(rowA, rowB), rows: append(rowsOfB, rowA)}}
+}
+
+func sqliteStepsAB(rowsOfB ...values) []step {
+	const upsert = "INSERT INTO t (name, token) VALUES (?, ?), (?, ?)" +
+		" ON CONFLICT (name) DO UPDATE SET token = MAX(token, excluded.token) RETURNING name, token"
+	return []step{{statement: upsert, args: slices.Concat(rowA, rowB), rows: append(rowsOfB, rowA)}}
+}
+
+func mariaDBStepsAB(rowsOfB ...values) []step {
+	steps := []step{showCreateTable("t", definition), insertAB("t", append(rowsOfB, rowA)...)}
+	if len(rowsOfB) != 1 { // the guard falls back on a SELECT, as on MySQL
+		steps = append(steps, selectAB(rowsOfB...))
+	}
+	return steps
+}
+
+func mysqlStepsAB(rowsOfB ...values) []step {
+	return []step{showCreateTable("t", definition), insertAB("t"), selectAB(rowsOfB...)}
+}
+
+// rowByRow returns the script for a MySQL table with a nonstandard definition, in which the
+// guard must write and read each row separately.
+func rowByRow(nonstandard string) tableScript {
+	const (
+		insert   = "INSERT INTO t (name, token, uses) VALUES (?, ?, 1)" + keepLarger
+		readBack = "SELECT name, token FROM t WHERE name = ? FOR UPDATE"
+	)
+	return tableScript{table: fence.MySQLTable("t"), steps: func(rowsOfB ...values) []step {
+		return []step{
+			showCreateTable("t", nonstandard),
+			{statement: insert, args: rowA},
+			{statement: readBack, args: values{"a"}, rows: []values{rowA}},
+			{statement: insert, args: rowB},
+			{statement: readBack, args: values{"b"}, rows: rowsOfB},
+		}
+	}}
+}
+
+// showCreateTable returns the first step on MySQL, with this reply.
+func showCreateTable(table, reply string) step {
+	return step{
+		statement: "/*M!100102 SET STATEMENT sql_mode = 0 FOR */ SHOW CREATE TABLE " + table,
+		rows:      []values{{"t", []byte(reply)}},
+	}
+}
+
+// definitionReplacing returns the correct definition with one part replaced.
+func definitionReplacing(part, with string) string { return strings.ReplaceAll(definition, part, with) }
+
+// insertAB returns MySQL's upsert of both locks, whose names are in hex. Only MariaDB returns rows.
+func insertAB(table string, returned ...values) step {
+	return step{
+		statement: "INSERT INTO " + table + " (name, token, uses) VALUES (UNHEX(?), ?, 1), (UNHEX(?), ?, 1)" + keepLarger +
+			" /*M!100500 RETURNING name, token */",
+		args: values{hexA, tokenA, hexB, tokenB},
+		rows: returned,
+	}
+}
+
+// selectAB returns MySQL's read of both locks, which finds these rows for the lock "b".
+func selectAB(rowsOfB ...values) step {
+	return step{
+		statement: "SELECT name, token FROM t FORCE INDEX (PRIMARY) WHERE name IN (UNHEX(?), UNHEX(?)) FOR UPDATE",
+		args:      values{hexA, hexB},
+		rows:      append(rowsOfB, rowA),
+	}
 }

@@ -24,64 +24,6 @@ var lockTokens = fence.PostgresTable("lock_tokens")
 // firstSlot is the slot to pass to WithLock for a lock that has only one.
 const firstSlot = 0
 
-// A fakePgxTx accepts each token, and records the rows in the order in which they were asked for.
-type fakePgxTx struct {
-	rows   []string
-	tokens map[string]redlock.Token
-}
-
-func (tx *fakePgxTx) Commit(context.Context) error { return nil }
-
-func (tx *fakePgxTx) Query(_ context.Context, _ string, args ...any) (*echoedRows, error) {
-	for row := range slices.Chunk(args, 2) { // a name and a token
-		name := row[0].(string)
-		tx.rows = append(tx.rows, name)
-		tx.tokens[name] = row[1].(redlock.Token)
-	}
-	return &echoedRows{args}, nil
-}
-
-// echoedRows has the names and tokens that have not been scanned yet.
-type echoedRows struct{ values []any }
-
-func (r *echoedRows) Next() bool { return len(r.values) > 0 }
-func (r *echoedRows) Err() error { return nil }
-func (r *echoedRows) Close()     {}
-
-func (r *echoedRows) Scan(dest ...any) error {
-	*dest[0].(*string) = r.values[0].(string)
-	*dest[1].(*any) = r.values[1]
-	r.values = r.values[2:]
-	return nil
-}
-
-// assertGuardedRows checks that guarding all locks in ctx uses exactly these rows, in this order. It
-// returns each row's token.
-func assertGuardedRows(t *testing.T, ctx context.Context, want ...string) map[string]redlock.Token {
-	t.Helper()
-	tx := mustGuard(t, ctx)
-	assert.Equal(t, want, tx.rows, "rows that the guard locked")
-	return tx.tokens
-}
-
-// mustGuard guards the named locks, or all locks in ctx if there are no names, in a new transaction.
-func mustGuard(t *testing.T, ctx context.Context, names ...string) *fakePgxTx {
-	t.Helper()
-	tx := &fakePgxTx{tokens: map[string]redlock.Token{}}
-	require.NoError(t, fence.GuardPgx(ctx, lockTokens, tx, names...))
-	return tx
-}
-
-// mustAcquire acquires a lock that does not expire during the test.
-func mustAcquire(
-	t *testing.T, ctx context.Context, client *redlock.Client, name string, opts ...redlock.Option,
-) *redlock.Lock {
-	t.Helper()
-	l, err := client.Acquire(ctx, name, append(opts, redlock.WithTTL(redlock.MaxTTL))...)
-	require.NoError(t, err)
-	return l
-}
-
 // Transactions that locked their rows in different orders could deadlock.
 func TestTableGuardsAllEnclosingLocksInSortedOrder(t *testing.T) {
 	locks := redlocktest.New(t)
@@ -179,17 +121,17 @@ func TestTableRefusesInvalidArgumentsBeforeSendingAStatement(t *testing.T) {
 	}
 
 	tests := []struct {
-		name   string
-		err    error
-		want   string
-		noLock bool // the error also matches ErrNoLock
+		name       string
+		err        error
+		want       string
+		wantNoLock bool // the error also matches ErrNoLock
 	}{
-		{name: "no lock", err: lockTokens.Guard(t.Context(), tx), want: "carries no lock", noLock: true},
+		{name: "no lock", err: lockTokens.Guard(t.Context(), tx), want: "carries no lock", wantNoLock: true},
 		{
-			name:   "named lock is missing",
-			err:    lockTokens.Guard(locked, tx, "a", "b"),
-			want:   `does not carry the lock "b"`,
-			noLock: true,
+			name:       "named lock is missing",
+			err:        lockTokens.Guard(locked, tx, "a", "b"),
+			want:       `does not carry the lock "b"`,
+			wantNoLock: true,
 		},
 
 		{name: "empty lock name", err: guardWith("", firstSlot, 33), want: "empty name"},
@@ -211,7 +153,7 @@ func TestTableRefusesInvalidArgumentsBeforeSendingAStatement(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			assert.ErrorIs(t, tt.err, redlock.ErrInvalid)
 			assert.ErrorContains(t, tt.err, tt.want)
-			assert.Equal(t, tt.noLock, errors.Is(tt.err, fence.ErrNoLock), "whether %q matches ErrNoLock", tt.err)
+			assert.Equal(t, tt.wantNoLock, errors.Is(tt.err, fence.ErrNoLock), "whether %q matches ErrNoLock", tt.err)
 		})
 	}
 }
@@ -250,4 +192,62 @@ func TestWithLockDoesNotLetItsCallerReenter(t *testing.T) {
 	_, err := locks.TryAcquire(fence.WithLock(t.Context(), "a", firstSlot, l.Token()), "a", redlock.WithReentrant())
 
 	require.ErrorIs(t, err, redlock.ErrHeld)
+}
+
+// A fakePgxTx accepts each token, and records the rows in the order in which they were asked for.
+type fakePgxTx struct {
+	rows   []string
+	tokens map[string]redlock.Token
+}
+
+func (tx *fakePgxTx) Commit(context.Context) error { return nil }
+
+func (tx *fakePgxTx) Query(_ context.Context, _ string, args ...any) (*echoedRows, error) {
+	for row := range slices.Chunk(args, 2) { // a name and a token
+		name := row[0].(string)
+		tx.rows = append(tx.rows, name)
+		tx.tokens[name] = row[1].(redlock.Token)
+	}
+	return &echoedRows{args}, nil
+}
+
+// echoedRows has the names and tokens that have not been scanned yet.
+type echoedRows struct{ values []any }
+
+func (r *echoedRows) Next() bool { return len(r.values) > 0 }
+func (r *echoedRows) Err() error { return nil }
+func (r *echoedRows) Close()     {}
+
+func (r *echoedRows) Scan(dest ...any) error {
+	*dest[0].(*string) = r.values[0].(string)
+	*dest[1].(*any) = r.values[1]
+	r.values = r.values[2:]
+	return nil
+}
+
+// assertGuardedRows checks that guarding all locks in ctx uses exactly these rows, in this order. It
+// returns each row's token.
+func assertGuardedRows(t *testing.T, ctx context.Context, want ...string) map[string]redlock.Token {
+	t.Helper()
+	tx := mustGuard(t, ctx)
+	assert.Equal(t, want, tx.rows, "rows that the guard locked")
+	return tx.tokens
+}
+
+// mustGuard guards the named locks, or all locks in ctx if there are no names, in a new transaction.
+func mustGuard(t *testing.T, ctx context.Context, names ...string) *fakePgxTx {
+	t.Helper()
+	tx := &fakePgxTx{tokens: map[string]redlock.Token{}}
+	require.NoError(t, fence.GuardPgx(ctx, lockTokens, tx, names...))
+	return tx
+}
+
+// mustAcquire acquires a lock that does not expire during the test.
+func mustAcquire(
+	t *testing.T, ctx context.Context, client *redlock.Client, name string, opts ...redlock.Option,
+) *redlock.Lock {
+	t.Helper()
+	l, err := client.Acquire(ctx, name, append(opts, redlock.WithTTL(redlock.MaxTTL))...)
+	require.NoError(t, err)
+	return l
 }

@@ -32,69 +32,6 @@ type recordingDB struct {
 	calls []string
 }
 
-// onRecordingDB runs a subtest in virtual time. Each rollback fails, because its error must not
-// replace the cause.
-func onRecordingDB(t *testing.T, name string, test func(*testing.T, *recordingDB)) {
-	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			db := &recordingDB{t: t, ctx: fence.WithLock(t.Context(), "a", firstSlot, tokenA), stored: tokenA}
-			db.during = map[string]func() error{"rollback": func() error { return connectionFailure }}
-			db.fakeDB = func(string, values) ([]values, error) { return []values{{"a", db.stored}}, db.call("guard") }
-			db.pool = sql.OpenDB(db)
-			defer db.pool.Close()
-
-			test(t, db)
-		})
-	})
-}
-
-func (db *recordingDB) Connect(context.Context) (driver.Conn, error) { return db, nil }
-func (db *recordingDB) Begin() (driver.Tx, error)                    { return db, db.call("begin") }
-func (db *recordingDB) Commit() error                                { return db.call("commit") }
-func (db *recordingDB) Rollback() error                              { return db.call("rollback") }
-
-// call records a call, and runs its hook.
-func (db *recordingDB) call(name string) error {
-	db.mu.Lock()
-	db.calls = append(db.calls, name)
-	db.mu.Unlock()
-	if f := db.during[name]; f != nil {
-		return f()
-	}
-	return nil
-}
-
-// transactExpecting calls Transact and returns its error. Even after a panic, it checks the recorded
-// calls against wantCalls, which lists their names in order.
-func (db *recordingDB) transactExpecting(wantCalls string) error {
-	defer func() {
-		synctest.Wait() // after a cancellation, package sql rolls back in a goroutine
-		assert.Equal(db.t, wantCalls, strings.Join(db.calls, " "), "calls of the transaction")
-	}()
-	return lockTokens.Transact(db.ctx, db.pool, func(*sql.Tx) error { return db.call("work") })
-}
-
-// expireDuring lets the deadline of the context pass during a call, which then returns err.
-func (db *recordingDB) expireDuring(call string, err error) {
-	ctx, cancel := context.WithTimeoutCause(db.ctx, time.Second, redlock.ErrLost)
-	db.t.Cleanup(cancel)
-	db.ctx = ctx
-	db.during[call] = func() error {
-		time.Sleep(time.Minute) // well past the deadline
-		return err
-	}
-}
-
-// cancelDuring cancels the context during a call, which then returns err at once.
-func (db *recordingDB) cancelDuring(call string, err error) {
-	ctx, cancel := context.WithCancelCause(db.ctx)
-	db.ctx = ctx
-	db.during[call] = func() error {
-		cancel(redlock.ErrLost)
-		return err
-	}
-}
-
 func TestTransactCommitsAfterTheGuardAndTheWork(t *testing.T) {
 	onRecordingDB(t, "success", func(t *testing.T, db *recordingDB) {
 		err := db.transactExpecting("begin guard work commit")
@@ -219,4 +156,67 @@ func TestTransactRefusesANilArgument(t *testing.T) {
 
 	require.ErrorIs(t, lockTokens.Transact(ctx, nil, func(*sql.Tx) error { return nil }), redlock.ErrInvalid)
 	require.ErrorIs(t, lockTokens.Transact(ctx, new(sql.DB), nil), redlock.ErrInvalid)
+}
+
+// onRecordingDB runs a subtest in virtual time. Each rollback fails, because its error must not
+// replace the cause.
+func onRecordingDB(t *testing.T, name string, test func(*testing.T, *recordingDB)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			db := &recordingDB{t: t, ctx: fence.WithLock(t.Context(), "a", firstSlot, tokenA), stored: tokenA}
+			db.during = map[string]func() error{"rollback": func() error { return connectionFailure }}
+			db.fakeDB = func(string, values) ([]values, error) { return []values{{"a", db.stored}}, db.call("guard") }
+			db.pool = sql.OpenDB(db)
+			defer db.pool.Close()
+
+			test(t, db)
+		})
+	})
+}
+
+func (db *recordingDB) Connect(context.Context) (driver.Conn, error) { return db, nil }
+func (db *recordingDB) Begin() (driver.Tx, error)                    { return db, db.call("begin") }
+func (db *recordingDB) Commit() error                                { return db.call("commit") }
+func (db *recordingDB) Rollback() error                              { return db.call("rollback") }
+
+// call records a call, and runs its hook.
+func (db *recordingDB) call(name string) error {
+	db.mu.Lock()
+	db.calls = append(db.calls, name)
+	db.mu.Unlock()
+	if f := db.during[name]; f != nil {
+		return f()
+	}
+	return nil
+}
+
+// transactExpecting calls Transact and returns its error. Even after a panic, it checks the recorded
+// calls against wantCalls, which lists their names in order.
+func (db *recordingDB) transactExpecting(wantCalls string) error {
+	defer func() {
+		synctest.Wait() // after a cancellation, package sql rolls back in a goroutine
+		assert.Equal(db.t, wantCalls, strings.Join(db.calls, " "), "calls of the transaction")
+	}()
+	return lockTokens.Transact(db.ctx, db.pool, func(*sql.Tx) error { return db.call("work") })
+}
+
+// expireDuring lets the deadline of the context pass during a call, which then returns err.
+func (db *recordingDB) expireDuring(call string, err error) {
+	ctx, cancel := context.WithTimeoutCause(db.ctx, time.Second, redlock.ErrLost)
+	db.t.Cleanup(cancel)
+	db.ctx = ctx
+	db.during[call] = func() error {
+		time.Sleep(time.Minute) // well past the deadline
+		return err
+	}
+}
+
+// cancelDuring cancels the context during a call, which then returns err at once.
+func (db *recordingDB) cancelDuring(call string, err error) {
+	ctx, cancel := context.WithCancelCause(db.ctx)
+	db.ctx = ctx
+	db.during[call] = func() error {
+		cancel(redlock.ErrLost)
+		return err
+	}
 }
