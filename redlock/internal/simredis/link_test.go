@@ -86,23 +86,23 @@ func TestFaultsHoldUpOrLosePackets(t *testing.T) {
 	const delay = 1500 * time.Millisecond // ends between the observations, at 1 s and 2 s
 
 	tests := map[string]struct {
-		inject        func(*Link) (heal func())
-		during, after observation
+		inject                func(*Link) (heal func())
+		wantDuring, wantAfter observation
 	}{
 		"HoldsRequests": {
-			inject: breaks(Fault{HoldsRequests: true}),
-			during: observation{ran: false, reply: silent, dial: silent},
-			after:  arrived,
+			inject:     breaks(Fault{HoldsRequests: true}),
+			wantDuring: observation{ran: false, reply: silent, dial: silent},
+			wantAfter:  arrived,
 		},
 		"HoldsReplies": {
-			inject: breaks(Fault{HoldsReplies: true}),
-			during: observation{ran: true, reply: silent, dial: silent},
-			after:  arrived,
+			inject:     breaks(Fault{HoldsReplies: true}),
+			wantDuring: observation{ran: true, reply: silent, dial: silent},
+			wantAfter:  arrived,
 		},
 		"ReplyDelay": {
-			inject: breaks(Fault{ReplyDelay: delay}),
-			during: observation{ran: true, reply: silent, dial: works},
-			after:  arrived,
+			inject:     breaks(Fault{ReplyDelay: delay}),
+			wantDuring: observation{ran: true, reply: silent, dial: works},
+			wantAfter:  arrived,
 		},
 		// Drop silences the open connection for good, but does not affect new ones.
 		"Drop": {
@@ -110,24 +110,44 @@ func TestFaultsHoldUpOrLosePackets(t *testing.T) {
 				l.Drop()
 				return func() {}
 			},
-			during: notArrived,
-			after:  notArrived,
+			wantDuring: notArrived,
+			wantAfter:  notArrived,
 		},
-		"Accepts":      {inject: breaks(Fault{HoldsRequests: true, Accepts: true}), during: notArrived, after: arrived},
-		"RequestDelay": {inject: breaks(Fault{RequestDelay: delay}), during: notArrived, after: arrived},
-		"Refuses":      {inject: breaks(Fault{Refuses: true}), during: refused, after: reset},
-		"Stall":        {inject: func(l *Link) func() { return l.server.Stall() }, during: notArrived, after: arrived},
-		"Stop":         {inject: func(l *Link) func() { return l.server.Stop() }, during: refused, after: reset},
+		"Accepts": {
+			inject:     breaks(Fault{HoldsRequests: true, Accepts: true}),
+			wantDuring: notArrived,
+			wantAfter:  arrived,
+		},
+		"RequestDelay": {
+			inject:     breaks(Fault{RequestDelay: delay}),
+			wantDuring: notArrived,
+			wantAfter:  arrived,
+		},
+		"Refuses": {
+			inject:     breaks(Fault{Refuses: true}),
+			wantDuring: refused,
+			wantAfter:  reset,
+		},
+		"Stall": {
+			inject:     func(l *Link) func() { return l.server.Stall() },
+			wantDuring: notArrived,
+			wantAfter:  arrived,
+		},
+		"Stop": {
+			inject:     func(l *Link) func() { return l.server.Stop() },
+			wantDuring: refused,
+			wantAfter:  reset,
+		},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			onLink(t, func(t *testing.T, l *Link, c net.Conn) {
 				heal := tt.inject(l)
 				io.WriteString(c, setKey)
-				assert.Equal(t, tt.during, observe(t, l, c), "during the fault")
+				assert.Equal(t, tt.wantDuring, observe(t, l, c), "during the fault")
 
 				heal()
-				assert.Equal(t, tt.after, observe(t, l, c), "after the fault")
+				assert.Equal(t, tt.wantAfter, observe(t, l, c), "after the fault")
 			})
 		})
 	}
