@@ -82,9 +82,9 @@ func TestMachinesObtainOneCertificate(t *testing.T) {
 
 	var obtaining sync.WaitGroup
 	for range 3 {
-		machine := newMachine(locks.NewClient(), folder, &ca)
+		config := newMachine(locks.NewClient(), folder, &ca)
 		obtaining.Go(func() {
-			assert.NoError(t, machine.ObtainCertSync(testenv.Bounded(t), "example.com"))
+			assert.NoError(t, config.ObtainCertSync(testenv.Bounded(t), "example.com"))
 		})
 	}
 	obtaining.Wait()
@@ -162,25 +162,6 @@ func TestRenewLockLeaseWaitsOnlyForTheOtherCaller(t *testing.T) {
 	})
 }
 
-func ExampleNew() {
-	// Replace ExampleURLs with your masters' URLs.
-	locks, err := redlock.Connect(context.Background(), masterstest.ExampleURLs())
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
-	defer locks.Close()
-	folder, err := os.MkdirTemp("", "") // in production, a folder shared by all machines
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
-	defer os.RemoveAll(folder)
-	machine := newMachine(locks, folder, new(issuer))
-	fmt.Println(machine.ObtainCertSync(context.Background(), "example.com"))
-	// Output: <nil>
-}
-
 // The clients are configured with two slots, which would admit two holders. CertMagic needs an exclusive lock, so
 // the storage must override that option.
 func TestLockAdmitsNoSecondHolder(t *testing.T) {
@@ -213,4 +194,23 @@ func TestTryLockReportsAnOutageToEveryCaller(t *testing.T) {
 		}
 		callers.Wait()
 	})
+}
+
+func ExampleNew() {
+	// Replace ExampleURLs with your masters' URLs.
+	locks, err := redlock.Connect(context.Background(), masterstest.ExampleURLs())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer locks.Close()
+	folder, err := os.MkdirTemp("", "") // in production, a folder shared by all machines
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer os.RemoveAll(folder)
+	machine := newMachine(locks, folder, new(issuer))
+	fmt.Println(machine.ObtainCertSync(context.Background(), "example.com"))
+	// Output: <nil>
 }
