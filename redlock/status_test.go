@@ -22,23 +22,6 @@ import (
 // A token is normally the time of its grant in microseconds, which is how Status knows the age of a holder. Status
 // reports an ordinary lock as a single slot, Slots[0]. clientInMemory has five masters, so three are a quorum.
 
-// statusOf returns a lock's status, and requires that Status succeeds.
-func statusOf(t *testing.T, client *redlock.Client, name string, opts ...redlock.Option) redlock.Status {
-	t.Helper()
-	status, err := client.Status(t.Context(), name, opts...)
-	require.NoError(t, err)
-	return status
-}
-
-// onlyHolder returns a lock's holder, and requires that there is exactly one.
-func onlyHolder(t *testing.T, client *redlock.Client, name string) redlock.Holder {
-	t.Helper()
-	status, err := client.Status(bounded(t), name)
-	require.NoError(t, err, "slots: %v", status.Slots)
-	require.Len(t, status.Holders, 1, "slots: %v", status.Slots)
-	return status.Holders[0]
-}
-
 // Each master loses the key in turn, and its counter is raised as if by a rival's attempt. The holder's next
 // extension then restores (repairs) the key. Status must report the original token, and not a raised counter.
 func TestStatusKeepsTheTokenAndTheAgeOfARepairedHolder(t *testing.T) {
@@ -263,7 +246,7 @@ func summarize(s redlock.MasterStatus) masterSummary {
 	}
 }
 
-func TestStatusReportsWhenTheHolderLosesItsQuorum(t *testing.T) {
+func TestStatusDescribesAHolderAndWhenItLosesItsQuorum(t *testing.T) {
 	m := newMemoryMasters(5)
 	client := m.client(t, redlock.WithQuorum(4), redlock.WithOwner("web"))
 	l := mustAcquire(t, client, "lock")
@@ -290,8 +273,16 @@ func TestStatusReportsWhenTheHolderLosesItsQuorum(t *testing.T) {
 	assert.Equal(t, redlock.MasterStatus{
 		Master: "master 5", State: redlock.StateHeld, Holder: "web", Left: 3 * time.Second, Counter: l.Token(),
 	}, slot.Masters[4], "the last master")
+}
 
-	// A counter that is far in the past or in the future does not date the grant.
+// A counter that is far in the past or in the future cannot be the time of the grant.
+func TestStatusDoesNotDateAGrantByAnImplausibleCounter(t *testing.T) {
+	m := newMemoryMasters(5)
+	client := m.client(t, redlock.WithQuorum(4))
+	mustAcquire(t, client, "lock")
+	m.clock.Advance(time.Second)
+	m.clock.StepWall(time.Hour) // only on the client, whose clock Status must ignore
+
 	for _, notATime := range []string{"7", highCounter} {
 		m.putOnAll(transport.CounterKey("lock"), notATime)
 		assert.Equal(t, time.Time{}, onlyHolder(t, client, "lock").Since, "the grant time for token %s", notATime)
@@ -459,4 +450,21 @@ func TestStatusShowsAReservationUntilTheWaiterTakesTheLock(t *testing.T) {
 		assert.Empty(t, status.Holders)
 		awaitGrant(t, acquired)
 	})
+}
+
+// statusOf returns a lock's status, and requires that Status succeeds.
+func statusOf(t *testing.T, client *redlock.Client, name string, opts ...redlock.Option) redlock.Status {
+	t.Helper()
+	status, err := client.Status(t.Context(), name, opts...)
+	require.NoError(t, err)
+	return status
+}
+
+// onlyHolder returns a lock's holder, and requires that there is exactly one.
+func onlyHolder(t *testing.T, client *redlock.Client, name string) redlock.Holder {
+	t.Helper()
+	status, err := client.Status(bounded(t), name)
+	require.NoError(t, err, "slots: %v", status.Slots)
+	require.Len(t, status.Holders, 1, "slots: %v", status.Slots)
+	return status.Holders[0]
 }

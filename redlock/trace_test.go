@@ -25,83 +25,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A journal collects lines of text. It is safe for concurrent use.
-type journal struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (j *journal) Write(p []byte) (int, error) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.text.Write(p)
-}
-
-func (j *journal) add(format string, args ...any) { fmt.Fprintf(j, format+"\n", args...) }
-
-// next returns the lines that were added since it was last called.
-func (j *journal) next() (lines []string) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for line := range strings.Lines(j.text.String()) {
-		lines = append(lines, strings.TrimSuffix(line, "\n"))
-	}
-	j.text.Reset()
-	return lines
-}
-
-// assertNewLines checks the lines that were added since the last call.
-func (j *journal) assertNewLines(t *testing.T, want ...string) {
-	t.Helper()
-	assert.Equal(t, want, j.next())
-}
-
-// logger returns a logger that leaves out the time, and the value of tokens.
-func (j *journal) logger(level slog.Level) *slog.Logger {
-	return slog.New(slog.NewTextHandler(j, &slog.HandlerOptions{
-		Level: level,
-		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-			switch a.Key {
-			case slog.TimeKey:
-				return slog.Attr{}
-			case "token":
-				return slog.String("token", "TOKEN")
-			}
-			return a
-		},
-	}))
-}
-
-// trace returns a trace that adds a line for each call.
-func (j *journal) trace() *redlock.Trace {
-	return &redlock.Trace{
-		RoundStarted: func(op transport.Op, name string) { j.add("%v %s", op, name) },
-		NodeAnswered: func(op transport.Op, name string, node int, took time.Duration, err error) {
-			j.add("%v %s: master %d, ok: %v, after %v", op, name, node, err == nil, took)
-		},
-		Granted: func(name string, token redlock.Token, took time.Duration) {
-			j.add("%s granted, has token: %v, after %v", name, token > 0, took)
-		},
-		Refused:      func(name string, err error) { j.add("%s refused: %v", name, kindOf(err)) },
-		Extended:     func(name string, until time.Time) { j.add("%s extended until :%02d", name, until.Second()) },
-		ExtendFailed: func(name string, err error) { j.add("%s not extended: %v", name, kindOf(err)) },
-		Lost:         func(name string, cause error) { j.add("%s lost: %v", name, kindOf(cause)) },
-		Released: func(name string, held time.Duration, err error) {
-			j.add("%s released after %v: %v", name, held, kindOf(err))
-		},
-		CleanedUp: func(name string, node int) { j.add("%s cleaned up on master %d", name, node) },
-	}
-}
-
-// kindOf returns the sentinel that an error matches.
-func kindOf(err error) error {
-	for _, kind := range errorKinds {
-		if errors.Is(err, kind) {
-			return kind
-		}
-	}
-	return err
-}
+// These tests record traces and logs in a [journal], with one line for each event.
 
 // The test follows a lock on three masters through its life, and checks the events after each step.
 func TestTraceIsCalledForEachEvent(t *testing.T) {
@@ -255,36 +179,33 @@ func TestTraceIsCalledForEachAcquisitionUnderItsContext(t *testing.T) {
 }
 
 func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
-	m := newMemoryMasters(3)
-	var first, second, order journal
-	const withEnd, withoutEnd = true, false
-	// mark returns a trace that records the start of an acquisition, and optionally its end.
-	mark := func(text string, ends bool) *redlock.Trace {
+	var j journal
+	beginAndEnd := func(name string) *redlock.Trace {
 		return &redlock.Trace{Acquiring: func(context.Context, string) func(redlock.Token, error) {
-			order.add("%s begins", text)
-			if !ends {
-				return nil
-			}
-			return func(redlock.Token, error) { order.add("%s ends", text) }
+			j.add("%s begins", name)
+			return func(redlock.Token, error) { j.add("%s ends", name) }
 		}}
 	}
-	// The nil and empty traces in between must be skipped.
-	joined := redlock.JoinTraces(
-		first.trace(),
-		nil,
-		mark("one", withEnd),
-		new(redlock.Trace),
-		redlock.JoinTraces(),
-		mark("two", withoutEnd),
-		second.trace(),
-		mark("three", withEnd),
-	)
+	onlyBegin := &redlock.Trace{Acquiring: func(context.Context, string) func(redlock.Token, error) {
+		j.add("two begins")
+		return nil
+	}}
+	empty := new(redlock.Trace)
+	joined := redlock.JoinTraces(empty, nil, beginAndEnd("one"), redlock.JoinTraces(), onlyBegin, beginAndEnd("three"))
+
+	mustAcquire(t, newMemoryMasters(3).client(t, redlock.WithTrace(joined)), "lock")
+
+	j.assertNewLines(t, "one begins", "two begins", "three begins", "one ends", "three ends")
+}
+
+func TestJoinTracesGivesEachTraceTheSameEvents(t *testing.T) {
+	const rounds, masters = 4, 3
+	m := newMemoryMasters(masters)
+	var first, second journal
+	joined := redlock.JoinTraces(first.trace(), nil, new(redlock.Trace), redlock.JoinTraces(), second.trace())
 	client := m.client(t, redlock.WithTrace(joined))
 
 	l := mustAcquire(t, client, "lock")
-	order.assertNewLines(t, "one begins", "two begins", "three begins", "one ends", "three ends")
-
-	// After a refusal, a loss and a release, the two complete traces must have recorded the same events.
 	mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
 	m.put("lock", "rival", 0, 1)
 	m.clock.Advance(time.Second)
@@ -292,46 +213,45 @@ func TestJoinTracesCallsEachTraceInOrder(t *testing.T) {
 	require.ErrorIs(t, l.Release(t.Context()), redlock.ErrLost)
 
 	lines := first.next()
-	assert.GreaterOrEqual(t, len(lines), 12, "events of four rounds on three masters: %q", lines)
+	assert.GreaterOrEqual(t, len(lines), rounds*masters, "events: %q", lines)
 	assert.Equal(t, lines, second.next())
 }
 
 // The test uses reflection, so that it fails if a callback is added to Trace but not to JoinTraces.
 func TestJoinTracesJoinsEachCallback(t *testing.T) {
-	zeros := func(types iter.Seq[reflect.Type]) (values []reflect.Value) {
-		for typ := range types {
-			values = append(values, reflect.Zero(typ))
-		}
-		return values
-	}
-	var calls journal
-	// recording returns a trace in which every callback records its own name.
-	recording := func(name string) *redlock.Trace {
-		trace := new(redlock.Trace)
-		for field, f := range reflect.ValueOf(trace).Elem().Fields() {
-			f.Set(reflect.MakeFunc(f.Type(), func([]reflect.Value) []reflect.Value {
-				calls.add("%s %s", name, field.Name)
-				return zeros(f.Type().Outs())
-			}))
-		}
-		return trace
-	}
+	var j journal
 
-	joined := redlock.JoinTraces(recording("first"), nil, recording("second"), new(redlock.Trace))
+	joined := redlock.JoinTraces(j.callbackNames("first"), nil, j.callbackNames("second"), new(redlock.Trace))
 
-	for field, f := range reflect.ValueOf(*joined).Fields() {
-		require.NotNil(t, f.Interface(), "%s is not joined", field.Name)
-		f.Call(zeros(f.Type().Ins()))
-		calls.assertNewLines(t, "first "+field.Name, "second "+field.Name)
+	for field, callback := range reflect.ValueOf(*joined).Fields() {
+		require.NotNil(t, callback.Interface(), "%s is not joined", field.Name)
+		callback.Call(zeroValuesOfTypes(callback.Type().Ins()))
+		j.assertNewLines(t, "first "+field.Name, "second "+field.Name)
 	}
 }
 
-// Granted and Acquiring must both receive the lock's token. NodeAnswered is the deprecated name of MasterAnswered,
-// and both must receive the same replies.
-func TestTraceReceivesTheTokenAndBothFormsOfEachReply(t *testing.T) {
+// callbackNames returns a trace in which every callback adds a line with the prefix and its own name.
+func (j *journal) callbackNames(prefix string) *redlock.Trace {
+	trace := new(redlock.Trace)
+	for field, callback := range reflect.ValueOf(trace).Elem().Fields() {
+		callback.Set(reflect.MakeFunc(callback.Type(), func([]reflect.Value) []reflect.Value {
+			j.add("%s %s", prefix, field.Name)
+			return zeroValuesOfTypes(callback.Type().Outs())
+		}))
+	}
+	return trace
+}
+
+func zeroValuesOfTypes(types iter.Seq[reflect.Type]) (values []reflect.Value) {
+	for typ := range types {
+		values = append(values, reflect.Zero(typ))
+	}
+	return values
+}
+
+func TestTraceReceivesTheLocksToken(t *testing.T) {
 	for name, call := range lockingCalls {
 		t.Run(name, inBubble(func(t *testing.T) {
-			var masterAnswered, nodeAnswered journal
 			tokens := map[string][]redlock.Token{}
 			m, client := clientInMemory(t, redlock.WithTrace(&redlock.Trace{
 				Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
@@ -340,14 +260,30 @@ func TestTraceReceivesTheTokenAndBothFormsOfEachReply(t *testing.T) {
 				Granted: func(name string, token redlock.Token, _ time.Duration) {
 					tokens[name] = append(tokens[name], token)
 				},
-				MasterAnswered: masterAnswered.trace().NodeAnswered,
-				NodeAnswered:   nodeAnswered.trace().NodeAnswered,
 			}))
 			m.putOnAll("{lock}:fence", highCounter) // so that the locks of a set have different tokens
 
 			err := call(t.Context(), client, func(l *redlock.Lock) {
 				assert.Equal(t, []redlock.Token{l.Token(), l.Token()}, tokens["lock"], "from Granted and Acquiring")
 			})
+
+			require.NoError(t, err)
+		}))
+	}
+}
+
+// NodeAnswered is the deprecated name of MasterAnswered.
+func TestTraceReceivesEachReplyUnderBothNames(t *testing.T) {
+	for name, call := range lockingCalls {
+		t.Run(name, inBubble(func(t *testing.T) {
+			var masterAnswered, nodeAnswered journal
+			m, client := clientInMemory(t, redlock.WithTrace(&redlock.Trace{
+				MasterAnswered: masterAnswered.trace().NodeAnswered,
+				NodeAnswered:   nodeAnswered.trace().NodeAnswered,
+			}))
+			m.putOnAll("{lock}:fence", highCounter) // so that the locks of a set get different replies
+
+			err := call(t.Context(), client, func(*redlock.Lock) {})
 
 			require.NoError(t, err)
 			masterAnswered.assertNewLines(t, nodeAnswered.next()...)
@@ -448,7 +384,7 @@ func TestLogTraceWarnsOfLateKeysOnceAMinutePerMaster(t *testing.T) {
 		trace := redlock.LogTrace(j.logger(slog.LevelDebug))
 
 		trace.CleanedUp("a", 0)
-		time.Sleep(59 * time.Second)
+		time.Sleep(time.Minute - time.Second)
 		trace.CleanedUp("b", 0)
 		trace.CleanedUp("b", 1)
 		time.Sleep(time.Second)
@@ -485,4 +421,82 @@ func TestManualMatchesTheRedisLogExample(t *testing.T) {
 	code := testenv.ReadPage(t, "../docs/operate/observing.md").Find("(?s)(type redisLog.*?)```")
 
 	assert.Contains(t, readFile(t, "example_log_test.go"), code)
+}
+
+// A journal collects lines of text. It is safe for concurrent use.
+type journal struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (j *journal) Write(p []byte) (int, error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.text.Write(p)
+}
+
+func (j *journal) add(format string, args ...any) { fmt.Fprintf(j, format+"\n", args...) }
+
+// next returns the lines that were added since it was last called.
+func (j *journal) next() (lines []string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for line := range strings.Lines(j.text.String()) {
+		lines = append(lines, strings.TrimSuffix(line, "\n"))
+	}
+	j.text.Reset()
+	return lines
+}
+
+// assertNewLines checks the lines that were added since the last call.
+func (j *journal) assertNewLines(t *testing.T, want ...string) {
+	t.Helper()
+	assert.Equal(t, want, j.next())
+}
+
+// logger returns a logger that leaves out the time, and the value of tokens.
+func (j *journal) logger(level slog.Level) *slog.Logger {
+	return slog.New(slog.NewTextHandler(j, &slog.HandlerOptions{
+		Level: level,
+		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+			switch a.Key {
+			case slog.TimeKey:
+				return slog.Attr{}
+			case "token":
+				return slog.String("token", "TOKEN")
+			}
+			return a
+		},
+	}))
+}
+
+// trace returns a trace that adds a line for each call.
+func (j *journal) trace() *redlock.Trace {
+	return &redlock.Trace{
+		RoundStarted: func(op transport.Op, name string) { j.add("%v %s", op, name) },
+		NodeAnswered: func(op transport.Op, name string, node int, took time.Duration, err error) {
+			j.add("%v %s: master %d, ok: %v, after %v", op, name, node, err == nil, took)
+		},
+		Granted: func(name string, token redlock.Token, took time.Duration) {
+			j.add("%s granted, has token: %v, after %v", name, token > 0, took)
+		},
+		Refused:      func(name string, err error) { j.add("%s refused: %v", name, kindOf(err)) },
+		Extended:     func(name string, until time.Time) { j.add("%s extended until :%02d", name, until.Second()) },
+		ExtendFailed: func(name string, err error) { j.add("%s not extended: %v", name, kindOf(err)) },
+		Lost:         func(name string, cause error) { j.add("%s lost: %v", name, kindOf(cause)) },
+		Released: func(name string, held time.Duration, err error) {
+			j.add("%s released after %v: %v", name, held, kindOf(err))
+		},
+		CleanedUp: func(name string, node int) { j.add("%s cleaned up on master %d", name, node) },
+	}
+}
+
+// kindOf returns the sentinel that an error matches.
+func kindOf(err error) error {
+	for _, kind := range errorKinds {
+		if errors.Is(err, kind) {
+			return kind
+		}
+	}
+	return err
 }

@@ -31,33 +31,6 @@ import (
 // its ticket every 50 s. Package simtest checks in virtual time how soon a waiter gets the lock.
 var neverPolls = redlock.WithRetry(redlock.MaxTTL, redlock.MaxTTL)
 
-// waiters returns how many clients wait for a lock on each master, and can be woken.
-func (c *cluster) waiters(name string) (n []int64) {
-	c.t.Helper()
-	c.withoutSettling().each(func(ctx context.Context, master *redis.Client) error {
-		tickets, err := master.Get(ctx, transport.WaitersKey(name)).Result()
-		if errors.Is(err, redis.Nil) {
-			err = nil
-		}
-		subscribed := int64(0)
-		for _, ticket := range strings.Fields(tickets) {
-			_, channel, _ := strings.Cut(ticket, "-") // a ticket ends with its waiter's channel
-			subscribed += master.PubSubNumSub(ctx, channel).Val()[channel]
-		}
-		n = append(n, subscribed)
-		return err
-	})
-	return n
-}
-
-// awaitWaiters waits until n clients wait for the lock on every master.
-func (c *cluster) awaitWaiters(name string, n int64) {
-	c.t.Helper()
-	eventually(c.t, fmt.Sprintf("%d clients wait", n), func() bool {
-		return slices.Equal(c.waiters(name), slices.Repeat([]int64{n}, len(c.masters)))
-	})
-}
-
 func TestReleaseWakesAnotherClient(t *testing.T) {
 	c := startMasters(t, 5)
 	holder, waiter := c.client(), c.client(neverPolls)
@@ -86,12 +59,7 @@ func TestReleaseWakesTheClientThatHasWaitedLongest(t *testing.T) {
 func checkWakeUpOrder(t *testing.T, kind masters.Kind) {
 	c := startCluster(t, kind, 1, masters.NoPersistence)
 	l := mustAcquire(t, c.client(), "lock")
-	subscription := c.direct[0].Subscribe(bounded(t), "first", "second", "third")
-	defer subscription.Close()
-	for range 3 { // one confirmation per channel
-		_, err := subscription.Receive(bounded(t))
-		require.NoError(t, err)
-	}
+	subscription := confirmedSubscription(t, c.direct[0], "first", "second", "third")
 
 	// The waiter "disconnected" has waited longest, but its channel has no subscriber.
 	waitingSince := map[string]int64{"disconnected": 0, "first": 1, "second": 2, "third": 3}
@@ -118,12 +86,7 @@ func checkWakeUpOrder(t *testing.T, kind masters.Kind) {
 	}
 	for i, release := range releases {
 		mustRelease(t, l)
-		message, err := subscription.ReceiveMessage(bounded(t))
-		// Skip the notices to the waiter that is next in line.
-		for err == nil && message.Payload == "lock"+transport.NextSuffix {
-			message, err = subscription.ReceiveMessage(bounded(t))
-		}
-		require.NoError(t, err)
+		message := receiveWakeUp(t, subscription, "lock")
 		assert.Equal(t, release.wantWoken, message.Channel, "the waiter that release %d wakes", i)
 		assert.Equal(t, "lock", message.Payload)
 
@@ -140,12 +103,9 @@ func checkWakeUpOrder(t *testing.T, kind masters.Kind) {
 // has expired.
 func TestReleaseWakesTheWaiterBehindAStoppedClient(t *testing.T) {
 	c := startMasters(t, 5)
-	c.each(func(ctx context.Context, master *redis.Client) error {
-		stopped := master.Subscribe(ctx, "stopped")
-		t.Cleanup(func() { stopped.Close() })
-		_, err := stopped.Receive(ctx)
-		return err
-	})
+	for _, master := range c.direct {
+		confirmedSubscription(t, master, "stopped")
+	}
 	c.set(transport.WaitersKey("lock"), transport.ReservingTicket(1, time.Millisecond, "stopped")+" ")
 	holder := c.client()
 	l := mustAcquire(t, holder, "lock")
@@ -209,19 +169,6 @@ func TestReleaseWakesAWaiterWithAnUnknownTypeOfClient(t *testing.T) {
 	mustRelease(t, awaitGrant(t, next))
 }
 
-// awaitPolls waits until the first master has been polled at least n times. It counts the polls by
-// deleting the list of waiters, which each poll restores.
-func (c *cluster) awaitPolls(name string, n int) {
-	c.t.Helper()
-	ctx, polls := bounded(c.t), 0
-	eventually(c.t, fmt.Sprintf("the waiter polls %d times", n), func() bool {
-		deleted, err := c.direct[0].Del(ctx, transport.WaitersKey(name)).Result()
-		require.NoError(c.t, err)
-		polls += int(deleted)
-		return polls >= n
-	})
-}
-
 func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
 	c := startServers(t, 5)
 	// Any waiter polls after its first refusal, and whenever a master confirms its subscription.
@@ -251,12 +198,9 @@ func TestFailedTryAcquireWakesNoWaiter(t *testing.T) {
 	c := startMasters(t, 5)
 	c.set("lock", "rival", 0, 1, 2)
 	c.set(transport.WaitersKey("lock"), transport.Ticket(1, "channel")+" ", 4)
-	subscription := c.direct[4].Subscribe(bounded(t), "channel")
-	defer subscription.Close()
-	_, err := subscription.Receive(bounded(t))
-	require.NoError(t, err)
+	subscription := confirmedSubscription(t, c.direct[4], "channel")
 
-	_, err = c.client().TryAcquire(bounded(t), "lock")
+	_, err := c.client().TryAcquire(bounded(t), "lock")
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	eventually(t, "the attempt is rolled back", func() bool { return c.held("lock") == 3 })
 
@@ -307,39 +251,40 @@ func TestCloseStopsSubscriptions(t *testing.T) {
 
 func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
 	c := startMasters(t, 5)
-	tests := []struct {
-		name            string
-		subscribesFirst bool
-	}{
-		{name: "before the waiter subscribes", subscribesFirst: false},
-		{name: "after it has subscribed", subscribesFirst: true},
-	}
-	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
-			lockName := test.name // the cases share the masters
-			c := c.forTest(t)
-			holder := newClient(t, c.warm(c.clients()))
-			waiter := newClient(t, c.warm(c.clients()), neverPolls)
-			l := mustAcquire(t, holder, lockName)
-			c.awaitAcquire(lockName)
 
-			if !test.subscribesFirst {
-				c.pause(0, 1)
-			}
-			next := acquireAsync(bounded(t), waiter.Acquire, lockName)
-			eventually(t, "the client waits", func() bool {
-				return c.direct[4].Exists(bounded(t), transport.WaitersKey(lockName)).Val() == 1
-			})
-			if test.subscribesFirst {
-				c.awaitWaiters(lockName, 1)
-				c.pause(0, 1)
-			}
+	t.Run("before the waiter subscribes", func(t *testing.T) {
+		c, name := c.forTest(t), t.Name()
+		holder := newClient(t, c.warm(c.clients()))
+		waiter := newClient(t, c.warm(c.clients()), neverPolls)
+		l := mustAcquire(t, holder, name)
+		c.awaitAcquire(name)
 
-			mustRelease(t, l)
-			mustRelease(t, awaitGrant(t, next))
-			c.resume(0, 1)
+		c.pause(0, 1)
+		defer c.resume(0, 1)
+		next := acquireAsync(bounded(t), waiter.Acquire, name)
+		eventually(t, "the client waits on a running master", func() bool {
+			return c.direct[4].Exists(bounded(t), transport.WaitersKey(name)).Val() == 1
 		})
-	}
+		mustRelease(t, l)
+
+		mustRelease(t, awaitGrant(t, next))
+	})
+
+	t.Run("after it has subscribed", func(t *testing.T) {
+		c, name := c.forTest(t), t.Name()
+		holder := newClient(t, c.warm(c.clients()))
+		waiter := newClient(t, c.warm(c.clients()), neverPolls)
+		l := mustAcquire(t, holder, name)
+		c.awaitAcquire(name)
+
+		next := acquireAsync(bounded(t), waiter.Acquire, name)
+		c.awaitWaiters(name, 1)
+		c.pause(0, 1)
+		defer c.resume(0, 1)
+		mustRelease(t, l)
+
+		mustRelease(t, awaitGrant(t, next))
+	})
 }
 
 // A monitoring tool's subscription must not make a dead waiter look alive, nor may its pattern count as a version
@@ -359,12 +304,9 @@ func TestUnrelatedSubscriberDoesNotChangeTheHandover(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.to, func(t *testing.T) {
 			c, ctx := startMasters(t, 1), bounded(t)
-			listener := c.direct[0].Subscribe(ctx, "quorumlock:live")
-			defer listener.Close()
+			listener := confirmedSubscription(t, c.direct[0], "quorumlock:live")
 			require.NoError(t, test.subscribe(listener, ctx, test.to))
-			for range 2 { // one confirmation per subscription
-				require.NoError(t, errorOf(listener.Receive(ctx)))
-			}
+			require.NoError(t, errorOf(listener.Receive(ctx)), "the confirmation")
 
 			dead := transport.ReservingTicket(1, long, "quorumlock:dead")
 			live := transport.ReservingTicket(2, long, "quorumlock:live")
@@ -426,24 +368,11 @@ func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 			for range test.holders {
 				mustAcquire(t, c.client(), "lock", test.option)
 			}
-			var tickets []string
-			for i := range waiters {
-				channel := fmt.Sprintf("quorumlock:%016x", i)
-				tickets = append(tickets, transport.ReservingTicket(int64(i), time.Second, channel))
-			}
-			waiterList := strings.Join(tickets, " ") + " "
-			require.NoError(t, c.direct[0].Set(bounded(t), transport.WaitersKey("lock"), waiterList, time.Minute).Err())
-
-			aofSize := func() int {
-				info := c.direct[0].InfoMap(bounded(t), "persistence")
-				n, err := strconv.Atoi(info.Item("Persistence", "aof_current_size"))
-				require.NoError(t, err)
-				return n
-			}
+			tickets := fillWaiterList(t, c.direct[0], "lock", waiters)
 			master := transport.NewMasters([]transport.Master{transport.NewRedis(c.clients()[0], 1)}, clock.System())
 
 			// Every tenth waiter polls once.
-			before, began := aofSize(), time.Now()
+			before, began := appendOnlyFileSize(t, c.direct[0]), time.Now()
 			for i := 0; i < waiters; i += 10 {
 				r := transport.WaitRequest(transport.Kind{Slots: test.slots}, "lock", tickets[i])
 				r.Timeout, r.AnySlot = long, test.slots > 0
@@ -451,8 +380,92 @@ func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 			}
 
 			const bytesPerSecond = 600 // a few short commands, and far less than one copy of the list
-			written, took := aofSize()-before, time.Since(began)
+			written, took := appendOnlyFileSize(t, c.direct[0])-before, time.Since(began)
 			assert.LessOrEqual(t, float64(written), bytesPerSecond*(1+took.Seconds()), "bytes written in %v", took)
 		})
 	}
+}
+
+// waiters returns how many clients wait for a lock on each master, and can be woken.
+func (c *cluster) waiters(name string) (n []int64) {
+	c.t.Helper()
+	c.withoutSettling().each(func(ctx context.Context, master *redis.Client) error {
+		tickets, err := master.Get(ctx, transport.WaitersKey(name)).Result()
+		if errors.Is(err, redis.Nil) {
+			err = nil
+		}
+		subscribed := int64(0)
+		for _, ticket := range strings.Fields(tickets) {
+			_, channel, _ := strings.Cut(ticket, "-") // a ticket ends with its waiter's channel
+			subscribed += master.PubSubNumSub(ctx, channel).Val()[channel]
+		}
+		n = append(n, subscribed)
+		return err
+	})
+	return n
+}
+
+// awaitWaiters waits until n clients wait for the lock on every master.
+func (c *cluster) awaitWaiters(name string, n int64) {
+	c.t.Helper()
+	eventually(c.t, fmt.Sprintf("%d clients wait", n), func() bool {
+		return slices.Equal(c.waiters(name), slices.Repeat([]int64{n}, len(c.masters)))
+	})
+}
+
+// awaitPolls waits until the first master has been polled at least n times. It counts the polls by
+// deleting the list of waiters, which each poll restores.
+func (c *cluster) awaitPolls(name string, n int) {
+	c.t.Helper()
+	ctx, polls := bounded(c.t), 0
+	eventually(c.t, fmt.Sprintf("the waiter polls %d times", n), func() bool {
+		deleted, err := c.direct[0].Del(ctx, transport.WaitersKey(name)).Result()
+		require.NoError(c.t, err)
+		polls += int(deleted)
+		return polls >= n
+	})
+}
+
+// confirmedSubscription subscribes to channels until the test ends, and waits for each confirmation.
+func confirmedSubscription(t *testing.T, master *redis.Client, channels ...string) *redis.PubSub {
+	t.Helper()
+	subscription := master.Subscribe(bounded(t), channels...)
+	t.Cleanup(func() { subscription.Close() })
+	for range channels {
+		_, err := subscription.Receive(bounded(t))
+		require.NoError(t, err)
+	}
+	return subscription
+}
+
+// receiveWakeUp returns the next message, but skips the notices to the waiter that is next in line for the lock.
+func receiveWakeUp(t *testing.T, subscription *redis.PubSub, name string) *redis.Message {
+	t.Helper()
+	for {
+		message, err := subscription.ReceiveMessage(bounded(t))
+		require.NoError(t, err)
+		if message.Payload != name+transport.NextSuffix {
+			return message
+		}
+	}
+}
+
+// fillWaiterList lists n waiters for a lock, and returns their tickets.
+func fillWaiterList(t *testing.T, master *redis.Client, name string, n int) (tickets []string) {
+	t.Helper()
+	for i := range n {
+		channel := fmt.Sprintf("quorumlock:%016x", i)
+		tickets = append(tickets, transport.ReservingTicket(int64(i), time.Second, channel))
+	}
+	list := strings.Join(tickets, " ") + " "
+	require.NoError(t, master.Set(bounded(t), transport.WaitersKey(name), list, time.Minute).Err())
+	return tickets
+}
+
+func appendOnlyFileSize(t *testing.T, master *redis.Client) int {
+	t.Helper()
+	info := master.InfoMap(bounded(t), "persistence")
+	size, err := strconv.Atoi(info.Item("Persistence", "aof_current_size"))
+	require.NoError(t, err)
+	return size
 }

@@ -15,27 +15,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// enqueueCaller calls Acquire in a goroutine, and waits until it queues behind other callers.
-func enqueueCaller(ctx context.Context, t testing.TB, client *redlock.Client, name string) <-chan result {
-	t.Helper()
-	before := client.Queued(name)
-	acquired := acquireAsync(ctx, client.Acquire, name)
-	eventually(t, "the caller is queued", func() bool { return client.Queued(name) == before+1 })
-	return acquired
-}
-
-// awaitSleepers waits until n goroutines sleep. By then, the callers at the front of each queue have made an attempt.
-func (m *memoryMasters) awaitSleepers(t testing.TB, n int) {
-	t.Helper()
-	eventually(t, "the goroutines are asleep", func() bool { return m.clock.Waiters() == n })
-}
-
-// assertNoQueues checks that the client has deleted the queue of every lock name.
-func assertNoQueues(t testing.TB, client *redlock.Client) {
-	t.Helper()
-	assert.Zero(t, client.Queues(), "queues")
-}
-
 // The callers of one client queue for a lock, and only the first in the queue asks the masters. Unless a test says
 // otherwise, there are five masters, and their clock stands still. So a caller that gets a grant was woken: if it
 // had waited for a backoff, it would have waited forever.
@@ -212,7 +191,7 @@ func TestAcquireLetsTheNextWaiterTryWhenALockIsLost(t *testing.T) {
 			synctest.Wait() // the next waiter sees the rival, if there is one
 			m.deleteOnAll("lock")
 			// The client first yields to other processes.
-			m.advanceUntil(t, "the next waiter gets the lock", time.Millisecond, func() bool { return len(next) > 0 })
+			m.advanceUntilAcquireReturns(t, next, time.Millisecond)
 
 			after := enqueueCaller(bounded(t), t, client, "lock")
 			l.Release(bounded(t)) // the former holder's release must not advance the queue
@@ -220,7 +199,7 @@ func TestAcquireLetsTheNextWaiterTryWhenALockIsLost(t *testing.T) {
 
 			mustRelease(t, awaitGrant(t, next))
 			// After seeing a rival from another library, the client leaves a gap for it.
-			m.advanceUntil(t, "the last waiter gets the lock", time.Millisecond, func() bool { return len(after) > 0 })
+			m.advanceUntilAcquireReturns(t, after, time.Millisecond)
 			mustRelease(t, awaitGrant(t, after))
 		}))
 	}
@@ -249,26 +228,33 @@ func TestCloseInterruptsEveryWaiter(t *testing.T) {
 }
 
 func TestAcquireLeavesTheQueueIfACallbackPanics(t *testing.T) {
-	m, client := clientInMemory(t)
-	traces := []*redlock.Trace{
-		{Granted: func(string, redlock.Token, time.Duration) { panic(errCaller) }},
-		{RoundStarted: func(transport.Op, string) { panic(errCaller) }},
+	traces := map[string]*redlock.Trace{
+		"Granted":      {Granted: func(string, redlock.Token, time.Duration) { panic(errCaller) }},
+		"RoundStarted": {RoundStarted: func(transport.Op, string) { panic(errCaller) }},
 	}
-	for _, trace := range traces {
-		assert.Panics(t, func() { client.Acquire(bounded(t), "lock", redlock.WithTrace(trace)) })
+	for name, trace := range traces {
+		t.Run(name, func(t *testing.T) {
+			_, client := clientInMemory(t)
 
-		assertNoQueues(t, client)
-		m.deleteOnAll("lock")
+			assert.Panics(t, func() { client.Acquire(bounded(t), "lock", redlock.WithTrace(trace)) })
+
+			assertNoQueues(t, client)
+		})
 	}
 }
 
 // After holding a lock for a while, a client yields to other processes even if its own callers are waiting.
 func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
+	const (
+		yieldsAfter  = 100 * time.Millisecond
+		yieldsFor    = 5 * time.Millisecond
+		rivalBackoff = time.Microsecond
+	)
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(5)
-		client, rival := m.client(t), m.client(t, redlock.WithRetry(time.Microsecond, time.Microsecond))
+		client, rival := m.client(t), m.client(t, redlock.WithRetry(rivalBackoff, rivalBackoff))
 		l := mustAcquire(t, client, "lock")
-		m.clock.Advance(100 * time.Millisecond) // the client yields once per 100 ms
+		m.clock.Advance(yieldsAfter)
 		next := enqueueCaller(bounded(t), t, client, "lock")
 		others := acquireAsync(bounded(t), rival.Acquire, "lock")
 		synctest.Wait()
@@ -278,12 +264,12 @@ func TestReleaseMakesWayForOtherProcesses(t *testing.T) {
 		// The client's own waiter has not taken the free lock.
 		assert.Zero(t, m.held("lock"), "masters with the key")
 
-		m.clock.Advance(time.Microsecond) // the rival's backoff
+		m.clock.Advance(rivalBackoff)
 		theirs := awaitGrant(t, others)
 
-		m.clock.Advance(5 * time.Millisecond) // the time for which the client yields
+		m.clock.Advance(yieldsFor)
 		mustRelease(t, theirs)
-		m.advanceUntil(t, "the client gets the lock back", time.Millisecond, func() bool { return len(next) > 0 })
+		m.advanceUntilAcquireReturns(t, next, time.Millisecond)
 		mustRelease(t, awaitGrant(t, next))
 	})
 }
@@ -308,7 +294,7 @@ func TestAcquireIsGrantedAfterAnExpiredLockOfTheSameClient(t *testing.T) {
 			next := acquireAsync(bounded(t), client.Acquire, "lock")
 
 			// The client first yields to other processes.
-			m.advanceUntil(t, "the next caller gets the lock", time.Millisecond, func() bool { return len(next) > 0 })
+			m.advanceUntilAcquireReturns(t, next, time.Millisecond)
 			mustRelease(t, awaitGrant(t, next))
 		}))
 	}
@@ -386,7 +372,7 @@ func TestAcquireReturnsTheReasonAfterTheMaximumWait(t *testing.T) {
 				test.prepare(m)
 
 				acquired := acquireAsync(t.Context(), m.client(t, redlock.WithMaxWait(wait)).Acquire, "lock")
-				m.advanceUntil(t, "Acquire returns", 50*time.Millisecond, func() bool { return len(acquired) > 0 })
+				m.advanceUntilAcquireReturns(t, acquired, 50*time.Millisecond)
 
 				requireOnlyError(t, (<-acquired).err, test.want)
 				assert.Equal(t, wait, m.clock.Now().Boot, "the time until it returns")
@@ -401,7 +387,7 @@ func TestMaximumWaitAppliesToAQueuedCaller(t *testing.T) {
 		l := mustAcquire(t, client, "lock")
 
 		acquired := enqueueCaller(t.Context(), t, client, "lock")
-		m.advanceUntil(t, "Acquire returns", 50*time.Millisecond, func() bool { return len(acquired) > 0 })
+		m.advanceUntilAcquireReturns(t, acquired, 50*time.Millisecond)
 
 		requireOnlyError(t, (<-acquired).err, redlock.ErrHeld)
 		require.NoError(t, l.Err())
@@ -425,28 +411,13 @@ func TestAcquireTriesAgainAtTheEndOfTheMaximumWait(t *testing.T) {
 	mustRelease(t, awaitGrant(t, acquired))
 }
 
-// A subscribingLink also delivers its master's messages, so that a waiter gets in line instead of backing off.
-type subscribingLink struct {
-	transport.Master
-	subscriber transport.Subscriber
-}
-
-func (l subscribingLink) Subscribe(ctx context.Context, channel string, notify func(string)) {
-	l.subscriber.Subscribe(ctx, channel, notify)
-}
-
 // If the masters reply with WRONGTYPE, a waiter retries for one TTL before it gives up. That TTL must start at the
 // first error, even if the waiter has already spent two TTLs behind an ordinary holder.
 func TestAcquireDoesNotCountItsTimeInLineAsAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const step = 100 * time.Millisecond
 		m := newMemoryMasters(5)
-		var links []transport.Master
-		for i, link := range m.all() {
-			links = append(links, subscribingLink{link, m.masters[i]})
-		}
-		client, err := redlock.NewOver(links, redlock.WithClock(m.clock))
-		require.NoError(t, err)
+		client := m.clientWithSubscriptions(t)
 		defer m.close(t, client)
 
 		holder := mustAcquire(t, m.client(t), "lock", redlock.WithTTL(long))
@@ -489,7 +460,7 @@ func TestAcquireBlamesTheSilentMastersIfItTimesOutDuringARound(t *testing.T) {
 			defer cancel()
 
 			ended := acquireAsync(ctx, client.Acquire, "lock")
-			m.advanceUntil(t, "the call returns", time.Millisecond, func() bool { return len(ended) > 0 })
+			m.advanceUntilAcquireReturns(t, ended, time.Millisecond)
 
 			err := (<-ended).err
 			require.ErrorIs(t, err, context.DeadlineExceeded)
@@ -497,4 +468,53 @@ func TestAcquireBlamesTheSilentMastersIfItTimesOutDuringARound(t *testing.T) {
 			assert.NotErrorIs(t, err, redlock.ErrHeld)
 		}))
 	}
+}
+
+// enqueueCaller calls Acquire in a goroutine, and waits until it queues behind other callers.
+func enqueueCaller(ctx context.Context, t testing.TB, client *redlock.Client, name string) <-chan result {
+	t.Helper()
+	before := client.Queued(name)
+	acquired := acquireAsync(ctx, client.Acquire, name)
+	eventually(t, "the caller is queued", func() bool { return client.Queued(name) == before+1 })
+	return acquired
+}
+
+// awaitSleepers waits until n goroutines sleep. By then, the callers at the front of each queue have made an attempt.
+func (m *memoryMasters) awaitSleepers(t testing.TB, n int) {
+	t.Helper()
+	eventually(t, "the goroutines are asleep", func() bool { return m.clock.Waiters() == n })
+}
+
+// advanceUntilAcquireReturns advances the clock in steps until the call has a result, which it leaves in the channel.
+func (m *memoryMasters) advanceUntilAcquireReturns(t testing.TB, call <-chan result, step time.Duration) {
+	t.Helper()
+	m.advanceUntil(t, "Acquire returns", step, func() bool { return len(call) > 0 })
+}
+
+// assertNoQueues checks that the client has deleted the queue of every lock name.
+func assertNoQueues(t testing.TB, client *redlock.Client) {
+	t.Helper()
+	assert.Zero(t, client.Queues(), "queues")
+}
+
+// clientWithSubscriptions returns a client that a release can wake. The caller must close it.
+func (m *memoryMasters) clientWithSubscriptions(t *testing.T) *redlock.Client {
+	t.Helper()
+	var links []transport.Master
+	for i, link := range m.all() {
+		links = append(links, subscribingLink{Master: link, subscriber: m.masters[i]})
+	}
+	client, err := redlock.NewOver(links, redlock.WithClock(m.clock))
+	require.NoError(t, err)
+	return client
+}
+
+// A subscribingLink also delivers its master's messages, so that a waiter gets in line instead of backing off.
+type subscribingLink struct {
+	transport.Master
+	subscriber transport.Subscriber
+}
+
+func (l subscribingLink) Subscribe(ctx context.Context, channel string, notify func(string)) {
+	l.subscriber.Subscribe(ctx, channel, notify)
 }
