@@ -94,27 +94,16 @@ func newAging(r agingRules) *machine[aging] {
 	}
 
 	m.add((*aging).tick, "the clock ticks")
-	m.add(func(s *aging) bool {
-		s.listed, s.open = false, false
-		return true
-	}, "the readers leave")
-	m.add(func(s *aging) bool {
-		s.token = 0
-		return !s.listed
-	}, "the last token expires")
+	m.add((*aging).emptyList, "the readers leave")
+	m.add((*aging).expireToken, "the last token expires")
 	m.add(func(s *aging) bool { return s.write(r) }, "the writer gets token %d", writerToken)
 
 	for n := int8(1); n <= lastAgingTick; n++ {
 		m.add(func(s *aging) bool { return s.read(r, n) }, "a reader proposes %d", n)
-		m.add(func(s *aging) bool { return !s.listed && s.setCounter(s.nextToken(n)) }, "a failed attempt proposes %d", n)
+		m.add(func(s *aging) bool { return s.failAttempt(n) }, "a failed attempt proposes %d", n)
 		m.add(func(s *aging) bool { return s.skip(r, n) }, "a reader skips to %d", n)
-		for bound := n; bound <= lastAgingTick && r.fate == expires; bound++ {
-			// No reader has the writer's token, or has won a skip over it.
-			sparesWriter := n > writerToken || (n < writerToken && bound <= writerToken)
-			if sparesWriter {
-				m.add(func(s *aging) bool { return s.repair(r, n, bound) },
-					"a reader repairs %d with the bound %d", n, bound)
-			}
+		if r.fate == expires {
+			addAgingRepairs(m, r, n)
 		}
 	}
 
@@ -122,6 +111,18 @@ func newAging(r agingRules) *machine[aging] {
 		m.add((*aging).restart, "the master restarts without its data")
 	}
 	return m
+}
+
+// addAgingRepairs adds a reader's repairs of token, with each possible bound.
+func addAgingRepairs(m *machine[aging], r agingRules, token int8) {
+	for bound := token; bound <= lastAgingTick; bound++ {
+		// No reader has the writer's token, or has won a skip over it.
+		sparesWriter := token > writerToken || (token < writerToken && bound <= writerToken)
+		if sparesWriter {
+			m.add(func(s *aging) bool { return s.repair(r, token, bound) },
+				"a reader repairs %d with the bound %d", token, bound)
+		}
+	}
 }
 
 func (s aging) violation() string {
@@ -142,6 +143,23 @@ func (s *aging) tick() bool {
 		s.listed, s.open = false, false
 	}
 	return s.clock <= lastAgingTick
+}
+
+// emptyList removes all readers. The master remembers their token.
+func (s *aging) emptyList() bool {
+	s.listed, s.open = false, false
+	return true
+}
+
+// expireToken deletes the token of a list that no longer exists.
+func (s *aging) expireToken() bool {
+	s.token = 0
+	return !s.listed
+}
+
+// failAttempt runs an acquire that is rolled back, and so only raises the counter.
+func (s *aging) failAttempt(proposal int8) bool {
+	return !s.listed && s.setCounter(s.nextToken(proposal))
 }
 
 // restart erases the master's data, which matters only after the writer's grant.

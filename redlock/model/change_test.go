@@ -45,12 +45,20 @@ func plannedSetups(from, to change.Setup) []change.Setup {
 }
 
 func TestPlannedStepsKeepOneHolderAndOrderedTokens(t *testing.T) {
+	deployments := map[string]change.Times{
+		"a long minimum hold": longHold,
+		"a long lease":        longLease,
+		"wrong clocks":        otherClocks,
+		"a counter is ahead":  counterAhead,
+	}
 	for _, c := range changes {
 		t.Run(c.from+" to "+c.to, func(t *testing.T) {
 			setups := plannedSetups(majorityOf(c.from), majorityOf(c.to))
 
-			for _, times := range []change.Times{longHold, longLease, otherClocks, counterAhead} {
-				requireSafe(t, newChanging(procedure{setups: setups, actual: times, wait: times.Wait()}))
+			for name, times := range deployments {
+				t.Run(name, func(t *testing.T) {
+					requireSafe(t, newChanging(procedure{setups: setups, actual: times, wait: times.Wait()}))
+				})
 			}
 		})
 	}
@@ -114,6 +122,13 @@ type procedure struct {
 	keepsOldHolder bool           // the operator continues while a holder of an earlier setup still extends
 }
 
+// lowestLead and highestLead bound how far a new token can be ahead of true time.
+func (p procedure) lowestLead() int8  { return ticks(p.actual.Slowest - transport.Tolerance) }
+func (p procedure) highestLead() int8 { return ticks(p.actual.Fastest + transport.Tolerance) }
+
+// hold returns how long a grant lasts unless it is extended or released.
+func (p procedure) hold() int8 { return ticks(max(p.actual.Lease, p.actual.MinHold)) }
+
 // ticks converts a duration to ticks of the model.
 func ticks(d time.Duration) int8 { return int8(d / time.Second) }
 
@@ -136,64 +151,86 @@ func quorumsOf(s change.Setup) (all []uint8) {
 // Each step changes a copy of the state and reports whether it was possible. The search discards the
 // copy if it was not, so a step may check its precondition last.
 func newChanging(p procedure) *machine[changing] {
-	// lowest and highest bound how far a new token can be ahead of true time.
-	lowest, highest := ticks(p.actual.Slowest-transport.Tolerance), ticks(p.actual.Fastest+transport.Tolerance)
-	hold, wait := ticks(max(p.actual.Lease, p.actual.MinHold)), ticks(p.wait)
 	m := &machine[changing]{
-		start:     changing{waited: wait, masters: quorumsOf(p.setups[0])[0], lead: ticks(p.actual.Counter)},
+		start: changing{
+			waited:  ticks(p.wait),
+			masters: quorumsOf(p.setups[0])[0], // any quorum of the old setup
+			lead:    ticks(p.actual.Counter),
+		},
 		violation: func(s changing) string { return s.broken },
 		canonical: func(s changing) changing { return s },
 	}
 
-	m.add(func(s *changing) bool {
-		s.life = max(s.life-1, 0)
-		s.waited = min(s.waited+1, wait)
-		s.lead = max(s.lead-1, lowest-1)
-		s.lowList = max(s.lowList-1, 0)
-		return true
-	}, "a second passes")
+	m.add(func(s *changing) bool { return s.tick(p) }, "a second passes")
 
 	// The operator rolls out the setups.
-	m.add(func(s *changing) bool {
-		stepIsComplete := s.oldest == s.deployed && s.waited == wait
-		s.deployed++
-		return stepIsComplete && int(s.deployed) < len(p.setups)
-	}, "the first client gets the next setup")
-	m.add(func(s *changing) bool {
-		rolling := s.oldest < s.deployed
-		s.oldest, s.waited = s.deployed, 0
-		return rolling
-	}, "the last client of the earlier setup ends")
+	m.add(func(s *changing) bool { return s.beginRollout(p) }, "the first client gets the next setup")
+	m.add((*changing).finishRollout, "the last client of the earlier setup ends")
 
 	// The keys and counters change between two grants.
-	m.add(func(s *changing) bool {
-		extends := s.life > 0 && (s.setup >= s.oldest || p.keepsOldHolder)
-		s.life = hold
-		return extends
-	}, "the holder extends")
-	m.add(func(s *changing) bool {
-		s.life = 0
-		return true
-	}, "the holder releases")
-	m.add(func(s *changing) bool {
-		s.masters = 0
-		return s.life == 0 && s.lowList == 0 && s.lead < lowest
-	}, "the counters expire")
-	m.add(func(s *changing) bool {
-		s.lowList = ticks(p.actual.Lease)
-		return lowest <= s.lead
-	}, "a reader begins a list on other masters, and dies")
+	m.add(func(s *changing) bool { return s.extend(p) }, "the holder extends")
+	m.add((*changing).release, "the holder releases")
+	m.add(func(s *changing) bool { return s.expireCounters(p) }, "the counters expire")
+	m.add(func(s *changing) bool { return s.abandonList(p) }, "a reader begins a list on other masters, and dies")
 
 	// Any quorum of a setup may grant the lock.
 	for i, setup := range p.setups {
 		for _, quorum := range quorumsOf(setup) {
-			for _, proposal := range []int8{lowest, highest} {
-				m.add(func(s *changing) bool { return s.grant(uint8(i), quorum, proposal, hold) },
+			for _, proposal := range []int8{p.lowestLead(), p.highestLead()} {
+				m.add(func(s *changing) bool { return s.grant(uint8(i), quorum, proposal, p.hold()) },
 					"a client of %v gets the masters %04b, which count to at least %+d s", setup, quorum, proposal)
 			}
 		}
 	}
 	return m
+}
+
+// tick advances true time by a second.
+func (s *changing) tick(p procedure) bool {
+	s.life = max(s.life-1, 0)
+	s.waited = min(s.waited+1, ticks(p.wait))
+	s.lead = max(s.lead-1, p.lowestLead()-1)
+	s.lowList = max(s.lowList-1, 0)
+	return true
+}
+
+// beginRollout deploys the next setup, once the operator has waited after the previous rollout.
+func (s *changing) beginRollout(p procedure) bool {
+	stepIsComplete := s.oldest == s.deployed && s.waited == ticks(p.wait)
+	s.deployed++
+	return stepIsComplete && int(s.deployed) < len(p.setups)
+}
+
+// finishRollout retires the earlier setup, and starts the operator's wait.
+func (s *changing) finishRollout() bool {
+	rolling := s.oldest < s.deployed
+	s.oldest, s.waited = s.deployed, 0
+	return rolling
+}
+
+// extend renews the latest grant, as long as its client is running.
+func (s *changing) extend(p procedure) bool {
+	extends := s.life > 0 && (s.setup >= s.oldest || p.keepsOldHolder)
+	s.life = p.hold()
+	return extends
+}
+
+// release ends the latest grant.
+func (s *changing) release() bool {
+	s.life = 0
+	return true
+}
+
+// expireCounters deletes the counters of a free lock, once every new token would exceed them.
+func (s *changing) expireCounters(p procedure) bool {
+	s.masters = 0
+	return s.life == 0 && s.lowList == 0 && s.lead < p.lowestLead()
+}
+
+// abandonList leaves a dead reader's list whose token is not above the latest grant's.
+func (s *changing) abandonList(p procedure) bool {
+	s.lowList = ticks(p.actual.Lease)
+	return p.lowestLead() <= s.lead
 }
 
 // grant gives the lock to a client of a setup, and records whether that breaks a guarantee.

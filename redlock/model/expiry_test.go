@@ -78,31 +78,29 @@ type expiry struct {
 
 // newExpiry returns the model of the shared master under the given rules.
 func newExpiry(r expiryRules) *machine[expiry] {
-	m := &machine[expiry]{start: expiry{clock: 1, latest: 1}, canonical: func(s expiry) expiry { return s }}
-	m.violation = func(s expiry) string {
-		if s.tokenB != 0 && s.tokenB <= s.tokenA {
-			return fmt.Sprintf("A has token %d, and B has token %d", s.tokenA, s.tokenB)
-		}
-		return ""
+	m := &machine[expiry]{
+		start:     expiry{clock: 1, latest: 1},
+		violation: expiry.violation,
+		canonical: func(s expiry) expiry { return s },
 	}
 
 	m.add(func(s *expiry) bool { return s.tick(r) }, "the clock ticks")
-	m.add(func(s *expiry) bool {
-		s.clock--
-		return s.clock >= max(s.latest-r.back, 1)
-	}, "the clock steps back")
+	m.add(func(s *expiry) bool { return s.stepBack(r) }, "the clock steps back")
 	m.add((*expiry).decide, "the client takes the counter as its token")
 
 	for n := int8(1); n <= lastTick; n++ {
 		m.add(func(s *expiry) bool { return s.acquire(r, n) }, "an acquire proposes %d", n)
-		m.add(func(s *expiry) bool { return s.acquired && s.counter <= n && s.setCounter(r, n) },
-			"the client confirms %d", n)
-		m.add(func(s *expiry) bool {
-			s.acquired = false
-			return s.setCounter(r, max(s.counter, n))
-		}, "an earlier holder repairs with %d", n)
+		m.add(func(s *expiry) bool { return s.confirm(r, n) }, "the client confirms %d", n)
+		m.add(func(s *expiry) bool { return s.repair(r, n) }, "an earlier holder repairs with %d", n)
 	}
 	return m
+}
+
+func (s expiry) violation() string {
+	if s.tokenB != 0 && s.tokenB <= s.tokenA {
+		return fmt.Sprintf("A has token %d, and B has token %d", s.tokenA, s.tokenB)
+	}
+	return ""
 }
 
 // tick advances the clock. The lock key expires with the counter at the latest.
@@ -114,6 +112,12 @@ func (s *expiry) tick(r expiryRules) bool {
 		s.acquired = s.acquired && r.longTTL
 	}
 	return s.clock <= lastTick
+}
+
+// stepBack sets the clock back by one tick, if the rules allow it.
+func (s *expiry) stepBack(r expiryRules) bool {
+	s.clock--
+	return s.clock >= max(s.latest-r.back, 1)
 }
 
 // acquire sets the key and raises the counter. The clock replaces a proposal that is outside the
@@ -128,6 +132,17 @@ func (s *expiry) acquire(r expiryRules, proposal int8) bool {
 
 	s.acquired = true
 	return s.setCounter(r, max(s.counter+1, proposal))
+}
+
+// confirm raises the counter to n for the client that has the key.
+func (s *expiry) confirm(r expiryRules, n int8) bool {
+	return s.acquired && s.counter <= n && s.setCounter(r, n)
+}
+
+// repair gives the key to an earlier holder, whose token is n.
+func (s *expiry) repair(r expiryRules, n int8) bool {
+	s.acquired = false
+	return s.setCounter(r, max(s.counter, n))
 }
 
 // setCounter sets the counter to n and prolongs it. It returns false beyond the model's bounds, or once

@@ -67,40 +67,6 @@ func TestOneMoreFaultyMasterBreaksBothGuarantees(t *testing.T) {
 	}
 }
 
-// anyBallot calls visit with the ballot after each possible sequence of replies. The correct
-// masters send each reply in correct at most once, or else reply that they have no key. A faulty
-// master sends any reply in arbitrary.
-func (c cluster) anyBallot(request transport.Request, correct, arbitrary []transport.Reply, visit func(*vote.Ballot)) {
-	var explore func(replies, correct []transport.Reply, faultyLeft int)
-	explore = func(replies, correct []transport.Reply, faultyLeft int) {
-		// Visit the ballot after these replies, and again after all other masters have replied Gone.
-		b := vote.NewBallot(&request, c.quorum, make([]vote.Vote, c.masters))
-		for master := range c.masters {
-			r := transport.Reply{Status: transport.Gone}
-			if master == len(replies) {
-				visit(&b)
-			} else if master < len(replies) {
-				r = replies[master]
-			}
-			vote.NoChoice{}.Count(&b, vote.Reply{Reply: r, Master: master})
-		}
-		visit(&b)
-
-		// The next reply comes from a correct master, which uses that reply up, or from a faulty one.
-		for i, r := range correct {
-			if slices.Index(correct, r) == i { // equal replies lead to the same sequences
-				explore(append(replies, r), slices.Delete(slices.Clone(correct), i, i+1), faultyLeft)
-			}
-		}
-		if faultyLeft > 0 {
-			for _, r := range arbitrary {
-				explore(append(replies, r), correct, faultyLeft-1)
-			}
-		}
-	}
-	explore(nil, correct, c.faulty)
-}
-
 // faultyLease is one state of the mutual exclusion model. It has no clock: a correct master keeps a
 // key while a lease or an open round relies on it, as lease_test.go shows.
 type faultyLease struct {
@@ -114,27 +80,6 @@ type correctMaster struct {
 	holder   uint8 // 1 + the client; 0 = there is no key
 	answered bool  // it has granted the holder's open round
 	backs    bool  // it has granted the round that began the holder's lease
-}
-
-// A tally is the number of correct masters that have granted a round.
-type tally struct {
-	op     transport.Op
-	grants int
-}
-
-// mayWin reports whether a client may win a round with the help of the faulty masters.
-// A faulty master helps most by granting, so that is the only arbitrary reply to try.
-func (c cluster) mayWin(round tally) (won bool) {
-	grant := []transport.Reply{{Token: 1}}
-	c.anyBallot(transport.Request{Op: round.op}, slices.Repeat(grant, round.grants), grant, func(b *vote.Ballot) {
-		if round.op == transport.OpAcquire {
-			won = won || vote.ChooseToken(b).Action != vote.Fail
-		} else {
-			outcome, _ := vote.Extension(b)
-			won = won || outcome == vote.Success
-		}
-	})
-	return won
 }
 
 // newFaultyLease returns the model of two clients that compete for the lock on cluster c.
@@ -249,4 +194,65 @@ func (s faultyLease) canonical() faultyLease {
 // sortBy sorts masters by descending key, so that the unused elements of an array stay at its end.
 func sortBy[M any](masters []M, key func(M) uint64) {
 	slices.SortFunc(masters, func(a, b M) int { return int(key(b)) - int(key(a)) })
+}
+
+// A tally is the number of correct masters that have granted a round.
+type tally struct {
+	op     transport.Op
+	grants int
+}
+
+// mayWin reports whether a client may win a round with the help of the faulty masters.
+// A faulty master helps most by granting, so that is the only arbitrary reply to try.
+func (c cluster) mayWin(round tally) (won bool) {
+	grant := []transport.Reply{{Token: 1}}
+	correct, arbitrary := slices.Repeat(grant, round.grants), grant
+	c.anyBallot(transport.Request{Op: round.op}, correct, arbitrary, func(b *vote.Ballot) {
+		if round.op == transport.OpAcquire {
+			won = won || vote.ChooseToken(b).Action != vote.Fail
+		} else {
+			outcome, _ := vote.Extension(b)
+			won = won || outcome == vote.Success
+		}
+	})
+	return won
+}
+
+// anyBallot calls visit with the ballot after each possible sequence of replies. The correct
+// masters send each reply in correct at most once, or else reply that they have no key. A faulty
+// master sends any reply in arbitrary.
+func (c cluster) anyBallot(request transport.Request, correct, arbitrary []transport.Reply, visit func(*vote.Ballot)) {
+	var explore func(arrived, unsent []transport.Reply, faultyLeft int)
+	explore = func(arrived, unsent []transport.Reply, faultyLeft int) {
+		c.visitBallots(&request, arrived, visit)
+
+		for i, r := range unsent {
+			if slices.Index(unsent, r) == i { // equal replies lead to the same sequences
+				others := slices.Delete(slices.Clone(unsent), i, i+1)
+				explore(append(arrived, r), others, faultyLeft)
+			}
+		}
+		if faultyLeft > 0 {
+			for _, r := range arbitrary {
+				explore(append(arrived, r), unsent, faultyLeft-1)
+			}
+		}
+	}
+	explore(nil, correct, c.faulty)
+}
+
+// visitBallots visits the ballot after the given replies, and again after all other masters have
+// replied that they have no key.
+func (c cluster) visitBallots(request *transport.Request, replies []transport.Reply, visit func(*vote.Ballot)) {
+	b := vote.NewBallot(request, c.quorum, make([]vote.Vote, c.masters))
+	for master := range c.masters {
+		r := transport.Reply{Status: transport.Gone}
+		if master == len(replies) {
+			visit(&b)
+		} else if master < len(replies) {
+			r = replies[master]
+		}
+		vote.NoChoice{}.Count(&b, vote.Reply{Reply: r, Master: master})
+	}
+	visit(&b)
 }

@@ -40,31 +40,34 @@ func newFaultyTokens(c cluster, bound uint8) *machine[faultyTokens] {
 		m.add(func(s *faultyTokens) bool { return s.ask(client) }, "%s sends an acquire", name)
 
 		for i := range c.correct() {
-			m.add(func(s *faultyTokens) bool { return s.acquire(client, i) && s.masters[i].counter <= bound },
-				"%s's acquire finds master %d free", name, i+1)
-			m.add(func(s *faultyTokens) bool { return s.reply(client, i, c.quorum-c.faulty) },
-				"master %d answers %s's round", i+1, name)
-			m.add(func(s *faultyTokens) bool { return s.repair(client, i) },
-				"%s's repair finds master %d free", name, i+1)
-			for n := uint8(1); n <= bound+1; n++ {
-				m.add(func(s *faultyTokens) bool { return s.confirm(client, i, n) },
-					"%s's confirmation of %d reaches master %d", name, n, i+1)
-			}
+			addFaultyTokenRequests(m, c, client, i, bound)
 		}
 
 		for n := uint8(1); n <= bound+1; n++ {
-			// The client may act on token n only if package vote can reach that decision.
-			decide := func(action vote.Action) func(*faultyTokens) bool {
-				step := vote.Step{Action: action, Token: transport.Token(n)}
-				return func(s *faultyTokens) bool {
-					return slices.Contains(possibleDecisions(s.replies(client)), step) && s.take(client, step)
-				}
-			}
-			m.add(decide(vote.Accept), "%s accepts token %d, with the faulty masters", name, n)
-			m.add(decide(vote.Confirm), "%s confirms token %d, with the faulty masters", name, n)
+			accept := vote.Step{Action: vote.Accept, Token: transport.Token(n)}
+			confirm := vote.Step{Action: vote.Confirm, Token: transport.Token(n)}
+			m.add(func(s *faultyTokens) bool { return s.decide(client, accept, possibleDecisions) },
+				"%s accepts token %d, with the faulty masters", name, n)
+			m.add(func(s *faultyTokens) bool { return s.decide(client, confirm, possibleDecisions) },
+				"%s confirms token %d, with the faulty masters", name, n)
 		}
 	}
 	return m
+}
+
+// addFaultyTokenRequests adds the steps in which a client's requests reach the correct master i.
+func addFaultyTokenRequests(m *machine[faultyTokens], c cluster, client, i int, bound uint8) {
+	name := clientName(client)
+	m.add(func(s *faultyTokens) bool { return s.acquire(client, i) && s.masters[i].counter <= bound },
+		"%s's acquire finds master %d free", name, i+1)
+	m.add(func(s *faultyTokens) bool { return s.reply(client, i, c.quorum-c.faulty) },
+		"master %d answers %s's round", i+1, name)
+	m.add(func(s *faultyTokens) bool { return s.repair(client, i) },
+		"%s's repair finds master %d free", name, i+1)
+	for n := uint8(1); n <= bound+1; n++ {
+		m.add(func(s *faultyTokens) bool { return s.confirm(client, i, n) },
+			"%s's confirmation of %d reaches master %d", name, n, i+1)
+	}
 }
 
 // tokenSteps returns what package vote may decide on these replies and those of the faulty masters.
@@ -74,24 +77,18 @@ func (c cluster) tokenSteps(r roundReplies, largest uint8) (steps []vote.Step) {
 		request = transport.Request{Op: transport.OpConfirm, Token: transport.Token(r.confirms)}
 		decide = vote.AfterConfirm
 	}
-	reply := func(n uint8) transport.Reply {
-		if r.confirms > 0 && n > r.confirms {
-			return transport.Reply{Status: transport.Ahead, Token: transport.Token(n)}
-		}
-		return transport.Reply{Token: transport.Token(n)}
-	}
 
 	var correct, arbitrary []transport.Reply
 	for _, n := range r.counters {
 		if n > 0 {
-			correct = append(correct, reply(n))
+			correct = append(correct, r.withCounter(n))
 		}
 	}
 	// A faulty master may report any counter, and may also claim that the counter is its own time.
 	for n := range largest + 1 {
-		wrongClock := reply(n)
+		wrongClock := r.withCounter(n)
 		wrongClock.Time = wrongClock.Token
-		arbitrary = append(arbitrary, reply(n), wrongClock)
+		arbitrary = append(arbitrary, r.withCounter(n), wrongClock)
 	}
 
 	c.anyBallot(request, correct, arbitrary, func(b *vote.Ballot) {
@@ -102,6 +99,14 @@ func (c cluster) tokenSteps(r roundReplies, largest uint8) (steps []vote.Step) {
 		}
 	})
 	return steps
+}
+
+// withCounter returns the reply to this round from a master whose counter is n.
+func (r roundReplies) withCounter(n uint8) transport.Reply {
+	if r.confirms > 0 && n > r.confirms {
+		return transport.Reply{Status: transport.Ahead, Token: transport.Token(n)}
+	}
+	return transport.Reply{Token: transport.Token(n)}
 }
 
 // ask makes client c send its acquire, by borrowing that step from the model of token_test.go.
@@ -164,6 +169,11 @@ func (s *faultyTokens) replies(c int) roundReplies {
 	}
 	sortBy(r.counters[:], func(n uint8) uint64 { return uint64(n) })
 	return r
+}
+
+// decide makes client c take a step, if package vote can reach that decision from its replies.
+func (s *faultyTokens) decide(c int, step vote.Step, possibleDecisions func(roundReplies) []vote.Step) bool {
+	return slices.Contains(possibleDecisions(s.replies(c)), step) && s.take(c, step)
 }
 
 // take ends client c's round by accepting the step's token, or by starting to confirm it.

@@ -92,10 +92,7 @@ func newRevoking(clients string, defect revokeDefect) *machine[revoking] {
 	}
 
 	m.add((*revoking).tick, "a tick passes")
-	m.add(func(s *revoking) bool {
-		s.released = true
-		return true
-	}, "A stops, and sends its release")
+	m.add((*revoking).stop, "A stops, and sends its release")
 
 	for i := range masterCount {
 		at := masterName(i)
@@ -114,17 +111,10 @@ func newRevoking(clients string, defect revokeDefect) *machine[revoking] {
 			return s.released && clients[clientA] == writerRole && s.masters[i].releaseWithMinHold()
 		}, "A's release with a minimum hold reaches %s", at)
 
-		// A minimum hold on one master proves that A has finished. Only after seeing one may the
-		// operator delete A's key on any master.
-		m.add(func(s *revoking) bool {
-			s.sawMinHold = true
-			return s.masters[i][clientA].suffix == keptValue
-		}, "Status sees the minimum hold on %s", at)
+		m.add(func(s *revoking) bool { return s.seeMinHold(i) }, "Status sees the minimum hold on %s", at)
 		m.add(func(s *revoking) bool { return s.masters[i].revoke(defect) }, "the revocation of A reaches %s", at)
-		m.add(func(s *revoking) bool {
-			s.masters[i].remove(clientA)
-			return s.sawMinHold || defect == revokeGuessesEnd
-		}, "the revocation of a finished A reaches %s", at)
+		m.add(func(s *revoking) bool { return s.revokeFinished(i, defect) },
+			"the revocation of a finished A reaches %s", at)
 	}
 	return m
 }
@@ -142,6 +132,24 @@ func (s *revoking) tick() bool {
 		}
 	}
 	return true
+}
+
+// stop ends A's work, after which its release may arrive.
+func (s *revoking) stop() bool {
+	s.released = true
+	return true
+}
+
+// seeMinHold shows the operator A's minimum hold on master i, which proves that A has finished.
+func (s *revoking) seeMinHold(i int) bool {
+	s.sawMinHold = true
+	return s.masters[i][clientA].suffix == keptValue
+}
+
+// revokeFinished deletes A's key on master i. The operator must have seen a minimum hold on some master.
+func (s *revoking) revokeFinished(i int, defect revokeDefect) bool {
+	s.masters[i].remove(clientA)
+	return s.sawMinHold || defect == revokeGuessesEnd
 }
 
 // remove deletes client c's entry.

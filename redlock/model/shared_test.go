@@ -108,50 +108,59 @@ func (m *sharingMaster) open() bool { return (m.token > 0 && m.token == m.counte
 // A masterStep is a step that happens on one master.
 type masterStep func(*sharing, *sharingMaster) bool
 
-// onMasters returns a function that adds a step once for each master. The master's name is the last
-// argument of the step's name.
-func (r sharingRules) onMasters(m *machine[sharing]) func(do masterStep, name string, args ...any) {
-	return func(do masterStep, name string, args ...any) {
-		for i := range masterCount {
-			m.add(func(s *sharing) bool {
-				return do(s, &s.masters[i]) && s.masters[i].counter <= r.maxCounter
-			}, name, append(args, masterName(i))...)
-		}
+// addOnEachMaster adds a step once for each master. The master's name is the last argument of the
+// step's name.
+func (r sharingRules) addOnEachMaster(model *machine[sharing], do masterStep, name string, args ...any) {
+	for i := range masterCount {
+		model.add(func(s *sharing) bool {
+			return do(s, &s.masters[i]) && s.masters[i].counter <= r.maxCounter
+		}, name, append(args, masterName(i))...)
 	}
 }
 
 // newSharing returns the model of readers and writers that share one lock.
 func newSharing(r sharingRules) *machine[sharing] {
-	m := &machine[sharing]{violation: r.violation, canonical: sharing.canonical}
-	onMasters := r.onMasters(m)
-	onMasters(func(_ *sharing, m *sharingMaster) bool {
-		m.counter++
-		return m.readers == 0 && m.writer == 0
-	}, "a failed attempt counts on %s")
-	onMasters(func(_ *sharing, m *sharingMaster) bool {
-		m.token = 0
-		return m.readers == 0
-	}, "the last shared token expires on %s")
-
+	model := &machine[sharing]{violation: r.violation, canonical: sharing.canonical}
+	r.addOnEachMaster(model, (*sharing).failAttempt, "a failed attempt counts on %s")
+	r.addOnEachMaster(model, (*sharing).expireToken, "the last shared token expires on %s")
 	for c, role := range r.clients {
-		name := roleNames[role] + " " + clientName(c)
-		m.add(func(s *sharing) bool { return s.ask(c) }, "%s sends an acquire", name)
-		onMasters(func(s *sharing, m *sharingMaster) bool { return r.acquire(s, m, c) },
-			"the acquire of %s reaches %s", name)
-		onMasters(func(s *sharing, m *sharingMaster) bool { return r.repair(s, m, c, s.clients[c].token) },
-			"%s repairs and extends on %s", name)
-		onMasters(func(s *sharing, m *sharingMaster) bool { return hasBit(m.readers, c) && r.renew(s, m, c) },
-			"%s extends on %s", name)
-		onMasters(func(_ *sharing, m *sharingMaster) bool { return r.vanish(m, c) }, "%s vanishes from %s", name)
-
-		for n := uint8(1); n <= r.maxCounter; n++ {
-			m.add(func(s *sharing) bool { return s.beginConfirm(c, n) }, "%s sends a confirmation of %d", name, n)
-			m.add(func(s *sharing) bool { return r.grant(s, c, n) }, "%s gets the lock with token %d", name, n)
-			onMasters(func(s *sharing, m *sharingMaster) bool { return r.confirm(s, m, c, n) },
-				"%s confirms %d on %s", name, n)
-		}
+		r.addClientSteps(model, c, roleNames[role]+" "+clientName(c))
 	}
-	return m
+	return model
+}
+
+// addClientSteps adds the requests and decisions of client c.
+func (r sharingRules) addClientSteps(model *machine[sharing], c int, name string) {
+	onAcquire := func(s *sharing, m *sharingMaster) bool { return r.acquire(s, m, c) }
+	onRepair := func(s *sharing, m *sharingMaster) bool { return r.repair(s, m, c, s.clients[c].token) }
+	onExtend := func(s *sharing, m *sharingMaster) bool { return hasBit(m.readers, c) && r.renew(s, m, c) }
+	onVanish := func(_ *sharing, m *sharingMaster) bool { return r.vanish(m, c) }
+
+	model.add(func(s *sharing) bool { return s.ask(c) }, "%s sends an acquire", name)
+	r.addOnEachMaster(model, onAcquire, "the acquire of %s reaches %s", name)
+	r.addOnEachMaster(model, onRepair, "%s repairs and extends on %s", name)
+	r.addOnEachMaster(model, onExtend, "%s extends on %s", name)
+	r.addOnEachMaster(model, onVanish, "%s vanishes from %s", name)
+
+	for n := uint8(1); n <= r.maxCounter; n++ {
+		onConfirm := func(s *sharing, m *sharingMaster) bool { return r.confirm(s, m, c, n) }
+
+		model.add(func(s *sharing) bool { return s.beginConfirm(c, n) }, "%s sends a confirmation of %d", name, n)
+		model.add(func(s *sharing) bool { return r.grant(s, c, n) }, "%s gets the lock with token %d", name, n)
+		r.addOnEachMaster(model, onConfirm, "%s confirms %d on %s", name, n)
+	}
+}
+
+// failAttempt runs an acquire that is rolled back, and so only raises a free master's counter.
+func (*sharing) failAttempt(m *sharingMaster) bool {
+	m.counter++
+	return m.readers == 0 && m.writer == 0
+}
+
+// expireToken deletes the token of a list that no longer exists.
+func (*sharing) expireToken(m *sharingMaster) bool {
+	m.token = 0
+	return m.readers == 0
 }
 
 // ask makes client c send its acquire.

@@ -59,21 +59,20 @@ const (
 // newSkipping returns the model of newSharing, in which reader A already holds the lock and may
 // skip.
 func newSkipping(r sharingRules) *machine[sharing] {
-	m := newSharing(r)
-	m.start.clients[readerA] = tokenClient{phase: granted, token: tokenOfA}
+	model := newSharing(r)
+	model.start.clients[readerA] = tokenClient{phase: granted, token: tokenOfA}
 	for i := range majority {
-		r.enter(&m.start.masters[i], readerA, tokenOfA)
+		r.enter(&model.start.masters[i], readerA, tokenOfA)
 		if r.leases {
-			m.start.masters[i].done[readerA] = 1 << tokenOfA
+			model.start.masters[i].done[readerA] = 1 << tokenOfA
 		}
 	}
-	m.violation = func(s sharing) string { return r.violation(s) + r.newReaderViolation(&s) }
+	model.violation = func(s sharing) string { return r.violation(s) + r.newReaderViolation(&s) }
 
-	onMasters := r.onMasters(m)
-	onMasters(r.skip, "A skips on %s")
-	m.add(r.winSkip, "A wins its skip")
-	onMasters(r.reopen, "A repairs with the bound on %s")
-	return m
+	r.addOnEachMaster(model, r.skip, "A skips on %s")
+	model.add(r.winSkip, "A wins its skip")
+	r.addOnEachMaster(model, r.reopen, "A repairs with the bound on %s")
+	return model
 }
 
 // skip runs A's skip on master m. It ignores whether the other entries have marks, which matters
