@@ -186,25 +186,45 @@ func requestsIn(words []string) (requests []wireRequest) {
 		return nil
 	}
 
-	// The words are: EVAL script keyCount keys... args...
-	keyCount, _ := strconv.Atoi(words[2])
-	keys, args := words[3:3+keyCount], words[3+keyCount:]
-	var commonLease string
-	if n := len(args); n%2 == 1 && n > 3 { // three common arguments follow the pairs
-		args, commonLease = args[:n-3], args[n-3]
-	}
+	keys, args := splitEvalCommand(words)
+	args, commonLease := cutCommonArguments(args)
 
-	// Each request has two keys and two arguments. The first key is the lock. The arguments are the
-	// lock's value, and the operation with optional fields such as "lease=1000".
+	// Each request has two keys and two arguments.
 	for i := 0; i+1 < min(len(args), len(keys)); i += 2 {
-		op, fields, _ := strings.Cut(args[i+1], " ")
-		if strings.ContainsFunc(op, unicode.IsDigit) { // a bare token means acquire
-			op = string(acquiring)
-		}
-		_, ownLease, _ := strings.Cut(fields, "lease=")
-		ownLease, _, _ = strings.Cut(ownLease, " ")
-		lease, _ := strconv.Atoi(cmp.Or(ownLease, commonLease))
-		requests = append(requests, wireRequest{op: step(op), key: keys[i], value: args[i], lease: lease})
+		lock, value, operation := keys[i], args[i], args[i+1]
+		op, lease := parseWireOperation(operation, commonLease)
+		requests = append(requests, wireRequest{op: op, key: lock, value: value, lease: lease})
 	}
 	return requests
+}
+
+// splitEvalCommand splits the words "EVAL script keyCount keys... args...".
+func splitEvalCommand(words []string) (keys, args []string) {
+	keyCount, _ := strconv.Atoi(words[2]) // go-redis always sends a number
+	rest := words[3:]
+	return rest[:keyCount], rest[keyCount:]
+}
+
+// cutCommonArguments removes the arguments that apply to a whole batch, if any follow the requests'
+// pairs. The first of them is the lease.
+func cutCommonArguments(args []string) (pairs []string, lease string) {
+	const common = 3
+	if n := len(args); n%2 == 1 && n > common {
+		return args[:n-common], args[n-common]
+	}
+	return args, ""
+}
+
+// parseWireOperation parses an operation with optional fields, such as "extend lease=1000".
+func parseWireOperation(text, commonLease string) (op step, lease int) {
+	name, fields, _ := strings.Cut(text, " ")
+	op = step(name)
+	if strings.ContainsFunc(name, unicode.IsDigit) { // a bare token means acquire
+		op = acquiring
+	}
+
+	_, ownLease, _ := strings.Cut(fields, "lease=")
+	ownLease, _, _ = strings.Cut(ownLease, " ")
+	lease, _ = strconv.Atoi(cmp.Or(ownLease, commonLease)) // 0 if the request has no lease
+	return op, lease
 }

@@ -81,6 +81,11 @@ func (r *run) checkAcquisition(c *call) {
 	// Before its last attempt, the call may have paused to make way for a rival.
 	lastAsked = max(lastAsked, c.lastAsked)
 
+	r.checkTimeouts(c.process, c.Call, lastAsked, c.acquisitionTimeout())
+}
+
+// acquisitionTimeout returns the call's master timeout, plus allowances for its work after a grant.
+func (c *call) acquisitionTimeout() time.Duration {
 	timeout := c.timeout
 	if c.Call == "all" && c.timesGranted(c.names...) > 0 {
 		// After a timeout, AcquireAll may wait as long again to give its locks back.
@@ -91,8 +96,7 @@ func (r *run) checkAcquisition(c *call) {
 		// allows two timeouts, so each gets half of the lease.
 		timeout += c.firstLease() / 2
 	}
-
-	r.checkTimeouts(c.process, c.Call, lastAsked, timeout)
+	return timeout
 }
 
 // quorumReplied reports whether a quorum of masters has replied to a client since the given time.
@@ -274,20 +278,23 @@ func (r *run) checkKeyTTL(master int, key, value string, life time.Duration) {
 	r.check(keysExpire, life <= r.longestKeyTTL(master, max(c.ttl, c.MinHold)), c.names[0],
 		"master %d keeps %q of %v for %v", master, key, c, life)
 
-	// A long minimum hold may be placed only after a quorum has granted the lock.
 	if c.MinHold > c.ttl {
-		value := transport.Unsuffixed(value)
-		if !slices.Contains(r.granting[value], master) {
-			r.granting[value] = append(r.granting[value], master)
-		}
-		granted := len(r.granting[value]) >= c.process.quorum()
-		lease := c.ttl
-		if c.extendLimit() == 0 {
-			lease = c.firstLease() // may exceed the TTL; see redlock.WithMinHold
-		}
-		r.check(holdFollowsGrant, granted || life <= r.longestKeyTTL(master, lease), c.names[0],
-			"master %d keeps %q of %v for %v, without a quorum", master, key, c, life)
+		r.checkHoldFollowsGrant(c, master, key, transport.Unsuffixed(value), life)
 	}
+}
+
+// checkHoldFollowsGrant checks that a long minimum hold is placed only after a quorum has granted the lock.
+func (r *run) checkHoldFollowsGrant(c *call, master int, key, value string, life time.Duration) {
+	if !slices.Contains(r.granting[value], master) {
+		r.granting[value] = append(r.granting[value], master)
+	}
+	granted := len(r.granting[value]) >= c.process.quorum()
+	lease := c.ttl
+	if c.extendLimit() == 0 {
+		lease = c.firstLease() // may exceed the TTL; see redlock.WithMinHold
+	}
+	r.check(holdFollowsGrant, granted || life <= r.longestKeyTTL(master, lease), c.names[0],
+		"master %d keeps %q of %v for %v, without a quorum", master, key, c, life)
 }
 
 // checkEntries checks the TTL of each entry in a reader list, and of the list's key.
@@ -344,28 +351,11 @@ func (r *run) gracePeriodsOf(p *process) gracePeriods {
 // checkAfterClose checks that the closed clients' goroutines exit, and that they send nothing more.
 func (r *run) checkAfterClose() {
 	closed := r.now()
-	r.mu.Lock()
-	var ordinary, longestTTL time.Duration
-	for _, p := range r.processes {
-		ordinary = max(ordinary, r.gracePeriodsOf(p).ordinary)
-		longestTTL = max(longestTTL, p.TTL)
-	}
-	r.mu.Unlock()
+	ordinary, longestTTL := r.longestGraceAndTTL()
 	time.Sleep(ordinary)
 
-	var longest gracePeriods
-	slowRequests := 0
-	r.mu.Lock()
-	for _, p := range r.processes {
-		grace := r.gracePeriodsOf(p)
-		longest.check = max(longest.check, grace.check)
-		longest.slowExtension = max(longest.slowExtension, grace.slowExtension)
-		// Each slow extension may leave one goroutine per master in go-redis.
-		slowRequests += len(p.failedExtensions) * len(p.links)
-	}
-	r.mu.Unlock()
-
 	// Fewer goroutines are allowed after each grace period.
+	longest, slowRequests := r.extendedGracePeriods()
 	remaining := r.checkGoroutines(allowedGoroutines{checks: true, requests: slowRequests})
 	if remaining {
 		time.Sleep(closed + longest.check - r.now())
@@ -378,6 +368,32 @@ func (r *run) checkAfterClose() {
 
 	time.Sleep(3 * longestTTL) // gives any leaked timer the time to fire
 	r.checkLastWrites()
+}
+
+// longestGraceAndTTL returns the longest ordinary grace period and the longest TTL of any client.
+func (r *run) longestGraceAndTTL() (grace, ttl time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range r.processes {
+		grace = max(grace, r.gracePeriodsOf(p).ordinary)
+		ttl = max(ttl, p.TTL)
+	}
+	return grace, ttl
+}
+
+// extendedGracePeriods returns the longest grace periods for checks and slow extensions, and the
+// number of requests that those extensions may have left waiting.
+func (r *run) extendedGracePeriods() (longest gracePeriods, slowRequests int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range r.processes {
+		grace := r.gracePeriodsOf(p)
+		longest.check = max(longest.check, grace.check)
+		longest.slowExtension = max(longest.slowExtension, grace.slowExtension)
+		// Each slow extension may leave one goroutine per master in go-redis.
+		slowRequests += len(p.failedExtensions) * len(p.links)
+	}
+	return longest, slowRequests
 }
 
 // checkLastWrites checks that closed clients have stopped writing. This detects leaked timers,

@@ -105,14 +105,19 @@ func (r *run) acquireAll(c *call) {
 	}
 
 	grants := r.finish(c, nil, use(set.Locks)()...)
+	r.checkValidityOfSet(c, set)
+
+	work, _ := use(set.Bind)(context.WithoutCancel(use(set.Context)())) // canceled when the locks end
+	r.workAndRelease(c, held{ctx: work, extend: use(set.Extend), release: use(set.Release), grants: grants})
+}
+
+// checkValidityOfSet checks that a set does not outlast its first lock, and that Err agrees with Remaining.
+func (r *run) checkValidityOfSet(c *call, set *redlock.Locks) {
 	first := use(set.Lock)(c.names[0])
 	endsWithFirst := use(set.Remaining)() <= first.Remaining()
 	errAgrees := (use(set.Err)() == nil) == (set.Remaining() > 0)
 	r.check(lossIsSignaled, endsWithFirst && errAgrees, c.names[0],
 		"the set of %v is valid for %v, and its first lock for %v", c, set.Remaining(), first.Remaining())
-
-	work, _ := use(set.Bind)(context.WithoutCancel(use(set.Context)())) // canceled when the locks end
-	r.workAndRelease(c, held{ctx: work, extend: use(set.Extend), release: use(set.Release), grants: grants})
 }
 
 // lockByName runs a job with Names.Lock and Names.Unlock.
@@ -413,7 +418,11 @@ func (r *run) callCheck(c *call) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p.lastCall, p.checks = r.now(), true
+	r.checkTimeouts(p, "Check", began, r.timeoutOfCheck(p, began))
+}
 
+// timeoutOfCheck returns the timeout that checkTimeouts applies to a call of Check or CheckLocks.
+func (r *run) timeoutOfCheck(p *process, began time.Duration) time.Duration {
 	timeout := cmp.Or(p.Timeout, checkTimeout)
 	connecting := p.trip()
 	hindersDials := func(f fault) bool {
@@ -432,7 +441,7 @@ func (r *run) callCheck(c *call) {
 	if r.faultBegan(began) {
 		timeout *= 4
 	}
-	r.checkTimeouts(p, "Check", began, timeout)
+	return timeout
 }
 
 // badName is the prefix of the lock names in calls with bad input. No master may ever see it.
@@ -444,14 +453,15 @@ func (r *run) passBadInput(c *call) {
 	option := oneOf(r, redlock.WithTTL(0), redlock.WithSlots(0), redlock.WithQuorum(len(p.links)+1),
 		redlock.WithMinHold(-1), redlock.WithOwner(""))
 
-	// A name is invalid if it ends in ":fence" or is too long, and a set must not repeat a name. Status
-	// does not take WithShared, Do needs a function, and Revoke needs holders that came from Status.
+	reservedSuffix, tooLong := ":fence", strings.Repeat("x", redlock.MaxNameLen)
+	repeatedName, reservedName := badName, badName+" 3"+reservedSuffix
+
 	_, optionErr := p.TryAcquire(r.ctx, badName, option)
-	_, nameErr := p.Acquire(r.ctx, badName+oneOf(r, ":fence", strings.Repeat("x", redlock.MaxNameLen)))
-	_, setErr := p.AcquireAll(r.ctx, []string{badName, badName + " 2", oneOf(r, badName, badName+" 3:fence")})
-	_, statusErr := p.Status(r.ctx, badName, redlock.WithShared())
+	_, nameErr := p.Acquire(r.ctx, badName+oneOf(r, reservedSuffix, tooLong))
+	_, setErr := p.AcquireAll(r.ctx, []string{badName, badName + " 2", oneOf(r, repeatedName, reservedName)})
+	_, statusErr := p.Status(r.ctx, badName, redlock.WithShared()) // not an option of Status
 	doErr := p.Do(r.ctx, badName, nil)
-	revokeErr := p.Revoke(r.ctx, []redlock.Holder{{}})
+	revokeErr := p.Revoke(r.ctx, []redlock.Holder{{}}) // not a holder from Status
 
 	for _, err := range []error{optionErr, nameErr, setErr, statusErr, doErr, revokeErr} {
 		closed := errors.Is(err, redlock.ErrClosed) && p.closed()

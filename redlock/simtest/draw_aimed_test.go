@@ -114,43 +114,48 @@ func (g *planGenerator) overtakenRequests() {
 	g.extras = 0
 	g.addNearClients(1)
 	g.Clients[0].Cold = false
-	timeout := g.Clients[0].timeout(g.ttl)
+	period := 2 * g.ttl
 
 	// Each kind of lock gets two calls: first with a late acquire, and then with a late repair.
 	kinds := []kind{writer, reader, mostSlots}
 	for i, k := range slices.Repeat(kinds, 2) {
 		g.kinds = []kind{k}
-		start := time.Duration(i)*2*g.ttl + second
-		minority := max((len(g.Masters)-1)/2, 1)
-		masters := g.some(oneOf(g, minority, len(g.Masters)), g.allMasters())
-		late := fault{
-			Kind:    "late",
-			At:      start,
-			For:     oneOf(g, ms, 3*timeout, 4*timeout),
-			Amount:  g.ttl / 2,
-			Clients: []int{target},
-			Masters: masters,
-		}
-		late.Aim = &aim{Client: target, Step: acquiring}
-
-		c := callerPlan{
-			Call:  "try",
-			Locks: []string{strconv.Itoa(i)},
-			Start: start + ms,
-			Hold:  g.between(2*timeout, 3*timeout),
-		}
 		hitsRepair := i >= len(kinds)
-		if hitsRepair { // the first extension finds that a master has lost the key
-			late.Aim.Step, late.Masters = repairing, masters[:1]
-			c.AutoExtend = noLimit
-			c.Hold += g.ttl / 3
-			g.Faults = append(g.Faults, fault{Kind: "flush", At: start + second, Masters: late.Masters})
-		}
-
-		g.Faults = append(g.Faults, late)
-		g.addSteadyCaller(c)
+		g.addOvertakenCall(strconv.Itoa(i), time.Duration(i)*period+second, hitsRepair)
 	}
-	g.Length = time.Duration(len(g.Callers)) * 2 * g.ttl
+	g.Length = time.Duration(len(g.Callers)) * period
+}
+
+// addOvertakenCall adds a call whose acquire, or else whose repair, arrives after its release.
+func (g *planGenerator) addOvertakenCall(lock string, start time.Duration, hitsRepair bool) {
+	timeout := g.Clients[target].timeout(g.ttl)
+	minority := max((len(g.Masters)-1)/2, 1)
+	masters := g.some(oneOf(g, minority, len(g.Masters)), g.allMasters())
+	late := fault{
+		Kind:    "late",
+		At:      start,
+		For:     oneOf(g, ms, 3*timeout, 4*timeout),
+		Amount:  g.ttl / 2,
+		Clients: []int{target},
+		Masters: masters,
+	}
+	late.Aim = &aim{Client: target, Step: acquiring}
+
+	c := callerPlan{
+		Call:  "try",
+		Locks: []string{lock},
+		Start: start + ms,
+		Hold:  g.between(2*timeout, 3*timeout),
+	}
+	if hitsRepair { // the first extension finds that a master has lost the key
+		late.Aim.Step, late.Masters = repairing, masters[:1]
+		c.AutoExtend = noLimit
+		c.Hold += g.ttl / 3
+		g.Faults = append(g.Faults, fault{Kind: "flush", At: start + second, Masters: late.Masters})
+	}
+
+	g.Faults = append(g.Faults, late)
+	g.addSteadyCaller(c)
 }
 
 // addThreeClients adds the target, the rival and the latecomer.
@@ -192,14 +197,34 @@ func (g *planGenerator) addPhase(p phase, lock string) {
 }
 
 // drawPhase generates a phase in which a fault hits step s. Only the last phase may stop the target.
-func (g *planGenerator) drawPhase(s step, last bool) (p phase) {
+func (g *planGenerator) drawPhase(s step, last bool) phase {
 	const begin = 500 * ms // when the target calls; another client may hold the lock by then
 	ttl := g.Clients[target].TTL
-	timeout := g.Clients[target].timeout(ttl)
 	targetCall := callerPlan{Client: target, Call: g.anyCall(), Start: begin, Hold: oneOf(g, 20*ms, ttl/4)}
 	rivalCall := callerPlan{Client: rival, Call: g.waitingCall(), Start: begin + 10*ms, Hold: 20 * ms}
 	lateCall := callerPlan{Client: latecomer, Call: "acquire", Start: begin + 100*ms, Hold: 20 * ms}
 	hit := g.aimAt(s, last)
+
+	p := g.leadTargetTo(s, &targetCall, &rivalCall, &hit)
+	g.addAimedFault(&p, hit, last)
+
+	p.callers = append(p.callers, g.complete(targetCall))
+	needsRival := rivalCall.Start < begin || targetCall.MinHold > 0
+	if needsRival || g.percent(60) {
+		p.callers = append(p.callers, g.complete(rivalCall))
+	}
+	if g.percent(40) {
+		p.callers = append(p.callers, g.complete(lateCall))
+	}
+	return p
+}
+
+// leadTargetTo adjusts both calls and the aimed fault, so that the target reaches step s. It returns a
+// phase with any further callers and faults that this takes.
+func (g *planGenerator) leadTargetTo(s step, targetCall, rivalCall *callerPlan, hit *fault) (p phase) {
+	begin := targetCall.Start
+	ttl := g.Clients[target].TTL
+	timeout := g.Clients[target].timeout(ttl)
 	missOneMaster := fault{
 		Kind:    "refuse",
 		At:      begin - ms,
@@ -208,7 +233,6 @@ func (g *planGenerator) drawPhase(s step, last bool) (p phase) {
 		Masters: g.some(1, g.allMasters()),
 	}
 
-	// Adjust the callers so that the target reaches the step.
 	switch s {
 	case acquiring:
 		if g.percent(50) { // after a wait
@@ -268,18 +292,7 @@ func (g *planGenerator) drawPhase(s step, last bool) (p phase) {
 		rivalCall.Start = 0
 		rivalCall.Hold = 2 * ttl
 		rivalCall.AutoExtend = noLimit
-		targetCall = callerPlan{Client: target, Call: "revoke", Start: begin, Slots: g.slotsOfLastKind()}
-	}
-
-	g.addAimedFault(&p, hit, last)
-
-	p.callers = append(p.callers, g.complete(targetCall))
-	needsRival := rivalCall.Start < begin || targetCall.MinHold > 0
-	if needsRival || g.percent(60) {
-		p.callers = append(p.callers, g.complete(rivalCall))
-	}
-	if g.percent(40) {
-		p.callers = append(p.callers, g.complete(lateCall))
+		*targetCall = callerPlan{Client: target, Call: "revoke", Start: begin, Slots: g.slotsOfLastKind()}
 	}
 	return p
 }

@@ -173,32 +173,40 @@ func (g *planGenerator) shortLeaseBehindVanished() {
 
 	vanishAt := g.between(3*second, 9*second)
 	g.addSteadyCaller(callerPlan{Call: "acquire", AutoExtend: noLimit, Hold: vanishAt + second/2})
-	for range g.Callers[0].slots() - 1 { // fill the other slots
-		g.Callers = append(g.Callers, g.Callers[0])
-	}
+	g.fillOtherSlots()
 	for _, client := range doomed {
 		g.addSteadyCaller(callerPlan{Client: client, Call: "acquire", Start: second + time.Duration(client)*10*ms})
 	}
 	g.addSteadyCaller(callerPlan{Client: len(g.Clients) - 1, Call: "acquire", Start: 2 * second})
 
-	// Replies just below the master timeout of 500 ms make the waiters ask for long reservations.
 	g.Faults = []fault{
-		{Kind: "slow", At: second, For: 200 * ms, Amount: 450 * ms, Clients: doomed, Masters: g.allMasters()},
+		g.provokeLongReservations(doomed),
 		{Kind: "vanish", At: vanishAt, Clients: doomed},
 	}
 	readerStays := g.percent(50)
 	if readerStays { // only the vanished writers stand between the survivor and a shared lock
-		for i := range g.Callers {
-			c := &g.Callers[i]
-			c.Slots = 0
-			c.Shared = !slices.Contains(doomed, c.Client)
-			c.OneEntry = false
-		}
+		g.makeReadersExcept(doomed)
 		g.Callers[0].Hold = never
 	} else {
 		g.Faults = append(g.Faults, fault{Kind: "close", At: g.Callers[0].Hold + 20*ms, Clients: []int{0}})
 	}
 	g.Length = vanishAt + 6*second
+}
+
+// provokeLongReservations returns a fault for waiters that join the queue at 1 s. Replies just below
+// the master timeout of 500 ms make them ask for long reservations.
+func (g *planGenerator) provokeLongReservations(waiters []int) fault {
+	return fault{Kind: "slow", At: second, For: 200 * ms, Amount: 450 * ms, Clients: waiters, Masters: g.allMasters()}
+}
+
+// makeReadersExcept turns the callers of the given clients into writers, and all others into readers.
+func (g *planGenerator) makeReadersExcept(writers []int) {
+	for i := range g.Callers {
+		c := &g.Callers[i]
+		c.Slots = 0
+		c.Shared = !slices.Contains(writers, c.Client)
+		c.OneEntry = false
+	}
 }
 
 // distantWaiterBehindHolds generates a short job that starts as soon as its last minimum hold has
@@ -259,10 +267,9 @@ func (g *planGenerator) standbysVanishWithTheHolder() {
 	}
 	g.addSteadyCaller(callerPlan{Client: survivor, Call: call, Start: 2 * second})
 
-	// Replies just below the master timeout of 500 ms make the waiters ask for long reservations.
 	vanishAt := g.between(3*second, 9*second)
 	g.Faults = []fault{
-		{Kind: "slow", At: second, For: 200 * ms, Amount: 450 * ms, Clients: gone[1:], Masters: g.allMasters()},
+		g.provokeLongReservations(gone[1:]),
 		{Kind: "vanish", At: vanishAt, Clients: gone},
 	}
 	g.Length = vanishAt + g.ttl + 4*second
@@ -305,12 +312,13 @@ func (g *planGenerator) waiterWithALaterTime() {
 // one of them takes the lock, in each phase at a later request. The next caller must find the queue
 // in order.
 func (g *planGenerator) queuedCallersGiveUp() {
+	const period = 4 * second
 	g.ttl = 10 * second
 	g.kinds = []kind{oneOf(g, twoSlots, threeSlots, threeSlots, reader, writer)}
 	g.addNearClients(2)
 
 	for i := range phases {
-		start := time.Duration(i) * 4 * second
+		start := time.Duration(i) * period
 		lock := []string{strconv.Itoa(i)}
 		for range g.kinds[0].slots() { // the rival fills all slots
 			g.Callers = append(g.Callers, callerPlan{
@@ -339,7 +347,7 @@ func (g *planGenerator) queuedCallersGiveUp() {
 		})
 		g.addSteadyCaller(callerPlan{Call: "acquire", Locks: lock, Start: start + 2*second})
 	}
-	g.Length = phases * 4 * second
+	g.Length = phases * period
 }
 
 // readerMissesMasters generates a reader that never extends. One master is unavailable during its

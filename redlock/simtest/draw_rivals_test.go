@@ -1,7 +1,6 @@
 package simtest
 
 import (
-	"slices"
 	"strconv"
 	"time"
 
@@ -32,8 +31,7 @@ func (g *planGenerator) scramble() {
 	const trip = 10 * ms
 	g.ttl = 10 * second
 	g.kinds = oneOf(g, []kind{writer}, []kind{twoSlots}, []kind{twoSlots}, []kind{reader, writer})
-	g.Masters = make([]clockPlan, 3)
-	g.setups = []change.Setup{majoritySetup(0, 3)}
+	g.useExactMasters(3)
 	for _, client := range g.addNearClients(3) {
 		for master := range g.Masters { // each client is closest to a different master
 			g.Clients[client].Trips[master] = trip * time.Duration(1+(client+master)%3) / 3
@@ -70,8 +68,7 @@ func (g *planGenerator) changingQuorums() {
 	g.ttl = 2 * second
 	g.extras = 0
 	n := oneOf(g, 3, 3, 3, 5)
-	g.Masters = make([]clockPlan, n)
-	g.setups = []change.Setup{majoritySetup(0, n)}
+	g.useExactMasters(n)
 	for _, master := range g.some(1+g.intn(2), g.allMasters()) {
 		g.Masters[master].Ahead = oneOf(g, 3*second, time.Hour, -3*second, -time.Hour)
 	}
@@ -119,15 +116,13 @@ func (g *planGenerator) longOutage() {
 	recovered := f.healed(&g.plan)
 	for i := range 3 { // the waiters of these locks poll at different times
 		lock := []string{strconv.Itoa(i)}
-		first := len(g.Callers)
 		g.addSteadyCaller(callerPlan{
 			Call:       "acquire",
 			Locks:      lock,
 			AutoExtend: noLimit,
 			Hold:       recovered + time.Duration(i)*1300*ms,
 		})
-		otherSlots := slices.Repeat(g.Callers[first:], g.Callers[first].slots()-1)
-		g.Callers = append(g.Callers, otherSlots...) // copies of the holder, so that no slot is free
+		g.fillOtherSlots()
 
 		call := oneOf(g, "acquire", "do", "lead")
 		g.addSteadyCaller(callerPlan{Client: waiter, Call: call, Locks: lock, Start: second})
@@ -176,7 +171,8 @@ func (g *planGenerator) unbrokenStream() {
 	g.atMostThreeMasters()
 	g.addNearClients(3)
 
-	kinds := oneOf(g, []kind{reader, writer}, []kind{reader, writer}, []kind{reader, writer}, []kind{writer, reader})
+	readersFirst, writersFirst := []kind{reader, writer}, []kind{writer, reader}
+	kinds := oneOf(g, readersFirst, readersFirst, readersFirst, writersFirst)
 	streamKind, latecomerKind := kinds[0], kinds[1]
 	g.kinds = []kind{streamKind}
 	for client := range 2 {
@@ -190,7 +186,7 @@ func (g *planGenerator) unbrokenStream() {
 	}
 
 	g.kinds = []kind{latecomerKind}
-	g.addSteadyCaller(callerPlan{Client: 2, Call: g.waitingCall(), Start: g.between(2*second, 3*second)})
+	g.addSteadyCaller(callerPlan{Client: latecomer, Call: g.waitingCall(), Start: g.between(2*second, 3*second)})
 	g.Length = turns * hold
 }
 

@@ -76,6 +76,18 @@ func (g *planGenerator) busy() {
 		g.addSteadyCaller(callerPlan{Call: "try", Start: g.between(hold, 4*hold), Again: again, Hold: hold})
 	}
 
+	g.maybeInvolveOtherLibrary(hold)
+
+	g.Length = time.Duration(2*again)*hold + 10*second
+	if len(g.Masters) == 3 && len(g.setups) == 1 && g.percent(40) {
+		g.splitTime()
+	} else {
+		g.maybeLoseMinority(50)
+	}
+}
+
+// maybeInvolveOtherLibrary gives half of the plans another library, whether real or only expected.
+func (g *planGenerator) maybeInvolveOtherLibrary(hold time.Duration) {
 	switch g.intn(4) {
 	case 0: // another library competes for the lock
 		g.Callers = slices.Insert(g.Callers, 0, callerPlan{
@@ -88,13 +100,6 @@ func (g *planGenerator) busy() {
 		for i := range g.Clients {
 			g.Clients[i].OtherLibraries = g.percent(80)
 		}
-	}
-
-	g.Length = time.Duration(2*again)*hold + 10*second
-	if len(g.Masters) == 3 && len(g.setups) == 1 && g.percent(40) {
-		g.splitTime()
-	} else {
-		g.maybeLoseMinority(50)
 	}
 }
 
@@ -123,12 +128,12 @@ func (g *planGenerator) standbys() {
 	g.ttl = oneOf(g, second, g.ttl, 10*second)
 	clients := g.addNearClients(3 + g.intn(5))
 	call := oneOf(g, "lead", "lead", "acquire", "do")
-	at := g.between(9*second, 12*second)
+	vanishAt := g.between(9*second, 12*second)
 	// Client 0 is the holder. The waiters before firstSurvivor vanish: none, some, or all but the last.
 	firstSurvivor := oneOf(g, 1, 1, 1+g.intn(len(clients)-1), len(clients)-1, len(clients)-1)
 	doomed := slices.Clone(clients[1:firstSurvivor])
 
-	holder := callerPlan{Call: call, AutoExtend: noLimit, Hold: at + g.between(0, second)}
+	holder := callerPlan{Call: call, AutoExtend: noLimit, Hold: vanishAt + g.between(0, second)}
 	switch g.intn(4) {
 	case 0, 1: // the holder vanishes too
 		holder.Hold = never
@@ -145,9 +150,7 @@ func (g *planGenerator) standbys() {
 	}
 
 	g.addSteadyCaller(holder)
-	for range g.Callers[0].slots() - 1 { // fill the other slots
-		g.Callers = append(g.Callers, g.Callers[0])
-	}
+	g.fillOtherSlots()
 	for i, client := range clients[1:] {
 		g.addSteadyCaller(callerPlan{
 			Client: client,
@@ -157,25 +160,30 @@ func (g *planGenerator) standbys() {
 		})
 	}
 
-	if g.percent(50) { // the waiters get slow replies while they take their tickets
-		g.Faults = append(g.Faults, fault{
-			Kind:    "slow",
-			At:      second,
-			For:     200 * ms,
-			Amount:  g.Clients[1].timeout(g.ttl) * oneOf[time.Duration](g, 6, 9) / 10,
-			Clients: clients[1 : len(clients)-1],
-			Masters: g.allMasters(),
-		})
+	if g.percent(50) {
+		g.delayTickets(clients[1 : len(clients)-1])
 	} else {
 		g.maybeLoseMinority(30)
 	}
 
 	g.Faults = append(g.Faults, fault{
 		Kind:    oneOf(g, "vanish", "vanish", "vanish", "crash", "close"),
-		At:      at,
+		At:      vanishAt,
 		Clients: doomed,
 	})
-	g.Length = at + max(holder.TTL, g.Clients[0].TTL) + g.ttl + 4*second
+	g.Length = vanishAt + max(holder.TTL, g.Clients[0].TTL) + g.ttl + 4*second
+}
+
+// delayTickets gives the waiters of standbys slow replies while they join the queue.
+func (g *planGenerator) delayTickets(waiters []int) {
+	g.Faults = append(g.Faults, fault{
+		Kind:    "slow",
+		At:      second,
+		For:     200 * ms,
+		Amount:  g.Clients[1].timeout(g.ttl) * oneOf[time.Duration](g, 6, 9) / 10,
+		Clients: waiters,
+		Masters: g.allMasters(),
+	})
 }
 
 // holderDies generates a holder that dies, and one waiter that no message wakes.
@@ -274,7 +282,8 @@ func (g *planGenerator) besideAMinority() {
 		g.addCaller(c, steady)
 	}
 
-	g.maybeLoseMinority(100) // percent, so always
+	const always = 100 // percent
+	g.maybeLoseMinority(always)
 	g.Length = oneOf(g, g.ttl/2, 2*g.ttl)
 }
 
@@ -304,8 +313,7 @@ func (g *planGenerator) longHolder() {
 // faultyMaster generates rivals on four or six masters, where one master may safely lose its data.
 func (g *planGenerator) faultyMaster() {
 	n := oneOf(g, 4, 4, 6)
-	g.Masters = make([]clockPlan, n)
-	g.setups = []change.Setup{majoritySetup(0, n)}
+	g.useExactMasters(n)
 	for _, client := range g.addNearClients(2) {
 		g.addSteadyCaller(callerPlan{
 			Client: client,

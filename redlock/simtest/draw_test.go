@@ -125,9 +125,9 @@ func generate(seed uint64) plan {
 	g.extras = oneOf(g, 0, 10, 30)
 	g.kinds = oneOf(g, kindMixes...)
 
-	shape := shapes[seed%uint64(len(shapes))]
-	g.drawMasters(shape)
-	shape.generate(g)
+	family := shapes[seed%uint64(len(shapes))]
+	g.drawMasters(family)
+	family.generate(g)
 	g.drawCommonSettings()
 	return g.plan
 }
@@ -170,10 +170,10 @@ var masterChanges = []masterChange{
 
 // drawMasters chooses the masters' clocks, and either one list of masters or two consecutive steps
 // of a change.
-func (g *planGenerator) drawMasters(shape shape) {
+func (g *planGenerator) drawMasters(family shape) {
 	n := oneOf(g, 1, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7)
 	g.setups = []change.Setup{majoritySetup(0, n)}
-	if g.percent(shape.change) {
+	if g.percent(family.change) {
 		c := oneOf(g, masterChanges...)
 		before := majoritySetup(0, c.oldEnd)
 		after := majoritySetup(c.newStart, c.newEnd)
@@ -185,7 +185,7 @@ func (g *planGenerator) drawMasters(shape shape) {
 	}
 
 	g.Masters = make([]clockPlan, n)
-	if g.percent(shape.wrongClock) {
+	if g.percent(family.wrongClock) {
 		g.Masters[g.intn(n)].Ahead = oneOf(g, 500*ms, 3*second, 3*second, -3*second, time.Hour, -time.Hour, -time.Hour)
 	}
 	for i := range g.Masters {
@@ -193,6 +193,12 @@ func (g *planGenerator) drawMasters(shape shape) {
 			g.Masters[i].Drift = oneOf(g, -0.004, 0.004)
 		}
 	}
+}
+
+// useExactMasters replaces the masters with n whose clocks are exact, and whose quorum is a majority.
+func (g *planGenerator) useExactMasters(n int) {
+	g.Masters = make([]clockPlan, n)
+	g.setups = []change.Setup{majoritySetup(0, n)}
 }
 
 // drawCommonSettings chooses the settings that all clients must agree on.
@@ -249,22 +255,26 @@ func (g *planGenerator) addClients(n int, near bool) (numbers []int) {
 			c.Quorum = setup.Quorum
 		}
 
-		timeout := c.timeout(c.TTL)
-		trip := oneOf(g, 200*time.Microsecond, ms, ms, 2*ms, timeout/10)
-		if !near && g.percent(25) {
-			trip = oneOf(g, timeout/4, timeout*45/100, timeout*8/10)
-		}
-		for _, name := range setup.Masters {
-			master, _ := strconv.Atoi(name)
-			c.Trips[master] = g.between(trip/3, trip)
-		}
-		c.Cold = trip <= timeout/10 && g.percent(30)
-
+		g.drawRoundTrips(&c, setup, near)
 		g.drawExtras(&c)
 		numbers = append(numbers, len(g.Clients))
 		g.Clients = append(g.Clients, c)
 	}
 	return numbers
+}
+
+// drawRoundTrips chooses a client's distance from each master, and whether it starts without connections.
+func (g *planGenerator) drawRoundTrips(c *clientPlan, setup change.Setup, near bool) {
+	timeout := c.timeout(c.TTL)
+	trip := oneOf(g, 200*time.Microsecond, ms, ms, 2*ms, timeout/10)
+	if !near && g.percent(25) {
+		trip = oneOf(g, timeout/4, timeout*45/100, timeout*8/10)
+	}
+	for _, name := range setup.Masters {
+		master, _ := strconv.Atoi(name) // majoritySetup names the masters by number
+		c.Trips[master] = g.between(trip/3, trip)
+	}
+	c.Cold = trip <= timeout/10 && g.percent(30)
 }
 
 // drawExtras chooses a client's less common options.
@@ -330,6 +340,14 @@ func (g *planGenerator) addCaller(c callerPlan, steady bool) {
 		c.AutoExtend = max(c.AutoExtend, c.TTL, client.TTL)
 	}
 	g.Callers = append(g.Callers, c)
+}
+
+// fillOtherSlots adds copies of the latest caller, so that no slot of its lock stays free.
+func (g *planGenerator) fillOtherSlots() {
+	holder := g.Callers[len(g.Callers)-1]
+	for range holder.slots() - 1 {
+		g.Callers = append(g.Callers, holder)
+	}
 }
 
 // drawLimits chooses the options that limit a caller's wait and the life of its lock.
