@@ -24,62 +24,8 @@ import (
 )
 
 // Process.OpenDB wraps a SQL driver, so that each statement becomes a step that Explore can schedule.
-// These tests check that the wrapper hides nothing that the driver can do.
-
-// An oldDriver has no method with a context, except Ping. Its database is one number, which Exec sets
-// and Query returns.
-type oldDriver struct{}
-
-var (
-	oldNumber atomic.Int64
-	errPinged = errors.New("pinged")
-)
-
-func init() { sql.Register("old", oldDriver{}) }
-
-func (d oldDriver) Open(string) (driver.Conn, error)  { return d, nil }
-func (oldDriver) Prepare(string) (driver.Stmt, error) { return oldStatement{}, nil }
-func (d oldDriver) Begin() (driver.Tx, error)         { return d, nil }
-func (oldDriver) Ping(context.Context) error          { return errPinged }
-func (oldDriver) Close() error                        { return nil }
-func (oldDriver) Commit() error                       { return nil }
-func (oldDriver) Rollback() error                     { return nil }
-
-// An oldStatement ignores its SQL text, and converts its own arguments.
-type oldStatement struct{}
-
-// An amount is an argument that only the driver's converter accepts.
-type amount struct{ n int64 }
-
-func (oldStatement) Close() error                                { return nil }
-func (oldStatement) NumInput() int                               { return -1 }
-func (s oldStatement) ColumnConverter(int) driver.ValueConverter { return s }
-func (oldStatement) ConvertValue(v any) (driver.Value, error)    { return v.(amount).n, nil }
-func (oldStatement) Query([]driver.Value) (driver.Rows, error)   { return new(futureRows), nil }
-
-func (oldStatement) Exec(args []driver.Value) (driver.Result, error) {
-	oldNumber.Store(args[0].(int64))
-	return driver.ResultNoRows, nil
-}
-
-// futureRows is a result of one row. FutureMethod stands for an optional interface that a later
-// release of Go may add. The column "unwrapped" is true if package sql has called Next, rather than
-// a wrapper that copies the rows.
-type futureRows struct{ done bool }
-
-func (*futureRows) Columns() []string { return []string{"n", "unwrapped"} }
-func (*futureRows) Close() error      { return nil }
-func (*futureRows) FutureMethod()     {}
-
-func (r *futureRows) Next(dest []driver.Value) error {
-	if r.done {
-		return io.EOF
-	}
-	r.done = true
-	dest[0] = oldNumber.Load()
-	dest[1] = bytes.Contains(debug.Stack(), []byte("database/sql.(*Rows).Next"))
-	return nil
-}
+// These tests check that the wrapper hides nothing that the driver can do. They use oldDriver, a fake
+// whose database is one number.
 
 // onOldDriver returns a scenario in which both calls run f under a lock, with the number at 100.
 func onOldDriver(f func(context.Context, *sql.DB) error) redlocktest.Scenario {
@@ -152,17 +98,83 @@ func TestOpenDBKnowsEveryInterfaceOfPackageDriver(t *testing.T) {
 	known := strings.Fields(`Driver DriverContext Connector Tx Result ColumnConverter NamedValueChecker
 		Conn ConnBeginTx ConnPrepareContext Pinger Execer ExecerContext Queryer QueryerContext SessionResetter Validator
 		Stmt StmtExecContext StmtQueryContext`)
+
+	declared := interfacesOfPackageDriver(t)
+
+	assert.GreaterOrEqual(t, len(declared), len(known), "interfaces found in driver.go")
+	for _, name := range declared {
+		if !strings.HasPrefix(name, "Rows") {
+			assert.Contains(t, known, name, "OpenDB does not know driver.%s", name)
+		}
+	}
+}
+
+// interfacesOfPackageDriver returns the exported interfaces in the installed database/sql/driver/driver.go.
+func interfacesOfPackageDriver(t *testing.T) (names []string) {
+	t.Helper()
 	folder, err := exec.Command("go", "list", "-f", "{{.Dir}}", "database/sql/driver").Output()
 	require.NoError(t, err)
 	source, err := os.ReadFile(filepath.Join(strings.TrimSpace(string(folder)), "driver.go"))
 	require.NoError(t, err)
 
-	declared := regexp.MustCompile(`(?m)^type ([A-Z]\w*) interface`).FindAllStringSubmatch(string(source), -1)
-
-	assert.GreaterOrEqual(t, len(declared), len(known), "interfaces found in driver.go")
-	for _, d := range declared {
-		if name := d[1]; !strings.HasPrefix(name, "Rows") {
-			assert.Contains(t, known, name, "OpenDB does not know driver.%s", name)
-		}
+	declaration := regexp.MustCompile(`(?m)^type ([A-Z]\w*) interface`)
+	for _, match := range declaration.FindAllStringSubmatch(string(source), -1) {
+		names = append(names, match[1])
 	}
+	return names
+}
+
+// An oldDriver has no method with a context, except Ping. Its database is one number, which Exec sets
+// and Query returns.
+type oldDriver struct{}
+
+var (
+	oldNumber atomic.Int64
+	errPinged = errors.New("pinged")
+)
+
+func init() { sql.Register("old", oldDriver{}) }
+
+func (d oldDriver) Open(string) (driver.Conn, error)  { return d, nil }
+func (oldDriver) Prepare(string) (driver.Stmt, error) { return oldStatement{}, nil }
+func (d oldDriver) Begin() (driver.Tx, error)         { return d, nil }
+func (oldDriver) Ping(context.Context) error          { return errPinged }
+func (oldDriver) Close() error                        { return nil }
+func (oldDriver) Commit() error                       { return nil }
+func (oldDriver) Rollback() error                     { return nil }
+
+// An oldStatement ignores its SQL text, and converts its own arguments.
+type oldStatement struct{}
+
+// An amount is an argument that only the driver's converter accepts.
+type amount struct{ n int64 }
+
+func (oldStatement) Close() error                                { return nil }
+func (oldStatement) NumInput() int                               { return -1 }
+func (s oldStatement) ColumnConverter(int) driver.ValueConverter { return s }
+func (oldStatement) ConvertValue(v any) (driver.Value, error)    { return v.(amount).n, nil }
+func (oldStatement) Query([]driver.Value) (driver.Rows, error)   { return new(futureRows), nil }
+
+func (oldStatement) Exec(args []driver.Value) (driver.Result, error) {
+	oldNumber.Store(args[0].(int64))
+	return driver.ResultNoRows, nil
+}
+
+// futureRows is a result of one row. FutureMethod stands for an optional interface that a later
+// release of Go may add. The column "unwrapped" is true if package sql has called Next, rather than
+// a wrapper that copies the rows.
+type futureRows struct{ done bool }
+
+func (*futureRows) Columns() []string { return []string{"n", "unwrapped"} }
+func (*futureRows) Close() error      { return nil }
+func (*futureRows) FutureMethod()     {}
+
+func (r *futureRows) Next(dest []driver.Value) error {
+	if r.done {
+		return io.EOF
+	}
+	r.done = true
+	dest[0] = oldNumber.Load()
+	dest[1] = bytes.Contains(debug.Stack(), []byte("database/sql.(*Rows).Next"))
+	return nil
 }

@@ -14,7 +14,7 @@ import (
 
 // These tests check how Explore decides whether a step changes the state. A skipped job is a call that
 // finds its lock taken and returns nil, which Explore allows only if the call changes nothing. A step
-// is a request that Explore can see; s.store.do by itself changes the store unseen. The value x starts
+// is a request that Explore can see; a direct call of s.store goes unseen. The value x starts
 // at 100, and a schedule named "overlap..." runs both calls at once without a fault.
 
 // ifHeld returns a guarded job that calls f instead if another client holds its lock.
@@ -50,7 +50,7 @@ func TestExploreLetsASkippedJobTakeStepsThatChangeNothing(t *testing.T) {
 func TestExploreCountsASkippedJobWhoseSelectWrites(t *testing.T) {
 	job := ifHeld(func(ctx context.Context, s service) error {
 		return s.Step(ctx, "SELECT add_one()", func(context.Context) error {
-			return s.store.do("x", noToken, func() { s.store.values["x"]++ })
+			return s.store.increment("x")
 		})
 	})
 
@@ -97,7 +97,7 @@ func TestExploreNeverAttributesAChangeToARead(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			call := locked(func(ctx context.Context, s service, _ redlock.Token) error {
 				s.BeforeStep(ctx, tt.statement)
-				return s.store.do("x", noToken, func() { s.store.values["x"]++ })
+				return s.store.increment("x")
 			})
 
 			report := explore(t, againstItself(call))
@@ -114,12 +114,12 @@ func TestExploreFindsAnUnwrappedReadBeforeTheLock(t *testing.T) {
 		if err := s.store.do("x", noToken, func() { cached = s.store.values["x"] }); err != nil {
 			return err
 		}
-		return locked(func(ctx context.Context, s service, token redlock.Token) error {
-			if _, err := s.get(ctx, "x", token); err != nil {
+		return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
+			if _, err := s.get(ctx, "x", l.Token()); err != nil {
 				return err
 			}
-			return s.set(ctx, "x", token, cached+1)
-		})(ctx, s)
+			return s.set(ctx, "x", l.Token(), cached+1)
+		})
 	}
 
 	report := explore(t, againstItself(call))

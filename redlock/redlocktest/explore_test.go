@@ -18,7 +18,7 @@ import (
 )
 
 // In these scenarios, the values x and y start at 100. Call A adds 1 and call B adds 2, which is each
-// call's s.n. The fixtures are in helpers_test.go.
+// call's s.amount. The fixtures are in helpers_test.go.
 //
 // A section is the body of a call, and a step is one of its requests or acquisitions. s.add takes two
 // steps, a read and a write, and has a token argument for each. A step is guarded if it carries a
@@ -32,8 +32,8 @@ import (
 func setConcurrently(guardY bool) section {
 	return locked(func(ctx context.Context, s service, token redlock.Token) error {
 		var g errgroup.Group
-		g.Go(func() error { return s.set(ctx, "x", token, s.n) })
-		g.Go(func() error { return s.set(ctx, "y", tokenIf(guardY, token), s.n) })
+		g.Go(func() error { return s.set(ctx, "x", token, s.amount) })
+		g.Go(func() error { return s.set(ctx, "y", tokenIf(guardY, token), s.amount) })
 		return g.Wait()
 	})
 }
@@ -141,12 +141,13 @@ func TestExplorePassesCorrectCode(t *testing.T) {
 		{
 			name: "AcquireAll",
 			call: func(ctx context.Context, s service) error {
-				all, err := s.Client.AcquireAll(ctx, []string{"x", fmt.Sprint(s.n)})
+				all, err := s.Client.AcquireAll(ctx, []string{"x", s.ownName()})
 				if err != nil {
 					return err
 				}
 				defer all.Release(ctx)
-				return s.add(all.Context(), "x", all.Lock("x").Token(), all.Lock("x").Token())
+				token := all.Lock("x").Token()
+				return s.add(all.Context(), "x", token, token)
 			},
 		},
 		{
@@ -155,7 +156,7 @@ func TestExplorePassesCorrectCode(t *testing.T) {
 				if value, err := s.get(ctx, "x", token); err != nil || value != 100 {
 					return errors.Join(err, errors.New("sold out"))
 				}
-				return s.set(ctx, "x", token, s.n)
+				return s.set(ctx, "x", token, s.amount)
 			}),
 		},
 	}
@@ -176,28 +177,28 @@ func TestExplorePassesCorrectCode(t *testing.T) {
 //   - late: a request times out, but still takes effect
 func TestExploreFindsEachBug(t *testing.T) {
 	tests := []struct {
-		name  string
-		fault string // the kind of fault that exposes the bug
-		call  section
+		name      string
+		wantFault string // the kind of fault that exposes the bug
+		call      section
 	}{
-		{name: "no guard", fault: "pause", call: unguarded},
+		{name: "no guard", wantFault: "pause", call: unguarded},
 		{
-			name:  "a guard only on the write",
-			fault: "unnoticed",
+			name:      "a guard only on the write",
+			wantFault: "unnoticed",
 			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
 				return s.add(ctx, "x", noToken, token)
 			}),
 		},
 		{
-			name:  "a guard only on the read",
-			fault: "pause",
+			name:      "a guard only on the read",
+			wantFault: "pause",
 			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
 				return s.add(ctx, "x", token, noToken)
 			}),
 		},
 		{
-			name:  "an ignored refusal",
-			fault: "unnoticed",
+			name:      "an ignored refusal",
+			wantFault: "unnoticed",
 			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
 				if err := s.add(ctx, "x", token, token); !errors.Is(err, fence.ErrStale) {
 					return err
@@ -206,8 +207,8 @@ func TestExploreFindsEachBug(t *testing.T) {
 			}),
 		},
 		{
-			name:  "a retry after a timeout",
-			fault: "late",
+			name:      "a retry after a timeout",
+			wantFault: "late",
 			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
 				if err := s.add(ctx, "x", token, token); !errors.Is(err, context.DeadlineExceeded) {
 					return err
@@ -215,23 +216,23 @@ func TestExploreFindsEachBug(t *testing.T) {
 				return s.add(ctx, "x", token, token)
 			}),
 		},
-		{name: "readers that write", fault: "overlap", call: guarded(redlock.WithShared())},
-		{name: "slots that share a guard", fault: "overlap", call: guarded(redlock.WithSlots(2))},
-		{name: "slots without a guard", fault: "pause", call: perSlot(withoutGuard)},
+		{name: "readers that write", wantFault: "overlap", call: guarded(redlock.WithShared())},
+		{name: "slots that share a guard", wantFault: "overlap", call: guarded(redlock.WithSlots(2))},
+		{name: "slots without a guard", wantFault: "pause", call: perSlot(withoutGuard)},
 		{
-			name:  "two locks for one guard",
-			fault: "overlap",
+			name:      "two locks for one guard",
+			wantFault: "overlap",
 			call: func(ctx context.Context, s service) error {
-				return s.Client.Do(ctx, fmt.Sprint(s.n), func(ctx context.Context, l *redlock.Lock) error {
+				return s.Client.Do(ctx, s.ownName(), func(ctx context.Context, l *redlock.Lock) error {
 					return s.add(ctx, "x", l.Token(), l.Token())
 				})
 			},
 		},
 		{
-			name:  "AcquireAll with the token of another lock",
-			fault: "pause",
+			name:      "AcquireAll with the token of another lock",
+			wantFault: "pause",
 			call: func(ctx context.Context, s service) error {
-				all, err := s.Client.AcquireAll(ctx, []string{"x", fmt.Sprint(s.n)})
+				all, err := s.Client.AcquireAll(ctx, []string{"x", s.ownName()})
 				if err != nil {
 					return err
 				}
@@ -240,20 +241,20 @@ func TestExploreFindsEachBug(t *testing.T) {
 				return s.add(all.Context(), "x", wrongToken, wrongToken)
 			},
 		},
-		{name: "a goroutine without the token", fault: "pause", call: setConcurrently(withoutGuard)},
+		{name: "a goroutine without the token", wantFault: "pause", call: setConcurrently(withoutGuard)},
 		{
-			name:  "a read before the lock",
-			fault: "overlap",
+			name:      "a read before the lock",
+			wantFault: "overlap",
 			call: func(ctx context.Context, s service) error {
-				value, _ := s.get(ctx, "x", noToken)
+				value, _ := s.get(ctx, "x", noToken) // the bug shows even if no request fails
 				return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
-					return s.set(ctx, "x", l.Token(), value+s.n)
+					return s.set(ctx, "x", l.Token(), value+s.amount)
 				})
 			},
 		},
 		{
-			name:  "work without the lock if it is taken",
-			fault: "overlap",
+			name:      "work without the lock if it is taken",
+			wantFault: "overlap",
 			call: func(ctx context.Context, s service) error {
 				if err := guarded(redlock.WithMaxWait(time.Hour))(ctx, s); !errors.Is(err, redlock.ErrHeld) {
 					return err
@@ -262,12 +263,12 @@ func TestExploreFindsEachBug(t *testing.T) {
 			},
 		},
 		{
-			name:  "a write after the end of the call",
-			fault: "overlap",
+			name:      "a write after the end of the call",
+			wantFault: "overlap",
 			call: locked(func(ctx context.Context, s service, token redlock.Token) error {
 				value, err := s.get(ctx, "x", token)
 				if err == nil {
-					go s.set(context.WithoutCancel(ctx), "x", token, value+s.n)
+					go s.set(context.WithoutCancel(ctx), "x", token, value+s.amount)
 				}
 				return err
 			}),
@@ -277,7 +278,7 @@ func TestExploreFindsEachBug(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			report := explore(t, newScenario(tt.call, tt.call))
 
-			assert.Contains(t, report.Errors, `Replay: "`+tt.fault)
+			assert.Contains(t, report.Errors, `Replay: "`+tt.wantFault)
 		})
 	}
 }
@@ -331,13 +332,13 @@ func TestExploreChecksWhatACallObserves(t *testing.T) {
 	sum := func(recheck bool) section {
 		return func(ctx context.Context, s service) error {
 			return s.Client.Do(ctx, "x", func(ctx context.Context, l *redlock.Lock) error {
-				x, err1 := s.get(ctx, "x", l.Token())
-				y, err2 := s.get(ctx, "y", noToken)
+				x, errX := s.get(ctx, "x", l.Token())
+				y, errY := s.get(ctx, "y", noToken)
 				s.Observe(x + y)
-				if recheck && err2 == nil {
-					_, err2 = s.get(ctx, "x", l.Token())
+				if recheck && errY == nil {
+					_, errY = s.get(ctx, "x", l.Token())
 				}
-				return errors.Join(err1, err2)
+				return errors.Join(errX, errY)
 			}, redlock.WithShared())
 		}
 	}
@@ -349,35 +350,45 @@ func TestExploreChecksWhatACallObserves(t *testing.T) {
 	assert.Contains(t, unchecked.Errors, "B observes [201]", "x = 100 from before the move, and y = 101 from after it")
 }
 
+// addToXThenY is guarded, but a fault can stop it between its two updates.
+var addToXThenY = locked(func(ctx context.Context, s service, token redlock.Token) error {
+	if err := s.add(ctx, "x", token, token); err != nil {
+		return err
+	}
+	return s.add(ctx, "y", token, token)
+})
+
+func TestExploreFailsHalfDoneWorkByDefault(t *testing.T) {
+	report := explore(t, newScenario(addToXThenY, addToXThenY))
+
+	assert.Contains(t, report.Errors, "must not be half done")
+}
+
+// This Check only requires that y includes each successful call.
 func TestExploreLetsCheckAllowHalfDoneWork(t *testing.T) {
-	both := locked(func(ctx context.Context, s service, token redlock.Token) error {
-		if err := s.add(ctx, "x", token, token); err != nil {
-			return err
-		}
-		return s.add(ctx, "y", token, token)
-	})
-	s, data := newScenarioWithStore(both, both)
-
-	// By default, a call that updates x but not y is a failure.
-	assert.Contains(t, explore(t, s).Errors, "must not be half done")
-
-	// A Check replaces that rule. This one only requires that y includes each successful call.
-	clear(data.marks) // forget the old tokens, because each Explore has new masters
-	s.Check = func(a, b error) error {
+	s, data := newScenarioWithStore(addToXThenY, addToXThenY)
+	s.Check = func(errA, errB error) error {
 		y := data.values["y"]
-		lostA := a == nil && y%2 == 0 // only A's 1 can make y odd
-		lostB := b == nil && y < 102  // B's 2 brings y to at least 102
+		lostA := errA == nil && y%2 == 0 // only A's 1 can make y odd
+		lostB := errB == nil && y < 102  // B's 2 brings y to at least 102
 		if lostA || lostB {
 			return fmt.Errorf("y is %d", y)
 		}
 		return nil
 	}
-	assertPasses(t, explore(t, s))
 
-	// An error from Check fails the test. This Check returns one whenever a fault makes A fail.
-	clear(data.marks)
-	s.Check = func(a, _ error) error { return a }
-	assert.Contains(t, explore(t, s).Errors, "Check fails: ")
+	report := explore(t, s)
+
+	assertPasses(t, report)
+}
+
+func TestExploreReportsAnErrorFromCheck(t *testing.T) {
+	s := newScenario(addToXThenY, addToXThenY)
+	s.Check = func(errA, _ error) error { return errA } // some faults make A fail
+
+	report := explore(t, s)
+
+	assert.Contains(t, report.Errors, "Check fails: ")
 }
 
 func TestExploreRefusesATestThatCannotFail(t *testing.T) {
@@ -394,7 +405,7 @@ func TestExploreRefusesATestThatCannotFail(t *testing.T) {
 		{
 			name: "no wrapped request",
 			call: locked(func(_ context.Context, s service, _ redlock.Token) error {
-				return s.store.do("x", noToken, func() { s.store.values["x"]++ })
+				return s.store.increment("x")
 			}),
 			wantReason: "A took no step",
 		},
@@ -420,7 +431,7 @@ func TestExploreRefusesATestThatCannotFail(t *testing.T) {
 				if _, err := s.get(ctx, "x", token); err != nil {
 					return err
 				}
-				return s.store.do("x", noToken, func() { s.store.values["x"] += s.n })
+				return s.store.do("x", noToken, func() { s.store.values["x"] += s.amount })
 			}),
 			wantReason: "no step changes the state",
 		},
@@ -469,16 +480,17 @@ func TestExploreRefusesAnEmptyScenario(t *testing.T) {
 }
 
 func TestExploreWarnsOfLocksInOppositeOrders(t *testing.T) {
-	call := func(ctx context.Context, s service) error {
-		outer, inner := fmt.Sprint(s.n), fmt.Sprint(3-s.n) // "1" and "2" in A, and the reverse in B
-		return s.Client.Do(ctx, outer, func(ctx context.Context, _ *redlock.Lock) error {
-			return s.Client.Do(ctx, inner, func(ctx context.Context, _ *redlock.Lock) error {
-				return guarded()(ctx, s)
+	lockBoth := func(outer, inner string) section {
+		return func(ctx context.Context, s service) error {
+			return s.Client.Do(ctx, outer, func(ctx context.Context, _ *redlock.Lock) error {
+				return s.Client.Do(ctx, inner, func(ctx context.Context, _ *redlock.Lock) error {
+					return guarded()(ctx, s)
+				})
 			})
-		})
+		}
 	}
 
-	report := explore(t, newScenario(call, call))
+	report := explore(t, newScenario(lockBoth("1", "2"), lockBoth("2", "1")))
 
 	assert.Contains(t, report.Log, "warning: each call can wait for a lock that the other holds")
 	assert.Contains(t, report.Log, "no schedule is broken")
@@ -508,7 +520,7 @@ func TestExplorePassesTheTurnIfAStepWaitsForTheOtherCall(t *testing.T) {
 		s.BeforeStep(context.Background(), "GET")
 		value := s.store.values["x"]
 		s.BeforeStep(context.Background(), "SET")
-		return s.store.do("x", noToken, func() { s.store.values["x"] = value + s.n })
+		return s.store.do("x", noToken, func() { s.store.values["x"] = value + s.amount })
 	})
 	s := newScenario(call, call)
 	beforeEachRun(&s, func() { row = make(chan struct{}, 1) })
@@ -527,7 +539,7 @@ func TestExploreSkipsNothingForASlowResource(t *testing.T) {
 				return err
 			}
 			time.Sleep(30 * time.Second)
-			return s.set(ctx, "x", token, value+s.n)
+			return s.set(ctx, "x", token, value+s.amount)
 		})
 	}
 
@@ -542,21 +554,25 @@ func TestExploreSkipsNothingForASlowResource(t *testing.T) {
 // if the call polls only because the other call is slow. The flag busy is the mutex that they poll
 // for.
 func TestExploreLetsACallPollForASlowOne(t *testing.T) {
-	const manyPolls int64 = 4000 // at one per millisecond, they fit into one stall of 6 s
+	const (
+		pollInterval = time.Millisecond
+		stall        = 6 * time.Second
+		manyPolls    = int64(stall/pollInterval) * 2 / 3
+	)
 	var busy atomic.Bool
 	var polls atomic.Int64
 	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
 		s.BeforeStep(context.Background(), "TRY")
 		for !busy.CompareAndSwap(false, true) {
 			polls.Add(1)
-			time.Sleep(time.Millisecond)
+			time.Sleep(pollInterval)
 			s.BeforeStep(context.Background(), "TRY")
 		}
 		defer busy.Store(false)
 
 		err := s.add(ctx, "x", token, token)
 		if polls.Load() > 0 && polls.Load() < manyPolls { // the machine stalls once, while the other call polls
-			time.Sleep(6 * time.Second)
+			time.Sleep(stall)
 		}
 		return err
 	})
@@ -569,7 +585,7 @@ func TestExploreLetsACallPollForASlowOne(t *testing.T) {
 
 func TestExploreFailsCallsThatHang(t *testing.T) {
 	hang := func(ctx context.Context, s service) error {
-		s.Client.Acquire(ctx, "x")
+		s.Client.Acquire(ctx, "x") // the report shows whether this succeeded
 		<-ctx.Done()
 		return ctx.Err()
 	}

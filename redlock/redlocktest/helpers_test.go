@@ -51,15 +51,23 @@ func (s *store) do(key string, token redlock.Token, operation func()) error {
 	return nil
 }
 
+// increment adds 1 to key, without a guard. Explore does not see it as a step.
+func (s *store) increment(key string) error {
+	return s.do(key, noToken, func() { s.values[key]++ })
+}
+
 // A service is one process of the code under test. Each of its reads and writes is a step.
 type service struct {
 	*redlocktest.Process
-	store *store
-	n     int // the amount that it adds: 1 in call A, and 2 in call B
+	store  *store
+	amount int // what it adds: 1 in call A, and 2 in call B
 }
 
 // A section is the body of one call in a scenario.
 type section func(ctx context.Context, s service) error
+
+// ownName returns a name that the other call does not use: "1" in call A, and "2" in call B.
+func (s service) ownName() string { return fmt.Sprint(s.amount) }
 
 // get reads key in one step.
 func (s service) get(ctx context.Context, key string, token redlock.Token) (int, error) {
@@ -80,13 +88,13 @@ func (s service) set(ctx context.Context, key string, token redlock.Token, value
 	})
 }
 
-// add increases key by s.n in two steps, each with its own token.
+// add increases key by s.amount in two steps, each with its own token.
 func (s service) add(ctx context.Context, key string, readToken, writeToken redlock.Token) error {
 	value, err := s.get(ctx, key, readToken)
 	if err != nil {
 		return err
 	}
-	return s.set(ctx, key, writeToken, value+s.n)
+	return s.set(ctx, key, writeToken, value+s.amount)
 }
 
 // guarded returns a correct section, which locks x and adds to it with the token on both steps.
@@ -137,10 +145,10 @@ func newScenarioWithStore(a, b section) (redlocktest.Scenario, *store) {
 	data := &store{marks: map[string]redlock.Token{}}
 	return redlocktest.Scenario{
 		A: func(ctx context.Context, p *redlocktest.Process) error {
-			return a(ctx, service{Process: p, store: data, n: 1})
+			return a(ctx, service{Process: p, store: data, amount: 1})
 		},
 		B: func(ctx context.Context, p *redlocktest.Process) error {
-			return b(ctx, service{Process: p, store: data, n: 2})
+			return b(ctx, service{Process: p, store: data, amount: 2})
 		},
 		Reset: func() error {
 			return data.do("", noToken, func() { data.values = map[string]int{"x": 100, "y": 100} })

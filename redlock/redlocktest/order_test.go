@@ -42,34 +42,11 @@ func (l longSection) section() section {
 	})
 }
 
-// withRunLimit returns a scenario of call against itself, which fails if Explore needs more than
-// maxRuns runs. It checks x only if both calls succeed, because a call may fail after its write.
-func withRunLimit(call section, maxRuns int) redlocktest.Scenario {
-	s, data := newScenarioWithStore(call, call)
-	s.B = nil
-	s.Check = func(a, b error) error {
-		if x := data.values["x"]; a == nil && b == nil && x != 102 { // each call adds 1 to 100
-			return fmt.Errorf("x is %d", x)
-		}
-		return nil
-	}
-
-	reset, runs := s.Reset, 0
-	s.Reset = func() error {
-		runs++
-		if runs > maxRuns {
-			return fmt.Errorf("no verdict after %d runs", maxRuns)
-		}
-		return reset()
-	}
-	return s
-}
-
 func TestExploreStopsEarlyAndShortensTheTraceOfALongSection(t *testing.T) {
 	const maxRuns = 100
-	s := withRunLimit(longSection{reads: 100, guardRead: false, guardWrite: false}.section(), maxRuns)
+	call := longSection{reads: 100, guardRead: false, guardWrite: false}.section()
 
-	report := explore(t, s)
+	report := explore(t, withRunLimit(call, maxRuns))
 
 	assert.Contains(t, report.String(), "the others not tried")
 
@@ -81,9 +58,9 @@ func TestExploreStopsEarlyAndShortensTheTraceOfALongSection(t *testing.T) {
 
 func TestExploreQuicklyFindsAnUnguardedReadInALongSection(t *testing.T) {
 	const maxRuns = 300
-	s := withRunLimit(longSection{reads: 20, guardRead: false, guardWrite: true}.section(), maxRuns)
+	call := longSection{reads: 20, guardRead: false, guardWrite: true}.section()
 
-	report := explore(t, s)
+	report := explore(t, withRunLimit(call, maxRuns))
 
 	// The acquire and 11 other reads come first, so step 13 reads x and step 14 writes it. A loses its
 	// lock at the write, which arrives after B's read.
@@ -101,6 +78,7 @@ func (t testWithDeadline) Deadline() (time.Time, bool) { return t.deadline, true
 // exploreUnderTimePressure makes each run take 10 s, in a test that has ten minutes. It also returns
 // the time that is left afterward.
 func exploreUnderTimePressure(t *testing.T, call section) (report verdict.Report, left time.Duration) {
+	t.Helper()
 	const maxRuns = 1000
 	s := withRunLimit(call, maxRuns)
 	beforeEachRun(&s, func() { time.Sleep(10 * time.Second) })
@@ -142,4 +120,28 @@ func TestExploreTriesTheWriteOfAShortSectionFirstIfTimeIsShort(t *testing.T) {
 	report, _ := exploreUnderTimePressure(t, call)
 
 	assert.Contains(t, report.Errors, "Check fails: x is 101")
+}
+
+// withRunLimit returns a scenario of call against itself, which fails if Explore needs more than
+// maxRuns runs. It checks x only if both calls succeed, because a call may fail after its write.
+func withRunLimit(call section, maxRuns int) redlocktest.Scenario {
+	s, data := newScenarioWithStore(call, call)
+	s.B = nil
+	s.Check = func(errA, errB error) error {
+		bothSucceeded := errA == nil && errB == nil
+		if x := data.values["x"]; bothSucceeded && x != 102 { // each call adds 1 to 100
+			return fmt.Errorf("x is %d", x)
+		}
+		return nil
+	}
+
+	reset, runs := s.Reset, 0
+	s.Reset = func() error {
+		runs++
+		if runs > maxRuns {
+			return fmt.Errorf("no verdict after %d runs", maxRuns)
+		}
+		return reset()
+	}
+	return s
 }

@@ -48,18 +48,17 @@ func holdersOf(t *testing.T, locks *redlocktest.Locks) []redlock.Holder {
 func TestRevokeAffectsExactlyTheReadersThatShareAnEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t, redlock.WithOwner("web"))
-		service := locks.NewClient(redlock.WithShared(), redlock.WithAutoExtend(time.Hour))
-		read := func(opts ...redlock.Option) *redlock.Lock { return mustAcquire(t, service, "job", opts...) }
+		readers := locks.NewClient(redlock.WithShared(), redlock.WithAutoExtend(time.Hour))
 
-		first := read()
+		first := mustAcquire(t, readers, "job")
 		shown := holdersOf(t, locks)
 		assert.Equal(t, "[reader web (with all readers that share its entry)]", fmt.Sprint(shown))
 
 		// Only a reader with the same client, owner and TTL joins the first reader's entry.
-		joined := read()
+		joined := mustAcquire(t, readers, "job")
 		others := []*redlock.Lock{
-			read(redlock.WithOwner("batch")),
-			read(redlock.WithTTL(time.Minute)),
+			mustAcquire(t, readers, "job", redlock.WithOwner("batch")),
+			mustAcquire(t, readers, "job", redlock.WithTTL(time.Minute)),
 			mustHoldJob(t, locks, redlock.WithShared(), redlock.WithAutoExtend(time.Hour)),
 		}
 		require.NoError(t, first.Release(t.Context()))
@@ -69,7 +68,7 @@ func TestRevokeAffectsExactlyTheReadersThatShareAnEntry(t *testing.T) {
 		require.ErrorIs(t, joined.Err(), redlock.ErrLost)
 
 		// Revoking the same entry again does not affect a later reader.
-		others = append(others, read())
+		others = append(others, mustAcquire(t, readers, "job"))
 		require.NoError(t, locks.Revoke(t.Context(), shown))
 
 		// A revoked reader could not extend its lock.
@@ -86,7 +85,8 @@ func TestStatusShowsAHolderWhileMastersAreDown(t *testing.T) {
 		time.Sleep(24 * year)
 		l := mustHoldJob(t, locks, kind)
 		granted := time.Now()
-		time.Sleep(3 * time.Second)
+		const heldFor = 3 * time.Second
+		time.Sleep(heldFor)
 
 		// With a quorum, Status knows every detail.
 		locks.Stop(0, 1)
@@ -102,7 +102,7 @@ func TestStatusShowsAHolderWhileMastersAreDown(t *testing.T) {
 		assert.Equal(t, "web", holder.Owner)
 		assert.Equal(t, l.Token(), holder.Token)
 		assert.Equal(t, l.Slot(), holder.Slot)
-		assert.Equal(t, 7*time.Second, holder.Left, "3 s into the default TTL of 10 s")
+		assert.Equal(t, redlock.DefaultTTL-heldFor, holder.Left)
 		assert.WithinDuration(t, granted, holder.Since, 0)
 		assert.Equal(t, 3, holder.Masters, "two of the five masters are down")
 
@@ -123,10 +123,10 @@ func TestRevokeWaitsUntilTheHolderIsGone(t *testing.T) {
 	tests := []struct {
 		name             string
 		releases         bool
-		minWait, maxWait time.Duration
+		wantMin, wantMax time.Duration
 	}{
-		{name: "the holder releases", releases: true, minWait: ttl / 3, maxWait: ttl / 2},
-		{name: "the lease expires", releases: false, minWait: ttl, maxWait: ttl + time.Second},
+		{name: "the holder releases", releases: true, wantMin: ttl / 3, wantMax: ttl / 2},
+		{name: "the lease expires", releases: false, wantMin: ttl, wantMax: ttl + time.Second},
 	}
 	onEachKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		// The cases share the masters, to show that one revocation does not affect the next.
@@ -142,8 +142,8 @@ func TestRevokeWaitsUntilTheHolderIsGone(t *testing.T) {
 
 			require.NoError(t, err, tt.name)
 			assert.ErrorIs(t, l.Err(), redlock.ErrLost, tt.name)
-			assert.GreaterOrEqual(t, took, tt.minWait, tt.name)
-			assert.LessOrEqual(t, took, tt.maxWait, tt.name)
+			assert.GreaterOrEqual(t, took, tt.wantMin, tt.name)
+			assert.LessOrEqual(t, took, tt.wantMax, tt.name)
 			assert.False(t, locks.Held("job"), "the lock must be free after %s", tt.name)
 		}
 	})

@@ -158,7 +158,7 @@ func TestExpireWakesAWaiterAtOnce(t *testing.T) {
 				synctest.Wait()
 				if tt.stolen {
 					locks.Steal("a")
-					time.Sleep(time.Minute) // a stolen lock must outlast the default TTL of 10 s
+					time.Sleep(6 * redlock.DefaultTTL) // a stolen lock must not expire by itself
 				}
 				require.Empty(t, done, "Acquire must wait until Expire")
 
@@ -174,9 +174,9 @@ func TestExpireWakesAWaiterAtOnce(t *testing.T) {
 
 func TestLeasesFollowTheTestClock(t *testing.T) {
 	check := func(t *testing.T, locks *redlocktest.Locks, advance func(time.Duration)) {
-		a := mustAcquire(t, locks.Client, "a") // for the default TTL of 10 s
+		a := mustAcquire(t, locks.Client, "a")
 
-		advance(9 * time.Second)
+		advance(redlock.DefaultTTL - time.Second)
 		assert.True(t, locks.Held("a"))
 		assert.NoError(t, a.Err())
 
@@ -249,7 +249,7 @@ func TestWrongArgumentsFailTheTest(t *testing.T) {
 		},
 		{
 			name:      "index after the last master",
-			misuse:    func(t testing.TB) { redlocktest.New(t).Stop(5) },
+			misuse:    func(t testing.TB) { redlocktest.New(t).Stop(redlocktest.Masters) },
 			wantFatal: "master 5",
 		},
 		{

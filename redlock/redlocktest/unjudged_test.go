@@ -21,7 +21,7 @@ import (
 //
 // Explore first runs the calls one after the other, and these serial runs tell it the valid outcomes.
 // Then it runs the schedules, each an interleaving with at most one fault, and replays those that look
-// broken. The values x and y start at 100. Call A adds 1 and call B adds 2, which is each call's s.n.
+// broken. The values x and y start at 100. Call A adds 1 and call B adds 2, which is each call's s.amount.
 
 // assertPassesWithWarning checks that Explore has passed, and has logged a matching warning.
 func assertPassesWithWarning(t *testing.T, r verdict.Report, warning string) {
@@ -37,10 +37,11 @@ func countRuns(s *redlocktest.Scenario) *atomic.Int64 {
 	return runs
 }
 
-// The state includes a clock that ticks after 50 and after 100 runs. No serial run sees the time
+// The state includes a clock that ticks twice during the search. No serial run sees the time
 // between these ticks, so many harmless schedules look broken until they are replayed. Their traces
 // are shorter than that of the real lost update, but must not hide it.
 func TestExploreFindsALostUpdateDespiteAClockInTheState(t *testing.T) {
+	const runsPerTick, maxTicks = 50, 2
 	call := locked(func(ctx context.Context, s service, _ redlock.Token) error {
 		for range 2 {
 			if _, err := s.get(ctx, "x", noToken); err != nil {
@@ -53,7 +54,7 @@ func TestExploreFindsALostUpdateDespiteAClockInTheState(t *testing.T) {
 	state, runs := s.State, countRuns(&s)
 	s.State = func() (any, error) {
 		values, err := state()
-		ticks := min(runs.Load()/50, 2)
+		ticks := min(runs.Load()/runsPerTick, maxTicks)
 		return fmt.Sprint(values, " at ", ticks), err
 	}
 
@@ -63,12 +64,13 @@ func TestExploreFindsALostUpdateDespiteAClockInTheState(t *testing.T) {
 	assert.Contains(t, report.Errors, "leave tokens, timestamps")
 }
 
-// Check fails in runs 21 to 40, whatever their schedules. All 20 schedules pass when they are replayed.
+// Check fails in a series of runs, whatever their schedules. Those schedules pass when they are replayed.
 func TestExploreOnlyWarnsOfFailuresThatDoNotReproduce(t *testing.T) {
+	const goodRuns, flakyRuns = 20, 20
 	s := newScenario(guarded(), guarded())
 	runs := countRuns(&s)
 	s.Check = func(_, _ error) error {
-		if n := runs.Load(); n > 20 && n <= 40 {
+		if n := runs.Load(); goodRuns < n && n <= goodRuns+flakyRuns {
 			return errors.New("the machine is busy")
 		}
 		return nil
@@ -76,7 +78,7 @@ func TestExploreOnlyWarnsOfFailuresThatDoNotReproduce(t *testing.T) {
 
 	report := explore(t, s)
 
-	assertPassesWithWarning(t, report, "20 schedules broke once")
+	assertPassesWithWarning(t, report, fmt.Sprintf("%d schedules broke once", flakyRuns))
 }
 
 // After the first failure, the calls hit a cache that Reset does not clear. The replays then take no
@@ -146,16 +148,17 @@ func TestExploreChecksAScheduleInWhichASecondLeaseMustExpire(t *testing.T) {
 // A call that fails before its first step never reaches the schedule's fault, so that run tests
 // nothing. TestExploreCountsItsSchedules derives the number of schedules.
 func TestExploreTriesAgainIfACallMissesItsFault(t *testing.T) {
-	var runs *atomic.Int64
+	const reliableRuns = 12 // enough for the serial runs
+	var runs atomic.Int64
 	call := func(ctx context.Context, s service) error {
-		// Once the serial runs are over, two of every three runs fail before their first step.
-		if n := runs.Load(); n > 12 && n%3 != 0 {
+		// Two of every three later runs fail before their first step.
+		if n := runs.Load(); n > reliableRuns && n%3 != 0 {
 			return errors.New("the machine is busy")
 		}
 		return unguarded(ctx, s)
 	}
 	s := newScenario(call, call)
-	runs = countRuns(&s)
+	beforeEachRun(&s, func() { runs.Add(1) })
 
 	report := explore(t, s)
 
@@ -164,7 +167,9 @@ func TestExploreTriesAgainIfACallMissesItsFault(t *testing.T) {
 
 func TestExploreFailsAChangeOutsideTheSteps(t *testing.T) {
 	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
-		s.store.do("y", noToken, func() { s.store.values["y"] = 1 }) // not wrapped in a step
+		if err := s.store.do("y", noToken, func() { s.store.values["y"] = 1 }); err != nil { // not a step
+			return err
+		}
 		return s.add(ctx, "x", token, token)
 	})
 
@@ -174,22 +179,27 @@ func TestExploreFailsAChangeOutsideTheSteps(t *testing.T) {
 	assert.Contains(t, report.Fatal, "Process.Step")
 }
 
-// One goroutine reads at 0 s and at 20 s, and the state changes in between. The cause is the write of
-// another goroutine, which takes effect at 10 s, although its step returns only at 30 s.
+// The state changes between two reads of one goroutine. The cause is the write of another goroutine,
+// whose step has not returned yet.
 func TestExploreDoesNotMistakeASlowStepForAChangeOutsideTheSteps(t *testing.T) {
+	const (
+		writeTakesEffect = 10 * time.Second
+		secondRead       = 20 * time.Second
+		writeReturns     = 30 * time.Second
+	)
 	call := locked(func(ctx context.Context, s service, token redlock.Token) error {
 		var g errgroup.Group
 		g.Go(func() error {
 			return s.Step(ctx, "SET x", func(context.Context) error {
-				time.Sleep(10 * time.Second)
-				err := s.store.do("x", token, func() { s.store.values["x"] = s.n })
-				time.Sleep(20 * time.Second)
+				time.Sleep(writeTakesEffect)
+				err := s.store.do("x", token, func() { s.store.values["x"] = s.amount })
+				time.Sleep(writeReturns - writeTakesEffect)
 				return err
 			})
 		})
-		g.Go(func() error {
+		g.Go(func() error { // only the timing of these reads matters, not their results
 			s.get(ctx, "y", noToken)
-			time.Sleep(20 * time.Second)
+			time.Sleep(secondRead)
 			s.get(ctx, "y", noToken)
 			return nil
 		})
@@ -204,29 +214,34 @@ func TestExploreDoesNotMistakeASlowStepForAChangeOutsideTheSteps(t *testing.T) {
 // exploreWithLateRequest explores two correct calls that each leave a request behind, which is sent
 // only when the next run begins.
 func exploreWithLateRequest(t *testing.T, request string) verdict.Report {
-	waiting := make(chan func(), 2)
+	t.Helper()
+	finished := make(chan service, 2) // room for A and B
 	call := func(ctx context.Context, s service) error {
-		waiting <- func() { s.Step(context.Background(), request, func(context.Context) error { return nil }) }
+		finished <- s
 		return guarded()(ctx, s)
 	}
 	s := newScenario(call, call)
 	beforeEachRun(&s, func() {
-		for len(waiting) > 0 {
-			send := <-waiting
-			send()
+		for len(finished) > 0 {
+			previous := <-finished
+			// Only the report matters, not the result of the step.
+			previous.Step(context.Background(), request, func(context.Context) error { return nil })
 		}
 	})
 	return explore(t, s)
 }
 
 func TestExploreFailsAWriteLongAfterItsCall(t *testing.T) {
-	lateWrite := exploreWithLateRequest(t, "SET y 1")
-	assert.Contains(t, lateWrite.Fatal, "a write was not tested: a goroutine sent a request long after")
-	assert.Contains(t, lateWrite.Fatal, "Make the call wait")
+	report := exploreWithLateRequest(t, "SET y 1")
 
-	// A late read cannot change the state, so it only causes a warning.
-	lateRead := exploreWithLateRequest(t, "GET y")
-	assertPassesWithWarning(t, lateRead, "a goroutine sent a request long after")
+	assert.Contains(t, report.Fatal, "a write was not tested: a goroutine sent a request long after")
+	assert.Contains(t, report.Fatal, "Make the call wait")
+}
+
+func TestExploreOnlyWarnsOfAReadLongAfterItsCall(t *testing.T) {
+	report := exploreWithLateRequest(t, "GET y")
+
+	assertPassesWithWarning(t, report, "a goroutine sent a request long after")
 }
 
 // Only the very first serial run reaches the unguarded update, so every schedule would pass.
@@ -250,10 +265,9 @@ func TestExploreFailsCallsThatDoTheirWorkOnlyOnce(t *testing.T) {
 // Calls that share no lock never compete, so running them against each other would miss a bug in
 // either.
 func TestExploreRunsCallsThatShareNoLockAgainstThemselves(t *testing.T) {
-	// underOwnLock locks and updates the key "1" in call A, and "2" in call B.
 	underOwnLock := func(guard bool) section {
 		return func(ctx context.Context, s service) error {
-			name := fmt.Sprint(s.n)
+			name := s.ownName()
 			return s.Client.Do(ctx, name, func(ctx context.Context, l *redlock.Lock) error {
 				token := tokenIf(guard, l.Token())
 				return s.add(ctx, name, token, token)
