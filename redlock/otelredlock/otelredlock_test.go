@@ -43,56 +43,8 @@ func newFixture(t *testing.T, opts ...otelredlock.Option) *fixture {
 	return f
 }
 
-// measured returns the number of measurements by "name unit {attributes}". It also checks that
-// durations are in seconds: no series of these tests adds up to more than a minute.
-func (f *fixture) measured(t *testing.T) map[string]int {
-	t.Helper()
-	var all metricdata.ResourceMetrics
-	require.NoError(t, f.reader.Collect(context.Background(), &all))
-
-	got := map[string]int{}
-	for _, scope := range all.ScopeMetrics {
-		for _, m := range scope.Metrics {
-			add := func(set attribute.Set, n int) {
-				got[fmt.Sprintf("%s %s {%s}", m.Name, m.Unit, set.Encoded(attribute.DefaultEncoder()))] += n
-			}
-			switch data := m.Data.(type) {
-			case metricdata.Histogram[float64]:
-				for _, p := range data.DataPoints {
-					assert.GreaterOrEqual(t, p.Sum, 0.0, m.Name)
-					assert.LessOrEqual(t, p.Sum, 60.0, "%s must be in seconds", m.Name)
-					add(p.Attributes, int(p.Count))
-				}
-			case metricdata.Sum[int64]:
-				for _, p := range data.DataPoints {
-					add(p.Attributes, int(p.Value))
-				}
-			default:
-				assert.Failf(t, "unexpected type of metric", "%s is a %T", m.Name, data)
-			}
-		}
-	}
-	return got
-}
-
-// assertMeasured compares all series that are not zero. It ignores the replies of single masters, because the
-// number of replies that the client waits for varies.
-func (f *fixture) assertMeasured(t *testing.T, want map[string]int) {
-	t.Helper()
-	got := f.measured(t)
-	maps.DeleteFunc(got, func(series string, n int) bool {
-		return n == 0 || strings.HasPrefix(series, "redlock.node.duration")
-	})
-	assert.Equal(t, want, got)
-}
-
-// replySeries returns the series of one master's replies, as a key for the result of measured.
-func replySeries(master int, op, outcome string) string {
-	const format = "redlock.node.duration s {redlock.node=%d,redlock.operation=%s,redlock.outcome=%s}"
-	return fmt.Sprintf(format, master, op, outcome)
-}
-
-// Metrics are cumulative, so each phase adds to want.
+// Metrics are cumulative, so each phase adds to want, which counts the measurements of each series.
+// A series is written as "name unit {attributes}".
 func TestTraceRecordsMetrics(t *testing.T) {
 	f := newFixture(t)
 	ctx := t.Context()
@@ -140,48 +92,6 @@ func TestTraceRecordsMetrics(t *testing.T) {
 	assertRepliesRecorded(t, got, stopped)
 	for series := range got {
 		assert.NotContains(t, series, "invoice", "a lock name must not be an attribute")
-	}
-}
-
-// assertRepliesRecorded checks that got has a grant from each master, one failed acquisition from each
-// stopped master, and the refusals of an attempt on a held lock.
-func assertRepliesRecorded(t *testing.T, got map[string]int, stopped []int) {
-	t.Helper()
-	for master := range redlocktest.Masters {
-		granted := 0
-		for _, op := range []string{"acquire", "confirm", "extend", "repair", "release"} {
-			granted += got[replySeries(master, op, "granted")]
-		}
-		assert.NotZero(t, granted, "grants of master %d in %v", master, got)
-	}
-	for _, master := range stopped {
-		assert.Equal(t, 1, got[replySeries(master, "acquire", "failed")], "failures of the stopped master %d", master)
-	}
-
-	refused := 0
-	for key, n := range got {
-		if strings.HasSuffix(key, "redlock.operation=acquire,redlock.outcome=refused}") {
-			refused += n
-		}
-	}
-	assert.GreaterOrEqual(t, refused, 2, "refusals in %v", got)
-}
-
-// assertCountersAreZero checks that the failure counters exist, and are zero. class is appended to each
-// counter's attributes.
-func (f *fixture) assertCountersAreZero(t *testing.T, class string) {
-	t.Helper()
-	got := f.measured(t)
-	formats := []string{
-		"redlock.lost {lock} {error.type=expired%s}",
-		"redlock.lost {lock} {error.type=lost%s}",
-		"redlock.attempt.failures {attempt} {error.type=no_quorum%s}",
-		"redlock.extend.failures {extension} {error.type=no_quorum%s}",
-	}
-	for _, format := range formats {
-		series := fmt.Sprintf(format, class)
-		assert.Contains(t, got, series)
-		assert.Zero(t, got[series], series)
 	}
 }
 
@@ -274,28 +184,21 @@ func TestTraceRecordsASpanForEachAcquisition(t *testing.T) {
 	// The spans are listed in the order in which they ended.
 	ended := f.spans.Ended()
 	require.Len(t, ended, 3, "two acquisitions and their caller")
-	for i, span := range ended[:2] {
+	granted, failed := ended[0], ended[1]
+	for i, span := range []sdktrace.ReadOnlySpan{granted, failed} {
 		assert.Equal(t, "redlock.acquire", span.Name(), "span %d", i)
 		assert.Equal(t, caller.SpanContext().SpanID(), span.Parent().SpanID(), "the parent of span %d", i)
 	}
 
-	granted := ended[0]
 	assert.Contains(t, granted.Attributes(), attribute.String("redlock.name", "lock"))
 	assert.Contains(t, granted.Attributes(), attribute.Int64("redlock.token", l.Token()))
 	assert.Equal(t, codes.Unset, granted.Status().Code)
 	assert.Empty(t, granted.Events())
 
 	// The failed acquisition's span has the masters' refusals as events.
-	failed := ended[1]
 	assert.Contains(t, failed.Attributes(), attribute.String("error.type", "held"))
 	assert.Equal(t, codes.Error, failed.Status().Code)
-	refused := 0
-	for _, event := range failed.Events() {
-		if slices.Contains(event.Attributes, attribute.String("redlock.outcome", "refused")) {
-			refused++
-		}
-	}
-	assert.GreaterOrEqual(t, refused, 2, "refusals in %v", failed.Events())
+	assert.GreaterOrEqual(t, countRefusals(failed), 2, "refusals in %v", failed.Events())
 
 	// The span covers the whole wait.
 	took := failed.EndTime().Sub(failed.StartTime())
@@ -311,4 +214,108 @@ func TestNewWorksWithoutProviders(t *testing.T) {
 	err = client.Do(t.Context(), "lock", func(context.Context, *redlock.Lock) error { return nil })
 
 	assert.NoError(t, err)
+}
+
+// measured returns the number of measurements by "name unit {attributes}". It also checks that
+// durations are in seconds: no series of these tests adds up to more than a minute.
+func (f *fixture) measured(t *testing.T) map[string]int {
+	t.Helper()
+	var all metricdata.ResourceMetrics
+	require.NoError(t, f.reader.Collect(context.Background(), &all))
+
+	got := map[string]int{}
+	for _, scope := range all.ScopeMetrics {
+		for _, m := range scope.Metrics {
+			switch data := m.Data.(type) {
+			case metricdata.Histogram[float64]:
+				for _, p := range data.DataPoints {
+					assert.GreaterOrEqual(t, p.Sum, 0.0, m.Name)
+					assert.LessOrEqual(t, p.Sum, time.Minute.Seconds(), "%s must be in seconds", m.Name)
+					got[seriesOf(m, p.Attributes)] += int(p.Count)
+				}
+			case metricdata.Sum[int64]:
+				for _, p := range data.DataPoints {
+					got[seriesOf(m, p.Attributes)] += int(p.Value)
+				}
+			default:
+				assert.Failf(t, "unexpected type of metric", "%s is a %T", m.Name, data)
+			}
+		}
+	}
+	return got
+}
+
+// seriesOf returns a key for the result of measured.
+func seriesOf(m metricdata.Metrics, attributes attribute.Set) string {
+	return fmt.Sprintf("%s %s {%s}", m.Name, m.Unit, attributes.Encoded(attribute.DefaultEncoder()))
+}
+
+// assertMeasured compares all series that are not zero. It ignores the replies of single masters, because the
+// number of replies that the client waits for varies.
+func (f *fixture) assertMeasured(t *testing.T, want map[string]int) {
+	t.Helper()
+	got := f.measured(t)
+	maps.DeleteFunc(got, func(series string, n int) bool {
+		return n == 0 || strings.HasPrefix(series, "redlock.node.duration")
+	})
+	assert.Equal(t, want, got)
+}
+
+// replySeries returns the series of one master's replies, as a key for the result of measured.
+func replySeries(master int, op, outcome string) string {
+	const format = "redlock.node.duration s {redlock.node=%d,redlock.operation=%s,redlock.outcome=%s}"
+	return fmt.Sprintf(format, master, op, outcome)
+}
+
+// assertRepliesRecorded checks that got has a grant from each master, one failed acquisition from each
+// stopped master, and the refusals of an attempt on a held lock.
+func assertRepliesRecorded(t *testing.T, got map[string]int, stopped []int) {
+	t.Helper()
+	for master := range redlocktest.Masters {
+		granted := 0
+		for _, op := range []string{"acquire", "confirm", "extend", "repair", "release"} {
+			granted += got[replySeries(master, op, "granted")]
+		}
+		assert.NotZero(t, granted, "grants of master %d in %v", master, got)
+	}
+	for _, master := range stopped {
+		assert.Equal(t, 1, got[replySeries(master, "acquire", "failed")], "failures of the stopped master %d", master)
+	}
+
+	refused := 0
+	for key, n := range got {
+		if strings.HasSuffix(key, "redlock.operation=acquire,redlock.outcome=refused}") {
+			refused += n
+		}
+	}
+	assert.GreaterOrEqual(t, refused, 2, "refusals in %v", got)
+}
+
+// assertCountersAreZero checks that the failure counters exist, and are zero. class is appended to each
+// counter's attributes.
+func (f *fixture) assertCountersAreZero(t *testing.T, class string) {
+	t.Helper()
+	got := f.measured(t)
+	formats := []string{
+		"redlock.lost {lock} {error.type=expired%s}",
+		"redlock.lost {lock} {error.type=lost%s}",
+		"redlock.attempt.failures {attempt} {error.type=no_quorum%s}",
+		"redlock.extend.failures {extension} {error.type=no_quorum%s}",
+	}
+	for _, format := range formats {
+		series := fmt.Sprintf(format, class)
+		assert.Contains(t, got, series)
+		assert.Zero(t, got[series], series)
+	}
+}
+
+// countRefusals returns how many of a span's events are a master's refusal.
+func countRefusals(span sdktrace.ReadOnlySpan) int {
+	refused := 0
+	for _, event := range span.Events() {
+		if slices.Contains(event.Attributes, attribute.String("redlock.outcome", "refused")) {
+			refused++
+		}
+	}
+	return refused
 }
