@@ -15,85 +15,9 @@ import (
 // Unless a test says otherwise, a ballot has five masters and a quorum of three, and a master without
 // a reply is still pending. A rival is another client that has the key on some master. A contest is
 // the series of attempts that a client makes while the masters are split between it and its rivals.
-
-// ourValue belongs to the client under test, which is client 5.
-var ourValue = clientValue(5)
-
-// clientValue returns the value that a client stores in the key. Values sort like the client numbers.
-func clientValue(client int) string { return strings.Repeat(strconv.Itoa(client), 40) + " owner" }
-
-// Replies that need no argument.
-var (
-	noKey         = Reply{Reply: transport.Reply{Status: transport.Gone}}
-	failure       = Reply{Reply: transport.Reply{Err: errors.New("down")}}
-	deleted       = Reply{Reply: transport.Reply{Status: transport.Done}} // the reply to a release
-	heldByReaders = heldByReadersFor(0)
-)
-
-// withCounter returns r with the given token counter.
-func withCounter(r Reply, counter transport.Token) Reply {
-	r.Token = counter
-	return r
-}
-
-// grant is the reply of a master that carried out the request.
-func grant(counter transport.Token) Reply { return Reply{Reply: transport.Reply{Token: counter}} }
-
-// grantOwnTime is a grant whose counter is the master's own time.
-func grantOwnTime(now int64) Reply { return Reply{Reply: transport.Reply{Token: now, Time: now}} }
-
-// rejoining is a grant that does not count, because the master is still in its rejoin delay.
-func rejoining(counter transport.Token) Reply {
-	return Reply{Reply: transport.Reply{Token: counter}, RejoinsIn: time.Second}
-}
-
-// counterAhead refuses a confirmation because the master's counter is above the token.
-func counterAhead(counter transport.Token) Reply {
-	return Reply{Reply: transport.Reply{Status: transport.Ahead, Token: counter}}
-}
-
-// held is the reply of a master whose key has the given value for another n seconds. Its counter is
-// also n.
-func held(value string, n int) Reply {
-	return Reply{Reply: transport.Reply{
-		Status: transport.Held,
-		Holder: value,
-		Token:  transport.Token(n),
-		Quiet:  time.Duration(n) * time.Second,
-	}}
-}
-
-// These functions return a refusal for each kind of holder.
-
-func heldBy(client int) Reply       { return held(clientValue(client), client) }
-func minHoldOf(client int) Reply    { return held(clientValue(client)+transport.KeptSuffix, client) }
-func revoked(client int) Reply      { return held(clientValue(client)+transport.RevokedSuffix, client) }
-func otherLibrary(client int) Reply { return held("foreign "+strconv.Itoa(client), client) }
-func reservedFor(waiter int) Reply {
-	return held(transport.ReservedPrefix+strconv.Itoa(waiter), waiter)
-}
-func heldByReadersFor(seconds int) Reply { return held(transport.SharedHolder, seconds) }
-
-// newBallotOfFive returns an empty ballot for five masters with a quorum of three.
-func newBallotOfFive(request transport.Request) *Ballot {
-	b := NewBallot(&request, 3, make([]Vote, 5))
-	return &b
-}
-
-// countReplies counts the replies of the first masters. The rest of the five have not answered yet.
-func countReplies(request transport.Request, choice Choice, replies ...Reply) *Ballot {
-	b := newBallotOfFive(request)
-	for master, r := range replies {
-		r.Master = master
-		choice.Count(b, r)
-	}
-	return b
-}
-
-// plainBallot counts the replies to our request for an ordinary lock, with the token 5.
-func plainBallot(op transport.Op, replies ...Reply) *Ballot {
-	return countReplies(transport.Request{Op: op, Value: ourValue, Token: 5}, NoChoice{}, replies...)
-}
+//
+// The functions that build replies are at the end of the file. In grant(n), n is the master's counter.
+// In heldBy(n) and revoked(n), it identifies a client, and the client under test is number 5.
 
 // Only the grants of the selected slot count, but a grant of any slot leaves a key on its master.
 func TestSlotChoiceCountsOneSlot(t *testing.T) {
@@ -265,15 +189,15 @@ func TestSingleMasterDecidesEachOutcomeAlone(t *testing.T) {
 	}
 
 	tests := map[string]struct {
-		reply     Reply
-		extension Outcome
-		ends      bool
-		release   Outcome
+		reply         Reply
+		wantExtension Outcome
+		wantEnds      bool
+		wantRelease   Outcome
 	}{
-		"grant":   {reply: grant(5), extension: Success, release: Success},
-		"no key":  {reply: noKey, extension: Expired, ends: true, release: Expired},
-		"held":    {reply: heldBy(1), extension: Lost, ends: true, release: Lost},
-		"failure": {reply: failure, extension: NoQuorum, release: NoQuorum},
+		"grant":   {reply: grant(5), wantExtension: Success, wantRelease: Success},
+		"no key":  {reply: noKey, wantExtension: Expired, wantEnds: true, wantRelease: Expired},
+		"held":    {reply: heldBy(1), wantExtension: Lost, wantEnds: true, wantRelease: Lost},
+		"failure": {reply: failure, wantExtension: NoQuorum, wantRelease: NoQuorum},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -281,9 +205,9 @@ func TestSingleMasterDecidesEachOutcomeAlone(t *testing.T) {
 			extension, ends := Extension(ballotOfOne(transport.OpExtend, tt.reply))
 			release := Release(ballotOfOne(transport.OpRelease, tt.reply), repeated)
 
-			assert.Equal(t, tt.extension, extension, "extension")
-			assert.Equal(t, tt.ends, ends, "whether the lease ends")
-			assert.Equal(t, tt.release, release, "release")
+			assert.Equal(t, tt.wantExtension, extension, "extension")
+			assert.Equal(t, tt.wantEnds, ends, "whether the lease ends")
+			assert.Equal(t, tt.wantRelease, release, "release")
 		})
 	}
 }
@@ -599,4 +523,83 @@ func TestRejoinsInRoundsTheDelayUpAndAddsASecond(t *testing.T) {
 			assert.Equal(t, tt.want, RejoinsIn(tt.delay, tt.uptime))
 		})
 	}
+}
+
+// ourValue belongs to the client under test, which is client 5.
+var ourValue = clientValue(5)
+
+// clientValue returns the value that a client stores in the key. Values sort like the client numbers.
+func clientValue(client int) string { return strings.Repeat(strconv.Itoa(client), 40) + " owner" }
+
+// Replies that need no argument.
+var (
+	noKey         = Reply{Reply: transport.Reply{Status: transport.Gone}}
+	failure       = Reply{Reply: transport.Reply{Err: errors.New("down")}}
+	deleted       = Reply{Reply: transport.Reply{Status: transport.Done}} // the reply to a release
+	heldByReaders = heldByReadersFor(0)
+)
+
+// withCounter returns r with the given token counter.
+func withCounter(r Reply, counter transport.Token) Reply {
+	r.Token = counter
+	return r
+}
+
+// grant is the reply of a master that carried out the request.
+func grant(counter transport.Token) Reply { return Reply{Reply: transport.Reply{Token: counter}} }
+
+// grantOwnTime is a grant whose counter is the master's own time.
+func grantOwnTime(now int64) Reply { return Reply{Reply: transport.Reply{Token: now, Time: now}} }
+
+// rejoining is a grant that does not count, because the master is still in its rejoin delay.
+func rejoining(counter transport.Token) Reply {
+	return Reply{Reply: transport.Reply{Token: counter}, RejoinsIn: time.Second}
+}
+
+// counterAhead refuses a confirmation because the master's counter is above the token.
+func counterAhead(counter transport.Token) Reply {
+	return Reply{Reply: transport.Reply{Status: transport.Ahead, Token: counter}}
+}
+
+// held is the reply of a master whose key has the given value for another n seconds. Its counter is
+// also n.
+func held(value string, n int) Reply {
+	return Reply{Reply: transport.Reply{
+		Status: transport.Held,
+		Holder: value,
+		Token:  transport.Token(n),
+		Quiet:  time.Duration(n) * time.Second,
+	}}
+}
+
+// These functions return a refusal for each kind of holder.
+
+func heldBy(client int) Reply       { return held(clientValue(client), client) }
+func minHoldOf(client int) Reply    { return held(clientValue(client)+transport.KeptSuffix, client) }
+func revoked(client int) Reply      { return held(clientValue(client)+transport.RevokedSuffix, client) }
+func otherLibrary(client int) Reply { return held("foreign "+strconv.Itoa(client), client) }
+func reservedFor(waiter int) Reply {
+	return held(transport.ReservedPrefix+strconv.Itoa(waiter), waiter)
+}
+func heldByReadersFor(seconds int) Reply { return held(transport.SharedHolder, seconds) }
+
+// newBallotOfFive returns an empty ballot for five masters with a quorum of three.
+func newBallotOfFive(request transport.Request) *Ballot {
+	b := NewBallot(&request, 3, make([]Vote, 5))
+	return &b
+}
+
+// countReplies counts the replies of the first masters. The rest of the five have not answered yet.
+func countReplies(request transport.Request, choice Choice, replies ...Reply) *Ballot {
+	b := newBallotOfFive(request)
+	for master, r := range replies {
+		r.Master = master
+		choice.Count(b, r)
+	}
+	return b
+}
+
+// plainBallot counts the replies to our request for an ordinary lock, with the token 5.
+func plainBallot(op transport.Op, replies ...Reply) *Ballot {
+	return countReplies(transport.Request{Op: op, Value: ourValue, Token: 5}, NoChoice{}, replies...)
 }
