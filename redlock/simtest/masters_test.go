@@ -23,14 +23,6 @@ import (
 // a TTL of 10 s (usualTTL) and a master timeout of 100 ms (usualTimeout). oneOf picks a value at
 // random, and a repeated value is more likely.
 
-// restartMasters restarts every master, which resets its uptime.
-func (s *situation) restartMasters() {
-	for _, master := range s.masters {
-		start := master.Stop()
-		start()
-	}
-}
-
 // A restarted master does not count toward a quorum until it has been up for the rejoin delay.
 func TestRejoinDelayCanBeSetPerCall(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
@@ -85,10 +77,10 @@ func TestAttemptWaitsAtMostTwoMasterTimeouts(t *testing.T) {
 	tests := []struct {
 		name         string
 		trip         time.Duration
-		attemptTakes time.Duration
+		wantDuration time.Duration // of the attempt
 	}{
-		{name: "fast masters", trip: usualTimeout / 10, attemptTakes: usualTimeout},
-		{name: "slow masters", trip: usualTimeout * 9 / 10, attemptTakes: 2 * usualTimeout},
+		{name: "fast masters", trip: usualTimeout / 10, wantDuration: usualTimeout},
+		{name: "slow masters", trip: usualTimeout * 9 / 10, wantDuration: 2 * usualTimeout},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -103,7 +95,7 @@ func TestAttemptWaitsAtMostTwoMasterTimeouts(t *testing.T) {
 
 				c.breakLinks(partition)
 
-				s.assertNoQuorumAfter(tt.attemptTakes, tryAcquire)
+				s.assertNoQuorumAfter(tt.wantDuration, tryAcquire)
 				s.assertNoQuorumAfter(usualTimeout, held.Extend)
 				s.assertNoQuorumAfter(usualTimeout, held.Release)
 			})
@@ -118,34 +110,6 @@ func (s *situation) assertNoQuorumAfter(d time.Duration, call func(context.Conte
 	err := call(s.ctx)
 	assert.Equal(s, d, s.now()-began, "duration of the call, which returned: %v", err)
 	assert.ErrorIs(s, err, redlock.ErrNoQuorum)
-}
-
-// longestDelay is the longest time for which breakAtRandom delays a request.
-const longestDelay = 2 * second
-
-// breakAtRandom changes the faults of random links many times a second. When ctx is done, it heals
-// all links.
-func (s *situation) breakAtRandom(ctx context.Context) {
-	none, noReplies := simredis.Fault{}, simredis.Fault{HoldsReplies: true}
-	heal := map[*simredis.Link]func(){}
-	for sleep(ctx, s.upTo(usualTimeout)) {
-		late := simredis.Fault{RequestDelay: usualTimeout + s.upTo(longestDelay-usualTimeout)}
-		c := oneOf(s, s.clients...)
-		f := oneOf(s, refusal, partition, noReplies, late, none, none, none)
-		// Replace the faults of up to two of the client's links.
-		for range 2 {
-			master := s.intn(len(s.masters))
-			if healEarlier := heal[c.links[master]]; healEarlier != nil {
-				healEarlier()
-			}
-			heal[c.links[master]] = c.breakLinks(f, master)
-			s.note(allLocks, "%v, master %d: %+v", c, master, f)
-		}
-	}
-
-	for _, end := range heal {
-		end()
-	}
 }
 
 // The faults change much more often than in the search. Once they stop, all callers must get their
@@ -183,12 +147,7 @@ func TestRandomFaultsLeaveNoHungCallsOrKeys(t *testing.T) {
 					time.Sleep(s.upTo(oneOf(s, 0, usualTimeout)))
 				}
 
-				k := oneOf(s, kinds...)
-				l, err := c.Acquire(s.ctx, oneOf(s, names...), k.option(), redlock.WithMaxWait(15*second))
-				if assert.NoError(s, err, "after the faults") {
-					s.checkGrant(c, k, l)
-					l.Release(s.ctx)
-				}
+				s.assertGetsLockAfterFaults(c, oneOf(s, kinds...), oneOf(s, names...))
 			})
 		}
 
@@ -220,17 +179,8 @@ func (s *situation) assertNoKeys(names []string) {
 // may fail, but each must return by its deadline, and pending extensions must return as soon as the
 // lock is released.
 func (s *situation) assertRandomCallsReturn(c *client, k kind, name string) {
-	assertMeetsDeadline := func(what string, f func(context.Context) error) (err error) {
-		timeout := s.upTo(oneOf(s, 5*ms, 5*usualTimeout))
-		ctx, cancel := context.WithTimeout(s.ctx, timeout)
-		defer cancel()
-		s.assertWithin(timeout, what, func() { err = f(ctx) })
-		s.note(name, "%v: %s of %q with a timeout of %v returns %.200v", c, what, name, timeout, fmt.Sprint(err))
-		return err
-	}
-
 	var l *redlock.Lock
-	err := assertMeetsDeadline("Acquire", func(ctx context.Context) (err error) {
+	err := s.assertMeetsRandomDeadline(c, "Acquire", name, func(ctx context.Context) (err error) {
 		acquire := oneOf(s, c.Acquire, c.TryAcquire)
 		timeout := oneOf(s, usualTimeout/3, usualTimeout)
 		l, err = acquire(ctx, name, k.option(), redlock.WithMasterTimeout(timeout))
@@ -243,12 +193,35 @@ func (s *situation) assertRandomCallsReturn(c *client, k kind, name string) {
 
 	var extensions sync.WaitGroup
 	for range s.intn(3) {
-		extensions.Go(func() { assertMeetsDeadline("Extend", l.Extend) })
+		extensions.Go(func() { s.assertMeetsRandomDeadline(c, "Extend", name, l.Extend) })
 		time.Sleep(s.upTo(usualTimeout))
 	}
 
-	assertMeetsDeadline("Release", l.Release)
+	s.assertMeetsRandomDeadline(c, "Release", name, l.Release)
 	s.assertWithin(0, "Extend of a released lock", extensions.Wait)
+}
+
+// assertMeetsRandomDeadline runs call with a random timeout, asserts that it returns in time, and
+// returns its error. The other arguments describe the call in the event log.
+func (s *situation) assertMeetsRandomDeadline(c *client, op, name string, call func(context.Context) error) (err error) {
+	s.Helper()
+	timeout := s.upTo(oneOf(s, 5*ms, 5*usualTimeout))
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
+	defer cancel()
+
+	s.assertWithin(timeout, op, func() { err = call(ctx) })
+	s.note(name, "%v: %s of %q with a timeout of %v returns %.200v", c, op, name, timeout, fmt.Sprint(err))
+	return err
+}
+
+// assertGetsLockAfterFaults waits for a lock, checks the grant, and releases it.
+func (s *situation) assertGetsLockAfterFaults(c *client, k kind, name string) {
+	s.Helper()
+	l, err := c.Acquire(s.ctx, name, k.option(), redlock.WithMaxWait(15*second))
+	if assert.NoError(s, err, "after the faults") {
+		s.checkGrant(c, k, l)
+		l.Release(s.ctx) // assertNoKeys checks the outcome
+	}
 }
 
 // A revoked job may keep working until it releases its lock or its last lease expires, so no other
@@ -280,20 +253,24 @@ func TestRevokeNeverAllowsTwoHoldersUnderRandomFaults(t *testing.T) {
 		for done := 0; done < revocations && sleep(ctx, s.upTo(usualTimeout)); {
 			status, _ := operator.Status(ctx, "lock", redlock.WithSlots(kinds[0].slots()))
 			if len(status.Holders) == 0 {
-				continue
+				continue // the lock is free, or the faults made Status fail
 			}
 			done++
 			time.Sleep(oneOf(s, 0, 0, 0, s.upTo(2*lease))) // the status may be stale
-
-			maxWait := oneOf(s, 0, redlock.NoLimit, redlock.NoLimit)
-			err := operator.Revoke(ctx, status.Holders, redlock.WithMaxWait(maxWait))
-
-			// Revoke may fail under the faults, but only with one of these two errors.
-			if err != nil && !errors.Is(err, redlock.ErrHeld) {
-				require.ErrorIs(s, err, redlock.ErrNoQuorum)
-			}
+			s.revokeUnderFaults(ctx, operator, status.Holders)
 		}
 	})
+}
+
+// revokeUnderFaults revokes the holders. It may fail, but only with ErrHeld or ErrNoQuorum.
+func (s *situation) revokeUnderFaults(ctx context.Context, operator *client, holders []redlock.Holder) {
+	s.Helper()
+	maxWait := oneOf(s, 0, redlock.NoLimit, redlock.NoLimit)
+	err := operator.Revoke(ctx, holders, redlock.WithMaxWait(maxWait))
+
+	if err != nil && !errors.Is(err, redlock.ErrHeld) {
+		require.ErrorIs(s, err, redlock.ErrNoQuorum)
+	}
 }
 
 // assertJobRunsAlone runs one job that may continue after it has lost its lock. It asserts that no
@@ -325,4 +302,40 @@ func (s *situation) assertJobRunsAlone(ctx context.Context, c *client, k kind, l
 	time.Sleep(s.upTo(oneOf(s, 0, lease)))
 	working.Delete(holder{l, k})
 	l.Release(s.ctx)
+}
+
+// longestDelay is the longest time for which breakAtRandom delays a request.
+const longestDelay = 2 * second
+
+// breakAtRandom changes the faults of random links many times a second. When ctx is done, it heals
+// all links.
+func (s *situation) breakAtRandom(ctx context.Context) {
+	none, noReplies := simredis.Fault{}, simredis.Fault{HoldsReplies: true}
+	heal := map[*simredis.Link]func(){}
+	for sleep(ctx, s.upTo(usualTimeout)) {
+		late := simredis.Fault{RequestDelay: usualTimeout + s.upTo(longestDelay-usualTimeout)}
+		c := oneOf(s, s.clients...)
+		f := oneOf(s, refusal, partition, noReplies, late, none, none, none)
+		// Replace the faults of up to two of the client's links.
+		for range 2 {
+			master := s.intn(len(s.masters))
+			if healEarlier := heal[c.links[master]]; healEarlier != nil {
+				healEarlier()
+			}
+			heal[c.links[master]] = c.breakLinks(f, master)
+			s.note(allLocks, "%v, master %d: %+v", c, master, f)
+		}
+	}
+
+	for _, end := range heal {
+		end()
+	}
+}
+
+// restartMasters restarts every master, which resets its uptime.
+func (s *situation) restartMasters() {
+	for _, master := range s.masters {
+		start := master.Stop()
+		start()
+	}
 }

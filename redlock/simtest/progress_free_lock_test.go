@@ -51,8 +51,7 @@ func (r *run) untouched(l *lock) bool {
 	return !slices.ContainsFunc(l.grants, func(g *grant) bool { return g.ended == never && !g.stopped })
 }
 
-// leaveEpisode records the result of a call. When the last call leaves an episode that began with a
-// free lock, it checks that the lock was granted.
+// leaveEpisode records the result of a call. The last call to leave ends the episode.
 func (r *run) leaveEpisode(l *lock, c *call, err error) {
 	e := &l.episode
 	e.granted = e.granted || err == nil
@@ -63,10 +62,15 @@ func (r *run) leaveEpisode(l *lock, c *call, err error) {
 	if err != nil && !e.excused {
 		e.excused = r.mayFail(l, c, err)
 	}
-	if len(l.asking) > 0 {
-		return
+	if len(l.asking) == 0 {
+		r.checkFinishedEpisode(l, c, err)
 	}
+}
 
+// checkFinishedEpisode checks that an episode that began with a free lock has led to a grant. Its last
+// call, c, has just returned err.
+func (r *run) checkFinishedEpisode(l *lock, c *call, err error) {
+	e := &l.episode
 	mustGrant := e.free && !e.excused && r.hasQuorums(r.responsive, e.start)
 	if !mustGrant {
 		return
@@ -177,13 +181,13 @@ func (r *run) checkLaterLocks(c *call) {
 
 	for _, name := range c.missing[1:] {
 		for slot := range c.slots() {
-			masters := 0
+			backing := 0
 			for master := range c.process.links {
 				if r.keyTTL(master, transport.SlotKey(name, slot), c.owner) > 0 {
-					masters++
+					backing++
 				}
 			}
-			r.check(freeLockIsGranted, masters < c.process.quorum(), name,
+			r.check(freeLockIsGranted, backing < c.process.quorum(), name,
 				"%v keeps %q while it waits for %q", c, name, c.missing[0])
 		}
 	}

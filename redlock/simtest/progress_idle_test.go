@@ -29,15 +29,8 @@ func (r *run) noteDeath(p *process) {
 // hasOrphanedTicket reports whether a master still has a ticket of a client that no longer asks for
 // the lock.
 func (r *run) hasOrphanedTicket(l *lock) bool {
-	for _, server := range r.masters {
-		list, _ := server.Get(transport.WaitersKey(l.name))
-		for slot := range mostSlots {
-			if text, _ := server.Get(transport.SlotKey(l.name, slot)); transport.IsReservation(text) {
-				list += " " + strings.TrimPrefix(text, transport.ReservedPrefix)
-			}
-		}
-
-		for ticket := range strings.FieldsSeq(list) {
+	for master := range r.masters {
+		for _, ticket := range r.ticketsOn(master, l) {
 			_, channel, _ := strings.Cut(ticket, "-")
 			client, known := r.subscribers.Load(channel)
 			asks := func(c *call) bool { return c.process.number == client && !c.process.died }
@@ -47,6 +40,18 @@ func (r *run) hasOrphanedTicket(l *lock) bool {
 		}
 	}
 	return false
+}
+
+// ticketsOn returns the tickets in a lock's wait list and reservations on one master.
+func (r *run) ticketsOn(master int, l *lock) []string {
+	server := r.masters[master]
+	list, _ := server.Get(transport.WaitersKey(l.name))
+	for slot := range mostSlots {
+		if text, _ := server.Get(transport.SlotKey(l.name, slot)); transport.IsReservation(text) {
+			list += " " + strings.TrimPrefix(text, transport.ReservedPrefix)
+		}
+	}
+	return strings.Fields(list)
 }
 
 // blocked reports whether keys keep a waiter out. Only values that were already there at the
@@ -111,16 +116,16 @@ func (r *run) mayJoinReaders(l *lock, c *call) bool {
 		return false // a revocation lets no client in before the holder has ended
 	}
 
-	masters := map[redlock.Token]int{}
+	votes := map[redlock.Token]int{}
 	for master := range c.process.links {
 		if token, open := r.openList(master, l.name); open && r.healthy(master, r.now()) {
-			masters[token]++
+			votes[token]++
 		}
 	}
 
 	// A new reader needs a quorum of masters that have the current readers' token.
 	isQuorum := func(n int) bool { return n >= c.process.quorum() }
-	return slices.ContainsFunc(slices.Collect(maps.Values(masters)), isQuorum)
+	return slices.ContainsFunc(slices.Collect(maps.Values(votes)), isQuorum)
 }
 
 // openList returns the token of the readers on a master, and whether that master admits more of them.

@@ -56,11 +56,13 @@ func (r *run) settleTime() (d time.Duration) {
 // per lock.
 func (r *run) gaps(c *call) (d time.Duration) {
 	const gap = 300 * time.Millisecond
-	expected := slices.ContainsFunc(r.plan.Clients, func(c clientPlan) bool { return c.OtherLibraries })
+	expected := slices.ContainsFunc(r.plan.Clients, func(client clientPlan) bool { return client.OtherLibraries })
 
 	for _, name := range c.Locks {
-		usesOne := func(c callerPlan) bool { return c.Call == "other-library" && slices.Contains(c.Locks, name) }
-		if expected || slices.ContainsFunc(r.plan.Callers, usesOne) {
+		usesOtherLibrary := func(caller callerPlan) bool {
+			return caller.Call == "other-library" && slices.Contains(caller.Locks, name)
+		}
+		if expected || slices.ContainsFunc(r.plan.Callers, usesOtherLibrary) {
 			d += gap
 		}
 	}

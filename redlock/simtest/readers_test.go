@@ -27,25 +27,6 @@ import (
 // caller that acquires the lock in a loop, and fails the test if any call waits longer than
 // maxWait.
 
-// mustTryRead acquires "lock" as a reader without waiting, and checks the grant.
-func (s *situation) mustTryRead(c *client, opts ...redlock.Option) *redlock.Lock {
-	s.Helper()
-	l, err := c.TryAcquire(s.ctx, "lock", append(opts, redlock.WithShared())...)
-	require.NoError(s, err)
-	s.checkGrant(c, reader, l)
-	return l
-}
-
-// advanceTwoCounters moves the token counters of masters 0 and 1 ahead of the others, as a failed
-// attempt does. These two masters then disagree with the others on the readers' token.
-func (s *situation) advanceTwoCounters() {
-	const lead = 9 // tokens are times in microseconds
-	for master := range 2 {
-		s.setCounter(master, "lock", time.Now().UnixMicro()+lead)
-	}
-	time.Sleep(5 * ms)
-}
-
 // The readers overlap all the time. Each client waits for at most a few turns of the writers.
 func TestWaitersTakeTurnsToReadAndWrite(t *testing.T) {
 	onFourToSixMasters(t, seeds(1), func(s *situation) {
@@ -105,44 +86,22 @@ func TestWaiterWakesIfAllReadersThatItSawHaveFailed(t *testing.T) {
 	})
 }
 
-// A noSubscriptions is a connection that fails if the client subscribes.
-type noSubscriptions struct{ net.Conn }
-
-func (c noSubscriptions) Write(p []byte) (int, error) {
-	if bytes.Contains(p, []byte("\r\nsubscribe\r\n")) {
-		c.Close()
-	}
-	return c.Conn.Write(p)
-}
-
-// breakSubscriptions makes all subscriptions of new clients fail.
-func (s *situation) breakSubscriptions() {
-	usual := s.goRedis
-	s.goRedis = func(o *redis.Options) {
-		usual(o)
-		dial := o.Dialer
-		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := dial(ctx, network, addr)
-			if err != nil {
-				return nil, err
-			}
-			return noSubscriptions{conn}, nil
-		}
-	}
-}
-
-// No master can wake the writer. Its wait ends at 1.1 s and the readers keep coming until 1.2 s, so
-// it cannot simply outlast them.
+// No master can wake the writer, and it cannot simply outlast the readers.
 func TestReadersDoNotStarveAWriterWithoutSubscriptions(t *testing.T) {
+	const (
+		writerArrives = 100 * ms
+		writerWaits   = second
+		readersStop   = writerArrives + writerWaits + 100*ms
+	)
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		s.breakSubscriptions()
 		w, c := workload{situation: s}, s.nearClient()
 		for _, other := range s.clientsOfAQuorum(5, nearTrip) {
-			w.assertServed(other, loop{kind: reader, until: 1200 * ms, hold: 50 * ms, maxWait: 2 * second})
+			w.assertServed(other, loop{kind: reader, until: readersStop, hold: 50 * ms, maxWait: 2 * second})
 		}
 
-		time.Sleep(100 * ms)
-		w.assertServed(c, loop{kind: writer, hold: ms, maxWait: second})
+		time.Sleep(writerArrives)
+		w.assertServed(c, loop{kind: writer, hold: ms, maxWait: writerWaits})
 		w.callers.Wait()
 	})
 }
@@ -159,11 +118,7 @@ func TestOverlappingReadersOfOneClientDoNotStarveAWriter(t *testing.T) {
 		for range callers {
 			calls.Go(func() {
 				for reading.Err() == nil {
-					if l, err := readers.TryAcquire(s.ctx, "lock", redlock.WithShared()); err == nil {
-						s.checkGrant(readers, reader, l)
-						time.Sleep(s.upTo(hold))
-						l.Release(s.ctx)
-					}
+					s.readIfAdmitted(readers, hold)
 				}
 			})
 		}
@@ -208,15 +163,18 @@ func TestWriterHasPriorityOnlyWhileItWaits(t *testing.T) {
 // A reader holds the lock throughout, and five waiters join the queue in the order of the table.
 func TestReaderPassesADeadWriterButNotTheNextOne(t *testing.T) {
 	const death = 5 * second
+	// Later waiters give up sooner. Otherwise the last reader would get in when the live writer gave up.
 	queue := []struct {
-		kind         kind
-		dies, getsIn bool
+		kind     kind
+		maxWait  time.Duration
+		dies     bool
+		wantLock bool
 	}{
-		{kind: writer, dies: true},
-		{kind: writer, dies: true},
-		{kind: reader, getsIn: true}, // only dead writers are ahead of it
-		{kind: writer},               // the holder keeps it out
-		{kind: reader},               // the live writer keeps it out
+		{kind: writer, maxWait: 15 * second, dies: true},
+		{kind: writer, maxWait: 14 * second, dies: true},
+		{kind: reader, maxWait: 13 * second, wantLock: true}, // only dead writers are ahead of it
+		{kind: writer, maxWait: 12 * second},                 // the holder keeps it out
+		{kind: reader, maxWait: 11 * second},                 // the live writer keeps it out
 	}
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		holder, clients := s.nearClient(), s.clientsWithin(len(queue), nearTrip)
@@ -224,16 +182,14 @@ func TestReaderPassesADeadWriterButNotTheNextOne(t *testing.T) {
 
 		var calls sync.WaitGroup
 		for place, waiter := range queue {
+			c := clients[place]
 			if waiter.dies {
-				time.AfterFunc(death-s.now(), func() { clients[place].breakLinks(partition) })
+				time.AfterFunc(death-s.now(), func() { c.breakLinks(partition) })
 			}
 			calls.Go(func() {
-				// Later waiters give up sooner. Otherwise the last reader would get in when the
-				// live writer gave up.
-				maxWait := time.Duration(15-place) * second
-				_, err := clients[place].Acquire(s.ctx, "lock", waiter.kind.option(), redlock.WithMaxWait(maxWait))
+				_, err := c.Acquire(s.ctx, "lock", waiter.kind.option(), redlock.WithMaxWait(waiter.maxWait))
 
-				if !waiter.getsIn {
+				if !waiter.wantLock {
 					assert.Error(s, err, "waiter %d got in %v after the writers died", place, s.now()-death)
 					return
 				}
@@ -322,26 +278,16 @@ func TestReadersOfOneClientHaveOneEntry(t *testing.T) {
 // Each master is down for so long that its key expires. Unless the readers restore the key after
 // each restart, too few masters will have it to admit the next reader.
 func TestReadersThatNeverExtendOutlastARollingRestart(t *testing.T) {
+	const ttl = 2 * second
 	onFiveMasters(t, seeds(1), func(s *situation) {
-		clients := s.clientsWithin(2, nearTrip, redlock.WithTTL(2*second))
+		clients := s.clientsWithin(2, nearTrip, redlock.WithTTL(ttl))
 		held := s.mustTryRead(clients[1])
-
-		// mustKeepReading passes the lock between the two clients for 3 s, which is longer than the
-		// TTL, without ever leaving it free. Each new reader must get in without waiting.
-		mustKeepReading := func() {
-			for i := range 6 {
-				next := s.mustTryRead(clients[i%2])
-				require.NoError(s, held.Release(s.ctx))
-				held = next
-				time.Sleep(second / 2)
-			}
-		}
 
 		for _, master := range s.masters {
 			start := master.Stop()
-			mustKeepReading()
+			held = s.mustRelayReadLock(held, clients, ttl+second)
 			start()
-			mustKeepReading()
+			held = s.mustRelayReadLock(held, clients, ttl+second)
 		}
 	})
 }
@@ -378,15 +324,15 @@ func TestReaderThatNeverExtendsOpensTheMastersThatItMissed(t *testing.T) {
 // clocks by as much as the closed masters' clock error, but never by more than a second.
 func TestSkipOpensMastersAndLeadsOnlyAsFarAsTheirClocks(t *testing.T) {
 	tests := []struct {
-		name    string
-		ahead   time.Duration // the clock error of the closed masters
-		maxLead time.Duration // how far another master's counter may get ahead of its correct clock
+		name        string
+		ahead       time.Duration // the clock error of the closed masters
+		wantMaxLead time.Duration // how far another master's counter may get ahead of its correct clock
 	}{
-		{name: "clocks behind", ahead: -2500 * ms, maxLead: 0},
-		{name: "correct clocks", ahead: 0, maxLead: 0},
-		{name: "slightly ahead", ahead: 200 * ms, maxLead: 200 * ms},
-		{name: "just under 2s ahead", ahead: 1990 * ms, maxLead: second},
-		{name: "over 2s ahead", ahead: 2500 * ms, maxLead: second},
+		{name: "clocks behind", ahead: -2500 * ms, wantMaxLead: 0},
+		{name: "correct clocks", ahead: 0, wantMaxLead: 0},
+		{name: "slightly ahead", ahead: 200 * ms, wantMaxLead: 200 * ms},
+		{name: "just under 2s ahead", ahead: 1990 * ms, wantMaxLead: second},
+		{name: "over 2s ahead", ahead: 2500 * ms, wantMaxLead: second},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -403,14 +349,11 @@ func TestSkipOpensMastersAndLeadsOnlyAsFarAsTheirClocks(t *testing.T) {
 				s.advanceTwoCounters()
 				heal()
 
-				// Watch master 2 for five seconds, while the holder reopens the missed masters.
-				for range 50 {
-					time.Sleep(100 * ms)
-					text, _ := s.masters[2].Get(transport.CounterKey("lock"))
-					counter, err := transport.ParseCounter(text)
-					require.NoError(s, err)
-					lead := time.Until(time.UnixMicro(counter))
-					require.LessOrEqual(s, lead, tt.maxLead, "the counter's lead over a correct clock")
+				// Watch master 2 while the holder reopens the missed masters.
+				const watchFor, interval = 5 * second, 100 * ms
+				for range watchFor / interval {
+					time.Sleep(interval)
+					require.LessOrEqual(s, s.counterLeadOn(2), tt.wantMaxLead, "the counter's lead over a correct clock")
 				}
 
 				// The newcomer needs both of the missed masters for its quorum.
@@ -436,4 +379,83 @@ func TestReadersDoNotReuseAnOldToken(t *testing.T) {
 			time.Sleep(second / 4)
 		}
 	})
+}
+
+// mustTryRead acquires "lock" as a reader without waiting, and checks the grant.
+func (s *situation) mustTryRead(c *client, opts ...redlock.Option) *redlock.Lock {
+	s.Helper()
+	l, err := c.TryAcquire(s.ctx, "lock", append(opts, redlock.WithShared())...)
+	require.NoError(s, err)
+	s.checkGrant(c, reader, l)
+	return l
+}
+
+// readIfAdmitted tries once to acquire "lock" as a reader, and holds it for a random time.
+func (s *situation) readIfAdmitted(c *client, longestHold time.Duration) {
+	l, err := c.TryAcquire(s.ctx, "lock", redlock.WithShared())
+	if err != nil {
+		return
+	}
+	s.checkGrant(c, reader, l)
+	time.Sleep(s.upTo(longestHold))
+	l.Release(s.ctx)
+}
+
+// mustRelayReadLock passes a shared lock among the clients for about d, without ever leaving it free,
+// and returns the last grant. Each new reader must get in without waiting.
+func (s *situation) mustRelayReadLock(held *redlock.Lock, clients []*client, d time.Duration) *redlock.Lock {
+	s.Helper()
+	const hold = second / 2
+	for i := range int(d / hold) {
+		next := s.mustTryRead(clients[i%len(clients)])
+		require.NoError(s, held.Release(s.ctx))
+		held = next
+		time.Sleep(hold)
+	}
+	return held
+}
+
+// advanceTwoCounters moves the token counters of masters 0 and 1 ahead of the others, as a failed
+// attempt does. These two masters then disagree with the others on the readers' token.
+func (s *situation) advanceTwoCounters() {
+	const lead = 9 // tokens are times in microseconds
+	for master := range 2 {
+		s.setCounter(master, "lock", time.Now().UnixMicro()+lead)
+	}
+	time.Sleep(5 * ms)
+}
+
+// counterLeadOn returns how far a master's token counter for "lock" is ahead of true time.
+func (s *situation) counterLeadOn(master int) time.Duration {
+	s.Helper()
+	text, _ := s.masters[master].Get(transport.CounterKey("lock"))
+	counter, err := transport.ParseCounter(text)
+	require.NoError(s, err)
+	return time.Until(time.UnixMicro(counter))
+}
+
+// A noSubscriptions is a connection that fails if the client subscribes.
+type noSubscriptions struct{ net.Conn }
+
+func (c noSubscriptions) Write(p []byte) (int, error) {
+	if bytes.Contains(p, []byte("\r\nsubscribe\r\n")) {
+		c.Close()
+	}
+	return c.Conn.Write(p)
+}
+
+// breakSubscriptions makes all subscriptions of new clients fail.
+func (s *situation) breakSubscriptions() {
+	usual := s.goRedis
+	s.goRedis = func(o *redis.Options) {
+		usual(o)
+		dial := o.Dialer
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			return noSubscriptions{conn}, nil
+		}
+	}
 }

@@ -36,83 +36,6 @@ type boundedWait struct {
 // withoutWaiting asks for an exclusive lock with a maximum wait of 0.
 var withoutWaiting = boundedWait{kind: writer, limit: 0}
 
-// forEachWait runs f on five masters for each kind of lock and each way to bound a wait.
-func forEachWait(t *testing.T, f func(*situation, boundedWait)) {
-	limits := []boundedWait{
-		{limit: 0}, // not as a deadline, because such a call would send nothing
-		{limit: usualTimeout / 2},
-		{limit: 8 * usualTimeout},
-		{limit: usualTimeout / 2, deadline: true},
-		{limit: 8 * usualTimeout, deadline: true},
-	}
-	for name, way := range waysToLock {
-		for _, w := range limits {
-			w.kind, w.all = way.kind, way.all
-			t.Run(fmt.Sprintf("%s, limit %v, deadline=%t", name, w.limit, w.deadline), func(t *testing.T) {
-				onFiveMasters(t, seeds(1), func(s *situation) { f(s, w) })
-			})
-		}
-	}
-}
-
-// call makes client c wait for the lock once.
-func (w boundedWait) call(ctx context.Context, c *client) (err error) {
-	opts := []redlock.Option{w.kind.option()}
-	if w.deadline {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, w.limit)
-		defer cancel()
-	} else {
-		opts = append(opts, redlock.WithMaxWait(w.limit))
-	}
-
-	if w.all {
-		_, err = c.AcquireAll(ctx, []string{"lock", "other"}, opts...)
-		return err
-	}
-	return c.Do(ctx, "lock", noWork, opts...)
-}
-
-// keepCalling starts two calls every 30 ms for the duration d, and passes each result to check.
-func (s *situation) keepCalling(c *client, w boundedWait, d time.Duration, check func(error)) {
-	var callers sync.WaitGroup
-	for end := s.now() + d; s.now() < end; time.Sleep(30 * ms) {
-		for range 2 {
-			callers.Go(func() { check(w.call(s.ctx, c)) })
-		}
-	}
-	callers.Wait()
-}
-
-// assertReason asserts that err matches want, and no other reason for a wait.
-func (s *situation) assertReason(want, err error) {
-	s.Helper()
-	assert.ErrorIs(s, err, want, "at %v", s.now())
-	assert.Len(s, reasonsOf(err), 1, "reasons at %v in: %v", s.now(), err)
-}
-
-// wantReason returns assertReason as a check for keepCalling.
-func (s *situation) wantReason(want error) func(error) {
-	return func(err error) { s.assertReason(want, err) }
-}
-
-// reasonsOf returns the reasons for a wait that err matches.
-func reasonsOf(err error) (reasons []error) {
-	for _, reason := range []error{redlock.ErrHeld, redlock.ErrNoQuorum, redlock.ErrExpired} {
-		if errors.Is(err, reason) {
-			reasons = append(reasons, reason)
-		}
-	}
-	return reasons
-}
-
-// occupy makes c hold "lock" so that no room is left for a caller of kind k.
-func (s *situation) occupy(c *client, k kind) {
-	for range k.slots() {
-		s.mustAcquire(c, withSlots(k.slots()), redlock.WithTTL(time.Minute))
-	}
-}
-
 func TestWaitForAFreeLockReportsAnOutageFromTheFirstCall(t *testing.T) {
 	forEachWait(t, func(s *situation, w boundedWait) {
 		c := s.nearClient()
@@ -183,15 +106,16 @@ func TestWaitBehindASleepingWaiterReportsWhatAnotherCallerSaw(t *testing.T) {
 	})
 }
 
-// The call first finds the lock held. It asks again when that lease expires after 1 s, and meets
+// The call first finds the lock held. It asks again when that lease expires, and meets
 // the outage, so ErrHeld is out of date by the time it gives up.
 func TestAcquireAllDropsAnEarlyRefusalAfterAnOutage(t *testing.T) {
+	const lease = second
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		holder, c := s.nearClient(), s.nearClient()
-		s.mustAcquire(holder, writer, redlock.WithTTL(second))
-		time.AfterFunc(second/2, func() { c.breakLinks(partition, majorityOfFive...) })
+		s.mustAcquire(holder, writer, redlock.WithTTL(lease))
+		time.AfterFunc(lease/2, func() { c.breakLinks(partition, majorityOfFive...) })
 
-		w := boundedWait{kind: writer, all: true, deadline: true, limit: 3 * second}
+		w := boundedWait{kind: writer, all: true, deadline: true, limit: 3 * lease}
 		err := w.call(s.ctx, c)
 		s.assertReason(redlock.ErrNoQuorum, err)
 	})
@@ -290,4 +214,81 @@ func TestWaitInAnOutageOutlastsItsLimitByAtMostOneTry(t *testing.T) {
 		}
 		calls.Wait()
 	})
+}
+
+// forEachWait runs f on five masters for each kind of lock and each way to bound a wait.
+func forEachWait(t *testing.T, f func(*situation, boundedWait)) {
+	limits := []boundedWait{
+		{limit: 0}, // not as a deadline, because such a call would send nothing
+		{limit: usualTimeout / 2},
+		{limit: 8 * usualTimeout},
+		{limit: usualTimeout / 2, deadline: true},
+		{limit: 8 * usualTimeout, deadline: true},
+	}
+	for name, way := range waysToLock {
+		for _, w := range limits {
+			w.kind, w.all = way.kind, way.all
+			t.Run(fmt.Sprintf("%s, limit %v, deadline=%t", name, w.limit, w.deadline), func(t *testing.T) {
+				onFiveMasters(t, seeds(1), func(s *situation) { f(s, w) })
+			})
+		}
+	}
+}
+
+// call makes client c wait for the lock once.
+func (w boundedWait) call(ctx context.Context, c *client) (err error) {
+	opts := []redlock.Option{w.kind.option()}
+	if w.deadline {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, w.limit)
+		defer cancel()
+	} else {
+		opts = append(opts, redlock.WithMaxWait(w.limit))
+	}
+
+	if w.all {
+		_, err = c.AcquireAll(ctx, []string{"lock", "other"}, opts...)
+		return err
+	}
+	return c.Do(ctx, "lock", noWork, opts...)
+}
+
+// keepCalling starts two calls every 30 ms for the duration d, and passes each result to check.
+func (s *situation) keepCalling(c *client, w boundedWait, d time.Duration, check func(error)) {
+	var callers sync.WaitGroup
+	for end := s.now() + d; s.now() < end; time.Sleep(30 * ms) {
+		for range 2 {
+			callers.Go(func() { check(w.call(s.ctx, c)) })
+		}
+	}
+	callers.Wait()
+}
+
+// assertReason asserts that err matches want, and no other reason for a wait.
+func (s *situation) assertReason(want, err error) {
+	s.Helper()
+	assert.ErrorIs(s, err, want, "at %v", s.now())
+	assert.Len(s, reasonsOf(err), 1, "reasons at %v in: %v", s.now(), err)
+}
+
+// wantReason returns assertReason as a check for keepCalling.
+func (s *situation) wantReason(want error) func(error) {
+	return func(err error) { s.assertReason(want, err) }
+}
+
+// reasonsOf returns the reasons for a wait that err matches.
+func reasonsOf(err error) (reasons []error) {
+	for _, reason := range []error{redlock.ErrHeld, redlock.ErrNoQuorum, redlock.ErrExpired} {
+		if errors.Is(err, reason) {
+			reasons = append(reasons, reason)
+		}
+	}
+	return reasons
+}
+
+// occupy makes c hold "lock" so that no room is left for a caller of kind k.
+func (s *situation) occupy(c *client, k kind) {
+	for range k.slots() {
+		s.mustAcquire(c, withSlots(k.slots()), redlock.WithTTL(time.Minute))
+	}
 }

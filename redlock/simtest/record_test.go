@@ -314,51 +314,64 @@ func (r *run) options(c *call) []redlock.Option {
 
 // checkingTrace returns a trace that updates a call's record, and checks its extensions and losses.
 func (r *run) checkingTrace(c *call) *redlock.Trace {
-	locked := func(f func()) {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		f()
-	}
-
 	trace := &redlock.Trace{
 		Refused: func(string, error) {}, // otherwise Lead logs
 		RoundStarted: func(op redlock.Op, _ string) {
 			if op == transport.OpAcquire || op == transport.OpConfirm {
-				locked(func() { r.noteRound(c, op) })
+				r.mu.Lock()
+				defer r.mu.Unlock()
+				r.noteRound(c, op)
 			}
 		},
-		Granted: func(name string, _ redlock.Token, took time.Duration) {
-			locked(func() {
-				c.attempts[name] = r.now() - took - slack(took)
-				c.granted[name]++
-			})
-		},
+		Granted: func(name string, _ redlock.Token, took time.Duration) { r.noteGranted(c, name, took) },
 		Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
-			return func(redlock.Token, error) { locked(func() { r.noteKept(c, name) }) }
+			return func(redlock.Token, error) { r.noteKept(c, name) }
 		},
-		Extended: func(name string, _ time.Time) {
-			locked(func() {
-				if g := c.grants[name]; g != nil {
-					r.noteLease(g)
-				}
-			})
-		},
-		Stuck: func(name string, err error) { r.note(name, "%v: %v", c, err) },
-		ExtendFailed: func(string, error) {
-			locked(func() { c.process.failedExtensions = append(c.process.failedExtensions, r.now()) })
-		},
+		Extended:     func(name string, _ time.Time) { r.noteExtended(c, name) },
+		Stuck:        func(name string, err error) { r.note(name, "%v: %v", c, err) },
+		ExtendFailed: func(string, error) { r.noteExtendFailed(c.process) },
 	}
 
 	if c.Traced {
-		lost := func(name string, _ error) { locked(func() { r.checkLostCallback(c, name) }) }
+		lost := func(name string, _ error) {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.checkLostCallback(c, name)
+		}
 		logging := use(redlock.LogTrace)(slog.New(slog.DiscardHandler))
 		trace = use(redlock.JoinTraces)(trace, &redlock.Trace{Lost: lost}, logging)
 	}
 	return trace
 }
 
+// noteGranted counts a grant, and records when its attempt began.
+func (r *run) noteGranted(c *call, name string, took time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c.attempts[name] = r.now() - took - slack(took)
+	c.granted[name]++
+}
+
+// noteExtended records and checks an extended lease, if the lock has been returned to its caller.
+func (r *run) noteExtended(c *call, name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if g := c.grants[name]; g != nil {
+		r.noteLease(g)
+	}
+}
+
+// noteExtendFailed records the time of a failed extension.
+func (r *run) noteExtendFailed(p *process) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p.failedExtensions = append(p.failedExtensions, r.now())
+}
+
 // noteKept records that AcquireAll has a lock, and now waits for the next one.
 func (r *run) noteKept(c *call, name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if len(c.missing) > 1 && c.missing[0] == name {
 		c.waitFor(c.missing[1:])
 		r.lock(name).watch.changed(r.now())

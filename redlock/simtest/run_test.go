@@ -97,7 +97,7 @@ var goRedisOptions = map[string]func(*redis.Options){
 }
 
 // runPlan runs a plan under all checkers, and returns its first failure, or nil.
-func runPlan(t *testing.T, p plan) (f *failure) {
+func runPlan(t *testing.T, p plan) (first *failure) {
 	inWorld(t, p.Seed, len(p.Masters), func(w *world) {
 		r := &run{
 			world:     w,
@@ -118,17 +118,7 @@ func runPlan(t *testing.T, p plan) (f *failure) {
 			r.tapNetwork()
 		}
 
-		// Start the faults and the callers, and run the periodic checks until the plan ends.
-		for _, f := range p.Faults {
-			r.goroutines.Go(func() { r.inject(f) })
-		}
-		for i := range p.Callers {
-			r.processes[p.Callers[i].Client].start(&p.Callers[i])
-		}
-		for r.now() < p.Length && sleep(r.active, tick) {
-			r.checkWaiters()
-			r.checkKeys()
-		}
+		r.execute(&p)
 
 		// Shut down, and check what the clients leave behind.
 		r.stop()
@@ -138,9 +128,23 @@ func runPlan(t *testing.T, p plan) (f *failure) {
 
 		r.failureMu.Lock()
 		defer r.failureMu.Unlock()
-		f = r.failure
+		first = r.failure
 	})
-	return f
+	return first
+}
+
+// execute starts the faults and the callers of p, and runs the periodic checks until the plan ends.
+func (r *run) execute(p *plan) {
+	for _, f := range p.Faults {
+		r.goroutines.Go(func() { r.inject(f) })
+	}
+	for i := range p.Callers {
+		r.processes[p.Callers[i].Client].start(&p.Callers[i])
+	}
+	for r.now() < p.Length && sleep(r.active, tick) {
+		r.checkWaiters()
+		r.checkKeys()
+	}
 }
 
 // setUp starts the masters and the clients, and then resets the time and the event log.

@@ -27,33 +27,6 @@ import (
 // mediumTrip is a round trip that is long enough to dominate the duration of a call.
 const mediumTrip = 10 * ms
 
-// numberedNames returns n lock names in sorted order.
-func numberedNames(n int) (names []string) {
-	for i := range n {
-		names = append(names, fmt.Sprintf("order:%05d", i))
-	}
-	return names
-}
-
-// mustAcquireAll waits for a set of locks.
-func (s *situation) mustAcquireAll(c *client, names []string, opts ...redlock.Option) *redlock.Locks {
-	s.Helper()
-	all, err := c.AcquireAll(s.ctx, names, opts...)
-	require.NoError(s, err)
-	return all
-}
-
-// assertSetCycle acquires, extends and releases a set of locks, and asserts that each step takes
-// at most bound.
-func (s *situation) assertSetCycle(c *client, names []string, bound time.Duration, opts ...redlock.Option) {
-	var all *redlock.Locks
-	s.assertWithin(bound, "AcquireAll", func() { all = s.mustAcquireAll(c, names, opts...) })
-	s.assertWithin(bound, "Extend", func() { require.NoError(s, all.Extend(all.Context())) })
-
-	// Releasing the first lock cancels its context, which must not interrupt the call.
-	s.assertWithin(bound, "Release", func() { require.NoError(s, all.Release(all.Locks()[0].Context())) })
-}
-
 func TestAcquireAllSharesRoundTrips(t *testing.T) {
 	const locks = 12
 	testSharedRoundTrips(t, locks)
@@ -145,37 +118,17 @@ func TestAcquireAllHoldsNoLaterLockWhileItWaits(t *testing.T) {
 	})
 }
 
-// tracedTokens records the tokens that Trace.Acquiring reports.
-type tracedTokens struct {
-	t    require.TestingT
-	sums sync.Map // each name's tokens are added up, so that a token reported twice is noticed
-}
-
-// assertFirstAndRecord implements Trace.Acquiring, which must be called only once for each name.
-func (tr *tracedTokens) assertFirstAndRecord(_ context.Context, name string) func(redlock.Token, error) {
-	sum := new(atomic.Int64)
-	_, again := tr.sums.LoadOrStore(name, sum)
-	assert.False(tr.t, again, "%q was traced twice", name)
-	return func(token redlock.Token, _ error) { sum.Add(token) }
-}
-
-// assertReportedOnce asserts that the trace has reported l's token, and no other for its name.
-func (tr *tracedTokens) assertReportedOnce(l *redlock.Lock) {
-	sum, ok := tr.sums.Load(l.Name())
-	require.True(tr.t, ok, "%q was not traced", l.Name())
-	assert.Equal(tr.t, l.Token(), sum.(*atomic.Int64).Load(), "traced token of %q", l.Name())
-}
-
 // If the call asked for all remaining names after each of its 60 waits, it would make about 30
 // attempts per name.
 func TestAcquireAllMakesFewAttemptsIfItWaitsForEachName(t *testing.T) {
+	const releaseInterval, maxAttemptsPerName = 10 * mediumTrip, 6
 	onThreeMasters(t, seeds(1), func(s *situation) {
 		names := numberedNames(60)
 		rival, c := s.clientAt(mediumTrip), s.clientAt(mediumTrip)
 
-		// The rival holds all locks, and releases one every ten round trips.
-		for i, l := range s.mustAcquireAll(rival, names).Locks() {
-			time.AfterFunc(time.Duration(i+1)*10*mediumTrip, func() { l.Release(s.ctx) })
+		held := s.mustAcquireAll(rival, names)
+		for i, l := range held.Locks() {
+			time.AfterFunc(time.Duration(i+1)*releaseInterval, func() { l.Release(s.ctx) })
 		}
 
 		var attempts atomic.Int64
@@ -186,7 +139,7 @@ func TestAcquireAllMakesFewAttemptsIfItWaitsForEachName(t *testing.T) {
 		})
 		s.mustAcquireAll(c, names, countAttempts)
 
-		assert.LessOrEqual(s, int(attempts.Load()), 6*len(names), "at most six attempts per name")
+		assert.LessOrEqual(s, int(attempts.Load()), maxAttemptsPerName*len(names), "attempts")
 	})
 }
 
@@ -253,11 +206,12 @@ func TestAcquireAllHasAWinnerAmongCallersThatDoNotWait(t *testing.T) {
 // The rival cannot get "a", so it holds "b" only until its release arrives. That brief hold must
 // not fail another set that needs "b", even one that may not wait.
 func TestAcquireAllOutlastsARivalThatGivesItsLocksBack(t *testing.T) {
+	const rivalTrip = 4 * mediumTrip
 	onFiveMasters(t, seeds(4), func(s *situation) {
-		holder, rival, c := s.clientAt(mediumTrip), s.clientAt(4*mediumTrip), s.clientAt(mediumTrip)
+		holder, rival, c := s.clientAt(mediumTrip), s.clientAt(rivalTrip), s.clientAt(mediumTrip)
 		s.mustAcquireAll(holder, []string{"a"})
 		go rival.AcquireAll(s.ctx, []string{"a", "b"}, redlock.WithMaxWait(0))
-		time.Sleep(4*mediumTrip + s.upTo(mediumTrip)) // the rival has just acquired b
+		time.Sleep(rivalTrip + s.upTo(mediumTrip)) // the rival has just acquired b
 
 		_, err := c.AcquireAll(s.ctx, []string{"b", "c"}, redlock.WithMaxWait(0))
 
@@ -291,26 +245,6 @@ func TestAcquireAllServesOverlappingSets(t *testing.T) {
 		}
 		calls.Wait()
 	})
-}
-
-// randomHalfOf deletes each name with a chance of 50%, and returns the rest.
-func (s *situation) randomHalfOf(names []string) []string {
-	return slices.DeleteFunc(names, func(string) bool { return s.percent(50) })
-}
-
-// holdInParts acquires the names in sets of perCall, and briefly holds all of them.
-func (s *situation) holdInParts(c *client, k kind, names []string, perCall int) {
-	for part := range slices.Chunk(names, perCall) {
-		all, err := c.AcquireAll(s.ctx, part, k.option())
-		if !assert.NoError(s, err) {
-			return
-		}
-		defer all.Release(s.ctx)
-		for _, l := range all.Locks() {
-			s.checkGrant(c, k, l)
-		}
-	}
-	time.Sleep(s.upTo(mediumTrip))
 }
 
 // The set reenters a lock that its caller already holds, and ends up with the last handle of that
@@ -369,4 +303,73 @@ func TestAcquireAllDoesNotWaitForASilentMasterBesideAWrongClock(t *testing.T) {
 			})
 		})
 	}
+}
+
+// numberedNames returns n lock names in sorted order.
+func numberedNames(n int) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprintf("order:%05d", i))
+	}
+	return names
+}
+
+// mustAcquireAll waits for a set of locks.
+func (s *situation) mustAcquireAll(c *client, names []string, opts ...redlock.Option) *redlock.Locks {
+	s.Helper()
+	all, err := c.AcquireAll(s.ctx, names, opts...)
+	require.NoError(s, err)
+	return all
+}
+
+// assertSetCycle acquires, extends and releases a set of locks, and asserts that each step takes
+// at most bound.
+func (s *situation) assertSetCycle(c *client, names []string, bound time.Duration, opts ...redlock.Option) {
+	s.Helper()
+	var all *redlock.Locks
+	s.assertWithin(bound, "AcquireAll", func() { all = s.mustAcquireAll(c, names, opts...) })
+	s.assertWithin(bound, "Extend", func() { require.NoError(s, all.Extend(all.Context())) })
+
+	// Releasing the first lock cancels its context, which must not interrupt the call.
+	s.assertWithin(bound, "Release", func() { require.NoError(s, all.Release(all.Locks()[0].Context())) })
+}
+
+// randomHalfOf deletes each name with a chance of 50%, and returns the rest.
+func (s *situation) randomHalfOf(names []string) []string {
+	return slices.DeleteFunc(names, func(string) bool { return s.percent(50) })
+}
+
+// holdInParts acquires the names in sets of perCall, and briefly holds all of them.
+func (s *situation) holdInParts(c *client, k kind, names []string, perCall int) {
+	for part := range slices.Chunk(names, perCall) {
+		all, err := c.AcquireAll(s.ctx, part, k.option())
+		if !assert.NoError(s, err) {
+			return
+		}
+		defer all.Release(s.ctx)
+		for _, l := range all.Locks() {
+			s.checkGrant(c, k, l)
+		}
+	}
+	time.Sleep(s.upTo(mediumTrip))
+}
+
+// tracedTokens records the tokens that Trace.Acquiring reports.
+type tracedTokens struct {
+	t    require.TestingT
+	sums sync.Map // each name's tokens are added up, so that a token reported twice is noticed
+}
+
+// assertFirstAndRecord implements Trace.Acquiring, which must be called only once for each name.
+func (tr *tracedTokens) assertFirstAndRecord(_ context.Context, name string) func(redlock.Token, error) {
+	sum := new(atomic.Int64)
+	_, again := tr.sums.LoadOrStore(name, sum)
+	assert.False(tr.t, again, "%q was traced twice", name)
+	return func(token redlock.Token, _ error) { sum.Add(token) }
+}
+
+// assertReportedOnce asserts that the trace has reported l's token, and no other for its name.
+func (tr *tracedTokens) assertReportedOnce(l *redlock.Lock) {
+	sum, ok := tr.sums.Load(l.Name())
+	require.True(tr.t, ok, "%q was not traced", l.Name())
+	assert.Equal(tr.t, l.Token(), sum.(*atomic.Int64).Load(), "traced token of %q", l.Name())
 }

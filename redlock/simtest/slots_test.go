@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -26,8 +25,8 @@ const jobTime = 200 * ms
 
 func TestWaitersTakeSlotsInTurn(t *testing.T) {
 	onThreeToSixMasters(t, seeds(1), func(s *situation) {
-		clients := oneOf(s, 10, 4, 1)
-		s.shareSlots(clients, second)
+		clientCount := oneOf(s, 10, 4, 1)
+		s.shareSlots(clientCount, second)
 	})
 }
 
@@ -89,6 +88,16 @@ type jobBatch struct {
 	trip                        time.Duration // the longest round trip
 }
 
+// allowedTime returns how long the whole batch may take.
+func (b jobBatch) allowedTime() time.Duration {
+	const margin = 5 * ms
+	if b.clients > 1 {
+		// Clients compete for the free slots, so a slot may get one job more than the average.
+		return time.Duration(b.jobsPerSlot+1) * (jobTime + 12*b.trip + margin)
+	}
+	return time.Duration(b.jobsPerSlot) * (jobTime + 4*b.trip + margin)
+}
+
 // runJobs starts all jobs at once, and asserts that a slot is idle for only a few round trips per job.
 func (s *situation) runJobs(b jobBatch) {
 	clients := s.clientsOfAQuorum(b.clients, b.trip)
@@ -105,12 +114,7 @@ func (s *situation) runJobs(b jobBatch) {
 		})
 	}
 
-	idle, mostJobs := 4*b.trip, b.jobsPerSlot
-	if b.clients > 1 { // clients compete for the free slots, so a slot may get one job more than the average
-		idle, mostJobs = 12*b.trip, b.jobsPerSlot+1
-	}
-	timePerJob := jobTime + idle + 5*ms
-	s.assertWithin(time.Duration(mostJobs)*timePerJob, "the last job", jobs.Wait)
+	s.assertWithin(b.allowedTime(), "the last job", jobs.Wait)
 	s.Logf("%d jobs of %d clients on %d slots, round trips of up to %v: %v",
 		b.slots*b.jobsPerSlot, b.clients, b.slots, b.trip, s.now())
 }
@@ -209,9 +213,7 @@ func TestCallerThatGivesUpAnOfferedSlotLeavesTheQueue(t *testing.T) {
 		time.Sleep(second)
 
 		// The first caller takes one of the freed slots, and offers the other to the second.
-		for _, l := range held {
-			require.NoError(s, l.Release(s.ctx))
-		}
+		s.mustReleaseEach(held)
 		calls.Wait()
 		time.Sleep(second)
 

@@ -71,7 +71,7 @@ func TestWaitersTakeTurns(t *testing.T) {
 // Whatever happens to the holder and the first waiter, the second waiter gets the lock without a
 // backoff, which would take an hour.
 func TestWaiterGetsTheLockSoonAfterItIsFree(t *testing.T) {
-	const ttl = 3 * second
+	const ttl, releaseAt = 3 * second, second
 	onFourToSixMasters(t, seeds(8), func(s *situation) {
 		clients := s.clientsOfAQuorum(3, nearTrip, redlock.WithRetry(time.Hour, time.Hour), redlock.WithTTL(ttl))
 		holder, firstWaiter, secondWaiter := clients[0], clients[1], clients[2]
@@ -84,19 +84,20 @@ func TestWaiterGetsTheLockSoonAfterItIsFree(t *testing.T) {
 		// The holder either releases the lock or lets it expire.
 		freeAt := ttl
 		if s.percent(67) {
-			freeAt = max(second, minHold)
-			time.AfterFunc(second, func() { l.Release(s.ctx) })
+			freeAt = max(releaseAt, minHold)
+			time.AfterFunc(releaseAt, func() { l.Release(s.ctx) })
 		}
 
-		// The first waiter gives up around that time, is partitioned, or takes its turn.
-		switch s.intn(4) {
-		case 0:
-			time.AfterFunc(oneOf(s, second, freeAt)-2*ms+s.upTo(6*ms), giveUp)
-		case 1, 2:
-			time.AfterFunc(second/2, func() { firstWaiter.breakLinks(oneOf(s, partition, refusal)) })
+		// Choose what the first waiter does. If it gives up, that races with the release or the expiry.
+		switch oneOf(s, "gives up", "is partitioned", "is partitioned", "takes its turn") {
+		case "gives up":
+			justBefore := oneOf(s, releaseAt, freeAt) - nearTrip
+			time.AfterFunc(justBefore+s.upTo(3*nearTrip), giveUp)
+		case "is partitioned":
+			time.AfterFunc(releaseAt/2, func() { firstWaiter.breakLinks(oneOf(s, partition, refusal)) })
 		}
 
-		time.Sleep(100 * ms)
+		time.Sleep(100 * ms) // for the first waiter to join the queue
 		require.NoError(s, secondWaiter.Do(s.ctx, "lock", noWork))
 
 		assert.LessOrEqual(s, s.now()-freeAt, 200*ms, "time for which the lock was free")
@@ -143,25 +144,30 @@ func TestTurnEndsIfNoCallerComesBack(t *testing.T) {
 	})
 }
 
-// The callers of one client need a few round trips together, not one each. Readers wait a second for a
-// writer, and then all 30 must enter within six round trips of 10 ms. With 40 slots, the writer
-// occupies only the first, so the callers must succeed without waiting.
+// The callers of one client need a few round trips together, not one each. Readers must wait for the
+// writer's release. With slots, the writer occupies only the first, so no caller may wait.
 func TestCallersOfOneClientEnterTogether(t *testing.T) {
-	const callers = 30
-	for _, k := range []kind{reader, withSlots(40)} {
-		t.Run(k.String(), func(t *testing.T) {
+	const callers, trip, releaseAt = 30, 10 * ms, second
+	tests := []struct {
+		kind           kind
+		writerReleases bool
+		maxWait        time.Duration
+	}{
+		{kind: reader, writerReleases: true, maxWait: releaseAt + 6*trip},
+		{kind: withSlots(callers + 10), writerReleases: false, maxWait: 0},
+	}
+	for _, tt := range tests {
+		t.Run(tt.kind.String(), func(t *testing.T) {
 			onMasters(t, []int{3, 5}, seeds(1), func(s *situation) {
-				c := s.clientWithin(10 * ms)
+				c := s.clientWithin(trip)
 				l := s.mustAcquire(c, writer)
-				var maxWait time.Duration
-				if k == reader {
-					time.AfterFunc(second, func() { l.Release(s.ctx) })
-					maxWait = second + 60*ms
+				if tt.writerReleases {
+					time.AfterFunc(releaseAt, func() { l.Release(s.ctx) })
 				}
 
 				var calls sync.WaitGroup
 				for range callers {
-					calls.Go(func() { s.assertAcquires(c, k, redlock.WithMaxWait(maxWait)) })
+					calls.Go(func() { s.assertAcquires(c, tt.kind, redlock.WithMaxWait(tt.maxWait)) })
 				}
 				calls.Wait()
 			})
@@ -223,14 +229,14 @@ func (s *situation) skipVanished(vanished int) {
 	kinds := oneOf(s, []kind{writer}, []kind{twoSlots}, []kind{writer, reader})
 	clients := s.clientsWithin(1+vanished+survivors, trip, redlock.WithTTL(lease),
 		redlock.WithAutoExtend(redlock.NoLimit))
-	holder := clients[0]
+	holder, waiters := clients[0], clients[1:]
 	var locks []*redlock.Lock
 	for range kinds[0].slots() {
 		locks = append(locks, s.mustAcquire(holder, kinds[0]))
 	}
 
 	// Queue the waiters, 10 ms apart.
-	var free time.Duration // when the lock becomes free; guarded by s.mu
+	handover := handoverTimer{s: s}
 	var doomed []*client
 	var calls sync.WaitGroup
 	survivorPlaces := []int{
@@ -239,16 +245,13 @@ func (s *situation) skipVanished(vanished int) {
 		vanished + 2,            // last
 	}
 	s.note("lock", "kinds %v, survivors at %v, round trips of up to %v", kinds, survivorPlaces, trip)
-	for place, c := range clients[1:] {
+	for place, c := range waiters {
 		k := oneOf(s, kinds...)
 		if slices.Contains(survivorPlaces, place) {
 			calls.Go(func() {
 				err := c.Do(s.ctx, "lock", noWork, k.option(), redlock.WithMaxWait(time.Minute))
-				s.mu.Lock()
-				defer s.mu.Unlock()
 				assert.NoError(s, err, "waiter %d", place)
-				assert.LessOrEqual(s, s.now()-free, second, "delay of waiter %d", place)
-				free = max(free, s.now()) // the next survivor's second starts now
+				handover.assertServedWithin(second, place)
 			})
 		} else {
 			doomed = append(doomed, c)
@@ -264,41 +267,21 @@ func (s *situation) skipVanished(vanished int) {
 	}
 
 	// The holder gives up the lock in one of three ways.
-	releaseAll := func() {
-		for _, l := range locks {
-			require.NoError(s, l.Release(s.ctx))
-		}
-	}
-	freeIn := func(d time.Duration) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		free = s.now() + d
-	}
-	freeIn(lease) // at the latest
+	handover.freeIn(lease) // at the latest
 	end := oneOf(s, "vanishes", "releases", "exits")
 	s.note("lock", "%d waiters vanish (%+v), and the holder %s", vanished, fault, end)
 	switch end {
 	case "vanishes":
 		holder.breakLinks(fault)
 	case "exits":
-		releaseAll()
+		s.mustReleaseEach(locks)
 		holder.Close()
 	case "releases":
-		releaseAll()
-		freeIn(0)
+		s.mustReleaseEach(locks)
+		handover.freeIn(0)
 	}
 
 	calls.Wait()
-}
-
-// waitAndVanish makes each client in turn wait for the lock, and partitions it after the given
-// time. Its connections stay open.
-func (s *situation) waitAndVanish(clients []*client, after time.Duration) {
-	for _, c := range clients {
-		go c.Acquire(s.ctx, "lock")
-		time.Sleep(after)
-		c.breakLinks(partition)
-	}
 }
 
 // Two readers of one client share an entry on the masters. The second prolongs the entry and leaves,
@@ -323,17 +306,17 @@ func TestVanishedWaitersAreSkippedBehindAnExpiredReader(t *testing.T) {
 }
 
 // The reservation of a distant waiter is so long that it is overdue only after the first check.
-// The holder releases after a second, which leaves one more second to skip three such waiters.
 func TestVanishedWaitersWithLongRoundTripsAreSkipped(t *testing.T) {
+	const releaseAfter, timeToSkip = second, second
 	onFiveMasters(t, seeds(1), func(s *situation) {
-		longTrip := func() time.Duration { return 120 * ms } // exceeds usualTimeout, which is 100 ms
+		longTrip := func() time.Duration { return usualTimeout + 20*ms }
 		doomed := s.addClients(3, longTrip, redlock.WithMasterTimeout(2*usualTimeout))
 		holder, c := s.nearClient(), s.nearClient()
 		l := s.mustAcquire(holder, writer)
 		s.waitAndVanish(doomed, second)
 
-		time.AfterFunc(second, func() { l.Release(s.ctx) })
-		s.assertWithin(2*second, "Acquire", func() { s.mustAcquire(c, writer) })
+		time.AfterFunc(releaseAfter, func() { l.Release(s.ctx) })
+		s.assertWithin(releaseAfter+timeToSkip, "Acquire", func() { s.mustAcquire(c, writer) })
 	})
 }
 
@@ -357,7 +340,7 @@ func TestRepeatedReleaseHandsTheLockOver(t *testing.T) {
 // However long an outage has lasted, the subscriptions are back 5 s after it. The waiter retries only
 // once a second, so a grant within 20 ms of the release shows that a message woke it.
 func TestWaiterIsWokenAgainAfterALongOutage(t *testing.T) {
-	const outage = 2 * time.Minute
+	const outage, timeToResubscribe = 2 * time.Minute, 5 * second
 	onThreeMasters(t, seeds(2), func(s *situation) {
 		holder, c := s.nearClient(), s.nearClient()
 		l := s.mustAcquire(holder, writer, redlock.WithTTL(2*outage))
@@ -368,9 +351,51 @@ func TestWaiterIsWokenAgainAfterALongOutage(t *testing.T) {
 		heal := c.breakLinks(refusal)
 		time.Sleep(outage)
 		heal()
-		time.Sleep(5*second + s.upTo(second))
+		time.Sleep(timeToResubscribe + s.upTo(second))
 
 		require.NoError(s, l.Release(s.ctx))
 		s.assertWithin(20*ms, "Acquire", call.Wait)
 	})
+}
+
+// A handoverTimer measures how long a free lock takes to reach each of its waiters.
+type handoverTimer struct {
+	s      *situation
+	mu     sync.Mutex
+	freeAt time.Duration
+}
+
+// freeIn records that the lock becomes free after d.
+func (h *handoverTimer) freeIn(d time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.freeAt = h.s.now() + d
+}
+
+// assertServedWithin checks the delay of a waiter that has just had the lock, and restarts the
+// measurement for the next one.
+func (h *handoverTimer) assertServedWithin(bound time.Duration, waiter int) {
+	h.s.Helper()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	assert.LessOrEqual(h.s, h.s.now()-h.freeAt, bound, "delay of waiter %d", waiter)
+	h.freeAt = max(h.freeAt, h.s.now())
+}
+
+// mustReleaseEach releases the locks one after another.
+func (s *situation) mustReleaseEach(locks []*redlock.Lock) {
+	s.Helper()
+	for _, l := range locks {
+		require.NoError(s, l.Release(s.ctx))
+	}
+}
+
+// waitAndVanish makes each client in turn wait for the lock, and partitions it after the given
+// time. Its connections stay open.
+func (s *situation) waitAndVanish(clients []*client, after time.Duration) {
+	for _, c := range clients {
+		go c.Acquire(s.ctx, "lock")
+		time.Sleep(after)
+		c.breakLinks(partition)
+	}
 }
