@@ -70,6 +70,7 @@ type comparison struct {
 
 // newComparison connects to s, and subscribes to the waiters' channels.
 func newComparison(t *testing.T, s server) *comparison {
+	t.Helper()
 	c := &comparison{
 		ctx:     t.Context(),
 		server:  s,
@@ -179,31 +180,6 @@ func (c *comparison) run(steps ...step) {
 		c.t.Logf("the model:\n  %s", strings.Join(log.model, "\n  "))
 		c.t.Fatalf("the model differs from the script") // rapid shrinks only while this text stays the same
 	}
-}
-
-// A batcher holds requests back, so that they go out as one batch.
-type batcher struct {
-	transport.Master
-	queue   transport.Queue
-	drained chan struct{}
-}
-
-func (b *batcher) Serve(q transport.Queue) { b.queue = q }
-func (b *batcher) Settle()                 { b.queue.Settle() }
-
-func (b *batcher) Take() ([]transport.Call, time.Duration) {
-	batch, timeout := b.queue.Take()
-	if batch == nil {
-		close(b.drained)
-	}
-	return batch, timeout
-}
-
-// flush returns when the master has carried out all requests.
-func (b *batcher) flush() {
-	b.drained = make(chan struct{})
-	b.Master.Serve(b)
-	<-b.drained
 }
 
 // runBatch sends a batch to the server and the model, and records their replies.
@@ -323,4 +299,29 @@ func formatResult(text string, ok bool, err error) string {
 		return "nil"
 	}
 	return fmt.Sprintf("%q", text)
+}
+
+// A batcher holds requests back, so that they go out as one batch.
+type batcher struct {
+	transport.Master
+	queue   transport.Queue
+	drained chan struct{}
+}
+
+func (b *batcher) Serve(q transport.Queue) { b.queue = q }
+func (b *batcher) Settle()                 { b.queue.Settle() }
+
+func (b *batcher) Take() ([]transport.Call, time.Duration) {
+	batch, timeout := b.queue.Take()
+	if batch == nil {
+		close(b.drained)
+	}
+	return batch, timeout
+}
+
+// flush returns when the master has carried out all requests.
+func (b *batcher) flush() {
+	b.drained = make(chan struct{})
+	b.Master.Serve(b)
+	<-b.drained
 }

@@ -115,12 +115,12 @@ type story struct {
 	strict  bool // the master may have a marker
 }
 
-// pick draws one of the values. Callers repeat a value to make it more likely. Because rapid prefers
+// pick draws one of the choices. Callers repeat a value to make it more likely. Because rapid prefers
 // small numbers, pick hashes the drawn number, which still shrinks toward the first value.
-func pick[T any](t *rapid.T, values ...T) T {
+func pick[T any](t *rapid.T, choices ...T) T {
 	const goldenRatio = 0x9e3779b97f4a7c15 // the multiplier of Fibonacci hashing
 	hashed := rapid.Uint64().Draw(t, "") * goldenRatio >> 32
-	return values[hashed%uint64(len(values))]
+	return choices[hashed%uint64(len(choices))]
 }
 
 // oneIn returns true with a probability of 1/n, and shrinks toward false.
@@ -193,13 +193,7 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 	ticket := drawTicket(t, client, r.Shared)
 	switch r.Op {
 	case transport.OpWait, transport.OpLeave:
-		r.Value = ticket
-		r.Wake = r.Op == transport.OpLeave && !oneIn(t, 2)
-		if r.Op == transport.OpWait {
-			r.LimitReservations(pick(t, 0, ms, 50*ms, time.Second))
-			r.RefuseIfTicketAfter(pick(t, 0, 0, epoch.UnixMicro()-1, epoch.UnixMicro()))
-		}
-		return r
+		return withWaiterOptions(t, r, ticket)
 	case transport.OpLook:
 		return pick(t,
 			transport.LookRequest(r.Name, r.Name),
@@ -210,14 +204,7 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 		finished := !r.Shared && oneIn(t, 4)
 		return transport.RevokeRequest(r.Kind, r.Name, r.Value, finished)
 	case transport.OpRelease:
-		r.Ticket = pick(t, "", ticket)
-		r.Wake = !oneIn(t, 3)
-		r.Announce = oneIn(t, 2)
-		r.Yield = oneIn(t, 2)
-		if !r.Shared {
-			r.Keep = pick(t, 0, 0, 0, 0, 0, 200*ms, 2*time.Second)
-		}
-		return r
+		return withReleaseOptions(t, r, ticket)
 	case transport.OpAcquire:
 		r.Ticket = pick(t, "", ticket)
 		r.Joins = r.Shared && oneIn(t, 3)
@@ -225,8 +212,34 @@ func (s story) request(t *rapid.T, strict bool) transport.Request {
 	case transport.OpExtend:
 		r.Short = oneIn(t, 2)
 	}
+	return s.withLease(t, r, strict)
+}
 
-	// The remaining operations all carry a token and a lease.
+// withWaiterOptions draws the fields of a request that joins or leaves the wait list.
+func withWaiterOptions(t *rapid.T, r transport.Request, ticket string) transport.Request {
+	r.Value = ticket
+	r.Wake = r.Op == transport.OpLeave && !oneIn(t, 2)
+	if r.Op == transport.OpWait {
+		r.LimitReservations(pick(t, 0, ms, 50*ms, time.Second))
+		r.RefuseIfTicketAfter(pick(t, 0, 0, epoch.UnixMicro()-1, epoch.UnixMicro()))
+	}
+	return r
+}
+
+// withReleaseOptions draws the fields of a release.
+func withReleaseOptions(t *rapid.T, r transport.Request, ticket string) transport.Request {
+	r.Ticket = pick(t, "", ticket)
+	r.Wake = !oneIn(t, 3)
+	r.Announce = oneIn(t, 2)
+	r.Yield = oneIn(t, 2)
+	if !r.Shared {
+		r.Keep = pick(t, 0, 0, 0, 0, 0, 200*ms, 2*time.Second)
+	}
+	return r
+}
+
+// withLease draws the token and the lifetimes of a request that obtains or keeps a lease.
+func (s story) withLease(t *rapid.T, r transport.Request, strict bool) transport.Request {
 	r.Strict = strict
 	r.Uptime = oneIn(t, 3)
 	r.Token = s.token(t, r)
@@ -322,22 +335,7 @@ func (s story) command(t *rapid.T) []string {
 // around the token and the bound.
 func everyReaderList(yield func([]step) bool) {
 	token, end := epoch.UnixMicro(), epoch.Add(time.Second)
-	operations := []transport.Request{
-		{Op: transport.OpAcquire},
-		{Op: transport.OpConfirm},
-		{Op: transport.OpExtend},
-		{Op: transport.OpRepair},
-		{Op: transport.OpRepair, Bound: token + 2},
-		{Op: transport.OpSkip, Bound: token + 2},
-		{Op: transport.OpSkip, Bound: token + transport.Tolerance.Microseconds() + 1},
-	}
-	var requests []transport.Request
-	for _, r := range operations {
-		r.Name, r.Value = "a", "mine"
-		r.Shared, r.Token = true, token
-		r.TTL, r.Retention = time.Minute, time.Hour
-		requests = append(requests, r)
-	}
+	requests := readerRequestsWith(token)
 
 	storedStates := []struct{ token, counter transport.Token }{
 		{token: token - 1, counter: token - 1},
@@ -365,6 +363,27 @@ func everyReaderList(yield func([]step) bool) {
 	}
 }
 
+// readerRequestsWith returns each request with which a reader of this token obtains or keeps its lease.
+func readerRequestsWith(token transport.Token) []transport.Request {
+	operations := []transport.Request{
+		{Op: transport.OpAcquire},
+		{Op: transport.OpConfirm},
+		{Op: transport.OpExtend},
+		{Op: transport.OpRepair},
+		{Op: transport.OpRepair, Bound: token + 2},
+		{Op: transport.OpSkip, Bound: token + 2},
+		{Op: transport.OpSkip, Bound: token + transport.Tolerance.Microseconds() + 1},
+	}
+	var requests []transport.Request
+	for _, r := range operations {
+		r.Name, r.Value = "a", "mine"
+		r.Shared, r.Token = true, token
+		r.TTL, r.Retention = time.Minute, time.Hour
+		requests = append(requests, r)
+	}
+	return requests
+}
+
 // Arguments of RevokeRequest and Request.Release.
 const (
 	hasFinished, stillRunning = true, false
@@ -386,24 +405,10 @@ func everyRevocation(yield func([]step) bool) {
 			Token: epoch.UnixMicro(), TTL: time.Minute, Retention: time.Hour,
 		}
 		revoke := transport.RevokeRequest(kind, "a", "mine", stillRunning)
-		withMinHold := acquire.Release(wakeWaiter)
-		if !kind.Shared {
-			withMinHold.Keep = time.Second
-		}
-		revokeFinished := transport.RevokeRequest(kind, "a", "mine", hasFinished)
-		requests := []transport.Request{
-			revoke, revokeFinished,
-			acquire.Release(noWake), acquire.Release(wakeWaiter), withMinHold,
-		}
-		for _, op := range leaseOps {
-			r := acquire
-			r.Op = op
-			requests = append(requests, r)
-		}
 
 		ticket := transport.ReservingTicket(epoch.UnixMicro(), 200*ms, subscribed[1])
 		wait := transport.WaitRequest(transport.Kind{}, "a", ticket)
-		for _, r := range requests {
+		for _, r := range requestsAroundRevocation(acquire, revoke) {
 			orders := [][]transport.Request{
 				{revoke, r},       // without a waiter
 				{wait, revoke, r}, // the request arrives after the revocation
@@ -416,6 +421,25 @@ func everyRevocation(yield func([]step) bool) {
 			}
 		}
 	}
+}
+
+// requestsAroundRevocation returns each request that may race with the revocation of a grant.
+func requestsAroundRevocation(acquire, revoke transport.Request) []transport.Request {
+	withMinHold := acquire.Release(wakeWaiter)
+	if !acquire.Shared {
+		withMinHold.Keep = time.Second
+	}
+	revokeFinished := transport.RevokeRequest(acquire.Kind, acquire.Name, acquire.Value, hasFinished)
+	requests := []transport.Request{
+		revoke, revokeFinished,
+		acquire.Release(noWake), acquire.Release(wakeWaiter), withMinHold,
+	}
+	for _, op := range leaseOps {
+		r := acquire
+		r.Op = op
+		requests = append(requests, r)
+	}
+	return requests
 }
 
 // silentWriter is a story in which a reader waits between two writers, and only the later one comes back.
