@@ -30,11 +30,13 @@ func assumes(assumption string) string {
 	return fmt.Sprintf("detour.go assumes that %s. That is not true of go-redis %s.", assumption, redis.Version())
 }
 
-// onDetour calls use with a connection from withNewConnection, whose timeout is one second.
+const onDetourTimeout = time.Second
+
+// onDetour calls use with a connection from withNewConnection.
 func (f *fixture) onDetour(use func(*redis.Conn)) {
 	f.Helper()
 	var calls atomic.Int32
-	withNewConnection(f.Context(), f.client, time.Second, func(conn *redis.Conn) {
+	withNewConnection(f.Context(), f.client, onDetourTimeout, func(conn *redis.Conn) {
 		calls.Add(1)
 		use(conn)
 	})
@@ -42,68 +44,6 @@ func (f *fixture) onDetour(use func(*redis.Conn)) {
 	require.NotZero(f, calls.Load(),
 		assumes("PubSub.Ping connects, and calls the OnConnect of the copy from WithTimeout before it returns"))
 	require.Equal(f, int32(1), calls.Load(), assumes("a subscription does not reconnect after OnConnect has failed"))
-}
-
-// recordCommands returns a function that lists the commands that the server has run since this call.
-func (f *fixture) recordCommands() func() []string {
-	var names []string
-	f.server.Tap(func(_ *simredis.Link, words []string, ran bool) {
-		if ran {
-			names = append(names, words[0])
-		}
-	})
-	return func() []string {
-		time.Sleep(time.Minute) // in virtual time, so that any late command arrives
-		f.server.Tap(nil)
-		return names
-	}
-}
-
-// A countingHook is an application's hook. It counts dials, closed connections and GET commands.
-type countingHook struct{ dials, closes, gets atomic.Int32 }
-
-// A countedConn counts the calls of its Close method.
-type countedConn struct {
-	net.Conn
-	closes *atomic.Int32
-}
-
-func (c countedConn) Close() error {
-	c.closes.Add(1)
-	return c.Conn.Close()
-}
-
-func (h *countingHook) DialHook(next redis.DialHook) redis.DialHook {
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		h.dials.Add(1)
-		conn, err := next(ctx, network, addr)
-		if err != nil {
-			return nil, err
-		}
-		return countedConn{conn, &h.closes}, nil
-	}
-}
-
-func (h *countingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error {
-		h.count(cmd)
-		return next(ctx, cmd)
-	}
-}
-
-func (h *countingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error {
-		h.count(cmds...)
-		return next(ctx, cmds)
-	}
-}
-
-func (h *countingHook) count(cmds ...redis.Cmder) {
-	for _, cmd := range cmds {
-		if cmd.Name() == "get" {
-			h.gets.Add(1)
-		}
-	}
 }
 
 func TestGoRedisPausesThePoolButNotASubscription(t *testing.T) {
@@ -141,7 +81,7 @@ func TestGoRedisAppliesTheHooksToADetour(t *testing.T) {
 			single = conn.Get(f.Context(), "key")
 			pipe := conn.Pipeline()
 			pipelined = pipe.Get(f.Context(), "key")
-			pipe.Exec(f.Context())
+			pipe.Exec(f.Context()) // the result is checked through pipelined
 		})
 
 		assert.Equal(f, "value", single.Val(), assumes("a subscription accepts commands in OnConnect"))
@@ -221,8 +161,80 @@ func TestGoRedisAppliesTheCopiedClientsTimeoutToADetour(t *testing.T) {
 		})
 
 		assert.ErrorIs(f, err, os.ErrDeadlineExceeded, assumes("a command in OnConnect can time out"))
-		assert.Equal(f, time.Second, took, assumes("a command in OnConnect has the copy's timeout, and is not retried"))
+		assert.Equal(f, onDetourTimeout, took,
+			assumes("a command in OnConnect has the copy's timeout, and is not retried"))
 	})
+}
+
+func TestGoRedisKeepsADetourFromTheLimiter(t *testing.T) {
+	limiter := new(countingLimiter)
+	withFixture(t, func(o *redis.Options) { o.Limiter = limiter }, func(f *fixture) {
+		f.onDetour(func(conn *redis.Conn) { conn.Get(f.Context(), "key") })
+
+		assert.Zero(f, limiter.calls.Load(), assumes("a subscription uses the Limiter of the copy, which has none"))
+	})
+}
+
+// recordCommands returns a function that lists the commands that the server has run since this call.
+func (f *fixture) recordCommands() func() []string {
+	var names []string
+	f.server.Tap(func(_ *simredis.Link, words []string, ran bool) {
+		if ran {
+			names = append(names, words[0])
+		}
+	})
+	return func() []string {
+		time.Sleep(time.Minute) // in virtual time, so that any late command arrives
+		f.server.Tap(nil)
+		return names
+	}
+}
+
+// A countingHook is an application's hook. It counts dials, closed connections and GET commands.
+type countingHook struct{ dials, closes, gets atomic.Int32 }
+
+// A countedConn counts the calls of its Close method.
+type countedConn struct {
+	net.Conn
+	closes *atomic.Int32
+}
+
+func (c countedConn) Close() error {
+	c.closes.Add(1)
+	return c.Conn.Close()
+}
+
+func (h *countingHook) DialHook(next redis.DialHook) redis.DialHook {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		h.dials.Add(1)
+		conn, err := next(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return countedConn{conn, &h.closes}, nil
+	}
+}
+
+func (h *countingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		h.count(cmd)
+		return next(ctx, cmd)
+	}
+}
+
+func (h *countingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		h.count(cmds...)
+		return next(ctx, cmds)
+	}
+}
+
+func (h *countingHook) count(cmds ...redis.Cmder) {
+	for _, cmd := range cmds {
+		if cmd.Name() == "get" {
+			h.gets.Add(1)
+		}
+	}
 }
 
 // A countingLimiter is an application's circuit breaker that counts its calls.
@@ -234,12 +246,3 @@ func (l *countingLimiter) Allow() error {
 }
 
 func (l *countingLimiter) ReportResult(error) { l.calls.Add(1) }
-
-func TestGoRedisKeepsADetourFromTheLimiter(t *testing.T) {
-	limiter := new(countingLimiter)
-	withFixture(t, func(o *redis.Options) { o.Limiter = limiter }, func(f *fixture) {
-		f.onDetour(func(conn *redis.Conn) { conn.Get(f.Context(), "key") })
-
-		assert.Zero(f, limiter.calls.Load(), assumes("a subscription uses the Limiter of the copy, which has none"))
-	})
-}

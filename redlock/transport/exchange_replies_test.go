@@ -20,212 +20,7 @@ import (
 // A reply that reached the wrong call would count as a vote that the master never cast. Each test in
 // this file covers one way in which a batch is split or retried, with calls whose replies differ.
 // A test adds calls together with their expected replies, and sendAndCheck then makes the assertions.
-
-// A fixture is a simulated server with a go-redis client, in virtual time.
-type fixture struct {
-	*testing.T
-	server *simredis.Server
-	link   *simredis.Link
-	client *redis.Client
-	master *Redis
-
-	// batch has the calls that sendAndCheck will send, and want has the summary of each expected reply.
-	batch []Call
-	want  []string
-}
-
-const fixturePoolSize = 4
-
-// defaultOptions leaves the options of a fixture's client unchanged.
-func defaultOptions(*redis.Options) {}
-
-// withFixture runs a test in virtual time. It first calls configure with the client's options.
-func withFixture(t *testing.T, configure func(*redis.Options), test func(*fixture)) {
-	synctest.Test(t, func(t *testing.T) {
-		network := simredis.NewNetwork(1)
-		defer time.Sleep(time.Minute) // until the worker and go-redis's goroutines have exited
-		defer network.Close()
-		f := &fixture{T: t, server: network.NewServer()}
-		f.link = f.server.NewLink(time.Millisecond)
-
-		o := f.link.Options()
-		o.PoolSize = fixturePoolSize
-		o.DialerRetries = 1
-		o.MaxRetries = -1 // disables retries
-		configure(o)
-		f.client = redis.NewClient(o)
-		defer f.client.Close()
-		f.master = NewRedis(f.client, 1)
-
-		test(f)
-	})
-}
-
-// withPlainAndWrappedClient runs a test twice. A plain go-redis client gets whole batches on one
-// connection, whereas a wrapped client gets one script call for each request.
-func withPlainAndWrappedClient(t *testing.T, test func(*fixture)) {
-	t.Run("plain", func(t *testing.T) { withFixture(t, defaultOptions, test) })
-	t.Run("wrapped", func(t *testing.T) {
-		withFixture(t, defaultOptions, func(f *fixture) {
-			f.master = NewRedis(struct{ redis.UniversalClient }{f.client}, 1)
-			test(f)
-		})
-	})
-}
-
-// pausePool makes as many dials fail as the pool has connections. go-redis then stops dialing for a
-// while, although the server is reachable again.
-func (f *fixture) pausePool() {
-	heal := f.link.Break(simredis.Fault{Refuses: true})
-	defer heal()
-	for range fixturePoolSize {
-		f.client.Ping(f.Context())
-	}
-	time.Sleep(10 * time.Millisecond) // the pool dials once more in the background, and then sleeps
-}
-
-// A testCall is a request with the state of its lock and its expected reply.
-type testCall struct {
-	request Request
-	holder  string // the value in the lock's key beforehand, if any; the request's own is "ours"
-	want    string // the summary of the reply
-}
-
-// add stores the call's holder on the server, and adds its request to the batch.
-func (f *fixture) add(call testCall) {
-	r := call.request
-	r.Timeout = time.Second
-	if r.Op != OpLook {
-		r.Value, r.TTL = "ours", time.Minute
-	}
-	if call.holder != "" {
-		f.server.Do("SET", r.Name, call.holder, "PX", "60000")
-	}
-	new(Masters).prepare(&r)
-	f.batch = append(f.batch, Call{Request: &r})
-	f.want = append(f.want, call.want)
-}
-
-// addExtension adds an extension that succeeds, and whose reply shows a counter of its own.
-func (f *fixture) addExtension(name string) {
-	token := Token(1000 + len(f.batch))
-	f.server.Do("SET", CounterKey(name), fmt.Sprint(token))
-	f.add(testCall{
-		request: Request{Op: OpExtend, Name: name, Token: token},
-		holder:  "ours",
-		want:    fmt.Sprint("done ", token),
-	})
-}
-
-// addMixedCalls adds five calls for locks of their own, all with different replies.
-func (f *fixture) addMixedCalls() {
-	n := strconv.Itoa(len(f.batch))
-	f.add(testCall{
-		request: Request{Op: OpAcquire, Name: "taken" + n},
-		holder:  "rival" + n,
-		want:    "held by rival" + n,
-	})
-	f.addExtension("extended" + n)
-	f.add(testCall{request: Request{Op: OpExtend, Name: "expired" + n, Token: 1}, want: "gone"})
-	f.add(testCall{request: Request{Op: OpRelease, Name: "released" + n}, holder: "ours", want: "done 0"})
-	f.add(testCall{
-		request: Request{Op: OpExtend, Name: "lost" + n, Token: 1},
-		holder:  "thief" + n,
-		want:    "held by thief" + n,
-	})
-}
-
-// sendAndCheck gives the batch to the master, and checks the reply to each call.
-func (f *fixture) sendAndCheck() {
-	f.Helper()
-	q := &singleBatch{batch: f.batch, settled: make(chan struct{})}
-	f.master.Serve(q)
-	<-q.settled
-
-	for i, call := range f.batch {
-		assert.Equal(f, f.want[i], summary(call.Reply), "call %d, %v of %q", i, call.Op, call.Name)
-	}
-	f.batch, f.want = nil, nil
-}
-
-// summary describes a reply in a few words: "done TOKEN" for a success (a release shows 0), "held by
-// VALUE" for a refusal, "gone" for a missing key, and "has VALUE" for a key that OpLook has read.
-func summary(r Reply) string {
-	switch {
-	case failedIn("dial", r.Err):
-		return "no connection"
-	case r.Err != nil:
-		return r.Err.Error()
-	case r.Status == Held:
-		return "held by " + r.Holder
-	case r.Status == Done && r.Holder != "":
-		return "has " + r.Holder
-	case r.Status == Done:
-		return fmt.Sprint("done ", r.Token)
-	}
-	return r.Status.String()
-}
-
-// A singleBatch is a [Queue] with one batch.
-type singleBatch struct {
-	batch   []Call
-	settled chan struct{}
-}
-
-func (q *singleBatch) Take() (batch []Call, timeout time.Duration) {
-	batch, q.batch = q.batch, nil
-	return batch, time.Second
-}
-
-func (q *singleBatch) Settle() { close(q.settled) }
-
-// refuse makes the next script calls that name a key fail with this text, at most so many times.
-// Call it before the first batch, because a connection keeps the hooks that it began with.
-func (f *fixture) refuse(key, text string, times int) {
-	f.client.AddHook(&refusingHook{key: key, err: scriptError(text), times: times})
-}
-
-// A refusingHook answers in place of the server, which knows neither users nor clusters.
-type refusingHook struct {
-	noHook
-	key   string
-	err   error
-	times int
-}
-
-func (h *refusingHook) refuses(cmd redis.Cmder) bool {
-	if h.times == 0 || !strings.HasPrefix(cmd.Name(), "eval") || !slices.Contains(cmd.Args(), any(h.key)) {
-		return false
-	}
-	h.times--
-	cmd.SetErr(h.err)
-	return true
-}
-
-func (h *refusingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error {
-		if h.refuses(cmd) {
-			return h.err
-		}
-		return next(ctx, cmd)
-	}
-}
-
-func (h *refusingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error {
-		cmds = slices.DeleteFunc(slices.Clone(cmds), h.refuses)
-		if len(cmds) == 0 {
-			return h.err
-		}
-		return next(ctx, cmds)
-	}
-}
-
-// warmUp opens a connection and loads the script.
-func (f *fixture) warmUp() {
-	f.addExtension("first")
-	f.sendAndCheck()
-}
+// A reply is written as "done TOKEN" (0 for a release), "held by VALUE", "has VALUE" or "gone".
 
 const (
 	// How often fixture.refuse fails a call.
@@ -395,7 +190,8 @@ func TestReadKeepsTheServerOfAnEarlierSuccess(t *testing.T) {
 	part[1].Reply = Reply{Token: 7, Server: former}
 	w := &worker{conn: &connection{server: current}, lastServer: current}
 
-	w.read("5\nG\nG", part) // done with token 5, gone, gone
+	const doneWithToken5, gone = "5", "G"
+	w.read(doneWithToken5+"\n"+gone+"\n"+gone, part)
 
 	assert.Equal(t, Reply{Token: 5, Server: current}, part[0].Reply)
 	assert.Equal(t, Reply{Token: 7, Server: former}, part[1].Reply)
@@ -432,4 +228,210 @@ func TestGatherGivesEachRequestItsOwnReplyFromAllQueues(t *testing.T) {
 			assert.Equal(f, f.want[i], summary(reply), "%v of %q", f.batch[i].Op, f.batch[i].Name)
 		}
 	})
+}
+
+// A fixture is a simulated server with a go-redis client, in virtual time.
+type fixture struct {
+	*testing.T
+	server *simredis.Server
+	link   *simredis.Link
+	client *redis.Client
+	master *Redis
+
+	// batch has the calls that sendAndCheck will send, and want has the summary of each expected reply.
+	batch []Call
+	want  []string
+}
+
+const fixturePoolSize = 4
+
+// defaultOptions leaves the options of a fixture's client unchanged.
+func defaultOptions(*redis.Options) {}
+
+// withFixture runs a test in virtual time. It first calls configure with the client's options.
+func withFixture(t *testing.T, configure func(*redis.Options), test func(*fixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		network := simredis.NewNetwork(1)
+		defer time.Sleep(time.Minute) // until the worker and go-redis's goroutines have exited
+		defer network.Close()
+		f := &fixture{T: t, server: network.NewServer()}
+		f.link = f.server.NewLink(time.Millisecond)
+
+		o := f.link.Options()
+		o.PoolSize = fixturePoolSize
+		o.DialerRetries = 1
+		o.MaxRetries = -1 // disables retries
+		configure(o)
+		f.client = redis.NewClient(o)
+		defer f.client.Close()
+		f.master = NewRedis(f.client, 1)
+
+		test(f)
+	})
+}
+
+// withPlainAndWrappedClient runs a test twice. A plain go-redis client gets whole batches on one
+// connection, whereas a wrapped client gets one script call for each request.
+func withPlainAndWrappedClient(t *testing.T, test func(*fixture)) {
+	t.Run("plain", func(t *testing.T) { withFixture(t, defaultOptions, test) })
+	t.Run("wrapped", func(t *testing.T) {
+		withFixture(t, defaultOptions, func(f *fixture) {
+			f.master = NewRedis(struct{ redis.UniversalClient }{f.client}, 1)
+			test(f)
+		})
+	})
+}
+
+// pausePool makes as many dials fail as the pool has connections. go-redis then stops dialing for a
+// while, although the server is reachable again.
+func (f *fixture) pausePool() {
+	heal := f.link.Break(simredis.Fault{Refuses: true})
+	defer heal()
+	for range fixturePoolSize {
+		f.client.Ping(f.Context()) // fails, as intended
+	}
+	time.Sleep(10 * time.Millisecond) // the pool dials once more in the background, and then sleeps
+}
+
+// A testCall is a request with the state of its lock and its expected reply.
+type testCall struct {
+	request Request
+	holder  string // the value in the lock's key beforehand, if any; the request's own is "ours"
+	want    string // the summary of the reply
+}
+
+// add stores the call's holder on the server, and adds its request to the batch.
+func (f *fixture) add(call testCall) {
+	r := call.request
+	r.Timeout = time.Second
+	if r.Op != OpLook {
+		r.Value, r.TTL = "ours", time.Minute
+	}
+	if call.holder != "" {
+		f.server.Do("SET", r.Name, call.holder, "PX", "60000")
+	}
+	new(Masters).prepare(&r)
+	f.batch = append(f.batch, Call{Request: &r})
+	f.want = append(f.want, call.want)
+}
+
+// addExtension adds an extension that succeeds, and whose reply shows a counter of its own.
+func (f *fixture) addExtension(name string) {
+	token := Token(1000 + len(f.batch))
+	f.server.Do("SET", CounterKey(name), fmt.Sprint(token))
+	f.add(testCall{
+		request: Request{Op: OpExtend, Name: name, Token: token},
+		holder:  "ours",
+		want:    fmt.Sprint("done ", token),
+	})
+}
+
+// addMixedCalls adds five calls for locks of their own, all with different replies.
+func (f *fixture) addMixedCalls() {
+	n := strconv.Itoa(len(f.batch))
+	f.add(testCall{
+		request: Request{Op: OpAcquire, Name: "taken" + n},
+		holder:  "rival" + n,
+		want:    "held by rival" + n,
+	})
+	f.addExtension("extended" + n)
+	f.add(testCall{request: Request{Op: OpExtend, Name: "expired" + n, Token: 1}, want: "gone"})
+	f.add(testCall{request: Request{Op: OpRelease, Name: "released" + n}, holder: "ours", want: "done 0"})
+	f.add(testCall{
+		request: Request{Op: OpExtend, Name: "lost" + n, Token: 1},
+		holder:  "thief" + n,
+		want:    "held by thief" + n,
+	})
+}
+
+// sendAndCheck gives the batch to the master, and checks the reply to each call.
+func (f *fixture) sendAndCheck() {
+	f.Helper()
+	q := &singleBatch{batch: f.batch, settled: make(chan struct{})}
+	f.master.Serve(q)
+	<-q.settled
+
+	for i, call := range f.batch {
+		assert.Equal(f, f.want[i], summary(call.Reply), "call %d, %v of %q", i, call.Op, call.Name)
+	}
+	f.batch, f.want = nil, nil
+}
+
+// summary describes a reply in the few words that the tests expect.
+func summary(r Reply) string {
+	switch {
+	case failedIn("dial", r.Err):
+		return "no connection"
+	case r.Err != nil:
+		return r.Err.Error()
+	case r.Status == Held:
+		return "held by " + r.Holder
+	case r.Status == Done && r.Holder != "":
+		return "has " + r.Holder
+	case r.Status == Done:
+		return fmt.Sprint("done ", r.Token)
+	}
+	return r.Status.String()
+}
+
+// A singleBatch is a [Queue] with one batch.
+type singleBatch struct {
+	batch   []Call
+	settled chan struct{}
+}
+
+func (q *singleBatch) Take() (batch []Call, timeout time.Duration) {
+	batch, q.batch = q.batch, nil
+	return batch, time.Second
+}
+
+func (q *singleBatch) Settle() { close(q.settled) }
+
+// refuse makes the next script calls that name a key fail with this text, at most so many times.
+// Call it before the first batch, because a connection keeps the hooks that it began with.
+func (f *fixture) refuse(key, text string, times int) {
+	f.client.AddHook(&refusingHook{key: key, err: scriptError(text), times: times})
+}
+
+// A refusingHook answers in place of the server, which knows neither users nor clusters.
+type refusingHook struct {
+	noHook
+	key   string
+	err   error
+	times int
+}
+
+func (h *refusingHook) refuses(cmd redis.Cmder) bool {
+	if h.times == 0 || !strings.HasPrefix(cmd.Name(), "eval") || !slices.Contains(cmd.Args(), any(h.key)) {
+		return false
+	}
+	h.times--
+	cmd.SetErr(h.err)
+	return true
+}
+
+func (h *refusingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if h.refuses(cmd) {
+			return h.err
+		}
+		return next(ctx, cmd)
+	}
+}
+
+func (h *refusingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		cmds = slices.DeleteFunc(slices.Clone(cmds), h.refuses)
+		if len(cmds) == 0 {
+			return h.err
+		}
+		return next(ctx, cmds)
+	}
+}
+
+// warmUp opens a connection and loads the script.
+func (f *fixture) warmUp() {
+	f.Helper()
+	f.addExtension("first")
+	f.sendAndCheck()
 }

@@ -25,34 +25,39 @@ func TestErrorsAreClassifiedByConnectionState(t *testing.T) {
 		name string
 		err  error
 
-		noConnection bool // the connection failed, or the server refuses all commands
-		broken       bool // an established connection failed
-		replyLost    bool // the server may have run the command
-		unfit        bool // the server may be unsuitable as a master
+		wantNoConnection bool // the connection failed, or the server refuses all commands
+		wantBroken       bool // an established connection failed
+		wantReplyLost    bool // the server may have run the command
+		wantUnfit        bool // the server may be unsuitable as a master
 	}{
-		{name: "closed by the server", err: io.EOF, noConnection: true, broken: true, replyLost: true},
+		{name: "closed by the server", err: io.EOF, wantNoConnection: true, wantBroken: true, wantReplyLost: true},
 		{
-			name:         "failed read",
-			err:          &net.OpError{Op: "read", Err: syscall.ECONNRESET},
-			noConnection: true,
-			broken:       true,
-			replyLost:    true,
+			name:             "failed read",
+			err:              &net.OpError{Op: "read", Err: syscall.ECONNRESET},
+			wantNoConnection: true,
+			wantBroken:       true,
+			wantReplyLost:    true,
 		},
-		{name: "failed write", err: &net.OpError{Op: "write", Err: syscall.EPIPE}, noConnection: true, broken: true},
-		{name: "failed dial", err: &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, noConnection: true},
-		{name: "server is loading", err: scriptError("LOADING the data"), noConnection: true},
-		{name: "wrong password", err: scriptError("WRONGPASS invalid"), noConnection: true},
+		{
+			name:             "failed write",
+			err:              &net.OpError{Op: "write", Err: syscall.EPIPE},
+			wantNoConnection: true,
+			wantBroken:       true,
+		},
+		{name: "failed dial", err: &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, wantNoConnection: true},
+		{name: "server is loading", err: scriptError("LOADING the data"), wantNoConnection: true},
+		{name: "wrong password", err: scriptError("WRONGPASS invalid"), wantNoConnection: true},
 		{name: "out of memory", err: scriptError("OOM no memory")},
-		{name: "replica", err: scriptError("READONLY replica"), unfit: true},
-		{name: "unknown error", err: scriptError("ERR unknown"), unfit: true},
-		{name: "denied key", err: errNoKeyAccess, unfit: true},
+		{name: "replica", err: scriptError("READONLY replica"), wantUnfit: true},
+		{name: "unknown error", err: scriptError("ERR unknown"), wantUnfit: true},
+		{name: "denied key", err: errNoKeyAccess, wantUnfit: true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			assert.Equal(t, tt.noConnection, noConnection(tt.err), "noConnection")
-			assert.Equal(t, tt.broken, isBroken(tt.err), "isBroken")
-			assert.Equal(t, tt.replyLost, replyLost(tt.err), "replyLost")
-			assert.Equal(t, tt.unfit, suggestsUnfit(tt.err), "suggestsUnfit")
+			assert.Equal(t, tt.wantNoConnection, noConnection(tt.err), "noConnection")
+			assert.Equal(t, tt.wantBroken, isBroken(tt.err), "isBroken")
+			assert.Equal(t, tt.wantReplyLost, replyLost(tt.err), "replyLost")
+			assert.Equal(t, tt.wantUnfit, suggestsUnfit(tt.err), "suggestsUnfit")
 		})
 	}
 }
@@ -101,19 +106,19 @@ func TestIsTransientCountsARedirectOnlyForAClientThatFollowsIt(t *testing.T) {
 
 func TestDeniesKeyAndDeniesSelectTellPermissionsApart(t *testing.T) {
 	tests := []struct {
-		name                    string
-		err                     scriptError
-		deniesKey, deniesSelect bool
+		name                            string
+		err                             scriptError
+		wantDeniesKey, wantDeniesSelect bool
 	}{
-		{name: "key", err: errNoKeyAccess, deniesKey: true},
-		{name: "SELECT", err: "NOPERM no permissions to run the 'select' command", deniesSelect: true},
+		{name: "key", err: errNoKeyAccess, wantDeniesKey: true},
+		{name: "SELECT", err: "NOPERM no permissions to run the 'select' command", wantDeniesSelect: true},
 		{name: "channel", err: "NOPERM No permissions to access a channel"},
 		{name: "not an ACL error", err: "ERR 'select' cannot access this key"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			assert.Equal(t, tt.deniesKey, DeniesKey(tt.err))
-			assert.Equal(t, tt.deniesSelect, DeniesSelect(tt.err))
+			assert.Equal(t, tt.wantDeniesKey, DeniesKey(tt.err))
+			assert.Equal(t, tt.wantDeniesSelect, DeniesSelect(tt.err))
 		})
 	}
 }
@@ -122,11 +127,13 @@ func TestDeniesKeyAndDeniesSelectTellPermissionsApart(t *testing.T) {
 func TestExplainTurnsEachTimeoutIntoTooLate(t *testing.T) {
 	readTimeout := &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}
 	for _, timeout := range []error{readTimeout, context.DeadlineExceeded, context.Canceled} {
-		got := explain(timeout, time.Second)
+		t.Run(timeout.Error(), func(t *testing.T) {
+			got := explain(timeout, time.Second)
 
-		assert.ErrorContains(t, got, "no answer within 1s")
-		assert.ErrorIs(t, got, os.ErrDeadlineExceeded)
-		assert.NotErrorIs(t, got, timeout)
+			assert.ErrorContains(t, got, "no answer within 1s")
+			assert.ErrorIs(t, got, os.ErrDeadlineExceeded)
+			assert.NotErrorIs(t, got, timeout)
+		})
 	}
 }
 

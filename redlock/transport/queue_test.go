@@ -87,52 +87,31 @@ func TestSendSkipsARequestWhoseUnlessFlagIsSet(t *testing.T) {
 	assert.Equal(t, Gone, m.replies["after"].Status)
 }
 
-// firstBatch queues n copies of r, each for another lock, and returns the first batch.
-func firstBatch(n int, r Request) []Call {
-	m := newManualMaster()
-	r.Timeout = time.Second
-	for i := range n {
-		r.Name = strconv.Itoa(i)
-		m.send(r)
-	}
-	batch, _ := m.ready[0].Take()
-	return batch
-}
-
-// assertSplitByCost splits a batch into script calls. It checks the size of the first, and that no
-// request is lost or reordered.
-func assertSplitByCost(t *testing.T, batch []Call, wantFirst int) {
-	t.Helper()
-	parts := splitByCost(batch)
-	assert.Len(t, parts[0], wantFirst, "requests in the first script call")
-	assert.Equal(t, namesIn(batch), namesIn(slices.Concat(parts...)), "requests in all script calls")
-}
-
 // A batch is full once its cost reaches 256. A reader costs 5, and any other request costs 1, plus 1
 // for every four slots that the script reads.
 func TestBatchAndScriptCallAreBoundedByTheirCost(t *testing.T) {
 	const calls = maxBatch + 10
 	tests := []struct {
-		name     string
-		kind     Kind
-		perBatch int
+		name         string
+		kind         Kind
+		wantPerBatch int
 	}{
-		{name: "exclusive", perBatch: 256},
-		{name: "shared", kind: Kind{Shared: true}, perBatch: 52},  // 256 / 5, rounded up
-		{name: "few slots", kind: Kind{Slots: 4}, perBatch: 128},  // 256 / 2
-		{name: "many slots", kind: Kind{Slots: 250}, perBatch: 5}, // 256 / 63, rounded up
-		{name: "one of many slots", kind: Kind{Slots: 250, OnlySlot: true}, perBatch: 256},
+		{name: "exclusive", wantPerBatch: 256},
+		{name: "shared", kind: Kind{Shared: true}, wantPerBatch: 52},  // 256 / 5, rounded up
+		{name: "few slots", kind: Kind{Slots: 4}, wantPerBatch: 128},  // 256 / 2
+		{name: "many slots", kind: Kind{Slots: 250}, wantPerBatch: 5}, // 256 / 63, rounded up
+		{name: "one of many slots", kind: Kind{Slots: 250, OnlySlot: true}, wantPerBatch: 256},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			ordinary := firstBatch(calls, Request{Kind: tt.kind})
 			slow := firstBatch(calls, Request{Kind: tt.kind, Slow: true})
 
-			assert.Equal(t, tt.perBatch, tt.kind.PerBatch())
-			assert.Len(t, ordinary, tt.perBatch)
+			assert.Equal(t, tt.wantPerBatch, tt.kind.PerBatch())
+			assert.Len(t, ordinary, tt.wantPerBatch)
 			assert.Len(t, slow, calls, "a slow batch takes every call")
-			assertSplitByCost(t, ordinary, tt.perBatch)
-			assertSplitByCost(t, slow, tt.perBatch)
+			assertSplitByCost(t, ordinary, tt.wantPerBatch)
+			assertSplitByCost(t, slow, tt.wantPerBatch)
 		})
 	}
 }
@@ -260,4 +239,25 @@ func TestGatherReturnsAtTheLastReplyOrTheTimeout(t *testing.T) {
 			})
 		})
 	}
+}
+
+// firstBatch queues n copies of r, each for another lock, and returns the first batch.
+func firstBatch(n int, r Request) []Call {
+	m := newManualMaster()
+	r.Timeout = time.Second
+	for i := range n {
+		r.Name = strconv.Itoa(i)
+		m.send(r)
+	}
+	batch, _ := m.ready[0].Take()
+	return batch
+}
+
+// assertSplitByCost splits a batch into script calls. It checks the size of the first, and that no
+// request is lost or reordered.
+func assertSplitByCost(t *testing.T, batch []Call, wantFirst int) {
+	t.Helper()
+	parts := splitByCost(batch)
+	assert.Len(t, parts[0], wantFirst, "requests in the first script call")
+	assert.Equal(t, namesIn(batch), namesIn(slices.Concat(parts...)), "requests in all script calls")
 }

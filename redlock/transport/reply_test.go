@@ -3,6 +3,7 @@ package transport
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,31 +29,6 @@ const fullServer = `redis = {pcall = function(command, ...)
   return {err = '-OOM ' .. TEXT}
 end}`
 
-// evalOnFullServer runs the script on fullServer with text as TEXT, and returns its reply.
-func evalOnFullServer(t *testing.T, text string, keys, args []string) string {
-	state := lua.NewState()
-	defer state.Close()
-	for name, words := range map[string][]string{"KEYS": keys, "ARGV": args} {
-		list := state.NewTable()
-		for _, word := range words {
-			list.Append(lua.LString(word))
-		}
-		state.SetGlobal(name, list)
-	}
-	state.SetGlobal("TEXT", lua.LString(text))
-	require.NoError(t, state.DoString(fullServer+"\n"+script))
-	return state.ToString(-1)
-}
-
-// unsentBatch returns a batch of calls that have no replies yet.
-func unsentBatch(requests ...Request) (batch []Call) {
-	for _, r := range requests {
-		r.Value = "value"
-		batch = append(batch, Call{Request: &r, Reply: Reply{Err: errNotSent}})
-	}
-	return batch
-}
-
 // Newlines and tabs separate the parts of a reply. If a holder's value or an error message contains
 // them, each request must still get its own answer.
 func FuzzScriptAnswersEachRequestWhateverTheTexts(f *testing.F) {
@@ -60,27 +36,29 @@ func FuzzScriptAnswersEachRequestWhateverTheTexts(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		batch := unsentBatch(
-			// These six requests must write, and so fail.
+		mustWrite := unsentBatch(
 			Request{Name: "free", Op: OpAcquire},
 			Request{Name: "free", Op: OpAcquire, Kind: Kind{Shared: true}},
 			Request{Name: "taken", Op: OpAcquire, Kind: Kind{Slots: 2}, AnySlot: true},
 			Request{Name: "own", Op: OpExtend},
 			Request{Name: "own", Op: OpRelease},
 			Request{Name: "own", Op: OpRelease, Keep: time.Second},
-			// These two need no write.
+		)
+		onlyRead := unsentBatch(
 			Request{Name: "taken", Op: OpAcquire},
 			Request{Name: "free", Op: OpRelease},
 		)
+		batch := slices.Concat(mustWrite, onlyRead)
 
 		RunScript(batch, func(keys, args []string) string {
 			return evalOnFullServer(t, text, keys, args)
 		})
 
-		writes, held, gone := batch[:6], batch[6].Reply, batch[7].Reply
+		writes, reads := batch[:len(mustWrite)], batch[len(mustWrite):]
 		for i, call := range writes {
 			assert.Equal(t, CauseOutOfMemory, CauseOf(call.Reply.Err), "request %d: %+v", i, call.Reply)
 		}
+		held, gone := reads[0].Reply, reads[1].Reply
 		assert.Equal(t, Held, held.Status, "reply: %+v", held)
 		assert.Regexp(t, "^rival", held.Holder)
 		assert.Equal(t, Gone, gone.Status, "reply: %+v", gone)
@@ -149,16 +127,6 @@ func malformedReplies() []malformedReply {
 	}
 }
 
-// countMalformed returns how many calls have failed with errMalformed.
-func countMalformed(batch []Call) (n int) {
-	for _, call := range batch {
-		if errors.Is(call.Reply.Err, errMalformed) {
-			n++
-		}
-	}
-	return n
-}
-
 func TestParseFailsTheWholeBatchIfTheReplyIsMalformed(t *testing.T) {
 	batch := mixedBatch()
 	parse(mixedReply, batch)
@@ -204,4 +172,40 @@ func FuzzParseGrantsOnlyByTheRequestsOwnLine(f *testing.F) {
 			}
 		}
 	})
+}
+
+// evalOnFullServer runs the script on fullServer with text as TEXT, and returns its reply.
+func evalOnFullServer(t *testing.T, text string, keys, args []string) string {
+	t.Helper()
+	state := lua.NewState()
+	defer state.Close()
+	for name, words := range map[string][]string{"KEYS": keys, "ARGV": args} {
+		list := state.NewTable()
+		for _, word := range words {
+			list.Append(lua.LString(word))
+		}
+		state.SetGlobal(name, list)
+	}
+	state.SetGlobal("TEXT", lua.LString(text))
+	require.NoError(t, state.DoString(fullServer+"\n"+script))
+	return state.ToString(-1)
+}
+
+// unsentBatch returns a batch of calls that have no replies yet.
+func unsentBatch(requests ...Request) (batch []Call) {
+	for _, r := range requests {
+		r.Value = "value"
+		batch = append(batch, Call{Request: &r, Reply: Reply{Err: errNotSent}})
+	}
+	return batch
+}
+
+// countMalformed returns how many calls have failed with errMalformed.
+func countMalformed(batch []Call) (n int) {
+	for _, call := range batch {
+		if errors.Is(call.Reply.Err, errMalformed) {
+			n++
+		}
+	}
+	return n
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// These tests run random histories of the real client and the real script, under the assumptions of
-// docs/design/proofs/tokens.md. Client clocks may show any time, counters expire, and any old request
-// may arrive again.
+// These tests check the real script's tokens. The first two run random histories with the real client,
+// under the assumptions of docs/design/proofs/tokens.md: client clocks may show any time, counters
+// expire, and any old request may arrive again.
 //
 // An acquire proposes the current time, in microseconds, as its token. A master accepts a proposal
 // only within Tolerance of its own clock, and keeps the last token in a counter until its retention
@@ -82,9 +82,45 @@ func TestScriptNeedsEachRuleForTokens(t *testing.T) {
 	}
 }
 
-// searchTokens runs random histories on three masters, each with 20 attempts to acquire the lock. It
-// stops at the first token that is not larger than the previous one.
+// A reader's repair arrives an hour late, and restores the list of readers with its old token. A
+// writer may have had a larger token meanwhile, and the master cannot tell, because the counter has
+// expired. A new reader must therefore not join that list and share its token.
+func TestLateRepairGivesNoReaderAStaleToken(t *testing.T) {
+	m := newLuaMaster(&history{interpreter: newInterpreter(t, transport.Script)})
+	run := func(op transport.Op, value string, token transport.Token) transport.Reply {
+		return m.run(&transport.Request{
+			Op: op, Kind: transport.Kind{Shared: true}, Name: "lock", Value: value, Token: token,
+			TTL: time.Second, Retention: time.Minute,
+		})
+	}
+	old := run(transport.OpAcquire, "old", transport.OwnTime).Token
+	m.elapsed += time.Hour // the lease and the counter expire
+
+	run(transport.OpRepair, "old", old)
+	reply := run(transport.OpAcquire, "new", transport.OwnTime)
+	assert.Equal(t, transport.Held, reply.Status, "the repaired list must admit no reader: %+v", reply)
+
+	run(transport.OpRelease, "old", 0)
+	reply = run(transport.OpAcquire, "new", transport.OwnTime)
+	assert.Greater(t, reply.Token, old)
+}
+
+// A new client proposes no time, so each master uses its own. Without rounding, the masters would all
+// choose different tokens, which cannot be changed while readers overlap.
+func TestReaderOfANewClientGetsATokenRoundedToASecond(t *testing.T) {
+	m := newLuaMaster(&history{interpreter: newInterpreter(t, transport.Script), elapsed: time.Second / 3})
+	reader := transport.Kind{Shared: true}
+
+	reply := m.run(&transport.Request{
+		Kind: reader, Name: "lock", Value: "new", Token: transport.OwnTime, TTL: time.Second,
+	})
+
+	assert.Equal(t, epoch.UnixMicro(), reply.Token, "reply: %+v", reply)
+}
+
+// searchTokens runs random histories, until a token is not larger than the previous one.
 func searchTokens(t *testing.T, script string, histories int) (violation string, grants int) {
+	const masters, attempts, maxFaultsPerAttempt = 3, 20, 5
 	in := newInterpreter(t, script)
 	for seed := range uint64(histories) {
 		h := &history{
@@ -93,13 +129,13 @@ func searchTokens(t *testing.T, script string, histories int) (violation string,
 			losesCounters: seed%2 == 0,
 			hidesTime:     seed%3 == 0,
 		}
-		for range 3 {
+		for range masters {
 			h.masters = append(h.masters, newLuaMaster(h))
 		}
 
 		var last redlock.Token
-		for range 20 {
-			for range h.IntN(6) {
+		for range attempts {
+			for range h.IntN(maxFaultsPerAttempt + 1) {
 				h.injectFault()
 			}
 			token, granted := h.useLock(t)
@@ -151,26 +187,37 @@ func (h *history) Read(p []byte) (int, error) {
 
 func (h *history) oneOf(times ...time.Duration) time.Duration { return times[h.IntN(len(times))] }
 
+// historyFaults lists the choices of injectFault. A repeated fault is more likely.
+var historyFaults = []string{
+	"time passes",
+	"old request arrives again",
+	"old request arrives again",
+	"master's clock jumps",
+	"master loses its data",
+	"client restarts",
+	"client's boot-time clock jumps",
+}
+
 // injectFault injects one random fault.
 func (h *history) injectFault() {
 	m := h.masters[h.IntN(len(h.masters))]
-	switch h.IntN(7) {
-	case 0: // time passes, perhaps until counters expire
+	switch historyFaults[h.IntN(len(historyFaults))] {
+	case "time passes":
 		h.elapsed += h.oneOf(time.Second, time.Minute, redlock.DefaultFenceRetention+time.Millisecond, 2*day)
-	case 1, 2: // an old request arrives again, twice as often as each other fault
+	case "old request arrives again":
 		if len(m.requests) > 0 {
 			m.run(m.requests[h.IntN(len(m.requests))])
 		}
-	case 3: // a master's clock jumps
+	case "master's clock jumps":
 		h.jumpClock(m)
-	case 4: // a master loses its data
+	case "master loses its data":
 		if h.losesCounters {
 			m.Master.Clear()
 			h.elapsed += 2*transport.Tolerance + maxSpread // until the clocks have passed the lost tokens
 		}
-	case 5: // the client restarts
+	case "client restarts":
 		h.client = nil
-	case 6: // the client's boot-time clock jumps ahead
+	case "client's boot-time clock jumps":
 		h.bootError += h.oneOf(time.Second, day)
 	}
 }
@@ -200,60 +247,28 @@ func (h *history) useLock(t *testing.T) (token redlock.Token, granted bool) {
 	}
 	const barelyTolerated = transport.Tolerance - 100*time.Millisecond
 	h.wallError = h.oneOf(0, -day, year, -barelyTolerated, barelyTolerated)
-	repartition := func() {
-		one := h.IntN(len(h.masters) + 1) // the extra value partitions no master
-		for i, m := range h.masters {
-			m.partitioned = i == one
-		}
-	}
 	for _, m := range h.masters {
 		m.Master.Store("lock").Do(m.now(), "DEL", "lock") // as if any earlier lease had expired
 	}
 
-	repartition()
+	h.repartition()
 	l, err := h.client.TryAcquire(t.Context(), "lock")
 	if err != nil {
 		return 0, false
 	}
-	repartition()
+
+	// Only the token matters, so the extension and the release may fail.
+	h.repartition()
 	l.Extend(t.Context())
-	repartition()
+	h.repartition()
 	l.Release(t.Context())
 	return l.Token(), true
 }
 
-// A reader's repair arrives an hour late, and restores the list of readers with its old token. A
-// writer may have had a larger token meanwhile, and the master cannot tell, because the counter has
-// expired. A new reader must therefore not join that list and share its token.
-func TestLateRepairGivesNoReaderAStaleToken(t *testing.T) {
-	m := newLuaMaster(&history{interpreter: newInterpreter(t, transport.Script)})
-	run := func(op transport.Op, value string, token transport.Token) transport.Reply {
-		return m.run(&transport.Request{
-			Op: op, Kind: transport.Kind{Shared: true}, Name: "lock", Value: value, Token: token,
-			TTL: time.Second, Retention: time.Minute,
-		})
+// repartition partitions at most one random master, and reconnects the others.
+func (h *history) repartition() {
+	one := h.IntN(len(h.masters) + 1) // the extra value partitions no master
+	for i, m := range h.masters {
+		m.partitioned = i == one
 	}
-	old := run(transport.OpAcquire, "old", transport.OwnTime).Token
-	m.elapsed += time.Hour // the lease and the counter expire
-
-	run(transport.OpRepair, "old", old)
-	reply := run(transport.OpAcquire, "new", transport.OwnTime)
-	assert.Equal(t, transport.Held, reply.Status, "the repaired list must admit no reader: %+v", reply)
-
-	run(transport.OpRelease, "old", 0)
-	reply = run(transport.OpAcquire, "new", transport.OwnTime)
-	assert.Greater(t, reply.Token, old)
-}
-
-// A new client proposes no time, so each master uses its own. Without rounding, the masters would all
-// choose different tokens, which cannot be changed while readers overlap.
-func TestReaderOfANewClientGetsATokenRoundedToASecond(t *testing.T) {
-	m := newLuaMaster(&history{interpreter: newInterpreter(t, transport.Script), elapsed: time.Second / 3})
-	reader := transport.Kind{Shared: true}
-
-	reply := m.run(&transport.Request{
-		Kind: reader, Name: "lock", Value: "new", Token: transport.OwnTime, TTL: time.Second,
-	})
-
-	assert.Equal(t, epoch.UnixMicro(), reply.Token, "reply: %+v", reply)
 }

@@ -22,17 +22,19 @@ import (
 
 // A worker is the goroutine that sends batches to a master. If a batch times out, its worker is
 // abandoned. These tests use a simulated server in virtual time (see fixture), so sleeps cost nothing.
-//
-// Many tests need just any request, and extend a lock that does not exist. That changes nothing on the
-// server, and the reply is Gone, without an error.
+
+// askTimeout is the timeout of fixture.ask, unless the request has a longer one.
+const askTimeout = time.Second
+
+// harmlessRequest extends a lock that does not exist, so it changes nothing and returns no error.
+var harmlessRequest = Request{Op: OpExtend}
 
 // ask sends one request for "lock" with the value "ours", and waits until the master settles it.
-// The timeout is a second, unless the request has a longer one.
 func (f *fixture) ask(r Request) Reply {
 	r.Name = "lock"
 	r.Value = cmp.Or(r.Value, "ours")
 	r.TTL = time.Minute
-	r.Timeout = max(r.Timeout, time.Second)
+	r.Timeout = max(r.Timeout, askTimeout)
 	new(Masters).prepare(&r)
 
 	batch := []Call{{Request: &r}}
@@ -42,27 +44,12 @@ func (f *fixture) ask(r Request) Reply {
 	return batch[0].Reply
 }
 
-// restartServer stops the server and starts it again, with a new run_id.
-func (f *fixture) restartServer() {
-	start := f.server.Stop()
-	start()
-}
-
-// fillIdle leaves n idle connections in the pool.
-func (f *fixture) fillIdle(n int) {
-	for range n {
-		conn := f.client.Conn()
-		defer conn.Close() // only at the end, so that each iteration needs a new connection
-		require.NoError(f, conn.Ping(f.Context()).Err())
-	}
-}
-
 func TestReplyNamesTheServerThatHasAnswered(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
 		for range 2 { // before and after a restart
 			runID := runIDOf(f.server)
 
-			reply := f.ask(Request{Op: OpExtend})
+			reply := f.ask(harmlessRequest)
 
 			assert.Equal(f, serverOf(runID), reply.Server, "reply: %+v", reply)
 			assert.Equal(f, Hash(runID), f.master.RunIDHash())
@@ -120,7 +107,7 @@ func TestSubscribeNotifiesOnceAndStopsIfTheClientIsClosed(t *testing.T) {
 
 func TestStalledServerFailsABatchAtItsTimeout(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
-		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
+		require.NoError(f, f.ask(harmlessRequest).Err)
 		const timeout = 2 * time.Second
 		resume := f.server.Stall()
 
@@ -133,7 +120,7 @@ func TestStalledServerFailsABatchAtItsTimeout(t *testing.T) {
 		assert.LessOrEqual(f, took, timeout+maxProbeStart, "the timeout, and the time to start probing the pool")
 
 		resume()
-		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
+		require.NoError(f, f.ask(harmlessRequest).Err)
 		time.Sleep(time.Minute)
 
 		assert.Zero(f, f.master.abandoned.Load(), "abandoned workers")
@@ -144,10 +131,10 @@ func TestStalledServerFailsABatchAtItsTimeout(t *testing.T) {
 // Otherwise an acquire could reach the server after its release.
 func TestAcquireIsNotSentIfItTimesOutDuringTheHandshake(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
-		require.NoError(f, f.ask(Request{Op: OpExtend}).Err) // loads the script
-		f.link.Reset()                                       // the acquire will need a new connection
+		require.NoError(f, f.ask(harmlessRequest).Err) // loads the script
+		f.link.Reset()                                 // the acquire will need a new connection
 		resume := f.server.Stall()
-		time.AfterFunc(1500*time.Millisecond, resume) // after the request's timeout of 1 s
+		time.AfterFunc(askTimeout*3/2, resume)
 
 		reply := f.ask(Request{Op: OpAcquire})
 		time.Sleep(10 * time.Second)
@@ -160,12 +147,12 @@ func TestAcquireIsNotSentIfItTimesOutDuringTheHandshake(t *testing.T) {
 
 func TestDistantMasterGetsAConnectionAlthoughTheHandshakeOutlastsABatch(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
-		f.link.SetTrip(400 * time.Millisecond) // the timeout of 1 s allows only two round trips
-		require.ErrorIs(f, f.ask(Request{Op: OpExtend}).Err, os.ErrDeadlineExceeded)
+		f.link.SetTrip(askTimeout * 2 / 5) // only two round trips fit in the timeout
+		require.ErrorIs(f, f.ask(harmlessRequest).Err, os.ErrDeadlineExceeded)
 
 		time.Sleep(5 * time.Second) // the handshake finishes in the background
 
-		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
+		require.NoError(f, f.ask(harmlessRequest).Err)
 	})
 }
 
@@ -189,10 +176,10 @@ func TestBatchGetsPastBrokenConnectionsThatThePoolHasDialedAhead(t *testing.T) {
 
 func TestSlowRequestDoesNotInheritAConnectionsShortTimeout(t *testing.T) {
 	withFixture(t, defaultOptions, func(f *fixture) {
-		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
-		f.link.SetTrip(5 * time.Second) // longer than the first request's timeout
+		require.NoError(f, f.ask(harmlessRequest).Err)
+		f.link.SetTrip(5 * askTimeout)
 
-		reply := f.ask(Request{Op: OpExtend, Slow: true, Timeout: 14 * time.Second})
+		reply := f.ask(Request{Op: OpExtend, Slow: true, Timeout: 14 * askTimeout})
 
 		assert.NoError(f, reply.Err)
 		assert.Equal(f, uint32(1), f.client.PoolStats().Misses, "connections dialed")
@@ -201,11 +188,11 @@ func TestSlowRequestDoesNotInheritAConnectionsShortTimeout(t *testing.T) {
 
 func TestAbandonedWorkerExitsEvenIfTheServerStaysStalled(t *testing.T) {
 	withFixture(t, defaultOptions, func(f *fixture) {
-		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
+		require.NoError(f, f.ask(harmlessRequest).Err)
 		f.server.Stall()
 
-		f.ask(Request{Op: OpExtend})
-		time.Sleep(2 * time.Second)
+		f.ask(harmlessRequest) // times out
+		time.Sleep(2 * askTimeout)
 
 		assert.Zero(f, f.master.abandoned.Load(), "workers that still wait for a reply")
 	})
@@ -213,21 +200,29 @@ func TestAbandonedWorkerExitsEvenIfTheServerStaysStalled(t *testing.T) {
 
 // The server denies only the first try, so the acquire succeeds exactly if the worker retries it.
 func TestDeniedBatchIsRetriedOnlyIfCredentialsMayHaveRotated(t *testing.T) {
-	askDeniedOnce := func(f *fixture) error {
-		f.fillIdle(1)
-		f.refuse("lock", "NOPERM no evalsha", once)
-		return f.ask(Request{Op: OpAcquire}).Err
-	}
 	useProvider := func(o *redis.Options) {
 		o.CredentialsProvider = func() (user, password string) { return "", "" }
 	}
+	tests := []struct {
+		name      string
+		configure func(*redis.Options)
+		wantErr   bool
+	}{
+		{name: "fixed credentials", configure: defaultOptions, wantErr: true},
+		{name: "credentials provider", configure: useProvider, wantErr: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			withFixture(t, tt.configure, func(f *fixture) {
+				f.fillIdle(1)
+				f.refuse("lock", "NOPERM no evalsha", once)
 
-	withFixture(t, defaultOptions, func(f *fixture) {
-		assert.Error(f, askDeniedOnce(f), "with fixed credentials")
-	})
-	withFixture(t, useProvider, func(f *fixture) {
-		assert.NoError(f, askDeniedOnce(f), "with a credentials provider")
-	})
+				reply := f.ask(Request{Op: OpAcquire})
+
+				assert.Equal(f, tt.wantErr, reply.Err != nil, "error: %v", reply.Err)
+			})
+		})
+	}
 }
 
 // The first try names the wait list, and is denied. The worker then retries without that key.
@@ -259,8 +254,8 @@ func TestDroppedConnectionsCostOnlyOneTimeout(t *testing.T) {
 		f.fillIdle(fixturePoolSize - 1)
 		f.link.Drop()
 
-		require.ErrorIs(f, f.ask(Request{Op: OpExtend}).Err, os.ErrDeadlineExceeded)
-		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
+		require.ErrorIs(f, f.ask(harmlessRequest).Err, os.ErrDeadlineExceeded)
+		require.NoError(f, f.ask(harmlessRequest).Err)
 	})
 }
 
@@ -297,25 +292,6 @@ func TestRepeatedReleaseCountsOnlyOnTheSameServer(t *testing.T) {
 	}
 }
 
-// A closedConn is a connection that the server has closed.
-type closedConn struct{ net.Conn }
-
-func (closedConn) Read([]byte) (int, error) { return 0, io.EOF }
-
-// dialAheadAClosedConn makes the pool dial a connection in advance. Every connection that is dialed in
-// the first second behaves as if the server had closed it.
-func dialAheadAClosedConn(o *redis.Options) {
-	dial, began := o.Dialer, time.Now()
-	o.MinIdleConns = 1
-	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := dial(ctx, network, addr)
-		if time.Since(began) < time.Second {
-			conn = closedConn{conn}
-		}
-		return conn, err
-	}
-}
-
 // The pool lends a connection that it has dialed ahead, and that fails in its handshake. So the
 // server gets the release only once, and a missing key cannot be credited to an earlier try.
 func TestReleaseThatWasNotSentBeforeCountsOnlyIfItFindsItsKey(t *testing.T) {
@@ -337,29 +313,6 @@ func TestReleaseThatWasNotSentBeforeCountsOnlyIfItFindsItsKey(t *testing.T) {
 				f.sendAndCheck()
 			})
 		})
-	}
-}
-
-// An infoHook replaces the server's replies to INFO.
-type infoHook struct {
-	noHook
-	text string
-	err  error
-}
-
-func (infoHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
-
-func (h infoHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error {
-		err := next(ctx, cmds)
-		for _, cmd := range cmds {
-			if info, ok := cmd.(*redis.StringCmd); ok && cmd.Name() == "info" {
-				info.SetVal(h.text)
-				info.SetErr(h.err)
-				err = cmp.Or(h.err, err)
-			}
-		}
-		return err
 	}
 }
 
@@ -429,10 +382,10 @@ func TestWitnessGetsEachAnswerOfTheServer(t *testing.T) {
 		f.refuse("lock", "ERR unknown command", once)
 		server := serverOf(runIDOf(f.server))
 
-		f.ask(Request{Op: OpExtend}) // refused
-		f.ask(Request{Op: OpExtend}) // answered
+		f.ask(harmlessRequest) // refused
+		f.ask(harmlessRequest) // answered
 		f.server.Stop()
-		f.ask(Request{Op: OpExtend}) // not answered
+		f.ask(harmlessRequest) // not answered
 
 		want := []Answer{
 			{Name: "lock", Suspect: true},  // the refused request
@@ -451,8 +404,8 @@ func TestCallWaitsForAMovingSlotForThreeQuartersOfItsTimeout(t *testing.T) {
 		took := time.Since(began)
 
 		assert.ErrorContains(f, reply.Err, "TRYAGAIN")
-		assert.GreaterOrEqual(f, took, 700*time.Millisecond)
-		assert.LessOrEqual(f, took, 750*time.Millisecond, "three quarters of 1 s")
+		assert.GreaterOrEqual(f, took, askTimeout*70/100)
+		assert.LessOrEqual(f, took, askTimeout*75/100)
 	})
 }
 
@@ -473,7 +426,7 @@ func TestWorkerPausesLongerAfterEachFailureToConnect(t *testing.T) {
 func TestCloseReturnsAnIdleWorkersConnection(t *testing.T) {
 	withFixture(t, defaultOptions, func(f *fixture) {
 		masters := NewMasters([]Master{f.master}, clock.Runtime())
-		require.NoError(f, f.ask(Request{Op: OpExtend}).Err)
+		require.NoError(f, f.ask(harmlessRequest).Err)
 		require.Zero(f, f.client.PoolStats().IdleConns, "the worker keeps its connection")
 
 		masters.Close()
@@ -512,5 +465,63 @@ func TestSubscriptionsConnectAgainOnlyForAnotherServer(t *testing.T) {
 			assert.Equal(t, tt.wantOnReturn, reconnects(r, "a"), "back to the first server")
 			assert.True(t, reconnects(r, "c"), "third server")
 		})
+	}
+}
+
+// restartServer stops the server and starts it again, with a new run_id.
+func (f *fixture) restartServer() {
+	start := f.server.Stop()
+	start()
+}
+
+// fillIdle leaves n idle connections in the pool.
+func (f *fixture) fillIdle(n int) {
+	f.Helper()
+	for range n {
+		conn := f.client.Conn()
+		defer conn.Close() // only at the end, so that each iteration needs a new connection
+		require.NoError(f, conn.Ping(f.Context()).Err())
+	}
+}
+
+// A closedConn is a connection that the server has closed.
+type closedConn struct{ net.Conn }
+
+func (closedConn) Read([]byte) (int, error) { return 0, io.EOF }
+
+// dialAheadAClosedConn makes the pool dial a connection in advance. Every connection that is dialed in
+// the first second behaves as if the server had closed it.
+func dialAheadAClosedConn(o *redis.Options) {
+	dial, began := o.Dialer, time.Now()
+	o.MinIdleConns = 1
+	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if time.Since(began) < time.Second {
+			conn = closedConn{conn}
+		}
+		return conn, err
+	}
+}
+
+// An infoHook replaces the server's replies to INFO.
+type infoHook struct {
+	noHook
+	text string
+	err  error
+}
+
+func (infoHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (h infoHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		err := next(ctx, cmds)
+		for _, cmd := range cmds {
+			if info, ok := cmd.(*redis.StringCmd); ok && cmd.Name() == "info" {
+				info.SetVal(h.text)
+				info.SetErr(h.err)
+				err = cmp.Or(h.err, err)
+			}
+		}
+		return err
 	}
 }
