@@ -62,12 +62,18 @@ func TestRemainingStartsWithinTheLease(t *testing.T) {
 	})
 }
 
+// The refused attempts between the two grants must not disturb the order of the tokens.
 func TestNextHolderGetsALargerTokenOrNone(t *testing.T) {
 	forEachExclusiveLock(t, func(t *testing.T, s *setup) {
-		first := s.mustAcquire(s.newClient())
+		one, two := s.newClient(), s.newClient()
+		first := s.mustAcquire(one)
+		s.assertAcquireFails(one, redlock.ErrHeld)
+		if isDistributed(s.scheme) {
+			s.assertAcquireFails(two, redlock.ErrHeld)
+		}
 		s.assertReleases(first)
 
-		second := s.mustAcquire(s.newClient())
+		second := s.mustAcquire(two)
 
 		if hasTokens(s.scheme) {
 			assert.Greater(t, second.Token(), first.Token())
