@@ -177,7 +177,11 @@ func TestSignalSleepsOnAWakerOnlyIfItIsNotSet(t *testing.T) {
 func TestSetEndsASleepOnAWaker(t *testing.T) {
 	waker := &countingWaker{duringSleep: func() {}}
 	signal := clock.NewSignal(waker)
-	waker.duringSleep = signal.Set
+	// The signal must still work after an earlier Set and a timeout.
+	signal.Set()
+	require.True(t, signal.Wait(t.Context(), time.Second))
+	require.False(t, signal.Wait(t.Context(), time.Second))
+	*waker = countingWaker{duringSleep: signal.Set} // resets the counts
 
 	set := signal.Wait(t.Context(), time.Second)
 
