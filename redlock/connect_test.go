@@ -458,9 +458,12 @@ func TestConnectHidesPasswordsWithSpecialCharacters(t *testing.T) {
 		for _, form := range forms {
 			url := fmt.Sprintf(form, password)
 
-			_, err := redlock.Connect(bounded(t), []string{url})
+			client, err := redlock.Connect(bounded(t), []string{url})
 
-			require.Error(t, err, "URL %q", url)
+			if !assert.Error(t, err, "URL %q", url) {
+				client.Close()
+				continue
+			}
 			assertHidesSecrets(t, err)
 		}
 	}
