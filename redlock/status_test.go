@@ -278,10 +278,11 @@ func TestStatusDescribesAHolderAndWhenItLosesItsQuorum(t *testing.T) {
 // A counter that is far in the past or in the future cannot be the time of the grant.
 func TestStatusDoesNotDateAGrantByAnImplausibleCounter(t *testing.T) {
 	m := newMemoryMasters(5)
-	client := m.client(t, redlock.WithQuorum(4))
+	client := m.client(t, redlock.WithQuorum(4), redlock.WithOwner("web"))
 	mustAcquire(t, client, "lock")
 	m.clock.Advance(time.Second)
 	m.clock.StepWall(time.Hour) // only on the client, whose clock Status must ignore
+	require.Equal(t, epoch, onlyHolder(t, client, "lock").Since.UTC(), "the grant time for the real token")
 
 	for _, notATime := range []string{"7", highCounter} {
 		m.putOnAll(transport.CounterKey("lock"), notATime)
