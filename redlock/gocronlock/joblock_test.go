@@ -73,7 +73,7 @@ func TestJobLockGivesEachRunItsOwnLockWhileAnotherHangs(t *testing.T) {
 // the job every minute, no matter how many seconds after the first one its runs are due.
 func TestLockerHandsAJobThatHangsToAnotherScheduler(t *testing.T) {
 	// The first scheduler gives up when it starts a run beside a hung one. So two runs block the job, each until
-	// the tick after its last extension.
+	// its lock expires and the next run is due.
 	const takeover = 2 * (jobExtendLimit + jobInterval)
 
 	for _, seconds := range []int{0, 1, 20, 30, 50, 59} {
