@@ -23,6 +23,7 @@ import (
 func TestPageShowsOnlyTheQuestionsAndTheVerdictBelowThePlayground(t *testing.T) {
 	r, stories := smallestRun()
 	p := openPlayground(t, desktopWidth, reportSaver(r, stories))
+	p.removeUnselectedOptions()
 
 	text := p.textBelowPlayground()
 
@@ -52,28 +53,30 @@ func TestPageAnswersAsTheReaderTypes(t *testing.T) {
 	p.awaitVisible("#n-status", "previous numbers")
 }
 
-// The expected advice comes from package odds, which the command also uses.
-func TestPageAndCommandGiveTheSameAdviceForEachPreset(t *testing.T) {
+func TestPageShowsTheComputedAdviceForEachPreset(t *testing.T) {
 	p := openPlayground(t, phoneWidth, SavePlayground)
 	p.answerQuestion("go-on", "yes") // choosing a preset must keep this answer
 	p.click("#n-sheet summary")
 	p.click("#n-form summary")
 
 	for _, preset := range odds.Presets() {
-		n, err := odds.ParseAddress("go-on=yes,preset=" + preset.Word)
-		require.NoError(t, err)
-		want := odds.Compute(n)
+		t.Run(preset.Word, func(t *testing.T) {
+			p := player{T: t, tab: p.tab} // the same tab, with failures reported to the subtest
+			n, err := odds.ParseAddress("go-on=yes,preset=" + preset.Word)
+			require.NoError(t, err)
+			want := odds.Compute(n)
 
-		p.click(fmt.Sprintf("#n-form button[value=%s]", preset.Word))
+			p.click(fmt.Sprintf("#n-form button[value=%s]", preset.Word))
 
-		p.awaitVisible("#n-sheet", want.Settings())
-		p.awaitVisible("#n-sheet", want.Advice()[0].Take)
-		p.awaitVisible("[name=lease]", n.Values()["lease"])
-		text := p.text("#n-sheet")
-		for _, line := range want.Grid().Lines {
-			assert.Contains(t, text, strings.Join(line, ""))
-		}
-		p.assertFits(t)
+			p.awaitVisible("#n-sheet", want.Settings())
+			p.awaitVisible("#n-sheet", want.Advice()[0].Take)
+			p.awaitVisible("[name=lease]", n.Values()["lease"])
+			text := p.text("#n-sheet")
+			for _, line := range want.Grid().Lines {
+				assert.Contains(t, text, strings.Join(line, ""))
+			}
+			p.assertFits(t)
+		})
 	}
 }
 
@@ -137,9 +140,13 @@ func (p player) answerQuestion(name, answer string) {
 	p.run(callOn("[name="+name+"]", fmt.Sprintf(setValue, answer)))
 }
 
-// textBelowPlayground returns the text that the reader sees, which omits a menu's other options.
-func (p player) textBelowPlayground() string {
+// removeUnselectedOptions deletes the options that a closed menu does not show, which innerText would include.
+func (p player) removeUnselectedOptions() {
 	p.forEach(p.T, "option:not(:checked)", `e => e.remove()`)
+}
+
+// textBelowPlayground returns the rendered text of everything that follows the playground.
+func (p player) textBelowPlayground() string {
 	texts := evaluate[[]string](p.T, p.tab, mapOver("#try ~ :not(script, style)", `e => e.innerText`))
 	return strings.Join(texts, " ")
 }

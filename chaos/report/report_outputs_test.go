@@ -2,9 +2,11 @@ package report
 
 import (
 	"cmp"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +19,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
+
+// The summary in the terminal.
 
 func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 	const height = 28 // leaves room for the command's last lines and the shell's prompt
@@ -82,20 +86,6 @@ func TestTerminalReportsWhetherAllOutcomesWereExpected(t *testing.T) {
 	}
 }
 
-func TestMarkdownHasTheFullTablesIfItCannotNameALock(t *testing.T) {
-	withoutAdvice, _ := madeUpRun(runSize{searchedFaults: 2})
-	withoutAdvice.Table = nil // the odds, without which the report recommends no lock
-	searchOnly := withoutAdvice.In(Sim)
-
-	assert.Contains(t, render(t, withoutAdvice.Markdown), withoutAdvice.overviewMarkdown())
-	for name, r := range map[string]Results{"without advice": withoutAdvice, "search only": searchOnly} {
-		t.Run(name, func(t *testing.T) {
-			_, tables, _ := strings.Cut(render(t, r.Tables), "\n## ") // skips the title and introduction
-			assertContainsAll(t, render(t, r.Markdown), "## "+searchTitle, tables)
-		})
-	}
-}
-
 func TestTerminalNamesEachFaultOfAPartialRun(t *testing.T) {
 	const maxLines, maxLineLength = 25, 120
 	all, _ := largestRun()
@@ -118,115 +108,78 @@ func TestTerminalNamesEachFaultOfAPartialRun(t *testing.T) {
 	}
 }
 
-func TestNeedsReturnsTheWeakestSufficientGuard(t *testing.T) {
-	const holds, breaks, inconclusive = chaos.Holds, chaos.Breaks, chaos.Inconclusive
-	type outcomes = []chaos.Outcome
-	tests := []struct {
-		name     string
-		verdicts outcomes // for no-guard, writes, reads+writes and cas
-		want     string
-	}{
-		{name: "the lock is enough", verdicts: outcomes{holds, holds, holds, holds}, want: "nothing"},
-		{name: "fenced writes help", verdicts: outcomes{breaks, holds, holds, holds}, want: "writes"},
-		{name: "reads need fencing too", verdicts: outcomes{breaks, breaks, holds, holds}, want: "reads+writes"},
-		{name: "only optimistic locking helps", verdicts: outcomes{breaks, breaks, breaks, holds}, want: "cas"},
-		{name: "no guard was tried", verdicts: outcomes{breaks}, want: "breaks alone"},
-		{name: "a repeated token is worse than none", verdicts: outcomes{holds, holds, breaks, holds}, want: "mixed"},
-		{name: "no guard helps", verdicts: outcomes{breaks, breaks, breaks, breaks}, want: "breaks"},
-		{name: "an inconclusive run", verdicts: outcomes{breaks, inconclusive, holds, holds}, want: "?"},
-		{name: "no run", verdicts: nil, want: ""},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			var r Results
-			for i, verdict := range tt.verdicts {
-				c := newCell(verdict, verdict)
-				c.Guard = chaos.Guards()[i]
-				r.Cells = append(r.Cells, c)
-			}
+// The Markdown report and its tables.
 
-			got := r.grid(Live).needs("gc-pause", "redlock") // the fault and lock of every newCell
+func TestMarkdownKeepsTheOverviewIfItCannotNameALock(t *testing.T) {
+	r := runWithoutAdvice()
 
-			assert.Equal(t, tt.want, got)
+	assert.Contains(t, render(t, r.Markdown), r.overviewMarkdown())
+}
+
+func TestMarkdownHasTheFullTablesIfItCannotNameALock(t *testing.T) {
+	withoutAdvice := runWithoutAdvice()
+	searchOnly := withoutAdvice.In(Sim)
+
+	for name, r := range map[string]Results{"without advice": withoutAdvice, "search only": searchOnly} {
+		t.Run(name, func(t *testing.T) {
+			_, tables, _ := strings.Cut(render(t, r.Tables), "\n## ") // skips the title and introduction
+			assertContainsAll(t, render(t, r.Markdown), "## "+searchTitle, tables)
 		})
 	}
 }
 
-func TestLoadStoriesReturnsSavedStories(t *testing.T) {
-	_, stories := largestRun()
-	path := filepath.Join(t.TempDir(), "new", "stories.json")
-	require.NoError(t, SaveStories(path, stories))
-
-	loaded, err := LoadStories(path)
-
-	require.NoError(t, err)
-	assert.Equal(t, stories, loaded)
-}
-
-func TestStoryFaultsIncludeTheirProof(t *testing.T) {
-	faults := Story{Events: clockJump()}.Faults()
-
-	require.Len(t, faults, 3, "want two partitions, and then the clock jump")
-	assert.Equal(t, "master C: its clock is stepped by +5s: TIME was 1796042077.114, and is 1796042082.115", faults[2])
-}
-
-// If the noise is almost as large as the median, neither the sample nor any figure derived from it
-// means anything.
-func TestOutputsPrintNoFigureThatIsTooNoisy(t *testing.T) {
-	noisy, quiet := Sample{Median: 7.77, Noise: 7.4}, Sample{Median: 3, Noise: .1}
-	r, _ := smallestRun()
-	r.Disk = []DiskCost{
-		{Masters: 1, Callers: 1, Memory: quiet, Fsync: noisy},
-		{Masters: 5, Callers: 1, Memory: noisy, Fsync: quiet},
-	}
-	r.Measures = nil
-	for _, scheme := range []string{plainLock, oneMaster, fiveMasters} {
-		latency := []Latency{{RoundTripMS: 0, AcquireMS: noisy}, {RoundTripMS: 10, AcquireMS: noisy}}
-		r.Measures = append(r.Measures, Measures{Scheme: scheme, PairsPerS: noisy, Latency: latency})
-	}
-	compared := r
-	compared.Locks = comparisonRun().Locks
-
-	tests := []struct{ name, output string }{
-		{name: "tables", output: render(t, r.Tables)},
-		{name: "claims", output: render(t, r.Claims)},
-		{name: "comparison", output: render(t, compared.Markdown)},
-		{name: "page", output: pageBody(t, r, nil)},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			assert.Contains(t, tt.output, "too noisy")
-			assert.NotContains(t, tt.output, "± 7", "the noisy sample")
-			assert.NotRegexp(t, `\b(2\.6|0\.4)\b`, tt.output, "the ratio 7.77/3 or 3/7.77")
-			assert.NotRegexp(t, `\b0\.0\b`, tt.output, "the slope between two noisy samples")
-		})
-	}
-}
-
-func TestMarkdownIsShortAndLeavesTheNamesToTheTables(t *testing.T) {
+func TestMarkdownIsShortAndPointsToTheDetails(t *testing.T) {
 	const maxLines = 55
+
+	text := render(t, runOfEverything().Markdown)
+
+	assert.LessOrEqual(t, strings.Count(text, "\n"), maxLines, "number of lines in:\n%s", text)
+	assertContainsAll(t, text, "timeline.svg", "tables.md", "make odds", "make properties")
+}
+
+func TestMarkdownOmitsTheNamesOfFaultsAndLocks(t *testing.T) {
 	r := runOfEverything()
 
-	short, tables := render(t, r.Markdown), strings.ToLower(render(t, r.Tables))
-
-	assert.LessOrEqual(t, strings.Count(short, "\n"), maxLines, "number of lines in:\n%s", short)
-	assertContainsAll(t, short, "timeline.svg", "tables.md", "make odds", "make properties")
+	text := render(t, r.Markdown)
 
 	for _, c := range r.Cells {
-		aboutFault, _ := grid{world: c.World}.describe(c.Fault)
-		terms := []struct{ name, description string }{
-			{name: c.Fault, description: aboutFault},
-			{name: c.Scheme, description: r.about(c.Scheme)},
-		}
-		for _, term := range terms {
-			require.NotEmpty(t, term.description, "the description of %s", term.name)
-			require.Contains(t, tables, strings.ToLower(term.description), "the tables must explain %s", term.name)
-			if strings.Contains(term.name, "-") { // other names can be ordinary words
-				require.NotContains(t, short, term.name)
+		for _, name := range []string{c.Fault, c.Scheme} {
+			if strings.Contains(name, "-") { // other names can be ordinary words
+				require.NotContains(t, text, name)
 			}
 		}
 	}
 }
+
+func TestTablesDescribeEveryFaultAndLock(t *testing.T) {
+	r := runOfEverything()
+
+	tables := strings.ToLower(render(t, r.Tables))
+
+	requireDescribed := func(name, description string) {
+		t.Helper()
+		require.NotEmpty(t, description, "the description of %s", name)
+		require.Contains(t, tables, strings.ToLower(description), "the tables must explain %s", name)
+	}
+	for _, c := range r.Cells {
+		aboutFault, _ := grid{world: c.World}.describe(c.Fault)
+		requireDescribed(c.Fault, aboutFault)
+		requireDescribed(c.Scheme, r.about(c.Scheme))
+	}
+}
+
+func TestTablesLeaveTheCostsToTheComparison(t *testing.T) {
+	others := comparisonRun()
+
+	alone := render(t, Results{Measures: others.Measures}.Tables)
+	withComparison := render(t, Results{Measures: others.Measures, Comparison: &others}.Tables)
+
+	const costs = "| round trips to acquire |"
+	assert.Contains(t, alone, costs)
+	assert.NotContains(t, withComparison, costs)
+}
+
+// The HTML page and the matrix.
 
 // Links to a published report must keep working.
 func TestPageKeepsTheAnchorOfEachRun(t *testing.T) {
@@ -274,36 +227,129 @@ func TestMatrixRefusesResultsWithoutASearch(t *testing.T) {
 	assert.Error(t, err)
 }
 
-func TestTablesLeaveTheCostsToTheComparison(t *testing.T) {
-	others := comparisonRun()
+// What several outputs share: figures, the choice of a guard, and stories.
 
-	alone := render(t, Results{Measures: others.Measures}.Tables)
-	withComparison := render(t, Results{Measures: others.Measures, Comparison: &others}.Tables)
+// If the noise is almost as large as the median, neither the sample nor any figure derived from it
+// means anything.
+func TestOutputsPrintNoFigureThatIsTooNoisy(t *testing.T) {
+	noisy, quiet := Sample{Median: 7.77, Noise: 7.4}, Sample{Median: 3, Noise: .1}
+	r, _ := smallestRun()
+	r.Disk = []DiskCost{
+		{Masters: 1, Callers: 1, Memory: quiet, Fsync: noisy},
+		{Masters: 5, Callers: 1, Memory: noisy, Fsync: quiet},
+	}
+	r.Measures = nil
+	for _, scheme := range []string{plainLock, oneMaster, fiveMasters} {
+		latency := []Latency{{RoundTripMS: 0, AcquireMS: noisy}, {RoundTripMS: 10, AcquireMS: noisy}}
+		r.Measures = append(r.Measures, Measures{Scheme: scheme, PairsPerS: noisy, Latency: latency})
+	}
+	compared := r
+	compared.Locks = comparisonRun().Locks
 
-	const costs = "| round trips to acquire |"
-	assert.Contains(t, alone, costs)
-	assert.NotContains(t, withComparison, costs)
+	tests := []struct{ name, output string }{
+		{name: "tables", output: render(t, r.Tables)},
+		{name: "claims", output: render(t, r.Claims)},
+		{name: "comparison", output: render(t, compared.Markdown)},
+		{name: "page", output: pageBody(t, r, nil)},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			assert.Contains(t, tt.output, "too noisy")
+			assert.NotContains(t, tt.output, fmt.Sprintf("± %.0f", noisy.Noise), "the noisy sample")
+			assert.NotRegexp(t, figurePattern(noisy.Median/quiet.Median), tt.output, "the ratio of noisy to quiet")
+			assert.NotRegexp(t, figurePattern(quiet.Median/noisy.Median), tt.output, "the ratio of quiet to noisy")
+			assert.NotRegexp(t, figurePattern(0), tt.output, "the slope between two equal noisy samples")
+		})
+	}
+}
+
+func TestNeedsReturnsTheWeakestSufficientGuard(t *testing.T) {
+	const holds, breaks, inconclusive = chaos.Holds, chaos.Breaks, chaos.Inconclusive
+	type outcomes = []chaos.Outcome
+	tests := []struct {
+		name     string
+		verdicts outcomes // for no-guard, writes, reads+writes and cas
+		want     string
+	}{
+		{name: "the lock is enough", verdicts: outcomes{holds, holds, holds, holds}, want: "nothing"},
+		{name: "fenced writes help", verdicts: outcomes{breaks, holds, holds, holds}, want: "writes"},
+		{name: "reads need fencing too", verdicts: outcomes{breaks, breaks, holds, holds}, want: "reads+writes"},
+		{name: "only optimistic locking helps", verdicts: outcomes{breaks, breaks, breaks, holds}, want: "cas"},
+		{name: "no guard was tried", verdicts: outcomes{breaks}, want: "breaks alone"},
+		{name: "a repeated token is worse than none", verdicts: outcomes{holds, holds, breaks, holds}, want: "mixed"},
+		{name: "no guard helps", verdicts: outcomes{breaks, breaks, breaks, breaks}, want: "breaks"},
+		{name: "an inconclusive run", verdicts: outcomes{breaks, inconclusive, holds, holds}, want: "?"},
+		{name: "no run", verdicts: nil, want: ""},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			var r Results
+			for i, verdict := range tt.verdicts {
+				c := newCell(verdict, verdict)
+				c.Guard = chaos.Guards()[i]
+				r.Cells = append(r.Cells, c)
+			}
+
+			got := r.grid(Live).needs("gc-pause", "redlock") // the fault and lock of every newCell
+
+			assert.Equal(t, tt.want, got)
+		})
+	}
+}
+
+func TestStoryFaultsIncludeTheirProof(t *testing.T) {
+	story := Story{Events: clockJump()}
+	const proof = "TIME was 1796042077.114, and is 1796042082.115" // the master's clock, as clockJump records it
+
+	faults := story.Faults()
+
+	require.Len(t, faults, 3, "want two partitions, and then the clock jump")
+	assert.Equal(t, "master C: its clock is stepped by +5s: "+proof, faults[len(faults)-1])
+}
+
+func TestLoadStoriesReturnsSavedStories(t *testing.T) {
+	_, stories := largestRun()
+	path := filepath.Join(t.TempDir(), "new", "stories.json")
+	require.NoError(t, SaveStories(path, stories))
+
+	loaded, err := LoadStories(path)
+
+	require.NoError(t, err)
+	assert.Equal(t, stories, loaded)
 }
 
 // runOfEverything returns a run of all scenarios, faults and locks.
 func runOfEverything() Results {
 	r := Results{Table: fixtureTable()}
-	for _, scheme := range schemes.All() {
-		c := Cell{
-			World: Live, Scheme: scheme.Name, Guard: chaos.NoGuard,
+	addCell := func(world, fault, scheme string) {
+		r.Cells = append(r.Cells, Cell{
+			World: world, Fault: fault, Scheme: scheme, Guard: chaos.NoGuard,
 			Verdict: chaos.Breaks, Expected: chaos.Breaks, Others: "a client waits",
-		}
+		})
+	}
+	for _, scheme := range schemes.All() {
 		for _, s := range scenarios.All() {
-			c.Fault = s.Name
-			r.Cells = append(r.Cells, c)
+			addCell(Live, s.Name, scheme.Name)
 		}
 		for _, f := range sim.AllFaults() {
-			c.Fault, c.World = f.Name, Sim
+			world := Sim
 			if f.Progress {
-				c.World = Progress
+				world = Progress
 			}
-			r.Cells = append(r.Cells, c)
+			addCell(world, f.Name, scheme.Name)
 		}
 	}
 	return r
+}
+
+// runWithoutAdvice returns a run that lacks the table of odds, so its report recommends no lock.
+func runWithoutAdvice() Results {
+	r, _ := madeUpRun(runSize{searchedFaults: 2})
+	r.Table = nil
+	return r
+}
+
+// figurePattern returns a regular expression that matches x, rounded to one decimal place, as a whole word.
+func figurePattern(x float64) string {
+	return `\b` + regexp.QuoteMeta(fmt.Sprintf("%.1f", x)) + `\b`
 }
