@@ -69,31 +69,33 @@ func checkWakeUpOrder(t *testing.T, kind masters.Kind) {
 		reply := askFirstMaster(t, c, transport.Request{Op: op, Name: "lock", Value: ticket})
 		require.NoError(t, reply.Err)
 	}
+	// assertReleaseWakes releases the lock, and takes it again for the next step.
+	assertReleaseWakes := func(want, why string) {
+		t.Helper()
+		mustRelease(t, l)
+		message := receiveWakeUp(t, subscription, "lock")
+		assert.Equal(t, want, message.Channel, why)
+		assert.Equal(t, "lock", message.Payload)
+		l = mustAcquire(t, c.client(), "lock")
+	}
+
 	send(transport.OpWait, "third")
 	send(transport.OpWait, "first")
 	send(transport.OpWait, "second")
 	send(transport.OpWait, "first") // a repeated request gets no second place
 	send(transport.OpWait, "disconnected")
+	assertReleaseWakes("first", "it has the oldest ticket with a subscriber")
 
-	releases := []struct {
-		wantWoken string
-		then      transport.Op // what the woken waiter sends
-	}{
-		{wantWoken: "first", then: transport.OpWait}, // another client was faster, so it waits again
-		{wantWoken: "first", then: transport.OpLeave},
-		{wantWoken: "second", then: transport.OpLeave},
-		{wantWoken: "third", then: transport.OpLeave},
-	}
-	for i, release := range releases {
-		mustRelease(t, l)
-		message := receiveWakeUp(t, subscription, "lock")
-		assert.Equal(t, release.wantWoken, message.Channel, "the waiter that release %d wakes", i)
-		assert.Equal(t, "lock", message.Payload)
+	send(transport.OpWait, "first")
+	assertReleaseWakes("first", "a woken waiter that missed the lock keeps its place")
 
-		l = mustAcquire(t, c.client(), "lock")
-		send(release.then, release.wantWoken)
-	}
+	send(transport.OpLeave, "first")
+	assertReleaseWakes("second", "the first waiter has left")
 
+	send(transport.OpLeave, "second")
+	assertReleaseWakes("third", "the second waiter has left")
+
+	send(transport.OpLeave, "third")
 	mustRelease(t, l)
 	assert.Empty(t, c.get(transport.WaitersKey("lock"))[0], "the list of waiters")
 }
@@ -106,7 +108,7 @@ func TestReleaseWakesTheWaiterBehindAStoppedClient(t *testing.T) {
 	for _, master := range c.direct {
 		confirmedSubscription(t, master, "stopped")
 	}
-	c.set(transport.WaitersKey("lock"), transport.ReservingTicket(1, time.Millisecond, "stopped")+" ")
+	c.set(transport.WaitersKey("lock"), waiterList(transport.ReservingTicket(1, time.Millisecond, "stopped")))
 	holder := c.client()
 	l := mustAcquire(t, holder, "lock")
 	next := acquireAsync(bounded(t), c.client(neverPolls).Acquire, "lock")
@@ -197,7 +199,7 @@ func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
 func TestFailedTryAcquireWakesNoWaiter(t *testing.T) {
 	c := startMasters(t, 5)
 	c.set("lock", "rival", 0, 1, 2)
-	c.set(transport.WaitersKey("lock"), transport.Ticket(1, "channel")+" ", 4)
+	c.set(transport.WaitersKey("lock"), waiterList(transport.Ticket(1, "channel")), 4)
 	subscription := confirmedSubscription(t, c.direct[4], "channel")
 
 	_, err := c.client().TryAcquire(bounded(t), "lock")
@@ -287,19 +289,22 @@ func TestReleaseWakesAWaiterWhileAMinorityIsStopped(t *testing.T) {
 	})
 }
 
-// A monitoring tool's subscription must not make a dead waiter look alive, nor may its pattern count as a version
-// 0.1 waiter, to which a release would yield. So the release must skip the older ticket, whose own channel has no
-// subscriber, and reserve the lock for the live waiter.
+// A monitoring tool's subscription must not make a dead waiter look alive. The release must skip the older ticket,
+// whose own channel has no subscriber, and reserve the lock for the live waiter.
+//
+// Nor may the tool's pattern pass for a client of quorumlock 0.1. Such a client has no ticket, and waits by
+// subscribing to the lock's ReleaseChannel. Request.Yield asks the master to leave the lock free if it sees one.
 func TestUnrelatedSubscriberDoesNotChangeTheHandover(t *testing.T) {
 	tests := []struct {
-		subscribe func(*redis.PubSub, context.Context, ...string) error
-		to        string
-		yield     bool // the release leaves the lock free if the lock's own channel has a subscriber
+		subscribe         func(*redis.PubSub, context.Context, ...string) error
+		to                string
+		yieldToOldClients bool
 	}{
-		{subscribe: (*redis.PubSub).PSubscribe, to: "*", yield: true},
-		{subscribe: (*redis.PubSub).PSubscribe, to: "quorumlock:*", yield: true},
-		{subscribe: (*redis.PubSub).PSubscribe, to: "*:free", yield: true},
-		{subscribe: (*redis.PubSub).Subscribe, to: transport.ReleaseChannel("lock"), yield: false},
+		{subscribe: (*redis.PubSub).PSubscribe, to: "*", yieldToOldClients: true},
+		{subscribe: (*redis.PubSub).PSubscribe, to: "quorumlock:*", yieldToOldClients: true},
+		{subscribe: (*redis.PubSub).PSubscribe, to: "*:free", yieldToOldClients: true},
+		// This subscriber looks exactly like an old client, so only a release that does not yield ignores it.
+		{subscribe: (*redis.PubSub).Subscribe, to: transport.ReleaseChannel("lock"), yieldToOldClients: false},
 	}
 	for _, test := range tests {
 		t.Run(test.to, func(t *testing.T) {
@@ -311,10 +316,11 @@ func TestUnrelatedSubscriberDoesNotChangeTheHandover(t *testing.T) {
 			dead := transport.ReservingTicket(1, long, "quorumlock:dead")
 			live := transport.ReservingTicket(2, long, "quorumlock:live")
 			c.set("lock", "ours")
-			c.set(transport.WaitersKey("lock"), dead+" "+live+" ")
+			c.set(transport.WaitersKey("lock"), waiterList(dead, live))
 
 			reply := askFirstMaster(t, c, transport.Request{
-				Op: transport.OpRelease, Name: "lock", Value: "ours", Wake: true, Announce: true, Yield: test.yield,
+				Op: transport.OpRelease, Name: "lock", Value: "ours", Wake: true, Announce: true,
+				Yield: test.yieldToOldClients,
 			})
 
 			require.NoError(t, reply.Err)
@@ -327,13 +333,14 @@ func TestUnrelatedSubscriberDoesNotChangeTheHandover(t *testing.T) {
 // handover shows that the permissions in the manual are enough.
 func TestDocumentedPermissionsLeaveNothingInTheACLLog(t *testing.T) {
 	page := testenv.ReadPage(t, "../docs/operate/masters-reference.md")
-	channels := page.Section("What each permission is for").Code("&*:")
+	const channelRulePrefix = "&*:" // in an ACL, & grants channels, as in &*:free
+	redis6Channels := page.Section("What each permission is for").Code(channelRulePrefix)
 	c := startServers(t, 1)
 	c.run("ACL SETUSER locks reset " + documentedACL(t))
 	version := c.direct[0].InfoMap(bounded(t), "server").Item("Server", "redis_version")
 	// The manual lists additional channel permissions for Redis 6.
 	if strings.HasPrefix(version, "6.") {
-		c.run("ACL SETUSER locks " + channels)
+		c.run("ACL SETUSER locks " + redis6Channels)
 	}
 	holder, waiter := c.connectAs("locks:PASSWORD"), c.connectAs("locks:PASSWORD")
 
@@ -348,18 +355,19 @@ func TestDocumentedPermissionsLeaveNothingInTheACLLog(t *testing.T) {
 	assert.Empty(t, entries)
 }
 
-// A poll by a waiter that is already listed must not rewrite the list. What a master writes to its append-only
-// file may grow a little with the elapsed time, but not with the number of polls or the length of the list.
-func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
+// What a master writes to its append-only file may grow a little with the elapsed time, but not with the number of
+// polls or the length of the list.
+func TestPollOfAListedWaiterDoesNotRewriteTheList(t *testing.T) {
 	testenv.RedisServer(t)
 	const waiters = 1200
 	tests := map[string]struct {
 		option  redlock.Option
 		holders int // enough to block a waiter
-		slots   int16
+		kind    transport.Kind
+		anySlot bool
 	}{
 		"ordinary": {option: redlock.WithSlots(1), holders: 1},
-		"slots":    {option: redlock.WithSlots(2), holders: 2, slots: 2},
+		"slots":    {option: redlock.WithSlots(2), holders: 2, kind: transport.Kind{Slots: 2}, anySlot: true},
 		"readers":  {option: redlock.WithShared(), holders: 1},
 	}
 	for name, test := range tests {
@@ -369,18 +377,24 @@ func TestPollOfAListedWaiterWritesNothing(t *testing.T) {
 				mustAcquire(t, c.client(), "lock", test.option)
 			}
 			tickets := fillWaiterList(t, c.direct[0], "lock", waiters)
-			master := transport.NewMasters([]transport.Master{transport.NewRedis(c.clients()[0], 1)}, clock.System())
+			master := transport.NewRedis(c.clients()[0], 1)
+			sender := transport.NewMasters([]transport.Master{master}, clock.System())
+			const onlyMaster = 0
+			sizeBefore := appendOnlyFileSize(t, c.direct[0])
+			began := time.Now()
 
 			// Every tenth waiter polls once.
-			before, began := appendOnlyFileSize(t, c.direct[0]), time.Now()
 			for i := 0; i < waiters; i += 10 {
-				r := transport.WaitRequest(transport.Kind{Slots: test.slots}, "lock", tickets[i])
-				r.Timeout, r.AnySlot = long, test.slots > 0
-				require.NoError(t, master.Ask(bounded(t), 0, r).Err)
+				poll := transport.WaitRequest(test.kind, "lock", tickets[i])
+				poll.Timeout = long
+				poll.AnySlot = test.anySlot
+				reply := sender.Ask(bounded(t), onlyMaster, poll)
+				require.NoError(t, reply.Err)
 			}
 
+			written := appendOnlyFileSize(t, c.direct[0]) - sizeBefore
+			took := time.Since(began)
 			const bytesPerSecond = 600 // a few short commands, and far less than one copy of the list
-			written, took := appendOnlyFileSize(t, c.direct[0])-before, time.Since(began)
 			assert.LessOrEqual(t, float64(written), bytesPerSecond*(1+took.Seconds()), "bytes written in %v", took)
 		})
 	}
@@ -450,6 +464,9 @@ func receiveWakeUp(t *testing.T, subscription *redis.PubSub, name string) *redis
 	}
 }
 
+// waiterList encodes tickets as a master stores them, with a space after each.
+func waiterList(tickets ...string) string { return strings.Join(tickets, " ") + " " }
+
 // fillWaiterList lists n waiters for a lock, and returns their tickets.
 func fillWaiterList(t *testing.T, master *redis.Client, name string, n int) (tickets []string) {
 	t.Helper()
@@ -457,7 +474,7 @@ func fillWaiterList(t *testing.T, master *redis.Client, name string, n int) (tic
 		channel := fmt.Sprintf("quorumlock:%016x", i)
 		tickets = append(tickets, transport.ReservingTicket(int64(i), time.Second, channel))
 	}
-	list := strings.Join(tickets, " ") + " "
+	list := waiterList(tickets...)
 	require.NoError(t, master.Set(bounded(t), transport.WaitersKey(name), list, time.Minute).Err())
 	return tickets
 }
