@@ -88,6 +88,8 @@ func TestRunStopsAfterItsConfiguredLength(t *testing.T) {
 
 	require.NoError(t, errors.Join(err, c.Pool.Close()))
 	assert.False(t, result.Interrupted, "%+v", result)
+	// A soak may end early, once the time left is too short for the quiet gap after another phase. Here, that gap
+	// is about half of the length.
 	assert.GreaterOrEqual(t, result.Took, c.Length/2, "%+v", result)
 	assert.Zero(t, result.Corruptions, "%+v", result)
 }
@@ -146,8 +148,8 @@ func TestPlanUsesEveryKindOfFault(t *testing.T) {
 	}
 }
 
-// KeepClientClocks must remove the clock faults from the plan, and no other kind.
-func TestPlanKeepsClientClocks(t *testing.T) {
+// KeepClientClocks tells a soak to leave the clients' clocks alone.
+func TestPlanOmitsOnlyClockFaultsWithKeepClientClocks(t *testing.T) {
 	c := planConfig(0)
 	c.KeepClientClocks = true
 
@@ -197,7 +199,7 @@ func TestEveryKindOfFaultTakesEffect(t *testing.T) {
 			}
 		}
 		assert.Zero(t, counts.Corruptions, "%+v", counts)
-		assert.Zero(t, counts.Shared, "%+v", counts)
+		assert.Zero(t, counts.Shared, "reads that reused the token of an earlier grant: %+v", counts)
 	})
 }
 
@@ -295,7 +297,7 @@ func TestAwaitRecoveryLeavesNoTokenAheadOfTheClock(t *testing.T) {
 
 // The fault writeHeld delays a write in the network. That write could still corrupt the resource, so
 // undoing the fault must deliver it even if the soak has been interrupted.
-func TestInterruptDeliversAHeldWriteBeforeTheVerdict(t *testing.T) {
+func TestUndoDeliversAHeldWriteAfterAnInterrupt(t *testing.T) {
 	r := startRunner(t, embedded.Kind)
 	f := Fault{Client: 1}
 	_, err := writeHeld.inject(r, f)
@@ -395,14 +397,13 @@ func startRunner(t *testing.T, kind masters.Kind) *runner {
 	return r
 }
 
-// testConfig configures a soak on five masters. So that the tests soon see a stale holder, it searches
-// for a seed that pauses two holders before their writes, for longer than their leases, early in the
-// first phase.
+// testConfig configures a soak on five masters that soon has a stale holder.
 func testConfig(t *testing.T, kind masters.Kind, guard chaos.Guard) Config {
 	t.Helper()
 	scheme, err := schemes.ByName("redlock")
 	require.NoError(t, err)
-	const ttl = 300 * time.Millisecond << doublings // longer with the race detector
+	const slowdown = 1 << doublings // 4 with the race detector, and otherwise 1
+	const ttl = slowdown * 300 * time.Millisecond
 	c := Config{
 		Pool:      masters.NewPool(kind, t.TempDir()),
 		Scheme:    scheme,
@@ -414,11 +415,17 @@ func testConfig(t *testing.T, kind masters.Kind, guard chaos.Guard) Config {
 		Folder:    t.TempDir(),
 		doublings: doublings,
 	}
+	c.Seed = findSeedWithTwoEarlyPauses(c)
+	return c
+}
 
+// findSeedWithTwoEarlyPauses returns the first seed that pauses two holders before their writes, for
+// longer than their leases, early in the first phase.
+func findSeedWithTwoEarlyPauses(c Config) uint64 {
 	for countEarlyPauses(c) != 2 {
 		c.Seed++
 	}
-	return c
+	return c.Seed
 }
 
 // countEarlyPauses counts the pauses before a write in the first third of the first phase.
