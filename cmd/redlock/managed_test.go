@@ -40,18 +40,34 @@ func TestDoctorAcceptsOneRedis(t *testing.T) {
 	c := startServers(t, 1)
 	awaitHealthy(t, c.env())
 
-	executeDoctor(c.env()).assertExit(t, exitHealthy, "note: ", "no locks while it is down", "the masters are fine")
-	executeDoctor(c.env(), "--json").assertExit(t, exitHealthy, `"no-spare"`, `"note"`)
+	t.Run("with a note that it has no spare", func(t *testing.T) {
+		c.do("CONFIG SET appendonly yes")
 
-	// Missing persistence is still a warning.
-	c.do("CONFIG SET appendonly no")
-	executeDoctor(c.env()).assertExit(t, exitWarning, "CONFIG SET appendonly yes")
+		text, asJSON := executeDoctor(c.env()), executeDoctor(c.env(), "--json")
 
-	// A server that hides CONFIG may be managed, so doctor gives advice for both cases.
-	c.do("ACL SETUSER locks on >secret ~* &* +@all -config -mget")
-	executeDoctor(envWith(c.urlsAs("locks:secret")...)).
-		assertExit(t, exitWarning,
+		text.assertExit(t, exitHealthy, "note: ", "no locks while it is down", "the masters are fine")
+		asJSON.assertExit(t, exitHealthy, `"no-spare"`, `"note"`)
+	})
+
+	t.Run("with a warning if it has no persistence", func(t *testing.T) {
+		c.do("CONFIG SET appendonly no")
+
+		got := executeDoctor(c.env())
+
+		got.assertExit(t, exitWarning, "CONFIG SET appendonly yes")
+	})
+
+	// A server that denies CONFIG may or may not be managed. Doctor gets two things to advise on: a setting, and
+	// the permission for MGET, without which locking still works.
+	t.Run("with advice for own and managed servers if it denies CONFIG", func(t *testing.T) {
+		c.do("CONFIG SET appendonly no")
+		c.do("ACL SETUSER locks on >secret ~* &* +@all -config -mget")
+
+		got := executeDoctor(envWith(c.urlsAs("locks:secret")...))
+
+		got.assertExit(t, exitWarning,
 			"parameter group", "on your own server: ACL SETUSER", "on a managed Redis: grant this user +mget")
+	})
 }
 
 func TestDoctorAcceptsAManagedRedisAndNamesWhatIsUnknown(t *testing.T) {
@@ -73,7 +89,7 @@ func TestDoctorAcceptsAManagedRedisAndNamesWhatIsUnknown(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			m := startManaged(t, strings.Fields(tt.hiddenFields)...)
-			m.do("CONFIG SET appendonly no")
+			m.do("CONFIG SET appendonly no") // no warning, because a managed Redis can fail over to its replica
 			awaitHealthy(t, m.env())
 
 			executeDoctor(m.env()).
@@ -119,12 +135,7 @@ func TestLeaderKeepsItsLockWithARenewedTokenAndSkipVerify(t *testing.T) {
 	t.Parallel()
 	c := startServers(t, 1)
 	c.do("ACL SETUSER locks on >first ~* &* +@all")
-	pair, err := tls.LoadX509KeyPair(testnet.Certificate(t))
-	require.NoError(t, err)
-	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
-	require.NoError(t, err)
-	testnet.ServeOn(t, l, testnet.RelayTo(c.masters[0].Addr()))
-	url := "rediss://locks@" + l.Addr().String() + "?dial_timeout=1m"
+	url := "rediss://locks@" + startUntrustedTLSProxy(t, c.masters[0].Addr()) + "?dial_timeout=1m"
 	token := fileWith(t, "first")
 
 	// Without skip_verify, the certificate is rejected.
@@ -151,38 +162,53 @@ func TestLeaderKeepsItsLockWithARenewedTokenAndSkipVerify(t *testing.T) {
 func TestRunNamesEvictionAsACauseOfALostLock(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
-		name, policy, loss, ttl string
-		stopJob                 bool // with longTTL, no extension is due, so the release has to find the loss
-		wantEviction            bool
+		name         string
+		policy       string
+		lossCommand  string // takes the lock from its holder
+		ttlFlag      string
+		forceRelease bool // by ending the job; with longTTL, no extension is due that could find the loss
+		wantEviction bool
 	}{
 		{
 			name:         "found by the release",
 			policy:       "volatile-lru",
-			loss:         "DEL k",
-			ttl:          longTTL,
-			stopJob:      true,
+			lossCommand:  "DEL k",
+			ttlFlag:      longTTL,
+			forceRelease: true,
 			wantEviction: true,
 		},
-		{name: "found by an extension", policy: "volatile-lru", loss: "DEL k", ttl: "--ttl=10s", wantEviction: true},
+		{
+			name:         "found by an extension",
+			policy:       "volatile-lru",
+			lossCommand:  "DEL k",
+			ttlFlag:      "--ttl=10s",
+			wantEviction: true,
+		},
 		{
 			name:         "taken by a rival",
 			policy:       "allkeys-lru",
-			loss:         "SET k rival PX 600000",
-			ttl:          longTTL,
-			stopJob:      true,
+			lossCommand:  "SET k rival PX 600000",
+			ttlFlag:      longTTL,
+			forceRelease: true,
 			wantEviction: true,
 		},
-		{name: "without eviction", policy: "noeviction", loss: "DEL k", ttl: longTTL, stopJob: true},
+		{
+			name:         "without eviction",
+			policy:       "noeviction",
+			lossCommand:  "DEL k",
+			ttlFlag:      longTTL,
+			forceRelease: true,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			m := startManaged(t)
 			m.do("CONFIG SET maxmemory-policy " + tt.policy)
-			holder := startRedlock(t, m.env(), "run", "--key=k", tt.ttl, testBinary(t), politeJob)
+			holder := startRedlock(t, m.env(), "run", "--key=k", tt.ttlFlag, testBinary(t), politeJob)
 			holder.requireLine("started")
 
-			m.onMaster(primary).do(tt.loss)
-			if tt.stopJob {
+			m.onMaster(primary).do(tt.lossCommand)
+			if tt.forceRelease {
 				holder.signal(syscall.SIGTERM)
 			}
 			got := holder.wait()
@@ -191,6 +217,18 @@ func TestRunNamesEvictionAsACauseOfALostLock(t *testing.T) {
 			assertContainsIf(t, tt.wantEviction, got.stderr, "may have evicted the lock")
 		})
 	}
+}
+
+// startUntrustedTLSProxy forwards TLS connections to a master, and returns its own address. Its certificate is from
+// an unknown authority, and it asks clients for none.
+func startUntrustedTLSProxy(t *testing.T, addr string) string {
+	t.Helper()
+	pair, err := tls.LoadX509KeyPair(testnet.Certificate(t))
+	require.NoError(t, err)
+	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
+	require.NoError(t, err)
+	testnet.ServeOn(t, l, testnet.RelayTo(addr))
+	return l.Addr().String()
 }
 
 // startManaged starts a managedRedis that hides these fields of INFO.
