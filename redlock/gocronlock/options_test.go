@@ -2,6 +2,7 @@ package gocronlock_test
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -27,8 +28,8 @@ type fleet struct {
 }
 
 const (
-	period  = time.Minute // between two ticks, which are the times at which a job is due
-	periods = 12          // how many ticks a fleet runs for
+	period    = time.Minute // between two ticks, which are the times at which a job is due
+	tickCount = 12          // how many ticks a fleet runs for
 )
 
 func TestLockerStartsOneRunPerTickWithEachOption(t *testing.T) {
@@ -64,7 +65,8 @@ func TestLockerStartsOneRunPerTickWithEachOption(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					f := tt
 					f.schedule = schedule
-					f.schedulerOpts = append(f.schedulerOpts, gocron.WithClock(lateTimers{clockwork.NewRealClock()}))
+					lateClock := gocron.WithClock(lateTimers{clockwork.NewRealClock()})
+					f.schedulerOpts = append(slices.Clone(tt.schedulerOpts), lateClock)
 
 					startsByJob := f.run(t)
 
@@ -79,7 +81,7 @@ func TestLockerStartsOneRunPerTickWithEachOption(t *testing.T) {
 func assertOneStartPerPeriod(t *testing.T, startsByJob [][]time.Duration) {
 	t.Helper()
 	for job, starts := range startsByJob {
-		assert.Len(t, starts, periods, "starts of job %d", job)
+		assert.Len(t, starts, tickCount, "starts of job %d", job)
 		for n, start := range starts {
 			assert.Equal(t, n+1, int(start/period), "the period of a run of job %d, in %v", job, starts)
 		}
@@ -102,7 +104,7 @@ func TestLockerKeepsTheIntervalFromCompletion(t *testing.T) {
 					starts := f.run(t)[0]
 
 					interval := period + work
-					assert.GreaterOrEqual(t, len(starts), int(periods*period/interval), "starts: %v", starts)
+					assert.GreaterOrEqual(t, len(starts), int(tickCount*period/interval), "starts: %v", starts)
 					for n := 1; n < len(starts); n++ {
 						assert.Equal(t, interval, starts[n]-starts[n-1], "starts: %v", starts)
 					}
@@ -120,8 +122,8 @@ func TestElectorRunsWhatALockerCannot(t *testing.T) {
 	}{
 		"random intervals": {
 			fleet:       fleet{schedule: gocron.DurationRandomJob(period, 2*period)},
-			wantMinRuns: periods / 2,
-			wantMaxRuns: periods,
+			wantMinRuns: tickCount / 2,
+			wantMaxRuns: tickCount,
 		},
 		"limited runs": {
 			fleet: fleet{
@@ -157,7 +159,7 @@ func TestElectorRunsWhatALockerCannot(t *testing.T) {
 func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
 	t.Helper()
 	var mu sync.Mutex
-	locks, begin := redlocktest.New(t), time.Now()
+	begin := time.Now()
 	starts = make([][]time.Duration, f.jobs)
 	task := func(job int) {
 		mu.Lock()
@@ -168,39 +170,54 @@ func (f fleet) run(t *testing.T) (starts [][]time.Duration) {
 		}
 	}
 
-	time.Sleep(time.Second)
-	var schedulers []gocron.Scheduler
+	schedulers := f.startSchedulers(t, task)
+	endOfLastPeriod := begin.Add((tickCount + 1) * period) // the first period has no tick
+	time.Sleep(time.Until(endOfLastPeriod) - time.Second)  // stop before one more tick is due
+	shutDownTogether(schedulers)
+	return starts
+}
+
+// startSchedulers starts the schedulers 1, 20 and 39 seconds into the first period, so that none starts on a full
+// minute, when a cron job is due.
+func (f fleet) startSchedulers(t *testing.T, task func(job int)) (schedulers []gocron.Scheduler) {
+	t.Helper()
+	const firstStart, betweenStarts = time.Second, period/3 - time.Second
+	locks := redlocktest.New(t)
+
+	time.Sleep(firstStart)
 	for range 3 {
 		distributed := gocron.WithDistributedLocker(gocronlock.NewLocker(locks.NewClient(), period))
 		if f.elector {
 			elector := gocronlock.StartElector(t.Context(), locks.NewClient(), "leader")
-			defer elector.Close()
-			synctest.Wait()
+			t.Cleanup(func() { elector.Close() })
+			synctest.Wait() // for the election, because a job that is due at once needs a leader
 			distributed = gocron.WithDistributedElector(elector)
 		}
 		schedulers = append(schedulers, f.startScheduler(t, distributed, task))
-		time.Sleep(period/3 - time.Second)
+		time.Sleep(betweenStarts)
 	}
+	return schedulers
+}
 
-	// Stop all schedulers at once, just before the last period is over.
-	time.Sleep(time.Until(begin.Add((periods+1)*period - time.Second)))
+// shutDownTogether stops all schedulers at once, so that none starts a run while another waits for its jobs.
+func shutDownTogether(schedulers []gocron.Scheduler) {
 	var stopping sync.WaitGroup
 	for _, s := range schedulers {
 		stopping.Go(func() { s.Shutdown() })
 	}
 	stopping.Wait()
-	return starts
 }
 
 // startScheduler starts one of the fleet's schedulers. Each of its jobs calls task with its own number.
 func (f fleet) startScheduler(t *testing.T, distributed gocron.SchedulerOption, task func(job int)) gocron.Scheduler {
 	t.Helper()
-	options := append(f.schedulerOpts, distributed, gocron.WithLocation(time.UTC), gocron.WithStopTimeout(time.Hour))
+	options := append(slices.Clone(f.schedulerOpts),
+		distributed, gocron.WithLocation(time.UTC), gocron.WithStopTimeout(time.Hour))
 	s, err := gocron.NewScheduler(options...)
 	require.NoError(t, err)
 
 	for job := range f.jobs {
-		jobOpts := append(f.jobOpts, gocron.WithName(fmt.Sprint("job:", job)))
+		jobOpts := append(slices.Clone(f.jobOpts), gocron.WithName(fmt.Sprint("job:", job)))
 		_, err := s.NewJob(f.schedule, gocron.NewTask(func() { task(job) }), jobOpts...)
 		require.NoError(t, err)
 	}
@@ -213,7 +230,7 @@ func (f fleet) startScheduler(t *testing.T, distributed gocron.SchedulerOption, 
 func schedules() map[string]gocron.JobDefinition {
 	var dates []time.Time
 	var times []gocron.AtTime
-	for minute := uint(1); minute <= periods; minute++ {
+	for minute := uint(1); minute <= tickCount; minute++ {
 		dates = append(dates, time.Date(2000, time.January, 1, 0, int(minute), 0, 0, time.UTC))
 		times = append(times, gocron.NewAtTime(0, minute, 0))
 	}
