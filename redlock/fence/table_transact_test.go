@@ -70,20 +70,20 @@ func TestTransactSkipsTheWorkIfTheGuardFails(t *testing.T) {
 }
 
 func TestTransactStopsAtAnErrorAndReturnsItUnchanged(t *testing.T) {
+	// ErrBadConn does not stop a begin, because package sql then tries other connections.
+	beginFailures := append([]error{fence.ErrStale}, assortedErrors...)
+	allFailures := append([]error{driver.ErrBadConn}, beginFailures...)
 	tests := []struct {
 		failingCall string
+		failures    []error
 		wantCalls   string
 	}{
-		{failingCall: "begin", wantCalls: "begin"},
-		{failingCall: "work", wantCalls: "begin guard work rollback"},
-		{failingCall: "commit", wantCalls: "begin guard work commit"},
+		{failingCall: "begin", failures: beginFailures, wantCalls: "begin"},
+		{failingCall: "work", failures: allFailures, wantCalls: "begin guard work rollback"},
+		{failingCall: "commit", failures: allFailures, wantCalls: "begin guard work commit"},
 	}
-	failures := append([]error{driver.ErrBadConn, fence.ErrStale}, assortedErrors...)
 	for _, tt := range tests {
-		for _, failure := range failures {
-			if tt.failingCall == "begin" && failure == driver.ErrBadConn { // package sql tries other connections
-				continue
-			}
+		for _, failure := range tt.failures {
 			onRecordingDB(t, tt.failingCall+"/"+failure.Error(), func(t *testing.T, db *recordingDB) {
 				db.during[tt.failingCall] = func() error { return failure }
 
@@ -106,7 +106,7 @@ func TestTransactRollsBackAndPassesOnAPanic(t *testing.T) {
 func TestTransactRollsBackIfItsContextIsCanceledDuringTheWork(t *testing.T) {
 	const calls = "begin guard work rollback"
 
-	onRecordingDB(t, "the work returns at once", func(t *testing.T, db *recordingDB) {
+	onRecordingDB(t, "the work returns right after a cancellation", func(t *testing.T, db *recordingDB) {
 		db.cancelDuring("work", nil)
 
 		err := db.transactExpecting(calls)
@@ -114,7 +114,8 @@ func TestTransactRollsBackIfItsContextIsCanceledDuringTheWork(t *testing.T) {
 		assertSameError(t, context.Canceled, err)
 	})
 
-	onRecordingDB(t, "the work returns after the rollback", func(t *testing.T, db *recordingDB) {
+	// Package sql has already rolled back when this work returns.
+	onRecordingDB(t, "the work outlasts the deadline", func(t *testing.T, db *recordingDB) {
 		db.expireDuring("work", nil)
 
 		err := db.transactExpecting(calls)
@@ -165,7 +166,7 @@ func onRecordingDB(t *testing.T, name string, test func(*testing.T, *recordingDB
 		synctest.Test(t, func(t *testing.T) {
 			db := &recordingDB{t: t, ctx: fence.WithLock(t.Context(), "a", firstSlot, tokenA), stored: tokenA}
 			db.during = map[string]func() error{"rollback": func() error { return connectionFailure }}
-			db.fakeDB = func(string, values) ([]values, error) { return []values{{"a", db.stored}}, db.call("guard") }
+			db.fakeDB = db.answerGuard
 			db.pool = sql.OpenDB(db)
 			defer db.pool.Close()
 
@@ -178,6 +179,12 @@ func (db *recordingDB) Connect(context.Context) (driver.Conn, error) { return db
 func (db *recordingDB) Begin() (driver.Tx, error)                    { return db, db.call("begin") }
 func (db *recordingDB) Commit() error                                { return db.call("commit") }
 func (db *recordingDB) Rollback() error                              { return db.call("rollback") }
+
+// answerGuard answers the guard's statement with one row: the lock's name and its stored token.
+func (db *recordingDB) answerGuard(string, values) ([]values, error) {
+	row := values{"a", db.stored}
+	return []values{row}, db.call("guard")
+}
 
 // call records a call, and runs its hook.
 func (db *recordingDB) call(name string) error {
@@ -200,9 +207,13 @@ func (db *recordingDB) transactExpecting(wantCalls string) error {
 	return lockTokens.Transact(db.ctx, db.pool, func(*sql.Tx) error { return db.call("work") })
 }
 
+// errContextCause is the cause with which these tests end a context, as the loss of a lock does. It
+// differs from ctx.Err(), so the tests notice if Transact returns the cause instead.
+var errContextCause = redlock.ErrLost
+
 // expireDuring lets the deadline of the context pass during a call, which then returns err.
 func (db *recordingDB) expireDuring(call string, err error) {
-	ctx, cancel := context.WithTimeoutCause(db.ctx, time.Second, redlock.ErrLost)
+	ctx, cancel := context.WithTimeoutCause(db.ctx, time.Second, errContextCause)
 	db.t.Cleanup(cancel)
 	db.ctx = ctx
 	db.during[call] = func() error {
@@ -216,7 +227,7 @@ func (db *recordingDB) cancelDuring(call string, err error) {
 	ctx, cancel := context.WithCancelCause(db.ctx)
 	db.ctx = ctx
 	db.during[call] = func() error {
-		cancel(redlock.ErrLost)
+		cancel(errContextCause)
 		return err
 	}
 }
