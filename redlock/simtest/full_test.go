@@ -19,8 +19,9 @@ func TestFullSearchFindsNoViolation(t *testing.T) { searchFor(t, 10*time.Minute)
 
 // The listed tests are those whose situations vary most from seed to seed.
 func TestFullSituationsHoldWithMoreSeeds(t *testing.T) {
+	// The -times flag multiplies the seeds of each test. Raise it for this test, and restore it afterward.
 	defer func(before int) { *times = before }(*times)
-	*times *= 20 // multiplies the seeds of each test
+	*times *= 20
 
 	situations := []func(*testing.T){
 		// races_test.go
@@ -91,11 +92,14 @@ func TestFullAcquireAllSharesRoundTrips(t *testing.T) {
 	testSharedRoundTrips(t, locks)
 }
 
+// The waiters that remain must each get the lock soon after it becomes free.
 func TestFullAHundredVanishedWaitersAreSkipped(t *testing.T) {
 	const waiters = 100
 	onFiveMasters(t, seeds(6), func(s *situation) { s.skipVanished(waiters) })
 }
 
+// No caller may wait much longer than two turns of all callers, few attempts may fail, and the slots must
+// seldom be idle.
 func TestFullFiftyWaitersTakeSlotsInTurn(t *testing.T) {
 	const clients, length = 50, 2 * second
 	onFourToSixMasters(t, seeds(4), func(s *situation) { s.shareSlots(clients, length) })
@@ -104,7 +108,7 @@ func TestFullFiftyWaitersTakeSlotsInTurn(t *testing.T) {
 func TestFullJobsUseAllSlots(t *testing.T) {
 	onFiveMasters(t, seeds(6), func(s *situation) {
 		s.runJobs(jobBatch{
-			clients:     oneOf(s, 1, 1, 2, 5),
+			clients:     oneOf(s, 1, 1, 2, 5), // 1 is listed twice, so that it is twice as likely
 			slots:       40,
 			jobsPerSlot: 5,
 			trip:        oneOf(s, 2*ms, 20*ms, 60*ms),
@@ -118,6 +122,7 @@ func TestFullJobsUseTheLargestNumberOfSlots(t *testing.T) {
 	})
 }
 
+// The waiters must make no attempts while the slots are held, and then take them all within a few round trips.
 func TestFullCallersTakeSlotsThatBecomeFreeTogether(t *testing.T) {
 	const slots = 30
 	onFiveMasters(t, seeds(10), func(s *situation) { s.freeSlotsTogether(slots) })
