@@ -62,6 +62,8 @@ var pauseInAcquire = chaos.Scenario{
 		two.Acquire()
 		two.Read()
 		one.Continue()
+		// A lock that retries may rightly be granted once client 2's lease has expired.
+		s.Require(two.InLease() || !one.Inside(), "client 2's lease expired too early")
 		one.Read()
 		two.Write()
 		two.Leave()

@@ -41,6 +41,42 @@ func TestPlayReportsNoWrongOutcomeBecauseAClientIsSlow(t *testing.T) {
 	}
 }
 
+// A lock program may discard its expired grants and retry within the same call. If that outlasts
+// client 2's lease, client 1 is right to take the lock.
+func TestPlayDoesNotBlameARetryThatOutlastsTheNextHoldersLease(t *testing.T) {
+	var r Runner
+	defer r.Close()
+	scenario, err := scenarios.ByName("pause-in-acquire")
+	require.NoError(t, err)
+	b := retryingBackend{r.newBackend(scenario, schemeNamed(t, "redlock"), chaos.NoGuard)}
+
+	history, verdict, _ := b.play(b, nil)
+
+	assert.Equal(t, 1, verdict.Overlaps, "the retry must get the lock:\n%v", history)
+	assert.Equal(t, chaos.Inconclusive, verdict.Outcome, "history:\n%v", history)
+}
+
+// retryingBackend is a backend whose clients retry for up to two leases if a paused attempt fails.
+type retryingBackend struct{ *backend }
+
+func (b retryingBackend) Client(number int) (chaos.BackendClient, error) {
+	c, err := b.backend.Client(number)
+	return retryingClient{BackendClient: c, timeout: 2 * b.scenario.TTL}, err
+}
+
+type retryingClient struct {
+	chaos.BackendClient
+	timeout time.Duration
+}
+
+func (c retryingClient) Continue() (*chaos.Grant, error) {
+	grant, err := c.BackendClient.Continue()
+	if err != nil || grant.Granted {
+		return grant, err
+	}
+	return c.Acquire(c.timeout, "")
+}
+
 // A slowdown is what a busy machine does to a client.
 type slowdown struct {
 	delay     time.Duration // before one call
