@@ -63,7 +63,7 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		{mutant: "guard-backwards", property: withFencing, wantRule: "may refuse", maxSentences: 2},
 		{mutant: "set-without-nx", property: oneFaulty, wantRule: oneHolder, maxSentences: 3},
 
-		// This property prints a history, so there is no story to measure.
+		// This property prints a history instead of a story.
 		{mutant: "half-a-quorum", property: withoutGuard, wantRule: oneHolder},
 		{mutant: "doubled-lease", property: withoutGuard, wantRule: oneHolder},
 		{mutant: "no-drift", property: withoutGuard, wantRule: overlongLease},

@@ -27,8 +27,8 @@ func idleWatch(n int) *watch {
 }
 
 // recordAnswers records one character for each Sentinel: a letter is the master that it names, "-"
-// is an error, and "." is no new answer. So in "-.b", the first Sentinel fails, the second keeps its
-// vote, and the third names master b.
+// is an error, and "." means that it sends nothing new. So in "-.b", the first Sentinel fails, the
+// second keeps its vote, and the third names master b.
 func recordAnswers(w *watch, answers string) {
 	for i, c := range answers {
 		switch c {
