@@ -187,8 +187,8 @@ func (ordinary) adjustPoll(*waiter, *round) {}
 func (ordinary) refused(*waiter) {}
 
 // returnTicket removes the waiter's ticket from the wait lists. It sends nothing if a quorum handed
-// the lock to the waiter: those masters have already removed the ticket, and the release will
-// remove it from the rest.
+// the lock to the waiter: those masters have normally removed the ticket already, and the release
+// will remove it from the rest.
 func (ordinary) returnTicket(w *waiter) {
 	if !w.called {
 		w.removeTicket(false)

@@ -68,6 +68,44 @@ func TestWaitersTakeTurns(t *testing.T) {
 	})
 }
 
+// A release during a minimum hold wakes the first waiter, but cannot reserve the lock for it. Here
+// each hold expires before the distant waiter can react, so only its ticket keeps the busy client
+// from taking the lock again.
+func TestWaiterKeepsItsPlaceDuringAMinimumHold(t *testing.T) {
+	const (
+		minHold     = 200 * ms
+		work        = minHold - 10*ms
+		distantTrip = 30 * ms
+		busyCallers = 8
+	)
+	job := func(context.Context, *redlock.Lock) error {
+		time.Sleep(work)
+		return nil
+	}
+
+	for _, k := range []kind{writer, withSlots(busyCallers / 2)} {
+		t.Run(k.String(), func(t *testing.T) {
+			onThreeMasters(t, seeds(1), func(s *situation) {
+				busy, distant := s.clientAt(ms, redlock.WithMinHold(minHold)), s.clientAt(distantTrip)
+				var loops sync.WaitGroup
+				for range busyCallers {
+					loops.Go(func() {
+						for s.now() < 5*minHold && !s.Failed() {
+							assert.NoError(s, busy.Do(s.ctx, "lock", job, k.option()))
+						}
+					})
+				}
+				time.Sleep(minHold / 10) // the busy client now has the lock
+
+				s.assertWithin(2*minHold, "the distant client's call", func() {
+					assert.NoError(s, distant.Do(s.ctx, "lock", noWork, k.option()))
+				})
+				loops.Wait()
+			})
+		})
+	}
+}
+
 // Whatever happens to the holder and the first waiter, the second waiter gets the lock without a
 // backoff, which would take an hour.
 func TestWaiterGetsTheLockSoonAfterItIsFree(t *testing.T) {

@@ -66,21 +66,28 @@ func (r *request) withdraw() {
 }
 
 // handOver wakes the first waiter other than the requesting client and removes both of their
-// tickets. If reserves is true, it also reserves the lock for that waiter if its ticket asks for
-// that, and wakes the readers directly behind a reader. It reports whether there was a waiter to
-// wake.
-func (r *request) handOver(reserves bool) (woken bool) {
+// tickets. It reserves the lock for that waiter if its ticket asks for that, and wakes the readers
+// directly behind a reader. It reports whether there was a waiter to wake.
+//
+// During a minimum hold, the lock cannot be reserved. The waiter's ticket then stays in the list,
+// because the hold may expire before the waiter could rejoin.
+func (r *request) handOver() (woken bool) {
 	list, _ := removeTicket(r.tickets(), r.ticket)
 	if list = r.notify(list, r.Name); len(list) == 0 {
 		r.storeTickets(nil)
 		return false
 	}
+	if r.Keep > 0 {
+		r.notify(list[1:], r.Name+transport.NextSuffix)
+		r.storeTickets(list)
+		return true
+	}
 	r.promote(list[1:])
 	first := parseTicket(list[0])
-	if reserves && first.reservation > 0 {
+	if first.reservation > 0 {
 		r.reserve(list[0], first.reservation)
 	}
-	if reserves && first.reads {
+	if first.reads {
 		r.wakeReaders()
 	}
 	return true
@@ -96,7 +103,7 @@ func (r *request) passOn() reply {
 		return reply{Token: transport.Yielded}
 	case !r.wake:
 		r.withdraw()
-	case r.handOver(r.Keep == 0):
+	case r.handOver():
 		return reply{Token: 1} // see [transport.Reply.HandedOver]
 	}
 	return reply{}

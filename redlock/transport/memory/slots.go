@@ -85,7 +85,7 @@ func report(offered int16, holders []string, answer reply) reply {
 func (r slots) handOverFree() {
 	for slot := range r.Slots {
 		if r.read(r.Waiters()) != nil && r.rank(slot) == free {
-			r.forSlot(slot).handOver(true)
+			r.forSlot(slot).handOver()
 		}
 	}
 }

@@ -85,18 +85,25 @@ if has.release or has.leave or has.revoke or has.slots or (has.readers and has.w
   end
 
   -- hand_over removes the client's ticket, then wakes the first waiter and removes its ticket too.
-  -- If reserves is true, it reserves the lock for that waiter, provided that the message arrived
-  -- and the ticket asks for a reservation, and wakes the readers directly behind a reader. It
-  -- reports whether there was a waiter.
-  local function hand_over(r, reserves)
+  -- It reserves the lock for that waiter, provided that the message arrived and the ticket asks for
+  -- a reservation, and wakes the readers directly behind a reader. It reports whether there was a
+  -- waiter.
+  --
+  -- During a minimum hold, the lock cannot be reserved. The waiter's ticket then stays in the list,
+  -- because the hold may expire before the waiter could rejoin.
+  local function hand_over(r)
     local others = remove_ticket(tickets(r), r.ticket)
     local list, first, waiter, sent = notify(others, r.name)
     if not first then
       store_tickets(r, '')
       return false
     end
-    promote(r, list:sub(#first + 2)) -- skip the ticket and its trailing space
-    if reserves then
+    local rest = list:sub(#first + 2) -- skip the ticket and its trailing space
+    if r.keep then
+      notify(rest, r.name .. NEXT_SUFFIX)
+      store_tickets(r, list)
+    else
+      promote(r, rest)
       if sent and waiter.reservation then reserve(r, first, waiter.reservation + waiter.overdue_time) end
       if waiter.reads then wake_readers(r) end
     end
@@ -117,7 +124,7 @@ if has.release or has.leave or has.revoke or has.slots or (has.readers and has.w
       end
     end
     if values[r.waiters] and r.wake then
-      if hand_over(r, not r.keep) then return WOKEN end
+      if hand_over(r) then return WOKEN end
     elseif r.ticket then
       withdraw(r)
     end
