@@ -77,9 +77,8 @@ const minEvents = 5
 // warmUp is the time allowed for the initially empty lock queues to reach a steady state.
 const warmUp = 5 * time.Second
 
-// Check measures c on fresh servers from pool and computes the corresponding prediction. If a
-// formula predicts too few events to judge the measurement, the error matches
-// [masters.ErrUnsupported].
+// Check measures c on fresh servers from pool and computes the corresponding prediction. If the
+// servers restart too slowly to judge the formula, the error matches [masters.ErrUnsupported].
 func (c Case) Check(ctx context.Context, pool *masters.Pool) (Result, error) {
 	n, err := odds.ParseAddress(Address + "," + c.Jobs)
 	if err != nil {
@@ -92,11 +91,23 @@ func (c Case) Check(ctx context.Context, pool *masters.Pool) (Result, error) {
 	// Restarts take longer on a busy machine, which leaves the holder less time afterward.
 	n.Restart = cmp.Or(r.Restart, n.Restart)
 	r.Formula = n.Risk(c.Row, c.Fault)
-	expected := r.Formula.Chance * float64(r.Real.Runs)
-	if r.Formula.Basis != odds.Guarantee && expected < minEvents {
+	if c.restartsTooSlowly(n) {
 		return r, masters.Unsupported("the machine was so busy that most jobs finished during the restart")
 	}
 	return r, nil
+}
+
+// restartsTooSlowly reports whether too few jobs outlast the restarts in n to judge c's formula.
+func (c Case) restartsTooSlowly(n odds.Numbers) bool {
+	risk := n.Risk(c.Row, c.Fault)
+	if risk.Basis == odds.Guarantee {
+		return false
+	}
+	// The formula also counts jobs that span only part of a rolling restart, but on real servers
+	// these rarely run twice.
+	rollOutlastsJobs := c.Fault == odds.RollingRestart && time.Duration(c.Row.Masters)*n.Restart > n.Work
+	expectedEvents := risk.Chance * float64(c.Faults*n.Names)
+	return rollOutlastsJobs || expectedEvents < minEvents
 }
 
 // measure injects the case's fault repeatedly into real servers under load, and counts the locks

@@ -4,6 +4,7 @@ package spotcheck
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -49,5 +50,36 @@ func TestCasesExpectEnoughEventsOrNone(t *testing.T) {
 			events := risk.Chance * float64(n.Names*c.Faults)
 			assert.GreaterOrEqual(t, events, float64(2*minEvents), "%s, %s, %v", c.Jobs, c.Row.Name, c.Fault)
 		}
+	}
+}
+
+// A busy machine slows down the restarts, which must not be reported as a wrong formula.
+func TestCaseDetectsRestartsThatOutlastItsJobs(t *testing.T) {
+	const ms = time.Millisecond
+	n, err := odds.ParseAddress(Address + ",names=200,lease=4s,work=1s,rate=30/min")
+	require.NoError(t, err)
+
+	single := Case{Row: odds.MastersRow(1), Fault: odds.Restart, Faults: 3}
+	rolling := Case{Row: odds.MastersRow(3), Fault: odds.RollingRestart, Faults: 3}
+	guarantee := Case{Row: odds.MastersRow(6), Fault: odds.Partition, Faults: 3}
+
+	tests := []struct {
+		name    string
+		c       Case
+		restart time.Duration
+		want    bool
+	}{
+		{name: "one restart is shorter than a job", c: single, restart: 400 * ms, want: false},
+		{name: "one restart is longer than a job", c: single, restart: 1200 * ms, want: true},
+		{name: "three restarts are shorter than a job", c: rolling, restart: 300 * ms, want: false},
+		{name: "three restarts are longer than a job", c: rolling, restart: 400 * ms, want: true},
+		{name: "a guarantee is always judged", c: guarantee, restart: 1200 * ms, want: false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			n.Restart = tt.restart
+
+			assert.Equal(t, tt.want, tt.c.restartsTooSlowly(n))
+		})
 	}
 }
