@@ -5,6 +5,8 @@ package main
 import (
 	"slices"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/chaos/external/testlock"
 )
 
 func TestFullRunOfAllScenariosDiagnosesEachBuggyLock(t *testing.T) {
@@ -33,6 +35,15 @@ func TestFullRunDoesNotBlameACorrectLock(t *testing.T) {
 		{masters: 3, variants: "restores-keys small-drift"},
 		{masters: 5, variants: "stored-tokens"},
 	})
+}
+
+// In this scenario, another client's keys remain on a majority, so a grant normally proves a bug.
+// It proves nothing if the lock retries until those keys have expired.
+func TestFullRunDoesNotBlameRetriesThatOutlastLeftoverKeys(t *testing.T) {
+	const masters = 3
+	lock := testlock.Command(masters, "slow-retries")
+
+	assertVerdict(t, lock, "retried-votes", asExpected, "turn off the lock's retries")
 }
 
 func TestFullRunDoesNotBlameRedisPy(t *testing.T) {

@@ -21,6 +21,7 @@ var variants = map[string]func(*lock){
 	"no-extend":     func(l *lock) { l.extended = func(votes) bool { return false } },
 	"fail-fast":     failFast,
 	"retries":       func(l *lock) { l.retries = 2 },
+	"slow-retries":  slowRetries,
 	"small-drift":   func(l *lock) { l.drift = 2 * time.Millisecond },
 	"restores-keys": restoresKeys,
 	"slow-start":    slowStart,
@@ -327,6 +328,16 @@ func addingUp(agreed *uint) func(votes) bool {
 			*agreed = 0
 		}
 		return majority(v)
+	}
+}
+
+// slowRetries waits so long between attempts that an acquisition outlasts another client's lease.
+func slowRetries(l *lock) {
+	cleanUp := l.cleanUp
+	l.retries = 2
+	l.cleanUp = func() {
+		cleanUp()
+		time.Sleep(l.ttl * 6 / 10)
 	}
 }
 

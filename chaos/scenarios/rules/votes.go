@@ -61,10 +61,16 @@ var retriedVotes = chaos.Scenario{
 	MinServers: 3,
 	Play: func(s *chaos.Script) {
 		one, two, earlier := s.Client(1), s.Client(2), s.Client(3)
+		blameIfGranted := func() {
+			// A lock that retries may rightly be granted once the leftover keys have expired.
+			expired := earlier.Until() != 0 && s.Now() >= earlier.Until()
+			s.Require(!one.Granted() || !expired, "client 3's lease expired too early")
+			s.BlameIf(one.Granted(), countsRefusals)
+		}
 		warmUp(one, two)
 		withLeftoverKeys(s, earlier, len(s.Majority()), func([]string) {
 			one.TryAcquire()
-			s.BlameIf(one.Granted(), countsRefusals)
+			blameIfGranted()
 		})
 		// Interrupt client 1 later each time, until it has both locked and released the free
 		// masters.
@@ -73,7 +79,7 @@ var retriedVotes = chaos.Scenario{
 			warmUp(one) // a grant resets any votes that a buggy lock has accumulated
 			withLeftoverKeys(s, earlier, len(s.Majority()), func(taken []string) {
 				if done = !one.Interrupt(chaos.CallAcquire, n); done {
-					s.BlameIf(one.Granted(), countsRefusals)
+					blameIfGranted()
 					return
 				}
 				hasKeys := len(s.MastersWithKey()) > len(taken)
