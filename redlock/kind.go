@@ -187,10 +187,13 @@ func (ordinary) adjustPoll(*waiter, *round) {}
 func (ordinary) refused(*waiter) {}
 
 // returnTicket removes the waiter's ticket from the wait lists. It sends nothing if a quorum handed
-// the lock to the waiter: those masters have normally removed the ticket already, and the release
-// will remove it from the rest.
+// the lock to the waiter: those masters have already removed the ticket, and the release will
+// remove it from the rest.
+//
+// A release during a minimum hold sends the same message as a handover, but leaves the ticket in
+// the lists. A waiter that uses a minimum hold therefore cannot rely on that message.
 func (ordinary) returnTicket(w *waiter) {
-	if !w.called {
+	if !w.called || w.settings.minHold > 0 {
 		w.removeTicket(false)
 	}
 }

@@ -106,6 +106,24 @@ func TestWaiterKeepsItsPlaceDuringAMinimumHold(t *testing.T) {
 	}
 }
 
+// The hold expires between the wakeup and the waiter's attempt. The waiter thus gets the lock
+// without a handover, which would have removed its ticket.
+func TestWaiterLeavesTheLineAfterAMinimumHold(t *testing.T) {
+	const minHold, distantTrip = second, 30 * ms
+	onThreeMasters(t, seeds(1), func(s *situation) {
+		holder, distant := s.clientAt(ms), s.clientAt(distantTrip)
+		l := s.mustAcquire(holder, writer, redlock.WithMinHold(minHold))
+		time.AfterFunc(minHold-distantTrip/2, func() { assert.NoError(s, l.Release(s.ctx)) })
+
+		s.mustAcquire(distant, writer, redlock.WithMinHold(minHold))
+		time.Sleep(distantTrip) // the ticket is removed in the background
+
+		status, err := holder.Status(s.ctx, "lock")
+		require.NoError(s, err)
+		assert.Zero(s, status.Waiters)
+	})
+}
+
 // Whatever happens to the holder and the first waiter, the second waiter gets the lock without a
 // backoff, which would take an hour.
 func TestWaiterGetsTheLockSoonAfterItIsFree(t *testing.T) {

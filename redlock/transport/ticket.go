@@ -64,6 +64,6 @@ const ReservedPrefix = "reserved for "
 // IsReservation reports whether a key's value represents a reservation.
 func IsReservation(value string) bool { return strings.HasPrefix(value, ReservedPrefix) }
 
-// NextSuffix is appended to a lock name to form the message that tells a client it is now first in
+// NextSuffix is appended to a lock name to form the message that tells a client it is now next in
 // line. This is unambiguous because no lock name ends with the suffix.
 const NextSuffix = CounterSuffix

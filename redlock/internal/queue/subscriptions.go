@@ -97,7 +97,8 @@ func (s *Subscriptions) Open(random io.Reader) (channel string) {
 // receive routes a master's message to the appropriate waiter. There are three kinds of message:
 //
 //   - A lock name means that the master has reserved that lock for this client (a handover).
-//   - A lock name followed by [transport.NextSuffix] means that this client is now first in line.
+//     During a minimum hold, it means only that the holder has released the lock.
+//   - A lock name followed by [transport.NextSuffix] means that this client is now next in line.
 //     It must poll if the client ahead of it does not take the lock in time.
 //   - An empty message asks all waiters to poll. It follows a new connection or a roll call, in
 //     which a master clears its wait list because a waiter failed to take a reserved lock.

@@ -70,7 +70,7 @@ func (r *request) withdraw() {
 // directly behind a reader. It reports whether there was a waiter to wake.
 //
 // During a minimum hold, the lock cannot be reserved. The waiter's ticket then stays in the list,
-// because the hold may expire before the waiter could rejoin.
+// because the hold may expire before the waiter can rejoin.
 func (r *request) handOver() (woken bool) {
 	list, _ := removeTicket(r.tickets(), r.ticket)
 	if list = r.notify(list, r.Name); len(list) == 0 {

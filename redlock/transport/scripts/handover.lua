@@ -90,7 +90,7 @@ if has.release or has.leave or has.revoke or has.slots or (has.readers and has.w
   -- waiter.
   --
   -- During a minimum hold, the lock cannot be reserved. The waiter's ticket then stays in the list,
-  -- because the hold may expire before the waiter could rejoin.
+  -- because the hold may expire before the waiter can rejoin.
   local function hand_over(r)
     local others = remove_ticket(tickets(r), r.ticket)
     local list, first, waiter, sent = notify(others, r.name)
