@@ -37,7 +37,7 @@ func TestFullRunDoesNotBlameACorrectLock(t *testing.T) {
 	})
 }
 
-// In this scenario, another client's keys remain on a majority, so a grant normally proves a bug.
+// In retried-votes, another client's keys remain on a majority, so a grant normally proves a bug.
 // It proves nothing if the lock retries until those keys have expired.
 func TestFullRunDoesNotBlameRetriesThatOutlastLeftoverKeys(t *testing.T) {
 	const masters = 3

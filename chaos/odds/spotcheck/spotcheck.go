@@ -103,11 +103,11 @@ func (c Case) restartsTooSlowly(n odds.Numbers) bool {
 	if risk.Basis == odds.Guarantee {
 		return false
 	}
-	// The formula also counts jobs that span only part of a rolling restart, but on real servers
-	// these rarely run twice.
-	rollOutlastsJobs := c.Fault == odds.RollingRestart && time.Duration(c.Row.Masters)*n.Restart > n.Work
+	// The formula also counts jobs that span only part of a rolling restart, but on three real
+	// masters such jobs rarely run twice.
+	restartsOutlastJobs := c.Fault == odds.RollingRestart && time.Duration(c.Row.Masters)*n.Restart > n.Work
 	expectedEvents := risk.Chance * float64(c.Faults*n.Names)
-	return rollOutlastsJobs || expectedEvents < minEvents
+	return restartsOutlastJobs || expectedEvents < minEvents
 }
 
 // measure injects the case's fault repeatedly into real servers under load, and counts the locks
