@@ -136,14 +136,14 @@ func (r *run) checkLoss(g *grant) {
 	inTime := r.now() <= g.until+rounding
 	r.check(lossIsSignaled, explained && inTime, g.Name(),
 		"the lease of %v has ended at %v; now: %v", g, g.until, g.loss)
-	if wasRevoked(g) {
-		r.check(revocationIsExact, r.wasShown(g), g.Name(), "Status has not shown %v", g)
+	if lostToRevocation(g) {
+		r.check(revocationIsExact, r.chosenForRevocation(g), g.Name(), "Status has not shown %v", g)
 	}
 	r.checkSurvival(g)
 }
 
-// wasShown reports whether an operator has seen a grant in a status, and has chosen to revoke it.
-func (r *run) wasShown(g *grant) bool {
+// chosenForRevocation reports whether an operator has seen a grant in a status, and has chosen to revoke it.
+func (r *run) chosenForRevocation(g *grant) bool {
 	shownAt, chosen := r.revoked[g.call.owner]
 	if chosen && g.call.OneEntry {
 		// An entry is a single holder, which includes the readers that join it after Status.
@@ -164,7 +164,7 @@ func (r *run) endOfEntry(g *grant, at time.Duration) time.Duration {
 		if reader.loss == nil {
 			end = max(end, reader.ended)
 		} else { // it stays until its release, or until its key would expire
-			end = max(end, min(reader.call.over, reader.until+reader.call.ttl))
+			end = max(end, min(reader.call.finished, reader.until+reader.call.ttl))
 		}
 	}
 	return end
@@ -176,7 +176,7 @@ func (r *run) checkLossIsFinal(g *grant) {
 	if g.loss != nil {
 		stillLost := g.Err() != nil && g.Remaining() == 0 && context.Cause(g.Context()) != nil
 		r.check(lossIsSignaled, stillLost, g.Name(), "%v is valid again after: %v", g, g.loss)
-	} else if g.survives && r.now()-g.at > g.call.ttl {
+	} else if g.mustSurvive && r.now()-g.at > g.call.ttl {
 		r.check(locksSurvive, true, allLocks, "") // the lock outlived its TTL, which counts toward coverage
 	}
 }
@@ -191,7 +191,7 @@ func (r *run) checkLostCallback(c *call, name string) {
 
 // expectCleanUp schedules checkCleanUp for each master, after a call has failed or released its locks.
 func (r *run) expectCleanUp(c *call) {
-	c.over = min(c.over, r.now())
+	c.finished = min(c.finished, r.now())
 	keepsHold := c.MinHold > 0 && len(c.grants) > 0 && c.End != cancelsHold
 	if keepsHold {
 		return // these keys must stay for the hold, and checkKeyTTL bounds their TTL
@@ -220,7 +220,7 @@ func (r *run) cleanUpTime(c *call, master int) (due time.Duration, answersInTime
 
 	first, last := never, time.Duration(0) // the span of the faults
 	for _, f := range r.plan.Faults {
-		if f.hits(c.process.number, master) && f.healed(&r.plan) > c.start {
+		if f.hits(c.process.number, master) && f.healedAt(&r.plan) > c.start {
 			first, last = min(first, max(f.At, c.start)), max(last, f.end())
 			onlyDelaysRequests := f.Kind == "stall" || f.Kind == "late"
 			if !onlyDelaysRequests { // allow for one more repetition
@@ -251,7 +251,7 @@ func (r *run) checkCleanUp(c *call, master int, planned time.Duration) {
 	}
 
 	for _, name := range c.names {
-		outlasts := func(other *call) bool { return other.owner == c.owner && other.over > c.over }
+		outlasts := func(other *call) bool { return other.owner == c.owner && other.finished > c.finished }
 		if slices.ContainsFunc(r.lock(name).sharers, outlasts) {
 			continue // several readers share the entry, and the last one deletes it
 		}

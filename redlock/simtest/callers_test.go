@@ -19,13 +19,13 @@ import (
 // results to the checkers. r.begin and r.finish record the start and the result of an acquisition.
 // r.check records a violation of the named guarantee if its condition is false.
 //
-// use(f) returns f, and records that a plan has covered that part of the API. So use(p.Do)(...) is
+// withCoverage(f) returns f, and records that a plan has covered that part of the API. So withCoverage(p.Do)(...) is
 // simply a call of p.Do. Besides enabling traces, c.Traced selects between variants of some calls.
 
 // calls maps each value of callerPlan.Call to the function that makes the call.
 var calls = map[string]func(*run, *call){
-	"acquire": func(r *run, c *call) { r.acquire(c, use(c.process.Acquire)) },
-	"try":     func(r *run, c *call) { r.acquire(c, use(c.process.TryAcquire)) },
+	"acquire": func(r *run, c *call) { r.acquire(c, withCoverage(c.process.Acquire)) },
+	"try":     func(r *run, c *call) { r.acquire(c, withCoverage(c.process.TryAcquire)) },
 	"do":      (*run).do,
 	"lead":    (*run).lead,
 	"all":     (*run).acquireAll,
@@ -68,15 +68,15 @@ func withDeadline(ctx context.Context, deadline time.Duration) (context.Context,
 	return context.WithTimeout(ctx, deadline)
 }
 
-// held is the common part of a *redlock.Lock and a *redlock.Locks.
-type held struct {
+// lockHandle is the common part of a *redlock.Lock and a *redlock.Locks.
+type lockHandle struct {
 	ctx             context.Context
 	extend, release func(context.Context) error
 	grants          []*grant
 }
 
-func heldLock(l *redlock.Lock, grants []*grant) held {
-	return held{ctx: l.Context(), extend: use(l.Extend), release: use(l.Release), grants: grants}
+func handleOf(l *redlock.Lock, grants []*grant) lockHandle {
+	return lockHandle{ctx: l.Context(), extend: withCoverage(l.Extend), release: withCoverage(l.Release), grants: grants}
 }
 
 // acquire runs a job with Acquire or TryAcquire.
@@ -88,7 +88,7 @@ func (r *run) acquire(c *call, acquire func(context.Context, string, ...redlock.
 	l, err := acquire(ctx, c.names[0], r.options(c)...)
 	grants := r.finish(c, err, l)
 	if err == nil {
-		r.workAndRelease(c, heldLock(l, grants))
+		r.workAndRelease(c, handleOf(l, grants))
 	}
 }
 
@@ -98,24 +98,24 @@ func (r *run) acquireAll(c *call) {
 	defer cancel()
 
 	r.begin(c)
-	set, err := use(c.process.AcquireAll)(ctx, c.names, r.options(c)...)
+	set, err := withCoverage(c.process.AcquireAll)(ctx, c.names, r.options(c)...)
 	if err != nil {
 		r.finish(c, err)
 		return
 	}
 
-	grants := r.finish(c, nil, use(set.Locks)()...)
+	grants := r.finish(c, nil, withCoverage(set.Locks)()...)
 	r.checkValidityOfSet(c, set)
 
-	work, _ := use(set.Bind)(context.WithoutCancel(use(set.Context)())) // canceled when the locks end
-	r.workAndRelease(c, held{ctx: work, extend: use(set.Extend), release: use(set.Release), grants: grants})
+	work, _ := withCoverage(set.Bind)(context.WithoutCancel(withCoverage(set.Context)())) // canceled when the locks end
+	r.workAndRelease(c, lockHandle{ctx: work, extend: withCoverage(set.Extend), release: withCoverage(set.Release), grants: grants})
 }
 
 // checkValidityOfSet checks that a set does not outlast its first lock, and that Err agrees with Remaining.
 func (r *run) checkValidityOfSet(c *call, set *redlock.Locks) {
-	first := use(set.Lock)(c.names[0])
-	endsWithFirst := use(set.Remaining)() <= first.Remaining()
-	errAgrees := (use(set.Err)() == nil) == (set.Remaining() > 0)
+	first := withCoverage(set.Lock)(c.names[0])
+	endsWithFirst := withCoverage(set.Remaining)() <= first.Remaining()
+	errAgrees := (withCoverage(set.Err)() == nil) == (set.Remaining() > 0)
 	r.check(lossIsSignaled, endsWithFirst && errAgrees, c.names[0],
 		"the set of %v is valid for %v, and its first lock for %v", c, set.Remaining(), first.Remaining())
 }
@@ -124,14 +124,14 @@ func (r *run) checkValidityOfSet(c *call, set *redlock.Locks) {
 func (r *run) lockByName(c *call) {
 	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
-	names := use(c.process.Names)(r.options(c)...)
+	names := withCoverage(c.process.Names)(r.options(c)...)
 
 	r.begin(c)
-	l, err := use(names.Lock)(ctx, c.names[0])
+	l, err := withCoverage(names.Lock)(ctx, c.names[0])
 	grants := r.finish(c, err, l)
 	if err == nil {
-		h := heldLock(l, grants)
-		h.release = func(ctx context.Context) error { return use(names.Unlock)(ctx, c.names[0]) }
+		h := handleOf(l, grants)
+		h.release = func(ctx context.Context) error { return withCoverage(names.Unlock)(ctx, c.names[0]) }
 		r.workAndRelease(c, h)
 	}
 }
@@ -145,9 +145,9 @@ func (r *run) do(c *call) {
 	workEnded := never
 	var lost error
 	r.begin(c)
-	err := use(c.process.Do)(ctx, c.names[0], func(ctx context.Context, l *redlock.Lock) error {
+	err := withCoverage(c.process.Do)(ctx, c.names[0], func(ctx context.Context, l *redlock.Lock) error {
 		ran = true
-		h := heldLock(l, r.finish(c, nil, l))
+		h := handleOf(l, r.finish(c, nil, l))
 		h.ctx = ctx
 		r.work(c, h)
 		workEnded, lost = r.now(), l.Err()
@@ -171,8 +171,8 @@ func (r *run) lead(c *call) {
 	ctx := c.process.callContext()
 	waiting := true // until it is elected, and again after each loss
 	r.begin(c)
-	err := use(c.process.Lead)(ctx, c.names[0], func(_ context.Context, l *redlock.Lock) error {
-		r.work(c, heldLock(l, r.finish(c, nil, l)))
+	err := withCoverage(c.process.Lead)(ctx, c.names[0], func(_ context.Context, l *redlock.Lock) error {
+		r.work(c, handleOf(l, r.finish(c, nil, l)))
 		waiting = l.Err() != nil
 		if waiting {
 			r.begin(c)
@@ -205,7 +205,7 @@ func (r *run) afterRelease(c *call, granted bool, err error) {
 }
 
 // work holds locks until c.Hold has passed, one of them is lost, or the client is closed.
-func (r *run) work(c *call, h held) {
+func (r *run) work(c *call, h lockHandle) {
 	working, cancel := context.WithTimeout(h.ctx, c.Hold)
 	defer cancel()
 	stop := context.AfterFunc(c.process.running, cancel)
@@ -228,7 +228,7 @@ func (r *run) work(c *call, h held) {
 
 	if c.End == cancelsHold {
 		for _, g := range h.grants {
-			use(g.CancelMinHold)()
+			withCoverage(g.CancelMinHold)()
 		}
 	}
 	r.stopWork(h.grants)
@@ -236,7 +236,7 @@ func (r *run) work(c *call, h held) {
 
 // keepExtending calls Extend every third of the TTL until ctx is done. Like the automatic
 // extension, it retries sooner after a failure.
-func (r *run) keepExtending(ctx context.Context, c *call, h held) {
+func (r *run) keepExtending(ctx context.Context, c *call, h lockHandle) {
 	pause := c.ttl / 3
 	for sleep(ctx, pause) {
 		pause = c.ttl / 3
@@ -257,7 +257,7 @@ func (r *run) reenter(c *call, g *grant) {
 }
 
 // extend calls Extend, and checks how long it takes.
-func (r *run) extend(c *call, h held) error {
+func (r *run) extend(c *call, h lockHandle) error {
 	ctx, cancel := withDeadline(c.process.callContext(), c.Deadline)
 	defer cancel()
 
@@ -268,7 +268,7 @@ func (r *run) extend(c *call, h held) error {
 	}
 
 	r.mu.Lock()
-	began, timeLimit := r.now(), r.promptBound(h.grants)
+	began, timeLimit := r.now(), r.promptnessLimit(h.grants)
 	r.noteExtendCall(h.grants)
 	r.mu.Unlock()
 	err := h.extend(ctx)
@@ -283,7 +283,7 @@ func (r *run) extend(c *call, h held) error {
 }
 
 // workAndRelease works, gives up the locks according to c.End, and checks the release.
-func (r *run) workAndRelease(c *call, h held) {
+func (r *run) workAndRelease(c *call, h lockHandle) {
 	r.work(c, h)
 	if c.End == abandons {
 		return
@@ -295,13 +295,13 @@ func (r *run) workAndRelease(c *call, h held) {
 	parent, deadline := c.process.callContext(), c.Deadline
 	if c.End == releasesSoon {
 		// The deadline passes long before the farthest master can reply.
-		parent, deadline = h.ctx, c.process.trip()/4+time.Microsecond
+		parent, deadline = h.ctx, c.process.longestTrip()/4+time.Microsecond
 	}
 	ctx, cancel := withDeadline(parent, deadline)
 	defer cancel()
 
 	r.mu.Lock()
-	began, timeLimit := r.now(), r.promptBound(h.grants)
+	began, timeLimit := r.now(), r.promptnessLimit(h.grants)
 	r.mu.Unlock()
 	err := h.release(ctx)
 
@@ -353,19 +353,19 @@ func (r *run) readStatusAsOperator(c *call) (redlock.Status, time.Duration) {
 	var slots optionList // without this option, Status discovers the slots
 	if !c.Traced {
 		add(&slots, redlock.WithSlots, c.slots())
-		stuck := use(p.CheckStuck)(r.ctx, name, use(redlock.WithStuckAfter)(p.TTL, p.TTL))
+		stuck := withCoverage(p.CheckStuck)(r.ctx, name, withCoverage(redlock.WithStuckAfter)(p.TTL, p.TTL))
 		r.note(name, "%v: CheckStuck returns %.200v", c, stuck)
 		readAt = r.now()
 	}
 
-	status, _ := use(p.Status)(r.ctx, name, slots...)
+	status, _ := withCoverage(p.Status)(r.ctx, name, slots...)
 	r.note(name, "%v: the status is %v", c, status)
 	return status, readAt
 }
 
 // chooseHoldersToRevoke returns either all revocable holders, or those of one random owner.
 func (r *run) chooseHoldersToRevoke(status redlock.Status) []redlock.Holder {
-	holders := slices.DeleteFunc(status.Holders, func(h redlock.Holder) bool { return !use(h.Revocable)() })
+	holders := slices.DeleteFunc(status.Holders, func(h redlock.Holder) bool { return !withCoverage(h.Revocable)() })
 	if len(holders) > 1 && r.percent(50) {
 		chosen := oneOf(r, holders...).Owner
 		holders = slices.DeleteFunc(holders, func(h redlock.Holder) bool { return h.Owner != chosen })
@@ -390,7 +390,7 @@ func (r *run) revokeAndCheck(c *call, holders []redlock.Holder, readAt, shown ti
 		revocations[h.Owner] = max(revocations[h.Owner], shown)
 	}
 	r.mu.Unlock()
-	err := use(p.Revoke)(ctx, holders, redlock.WithMaxWait(wait))
+	err := withCoverage(p.Revoke)(ctx, holders, redlock.WithMaxWait(wait))
 	r.note(name, "%v: Revoke of %v returns %.200v", c, holders, err)
 
 	r.mu.Lock()
@@ -410,9 +410,9 @@ const dialTimeout = 5 * time.Second
 func (r *run) callCheck(c *call) {
 	p, began := c.process, r.now()
 	if c.Traced || r.plan.Seed%2 == 0 { // few checks are traced, and a short search must make both calls
-		use(p.CheckLocks)(p.running, c.names...)
+		withCoverage(p.CheckLocks)(p.running, c.names...)
 	} else {
-		use(p.Check)(p.running)
+		withCoverage(p.Check)(p.running)
 	}
 
 	r.mu.Lock()
@@ -424,7 +424,7 @@ func (r *run) callCheck(c *call) {
 // timeoutOfCheck returns the timeout that checkTimeouts applies to a call of Check or CheckLocks.
 func (r *run) timeoutOfCheck(p *process, began time.Duration) time.Duration {
 	timeout := cmp.Or(p.Timeout, checkTimeout)
-	connecting := p.trip()
+	connecting := p.longestTrip()
 	hindersDials := func(f fault) bool {
 		return !slices.Contains([]string{"stall", "slow", "late", "swallow", "drop"}, f.Kind)
 	}

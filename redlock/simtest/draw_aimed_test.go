@@ -117,7 +117,7 @@ func (g *planGenerator) overtakenRequests() {
 	period := 2 * g.ttl
 
 	// Each kind of lock gets two calls: first with a late acquire, and then with a late repair.
-	kinds := []kind{writer, reader, mostSlots}
+	kinds := []kind{writer, reader, maxSlots}
 	for i, k := range slices.Repeat(kinds, 2) {
 		g.kinds = []kind{k}
 		hitsRepair := i >= len(kinds)
@@ -130,7 +130,7 @@ func (g *planGenerator) overtakenRequests() {
 func (g *planGenerator) addOvertakenCall(lock string, start time.Duration, hitsRepair bool) {
 	timeout := g.Clients[target].timeout(g.ttl)
 	minority := max((len(g.Masters)-1)/2, 1)
-	masters := g.some(oneOf(g, minority, len(g.Masters)), g.allMasters())
+	masters := g.subset(oneOf(g, minority, len(g.Masters)), g.allMasters())
 	late := fault{
 		Kind:    "late",
 		At:      start,
@@ -208,13 +208,13 @@ func (g *planGenerator) drawPhase(s step, last bool) phase {
 	p := g.leadTargetTo(s, &targetCall, &rivalCall, &hit)
 	g.addAimedFault(&p, hit, last)
 
-	p.callers = append(p.callers, g.complete(targetCall))
+	p.callers = append(p.callers, g.withRandomOptions(targetCall))
 	needsRival := rivalCall.Start < begin || targetCall.MinHold > 0
 	if needsRival || g.percent(60) {
-		p.callers = append(p.callers, g.complete(rivalCall))
+		p.callers = append(p.callers, g.withRandomOptions(rivalCall))
 	}
 	if g.percent(40) {
-		p.callers = append(p.callers, g.complete(lateCall))
+		p.callers = append(p.callers, g.withRandomOptions(lateCall))
 	}
 	return p
 }
@@ -230,7 +230,7 @@ func (g *planGenerator) leadTargetTo(s step, targetCall, rivalCall *callerPlan, 
 		At:      begin - ms,
 		For:     timeout / 2,
 		Clients: []int{target},
-		Masters: g.some(1, g.allMasters()),
+		Masters: g.subset(1, g.allMasters()),
 	}
 
 	switch s {
@@ -274,7 +274,7 @@ func (g *planGenerator) leadTargetTo(s step, targetCall, rivalCall *callerPlan, 
 	case rollingBack: // the attempt fails, because a majority replies too late
 		first := g.outageAt(acquiring, "no-replies")
 		first.For = timeout * 3 / 2
-		first.Masters = g.some(len(g.Masters)/2+1, g.allMasters())
+		first.Masters = g.subset(len(g.Masters)/2+1, g.allMasters())
 		p.faults = []fault{first}
 		targetCall.Call = oneOf(g, "try", targetCall.Call)
 	case polling, subscribing, leaving: // the rival takes the lock first, so the target must wait
@@ -316,7 +316,7 @@ func (g *planGenerator) addAimedFault(p *phase, hit fault, last bool) {
 			For:     ttl,
 			Amount:  timeout * 6 / 10,
 			Clients: []int{target},
-			Masters: g.some(1, g.allMasters()),
+			Masters: g.subset(1, g.allMasters()),
 		})
 		p.callers = append(p.callers, callerPlan{Client: target, Call: "try"})
 	}
@@ -332,8 +332,8 @@ func (g *planGenerator) addAimedFault(p *phase, hit fault, last bool) {
 	}
 }
 
-// complete gives a caller a random kind and options, without adding it to the plan.
-func (g *planGenerator) complete(c callerPlan) callerPlan {
+// withRandomOptions gives a caller a random kind and options, without adding it to the plan.
+func (g *planGenerator) withRandomOptions(c callerPlan) callerPlan {
 	if c.Call == "revoke" {
 		return c
 	}
@@ -376,9 +376,9 @@ func (g *planGenerator) outageAt(s step, kind string) fault {
 	ttl := g.Clients[target].TTL
 	timeout := g.Clients[target].timeout(ttl)
 	f := fault{Kind: kind, Aim: &aim{Client: target, Step: s}, Clients: []int{target}}
-	f.Masters = g.some(oneOf(g, 1, n/2+1, n, n), g.allMasters())
+	f.Masters = g.subset(oneOf(g, 1, n/2+1, n, n), g.allMasters())
 
-	if !f.kind().instant {
+	if !f.effect().instant {
 		shortest := min(timeout, ttl/10)
 		f.For = oneOf(g, g.between(shortest, ttl/6), g.between(shortest, ttl/6), g.between(ttl/4, ttl*3/4), ttl*5/4)
 	}

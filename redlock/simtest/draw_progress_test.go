@@ -23,7 +23,7 @@ import (
 var progressShapes = []shape{
 	{generate: (*planGenerator).idleAfterOtherLibrary, wrongClock: 20},
 	{generate: (*planGenerator).longTimeout, wrongClock: 20},
-	{generate: (*planGenerator).setBesideWrongClock},
+	{generate: (*planGenerator).setWithWrongClock},
 	{generate: (*planGenerator).busyWithHolds, wrongClock: 20},
 	{generate: (*planGenerator).distantWaiterBehindHolds, wrongClock: 20},
 	{generate: (*planGenerator).shortLeases, wrongClock: 20},
@@ -109,9 +109,9 @@ func (g *planGenerator) slowestMasters() {
 	g.Length = 3 * g.ttl
 }
 
-// setBesideWrongClock generates calls of AcquireAll for free locks. Of three masters, one is
+// setWithWrongClock generates calls of AcquireAll for free locks. Of three masters, one is
 // silent, and the clock of another is ahead.
-func (g *planGenerator) setBesideWrongClock() {
+func (g *planGenerator) setWithWrongClock() {
 	g.ttl = oneOf(g, 10*second, 30*second)
 	g.setups = []change.Setup{majoritySetup(0, 3)}
 	g.Masters = []clockPlan{{}, {}, {Ahead: oneOf(g, 3*second, time.Hour)}}
@@ -150,8 +150,8 @@ func (g *planGenerator) shortLeases() {
 		g.addSteadyCaller(callerPlan{Client: client, Call: "acquire", Start: time.Duration(client) * 50 * ms})
 	}
 
-	doomed := clients[1 : len(clients)-1] // all but the holder and the last waiter
-	g.Faults = append(g.Faults, fault{Kind: "vanish", At: vanishAt, Clients: doomed})
+	vanishing := clients[1 : len(clients)-1] // all but the holder and the last waiter
+	g.Faults = append(g.Faults, fault{Kind: "vanish", At: vanishAt, Clients: vanishing})
 	g.Length = vanishAt + 4*second
 }
 
@@ -161,7 +161,7 @@ func (g *planGenerator) shortLeaseBehindVanished() {
 	g.ttl = 10 * second
 	g.extras = 0
 	clients := g.addNearClients(2 + g.intn(3))
-	doomed := clients[1:] // client 0 is the holder
+	vanishing := clients[1:] // client 0 is the holder
 	for client := range g.Clients {
 		for master := range g.Clients[client].Trips {
 			g.Clients[client].Trips[master] = ms
@@ -174,18 +174,18 @@ func (g *planGenerator) shortLeaseBehindVanished() {
 	vanishAt := g.between(3*second, 9*second)
 	g.addSteadyCaller(callerPlan{Call: "acquire", AutoExtend: noLimit, Hold: vanishAt + second/2})
 	g.fillOtherSlots()
-	for _, client := range doomed {
+	for _, client := range vanishing {
 		g.addSteadyCaller(callerPlan{Client: client, Call: "acquire", Start: second + time.Duration(client)*10*ms})
 	}
 	g.addSteadyCaller(callerPlan{Client: len(g.Clients) - 1, Call: "acquire", Start: 2 * second})
 
 	g.Faults = []fault{
-		g.provokeLongReservations(doomed),
-		{Kind: "vanish", At: vanishAt, Clients: doomed},
+		g.provokeLongReservations(vanishing),
+		{Kind: "vanish", At: vanishAt, Clients: vanishing},
 	}
 	readerStays := g.percent(50)
 	if readerStays { // only the vanished writers stand between the survivor and a shared lock
-		g.makeReadersExcept(doomed)
+		g.makeReadersExcept(vanishing)
 		g.Callers[0].Hold = never
 	} else {
 		g.Faults = append(g.Faults, fault{Kind: "close", At: g.Callers[0].Hold + 20*ms, Clients: []int{0}})
@@ -359,7 +359,7 @@ func (g *planGenerator) readerMissesMasters() {
 	g.addNearClients(1)
 
 	g.addSteadyCaller(callerPlan{Call: oneOf(g, "acquire", "try", "do"), Start: 100 * ms, Hold: 9 * second})
-	g.addFault(0, g.between(second/2, 3*second), g.some(1, g.allMasters()), "refuse", "restart", "swallow")
+	g.addFault(0, g.between(second/2, 3*second), g.subset(1, g.allMasters()), "refuse", "restart", "swallow")
 	g.Length = g.ttl
 }
 

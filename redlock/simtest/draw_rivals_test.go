@@ -24,10 +24,10 @@ func (g *planGenerator) atMostThreeMasters() {
 	}
 }
 
-// scramble generates rivals whose work and whose deadlines last only a few round trips. So a
+// briefRivals generates rivals whose work and whose deadlines last only a few round trips. So a
 // release or a cancelation comes at every point of an attempt, and before the client has repaired or
 // rolled back anything.
-func (g *planGenerator) scramble() {
+func (g *planGenerator) briefRivals() {
 	const trip = 10 * ms
 	g.ttl = 10 * second
 	g.kinds = oneOf(g, []kind{writer}, []kind{twoSlots}, []kind{twoSlots}, []kind{reader, writer})
@@ -69,7 +69,7 @@ func (g *planGenerator) changingQuorums() {
 	g.extras = 0
 	n := oneOf(g, 3, 3, 3, 5)
 	g.useExactMasters(n)
-	for _, master := range g.some(1+g.intn(2), g.allMasters()) {
+	for _, master := range g.subset(1+g.intn(2), g.allMasters()) {
 		g.Masters[master].Ahead = oneOf(g, 3*second, time.Hour, -3*second, -time.Hour)
 	}
 	g.addNearClients(2)
@@ -82,7 +82,7 @@ func (g *planGenerator) changingQuorums() {
 			At:      start,
 			For:     period / 2,
 			Clients: []int{client},
-			Masters: g.some(n/2, g.allMasters()),
+			Masters: g.subset(n/2, g.allMasters()),
 		})
 		g.addSteadyCaller(callerPlan{Client: client, Call: "try", Start: start + ms})
 	}
@@ -113,7 +113,7 @@ func (g *planGenerator) longOutage() {
 	f.For = g.between(12*second, 80*second)
 	g.Faults = append(g.Faults, f)
 
-	recovered := f.healed(&g.plan)
+	recovered := f.healedAt(&g.plan)
 	for i := range 3 { // the waiters of these locks poll at different times
 		lock := []string{strconv.Itoa(i)}
 		g.addSteadyCaller(callerPlan{
@@ -242,7 +242,7 @@ func (g *planGenerator) deadlinesDuringOutage() {
 
 	f := g.outageAt(s, oneOf(g, "cut", "no-replies", "stall", "refuse"))
 	f.For = oneOf(g, ttl/2, ttl*5/4)
-	f.Masters = g.some(oneOf(g, len(g.Masters)/2+1, len(g.Masters)), g.allMasters())
+	f.Masters = g.subset(oneOf(g, len(g.Masters)/2+1, len(g.Masters)), g.allMasters())
 	g.Faults = append(g.Faults, f)
 
 	for i := range 6 { // each deadline is about half of the previous one
@@ -258,7 +258,7 @@ func (g *planGenerator) deadlinesDuringOutage() {
 		case extending:
 			c.Extends, c.Hold = true, ttl
 		}
-		c = g.complete(c)
+		c = g.withRandomOptions(c)
 		c.Locks = []string{strconv.Itoa(i)}
 		g.Callers = append(g.Callers, c)
 	}

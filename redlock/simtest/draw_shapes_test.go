@@ -58,7 +58,7 @@ func (g *planGenerator) busy() {
 	hold := oneOf(g, 12*ms, 40*ms, 500*ms, 500*ms)
 	again := max(turns, int(turns*30*ms/hold)) // work below 30 ms gets more turns
 
-	withSecondCaller := g.some(g.intn(2), clients) // one client or none
+	withSecondCaller := g.subset(g.intn(2), clients) // one client or none
 	for i, client := range slices.Concat(clients, withSecondCaller) {
 		c := callerPlan{Client: client, Call: g.waitingCall(), Start: g.between(0, hold), Again: again, Hold: hold}
 		if i > 0 && g.percent(60) { // an occasional caller, which joins the busy ones later
@@ -80,7 +80,7 @@ func (g *planGenerator) busy() {
 
 	g.Length = time.Duration(2*again)*hold + 10*second
 	if len(g.Masters) == 3 && len(g.setups) == 1 && g.percent(40) {
-		g.splitTime()
+		g.skewTimeEstimates()
 	} else {
 		g.maybeLoseMinority(50)
 	}
@@ -103,10 +103,10 @@ func (g *planGenerator) maybeInvolveOtherLibrary(hold time.Duration) {
 	}
 }
 
-// splitTime sets the clock of one of three masters back, and stops another master before the first
+// skewTimeEstimates sets the clock of one of three masters back, and stops another master before the first
 // client has seen it. That client's estimate of the masters' time is then behind the other
 // clients'.
-func (g *planGenerator) splitTime() {
+func (g *planGenerator) skewTimeEstimates() {
 	const later = 7 * second
 	g.Masters = []clockPlan{{Ahead: oneOf(g, -3*second, -time.Hour)}, {}, {}}
 	g.Clients[0].Cold, g.Clients[0].Starts = true, false
@@ -131,15 +131,15 @@ func (g *planGenerator) standbys() {
 	vanishAt := g.between(9*second, 12*second)
 	// Client 0 is the holder. The waiters before firstSurvivor vanish: none, some, or all but the last.
 	firstSurvivor := oneOf(g, 1, 1, 1+g.intn(len(clients)-1), len(clients)-1, len(clients)-1)
-	doomed := slices.Clone(clients[1:firstSurvivor])
+	vanishing := slices.Clone(clients[1:firstSurvivor])
 
 	holder := callerPlan{Call: call, AutoExtend: noLimit, Hold: vanishAt + g.between(0, second)}
 	switch g.intn(4) {
 	case 0, 1: // the holder vanishes too
 		holder.Hold = never
-		doomed = append(doomed, 0)
+		vanishing = append(vanishing, 0)
 	case 2: // the holder exits after its release
-		g.Faults = append(g.Faults, fault{Kind: "close", At: holder.Hold + 4*g.Clients[0].trip(), Clients: []int{0}})
+		g.Faults = append(g.Faults, fault{Kind: "close", At: holder.Hold + 4*g.Clients[0].longestTrip(), Clients: []int{0}})
 	}
 	if g.percent(40) {
 		holder.TTL = max(10*second, g.Clients[0].TTL)
@@ -169,7 +169,7 @@ func (g *planGenerator) standbys() {
 	g.Faults = append(g.Faults, fault{
 		Kind:    oneOf(g, "vanish", "vanish", "vanish", "crash", "close"),
 		At:      vanishAt,
-		Clients: doomed,
+		Clients: vanishing,
 	})
 	g.Length = vanishAt + max(holder.TTL, g.Clients[0].TTL) + g.ttl + 4*second
 }
@@ -235,8 +235,8 @@ func (g *planGenerator) races() {
 	g.Length = (races+1)*second + g.ttl
 }
 
-// alone generates one client without rivals, and a fault that hits a call.
-func (g *planGenerator) alone() {
+// singleClient generates one client without rivals, and a fault that hits a call.
+func (g *planGenerator) singleClient() {
 	g.addClients(1, anyDistance)
 	at := g.between(second, 3*second)
 	length := oneOf(g, g.between(g.ttl/20, g.ttl/4), g.between(g.ttl*7/10, g.ttl*9/10), g.between(ms, 3*g.ttl))
@@ -260,14 +260,14 @@ func (g *planGenerator) alone() {
 		Traced: g.percent(50),
 	})
 
-	allOrOne := oneOf(g, g.allMasters(), g.allMasters(), g.some(1, g.allMasters()))
+	allOrOne := oneOf(g, g.allMasters(), g.allMasters(), g.subset(1, g.allMasters()))
 	g.addFault(at, length, allOrOne, outages...)
 	g.Length = oneOf(g, at+length/2, at+length+3*g.ttl, at+length+3*g.ttl)
 }
 
-// besideAMinority generates one client without rivals that has lost a minority of its masters. The
+// minorityDown generates one client without rivals that has lost a minority of its masters. The
 // client may be closed while it holds locks.
-func (g *planGenerator) besideAMinority() {
+func (g *planGenerator) minorityDown() {
 	g.addNearClients(1)
 	for i := range 4 {
 		start := time.Duration(i) * g.ttl / 8
@@ -364,8 +364,8 @@ func (g *planGenerator) revocations() {
 // the plan's kinds of lock, or 0 if that is a reader.
 func (g *planGenerator) slotsOfLastKind() int { return int(g.kinds[len(g.kinds)-1]) }
 
-// crowd generates one client with many locks, and a fault that each of them must survive.
-func (g *planGenerator) crowd() {
+// manyLocks generates one client with many locks, and a fault that each of them must survive.
+func (g *planGenerator) manyLocks() {
 	g.ttl = 10 * second
 	g.extras = 0
 	g.setups = []change.Setup{majoritySetup(0, min(len(g.Masters), 3))}

@@ -67,8 +67,8 @@ var shapes = slices.Concat(
 	progressShapes,
 	slices.Repeat([]shape{
 		{generate: (*planGenerator).mixed, change: 20, wrongClock: 30},
-		{generate: (*planGenerator).alone, wrongClock: 20},
-		{generate: (*planGenerator).besideAMinority, wrongClock: 70},
+		{generate: (*planGenerator).singleClient, wrongClock: 20},
+		{generate: (*planGenerator).minorityDown, wrongClock: 70},
 	}, 4),
 	slices.Repeat([]shape{
 		{generate: (*planGenerator).standbys, change: 10, wrongClock: 20},
@@ -78,7 +78,7 @@ var shapes = slices.Concat(
 	}, 2),
 	[]shape{
 		{generate: (*planGenerator).revocations, change: 10, wrongClock: 20},
-		{generate: (*planGenerator).crowd},
+		{generate: (*planGenerator).manyLocks},
 		{generate: (*planGenerator).faultyMaster},
 	},
 	slices.Repeat([]shape{
@@ -96,7 +96,7 @@ var shapes = slices.Concat(
 		{generate: (*planGenerator).holderDies, change: 10, wrongClock: 20},
 	}, 3),
 	slices.Repeat([]shape{
-		{generate: (*planGenerator).scramble},
+		{generate: (*planGenerator).briefRivals},
 		{generate: (*planGenerator).changingQuorums},
 		{generate: (*planGenerator).lateRevocations, wrongClock: 10},
 	}, 2),
@@ -213,7 +213,7 @@ func (g *planGenerator) drawCommonSettings() {
 		keyLife = max(keyLife, c.TTL)
 		exclusive = exclusive && !c.Shared
 	}
-	losesData := slices.ContainsFunc(g.Faults, func(f fault) bool { return f.kind().losesData })
+	losesData := slices.ContainsFunc(g.Faults, func(f fault) bool { return f.effect().losesData })
 	allowsStrict := exclusive && !losesData && len(g.setups) == 1
 
 	switch {
@@ -358,7 +358,7 @@ func (g *planGenerator) drawLimits(c *callerPlan, client *clientPlan) {
 		c.TTL = 3 * ttl
 	}
 	if g.percent(25) && c.Call != "lead" {
-		c.Deadline = g.between(time.Microsecond, oneOf(g, 3*client.trip(), 5*timeout))
+		c.Deadline = g.between(time.Microsecond, oneOf(g, 3*client.longestTrip(), 5*timeout))
 	}
 	if g.extra() {
 		c.MaxWait = oneOf(g, noWait, timeout, ttl)
@@ -397,8 +397,8 @@ func (g *planGenerator) allClients() (all []int) {
 	return all
 }
 
-// some returns a random subset of n numbers, in their original order.
-func (g *planGenerator) some(n int, numbers []int) []int {
+// subset returns a random subset of n numbers, in their original order.
+func (g *planGenerator) subset(n int, numbers []int) []int {
 	numbers = slices.Clone(numbers)
 	for len(numbers) > n {
 		i := g.intn(len(numbers))
@@ -415,7 +415,7 @@ func (g *planGenerator) addFault(at, length time.Duration, masters []int, kinds 
 		At:      at,
 		For:     length,
 		Masters: masters,
-		Clients: g.some(oneOf(g, 1, len(g.Clients)), g.allClients()),
+		Clients: g.subset(oneOf(g, 1, len(g.Clients)), g.allClients()),
 	}
 
 	timeout := g.Clients[f.Clients[0]].timeout(g.ttl)
@@ -430,17 +430,17 @@ func (g *planGenerator) addFault(at, length time.Duration, masters []int, kinds 
 	}
 
 	// Clear the fields that do not apply to this kind.
-	switch k := f.kind(); {
+	switch k := f.effect(); {
 	case k.client != nil:
 		f.Masters, f.Clients = nil, f.Clients[:1]
 	case k.master != nil:
 		f.Clients = nil
 	}
-	if f.kind().instant {
+	if f.effect().instant {
 		f.For = 0
 	}
-	if f.kind().losesData {
-		f.Masters = g.some(1, f.Masters)
+	if f.effect().losesData {
+		f.Masters = g.subset(1, f.Masters)
 	}
 	g.Faults = append(g.Faults, f)
 }
@@ -448,13 +448,13 @@ func (g *planGenerator) addFault(at, length time.Duration, masters []int, kinds 
 // Lists of fault kinds, for addFault.
 var (
 	outages    = []string{"cut", "refuse", "no-replies", "slow", "late", "drop", "swallow", "stall", "stall", "restart"}
-	everyFault = slices.Concat(outages, slices.Sorted(maps.Keys(faultKinds)))
+	everyFault = slices.Concat(outages, slices.Sorted(maps.Keys(faultEffects)))
 )
 
 // addRandomFaults adds n short faults that start before the given time.
 func (g *planGenerator) addRandomFaults(n int, before time.Duration) {
 	for range n {
-		masters := g.some(1+g.intn(len(g.Masters)), g.allMasters())
+		masters := g.subset(1+g.intn(len(g.Masters)), g.allMasters())
 		g.addFault(g.between(0, before), g.between(ms, oneOf(g, g.ttl/10, g.ttl)), masters, everyFault...)
 	}
 }
@@ -468,7 +468,7 @@ func (g *planGenerator) maybeLoseMinority(chance int) {
 	}
 	if spare > 0 && g.percent(chance) {
 		rightClocks := slices.DeleteFunc(g.allMasters(), func(master int) bool { return g.Masters[master].Ahead != 0 })
-		masters := g.some(oneOf(g, 1, spare), rightClocks)
+		masters := g.subset(oneOf(g, 1, spare), rightClocks)
 		g.addFault(0, forever, masters, "cut", "refuse", "slow", "slow", "slow", "stall", "restart")
 	}
 }

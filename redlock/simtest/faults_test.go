@@ -11,7 +11,7 @@ import (
 // A fault affects the listed masters, the listed clients, or the links between them, depending on
 // its kind.
 type fault struct {
-	Kind    string        // a key of faultKinds
+	Kind    string        // a key of faultEffects
 	At      time.Duration `yaml:",omitempty"`
 	For     time.Duration `yaml:",omitempty"` // its duration, or forever
 	Amount  time.Duration `yaml:",omitempty"` // the size of a delay or a clock jump
@@ -20,9 +20,9 @@ type fault struct {
 	Aim     *aim          `yaml:",flow,omitempty"` // the fault begins at the first such step after At, if there is one
 }
 
-// A faultKind sets exactly one of its three functions, which starts the fault. If the fault has a
+// A faultEffect sets exactly one of its three functions, which starts the fault. If the fault has a
 // duration, that function returns another that ends it.
-type faultKind struct {
+type faultEffect struct {
 	link   func(*simredis.Link, fault) (end func())
 	master func(*simredis.Server, fault) (end func())
 	client func(*process, fault)
@@ -37,8 +37,8 @@ var (
 	refusal   = simredis.Fault{Refuses: true}
 )
 
-// faultKinds maps each value of fault.Kind to its implementation.
-var faultKinds = map[string]faultKind{
+// faultEffects maps each value of fault.Kind to its implementation.
+var faultEffects = map[string]faultEffect{
 	// Network faults.
 	"cut":    {link: func(l *simredis.Link, _ fault) func() { return l.Break(partition) }},
 	"refuse": {link: func(l *simredis.Link, _ fault) func() { return l.Break(refusal) }},
@@ -110,11 +110,11 @@ const forever time.Duration = 0
 // never is a time after the end of every plan.
 const never = 1000 * time.Hour
 
-func (f fault) kind() faultKind { return faultKinds[f.Kind] }
+func (f fault) effect() faultEffect { return faultEffects[f.Kind] }
 
 // hits reports whether the fault hits the link from a client to a master.
 func (f fault) hits(client, master int) bool {
-	return slices.Contains(f.Masters, master) && (f.kind().master != nil || slices.Contains(f.Clients, client))
+	return slices.Contains(f.Masters, master) && (f.effect().master != nil || slices.Contains(f.Clients, client))
 }
 
 // stepsClockOf reports whether the fault makes a client's wall clock jump.
@@ -125,7 +125,7 @@ func (f fault) stepsClockOf(client int) bool {
 // end returns the arrival time of the last packet that the fault delays.
 func (f fault) end() time.Duration {
 	switch {
-	case f.kind().instant:
+	case f.effect().instant:
 		return f.At
 	case f.For == forever:
 		return never
@@ -166,9 +166,9 @@ func (r *run) inject(f fault) {
 	}
 
 	r.note(allLocks, "FAULT %v", f)
-	r.noteKeepersOfAll()
+	r.noteAllKeyMasters()
 	ends := r.startFault(f)
-	if f.kind().instant || f.For == forever {
+	if f.effect().instant || f.For == forever {
 		return
 	}
 
@@ -184,17 +184,17 @@ func (r *run) inject(f fault) {
 // startFault applies a fault to its masters, clients or links, and returns the functions that end it.
 func (r *run) startFault(f fault) (ends []func()) {
 	for _, master := range f.Masters {
-		if begin := f.kind().master; begin != nil {
+		if begin := f.effect().master; begin != nil {
 			ends = append(ends, begin(r.masters[master], f))
 		}
 	}
 	for _, client := range f.Clients {
 		p := r.processes[client]
-		if begin := f.kind().client; begin != nil {
+		if begin := f.effect().client; begin != nil {
 			r.goroutines.Go(func() { begin(p, f) })
 		}
 		for _, master := range f.Masters {
-			if begin := f.kind().link; begin != nil && p.links[master] != nil {
+			if begin := f.effect().link; begin != nil && p.links[master] != nil {
 				ends = append(ends, begin(p.links[master], f))
 			}
 		}

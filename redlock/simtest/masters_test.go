@@ -167,7 +167,7 @@ func (s *situation) assertNoKeys(names []string) {
 	s.Helper()
 	for i, master := range s.masters {
 		for _, name := range names {
-			for slot := range mostSlots {
+			for slot := range maxSlots {
 				value, life := master.Get(transport.SlotKey(name, slot))
 				assert.Empty(s, value, "master %d keeps slot %d of %q for %v", i, slot, name, life)
 			}

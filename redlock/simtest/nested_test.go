@@ -34,7 +34,7 @@ func (r *run) doWithNestedSet(c *call) {
 		ran = true
 		grants := r.finish(c, nil, l)
 		go runNested(ctx)
-		r.work(c, heldLock(l, grants))
+		r.work(c, handleOf(l, grants))
 		return nil
 	}, r.options(c)...)
 

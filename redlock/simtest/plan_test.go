@@ -114,7 +114,7 @@ func (p plan) clone() (clone plan) {
 
 func (c *clientPlan) quorum() int { return cmp.Or(c.Quorum, quorum.Majority(len(c.Trips))) }
 
-func (c *clientPlan) retry() time.Duration { return cmp.Or(c.Retry, redlock.DefaultRetryMax) }
+func (c *clientPlan) maxBackoff() time.Duration { return cmp.Or(c.Retry, redlock.DefaultRetryMax) }
 
 // timeout returns the master timeout of a lock, as the documentation describes it.
 func (c *clientPlan) timeout(ttl time.Duration) time.Duration {
@@ -135,30 +135,30 @@ func (c *clientPlan) timeoutOf(caller *callerPlan) time.Duration {
 	return c.timeout(ttl)
 }
 
-// trip returns the longest round trip.
-func (c *clientPlan) trip() (longest time.Duration) {
+// longestTrip returns the longest round trip.
+func (c *clientPlan) longestTrip() (longest time.Duration) {
 	for _, trip := range c.Trips {
 		longest = max(longest, trip)
 	}
 	return longest
 }
 
-// optionList collects the options whose values are not zero. Each option passes through use, so
-// that the search can report the options that no plan has used.
+// optionList collects the options whose values are not zero. Each option passes through withCoverage,
+// so that the search can report the options that no plan has used.
 type optionList []redlock.Option
 
 // add appends option(value) to the list, unless value is zero.
 func add[T comparable](list *optionList, option func(T) redlock.Option, value T) {
 	var zero T
 	if value != zero {
-		*list = append(*list, use(option)(value))
+		*list = append(*list, withCoverage(option)(value))
 	}
 }
 
 // addIf appends an option without arguments, if it is wanted.
 func (list *optionList) addIf(wanted bool, option func() redlock.Option) {
 	if wanted {
-		*list = append(*list, use(option)())
+		*list = append(*list, withCoverage(option)())
 	}
 }
 
@@ -182,7 +182,7 @@ func (c *clientPlan) options(p *plan) (list optionList) {
 	}
 
 	if c.Retry > 0 {
-		list = append(list, use(redlock.WithRetry)(redlock.DefaultRetryMin, c.Retry))
+		list = append(list, withCoverage(redlock.WithRetry)(redlock.DefaultRetryMin, c.Retry))
 	}
 	return list
 }
@@ -198,7 +198,7 @@ func (c *callerPlan) options(client *clientPlan) (list optionList) {
 	add(&list, redlock.WithMinHold, c.MinHold)
 	add(&list, redlock.WithAutoExtend, c.extendLimit())
 	if c.MaxWait != 0 {
-		list = append(list, use(redlock.WithMaxWait)(max(c.MaxWait, 0)))
+		list = append(list, withCoverage(redlock.WithMaxWait)(max(c.MaxWait, 0)))
 	}
 	return list
 }

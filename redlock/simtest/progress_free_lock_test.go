@@ -27,13 +27,13 @@ type episode struct {
 // enterEpisode counts a new call, which starts an episode if no other call is asking for the lock.
 func (r *run) enterEpisode(l *lock, c *call) {
 	if len(l.asking) == 0 {
-		l.episode = episode{start: r.now(), free: r.untouched(l)}
+		l.episode = episode{start: r.now(), free: r.isUnused(l)}
 	}
 	l.episode.calls++
 }
 
-// untouched reports whether earlier calls for a lock have left no keys, holders or requests in flight.
-func (r *run) untouched(l *lock) bool {
+// isUnused reports whether earlier calls for a lock have left no keys, holders or requests in flight.
+func (r *run) isUnused(l *lock) bool {
 	recentlyUsed := l.watch.used && r.now()-l.watch.lastChange < r.settleTime()
 	if recentlyUsed || l.watch.otherLibraries > 0 {
 		return false
@@ -57,7 +57,7 @@ func (r *run) leaveEpisode(l *lock, c *call, err error) {
 	e.granted = e.granted || err == nil
 	gaveUp := err != nil && c.waits()
 	if gaveUp && !r.hasQuorums(r.responsive, r.now()) {
-		l.watch.vanished = true // its ticket stays on the masters
+		l.watch.waiterVanished = true // its ticket stays on the masters
 	}
 	if err != nil && !e.excused {
 		e.excused = r.mayFail(l, c, err)
@@ -81,19 +81,19 @@ func (r *run) checkFinishedEpisode(l *lock, c *call, err error) {
 	}
 
 	r.check(freeLockIsGranted, e.granted, l.name, "%v has not got a free lock", c)
-	if l.name == c.names[0] && r.asksAlone(c) {
+	if l.name == c.names[0] && r.isUncontended(c) {
 		trips := time.Duration(acquireTrips)
 		if r.quorumMayDisagree(c) {
 			// The client then waits three times as long again for the other masters, and the first
 			// answers may have needed a handshake.
 			trips += 3 * handshakeTrips
 		}
-		r.checkPromptness(c, c.Call, c.start, trips*c.process.trip()+r.gaps(c), err)
+		r.checkPromptness(c, c.Call, c.start, trips*c.process.longestTrip()+r.otherLibraryPause(c), err)
 	}
 }
 
-// asksAlone reports whether all locks of a call were free, and no other call has asked for them.
-func (r *run) asksAlone(c *call) bool {
+// isUncontended reports whether all locks of a call were free, and no other call has asked for them.
+func (r *run) isUncontended(c *call) bool {
 	return !slices.ContainsFunc(c.names, func(name string) bool {
 		e := r.lock(name).episode
 		return !e.free || e.calls > 1
@@ -103,8 +103,8 @@ func (r *run) asksAlone(c *call) bool {
 // mayFail reports whether the documentation allows a call to fail although its lock was free.
 func (r *run) mayFail(l *lock, c *call, err error) bool {
 	timedOut := errors.Is(err, context.DeadlineExceeded)
-	needed := acquireTrips*c.process.trip() + localDelay
-	if r.gaps(c) > 0 {
+	needed := acquireTrips*c.process.longestTrip() + localDelay
+	if r.otherLibraryPause(c) > 0 {
 		needed += c.Deadline / 2 // a call stays back for at most half of its time
 	}
 	stepsClock := func(f fault) bool {
@@ -118,17 +118,17 @@ func (r *run) mayFail(l *lock, c *call, err error) bool {
 		return true // a race needs a winner only if none of its clients stops
 	case timedOut && c.Deadline < needed:
 		return true
-	case len(c.names) > 1 && !r.asksAlone(c):
+	case len(c.names) > 1 && !r.isUncontended(c):
 		return true // another lock of the set may not have been free
 	case slices.ContainsFunc(r.plan.Faults, stepsClock):
 		return true // the client goes by the faster of its two clocks, so its time may have run out
 	}
-	return r.lateByHandshake(c, c.start) || r.metDeadConnection(c)
+	return r.handshakeExceedsTimeout(c, c.start) || r.usedDeadConnection(c)
 }
 
-// promptBound returns how long an extension or a release may take if a quorum of responsive masters
+// promptnessLimit returns how long an extension or a release may take if a quorum of responsive masters
 // has the key. Otherwise it returns never.
-func (r *run) promptBound(grants []*grant) time.Duration {
+func (r *run) promptnessLimit(grants []*grant) time.Duration {
 	p := grants[0].call.process
 	for _, g := range grants {
 		backing := 0
@@ -141,19 +141,19 @@ func (r *run) promptBound(grants []*grant) time.Duration {
 			return never // the call needs the slower masters for its quorum
 		}
 	}
-	return requestTrips * p.trip()
+	return requestTrips * p.longestTrip()
 }
 
 // checkPromptness checks that a successful operation took at most bound, however slow the masters
 // outside its quorum are.
 func (r *run) checkPromptness(c *call, op string, began, bound time.Duration, err error) {
-	quorumAnswers := !r.faultBegan(began) && !r.metDeadConnection(c) && !r.lateByHandshake(c, began)
+	quorumAnswers := !r.faultBegan(began) && !r.usedDeadConnection(c) && !r.handshakeExceedsTimeout(c, began)
 	if err != nil || bound >= never || !quorumAnswers {
 		return
 	}
 
 	const perBatch = 16 // the fewest requests that share a round trip
-	queued := time.Duration(c.Many/perBatch) * c.process.trip()
+	queued := time.Duration(c.Many/perBatch) * c.process.longestTrip()
 	took := r.now() - began
 	r.check(slowMastersDelayNothing, took <= bound+queued+localDelay, c.names[0], "%s of %v takes %v", op, c, took)
 }
@@ -208,7 +208,7 @@ func (r *run) checkRepairs(g *grant) {
 	}
 
 	for master := range c.process.links {
-		losesData := func(f fault) bool { return f.kind().losesData && slices.Contains(f.Masters, master) }
+		losesData := func(f fault) bool { return f.effect().losesData && slices.Contains(f.Masters, master) }
 		keepsData := !slices.ContainsFunc(r.plan.Faults, losesData)
 		reachable := r.responsive(master, since) && handshakeTrips*c.process.Trips[master] < c.timeout
 		if keepsData && reachable {

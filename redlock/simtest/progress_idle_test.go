@@ -22,7 +22,7 @@ func (r *run) noteDeath(p *process) {
 	for _, l := range r.locks {
 		asks := slices.ContainsFunc(l.asking, func(c *call) bool { return c.process == p })
 		justLeft := r.now()-l.watch.lastChange < time.Second
-		l.watch.vanished = l.watch.vanished || asks || justLeft
+		l.watch.waiterVanished = l.watch.waiterVanished || asks || justLeft
 	}
 }
 
@@ -46,7 +46,7 @@ func (r *run) hasOrphanedTicket(l *lock) bool {
 func (r *run) ticketsOn(master int, l *lock) []string {
 	server := r.masters[master]
 	list, _ := server.Get(transport.WaitersKey(l.name))
-	for slot := range mostSlots {
+	for slot := range maxSlots {
 		if text, _ := server.Get(transport.SlotKey(l.name, slot)); transport.IsReservation(text) {
 			list += " " + strings.TrimPrefix(text, transport.ReservedPrefix)
 		}
@@ -60,7 +60,7 @@ func (r *run) ticketsOn(master int, l *lock) []string {
 func (r *run) blocked(l *lock, waiters []*call) bool {
 	var values []string
 	staying := map[place]string{}
-	for slot := range mostSlots {
+	for slot := range maxSlots {
 		for master, server := range r.masters {
 			text, _ := server.Get(transport.SlotKey(l.name, slot))
 			for _, value := range holdersIn(text) {
@@ -118,7 +118,7 @@ func (r *run) mayJoinReaders(l *lock, c *call) bool {
 
 	votes := map[redlock.Token]int{}
 	for master := range c.process.links {
-		if token, open := r.openList(master, l.name); open && r.healthy(master, r.now()) {
+		if token, open := r.readersOn(master, l.name); open && r.healthy(master, r.now()) {
 			votes[token]++
 		}
 	}
@@ -128,8 +128,8 @@ func (r *run) mayJoinReaders(l *lock, c *call) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(votes)), isQuorum)
 }
 
-// openList returns the token of the readers on a master, and whether that master admits more of them.
-func (r *run) openList(master int, name string) (token redlock.Token, open bool) {
+// readersOn returns the token of the readers on a master, and whether that master admits more of them.
+func (r *run) readersOn(master int, name string) (token redlock.Token, open bool) {
 	text, _ := r.masters[master].Get(name)
 	counter, _ := r.masters[master].Get(transport.CounterKey(name))
 	list, shared := transport.ParseReaders(text)
@@ -157,10 +157,10 @@ func (r *run) checkIdleTime(l *lock, waiters []*call) {
 }
 
 // allowedDelay returns how long a free lock may take to reach a waiter, and the guarantee that applies.
-func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
-	overhead := 3*r.settleTime() + r.gaps(c)
+func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *checker) {
+	overhead := 3*r.settleTime() + r.otherLibraryPause(c)
 	hasLed := c.Call == "lead" && len(c.grants) > 0
-	if hasLed && !r.undisturbed(c.since) {
+	if hasLed && !r.allHealthySince(c.since) {
 		// Lead first releases the lock that it has lost. No quorum grants that, so it waits for all
 		// masters.
 		overhead += 2 * c.timeout
@@ -170,19 +170,19 @@ func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *judge) {
 	followsLeader := gone != nil && gone.Call == "lead" && c.Call == "lead"
 
 	switch {
-	case followsLeader && l.watch.vanished:
+	case followsLeader && l.watch.waiterVanished:
 		// Standbys have stopped too, and the masters need up to a second to skip them.
 		return time.Second + overhead, leaderIsReplaced
 	case followsLeader:
-		return c.process.retry() + overhead, leaderIsReplaced
-	case l.watch.vanished:
+		return c.process.maxBackoff() + overhead, leaderIsReplaced
+	case l.watch.waiterVanished:
 		ttl := max(c.ttl, time.Second) // finding the live waiters takes time, however short the TTL is
 		return ttl + time.Second + overhead, vanishedWaitersAreSkipped
 	}
 
-	backoff := c.process.retry() // no message may have woken the waiter
+	backoff := c.process.maxBackoff() // no message may have woken the waiter
 	if gone != nil {
-		return backoff + overhead, goneHolderFreesLock
+		return backoff + overhead, deadHolderFreesLock
 	}
 	return backoff + overhead, freeLockIsGranted
 }
@@ -200,18 +200,18 @@ func (r *run) deadHolder(l *lock) *call {
 // holder died now, its lock would stay taken for the whole lease.
 func (r *run) checkLeaseLength(g *grant, left time.Duration) {
 	c := g.call
-	seemsLate := r.stepsClock(c)
+	seemsLate := r.hasClockJump(c)
 	allowed := max(c.ttl, g.at+c.MinHold-r.now())
 	if c.extendLimit() == 0 && (g.extendsLate || seemsLate) {
 		allowed = max(c.ttl, c.MinHold) // the hold becomes the TTL of a holder that extends late
 	}
-	r.check(goneHolderFreesLock, left <= allowed+slack(allowed), g.Name(),
+	r.check(deadHolderFreesLock, left <= allowed+slack(allowed), g.Name(),
 		"%v is valid for %v; allowed: %v", g, left, allowed)
 }
 
-// checkSuccession checks the idle time when a waiter takes over from a dead holder. Such a lock is
+// checkTakeover checks the idle time when a waiter takes over from a dead holder. Such a lock is
 // often free only between two ticks, so checkWaiters would miss it.
-func (r *run) checkSuccession(l *lock, c *call) {
+func (r *run) checkTakeover(l *lock, c *call) {
 	if r.deadHolder(l) != nil && slices.Contains(l.waiters(), c) {
 		r.checkIdleTime(l, []*call{c})
 	}

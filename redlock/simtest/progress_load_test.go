@@ -87,11 +87,11 @@ func (r *run) allowedRate(l *lock, c *call, waiters []*call) float64 {
 	getsNoMessage := c.process.NoMessages || heldByOtherLibrary || !seesHolder
 	if getsNoMessage {
 		const retriesPerMaxBackoff = 3 // two on average, because a backoff is random
-		rate += retriesPerMaxBackoff / c.process.retry().Seconds()
+		rate += retriesPerMaxBackoff / c.process.maxBackoff().Seconds()
 		if c.process.NoMessages {
 			// Such a client makes attempts instead of polling, and then releases the lock on the
 			// masters that have not answered yet.
-			rate += retriesPerMaxBackoff / c.process.retry().Seconds()
+			rate += retriesPerMaxBackoff / c.process.maxBackoff().Seconds()
 		}
 	}
 	return rate

@@ -18,9 +18,9 @@ import (
 func (r *run) checkOvertaking(l *lock, g *grant) {
 	const turn = 30 * time.Millisecond // grants within this time count as one
 
-	r.checkSuccession(l, g.call)
+	r.checkTakeover(l, g.call)
 	l.watch.idleSince = r.now()
-	l.watch.vanished = l.watch.vanished && r.hasOrphanedTicket(l)
+	l.watch.waiterVanished = l.watch.waiterVanished && r.hasOrphanedTicket(l)
 	if r.missedHandover(l, g) {
 		return // without a handover, any client may get the lock first
 	}
@@ -48,7 +48,7 @@ func (r *run) overtakes(winner, waiter *call) bool {
 	}
 
 	queued := waiter.since + 2*r.settleTime() // a first attempt, and then a subscription and a poll
-	if !r.undisturbed(waiter.since) {
+	if !r.allHealthySince(waiter.since) {
 		queued += 2 * waiter.timeout // the first attempt may wait for a slow master
 	}
 	return winner.start > queued

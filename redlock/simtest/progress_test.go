@@ -47,14 +47,14 @@ func (r *run) noteOtherLibrary(c *call, name string) {
 // settleTime returns how long a call's requests may still be in flight after it has returned.
 func (r *run) settleTime() (d time.Duration) {
 	for _, p := range r.processes {
-		d = max(d, 8*p.trip())
+		d = max(d, 8*p.longestTrip())
 	}
 	return d + localDelay
 }
 
-// gaps returns how long a call may hold back to give other libraries a chance, which it may do once
+// otherLibraryPause returns how long a call may hold back to give other libraries a chance, which it may do once
 // per lock.
-func (r *run) gaps(c *call) (d time.Duration) {
+func (r *run) otherLibraryPause(c *call) (d time.Duration) {
 	const gap = 300 * time.Millisecond
 	expected := slices.ContainsFunc(r.plan.Clients, func(client clientPlan) bool { return client.OtherLibraries })
 
@@ -69,14 +69,14 @@ func (r *run) gaps(c *call) (d time.Duration) {
 	return d
 }
 
-// metDeadConnection reports whether the client has written to a connection that a fault has killed,
+// usedDeadConnection reports whether the client has written to a connection that a fault has killed,
 // during a call or in a batch for which the call may have waited. Such a request gets no answer,
 // although its master is up.
-func (r *run) metDeadConnection(c *call) bool { return r.metDeadConnectionSince(c, c.start) }
+func (r *run) usedDeadConnection(c *call) bool { return r.usedDeadConnectionSince(c, c.start) }
 
-// metDeadConnectionSince is like metDeadConnection, but for the part of the call from the given
+// usedDeadConnectionSince is like usedDeadConnection, but for the part of the call from the given
 // time on.
-func (r *run) metDeadConnectionSince(c *call, since time.Duration) bool {
+func (r *run) usedDeadConnectionSince(c *call, since time.Duration) bool {
 	for _, link := range c.process.links {
 		if link.Traffic().LastLostWrite.After(r.start.Add(since - 2*c.process.longestTimeout)) {
 			return true
@@ -85,9 +85,9 @@ func (r *run) metDeadConnectionSince(c *call, since time.Duration) bool {
 	return false
 }
 
-// lateByHandshake reports whether a call has needed a new connection to a master that is so distant
+// handshakeExceedsTimeout reports whether a call has needed a new connection to a master that is so distant
 // that the handshake and the answer together take longer than the timeout.
-func (r *run) lateByHandshake(c *call, since time.Duration) bool {
+func (r *run) handshakeExceedsTimeout(c *call, since time.Duration) bool {
 	for master, link := range c.process.links {
 		if link.Traffic().LastConnect.Sub(r.start) >= since && handshakeTrips*c.process.Trips[master] > c.timeout {
 			return true
@@ -96,20 +96,20 @@ func (r *run) lateByHandshake(c *call, since time.Duration) bool {
 	return false
 }
 
-// mostSlots is the largest number of slots that a plan draws.
-const mostSlots = 3
+// maxSlots is the largest number of slots that a plan draws.
+const maxSlots = 3
 
 // tick is the interval between the periodic checks of waiters and keys.
 const tick = 50 * time.Millisecond
 
 // A watch follows the waiters of one lock.
 type watch struct {
-	used       bool          // the lock has been requested at least once
-	lastChange time.Duration // when a call last began or returned, or a grant ended
-	values     []string      // the values in the lock's keys at the last tick
-	blocker    string        // the value that last kept a waiter out
-	idleSince  time.Duration // since when a waiter could have had the lock
-	vanished   bool          // a waiter has died, and its ticket may still have been there at the last grant
+	used           bool          // the lock has been requested at least once
+	lastChange     time.Duration // when a call last began or returned, or a grant ended
+	values         []string      // the values in the lock's keys at the last tick
+	blocker        string        // the value that last kept a waiter out
+	idleSince      time.Duration // since when a waiter could have had the lock
+	waiterVanished bool          // a waiter has died, and its ticket may still have been there at the last grant
 
 	otherLibraries   int           // the processes that now ask for the lock with another library, or have it
 	otherLibraryHeld time.Duration // when such a process last got the lock, or 0
@@ -147,7 +147,7 @@ func (r *run) checkWaiters() {
 			l.watch.requests = nil // a link cannot tell last attempts from the requests of a waiter
 		}
 
-		getsNoAnswer := func(c *call) bool { return r.metDeadConnectionSince(c, r.now()) }
+		getsNoAnswer := func(c *call) bool { return r.usedDeadConnectionSince(c, r.now()) }
 		switch {
 		case len(waiters) == 0, !r.hasHealthyQuorums(r.now()), slices.ContainsFunc(waiters, getsNoAnswer):
 			// No progress is guaranteed, so both measurements start over.
@@ -163,8 +163,8 @@ func (r *run) checkWaiters() {
 	}
 }
 
-// undisturbed reports whether all masters have been healthy since the given time.
-func (r *run) undisturbed(since time.Duration) bool {
+// allHealthySince reports whether all masters have been healthy since the given time.
+func (r *run) allHealthySince(since time.Duration) bool {
 	for master := range r.masters {
 		if !r.healthy(master, since) {
 			return false

@@ -26,7 +26,7 @@ func (r *run) checkFailure(c *call, err error) {
 	contextEnded := canceled || timedOut
 	waited := r.now() - c.start
 	setLostALock := c.Call == "all" && (errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost))
-	maxWaitPassed := c.MaxWait > 0 && (waited+slack(waited) >= c.MaxWait || r.stepsClock(c))
+	maxWaitPassed := c.MaxWait > 0 && (waited+slack(waited) >= c.MaxWait || r.hasClockJump(c))
 	closed := c.process.closed()
 
 	mayGiveUp := contextEnded || closed || maxWaitPassed || setLostALock
@@ -50,7 +50,7 @@ func (r *run) checkReason(c *call, err error, contextDone bool) {
 
 	if errors.Is(err, redlock.ErrHeld) && !c.process.OtherLibraries {
 		const longestLag = 5 * time.Second // see redlock.ErrHeld
-		lag := max(longestLag, c.process.retry()) + fewTimeouts*c.process.longestTimeout
+		lag := max(longestLag, c.process.maxBackoff()) + fewTimeouts*c.process.longestTimeout
 		hasEvidence := r.quorumReplied(c.process, max(r.now()-lag, 0)) || r.heldLocally(c, r.now()-lag)
 		r.check(freeLockIsGranted, hasEvidence, c.names[0], "%v reports an outage as: %v", c, err)
 	}
@@ -69,9 +69,9 @@ func (c *call) canceled() bool {
 	return slices.ContainsFunc(c.process.cancelations, func(at time.Duration) bool { return at >= c.start })
 }
 
-// stepsClock reports whether a fault of the plan steps the wall clock of a call's client. The client
+// hasClockJump reports whether a fault of the plan steps the wall clock of a call's client. The client
 // goes by the faster of its two clocks, so its waits and leases may then end early.
-func (r *run) stepsClock(c *call) bool {
+func (r *run) hasClockJump(c *call) bool {
 	return slices.ContainsFunc(r.plan.Faults, func(f fault) bool { return f.stepsClockOf(c.Client) })
 }
 
@@ -116,7 +116,7 @@ func queuesAtOnce(c *call) bool {
 
 // checkWorkContext checks that a job's context was canceled as soon as one of its locks ended. Only
 // the contexts of Do and Lead may be canceled for another reason.
-func (r *run) checkWorkContext(c *call, h held) {
+func (r *run) checkWorkContext(c *call, h lockHandle) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
@@ -140,11 +140,11 @@ func (r *run) checkKeys() {
 	defer r.mu.Unlock()
 
 	// Check each grant, and forget it once both its lease and its minimum hold are over.
-	r.lasting = slices.DeleteFunc(r.lasting, func(g *grant) bool {
+	r.activeGrants = slices.DeleteFunc(r.activeGrants, func(g *grant) bool {
 		lease, hold := r.leaseLeft(g), r.holdLeft(g)
-		r.checkBacking(oneHolder, g, lease)
+		r.checkQuorumKeepsKey(oneHolder, g, lease)
 		if hold > lease {
-			r.checkBacking(holdIsKept, g, hold)
+			r.checkQuorumKeepsKey(holdIsKept, g, hold)
 		}
 		return lease == 0 && hold == 0
 	})
@@ -152,7 +152,7 @@ func (r *run) checkKeys() {
 
 // leaseLeft returns the rest of a lease, in true time.
 func (r *run) leaseLeft(g *grant) time.Duration {
-	return time.Duration(float64(use(g.Remaining)()) / (1 + g.call.process.Clock.Drift))
+	return time.Duration(float64(withCoverage(g.Remaining)()) / (1 + g.call.process.Clock.Drift))
 }
 
 // holdLeft returns for how long the minimum hold of a grant must still keep other clients out, apart

@@ -17,7 +17,7 @@ import (
 )
 
 // This file records the calls and grants of a running plan, and passes each event to the checkers.
-// Times are measured from the start of the run. use(f) returns f, and notes for the coverage check
+// Times are measured from the start of the run. withCoverage(f) returns f, and notes for the coverage check
 // that a plan has used that part of the API.
 
 // A lock is what the checkers know about one lock name.
@@ -42,7 +42,7 @@ type call struct {
 	ttl, timeout time.Duration
 	start        time.Duration
 	requested    int           // see run.sequence
-	over         time.Duration // when it failed or released its locks; never until then
+	finished     time.Duration // when it failed or released its locks; never until then
 
 	granted, losses map[string]int // the calls of Trace.Granted and Trace.Lost, by name
 
@@ -87,22 +87,22 @@ type grant struct {
 	returned int           // see run.sequence
 	until    time.Duration // when its latest lease expires
 
-	ended    time.Duration // when its context was canceled; never until then
-	loss     error         // why it ended, unless it was released
-	stopped  bool          // the caller has finished its work
-	keepHold bool          // the minimum hold was not canceled
-	survives bool          // its caller extends it in time, and has not given it up
+	ended       time.Duration // when its context was canceled; never until then
+	loss        error         // why it ended, unless it was released
+	stopped     bool          // the caller has finished its work
+	keepHold    bool          // the minimum hold was not canceled
+	mustSurvive bool          // its caller extends it in time, and has not given it up
 
 	lastExtend  time.Duration // when its caller last called Extend; 0 before the first call
 	extendsLate bool          // its caller has let more than a TTL pass before such a call
 
-	renewed time.Duration // when it was granted or last extended
-	keepers map[int]bool  // the masters whose key covers all of the latest lease
+	renewed    time.Duration // when it was granted or last extended
+	keyMasters map[int]bool  // the masters whose key covers all of the latest lease
 }
 
 func (g *grant) String() string { return fmt.Sprintf("%v with token %d", g.call, g.Token()) }
 
-func (g *grant) key() string { return transport.SlotKey(g.Name(), use(g.Slot)()) }
+func (g *grant) key() string { return transport.SlotKey(g.Name(), withCoverage(g.Slot)()) }
 
 // lock returns the record of a lock name, creating it if necessary.
 func (r *run) lock(name string) *lock {
@@ -127,7 +127,7 @@ func (p *process) newCall(caller *callerPlan, names []string) *call {
 		names:      names,
 		ttl:        cmp.Or(caller.TTL, p.TTL),
 		timeout:    p.timeoutOf(caller),
-		over:       never,
+		finished:   never,
 		granted:    map[string]int{},
 		losses:     map[string]int{},
 		attempts:   map[string]time.Duration{},
@@ -216,20 +216,20 @@ func isBadInput(err error) bool {
 // addGrant records and checks a lock that a call has returned.
 func (r *run) addGrant(c *call, l *redlock.Lock) *grant {
 	r.sequence++
-	name := use(l.Name)()
+	name := withCoverage(l.Name)()
 	g := &grant{
-		Lock:     l,
-		call:     c,
-		began:    c.attempts[name],
-		at:       r.now(),
-		returned: r.sequence,
-		ended:    never,
-		keepHold: true,
-		keepers:  map[int]bool{},
+		Lock:       l,
+		call:       c,
+		began:      c.attempts[name],
+		at:         r.now(),
+		returned:   r.sequence,
+		ended:      never,
+		keepHold:   true,
+		keyMasters: map[int]bool{},
 	}
-	g.survives = r.extendsInTime(g)
+	g.mustSurvive = r.extendsInTime(g)
 	r.note(name, "%v: has %q, token %d, slot %d, until %v",
-		c, name, use(l.Token)(), l.Slot(), use(l.Until)().Sub(r.start))
+		c, name, withCoverage(l.Token)(), l.Slot(), withCoverage(l.Until)().Sub(r.start))
 	c.grants[name] = g
 	r.noteLease(g)
 
@@ -240,11 +240,11 @@ func (r *run) addGrant(c *call, l *redlock.Lock) *grant {
 	r.checkQueueOrder(record, g)
 
 	if c.Many == 0 { // checking that many keys at every tick would take too long
-		r.lasting = append(r.lasting, g)
+		r.activeGrants = append(r.activeGrants, g)
 	}
 	record.grants = append(record.grants, g)
 
-	work, _ := use(l.Bind)(use(l.Context)()) // canceled when the lock ends
+	work, _ := withCoverage(l.Bind)(withCoverage(l.Context)()) // canceled when the lock ends
 	context.AfterFunc(work, func() { r.noteEnd(g) })
 	return g
 }
@@ -254,10 +254,10 @@ func (r *run) noteLease(g *grant) {
 	left := r.leaseLeft(g)
 	g.until = max(g.until, r.now()+left)
 	if left > 0 {
-		g.renewed, g.keepers = r.now(), map[int]bool{}
-		r.noteKeepers(g)
+		g.renewed, g.keyMasters = r.now(), map[int]bool{}
+		r.noteKeyMasters(g)
 	}
-	r.checkBacking(oneHolder, g, left)
+	r.checkQuorumKeepsKey(oneHolder, g, left)
 	r.checkLeaseLength(g, left)
 }
 
@@ -276,7 +276,7 @@ func (r *run) noteExtendCall(grants []*grant) {
 func (r *run) noteEnd(g *grant) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	err := use(g.Err)()
+	err := withCoverage(g.Err)()
 	if err == nil { // the context of Do is also canceled with the caller's
 		return
 	}
@@ -300,7 +300,7 @@ func (r *run) stopWork(grants []*grant) {
 		r.checkRepairs(g)
 		g.stopped = true
 		// A lost lock stays subject to checkSurvival, which may not have run yet.
-		g.survives = g.survives && g.Err() != nil
+		g.mustSurvive = g.mustSurvive && g.Err() != nil
 		g.keepHold = g.call.End != cancelsHold
 	}
 }
@@ -309,7 +309,7 @@ func (r *run) stopWork(grants []*grant) {
 func (r *run) options(c *call) []redlock.Option {
 	trace := r.checkingTrace(c)
 	options := c.callerPlan.options(c.process.clientPlan)
-	return append(options, use(redlock.WithOwner)(c.owner), use(redlock.WithTrace)(trace))
+	return append(options, withCoverage(redlock.WithOwner)(c.owner), withCoverage(redlock.WithTrace)(trace))
 }
 
 // checkingTrace returns a trace that updates a call's record, and checks its extensions and losses.
@@ -325,7 +325,7 @@ func (r *run) checkingTrace(c *call) *redlock.Trace {
 		},
 		Granted: func(name string, _ redlock.Token, took time.Duration) { r.noteGranted(c, name, took) },
 		Acquiring: func(_ context.Context, name string) func(redlock.Token, error) {
-			return func(redlock.Token, error) { r.noteKept(c, name) }
+			return func(redlock.Token, error) { r.noteSetProgress(c, name) }
 		},
 		Extended:     func(name string, _ time.Time) { r.noteExtended(c, name) },
 		Stuck:        func(name string, err error) { r.note(name, "%v: %v", c, err) },
@@ -338,8 +338,8 @@ func (r *run) checkingTrace(c *call) *redlock.Trace {
 			defer r.mu.Unlock()
 			r.checkLostCallback(c, name)
 		}
-		logging := use(redlock.LogTrace)(slog.New(slog.DiscardHandler))
-		trace = use(redlock.JoinTraces)(trace, &redlock.Trace{Lost: lost}, logging)
+		logging := withCoverage(redlock.LogTrace)(slog.New(slog.DiscardHandler))
+		trace = withCoverage(redlock.JoinTraces)(trace, &redlock.Trace{Lost: lost}, logging)
 	}
 	return trace
 }
@@ -368,8 +368,8 @@ func (r *run) noteExtendFailed(p *process) {
 	p.failedExtensions = append(p.failedExtensions, r.now())
 }
 
-// noteKept records that AcquireAll has a lock, and now waits for the next one.
-func (r *run) noteKept(c *call, name string) {
+// noteSetProgress records that AcquireAll has a lock, and now waits for the next one.
+func (r *run) noteSetProgress(c *call, name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(c.missing) > 1 && c.missing[0] == name {
@@ -393,7 +393,7 @@ func holdersIn(text string) (values []string) {
 	return []string{text}
 }
 
-func ownerOf(value string) string { return use(redlock.OwnerOf)(transport.Unsuffixed(value)) }
+func ownerOf(value string) string { return withCoverage(redlock.OwnerOf)(transport.Unsuffixed(value)) }
 
 // keyTTL returns how much longer a master keeps an owner's key or reader entry, or 0 if it has none.
 func (r *run) keyTTL(master int, key, owner string) time.Duration {

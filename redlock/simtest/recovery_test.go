@@ -10,41 +10,41 @@ import (
 // killsConnections reports whether the fault leaves connections that look open, but lose all packets.
 func (f fault) killsConnections() bool { return f.Kind == "drop" || f.Kind == "swallow" }
 
-// over returns when the fault's masters answer normally again.
-func (f fault) over(p *plan) time.Duration {
+// clearedAt returns when the fault's masters answer normally again.
+func (f fault) clearedAt(p *plan) time.Duration {
 	if f.Kind == "restart" || f.Kind == "restart-empty" {
 		return f.end() + p.Rejoin // a master does not count during its rejoin delay
 	}
 	return f.end()
 }
 
-// reconnected returns when the fault no longer affects new calls. After an outage, go-redis may
+// reconnectedAt returns when the fault no longer affects new calls. After an outage, go-redis may
 // need a second to dial again.
-func (f fault) reconnected(p *plan) time.Duration {
-	return f.over(p) + time.Second
+func (f fault) reconnectedAt(p *plan) time.Duration {
+	return f.clearedAt(p) + time.Second
 }
 
-// healed returns when the fault no longer affects waiters. They may have missed a message and need
+// healedAt returns when the fault no longer affects waiters. They may have missed a message and need
 // to resubscribe, which usually takes up to 5 s.
-func (f fault) healed(p *plan) time.Duration {
+func (f fault) healedAt(p *plan) time.Duration {
 	switch {
 	case f.killsConnections():
 		// A subscription finds out only by an unanswered PING that its connection is dead.
-		return f.over(p) + 20*time.Second
+		return f.clearedAt(p) + 20*time.Second
 	case f.Kind == "clock-back":
 		f.At += f.Amount // keys expire by the clock of their master, so they stay that much longer
 	}
-	return f.over(p) + 5*time.Second
+	return f.clearedAt(p) + 5*time.Second
 }
 
 // responsive reports whether no fault of a master has affected new calls since the given time.
 func (r *run) responsive(master int, since time.Duration) bool {
-	return r.unaffected(master, since, fault.reconnected)
+	return r.unaffected(master, since, fault.reconnectedAt)
 }
 
 // healthy reports whether no fault of a master has affected even waiters since the given time.
 func (r *run) healthy(master int, since time.Duration) bool {
-	return r.unaffected(master, since, fault.healed)
+	return r.unaffected(master, since, fault.healedAt)
 }
 
 // unaffected reports whether a master has been free of faults since the given time, if each fault

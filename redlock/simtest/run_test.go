@@ -30,13 +30,13 @@ type run struct {
 	active context.Context // canceled at the end of the plan, or at the first failure
 	stop   context.CancelFunc
 
-	mu       sync.Mutex // guards the records: locks, calls, grants and processes
-	locks    map[string]*lock
-	lasting  []*grant // the grants whose lease or minimum hold may still last
-	calls    int
-	sequence int                      // orders requests and grants of the same moment
-	owners   sync.Map                 // maps each owner to its *call; read by the network
-	revoked  map[string]time.Duration // by owner: when Status last showed a holder chosen for revocation
+	mu           sync.Mutex // guards the records: locks, calls, grants and processes
+	locks        map[string]*lock
+	activeGrants []*grant // the grants whose lease or minimum hold may still last
+	calls        int
+	sequence     int                      // orders requests and grants of the same moment
+	owners       sync.Map                 // maps each owner to its *call; read by the network
+	revoked      map[string]time.Duration // by owner: when Status last showed a holder chosen for revocation
 
 	triggers  []*trigger // guarded by mu, as are the histories
 	histories map[tappedValue]keyHistory
@@ -52,9 +52,9 @@ type run struct {
 
 // A failure is a violation of a guarantee.
 type failure struct {
-	judge  *judge
-	lock   string // a lock name, or allLocks
-	events string // the events that led to it
+	checker *checker
+	lock    string // a lock name, or allLocks
+	events  string // the events that led to it
 }
 
 // A process is a running client of a plan.
@@ -165,7 +165,7 @@ func (r *run) setUp() {
 
 	for _, p := range r.processes {
 		if p.Starts {
-			use(p.Start)(r.ctx) // a distant master may time out here, and is admitted later
+			withCoverage(p.Start)(r.ctx) // a distant master may time out here, and is admitted later
 		}
 		p.fillPools()
 		if !p.Cold {
@@ -188,13 +188,13 @@ func (r *run) initializeStrictMode() {
 	defer operator.Close()
 
 	//lint:ignore SA1019 it must keep working
-	require.NoError(r, use(operator.Initialize)(r.ctx, redlock.Initialization{LongestTTL: time.Second, First: true}))
+	require.NoError(r, withCoverage(operator.Initialize)(r.ctx, redlock.Initialization{LongestTTL: time.Second, First: true}))
 }
 
 // newProcess creates the client that c describes.
 func (r *run) newProcess(c *clientPlan) *process {
 	p := &process{clientPlan: c, run: r, ended: never, checks: c.Starts, longestTimeout: c.timeout(c.TTL)}
-	newClient := use(redlock.New)
+	newClient := withCoverage(redlock.New)
 	if c.NoMessages {
 		newClient = newWithoutMessages
 	}
@@ -262,7 +262,7 @@ func (p *process) close() {
 	p.stop()
 
 	began := r.now()
-	use(p.Close)()
+	withCoverage(p.Close)()
 
 	const workerExitTime = 50 * time.Millisecond
 	took := r.now() - began
@@ -279,11 +279,11 @@ func (r *run) closeAll() {
 	r.checkAfterClose()
 }
 
-// check records a violation of j's guarantee and stops the run, unless holds is true. It does not
-// fail the test, because the search first shrinks the plan. Every call counts toward j's coverage.
-func (r *run) check(j *judge, holds bool, lock, format string, args ...any) {
-	j.cases.Add(1)
-	if holds || !regexp.MustCompile(*onlyJudge).MatchString(j.name) {
+// check records a violation of a guarantee and stops the run, unless holds is true. It does not
+// fail the test, because the search first shrinks the plan. Every call counts toward its coverage.
+func (r *run) check(guarantee *checker, holds bool, lock, format string, args ...any) {
+	guarantee.cases.Add(1)
+	if holds || !regexp.MustCompile(*onlyChecker).MatchString(guarantee.name) {
 		return
 	}
 
@@ -291,7 +291,7 @@ func (r *run) check(j *judge, holds bool, lock, format string, args ...any) {
 	defer r.failureMu.Unlock()
 	if r.failure == nil {
 		r.note(lock, "FALSE: "+format, args...)
-		r.failure = &failure{judge: j, lock: lock, events: r.formatEvents(lock)}
+		r.failure = &failure{checker: guarantee, lock: lock, events: r.formatEvents(lock)}
 		r.stop()
 	}
 }

@@ -34,7 +34,7 @@ func toleranceOf(p *plan) tolerance {
 
 	loseKeys, loseCounters := map[int]bool{}, map[int]bool{}
 	for _, f := range p.Faults {
-		if !f.kind().losesData {
+		if !f.effect().losesData {
 			continue
 		}
 		coveredByRejoinDelay := f.Kind == "restart-empty" && p.Rejoin > 0
@@ -67,11 +67,11 @@ func (c *clientPlan) setup() change.Setup {
 
 // checkSafety is like check, but reports under faultyMasters if the plan has a tolerable number of
 // them.
-func (r *run) checkSafety(j *judge, holds bool, lock, format string, args ...any) {
+func (r *run) checkSafety(guarantee *checker, holds bool, lock, format string, args ...any) {
 	if r.tolerance.faulty > 0 && r.tolerance.tokens {
-		j = faultyMasters
+		guarantee = faultyMasters
 	}
-	r.check(j, holds, lock, format, args...)
+	r.check(guarantee, holds, lock, format, args...)
 }
 
 // checkGrant compares a grant with all earlier ones of its slot.
@@ -141,10 +141,10 @@ func (r *run) checkTokens(earlier, g *grant) {
 	}
 }
 
-// checkBacking checks that a quorum keeps a grant's key for the rest of its lease or minimum hold,
+// checkQuorumKeepsKey checks that a quorum keeps a grant's key for the rest of its lease or minimum hold,
 // which finds a violation even without a rival. A faulty master may have lost a key that it
 // acknowledged, so plans with such a master rely on checkExclusion alone.
-func (r *run) checkBacking(j *judge, g *grant, left time.Duration) {
+func (r *run) checkQuorumKeepsKey(guarantee *checker, g *grant, left time.Duration) {
 	if left == 0 || r.tolerance.faulty > 0 {
 		return
 	}
@@ -155,7 +155,7 @@ func (r *run) checkBacking(j *judge, g *grant, left time.Duration) {
 			backing++
 		}
 	}
-	r.check(j, backing >= g.call.process.quorum(), g.Name(),
+	r.check(guarantee, backing >= g.call.process.quorum(), g.Name(),
 		"%v lasts for another %v, and only %d masters keep its key that long", g, left, backing)
 }
 
@@ -180,5 +180,7 @@ func (r *run) checkRevocation(l *lock, holders []redlock.Holder, readAt time.Dur
 	}
 }
 
-// wasRevoked reports whether a lost grant gives a revocation as the cause.
-func wasRevoked(g *grant) bool { return strings.Contains(g.loss.Error(), "revoked by an operator") }
+// lostToRevocation reports whether a lost grant gives a revocation as the cause.
+func lostToRevocation(g *grant) bool {
+	return strings.Contains(g.loss.Error(), "revoked by an operator")
+}

@@ -19,24 +19,24 @@ func (r *run) extendsInTime(g *grant) bool {
 	return automatic || (manual && g.Remaining() > c.ttl*3/4)
 }
 
-// noteKeepers records the masters whose key covers the rest of a grant's lease.
-func (r *run) noteKeepers(g *grant) {
+// noteKeyMasters records the masters whose key covers the rest of a grant's lease.
+func (r *run) noteKeyMasters(g *grant) {
 	for master := range g.call.process.links {
 		if life := r.keyTTL(master, g.key(), g.call.owner); life > 0 && life >= g.until-r.now() {
-			g.keepers[master] = true
+			g.keyMasters[master] = true
 		}
 	}
 }
 
-// noteKeepersOfAll calls noteKeepers for each extended lock before a fault, because slower masters
+// noteAllKeyMasters calls noteKeyMasters for each extended lock before a fault, because slower masters
 // may have received the key since the last extension.
-func (r *run) noteKeepersOfAll() {
+func (r *run) noteAllKeyMasters() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range r.locks {
 		for _, g := range l.grants {
-			if g.survives && g.ended == never {
-				r.noteKeepers(g)
+			if g.mustSurvive && g.ended == never {
+				r.noteKeyMasters(g)
 			}
 		}
 	}
@@ -50,9 +50,9 @@ func (r *run) checkSurvival(g *grant) {
 		duringLease := g.leaseStart() <= f.At && f.At <= r.now()
 		return f.stepsClockOf(c.Client) && f.Amount > 0 && duringLease
 	}
-	stillWanted := g.survives && !c.process.closed()
+	stillWanted := g.mustSurvive && !c.process.closed()
 	// A revocation must end the lock, and a step of the wall clock may use up its lease.
-	excused := r.wasShown(g) || slices.ContainsFunc(r.plan.Faults, stepsClock)
+	excused := r.chosenForRevocation(g) || slices.ContainsFunc(r.plan.Faults, stepsClock)
 	if !stillWanted || excused {
 		return
 	}
@@ -73,7 +73,7 @@ func (g *grant) leaseStart() time.Duration { return min(g.renewed, g.until-g.cal
 // during one outage of the given length. A negative length allows no outage.
 func (r *run) hadQuorum(g *grant, limit, outage time.Duration) bool {
 	var absences []absence
-	for master := range g.keepers { // only the masters that have the key can keep the lock
+	for master := range g.keyMasters { // only the masters that have the key can keep the lock
 		absences = append(absences, r.absenceOf(g, master, limit))
 	}
 
@@ -109,11 +109,11 @@ func (r *run) absenceOf(g *grant, master int, limit time.Duration) absence {
 
 	a := noAbsence
 	for _, f := range r.plan.Faults {
-		duringLease := f.At <= r.now() && f.over(&r.plan) >= g.leaseStart()
+		duringLease := f.At <= r.now() && f.clearedAt(&r.plan) >= g.leaseStart()
 		if !duringLease || !f.hits(g.call.Client, master) {
 			continue
 		}
-		if f.kind().losesData {
+		if f.effect().losesData {
 			return wholeAbsence // the master no longer has the key
 		}
 
@@ -123,7 +123,7 @@ func (r *run) absenceOf(g *grant, master int, limit time.Duration) absence {
 			continue
 		}
 		a.from = min(a.from, max(f.At, g.leaseStart()))
-		a.to = max(a.to, f.over(&r.plan))
+		a.to = max(a.to, f.clearedAt(&r.plan))
 	}
 	return a
 }

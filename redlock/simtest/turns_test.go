@@ -293,7 +293,7 @@ func (s *situation) skipVanished(vanished int) {
 
 	// Queue the waiters, 10 ms apart.
 	handover := handoverTimer{s: s}
-	var doomed []*client
+	var vanishing []*client
 	var calls sync.WaitGroup
 	survivorPlaces := []int{
 		oneOf(s, 0, vanished+1), // first, or second to last
@@ -310,7 +310,7 @@ func (s *situation) skipVanished(vanished int) {
 				handover.assertServedWithin(second, place)
 			})
 		} else {
-			doomed = append(doomed, c)
+			vanishing = append(vanishing, c)
 			go c.Acquire(s.ctx, "lock", k.option())
 		}
 		time.Sleep(10 * ms)
@@ -318,7 +318,7 @@ func (s *situation) skipVanished(vanished int) {
 
 	// All but the survivors vanish.
 	time.Sleep(second + s.upTo(lease))
-	for _, c := range doomed {
+	for _, c := range vanishing {
 		c.breakLinks(fault)
 	}
 
@@ -347,13 +347,13 @@ func TestVanishedWaitersAreSkippedBehindAnExpiredReader(t *testing.T) {
 	const lease = 2 * second
 	onFiveMasters(t, seeds(2), func(s *situation) {
 		readers := s.nearClient(redlock.WithTTL(lease))
-		doomed := s.clientsWithin(4, nearTrip)
+		vanishing := s.clientsWithin(4, nearTrip)
 		c := s.nearClient()
 		s.mustAcquire(readers, reader)
 		time.Sleep(lease / 2)
 		require.NoError(s, readers.Do(s.ctx, "lock", noWork, redlock.WithShared()))
 
-		s.waitAndVanish(doomed, 50*ms)
+		s.waitAndVanish(vanishing, 50*ms)
 		time.Sleep(s.upTo(lease / 3))
 
 		const deadline = lease + second // since the start of the test
@@ -366,10 +366,10 @@ func TestVanishedWaitersWithLongRoundTripsAreSkipped(t *testing.T) {
 	const releaseAfter, timeToSkip = second, second
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		longTrip := func() time.Duration { return usualTimeout + 20*ms }
-		doomed := s.addClients(3, longTrip, redlock.WithMasterTimeout(2*usualTimeout))
+		vanishing := s.addClients(3, longTrip, redlock.WithMasterTimeout(2*usualTimeout))
 		holder, c := s.nearClient(), s.nearClient()
 		l := s.mustAcquire(holder, writer)
-		s.waitAndVanish(doomed, second)
+		s.waitAndVanish(vanishing, second)
 
 		time.AfterFunc(releaseAfter, func() { l.Release(s.ctx) })
 		s.assertWithin(releaseAfter+timeToSkip, "Acquire", func() { s.mustAcquire(c, writer) })

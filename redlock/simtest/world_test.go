@@ -109,7 +109,7 @@ type client struct {
 // connect returns a new client. trips maps the index of each of its masters to the round-trip time,
 // and configure may change the go-redis options.
 func (w *world) connect(trips map[int]time.Duration, configure func(*redis.Options), opts ...redlock.Option) *client {
-	return w.connectWith(use(redlock.New), trips, configure, opts...)
+	return w.connectWith(withCoverage(redlock.New), trips, configure, opts...)
 }
 
 // A constructor is redlock.New, or newWithoutMessages.
@@ -122,7 +122,7 @@ func newWithoutMessages(connections []redis.UniversalClient, opts ...redlock.Opt
 	for i, connection := range connections {
 		masters = append(masters, struct{ transport.Master }{transport.NewRedis(connection, i+1)})
 	}
-	return use(redlock.NewOver)(masters, opts...)
+	return withCoverage(redlock.NewOver)(masters, opts...)
 }
 
 // connectWith is like connect, but creates the client with newClient.
@@ -141,8 +141,8 @@ func (w *world) connectWith(
 
 	// use returns its argument, and records that the tests cover that part of the API.
 	defaults := []redlock.Option{
-		use(redlock.WithClock)(c.clock),
-		use(redlock.WithRandom)(w.rng),
+		withCoverage(redlock.WithClock)(c.clock),
+		withCoverage(redlock.WithRandom)(w.rng),
 		redlock.WithOwner(c.String()),
 	}
 	var err error
